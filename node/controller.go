@@ -35,7 +35,7 @@ const (
 	avoidFor = time.Minute
 	// laterFor is how long a shard is left as it is after a step that came to no end.
 	laterFor = 30 * time.Second
-	// sizeInterval is between two looks at which shards are too large. One is split at a time.
+	// sizeInterval is between two looks at which shards are too large or too busy. One is split at a time.
 	sizeInterval = time.Minute
 )
 
@@ -170,10 +170,7 @@ func (n *Node) controlOnce(ctx context.Context, system systemShard) error {
 	if waits == "" && time.Since(c.loads.looked) >= sizeInterval { // a split needs every replica
 		sizes := n.shardSizes(ctx)
 		c.loads.look(time.Now(), sizes, status)
-		if what, err := n.splitLarge(ctx, system, sizes); what != "" || err != nil {
-			return err
-		}
-		if what, err := n.mergeSmall(ctx, sizes); what != "" || err != nil {
+		if changed, err := n.resize(ctx, system, sizes, status); changed || err != nil {
 			return err
 		}
 	}

@@ -1,13 +1,14 @@
 package node
 
 import (
+	"slices"
 	"time"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
-// This file says what shards weigh when nodes are balanced.
+// This file says what shards weigh when nodes are balanced, and which are busy or calm.
 
 const (
 	// steady is for how many looks at the shards a change of their work counts less: replicas
@@ -17,6 +18,11 @@ const (
 	// unequal the shards' parts in them are.
 	littleData = 4 << 30
 	littleWork = 2000
+	// lasting is at how many looks in a row a shard must be busy to be split, or calm to be merged.
+	lasting = 3
+	// unfair is how many times a node's share of all work a shard has that is split for it. Below
+	// that, moving leaders evens the work out, and more shards only merge fewer writes into an entry.
+	unfair = 1.25
 )
 
 // loads is what shards hold and have to do, by looks at them that are sizeInterval apart.
@@ -25,6 +31,14 @@ type loads struct {
 	bytes  map[shardmap.ShardID]uint64
 	seen   map[shardmap.ShardID]work // totals when looked at last
 	rates  map[shardmap.ShardID]work // per second, averaged
+	recent map[shardmap.ShardID]recentWork
+}
+
+// recentWork is the keys that a shard served per second, between the last looks at which it had its
+// present slots.
+type recentWork struct {
+	arcEpoch uint64
+	rates    []float64 // lasting at most, the newest last
 }
 
 // work is the entries that every replica of a shard applies, and the keys that its leader serves.
@@ -33,7 +47,8 @@ type work struct{ entries, keys float64 }
 // look takes in what the nodes say now.
 func (l *loads) look(now time.Time, sizes []shardSize, status *adminv1.ClusterStatusResponse) {
 	passed := now.Sub(l.looked).Seconds()
-	before, rates := l.seen, l.rates
+	before, rates, recent := l.seen, l.rates, l.recent
+	l.recent = make(map[shardmap.ShardID]recentWork)
 	l.looked, l.bytes = now, make(map[shardmap.ShardID]uint64)
 	l.seen, l.rates = make(map[shardmap.ShardID]work), make(map[shardmap.ShardID]work)
 	for _, s := range sizes {
@@ -46,11 +61,15 @@ func (l *loads) look(now time.Time, sizes []shardSize, status *adminv1.ClusterSt
 			total.keys += float64(r.GetServed())
 		}
 		rate, was := rates[shard], before[shard]
+		lately := recentWork{arcEpoch: s.GetRecord().GetArcEpoch()}
 		if _, known := before[shard]; known && total.keys >= was.keys && total.entries >= was.entries { // no replica was restarted
 			rate.entries += ((total.entries-was.entries)/passed - rate.entries) / steady
 			rate.keys += ((total.keys-was.keys)/passed - rate.keys) / steady
+			if r := recent[shard]; r.arcEpoch == lately.arcEpoch {
+				lately.rates = append(r.rates[max(0, len(r.rates)+1-lasting):], (total.keys-was.keys)/passed)
+			}
 		}
-		l.seen[shard], l.rates[shard] = total, rate
+		l.seen[shard], l.rates[shard], l.recent[shard] = total, rate, lately
 	}
 }
 
@@ -81,4 +100,32 @@ func (l *loads) leaders() map[shardmap.ShardID]float64 {
 		weights[shard] = rate.keys / max(sum, littleWork)
 	}
 	return weights
+}
+
+// tooBusy is the data shards that keep serving more keys a second than limit, and than is fair for one
+// of so many nodes, with how many. A limit of 0 is none.
+func (l *loads) tooBusy(limit, nodes int) map[shardmap.ShardID]float64 {
+	all := 0.0
+	for _, r := range l.recent {
+		if len(r.rates) == 0 { // without its work, the others' share would seem larger than it is
+			return nil
+		}
+		all += r.rates[len(r.rates)-1]
+	}
+	busy := make(map[shardmap.ShardID]float64)
+	for shard, r := range l.recent {
+		if limit == 0 || shard == shardmap.SystemShard || len(r.rates) < lasting {
+			continue
+		}
+		if rate := slices.Min(r.rates); rate > max(float64(limit), unfair*all/float64(nodes)) {
+			busy[shard] = rate
+		}
+	}
+	return busy
+}
+
+// calm reports whether a shard keeps so far below limit that it may be merged with another such.
+func (l *loads) calm(shard shardmap.ShardID, limit int) bool {
+	rates := l.recent[shard].rates
+	return limit == 0 || len(rates) == lasting && 2*slices.Max(rates) <= float64(limit)/mergeShare
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"sync"
 	"time"
 
@@ -93,59 +92,6 @@ func (n *Node) mergeShard(ctx context.Context, system systemShard, shard, wanted
 	defer cancel()
 	rec, err = n.endMerge(ending, system, left, right, step, err)
 	return rec, err == nil, err
-}
-
-// mergeShare is how much less than --split-bytes two neighbours have together that are merged by
-// themselves. So the merged one has to grow to some times its size before it is split.
-const mergeShare = 4
-
-// apartFor is how long a shard is left as it is whose neighbour does not fit.
-const apartFor = time.Hour
-
-// tooSmall are two neighbours that would be one small shard, of all such the smallest.
-func tooSmall(sizes []shardSize, limit uint64) (left, right shardSize, found bool) {
-	for i := range sizes[:max(0, len(sizes)-1)] {
-		a, b := sizes[i], sizes[i+1]
-		sum := a.bytes + b.bytes
-		if sum > limit/mergeShare || a.record.Arc.To != b.record.Arc.From || found && sum >= left.bytes+right.bytes {
-			continue
-		}
-		left, right, found = a, b, true
-	}
-	return left, right, found
-}
-
-// mergeSmall merges two small neighbours if there are more shards than the cluster was formed with
-// and operators have split. It says what it did. The caller has the turn.
-func (n *Node) mergeSmall(ctx context.Context, sizes []shardSize) (what string, err error) {
-	system, err := n.leadSystem()
-	if err != nil || n.cfg.SplitBytes == 0 {
-		return "", err
-	}
-	cluster, err := system.get(ctx, registry.ClusterKey())
-	if err != nil {
-		return "", err
-	}
-	formed, err := registry.FormedShards(cluster.Data)
-	if err != nil {
-		return "", err
-	}
-	wanted, err := system.number(ctx, registry.WantedShardsKey())
-	if shards := len(n.maps.Map().Records()) - 1; err != nil || shards <= formed+int(max(0, wanted)) {
-		return "", err
-	}
-	sizes = slices.DeleteFunc(sizes, func(s shardSize) bool { return time.Since(n.stayApart[s.record.Shard]) < apartFor })
-	left, right, found := tooSmall(sizes, uint64(n.cfg.SplitBytes))
-	if !found {
-		return "", nil
-	}
-	if _, _, err := n.mergeShard(ctx, system, left.record.Shard, right.record.Shard, false); err != nil {
-		if kverr.KindOf(err) == kverr.Conflict { // their times are apart, say, and to try costs their clients some time
-			n.stayApart[left.record.Shard] = time.Now()
-		}
-		return "", fmt.Errorf("shard %d and shard %d are small, and are to be merged: %w", left.record.Shard, right.record.Shard, err)
-	}
-	return fmt.Sprintf("shard %d and shard %d had %d MiB together", left.record.Shard, right.record.Shard, (left.bytes+right.bytes)>>20), nil
 }
 
 // wantShards notes that an operator wants more shards, or fewer, than there were.

@@ -30,7 +30,7 @@ func (s adminService) SplitShard(ctx context.Context, req *adminv1.SplitShardReq
 		return nil, err
 	}
 	at := shardmap.Slot(min(req.GetAt(), shardmap.Slots))
-	rec, child, err := s.n.splitShard(ctx, system, shardmap.ShardID(req.GetShard()), at, req.GetArcEpoch())
+	rec, child, err := s.n.splitShard(ctx, system, shardmap.ShardID(req.GetShard()), at, req.GetArcEpoch(), "")
 	if err != nil {
 		return nil, err
 	}
@@ -41,12 +41,12 @@ func (s adminService) SplitShard(ctx context.Context, req *adminv1.SplitShardReq
 }
 
 // splitShard divides a shard at a slot, or with 0 where about half of its data is on each
-// side. on is the arc epoch that the caller wants split, 0 for whatever it is. The caller has
-// the turn.
+// side. on is the arc epoch that the caller wants split, 0 for whatever it is. why is added to
+// the event. The caller has the turn.
 //
 // Nothing is remembered of a split: the shard's own record has the new shard's, so whoever
 // repeats one that was cut short goes on where it stopped.
-func (n *Node) splitShard(ctx context.Context, system systemShard, shard shardmap.ShardID, at shardmap.Slot, on uint64) (rec, child shardmap.Record, err error) {
+func (n *Node) splitShard(ctx context.Context, system systemShard, shard shardmap.ShardID, at shardmap.Slot, on uint64, why string) (rec, child shardmap.Record, err error) {
 	m, err := registry.Build(system.group.ScanLocal)
 	if err != nil {
 		return rec, child, err
@@ -82,7 +82,7 @@ func (n *Node) splitShard(ctx context.Context, system systemShard, shard shardma
 		return rec, child, err
 	}
 	if rec, child, err = n.finishSplit(ctx, system, rec, child); err == nil {
-		n.note(ctx, system, &adminv1.Event{Kind: eventSplit, Shard: uint64(shard), Detail: fmt.Sprintf("shard %d has the slots from %d on", child.Shard, at)})
+		n.note(ctx, system, &adminv1.Event{Kind: eventSplit, Shard: uint64(shard), Detail: fmt.Sprintf("shard %d has the slots from %d on%s", child.Shard, at, why)})
 	}
 	return rec, child, err
 }
@@ -97,58 +97,6 @@ func (n *Node) settleSplit(ctx context.Context, system systemShard, m *shardmap.
 		child = told
 	}
 	return n.finishSplit(ctx, system, rec, child)
-}
-
-// shardSize is what a shard's data takes on the disk of one node, and how much of it is before
-// the slot at which it would be split.
-type shardSize struct {
-	record        shardmap.Record
-	bytes, before uint64
-}
-
-// tooLarge is the largest shard above the limit that a split would make smaller: where nearly
-// all lies in one slot it would not.
-func tooLarge(sizes []shardSize, limit uint64) (largest shardSize, found bool) {
-	for _, s := range sizes {
-		if s.bytes > max(limit, largest.bytes) && s.record.Arc.Len() > 1 && min(s.before, s.bytes-s.before) >= s.bytes/8 {
-			largest, found = s, true
-		}
-	}
-	return largest, found
-}
-
-// shardSizes asks for the size of every shard that a node answers for, in the order of their slots.
-func (n *Node) shardSizes(ctx context.Context) (sizes []shardSize) {
-	for _, rec := range n.maps.Map().Records() {
-		if rec.Shard == shardmap.SystemShard {
-			continue
-		}
-		for _, r := range rec.Replicas {
-			resp, err := n.prepareSplit(ctx, r.Node, rec.Shard, false)
-			if err == nil {
-				sizes = append(sizes, shardSize{rec, resp.GetBytes(), resp.GetBefore()})
-				break
-			}
-		}
-	}
-	return sizes
-}
-
-// splitLarge splits the largest shard if it has more than --split-bytes, and says what it did.
-// The caller has the turn.
-func (n *Node) splitLarge(ctx context.Context, system systemShard, sizes []shardSize) (what string, err error) {
-	if n.cfg.SplitBytes == 0 {
-		return "", nil
-	}
-	large, found := tooLarge(sizes, uint64(n.cfg.SplitBytes))
-	if !found {
-		return "", nil
-	}
-	_, child, err := n.splitShard(ctx, system, large.record.Shard, 0, large.record.ArcEpoch)
-	if err != nil {
-		return "", fmt.Errorf("shard %d has %d MiB and is to be split: %w", large.record.Shard, large.bytes>>20, err)
-	}
-	return fmt.Sprintf("shard %d had %d MiB: shard %d has its slots from %d on", large.record.Shard, large.bytes>>20, child.Shard, child.Arc.From), nil
 }
 
 // finishSplit waits until the new shard is led: a majority has its data then, and the shard
@@ -320,5 +268,5 @@ func (s peerService) PrepareSplit(ctx context.Context, req *peerv1.PrepareSplitR
 	if err != nil {
 		return nil, err
 	}
-	return &peerv1.PrepareSplitResponse{Record: wire.RecordToProto(rec), Bytes: bytes, Middle: uint32(middle), Before: before}, nil
+	return &peerv1.PrepareSplitResponse{Record: wire.RecordToProto(rec), Bytes: bytes, Middle: uint32(middle), Before: before, LoadMiddle: uint32(g.LoadMiddle())}, nil
 }

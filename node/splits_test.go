@@ -168,6 +168,46 @@ func TestLargeShardsAreSplit(t *testing.T) {
 	})
 }
 
+// A load on a few keys, close together on the ring, ends in so many shards that each node can lead its
+// part of it. They stay while it lasts, and are one again afterwards.
+func TestBusyShardsAreSplit(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := nodetest.Start(t, nodetest.Options{Logger: logger(), Nodes: 2, Shards: 1,
+			Configure: func(_ int, c *config.Config) { c.SplitLoad, c.SplitBytes = 4, 1<<30 }})
+		client := dial(t, c, 0)
+		var keys []string
+		for i := 0; len(keys) < 12; i++ {
+			if key := fmt.Sprint("k", i); shardmap.SlotOf([]byte(key)) < 500 {
+				keys = append(keys, key)
+				client.put(key, key)
+			}
+		}
+		read := func(long time.Duration) {
+			for end := time.Now().Add(long); time.Now().Before(end); time.Sleep(time.Second) {
+				for _, key := range keys {
+					client.wantValue(key, key)
+				}
+			}
+		}
+		shards := func() int { return len(c.Servers[0].Node().Map().Records()) - 1 }
+		if read(2 * time.Minute); shards() != 1 {
+			t.Fatalf("%d shards after a load of two minutes", shards())
+		}
+		read(3 * time.Minute)
+		split := c.Servers[0].Node().Map()
+		if first, _ := split.Shard(2); shards() != 2 || first.Arc.To >= 500 {
+			t.Fatalf("%d shards, the first has the slots %s; the load is on those below 500", shards(), first.Arc)
+		}
+		if read(6 * time.Minute); c.Servers[0].Node().Map().Epoch() != split.Epoch() {
+			t.Fatalf("the map has changed under the same load: %d shards", shards())
+		}
+		if time.Sleep(6 * time.Minute); shards() != 1 {
+			t.Errorf("%d shards after the load", shards())
+		}
+		read(time.Second)
+	})
+}
+
 // A shard is split while one of its nodes is away, and nobody tells the map. The cluster does
 // both by itself: the map gets the new shard, and the node, which the old one reaches as a
 // snapshot that is smaller already, its replica of it.

@@ -61,7 +61,7 @@ type Group struct {
 	// while that is under way. An iterator is good if it was even before it was opened and
 	// the same after that; a snapshot loses the keys even later.
 	excisions atomic.Uint64
-	served    atomic.Uint64 // keys written as the leader, and read
+	served    servedKeys
 
 	lag applyLag
 	// noSpaceMajority tells a leader that so many followers have no disk space that
@@ -286,7 +286,7 @@ func (g *Group) Status() Status {
 	st.Ready = t != nil && t.ready.Load()
 	st.Restarts, st.LastRestart = g.store.history.of(g.shard)
 	st.Problem = g.problem()
-	st.Served = g.served.Load()
+	st.Served = g.served.count.Load()
 	return st
 }
 

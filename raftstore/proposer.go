@@ -116,7 +116,7 @@ func (g *Group) propose(t *leadership, calls []*writeCall, bytes int) *proposal 
 	g.proposals.add(p)
 	g.store.counters.entriesProposed.Add(1)
 	g.store.counters.writesProposed.Add(uint64(n))
-	g.served.Add(uint64(n))
+	g.served.add(g.shard, n, func(i int) []byte { return entry.Ops[i].Key })
 
 	// The future is not waited for: it may never resolve. The apply loop and the table of
 	// proposals tell the outcome. No timeout: this blocks only while Raft's main loop is

@@ -251,7 +251,7 @@ func (g *Group) execute(calls []*readCall) {
 		}
 		c.Served, c.Record, c.Age = c.served(), l.record, c.ageIn(g, l.applied.Index)
 		g.store.counters.reads[c.Served].Add(uint64(len(c.Keys)))
-		g.served.Add(uint64(len(c.Keys)))
+		g.served.add(g.shard, len(c.Keys), func(i int) []byte { return c.Keys[i] })
 		if c.move(phaseBusy, phaseAnswered) {
 			c.Done(values, l.applied.LastVersion, nil)
 		}

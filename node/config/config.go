@@ -84,6 +84,8 @@ type Config struct {
 	LowSpace, BallastSize int64
 	// SplitBytes is what a shard may have before it is split, 0 for any size.
 	SplitBytes int64
+	// SplitLoad is how many keys a second a shard may serve before it is split, 0 for any number.
+	SplitLoad int
 	// SnapshotRate is the bytes per second sent of snapshots, 0 for no limit.
 	SnapshotRate int64
 	// RepairAfter is how long a node may be silent before others get its replicas; 0 is for
@@ -171,6 +173,9 @@ func (c *Config) problems() []string {
 	}
 	if c.SplitBytes != 0 {
 		f.bytes("--split-bytes", c.SplitBytes, 8<<20, 1<<50)
+	}
+	if c.SplitLoad != 0 {
+		f.size("--split-load", c.SplitLoad, 1<<30)
 	}
 	if c.SnapshotRate != 0 {
 		f.bytes("--snapshot-rate", c.SnapshotRate, 64<<10, 1<<40)

@@ -95,6 +95,8 @@ var settings = []setting{
 		set: duration(func(c *Config) *time.Duration { return &c.FlushInterval })},
 	{name: "split-bytes", value: "SIZE", def: "1GiB", help: "a shard with more data than this is split, and neighbours with far less are merged; 0 is never",
 		set: size(func(c *Config) *int64 { return &c.SplitBytes })},
+	{name: "split-load", value: "N", def: "10000", help: "a shard that keeps serving more keys a second than this, and than one node's share of all, is split; 0 is never",
+		set: number(func(c *Config) *int { return &c.SplitLoad })},
 	{name: "snapshot-rate", value: "SIZE", def: "64MiB", help: "bytes per second that this node sends of snapshots; 0 is no limit",
 		set: size(func(c *Config) *int64 { return &c.SnapshotRate })},
 	{name: "low-space", value: "SIZE", def: "auto",

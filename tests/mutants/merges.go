@@ -73,10 +73,20 @@ var merges = []Mutant{
 		Suite: []string{"state"},
 	},
 	{
+		Name: "busy-shards-merged",
+		Bug:  "What was split for its load is merged for its size, and split again.",
+		Edits: []Edit{{
+			File: "node/loads.go",
+			Old:  "return limit == 0 ||",
+			New:  "return limit >= 0 ||",
+		}},
+		Suite: []string{"sizes"},
+	},
+	{
 		Name: "split-merge-swing",
 		Bug:  "What was split for its size is merged again, and split again.",
 		Edits: []Edit{{
-			File: "node/merges.go",
+			File: "node/resize.go",
 			Old:  "sum > limit/mergeShare ||",
 			New:  "sum > 2*limit ||",
 		}},

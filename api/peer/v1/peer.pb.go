@@ -967,9 +967,12 @@ type PrepareSplitResponse struct {
 	Record *v1.ShardRecord `protobuf:"bytes,1,opt,name=record,proto3" json:"record,omitempty"`
 	// The shard's data on disk, the slot from which on about half of it is, and what is before
 	// that.
-	Bytes         uint64 `protobuf:"varint,2,opt,name=bytes,proto3" json:"bytes,omitempty"`
-	Middle        uint32 `protobuf:"varint,3,opt,name=middle,proto3" json:"middle,omitempty"`
-	Before        uint64 `protobuf:"varint,4,opt,name=before,proto3" json:"before,omitempty"`
+	Bytes  uint64 `protobuf:"varint,2,opt,name=bytes,proto3" json:"bytes,omitempty"`
+	Middle uint32 `protobuf:"varint,3,opt,name=middle,proto3" json:"middle,omitempty"`
+	Before uint64 `protobuf:"varint,4,opt,name=before,proto3" json:"before,omitempty"`
+	// The slot from which on about half of the keys lie that were served here lately; 0 if a split
+	// would not share them.
+	LoadMiddle    uint32 `protobuf:"varint,5,opt,name=load_middle,json=loadMiddle,proto3" json:"load_middle,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1028,6 +1031,13 @@ func (x *PrepareSplitResponse) GetMiddle() uint32 {
 func (x *PrepareSplitResponse) GetBefore() uint64 {
 	if x != nil {
 		return x.Before
+	}
+	return 0
+}
+
+func (x *PrepareSplitResponse) GetLoadMiddle() uint32 {
+	if x != nil {
+		return x.LoadMiddle
 	}
 	return 0
 }
@@ -3936,12 +3946,14 @@ const file_peer_v1_peer_proto_rawDesc = "" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x14\n" +
 	"\x05shard\x18\x02 \x01(\x04R\x05shard\x12\x14\n" +
-	"\x05flush\x18\x03 \x01(\bR\x05flush\"\x88\x01\n" +
+	"\x05flush\x18\x03 \x01(\bR\x05flush\"\xa9\x01\n" +
 	"\x14PrepareSplitResponse\x12*\n" +
 	"\x06record\x18\x01 \x01(\v2\x12.kv.v1.ShardRecordR\x06record\x12\x14\n" +
 	"\x05bytes\x18\x02 \x01(\x04R\x05bytes\x12\x16\n" +
 	"\x06middle\x18\x03 \x01(\rR\x06middle\x12\x16\n" +
-	"\x06before\x18\x04 \x01(\x04R\x06before\"\x9e\x01\n" +
+	"\x06before\x18\x04 \x01(\x04R\x06before\x12\x1f\n" +
+	"\vload_middle\x18\x05 \x01(\rR\n" +
+	"loadMiddle\"\x9e\x01\n" +
 	"\x11SplitShardRequest\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x14\n" +

@@ -1,0 +1,138 @@
+package node
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
+	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/node/registry"
+	"github.com/ringfort/ringfort/shardmap"
+)
+
+// This file says which shards the controller splits and merges; splits.go and merges.go do it.
+
+// resize splits a shard that is too large or too busy, or merges two, and says whether it did. The
+// caller has the turn.
+func (n *Node) resize(ctx context.Context, system systemShard, sizes []shardSize, status *adminv1.ClusterStatusResponse) (changed bool, err error) {
+	rec, at, why := n.nextSplit(ctx, sizes, status)
+	if why == "" {
+		return n.mergeSmall(ctx, system, sizes)
+	}
+	if _, _, err := n.splitShard(ctx, system, rec.Shard, at, rec.ArcEpoch, ": it "+why); err != nil {
+		return false, fmt.Errorf("shard %d %s and is to be split: %w", rec.Shard, why, err)
+	}
+	return true, nil
+}
+
+// nextSplit is the shard to split, where, and why; no reason if there is none.
+func (n *Node) nextSplit(ctx context.Context, sizes []shardSize, status *adminv1.ClusterStatusResponse) (rec shardmap.Record, at shardmap.Slot, why string) {
+	if large, found := tooLarge(sizes, uint64(n.cfg.SplitBytes)); found && n.cfg.SplitBytes > 0 {
+		return large.record, 0, fmt.Sprintf("had %d MiB", large.bytes>>20)
+	}
+	m := n.maps.Map()
+	busy := n.placer.loads.tooBusy(n.cfg.SplitLoad, len(m.Nodes()))
+	for _, s := range status.GetShards() {
+		rec, _ := m.Shard(shardmap.ShardID(s.GetRecord().GetShard()))
+		rate, found := busy[rec.Shard]
+		if !found {
+			continue
+		}
+		// A leader that does not answer is asked again at the next look.
+		if resp, err := n.prepareSplit(ctx, shardmap.NodeID(s.GetLeaderNode()), rec.Shard, false); err == nil && resp.GetLoadMiddle() != 0 {
+			return rec, shardmap.Slot(resp.GetLoadMiddle()), fmt.Sprintf("served %.0f keys a second", rate)
+		}
+	}
+	return rec, 0, ""
+}
+
+// shardSize is what a shard's data takes on the disk of one node, and how much of it is before
+// the slot at which it would be split.
+type shardSize struct {
+	record        shardmap.Record
+	bytes, before uint64
+}
+
+// tooLarge is the largest shard above the limit that a split would make smaller: where nearly
+// all lies in one slot it would not.
+func tooLarge(sizes []shardSize, limit uint64) (largest shardSize, found bool) {
+	for _, s := range sizes {
+		if s.bytes > max(limit, largest.bytes) && s.record.Arc.Len() > 1 && min(s.before, s.bytes-s.before) >= s.bytes/8 {
+			largest, found = s, true
+		}
+	}
+	return largest, found
+}
+
+// shardSizes asks for the size of every shard that a node answers for, in the order of their slots.
+func (n *Node) shardSizes(ctx context.Context) (sizes []shardSize) {
+	for _, rec := range n.maps.Map().Records() {
+		if rec.Shard == shardmap.SystemShard {
+			continue
+		}
+		for _, r := range rec.Replicas {
+			resp, err := n.prepareSplit(ctx, r.Node, rec.Shard, false)
+			if err == nil {
+				sizes = append(sizes, shardSize{rec, resp.GetBytes(), resp.GetBefore()})
+				break
+			}
+		}
+	}
+	return sizes
+}
+
+// mergeShare is how much less than --split-bytes and --split-load two neighbours have together that
+// are merged by themselves. So the merged one has to grow to some times as much before it is split.
+const mergeShare = 4
+
+// apartFor is how long a shard is left as it is whose neighbour does not fit.
+const apartFor = time.Hour
+
+// tooSmall are two neighbours that would be one small shard, of all such the smallest.
+func tooSmall(sizes []shardSize, limit uint64) (left, right shardSize, found bool) {
+	for i := range sizes[:max(0, len(sizes)-1)] {
+		a, b := sizes[i], sizes[i+1]
+		sum := a.bytes + b.bytes
+		if sum > limit/mergeShare || a.record.Arc.To != b.record.Arc.From || found && sum >= left.bytes+right.bytes {
+			continue
+		}
+		left, right, found = a, b, true
+	}
+	return left, right, found
+}
+
+// mergeSmall merges two small and calm neighbours if there are more shards than the cluster was formed
+// with and operators have split.
+func (n *Node) mergeSmall(ctx context.Context, system systemShard, sizes []shardSize) (merged bool, err error) {
+	if n.cfg.SplitBytes == 0 {
+		return false, nil
+	}
+	cluster, err := system.get(ctx, registry.ClusterKey())
+	if err != nil {
+		return false, err
+	}
+	formed, err := registry.FormedShards(cluster.Data)
+	if err != nil {
+		return false, err
+	}
+	wanted, err := system.number(ctx, registry.WantedShardsKey())
+	if shards := len(n.maps.Map().Records()) - 1; err != nil || shards <= formed+int(max(0, wanted)) {
+		return false, err
+	}
+	sizes = slices.DeleteFunc(sizes, func(s shardSize) bool {
+		return time.Since(n.stayApart[s.record.Shard]) < apartFor || !n.placer.loads.calm(s.record.Shard, n.cfg.SplitLoad)
+	})
+	left, right, found := tooSmall(sizes, uint64(n.cfg.SplitBytes))
+	if !found {
+		return false, nil
+	}
+	if _, _, err := n.mergeShard(ctx, system, left.record.Shard, right.record.Shard, false); err != nil {
+		if kverr.KindOf(err) == kverr.Conflict { // their times are apart, say, and to try costs their clients some time
+			n.stayApart[left.record.Shard] = time.Now()
+		}
+		return false, fmt.Errorf("shard %d and shard %d are small, and are to be merged: %w", left.record.Shard, right.record.Shard, err)
+	}
+	return true, nil
+}
