@@ -182,6 +182,7 @@ func (n *Node) facts() metrics.NodeFacts {
 	f.AccessVersion, f.AccessRefused = n.access.Held().GetVersion(), n.access.Refused()
 	next, stuck := n.placer.plan()
 	f.MovesDue, f.MovesStuck, f.MovedBytes = len(next), len(stuck), n.placer.movedBytes.Load()
+	f.BytesDue = n.placer.bytesOf(next)
 	if lacking := n.lacking.Load(); lacking != nil {
 		f.ReplicasMissing = len(*lacking)
 	}

@@ -56,7 +56,8 @@ type controller struct {
 	// taken, several at a time.
 	mu      sync.Mutex
 	view    placement.View
-	looked  bool // at the cluster: there is a plan
+	sizes   map[shardmap.ShardID]uint64 // of loads, which makes a new map for each look
+	looked  bool                        // at the cluster: there is a plan
 	running []underWay
 	waits   string
 	shown   uint64 // views until now
@@ -84,7 +85,7 @@ func (c *controller) reset() {
 func (c *controller) show(v placement.View, waits string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.view, c.waits, c.looked = v, waits, true
+	c.view, c.sizes, c.waits, c.looked = v, c.loads.bytes, waits, true
 	c.shown++
 }
 
@@ -105,6 +106,16 @@ func (c *controller) plan() (next, stuck []placement.Step) {
 		c.next, c.stuck, c.planned = next, stuck, shown
 	}
 	return next, stuck
+}
+
+// bytesOf is about how much data steps have to send.
+func (c *controller) bytesOf(steps []placement.Step) (bytes uint64) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, s := range steps {
+		bytes += c.sizes[s.Shard]
+	}
+	return bytes
 }
 
 func (c *controller) run(steps ...placement.Step) {

@@ -332,6 +332,7 @@ func TestMovesTellHowFarTheyAre(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := nodetest.Start(t, nodetest.Options{Logger: logger(), Shards: 1, Configure: func(i int, cfg *config.Config) {
 			placing(i, cfg)
+			withAdmin(i, cfg)
 			cfg.SnapshotRate = 256 << 10
 		}})
 		client, random := dial(t, c, 0), rng(1)
@@ -351,6 +352,10 @@ func TestMovesTellHowFarTheyAre(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
+		due := func() float64 {
+			series, _ := scrape(t, c, leaderOf(c, shardmap.SystemShard).Index)
+			return series["ringfort_placement_due_bytes"]
+		}
 		sent, most := map[string]uint64{}, uint64(0) // by the node that gets the replica
 		for range 300 {
 			time.Sleep(100 * time.Millisecond)
@@ -363,14 +368,17 @@ func TestMovesTellHowFarTheyAre(t *testing.T) {
 					if total := s.GetTotalBytes(); s.GetSentBytes() < sent[s.GetToNode()] || total < size*9/10 || total > size*2 || s.GetElapsedUs() == 0 {
 						t.Errorf("after %d bytes: %v", sent[s.GetToNode()], s)
 					}
+					if most == 0 && due() < size*9/10 {
+						t.Errorf("%v bytes are due at the beginning of %v", due(), s)
+					}
 					sent[s.GetToNode()] = s.GetSentBytes()
 					most = max(most, s.GetSentBytes())
 				}
 				return err
 			})
 		}
-		if most < size/2 {
-			t.Errorf("the plan showed %d bytes at most", most)
+		if most < size/2 || due() != 0 {
+			t.Errorf("the plan showed %d bytes at most, and %v are still due", most, due())
 		}
 		if err := systemAdmin(t, c, func(a adminv1.AdminClient) error {
 			events, err := a.Events(t.Context(), &adminv1.EventsRequest{})

@@ -29,6 +29,7 @@ type NodeFacts struct {
 	ReplicasMissing int     // those of them that are gone
 	MovesDue        int     // replicas that have to move, if this node decides
 	MovesStuck      int     // those that no node can take
+	BytesDue        uint64  // the data of those that have to move
 	MovedBytes      uint64  // sent for moves that this node has decided
 	CertExpires     float64 // seconds until then; NaN without TLS
 	CertFailures    uint64  // changed files that could not be used
@@ -92,6 +93,8 @@ func addNode(b *catalog, from Sources) {
 		"Differs from ringfort_raft_replicas: replicas are missing or left over.", func(f NodeFacts) float64 { return float64(f.ReplicasWanted) })
 	s.gauge("ringfort_placement_moves_due", "Replicas that have to move to other nodes, by the plan of the node that leads shard 1.",
 		"Does not fall: kvctl cluster plan says what it waits for.", func(f NodeFacts) float64 { return float64(f.MovesDue) })
+	s.gauge("ringfort_placement_due_bytes", "Data of the replicas that have to move, by the sizes that their shards had when last looked at.",
+		"", func(f NodeFacts) float64 { return float64(f.BytesDue) })
 	s.gauge("ringfort_placement_moves_stuck", "Replicas that have to move, and that no node can take.",
 		"Above 0: shards have too few copies. Add a node, or free disk space.", func(f NodeFacts) float64 { return float64(f.MovesStuck) })
 	s.gauge("ringfort_tls_expiry_seconds", "Time until the node's certificate ends, or the last authority that it trusts; none without TLS.",
