@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os/exec"
 	"path/filepath"
+	"strings"
 )
 
 const module = "github.com/ringfort/ringfort/"
@@ -21,6 +22,22 @@ func Build(dir, overlay string, commands ...string) error {
 	}
 	if out, err := exec.Command("go", args...).CombinedOutput(); err != nil {
 		return fmt.Errorf("go build: %w\n%s", err, out)
+	}
+	return nil
+}
+
+// FirstRelease is the commit that level 1 stands for.
+const FirstRelease = "29ead54"
+
+// BuildFirstRelease builds its kvnode from the history, into a directory that is made.
+func BuildFirstRelease(dir string) error {
+	gitDir, err := exec.Command("git", "rev-parse", "--absolute-git-dir").Output()
+	if err != nil {
+		return fmt.Errorf("find the history: %w", err)
+	}
+	script := `mkdir -p "$2/source" && cd "$2/source" && git --git-dir "$1" archive "$0" | tar -x && go build -o ../ ./cmd/kvnode`
+	if out, err := exec.Command("sh", "-c", script, FirstRelease, strings.TrimSpace(string(gitDir)), dir).CombinedOutput(); err != nil {
+		return fmt.Errorf("build %s: %w\n%s", FirstRelease, err, out)
 	}
 	return nil
 }

@@ -4,5 +4,5 @@
 //
 // It takes minutes: make scale-demo runs it, with the records of FILE if one is named. KEEP names a
 // directory for the nodes' files and logs, with a list of the calls that took long: when, how long,
-// which shard, how many attempts.
+// which shard, how many attempts. With UPGRADE=1 the first release forms and fills the cluster.
 package scale

@@ -20,10 +20,11 @@ import (
 )
 
 var (
-	wanted = flag.Bool("scale.run", false, "run it: it takes minutes")
-	file   = flag.String("scale.file", "../../deploy/sample.ndjson", "records that are there from the beginning")
-	part   = flag.String("scale.part", "", "change only the nodes, or only the shards")
-	keep   = flag.String("scale.keep", "", "a new directory in which the nodes' files stay, with a list of the calls that took long")
+	wanted  = flag.Bool("scale.run", false, "run it: it takes minutes")
+	file    = flag.String("scale.file", "../../deploy/sample.ndjson", "records that are there from the beginning")
+	part    = flag.String("scale.part", "", "change only the nodes, or only the shards")
+	upgrade = flag.Bool("scale.upgrade", false, "have the first release form and fill the cluster, and upgrade it under the load")
+	keep    = flag.String("scale.keep", "", "a new directory in which the nodes' files stay, with a list of the calls that took long")
 )
 
 const (
@@ -64,13 +65,35 @@ func (c *cluster) must(args ...string) string {
 	return r.Stdout
 }
 
-func (c *cluster) up(nodes int) {
+// today is so many nodes of today's build.
+func (c *cluster) today(nodes int) local.Config {
+	return local.Config{Nodes: nodes, Binary: filepath.Join(c.bin, "kvnode"), FirstPort: firstPort, NodeFlags: []string{"--repair-after", repairAfter}}
+}
+
+// firstRelease is so many nodes of that build.
+func (c *cluster) firstRelease(nodes int) local.Config {
 	c.t.Helper()
-	_, err := c.Up(c.t.Context(), local.Config{Nodes: nodes, Binary: filepath.Join(c.bin, "kvnode"), FirstPort: firstPort,
-		NodeFlags: []string{"--repair-after", repairAfter}})
-	if err != nil {
+	dir := c.t.TempDir()
+	if err := harness.BuildFirstRelease(dir); err != nil {
 		c.t.Fatal(err)
 	}
+	return local.Config{Nodes: nodes, Binary: filepath.Join(dir, "kvnode"), FirstPort: firstPort}
+}
+
+func (c *cluster) up(cfg local.Config) {
+	c.t.Helper()
+	if _, err := c.Up(c.t.Context(), cfg); err != nil {
+		c.t.Fatal(err)
+	}
+}
+
+// upgrade restarts one node after the other with today's build.
+func (c *cluster) upgrade() {
+	c.t.Helper()
+	if err := c.RollingRestart(c.t.Context(), c.today(0)); err != nil {
+		c.t.Fatal(err)
+	}
+	c.must("cluster", "upgrade", "finish")
 }
 
 // awaitRest waits until nothing has to move any more.
@@ -111,23 +134,27 @@ func (c *cluster) shards() (ids []string) {
 	return ids
 }
 
-// newlyMoved is what was sent of the shards' data to move replicas since the last call.
+// newlyMoved is the replicas that have moved since the last call, and what was sent of their data.
 func (c *cluster) newlyMoved() string {
 	c.t.Helper()
 	var events []struct {
 		Number, Bytes uint64
+		Kind          string
 	}
 	if err := json.Unmarshal([]byte(c.must("cluster", "events", "-o", "json")), &events); err != nil {
 		c.t.Fatal(err)
 	}
-	sum := uint64(0)
+	sum, replicas := uint64(0), 0
 	for _, e := range events {
 		if e.Number > c.counted {
 			c.counted = e.Number
 			sum += e.Bytes
+			if e.Kind == "moved" {
+				replicas++
+			}
 		}
 	}
-	return humanize.IBytes(sum)
+	return fmt.Sprintf("%d replicas, %s", replicas, humanize.IBytes(sum))
 }
 
 // A cluster of three nodes grows to five, gives one away, loses another for good, and splits
@@ -155,7 +182,11 @@ func TestScale(t *testing.T) {
 			t.Error(err)
 		}
 	})
-	c.up(3)
+	if *upgrade {
+		c.up(c.firstRelease(3))
+	} else {
+		c.up(c.today(3))
+	}
 	c.must("import", *file)
 	endpoints, err := c.Endpoints()
 	if err != nil {
@@ -166,6 +197,9 @@ func TestScale(t *testing.T) {
 		began := time.Now()
 		do()
 		t.Logf("%v   %s moved", l.endPhase(name, time.Since(began)), c.newlyMoved())
+	}
+	if *upgrade {
+		step("upgrade", c.upgrade)
 	}
 	step("before", func() { harness.Pause(t.Context(), calm) })
 	if *part != "shards" {
@@ -187,7 +221,7 @@ func TestScale(t *testing.T) {
 
 // changeNodes has the cluster grow, shrink, and heal.
 func changeNodes(t *testing.T, c *cluster, step func(name string, do func())) {
-	step("from 3 nodes to 5", func() { c.up(5); c.awaitRest() })
+	step("from 3 nodes to 5", func() { c.up(c.today(5)); c.awaitRest() })
 	step("drain and remove n1", func() {
 		c.must("node", "drain", "n1")
 		c.must("node", "remove", "n1")
