@@ -143,6 +143,14 @@ func TestWrongShardAppliesNothing(t *testing.T) {
 	}
 }
 
+func TestWrongShardAppliesNoTransaction(t *testing.T) {
+	m, s, key := newMachine(t, testRecord(), defaultLimits), make(store), keyIn(false)
+	res := apply(t, m, s, Entry{ShardTime: 10, Ops: []Op{{Kind: OpTxn, Key: key, Txn: &Txn{Then: []Op{put(string(key), "x", RequestID{})}}}}})
+	if res[0].Verdict != WrongShard || len(s) != 1 { // the applied position
+		t.Errorf("%s, and the store holds\n%s", res[0].Verdict, s.dump())
+	}
+}
+
 func TestSystemShardHashesNothing(t *testing.T) {
 	rec := testRecord()
 	rec.Shard, rec.Arc = shardmap.SystemShard, shardmap.SystemArc
