@@ -305,6 +305,30 @@ func TestALearnerThatIsStuckCostsNoLeadership(t *testing.T) {
 	})
 }
 
+// Nor does one that answers and gets no entries, for which a voter's leader would hand over.
+func TestALearnerWithoutEntriesCostsNoLeadership(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newTestCluster(t, 4)
+		c.createMembers(record(2, wholeRing, 1, 2, 3))
+		g, n := c.leader(2), c.nodes[nodeID(4)]
+		if err := n.store.CreateBlank(t.Context(), g.Record(), 900); err != nil {
+			t.Fatal(err)
+		}
+		c.change(2, MemberChange{Learn: shardmap.Replica{ID: 900, Node: n.id}})
+		c.agree(2)
+		c.lose(func(_, to shardmap.NodeID, m *peerv1.Message) bool { return to == n.id && isLogAppend(m) })
+		term := g.Status().Term
+		mustPut(t, g, "a", "1")
+		time.Sleep(3 * stepDownAfter)
+		if g.store.Counters().StuckFollowers == 0 {
+			t.Error("the watchdog has not seen it")
+		}
+		if st := g.Status(); !st.Ready || st.Term != term {
+			t.Errorf("the leader of term %d is %s in term %d", term, st.State, st.Term)
+		}
+	})
+}
+
 // While a learner is awaited the shard has to go on taking writes.
 func TestWritesGoOnWhileALearnerCatchesUp(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -337,6 +361,27 @@ func TestWritesGoOnWhileALearnerCatchesUp(t *testing.T) {
 		}
 		cancel()
 		<-done
+	})
+}
+
+// What is acknowledged between a learner's snapshot and its promotion is there when it leads.
+func TestALearnerMissesNoWrite(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newTestCluster(t, 4)
+		c.createMembers(record(2, wholeRing, 1, 2, 3))
+		g, n := c.leader(2), c.nodes[nodeID(4)]
+		if err := n.store.CreateBlank(t.Context(), g.Record(), 900); err != nil {
+			t.Fatal(err)
+		}
+		c.change(2, MemberChange{Learn: shardmap.Replica{ID: 900, Node: n.id}})
+		c.await("it has its snapshot", time.Minute, func() bool { return !n.group(2).Blank() })
+		mustPut(t, g, "meanwhile", "1")
+		c.change(2, MemberChange{Promote: 900})
+		if err := g.TransferLeadership(t.Context(), n.id); err != nil {
+			t.Fatal(err)
+		}
+		c.await("it leads", time.Minute, func() bool { return n.group(2).Status().Ready })
+		mustGet(t, n.group(2), "meanwhile", "1")
 	})
 }
 

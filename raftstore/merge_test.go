@@ -164,6 +164,28 @@ func TestTwoShardsAreMerged(t *testing.T) {
 	})
 }
 
+// A node that has not heard of the freeze holds the merge up until it has.
+func TestAMergeWaitsForEveryNode(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newTestCluster(t, 3)
+		c.createHalves()
+		s := state.Merge{Step: state.MergeFreeze, Left: c.leader(2).Record(), Right: c.leader(3).Record()}
+		late := c.cutOffFollower(3)
+		if _, err := c.take(s, time.Minute); err != nil {
+			t.Fatal(err)
+		}
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		if err := late.store.MergeReady(ctx, s); kverr.KindOf(err) != kverr.Unavailable {
+			t.Errorf("a node is ready whose replica is not frozen: %v", err)
+		}
+		c.isolate(late.id, false)
+		if err := late.store.MergeReady(t.Context(), s); err != nil {
+			t.Error(err)
+		}
+	})
+}
+
 // The power fails on one node or on all between any two steps of a merge under writes. Both
 // halves are complete then, in one shard or in two, and nobody is quarantined.
 func TestL2_AMergeIsFinishedAfterACrash(t *testing.T) {

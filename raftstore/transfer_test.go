@@ -35,6 +35,26 @@ func TestTransferLeadership(t *testing.T) {
 	})
 }
 
+// The successor's disk is slow: it has not applied what was acknowledged last, and shows nothing
+// older.
+func TestTransferToASlowDiskLosesNoWrite(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newTestCluster(t, 3)
+		c.create(record(2, wholeRing, 1, 2, 3))
+		g, slow := c.leader(2), c.nodes[nodeID(3)]
+		mustPut(t, g, "a", "1")
+		c.agree(2)
+		slow.apply.Begin()
+		mustPut(t, g, "a", "2")
+		if err := g.TransferLeadership(t.Context(), slow.id); err != nil {
+			t.Fatal(err)
+		}
+		defer time.AfterFunc(time.Second, slow.apply.End).Stop()
+		c.await("it serves", time.Minute, func() bool { return slow.group(2).Status().Ready })
+		mustGet(t, slow.group(2), "a", "2")
+	})
+}
+
 func TestTransferToOneselfOrNobodyDisturbsNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newTestCluster(t, 1)
