@@ -153,6 +153,40 @@ func TestAReplicaLeavesADeadNode(t *testing.T) {
 	})
 }
 
+// A replica that answers leaves when the new one votes. A silent one leaves before: of four voters
+// all three that answer would be needed.
+func TestOnlyASilentReplicaLeavesFirst(t *testing.T) {
+	for silent, want := range map[bool][]string{false: {"learn", "vote", "leave"}, true: {"learn", "leave", "vote"}} {
+		t.Run(fmt.Sprint("silent ", silent), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				var log lockedBuffer
+				c := nodetest.Start(t, nodetest.Options{Logger: slog.New(slog.NewTextHandler(&log, nil)), Nodes: 4, Shards: 1,
+					Configure: func(_ int, c *config.Config) { c.Balance = false }})
+				with, without := holders(c, 2)
+				from := with[slices.IndexFunc(with, func(s *nodetest.Server) bool {
+					return s != leaderOf(c, 2) && s != leaderOf(c, shardmap.SystemShard)
+				})]
+				if silent {
+					from.Crash(100, rng(1))
+					time.Sleep(10 * time.Second)
+				}
+				if _, err := move(t, c, 2, from, without[0]); err != nil {
+					t.Fatal(err)
+				}
+				var steps []string
+				for field := range strings.FieldsSeq(log.String()) {
+					if step, ok := strings.CutPrefix(field, "step="); ok {
+						steps = append(steps, step)
+					}
+				}
+				if !slices.Equal(steps, want) {
+					t.Errorf("the steps were %v, not %v", steps, want)
+				}
+			})
+		})
+	}
+}
+
 // A node that holds nothing can be removed, and does not come back; one that holds replicas
 // cannot.
 func TestANodeIsRemoved(t *testing.T) {
