@@ -92,4 +92,148 @@ var moves = []Mutant{
 		}},
 		Suite: []string{"levels"},
 	},
+	{
+		Name: "foreign-log-runs",
+		Bug:  "A replica starts on the log and the votes of another one of its shard.",
+		Edits: []Edit{{
+			File: "raftstore/boot.go",
+			Old:  "on && member.ID != replica {",
+			New:  "on && member.ID == 0 {",
+		}},
+		Suite: []string{"claims"},
+	},
+	{
+		Name: "created-on-a-foreign-log",
+		Bug:  "A new replica's record is written before anybody has asked whose log is there, and stays beside it.",
+		Edits: []Edit{{
+			File: "raftstore/create.go",
+			Old:  "owner != 0 && owner != uint64(member.ID) {",
+			New:  "owner != 0 && member.ID == 0 {",
+		}},
+		Suite: []string{"claims"},
+	},
+	{
+		Name: "learner-costs-leadership",
+		Bug:  "A leader hands over because of a learner that gets nowhere, and so does each of its successors.",
+		Edits: []Edit{{
+			File: "raftstore/watchdog.go",
+			Old:  "stood >= stepDownAfter && g.votes(id):",
+			New:  "stood >= stepDownAfter:",
+		}},
+		Suite: []string{"learners"},
+	},
+	{
+		Name: "members-never-change",
+		Bug:  "Raft's members change, and the shard's record goes on naming the first ones.",
+		Edits: []Edit{{
+			File: "raftstore/state/machine.go",
+			Old:  "return m.fail(m.changeMembers(w, members))",
+			New:  "return nil",
+		}},
+		Suite: []string{"records"},
+	},
+	{
+		Name: "blank-born-at-ten",
+		Bug:  "A replica that joins a shard begins where the first ones did, and takes its empty state for the shard's.",
+		Edits: []Edit{{
+			File: "raftstore/create.go",
+			Old:  "[]shardmap.Record{rec}, blank)",
+			New:  "[]shardmap.Record{rec}, initial)",
+		}},
+		Suite: []string{"learners"},
+	},
+	{
+		Name: "writes-lost-in-a-move",
+		Bug:  "What is written after the data was copied, and before the new replica votes, never reaches its state (Dgraph 1.1.1).",
+		Edits: []Edit{{
+			File: "raftstore/apply.go",
+			Old:  "\tcase state.IsSplit(l.Data):\n",
+			New:  "\tcase !g.votes(g.self):\n\t\treturn nil\n\tcase state.IsSplit(l.Data):\n",
+		}},
+		Suite: []string{"learners"},
+	},
+	{
+		Name: "two-changes-at-once",
+		Bug:  "A change of members is decided while another is in the log and not applied: a replica is said to be removed, and is a member a moment later.",
+		Edits: []Edit{{
+			File: "raftstore/memberchange.go",
+			Old:  "if !g.membersApplied(now.record) {",
+			New:  "if ctx == nil {",
+		}},
+		Suite: []string{"learners"},
+	},
+	{
+		Name: "late-order-obeyed",
+		Bug:  "A controller that was paused changes other members than those that it has planned on (rule F2).",
+		Edits: []Edit{{
+			File: "raftstore/memberchange.go",
+			Old:  "if c.Epoch != rec.MemberEpoch {",
+			New:  "if rec.MemberEpoch == 0 {",
+		}},
+		Suite: []string{"learners"},
+	},
+	{
+		Name: "silent-voter-kept-too-long",
+		Bug:  "The new replica becomes a fourth voter beside a dead one, so that all three that answer are needed (etcd#6114, #3505).",
+		Edits: []Edit{{
+			File: "node/moves.go",
+			Old:  "(voters > factor || silent && learning):",
+			New:  "voters > factor:",
+		}},
+		Suite: []string{"leaving"},
+	},
+	{
+		Name: "deletion-keeps-epoch",
+		Bug:  "The removal of a node does not raise the map's epoch, so nobody takes the map without it.",
+		Edits: []Edit{{
+			File: "node/registry/entry.go",
+			Old:  "\t\tif !info.GetRemoved() {\n",
+			New:  "\t\tif info.GetRemoved() {\n\t\t\treturn nil\n\t\t} else {\n",
+		}},
+		Suite: []string{"leaving"},
+	},
+	{
+		Name: "removed-node-returns",
+		Bug:  "A node that was removed finds that the map lacks it, and registers again.",
+		Edits: []Edit{{
+			File: "node/peerservice.go",
+			Old:  "\t\tif removed {\n",
+			New:  "\t\tif removed && ctx == nil {\n",
+		}},
+		Suite: []string{"leaving"},
+	},
+	{
+		Name: "removed-replica-stays",
+		Bug:  "A replica that was removed while its node was down runs there for ever (cockroachdb#31570, #31988).",
+		Edits: []Edit{{
+			File: "node/members.go",
+			Old:  "!known || named && member.ID == held.Replica {",
+			New:  "!known || !named || member.ID == held.Replica {",
+		}},
+		Suite: []string{"leaving"},
+	},
+	{
+		Name: "absence-deletes",
+		Bug:  "A node deletes its replica of a shard that the map does not have yet: all nodes do, after a split (rule F3; cockroachdb#31570, #31988).",
+		Edits: []Edit{{
+			File: "node/members.go",
+			Old:  "\t\trec, known := n.maps.Map().Shard(held.Shard)\n",
+			New:  "\t\trec, known := n.maps.Map().Shard(held.Shard)\n\t\tif !known && n.maps.Map() != nil {\n\t\t\tfailed = errors.Join(failed, n.store.Load().Retire(ctx, held.Shard, held.Replica))\n\t\t}\n",
+		}},
+		Suite: []string{"unfinished"},
+	},
+	{
+		Name: "slow-successor-serves",
+		Bug:  "A leadership is handed to a node with a slow disk, which serves what it has applied: acknowledged writes are not there (after CockroachDB's advisory 131639, where it is a lease).",
+		Edits: []Edit{{
+			File: "raftstore/leadership.go",
+			Old:  "for committed := false; !committed; {",
+			New:  "for committed := true; !committed; {",
+		}, {
+			File: "raftstore/readindex.go",
+			Old:  "r.index = g.raft.CommitIndex()",
+			New:  "r.index = g.applied.Load().index",
+		}},
+		Suite: []string{"transfers"},
+	},
 }

@@ -102,4 +102,94 @@ var splits = []Mutant{
 		}},
 		Suite: []string{"kvserver"},
 	},
+	{
+		Name: "claim-checked-at-offer-only",
+		Bug:  "Whether a snapshot's slots are free is asked when it is offered, and its ingest deletes a shard that has come since.",
+		Edits: []Edit{{
+			File: "raftstore/merge.go",
+			Old:  "if err == nil && len(others) > 0 {",
+			New:  "if err == nil && len(others) < 0 {",
+		}},
+		Suite: []string{"claims"},
+	},
+	{
+		Name: "snapshot-ends-a-newer-shard",
+		Bug:  "A snapshot from before a split comes late, and the new shard's replica has to make room for it (cockroachdb#36611, #29080).",
+		Edits: []Edit{{
+			File: "raftstore/merge.go",
+			Old:  "if rec.ArcEpoch >= o.ArcEpoch {",
+			New:  "if rec.ArcEpoch == 0 {",
+		}},
+		Suite: []string{"claims"},
+	},
+	{
+		Name: "created-before-a-late-split",
+		Bug:  "The new shard is created on a node that has the split still before it, which then writes over it (tikv#529).",
+		Edits: []Edit{{
+			File: "raftstore/create.go",
+			Old:  "other.Shard != rec.Shard && other.Arc.Overlaps(rec.Arc)",
+			New:  "s.mu.groups[other.Shard] == nil && other.Shard != rec.Shard && other.Arc.Overlaps(rec.Arc)",
+		}},
+		Suite: []string{"claims"},
+	},
+	{
+		Name: "split-off-without-a-log",
+		Bug:  "A crash in a split leaves the new shard's record without a log, and the next start does not make one (cockroachdb#20629).",
+		Edits: []Edit{{
+			File: "raftstore/boot.go",
+			Old:  " || applied.Index == born {",
+			New:  " {",
+		}},
+		Suite: []string{"claims"},
+	},
+	{
+		Name: "next-split-too-soon",
+		Bug:  "A shard is split again before a majority has what its last split made, and its record forgets that one (rule F5).",
+		Edits: []Edit{{
+			File: "node/splits.go",
+			Old:  "return n.finishSplit(ctx, system, rec, child)",
+			New:  "return rec, child, system.writeRecords(ctx, rec, child)",
+		}},
+		Suite: []string{"unfinished"},
+	},
+	{
+		Name: "repeated-split-cuts-elsewhere",
+		Bug:  "Who repeats a split does not see that it was made, and chooses another slot (yugabyte-db#8148).",
+		Edits: []Edit{{
+			File: "node/splits.go",
+			Old:  "\theld, known := m.Shard(shard)\n",
+			New:  "\theld, known := m.Shard(shard)\n\ton = 0\n",
+		}},
+		Suite: []string{"unfinished"},
+	},
+	{
+		Name: "split-left-unfinished",
+		Bug:  "Who split a shard dies before the map knows, and no successor tells it (yugabyte-db#8148).",
+		Edits: []Edit{{
+			File: "node/controller.go",
+			Old:  " && r.GetArcEpoch() <= rec.ArcEpoch {",
+			New:  " {",
+		}},
+		Suite: []string{"unfinished"},
+	},
+	{
+		Name: "transaction-outlives-a-split",
+		Bug:  "A transaction that was under way in a split is committed by the old shard, whose keys they are no more (yugabyte-db#30555).",
+		Edits: []Edit{{
+			File: "raftstore/state/machine.go",
+			Old:  "if !m.record.Arc.Contains(slot) {",
+			New:  "if !m.record.Arc.Contains(slot) && op.Kind != OpTxn {",
+		}},
+		Suite: []string{"records"},
+	},
+	{
+		Name: "half-a-batch-dropped",
+		Bug:  "Of reads that were routed by an old map, those of keys that a split has given away find nothing, without an error (cockroachdb#153357).",
+		Edits: []Edit{{
+			File: "raftstore/read.go",
+			Old:  "values[i].WrongShard = true",
+			New:  "values[i].Found = false",
+		}},
+		Suite: []string{"claims"},
+	},
 }
