@@ -17,7 +17,7 @@
 // Run looks at the files every reloadInterval. A new set counts from the next handshake on if
 // it can be read, is the same holder's, and is not refused where the old one is accepted.
 // Then, and once a minute, open connections are checked again, and those closed that would be
-// refused now: an authority that is taken away counts within a minute.
+// refused now, or were: an authority that is taken away counts within a minute.
 //
 // # Goroutines and locks
 //

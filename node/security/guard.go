@@ -113,6 +113,9 @@ func (g *Guard) accept(ctx context.Context, conn net.Conn, o portmux.Opening) (n
 	node := o.Node || state.NegotiatedProtocol == peerProtocol
 	holder, err := g.admit(g.set.Load(), state.PeerCertificates, node)
 	check := func(set *certs.Set) error { _, err := g.admit(set, state.PeerCertificates, node); return err }
+	if err != nil { // nothing is ever served on this one, though its certificate may be good later
+		check = func(*certs.Set) error { return err }
+	}
 	return g.track(t, holder, check), node, err
 }
 

@@ -2,6 +2,7 @@ package security
 
 import (
 	"bytes"
+	"crypto/tls"
 	"errors"
 	"io"
 	"net"
@@ -246,3 +247,39 @@ type heard struct {
 }
 
 func (h heard) Read(p []byte) (int, error) { return h.all.Read(p) }
+
+// Somebody shows a certificate of an authority that the node reads a moment later. Every call on that
+// connection is refused, so it has to end: the next one is served.
+func TestWhoCameTooEarlyIsNotRefusedForEver(t *testing.T) {
+	w := newWorld(t)
+	server := w.guard(true, false)
+	store, err := certs.Open(w.dir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := store.NewAuthority(testcert.Always); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := store.Issue(server.Set().Holder, []string{host}, testcert.Always); err != nil {
+		t.Fatal(err)
+	}
+	early := w.guard(true, false).Set().Client(host, peerProtocol)
+	near, far := net.Pipe()
+	defer far.Close()
+	shaken := make(chan error, 1)
+	go func() { shaken <- tls.Client(far, early).Handshake() }()
+	_, _, err = server.accept(t.Context(), near, portmux.Opening{TLS: true})
+	if _, refused := errors.AsType[*portmux.Refusal](err); !refused {
+		t.Fatalf("an authority that is not known yet: %v", err)
+	}
+	if err := <-shaken; err != nil {
+		t.Fatal(err)
+	}
+	if !server.reload() {
+		t.Fatal("the new authority is not noticed")
+	}
+	server.recheck()
+	if err := far.SetDeadline(time.Time{}); !errors.Is(err, io.ErrClosedPipe) {
+		t.Errorf("the connection stays, and stays refused: %v", err)
+	}
+}
