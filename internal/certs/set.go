@@ -97,6 +97,9 @@ func Load(dir string, kind Kind) (*Set, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", files.Cert, err)
 	}
+	if bytes.Count(texts[2], []byte("-----BEGIN "+certBlock+"-")) > bytes.Count(texts[2], []byte("-----END "+certBlock+"-----")) {
+		return nil, fmt.Errorf("%s ends within a certificate: copy it again", files.Authorities)
+	}
 	if s.Holder.Kind != kind {
 		return nil, fmt.Errorf("%s is the certificate of %s, not of a %s: %s", files.Cert, s.Holder, kind, remedy(kind))
 	}

@@ -67,6 +67,9 @@ func (g *Guard) acceptable(old, set *certs.Set) error {
 	if old.Holder != (certs.Identity{}) && set.Holder != old.Holder {
 		return fmt.Errorf("the new certificate is of %s, and this is %s: restart the node if that is right", set.Holder, old.Holder)
 	}
+	if len(old.GossipKeys) > 0 && len(set.GossipKeys) == 0 {
+		return fmt.Errorf("%s is gone: copy it beside the certificate", certs.GossipFile)
+	}
 	if err := g.options.Refused(set); err != nil && g.options.Refused(old) == nil {
 		return err
 	}

@@ -20,6 +20,7 @@ import (
 func TestOnlyBetterFilesAreTakenOver(t *testing.T) {
 	w := newWorld(t)
 	other := testcert.Dir(t, []string{host, "127.0.0.2"}, nil)
+	trustAlso(t, filepath.Join(w.dir, host), other)
 	g := w.guard(true, false)
 	before := g.Set()
 	own := filepath.Join(w.dir, host)
@@ -44,6 +45,7 @@ func TestOnlyBetterFilesAreTakenOver(t *testing.T) {
 	}{
 		{"nothing new", nil},
 		{"half a certificate", map[string][]byte{"node.crt": cert[:len(cert)/2]}},
+		{"half of the second authority", map[string][]byte{"ca.crt": trusted[:len(trusted)*3/4]}},
 		{"no key yet", map[string][]byte{"node.key": nil}},
 		{"another's key", map[string][]byte{"node.key": read(other + "/" + host + "/node.key")}},
 		{"another authority's", map[string][]byte{"ca.crt": read(other + "/ca.crt")}},
@@ -61,6 +63,14 @@ func TestOnlyBetterFilesAreTakenOver(t *testing.T) {
 		write("node.key", key)
 		write("ca.crt", trusted)
 	}
+	gossip := read(own + "/gossip.key")
+	if err := os.Remove(own + "/gossip.key"); err != nil {
+		t.Fatal(err)
+	}
+	if g.reload() {
+		t.Error("no key for gossip yet: taken over")
+	}
+	write("gossip.key", gossip)
 
 	store, err := certs.Open(w.dir)
 	if err != nil {
@@ -71,6 +81,16 @@ func TestOnlyBetterFilesAreTakenOver(t *testing.T) {
 	}
 	if !g.reload() || g.Set().Equal(before) {
 		t.Error("a new certificate is not taken over")
+	}
+}
+
+// trustAlso appends the authority of another directory to those of one.
+func trustAlso(t *testing.T, dir, other string) {
+	t.Helper()
+	first, err1 := os.ReadFile(dir + "/ca.crt")
+	second, err2 := os.ReadFile(other + "/ca.crt")
+	if err := errors.Join(err1, err2, os.WriteFile(dir+"/ca.crt", append(first, second...), 0o600)); err != nil {
+		t.Fatal(err)
 	}
 }
 
