@@ -194,7 +194,13 @@ func newestFirst(ctx context.Context, from Storage) iter.Seq2[*Manifest, error] 
 			return
 		}
 		for _, id := range slices.Backward(ids) {
-			if !yield(Load(ctx, from, id)) {
+			m, err := Load(ctx, from, id)
+			if errors.Is(err, fs.ErrNotExist) { // Prune may have been here
+				if now, e := IDs(ctx, from); e == nil && !slices.Contains(now, id) {
+					continue
+				}
+			}
+			if !yield(m, err) {
 				return
 			}
 		}

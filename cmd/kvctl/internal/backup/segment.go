@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io/fs"
 	"slices"
 	"strings"
 	"time"
@@ -20,6 +21,8 @@ const (
 	segmentTime   = "20060102T150405.000000Z"
 	// loadsAtOnce are under way at a time when all segments are looked at.
 	loadsAtOnce = 32
+	// listTries is how often they are listed while some go before they are read.
+	listTries = 10
 )
 
 // Segment says where changes are that followed a backup, or another segment.
@@ -113,8 +116,17 @@ func loadHistory(ctx context.Context, from Storage, cluster string) (*history, e
 	return h, err
 }
 
-// loadSegments reads those of all clusters, oldest first.
+// loadSegments reads those of all clusters, oldest first. One that has gone since it was listed may have
+// another in its place.
 func loadSegments(ctx context.Context, from Storage) (whole []*Segment, damaged []damagedSegment, err error) {
+	for try := 1; ; try++ {
+		if whole, damaged, err = loadListed(ctx, from); !errors.Is(err, fs.ErrNotExist) || try == listTries {
+			return whole, damaged, err
+		}
+	}
+}
+
+func loadListed(ctx context.Context, from Storage) (whole []*Segment, damaged []damagedSegment, err error) {
 	objects, err := from.List(ctx, segmentPrefix)
 	if err != nil {
 		return nil, nil, err
@@ -128,7 +140,7 @@ func loadSegments(ctx context.Context, from Storage) (whole []*Segment, damaged 
 	all, bad := make([]*Segment, len(ids)), make([]*DamagedError, len(ids))
 	loading, ctx := errgroup.WithContext(ctx)
 	loading.SetLimit(loadsAtOnce)
-	for i, id := range ids {
+	for i, id := range slices.Backward(ids) { // the newest is the first to be replaced
 		loading.Go(func() (err error) {
 			if all[i], err = loadSegment(ctx, from, id); errors.As(err, &bad[i]) {
 				return nil
