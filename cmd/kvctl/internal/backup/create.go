@@ -101,9 +101,10 @@ type creation struct {
 	limit   *rate.Limiter
 	key     age.Recipient // nil for none
 	stored  []Object
-	before  *Manifest        // the cluster's newest; nil if there is none, or it is for another key
-	there   map[string]int64 // packs that need not be written, and their lengths
-	same    map[string]Pack  // of the backup before, by Pack.Of
+	before  *Manifest            // the cluster's newest; nil if there is none, or it is for another key
+	there   map[string]int64     // packs that need not be written, and their lengths
+	old     map[string]time.Time // the others, and when they were written
+	same    map[string]Pack      // of the backup before, by Pack.Of
 	written atomic.Int64
 }
 
@@ -130,10 +131,12 @@ func (c *creation) lookBack(ctx context.Context, cluster string) error {
 		}
 		break
 	}
-	c.there = make(map[string]int64)
+	c.there, c.old = make(map[string]int64), make(map[string]time.Time)
 	for _, o := range c.stored {
 		if named[o.Name] || time.Since(o.Modified) < reusable {
 			c.there[o.Name] = o.Bytes
+		} else {
+			c.old[o.Name] = o.Modified
 		}
 	}
 	return nil
@@ -256,6 +259,16 @@ func (c *creation) has(p *Pack) bool {
 	return found && bytes == p.Bytes
 }
 
+// skippedFrame is an empty frame that zstd passes over. It gives a pack another name.
+const skippedFrame = "\x50\x2a\x4d\x18\x00\x00\x00\x00"
+
+// doomed reports whether a Prune may have decided to remove the object of this name, also one whose clock
+// is hours ahead. It would do so though the object is written again.
+func (c *creation) doomed(p *Pack) bool {
+	modified, found := c.old[p.name()]
+	return found && time.Since(modified) > orphanAge-reusable
+}
+
 // store writes a pack unless it is there.
 func (c *creation) store(ctx context.Context, r *Range, p *packer, z *zstd.Encoder) error {
 	pack, data, err := p.end(z, func(of string) (Pack, bool) {
@@ -264,6 +277,10 @@ func (c *creation) store(ctx context.Context, r *Range, p *packer, z *zstd.Encod
 	})
 	if err != nil {
 		return fmt.Errorf("pack records: %w", err)
+	}
+	for c.doomed(&pack) { // never an encrypted one: its name is new
+		data = append(data, skippedFrame...)
+		pack.SHA256, pack.Bytes = sum(data), int64(len(data))
 	}
 	r.Packs = append(r.Packs, pack)
 	if c.has(&pack) {

@@ -76,6 +76,7 @@ type Pruned struct {
 // Prune removes the backups that need not stay, and then the packs that none names any more. Those that are
 // young may be part of a backup under way. With dry it only says which backups would go.
 func Prune(ctx context.Context, in Storage, keep Keep, dry bool) (*Pruned, error) {
+	began := time.Now() // it knows nothing of backups that are made from now on
 	var all []*Manifest
 	for m, err := range newestFirst(ctx, in) {
 		if err != nil { // nobody knows which packs a damaged one needs
@@ -120,7 +121,7 @@ func Prune(ctx context.Context, in Storage, keep Keep, dry bool) (*Pruned, error
 	}
 	objects, err := in.List(ctx, packPrefix)
 	for _, o := range objects {
-		if named[o.Name] || time.Since(o.Modified) < orphanAge {
+		if named[o.Name] || began.Sub(o.Modified) < orphanAge {
 			continue
 		}
 		if e := in.Delete(ctx, o.Name); e != nil {

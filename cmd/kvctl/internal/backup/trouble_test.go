@@ -2,7 +2,10 @@ package backup
 
 import (
 	"context"
+	"errors"
 	"math/rand/v2"
+	"os"
+	"path/filepath"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -52,4 +55,22 @@ func TestReadingBesideAPrune(t *testing.T) {
 			}
 		}}), m)
 	})
+}
+
+// A prune has found the old packs of a backup that was cut short, and that one is repeated before it removes them.
+func TestAPruneBesideABackupTakesNothingOfIt(t *testing.T) {
+	dir, m := Dir(t.TempDir()), newMemory(2)
+	m.fill(rand.New(rand.NewPCG(1, 2)), 200<<10)
+	short, old := create(t, m, dir), time.Now().Add(-orphanAge-time.Minute)
+	err := dir.Delete(t.Context(), manifestPrefix+short.ID+manifestSuffix)
+	for _, p := range short.packs() {
+		err = errors.Join(err, os.Chtimes(filepath.Join(string(dir), p.name()), old, old))
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	if done, err := Prune(t.Context(), &meanwhile{dir, packPrefix, func() { create(t, m, dir) }}, Keep{}, false); err != nil || done.Bytes == 0 {
+		t.Fatalf("%+v, %v", done, err)
+	}
+	same(t, restore(t, dir), m)
 }
