@@ -90,28 +90,33 @@ func Create(ctx context.Context, cluster Cluster, to Storage, o Options) (*Creat
 	if err := m.write(ctx, to); err != nil {
 		return nil, err
 	}
+	if c.key != nil {
+		c.dropReceipts(ctx)
+	}
 	return &Created{m, c.written.Load()}, nil
 }
 
 // creation is a backup under way.
 type creation struct {
-	cluster Cluster
-	to      Storage
-	options Options
-	limit   *rate.Limiter
-	key     age.Recipient // nil for none
-	stored  []Object
-	before  *Manifest            // the cluster's newest; nil if there is none, or it is for another key
-	there   map[string]int64     // packs that need not be written, and their lengths
-	old     map[string]time.Time // the others, and when they were written
-	same    map[string]Pack      // of the backup before, by Pack.Of
-	written atomic.Int64
+	cluster  Cluster
+	to       Storage
+	options  Options
+	limit    *rate.Limiter
+	key      age.Recipient // nil for none
+	stored   []Object
+	before   *Manifest            // the cluster's newest; nil if there is none, or it is for another key
+	there    map[string]int64     // packs that need not be written, and their lengths
+	old      map[string]time.Time // the others, and when they were written
+	same     map[string]Pack      // of the backup before and of receipts, by Pack.Of
+	receipts string               // how their names begin
+	written  atomic.Int64
 }
 
 // lookBack finds what the storage has already of a cluster. One backup that is damaged keeps nobody from
 // making another. Those of other clusters are of no use: an encrypted pack is known by keys and versions,
 // which may be the same there, with other values.
 func (c *creation) lookBack(ctx context.Context, cluster string) error {
+	c.same, c.receipts = make(map[string]Pack), receiptsOf(cluster, c.options.ToKey)
 	named := make(map[string]bool)
 	for m, err := range newestFirst(ctx, c.to) {
 		if bad := (*DamagedError)(nil); errors.As(err, &bad) {
@@ -124,7 +129,7 @@ func (c *creation) lookBack(ctx context.Context, cluster string) error {
 			continue
 		}
 		if m.ToKey == c.options.ToKey {
-			c.before, c.same = m, make(map[string]Pack)
+			c.before = m
 			for _, p := range m.packs() {
 				named[p.name()], c.same[p.Of] = true, p
 			}
@@ -139,6 +144,7 @@ func (c *creation) lookBack(ctx context.Context, cluster string) error {
 			c.old[o.Name] = o.Modified
 		}
 	}
+	c.readReceipts()
 	return nil
 }
 
@@ -289,6 +295,9 @@ func (c *creation) store(ctx context.Context, r *Range, p *packer, z *zstd.Encod
 	c.written.Add(pack.Bytes)
 	if err := c.to.Put(ctx, pack.name(), data); err != nil {
 		return fmt.Errorf("write %s: %w", pack.name(), err)
+	}
+	if c.key != nil {
+		return c.to.Put(ctx, c.receipt(&pack), nil)
 	}
 	return nil
 }

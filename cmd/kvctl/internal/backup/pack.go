@@ -67,7 +67,8 @@ func (p *packer) end(z *zstd.Encoder, known func(of string) (Pack, bool)) (done 
 		done.Of = hex.EncodeToString(p.of.Sum(nil))
 		if same, found := known(done.Of); found {
 			p.reset()
-			return same, nil, nil
+			done.SHA256, done.Bytes = same.SHA256, same.Bytes
+			return done, nil, nil
 		}
 	}
 	data = z.EncodeAll(p.raw.Bytes(), nil)

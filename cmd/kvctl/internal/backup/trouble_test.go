@@ -9,6 +9,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"filippo.io/age"
 )
 
 // meanwhile is a storage in which something happens right after the first list of a prefix.
@@ -73,4 +75,41 @@ func TestAPruneBesideABackupTakesNothingOfIt(t *testing.T) {
 		t.Fatalf("%+v, %v", done, err)
 	}
 	same(t, restore(t, dir), m)
+}
+
+// What an encrypted backup has written is of use to the next one of the same cluster and key, and to no other.
+func TestAnEncryptedBackupThatWasCutShortGoesOn(t *testing.T) {
+	key, err1 := age.GenerateX25519Identity()
+	other, err2 := age.GenerateX25519Identity()
+	if err := errors.Join(err1, err2); err != nil {
+		t.Fatal(err)
+	}
+	for _, next := range []struct {
+		cluster string
+		key     *age.X25519Identity
+		goesOn  bool
+	}{{"c", key, true}, {"d", key, false}, {"c", other, false}} {
+		storage, m := newObjects(), newMemory(1)
+		m.fill(rand.New(rand.NewPCG(3, 4)), 600<<10)
+		o := Options{packBytes: 32 << 10, ToKey: key.Recipient().String()}
+		if _, err := Create(t.Context(), m, &dying{Storage: storage, left: 6}, o); !errors.Is(err, errKilled) {
+			t.Fatal(err)
+		}
+		m.id, o.ToKey = next.cluster, next.key.Recipient().String()
+		made, err := Create(t.Context(), m, storage, o)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if _, _, stored := made.Totals(); (made.Written < stored) != next.goesOn {
+			t.Errorf("%d of %d bytes were written; it should go on: %v", made.Written, stored, next.goesOn)
+		}
+		if surplus := len(storage.all) - len(made.packs()) - 1; next.goesOn && surplus != 0 {
+			t.Errorf("%d objects are left over", surplus)
+		}
+		got := newMemory(1)
+		if _, err := made.Restore(t.Context(), storage, Keys{next.key}, got, func(int) {}); err != nil {
+			t.Fatal(err)
+		}
+		same(t, got, m)
+	}
 }
