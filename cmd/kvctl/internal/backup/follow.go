@@ -9,6 +9,7 @@ import (
 	"io/fs"
 	"iter"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"filippo.io/age"
@@ -72,7 +73,7 @@ func Follow(ctx context.Context, cluster Cluster, changes Watcher, to Storage, o
 		err := f.watch(work, ctx.Done())
 		switch {
 		case err == nil:
-			return nil
+			return f.awaitBackup(cancel)
 		case errors.Is(err, client.ErrCompacted):
 			f.o.Note("some changes are lost, for no node remembers them any more: a new backup fills the gap")
 			f.at, f.from, f.previous, f.idle, f.based = client.Token{}, client.Token{}, "", nil, false
@@ -88,6 +89,16 @@ func Follow(ctx context.Context, cluster Cluster, changes Watcher, to Storage, o
 	}
 }
 
+// awaitBackup gives the backup under way, if there is one, some time to end.
+func (f *follower) awaitBackup(giveUp func()) error {
+	defer time.AfterFunc(finishWithin, giveUp).Stop()
+	f.backups.Wait()
+	if f.wanted.Load() > 0 {
+		return errors.New("the backup that these changes follow is not made, so they cannot be restored: start this again, or make a backup")
+	}
+	return nil
+}
+
 // follower is a Follow under way. Its fields are those of the goroutine that called it.
 type follower struct {
 	cluster Cluster
@@ -97,8 +108,9 @@ type follower struct {
 	key     age.Recipient // nil for none
 	z       *zstd.Encoder
 	backups sync.WaitGroup
-	making  sync.Mutex // a backup
-	based   bool       // there is a backup that the changes follow, or it is being made
+	making  sync.Mutex   // a backup
+	wanted  atomic.Int32 // backups that are not made yet
+	based   bool         // there is a backup that the changes follow, or it is being made
 
 	from     client.Token // every change up to it is written; zero before the first watch is set up
 	at       client.Token // … or in raw
@@ -263,6 +275,7 @@ func (f *follower) take(ctx context.Context, ch client.Changes) error {
 	f.at = ch.Token
 	if !f.based {
 		f.based = true
+		f.wanted.Add(1)
 		f.backups.Go(func() { f.backUp(ctx) })
 	}
 	if len(ch.Events) == 0 {
@@ -348,6 +361,7 @@ func (f *follower) backUp(ctx context.Context) {
 	for ctx.Err() == nil {
 		made, err := Create(ctx, f.cluster, f.to, f.o.Options)
 		if err == nil {
+			f.wanted.Add(-1)
 			f.o.Note("backup %s is made: the cluster can be restored as it was at any time from now on", made.ID)
 			return
 		}

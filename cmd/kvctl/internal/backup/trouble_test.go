@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"filippo.io/age"
+
+	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 )
 
 // meanwhile is a storage in which something happens right after the first list of a prefix.
@@ -112,4 +114,36 @@ func TestAnEncryptedBackupThatWasCutShortGoesOn(t *testing.T) {
 		}
 		same(t, got, m)
 	}
+}
+
+// hesitant is a cluster that needs some time for a cut.
+type hesitant struct {
+	*live
+	needs time.Duration
+}
+
+func (h hesitant) Cut(ctx context.Context) (*adminv1.CreateCutResponse, error) {
+	select {
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	case <-time.After(h.needs):
+		return h.live.Cut(ctx)
+	}
+}
+
+// Follow is ended while its first backup is being made. Without an error everything can be restored.
+func TestFollowWithoutItsBackupDoesNotEndWell(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := newLive(t)
+		l.write(20)
+		for _, needs := range []time.Duration{8 * time.Second, time.Hour} {
+			storage := newObjects()
+			ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second)
+			err := Follow(ctx, hesitant{l, needs}, l, storage, FollowOptions{ClusterID: "c", Every: time.Second, Now: time.Now, Note: t.Logf})
+			cancel()
+			if restored, well := l.past(storage, nil, Latest), needs < finishWithin; (err == nil) != well || (restored == nil) != well {
+				t.Errorf("a backup of %s: follow ended with %v, a restore with %v", needs, err, restored)
+			}
+		}
+	})
 }
