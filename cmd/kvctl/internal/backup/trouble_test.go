@@ -147,3 +147,59 @@ func TestFollowWithoutItsBackupDoesNotEndWell(t *testing.T) {
 		}
 	})
 }
+
+// writing is a storage with a Put of its own.
+type writing struct {
+	Storage
+	put func(name string, data []byte) error
+}
+
+func (w writing) Put(_ context.Context, name string, data []byte) error { return w.put(name, data) }
+
+// impatient is a cluster that gives its cut up when nobody has read for a minute, as nodes do.
+type impatient struct {
+	*memory
+	idle *time.Timer
+}
+
+func (i impatient) Read(ctx context.Context, cut []byte, of *adminv1.CutShard, after []byte) (*adminv1.ReadCutResponse, error) {
+	if !i.idle.Reset(time.Minute) {
+		return nil, errors.New("the cut is gone")
+	}
+	return i.memory.Read(ctx, cut, of, after)
+}
+
+func TestASlowPlaceCostsNoBackup(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		storage, m := newObjects(), newMemory(1)
+		m.fill(rand.New(rand.NewPCG(1, 2)), 500<<10)
+		slow := writing{storage, func(name string, data []byte) error {
+			time.Sleep(5 * time.Minute)
+			return storage.Put(t.Context(), name, data)
+		}}
+		if _, err := Create(t.Context(), impatient{m, time.AfterFunc(time.Minute, func() {})}, slow, Options{packBytes: 64 << 10}); err != nil {
+			t.Fatal(err)
+		}
+		same(t, restore(t, storage), m)
+	})
+}
+
+func TestAPlaceThatLosesAnObjectGetsNoBackup(t *testing.T) {
+	storage, m, lost := newObjects(), newMemory(1), ""
+	m.fill(rand.New(rand.NewPCG(1, 2)), 200<<10)
+	_, err := Create(t.Context(), m, writing{storage, func(name string, data []byte) error {
+		if lost == "" {
+			lost = name
+			return nil
+		}
+		return storage.Put(t.Context(), name, data)
+	}}, Options{packBytes: 64 << 10})
+	if bad, is := errors.AsType[*DamagedError](err); !is || bad.Object != lost {
+		t.Errorf("%s was lost: %v", lost, err)
+	}
+	if _, err := Find(t.Context(), storage, ""); !errors.Is(err, ErrNone) {
+		t.Errorf("there is a backup: %v", err)
+	}
+	create(t, m, storage)
+	same(t, restore(t, storage), m)
+}
