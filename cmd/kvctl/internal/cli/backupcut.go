@@ -2,6 +2,7 @@ package cli
 
 import (
 	"context"
+	"errors"
 	"sync"
 	"time"
 
@@ -22,6 +23,8 @@ const (
 	mostPage = 32 << 20
 	// readTries is how often a page is asked for; nodes give their part up a minute after the last.
 	readTries = 5
+	// pageTimeout bounds the wait for one.
+	pageTimeout = time.Minute
 )
 
 // cutCluster implements backup.Cluster over the admin service of every node.
@@ -74,8 +77,14 @@ func (c *cutCluster) Read(ctx context.Context, cut []byte, of *adminv1.CutShard,
 		return nil, err
 	}
 	for try := 1; ; try++ {
-		page, err := admin.ReadCut(ctx, &adminv1.ReadCutRequest{Cut: cut, Shard: of.GetShard(), After: after}, grpc.MaxCallRecvMsgSize(mostPage))
-		if err = wire.ErrorFromStatus(err, wire.Unsent); err == nil || !isPassing(err) || try == readTries || ctx.Err() != nil {
+		once, cancel := context.WithTimeout(ctx, pageTimeout)
+		page, err := admin.ReadCut(once, &adminv1.ReadCutRequest{Cut: cut, Shard: of.GetShard(), After: after}, grpc.MaxCallRecvMsgSize(mostPage))
+		cancel()
+		if err = wire.ErrorFromStatus(err, wire.Unsent); errors.Is(err, context.DeadlineExceeded) && ctx.Err() == nil {
+			return nil, &commandError{code: exitUnavailable, hint: "kvctl cluster status shows which nodes are missing; then repeat the command",
+				err: kverr.New(kverr.Unavailable, "the node at %s has not answered for %s", of.GetAddress(), pageTimeout)}
+		}
+		if err == nil || !isPassing(err) || try == readTries || ctx.Err() != nil {
 			return page, err
 		}
 		select {
