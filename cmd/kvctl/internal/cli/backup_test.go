@@ -3,7 +3,9 @@ package cli
 import (
 	"context"
 	"errors"
+	"io/fs"
 	"strings"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -11,7 +13,9 @@ import (
 	"google.golang.org/grpc"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/backup"
 	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/shardmap"
 )
 
 // silentNode takes a call and never answers, as a paused one does.
@@ -32,4 +36,44 @@ func TestABackupGivesUpASilentNode(t *testing.T) {
 			t.Errorf("%v; an hour is over: %v", err, ctx.Err() != nil)
 		}
 	})
+}
+
+// failingPlace takes nothing.
+type failingPlace struct {
+	backup.Storage
+	err error
+}
+
+func (p failingPlace) Put(context.Context, string, []byte) error { return p.err }
+
+// emptyCluster has one shard without keys.
+type emptyCluster struct{}
+
+func (emptyCluster) Cut(context.Context) (*adminv1.CreateCutResponse, error) {
+	return &adminv1.CreateCutResponse{Shards: []*adminv1.CutShard{{Shard: 2, To: shardmap.Slots}}}, nil
+}
+
+func (emptyCluster) Read(context.Context, []byte, *adminv1.CutShard, []byte) (*adminv1.ReadCutResponse, error) {
+	return &adminv1.ReadCutResponse{Done: true}, nil
+}
+
+func (emptyCluster) End([]byte) {}
+
+func TestTroubleOfAPlaceSaysWhatToDo(t *testing.T) {
+	a := &app{}
+	for _, c := range []struct {
+		err  error
+		code int
+		hint string
+	}{
+		{&fs.PathError{Op: "write", Path: "x", Err: syscall.ENOSPC}, exitNoSpace, "make room in there"},
+		{kverr.New(kverr.Unavailable, "the store does not answer"), exitUnavailable, "there can be reached"},
+		{context.DeadlineExceeded, exitTimeout, "there can be reached"},
+	} {
+		place := advising{failingPlace{backup.Dir(t.TempDir()), c.err}, "there"}
+		_, err := backup.Create(t.Context(), emptyCluster{}, place, backup.Options{})
+		if code, hint := exitCode(t.Context(), err), a.hintFor(err); code != c.code || !strings.Contains(hint, c.hint) {
+			t.Errorf("%v: exit code %d, hint %q", err, code, hint)
+		}
+	}
 }

@@ -221,13 +221,13 @@ func (a *app) openBackups(place string) (backup.Storage, error) {
 		if err != nil {
 			return nil, usageErrorf("", "%w", err)
 		}
-		return s, nil
+		return advising{s, place}, nil
 	}
 	dir, err := backup.OpenDir(place)
 	if err != nil {
 		return nil, &commandError{code: exitNotFound, err: fmt.Errorf("no backups: %w", err)}
 	}
-	return dir, nil
+	return advising{dir, place}, nil
 }
 
 // findBackup opens the directory and the backup in it.

@@ -1,0 +1,43 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"syscall"
+
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/backup"
+)
+
+// advising is a place of backups whose errors say what to do, and do not pass for the cluster's.
+type advising struct {
+	backup.Storage
+	place string
+}
+
+// Put implements backup.Storage.
+func (s advising) Put(ctx context.Context, name string, data []byte) error {
+	return s.advise(s.Storage.Put(ctx, name, data))
+}
+
+// Get implements backup.Storage.
+func (s advising) Get(ctx context.Context, name string) ([]byte, error) {
+	data, err := s.Storage.Get(ctx, name)
+	return data, s.advise(err)
+}
+
+// List implements backup.Storage.
+func (s advising) List(ctx context.Context, prefix string) ([]backup.Object, error) {
+	found, err := s.Storage.List(ctx, prefix)
+	return found, s.advise(err)
+}
+
+func (s advising) advise(err error) error {
+	switch code := exitCode(context.Background(), err); {
+	case errors.Is(err, syscall.ENOSPC), errors.Is(err, syscall.EDQUOT):
+		return &commandError{code: exitNoSpace, err: err,
+			hint: "make room in " + s.place + ", as by kvctl backup prune, and repeat the command: it goes on with what is written"}
+	case code == exitUnavailable, code == exitTimeout:
+		return &commandError{code: code, err: err, hint: "look whether " + s.place + " can be reached (AWS_ENDPOINT_URL, AWS_REGION), and repeat the command"}
+	}
+	return err
+}
