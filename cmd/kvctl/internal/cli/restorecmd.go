@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/dustin/go-humanize"
@@ -60,7 +61,7 @@ func (a *app) restore(ctx context.Context, place, id, at, keyFile string) (err e
 	}
 	past, name := &backup.Past{Manifest: m}, m.ID // name is what the cluster has a part of
 	if at != "" {
-		if past, err = findPast(ctx, from, m, moment); err != nil {
+		if past, err = a.pastToRestore(ctx, from, m, moment); err != nil {
 			return err
 		}
 		name = past.ID + "@" + at
@@ -102,6 +103,36 @@ func (a *app) restore(ctx context.Context, place, id, at, keyFile string) (err e
 		Records int64  `json:"records"`
 		Due     int64  `json:"due"`
 	}{past.ID, done.Records, done.Due})
+}
+
+// pastToRestore is what findPast finds, unless the cluster has a part of what was the latest before there was a
+// newer backup. That one, written over it, would leave the keys that were deleted between the two.
+func (a *app) pastToRestore(ctx context.Context, from backup.Storage, m *backup.Manifest, at time.Time) (*backup.Past, error) {
+	past, err := findPast(ctx, from, m, at)
+	if err != nil || at != backup.Latest {
+		return past, err
+	}
+	status, err := a.askStatus(ctx)
+	id, begun := "", false
+	if err == nil {
+		id, begun = strings.CutSuffix(status.Restoring, "@latest")
+	}
+	if !begun || id == past.ID {
+		return past, err
+	}
+	earlier, err := backup.Find(ctx, from, id)
+	if errors.Is(err, backup.ErrNone) || err == nil && earlier.ClusterID != m.ClusterID {
+		return past, nil // the cluster refuses it
+	}
+	if err != nil {
+		return nil, damageOf(err)
+	}
+	past, until, err := backup.Followed(ctx, from, earlier)
+	if err != nil {
+		return nil, damageOf(err)
+	}
+	a.note("going on with backup %s, though there is a newer one, and its changes until %s", id, until.Format(time.RFC3339))
+	return past, nil
 }
 
 // restored are records of which each has its own time.
