@@ -250,7 +250,7 @@ func (a *app) findBackup(ctx context.Context, place, id string) (backup.Storage,
 func damageOf(err error) error {
 	if bad := (*backup.DamagedError)(nil); errors.As(err, &bad) {
 		return &commandError{code: exitUnhealthy, err: fmt.Errorf("the backup is damaged: %w", err),
-			hint: "take another backup (kvctl backup list), and make a new one"}
+			hint: "take another backup (kvctl backup list); remove the damaged packs, which a new backup would use again, and then make one"}
 	}
 	return err
 }
