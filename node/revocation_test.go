@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"path/filepath"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -112,6 +113,36 @@ func TestNothingIsServedToADisabledUser(t *testing.T) {
 			if served.Load() == 0 {
 				t.Errorf("round %d: nothing was served before", round)
 			}
+		}
+	})
+}
+
+// A watch in which nothing happens ends when its token is taken away, and says how to get another.
+func TestAWatchEndsWithItsToken(t *testing.T) {
+	dir := testcert.Dir(t, testHosts, []string{"root"})
+	synctest.Test(t, func(t *testing.T) {
+		c := secureCluster(t, dir, testHosts, nil)
+		table, tokens := cellTable(t)
+		setAccess(t, c, dir, table)
+		user := table.GetUsers()[2]
+		ctx := tokenContext(t.Context(), tokens[user.GetName()])
+		s := newSession(ctx, holder{t: t, dir: dir}.conn(c, leaderOf(c, registry.FirstDataShard).Index, false))
+		changes, ended := make(chan string, 1), make(chan error, 1)
+		go func() { ended <- watchKeys(ctx, s, changes) }()
+		select {
+		case <-changes:
+		case err := <-ended:
+			t.Fatalf("the watch ended early: %v", err)
+		}
+		user.Tokens = nil
+		setAccess(t, c, dir, table)
+		select {
+		case err := <-ended:
+			if err = wire.ErrorFromStatus(err, wire.Unsent); !errors.Is(err, kverr.Denied) || !strings.Contains(err.Error(), "kvctl user token") {
+				t.Errorf("the watch ended with %v", err)
+			}
+		case <-time.After(2 * time.Second):
+			t.Error("the watch goes on")
 		}
 	})
 }
