@@ -273,7 +273,13 @@ const worthwhile = 0.2
 func (p *planner) forBalance() (Step, bool) {
 	t, ok := p.byCount(p.transfers)
 	if !ok {
-		t, _, ok = p.byWeight(p.transfers, worthwhile*float64(p.Factor)/float64(len(p.Nodes)))
+		var back transfer
+		t, back, ok = p.byWeight(p.transfers, worthwhile*float64(p.Factor)/float64(len(p.Nodes)))
+		// The node with fewer gives first: then the two differ by two or more, which is all that
+		// tells the next plan to go on with the exchange.
+		if back.shard != 0 && p.count[t.from] > p.count[t.to] {
+			t = back
+		}
 	}
 	if !ok {
 		return Step{}, false

@@ -113,6 +113,19 @@ func TestPM1_PM2_AnythingComesToRest(t *testing.T) {
 	})
 }
 
+// An exchange between a node with two replicas and one with one is finished, and not begun again and
+// again from either side.
+func TestPM1_HalfAnExchangeIsNotTakenBack(t *testing.T) {
+	v := formed(t, 3, 3, slices.Repeat([]string{"a"}, 5))
+	for i := range v.Records {
+		v.Records[i].Replicas = v.Records[i].Replicas[1:]
+	}
+	v.Weight = map[shardmap.ShardID]float64{1: 5.0 / 60, 2: 5.0 / 60, 3: 50.0 / 60}
+	if steps, _ := All(v); len(steps) > 9 {
+		t.Errorf("%d steps for 9 replicas, at last %v", len(steps), steps[len(steps)-2:])
+	}
+}
+
 // drawWeights is some shards with most of the data, or none.
 func drawWeights(t *rapid.T, records []shardmap.Record) map[shardmap.ShardID]float64 {
 	weights, sum := make(map[shardmap.ShardID]float64), 0.0
