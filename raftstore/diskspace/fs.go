@@ -78,7 +78,15 @@ func (fs guardedFS) ReuseForWrite(oldname, newname string, category vfs.DiskWrit
 		}
 		return fs.Create(newname, category)
 	}
-	return fs.wrap(newname, other)(fs.FS.ReuseForWrite(oldname, newname, category))
+	old, err := fs.FS.Stat(oldname)
+	if err != nil {
+		return nil, err
+	}
+	f, err := fs.FS.ReuseForWrite(oldname, newname, category)
+	if err != nil {
+		return nil, err
+	}
+	return &guardedFile{File: f, guard: fs.guard, name: newname, ahead: ahead{zeroed: old.Size()}}, nil
 }
 
 // OpenReadWrite implements vfs.FS.
@@ -133,6 +141,9 @@ func (f *guardedFile) Write(p []byte) (int, error) {
 		return 0, f.guard.noRoom("write", f.name)
 	}
 	f.takeAhead(len(p))
+	if err := f.zeroAhead(len(p)); err != nil {
+		return 0, err
+	}
 	if f.kind == other {
 		f.unsynced.add(p) // before the write, after which p may be another's
 	}
@@ -244,53 +255,6 @@ func (g *Guard) noRoom(op, name string) error {
 	return &os.PathError{Op: op, Path: name, Err: syscall.ENOSPC}
 }
 
-// Pebble asks for room for each write-ahead log when its first bytes are written:
-// 110 % of a full memtable, although the memtables of a young database are far
-// smaller and most logs end long before. A log that is synced after each write is
-// faster where its blocks are there already, but a few writes' worth of them will
-// do. So what was asked for is taken in steps, ahead of the writes, that grow with
-// the file: it takes at most twice what is in it, and a step more.
-const (
-	firstStep   = 256 << 10
-	largestStep = 8 * mib
-)
-
-// ahead is the room that was asked for a file and that it has. Only its writer uses it.
-type ahead struct {
-	wanted  int64 // up to where the file will be written, as its writer believes
-	taken   int64 // up to where blocks were asked for
-	written int64
-}
-
-// step is what to ask for before n bytes are written, nothing if there is room.
-func (a *ahead) step(n int) (offset, length int64) {
-	end := a.written + int64(n)
-	if end <= a.taken || a.taken >= a.wanted {
-		return 0, 0
-	}
-	to := min(end+min(max(a.written, firstStep), largestStep), a.wanted)
-	offset, a.taken = a.taken, max(to, end)
-	return offset, a.taken - offset
-}
-
-// Preallocate implements vfs.File: Write keeps the promise.
-func (f *guardedFile) Preallocate(offset, length int64) error {
-	f.ahead.wanted = max(f.ahead.wanted, offset+length)
-	return nil
-}
-
-// takeAhead asks for the blocks of the next writes. It may fail: the writes that follow
-// can succeed all the same. While space is low it does nothing.
-func (f *guardedFile) takeAhead(n int) {
-	offset, length := f.ahead.step(n)
-	if length == 0 || f.guard.Level() > OK || !f.guard.Room(uint64(length)) {
-		return
-	}
-	if f.File.Preallocate(offset, length) == nil {
-		f.guard.wrote(int(length))
-	}
-}
-
 // Some file systems find out that the disk is full when they write back what they took
 // long ago: at a sync. It must not just be repeated. The kernel may have dropped what it
 // could not write, and would call the next sync a success. So a log or a manifest keeps
@@ -305,7 +269,8 @@ const mostUnsynced = 8 * mib
 type unsynced struct {
 	from int64 // in the file, where data belongs
 	data []byte
-	more bool // was written than data
+	more bool  // was written than data
+	last int64 // bytes that the last sync was for
 }
 
 func (u *unsynced) add(p []byte) {
@@ -316,7 +281,7 @@ func (u *unsynced) add(p []byte) {
 	u.data = append(u.data, p...)
 }
 
-func (u *unsynced) synced(end int64) { *u = unsynced{from: end, data: u.data[:0]} }
+func (u *unsynced) synced(end int64) { *u = unsynced{from: end, data: u.data[:0], last: end - u.from} }
 
 // Sync implements vfs.File.
 func (f *guardedFile) Sync() error { return f.sync(f.File.Sync) }
