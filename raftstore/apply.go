@@ -161,6 +161,11 @@ func (g *Group) tell(e *batchEffects) {
 	// Before anybody can know that it is applied: a watch that begins after what is
 	// applied begins after what it has.
 	g.changes.Load().Append(e.changed, g.machine.LastVersion())
+	if e.split || e.merge {
+		g.rows.Reset(g.appliedIndex())
+	} else {
+		g.rows.Advance(g.appliedIndex(), e.changed)
+	}
 	g.publish()
 	switch {
 	case e.split:
@@ -180,15 +185,20 @@ func (g *Group) tell(e *batchEffects) {
 	}
 }
 
+// appliedIndex is for the apply loop; others go by what it publishes.
+func (g *Group) appliedIndex() uint64 {
+	index, _ := g.machine.Applied()
+	return index
+}
+
 // publish shows what has been applied to those outside the apply loop.
 func (g *Group) publish() {
-	index, _ := g.machine.Applied()
 	_, configuration := g.machine.Configuration()
 	if before := g.applied.Load(); before == nil || before.shardTime != g.machine.ShardTime() { // other entries have none
 		g.noteShardTime(g.machine.ShardTime())
 	}
 	g.applied.Store(&appliedState{
-		index: index, version: g.machine.LastVersion(), shardTime: g.machine.ShardTime(), record: g.machine.Record(), lineage: g.machine.Lineage(),
+		index: g.appliedIndex(), version: g.machine.LastVersion(), shardTime: g.machine.ShardTime(), record: g.machine.Record(), lineage: g.machine.Lineage(),
 		requests: g.machine.Requests(), configuration: configuration,
 	})
 }

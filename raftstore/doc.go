@@ -28,7 +28,8 @@
 // Get has a Read wait for a ReadIndex round of the node (package readindex). The round
 // proves that no later leader had been elected when it began; the read then waits until
 // the commit index noted at that moment is applied and is answered from one Pebble view,
-// together with the record that says whether the key is still the shard's.
+// together with the record that says whether the key is still the shard's. Where package
+// rowcache has all its keys at the applied index, it is answered from there at once.
 //
 // That is a linearizable read of the leader. A session read is answered as soon as
 // its version is applied here, and like a linearizable one when that takes longer than

@@ -12,6 +12,7 @@ import (
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/raftstore/changes"
 	"github.com/ringfort/ringfort/raftstore/logstore"
+	"github.com/ringfort/ringfort/raftstore/rowcache"
 	"github.com/ringfort/ringfort/raftstore/state"
 	"github.com/ringfort/ringfort/raftstore/statedb"
 	"github.com/ringfort/ringfort/raftstore/transport"
@@ -62,6 +63,7 @@ type Group struct {
 	// the same after that; a snapshot loses the keys even later.
 	excisions atomic.Uint64
 	served    servedKeys
+	rows      *rowcache.Shard
 
 	lag applyLag
 	// noSpaceMajority tells a leader that so many followers have no disk space that
@@ -126,6 +128,8 @@ func (s *Store) openWith(rec shardmap.Record, replica shardmap.ReplicaID, known 
 	g.proposals = newProposalTable(g.releaseProposal)
 	g.lag.stall = newStallState(s.opts.DiskStallTimeout)
 	g.leaderless.Store(int64(s.opts.Clock.Mono()) + 1)
+	g.rows = s.rows.NewShard()
+	g.rows.Reset(g.appliedIndex())
 	g.publish()
 	if err := g.noteBegun(rec.Arc.From); err != nil {
 		return nil, err

@@ -181,6 +181,9 @@ func setDefault[T comparable](field *T, value T) {
 	}
 }
 
+// rowCacheShare is how many times smaller than CacheBytes the row cache is, which comes on top.
+const rowCacheShare = 4
+
 // blockCacheBytes is the size of the state database's block cache. Pebble takes memtables
 // out of it, so it has room for those that there may be before puts are refused.
 func (o Options) blockCacheBytes() int64 {

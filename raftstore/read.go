@@ -1,6 +1,7 @@
 package raftstore
 
 import (
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -194,9 +195,57 @@ func (g *Group) reached() []*readCall {
 	return g.reads.reached(v.index, v.version)
 }
 
+// run has reads answered by what is applied now, or later. It does not block.
 func (g *Group) run(calls []*readCall) {
-	if len(calls) > 0 {
+	if calls = slices.DeleteFunc(calls, g.answerCached); len(calls) > 0 {
 		g.store.readers.submit(readTask{g, calls})
+	}
+}
+
+// answerCached answers a read at once if the row cache has all of its keys. The cache has none
+// outside the arc of its index (R2).
+func (g *Group) answerCached(c *readCall) (answered bool) {
+	applied := g.applied.Load()
+	if applied.lineage.Frozen() || g.excisions.Load()%2 == 1 || g.store.dead.Load() || !c.move(phaseWaiting, phaseBusy) {
+		return false
+	}
+	values := g.cached(applied.index, c.Read)
+	if values == nil {
+		c.move(phaseBusy, phaseWaiting)
+		err := g.reads.closedBy() // it may have been passed over while it was busy
+		if err != nil {
+			g.drop(c, err)
+		}
+		return err != nil
+	}
+	g.reads.remove(c)
+	g.answer(c, values, applied.record, applied.index, applied.version)
+	return true
+}
+
+// cached is the values of a read at an index, or nil.
+func (g *Group) cached(index uint64, r *replica.Read) (values []replica.Value) {
+	bytes := 0
+	for i, key := range r.Keys {
+		v, known := g.rows.Get(index, key)
+		if bytes += len(v.Data); !known || r.MaxBytes > 0 && bytes > r.MaxBytes {
+			return nil
+		}
+		if i == 0 {
+			values = make([]replica.Value, len(r.Keys))
+		}
+		values[i] = replica.Value{Found: true, Version: v.Version, Data: v.Data}
+	}
+	return values
+}
+
+// answer completes a busy read with values of the shard as it was at an index.
+func (g *Group) answer(c *readCall, values []replica.Value, rec shardmap.Record, index, version uint64) {
+	c.Served, c.Record, c.Age = c.served(), rec, c.ageIn(g, index)
+	g.store.counters.reads[c.Served].Add(uint64(len(c.Keys)))
+	g.served.add(g.shard, len(c.Keys), func(i int) []byte { return c.Keys[i] })
+	if c.move(phaseBusy, phaseAnswered) {
+		c.Done(values, version, nil)
 	}
 }
 
@@ -249,12 +298,7 @@ func (g *Group) execute(calls []*readCall) {
 			c.refuse(phaseBusy, err)
 			continue
 		}
-		c.Served, c.Record, c.Age = c.served(), l.record, c.ageIn(g, l.applied.Index)
-		g.store.counters.reads[c.Served].Add(uint64(len(c.Keys)))
-		g.served.add(g.shard, len(c.Keys), func(i int) []byte { return c.Keys[i] })
-		if c.move(phaseBusy, phaseAnswered) {
-			c.Done(values, l.applied.LastVersion, nil)
-		}
+		g.answer(c, values, l.record, l.applied.Index, l.applied.LastVersion)
 	}
 	g.reads.remove(answered...)
 }
@@ -338,7 +382,7 @@ func (g *Group) openLookup() (*lookup, error) {
 func (l *lookup) close() { _ = l.view.Close() }
 
 func (l *lookup) read(keys [][]byte, maxBytes int) ([]replica.Value, error) {
-	g, bytes := l.group, 0
+	bytes := 0
 	values := make([]replica.Value, len(keys))
 	l.due = nil
 	for i, k := range keys {
@@ -347,18 +391,12 @@ func (l *lookup) read(keys [][]byte, maxBytes int) ([]replica.Value, error) {
 			values[i].WrongShard = true
 			continue
 		}
-		l.buf = state.DataKey(l.buf[:0], slot, k)
-		raw, found, err := l.view.Get(l.buf)
+		val, found, err := l.get(slot, k)
 		if err != nil {
-			g.store.readFailed(err)
-			return nil, kverr.New(kverr.Internal, "shard %d: read: %w", g.shard, err)
+			return nil, err
 		}
 		if !found {
 			continue
-		}
-		val, err := state.DecodeValue(raw)
-		if err != nil {
-			return nil, kverr.New(kverr.Internal, "shard %d: stored value: %w", g.shard, err)
 		}
 		if l.now != 0 && val.Due(l.now) {
 			l.due = append(l.due, state.Op{Kind: state.OpSweep, Key: k, Deadline: val.Expires})
@@ -370,4 +408,26 @@ func (l *lookup) read(keys [][]byte, maxBytes int) ([]replica.Value, error) {
 		bytes += len(values[i].Data)
 	}
 	return values, nil
+}
+
+// get reads one key, through the row cache.
+func (l *lookup) get(slot shardmap.Slot, key []byte) (val state.Value, found bool, err error) {
+	g := l.group
+	if val, found = g.rows.Get(l.applied.Index, key); found {
+		return val, true, nil
+	}
+	l.buf = state.DataKey(l.buf[:0], slot, key)
+	raw, found, err := l.view.Get(l.buf)
+	if err != nil {
+		g.store.readFailed(err)
+		return val, false, kverr.New(kverr.Internal, "shard %d: read: %w", g.shard, err)
+	}
+	if !found {
+		return val, false, nil
+	}
+	if val, err = state.DecodeValue(raw); err != nil {
+		return val, false, kverr.New(kverr.Internal, "shard %d: stored value: %w", g.shard, err)
+	}
+	g.rows.Add(l.applied.Index, key, val)
+	return val, true, nil
 }

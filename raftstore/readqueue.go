@@ -279,6 +279,13 @@ func (b *readBacklog) close(err error) {
 	b.refuse(err, func(*readCall) bool { return true })
 }
 
+// closedBy is what close was called with; nil before.
+func (b *readBacklog) closedBy() error {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.mu.closed
+}
+
 // readTask is confirmed reads of one group.
 type readTask struct {
 	group *Group

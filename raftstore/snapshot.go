@@ -237,6 +237,7 @@ func (g *Group) reload(d snapshot.Descriptor) error {
 		fresh.Slots = arc
 		g.changes.Swap(fresh).End(kverr.New(kverr.WrongShard, "shard %d has other slots now, %s", g.shard, arc))
 	}
+	g.rows.Reset(g.appliedIndex())
 	g.publish()
 	// L6: entries of ours may be among what the snapshot jumped over.
 	g.proposals.abandon()

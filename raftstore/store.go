@@ -21,6 +21,7 @@ import (
 	"github.com/ringfort/ringfort/raftstore/logstore"
 	"github.com/ringfort/ringfort/raftstore/readindex"
 	"github.com/ringfort/ringfort/raftstore/replica"
+	"github.com/ringfort/ringfort/raftstore/rowcache"
 	"github.com/ringfort/ringfort/raftstore/snapshot"
 	"github.com/ringfort/ringfort/raftstore/statedb"
 	"github.com/ringfort/ringfort/shardmap"
@@ -47,6 +48,7 @@ type Store struct {
 
 	rounds        *readindex.Rounds
 	readers       *readPool
+	rows          *rowcache.Cache
 	views         *views
 	cuts          *cuts
 	indexClient   *readIndexClient
@@ -129,6 +131,7 @@ func Open(o Options) (*Store, error) {
 	s.verifier = newVerifier(s)
 	s.cuts = newCuts(s)
 	s.rounds = readindex.New(o.Network.Confirm, o.Clock)
+	s.rows = rowcache.New(o.CacheBytes / rowCacheShare)
 	s.readers = newReadPool(o.ReadWorkers)
 	s.views, s.indexClient = newViews(o.MaxViews, s.waitBegun), newReadIndexClient(s)
 	for _, loop := range []func(){s.sweep, s.flusher.run, s.inspector.run, s.expirer.run, s.runSuccession} {

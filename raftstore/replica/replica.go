@@ -102,7 +102,7 @@ type Read struct {
 	Deadline time.Time
 	// Done is called exactly once, with one value per key from a single view, or
 	// with an error as in Write (never OutcomeUnknown). It must not block. Data
-	// is the caller's to keep.
+	// is the caller's to keep, and not to change.
 	Done func(values []Value, shardVersion uint64, err error)
 	// Served, Record and Age are set before Done is called without an error.
 	Served ServedBy

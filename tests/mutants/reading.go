@@ -82,4 +82,34 @@ var reading = []Mutant{
 		}},
 		Suite: []string{"rules"},
 	},
+	{
+		Name: "row-of-an-old-view",
+		Bug:  "A slow reader puts into the row cache what a write has replaced meanwhile.",
+		Edits: []Edit{{
+			File: "raftstore/rowcache/cache.go",
+			Old:  "index != s.index || !fits",
+			New:  "index > s.index || !fits",
+		}},
+		Suite: []string{"rowcache"},
+	},
+	{
+		Name: "rows-outlive-a-split",
+		Bug:  "A shard answers from the row cache for keys that it has given away.",
+		Edits: []Edit{{
+			File: "raftstore/apply.go",
+			Old:  "if e.split || e.merge {",
+			New:  "if e.merge {",
+		}},
+		Suite: []string{"rows"},
+	},
+	{
+		Name: "rows-outlive-a-snapshot",
+		Bug:  "A replica answers from the row cache what a snapshot has replaced.",
+		Edits: []Edit{{
+			File: "raftstore/snapshot.go",
+			Old:  "g.rows.Reset(g.appliedIndex())",
+			New:  "g.rows.Advance(g.appliedIndex(), nil)",
+		}},
+		Suite: []string{"rows"},
+	},
 }
