@@ -130,6 +130,11 @@ func (n *Node) move(ctx context.Context, system systemShard, shard shardmap.Shar
 		if step == nil {
 			break
 		}
+		if step.Remove != 0 {
+			if err := n.awaitChild(ctx, rec); err != nil {
+				return done, err
+			}
+		}
 		if step.Learn != nil {
 			if step.Learn.Id, err = n.prepareLearner(ctx, system, rec, to); err != nil {
 				return done, fmt.Errorf("%w: %w", errTarget, err)

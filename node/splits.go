@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"google.golang.org/grpc"
@@ -109,6 +110,31 @@ func (n *Node) finishSplit(ctx context.Context, system systemShard, rec, child s
 		err = system.writeRecords(ctx, rec, child)
 	}
 	return rec, child, err
+}
+
+// awaitChild comes before a replica is removed: its log may have a split that it has not applied, and
+// be one of two copies of the new shard until that is led (F5). Where the two have parted
+// since, it was led, and its later troubles hold up no other.
+func (n *Node) awaitChild(ctx context.Context, rec shardmap.Record) error {
+	if rec.ArcEpoch == 1 {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
+	defer cancel()
+	_, child, err := n.askSplit(ctx, rec, nil)
+	if err != nil || child.ArcEpoch != rec.ArcEpoch { // it may have been merged since
+		return err
+	}
+	if told, known := n.maps.Map().Shard(child.Shard); known {
+		child = told
+	}
+	if child.MemberEpoch > 1 || slices.ContainsFunc(child.Replicas, func(r shardmap.Replica) bool { return !holdsAny(rec, r.Node) }) {
+		return nil
+	}
+	if _, _, err := n.changeMembers(ctx, child, &peerv1.ChangeMembersRequest{}); err != nil {
+		return fmt.Errorf("shard %d keeps its replicas until shard %d, which was split off it, has a leader: %w", rec.Shard, child.Shard, err)
+	}
+	return nil
 }
 
 // tellMap brings a shard's record into the map. If the shard was split, and who did that came

@@ -45,6 +45,28 @@ func TestF5_TheNextSplitWaitsForTheNewShard(t *testing.T) {
 	})
 }
 
+// Nor does a replica leave before that: it may have the new shard's data in its log only.
+func TestF5_AMoveWaitsForTheNewShard(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, elect := withUnledSplit(t)
+		if _, err := split(t, c, &adminv1.SplitShardRequest{Shard: 2}); err == nil {
+			t.Fatal("the split has ended without a leader")
+		}
+		from, to := c.Servers[(leaderOf(c, 2).Index+1)%3], c.Add()
+		to.Configure(seeds(c.Servers[0]))
+		if err := to.Start(); err != nil {
+			t.Fatal(err)
+		}
+		await(t, "the map has the new node", func() bool { return len(leaderOf(c, 1).Node().Map().Nodes()) == 4 })
+		err := tryMove(t, c, from, to, 20*time.Second)
+		if with, _ := holders(c, 2); err == nil || len(with) != 4 {
+			t.Fatalf("shard 3 has never been led, and shard 2 is on %d nodes: %v", len(with), err)
+		}
+		elect()
+		await(t, "the move is finished once it is led", func() bool { with, _ := holders(c, 2); return len(with) == 3 })
+	})
+}
+
 // F3: a new map comes that does not have the new shard yet. Its replicas stay.
 func TestF3_AShardThatTheMapLacksStays(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -192,4 +192,14 @@ var splits = []Mutant{
 		}},
 		Suite: []string{"claims"},
 	},
+	{
+		Name: "moved-before-the-child-is-led",
+		Bug:  "A replica is removed whose log has a split that it has not applied, and with it one of the two copies of the new shard.",
+		Edits: []Edit{{
+			File: "node/splits.go",
+			Old:  "if child.MemberEpoch > 1 ||",
+			New:  "if child.MemberEpoch > 0 ||",
+		}},
+		Suite: []string{"unfinished"},
+	},
 }
