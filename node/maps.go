@@ -132,12 +132,26 @@ func (n *Node) fetchMaps(ctx context.Context) {
 		if cluster == "" {
 			continue
 		}
-		id, ok := n.mapSource(cluster)
+		source, ok := n.mapSource(cluster)
 		if !ok {
 			continue
 		}
-		if err := n.fetchMap(ctx, id); err != nil {
-			n.log.Debug("asking for the map", "node", id.Short(), "error", err)
+		if err := n.fetchMap(ctx, source.id); err != nil {
+			n.log.Debug("asking for the map", "node", source.id.Short(), "error", err)
+		}
+		if n.maps.Map().Epoch() < source.epoch {
+			n.fetchFromSystemShard(ctx, source.id)
+		}
+	}
+}
+
+// fetchFromSystemShard asks the nodes that have the system shard, until one answers. It is for when
+// a claim was not borne out: claims only rise, so a false one is picked again and again.
+func (n *Node) fetchFromSystemShard(ctx context.Context, asked shardmap.NodeID) {
+	system, _ := n.maps.Map().Shard(shardmap.SystemShard)
+	for _, i := range rand.Perm(len(system.Replicas)) {
+		if id := system.Replicas[i].Node; id != n.self.ID && id != asked && n.fetchMap(ctx, id) == nil {
+			return
 		}
 	}
 }
@@ -156,34 +170,40 @@ func (n *Node) fetchMap(ctx context.Context, id shardmap.NodeID) error {
 	return nil
 }
 
+// mapClaim is a node, and the epoch that gossip says it has; 0 if it says none.
+type mapClaim struct {
+	id    shardmap.NodeID
+	epoch uint64
+}
+
 // mapSource picks the node to ask: one that shows a higher epoch than ours, else any
 // member of the cluster. It picks at random, so that an unreachable node does not keep
 // us from the others.
-func (n *Node) mapSource(cluster string) (shardmap.NodeID, bool) {
-	var newer, others []shardmap.NodeID
+func (n *Node) mapSource(cluster string) (mapClaim, bool) {
+	var newer, others []mapClaim
 	held := n.maps.Map()
 	for _, m := range n.gossip.Members() {
 		switch {
 		case m.ID == n.self.ID || m.Cluster != cluster:
 		case m.Epoch > held.Epoch():
-			newer = append(newer, m.ID)
+			newer = append(newer, mapClaim{m.ID, m.Epoch})
 		default:
-			others = append(others, m.ID)
+			others = append(others, mapClaim{m.ID, m.Epoch})
 		}
 	}
 	if len(newer) == 0 && len(others) == 0 {
 		for _, node := range held.Nodes() {
 			if node.ID != n.self.ID {
-				others = append(others, node.ID)
+				others = append(others, mapClaim{id: node.ID})
 			}
 		}
 	}
-	for _, from := range [][]shardmap.NodeID{newer, others} {
+	for _, from := range [][]mapClaim{newer, others} {
 		if len(from) > 0 {
 			return from[rand.N(len(from))], true
 		}
 	}
-	return "", false
+	return mapClaim{}, false
 }
 
 // publishMaps passes every new map on: to clients, gossip, the address table, the links

@@ -20,6 +20,7 @@ type hub struct {
 	mu      sync.Mutex
 	members map[int]*member
 	silent  bool
+	forged  []gossip.Member
 }
 
 func newHub(n *Network) *hub {
@@ -86,7 +87,7 @@ var _ node.Gossip = (*member)(nil)
 func (m *member) Members() []gossip.Member {
 	m.hub.mu.Lock()
 	defer m.hub.mu.Unlock()
-	var seen []gossip.Member
+	seen := slices.Clone(m.hub.forged)
 	for _, other := range m.hub.members {
 		foreign := m.info.Cluster != "" && other.info.Cluster != "" && m.info.Cluster != other.info.Cluster
 		heard := other == m || (!m.hub.silent && m.hub.network.open(m.index, other.index))
@@ -139,6 +140,14 @@ func (m *member) Close() error {
 func (c *Cluster) SilenceGossip(silent bool) {
 	c.hub.mu.Lock()
 	c.hub.silent = silent
+	c.hub.mu.Unlock()
+	c.hub.touch()
+}
+
+// ForgeGossip makes every node see a member that there is not, also while gossip is silent.
+func (c *Cluster) ForgeGossip(m gossip.Member) {
+	c.hub.mu.Lock()
+	c.hub.forged = append(c.hub.forged, m)
 	c.hub.mu.Unlock()
 	c.hub.touch()
 }

@@ -23,6 +23,16 @@ var identities = []Mutant{
 		Suite: []string{"certificates"},
 	},
 	{
+		Name: "ask-only-who-claims-more",
+		Bug:  "Only nodes that claim a newer map in gossip are asked for one, so a false claim holds new maps back.",
+		Edits: []Edit{{
+			File: "node/maps.go",
+			Old:  "if n.maps.Map().Epoch() < source.epoch {",
+			New:  "if false {",
+		}},
+		Suite: []string{"maps"},
+	},
+	{
 		Name: "first-leaf-only",
 		Bug:  "A transaction is allowed if its first operation is, so whoever may read a key writes all others behind it.",
 		Edits: []Edit{{
