@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"filippo.io/age"
 	"github.com/rogpeppe/go-internal/testscript"
 	"golang.org/x/sys/unix"
 )
@@ -29,7 +30,7 @@ func TestScripts(t *testing.T) {
 		// The package's own directory would be left behind when -run chooses some.
 		WorkdirRoot: t.TempDir(),
 		Cmds: map[string]func(*testscript.TestScript, bool, []string){
-			"exits": exits, "until": until, "await": await,
+			"exits": exits, "until": until, "await": await, "age-keygen": ageKeygen,
 		},
 		Condition: func(name string) (bool, error) {
 			if name != "secure" {
@@ -148,4 +149,11 @@ func exitCode(ts *testscript.TestScript, program []string) int {
 		ts.Fatalf("%v", err)
 	}
 	return exit.ExitCode()
+}
+
+// ageKeygen writes a new private key for backups into a file.
+func ageKeygen(ts *testscript.TestScript, _ bool, args []string) {
+	key, err := age.GenerateX25519Identity()
+	ts.Check(err)
+	ts.Check(os.WriteFile(ts.MkAbs(args[0]), []byte(key.String()+"\n"), 0o600))
 }

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"os"
+	"slices"
 
 	"filippo.io/age"
 )
@@ -37,4 +38,12 @@ func encrypt(data []byte, to age.Recipient) ([]byte, error) {
 		err = w.Close()
 	}
 	return out.Bytes(), err
+}
+
+// open reports whether one of the keys reads what is encrypted for a public key.
+func (k Keys) open(public string) bool {
+	return slices.ContainsFunc(k, func(key age.Identity) bool {
+		private, ok := key.(*age.X25519Identity) // packs are encrypted for no other kind
+		return ok && private.Recipient().String() == public
+	})
 }

@@ -128,3 +128,16 @@ func (p *Past) EncryptedFor() string {
 	}
 	return p.ToKey
 }
+
+// MissingKey is a public key for which packs are encrypted that keys cannot read; empty where they read all.
+func (p *Past) MissingKey(keys Keys) string {
+	if p.ToKey != "" && !keys.open(p.ToKey) {
+		return p.ToKey
+	}
+	for _, s := range p.steps {
+		if s.ToKey != "" && len(s.Packs) > 0 && !keys.open(s.ToKey) {
+			return s.ToKey
+		}
+	}
+	return ""
+}

@@ -71,6 +71,10 @@ func (a *app) restore(ctx context.Context, place, id, at, keyFile string) (err e
 		if keys, err = backup.ReadKeys(keyFile); err != nil {
 			return usageErrorf("", "--key-file: %w", err)
 		}
+		if key := past.MissingKey(keys); key != "" {
+			return usageErrorf("name the file that has it; one file may have several keys",
+				"--key-file: backup %s is encrypted for %s, whose private key is not in %s", past.ID, key, keyFile)
+		}
 	} else if key := past.EncryptedFor(); key != "" {
 		return usageErrorf("name the file with its private key: --key-file FILE", "backup %s is encrypted for %s", past.ID, key)
 	}
