@@ -18,6 +18,7 @@ import (
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/client"
+	"github.com/ringfort/ringfort/internal/kverr"
 )
 
 const (
@@ -51,9 +52,10 @@ type FollowOptions struct {
 
 // Follow keeps every change of a cluster in a storage, so that it can be restored as it was at any time. It
 // goes on where an earlier one has ended, and makes a backup where there is none to go on from. It returns nil
-// once ctx has ended and everything is written that had been acknowledged by then.
+// once ctx has ended and everything is written that had been acknowledged by then. A backup that is
+// refused for want of a right ends it.
 func Follow(ctx context.Context, cluster Cluster, changes Watcher, to Storage, o FollowOptions) (err error) {
-	f := &follower{cluster: cluster, changes: changes, to: to, o: o}
+	f := &follower{cluster: cluster, changes: changes, to: to, o: o, refused: make(chan error, 1)}
 	if err := f.resume(ctx); err != nil {
 		return err
 	}
@@ -110,6 +112,7 @@ type follower struct {
 	backups sync.WaitGroup
 	making  sync.Mutex   // a backup
 	wanted  atomic.Int32 // backups that are not made yet
+	refused chan error   // why no backup will be made; the first reason is kept
 	based   bool         // there is a backup that the changes follow, or it is being made
 
 	from     client.Token // every change up to it is written; zero before the first watch is set up
@@ -213,6 +216,8 @@ func (f *follower) watch(ctx context.Context, stop <-chan struct{}) error {
 					return err
 				}
 			}
+		case err := <-f.refused:
+			return cmp.Or(f.flush(ctx), err)
 		case <-stop:
 			stop, stopped, late = nil, f.o.Now(), time.After(finishWithin)
 		case <-late:
@@ -367,6 +372,13 @@ func (f *follower) backUp(ctx context.Context) {
 		}
 		if ctx.Err() != nil { // the next Follow finds that there is none
 			f.o.Note("the backup under way was cut short: nothing can be restored from these changes before there is one")
+			return
+		}
+		if errors.Is(err, kverr.Denied) || errors.Is(err, kverr.Unauthenticated) {
+			select {
+			case f.refused <- fmt.Errorf("no backup was made that changes could follow: %w", err):
+			default:
+			}
 			return
 		}
 		f.o.Note("there is no backup yet: %v; trying again", err)

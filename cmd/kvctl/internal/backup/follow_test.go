@@ -25,6 +25,7 @@ import (
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/client/kvtest"
+	"github.com/ringfort/ringfort/internal/kverr"
 	_ "github.com/ringfort/ringfort/internal/racebubble"
 	"github.com/ringfort/ringfort/shardmap"
 )
@@ -598,5 +599,29 @@ func TestChangesBeforeTheBackupAreNotRepeated(t *testing.T) {
 	}
 	if a, b := string(got.records[keys[0]].GetValue()), string(got.records[keys[1]].GetValue()); a != "of the changes" || b != "of the backup" {
 		t.Errorf("%s, %s", a, b)
+	}
+}
+
+// uncut is a cluster that lets no backup begin.
+type uncut struct {
+	Cluster
+	why error
+}
+
+// Cut implements Cluster.
+func (u uncut) Cut(context.Context) (*adminv1.CreateCutResponse, error) { return nil, u.why }
+
+// A backup that is refused ends Follow; one that fails otherwise is tried again.
+func TestFollowEndsWithARefusal(t *testing.T) {
+	for kind, ends := range map[kverr.Kind]bool{kverr.Denied: true, kverr.Unauthenticated: true, kverr.Unavailable: false} {
+		synctest.Test(t, func(t *testing.T) {
+			ctx, cancel := context.WithTimeout(t.Context(), 3*tryAgain)
+			defer cancel()
+			err := Follow(ctx, uncut{why: kverr.New(kind, "no")}, newLive(t), Dir(t.TempDir()),
+				FollowOptions{ClusterID: "c", Every: time.Minute, Note: t.Logf, Now: time.Now})
+			if byItself := ctx.Err() == nil; byItself != ends || errors.Is(err, kind) != ends {
+				t.Errorf("%v: it ended with %v; by itself: %v", kind, err, byItself)
+			}
+		})
 	}
 }
