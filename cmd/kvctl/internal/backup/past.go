@@ -15,6 +15,7 @@ var Latest = time.UnixMicro(math.MaxInt64 / 2)
 type Past struct {
 	*Manifest
 	At    time.Time
+	Until time.Time // how far the steps have every change: where At is Latest, the time that is restored
 	steps []*Segment
 }
 
@@ -66,7 +67,7 @@ func FindPast(ctx context.Context, from Storage, of *Manifest, at time.Time) (*P
 	q := h.after(m, at)
 	damage := h.damage(m, q)
 	if at == Latest && q.gap == nil && damage == nil || !q.until.Before(at) {
-		return &Past{m, at, q.steps}, nil
+		return &Past{m, at, q.until, q.steps}, nil
 	}
 	gap.Before, gap.Cause = q.until, damage
 	return nil, gap
@@ -80,7 +81,7 @@ func Followed(ctx context.Context, from Storage, m *Manifest) (p *Past, until ti
 		return nil, until, err
 	}
 	q := h.after(m, time.Time{})
-	return &Past{m, Latest, q.steps}, q.until, h.damage(m, q)
+	return &Past{m, Latest, q.until, q.steps}, q.until, h.damage(m, q)
 }
 
 // Until says for each backup of a cluster until when its changes are there; not for those without any.

@@ -31,7 +31,7 @@ there. The time is that of each shard: two shards are as exact to each other as 
 Until all keys are there kvctl cluster status says that the cluster is being restored. A restore that was
 cut short goes on when the command is repeated. --timeout is for one key; ` + importTimeout.String() + ` by default.
 
--o json prints id, records and due, the keys that are left out.`,
+-o json prints id, records and due, the keys that are left out; with --at latest also until, the time that was reached.`,
 		Example: `  kvctl backup restore --from /mnt/backups
   kvctl backup restore --from /mnt/backups --id 20261223
   kvctl backup restore --from /mnt/backups --at 2026-12-23T09:30:00Z`,
@@ -99,14 +99,27 @@ func (a *app) restore(ctx context.Context, place, id, at, keyFile string) (err e
 	if err != nil {
 		return fmt.Errorf("the cluster has a part of the backup only; repeat the command to go on: %w", damageOf(err))
 	}
-	if err := a.markRestore(ctx, name, true); err != nil || a.settings.Output != "json" {
+	if err := a.markRestore(ctx, name, true); err != nil {
 		return err
 	}
+	return a.printRestored(past, done)
+}
+
+func (a *app) printRestored(past *backup.Past, done backup.Restored) error {
+	var until time.Time
+	if past.At.Equal(backup.Latest) {
+		until = past.Until
+		a.note("restored with all changes until %s", until.Format(time.RFC3339))
+	}
+	if a.settings.Output != "json" {
+		return nil
+	}
 	return a.printJSON(struct {
-		ID      string `json:"id"`
-		Records int64  `json:"records"`
-		Due     int64  `json:"due"`
-	}{past.ID, done.Records, done.Due})
+		ID      string    `json:"id"`
+		Records int64     `json:"records"`
+		Due     int64     `json:"due"`
+		Until   time.Time `json:"until,omitzero"`
+	}{past.ID, done.Records, done.Due, until})
 }
 
 // pastToRestore is what findPast finds, unless the cluster has a part of what was the latest before there was a
