@@ -11,6 +11,7 @@ import (
 
 	"github.com/ringfort/ringfort/internal/certs"
 	"github.com/ringfort/ringfort/internal/testcert"
+	"github.com/ringfort/ringfort/node"
 	"github.com/ringfort/ringfort/node/config"
 )
 
@@ -18,7 +19,8 @@ import (
 func TestTheAdminListenerAsksWhoItIs(t *testing.T) {
 	dir := testcert.Dir(t, testHosts, []string{"root", "reader", "operator"})
 	synctest.Test(t, func(t *testing.T) {
-		c := secureCluster(t, dir, testHosts, nil)
+		audit := new(journal)
+		c := secureCluster(t, dir, testHosts, func(int) *node.AuditLog { return &node.AuditLog{Write: audit.write, Queue: audit} })
 		table, tokens := cellTable(t)
 		setAccess(t, c, dir, table)
 		if err := c.Servers[0].Stop(); err != nil {
@@ -63,6 +65,16 @@ func TestTheAdminListenerAsksWhoItIs(t *testing.T) {
 				t.Fatal(err)
 			}
 			return resp.StatusCode, string(text)
+		}
+		for _, tc := range []struct {
+			path, user string
+			lines      int
+		}{{"/shards", "", 0}, {"/shards", "reader", 1}, {"/metrics", "", 1}} { // a probe is no refusal
+			before := len(audit.since(0))
+			get(tc.path, tc.user, tc.user != "")
+			if lines := audit.since(before); len(lines) != tc.lines {
+				t.Errorf("%s, %q: the audit log has %q, want %d lines", tc.path, tc.user, lines, tc.lines)
+			}
 		}
 		const ok, unknown, denied = http.StatusOK, http.StatusUnauthorized, http.StatusForbidden
 		for _, tc := range []struct {
