@@ -289,10 +289,12 @@ func TestEverybodyMayDoWhatTheirRightsSay(t *testing.T) {
 		withToken := func(user string) *session {
 			return newSession(tokenContext(t.Context(), tokens[user]), holder{t: t, dir: dir}.conn(c, leader, false))
 		}
+		checked := 0
 		check := func(way string, letters func(call string) []string, sessions []*session) {
 			t.Helper()
 			for name, call := range calls {
 				for i, user := range cellUsers {
+					checked++
 					err := call(sessions[i])
 					if want := letters(name)[i] == "n"; refused(t, err) != want {
 						t.Errorf("%s, %q, %s: %v, want refused: %v", name, user, way, err, want)
@@ -318,6 +320,9 @@ func TestEverybodyMayDoWhatTheirRightsSay(t *testing.T) {
 		}
 		setAccess(t, c, dir, table)
 		check("the right was taken away", nothing, open)
+		if checked != 600 {
+			t.Errorf("%d cells were checked, want 600: 20 calls, 6 callers, 5 ways", checked)
+		}
 	})
 }
 
