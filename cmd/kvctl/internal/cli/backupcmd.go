@@ -69,7 +69,7 @@ restore wants; this machine need not have it.
 }
 
 func rateFlag(cmd *cobra.Command, rate *string) {
-	cmd.Flags().StringVar(rate, "rate", "", "bytes per second that are read at most, such as 32MiB (default no bound)")
+	cmd.Flags().StringVar(rate, "rate", "64MiB", "bytes per second that are read at most, so that clients hardly notice; 0 is no bound")
 }
 
 func encryptionFlag(cmd *cobra.Command, key *string) {
@@ -98,7 +98,7 @@ func lineOf(m *backup.Manifest) backupLine {
 func (a *app) backupOptions(place, rate, key string) (to backup.Storage, o backup.Options, err error) {
 	if rate != "" {
 		perSecond, err := humanize.ParseBytes(strings.TrimSuffix(rate, "/s"))
-		if err != nil || perSecond == 0 || perSecond > math.MaxInt64 {
+		if err != nil || perSecond > math.MaxInt64 {
 			return nil, o, usageErrorf("", "--rate: %q is not a size such as 32MiB", rate)
 		}
 		o.Rate = int64(perSecond)
