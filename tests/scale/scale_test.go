@@ -24,6 +24,7 @@ var (
 	file    = flag.String("scale.file", "../../deploy/sample.ndjson", "records that are there from the beginning")
 	part    = flag.String("scale.part", "", "change only the nodes, or only the shards")
 	upgrade = flag.Bool("scale.upgrade", false, "have the first release form and fill the cluster, and upgrade it under the load")
+	rate    = flag.String("scale.rate", "64MiB", "--snapshot-rate of the nodes")
 	keep    = flag.String("scale.keep", "", "a new directory in which the nodes' files stay, with a list of the calls that took long")
 )
 
@@ -67,7 +68,7 @@ func (c *cluster) must(args ...string) string {
 
 // today is so many nodes of today's build.
 func (c *cluster) today(nodes int) local.Config {
-	return local.Config{Nodes: nodes, Binary: filepath.Join(c.bin, "kvnode"), FirstPort: firstPort, NodeFlags: []string{"--repair-after", repairAfter}}
+	return local.Config{Nodes: nodes, Binary: filepath.Join(c.bin, "kvnode"), FirstPort: firstPort, NodeFlags: []string{"--repair-after", repairAfter, "--snapshot-rate", *rate}}
 }
 
 // firstRelease is so many nodes of that build.
