@@ -139,7 +139,10 @@ const (
 
 	maxClientConns = 4096
 	maxPeerConns   = 1024
-	maxUndecided   = 256
+	// Connections that have said nothing yet: many clients may come at once, as after a restart.
+	// Where files are few, those that are served go first.
+	maxUndecided = 2048
+	fewUndecided = 256
 )
 
 // ownLimit is how many files the node keeps for itself under a limit: half of a low one.
@@ -163,8 +166,9 @@ func connectionLimits(files uint64) portmux.Limits {
 	}
 	rest := files - ownLimit(files)
 	l.MaxPeers = int(min(maxPeerConns, rest/4))
-	l.MaxUnidentified = int(min(maxUndecided, rest/4))
+	l.MaxUnidentified = int(min(fewUndecided, rest/4))
 	l.MaxClients = int(min(maxClientConns, rest-uint64(l.MaxPeers+l.MaxUnidentified)))
+	l.MaxUnidentified = int(min(maxUndecided, rest-uint64(l.MaxPeers+l.MaxClients)))
 	return l
 }
 

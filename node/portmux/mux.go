@@ -23,7 +23,6 @@ const (
 	prefaceTimeout = 5 * time.Second
 	// handshakeTimeout bounds the TLS handshake that may follow.
 	handshakeTimeout = 10 * time.Second
-	backlog          = 64 // connections that wait to be accepted, per listener
 	// acceptPause keeps a listener that is out of file descriptors from spinning.
 	acceptPause = 50 * time.Millisecond
 )
@@ -288,7 +287,7 @@ type listener struct {
 var _ net.Listener = (*listener)(nil)
 
 func newListener(m *Mux, name string, limit int) *listener {
-	l := &listener{mux: m, name: name, limit: limit, waiting: make(chan net.Conn, backlog)}
+	l := &listener{mux: m, name: name, limit: limit, waiting: make(chan net.Conn, limit)}
 	l.mu.done = make(chan struct{})
 	return l
 }
@@ -311,13 +310,9 @@ func (l *listener) take(conn *counted) cause {
 	case l.mu.open >= l.limit:
 		return tooManyOpen
 	}
-	select {
-	case l.waiting <- conn:
-		l.mu.open++
-		return ""
-	default:
-		return backlogFull
-	}
+	l.waiting <- conn // there is room for all that are open
+	l.mu.open++
+	return ""
 }
 
 // Accept implements net.Listener.

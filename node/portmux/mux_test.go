@@ -258,6 +258,28 @@ func TestSilentConnectionsOfOneHostAreBounded(t *testing.T) {
 	})
 }
 
+// Clients that come faster than the server takes them wait, as long as they are within its bound.
+func TestABurstOfConnectionsWaits(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const burst = 200
+		l := bufconn.Listen(1 << 10)
+		d := Start(l, Limits{MaxClients: burst, MaxUnidentified: burst}, nil, slog.New(slog.DiscardHandler))
+		defer d.Close()
+		for range burst {
+			conn, err := l.Dial()
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer conn.Close()
+			say(t, conn, "P")
+		}
+		synctest.Wait()
+		for range burst {
+			wantRead(t, accept(t, d.Clients()), "P")
+		}
+	})
+}
+
 // hosts gives connections a remote address.
 type hosts struct {
 	net.Listener

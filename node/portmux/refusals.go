@@ -16,7 +16,6 @@ const (
 	tooManyOfOneHost    cause = "too many connections of one host have said nothing yet"
 	unidentified        cause = "they show no certificate that is good for what they want"
 	tooManyOpen         cause = "too many connections are open"
-	backlogFull         cause = "connections come faster than they are served"
 )
 
 // logInterval is how often a cause is logged while it lasts.
