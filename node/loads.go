@@ -32,6 +32,9 @@ type loads struct {
 	seen   map[shardmap.ShardID]work // totals when looked at last
 	rates  map[shardmap.ShardID]work // per second, averaged
 	recent map[shardmap.ShardID]recentWork
+	// partial: some shard's recent work is not known, so the others' share would seem too large.
+	// None is busy then, and none is calm: each merge would keep the next look as blind.
+	partial bool
 }
 
 // recentWork is the keys that a shard served per second, between the last looks at which it had its
@@ -48,7 +51,7 @@ type work struct{ entries, keys float64 }
 func (l *loads) look(now time.Time, sizes []shardSize, status *adminv1.ClusterStatusResponse) {
 	passed := now.Sub(l.looked).Seconds()
 	before, rates, recent := l.seen, l.rates, l.recent
-	l.recent = make(map[shardmap.ShardID]recentWork)
+	l.recent, l.partial = make(map[shardmap.ShardID]recentWork), false
 	l.looked, l.bytes = now, make(map[shardmap.ShardID]uint64)
 	l.seen, l.rates = make(map[shardmap.ShardID]work), make(map[shardmap.ShardID]work)
 	for _, s := range sizes {
@@ -70,6 +73,7 @@ func (l *loads) look(now time.Time, sizes []shardSize, status *adminv1.ClusterSt
 			}
 		}
 		l.seen[shard], l.rates[shard], l.recent[shard] = total, rate, lately
+		l.partial = l.partial || len(lately.rates) == 0
 	}
 }
 
@@ -105,16 +109,16 @@ func (l *loads) leaders() map[shardmap.ShardID]float64 {
 // tooBusy is the data shards that keep serving more keys a second than limit, and than is fair for one
 // of so many nodes, with how many. A limit of 0 is none.
 func (l *loads) tooBusy(limit, nodes int) map[shardmap.ShardID]float64 {
+	if limit == 0 || l.partial {
+		return nil
+	}
 	all := 0.0
 	for _, r := range l.recent {
-		if len(r.rates) == 0 { // without its work, the others' share would seem larger than it is
-			return nil
-		}
 		all += r.rates[len(r.rates)-1]
 	}
 	busy := make(map[shardmap.ShardID]float64)
 	for shard, r := range l.recent {
-		if limit == 0 || shard == shardmap.SystemShard || len(r.rates) < lasting {
+		if shard == shardmap.SystemShard || len(r.rates) < lasting {
 			continue
 		}
 		if rate := slices.Min(r.rates); rate > max(float64(limit), unfair*all/float64(nodes)) {
@@ -127,5 +131,5 @@ func (l *loads) tooBusy(limit, nodes int) map[shardmap.ShardID]float64 {
 // calm reports whether a shard keeps so far below limit that it may be merged with another such.
 func (l *loads) calm(shard shardmap.ShardID, limit int) bool {
 	rates := l.recent[shard].rates
-	return limit == 0 || len(rates) == lasting && 2*slices.Max(rates) <= float64(limit)/mergeShare
+	return limit == 0 || !l.partial && len(rates) == lasting && 2*slices.Max(rates) <= float64(limit)/mergeShare
 }

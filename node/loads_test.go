@@ -41,6 +41,15 @@ func TestShardsWeighByDataAndWork(t *testing.T) {
 	}
 	want("much of both", l.replicas(), 0.5, 0.5)
 	want("leaders", l.leaders(), 0.75, 0.25)
+	if busy := l.tooBusy(5000, 2); len(busy) != 1 || busy[2] != 30_000 || len(l.tooBusy(5000, 1)) != 0 || l.calm(3, 79_000) || !l.calm(3, 80_000) {
+		t.Errorf("busy on two nodes: %v, by %+v", busy, l.recent)
+	}
+	done[0] = 0
+	look([2]uint64{10 << 30, 30 << 30}, [2]uint64{30_000, 10_000})
+	if len(l.tooBusy(5000, 2)) != 0 || l.calm(3, 80_000) {
+		t.Error("shard 3 is judged while the work of shard 2 is not known")
+	}
+	look([2]uint64{10 << 30, 30 << 30}, [2]uint64{30_000, 10_000})
 	done = [2]uint64{} // the replicas were restarted
 	look([2]uint64{10 << 30, 30 << 30}, [2]uint64{30_000, 10_000})
 	want("after a restart", l.leaders(), 0.75, 0.25)
