@@ -130,7 +130,7 @@ func (n *Node) move(ctx context.Context, system systemShard, shard shardmap.Shar
 		if step == nil {
 			break
 		}
-		if step.Remove != 0 {
+		if old.Role == shardmap.Voter && step.Remove != 0 && step.Remove == uint64(old.ID) {
 			if err := n.awaitChild(ctx, rec); err != nil {
 				return done, err
 			}

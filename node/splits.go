@@ -112,7 +112,7 @@ func (n *Node) finishSplit(ctx context.Context, system systemShard, rec, child s
 	return rec, child, err
 }
 
-// awaitChild comes before a replica is removed: its log may have a split that it has not applied, and
+// awaitChild comes before a voter is removed: its log may have a split that it has not applied, and
 // be one of two copies of the new shard until that is led (F5). Where the two have parted
 // since, it was led, and its later troubles hold up no other.
 func (n *Node) awaitChild(ctx context.Context, rec shardmap.Record) error {
