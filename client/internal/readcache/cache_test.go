@@ -99,3 +99,16 @@ func TestP7_CacheAgainstHistory(t *testing.T) {
 		}
 	})
 }
+
+// Of two reads under way the older answer comes last.
+func TestP7_ASlowAnswerReplacesNoNewerOne(t *testing.T) {
+	c := New(1<<20, func() uint64 { return 0 }, func() time.Duration { return 0 })
+	q := Query{Level: kvv1.ReadLevel_READ_LEVEL_ANY}
+	slow, _ := c.Begin("k", q, false)
+	quick, _ := c.Begin("k", q, false)
+	quick.End(&State{Found: true, Version: 2, ShardVersion: 2})
+	slow.End(&State{Found: true, Version: 1, ShardVersion: 1})
+	if r, _ := c.Begin("k", q, false); !r.Hit || r.State.Version != 2 {
+		t.Errorf("the next read: %+v", r)
+	}
+}
