@@ -34,7 +34,7 @@ type Options struct {
 	Workloads []string
 	// Workers is how many workers each workload has; default DefaultWorkers.
 	Workers int
-	// FirstPort is as for cluster/local.
+	// FirstPort is as for cluster/local, but for its default.
 	FirstPort int
 	// Verify compares the replicas of all shards, through nodes at these endpoints, with the
 	// certificates of a user if they want them. It may be nil. ErrDiffer is a violation; any other error says that they could not
@@ -137,3 +137,7 @@ const (
 	PhaseLastFaults = "aftermath"
 	PhaseJudging    = "checking"
 )
+
+// firstPort is by default far from the ports of the user's own local cluster. One of those is free
+// while its node is down, and whoever takes it is found by that cluster's new nodes.
+func (o Options) firstPort() int { return cmp.Or(o.FirstPort, 17401) }

@@ -107,12 +107,12 @@ func (r *run) up(ctx context.Context) (err error) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, clusterTimeout)
 	defer cancel()
-	cfg := local.Config{Nodes: r.Nodes, Shards: r.Shards, Secure: r.Secure, Binary: r.Binary, NodeFlags: nodeFlags(), FirstPort: r.FirstPort, Note: r.Note}
+	cfg := local.Config{Nodes: r.Nodes, Shards: r.Shards, Secure: r.Secure, Binary: r.Binary, NodeFlags: nodeFlags(), FirstPort: r.firstPort(), Note: r.Note}
 	report, err := r.cluster.Up(ctx, cfg)
 	if err != nil {
 		return err
 	}
-	if r.nodes, err = newProcesses(r.cluster, local.Config{FirstPort: r.FirstPort, Note: r.Note}); err != nil {
+	if r.nodes, err = newProcesses(r.cluster, local.Config{FirstPort: r.firstPort(), Note: r.Note}); err != nil {
 		return err
 	}
 	if r.view, err = askView(ctx, r.cluster, report.Endpoints()); err != nil {
@@ -319,7 +319,7 @@ func (r *run) settle(ctx context.Context) {
 		if err := r.nodes.healAll(ctx); err != nil {
 			return fmt.Errorf("after the faults: %w", err)
 		}
-		if _, err := r.cluster.Up(ctx, local.Config{FirstPort: r.FirstPort, Note: r.Note}); err != nil {
+		if _, err := r.cluster.Up(ctx, local.Config{FirstPort: r.firstPort(), Note: r.Note}); err != nil {
 			return fmt.Errorf("after the faults, the cluster does not serve: %w", err)
 		}
 		return nil

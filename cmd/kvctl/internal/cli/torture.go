@@ -71,7 +71,7 @@ A second interrupt kills the nodes and ends kvctl at once.
 	flags.StringVar(&f.dir, "dir", "", "directory of the run, which must not exist; a temporary one if left out")
 	flags.BoolVar(&f.Secure, "secure", false, "give the cluster certificates")
 	flags.StringVar(&f.Binary, "node-binary", "", "the kvnode to run, instead of the one beside kvctl or on $PATH")
-	flags.IntVar(&f.FirstPort, "first-port", 0, "where to look for free gRPC ports, 0 for 7401")
+	flags.IntVar(&f.FirstPort, "first-port", 0, "where to look for free gRPC ports, 0 for 17401")
 	return cmd
 }
 
