@@ -47,7 +47,7 @@ func TestShardsWeighByDataAndWork(t *testing.T) {
 	done[0] = 0
 	look([2]uint64{10 << 30, 30 << 30}, [2]uint64{30_000, 10_000})
 	if len(l.tooBusy(5000, 2)) != 0 || l.calm(3, 80_000) {
-		t.Error("shard 3 is judged while the work of shard 2 is not known")
+		t.Error("a shard counts as busy or calm while the work of shard 2 is not known")
 	}
 	look([2]uint64{10 << 30, 30 << 30}, [2]uint64{30_000, 10_000})
 	done = [2]uint64{} // the replicas were restarted
