@@ -5,6 +5,7 @@ import (
 	"errors"
 	"time"
 
+	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
 	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/internal/kverr"
@@ -43,6 +44,53 @@ func (n *Node) retireRemoved(ctx context.Context) error {
 		}
 	}
 	return failed
+}
+
+// unnamedFor is how long a blank replica waits at least for the step of a move that names it.
+const unnamedFor = 15 * time.Second
+
+// retireUnnamed ends the blank replicas of moves that came no further than making them. Nothing
+// else knows of those.
+func (n *Node) retireUnnamed(ctx context.Context) {
+	var before map[shardmap.ReplicaID]bool
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(unnamedFor):
+		}
+		unnamed := make(map[shardmap.ReplicaID]bool)
+		for _, g := range n.store.Load().Groups() {
+			rec, known := n.maps.Map().Shard(g.Shard())
+			if !known || !g.Blank() || holdsAny(rec, n.self.ID) {
+				continue
+			}
+			if unnamed[g.Replica()] = true; !before[g.Replica()] {
+				continue
+			}
+			if err := n.withdraw(ctx, rec, g); err != nil && ctx.Err() == nil {
+				n.log.Warn("the replica of a move that was given up is not deleted yet", "shard", rec.Shard, "error", err)
+			}
+		}
+		before = unnamed
+	}
+}
+
+// withdraw has the shard add a blank replica and remove it again, and then retires it. So the order
+// to add it, should that still come, meets another epoch (F2).
+func (n *Node) withdraw(ctx context.Context, rec shardmap.Record, blank *raftstore.Group) error {
+	ctx, cancel := context.WithTimeout(ctx, removedTimeout)
+	defer cancel()
+	self := &kvv1.Replica{Id: uint64(blank.Replica()), NodeId: string(n.self.ID)}
+	rec, _, err := n.changeMembers(ctx, rec, &peerv1.ChangeMembersRequest{MemberEpoch: blank.Record().MemberEpoch, Learn: self})
+	if added, _ := rec.On(n.self.ID); err != nil || added.Role != shardmap.Learner { // the move has gone on after all
+		return err
+	}
+	if rec, _, err = n.changeMembers(ctx, rec, &peerv1.ChangeMembersRequest{MemberEpoch: rec.MemberEpoch, Remove: self.Id}); err != nil {
+		return err
+	}
+	_, err = n.place(ctx, rec, 0)
+	return err
 }
 
 // replicasHere are those that run, the quarantined ones, and those whose removal was cut short.

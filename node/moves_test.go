@@ -348,7 +348,7 @@ func TestABlankReplicaThatNobodyWantsGoes(t *testing.T) {
 		if err := stray.Node().Store().CreateBlank(t.Context(), rec, 999_999); err != nil {
 			t.Fatal(err)
 		}
-		time.Sleep(time.Minute)
+		time.Sleep(10 * time.Second)
 		if _, here := stray.Node().Store().Group(2); !here {
 			t.Fatal("it went while a step could name it")
 		}
@@ -358,6 +358,23 @@ func TestABlankReplicaThatNobodyWantsGoes(t *testing.T) {
 		time.Sleep(10 * time.Second)
 		if _, here := stray.Node().Store().Group(2); here {
 			t.Error("it stays")
+		}
+	})
+}
+
+// Where the members never change it goes too, and not while a step could name it.
+func TestABlankReplicaThatIsNeverNamedGoes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := nodetest.Start(t, nodetest.Options{Logger: logger(), Nodes: 4})
+		with, without := holders(c, 2)
+		rec, _ := with[0].Node().Map().Shard(2)
+		if err := without[0].Node().Store().CreateBlank(t.Context(), rec, 999_999); err != nil {
+			t.Fatal(err)
+		}
+		await(t, "it goes", func() bool { _, here := without[0].Node().Store().Group(2); return !here })
+		g, _ := leaderOf(c, 2).Node().Store().Group(2)
+		if now := g.Record(); now.MemberEpoch == rec.MemberEpoch || !slices.Equal(now.Replicas, rec.Replicas) {
+			t.Errorf("the shard was %+v, and is %+v", rec, now)
 		}
 	})
 }

@@ -309,7 +309,7 @@ func (n *Node) gossipSeeds() []string {
 func (n *Node) startLoops(ctx context.Context) {
 	ctx, n.stopLoops = context.WithCancel(context.WithoutCancel(ctx))
 	notify(n.applied)
-	for _, loop := range []func(context.Context){n.followSystemShard, n.followGossip, n.compareMaps, n.fetchMaps, n.publishMaps, n.createReplicas, n.writeFirstEntries, n.join, n.control, n.checkAdvertised, n.followCertificates, n.keepAccess} {
+	for _, loop := range []func(context.Context){n.followSystemShard, n.followGossip, n.compareMaps, n.fetchMaps, n.publishMaps, n.createReplicas, n.retireUnnamed, n.writeFirstEntries, n.join, n.control, n.checkAdvertised, n.followCertificates, n.keepAccess} {
 		n.loops.Go(func() { loop(ctx) })
 	}
 	n.resumeFormation(ctx)
