@@ -243,6 +243,8 @@ func (s *Store) spaceChanged(level diskspace.Level) {
 	s.opts.Network.SetLowSpace(level > diskspace.OK)
 	if level > diskspace.OK {
 		signal(s.flusher.lowSpace)
+	} else {
+		s.hadSpace.Store(true)
 	}
 }
 

@@ -84,6 +84,7 @@ type Store struct {
 	writes, reads nodeBound     // of all groups
 	waitBegun     chan struct{} // capacity 1: a write, read or view came when there was none
 	watchShare    atomic.Int64  // what the change buffer of each may hold
+	hadSpace      atomic.Bool   // since yieldWhenLow looked, if only for a moment
 	logsFull      atomic.Bool   // the logs are far above their bound
 	nearStall     atomic.Bool   // puts must wait for the state database
 	appliedBytes  atomic.Uint64

@@ -334,10 +334,12 @@ func (s *Store) yieldWhenLow() {
 			return
 		case <-tick.C:
 		}
+		if s.hadSpace.Swap(false) {
+			clear(last)
+		}
 		switch {
 		case s.space.Level() == diskspace.OK:
 			since = time.Time{}
-			clear(last)
 			continue
 		case since.IsZero():
 			since = time.Now()
