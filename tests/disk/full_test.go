@@ -177,6 +177,9 @@ func oneCycle(t *testing.T, c *cluster, l *load, disks []*smallDisk, cycle int, 
 		c.refuses(shards, leave)
 	} else {
 		c.Eventually("the full node leads nothing", 15*time.Second, func() bool {
+			if leave > 0 { // as above
+				disks[0].fill(t, leave)
+			}
 			now := c.shards(c.Endpoints())
 			led, byIt := ledBy(now, c.Nodes[0].Name)
 			return led == len(now) && byIt == 0
@@ -201,6 +204,7 @@ func oneCycle(t *testing.T, c *cluster, l *load, disks []*smallDisk, cycle int, 
 	c.Eventually("puts in all shards again", resume, func() bool { return l.since("put", freed) })
 	t.Logf("cycle %d, %d MiB left on %d disks: puts were refused, or had other leaders, after %.1f s; %.1f s after the space came back all shards took them; refused %v",
 		cycle, leave/mib, len(disks), refused.Sub(filled).Seconds(), time.Since(freed).Seconds(), l.refusals())
+	c.Eventually("the first node has seen the space", resume, func() bool { return c.metric(0, "ringfort_disk_space_level") == "0" })
 }
 
 // saysWhatToFree: the leader is short of space, or so many followers that they are a majority.
