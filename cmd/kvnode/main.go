@@ -110,6 +110,9 @@ func runNode(cfg *config.Config) int {
 	if cfg.Ignored != "" {
 		l.Warn(cfg.Ignored)
 	}
+	if err := slackenTimers(); err != nil {
+		l.Debug("timers stay as exact as they are", "error", err)
+	}
 	limitMemory(l.Logger, memlimit.FromCgroup)
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
