@@ -34,6 +34,7 @@ var stages = []Stage{
 	{Name: "levels", Package: "./node", Args: []string{"-run=Older|Upgrade|Recovered|EverChosen"}, Limit: 3 * time.Minute},
 	{Name: "changes", Package: "./raftstore/changes", Args: append([]string{"-rapid.checks=2000"}, rapid...), Limit: time.Minute},
 	{Name: "transport", Package: "./raftstore/transport", Args: rapid, Limit: 3 * time.Minute},
+	{Name: "tables", Package: "./raftstore/pebblefix", Args: []string{"-run=TestABuffered|TestATable"}, Limit: time.Minute},
 	{Name: "logstore", Package: "./raftstore/logstore", Args: rapid, Limit: 3 * time.Minute},
 	{Name: "snapshot", Package: "./raftstore/snapshot", Limit: 3 * time.Minute},
 	{Name: "state", Package: "./raftstore/state", Args: rapid, Limit: 3 * time.Minute},

@@ -13,6 +13,15 @@ var storage = []Mutant{
 		Suite: []string{"sim"},
 	},
 	{
+		Name: "table-synced-without-its-end",
+		Bug:  "A table is synced while its end is still in a buffer, and a power cut takes what the log no longer has.",
+		Edits: []Edit{{
+			File: "raftstore/pebblefix/tables.go",
+			Old:  "\tif err := f.buffer.Flush(); err != nil {\n\t\treturn err\n\t}\n",
+		}},
+		Suite: []string{"tables"},
+	},
+	{
 		Name: "term-not-synced",
 		Bug:  "A term is stored, but not durably, and after a power cut the replica goes back to an earlier one (Raft §5.1; hashicorp/raft#661).",
 		Edits: []Edit{{
