@@ -59,7 +59,7 @@ fault: build ## run real processes under faults and judge what clients saw (DURA
 
 .PHONY: scale-demo
 scale-demo: ## grow, shrink, heal and split a cluster under load, and check what clients saw (FILE=records.ndjson PART=nodes|shards UPGRADE=1 RATE=64MiB KEEP=new-directory)
-	$(GO) test -count=1 -v -timeout 60m ./tests/scale -scale.run $(if $(FILE),-scale.file $(abspath $(FILE))) $(if $(PART),-scale.part $(PART)) $(if $(RATE),-scale.rate $(RATE)) $(if $(UPGRADE),-scale.upgrade) $(if $(KEEP),-scale.keep $(abspath $(KEEP)))
+	CGO_ENABLED=0 $(GO) test -count=1 -v -timeout 60m ./tests/scale -scale.run $(if $(FILE),-scale.file $(abspath $(FILE))) $(if $(PART),-scale.part $(PART)) $(if $(RATE),-scale.rate $(RATE)) $(if $(UPGRADE),-scale.upgrade) $(if $(KEEP),-scale.keep $(abspath $(KEEP)))
 
 .PHONY: fault-disk
 fault-disk: ## let disks of real nodes hang and run full; needs root and 2 GiB of disk, takes ten minutes

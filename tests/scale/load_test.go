@@ -36,8 +36,13 @@ type load struct {
 	put    [workers]int           // the last key that each worker has written
 
 	mu     sync.Mutex
-	took   []time.Duration // since the last phase
+	calls  []timedCall
 	errors []error
+}
+
+type timedCall struct {
+	ended time.Time
+	took  time.Duration
 }
 
 func newLoad(t *testing.T, endpoints string, slow *slowCalls) *load {
@@ -61,7 +66,7 @@ func newLoad(t *testing.T, endpoints string, slow *slowCalls) *load {
 }
 
 // slowAfter is what a call takes at least that is written down.
-const slowAfter = 10 * time.Millisecond
+const slowAfter = 5 * time.Millisecond
 
 // slowCalls writes down the calls that took long, to be compared with what the nodes log.
 type slowCalls struct {
@@ -110,9 +115,10 @@ func (l *load) call(w int, rng *rand.Rand) {
 			_, err = l.client.Get(ctx, key(w, l.put[w]))
 		}
 	}
+	timed := timedCall{time.Now(), time.Since(began)}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.took = append(l.took, time.Since(began))
+	l.calls = append(l.calls, timed)
 	if err != nil {
 		l.errors = append(l.errors, err)
 	}
@@ -134,12 +140,35 @@ func (p phase) String() string {
 		p.p50.Round(10*time.Microsecond), p.p99.Round(10*time.Microsecond), p.longest.Round(time.Millisecond))
 }
 
-// endPhase begins a new part, and returns the figures of the one before.
-func (l *load) endPhase(name string, length time.Duration) phase {
+// since is the part of the run from a moment until now.
+func (l *load) since(name string, began time.Time) phase {
+	return l.part(name, time.Since(began), began.Before)
+}
+
+// around is the second before and the one after each of some moments, which are in order. Unlike a
+// whole step it has no calm time in which a node is only waited for.
+func (l *load) around(name string, moments []time.Time) phase {
+	var length time.Duration
+	var last time.Time
+	for _, at := range moments {
+		length += min(2*time.Second, at.Sub(last))
+		last = at
+	}
+	return l.part(name, length, func(ended time.Time) bool {
+		return slices.ContainsFunc(moments, func(at time.Time) bool { return ended.Sub(at).Abs() <= time.Second })
+	})
+}
+
+func (l *load) part(name string, length time.Duration, has func(ended time.Time) bool) phase {
 	l.mu.Lock()
-	took := l.took
-	l.took = nil
+	calls := l.calls
 	l.mu.Unlock()
+	var took []time.Duration
+	for _, c := range calls {
+		if has(c.ended) {
+			took = append(took, c.took)
+		}
+	}
 	slices.Sort(took)
 	if len(took) == 0 {
 		return phase{name: name, length: length}

@@ -35,6 +35,8 @@ const (
 	downTimeout = 30 * time.Second
 	// calm is how long the load is measured while nothing changes.
 	calm = 20 * time.Second
+	// askEvery keeps the processes that ask for the status from being a load of their own.
+	askEvery = time.Second
 	// repairAfter is short, so that a lost node is not waited for.
 	repairAfter = "15s"
 )
@@ -44,7 +46,8 @@ type cluster struct {
 	*local.Cluster
 	t       *testing.T
 	bin     string
-	counted uint64 // the last event whose bytes were
+	moves   []time.Time // when each ended
+	counted uint64      // the last event whose bytes were
 }
 
 func (c *cluster) kvctl(args ...string) harness.Result {
@@ -102,7 +105,7 @@ func (c *cluster) awaitRest() {
 	c.t.Helper()
 	calm := 0
 	harness.Eventually(c.t, "replicas come to rest", 10*time.Minute, func() bool {
-		if r := c.kvctl("cluster", "plan"); r.Code != 0 || !strings.HasPrefix(r.Stdout, "nothing has to move") || r.Stderr != "" {
+		if r := c.kvctl("cluster", "plan", "--watch"); r.Code != 0 || !strings.HasPrefix(r.Stdout, "nothing has to move") || r.Stderr != "" {
 			calm = 0
 		} else {
 			calm++
@@ -141,6 +144,7 @@ func (c *cluster) newlyMoved() string {
 	var events []struct {
 		Number, Bytes uint64
 		Kind          string
+		Time          time.Time
 	}
 	if err := json.Unmarshal([]byte(c.must("cluster", "events", "-o", "json")), &events); err != nil {
 		c.t.Fatal(err)
@@ -152,6 +156,7 @@ func (c *cluster) newlyMoved() string {
 			sum += e.Bytes
 			if e.Kind == "moved" {
 				replicas++
+				c.moves = append(c.moves, e.Time)
 			}
 		}
 	}
@@ -197,7 +202,7 @@ func TestScale(t *testing.T) {
 	step := func(name string, do func()) {
 		began := time.Now()
 		do()
-		t.Logf("%v   %s moved", l.endPhase(name, time.Since(began)), c.newlyMoved())
+		t.Logf("%v   %s moved", l.since(name, began), c.newlyMoved())
 	}
 	if *upgrade {
 		step("upgrade", c.upgrade)
@@ -205,6 +210,7 @@ func TestScale(t *testing.T) {
 	step("before", func() { harness.Pause(t.Context(), calm) })
 	if *part != "shards" {
 		changeNodes(t, c, step)
+		t.Log(l.around("around the moves", c.moves))
 	}
 	if *part != "nodes" {
 		changeShards(t, c, step)
@@ -235,7 +241,9 @@ func changeNodes(t *testing.T, c *cluster, step func(name string, do func())) {
 		if err := c.Kill(t.Context(), "n2"); err != nil {
 			t.Error(err)
 		}
-		harness.Eventually(t, "n2 is replaced", 5*time.Minute, func() bool { return c.kvctl("cluster", "status", "--check").Code == 0 })
+		harness.Eventually(t, "n2 is replaced", 5*time.Minute, func() bool {
+			return harness.Pause(t.Context(), askEvery) && c.kvctl("cluster", "status", "--check").Code == 0
+		})
 		c.awaitRest()
 	})
 }
