@@ -29,7 +29,11 @@ func TestAReadErrorEndsTheProcess(t *testing.T) {
 		c := newTestCluster(t, 3)
 		c.create(record(2, wholeRing, 1, 2, 3))
 		g := c.leader(2)
-		mustPut(t, g, "a", "1")
+		// The key in the middle of its slot lies in a block that no start reads into the cache.
+		value := strings.Repeat("v", 8<<10)
+		for _, key := range []string{"{a}1", "{a}2", "{a}3", "{a}4", "{a}5"} {
+			mustPut(t, g, key, value)
+		}
 		c.agree(2)
 		n := c.nodes[g.store.opts.Self]
 		if err := n.store.state.Flush(); err != nil {
@@ -59,14 +63,14 @@ func TestAReadErrorEndsTheProcess(t *testing.T) {
 			}
 		}
 		bad.Store(true)
-		if _, err := get(n.group(2), "a"); err == nil {
+		if _, err := get(n.group(2), "{a}3"); err == nil {
 			t.Fatal("the read succeeded; nothing is proved")
 		}
 		if err := n.awaitDeath(); !errors.Is(err, syscall.EIO) {
 			t.Errorf("it died of: %v", err)
 		}
 		n.crash()
-		mustGet(t, c.leader(2), "a", "1")
+		mustGet(t, c.leader(2), "{a}3", value)
 	})
 }
 

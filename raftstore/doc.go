@@ -57,7 +57,7 @@
 // take no puts; during a stall they take no writes; without disk space they take deletes
 // only. Refusals are Overloaded or NoSpace with a hint and mean "not applied".
 //
-// # Logs and snapshots: flush, snapshot
+// # Logs and snapshots: flush, pins, snapshot, background, memory
 //
 // The flusher watches how much log has been appended since the state database was
 // last flushed, flushes it for all groups at once, and truncates each log up to what is
@@ -68,6 +68,9 @@
 // leader opens a view of the shard (package snapshot), the transport streams it into
 // the follower's staging directory, and raft there is handed a descriptor, which comes
 // back in Restore.
+//
+// On a small machine the state's flushes, compactions and snapshots give way to clients as long
+// as they keep up (package throttle). After a load the flusher gives the memtables' memory back.
 //
 // # The members of a shard: members, memberchange
 //

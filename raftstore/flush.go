@@ -1,16 +1,9 @@
 package raftstore
 
 import (
-	"cmp"
 	"context"
 	"fmt"
-	"math"
-	"slices"
-	"sync"
-	"sync/atomic"
 	"time"
-
-	"github.com/hashicorp/raft"
 
 	"github.com/ringfort/ringfort/internal/failpoint"
 	"github.com/ringfort/ringfort/internal/kverr"
@@ -53,6 +46,7 @@ type flusher struct {
 	last     time.Time // when the last flush of ours began
 	lastSize uint64    // log bytes appended until then
 	dirty    bool      // the log had something to replay when the store opened
+	loads    loadEnds
 }
 
 func newFlusher(s *Store) *flusher {
@@ -81,6 +75,9 @@ func (f *flusher) run() {
 				f.truncateLogs()
 			}
 			f.check()
+			if f.store.space.Level() == diskspace.OK && f.loads.ended(now, f.store.log.Stats().Bytes) {
+				f.releaseMemory()
+			}
 		}
 	}
 }
@@ -117,7 +114,7 @@ func (f *flusher) flush() {
 	}
 	f.last, f.lastSize, f.dirty = time.Now(), f.store.log.Stats().Bytes, false
 	f.store.opts.Failpoints.Hit(failpoint.FlushBegun)
-	if err := f.store.flush(); err != nil {
+	if err := f.store.flushThrottled(context.Background()); err != nil {
 		// A store that dies or stops ends the scheduler; a stop flushes by itself.
 		f.store.opts.Logger.Warn("flushing the state", "err", err)
 		return
@@ -219,6 +216,12 @@ func (s *Store) flush() error { return s.flushWithin(context.Background()) }
 
 // flushWithin is flush, but gives up when ctx ends.
 func (s *Store) flushWithin(ctx context.Context) error {
+	defer s.throttle.Hurry()()
+	return s.flushThrottled(ctx)
+}
+
+// flushThrottled is flushWithin where no client waits for it.
+func (s *Store) flushThrottled(ctx context.Context) error {
 	select {
 	case <-s.stopping:
 		return kverr.New(kverr.Closed, "raftstore: the store stops and flushes by itself")
@@ -244,140 +247,4 @@ func (s *Store) lastFlush(ctx context.Context) error {
 		return nil
 	}
 	return s.state.FlushUntil(ctx, nil)
-}
-
-// pinGrace is for how long a follower that has its snapshot may take nothing of the log
-// that is kept for it.
-const pinGrace = 30 * time.Second
-
-// pins keep what leaders' logs have for followers that are sent a snapshot: they go on
-// there afterwards, and would otherwise need another one, and another.
-//
-// A pin lives as long as its transfer does, which ends where nothing moves; then as long
-// as the follower catches up. What pins keep does not count towards Options.MaxLogBytes.
-// Its bound is the disk: it may take half of the room above the space at which the disk
-// counts as low. Beyond that the shards with most of it let go.
-type pins struct {
-	store  *Store
-	broken atomic.Uint64
-
-	mu  sync.Mutex
-	all []*pin
-}
-
-// pin is the log from some index on, for one follower.
-type pin struct {
-	group    *Group
-	follower raft.ServerID
-	// ended is when its snapshot was sent, the zero time if it was not, and nil while it
-	// is on its way.
-	ended atomic.Pointer[time.Time]
-
-	// The flusher's alone.
-
-	index   uint64
-	release func()
-}
-
-// add pins a log; what it returns ends the transfer.
-func (p *pins) add(g *Group, index uint64, follower raft.ServerID) (ended func(sent bool)) {
-	n := &pin{group: g, follower: follower, index: index, release: g.log.Pin(index)}
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.all = append(p.all, n)
-	return func(sent bool) {
-		var at time.Time
-		if sent {
-			at = time.Now()
-		}
-		n.ended.Store(&at)
-	}
-}
-
-func (p *pins) drop(n *pin) {
-	p.mu.Lock()
-	p.all = slices.DeleteFunc(p.all, func(o *pin) bool { return o == n })
-	p.mu.Unlock()
-	n.release()
-}
-
-func (p *pins) list() []*pin {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return slices.Clone(p.all)
-}
-
-// look lets go of what need not or cannot be kept any more, and reports whether there
-// was anything.
-func (p *pins) look(now time.Time) bool {
-	followed := p.follow(now)
-	return p.fit() || followed
-}
-
-// follow lets go of what followers have taken since their snapshot, and of all that is
-// kept for those that have caught up, stand still, or are led by others.
-func (p *pins) follow(now time.Time) (less bool) {
-	for _, n := range p.list() {
-		ended := n.ended.Load()
-		if ended == nil {
-			continue
-		}
-		f, known := n.group.trans.FollowerProgress(n.follower)
-		stands := now.Sub(*ended) >= pinGrace && now.Sub(f.Moved) >= pinGrace
-		if ended.IsZero() || !known || stands || f.Acked+keptEntries >= n.group.raft.LastIndex() {
-			p.drop(n)
-			less = true
-		} else if f.Acked >= n.index {
-			wide := n.release
-			n.index, n.release = f.Acked+1, n.group.log.Pin(f.Acked+1)
-			wide()
-			less = true
-		}
-	}
-	return less
-}
-
-// held is how much log is there for pins only.
-func (p *pins) held() (sum int64) {
-	for _, g := range p.store.Groups() {
-		sum += g.log.PinnedBytes()
-	}
-	return sum
-}
-
-// fit lets go of pins until what they keep fits the disk.
-func (p *pins) fit() (less bool) {
-	over := p.held() - p.store.roomForPins()
-	if over <= 0 {
-		return false
-	}
-	groups := p.store.Groups()
-	slices.SortFunc(groups, func(a, b *Group) int { return cmp.Compare(b.log.PinnedBytes(), a.log.PinnedBytes()) })
-	for _, g := range groups {
-		held := g.log.PinnedBytes()
-		if over <= 0 || held == 0 {
-			break
-		}
-		over -= held
-		for _, n := range p.list() {
-			if n.group.shard != g.shard {
-				continue
-			}
-			p.drop(n)
-			p.broken.Add(1)
-			less = true
-			p.store.opts.Logger.Warn("the disk has no room for the log that a follower needs after its snapshot: it will need another one",
-				"shard", g.shard, "follower", n.follower, "bytes", held)
-		}
-	}
-	return less
-}
-
-// roomForPins is how much pins may keep: as much as they leave free.
-func (s *Store) roomForPins() int64 {
-	disk := s.space.Status()
-	if !disk.Known {
-		return math.MaxInt64
-	}
-	return max(0, int64(disk.Free)-int64(disk.LowAt))
 }

@@ -215,6 +215,7 @@ func (s *Store) sample() Databases {
 	d := Databases{At: time.Now(), State: s.state.Metrics()}
 	d.Log, _ = s.log.Metrics()
 	s.checkNearStall(d)
+	s.setThrottle(d)
 	return d
 }
 

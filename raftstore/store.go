@@ -1,9 +1,11 @@
 package raftstore
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"runtime"
 	"slices"
 	"sync"
@@ -24,6 +26,7 @@ import (
 	"github.com/ringfort/ringfort/raftstore/rowcache"
 	"github.com/ringfort/ringfort/raftstore/snapshot"
 	"github.com/ringfort/ringfort/raftstore/statedb"
+	"github.com/ringfort/ringfort/raftstore/throttle"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -59,6 +62,8 @@ type Store struct {
 	source        *snapshot.Source  // of what is sent to peers
 	staging       *snapshot.Staging // of what peers send
 	sampler       *sampler
+	sampled       activity // at the latest sample; the sampler's alone
+	throttle      *throttle.Throttle
 	verifier      *verifier
 	loops         sync.WaitGroup // sweep, flusher, inspector, expirer, watchdog
 	yields        sync.WaitGroup // yieldWhenLow
@@ -101,6 +106,7 @@ type Store struct {
 	mu struct {
 		sync.RWMutex
 		groups  map[shardmap.ShardID]*Group
+		sorted  []*Group // the same, by shard; replaced and never changed
 		stopped bool
 	}
 }
@@ -121,6 +127,7 @@ func Open(o Options) (*Store, error) {
 	s.waitBegun = make(chan struct{}, 1)
 	s.writes.begun, s.reads.begun = s.waitBegun, s.waitBegun
 	s.flusher, s.inspector, s.watchdog = newFlusher(s), newInspector(s), newWatchdog(s)
+	s.throttle = throttle.New(runtime.GOMAXPROCS(0))
 	s.pins = &pins{store: s}
 	s.expirer = &expirer{store: s, more: make(chan struct{}, 1)}
 	s.deleteLimiter, s.entryLimiter = newReserveLimiter(), newReserveLimiter()
@@ -180,7 +187,7 @@ func (s *Store) openDatabases() (err error) {
 	if err == nil {
 		s.state, err = statedb.Open(statedb.Options{
 			FS: fs, Dir: fs.PathJoin(dir, "state"), Cache: s.cache, Tables: s.files, MemTableBytes: s.opts.MemTableBytes,
-			DiskBytes: s.space.Status().Total, Logger: s.opts.Logger, Events: &s.events.state,
+			DiskBytes: s.space.Status().Total, Throttle: s.throttle, Logger: s.opts.Logger, Events: &s.events.state,
 			Fatal: s.fatal, Flushed: s.flusher.flushEnded, Damaged: s.inspector.suspect, Failed: s.died, Stopping: s.stopping,
 		})
 		if err == nil {
@@ -207,10 +214,14 @@ const failedOpenWait = 100 * time.Millisecond
 
 // openSnapshots prepares what sends and receives snapshots.
 func (s *Store) openSnapshots() (err error) {
-	s.source = snapshot.NewSource(snapshot.SourceOptions{
+	source := snapshot.SourceOptions{
 		DB: s.state.DB, Options: s.state.Options(), Limiter: snapshot.NewLimiter(max(s.opts.SnapshotBytesPerSecond, 0)),
 		Failpoints: s.opts.Failpoints,
-	})
+	}
+	if rate := s.opts.SnapshotBytesPerSecond; rate > 0 && rate <= snapshot.DefaultRate { // who asks for more is in a hurry
+		source.Throttle = s.throttle
+	}
+	s.source = snapshot.NewSource(source)
 	s.staging, err = snapshot.OpenStaging(snapshot.StagingOptions{
 		FS: s.space.FS(), Dir: s.opts.FS.PathJoin(s.opts.Dir, "staging"), Nonce: s.opts.Nonce,
 		TableFormat: uint32(s.state.TableFormat()), Room: s.space.Room, Logger: s.opts.Logger, Failpoints: s.opts.Failpoints,
@@ -273,16 +284,11 @@ func (s *Store) Group(id shardmap.ShardID) (*Group, bool) {
 	return g, ok
 }
 
-// Groups returns all local replicas by shard.
+// Groups returns all local replicas by shard, shared and read-only.
 func (s *Store) Groups() []*Group {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	groups := make([]*Group, 0, len(s.mu.groups))
-	for _, g := range s.mu.groups {
-		groups = append(groups, g)
-	}
-	slices.SortFunc(groups, func(a, b *Group) int { return int(a.shard) - int(b.shard) })
-	return groups
+	return s.mu.sorted
 }
 
 // sweep answers calls whose deadline has passed and brings reads of a lost
@@ -354,9 +360,10 @@ func (s *Store) Stop(ctx context.Context) error {
 	}
 	s.mu.stopped = true
 	groups := s.mu.groups
-	s.mu.groups = make(map[shardmap.ShardID]*Group)
+	s.mu.groups, s.mu.sorted = make(map[shardmap.ShardID]*Group), nil
 	s.mu.Unlock()
 
+	defer s.throttle.Hurry()()
 	close(s.stopping)
 	close(s.stopSweep)
 	groupsStopped := make(chan struct{})
@@ -433,7 +440,7 @@ func (s *Store) register(g *Group) error {
 		return kverr.New(kverr.Closed, "raftstore: the store is stopped")
 	}
 	s.mu.groups[g.shard] = g
-	s.shareWatchesLocked()
+	s.groupsChangedLocked()
 	return nil
 }
 
@@ -445,6 +452,11 @@ func (s *Store) unregister(g *Group) bool {
 		return false
 	}
 	delete(s.mu.groups, g.shard)
-	s.shareWatchesLocked()
+	s.groupsChangedLocked()
 	return true
+}
+
+func (s *Store) groupsChangedLocked() {
+	s.mu.sorted = slices.SortedFunc(maps.Values(s.mu.groups), func(a, b *Group) int { return cmp.Compare(a.shard, b.shard) })
+	s.shareWatchesLocked()
 }

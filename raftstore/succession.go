@@ -45,7 +45,7 @@ func (s *Store) runSuccession() {
 }
 
 func (s *Store) succeed(node shardmap.NodeID) {
-	orphaned := slices.DeleteFunc(s.Groups(), func(g *Group) bool { return !g.orphaned(node) })
+	orphaned := slices.DeleteFunc(slices.Clone(s.Groups()), func(g *Group) bool { return !g.orphaned(node) })
 	for turn := 0; len(orphaned) > 0 && !s.isStopping(); turn++ {
 		orphaned = slices.DeleteFunc(orphaned, func(g *Group) bool {
 			place, last := g.inLine(node)

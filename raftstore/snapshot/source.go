@@ -13,6 +13,7 @@ import (
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/raftstore/state"
 	"github.com/ringfort/ringfort/raftstore/statedb"
+	"github.com/ringfort/ringfort/raftstore/throttle"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -25,6 +26,8 @@ type SourceOptions struct {
 	Options *pebble.Options
 	// Limiter bounds what all snapshots together stream. Nil: no limit.
 	Limiter *Limiter
+	// Throttle has the building of tables give way to clients. Nil: it does not.
+	Throttle *throttle.Throttle
 	// FileBytes is about how much of keys and values goes into one table. Default
 	// 32 MiB.
 	FileBytes int

@@ -16,6 +16,7 @@ import (
 	"github.com/ringfort/ringfort/internal/failpoint"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/raftstore/state"
+	"github.com/ringfort/ringfort/raftstore/throttle"
 )
 
 // maxPiece is the largest piece of a file that is handed to a Sink.
@@ -68,7 +69,7 @@ func (v *ShardSnapshot) Stream(ctx context.Context, to Sink) error {
 	t := newTotals()
 	lower, upper := state.Span(v.record.Arc)
 	for lower != nil {
-		p := newPipe(ctx, v.source.opts.Limiter, to)
+		p := newPipe(ctx, v.source.opts.Limiter, v.source.opts.Throttle.NewJob(), to)
 		var err error
 		if lower, err = v.writeTable(p, lower, upper); err != nil {
 			return errStream(uint64(v.record.Shard), err)
@@ -153,6 +154,7 @@ func (v *ShardSnapshot) fill(w *sstable.Writer, it *pebble.Iterator, p *pipe) er
 type pipe struct {
 	ctx     context.Context
 	limiter *Limiter
+	job     *throttle.Job
 	to      Sink
 	buf     []byte
 	bytes   uint64
@@ -163,12 +165,13 @@ type pipe struct {
 
 var _ objstorage.Writable = (*pipe)(nil)
 
-func newPipe(ctx context.Context, limiter *Limiter, to Sink) *pipe {
-	return &pipe{ctx: ctx, limiter: limiter, to: to, buf: make([]byte, 0, limiter.pieceBytes()), sum: xxhash.New()}
+func newPipe(ctx context.Context, limiter *Limiter, job *throttle.Job, to Sink) *pipe {
+	return &pipe{ctx: ctx, limiter: limiter, job: job, to: to, buf: make([]byte, 0, limiter.pieceBytes()), sum: xxhash.New()}
 }
 
 // Write implements objstorage.Writable.
 func (p *pipe) Write(b []byte) error {
+	p.job.Step()
 	for len(b) > 0 {
 		if p.failed.Load() {
 			return p.err

@@ -21,20 +21,22 @@ import (
 	"github.com/ringfort/ringfort/internal/dbformat"
 	"github.com/ringfort/ringfort/raftstore/diskspace"
 	"github.com/ringfort/ringfort/raftstore/pebblefix"
+	"github.com/ringfort/ringfort/raftstore/throttle"
 )
 
 // StopMemTables is how many memtables' worth of bytes the database may hold before
 // Pebble stalls.
 const StopMemTables = 4
 
-// Options configure a DB. All are required but DiskBytes.
+// Options configure a DB. All are required but DiskBytes and Throttle.
 type Options struct {
 	FS            vfs.FS
 	Dir           string
 	Cache         *pebble.Cache
 	Tables        *pebble.FileCache
 	MemTableBytes uint64
-	DiskBytes     uint64 // size of the disk; 0 if it is not known
+	DiskBytes     uint64             // size of the disk; 0 if it is not known
+	Throttle      *throttle.Throttle // of flushes and compactions
 	Logger        *slog.Logger
 	Events        *dbevents.Counter
 
@@ -99,14 +101,14 @@ func (db *DB) Close() error {
 // a log.
 func (db *DB) pebbleOptions() *pebble.Options {
 	o := &pebble.Options{
-		FS:                          idleWhenFailed{db.opts.FS, db},
+		FS:                          idleWhenFailed{throttledFS{pebblefix.BufferTables(db.opts.FS), db.opts.Throttle}, db},
 		Cache:                       db.opts.Cache,
 		FileCache:                   db.opts.Tables,
 		FormatMajorVersion:          dbformat.Version,
 		DisableWAL:                  true,
 		MemTableSize:                db.opts.MemTableBytes,
 		MemTableStopWritesThreshold: StopMemTables,
-		L0CompactionThreshold:       4,
+		L0CompactionThreshold:       8,    // four flushes: each lies over all of the next level, however small it is
 		L0StopWritesThreshold:       1000, // a stall holds the commit lock of all shards
 		Logger:                      pebblefix.Logger{Log: db.opts.Logger.With("db", "state"), Fatal: db.opts.Fatal},
 	}

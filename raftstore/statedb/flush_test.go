@@ -2,7 +2,9 @@ package statedb
 
 import (
 	"context"
+	"errors"
 	"log/slog"
+	"math/rand/v2"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -10,9 +12,11 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
+	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
 	"github.com/ringfort/ringfort/internal/dbevents"
 	_ "github.com/ringfort/ringfort/internal/racebubble"
+	"github.com/ringfort/ringfort/raftstore/throttle"
 )
 
 // fullDisk has no room for tables until it is freed.
@@ -33,19 +37,7 @@ func (fs fullDisk) Create(name string, category vfs.DiskWriteCategory) (vfs.File
 func TestFlushesThatWaitForTheDiskStallNoWrites(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		disk := fullDisk{vfs.NewMem(), make(chan struct{})}
-		cache, failed, stopping := pebble.NewCache(1<<20), make(chan struct{}), make(chan struct{})
-		defer cache.Unref()
-		files := pebble.NewFileCache(1, 100)
-		defer files.Unref()
-		events := new(dbevents.Counter)
-		db, err := Open(Options{
-			FS: disk, Dir: "state", Cache: cache, Tables: files, MemTableBytes: 256 << 10, Logger: slog.New(slog.DiscardHandler),
-			Events: events, Fatal: func(err error) { t.Error(err) }, Flushed: func() {}, Damaged: func(pebble.DataCorruptionInfo) {},
-			Failed: failed, Stopping: stopping,
-		})
-		if err != nil {
-			t.Fatal(err)
-		}
+		db := openOn(t, disk, nil)
 		for i := range 20 {
 			if err := db.Set([]byte{byte(i)}, []byte("v"), pebble.NoSync); err != nil {
 				t.Fatal(err)
@@ -55,7 +47,7 @@ func TestFlushesThatWaitForTheDiskStallNoWrites(t *testing.T) {
 				t.Fatal("a flush has ended")
 			}
 			cancel()
-			if events.Stalling() {
+			if db.opts.Events.Stalling() {
 				t.Fatalf("writes stall after %d flushes", i+1)
 			}
 		}
@@ -63,8 +55,53 @@ func TestFlushesThatWaitForTheDiskStallNoWrites(t *testing.T) {
 		if err := db.FlushUntil(t.Context(), nil); err != nil {
 			t.Error(err)
 		}
+	})
+}
+
+func openOn(t *testing.T, disk vfs.FS, th *throttle.Throttle) *DB {
+	t.Helper()
+	cache, failed, stopping := pebble.NewCache(1<<20), make(chan struct{}), make(chan struct{})
+	t.Cleanup(cache.Unref)
+	files := pebble.NewFileCache(1, 100)
+	t.Cleanup(files.Unref)
+	events := new(dbevents.Counter)
+	db, err := Open(Options{
+		FS: disk, Dir: "state", Cache: cache, Tables: files, MemTableBytes: 256 << 10, Logger: slog.New(slog.DiscardHandler),
+		Events: events, Fatal: func(err error) { t.Error(err) }, Flushed: func() {}, Damaged: func(pebble.DataCorruptionInfo) {},
+		Failed: failed, Stopping: stopping, Throttle: th,
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
 		if err := db.Close(); err != nil {
 			t.Error(err)
+		}
+	})
+	return db
+}
+
+func TestAFlushRestsWhileTheThrottleIsOn(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		th := throttle.New(2)
+		db := openOn(t, errorfs.Wrap(vfs.NewMem(), errorfs.InjectorFunc(func(op errorfs.Op) error {
+			if op.Kind == errorfs.OpFileWrite && strings.HasSuffix(op.Path, ".sst") {
+				time.Sleep(time.Millisecond) // work takes no virtual time
+			}
+			return nil
+		})), th)
+		value := make([]byte, 200<<10)
+		_, _ = rand.NewChaCha8([32]byte{}).Read(value)
+		flush := func(throttled bool) time.Duration {
+			th.Set(throttled)
+			began := time.Now()
+			if err := errors.Join(db.Set([]byte("k"), value, pebble.NoSync), db.FlushUntil(t.Context(), nil)); err != nil {
+				t.Fatal(err)
+			}
+			return time.Since(began)
+		}
+		if off, on := flush(false), flush(true); on <= off {
+			t.Errorf("%v of virtual time with the throttle, %v without", on, off)
 		}
 	})
 }

@@ -1,0 +1,45 @@
+package raftstore
+
+import (
+	"time"
+
+	"github.com/cockroachdb/pebble/v2"
+
+	"github.com/ringfort/ringfort/raftstore/diskspace"
+)
+
+// This file says when flushes, compactions and snapshots give way to clients.
+
+// Beyond any of these they have to keep up first. All are far from where puts are refused.
+const (
+	throttledRate      = 1 << 20 // bytes applied in a second
+	throttledSublevels = slowSublevels / 4
+	throttledDebt      = 256 << 20
+	throttledMemTables = 2
+)
+
+// activity is what a store has done for clients until some moment.
+type activity struct {
+	at      time.Time
+	applied uint64 // bytes
+	read    uint64 // keys
+}
+
+// setThrottle looks at each new sample of the databases' metrics, on the goroutine that has
+// taken it.
+func (s *Store) setThrottle(d Databases) {
+	now := activity{at: d.At, applied: s.appliedBytes.Load()}
+	for i := range s.counters.reads {
+		now.read += s.counters.reads[i].Load()
+	}
+	s.throttle.Set(givesWay(s.sampled, now, d.State, s.opts.MemTableBytes) && s.space.Level() == diskspace.OK)
+	s.sampled = now
+}
+
+// givesWay reports whether there are clients to give way to, and time for it.
+func givesWay(before, now activity, m *pebble.Metrics, memTableBytes uint64) bool {
+	applied := now.applied - before.applied
+	return (applied > 0 || now.read > before.read) &&
+		float64(applied) <= throttledRate*now.at.Sub(before.at).Seconds() &&
+		m.Levels[0].Sublevels <= throttledSublevels && m.Compact.EstimatedDebt <= throttledDebt && m.MemTable.Size <= throttledMemTables*memTableBytes
+}

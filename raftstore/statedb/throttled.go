@@ -1,0 +1,36 @@
+package statedb
+
+import (
+	"strings"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/ringfort/ringfort/raftstore/throttle"
+)
+
+// throttledFS has flushes and compactions rest between the blocks that they write. Pebble holds
+// none of its locks then.
+type throttledFS struct {
+	vfs.FS
+	throttle *throttle.Throttle
+}
+
+// Create implements vfs.FS.
+func (fs throttledFS) Create(name string, category vfs.DiskWriteCategory) (vfs.File, error) {
+	f, err := fs.FS.Create(name, category)
+	if err != nil || !strings.HasSuffix(name, ".sst") {
+		return f, err
+	}
+	return throttledTable{f, fs.throttle.NewJob()}, nil
+}
+
+type throttledTable struct {
+	vfs.File
+	job *throttle.Job
+}
+
+// Write implements vfs.File.
+func (f throttledTable) Write(p []byte) (int, error) {
+	f.job.Step()
+	return f.File.Write(p)
+}

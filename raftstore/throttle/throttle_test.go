@@ -1,0 +1,61 @@
+package throttle
+
+import (
+	"math"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	_ "github.com/ringfort/ringfort/internal/racebubble"
+)
+
+// expectShare has jobs work for a second each, in virtual time, and compares how many processors
+// they kept busy.
+func expectShare(t *testing.T, th *Throttle, jobs int, want float64) {
+	t.Helper()
+	const step = 20 * time.Microsecond
+	began := time.Now()
+	var working sync.WaitGroup
+	for range jobs {
+		working.Go(func() {
+			job := th.NewJob()
+			for range time.Second / step {
+				time.Sleep(step)
+				job.Step()
+			}
+		})
+	}
+	working.Wait()
+	if got := float64(jobs) / time.Since(began).Seconds(); math.Abs(got-want) > 0.02 {
+		t.Errorf("%d jobs kept %.2f processors busy, want %.2f", jobs, got, want)
+	}
+}
+
+func TestJobsShareAnEighthOfASmallMachine(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		for _, c := range []struct {
+			processors, jobs int
+			want             float64
+		}{{1, 1, 0.125}, {2, 1, 0.25}, {2, 3, 0.25}, {4, 2, 0.5}, {8, 3, 3}} {
+			th := New(c.processors)
+			th.Set(true)
+			expectShare(t, th, c.jobs, c.want)
+		}
+	})
+}
+
+func TestNothingRestsWhileItIsOffOrSomebodyWaits(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		th := New(2)
+		expectShare(t, th, 1, 1)
+		th.Set(true)
+		first, second := th.Hurry(), th.Hurry()
+		first()
+		expectShare(t, th, 1, 1)
+		second()
+		expectShare(t, th, 1, 0.25)
+		th.Set(false)
+		expectShare(t, th, 1, 1)
+	})
+}
