@@ -143,8 +143,10 @@ const (
 // before a stall, deletes only during it: they make room, and cost little. Reads need no
 // commit and go on.
 func (s *Store) nearOrInStall(deletes bool) bool {
-	return s.events.state.Stalling() || s.events.log.Stalling() || !deletes && s.nearStall.Load()
+	return s.events.state.Stalling() || s.events.log.Stalling() || !deletes && s.anyNearStall()
 }
+
+func (s *Store) anyNearStall() bool { return s.nearStall.Load() || s.logNearStall.Load() }
 
 // pressurePoll decides when the state database is asked for its metrics.
 type pressurePoll struct{ applied, ticks uint64 }
@@ -158,7 +160,7 @@ const idlePollEvery = 10
 func (p *pressurePoll) poll(s *Store) {
 	p.ticks++
 	applied := s.appliedBytes.Load()
-	if s.nearStall.Load() || applied-p.applied >= s.opts.MemTableBytes/8 || p.ticks%idlePollEvery == 0 {
+	if s.anyNearStall() || applied-p.applied >= s.opts.MemTableBytes/8 || p.ticks%idlePollEvery == 0 {
 		p.applied = applied
 		s.sampler.refresh()
 	}
@@ -167,6 +169,7 @@ func (p *pressurePoll) poll(s *Store) {
 // checkNearStall looks at each new sample of the databases' metrics, on the goroutine
 // that has taken it.
 func (s *Store) checkNearStall(d Databases) {
+	s.logNearStall.Store(s.log.NearStall(d.Log)) // for a part of a flush: not worth a line
 	was := s.nearStall.Load()
 	now := nearStall(d.State, s.opts.MemTableBytes, was)
 	if now == was || s.nearStall.Swap(now) == now {

@@ -10,9 +10,11 @@ import (
 	"time"
 
 	"github.com/cockroachdb/pebble/v2"
+	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/ringfort/ringfort/internal/hang"
 	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/internal/quotafs"
 	"github.com/ringfort/ringfort/raftstore/replica"
 	"github.com/ringfort/ringfort/raftstore/state"
 	"github.com/ringfort/ringfort/raftstore/statedb"
@@ -367,6 +369,44 @@ func TestPutsAreRefusedBeforeAStall(t *testing.T) {
 			t.Error("there is room again, and it is not seen")
 		}
 		mustPut(t, g, "a", "2")
+	})
+}
+
+// A log that stalls holds up heartbeats, so overload would bring elections.
+func TestPutsAreRefusedBeforeTheLogStalls(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, fs := newTestCluster(t, 1), new(hangingFS)
+		c.onDisk(func(n *testNode) vfs.FS {
+			var err error
+			if fs.FS, err = quotafs.New(n.fs, "data", testDisk); err != nil { // for small memtables
+				t.Fatal(err)
+			}
+			return fs
+		})
+		defer fs.logTables.End()
+		c.create(record(2, wholeRing, 1))
+		g, value := c.leader(2), strings.Repeat("x", 256<<10)
+		write := func(memTables int) (err error) {
+			for i := 0; i < memTables*smallestMemTable/len(value) && err == nil; i++ {
+				_, err = put(g, "k", value)
+				time.Sleep(stallPoll)
+			}
+			return err
+		}
+		if err := write(2); err != nil {
+			t.Fatal(err)
+		}
+		fs.logTables.Begin()
+		err := write(2)
+		if log, _ := g.store.DatabaseEvents(); kverr.KindOf(err) != kverr.Overloaded || log.Stalls != 0 {
+			t.Fatalf("after %d stalls: %v", log.Stalls, err)
+		}
+		if err := <-del(g, "k"); err != nil {
+			t.Errorf("a delete: %v", err)
+		}
+		fs.logTables.End()
+		time.Sleep(stallRetry)
+		mustPut(t, g, "k", "v")
 	})
 }
 

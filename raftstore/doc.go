@@ -52,8 +52,8 @@
 // # What is refused: admission, readqueue
 //
 // A shard's queues are bounded, and those of all shards together are (nodeBound), so
-// that a shard that stands still leaves room for the others. While the state database
-// is near a write stall, which would stop the apply loops of all shards, leaders here
+// that a shard that stands still leaves room for the others. While a database
+// is near a write stall, which would stop all shards, leaders here
 // take no puts; during a stall they take no writes; without disk space they take deletes
 // only. Refusals are Overloaded or NoSpace with a hint and mean "not applied".
 //

@@ -124,8 +124,9 @@ func TestCountersOfLeadership(t *testing.T) {
 // hangingFS is a disk that hangs in some operations.
 type hangingFS struct {
 	vfs.FS
-	tables hang.Point // creation of tables of the state
-	syncs  hang.Point // syncs of the log's files
+	tables    hang.Point // creation of tables of the state
+	logTables hang.Point // and of the log
+	syncs     hang.Point // syncs of the log's files
 
 }
 
@@ -137,6 +138,9 @@ type hangingFile struct {
 func (fs *hangingFS) Create(name string, c vfs.DiskWriteCategory) (vfs.File, error) {
 	if strings.Contains(name, "/state/") && strings.HasSuffix(name, ".sst") {
 		fs.tables.Pass()
+	}
+	if strings.Contains(name, "/log/") && strings.HasSuffix(name, ".sst") {
+		fs.logTables.Pass()
 	}
 	f, err := fs.FS.Create(name, c)
 	if err != nil || !strings.Contains(name, "/log/") {

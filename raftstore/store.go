@@ -92,6 +92,7 @@ type Store struct {
 	hadSpace      atomic.Bool   // since yieldWhenLow looked, if only for a moment
 	logsFull      atomic.Bool   // the logs are far above their bound
 	nearStall     atomic.Bool   // puts must wait for the state database
+	logNearStall  atomic.Bool   // or for the log database
 	appliedBytes  atomic.Uint64
 	quarantined   quarantine
 

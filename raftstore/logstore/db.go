@@ -49,6 +49,7 @@ type DB struct {
 
 	pendingSince          atomic.Int64 // 1 + nanoseconds after start; 0: none
 	syncs, entries, bytes atomic.Uint64
+	flushedMemTables      atomic.Int64
 	excised               atomic.Uint64
 	usage                 atomic.Pointer[usage]
 	syncTimes             histogram.Histogram
@@ -138,6 +139,13 @@ func (d *DB) Info(group uint64) Info {
 	}
 	info.Quarantined, _ = d.members.quarantine(Member{group, s.replica})
 	return info
+}
+
+// NearStall reports, by a result of Metrics, whether the last memtable is half full while the one
+// before is still being flushed. When it is full all appends wait, and raft's heartbeats behind them.
+func (d *DB) NearStall(m *pebble.Metrics) bool {
+	all := stopMemtables * d.opts.MemTableBytes
+	return m != nil && m.MemTable.Size >= all && m.WAL.Size >= all-d.opts.MemTableBytes/2
 }
 
 // Metrics are Pebble's; false when the database is dead or closed. It may wait
@@ -247,7 +255,6 @@ type Stats struct {
 
 type usage struct {
 	wal, flush, compact, disk uint64
-	flushes                   int64
 }
 
 // Stats returns the totals.
@@ -314,11 +321,5 @@ func (d *DB) measure() {
 		u.flush += l.TableBytesFlushed + l.BlobBytesFlushed
 		u.compact += l.TableBytesCompacted + l.BlobBytesCompacted
 	}
-	u.flushes = m.Flush.Count
-	if old := d.usage.Swap(u); old != nil && old.flushes != u.flushes {
-		select {
-		case d.flushed <- struct{}{}:
-		default:
-		}
-	}
+	d.usage.Store(u)
 }

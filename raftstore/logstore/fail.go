@@ -82,6 +82,7 @@ func (d *DB) events() *pebble.EventListener {
 			events.Corruption()
 			d.fail(fmt.Errorf("logstore: %s", info))
 		},
+		FlushEnd: d.flushEnded,
 		WriteStallBegin: func(info pebble.WriteStallBeginInfo) {
 			events.StallBegin()
 			log.Warn("writes stall", "reason", info.Reason)

@@ -6,7 +6,10 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/cockroachdb/pebble/v2"
+
 	"github.com/ringfort/ringfort/internal/wake"
+	"github.com/ringfort/ringfort/raftstore/diskspace"
 	"github.com/ringfort/ringfort/raftstore/pebblefix"
 )
 
@@ -36,7 +39,7 @@ type span struct {
 
 // sweep excises after each flush, and flushes an idle database first.
 func (d *DB) sweep() {
-	var due []span // truncated before the last flush that was seen
+	var due dueSpans
 	var idle <-chan time.Time
 	var since time.Time // of the first truncation that idle is for
 	var written uint64  // when idle was set
@@ -44,9 +47,7 @@ func (d *DB) sweep() {
 		var err error
 		select {
 		case <-d.flushed:
-			if err = d.excise(due); err == nil {
-				due, err = d.truncatedSpans()
-			}
+			due, err = d.sweepFlushed(due)
 		case <-d.truncated:
 			if idle == nil {
 				idle, since, written = time.After(flushDelay), time.Now(), d.bytes.Load()
@@ -72,6 +73,39 @@ func (d *DB) sweep() {
 			return
 		}
 	}
+}
+
+// flushEnded is called by Pebble, with its locks held. The sweeper has to hear of it at once: an
+// excise cancels the next flush if that has begun.
+func (d *DB) flushEnded(info pebble.FlushInfo) {
+	repeated := errors.Is(info.Err, pebble.ErrCancelledCompaction) || diskspace.OutOfResources(info.Err)
+	if d.opened.Load() && !repeated {
+		d.flushedMemTables.Add(int64(info.Input))
+		wake.Up(d.flushed)
+	}
+}
+
+// dueSpans are in tables only once Pebble has flushed so many memtables. An excise before that
+// would force a flush, and hold up all appends until its end.
+type dueSpans struct {
+	spans     []span
+	memTables int64
+}
+
+// sweepFlushed excises what is due, if it is time, and returns what is due next.
+func (d *DB) sweepFlushed(due dueSpans) (dueSpans, error) {
+	if d.flushedMemTables.Load() < due.memTables {
+		return due, nil
+	}
+	if err := d.excise(due.spans); err != nil {
+		return due, err
+	}
+	spans, err := d.truncatedSpans()
+	if err != nil || len(spans) == 0 {
+		return dueSpans{}, err
+	}
+	unflushed := d.pebble.Metrics().MemTable.Count // first: one that is flushed meanwhile counts twice
+	return dueSpans{spans, d.flushedMemTables.Load() + unflushed}, nil
 }
 
 // Shrink gives disk space back, soon: what was truncated, and the write-ahead logs that

@@ -13,6 +13,8 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
+
+	"github.com/ringfort/ringfort/internal/hang"
 )
 
 // tableBytes is what the tables of a database take.
@@ -131,6 +133,48 @@ func TestSweepFollowsFlushes(t *testing.T) {
 		}
 		if n := tableBytes(d); n > 1_500_000 {
 			t.Errorf("%d bytes in tables for %d bytes of log", n, g.Bytes())
+		}
+		mustClose(t, d)
+	})
+}
+
+// The flush that ends next may have begun before the truncation. An excise then would wait for
+// another one, and all appends with it.
+func TestSweepForcesNoFlush(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var tables hang.Point
+		d := mustOpen(t, options(t, errorfs.Wrap(vfs.NewMem(), errorfs.InjectorFunc(func(op errorfs.Op) error {
+			if op.Kind == errorfs.OpCreate && strings.HasSuffix(op.Path, ".sst") {
+				tables.Pass()
+			}
+			return nil
+		}))))
+		g := createLog(t, d, 7)
+		index := fill(t, g)
+		write := func() {
+			index++
+			must(t, g.StoreLogs(sized(index, 1, 10_000)))
+		}
+		synctest.Wait()
+		tables.Begin()
+		for d.pebble.Metrics().MemTable.Count < 2 {
+			write()
+		}
+		must(t, g.Truncate(index-5))
+		d.flushed <- struct{}{} // as if the sweeper came late to the flush before
+		synctest.Wait()
+		before := d.pebble.Metrics().Flush.Count
+		tables.End()
+		synctest.Wait()
+		if n := d.pebble.Metrics().Flush.Count - before; n != 1 {
+			t.Errorf("%d flushes for one full memtable", n)
+		}
+		for range 50 {
+			write()
+			synctest.Wait()
+		}
+		if n := d.Stats().ExcisedBytes; n < 1_000_000 {
+			t.Errorf("%d bytes excised after the next flush", n)
 		}
 		mustClose(t, d)
 	})
