@@ -109,11 +109,7 @@ func (n *Node) mergeSmall(ctx context.Context, system systemShard, sizes []shard
 	if n.cfg.SplitBytes == 0 {
 		return false, nil
 	}
-	cluster, err := system.get(ctx, registry.ClusterKey())
-	if err != nil {
-		return false, err
-	}
-	formed, err := registry.FormedShards(cluster.Data)
+	formed, err := system.formedShards(ctx)
 	if err != nil {
 		return false, err
 	}

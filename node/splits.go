@@ -201,11 +201,7 @@ func (n *Node) prepareSplit(ctx context.Context, id shardmap.NodeID, shard shard
 // planChild is the record of the shard that gets the slots from one on. Its numbers are its
 // own for ever, whether the split comes about or not.
 func (n *Node) planChild(ctx context.Context, system systemShard, rec shardmap.Record, at shardmap.Slot) (child shardmap.Record, err error) {
-	cluster, err := system.get(ctx, registry.ClusterKey())
-	if err != nil {
-		return child, err
-	}
-	formed, err := registry.FormedShards(cluster.Data)
+	formed, err := system.formedShards(ctx)
 	if err != nil {
 		return child, err
 	}

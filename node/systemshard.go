@@ -266,3 +266,12 @@ func (n *Node) writeFirstEntriesOnce(ctx context.Context) error {
 	n.log.Info("cluster formed", "cluster", n.clusterID(), "shards", n.dir.Plan().GetShards())
 	return nil
 }
+
+// formedShards is how many shards for keys the cluster was formed with.
+func (s systemShard) formedShards(ctx context.Context) (int, error) {
+	cluster, err := s.get(ctx, registry.ClusterKey())
+	if err != nil {
+		return 0, err
+	}
+	return registry.FormedShards(cluster.Data)
+}
