@@ -206,19 +206,16 @@ func (n *Node) takeStep(ctx context.Context, system systemShard, step placement.
 	defer cancel()
 	done, err := n.move(moving, system, step.Shard, step.From, step.To)
 	late := moving.Err() != nil
-	event := adminv1.Event{Kind: eventMoved, Shard: uint64(step.Shard), Node: string(step.From), ToNode: string(step.To), Bytes: done.bytes}
-	if done.left != "" {
-		event.Detail = "its old node is down, and deletes the data when it runs again"
-	}
 	n.placer.noteStep(step, done.moved, err)
 	if err == nil && !done.moved || late || errors.Is(err, kverr.NotLeader) {
 		return nil // it goes on by itself, or has to wait
 	}
 	n.placer.movedBytes.Add(done.bytes)
 	if err != nil {
-		event.Kind, event.Detail = eventFailed, err.Error()
+		n.note(ctx, system, &adminv1.Event{
+			Kind: eventFailed, Shard: uint64(step.Shard), Node: string(step.From), ToNode: string(step.To), Bytes: done.bytes, Detail: err.Error(),
+		})
 	}
-	n.note(ctx, system, &event)
 	return err
 }
 

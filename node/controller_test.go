@@ -1,6 +1,7 @@
 package node_test
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"testing"
@@ -120,6 +121,10 @@ func TestReplicasFollowTheNodes(t *testing.T) {
 			if time.Now().After(end) {
 				t.Fatalf("the drained node still has %d replicas", len(drained.Node().Store().Groups()))
 			}
+		}
+		with, _ := holders(c, 2)
+		if _, err := move(t, c, 2, with[0], drained); !errors.Is(err, kverr.Conflict) {
+			t.Errorf("a move to the drained node: %v", err)
 		}
 		for k := range 100 {
 			client.wantValue(fmt.Sprint("k", k), "v")

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 	"time"
 
 	"google.golang.org/grpc"
@@ -81,16 +82,40 @@ func (n *Node) moveReplica(ctx context.Context, shard shardmap.ShardID, from, to
 		return rec, "", err
 	}
 	defer giveBack()
-	m := n.maps.Map()
-	_, known := m.Shard(shard)
-	if _, there := m.Node(to); !known || !there || from == to {
-		return rec, "", kverr.New(kverr.Invalid, "shard %d cannot be moved from node %s to %s: name a shard, and two nodes of the cluster", shard, from.Short(), to.Short())
+	if err := n.checkMove(shard, from, to); err != nil {
+		return rec, "", err
 	}
 	done, err := n.move(ctx, system, shard, from, to)
 	if err == nil && !done.moved && !holdsAny(done.record, from, to) {
-		err = kverr.New(kverr.Invalid, "shard %d has no replica on node %s", shard, from.Short())
+		err = kverr.New(kverr.Invalid, "shard %d has no replica on node %s", shard, n.nameOf(from))
 	}
 	return done.record, done.left, err
+}
+
+// checkMove refuses what an operator cannot have meant.
+func (n *Node) checkMove(shard shardmap.ShardID, from, to shardmap.NodeID) error {
+	m := n.maps.Map()
+	rec, known := m.Shard(shard)
+	target, member := m.Node(to)
+	switch {
+	case !known:
+		return kverr.New(kverr.Invalid, "there is no shard %d: kvctl cluster shards lists them", shard)
+	case !member:
+		return kverr.New(kverr.Invalid, "node %s is no member of the cluster: kvctl cluster nodes lists them", to.Short())
+	case from == to:
+		return kverr.New(kverr.Invalid, "a replica cannot move from node %s to itself: name two nodes", target.Name)
+	case target.Draining && !holdsAny(rec, to):
+		return kverr.New(kverr.Conflict, "node %s is drained and gets no replicas: name another, or see kvctl node drain --help", target.Name)
+	}
+	return nil
+}
+
+// nameOf is what people call a node; the beginning of its id if it is no member.
+func (n *Node) nameOf(id shardmap.NodeID) string {
+	if node, member := n.maps.Map().Node(id); member {
+		return node.Name
+	}
+	return id.Short()
 }
 
 // errTarget says that a move failed because of the node that was to get the replica.
@@ -112,6 +137,7 @@ type moveResult struct {
 // has, so whoever repeats one that was cut short goes on where it stopped.
 func (n *Node) move(ctx context.Context, system systemShard, shard shardmap.ShardID, from, to shardmap.NodeID) (done moveResult, err error) {
 	rec, _ := n.maps.Map().Shard(shard)
+	note := sync.OnceFunc(func() { n.noteMoved(ctx, system, from, to, done) })
 	for {
 		var now *peerv1.ChangeMembersResponse
 		rec, now, err = n.changeMembers(ctx, rec, &peerv1.ChangeMembersRequest{})
@@ -134,6 +160,9 @@ func (n *Node) move(ctx context.Context, system systemShard, shard shardmap.Shar
 			if err := n.awaitChild(ctx, rec); err != nil {
 				return done, err
 			}
+			if shard == shardmap.SystemShard && from == n.self.ID {
+				note() // after this step it cannot
+			}
 		}
 		if step.Learn != nil {
 			if step.Learn.Id, err = n.prepareLearner(ctx, system, rec, to); err != nil {
@@ -151,6 +180,7 @@ func (n *Node) move(ctx context.Context, system systemShard, shard shardmap.Shar
 		done.bytes = max(done.bytes, now.GetSentBytes()) // it is told at several steps
 		n.retireStray(ctx, before, rec, from)
 	}
+	defer note()
 	if from == "" {
 		return done, nil
 	}
@@ -158,6 +188,18 @@ func (n *Node) move(ctx context.Context, system systemShard, shard shardmap.Shar
 		done.left = fmt.Sprintf("node %s still has its data, and deletes it when it runs again (%v)", from.Short(), err)
 	}
 	return done, nil
+}
+
+// noteMoved writes a move down, if there was anything to do.
+func (n *Node) noteMoved(ctx context.Context, system systemShard, from, to shardmap.NodeID, done moveResult) {
+	if !done.moved {
+		return
+	}
+	event := adminv1.Event{Kind: eventMoved, Shard: uint64(done.record.Shard), Node: string(from), ToNode: string(to), Bytes: done.bytes}
+	if done.left != "" {
+		event.Detail = "its old node is down, and deletes the data when it runs again"
+	}
+	n.note(ctx, system, &event)
 }
 
 // nextStep is the change of members that a move needs next, nil when it is done. With the

@@ -110,6 +110,35 @@ func TestReplicasMoveUnderWrites(t *testing.T) {
 	})
 }
 
+// Also that of the system shard away from who writes the events.
+func TestEachMoveIsOneEvent(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := nodetest.Start(t, nodetest.Options{Logger: logger(), Nodes: 4, Shards: 1})
+		var want, got []string
+		for _, shard := range []shardmap.ShardID{2, shardmap.SystemShard} {
+			_, without := holders(c, shard)
+			from, to := leaderOf(c, shard), without[0]
+			for range 2 {
+				if _, err := move(t, c, shard, from, to); err != nil {
+					t.Fatal(err)
+				}
+			}
+			want = append(want, fmt.Sprintln("moved", shard, from.Name, to.Name))
+		}
+		resp, err := askController(t, c, func(ctx context.Context, a adminv1.AdminClient) (*adminv1.EventsResponse, error) {
+			return a.Events(ctx, &adminv1.EventsRequest{})
+		})
+		for _, e := range resp.GetEvents() {
+			if e.GetToName() != "" { // a successor may tell that it took the last step
+				got = append(got, fmt.Sprintln(e.GetKind(), e.GetShard(), e.GetNodeName(), e.GetToName()))
+			}
+		}
+		if err != nil || !slices.Equal(got, want) {
+			t.Errorf("%q, want %q: %v", got, want, err)
+		}
+	})
+}
+
 // A node that is gone loses its replica to another, and deletes what it has of the shard when it
 // comes back.
 func TestAReplicaLeavesADeadNode(t *testing.T) {

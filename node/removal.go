@@ -127,7 +127,7 @@ func (n *Node) canSpare(ctx context.Context, rec shardmap.Record, id shardmap.No
 		}
 	}
 	if _, holds := rec.On(id); holds {
-		return kverr.New(kverr.Conflict, "node %s holds a replica of shard %d: drain it first", id.Short(), rec.Shard)
+		return kverr.New(kverr.Conflict, "node %s holds a replica of shard %d: drain it first, or replace it if it is gone", n.nameOf(id), rec.Shard)
 	}
 	if l, moving := learnerBeside(rec, ""); moving {
 		return kverr.New(kverr.Conflict, "the move of shard %d to node %s is not finished: repeat it first", rec.Shard, l.Node.Short())

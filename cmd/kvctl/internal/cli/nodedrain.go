@@ -57,7 +57,7 @@ func (a *app) replaceNodeCommand() *cobra.Command {
 		Short:      "Give up a node that is gone: others get its replicas now",
 		Long: `Give up a node that is gone for good, without waiting until the cluster does so by itself
 (--repair-after of kvnode): other nodes get its replicas from the copies that are left, and the
-node is taken out of the cluster. A node that answers is drained instead.
+node is taken out of the cluster. For a node that answers there is kvctl node drain.
 
 Exit code 4 means that the node answers, or that too few nodes are left.`,
 		Example:           "  kvctl node replace n3",

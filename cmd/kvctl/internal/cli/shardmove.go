@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"time"
 
@@ -71,7 +72,7 @@ type movedReplica struct {
 }
 
 func (a *app) moveReplicas(ctx context.Context, shards []uint64, fromNamed, toNamed string, limit time.Duration) error {
-	status, err := a.askStatus(ctx)
+	status, err := a.askNewestStatus(ctx)
 	if err != nil {
 		return err
 	}
@@ -89,6 +90,9 @@ func (a *app) moveReplicas(ctx context.Context, shards []uint64, fromNamed, toNa
 		if moveErr != nil {
 			err = fmt.Errorf("shard %d: %w", shard, moveErr)
 			break
+		}
+		if s := status.shard(shard); s != nil && !slices.ContainsFunc(s.Replicas, func(r replicaStatus) bool { return r.NodeID == from.ID }) {
+			a.note("shard %d was not on %s when this command began: check --from, unless a move is being repeated", shard, from.called())
 		}
 		moved = append(moved, movedReplica{shard, from.Name, to.Name, left})
 		if !a.wantsJSON() {
