@@ -1,7 +1,10 @@
 package raftstore
 
 import (
+	"context"
+	"runtime"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -31,4 +34,40 @@ func TestBackgroundWorkGivesWayOnlyWhileItKeepsUp(t *testing.T) {
 			t.Errorf("%s: %t", c.name, got)
 		}
 	}
+}
+
+func TestTheThrottleFollowsClientsAndThoseWhoWait(t *testing.T) {
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1)) // a large machine has none
+	synctest.Test(t, func(t *testing.T) {
+		fs, g := hangingDisk(t)
+		s := g.store
+		expect := func(when string, rests bool) {
+			t.Helper()
+			job := s.throttle.NewJob()
+			time.Sleep(3 * sampleAge)
+			began := time.Now()
+			if job.Step(); time.Now().After(began) != rests {
+				t.Errorf("%s: a job rests for %v", when, time.Since(began))
+			}
+		}
+		flush := func(how func(context.Context) error) {
+			if err := how(t.Context()); err != nil {
+				t.Error(err)
+			}
+		}
+		expect("idle", false)
+		defer writeSteadily(t, g, 200*time.Millisecond)()
+		expect("with clients", true)
+		fs.tables.Begin()
+		go flush(s.flushWithin)
+		expect("somebody waits for a flush", false)
+		fs.tables.End()
+		expect("after it", true)
+		fs.tables.Begin()
+		go flush(s.flushThrottled)
+		expect("nobody waits for a flush", true)
+		expect("it takes long", false)
+		fs.tables.End()
+		expect("after it", true)
+	})
 }

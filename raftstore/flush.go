@@ -27,6 +27,10 @@ const (
 	// the level may change several times a second while tables are written and removed,
 	// and each flush adds a table that has to be compacted.
 	lowSpacePause = 5 * time.Second
+	// reclaimEvery is how often deletes are compacted while disk space is low.
+	reclaimEvery = 30 * time.Second
+	// throttledFlush is for how long a flush that was asked for gives way to clients.
+	throttledFlush = 5 * time.Second
 )
 
 // flusher decides for all groups of a node when the state database is flushed
@@ -59,6 +63,8 @@ func (f *flusher) flushEnded() { signal(f.flushed) }
 func (f *flusher) run() {
 	tick := time.NewTicker(flushPoll)
 	defer tick.Stop()
+	reclaim := time.NewTicker(reclaimEvery)
+	defer reclaim.Stop()
 	f.last = time.Now()
 	for {
 		select {
@@ -70,6 +76,10 @@ func (f *flusher) run() {
 			f.truncateLogs()
 		case <-f.lowSpace:
 			f.check()
+		case <-reclaim.C:
+			if space := f.store.space; space.Level() > diskspace.OK && !space.InReserve() {
+				f.store.state.Reclaim()
+			}
 		case now := <-tick.C:
 			if f.store.pins.look(now) {
 				f.truncateLogs()
@@ -220,8 +230,10 @@ func (s *Store) flushWithin(ctx context.Context) error {
 	return s.flushThrottled(ctx)
 }
 
-// flushThrottled is flushWithin where no client waits for it.
+// flushThrottled is flushWithin where no client waits for it. Its caller may have the turn of
+// lifecycle: who needs that to serve clients hurries the throttle.
 func (s *Store) flushThrottled(ctx context.Context) error {
+	defer s.throttle.HurryAfter(throttledFlush)()
 	select {
 	case <-s.stopping:
 		return kverr.New(kverr.Closed, "raftstore: the store stops and flushes by itself")

@@ -11,8 +11,10 @@ import (
 	"time"
 
 	"github.com/cockroachdb/pebble/v2"
+	"github.com/cockroachdb/pebble/v2/vfs"
 
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
+	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/internal/quotafs"
 	"github.com/ringfort/ringfort/raftstore/diskspace"
 	"github.com/ringfort/ringfort/raftstore/statedb"
@@ -81,6 +83,41 @@ func TestALogIsCutOnlyUpToWhatIsDurable(t *testing.T) {
 		for i := range writes {
 			mustGet(t, g, fmt.Sprint("k", i), "v")
 		}
+	})
+}
+
+// The deletes make one layer in level 0, which Pebble would never compact.
+func TestAFewDeletesFreeAFullDisk(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newTestCluster(t, 1)
+		s := c.onDisk(func(n *testNode) vfs.FS {
+			disk, err := quotafs.New(n.fs, "data", testDisk/2)
+			if err != nil {
+				t.Fatal(err)
+			}
+			return disk
+		}).store
+		c.create(record(2, wholeRing, 1))
+		g, value, keys := c.leader(2), make([]byte, 400<<10), 0
+		_, _ = rand.NewChaCha8([32]byte{}).Read(value)
+		for s.space.Level() == diskspace.OK { // logs give their space back meanwhile
+			for ; s.space.Level() == diskspace.OK; keys++ {
+				if _, err := put(g, fmt.Sprint(keys), string(value)); err != nil && kverr.KindOf(err) != kverr.NoSpace {
+					t.Fatal(err)
+				}
+				time.Sleep(stallPoll)
+			}
+			time.Sleep(time.Minute)
+			s.state.Reclaim()
+			time.Sleep(time.Minute)
+		}
+		for i := range keys {
+			if err := <-del(g, fmt.Sprint(i)); err != nil {
+				t.Fatal(err)
+			}
+		}
+		c.await("there is space", 2*time.Minute, func() bool { return s.space.Level() == diskspace.OK })
+		mustPut(t, g, "k", "v")
 	})
 }
 

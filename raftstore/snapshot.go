@@ -27,7 +27,14 @@ func (s *Store) snapshots(g *Group, from shardmap.Slot) *snapshot.Store {
 		Group:   uint64(g.shard),
 		Durable: func() (state.AppliedState, bool, error) { return g.durableApplied(from) },
 		Open:    func() (*snapshot.ShardSnapshot, error) { return s.source.Open(uint64(g.shard), g.Record().Arc.From) },
-		Pin:     func(index uint64, follower raft.ServerID) func(bool) { return s.pins.add(g, index, follower) },
+		Pin: func(index uint64, follower raft.ServerID) func(bool) {
+			unpin := s.pins.add(g, index, follower)
+			if !g.votes(follower) {
+				return unpin
+			}
+			done := s.throttle.Hurry() // a majority may need it
+			return func(sent bool) { unpin(sent); done() }
+		},
 		OpenFailed: func(err error) {
 			s.opts.Logger.Error("a follower gets no snapshot", "shard", g.shard, "err", err)
 			if pebble.IsCorruptionError(err) {

@@ -80,13 +80,13 @@ func (d *DB) sweep() {
 func (d *DB) flushEnded(info pebble.FlushInfo) {
 	repeated := errors.Is(info.Err, pebble.ErrCancelledCompaction) || diskspace.OutOfResources(info.Err)
 	if d.opened.Load() && !repeated {
-		d.flushedMemTables.Add(int64(info.Input))
+		d.flushedMemTables.Add(int64(max(1, info.Input))) // an excise in their queue has no input
 		wake.Up(d.flushed)
 	}
 }
 
 // dueSpans are in tables only once Pebble has flushed so many memtables. An excise before that
-// would force a flush, and hold up all appends until its end.
+// would force a flush, and behind another one hold up all appends.
 type dueSpans struct {
 	spans     []span
 	memTables int64

@@ -7,10 +7,10 @@
 package statedb
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"log/slog"
-	"sync"
 	"sync/atomic"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -59,11 +59,12 @@ type DB struct {
 	options *pebble.Options
 	open    atomic.Bool // Open has returned
 
-	release sync.Once
-	closing chan struct{} // closed by Release
+	life    context.Context // ends with Release
+	release context.CancelFunc
 
-	flushes  flushes
-	excising chan struct{} // holds one while tables are cut
+	flushes    flushes
+	reclaiming atomic.Bool
+	excising   chan struct{} // holds one while tables are cut
 }
 
 // Open opens the database, or makes a new one.
@@ -71,7 +72,8 @@ func Open(o Options) (*DB, error) {
 	if err := dbformat.Check(o.FS, o.Dir); err != nil {
 		return nil, fmt.Errorf("raftstore: %w", err)
 	}
-	db := &DB{opts: o, closing: make(chan struct{}), excising: make(chan struct{}, 1), flushes: flushes{turn: make(chan struct{}, 1)}}
+	db := &DB{opts: o, excising: make(chan struct{}, 1), flushes: flushes{turn: make(chan struct{}, 1)}}
+	db.life, db.release = context.WithCancel(context.Background())
 	db.options = db.pebbleOptions()
 	var err error
 	if db.DB, err = pebble.Open(o.Dir, db.options); err != nil {
@@ -87,7 +89,7 @@ func (db *DB) Options() *pebble.Options { return db.options }
 // Release ends what waits inside because the owner has failed, and waits for flushes
 // that were asked for. Whoever reads metrics meanwhile may need it to get an answer.
 func (db *DB) Release() {
-	db.release.Do(func() { close(db.closing) })
+	db.release()
 	db.flushes.begun.Wait()
 }
 
@@ -108,7 +110,7 @@ func (db *DB) pebbleOptions() *pebble.Options {
 		DisableWAL:                  true,
 		MemTableSize:                db.opts.MemTableBytes,
 		MemTableStopWritesThreshold: StopMemTables,
-		L0CompactionThreshold:       8,    // four flushes: each lies over all of the next level, however small it is
+		L0CompactionThreshold:       4,
 		L0StopWritesThreshold:       1000, // a stall holds the commit lock of all shards
 		Logger:                      pebblefix.Logger{Log: db.opts.Logger.With("db", "state"), Fatal: db.opts.Fatal},
 	}
@@ -162,9 +164,13 @@ func (db *DB) pebbleOptions() *pebble.Options {
 // before it gives back what it read: tables of the next level that one, or all of level
 // 0, lie over. So the first level has baseShare of the disk at most, and a table
 // fileShare. Disks above 2 GiB have Pebble's own.
+//
+// A flush lies over all of the next level, however small it is. From roomyDisk on four of them
+// are compacted together instead of two.
 const (
 	baseShare, largestBase = 32, 64 << 20
 	fileShare, largestFile = 1024, 2 << 20
+	roomyDisk              = 16 << 30
 )
 
 // fitCompactions chooses sizes of levels and tables that suit the disk.
@@ -172,5 +178,8 @@ func (db *DB) fitCompactions(o *pebble.Options) {
 	if total := db.opts.DiskBytes; total > 0 {
 		o.LBaseMaxBytes = int64(min(total/baseShare, largestBase))
 		o.TargetFileSizes[0] = int64(min(total/fileShare, largestFile))
+	}
+	if db.opts.DiskBytes >= roomyDisk {
+		o.L0CompactionThreshold *= 2
 	}
 }

@@ -26,10 +26,10 @@ func (fs idleWhenFailed) wait() {
 	}
 	select {
 	case <-fs.db.opts.Stopping:
-	case <-fs.db.closing: // without a stop, when the store could not be opened whole
+	case <-fs.db.life.Done(): // without a stop, when the store could not be opened whole
 	}
 	select {
-	case <-fs.db.closing:
+	case <-fs.db.life.Done():
 	case <-time.After(idlePace):
 	}
 }

@@ -77,7 +77,7 @@ func (db *DB) beginFlush(call *flushCall) {
 		case <-flushed:
 		case <-db.opts.Failed: // whoever waits hears of it too
 			return
-		case <-db.closing:
+		case <-db.life.Done():
 			return
 		}
 	}

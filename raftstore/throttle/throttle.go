@@ -2,8 +2,8 @@
 //
 // Go's scheduler knows no priorities. A flush, a compaction or a snapshot keeps its processor for
 // 10 ms at a time, and a write needs one a dozen times on its way. So while the throttle is on,
-// such jobs work for a short slice, rest, and together take an eighth of the machine. From
-// eight processors on that is a whole one, and nothing rests.
+// such jobs work for a short slice, rest, and together take an eighth of the machine at most.
+// From eight processors on that is a whole one, and nothing rests.
 //
 // The owner says when there is time for that.
 package throttle
@@ -53,6 +53,17 @@ func (t *Throttle) Hurry() (done func()) {
 	}
 	t.hurries.Add(1)
 	return func() { t.hurries.Add(-1) }
+}
+
+// HurryAfter is Hurry, unless done is called within some time.
+func (t *Throttle) HurryAfter(d time.Duration) (done func()) {
+	begun := make(chan func(), 1)
+	late := time.AfterFunc(d, func() { begun <- t.Hurry() })
+	return func() {
+		if !late.Stop() {
+			(<-begun)()
+		}
+	}
 }
 
 // Job is one piece of work, for one goroutine at a time.
