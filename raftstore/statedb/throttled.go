@@ -15,11 +15,17 @@ type throttledFS struct {
 	throttle *throttle.Throttle
 }
 
+// compactionCategory is Pebble's name for what a compaction writes.
+const compactionCategory vfs.DiskWriteCategory = "pebble-compaction"
+
 // Create implements vfs.FS.
 func (fs throttledFS) Create(name string, category vfs.DiskWriteCategory) (vfs.File, error) {
 	f, err := fs.FS.Create(name, category)
 	if err != nil || !strings.HasSuffix(name, ".sst") {
 		return f, err
+	}
+	if category == compactionCategory {
+		return throttledTable{f, fs.throttle.NewSlowJob()}, nil
 	}
 	return throttledTable{f, fs.throttle.NewJob()}, nil
 }

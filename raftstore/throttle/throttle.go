@@ -69,17 +69,21 @@ func (t *Throttle) HurryAfter(d time.Duration) (done func()) {
 // Job is one piece of work, for one goroutine at a time.
 type Job struct {
 	throttle *Throttle
+	rest     time.Duration
 	since    time.Time // the end of the last rest
 }
 
 // NewJob begins a piece of work.
-func (t *Throttle) NewJob() *Job { return &Job{throttle: t, since: time.Now()} }
+func (t *Throttle) NewJob() *Job { return &Job{throttle: t, rest: rest, since: time.Now()} }
+
+// NewSlowJob begins one that rests four times as long: not even an operator waits for it.
+func (t *Throttle) NewSlowJob() *Job { return &Job{throttle: t, rest: 4 * rest, since: time.Now()} }
 
 // Step is called after each few KiB of work, and rests when it is time to.
 func (j *Job) Step() {
 	t := j.throttle
 	if t != nil && t.on.Load() && t.hurries.Load() == 0 && time.Since(j.since) >= t.slice {
-		time.Sleep(rest + t.turns.Reserve().Delay())
+		time.Sleep(j.rest + t.turns.Reserve().Delay())
 		j.since = time.Now()
 	}
 }

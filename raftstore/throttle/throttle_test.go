@@ -65,3 +65,16 @@ func TestNothingRestsWhileItIsOffOrSomebodyWaits(t *testing.T) {
 		expectShare(t, th, 1, 1)
 	})
 }
+
+func TestASlowJobRestsLonger(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		th := New(2)
+		th.Set(true)
+		job := th.NewSlowJob()
+		time.Sleep(th.slice)
+		began := time.Now()
+		if job.Step(); time.Since(began) != 4*rest {
+			t.Errorf("it rested for %v of virtual time", time.Since(began))
+		}
+	})
+}
