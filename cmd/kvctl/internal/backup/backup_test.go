@@ -295,7 +295,7 @@ func (o *objects) List(_ context.Context, prefix string) (found []Object, _ erro
 	defer o.mu.Unlock()
 	for _, name := range slices.Sorted(maps.Keys(o.all)) {
 		if strings.HasPrefix(name, prefix) {
-			found = append(found, Object{name, int64(len(o.all[name])), time.Now()})
+			found = append(found, Object{Name: name, Bytes: int64(len(o.all[name])), Modified: time.Now()})
 		}
 	}
 	return found, nil

@@ -14,9 +14,10 @@ import (
 type Storage interface {
 	// Put makes an object that is whole and there to stay, or none.
 	Put(ctx context.Context, name string, data []byte) error
-	// Get fails with fs.ErrNotExist where there is none.
+	// Get fails with fs.ErrNotExist if the object does not exist, and with a *DamagedError if it is
+	// too large for its kind.
 	Get(ctx context.Context, name string) ([]byte, error)
-	// List returns the objects whose names begin with prefix, which ends with a slash, by name.
+	// List returns the objects whose names begin with prefix, which ends with a slash, in any order.
 	List(ctx context.Context, prefix string) ([]Object, error)
 	Delete(ctx context.Context, name string) error
 }
@@ -26,6 +27,8 @@ type Object struct {
 	Name     string
 	Bytes    int64
 	Modified time.Time
+	// Archived is set if the object cannot be read until it is retrieved from cold storage.
+	Archived bool
 }
 
 // Dir is a Storage in a directory.
@@ -69,7 +72,16 @@ func syncDir(path string) error {
 
 // Get implements Storage.
 func (d Dir) Get(_ context.Context, name string) ([]byte, error) {
-	return os.ReadFile(filepath.Join(string(d), filepath.FromSlash(name)))
+	f, err := os.Open(filepath.Join(string(d), filepath.FromSlash(name)))
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close() // it was only read
+	info, err := f.Stat()
+	if err != nil {
+		return nil, err
+	}
+	return readObject(name, f, info.Size())
 }
 
 // List implements Storage.
