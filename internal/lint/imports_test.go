@@ -18,6 +18,7 @@ var directions = map[string][]string{
 	"raftstore/state": {"shardmap", "internal"},
 	"raftstore":       {"raftstore/replica", "raftstore/changes", "raftstore/state", "shardmap", "api", "api/wire", "internal"},
 	"cluster":         {"shardmap", "api", "api/wire", "internal"},
+	"cluster/health":  {"shardmap", "api"},
 	"cluster/local":   {"shardmap", "api", "api/wire", "internal"},
 	"node":            {"node/kvserver", "raftstore", "raftstore/replica", "raftstore/state", "raftstore/kvop", "cluster", "shardmap", "api", "api/wire", "internal"},
 	"client":          {"api", "api/wire", "shardmap", "internal"},
@@ -25,7 +26,7 @@ var directions = map[string][]string{
 	"client/kvotel":   {"client"},
 	"client/kvtest":   {"client", "node/kvserver", "raftstore/replica", "raftstore/changes", "raftstore/state", "raftstore/kvop", "api", "api/wire", "shardmap", "internal"},
 	"cmd/kvnode":      {"node", "cluster", "shardmap", "api", "api/wire", "internal"},
-	"cmd/kvctl":       {"client", "cluster/local", "tests/torture", "shardmap", "api", "api/wire", "internal"},
+	"cmd/kvctl":       {"client", "cluster/health", "cluster/local", "tests/torture", "shardmap", "api", "api/wire", "internal"},
 	"tests":           {"client", "cluster/local", "shardmap", "api", "api/wire", "internal"},
 	"tests/torture":   {"tests", "client", "cluster/local", "shardmap", "api", "api/wire", "internal"},
 	"tests/damage":    {"tests", "node", "raftstore", "client", "shardmap", "internal"},
@@ -39,7 +40,7 @@ var directions = map[string][]string{
 
 // testsMay adds to directions for the _test.go files of an area.
 var testsMay = map[string][]string{
-	"node":          {"client", "client/kvtest"},
+	"node":          {"client", "client/kvtest", "cluster/health"},
 	"node/kvserver": {"client"},
 	"cmd/kvctl":     {"node", "client/kvtest"},
 	"client":        {"client/kvtest"},

@@ -11,6 +11,7 @@ import (
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/api/wire"
+	"github.com/ringfort/ringfort/cluster/health"
 	"github.com/ringfort/ringfort/internal/clock"
 	"github.com/ringfort/ringfort/internal/kverr"
 )
@@ -66,7 +67,7 @@ func (a *app) awaitFirstLeaders(ctx context.Context) (nodes int) {
 	for {
 		if status, err := a.askStatus(ctx); err == nil {
 			nodes = len(status.Nodes)
-			if missing = status.leaderless(); missing == "" {
+			if missing = status.Leaderless(); missing == "" {
 				return nodes
 			}
 		}
@@ -122,9 +123,9 @@ func (a *app) clusterInit(ctx context.Context, request *adminv1.InitRequest, wai
 	}
 	a.keepNewCluster(answer.GetClusterId(), inWords(answer.GetNodes(), (*kvv1.NodeInfo).GetAddress))
 	if a.wantsJSON() {
-		members := []nodeRef{}
+		members := []health.NodeRef{}
 		for _, n := range answer.GetNodes() {
-			members = append(members, refOf(n))
+			members = append(members, health.RefOf(n))
 		}
 		return a.printJSON(object{{"cluster_id", answer.GetClusterId()}, {"shards", answer.GetShards()},
 			{"replication_factor", answer.GetReplicationFactor()}, {"resumed", answer.GetResumed()}, {"nodes", members}})

@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/ringfort/ringfort/cluster/health"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/config"
 	"github.com/ringfort/ringfort/internal/kverr"
 )
@@ -41,7 +42,7 @@ func (a *app) clusterContext(ctx context.Context, name string) error {
 	if status.ClusterID == "" {
 		return kverr.NotInitialized
 	}
-	addresses := inWords(status.Nodes, func(n nodeStatus) string { return n.Address })
+	addresses := inWords(status.Nodes, func(n health.Node) string { return n.Address })
 	path, err := config.Path(a.getenv)
 	if err != nil {
 		return err

@@ -13,6 +13,7 @@ import (
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/api/wire"
+	"github.com/ringfort/ringfort/cluster/health"
 	"github.com/ringfort/ringfort/internal/clock"
 	"github.com/ringfort/ringfort/internal/kverr"
 )
@@ -86,13 +87,13 @@ or node, 5 that the shard has no leader, or that nobody took over, or not --to.`
 }
 
 // handOver asks a shard's leader to hand it over; to is a node's id, or empty.
-func (a *app) handOver(ctx context.Context, shard uint64, leader nodeRef, to string) error {
+func (a *app) handOver(ctx context.Context, shard uint64, leader health.NodeRef, to string) error {
 	ctx, cancel := context.WithTimeout(ctx, a.settings.Timeout)
 	defer cancel()
 	request := &adminv1.TransferLeaderRequest{Shard: shard, ToNode: to}
 	_, err := a.askOne(ctx, leader.Address, wire.MaybeSent, asking(adminv1.AdminClient.TransferLeader, request, nil))
 	if err != nil {
-		return fmt.Errorf("shard %d, led by %s: %w", shard, leader.called(), err)
+		return fmt.Errorf("shard %d, led by %s: %w", shard, leader.Label(), err)
 	}
 	return nil
 }
@@ -107,7 +108,7 @@ func (a *app) balanceLeaders(ctx context.Context, dryRun bool) error {
 			a.note("warning: shard %d has no leader and is left alone", s.ID)
 		}
 	}
-	for _, out := range status.leftOut() {
+	for _, out := range leftOut(status) {
 		a.note("warning: %s", out)
 	}
 	moves, counts := planLeaders(status)
@@ -130,7 +131,7 @@ func (a *app) balanceLeaders(ctx context.Context, dryRun bool) error {
 			}
 		}
 		done = append(done, moved...)
-		if status, err = a.awaitStatus(ctx, func(s *clusterStatus) bool { return s.ledBy(moved) }); err != nil {
+		if status, err = a.awaitStatus(ctx, func(s *health.Report) bool { return ledBy(s, moved) }); err != nil {
 			err = fmt.Errorf("who leads now is not known: %w", err)
 			return errors.Join(a.printBalance(false, true, done, nil), failures, err)
 		}
@@ -145,10 +146,10 @@ func (a *app) balanceLeaders(ctx context.Context, dryRun bool) error {
 
 // lasting leaves out handovers of shards that are led as before, and of those that were
 // handed over again all but the last.
-func lasting(done []leaderMove, now *clusterStatus) []leaderMove {
+func lasting(done []leaderMove, now *health.Report) []leaderMove {
 	var list []leaderMove
 	for i, m := range done {
-		s := now.shard(m.Shard)
+		s := now.Shard(m.Shard)
 		again := slices.ContainsFunc(done[i+1:], func(later leaderMove) bool { return later.Shard == m.Shard })
 		if again || s != nil && s.Leader != nil && s.Leader.ID == m.From.ID {
 			continue
@@ -160,12 +161,12 @@ func lasting(done []leaderMove, now *clusterStatus) []leaderMove {
 
 // unbalanced says what is left to do after the leaders were balanced: a shard without a
 // leader, where it had one, and handovers that did not last.
-func unbalanced(had, now *clusterStatus, left []leaderMove) error {
+func unbalanced(had, now *health.Report, left []leaderMove) error {
 	var errs []error
 	for i := range had.Shards {
 		shard := &had.Shards[i]
-		if s := now.shard(shard.ID); shard.Leader != nil && (s == nil || s.Leader == nil) {
-			errs = append(errs, kverr.New(kverr.Unavailable, "shard %d has no leader now; %s led it before", shard.ID, shard.Leader.called()))
+		if s := now.Shard(shard.ID); shard.Leader != nil && (s == nil || s.Leader == nil) {
+			errs = append(errs, kverr.New(kverr.Unavailable, "shard %d has no leader now; %s led it before", shard.ID, shard.Leader.Label()))
 		}
 	}
 	if len(left) > 0 {
@@ -177,7 +178,7 @@ func unbalanced(had, now *clusterStatus, left []leaderMove) error {
 // awaitStatus waits until the cluster says what is expected, and returns what it says when
 // the time for that is over: it may never say so of a move, for instance, since another
 // leader was elected.
-func (a *app) awaitStatus(ctx context.Context, expected func(*clusterStatus) bool) (*clusterStatus, error) {
+func (a *app) awaitStatus(ctx context.Context, expected func(*health.Report) bool) (*health.Report, error) {
 	deadline := time.Now().Add(min(maxSettle, a.settings.Timeout))
 	for {
 		status, err := a.askStatus(ctx)
@@ -194,7 +195,7 @@ func (a *app) awaitStatus(ctx context.Context, expected func(*clusterStatus) boo
 }
 
 // ledBy reports whether the shards are led by where they were moved to.
-func (s *clusterStatus) ledBy(moves []leaderMove) bool {
+func ledBy(s *health.Report, moves []leaderMove) bool {
 	for _, m := range moves {
 		for _, shard := range s.Shards {
 			if shard.ID == m.Shard && (!shard.Ready || shard.Leader == nil || shard.Leader.ID != m.To.ID) {
@@ -233,7 +234,7 @@ func (a *app) printBalance(dryRun, tried bool, moves []leaderMove, counts []lead
 		verb = "would be handed over"
 	}
 	for _, m := range moves {
-		fmt.Fprintf(a.stdout, "shard %d: %s from %s to %s\n", m.Shard, verb, m.From.called(), m.To.called())
+		fmt.Fprintf(a.stdout, "shard %d: %s from %s to %s\n", m.Shard, verb, m.From.Label(), m.To.Label())
 	}
 	if len(moves) == 0 {
 		word := "nothing to hand over"
@@ -245,7 +246,7 @@ func (a *app) printBalance(dryRun, tried bool, moves []leaderMove, counts []lead
 	if counts == nil {
 		return nil
 	}
-	led := inWords(counts, func(c leaderCount) string { return fmt.Sprintf("%s %d", c.called(), c.Leaders) })
+	led := inWords(counts, func(c leaderCount) string { return fmt.Sprintf("%s %d", c.Label(), c.Leaders) })
 	return a.println("leaders: " + strings.Join(led, ", "))
 }
 
@@ -254,13 +255,13 @@ func (a *app) moveLeader(ctx context.Context, id uint64, named string) error {
 	if err != nil {
 		return err
 	}
-	var to nodeStatus
+	var to health.Node
 	if named != "" {
 		if to, err = findNode(status.Nodes, named); err != nil {
 			return err
 		}
 	}
-	shard := status.shard(id)
+	shard := status.Shard(id)
 	switch {
 	case shard == nil:
 		return &commandError{code: exitNotFound, err: fmt.Errorf("the cluster has no shard %d", id), hint: "kvctl cluster shards lists them"}
@@ -268,7 +269,7 @@ func (a *app) moveLeader(ctx context.Context, id uint64, named string) error {
 		return kverr.New(kverr.Unavailable, "shard %d has no leader now", id)
 	}
 	if named == "" {
-		for _, out := range status.leftOut() {
+		for _, out := range leftOut(status) {
 			a.note("%s", out)
 		}
 	}
@@ -277,47 +278,38 @@ func (a *app) moveLeader(ctx context.Context, id uint64, named string) error {
 		if err := a.handOver(ctx, id, from, to.ID); err != nil {
 			return err
 		}
-		if to.nodeRef, err = a.leaderAfter(ctx, id, from, to.nodeRef); err != nil {
+		if to.NodeRef, err = a.leaderAfter(ctx, id, from, to.NodeRef); err != nil {
 			return err
 		}
 	}
-	text := fmt.Sprintf("shard %d: handed over from %s to %s", id, from.called(), to.called())
+	text := fmt.Sprintf("shard %d: handed over from %s to %s", id, from.Label(), to.Label())
 	if !moved {
-		text = fmt.Sprintf("shard %d: %s leads it already", id, to.called())
+		text = fmt.Sprintf("shard %d: %s leads it already", id, to.Label())
 	}
 	return a.answer(object{{"shard", id}, {"moved", moved}, {"from", from.Name}, {"to", to.Name}}, text)
 }
 
 // leaderAfter waits until the cluster knows who leads after from has handed over: to,
 // unless that is nobody.
-func (a *app) leaderAfter(ctx context.Context, id uint64, from, to nodeRef) (nodeRef, error) {
-	var now *nodeRef
-	_, err := a.awaitStatus(ctx, func(status *clusterStatus) bool {
+func (a *app) leaderAfter(ctx context.Context, id uint64, from, to health.NodeRef) (health.NodeRef, error) {
+	var now *health.NodeRef
+	_, err := a.awaitStatus(ctx, func(status *health.Report) bool {
 		now = nil
-		if s := status.shard(id); s != nil {
+		if s := status.Shard(id); s != nil {
 			now = s.Leader
 		}
 		return now != nil && now.ID != from.ID && (to.ID == "" || now.ID == to.ID)
 	})
 	switch {
 	case err != nil:
-		return nodeRef{}, fmt.Errorf("shard %d was handed over by %s, and who leads it now is not known: %w", id, from.called(), err)
+		return health.NodeRef{}, fmt.Errorf("shard %d was handed over by %s, and who leads it now is not known: %w", id, from.Label(), err)
 	case now == nil:
-		return nodeRef{}, kverr.New(kverr.Unavailable, "shard %d was handed over by %s, and no new leader is known yet", id, from.called())
+		return health.NodeRef{}, kverr.New(kverr.Unavailable, "shard %d was handed over by %s, and no new leader is known yet", id, from.Label())
 	case now.ID == from.ID:
-		return nodeRef{}, kverr.New(kverr.Unavailable, "shard %d was handed over by %s, which leads it still, or again", id, from.called())
+		return health.NodeRef{}, kverr.New(kverr.Unavailable, "shard %d was handed over by %s, which leads it still, or again", id, from.Label())
 	case to.ID != "" && now.ID != to.ID:
-		return nodeRef{}, kverr.New(kverr.Unavailable, "shard %d was handed over by %s, and %s leads it, not %s",
-			id, from.called(), now.called(), to.called())
+		return health.NodeRef{}, kverr.New(kverr.Unavailable, "shard %d was handed over by %s, and %s leads it, not %s",
+			id, from.Label(), now.Label(), to.Label())
 	}
 	return *now, nil
-}
-
-func (s *clusterStatus) shard(id uint64) *shardStatus {
-	for i := range s.Shards {
-		if s.Shards[i].ID == id {
-			return &s.Shards[i]
-		}
-	}
-	return nil
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/dustin/go-humanize"
 	"github.com/spf13/cobra"
 
+	"github.com/ringfort/ringfort/cluster/health"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -38,13 +39,13 @@ state_bytes, version, uptime_s, space_level, free_bytes.`,
 	}, a.printNodes)
 }
 
-func (a *app) printNodes(s *clusterStatus) error {
+func (a *app) printNodes(s *health.Report) error {
 	switch a.settings.Output {
 	case "json":
 		return a.printJSON(object{{"cluster_id", s.ClusterID}, {"nodes", s.Nodes}})
 	case "raw":
 		for _, n := range s.Nodes {
-			fmt.Fprintln(a.stdout, fields(n.Name, n.ID, n.Address, n.AdminAddress, n.Zone, n.state(), n.Phase, n.Replicas,
+			fmt.Fprintln(a.stdout, fields(n.Name, n.ID, n.Address, n.AdminAddress, n.Zone, nodeState(n), n.Phase, n.Replicas,
 				n.Leaders, n.LogBytes, n.StateBytes, n.Version, n.Uptime, cmp.Or(n.Level, "-"), orDash(n.Free)))
 		}
 		return nil
@@ -57,8 +58,8 @@ func (a *app) printNodes(s *clusterStatus) error {
 			uptime = age(n.Uptime)
 		}
 		rows = append(rows, fields(n.Name, shardmap.NodeID(n.ID).Short(), cmp.Or(n.Zone, "-"), n.Address,
-			cmp.Or(n.AdminAddress, "-"), n.state(), cmp.Or(n.Phase, "-"), n.Replicas, n.Leaders, disk, n.cells(), n.Version, uptime,
-			n.remark()))
+			cmp.Or(n.AdminAddress, "-"), nodeState(n), cmp.Or(n.Phase, "-"), n.Replicas, n.Leaders, disk, diskCells(n.Disk), n.Version, uptime,
+			nodeRemark(n)))
 	}
 	return a.table("NODE\tID\tZONE\tADDRESS\tADMIN\tSTATE\tPHASE\tREPLICAS\tLEADERS\tLOG\tDATA\tSPACE\tFREE\tVERSION\tUPTIME\tNOTE", rows)
 }
@@ -96,4 +97,18 @@ func age(seconds float64) string {
 		return fmt.Sprintf("%dh%02dm", int(d.Hours()), int(d.Minutes())%60)
 	}
 	return fmt.Sprintf("%dd%02dh", int(d.Hours())/24, int(d.Hours())%24)
+}
+
+// diskCells are how tables show it: the level and what is free.
+func diskCells(d health.Disk) string {
+	return fields(cmp.Or(d.Level, "-"), sizeOrDash(d.Free))
+}
+
+// diskSentence is diskCells for somebody who has room to read.
+func diskSentence(d health.Disk) string {
+	if d.Free == nil {
+		return cmp.Or(d.Level, "-")
+	}
+	return fmt.Sprintf("%s: %s free of %s, low below %s", cmp.Or(d.Level, "-"),
+		humanize.IBytes(*d.Free), humanize.IBytes(d.Total), humanize.IBytes(d.LowAt))
 }

@@ -162,7 +162,7 @@ func (a *app) nodeNames(ctx context.Context) (func(id string) string, error) {
 	}
 	names := map[string]string{}
 	for _, n := range status.Nodes {
-		names[n.ID] = n.called()
+		names[n.ID] = n.Label()
 	}
 	return func(id string) string { return cmp.Or(names[id], shardmap.NodeID(id).Short()) }, nil
 }

@@ -5,6 +5,8 @@ import (
 	"fmt"
 
 	"github.com/spf13/cobra"
+
+	"github.com/ringfort/ringfort/cluster/health"
 )
 
 func (a *app) clusterShardsCommand() *cobra.Command {
@@ -29,14 +31,14 @@ term, applied, commit, log_bytes, problem.`,
 	}, a.printShards)
 }
 
-func (a *app) printShards(s *clusterStatus) error {
+func (a *app) printShards(s *health.Report) error {
 	switch a.settings.Output {
 	case "json":
 		return a.printJSON(object{{"cluster_id", s.ClusterID}, {"map_epoch", s.MapEpoch}, {"shards", s.Shards}})
 	case "raw":
 		for _, shard := range s.Shards {
 			for _, r := range shard.Replicas {
-				fmt.Fprintln(a.stdout, fields(shard.ID, shard.From, shard.To, shard.state(), r.node(), r.ID, r.Role,
+				fmt.Fprintln(a.stdout, fields(shard.ID, shard.From, shard.To, shardState(shard), r.NodeName(), r.ID, r.Role,
 					cmp.Or(r.State, "-"), r.Term, r.Applied, r.Commit, orDash(r.LogBytes), oneLine("", r.Problem)))
 			}
 		}
@@ -44,10 +46,10 @@ func (a *app) printShards(s *clusterStatus) error {
 	}
 	var rows []string
 	for _, shard := range s.Shards {
-		name, slots := shard.cells()
-		head := fields(name, slots, shard.condition())
+		name, slots := shardCells(shard)
+		head := fields(name, slots, shardCondition(shard))
 		for _, r := range shard.Replicas {
-			rows = append(rows, head+"\t"+r.row())
+			rows = append(rows, head+"\t"+replicaRow(r))
 			head = "\t\t" // once is enough for people
 		}
 	}
@@ -56,9 +58,9 @@ func (a *app) printShards(s *clusterStatus) error {
 
 const replicaHeader = "NODE\tREPLICA\tROLE\tRAFT\tTERM\tAPPLIED\tCOMMIT\tLOG\tPROBLEM"
 
-func (r replicaStatus) row() string {
-	if r.State == "" || r.State == stateQuarantined { // nothing is known of it, or to be had
-		return fields(r.called(), r.ID, r.Role, cmp.Or(r.State, "-"), "-", "-", "-", "-", oneLine("", r.Problem))
+func replicaRow(r health.Replica) string {
+	if r.State == "" || r.State == health.StateQuarantined { // nothing is known of it, or to be had
+		return fields(r.Label(), r.ID, r.Role, cmp.Or(r.State, "-"), "-", "-", "-", "-", oneLine("", r.Problem))
 	}
-	return fields(r.called(), r.ID, r.Role, r.State, r.Term, r.Applied, r.Commit, sizeOrDash(r.LogBytes), oneLine("", r.Problem))
+	return fields(r.Label(), r.ID, r.Role, r.State, r.Term, r.Applied, r.Commit, sizeOrDash(r.LogBytes), oneLine("", r.Problem))
 }

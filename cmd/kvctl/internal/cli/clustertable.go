@@ -5,29 +5,30 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/ringfort/ringfort/cluster/health"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
-func (a *app) printStatus(s *clusterStatus) error {
+func (a *app) printStatus(s *health.Report) error {
 	if a.wantsJSON() {
 		return a.printJSON(s)
 	}
-	health := "healthy"
+	summary := "healthy"
 	if !s.Healthy {
-		health = s.trouble()
+		summary = s.Summary()
 	}
-	fmt.Fprintf(a.stdout, "cluster %s: %s\n", cmp.Or(s.ClusterID, "(none)"), health)
-	for _, hint := range s.hints() {
+	fmt.Fprintf(a.stdout, "cluster %s: %s\n", cmp.Or(s.ClusterID, "(none)"), summary)
+	for _, hint := range s.Hints() {
 		fmt.Fprintf(a.stdout, "hint: %s\n", hint)
 	}
-	if s.upgrading {
+	if s.Upgrading {
 		fmt.Fprintln(a.stdout, "hint: an upgrade is under way, and lost replicas are not replaced before its end: see kvctl cluster upgrade")
 	}
 	fmt.Fprintf(a.stdout, "map epoch %d, replication factor %d\n\n", s.MapEpoch, s.Factor)
 	var rows []string
 	for _, n := range s.Nodes {
 		rows = append(rows, fmt.Sprintf("%s\t%s\t%s\t%s\t%d\t%d\t%s\t%s",
-			n.Name, shardmap.NodeID(n.ID).Short(), n.Address, n.state(), n.Replicas, n.Leaders, n.Version, n.remark()))
+			n.Name, shardmap.NodeID(n.ID).Short(), n.Address, nodeState(n), n.Replicas, n.Leaders, n.Version, nodeRemark(n)))
 	}
 	if err := a.table("NODE\tID\tADDRESS\tSTATE\tREPLICAS\tLEADERS\tVERSION\tNOTE", rows); err != nil {
 		return err
@@ -35,20 +36,20 @@ func (a *app) printStatus(s *clusterStatus) error {
 	fmt.Fprintln(a.stdout)
 	rows = nil
 	for _, shard := range s.Shards {
-		rows = append(rows, shard.row())
+		rows = append(rows, shardRow(shard))
 	}
 	return a.table("SHARD\tSLOTS\tLEADER\tTERM\tAPPLIED\tREPLICAS\tSTATE", rows)
 }
 
-// remark is the note, with why the node does not answer.
-func (n nodeStatus) remark() string {
+// nodeRemark is the note, with why the node does not answer.
+func nodeRemark(n health.Node) string {
 	if n.Unreachable == "" {
 		return n.Note
 	}
 	return cmp.Or(n.Note, "does not answer") + ": " + oneLine("", n.Unreachable)
 }
 
-func (n nodeStatus) state() string {
+func nodeState(n health.Node) string {
 	switch {
 	case n.Reachable:
 		return "reachable"
@@ -58,15 +59,15 @@ func (n nodeStatus) state() string {
 	return "down"
 }
 
-// cells are how tables show which shard it is.
-func (s shardStatus) cells() (name, slots string) {
+// shardCells are how tables show which shard it is.
+func shardCells(s health.Shard) (name, slots string) {
 	if s.System {
 		return fmt.Sprintf("%d (system)", s.ID), "-"
 	}
 	return fmt.Sprint(s.ID), fmt.Sprintf("%d-%d", s.From, s.To-1)
 }
 
-func (s shardStatus) state() string {
+func shardState(s health.Shard) string {
 	switch {
 	case s.NoQuorum > 0:
 		return fmt.Sprintf("no quorum for %.1f s", s.NoQuorum)
@@ -78,41 +79,41 @@ func (s shardStatus) state() string {
 	return "ready"
 }
 
-// condition is state for people, who look for what is missing too.
-func (s shardStatus) condition() string {
-	switch n := s.missing(); n {
+// shardCondition is shardState for people, who look for what is missing too.
+func shardCondition(s health.Shard) string {
+	switch n := missingReplicas(s); n {
 	case 0:
-		return s.state()
+		return shardState(s)
 	case 1:
-		return s.state() + ", 1 replica missing"
+		return shardState(s) + ", 1 replica missing"
 	default:
-		return fmt.Sprintf("%s, %d replicas missing", s.state(), n)
+		return fmt.Sprintf("%s, %d replicas missing", shardState(s), n)
 	}
 }
 
-// missing counts the replicas that their nodes do not tell of, or that do not run.
-func (s shardStatus) missing() (n int) {
+// missingReplicas counts the replicas that their nodes do not tell of, or that do not run.
+func missingReplicas(s health.Shard) (n int) {
 	for _, r := range s.Replicas {
-		if r.State == "" || r.State == stateQuarantined {
+		if r.State == "" || r.State == health.StateQuarantined {
 			n++
 		}
 	}
 	return n
 }
 
-func (s shardStatus) row() string {
-	name, slots := s.cells()
+func shardRow(s health.Shard) string {
+	name, slots := shardCells(s)
 	leader := "-"
 	if s.Leader != nil {
-		leader = s.Leader.called()
+		leader = s.Leader.Label()
 	}
 	var members []string
 	for _, r := range s.Replicas {
-		member := r.called()
+		member := r.Label()
 		if r.Role == "learner" {
 			member += " (learner)"
 		}
 		members = append(members, member)
 	}
-	return fmt.Sprintf("%s\t%s\t%s\t%d\t%d\t%s\t%s", name, slots, leader, s.Term, s.Applied, strings.Join(members, " "), s.condition())
+	return fmt.Sprintf("%s\t%s\t%s\t%d\t%d\t%s\t%s", name, slots, leader, s.Term, s.Applied, strings.Join(members, " "), shardCondition(s))
 }

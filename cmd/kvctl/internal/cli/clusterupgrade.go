@@ -12,6 +12,7 @@ import (
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/api/wire"
+	"github.com/ringfort/ringfort/cluster/health"
 	"github.com/ringfort/ringfort/internal/clock"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/shardmap"
@@ -33,7 +34,7 @@ type upgradeStatus struct {
 }
 
 type upgradeNode struct {
-	nodeRef
+	health.NodeRef
 	Version string `json:"version"`
 	Newest  uint32 `json:"newest_level"` // that it knows; 0 when it does not answer
 	Stored  uint32 `json:"stored_level"` // builds that do not know it refuse its data
@@ -137,7 +138,7 @@ func (a *app) awaitStored(ctx context.Context, level uint32, without []string) e
 		var late []string
 		for _, n := range status.Nodes {
 			if n.Stored < level && !slices.Contains(without, n.ID) {
-				late = append(late, n.called())
+				late = append(late, n.Label())
 			}
 		}
 		if len(late) == 0 {
@@ -177,13 +178,13 @@ func (a *app) askUpgrade(ctx context.Context) (*upgradeStatus, error) {
 
 func upgradeOf(answer *adminv1.ClusterStatusResponse) *upgradeStatus {
 	s := &upgradeStatus{ClusterID: answer.GetClusterId(), Level: max(answer.GetLevel(), shardmap.FirstLevel), Off: []string{}, Nodes: []upgradeNode{}}
-	byID := namesOf(answer.GetNodes())
+	byID := health.RefsByID(answer.GetNodes())
 	s.Newest = s.Level
 	for _, n := range answer.GetNodes() {
 		s.Newest = max(s.Newest, n.GetNewestLevel())
 	}
 	for _, n := range answer.GetNodes() {
-		node := upgradeNode{nodeRef: byID[n.GetNode().GetId()], Version: n.GetVersion()}
+		node := upgradeNode{NodeRef: byID[n.GetNode().GetId()], Version: n.GetVersion()}
 		if n.GetReachable() {
 			node.Newest, node.Stored = max(n.GetNewestLevel(), shardmap.FirstLevel), max(n.GetStoredLevel(), shardmap.FirstLevel)
 		}
@@ -207,7 +208,7 @@ func (s *upgradeStatus) waiting() string {
 	var all []string
 	for _, n := range s.Nodes {
 		if n.Problem != "" {
-			all = append(all, n.called()+" "+n.Problem)
+			all = append(all, n.Label()+" "+n.Problem)
 		}
 	}
 	return strings.Join(all, ", ")
@@ -219,7 +220,7 @@ func (a *app) printUpgrade(s *upgradeStatus) error {
 	}
 	var rows []string
 	for _, n := range s.Nodes {
-		rows = append(rows, fields(n.called(), cmp.Or(n.Version, "-"), levelCell(n.Newest), n.Problem))
+		rows = append(rows, fields(n.Label(), cmp.Or(n.Version, "-"), levelCell(n.Newest), n.Problem))
 	}
 	if err := a.table("NODE\tVERSION\tKNOWS LEVEL\tNOTE", rows); err != nil {
 		return err

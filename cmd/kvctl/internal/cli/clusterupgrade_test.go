@@ -27,7 +27,7 @@ func TestUpgradeStatus(t *testing.T) {
 	} {
 		answer := &adminv1.ClusterStatusResponse{Level: tc.level, Nodes: tc.nodes}
 		s := upgradeOf(answer)
-		if s.Finished != tc.finished || s.waiting() != tc.waiting || statusOf(answer).upgrading == tc.finished {
+		if s.Finished != tc.finished || s.waiting() != tc.waiting || statusOf(answer).Upgrading == tc.finished {
 			t.Errorf("%s: finished %t, waiting for %q", name, s.Finished, s.waiting())
 		}
 		if off := slices.Contains(s.Off, "splitting shards"); off != (tc.level == 1) {

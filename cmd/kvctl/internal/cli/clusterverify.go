@@ -170,7 +170,7 @@ func (c *verifiedCluster) Shards(ctx context.Context) ([]verify.Shard, error) {
 			shard.Leader = s.Leader.ID
 		}
 		for _, r := range s.Replicas {
-			shard.Replicas = append(shard.Replicas, verify.Replica{ID: r.ID, Node: r.node(), NodeID: r.NodeID})
+			shard.Replicas = append(shard.Replicas, verify.Replica{ID: r.ID, Node: r.NodeName(), NodeID: r.NodeID})
 		}
 		shards = append(shards, shard)
 	}

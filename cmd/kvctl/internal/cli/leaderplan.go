@@ -5,18 +5,19 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/ringfort/ringfort/cluster/health"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
 // leaderMove hands the leadership of a shard from one node to another.
 type leaderMove struct {
 	Shard    uint64
-	From, To nodeRef
+	From, To health.NodeRef
 }
 
 // leaderCount is how many shards a node leads.
 type leaderCount struct {
-	nodeRef
+	health.NodeRef
 	Leaders int
 }
 
@@ -24,19 +25,19 @@ type leaderCount struct {
 // would bring two nodes nearer to each other: where replicas allow it no node leads
 // two shards more than another. It moves as few as that takes, and only to voters that
 // follow, on nodes that answer and have disk space.
-func planLeaders(s *clusterStatus) (moves []leaderMove, counts []leaderCount) {
-	fit := map[shardmap.NodeID]nodeRef{}
+func planLeaders(s *health.Report) (moves []leaderMove, counts []leaderCount) {
+	fit := map[shardmap.NodeID]health.NodeRef{}
 	var nodes []shardmap.NodeID
 	for i := range s.Nodes {
-		if n := &s.Nodes[i]; n.fitToLead() {
+		if n := &s.Nodes[i]; fitToLead(n) {
 			id := shardmap.NodeID(n.ID)
-			fit[id], nodes = n.nodeRef, append(nodes, id)
+			fit[id], nodes = n.NodeRef, append(nodes, id)
 		}
 	}
-	var shards []*shardStatus
+	var shards []*health.Shard
 	var voters [][]shardmap.NodeID
 	for i := range s.Shards {
-		if of := s.Shards[i].possibleLeaders(fit); of != nil {
+		if of := possibleLeaders(&s.Shards[i], fit); of != nil {
 			shards, voters = append(shards, &s.Shards[i]), append(voters, of)
 		}
 	}
@@ -56,7 +57,7 @@ func planLeaders(s *clusterStatus) (moves []leaderMove, counts []leaderCount) {
 
 // possibleLeaders are the fit nodes that could lead the shard, its leader first; none
 // where the leader is not fit, or there is none who could hand it over.
-func (s *shardStatus) possibleLeaders(fit map[shardmap.NodeID]nodeRef) []shardmap.NodeID {
+func possibleLeaders(s *health.Shard, fit map[shardmap.NodeID]health.NodeRef) []shardmap.NodeID {
 	if s.Leader == nil {
 		return nil
 	}
@@ -75,14 +76,14 @@ func (s *shardStatus) possibleLeaders(fit map[shardmap.NodeID]nodeRef) []shardma
 }
 
 // leadersNow counts how many shards those nodes lead that are fit to lead.
-func leadersNow(s *clusterStatus) []leaderCount {
+func leadersNow(s *health.Report) []leaderCount {
 	counts := []leaderCount{}
 	for i := range s.Nodes {
 		n := &s.Nodes[i]
-		if !n.fitToLead() {
+		if !fitToLead(n) {
 			continue
 		}
-		count := leaderCount{nodeRef: n.nodeRef}
+		count := leaderCount{NodeRef: n.NodeRef}
 		for _, shard := range s.Shards {
 			if shard.Leader != nil && shard.Leader.ID == n.ID {
 				count.Leaders++
@@ -93,25 +94,25 @@ func leadersNow(s *clusterStatus) []leaderCount {
 	return counts
 }
 
-func (n *nodeStatus) fitToLead() bool { return n.Reachable && n.Replicas > 0 && n.diskFault() == "" }
+func fitToLead(n *health.Node) bool { return n.Reachable && n.Replicas > 0 && diskFault(n) == "" }
 
 // diskFault is why a node should not lead for the sake of its disk; empty if it may.
-func (n *nodeStatus) diskFault() string {
+func diskFault(n *health.Node) string {
 	switch {
 	case n.Hangs:
 		return "its disk hangs"
 	case n.Level == "" || n.Level == "ok":
 		return ""
 	}
-	return "it is short of disk space" + n.free()
+	return "it is short of disk space" + n.FreeNote()
 }
 
 // leftOut says which nodes that answer get no leadership, and why.
-func (s *clusterStatus) leftOut() []string {
+func leftOut(s *health.Report) []string {
 	var out []string
 	for i := range s.Nodes {
-		if n := &s.Nodes[i]; n.Reachable && n.Replicas > 0 && !n.fitToLead() {
-			out = append(out, fmt.Sprintf("%s is left out: %s", n.called(), n.diskFault()))
+		if n := &s.Nodes[i]; n.Reachable && n.Replicas > 0 && !fitToLead(n) {
+			out = append(out, fmt.Sprintf("%s is left out: %s", n.Label(), diskFault(n)))
 		}
 	}
 	return out

@@ -5,22 +5,24 @@ import (
 	"math/rand/v2"
 	"slices"
 	"testing"
+
+	"github.com/ringfort/ringfort/cluster/health"
 )
 
 // leadersOf makes a status of nodes n0… and shards with voters and leaders by number;
 // -1 is none.
-func leadersOf(nodes int, voters [][]int, leaders []int) *clusterStatus {
-	s := &clusterStatus{}
+func leadersOf(nodes int, voters [][]int, leaders []int) *health.Report {
+	s := &health.Report{}
 	for i := range nodes {
-		s.Nodes = append(s.Nodes, nodeStatus{nodeRef: nodeRef{Name: fmt.Sprint("n", i), ID: fmt.Sprint("id", i)}, Reachable: true, Replicas: 1})
+		s.Nodes = append(s.Nodes, health.Node{NodeRef: health.NodeRef{Name: fmt.Sprint("n", i), ID: fmt.Sprint("id", i)}, Reachable: true, Replicas: 1})
 	}
 	for i, of := range voters {
-		shard := shardStatus{ID: uint64(i + 1)}
+		shard := health.Shard{ID: uint64(i + 1)}
 		for _, n := range of {
-			shard.Replicas = append(shard.Replicas, replicaStatus{NodeID: s.Nodes[n].ID, Role: "voter", Ready: true})
+			shard.Replicas = append(shard.Replicas, health.Replica{NodeID: s.Nodes[n].ID, Role: "voter", Ready: true})
 		}
 		if leaders[i] >= 0 {
-			shard.Leader = &s.Nodes[leaders[i]].nodeRef
+			shard.Leader = &s.Nodes[leaders[i]].NodeRef
 		}
 		s.Shards = append(s.Shards, shard)
 	}
@@ -104,13 +106,13 @@ func TestLeadersAreSpreadAsEvenlyAsCanBe(t *testing.T) {
 // Nothing is handed to a node or a replica that could not lead, nor more than it takes.
 func TestLeadersGoToWhoCanLead(t *testing.T) {
 	all := [][]int{{0, 1, 2}, {0, 1, 2}, {0, 1, 2}, {0, 1, 2}}
-	spoiled := map[string]func(*clusterStatus){
-		"n1 away":        func(s *clusterStatus) { s.Nodes[1].Reachable = false },
-		"n1 full":        func(s *clusterStatus) { s.Nodes[1].Level = "low" },
-		"n1 hangs":       func(s *clusterStatus) { s.Nodes[1].Hangs = true },
-		"n1 learns":      func(s *clusterStatus) { each(s, func(r *replicaStatus) { r.Role = "learner" }) },
-		"n1 is silent":   func(s *clusterStatus) { each(s, func(r *replicaStatus) { r.Ready = false }) },
-		"n1 has trouble": func(s *clusterStatus) { each(s, func(r *replicaStatus) { r.Problem = "x" }) },
+	spoiled := map[string]func(*health.Report){
+		"n1 away":        func(s *health.Report) { s.Nodes[1].Reachable = false },
+		"n1 full":        func(s *health.Report) { s.Nodes[1].Level = "low" },
+		"n1 hangs":       func(s *health.Report) { s.Nodes[1].Hangs = true },
+		"n1 learns":      func(s *health.Report) { each(s, func(r *health.Replica) { r.Role = "learner" }) },
+		"n1 is silent":   func(s *health.Report) { each(s, func(r *health.Replica) { r.Ready = false }) },
+		"n1 has trouble": func(s *health.Report) { each(s, func(r *health.Replica) { r.Problem = "x" }) },
 	}
 	for name, spoil := range spoiled {
 		s := leadersOf(3, all, []int{0, 0, 0, 0})
@@ -126,7 +128,7 @@ func TestLeadersGoToWhoCanLead(t *testing.T) {
 	} {
 		s := leadersOf(3, all, []int{0, 0, 0, 0})
 		spoiled[name](s)
-		if got := fmt.Sprint(s.leftOut()); got != want {
+		if got := fmt.Sprint(leftOut(s)); got != want {
 			t.Errorf("%s: %s, want %s", name, got, want)
 		}
 	}
@@ -135,7 +137,7 @@ func TestLeadersGoToWhoCanLead(t *testing.T) {
 	}
 }
 
-func each(s *clusterStatus, spoil func(*replicaStatus)) {
+func each(s *health.Report, spoil func(*health.Replica)) {
 	for i := range s.Shards {
 		for j := range s.Shards[i].Replicas {
 			if r := &s.Shards[i].Replicas[j]; r.NodeID == s.Nodes[1].ID {

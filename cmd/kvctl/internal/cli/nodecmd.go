@@ -6,12 +6,14 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/dustin/go-humanize"
 	"github.com/spf13/cobra"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/api/wire"
+	"github.com/ringfort/ringfort/cluster/health"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -22,7 +24,7 @@ func (a *app) nodeGroupCommand() *cobra.Command {
 
 // nodeDetail is what -o json prints.
 type nodeDetail struct {
-	nodeRef
+	health.NodeRef
 	ClusterID     string  `json:"cluster_id"`
 	GossipAddress string  `json:"gossip_address"`
 	AdminAddress  string  `json:"admin_address"`
@@ -33,24 +35,24 @@ type nodeDetail struct {
 	MapEpoch      uint64  `json:"map_epoch"`
 	LogBytes      uint64  `json:"log_bytes"`
 	StateBytes    uint64  `json:"state_bytes"`
-	diskSpace
-	Links    uint32          `json:"links_up"` // its own connections to other nodes
-	Broken   []brokenLink    `json:"links_down"`
-	Replicas []nodeReplica   `json:"replicas"`
-	Members  []memberSummary `json:"members"`
+	health.Disk
+	Links    uint32              `json:"links_up"` // its own connections to other nodes
+	Broken   []health.BrokenLink `json:"links_down"`
+	Replicas []nodeReplica       `json:"replicas"`
+	Members  []memberSummary     `json:"members"`
 }
 
 // nodeReplica is a replica as its own node sees it.
 type nodeReplica struct {
 	Shard  uint64 `json:"shard"`
 	System bool   `json:"system"`
-	replicaStatus
+	health.Replica
 	Leader   string  `json:"leader_id"` // node id, empty when none is known
 	NoQuorum float64 `json:"no_quorum_s"`
 }
 
 type memberSummary struct {
-	nodeRef
+	health.NodeRef
 	Alive bool `json:"alive"`
 }
 
@@ -109,54 +111,54 @@ func (a *app) askNode(ctx context.Context, named []string) (*nodeDetail, error) 
 }
 
 // askNamed calls the node of this name, id or address.
-func (a *app) askNamed(ctx context.Context, named string, sent wire.Sent, call adminCall) (nodeStatus, error) {
+func (a *app) askNamed(ctx context.Context, named string, sent wire.Sent, call adminCall) (health.Node, error) {
 	status, err := a.askStatus(ctx)
 	if err != nil {
-		return nodeStatus{}, err
+		return health.Node{}, err
 	}
 	node, err := findNode(status.Nodes, named)
 	if err != nil {
-		return nodeStatus{}, err
+		return health.Node{}, err
 	}
 	if lives, err := a.askOne(ctx, node.Address, sent, call); err != nil {
 		if lives {
-			return nodeStatus{}, err
+			return health.Node{}, err
 		}
 		// The cluster runs: another node has told of this one.
 		err = fmt.Errorf("node %s does not answer: %w", node.Name, err)
-		return nodeStatus{}, &commandError{code: exitCode(ctx, err), err: err,
+		return health.Node{}, &commandError{code: exitCode(ctx, err), err: err,
 			hint: fmt.Sprintf("is the process of %s running, and can it be reached from here? kvctl cluster nodes shows how the others see it", node.Name)}
 	}
 	return node, nil
 }
 
 // findNode takes a name before an address before the beginning of an id.
-func findNode(nodes []nodeStatus, named string) (nodeStatus, error) {
-	for _, is := range []func(nodeStatus) bool{
-		func(n nodeStatus) bool { return n.Name == named },
-		func(n nodeStatus) bool { return n.Address == named },
-		func(n nodeStatus) bool { return named != "" && strings.HasPrefix(n.ID, named) },
+func findNode(nodes []health.Node, named string) (health.Node, error) {
+	for _, is := range []func(health.Node) bool{
+		func(n health.Node) bool { return n.Name == named },
+		func(n health.Node) bool { return n.Address == named },
+		func(n health.Node) bool { return named != "" && strings.HasPrefix(n.ID, named) },
 	} {
-		found := slices.DeleteFunc(slices.Clone(nodes), func(n nodeStatus) bool { return !is(n) })
+		found := slices.DeleteFunc(slices.Clone(nodes), func(n health.Node) bool { return !is(n) })
 		switch len(found) {
 		case 0:
 			continue
 		case 1:
 			return found[0], nil
 		}
-		return nodeStatus{}, usageErrorf("name it by its id", "%d nodes are called %q", len(found), named)
+		return health.Node{}, usageErrorf("name it by its id", "%d nodes are called %q", len(found), named)
 	}
-	return nodeStatus{}, &commandError{code: exitNotFound,
-		err: fmt.Errorf("the cluster has no node %q: it has %s", named, strings.Join(inWords(nodes, nodeStatus.name), ", "))}
+	return health.Node{}, &commandError{code: exitNotFound,
+		err: fmt.Errorf("the cluster has no node %q: it has %s", named, strings.Join(inWords(nodes, nodeName), ", "))}
 }
 
 func detailOf(answer *adminv1.NodeStatusResponse) *nodeDetail {
 	d := &nodeDetail{
-		nodeRef: refOf(answer.GetNode()), ClusterID: answer.GetClusterId(), GossipAddress: answer.GetNode().GetGossipAddress(),
+		NodeRef: health.RefOf(answer.GetNode()), ClusterID: answer.GetClusterId(), GossipAddress: answer.GetNode().GetGossipAddress(),
 		AdminAddress: answer.GetAdminAddress(), Zone: answer.GetNode().GetZone(), Phase: answer.GetPhase(),
 		Version: answer.GetVersion(), Uptime: seconds(answer.GetUptimeUs()), MapEpoch: answer.GetMapEpoch(),
 		LogBytes: answer.GetDisk().GetLogBytes(), StateBytes: answer.GetDisk().GetStateBytes(),
-		diskSpace: spaceOf(answer.GetDisk()), Replicas: []nodeReplica{}, Members: []memberSummary{},
+		Disk: health.DiskOf(answer.GetDisk()), Replicas: []nodeReplica{}, Members: []memberSummary{},
 	}
 	for _, told := range answer.GetReplicas() {
 		r := nodeReplica{
@@ -164,17 +166,17 @@ func detailOf(answer *adminv1.NodeStatusResponse) *nodeDetail {
 			Leader: told.GetLeaderNode(), NoQuorum: seconds(told.GetNoQuorumUs()),
 		}
 		r.ID, r.Node, r.NodeID = told.GetReplica(), d.Name, d.ID
-		r.hear(told)
+		r.Update(told)
 		d.Replicas = append(d.Replicas, r)
 	}
 	for _, m := range answer.GetMembers() {
 		d.Members = append(d.Members, memberSummary{
-			nodeRef: nodeRef{Name: m.GetName(), ID: m.GetNodeId(), Address: m.GetAddress()}, Alive: m.GetAlive(),
+			NodeRef: health.NodeRef{Name: m.GetName(), ID: m.GetNodeId(), Address: m.GetAddress()}, Alive: m.GetAlive(),
 		})
 	}
-	names := map[string]nodeRef{}
+	names := map[string]health.NodeRef{}
 	for _, m := range d.Members {
-		names[m.ID] = m.nodeRef
+		names[m.ID] = m.NodeRef
 	}
 	var down []*adminv1.PeerLink
 	for _, l := range answer.GetLinks() {
@@ -184,7 +186,7 @@ func detailOf(answer *adminv1.NodeStatusResponse) *nodeDetail {
 			down = append(down, l)
 		}
 	}
-	d.Broken = brokenOf(down, names)
+	d.Broken = health.BrokenLinks(down, names)
 	return d
 }
 
@@ -204,7 +206,7 @@ func (a *app) printNode(d *nodeDetail) error {
 		fields("zone", cmp.Or(d.Zone, "-")), fields("version", d.Version), fields("uptime", age(d.Uptime)),
 		fields("map epoch", d.MapEpoch),
 		fields("on disk", fmt.Sprintf("%s logs, %s data", humanize.IBytes(d.LogBytes), humanize.IBytes(d.StateBytes))),
-		fields("space", d.sentence()), fields("directory", cmp.Or(d.Dir, "-")),
+		fields("space", diskSentence(d.Disk)), fields("directory", cmp.Or(d.Dir, "-")),
 		fields("sees", cmp.Or(strings.Join(seen, " "), "nobody")),
 	}
 	if others := int(d.Links) + len(d.Broken); others > 0 {
@@ -227,7 +229,7 @@ func (a *app) printNode(d *nodeDetail) error {
 func (r nodeReplica) row(names map[string]string) string {
 	ready := "yes"
 	switch {
-	case r.State == stateQuarantined:
+	case r.State == health.StateQuarantined:
 		return fields(r.Shard, r.ID, r.State, "-", "-", "-", "-", "-", "-", "-", "-", "no", oneLine("", r.Problem))
 	case r.NoQuorum > 0:
 		ready = fmt.Sprintf("no quorum for %.1f s", r.NoQuorum)
@@ -253,5 +255,9 @@ func (a *app) completeClusterNodes(cmd *cobra.Command, args []string, _ string) 
 	if err != nil {
 		return nil, cobra.ShellCompDirectiveNoFileComp
 	}
-	return inWords(status.Nodes, nodeStatus.name), cobra.ShellCompDirectiveNoFileComp
+	return inWords(status.Nodes, nodeName), cobra.ShellCompDirectiveNoFileComp
 }
+
+func seconds(micros uint64) float64 { return (time.Duration(micros) * time.Microsecond).Seconds() }
+
+func nodeName(n health.Node) string { return n.Name }

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
+	"github.com/ringfort/ringfort/cluster/health"
 	"github.com/ringfort/ringfort/internal/clock"
 	"github.com/ringfort/ringfort/internal/kverr"
 )
@@ -70,7 +71,7 @@ Exit code 4 means that the node answers, or that too few nodes are left.`,
 				return err
 			}
 			if node.Reachable {
-				return kverr.New(kverr.Conflict, "%s answers: kvctl node drain gives its replicas away", node.called())
+				return kverr.New(kverr.Conflict, "%s answers: kvctl node drain gives its replicas away", node.Label())
 			}
 			if err := a.markDraining(cmd.Context(), node, false); err != nil {
 				return err
@@ -83,25 +84,25 @@ Exit code 4 means that the node answers, or that too few nodes are left.`,
 	}
 }
 
-func (a *app) findClusterNode(ctx context.Context, named string) (nodeStatus, error) {
+func (a *app) findClusterNode(ctx context.Context, named string) (health.Node, error) {
 	status, err := a.askStatus(ctx)
 	if err != nil {
-		return nodeStatus{}, err
+		return health.Node{}, err
 	}
 	return findNode(status.Nodes, named)
 }
 
-func (a *app) markDraining(ctx context.Context, node nodeStatus, cancelled bool) error {
+func (a *app) markDraining(ctx context.Context, node health.Node, cancelled bool) error {
 	request := &adminv1.DrainNodeRequest{Node: node.ID, Cancel: cancelled}
 	err := a.askSystemLeader(ctx, a.settings.Timeout, asking(adminv1.AdminClient.DrainNode, request, nil))
 	if err != nil {
-		return fmt.Errorf("drain %s: %w", node.called(), err)
+		return fmt.Errorf("drain %s: %w", node.Label(), err)
 	}
 	return nil
 }
 
 // awaitEmpty waits until no shard has a replica on a node, and says how many have.
-func (a *app) awaitEmpty(ctx context.Context, node nodeStatus, limit time.Duration) error {
+func (a *app) awaitEmpty(ctx context.Context, node health.Node, limit time.Duration) error {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	for told := 0; ; {
@@ -109,7 +110,7 @@ func (a *app) awaitEmpty(ctx context.Context, node nodeStatus, limit time.Durati
 		if err == nil {
 			left := 0
 			for _, s := range status.Shards {
-				if slices.ContainsFunc(s.Replicas, func(r replicaStatus) bool { return r.NodeID == node.ID }) {
+				if slices.ContainsFunc(s.Replicas, func(r health.Replica) bool { return r.NodeID == node.ID }) {
 					left++
 				}
 			}
@@ -117,12 +118,12 @@ func (a *app) awaitEmpty(ctx context.Context, node nodeStatus, limit time.Durati
 				return nil
 			}
 			if left != told {
-				a.note("%s still has replicas of %s", node.called(), shardsOf(left))
+				a.note("%s still has replicas of %s", node.Label(), shardsOf(left))
 				told = left
 			}
 		}
 		if clock.Sleep(ctx, settlePause) != nil {
-			return kverr.New(kverr.Deadline, "%s still has replicas; the cluster goes on by itself, and kvctl cluster plan shows it: %w", node.called(), context.Cause(ctx))
+			return kverr.New(kverr.Deadline, "%s still has replicas; the cluster goes on by itself, and kvctl cluster plan shows it: %w", node.Label(), context.Cause(ctx))
 		}
 	}
 }
@@ -134,6 +135,6 @@ func shardsOf(n int) string {
 	return fmt.Sprintf("%d shards", n)
 }
 
-func (a *app) printNodeDone(key string, node nodeStatus, said string) error {
-	return a.answer(object{{key, object{{"name", node.Name}, {"id", node.ID}}}}, node.called()+said)
+func (a *app) printNodeDone(key string, node health.Node, said string) error {
+	return a.answer(object{{key, object{{"name", node.Name}, {"id", node.ID}}}}, node.Label()+said)
 }

@@ -10,6 +10,7 @@ import (
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/api/wire"
+	"github.com/ringfort/ringfort/cluster/health"
 )
 
 // logLevels are offered for completion; the node decides.
@@ -17,7 +18,7 @@ var logLevels = []string{"debug", "info", "warn", "error"}
 
 // logLevelChange is what -o json prints.
 type logLevelChange struct {
-	nodeRef
+	health.NodeRef
 	Level string `json:"level"`
 	Was   string `json:"was"`
 }
@@ -79,7 +80,7 @@ func (a *app) logLevel(ctx context.Context, named, level string) (*logLevelChang
 	if err != nil {
 		return nil, err
 	}
-	return &logLevelChange{nodeRef: node.nodeRef, Level: answer.GetLevel(), Was: answer.GetWas()}, nil
+	return &logLevelChange{NodeRef: node.NodeRef, Level: answer.GetLevel(), Was: answer.GetWas()}, nil
 }
 
 func (a *app) printLogLevel(c *logLevelChange) error {

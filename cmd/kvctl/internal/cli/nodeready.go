@@ -25,9 +25,9 @@ Exit code 5 means that it does not, or not yet; a node that is in no cluster ser
 				return err
 			}
 			if node.Phase != phaseServing {
-				return kverr.New(kverr.Unavailable, "%s does not serve: it is %s", node.called(), node.Phase)
+				return kverr.New(kverr.Unavailable, "%s does not serve: it is %s", node.Label(), node.Phase)
 			}
-			return a.answer(object{{"name", node.Name}, {"ready", true}}, node.called()+" serves")
+			return a.answer(object{{"name", node.Name}, {"ready", true}}, node.Label()+" serves")
 		},
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
+	"github.com/ringfort/ringfort/cluster/health"
 )
 
 func (a *app) removeNodeCommand() *cobra.Command {
@@ -39,13 +40,13 @@ node, 4 that it still holds replicas.`,
 // says otherwise.
 const removeTimeout = 2 * time.Minute
 
-func (a *app) removeNode(ctx context.Context, node nodeStatus) error {
+func (a *app) removeNode(ctx context.Context, node health.Node) error {
 	err := a.askSystemLeader(ctx, a.timeoutOr(removeTimeout), asking(adminv1.AdminClient.RemoveNode, &adminv1.RemoveNodeRequest{Node: node.ID}, nil))
 	if err == nil {
 		err = a.awaitGone(ctx, node.ID)
 	}
 	if err != nil {
-		return fmt.Errorf("remove %s: %w", node.called(), err)
+		return fmt.Errorf("remove %s: %w", node.Label(), err)
 	}
 	return a.printNodeDone("removed", node, " is removed from the cluster")
 }
@@ -53,8 +54,8 @@ func (a *app) removeNode(ctx context.Context, node nodeStatus) error {
 // awaitGone waits until the node that is asked for the status knows that another one was
 // removed, or has had the time for it.
 func (a *app) awaitGone(ctx context.Context, id string) error {
-	_, err := a.awaitStatus(ctx, func(s *clusterStatus) bool {
-		return !slices.ContainsFunc(s.Nodes, func(n nodeStatus) bool { return n.ID == id })
+	_, err := a.awaitStatus(ctx, func(s *health.Report) bool {
+		return !slices.ContainsFunc(s.Nodes, func(n health.Node) bool { return n.ID == id })
 	})
 	return err
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
+	"github.com/ringfort/ringfort/cluster/health"
 )
 
 func (a *app) mergeShardCommand() *cobra.Command {
@@ -46,7 +47,7 @@ func (a *app) mergeShard(cmd *cobra.Command, shard uint64, dryRun bool) error {
 	// An attempt whose outcome is not known may have merged them: the next one must not take the
 	// neighbour after that.
 	req := &adminv1.MergeShardRequest{Shard: shard, DryRun: dryRun}
-	if known := status.shard(shard); known != nil {
+	if known := status.Shard(shard); known != nil {
 		for _, other := range status.Shards {
 			if other.From == known.To && !other.System {
 				req.Right = other.ID
@@ -59,7 +60,7 @@ func (a *app) mergeShard(cmd *cobra.Command, shard uint64, dryRun bool) error {
 		return fmt.Errorf("shard %d: %w", shard, err)
 	}
 	if !dryRun {
-		if _, err := a.awaitStatus(cmd.Context(), func(s *clusterStatus) bool { return s.shard(req.Right) == nil }); err != nil {
+		if _, err := a.awaitStatus(cmd.Context(), func(s *health.Report) bool { return s.Shard(req.Right) == nil }); err != nil {
 			return err
 		}
 	}

@@ -12,6 +12,7 @@ import (
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/api/wire"
+	"github.com/ringfort/ringfort/cluster/health"
 	"github.com/ringfort/ringfort/internal/clock"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/shardmap"
@@ -91,12 +92,12 @@ func (a *app) moveReplicas(ctx context.Context, shards []uint64, fromNamed, toNa
 			err = fmt.Errorf("shard %d: %w", shard, moveErr)
 			break
 		}
-		if s := status.shard(shard); s != nil && !slices.ContainsFunc(s.Replicas, func(r replicaStatus) bool { return r.NodeID == from.ID }) {
-			a.note("shard %d was not on %s when this command began: check --from, unless a move is being repeated", shard, from.called())
+		if s := status.Shard(shard); s != nil && !slices.ContainsFunc(s.Replicas, func(r health.Replica) bool { return r.NodeID == from.ID }) {
+			a.note("shard %d was not on %s when this command began: check --from, unless a move is being repeated", shard, from.Label())
 		}
 		moved = append(moved, movedReplica{shard, from.Name, to.Name, left})
 		if !a.wantsJSON() {
-			if printErr := a.println(fmt.Sprintf("shard %d: moved from %s to %s", shard, from.called(), to.called())); printErr != nil {
+			if printErr := a.println(fmt.Sprintf("shard %d: moved from %s to %s", shard, from.Label(), to.Label())); printErr != nil {
 				return printErr
 			}
 			if left != "" {
@@ -118,7 +119,7 @@ func (a *app) moveOne(ctx context.Context, shard uint64, from, to string, limit 
 
 // askNewestStatus is askStatus of the node that leads the system shard: the map of others may be a
 // second behind.
-func (a *app) askNewestStatus(ctx context.Context) (*clusterStatus, error) {
+func (a *app) askNewestStatus(ctx context.Context) (*health.Report, error) {
 	var answer *adminv1.ClusterStatusResponse
 	err := a.askSystemLeader(ctx, a.settings.Timeout, asking(adminv1.AdminClient.ClusterStatus, &adminv1.ClusterStatusRequest{}, &answer))
 	if err != nil {
@@ -137,11 +138,11 @@ func (a *app) askSystemLeader(ctx context.Context, limit time.Duration, call adm
 		if err != nil {
 			return err
 		}
-		if system := status.shard(uint64(shardmap.SystemShard)); system != nil && system.Leader != nil {
+		if system := status.Shard(uint64(shardmap.SystemShard)); system != nil && system.Leader != nil {
 			_, err = a.askOne(ctx, system.Leader.Address, wire.MaybeSent, call)
 			if kverr.KindOf(err) == kverr.Format {
 				return &commandError{code: exitConflict, hint: "kvctl cluster upgrade shows which nodes are to be upgraded",
-					err: &retold{fmt.Sprintf("%s, which leads shard %d, runs an older build that does not know this", system.Leader.called(), system.ID), err}}
+					err: &retold{fmt.Sprintf("%s, which leads shard %d, runs an older build that does not know this", system.Leader.Label(), system.ID), err}}
 			}
 			if kind := kverr.KindOf(err); err == nil || kind != kverr.NotLeader && kind != kverr.OutcomeUnknown {
 				return err

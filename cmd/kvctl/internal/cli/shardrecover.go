@@ -14,6 +14,7 @@ import (
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/api/wire"
+	"github.com/ringfort/ringfort/cluster/health"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/shardmap"
 )
@@ -66,7 +67,7 @@ type remains struct {
 	Shard    uint64        `json:"shard"`
 	Best     uint64        `json:"best"`
 	Replicas []leftReplica `json:"replicas"`
-	node     map[uint64]nodeRef
+	node     map[uint64]health.NodeRef
 }
 
 type leftReplica struct {
@@ -95,7 +96,7 @@ func (a *app) recoverShards(ctx context.Context, shards []uint64, yes bool) erro
 		}
 	}
 	slices.Sort(shards) // the system shard first: it decides about the others
-	if system := status.shard(uint64(shardmap.SystemShard)); yes && system != nil && system.Leader == nil && !slices.Contains(shards, system.ID) {
+	if system := status.Shard(uint64(shardmap.SystemShard)); yes && system != nil && system.Leader == nil && !slices.Contains(shards, system.ID) {
 		return kverr.New(kverr.Unavailable, "shard %d, which decides about the others, has no leader: recover it too", system.ID)
 	}
 	a.noteOlderBuilds(status, shards)
@@ -130,15 +131,15 @@ func (a *app) recoverShards(ctx context.Context, shards []uint64, yes bool) erro
 
 // noteOlderBuilds warns of lost nodes that would go on by themselves: builds from before there
 // were changes of members do not ask whether the system shard still names them.
-func (a *app) noteOlderBuilds(status *clusterStatus, shards []uint64) {
-	if status.upgrading && slices.Contains(shards, uint64(shardmap.SystemShard)) {
+func (a *app) noteOlderBuilds(status *health.Report, shards []uint64) {
+	if status.Upgrading && slices.Contains(shards, uint64(shardmap.SystemShard)) {
 		a.note("the upgrade of this cluster is not finished: a lost node of the older build would take itself for a member of shard %d for ever; "+
 			"before it starts again upgrade it, or give it an empty data directory", shardmap.SystemShard)
 	}
 }
 
 // remainsOf looks at what is left of a shard.
-func (a *app) remainsOf(ctx context.Context, status *clusterStatus, shard uint64) (*remains, error) {
+func (a *app) remainsOf(ctx context.Context, status *health.Report, shard uint64) (*remains, error) {
 	ctx, cancel := context.WithTimeout(ctx, a.timeoutOr(recoverTimeout))
 	defer cancel()
 	var answer *adminv1.RecoverShardResponse
@@ -159,12 +160,12 @@ func (a *app) recoverFrom(ctx context.Context, left remains) error {
 	return err
 }
 
-func remainsIn(answer *adminv1.RecoverShardResponse, shard uint64, nodes []nodeStatus) *remains {
-	left := &remains{Shard: shard, Best: answer.GetBest(), node: make(map[uint64]nodeRef)}
+func remainsIn(answer *adminv1.RecoverShardResponse, shard uint64, nodes []health.Node) *remains {
+	left := &remains{Shard: shard, Best: answer.GetBest(), node: make(map[uint64]health.NodeRef)}
 	for _, r := range answer.GetReplicas() {
-		node := nodeRef{ID: r.GetNodeId()}
-		if i := slices.IndexFunc(nodes, func(n nodeStatus) bool { return n.ID == r.GetNodeId() }); i >= 0 {
-			node = nodes[i].nodeRef
+		node := health.NodeRef{ID: r.GetNodeId()}
+		if i := slices.IndexFunc(nodes, func(n health.Node) bool { return n.ID == r.GetNodeId() }); i >= 0 {
+			node = nodes[i].NodeRef
 		}
 		left.node[r.GetReplica()] = node
 		left.Replicas = append(left.Replicas, leftReplica{ID: r.GetReplica(), Node: node.Name, NodeID: node.ID, Lost: r.GetLost(),
@@ -196,7 +197,7 @@ func (a *app) printRemains(all []remains, yes bool) error {
 			case r.ID == s.Best:
 				note = "the shard would go on with this one"
 			}
-			rows = append(rows, fields(s.Shard, s.node[r.ID].called(), end, applied, note))
+			rows = append(rows, fields(s.Shard, s.node[r.ID].Label(), end, applied, note))
 		}
 	}
 	if err := a.table("SHARD\tNODE\tLOG ENDS AT\tAPPLIED\tNOTE", rows); err != nil {

@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"strings"
 	"testing"
+
+	"github.com/ringfort/ringfort/cluster/health"
 )
 
 // A lost node of the first release does not find out that the system shard goes on without it,
@@ -19,7 +21,7 @@ func TestRecoveringTheSystemShardInAnUpgradeWarns(t *testing.T) {
 		{false, []uint64{1, 2}, false},
 	} {
 		var said bytes.Buffer
-		(&app{stderr: &said}).noteOlderBuilds(&clusterStatus{upgrading: c.upgrading}, c.shards)
+		(&app{stderr: &said}).noteOlderBuilds(&health.Report{Upgrading: c.upgrading}, c.shards)
 		if got := strings.Contains(said.String(), "give it an empty data directory"); got != c.warns {
 			t.Errorf("%+v: %q", c, said.String())
 		}

@@ -7,6 +7,8 @@ import (
 	"strconv"
 
 	"github.com/spf13/cobra"
+
+	"github.com/ringfort/ringfort/cluster/health"
 )
 
 func (a *app) showShardCommand() *cobra.Command {
@@ -36,7 +38,7 @@ func (a *app) showShard(ctx context.Context, id uint64) error {
 	if err != nil {
 		return err
 	}
-	shard := status.shard(id)
+	shard := status.Shard(id)
 	if shard == nil {
 		return &commandError{code: exitNotFound, err: fmt.Errorf("there is no shard %d", id), hint: "kvctl cluster shards lists them"}
 	}
@@ -53,7 +55,7 @@ func (a *app) showShard(ctx context.Context, id uint64) error {
 	if a.wantsJSON() {
 		return a.printJSON(object{{"shard", shard}, {"steps", steps}, {"events", events}})
 	}
-	status.Shards = []shardStatus{*shard}
+	status.Shards = []health.Shard{*shard}
 	if err := a.printShards(status); err != nil {
 		return err
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
+	"github.com/ringfort/ringfort/cluster/health"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -60,7 +61,7 @@ func (a *app) splitShard(ctx context.Context, shard uint64, at uint32, limit tim
 	}
 	// An attempt whose outcome is not known may have split it: the next one must not again.
 	req := &adminv1.SplitShardRequest{Shard: shard, At: at}
-	if known := status.shard(shard); known != nil {
+	if known := status.Shard(shard); known != nil {
 		req.ArcEpoch = known.ArcEpoch
 	}
 	var resp *adminv1.SplitShardResponse
@@ -68,7 +69,7 @@ func (a *app) splitShard(ctx context.Context, shard uint64, at uint32, limit tim
 		return fmt.Errorf("shard %d: %w", shard, err)
 	}
 	child := resp.GetChild()
-	if _, err := a.awaitStatus(ctx, func(s *clusterStatus) bool { return s.shard(child.GetShard()) != nil }); err != nil {
+	if _, err := a.awaitStatus(ctx, func(s *health.Report) bool { return s.Shard(child.GetShard()) != nil }); err != nil {
 		return err
 	}
 	arc := child.GetArc()

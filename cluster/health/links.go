@@ -1,4 +1,4 @@
-package cli
+package health
 
 import (
 	"fmt"
@@ -8,8 +8,8 @@ import (
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 )
 
-// brokenLink is a connection that a node wants and does not have.
-type brokenLink struct {
+// BrokenLink is a connection that a node wants and does not have.
+type BrokenLink struct {
 	Node   string  `json:"node"` // name
 	NodeID string  `json:"node_id"`
 	Cause  string  `json:"cause"` // empty while the first attempt is under way
@@ -17,10 +17,11 @@ type brokenLink struct {
 	reason adminv1.LinkReason
 }
 
-func brokenOf(links []*adminv1.PeerLink, byID map[string]nodeRef) []brokenLink {
-	broken := []brokenLink{}
+// BrokenLinks converts the links that a node reports as down.
+func BrokenLinks(links []*adminv1.PeerLink, byID map[string]NodeRef) []BrokenLink {
+	broken := []BrokenLink{}
 	for _, l := range links {
-		broken = append(broken, brokenLink{
+		broken = append(broken, BrokenLink{
 			Node: byID[l.GetNodeId()].Name, NodeID: l.GetNodeId(), Cause: l.GetCause(), Down: seconds(l.GetDownUs()), reason: l.GetReason(),
 		})
 	}
@@ -56,8 +57,8 @@ func advice(reason adminv1.LinkReason, from, to string) string {
 }
 
 // awayHint is what to do about a node that cannot be reached.
-func awayHint(n nodeStatus) string {
-	if hint := advice(n.reason, "the asked node", n.called()); hint != "" {
+func awayHint(n Node) string {
+	if hint := advice(n.reason, "the asked node", n.Label()); hint != "" {
 		return hint
 	}
 	return "start kvnode there again, or look at its log and at the network between; kvctl local up starts nodes of this machine"
@@ -65,31 +66,31 @@ func awayHint(n nodeStatus) string {
 
 // linkProblems are the connections that a node cannot make to others which answer. A
 // node without any works only as long as those last that the others have made to it.
-func (s *clusterStatus) linkProblems(n nodeStatus) []problem {
+func (s *Report) linkProblems(n Node) []Problem {
 	var causes []adminv1.LinkReason
 	to := map[adminv1.LinkReason][]string{}
 	first := map[adminv1.LinkReason]string{}
 	for _, l := range n.Broken {
-		i := slices.IndexFunc(s.Nodes, func(m nodeStatus) bool { return m.ID == l.NodeID && m.Reachable })
+		i := slices.IndexFunc(s.Nodes, func(m Node) bool { return m.ID == l.NodeID && m.Reachable })
 		if i < 0 || n.Links > 0 && l.Down < passingLink {
 			continue
 		}
 		if to[l.reason] == nil {
 			causes, first[l.reason] = append(causes, l.reason), l.Cause
 		}
-		to[l.reason] = append(to[l.reason], s.Nodes[i].called())
+		to[l.reason] = append(to[l.reason], s.Nodes[i].Label())
 	}
-	var all []problem
+	var all []Problem
 	for _, reason := range causes {
 		slices.Sort(to[reason])
 		others := strings.Join(to[reason], " and ")
-		p := problem{What: fmt.Sprintf("%s cannot connect to %s: %s", n.called(), others, oneLine("", first[reason])),
-			Hint: advice(reason, n.called(), others)}
+		p := Problem{What: fmt.Sprintf("%s cannot connect to %s: %s", n.Label(), others, oneLine(first[reason])),
+			Hint: advice(reason, n.Label(), others)}
 		if first[reason] == "" {
-			p.What = fmt.Sprintf("%s has not connected to %s yet", n.called(), others)
+			p.What = fmt.Sprintf("%s has not connected to %s yet", n.Label(), others)
 		}
 		if n.Links == 0 {
-			p.Hint = strings.TrimPrefix(p.Hint+"; ", "; ") + "restart no other node before " + n.called() + " can connect to the others"
+			p.Hint = strings.TrimPrefix(p.Hint+"; ", "; ") + "restart no other node before " + n.Label() + " can connect to the others"
 		}
 		all = append(all, p)
 	}

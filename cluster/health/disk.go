@@ -1,0 +1,68 @@
+package health
+
+import (
+	"fmt"
+
+	"github.com/dustin/go-humanize"
+
+	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
+)
+
+// Levels of disk space, as nodes report them.
+const (
+	spaceLow      = "low"
+	spaceCritical = "critical"
+)
+
+// Disk is what a node says of the disk under its databases.
+type Disk struct {
+	Level string  `json:"space_level"` // ok, low or critical; empty when it did not say
+	Free  *uint64 `json:"free_bytes"`  // null when it did not say, or its disk does not tell
+	Total uint64  `json:"total_bytes"` // 0 then
+	LowAt uint64  `json:"low_bytes"`   // free space below which the level is low
+	Dir   string  `json:"store_dir"`
+	Hangs bool    `json:"disk_hangs"`
+}
+
+// DiskOf converts the disk usage that a node reports, which may be nil.
+func DiskOf(d *adminv1.DiskUsage) Disk {
+	if d == nil {
+		return Disk{}
+	}
+	return Disk{
+		Level: d.GetSpaceLevel(), Free: d.FreeBytes, Total: d.GetTotalBytes(), LowAt: d.GetLowBytes(),
+		Dir: d.GetDir(), Hangs: d.GetHangs(),
+	}
+}
+
+// FreeNote returns the free space in parentheses for a message, or "" if it is unknown.
+func (d Disk) FreeNote() string {
+	if d.Free == nil {
+		return ""
+	}
+	return " (" + humanize.IBytes(*d.Free) + " free)"
+}
+
+// problems are what a node's disk is in for.
+func (d Disk) problems(node string) []Problem {
+	var all []Problem
+	hint := "free space on " + node
+	if d.Dir != "" {
+		hint += ", in the file system of " + d.Dir
+	}
+	hint += ", or make it larger: the node takes everything on again within seconds, by itself"
+	switch d.Level {
+	case spaceLow:
+		all = append(all, Problem{What: fmt.Sprintf("%s is low on disk space%s: shards led there refuse puts", node, d.FreeNote()), Hint: hint})
+	case spaceCritical:
+		all = append(all, Problem{Hint: hint, What: fmt.Sprintf(
+			"%s has next to no disk space%s: shards led there refuse writes but for a few deletes, and its replicas fall behind", node, d.FreeNote())})
+	}
+	if d.Hangs {
+		all = append(all, Problem{
+			What: fmt.Sprintf("the disk of %s hangs: its replicas have stepped down", node),
+			Hint: fmt.Sprintf("look at the disk of %s: unless it comes back within seconds, the node ends with exit code 7", node),
+		})
+	}
+	return all
+}

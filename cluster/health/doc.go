@@ -1,0 +1,7 @@
+// Package health diagnoses a cluster from its status.
+//
+// [Diagnose] turns the response of the ClusterStatus RPC into a [Report], which lists the nodes,
+// the shards and the problems found. It is a pure function: it does no I/O and reads no clock.
+// kvctl calls it locally, so it must accept responses from older nodes, in which newer fields
+// are unset.
+package health

@@ -1,0 +1,128 @@
+package health
+
+import (
+	"cmp"
+	"time"
+
+	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
+	"github.com/ringfort/ringfort/shardmap"
+)
+
+// StateQuarantined is the state of a replica that is stopped because its data cannot be trusted.
+const StateQuarantined = "quarantined"
+
+// Report is the state of a cluster and its diagnosis. Its JSON form is the output of
+// kvctl cluster status -o json.
+type Report struct {
+	ClusterID string    `json:"cluster_id"`
+	MapEpoch  uint64    `json:"map_epoch"`
+	Factor    uint32    `json:"replication_factor"`
+	Healthy   bool      `json:"healthy"`
+	Problems  []Problem `json:"problems"` // empty when healthy
+	Nodes     []Node    `json:"nodes"`
+	Shards    []Shard   `json:"shards"`
+	Leaders   []Leader  `json:"leaders"`
+	Restoring string    `json:"restoring,omitempty"` // the backup of which it has a part only
+	Upgrading bool      `json:"-"`                   // some nodes know a higher level than the cluster has
+}
+
+// Shard returns the shard with the given ID, or nil.
+func (s *Report) Shard(id uint64) *Shard {
+	for i := range s.Shards {
+		if s.Shards[i].ID == id {
+			return &s.Shards[i]
+		}
+	}
+	return nil
+}
+
+// NodeRef names a node.
+type NodeRef struct {
+	Name    string `json:"name"`
+	ID      string `json:"id"`
+	Address string `json:"address"`
+	label   string // instead of a name that another node has too
+}
+
+// Label names the node unambiguously in messages.
+func (n NodeRef) Label() string { return cmp.Or(n.label, n.Name, shardmap.NodeID(n.ID).Short()) }
+
+// Node is the state of one node.
+type Node struct {
+	NodeRef
+	GossipAddress string `json:"gossip_address"`
+	Zone          string `json:"zone,omitempty"`
+	Reachable     bool   `json:"reachable"`
+	Alive         bool   `json:"alive"`
+	Version       string `json:"version"`
+	MapEpoch      uint64 `json:"map_epoch"`
+	Replicas      uint32 `json:"replicas"`
+	Leaders       uint32 `json:"leaders"`
+	Note          string `json:"note,omitempty"`
+	// Unreachable is why the asked node cannot reach it.
+	Unreachable string `json:"unreachable,omitempty"`
+	reason      adminv1.LinkReason
+	// The node's own word: zero when it did not answer.
+	Phase        string  `json:"phase"`
+	AdminAddress string  `json:"admin_address"`
+	Uptime       float64 `json:"uptime_s"`
+	LogBytes     uint64  `json:"log_bytes"`
+	StateBytes   uint64  `json:"state_bytes"`
+	Disk
+	// Its own connections to other nodes.
+	Links  uint32       `json:"links_up"`
+	Broken []BrokenLink `json:"links_down"`
+}
+
+// Shard is the state of one shard.
+type Shard struct {
+	ID          uint64     `json:"id"`
+	System      bool       `json:"system"`
+	From        uint32     `json:"from"` // slots [from, to)
+	To          uint32     `json:"to"`
+	ArcEpoch    uint64     `json:"arc_epoch"`
+	MemberEpoch uint64     `json:"member_epoch"`
+	Leader      *NodeRef   `json:"leader"` // null when none is known
+	Ready       bool       `json:"ready"`
+	Term        uint64     `json:"term"`
+	Applied     uint64     `json:"applied"`
+	Commit      uint64     `json:"commit"`
+	NoQuorum    float64    `json:"no_quorum_s"`
+	Since       *time.Time `json:"no_quorum_since"` // by this machine's clock; null while there is one
+	Replicas    []Replica  `json:"replicas"`
+}
+
+// Replica is the state of one member of a shard.
+type Replica struct {
+	ID      uint64 `json:"id"`
+	Node    string `json:"node"` // name
+	label   string // as of NodeRef
+	NodeID  string `json:"node_id"`
+	Role    string `json:"role,omitempty"`
+	State   string `json:"state"` // as raft says; empty when the node did not answer
+	Applied uint64 `json:"applied"`
+
+	Commit     uint64  `json:"commit"`
+	Term       uint64  `json:"term"`
+	FirstIndex uint64  `json:"first_index"`
+	LastIndex  uint64  `json:"last_index"`
+	LogBytes   *uint64 `json:"log_bytes"` // null when the node does not know
+	Ready      bool    `json:"ready"`     // leads and serves, or follows a leader
+	Queued     uint64  `json:"queued_writes"`
+	QueuedSize uint64  `json:"queued_bytes"`
+	Requests   uint64  `json:"request_records"`
+	Clients    uint64  `json:"request_clients"`
+	Problem    string  `json:"problem"` // in words; empty when nothing is wrong
+}
+
+// NodeName is the name of the replica's node, or what there is instead of one.
+func (r Replica) NodeName() string { return cmp.Or(r.Node, shardmap.NodeID(r.NodeID).Short()) }
+
+// Label names the replica's node unambiguously in messages.
+func (r Replica) Label() string { return cmp.Or(r.label, r.NodeName()) }
+
+// Leader names the node that leads a shard.
+type Leader struct {
+	Shard uint64 `json:"shard"`
+	NodeRef
+}
