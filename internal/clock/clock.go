@@ -6,8 +6,6 @@ package clock
 import (
 	"context"
 	"time"
-
-	"golang.org/x/sys/unix"
 )
 
 // Sleep waits for so long, or until ctx ends: then it returns the cause of that.
@@ -28,7 +26,7 @@ type Clock interface {
 	// Mono is a monotonic clock from an arbitrary start. It stands still while
 	// the machine is suspended.
 	Mono() time.Duration
-	// Boot is like Mono and goes on during suspend (CLOCK_BOOTTIME). Ages that
+	// Boot is like Mono, but advances during suspend. Ages that
 	// bound staleness use it (rule R4).
 	Boot() time.Duration
 }
@@ -44,7 +42,7 @@ type System struct {
 func NewSystem() *System { return &System{start: time.Now()} }
 
 // NewVirtual returns clocks that read package time only, for use inside a
-// testing/synctest bubble, where CLOCK_BOOTTIME would leak real time.
+// testing/synctest bubble, where the boot clock would leak real time.
 func NewVirtual() *System { return &System{start: time.Now(), bootless: true} }
 
 // WallMicros implements Clock.
@@ -58,10 +56,5 @@ func (s *System) Boot() time.Duration {
 	if s.bootless {
 		return s.Mono()
 	}
-	var ts unix.Timespec
-	if err := unix.ClockGettime(unix.CLOCK_BOOTTIME, &ts); err != nil {
-		// Linux has had this clock since 2.6.39; without it no age can be trusted.
-		panic("clock: CLOCK_BOOTTIME: " + err.Error())
-	}
-	return time.Duration(ts.Nano())
+	return sinceBoot()
 }
