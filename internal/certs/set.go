@@ -10,6 +10,8 @@ import (
 	"path/filepath"
 	"slices"
 	"time"
+
+	"github.com/ringfort/ringfort/internal/platform"
 )
 
 // Names of files in the directory of a holder, and of an authority.
@@ -35,7 +37,7 @@ func FilesIn(dir string, kind Kind) Files {
 // else has put there are often like that, so it is no error.
 func (f Files) Exposed() bool {
 	info, err := os.Stat(f.Key)
-	return err == nil && info.Mode().Perm()&0o004 != 0
+	return err == nil && platform.WorldReadable(info)
 }
 
 // Set is what one holder has. It does not change.

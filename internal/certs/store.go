@@ -11,6 +11,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/ringfort/ringfort/internal/platform"
 )
 
 // How long certificates are valid unless somebody says otherwise.
@@ -246,17 +248,5 @@ func (s *Store) trust(authorities []byte) error {
 
 // replace gives a file new content, all of it or nothing.
 func replace(dir, name string, content []byte, mode os.FileMode) error {
-	f, err := os.CreateTemp(dir, "."+name+".*")
-	if err != nil {
-		return err
-	}
-	_, err = f.Write(content)
-	err = errors.Join(err, f.Chmod(mode), f.Sync(), f.Close())
-	if err == nil {
-		err = os.Rename(f.Name(), filepath.Join(dir, name))
-	}
-	if err != nil {
-		return errors.Join(err, os.Remove(f.Name()))
-	}
-	return nil
+	return platform.ReplaceFile(filepath.Join(dir, name), content, mode)
 }

@@ -8,6 +8,8 @@ import (
 	"os"
 	"path/filepath"
 	"time"
+
+	"github.com/ringfort/ringfort/internal/platform"
 )
 
 // Storage keeps objects by names with slashes. Safe for concurrent use.
@@ -50,24 +52,16 @@ func (d Dir) Put(_ context.Context, name string, data []byte) (err error) {
 	_, err = part.Write(data)
 	err = errors.Join(err, part.Sync(), part.Close())
 	if err == nil {
-		err = os.Rename(part.Name(), path)
+		err = platform.Rename(part.Name(), path)
 	}
 	if err != nil {
 		return errors.Join(err, os.Remove(part.Name()))
 	}
 	for dir := filepath.Dir(path); ; dir = filepath.Dir(dir) { // the directories may be new too
-		if err := syncDir(dir); err != nil || dir == filepath.Clean(string(d)) {
+		if err := platform.SyncDir(dir); err != nil || dir == filepath.Clean(string(d)) {
 			return err
 		}
 	}
-}
-
-func syncDir(path string) error {
-	dir, err := os.Open(path)
-	if err != nil {
-		return err
-	}
-	return errors.Join(dir.Sync(), dir.Close())
 }
 
 // Get implements Storage.

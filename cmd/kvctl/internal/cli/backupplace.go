@@ -2,10 +2,9 @@ package cli
 
 import (
 	"context"
-	"errors"
-	"syscall"
 
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/backup"
+	"github.com/ringfort/ringfort/internal/platform"
 )
 
 // advising is a place of backups whose errors say what to do, and do not pass for the cluster's.
@@ -33,7 +32,7 @@ func (s advising) List(ctx context.Context, prefix string) ([]backup.Object, err
 
 func (s advising) advise(err error) error {
 	switch code := exitCode(context.Background(), err); {
-	case errors.Is(err, syscall.ENOSPC), errors.Is(err, syscall.EDQUOT):
+	case platform.IsNoSpace(err):
 		return &commandError{code: exitNoSpace, err: err,
 			hint: "make room in " + s.place + ", as by kvctl backup prune, and repeat the command: it goes on with what is written"}
 	case code == exitUnavailable, code == exitTimeout:

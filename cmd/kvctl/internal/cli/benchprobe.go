@@ -6,11 +6,10 @@ import (
 	"sync"
 	"time"
 
-	"golang.org/x/sys/unix"
-
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/client"
+	"github.com/ringfort/ringfort/internal/platform"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -97,10 +96,4 @@ func (p *probe) ClientStats() client.Stats {
 }
 
 // ClientCPU implements bench.Probe.
-func (p *probe) ClientCPU() time.Duration {
-	var usage unix.Rusage
-	if err := unix.Getrusage(unix.RUSAGE_SELF, &usage); err != nil {
-		return 0
-	}
-	return time.Duration(usage.Utime.Nano() + usage.Stime.Nano())
-}
+func (p *probe) ClientCPU() time.Duration { return platform.CPUTime() }

@@ -9,7 +9,6 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
-	"syscall"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -21,6 +20,7 @@ import (
 	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/internal/clock"
 	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/internal/platform"
 )
 
 // probeTimeout is how long one endpoint may take to show that it lives before
@@ -95,7 +95,7 @@ func (a *app) allRefuse(ctx context.Context) bool {
 			if err == nil {
 				conn.Close()
 			}
-			if !errors.Is(err, syscall.ECONNREFUSED) {
+			if !platform.IsRefused(err) {
 				other.Store(true)
 				cancel() // the others need not be waited for
 			}

@@ -13,7 +13,8 @@ import (
 	"strings"
 
 	"github.com/klauspost/compress/zstd"
-	"golang.org/x/sys/unix"
+
+	"github.com/ringfort/ringfort/internal/platform"
 )
 
 // partSuffix is that of a file that is being written. The name is always the same, so
@@ -74,11 +75,11 @@ func createWhole(name string) (*wholeFile, error) {
 // openPart opens the file at path for this process alone, and empties it.
 func openPart(path string) (*os.File, error) {
 	for {
-		f, err := os.OpenFile(path, os.O_CREATE|os.O_WRONLY, 0o666)
+		f, err := platform.OpenRenamable(path)
 		if err != nil {
 			return nil, err
 		}
-		if err := unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB); err != nil {
+		if err := platform.TryLock(f); err != nil {
 			f.Close()
 			return nil, fmt.Errorf("%s is being written by another process: %w", path, err)
 		}
@@ -110,25 +111,16 @@ func (f *wholeFile) commit() error {
 		err = f.part.Sync()
 	}
 	if err == nil {
-		err = os.Rename(f.part.Name(), f.path)
+		err = platform.Rename(f.part.Name(), f.path)
 	}
 	if err != nil {
 		return errors.Join(err, f.discard())
 	}
-	return cmp.Or(f.part.Close(), syncDir(filepath.Dir(f.path)))
+	return cmp.Or(f.part.Close(), platform.SyncDir(filepath.Dir(f.path)))
 }
 
 // discard removes what was written.
 func (f *wholeFile) discard() error {
 	// In this order: once the lock is free the name may be another process's.
 	return errors.Join(os.Remove(f.part.Name()), f.part.Close())
-}
-
-// syncDir makes a rename last.
-func syncDir(path string) error {
-	dir, err := os.Open(path)
-	if err != nil {
-		return err
-	}
-	return errors.Join(dir.Sync(), dir.Close())
 }

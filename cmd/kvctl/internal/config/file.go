@@ -11,9 +11,8 @@ import (
 	"slices"
 	"strings"
 
-	"golang.org/x/sys/unix"
-
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/textfile"
+	"github.com/ringfort/ringfort/internal/platform"
 )
 
 // fileFormat is the number of the context file's format.
@@ -112,7 +111,7 @@ func Update(path string, change func(*File) bool) error {
 	}
 	defer lock.Close()
 	// Waits; the holder only rewrites one small file.
-	if err := unix.Flock(int(lock.Fd()), unix.LOCK_EX); err != nil {
+	if err := platform.Lock(lock); err != nil {
 		return fmt.Errorf("lock %s: %w", lock.Name(), err)
 	}
 	file, err := Load(path)
@@ -130,15 +129,7 @@ func (f *File) save(path string) error {
 	if err != nil {
 		return err
 	}
-	tmp := path + ".tmp"
-	// A leftover with another mode must not pass its mode on.
-	if err := os.Remove(tmp); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return err
-	}
-	if err := os.WriteFile(tmp, append(raw, '\n'), 0o600); err != nil {
-		return err
-	}
-	return os.Rename(tmp, path)
+	return platform.ReplaceFile(path, append(raw, '\n'), 0o600)
 }
 
 func (f *File) names() string {
