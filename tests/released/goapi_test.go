@@ -19,7 +19,7 @@ const module = "github.com/ringfort/ringfort/"
 
 // packages are those that programs of others may import.
 var packages = []string{
-	"client", "client/kvtest", "shardmap", "cluster/local",
+	"client", "client/kvtest", "client/lock", "client/kvotel", "shardmap", "cluster/local",
 	"api/kv/v1", "api/admin/v1", "api/peer/v1", "api/wire",
 }
 
@@ -75,6 +75,10 @@ func namesOf(path string, p *types.Package) (lines []string) {
 		}
 		switch o := p.Scope().Lookup(name).(type) {
 		case *types.Const:
+			if path == "shardmap" && name == "NewestLevel" { // its value is defined to rise with new releases
+				say("const %s %s", name, types.TypeString(o.Type(), short))
+				continue
+			}
 			say("const %s %s = %s", name, types.TypeString(o.Type(), short), o.Val().ExactString())
 		case *types.TypeName:
 			typeLines(say, short, o)
