@@ -66,13 +66,13 @@ func TestUpgradeIsFinishedOnce(t *testing.T) {
 			}
 		}
 		for range 2 {
-			if level, err := finishUpgrade(t, c); err != nil || level != 2 {
+			if level, err := finishUpgrade(t, c); err != nil || level != shardmap.NewestLevel {
 				t.Fatalf("level %d, %v", level, err)
 			}
 		}
 		time.Sleep(5 * time.Second) // maps arrive
 		for _, s := range c.Servers {
-			if s.Node().Map().Level() != 2 || s.Node().Store().Level() != 2 {
+			if s.Node().Map().Level() != shardmap.NewestLevel || s.Node().Store().Level() != shardmap.NewestLevel {
 				t.Errorf("%s knows level %d and has stored %d", s.Name, s.Node().Map().Level(), s.Node().Store().Level())
 			}
 		}
@@ -86,7 +86,7 @@ func TestOlderNodesAreRefusedAfterTheUpgrade(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		newest := map[int]int{3: 1}
 		c := nodetest.Start(t, nodetest.Options{Logger: logger(), Nodes: 3, NewestLevel: func(i int) int { return newest[i] }})
-		if got := c.Servers[0].Node().Map().Level(); got != 2 {
+		if got := c.Servers[0].Node().Map().Level(); got != shardmap.NewestLevel {
 			t.Fatalf("a new cluster has level %d", got)
 		}
 		joining := c.Add()

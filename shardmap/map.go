@@ -128,8 +128,11 @@ const (
 	FirstLevel = 1
 	// MembersLevel is needed to change the members of a shard, to split one, and to remove nodes.
 	MembersLevel = 2
+	// RecoveryLevel is needed to change the replication factor, to recreate lost shards, and to
+	// verify and rebuild replicas.
+	RecoveryLevel = 3
 	// NewestLevel is the highest that this build knows.
-	NewestLevel = MembersLevel
+	NewestLevel = RecoveryLevel
 )
 
 // MapSpec is what a Map is made of.
