@@ -2453,11 +2453,13 @@ type NodeSummary struct {
 	LinksUp   uint32      `protobuf:"varint,15,opt,name=links_up,json=linksUp,proto3" json:"links_up,omitempty"`
 	LinksDown []*PeerLink `protobuf:"bytes,16,rep,name=links_down,json=linksDown,proto3" json:"links_down,omitempty"`
 	// As in NodeStatusResponse.
-	NewestLevel   uint32       `protobuf:"varint,17,opt,name=newest_level,json=newestLevel,proto3" json:"newest_level,omitempty"`
-	StoredLevel   uint32       `protobuf:"varint,18,opt,name=stored_level,json=storedLevel,proto3" json:"stored_level,omitempty"`
-	Certificate   *Certificate `protobuf:"bytes,19,opt,name=certificate,proto3" json:"certificate,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	NewestLevel uint32       `protobuf:"varint,17,opt,name=newest_level,json=newestLevel,proto3" json:"newest_level,omitempty"`
+	StoredLevel uint32       `protobuf:"varint,18,opt,name=stored_level,json=storedLevel,proto3" json:"stored_level,omitempty"`
+	Certificate *Certificate `protobuf:"bytes,19,opt,name=certificate,proto3" json:"certificate,omitempty"`
+	// As in NodeStatusResponse.
+	SharedSettings map[string]string `protobuf:"bytes,20,rep,name=shared_settings,json=sharedSettings,proto3" json:"shared_settings,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *NodeSummary) Reset() {
@@ -2619,6 +2621,13 @@ func (x *NodeSummary) GetStoredLevel() uint32 {
 func (x *NodeSummary) GetCertificate() *Certificate {
 	if x != nil {
 		return x.Certificate
+	}
+	return nil
+}
+
+func (x *NodeSummary) GetSharedSettings() map[string]string {
+	if x != nil {
+		return x.SharedSettings
 	}
 	return nil
 }
@@ -3010,6 +3019,184 @@ func (x *ReplicaStatus) GetServed() uint64 {
 	return 0
 }
 
+type ShardLoadsRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Measure only the replicas on this node.
+	Local         bool `protobuf:"varint,1,opt,name=local,proto3" json:"local,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ShardLoadsRequest) Reset() {
+	*x = ShardLoadsRequest{}
+	mi := &file_admin_v1_admin_proto_msgTypes[40]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ShardLoadsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ShardLoadsRequest) ProtoMessage() {}
+
+func (x *ShardLoadsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_admin_v1_admin_proto_msgTypes[40]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ShardLoadsRequest.ProtoReflect.Descriptor instead.
+func (*ShardLoadsRequest) Descriptor() ([]byte, []int) {
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{40}
+}
+
+func (x *ShardLoadsRequest) GetLocal() bool {
+	if x != nil {
+		return x.Local
+	}
+	return false
+}
+
+type ShardLoadsResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Shards        []*ShardLoad           `protobuf:"bytes,1,rep,name=shards,proto3" json:"shards,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ShardLoadsResponse) Reset() {
+	*x = ShardLoadsResponse{}
+	mi := &file_admin_v1_admin_proto_msgTypes[41]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ShardLoadsResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ShardLoadsResponse) ProtoMessage() {}
+
+func (x *ShardLoadsResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_admin_v1_admin_proto_msgTypes[41]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ShardLoadsResponse.ProtoReflect.Descriptor instead.
+func (*ShardLoadsResponse) Descriptor() ([]byte, []int) {
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{41}
+}
+
+func (x *ShardLoadsResponse) GetShards() []*ShardLoad {
+	if x != nil {
+		return x.Shards
+	}
+	return nil
+}
+
+type ShardLoad struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Shard uint64                 `protobuf:"varint,1,opt,name=shard,proto3" json:"shard,omitempty"`
+	// The estimated size of the largest replica on disk, without writes that are not flushed yet.
+	DataBytes uint64 `protobuf:"varint,2,opt,name=data_bytes,json=dataBytes,proto3" json:"data_bytes,omitempty"`
+	// Keys read and written per second, summed over the replicas.
+	KeysPerSecond float64 `protobuf:"fixed64,3,opt,name=keys_per_second,json=keysPerSecond,proto3" json:"keys_per_second,omitempty"`
+	// The most frequent slot in a sample of the latest requests, and its share of the sample.
+	// The share is 0 if no slot stands out.
+	BusiestSlot  uint32  `protobuf:"varint,4,opt,name=busiest_slot,json=busiestSlot,proto3" json:"busiest_slot,omitempty"`
+	BusiestShare float64 `protobuf:"fixed64,5,opt,name=busiest_share,json=busiestShare,proto3" json:"busiest_share,omitempty"`
+	// Whether the sample is the leader's.
+	FromLeader    bool `protobuf:"varint,6,opt,name=from_leader,json=fromLeader,proto3" json:"from_leader,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ShardLoad) Reset() {
+	*x = ShardLoad{}
+	mi := &file_admin_v1_admin_proto_msgTypes[42]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ShardLoad) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ShardLoad) ProtoMessage() {}
+
+func (x *ShardLoad) ProtoReflect() protoreflect.Message {
+	mi := &file_admin_v1_admin_proto_msgTypes[42]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ShardLoad.ProtoReflect.Descriptor instead.
+func (*ShardLoad) Descriptor() ([]byte, []int) {
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{42}
+}
+
+func (x *ShardLoad) GetShard() uint64 {
+	if x != nil {
+		return x.Shard
+	}
+	return 0
+}
+
+func (x *ShardLoad) GetDataBytes() uint64 {
+	if x != nil {
+		return x.DataBytes
+	}
+	return 0
+}
+
+func (x *ShardLoad) GetKeysPerSecond() float64 {
+	if x != nil {
+		return x.KeysPerSecond
+	}
+	return 0
+}
+
+func (x *ShardLoad) GetBusiestSlot() uint32 {
+	if x != nil {
+		return x.BusiestSlot
+	}
+	return 0
+}
+
+func (x *ShardLoad) GetBusiestShare() float64 {
+	if x != nil {
+		return x.BusiestShare
+	}
+	return 0
+}
+
+func (x *ShardLoad) GetFromLeader() bool {
+	if x != nil {
+		return x.FromLeader
+	}
+	return false
+}
+
 type NodeStatusRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -3018,7 +3205,7 @@ type NodeStatusRequest struct {
 
 func (x *NodeStatusRequest) Reset() {
 	*x = NodeStatusRequest{}
-	mi := &file_admin_v1_admin_proto_msgTypes[40]
+	mi := &file_admin_v1_admin_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3030,7 +3217,7 @@ func (x *NodeStatusRequest) String() string {
 func (*NodeStatusRequest) ProtoMessage() {}
 
 func (x *NodeStatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[40]
+	mi := &file_admin_v1_admin_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3043,7 +3230,7 @@ func (x *NodeStatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeStatusRequest.ProtoReflect.Descriptor instead.
 func (*NodeStatusRequest) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{40}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{43}
 }
 
 type NodeStatusResponse struct {
@@ -3069,15 +3256,17 @@ type NodeStatusResponse struct {
 	// Unset without TLS, and of older builds.
 	Certificate *Certificate `protobuf:"bytes,14,opt,name=certificate,proto3" json:"certificate,omitempty"`
 	// Everybody needs a certificate or a token here.
-	Identifies    bool             `protobuf:"varint,15,opt,name=identifies,proto3" json:"identifies,omitempty"`
-	Refusals      []*AccessRefusal `protobuf:"bytes,16,rep,name=refusals,proto3" json:"refusals,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Identifies bool             `protobuf:"varint,15,opt,name=identifies,proto3" json:"identifies,omitempty"`
+	Refusals   []*AccessRefusal `protobuf:"bytes,16,rep,name=refusals,proto3" json:"refusals,omitempty"`
+	// The settings that should be equal on all nodes, by flag name.
+	SharedSettings map[string]string `protobuf:"bytes,17,rep,name=shared_settings,json=sharedSettings,proto3" json:"shared_settings,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *NodeStatusResponse) Reset() {
 	*x = NodeStatusResponse{}
-	mi := &file_admin_v1_admin_proto_msgTypes[41]
+	mi := &file_admin_v1_admin_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3089,7 +3278,7 @@ func (x *NodeStatusResponse) String() string {
 func (*NodeStatusResponse) ProtoMessage() {}
 
 func (x *NodeStatusResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[41]
+	mi := &file_admin_v1_admin_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3102,7 +3291,7 @@ func (x *NodeStatusResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeStatusResponse.ProtoReflect.Descriptor instead.
 func (*NodeStatusResponse) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{41}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *NodeStatusResponse) GetNode() *v1.NodeInfo {
@@ -3217,25 +3406,38 @@ func (x *NodeStatusResponse) GetRefusals() []*AccessRefusal {
 	return nil
 }
 
+func (x *NodeStatusResponse) GetSharedSettings() map[string]string {
+	if x != nil {
+		return x.SharedSettings
+	}
+	return nil
+}
+
 // Certificate is what a node shows others.
 type Certificate struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Whom it names, such as "node n1".
 	Holder string `protobuf:"bytes,1,opt,name=holder,proto3" json:"holder,omitempty"`
-	// When the node's connections will be refused: its certificate has ended then, or the last
-	// of the authorities that it trusts. Microseconds since 1970.
+	// When the node's connections will be refused: the earliest expiry in its certificate
+	// chain. Microseconds since 1970.
 	ExpiresUs int64 `protobuf:"varint,2,opt,name=expires_us,json=expiresUs,proto3" json:"expires_us,omitempty"`
 	// A fifth of its life is left.
 	Renew bool `protobuf:"varint,3,opt,name=renew,proto3" json:"renew,omitempty"`
 	// Fingerprints of the keys that it knows for gossip; it encrypts with the first one.
-	GossipKeys    []string `protobuf:"bytes,4,rep,name=gossip_keys,json=gossipKeys,proto3" json:"gossip_keys,omitempty"`
+	GossipKeys []string `protobuf:"bytes,4,rep,name=gossip_keys,json=gossipKeys,proto3" json:"gossip_keys,omitempty"`
+	// The subject of the CA that expires at expires_us; empty if the node's own certificate does.
+	ExpiringCa string `protobuf:"bytes,5,opt,name=expiring_ca,json=expiringCa,proto3" json:"expiring_ca,omitempty"`
+	// Why the certificate is rejected now (validity period or key usage); empty if it is not.
+	Problem string `protobuf:"bytes,6,opt,name=problem,proto3" json:"problem,omitempty"`
+	// Why the files on disk were not loaded; empty if they are in use.
+	ReloadError   string `protobuf:"bytes,7,opt,name=reload_error,json=reloadError,proto3" json:"reload_error,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Certificate) Reset() {
 	*x = Certificate{}
-	mi := &file_admin_v1_admin_proto_msgTypes[42]
+	mi := &file_admin_v1_admin_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3247,7 +3449,7 @@ func (x *Certificate) String() string {
 func (*Certificate) ProtoMessage() {}
 
 func (x *Certificate) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[42]
+	mi := &file_admin_v1_admin_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3260,7 +3462,7 @@ func (x *Certificate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Certificate.ProtoReflect.Descriptor instead.
 func (*Certificate) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{42}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *Certificate) GetHolder() string {
@@ -3291,6 +3493,27 @@ func (x *Certificate) GetGossipKeys() []string {
 	return nil
 }
 
+func (x *Certificate) GetExpiringCa() string {
+	if x != nil {
+		return x.ExpiringCa
+	}
+	return ""
+}
+
+func (x *Certificate) GetProblem() string {
+	if x != nil {
+		return x.Problem
+	}
+	return ""
+}
+
+func (x *Certificate) GetReloadError() string {
+	if x != nil {
+		return x.ReloadError
+	}
+	return ""
+}
+
 // DiskUsage is what a node's databases take, as of a moment ago, and what its disk
 // has left.
 type DiskUsage struct {
@@ -3319,7 +3542,7 @@ type DiskUsage struct {
 
 func (x *DiskUsage) Reset() {
 	*x = DiskUsage{}
-	mi := &file_admin_v1_admin_proto_msgTypes[43]
+	mi := &file_admin_v1_admin_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3331,7 +3554,7 @@ func (x *DiskUsage) String() string {
 func (*DiskUsage) ProtoMessage() {}
 
 func (x *DiskUsage) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[43]
+	mi := &file_admin_v1_admin_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3344,7 +3567,7 @@ func (x *DiskUsage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiskUsage.ProtoReflect.Descriptor instead.
 func (*DiskUsage) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{43}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *DiskUsage) GetLogBytes() uint64 {
@@ -3415,7 +3638,7 @@ type GossipMember struct {
 
 func (x *GossipMember) Reset() {
 	*x = GossipMember{}
-	mi := &file_admin_v1_admin_proto_msgTypes[44]
+	mi := &file_admin_v1_admin_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3427,7 +3650,7 @@ func (x *GossipMember) String() string {
 func (*GossipMember) ProtoMessage() {}
 
 func (x *GossipMember) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[44]
+	mi := &file_admin_v1_admin_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3440,7 +3663,7 @@ func (x *GossipMember) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GossipMember.ProtoReflect.Descriptor instead.
 func (*GossipMember) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{44}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *GossipMember) GetNodeId() string {
@@ -3479,7 +3702,7 @@ type CountersRequest struct {
 
 func (x *CountersRequest) Reset() {
 	*x = CountersRequest{}
-	mi := &file_admin_v1_admin_proto_msgTypes[45]
+	mi := &file_admin_v1_admin_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3491,7 +3714,7 @@ func (x *CountersRequest) String() string {
 func (*CountersRequest) ProtoMessage() {}
 
 func (x *CountersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[45]
+	mi := &file_admin_v1_admin_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3504,7 +3727,7 @@ func (x *CountersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CountersRequest.ProtoReflect.Descriptor instead.
 func (*CountersRequest) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{45}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{48}
 }
 
 type CountersResponse struct {
@@ -3534,7 +3757,7 @@ type CountersResponse struct {
 
 func (x *CountersResponse) Reset() {
 	*x = CountersResponse{}
-	mi := &file_admin_v1_admin_proto_msgTypes[46]
+	mi := &file_admin_v1_admin_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3546,7 +3769,7 @@ func (x *CountersResponse) String() string {
 func (*CountersResponse) ProtoMessage() {}
 
 func (x *CountersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[46]
+	mi := &file_admin_v1_admin_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3559,7 +3782,7 @@ func (x *CountersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CountersResponse.ProtoReflect.Descriptor instead.
 func (*CountersResponse) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{46}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *CountersResponse) GetFramesIn() uint64 {
@@ -3677,7 +3900,7 @@ type LogLevelRequest struct {
 
 func (x *LogLevelRequest) Reset() {
 	*x = LogLevelRequest{}
-	mi := &file_admin_v1_admin_proto_msgTypes[47]
+	mi := &file_admin_v1_admin_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3689,7 +3912,7 @@ func (x *LogLevelRequest) String() string {
 func (*LogLevelRequest) ProtoMessage() {}
 
 func (x *LogLevelRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[47]
+	mi := &file_admin_v1_admin_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3702,7 +3925,7 @@ func (x *LogLevelRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogLevelRequest.ProtoReflect.Descriptor instead.
 func (*LogLevelRequest) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{47}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *LogLevelRequest) GetLevel() string {
@@ -3723,7 +3946,7 @@ type LogLevelResponse struct {
 
 func (x *LogLevelResponse) Reset() {
 	*x = LogLevelResponse{}
-	mi := &file_admin_v1_admin_proto_msgTypes[48]
+	mi := &file_admin_v1_admin_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3735,7 +3958,7 @@ func (x *LogLevelResponse) String() string {
 func (*LogLevelResponse) ProtoMessage() {}
 
 func (x *LogLevelResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[48]
+	mi := &file_admin_v1_admin_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3748,7 +3971,7 @@ func (x *LogLevelResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogLevelResponse.ProtoReflect.Descriptor instead.
 func (*LogLevelResponse) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{48}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *LogLevelResponse) GetLevel() string {
@@ -3776,7 +3999,7 @@ type TransferLeaderRequest struct {
 
 func (x *TransferLeaderRequest) Reset() {
 	*x = TransferLeaderRequest{}
-	mi := &file_admin_v1_admin_proto_msgTypes[49]
+	mi := &file_admin_v1_admin_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3788,7 +4011,7 @@ func (x *TransferLeaderRequest) String() string {
 func (*TransferLeaderRequest) ProtoMessage() {}
 
 func (x *TransferLeaderRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[49]
+	mi := &file_admin_v1_admin_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3801,7 +4024,7 @@ func (x *TransferLeaderRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeaderRequest.ProtoReflect.Descriptor instead.
 func (*TransferLeaderRequest) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{49}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *TransferLeaderRequest) GetShard() uint64 {
@@ -3826,7 +4049,7 @@ type TransferLeaderResponse struct {
 
 func (x *TransferLeaderResponse) Reset() {
 	*x = TransferLeaderResponse{}
-	mi := &file_admin_v1_admin_proto_msgTypes[50]
+	mi := &file_admin_v1_admin_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3838,7 +4061,7 @@ func (x *TransferLeaderResponse) String() string {
 func (*TransferLeaderResponse) ProtoMessage() {}
 
 func (x *TransferLeaderResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[50]
+	mi := &file_admin_v1_admin_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3851,7 +4074,7 @@ func (x *TransferLeaderResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeaderResponse.ProtoReflect.Descriptor instead.
 func (*TransferLeaderResponse) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{50}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{53}
 }
 
 type VerifyReplicaRequest struct {
@@ -3865,7 +4088,7 @@ type VerifyReplicaRequest struct {
 
 func (x *VerifyReplicaRequest) Reset() {
 	*x = VerifyReplicaRequest{}
-	mi := &file_admin_v1_admin_proto_msgTypes[51]
+	mi := &file_admin_v1_admin_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3877,7 +4100,7 @@ func (x *VerifyReplicaRequest) String() string {
 func (*VerifyReplicaRequest) ProtoMessage() {}
 
 func (x *VerifyReplicaRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[51]
+	mi := &file_admin_v1_admin_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3890,7 +4113,7 @@ func (x *VerifyReplicaRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VerifyReplicaRequest.ProtoReflect.Descriptor instead.
 func (*VerifyReplicaRequest) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{51}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *VerifyReplicaRequest) GetShard() uint64 {
@@ -3924,7 +4147,7 @@ type VerifyReplicaResponse struct {
 
 func (x *VerifyReplicaResponse) Reset() {
 	*x = VerifyReplicaResponse{}
-	mi := &file_admin_v1_admin_proto_msgTypes[52]
+	mi := &file_admin_v1_admin_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3936,7 +4159,7 @@ func (x *VerifyReplicaResponse) String() string {
 func (*VerifyReplicaResponse) ProtoMessage() {}
 
 func (x *VerifyReplicaResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[52]
+	mi := &file_admin_v1_admin_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3949,7 +4172,7 @@ func (x *VerifyReplicaResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VerifyReplicaResponse.ProtoReflect.Descriptor instead.
 func (*VerifyReplicaResponse) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{52}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *VerifyReplicaResponse) GetStage() VerifyStage {
@@ -4011,7 +4234,7 @@ type ProposeVerifyRequest struct {
 
 func (x *ProposeVerifyRequest) Reset() {
 	*x = ProposeVerifyRequest{}
-	mi := &file_admin_v1_admin_proto_msgTypes[53]
+	mi := &file_admin_v1_admin_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4023,7 +4246,7 @@ func (x *ProposeVerifyRequest) String() string {
 func (*ProposeVerifyRequest) ProtoMessage() {}
 
 func (x *ProposeVerifyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[53]
+	mi := &file_admin_v1_admin_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4036,7 +4259,7 @@ func (x *ProposeVerifyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProposeVerifyRequest.ProtoReflect.Descriptor instead.
 func (*ProposeVerifyRequest) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{53}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *ProposeVerifyRequest) GetShard() uint64 {
@@ -4061,7 +4284,7 @@ type ProposeVerifyResponse struct {
 
 func (x *ProposeVerifyResponse) Reset() {
 	*x = ProposeVerifyResponse{}
-	mi := &file_admin_v1_admin_proto_msgTypes[54]
+	mi := &file_admin_v1_admin_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4073,7 +4296,7 @@ func (x *ProposeVerifyResponse) String() string {
 func (*ProposeVerifyResponse) ProtoMessage() {}
 
 func (x *ProposeVerifyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[54]
+	mi := &file_admin_v1_admin_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4086,7 +4309,7 @@ func (x *ProposeVerifyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProposeVerifyResponse.ProtoReflect.Descriptor instead.
 func (*ProposeVerifyResponse) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{54}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{57}
 }
 
 var File_admin_v1_admin_proto protoreflect.FileDescriptor
@@ -4242,7 +4465,7 @@ const file_admin_v1_admin_proto_rawDesc = "" +
 	"\x05nodes\x18\x04 \x03(\v2\x15.admin.v1.NodeSummaryR\x05nodes\x12.\n" +
 	"\x06shards\x18\x05 \x03(\v2\x16.admin.v1.ShardSummaryR\x06shards\x12\x14\n" +
 	"\x05level\x18\x06 \x01(\rR\x05level\x12\x1c\n" +
-	"\trestoring\x18\a \x01(\tR\trestoring\"\x9c\x05\n" +
+	"\trestoring\x18\a \x01(\tR\trestoring\"\xb3\x06\n" +
 	"\vNodeSummary\x12#\n" +
 	"\x04node\x18\x01 \x01(\v2\x0f.kv.v1.NodeInfoR\x04node\x12\x1c\n" +
 	"\treachable\x18\x02 \x01(\bR\treachable\x12\x14\n" +
@@ -4264,7 +4487,11 @@ const file_admin_v1_admin_proto_rawDesc = "" +
 	"links_down\x18\x10 \x03(\v2\x12.admin.v1.PeerLinkR\tlinksDown\x12!\n" +
 	"\fnewest_level\x18\x11 \x01(\rR\vnewestLevel\x12!\n" +
 	"\fstored_level\x18\x12 \x01(\rR\vstoredLevel\x127\n" +
-	"\vcertificate\x18\x13 \x01(\v2\x15.admin.v1.CertificateR\vcertificate\"\x90\x01\n" +
+	"\vcertificate\x18\x13 \x01(\v2\x15.admin.v1.CertificateR\vcertificate\x12R\n" +
+	"\x0fshared_settings\x18\x14 \x03(\v2).admin.v1.NodeSummary.SharedSettingsEntryR\x0esharedSettings\x1aA\n" +
+	"\x13SharedSettingsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x90\x01\n" +
 	"\bPeerLink\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x12\x0e\n" +
 	"\x02up\x18\x02 \x01(\bR\x02up\x12\x14\n" +
@@ -4309,8 +4536,21 @@ const file_admin_v1_admin_proto_rawDesc = "" +
 	"\fmember_epoch\x18\x14 \x01(\x04R\vmemberEpoch\x12\x16\n" +
 	"\x06served\x18\x15 \x01(\x04R\x06servedB\f\n" +
 	"\n" +
-	"_log_bytes\"\x13\n" +
-	"\x11NodeStatusRequest\"\xf5\x04\n" +
+	"_log_bytes\")\n" +
+	"\x11ShardLoadsRequest\x12\x14\n" +
+	"\x05local\x18\x01 \x01(\bR\x05local\"A\n" +
+	"\x12ShardLoadsResponse\x12+\n" +
+	"\x06shards\x18\x01 \x03(\v2\x13.admin.v1.ShardLoadR\x06shards\"\xd1\x01\n" +
+	"\tShardLoad\x12\x14\n" +
+	"\x05shard\x18\x01 \x01(\x04R\x05shard\x12\x1d\n" +
+	"\n" +
+	"data_bytes\x18\x02 \x01(\x04R\tdataBytes\x12&\n" +
+	"\x0fkeys_per_second\x18\x03 \x01(\x01R\rkeysPerSecond\x12!\n" +
+	"\fbusiest_slot\x18\x04 \x01(\rR\vbusiestSlot\x12#\n" +
+	"\rbusiest_share\x18\x05 \x01(\x01R\fbusiestShare\x12\x1f\n" +
+	"\vfrom_leader\x18\x06 \x01(\bR\n" +
+	"fromLeader\"\x13\n" +
+	"\x11NodeStatusRequest\"\x93\x06\n" +
 	"\x12NodeStatusResponse\x12#\n" +
 	"\x04node\x18\x01 \x01(\v2\x0f.kv.v1.NodeInfoR\x04node\x12\x1d\n" +
 	"\n" +
@@ -4331,14 +4571,22 @@ const file_admin_v1_admin_proto_rawDesc = "" +
 	"\n" +
 	"identifies\x18\x0f \x01(\bR\n" +
 	"identifies\x123\n" +
-	"\brefusals\x18\x10 \x03(\v2\x17.admin.v1.AccessRefusalR\brefusals\"{\n" +
+	"\brefusals\x18\x10 \x03(\v2\x17.admin.v1.AccessRefusalR\brefusals\x12Y\n" +
+	"\x0fshared_settings\x18\x11 \x03(\v20.admin.v1.NodeStatusResponse.SharedSettingsEntryR\x0esharedSettings\x1aA\n" +
+	"\x13SharedSettingsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xd9\x01\n" +
 	"\vCertificate\x12\x16\n" +
 	"\x06holder\x18\x01 \x01(\tR\x06holder\x12\x1d\n" +
 	"\n" +
 	"expires_us\x18\x02 \x01(\x03R\texpiresUs\x12\x14\n" +
 	"\x05renew\x18\x03 \x01(\bR\x05renew\x12\x1f\n" +
 	"\vgossip_keys\x18\x04 \x03(\tR\n" +
-	"gossipKeys\"\x83\x02\n" +
+	"gossipKeys\x12\x1f\n" +
+	"\vexpiring_ca\x18\x05 \x01(\tR\n" +
+	"expiringCa\x12\x18\n" +
+	"\aproblem\x18\x06 \x01(\tR\aproblem\x12!\n" +
+	"\freload_error\x18\a \x01(\tR\vreloadError\"\x83\x02\n" +
 	"\tDiskUsage\x12\x1b\n" +
 	"\tlog_bytes\x18\x01 \x01(\x04R\blogBytes\x12\x1f\n" +
 	"\vstate_bytes\x18\x02 \x01(\x04R\n" +
@@ -4432,12 +4680,14 @@ const file_admin_v1_admin_proto_rawDesc = "" +
 	"\x18VERIFY_STAGE_UNSPECIFIED\x10\x00\x12\x18\n" +
 	"\x14VERIFY_STAGE_WAITING\x10\x01\x12\x16\n" +
 	"\x12VERIFY_STAGE_TAKEN\x10\x02\x12\x17\n" +
-	"\x13VERIFY_STAGE_HASHED\x10\x032\x92\r\n" +
+	"\x13VERIFY_STAGE_HASHED\x10\x032\xdb\r\n" +
 	"\x05Admin\x125\n" +
 	"\x04Init\x12\x15.admin.v1.InitRequest\x1a\x16.admin.v1.InitResponse\x12P\n" +
 	"\rClusterStatus\x12\x1e.admin.v1.ClusterStatusRequest\x1a\x1f.admin.v1.ClusterStatusResponse\x12G\n" +
 	"\n" +
-	"NodeStatus\x12\x1b.admin.v1.NodeStatusRequest\x1a\x1c.admin.v1.NodeStatusResponse\x12A\n" +
+	"NodeStatus\x12\x1b.admin.v1.NodeStatusRequest\x1a\x1c.admin.v1.NodeStatusResponse\x12G\n" +
+	"\n" +
+	"ShardLoads\x12\x1b.admin.v1.ShardLoadsRequest\x1a\x1c.admin.v1.ShardLoadsResponse\x12A\n" +
 	"\bCounters\x12\x19.admin.v1.CountersRequest\x1a\x1a.admin.v1.CountersResponse\x12A\n" +
 	"\bLogLevel\x12\x19.admin.v1.LogLevelRequest\x1a\x1a.admin.v1.LogLevelResponse\x12S\n" +
 	"\x0eTransferLeader\x12\x1f.admin.v1.TransferLeaderRequest\x1a .admin.v1.TransferLeaderResponse\x12R\n" +
@@ -4475,7 +4725,7 @@ func file_admin_v1_admin_proto_rawDescGZIP() []byte {
 }
 
 var file_admin_v1_admin_proto_enumTypes = make([]protoimpl.EnumInfo, 4)
-var file_admin_v1_admin_proto_msgTypes = make([]protoimpl.MessageInfo, 55)
+var file_admin_v1_admin_proto_msgTypes = make([]protoimpl.MessageInfo, 60)
 var file_admin_v1_admin_proto_goTypes = []any{
 	(AccessMode)(0),                // 0: admin.v1.AccessMode
 	(AccessRight)(0),               // 1: admin.v1.AccessRight
@@ -4521,31 +4771,36 @@ var file_admin_v1_admin_proto_goTypes = []any{
 	(*PeerLink)(nil),               // 41: admin.v1.PeerLink
 	(*ShardSummary)(nil),           // 42: admin.v1.ShardSummary
 	(*ReplicaStatus)(nil),          // 43: admin.v1.ReplicaStatus
-	(*NodeStatusRequest)(nil),      // 44: admin.v1.NodeStatusRequest
-	(*NodeStatusResponse)(nil),     // 45: admin.v1.NodeStatusResponse
-	(*Certificate)(nil),            // 46: admin.v1.Certificate
-	(*DiskUsage)(nil),              // 47: admin.v1.DiskUsage
-	(*GossipMember)(nil),           // 48: admin.v1.GossipMember
-	(*CountersRequest)(nil),        // 49: admin.v1.CountersRequest
-	(*CountersResponse)(nil),       // 50: admin.v1.CountersResponse
-	(*LogLevelRequest)(nil),        // 51: admin.v1.LogLevelRequest
-	(*LogLevelResponse)(nil),       // 52: admin.v1.LogLevelResponse
-	(*TransferLeaderRequest)(nil),  // 53: admin.v1.TransferLeaderRequest
-	(*TransferLeaderResponse)(nil), // 54: admin.v1.TransferLeaderResponse
-	(*VerifyReplicaRequest)(nil),   // 55: admin.v1.VerifyReplicaRequest
-	(*VerifyReplicaResponse)(nil),  // 56: admin.v1.VerifyReplicaResponse
-	(*ProposeVerifyRequest)(nil),   // 57: admin.v1.ProposeVerifyRequest
-	(*ProposeVerifyResponse)(nil),  // 58: admin.v1.ProposeVerifyResponse
-	(*v1.ShardRecord)(nil),         // 59: kv.v1.ShardRecord
-	(*v1.NodeInfo)(nil),            // 60: kv.v1.NodeInfo
-	(*CreateCutRequest)(nil),       // 61: admin.v1.CreateCutRequest
-	(*ReadCutRequest)(nil),         // 62: admin.v1.ReadCutRequest
-	(*EndCutRequest)(nil),          // 63: admin.v1.EndCutRequest
-	(*MarkRestoreRequest)(nil),     // 64: admin.v1.MarkRestoreRequest
-	(*CreateCutResponse)(nil),      // 65: admin.v1.CreateCutResponse
-	(*ReadCutResponse)(nil),        // 66: admin.v1.ReadCutResponse
-	(*EndCutResponse)(nil),         // 67: admin.v1.EndCutResponse
-	(*MarkRestoreResponse)(nil),    // 68: admin.v1.MarkRestoreResponse
+	(*ShardLoadsRequest)(nil),      // 44: admin.v1.ShardLoadsRequest
+	(*ShardLoadsResponse)(nil),     // 45: admin.v1.ShardLoadsResponse
+	(*ShardLoad)(nil),              // 46: admin.v1.ShardLoad
+	(*NodeStatusRequest)(nil),      // 47: admin.v1.NodeStatusRequest
+	(*NodeStatusResponse)(nil),     // 48: admin.v1.NodeStatusResponse
+	(*Certificate)(nil),            // 49: admin.v1.Certificate
+	(*DiskUsage)(nil),              // 50: admin.v1.DiskUsage
+	(*GossipMember)(nil),           // 51: admin.v1.GossipMember
+	(*CountersRequest)(nil),        // 52: admin.v1.CountersRequest
+	(*CountersResponse)(nil),       // 53: admin.v1.CountersResponse
+	(*LogLevelRequest)(nil),        // 54: admin.v1.LogLevelRequest
+	(*LogLevelResponse)(nil),       // 55: admin.v1.LogLevelResponse
+	(*TransferLeaderRequest)(nil),  // 56: admin.v1.TransferLeaderRequest
+	(*TransferLeaderResponse)(nil), // 57: admin.v1.TransferLeaderResponse
+	(*VerifyReplicaRequest)(nil),   // 58: admin.v1.VerifyReplicaRequest
+	(*VerifyReplicaResponse)(nil),  // 59: admin.v1.VerifyReplicaResponse
+	(*ProposeVerifyRequest)(nil),   // 60: admin.v1.ProposeVerifyRequest
+	(*ProposeVerifyResponse)(nil),  // 61: admin.v1.ProposeVerifyResponse
+	nil,                            // 62: admin.v1.NodeSummary.SharedSettingsEntry
+	nil,                            // 63: admin.v1.NodeStatusResponse.SharedSettingsEntry
+	(*v1.ShardRecord)(nil),         // 64: kv.v1.ShardRecord
+	(*v1.NodeInfo)(nil),            // 65: kv.v1.NodeInfo
+	(*CreateCutRequest)(nil),       // 66: admin.v1.CreateCutRequest
+	(*ReadCutRequest)(nil),         // 67: admin.v1.ReadCutRequest
+	(*EndCutRequest)(nil),          // 68: admin.v1.EndCutRequest
+	(*MarkRestoreRequest)(nil),     // 69: admin.v1.MarkRestoreRequest
+	(*CreateCutResponse)(nil),      // 70: admin.v1.CreateCutResponse
+	(*ReadCutResponse)(nil),        // 71: admin.v1.ReadCutResponse
+	(*EndCutResponse)(nil),         // 72: admin.v1.EndCutResponse
+	(*MarkRestoreResponse)(nil),    // 73: admin.v1.MarkRestoreResponse
 }
 var file_admin_v1_admin_proto_depIdxs = []int32{
 	0,  // 0: admin.v1.AccessTable.mode:type_name -> admin.v1.AccessMode
@@ -4564,80 +4819,85 @@ var file_admin_v1_admin_proto_depIdxs = []int32{
 	24, // 13: admin.v1.PlacementPlanResponse.stuck:type_name -> admin.v1.PlacementStep
 	24, // 14: admin.v1.PlacementPlanResponse.moving:type_name -> admin.v1.PlacementStep
 	27, // 15: admin.v1.EventsResponse.events:type_name -> admin.v1.Event
-	59, // 16: admin.v1.MoveReplicaResponse.record:type_name -> kv.v1.ShardRecord
-	59, // 17: admin.v1.SplitShardResponse.record:type_name -> kv.v1.ShardRecord
-	59, // 18: admin.v1.SplitShardResponse.child:type_name -> kv.v1.ShardRecord
-	59, // 19: admin.v1.MergeShardResponse.record:type_name -> kv.v1.ShardRecord
-	60, // 20: admin.v1.InitResponse.nodes:type_name -> kv.v1.NodeInfo
+	64, // 16: admin.v1.MoveReplicaResponse.record:type_name -> kv.v1.ShardRecord
+	64, // 17: admin.v1.SplitShardResponse.record:type_name -> kv.v1.ShardRecord
+	64, // 18: admin.v1.SplitShardResponse.child:type_name -> kv.v1.ShardRecord
+	64, // 19: admin.v1.MergeShardResponse.record:type_name -> kv.v1.ShardRecord
+	65, // 20: admin.v1.InitResponse.nodes:type_name -> kv.v1.NodeInfo
 	40, // 21: admin.v1.ClusterStatusResponse.nodes:type_name -> admin.v1.NodeSummary
 	42, // 22: admin.v1.ClusterStatusResponse.shards:type_name -> admin.v1.ShardSummary
-	60, // 23: admin.v1.NodeSummary.node:type_name -> kv.v1.NodeInfo
-	47, // 24: admin.v1.NodeSummary.disk:type_name -> admin.v1.DiskUsage
+	65, // 23: admin.v1.NodeSummary.node:type_name -> kv.v1.NodeInfo
+	50, // 24: admin.v1.NodeSummary.disk:type_name -> admin.v1.DiskUsage
 	2,  // 25: admin.v1.NodeSummary.unreachable_reason:type_name -> admin.v1.LinkReason
 	41, // 26: admin.v1.NodeSummary.links_down:type_name -> admin.v1.PeerLink
-	46, // 27: admin.v1.NodeSummary.certificate:type_name -> admin.v1.Certificate
-	2,  // 28: admin.v1.PeerLink.reason:type_name -> admin.v1.LinkReason
-	59, // 29: admin.v1.ShardSummary.record:type_name -> kv.v1.ShardRecord
-	43, // 30: admin.v1.ShardSummary.replicas:type_name -> admin.v1.ReplicaStatus
-	60, // 31: admin.v1.NodeStatusResponse.node:type_name -> kv.v1.NodeInfo
-	43, // 32: admin.v1.NodeStatusResponse.replicas:type_name -> admin.v1.ReplicaStatus
-	48, // 33: admin.v1.NodeStatusResponse.members:type_name -> admin.v1.GossipMember
-	47, // 34: admin.v1.NodeStatusResponse.disk:type_name -> admin.v1.DiskUsage
-	41, // 35: admin.v1.NodeStatusResponse.links:type_name -> admin.v1.PeerLink
-	46, // 36: admin.v1.NodeStatusResponse.certificate:type_name -> admin.v1.Certificate
-	11, // 37: admin.v1.NodeStatusResponse.refusals:type_name -> admin.v1.AccessRefusal
-	3,  // 38: admin.v1.VerifyReplicaResponse.stage:type_name -> admin.v1.VerifyStage
-	36, // 39: admin.v1.Admin.Init:input_type -> admin.v1.InitRequest
-	38, // 40: admin.v1.Admin.ClusterStatus:input_type -> admin.v1.ClusterStatusRequest
-	44, // 41: admin.v1.Admin.NodeStatus:input_type -> admin.v1.NodeStatusRequest
-	49, // 42: admin.v1.Admin.Counters:input_type -> admin.v1.CountersRequest
-	51, // 43: admin.v1.Admin.LogLevel:input_type -> admin.v1.LogLevelRequest
-	53, // 44: admin.v1.Admin.TransferLeader:input_type -> admin.v1.TransferLeaderRequest
-	55, // 45: admin.v1.Admin.VerifyReplica:input_type -> admin.v1.VerifyReplicaRequest
-	57, // 46: admin.v1.Admin.ProposeVerify:input_type -> admin.v1.ProposeVerifyRequest
-	30, // 47: admin.v1.Admin.MoveReplica:input_type -> admin.v1.MoveReplicaRequest
-	32, // 48: admin.v1.Admin.SplitShard:input_type -> admin.v1.SplitShardRequest
-	34, // 49: admin.v1.Admin.MergeShard:input_type -> admin.v1.MergeShardRequest
-	28, // 50: admin.v1.Admin.RemoveNode:input_type -> admin.v1.RemoveNodeRequest
-	18, // 51: admin.v1.Admin.FinishUpgrade:input_type -> admin.v1.FinishUpgradeRequest
-	20, // 52: admin.v1.Admin.DrainNode:input_type -> admin.v1.DrainNodeRequest
-	22, // 53: admin.v1.Admin.PlacementPlan:input_type -> admin.v1.PlacementPlanRequest
-	25, // 54: admin.v1.Admin.Events:input_type -> admin.v1.EventsRequest
-	15, // 55: admin.v1.Admin.RecoverShard:input_type -> admin.v1.RecoverShardRequest
-	9,  // 56: admin.v1.Admin.GetAccess:input_type -> admin.v1.GetAccessRequest
-	12, // 57: admin.v1.Admin.SetAccess:input_type -> admin.v1.SetAccessRequest
-	61, // 58: admin.v1.Admin.CreateCut:input_type -> admin.v1.CreateCutRequest
-	62, // 59: admin.v1.Admin.ReadCut:input_type -> admin.v1.ReadCutRequest
-	63, // 60: admin.v1.Admin.EndCut:input_type -> admin.v1.EndCutRequest
-	64, // 61: admin.v1.Admin.MarkRestore:input_type -> admin.v1.MarkRestoreRequest
-	37, // 62: admin.v1.Admin.Init:output_type -> admin.v1.InitResponse
-	39, // 63: admin.v1.Admin.ClusterStatus:output_type -> admin.v1.ClusterStatusResponse
-	45, // 64: admin.v1.Admin.NodeStatus:output_type -> admin.v1.NodeStatusResponse
-	50, // 65: admin.v1.Admin.Counters:output_type -> admin.v1.CountersResponse
-	52, // 66: admin.v1.Admin.LogLevel:output_type -> admin.v1.LogLevelResponse
-	54, // 67: admin.v1.Admin.TransferLeader:output_type -> admin.v1.TransferLeaderResponse
-	56, // 68: admin.v1.Admin.VerifyReplica:output_type -> admin.v1.VerifyReplicaResponse
-	58, // 69: admin.v1.Admin.ProposeVerify:output_type -> admin.v1.ProposeVerifyResponse
-	31, // 70: admin.v1.Admin.MoveReplica:output_type -> admin.v1.MoveReplicaResponse
-	33, // 71: admin.v1.Admin.SplitShard:output_type -> admin.v1.SplitShardResponse
-	35, // 72: admin.v1.Admin.MergeShard:output_type -> admin.v1.MergeShardResponse
-	29, // 73: admin.v1.Admin.RemoveNode:output_type -> admin.v1.RemoveNodeResponse
-	19, // 74: admin.v1.Admin.FinishUpgrade:output_type -> admin.v1.FinishUpgradeResponse
-	21, // 75: admin.v1.Admin.DrainNode:output_type -> admin.v1.DrainNodeResponse
-	23, // 76: admin.v1.Admin.PlacementPlan:output_type -> admin.v1.PlacementPlanResponse
-	26, // 77: admin.v1.Admin.Events:output_type -> admin.v1.EventsResponse
-	16, // 78: admin.v1.Admin.RecoverShard:output_type -> admin.v1.RecoverShardResponse
-	10, // 79: admin.v1.Admin.GetAccess:output_type -> admin.v1.GetAccessResponse
-	13, // 80: admin.v1.Admin.SetAccess:output_type -> admin.v1.SetAccessResponse
-	65, // 81: admin.v1.Admin.CreateCut:output_type -> admin.v1.CreateCutResponse
-	66, // 82: admin.v1.Admin.ReadCut:output_type -> admin.v1.ReadCutResponse
-	67, // 83: admin.v1.Admin.EndCut:output_type -> admin.v1.EndCutResponse
-	68, // 84: admin.v1.Admin.MarkRestore:output_type -> admin.v1.MarkRestoreResponse
-	62, // [62:85] is the sub-list for method output_type
-	39, // [39:62] is the sub-list for method input_type
-	39, // [39:39] is the sub-list for extension type_name
-	39, // [39:39] is the sub-list for extension extendee
-	0,  // [0:39] is the sub-list for field type_name
+	49, // 27: admin.v1.NodeSummary.certificate:type_name -> admin.v1.Certificate
+	62, // 28: admin.v1.NodeSummary.shared_settings:type_name -> admin.v1.NodeSummary.SharedSettingsEntry
+	2,  // 29: admin.v1.PeerLink.reason:type_name -> admin.v1.LinkReason
+	64, // 30: admin.v1.ShardSummary.record:type_name -> kv.v1.ShardRecord
+	43, // 31: admin.v1.ShardSummary.replicas:type_name -> admin.v1.ReplicaStatus
+	46, // 32: admin.v1.ShardLoadsResponse.shards:type_name -> admin.v1.ShardLoad
+	65, // 33: admin.v1.NodeStatusResponse.node:type_name -> kv.v1.NodeInfo
+	43, // 34: admin.v1.NodeStatusResponse.replicas:type_name -> admin.v1.ReplicaStatus
+	51, // 35: admin.v1.NodeStatusResponse.members:type_name -> admin.v1.GossipMember
+	50, // 36: admin.v1.NodeStatusResponse.disk:type_name -> admin.v1.DiskUsage
+	41, // 37: admin.v1.NodeStatusResponse.links:type_name -> admin.v1.PeerLink
+	49, // 38: admin.v1.NodeStatusResponse.certificate:type_name -> admin.v1.Certificate
+	11, // 39: admin.v1.NodeStatusResponse.refusals:type_name -> admin.v1.AccessRefusal
+	63, // 40: admin.v1.NodeStatusResponse.shared_settings:type_name -> admin.v1.NodeStatusResponse.SharedSettingsEntry
+	3,  // 41: admin.v1.VerifyReplicaResponse.stage:type_name -> admin.v1.VerifyStage
+	36, // 42: admin.v1.Admin.Init:input_type -> admin.v1.InitRequest
+	38, // 43: admin.v1.Admin.ClusterStatus:input_type -> admin.v1.ClusterStatusRequest
+	47, // 44: admin.v1.Admin.NodeStatus:input_type -> admin.v1.NodeStatusRequest
+	44, // 45: admin.v1.Admin.ShardLoads:input_type -> admin.v1.ShardLoadsRequest
+	52, // 46: admin.v1.Admin.Counters:input_type -> admin.v1.CountersRequest
+	54, // 47: admin.v1.Admin.LogLevel:input_type -> admin.v1.LogLevelRequest
+	56, // 48: admin.v1.Admin.TransferLeader:input_type -> admin.v1.TransferLeaderRequest
+	58, // 49: admin.v1.Admin.VerifyReplica:input_type -> admin.v1.VerifyReplicaRequest
+	60, // 50: admin.v1.Admin.ProposeVerify:input_type -> admin.v1.ProposeVerifyRequest
+	30, // 51: admin.v1.Admin.MoveReplica:input_type -> admin.v1.MoveReplicaRequest
+	32, // 52: admin.v1.Admin.SplitShard:input_type -> admin.v1.SplitShardRequest
+	34, // 53: admin.v1.Admin.MergeShard:input_type -> admin.v1.MergeShardRequest
+	28, // 54: admin.v1.Admin.RemoveNode:input_type -> admin.v1.RemoveNodeRequest
+	18, // 55: admin.v1.Admin.FinishUpgrade:input_type -> admin.v1.FinishUpgradeRequest
+	20, // 56: admin.v1.Admin.DrainNode:input_type -> admin.v1.DrainNodeRequest
+	22, // 57: admin.v1.Admin.PlacementPlan:input_type -> admin.v1.PlacementPlanRequest
+	25, // 58: admin.v1.Admin.Events:input_type -> admin.v1.EventsRequest
+	15, // 59: admin.v1.Admin.RecoverShard:input_type -> admin.v1.RecoverShardRequest
+	9,  // 60: admin.v1.Admin.GetAccess:input_type -> admin.v1.GetAccessRequest
+	12, // 61: admin.v1.Admin.SetAccess:input_type -> admin.v1.SetAccessRequest
+	66, // 62: admin.v1.Admin.CreateCut:input_type -> admin.v1.CreateCutRequest
+	67, // 63: admin.v1.Admin.ReadCut:input_type -> admin.v1.ReadCutRequest
+	68, // 64: admin.v1.Admin.EndCut:input_type -> admin.v1.EndCutRequest
+	69, // 65: admin.v1.Admin.MarkRestore:input_type -> admin.v1.MarkRestoreRequest
+	37, // 66: admin.v1.Admin.Init:output_type -> admin.v1.InitResponse
+	39, // 67: admin.v1.Admin.ClusterStatus:output_type -> admin.v1.ClusterStatusResponse
+	48, // 68: admin.v1.Admin.NodeStatus:output_type -> admin.v1.NodeStatusResponse
+	45, // 69: admin.v1.Admin.ShardLoads:output_type -> admin.v1.ShardLoadsResponse
+	53, // 70: admin.v1.Admin.Counters:output_type -> admin.v1.CountersResponse
+	55, // 71: admin.v1.Admin.LogLevel:output_type -> admin.v1.LogLevelResponse
+	57, // 72: admin.v1.Admin.TransferLeader:output_type -> admin.v1.TransferLeaderResponse
+	59, // 73: admin.v1.Admin.VerifyReplica:output_type -> admin.v1.VerifyReplicaResponse
+	61, // 74: admin.v1.Admin.ProposeVerify:output_type -> admin.v1.ProposeVerifyResponse
+	31, // 75: admin.v1.Admin.MoveReplica:output_type -> admin.v1.MoveReplicaResponse
+	33, // 76: admin.v1.Admin.SplitShard:output_type -> admin.v1.SplitShardResponse
+	35, // 77: admin.v1.Admin.MergeShard:output_type -> admin.v1.MergeShardResponse
+	29, // 78: admin.v1.Admin.RemoveNode:output_type -> admin.v1.RemoveNodeResponse
+	19, // 79: admin.v1.Admin.FinishUpgrade:output_type -> admin.v1.FinishUpgradeResponse
+	21, // 80: admin.v1.Admin.DrainNode:output_type -> admin.v1.DrainNodeResponse
+	23, // 81: admin.v1.Admin.PlacementPlan:output_type -> admin.v1.PlacementPlanResponse
+	26, // 82: admin.v1.Admin.Events:output_type -> admin.v1.EventsResponse
+	16, // 83: admin.v1.Admin.RecoverShard:output_type -> admin.v1.RecoverShardResponse
+	10, // 84: admin.v1.Admin.GetAccess:output_type -> admin.v1.GetAccessResponse
+	13, // 85: admin.v1.Admin.SetAccess:output_type -> admin.v1.SetAccessResponse
+	70, // 86: admin.v1.Admin.CreateCut:output_type -> admin.v1.CreateCutResponse
+	71, // 87: admin.v1.Admin.ReadCut:output_type -> admin.v1.ReadCutResponse
+	72, // 88: admin.v1.Admin.EndCut:output_type -> admin.v1.EndCutResponse
+	73, // 89: admin.v1.Admin.MarkRestore:output_type -> admin.v1.MarkRestoreResponse
+	66, // [66:90] is the sub-list for method output_type
+	42, // [42:66] is the sub-list for method input_type
+	42, // [42:42] is the sub-list for extension type_name
+	42, // [42:42] is the sub-list for extension extendee
+	0,  // [0:42] is the sub-list for field type_name
 }
 
 func init() { file_admin_v1_admin_proto_init() }
@@ -4647,14 +4907,14 @@ func file_admin_v1_admin_proto_init() {
 	}
 	file_admin_v1_cut_proto_init()
 	file_admin_v1_admin_proto_msgTypes[39].OneofWrappers = []any{}
-	file_admin_v1_admin_proto_msgTypes[43].OneofWrappers = []any{}
+	file_admin_v1_admin_proto_msgTypes[46].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_admin_v1_admin_proto_rawDesc), len(file_admin_v1_admin_proto_rawDesc)),
 			NumEnums:      4,
-			NumMessages:   55,
+			NumMessages:   60,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -24,6 +24,7 @@ const (
 	Admin_Init_FullMethodName           = "/admin.v1.Admin/Init"
 	Admin_ClusterStatus_FullMethodName  = "/admin.v1.Admin/ClusterStatus"
 	Admin_NodeStatus_FullMethodName     = "/admin.v1.Admin/NodeStatus"
+	Admin_ShardLoads_FullMethodName     = "/admin.v1.Admin/ShardLoads"
 	Admin_Counters_FullMethodName       = "/admin.v1.Admin/Counters"
 	Admin_LogLevel_FullMethodName       = "/admin.v1.Admin/LogLevel"
 	Admin_TransferLeader_FullMethodName = "/admin.v1.Admin/TransferLeader"
@@ -56,6 +57,9 @@ type AdminClient interface {
 	ClusterStatus(ctx context.Context, in *ClusterStatusRequest, opts ...grpc.CallOption) (*ClusterStatusResponse, error)
 	// NodeStatus is this node's own view.
 	NodeStatus(ctx context.Context, in *NodeStatusRequest, opts ...grpc.CallOption) (*NodeStatusResponse, error)
+	// ShardLoads measures the size and request rate of every shard, which takes half a second.
+	// Replicas on nodes that do not answer are left out.
+	ShardLoads(ctx context.Context, in *ShardLoadsRequest, opts ...grpc.CallOption) (*ShardLoadsResponse, error)
 	// Counters are running totals since the process started.
 	Counters(ctx context.Context, in *CountersRequest, opts ...grpc.CallOption) (*CountersResponse, error)
 	// LogLevel tells from which level on this node logs, and changes it until the
@@ -152,6 +156,16 @@ func (c *adminClient) NodeStatus(ctx context.Context, in *NodeStatusRequest, opt
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(NodeStatusResponse)
 	err := c.cc.Invoke(ctx, Admin_NodeStatus_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *adminClient) ShardLoads(ctx context.Context, in *ShardLoadsRequest, opts ...grpc.CallOption) (*ShardLoadsResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ShardLoadsResponse)
+	err := c.cc.Invoke(ctx, Admin_ShardLoads_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -377,6 +391,9 @@ type AdminServer interface {
 	ClusterStatus(context.Context, *ClusterStatusRequest) (*ClusterStatusResponse, error)
 	// NodeStatus is this node's own view.
 	NodeStatus(context.Context, *NodeStatusRequest) (*NodeStatusResponse, error)
+	// ShardLoads measures the size and request rate of every shard, which takes half a second.
+	// Replicas on nodes that do not answer are left out.
+	ShardLoads(context.Context, *ShardLoadsRequest) (*ShardLoadsResponse, error)
 	// Counters are running totals since the process started.
 	Counters(context.Context, *CountersRequest) (*CountersResponse, error)
 	// LogLevel tells from which level on this node logs, and changes it until the
@@ -457,6 +474,9 @@ func (UnimplementedAdminServer) ClusterStatus(context.Context, *ClusterStatusReq
 }
 func (UnimplementedAdminServer) NodeStatus(context.Context, *NodeStatusRequest) (*NodeStatusResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method NodeStatus not implemented")
+}
+func (UnimplementedAdminServer) ShardLoads(context.Context, *ShardLoadsRequest) (*ShardLoadsResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ShardLoads not implemented")
 }
 func (UnimplementedAdminServer) Counters(context.Context, *CountersRequest) (*CountersResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Counters not implemented")
@@ -589,6 +609,24 @@ func _Admin_NodeStatus_Handler(srv interface{}, ctx context.Context, dec func(in
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
 		return srv.(AdminServer).NodeStatus(ctx, req.(*NodeStatusRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Admin_ShardLoads_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ShardLoadsRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(AdminServer).ShardLoads(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Admin_ShardLoads_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(AdminServer).ShardLoads(ctx, req.(*ShardLoadsRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -964,6 +1002,10 @@ var Admin_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "NodeStatus",
 			Handler:    _Admin_NodeStatus_Handler,
+		},
+		{
+			MethodName: "ShardLoads",
+			Handler:    _Admin_ShardLoads_Handler,
 		},
 		{
 			MethodName: "Counters",
