@@ -7,8 +7,6 @@ import (
 	"fmt"
 	"io/fs"
 	"math"
-	"net/http"
-	"os"
 	"strings"
 	"time"
 
@@ -21,6 +19,7 @@ import (
 func (a *app) backupCommand() *cobra.Command {
 	cmd := &cobra.Command{Use: "backup", Short: "Back the whole cluster up, and restore it"}
 	cmd.AddCommand(a.createBackupCommand(), a.followCommand(), a.listBackupsCommand(), a.verifyBackupCommand(), a.restoreCommand(), a.pruneBackupsCommand())
+	cmd.AddCommand(a.abandonRestoreCommand())
 	parent(cmd)
 	return cmd
 }
@@ -36,6 +35,7 @@ func storageFlag(cmd *cobra.Command, place *string, name string) {
 
 func chosenBackup(cmd *cobra.Command, id *string) {
 	cmd.Flags().StringVar(id, "id", "", "the backup, or how its id begins (default the newest, if all are of one cluster)")
+	refuseEmpty(cmd.Flags(), "id", "leave --id out to use the newest backup")
 }
 
 func (a *app) createBackupCommand() *cobra.Command {
@@ -108,12 +108,7 @@ func (a *app) backupOptions(place, rate, key string) (to backup.Storage, o backu
 			return nil, o, usageErrorf("age-keygen makes a pair of keys", "--to-key: %w", err)
 		}
 	}
-	if !strings.HasPrefix(place, inS3) {
-		if err := os.MkdirAll(place, 0o700); err != nil {
-			return nil, o, usageErrorf("", "--to: %w", err)
-		}
-	}
-	to, err = a.openBackups(place)
+	to, err = a.createLocation(place)
 	return to, o, err
 }
 
@@ -210,24 +205,6 @@ func (a *app) printBackups(lines []backupLine, withCluster bool) error {
 		rows = append(rows, fields(cells...))
 	}
 	return a.table(header, rows)
-}
-
-// inS3 is how places in S3 begin.
-const inS3 = "s3://"
-
-func (a *app) openBackups(place string) (backup.Storage, error) {
-	if strings.HasPrefix(place, inS3) {
-		s, err := backup.OpenS3(place, a.getenv, http.DefaultTransport)
-		if err != nil {
-			return nil, usageErrorf("", "%w", err)
-		}
-		return advising{s, place}, nil
-	}
-	dir, err := backup.OpenDir(place)
-	if err != nil {
-		return nil, &commandError{code: exitNotFound, err: fmt.Errorf("no backups: %w", err)}
-	}
-	return advising{dir, place}, nil
 }
 
 // findBackup opens the directory and the backup in it.

@@ -2,7 +2,6 @@ package cli
 
 import (
 	"context"
-	"errors"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -63,25 +62,4 @@ func (a *app) followBackup(ctx context.Context, place, rate, key string, every t
 			Options: options, ClusterID: status.ClusterID, Every: every, Note: a.note, Now: time.Now,
 		}))
 	})
-}
-
-// parseAt reads the time of --at.
-func parseAt(text string) (time.Time, error) {
-	if text == "latest" {
-		return backup.Latest, nil
-	}
-	at, err := time.Parse(time.RFC3339Nano, text)
-	if err != nil {
-		return at, usageErrorf("kvctl backup list shows until when there is one", "--at: %q is no time such as 2026-12-23T09:30:00Z, nor latest", text)
-	}
-	return at, nil
-}
-
-// findPast finds the changes that follow a backup up to a time.
-func findPast(ctx context.Context, from backup.Storage, m *backup.Manifest, at time.Time) (*backup.Past, error) {
-	p, err := backup.FindPast(ctx, from, m, at)
-	if gap := (*backup.GapError)(nil); errors.As(err, &gap) && gap.Cause == nil {
-		return nil, &commandError{code: exitNotFound, err: err, hint: "kvctl backup list shows from when until when changes are there"}
-	}
-	return p, damageOf(err)
 }

@@ -51,7 +51,7 @@ cut short goes on when the command is repeated. --timeout is for one key; ` + im
 func (a *app) restore(ctx context.Context, place, id, at, keyFile string) (err error) {
 	var moment time.Time
 	if at != "" {
-		if moment, err = parseAt(at); err != nil {
+		if moment, err = parseAt(at, time.Now()); err != nil {
 			return err
 		}
 	}
@@ -206,4 +206,13 @@ func (a *app) markRestore(ctx context.Context, id string, done bool) error {
 		_, err := admin.MarkRestore(ctx, &adminv1.MarkRestoreRequest{Backup: id, Done: done})
 		return err
 	})
+}
+
+// findPast finds the changes that follow a backup up to a time.
+func findPast(ctx context.Context, from backup.Storage, m *backup.Manifest, at time.Time) (*backup.Past, error) {
+	p, err := backup.FindPast(ctx, from, m, at)
+	if gap := (*backup.GapError)(nil); errors.As(err, &gap) && gap.Cause == nil {
+		return nil, &commandError{code: exitNotFound, err: err, hint: "kvctl backup list shows from when until when changes are there"}
+	}
+	return p, damageOf(err)
 }

@@ -1,0 +1,69 @@
+package cli
+
+import (
+	"fmt"
+	"net/http"
+	"os"
+	"regexp"
+	"strings"
+
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/backup"
+)
+
+// inS3 starts the backup locations that are in an S3 bucket.
+const inS3 = "s3://"
+
+var (
+	// remoteLocation matches what other tools would send to another machine: a colon in the
+	// first element (gs://b, s3:b, host:/dir), or an S3 URL without its colon.
+	remoteLocation = regexp.MustCompile(`^[^/\\]*:|^(?i)s3;?//`)
+	// localColon matches the colons that directory names do have: drive letters and times of day.
+	localColon = regexp.MustCompile(`^[A-Za-z]:[/\\]([^/]|$)|\d\d(:\d\d)+(\D|$)`)
+)
+
+// checkDirectory refuses a location that was probably not meant as a relative path. A backup
+// written there would succeed and pass verification without ever leaving the machine.
+func checkDirectory(place string) error {
+	const forms = "a backup location is a directory or s3://BUCKET/PATH; start with ./ if a directory really has this name"
+	switch {
+	case strings.TrimSpace(place) != place && !strings.HasPrefix(place, "./"):
+		return usageErrorf(forms, "backup location %q starts or ends with white space", place)
+	case remoteLocation.MatchString(localColon.ReplaceAllString(place, "/")):
+		return usageErrorf(forms, "backup location %q is not a supported URL", place)
+	case strings.HasPrefix(place, "~"), strings.HasPrefix(place, "$"):
+		return usageErrorf("write the full path; "+forms, "backup location %q starts with a %c that no shell has expanded", place, place[0])
+	}
+	return nil
+}
+
+// createLocation opens a backup location for writing, and creates it if it is a directory.
+func (a *app) createLocation(place string) (backup.Storage, error) {
+	if !strings.HasPrefix(place, inS3) {
+		if err := checkDirectory(place); err != nil {
+			return nil, err
+		}
+		if err := os.MkdirAll(place, 0o700); err != nil {
+			return nil, usageErrorf("", "--to: %w", err)
+		}
+	}
+	return a.openBackups(place)
+}
+
+// openBackups opens an existing backup location.
+func (a *app) openBackups(place string) (backup.Storage, error) {
+	if strings.HasPrefix(place, inS3) {
+		s, err := backup.OpenS3(place, a.getenv, http.DefaultTransport)
+		if err != nil {
+			return nil, usageErrorf("", "%w", err)
+		}
+		return advising{s, place}, nil
+	}
+	if err := checkDirectory(place); err != nil {
+		return nil, err
+	}
+	dir, err := backup.OpenDir(place)
+	if err != nil {
+		return nil, &commandError{code: exitNotFound, err: fmt.Errorf("no backups: %w", err)}
+	}
+	return advising{dir, place}, nil
+}

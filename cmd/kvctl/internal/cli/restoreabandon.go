@@ -1,0 +1,76 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/spf13/cobra"
+
+	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
+	"github.com/ringfort/ringfort/client"
+)
+
+func (a *app) abandonRestoreCommand() *cobra.Command {
+	var deleteKeys, keepKeys bool
+	cmd := &cobra.Command{
+		Use:        "abandon-restore --delete-keys | --keep-keys",
+		SuggestFor: []string{"abort", "cancel"},
+		Short:      "Give up a restore that cannot be completed",
+		Long: `Give up a full restore that cannot be completed, for example because its backup is damaged.
+Until then the cluster is reported as unhealthy, accepts no other backup and cannot be backed up.
+Stop kvctl backup restore first if it is still running.
+
+--delete-keys deletes every key of the cluster, so that another backup can be restored.
+--keep-keys accepts the incomplete data as it is.
+
+If no restore is unfinished, nothing is changed and the exit code is 4. -o json prints abandoned
+(the backup) and deleted (the number of keys).`,
+		Example:               `  kvctl backup abandon-restore --delete-keys`,
+		Args:                  arguments(),
+		DisableFlagsInUseLine: true,
+		Annotations:           map[string]string{needsTarget: ""},
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if deleteKeys == keepKeys {
+				return usageErrorf("--delete-keys empties the cluster for another backup; --keep-keys accepts incomplete data",
+					"choose either --delete-keys or --keep-keys")
+			}
+			return a.abandonRestore(cmd.Context(), deleteKeys)
+		},
+	}
+	cmd.Flags().BoolVar(&deleteKeys, "delete-keys", false, "delete every key of the cluster")
+	cmd.Flags().BoolVar(&keepKeys, "keep-keys", false, "keep the keys that were restored so far")
+	return cmd
+}
+
+func (a *app) abandonRestore(ctx context.Context, deleteKeys bool) error {
+	mark, err := a.unfinishedRestore(ctx)
+	if err != nil {
+		return err
+	}
+	if mark == "" {
+		return &commandError{code: exitConflict, err: errors.New("the cluster has no unfinished restore; nothing was changed")}
+	}
+	var deleted uint64
+	if deleteKeys { // before the mark goes, so that an interruption leaves the cluster marked
+		err := a.withStream(ctx, func(c *client.Client) (err error) {
+			deleted, err = a.deleteRange(ctx, c, client.All())
+			return err
+		})
+		if err != nil {
+			return err
+		}
+	}
+	if err := a.markRestore(ctx, mark, true); err != nil {
+		return err
+	}
+	return a.answer(object{{"abandoned", mark}, {"deleted", deleted}}, fmt.Sprintf("abandoned the restore of backup %s; %d keys were deleted", mark, deleted))
+}
+
+// unfinishedRestore returns the mark of the cluster's unfinished restore, or "". It asks the system
+// shard's leader, because another node may not have heard that the restore has ended.
+func (a *app) unfinishedRestore(ctx context.Context) (string, error) {
+	var status *adminv1.ClusterStatusResponse
+	err := a.askSystemLeader(ctx, a.timeoutOr(importTimeout), asking(adminv1.AdminClient.ClusterStatus, &adminv1.ClusterStatusRequest{}, &status))
+	return status.GetRestoring(), err
+}
