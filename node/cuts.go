@@ -1,7 +1,6 @@
 package node
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -12,6 +11,7 @@ import (
 	"time"
 
 	"google.golang.org/grpc"
+	"google.golang.org/protobuf/proto"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
@@ -66,14 +66,18 @@ func (n *Node) createCut(ctx context.Context, limit time.Duration) (cut *adminv1
 	}
 	parts, err := n.holdAll(ctx, id, limit)
 	moment := n.deps.Clock.WallMicros()
+	var system *peerv1.ConfirmCutResponse
 	if err == nil {
-		restoring, err = n.confirmAll(ctx, id, parts)
+		system, err = n.confirmAll(ctx, id, parts)
 	}
-	if err != nil || restoring != "" {
+	cut = &adminv1.CreateCutResponse{Cut: id[:], ClusterId: n.clusterID(), UnixUs: moment}
+	if table := system.GetAccess(); table != nil {
+		cut.Access, err = proto.Marshal(table)
+	}
+	if restoring = system.GetRestoring(); err != nil || restoring != "" {
 		n.endCut(id, limit)
 		return nil, restoring, err
 	}
-	cut = &adminv1.CreateCutResponse{Cut: id[:], ClusterId: n.clusterID(), UnixUs: moment}
 	for _, p := range parts {
 		if p.GetShard() == uint64(shardmap.SystemShard) {
 			continue
@@ -164,15 +168,15 @@ func inRing(held map[uint64]heldShard) (ring []heldShard, missing uint32) {
 	return ring, missing
 }
 
-// confirmAll asks, once all shards rest, whether they still do, and which backup is being restored.
-func (n *Node) confirmAll(ctx context.Context, id raftstore.CutID, parts []heldShard) (restoring string, err error) {
+// confirmAll asks, once all shards rest, whether they still do. It returns what the system shard holds.
+func (n *Node) confirmAll(ctx context.Context, id raftstore.CutID, parts []heldShard) (system *peerv1.ConfirmCutResponse, err error) {
 	shards := make(map[shardmap.NodeID][]uint64)
 	for _, p := range parts {
 		shards[p.node.ID] = append(shards[p.node.ID], p.GetShard())
 	}
 	type answer struct {
-		restoring string
-		err       error
+		resp *peerv1.ConfirmCutResponse
+		err  error
 	}
 	answers := make(chan answer, len(shards))
 	for node, shards := range shards {
@@ -180,7 +184,9 @@ func (n *Node) confirmAll(ctx context.Context, id raftstore.CutID, parts []heldS
 			var a answer
 			a.err = n.rpc.call(ctx, node, changeTimeout, wire.Unsent, func(ctx context.Context, conn *grpc.ClientConn) error {
 				resp, err := peerv1.NewPeerClient(conn).ConfirmCut(ctx, &peerv1.ConfirmCutRequest{ClusterId: n.clusterID(), Cut: id[:], Shards: shards})
-				a.restoring = resp.GetRestoring()
+				if slices.Contains(shards, uint64(shardmap.SystemShard)) {
+					a.resp = resp
+				}
 				return err
 			})
 			answers <- a
@@ -188,12 +194,12 @@ func (n *Node) confirmAll(ctx context.Context, id raftstore.CutID, parts []heldS
 	}
 	for range shards {
 		a := <-answers
-		restoring, err = cmp.Or(restoring, a.restoring), errors.Join(err, a.err)
+		system, err = cmp.Or(system, a.resp), errors.Join(err, a.err)
 	}
 	if err != nil {
-		return "", kverr.New(kverr.Unavailable, "no moment of the whole cluster: %w", err)
+		return nil, kverr.New(kverr.Unavailable, "no moment of the whole cluster: %w", err)
 	}
-	return restoring, nil
+	return system, nil
 }
 
 // endCut tells all nodes that a cut is of no use any more. Who does not hear it within timeout ends its
@@ -243,7 +249,7 @@ func (s adminService) ReadCut(ctx context.Context, req *adminv1.ReadCutRequest) 
 	switch shardmap.ShardID(req.GetShard()) {
 	case 0:
 		return &adminv1.ReadCutResponse{}, store.KeepCut(id)
-	case shardmap.SystemShard: // it has who may do what
+	case shardmap.SystemShard: // CreateCut returns the part of it that a backup needs
 		return nil, kverr.New(kverr.Invalid, "the system shard is in no backup")
 	}
 	page, err := store.ReadCut(ctx, id, shardmap.ShardID(req.GetShard()), req.GetAfter(), cutPage)
@@ -303,25 +309,33 @@ func (s peerService) ConfirmCut(ctx context.Context, req *peerv1.ConfirmCutReque
 	}
 	resp := &peerv1.ConfirmCutResponse{}
 	if err = store.ConfirmCut(ctx, id, shards); err == nil && slices.Contains(shards, shardmap.SystemShard) {
-		resp.Restoring, err = restoringIn(ctx, store, id)
+		return readSystemCut(ctx, store, id)
 	}
 	return resp, err
 }
 
-// restoringIn is the backup that was being restored at the moment of a cut.
-func restoringIn(ctx context.Context, store *raftstore.Store, id raftstore.CutID) (string, error) {
+// readSystemCut returns the access table and the restore in progress, as of a cut.
+func readSystemCut(ctx context.Context, store *raftstore.Store, id raftstore.CutID) (*peerv1.ConfirmCutResponse, error) {
+	resp := &peerv1.ConfirmCutResponse{Access: &adminv1.AccessTable{}}
 	for after := []byte(nil); ; {
 		page, err := store.ReadCut(ctx, id, shardmap.SystemShard, after, cutPage)
 		if err != nil {
-			return "", err
+			return nil, err
 		}
 		for _, item := range page.Items {
-			if bytes.Equal(item.Key, registry.RestoringKey()) {
-				return string(item.Value), nil
+			switch string(item.Key) {
+			case string(registry.RestoringKey()):
+				resp.Restoring = string(item.Value)
+			case string(registry.AccessKey()):
+				held, err := registry.AccessOf(item.Value, item.Version)
+				if err != nil {
+					return nil, err
+				}
+				resp.Access = held.GetTable()
 			}
 		}
 		if page.Done {
-			return "", nil
+			return resp, nil
 		}
 		after = page.Last
 	}

@@ -67,7 +67,10 @@ type CreateCutResponse struct {
 	// The moment, by the clock of the node that was asked. What is in the cut does not depend on it.
 	UnixUs uint64 `protobuf:"varint,3,opt,name=unix_us,json=unixUs,proto3" json:"unix_us,omitempty"`
 	// By their slots, each of which is in one of them.
-	Shards        []*CutShard `protobuf:"bytes,4,rep,name=shards,proto3" json:"shards,omitempty"`
+	Shards []*CutShard `protobuf:"bytes,4,rep,name=shards,proto3" json:"shards,omitempty"`
+	// The encoded AccessTable as of the cut. Absent if this node or the leader of the system shard
+	// is too old to supply it.
+	Access        []byte `protobuf:"bytes,5,opt,name=access,proto3,oneof" json:"access,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -126,6 +129,13 @@ func (x *CreateCutResponse) GetUnixUs() uint64 {
 func (x *CreateCutResponse) GetShards() []*CutShard {
 	if x != nil {
 		return x.Shards
+	}
+	return nil
+}
+
+func (x *CreateCutResponse) GetAccess() []byte {
+	if x != nil {
+		return x.Access
 	}
 	return nil
 }
@@ -595,13 +605,15 @@ var File_admin_v1_cut_proto protoreflect.FileDescriptor
 const file_admin_v1_cut_proto_rawDesc = "" +
 	"\n" +
 	"\x12admin/v1/cut.proto\x12\badmin.v1\"\x12\n" +
-	"\x10CreateCutRequest\"\x89\x01\n" +
+	"\x10CreateCutRequest\"\xb1\x01\n" +
 	"\x11CreateCutResponse\x12\x10\n" +
 	"\x03cut\x18\x01 \x01(\fR\x03cut\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x02 \x01(\tR\tclusterId\x12\x17\n" +
 	"\aunix_us\x18\x03 \x01(\x04R\x06unixUs\x12*\n" +
-	"\x06shards\x18\x04 \x03(\v2\x12.admin.v1.CutShardR\x06shards\"\xa7\x01\n" +
+	"\x06shards\x18\x04 \x03(\v2\x12.admin.v1.CutShardR\x06shards\x12\x1b\n" +
+	"\x06access\x18\x05 \x01(\fH\x00R\x06access\x88\x01\x01B\t\n" +
+	"\a_access\"\xa7\x01\n" +
 	"\bCutShard\x12\x14\n" +
 	"\x05shard\x18\x01 \x01(\x04R\x05shard\x12\x12\n" +
 	"\x04from\x18\x02 \x01(\rR\x04from\x12\x0e\n" +
@@ -671,6 +683,7 @@ func file_admin_v1_cut_proto_init() {
 	if File_admin_v1_cut_proto != nil {
 		return
 	}
+	file_admin_v1_cut_proto_msgTypes[1].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

@@ -9,8 +9,8 @@
 package peerv1
 
 import (
-	v11 "github.com/ringfort/ringfort/api/admin/v1"
-	v1 "github.com/ringfort/ringfort/api/kv/v1"
+	v1 "github.com/ringfort/ringfort/api/admin/v1"
+	v11 "github.com/ringfort/ringfort/api/kv/v1"
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	reflect "reflect"
@@ -475,7 +475,9 @@ func (x *ConfirmCutRequest) GetShards() []uint64 {
 type ConfirmCutResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The backup that was being restored at the moment of the cut, if the system shard is among the shards.
-	Restoring     string `protobuf:"bytes,1,opt,name=restoring,proto3" json:"restoring,omitempty"`
+	Restoring string `protobuf:"bytes,1,opt,name=restoring,proto3" json:"restoring,omitempty"`
+	// The access table as of the cut, if the system shard is among the shards.
+	Access        *v1.AccessTable `protobuf:"bytes,2,opt,name=access,proto3" json:"access,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -515,6 +517,13 @@ func (x *ConfirmCutResponse) GetRestoring() string {
 		return x.Restoring
 	}
 	return ""
+}
+
+func (x *ConfirmCutResponse) GetAccess() *v1.AccessTable {
+	if x != nil {
+		return x.Access
+	}
+	return nil
 }
 
 type EndCutRequest struct {
@@ -610,8 +619,8 @@ type MergeShardRequest struct {
 	ClusterId string                 `protobuf:"bytes,1,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
 	Step      MergeStep              `protobuf:"varint,2,opt,name=step,proto3,enum=peer.v1.MergeStep" json:"step,omitempty"`
 	// As the merge was planned on them.
-	Left          *v1.ShardRecord `protobuf:"bytes,3,opt,name=left,proto3" json:"left,omitempty"`
-	Right         *v1.ShardRecord `protobuf:"bytes,4,opt,name=right,proto3" json:"right,omitempty"`
+	Left          *v11.ShardRecord `protobuf:"bytes,3,opt,name=left,proto3" json:"left,omitempty"`
+	Right         *v11.ShardRecord `protobuf:"bytes,4,opt,name=right,proto3" json:"right,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -660,14 +669,14 @@ func (x *MergeShardRequest) GetStep() MergeStep {
 	return MergeStep_MERGE_STEP_UNSPECIFIED
 }
 
-func (x *MergeShardRequest) GetLeft() *v1.ShardRecord {
+func (x *MergeShardRequest) GetLeft() *v11.ShardRecord {
 	if x != nil {
 		return x.Left
 	}
 	return nil
 }
 
-func (x *MergeShardRequest) GetRight() *v1.ShardRecord {
+func (x *MergeShardRequest) GetRight() *v11.ShardRecord {
 	if x != nil {
 		return x.Right
 	}
@@ -677,7 +686,7 @@ func (x *MergeShardRequest) GetRight() *v1.ShardRecord {
 type MergeShardResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The shard whose log it was, as it is now.
-	Record        *v1.ShardRecord `protobuf:"bytes,1,opt,name=record,proto3" json:"record,omitempty"`
+	Record        *v11.ShardRecord `protobuf:"bytes,1,opt,name=record,proto3" json:"record,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -712,7 +721,7 @@ func (*MergeShardResponse) Descriptor() ([]byte, []int) {
 	return file_peer_v1_peer_proto_rawDescGZIP(), []int{8}
 }
 
-func (x *MergeShardResponse) GetRecord() *v1.ShardRecord {
+func (x *MergeShardResponse) GetRecord() *v11.ShardRecord {
 	if x != nil {
 		return x.Record
 	}
@@ -799,9 +808,9 @@ func (x *RecoverReplicaRequest) GetTerm() uint64 {
 type RecoverReplicaResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// 0 when none runs here.
-	Replica uint64          `protobuf:"varint,1,opt,name=replica,proto3" json:"replica,omitempty"`
-	Record  *v1.ShardRecord `protobuf:"bytes,2,opt,name=record,proto3" json:"record,omitempty"`
-	Term    uint64          `protobuf:"varint,3,opt,name=term,proto3" json:"term,omitempty"`
+	Replica uint64           `protobuf:"varint,1,opt,name=replica,proto3" json:"replica,omitempty"`
+	Record  *v11.ShardRecord `protobuf:"bytes,2,opt,name=record,proto3" json:"record,omitempty"`
+	Term    uint64           `protobuf:"varint,3,opt,name=term,proto3" json:"term,omitempty"`
 	// Of the last entry in its log.
 	LastTerm  uint64 `protobuf:"varint,4,opt,name=last_term,json=lastTerm,proto3" json:"last_term,omitempty"`
 	LastIndex uint64 `protobuf:"varint,5,opt,name=last_index,json=lastIndex,proto3" json:"last_index,omitempty"`
@@ -851,7 +860,7 @@ func (x *RecoverReplicaResponse) GetReplica() uint64 {
 	return 0
 }
 
-func (x *RecoverReplicaResponse) GetRecord() *v1.ShardRecord {
+func (x *RecoverReplicaResponse) GetRecord() *v11.ShardRecord {
 	if x != nil {
 		return x.Record
 	}
@@ -964,7 +973,7 @@ func (x *PrepareSplitRequest) GetFlush() bool {
 type PrepareSplitResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// As applied here.
-	Record *v1.ShardRecord `protobuf:"bytes,1,opt,name=record,proto3" json:"record,omitempty"`
+	Record *v11.ShardRecord `protobuf:"bytes,1,opt,name=record,proto3" json:"record,omitempty"`
 	// The shard's data on disk, the slot from which on about half of it is, and what is before
 	// that.
 	Bytes  uint64 `protobuf:"varint,2,opt,name=bytes,proto3" json:"bytes,omitempty"`
@@ -1007,7 +1016,7 @@ func (*PrepareSplitResponse) Descriptor() ([]byte, []int) {
 	return file_peer_v1_peer_proto_rawDescGZIP(), []int{12}
 }
 
-func (x *PrepareSplitResponse) GetRecord() *v1.ShardRecord {
+func (x *PrepareSplitResponse) GetRecord() *v11.ShardRecord {
 	if x != nil {
 		return x.Record
 	}
@@ -1048,8 +1057,8 @@ type SplitShardRequest struct {
 	Shard     uint64                 `protobuf:"varint,2,opt,name=shard,proto3" json:"shard,omitempty"`
 	// What the split was planned on, and the shard that it makes. Without them nothing is
 	// split.
-	Record        *v1.ShardRecord `protobuf:"bytes,3,opt,name=record,proto3" json:"record,omitempty"`
-	Child         *v1.ShardRecord `protobuf:"bytes,4,opt,name=child,proto3" json:"child,omitempty"`
+	Record        *v11.ShardRecord `protobuf:"bytes,3,opt,name=record,proto3" json:"record,omitempty"`
+	Child         *v11.ShardRecord `protobuf:"bytes,4,opt,name=child,proto3" json:"child,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1098,14 +1107,14 @@ func (x *SplitShardRequest) GetShard() uint64 {
 	return 0
 }
 
-func (x *SplitShardRequest) GetRecord() *v1.ShardRecord {
+func (x *SplitShardRequest) GetRecord() *v11.ShardRecord {
 	if x != nil {
 		return x.Record
 	}
 	return nil
 }
 
-func (x *SplitShardRequest) GetChild() *v1.ShardRecord {
+func (x *SplitShardRequest) GetChild() *v11.ShardRecord {
 	if x != nil {
 		return x.Child
 	}
@@ -1115,8 +1124,8 @@ func (x *SplitShardRequest) GetChild() *v1.ShardRecord {
 type SplitShardResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// As it is now, and the last shard that it was divided from, as that was then.
-	Record        *v1.ShardRecord `protobuf:"bytes,1,opt,name=record,proto3" json:"record,omitempty"`
-	Child         *v1.ShardRecord `protobuf:"bytes,2,opt,name=child,proto3" json:"child,omitempty"`
+	Record        *v11.ShardRecord `protobuf:"bytes,1,opt,name=record,proto3" json:"record,omitempty"`
+	Child         *v11.ShardRecord `protobuf:"bytes,2,opt,name=child,proto3" json:"child,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1151,14 +1160,14 @@ func (*SplitShardResponse) Descriptor() ([]byte, []int) {
 	return file_peer_v1_peer_proto_rawDescGZIP(), []int{14}
 }
 
-func (x *SplitShardResponse) GetRecord() *v1.ShardRecord {
+func (x *SplitShardResponse) GetRecord() *v11.ShardRecord {
 	if x != nil {
 		return x.Record
 	}
 	return nil
 }
 
-func (x *SplitShardResponse) GetChild() *v1.ShardRecord {
+func (x *SplitShardResponse) GetChild() *v11.ShardRecord {
 	if x != nil {
 		return x.Child
 	}
@@ -1171,10 +1180,10 @@ type ChangeMembersRequest struct {
 	Shard     uint64                 `protobuf:"varint,2,opt,name=shard,proto3" json:"shard,omitempty"`
 	// The member epoch that the change was planned on. At most one of the others is set;
 	// without any the answer is the record as it is.
-	MemberEpoch uint64      `protobuf:"varint,3,opt,name=member_epoch,json=memberEpoch,proto3" json:"member_epoch,omitempty"`
-	Learn       *v1.Replica `protobuf:"bytes,4,opt,name=learn,proto3" json:"learn,omitempty"`
-	Promote     uint64      `protobuf:"varint,5,opt,name=promote,proto3" json:"promote,omitempty"`
-	Remove      uint64      `protobuf:"varint,6,opt,name=remove,proto3" json:"remove,omitempty"`
+	MemberEpoch uint64       `protobuf:"varint,3,opt,name=member_epoch,json=memberEpoch,proto3" json:"member_epoch,omitempty"`
+	Learn       *v11.Replica `protobuf:"bytes,4,opt,name=learn,proto3" json:"learn,omitempty"`
+	Promote     uint64       `protobuf:"varint,5,opt,name=promote,proto3" json:"promote,omitempty"`
+	Remove      uint64       `protobuf:"varint,6,opt,name=remove,proto3" json:"remove,omitempty"`
 	// With remove: a learner that first has to have all that is committed.
 	After         uint64 `protobuf:"varint,7,opt,name=after,proto3" json:"after,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -1232,7 +1241,7 @@ func (x *ChangeMembersRequest) GetMemberEpoch() uint64 {
 	return 0
 }
 
-func (x *ChangeMembersRequest) GetLearn() *v1.Replica {
+func (x *ChangeMembersRequest) GetLearn() *v11.Replica {
 	if x != nil {
 		return x.Learn
 	}
@@ -1262,7 +1271,7 @@ func (x *ChangeMembersRequest) GetAfter() uint64 {
 
 type ChangeMembersResponse struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
-	Record *v1.ShardRecord        `protobuf:"bytes,1,opt,name=record,proto3" json:"record,omitempty"`
+	Record *v11.ShardRecord       `protobuf:"bytes,1,opt,name=record,proto3" json:"record,omitempty"`
 	// Replicas that have not answered the leader for some seconds.
 	Silent []uint64 `protobuf:"varint,2,rep,packed,name=silent,proto3" json:"silent,omitempty"`
 	// What was sent of the shard's data to the learner, or to the replica that was one until this
@@ -1303,7 +1312,7 @@ func (*ChangeMembersResponse) Descriptor() ([]byte, []int) {
 	return file_peer_v1_peer_proto_rawDescGZIP(), []int{16}
 }
 
-func (x *ChangeMembersResponse) GetRecord() *v1.ShardRecord {
+func (x *ChangeMembersResponse) GetRecord() *v11.ShardRecord {
 	if x != nil {
 		return x.Record
 	}
@@ -1335,7 +1344,7 @@ type PlaceReplicaRequest struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	ClusterId string                 `protobuf:"bytes,1,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
 	// As the shard's leader has it now.
-	Record *v1.ShardRecord `protobuf:"bytes,2,opt,name=record,proto3" json:"record,omitempty"`
+	Record *v11.ShardRecord `protobuf:"bytes,2,opt,name=record,proto3" json:"record,omitempty"`
 	// The id for a new replica here; 0 if none is wanted.
 	Replica       uint64 `protobuf:"varint,3,opt,name=replica,proto3" json:"replica,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -1379,7 +1388,7 @@ func (x *PlaceReplicaRequest) GetClusterId() string {
 	return ""
 }
 
-func (x *PlaceReplicaRequest) GetRecord() *v1.ShardRecord {
+func (x *PlaceReplicaRequest) GetRecord() *v11.ShardRecord {
 	if x != nil {
 		return x.Record
 	}
@@ -3013,7 +3022,7 @@ func (x *InstallSnapshotResult) GetSuccess() bool {
 
 type ForwardRequest struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
-	Operation *v1.Operation          `protobuf:"bytes,1,opt,name=operation,proto3" json:"operation,omitempty"`
+	Operation *v11.Operation         `protobuf:"bytes,1,opt,name=operation,proto3" json:"operation,omitempty"`
 	ClusterId string                 `protobuf:"bytes,2,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
 	// The user whose operation it is; empty: nobody in particular.
 	Caller        string `protobuf:"bytes,3,opt,name=caller,proto3" json:"caller,omitempty"`
@@ -3051,7 +3060,7 @@ func (*ForwardRequest) Descriptor() ([]byte, []int) {
 	return file_peer_v1_peer_proto_rawDescGZIP(), []int{40}
 }
 
-func (x *ForwardRequest) GetOperation() *v1.Operation {
+func (x *ForwardRequest) GetOperation() *v11.Operation {
 	if x != nil {
 		return x.Operation
 	}
@@ -3074,7 +3083,7 @@ func (x *ForwardRequest) GetCaller() string {
 
 type ForwardResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Answer        *v1.Answer             `protobuf:"bytes,1,opt,name=answer,proto3" json:"answer,omitempty"`
+	Answer        *v11.Answer            `protobuf:"bytes,1,opt,name=answer,proto3" json:"answer,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3109,7 +3118,7 @@ func (*ForwardResponse) Descriptor() ([]byte, []int) {
 	return file_peer_v1_peer_proto_rawDescGZIP(), []int{41}
 }
 
-func (x *ForwardResponse) GetAnswer() *v1.Answer {
+func (x *ForwardResponse) GetAnswer() *v11.Answer {
 	if x != nil {
 		return x.Answer
 	}
@@ -3126,8 +3135,8 @@ type Plan struct {
 	ReplicationFactor uint32 `protobuf:"varint,3,opt,name=replication_factor,json=replicationFactor,proto3" json:"replication_factor,omitempty"`
 	Shards            uint32 `protobuf:"varint,4,opt,name=shards,proto3" json:"shards,omitempty"`
 	// The system shard's record; its members are the nodes that must accept.
-	System *v1.ShardRecord `protobuf:"bytes,5,opt,name=system,proto3" json:"system,omitempty"`
-	Nodes  []*v1.NodeInfo  `protobuf:"bytes,6,rep,name=nodes,proto3" json:"nodes,omitempty"`
+	System *v11.ShardRecord `protobuf:"bytes,5,opt,name=system,proto3" json:"system,omitempty"`
+	Nodes  []*v11.NodeInfo  `protobuf:"bytes,6,rep,name=nodes,proto3" json:"nodes,omitempty"`
 	// The first replica id that the plan has not used.
 	NextReplica uint64 `protobuf:"varint,7,opt,name=next_replica,json=nextReplica,proto3" json:"next_replica,omitempty"`
 	// Users have only the rights that they are given, from the beginning.
@@ -3194,14 +3203,14 @@ func (x *Plan) GetShards() uint32 {
 	return 0
 }
 
-func (x *Plan) GetSystem() *v1.ShardRecord {
+func (x *Plan) GetSystem() *v11.ShardRecord {
 	if x != nil {
 		return x.System
 	}
 	return nil
 }
 
-func (x *Plan) GetNodes() []*v1.NodeInfo {
+func (x *Plan) GetNodes() []*v11.NodeInfo {
 	if x != nil {
 		return x.Nodes
 	}
@@ -3509,8 +3518,8 @@ type JoinRequest struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Format uint32                 `protobuf:"varint,1,opt,name=format,proto3" json:"format,omitempty"`
 	// Empty for a node that belongs to no cluster yet.
-	ClusterId string       `protobuf:"bytes,2,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
-	Node      *v1.NodeInfo `protobuf:"bytes,3,opt,name=node,proto3" json:"node,omitempty"`
+	ClusterId string        `protobuf:"bytes,2,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
+	Node      *v11.NodeInfo `protobuf:"bytes,3,opt,name=node,proto3" json:"node,omitempty"`
 	// As in Hello.
 	NewestLevel   uint32 `protobuf:"varint,4,opt,name=newest_level,json=newestLevel,proto3" json:"newest_level,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -3561,7 +3570,7 @@ func (x *JoinRequest) GetClusterId() string {
 	return ""
 }
 
-func (x *JoinRequest) GetNode() *v1.NodeInfo {
+func (x *JoinRequest) GetNode() *v11.NodeInfo {
 	if x != nil {
 		return x.Node
 	}
@@ -3578,7 +3587,7 @@ func (x *JoinRequest) GetNewestLevel() uint32 {
 type JoinResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	ClusterId     string                 `protobuf:"bytes,1,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
-	Map           *v1.ShardMap           `protobuf:"bytes,2,opt,name=map,proto3" json:"map,omitempty"`
+	Map           *v11.ShardMap          `protobuf:"bytes,2,opt,name=map,proto3" json:"map,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3620,7 +3629,7 @@ func (x *JoinResponse) GetClusterId() string {
 	return ""
 }
 
-func (x *JoinResponse) GetMap() *v1.ShardMap {
+func (x *JoinResponse) GetMap() *v11.ShardMap {
 	if x != nil {
 		return x.Map
 	}
@@ -3691,7 +3700,7 @@ func (x *FetchMapRequest) GetHaveAccess() uint64 {
 type FetchMapResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Absent when the node has nothing newer.
-	Map *v1.ShardMap `protobuf:"bytes,1,opt,name=map,proto3" json:"map,omitempty"`
+	Map *v11.ShardMap `protobuf:"bytes,1,opt,name=map,proto3" json:"map,omitempty"`
 	// Absent when the node does not know it, or has nothing newer.
 	Access        *VersionedAccess `protobuf:"bytes,2,opt,name=access,proto3" json:"access,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -3728,7 +3737,7 @@ func (*FetchMapResponse) Descriptor() ([]byte, []int) {
 	return file_peer_v1_peer_proto_rawDescGZIP(), []int{52}
 }
 
-func (x *FetchMapResponse) GetMap() *v1.ShardMap {
+func (x *FetchMapResponse) GetMap() *v11.ShardMap {
 	if x != nil {
 		return x.Map
 	}
@@ -3746,7 +3755,7 @@ func (x *FetchMapResponse) GetAccess() *VersionedAccess {
 // version 0 while nobody has written one.
 type VersionedAccess struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Table         *v11.AccessTable       `protobuf:"bytes,1,opt,name=table,proto3" json:"table,omitempty"`
+	Table         *v1.AccessTable        `protobuf:"bytes,1,opt,name=table,proto3" json:"table,omitempty"`
 	Version       uint64                 `protobuf:"varint,2,opt,name=version,proto3" json:"version,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -3782,7 +3791,7 @@ func (*VersionedAccess) Descriptor() ([]byte, []int) {
 	return file_peer_v1_peer_proto_rawDescGZIP(), []int{53}
 }
 
-func (x *VersionedAccess) GetTable() *v11.AccessTable {
+func (x *VersionedAccess) GetTable() *v1.AccessTable {
 	if x != nil {
 		return x.Table
 	}
@@ -3908,9 +3917,10 @@ const file_peer_v1_peer_proto_rawDesc = "" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x10\n" +
 	"\x03cut\x18\x02 \x01(\fR\x03cut\x12\x16\n" +
-	"\x06shards\x18\x03 \x03(\x04R\x06shards\"2\n" +
+	"\x06shards\x18\x03 \x03(\x04R\x06shards\"a\n" +
 	"\x12ConfirmCutResponse\x12\x1c\n" +
-	"\trestoring\x18\x01 \x01(\tR\trestoring\"@\n" +
+	"\trestoring\x18\x01 \x01(\tR\trestoring\x12-\n" +
+	"\x06access\x18\x02 \x01(\v2\x15.admin.v1.AccessTableR\x06access\"@\n" +
 	"\rEndCutRequest\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x10\n" +
@@ -4296,107 +4306,108 @@ var file_peer_v1_peer_proto_goTypes = []any{
 	(*VersionedAccess)(nil),        // 56: peer.v1.VersionedAccess
 	(*OfferAccessRequest)(nil),     // 57: peer.v1.OfferAccessRequest
 	(*OfferAccessResponse)(nil),    // 58: peer.v1.OfferAccessResponse
-	(*v1.ShardRecord)(nil),         // 59: kv.v1.ShardRecord
-	(*v1.Replica)(nil),             // 60: kv.v1.Replica
-	(*v1.Operation)(nil),           // 61: kv.v1.Operation
-	(*v1.Answer)(nil),              // 62: kv.v1.Answer
-	(*v1.NodeInfo)(nil),            // 63: kv.v1.NodeInfo
-	(*v1.ShardMap)(nil),            // 64: kv.v1.ShardMap
-	(*v11.AccessTable)(nil),        // 65: admin.v1.AccessTable
+	(*v1.AccessTable)(nil),         // 59: admin.v1.AccessTable
+	(*v11.ShardRecord)(nil),        // 60: kv.v1.ShardRecord
+	(*v11.Replica)(nil),            // 61: kv.v1.Replica
+	(*v11.Operation)(nil),          // 62: kv.v1.Operation
+	(*v11.Answer)(nil),             // 63: kv.v1.Answer
+	(*v11.NodeInfo)(nil),           // 64: kv.v1.NodeInfo
+	(*v11.ShardMap)(nil),           // 65: kv.v1.ShardMap
 }
 var file_peer_v1_peer_proto_depIdxs = []int32{
 	5,  // 0: peer.v1.HoldCutResponse.shards:type_name -> peer.v1.HeldShard
-	0,  // 1: peer.v1.MergeShardRequest.step:type_name -> peer.v1.MergeStep
-	59, // 2: peer.v1.MergeShardRequest.left:type_name -> kv.v1.ShardRecord
-	59, // 3: peer.v1.MergeShardRequest.right:type_name -> kv.v1.ShardRecord
-	59, // 4: peer.v1.MergeShardResponse.record:type_name -> kv.v1.ShardRecord
-	59, // 5: peer.v1.RecoverReplicaResponse.record:type_name -> kv.v1.ShardRecord
-	59, // 6: peer.v1.PrepareSplitResponse.record:type_name -> kv.v1.ShardRecord
-	59, // 7: peer.v1.SplitShardRequest.record:type_name -> kv.v1.ShardRecord
-	59, // 8: peer.v1.SplitShardRequest.child:type_name -> kv.v1.ShardRecord
-	59, // 9: peer.v1.SplitShardResponse.record:type_name -> kv.v1.ShardRecord
-	59, // 10: peer.v1.SplitShardResponse.child:type_name -> kv.v1.ShardRecord
-	60, // 11: peer.v1.ChangeMembersRequest.learn:type_name -> kv.v1.Replica
-	59, // 12: peer.v1.ChangeMembersResponse.record:type_name -> kv.v1.ShardRecord
-	59, // 13: peer.v1.PlaceReplicaRequest.record:type_name -> kv.v1.ShardRecord
-	23, // 14: peer.v1.Envelope.hello:type_name -> peer.v1.Hello
-	24, // 15: peer.v1.Envelope.messages:type_name -> peer.v1.Message
-	1,  // 16: peer.v1.Hello.lane:type_name -> peer.v1.Lane
-	2,  // 17: peer.v1.Message.refusal:type_name -> peer.v1.Refusal
-	26, // 18: peer.v1.Message.append:type_name -> peer.v1.AppendEntries
-	27, // 19: peer.v1.Message.append_result:type_name -> peer.v1.AppendEntriesResult
-	28, // 20: peer.v1.Message.vote:type_name -> peer.v1.Vote
-	29, // 21: peer.v1.Message.vote_result:type_name -> peer.v1.VoteResult
-	28, // 22: peer.v1.Message.pre_vote:type_name -> peer.v1.Vote
-	29, // 23: peer.v1.Message.pre_vote_result:type_name -> peer.v1.VoteResult
-	30, // 24: peer.v1.Message.timeout_now:type_name -> peer.v1.TimeoutNow
-	31, // 25: peer.v1.Message.timeout_now_result:type_name -> peer.v1.TimeoutNowResult
-	32, // 26: peer.v1.Message.confirm:type_name -> peer.v1.Confirm
-	34, // 27: peer.v1.Message.confirm_result:type_name -> peer.v1.ConfirmResult
-	35, // 28: peer.v1.Message.read_index:type_name -> peer.v1.ReadIndex
-	36, // 29: peer.v1.Message.read_index_result:type_name -> peer.v1.ReadIndexResult
-	25, // 30: peer.v1.AppendEntries.entries:type_name -> peer.v1.Entry
-	33, // 31: peer.v1.Confirm.questions:type_name -> peer.v1.TermQuestion
-	38, // 32: peer.v1.SnapshotChunk.offer:type_name -> peer.v1.SnapshotOffer
-	39, // 33: peer.v1.SnapshotChunk.file_end:type_name -> peer.v1.SnapshotFileEnd
-	40, // 34: peer.v1.SnapshotChunk.end:type_name -> peer.v1.SnapshotEnd
-	23, // 35: peer.v1.SnapshotOffer.hello:type_name -> peer.v1.Hello
-	2,  // 36: peer.v1.SnapshotAnswer.refusal:type_name -> peer.v1.Refusal
-	42, // 37: peer.v1.SnapshotAnswer.result:type_name -> peer.v1.InstallSnapshotResult
-	61, // 38: peer.v1.ForwardRequest.operation:type_name -> kv.v1.Operation
-	62, // 39: peer.v1.ForwardResponse.answer:type_name -> kv.v1.Answer
-	59, // 40: peer.v1.Plan.system:type_name -> kv.v1.ShardRecord
-	63, // 41: peer.v1.Plan.nodes:type_name -> kv.v1.NodeInfo
-	45, // 42: peer.v1.AcceptPlanRequest.plan:type_name -> peer.v1.Plan
-	45, // 43: peer.v1.AcceptPlanResponse.held:type_name -> peer.v1.Plan
-	45, // 44: peer.v1.StoredPlanResponse.plan:type_name -> peer.v1.Plan
-	63, // 45: peer.v1.JoinRequest.node:type_name -> kv.v1.NodeInfo
-	64, // 46: peer.v1.JoinResponse.map:type_name -> kv.v1.ShardMap
-	64, // 47: peer.v1.FetchMapResponse.map:type_name -> kv.v1.ShardMap
-	56, // 48: peer.v1.FetchMapResponse.access:type_name -> peer.v1.VersionedAccess
-	65, // 49: peer.v1.VersionedAccess.table:type_name -> admin.v1.AccessTable
-	56, // 50: peer.v1.OfferAccessRequest.access:type_name -> peer.v1.VersionedAccess
-	22, // 51: peer.v1.Peer.Exchange:input_type -> peer.v1.Envelope
-	37, // 52: peer.v1.Peer.SendSnapshot:input_type -> peer.v1.SnapshotChunk
-	43, // 53: peer.v1.Peer.Forward:input_type -> peer.v1.ForwardRequest
-	46, // 54: peer.v1.Peer.AcceptPlan:input_type -> peer.v1.AcceptPlanRequest
-	48, // 55: peer.v1.Peer.StoredPlan:input_type -> peer.v1.StoredPlanRequest
-	50, // 56: peer.v1.Peer.StartPlan:input_type -> peer.v1.StartPlanRequest
-	52, // 57: peer.v1.Peer.Join:input_type -> peer.v1.JoinRequest
-	54, // 58: peer.v1.Peer.FetchMap:input_type -> peer.v1.FetchMapRequest
-	57, // 59: peer.v1.Peer.OfferAccess:input_type -> peer.v1.OfferAccessRequest
-	18, // 60: peer.v1.Peer.ChangeMembers:input_type -> peer.v1.ChangeMembersRequest
-	20, // 61: peer.v1.Peer.PlaceReplica:input_type -> peer.v1.PlaceReplicaRequest
-	12, // 62: peer.v1.Peer.RecoverReplica:input_type -> peer.v1.RecoverReplicaRequest
-	14, // 63: peer.v1.Peer.PrepareSplit:input_type -> peer.v1.PrepareSplitRequest
-	16, // 64: peer.v1.Peer.SplitShard:input_type -> peer.v1.SplitShardRequest
-	10, // 65: peer.v1.Peer.MergeShard:input_type -> peer.v1.MergeShardRequest
-	3,  // 66: peer.v1.Peer.HoldCut:input_type -> peer.v1.HoldCutRequest
-	6,  // 67: peer.v1.Peer.ConfirmCut:input_type -> peer.v1.ConfirmCutRequest
-	8,  // 68: peer.v1.Peer.EndCut:input_type -> peer.v1.EndCutRequest
-	22, // 69: peer.v1.Peer.Exchange:output_type -> peer.v1.Envelope
-	41, // 70: peer.v1.Peer.SendSnapshot:output_type -> peer.v1.SnapshotAnswer
-	44, // 71: peer.v1.Peer.Forward:output_type -> peer.v1.ForwardResponse
-	47, // 72: peer.v1.Peer.AcceptPlan:output_type -> peer.v1.AcceptPlanResponse
-	49, // 73: peer.v1.Peer.StoredPlan:output_type -> peer.v1.StoredPlanResponse
-	51, // 74: peer.v1.Peer.StartPlan:output_type -> peer.v1.StartPlanResponse
-	53, // 75: peer.v1.Peer.Join:output_type -> peer.v1.JoinResponse
-	55, // 76: peer.v1.Peer.FetchMap:output_type -> peer.v1.FetchMapResponse
-	58, // 77: peer.v1.Peer.OfferAccess:output_type -> peer.v1.OfferAccessResponse
-	19, // 78: peer.v1.Peer.ChangeMembers:output_type -> peer.v1.ChangeMembersResponse
-	21, // 79: peer.v1.Peer.PlaceReplica:output_type -> peer.v1.PlaceReplicaResponse
-	13, // 80: peer.v1.Peer.RecoverReplica:output_type -> peer.v1.RecoverReplicaResponse
-	15, // 81: peer.v1.Peer.PrepareSplit:output_type -> peer.v1.PrepareSplitResponse
-	17, // 82: peer.v1.Peer.SplitShard:output_type -> peer.v1.SplitShardResponse
-	11, // 83: peer.v1.Peer.MergeShard:output_type -> peer.v1.MergeShardResponse
-	4,  // 84: peer.v1.Peer.HoldCut:output_type -> peer.v1.HoldCutResponse
-	7,  // 85: peer.v1.Peer.ConfirmCut:output_type -> peer.v1.ConfirmCutResponse
-	9,  // 86: peer.v1.Peer.EndCut:output_type -> peer.v1.EndCutResponse
-	69, // [69:87] is the sub-list for method output_type
-	51, // [51:69] is the sub-list for method input_type
-	51, // [51:51] is the sub-list for extension type_name
-	51, // [51:51] is the sub-list for extension extendee
-	0,  // [0:51] is the sub-list for field type_name
+	59, // 1: peer.v1.ConfirmCutResponse.access:type_name -> admin.v1.AccessTable
+	0,  // 2: peer.v1.MergeShardRequest.step:type_name -> peer.v1.MergeStep
+	60, // 3: peer.v1.MergeShardRequest.left:type_name -> kv.v1.ShardRecord
+	60, // 4: peer.v1.MergeShardRequest.right:type_name -> kv.v1.ShardRecord
+	60, // 5: peer.v1.MergeShardResponse.record:type_name -> kv.v1.ShardRecord
+	60, // 6: peer.v1.RecoverReplicaResponse.record:type_name -> kv.v1.ShardRecord
+	60, // 7: peer.v1.PrepareSplitResponse.record:type_name -> kv.v1.ShardRecord
+	60, // 8: peer.v1.SplitShardRequest.record:type_name -> kv.v1.ShardRecord
+	60, // 9: peer.v1.SplitShardRequest.child:type_name -> kv.v1.ShardRecord
+	60, // 10: peer.v1.SplitShardResponse.record:type_name -> kv.v1.ShardRecord
+	60, // 11: peer.v1.SplitShardResponse.child:type_name -> kv.v1.ShardRecord
+	61, // 12: peer.v1.ChangeMembersRequest.learn:type_name -> kv.v1.Replica
+	60, // 13: peer.v1.ChangeMembersResponse.record:type_name -> kv.v1.ShardRecord
+	60, // 14: peer.v1.PlaceReplicaRequest.record:type_name -> kv.v1.ShardRecord
+	23, // 15: peer.v1.Envelope.hello:type_name -> peer.v1.Hello
+	24, // 16: peer.v1.Envelope.messages:type_name -> peer.v1.Message
+	1,  // 17: peer.v1.Hello.lane:type_name -> peer.v1.Lane
+	2,  // 18: peer.v1.Message.refusal:type_name -> peer.v1.Refusal
+	26, // 19: peer.v1.Message.append:type_name -> peer.v1.AppendEntries
+	27, // 20: peer.v1.Message.append_result:type_name -> peer.v1.AppendEntriesResult
+	28, // 21: peer.v1.Message.vote:type_name -> peer.v1.Vote
+	29, // 22: peer.v1.Message.vote_result:type_name -> peer.v1.VoteResult
+	28, // 23: peer.v1.Message.pre_vote:type_name -> peer.v1.Vote
+	29, // 24: peer.v1.Message.pre_vote_result:type_name -> peer.v1.VoteResult
+	30, // 25: peer.v1.Message.timeout_now:type_name -> peer.v1.TimeoutNow
+	31, // 26: peer.v1.Message.timeout_now_result:type_name -> peer.v1.TimeoutNowResult
+	32, // 27: peer.v1.Message.confirm:type_name -> peer.v1.Confirm
+	34, // 28: peer.v1.Message.confirm_result:type_name -> peer.v1.ConfirmResult
+	35, // 29: peer.v1.Message.read_index:type_name -> peer.v1.ReadIndex
+	36, // 30: peer.v1.Message.read_index_result:type_name -> peer.v1.ReadIndexResult
+	25, // 31: peer.v1.AppendEntries.entries:type_name -> peer.v1.Entry
+	33, // 32: peer.v1.Confirm.questions:type_name -> peer.v1.TermQuestion
+	38, // 33: peer.v1.SnapshotChunk.offer:type_name -> peer.v1.SnapshotOffer
+	39, // 34: peer.v1.SnapshotChunk.file_end:type_name -> peer.v1.SnapshotFileEnd
+	40, // 35: peer.v1.SnapshotChunk.end:type_name -> peer.v1.SnapshotEnd
+	23, // 36: peer.v1.SnapshotOffer.hello:type_name -> peer.v1.Hello
+	2,  // 37: peer.v1.SnapshotAnswer.refusal:type_name -> peer.v1.Refusal
+	42, // 38: peer.v1.SnapshotAnswer.result:type_name -> peer.v1.InstallSnapshotResult
+	62, // 39: peer.v1.ForwardRequest.operation:type_name -> kv.v1.Operation
+	63, // 40: peer.v1.ForwardResponse.answer:type_name -> kv.v1.Answer
+	60, // 41: peer.v1.Plan.system:type_name -> kv.v1.ShardRecord
+	64, // 42: peer.v1.Plan.nodes:type_name -> kv.v1.NodeInfo
+	45, // 43: peer.v1.AcceptPlanRequest.plan:type_name -> peer.v1.Plan
+	45, // 44: peer.v1.AcceptPlanResponse.held:type_name -> peer.v1.Plan
+	45, // 45: peer.v1.StoredPlanResponse.plan:type_name -> peer.v1.Plan
+	64, // 46: peer.v1.JoinRequest.node:type_name -> kv.v1.NodeInfo
+	65, // 47: peer.v1.JoinResponse.map:type_name -> kv.v1.ShardMap
+	65, // 48: peer.v1.FetchMapResponse.map:type_name -> kv.v1.ShardMap
+	56, // 49: peer.v1.FetchMapResponse.access:type_name -> peer.v1.VersionedAccess
+	59, // 50: peer.v1.VersionedAccess.table:type_name -> admin.v1.AccessTable
+	56, // 51: peer.v1.OfferAccessRequest.access:type_name -> peer.v1.VersionedAccess
+	22, // 52: peer.v1.Peer.Exchange:input_type -> peer.v1.Envelope
+	37, // 53: peer.v1.Peer.SendSnapshot:input_type -> peer.v1.SnapshotChunk
+	43, // 54: peer.v1.Peer.Forward:input_type -> peer.v1.ForwardRequest
+	46, // 55: peer.v1.Peer.AcceptPlan:input_type -> peer.v1.AcceptPlanRequest
+	48, // 56: peer.v1.Peer.StoredPlan:input_type -> peer.v1.StoredPlanRequest
+	50, // 57: peer.v1.Peer.StartPlan:input_type -> peer.v1.StartPlanRequest
+	52, // 58: peer.v1.Peer.Join:input_type -> peer.v1.JoinRequest
+	54, // 59: peer.v1.Peer.FetchMap:input_type -> peer.v1.FetchMapRequest
+	57, // 60: peer.v1.Peer.OfferAccess:input_type -> peer.v1.OfferAccessRequest
+	18, // 61: peer.v1.Peer.ChangeMembers:input_type -> peer.v1.ChangeMembersRequest
+	20, // 62: peer.v1.Peer.PlaceReplica:input_type -> peer.v1.PlaceReplicaRequest
+	12, // 63: peer.v1.Peer.RecoverReplica:input_type -> peer.v1.RecoverReplicaRequest
+	14, // 64: peer.v1.Peer.PrepareSplit:input_type -> peer.v1.PrepareSplitRequest
+	16, // 65: peer.v1.Peer.SplitShard:input_type -> peer.v1.SplitShardRequest
+	10, // 66: peer.v1.Peer.MergeShard:input_type -> peer.v1.MergeShardRequest
+	3,  // 67: peer.v1.Peer.HoldCut:input_type -> peer.v1.HoldCutRequest
+	6,  // 68: peer.v1.Peer.ConfirmCut:input_type -> peer.v1.ConfirmCutRequest
+	8,  // 69: peer.v1.Peer.EndCut:input_type -> peer.v1.EndCutRequest
+	22, // 70: peer.v1.Peer.Exchange:output_type -> peer.v1.Envelope
+	41, // 71: peer.v1.Peer.SendSnapshot:output_type -> peer.v1.SnapshotAnswer
+	44, // 72: peer.v1.Peer.Forward:output_type -> peer.v1.ForwardResponse
+	47, // 73: peer.v1.Peer.AcceptPlan:output_type -> peer.v1.AcceptPlanResponse
+	49, // 74: peer.v1.Peer.StoredPlan:output_type -> peer.v1.StoredPlanResponse
+	51, // 75: peer.v1.Peer.StartPlan:output_type -> peer.v1.StartPlanResponse
+	53, // 76: peer.v1.Peer.Join:output_type -> peer.v1.JoinResponse
+	55, // 77: peer.v1.Peer.FetchMap:output_type -> peer.v1.FetchMapResponse
+	58, // 78: peer.v1.Peer.OfferAccess:output_type -> peer.v1.OfferAccessResponse
+	19, // 79: peer.v1.Peer.ChangeMembers:output_type -> peer.v1.ChangeMembersResponse
+	21, // 80: peer.v1.Peer.PlaceReplica:output_type -> peer.v1.PlaceReplicaResponse
+	13, // 81: peer.v1.Peer.RecoverReplica:output_type -> peer.v1.RecoverReplicaResponse
+	15, // 82: peer.v1.Peer.PrepareSplit:output_type -> peer.v1.PrepareSplitResponse
+	17, // 83: peer.v1.Peer.SplitShard:output_type -> peer.v1.SplitShardResponse
+	11, // 84: peer.v1.Peer.MergeShard:output_type -> peer.v1.MergeShardResponse
+	4,  // 85: peer.v1.Peer.HoldCut:output_type -> peer.v1.HoldCutResponse
+	7,  // 86: peer.v1.Peer.ConfirmCut:output_type -> peer.v1.ConfirmCutResponse
+	9,  // 87: peer.v1.Peer.EndCut:output_type -> peer.v1.EndCutResponse
+	70, // [70:88] is the sub-list for method output_type
+	52, // [52:70] is the sub-list for method input_type
+	52, // [52:52] is the sub-list for extension type_name
+	52, // [52:52] is the sub-list for extension extendee
+	0,  // [0:52] is the sub-list for field type_name
 }
 
 func init() { file_peer_v1_peer_proto_init() }

@@ -10,7 +10,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"filippo.io/age"
 	"github.com/klauspost/compress/zstd"
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/time/rate"
@@ -64,10 +63,8 @@ func Create(ctx context.Context, cluster Cluster, to Storage, o Options) (*Creat
 		c.limit = rate.NewLimiter(rate.Limit(o.Rate), int(min(o.Rate, 1<<20)))
 	}
 	var err error
-	if o.ToKey != "" {
-		if c.key, err = age.ParseX25519Recipient(o.ToKey); err != nil {
-			return nil, err
-		}
+	if c.key, err = parseRecipients(o.ToKey); err != nil {
+		return nil, err
 	}
 	if c.stored, err = to.List(ctx, packPrefix); err != nil {
 		return nil, err
@@ -78,10 +75,13 @@ func Create(ctx context.Context, cluster Cluster, to Storage, o Options) (*Creat
 	}
 	defer cluster.End(cut.GetCut())
 	m := &Manifest{
-		Format: manifestFormat, Time: time.UnixMicro(int64(cut.GetUnixUs())).UTC(), ClusterID: cut.GetClusterId(), ToKey: o.ToKey,
+		Format: manifestFormat, Time: time.UnixMicro(int64(cut.GetUnixUs())).UTC(), ClusterID: cut.GetClusterId(), ToKey: c.key.toKey,
 		Ranges: make([]Range, len(cut.GetShards())),
 	}
 	if err := c.readAll(ctx, cut, m); err != nil {
+		return nil, err
+	}
+	if m.Access, err = storeAccess(cut, c.key); err != nil {
 		return nil, err
 	}
 	if err := errors.Join(m.covers(), m.Verify(ctx, to, false, func(int) {})); err != nil {
@@ -90,7 +90,7 @@ func Create(ctx context.Context, cluster Cluster, to Storage, o Options) (*Creat
 	if err := m.write(ctx, to); err != nil {
 		return nil, err
 	}
-	if c.key != nil {
+	if c.key.encrypts() {
 		c.dropReceipts(ctx)
 	}
 	return &Created{m, c.written.Load()}, nil
@@ -102,7 +102,7 @@ type creation struct {
 	to       Storage
 	options  Options
 	limit    *rate.Limiter
-	key      age.Recipient // nil for none
+	key      recipients
 	stored   []Object
 	before   *Manifest            // the cluster's newest; nil if there is none, or it is for another key
 	there    map[string]int64     // packs that need not be written, and their lengths
@@ -116,7 +116,7 @@ type creation struct {
 // making another. Those of other clusters are of no use: an encrypted pack is known by keys and versions,
 // which may be the same there, with other values.
 func (c *creation) lookBack(ctx context.Context, cluster string) error {
-	c.same, c.receipts = make(map[string]Pack), receiptsOf(cluster, c.options.ToKey)
+	c.same, c.receipts = make(map[string]Pack), receiptsOf(cluster, c.key.toKey)
 	named := make(map[string]bool)
 	for m, err := range newestFirst(ctx, c.to) {
 		if bad := (*DamagedError)(nil); errors.As(err, &bad) {
@@ -128,7 +128,7 @@ func (c *creation) lookBack(ctx context.Context, cluster string) error {
 		if m.ClusterID != cluster {
 			continue
 		}
-		if m.ToKey == c.options.ToKey {
+		if m.ToKey == c.key.toKey {
 			c.before = m
 			for _, p := range m.packs() {
 				named[p.name()], c.same[p.Of] = true, p
@@ -296,7 +296,7 @@ func (c *creation) store(ctx context.Context, r *Range, p *packer, z *zstd.Encod
 	if err := c.to.Put(ctx, pack.name(), data); err != nil {
 		return fmt.Errorf("write %s: %w", pack.name(), err)
 	}
-	if c.key != nil {
+	if c.key.encrypts() {
 		return c.to.Put(ctx, c.receipt(&pack), nil)
 	}
 	return nil

@@ -12,7 +12,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"filippo.io/age"
 	"github.com/klauspost/compress/zstd"
 	"google.golang.org/protobuf/encoding/protodelim"
 
@@ -59,10 +58,8 @@ func Follow(ctx context.Context, cluster Cluster, changes Watcher, to Storage, o
 	if err := f.resume(ctx); err != nil {
 		return err
 	}
-	if f.o.ToKey != "" {
-		if f.key, err = age.ParseX25519Recipient(f.o.ToKey); err != nil {
-			return err
-		}
+	if f.key, err = parseRecipients(f.o.ToKey); err != nil {
+		return err
 	}
 	if f.z, err = newEncoder(); err != nil {
 		return err
@@ -107,7 +104,7 @@ type follower struct {
 	changes Watcher
 	to      Storage
 	o       FollowOptions
-	key     age.Recipient // nil for none
+	key     recipients
 	z       *zstd.Encoder
 	backups sync.WaitGroup
 	making  sync.Mutex   // a backup
@@ -323,11 +320,9 @@ func (f *follower) write(ctx context.Context) (err error) {
 	idle := f.idle
 	if f.raw.Len() > 0 {
 		idle = nil
-		data := f.z.EncodeAll(f.raw.Bytes(), nil)
-		if f.key != nil {
-			if data, err = encrypt(data, f.key); err != nil {
-				return err
-			}
+		data, err := f.key.seal(f.z.EncodeAll(f.raw.Bytes(), nil))
+		if err != nil {
+			return err
 		}
 		f.pack.SHA256, f.pack.Bytes = sum(data), int64(len(data))
 		if err := f.to.Put(ctx, f.pack.name(), data); err != nil {

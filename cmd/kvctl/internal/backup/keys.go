@@ -3,34 +3,117 @@ package backup
 import (
 	"bytes"
 	"errors"
-	"os"
+	"fmt"
 	"slices"
+	"strings"
 
 	"filippo.io/age"
+
+	"github.com/ringfort/ringfort/internal/bounded"
 )
+
+// keySeparator joins the public keys in a ToKey. Any one of their private keys can decrypt.
+const keySeparator = ","
+
+// maxRecipients keeps a ToKey, which every segment repeats, small.
+const maxRecipients = 20
 
 // Keys are private keys for encrypted packs.
 type Keys []age.Identity
 
 // ReadKeys reads a file as age-keygen writes it.
-func ReadKeys(path string) (keys Keys, err error) {
-	f, err := os.Open(path)
+func ReadKeys(path string) (Keys, error) {
+	text, err := bounded.ReadFile(path, bounded.Small)
 	if err != nil {
 		return nil, err
 	}
-	defer func() { err = errors.Join(err, f.Close()) }()
-	return age.ParseIdentities(f)
+	keys, err := age.ParseIdentities(bytes.NewReader(text))
+	if err != nil {
+		return nil, fmt.Errorf("%s is not a private key file from age-keygen: %w", path, err)
+	}
+	return keys, nil
 }
 
-// CheckPublicKey says what is wrong with an Options.ToKey.
-func CheckPublicKey(key string) error {
-	_, err := age.ParseX25519Recipient(key)
+// open reports whether one of the keys decrypts data that is encrypted for toKey.
+func (k Keys) open(toKey string) bool {
+	public := strings.Split(toKey, keySeparator)
+	return slices.ContainsFunc(k, func(key age.Identity) bool {
+		switch key := key.(type) {
+		case *age.X25519Identity:
+			return slices.Contains(public, key.Recipient().String())
+		case *age.HybridIdentity:
+			return slices.Contains(public, key.Recipient().String())
+		}
+		return false
+	})
+}
+
+// CheckPublicKey validates an Options.ToKey. The error never quotes it, since it may be a secret.
+func CheckPublicKey(toKey string) error {
+	_, err := parseRecipients(toKey)
 	return err
 }
 
-func encrypt(data []byte, to age.Recipient) ([]byte, error) {
+// DescribeKeys formats a ToKey for messages. It abbreviates post-quantum keys, which have about
+// 2,000 characters.
+func DescribeKeys(toKey string) string { return AbbreviateKeys(toKey, 62) }
+
+// AbbreviateKeys shortens each public key in a ToKey to its first n characters.
+func AbbreviateKeys(toKey string, n int) string {
+	public := strings.Split(toKey, keySeparator)
+	for i, key := range public {
+		if len(key) > n {
+			public[i] = key[:n] + "..."
+		}
+	}
+	return strings.Join(public, keySeparator)
+}
+
+// recipients are the public keys that data is encrypted for. The zero value does not encrypt.
+type recipients struct {
+	toKey string // sorted and without duplicates, so that equal sets compare equal
+	keys  []age.Recipient
+}
+
+func parseRecipients(toKey string) (r recipients, err error) {
+	if toKey == "" {
+		return r, nil
+	}
+	if strings.Contains(strings.ToUpper(toKey), "AGE-SECRET-KEY-") {
+		return r, errors.New("this is a private key; pass its public key, which age-keygen -y FILE prints")
+	}
+	public, hybrid := strings.Split(toKey, keySeparator), 0
+	if len(public) > maxRecipients {
+		return r, fmt.Errorf("%d public keys were given, and the limit is %d", len(public), maxRecipients)
+	}
+	for i, text := range public {
+		var key age.Recipient
+		if key, err = age.ParseX25519Recipient(text); err != nil {
+			key, err = age.ParseHybridRecipient(text)
+			hybrid++
+		}
+		if err != nil { // not wrapped, because age quotes its input
+			return r, fmt.Errorf("key %d of %d is not a valid age public key (age1... or age1pq1...)", i+1, len(public))
+		}
+		r.keys = append(r.keys, key)
+	}
+	if hybrid != 0 && hybrid != len(public) {
+		return r, errors.New("post-quantum keys (age1pq1...) cannot be combined with classic keys")
+	}
+	slices.Sort(public)
+	r.toKey = strings.Join(slices.Compact(public), keySeparator)
+	return r, nil
+}
+
+func (r recipients) encrypts() bool { return len(r.keys) > 0 }
+
+// seal encrypts data, or returns it unchanged if there are no recipients.
+func (r recipients) seal(data []byte) ([]byte, error) {
+	if !r.encrypts() {
+		return data, nil
+	}
 	var out bytes.Buffer
-	w, err := age.Encrypt(&out, to)
+	w, err := age.Encrypt(&out, r.keys...)
 	if err == nil {
 		_, err = w.Write(data)
 	}
@@ -38,12 +121,4 @@ func encrypt(data []byte, to age.Recipient) ([]byte, error) {
 		err = w.Close()
 	}
 	return out.Bytes(), err
-}
-
-// open reports whether one of the keys reads what is encrypted for a public key.
-func (k Keys) open(public string) bool {
-	return slices.ContainsFunc(k, func(key age.Identity) bool {
-		private, ok := key.(*age.X25519Identity) // packs are encrypted for no other kind
-		return ok && private.Recipient().String() == public
-	})
 }

@@ -32,10 +32,12 @@ type Manifest struct {
 	// Time is the moment that it shows, by a node's clock.
 	Time      time.Time `json:"time"`
 	ClusterID string    `json:"cluster_id"`
-	// ToKey is the public key for which packs are encrypted; empty where they are not.
+	// ToKey lists the public keys that the backup is encrypted for, separated by commas.
 	ToKey string `json:"to_key,omitempty"`
 	// Ranges cover every slot once, in order.
 	Ranges []Range `json:"ranges"`
+	// Access is nil if the backup does not contain users and roles.
+	Access *StoredAccess `json:"access,omitempty"`
 }
 
 // Range is what was one shard.

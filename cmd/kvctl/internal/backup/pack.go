@@ -30,14 +30,14 @@ const (
 
 // packer makes packs of records.
 type packer struct {
-	size int           // of a pack, about
-	key  age.Recipient // nil for none
+	size int // of a pack, about
+	key  recipients
 	raw  bytes.Buffer
 	of   hash.Hash // see Pack.Of
 	pack Pack      // without name and length
 }
 
-func newPacker(size int, key age.Recipient) *packer {
+func newPacker(size int, key recipients) *packer {
 	return &packer{size: size, key: key, of: sha256.New()}
 }
 
@@ -63,7 +63,7 @@ func (p *packer) add(r *adminv1.CutRecord) (ends bool, err error) {
 // already.
 func (p *packer) end(z *zstd.Encoder, known func(of string) (Pack, bool)) (done Pack, data []byte, err error) {
 	done = p.pack
-	if p.key != nil {
+	if p.key.encrypts() {
 		done.Of = hex.EncodeToString(p.of.Sum(nil))
 		if same, found := known(done.Of); found {
 			p.reset()
@@ -71,10 +71,7 @@ func (p *packer) end(z *zstd.Encoder, known func(of string) (Pack, bool)) (done 
 			return done, nil, nil
 		}
 	}
-	data = z.EncodeAll(p.raw.Bytes(), nil)
-	if p.key != nil {
-		data, err = encrypt(data, p.key)
-	}
+	data, err = p.key.seal(z.EncodeAll(p.raw.Bytes(), nil))
 	done.SHA256, done.Bytes = sum(data), int64(len(data))
 	p.reset()
 	return done, data, err

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"google.golang.org/grpc"
+	"google.golang.org/protobuf/proto"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/api/wire"
@@ -46,6 +47,9 @@ var _ backup.Cluster = (*cutCluster)(nil)
 func (c *cutCluster) Cut(ctx context.Context) (*adminv1.CreateCutResponse, error) {
 	for began, told := time.Now(), false; ; told = true {
 		cut, err := c.tryCut(ctx)
+		if err == nil && cut.Access == nil {
+			cut.Access = c.accessOfOlderNodes(ctx)
+		}
 		if kverr.KindOf(err) != kverr.Conflict || time.Since(began) > c.app.timeoutOr(killedFor) {
 			return cut, err
 		}
@@ -68,6 +72,22 @@ func (c *cutCluster) tryCut(ctx context.Context) (cut *adminv1.CreateCutResponse
 		return err
 	})
 	return cut, err
+}
+
+// accessOfOlderNodes reads the access table from nodes that do not include it in a cut. They
+// require the grant permission for that. A backup without the table is better than none.
+func (c *cutCluster) accessOfOlderNodes(ctx context.Context) (table []byte) {
+	ctx, cancel := context.WithTimeout(ctx, cutTimeout) // the nodes drop an unread cut after a minute
+	defer cancel()
+	held, err := c.app.askAccess(ctx)
+	if err == nil {
+		table, err = proto.Marshal(held.GetTable())
+	}
+	if err != nil {
+		c.app.note("warning: this backup will not contain users, roles or tokens, because older nodes did not supply them: %v; "+
+			"upgrade all nodes, or back up as a user with the grant permission", err)
+	}
+	return table
 }
 
 // Read implements backup.Cluster.
