@@ -4316,7 +4316,7 @@ var File_admin_v1_admin_proto protoreflect.FileDescriptor
 
 const file_admin_v1_admin_proto_rawDesc = "" +
 	"\n" +
-	"\x14admin/v1/admin.proto\x12\badmin.v1\x1a\x12admin/v1/cut.proto\x1a\x0ekv/v1/kv.proto\"\x8f\x01\n" +
+	"\x14admin/v1/admin.proto\x12\badmin.v1\x1a\x12admin/v1/cut.proto\x1a\x17admin/v1/recovery.proto\x1a\x0ekv/v1/kv.proto\"\x8f\x01\n" +
 	"\vAccessTable\x12(\n" +
 	"\x04mode\x18\x01 \x01(\x0e2\x14.admin.v1.AccessModeR\x04mode\x12*\n" +
 	"\x05users\x18\x02 \x03(\v2\x14.admin.v1.AccessUserR\x05users\x12*\n" +
@@ -4680,7 +4680,7 @@ const file_admin_v1_admin_proto_rawDesc = "" +
 	"\x18VERIFY_STAGE_UNSPECIFIED\x10\x00\x12\x18\n" +
 	"\x14VERIFY_STAGE_WAITING\x10\x01\x12\x16\n" +
 	"\x12VERIFY_STAGE_TAKEN\x10\x02\x12\x17\n" +
-	"\x13VERIFY_STAGE_HASHED\x10\x032\xdb\r\n" +
+	"\x13VERIFY_STAGE_HASHED\x10\x032\x94\x0f\n" +
 	"\x05Admin\x125\n" +
 	"\x04Init\x12\x15.admin.v1.InitRequest\x1a\x16.admin.v1.InitResponse\x12P\n" +
 	"\rClusterStatus\x12\x1e.admin.v1.ClusterStatusRequest\x1a\x1f.admin.v1.ClusterStatusResponse\x12G\n" +
@@ -4704,7 +4704,9 @@ const file_admin_v1_admin_proto_rawDesc = "" +
 	"\tDrainNode\x12\x1a.admin.v1.DrainNodeRequest\x1a\x1b.admin.v1.DrainNodeResponse\x12P\n" +
 	"\rPlacementPlan\x12\x1e.admin.v1.PlacementPlanRequest\x1a\x1f.admin.v1.PlacementPlanResponse\x12;\n" +
 	"\x06Events\x12\x17.admin.v1.EventsRequest\x1a\x18.admin.v1.EventsResponse\x12M\n" +
-	"\fRecoverShard\x12\x1d.admin.v1.RecoverShardRequest\x1a\x1e.admin.v1.RecoverShardResponse\x12D\n" +
+	"\fRecoverShard\x12\x1d.admin.v1.RecoverShardRequest\x1a\x1e.admin.v1.RecoverShardResponse\x12P\n" +
+	"\rRecreateShard\x12\x1e.admin.v1.RecreateShardRequest\x1a\x1f.admin.v1.RecreateShardResponse\x12e\n" +
+	"\x14SetReplicationFactor\x12%.admin.v1.SetReplicationFactorRequest\x1a&.admin.v1.SetReplicationFactorResponse\x12D\n" +
 	"\tGetAccess\x12\x1a.admin.v1.GetAccessRequest\x1a\x1b.admin.v1.GetAccessResponse\x12D\n" +
 	"\tSetAccess\x12\x1a.admin.v1.SetAccessRequest\x1a\x1b.admin.v1.SetAccessResponse\x12D\n" +
 	"\tCreateCut\x12\x1a.admin.v1.CreateCutRequest\x1a\x1b.admin.v1.CreateCutResponse\x12>\n" +
@@ -4727,80 +4729,84 @@ func file_admin_v1_admin_proto_rawDescGZIP() []byte {
 var file_admin_v1_admin_proto_enumTypes = make([]protoimpl.EnumInfo, 4)
 var file_admin_v1_admin_proto_msgTypes = make([]protoimpl.MessageInfo, 60)
 var file_admin_v1_admin_proto_goTypes = []any{
-	(AccessMode)(0),                // 0: admin.v1.AccessMode
-	(AccessRight)(0),               // 1: admin.v1.AccessRight
-	(LinkReason)(0),                // 2: admin.v1.LinkReason
-	(VerifyStage)(0),               // 3: admin.v1.VerifyStage
-	(*AccessTable)(nil),            // 4: admin.v1.AccessTable
-	(*AccessUser)(nil),             // 5: admin.v1.AccessUser
-	(*AccessToken)(nil),            // 6: admin.v1.AccessToken
-	(*AccessRole)(nil),             // 7: admin.v1.AccessRole
-	(*AccessRule)(nil),             // 8: admin.v1.AccessRule
-	(*GetAccessRequest)(nil),       // 9: admin.v1.GetAccessRequest
-	(*GetAccessResponse)(nil),      // 10: admin.v1.GetAccessResponse
-	(*AccessRefusal)(nil),          // 11: admin.v1.AccessRefusal
-	(*SetAccessRequest)(nil),       // 12: admin.v1.SetAccessRequest
-	(*SetAccessResponse)(nil),      // 13: admin.v1.SetAccessResponse
-	(*AccessBehind)(nil),           // 14: admin.v1.AccessBehind
-	(*RecoverShardRequest)(nil),    // 15: admin.v1.RecoverShardRequest
-	(*RecoverShardResponse)(nil),   // 16: admin.v1.RecoverShardResponse
-	(*SurvivingReplica)(nil),       // 17: admin.v1.SurvivingReplica
-	(*FinishUpgradeRequest)(nil),   // 18: admin.v1.FinishUpgradeRequest
-	(*FinishUpgradeResponse)(nil),  // 19: admin.v1.FinishUpgradeResponse
-	(*DrainNodeRequest)(nil),       // 20: admin.v1.DrainNodeRequest
-	(*DrainNodeResponse)(nil),      // 21: admin.v1.DrainNodeResponse
-	(*PlacementPlanRequest)(nil),   // 22: admin.v1.PlacementPlanRequest
-	(*PlacementPlanResponse)(nil),  // 23: admin.v1.PlacementPlanResponse
-	(*PlacementStep)(nil),          // 24: admin.v1.PlacementStep
-	(*EventsRequest)(nil),          // 25: admin.v1.EventsRequest
-	(*EventsResponse)(nil),         // 26: admin.v1.EventsResponse
-	(*Event)(nil),                  // 27: admin.v1.Event
-	(*RemoveNodeRequest)(nil),      // 28: admin.v1.RemoveNodeRequest
-	(*RemoveNodeResponse)(nil),     // 29: admin.v1.RemoveNodeResponse
-	(*MoveReplicaRequest)(nil),     // 30: admin.v1.MoveReplicaRequest
-	(*MoveReplicaResponse)(nil),    // 31: admin.v1.MoveReplicaResponse
-	(*SplitShardRequest)(nil),      // 32: admin.v1.SplitShardRequest
-	(*SplitShardResponse)(nil),     // 33: admin.v1.SplitShardResponse
-	(*MergeShardRequest)(nil),      // 34: admin.v1.MergeShardRequest
-	(*MergeShardResponse)(nil),     // 35: admin.v1.MergeShardResponse
-	(*InitRequest)(nil),            // 36: admin.v1.InitRequest
-	(*InitResponse)(nil),           // 37: admin.v1.InitResponse
-	(*ClusterStatusRequest)(nil),   // 38: admin.v1.ClusterStatusRequest
-	(*ClusterStatusResponse)(nil),  // 39: admin.v1.ClusterStatusResponse
-	(*NodeSummary)(nil),            // 40: admin.v1.NodeSummary
-	(*PeerLink)(nil),               // 41: admin.v1.PeerLink
-	(*ShardSummary)(nil),           // 42: admin.v1.ShardSummary
-	(*ReplicaStatus)(nil),          // 43: admin.v1.ReplicaStatus
-	(*ShardLoadsRequest)(nil),      // 44: admin.v1.ShardLoadsRequest
-	(*ShardLoadsResponse)(nil),     // 45: admin.v1.ShardLoadsResponse
-	(*ShardLoad)(nil),              // 46: admin.v1.ShardLoad
-	(*NodeStatusRequest)(nil),      // 47: admin.v1.NodeStatusRequest
-	(*NodeStatusResponse)(nil),     // 48: admin.v1.NodeStatusResponse
-	(*Certificate)(nil),            // 49: admin.v1.Certificate
-	(*DiskUsage)(nil),              // 50: admin.v1.DiskUsage
-	(*GossipMember)(nil),           // 51: admin.v1.GossipMember
-	(*CountersRequest)(nil),        // 52: admin.v1.CountersRequest
-	(*CountersResponse)(nil),       // 53: admin.v1.CountersResponse
-	(*LogLevelRequest)(nil),        // 54: admin.v1.LogLevelRequest
-	(*LogLevelResponse)(nil),       // 55: admin.v1.LogLevelResponse
-	(*TransferLeaderRequest)(nil),  // 56: admin.v1.TransferLeaderRequest
-	(*TransferLeaderResponse)(nil), // 57: admin.v1.TransferLeaderResponse
-	(*VerifyReplicaRequest)(nil),   // 58: admin.v1.VerifyReplicaRequest
-	(*VerifyReplicaResponse)(nil),  // 59: admin.v1.VerifyReplicaResponse
-	(*ProposeVerifyRequest)(nil),   // 60: admin.v1.ProposeVerifyRequest
-	(*ProposeVerifyResponse)(nil),  // 61: admin.v1.ProposeVerifyResponse
-	nil,                            // 62: admin.v1.NodeSummary.SharedSettingsEntry
-	nil,                            // 63: admin.v1.NodeStatusResponse.SharedSettingsEntry
-	(*v1.ShardRecord)(nil),         // 64: kv.v1.ShardRecord
-	(*v1.NodeInfo)(nil),            // 65: kv.v1.NodeInfo
-	(*CreateCutRequest)(nil),       // 66: admin.v1.CreateCutRequest
-	(*ReadCutRequest)(nil),         // 67: admin.v1.ReadCutRequest
-	(*EndCutRequest)(nil),          // 68: admin.v1.EndCutRequest
-	(*MarkRestoreRequest)(nil),     // 69: admin.v1.MarkRestoreRequest
-	(*CreateCutResponse)(nil),      // 70: admin.v1.CreateCutResponse
-	(*ReadCutResponse)(nil),        // 71: admin.v1.ReadCutResponse
-	(*EndCutResponse)(nil),         // 72: admin.v1.EndCutResponse
-	(*MarkRestoreResponse)(nil),    // 73: admin.v1.MarkRestoreResponse
+	(AccessMode)(0),                      // 0: admin.v1.AccessMode
+	(AccessRight)(0),                     // 1: admin.v1.AccessRight
+	(LinkReason)(0),                      // 2: admin.v1.LinkReason
+	(VerifyStage)(0),                     // 3: admin.v1.VerifyStage
+	(*AccessTable)(nil),                  // 4: admin.v1.AccessTable
+	(*AccessUser)(nil),                   // 5: admin.v1.AccessUser
+	(*AccessToken)(nil),                  // 6: admin.v1.AccessToken
+	(*AccessRole)(nil),                   // 7: admin.v1.AccessRole
+	(*AccessRule)(nil),                   // 8: admin.v1.AccessRule
+	(*GetAccessRequest)(nil),             // 9: admin.v1.GetAccessRequest
+	(*GetAccessResponse)(nil),            // 10: admin.v1.GetAccessResponse
+	(*AccessRefusal)(nil),                // 11: admin.v1.AccessRefusal
+	(*SetAccessRequest)(nil),             // 12: admin.v1.SetAccessRequest
+	(*SetAccessResponse)(nil),            // 13: admin.v1.SetAccessResponse
+	(*AccessBehind)(nil),                 // 14: admin.v1.AccessBehind
+	(*RecoverShardRequest)(nil),          // 15: admin.v1.RecoverShardRequest
+	(*RecoverShardResponse)(nil),         // 16: admin.v1.RecoverShardResponse
+	(*SurvivingReplica)(nil),             // 17: admin.v1.SurvivingReplica
+	(*FinishUpgradeRequest)(nil),         // 18: admin.v1.FinishUpgradeRequest
+	(*FinishUpgradeResponse)(nil),        // 19: admin.v1.FinishUpgradeResponse
+	(*DrainNodeRequest)(nil),             // 20: admin.v1.DrainNodeRequest
+	(*DrainNodeResponse)(nil),            // 21: admin.v1.DrainNodeResponse
+	(*PlacementPlanRequest)(nil),         // 22: admin.v1.PlacementPlanRequest
+	(*PlacementPlanResponse)(nil),        // 23: admin.v1.PlacementPlanResponse
+	(*PlacementStep)(nil),                // 24: admin.v1.PlacementStep
+	(*EventsRequest)(nil),                // 25: admin.v1.EventsRequest
+	(*EventsResponse)(nil),               // 26: admin.v1.EventsResponse
+	(*Event)(nil),                        // 27: admin.v1.Event
+	(*RemoveNodeRequest)(nil),            // 28: admin.v1.RemoveNodeRequest
+	(*RemoveNodeResponse)(nil),           // 29: admin.v1.RemoveNodeResponse
+	(*MoveReplicaRequest)(nil),           // 30: admin.v1.MoveReplicaRequest
+	(*MoveReplicaResponse)(nil),          // 31: admin.v1.MoveReplicaResponse
+	(*SplitShardRequest)(nil),            // 32: admin.v1.SplitShardRequest
+	(*SplitShardResponse)(nil),           // 33: admin.v1.SplitShardResponse
+	(*MergeShardRequest)(nil),            // 34: admin.v1.MergeShardRequest
+	(*MergeShardResponse)(nil),           // 35: admin.v1.MergeShardResponse
+	(*InitRequest)(nil),                  // 36: admin.v1.InitRequest
+	(*InitResponse)(nil),                 // 37: admin.v1.InitResponse
+	(*ClusterStatusRequest)(nil),         // 38: admin.v1.ClusterStatusRequest
+	(*ClusterStatusResponse)(nil),        // 39: admin.v1.ClusterStatusResponse
+	(*NodeSummary)(nil),                  // 40: admin.v1.NodeSummary
+	(*PeerLink)(nil),                     // 41: admin.v1.PeerLink
+	(*ShardSummary)(nil),                 // 42: admin.v1.ShardSummary
+	(*ReplicaStatus)(nil),                // 43: admin.v1.ReplicaStatus
+	(*ShardLoadsRequest)(nil),            // 44: admin.v1.ShardLoadsRequest
+	(*ShardLoadsResponse)(nil),           // 45: admin.v1.ShardLoadsResponse
+	(*ShardLoad)(nil),                    // 46: admin.v1.ShardLoad
+	(*NodeStatusRequest)(nil),            // 47: admin.v1.NodeStatusRequest
+	(*NodeStatusResponse)(nil),           // 48: admin.v1.NodeStatusResponse
+	(*Certificate)(nil),                  // 49: admin.v1.Certificate
+	(*DiskUsage)(nil),                    // 50: admin.v1.DiskUsage
+	(*GossipMember)(nil),                 // 51: admin.v1.GossipMember
+	(*CountersRequest)(nil),              // 52: admin.v1.CountersRequest
+	(*CountersResponse)(nil),             // 53: admin.v1.CountersResponse
+	(*LogLevelRequest)(nil),              // 54: admin.v1.LogLevelRequest
+	(*LogLevelResponse)(nil),             // 55: admin.v1.LogLevelResponse
+	(*TransferLeaderRequest)(nil),        // 56: admin.v1.TransferLeaderRequest
+	(*TransferLeaderResponse)(nil),       // 57: admin.v1.TransferLeaderResponse
+	(*VerifyReplicaRequest)(nil),         // 58: admin.v1.VerifyReplicaRequest
+	(*VerifyReplicaResponse)(nil),        // 59: admin.v1.VerifyReplicaResponse
+	(*ProposeVerifyRequest)(nil),         // 60: admin.v1.ProposeVerifyRequest
+	(*ProposeVerifyResponse)(nil),        // 61: admin.v1.ProposeVerifyResponse
+	nil,                                  // 62: admin.v1.NodeSummary.SharedSettingsEntry
+	nil,                                  // 63: admin.v1.NodeStatusResponse.SharedSettingsEntry
+	(*v1.ShardRecord)(nil),               // 64: kv.v1.ShardRecord
+	(*v1.NodeInfo)(nil),                  // 65: kv.v1.NodeInfo
+	(*RecreateShardRequest)(nil),         // 66: admin.v1.RecreateShardRequest
+	(*SetReplicationFactorRequest)(nil),  // 67: admin.v1.SetReplicationFactorRequest
+	(*CreateCutRequest)(nil),             // 68: admin.v1.CreateCutRequest
+	(*ReadCutRequest)(nil),               // 69: admin.v1.ReadCutRequest
+	(*EndCutRequest)(nil),                // 70: admin.v1.EndCutRequest
+	(*MarkRestoreRequest)(nil),           // 71: admin.v1.MarkRestoreRequest
+	(*RecreateShardResponse)(nil),        // 72: admin.v1.RecreateShardResponse
+	(*SetReplicationFactorResponse)(nil), // 73: admin.v1.SetReplicationFactorResponse
+	(*CreateCutResponse)(nil),            // 74: admin.v1.CreateCutResponse
+	(*ReadCutResponse)(nil),              // 75: admin.v1.ReadCutResponse
+	(*EndCutResponse)(nil),               // 76: admin.v1.EndCutResponse
+	(*MarkRestoreResponse)(nil),          // 77: admin.v1.MarkRestoreResponse
 }
 var file_admin_v1_admin_proto_depIdxs = []int32{
 	0,  // 0: admin.v1.AccessTable.mode:type_name -> admin.v1.AccessMode
@@ -4863,38 +4869,42 @@ var file_admin_v1_admin_proto_depIdxs = []int32{
 	22, // 57: admin.v1.Admin.PlacementPlan:input_type -> admin.v1.PlacementPlanRequest
 	25, // 58: admin.v1.Admin.Events:input_type -> admin.v1.EventsRequest
 	15, // 59: admin.v1.Admin.RecoverShard:input_type -> admin.v1.RecoverShardRequest
-	9,  // 60: admin.v1.Admin.GetAccess:input_type -> admin.v1.GetAccessRequest
-	12, // 61: admin.v1.Admin.SetAccess:input_type -> admin.v1.SetAccessRequest
-	66, // 62: admin.v1.Admin.CreateCut:input_type -> admin.v1.CreateCutRequest
-	67, // 63: admin.v1.Admin.ReadCut:input_type -> admin.v1.ReadCutRequest
-	68, // 64: admin.v1.Admin.EndCut:input_type -> admin.v1.EndCutRequest
-	69, // 65: admin.v1.Admin.MarkRestore:input_type -> admin.v1.MarkRestoreRequest
-	37, // 66: admin.v1.Admin.Init:output_type -> admin.v1.InitResponse
-	39, // 67: admin.v1.Admin.ClusterStatus:output_type -> admin.v1.ClusterStatusResponse
-	48, // 68: admin.v1.Admin.NodeStatus:output_type -> admin.v1.NodeStatusResponse
-	45, // 69: admin.v1.Admin.ShardLoads:output_type -> admin.v1.ShardLoadsResponse
-	53, // 70: admin.v1.Admin.Counters:output_type -> admin.v1.CountersResponse
-	55, // 71: admin.v1.Admin.LogLevel:output_type -> admin.v1.LogLevelResponse
-	57, // 72: admin.v1.Admin.TransferLeader:output_type -> admin.v1.TransferLeaderResponse
-	59, // 73: admin.v1.Admin.VerifyReplica:output_type -> admin.v1.VerifyReplicaResponse
-	61, // 74: admin.v1.Admin.ProposeVerify:output_type -> admin.v1.ProposeVerifyResponse
-	31, // 75: admin.v1.Admin.MoveReplica:output_type -> admin.v1.MoveReplicaResponse
-	33, // 76: admin.v1.Admin.SplitShard:output_type -> admin.v1.SplitShardResponse
-	35, // 77: admin.v1.Admin.MergeShard:output_type -> admin.v1.MergeShardResponse
-	29, // 78: admin.v1.Admin.RemoveNode:output_type -> admin.v1.RemoveNodeResponse
-	19, // 79: admin.v1.Admin.FinishUpgrade:output_type -> admin.v1.FinishUpgradeResponse
-	21, // 80: admin.v1.Admin.DrainNode:output_type -> admin.v1.DrainNodeResponse
-	23, // 81: admin.v1.Admin.PlacementPlan:output_type -> admin.v1.PlacementPlanResponse
-	26, // 82: admin.v1.Admin.Events:output_type -> admin.v1.EventsResponse
-	16, // 83: admin.v1.Admin.RecoverShard:output_type -> admin.v1.RecoverShardResponse
-	10, // 84: admin.v1.Admin.GetAccess:output_type -> admin.v1.GetAccessResponse
-	13, // 85: admin.v1.Admin.SetAccess:output_type -> admin.v1.SetAccessResponse
-	70, // 86: admin.v1.Admin.CreateCut:output_type -> admin.v1.CreateCutResponse
-	71, // 87: admin.v1.Admin.ReadCut:output_type -> admin.v1.ReadCutResponse
-	72, // 88: admin.v1.Admin.EndCut:output_type -> admin.v1.EndCutResponse
-	73, // 89: admin.v1.Admin.MarkRestore:output_type -> admin.v1.MarkRestoreResponse
-	66, // [66:90] is the sub-list for method output_type
-	42, // [42:66] is the sub-list for method input_type
+	66, // 60: admin.v1.Admin.RecreateShard:input_type -> admin.v1.RecreateShardRequest
+	67, // 61: admin.v1.Admin.SetReplicationFactor:input_type -> admin.v1.SetReplicationFactorRequest
+	9,  // 62: admin.v1.Admin.GetAccess:input_type -> admin.v1.GetAccessRequest
+	12, // 63: admin.v1.Admin.SetAccess:input_type -> admin.v1.SetAccessRequest
+	68, // 64: admin.v1.Admin.CreateCut:input_type -> admin.v1.CreateCutRequest
+	69, // 65: admin.v1.Admin.ReadCut:input_type -> admin.v1.ReadCutRequest
+	70, // 66: admin.v1.Admin.EndCut:input_type -> admin.v1.EndCutRequest
+	71, // 67: admin.v1.Admin.MarkRestore:input_type -> admin.v1.MarkRestoreRequest
+	37, // 68: admin.v1.Admin.Init:output_type -> admin.v1.InitResponse
+	39, // 69: admin.v1.Admin.ClusterStatus:output_type -> admin.v1.ClusterStatusResponse
+	48, // 70: admin.v1.Admin.NodeStatus:output_type -> admin.v1.NodeStatusResponse
+	45, // 71: admin.v1.Admin.ShardLoads:output_type -> admin.v1.ShardLoadsResponse
+	53, // 72: admin.v1.Admin.Counters:output_type -> admin.v1.CountersResponse
+	55, // 73: admin.v1.Admin.LogLevel:output_type -> admin.v1.LogLevelResponse
+	57, // 74: admin.v1.Admin.TransferLeader:output_type -> admin.v1.TransferLeaderResponse
+	59, // 75: admin.v1.Admin.VerifyReplica:output_type -> admin.v1.VerifyReplicaResponse
+	61, // 76: admin.v1.Admin.ProposeVerify:output_type -> admin.v1.ProposeVerifyResponse
+	31, // 77: admin.v1.Admin.MoveReplica:output_type -> admin.v1.MoveReplicaResponse
+	33, // 78: admin.v1.Admin.SplitShard:output_type -> admin.v1.SplitShardResponse
+	35, // 79: admin.v1.Admin.MergeShard:output_type -> admin.v1.MergeShardResponse
+	29, // 80: admin.v1.Admin.RemoveNode:output_type -> admin.v1.RemoveNodeResponse
+	19, // 81: admin.v1.Admin.FinishUpgrade:output_type -> admin.v1.FinishUpgradeResponse
+	21, // 82: admin.v1.Admin.DrainNode:output_type -> admin.v1.DrainNodeResponse
+	23, // 83: admin.v1.Admin.PlacementPlan:output_type -> admin.v1.PlacementPlanResponse
+	26, // 84: admin.v1.Admin.Events:output_type -> admin.v1.EventsResponse
+	16, // 85: admin.v1.Admin.RecoverShard:output_type -> admin.v1.RecoverShardResponse
+	72, // 86: admin.v1.Admin.RecreateShard:output_type -> admin.v1.RecreateShardResponse
+	73, // 87: admin.v1.Admin.SetReplicationFactor:output_type -> admin.v1.SetReplicationFactorResponse
+	10, // 88: admin.v1.Admin.GetAccess:output_type -> admin.v1.GetAccessResponse
+	13, // 89: admin.v1.Admin.SetAccess:output_type -> admin.v1.SetAccessResponse
+	74, // 90: admin.v1.Admin.CreateCut:output_type -> admin.v1.CreateCutResponse
+	75, // 91: admin.v1.Admin.ReadCut:output_type -> admin.v1.ReadCutResponse
+	76, // 92: admin.v1.Admin.EndCut:output_type -> admin.v1.EndCutResponse
+	77, // 93: admin.v1.Admin.MarkRestore:output_type -> admin.v1.MarkRestoreResponse
+	68, // [68:94] is the sub-list for method output_type
+	42, // [42:68] is the sub-list for method input_type
 	42, // [42:42] is the sub-list for extension type_name
 	42, // [42:42] is the sub-list for extension extendee
 	0,  // [0:42] is the sub-list for field type_name
@@ -4906,6 +4916,7 @@ func file_admin_v1_admin_proto_init() {
 		return
 	}
 	file_admin_v1_cut_proto_init()
+	file_admin_v1_recovery_proto_init()
 	file_admin_v1_admin_proto_msgTypes[39].OneofWrappers = []any{}
 	file_admin_v1_admin_proto_msgTypes[46].OneofWrappers = []any{}
 	type x struct{}

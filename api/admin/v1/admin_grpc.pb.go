@@ -21,30 +21,32 @@ import (
 const _ = grpc.SupportPackageIsVersion9
 
 const (
-	Admin_Init_FullMethodName           = "/admin.v1.Admin/Init"
-	Admin_ClusterStatus_FullMethodName  = "/admin.v1.Admin/ClusterStatus"
-	Admin_NodeStatus_FullMethodName     = "/admin.v1.Admin/NodeStatus"
-	Admin_ShardLoads_FullMethodName     = "/admin.v1.Admin/ShardLoads"
-	Admin_Counters_FullMethodName       = "/admin.v1.Admin/Counters"
-	Admin_LogLevel_FullMethodName       = "/admin.v1.Admin/LogLevel"
-	Admin_TransferLeader_FullMethodName = "/admin.v1.Admin/TransferLeader"
-	Admin_VerifyReplica_FullMethodName  = "/admin.v1.Admin/VerifyReplica"
-	Admin_ProposeVerify_FullMethodName  = "/admin.v1.Admin/ProposeVerify"
-	Admin_MoveReplica_FullMethodName    = "/admin.v1.Admin/MoveReplica"
-	Admin_SplitShard_FullMethodName     = "/admin.v1.Admin/SplitShard"
-	Admin_MergeShard_FullMethodName     = "/admin.v1.Admin/MergeShard"
-	Admin_RemoveNode_FullMethodName     = "/admin.v1.Admin/RemoveNode"
-	Admin_FinishUpgrade_FullMethodName  = "/admin.v1.Admin/FinishUpgrade"
-	Admin_DrainNode_FullMethodName      = "/admin.v1.Admin/DrainNode"
-	Admin_PlacementPlan_FullMethodName  = "/admin.v1.Admin/PlacementPlan"
-	Admin_Events_FullMethodName         = "/admin.v1.Admin/Events"
-	Admin_RecoverShard_FullMethodName   = "/admin.v1.Admin/RecoverShard"
-	Admin_GetAccess_FullMethodName      = "/admin.v1.Admin/GetAccess"
-	Admin_SetAccess_FullMethodName      = "/admin.v1.Admin/SetAccess"
-	Admin_CreateCut_FullMethodName      = "/admin.v1.Admin/CreateCut"
-	Admin_ReadCut_FullMethodName        = "/admin.v1.Admin/ReadCut"
-	Admin_EndCut_FullMethodName         = "/admin.v1.Admin/EndCut"
-	Admin_MarkRestore_FullMethodName    = "/admin.v1.Admin/MarkRestore"
+	Admin_Init_FullMethodName                 = "/admin.v1.Admin/Init"
+	Admin_ClusterStatus_FullMethodName        = "/admin.v1.Admin/ClusterStatus"
+	Admin_NodeStatus_FullMethodName           = "/admin.v1.Admin/NodeStatus"
+	Admin_ShardLoads_FullMethodName           = "/admin.v1.Admin/ShardLoads"
+	Admin_Counters_FullMethodName             = "/admin.v1.Admin/Counters"
+	Admin_LogLevel_FullMethodName             = "/admin.v1.Admin/LogLevel"
+	Admin_TransferLeader_FullMethodName       = "/admin.v1.Admin/TransferLeader"
+	Admin_VerifyReplica_FullMethodName        = "/admin.v1.Admin/VerifyReplica"
+	Admin_ProposeVerify_FullMethodName        = "/admin.v1.Admin/ProposeVerify"
+	Admin_MoveReplica_FullMethodName          = "/admin.v1.Admin/MoveReplica"
+	Admin_SplitShard_FullMethodName           = "/admin.v1.Admin/SplitShard"
+	Admin_MergeShard_FullMethodName           = "/admin.v1.Admin/MergeShard"
+	Admin_RemoveNode_FullMethodName           = "/admin.v1.Admin/RemoveNode"
+	Admin_FinishUpgrade_FullMethodName        = "/admin.v1.Admin/FinishUpgrade"
+	Admin_DrainNode_FullMethodName            = "/admin.v1.Admin/DrainNode"
+	Admin_PlacementPlan_FullMethodName        = "/admin.v1.Admin/PlacementPlan"
+	Admin_Events_FullMethodName               = "/admin.v1.Admin/Events"
+	Admin_RecoverShard_FullMethodName         = "/admin.v1.Admin/RecoverShard"
+	Admin_RecreateShard_FullMethodName        = "/admin.v1.Admin/RecreateShard"
+	Admin_SetReplicationFactor_FullMethodName = "/admin.v1.Admin/SetReplicationFactor"
+	Admin_GetAccess_FullMethodName            = "/admin.v1.Admin/GetAccess"
+	Admin_SetAccess_FullMethodName            = "/admin.v1.Admin/SetAccess"
+	Admin_CreateCut_FullMethodName            = "/admin.v1.Admin/CreateCut"
+	Admin_ReadCut_FullMethodName              = "/admin.v1.Admin/ReadCut"
+	Admin_EndCut_FullMethodName               = "/admin.v1.Admin/EndCut"
+	Admin_MarkRestore_FullMethodName          = "/admin.v1.Admin/MarkRestore"
 )
 
 // AdminClient is the client API for Admin service.
@@ -106,6 +108,13 @@ type AdminClient interface {
 	// majority was lost for good. Ask the node that leads the system shard; for the system
 	// shard itself the node that has the replica; any node may look.
 	RecoverShard(ctx context.Context, in *RecoverShardRequest, opts ...grpc.CallOption) (*RecoverShardResponse, error)
+	// RecreateShard replaces a data shard that has lost all replicas with an empty one, or rebuilds
+	// the system shard from what the surviving nodes know. For a data shard, ask the node that leads
+	// the system shard. For the system shard, ask any node for a dry run, and then the node it names.
+	RecreateShard(ctx context.Context, in *RecreateShardRequest, opts ...grpc.CallOption) (*RecreateShardResponse, error)
+	// SetReplicationFactor changes how many voters every shard should have. Replicas are added or
+	// removed in the background. Ask the node that leads the system shard.
+	SetReplicationFactor(ctx context.Context, in *SetReplicationFactorRequest, opts ...grpc.CallOption) (*SetReplicationFactorResponse, error)
 	// GetAccess tells who may do what. Ask the node that leads the system shard.
 	GetAccess(ctx context.Context, in *GetAccessRequest, opts ...grpc.CallOption) (*GetAccessResponse, error)
 	// SetAccess changes it, and returns when all nodes that can be reached go by it. Ask the node
@@ -321,6 +330,26 @@ func (c *adminClient) RecoverShard(ctx context.Context, in *RecoverShardRequest,
 	return out, nil
 }
 
+func (c *adminClient) RecreateShard(ctx context.Context, in *RecreateShardRequest, opts ...grpc.CallOption) (*RecreateShardResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(RecreateShardResponse)
+	err := c.cc.Invoke(ctx, Admin_RecreateShard_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *adminClient) SetReplicationFactor(ctx context.Context, in *SetReplicationFactorRequest, opts ...grpc.CallOption) (*SetReplicationFactorResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(SetReplicationFactorResponse)
+	err := c.cc.Invoke(ctx, Admin_SetReplicationFactor_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *adminClient) GetAccess(ctx context.Context, in *GetAccessRequest, opts ...grpc.CallOption) (*GetAccessResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(GetAccessResponse)
@@ -440,6 +469,13 @@ type AdminServer interface {
 	// majority was lost for good. Ask the node that leads the system shard; for the system
 	// shard itself the node that has the replica; any node may look.
 	RecoverShard(context.Context, *RecoverShardRequest) (*RecoverShardResponse, error)
+	// RecreateShard replaces a data shard that has lost all replicas with an empty one, or rebuilds
+	// the system shard from what the surviving nodes know. For a data shard, ask the node that leads
+	// the system shard. For the system shard, ask any node for a dry run, and then the node it names.
+	RecreateShard(context.Context, *RecreateShardRequest) (*RecreateShardResponse, error)
+	// SetReplicationFactor changes how many voters every shard should have. Replicas are added or
+	// removed in the background. Ask the node that leads the system shard.
+	SetReplicationFactor(context.Context, *SetReplicationFactorRequest) (*SetReplicationFactorResponse, error)
 	// GetAccess tells who may do what. Ask the node that leads the system shard.
 	GetAccess(context.Context, *GetAccessRequest) (*GetAccessResponse, error)
 	// SetAccess changes it, and returns when all nodes that can be reached go by it. Ask the node
@@ -519,6 +555,12 @@ func (UnimplementedAdminServer) Events(context.Context, *EventsRequest) (*Events
 }
 func (UnimplementedAdminServer) RecoverShard(context.Context, *RecoverShardRequest) (*RecoverShardResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method RecoverShard not implemented")
+}
+func (UnimplementedAdminServer) RecreateShard(context.Context, *RecreateShardRequest) (*RecreateShardResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method RecreateShard not implemented")
+}
+func (UnimplementedAdminServer) SetReplicationFactor(context.Context, *SetReplicationFactorRequest) (*SetReplicationFactorResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method SetReplicationFactor not implemented")
 }
 func (UnimplementedAdminServer) GetAccess(context.Context, *GetAccessRequest) (*GetAccessResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method GetAccess not implemented")
@@ -876,6 +918,42 @@ func _Admin_RecoverShard_Handler(srv interface{}, ctx context.Context, dec func(
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Admin_RecreateShard_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(RecreateShardRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(AdminServer).RecreateShard(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Admin_RecreateShard_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(AdminServer).RecreateShard(ctx, req.(*RecreateShardRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Admin_SetReplicationFactor_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(SetReplicationFactorRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(AdminServer).SetReplicationFactor(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Admin_SetReplicationFactor_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(AdminServer).SetReplicationFactor(ctx, req.(*SetReplicationFactorRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _Admin_GetAccess_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(GetAccessRequest)
 	if err := dec(in); err != nil {
@@ -1058,6 +1136,14 @@ var Admin_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "RecoverShard",
 			Handler:    _Admin_RecoverShard_Handler,
+		},
+		{
+			MethodName: "RecreateShard",
+			Handler:    _Admin_RecreateShard_Handler,
+		},
+		{
+			MethodName: "SetReplicationFactor",
+			Handler:    _Admin_SetReplicationFactor_Handler,
 		},
 		{
 			MethodName: "GetAccess",

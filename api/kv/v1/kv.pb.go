@@ -4001,7 +4001,9 @@ type ShardMap struct {
 	// What the cluster speaks: 1, or 0, is what the first release knows.
 	Level uint32 `protobuf:"varint,6,opt,name=level,proto3" json:"level,omitempty"`
 	// The backup that is being written into the cluster; empty for none.
-	Restoring     string `protobuf:"bytes,7,opt,name=restoring,proto3" json:"restoring,omitempty"`
+	Restoring string `protobuf:"bytes,7,opt,name=restoring,proto3" json:"restoring,omitempty"`
+	// For nodes only; clients can ignore them.
+	Fences        []*Fence `protobuf:"bytes,16,rep,name=fences,proto3" json:"fences,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4083,6 +4085,75 @@ func (x *ShardMap) GetRestoring() string {
 		return x.Restoring
 	}
 	return ""
+}
+
+func (x *ShardMap) GetFences() []*Fence {
+	if x != nil {
+		return x.Fences
+	}
+	return nil
+}
+
+// Fence records that a lost shard was recreated. Replicas of its slots with a lower arc epoch must
+// not run.
+type Fence struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Shard         uint64                 `protobuf:"varint,1,opt,name=shard,proto3" json:"shard,omitempty"`
+	Arc           *Arc                   `protobuf:"bytes,2,opt,name=arc,proto3" json:"arc,omitempty"`
+	ArcEpoch      uint64                 `protobuf:"varint,3,opt,name=arc_epoch,json=arcEpoch,proto3" json:"arc_epoch,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Fence) Reset() {
+	*x = Fence{}
+	mi := &file_kv_v1_kv_proto_msgTypes[38]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Fence) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Fence) ProtoMessage() {}
+
+func (x *Fence) ProtoReflect() protoreflect.Message {
+	mi := &file_kv_v1_kv_proto_msgTypes[38]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Fence.ProtoReflect.Descriptor instead.
+func (*Fence) Descriptor() ([]byte, []int) {
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{38}
+}
+
+func (x *Fence) GetShard() uint64 {
+	if x != nil {
+		return x.Shard
+	}
+	return 0
+}
+
+func (x *Fence) GetArc() *Arc {
+	if x != nil {
+		return x.Arc
+	}
+	return nil
+}
+
+func (x *Fence) GetArcEpoch() uint64 {
+	if x != nil {
+		return x.ArcEpoch
+	}
+	return 0
 }
 
 var File_kv_v1_kv_proto protoreflect.FileDescriptor
@@ -4412,7 +4483,7 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\aremoved\x18\x06 \x01(\bR\aremoved\x12\x1d\n" +
 	"\n" +
 	"may_return\x18\a \x01(\bR\tmayReturn\x12\x1a\n" +
-	"\bdraining\x18\b \x01(\bR\bdrainingJ\x04\b\t\x10\x10\"\xfb\x01\n" +
+	"\bdraining\x18\b \x01(\bR\bdrainingJ\x04\b\t\x10\x10\"\xa1\x02\n" +
 	"\bShardMap\x12\x14\n" +
 	"\x05epoch\x18\x01 \x01(\x04R\x05epoch\x12\x1d\n" +
 	"\n" +
@@ -4421,7 +4492,13 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\x05nodes\x18\x04 \x03(\v2\x0f.kv.v1.NodeInfoR\x05nodes\x12-\n" +
 	"\x12replication_factor\x18\x05 \x01(\rR\x11replicationFactor\x12\x14\n" +
 	"\x05level\x18\x06 \x01(\rR\x05level\x12\x1c\n" +
-	"\trestoring\x18\a \x01(\tR\trestoringJ\x04\b\b\x10\x10*\xcb\x01\n" +
+	"\trestoring\x18\a \x01(\tR\trestoring\x12$\n" +
+	"\x06fences\x18\x10 \x03(\v2\f.kv.v1.FenceR\x06fencesJ\x04\b\b\x10\x10\"X\n" +
+	"\x05Fence\x12\x14\n" +
+	"\x05shard\x18\x01 \x01(\x04R\x05shard\x12\x1c\n" +
+	"\x03arc\x18\x02 \x01(\v2\n" +
+	".kv.v1.ArcR\x03arc\x12\x1b\n" +
+	"\tarc_epoch\x18\x03 \x01(\x04R\barcEpoch*\xcb\x01\n" +
 	"\rOperationKind\x12\x1e\n" +
 	"\x1aOPERATION_KIND_UNSPECIFIED\x10\x00\x12\x16\n" +
 	"\x12OPERATION_KIND_GET\x10\x01\x12\x16\n" +
@@ -4530,7 +4607,7 @@ func file_kv_v1_kv_proto_rawDescGZIP() []byte {
 }
 
 var file_kv_v1_kv_proto_enumTypes = make([]protoimpl.EnumInfo, 10)
-var file_kv_v1_kv_proto_msgTypes = make([]protoimpl.MessageInfo, 38)
+var file_kv_v1_kv_proto_msgTypes = make([]protoimpl.MessageInfo, 39)
 var file_kv_v1_kv_proto_goTypes = []any{
 	(OperationKind)(0),     // 0: kv.v1.OperationKind
 	(Condition)(0),         // 1: kv.v1.Condition
@@ -4580,6 +4657,7 @@ var file_kv_v1_kv_proto_goTypes = []any{
 	(*LeaderHint)(nil),     // 45: kv.v1.LeaderHint
 	(*NodeInfo)(nil),       // 46: kv.v1.NodeInfo
 	(*ShardMap)(nil),       // 47: kv.v1.ShardMap
+	(*Fence)(nil),          // 48: kv.v1.Fence
 }
 var file_kv_v1_kv_proto_depIdxs = []int32{
 	11, // 0: kv.v1.ClientFrame.hello:type_name -> kv.v1.ClientHello
@@ -4647,29 +4725,31 @@ var file_kv_v1_kv_proto_depIdxs = []int32{
 	43, // 62: kv.v1.ShardRecord.replicas:type_name -> kv.v1.Replica
 	44, // 63: kv.v1.ShardMap.shards:type_name -> kv.v1.ShardRecord
 	46, // 64: kv.v1.ShardMap.nodes:type_name -> kv.v1.NodeInfo
-	10, // 65: kv.v1.KV.Stream:input_type -> kv.v1.ClientFrame
-	22, // 66: kv.v1.KV.Get:input_type -> kv.v1.GetRequest
-	24, // 67: kv.v1.KV.Put:input_type -> kv.v1.PutRequest
-	26, // 68: kv.v1.KV.Delete:input_type -> kv.v1.DeleteRequest
-	28, // 69: kv.v1.KV.Add:input_type -> kv.v1.AddRequest
-	30, // 70: kv.v1.KV.Expire:input_type -> kv.v1.ExpireRequest
-	32, // 71: kv.v1.KV.Txn:input_type -> kv.v1.TxnRequest
-	34, // 72: kv.v1.KV.Scan:input_type -> kv.v1.ScanRequest
-	37, // 73: kv.v1.KV.Watch:input_type -> kv.v1.WatchRequest
-	12, // 74: kv.v1.KV.Stream:output_type -> kv.v1.ServerFrame
-	23, // 75: kv.v1.KV.Get:output_type -> kv.v1.GetResponse
-	25, // 76: kv.v1.KV.Put:output_type -> kv.v1.PutResponse
-	27, // 77: kv.v1.KV.Delete:output_type -> kv.v1.DeleteResponse
-	29, // 78: kv.v1.KV.Add:output_type -> kv.v1.AddResponse
-	31, // 79: kv.v1.KV.Expire:output_type -> kv.v1.ExpireResponse
-	33, // 80: kv.v1.KV.Txn:output_type -> kv.v1.TxnResponse
-	36, // 81: kv.v1.KV.Scan:output_type -> kv.v1.ScanPage
-	40, // 82: kv.v1.KV.Watch:output_type -> kv.v1.WatchFrame
-	74, // [74:83] is the sub-list for method output_type
-	65, // [65:74] is the sub-list for method input_type
-	65, // [65:65] is the sub-list for extension type_name
-	65, // [65:65] is the sub-list for extension extendee
-	0,  // [0:65] is the sub-list for field type_name
+	48, // 65: kv.v1.ShardMap.fences:type_name -> kv.v1.Fence
+	42, // 66: kv.v1.Fence.arc:type_name -> kv.v1.Arc
+	10, // 67: kv.v1.KV.Stream:input_type -> kv.v1.ClientFrame
+	22, // 68: kv.v1.KV.Get:input_type -> kv.v1.GetRequest
+	24, // 69: kv.v1.KV.Put:input_type -> kv.v1.PutRequest
+	26, // 70: kv.v1.KV.Delete:input_type -> kv.v1.DeleteRequest
+	28, // 71: kv.v1.KV.Add:input_type -> kv.v1.AddRequest
+	30, // 72: kv.v1.KV.Expire:input_type -> kv.v1.ExpireRequest
+	32, // 73: kv.v1.KV.Txn:input_type -> kv.v1.TxnRequest
+	34, // 74: kv.v1.KV.Scan:input_type -> kv.v1.ScanRequest
+	37, // 75: kv.v1.KV.Watch:input_type -> kv.v1.WatchRequest
+	12, // 76: kv.v1.KV.Stream:output_type -> kv.v1.ServerFrame
+	23, // 77: kv.v1.KV.Get:output_type -> kv.v1.GetResponse
+	25, // 78: kv.v1.KV.Put:output_type -> kv.v1.PutResponse
+	27, // 79: kv.v1.KV.Delete:output_type -> kv.v1.DeleteResponse
+	29, // 80: kv.v1.KV.Add:output_type -> kv.v1.AddResponse
+	31, // 81: kv.v1.KV.Expire:output_type -> kv.v1.ExpireResponse
+	33, // 82: kv.v1.KV.Txn:output_type -> kv.v1.TxnResponse
+	36, // 83: kv.v1.KV.Scan:output_type -> kv.v1.ScanPage
+	40, // 84: kv.v1.KV.Watch:output_type -> kv.v1.WatchFrame
+	76, // [76:85] is the sub-list for method output_type
+	67, // [67:76] is the sub-list for method input_type
+	67, // [67:67] is the sub-list for extension type_name
+	67, // [67:67] is the sub-list for extension extendee
+	0,  // [0:67] is the sub-list for field type_name
 }
 
 func init() { file_kv_v1_kv_proto_init() }
@@ -4683,7 +4763,7 @@ func file_kv_v1_kv_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_kv_v1_kv_proto_rawDesc), len(file_kv_v1_kv_proto_rawDesc)),
 			NumEnums:      10,
-			NumMessages:   38,
+			NumMessages:   39,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -909,6 +909,419 @@ func (x *RecoverReplicaResponse) GetHasLeader() bool {
 	return false
 }
 
+type InventoryRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	ClusterId     string                 `protobuf:"bytes,1,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *InventoryRequest) Reset() {
+	*x = InventoryRequest{}
+	mi := &file_peer_v1_peer_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *InventoryRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*InventoryRequest) ProtoMessage() {}
+
+func (x *InventoryRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_peer_v1_peer_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use InventoryRequest.ProtoReflect.Descriptor instead.
+func (*InventoryRequest) Descriptor() ([]byte, []int) {
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{11}
+}
+
+func (x *InventoryRequest) GetClusterId() string {
+	if x != nil {
+		return x.ClusterId
+	}
+	return ""
+}
+
+type InventoryResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Node  *v11.NodeInfo          `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
+	// Each is absent if the node has none.
+	Map    *v11.ShardMap    `protobuf:"bytes,2,opt,name=map,proto3" json:"map,omitempty"`
+	Access *VersionedAccess `protobuf:"bytes,3,opt,name=access,proto3" json:"access,omitempty"`
+	// The node requires a certificate or token of every caller.
+	Authenticates bool `protobuf:"varint,4,opt,name=authenticates,proto3" json:"authenticates,omitempty"`
+	// As in Hello.
+	NewestLevel   uint32           `protobuf:"varint,5,opt,name=newest_level,json=newestLevel,proto3" json:"newest_level,omitempty"`
+	WallUs        uint64           `protobuf:"varint,6,opt,name=wall_us,json=wallUs,proto3" json:"wall_us,omitempty"`
+	Replicas      []*StoredReplica `protobuf:"bytes,7,rep,name=replicas,proto3" json:"replicas,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *InventoryResponse) Reset() {
+	*x = InventoryResponse{}
+	mi := &file_peer_v1_peer_proto_msgTypes[12]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *InventoryResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*InventoryResponse) ProtoMessage() {}
+
+func (x *InventoryResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_peer_v1_peer_proto_msgTypes[12]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use InventoryResponse.ProtoReflect.Descriptor instead.
+func (*InventoryResponse) Descriptor() ([]byte, []int) {
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{12}
+}
+
+func (x *InventoryResponse) GetNode() *v11.NodeInfo {
+	if x != nil {
+		return x.Node
+	}
+	return nil
+}
+
+func (x *InventoryResponse) GetMap() *v11.ShardMap {
+	if x != nil {
+		return x.Map
+	}
+	return nil
+}
+
+func (x *InventoryResponse) GetAccess() *VersionedAccess {
+	if x != nil {
+		return x.Access
+	}
+	return nil
+}
+
+func (x *InventoryResponse) GetAuthenticates() bool {
+	if x != nil {
+		return x.Authenticates
+	}
+	return false
+}
+
+func (x *InventoryResponse) GetNewestLevel() uint32 {
+	if x != nil {
+		return x.NewestLevel
+	}
+	return 0
+}
+
+func (x *InventoryResponse) GetWallUs() uint64 {
+	if x != nil {
+		return x.WallUs
+	}
+	return 0
+}
+
+func (x *InventoryResponse) GetReplicas() []*StoredReplica {
+	if x != nil {
+		return x.Replicas
+	}
+	return nil
+}
+
+// StoredReplica is a replica on a node's disk, whether it runs or not.
+type StoredReplica struct {
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Replica uint64                 `protobuf:"varint,1,opt,name=replica,proto3" json:"replica,omitempty"`
+	Record  *v11.ShardRecord       `protobuf:"bytes,2,opt,name=record,proto3" json:"record,omitempty"`
+	// The last version that it has applied.
+	Version uint64 `protobuf:"varint,3,opt,name=version,proto3" json:"version,omitempty"`
+	// It has data and is not quarantined.
+	Readable  bool `protobuf:"varint,4,opt,name=readable,proto3" json:"readable,omitempty"`
+	HasLeader bool `protobuf:"varint,5,opt,name=has_leader,json=hasLeader,proto3" json:"has_leader,omitempty"`
+	// The shard that its last split created, as that was then.
+	Child *v11.ShardRecord `protobuf:"bytes,6,opt,name=child,proto3" json:"child,omitempty"`
+	// The merge for which it is frozen.
+	Frozen        *MergeShardRequest `protobuf:"bytes,7,opt,name=frozen,proto3" json:"frozen,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *StoredReplica) Reset() {
+	*x = StoredReplica{}
+	mi := &file_peer_v1_peer_proto_msgTypes[13]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *StoredReplica) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*StoredReplica) ProtoMessage() {}
+
+func (x *StoredReplica) ProtoReflect() protoreflect.Message {
+	mi := &file_peer_v1_peer_proto_msgTypes[13]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use StoredReplica.ProtoReflect.Descriptor instead.
+func (*StoredReplica) Descriptor() ([]byte, []int) {
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{13}
+}
+
+func (x *StoredReplica) GetReplica() uint64 {
+	if x != nil {
+		return x.Replica
+	}
+	return 0
+}
+
+func (x *StoredReplica) GetRecord() *v11.ShardRecord {
+	if x != nil {
+		return x.Record
+	}
+	return nil
+}
+
+func (x *StoredReplica) GetVersion() uint64 {
+	if x != nil {
+		return x.Version
+	}
+	return 0
+}
+
+func (x *StoredReplica) GetReadable() bool {
+	if x != nil {
+		return x.Readable
+	}
+	return false
+}
+
+func (x *StoredReplica) GetHasLeader() bool {
+	if x != nil {
+		return x.HasLeader
+	}
+	return false
+}
+
+func (x *StoredReplica) GetChild() *v11.ShardRecord {
+	if x != nil {
+		return x.Child
+	}
+	return nil
+}
+
+func (x *StoredReplica) GetFrozen() *MergeShardRequest {
+	if x != nil {
+		return x.Frozen
+	}
+	return nil
+}
+
+type OfferMapRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Map           *v11.ShardMap          `protobuf:"bytes,1,opt,name=map,proto3" json:"map,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *OfferMapRequest) Reset() {
+	*x = OfferMapRequest{}
+	mi := &file_peer_v1_peer_proto_msgTypes[14]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *OfferMapRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*OfferMapRequest) ProtoMessage() {}
+
+func (x *OfferMapRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_peer_v1_peer_proto_msgTypes[14]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use OfferMapRequest.ProtoReflect.Descriptor instead.
+func (*OfferMapRequest) Descriptor() ([]byte, []int) {
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{14}
+}
+
+func (x *OfferMapRequest) GetMap() *v11.ShardMap {
+	if x != nil {
+		return x.Map
+	}
+	return nil
+}
+
+type OfferMapResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *OfferMapResponse) Reset() {
+	*x = OfferMapResponse{}
+	mi := &file_peer_v1_peer_proto_msgTypes[15]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *OfferMapResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*OfferMapResponse) ProtoMessage() {}
+
+func (x *OfferMapResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_peer_v1_peer_proto_msgTypes[15]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use OfferMapResponse.ProtoReflect.Descriptor instead.
+func (*OfferMapResponse) Descriptor() ([]byte, []int) {
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{15}
+}
+
+type SeedReplicaRequest struct {
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	ClusterId string                 `protobuf:"bytes,1,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
+	Shard     uint64                 `protobuf:"varint,2,opt,name=shard,proto3" json:"shard,omitempty"`
+	// All versions of the new shard are higher.
+	Version       uint64 `protobuf:"varint,3,opt,name=version,proto3" json:"version,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SeedReplicaRequest) Reset() {
+	*x = SeedReplicaRequest{}
+	mi := &file_peer_v1_peer_proto_msgTypes[16]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SeedReplicaRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SeedReplicaRequest) ProtoMessage() {}
+
+func (x *SeedReplicaRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_peer_v1_peer_proto_msgTypes[16]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SeedReplicaRequest.ProtoReflect.Descriptor instead.
+func (*SeedReplicaRequest) Descriptor() ([]byte, []int) {
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{16}
+}
+
+func (x *SeedReplicaRequest) GetClusterId() string {
+	if x != nil {
+		return x.ClusterId
+	}
+	return ""
+}
+
+func (x *SeedReplicaRequest) GetShard() uint64 {
+	if x != nil {
+		return x.Shard
+	}
+	return 0
+}
+
+func (x *SeedReplicaRequest) GetVersion() uint64 {
+	if x != nil {
+		return x.Version
+	}
+	return 0
+}
+
+type SeedReplicaResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SeedReplicaResponse) Reset() {
+	*x = SeedReplicaResponse{}
+	mi := &file_peer_v1_peer_proto_msgTypes[17]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SeedReplicaResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SeedReplicaResponse) ProtoMessage() {}
+
+func (x *SeedReplicaResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_peer_v1_peer_proto_msgTypes[17]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SeedReplicaResponse.ProtoReflect.Descriptor instead.
+func (*SeedReplicaResponse) Descriptor() ([]byte, []int) {
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{17}
+}
+
 type PrepareSplitRequest struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	ClusterId string                 `protobuf:"bytes,1,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
@@ -921,7 +1334,7 @@ type PrepareSplitRequest struct {
 
 func (x *PrepareSplitRequest) Reset() {
 	*x = PrepareSplitRequest{}
-	mi := &file_peer_v1_peer_proto_msgTypes[11]
+	mi := &file_peer_v1_peer_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -933,7 +1346,7 @@ func (x *PrepareSplitRequest) String() string {
 func (*PrepareSplitRequest) ProtoMessage() {}
 
 func (x *PrepareSplitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[11]
+	mi := &file_peer_v1_peer_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -946,7 +1359,7 @@ func (x *PrepareSplitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PrepareSplitRequest.ProtoReflect.Descriptor instead.
 func (*PrepareSplitRequest) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{11}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *PrepareSplitRequest) GetClusterId() string {
@@ -988,7 +1401,7 @@ type PrepareSplitResponse struct {
 
 func (x *PrepareSplitResponse) Reset() {
 	*x = PrepareSplitResponse{}
-	mi := &file_peer_v1_peer_proto_msgTypes[12]
+	mi := &file_peer_v1_peer_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1000,7 +1413,7 @@ func (x *PrepareSplitResponse) String() string {
 func (*PrepareSplitResponse) ProtoMessage() {}
 
 func (x *PrepareSplitResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[12]
+	mi := &file_peer_v1_peer_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1013,7 +1426,7 @@ func (x *PrepareSplitResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PrepareSplitResponse.ProtoReflect.Descriptor instead.
 func (*PrepareSplitResponse) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{12}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *PrepareSplitResponse) GetRecord() *v11.ShardRecord {
@@ -1065,7 +1478,7 @@ type SplitShardRequest struct {
 
 func (x *SplitShardRequest) Reset() {
 	*x = SplitShardRequest{}
-	mi := &file_peer_v1_peer_proto_msgTypes[13]
+	mi := &file_peer_v1_peer_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1077,7 +1490,7 @@ func (x *SplitShardRequest) String() string {
 func (*SplitShardRequest) ProtoMessage() {}
 
 func (x *SplitShardRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[13]
+	mi := &file_peer_v1_peer_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1090,7 +1503,7 @@ func (x *SplitShardRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SplitShardRequest.ProtoReflect.Descriptor instead.
 func (*SplitShardRequest) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{13}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *SplitShardRequest) GetClusterId() string {
@@ -1132,7 +1545,7 @@ type SplitShardResponse struct {
 
 func (x *SplitShardResponse) Reset() {
 	*x = SplitShardResponse{}
-	mi := &file_peer_v1_peer_proto_msgTypes[14]
+	mi := &file_peer_v1_peer_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1144,7 +1557,7 @@ func (x *SplitShardResponse) String() string {
 func (*SplitShardResponse) ProtoMessage() {}
 
 func (x *SplitShardResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[14]
+	mi := &file_peer_v1_peer_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1157,7 +1570,7 @@ func (x *SplitShardResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SplitShardResponse.ProtoReflect.Descriptor instead.
 func (*SplitShardResponse) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{14}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *SplitShardResponse) GetRecord() *v11.ShardRecord {
@@ -1192,7 +1605,7 @@ type ChangeMembersRequest struct {
 
 func (x *ChangeMembersRequest) Reset() {
 	*x = ChangeMembersRequest{}
-	mi := &file_peer_v1_peer_proto_msgTypes[15]
+	mi := &file_peer_v1_peer_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1204,7 +1617,7 @@ func (x *ChangeMembersRequest) String() string {
 func (*ChangeMembersRequest) ProtoMessage() {}
 
 func (x *ChangeMembersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[15]
+	mi := &file_peer_v1_peer_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1217,7 +1630,7 @@ func (x *ChangeMembersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeMembersRequest.ProtoReflect.Descriptor instead.
 func (*ChangeMembersRequest) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{15}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *ChangeMembersRequest) GetClusterId() string {
@@ -1284,7 +1697,7 @@ type ChangeMembersResponse struct {
 
 func (x *ChangeMembersResponse) Reset() {
 	*x = ChangeMembersResponse{}
-	mi := &file_peer_v1_peer_proto_msgTypes[16]
+	mi := &file_peer_v1_peer_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1296,7 +1709,7 @@ func (x *ChangeMembersResponse) String() string {
 func (*ChangeMembersResponse) ProtoMessage() {}
 
 func (x *ChangeMembersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[16]
+	mi := &file_peer_v1_peer_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1309,7 +1722,7 @@ func (x *ChangeMembersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeMembersResponse.ProtoReflect.Descriptor instead.
 func (*ChangeMembersResponse) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{16}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *ChangeMembersResponse) GetRecord() *v11.ShardRecord {
@@ -1353,7 +1766,7 @@ type PlaceReplicaRequest struct {
 
 func (x *PlaceReplicaRequest) Reset() {
 	*x = PlaceReplicaRequest{}
-	mi := &file_peer_v1_peer_proto_msgTypes[17]
+	mi := &file_peer_v1_peer_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1365,7 +1778,7 @@ func (x *PlaceReplicaRequest) String() string {
 func (*PlaceReplicaRequest) ProtoMessage() {}
 
 func (x *PlaceReplicaRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[17]
+	mi := &file_peer_v1_peer_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1378,7 +1791,7 @@ func (x *PlaceReplicaRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlaceReplicaRequest.ProtoReflect.Descriptor instead.
 func (*PlaceReplicaRequest) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{17}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *PlaceReplicaRequest) GetClusterId() string {
@@ -1412,7 +1825,7 @@ type PlaceReplicaResponse struct {
 
 func (x *PlaceReplicaResponse) Reset() {
 	*x = PlaceReplicaResponse{}
-	mi := &file_peer_v1_peer_proto_msgTypes[18]
+	mi := &file_peer_v1_peer_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1424,7 +1837,7 @@ func (x *PlaceReplicaResponse) String() string {
 func (*PlaceReplicaResponse) ProtoMessage() {}
 
 func (x *PlaceReplicaResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[18]
+	mi := &file_peer_v1_peer_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1437,7 +1850,7 @@ func (x *PlaceReplicaResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlaceReplicaResponse.ProtoReflect.Descriptor instead.
 func (*PlaceReplicaResponse) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{18}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *PlaceReplicaResponse) GetReplica() uint64 {
@@ -1457,7 +1870,7 @@ type Envelope struct {
 
 func (x *Envelope) Reset() {
 	*x = Envelope{}
-	mi := &file_peer_v1_peer_proto_msgTypes[19]
+	mi := &file_peer_v1_peer_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1469,7 +1882,7 @@ func (x *Envelope) String() string {
 func (*Envelope) ProtoMessage() {}
 
 func (x *Envelope) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[19]
+	mi := &file_peer_v1_peer_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1482,7 +1895,7 @@ func (x *Envelope) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Envelope.ProtoReflect.Descriptor instead.
 func (*Envelope) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{19}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *Envelope) GetHello() *Hello {
@@ -1514,7 +1927,7 @@ type Hello struct {
 
 func (x *Hello) Reset() {
 	*x = Hello{}
-	mi := &file_peer_v1_peer_proto_msgTypes[20]
+	mi := &file_peer_v1_peer_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1526,7 +1939,7 @@ func (x *Hello) String() string {
 func (*Hello) ProtoMessage() {}
 
 func (x *Hello) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[20]
+	mi := &file_peer_v1_peer_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1539,7 +1952,7 @@ func (x *Hello) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Hello.ProtoReflect.Descriptor instead.
 func (*Hello) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{20}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *Hello) GetFormat() uint32 {
@@ -1615,7 +2028,7 @@ type Message struct {
 
 func (x *Message) Reset() {
 	*x = Message{}
-	mi := &file_peer_v1_peer_proto_msgTypes[21]
+	mi := &file_peer_v1_peer_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1627,7 +2040,7 @@ func (x *Message) String() string {
 func (*Message) ProtoMessage() {}
 
 func (x *Message) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[21]
+	mi := &file_peer_v1_peer_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1640,7 +2053,7 @@ func (x *Message) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Message.ProtoReflect.Descriptor instead.
 func (*Message) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{21}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *Message) GetRpc() uint64 {
@@ -1782,7 +2195,7 @@ type Entry struct {
 
 func (x *Entry) Reset() {
 	*x = Entry{}
-	mi := &file_peer_v1_peer_proto_msgTypes[22]
+	mi := &file_peer_v1_peer_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1794,7 +2207,7 @@ func (x *Entry) String() string {
 func (*Entry) ProtoMessage() {}
 
 func (x *Entry) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[22]
+	mi := &file_peer_v1_peer_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1807,7 +2220,7 @@ func (x *Entry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Entry.ProtoReflect.Descriptor instead.
 func (*Entry) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{22}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *Entry) GetIndex() uint64 {
@@ -1863,7 +2276,7 @@ type AppendEntries struct {
 
 func (x *AppendEntries) Reset() {
 	*x = AppendEntries{}
-	mi := &file_peer_v1_peer_proto_msgTypes[23]
+	mi := &file_peer_v1_peer_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1875,7 +2288,7 @@ func (x *AppendEntries) String() string {
 func (*AppendEntries) ProtoMessage() {}
 
 func (x *AppendEntries) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[23]
+	mi := &file_peer_v1_peer_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1888,7 +2301,7 @@ func (x *AppendEntries) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AppendEntries.ProtoReflect.Descriptor instead.
 func (*AppendEntries) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{23}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *AppendEntries) GetProtocol() uint32 {
@@ -1959,7 +2372,7 @@ type AppendEntriesResult struct {
 
 func (x *AppendEntriesResult) Reset() {
 	*x = AppendEntriesResult{}
-	mi := &file_peer_v1_peer_proto_msgTypes[24]
+	mi := &file_peer_v1_peer_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1971,7 +2384,7 @@ func (x *AppendEntriesResult) String() string {
 func (*AppendEntriesResult) ProtoMessage() {}
 
 func (x *AppendEntriesResult) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[24]
+	mi := &file_peer_v1_peer_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1984,7 +2397,7 @@ func (x *AppendEntriesResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AppendEntriesResult.ProtoReflect.Descriptor instead.
 func (*AppendEntriesResult) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{24}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *AppendEntriesResult) GetProtocol() uint32 {
@@ -2049,7 +2462,7 @@ type Vote struct {
 
 func (x *Vote) Reset() {
 	*x = Vote{}
-	mi := &file_peer_v1_peer_proto_msgTypes[25]
+	mi := &file_peer_v1_peer_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2061,7 +2474,7 @@ func (x *Vote) String() string {
 func (*Vote) ProtoMessage() {}
 
 func (x *Vote) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[25]
+	mi := &file_peer_v1_peer_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2074,7 +2487,7 @@ func (x *Vote) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Vote.ProtoReflect.Descriptor instead.
 func (*Vote) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{25}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *Vote) GetProtocol() uint32 {
@@ -2123,7 +2536,7 @@ type VoteResult struct {
 
 func (x *VoteResult) Reset() {
 	*x = VoteResult{}
-	mi := &file_peer_v1_peer_proto_msgTypes[26]
+	mi := &file_peer_v1_peer_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2135,7 +2548,7 @@ func (x *VoteResult) String() string {
 func (*VoteResult) ProtoMessage() {}
 
 func (x *VoteResult) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[26]
+	mi := &file_peer_v1_peer_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2148,7 +2561,7 @@ func (x *VoteResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VoteResult.ProtoReflect.Descriptor instead.
 func (*VoteResult) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{26}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *VoteResult) GetProtocol() uint32 {
@@ -2181,7 +2594,7 @@ type TimeoutNow struct {
 
 func (x *TimeoutNow) Reset() {
 	*x = TimeoutNow{}
-	mi := &file_peer_v1_peer_proto_msgTypes[27]
+	mi := &file_peer_v1_peer_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2193,7 +2606,7 @@ func (x *TimeoutNow) String() string {
 func (*TimeoutNow) ProtoMessage() {}
 
 func (x *TimeoutNow) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[27]
+	mi := &file_peer_v1_peer_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2206,7 +2619,7 @@ func (x *TimeoutNow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TimeoutNow.ProtoReflect.Descriptor instead.
 func (*TimeoutNow) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{27}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *TimeoutNow) GetProtocol() uint32 {
@@ -2225,7 +2638,7 @@ type TimeoutNowResult struct {
 
 func (x *TimeoutNowResult) Reset() {
 	*x = TimeoutNowResult{}
-	mi := &file_peer_v1_peer_proto_msgTypes[28]
+	mi := &file_peer_v1_peer_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2237,7 +2650,7 @@ func (x *TimeoutNowResult) String() string {
 func (*TimeoutNowResult) ProtoMessage() {}
 
 func (x *TimeoutNowResult) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[28]
+	mi := &file_peer_v1_peer_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2250,7 +2663,7 @@ func (x *TimeoutNowResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TimeoutNowResult.ProtoReflect.Descriptor instead.
 func (*TimeoutNowResult) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{28}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *TimeoutNowResult) GetProtocol() uint32 {
@@ -2270,7 +2683,7 @@ type Confirm struct {
 
 func (x *Confirm) Reset() {
 	*x = Confirm{}
-	mi := &file_peer_v1_peer_proto_msgTypes[29]
+	mi := &file_peer_v1_peer_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2282,7 +2695,7 @@ func (x *Confirm) String() string {
 func (*Confirm) ProtoMessage() {}
 
 func (x *Confirm) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[29]
+	mi := &file_peer_v1_peer_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2295,7 +2708,7 @@ func (x *Confirm) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Confirm.ProtoReflect.Descriptor instead.
 func (*Confirm) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{29}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *Confirm) GetQuestions() []*TermQuestion {
@@ -2318,7 +2731,7 @@ type TermQuestion struct {
 
 func (x *TermQuestion) Reset() {
 	*x = TermQuestion{}
-	mi := &file_peer_v1_peer_proto_msgTypes[30]
+	mi := &file_peer_v1_peer_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2330,7 +2743,7 @@ func (x *TermQuestion) String() string {
 func (*TermQuestion) ProtoMessage() {}
 
 func (x *TermQuestion) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[30]
+	mi := &file_peer_v1_peer_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2343,7 +2756,7 @@ func (x *TermQuestion) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TermQuestion.ProtoReflect.Descriptor instead.
 func (*TermQuestion) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{30}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *TermQuestion) GetGroup() uint64 {
@@ -2390,7 +2803,7 @@ type ConfirmResult struct {
 
 func (x *ConfirmResult) Reset() {
 	*x = ConfirmResult{}
-	mi := &file_peer_v1_peer_proto_msgTypes[31]
+	mi := &file_peer_v1_peer_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2402,7 +2815,7 @@ func (x *ConfirmResult) String() string {
 func (*ConfirmResult) ProtoMessage() {}
 
 func (x *ConfirmResult) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[31]
+	mi := &file_peer_v1_peer_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2415,7 +2828,7 @@ func (x *ConfirmResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfirmResult.ProtoReflect.Descriptor instead.
 func (*ConfirmResult) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{31}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *ConfirmResult) GetSameTerm() []bool {
@@ -2451,7 +2864,7 @@ type ReadIndex struct {
 
 func (x *ReadIndex) Reset() {
 	*x = ReadIndex{}
-	mi := &file_peer_v1_peer_proto_msgTypes[32]
+	mi := &file_peer_v1_peer_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2463,7 +2876,7 @@ func (x *ReadIndex) String() string {
 func (*ReadIndex) ProtoMessage() {}
 
 func (x *ReadIndex) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[32]
+	mi := &file_peer_v1_peer_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2476,7 +2889,7 @@ func (x *ReadIndex) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadIndex.ProtoReflect.Descriptor instead.
 func (*ReadIndex) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{32}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *ReadIndex) GetGroups() []uint64 {
@@ -2496,7 +2909,7 @@ type ReadIndexResult struct {
 
 func (x *ReadIndexResult) Reset() {
 	*x = ReadIndexResult{}
-	mi := &file_peer_v1_peer_proto_msgTypes[33]
+	mi := &file_peer_v1_peer_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2508,7 +2921,7 @@ func (x *ReadIndexResult) String() string {
 func (*ReadIndexResult) ProtoMessage() {}
 
 func (x *ReadIndexResult) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[33]
+	mi := &file_peer_v1_peer_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2521,7 +2934,7 @@ func (x *ReadIndexResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadIndexResult.ProtoReflect.Descriptor instead.
 func (*ReadIndexResult) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{33}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *ReadIndexResult) GetIndexes() []uint64 {
@@ -2549,7 +2962,7 @@ type SnapshotChunk struct {
 
 func (x *SnapshotChunk) Reset() {
 	*x = SnapshotChunk{}
-	mi := &file_peer_v1_peer_proto_msgTypes[34]
+	mi := &file_peer_v1_peer_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2561,7 +2974,7 @@ func (x *SnapshotChunk) String() string {
 func (*SnapshotChunk) ProtoMessage() {}
 
 func (x *SnapshotChunk) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[34]
+	mi := &file_peer_v1_peer_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2574,7 +2987,7 @@ func (x *SnapshotChunk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotChunk.ProtoReflect.Descriptor instead.
 func (*SnapshotChunk) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{34}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *SnapshotChunk) GetOffer() *SnapshotOffer {
@@ -2642,7 +3055,7 @@ type SnapshotOffer struct {
 
 func (x *SnapshotOffer) Reset() {
 	*x = SnapshotOffer{}
-	mi := &file_peer_v1_peer_proto_msgTypes[35]
+	mi := &file_peer_v1_peer_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2654,7 +3067,7 @@ func (x *SnapshotOffer) String() string {
 func (*SnapshotOffer) ProtoMessage() {}
 
 func (x *SnapshotOffer) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[35]
+	mi := &file_peer_v1_peer_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2667,7 +3080,7 @@ func (x *SnapshotOffer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotOffer.ProtoReflect.Descriptor instead.
 func (*SnapshotOffer) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{35}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *SnapshotOffer) GetHello() *Hello {
@@ -2793,7 +3206,7 @@ type SnapshotFileEnd struct {
 
 func (x *SnapshotFileEnd) Reset() {
 	*x = SnapshotFileEnd{}
-	mi := &file_peer_v1_peer_proto_msgTypes[36]
+	mi := &file_peer_v1_peer_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2805,7 +3218,7 @@ func (x *SnapshotFileEnd) String() string {
 func (*SnapshotFileEnd) ProtoMessage() {}
 
 func (x *SnapshotFileEnd) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[36]
+	mi := &file_peer_v1_peer_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2818,7 +3231,7 @@ func (x *SnapshotFileEnd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotFileEnd.ProtoReflect.Descriptor instead.
 func (*SnapshotFileEnd) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{36}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *SnapshotFileEnd) GetBytes() uint64 {
@@ -2847,7 +3260,7 @@ type SnapshotEnd struct {
 
 func (x *SnapshotEnd) Reset() {
 	*x = SnapshotEnd{}
-	mi := &file_peer_v1_peer_proto_msgTypes[37]
+	mi := &file_peer_v1_peer_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2859,7 +3272,7 @@ func (x *SnapshotEnd) String() string {
 func (*SnapshotEnd) ProtoMessage() {}
 
 func (x *SnapshotEnd) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[37]
+	mi := &file_peer_v1_peer_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2872,7 +3285,7 @@ func (x *SnapshotEnd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotEnd.ProtoReflect.Descriptor instead.
 func (*SnapshotEnd) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{37}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *SnapshotEnd) GetFiles() uint64 {
@@ -2910,7 +3323,7 @@ type SnapshotAnswer struct {
 
 func (x *SnapshotAnswer) Reset() {
 	*x = SnapshotAnswer{}
-	mi := &file_peer_v1_peer_proto_msgTypes[38]
+	mi := &file_peer_v1_peer_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2922,7 +3335,7 @@ func (x *SnapshotAnswer) String() string {
 func (*SnapshotAnswer) ProtoMessage() {}
 
 func (x *SnapshotAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[38]
+	mi := &file_peer_v1_peer_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2935,7 +3348,7 @@ func (x *SnapshotAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotAnswer.ProtoReflect.Descriptor instead.
 func (*SnapshotAnswer) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{38}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *SnapshotAnswer) GetRefusal() Refusal {
@@ -2971,7 +3384,7 @@ type InstallSnapshotResult struct {
 
 func (x *InstallSnapshotResult) Reset() {
 	*x = InstallSnapshotResult{}
-	mi := &file_peer_v1_peer_proto_msgTypes[39]
+	mi := &file_peer_v1_peer_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2983,7 +3396,7 @@ func (x *InstallSnapshotResult) String() string {
 func (*InstallSnapshotResult) ProtoMessage() {}
 
 func (x *InstallSnapshotResult) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[39]
+	mi := &file_peer_v1_peer_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2996,7 +3409,7 @@ func (x *InstallSnapshotResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InstallSnapshotResult.ProtoReflect.Descriptor instead.
 func (*InstallSnapshotResult) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{39}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *InstallSnapshotResult) GetProtocol() uint32 {
@@ -3032,7 +3445,7 @@ type ForwardRequest struct {
 
 func (x *ForwardRequest) Reset() {
 	*x = ForwardRequest{}
-	mi := &file_peer_v1_peer_proto_msgTypes[40]
+	mi := &file_peer_v1_peer_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3044,7 +3457,7 @@ func (x *ForwardRequest) String() string {
 func (*ForwardRequest) ProtoMessage() {}
 
 func (x *ForwardRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[40]
+	mi := &file_peer_v1_peer_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3057,7 +3470,7 @@ func (x *ForwardRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForwardRequest.ProtoReflect.Descriptor instead.
 func (*ForwardRequest) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{40}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *ForwardRequest) GetOperation() *v11.Operation {
@@ -3090,7 +3503,7 @@ type ForwardResponse struct {
 
 func (x *ForwardResponse) Reset() {
 	*x = ForwardResponse{}
-	mi := &file_peer_v1_peer_proto_msgTypes[41]
+	mi := &file_peer_v1_peer_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3102,7 +3515,7 @@ func (x *ForwardResponse) String() string {
 func (*ForwardResponse) ProtoMessage() {}
 
 func (x *ForwardResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[41]
+	mi := &file_peer_v1_peer_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3115,7 +3528,7 @@ func (x *ForwardResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForwardResponse.ProtoReflect.Descriptor instead.
 func (*ForwardResponse) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{41}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *ForwardResponse) GetAnswer() *v11.Answer {
@@ -3147,7 +3560,7 @@ type Plan struct {
 
 func (x *Plan) Reset() {
 	*x = Plan{}
-	mi := &file_peer_v1_peer_proto_msgTypes[42]
+	mi := &file_peer_v1_peer_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3159,7 +3572,7 @@ func (x *Plan) String() string {
 func (*Plan) ProtoMessage() {}
 
 func (x *Plan) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[42]
+	mi := &file_peer_v1_peer_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3172,7 +3585,7 @@ func (x *Plan) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Plan.ProtoReflect.Descriptor instead.
 func (*Plan) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{42}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *Plan) GetFormat() uint32 {
@@ -3240,7 +3653,7 @@ type AcceptPlanRequest struct {
 
 func (x *AcceptPlanRequest) Reset() {
 	*x = AcceptPlanRequest{}
-	mi := &file_peer_v1_peer_proto_msgTypes[43]
+	mi := &file_peer_v1_peer_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3252,7 +3665,7 @@ func (x *AcceptPlanRequest) String() string {
 func (*AcceptPlanRequest) ProtoMessage() {}
 
 func (x *AcceptPlanRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[43]
+	mi := &file_peer_v1_peer_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3265,7 +3678,7 @@ func (x *AcceptPlanRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcceptPlanRequest.ProtoReflect.Descriptor instead.
 func (*AcceptPlanRequest) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{43}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *AcceptPlanRequest) GetPlan() *Plan {
@@ -3285,7 +3698,7 @@ type AcceptPlanResponse struct {
 
 func (x *AcceptPlanResponse) Reset() {
 	*x = AcceptPlanResponse{}
-	mi := &file_peer_v1_peer_proto_msgTypes[44]
+	mi := &file_peer_v1_peer_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3297,7 +3710,7 @@ func (x *AcceptPlanResponse) String() string {
 func (*AcceptPlanResponse) ProtoMessage() {}
 
 func (x *AcceptPlanResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[44]
+	mi := &file_peer_v1_peer_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3310,7 +3723,7 @@ func (x *AcceptPlanResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcceptPlanResponse.ProtoReflect.Descriptor instead.
 func (*AcceptPlanResponse) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{44}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *AcceptPlanResponse) GetHeld() *Plan {
@@ -3328,7 +3741,7 @@ type StoredPlanRequest struct {
 
 func (x *StoredPlanRequest) Reset() {
 	*x = StoredPlanRequest{}
-	mi := &file_peer_v1_peer_proto_msgTypes[45]
+	mi := &file_peer_v1_peer_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3340,7 +3753,7 @@ func (x *StoredPlanRequest) String() string {
 func (*StoredPlanRequest) ProtoMessage() {}
 
 func (x *StoredPlanRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[45]
+	mi := &file_peer_v1_peer_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3353,7 +3766,7 @@ func (x *StoredPlanRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoredPlanRequest.ProtoReflect.Descriptor instead.
 func (*StoredPlanRequest) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{45}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{52}
 }
 
 type StoredPlanResponse struct {
@@ -3371,7 +3784,7 @@ type StoredPlanResponse struct {
 
 func (x *StoredPlanResponse) Reset() {
 	*x = StoredPlanResponse{}
-	mi := &file_peer_v1_peer_proto_msgTypes[46]
+	mi := &file_peer_v1_peer_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3383,7 +3796,7 @@ func (x *StoredPlanResponse) String() string {
 func (*StoredPlanResponse) ProtoMessage() {}
 
 func (x *StoredPlanResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[46]
+	mi := &file_peer_v1_peer_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3396,7 +3809,7 @@ func (x *StoredPlanResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoredPlanResponse.ProtoReflect.Descriptor instead.
 func (*StoredPlanResponse) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{46}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *StoredPlanResponse) GetPlan() *Plan {
@@ -3443,7 +3856,7 @@ type StartPlanRequest struct {
 
 func (x *StartPlanRequest) Reset() {
 	*x = StartPlanRequest{}
-	mi := &file_peer_v1_peer_proto_msgTypes[47]
+	mi := &file_peer_v1_peer_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3455,7 +3868,7 @@ func (x *StartPlanRequest) String() string {
 func (*StartPlanRequest) ProtoMessage() {}
 
 func (x *StartPlanRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[47]
+	mi := &file_peer_v1_peer_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3468,7 +3881,7 @@ func (x *StartPlanRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartPlanRequest.ProtoReflect.Descriptor instead.
 func (*StartPlanRequest) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{47}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *StartPlanRequest) GetClusterId() string {
@@ -3486,7 +3899,7 @@ type StartPlanResponse struct {
 
 func (x *StartPlanResponse) Reset() {
 	*x = StartPlanResponse{}
-	mi := &file_peer_v1_peer_proto_msgTypes[48]
+	mi := &file_peer_v1_peer_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3498,7 +3911,7 @@ func (x *StartPlanResponse) String() string {
 func (*StartPlanResponse) ProtoMessage() {}
 
 func (x *StartPlanResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[48]
+	mi := &file_peer_v1_peer_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3511,7 +3924,7 @@ func (x *StartPlanResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartPlanResponse.ProtoReflect.Descriptor instead.
 func (*StartPlanResponse) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{48}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{55}
 }
 
 type JoinRequest struct {
@@ -3528,7 +3941,7 @@ type JoinRequest struct {
 
 func (x *JoinRequest) Reset() {
 	*x = JoinRequest{}
-	mi := &file_peer_v1_peer_proto_msgTypes[49]
+	mi := &file_peer_v1_peer_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3540,7 +3953,7 @@ func (x *JoinRequest) String() string {
 func (*JoinRequest) ProtoMessage() {}
 
 func (x *JoinRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[49]
+	mi := &file_peer_v1_peer_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3553,7 +3966,7 @@ func (x *JoinRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinRequest.ProtoReflect.Descriptor instead.
 func (*JoinRequest) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{49}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *JoinRequest) GetFormat() uint32 {
@@ -3594,7 +4007,7 @@ type JoinResponse struct {
 
 func (x *JoinResponse) Reset() {
 	*x = JoinResponse{}
-	mi := &file_peer_v1_peer_proto_msgTypes[50]
+	mi := &file_peer_v1_peer_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3606,7 +4019,7 @@ func (x *JoinResponse) String() string {
 func (*JoinResponse) ProtoMessage() {}
 
 func (x *JoinResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[50]
+	mi := &file_peer_v1_peer_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3619,7 +4032,7 @@ func (x *JoinResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinResponse.ProtoReflect.Descriptor instead.
 func (*JoinResponse) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{50}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *JoinResponse) GetClusterId() string {
@@ -3648,7 +4061,7 @@ type FetchMapRequest struct {
 
 func (x *FetchMapRequest) Reset() {
 	*x = FetchMapRequest{}
-	mi := &file_peer_v1_peer_proto_msgTypes[51]
+	mi := &file_peer_v1_peer_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3660,7 +4073,7 @@ func (x *FetchMapRequest) String() string {
 func (*FetchMapRequest) ProtoMessage() {}
 
 func (x *FetchMapRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[51]
+	mi := &file_peer_v1_peer_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3673,7 +4086,7 @@ func (x *FetchMapRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FetchMapRequest.ProtoReflect.Descriptor instead.
 func (*FetchMapRequest) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{51}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *FetchMapRequest) GetClusterId() string {
@@ -3709,7 +4122,7 @@ type FetchMapResponse struct {
 
 func (x *FetchMapResponse) Reset() {
 	*x = FetchMapResponse{}
-	mi := &file_peer_v1_peer_proto_msgTypes[52]
+	mi := &file_peer_v1_peer_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3721,7 +4134,7 @@ func (x *FetchMapResponse) String() string {
 func (*FetchMapResponse) ProtoMessage() {}
 
 func (x *FetchMapResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[52]
+	mi := &file_peer_v1_peer_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3734,7 +4147,7 @@ func (x *FetchMapResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FetchMapResponse.ProtoReflect.Descriptor instead.
 func (*FetchMapResponse) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{52}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *FetchMapResponse) GetMap() *v11.ShardMap {
@@ -3763,7 +4176,7 @@ type VersionedAccess struct {
 
 func (x *VersionedAccess) Reset() {
 	*x = VersionedAccess{}
-	mi := &file_peer_v1_peer_proto_msgTypes[53]
+	mi := &file_peer_v1_peer_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3775,7 +4188,7 @@ func (x *VersionedAccess) String() string {
 func (*VersionedAccess) ProtoMessage() {}
 
 func (x *VersionedAccess) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[53]
+	mi := &file_peer_v1_peer_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3788,7 +4201,7 @@ func (x *VersionedAccess) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VersionedAccess.ProtoReflect.Descriptor instead.
 func (*VersionedAccess) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{53}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *VersionedAccess) GetTable() *v1.AccessTable {
@@ -3815,7 +4228,7 @@ type OfferAccessRequest struct {
 
 func (x *OfferAccessRequest) Reset() {
 	*x = OfferAccessRequest{}
-	mi := &file_peer_v1_peer_proto_msgTypes[54]
+	mi := &file_peer_v1_peer_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3827,7 +4240,7 @@ func (x *OfferAccessRequest) String() string {
 func (*OfferAccessRequest) ProtoMessage() {}
 
 func (x *OfferAccessRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[54]
+	mi := &file_peer_v1_peer_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3840,7 +4253,7 @@ func (x *OfferAccessRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OfferAccessRequest.ProtoReflect.Descriptor instead.
 func (*OfferAccessRequest) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{54}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *OfferAccessRequest) GetClusterId() string {
@@ -3865,7 +4278,7 @@ type OfferAccessResponse struct {
 
 func (x *OfferAccessResponse) Reset() {
 	*x = OfferAccessResponse{}
-	mi := &file_peer_v1_peer_proto_msgTypes[55]
+	mi := &file_peer_v1_peer_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3877,7 +4290,7 @@ func (x *OfferAccessResponse) String() string {
 func (*OfferAccessResponse) ProtoMessage() {}
 
 func (x *OfferAccessResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[55]
+	mi := &file_peer_v1_peer_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3890,7 +4303,7 @@ func (x *OfferAccessResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OfferAccessResponse.ProtoReflect.Descriptor instead.
 func (*OfferAccessResponse) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{55}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{62}
 }
 
 var File_peer_v1_peer_proto protoreflect.FileDescriptor
@@ -3951,7 +4364,36 @@ const file_peer_v1_peer_proto_rawDesc = "" +
 	"\aapplied\x18\x06 \x01(\x04R\aapplied\x12\x14\n" +
 	"\x05blank\x18\a \x01(\bR\x05blank\x12\x1d\n" +
 	"\n" +
-	"has_leader\x18\b \x01(\bR\thasLeader\"`\n" +
+	"has_leader\x18\b \x01(\bR\thasLeader\"1\n" +
+	"\x10InventoryRequest\x12\x1d\n" +
+	"\n" +
+	"cluster_id\x18\x01 \x01(\tR\tclusterId\"\xa3\x02\n" +
+	"\x11InventoryResponse\x12#\n" +
+	"\x04node\x18\x01 \x01(\v2\x0f.kv.v1.NodeInfoR\x04node\x12!\n" +
+	"\x03map\x18\x02 \x01(\v2\x0f.kv.v1.ShardMapR\x03map\x120\n" +
+	"\x06access\x18\x03 \x01(\v2\x18.peer.v1.VersionedAccessR\x06access\x12$\n" +
+	"\rauthenticates\x18\x04 \x01(\bR\rauthenticates\x12!\n" +
+	"\fnewest_level\x18\x05 \x01(\rR\vnewestLevel\x12\x17\n" +
+	"\awall_us\x18\x06 \x01(\x04R\x06wallUs\x122\n" +
+	"\breplicas\x18\a \x03(\v2\x16.peer.v1.StoredReplicaR\breplicas\"\x88\x02\n" +
+	"\rStoredReplica\x12\x18\n" +
+	"\areplica\x18\x01 \x01(\x04R\areplica\x12*\n" +
+	"\x06record\x18\x02 \x01(\v2\x12.kv.v1.ShardRecordR\x06record\x12\x18\n" +
+	"\aversion\x18\x03 \x01(\x04R\aversion\x12\x1a\n" +
+	"\breadable\x18\x04 \x01(\bR\breadable\x12\x1d\n" +
+	"\n" +
+	"has_leader\x18\x05 \x01(\bR\thasLeader\x12(\n" +
+	"\x05child\x18\x06 \x01(\v2\x12.kv.v1.ShardRecordR\x05child\x122\n" +
+	"\x06frozen\x18\a \x01(\v2\x1a.peer.v1.MergeShardRequestR\x06frozen\"4\n" +
+	"\x0fOfferMapRequest\x12!\n" +
+	"\x03map\x18\x01 \x01(\v2\x0f.kv.v1.ShardMapR\x03map\"\x12\n" +
+	"\x10OfferMapResponse\"c\n" +
+	"\x12SeedReplicaRequest\x12\x1d\n" +
+	"\n" +
+	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x14\n" +
+	"\x05shard\x18\x02 \x01(\x04R\x05shard\x12\x18\n" +
+	"\aversion\x18\x03 \x01(\x04R\aversion\"\x15\n" +
+	"\x13SeedReplicaResponse\"`\n" +
 	"\x13PrepareSplitRequest\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x14\n" +
@@ -4206,7 +4648,7 @@ const file_peer_v1_peer_proto_rawDesc = "" +
 	"\x17REFUSAL_UNKNOWN_REPLICA\x10\x02\x12\x12\n" +
 	"\x0eREFUSAL_CLOSED\x10\x03\x12\x12\n" +
 	"\x0eREFUSAL_FAILED\x10\x04\x12\x14\n" +
-	"\x10REFUSAL_NO_SPACE\x10\x052\xdc\t\n" +
+	"\x10REFUSAL_NO_SPACE\x10\x052\xab\v\n" +
 	"\x04Peer\x124\n" +
 	"\bExchange\x12\x11.peer.v1.Envelope\x1a\x11.peer.v1.Envelope(\x010\x01\x12C\n" +
 	"\fSendSnapshot\x12\x16.peer.v1.SnapshotChunk\x1a\x17.peer.v1.SnapshotAnswer(\x010\x01\x12<\n" +
@@ -4221,7 +4663,10 @@ const file_peer_v1_peer_proto_rawDesc = "" +
 	"\vOfferAccess\x12\x1b.peer.v1.OfferAccessRequest\x1a\x1c.peer.v1.OfferAccessResponse\x12N\n" +
 	"\rChangeMembers\x12\x1d.peer.v1.ChangeMembersRequest\x1a\x1e.peer.v1.ChangeMembersResponse\x12K\n" +
 	"\fPlaceReplica\x12\x1c.peer.v1.PlaceReplicaRequest\x1a\x1d.peer.v1.PlaceReplicaResponse\x12Q\n" +
-	"\x0eRecoverReplica\x12\x1e.peer.v1.RecoverReplicaRequest\x1a\x1f.peer.v1.RecoverReplicaResponse\x12K\n" +
+	"\x0eRecoverReplica\x12\x1e.peer.v1.RecoverReplicaRequest\x1a\x1f.peer.v1.RecoverReplicaResponse\x12B\n" +
+	"\tInventory\x12\x19.peer.v1.InventoryRequest\x1a\x1a.peer.v1.InventoryResponse\x12?\n" +
+	"\bOfferMap\x12\x18.peer.v1.OfferMapRequest\x1a\x19.peer.v1.OfferMapResponse\x12H\n" +
+	"\vSeedReplica\x12\x1b.peer.v1.SeedReplicaRequest\x1a\x1c.peer.v1.SeedReplicaResponse\x12K\n" +
 	"\fPrepareSplit\x12\x1c.peer.v1.PrepareSplitRequest\x1a\x1d.peer.v1.PrepareSplitResponse\x12E\n" +
 	"\n" +
 	"SplitShard\x12\x1a.peer.v1.SplitShardRequest\x1a\x1b.peer.v1.SplitShardResponse\x12E\n" +
@@ -4245,7 +4690,7 @@ func file_peer_v1_peer_proto_rawDescGZIP() []byte {
 }
 
 var file_peer_v1_peer_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_peer_v1_peer_proto_msgTypes = make([]protoimpl.MessageInfo, 56)
+var file_peer_v1_peer_proto_msgTypes = make([]protoimpl.MessageInfo, 63)
 var file_peer_v1_peer_proto_goTypes = []any{
 	(MergeStep)(0),                 // 0: peer.v1.MergeStep
 	(Lane)(0),                      // 1: peer.v1.Lane
@@ -4261,153 +4706,174 @@ var file_peer_v1_peer_proto_goTypes = []any{
 	(*MergeShardResponse)(nil),     // 11: peer.v1.MergeShardResponse
 	(*RecoverReplicaRequest)(nil),  // 12: peer.v1.RecoverReplicaRequest
 	(*RecoverReplicaResponse)(nil), // 13: peer.v1.RecoverReplicaResponse
-	(*PrepareSplitRequest)(nil),    // 14: peer.v1.PrepareSplitRequest
-	(*PrepareSplitResponse)(nil),   // 15: peer.v1.PrepareSplitResponse
-	(*SplitShardRequest)(nil),      // 16: peer.v1.SplitShardRequest
-	(*SplitShardResponse)(nil),     // 17: peer.v1.SplitShardResponse
-	(*ChangeMembersRequest)(nil),   // 18: peer.v1.ChangeMembersRequest
-	(*ChangeMembersResponse)(nil),  // 19: peer.v1.ChangeMembersResponse
-	(*PlaceReplicaRequest)(nil),    // 20: peer.v1.PlaceReplicaRequest
-	(*PlaceReplicaResponse)(nil),   // 21: peer.v1.PlaceReplicaResponse
-	(*Envelope)(nil),               // 22: peer.v1.Envelope
-	(*Hello)(nil),                  // 23: peer.v1.Hello
-	(*Message)(nil),                // 24: peer.v1.Message
-	(*Entry)(nil),                  // 25: peer.v1.Entry
-	(*AppendEntries)(nil),          // 26: peer.v1.AppendEntries
-	(*AppendEntriesResult)(nil),    // 27: peer.v1.AppendEntriesResult
-	(*Vote)(nil),                   // 28: peer.v1.Vote
-	(*VoteResult)(nil),             // 29: peer.v1.VoteResult
-	(*TimeoutNow)(nil),             // 30: peer.v1.TimeoutNow
-	(*TimeoutNowResult)(nil),       // 31: peer.v1.TimeoutNowResult
-	(*Confirm)(nil),                // 32: peer.v1.Confirm
-	(*TermQuestion)(nil),           // 33: peer.v1.TermQuestion
-	(*ConfirmResult)(nil),          // 34: peer.v1.ConfirmResult
-	(*ReadIndex)(nil),              // 35: peer.v1.ReadIndex
-	(*ReadIndexResult)(nil),        // 36: peer.v1.ReadIndexResult
-	(*SnapshotChunk)(nil),          // 37: peer.v1.SnapshotChunk
-	(*SnapshotOffer)(nil),          // 38: peer.v1.SnapshotOffer
-	(*SnapshotFileEnd)(nil),        // 39: peer.v1.SnapshotFileEnd
-	(*SnapshotEnd)(nil),            // 40: peer.v1.SnapshotEnd
-	(*SnapshotAnswer)(nil),         // 41: peer.v1.SnapshotAnswer
-	(*InstallSnapshotResult)(nil),  // 42: peer.v1.InstallSnapshotResult
-	(*ForwardRequest)(nil),         // 43: peer.v1.ForwardRequest
-	(*ForwardResponse)(nil),        // 44: peer.v1.ForwardResponse
-	(*Plan)(nil),                   // 45: peer.v1.Plan
-	(*AcceptPlanRequest)(nil),      // 46: peer.v1.AcceptPlanRequest
-	(*AcceptPlanResponse)(nil),     // 47: peer.v1.AcceptPlanResponse
-	(*StoredPlanRequest)(nil),      // 48: peer.v1.StoredPlanRequest
-	(*StoredPlanResponse)(nil),     // 49: peer.v1.StoredPlanResponse
-	(*StartPlanRequest)(nil),       // 50: peer.v1.StartPlanRequest
-	(*StartPlanResponse)(nil),      // 51: peer.v1.StartPlanResponse
-	(*JoinRequest)(nil),            // 52: peer.v1.JoinRequest
-	(*JoinResponse)(nil),           // 53: peer.v1.JoinResponse
-	(*FetchMapRequest)(nil),        // 54: peer.v1.FetchMapRequest
-	(*FetchMapResponse)(nil),       // 55: peer.v1.FetchMapResponse
-	(*VersionedAccess)(nil),        // 56: peer.v1.VersionedAccess
-	(*OfferAccessRequest)(nil),     // 57: peer.v1.OfferAccessRequest
-	(*OfferAccessResponse)(nil),    // 58: peer.v1.OfferAccessResponse
-	(*v1.AccessTable)(nil),         // 59: admin.v1.AccessTable
-	(*v11.ShardRecord)(nil),        // 60: kv.v1.ShardRecord
-	(*v11.Replica)(nil),            // 61: kv.v1.Replica
-	(*v11.Operation)(nil),          // 62: kv.v1.Operation
-	(*v11.Answer)(nil),             // 63: kv.v1.Answer
-	(*v11.NodeInfo)(nil),           // 64: kv.v1.NodeInfo
-	(*v11.ShardMap)(nil),           // 65: kv.v1.ShardMap
+	(*InventoryRequest)(nil),       // 14: peer.v1.InventoryRequest
+	(*InventoryResponse)(nil),      // 15: peer.v1.InventoryResponse
+	(*StoredReplica)(nil),          // 16: peer.v1.StoredReplica
+	(*OfferMapRequest)(nil),        // 17: peer.v1.OfferMapRequest
+	(*OfferMapResponse)(nil),       // 18: peer.v1.OfferMapResponse
+	(*SeedReplicaRequest)(nil),     // 19: peer.v1.SeedReplicaRequest
+	(*SeedReplicaResponse)(nil),    // 20: peer.v1.SeedReplicaResponse
+	(*PrepareSplitRequest)(nil),    // 21: peer.v1.PrepareSplitRequest
+	(*PrepareSplitResponse)(nil),   // 22: peer.v1.PrepareSplitResponse
+	(*SplitShardRequest)(nil),      // 23: peer.v1.SplitShardRequest
+	(*SplitShardResponse)(nil),     // 24: peer.v1.SplitShardResponse
+	(*ChangeMembersRequest)(nil),   // 25: peer.v1.ChangeMembersRequest
+	(*ChangeMembersResponse)(nil),  // 26: peer.v1.ChangeMembersResponse
+	(*PlaceReplicaRequest)(nil),    // 27: peer.v1.PlaceReplicaRequest
+	(*PlaceReplicaResponse)(nil),   // 28: peer.v1.PlaceReplicaResponse
+	(*Envelope)(nil),               // 29: peer.v1.Envelope
+	(*Hello)(nil),                  // 30: peer.v1.Hello
+	(*Message)(nil),                // 31: peer.v1.Message
+	(*Entry)(nil),                  // 32: peer.v1.Entry
+	(*AppendEntries)(nil),          // 33: peer.v1.AppendEntries
+	(*AppendEntriesResult)(nil),    // 34: peer.v1.AppendEntriesResult
+	(*Vote)(nil),                   // 35: peer.v1.Vote
+	(*VoteResult)(nil),             // 36: peer.v1.VoteResult
+	(*TimeoutNow)(nil),             // 37: peer.v1.TimeoutNow
+	(*TimeoutNowResult)(nil),       // 38: peer.v1.TimeoutNowResult
+	(*Confirm)(nil),                // 39: peer.v1.Confirm
+	(*TermQuestion)(nil),           // 40: peer.v1.TermQuestion
+	(*ConfirmResult)(nil),          // 41: peer.v1.ConfirmResult
+	(*ReadIndex)(nil),              // 42: peer.v1.ReadIndex
+	(*ReadIndexResult)(nil),        // 43: peer.v1.ReadIndexResult
+	(*SnapshotChunk)(nil),          // 44: peer.v1.SnapshotChunk
+	(*SnapshotOffer)(nil),          // 45: peer.v1.SnapshotOffer
+	(*SnapshotFileEnd)(nil),        // 46: peer.v1.SnapshotFileEnd
+	(*SnapshotEnd)(nil),            // 47: peer.v1.SnapshotEnd
+	(*SnapshotAnswer)(nil),         // 48: peer.v1.SnapshotAnswer
+	(*InstallSnapshotResult)(nil),  // 49: peer.v1.InstallSnapshotResult
+	(*ForwardRequest)(nil),         // 50: peer.v1.ForwardRequest
+	(*ForwardResponse)(nil),        // 51: peer.v1.ForwardResponse
+	(*Plan)(nil),                   // 52: peer.v1.Plan
+	(*AcceptPlanRequest)(nil),      // 53: peer.v1.AcceptPlanRequest
+	(*AcceptPlanResponse)(nil),     // 54: peer.v1.AcceptPlanResponse
+	(*StoredPlanRequest)(nil),      // 55: peer.v1.StoredPlanRequest
+	(*StoredPlanResponse)(nil),     // 56: peer.v1.StoredPlanResponse
+	(*StartPlanRequest)(nil),       // 57: peer.v1.StartPlanRequest
+	(*StartPlanResponse)(nil),      // 58: peer.v1.StartPlanResponse
+	(*JoinRequest)(nil),            // 59: peer.v1.JoinRequest
+	(*JoinResponse)(nil),           // 60: peer.v1.JoinResponse
+	(*FetchMapRequest)(nil),        // 61: peer.v1.FetchMapRequest
+	(*FetchMapResponse)(nil),       // 62: peer.v1.FetchMapResponse
+	(*VersionedAccess)(nil),        // 63: peer.v1.VersionedAccess
+	(*OfferAccessRequest)(nil),     // 64: peer.v1.OfferAccessRequest
+	(*OfferAccessResponse)(nil),    // 65: peer.v1.OfferAccessResponse
+	(*v1.AccessTable)(nil),         // 66: admin.v1.AccessTable
+	(*v11.ShardRecord)(nil),        // 67: kv.v1.ShardRecord
+	(*v11.NodeInfo)(nil),           // 68: kv.v1.NodeInfo
+	(*v11.ShardMap)(nil),           // 69: kv.v1.ShardMap
+	(*v11.Replica)(nil),            // 70: kv.v1.Replica
+	(*v11.Operation)(nil),          // 71: kv.v1.Operation
+	(*v11.Answer)(nil),             // 72: kv.v1.Answer
 }
 var file_peer_v1_peer_proto_depIdxs = []int32{
 	5,  // 0: peer.v1.HoldCutResponse.shards:type_name -> peer.v1.HeldShard
-	59, // 1: peer.v1.ConfirmCutResponse.access:type_name -> admin.v1.AccessTable
+	66, // 1: peer.v1.ConfirmCutResponse.access:type_name -> admin.v1.AccessTable
 	0,  // 2: peer.v1.MergeShardRequest.step:type_name -> peer.v1.MergeStep
-	60, // 3: peer.v1.MergeShardRequest.left:type_name -> kv.v1.ShardRecord
-	60, // 4: peer.v1.MergeShardRequest.right:type_name -> kv.v1.ShardRecord
-	60, // 5: peer.v1.MergeShardResponse.record:type_name -> kv.v1.ShardRecord
-	60, // 6: peer.v1.RecoverReplicaResponse.record:type_name -> kv.v1.ShardRecord
-	60, // 7: peer.v1.PrepareSplitResponse.record:type_name -> kv.v1.ShardRecord
-	60, // 8: peer.v1.SplitShardRequest.record:type_name -> kv.v1.ShardRecord
-	60, // 9: peer.v1.SplitShardRequest.child:type_name -> kv.v1.ShardRecord
-	60, // 10: peer.v1.SplitShardResponse.record:type_name -> kv.v1.ShardRecord
-	60, // 11: peer.v1.SplitShardResponse.child:type_name -> kv.v1.ShardRecord
-	61, // 12: peer.v1.ChangeMembersRequest.learn:type_name -> kv.v1.Replica
-	60, // 13: peer.v1.ChangeMembersResponse.record:type_name -> kv.v1.ShardRecord
-	60, // 14: peer.v1.PlaceReplicaRequest.record:type_name -> kv.v1.ShardRecord
-	23, // 15: peer.v1.Envelope.hello:type_name -> peer.v1.Hello
-	24, // 16: peer.v1.Envelope.messages:type_name -> peer.v1.Message
-	1,  // 17: peer.v1.Hello.lane:type_name -> peer.v1.Lane
-	2,  // 18: peer.v1.Message.refusal:type_name -> peer.v1.Refusal
-	26, // 19: peer.v1.Message.append:type_name -> peer.v1.AppendEntries
-	27, // 20: peer.v1.Message.append_result:type_name -> peer.v1.AppendEntriesResult
-	28, // 21: peer.v1.Message.vote:type_name -> peer.v1.Vote
-	29, // 22: peer.v1.Message.vote_result:type_name -> peer.v1.VoteResult
-	28, // 23: peer.v1.Message.pre_vote:type_name -> peer.v1.Vote
-	29, // 24: peer.v1.Message.pre_vote_result:type_name -> peer.v1.VoteResult
-	30, // 25: peer.v1.Message.timeout_now:type_name -> peer.v1.TimeoutNow
-	31, // 26: peer.v1.Message.timeout_now_result:type_name -> peer.v1.TimeoutNowResult
-	32, // 27: peer.v1.Message.confirm:type_name -> peer.v1.Confirm
-	34, // 28: peer.v1.Message.confirm_result:type_name -> peer.v1.ConfirmResult
-	35, // 29: peer.v1.Message.read_index:type_name -> peer.v1.ReadIndex
-	36, // 30: peer.v1.Message.read_index_result:type_name -> peer.v1.ReadIndexResult
-	25, // 31: peer.v1.AppendEntries.entries:type_name -> peer.v1.Entry
-	33, // 32: peer.v1.Confirm.questions:type_name -> peer.v1.TermQuestion
-	38, // 33: peer.v1.SnapshotChunk.offer:type_name -> peer.v1.SnapshotOffer
-	39, // 34: peer.v1.SnapshotChunk.file_end:type_name -> peer.v1.SnapshotFileEnd
-	40, // 35: peer.v1.SnapshotChunk.end:type_name -> peer.v1.SnapshotEnd
-	23, // 36: peer.v1.SnapshotOffer.hello:type_name -> peer.v1.Hello
-	2,  // 37: peer.v1.SnapshotAnswer.refusal:type_name -> peer.v1.Refusal
-	42, // 38: peer.v1.SnapshotAnswer.result:type_name -> peer.v1.InstallSnapshotResult
-	62, // 39: peer.v1.ForwardRequest.operation:type_name -> kv.v1.Operation
-	63, // 40: peer.v1.ForwardResponse.answer:type_name -> kv.v1.Answer
-	60, // 41: peer.v1.Plan.system:type_name -> kv.v1.ShardRecord
-	64, // 42: peer.v1.Plan.nodes:type_name -> kv.v1.NodeInfo
-	45, // 43: peer.v1.AcceptPlanRequest.plan:type_name -> peer.v1.Plan
-	45, // 44: peer.v1.AcceptPlanResponse.held:type_name -> peer.v1.Plan
-	45, // 45: peer.v1.StoredPlanResponse.plan:type_name -> peer.v1.Plan
-	64, // 46: peer.v1.JoinRequest.node:type_name -> kv.v1.NodeInfo
-	65, // 47: peer.v1.JoinResponse.map:type_name -> kv.v1.ShardMap
-	65, // 48: peer.v1.FetchMapResponse.map:type_name -> kv.v1.ShardMap
-	56, // 49: peer.v1.FetchMapResponse.access:type_name -> peer.v1.VersionedAccess
-	59, // 50: peer.v1.VersionedAccess.table:type_name -> admin.v1.AccessTable
-	56, // 51: peer.v1.OfferAccessRequest.access:type_name -> peer.v1.VersionedAccess
-	22, // 52: peer.v1.Peer.Exchange:input_type -> peer.v1.Envelope
-	37, // 53: peer.v1.Peer.SendSnapshot:input_type -> peer.v1.SnapshotChunk
-	43, // 54: peer.v1.Peer.Forward:input_type -> peer.v1.ForwardRequest
-	46, // 55: peer.v1.Peer.AcceptPlan:input_type -> peer.v1.AcceptPlanRequest
-	48, // 56: peer.v1.Peer.StoredPlan:input_type -> peer.v1.StoredPlanRequest
-	50, // 57: peer.v1.Peer.StartPlan:input_type -> peer.v1.StartPlanRequest
-	52, // 58: peer.v1.Peer.Join:input_type -> peer.v1.JoinRequest
-	54, // 59: peer.v1.Peer.FetchMap:input_type -> peer.v1.FetchMapRequest
-	57, // 60: peer.v1.Peer.OfferAccess:input_type -> peer.v1.OfferAccessRequest
-	18, // 61: peer.v1.Peer.ChangeMembers:input_type -> peer.v1.ChangeMembersRequest
-	20, // 62: peer.v1.Peer.PlaceReplica:input_type -> peer.v1.PlaceReplicaRequest
-	12, // 63: peer.v1.Peer.RecoverReplica:input_type -> peer.v1.RecoverReplicaRequest
-	14, // 64: peer.v1.Peer.PrepareSplit:input_type -> peer.v1.PrepareSplitRequest
-	16, // 65: peer.v1.Peer.SplitShard:input_type -> peer.v1.SplitShardRequest
-	10, // 66: peer.v1.Peer.MergeShard:input_type -> peer.v1.MergeShardRequest
-	3,  // 67: peer.v1.Peer.HoldCut:input_type -> peer.v1.HoldCutRequest
-	6,  // 68: peer.v1.Peer.ConfirmCut:input_type -> peer.v1.ConfirmCutRequest
-	8,  // 69: peer.v1.Peer.EndCut:input_type -> peer.v1.EndCutRequest
-	22, // 70: peer.v1.Peer.Exchange:output_type -> peer.v1.Envelope
-	41, // 71: peer.v1.Peer.SendSnapshot:output_type -> peer.v1.SnapshotAnswer
-	44, // 72: peer.v1.Peer.Forward:output_type -> peer.v1.ForwardResponse
-	47, // 73: peer.v1.Peer.AcceptPlan:output_type -> peer.v1.AcceptPlanResponse
-	49, // 74: peer.v1.Peer.StoredPlan:output_type -> peer.v1.StoredPlanResponse
-	51, // 75: peer.v1.Peer.StartPlan:output_type -> peer.v1.StartPlanResponse
-	53, // 76: peer.v1.Peer.Join:output_type -> peer.v1.JoinResponse
-	55, // 77: peer.v1.Peer.FetchMap:output_type -> peer.v1.FetchMapResponse
-	58, // 78: peer.v1.Peer.OfferAccess:output_type -> peer.v1.OfferAccessResponse
-	19, // 79: peer.v1.Peer.ChangeMembers:output_type -> peer.v1.ChangeMembersResponse
-	21, // 80: peer.v1.Peer.PlaceReplica:output_type -> peer.v1.PlaceReplicaResponse
-	13, // 81: peer.v1.Peer.RecoverReplica:output_type -> peer.v1.RecoverReplicaResponse
-	15, // 82: peer.v1.Peer.PrepareSplit:output_type -> peer.v1.PrepareSplitResponse
-	17, // 83: peer.v1.Peer.SplitShard:output_type -> peer.v1.SplitShardResponse
-	11, // 84: peer.v1.Peer.MergeShard:output_type -> peer.v1.MergeShardResponse
-	4,  // 85: peer.v1.Peer.HoldCut:output_type -> peer.v1.HoldCutResponse
-	7,  // 86: peer.v1.Peer.ConfirmCut:output_type -> peer.v1.ConfirmCutResponse
-	9,  // 87: peer.v1.Peer.EndCut:output_type -> peer.v1.EndCutResponse
-	70, // [70:88] is the sub-list for method output_type
-	52, // [52:70] is the sub-list for method input_type
-	52, // [52:52] is the sub-list for extension type_name
-	52, // [52:52] is the sub-list for extension extendee
-	0,  // [0:52] is the sub-list for field type_name
+	67, // 3: peer.v1.MergeShardRequest.left:type_name -> kv.v1.ShardRecord
+	67, // 4: peer.v1.MergeShardRequest.right:type_name -> kv.v1.ShardRecord
+	67, // 5: peer.v1.MergeShardResponse.record:type_name -> kv.v1.ShardRecord
+	67, // 6: peer.v1.RecoverReplicaResponse.record:type_name -> kv.v1.ShardRecord
+	68, // 7: peer.v1.InventoryResponse.node:type_name -> kv.v1.NodeInfo
+	69, // 8: peer.v1.InventoryResponse.map:type_name -> kv.v1.ShardMap
+	63, // 9: peer.v1.InventoryResponse.access:type_name -> peer.v1.VersionedAccess
+	16, // 10: peer.v1.InventoryResponse.replicas:type_name -> peer.v1.StoredReplica
+	67, // 11: peer.v1.StoredReplica.record:type_name -> kv.v1.ShardRecord
+	67, // 12: peer.v1.StoredReplica.child:type_name -> kv.v1.ShardRecord
+	10, // 13: peer.v1.StoredReplica.frozen:type_name -> peer.v1.MergeShardRequest
+	69, // 14: peer.v1.OfferMapRequest.map:type_name -> kv.v1.ShardMap
+	67, // 15: peer.v1.PrepareSplitResponse.record:type_name -> kv.v1.ShardRecord
+	67, // 16: peer.v1.SplitShardRequest.record:type_name -> kv.v1.ShardRecord
+	67, // 17: peer.v1.SplitShardRequest.child:type_name -> kv.v1.ShardRecord
+	67, // 18: peer.v1.SplitShardResponse.record:type_name -> kv.v1.ShardRecord
+	67, // 19: peer.v1.SplitShardResponse.child:type_name -> kv.v1.ShardRecord
+	70, // 20: peer.v1.ChangeMembersRequest.learn:type_name -> kv.v1.Replica
+	67, // 21: peer.v1.ChangeMembersResponse.record:type_name -> kv.v1.ShardRecord
+	67, // 22: peer.v1.PlaceReplicaRequest.record:type_name -> kv.v1.ShardRecord
+	30, // 23: peer.v1.Envelope.hello:type_name -> peer.v1.Hello
+	31, // 24: peer.v1.Envelope.messages:type_name -> peer.v1.Message
+	1,  // 25: peer.v1.Hello.lane:type_name -> peer.v1.Lane
+	2,  // 26: peer.v1.Message.refusal:type_name -> peer.v1.Refusal
+	33, // 27: peer.v1.Message.append:type_name -> peer.v1.AppendEntries
+	34, // 28: peer.v1.Message.append_result:type_name -> peer.v1.AppendEntriesResult
+	35, // 29: peer.v1.Message.vote:type_name -> peer.v1.Vote
+	36, // 30: peer.v1.Message.vote_result:type_name -> peer.v1.VoteResult
+	35, // 31: peer.v1.Message.pre_vote:type_name -> peer.v1.Vote
+	36, // 32: peer.v1.Message.pre_vote_result:type_name -> peer.v1.VoteResult
+	37, // 33: peer.v1.Message.timeout_now:type_name -> peer.v1.TimeoutNow
+	38, // 34: peer.v1.Message.timeout_now_result:type_name -> peer.v1.TimeoutNowResult
+	39, // 35: peer.v1.Message.confirm:type_name -> peer.v1.Confirm
+	41, // 36: peer.v1.Message.confirm_result:type_name -> peer.v1.ConfirmResult
+	42, // 37: peer.v1.Message.read_index:type_name -> peer.v1.ReadIndex
+	43, // 38: peer.v1.Message.read_index_result:type_name -> peer.v1.ReadIndexResult
+	32, // 39: peer.v1.AppendEntries.entries:type_name -> peer.v1.Entry
+	40, // 40: peer.v1.Confirm.questions:type_name -> peer.v1.TermQuestion
+	45, // 41: peer.v1.SnapshotChunk.offer:type_name -> peer.v1.SnapshotOffer
+	46, // 42: peer.v1.SnapshotChunk.file_end:type_name -> peer.v1.SnapshotFileEnd
+	47, // 43: peer.v1.SnapshotChunk.end:type_name -> peer.v1.SnapshotEnd
+	30, // 44: peer.v1.SnapshotOffer.hello:type_name -> peer.v1.Hello
+	2,  // 45: peer.v1.SnapshotAnswer.refusal:type_name -> peer.v1.Refusal
+	49, // 46: peer.v1.SnapshotAnswer.result:type_name -> peer.v1.InstallSnapshotResult
+	71, // 47: peer.v1.ForwardRequest.operation:type_name -> kv.v1.Operation
+	72, // 48: peer.v1.ForwardResponse.answer:type_name -> kv.v1.Answer
+	67, // 49: peer.v1.Plan.system:type_name -> kv.v1.ShardRecord
+	68, // 50: peer.v1.Plan.nodes:type_name -> kv.v1.NodeInfo
+	52, // 51: peer.v1.AcceptPlanRequest.plan:type_name -> peer.v1.Plan
+	52, // 52: peer.v1.AcceptPlanResponse.held:type_name -> peer.v1.Plan
+	52, // 53: peer.v1.StoredPlanResponse.plan:type_name -> peer.v1.Plan
+	68, // 54: peer.v1.JoinRequest.node:type_name -> kv.v1.NodeInfo
+	69, // 55: peer.v1.JoinResponse.map:type_name -> kv.v1.ShardMap
+	69, // 56: peer.v1.FetchMapResponse.map:type_name -> kv.v1.ShardMap
+	63, // 57: peer.v1.FetchMapResponse.access:type_name -> peer.v1.VersionedAccess
+	66, // 58: peer.v1.VersionedAccess.table:type_name -> admin.v1.AccessTable
+	63, // 59: peer.v1.OfferAccessRequest.access:type_name -> peer.v1.VersionedAccess
+	29, // 60: peer.v1.Peer.Exchange:input_type -> peer.v1.Envelope
+	44, // 61: peer.v1.Peer.SendSnapshot:input_type -> peer.v1.SnapshotChunk
+	50, // 62: peer.v1.Peer.Forward:input_type -> peer.v1.ForwardRequest
+	53, // 63: peer.v1.Peer.AcceptPlan:input_type -> peer.v1.AcceptPlanRequest
+	55, // 64: peer.v1.Peer.StoredPlan:input_type -> peer.v1.StoredPlanRequest
+	57, // 65: peer.v1.Peer.StartPlan:input_type -> peer.v1.StartPlanRequest
+	59, // 66: peer.v1.Peer.Join:input_type -> peer.v1.JoinRequest
+	61, // 67: peer.v1.Peer.FetchMap:input_type -> peer.v1.FetchMapRequest
+	64, // 68: peer.v1.Peer.OfferAccess:input_type -> peer.v1.OfferAccessRequest
+	25, // 69: peer.v1.Peer.ChangeMembers:input_type -> peer.v1.ChangeMembersRequest
+	27, // 70: peer.v1.Peer.PlaceReplica:input_type -> peer.v1.PlaceReplicaRequest
+	12, // 71: peer.v1.Peer.RecoverReplica:input_type -> peer.v1.RecoverReplicaRequest
+	14, // 72: peer.v1.Peer.Inventory:input_type -> peer.v1.InventoryRequest
+	17, // 73: peer.v1.Peer.OfferMap:input_type -> peer.v1.OfferMapRequest
+	19, // 74: peer.v1.Peer.SeedReplica:input_type -> peer.v1.SeedReplicaRequest
+	21, // 75: peer.v1.Peer.PrepareSplit:input_type -> peer.v1.PrepareSplitRequest
+	23, // 76: peer.v1.Peer.SplitShard:input_type -> peer.v1.SplitShardRequest
+	10, // 77: peer.v1.Peer.MergeShard:input_type -> peer.v1.MergeShardRequest
+	3,  // 78: peer.v1.Peer.HoldCut:input_type -> peer.v1.HoldCutRequest
+	6,  // 79: peer.v1.Peer.ConfirmCut:input_type -> peer.v1.ConfirmCutRequest
+	8,  // 80: peer.v1.Peer.EndCut:input_type -> peer.v1.EndCutRequest
+	29, // 81: peer.v1.Peer.Exchange:output_type -> peer.v1.Envelope
+	48, // 82: peer.v1.Peer.SendSnapshot:output_type -> peer.v1.SnapshotAnswer
+	51, // 83: peer.v1.Peer.Forward:output_type -> peer.v1.ForwardResponse
+	54, // 84: peer.v1.Peer.AcceptPlan:output_type -> peer.v1.AcceptPlanResponse
+	56, // 85: peer.v1.Peer.StoredPlan:output_type -> peer.v1.StoredPlanResponse
+	58, // 86: peer.v1.Peer.StartPlan:output_type -> peer.v1.StartPlanResponse
+	60, // 87: peer.v1.Peer.Join:output_type -> peer.v1.JoinResponse
+	62, // 88: peer.v1.Peer.FetchMap:output_type -> peer.v1.FetchMapResponse
+	65, // 89: peer.v1.Peer.OfferAccess:output_type -> peer.v1.OfferAccessResponse
+	26, // 90: peer.v1.Peer.ChangeMembers:output_type -> peer.v1.ChangeMembersResponse
+	28, // 91: peer.v1.Peer.PlaceReplica:output_type -> peer.v1.PlaceReplicaResponse
+	13, // 92: peer.v1.Peer.RecoverReplica:output_type -> peer.v1.RecoverReplicaResponse
+	15, // 93: peer.v1.Peer.Inventory:output_type -> peer.v1.InventoryResponse
+	18, // 94: peer.v1.Peer.OfferMap:output_type -> peer.v1.OfferMapResponse
+	20, // 95: peer.v1.Peer.SeedReplica:output_type -> peer.v1.SeedReplicaResponse
+	22, // 96: peer.v1.Peer.PrepareSplit:output_type -> peer.v1.PrepareSplitResponse
+	24, // 97: peer.v1.Peer.SplitShard:output_type -> peer.v1.SplitShardResponse
+	11, // 98: peer.v1.Peer.MergeShard:output_type -> peer.v1.MergeShardResponse
+	4,  // 99: peer.v1.Peer.HoldCut:output_type -> peer.v1.HoldCutResponse
+	7,  // 100: peer.v1.Peer.ConfirmCut:output_type -> peer.v1.ConfirmCutResponse
+	9,  // 101: peer.v1.Peer.EndCut:output_type -> peer.v1.EndCutResponse
+	81, // [81:102] is the sub-list for method output_type
+	60, // [60:81] is the sub-list for method input_type
+	60, // [60:60] is the sub-list for extension type_name
+	60, // [60:60] is the sub-list for extension extendee
+	0,  // [0:60] is the sub-list for field type_name
 }
 
 func init() { file_peer_v1_peer_proto_init() }
@@ -4421,7 +4887,7 @@ func file_peer_v1_peer_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_peer_v1_peer_proto_rawDesc), len(file_peer_v1_peer_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   56,
+			NumMessages:   63,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -33,6 +33,9 @@ const (
 	Peer_ChangeMembers_FullMethodName  = "/peer.v1.Peer/ChangeMembers"
 	Peer_PlaceReplica_FullMethodName   = "/peer.v1.Peer/PlaceReplica"
 	Peer_RecoverReplica_FullMethodName = "/peer.v1.Peer/RecoverReplica"
+	Peer_Inventory_FullMethodName      = "/peer.v1.Peer/Inventory"
+	Peer_OfferMap_FullMethodName       = "/peer.v1.Peer/OfferMap"
+	Peer_SeedReplica_FullMethodName    = "/peer.v1.Peer/SeedReplica"
 	Peer_PrepareSplit_FullMethodName   = "/peer.v1.Peer/PrepareSplit"
 	Peer_SplitShard_FullMethodName     = "/peer.v1.Peer/SplitShard"
 	Peer_MergeShard_FullMethodName     = "/peer.v1.Peer/MergeShard"
@@ -73,6 +76,13 @@ type PeerClient interface {
 	// RecoverReplica makes this node's replica the only voter of a shard that has lost its
 	// majority, and says how far it is; without a replica named it only says that.
 	RecoverReplica(ctx context.Context, in *RecoverReplicaRequest, opts ...grpc.CallOption) (*RecoverReplicaResponse, error)
+	// Inventory reports what this node knows and stores, so that a lost shard can be recreated.
+	Inventory(ctx context.Context, in *InventoryRequest, opts ...grpc.CallOption) (*InventoryResponse, error)
+	// OfferMap gives this node a shard map, which it uses if it is newer than its own.
+	OfferMap(ctx context.Context, in *OfferMapRequest, opts ...grpc.CallOption) (*OfferMapResponse, error)
+	// SeedReplica creates the first replica of a recreated data shard, which this node's map must
+	// place here. It returns when the replica serves.
+	SeedReplica(ctx context.Context, in *SeedReplicaRequest, opts ...grpc.CallOption) (*SeedReplicaResponse, error)
 	// PrepareSplit answers what this node's replica of a shard is like, whether it leads or
 	// not.
 	PrepareSplit(ctx context.Context, in *PrepareSplitRequest, opts ...grpc.CallOption) (*PrepareSplitResponse, error)
@@ -224,6 +234,36 @@ func (c *peerClient) RecoverReplica(ctx context.Context, in *RecoverReplicaReque
 	return out, nil
 }
 
+func (c *peerClient) Inventory(ctx context.Context, in *InventoryRequest, opts ...grpc.CallOption) (*InventoryResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(InventoryResponse)
+	err := c.cc.Invoke(ctx, Peer_Inventory_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *peerClient) OfferMap(ctx context.Context, in *OfferMapRequest, opts ...grpc.CallOption) (*OfferMapResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(OfferMapResponse)
+	err := c.cc.Invoke(ctx, Peer_OfferMap_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *peerClient) SeedReplica(ctx context.Context, in *SeedReplicaRequest, opts ...grpc.CallOption) (*SeedReplicaResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(SeedReplicaResponse)
+	err := c.cc.Invoke(ctx, Peer_SeedReplica_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *peerClient) PrepareSplit(ctx context.Context, in *PrepareSplitRequest, opts ...grpc.CallOption) (*PrepareSplitResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(PrepareSplitResponse)
@@ -316,6 +356,13 @@ type PeerServer interface {
 	// RecoverReplica makes this node's replica the only voter of a shard that has lost its
 	// majority, and says how far it is; without a replica named it only says that.
 	RecoverReplica(context.Context, *RecoverReplicaRequest) (*RecoverReplicaResponse, error)
+	// Inventory reports what this node knows and stores, so that a lost shard can be recreated.
+	Inventory(context.Context, *InventoryRequest) (*InventoryResponse, error)
+	// OfferMap gives this node a shard map, which it uses if it is newer than its own.
+	OfferMap(context.Context, *OfferMapRequest) (*OfferMapResponse, error)
+	// SeedReplica creates the first replica of a recreated data shard, which this node's map must
+	// place here. It returns when the replica serves.
+	SeedReplica(context.Context, *SeedReplicaRequest) (*SeedReplicaResponse, error)
 	// PrepareSplit answers what this node's replica of a shard is like, whether it leads or
 	// not.
 	PrepareSplit(context.Context, *PrepareSplitRequest) (*PrepareSplitResponse, error)
@@ -376,6 +423,15 @@ func (UnimplementedPeerServer) PlaceReplica(context.Context, *PlaceReplicaReques
 }
 func (UnimplementedPeerServer) RecoverReplica(context.Context, *RecoverReplicaRequest) (*RecoverReplicaResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method RecoverReplica not implemented")
+}
+func (UnimplementedPeerServer) Inventory(context.Context, *InventoryRequest) (*InventoryResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method Inventory not implemented")
+}
+func (UnimplementedPeerServer) OfferMap(context.Context, *OfferMapRequest) (*OfferMapResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method OfferMap not implemented")
+}
+func (UnimplementedPeerServer) SeedReplica(context.Context, *SeedReplicaRequest) (*SeedReplicaResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method SeedReplica not implemented")
 }
 func (UnimplementedPeerServer) PrepareSplit(context.Context, *PrepareSplitRequest) (*PrepareSplitResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method PrepareSplit not implemented")
@@ -610,6 +666,60 @@ func _Peer_RecoverReplica_Handler(srv interface{}, ctx context.Context, dec func
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Peer_Inventory_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(InventoryRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(PeerServer).Inventory(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Peer_Inventory_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(PeerServer).Inventory(ctx, req.(*InventoryRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Peer_OfferMap_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(OfferMapRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(PeerServer).OfferMap(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Peer_OfferMap_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(PeerServer).OfferMap(ctx, req.(*OfferMapRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Peer_SeedReplica_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(SeedReplicaRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(PeerServer).SeedReplica(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Peer_SeedReplica_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(PeerServer).SeedReplica(ctx, req.(*SeedReplicaRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _Peer_PrepareSplit_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(PrepareSplitRequest)
 	if err := dec(in); err != nil {
@@ -764,6 +874,18 @@ var Peer_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "RecoverReplica",
 			Handler:    _Peer_RecoverReplica_Handler,
+		},
+		{
+			MethodName: "Inventory",
+			Handler:    _Peer_Inventory_Handler,
+		},
+		{
+			MethodName: "OfferMap",
+			Handler:    _Peer_OfferMap_Handler,
+		},
+		{
+			MethodName: "SeedReplica",
+			Handler:    _Peer_SeedReplica_Handler,
 		},
 		{
 			MethodName: "PrepareSplit",
