@@ -2,32 +2,21 @@ package released
 
 import (
 	"archive/tar"
-	"bytes"
 	"compress/gzip"
-	"context"
 	"errors"
 	"io"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/ringfort/ringfort/cluster/local"
-	"github.com/ringfort/ringfort/tests/harness"
+	"github.com/ringfort/ringfort/internal/testcert"
 )
-
-// timeout is how long a cluster may take to come up on a busy machine.
-const timeout = 2 * time.Minute
 
 // TestDataOpensWhole starts today's nodes on what released builds left in their data
 // directories: each key has its value, version and deadline, and counters go on.
 func TestDataOpensWhole(t *testing.T) {
-	bin := t.TempDir()
-	if err := harness.Build(bin, "", "cmd/kvnode", "cmd/kvctl"); err != nil {
-		t.Fatal(err)
-	}
 	left, err := filepath.Glob(filepath.Join("testdata", "*", "*.tar.gz"))
 	if err != nil || len(left) == 0 {
 		t.Fatalf("no data directories: %v", err)
@@ -35,21 +24,29 @@ func TestDataOpensWhole(t *testing.T) {
 	for _, archive := range left {
 		name := strings.TrimSuffix(archive, ".tar.gz")
 		t.Run(filepath.ToSlash(strings.TrimPrefix(name, "testdata/")), func(t *testing.T) {
-			want, err := os.ReadFile(name + ".ndjson")
-			if err != nil {
-				t.Fatal(err)
+			want, dir := readFile(t, name+".ndjson"), unpacked(t, archive)
+			secure := filepath.Base(name) == "reshaped"
+			if secure { // The archive has no private keys, so the cluster gets a new CA.
+				if err := os.Rename(testcert.Dir(t, nil, []string{"root", "reader", "former"}), filepath.Join(dir, "cluster.certs")); err != nil {
+					t.Fatal(err)
+				}
 			}
-			kvctl := start(t, archive, bin)
+			c := start(t, dir, local.Config{})
+			kvctl := c.must
 			// The nodes were killed behind one more write, whose version is not in the list.
 			if got := kvctl("get", "user/60"); filepath.Base(name) == "three" && got != "last\n" {
 				t.Errorf("the last acknowledged write is gone: user/60 is %q", got)
 			}
 			got := kvctl("scan", "-o", "ndjson")
-			if then, now := without(string(want), "user/60"), without(got, "user/60"); then != now {
+			if then, now := without(want, "user/60"), without(got, "user/60"); then != now {
 				t.Errorf("the keys have changed. Then:\n%.4000s\nnow:\n%.4000s", then, now)
 			}
 			if got := kvctl("add", "counter", "1"); got != "43\n" {
 				t.Errorf("the counter was 42, and one more is %q", got)
+			}
+			kvctl("cluster", "verify")
+			if secure {
+				checkAccess(t, c, name)
 			}
 		})
 	}
@@ -66,41 +63,41 @@ func without(lines, key string) string {
 	return b.String()
 }
 
-// start runs today's nodes on the cluster directory in archive and returns its kvctl.
-func start(t *testing.T, archive, bin string) func(args ...string) string {
+// checkAccess checks that the recorded users and roles are present and enforced.
+func checkAccess(t *testing.T, c *cluster, name string) {
+	for _, kind := range []string{"user", "role"} {
+		if got, want := c.must(kind, "list", "-o", "json"), readFile(t, name+"."+kind+".json"); got != want {
+			t.Errorf("%s list:\n%s\nwant:\n%s", kind, got, want)
+		}
+	}
+	const denied = 8
+	for _, tc := range []struct {
+		user, key string
+		code      int
+	}{{"reader", "user/01", 0}, {"reader", "counter", denied}, {"former", "user/01", denied}} {
+		if r := c.kvctl("get", tc.key, "--certs", filepath.Join(c.certs, "..", tc.user)); r.Code != tc.code {
+			t.Errorf("want exit code %d: %v", tc.code, r)
+		}
+	}
+}
+
+func readFile(t *testing.T, path string) string {
+	t.Helper()
+	data, err := os.ReadFile(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(data)
+}
+
+// unpacked returns a temporary directory with the contents of an archive.
+func unpacked(t *testing.T, archive string) string {
+	t.Helper()
 	dir := t.TempDir()
 	if err := unpack(archive, dir); err != nil {
 		t.Fatal(err)
 	}
-	cluster, err := local.At(dir)
-	if err != nil {
-		t.Fatal(err)
-	}
-	ctx, cancel := context.WithTimeout(t.Context(), timeout)
-	defer cancel()
-	t.Cleanup(func() {
-		if _, err := cluster.Down(context.WithoutCancel(t.Context()), true); err != nil {
-			t.Error(err)
-		}
-	})
-	if _, err := cluster.Up(ctx, local.Config{Binary: filepath.Join(bin, "kvnode")}); err != nil {
-		t.Fatal(err)
-	}
-	endpoints, err := cluster.Endpoints()
-	if err != nil {
-		t.Fatal(err)
-	}
-	return func(args ...string) string {
-		t.Helper()
-		cmd := exec.CommandContext(t.Context(), filepath.Join(bin, "kvctl"), append(args, "--endpoints", strings.Join(endpoints, ","))...)
-		var problem bytes.Buffer
-		cmd.Stderr = &problem
-		out, err := cmd.Output()
-		if err != nil {
-			t.Fatalf("kvctl %s: %v\n%s", strings.Join(args, " "), err, problem.String())
-		}
-		return string(out)
-	}
+	return dir
 }
 
 func unpack(archive, dir string) error {

@@ -1,6 +1,6 @@
 // Package released holds tests that what was released goes on working: the exported
 // Go names that programs compile against, the protobuf contracts of other languages,
-// and data directories that released builds left. Its lists under testdata are only
+// and the data directories and backups of releases. Its lists under testdata are only
 // added to, by -released.record, when a build is released. Flags, settings and
 // metrics have such lists beside the code that has them.
 package released

@@ -1,14 +1,17 @@
 #!/usr/bin/env bash
-# Leaves the data of a released build for data_test.go: leave-data.sh BINDIR NAME
+# Records the data directories and backups of a release: leave-data.sh BINDIR NAME
 #
-# BINDIR has that build's kvnode and kvctl. One node is stopped in the usual way, after
-# its memtables went to files; three are killed right behind an acknowledged write, user/60 = last.
+# BINDIR holds the release's kvnode and kvctl. testdata/NAME receives:
+#   one       one node, stopped cleanly after its memtables were flushed
+#   three     three nodes, killed right after an acknowledged write, user/60 = last
+#   reshaped  a secure cluster with users, killed after a split, a merge and a replica move
+#   backups   backups and the change segments around them, plain and encrypted
 set -euo pipefail
 bin=$(cd "$1" && pwd) out=$(cd "$(dirname "$0")" && pwd)/testdata/$2
 work=$(mktemp -d)
 export HOME=$work XDG_CONFIG_HOME=$work/config
 kvctl() { "$bin/kvctl" "$@" >/dev/null; }
-trap 'kvctl local down --dir "$work/$cluster" || true; rm -rf "$work"' EXIT
+trap 'jobs -p | xargs -r kill || true; kvctl local down --dir "$work/$cluster" || true; rm -rf "$work"' EXIT
 mkdir -p "$out"
 
 fill() { # MIB of values that are deleted again
@@ -28,13 +31,17 @@ fill() { # MIB of values that are deleted again
   printf 'if:\n absent {t}/a\nthen:\n put {t}/a 1\n put {t}/b 2\n' | kvctl txn
 }
 
-left() { tar -C "$work/$1" --anchored --no-wildcards-match-slash --exclude './n?/log' --exclude './n?/data/store/ballast' -cz . >"$out/$1.tar.gz"; }
+archive() { tar --owner 0 --group 0 --numeric-owner --anchored --no-wildcards-match-slash "$@" -cz .; }
+
+left() { # Logs name this machine, and the tests issue their own certificates.
+  kvctl local down --dir "$work/$1"
+  archive -C "$work/$1" --exclude './n?/log' --exclude './n?/data/store/ballast' --exclude ./cluster.certs >"$out/$1.tar.gz"
+}
 
 cluster=one
 kvctl local up --dir "$work/one" --nodes 1 --shards 4
 fill 60
 "$bin/kvctl" scan -o ndjson >"$out/one.ndjson"
-kvctl local down --dir "$work/one"
 left one
 
 cluster=three
@@ -44,3 +51,55 @@ fill 0
 kvctl put user/60 last
 kvctl local kill --dir "$work/three" --all
 left three
+
+cluster=reshaped
+kvctl local up --dir "$work/reshaped" --nodes 3 --shards 3 --secure -- --balance off
+fill 0
+kvctl role set readers --read user/ --may view
+kvctl user set reader --roles readers
+kvctl user token reader
+kvctl user set former --roles readers
+kvctl user disable former
+
+public_key=age13cuh6ld6cdylxzdm9e5kh8messngf3h00qryweavcf0yppmdx92q7drhns # of agekey_test.go
+mkdir -p "$work/backups"
+point() { # NAME of a state that the tests restore
+  "$bin/kvctl" scan -o ndjson >"$work/backups/$1.ndjson"
+  date -u +%Y-%m-%dT%H:%M:%S.%6NZ >"$work/backups/$1.time"
+}
+backup() {
+  kvctl backup create --to "$work/backups/plain"
+  kvctl backup create --to "$work/backups/encrypted" --to-key "$public_key"
+}
+backup
+followers=()
+for location in plain encrypted; do
+  "$bin/kvctl" backup follow --to "$work/backups/$location" --every 1s 2>"$work/$location.log" &
+  followers+=($!)
+  until grep -qs 'keeping the changes' "$work/$location.log"; do kill -0 $!; sleep 0.2; done
+done
+kvctl put user/02 'before the split'
+kvctl shard split 2
+kvctl delete-range user/1 --yes
+kvctl shard merge 3
+kvctl expire user/03 800000h
+point between
+kvctl put user/02 'after the merge'
+kvctl local up --dir "$work/reshaped" --nodes 4
+kvctl shard move 2 --from n1 --to n4
+backup
+point backup
+kvctl persist user/03
+kvctl del user/04
+printf '\xfe\x00' | kvctl put bytes -
+point latest
+kill -TERM "${followers[@]}"
+for pid in "${followers[@]}"; do wait "$pid"; done
+mkdir -p "$out/backups"
+archive -C "$work/backups" >"$out/backups/locations.tar.gz"
+
+"$bin/kvctl" scan -o ndjson >"$out/reshaped.ndjson"
+"$bin/kvctl" user list -o json >"$out/reshaped.user.json"
+"$bin/kvctl" role list -o json >"$out/reshaped.role.json"
+kvctl local kill --dir "$work/reshaped" --all
+left reshaped

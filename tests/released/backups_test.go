@@ -1,0 +1,72 @@
+package released
+
+import (
+	"encoding/json"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/ringfort/ringfort/cluster/local"
+)
+
+// TestBackupsRestoreWhole restores the backups of each release, plain and encrypted: the newest
+// backup alone, a point in time between two backups, and the latest change.
+func TestBackupsRestoreWhole(t *testing.T) {
+	archives, err := filepath.Glob(filepath.Join("testdata", "*", "backups", "*.tar.gz"))
+	if err != nil || len(archives) == 0 {
+		t.Fatalf("no backups: %v", err)
+	}
+	keyFile := filepath.Join(t.TempDir(), "key")
+	if err := os.WriteFile(keyFile, []byte(ageIdentity()+"\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	for _, archive := range archives {
+		release, dir := filepath.Base(filepath.Join(archive, "..", "..")), unpacked(t, archive)
+		points := map[string][]string{
+			"backup":  nil,
+			"between": {"--at", strings.TrimSpace(readFile(t, filepath.Join(dir, "between.time")))},
+			"latest":  {"--at", "latest"},
+		}
+		for location, key := range map[string][]string{"plain": nil, "encrypted": {"--key-file", keyFile}} {
+			from := []string{"--from", filepath.Join(dir, location)}
+			for point, at := range points {
+				t.Run(release+"/"+location+"/"+point, func(t *testing.T) {
+					c := start(t, t.TempDir(), local.Config{Nodes: 1, Shards: 2})
+					c.must(slices.Concat([]string{"backup", "verify", "--read"}, from)...)
+					c.must(slices.Concat([]string{"backup", "restore"}, from, key, at)...)
+					got, want := c.must("scan", "-o", "ndjson"), readFile(t, filepath.Join(dir, point+".ndjson"))
+					if !slices.EqualFunc(parseItems(t, got), parseItems(t, want), item.restores) {
+						t.Errorf("restored:\n%.40v\nwant:\n%.40v", parseItems(t, got), parseItems(t, want))
+					}
+				})
+			}
+		}
+	}
+}
+
+// item is a line of kvctl scan without its version, which a restore does not keep.
+type item struct {
+	Key, Value string
+	Base64     string `json:"value_base64"`
+	Expires    time.Time
+}
+
+// restores allows for the delay of the write that sets a restored key's remaining TTL.
+func (i item) restores(original item) bool {
+	return i.Key == original.Key && i.Value == original.Value && i.Base64 == original.Base64 &&
+		i.Expires.Sub(original.Expires).Abs() < timeout
+}
+
+func parseItems(t *testing.T, lines string) (items []item) {
+	for line := range strings.Lines(lines) {
+		var i item
+		if err := json.Unmarshal([]byte(line), &i); err != nil {
+			t.Fatal(err)
+		}
+		items = append(items, i)
+	}
+	return items
+}
