@@ -1,10 +1,12 @@
 package backup
 
 import (
+	"bytes"
 	"context"
+	"errors"
 	"fmt"
-	"math"
-	"sync/atomic"
+	"slices"
+	"sync"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -19,37 +21,88 @@ const writesAtOnce = 256
 
 // Target is what a backup is written to. Safe for concurrent use.
 type Target interface {
-	// Put writes a value that is to live for ttl; 0 is for ever.
+	// Put writes a value with a TTL; 0 is none. It may return ErrExists.
 	Put(ctx context.Context, key string, value []byte, ttl time.Duration) error
-	// Delete removes a key, if it is there.
+	// Delete is called for keys that were deleted or expired after the backup. An earlier,
+	// interrupted restore may have written them.
 	Delete(ctx context.Context, key string) error
-	// Expire has a key that is there live for ttl.
-	Expire(ctx context.Context, key string, ttl time.Duration) error
 }
 
-// Restored counts what a restore did.
+// ErrExists is how a Target reports that it kept the value that a key already had.
+var ErrExists = errors.New("the key exists")
+
+// Selection chooses the keys to restore. The zero value chooses all.
+type Selection struct {
+	Prefix []byte
+	Slots  shardmap.Arc // zero for all slots
+}
+
+func (s Selection) has(key []byte) bool {
+	return bytes.HasPrefix(key, s.Prefix) && s.Slots.Contains(shardmap.SlotOf(key))
+}
+
+// Restored counts the keys of a restore.
 type Restored struct {
-	Records int64 // written, of the backup and of the changes
-	Due     int64 // keys that were to be gone by now, and are left out
+	Records  int64 // written
+	Expiring int64 // the part of Records that has a TTL
+	Due      int64 // skipped because they have expired
+	Existing int64 // skipped by the target with ErrExists
 }
 
-// Restore writes a backup, after a look at whether all of it is there. Each pack is compared with its sum
-// before anything of it is written. Deadlines stay what they were. keys are for an encrypted one.
+// Restore writes all keys of a backup. keys are for an encrypted one.
 func (m *Manifest) Restore(ctx context.Context, from Storage, keys Keys, to Target, progress func(int)) (Restored, error) {
 	return (&Past{Manifest: m}).Restore(ctx, from, keys, to, progress)
 }
 
-// Restore is that of a Manifest, and then brings the changes.
+// Restore writes all keys as they were at p.At.
 func (p *Past) Restore(ctx context.Context, from Storage, keys Keys, to Target, progress func(int)) (Restored, error) {
-	if key := p.EncryptedFor(); key != "" && len(keys) == 0 {
-		return Restored{}, fmt.Errorf("the backup is encrypted for %s: its private key is needed", key)
+	return p.RestoreSelected(ctx, from, keys, Selection{}, to, progress)
+}
+
+// RestoreSelected writes the selected keys as they were at p.At, with their expiration times. Each
+// key is written once, so clients of a live target never see an intermediate value. Nothing is
+// written if a pack is missing, and each pack's checksum is verified before it is used.
+func (p *Past) RestoreSelected(ctx context.Context, from Storage, keys Keys, only Selection, to Target, progress func(int)) (Restored, error) {
+	if p.MissingKey(keys) != "" {
+		return Restored{}, fmt.Errorf("backup %s or its changes are encrypted, and the private key is missing", p.ID)
 	}
-	if err := p.Verify(ctx, from, false, func(int) {}); err != nil {
+	if err := p.VerifySelected(ctx, from, only, false); err != nil {
 		return Restored{}, fmt.Errorf("nothing was written: %w", err)
 	}
-	r := &restoring{from: from, keys: keys, to: to, progress: progress, deadlines: make(map[string]*uint64)}
-	err := r.run(ctx, p)
-	return Restored{Records: r.records.Load(), Due: r.due.Load()}, err
+	r := &restoring{from: from, keys: keys, to: to, progress: progress}
+	err := r.run(ctx, p, only, maxIndexBytes)
+	return r.done, err
+}
+
+// VerifySelected is Verify for the packs that RestoreSelected reads.
+func (p *Past) VerifySelected(ctx context.Context, from Storage, only Selection, read bool) error {
+	packs := p.packsOf(orAllSlots(only.Slots))
+	for _, s := range p.steps {
+		packs = append(packs, s.Packs...)
+	}
+	return verify(ctx, from, packs, read, func(int) {})
+}
+
+// HasChanges reports whether any recorded changes follow the backup.
+func (p *Past) HasChanges() bool {
+	return slices.ContainsFunc(p.steps, func(s *Segment) bool { return len(s.Packs) > 0 })
+}
+
+func orAllSlots(slots shardmap.Arc) shardmap.Arc {
+	if slots == (shardmap.Arc{}) {
+		slots.To = shardmap.Slots
+	}
+	return slots
+}
+
+// packsOf returns the packs that may have records in the given slots.
+func (m *Manifest) packsOf(slots shardmap.Arc) (packs []Pack) {
+	for _, r := range m.Ranges {
+		if slots.Overlaps(shardmap.Arc{From: shardmap.Slot(r.From), To: shardmap.Slot(r.To)}) {
+			packs = append(packs, r.Packs...)
+		}
+	}
+	return packs
 }
 
 // restoring is a restore under way.
@@ -58,110 +111,108 @@ type restoring struct {
 	keys     Keys
 	to       Target
 	progress func(int)
-	// deadlines are those of keys whose deadline is changed later, and not the value: as they are so far. Such a key is
-	// written without one, for it might be gone before the change comes, and gets it at the end.
-	deadlines    map[string]*uint64
-	records, due atomic.Int64
+
+	mu   sync.Mutex
+	done Restored
 }
 
-// gone is the deadline of a key that is not there.
-const gone = math.MaxUint64
+// run restores as many slots in each round as fit in an index of indexBytes; usually that is all.
+func (r *restoring) run(ctx context.Context, p *Past, left Selection, indexBytes int) error {
+	for left.Slots = orAllSlots(left.Slots); left.Slots.Len() > 0; {
+		index := newChangeIndex(left, indexBytes)
+		if err := r.eachChange(ctx, p, index.add); err != nil {
+			return err
+		}
+		writes, writing := errgroup.WithContext(ctx)
+		writes.SetLimit(writesAtOnce)
+		writes.Go(func() error { return r.write(writing, writes, p, index) })
+		if err := writes.Wait(); err != nil {
+			return err
+		}
+		left.Slots.From = index.Slots.To
+	}
+	return nil
+}
 
-func (r *restoring) run(ctx context.Context, p *Past) error {
-	if err := r.findDeadlines(ctx, p.steps); err != nil {
+// write starts one write for each key of the index's selection.
+func (r *restoring) write(ctx context.Context, writes *errgroup.Group, p *Past, index *changeIndex) error {
+	offer := func(source int64, key, value []byte, expires uint64) {
+		if !index.has(key) || ctx.Err() != nil {
+			return
+		}
+		r.progress(len(key) + len(value))
+		if last, changed := index.keys[string(key)]; !changed {
+			writes.Go(func() error { return r.put(ctx, string(key), value, expires, false) })
+		} else if last.source == source {
+			writes.Go(func() error { return r.put(ctx, string(key), value, last.expires, true) })
+		}
+	}
+	for _, pack := range p.packsOf(index.Slots) {
+		err := readPack(ctx, r, &pack, p.ToKey, func(c *adminv1.CutRecord) error {
+			offer(inBackup, c.GetKey(), c.GetValue(), c.GetExpires())
+			return ctx.Err()
+		})
+		if err != nil {
+			return err
+		}
+	}
+	if err := r.eachChange(ctx, p, func(n int64, c *kvv1.Change) { offer(n, c.GetKey(), c.GetValue(), c.GetExpiresUs()) }); err != nil {
 		return err
 	}
-	if err := r.backup(ctx, p.Manifest); err != nil {
-		return err
+	for key, last := range index.keys {
+		if last.source == nowhere && ctx.Err() == nil {
+			writes.Go(func() error { return r.delete(ctx, key) })
+		}
 	}
-	upTo, at := uint64(p.At.UnixMicro()), p.position()
+	return ctx.Err()
+}
+
+// eachChange calls fn for the changes between the backup and p.At, in order and numbered from 1.
+func (r *restoring) eachChange(ctx context.Context, p *Past, fn func(n int64, c *kvv1.Change)) error {
+	upTo, seen, n := uint64(p.At.UnixMicro()), p.position(), int64(0)
 	for _, s := range p.steps {
 		for _, pack := range s.Packs {
-			if err := r.change(ctx, &pack, s.ToKey, at, upTo); err != nil {
+			err := readPack(ctx, r, &pack, s.ToKey, func(set *kvv1.ChangeSet) error {
+				for _, c := range set.GetChanges() {
+					if v := set.GetVersion(); v <= upTo && v > seen.at(uint32(shardmap.SlotOf(c.GetKey()))) {
+						n++
+						fn(n, c)
+					}
+				}
+				return ctx.Err()
+			})
+			if err != nil {
 				return err
 			}
 		}
-		at = at.with(positionOf(s.To))
+		seen = seen.with(positionOf(s.To))
 	}
-	return r.setDeadlines(ctx)
+	return nil
 }
 
-func newWrites(ctx context.Context) (*errgroup.Group, context.Context) {
-	all, writing := errgroup.WithContext(ctx)
-	all.SetLimit(writesAtOnce)
-	return all, writing
-}
-
-// backup writes the records of a backup.
-func (r *restoring) backup(ctx context.Context, m *Manifest) (err error) {
-	all, writing := newWrites(ctx)
-	for _, pack := range m.packs() {
-		err = readPack(writing, r, &pack, m.ToKey, func(c *adminv1.CutRecord) error {
-			r.noteDeadline(c.GetKey(), c.GetExpires())
-			all.Go(func() error { return r.put(writing, c.GetKey(), c.GetValue(), c.GetExpires(), false) })
-			return writing.Err()
-		})
-		if err != nil {
-			break
-		}
-	}
-	if e := all.Wait(); e != nil { // the first write that failed has ended the reading
-		err = e
-	}
-	return err
-}
-
-// change writes what the changes of a pack come to, of those behind a position and up to a version.
-func (r *restoring) change(ctx context.Context, p *Pack, toKey string, behind position, upTo uint64) error {
-	last := make(map[string]*kvv1.Change)
-	err := readPack(ctx, r, p, toKey, func(set *kvv1.ChangeSet) error {
-		for _, c := range set.GetChanges() {
-			if set.GetVersion() > upTo || set.GetVersion() <= behind.at(uint32(shardmap.SlotOf(c.GetKey()))) {
-				continue
-			}
-			expires := c.GetExpiresUs()
-			if k := c.GetKind(); k == kvv1.ChangeKind_CHANGE_KIND_DELETE || k == kvv1.ChangeKind_CHANGE_KIND_EXPIRE {
-				expires = gone
-			}
-			r.noteDeadline(c.GetKey(), expires)
-			if c.GetKind() != kvv1.ChangeKind_CHANGE_KIND_DEADLINE {
-				last[string(c.GetKey())] = c
-			}
-		}
-		return nil
-	})
-	if err != nil {
-		return err
-	}
-	all, writing := newWrites(ctx)
-	for key, c := range last {
-		all.Go(func() error {
-			if c.GetKind() == kvv1.ChangeKind_CHANGE_KIND_PUT {
-				return r.put(writing, c.GetKey(), c.GetValue(), c.GetExpiresUs(), true)
-			}
-			return r.delete(writing, key)
-		})
-	}
-	return all.Wait()
-}
-
-// put writes a value unless it is due; then over says that there may be an older one.
-func (r *restoring) put(ctx context.Context, key, value []byte, expires uint64, over bool) error {
-	defer r.progress(len(key) + len(value))
+// put writes a value unless it has expired. A key that changed after the backup is then deleted.
+func (r *restoring) put(ctx context.Context, key string, value []byte, expires uint64, changed bool) error {
 	ttl := time.Duration(0)
-	if expires != 0 && r.deadlines[string(key)] == nil {
-		if ttl = left(expires); ttl <= 0 {
-			r.due.Add(1)
-			if over {
-				return r.delete(ctx, string(key))
+	if expires != 0 {
+		if ttl = time.Until(time.UnixMicro(int64(expires))); ttl <= 0 {
+			r.count(&r.done.Due)
+			if changed {
+				return r.delete(ctx, key)
 			}
 			return nil
 		}
 	}
-	if err := r.to.Put(ctx, string(key), value, ttl); err != nil {
+	switch err := r.to.Put(ctx, key, value, ttl); {
+	case errors.Is(err, ErrExists):
+		r.count(&r.done.Existing)
+	case err != nil:
 		return fmt.Errorf("key %q: %w", key, err)
+	default:
+		r.count(&r.done.Records)
+		if ttl != 0 {
+			r.count(&r.done.Expiring)
+		}
 	}
-	r.records.Add(1)
 	return nil
 }
 
@@ -172,55 +223,8 @@ func (r *restoring) delete(ctx context.Context, key string) error {
 	return nil
 }
 
-func left(expires uint64) time.Duration { return time.Until(time.UnixMicro(int64(expires))) }
-
-func (r *restoring) noteDeadline(key []byte, expires uint64) {
-	if d := r.deadlines[string(key)]; d != nil {
-		*d = expires
-	}
-}
-
-// findDeadlines finds the keys whose deadline is changed, and not the value.
-func (r *restoring) findDeadlines(ctx context.Context, steps []*Segment) error {
-	for _, s := range steps {
-		if !s.Deadlines {
-			continue
-		}
-		for _, pack := range s.Packs {
-			err := readPack(ctx, r, &pack, s.ToKey, func(set *kvv1.ChangeSet) error {
-				for _, c := range set.GetChanges() {
-					if c.GetKind() == kvv1.ChangeKind_CHANGE_KIND_DEADLINE {
-						never := uint64(gone)
-						r.deadlines[string(c.GetKey())] = &never
-					}
-				}
-				return nil
-			})
-			if err != nil {
-				return err
-			}
-		}
-	}
-	return nil
-}
-
-func (r *restoring) setDeadlines(ctx context.Context) error {
-	all, writing := newWrites(ctx)
-	for key, expires := range r.deadlines {
-		if *expires == 0 || *expires == gone {
-			continue
-		}
-		all.Go(func() error {
-			ttl := left(*expires)
-			if ttl <= 0 {
-				r.due.Add(1)
-				return r.delete(writing, key)
-			}
-			if err := r.to.Expire(writing, key, ttl); err != nil {
-				return fmt.Errorf("deadline of key %q: %w", key, err)
-			}
-			return nil
-		})
-	}
-	return all.Wait()
+func (r *restoring) count(counter *int64) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	*counter++
 }

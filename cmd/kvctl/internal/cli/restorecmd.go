@@ -4,215 +4,202 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strconv"
 	"strings"
 	"time"
 
 	"github.com/dustin/go-humanize"
 	"github.com/spf13/cobra"
 
-	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/backup"
+	"github.com/ringfort/ringfort/shardmap"
 )
 
+// restoreFlags are the flags of kvctl backup restore.
+type restoreFlags struct {
+	sourceFlags
+	coding
+	prefix, slots string
+	ifAbsent      bool
+}
+
 func (a *app) restoreCommand() *cobra.Command {
-	var from, id, keyFile, at string
+	var f restoreFlags
 	cmd := &cobra.Command{
 		Use:   "restore --from DIR",
-		Short: "Write a backup into an empty cluster",
-		Long: `Write a backup into a cluster that has no keys, with any number of nodes and shards. Each object is
-compared with its sum before it is used, and a damaged one is named. Keys get new versions; deadlines
-stay what they were, by this machine's clock, and keys whose time is over are left out.
+		Short: "Restore a backup into an empty cluster, or some keys into a live one",
+		Long: `Restore a backup. Checksums are verified before data is used. Keys get new versions and keep
+their expiration times; keys that have expired by this machine's clock are skipped.
 
---at restores the cluster as it was at a time, from the last backup before it and the changes that kvctl backup follow has
-kept; --at latest takes all changes that there are. The error names the nearest times that can be had if some are not
-there. The time is that of each shard: two shards are as exact to each other as the nodes' clocks.
+A full restore needs a cluster without keys, with any number of nodes and shards. Until it is
+complete, kvctl cluster status reports the cluster as unhealthy. Repeat an interrupted restore to
+complete it, or give it up with kvctl backup abandon-restore.
 
-Until all keys are there kvctl cluster status says that the cluster is being restored. A restore that was
-cut short goes on when the command is repeated. --timeout is for one key; ` + importTimeout.String() + ` by default.
+With --prefix, --slots or --if-absent the cluster may be in use. The selected keys are written and
+no key is deleted. Existing keys are overwritten unless --if-absent is given. The exit code is 3 if
+the backup has no key with the prefix.
 
--o json prints id, records and due, the keys that are left out; with --at latest also until, the time that was reached.`,
-		Example: `  kvctl backup restore --from /mnt/backups
+--at restores a point in time, from the last backup before it and the changes that kvctl backup
+follow has recorded. If changes are missing, the error names the nearest restorable times. Across
+shards, a point in time is only as exact as the nodes' clocks.
+
+--timeout applies to each key; the default is ` + importTimeout.String() + `. -o json prints id, time (of the restored
+state), records (keys written), due (expired keys), existing (keys kept by --if-absent) and, with
+--at latest, until.`,
+		Example: `  kvctl backup restore --from /mnt/backups --at latest
   kvctl backup restore --from /mnt/backups --id 20261223
-  kvctl backup restore --from /mnt/backups --at 2026-12-23T09:30:00Z`,
+  kvctl backup restore --from /mnt/backups --at 2026-12-23T09:30:00Z
+  kvctl backup restore --from /mnt/backups --at -10m --prefix user/ --if-absent`,
 		Args:        arguments(),
 		Annotations: map[string]string{needsTarget: ""},
-		RunE:        func(cmd *cobra.Command, _ []string) error { return a.restore(cmd.Context(), from, id, at, keyFile) },
+		RunE:        func(cmd *cobra.Command, _ []string) error { return a.restore(cmd.Context(), f) },
 	}
-	storageFlag(cmd, &from, "from")
-	chosenBackup(cmd, &id)
-	cmd.Flags().StringVar(&at, "at", "", "time to restore, such as 2026-12-23T09:30:00Z, or latest; --id then only says of which cluster")
-	refuseEmpty(cmd.Flags(), "at", "name a time, or latest")
-	cmd.Flags().StringVar(&keyFile, "key-file", "", "file with the private key of an encrypted backup, as age-keygen writes it")
-	refuseEmpty(cmd.Flags(), "key-file", "name the file that age-keygen has written")
+	storageFlag(cmd, &f.from, "from")
+	f.sourceFlags.register(cmd)
+	flags := cmd.Flags()
+	flags.StringVar(&f.prefix, "prefix", "", "restore only the keys with this prefix, into a live cluster")
+	refuseEmpty(flags, "prefix", "leave --prefix out to restore all keys")
+	flags.BoolVar(&f.hex, "hex", false, "--prefix is hexadecimal")
+	flags.BoolVar(&f.base64, "base64", false, "--prefix is base64")
+	flags.StringVar(&f.slots, "slots", "", "restore only the slots `FROM-TO`, both included, into a live cluster")
+	refuseEmpty(flags, "slots", "leave --slots out to restore all keys")
+	flags.BoolVar(&f.ifAbsent, "if-absent", false, "restore only keys that do not exist, into a live cluster")
 	return cmd
 }
 
-func (a *app) restore(ctx context.Context, place, id, at, keyFile string) (err error) {
-	var moment time.Time
-	if at != "" {
-		if moment, err = parseAt(at, time.Now()); err != nil {
-			return err
-		}
+func (f restoreFlags) selection() (only backup.Selection, err error) {
+	prefix, err := f.decode("--prefix", f.prefix)
+	if only.Prefix = []byte(prefix); err != nil || f.slots == "" {
+		return only, err
 	}
-	from, m, err := a.findBackup(ctx, place, id)
-	if err != nil {
-		return err
+	from, to, ranged := strings.Cut(f.slots, "-")
+	if !ranged {
+		to = from
 	}
-	past, name := &backup.Past{Manifest: m}, m.ID // name is what the cluster has a part of
-	if at != "" {
-		if past, err = a.pastToRestore(ctx, from, m, moment); err != nil {
-			return err
-		}
-		name = past.ID + "@" + at
+	first, badFirst := strconv.ParseUint(from, 10, 16)
+	last, badLast := strconv.ParseUint(to, 10, 16)
+	if badFirst != nil || badLast != nil || first > last || last >= shardmap.Slots {
+		return only, usageErrorf("kvctl cluster status shows the slots of each shard", "--slots: %q is not a range within 0-%d", f.slots, shardmap.Slots-1)
 	}
-	var keys backup.Keys
-	if keyFile != "" {
-		if keys, err = backup.ReadKeys(keyFile); err != nil {
-			return usageErrorf("", "--key-file: %w", err)
-		}
-		if key := past.MissingKey(keys); key != "" {
-			return usageErrorf("name the file that has it; one file may have several keys",
-				"--key-file: backup %s is encrypted for %s, whose private key is not in %s", past.ID, key, keyFile)
-		}
-	} else if key := past.EncryptedFor(); key != "" {
-		return usageErrorf("name the file with its private key: --key-file FILE", "backup %s is encrypted for %s", past.ID, key)
-	}
-	timeout := a.timeoutOr(importTimeout)
-	c, err := a.openClient(ctx, client.WithUnreachableTimeout(timeout))
-	if err != nil {
-		return err
-	}
-	defer func() { err = errors.Join(err, c.Close()) }()
-	if err := past.Verify(ctx, from, false, func(int) {}); err != nil {
-		return damageOf(err)
-	}
-	if err := a.beginRestore(ctx, c, name); err != nil {
-		return err
-	}
-	_, data := past.Stored()
-	bar := a.newBar("writing", data, true)
-	began := time.Now()
-	done, err := past.Restore(ctx, from, keys, restored{records{c}, timeout}, bar.add)
-	bar.finish()
-	a.note("%s records in %.1f s; %s were due and are left out", humanize.Comma(done.Records), time.Since(began).Seconds(), humanize.Comma(done.Due))
-	if err != nil {
-		return fmt.Errorf("the cluster has a part of the backup only; repeat the command to go on: %w", damageOf(err))
-	}
-	if err := a.markRestore(ctx, name, true); err != nil {
-		return err
-	}
-	return a.printRestored(past, done)
+	only.Slots = shardmap.Arc{From: shardmap.Slot(first), To: shardmap.Slot(last + 1)}
+	return only, nil
 }
 
-func (a *app) printRestored(past *backup.Past, done backup.Restored) error {
+func (a *app) restore(ctx context.Context, f restoreFlags) error {
+	only, err := f.selection()
+	if err != nil {
+		return err
+	}
+	source, err := a.openSource(ctx, f.sourceFlags)
+	if err != nil {
+		return err
+	}
+	var done backup.Restored
+	if len(only.Prefix) > 0 || f.slots != "" || f.ifAbsent {
+		done, err = a.restoreLive(ctx, source, only, f.ifAbsent)
+	} else {
+		done, err = a.restoreFull(ctx, source)
+	}
+	if err != nil {
+		return err
+	}
+	if len(only.Prefix) > 0 && done == (backup.Restored{}) {
+		return &commandError{code: exitNotFound, err: fmt.Errorf("%s has no selected key with the prefix %q", source, only.Prefix),
+			hint: "choose a state from before the keys were deleted with --at or --id; a prefix is not a pattern"}
+	}
+	return a.printRestored(source, done)
+}
+
+func (a *app) printRestored(source *restoreSource, done backup.Restored) error {
 	var until time.Time
-	if past.At.Equal(backup.Latest) {
-		until = past.Until
+	if source.past.At.Equal(backup.Latest) {
+		until = source.past.Until
 		a.note("restored with all changes until %s", until.Format(time.RFC3339))
 	}
-	if a.settings.Output != "json" {
+	if !a.wantsJSON() {
 		return nil
 	}
 	return a.printJSON(struct {
-		ID      string    `json:"id"`
-		Records int64     `json:"records"`
-		Due     int64     `json:"due"`
-		Until   time.Time `json:"until,omitzero"`
-	}{past.ID, done.Records, done.Due, until})
+		ID       string    `json:"id"`
+		Time     time.Time `json:"time"`
+		Records  int64     `json:"records"`
+		Due      int64     `json:"due"`
+		Existing int64     `json:"existing"`
+		Until    time.Time `json:"until,omitzero"`
+	}{source.past.ID, source.time(), done.Records, done.Due, done.Existing, until})
 }
 
-// pastToRestore is what findPast finds, unless the cluster has a part of what was the latest before there was a
-// newer backup. That one, written over it, would leave the keys that were deleted between the two.
-func (a *app) pastToRestore(ctx context.Context, from backup.Storage, m *backup.Manifest, at time.Time) (*backup.Past, error) {
-	past, err := findPast(ctx, from, m, at)
-	if err != nil || at != backup.Latest {
-		return past, err
+// restoreLive writes the selected keys into a cluster that may be in use. It deletes nothing and
+// does not mark the cluster, which would stop its backups.
+func (a *app) restoreLive(ctx context.Context, source *restoreSource, only backup.Selection, ifAbsent bool) (done backup.Restored, err error) {
+	if err := source.verify(ctx, only, false); err != nil {
+		return done, err
 	}
-	status, err := a.askStatus(ctx)
-	id, begun := "", false
-	if err == nil {
-		id, begun = strings.CutSuffix(status.Restoring, "@latest")
-	}
-	if !begun || id == past.ID {
-		return past, err
-	}
-	earlier, err := backup.Find(ctx, from, id)
-	if errors.Is(err, backup.ErrNone) || err == nil && earlier.ClusterID != m.ClusterID {
-		return past, nil // the cluster refuses it
-	}
+	to, err := a.openRestoreTarget(ctx)
 	if err != nil {
-		return nil, damageOf(err)
+		return done, err
 	}
-	past, until, err := backup.Followed(ctx, from, earlier)
-	if err != nil {
-		return nil, damageOf(err)
+	defer func() { err = errors.Join(err, to.client.Close()) }()
+	to.ifAbsent = ifAbsent
+	if done, err = a.writeKeys(ctx, source, only, to, -1); err != nil {
+		return done, fmt.Errorf("the restore is incomplete; retry it with %s: %w", source.pinned(), damageOf(err))
 	}
-	a.note("going on with backup %s, though there is a newer one, and its changes until %s", id, until.Format(time.RFC3339))
-	return past, nil
+	return done, nil
 }
 
-// restored are records of which each has its own time.
-type restored struct {
-	records
-	timeout time.Duration
+// writeKeys restores keys and reports what it did. bytes is the progress bar's total, or -1.
+func (a *app) writeKeys(ctx context.Context, source *restoreSource, only backup.Selection, to restoreTarget, bytes int64) (backup.Restored, error) {
+	a.noteSource(ctx, source)
+	bar, began := a.newBar("writing", bytes, true), time.Now()
+	done, err := source.past.RestoreSelected(ctx, source.storage, source.keys, only, to, bar.add)
+	bar.finish()
+	a.note("%s records in %.1f s; %s were due and are left out", humanize.Comma(done.Records), time.Since(began).Seconds(), humanize.Comma(done.Due))
+	if to.ifAbsent {
+		a.note("%s keys already existed and were not changed", humanize.Comma(done.Existing))
+	}
+	return done, err
 }
 
-var _ backup.Target = restored{}
+// restoreTarget is the cluster as a backup.Target, with a timeout for each key.
+type restoreTarget struct {
+	client   *client.Client
+	timeout  time.Duration
+	ifAbsent bool
+	resumed  bool // the cluster's keys come from an interrupted full restore, so they may be deleted
+}
+
+func (a *app) openRestoreTarget(ctx context.Context) (to restoreTarget, err error) {
+	to.timeout = a.timeoutOr(importTimeout)
+	to.client, err = a.openClient(ctx, client.WithUnreachableTimeout(to.timeout))
+	return to, err
+}
 
 // Put implements backup.Target.
-func (r restored) Put(ctx context.Context, key string, value []byte, ttl time.Duration) error {
+func (r restoreTarget) Put(ctx context.Context, key string, value []byte, ttl time.Duration) error {
 	ctx, cancel := context.WithTimeout(ctx, r.timeout)
 	defer cancel()
-	return r.records.Put(ctx, key, value, ttl)
+	var opts []client.WriteOption
+	if ttl != 0 {
+		opts = append(opts, client.WithTTL(ttl))
+	}
+	if r.ifAbsent {
+		opts = append(opts, client.IfAbsent())
+	}
+	_, err := r.client.Put(ctx, key, value, opts...)
+	if errors.Is(err, client.ErrConditionFailed) {
+		return backup.ErrExists
+	}
+	return err
 }
 
 // Delete implements backup.Target.
-func (r restored) Delete(ctx context.Context, key string) error {
+func (r restoreTarget) Delete(ctx context.Context, key string) error {
+	if !r.resumed {
+		return nil
+	}
 	ctx, cancel := context.WithTimeout(ctx, r.timeout)
 	defer cancel()
 	_, err := r.client.Delete(ctx, key)
 	return err
-}
-
-// Expire implements backup.Target.
-func (r restored) Expire(ctx context.Context, key string, ttl time.Duration) error {
-	ctx, cancel := context.WithTimeout(ctx, r.timeout)
-	defer cancel()
-	_, err := r.client.Expire(ctx, key, ttl)
-	return err
-}
-
-// beginRestore marks the cluster, which must be empty unless it has a part of this backup already.
-func (a *app) beginRestore(ctx context.Context, c *client.Client, id string) error {
-	status, err := a.askStatus(ctx)
-	if err != nil {
-		return err
-	}
-	if status.Restoring != id {
-		for item, err := range c.Scan(ctx, client.All(), client.KeysOnly(), client.Limit(1)) {
-			if err != nil {
-				return err
-			}
-			return &commandError{code: exitConflict, err: fmt.Errorf("the cluster is not empty: it has the key %q, for example", item.Key),
-				hint: "restore into a new cluster; kvctl import adds the keys of an export to those that are there"}
-		}
-	}
-	return a.markRestore(ctx, id, false)
-}
-
-func (a *app) markRestore(ctx context.Context, id string, done bool) error {
-	return a.askSystemLeader(ctx, a.timeoutOr(importTimeout), func(ctx context.Context, admin adminv1.AdminClient) error {
-		_, err := admin.MarkRestore(ctx, &adminv1.MarkRestoreRequest{Backup: id, Done: done})
-		return err
-	})
-}
-
-// findPast finds the changes that follow a backup up to a time.
-func findPast(ctx context.Context, from backup.Storage, m *backup.Manifest, at time.Time) (*backup.Past, error) {
-	p, err := backup.FindPast(ctx, from, m, at)
-	if gap := (*backup.GapError)(nil); errors.As(err, &gap) && gap.Cause == nil {
-		return nil, &commandError{code: exitNotFound, err: err, hint: "kvctl backup list shows from when until when changes are there"}
-	}
-	return p, damageOf(err)
 }

@@ -1,0 +1,72 @@
+package backup
+
+import (
+	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
+	"github.com/ringfort/ringfort/shardmap"
+)
+
+const (
+	// maxIndexBytes bounds a changeIndex: about two million changed keys.
+	maxIndexBytes = 256 << 20
+	// indexEntryBytes estimates what an entry takes in addition to its key.
+	indexEntryBytes = 80
+)
+
+// Sources of a key's final value, other than the number of a change.
+const (
+	inBackup = 0
+	nowhere  = -1 // the key was deleted or has expired
+)
+
+// finalState is what the changes of a key come to.
+type finalState struct {
+	source  int64 // the number of the change that has the value, inBackup or nowhere
+	expires uint64
+}
+
+// changeIndex has the final state of each selected key that changed after a backup, without the
+// values. When it outgrows its limit, it drops the upper half of its slots, down to a single one.
+type changeIndex struct {
+	Selection
+	keys         map[string]finalState
+	bytes, limit int
+}
+
+func newChangeIndex(only Selection, limit int) *changeIndex {
+	return &changeIndex{Selection: only, keys: make(map[string]finalState), limit: limit}
+}
+
+// add records change number n.
+func (x *changeIndex) add(n int64, c *kvv1.Change) {
+	if !x.has(c.GetKey()) {
+		return
+	}
+	key := string(c.GetKey())
+	state, known := x.keys[key]
+	if !known {
+		state.source = inBackup
+		x.bytes += len(key) + indexEntryBytes
+	}
+	switch c.GetKind() {
+	case kvv1.ChangeKind_CHANGE_KIND_PUT:
+		state.source = n
+	case kvv1.ChangeKind_CHANGE_KIND_DEADLINE: // the value stays where it is
+	default:
+		state.source = nowhere
+	}
+	state.expires = c.GetExpiresUs()
+	x.keys[key] = state
+	for x.bytes > x.limit && x.Slots.Len() > 1 {
+		x.halve()
+	}
+}
+
+func (x *changeIndex) halve() {
+	x.Slots.To -= shardmap.Slot(x.Slots.Len() / 2)
+	for key := range x.keys {
+		if !x.has([]byte(key)) {
+			delete(x.keys, key)
+			x.bytes -= len(key) + indexEntryBytes
+		}
+	}
+}

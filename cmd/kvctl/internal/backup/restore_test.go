@@ -1,0 +1,129 @@
+package backup
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"math/rand/v2"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
+	"github.com/ringfort/ringfort/shardmap"
+)
+
+// writeOnce is a target that fails the second call for a key.
+type writeOnce struct {
+	*memory
+	touched sync.Map
+}
+
+func (w *writeOnce) touch(key string) error {
+	if _, again := w.touched.LoadOrStore(key, true); again {
+		return errors.New("written twice")
+	}
+	return nil
+}
+
+func (w *writeOnce) Put(ctx context.Context, key string, value []byte, ttl time.Duration) error {
+	return errors.Join(w.touch(key), w.memory.Put(ctx, key, value, ttl))
+}
+
+func (w *writeOnce) Delete(_ context.Context, key string) error { return w.touch(key) }
+
+// followedFor backs l up, follows n random writes, and returns a function that finds a time among them.
+func followedFor(l *live, storage Storage, n int) (at func(fraction float64) *Past) {
+	l.write(100)
+	end := l.follow(storage, FollowOptions{})
+	l.write(100)
+	began := time.Now()
+	l.write(n)
+	took := time.Since(began)
+	l.write(100)
+	l.must(end())
+	m, err := Find(l.t.Context(), storage, "")
+	l.must(err)
+	return func(fraction float64) *Past {
+		p, err := FindPast(l.t.Context(), storage, m, began.Add(time.Duration(fraction*float64(took))).Truncate(time.Microsecond))
+		l.must(err)
+		return p
+	}
+}
+
+// Random prefixes, slots, times and index limits: exactly the selected keys are written and counted.
+func TestSelectedKeysAreWrittenOnceWithTheirFinalValue(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l, storage := newLive(t), newObjects()
+		at, compared := followedFor(l, storage, 400), 0
+		for range 100 {
+			p, prefix := at(l.rng.Float64()), []string{"", "k", "k1", "k22"}[l.rng.IntN(4)]
+			slots := shardmap.Arc{From: shardmap.Slot(l.rng.IntN(8000)), To: shardmap.Slot(shardmap.Slots - l.rng.IntN(8000))}
+			want := l.state(p.At)
+			maps.DeleteFunc(want, func(key string, _ change) bool {
+				return !strings.HasPrefix(key, prefix) || !slots.Contains(shardmap.SlotOf([]byte(key)))
+			})
+			got := &writeOnce{memory: newMemory(1)}
+			r := &restoring{from: storage, to: got, progress: func(int) {}}
+			l.must(r.run(t.Context(), p, Selection{[]byte(prefix), slots}, l.rng.IntN(40*indexEntryBytes)))
+			if len(got.records) != len(want) || int(r.done.Records) != len(want) {
+				t.Fatalf("%q in %v: %d keys, reported as %d; want %d", prefix, slots, len(got.records), r.done.Records, len(want))
+			}
+			for key, w := range want {
+				if g := got.records[key]; string(g.GetValue()) != w.value || (g.GetExpires() == 0) != w.expires.IsZero() {
+					t.Fatalf("%s is %v, want %+v", key, g, w)
+				}
+				compared++
+			}
+		}
+		if compared < 500 {
+			t.Errorf("only %d keys were compared", compared)
+		}
+	})
+}
+
+// A restore of the latest state that is resumed meets more changes than the first attempt did.
+func TestAResumedRestoreRemovesWhatWasDeletedSince(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l, storage, resumed := newLive(t), newObjects(), newMemory(1)
+		at := followedFor(l, storage, 400)
+		for i := range 10 {
+			fresh := newMemory(1)
+			for _, to := range []*memory{fresh, resumed} {
+				_, err := at(float64(i)/10).Restore(t.Context(), storage, nil, to, func(int) {})
+				l.must(err)
+			}
+			same(t, resumed, fresh)
+		}
+	})
+}
+
+func TestTheChangeIndexStaysWithinItsLimit(t *testing.T) {
+	index := newChangeIndex(Selection{Slots: shardmap.Arc{To: shardmap.Slots}}, 100*indexEntryBytes)
+	for n := range int64(5000) {
+		index.add(n+1, &kvv1.Change{Kind: kvv1.ChangeKind_CHANGE_KIND_PUT, Key: []byte{byte(n), byte(n >> 8)}})
+	}
+	if n := len(index.keys); n < 25 || n > 100 {
+		t.Errorf("%d keys in slots %v, want 25 to 100", n, index.Slots)
+	}
+}
+
+func TestSlotsAreRestoredDespiteDamageElsewhere(t *testing.T) {
+	storage, m := newObjects(), newMemory(2)
+	m.fill(rand.New(rand.NewPCG(1, 2)), 100<<10)
+	p := &Past{Manifest: create(t, m, storage).Manifest}
+	if err := storage.Delete(t.Context(), p.Ranges[1].Packs[0].name()); err != nil {
+		t.Fatal(err)
+	}
+	only := Selection{Slots: shardmap.Arc{To: shardmap.Slots / 2}}
+	if done, err := p.RestoreSelected(t.Context(), storage, nil, only, newMemory(1), func(int) {}); err != nil || done.Records == 0 {
+		t.Errorf("the intact slots: %+v, %v", done, err)
+	}
+	only.Slots.To++
+	done, err := p.RestoreSelected(t.Context(), storage, nil, only, newMemory(1), func(int) {})
+	if _, damaged := errors.AsType[*DamagedError](err); !damaged || done.Records > 0 {
+		t.Errorf("one slot more: %+v, %v", done, err)
+	}
+}

@@ -1,0 +1,123 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
+	"github.com/ringfort/ringfort/client"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/backup"
+)
+
+const abandonHint = "run kvctl backup abandon-restore --delete-keys and restore another backup"
+
+// restoreFull restores everything into an empty cluster, which is marked until that is complete.
+func (a *app) restoreFull(ctx context.Context, source *restoreSource) (done backup.Restored, err error) {
+	to, err := a.openRestoreTarget(ctx)
+	if err != nil {
+		return done, err
+	}
+	defer func() { err = errors.Join(err, to.client.Close()) }()
+	mark, err := a.beginRestore(ctx, source, &to)
+	if err != nil {
+		return done, err
+	}
+	_, bytes := source.past.Stored()
+	if done, err = a.writeKeys(ctx, source, backup.Selection{}, to, bytes); err == nil {
+		err = checkKeyCount(ctx, to.client, done)
+	}
+	if _, damaged := errors.AsType[*backup.DamagedError](err); damaged {
+		return done, &commandError{code: exitUnhealthy, err: fmt.Errorf("the cluster has a part of the backup only: %w", err),
+			hint: "replace the object with an intact copy and retry, or " + abandonHint}
+	}
+	if err != nil {
+		return done, fmt.Errorf("the cluster has a part of the backup only; retry with %s: %w", source.pinned(), err)
+	}
+	return done, a.markRestore(ctx, mark, true)
+}
+
+// beginRestore marks the cluster, which must be empty unless it has a part of this source already.
+func (a *app) beginRestore(ctx context.Context, source *restoreSource, to *restoreTarget) (mark string, err error) {
+	if mark, err = a.unfinishedRestore(ctx); err != nil {
+		return "", err
+	}
+	if to.resumed = mark != ""; to.resumed {
+		if err := a.resumeRestore(ctx, source, mark); err != nil {
+			return "", err
+		}
+	}
+	if err := source.verify(ctx, backup.Selection{}, false); err != nil {
+		return "", err
+	}
+	if !to.resumed {
+		mark = source.mark()
+		for item, err := range to.client.Scan(ctx, client.All(), client.KeysOnly(), client.Limit(1)) {
+			if err != nil {
+				return "", err
+			}
+			return "", &commandError{code: exitConflict, err: fmt.Errorf("the cluster is not empty: it has the key %q, for example", item.Key),
+				hint: "restore into a new cluster, or use --prefix or --if-absent to restore into a live one"}
+		}
+	}
+	return mark, a.markRestore(ctx, mark, false)
+}
+
+// resumeRestore checks that source is what the unfinished restore was writing. For --at latest it
+// returns to the backup which that restore used: a newer one, written over it, would leave the keys
+// that were deleted between the two.
+func (a *app) resumeRestore(ctx context.Context, source *restoreSource, mark string) error {
+	id, text, _ := strings.Cut(mark, "@")
+	// Earlier versions stored the time as it was typed.
+	if at, err := time.Parse(time.RFC3339Nano, text); mark == source.mark() || err == nil && markOf(id, at) == source.mark() {
+		return nil
+	}
+	conflict := &commandError{code: exitConflict, err: fmt.Errorf("the cluster has an unfinished restore of backup %s", mark),
+		hint: "complete it with " + flagsOfMark(mark) + ", or " + abandonHint}
+	if text != "latest" || !source.past.At.Equal(backup.Latest) {
+		return conflict
+	}
+	earlier, err := backup.Find(ctx, source.storage, id)
+	if errors.Is(err, backup.ErrNone) || err == nil && earlier.ClusterID != source.past.ClusterID {
+		return conflict
+	}
+	if err == nil {
+		source.past, _, err = backup.Followed(ctx, source.storage, earlier)
+	}
+	if err != nil {
+		return damageOf(err)
+	}
+	a.note("going on with backup %s, which the unfinished restore used, and its changes until %s", id, source.time().Format(time.RFC3339))
+	return nil
+}
+
+// checkKeyCount notices keys that were deleted during the restore, as kvctl backup abandon-restore does.
+func checkKeyCount(ctx context.Context, c *client.Client, done backup.Restored) error {
+	count, err := c.Count(ctx, client.All())
+	if want := uint64(done.Records - done.Expiring); err == nil && count < want {
+		return &commandError{code: exitConflict, err: fmt.Errorf("%d keys without a TTL were written, but the cluster has only %d keys", want, count),
+			hint: "stop the client that deletes keys until the restore is complete"}
+	}
+	return err
+}
+
+func (a *app) markRestore(ctx context.Context, mark string, done bool) error {
+	return a.askSystemLeader(ctx, a.timeoutOr(importTimeout), func(ctx context.Context, admin adminv1.AdminClient) error {
+		_, err := admin.MarkRestore(ctx, &adminv1.MarkRestoreRequest{Backup: mark, Done: done})
+		return err
+	})
+}
+
+func markOf(id string, at time.Time) string {
+	switch {
+	case at.IsZero():
+		return id
+	case at.Equal(backup.Latest):
+		return id + "@latest"
+	}
+	return id + "@" + at.UTC().Format(time.RFC3339Nano)
+}
+
+func flagsOfMark(mark string) string { return "--id " + strings.Replace(mark, "@", " --at ", 1) }

@@ -1,0 +1,118 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/backup"
+)
+
+// sourceFlags choose the backup and the point in time to restore.
+type sourceFlags struct{ from, id, at, keyFile string }
+
+// register defines all of them but --from, which not every command requires.
+func (f *sourceFlags) register(cmd *cobra.Command) {
+	chosenBackup(cmd, &f.id)
+	cmd.Flags().StringVar(&f.at, "at", "", "time to restore: 2026-12-23T09:30:00Z, Unix seconds, -10m or latest; --id then only chooses the cluster")
+	refuseEmpty(cmd.Flags(), "at", "name a time, or latest")
+	cmd.Flags().StringVar(&f.keyFile, "key-file", "", "file with the private key of an encrypted backup, as age-keygen writes it")
+	refuseEmpty(cmd.Flags(), "key-file", "name the file that age-keygen has written")
+}
+
+// restoreSource is the state that a restore reads.
+type restoreSource struct {
+	storage backup.Storage
+	past    *backup.Past
+	keys    backup.Keys
+}
+
+// openSource finds what the flags name. It does not contact the cluster.
+func (a *app) openSource(ctx context.Context, f sourceFlags) (_ *restoreSource, err error) {
+	var at time.Time
+	if f.at != "" {
+		if at, err = parseAt(f.at, time.Now()); err != nil {
+			return nil, err
+		}
+	}
+	storage, m, err := a.findBackup(ctx, f.from, f.id)
+	if err != nil {
+		return nil, err
+	}
+	s := &restoreSource{storage: storage, past: &backup.Past{Manifest: m}}
+	if f.keyFile != "" {
+		if s.keys, err = backup.ReadKeys(f.keyFile); err != nil {
+			return nil, usageErrorf("", "--key-file: %w", err)
+		}
+	}
+	if f.at == "" {
+		return s, nil
+	}
+	s.past, err = backup.FindPast(ctx, storage, m, at)
+	if gap, is := errors.AsType[*backup.GapError](err); is && gap.Cause == nil {
+		return nil, &commandError{code: exitNotFound, err: err, hint: "kvctl backup list shows which times can be restored"}
+	}
+	return s, damageOf(err)
+}
+
+// verify checks that the selected data can be decrypted and is complete; with read, also its checksums.
+func (s *restoreSource) verify(ctx context.Context, only backup.Selection, read bool) error {
+	if err := s.checkKeys(); err != nil {
+		return err
+	}
+	return damageOf(s.past.VerifySelected(ctx, s.storage, only, read))
+}
+
+func (s *restoreSource) checkKeys() error {
+	key, what := s.past.MissingKey(s.keys), "backup "+s.past.ID+" is"
+	if key == "" {
+		return nil
+	}
+	if key != s.past.ToKey {
+		what = "changes after backup " + s.past.ID + " are"
+	}
+	if len(s.keys) == 0 {
+		return usageErrorf("name the file with the private key: --key-file FILE", "%s encrypted for %s", what, key)
+	}
+	return usageErrorf("add that private key to the file, which may hold several", "%s encrypted for %s, whose private key is not in --key-file", what, key)
+}
+
+// time is the time of the state.
+func (s *restoreSource) time() time.Time {
+	switch at := s.past.At; {
+	case at.IsZero():
+		return s.past.Time.UTC()
+	case at.Equal(backup.Latest):
+		return s.past.Until.UTC()
+	default:
+		return at.UTC()
+	}
+}
+
+// String names the backup and the time.
+func (s *restoreSource) String() string {
+	return fmt.Sprintf("backup %s as of %s", s.past.ID, s.time().Format(time.RFC3339Nano))
+}
+
+// mark identifies the source in the status of a cluster that is being restored: ID or ID@TIME.
+func (s *restoreSource) mark() string { return markOf(s.past.ID, s.past.At) }
+
+// pinned returns flags that choose this source again, although "newest" and "-10m" move on.
+func (s *restoreSource) pinned() string { return flagsOfMark(s.mark()) }
+
+// noteSource says what is restored, and warns if that leaves recorded changes out.
+func (a *app) noteSource(ctx context.Context, s *restoreSource) {
+	a.note("restoring %s, of cluster %s", s, s.past.ClusterID)
+	if !s.past.At.IsZero() {
+		return
+	}
+	switch all, until, err := backup.Followed(ctx, s.storage, s.past.Manifest); {
+	case all != nil && all.HasChanges():
+		a.note("warning: changes were recorded until %s and are not restored; --at latest includes them", until.UTC().Format(time.RFC3339))
+	case err != nil: // the backup itself does not need them
+		a.note("warning: cannot tell whether changes were recorded after this backup: %v", err)
+	}
+}
