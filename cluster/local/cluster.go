@@ -105,8 +105,11 @@ func (c Config) Validate() error {
 // Cluster is a handle on a cluster directory. It holds no resources.
 type Cluster struct{ dir string }
 
-// At returns a handle on dir, which need not exist yet.
+// At returns a handle on dir, which need not exist yet. It fails on Windows: see Supported.
 func At(dir string) (*Cluster, error) {
+	if err := Supported(); err != nil {
+		return nil, err
+	}
 	if dir == "" {
 		return nil, errors.New("the cluster directory's name is empty")
 	}

@@ -4,8 +4,8 @@
 //
 // It does not run nodes inside the caller (a kill must be a real kill), does
 // not supervise (a dead node stays dead until somebody starts it), and knows
-// nothing of the data path. It needs Linux: processes are identified through
-// /proc and signalled through pidfds.
+// nothing of the data path. It identifies processes through /proc on Linux and
+// through ps(1) on macOS. On Windows it compiles, but At returns an error.
 //
 // # Layout of a cluster directory
 //
@@ -18,8 +18,9 @@
 // # Rules
 //
 // LC1: a signal goes only to a process that this directory's file names and
-// that still is the same process: pid, kernel start time and boot id agree, and
-// the check is made on a pidfd, so that a reused pid can never be hit.
+// that still is the same process: pid, kernel start time and boot id agree. On
+// Linux the check is made on a pidfd, so that a reused pid can never be hit. On
+// macOS the pid would have to be reused between the check and the signal.
 //
 // LC2: the file is replaced whole or not at all, and a node that was started
 // by a caller that died before it could write the file is found again by the

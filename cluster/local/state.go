@@ -11,7 +11,7 @@ import (
 	"strings"
 	"time"
 
-	"golang.org/x/sys/unix"
+	"github.com/ringfort/ringfort/internal/platform"
 )
 
 // stateFormat is the number of cluster.json's format.
@@ -159,12 +159,12 @@ func tryLock(path string) (unlock func(), err error) {
 	if err != nil {
 		return nil, err
 	}
-	err = unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB)
+	err = platform.TryLock(f)
 	if err == nil && stillAt(f, path) {
 		return func() { f.Close() }, nil
 	}
 	f.Close()
-	if err == nil || errors.Is(err, unix.EWOULDBLOCK) || errors.Is(err, unix.EINTR) {
+	if err == nil || errors.Is(err, platform.ErrLocked) {
 		return nil, nil
 	}
 	return nil, fmt.Errorf("lock %s: %w", path, err)

@@ -96,6 +96,9 @@ func wrap(words []string) string {
 }
 
 func (a *app) torture(ctx context.Context, f tortureFlags) (err error) {
+	if err := local.Supported(); err != nil {
+		return err
+	}
 	o, kept := f.Options, f.dir != ""
 	if o.Seed == 0 {
 		o.Seed = rand.Uint64()>>33 | 1 // short enough to be typed

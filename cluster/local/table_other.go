@@ -1,0 +1,5 @@
+//go:build unix && !linux
+
+package local
+
+var processes processTable = psTable{program: "/bin/ps"}
