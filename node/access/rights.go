@@ -91,6 +91,9 @@ var ofMethod = map[string]Right{
 	adminv1.Admin_RecreateShard_FullMethodName:        Operate,
 	adminv1.Admin_SetReplicationFactor_FullMethodName: Operate,
 
+	adminv1.Admin_RecordVerification_FullMethodName: Operate,
+	adminv1.Admin_RebuildReplica_FullMethodName:     Operate,
+
 	adminv1.Admin_CreateCut_FullMethodName:   Backup,
 	adminv1.Admin_ReadCut_FullMethodName:     Backup,
 	adminv1.Admin_EndCut_FullMethodName:      Backup,

@@ -2722,8 +2722,10 @@ type ShardSummary struct {
 	// The leader has confirmed its term and serves.
 	Ready bool `protobuf:"varint,5,opt,name=ready,proto3" json:"ready,omitempty"`
 	// Seconds without a quorum, by the word of the replica that reported it last.
-	NoQuorumUs    uint64           `protobuf:"varint,6,opt,name=no_quorum_us,json=noQuorumUs,proto3" json:"no_quorum_us,omitempty"`
-	Replicas      []*ReplicaStatus `protobuf:"bytes,7,rep,name=replicas,proto3" json:"replicas,omitempty"`
+	NoQuorumUs uint64           `protobuf:"varint,6,opt,name=no_quorum_us,json=noQuorumUs,proto3" json:"no_quorum_us,omitempty"`
+	Replicas   []*ReplicaStatus `protobuf:"bytes,7,rep,name=replicas,proto3" json:"replicas,omitempty"`
+	// The latest verification, if it found that the replicas differ.
+	Divergence    *Verification `protobuf:"bytes,8,opt,name=divergence,proto3" json:"divergence,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2807,6 +2809,13 @@ func (x *ShardSummary) GetReplicas() []*ReplicaStatus {
 	return nil
 }
 
+func (x *ShardSummary) GetDivergence() *Verification {
+	if x != nil {
+		return x.Divergence
+	}
+	return nil
+}
+
 type ReplicaStatus struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	Shard      uint64                 `protobuf:"varint,1,opt,name=shard,proto3" json:"shard,omitempty"`
@@ -2837,7 +2846,10 @@ type ReplicaStatus struct {
 	ArcEpoch    uint64 `protobuf:"varint,19,opt,name=arc_epoch,json=arcEpoch,proto3" json:"arc_epoch,omitempty"`
 	MemberEpoch uint64 `protobuf:"varint,20,opt,name=member_epoch,json=memberEpoch,proto3" json:"member_epoch,omitempty"`
 	// Keys written by this replica as the leader, and read from it, since its node started it.
-	Served        uint64 `protobuf:"varint,21,opt,name=served,proto3" json:"served,omitempty"`
+	Served uint64 `protobuf:"varint,21,opt,name=served,proto3" json:"served,omitempty"`
+	// The replica is quarantined because its log conflicts with its leader's. It keeps its data
+	// until an operator rebuilds it.
+	Diverged      bool `protobuf:"varint,22,opt,name=diverged,proto3" json:"diverged,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3017,6 +3029,13 @@ func (x *ReplicaStatus) GetServed() uint64 {
 		return x.Served
 	}
 	return 0
+}
+
+func (x *ReplicaStatus) GetDiverged() bool {
+	if x != nil {
+		return x.Diverged
+	}
+	return false
 }
 
 type ShardLoadsRequest struct {
@@ -3258,6 +3277,8 @@ type NodeStatusResponse struct {
 	// Everybody needs a certificate or a token here.
 	Identifies bool             `protobuf:"varint,15,opt,name=identifies,proto3" json:"identifies,omitempty"`
 	Refusals   []*AccessRefusal `protobuf:"bytes,16,rep,name=refusals,proto3" json:"refusals,omitempty"`
+	// Shards whose replicas differ. Only the leader of the system shard reports them.
+	Divergences []*Verification `protobuf:"bytes,18,rep,name=divergences,proto3" json:"divergences,omitempty"`
 	// The settings that should be equal on all nodes, by flag name.
 	SharedSettings map[string]string `protobuf:"bytes,17,rep,name=shared_settings,json=sharedSettings,proto3" json:"shared_settings,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	unknownFields  protoimpl.UnknownFields
@@ -3402,6 +3423,13 @@ func (x *NodeStatusResponse) GetIdentifies() bool {
 func (x *NodeStatusResponse) GetRefusals() []*AccessRefusal {
 	if x != nil {
 		return x.Refusals
+	}
+	return nil
+}
+
+func (x *NodeStatusResponse) GetDivergences() []*Verification {
+	if x != nil {
+		return x.Divergences
 	}
 	return nil
 }
@@ -4081,9 +4109,11 @@ type VerifyReplicaRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Shard uint64                 `protobuf:"varint,1,opt,name=shard,proto3" json:"shard,omitempty"`
 	// 16 random bytes.
-	Id            []byte `protobuf:"bytes,2,opt,name=id,proto3" json:"id,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Id []byte `protobuf:"bytes,2,opt,name=id,proto3" json:"id,omitempty"`
+	// Limits how fast the replica is read; 0 means no limit.
+	BytesPerSecond uint64 `protobuf:"varint,3,opt,name=bytes_per_second,json=bytesPerSecond,proto3" json:"bytes_per_second,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *VerifyReplicaRequest) Reset() {
@@ -4128,6 +4158,13 @@ func (x *VerifyReplicaRequest) GetId() []byte {
 		return x.Id
 	}
 	return nil
+}
+
+func (x *VerifyReplicaRequest) GetBytesPerSecond() uint64 {
+	if x != nil {
+		return x.BytesPerSecond
+	}
+	return 0
 }
 
 type VerifyReplicaResponse struct {
@@ -4310,6 +4347,270 @@ func (x *ProposeVerifyResponse) ProtoReflect() protoreflect.Message {
 // Deprecated: Use ProposeVerifyResponse.ProtoReflect.Descriptor instead.
 func (*ProposeVerifyResponse) Descriptor() ([]byte, []int) {
 	return file_admin_v1_admin_proto_rawDescGZIP(), []int{57}
+}
+
+// Verification is the result of comparing the replicas of a shard at one log index.
+type Verification struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Shard uint64                 `protobuf:"varint,1,opt,name=shard,proto3" json:"shard,omitempty"`
+	Index uint64                 `protobuf:"varint,2,opt,name=index,proto3" json:"index,omitempty"`
+	// When the result was recorded, in microseconds since 1970.
+	UnixUs    uint64 `protobuf:"varint,3,opt,name=unix_us,json=unixUs,proto3" json:"unix_us,omitempty"`
+	Different bool   `protobuf:"varint,4,opt,name=different,proto3" json:"different,omitempty"`
+	// The nodes whose replicas differ from the majority; empty if no majority agrees.
+	SuspectNodes  []string `protobuf:"bytes,5,rep,name=suspect_nodes,json=suspectNodes,proto3" json:"suspect_nodes,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Verification) Reset() {
+	*x = Verification{}
+	mi := &file_admin_v1_admin_proto_msgTypes[58]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Verification) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Verification) ProtoMessage() {}
+
+func (x *Verification) ProtoReflect() protoreflect.Message {
+	mi := &file_admin_v1_admin_proto_msgTypes[58]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Verification.ProtoReflect.Descriptor instead.
+func (*Verification) Descriptor() ([]byte, []int) {
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{58}
+}
+
+func (x *Verification) GetShard() uint64 {
+	if x != nil {
+		return x.Shard
+	}
+	return 0
+}
+
+func (x *Verification) GetIndex() uint64 {
+	if x != nil {
+		return x.Index
+	}
+	return 0
+}
+
+func (x *Verification) GetUnixUs() uint64 {
+	if x != nil {
+		return x.UnixUs
+	}
+	return 0
+}
+
+func (x *Verification) GetDifferent() bool {
+	if x != nil {
+		return x.Different
+	}
+	return false
+}
+
+func (x *Verification) GetSuspectNodes() []string {
+	if x != nil {
+		return x.SuspectNodes
+	}
+	return nil
+}
+
+type RecordVerificationRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Verification  *Verification          `protobuf:"bytes,1,opt,name=verification,proto3" json:"verification,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RecordVerificationRequest) Reset() {
+	*x = RecordVerificationRequest{}
+	mi := &file_admin_v1_admin_proto_msgTypes[59]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RecordVerificationRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RecordVerificationRequest) ProtoMessage() {}
+
+func (x *RecordVerificationRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_admin_v1_admin_proto_msgTypes[59]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RecordVerificationRequest.ProtoReflect.Descriptor instead.
+func (*RecordVerificationRequest) Descriptor() ([]byte, []int) {
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{59}
+}
+
+func (x *RecordVerificationRequest) GetVerification() *Verification {
+	if x != nil {
+		return x.Verification
+	}
+	return nil
+}
+
+type RecordVerificationResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RecordVerificationResponse) Reset() {
+	*x = RecordVerificationResponse{}
+	mi := &file_admin_v1_admin_proto_msgTypes[60]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RecordVerificationResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RecordVerificationResponse) ProtoMessage() {}
+
+func (x *RecordVerificationResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_admin_v1_admin_proto_msgTypes[60]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RecordVerificationResponse.ProtoReflect.Descriptor instead.
+func (*RecordVerificationResponse) Descriptor() ([]byte, []int) {
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{60}
+}
+
+type RebuildReplicaRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Shard uint64                 `protobuf:"varint,1,opt,name=shard,proto3" json:"shard,omitempty"`
+	Node  string                 `protobuf:"bytes,2,opt,name=node,proto3" json:"node,omitempty"`
+	// The replica to delete. Naming it keeps a retry from deleting its replacement.
+	Replica       uint64 `protobuf:"varint,3,opt,name=replica,proto3" json:"replica,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RebuildReplicaRequest) Reset() {
+	*x = RebuildReplicaRequest{}
+	mi := &file_admin_v1_admin_proto_msgTypes[61]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RebuildReplicaRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RebuildReplicaRequest) ProtoMessage() {}
+
+func (x *RebuildReplicaRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_admin_v1_admin_proto_msgTypes[61]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RebuildReplicaRequest.ProtoReflect.Descriptor instead.
+func (*RebuildReplicaRequest) Descriptor() ([]byte, []int) {
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{61}
+}
+
+func (x *RebuildReplicaRequest) GetShard() uint64 {
+	if x != nil {
+		return x.Shard
+	}
+	return 0
+}
+
+func (x *RebuildReplicaRequest) GetNode() string {
+	if x != nil {
+		return x.Node
+	}
+	return ""
+}
+
+func (x *RebuildReplicaRequest) GetReplica() uint64 {
+	if x != nil {
+		return x.Replica
+	}
+	return 0
+}
+
+type RebuildReplicaResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Record        *v1.ShardRecord        `protobuf:"bytes,1,opt,name=record,proto3" json:"record,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RebuildReplicaResponse) Reset() {
+	*x = RebuildReplicaResponse{}
+	mi := &file_admin_v1_admin_proto_msgTypes[62]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RebuildReplicaResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RebuildReplicaResponse) ProtoMessage() {}
+
+func (x *RebuildReplicaResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_admin_v1_admin_proto_msgTypes[62]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RebuildReplicaResponse.ProtoReflect.Descriptor instead.
+func (*RebuildReplicaResponse) Descriptor() ([]byte, []int) {
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{62}
+}
+
+func (x *RebuildReplicaResponse) GetRecord() *v1.ShardRecord {
+	if x != nil {
+		return x.Record
+	}
+	return nil
 }
 
 var File_admin_v1_admin_proto protoreflect.FileDescriptor
@@ -4497,7 +4798,7 @@ const file_admin_v1_admin_proto_rawDesc = "" +
 	"\x02up\x18\x02 \x01(\bR\x02up\x12\x14\n" +
 	"\x05cause\x18\x03 \x01(\tR\x05cause\x12,\n" +
 	"\x06reason\x18\x04 \x01(\x0e2\x14.admin.v1.LinkReasonR\x06reason\x12\x17\n" +
-	"\adown_us\x18\x05 \x01(\x04R\x06downUs\"\xf6\x01\n" +
+	"\adown_us\x18\x05 \x01(\x04R\x06downUs\"\xae\x02\n" +
 	"\fShardSummary\x12*\n" +
 	"\x06record\x18\x01 \x01(\v2\x12.kv.v1.ShardRecordR\x06record\x12\x1f\n" +
 	"\vleader_node\x18\x02 \x01(\tR\n" +
@@ -4507,7 +4808,10 @@ const file_admin_v1_admin_proto_rawDesc = "" +
 	"\x05ready\x18\x05 \x01(\bR\x05ready\x12 \n" +
 	"\fno_quorum_us\x18\x06 \x01(\x04R\n" +
 	"noQuorumUs\x123\n" +
-	"\breplicas\x18\a \x03(\v2\x17.admin.v1.ReplicaStatusR\breplicas\"\x89\x05\n" +
+	"\breplicas\x18\a \x03(\v2\x17.admin.v1.ReplicaStatusR\breplicas\x126\n" +
+	"\n" +
+	"divergence\x18\b \x01(\v2\x16.admin.v1.VerificationR\n" +
+	"divergence\"\xa5\x05\n" +
 	"\rReplicaStatus\x12\x14\n" +
 	"\x05shard\x18\x01 \x01(\x04R\x05shard\x12\x18\n" +
 	"\areplica\x18\x02 \x01(\x04R\areplica\x12\x17\n" +
@@ -4534,7 +4838,8 @@ const file_admin_v1_admin_proto_rawDesc = "" +
 	"\aproblem\x18\x12 \x01(\tR\aproblem\x12\x1b\n" +
 	"\tarc_epoch\x18\x13 \x01(\x04R\barcEpoch\x12!\n" +
 	"\fmember_epoch\x18\x14 \x01(\x04R\vmemberEpoch\x12\x16\n" +
-	"\x06served\x18\x15 \x01(\x04R\x06servedB\f\n" +
+	"\x06served\x18\x15 \x01(\x04R\x06served\x12\x1a\n" +
+	"\bdiverged\x18\x16 \x01(\bR\bdivergedB\f\n" +
 	"\n" +
 	"_log_bytes\")\n" +
 	"\x11ShardLoadsRequest\x12\x14\n" +
@@ -4550,7 +4855,7 @@ const file_admin_v1_admin_proto_rawDesc = "" +
 	"\rbusiest_share\x18\x05 \x01(\x01R\fbusiestShare\x12\x1f\n" +
 	"\vfrom_leader\x18\x06 \x01(\bR\n" +
 	"fromLeader\"\x13\n" +
-	"\x11NodeStatusRequest\"\x93\x06\n" +
+	"\x11NodeStatusRequest\"\xcd\x06\n" +
 	"\x12NodeStatusResponse\x12#\n" +
 	"\x04node\x18\x01 \x01(\v2\x0f.kv.v1.NodeInfoR\x04node\x12\x1d\n" +
 	"\n" +
@@ -4571,7 +4876,8 @@ const file_admin_v1_admin_proto_rawDesc = "" +
 	"\n" +
 	"identifies\x18\x0f \x01(\bR\n" +
 	"identifies\x123\n" +
-	"\brefusals\x18\x10 \x03(\v2\x17.admin.v1.AccessRefusalR\brefusals\x12Y\n" +
+	"\brefusals\x18\x10 \x03(\v2\x17.admin.v1.AccessRefusalR\brefusals\x128\n" +
+	"\vdivergences\x18\x12 \x03(\v2\x16.admin.v1.VerificationR\vdivergences\x12Y\n" +
 	"\x0fshared_settings\x18\x11 \x03(\v20.admin.v1.NodeStatusResponse.SharedSettingsEntryR\x0esharedSettings\x1aA\n" +
 	"\x13SharedSettingsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
@@ -4637,10 +4943,11 @@ const file_admin_v1_admin_proto_rawDesc = "" +
 	"\x15TransferLeaderRequest\x12\x14\n" +
 	"\x05shard\x18\x01 \x01(\x04R\x05shard\x12\x17\n" +
 	"\ato_node\x18\x02 \x01(\tR\x06toNode\"\x18\n" +
-	"\x16TransferLeaderResponse\"<\n" +
+	"\x16TransferLeaderResponse\"f\n" +
 	"\x14VerifyReplicaRequest\x12\x14\n" +
 	"\x05shard\x18\x01 \x01(\x04R\x05shard\x12\x0e\n" +
-	"\x02id\x18\x02 \x01(\fR\x02id\"\xcb\x01\n" +
+	"\x02id\x18\x02 \x01(\fR\x02id\x12(\n" +
+	"\x10bytes_per_second\x18\x03 \x01(\x04R\x0ebytesPerSecond\"\xcb\x01\n" +
 	"\x15VerifyReplicaResponse\x12+\n" +
 	"\x05stage\x18\x01 \x01(\x0e2\x15.admin.v1.VerifyStageR\x05stage\x12\x17\n" +
 	"\anode_id\x18\x02 \x01(\tR\x06nodeId\x12\x18\n" +
@@ -4652,7 +4959,22 @@ const file_admin_v1_admin_proto_rawDesc = "" +
 	"\x14ProposeVerifyRequest\x12\x14\n" +
 	"\x05shard\x18\x01 \x01(\x04R\x05shard\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\fR\x02id\"\x17\n" +
-	"\x15ProposeVerifyResponse*S\n" +
+	"\x15ProposeVerifyResponse\"\x96\x01\n" +
+	"\fVerification\x12\x14\n" +
+	"\x05shard\x18\x01 \x01(\x04R\x05shard\x12\x14\n" +
+	"\x05index\x18\x02 \x01(\x04R\x05index\x12\x17\n" +
+	"\aunix_us\x18\x03 \x01(\x04R\x06unixUs\x12\x1c\n" +
+	"\tdifferent\x18\x04 \x01(\bR\tdifferent\x12#\n" +
+	"\rsuspect_nodes\x18\x05 \x03(\tR\fsuspectNodes\"W\n" +
+	"\x19RecordVerificationRequest\x12:\n" +
+	"\fverification\x18\x01 \x01(\v2\x16.admin.v1.VerificationR\fverification\"\x1c\n" +
+	"\x1aRecordVerificationResponse\"[\n" +
+	"\x15RebuildReplicaRequest\x12\x14\n" +
+	"\x05shard\x18\x01 \x01(\x04R\x05shard\x12\x12\n" +
+	"\x04node\x18\x02 \x01(\tR\x04node\x12\x18\n" +
+	"\areplica\x18\x03 \x01(\x04R\areplica\"D\n" +
+	"\x16RebuildReplicaResponse\x12*\n" +
+	"\x06record\x18\x01 \x01(\v2\x12.kv.v1.ShardRecordR\x06record*S\n" +
 	"\n" +
 	"AccessMode\x12\x14\n" +
 	"\x10ACCESS_MODE_OPEN\x10\x00\x12\x16\n" +
@@ -4680,7 +5002,7 @@ const file_admin_v1_admin_proto_rawDesc = "" +
 	"\x18VERIFY_STAGE_UNSPECIFIED\x10\x00\x12\x18\n" +
 	"\x14VERIFY_STAGE_WAITING\x10\x01\x12\x16\n" +
 	"\x12VERIFY_STAGE_TAKEN\x10\x02\x12\x17\n" +
-	"\x13VERIFY_STAGE_HASHED\x10\x032\x94\x0f\n" +
+	"\x13VERIFY_STAGE_HASHED\x10\x032\xca\x10\n" +
 	"\x05Admin\x125\n" +
 	"\x04Init\x12\x15.admin.v1.InitRequest\x1a\x16.admin.v1.InitResponse\x12P\n" +
 	"\rClusterStatus\x12\x1e.admin.v1.ClusterStatusRequest\x1a\x1f.admin.v1.ClusterStatusResponse\x12G\n" +
@@ -4692,7 +5014,9 @@ const file_admin_v1_admin_proto_rawDesc = "" +
 	"\bLogLevel\x12\x19.admin.v1.LogLevelRequest\x1a\x1a.admin.v1.LogLevelResponse\x12S\n" +
 	"\x0eTransferLeader\x12\x1f.admin.v1.TransferLeaderRequest\x1a .admin.v1.TransferLeaderResponse\x12R\n" +
 	"\rVerifyReplica\x12\x1e.admin.v1.VerifyReplicaRequest\x1a\x1f.admin.v1.VerifyReplicaResponse0\x01\x12P\n" +
-	"\rProposeVerify\x12\x1e.admin.v1.ProposeVerifyRequest\x1a\x1f.admin.v1.ProposeVerifyResponse\x12J\n" +
+	"\rProposeVerify\x12\x1e.admin.v1.ProposeVerifyRequest\x1a\x1f.admin.v1.ProposeVerifyResponse\x12_\n" +
+	"\x12RecordVerification\x12#.admin.v1.RecordVerificationRequest\x1a$.admin.v1.RecordVerificationResponse\x12S\n" +
+	"\x0eRebuildReplica\x12\x1f.admin.v1.RebuildReplicaRequest\x1a .admin.v1.RebuildReplicaResponse\x12J\n" +
 	"\vMoveReplica\x12\x1c.admin.v1.MoveReplicaRequest\x1a\x1d.admin.v1.MoveReplicaResponse\x12G\n" +
 	"\n" +
 	"SplitShard\x12\x1b.admin.v1.SplitShardRequest\x1a\x1c.admin.v1.SplitShardResponse\x12G\n" +
@@ -4727,7 +5051,7 @@ func file_admin_v1_admin_proto_rawDescGZIP() []byte {
 }
 
 var file_admin_v1_admin_proto_enumTypes = make([]protoimpl.EnumInfo, 4)
-var file_admin_v1_admin_proto_msgTypes = make([]protoimpl.MessageInfo, 60)
+var file_admin_v1_admin_proto_msgTypes = make([]protoimpl.MessageInfo, 65)
 var file_admin_v1_admin_proto_goTypes = []any{
 	(AccessMode)(0),                      // 0: admin.v1.AccessMode
 	(AccessRight)(0),                     // 1: admin.v1.AccessRight
@@ -4791,22 +5115,27 @@ var file_admin_v1_admin_proto_goTypes = []any{
 	(*VerifyReplicaResponse)(nil),        // 59: admin.v1.VerifyReplicaResponse
 	(*ProposeVerifyRequest)(nil),         // 60: admin.v1.ProposeVerifyRequest
 	(*ProposeVerifyResponse)(nil),        // 61: admin.v1.ProposeVerifyResponse
-	nil,                                  // 62: admin.v1.NodeSummary.SharedSettingsEntry
-	nil,                                  // 63: admin.v1.NodeStatusResponse.SharedSettingsEntry
-	(*v1.ShardRecord)(nil),               // 64: kv.v1.ShardRecord
-	(*v1.NodeInfo)(nil),                  // 65: kv.v1.NodeInfo
-	(*RecreateShardRequest)(nil),         // 66: admin.v1.RecreateShardRequest
-	(*SetReplicationFactorRequest)(nil),  // 67: admin.v1.SetReplicationFactorRequest
-	(*CreateCutRequest)(nil),             // 68: admin.v1.CreateCutRequest
-	(*ReadCutRequest)(nil),               // 69: admin.v1.ReadCutRequest
-	(*EndCutRequest)(nil),                // 70: admin.v1.EndCutRequest
-	(*MarkRestoreRequest)(nil),           // 71: admin.v1.MarkRestoreRequest
-	(*RecreateShardResponse)(nil),        // 72: admin.v1.RecreateShardResponse
-	(*SetReplicationFactorResponse)(nil), // 73: admin.v1.SetReplicationFactorResponse
-	(*CreateCutResponse)(nil),            // 74: admin.v1.CreateCutResponse
-	(*ReadCutResponse)(nil),              // 75: admin.v1.ReadCutResponse
-	(*EndCutResponse)(nil),               // 76: admin.v1.EndCutResponse
-	(*MarkRestoreResponse)(nil),          // 77: admin.v1.MarkRestoreResponse
+	(*Verification)(nil),                 // 62: admin.v1.Verification
+	(*RecordVerificationRequest)(nil),    // 63: admin.v1.RecordVerificationRequest
+	(*RecordVerificationResponse)(nil),   // 64: admin.v1.RecordVerificationResponse
+	(*RebuildReplicaRequest)(nil),        // 65: admin.v1.RebuildReplicaRequest
+	(*RebuildReplicaResponse)(nil),       // 66: admin.v1.RebuildReplicaResponse
+	nil,                                  // 67: admin.v1.NodeSummary.SharedSettingsEntry
+	nil,                                  // 68: admin.v1.NodeStatusResponse.SharedSettingsEntry
+	(*v1.ShardRecord)(nil),               // 69: kv.v1.ShardRecord
+	(*v1.NodeInfo)(nil),                  // 70: kv.v1.NodeInfo
+	(*RecreateShardRequest)(nil),         // 71: admin.v1.RecreateShardRequest
+	(*SetReplicationFactorRequest)(nil),  // 72: admin.v1.SetReplicationFactorRequest
+	(*CreateCutRequest)(nil),             // 73: admin.v1.CreateCutRequest
+	(*ReadCutRequest)(nil),               // 74: admin.v1.ReadCutRequest
+	(*EndCutRequest)(nil),                // 75: admin.v1.EndCutRequest
+	(*MarkRestoreRequest)(nil),           // 76: admin.v1.MarkRestoreRequest
+	(*RecreateShardResponse)(nil),        // 77: admin.v1.RecreateShardResponse
+	(*SetReplicationFactorResponse)(nil), // 78: admin.v1.SetReplicationFactorResponse
+	(*CreateCutResponse)(nil),            // 79: admin.v1.CreateCutResponse
+	(*ReadCutResponse)(nil),              // 80: admin.v1.ReadCutResponse
+	(*EndCutResponse)(nil),               // 81: admin.v1.EndCutResponse
+	(*MarkRestoreResponse)(nil),          // 82: admin.v1.MarkRestoreResponse
 }
 var file_admin_v1_admin_proto_depIdxs = []int32{
 	0,  // 0: admin.v1.AccessTable.mode:type_name -> admin.v1.AccessMode
@@ -4825,89 +5154,97 @@ var file_admin_v1_admin_proto_depIdxs = []int32{
 	24, // 13: admin.v1.PlacementPlanResponse.stuck:type_name -> admin.v1.PlacementStep
 	24, // 14: admin.v1.PlacementPlanResponse.moving:type_name -> admin.v1.PlacementStep
 	27, // 15: admin.v1.EventsResponse.events:type_name -> admin.v1.Event
-	64, // 16: admin.v1.MoveReplicaResponse.record:type_name -> kv.v1.ShardRecord
-	64, // 17: admin.v1.SplitShardResponse.record:type_name -> kv.v1.ShardRecord
-	64, // 18: admin.v1.SplitShardResponse.child:type_name -> kv.v1.ShardRecord
-	64, // 19: admin.v1.MergeShardResponse.record:type_name -> kv.v1.ShardRecord
-	65, // 20: admin.v1.InitResponse.nodes:type_name -> kv.v1.NodeInfo
+	69, // 16: admin.v1.MoveReplicaResponse.record:type_name -> kv.v1.ShardRecord
+	69, // 17: admin.v1.SplitShardResponse.record:type_name -> kv.v1.ShardRecord
+	69, // 18: admin.v1.SplitShardResponse.child:type_name -> kv.v1.ShardRecord
+	69, // 19: admin.v1.MergeShardResponse.record:type_name -> kv.v1.ShardRecord
+	70, // 20: admin.v1.InitResponse.nodes:type_name -> kv.v1.NodeInfo
 	40, // 21: admin.v1.ClusterStatusResponse.nodes:type_name -> admin.v1.NodeSummary
 	42, // 22: admin.v1.ClusterStatusResponse.shards:type_name -> admin.v1.ShardSummary
-	65, // 23: admin.v1.NodeSummary.node:type_name -> kv.v1.NodeInfo
+	70, // 23: admin.v1.NodeSummary.node:type_name -> kv.v1.NodeInfo
 	50, // 24: admin.v1.NodeSummary.disk:type_name -> admin.v1.DiskUsage
 	2,  // 25: admin.v1.NodeSummary.unreachable_reason:type_name -> admin.v1.LinkReason
 	41, // 26: admin.v1.NodeSummary.links_down:type_name -> admin.v1.PeerLink
 	49, // 27: admin.v1.NodeSummary.certificate:type_name -> admin.v1.Certificate
-	62, // 28: admin.v1.NodeSummary.shared_settings:type_name -> admin.v1.NodeSummary.SharedSettingsEntry
+	67, // 28: admin.v1.NodeSummary.shared_settings:type_name -> admin.v1.NodeSummary.SharedSettingsEntry
 	2,  // 29: admin.v1.PeerLink.reason:type_name -> admin.v1.LinkReason
-	64, // 30: admin.v1.ShardSummary.record:type_name -> kv.v1.ShardRecord
+	69, // 30: admin.v1.ShardSummary.record:type_name -> kv.v1.ShardRecord
 	43, // 31: admin.v1.ShardSummary.replicas:type_name -> admin.v1.ReplicaStatus
-	46, // 32: admin.v1.ShardLoadsResponse.shards:type_name -> admin.v1.ShardLoad
-	65, // 33: admin.v1.NodeStatusResponse.node:type_name -> kv.v1.NodeInfo
-	43, // 34: admin.v1.NodeStatusResponse.replicas:type_name -> admin.v1.ReplicaStatus
-	51, // 35: admin.v1.NodeStatusResponse.members:type_name -> admin.v1.GossipMember
-	50, // 36: admin.v1.NodeStatusResponse.disk:type_name -> admin.v1.DiskUsage
-	41, // 37: admin.v1.NodeStatusResponse.links:type_name -> admin.v1.PeerLink
-	49, // 38: admin.v1.NodeStatusResponse.certificate:type_name -> admin.v1.Certificate
-	11, // 39: admin.v1.NodeStatusResponse.refusals:type_name -> admin.v1.AccessRefusal
-	63, // 40: admin.v1.NodeStatusResponse.shared_settings:type_name -> admin.v1.NodeStatusResponse.SharedSettingsEntry
-	3,  // 41: admin.v1.VerifyReplicaResponse.stage:type_name -> admin.v1.VerifyStage
-	36, // 42: admin.v1.Admin.Init:input_type -> admin.v1.InitRequest
-	38, // 43: admin.v1.Admin.ClusterStatus:input_type -> admin.v1.ClusterStatusRequest
-	47, // 44: admin.v1.Admin.NodeStatus:input_type -> admin.v1.NodeStatusRequest
-	44, // 45: admin.v1.Admin.ShardLoads:input_type -> admin.v1.ShardLoadsRequest
-	52, // 46: admin.v1.Admin.Counters:input_type -> admin.v1.CountersRequest
-	54, // 47: admin.v1.Admin.LogLevel:input_type -> admin.v1.LogLevelRequest
-	56, // 48: admin.v1.Admin.TransferLeader:input_type -> admin.v1.TransferLeaderRequest
-	58, // 49: admin.v1.Admin.VerifyReplica:input_type -> admin.v1.VerifyReplicaRequest
-	60, // 50: admin.v1.Admin.ProposeVerify:input_type -> admin.v1.ProposeVerifyRequest
-	30, // 51: admin.v1.Admin.MoveReplica:input_type -> admin.v1.MoveReplicaRequest
-	32, // 52: admin.v1.Admin.SplitShard:input_type -> admin.v1.SplitShardRequest
-	34, // 53: admin.v1.Admin.MergeShard:input_type -> admin.v1.MergeShardRequest
-	28, // 54: admin.v1.Admin.RemoveNode:input_type -> admin.v1.RemoveNodeRequest
-	18, // 55: admin.v1.Admin.FinishUpgrade:input_type -> admin.v1.FinishUpgradeRequest
-	20, // 56: admin.v1.Admin.DrainNode:input_type -> admin.v1.DrainNodeRequest
-	22, // 57: admin.v1.Admin.PlacementPlan:input_type -> admin.v1.PlacementPlanRequest
-	25, // 58: admin.v1.Admin.Events:input_type -> admin.v1.EventsRequest
-	15, // 59: admin.v1.Admin.RecoverShard:input_type -> admin.v1.RecoverShardRequest
-	66, // 60: admin.v1.Admin.RecreateShard:input_type -> admin.v1.RecreateShardRequest
-	67, // 61: admin.v1.Admin.SetReplicationFactor:input_type -> admin.v1.SetReplicationFactorRequest
-	9,  // 62: admin.v1.Admin.GetAccess:input_type -> admin.v1.GetAccessRequest
-	12, // 63: admin.v1.Admin.SetAccess:input_type -> admin.v1.SetAccessRequest
-	68, // 64: admin.v1.Admin.CreateCut:input_type -> admin.v1.CreateCutRequest
-	69, // 65: admin.v1.Admin.ReadCut:input_type -> admin.v1.ReadCutRequest
-	70, // 66: admin.v1.Admin.EndCut:input_type -> admin.v1.EndCutRequest
-	71, // 67: admin.v1.Admin.MarkRestore:input_type -> admin.v1.MarkRestoreRequest
-	37, // 68: admin.v1.Admin.Init:output_type -> admin.v1.InitResponse
-	39, // 69: admin.v1.Admin.ClusterStatus:output_type -> admin.v1.ClusterStatusResponse
-	48, // 70: admin.v1.Admin.NodeStatus:output_type -> admin.v1.NodeStatusResponse
-	45, // 71: admin.v1.Admin.ShardLoads:output_type -> admin.v1.ShardLoadsResponse
-	53, // 72: admin.v1.Admin.Counters:output_type -> admin.v1.CountersResponse
-	55, // 73: admin.v1.Admin.LogLevel:output_type -> admin.v1.LogLevelResponse
-	57, // 74: admin.v1.Admin.TransferLeader:output_type -> admin.v1.TransferLeaderResponse
-	59, // 75: admin.v1.Admin.VerifyReplica:output_type -> admin.v1.VerifyReplicaResponse
-	61, // 76: admin.v1.Admin.ProposeVerify:output_type -> admin.v1.ProposeVerifyResponse
-	31, // 77: admin.v1.Admin.MoveReplica:output_type -> admin.v1.MoveReplicaResponse
-	33, // 78: admin.v1.Admin.SplitShard:output_type -> admin.v1.SplitShardResponse
-	35, // 79: admin.v1.Admin.MergeShard:output_type -> admin.v1.MergeShardResponse
-	29, // 80: admin.v1.Admin.RemoveNode:output_type -> admin.v1.RemoveNodeResponse
-	19, // 81: admin.v1.Admin.FinishUpgrade:output_type -> admin.v1.FinishUpgradeResponse
-	21, // 82: admin.v1.Admin.DrainNode:output_type -> admin.v1.DrainNodeResponse
-	23, // 83: admin.v1.Admin.PlacementPlan:output_type -> admin.v1.PlacementPlanResponse
-	26, // 84: admin.v1.Admin.Events:output_type -> admin.v1.EventsResponse
-	16, // 85: admin.v1.Admin.RecoverShard:output_type -> admin.v1.RecoverShardResponse
-	72, // 86: admin.v1.Admin.RecreateShard:output_type -> admin.v1.RecreateShardResponse
-	73, // 87: admin.v1.Admin.SetReplicationFactor:output_type -> admin.v1.SetReplicationFactorResponse
-	10, // 88: admin.v1.Admin.GetAccess:output_type -> admin.v1.GetAccessResponse
-	13, // 89: admin.v1.Admin.SetAccess:output_type -> admin.v1.SetAccessResponse
-	74, // 90: admin.v1.Admin.CreateCut:output_type -> admin.v1.CreateCutResponse
-	75, // 91: admin.v1.Admin.ReadCut:output_type -> admin.v1.ReadCutResponse
-	76, // 92: admin.v1.Admin.EndCut:output_type -> admin.v1.EndCutResponse
-	77, // 93: admin.v1.Admin.MarkRestore:output_type -> admin.v1.MarkRestoreResponse
-	68, // [68:94] is the sub-list for method output_type
-	42, // [42:68] is the sub-list for method input_type
-	42, // [42:42] is the sub-list for extension type_name
-	42, // [42:42] is the sub-list for extension extendee
-	0,  // [0:42] is the sub-list for field type_name
+	62, // 32: admin.v1.ShardSummary.divergence:type_name -> admin.v1.Verification
+	46, // 33: admin.v1.ShardLoadsResponse.shards:type_name -> admin.v1.ShardLoad
+	70, // 34: admin.v1.NodeStatusResponse.node:type_name -> kv.v1.NodeInfo
+	43, // 35: admin.v1.NodeStatusResponse.replicas:type_name -> admin.v1.ReplicaStatus
+	51, // 36: admin.v1.NodeStatusResponse.members:type_name -> admin.v1.GossipMember
+	50, // 37: admin.v1.NodeStatusResponse.disk:type_name -> admin.v1.DiskUsage
+	41, // 38: admin.v1.NodeStatusResponse.links:type_name -> admin.v1.PeerLink
+	49, // 39: admin.v1.NodeStatusResponse.certificate:type_name -> admin.v1.Certificate
+	11, // 40: admin.v1.NodeStatusResponse.refusals:type_name -> admin.v1.AccessRefusal
+	62, // 41: admin.v1.NodeStatusResponse.divergences:type_name -> admin.v1.Verification
+	68, // 42: admin.v1.NodeStatusResponse.shared_settings:type_name -> admin.v1.NodeStatusResponse.SharedSettingsEntry
+	3,  // 43: admin.v1.VerifyReplicaResponse.stage:type_name -> admin.v1.VerifyStage
+	62, // 44: admin.v1.RecordVerificationRequest.verification:type_name -> admin.v1.Verification
+	69, // 45: admin.v1.RebuildReplicaResponse.record:type_name -> kv.v1.ShardRecord
+	36, // 46: admin.v1.Admin.Init:input_type -> admin.v1.InitRequest
+	38, // 47: admin.v1.Admin.ClusterStatus:input_type -> admin.v1.ClusterStatusRequest
+	47, // 48: admin.v1.Admin.NodeStatus:input_type -> admin.v1.NodeStatusRequest
+	44, // 49: admin.v1.Admin.ShardLoads:input_type -> admin.v1.ShardLoadsRequest
+	52, // 50: admin.v1.Admin.Counters:input_type -> admin.v1.CountersRequest
+	54, // 51: admin.v1.Admin.LogLevel:input_type -> admin.v1.LogLevelRequest
+	56, // 52: admin.v1.Admin.TransferLeader:input_type -> admin.v1.TransferLeaderRequest
+	58, // 53: admin.v1.Admin.VerifyReplica:input_type -> admin.v1.VerifyReplicaRequest
+	60, // 54: admin.v1.Admin.ProposeVerify:input_type -> admin.v1.ProposeVerifyRequest
+	63, // 55: admin.v1.Admin.RecordVerification:input_type -> admin.v1.RecordVerificationRequest
+	65, // 56: admin.v1.Admin.RebuildReplica:input_type -> admin.v1.RebuildReplicaRequest
+	30, // 57: admin.v1.Admin.MoveReplica:input_type -> admin.v1.MoveReplicaRequest
+	32, // 58: admin.v1.Admin.SplitShard:input_type -> admin.v1.SplitShardRequest
+	34, // 59: admin.v1.Admin.MergeShard:input_type -> admin.v1.MergeShardRequest
+	28, // 60: admin.v1.Admin.RemoveNode:input_type -> admin.v1.RemoveNodeRequest
+	18, // 61: admin.v1.Admin.FinishUpgrade:input_type -> admin.v1.FinishUpgradeRequest
+	20, // 62: admin.v1.Admin.DrainNode:input_type -> admin.v1.DrainNodeRequest
+	22, // 63: admin.v1.Admin.PlacementPlan:input_type -> admin.v1.PlacementPlanRequest
+	25, // 64: admin.v1.Admin.Events:input_type -> admin.v1.EventsRequest
+	15, // 65: admin.v1.Admin.RecoverShard:input_type -> admin.v1.RecoverShardRequest
+	71, // 66: admin.v1.Admin.RecreateShard:input_type -> admin.v1.RecreateShardRequest
+	72, // 67: admin.v1.Admin.SetReplicationFactor:input_type -> admin.v1.SetReplicationFactorRequest
+	9,  // 68: admin.v1.Admin.GetAccess:input_type -> admin.v1.GetAccessRequest
+	12, // 69: admin.v1.Admin.SetAccess:input_type -> admin.v1.SetAccessRequest
+	73, // 70: admin.v1.Admin.CreateCut:input_type -> admin.v1.CreateCutRequest
+	74, // 71: admin.v1.Admin.ReadCut:input_type -> admin.v1.ReadCutRequest
+	75, // 72: admin.v1.Admin.EndCut:input_type -> admin.v1.EndCutRequest
+	76, // 73: admin.v1.Admin.MarkRestore:input_type -> admin.v1.MarkRestoreRequest
+	37, // 74: admin.v1.Admin.Init:output_type -> admin.v1.InitResponse
+	39, // 75: admin.v1.Admin.ClusterStatus:output_type -> admin.v1.ClusterStatusResponse
+	48, // 76: admin.v1.Admin.NodeStatus:output_type -> admin.v1.NodeStatusResponse
+	45, // 77: admin.v1.Admin.ShardLoads:output_type -> admin.v1.ShardLoadsResponse
+	53, // 78: admin.v1.Admin.Counters:output_type -> admin.v1.CountersResponse
+	55, // 79: admin.v1.Admin.LogLevel:output_type -> admin.v1.LogLevelResponse
+	57, // 80: admin.v1.Admin.TransferLeader:output_type -> admin.v1.TransferLeaderResponse
+	59, // 81: admin.v1.Admin.VerifyReplica:output_type -> admin.v1.VerifyReplicaResponse
+	61, // 82: admin.v1.Admin.ProposeVerify:output_type -> admin.v1.ProposeVerifyResponse
+	64, // 83: admin.v1.Admin.RecordVerification:output_type -> admin.v1.RecordVerificationResponse
+	66, // 84: admin.v1.Admin.RebuildReplica:output_type -> admin.v1.RebuildReplicaResponse
+	31, // 85: admin.v1.Admin.MoveReplica:output_type -> admin.v1.MoveReplicaResponse
+	33, // 86: admin.v1.Admin.SplitShard:output_type -> admin.v1.SplitShardResponse
+	35, // 87: admin.v1.Admin.MergeShard:output_type -> admin.v1.MergeShardResponse
+	29, // 88: admin.v1.Admin.RemoveNode:output_type -> admin.v1.RemoveNodeResponse
+	19, // 89: admin.v1.Admin.FinishUpgrade:output_type -> admin.v1.FinishUpgradeResponse
+	21, // 90: admin.v1.Admin.DrainNode:output_type -> admin.v1.DrainNodeResponse
+	23, // 91: admin.v1.Admin.PlacementPlan:output_type -> admin.v1.PlacementPlanResponse
+	26, // 92: admin.v1.Admin.Events:output_type -> admin.v1.EventsResponse
+	16, // 93: admin.v1.Admin.RecoverShard:output_type -> admin.v1.RecoverShardResponse
+	77, // 94: admin.v1.Admin.RecreateShard:output_type -> admin.v1.RecreateShardResponse
+	78, // 95: admin.v1.Admin.SetReplicationFactor:output_type -> admin.v1.SetReplicationFactorResponse
+	10, // 96: admin.v1.Admin.GetAccess:output_type -> admin.v1.GetAccessResponse
+	13, // 97: admin.v1.Admin.SetAccess:output_type -> admin.v1.SetAccessResponse
+	79, // 98: admin.v1.Admin.CreateCut:output_type -> admin.v1.CreateCutResponse
+	80, // 99: admin.v1.Admin.ReadCut:output_type -> admin.v1.ReadCutResponse
+	81, // 100: admin.v1.Admin.EndCut:output_type -> admin.v1.EndCutResponse
+	82, // 101: admin.v1.Admin.MarkRestore:output_type -> admin.v1.MarkRestoreResponse
+	74, // [74:102] is the sub-list for method output_type
+	46, // [46:74] is the sub-list for method input_type
+	46, // [46:46] is the sub-list for extension type_name
+	46, // [46:46] is the sub-list for extension extendee
+	0,  // [0:46] is the sub-list for field type_name
 }
 
 func init() { file_admin_v1_admin_proto_init() }
@@ -4925,7 +5262,7 @@ func file_admin_v1_admin_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_admin_v1_admin_proto_rawDesc), len(file_admin_v1_admin_proto_rawDesc)),
 			NumEnums:      4,
-			NumMessages:   60,
+			NumMessages:   65,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -30,6 +30,8 @@ const (
 	Admin_TransferLeader_FullMethodName       = "/admin.v1.Admin/TransferLeader"
 	Admin_VerifyReplica_FullMethodName        = "/admin.v1.Admin/VerifyReplica"
 	Admin_ProposeVerify_FullMethodName        = "/admin.v1.Admin/ProposeVerify"
+	Admin_RecordVerification_FullMethodName   = "/admin.v1.Admin/RecordVerification"
+	Admin_RebuildReplica_FullMethodName       = "/admin.v1.Admin/RebuildReplica"
 	Admin_MoveReplica_FullMethodName          = "/admin.v1.Admin/MoveReplica"
 	Admin_SplitShard_FullMethodName           = "/admin.v1.Admin/SplitShard"
 	Admin_MergeShard_FullMethodName           = "/admin.v1.Admin/MergeShard"
@@ -78,6 +80,12 @@ type AdminClient interface {
 	// is applied here. It changes no data. Repeating it does no harm: the first
 	// entry with an id counts.
 	ProposeVerify(ctx context.Context, in *ProposeVerifyRequest, opts ...grpc.CallOption) (*ProposeVerifyResponse, error)
+	// RecordVerification stores the result of comparing a shard's replicas, so that the cluster
+	// status reports it. Call it on the leader of the system shard.
+	RecordVerification(ctx context.Context, in *RecordVerificationRequest, opts ...grpc.CallOption) (*RecordVerificationResponse, error)
+	// RebuildReplica deletes one replica and copies the shard from its leader to the same node.
+	// Call it on the leader of the system shard. A retry resumes an interrupted call.
+	RebuildReplica(ctx context.Context, in *RebuildReplicaRequest, opts ...grpc.CallOption) (*RebuildReplicaResponse, error)
 	// MoveReplica takes a shard's replica from one node to another, and returns when that is
 	// done. Ask the node that leads the system shard. Whoever repeats a call that was cut short
 	// goes on where it stopped.
@@ -234,6 +242,26 @@ func (c *adminClient) ProposeVerify(ctx context.Context, in *ProposeVerifyReques
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(ProposeVerifyResponse)
 	err := c.cc.Invoke(ctx, Admin_ProposeVerify_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *adminClient) RecordVerification(ctx context.Context, in *RecordVerificationRequest, opts ...grpc.CallOption) (*RecordVerificationResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(RecordVerificationResponse)
+	err := c.cc.Invoke(ctx, Admin_RecordVerification_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *adminClient) RebuildReplica(ctx context.Context, in *RebuildReplicaRequest, opts ...grpc.CallOption) (*RebuildReplicaResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(RebuildReplicaResponse)
+	err := c.cc.Invoke(ctx, Admin_RebuildReplica_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -439,6 +467,12 @@ type AdminServer interface {
 	// is applied here. It changes no data. Repeating it does no harm: the first
 	// entry with an id counts.
 	ProposeVerify(context.Context, *ProposeVerifyRequest) (*ProposeVerifyResponse, error)
+	// RecordVerification stores the result of comparing a shard's replicas, so that the cluster
+	// status reports it. Call it on the leader of the system shard.
+	RecordVerification(context.Context, *RecordVerificationRequest) (*RecordVerificationResponse, error)
+	// RebuildReplica deletes one replica and copies the shard from its leader to the same node.
+	// Call it on the leader of the system shard. A retry resumes an interrupted call.
+	RebuildReplica(context.Context, *RebuildReplicaRequest) (*RebuildReplicaResponse, error)
 	// MoveReplica takes a shard's replica from one node to another, and returns when that is
 	// done. Ask the node that leads the system shard. Whoever repeats a call that was cut short
 	// goes on where it stopped.
@@ -528,6 +562,12 @@ func (UnimplementedAdminServer) VerifyReplica(*VerifyReplicaRequest, grpc.Server
 }
 func (UnimplementedAdminServer) ProposeVerify(context.Context, *ProposeVerifyRequest) (*ProposeVerifyResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ProposeVerify not implemented")
+}
+func (UnimplementedAdminServer) RecordVerification(context.Context, *RecordVerificationRequest) (*RecordVerificationResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method RecordVerification not implemented")
+}
+func (UnimplementedAdminServer) RebuildReplica(context.Context, *RebuildReplicaRequest) (*RebuildReplicaResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method RebuildReplica not implemented")
 }
 func (UnimplementedAdminServer) MoveReplica(context.Context, *MoveReplicaRequest) (*MoveReplicaResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method MoveReplica not implemented")
@@ -752,6 +792,42 @@ func _Admin_ProposeVerify_Handler(srv interface{}, ctx context.Context, dec func
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
 		return srv.(AdminServer).ProposeVerify(ctx, req.(*ProposeVerifyRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Admin_RecordVerification_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(RecordVerificationRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(AdminServer).RecordVerification(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Admin_RecordVerification_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(AdminServer).RecordVerification(ctx, req.(*RecordVerificationRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Admin_RebuildReplica_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(RebuildReplicaRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(AdminServer).RebuildReplica(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Admin_RebuildReplica_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(AdminServer).RebuildReplica(ctx, req.(*RebuildReplicaRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -1100,6 +1176,14 @@ var Admin_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "ProposeVerify",
 			Handler:    _Admin_ProposeVerify_Handler,
+		},
+		{
+			MethodName: "RecordVerification",
+			Handler:    _Admin_RecordVerification_Handler,
+		},
+		{
+			MethodName: "RebuildReplica",
+			Handler:    _Admin_RebuildReplica_Handler,
 		},
 		{
 			MethodName: "MoveReplica",

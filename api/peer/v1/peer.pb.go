@@ -1759,7 +1759,9 @@ type PlaceReplicaRequest struct {
 	// As the shard's leader has it now.
 	Record *v11.ShardRecord `protobuf:"bytes,2,opt,name=record,proto3" json:"record,omitempty"`
 	// The id for a new replica here; 0 if none is wanted.
-	Replica       uint64 `protobuf:"varint,3,opt,name=replica,proto3" json:"replica,omitempty"`
+	Replica uint64 `protobuf:"varint,3,opt,name=replica,proto3" json:"replica,omitempty"`
+	// A diverged replica that an operator has chosen to delete; otherwise its data is kept.
+	Discard       uint64 `protobuf:"varint,4,opt,name=discard,proto3" json:"discard,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1811,6 +1813,13 @@ func (x *PlaceReplicaRequest) GetRecord() *v11.ShardRecord {
 func (x *PlaceReplicaRequest) GetReplica() uint64 {
 	if x != nil {
 		return x.Replica
+	}
+	return 0
+}
+
+func (x *PlaceReplicaRequest) GetDiscard() uint64 {
+	if x != nil {
+		return x.Discard
 	}
 	return 0
 }
@@ -1920,7 +1929,9 @@ type Hello struct {
 	ToNode    string                 `protobuf:"bytes,4,opt,name=to_node,json=toNode,proto3" json:"to_node,omitempty"`
 	Lane      Lane                   `protobuf:"varint,5,opt,name=lane,proto3,enum=peer.v1.Lane" json:"lane,omitempty"`
 	// The highest level that the sender knows; 0 of one that knows the first only.
-	NewestLevel   uint32 `protobuf:"varint,6,opt,name=newest_level,json=newestLevel,proto3" json:"newest_level,omitempty"`
+	NewestLevel uint32 `protobuf:"varint,6,opt,name=newest_level,json=newestLevel,proto3" json:"newest_level,omitempty"`
+	// Unset by versions that do not track generations.
+	Generations   *Generations `protobuf:"bytes,7,opt,name=generations,proto3" json:"generations,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1997,6 +2008,300 @@ func (x *Hello) GetNewestLevel() uint32 {
 	return 0
 }
 
+func (x *Hello) GetGenerations() *Generations {
+	if x != nil {
+		return x.Generations
+	}
+	return nil
+}
+
+// Generation identifies a moment in the life of a data directory (see package node/generation).
+type Generation struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Identifies one process start. It increases with every start.
+	Run uint64 `protobuf:"varint,1,opt,name=run,proto3" json:"run,omitempty"`
+	// Increases periodically while the process runs.
+	Tick          uint64 `protobuf:"varint,2,opt,name=tick,proto3" json:"tick,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Generation) Reset() {
+	*x = Generation{}
+	mi := &file_peer_v1_peer_proto_msgTypes[28]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Generation) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Generation) ProtoMessage() {}
+
+func (x *Generation) ProtoReflect() protoreflect.Message {
+	mi := &file_peer_v1_peer_proto_msgTypes[28]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Generation.ProtoReflect.Descriptor instead.
+func (*Generation) Descriptor() ([]byte, []int) {
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{28}
+}
+
+func (x *Generation) GetRun() uint64 {
+	if x != nil {
+		return x.Run
+	}
+	return 0
+}
+
+func (x *Generation) GetTick() uint64 {
+	if x != nil {
+		return x.Tick
+	}
+	return 0
+}
+
+// Generations is what one node tells another about their data directories.
+type Generations struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The sender's newest durable generation.
+	Own *Generation `protobuf:"bytes,1,opt,name=own,proto3" json:"own,omitempty"`
+	// The newest generation that the sender has seen of the receiver.
+	Seen          *Generation `protobuf:"bytes,2,opt,name=seen,proto3" json:"seen,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Generations) Reset() {
+	*x = Generations{}
+	mi := &file_peer_v1_peer_proto_msgTypes[29]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Generations) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Generations) ProtoMessage() {}
+
+func (x *Generations) ProtoReflect() protoreflect.Message {
+	mi := &file_peer_v1_peer_proto_msgTypes[29]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Generations.ProtoReflect.Descriptor instead.
+func (*Generations) Descriptor() ([]byte, []int) {
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{29}
+}
+
+func (x *Generations) GetOwn() *Generation {
+	if x != nil {
+		return x.Own
+	}
+	return nil
+}
+
+func (x *Generations) GetSeen() *Generation {
+	if x != nil {
+		return x.Seen
+	}
+	return nil
+}
+
+// GenerationFile is what a node stores about its own data directory and those of its peers.
+type GenerationFile struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The last generation of each recent run, oldest first.
+	Runs []*Generation `protobuf:"bytes,1,rep,name=runs,proto3" json:"runs,omitempty"`
+	// Runs before this one are no longer recorded, and are assumed to belong to this directory.
+	FirstRun uint64 `protobuf:"varint,2,opt,name=first_run,json=firstRun,proto3" json:"first_run,omitempty"`
+	// By node id.
+	Peers map[string]*Generation `protobuf:"bytes,3,rep,name=peers,proto3" json:"peers,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	// The evidence that this directory is stale; empty if there is none.
+	Stale         string `protobuf:"bytes,4,opt,name=stale,proto3" json:"stale,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *GenerationFile) Reset() {
+	*x = GenerationFile{}
+	mi := &file_peer_v1_peer_proto_msgTypes[30]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GenerationFile) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GenerationFile) ProtoMessage() {}
+
+func (x *GenerationFile) ProtoReflect() protoreflect.Message {
+	mi := &file_peer_v1_peer_proto_msgTypes[30]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GenerationFile.ProtoReflect.Descriptor instead.
+func (*GenerationFile) Descriptor() ([]byte, []int) {
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{30}
+}
+
+func (x *GenerationFile) GetRuns() []*Generation {
+	if x != nil {
+		return x.Runs
+	}
+	return nil
+}
+
+func (x *GenerationFile) GetFirstRun() uint64 {
+	if x != nil {
+		return x.FirstRun
+	}
+	return 0
+}
+
+func (x *GenerationFile) GetPeers() map[string]*Generation {
+	if x != nil {
+		return x.Peers
+	}
+	return nil
+}
+
+func (x *GenerationFile) GetStale() string {
+	if x != nil {
+		return x.Stale
+	}
+	return ""
+}
+
+type ExchangeGenerationsRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	FromNode      string                 `protobuf:"bytes,1,opt,name=from_node,json=fromNode,proto3" json:"from_node,omitempty"`
+	ToNode        string                 `protobuf:"bytes,2,opt,name=to_node,json=toNode,proto3" json:"to_node,omitempty"`
+	Generations   *Generations           `protobuf:"bytes,3,opt,name=generations,proto3" json:"generations,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ExchangeGenerationsRequest) Reset() {
+	*x = ExchangeGenerationsRequest{}
+	mi := &file_peer_v1_peer_proto_msgTypes[31]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ExchangeGenerationsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ExchangeGenerationsRequest) ProtoMessage() {}
+
+func (x *ExchangeGenerationsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_peer_v1_peer_proto_msgTypes[31]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ExchangeGenerationsRequest.ProtoReflect.Descriptor instead.
+func (*ExchangeGenerationsRequest) Descriptor() ([]byte, []int) {
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{31}
+}
+
+func (x *ExchangeGenerationsRequest) GetFromNode() string {
+	if x != nil {
+		return x.FromNode
+	}
+	return ""
+}
+
+func (x *ExchangeGenerationsRequest) GetToNode() string {
+	if x != nil {
+		return x.ToNode
+	}
+	return ""
+}
+
+func (x *ExchangeGenerationsRequest) GetGenerations() *Generations {
+	if x != nil {
+		return x.Generations
+	}
+	return nil
+}
+
+type ExchangeGenerationsResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Generations   *Generations           `protobuf:"bytes,1,opt,name=generations,proto3" json:"generations,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ExchangeGenerationsResponse) Reset() {
+	*x = ExchangeGenerationsResponse{}
+	mi := &file_peer_v1_peer_proto_msgTypes[32]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ExchangeGenerationsResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ExchangeGenerationsResponse) ProtoMessage() {}
+
+func (x *ExchangeGenerationsResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_peer_v1_peer_proto_msgTypes[32]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ExchangeGenerationsResponse.ProtoReflect.Descriptor instead.
+func (*ExchangeGenerationsResponse) Descriptor() ([]byte, []int) {
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{32}
+}
+
+func (x *ExchangeGenerationsResponse) GetGenerations() *Generations {
+	if x != nil {
+		return x.Generations
+	}
+	return nil
+}
+
 // Message is one RPC or its answer. Exactly one of the bodies is set.
 type Message struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -2028,7 +2333,7 @@ type Message struct {
 
 func (x *Message) Reset() {
 	*x = Message{}
-	mi := &file_peer_v1_peer_proto_msgTypes[28]
+	mi := &file_peer_v1_peer_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2040,7 +2345,7 @@ func (x *Message) String() string {
 func (*Message) ProtoMessage() {}
 
 func (x *Message) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[28]
+	mi := &file_peer_v1_peer_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2053,7 +2358,7 @@ func (x *Message) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Message.ProtoReflect.Descriptor instead.
 func (*Message) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{28}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *Message) GetRpc() uint64 {
@@ -2195,7 +2500,7 @@ type Entry struct {
 
 func (x *Entry) Reset() {
 	*x = Entry{}
-	mi := &file_peer_v1_peer_proto_msgTypes[29]
+	mi := &file_peer_v1_peer_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2207,7 +2512,7 @@ func (x *Entry) String() string {
 func (*Entry) ProtoMessage() {}
 
 func (x *Entry) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[29]
+	mi := &file_peer_v1_peer_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2220,7 +2525,7 @@ func (x *Entry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Entry.ProtoReflect.Descriptor instead.
 func (*Entry) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{29}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *Entry) GetIndex() uint64 {
@@ -2269,14 +2574,20 @@ type AppendEntries struct {
 	// On a heartbeat, how far its sender has committed. Raft never sees it: a
 	// heartbeat says nothing about the log. It lets a replica notice that it stays
 	// behind although it hears its leader. 0 if the sender does not say.
-	KnownCommit   uint64 `protobuf:"varint,7,opt,name=known_commit,json=knownCommit,proto3" json:"known_commit,omitempty"`
+	KnownCommit uint64 `protobuf:"varint,7,opt,name=known_commit,json=knownCommit,proto3" json:"known_commit,omitempty"`
+	// The highest committed index that the receiver has acknowledged to this leader. A receiver
+	// with a shorter log has lost durable writes.
+	Acknowledged uint64 `protobuf:"varint,8,opt,name=acknowledged,proto3" json:"acknowledged,omitempty"`
+	// Set until the receiver has accepted an entry of this leadership. The receiver compares the
+	// entries with its own before Raft sees the request.
+	Probe         *Probe `protobuf:"bytes,9,opt,name=probe,proto3" json:"probe,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *AppendEntries) Reset() {
 	*x = AppendEntries{}
-	mi := &file_peer_v1_peer_proto_msgTypes[30]
+	mi := &file_peer_v1_peer_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2288,7 +2599,7 @@ func (x *AppendEntries) String() string {
 func (*AppendEntries) ProtoMessage() {}
 
 func (x *AppendEntries) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[30]
+	mi := &file_peer_v1_peer_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2301,7 +2612,7 @@ func (x *AppendEntries) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AppendEntries.ProtoReflect.Descriptor instead.
 func (*AppendEntries) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{30}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *AppendEntries) GetProtocol() uint32 {
@@ -2353,6 +2664,127 @@ func (x *AppendEntries) GetKnownCommit() uint64 {
 	return 0
 }
 
+func (x *AppendEntries) GetAcknowledged() uint64 {
+	if x != nil {
+		return x.Acknowledged
+	}
+	return 0
+}
+
+func (x *AppendEntries) GetProbe() *Probe {
+	if x != nil {
+		return x.Probe
+	}
+	return nil
+}
+
+// Probe describes entries of the leader's log.
+type Probe struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Entries       []*EntryChecksum       `protobuf:"bytes,1,rep,name=entries,proto3" json:"entries,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Probe) Reset() {
+	*x = Probe{}
+	mi := &file_peer_v1_peer_proto_msgTypes[36]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Probe) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Probe) ProtoMessage() {}
+
+func (x *Probe) ProtoReflect() protoreflect.Message {
+	mi := &file_peer_v1_peer_proto_msgTypes[36]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Probe.ProtoReflect.Descriptor instead.
+func (*Probe) Descriptor() ([]byte, []int) {
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{36}
+}
+
+func (x *Probe) GetEntries() []*EntryChecksum {
+	if x != nil {
+		return x.Entries
+	}
+	return nil
+}
+
+type EntryChecksum struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Index uint64                 `protobuf:"varint,1,opt,name=index,proto3" json:"index,omitempty"`
+	// 0 if the log ends before the index.
+	Term uint64 `protobuf:"varint,2,opt,name=term,proto3" json:"term,omitempty"`
+	// 0 if only the term of the entry is known.
+	Checksum      uint64 `protobuf:"fixed64,3,opt,name=checksum,proto3" json:"checksum,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *EntryChecksum) Reset() {
+	*x = EntryChecksum{}
+	mi := &file_peer_v1_peer_proto_msgTypes[37]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *EntryChecksum) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*EntryChecksum) ProtoMessage() {}
+
+func (x *EntryChecksum) ProtoReflect() protoreflect.Message {
+	mi := &file_peer_v1_peer_proto_msgTypes[37]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use EntryChecksum.ProtoReflect.Descriptor instead.
+func (*EntryChecksum) Descriptor() ([]byte, []int) {
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{37}
+}
+
+func (x *EntryChecksum) GetIndex() uint64 {
+	if x != nil {
+		return x.Index
+	}
+	return 0
+}
+
+func (x *EntryChecksum) GetTerm() uint64 {
+	if x != nil {
+		return x.Term
+	}
+	return 0
+}
+
+func (x *EntryChecksum) GetChecksum() uint64 {
+	if x != nil {
+		return x.Checksum
+	}
+	return 0
+}
+
 type AppendEntriesResult struct {
 	state          protoimpl.MessageState `protogen:"open.v1"`
 	Protocol       uint32                 `protobuf:"varint,1,opt,name=protocol,proto3" json:"protocol,omitempty"`
@@ -2365,14 +2797,16 @@ type AppendEntriesResult struct {
 	LowSpace bool `protobuf:"varint,6,opt,name=low_space,json=lowSpace,proto3" json:"low_space,omitempty"`
 	// How far the answering replica has committed. Raft never sees it: its leader need not
 	// tell it again what it knows. 0 if the replica does not say.
-	Committed     uint64 `protobuf:"varint,7,opt,name=committed,proto3" json:"committed,omitempty"`
+	Committed uint64 `protobuf:"varint,7,opt,name=committed,proto3" json:"committed,omitempty"`
+	// The answering replica's applied index, which the leader includes in its next probe.
+	Applied       uint64 `protobuf:"varint,8,opt,name=applied,proto3" json:"applied,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *AppendEntriesResult) Reset() {
 	*x = AppendEntriesResult{}
-	mi := &file_peer_v1_peer_proto_msgTypes[31]
+	mi := &file_peer_v1_peer_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2384,7 +2818,7 @@ func (x *AppendEntriesResult) String() string {
 func (*AppendEntriesResult) ProtoMessage() {}
 
 func (x *AppendEntriesResult) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[31]
+	mi := &file_peer_v1_peer_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2397,7 +2831,7 @@ func (x *AppendEntriesResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AppendEntriesResult.ProtoReflect.Descriptor instead.
 func (*AppendEntriesResult) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{31}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *AppendEntriesResult) GetProtocol() uint32 {
@@ -2449,6 +2883,13 @@ func (x *AppendEntriesResult) GetCommitted() uint64 {
 	return 0
 }
 
+func (x *AppendEntriesResult) GetApplied() uint64 {
+	if x != nil {
+		return x.Applied
+	}
+	return 0
+}
+
 type Vote struct {
 	state              protoimpl.MessageState `protogen:"open.v1"`
 	Protocol           uint32                 `protobuf:"varint,1,opt,name=protocol,proto3" json:"protocol,omitempty"`
@@ -2462,7 +2903,7 @@ type Vote struct {
 
 func (x *Vote) Reset() {
 	*x = Vote{}
-	mi := &file_peer_v1_peer_proto_msgTypes[32]
+	mi := &file_peer_v1_peer_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2474,7 +2915,7 @@ func (x *Vote) String() string {
 func (*Vote) ProtoMessage() {}
 
 func (x *Vote) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[32]
+	mi := &file_peer_v1_peer_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2487,7 +2928,7 @@ func (x *Vote) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Vote.ProtoReflect.Descriptor instead.
 func (*Vote) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{32}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *Vote) GetProtocol() uint32 {
@@ -2536,7 +2977,7 @@ type VoteResult struct {
 
 func (x *VoteResult) Reset() {
 	*x = VoteResult{}
-	mi := &file_peer_v1_peer_proto_msgTypes[33]
+	mi := &file_peer_v1_peer_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2548,7 +2989,7 @@ func (x *VoteResult) String() string {
 func (*VoteResult) ProtoMessage() {}
 
 func (x *VoteResult) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[33]
+	mi := &file_peer_v1_peer_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2561,7 +3002,7 @@ func (x *VoteResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VoteResult.ProtoReflect.Descriptor instead.
 func (*VoteResult) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{33}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *VoteResult) GetProtocol() uint32 {
@@ -2594,7 +3035,7 @@ type TimeoutNow struct {
 
 func (x *TimeoutNow) Reset() {
 	*x = TimeoutNow{}
-	mi := &file_peer_v1_peer_proto_msgTypes[34]
+	mi := &file_peer_v1_peer_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2606,7 +3047,7 @@ func (x *TimeoutNow) String() string {
 func (*TimeoutNow) ProtoMessage() {}
 
 func (x *TimeoutNow) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[34]
+	mi := &file_peer_v1_peer_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2619,7 +3060,7 @@ func (x *TimeoutNow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TimeoutNow.ProtoReflect.Descriptor instead.
 func (*TimeoutNow) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{34}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *TimeoutNow) GetProtocol() uint32 {
@@ -2638,7 +3079,7 @@ type TimeoutNowResult struct {
 
 func (x *TimeoutNowResult) Reset() {
 	*x = TimeoutNowResult{}
-	mi := &file_peer_v1_peer_proto_msgTypes[35]
+	mi := &file_peer_v1_peer_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2650,7 +3091,7 @@ func (x *TimeoutNowResult) String() string {
 func (*TimeoutNowResult) ProtoMessage() {}
 
 func (x *TimeoutNowResult) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[35]
+	mi := &file_peer_v1_peer_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2663,7 +3104,7 @@ func (x *TimeoutNowResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TimeoutNowResult.ProtoReflect.Descriptor instead.
 func (*TimeoutNowResult) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{35}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *TimeoutNowResult) GetProtocol() uint32 {
@@ -2683,7 +3124,7 @@ type Confirm struct {
 
 func (x *Confirm) Reset() {
 	*x = Confirm{}
-	mi := &file_peer_v1_peer_proto_msgTypes[36]
+	mi := &file_peer_v1_peer_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2695,7 +3136,7 @@ func (x *Confirm) String() string {
 func (*Confirm) ProtoMessage() {}
 
 func (x *Confirm) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[36]
+	mi := &file_peer_v1_peer_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2708,7 +3149,7 @@ func (x *Confirm) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Confirm.ProtoReflect.Descriptor instead.
 func (*Confirm) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{36}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *Confirm) GetQuestions() []*TermQuestion {
@@ -2731,7 +3172,7 @@ type TermQuestion struct {
 
 func (x *TermQuestion) Reset() {
 	*x = TermQuestion{}
-	mi := &file_peer_v1_peer_proto_msgTypes[37]
+	mi := &file_peer_v1_peer_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2743,7 +3184,7 @@ func (x *TermQuestion) String() string {
 func (*TermQuestion) ProtoMessage() {}
 
 func (x *TermQuestion) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[37]
+	mi := &file_peer_v1_peer_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2756,7 +3197,7 @@ func (x *TermQuestion) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TermQuestion.ProtoReflect.Descriptor instead.
 func (*TermQuestion) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{37}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *TermQuestion) GetGroup() uint64 {
@@ -2803,7 +3244,7 @@ type ConfirmResult struct {
 
 func (x *ConfirmResult) Reset() {
 	*x = ConfirmResult{}
-	mi := &file_peer_v1_peer_proto_msgTypes[38]
+	mi := &file_peer_v1_peer_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2815,7 +3256,7 @@ func (x *ConfirmResult) String() string {
 func (*ConfirmResult) ProtoMessage() {}
 
 func (x *ConfirmResult) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[38]
+	mi := &file_peer_v1_peer_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2828,7 +3269,7 @@ func (x *ConfirmResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfirmResult.ProtoReflect.Descriptor instead.
 func (*ConfirmResult) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{38}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *ConfirmResult) GetSameTerm() []bool {
@@ -2864,7 +3305,7 @@ type ReadIndex struct {
 
 func (x *ReadIndex) Reset() {
 	*x = ReadIndex{}
-	mi := &file_peer_v1_peer_proto_msgTypes[39]
+	mi := &file_peer_v1_peer_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2876,7 +3317,7 @@ func (x *ReadIndex) String() string {
 func (*ReadIndex) ProtoMessage() {}
 
 func (x *ReadIndex) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[39]
+	mi := &file_peer_v1_peer_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2889,7 +3330,7 @@ func (x *ReadIndex) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadIndex.ProtoReflect.Descriptor instead.
 func (*ReadIndex) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{39}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *ReadIndex) GetGroups() []uint64 {
@@ -2909,7 +3350,7 @@ type ReadIndexResult struct {
 
 func (x *ReadIndexResult) Reset() {
 	*x = ReadIndexResult{}
-	mi := &file_peer_v1_peer_proto_msgTypes[40]
+	mi := &file_peer_v1_peer_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2921,7 +3362,7 @@ func (x *ReadIndexResult) String() string {
 func (*ReadIndexResult) ProtoMessage() {}
 
 func (x *ReadIndexResult) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[40]
+	mi := &file_peer_v1_peer_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2934,7 +3375,7 @@ func (x *ReadIndexResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadIndexResult.ProtoReflect.Descriptor instead.
 func (*ReadIndexResult) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{40}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *ReadIndexResult) GetIndexes() []uint64 {
@@ -2962,7 +3403,7 @@ type SnapshotChunk struct {
 
 func (x *SnapshotChunk) Reset() {
 	*x = SnapshotChunk{}
-	mi := &file_peer_v1_peer_proto_msgTypes[41]
+	mi := &file_peer_v1_peer_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2974,7 +3415,7 @@ func (x *SnapshotChunk) String() string {
 func (*SnapshotChunk) ProtoMessage() {}
 
 func (x *SnapshotChunk) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[41]
+	mi := &file_peer_v1_peer_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2987,7 +3428,7 @@ func (x *SnapshotChunk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotChunk.ProtoReflect.Descriptor instead.
 func (*SnapshotChunk) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{41}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *SnapshotChunk) GetOffer() *SnapshotOffer {
@@ -3055,7 +3496,7 @@ type SnapshotOffer struct {
 
 func (x *SnapshotOffer) Reset() {
 	*x = SnapshotOffer{}
-	mi := &file_peer_v1_peer_proto_msgTypes[42]
+	mi := &file_peer_v1_peer_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3067,7 +3508,7 @@ func (x *SnapshotOffer) String() string {
 func (*SnapshotOffer) ProtoMessage() {}
 
 func (x *SnapshotOffer) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[42]
+	mi := &file_peer_v1_peer_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3080,7 +3521,7 @@ func (x *SnapshotOffer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotOffer.ProtoReflect.Descriptor instead.
 func (*SnapshotOffer) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{42}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *SnapshotOffer) GetHello() *Hello {
@@ -3206,7 +3647,7 @@ type SnapshotFileEnd struct {
 
 func (x *SnapshotFileEnd) Reset() {
 	*x = SnapshotFileEnd{}
-	mi := &file_peer_v1_peer_proto_msgTypes[43]
+	mi := &file_peer_v1_peer_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3218,7 +3659,7 @@ func (x *SnapshotFileEnd) String() string {
 func (*SnapshotFileEnd) ProtoMessage() {}
 
 func (x *SnapshotFileEnd) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[43]
+	mi := &file_peer_v1_peer_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3231,7 +3672,7 @@ func (x *SnapshotFileEnd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotFileEnd.ProtoReflect.Descriptor instead.
 func (*SnapshotFileEnd) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{43}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *SnapshotFileEnd) GetBytes() uint64 {
@@ -3260,7 +3701,7 @@ type SnapshotEnd struct {
 
 func (x *SnapshotEnd) Reset() {
 	*x = SnapshotEnd{}
-	mi := &file_peer_v1_peer_proto_msgTypes[44]
+	mi := &file_peer_v1_peer_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3272,7 +3713,7 @@ func (x *SnapshotEnd) String() string {
 func (*SnapshotEnd) ProtoMessage() {}
 
 func (x *SnapshotEnd) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[44]
+	mi := &file_peer_v1_peer_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3285,7 +3726,7 @@ func (x *SnapshotEnd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotEnd.ProtoReflect.Descriptor instead.
 func (*SnapshotEnd) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{44}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *SnapshotEnd) GetFiles() uint64 {
@@ -3323,7 +3764,7 @@ type SnapshotAnswer struct {
 
 func (x *SnapshotAnswer) Reset() {
 	*x = SnapshotAnswer{}
-	mi := &file_peer_v1_peer_proto_msgTypes[45]
+	mi := &file_peer_v1_peer_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3335,7 +3776,7 @@ func (x *SnapshotAnswer) String() string {
 func (*SnapshotAnswer) ProtoMessage() {}
 
 func (x *SnapshotAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[45]
+	mi := &file_peer_v1_peer_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3348,7 +3789,7 @@ func (x *SnapshotAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotAnswer.ProtoReflect.Descriptor instead.
 func (*SnapshotAnswer) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{45}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *SnapshotAnswer) GetRefusal() Refusal {
@@ -3384,7 +3825,7 @@ type InstallSnapshotResult struct {
 
 func (x *InstallSnapshotResult) Reset() {
 	*x = InstallSnapshotResult{}
-	mi := &file_peer_v1_peer_proto_msgTypes[46]
+	mi := &file_peer_v1_peer_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3396,7 +3837,7 @@ func (x *InstallSnapshotResult) String() string {
 func (*InstallSnapshotResult) ProtoMessage() {}
 
 func (x *InstallSnapshotResult) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[46]
+	mi := &file_peer_v1_peer_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3409,7 +3850,7 @@ func (x *InstallSnapshotResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InstallSnapshotResult.ProtoReflect.Descriptor instead.
 func (*InstallSnapshotResult) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{46}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *InstallSnapshotResult) GetProtocol() uint32 {
@@ -3445,7 +3886,7 @@ type ForwardRequest struct {
 
 func (x *ForwardRequest) Reset() {
 	*x = ForwardRequest{}
-	mi := &file_peer_v1_peer_proto_msgTypes[47]
+	mi := &file_peer_v1_peer_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3457,7 +3898,7 @@ func (x *ForwardRequest) String() string {
 func (*ForwardRequest) ProtoMessage() {}
 
 func (x *ForwardRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[47]
+	mi := &file_peer_v1_peer_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3470,7 +3911,7 @@ func (x *ForwardRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForwardRequest.ProtoReflect.Descriptor instead.
 func (*ForwardRequest) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{47}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *ForwardRequest) GetOperation() *v11.Operation {
@@ -3503,7 +3944,7 @@ type ForwardResponse struct {
 
 func (x *ForwardResponse) Reset() {
 	*x = ForwardResponse{}
-	mi := &file_peer_v1_peer_proto_msgTypes[48]
+	mi := &file_peer_v1_peer_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3515,7 +3956,7 @@ func (x *ForwardResponse) String() string {
 func (*ForwardResponse) ProtoMessage() {}
 
 func (x *ForwardResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[48]
+	mi := &file_peer_v1_peer_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3528,7 +3969,7 @@ func (x *ForwardResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForwardResponse.ProtoReflect.Descriptor instead.
 func (*ForwardResponse) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{48}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *ForwardResponse) GetAnswer() *v11.Answer {
@@ -3560,7 +4001,7 @@ type Plan struct {
 
 func (x *Plan) Reset() {
 	*x = Plan{}
-	mi := &file_peer_v1_peer_proto_msgTypes[49]
+	mi := &file_peer_v1_peer_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3572,7 +4013,7 @@ func (x *Plan) String() string {
 func (*Plan) ProtoMessage() {}
 
 func (x *Plan) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[49]
+	mi := &file_peer_v1_peer_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3585,7 +4026,7 @@ func (x *Plan) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Plan.ProtoReflect.Descriptor instead.
 func (*Plan) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{49}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *Plan) GetFormat() uint32 {
@@ -3653,7 +4094,7 @@ type AcceptPlanRequest struct {
 
 func (x *AcceptPlanRequest) Reset() {
 	*x = AcceptPlanRequest{}
-	mi := &file_peer_v1_peer_proto_msgTypes[50]
+	mi := &file_peer_v1_peer_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3665,7 +4106,7 @@ func (x *AcceptPlanRequest) String() string {
 func (*AcceptPlanRequest) ProtoMessage() {}
 
 func (x *AcceptPlanRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[50]
+	mi := &file_peer_v1_peer_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3678,7 +4119,7 @@ func (x *AcceptPlanRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcceptPlanRequest.ProtoReflect.Descriptor instead.
 func (*AcceptPlanRequest) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{50}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *AcceptPlanRequest) GetPlan() *Plan {
@@ -3698,7 +4139,7 @@ type AcceptPlanResponse struct {
 
 func (x *AcceptPlanResponse) Reset() {
 	*x = AcceptPlanResponse{}
-	mi := &file_peer_v1_peer_proto_msgTypes[51]
+	mi := &file_peer_v1_peer_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3710,7 +4151,7 @@ func (x *AcceptPlanResponse) String() string {
 func (*AcceptPlanResponse) ProtoMessage() {}
 
 func (x *AcceptPlanResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[51]
+	mi := &file_peer_v1_peer_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3723,7 +4164,7 @@ func (x *AcceptPlanResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcceptPlanResponse.ProtoReflect.Descriptor instead.
 func (*AcceptPlanResponse) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{51}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *AcceptPlanResponse) GetHeld() *Plan {
@@ -3741,7 +4182,7 @@ type StoredPlanRequest struct {
 
 func (x *StoredPlanRequest) Reset() {
 	*x = StoredPlanRequest{}
-	mi := &file_peer_v1_peer_proto_msgTypes[52]
+	mi := &file_peer_v1_peer_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3753,7 +4194,7 @@ func (x *StoredPlanRequest) String() string {
 func (*StoredPlanRequest) ProtoMessage() {}
 
 func (x *StoredPlanRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[52]
+	mi := &file_peer_v1_peer_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3766,7 +4207,7 @@ func (x *StoredPlanRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoredPlanRequest.ProtoReflect.Descriptor instead.
 func (*StoredPlanRequest) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{52}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{59}
 }
 
 type StoredPlanResponse struct {
@@ -3784,7 +4225,7 @@ type StoredPlanResponse struct {
 
 func (x *StoredPlanResponse) Reset() {
 	*x = StoredPlanResponse{}
-	mi := &file_peer_v1_peer_proto_msgTypes[53]
+	mi := &file_peer_v1_peer_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3796,7 +4237,7 @@ func (x *StoredPlanResponse) String() string {
 func (*StoredPlanResponse) ProtoMessage() {}
 
 func (x *StoredPlanResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[53]
+	mi := &file_peer_v1_peer_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3809,7 +4250,7 @@ func (x *StoredPlanResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoredPlanResponse.ProtoReflect.Descriptor instead.
 func (*StoredPlanResponse) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{53}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *StoredPlanResponse) GetPlan() *Plan {
@@ -3856,7 +4297,7 @@ type StartPlanRequest struct {
 
 func (x *StartPlanRequest) Reset() {
 	*x = StartPlanRequest{}
-	mi := &file_peer_v1_peer_proto_msgTypes[54]
+	mi := &file_peer_v1_peer_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3868,7 +4309,7 @@ func (x *StartPlanRequest) String() string {
 func (*StartPlanRequest) ProtoMessage() {}
 
 func (x *StartPlanRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[54]
+	mi := &file_peer_v1_peer_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3881,7 +4322,7 @@ func (x *StartPlanRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartPlanRequest.ProtoReflect.Descriptor instead.
 func (*StartPlanRequest) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{54}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *StartPlanRequest) GetClusterId() string {
@@ -3899,7 +4340,7 @@ type StartPlanResponse struct {
 
 func (x *StartPlanResponse) Reset() {
 	*x = StartPlanResponse{}
-	mi := &file_peer_v1_peer_proto_msgTypes[55]
+	mi := &file_peer_v1_peer_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3911,7 +4352,7 @@ func (x *StartPlanResponse) String() string {
 func (*StartPlanResponse) ProtoMessage() {}
 
 func (x *StartPlanResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[55]
+	mi := &file_peer_v1_peer_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3924,7 +4365,7 @@ func (x *StartPlanResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartPlanResponse.ProtoReflect.Descriptor instead.
 func (*StartPlanResponse) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{55}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{62}
 }
 
 type JoinRequest struct {
@@ -3941,7 +4382,7 @@ type JoinRequest struct {
 
 func (x *JoinRequest) Reset() {
 	*x = JoinRequest{}
-	mi := &file_peer_v1_peer_proto_msgTypes[56]
+	mi := &file_peer_v1_peer_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3953,7 +4394,7 @@ func (x *JoinRequest) String() string {
 func (*JoinRequest) ProtoMessage() {}
 
 func (x *JoinRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[56]
+	mi := &file_peer_v1_peer_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3966,7 +4407,7 @@ func (x *JoinRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinRequest.ProtoReflect.Descriptor instead.
 func (*JoinRequest) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{56}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *JoinRequest) GetFormat() uint32 {
@@ -4007,7 +4448,7 @@ type JoinResponse struct {
 
 func (x *JoinResponse) Reset() {
 	*x = JoinResponse{}
-	mi := &file_peer_v1_peer_proto_msgTypes[57]
+	mi := &file_peer_v1_peer_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4019,7 +4460,7 @@ func (x *JoinResponse) String() string {
 func (*JoinResponse) ProtoMessage() {}
 
 func (x *JoinResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[57]
+	mi := &file_peer_v1_peer_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4032,7 +4473,7 @@ func (x *JoinResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinResponse.ProtoReflect.Descriptor instead.
 func (*JoinResponse) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{57}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *JoinResponse) GetClusterId() string {
@@ -4061,7 +4502,7 @@ type FetchMapRequest struct {
 
 func (x *FetchMapRequest) Reset() {
 	*x = FetchMapRequest{}
-	mi := &file_peer_v1_peer_proto_msgTypes[58]
+	mi := &file_peer_v1_peer_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4073,7 +4514,7 @@ func (x *FetchMapRequest) String() string {
 func (*FetchMapRequest) ProtoMessage() {}
 
 func (x *FetchMapRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[58]
+	mi := &file_peer_v1_peer_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4086,7 +4527,7 @@ func (x *FetchMapRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FetchMapRequest.ProtoReflect.Descriptor instead.
 func (*FetchMapRequest) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{58}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *FetchMapRequest) GetClusterId() string {
@@ -4122,7 +4563,7 @@ type FetchMapResponse struct {
 
 func (x *FetchMapResponse) Reset() {
 	*x = FetchMapResponse{}
-	mi := &file_peer_v1_peer_proto_msgTypes[59]
+	mi := &file_peer_v1_peer_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4134,7 +4575,7 @@ func (x *FetchMapResponse) String() string {
 func (*FetchMapResponse) ProtoMessage() {}
 
 func (x *FetchMapResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[59]
+	mi := &file_peer_v1_peer_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4147,7 +4588,7 @@ func (x *FetchMapResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FetchMapResponse.ProtoReflect.Descriptor instead.
 func (*FetchMapResponse) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{59}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *FetchMapResponse) GetMap() *v11.ShardMap {
@@ -4176,7 +4617,7 @@ type VersionedAccess struct {
 
 func (x *VersionedAccess) Reset() {
 	*x = VersionedAccess{}
-	mi := &file_peer_v1_peer_proto_msgTypes[60]
+	mi := &file_peer_v1_peer_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4188,7 +4629,7 @@ func (x *VersionedAccess) String() string {
 func (*VersionedAccess) ProtoMessage() {}
 
 func (x *VersionedAccess) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[60]
+	mi := &file_peer_v1_peer_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4201,7 +4642,7 @@ func (x *VersionedAccess) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VersionedAccess.ProtoReflect.Descriptor instead.
 func (*VersionedAccess) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{60}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *VersionedAccess) GetTable() *v1.AccessTable {
@@ -4228,7 +4669,7 @@ type OfferAccessRequest struct {
 
 func (x *OfferAccessRequest) Reset() {
 	*x = OfferAccessRequest{}
-	mi := &file_peer_v1_peer_proto_msgTypes[61]
+	mi := &file_peer_v1_peer_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4240,7 +4681,7 @@ func (x *OfferAccessRequest) String() string {
 func (*OfferAccessRequest) ProtoMessage() {}
 
 func (x *OfferAccessRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[61]
+	mi := &file_peer_v1_peer_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4253,7 +4694,7 @@ func (x *OfferAccessRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OfferAccessRequest.ProtoReflect.Descriptor instead.
 func (*OfferAccessRequest) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{61}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *OfferAccessRequest) GetClusterId() string {
@@ -4278,7 +4719,7 @@ type OfferAccessResponse struct {
 
 func (x *OfferAccessResponse) Reset() {
 	*x = OfferAccessResponse{}
-	mi := &file_peer_v1_peer_proto_msgTypes[62]
+	mi := &file_peer_v1_peer_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4290,7 +4731,7 @@ func (x *OfferAccessResponse) String() string {
 func (*OfferAccessResponse) ProtoMessage() {}
 
 func (x *OfferAccessResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[62]
+	mi := &file_peer_v1_peer_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4303,7 +4744,7 @@ func (x *OfferAccessResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OfferAccessResponse.ProtoReflect.Descriptor instead.
 func (*OfferAccessResponse) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{62}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{69}
 }
 
 var File_peer_v1_peer_proto protoreflect.FileDescriptor
@@ -4430,17 +4871,18 @@ const file_peer_v1_peer_proto_rawDesc = "" +
 	"\n" +
 	"sent_bytes\x18\x03 \x01(\x04R\tsentBytes\x12\x1f\n" +
 	"\vtotal_bytes\x18\x04 \x01(\x04R\n" +
-	"totalBytes\"z\n" +
+	"totalBytes\"\x94\x01\n" +
 	"\x13PlaceReplicaRequest\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12*\n" +
 	"\x06record\x18\x02 \x01(\v2\x12.kv.v1.ShardRecordR\x06record\x12\x18\n" +
-	"\areplica\x18\x03 \x01(\x04R\areplica\"0\n" +
+	"\areplica\x18\x03 \x01(\x04R\areplica\x12\x18\n" +
+	"\adiscard\x18\x04 \x01(\x04R\adiscard\"0\n" +
 	"\x14PlaceReplicaResponse\x12\x18\n" +
 	"\areplica\x18\x01 \x01(\x04R\areplica\"^\n" +
 	"\bEnvelope\x12$\n" +
 	"\x05hello\x18\x01 \x01(\v2\x0e.peer.v1.HelloR\x05hello\x12,\n" +
-	"\bmessages\x18\x02 \x03(\v2\x10.peer.v1.MessageR\bmessages\"\xba\x01\n" +
+	"\bmessages\x18\x02 \x03(\v2\x10.peer.v1.MessageR\bmessages\"\xf2\x01\n" +
 	"\x05Hello\x12\x16\n" +
 	"\x06format\x18\x01 \x01(\rR\x06format\x12\x1d\n" +
 	"\n" +
@@ -4448,7 +4890,30 @@ const file_peer_v1_peer_proto_rawDesc = "" +
 	"\tfrom_node\x18\x03 \x01(\tR\bfromNode\x12\x17\n" +
 	"\ato_node\x18\x04 \x01(\tR\x06toNode\x12!\n" +
 	"\x04lane\x18\x05 \x01(\x0e2\r.peer.v1.LaneR\x04lane\x12!\n" +
-	"\fnewest_level\x18\x06 \x01(\rR\vnewestLevel\"\xb5\x06\n" +
+	"\fnewest_level\x18\x06 \x01(\rR\vnewestLevel\x126\n" +
+	"\vgenerations\x18\a \x01(\v2\x14.peer.v1.GenerationsR\vgenerations\"2\n" +
+	"\n" +
+	"Generation\x12\x10\n" +
+	"\x03run\x18\x01 \x01(\x04R\x03run\x12\x12\n" +
+	"\x04tick\x18\x02 \x01(\x04R\x04tick\"]\n" +
+	"\vGenerations\x12%\n" +
+	"\x03own\x18\x01 \x01(\v2\x13.peer.v1.GenerationR\x03own\x12'\n" +
+	"\x04seen\x18\x02 \x01(\v2\x13.peer.v1.GenerationR\x04seen\"\xf5\x01\n" +
+	"\x0eGenerationFile\x12'\n" +
+	"\x04runs\x18\x01 \x03(\v2\x13.peer.v1.GenerationR\x04runs\x12\x1b\n" +
+	"\tfirst_run\x18\x02 \x01(\x04R\bfirstRun\x128\n" +
+	"\x05peers\x18\x03 \x03(\v2\".peer.v1.GenerationFile.PeersEntryR\x05peers\x12\x14\n" +
+	"\x05stale\x18\x04 \x01(\tR\x05stale\x1aM\n" +
+	"\n" +
+	"PeersEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12)\n" +
+	"\x05value\x18\x02 \x01(\v2\x13.peer.v1.GenerationR\x05value:\x028\x01\"\x8a\x01\n" +
+	"\x1aExchangeGenerationsRequest\x12\x1b\n" +
+	"\tfrom_node\x18\x01 \x01(\tR\bfromNode\x12\x17\n" +
+	"\ato_node\x18\x02 \x01(\tR\x06toNode\x126\n" +
+	"\vgenerations\x18\x03 \x01(\v2\x14.peer.v1.GenerationsR\vgenerations\"U\n" +
+	"\x1bExchangeGenerationsResponse\x126\n" +
+	"\vgenerations\x18\x01 \x01(\v2\x14.peer.v1.GenerationsR\vgenerations\"\xb5\x06\n" +
 	"\aMessage\x12\x10\n" +
 	"\x03rpc\x18\x01 \x01(\x04R\x03rpc\x12\x14\n" +
 	"\x05group\x18\x02 \x01(\x04R\x05group\x12\x12\n" +
@@ -4479,7 +4944,7 @@ const file_peer_v1_peer_proto_rawDesc = "" +
 	"\x04data\x18\x04 \x01(\fR\x04data\x12\x1e\n" +
 	"\n" +
 	"extensions\x18\x05 \x01(\fR\n" +
-	"extensions\"\xed\x01\n" +
+	"extensions\"\xb7\x02\n" +
 	"\rAppendEntries\x12\x1a\n" +
 	"\bprotocol\x18\x01 \x01(\rR\bprotocol\x12\x12\n" +
 	"\x04term\x18\x02 \x01(\x04R\x04term\x12\x1d\n" +
@@ -4488,7 +4953,15 @@ const file_peer_v1_peer_proto_rawDesc = "" +
 	"\tprev_term\x18\x04 \x01(\x04R\bprevTerm\x12#\n" +
 	"\rleader_commit\x18\x05 \x01(\x04R\fleaderCommit\x12(\n" +
 	"\aentries\x18\x06 \x03(\v2\x0e.peer.v1.EntryR\aentries\x12!\n" +
-	"\fknown_commit\x18\a \x01(\x04R\vknownCommit\"\xdf\x01\n" +
+	"\fknown_commit\x18\a \x01(\x04R\vknownCommit\x12\"\n" +
+	"\facknowledged\x18\b \x01(\x04R\facknowledged\x12$\n" +
+	"\x05probe\x18\t \x01(\v2\x0e.peer.v1.ProbeR\x05probe\"9\n" +
+	"\x05Probe\x120\n" +
+	"\aentries\x18\x01 \x03(\v2\x16.peer.v1.EntryChecksumR\aentries\"U\n" +
+	"\rEntryChecksum\x12\x14\n" +
+	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x12\n" +
+	"\x04term\x18\x02 \x01(\x04R\x04term\x12\x1a\n" +
+	"\bchecksum\x18\x03 \x01(\x06R\bchecksum\"\xf9\x01\n" +
 	"\x13AppendEntriesResult\x12\x1a\n" +
 	"\bprotocol\x18\x01 \x01(\rR\bprotocol\x12\x12\n" +
 	"\x04term\x18\x02 \x01(\x04R\x04term\x12\x19\n" +
@@ -4496,7 +4969,8 @@ const file_peer_v1_peer_proto_rawDesc = "" +
 	"\asuccess\x18\x04 \x01(\bR\asuccess\x12(\n" +
 	"\x10no_retry_backoff\x18\x05 \x01(\bR\x0enoRetryBackoff\x12\x1b\n" +
 	"\tlow_space\x18\x06 \x01(\bR\blowSpace\x12\x1c\n" +
-	"\tcommitted\x18\a \x01(\x04R\tcommitted\"\xb1\x01\n" +
+	"\tcommitted\x18\a \x01(\x04R\tcommitted\x12\x18\n" +
+	"\aapplied\x18\b \x01(\x04R\aapplied\"\xb1\x01\n" +
 	"\x04Vote\x12\x1a\n" +
 	"\bprotocol\x18\x01 \x01(\rR\bprotocol\x12\x12\n" +
 	"\x04term\x18\x02 \x01(\x04R\x04term\x12$\n" +
@@ -4648,7 +5122,7 @@ const file_peer_v1_peer_proto_rawDesc = "" +
 	"\x17REFUSAL_UNKNOWN_REPLICA\x10\x02\x12\x12\n" +
 	"\x0eREFUSAL_CLOSED\x10\x03\x12\x12\n" +
 	"\x0eREFUSAL_FAILED\x10\x04\x12\x14\n" +
-	"\x10REFUSAL_NO_SPACE\x10\x052\xab\v\n" +
+	"\x10REFUSAL_NO_SPACE\x10\x052\x8d\f\n" +
 	"\x04Peer\x124\n" +
 	"\bExchange\x12\x11.peer.v1.Envelope\x1a\x11.peer.v1.Envelope(\x010\x01\x12C\n" +
 	"\fSendSnapshot\x12\x16.peer.v1.SnapshotChunk\x1a\x17.peer.v1.SnapshotAnswer(\x010\x01\x12<\n" +
@@ -4660,7 +5134,8 @@ const file_peer_v1_peer_proto_rawDesc = "" +
 	"\tStartPlan\x12\x19.peer.v1.StartPlanRequest\x1a\x1a.peer.v1.StartPlanResponse\x123\n" +
 	"\x04Join\x12\x14.peer.v1.JoinRequest\x1a\x15.peer.v1.JoinResponse\x12?\n" +
 	"\bFetchMap\x12\x18.peer.v1.FetchMapRequest\x1a\x19.peer.v1.FetchMapResponse\x12H\n" +
-	"\vOfferAccess\x12\x1b.peer.v1.OfferAccessRequest\x1a\x1c.peer.v1.OfferAccessResponse\x12N\n" +
+	"\vOfferAccess\x12\x1b.peer.v1.OfferAccessRequest\x1a\x1c.peer.v1.OfferAccessResponse\x12`\n" +
+	"\x13ExchangeGenerations\x12#.peer.v1.ExchangeGenerationsRequest\x1a$.peer.v1.ExchangeGenerationsResponse\x12N\n" +
 	"\rChangeMembers\x12\x1d.peer.v1.ChangeMembersRequest\x1a\x1e.peer.v1.ChangeMembersResponse\x12K\n" +
 	"\fPlaceReplica\x12\x1c.peer.v1.PlaceReplicaRequest\x1a\x1d.peer.v1.PlaceReplicaResponse\x12Q\n" +
 	"\x0eRecoverReplica\x12\x1e.peer.v1.RecoverReplicaRequest\x1a\x1f.peer.v1.RecoverReplicaResponse\x12B\n" +
@@ -4690,190 +5165,210 @@ func file_peer_v1_peer_proto_rawDescGZIP() []byte {
 }
 
 var file_peer_v1_peer_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_peer_v1_peer_proto_msgTypes = make([]protoimpl.MessageInfo, 63)
+var file_peer_v1_peer_proto_msgTypes = make([]protoimpl.MessageInfo, 71)
 var file_peer_v1_peer_proto_goTypes = []any{
-	(MergeStep)(0),                 // 0: peer.v1.MergeStep
-	(Lane)(0),                      // 1: peer.v1.Lane
-	(Refusal)(0),                   // 2: peer.v1.Refusal
-	(*HoldCutRequest)(nil),         // 3: peer.v1.HoldCutRequest
-	(*HoldCutResponse)(nil),        // 4: peer.v1.HoldCutResponse
-	(*HeldShard)(nil),              // 5: peer.v1.HeldShard
-	(*ConfirmCutRequest)(nil),      // 6: peer.v1.ConfirmCutRequest
-	(*ConfirmCutResponse)(nil),     // 7: peer.v1.ConfirmCutResponse
-	(*EndCutRequest)(nil),          // 8: peer.v1.EndCutRequest
-	(*EndCutResponse)(nil),         // 9: peer.v1.EndCutResponse
-	(*MergeShardRequest)(nil),      // 10: peer.v1.MergeShardRequest
-	(*MergeShardResponse)(nil),     // 11: peer.v1.MergeShardResponse
-	(*RecoverReplicaRequest)(nil),  // 12: peer.v1.RecoverReplicaRequest
-	(*RecoverReplicaResponse)(nil), // 13: peer.v1.RecoverReplicaResponse
-	(*InventoryRequest)(nil),       // 14: peer.v1.InventoryRequest
-	(*InventoryResponse)(nil),      // 15: peer.v1.InventoryResponse
-	(*StoredReplica)(nil),          // 16: peer.v1.StoredReplica
-	(*OfferMapRequest)(nil),        // 17: peer.v1.OfferMapRequest
-	(*OfferMapResponse)(nil),       // 18: peer.v1.OfferMapResponse
-	(*SeedReplicaRequest)(nil),     // 19: peer.v1.SeedReplicaRequest
-	(*SeedReplicaResponse)(nil),    // 20: peer.v1.SeedReplicaResponse
-	(*PrepareSplitRequest)(nil),    // 21: peer.v1.PrepareSplitRequest
-	(*PrepareSplitResponse)(nil),   // 22: peer.v1.PrepareSplitResponse
-	(*SplitShardRequest)(nil),      // 23: peer.v1.SplitShardRequest
-	(*SplitShardResponse)(nil),     // 24: peer.v1.SplitShardResponse
-	(*ChangeMembersRequest)(nil),   // 25: peer.v1.ChangeMembersRequest
-	(*ChangeMembersResponse)(nil),  // 26: peer.v1.ChangeMembersResponse
-	(*PlaceReplicaRequest)(nil),    // 27: peer.v1.PlaceReplicaRequest
-	(*PlaceReplicaResponse)(nil),   // 28: peer.v1.PlaceReplicaResponse
-	(*Envelope)(nil),               // 29: peer.v1.Envelope
-	(*Hello)(nil),                  // 30: peer.v1.Hello
-	(*Message)(nil),                // 31: peer.v1.Message
-	(*Entry)(nil),                  // 32: peer.v1.Entry
-	(*AppendEntries)(nil),          // 33: peer.v1.AppendEntries
-	(*AppendEntriesResult)(nil),    // 34: peer.v1.AppendEntriesResult
-	(*Vote)(nil),                   // 35: peer.v1.Vote
-	(*VoteResult)(nil),             // 36: peer.v1.VoteResult
-	(*TimeoutNow)(nil),             // 37: peer.v1.TimeoutNow
-	(*TimeoutNowResult)(nil),       // 38: peer.v1.TimeoutNowResult
-	(*Confirm)(nil),                // 39: peer.v1.Confirm
-	(*TermQuestion)(nil),           // 40: peer.v1.TermQuestion
-	(*ConfirmResult)(nil),          // 41: peer.v1.ConfirmResult
-	(*ReadIndex)(nil),              // 42: peer.v1.ReadIndex
-	(*ReadIndexResult)(nil),        // 43: peer.v1.ReadIndexResult
-	(*SnapshotChunk)(nil),          // 44: peer.v1.SnapshotChunk
-	(*SnapshotOffer)(nil),          // 45: peer.v1.SnapshotOffer
-	(*SnapshotFileEnd)(nil),        // 46: peer.v1.SnapshotFileEnd
-	(*SnapshotEnd)(nil),            // 47: peer.v1.SnapshotEnd
-	(*SnapshotAnswer)(nil),         // 48: peer.v1.SnapshotAnswer
-	(*InstallSnapshotResult)(nil),  // 49: peer.v1.InstallSnapshotResult
-	(*ForwardRequest)(nil),         // 50: peer.v1.ForwardRequest
-	(*ForwardResponse)(nil),        // 51: peer.v1.ForwardResponse
-	(*Plan)(nil),                   // 52: peer.v1.Plan
-	(*AcceptPlanRequest)(nil),      // 53: peer.v1.AcceptPlanRequest
-	(*AcceptPlanResponse)(nil),     // 54: peer.v1.AcceptPlanResponse
-	(*StoredPlanRequest)(nil),      // 55: peer.v1.StoredPlanRequest
-	(*StoredPlanResponse)(nil),     // 56: peer.v1.StoredPlanResponse
-	(*StartPlanRequest)(nil),       // 57: peer.v1.StartPlanRequest
-	(*StartPlanResponse)(nil),      // 58: peer.v1.StartPlanResponse
-	(*JoinRequest)(nil),            // 59: peer.v1.JoinRequest
-	(*JoinResponse)(nil),           // 60: peer.v1.JoinResponse
-	(*FetchMapRequest)(nil),        // 61: peer.v1.FetchMapRequest
-	(*FetchMapResponse)(nil),       // 62: peer.v1.FetchMapResponse
-	(*VersionedAccess)(nil),        // 63: peer.v1.VersionedAccess
-	(*OfferAccessRequest)(nil),     // 64: peer.v1.OfferAccessRequest
-	(*OfferAccessResponse)(nil),    // 65: peer.v1.OfferAccessResponse
-	(*v1.AccessTable)(nil),         // 66: admin.v1.AccessTable
-	(*v11.ShardRecord)(nil),        // 67: kv.v1.ShardRecord
-	(*v11.NodeInfo)(nil),           // 68: kv.v1.NodeInfo
-	(*v11.ShardMap)(nil),           // 69: kv.v1.ShardMap
-	(*v11.Replica)(nil),            // 70: kv.v1.Replica
-	(*v11.Operation)(nil),          // 71: kv.v1.Operation
-	(*v11.Answer)(nil),             // 72: kv.v1.Answer
+	(MergeStep)(0),                      // 0: peer.v1.MergeStep
+	(Lane)(0),                           // 1: peer.v1.Lane
+	(Refusal)(0),                        // 2: peer.v1.Refusal
+	(*HoldCutRequest)(nil),              // 3: peer.v1.HoldCutRequest
+	(*HoldCutResponse)(nil),             // 4: peer.v1.HoldCutResponse
+	(*HeldShard)(nil),                   // 5: peer.v1.HeldShard
+	(*ConfirmCutRequest)(nil),           // 6: peer.v1.ConfirmCutRequest
+	(*ConfirmCutResponse)(nil),          // 7: peer.v1.ConfirmCutResponse
+	(*EndCutRequest)(nil),               // 8: peer.v1.EndCutRequest
+	(*EndCutResponse)(nil),              // 9: peer.v1.EndCutResponse
+	(*MergeShardRequest)(nil),           // 10: peer.v1.MergeShardRequest
+	(*MergeShardResponse)(nil),          // 11: peer.v1.MergeShardResponse
+	(*RecoverReplicaRequest)(nil),       // 12: peer.v1.RecoverReplicaRequest
+	(*RecoverReplicaResponse)(nil),      // 13: peer.v1.RecoverReplicaResponse
+	(*InventoryRequest)(nil),            // 14: peer.v1.InventoryRequest
+	(*InventoryResponse)(nil),           // 15: peer.v1.InventoryResponse
+	(*StoredReplica)(nil),               // 16: peer.v1.StoredReplica
+	(*OfferMapRequest)(nil),             // 17: peer.v1.OfferMapRequest
+	(*OfferMapResponse)(nil),            // 18: peer.v1.OfferMapResponse
+	(*SeedReplicaRequest)(nil),          // 19: peer.v1.SeedReplicaRequest
+	(*SeedReplicaResponse)(nil),         // 20: peer.v1.SeedReplicaResponse
+	(*PrepareSplitRequest)(nil),         // 21: peer.v1.PrepareSplitRequest
+	(*PrepareSplitResponse)(nil),        // 22: peer.v1.PrepareSplitResponse
+	(*SplitShardRequest)(nil),           // 23: peer.v1.SplitShardRequest
+	(*SplitShardResponse)(nil),          // 24: peer.v1.SplitShardResponse
+	(*ChangeMembersRequest)(nil),        // 25: peer.v1.ChangeMembersRequest
+	(*ChangeMembersResponse)(nil),       // 26: peer.v1.ChangeMembersResponse
+	(*PlaceReplicaRequest)(nil),         // 27: peer.v1.PlaceReplicaRequest
+	(*PlaceReplicaResponse)(nil),        // 28: peer.v1.PlaceReplicaResponse
+	(*Envelope)(nil),                    // 29: peer.v1.Envelope
+	(*Hello)(nil),                       // 30: peer.v1.Hello
+	(*Generation)(nil),                  // 31: peer.v1.Generation
+	(*Generations)(nil),                 // 32: peer.v1.Generations
+	(*GenerationFile)(nil),              // 33: peer.v1.GenerationFile
+	(*ExchangeGenerationsRequest)(nil),  // 34: peer.v1.ExchangeGenerationsRequest
+	(*ExchangeGenerationsResponse)(nil), // 35: peer.v1.ExchangeGenerationsResponse
+	(*Message)(nil),                     // 36: peer.v1.Message
+	(*Entry)(nil),                       // 37: peer.v1.Entry
+	(*AppendEntries)(nil),               // 38: peer.v1.AppendEntries
+	(*Probe)(nil),                       // 39: peer.v1.Probe
+	(*EntryChecksum)(nil),               // 40: peer.v1.EntryChecksum
+	(*AppendEntriesResult)(nil),         // 41: peer.v1.AppendEntriesResult
+	(*Vote)(nil),                        // 42: peer.v1.Vote
+	(*VoteResult)(nil),                  // 43: peer.v1.VoteResult
+	(*TimeoutNow)(nil),                  // 44: peer.v1.TimeoutNow
+	(*TimeoutNowResult)(nil),            // 45: peer.v1.TimeoutNowResult
+	(*Confirm)(nil),                     // 46: peer.v1.Confirm
+	(*TermQuestion)(nil),                // 47: peer.v1.TermQuestion
+	(*ConfirmResult)(nil),               // 48: peer.v1.ConfirmResult
+	(*ReadIndex)(nil),                   // 49: peer.v1.ReadIndex
+	(*ReadIndexResult)(nil),             // 50: peer.v1.ReadIndexResult
+	(*SnapshotChunk)(nil),               // 51: peer.v1.SnapshotChunk
+	(*SnapshotOffer)(nil),               // 52: peer.v1.SnapshotOffer
+	(*SnapshotFileEnd)(nil),             // 53: peer.v1.SnapshotFileEnd
+	(*SnapshotEnd)(nil),                 // 54: peer.v1.SnapshotEnd
+	(*SnapshotAnswer)(nil),              // 55: peer.v1.SnapshotAnswer
+	(*InstallSnapshotResult)(nil),       // 56: peer.v1.InstallSnapshotResult
+	(*ForwardRequest)(nil),              // 57: peer.v1.ForwardRequest
+	(*ForwardResponse)(nil),             // 58: peer.v1.ForwardResponse
+	(*Plan)(nil),                        // 59: peer.v1.Plan
+	(*AcceptPlanRequest)(nil),           // 60: peer.v1.AcceptPlanRequest
+	(*AcceptPlanResponse)(nil),          // 61: peer.v1.AcceptPlanResponse
+	(*StoredPlanRequest)(nil),           // 62: peer.v1.StoredPlanRequest
+	(*StoredPlanResponse)(nil),          // 63: peer.v1.StoredPlanResponse
+	(*StartPlanRequest)(nil),            // 64: peer.v1.StartPlanRequest
+	(*StartPlanResponse)(nil),           // 65: peer.v1.StartPlanResponse
+	(*JoinRequest)(nil),                 // 66: peer.v1.JoinRequest
+	(*JoinResponse)(nil),                // 67: peer.v1.JoinResponse
+	(*FetchMapRequest)(nil),             // 68: peer.v1.FetchMapRequest
+	(*FetchMapResponse)(nil),            // 69: peer.v1.FetchMapResponse
+	(*VersionedAccess)(nil),             // 70: peer.v1.VersionedAccess
+	(*OfferAccessRequest)(nil),          // 71: peer.v1.OfferAccessRequest
+	(*OfferAccessResponse)(nil),         // 72: peer.v1.OfferAccessResponse
+	nil,                                 // 73: peer.v1.GenerationFile.PeersEntry
+	(*v1.AccessTable)(nil),              // 74: admin.v1.AccessTable
+	(*v11.ShardRecord)(nil),             // 75: kv.v1.ShardRecord
+	(*v11.NodeInfo)(nil),                // 76: kv.v1.NodeInfo
+	(*v11.ShardMap)(nil),                // 77: kv.v1.ShardMap
+	(*v11.Replica)(nil),                 // 78: kv.v1.Replica
+	(*v11.Operation)(nil),               // 79: kv.v1.Operation
+	(*v11.Answer)(nil),                  // 80: kv.v1.Answer
 }
 var file_peer_v1_peer_proto_depIdxs = []int32{
 	5,  // 0: peer.v1.HoldCutResponse.shards:type_name -> peer.v1.HeldShard
-	66, // 1: peer.v1.ConfirmCutResponse.access:type_name -> admin.v1.AccessTable
+	74, // 1: peer.v1.ConfirmCutResponse.access:type_name -> admin.v1.AccessTable
 	0,  // 2: peer.v1.MergeShardRequest.step:type_name -> peer.v1.MergeStep
-	67, // 3: peer.v1.MergeShardRequest.left:type_name -> kv.v1.ShardRecord
-	67, // 4: peer.v1.MergeShardRequest.right:type_name -> kv.v1.ShardRecord
-	67, // 5: peer.v1.MergeShardResponse.record:type_name -> kv.v1.ShardRecord
-	67, // 6: peer.v1.RecoverReplicaResponse.record:type_name -> kv.v1.ShardRecord
-	68, // 7: peer.v1.InventoryResponse.node:type_name -> kv.v1.NodeInfo
-	69, // 8: peer.v1.InventoryResponse.map:type_name -> kv.v1.ShardMap
-	63, // 9: peer.v1.InventoryResponse.access:type_name -> peer.v1.VersionedAccess
+	75, // 3: peer.v1.MergeShardRequest.left:type_name -> kv.v1.ShardRecord
+	75, // 4: peer.v1.MergeShardRequest.right:type_name -> kv.v1.ShardRecord
+	75, // 5: peer.v1.MergeShardResponse.record:type_name -> kv.v1.ShardRecord
+	75, // 6: peer.v1.RecoverReplicaResponse.record:type_name -> kv.v1.ShardRecord
+	76, // 7: peer.v1.InventoryResponse.node:type_name -> kv.v1.NodeInfo
+	77, // 8: peer.v1.InventoryResponse.map:type_name -> kv.v1.ShardMap
+	70, // 9: peer.v1.InventoryResponse.access:type_name -> peer.v1.VersionedAccess
 	16, // 10: peer.v1.InventoryResponse.replicas:type_name -> peer.v1.StoredReplica
-	67, // 11: peer.v1.StoredReplica.record:type_name -> kv.v1.ShardRecord
-	67, // 12: peer.v1.StoredReplica.child:type_name -> kv.v1.ShardRecord
+	75, // 11: peer.v1.StoredReplica.record:type_name -> kv.v1.ShardRecord
+	75, // 12: peer.v1.StoredReplica.child:type_name -> kv.v1.ShardRecord
 	10, // 13: peer.v1.StoredReplica.frozen:type_name -> peer.v1.MergeShardRequest
-	69, // 14: peer.v1.OfferMapRequest.map:type_name -> kv.v1.ShardMap
-	67, // 15: peer.v1.PrepareSplitResponse.record:type_name -> kv.v1.ShardRecord
-	67, // 16: peer.v1.SplitShardRequest.record:type_name -> kv.v1.ShardRecord
-	67, // 17: peer.v1.SplitShardRequest.child:type_name -> kv.v1.ShardRecord
-	67, // 18: peer.v1.SplitShardResponse.record:type_name -> kv.v1.ShardRecord
-	67, // 19: peer.v1.SplitShardResponse.child:type_name -> kv.v1.ShardRecord
-	70, // 20: peer.v1.ChangeMembersRequest.learn:type_name -> kv.v1.Replica
-	67, // 21: peer.v1.ChangeMembersResponse.record:type_name -> kv.v1.ShardRecord
-	67, // 22: peer.v1.PlaceReplicaRequest.record:type_name -> kv.v1.ShardRecord
+	77, // 14: peer.v1.OfferMapRequest.map:type_name -> kv.v1.ShardMap
+	75, // 15: peer.v1.PrepareSplitResponse.record:type_name -> kv.v1.ShardRecord
+	75, // 16: peer.v1.SplitShardRequest.record:type_name -> kv.v1.ShardRecord
+	75, // 17: peer.v1.SplitShardRequest.child:type_name -> kv.v1.ShardRecord
+	75, // 18: peer.v1.SplitShardResponse.record:type_name -> kv.v1.ShardRecord
+	75, // 19: peer.v1.SplitShardResponse.child:type_name -> kv.v1.ShardRecord
+	78, // 20: peer.v1.ChangeMembersRequest.learn:type_name -> kv.v1.Replica
+	75, // 21: peer.v1.ChangeMembersResponse.record:type_name -> kv.v1.ShardRecord
+	75, // 22: peer.v1.PlaceReplicaRequest.record:type_name -> kv.v1.ShardRecord
 	30, // 23: peer.v1.Envelope.hello:type_name -> peer.v1.Hello
-	31, // 24: peer.v1.Envelope.messages:type_name -> peer.v1.Message
+	36, // 24: peer.v1.Envelope.messages:type_name -> peer.v1.Message
 	1,  // 25: peer.v1.Hello.lane:type_name -> peer.v1.Lane
-	2,  // 26: peer.v1.Message.refusal:type_name -> peer.v1.Refusal
-	33, // 27: peer.v1.Message.append:type_name -> peer.v1.AppendEntries
-	34, // 28: peer.v1.Message.append_result:type_name -> peer.v1.AppendEntriesResult
-	35, // 29: peer.v1.Message.vote:type_name -> peer.v1.Vote
-	36, // 30: peer.v1.Message.vote_result:type_name -> peer.v1.VoteResult
-	35, // 31: peer.v1.Message.pre_vote:type_name -> peer.v1.Vote
-	36, // 32: peer.v1.Message.pre_vote_result:type_name -> peer.v1.VoteResult
-	37, // 33: peer.v1.Message.timeout_now:type_name -> peer.v1.TimeoutNow
-	38, // 34: peer.v1.Message.timeout_now_result:type_name -> peer.v1.TimeoutNowResult
-	39, // 35: peer.v1.Message.confirm:type_name -> peer.v1.Confirm
-	41, // 36: peer.v1.Message.confirm_result:type_name -> peer.v1.ConfirmResult
-	42, // 37: peer.v1.Message.read_index:type_name -> peer.v1.ReadIndex
-	43, // 38: peer.v1.Message.read_index_result:type_name -> peer.v1.ReadIndexResult
-	32, // 39: peer.v1.AppendEntries.entries:type_name -> peer.v1.Entry
-	40, // 40: peer.v1.Confirm.questions:type_name -> peer.v1.TermQuestion
-	45, // 41: peer.v1.SnapshotChunk.offer:type_name -> peer.v1.SnapshotOffer
-	46, // 42: peer.v1.SnapshotChunk.file_end:type_name -> peer.v1.SnapshotFileEnd
-	47, // 43: peer.v1.SnapshotChunk.end:type_name -> peer.v1.SnapshotEnd
-	30, // 44: peer.v1.SnapshotOffer.hello:type_name -> peer.v1.Hello
-	2,  // 45: peer.v1.SnapshotAnswer.refusal:type_name -> peer.v1.Refusal
-	49, // 46: peer.v1.SnapshotAnswer.result:type_name -> peer.v1.InstallSnapshotResult
-	71, // 47: peer.v1.ForwardRequest.operation:type_name -> kv.v1.Operation
-	72, // 48: peer.v1.ForwardResponse.answer:type_name -> kv.v1.Answer
-	67, // 49: peer.v1.Plan.system:type_name -> kv.v1.ShardRecord
-	68, // 50: peer.v1.Plan.nodes:type_name -> kv.v1.NodeInfo
-	52, // 51: peer.v1.AcceptPlanRequest.plan:type_name -> peer.v1.Plan
-	52, // 52: peer.v1.AcceptPlanResponse.held:type_name -> peer.v1.Plan
-	52, // 53: peer.v1.StoredPlanResponse.plan:type_name -> peer.v1.Plan
-	68, // 54: peer.v1.JoinRequest.node:type_name -> kv.v1.NodeInfo
-	69, // 55: peer.v1.JoinResponse.map:type_name -> kv.v1.ShardMap
-	69, // 56: peer.v1.FetchMapResponse.map:type_name -> kv.v1.ShardMap
-	63, // 57: peer.v1.FetchMapResponse.access:type_name -> peer.v1.VersionedAccess
-	66, // 58: peer.v1.VersionedAccess.table:type_name -> admin.v1.AccessTable
-	63, // 59: peer.v1.OfferAccessRequest.access:type_name -> peer.v1.VersionedAccess
-	29, // 60: peer.v1.Peer.Exchange:input_type -> peer.v1.Envelope
-	44, // 61: peer.v1.Peer.SendSnapshot:input_type -> peer.v1.SnapshotChunk
-	50, // 62: peer.v1.Peer.Forward:input_type -> peer.v1.ForwardRequest
-	53, // 63: peer.v1.Peer.AcceptPlan:input_type -> peer.v1.AcceptPlanRequest
-	55, // 64: peer.v1.Peer.StoredPlan:input_type -> peer.v1.StoredPlanRequest
-	57, // 65: peer.v1.Peer.StartPlan:input_type -> peer.v1.StartPlanRequest
-	59, // 66: peer.v1.Peer.Join:input_type -> peer.v1.JoinRequest
-	61, // 67: peer.v1.Peer.FetchMap:input_type -> peer.v1.FetchMapRequest
-	64, // 68: peer.v1.Peer.OfferAccess:input_type -> peer.v1.OfferAccessRequest
-	25, // 69: peer.v1.Peer.ChangeMembers:input_type -> peer.v1.ChangeMembersRequest
-	27, // 70: peer.v1.Peer.PlaceReplica:input_type -> peer.v1.PlaceReplicaRequest
-	12, // 71: peer.v1.Peer.RecoverReplica:input_type -> peer.v1.RecoverReplicaRequest
-	14, // 72: peer.v1.Peer.Inventory:input_type -> peer.v1.InventoryRequest
-	17, // 73: peer.v1.Peer.OfferMap:input_type -> peer.v1.OfferMapRequest
-	19, // 74: peer.v1.Peer.SeedReplica:input_type -> peer.v1.SeedReplicaRequest
-	21, // 75: peer.v1.Peer.PrepareSplit:input_type -> peer.v1.PrepareSplitRequest
-	23, // 76: peer.v1.Peer.SplitShard:input_type -> peer.v1.SplitShardRequest
-	10, // 77: peer.v1.Peer.MergeShard:input_type -> peer.v1.MergeShardRequest
-	3,  // 78: peer.v1.Peer.HoldCut:input_type -> peer.v1.HoldCutRequest
-	6,  // 79: peer.v1.Peer.ConfirmCut:input_type -> peer.v1.ConfirmCutRequest
-	8,  // 80: peer.v1.Peer.EndCut:input_type -> peer.v1.EndCutRequest
-	29, // 81: peer.v1.Peer.Exchange:output_type -> peer.v1.Envelope
-	48, // 82: peer.v1.Peer.SendSnapshot:output_type -> peer.v1.SnapshotAnswer
-	51, // 83: peer.v1.Peer.Forward:output_type -> peer.v1.ForwardResponse
-	54, // 84: peer.v1.Peer.AcceptPlan:output_type -> peer.v1.AcceptPlanResponse
-	56, // 85: peer.v1.Peer.StoredPlan:output_type -> peer.v1.StoredPlanResponse
-	58, // 86: peer.v1.Peer.StartPlan:output_type -> peer.v1.StartPlanResponse
-	60, // 87: peer.v1.Peer.Join:output_type -> peer.v1.JoinResponse
-	62, // 88: peer.v1.Peer.FetchMap:output_type -> peer.v1.FetchMapResponse
-	65, // 89: peer.v1.Peer.OfferAccess:output_type -> peer.v1.OfferAccessResponse
-	26, // 90: peer.v1.Peer.ChangeMembers:output_type -> peer.v1.ChangeMembersResponse
-	28, // 91: peer.v1.Peer.PlaceReplica:output_type -> peer.v1.PlaceReplicaResponse
-	13, // 92: peer.v1.Peer.RecoverReplica:output_type -> peer.v1.RecoverReplicaResponse
-	15, // 93: peer.v1.Peer.Inventory:output_type -> peer.v1.InventoryResponse
-	18, // 94: peer.v1.Peer.OfferMap:output_type -> peer.v1.OfferMapResponse
-	20, // 95: peer.v1.Peer.SeedReplica:output_type -> peer.v1.SeedReplicaResponse
-	22, // 96: peer.v1.Peer.PrepareSplit:output_type -> peer.v1.PrepareSplitResponse
-	24, // 97: peer.v1.Peer.SplitShard:output_type -> peer.v1.SplitShardResponse
-	11, // 98: peer.v1.Peer.MergeShard:output_type -> peer.v1.MergeShardResponse
-	4,  // 99: peer.v1.Peer.HoldCut:output_type -> peer.v1.HoldCutResponse
-	7,  // 100: peer.v1.Peer.ConfirmCut:output_type -> peer.v1.ConfirmCutResponse
-	9,  // 101: peer.v1.Peer.EndCut:output_type -> peer.v1.EndCutResponse
-	81, // [81:102] is the sub-list for method output_type
-	60, // [60:81] is the sub-list for method input_type
-	60, // [60:60] is the sub-list for extension type_name
-	60, // [60:60] is the sub-list for extension extendee
-	0,  // [0:60] is the sub-list for field type_name
+	32, // 26: peer.v1.Hello.generations:type_name -> peer.v1.Generations
+	31, // 27: peer.v1.Generations.own:type_name -> peer.v1.Generation
+	31, // 28: peer.v1.Generations.seen:type_name -> peer.v1.Generation
+	31, // 29: peer.v1.GenerationFile.runs:type_name -> peer.v1.Generation
+	73, // 30: peer.v1.GenerationFile.peers:type_name -> peer.v1.GenerationFile.PeersEntry
+	32, // 31: peer.v1.ExchangeGenerationsRequest.generations:type_name -> peer.v1.Generations
+	32, // 32: peer.v1.ExchangeGenerationsResponse.generations:type_name -> peer.v1.Generations
+	2,  // 33: peer.v1.Message.refusal:type_name -> peer.v1.Refusal
+	38, // 34: peer.v1.Message.append:type_name -> peer.v1.AppendEntries
+	41, // 35: peer.v1.Message.append_result:type_name -> peer.v1.AppendEntriesResult
+	42, // 36: peer.v1.Message.vote:type_name -> peer.v1.Vote
+	43, // 37: peer.v1.Message.vote_result:type_name -> peer.v1.VoteResult
+	42, // 38: peer.v1.Message.pre_vote:type_name -> peer.v1.Vote
+	43, // 39: peer.v1.Message.pre_vote_result:type_name -> peer.v1.VoteResult
+	44, // 40: peer.v1.Message.timeout_now:type_name -> peer.v1.TimeoutNow
+	45, // 41: peer.v1.Message.timeout_now_result:type_name -> peer.v1.TimeoutNowResult
+	46, // 42: peer.v1.Message.confirm:type_name -> peer.v1.Confirm
+	48, // 43: peer.v1.Message.confirm_result:type_name -> peer.v1.ConfirmResult
+	49, // 44: peer.v1.Message.read_index:type_name -> peer.v1.ReadIndex
+	50, // 45: peer.v1.Message.read_index_result:type_name -> peer.v1.ReadIndexResult
+	37, // 46: peer.v1.AppendEntries.entries:type_name -> peer.v1.Entry
+	39, // 47: peer.v1.AppendEntries.probe:type_name -> peer.v1.Probe
+	40, // 48: peer.v1.Probe.entries:type_name -> peer.v1.EntryChecksum
+	47, // 49: peer.v1.Confirm.questions:type_name -> peer.v1.TermQuestion
+	52, // 50: peer.v1.SnapshotChunk.offer:type_name -> peer.v1.SnapshotOffer
+	53, // 51: peer.v1.SnapshotChunk.file_end:type_name -> peer.v1.SnapshotFileEnd
+	54, // 52: peer.v1.SnapshotChunk.end:type_name -> peer.v1.SnapshotEnd
+	30, // 53: peer.v1.SnapshotOffer.hello:type_name -> peer.v1.Hello
+	2,  // 54: peer.v1.SnapshotAnswer.refusal:type_name -> peer.v1.Refusal
+	56, // 55: peer.v1.SnapshotAnswer.result:type_name -> peer.v1.InstallSnapshotResult
+	79, // 56: peer.v1.ForwardRequest.operation:type_name -> kv.v1.Operation
+	80, // 57: peer.v1.ForwardResponse.answer:type_name -> kv.v1.Answer
+	75, // 58: peer.v1.Plan.system:type_name -> kv.v1.ShardRecord
+	76, // 59: peer.v1.Plan.nodes:type_name -> kv.v1.NodeInfo
+	59, // 60: peer.v1.AcceptPlanRequest.plan:type_name -> peer.v1.Plan
+	59, // 61: peer.v1.AcceptPlanResponse.held:type_name -> peer.v1.Plan
+	59, // 62: peer.v1.StoredPlanResponse.plan:type_name -> peer.v1.Plan
+	76, // 63: peer.v1.JoinRequest.node:type_name -> kv.v1.NodeInfo
+	77, // 64: peer.v1.JoinResponse.map:type_name -> kv.v1.ShardMap
+	77, // 65: peer.v1.FetchMapResponse.map:type_name -> kv.v1.ShardMap
+	70, // 66: peer.v1.FetchMapResponse.access:type_name -> peer.v1.VersionedAccess
+	74, // 67: peer.v1.VersionedAccess.table:type_name -> admin.v1.AccessTable
+	70, // 68: peer.v1.OfferAccessRequest.access:type_name -> peer.v1.VersionedAccess
+	31, // 69: peer.v1.GenerationFile.PeersEntry.value:type_name -> peer.v1.Generation
+	29, // 70: peer.v1.Peer.Exchange:input_type -> peer.v1.Envelope
+	51, // 71: peer.v1.Peer.SendSnapshot:input_type -> peer.v1.SnapshotChunk
+	57, // 72: peer.v1.Peer.Forward:input_type -> peer.v1.ForwardRequest
+	60, // 73: peer.v1.Peer.AcceptPlan:input_type -> peer.v1.AcceptPlanRequest
+	62, // 74: peer.v1.Peer.StoredPlan:input_type -> peer.v1.StoredPlanRequest
+	64, // 75: peer.v1.Peer.StartPlan:input_type -> peer.v1.StartPlanRequest
+	66, // 76: peer.v1.Peer.Join:input_type -> peer.v1.JoinRequest
+	68, // 77: peer.v1.Peer.FetchMap:input_type -> peer.v1.FetchMapRequest
+	71, // 78: peer.v1.Peer.OfferAccess:input_type -> peer.v1.OfferAccessRequest
+	34, // 79: peer.v1.Peer.ExchangeGenerations:input_type -> peer.v1.ExchangeGenerationsRequest
+	25, // 80: peer.v1.Peer.ChangeMembers:input_type -> peer.v1.ChangeMembersRequest
+	27, // 81: peer.v1.Peer.PlaceReplica:input_type -> peer.v1.PlaceReplicaRequest
+	12, // 82: peer.v1.Peer.RecoverReplica:input_type -> peer.v1.RecoverReplicaRequest
+	14, // 83: peer.v1.Peer.Inventory:input_type -> peer.v1.InventoryRequest
+	17, // 84: peer.v1.Peer.OfferMap:input_type -> peer.v1.OfferMapRequest
+	19, // 85: peer.v1.Peer.SeedReplica:input_type -> peer.v1.SeedReplicaRequest
+	21, // 86: peer.v1.Peer.PrepareSplit:input_type -> peer.v1.PrepareSplitRequest
+	23, // 87: peer.v1.Peer.SplitShard:input_type -> peer.v1.SplitShardRequest
+	10, // 88: peer.v1.Peer.MergeShard:input_type -> peer.v1.MergeShardRequest
+	3,  // 89: peer.v1.Peer.HoldCut:input_type -> peer.v1.HoldCutRequest
+	6,  // 90: peer.v1.Peer.ConfirmCut:input_type -> peer.v1.ConfirmCutRequest
+	8,  // 91: peer.v1.Peer.EndCut:input_type -> peer.v1.EndCutRequest
+	29, // 92: peer.v1.Peer.Exchange:output_type -> peer.v1.Envelope
+	55, // 93: peer.v1.Peer.SendSnapshot:output_type -> peer.v1.SnapshotAnswer
+	58, // 94: peer.v1.Peer.Forward:output_type -> peer.v1.ForwardResponse
+	61, // 95: peer.v1.Peer.AcceptPlan:output_type -> peer.v1.AcceptPlanResponse
+	63, // 96: peer.v1.Peer.StoredPlan:output_type -> peer.v1.StoredPlanResponse
+	65, // 97: peer.v1.Peer.StartPlan:output_type -> peer.v1.StartPlanResponse
+	67, // 98: peer.v1.Peer.Join:output_type -> peer.v1.JoinResponse
+	69, // 99: peer.v1.Peer.FetchMap:output_type -> peer.v1.FetchMapResponse
+	72, // 100: peer.v1.Peer.OfferAccess:output_type -> peer.v1.OfferAccessResponse
+	35, // 101: peer.v1.Peer.ExchangeGenerations:output_type -> peer.v1.ExchangeGenerationsResponse
+	26, // 102: peer.v1.Peer.ChangeMembers:output_type -> peer.v1.ChangeMembersResponse
+	28, // 103: peer.v1.Peer.PlaceReplica:output_type -> peer.v1.PlaceReplicaResponse
+	13, // 104: peer.v1.Peer.RecoverReplica:output_type -> peer.v1.RecoverReplicaResponse
+	15, // 105: peer.v1.Peer.Inventory:output_type -> peer.v1.InventoryResponse
+	18, // 106: peer.v1.Peer.OfferMap:output_type -> peer.v1.OfferMapResponse
+	20, // 107: peer.v1.Peer.SeedReplica:output_type -> peer.v1.SeedReplicaResponse
+	22, // 108: peer.v1.Peer.PrepareSplit:output_type -> peer.v1.PrepareSplitResponse
+	24, // 109: peer.v1.Peer.SplitShard:output_type -> peer.v1.SplitShardResponse
+	11, // 110: peer.v1.Peer.MergeShard:output_type -> peer.v1.MergeShardResponse
+	4,  // 111: peer.v1.Peer.HoldCut:output_type -> peer.v1.HoldCutResponse
+	7,  // 112: peer.v1.Peer.ConfirmCut:output_type -> peer.v1.ConfirmCutResponse
+	9,  // 113: peer.v1.Peer.EndCut:output_type -> peer.v1.EndCutResponse
+	92, // [92:114] is the sub-list for method output_type
+	70, // [70:92] is the sub-list for method input_type
+	70, // [70:70] is the sub-list for extension type_name
+	70, // [70:70] is the sub-list for extension extendee
+	0,  // [0:70] is the sub-list for field type_name
 }
 
 func init() { file_peer_v1_peer_proto_init() }
@@ -4887,7 +5382,7 @@ func file_peer_v1_peer_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_peer_v1_peer_proto_rawDesc), len(file_peer_v1_peer_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   63,
+			NumMessages:   71,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

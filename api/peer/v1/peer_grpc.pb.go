@@ -21,27 +21,28 @@ import (
 const _ = grpc.SupportPackageIsVersion9
 
 const (
-	Peer_Exchange_FullMethodName       = "/peer.v1.Peer/Exchange"
-	Peer_SendSnapshot_FullMethodName   = "/peer.v1.Peer/SendSnapshot"
-	Peer_Forward_FullMethodName        = "/peer.v1.Peer/Forward"
-	Peer_AcceptPlan_FullMethodName     = "/peer.v1.Peer/AcceptPlan"
-	Peer_StoredPlan_FullMethodName     = "/peer.v1.Peer/StoredPlan"
-	Peer_StartPlan_FullMethodName      = "/peer.v1.Peer/StartPlan"
-	Peer_Join_FullMethodName           = "/peer.v1.Peer/Join"
-	Peer_FetchMap_FullMethodName       = "/peer.v1.Peer/FetchMap"
-	Peer_OfferAccess_FullMethodName    = "/peer.v1.Peer/OfferAccess"
-	Peer_ChangeMembers_FullMethodName  = "/peer.v1.Peer/ChangeMembers"
-	Peer_PlaceReplica_FullMethodName   = "/peer.v1.Peer/PlaceReplica"
-	Peer_RecoverReplica_FullMethodName = "/peer.v1.Peer/RecoverReplica"
-	Peer_Inventory_FullMethodName      = "/peer.v1.Peer/Inventory"
-	Peer_OfferMap_FullMethodName       = "/peer.v1.Peer/OfferMap"
-	Peer_SeedReplica_FullMethodName    = "/peer.v1.Peer/SeedReplica"
-	Peer_PrepareSplit_FullMethodName   = "/peer.v1.Peer/PrepareSplit"
-	Peer_SplitShard_FullMethodName     = "/peer.v1.Peer/SplitShard"
-	Peer_MergeShard_FullMethodName     = "/peer.v1.Peer/MergeShard"
-	Peer_HoldCut_FullMethodName        = "/peer.v1.Peer/HoldCut"
-	Peer_ConfirmCut_FullMethodName     = "/peer.v1.Peer/ConfirmCut"
-	Peer_EndCut_FullMethodName         = "/peer.v1.Peer/EndCut"
+	Peer_Exchange_FullMethodName            = "/peer.v1.Peer/Exchange"
+	Peer_SendSnapshot_FullMethodName        = "/peer.v1.Peer/SendSnapshot"
+	Peer_Forward_FullMethodName             = "/peer.v1.Peer/Forward"
+	Peer_AcceptPlan_FullMethodName          = "/peer.v1.Peer/AcceptPlan"
+	Peer_StoredPlan_FullMethodName          = "/peer.v1.Peer/StoredPlan"
+	Peer_StartPlan_FullMethodName           = "/peer.v1.Peer/StartPlan"
+	Peer_Join_FullMethodName                = "/peer.v1.Peer/Join"
+	Peer_FetchMap_FullMethodName            = "/peer.v1.Peer/FetchMap"
+	Peer_OfferAccess_FullMethodName         = "/peer.v1.Peer/OfferAccess"
+	Peer_ExchangeGenerations_FullMethodName = "/peer.v1.Peer/ExchangeGenerations"
+	Peer_ChangeMembers_FullMethodName       = "/peer.v1.Peer/ChangeMembers"
+	Peer_PlaceReplica_FullMethodName        = "/peer.v1.Peer/PlaceReplica"
+	Peer_RecoverReplica_FullMethodName      = "/peer.v1.Peer/RecoverReplica"
+	Peer_Inventory_FullMethodName           = "/peer.v1.Peer/Inventory"
+	Peer_OfferMap_FullMethodName            = "/peer.v1.Peer/OfferMap"
+	Peer_SeedReplica_FullMethodName         = "/peer.v1.Peer/SeedReplica"
+	Peer_PrepareSplit_FullMethodName        = "/peer.v1.Peer/PrepareSplit"
+	Peer_SplitShard_FullMethodName          = "/peer.v1.Peer/SplitShard"
+	Peer_MergeShard_FullMethodName          = "/peer.v1.Peer/MergeShard"
+	Peer_HoldCut_FullMethodName             = "/peer.v1.Peer/HoldCut"
+	Peer_ConfirmCut_FullMethodName          = "/peer.v1.Peer/ConfirmCut"
+	Peer_EndCut_FullMethodName              = "/peer.v1.Peer/EndCut"
 )
 
 // PeerClient is the client API for Peer service.
@@ -68,6 +69,8 @@ type PeerClient interface {
 	FetchMap(ctx context.Context, in *FetchMapRequest, opts ...grpc.CallOption) (*FetchMapResponse, error)
 	// OfferAccess gives this node a newer table of who may do what. It returns when that counts.
 	OfferAccess(ctx context.Context, in *OfferAccessRequest, opts ...grpc.CallOption) (*OfferAccessResponse, error)
+	// ExchangeGenerations lets two nodes check that neither runs on a stale data directory.
+	ExchangeGenerations(ctx context.Context, in *ExchangeGenerationsRequest, opts ...grpc.CallOption) (*ExchangeGenerationsResponse, error)
 	// ChangeMembers has the shard's leader, this node, change its members by one step.
 	ChangeMembers(ctx context.Context, in *ChangeMembersRequest, opts ...grpc.CallOption) (*ChangeMembersResponse, error)
 	// PlaceReplica makes this node's part of a shard what the shard's record says: a replica
@@ -198,6 +201,16 @@ func (c *peerClient) OfferAccess(ctx context.Context, in *OfferAccessRequest, op
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(OfferAccessResponse)
 	err := c.cc.Invoke(ctx, Peer_OfferAccess_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *peerClient) ExchangeGenerations(ctx context.Context, in *ExchangeGenerationsRequest, opts ...grpc.CallOption) (*ExchangeGenerationsResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ExchangeGenerationsResponse)
+	err := c.cc.Invoke(ctx, Peer_ExchangeGenerations_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -348,6 +361,8 @@ type PeerServer interface {
 	FetchMap(context.Context, *FetchMapRequest) (*FetchMapResponse, error)
 	// OfferAccess gives this node a newer table of who may do what. It returns when that counts.
 	OfferAccess(context.Context, *OfferAccessRequest) (*OfferAccessResponse, error)
+	// ExchangeGenerations lets two nodes check that neither runs on a stale data directory.
+	ExchangeGenerations(context.Context, *ExchangeGenerationsRequest) (*ExchangeGenerationsResponse, error)
 	// ChangeMembers has the shard's leader, this node, change its members by one step.
 	ChangeMembers(context.Context, *ChangeMembersRequest) (*ChangeMembersResponse, error)
 	// PlaceReplica makes this node's part of a shard what the shard's record says: a replica
@@ -414,6 +429,9 @@ func (UnimplementedPeerServer) FetchMap(context.Context, *FetchMapRequest) (*Fet
 }
 func (UnimplementedPeerServer) OfferAccess(context.Context, *OfferAccessRequest) (*OfferAccessResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method OfferAccess not implemented")
+}
+func (UnimplementedPeerServer) ExchangeGenerations(context.Context, *ExchangeGenerationsRequest) (*ExchangeGenerationsResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ExchangeGenerations not implemented")
 }
 func (UnimplementedPeerServer) ChangeMembers(context.Context, *ChangeMembersRequest) (*ChangeMembersResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ChangeMembers not implemented")
@@ -608,6 +626,24 @@ func _Peer_OfferAccess_Handler(srv interface{}, ctx context.Context, dec func(in
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
 		return srv.(PeerServer).OfferAccess(ctx, req.(*OfferAccessRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Peer_ExchangeGenerations_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ExchangeGenerationsRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(PeerServer).ExchangeGenerations(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Peer_ExchangeGenerations_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(PeerServer).ExchangeGenerations(ctx, req.(*ExchangeGenerationsRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -862,6 +898,10 @@ var Peer_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "OfferAccess",
 			Handler:    _Peer_OfferAccess_Handler,
+		},
+		{
+			MethodName: "ExchangeGenerations",
+			Handler:    _Peer_ExchangeGenerations_Handler,
 		},
 		{
 			MethodName: "ChangeMembers",
