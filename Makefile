@@ -11,6 +11,9 @@ TESTSUM    := $(TOOL) gotestsum --format pkgname --
 MODULES    := tests/peers deploy/dist# with dependencies that nobody should inherit; run go mod tidy there too when go.mod has changed
 CLUSTER    ?= .local-cluster
 SAMPLE     := deploy/sample.ndjson
+PLATFORMS  ?= linux/amd64 linux/arm64 darwin/amd64 darwin/arm64 windows/amd64 windows/arm64
+OSPACKAGES := ./internal/platform ./internal/clock
+CROSSFLAGS := -trimpath -gcflags 'all=-N -l -dwarf=false'
 
 .DEFAULT_GOAL := help
 
@@ -62,11 +65,11 @@ scale-demo: ## grow, shrink, heal and split a cluster under load, and check what
 	CGO_ENABLED=0 $(GO) test -count=1 -v -timeout 60m ./tests/scale -scale.run $(if $(FILE),-scale.file $(abspath $(FILE))) $(if $(PART),-scale.part $(PART)) $(if $(RATE),-scale.rate $(RATE)) $(if $(UPGRADE),-scale.upgrade) $(if $(KEEP),-scale.keep $(abspath $(KEEP)))
 
 .PHONY: fault-disk
-fault-disk: ## let disks of real nodes hang and run full; needs root and 2 GiB of disk, takes ten minutes
+fault-disk: linux-only ## let disks of real nodes hang and run full; needs root and 2 GiB of disk, takes ten minutes
 	$(GO) test -count=1 -v -timeout 30m ./tests/disk -disk.faults
 
 .PHONY: fault-power
-fault-power: ## cut the power of real nodes under load; needs root (CUTS=25 SEED=drawn, MUTANT=nosync to see it fail)
+fault-power: linux-only ## cut the power of real nodes under load; needs root (CUTS=25 SEED=drawn, MUTANT=nosync to see it fail)
 	$(GO) test -count=1 -v -timeout 60m -run TestPowerCuts ./tests/power -power.cuts $(or $(CUTS),25) -power.seed $(or $(SEED),0) $(if $(MUTANT),-power.mutant $(MUTANT))
 
 .PHONY: mutants
@@ -84,6 +87,26 @@ lint: ## gofmt, vet, staticcheck, import directions and package docs
 	$(TOOL) staticcheck ./...
 	for module in $(MODULES); do (cd $$module && $(GO) vet ./... && $(TOOL) staticcheck ./...) || exit 1; done
 	$(GO) test ./internal/lint
+
+# The build flags turn off optimization and debug information, which cost time and find no errors.
+# go list -export compiles packages and their tests without linking a binary for each.
+.PHONY: cross
+cross: ## compile for the other supported platforms (PLATFORMS=darwin/arm64 for one)
+	@for platform in $(filter-out $(shell $(GO) env GOOS)/$(shell $(GO) env GOARCH),$(PLATFORMS)); do \
+		echo "cross: $$platform"; \
+		export CGO_ENABLED=0 GOGC=400 GOOS=$${platform%/*} GOARCH=$${platform#*/}; \
+		case $$GOOS in \
+		windows) programs=./cmd/kvctl; packages='./client/... $(OSPACKAGES)';; \
+		*) programs='./cmd/kvnode ./cmd/kvctl'; packages=./...;; \
+		esac; \
+		$(GO) list $(CROSSFLAGS) -export -test $$packages >/dev/null || exit 1; \
+		for program in $$programs; do $(GO) build $(CROSSFLAGS) -ldflags '-s -w' -o /dev/null $$program || exit 1; done; \
+		if [ $$GOARCH = amd64 ]; then $(GO) vet $(CROSSFLAGS) $(OSPACKAGES) || exit 1; fi; \
+	done
+
+.PHONY: linux-only
+linux-only:
+	@test "$$(uname -s)" = Linux || { echo 'make $(MAKECMDGOALS) needs Linux: see docs/platforms.md' >&2; exit 1; }
 
 .PHONY: generate
 generate: ## regenerate the protobuf code beside the .proto files
@@ -113,7 +136,7 @@ bench: ## micro-benchmarks of the hot path
 	$(GO) test -run '^$$' -bench . -benchmem ./shardmap ./raftstore/... ./client ./node/kvserver
 
 .PHONY: bench-peers
-bench-peers: build ## the same load on etcd, NATS, Redis (where installed) and Ringfort in turns; about 12 minutes (CLIENTS=1,64 ROUNDS=3 CHART=peers.svg)
+bench-peers: linux-only build ## the same load on etcd, NATS, Redis (where installed) and Ringfort in turns; about 12 minutes (CLIENTS=1,64 ROUNDS=3 CHART=peers.svg)
 	cd tests/peers && CGO_ENABLED=0 $(GO) build -trimpath -o $(CURDIR)/bin/etcd go.etcd.io/etcd/server/v3
 	cd tests/peers && CGO_ENABLED=0 $(GO) build -trimpath -o $(CURDIR)/bin/nats-server github.com/nats-io/nats-server/v2
 	cd tests/peers && $(GO) build -trimpath -o $(CURDIR)/bin/peers .
@@ -128,7 +151,7 @@ dist: ## make what people install, in dist/: archives, Debian packages, containe
 	cd deploy/dist && $(GO) run . -out $(CURDIR)/dist -version $(VERSION) -date $(DATE) -ldflags '$(LDFLAGS)'
 
 .PHONY: dist-check
-dist-check: ## make a release and try it: unit, package, image, Kubernetes manifests (needs dpkg-deb and systemd-analyze)
+dist-check: linux-only ## make a release and try it: unit, package, image, Kubernetes manifests (needs dpkg-deb and systemd-analyze)
 	cd deploy/dist && $(GO) test -count=1 -v .
 
 .PHONY: clean
