@@ -8,12 +8,12 @@ import (
 	"testing"
 	"time"
 
-	"golang.org/x/sys/unix"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/keepalive"
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/api/wire"
+	"github.com/ringfort/ringfort/internal/platform"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -185,13 +185,7 @@ func BenchmarkPutMany(b *testing.B) {
 
 // cpuTime is what both ends have used; unlike the rate it says something even
 // when the machine is busy with other things.
-func cpuTime() time.Duration {
-	var u unix.Rusage
-	if err := unix.Getrusage(unix.RUSAGE_SELF, &u); err != nil {
-		panic(err)
-	}
-	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
-}
+func cpuTime() time.Duration { return platform.CPUTime() }
 
 func benchKeys(n int) []string {
 	keys := make([]string, n)

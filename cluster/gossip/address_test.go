@@ -5,6 +5,7 @@ import (
 	"errors"
 	"net"
 	"net/netip"
+	"runtime"
 	"strings"
 	"sync"
 	"testing"
@@ -55,6 +56,9 @@ func TestListensOnTheAddressOfItsName(t *testing.T) {
 	at, err := netip.ParseAddrPort(a.Address())
 	if err != nil || !at.Addr().IsLoopback() || at.Port() == 0 {
 		t.Fatalf("--gossip-listen localhost:0 is advertised as %s", a.Address())
+	}
+	if runtime.GOOS != "linux" {
+		t.Skip("the rest needs loopback addresses other than 127.0.0.1")
 	}
 	// Another loopback address is free on that port only if not all were taken.
 	other, err := net.Listen("tcp", netip.AddrPortFrom(netip.MustParseAddr("127.0.0.2"), at.Port()).String())

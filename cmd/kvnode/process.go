@@ -7,6 +7,8 @@ import (
 	"runtime/debug"
 	"syscall"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/ringfort/ringfort/node/faultinject"
 )
 
@@ -22,7 +24,7 @@ func openFiles() uint64 {
 	if err := syscall.Getrlimit(syscall.RLIMIT_NOFILE, &limit); err != nil {
 		return 0
 	}
-	if limit.Cur == ^uint64(0) { // RLIM_INFINITY
+	if limit.Cur == unix.RLIM_INFINITY {
 		return 0
 	}
 	return limit.Cur

@@ -87,7 +87,7 @@ func TestIsRefused(t *testing.T) {
 	must(t, err)
 	defer listener.Close()
 	// The client end of a connection holds a port on which nothing listens.
-	conn, err := net.Dial("tcp", listener.Addr().String())
+	conn, err := net.DialTCP("tcp", &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)}, listener.Addr().(*net.TCPAddr))
 	must(t, err)
 	defer conn.Close()
 	if _, err := net.Dial("tcp", conn.LocalAddr().String()); !IsRefused(err) || IsNoSpace(err) {

@@ -15,7 +15,6 @@ import (
 
 	"filippo.io/age"
 	"github.com/rogpeppe/go-internal/testscript"
-	"golang.org/x/sys/unix"
 )
 
 // TestScripts runs what a user would type against the shared cluster.
@@ -30,7 +29,7 @@ func TestScripts(t *testing.T) {
 		// The package's own directory would be left behind when -run chooses some.
 		WorkdirRoot: t.TempDir(),
 		Cmds: map[string]func(*testscript.TestScript, bool, []string){
-			"exits": exits, "until": until, "await": await, "age-keygen": ageKeygen,
+			"exits": exits, "until": until, "await": await, "now": writeNow, "age-keygen": ageKeygen,
 		},
 		Condition: func(name string) (bool, error) {
 			if name != "secure" {
@@ -78,20 +77,26 @@ func endClusters(t *testing.T, dir string) {
 // the port is taken, so that no other process comes to listen there.
 func nobodyListens(t *testing.T) string {
 	t.Helper()
-	fd, err := unix.Socket(unix.AF_INET, unix.SOCK_STREAM, 0)
+	// Use the client end of a connection: macOS ignores calls to a port that is merely bound.
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
-	unix.CloseOnExec(fd)
-	t.Cleanup(func() { _ = unix.Close(fd) })
-	if err := unix.Bind(fd, &unix.SockaddrInet4{Addr: [4]byte{127, 0, 0, 1}}); err != nil {
-		t.Fatal(err)
-	}
-	bound, err := unix.Getsockname(fd)
+	t.Cleanup(func() { _ = listener.Close() })
+	conn, err := net.DialTCP("tcp", &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)}, listener.Addr().(*net.TCPAddr))
 	if err != nil {
 		t.Fatal(err)
 	}
-	return fmt.Sprint("127.0.0.1:", bound.(*unix.SockaddrInet4).Port)
+	t.Cleanup(func() { _ = conn.Close() })
+	return conn.LocalAddr().String()
+}
+
+// now FILE writes the current time with microseconds, which the date of macOS cannot print.
+func writeNow(ts *testscript.TestScript, neg bool, args []string) {
+	if neg || len(args) != 1 {
+		ts.Fatalf("usage: now FILE")
+	}
+	ts.Check(os.WriteFile(ts.MkAbs(args[0]), []byte(time.Now().UTC().Format("2006-01-02T15:04:05.000000Z\n")), 0o600))
 }
 
 // until CODE PROGRAM ARG… repeats a command until it has the exit code: for what the

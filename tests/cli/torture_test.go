@@ -5,6 +5,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
 	"testing"
 	"time"
 
@@ -51,6 +52,13 @@ func interrupt(t *testing.T, c *harness.Command, ended <-chan harness.Result, ev
 // nodesIn counts the processes that have their data below a directory.
 func nodesIn(t *testing.T, dir string) (n int) {
 	t.Helper()
+	if runtime.GOOS != "linux" {
+		out, err := exec.Command("ps", "-A", "-ww", "-o", "args=").Output()
+		if err != nil {
+			t.Fatal(err)
+		}
+		return bytes.Count(out, []byte("--data-dir "+dir))
+	}
 	processes, err := filepath.Glob("/proc/[0-9]*/cmdline")
 	if err != nil {
 		t.Fatal(err)

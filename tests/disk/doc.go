@@ -9,7 +9,7 @@
 // fill themselves. Clients that leak connections, until no file can be opened, are here
 // too: to a database that is the same.
 //
-// They need root, for the mounts, and minutes, so they run only with -disk.faults,
+// They need Linux, root and minutes, so they run only with -disk.faults,
 // which make fault-disk gives. The test process then runs itself again in a mount
 // namespace of its own: no mount is seen by others, and none outlives it, whatever
 // ends it. Nodes and file servers are killed by the kernel when it dies.

@@ -41,7 +41,7 @@ func (n *Node) Start() {
 		cmd = exec.Command("/bin/sh", append([]string{"-c", `ulimit -n "$0" && exec "$@"`, fmt.Sprint(n.Files), n.binary}, n.args...)...)
 	}
 	cmd.Stdout, cmd.Stderr = out, out
-	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
+	EndWithParent(cmd)
 	if err := cmd.Start(); err != nil {
 		n.t.Fatal(err)
 	}

@@ -6,8 +6,9 @@ import (
 	"net"
 	"os"
 	"os/exec"
-	"syscall"
 	"time"
+
+	"github.com/ringfort/ringfort/tests/harness"
 )
 
 const (
@@ -21,7 +22,7 @@ type servers []*exec.Cmd
 func (s *servers) start(binary string, args ...string) error {
 	cmd := exec.Command(binary, args...)
 	cmd.Stderr = os.Stderr
-	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
+	harness.EndWithParent(cmd)
 	if err := cmd.Start(); err != nil {
 		return err
 	}

@@ -44,7 +44,8 @@ defaults.
 --context outranks ` + config.EnvEndpoints + `.
 
 The context file is ` + config.EnvConfig + `, else ringfort/config.json in the user's
-configuration directory ($XDG_CONFIG_HOME, or ~/.config). It holds named
+configuration directory ($XDG_CONFIG_HOME, else ~/.config on Linux,
+~/Library/Application Support on macOS, %AppData% on Windows). It holds named
 contexts:
 
   {"format": 1, "current": "lab",

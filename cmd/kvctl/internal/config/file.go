@@ -66,6 +66,9 @@ func Path(getenv func(string) string) (string, error) {
 		return filepath.Abs(path)
 	}
 	dir, err := os.UserConfigDir()
+	if xdg := os.Getenv("XDG_CONFIG_HOME"); filepath.IsAbs(xdg) { // Go ignores it on macOS and Windows
+		dir, err = xdg, nil
+	}
 	if err != nil {
 		return "", fmt.Errorf("no place for the context file (%w): set %s", err, EnvConfig)
 	}

@@ -26,3 +26,6 @@ func RunInside(variable, value string) int {
 	}
 	return 0
 }
+
+// EndWithParent has the kernel kill the command if the test process dies without cleaning up.
+func EndWithParent(cmd *exec.Cmd) { cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL} }
