@@ -18,6 +18,7 @@ type scanConfig struct {
 	limit   uint64
 	count   bool
 	report  *ScanReport
+	missing func(shardmap.Arc, error) // of SkipUnavailable
 }
 
 type scanOption func(c *scanConfig)

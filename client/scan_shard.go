@@ -57,7 +57,7 @@ func (s *scan) newShardScan(arc shardmap.Arc) *shardScan {
 		s.lastProgress = st.retry.lastProgress
 	}
 	st.retry.lastProgress = s.lastProgress
-	if _, ok := s.ctx.Deadline(); !ok {
+	if _, ok := s.ctx.Deadline(); !ok || s.missing != nil {
 		st.retry.timeout = s.client.cfg.timeout
 	}
 	return st
@@ -128,7 +128,7 @@ func (st *shardScan) receive(also func([]*shardScan)) (counted uint64, err error
 			st.overloaded = true
 		}
 		if err := st.retry.afterFailure(st.scan.ctx, err); err != nil {
-			return 0, err
+			return 0, st.giveUp(err, also)
 		}
 	}
 }
@@ -143,7 +143,7 @@ func (st *shardScan) open(also func([]*shardScan)) error {
 		}
 		service, r, err := st.retry.connect(s.ctx)
 		if err != nil {
-			return err
+			return st.giveUp(err, also)
 		}
 		if rest := st.splitByRoute(); len(rest) > 0 {
 			also(rest)
@@ -162,7 +162,7 @@ func (st *shardScan) open(also func([]*shardScan)) error {
 		}
 		st.close()
 		if err := st.retry.afterFailure(s.ctx, streamError(err)); err != nil {
-			return err
+			return st.giveUp(err, also)
 		}
 	}
 }
