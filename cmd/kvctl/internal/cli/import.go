@@ -24,6 +24,7 @@ const notedFirst = 20
 
 type importFlags struct {
 	verifyOnly, skipBad, keepGoing, allowEmpty bool
+	ifAbsent, allowPartial, allowEmptyValues   bool
 	concurrency                                int
 	inFlight                                   int64
 	rate                                       float64
@@ -55,9 +56,15 @@ is repeated for up to ` + importTimeout.String() + ` or --timeout, so that elect
 not end the import. Input without a record is no success, unless --allow-empty, nor is
 one in which most lines were none.
 
+A partial export, or an etcd dump made with --limit, needs --allow-partial. An etcd dump
+without any value, as --keys-only makes it, needs --allow-empty-values.
+
+--if-absent writes only keys that do not exist, so the first record of a key wins. The
+other records are counted as existing.
+
 At the end the counts are on standard error; with -o json they are on standard
 output: records, acknowledged, failed, in_doubt, bad_lines, bytes, seconds,
-records_per_second.
+records_per_second, and existing if there are any.
 
 --verify-only writes nothing: it reads all keys back and compares their values,
 each with its last line; not what they have left to live. Nothing missing and
@@ -76,6 +83,9 @@ written without an acknowledgement.`,
 		ValidArgsFunction: completeFiles,
 		Annotations:       map[string]string{needsTarget: ""},
 		RunE: func(cmd *cobra.Command, args []string) error {
+			if err := exclusive(cmd, "if-absent", "verify-only"); err != nil {
+				return err
+			}
 			if err := f.validate(); err != nil {
 				return err
 			}
@@ -90,6 +100,9 @@ written without an acknowledgement.`,
 	flags.BoolVar(&f.skipBad, "skip-bad", false, "pass over lines that are no records, and count them")
 	flags.BoolVar(&f.keepGoing, "keep-going", false, "go on after an operation that failed")
 	flags.BoolVar(&f.allowEmpty, "allow-empty", false, "input without a record is no error")
+	flags.BoolVar(&f.ifAbsent, "if-absent", false, "leave existing keys unchanged")
+	flags.BoolVar(&f.allowPartial, "allow-partial", false, "accept a partial export, or an etcd dump made with --limit")
+	flags.BoolVar(&f.allowEmptyValues, "allow-empty-values", false, "accept an etcd dump in which every value is empty")
 	registerEncoding(cmd, &f.encoding)
 	flags.StringVar(&f.acks, "acks", "", "file of acknowledgements: appended to, or read by --verify-only")
 	return cmd
@@ -121,16 +134,23 @@ func (a *app) runImport(ctx context.Context, f importFlags, name string) error {
 	opts := ndjson.Options{
 		Concurrency: f.concurrency, MaxBytes: f.inFlight, Rate: f.rate,
 		SkipBad: f.skipBad, KeepGoing: f.keepGoing, Timeout: a.timeoutOr(importTimeout),
+		AllowPartial: f.allowPartial, AllowEmptyValues: f.allowEmptyValues,
 		Notice: func(text string) { a.note("%s: %s", input.name, text) },
 	}
 	skipped := a.noteFirst("further lines that are no records are only counted")
-	opts.Skipped = func(bad *ndjson.LineError) { skipped("%s: %v; passed over", input.name, bad) }
+	opts.Skipped = func(bad *ndjson.LineError) {
+		note := skipped
+		if errors.Is(bad, ndjson.ErrLease) {
+			note = a.note // their owners must recreate these keys, so all are named
+		}
+		note("%s: %v; passed over", input.name, bad)
+	}
 	if f.keepGoing {
 		failed := a.noteFirst("further records that failed are only counted")
 		opts.Failed = func(bad *ndjson.RecordError) { failed("%s: %v", input.name, bad) }
 	}
 	if input.again && !f.skipBad {
-		if opts.Distinct, err = a.checkWhole(ctx, f, name); err != nil {
+		if opts.Distinct, err = a.checkWhole(ctx, f, name, opts); err != nil {
 			return err
 		}
 	}
@@ -148,11 +168,26 @@ func (a *app) runImport(ctx context.Context, f importFlags, name string) error {
 	if f.verifyOnly {
 		return a.verify(ctx, f, input, records{c}, opts, bar)
 	}
+	if f.ifAbsent {
+		return a.load(ctx, f, input, absentRecords{records{c}}, opts, bar)
+	}
 	return a.load(ctx, f, input, records{c}, opts, bar)
 }
 
+// absentRecords writes only keys that do not exist.
+type absentRecords struct{ records }
+
+func (r absentRecords) Put(ctx context.Context, key string, value []byte, ttl time.Duration) error {
+	opts := []client.WriteOption{client.IfAbsent()}
+	if ttl != 0 {
+		opts = append(opts, client.WithTTL(ttl))
+	}
+	_, err := r.client.Put(ctx, key, value, opts...)
+	return err
+}
+
 // checkWhole reads a file once before anything of it is written or compared.
-func (a *app) checkWhole(ctx context.Context, f importFlags, name string) (distinct bool, err error) {
+func (a *app) checkWhole(ctx context.Context, f importFlags, name string, opts ndjson.Options) (distinct bool, err error) {
 	input, err := a.openText(ctx, name, f.encoding)
 	if err != nil {
 		return false, err
@@ -160,7 +195,7 @@ func (a *app) checkWhole(ctx context.Context, f importFlags, name string) (disti
 	defer input.Close()
 	bar := a.newBar("checking", input.size, true)
 	defer bar.finish()
-	distinct, err = ndjson.CheckWhole(ctx, shownReader{input, bar})
+	distinct, err = ndjson.CheckWhole(ctx, shownReader{input, bar}, opts)
 	if err != nil {
 		done := "written"
 		if f.verifyOnly {
@@ -195,7 +230,7 @@ func (a *app) noteFirst(more string) func(format string, args ...any) {
 	}
 }
 
-func (a *app) load(ctx context.Context, f importFlags, input *textInput, to records, opts ndjson.Options, bar *bar) error {
+func (a *app) load(ctx context.Context, f importFlags, input *textInput, to ndjson.Store, opts ndjson.Options, bar *bar) error {
 	if f.acks != "" {
 		file, err := os.OpenFile(f.acks, os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o644)
 		if err != nil {
@@ -215,6 +250,9 @@ func (a *app) load(ctx context.Context, f importFlags, input *textInput, to reco
 	a.note("%s records: %s acknowledged, %d failed, %d in doubt, %d bad lines; %s in %.1f s, %s records/s",
 		humanize.Comma(int64(result.Records)), humanize.Comma(int64(result.Acknowledged)), result.Failed, result.InDoubt,
 		result.BadLines, humanize.IBytes(uint64(result.Bytes)), result.Seconds, humanize.Comma(int64(result.PerSecond)))
+	if f.ifAbsent {
+		a.note("existing keys left unchanged: %s", humanize.Comma(int64(result.Existing)))
+	}
 	if result.InDoubt > 0 {
 		return &commandError{code: exitOutcomeUnknown, err: err, hint: "repeat the import: writing the same values again does no harm"}
 	}

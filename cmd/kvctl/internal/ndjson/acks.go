@@ -1,7 +1,7 @@
 package ndjson
 
 import (
-	"bytes"
+	"bufio"
 	"cmp"
 	"encoding/json"
 	"errors"
@@ -56,19 +56,21 @@ func (a *Acks) Append(r *Record) error {
 // acknowledgement.
 type Acked map[string]int
 
+// maxAckLine leaves room for the longest key with every byte escaped.
+const maxAckLine = 1 << 20
+
 // ReadAcks reads what Acks wrote, possibly in several runs one after the other.
 // An unfinished last line is passed over: its writer died in the middle of it.
 func ReadAcks(r io.Reader) (Acked, error) {
-	raw, err := io.ReadAll(r)
-	if err != nil {
-		return nil, err
-	}
 	acked := Acked{}
-	number := 0
-	for line := range bytes.Lines(raw) {
-		number++
-		if line[len(line)-1] != '\n' {
-			break
+	lines := bufio.NewReaderSize(r, maxAckLine)
+	for number := 1; ; number++ {
+		line, err := lines.ReadSlice('\n')
+		if err == io.EOF {
+			return acked, nil
+		}
+		if err != nil && err != bufio.ErrBufferFull { // an overlong line fails to parse below
+			return nil, err
 		}
 		var ack ackLine
 		if err := json.Unmarshal(line, &ack); err != nil {
@@ -81,5 +83,4 @@ func ReadAcks(r io.Reader) (Acked, error) {
 		// over the same input may have written an earlier line again.
 		acked[ack.key()] = ack.Line
 	}
-	return acked, nil
 }

@@ -20,7 +20,7 @@ func TestDumpsOfOtherStores(t *testing.T) {
 		"etcd, indented": {strings.NewReplacer("{", "{\n ", ",", ",\n ", "[", "[\n ", ":", ": ", "}", "\n}").
 			Replace(etcdHeader + `,"kvs":[` + etcdKey + `],"count":1}`), "a=b"},
 		"etcd without keys": {etcdHeader + "}\n", ""},
-		"etcd with --limit": {etcdHeader + `,"kvs":[` + etcdKey + `],"more":true,"count":7}`, "a=b"},
+		"etcd, empty first": {etcdHeader + `,"kvs":[{"key":"eA=="},{"key":"eQ=="},` + etcdKey + `],"count":3}`, "x= y= a=b"},
 		"two of etcd":       {strings.Repeat(etcdHeader+`,"kvs":[`+etcdKey+`],"count":1}`+"\n", 2), "a=b a=b"},
 		"Consul": {"[\n\t{\n\t\t\"key\": \"a/\",\n\t\t\"flags\": 0,\n\t\t\"value\": \"\"\n\t},\n\t{\n\t\t\"key\": \"a/b\",\n\t\t\"flags\": 42,\n\t\t\"value\": \"/wA=\",\n\t\t\"namespace\": \"default\",\n\t\t\"partition\": \"default\"\n\t}\n]\n",
 			"a/= a/b=\xff\x00"},
@@ -58,5 +58,38 @@ func TestDumpsWithWhatHasNoPlace(t *testing.T) {
 	}
 	if r, err := parseRecord([]byte(`{"db":0,"key":"a","ttl":-1,"type":"hash","value":"{\"f\":\"v\"}","size":2}`)); err != nil || string(r.Value) != `{"f":"v"}` {
 		t.Errorf("%+v, %v", r, err)
+	}
+}
+
+func TestIncompleteEtcdDumpsAreRefusedBeforeTheImport(t *testing.T) {
+	for tail, want := range map[string]string{
+		`,"kvs":[` + etcdKey + `],"more":true,"count":7}`: "1 of 7 keys",
+		`,"kvs":[{"key":"YQ=="}],"count":1}`:              "--keys-only",
+		`,"count":4}`:                                     "has 0 records, and should have 4",
+		`,"kvs":[` + etcdKey + `,`:                        "cut off",
+		`,"kvs":[` + etcdKey + `],"cou`:                   "the file ends",
+		`,"kvs":[{"key":"eA==","lease":7}],"count":1}`:    `key "x": the key has a lease`,
+	} {
+		if _, err := CheckWhole(t.Context(), strings.NewReader(etcdHeader+tail), Options{}); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: got %v, want %s", tail, err, want)
+		}
+	}
+}
+
+func TestRedisDumpKeepsTTLsAndBinaryValues(t *testing.T) {
+	for fields, want := range map[string]string{
+		`"ttl":0,"value":"v","size":1`:                                   "k=v+500ms",
+		`"ttl":-2,"value":"v","size":1`:                                  `error: line 1: key "k": the key was gone`,
+		`"value":"/wA=\n","size":2`:                                      "k=\xff\x00",
+		`"value":"w6k=\n","size":1`:                                      "k=é",      // size counts characters
+		`"value":"YWJj\n","size":5`:                                      "k=YWJj\n", // the application stored base64
+		`"value":"edited","size":1`:                                      "k=edited",
+		`"value":"YWJj\n","size":4`:                                      `error: line 1: key "k": the value looks like base64`,
+		`"value":"` + strings.Repeat("YWJj", 15) + `\neA==\n","size":46`: "k=" + strings.Repeat("abc", 15) + "x",
+	} {
+		got := strings.Join(readRecords(`{"db":0,"key":"k","type":"string",`+fields+`}`), " ")
+		if got != want && !(strings.HasPrefix(want, "error") && strings.HasPrefix(got, want)) {
+			t.Errorf("%s: got %q, want %q", fields, got, want)
+		}
 	}
 }

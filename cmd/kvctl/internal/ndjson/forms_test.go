@@ -181,3 +181,10 @@ func TestNotices(t *testing.T) {
 		t.Errorf("%q", told)
 	}
 }
+
+func TestCellsOfARowAreBounded(t *testing.T) {
+	got := readRecords("key,value\na,1" + strings.Repeat(",", 1<<17) + "\nb,2\n")
+	if len(got) != 2 || !strings.Contains(got[0], "line 2: the row has more than") || got[1] != "b=2" {
+		t.Errorf("%q", got)
+	}
+}

@@ -13,7 +13,8 @@ import (
 // Store is what records are written to and read from. Errors are those of
 // package client.
 type Store interface {
-	// Put writes a value that is to live for ttl; 0 is for ever.
+	// Put writes a value that is to live for ttl; 0 is for ever. A store that keeps existing
+	// keys returns client.ErrConditionFailed for them.
 	Put(ctx context.Context, key string, value []byte, ttl time.Duration) error
 	Get(ctx context.Context, key string) (value []byte, err error)
 }
@@ -30,6 +31,10 @@ type Options struct {
 	Rate float64
 	// SkipBad passes over lines that are no records, and counts them.
 	SkipBad bool
+	// AllowPartial accepts input that declares itself partial; see IncompleteError.Partial.
+	AllowPartial bool
+	// AllowEmptyValues accepts an etcd dump in which no key has a value.
+	AllowEmptyValues bool
 	// Skipped, if set, is told of each line that is passed over, by one goroutine.
 	Skipped func(*LineError)
 	// Notice, if set, is told what a person should know of the input, by the same.
@@ -47,10 +52,11 @@ type Options struct {
 	Progress func(lineBytes int)
 }
 
-// Result counts what Load did. Records = Acknowledged + Failed + InDoubt.
+// Result counts what Load did. Records = Acknowledged + Existing + Failed + InDoubt.
 type Result struct {
 	Records      int     `json:"records"`
 	Acknowledged int     `json:"acknowledged"`
+	Existing     int     `json:"existing,omitempty"` // keys that the store left unchanged
 	Failed       int     `json:"failed"`
 	InDoubt      int     `json:"in_doubt"`
 	BadLines     int     `json:"bad_lines"`
@@ -113,6 +119,10 @@ func (l *loader) write(ctx context.Context, r *Record) {
 		l.opts.progress(r.Size)
 	case errors.Is(err, client.ErrInDoubt):
 		l.result.InDoubt++
+	case errors.Is(err, client.ErrConditionFailed):
+		l.result.Existing++
+		l.opts.progress(r.Size)
+		return
 	default:
 		l.result.Failed++
 	}

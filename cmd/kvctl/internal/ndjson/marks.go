@@ -12,17 +12,21 @@ import (
 // Format is that of exports which have a first and a last line of their own.
 const Format = 1
 
-// endedEarly is the only name in the last line of an export that could not go on. The
+// endedEarly is the first name in the last line of an export that could not go on. The
 // line has no closing brace.
 const endedEarly = "export ended early"
 
 const cutFix = "make or copy the file again; --skip-bad imports what there is of it"
+
+const partialFix = "--allow-partial imports the records that are present"
 
 // IncompleteError says that the input is not the whole of what it was. It is met at
 // the end of a part, when its records have been read.
 type IncompleteError struct {
 	Line int
 	Err  error
+	// Partial means that the input is intact, and declares that it has only some of the keys.
+	Partial bool
 }
 
 func (e *IncompleteError) Error() string { return fmt.Sprintf("line %d: %v", e.Line, e.Err) }
@@ -88,12 +92,23 @@ func (m *marks) end(line int) error {
 	return &IncompleteError{Line: line, Err: textfile.Errorf(cutFix, "the export that begins in line %d was cut off: it has %d records, and its last line is missing", begun, m.records)}
 }
 
-// endedEarlyError tells the reason that the export gave.
-func endedEarlyError(line int, text []byte) error {
-	reason := map[string]string{}
-	if err := json.Unmarshal(append(text, '}'), &reason); err != nil || reason[endedEarly] == "" {
-		reason[endedEarly] = "its reason is cut off"
+// endEarly takes the last line of an export that failed, or that skipped unavailable shards.
+func (m *marks) endEarly(line int, text []byte) error {
+	var mark struct {
+		Reason  string `json:"export ended early"`
+		Records *int   `json:"records"` // only in a partial export
 	}
-	return &IncompleteError{Line: line, Err: textfile.Errorf("make the export again; --skip-bad imports what there is of it",
-		"the export ended early, and is not whole: %s", reason[endedEarly])}
+	if err := json.Unmarshal(append(text, '}'), &mark); err != nil || mark.Reason == "" {
+		mark.Reason, mark.Records = "its reason is cut off", nil
+	}
+	if mark.Records == nil {
+		return &IncompleteError{Line: line, Err: textfile.Errorf("make the export again; --skip-bad imports what there is of it",
+			"the export ended early, and is not whole: %s", mark.Reason)}
+	}
+	begun, found := m.begun, m.records
+	m.begun, m.records = 0, 0
+	if begun > 0 && found != *mark.Records {
+		return &IncompleteError{Line: line, Err: textfile.Errorf(cutFix, "the export has %d records, and should have %d", found, *mark.Records)}
+	}
+	return &IncompleteError{Line: line, Partial: true, Err: textfile.Errorf(partialFix, "the export says: %s", mark.Reason)}
 }

@@ -59,7 +59,7 @@ func TestI4_ExportsAreWholeOrRefused(t *testing.T) {
 			t.Errorf("%s: %q", name, got)
 		}
 		// Lines without a first one are taken as they come, as ever.
-		_, told := CheckWhole(t.Context(), strings.NewReader(tc.text))
+		_, told := CheckWhole(t.Context(), strings.NewReader(tc.text), Options{})
 		if (told != nil) != (bad && name != "without its begin") {
 			t.Errorf("%s: before the import: %v", name, told)
 		}
@@ -97,7 +97,7 @@ func TestDistinctKeysNeedNotBeRemembered(t *testing.T) {
 		"two exports":   {text + text, false},
 		"without marks": {lines("a=1"), false},
 	} {
-		if got, err := CheckWhole(t.Context(), strings.NewReader(tc.text)); got != tc.want || err != nil {
+		if got, err := CheckWhole(t.Context(), strings.NewReader(tc.text), Options{}); got != tc.want || err != nil {
 			t.Errorf("%s: distinct %v, %v", name, got, err)
 		}
 	}
@@ -153,7 +153,7 @@ func TestI4_AnExportCutAnywhereIsRefused(t *testing.T) {
 		if err != nil {
 			return err
 		}
-		_, err = CheckWhole(t.Context(), text)
+		_, err = CheckWhole(t.Context(), text, Options{})
 		return err
 	}
 	for name, file := range map[string][]byte{"plain": plain.Bytes(), "gzip": packed.Bytes()} {
@@ -164,6 +164,34 @@ func TestI4_AnExportCutAnywhereIsRefused(t *testing.T) {
 			at := 1 + random.IntN(len(file)-2) // the last line's end may be missing
 			if err := check(file[:at]); err == nil {
 				t.Errorf("%s: cut at byte %d of %d, and taken for whole", name, at, len(file))
+			}
+		}
+	}
+}
+
+func TestAllowPartialAcceptsOnlyIntactPartialExports(t *testing.T) {
+	const (
+		first  = `{"export":{"format":1}}` + "\n"
+		last   = `{"export ended early":"slots 0-9","missing_slots":[{"from":0,"to":10}],"records":1` + "\n"
+		failed = `{"export ended early":"interrupted"` + "\n"
+	)
+	record := lines("a=1")
+	for text, intact := range map[string]bool{
+		first + record + last:                true,
+		record + last:                        true,
+		strings.Repeat(first+record+last, 2): true,
+		first + last:                         false,
+		first + record:                       false,
+		first + record + last[:len(last)-2]:  false,
+		record + last + record + failed:      false,
+	} {
+		for _, allow := range []bool{false, true} {
+			opts := options()
+			opts.AllowPartial = allow
+			_, checked := CheckWhole(t.Context(), strings.NewReader(text), opts)
+			_, loaded := Load(t.Context(), strings.NewReader(text), newStore(), opts)
+			if want := allow && intact; (checked == nil) != want || (loaded == nil) != want {
+				t.Errorf("%q, allowed %v: check: %v, load: %v", text, allow, checked, loaded)
 			}
 		}
 	}

@@ -2,7 +2,6 @@ package ndjson
 
 import (
 	"bytes"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -17,14 +16,18 @@ const maxDepth = 32
 // between them, and brackets around them: an array reads as its elements do.
 type objects struct {
 	*input
-	marks marks
-	array int // the line in which the array began that is open; 0: none is
-	etcd  bool
-	found int // elements of the dump of etcd that is open
+	marks       marks
+	array       int // the line in which the array began that is open; 0: none is
+	etcd        etcdDump
+	sawEtcd     bool
+	emptyValues bool // see Options.AllowEmptyValues
 }
 
 func (o *objects) next() (*Record, error) {
 	for {
+		if record := o.etcd.take(); record != nil {
+			return record, nil
+		}
 		c, err := o.input.next()
 		if err == io.EOF {
 			return nil, o.end()
@@ -38,7 +41,7 @@ func (o *objects) next() (*Record, error) {
 			o.array = o.line
 		case c == ']' && o.array > 0:
 			o.array = 0
-			if o.etcd {
+			if o.etcd.open {
 				if err := o.endOfEtcd(); err != nil {
 					return nil, err
 				}
@@ -71,7 +74,7 @@ func (o *objects) skip(first byte) error {
 // end is what the end of the text means.
 func (o *objects) end() error {
 	if line := o.array; line > 0 {
-		o.array, o.etcd = 0, false
+		o.array, o.etcd.open = 0, false
 		return &IncompleteError{Line: o.line, Err: textfile.Errorf(cutFix, "the file ends in the middle of the JSON array that begins in line %d: it was cut off", line)}
 	}
 	return o.marks.end(o.line)
@@ -85,7 +88,8 @@ func (o *objects) object() (*Record, error) {
 	o.keep('{')
 	err := o.toEnd()
 	if errors.Is(err, errList) {
-		o.array, o.etcd, o.found = line, true, 0
+		o.array, o.sawEtcd = line, true
+		o.etcd = etcdDump{open: true, hasValues: o.emptyValues}
 		return nil, nil
 	}
 	if err != nil {
@@ -97,15 +101,13 @@ func (o *objects) object() (*Record, error) {
 	if isMark, err := o.marks.take(line, o.text); isMark {
 		return nil, err
 	}
-	if !o.etcd && firstName(o.text) == "header" {
-		return nil, nil // a dump of etcd without keys has no list
+	if o.etcd.open {
+		return nil, o.etcd.add(line, o.text)
 	}
-	decode := parseRecord
-	if o.etcd {
-		o.found++ // also of those that have no place here
-		decode = parseEtcd
+	if firstName(o.text) == "header" {
+		return nil, new(etcdDump).end(line, o.text) // a dump without keys has no list
 	}
-	record, err := decode(o.text)
+	record, err := parseRecord(o.text)
 	if err != nil {
 		return nil, &LineError{Line: line, Err: err}
 	}
@@ -171,7 +173,7 @@ func (o *objects) toEnd() error {
 // unfinished says what an object without an end means.
 func (o *objects) unfinished(line int, err error) error {
 	if firstName(o.text) == endedEarly {
-		return endedEarlyError(line, o.text)
+		return o.marks.endEarly(line, o.text)
 	}
 	for _, problem := range []error{errNoEnd, errCut, errBreak, errDeep} {
 		if errors.Is(err, problem) {
@@ -191,32 +193,15 @@ func firstName(text []byte) string {
 	return string(name)
 }
 
-// A dump of etcd is {"header":{…},"kvs":[{…},…],"count":N} in one line, however many
-// records there are.
-func isListOfEtcd(text []byte) bool {
-	before := bytes.TrimRight(text, "[ \t\r\n")
-	before, colon := bytes.CutSuffix(before, []byte(":"))
-	return colon && bytes.HasSuffix(bytes.TrimRight(before, " \t\r\n"), []byte(`"kvs"`)) && firstName(text) == "header"
-}
-
-// endOfEtcd reads what stands behind the list, and compares the count.
+// endOfEtcd reads what follows the list, and checks that the dump is complete.
 func (o *objects) endOfEtcd() error {
-	o.etcd = false
+	o.etcd.open = false
 	line := o.line
 	o.begin()
-	if err := o.toEnd(); err != nil {
+	if err := o.toEnd(); errors.Is(err, errCut) {
+		return &IncompleteError{Line: line, Err: textfile.Errorf(cutFix, "the file ends before the key count of the etcd dump")}
+	} else if err != nil {
 		return o.unfinished(line, err)
 	}
-	var tail struct {
-		Count int  `json:"count"`
-		More  bool `json:"more"` // there was a --limit
-	}
-	text := append([]byte("{"), bytes.TrimLeft(o.text, ", \t\r\n")...)
-	if err := json.Unmarshal(text, &tail); err != nil {
-		return &LineError{Line: line, Err: errors.New("the end of the dump of etcd is not as it should be")}
-	}
-	if tail.Count != o.found && !tail.More {
-		return &IncompleteError{Line: line, Err: textfile.Errorf(cutFix, "the dump of etcd has %d records, and should have %d", o.found, tail.Count)}
-	}
-	return nil
+	return o.etcd.end(line, append([]byte("{"), bytes.TrimLeft(o.text, ", \t\r\n")...))
 }

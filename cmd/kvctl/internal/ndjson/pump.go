@@ -36,7 +36,7 @@ func (p *pump) run(ctx context.Context, r io.Reader, do func(*Record)) error {
 		workers.Go(func() { p.window.work(do) })
 	}
 	records := NewReader(contextReader{reading, r})
-	records.Notice = p.opts.Notice
+	records.Notice, records.opts = p.opts.Notice, p.opts
 	err := p.read(reading, records)
 	p.window.close()
 	workers.Wait()

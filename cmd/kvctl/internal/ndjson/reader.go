@@ -19,6 +19,7 @@ type Reader struct {
 	// Notice, if set, is told what a person should know of the input.
 	Notice func(string)
 
+	opts Options
 	in   *input
 	form interface{ next() (*Record, error) } // nil until the first line has come
 }
@@ -35,15 +36,28 @@ func (r *Reader) Next() (*Record, error) {
 		if err != nil {
 			return nil, err
 		}
+		if o, is := form.(*objects); is {
+			o.emptyValues = r.opts.AllowEmptyValues
+		}
 		r.form = form
 	}
 	r.in.size = 0
 	record, err := r.form.next()
+	for r.allows(err) {
+		r.notice(err.Error())
+		record, err = r.form.next()
+	}
 	if err != nil {
 		return nil, err
 	}
 	record.Size = r.in.size
 	return record, nil
+}
+
+// allows reports whether err is about partial input that the caller has agreed to.
+func (r *Reader) allows(err error) bool {
+	incomplete, is := errors.AsType[*IncompleteError](err)
+	return is && incomplete.Partial && r.opts.AllowPartial
 }
 
 func (r *Reader) notice(text string) {
@@ -62,11 +76,13 @@ func (r *Reader) exports() int {
 
 // CheckWhole reads a file to its end, and says what of it is missing: before anything
 // is written, where a file can be read twice. An export that begins with its first line
-// is read as Next does; other input is only searched for one that ended early.
+// and an etcd dump are read as Next does; other input is only searched for an export that
+// ended early.
 //
 // Distinct says that the records are in the order of an export, where each key has one.
-func CheckWhole(ctx context.Context, r io.Reader) (distinct bool, err error) {
+func CheckWhole(ctx context.Context, r io.Reader, opts Options) (distinct bool, err error) {
 	records := NewReader(contextReader{ctx, r})
+	records.opts = opts
 	distinct = true
 	var slot shardmap.Slot
 	var key string
@@ -76,8 +92,8 @@ func CheckWhole(ctx context.Context, r io.Reader) (distinct bool, err error) {
 			return distinct, nil
 		}
 		o, is := records.form.(*objects)
-		if !is || !o.marks.seen && !errors.As(err, new(*IncompleteError)) {
-			return false, checkEnd(records.in)
+		if !is || !o.marks.seen && !o.sawEtcd && !errors.As(err, new(*IncompleteError)) {
+			return false, records.checkEnd()
 		}
 		if err != nil {
 			return false, err
@@ -89,12 +105,15 @@ func CheckWhole(ctx context.Context, r io.Reader) (distinct bool, err error) {
 }
 
 // checkEnd looks for the last line of an export that ended early.
-func checkEnd(in *input) error {
+func (r *Reader) checkEnd() error {
+	in := r.in
 	begin := []byte(`{"` + endedEarly + `"`)
 	for atStart := true; ; {
 		part, err := in.from.ReadSlice('\n')
 		if atStart && bytes.HasPrefix(part, begin) {
-			return endedEarlyError(in.line, bytes.Clone(part))
+			if err := new(marks).endEarly(in.line, bytes.Clone(part)); !r.allows(err) {
+				return err
+			}
 		}
 		if atStart = err == nil; atStart {
 			in.line++

@@ -58,7 +58,11 @@ func parseRecord(text []byte) (*Record, error) {
 			return nil, fmt.Errorf("not a record: %q is of %s, which has no %q", from.mark, from.store, name)
 		}
 	}
-	return from.read(m)
+	record, err := from.read(m)
+	if err != nil && from.store != "" {
+		return nil, fmt.Errorf("key %q: %w", m.text["key"], err)
+	}
+	return record, err
 }
 
 // ownRecord has exactly the members "key" and "value", or "key_base64" and "value_base64"

@@ -15,6 +15,9 @@ type rows struct {
 	unended   bool // the last row had no line end
 }
 
+// maxCells bounds the memory of a row, since empty cells do not count toward its length.
+const maxCells = 1 << 16
+
 // cell is a field of a row.
 type cell struct {
 	text   string
@@ -34,6 +37,12 @@ func (r *rows) row() ([]cell, error) {
 		if end != r.separator {
 			r.unended = end == 0
 			return r.cells, r.tooLong()
+		}
+		if len(r.cells) == maxCells {
+			if _, err := r.skipLine(); err != nil {
+				return nil, err
+			}
+			return nil, textfile.Errorf("", "the row has more than %d cells", maxCells)
 		}
 	}
 }
