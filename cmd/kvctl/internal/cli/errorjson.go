@@ -39,7 +39,7 @@ var exitKinds = map[int]string{
 	exitUsage: "usage", exitNotFound: "not_found", exitConflict: "conflict", exitUnavailable: "unavailable",
 	exitTimeout: "timeout", exitOutcomeUnknown: "outcome_unknown", exitUnhealthy: "unhealthy", exitDiffer: "differ",
 	exitUnverified: "unverified", exitUnauthenticated: "unauthenticated", exitNoSpace: "no_space", exitCondition: "condition_failed", exitCompacted: "compacted",
-	exitInterrupted: "interrupted",
+	exitPartial: "partial", exitInterrupted: "interrupted",
 }
 
 func kindOf(err error, code int) string {
@@ -90,6 +90,9 @@ func (a *app) complainJSON(err error, code int) {
 			o = append(o, member{"exists", told.Exists}, member{"version", told.Version})
 		}
 		shard, node = told.Shard, told.Node
+	}
+	if partial, is := errors.AsType[*partialError](err); is {
+		o = append(o, partial.member())
 	}
 	if shard != 0 {
 		o = append(o, member{"shard", shard})

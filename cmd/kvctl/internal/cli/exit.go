@@ -29,6 +29,7 @@ const (
 	exitNoSpace         = 12
 	exitCondition       = 13
 	exitCompacted       = 14
+	exitPartial         = 15
 	exitInterrupted     = 130
 )
 
@@ -56,6 +57,7 @@ const exitCodesHelp = `Exit codes of kvctl:
    13  condition failed: --if-absent, --if-present or --if-version did not hold, and
        nothing was changed; txn: a compare did not hold, and "else" was applied
    14  compacted: the changes that a watch would go on from are no longer remembered
+   15  partial: export or scan with --partial wrote everything except the named slots
   130  interrupted; a watch or logs -f that is interrupted ends with 0
 
 With 2, 3, 4, 5, 6, 8 and 12 a write was certainly not applied, nor was a put or del with

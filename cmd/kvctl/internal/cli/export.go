@@ -2,6 +2,8 @@ package cli
 
 import (
 	"context"
+	"fmt"
+	"os"
 	"time"
 
 	"github.com/dustin/go-humanize"
@@ -14,8 +16,8 @@ type exportFlags struct {
 	coding
 	readFlags
 	rangeFlags
-	report bool
-	file   string
+	report, partial bool
+	file            string
 }
 
 func (a *app) exportCommand() *cobra.Command {
@@ -43,9 +45,13 @@ have the same records, on whatever nodes they lie. Each shard is read as of one 
 shards one after the other. --report prints a token from which kvctl watch shows every
 change that the export does not have. Counts go to standard error.
 
+` + partialHelp + `A partial export is kept, also with --file, which must name a new file. Its last line
+names the missing slots, and kvctl import reads it only with --allow-partial.
+
 ` + levelHelp,
 		Example: `  kvctl export --file all.ndjson.gz
   kvctl export --file users.ndjson user/
+  kvctl export --partial --level any --file rescued.ndjson
   kvctl export user/ | jq -r .key
   kvctl export --context old --file all.ndjson && kvctl import all.ndjson --context new`,
 		Args:        atMostOne("PREFIX"),
@@ -59,13 +65,14 @@ change that the export does not have. Counts go to standard error.
 			if err != nil {
 				return err
 			}
-			return a.export(cmd.Context(), f, args, keys, how)
+			return a.suggestPartial(cmd.Context(), a.export(cmd.Context(), f, args, keys, how))
 		},
 	}
 	cmd.Flags().StringVar(&f.file, "file", "", "write this file, whole or not at all; .gz and .zst are compressed")
 	refuseEmpty(cmd.Flags(), "file", "leave --file out to write to standard output")
 	cmd.Flags().BoolVar(&f.hex, "hex", false, "PREFIX and bounds are hexadecimal")
 	cmd.Flags().BoolVar(&f.base64, "base64", false, "PREFIX and bounds are base64")
+	cmd.Flags().BoolVar(&f.partial, "partial", false, partialUsage)
 	f.rangeFlags.register(cmd)
 	f.readFlags.register(cmd)
 	cmd.Flags().BoolVar(&f.report, "report", false, "print cost and token to standard error")
@@ -75,6 +82,10 @@ change that the export does not have. Counts go to standard error.
 func (a *app) export(ctx context.Context, f exportFlags, args []string, keys client.Keys, how levelAndPlace) error {
 	var to destination = a.exportStream(ctx)
 	if f.file != "" {
+		if info, err := os.Stat(f.file); f.partial && err == nil && info.Size() > 0 {
+			return &commandError{code: exitConflict, hint: "choose another name: the file may hold the last copy of the lost keys",
+				err: fmt.Errorf("%s exists, and --partial does not replace a file", f.file)}
+		}
 		file, err := a.exportFile(f.file, f.described(args))
 		if err != nil {
 			return err
@@ -92,7 +103,7 @@ func (a *app) export(ctx context.Context, f exportFlags, args []string, keys cli
 		}
 		defer bar.finish()
 		var err error
-		records, size, err = exportTo(to, c.Scan(ctx, keys, append(how.scan(), client.BySlot(), client.WithReport(&report))...),
+		records, size, err = exportTo(to, a.scanItems(ctx, c, keys, f.partial, append(how.scan(), client.BySlot(), client.WithReport(&report))...),
 			&lifetimes{ctx: ctx, client: c}, bar.add)
 		return err
 	})

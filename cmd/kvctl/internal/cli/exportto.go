@@ -2,6 +2,7 @@ package cli
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -35,24 +36,30 @@ func (a *app) exportStream(ctx context.Context) *exportStream {
 	return &exportStream{bufio.NewWriterSize(a.stdout, 64<<10), ctx, !isTerminal(a.stdout)}
 }
 
-// end leaves the last line open after an error, so that no reader takes it for a record
-// nor what came before it for the whole.
-func (s *exportStream) end(_ int, err error) error {
-	if err != nil && s.marked {
-		reason := textOf(err)
-		if errors.Is(context.Cause(s.ctx), errInterrupted) {
-			reason = errInterrupted.Error()
-		}
-		line, marshalErr := object{{"export ended early", reason}}.MarshalJSON()
-		if marshalErr != nil {
-			return errors.Join(err, marshalErr)
-		}
-		s.Write(append(line[:len(line)-1], '\n')) // fails if standard output has: that is err then
+// writeEarlyEnd writes the last line of an incomplete export. The line has no closing brace, so
+// that no reader takes it for a record, or the records before it for all there are.
+func writeEarlyEnd(w io.Writer, records int, cause error) error {
+	mark := object{{"export ended early", textOf(cause)}}
+	if partial, is := errors.AsType[*partialError](cause); is {
+		mark = append(mark, partial.member(), member{"records", records})
 	}
-	if flushed := s.Flush(); err == nil {
-		err = flushed
+	line, err := mark.MarshalJSON()
+	if err == nil {
+		_, err = w.Write(append(line[:len(line)-1], '\n'))
 	}
 	return err
+}
+
+func (s *exportStream) end(records int, err error) error {
+	var marking error
+	if err != nil && s.marked {
+		cause := err
+		if errors.Is(context.Cause(s.ctx), errInterrupted) {
+			cause = errInterrupted
+		}
+		marking = writeEarlyEnd(s, records, cause)
+	}
+	return scanOutcome(err, cmp.Or(marking, s.Flush()))
 }
 
 // exportFile is --file: a first line that says what it is, and a last one that says how
@@ -84,14 +91,17 @@ func (f *exportFile) line(o object) error {
 	return err
 }
 
-func (f *exportFile) end(records int, err error) error {
-	if err == nil {
+func (f *exportFile) end(records int, reading error) error {
+	err := reading
+	if reading == nil {
 		err = f.line(object{{"end", object{{"records", records}}}})
+	} else if isPartial(reading) {
+		err = writeEarlyEnd(f, records, reading)
 	}
 	if err != nil {
 		return errors.Join(fmt.Errorf("nothing was written to %s: %w", f.path, err), f.discard())
 	}
-	return f.commit()
+	return scanOutcome(reading, f.commit())
 }
 
 // exportTo writes a line for each record that is found.

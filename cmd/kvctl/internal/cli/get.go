@@ -51,7 +51,7 @@ reads all keys that begin with the argument, as kvctl scan does.
 				if len(keys) > 1 {
 					return usageErrorf("", "--prefix goes with one prefix, not %d", len(keys))
 				}
-				_, err := a.scan(cmd.Context(), f.coding, false, client.Prefix(keys[0]), how.scan())
+				_, err := a.scan(cmd.Context(), scanFlags{coding: f.coding}, client.Prefix(keys[0]), how.scan())
 				return err
 			}
 			return a.withClient(cmd.Context(), func(ctx context.Context, c *client.Client) error {

@@ -21,6 +21,7 @@ type scanFlags struct {
 	rangeFlags
 	after                     string
 	keysOnly, reverse, report bool
+	partial, spreadsheet      bool
 	limit                     int
 	order                     string
 }
@@ -41,6 +42,9 @@ text), -o ndjson an object a line with key (or key_base64), value (or value_base
 version and, if there is a deadline, expires; -o json is one array, which is left open
 if the scan ends with an error.
 
+CSV is byte-exact, and a spreadsheet evaluates cells that start with =, +, - or @.
+kvctl warns about such cells; --spreadsheet prefixes them with ' to make them text.
+
 --order key, the default, sorts by the keys' bytes; --order slot takes one shard
 after the other, which is cheaper over many shards, and sorts by key within a slot.
 A PREFIX with a complete hash tag, such as {user17}, is one seek in one shard.
@@ -49,7 +53,7 @@ Each shard is read as of one moment. --timeout bounds how long nothing at all ma
 come. --report prints the cost to standard error, and a token from which kvctl
 watch shows every change that the scan does not.
 
-` + levelHelp,
+` + partialHelp + levelHelp,
 		Example: `  kvctl scan user/
   kvctl scan user/ --keys-only --limit 10 --reverse
   kvctl scan user/ --limit 100 --after "$LAST"          # the next page
@@ -63,9 +67,12 @@ watch shows every change that the scan does not.
 			if err != nil {
 				return err
 			}
-			report, err := a.scan(cmd.Context(), f.coding, f.keysOnly, keys, opts)
+			if f.spreadsheet && a.settings.Output != "csv" {
+				return usageErrorf("add -o csv", "--spreadsheet applies only to CSV output")
+			}
+			report, err := a.scan(cmd.Context(), f, keys, opts)
 			if err != nil {
-				return err
+				return a.suggestPartial(cmd.Context(), err)
 			}
 			if report.Items == 0 {
 				a.notePattern(f.coding, args, "leave PREFIX out for every key")
@@ -86,19 +93,22 @@ watch shows every change that the scan does not.
 	flags.BoolVar(&f.reverse, "reverse", false, "from the last key to the first")
 	flags.StringVar(&f.order, "order", "key", "key, or slot: one shard after the other, which is cheaper")
 	flags.BoolVar(&f.report, "report", false, "print cost and token to standard error")
+	flags.BoolVar(&f.partial, "partial", false, partialUsage)
+	flags.BoolVar(&f.spreadsheet, "spreadsheet", false, "with -o csv, write cells that a spreadsheet would evaluate as text")
 	f.readFlags.register(cmd)
 	complete(cmd, "order", orders)
 	return cmd
 }
 
 // scan prints the keys that are chosen, and their values.
-func (a *app) scan(ctx context.Context, c coding, keysOnly bool, keys client.Keys, opts []client.ScanOption) (report client.ScanReport, err error) {
-	out, err := a.newItems(c, keysOnly)
+func (a *app) scan(ctx context.Context, f scanFlags, keys client.Keys, opts []client.ScanOption) (report client.ScanReport, err error) {
+	out, err := a.newItems(f.coding, f.keysOnly)
 	if err != nil {
 		return report, err
 	}
+	out.spreadsheet = f.spreadsheet
 	err = a.withStream(ctx, func(c *client.Client) error {
-		for item, err := range c.Scan(ctx, keys, append(opts, client.WithReport(&report))...) {
+		for item, err := range a.scanItems(ctx, c, keys, f.partial, append(opts, client.WithReport(&report))...) {
 			if err == nil {
 				err = out.item(item)
 			}
@@ -108,6 +118,9 @@ func (a *app) scan(ctx context.Context, c coding, keysOnly bool, keys client.Key
 		}
 		return out.end(nil)
 	})
+	if out.formula != "" {
+		a.note("warning: a spreadsheet would evaluate the key %q or its value as a formula; --spreadsheet writes such cells as text", out.formula)
+	}
 	if out.noText != "" {
 		a.note("the CSV is not UTF-8 throughout: the key %q or its value is no text; --base64 or --hex writes all of them so", out.noText)
 	}

@@ -111,7 +111,7 @@ func (l *lines) end(err error) error {
 	default:
 		l.out.WriteString("[]\n")
 	}
-	return cmp.Or(err, l.flush())
+	return scanOutcome(err, l.flush())
 }
 
 // items writes what a scan finds.
@@ -119,6 +119,9 @@ type items struct {
 	*lines
 	keysOnly bool
 	noText   string // the first key in a table of CSV that readers of text stumble over
+
+	spreadsheet bool   // formulas in CSV are marked as text
+	formula     string // the first key whose row has an unmarked formula
 }
 
 func (a *app) newItems(c coding, keysOnly bool) (*items, error) {
@@ -151,7 +154,7 @@ func (i *items) item(item client.Item) error {
 		if !item.Expires.IsZero() {
 			expires = fmt.Sprint(instant(item.Expires))
 		}
-		return i.row(i.columns(i.plain(item.Key), i.plain(value), strconv.FormatUint(item.Version, 10), expires)...)
+		return i.row(i.columns(i.csvCell(item.Key, item.Key), i.csvCell(item.Key, value), strconv.FormatUint(item.Version, 10), expires)...)
 	}
 	if i.keysOnly {
 		return i.line(i.cell(item.Key))
