@@ -131,10 +131,10 @@ func TestLimitsAreEnforcedBeforeAnythingIsSent(t *testing.T) {
 			f.Hello.MaxKeyBytes, f.Hello.MaxValueBytes, f.Hello.MaxFrameBytes = 5, 10, 2000
 			return f
 		}
-		if _, err := c.Get(ctx, "abcdef"); err != nil {
+		if _, err := c.Put(ctx, "abcdef", nil); err != nil {
 			t.Fatal(err) // before the hello the defaults hold
 		}
-		_, err = c.Get(ctx, "abcdef")
+		_, err = c.Put(ctx, "abcdef", nil)
 		check(err, ErrTooLarge, "6 bytes, the limit is 5")
 		_, err = c.Put(ctx, "a", make([]byte, 11))
 		check(err, ErrTooLarge, "11 bytes, the limit is 10")

@@ -173,7 +173,7 @@ func (c *call) fill(client *Client, v verb, key string, value []byte) {
 		c.params = new(params)
 	}
 	c.verb, c.value, c.knownVersion = v, value, c.ifNotVersion
-	err := client.limits.check(v, key, value)
+	err := client.limits.check(v, v, key, value)
 	if err == nil && (c.used != 0 || c.problem != "") {
 		if problem := c.params.check(v); problem != "" {
 			err = invalid(v.String(), key, "%s", problem)
@@ -323,9 +323,19 @@ func (l *limits) hello(h *kvv1.ServerHello) {
 	l.frame.Store(cmp.Or(int64(h.GetMaxFrameBytes()), defaultMaxFrame))
 }
 
-// check returns nil, or why the request can never succeed.
-func (l *limits) check(v verb, key string, value []byte) *Error {
-	switch maxKey, maxValue := l.key.Load(), l.value.Load(); {
+// keyLimit returns the longest key that an operation may name. A node's limit applies only to
+// operations that can create a key, so keys written under a higher limit remain accessible.
+func (l *limits) keyLimit(op verb) int64 {
+	if op == verbPut || op == verbAdd {
+		return l.key.Load()
+	}
+	return defaultMaxKey
+}
+
+// check returns nil, or why operation op of a call can never succeed. The call's verb v differs
+// from op in a transaction.
+func (l *limits) check(v, op verb, key string, value []byte) *Error {
+	switch maxKey, maxValue := l.keyLimit(op), l.value.Load(); {
 	case key == "":
 		return invalid(v.String(), "", "the key is empty; a key has 1 to %d bytes", maxKey)
 	case int64(len(key)) > maxKey:
@@ -347,7 +357,7 @@ func (d *driver) checkSizes(ctx context.Context) {
 		d.limit(ctx)
 		err := d.client.awaitHello(ctx)
 		if err == nil {
-			err = limits.check(c.verb, string(c.key), c.largestValue())
+			err = limits.check(c.verb, c.verb, string(c.key), c.largestValue())
 		}
 		if size, limit := frameCost(c), int(limits.frame.Load()); err == nil && size > limit {
 			err = tooLarge(c.verb, string(c.key), "it has up to %d bytes, the limit is %d", size, limit)

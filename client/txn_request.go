@@ -70,9 +70,9 @@ func (b *txnBuilder) refuse(err *Error) {
 }
 
 // take checks one compare or operation and returns its key.
-func (b *txnBuilder) take(key string, value []byte, problem string) []byte {
+func (b *txnBuilder) take(op verb, key string, value []byte, problem string) []byte {
 	b.parts++
-	if err := b.limits.check(b.txn.verb, key, value); err != nil {
+	if err := b.limits.check(b.txn.verb, op, key, value); err != nil {
 		b.refuse(err)
 		return nil
 	}
@@ -91,12 +91,12 @@ func (b *txnBuilder) take(key string, value []byte, problem string) []byte {
 }
 
 func (b *txnBuilder) compare(c *Compare) *kvv1.Compare {
-	key := b.take(c.key, c.value, c.problem)
+	key := b.take(verbGet, c.key, c.value, c.problem)
 	return &kvv1.Compare{Kind: c.kind, Key: key, Version: c.version, Value: append([]byte(nil), c.value...)}
 }
 
 func (b *txnBuilder) operation(op *Op) *kvv1.Leaf {
-	key := b.take(op.key, op.value, op.params.check(op.verb))
+	key := b.take(op.verb, op.key, op.value, op.params.check(op.verb))
 	return &kvv1.Leaf{
 		Kind: verbs[op.verb].kind, Key: key, Value: append([]byte(nil), op.value...),
 		Expiry: op.expiry, TtlUs: op.ttl, Delta: op.delta, WantPrevious: op.previous,

@@ -74,7 +74,7 @@ var settings = []setting{
 		set: text(func(c *Config) *string { return &c.LogFormat })},
 	{name: "election-timeout", value: "DURATION", def: "500ms", help: "how long followers wait for a leader that does not answer, 1 to 3 times this",
 		set: duration(func(c *Config) *time.Duration { return &c.ElectionTimeout })},
-	{name: "max-key-bytes", value: "N", def: "4096", help: "longest key, at most 4096",
+	{name: "max-key-bytes", value: "N", def: "4096", help: "longest key that can be written, at most 4096",
 		set: number(func(c *Config) *int { return &c.MaxKeyBytes })},
 	{name: "max-value-bytes", value: "N", def: "1048576", help: "longest value, at most 8388608",
 		set: number(func(c *Config) *int { return &c.MaxValueBytes })},

@@ -132,12 +132,12 @@ func (s *Server) check(ctx context.Context, op *kvv1.Operation, c *caller) error
 	default:
 		return kverr.New(kverr.Invalid, "operation kind %d is not known to this node", op.Kind)
 	}
-	key := kvop.Key(op)
+	key, maxKey := kvop.Key(op), s.writeLimits.KeyLimit(op.Kind)
 	switch {
 	case len(key) == 0:
 		return kverr.New(kverr.Invalid, "the key is empty")
-	case len(key) > s.limits.MaxKeyBytes:
-		return kverr.New(kverr.TooLarge, "the key has %d bytes; at most %d are allowed", len(key), s.limits.MaxKeyBytes)
+	case len(key) > maxKey:
+		return kverr.New(kverr.TooLarge, "the key has %d bytes; at most %d are allowed", len(key), maxKey)
 	case len(op.Value) > s.limits.MaxValueBytes:
 		return kverr.New(kverr.TooLarge, "the value has %d bytes; at most %d are allowed", len(op.Value), s.limits.MaxValueBytes)
 	case len(op.Value) > 0 && verb != VerbPut:

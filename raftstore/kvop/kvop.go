@@ -100,6 +100,15 @@ func isPlain(op *kvv1.Operation) bool {
 // Limits are a node's own bounds, which may be lower than the shards'.
 type Limits struct{ MaxKeyBytes, MaxValueBytes int }
 
+// KeyLimit returns the longest key that an operation may name. MaxKeyBytes applies only to
+// operations that can create a key, so keys written under a higher limit remain accessible.
+func (l Limits) KeyLimit(kind kvv1.OperationKind) int {
+	if kind == kvv1.OperationKind_OPERATION_KIND_PUT || kind == kvv1.OperationKind_OPERATION_KIND_ADD {
+		return l.MaxKeyBytes
+	}
+	return state.MaxKeyBytes
+}
+
 // Check refuses a write that could never be applied, as Invalid, TooLarge or CrossSlot. Keys
 // and values of a write that is no transaction are the caller's to bound.
 func (l Limits) Check(op *kvv1.Operation) error {
@@ -126,10 +135,10 @@ func (l Limits) checkTxn(t *kvv1.Txn) error {
 	if n > state.MaxTxnOps {
 		return kverr.New(kverr.TooLarge, "a transaction of %d compares and leaves; at most %d are allowed", n, state.MaxTxnOps)
 	}
-	bounded := func(key, value []byte) error {
-		if len(key) > l.MaxKeyBytes || len(value) > l.MaxValueBytes {
+	bounded := func(key, value []byte, maxKey int) error {
+		if len(key) > maxKey || len(value) > l.MaxValueBytes {
 			return kverr.New(kverr.TooLarge, "a key of %d bytes with a value of %d in a transaction; at most %d and %d are allowed",
-				len(key), len(value), l.MaxKeyBytes, l.MaxValueBytes)
+				len(key), len(value), maxKey, l.MaxValueBytes)
 		}
 		return nil
 	}
@@ -137,7 +146,7 @@ func (l Limits) checkTxn(t *kvv1.Txn) error {
 		if c.GetKind() < 0 || c.GetKind() > kvv1.CompareKind_COMPARE_KIND_VALUE_GREATER {
 			return kverr.New(kverr.Invalid, "compare %d is not known to this node", c.GetKind())
 		}
-		if err := bounded(c.GetKey(), c.GetValue()); err != nil {
+		if err := bounded(c.GetKey(), c.GetValue(), state.MaxKeyBytes); err != nil {
 			return err
 		}
 	}
@@ -146,7 +155,7 @@ func (l Limits) checkTxn(t *kvv1.Txn) error {
 			if stateKind[leaf.GetKind()] == 0 || !knownExpiry(leaf.GetExpiry()) {
 				return kverr.New(kverr.Invalid, "operation %d with expiry %d in a transaction is not known to this node", leaf.GetKind(), leaf.GetExpiry())
 			}
-			if err := bounded(leaf.GetKey(), leaf.GetValue()); err != nil {
+			if err := bounded(leaf.GetKey(), leaf.GetValue(), l.KeyLimit(leaf.GetKind())); err != nil {
 				return err
 			}
 		}
