@@ -9,8 +9,10 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"sync"
 	"time"
 
+	"github.com/ringfort/ringfort/internal/bounded"
 	"github.com/ringfort/ringfort/internal/platform"
 )
 
@@ -52,6 +54,7 @@ type Set struct {
 	GossipKeys [][]byte
 
 	pool *x509.CertPool
+	ends func() *x509.Certificate // firstToExpire, computed once
 }
 
 // ErrNoAuthority means that a file of authorities holds none.
@@ -64,6 +67,7 @@ func NewSet(cert, key, authorities []byte) (*Set, error) {
 		return nil, err
 	}
 	s := &Set{Own: own}
+	s.ends = sync.OnceValue(s.firstToExpire)
 	if s.Holder, err = IdentityOf(own.Leaf); err != nil {
 		return nil, err
 	}
@@ -91,7 +95,7 @@ func Load(dir string, kind Kind) (*Set, error) {
 	files, err := FilesIn(dir, kind), error(nil)
 	var texts [3][]byte
 	for i, path := range []string{files.Cert, files.Key, files.Authorities} {
-		if texts[i], err = os.ReadFile(path); err != nil {
+		if texts[i], err = bounded.ReadFile(path, bounded.Small); err != nil {
 			return nil, missing(dir, kind, err)
 		}
 	}
@@ -138,13 +142,7 @@ func remedy(kind Kind) string { return fmt.Sprintf("kvctl cert %s NAME makes one
 // Verify checks a certificate chain that the other side has shown, against this set's
 // authorities, and returns whom it names.
 func (s *Set) Verify(shown []*x509.Certificate, usage x509.ExtKeyUsage, now time.Time) (Identity, error) {
-	options := x509.VerifyOptions{
-		Roots: s.pool, Intermediates: x509.NewCertPool(), CurrentTime: now, KeyUsages: []x509.ExtKeyUsage{usage},
-	}
-	for _, next := range shown[1:] {
-		options.Intermediates.AddCert(next)
-	}
-	if _, err := shown[0].Verify(options); err != nil {
+	if _, err := shown[0].Verify(verifyOptions(s.pool, shown, usage, now)); err != nil {
 		return Identity{}, err
 	}
 	return IdentityOf(shown[0])
@@ -154,17 +152,13 @@ func (s *Set) Verify(shown []*x509.Certificate, usage x509.ExtKeyUsage, now time
 // empty: at any. Authorities of the system are not asked: who signed it is checked by those
 // who know.
 func (s *Set) VerifyOwn(host string, now time.Time) error {
-	options := x509.VerifyOptions{DNSName: host, Roots: s.pool, Intermediates: x509.NewCertPool(), CurrentTime: now}
+	options := verifyOptions(s.pool, s.presented(), x509.ExtKeyUsageServerAuth, now)
+	options.DNSName = host
 	if s.Holder.Kind == User {
 		options.KeyUsages = []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}
 	}
 	if options.Roots == nil {
 		options.Roots = x509.NewCertPool()
-	}
-	for _, der := range s.Own.Certificate[1:] {
-		if next, err := x509.ParseCertificate(der); err == nil {
-			options.Intermediates.AddCert(next)
-		}
 	}
 	_, err := s.Own.Leaf.Verify(options)
 	if _, unknown := errors.AsType[x509.UnknownAuthorityError](err); unknown && s.pool == nil {
@@ -188,22 +182,4 @@ func (s *Set) Client(server string, protocols ...string) *tls.Config {
 	return &tls.Config{
 		Certificates: []tls.Certificate{s.Own}, MinVersion: tls.VersionTLS13, NextProtos: protocols, RootCAs: s.pool, ServerName: server,
 	}
-}
-
-// Ends is the certificate whose end will have the holder's connections refused: its own, or
-// that of the last authority it trusts.
-func (s *Set) Ends() *x509.Certificate {
-	if len(s.Authorities) > 0 {
-		last := slices.MaxFunc(s.Authorities, func(a, b *x509.Certificate) int { return a.NotAfter.Compare(b.NotAfter) })
-		if last.NotAfter.Before(s.Own.Leaf.NotAfter) {
-			return last
-		}
-	}
-	return s.Own.Leaf
-}
-
-// Renew reports whether a fifth of the life of that certificate is left, or less.
-func (s *Set) Renew(now time.Time) bool {
-	end := s.Ends()
-	return end.NotAfter.Sub(now) < end.NotAfter.Sub(end.NotBefore)/5
 }

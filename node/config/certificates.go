@@ -60,15 +60,15 @@ func (c *Config) ExposedKey() string {
 }
 
 // Refused says why clients and other nodes would refuse the node's certificate at a time:
-// it has ended, names another address than the one they are told, or comes from none of
-// the authorities that this node trusts, which should be theirs too. Nil: they would not.
+// it has expired, lacks a key usage, does not name the advertised address, or is not signed by a
+// CA that this node trusts. It returns nil if they would accept it.
 func (c *Config) Refused(set *certs.Set, now time.Time) error {
 	address := cmp.Or(c.Advertise, c.Listen)
 	host, _, err := net.SplitHostPort(address)
 	if err != nil {
 		return fmt.Errorf("--advertise %s: %w", address, err)
 	}
-	if err := set.VerifyOwn(host, now); err != nil {
+	if err := cmp.Or(set.VerifyOwn(host, now), set.Usable(now, c.Certs != "")); err != nil {
 		return fmt.Errorf("%s will be refused by those who reach this node at %s: %w", c.certificate(), address, err)
 	}
 	return nil

@@ -45,7 +45,8 @@ type Options struct {
 type Guard struct {
 	options  Options
 	set      atomic.Pointer[certs.Set]
-	failures atomic.Uint64 // of reloads
+	failures atomic.Uint64         // of reloads
+	rejected atomic.Pointer[error] // why the latest reload failed; nil if it did not
 
 	mu   sync.Mutex
 	open map[*secured]struct{}

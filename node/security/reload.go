@@ -44,6 +44,7 @@ func (g *Guard) reload() (changed bool) {
 	old := g.set.Load()
 	set, err := g.options.Load()
 	if err == nil && set.Equal(old) {
+		g.rejected.Store(nil)
 		return false
 	}
 	if err == nil {
@@ -51,16 +52,37 @@ func (g *Guard) reload() (changed bool) {
 	}
 	if err != nil {
 		g.failures.Add(1)
+		g.rejected.Store(&err)
 		g.options.Logger.Warn("going on with the certificates from before: the files have changed and cannot be used", "error", err)
 		return false
 	}
 	g.set.Store(set)
+	g.rejected.Store(nil)
 	g.options.Logger.Info("the certificates were replaced", "holder", set.Holder, "expires", set.Ends().NotAfter)
 	return true
 }
 
 // ReloadFailures counts how often changed files could not be used.
 func (g *Guard) ReloadFailures() uint64 { return g.failures.Load() }
+
+// ReloadError returns why the files on disk are not in use, or nil if they are.
+func (g *Guard) ReloadError() error {
+	if err := g.rejected.Load(); err != nil {
+		return *err
+	}
+	return nil
+}
+
+// Problem returns why no peer accepts the certificate in use, or "" if it is usable or g is nil.
+func (g *Guard) Problem(now time.Time) string {
+	if g == nil {
+		return ""
+	}
+	if err := g.Set().Usable(now, g.options.Identities); err != nil {
+		return err.Error()
+	}
+	return ""
+}
 
 // acceptable says why a new set is no improvement.
 func (g *Guard) acceptable(old, set *certs.Set) error {
