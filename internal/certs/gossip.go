@@ -13,6 +13,8 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+
+	"github.com/ringfort/ringfort/internal/bounded"
 )
 
 // GossipFile has the keys that nodes encrypt gossip with, in base64, one a line: the first one
@@ -30,7 +32,7 @@ func newGossipKey() []byte {
 // gossipKeysIn reads the keys in a directory; none if it has no such file.
 func gossipKeysIn(dir string) (keys [][]byte, err error) {
 	path := filepath.Join(dir, GossipFile)
-	text, err := os.ReadFile(path)
+	text, err := bounded.ReadFile(path, bounded.Small)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}
@@ -68,6 +70,28 @@ func Fingerprint(key []byte) string {
 	return hex.EncodeToString(sum[:4])
 }
 
+// loadGossipKeys reads the store's keys. If it has none it adopts those of a node, which may be
+// in use, or else generates one.
+func (s *Store) loadGossipKeys() (err error) {
+	if s.gossip, err = gossipKeysIn(s.dir); err != nil || s.gossip != nil {
+		return err
+	}
+	holders, err := s.Holders()
+	if err != nil {
+		return err
+	}
+	for _, holder := range holders {
+		keys, err := gossipKeysIn(holder.Dir)
+		if err != nil {
+			return err
+		}
+		if keys != nil {
+			return s.setGossipKeys(keys)
+		}
+	}
+	return s.setGossipKeys([][]byte{newGossipKey()})
+}
+
 // setGossipKeys gives the nodes other keys.
 func (s *Store) setGossipKeys(keys [][]byte) error {
 	holders, err := s.Holders()
@@ -98,7 +122,7 @@ func (s *Store) addGossipKey() error {
 // UseNewestGossipKey has nodes encrypt with the newest key. All must know it already.
 func (s *Store) UseNewestGossipKey() error {
 	path := filepath.Join(s.dir, nextGossipFile)
-	next, err := os.ReadFile(path)
+	next, err := bounded.ReadFile(path, bounded.Small)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil // it is in use
 	}

@@ -12,6 +12,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/ringfort/ringfort/internal/bounded"
 	"github.com/ringfort/ringfort/internal/platform"
 )
 
@@ -37,10 +38,8 @@ func Create(dir string, valid Period) (s *Store, made bool, err error) {
 	if err == nil || !errors.Is(err, fs.ErrNotExist) {
 		return s, false, err
 	}
-	for _, name := range []string{AuthorityFile, authorityKey} {
-		if exists(filepath.Join(dir, name)) {
-			return nil, false, fmt.Errorf("%s has %s alone: put the other half of the authority beside it, or choose an empty directory", dir, name)
-		}
+	if exists(filepath.Join(dir, authorityKey)) {
+		return nil, false, fmt.Errorf("%s has %s alone: put the other half of the authority beside it, or choose an empty directory", dir, authorityKey)
 	}
 	authority, err := NewAuthority(valid)
 	if err != nil {
@@ -58,25 +57,58 @@ func Create(dir string, valid Period) (s *Store, made bool, err error) {
 		s.setGossipKeys([][]byte{newGossipKey()}))
 }
 
+// ErrNoCAKey means that a store has its CA certificate but not the private key.
+var ErrNoCAKey = errors.New("the CA key ca.key is missing")
+
 // Open reads the authority of a store. It may be another tool's.
 func Open(dir string) (*Store, error) {
-	trusted, err := os.ReadFile(filepath.Join(dir, AuthorityFile))
+	s, err := read(dir)
 	if err != nil {
 		return nil, err
 	}
-	key, err := os.ReadFile(filepath.Join(dir, authorityKey))
+	if s.authority == nil {
+		return nil, ErrNoCAKey
+	}
+	return s, s.loadGossipKeys()
+}
+
+// Rotate opens a store and calls [Store.NewAuthority]. It does not need the key of the old CA.
+func Rotate(dir string, valid Period) error {
+	s, err := read(dir)
+	if err != nil {
+		return err
+	}
+	holders, err := s.Holders()
+	if err != nil {
+		return err
+	}
+	if s.authority == nil && len(holders) == 0 { // probably the directory of one node or user
+		return fmt.Errorf("%s has neither %s nor directories of nodes or users: name the directory that kvctl cert create wrote", dir, authorityKey)
+	}
+	if err := s.loadGossipKeys(); err != nil {
+		return err
+	}
+	return s.NewAuthority(valid)
+}
+
+// read returns a store without gossip keys, and without an authority if the CA key is missing.
+func read(dir string) (*Store, error) {
+	trusted, err := bounded.ReadFile(filepath.Join(dir, AuthorityFile), bounded.Small)
 	if err != nil {
 		return nil, err
 	}
-	authority, err := ReadAuthority(trusted, key)
+	s := &Store{dir: dir, trusted: trusted}
+	key, err := bounded.ReadFile(filepath.Join(dir, authorityKey), bounded.Small)
+	if errors.Is(err, fs.ErrNotExist) {
+		return s, nil
+	}
 	if err != nil {
+		return nil, err
+	}
+	if s.authority, err = ReadAuthority(trusted, key); err != nil {
 		return nil, fmt.Errorf("%s: %w", filepath.Join(dir, authorityKey), err)
 	}
-	s := &Store{dir: dir, authority: authority, trusted: trusted}
-	if s.gossip, err = gossipKeysIn(dir); err == nil && s.gossip == nil { // the authority is another tool's
-		err = s.setGossipKeys([][]byte{newGossipKey()})
-	}
-	return s, err
+	return s, nil
 }
 
 // Has reports whether a holder's name is taken.
@@ -105,7 +137,7 @@ func (s *Store) Issue(holder Identity, hosts []string, valid Period) (string, er
 		return "", err
 	}
 	files := FilesIn(dir, holder.Kind)
-	if nodes, err := os.ReadFile(filepath.Join(s.dir, endpointsFile)); err == nil && holder.Kind == User {
+	if nodes, err := bounded.ReadFile(filepath.Join(s.dir, endpointsFile), bounded.Small); err == nil && holder.Kind == User {
 		if err := replace(dir, endpointsFile, nodes, 0o644); err != nil {
 			return "", err
 		}
@@ -125,7 +157,7 @@ const endpointsFile = "endpoints"
 
 // Endpoints are the nodes' addresses in the directory of a user, none if it has no such file.
 func Endpoints(dir string) ([]string, error) {
-	text, err := os.ReadFile(filepath.Join(dir, endpointsFile))
+	text, err := bounded.ReadFile(filepath.Join(dir, endpointsFile), bounded.Small)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}
@@ -176,7 +208,7 @@ func (s *Store) Holders() ([]Holder, error) {
 		for _, kind := range []Kind{Node, User} {
 			dir := filepath.Join(s.dir, entry.Name())
 			path := FilesIn(dir, kind).Cert
-			text, err := os.ReadFile(path)
+			text, err := bounded.ReadFile(path, bounded.Small)
 			if err != nil {
 				continue // another kind, or no holder's directory
 			}

@@ -1,7 +1,9 @@
 package cli
 
 import (
+	"errors"
 	"fmt"
+	"io/fs"
 	"net"
 	"path/filepath"
 	"slices"
@@ -59,13 +61,24 @@ func (a *app) openCerts(f *certFlags) (*certs.Store, certs.Period, error) {
 	}
 	store, err := certs.Open(f.dir)
 	if err != nil {
-		hint := "kvctl cert create --hosts HOST,… makes an authority; its key is needed to sign others"
+		return nil, valid, a.caError(f.dir, err)
+	}
+	return store, valid, nil
+}
+
+// caError adds the next step to an error from opening the CA in dir.
+func (a *app) caError(dir string, err error) error {
+	var hint string
+	switch {
+	case errors.Is(err, certs.ErrNoCAKey):
+		hint = "put ca.key back; if it is lost, rotate the CA with kvctl cert renew --new-ca (docs/security.md)"
+	case errors.Is(err, fs.ErrNotExist):
+		hint = "kvctl cert create --hosts HOST,… makes an authority; its key is needed to sign others"
 		if c, err := new(localFlags).cluster(a); err == nil && c.Certs() != "" {
 			hint = "that of the local cluster is in --dir " + shellQuote(filepath.Dir(c.Certs()))
 		}
-		return nil, valid, &commandError{code: exitOther, err: fmt.Errorf("the authority in --dir %s: %w", f.dir, err), hint: hint}
 	}
-	return store, valid, nil
+	return &commandError{code: exitOther, err: fmt.Errorf("the authority in --dir %s: %w", dir, err), hint: hint}
 }
 
 func (a *app) certCreateCommand(f *certFlags) *cobra.Command {
@@ -105,7 +118,7 @@ authority of your own signs, if its certificate and key are ca.crt and ca.key th
 func (a *app) createCerts(dir string, addresses []string, valid certs.Period) error {
 	store, made, err := certs.Create(dir, certs.Lasting(time.Now(), certs.AuthorityLife))
 	if err != nil {
-		return err
+		return a.caError(dir, err)
 	}
 	if !made {
 		a.note("%s has an authority: it signs", dir)
@@ -202,22 +215,26 @@ To change the authority as well, in three steps, with a copy of all directories 
 each: --new-ca makes another one, which everybody then trusts beside the old one; renew
 makes certificates of the new one; --drop-old-ca has nobody trust the old one any more,
 and with it none of its certificates. The key that nodes encrypt gossip with changes in
-the same steps.`,
+the same steps. These steps do not need the old CA key, so they also replace a lost one.`,
 		Example: "  kvctl cert renew\n  kvctl cert renew 10.0.0.1 root\n  kvctl cert renew --new-ca",
 		Args:    cobra.ArbitraryArgs,
 		RunE: func(_ *cobra.Command, args []string) error {
+			if newCA && dropCA || (newCA || dropCA) && len(args) > 0 {
+				return usageErrorf("", "--new-ca and --drop-old-ca are steps of their own, for all nodes and users")
+			}
+			if newCA {
+				if err := certs.Rotate(f.dir, certs.Lasting(time.Now(), certs.AuthorityLife)); err != nil {
+					return a.caError(f.dir, err)
+				}
+				return a.printCerts([]string{f.dir})
+			}
 			store, valid, err := a.openCerts(f)
 			if err != nil {
 				return err
 			}
-			switch {
-			case newCA && dropCA, (newCA || dropCA) && len(args) > 0:
-				return usageErrorf("", "--new-ca and --drop-old-ca are steps of their own, for all nodes and users")
-			case newCA:
-				err = store.NewAuthority(certs.Lasting(time.Now(), certs.AuthorityLife))
-			case dropCA:
+			if dropCA {
 				err = store.DropEarlier()
-			default:
+			} else {
 				err = renew(store, args, valid)
 			}
 			if err != nil {

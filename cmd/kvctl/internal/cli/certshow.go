@@ -13,6 +13,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/ringfort/ringfort/internal/bounded"
 	"github.com/ringfort/ringfort/internal/certs"
 )
 
@@ -106,7 +107,7 @@ func (a *app) findCerts(place string) ([]shownCert, error) {
 }
 
 func certsIn(path string) (all []shownCert, err error) {
-	text, err := os.ReadFile(path)
+	text, err := bounded.ReadFile(path, bounded.Small)
 	if err != nil {
 		return nil, err
 	}
