@@ -3,11 +3,12 @@ package backup
 import (
 	"bytes"
 	"context"
+	"crypto/md5"
+	"encoding/base64"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
-	"net/http"
+	"slices"
 	"strings"
 	"time"
 
@@ -29,43 +30,17 @@ type S3 struct {
 	bucket, prefix string
 }
 
-// OpenS3 is the place that s3://BUCKET/PATH names. Credentials, region and another endpoint come from the
-// variables that other tools read too. Nobody else is asked for any: not the files of other tools, and not the
-// machine's metadata address.
-func OpenS3(place string, getenv func(string) string, transport http.RoundTripper) (*S3, error) {
-	bucket, prefix, _ := strings.Cut(strings.TrimPrefix(place, "s3://"), "/")
-	if bucket == "" {
-		return nil, fmt.Errorf("%s names no bucket: write s3://BUCKET/PATH", place)
-	}
-	if prefix = strings.Trim(prefix, "/"); prefix != "" {
-		prefix += "/"
-	}
-	keys := aws.Credentials{AccessKeyID: getenv("AWS_ACCESS_KEY_ID"), SecretAccessKey: getenv("AWS_SECRET_ACCESS_KEY"), SessionToken: getenv("AWS_SESSION_TOKEN")}
-	if !keys.HasKeys() {
-		return nil, errors.New("s3: no credentials: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY")
-	}
-	region := getenv("AWS_REGION")
-	if region == "" {
-		region = "us-east-1" // what stores that have none expect
-	}
-	options := s3.Options{
-		Region: region, HTTPClient: &http.Client{Transport: transport}, UsePathStyle: true,
-		Credentials: aws.CredentialsProviderFunc(func(context.Context) (aws.Credentials, error) { return keys, nil }),
-		// The defaults send headers that other stores refuse. Packs have sums of their own.
-		RequestChecksumCalculation: aws.RequestChecksumCalculationWhenRequired,
-		ResponseChecksumValidation: aws.ResponseChecksumValidationWhenRequired,
-	}
-	if endpoint := getenv("AWS_ENDPOINT_URL"); endpoint != "" {
-		options.BaseEndpoint = aws.String(endpoint)
-	}
-	return &S3{client: s3.New(options), bucket: bucket, prefix: prefix}, nil
-}
-
 // Put implements Storage: a single PUT makes the whole object or none.
 func (s *S3) Put(ctx context.Context, name string, data []byte) error {
 	ctx, cancel := context.WithTimeout(ctx, objectTimeout)
 	defer cancel()
-	_, err := s.client.PutObject(ctx, &s3.PutObjectInput{Bucket: &s.bucket, Key: aws.String(s.prefix + name), Body: bytes.NewReader(data)})
+	put := &s3.PutObjectInput{Bucket: &s.bucket, Key: aws.String(s.prefix + name), Body: bytes.NewReader(data)}
+	// Object Lock requires a checksum, and only Amazon's directory buckets do not support this one.
+	if !strings.HasSuffix(s.bucket, "--x-s3") && !strings.HasSuffix(s.bucket, "--xa-s3") {
+		digest := md5.Sum(data)
+		put.ContentMD5 = aws.String(base64.StdEncoding.EncodeToString(digest[:]))
+	}
+	_, err := s.client.PutObject(ctx, put)
 	return s.explain(err)
 }
 
@@ -77,7 +52,8 @@ const getTries = 3
 func (s *S3) Get(ctx context.Context, name string) (data []byte, err error) {
 	for try := 1; ; try++ {
 		data, err = s.get(ctx, name)
-		if err == nil || errors.Is(err, fs.ErrNotExist) || try == getTries || ctx.Err() != nil {
+		_, damaged := errors.AsType[*DamagedError](err)
+		if err == nil || damaged || errors.Is(err, fs.ErrNotExist) || try == getTries || ctx.Err() != nil {
 			return data, err
 		}
 	}
@@ -90,16 +66,32 @@ func (s *S3) get(ctx context.Context, name string) ([]byte, error) {
 	if none := (*types.NoSuchKey)(nil); errors.As(err, &none) {
 		return nil, fmt.Errorf("%w: %w", fs.ErrNotExist, err)
 	}
+	if _, archived := errors.AsType[*types.InvalidObjectState](err); archived {
+		return nil, &DamagedError{name, "is archived: retrieve it from cold storage first"}
+	}
 	if err != nil {
 		return nil, s.explain(err)
 	}
-	data, err := io.ReadAll(object.Body)
+	data, err := readObject(name, object.Body, aws.ToInt64(object.ContentLength))
 	return data, errors.Join(err, object.Body.Close())
 }
 
 // List implements Storage.
-func (s *S3) List(ctx context.Context, prefix string) (found []Object, err error) {
-	pages := s3.NewListObjectsV2Paginator(s.client, &s3.ListObjectsV2Input{Bucket: &s.bucket, Prefix: aws.String(s.prefix + prefix)})
+func (s *S3) List(ctx context.Context, prefix string) ([]Object, error) {
+	found, err := s.list(ctx, prefix)
+	// A retrieved object keeps its storage class. Not every store can be asked about retrievals, so
+	// ask only when it matters.
+	if err == nil && slices.ContainsFunc(found, func(o Object) bool { return o.Archived }) {
+		found, err = s.list(ctx, prefix, types.OptionalObjectAttributesRestoreStatus)
+	}
+	slices.SortFunc(found, func(a, b Object) int { return strings.Compare(a.Name, b.Name) }) // directory buckets do not
+	return found, err
+}
+
+func (s *S3) list(ctx context.Context, prefix string, with ...types.OptionalObjectAttributes) (found []Object, err error) {
+	pages := s3.NewListObjectsV2Paginator(s.client, &s3.ListObjectsV2Input{
+		Bucket: &s.bucket, Prefix: aws.String(s.prefix + prefix), OptionalObjectAttributes: with,
+	})
 	for pages.HasMorePages() {
 		once, cancel := context.WithTimeout(ctx, objectTimeout)
 		page, err := pages.NextPage(once)
@@ -108,7 +100,12 @@ func (s *S3) List(ctx context.Context, prefix string) (found []Object, err error
 			return nil, s.explain(err)
 		}
 		for _, o := range page.Contents {
-			found = append(found, Object{Name: strings.TrimPrefix(aws.ToString(o.Key), s.prefix), Bytes: aws.ToInt64(o.Size), Modified: aws.ToTime(o.LastModified)})
+			cold := o.StorageClass == types.ObjectStorageClassGlacier || o.StorageClass == types.ObjectStorageClassDeepArchive
+			retrieved := o.RestoreStatus != nil && o.RestoreStatus.RestoreExpiryDate != nil
+			found = append(found, Object{
+				Name: strings.TrimPrefix(aws.ToString(o.Key), s.prefix), Bytes: aws.ToInt64(o.Size), Modified: aws.ToTime(o.LastModified),
+				Archived: cold && !retrieved, Retrieved: cold && retrieved,
+			})
 		}
 	}
 	return found, nil
@@ -124,6 +121,9 @@ func (s *S3) Delete(ctx context.Context, name string) error {
 
 // explain says in a line what the store has answered, or that it has not.
 func (s *S3) explain(err error) error {
+	if none, is := errors.AsType[*credentialsError](err); is {
+		return kverr.New(kverr.Unauthenticated, "bucket %s: %w", s.bucket, none)
+	}
 	if unsent, is := errors.AsType[*smithyhttp.RequestSendError](err); is {
 		return kverr.New(kverr.Unavailable, "the store of bucket %s does not answer: %w", s.bucket, unsent.Err)
 	}
@@ -137,6 +137,9 @@ func (s *S3) explain(err error) error {
 		kind = kverr.Denied
 	case "NoSuchBucket":
 		kind = kverr.Invalid
+	case "PermanentRedirect", "AuthorizationHeaderMalformed":
+		return kverr.New(kverr.Invalid, "bucket %s: %s: %s (the request was for region %s; set AWS_REGION to the bucket's region)",
+			s.bucket, answer.ErrorCode(), answer.ErrorMessage(), s.client.Options().Region)
 	}
 	return kverr.New(kind, "bucket %s: %s: %s", s.bucket, answer.ErrorCode(), answer.ErrorMessage())
 }

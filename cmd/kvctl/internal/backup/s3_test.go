@@ -117,9 +117,8 @@ func openBucket(t *testing.T) (*S3, *bucket) {
 	return openStore(t, server), b
 }
 
-// openStore is the storage in a server's bucket. Whoever dials anybody else is refused.
-func openStore(t *testing.T, server *httptest.Server) *S3 {
-	t.Helper()
+// transportTo refuses to dial anything but the server.
+func transportTo(t *testing.T, server *httptest.Server) *http.Transport {
 	transport := &http.Transport{DialContext: func(ctx context.Context, network, address string) (net.Conn, error) {
 		if own := server.Listener.Addr().String(); address != own {
 			t.Errorf("%s was dialled, and only %s may be", address, own)
@@ -128,8 +127,14 @@ func openStore(t *testing.T, server *httptest.Server) *S3 {
 		return (&net.Dialer{}).DialContext(ctx, network, address)
 	}}
 	t.Cleanup(transport.CloseIdleConnections)
+	return transport
+}
+
+// openStore is the storage in a server's bucket. Whoever dials anybody else is refused.
+func openStore(t *testing.T, server *httptest.Server) *S3 {
+	t.Helper()
 	env := map[string]string{"AWS_ACCESS_KEY_ID": "id", "AWS_SECRET_ACCESS_KEY": "secret", "AWS_ENDPOINT_URL": server.URL}
-	s, err := OpenS3("s3://bucket/some/path/", func(name string) string { return env[name] }, transport)
+	s, err := OpenS3("s3://bucket/some/path/", func(name string) string { return env[name] }, transportTo(t, server))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -184,9 +189,12 @@ func TestAnswersOfStores(t *testing.T) {
 }
 
 func TestPlacesInS3(t *testing.T) {
-	full := func(string) string { return "x" }
+	full := func(name string) string {
+		return map[string]string{"AWS_ACCESS_KEY_ID": "id", "AWS_SECRET_ACCESS_KEY": "secret"}[name]
+	}
 	for place, getenv := range map[string]func(string) string{
-		"s3://": full, "s3:///path": full, "s3://bucket": func(string) string { return "" },
+		"s3://": full, "s3:///path": full, "s3://id:secret@bucket": full, "s3://bucket/path?endpoint=other": full,
+		"s3://bucket": func(string) string { return "" },
 	} {
 		if s, err := OpenS3(place, getenv, nil); err == nil {
 			t.Errorf("%s is %+v", place, s)

@@ -31,6 +31,9 @@ type Object struct {
 	Modified time.Time
 	// Archived is set if the object cannot be read until it is retrieved from cold storage.
 	Archived bool
+	// Retrieved is set if the object is in cold storage but readable for some days. A restore can
+	// use it, but a new backup must not depend on it.
+	Retrieved bool
 }
 
 // Dir is a Storage in a directory.

@@ -2,7 +2,6 @@ package cli
 
 import (
 	"fmt"
-	"net/http"
 	"os"
 	"regexp"
 	"strings"
@@ -52,7 +51,7 @@ func (a *app) createLocation(place string) (backup.Storage, error) {
 // openBackups opens an existing backup location.
 func (a *app) openBackups(place string) (backup.Storage, error) {
 	if strings.HasPrefix(place, inS3) {
-		s, err := backup.OpenS3(place, a.getenv, http.DefaultTransport)
+		s, err := backup.OpenS3(place, a.getenv, nil)
 		if err != nil {
 			return nil, usageErrorf("", "%w", err)
 		}

@@ -30,13 +30,18 @@ func (s advising) List(ctx context.Context, prefix string) ([]backup.Object, err
 	return found, s.advise(err)
 }
 
+// Delete implements backup.Storage.
+func (s advising) Delete(ctx context.Context, name string) error {
+	return s.advise(s.Storage.Delete(ctx, name))
+}
+
 func (s advising) advise(err error) error {
 	switch code := exitCode(context.Background(), err); {
 	case platform.IsNoSpace(err):
 		return &commandError{code: exitNoSpace, err: err,
 			hint: "make room in " + s.place + ", as by kvctl backup prune, and repeat the command: it goes on with what is written"}
 	case code == exitUnavailable, code == exitTimeout:
-		return &commandError{code: code, err: err, hint: "look whether " + s.place + " can be reached (AWS_ENDPOINT_URL, AWS_REGION), and repeat the command"}
+		return &commandError{code: code, err: err, hint: "look whether " + s.place + " can be reached (AWS_ENDPOINT_URL_S3, AWS_ENDPOINT_URL, AWS_REGION), and repeat the command"}
 	}
 	return err
 }
