@@ -27,7 +27,7 @@ func (s adminService) MarkRestore(ctx context.Context, req *adminv1.MarkRestoreR
 	err = system.change(ctx, registry.RestoringKey(), func(was replica.Value) ([]byte, error) {
 		switch now := string(was.Data); {
 		case now != "" && now != backup:
-			return nil, kverr.New(kverr.Conflict, "backup %s was begun to be restored here and is not all there: restore that one, or use another cluster", now)
+			return nil, kverr.New(kverr.Conflict, "the cluster has an unfinished restore of backup %s: complete it, or run kvctl backup abandon-restore", now)
 		case req.GetDone():
 			return registry.RestoringEntry("").Value, nil
 		}

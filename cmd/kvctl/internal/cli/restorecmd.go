@@ -20,8 +20,14 @@ import (
 type restoreFlags struct {
 	sourceFlags
 	coding
-	prefix, slots string
-	ifAbsent      bool
+	prefix, slots                  string
+	ifAbsent, noAccess, accessOnly bool
+}
+
+// restoreResult is what a restore did.
+type restoreResult struct {
+	backup.Restored
+	access *restoredAccess // nil if users and roles were not restored
 }
 
 func (a *app) restoreCommand() *cobra.Command {
@@ -36,6 +42,9 @@ A full restore needs a cluster without keys, with any number of nodes and shards
 complete, kvctl cluster status reports the cluster as unhealthy. Repeat an interrupted restore to
 complete it, or give it up with kvctl backup abandon-restore.
 
+A full restore also adds the backup's users, roles and token hashes, so that applications keep their
+credentials. It never replaces an existing user or role and never weakens the access mode.
+
 With --prefix, --slots or --if-absent the cluster may be in use. The selected keys are written and
 no key is deleted. Existing keys are overwritten unless --if-absent is given. The exit code is 3 if
 the backup has no key with the prefix.
@@ -45,15 +54,22 @@ follow has recorded. If changes are missing, the error names the nearest restora
 shards, a point in time is only as exact as the nodes' clocks.
 
 --timeout applies to each key; the default is ` + importTimeout.String() + `. -o json prints id, time (of the restored
-state), records (keys written), due (expired keys), existing (keys kept by --if-absent) and, with
---at latest, until.`,
+state), records (keys written), due (expired keys), existing (keys kept by --if-absent), access
+(users, roles, mode and conflicts; null if they were not restored) and, with --at latest, until.`,
 		Example: `  kvctl backup restore --from /mnt/backups --at latest
   kvctl backup restore --from /mnt/backups --id 20261223
   kvctl backup restore --from /mnt/backups --at 2026-12-23T09:30:00Z
   kvctl backup restore --from /mnt/backups --at -10m --prefix user/ --if-absent`,
 		Args:        arguments(),
 		Annotations: map[string]string{needsTarget: ""},
-		RunE:        func(cmd *cobra.Command, _ []string) error { return a.restore(cmd.Context(), f) },
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			for _, other := range []string{"no-access", "prefix", "slots", "if-absent"} {
+				if err := exclusive(cmd, "access-only", other); err != nil {
+					return err
+				}
+			}
+			return a.restore(cmd.Context(), f)
+		},
 	}
 	storageFlag(cmd, &f.from, "from")
 	f.sourceFlags.register(cmd)
@@ -65,6 +81,8 @@ state), records (keys written), due (expired keys), existing (keys kept by --if-
 	flags.StringVar(&f.slots, "slots", "", "restore only the slots `FROM-TO`, both included, into a live cluster")
 	refuseEmpty(flags, "slots", "leave --slots out to restore all keys")
 	flags.BoolVar(&f.ifAbsent, "if-absent", false, "restore only keys that do not exist, into a live cluster")
+	flags.BoolVar(&f.noAccess, "no-access", false, "do not restore users, roles, tokens and the access mode")
+	flags.BoolVar(&f.accessOnly, "access-only", false, "restore only users, roles, tokens and the access mode, into a live cluster")
 	return cmd
 }
 
@@ -95,23 +113,28 @@ func (a *app) restore(ctx context.Context, f restoreFlags) error {
 	if err != nil {
 		return err
 	}
-	var done backup.Restored
-	if len(only.Prefix) > 0 || f.slots != "" || f.ifAbsent {
-		done, err = a.restoreLive(ctx, source, only, f.ifAbsent)
-	} else {
-		done, err = a.restoreFull(ctx, source)
+	var done restoreResult
+	switch {
+	case f.accessOnly:
+		source.past = &backup.Past{Manifest: source.past.Manifest} // changes to users are not recorded
+		a.note("restoring the users and roles of %s", source)
+		done.access, err = a.restoreAccess(ctx, source)
+	case len(only.Prefix) > 0 || f.slots != "" || f.ifAbsent:
+		done.Restored, err = a.restoreLive(ctx, source, only, f.ifAbsent)
+	default:
+		done, err = a.restoreFull(ctx, source, !f.noAccess)
 	}
 	if err != nil {
 		return err
 	}
-	if len(only.Prefix) > 0 && done == (backup.Restored{}) {
+	if len(only.Prefix) > 0 && done == (restoreResult{}) {
 		return &commandError{code: exitNotFound, err: fmt.Errorf("%s has no selected key with the prefix %q", source, only.Prefix),
 			hint: "choose a state from before the keys were deleted with --at or --id; a prefix is not a pattern"}
 	}
 	return a.printRestored(source, done)
 }
 
-func (a *app) printRestored(source *restoreSource, done backup.Restored) error {
+func (a *app) printRestored(source *restoreSource, done restoreResult) error {
 	var until time.Time
 	if source.past.At.Equal(backup.Latest) {
 		until = source.past.Until
@@ -121,13 +144,14 @@ func (a *app) printRestored(source *restoreSource, done backup.Restored) error {
 		return nil
 	}
 	return a.printJSON(struct {
-		ID       string    `json:"id"`
-		Time     time.Time `json:"time"`
-		Records  int64     `json:"records"`
-		Due      int64     `json:"due"`
-		Existing int64     `json:"existing"`
-		Until    time.Time `json:"until,omitzero"`
-	}{source.past.ID, source.time(), done.Records, done.Due, done.Existing, until})
+		ID       string          `json:"id"`
+		Time     time.Time       `json:"time"`
+		Records  int64           `json:"records"`
+		Due      int64           `json:"due"`
+		Existing int64           `json:"existing"`
+		Access   *restoredAccess `json:"access"`
+		Until    time.Time       `json:"until,omitzero"`
+	}{source.past.ID, source.time(), done.Records, done.Due, done.Existing, done.access, until})
 }
 
 // restoreLive writes the selected keys into a cluster that may be in use. It deletes nothing and

@@ -15,7 +15,7 @@ import (
 const abandonHint = "run kvctl backup abandon-restore --delete-keys and restore another backup"
 
 // restoreFull restores everything into an empty cluster, which is marked until that is complete.
-func (a *app) restoreFull(ctx context.Context, source *restoreSource) (done backup.Restored, err error) {
+func (a *app) restoreFull(ctx context.Context, source *restoreSource, withAccess bool) (done restoreResult, err error) {
 	to, err := a.openRestoreTarget(ctx)
 	if err != nil {
 		return done, err
@@ -26,8 +26,11 @@ func (a *app) restoreFull(ctx context.Context, source *restoreSource) (done back
 		return done, err
 	}
 	_, bytes := source.past.Stored()
-	if done, err = a.writeKeys(ctx, source, backup.Selection{}, to, bytes); err == nil {
-		err = checkKeyCount(ctx, to.client, done)
+	if done.Restored, err = a.writeKeys(ctx, source, backup.Selection{}, to, bytes); err == nil {
+		err = checkKeyCount(ctx, to.client, done.Restored)
+	}
+	if err == nil && withAccess { // last, so that applications are refused until their data is complete
+		done.access, err = a.restoreAccessIfPossible(ctx, source)
 	}
 	if _, damaged := errors.AsType[*backup.DamagedError](err); damaged {
 		return done, &commandError{code: exitUnhealthy, err: fmt.Errorf("the cluster has a part of the backup only: %w", err),

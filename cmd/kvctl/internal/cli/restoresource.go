@@ -75,9 +75,9 @@ func (s *restoreSource) checkKeys() error {
 		what = "changes after backup " + s.past.ID + " are"
 	}
 	if len(s.keys) == 0 {
-		return usageErrorf("name the file with the private key: --key-file FILE", "%s encrypted for %s", what, key)
+		return usageErrorf("name the file with the private key: --key-file FILE", "%s encrypted for %s", what, backup.DescribeKeys(key))
 	}
-	return usageErrorf("add that private key to the file, which may hold several", "%s encrypted for %s, whose private key is not in --key-file", what, key)
+	return usageErrorf("add that private key to the file, which may hold several", "%s encrypted for %s, whose private key is not in --key-file", what, backup.DescribeKeys(key))
 }
 
 // time is the time of the state.

@@ -1,0 +1,109 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"google.golang.org/protobuf/proto"
+
+	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/backup"
+	"github.com/ringfort/ringfort/internal/kverr"
+)
+
+// restoredAccess is what a restore did to users, roles and the access mode.
+type restoredAccess struct {
+	Users     int      `json:"users"` // as in the backup now
+	Roles     int      `json:"roles"`
+	Mode      string   `json:"mode"`                // of the cluster now
+	Conflicts []string `json:"conflicts,omitempty"` // users and roles that the cluster defines differently
+}
+
+// mergeAccess adds the saved users and roles that a table lacks, and raises its mode to at least
+// the given one. It never replaces an entry or weakens the mode (ADR 0017).
+func mergeAccess(table, saved *adminv1.AccessTable, mode adminv1.AccessMode) *restoredAccess {
+	users, roles := addMissing(&table.Users, saved.GetUsers(), "user"), addMissing(&table.Roles, saved.GetRoles(), "role")
+	table.Mode = max(table.GetMode(), mode)
+	return &restoredAccess{
+		Users: len(saved.GetUsers()) - len(users), Roles: len(saved.GetRoles()) - len(roles),
+		Mode: modeName(table.GetMode()), Conflicts: slices.Concat(users, roles),
+	}
+}
+
+func addMissing[E interface {
+	proto.Message
+	GetName() string
+}](list *[]E, saved []E, kind string) (conflicts []string) {
+	existing := make(map[string]E)
+	for _, e := range *list {
+		existing[e.GetName()] = e
+	}
+	for _, e := range saved {
+		if have, found := existing[e.GetName()]; !found {
+			*list = append(*list, e)
+		} else if !proto.Equal(have, e) {
+			conflicts = append(conflicts, kind+" "+e.GetName())
+		}
+	}
+	slices.SortFunc(*list, func(a, b E) int { return strings.Compare(a.GetName(), b.GetName()) })
+	return conflicts
+}
+
+// restoreAccess loads the users, roles, token hashes and access mode of a backup.
+func (a *app) restoreAccess(ctx context.Context, source *restoreSource) (done *restoredAccess, err error) {
+	if err := source.checkKeys(); err != nil {
+		return nil, err
+	}
+	saved, err := source.past.ReadAccess(source.keys)
+	if errors.Is(err, backup.ErrNoAccess) {
+		return nil, &commandError{code: exitNotFound, err: err, hint: "create them with kvctl role set and kvctl user set"}
+	}
+	if err != nil {
+		return nil, damageOf(err)
+	}
+	merge := func(mode adminv1.AccessMode) ([]*adminv1.AccessBehind, error) {
+		return a.changeAccess(ctx, func(table *adminv1.AccessTable) error {
+			done = mergeAccess(table, saved, mode)
+			return nil
+		})
+	}
+	behind, err := merge(saved.GetMode())
+	if errors.Is(err, kverr.Conflict) { // a scratch cluster without certificates cannot enforce permissions
+		a.note("warning: %v", err)
+		behind, err = merge(adminv1.AccessMode_ACCESS_MODE_OPEN)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("restore users and roles: %w", err)
+	}
+	if done.Users+done.Roles > 0 {
+		a.note("restored %d users and %d roles as of the backup; revoke again any token or permission that was revoked after it", done.Users, done.Roles)
+	}
+	if len(done.Conflicts) > 0 {
+		a.note("warning: kept the cluster's own definition of %s; to use the backup's, delete it and restore with --access-only", strings.Join(done.Conflicts, ", "))
+	}
+	if was := modeName(saved.GetMode()); was != done.Mode {
+		a.note("warning: the access mode is %s, but it was %s in the backup; kvctl access %[2]s changes it", done.Mode, was)
+	}
+	for _, b := range behind {
+		a.note("warning: %s has not received the users and roles yet: %s", b.GetNodeName(), b.GetReason())
+	}
+	return done, nil
+}
+
+// restoreAccessIfPossible is the last step of a full restore. Backups without users and callers
+// without the grant permission could always restore the keys, so they get a warning, not an error.
+func (a *app) restoreAccessIfPossible(ctx context.Context, source *restoreSource) (*restoredAccess, error) {
+	done, err := a.restoreAccess(ctx, source)
+	switch {
+	case errors.Is(err, backup.ErrNoAccess):
+		a.note("warning: users and roles were not restored: %v", err)
+	case errors.Is(err, kverr.Denied):
+		a.note("warning: users and roles were not restored, which needs the grant permission; as root, restore with --id %s --access-only", source.past.ID)
+	default:
+		return done, err
+	}
+	return nil, nil
+}

@@ -1,0 +1,34 @@
+package cli
+
+import (
+	"testing"
+	"time"
+
+	"github.com/ringfort/ringfort/client/kvtest"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/backup"
+)
+
+func TestARestoreResumesOnlyTheSamePointInTime(t *testing.T) {
+	source := &restoreSource{past: &backup.Past{Manifest: &backup.Manifest{ID: "b"}, At: time.Date(2026, 12, 25, 10, 0, 0, 0, time.UTC)}}
+	for mark, want := range map[string]int{
+		"b@2026-12-25T10:00:00Z": exitOK, "b@2026-12-25T11:00:00.000+01:00": exitOK,
+		"b@2026-12-25T10:00:01Z": exitConflict, "a@2026-12-25T10:00:00Z": exitConflict, "b@latest": exitConflict, "b": exitConflict,
+	} {
+		if err := (&app{}).resumeRestore(t.Context(), source, mark); exitCode(t.Context(), err) != want {
+			t.Errorf("%s: got %v, want exit code %d", mark, err, want)
+		}
+	}
+}
+
+func TestARestoreNoticesKeysDeletedMeanwhile(t *testing.T) {
+	c := kvtest.NewServer(t).Client()
+	if _, err := c.Put(t.Context(), "left", nil); err != nil {
+		t.Fatal(err)
+	}
+	if err := checkKeyCount(t.Context(), c, backup.Restored{Records: 2}); exitCode(t.Context(), err) != exitConflict {
+		t.Errorf("one of two keys is left: %v", err)
+	}
+	if err := checkKeyCount(t.Context(), c, backup.Restored{Records: 2, Expiring: 1}); err != nil {
+		t.Errorf("the other key may have expired: %v", err)
+	}
+}
