@@ -120,8 +120,8 @@ func (n *Node) readiness() adminhttp.Readiness {
 	if !n.hasStarted() {
 		return r
 	}
-	r.Phase = n.phase()
-	r.Ready = r.Phase == phaseServing
+	r.Phase, r.Problem = n.phase(), n.security.Problem(n.now())
+	r.Ready = r.Phase == phaseServing && r.Problem == ""
 	for _, g := range n.store.Load().Groups() {
 		r.Shards = append(r.Shards, shardReadiness(g.Status()))
 	}
@@ -207,11 +207,14 @@ func (n *Node) facts() metrics.NodeFacts {
 // every replica here serves or follows a leader; empty when there is nothing.
 func (n *Node) unfinished(shards []adminhttp.Shard) string {
 	m := n.maps.Map()
-	var missing []string
+	var missing, underReplicated []string
 	holds := false
 	for _, rec := range m.Records() {
 		if _, wanted := rec.On(n.self.ID); wanted {
 			holds = true
+			if !n.hasAllVoters(rec) {
+				underReplicated = append(underReplicated, fmt.Sprint(rec.Shard))
+			}
 			if _, here := n.group(rec.Shard); !here {
 				missing = append(missing, fmt.Sprint(rec.Shard))
 			}
@@ -219,6 +222,9 @@ func (n *Node) unfinished(shards []adminhttp.Shard) string {
 	}
 	if len(missing) > 0 {
 		return "replicas that belong here are missing, of shard " + strings.Join(missing, ", ")
+	}
+	if len(underReplicated) > 0 {
+		return "these shards have fewer voters than the replication factor: " + strings.Join(underReplicated, ", ")
 	}
 	if lost, ok := predecessor(m, n.self); ok && !holds {
 		return fmt.Sprintf("this node holds nothing, and node %s, which had its address, held replicas: "+

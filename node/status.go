@@ -60,7 +60,7 @@ func (n *Node) status() *adminv1.NodeStatusResponse {
 		Node: wire.NodeToProto(n.self), ClusterId: n.clusterID(), Version: n.deps.Version,
 		MapEpoch: n.maps.Map().Epoch(), Phase: n.phase(), AdminAddress: n.admin.addr(), UptimeUs: n.uptimeMicros(),
 		Links: n.links(), NewestLevel: uint32(n.newestLevel()),
-		Identifies: n.identifies(), Refusals: n.access.Refusals(),
+		Identifies: n.identifies(), Refusals: n.access.Refusals(), SharedSettings: n.cfg.Shared(),
 	}
 	if n.security != nil {
 		resp.Certificate = n.certificate()
@@ -95,6 +95,13 @@ func (n *Node) status() *adminv1.NodeStatusResponse {
 func (n *Node) certificate() *adminv1.Certificate {
 	set, now := n.security.Set(), n.now()
 	c := &adminv1.Certificate{Holder: set.Holder.String(), ExpiresUs: set.Ends().NotAfter.UnixMicro(), Renew: set.Renew(now)}
+	c.Problem = n.security.Problem(now)
+	if first := set.Ends(); !first.Equal(set.Own.Leaf) {
+		c.ExpiringCa = first.Subject.String()
+	}
+	if err := n.security.ReloadError(); err != nil {
+		c.ReloadError = err.Error()
+	}
 	if n.cfg.CertsOptional {
 		return c // it gossips in plain
 	}
@@ -229,7 +236,7 @@ func summarise(m *shardmap.Map, node shardmap.Node, alive bool, answer nodeAnswe
 		s.Phase, s.AdminAddress = answer.GetPhase(), answer.GetAdminAddress()
 		s.UptimeUs, s.Disk = answer.GetUptimeUs(), answer.GetDisk()
 		s.NewestLevel, s.StoredLevel = answer.GetNewestLevel(), answer.GetStoredLevel()
-		s.Certificate = answer.GetCertificate()
+		s.Certificate, s.SharedSettings = answer.GetCertificate(), answer.GetSharedSettings()
 		for _, r := range answer.GetReplicas() {
 			if r.GetState() == stateQuarantined {
 				s.Note = fmt.Sprintf("its replica of shard %d is quarantined: %s", r.GetShard(), r.GetProblem())

@@ -17,7 +17,7 @@ func Diagnose(answer *adminv1.ClusterStatusResponse, now time.Time) *Report {
 	status := &Report{
 		Restoring: answer.GetRestoring(),
 		ClusterID: answer.GetClusterId(), MapEpoch: answer.GetMapEpoch(), Factor: answer.GetReplicationFactor(),
-		Nodes: []Node{}, Shards: []Shard{}, Leaders: []Leader{},
+		Nodes: []Node{}, Shards: []Shard{}, Leaders: []Leader{}, Problems: []Problem{}, Warnings: []Problem{},
 	}
 	byID := RefsByID(answer.GetNodes())
 	for _, n := range answer.GetNodes() {
@@ -29,6 +29,7 @@ func Diagnose(answer *adminv1.ClusterStatusResponse, now time.Time) *Report {
 			Phase: n.GetPhase(), AdminAddress: n.GetAdminAddress(), Uptime: seconds(n.GetUptimeUs()),
 			LogBytes: n.GetDisk().GetLogBytes(), StateBytes: n.GetDisk().GetStateBytes(), Disk: DiskOf(n.GetDisk()),
 			Unreachable: n.GetUnreachable(), reason: n.GetUnreachableReason(), Links: n.GetLinksUp(), Broken: BrokenLinks(n.GetLinksDown(), byID),
+			Settings: n.GetSharedSettings(), certificate: n.GetCertificate(),
 		})
 	}
 	for _, s := range answer.GetShards() {
@@ -43,7 +44,13 @@ func Diagnose(answer *adminv1.ClusterStatusResponse, now time.Time) *Report {
 	})
 	slices.SortFunc(status.Shards, func(x, y Shard) int { return cmp.Compare(x.From, y.From) })
 	slices.SortFunc(status.Leaders, func(x, y Leader) int { return cmp.Compare(x.Shard, y.Shard) })
-	status.Problems = status.findProblems()
+	for _, p := range status.findProblems() {
+		if p.Severity = p.Code.Severity(); p.Severity == Warning {
+			status.Warnings = append(status.Warnings, p)
+		} else {
+			status.Problems = append(status.Problems, p)
+		}
+	}
 	status.Healthy = len(status.Problems) == 0
 	return status
 }
@@ -76,7 +83,12 @@ func shardOf(s *adminv1.ShardSummary, byID map[string]NodeRef, now time.Time) Sh
 		From: record.GetArc().GetFrom(), To: record.GetArc().GetTo(),
 		ArcEpoch: record.GetArcEpoch(), MemberEpoch: record.GetMemberEpoch(),
 		Ready: s.GetReady(), Term: s.GetTerm(), Applied: s.GetApplied(),
-		NoQuorum: seconds(s.GetNoQuorumUs()), Replicas: []Replica{},
+		NoQuorum: seconds(s.GetNoQuorumUs()), Replicas: []Replica{}, divergence: s.GetDivergence(),
+	}
+	for _, r := range s.GetReplicas() {
+		if r.GetDiverged() {
+			shard.diverged = append(shard.diverged, r.GetNodeId())
+		}
 	}
 	if s.GetNoQuorumUs() > 0 {
 		since := now.Add(-time.Duration(s.GetNoQuorumUs()) * time.Microsecond).UTC().Round(time.Millisecond)
@@ -112,7 +124,7 @@ func (r *Replica) Update(told *adminv1.ReplicaStatus) {
 func roleName(role kvv1.Role) string {
 	switch role {
 	case kvv1.Role_ROLE_VOTER:
-		return "voter"
+		return roleVoter
 	case kvv1.Role_ROLE_LEARNER:
 		return "learner"
 	}

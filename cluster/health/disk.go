@@ -53,13 +53,14 @@ func (d Disk) problems(node string) []Problem {
 	hint += ", or make it larger: the node takes everything on again within seconds, by itself"
 	switch d.Level {
 	case spaceLow:
-		all = append(all, Problem{What: fmt.Sprintf("%s is low on disk space%s: shards led there refuse puts", node, d.FreeNote()), Hint: hint})
+		all = append(all, Problem{Code: DiskLow, What: fmt.Sprintf("%s is low on disk space%s: shards led there refuse puts", node, d.FreeNote()), Hint: hint})
 	case spaceCritical:
-		all = append(all, Problem{Hint: hint, What: fmt.Sprintf(
+		all = append(all, Problem{Code: DiskCritical, Hint: hint, What: fmt.Sprintf(
 			"%s has next to no disk space%s: shards led there refuse writes but for a few deletes, and its replicas fall behind", node, d.FreeNote())})
 	}
 	if d.Hangs {
 		all = append(all, Problem{
+			Code: DiskStalled,
 			What: fmt.Sprintf("the disk of %s hangs: its replicas have stepped down", node),
 			Hint: fmt.Sprintf("look at the disk of %s: unless it comes back within seconds, the node ends with exit code 7", node),
 		})

@@ -4,4 +4,7 @@
 // the shards and the problems found. It is a pure function: it does no I/O and reads no clock.
 // kvctl calls it locally, so it must accept responses from older nodes, in which newer fields
 // are unset.
+//
+// To add a problem, declare its [Code], return it from a check that findProblems calls, and
+// describe it in docs/troubleshooting.md.
 package health

@@ -1,6 +1,7 @@
 package health
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -84,7 +85,7 @@ func (s *Report) linkProblems(n Node) []Problem {
 	for _, reason := range causes {
 		slices.Sort(to[reason])
 		others := strings.Join(to[reason], " and ")
-		p := Problem{What: fmt.Sprintf("%s cannot connect to %s: %s", n.Label(), others, oneLine(first[reason])),
+		p := Problem{Code: LinkDown, What: fmt.Sprintf("%s cannot connect to %s: %s", n.Label(), others, oneLine(first[reason])),
 			Hint: advice(reason, n.Label(), others)}
 		if first[reason] == "" {
 			p.What = fmt.Sprintf("%s has not connected to %s yet", n.Label(), others)
@@ -92,6 +93,7 @@ func (s *Report) linkProblems(n Node) []Problem {
 		if n.Links == 0 {
 			p.Hint = strings.TrimPrefix(p.Hint+"; ", "; ") + "restart no other node before " + n.Label() + " can connect to the others"
 		}
+		p.Hint = cmp.Or(p.Hint, "check the network and firewall between "+n.Label()+" and "+others)
 		all = append(all, p)
 	}
 	return all

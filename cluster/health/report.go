@@ -2,6 +2,7 @@ package health
 
 import (
 	"cmp"
+	"slices"
 	"time"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
@@ -11,6 +12,12 @@ import (
 // StateQuarantined is the state of a replica that is stopped because its data cannot be trusted.
 const StateQuarantined = "quarantined"
 
+const (
+	roleVoter    = "voter"
+	phaseServing = "serving"
+	phaseRemoved = "removed"
+)
+
 // Report is the state of a cluster and its diagnosis. Its JSON form is the output of
 // kvctl cluster status -o json.
 type Report struct {
@@ -18,7 +25,8 @@ type Report struct {
 	MapEpoch  uint64    `json:"map_epoch"`
 	Factor    uint32    `json:"replication_factor"`
 	Healthy   bool      `json:"healthy"`
-	Problems  []Problem `json:"problems"` // empty when healthy
+	Problems  []Problem `json:"problems"` // errors; empty when healthy
+	Warnings  []Problem `json:"warnings"`
 	Nodes     []Node    `json:"nodes"`
 	Shards    []Shard   `json:"shards"`
 	Leaders   []Leader  `json:"leaders"`
@@ -34,6 +42,23 @@ func (s *Report) Shard(id uint64) *Shard {
 		}
 	}
 	return nil
+}
+
+// node returns the node with the given ID. An unknown node is unreachable and has no name.
+func (s *Report) node(id string) Node {
+	if i := slices.IndexFunc(s.Nodes, func(n Node) bool { return n.ID == id }); i >= 0 {
+		return s.Nodes[i]
+	}
+	return Node{NodeRef: NodeRef{ID: id}}
+}
+
+func (s *Report) servingNodes() (count int) {
+	for _, n := range s.Nodes {
+		if n.Serving() {
+			count++
+		}
+	}
+	return count
 }
 
 // NodeRef names a node.
@@ -72,7 +97,13 @@ type Node struct {
 	// Its own connections to other nodes.
 	Links  uint32       `json:"links_up"`
 	Broken []BrokenLink `json:"links_down"`
+	// Settings are those that should be equal on all nodes, by flag name.
+	Settings    map[string]string `json:"settings,omitempty"`
+	certificate *adminv1.Certificate
 }
+
+// Serving reports whether the node answers as a member of the cluster.
+func (n Node) Serving() bool { return n.Phase == phaseServing }
 
 // Shard is the state of one shard.
 type Shard struct {
@@ -90,6 +121,19 @@ type Shard struct {
 	NoQuorum    float64    `json:"no_quorum_s"`
 	Since       *time.Time `json:"no_quorum_since"` // by this machine's clock; null while there is one
 	Replicas    []Replica  `json:"replicas"`
+
+	divergence *adminv1.Verification
+	diverged   []string // IDs of nodes with a diverged replica, which may no longer be a member
+}
+
+// voters returns the node IDs of the shard's voters.
+func (s Shard) voters() (ids []string) {
+	for _, r := range s.Replicas {
+		if r.Role == roleVoter {
+			ids = append(ids, r.NodeID)
+		}
+	}
+	return ids
 }
 
 // Replica is the state of one member of a shard.

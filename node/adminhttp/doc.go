@@ -6,7 +6,8 @@
 //	/healthz         200 while the process answers
 //	/readyz          200 while the node serves; ?verbose adds the shards
 //	/shards          200 while a rolling restart may go on: every replica that belongs here
-//	                 serves or knows who does, and the node can connect to others
+//	                 serves or knows who does, its shard has all its voters, and the node can
+//	                 connect to others
 //	/debug/pprof/    profiles of net/http/pprof
 //	/faults          only where fault injection is on, see package internal/faults
 //

@@ -1,6 +1,7 @@
 package adminhttp
 
 import (
+	"cmp"
 	"net/http"
 	"slices"
 )
@@ -13,6 +14,8 @@ import (
 type Readiness struct {
 	Ready bool   `json:"ready"`
 	Phase string `json:"phase"`
+	// Problem is why the node is not ready regardless of its phase, such as an expired certificate.
+	Problem string `json:"problem,omitempty"`
 	// Unfinished is why another node should not be restarted now although all Shards are
 	// ready; empty when it may.
 	Unfinished string `json:"unfinished,omitempty"`
@@ -45,5 +48,5 @@ func (r Readiness) write(w http.ResponseWriter) {
 		writeText(w, http.StatusOK, "ok\n")
 		return
 	}
-	writeText(w, http.StatusServiceUnavailable, "not ready: "+r.Phase+"\n")
+	writeText(w, http.StatusServiceUnavailable, "not ready: "+cmp.Or(r.Problem, r.Phase)+"\n")
 }

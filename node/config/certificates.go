@@ -5,9 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"os"
 	"time"
 
+	"github.com/ringfort/ringfort/internal/bounded"
 	"github.com/ringfort/ringfort/internal/certs"
 	"github.com/ringfort/ringfort/internal/kverr"
 )
@@ -31,7 +31,7 @@ func (c *Config) Certificates() (*certs.Set, error) {
 		if file.path == "" {
 			continue // the system's authorities
 		}
-		text, err := os.ReadFile(file.path)
+		text, err := bounded.ReadFile(file.path, bounded.Small)
 		if err != nil {
 			return nil, kverr.New(kverr.Invalid, "%s: %w", file.flag, err)
 		}

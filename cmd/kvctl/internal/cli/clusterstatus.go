@@ -21,13 +21,18 @@ func (a *app) clusterStatusCommand() *cobra.Command {
 		Long: `Show nodes, shards and leaders, as the asked node and those that it reaches see
 them.
 
-A cluster is healthy when every node is reachable, can connect to the others and has
-disk space, every shard has a leader that serves, and no replica is quarantined or
-has stepped down. What is wrong stands behind the cluster's id, what to do about it below, and why
-a node does not answer under NOTE.
+A cluster is healthy when every node is reachable, can connect to the others, and has
+disk space and a valid certificate; every shard has a serving leader and at least as
+many voters as the replication factor; and no replica is quarantined, has stepped down
+or differs from the others. The first line lists the errors, and hints give the next
+steps. NOTE says why a node does not answer.
 
--o json prints cluster_id, map_epoch, replication_factor, healthy, problems, nodes,
-shards and leaders; problems have what and hint, leaders have shard, name, id and
+Warnings name risks, such as a zone that holds a majority, settings that differ or a
+certificate near expiry. They do not affect the exit code.
+
+-o json prints cluster_id, map_epoch, replication_factor, healthy, problems, warnings,
+nodes, shards and leaders. Problems and warnings have code, severity, nodes, shards,
+what and hint; docs/troubleshooting.md lists the codes. Leaders have shard, name, id and
 address.`,
 		Annotations: map[string]string{needsTarget: ""},
 		RunE: func(cmd *cobra.Command, _ []string) error {

@@ -21,6 +21,9 @@ func (a *app) printStatus(s *health.Report) error {
 	for _, hint := range s.Hints() {
 		fmt.Fprintf(a.stdout, "hint: %s\n", hint)
 	}
+	for _, line := range warningLines(s.Warnings) {
+		fmt.Fprintln(a.stdout, line)
+	}
 	if s.Upgrading {
 		fmt.Fprintln(a.stdout, "hint: an upgrade is under way, and lost replicas are not replaced before its end: see kvctl cluster upgrade")
 	}
@@ -39,6 +42,17 @@ func (a *app) printStatus(s *health.Report) error {
 		rows = append(rows, shardRow(shard))
 	}
 	return a.table("SHARD\tSLOTS\tLEADER\tTERM\tAPPLIED\tREPLICAS\tSTATE", rows)
+}
+
+// warningLines formats warnings. Consecutive warnings share a hint that they have in common.
+func warningLines(warnings []health.Problem) (lines []string) {
+	for i, w := range warnings {
+		lines = append(lines, "warning: "+w.What)
+		if i+1 == len(warnings) || warnings[i+1].Hint != w.Hint {
+			lines = append(lines, "hint: "+w.Hint)
+		}
+	}
+	return lines
 }
 
 // nodeRemark is the note, with why the node does not answer.

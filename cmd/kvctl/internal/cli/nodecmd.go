@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -40,6 +41,9 @@ type nodeDetail struct {
 	Broken   []health.BrokenLink `json:"links_down"`
 	Replicas []nodeReplica       `json:"replicas"`
 	Members  []memberSummary     `json:"members"`
+
+	Settings           map[string]string `json:"settings,omitempty"`
+	CertificateProblem string            `json:"certificate_problem,omitempty"`
 }
 
 // nodeReplica is a replica as its own node sees it.
@@ -70,7 +74,8 @@ so it must be reachable from here.
 -o json prints name, id, address, cluster_id, gossip_address, admin_address, zone,
 phase, version, uptime_s, map_epoch, log_bytes, state_bytes, space_level,
 free_bytes, total_bytes, low_bytes, store_dir, disk_hangs, links_up, links_down,
-replicas and members.
+replicas, members, settings (those that should be equal on all nodes) and, if the
+certificate is invalid, certificate_problem.
 
 Exit code 3 means that the cluster has no such node.`,
 		Example: "  kvctl node status n1",
@@ -159,6 +164,7 @@ func detailOf(answer *adminv1.NodeStatusResponse) *nodeDetail {
 		Version: answer.GetVersion(), Uptime: seconds(answer.GetUptimeUs()), MapEpoch: answer.GetMapEpoch(),
 		LogBytes: answer.GetDisk().GetLogBytes(), StateBytes: answer.GetDisk().GetStateBytes(),
 		Disk: health.DiskOf(answer.GetDisk()), Replicas: []nodeReplica{}, Members: []memberSummary{},
+		Settings: answer.GetSharedSettings(), CertificateProblem: answer.GetCertificate().GetProblem(),
 	}
 	for _, told := range answer.GetReplicas() {
 		r := nodeReplica{
@@ -214,6 +220,12 @@ func (a *app) printNode(d *nodeDetail) error {
 	}
 	for _, l := range d.Broken {
 		rows = append(rows, fields("not to", cmp.Or(l.Node, shardmap.NodeID(l.NodeID).Short())+": "+cmp.Or(oneLine("", l.Cause), "not tried yet")))
+	}
+	if d.CertificateProblem != "" {
+		rows = append(rows, fields("certificate", d.CertificateProblem))
+	}
+	for _, name := range slices.Sorted(maps.Keys(d.Settings)) {
+		rows = append(rows, fields("setting", "--"+name+" "+d.Settings[name]))
 	}
 	if err := a.table("node\t"+d.Name, rows); err != nil {
 		return err

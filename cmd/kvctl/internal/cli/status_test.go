@@ -26,7 +26,7 @@ func statusFixture() *adminv1.ClusterStatusResponse {
 		return &kvv1.ShardRecord{Shard: shard, Arc: &kvv1.Arc{From: from, To: to}, Replicas: replicas}
 	}
 	return &adminv1.ClusterStatusResponse{
-		ClusterId: "c1", MapEpoch: 7, ReplicationFactor: 3,
+		ClusterId: "c1", MapEpoch: 7, ReplicationFactor: 1,
 		Nodes: []*adminv1.NodeSummary{node("bbbbbbbbbb", "n10", false), node("aaaaaaaaaa", "n2", true)},
 		Shards: []*adminv1.ShardSummary{
 			{Record: record(1, 16384, 16385), LeaderNode: "cccccccccc", Ready: true, Term: 3},
@@ -48,7 +48,7 @@ func TestStatusTable(t *testing.T) {
 	want := `cluster c1: n10 is not reachable; shard 3 has no leader that serves
 hint: start kvnode there again, or look at its log and at the network between; kvctl local up starts nodes of this machine
 hint: a shard needs a majority of its replicas: bring back n10, unless an election is going on, which takes a second or two; if their data is lost for good, kvctl export --level any saves what shards without a majority have left, and kvctl shard recover has them go on with it; the newest writes may be missing (docs/repair.md)
-map epoch 7, replication factor 3
+map epoch 7, replication factor 1
 
 NODE  ID        ADDRESS  STATE      REPLICAS  LEADERS  VERSION  NOTE
 n2    aaaaaaaa  n2:1     reachable  0         0        v1
@@ -268,7 +268,7 @@ func TestStatusNamesTheCause(t *testing.T) {
 			func(s *adminv1.ClusterStatusResponse) {
 				s.Nodes[0].LinksUp = 1
 				s.Nodes[0].LinksDown = []*adminv1.PeerLink{{NodeId: "aaaaaaaaaa", Cause: "EOF", DownUs: 9e6}}
-			}, "n10 cannot connect to n2: EOF", "", "",
+			}, "n10 cannot connect to n2: EOF", "check the network and firewall between n10 and n2", "",
 		},
 	} {
 		answer := statusFixture()

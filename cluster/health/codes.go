@@ -1,0 +1,63 @@
+package health
+
+// Problem is one finding of a diagnosis.
+type Problem struct {
+	Code     Code     `json:"code"`
+	Severity Severity `json:"severity"`
+	Nodes    []string `json:"nodes,omitempty"`  // IDs of the affected nodes
+	Shards   []uint64 `json:"shards,omitempty"` // IDs of the affected shards
+	What     string   `json:"what"`
+	Hint     string   `json:"hint"` // the next step
+}
+
+// Severity says whether a problem makes the cluster unhealthy.
+type Severity string
+
+// The severities.
+const (
+	Error   Severity = "error"   // the cluster is not healthy
+	Warning Severity = "warning" // the cluster is at risk, but may be healthy
+)
+
+// Code identifies a kind of problem. Unlike messages, codes are stable across releases.
+// docs/troubleshooting.md describes each one.
+type Code string
+
+// Codes of errors.
+const (
+	NotFormed          Code = "cluster_not_formed"
+	NoShards           Code = "no_shards"
+	RestoreIncomplete  Code = "restore_incomplete"
+	NodeUnreachable    Code = "node_unreachable"
+	NodeReplaced       Code = "node_replaced"
+	LinkDown           Code = "link_down"
+	DiskLow            Code = "disk_low"
+	DiskCritical       Code = "disk_critical"
+	DiskStalled        Code = "disk_stalled"
+	CertificateInvalid Code = "certificate_invalid"
+	ShardUnavailable   Code = "shard_unavailable"
+	ShardLost          Code = "shard_lost"
+	UnderReplicated    Code = "shard_under_replicated"
+	ReplicasDiffer     Code = "replicas_differ"
+	ReplicaDiverged    Code = "replica_diverged"
+	ReplicaQuarantined Code = "replica_quarantined"
+	ReplicaDegraded    Code = "replica_degraded"
+)
+
+// Codes of warnings.
+const (
+	SingleCopy           Code = "single_copy"
+	ZoneQuorum           Code = "zone_quorum"
+	SettingsDiffer       Code = "settings_differ"
+	CertificateExpiring  Code = "certificate_expiring"
+	CertificateNotLoaded Code = "certificate_not_loaded"
+)
+
+// Severity returns the severity of problems with this code.
+func (c Code) Severity() Severity {
+	switch c {
+	case SingleCopy, ZoneQuorum, SettingsDiffer, CertificateExpiring, CertificateNotLoaded:
+		return Warning
+	}
+	return Error
+}

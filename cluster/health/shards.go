@@ -1,0 +1,115 @@
+package health
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// saveTheRest is how to get at what a shard without a majority has left.
+const saveTheRest = "kvctl export --level any saves what shards without a majority have left, and kvctl shard recover has them go on with it; the newest writes may be missing (docs/repair.md)"
+
+// outvoted reports whether a shard has lost quorum but still has a replica to recover from.
+func (s *Report) outvoted() bool {
+	return slices.ContainsFunc(s.Shards, func(shard Shard) bool {
+		voters, there := 0, 0
+		for _, r := range shard.Replicas {
+			if r.Role == roleVoter {
+				voters++
+				if r.State != "" && r.State != StateQuarantined {
+					there++
+				}
+			}
+		}
+		return voters > 0 && there <= voters/2 && !s.lost(shard)
+	})
+}
+
+// Leaderless names the shards without a leader that serves; empty if all have
+// one.
+func (s *Report) Leaderless() string {
+	ids := s.unservedIDs()
+	switch {
+	case len(s.Shards) == 0:
+		return "it has no shards"
+	case len(ids) > 0:
+		return "no leader serves shard " + joinIDs(ids)
+	}
+	return ""
+}
+
+// unservedIDs are the shards without a leader that serves.
+func (s *Report) unservedIDs() []uint64 {
+	return s.shardIDs(func(shard Shard) bool { return shard.Leader == nil || !shard.Ready })
+}
+
+// unserved is the shards that nobody serves, as one problem, and what may be the
+// reason; away are the nodes that cannot be reached and may come back.
+func (s *Report) unserved(away []string) []Problem {
+	ids := s.unservedIDs()
+	if len(ids) == 0 {
+		return nil
+	}
+	hint := "an election takes a second or two: look again; then kvctl cluster shards shows each replica"
+	if len(away) > 0 {
+		hint = "a shard needs a majority of its replicas: bring back " + strings.Join(away, " or ") +
+			", unless an election is going on, which takes a second or two"
+	}
+	switch lost := s.outvoted(); {
+	case lost && len(away) > 0:
+		hint += "; if their data is lost for good, " + saveTheRest
+	case lost:
+		hint = saveTheRest
+	}
+	return []Problem{{Code: ShardUnavailable, Shards: ids, What: s.shardsHave(ids) + " no leader that serves", Hint: hint}}
+}
+
+// lost reports whether every replica of a shard is unreachable or quarantined.
+func (s *Report) lost(shard Shard) bool {
+	return shard.Leader == nil && !slices.ContainsFunc(shard.Replicas, func(r Replica) bool {
+		// A reachable node that does not report its replica may be about to create it.
+		return r.State != StateQuarantined && (r.State != "" || s.node(r.NodeID).Reachable)
+	})
+}
+
+func (s *Report) lostShards() []Problem {
+	ids := s.shardIDs(s.lost)
+	if len(ids) == 0 {
+		return nil
+	}
+	argument := "SHARD for each of the shards " + joinIDs(ids)
+	if len(ids) == 1 {
+		argument = joinIDs(ids)
+	}
+	return []Problem{{
+		Code: ShardLost, Shards: ids, What: s.shardsHave(ids) + " no running replica",
+		Hint: "if no replica can be brought back, save the other shards with kvctl export --level any --partial, " +
+			"then run kvctl shard recreate " + argument + " (docs/repair.md)",
+	}}
+}
+
+// underReplicated compares voters with the replication factor. A move does not trigger it,
+// because a healthy voter leaves only after its replacement votes.
+func (s *Report) underReplicated() []Problem {
+	ids := s.shardIDs(func(shard Shard) bool { return len(shard.voters()) < int(s.Factor) })
+	if len(ids) == 0 {
+		return nil
+	}
+	hint := "kvctl cluster plan shows whether the missing replicas are being added"
+	if serving := s.servingNodes(); serving < int(s.Factor) {
+		hint = fmt.Sprintf("replication factor %d needs %[1]d running nodes, and the cluster has %d: start more with kvnode --join", s.Factor, serving)
+	}
+	return []Problem{{
+		Code: UnderReplicated, Shards: ids, Hint: hint,
+		What: fmt.Sprintf("%s fewer than %d voting replicas", s.shardsHave(ids), s.Factor),
+	}}
+}
+
+func (s *Report) shardIDs(match func(Shard) bool) (ids []uint64) {
+	for _, shard := range s.Shards {
+		if match(shard) {
+			ids = append(ids, shard.ID)
+		}
+	}
+	return ids
+}

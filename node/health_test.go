@@ -1,0 +1,178 @@
+package node_test
+
+import (
+	"context"
+	"crypto/tls"
+	"io"
+	"net"
+	"net/http"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
+	"github.com/ringfort/ringfort/cluster/health"
+	"github.com/ringfort/ringfort/internal/certs"
+	"github.com/ringfort/ringfort/internal/testcert"
+	"github.com/ringfort/ringfort/node/config"
+	"github.com/ringfort/ringfort/node/nodetest"
+	"github.com/ringfort/ringfort/shardmap"
+)
+
+// diagnosis returns the codes of the cluster's errors and warnings.
+func diagnosis(t *testing.T, admin adminv1.AdminClient) (codes []health.Code) {
+	t.Helper()
+	status, err := admin.ClusterStatus(t.Context(), &adminv1.ClusterStatusRequest{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	report := health.Diagnose(status, time.Now())
+	for _, p := range slices.Concat(report.Problems, report.Warnings) {
+		codes = append(codes, p.Code)
+	}
+	return codes
+}
+
+func wantDiagnosis(t *testing.T, admin adminv1.AdminClient, want ...health.Code) {
+	t.Helper()
+	if got := diagnosis(t, admin); !slices.Equal(got, want) {
+		t.Errorf("the diagnosis is %v, want %v", got, want)
+	}
+}
+
+func TestARecoveredClusterIsUnhealthyUntilItHasAllReplicas(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := nodetest.Start(t, nodetest.Options{Logger: logger(), Shards: 1, Configure: func(i int, cfg *config.Config) {
+			withAdmin(i, cfg)
+			cfg.RepairAfter = 20 * time.Second
+		}})
+		survivor, lost, admin := c.Servers[0], c.Servers[1:], dial(t, c, 0)
+		for _, s := range lost {
+			s.Crash(0, nil)
+		}
+		for _, shard := range []shardmap.ShardID{shardmap.SystemShard, 2} {
+			await(t, "the shard is recovered", func() bool {
+				time.Sleep(time.Second)
+				found, err := recoverShard(t, c, survivor, shard, 0)
+				if err == nil {
+					_, err = recoverShard(t, c, survivor, shard, found.GetBest())
+				}
+				return err == nil
+			})
+		}
+		await(t, "the lost nodes have left", func() bool { return len(survivor.Node().Map().Nodes()) == 1 })
+		for _, s := range lost {
+			wantDiagnosis(t, admin, health.UnderReplicated)
+			if why := unfinished(t, c, 0); !strings.Contains(why, "fewer voters") {
+				t.Errorf("/shards does not report the missing voters: %q", why)
+			}
+			s.Wipe()
+			s.Configure(seeds(survivor))
+			if err := s.Start(); err != nil {
+				t.Fatal(err)
+			}
+			time.Sleep(time.Minute)
+		}
+		wantDiagnosis(t, admin)
+		if why := unfinished(t, c, 0); why != "" {
+			t.Error(why)
+		}
+	})
+}
+
+func TestAMoveKeepsTheClusterHealthy(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := nodetest.Start(t, nodetest.Options{Logger: logger(), Nodes: 4, Shards: 1})
+		with, without := holders(c, 2)
+		from := with[0]
+		if from == leaderOf(c, 2) { // moving the leader includes an election
+			from = with[1]
+		}
+		admin := dial(t, c, from.Index)
+		await(t, "the cluster is healthy", func() bool { return diagnosis(t, admin) == nil })
+		var moved atomic.Bool
+		go func() {
+			defer moved.Store(true)
+			if _, err := move(t, c, 2, from, without[0]); err != nil {
+				t.Error(err)
+			}
+		}()
+		for !moved.Load() {
+			wantDiagnosis(t, admin)
+			time.Sleep(5 * time.Millisecond)
+		}
+		wantDiagnosis(t, admin)
+	})
+}
+
+func TestStatusWarnsOfZonesAndDifferentSettings(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := nodetest.Start(t, nodetest.Options{Logger: logger(), Shards: 1, Configure: func(i int, cfg *config.Config) {
+			if cfg.Zone = "a"; i == 2 {
+				cfg.Zone, cfg.MaxKeyBytes = "b", 64
+			}
+		}})
+		time.Sleep(5 * time.Second)
+		wantDiagnosis(t, dial(t, c, 0), health.ZoneQuorum, health.SettingsDiffer)
+	})
+}
+
+func TestStatusAndReadinessFollowTheCertificate(t *testing.T) {
+	const host = "n1.test"
+	dir := testcert.Dir(t, []string{host}, []string{"root"})
+	synctest.Test(t, func(t *testing.T) {
+		const reload = 15 * time.Second
+		issue := func(life time.Duration) {
+			store, err := certs.Open(dir)
+			if err == nil {
+				_, err = store.Issue(certs.Identity{Kind: certs.Node, Name: host}, []string{host}, certs.Lasting(time.Now(), life))
+			}
+			if err != nil {
+				t.Fatal(err)
+			}
+			time.Sleep(reload)
+		}
+		c := nodetest.New(t, nodetest.Options{Logger: logger(), Nodes: 1, Configure: func(i int, cfg *config.Config) {
+			withAdmin(i, cfg)
+			cfg.Certs = filepath.Join(dir, host)
+		}})
+		if err := c.Servers[0].Start(); err != nil {
+			t.Fatal(err)
+		}
+		admin := adminv1.NewAdminClient(holder{t, dir, certs.Identity{Kind: certs.User, Name: "root"}}.conn(c, 0, false))
+		if _, err := admin.Init(t.Context(), &adminv1.InitRequest{Shards: 1, ReplicationFactor: 1}); err != nil {
+			t.Fatal(err)
+		}
+		probe := &http.Client{Transport: &http.Transport{
+			DisableKeepAlives: true, TLSClientConfig: &tls.Config{InsecureSkipVerify: true}, // like a Kubernetes probe
+			DialContext: func(ctx context.Context, _, address string) (net.Conn, error) { return c.Dial(ctx, address) },
+		}}
+		wantReadiness := func(status int, text string) {
+			t.Helper()
+			resp, err := probe.Get("https://" + host + ":7481/readyz")
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer resp.Body.Close()
+			if body, err := io.ReadAll(resp.Body); err != nil || resp.StatusCode != status || !strings.Contains(string(body), text) {
+				t.Errorf("/readyz: %d %q, %v; want %d with %q", resp.StatusCode, body, err, status, text)
+			}
+		}
+
+		issue(-time.Minute)
+		wantDiagnosis(t, admin, health.CertificateNotLoaded)
+		issue(time.Minute)
+		wantDiagnosis(t, admin, health.CertificateExpiring)
+		wantReadiness(http.StatusOK, "ok")
+		time.Sleep(time.Minute)
+		wantDiagnosis(t, admin, health.CertificateInvalid)
+		wantReadiness(http.StatusServiceUnavailable, "expired at")
+		issue(certs.HolderLife)
+		wantDiagnosis(t, admin)
+		wantReadiness(http.StatusOK, "ok")
+	})
+}
