@@ -137,11 +137,12 @@ func (s *Store) openWith(rec shardmap.Record, replica shardmap.ReplicaID, known 
 	if err := g.applySplits(); err != nil {
 		return nil, fmt.Errorf("shard %d: apply again what has made other shards: %w", rec.Shard, err)
 	}
-	if g.trans, err = s.opts.Network.Group(uint64(rec.Shard), replica); err != nil {
+	guard := &logGuard{group: g}
+	if g.trans, err = s.opts.Network.GuardedGroup(uint64(rec.Shard), replica, guard); err != nil {
 		return nil, fmt.Errorf("shard %d: register with the transport: %w", rec.Shard, err)
 	}
 	g.trans.SetLog(g.log)
-	log := &raftLog{Group: g.log, trans: g.trans}
+	log := &raftLog{Group: g.log, trans: g.trans, guard: guard, nonce: s.opts.Nonce}
 	g.raft, err = s.startRaft(func() (*raft.Raft, error) {
 		return raft.NewRaft(s.raftConfig(g), (*fsm)(g), log, g.log, s.snapshots(g, rec.Arc.From), g.trans)
 	})

@@ -5,6 +5,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/ringfort/ringfort/raftstore/divergence"
 	"github.com/ringfort/ringfort/raftstore/logstore"
 	"github.com/ringfort/ringfort/raftstore/transport"
 )
@@ -27,12 +28,19 @@ import (
 type raftLog struct {
 	*logstore.Group
 	trans *transport.Group
+	guard *logGuard
+	nonce uint64
 	raft  atomic.Pointer[raft.Raft] // nil until it has started
 }
 
 // StoreLogs implements raft.LogStore. Only raft's main loop calls it.
 func (l *raftLog) StoreLogs(entries []*raft.Log) error {
 	defer l.trans.Stored()
+	if r := l.raft.Load(); r != nil && r.State() == raft.Leader {
+		for _, e := range entries {
+			divergence.Tag(e, l.nonce)
+		}
+	}
 	if l.needsFollower(entries) {
 		return l.Group.StoreLeaderLogs(entries)
 	}
@@ -41,6 +49,18 @@ func (l *raftLog) StoreLogs(entries []*raft.Log) error {
 
 // StoreLog implements raft.LogStore.
 func (l *raftLog) StoreLog(entry *raft.Log) error { return l.StoreLogs([]*raft.Log{entry}) }
+
+// DeleteRange implements raft.LogStore. After an error Raft rejects the leader's request.
+func (l *raftLog) DeleteRange(from, to uint64) error {
+	var committed uint64
+	if r := l.raft.Load(); r != nil {
+		committed = r.CommitIndex()
+	}
+	if err := l.guard.checkDelete(from, committed); err != nil {
+		return err
+	}
+	return l.Group.DeleteRange(from, to)
+}
 
 // needsFollower reports whether this replica leads and cannot commit the entries alone.
 func (l *raftLog) needsFollower(entries []*raft.Log) bool {

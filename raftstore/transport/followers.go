@@ -40,6 +40,8 @@ type follower struct {
 	reachable chan struct{} // not nil after a failed append: closed when a heartbeat is answered
 	committed uint64        // how far it has committed, by its latest answer in the term
 	beaten    time.Time     // when the latest heartbeat was sent
+	applied   uint64        // its applied index, by its latest answer
+	matches   bool          // its log is known to match, so requests need no probe
 }
 
 // Progress is what a leader's transport knows of one follower in its term.
@@ -219,6 +221,7 @@ func (f *follower) appendFailed() {
 	defer f.mu.Unlock()
 	f.progress.Waiting = false
 	f.progress.Failures++
+	f.matches = false // it may come back with another disk
 	if f.reachable == nil {
 		f.reachable = make(chan struct{})
 	}
@@ -237,7 +240,7 @@ func (f *follower) setNoSpace(declined bool) {
 func (f *follower) noteAnswer(a *peerv1.AppendEntriesResult) (needsAppend bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.progress.LowSpace = a.GetLowSpace()
+	f.progress.LowSpace, f.applied = a.GetLowSpace(), a.GetApplied()
 	switch {
 	case a.GetTerm() > f.progress.Term:
 		f.committed = 0 // nothing is known of it
@@ -378,7 +381,7 @@ func (g *Group) appendWhenRoom(f *follower, target raft.ServerAddress,
 	r := route{lane: peerv1.Lane_LANE_LOG, connectTimeout: appendConnectTimeout, stop: stop,
 		limit: g.net.opts.HeartbeatTimeout + transferTime(trimEntries(args))}
 	for {
-		err := g.append(f, target, r, appendToProto(args), resp)
+		err := g.append(f, target, r, g.guardedAppend(f, args), resp)
 		if kverr.KindOf(err) != kverr.NoSpace {
 			f.setNoSpace(false)
 			return err

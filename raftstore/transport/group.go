@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+	"golang.org/x/sync/errgroup"
 
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
 	"github.com/ringfort/ringfort/internal/kverr"
@@ -34,6 +35,9 @@ type Group struct {
 	log         Log                           // see SetLog
 	news        news                          // for the followers of this replica
 	declined    atomic.Int64                  // when something was last declined for lack of space, in ns
+
+	guard  LogGuard
+	probes errgroup.Group // checks of probes; started under mu
 
 	mu struct { // guards adding to consumer and pending; nothing blocks under it
 		sync.Mutex
@@ -63,6 +67,7 @@ func newGroup(n *Network, id uint64, replica shardmap.ReplicaID) *Group {
 		closed:    make(chan struct{}),
 		responded: make(chan struct{}),
 	}
+	g.probes.SetLimit(maxProbes)
 	g.mu.muted = make(chan struct{})
 	g.ctx, g.cancel = context.WithCancelCause(n.ctx)
 	g.mu.sending = make(map[raft.ServerAddress]*outgoing)
@@ -84,7 +89,7 @@ func (g *Group) Close() error {
 		close(g.closed)
 	}
 	<-g.responded
-	return nil
+	return g.probes.Wait()
 }
 
 // Consumer implements raft.Transport. It holds 16 RPCs; further ones are refused
@@ -139,6 +144,7 @@ func (g *Group) AppendEntries(_ raft.ServerID, target raft.ServerAddress,
 	}
 	last := args.PrevLogEntry + uint64(len(args.Entries))
 	f.appendAnswered(resp.Term, resp.Success, last, verifiedCommit(args))
+	f.noteMatch(args, resp.Success)
 	if !resp.Success {
 		return nil
 	}

@@ -81,7 +81,13 @@ func (n *Network) Close() {
 // error when a replica of the group is registered already, when this one was
 // retired, and when the network is closed.
 func (n *Network) Group(group uint64, replica shardmap.ReplicaID) (*Group, error) {
+	return n.GuardedGroup(group, replica, unguarded{})
+}
+
+// GuardedGroup is Group for a replica whose log is compared with its leader's.
+func (n *Network) GuardedGroup(group uint64, replica shardmap.ReplicaID, guard LogGuard) (*Group, error) {
 	g := newGroup(n, group, replica)
+	g.guard = guard
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if n.mu.closed {

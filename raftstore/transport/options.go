@@ -87,6 +87,9 @@ type Options struct {
 	// MayCampaign says whether a replica that hears no leader may ask the others for their
 	// votes. It is asked each time. Default: always.
 	MayCampaign func(group uint64, replica shardmap.ReplicaID) bool
+	// Generations keeps a node with a stale data directory from opening or accepting streams.
+	// Default: no check.
+	Generations Generations
 	// Logger gets streams that come up or break. Default: discarded.
 	Logger *slog.Logger
 	// HeartbeatTimeout is raft's; it is the deadline of every RPC without
@@ -105,6 +108,9 @@ type Options struct {
 func (o Options) withDefaults() Options {
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)
+	}
+	if o.Generations == nil {
+		o.Generations = unguarded{}
 	}
 	if o.Level == nil {
 		o.Level = func() int { return shardmap.FirstLevel }

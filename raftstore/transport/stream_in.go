@@ -84,6 +84,9 @@ func (in *inbound) exchangeHellos(stream peerv1.Peer_ExchangeServer) error {
 	if err := in.net.checkHello(h, in.node, peerv1.Lane_LANE_CONTROL, peerv1.Lane_LANE_LOG); err != nil {
 		return err
 	}
+	if err := in.net.opts.Generations.CheckRequest(in.node, h.GetGenerations()); err != nil {
+		return err
+	}
 	ours, err := in.net.hello(in.node, h.GetLane())
 	if err != nil {
 		return err
@@ -126,18 +129,27 @@ func (in *inbound) dispatch(m *peerv1.Message) {
 		return
 	}
 	command, err := requestFromProto(ServerID(in.node, shardmap.ReplicaID(ref.from)), m)
+	if index := m.GetAppend().GetAcknowledged(); err == nil && index != 0 {
+		err = g.guard.CheckAcknowledged(index)
+	}
 	if err != nil {
 		in.refuse(ref, peerv1.Refusal_REFUSAL_FAILED, err.Error())
 		return
 	}
 	g.noteKnownCommit(m.GetAppend())
-	if refusal := g.accept(in, ref, command, nil); refusal != peerv1.Refusal_REFUSAL_NONE {
+	var refusal peerv1.Refusal
+	if probe := m.GetAppend().GetProbe(); probe != nil {
+		refusal = g.acceptAfterProbe(in, ref, probe, command.(*raft.AppendEntriesRequest))
+	} else {
+		refusal = g.accept(in, ref, command, nil)
+	}
+	if refusal != peerv1.Refusal_REFUSAL_NONE {
 		in.refuse(ref, refusal, "")
 	}
 }
 
 // respond sends raft's answer back.
-func (in *inbound) respond(ref rpcRef, r raft.RPCResponse, committed uint64) {
+func (in *inbound) respond(ref rpcRef, r raft.RPCResponse, committed, applied uint64) {
 	if r.Error != nil {
 		in.refuse(ref, peerv1.Refusal_REFUSAL_FAILED, r.Error.Error())
 		return
@@ -148,7 +160,7 @@ func (in *inbound) respond(ref rpcRef, r raft.RPCResponse, committed uint64) {
 		return
 	}
 	if a := body.GetAppendResult(); a != nil {
-		a.LowSpace, a.Committed = in.net.lowSpace.Load(), committed
+		a.LowSpace, a.Committed, a.Applied = in.net.lowSpace.Load(), committed, applied
 	}
 	in.answer(ref, body)
 }
@@ -170,10 +182,10 @@ func (in *inbound) answer(ref rpcRef, body *peerv1.Message) {
 
 func (in *inbound) inject(m *peerv1.Message) { in.out.push(m, sizeOf(m)) }
 
-// responder gets raft's answer to an RPC and the replica's commit index, or a refusal: one
-// of them, once. It does not block.
+// responder gets raft's answer to an RPC and the replica's commit and applied indexes, or a
+// refusal: one of them, once. It does not block.
 type responder interface {
-	respond(ref rpcRef, r raft.RPCResponse, committed uint64)
+	respond(ref rpcRef, r raft.RPCResponse, committed, applied uint64)
 	refuse(ref rpcRef, why peerv1.Refusal, detail string)
 }
 
@@ -242,7 +254,7 @@ func (g *Group) returnAnswers() {
 		case u := <-g.pending:
 			select {
 			case r := <-u.reply:
-				u.in.respond(u.rpc, r, g.committed())
+				u.in.respond(u.rpc, r, g.committed(), g.guard.Applied())
 			case <-g.closed:
 				u.in.refuse(u.rpc, peerv1.Refusal_REFUSAL_CLOSED, "")
 			}
@@ -274,7 +286,7 @@ func (n *Network) hello(to shardmap.NodeID, lane peerv1.Lane) (*peerv1.Hello, er
 	}
 	return &peerv1.Hello{
 		Format: Format, ClusterId: cluster, FromNode: string(n.opts.Self), ToNode: string(to), Lane: lane,
-		NewestLevel: uint32(n.opts.NewestLevel),
+		NewestLevel: uint32(n.opts.NewestLevel), Generations: n.opts.Generations.For(to),
 	}, nil
 }
 

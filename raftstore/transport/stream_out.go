@@ -320,7 +320,10 @@ func (l *link) connect(ctx context.Context) (peerv1.Peer_ExchangeClient, error) 
 	if err != nil {
 		return nil, err
 	}
-	return stream, l.net.checkHello(first.GetHello(), l.node, l.lane)
+	if err := l.net.checkHello(first.GetHello(), l.node, l.lane); err != nil {
+		return nil, err
+	}
+	return stream, l.net.opts.Generations.CheckResponse(l.node, first.GetHello().GetGenerations())
 }
 
 func (l *link) receive(stream peerv1.Peer_ExchangeClient) error {

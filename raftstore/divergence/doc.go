@@ -1,0 +1,22 @@
+// Package divergence detects that the log of a follower has forked from its leader's.
+//
+// Raft assumes that no replica forgets what it has synced. When a disk is rolled back to an
+// older image, that replica can help to elect a leader that lacks committed entries, and it can
+// vote twice in one term. Raft then fails in two ways, both silently:
+//
+//   - A follower deletes entries that it has applied, and keeps their effects.
+//   - Two leaders write different entries with the same index and term. Raft compares only
+//     those two numbers, so it considers the logs equal.
+//
+// To find both, a leader attaches a probe to its requests until the follower has accepted an
+// entry of that leadership. The probe has the terms and checksums of two entries: the one before
+// the request, and the last one that the follower has applied. The follower checks the probe and
+// the request's entries before Raft sees them. Later requests extend a log that is known to
+// match, so steady replication pays nothing.
+//
+// Comparing single entries is enough because entries are unique: commands carry a proposal id,
+// and Tag adds the process nonce to the empty entry with which Raft starts a term.
+//
+// Entries that either side has compacted cannot be compared. Package node/scrub finds what is
+// left by comparing the data itself.
+package divergence

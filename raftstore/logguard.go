@@ -1,0 +1,76 @@
+package raftstore
+
+import (
+	"fmt"
+	"strings"
+	"sync/atomic"
+
+	"github.com/hashicorp/raft"
+
+	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
+	"github.com/ringfort/ringfort/raftstore/divergence"
+)
+
+// divergedPrefix starts the stored quarantine reason of a diverged replica. It is part of the
+// on-disk format; earlier releases treat such a replica like any other quarantined one.
+const divergedPrefix = "diverged: "
+
+// Diverged reports whether the replica stopped because its log conflicts with its leader's. It may
+// hold the only copy of acknowledged writes, so only an operator may delete it.
+func (q Quarantined) Diverged() bool { return strings.HasPrefix(q.Reason, divergedPrefix) }
+
+// logGuard quarantines a replica whose log has forked from its leader's (rule L7). It implements
+// transport.LogGuard, and may be called before Raft has started.
+type logGuard struct {
+	group    *Group
+	stopping atomic.Bool
+}
+
+func (l *logGuard) Applied() uint64 { return l.group.applied.Load().index }
+
+func (l *logGuard) Probe(indexes ...uint64) *peerv1.Probe {
+	return divergence.Probe(l.group.log, indexes...)
+}
+
+func (l *logGuard) CheckProbe(probe *peerv1.Probe, args *raft.AppendEntriesRequest) error {
+	applied := l.Applied() // before the term: see divergence.Check
+	term, err := l.group.log.GetUint64([]byte("CurrentTerm"))
+	if err != nil || args.Term < term { // Raft rejects a deposed leader
+		return err
+	}
+	if err := divergence.Check(l.group.log, applied, probe, args.Entries); err != nil {
+		return l.quarantine(err)
+	}
+	return nil
+}
+
+func (l *logGuard) CheckAcknowledged(index uint64) error {
+	g := l.group
+	last, err := g.log.LastIndex()
+	if err != nil || last >= index || g.store.opts.Events.LostWrites == nil {
+		return err
+	}
+	return g.store.opts.Events.LostWrites(fmt.Sprintf("this node acknowledged entry %d of shard %d, but its log ends at %d", index, g.shard, last))
+}
+
+// checkDelete refuses to remove a suffix of the log that includes committed entries. This also
+// protects against leaders of earlier releases, which send no probes.
+func (l *logGuard) checkDelete(from, committed uint64) error {
+	first, err := l.group.log.FirstIndex()
+	if err != nil || from <= first || from > max(committed, l.Applied()) {
+		return err
+	}
+	return l.quarantine(&divergence.Error{Index: from, Conflict: "is committed here, but the leader replaces it"})
+}
+
+// quarantine stops the replica in the background, because stopping waits for the caller.
+func (l *logGuard) quarantine(evidence error) error {
+	g, reason := l.group, fmt.Errorf("%s%w", divergedPrefix, evidence)
+	if l.stopping.CompareAndSwap(false, true) {
+		g.store.restarts.Go(func() {
+			defer l.stopping.Store(false) // a group that was still starting is caught by the leader's retry
+			g.store.Quarantine(g, reason)
+		})
+	}
+	return reason
+}
