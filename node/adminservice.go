@@ -184,6 +184,7 @@ func (s adminService) VerifyReplica(req *adminv1.VerifyReplicaRequest, stream gr
 		return err
 	}
 	defer wait.Close()
+	wait.Limit(req.GetBytesPerSecond())
 	say := func(stage adminv1.VerifyStage, v raftstore.Verified) error {
 		return stream.Send(&adminv1.VerifyReplicaResponse{
 			Stage: stage, NodeId: string(s.n.self.ID), Replica: uint64(v.Replica), Index: v.Index,

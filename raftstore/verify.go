@@ -4,9 +4,12 @@ import (
 	"context"
 	"fmt"
 	"sync"
+	"sync/atomic"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2"
 
+	"github.com/ringfort/ringfort/internal/clock"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/raftstore/state"
 	"github.com/ringfort/ringfort/raftstore/statedb"
@@ -54,6 +57,7 @@ type Verification struct {
 
 	taken chan uint64
 	done  chan Verified
+	rate  atomic.Uint64 // bytes per second; 0 for no limit
 
 	// The rest belongs to the apply loop until it is queued, then to the worker.
 	group *Group
@@ -100,6 +104,9 @@ func (s *Store) ExpectVerify(shard shardmap.ShardID, id state.VerifyID) (*Verifi
 	v.mu.open[w.key] = w
 	return w, nil
 }
+
+// Limit slows the reading of the replica to a number of bytes per second; 0 means no limit.
+func (w *Verification) Limit(bytesPerSecond uint64) { w.rate.Store(bytesPerSecond) }
 
 // Taken delivers the index once the state was taken there.
 func (w *Verification) Taken() <-chan uint64 { return w.taken }
@@ -169,7 +176,7 @@ func (w *Verification) hash() Verified {
 	arc := w.group.Record().Arc
 	rec, found, err := state.ReadRecord(view, arc.From)
 	if err == nil && found {
-		out.Digest, err = state.Sum(endingReader{view, w.ctx}, rec.Arc)
+		out.Digest, err = state.Sum(pacedReader{view, w}, rec.Arc)
 	}
 	var applied state.AppliedState
 	if err == nil {
@@ -190,24 +197,37 @@ func (w *Verification) hash() Verified {
 	return out
 }
 
-// endingReader ends a scan when its context does.
-type endingReader struct {
+// pacedReader limits the rate of a verification's scan, and ends the scan when nobody waits for it.
+type pacedReader struct {
 	statedb.Reader
-	ctx context.Context
+	of *Verification
 }
 
-// endingEvery is how many keys are read between looks at the context.
-const endingEvery = 256
+// paceBytes is how much is read between two pauses.
+const paceBytes = 64 << 10
 
 // Scan implements state.Reader.
-func (r endingReader) Scan(from, to []byte, fn func(k, v []byte) error) error {
-	n := 0
+func (r pacedReader) Scan(from, to []byte, fn func(k, v []byte) error) error {
+	read := 0
 	return r.Reader.Scan(from, to, func(k, v []byte) error {
-		if n++; n%endingEvery == 1 && r.ctx.Err() != nil {
+		if read == 0 && r.of.ctx.Err() != nil {
 			return kverr.New(kverr.Closed, "nobody waits for it any more")
+		}
+		if read += len(k) + len(v); read >= paceBytes {
+			// A background verification must not hold up one that an operator waits for.
+			if rate := r.of.rate.Load(); rate > 0 && !r.of.owner.hasQueue() {
+				_ = clock.Sleep(r.of.ctx, time.Duration(uint64(read)*uint64(time.Second)/rate)) // the next key checks the context
+			}
+			read = 0
 		}
 		return fn(k, v)
 	})
+}
+
+func (v *verifier) hasQueue() bool {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	return len(v.mu.queue) > 0
 }
 
 // close ends all that wait. No apply loop runs any more; the state database is

@@ -4430,7 +4430,7 @@ func (x *Verification) GetSuspectNodes() []string {
 
 type RecordVerificationRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Verification  *Verification          `protobuf:"bytes,1,opt,name=verification,proto3" json:"verification,omitempty"`
+	Verifications []*Verification        `protobuf:"bytes,1,rep,name=verifications,proto3" json:"verifications,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4465,9 +4465,9 @@ func (*RecordVerificationRequest) Descriptor() ([]byte, []int) {
 	return file_admin_v1_admin_proto_rawDescGZIP(), []int{59}
 }
 
-func (x *RecordVerificationRequest) GetVerification() *Verification {
+func (x *RecordVerificationRequest) GetVerifications() []*Verification {
 	if x != nil {
-		return x.Verification
+		return x.Verifications
 	}
 	return nil
 }
@@ -4965,9 +4965,9 @@ const file_admin_v1_admin_proto_rawDesc = "" +
 	"\x05index\x18\x02 \x01(\x04R\x05index\x12\x17\n" +
 	"\aunix_us\x18\x03 \x01(\x04R\x06unixUs\x12\x1c\n" +
 	"\tdifferent\x18\x04 \x01(\bR\tdifferent\x12#\n" +
-	"\rsuspect_nodes\x18\x05 \x03(\tR\fsuspectNodes\"W\n" +
-	"\x19RecordVerificationRequest\x12:\n" +
-	"\fverification\x18\x01 \x01(\v2\x16.admin.v1.VerificationR\fverification\"\x1c\n" +
+	"\rsuspect_nodes\x18\x05 \x03(\tR\fsuspectNodes\"Y\n" +
+	"\x19RecordVerificationRequest\x12<\n" +
+	"\rverifications\x18\x01 \x03(\v2\x16.admin.v1.VerificationR\rverifications\"\x1c\n" +
 	"\x1aRecordVerificationResponse\"[\n" +
 	"\x15RebuildReplicaRequest\x12\x14\n" +
 	"\x05shard\x18\x01 \x01(\x04R\x05shard\x12\x12\n" +
@@ -5182,7 +5182,7 @@ var file_admin_v1_admin_proto_depIdxs = []int32{
 	62, // 41: admin.v1.NodeStatusResponse.divergences:type_name -> admin.v1.Verification
 	68, // 42: admin.v1.NodeStatusResponse.shared_settings:type_name -> admin.v1.NodeStatusResponse.SharedSettingsEntry
 	3,  // 43: admin.v1.VerifyReplicaResponse.stage:type_name -> admin.v1.VerifyStage
-	62, // 44: admin.v1.RecordVerificationRequest.verification:type_name -> admin.v1.Verification
+	62, // 44: admin.v1.RecordVerificationRequest.verifications:type_name -> admin.v1.Verification
 	69, // 45: admin.v1.RebuildReplicaResponse.record:type_name -> kv.v1.ShardRecord
 	36, // 46: admin.v1.Admin.Init:input_type -> admin.v1.InitRequest
 	38, // 47: admin.v1.Admin.ClusterStatus:input_type -> admin.v1.ClusterStatusRequest

@@ -80,8 +80,8 @@ type AdminClient interface {
 	// is applied here. It changes no data. Repeating it does no harm: the first
 	// entry with an id counts.
 	ProposeVerify(ctx context.Context, in *ProposeVerifyRequest, opts ...grpc.CallOption) (*ProposeVerifyResponse, error)
-	// RecordVerification stores the result of comparing a shard's replicas, so that the cluster
-	// status reports it. Call it on the leader of the system shard.
+	// RecordVerification stores the results of comparing replicas, so that the cluster
+	// status reports them. Call it on the leader of the system shard.
 	RecordVerification(ctx context.Context, in *RecordVerificationRequest, opts ...grpc.CallOption) (*RecordVerificationResponse, error)
 	// RebuildReplica deletes one replica and copies the shard from its leader to the same node.
 	// Call it on the leader of the system shard. A retry resumes an interrupted call.
@@ -467,8 +467,8 @@ type AdminServer interface {
 	// is applied here. It changes no data. Repeating it does no harm: the first
 	// entry with an id counts.
 	ProposeVerify(context.Context, *ProposeVerifyRequest) (*ProposeVerifyResponse, error)
-	// RecordVerification stores the result of comparing a shard's replicas, so that the cluster
-	// status reports it. Call it on the leader of the system shard.
+	// RecordVerification stores the results of comparing replicas, so that the cluster
+	// status reports them. Call it on the leader of the system shard.
 	RecordVerification(context.Context, *RecordVerificationRequest) (*RecordVerificationResponse, error)
 	// RebuildReplica deletes one replica and copies the shard from its leader to the same node.
 	// Call it on the leader of the system shard. A retry resumes an interrupted call.

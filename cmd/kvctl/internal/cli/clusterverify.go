@@ -2,7 +2,6 @@ package cli
 
 import (
 	"context"
-	"crypto/rand"
 	"errors"
 	"fmt"
 	"slices"
@@ -13,14 +12,16 @@ import (
 	"github.com/spf13/cobra"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
-	"github.com/ringfort/ringfort/api/wire"
-	"github.com/ringfort/ringfort/cmd/kvctl/internal/verify"
+	"github.com/ringfort/ringfort/cluster/verify"
 	"github.com/ringfort/ringfort/internal/kverr"
 )
 
 // verifyTimeout is how long a verification may take unless --timeout says
 // otherwise.
 const verifyTimeout = 5 * time.Minute
+
+// recordTimeout bounds the wait for the system shard, which stores the results.
+const recordTimeout = 5 * time.Second
 
 func (a *app) clusterVerifyCommand() *cobra.Command {
 	var shards []uint
@@ -29,7 +30,8 @@ func (a *app) clusterVerifyCommand() *cobra.Command {
 		Short: "Compare the replicas of every shard, while they are written to",
 		Long: `Compare the replicas of every shard. Each replica hashes all it holds of a shard as
 of one and the same log entry, so that writes may go on. It costs each node the
-reading of its data, one shard at a time; nothing is changed.
+reading of its data, one shard at a time; no data is changed. The result is recorded:
+kvctl cluster status reports a mismatch until a later verification finds none.
 
 Exit codes: 0 all replicas of all shards are equal, ` + fmt.Sprint(exitDiffer) + ` replicas of a shard differ,
 ` + fmt.Sprint(exitUnverified) + ` none differ, but not all could be compared: a node does not answer, a shard
@@ -54,24 +56,51 @@ shard, result, index, node, replica, hash, keys, bytes, problem.`,
 }
 
 func (a *app) clusterVerify(ctx context.Context, shards []uint) error {
-	ctx, cancel := context.WithTimeout(ctx, a.timeoutOr(verifyTimeout))
+	cluster, report, err := a.verifyShards(ctx, shards, a.timeoutOr(verifyTimeout))
+	if err != nil {
+		return err
+	}
+	if err := a.printVerify(cluster, report); err != nil {
+		return err
+	}
+	return verdictOf(report)
+}
+
+// verifyShards compares replicas and records the results in the cluster, so that its status
+// reports them.
+func (a *app) verifyShards(ctx context.Context, shards []uint, limit time.Duration) (clusterID string, report *verify.Report, err error) {
+	comparing, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	cluster := &verifiedCluster{app: a, only: shards}
-	report, err := verify.Run(ctx, cluster, func(r verify.Result) {
+	cluster := newVerifiedCluster(a, shards)
+	report, err = verify.Run(comparing, cluster, func(r verify.Result) {
 		if a.progress && r.Result != verify.Equal {
 			a.note("shard %d: %s", r.Shard, r.Result)
 		}
 	})
 	if err != nil {
-		return err
+		return "", nil, err
 	}
 	if cause := context.Cause(ctx); errors.Is(cause, errInterrupted) {
-		return cause
+		return "", nil, cause
 	}
-	if err := a.printVerify(cluster.id, report); err != nil {
-		return err
+	if err := a.recordVerifications(ctx, report); err != nil {
+		a.note("the result was not recorded, so kvctl cluster status does not show it: %v", err)
 	}
-	return verdictOf(report)
+	return cluster.id, report, nil
+}
+
+func (a *app) recordVerifications(ctx context.Context, report *verify.Report) error {
+	req := new(adminv1.RecordVerificationRequest)
+	for _, shard := range report.Shards {
+		if v := shard.Verification(); v != nil {
+			req.Verifications = append(req.Verifications, v)
+		}
+	}
+	if len(req.Verifications) == 0 {
+		return nil
+	}
+	var resp *adminv1.RecordVerificationResponse
+	return a.askSystemLeader(ctx, recordTimeout, asking(adminv1.AdminClient.RecordVerification, req, &resp))
 }
 
 // verdictOf is the error, and so the exit code, that a report comes to. That
@@ -91,7 +120,7 @@ func verdictOf(report *verify.Report) error {
 		return &commandError{
 			code: exitDiffer,
 			err:  fmt.Errorf("replicas differ: shard %s", shardsWith(func(r verify.Result) bool { return r.Result == verify.Different })),
-			hint: "keep the nodes' data directories and logs: this is data loss on one of them, or a bug",
+			hint: "keep the nodes' data directories and logs: this is data loss on one of them, or a bug; see docs/divergence.md and kvctl shard rebuild --help",
 		}
 	case !report.Complete:
 		return &commandError{
@@ -143,11 +172,20 @@ func oneLine(shard, replica string) string {
 
 // verifiedCluster implements verify.Cluster over the admin service of every node.
 type verifiedCluster struct {
+	verify.Remote
 	app  *app
 	only []uint // shards; all if empty
 	id   string // of the cluster, once asked
 
 	addresses map[string]string // by node id, as last shown; read-only between calls of Shards
+}
+
+func newVerifiedCluster(a *app, only []uint) *verifiedCluster {
+	c := &verifiedCluster{app: a, only: only}
+	c.Dial = func(_ context.Context, node string) (adminv1.AdminClient, func(), error) {
+		return a.dialAdmin(c.addresses[node])
+	}
+	return c
 }
 
 // Shards implements verify.Cluster.
@@ -184,74 +222,4 @@ func (c *verifiedCluster) Shards(ctx context.Context) ([]verify.Shard, error) {
 		return nil, kverr.New(kverr.NotInitialized, "the cluster has no shards yet")
 	}
 	return shards, nil
-}
-
-// NewID implements verify.Cluster.
-func (c *verifiedCluster) NewID() (id [16]byte) {
-	_, _ = rand.Read(id[:]) // it never fails
-	return id
-}
-
-// Propose implements verify.Cluster.
-func (c *verifiedCluster) Propose(ctx context.Context, shard uint64, leader string, id [16]byte) error {
-	ctx, cancel := context.WithTimeout(ctx, 2*probeTimeout)
-	defer cancel()
-	admin, closeConn, err := c.app.dialAdmin(c.addresses[leader])
-	if err != nil {
-		return err
-	}
-	defer closeConn()
-	_, err = admin.ProposeVerify(ctx, &adminv1.ProposeVerifyRequest{Shard: shard, Id: id[:]})
-	return wire.ErrorFromStatus(err, wire.MaybeSent)
-}
-
-// Watch implements verify.Cluster. The connection lasts as long as ctx.
-func (c *verifiedCluster) Watch(ctx context.Context, shard uint64, r verify.Replica, id [16]byte) (verify.Watch, error) {
-	admin, closeConn, err := c.app.dialAdmin(c.addresses[r.NodeID])
-	if err != nil {
-		return nil, fmt.Errorf("%w: %w", verify.ErrNothing, err)
-	}
-	context.AfterFunc(ctx, closeConn)
-	ctx, cancel := context.WithCancel(ctx) // given up with the connection, by the caller's context
-	silent := time.AfterFunc(probeTimeout, cancel)
-	w := &replicaWatch{}
-	w.stream, err = admin.VerifyReplica(ctx, &adminv1.VerifyReplicaRequest{Shard: shard, Id: id[:]})
-	if err = wire.ErrorFromStatus(err, wire.Unsent); err == nil {
-		err = w.next()
-	}
-	switch {
-	case !silent.Stop():
-		return nil, fmt.Errorf("%w: no answer within %s", verify.ErrNothing, probeTimeout)
-	case err != nil && (kverr.KindOf(err) == kverr.Unavailable || kverr.KindOf(err) == kverr.Invalid):
-		return nil, fmt.Errorf("%w: %w", verify.ErrNothing, err)
-	case err != nil:
-		return nil, err
-	case w.said.GetNodeId() != r.NodeID || w.said.GetReplica() != r.ID:
-		return nil, fmt.Errorf("%w: replica %d on node %s answers in its place", verify.ErrNothing, w.said.GetReplica(), w.said.GetNodeId())
-	}
-	return w, nil
-}
-
-// replicaWatch implements verify.Watch.
-type replicaWatch struct {
-	stream adminv1.Admin_VerifyReplicaClient
-	said   *adminv1.VerifyReplicaResponse // last
-}
-
-func (w *replicaWatch) next() (err error) {
-	if w.said, err = w.stream.Recv(); err != nil {
-		return wire.ErrorFromStatus(err, wire.Unsent)
-	}
-	return nil
-}
-
-func (w *replicaWatch) Taken() error { return w.next() }
-
-func (w *replicaWatch) Hashed() (verify.Taken, error) {
-	for w.said.GetStage() != adminv1.VerifyStage_VERIFY_STAGE_HASHED {
-		if err := w.next(); err != nil {
-			return verify.Taken{}, err
-		}
-	}
-	return verify.Taken{Index: w.said.GetIndex(), Hash: w.said.GetHash(), Keys: w.said.GetKeys(), Bytes: w.said.GetBytes()}, nil
 }

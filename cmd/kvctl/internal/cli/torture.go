@@ -17,8 +17,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ringfort/ringfort/cluster/local"
+	"github.com/ringfort/ringfort/cluster/verify"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/config"
-	"github.com/ringfort/ringfort/cmd/kvctl/internal/verify"
 	"github.com/ringfort/ringfort/tests/torture"
 )
 
@@ -232,7 +232,7 @@ func (a *app) verifyAt(ctx context.Context, endpoints []string, certs string) (e
 		return err
 	}
 	there.settings.Timeout = verifyAskTimeout
-	report, err := verify.Run(ctx, &verifiedCluster{app: &there}, func(verify.Result) {})
+	report, err := verify.Run(ctx, newVerifiedCluster(&there, nil), func(verify.Result) {})
 	if err != nil {
 		return err
 	}

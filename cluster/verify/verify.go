@@ -32,6 +32,11 @@ type Taken struct {
 type Cluster interface {
 	// Shards are those to be verified, as they are now.
 	Shards(context.Context) ([]Shard, error)
+	Replicas
+}
+
+// Replicas is the part of a Cluster that is needed to compare one shard.
+type Replicas interface {
 	// Watch has a replica wait for an id. When it returns, the replica waits;
 	// ErrNothing among its errors means that no more can be had from the node.
 	Watch(ctx context.Context, shard uint64, r Replica, id [16]byte) (Watch, error)
@@ -146,6 +151,12 @@ func Run(ctx context.Context, c Cluster, done func(Result)) (*Report, error) {
 		report.Shards = append(report.Shards, result)
 	}
 	return report, nil
+}
+
+// Once makes a single attempt to compare the replicas of a shard.
+func Once(ctx context.Context, c Replicas, shard Shard) Result {
+	result, _ := attempt(ctx, c, shard, firstTimeout)
+	return result
 }
 
 // refresh looks at the shards again: leaders and members may have changed.

@@ -33,7 +33,7 @@ func (t *replicaTry) come(timeout time.Duration) error {
 
 // attempt compares the replicas of one shard once. mayImprove says that what is
 // missing might be had by another attempt.
-func attempt(ctx context.Context, c Cluster, shard Shard, timeout time.Duration) (result Result, mayImprove bool) {
+func attempt(ctx context.Context, c Replicas, shard Shard, timeout time.Duration) (result Result, mayImprove bool) {
 	id := c.NewID()
 	tries := make([]replicaTry, len(shard.Replicas))
 	for i := range tries {
