@@ -3138,7 +3138,7 @@ type ShardLoad struct {
 	// The share is 0 if no slot stands out.
 	BusiestSlot  uint32  `protobuf:"varint,4,opt,name=busiest_slot,json=busiestSlot,proto3" json:"busiest_slot,omitempty"`
 	BusiestShare float64 `protobuf:"fixed64,5,opt,name=busiest_share,json=busiestShare,proto3" json:"busiest_share,omitempty"`
-	// Whether the sample is the leader's.
+	// Whether the figures include the leader's.
 	FromLeader    bool `protobuf:"varint,6,opt,name=from_leader,json=fromLeader,proto3" json:"from_leader,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
