@@ -243,7 +243,7 @@ func (d *driver) giveUp(c *call, kind error) { d.finish(c, nil, callError(c, kin
 func callError(c *call, kind, cause error) *Error {
 	e := &Error{
 		Op: c.verb.String(), Key: string(c.key), Kind: kind, InDoubt: c.inDoubt, Attempts: c.attempts,
-		Shard: uint64(c.try.shard), Node: string(c.lastNode.name()), Err: cause,
+		Shard: uint64(c.try.shard), Node: string(c.lastNode.name()), Err: withLeaderFailure(cause, c.try.route),
 	}
 	if kind == ErrConditionFailed {
 		e.Exists, e.Version = c.try.answer.GetFound(), c.try.answer.GetVersion()
@@ -261,6 +261,20 @@ func callError(c *call, kind, cause error) *Error {
 		}
 	}
 	return e
+}
+
+// withLeaderFailure adds to a follower's redirect why the client could not follow it, for
+// example because the leader's advertised name does not resolve here.
+func withLeaderFailure(cause error, r *route) error {
+	if r == nil || kverr.KindOf(cause) != kverr.NotLeader {
+		return cause
+	}
+	if l := r.leader.Load(); l != nil && l.conn != nil && l.conn.inPhase(phaseDown) {
+		if failure := l.conn.lastCause(); failure != nil {
+			return fmt.Errorf("%w; this client cannot reach the leader: %v", cause, failure)
+		}
+	}
+	return cause
 }
 
 func retryAfter(err error) time.Duration {
