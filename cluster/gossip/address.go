@@ -73,6 +73,15 @@ func resolve(ctx context.Context, r Resolver, address string) (netip.AddrPort, e
 	return netip.AddrPortFrom(ips[0], port), nil
 }
 
+// lookupKind tells a DNS failure, which may pass, from an address that can never work.
+// Supervisors do not restart a node that exits because of an Invalid error.
+func lookupKind(err error) kverr.Kind {
+	if _, isDNS := errors.AsType[*net.DNSError](err); isDNS {
+		return kverr.Unavailable
+	}
+	return kverr.Invalid
+}
+
 // bindable is the address of this machine that a listen address means; unspecified for
 // all of them.
 func bindable(ctx context.Context, r Resolver, address string) (netip.AddrPort, error) {
@@ -82,7 +91,7 @@ func bindable(ctx context.Context, r Resolver, address string) (netip.AddrPort, 
 	}
 	ips, err := addresses(ctx, r, host)
 	if err != nil {
-		return netip.AddrPort{}, kverr.New(kverr.Invalid, "gossip: listen address %q: %w", address, err)
+		return netip.AddrPort{}, kverr.New(lookupKind(err), "gossip: listen address %q: %w", address, err)
 	}
 	for _, ip := range ips {
 		at := netip.AddrPortFrom(ip, port)
@@ -93,7 +102,8 @@ func bindable(ctx context.Context, r Resolver, address string) (netip.AddrPort, 
 			return at, err
 		}
 	}
-	return netip.AddrPort{}, kverr.New(kverr.Invalid, "gossip: cannot listen on %s: this machine does not have the address %v: %w",
+	// The interface may not be up yet, or the DNS record may be stale.
+	return netip.AddrPort{}, kverr.New(kverr.Unavailable, "gossip: cannot listen on %s: this machine does not have the address %v: %w",
 		address, ips, err)
 }
 
@@ -117,7 +127,7 @@ func advertised(ctx context.Context, r Resolver, advertise string, bound netip.A
 	case advertise != "":
 		at, err := resolve(ctx, r, advertise)
 		if err != nil {
-			return netip.AddrPort{}, kverr.New(kverr.Invalid, "gossip: advertised address %q: %w", advertise, err)
+			return netip.AddrPort{}, kverr.New(lookupKind(err), "gossip: advertised address %q: %w", advertise, err)
 		}
 		return at, nil
 	case !bound.Addr().IsUnspecified():
@@ -137,16 +147,16 @@ func advertised(ctx context.Context, r Resolver, advertise string, bound netip.A
 
 // reachable is every address where a machine's own name means a loopback address, as
 // Debian sets it up, and others are told another one. Localhost means itself.
-func (o *Options) reachable(ctx context.Context, at netip.AddrPort) netip.AddrPort {
+func (o *Options) reachable(ctx context.Context, at netip.AddrPort) (netip.AddrPort, error) {
 	host, _, _ := splitAddress(o.Listen)
 	if _, err := netip.ParseAddr(host); err == nil || host == "localhost" || !at.Addr().IsLoopback() || o.Advertise == "" {
-		return at
+		return at, nil
 	}
-	told, err := resolve(ctx, o.Resolver, o.Advertise)
+	told, err := advertised(ctx, o.Resolver, o.Advertise, at, sockaddr.GetPrivateIP)
 	if err != nil || told.Addr().IsLoopback() {
-		return at
+		return at, err
 	}
-	return netip.AddrPortFrom(netip.IPv4Unspecified(), at.Port())
+	return netip.AddrPortFrom(netip.IPv4Unspecified(), at.Port()), nil
 }
 
 // bindTries is how often a free port is looked for that is so for TCP and UDP.
@@ -160,7 +170,9 @@ func (o *Options) listen(ctx context.Context, config *memberlist.Config) (*membe
 	if err != nil {
 		return nil, err
 	}
-	at = o.reachable(ctx, at)
+	if at, err = o.reachable(ctx, at); err != nil {
+		return nil, err
+	}
 	tries := 1
 	if at.Port() == 0 {
 		tries = bindTries

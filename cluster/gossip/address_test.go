@@ -93,8 +93,8 @@ func TestANameThatMeansLoopbackIsReachableWhereOthersAreTold(t *testing.T) {
 			t.Fatal(err)
 		}
 		o := Options{Listen: c.listen, Advertise: c.advertise, Resolver: r}
-		if got := o.reachable(t.Context(), at).String(); got != c.want {
-			t.Errorf("listen on %s, told %q: %s, want %s", c.listen, c.advertise, got, c.want)
+		if got, err := o.reachable(t.Context(), at); err != nil || got.String() != c.want {
+			t.Errorf("listen on %s, told %q: %s, %v, want %s", c.listen, c.advertise, got, err, c.want)
 		}
 	}
 }
@@ -121,8 +121,40 @@ func TestListenAddressesThatAreNoneOfThisMachine(t *testing.T) {
 			}
 			continue
 		}
-		if !errors.Is(err, kverr.Invalid) || !strings.Contains(err.Error(), want) {
-			t.Errorf("%s: %v; want %q", listen, err, want)
+		// DNS records and interfaces may appear later, so these are no configuration errors.
+		transient := want == "no such host" || strings.HasPrefix(want, "does not have")
+		if errors.Is(err, kverr.Invalid) == transient || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: %v; want %q, transient %t", listen, err, want, transient)
+		}
+	}
+}
+
+// failingOnce fails its first lookup of one name.
+type failingOnce struct {
+	*names
+	host string
+}
+
+func (r failingOnce) LookupNetIP(ctx context.Context, network, host string) ([]netip.Addr, error) {
+	found, err := r.names.LookupNetIP(ctx, network, host)
+	if host == r.host && r.count(host) == 1 {
+		return nil, &net.DNSError{Err: "server misbehaving", Name: host, IsTemporary: true}
+	}
+	return found, err
+}
+
+// The advertised address decides where to listen, so a failed lookup must not be ignored.
+func TestDNSFailureOfTheAdvertisedNameCanBeRetried(t *testing.T) {
+	for _, listen := range []string{"127.0.0.1:0", "box:0"} {
+		o := options(1, "")
+		o.Listen, o.Advertise = listen, "box.test:99"
+		o.Resolver = failingOnce{&names{table: map[string][]string{"box": {"127.0.0.1"}, "box.test": {"127.0.0.1"}}}, "box.test"}
+		g, err := Start(o)
+		if err == nil {
+			err = g.Close()
+		}
+		if _, isDNS := errors.AsType[*net.DNSError](err); !isDNS || errors.Is(err, kverr.Invalid) {
+			t.Errorf("%s: want a DNS error that is no configuration error, got %v", listen, err)
 		}
 	}
 }
