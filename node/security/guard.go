@@ -46,6 +46,7 @@ type Guard struct {
 	options  Options
 	set      atomic.Pointer[certs.Set]
 	failures atomic.Uint64         // of reloads
+	requests chan struct{}         // for a reload; one that is pending covers later ones
 	rejected atomic.Pointer[error] // why the latest reload failed; nil if it did not
 
 	mu   sync.Mutex
@@ -58,7 +59,7 @@ func New(o Options) (*Guard, error) {
 	if err != nil {
 		return nil, err
 	}
-	g := &Guard{options: o, open: make(map[*secured]struct{})}
+	g := &Guard{options: o, requests: make(chan struct{}, 1), open: make(map[*secured]struct{})}
 	g.set.Store(set)
 	return g, nil
 }

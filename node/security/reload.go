@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/ringfort/ringfort/internal/certs"
+	"github.com/ringfort/ringfort/internal/wake"
 )
 
 const (
@@ -23,12 +24,18 @@ func (g *Guard) Run(ctx context.Context, changed func(*certs.Set)) {
 	defer tick.Stop()
 	checked := time.Now()
 	for {
+		requested := false
 		select {
 		case <-ctx.Done():
 			return
 		case <-tick.C:
+		case <-g.requests:
+			requested = true
 		}
 		renewed := g.reload()
+		if requested {
+			g.options.Logger.Info("checked the certificate files", "replaced", renewed)
+		}
 		if renewed {
 			changed(g.Set())
 		}
@@ -36,6 +43,13 @@ func (g *Guard) Run(ctx context.Context, changed func(*certs.Set)) {
 			checked = time.Now()
 			g.recheck()
 		}
+	}
+}
+
+// RequestReload makes Run check the files now instead of at the next interval.
+func (g *Guard) RequestReload() {
+	if g != nil {
+		wake.Up(g.requests)
 	}
 }
 

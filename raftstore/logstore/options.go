@@ -60,6 +60,9 @@ type Options struct {
 // DefaultMemTableBytes is what Options.MemTableBytes is where it is 0.
 const DefaultMemTableBytes = 128 << 20
 
+// DefaultPebbleBytes is the most that the block cache and the memtables take by default.
+const DefaultPebbleBytes = blockCacheBytes + stopMemtables*DefaultMemTableBytes
+
 const (
 	// stopMemtables is how many memtables there may be before writes stall.
 	stopMemtables = 2

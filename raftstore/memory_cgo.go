@@ -1,0 +1,15 @@
+//go:build cgo
+
+package raftstore
+
+import (
+	"github.com/ringfort/ringfort/raftstore/logstore"
+	"github.com/ringfort/ringfort/raftstore/statedb"
+)
+
+// OffHeapBytes is how much memory a store may hold outside the Go heap. With cgo, Pebble
+// allocates the block caches and memtables of both databases with malloc.
+func (o Options) OffHeapBytes() int64 {
+	o = o.withDefaults()
+	return o.CacheBytes + statedb.StopMemTables*int64(o.MemTableBytes) + logstore.DefaultPebbleBytes
+}
