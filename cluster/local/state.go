@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/ringfort/ringfort/internal/bounded"
 	"github.com/ringfort/ringfort/internal/platform"
 )
 
@@ -47,7 +48,7 @@ func (c *Cluster) statePath() string { return filepath.Join(c.dir, "cluster.json
 
 // load reads cluster.json.
 func (c *Cluster) load() (*state, error) {
-	raw, err := os.ReadFile(c.statePath())
+	raw, err := bounded.ReadFile(c.statePath(), bounded.Small)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, fmt.Errorf("%w in %s", ErrNoCluster, c.dir)
 	}

@@ -58,7 +58,7 @@ func run(args []string) int {
 		return exitUsage
 	}
 	cfg, origins, err := config.Explain(args, config.Sources{
-		Env: os.LookupEnv, EnvNames: envNames, ReadFile: os.ReadFile, Hostname: hostname,
+		Env: os.LookupEnv, EnvNames: envNames, ReadFile: config.ReadFile, Hostname: hostname,
 	})
 	var problems config.Problems
 	switch {

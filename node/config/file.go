@@ -10,6 +10,8 @@ import (
 	"strings"
 
 	"go.yaml.in/yaml/v3"
+
+	"github.com/ringfort/ringfort/internal/bounded"
 )
 
 // fileEnv is where the configuration file may be named instead of --config.
@@ -17,6 +19,9 @@ const fileEnv = "RINGFORT_NODE_CONFIG"
 
 // maxFileBytes bounds a configuration file: larger ones are something else.
 const maxFileBytes = 1 << 20
+
+// ReadFile reads a configuration file from disk, up to the size limit.
+func ReadFile(path string) ([]byte, error) { return bounded.ReadFile(path, maxFileBytes) }
 
 // fileValue is what a file says about one setting.
 type fileValue struct {

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"hash/crc32"
-	"io"
 	"maps"
 	"os"
 	"slices"
@@ -14,6 +13,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/ringfort/ringfort/internal/bounded"
 	"github.com/ringfort/ringfort/internal/durable"
 	"github.com/ringfort/ringfort/internal/failpoint"
 	"github.com/ringfort/ringfort/internal/kverr"
@@ -179,6 +179,9 @@ func (h *highWaterWriter) writeFile() error {
 	return nil
 }
 
+// maxHighWaterBytes has room for over a million groups, far more than there are slots.
+const maxHighWaterBytes = 64 << 20
+
 // readHighWater returns found = false when there is no file.
 func readHighWater(fs vfs.FS, dir string) (file highWaterFile, found bool, err error) {
 	path := fs.PathJoin(dir, highWaterName)
@@ -189,7 +192,7 @@ func readHighWater(fs vfs.FS, dir string) (file highWaterFile, found bool, err e
 	if err != nil {
 		return highWaterFile{}, false, fmt.Errorf("logstore: open high-water mark: %w", err)
 	}
-	b, err := io.ReadAll(f)
+	b, err := bounded.ReadAll(f, maxHighWaterBytes)
 	if err = errors.Join(err, f.Close()); err != nil {
 		return highWaterFile{}, false, fmt.Errorf("logstore: read high-water mark %s: %w", path, err)
 	}

@@ -16,6 +16,8 @@ import (
 	"golang.org/x/text/encoding/ianaindex"
 	"golang.org/x/text/encoding/unicode"
 	"golang.org/x/text/encoding/unicode/utf32"
+
+	"github.com/ringfort/ringfort/internal/bounded"
 )
 
 // maxWindow bounds the memory that a zstd file may ask for. It is the bound of the
@@ -69,7 +71,7 @@ func NewReader(file io.Reader, encodingName string) (*Reader, error) {
 	return r, nil
 }
 
-// ReadFile returns the text of a small file.
+// ReadFile returns the text of a small file. The size limit applies after decompression.
 func ReadFile(name string) ([]byte, error) {
 	file, err := os.Open(name)
 	if err != nil {
@@ -80,7 +82,11 @@ func ReadFile(name string) ([]byte, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", name, err)
 	}
-	return io.ReadAll(text)
+	data, err := bounded.ReadAll(text, bounded.Small)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", name, err)
+	}
+	return data, nil
 }
 
 // peek returns the first four bytes, or those that there are.
