@@ -62,6 +62,7 @@ that signed those of the nodes. kvctl cert create leaves the nodes' addresses th
 too, for when no endpoints are named. --tls-ca is a file (PEM) with the authorities
 alone, for nodes that ask for no certificate, or for who has a token of kvctl user token,
 in the file --token-file; system stands for those that this machine trusts.
+--token-file takes precedence over a certificate from a context or the environment.
 
 kvctl local up adds the context "local" and makes it current. kvctl local down
 gives it back to the local cluster that had it before, or else removes it and

@@ -30,3 +30,18 @@ func (a *app) noteNoExport(f exportFlags, prefix string) {
 		a.note("no key begins with %q; leave PREFIX out for every key, and name a file with --file", prefix)
 	}
 }
+
+// warnLiteralPrefixes warns about the prefixes of a role that look like a list or a pattern.
+// They are valid, because keys may contain any byte.
+func (a *app) warnLiteralPrefixes(flag string, prefixes []string) {
+	for _, prefix := range prefixes {
+		switch before, _, wildcard := strings.Cut(prefix, "*"); {
+		case strings.ContainsAny(prefix, ", "):
+			a.note("warning: %s %q is one literal prefix; repeat %[1]s to give several", flag, prefix)
+		case wildcard && before == "":
+			a.note("warning: %s %q is a literal prefix, not a pattern; use %[1]s-all for all keys", flag, prefix)
+		case wildcard:
+			a.note("warning: %s %q is a literal prefix, not a pattern; did you mean %q?", flag, prefix, before)
+		}
+	}
+}

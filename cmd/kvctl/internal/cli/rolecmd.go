@@ -86,6 +86,8 @@ Exit codes as those of kvctl user disable, if there was the role before.`,
 			if err != nil {
 				return err
 			}
+			a.warnLiteralPrefixes("--read", f.read)
+			a.warnLiteralPrefixes("--write", f.write)
 			changed := false
 			behind, err := a.changeAccess(cmd.Context(), func(t *adminv1.AccessTable) error {
 				i := slices.IndexFunc(t.GetRoles(), func(r *adminv1.AccessRole) bool { return r.GetName() == role.GetName() })

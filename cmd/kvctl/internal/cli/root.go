@@ -15,7 +15,6 @@ import (
 
 	"github.com/ringfort/ringfort/cluster/local"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/config"
-	"github.com/ringfort/ringfort/cmd/kvctl/internal/textfile"
 	"github.com/ringfort/ringfort/internal/certs"
 	"github.com/ringfort/ringfort/internal/version"
 )
@@ -198,12 +197,7 @@ func (a *app) resolveTarget(flags config.Flags) error {
 		}
 		a.target.Certs = c.Certs()
 	}
-	if a.security, err = a.securityOf(a.target); err != nil || a.target.TokenFile == "" {
-		return err
-	}
-	token, err := textfile.ReadFile(a.target.TokenFile)
-	a.token = strings.TrimSpace(string(token))
-	return err
+	return a.loadCredentials()
 }
 
 // checkOutput refuses a -o that the verb does not have. From the environment it

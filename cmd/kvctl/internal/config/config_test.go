@@ -338,3 +338,10 @@ func FuzzDecode(f *testing.F) {
 		file.DropLocal("/d", true, everywhere)
 	})
 }
+
+func TestCertsAndTokenFlagsConflictWithStoredEndpointsToo(t *testing.T) {
+	flags := Flags{Certs: "certs/root", TokenFile: "app.token", Known: []string{DefaultEndpoint}}
+	if target, err := ResolveTarget(flags, func(string) string { return "" }, &File{}); err == nil {
+		t.Errorf("the token was ignored: %+v", target)
+	}
+}

@@ -109,6 +109,9 @@ func ResolveTarget(flags Flags, getenv func(string) string, file *File) (Target,
 	if flags.Certs != "" && flags.TLSCA != "" {
 		return t, errors.New("--certs has the authorities too: leave out --tls-ca")
 	}
+	if flags.Certs != "" && flags.TokenFile != "" {
+		return t, fmt.Errorf("--token-file: the certificate in %s says who you are: name the authorities alone, with --tls-ca", flags.Certs)
+	}
 	if flags.Certs != "" && len(flags.Endpoints) == 0 && flags.Context == "" && len(flags.Known) > 0 {
 		t.Endpoints, t.From, t.Certs = flags.Known, "--certs", flags.Certs
 		return t, nil
@@ -157,9 +160,6 @@ func ResolveTarget(flags Flags, getenv func(string) string, file *File) (Target,
 	t.TokenFile = cmp.Or(flags.TokenFile, t.TokenFile)
 	if t.Certs != "" {
 		t.TLSCA = ""
-		if flags.TokenFile != "" {
-			return t, fmt.Errorf("--token-file: the certificate in %s says who you are: name the authorities alone, with --tls-ca", t.Certs)
-		}
 	}
 	var err error
 	t.Endpoints, err = endpoints.Parse(strings.Join(t.Endpoints, ","))
