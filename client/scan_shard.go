@@ -220,7 +220,7 @@ func (st *shardScan) request(r *route) *kvv1.ScanRequest {
 		Slots: &kvv1.Arc{From: uint32(st.arc.From), To: uint32(st.arc.To)},
 		From:  []byte(s.keys.from), To: []byte(s.keys.to), After: st.lastKey,
 		Reverse: s.reverse, Order: s.order, Limit: s.remaining(),
-		KeysOnly: s.keysOnly || st.withoutValues, CountOnly: s.count,
+		KeysOnly: s.keysOnly || st.withoutValues, CountOnly: s.count, ForDelete: s.verb == verbDeleteRange,
 		Level: s.level, MaxAgeUs: s.maxAge, AnyReplica: s.replicas != replicaLeader,
 	}
 	if st.batchItems > 0 && (req.Limit == 0 || st.batchItems < req.Limit) {

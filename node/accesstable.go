@@ -14,6 +14,7 @@ import (
 	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/node/access"
+	"github.com/ringfort/ringfort/node/audit"
 	"github.com/ringfort/ringfort/node/registry"
 	"github.com/ringfort/ringfort/raftstore/replica"
 	"github.com/ringfort/ringfort/shardmap"
@@ -52,14 +53,9 @@ func (n *Node) keepAccess(ctx context.Context) {
 		if held.GetVersion() == 0 {
 			continue // nobody has ever given any
 		}
-		n.log.Info("new rights of users", "version", held.GetVersion(), "mode", modeName(held.GetTable().GetMode()),
+		n.log.Info("new rights of users", "version", held.GetVersion(), "mode", audit.ModeName(held.GetTable().GetMode()),
 			"users", len(held.GetTable().GetUsers()))
 	}
-}
-
-// modeName is a mode as kvctl access takes it.
-func modeName(mode adminv1.AccessMode) string {
-	return strings.ToLower(strings.TrimPrefix(mode.String(), "ACCESS_MODE_"))
 }
 
 // OfferAccess implements peerv1.PeerServer.
@@ -125,6 +121,9 @@ func (s adminService) SetAccess(ctx context.Context, req *adminv1.SetAccessReque
 	err = system.change(ctx, registry.AccessKey(), func(was replica.Value) ([]byte, error) {
 		if was.Version != req.GetIfVersion() {
 			return nil, kverr.New(kverr.CondFailed, "somebody else has changed users or roles meanwhile: repeat the command")
+		}
+		if err := n.auditAccessChange(ctx, was, req.GetTable()); err != nil {
+			return nil, err
 		}
 		return registry.AccessEntry(req.GetTable()).Value, nil
 	})

@@ -3,14 +3,21 @@ package node
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"io"
 	"time"
 	"unicode/utf8"
 
 	"google.golang.org/grpc/peer"
+	"google.golang.org/protobuf/proto"
 
+	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/node/access"
+	"github.com/ringfort/ringfort/node/audit"
+	"github.com/ringfort/ringfort/node/kvserver"
+	"github.com/ringfort/ringfort/node/registry"
+	"github.com/ringfort/ringfort/raftstore/replica"
 )
 
 // AuditLog gets a line for each refusal, and for each call that runs the cluster or says who may
@@ -36,43 +43,104 @@ type auditLine struct {
 	KeyBase64 []byte `json:"key_base64,omitempty"`
 	OK        bool   `json:"ok"`
 	Why       string `json:"why,omitempty"`
+
+	Request json.RawMessage `json:"request,omitempty"` // the arguments of an admitted admin call
+	Changes []audit.Change  `json:"changes,omitempty"` // to users, roles and the access mode
+
+	// A range delete covers the keys from Key up to, but not including, To.
+	AllKeys  *bool  `json:"all_keys,omitempty"`
+	To       string `json:"to,omitempty"`
+	ToBase64 []byte `json:"to_base64,omitempty"`
 }
 
 // audited writes down what the gate has decided, and returns that. What administrators do is on
 // the disk before it is done, or is not done.
-func (n *Node) audited(ctx context.Context, caller *access.Caller, call string, right access.Right, key []byte, err error) error {
+func (n *Node) audited(ctx context.Context, caller *access.Caller, call string, right access.Right, req any, key []byte, err error) error {
 	kind := kverr.KindOf(err)
 	refused := kind == kverr.Denied || kind == kverr.Unauthenticated
 	if n.deps.Audit == nil || caller.IsNode() || !refused && (err != nil || !right.Administers()) {
 		return err
 	}
+	line := n.newAuditLine(ctx, caller, call, right)
+	line.Key, line.KeyBase64 = n.auditedKey(key)
+	if refused {
+		line.OK, line.Why = false, err.Error()
+		_ = json.NewEncoder(n.deps.Audit.Queue).Encode(line) // the queue never fails
+		return err
+	}
+	if req, is := req.(proto.Message); is {
+		if line.Request, err = audit.Request(req); err != nil {
+			return kverr.New(kverr.Internal, "audit log: %w", err)
+		}
+	}
+	return n.deps.Audit.write(line)
+}
+
+// auditAccessChange logs how a table differs from the stored one that it is about to replace.
+// The gate cannot do that, because its copy of the table may be behind.
+func (n *Node) auditAccessChange(ctx context.Context, stored replica.Value, table *adminv1.AccessTable) error {
+	if n.deps.Audit == nil {
+		return nil
+	}
+	var before *adminv1.AccessTable
+	if stored.Found {
+		was, err := registry.AccessOf(stored.Data, stored.Version)
+		if err != nil {
+			return err
+		}
+		before = was.GetTable()
+	}
+	line := n.newAuditLine(ctx, access.From(ctx), "change-access", access.Grant)
+	if line.Changes = audit.AccessChanges(before, table); len(line.Changes) == 0 {
+		return nil
+	}
+	return n.deps.Audit.write(line)
+}
+
+// auditRangeDelete logs that a range delete starts on a shard. A failure does not stop the
+// delete, which may be the way to free a full disk.
+func (n *Node) auditRangeDelete(ctx context.Context, from, to []byte) {
+	if n.deps.Audit == nil {
+		return
+	}
+	line := n.newAuditLine(ctx, access.From(ctx), string(kvserver.VerbDeleteRange), access.Write)
+	line.AllKeys = new(len(from) == 0 && len(to) == 0)
+	line.Key, line.KeyBase64 = n.auditedKey(from)
+	line.To, line.ToBase64 = n.auditedKey(to)
+	if err := n.deps.Audit.write(line); err != nil {
+		n.log.Error("a range delete is missing from the audit log", "user", line.User, "error", errors.Unwrap(err))
+	}
+}
+
+func (n *Node) newAuditLine(ctx context.Context, caller *access.Caller, call string, right access.Right) auditLine {
 	line := auditLine{
-		Time: n.now().UTC(), Node: n.self.Name, User: caller.Name(), Via: caller.Via(), Call: call, Right: right.String(), OK: err == nil,
+		Time: n.now().UTC(), Node: n.self.Name, User: caller.Name(), Via: caller.Via(), Call: call, Right: right.String(), OK: true,
 	}
 	if from, known := peer.FromContext(ctx); known && from.Addr != nil {
 		line.From = from.Addr.String()
 	}
-	if err != nil {
-		line.Why = err.Error()
-	}
+	return line
+}
+
+// auditedKey returns a key as either text or bytes, and neither without --audit-keys.
+func (n *Node) auditedKey(key []byte) (text string, raw []byte) {
 	switch {
 	case !n.cfg.AuditKeys:
+		return "", nil
 	case utf8.Valid(key):
-		line.Key = string(key)
-	default:
-		line.KeyBase64 = key
+		return string(key), nil
 	}
-	text, problem := json.Marshal(line)
-	if problem != nil {
-		return kverr.New(kverr.Internal, "audit log: %w", problem)
+	return "", key
+}
+
+// write returns when the line is durable.
+func (l *AuditLog) write(line auditLine) error {
+	text, err := json.Marshal(line)
+	if err != nil {
+		return kverr.New(kverr.Internal, "audit log: %w", err)
 	}
-	text = append(text, '\n')
-	if refused {
-		_, _ = n.deps.Audit.Queue.Write(text) // it never fails
-		return err
-	}
-	if problem := n.deps.Audit.Write(text); problem != nil {
-		return kverr.New(kverr.Unavailable, "node %s does nothing that it cannot write into its audit log: %w", n.self.Name, problem)
+	if err := l.Write(append(text, '\n')); err != nil {
+		return kverr.New(kverr.Unavailable, "node %s does nothing that it cannot write into its audit log: %w", line.Node, err)
 	}
 	return nil
 }

@@ -3,6 +3,7 @@ package node_test
 import (
 	"encoding/json"
 	"errors"
+	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -94,6 +95,16 @@ func TestTheAuditLogIsWhole(t *testing.T) {
 			}
 		}
 
+		before := len(audit.since(0))
+		rangeDelete := func() error { return as("both").scan(&kvv1.ScanRequest{To: []byte("a0"), ForDelete: true}) }
+		if err := rangeDelete(); err != nil {
+			t.Fatal(err)
+		}
+		const want = `"call":"delete-range","right":"write","key":"a/","ok":true,"all_keys":false,"to":"a0"`
+		if lines := audit.since(before); len(lines) != 1 || !strings.Contains(lines[0], want) {
+			t.Errorf("range delete: %q", lines)
+		}
+
 		audit.fill(errors.New("no space left"))
 		root := newSession(t.Context(), holder{t, dir, certs.Identity{Kind: certs.User, Name: "root"}}.conn(c, leader, false))
 		_, err := root.admin.SetAccess(t.Context(), &adminv1.SetAccessRequest{})
@@ -102,6 +113,9 @@ func TestTheAuditLogIsWhole(t *testing.T) {
 		}
 		if _, err := as("both").kv.Get(t.Context(), &kvv1.GetRequest{Key: key}); err != nil {
 			t.Errorf("data is not served: %v", err)
+		}
+		if err := rangeDelete(); err != nil {
+			t.Errorf("a full audit log blocks range deletes: %v", err)
 		}
 		if err := calls["get"](as("other")); !errors.Is(err, kverr.Denied) {
 			t.Errorf("a refusal that cannot be written down: %v", err)

@@ -39,14 +39,14 @@ func (n *Node) gateOptions() []grpc.ServerOption {
 	return []grpc.ServerOption{
 		grpc.Creds(connCredentials(func(conn net.Conn) credentials.AuthInfo { return holderInfo(security.HolderOf(conn)) })),
 		grpc.ChainUnaryInterceptor(func(ctx context.Context, req any, call *grpc.UnaryServerInfo, answer grpc.UnaryHandler) (any, error) {
-			ctx, err := n.admit(ctx, call.FullMethod)
+			ctx, err := n.admit(ctx, call.FullMethod, req)
 			if err != nil {
 				return nil, err
 			}
 			return answer(ctx, req)
 		}),
 		grpc.ChainStreamInterceptor(func(service any, stream grpc.ServerStream, call *grpc.StreamServerInfo, serve grpc.StreamHandler) error {
-			ctx, err := n.admit(stream.Context(), call.FullMethod)
+			ctx, err := n.admit(stream.Context(), call.FullMethod, nil)
 			if err != nil {
 				return err
 			}
@@ -55,10 +55,10 @@ func (n *Node) gateOptions() []grpc.ServerOption {
 	}
 }
 
-// admit lets a call in, and returns its context with who makes it.
-func (n *Node) admit(ctx context.Context, method string) (context.Context, error) {
+// admit lets a call in, and returns its context with who makes it. req is nil for a stream.
+func (n *Node) admit(ctx context.Context, method string, req any) (context.Context, error) {
 	caller, right := callerOf(ctx), access.OfMethod(method)
-	return access.With(ctx, caller), n.audited(ctx, caller, method, right, nil, n.access.Call(caller, right))
+	return access.With(ctx, caller), n.audited(ctx, caller, method, right, req, nil, n.access.Call(caller, right))
 }
 
 // callerOf is whom the certificate of the connection names, or else the token of the call.
@@ -105,7 +105,7 @@ func (n *Node) admitHTTP(r *http.Request, right access.Right) error {
 		return n.access.Call(caller, right)
 	}
 	ctx := peer.NewContext(r.Context(), &peer.Peer{Addr: httpAddress(r.RemoteAddr)})
-	return n.audited(ctx, caller, r.URL.Path, right, nil, n.access.Call(caller, right))
+	return n.audited(ctx, caller, r.URL.Path, right, nil, nil, n.access.Call(caller, right))
 }
 
 // httpAddress is where a request comes from.
@@ -137,15 +137,19 @@ func (n *Node) authorize(ctx context.Context, verb kvserver.Verb, key []byte) er
 	if err == nil {
 		return nil
 	}
-	return n.audited(ctx, access.From(ctx), string(verb), rightOf[verb], key, err)
+	return n.audited(ctx, access.From(ctx), string(verb), rightOf[verb], nil, key, err)
 }
 
 func (n *Node) authorizeRange(ctx context.Context, verb kvserver.Verb, from, to []byte) error {
+	if verb == kvserver.VerbDeleteRange { // Its scan and each of its deletes are authorized separately.
+		n.auditRangeDelete(ctx, from, to)
+		return nil
+	}
 	err := n.access.Range(access.From(ctx), rightOf[verb], from, to)
 	if err == nil {
 		return nil
 	}
-	return n.audited(ctx, access.From(ctx), string(verb), rightOf[verb], from, err)
+	return n.audited(ctx, access.From(ctx), string(verb), rightOf[verb], nil, from, err)
 }
 
 // holderInfo is whom the certificate of a connection names.

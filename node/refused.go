@@ -30,7 +30,7 @@ func (n *Node) refusingOptions() []grpc.ServerOption {
 			from, _ := peer.FromContext(stream.Context())
 			reason, _ := from.AuthInfo.(refusedInfo)
 			call, _ := grpc.MethodFromServerStream(stream)
-			return n.audited(stream.Context(), access.User(""), call, access.OfMethod(call), nil, kverr.New(kverr.Unauthenticated, "%s", string(reason)))
+			return n.audited(stream.Context(), access.User(""), call, access.OfMethod(call), nil, nil, kverr.New(kverr.Unauthenticated, "%s", string(reason)))
 		}),
 	}
 }

@@ -88,6 +88,9 @@ const (
 	VerbTxn    Verb = "txn" // is asked for by its leaves
 	VerbScan   Verb = "scan"
 	VerbWatch  Verb = "watch"
+
+	// VerbDeleteRange is asked for once, in addition to VerbScan, by the scan of a range delete.
+	VerbDeleteRange Verb = "delete-range"
 )
 
 // Times of the server that need no knob.

@@ -91,6 +91,11 @@ func (call *serverStream) scan(r *kvv1.ScanRequest, send func(*kvv1.ScanPage) er
 	if err := checkSlots(info.Record, spec.Slots); err != nil {
 		return err
 	}
+	if r.GetForDelete() {
+		if err := s.authorizeRange(call.ctx, VerbDeleteRange, spec.From, spec.To); err != nil {
+			return err
+		}
+	}
 	spec.Now = info.ShardTime
 	var under *scan.Scan
 	record := wire.RecordToProto(info.Record) // in the first page: which slots its version holds for

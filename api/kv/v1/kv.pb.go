@@ -2917,11 +2917,13 @@ type ScanRequest struct {
 	Limit    uint64 `protobuf:"varint,9,opt,name=limit,proto3" json:"limit,omitempty"`
 	KeysOnly bool   `protobuf:"varint,10,opt,name=keys_only,json=keysOnly,proto3" json:"keys_only,omitempty"`
 	// Pages bring no items, only how many there are.
-	CountOnly     bool      `protobuf:"varint,11,opt,name=count_only,json=countOnly,proto3" json:"count_only,omitempty"`
-	Level         ReadLevel `protobuf:"varint,12,opt,name=level,proto3,enum=kv.v1.ReadLevel" json:"level,omitempty"`
-	MinVersion    uint64    `protobuf:"varint,13,opt,name=min_version,json=minVersion,proto3" json:"min_version,omitempty"`
-	MaxAgeUs      uint64    `protobuf:"varint,14,opt,name=max_age_us,json=maxAgeUs,proto3" json:"max_age_us,omitempty"`
-	AnyReplica    bool      `protobuf:"varint,15,opt,name=any_replica,json=anyReplica,proto3" json:"any_replica,omitempty"`
+	CountOnly  bool      `protobuf:"varint,11,opt,name=count_only,json=countOnly,proto3" json:"count_only,omitempty"`
+	Level      ReadLevel `protobuf:"varint,12,opt,name=level,proto3,enum=kv.v1.ReadLevel" json:"level,omitempty"`
+	MinVersion uint64    `protobuf:"varint,13,opt,name=min_version,json=minVersion,proto3" json:"min_version,omitempty"`
+	MaxAgeUs   uint64    `protobuf:"varint,14,opt,name=max_age_us,json=maxAgeUs,proto3" json:"max_age_us,omitempty"`
+	AnyReplica bool      `protobuf:"varint,15,opt,name=any_replica,json=anyReplica,proto3" json:"any_replica,omitempty"`
+	// The client will delete the keys that it finds. This only adds a line to the audit log.
+	ForDelete     bool `protobuf:"varint,16,opt,name=for_delete,json=forDelete,proto3" json:"for_delete,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3057,6 +3059,13 @@ func (x *ScanRequest) GetMaxAgeUs() uint64 {
 func (x *ScanRequest) GetAnyReplica() bool {
 	if x != nil {
 		return x.AnyReplica
+	}
+	return false
+}
+
+func (x *ScanRequest) GetForDelete() bool {
+	if x != nil {
+		return x.ForDelete
 	}
 	return false
 }
@@ -4380,7 +4389,7 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\brepeated\x18\x05 \x01(\bR\brepeated\x12,\n" +
 	"\tserved_by\x18\x06 \x01(\x0e2\x0f.kv.v1.ServedByR\bservedBy\x12%\n" +
 	"\x0edetail_dropped\x18\a \x01(\bR\rdetailDropped\x12\x12\n" +
-	"\x04part\x18\b \x01(\rR\x04partJ\x04\b\t\x10\x10\"\xbe\x03\n" +
+	"\x04part\x18\b \x01(\rR\x04partJ\x04\b\t\x10\x10\"\xdd\x03\n" +
 	"\vScanRequest\x12\x14\n" +
 	"\x05shard\x18\x01 \x01(\x04R\x05shard\x12\x1b\n" +
 	"\tarc_epoch\x18\x02 \x01(\x04R\barcEpoch\x12 \n" +
@@ -4402,7 +4411,9 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\n" +
 	"max_age_us\x18\x0e \x01(\x04R\bmaxAgeUs\x12\x1f\n" +
 	"\vany_replica\x18\x0f \x01(\bR\n" +
-	"anyReplicaJ\x04\b\x10\x10 \"k\n" +
+	"anyReplica\x12\x1d\n" +
+	"\n" +
+	"for_delete\x18\x10 \x01(\bR\tforDeleteJ\x04\b\x11\x10 \"k\n" +
 	"\bScanItem\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\fR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\fR\x05value\x12\x18\n" +
