@@ -64,6 +64,10 @@ fault: build ## run real processes under faults and judge what clients saw (DURA
 scale-demo: ## grow, shrink, heal and split a cluster under load, and check what clients saw (FILE=records.ndjson PART=nodes|shards UPGRADE=1 RATE=64MiB KEEP=new-directory)
 	CGO_ENABLED=0 $(GO) test -count=1 -v -timeout 60m ./tests/scale -scale.run $(if $(FILE),-scale.file $(abspath $(FILE))) $(if $(PART),-scale.part $(PART)) $(if $(RATE),-scale.rate $(RATE)) $(if $(UPGRADE),-scale.upgrade) $(if $(KEEP),-scale.keep $(abspath $(KEEP)))
 
+.PHONY: drill
+drill: ## back a secure cluster up to SeaweedFS under load, destroy it and restore it; needs weed on the PATH (FILE=records.ndjson)
+	CGO_ENABLED=0 $(GO) test -count=1 -v -timeout 30m ./tests/drill -drill.run $(if $(FILE),-drill.file $(abspath $(FILE)))
+
 .PHONY: fault-disk
 fault-disk: linux-only ## let disks of real nodes hang and run full; needs root and 2 GiB of disk, takes ten minutes
 	$(GO) test -count=1 -v -timeout 30m ./tests/disk -disk.faults

@@ -1,0 +1,9 @@
+// Package drill rehearses disaster recovery with real processes and a real S3 server.
+//
+// A secure cluster with users is backed up to SeaweedFS while applications write to it. Its nodes
+// are then killed and their directories deleted. A new cluster with the same CA is restored from the
+// bucket, and the applications must find every record with their old token and certificate.
+//
+// Run it with make drill, which needs weed on the PATH. FILE names the records to load, as NDJSON.
+// SeaweedFS listens on loopback only and has its telemetry off.
+package drill
