@@ -3,6 +3,7 @@ package kvserver
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
@@ -87,7 +88,7 @@ func (s *Server) forward(ctx context.Context, at *attempt) *kvv1.Answer {
 	record := at.answer.Record
 	shard := shardmap.ShardID(record.GetShard())
 	_, local := s.opts.Shards.Group(shard)
-	if !local && (at.answer.Leader == nil || at.unreached != "") {
+	if !local && (!s.namesAnotherMember(at.answer) || at.unreached != "") {
 		if a := s.askVoters(ctx, at, record); a != nil {
 			return a
 		}
@@ -105,6 +106,14 @@ func (s *Server) forward(ctx context.Context, at *attempt) *kvv1.Answer {
 		return nil
 	}
 	return a
+}
+
+// namesAnotherMember reports whether the leader hint of a refusal is worth following. A leader that
+// has left its shard, as after a recovery, never learns of its successor.
+func (s *Server) namesAnotherMember(a *kvv1.Answer) bool {
+	leader := a.GetLeader().GetNodeId()
+	return leader != string(s.opts.Self) &&
+		slices.ContainsFunc(a.GetRecord().GetReplicas(), func(r *kvv1.Replica) bool { return r.GetNodeId() == leader })
 }
 
 // askVoters sends the operation to the shard's voters, one after the other, until one
