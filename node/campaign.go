@@ -21,14 +21,18 @@ func (n *Node) compareMaps(ctx context.Context) {
 	defer cancel()
 	held := n.maps.Map()
 	answered := make(chan struct{}, len(held.Nodes()))
-	var asked sync.WaitGroup
+	var asked, polled sync.WaitGroup
 	for _, node := range held.Nodes() {
 		if node.ID == n.self.ID {
 			continue
 		}
+		polled.Add(1)
+		tried := sync.OnceFunc(polled.Done)
 		asked.Go(func() {
 			for {
-				if n.fetchMap(ctx, node.ID) == nil {
+				err := n.fetchMap(ctx, node.ID)
+				tried()
+				if err == nil {
 					answered <- struct{}{}
 					return
 				}
@@ -40,6 +44,10 @@ func (n *Node) compareMaps(ctx context.Context) {
 			}
 		})
 	}
+	asked.Go(func() {
+		polled.Wait()
+		n.maps.unpolled.Store(false)
+	})
 	for range len(held.Nodes()) / 2 { // with this one that is a majority
 		select {
 		case <-answered:

@@ -23,6 +23,9 @@ const (
 	eventSplit    = "split"     // a shard was divided
 	eventMerged   = "merged"    // a shard has taken in its neighbour
 	eventRecovery = "recovery"  // a shard goes on with one replica, and without what only the others had
+
+	eventRecreated = "recreated" // a shard that had lost all replicas was replaced
+	eventFactor    = "factor"    // the replication factor was changed
 )
 
 // note writes an event down. One that cannot be written is logged only: what it tells of has

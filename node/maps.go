@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"math/rand/v2"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -26,6 +27,9 @@ type mapHolder struct {
 	logger  *slog.Logger
 	current atomic.Pointer[shardmap.Map]
 	changed broadcast
+	// unpolled is set from the start of a node with a stored map until every other member has been
+	// asked once for a newer one. Until then a local replica may be fenced without our knowledge.
+	unpolled atomic.Bool
 }
 
 // Map returns the newest map, nil while there is none.
@@ -44,6 +48,9 @@ func (h *mapHolder) offer(m *shardmap.Map) bool {
 		held := h.current.Load()
 		if m.Epoch() <= held.Epoch() {
 			return false
+		}
+		if system, _ := m.Shard(shardmap.SystemShard); held.Fenced(system) {
+			return false // from a system shard that has been replaced
 		}
 		if h.current.CompareAndSwap(held, m) {
 			h.changed.fire()
@@ -168,6 +175,34 @@ func (n *Node) fetchMap(ctx context.Context, id shardmap.NodeID) error {
 	n.maps.offer(m)
 	n.offerAccess(rights)
 	return nil
+}
+
+// spreadMap offers a map to all its nodes at once. Those that miss it fetch it later.
+func (n *Node) spreadMap(ctx context.Context, m *shardmap.Map) {
+	n.maps.offer(m)
+	req := &peerv1.OfferMapRequest{Map: wire.MapToProto(m)}
+	var calls sync.WaitGroup
+	for _, node := range m.Nodes() {
+		calls.Go(func() {
+			if _, err := ask(ctx, n.rpc, node.ID, statusTimeout, wire.Unsent, peerv1.PeerClient.OfferMap, req); err != nil {
+				n.log.Debug("offering the map", "node", node.Name, "error", err)
+			}
+		})
+	}
+	calls.Wait()
+}
+
+// OfferMap implements peerv1.PeerServer.
+func (s peerService) OfferMap(_ context.Context, req *peerv1.OfferMapRequest) (*peerv1.OfferMapResponse, error) {
+	if err := s.n.sameCluster(req.GetMap().GetClusterId()); err != nil {
+		return nil, err
+	}
+	m, err := wire.MapFromProto(req.GetMap())
+	if err != nil {
+		return nil, err
+	}
+	s.n.maps.offer(m)
+	return &peerv1.OfferMapResponse{}, nil
 }
 
 // mapClaim is a node, and the epoch that gossip says it has; 0 if it says none.

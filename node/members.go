@@ -9,6 +9,7 @@ import (
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
 	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/node/recovery"
 	"github.com/ringfort/ringfort/raftstore"
 	"github.com/ringfort/ringfort/shardmap"
 )
@@ -195,6 +196,11 @@ func (n *Node) place(ctx context.Context, rec shardmap.Record, wanted shardmap.R
 	}
 	if member, named := rec.On(n.self.ID); named {
 		return member.ID, nil
+	}
+	if wanted != 0 {
+		if err := recovery.Enforce(ctx, store, n.maps.Map(), rec.Arc); err != nil {
+			return 0, err
+		}
 	}
 	left, known, blank := store.Leftover(rec)
 	for _, q := range store.Quarantined() {

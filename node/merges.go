@@ -204,7 +204,9 @@ func (n *Node) endMerge(ctx context.Context, system systemShard, left, right sha
 		rec, why = n.askMerge(committing, left, plan)
 		cancel()
 	}
-	if step != peerv1.MergeStep_MERGE_STEP_COMMIT || why != nil {
+	if n.maps.Map().Fenced(left) { // it was lost and replaced, which aborts the merge
+		rec = left
+	} else if step != peerv1.MergeStep_MERGE_STEP_COMMIT || why != nil {
 		plan.Step = peerv1.MergeStep_MERGE_STEP_ABORT
 		if rec, err = n.askMerge(ctx, left, plan); err != nil {
 			return rec, errors.Join(why, err)
@@ -218,7 +220,10 @@ func (n *Node) endMerge(ctx context.Context, system systemShard, left, right sha
 		return rec, nil
 	}
 	plan.Step = peerv1.MergeStep_MERGE_STEP_THAW
-	thawed, err := n.askMerge(ctx, right, plan)
+	thawed := right
+	if !n.maps.Map().Fenced(right) {
+		thawed, err = n.askMerge(ctx, right, plan)
+	}
 	if err == nil {
 		err = n.forgetMerge(ctx, system, rec, thawed)
 	}
@@ -242,12 +247,8 @@ func (n *Node) forgetMerge(ctx context.Context, system systemShard, records ...s
 // settleMerge finishes a merge that was begun and not ended, or takes it back. The caller has the
 // turn.
 func (n *Node) settleMerge(ctx context.Context, system systemShard) error {
-	open, err := system.get(ctx, registry.MergeKey())
-	if err != nil || !open.Found {
-		return err
-	}
-	left, right, err := registry.MergeOf(open.Data)
-	if err != nil {
+	left, right, err := catalog{n, system}.OpenMerge(ctx)
+	if err != nil || left.Shard == 0 {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(ctx, removedTimeout) // others wait for the turn, perhaps with a dead node
@@ -322,6 +323,9 @@ func (s peerService) mergeShard(ctx context.Context, req *peerv1.MergeShardReque
 	}
 	if req.GetStep() == peerv1.MergeStep_MERGE_STEP_CHECK {
 		return left, g.MayMerge(ctx, m)
+	}
+	if m.Step == state.MergeThaw && s.n.maps.Map().Fenced(left) {
+		return g.Thaw(ctx, left, right)
 	}
 	return g.Merge(ctx, m)
 }

@@ -158,12 +158,17 @@ func (n *Node) wireClusterID() string {
 	return n.dir.Plan().GetClusterId()
 }
 
+// group returns the running local replica of a shard, unless the map fences it (RC3).
 func (n *Node) group(id shardmap.ShardID) (*raftstore.Group, bool) {
 	store := n.store.Load()
 	if store == nil {
 		return nil, false
 	}
-	return store.Group(id)
+	g, runs := store.Group(id)
+	if !runs || n.maps.Map().Fenced(g.Record()) {
+		return nil, false
+	}
+	return g, true
 }
 
 // nonce draws what tells this process's proposals from its predecessor's (L6).

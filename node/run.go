@@ -100,6 +100,7 @@ func (n *Node) identify(listener net.Listener) {
 		return
 	}
 	n.maps.offer(m)
+	n.maps.unpolled.Store(len(m.Nodes()) > 1)
 	n.addresses.Set(peers.Map, m.Nodes()) // the groups dial before the loops run
 }
 
@@ -309,7 +310,7 @@ func (n *Node) gossipSeeds() []string {
 func (n *Node) startLoops(ctx context.Context) {
 	ctx, n.stopLoops = context.WithCancel(context.WithoutCancel(ctx))
 	notify(n.applied)
-	for _, loop := range []func(context.Context){n.followSystemShard, n.followGossip, n.compareMaps, n.fetchMaps, n.publishMaps, n.createReplicas, n.retireUnnamed, n.writeFirstEntries, n.join, n.control, n.checkAdvertised, n.followCertificates, n.keepAccess} {
+	for _, loop := range []func(context.Context){n.followSystemShard, n.followGossip, n.compareMaps, n.fetchMaps, n.publishMaps, n.createReplicas, n.retireUnnamed, recreator{n}.enforceFences, n.writeFirstEntries, n.join, n.control, n.checkAdvertised, n.followCertificates, n.keepAccess} {
 		n.loops.Go(func() { loop(ctx) })
 	}
 	n.resumeFormation(ctx)

@@ -25,15 +25,15 @@ func (s dataShards) Group(id shardmap.ShardID) (kvserver.Group, bool) {
 		return nil, false
 	}
 	g, ok := s.n.group(id)
-	return dataGroup{g}, ok
+	return dataGroup{g}, ok && !s.n.maps.unpolled.Load()
 }
 
 // LocalFor implements kvserver.Shards. The map only says where to look first; the
 // group's own record decides.
 func (s dataShards) LocalFor(slot shardmap.Slot) (kvserver.Group, bool) {
 	if rec, ok := s.Map().Lookup(slot); ok && rec.Shard != shardmap.SystemShard {
-		if g, ok := s.n.group(rec.Shard); ok && g.Record().Arc.Contains(slot) {
-			return dataGroup{g}, true
+		if g, ok := s.Group(rec.Shard); ok && g.Record().Arc.Contains(slot) {
+			return g, true
 		}
 	}
 	store := s.n.store.Load()
@@ -42,7 +42,7 @@ func (s dataShards) LocalFor(slot shardmap.Slot) (kvserver.Group, bool) {
 	}
 	for _, g := range store.Groups() {
 		if g.Shard() != shardmap.SystemShard && g.Record().Arc.Contains(slot) {
-			return dataGroup{g}, true
+			return s.Group(g.Shard())
 		}
 	}
 	return nil, false
@@ -57,7 +57,7 @@ func (s dataShards) SplitOff(slot shardmap.Slot) (shardmap.Record, bool) {
 	}
 	for _, g := range store.Groups() {
 		child := g.Lineage().Child
-		if _, known := s.Map().Shard(child.Shard); child.Arc.Contains(slot) && !known {
+		if _, known := s.Map().Shard(child.Shard); child.Arc.Contains(slot) && !known && !s.Map().Fenced(child) {
 			return child, true
 		}
 	}

@@ -201,23 +201,16 @@ func (n *Node) prepareSplit(ctx context.Context, id shardmap.NodeID, shard shard
 // planChild is the record of the shard that gets the slots from one on. Its numbers are its
 // own for ever, whether the split comes about or not.
 func (n *Node) planChild(ctx context.Context, system systemShard, rec shardmap.Record, at shardmap.Slot) (child shardmap.Record, err error) {
-	formed, err := system.formedShards(ctx)
-	if err != nil {
+	ids := catalog{n, system}
+	child = shardmap.Record{Arc: shardmap.Arc{From: at, To: rec.Arc.To}, ArcEpoch: rec.ArcEpoch + 1, MemberEpoch: 1}
+	if child.Shard, err = ids.NewShardID(ctx); err != nil {
 		return child, err
-	}
-	number, err := system.nextNumber(ctx, registry.ShardNumberKey())
-	if err != nil {
-		return child, err
-	}
-	child = shardmap.Record{
-		Shard: registry.FirstDataShard + shardmap.ShardID(formed) - 1 + shardmap.ShardID(number),
-		Arc:   shardmap.Arc{From: at, To: rec.Arc.To}, ArcEpoch: rec.ArcEpoch + 1, MemberEpoch: 1,
 	}
 	for _, r := range rec.Replicas {
-		if number, err = system.nextNumber(ctx, registry.ReplicaNumberKey()); err != nil {
+		if r.ID, err = ids.NewReplicaID(ctx); err != nil {
 			return child, err
 		}
-		child.Replicas = append(child.Replicas, shardmap.Replica{ID: shardmap.ReplicaID(firstMoved + number), Node: r.Node, Role: r.Role})
+		child.Replicas = append(child.Replicas, r)
 	}
 	return child, nil
 }
@@ -239,6 +232,9 @@ func (n *Node) askSplit(ctx context.Context, rec shardmap.Record, child *shardma
 		}
 		return err
 	})
+	if n.maps.Map().Fenced(got) { // it was lost and replaced, so nothing must wait for it
+		got = shardmap.Record{}
+	}
 	return now, got, err
 }
 

@@ -33,6 +33,17 @@ const maxTimesApart = 250 * time.Millisecond
 // wrong before that is answered by MergeAbort and MergeThaw, in this order. The left shard's log
 // decides: who asks for MergeCommit or MergeAbort sees in the record which it was.
 func (g *Group) Merge(ctx context.Context, s state.Merge) (shardmap.Record, error) {
+	return g.proposeStep(ctx, s, g.admitStep)
+}
+
+// Thaw is MergeThaw without the proof that the left shard has aborted the merge. The caller must
+// know that the left shard is fenced.
+func (g *Group) Thaw(ctx context.Context, left, right shardmap.Record) (shardmap.Record, error) {
+	return g.proposeStep(ctx, state.Merge{Step: state.MergeThaw, Left: left, Right: right},
+		func(context.Context, *leadership, *state.Merge) error { return nil })
+}
+
+func (g *Group) proposeStep(ctx context.Context, s state.Merge, admit func(context.Context, *leadership, *state.Merge) error) (shardmap.Record, error) {
 	t := g.leadership.Load()
 	if t == nil || !t.ready.Load() {
 		return g.Record(), g.unavailable()
@@ -44,7 +55,7 @@ func (g *Group) Merge(ctx context.Context, s state.Merge) (shardmap.Record, erro
 	if g.tookStep(&s) {
 		return g.Record(), nil
 	}
-	if err := g.admitStep(ctx, t, &s); err != nil {
+	if err := admit(ctx, t, &s); err != nil {
 		return g.Record(), err
 	}
 	g.changeAsked.Store(true) // before the look at transferring: handOverNow does the reverse

@@ -144,6 +144,7 @@ type MapSpec struct {
 	Restoring         string // the backup that is being written into the cluster; empty for none
 	Records           []Record
 	Nodes             []Node
+	Fences            []Fence
 }
 
 // owner is an index into the records, plus one: zero means nobody.
@@ -187,6 +188,7 @@ func (s MapSpec) clone() MapSpec {
 		s.Records[i] = s.Records[i].Clone()
 	}
 	s.Nodes = slices.Clone(s.Nodes)
+	s.Fences = slices.Clone(s.Fences)
 	return s
 }
 

@@ -31,6 +31,9 @@ func MapToProto(m *shardmap.Map) *kvv1.ShardMap {
 	for _, node := range m.Nodes() {
 		pb.Nodes = append(pb.Nodes, NodeToProto(node))
 	}
+	for _, f := range m.Fences() {
+		pb.Fences = append(pb.Fences, FenceToProto(f))
+	}
 	return pb
 }
 
@@ -71,6 +74,13 @@ func MapFromProto(pb *kvv1.ShardMap) (*shardmap.Map, error) {
 			return nil, err
 		}
 		spec.Nodes = append(spec.Nodes, node)
+	}
+	for _, f := range pb.GetFences() {
+		fence, err := FenceFromProto(f)
+		if err != nil {
+			return nil, err
+		}
+		spec.Fences = append(spec.Fences, fence)
 	}
 	m, err := shardmap.NewMap(spec)
 	if err != nil {

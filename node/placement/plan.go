@@ -52,7 +52,7 @@ func (r Reason) String() string {
 
 // The reasons, the most urgent one first.
 const (
-	Finish  Reason = iota + 1 // a move was cut short
+	Finish  Reason = iota + 1 // a move was cut short, or the replication factor was lowered
 	Missing                   // the shard has too few replicas
 	Lost                      // the replica does not run any more
 	Leave                     // its node is drained, or lost
@@ -209,10 +209,11 @@ func (p *planner) leaves(r shardmap.Replica) bool {
 }
 
 // worst is the voter that a shard misses least: one that is lost, then one that has to go,
-// then one that shares its zone, then one on the fullest node.
+// then a surplus one on an unhealthy node, then one that shares its zone, then one on the fullest node.
 func (p *planner) worst(rec shardmap.Record) (worst shardmap.Replica) {
 	order := func(r shardmap.Replica) []int {
-		return []int{bit(p.Lost[r.ID]), bit(p.leaves(r)), p.inZone(rec, p.nodes[r.Node].Zone, r.Node), p.count[r.Node]}
+		unwell := len(rec.Replicas) > p.Factor && p.nodes[r.Node].Condition != Open
+		return []int{bit(p.Lost[r.ID]), bit(p.leaves(r)), bit(unwell), p.inZone(rec, p.nodes[r.Node].Zone, r.Node), p.count[r.Node]}
 	}
 	for _, r := range rec.Replicas {
 		if r.Role == shardmap.Voter && (worst.ID == 0 || slices.Compare(order(r), order(worst)) > 0) {

@@ -2,10 +2,11 @@
 // which keys there are, how their values are encoded, and how a shard map comes
 // out of them.
 //
-//	cluster        how the cluster was formed; its presence says that it was
+//	cluster        how the cluster was formed, and its current replication factor
 //	node/<id>      a member node and its addresses
 //	shard/<id>     a shard's record, as last indexed
 //	recovery/<id>  from which replica a shard was recovered: its record then
+//	fence/<id>     a lost shard that was recreated
 //	level          what the cluster speaks, as a number; without it the first level
 //
 // It holds only pure functions: who reads and writes the shard is the caller's

@@ -21,6 +21,7 @@ const (
 	clusterKey  = "cluster"
 	nodePrefix  = "node/"
 	shardPrefix = "shard/"
+	fencePrefix = "fence/"
 	// recoveryPrefix is for whoever recovers a shard: only one replica may ever be chosen.
 	recoveryPrefix = "recovery/"
 	levelKey       = "level"
@@ -174,6 +175,16 @@ func FormedShards(cluster []byte) (int, error) {
 	return int(plan.GetShards()), err
 }
 
+// WithReplicationFactor returns the cluster entry with another replication factor.
+func WithReplicationFactor(cluster []byte, factor int) (Entry, error) {
+	var plan peerv1.Plan
+	if err := decode(clusterKey, cluster, &plan); err != nil {
+		return Entry{}, err
+	}
+	plan.ReplicationFactor = uint32(factor)
+	return clusterEntry(&plan), nil
+}
+
 func encode(key string, m proto.Message) Entry {
 	value, err := proto.MarshalOptions{Deterministic: true}.MarshalAppend([]byte{valueFormat}, m)
 	if err != nil {
@@ -233,6 +244,16 @@ func (c *contents) add(k, value []byte, version uint64) error {
 			return kverr.New(kverr.Format, "system shard: %s: %w", key, err)
 		}
 		c.spec.Records = append(c.spec.Records, rec)
+	case strings.HasPrefix(key, fencePrefix):
+		var pb kvv1.Fence
+		if err := decode(key, value, &pb); err != nil {
+			return err
+		}
+		fence, err := wire.FenceFromProto(&pb)
+		if err != nil {
+			return kverr.New(kverr.Format, "system shard: %s: %w", key, err)
+		}
+		c.spec.Fences = append(c.spec.Fences, fence)
 	case key == levelKey:
 		level, err := strconv.Atoi(string(value))
 		if err != nil {
