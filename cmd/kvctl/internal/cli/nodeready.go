@@ -1,25 +1,47 @@
 package cli
 
 import (
+	"context"
+
 	"github.com/spf13/cobra"
 
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/config"
 	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/internal/platform"
 )
 
 // phaseServing is what a node says that takes calls.
 const phaseServing = "serving"
 
 func (a *app) nodeReadyCommand() *cobra.Command {
-	return &cobra.Command{
+	var local bool
+	cmd := &cobra.Command{
 		Use:   "ready [NAME|ID|ADDRESS]",
 		Short: "Say whether a node serves, for health checks",
 		Long: `Say whether a node serves clients: the one that is named, or the first endpoint that answers.
-Exit code 5 means that it does not, or not yet; a node that is in no cluster serves nobody.`,
+Exit code 5 means that it does not, or not yet; a node that is in no cluster serves nobody.
+
+With --local, ask the node on this machine through /readyz of its admin listener, which needs
+no credentials. The address is ` + envAdminListen + `, or ` + defaultAdminListen + ` if neither
+that nor ` + config.EnvEndpoints + ` is set. Without an admin listener, the endpoints are asked.`,
 		Example:           "  kvctl node ready",
 		Args:              cobra.MaximumNArgs(1),
 		ValidArgsFunction: a.completeClusterNodes,
 		Annotations:       map[string]string{needsTarget: ""},
 		RunE: func(cmd *cobra.Command, args []string) error {
+			if local && (len(args) > 0 || len(a.flags.endpoints) > 0 || a.flags.context != "") {
+				return usageErrorf("set "+envAdminListen+" to choose the admin listener", "--local cannot be combined with a node, --endpoints or --context")
+			}
+			if address := localAdminAddress(a.getenv); local && address != "" {
+				ctx, cancel := context.WithTimeout(cmd.Context(), a.settings.Timeout)
+				defer cancel()
+				switch err := probeReady(ctx, address); {
+				case err == nil:
+					return a.answer(object{{"admin_address", address}, {"ready", true}}, "the node at "+address+" serves")
+				case !platform.IsRefused(err):
+					return &commandError{code: exitUnavailable, err: err, hint: "check the node's log"}
+				}
+			}
 			node, err := a.askNode(cmd.Context(), args)
 			if err != nil {
 				return err
@@ -30,4 +52,6 @@ Exit code 5 means that it does not, or not yet; a node that is in no cluster ser
 			return a.answer(object{{"name", node.Name}, {"ready", true}}, node.Label()+" serves")
 		},
 	}
+	cmd.Flags().BoolVar(&local, "local", false, "ask the admin listener on this machine, without credentials")
+	return cmd
 }

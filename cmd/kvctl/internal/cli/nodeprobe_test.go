@@ -1,0 +1,46 @@
+package cli
+
+import (
+	"bytes"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/config"
+	nodeconfig "github.com/ringfort/ringfort/node/config"
+)
+
+func TestLocalReadinessNeedsNoCredentials(t *testing.T) {
+	for _, start := range []func(http.Handler) *httptest.Server{httptest.NewServer, httptest.NewTLSServer} {
+		for status, want := range map[int]int{http.StatusOK: exitOK, http.StatusServiceUnavailable: exitUnavailable} {
+			mux := http.NewServeMux()
+			mux.HandleFunc("GET /readyz", func(w http.ResponseWriter, _ *http.Request) { http.Error(w, "the phase", status) })
+			server := start(mux)
+			address := server.Listener.Addr().String()
+			env := map[string]string{envAdminListen: address, config.EnvEndpoints: address}
+			var out bytes.Buffer
+			code := Run(t.Context(), System{
+				Args: []string{"node", "ready", "--local"}, Stdout: &out, Stderr: &out, Getenv: func(name string) string { return env[name] },
+			})
+			server.Close()
+			if code != want || want != exitOK && !strings.Contains(out.String(), "the phase") {
+				t.Errorf("%s answered %d: exit code %d, %s", server.URL, status, code, &out)
+			}
+		}
+	}
+}
+
+func TestLocalAdminAddress(t *testing.T) {
+	for _, c := range []struct{ admin, endpoints, want string }{
+		{"", "", nodeconfig.DefaultAdminListen},
+		{"127.0.0.1:9", "127.0.0.1:8", "127.0.0.1:9"},
+		{"", "127.0.0.1:8", ""},
+		{"off", "", ""},
+	} {
+		env := map[string]string{envAdminListen: c.admin, config.EnvEndpoints: c.endpoints}
+		if got := localAdminAddress(func(name string) string { return env[name] }); got != c.want {
+			t.Errorf("%+v: %q", c, got)
+		}
+	}
+}
