@@ -110,6 +110,7 @@ func TestDocumentationIsThatOfTheRegistry(t *testing.T) {
 		}
 	}
 	byHand := readPage(t, "metrics.md") + readPage(t, "operations.md") + readPage(t, "disk.md") + readPage(t, "overload.md")
+	byHand += readPage(t, "../deploy/alerts.yaml")
 	for _, mentioned := range regexp.MustCompile(nameForm).FindAllString(byHand, -1) {
 		for _, suffix := range []string{"_bucket", "_sum", "_count"} {
 			if base := strings.TrimSuffix(mentioned, suffix); names[base] {
@@ -117,7 +118,7 @@ func TestDocumentationIsThatOfTheRegistry(t *testing.T) {
 			}
 		}
 		if !names[mentioned] {
-			t.Errorf("the pages speak of %s, which is no metric", mentioned)
+			t.Errorf("the pages or the alert rules speak of %s, which is no metric", mentioned)
 		}
 	}
 }
