@@ -22,6 +22,7 @@ var stages = []Stage{
 	{Name: "rows", Package: "./raftstore", Args: []string{"-run=CachedRows"}, Limit: time.Minute},
 	{Name: "rowcache", Package: "./raftstore/rowcache", Args: rapid, Limit: time.Minute},
 	{Name: "cuts", Package: "./raftstore", Args: []string{"-run=TestACut"}, Limit: time.Minute},
+	{Name: "restores", Package: "./cmd/kvctl/internal/backup", Args: []string{"-run=TestSelectedKeys"}, Limit: time.Minute},
 	{Name: "sizes", Package: "./node", Args: []string{"-run=LargeShards|BusyShards|SmallShards"}, Limit: 3 * time.Minute},
 	{Name: "moves", Package: "./node", Args: []string{"-run=WhereOneIs|GivenUp"}, Limit: 3 * time.Minute},
 	{Name: "claims", Package: "./raftstore", Args: []string{"-run=ForeignLog|SlotsAreKept|BootChecks|AShardIsSplit"}, Limit: time.Minute},
