@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -88,6 +89,43 @@ func (a *app) keepNewCluster(id string, addresses []string) {
 			flags += " --certs " + shellQuote(kept.Certs)
 		}
 		a.note("the context %q does not name this cluster; to have it do so: kvctl%s cluster context %s", name, flags, shellQuote(name))
+	}
+}
+
+// replaceEndpoint keeps the context usable after a node is removed, by replacing its address with
+// those of the remaining nodes. Where kvctl cannot do that, it warns.
+func (a *app) replaceEndpoint(removed health.Node, status *health.Report) {
+	if a.target.LocalDir != "" {
+		return // kvctl local maintains its context
+	}
+	var remaining []string
+	for _, n := range status.Nodes {
+		if n.ID != removed.ID && n.Serving() {
+			remaining = append(remaining, n.Address)
+		}
+	}
+	remains := func(address string) bool { return slices.Contains(remaining, address) }
+	if len(remaining) == 0 || remains(removed.Address) {
+		return
+	}
+	listed, name := slices.Contains(a.target.Endpoints, removed.Address), a.target.Context
+	switch {
+	case listed && name != "":
+		changed, _ := a.changeContext(func(file *config.File) bool {
+			c, found := file.Contexts[name]
+			if found {
+				others := slices.DeleteFunc(slices.Clone(a.target.Endpoints), func(e string) bool { return e == removed.Address || remains(e) })
+				c.Endpoints = slices.Concat(remaining, others)
+				setContext(file, name, c)
+			}
+			return found
+		})
+		if changed {
+			a.note("context %q now lists the remaining nodes instead of %s", name, removed.Address)
+		}
+	case listed || !slices.ContainsFunc(a.target.Endpoints, remains): // an endpoint may be an alias
+		a.note("warning: the endpoints from %s may lead to the removed node; the remaining nodes are %s",
+			a.target.From, strings.Join(remaining, ","))
 	}
 }
 

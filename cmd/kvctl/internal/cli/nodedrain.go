@@ -24,6 +24,9 @@ func (a *app) drainNodeCommand() *cobra.Command {
 cluster goes on serving. Waits until the node holds nothing; interrupted, the cluster goes on by
 itself. Then the node can be stopped, and taken out with kvctl node remove.
 
+The command prints the reason if no node can take a replica. It warns if, afterwards, the loss
+of one zone would leave shards without quorum.
+
 Exit code 4 means that too few nodes would be left for the replicas of each shard.`,
 		Example: `  kvctl node drain n1 && kvctl node remove n1
   kvctl node drain n1 --cancel`,
@@ -105,6 +108,7 @@ func (a *app) markDraining(ctx context.Context, node health.Node, cancelled bool
 func (a *app) awaitEmpty(ctx context.Context, node health.Node, limit time.Duration) error {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
+	stuck, checked := "", time.Now()
 	for told := 0; ; {
 		status, err := a.askStatus(ctx)
 		if err == nil {
@@ -115,14 +119,26 @@ func (a *app) awaitEmpty(ctx context.Context, node health.Node, limit time.Durat
 				}
 			}
 			if left == 0 {
+				a.noteZoneRisks(status)
 				return nil
 			}
 			if left != told {
 				a.note("%s still has replicas of %s", node.Label(), shardsOf(left))
 				told = left
 			}
+			if time.Since(checked) >= stuckInterval {
+				if why := a.whyStuck(ctx, status, node); why != stuck && ctx.Err() == nil {
+					if stuck = why; stuck != "" {
+						a.note("stuck: %s", stuck)
+					}
+				}
+				checked = time.Now()
+			}
 		}
 		if clock.Sleep(ctx, settlePause) != nil {
+			if stuck != "" {
+				return kverr.New(kverr.Deadline, "%s still has replicas (%w), because %s", node.Label(), context.Cause(ctx), stuck)
+			}
 			return kverr.New(kverr.Deadline, "%s still has replicas; the cluster goes on by itself, and kvctl cluster plan shows it: %w", node.Label(), context.Cause(ctx))
 		}
 	}

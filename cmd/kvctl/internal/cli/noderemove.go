@@ -20,6 +20,7 @@ func (a *app) removeNodeCommand() *cobra.Command {
 		Long: `Take a node out of the cluster for good, by name, id or address: one that is gone, or that is to
 be stopped. It must hold no replicas any more; kvctl node drain gives them to others.
 It never comes back under its id; with an empty data directory it may join as a new node.
+If the context in use lists its address, the remaining nodes replace it there.
 
 Prints a line; -o json prints removed with name and id. Exit code 3 means that there is no such
 node, 4 that it still holds replicas.`,
@@ -42,20 +43,21 @@ const removeTimeout = 2 * time.Minute
 
 func (a *app) removeNode(ctx context.Context, node health.Node) error {
 	err := a.askSystemLeader(ctx, a.timeoutOr(removeTimeout), asking(adminv1.AdminClient.RemoveNode, &adminv1.RemoveNodeRequest{Node: node.ID}, nil))
+	var status *health.Report
 	if err == nil {
-		err = a.awaitGone(ctx, node.ID)
+		status, err = a.awaitGone(ctx, node.ID)
 	}
 	if err != nil {
 		return fmt.Errorf("remove %s: %w", node.Label(), err)
 	}
+	a.replaceEndpoint(node, status)
 	return a.printNodeDone("removed", node, " is removed from the cluster")
 }
 
 // awaitGone waits until the node that is asked for the status knows that another one was
 // removed, or has had the time for it.
-func (a *app) awaitGone(ctx context.Context, id string) error {
-	_, err := a.awaitStatus(ctx, func(s *health.Report) bool {
+func (a *app) awaitGone(ctx context.Context, id string) (*health.Report, error) {
+	return a.awaitStatus(ctx, func(s *health.Report) bool {
 		return !slices.ContainsFunc(s.Nodes, func(n health.Node) bool { return n.ID == id })
 	})
-	return err
 }
