@@ -34,9 +34,8 @@ func (s *servedKeys) add(shard shardmap.ShardID, n int, key func(i int) []byte) 
 	}
 }
 
-// middle is the slot that divides the samples within an arc most evenly, or 0 if none leaves an
-// eighth of a full set on either side.
-func (s *servedKeys) middle(arc shardmap.Arc) (middle shardmap.Slot) {
+// sampled returns the sampled slots within an arc, in order.
+func (s *servedKeys) sampled(arc shardmap.Arc) []shardmap.Slot {
 	var slots []shardmap.Slot
 	for i := range min(samples, s.count.Load()/sampleEvery) {
 		if slot := shardmap.Slot(s.slots[i].Load()); arc.Contains(slot) {
@@ -44,6 +43,13 @@ func (s *servedKeys) middle(arc shardmap.Arc) (middle shardmap.Slot) {
 		}
 	}
 	slices.Sort(slots)
+	return slots
+}
+
+// middle is the slot that divides the samples within an arc most evenly, or 0 if none leaves an
+// eighth of a full set on either side.
+func (s *servedKeys) middle(arc shardmap.Arc) (middle shardmap.Slot) {
+	slots := s.sampled(arc)
 	least := samples / 8
 	for i := 1; i < len(slots); i++ {
 		if smaller := min(i, len(slots)-i); slots[i] != slots[i-1] && smaller >= least {
@@ -56,3 +62,6 @@ func (s *servedKeys) middle(arc shardmap.Arc) (middle shardmap.Slot) {
 // LoadMiddle is the slot from which on about half of the keys lie that were served here lately. It
 // is 0 where a split would not share the work: nearly all are of one slot, or there were too few.
 func (g *Group) LoadMiddle() shardmap.Slot { return g.served.middle(g.Record().Arc) }
+
+// SampledSlots returns the slots of a sample of the keys that were served here most recently.
+func (g *Group) SampledSlots() []shardmap.Slot { return g.served.sampled(g.Record().Arc) }

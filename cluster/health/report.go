@@ -121,6 +121,7 @@ type Shard struct {
 	NoQuorum    float64    `json:"no_quorum_s"`
 	Since       *time.Time `json:"no_quorum_since"` // by this machine's clock; null while there is one
 	Replicas    []Replica  `json:"replicas"`
+	Load        *Load      `json:"load,omitempty"` // set by AddLoads
 
 	divergence *adminv1.Verification
 	diverged   []string // IDs of nodes with a diverged replica, which may no longer be a member

@@ -16,7 +16,8 @@ func (a *app) showShardCommand() *cobra.Command {
 		Use:        "show SHARD",
 		SuggestFor: []string{"describe", "explain"},
 		Short:      "Show a shard's replicas, what happened to them, and what will",
-		Long: `Show a shard's replicas, which of them will move and why, and what happened to them lately.
+		Long: `Show a shard's replicas, size, request rate and busiest slot, its planned moves, and
+its recent events.
 
 -o json prints shard, as kvctl cluster shards has it, steps, as kvctl cluster plan, and
 events, as kvctl cluster events. Exit code 3 means that there is no such shard.`,
@@ -52,6 +53,7 @@ func (a *app) showShard(ctx context.Context, id uint64) error {
 		return err
 	}
 	events = slices.DeleteFunc(events, func(e clusterEvent) bool { return e.Shard != id })
+	a.addLoads(ctx, status)
 	if a.wantsJSON() {
 		return a.printJSON(object{{"shard", shard}, {"steps", steps}, {"events", events}})
 	}

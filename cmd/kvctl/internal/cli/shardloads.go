@@ -1,0 +1,49 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/dustin/go-humanize"
+
+	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
+	"github.com/ringfort/ringfort/api/wire"
+	"github.com/ringfort/ringfort/cluster/health"
+	"github.com/ringfort/ringfort/internal/kverr"
+)
+
+// addLoads measures the shards of a status. The status is still useful if that fails.
+func (a *app) addLoads(ctx context.Context, status *health.Report) {
+	if a.settings.Output == "raw" {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, a.settings.Timeout)
+	defer cancel()
+	var answer *adminv1.ShardLoadsResponse
+	err := a.askAdmin(ctx, wire.Unsent, asking(adminv1.AdminClient.ShardLoads, &adminv1.ShardLoadsRequest{}, &answer))
+	if err != nil && kverr.KindOf(err) != kverr.Format { // older nodes do not have the RPC
+		a.note("warning: shard sizes and request rates are not available: %v", err)
+	}
+	status.AddLoads(answer.GetShards())
+}
+
+func (a *app) printLoads(shards []health.Shard) error {
+	var rows []string
+	for _, shard := range shards {
+		load := shard.Load
+		if load == nil {
+			continue
+		}
+		name, _ := shardCells(shard)
+		busiest := "-"
+		if load.BusiestSlot != nil {
+			busiest = fmt.Sprintf("%d (%.0f%%)", *load.BusiestSlot, 100*load.BusiestShare)
+		}
+		rows = append(rows, fields(name, humanize.IBytes(load.DataBytes), fmt.Sprintf("%.0f", load.KeysPerSecond), busiest))
+	}
+	if len(rows) == 0 {
+		return nil
+	}
+	fmt.Fprintln(a.stdout)
+	return a.table("SHARD\tON DISK\tKEYS/S\tBUSIEST SLOT", rows)
+}
