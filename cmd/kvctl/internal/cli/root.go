@@ -92,7 +92,7 @@ Start with:
 		}
 	}
 	group("data", a.putCommand(), a.getCommand(), a.delCommand(), a.addCommand(),
-		a.ttlCommand(), a.expireCommand(), a.persistCommand(), a.txnCommand(),
+		a.ttlCommand(), a.expireCommand(), a.persistCommand(), a.txnCommand(), a.locateCommand(),
 		a.scanCommand(), a.countCommand(), a.watchCommand(), a.deleteRangeCommand(),
 		a.exportCommand(), a.importCommand(), a.benchCommand(), a.tortureCommand())
 	group("clusters", a.clusterCommand(), a.nodeGroupCommand(), a.shardCommand(), a.backupCommand(), a.certCommand(), a.userCommand(), a.roleCommand(), a.accessCommand(), a.localCommand())
