@@ -57,9 +57,12 @@ func run(args []string) int {
 		fmt.Fprintln(os.Stderr, "kvnode:", err)
 		return exitUsage
 	}
-	cfg, origins, err := config.Explain(args, config.Sources{
-		Env: os.LookupEnv, EnvNames: envNames, ReadFile: config.ReadFile, Hostname: hostname,
-	})
+	load := func() (*config.Config, []config.Origin, error) {
+		return config.Explain(args, config.Sources{
+			Env: os.LookupEnv, EnvNames: envNames, ReadFile: config.ReadFile, Hostname: hostname,
+		})
+	}
+	cfg, origins, err := load()
 	var problems config.Problems
 	switch {
 	case errors.Is(err, config.ErrHelp):
@@ -92,10 +95,11 @@ func run(args []string) int {
 	case "config show":
 		return show(origins)
 	}
-	return runNode(cfg)
+	return runNode(cfg, origins, load)
 }
 
-func runNode(cfg *config.Config) int {
+func runNode(cfg *config.Config, origins []config.Origin, load loader) int {
+	hangups := catchSignals()
 	var injector *faultinject.Injector
 	var output io.Writer = os.Stderr
 	if cfg.FaultInjection {
@@ -113,11 +117,12 @@ func runNode(cfg *config.Config) int {
 	if err := slackenTimers(); err != nil {
 		l.Debug("timers stay as exact as they are", "error", err)
 	}
-	limitMemory(l.Logger, memlimit.FromCgroup)
+	limitMemory(l.Logger, memlimit.FromCgroup, uint64(node.OffHeapBytes(cfg)))
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
 	go returnMemory(ctx, allocatedBytes, debug.FreeOSMemory)
-	if err := serve(cfg, l, injector); err != nil {
+	reload := &reloader{hangups: hangups, load: load, log: l, started: origins, level: cfg.LogLevel}
+	if err := serve(cfg, l, reload, injector); err != nil {
 		l.Error("kvnode ends", "error", err)
 		return exitCode(err)
 	}
@@ -169,7 +174,7 @@ func show(origins []config.Origin) int {
 
 // serve runs the node until SIGINT or SIGTERM; a second signal ends the process
 // at once. injector is nil unless fault injection is on.
-func serve(cfg *config.Config, l *log, injector *faultinject.Injector) (err error) {
+func serve(cfg *config.Config, l *log, reload *reloader, injector *faultinject.Injector) (err error) {
 	deps := machine(l)
 	if injector != nil {
 		if deps, err = injector.Wrap(deps, cfg.DataDir); err != nil {
@@ -193,7 +198,13 @@ func serve(cfg *config.Config, l *log, injector *faultinject.Injector) (err erro
 	defer stop()
 	context.AfterFunc(ctx, stop) // the next signal has its default effect
 	go tellSupervisor(ctx, n.Started())
-	err = n.Run(ctx)
+	go reload.run(ctx, n.ReloadCertificates) // not waited for: it may be reading from a hung disk
+	switch err = awaitDNS(ctx, cfg, deps.Resolver, l.Logger); {
+	case ctx.Err() != nil:
+		err = nil // told to stop before it started
+	case err == nil:
+		err = n.Run(ctx)
+	}
 	if injector != nil {
 		err = errors.Join(err, injector.Close())
 	}

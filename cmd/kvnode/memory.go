@@ -14,8 +14,24 @@ import (
 // limitMemory tells the garbage collector to keep the process within nine tenths of what
 // its cgroup allows, so that a node that comes near it collects in time instead of being
 // killed. GOMEMLIMIT, if it is set, stays as it is.
-func limitMemory(l *slog.Logger, allowed memlimit.Provider) {
-	limit, err := memlimit.Set(memlimit.WithProvider(allowed))
+//
+// The collector does not count offHeap bytes, so they are subtracted. It keeps at least a
+// quarter of the memory, because a limit near zero would make it run without pause.
+func limitMemory(l *slog.Logger, allowed memlimit.Provider, offHeap uint64) {
+	if offHeap > 0 {
+		l.Info("this build uses cgo, so Go's memory limit does not count the block caches and memtables", "max_bytes", offHeap)
+	}
+	limit, err := memlimit.Set(memlimit.WithProvider(func() (uint64, error) {
+		total, err := allowed()
+		if err != nil {
+			return 0, err
+		}
+		reserved := min(offHeap, total-total/4)
+		if reserved < offHeap {
+			l.Warn("the node may run out of memory: raise the cgroup's limit or lower --cache-size", "limit_bytes", total)
+		}
+		return total - reserved, nil
+	}))
 	switch {
 	case errors.Is(err, memlimit.ErrCgroupsNotSupported): // not Linux
 	case err != nil:

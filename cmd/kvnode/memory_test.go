@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"math"
 	"runtime/debug"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -16,6 +17,8 @@ import (
 	"github.com/KimMachineGun/automemlimit/memlimit"
 
 	_ "github.com/ringfort/ringfort/internal/racebubble"
+	"github.com/ringfort/ringfort/node"
+	"github.com/ringfort/ringfort/node/config"
 )
 
 func TestMemoryIsLimitedAsTheCgroupIs(t *testing.T) {
@@ -35,10 +38,37 @@ func TestMemoryIsLimitedAsTheCgroupIs(t *testing.T) {
 		debug.SetMemoryLimit(2 << 30)
 		t.Setenv("GOMEMLIMIT", c.env)
 		var log bytes.Buffer
-		limitMemory(slog.New(slog.NewTextHandler(&log, nil)), c.allowed)
+		limitMemory(slog.New(slog.NewTextHandler(&log, nil)), c.allowed, 0)
 		if got := debug.SetMemoryLimit(-1); got != c.want || !strings.Contains(log.String(), c.said) || (c.said == "") != (log.Len() == 0) {
 			t.Errorf("%s: the limit is %d, want %d; it says %q", name, got, c.want, log.String())
 		}
+	}
+}
+
+func TestMemoryLimitLeavesRoomForPebbleOutsideTheHeap(t *testing.T) {
+	defer debug.SetMemoryLimit(debug.SetMemoryLimit(-1))
+	t.Setenv("GOMEMLIMIT", "")
+	for _, c := range []struct {
+		offHeap uint64
+		want    int64
+		warns   bool
+	}{{600 << 20, 360 << 20, false}, {2000 << 20, 225 << 20, true}} {
+		var log bytes.Buffer
+		limitMemory(slog.New(slog.NewTextHandler(&log, nil)), memlimit.Limit(1000<<20), c.offHeap)
+		if got := debug.SetMemoryLimit(-1); got != c.want || strings.Contains(log.String(), "level=WARN") != c.warns {
+			t.Errorf("%+v: the limit is %d, and the log says %q", c, got, &log)
+		}
+	}
+}
+
+// CI runs this test with and without cgo. The figure is the one in docs/sizing.md.
+func TestMemTablesAreOffHeapOnlyWithCgo(t *testing.T) {
+	var want int64
+	if info, ok := debug.ReadBuildInfo(); ok && slices.Contains(info.Settings, debug.BuildSetting{Key: "CGO_ENABLED", Value: "1"}) {
+		want = (32 + 528) << 20
+	}
+	if got := node.OffHeapBytes(&config.Config{CacheSize: 32 << 20}); got != want {
+		t.Errorf("%d MiB are outside the heap, want %d", got>>20, want>>20)
 	}
 }
 

@@ -20,6 +20,8 @@ func TestMain(m *testing.M) {
 		abortOnPanic()
 		go panic("for the test")
 		select {}
+	case "node":
+		main()
 	case "files":
 		fmt.Println(openFiles())
 		os.Exit(0)

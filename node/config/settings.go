@@ -261,6 +261,7 @@ func WriteHelp(w io.Writer) error {
 		b.WriteString("\n")
 	}
 	b.WriteString("  --version\n        print the version\n\n" +
+		"SIGINT and SIGTERM stop the node. SIGHUP reloads the certificates and the log level.\n\n" +
 		"Exit codes: 0 stopped as told, 1 other trouble, 2 bad flags, 3 data directory in use,\n" +
 		"4 address in use, 5 wrong cluster or format, 6 disk failure,\n" +
 		"7 disk hangs, 8 a test with --fault-injection wanted it.\n")
