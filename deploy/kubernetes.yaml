@@ -1,13 +1,16 @@
-# Three nodes on Kubernetes. First certificates, for the names that the pods get:
+# Three nodes on Kubernetes. Set image to where you have pushed the image from make dist. Then
+# create certificates for the names of the service and the pods, which include the namespace:
 #
+#   NS=default
 #   kvctl cert create --hosts ringfort
-#   kvctl cert node ringfort --hosts ringfort,ringfort-0.ringfort,ringfort-1.ringfort,ringfort-2.ringfort
-#   kubectl create secret generic ringfort-node --from-file=certs/ringfort
-#   kubectl create secret generic ringfort-root --from-file=certs/root
-#   kubectl apply -f deploy/kubernetes.yaml
+#   kvctl cert node ringfort --hosts "ringfort,ringfort.$NS,ringfort.$NS.svc,ringfort.$NS.svc.cluster.local,*.ringfort,*.ringfort.$NS.svc"
+#   kubectl -n $NS create secret generic ringfort-node --from-file=certs/ringfort
+#   kubectl -n $NS create secret generic ringfort-root --from-file=certs/root
+#   kubectl -n $NS apply -f deploy/kubernetes.yaml
 #
-# Set image to where you have pushed that of make dist. Clients inside the cluster use the endpoint
-# ringfort:7401 and a certificate of kvctl cert user NAME.
+# Clients in any namespace use the endpoint ringfort.$NS.svc:7401 and a certificate from
+# kvctl cert user NAME. If a running cluster's certificate lacks these names, issue it again and
+# update the secret ringfort-node before you apply this file.
 apiVersion: v1
 kind: Service
 metadata:
@@ -49,13 +52,17 @@ spec:
             - --data-dir=/data
             - --certs=/certs
             - --listen=0.0.0.0:7401
-            - --advertise=$(POD_NAME).ringfort:7401
+            # Clients connect to each node by this name, so it must resolve in their namespaces.
+            - --advertise=$(POD_NAME).ringfort.$(POD_NAMESPACE).svc:7401
             - --gossip-listen=0.0.0.0:7501
-            - --advertise-gossip=$(POD_NAME).ringfort:7501
+            # The DNS record of a new pod may be missing or stale. The brackets allow IPv6.
+            - --advertise-gossip=[$(POD_IP)]:7501
             - --admin-listen=0.0.0.0:7481
             - --join=ringfort-0.ringfort:7401,ringfort-1.ringfort:7401,ringfort-2.ringfort:7401
           env:
             - {name: POD_NAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
+            - {name: POD_NAMESPACE, valueFrom: {fieldRef: {fieldPath: metadata.namespace}}}
+            - {name: POD_IP, valueFrom: {fieldRef: {fieldPath: status.podIP}}}
           ports:
             - {name: grpc, containerPort: 7401}
             - {name: gossip, containerPort: 7501}
