@@ -152,11 +152,16 @@ verify: lint generate test race ## everything CI could ask, and that generated c
 
 .PHONY: dist
 dist: ## make what people install, in dist/: archives, Debian packages, container images (VERSION=0.1.0)
-	cd deploy/dist && $(GO) run . -out $(CURDIR)/dist -version $(VERSION) -date $(DATE) -ldflags '$(LDFLAGS)'
+	cd deploy/dist && $(GO) run . -out $(CURDIR)/dist -platforms '$(PLATFORMS)' -version $(VERSION) -date $(DATE) -ldflags '$(LDFLAGS)'
 
 .PHONY: dist-check
 dist-check: linux-only ## make a release and try it: unit, package, image, Kubernetes manifests (needs dpkg-deb and systemd-analyze)
 	cd deploy/dist && $(GO) test -count=1 -v .
+
+.PHONY: alerts-check
+alerts-check: ## test deploy/alerts.yaml (needs promtool, which comes with Prometheus)
+	promtool check rules deploy/alerts.yaml
+	promtool test rules deploy/alerts_test.yaml
 
 .PHONY: clean
 clean: ## remove what the build made

@@ -11,7 +11,7 @@ import (
 )
 
 // deb makes the Debian package that deploy/nfpm.yaml describes.
-func (r *release) deb(arch string, files []file) (name string, err error) {
+func (r *release) deb(p platform, files []file) (name string, err error) {
 	dir, err := os.MkdirTemp("", "dist-deb-")
 	if err != nil {
 		return "", err
@@ -23,7 +23,7 @@ func (r *release) deb(arch string, files []file) (name string, err error) {
 		}
 	}
 	config, err := nfpm.ParseFileWithEnvMapping(filepath.Join(r.root, "deploy/nfpm.yaml"), func(name string) string {
-		return map[string]string{"ARCH": arch, "VERSION": r.version, "FILES": dir}[name]
+		return map[string]string{"ARCH": p.arch, "VERSION": r.version, "FILES": dir}[name]
 	})
 	if err != nil {
 		return "", err

@@ -2,19 +2,25 @@ package main
 
 import (
 	"archive/tar"
+	"archive/zip"
 	"bytes"
+	"crypto/x509"
+	"encoding/pem"
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	v1 "github.com/google/go-containerregistry/pkg/v1"
 	"github.com/google/go-containerregistry/pkg/v1/mutate"
 	"github.com/google/go-containerregistry/pkg/v1/tarball"
 	appsv1 "k8s.io/api/apps/v1"
@@ -31,6 +37,8 @@ const version = "0.1.0-test"
 // made is a release for this machine's architecture.
 var made release
 
+var host = platform{os: "linux", arch: runtime.GOARCH}
+
 func TestMain(m *testing.M) {
 	os.Exit(func() int {
 		dir, err := os.MkdirTemp("", "dist-test-")
@@ -38,7 +46,7 @@ func TestMain(m *testing.M) {
 			defer os.RemoveAll(dir)
 			made = release{root: "../..", out: dir, version: version, ldflags: "-s -w -X github.com/ringfort/ringfort/internal/version.Version=" + version,
 				date: time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)}
-			err = made.make([]string{runtime.GOARCH})
+			err = made.make([]string{"linux/" + runtime.GOARCH})
 		}
 		if err != nil {
 			fmt.Fprintln(os.Stderr, err)
@@ -75,7 +83,7 @@ func unpacked(t *testing.T) string {
 func TestTheSameSourceGivesTheSameBytes(t *testing.T) {
 	again := made
 	again.out = t.TempDir()
-	if err := again.make([]string{runtime.GOARCH}); err != nil {
+	if err := again.make([]string{"linux/" + runtime.GOARCH}); err != nil {
 		t.Fatal(err)
 	}
 	var sums [2][]byte
@@ -103,7 +111,7 @@ func TestTheDebianPackageIsWhole(t *testing.T) {
 }
 
 func TestTheArchiveIsWhole(t *testing.T) {
-	dir, name := t.TempDir(), made.name(runtime.GOARCH)
+	dir, name := t.TempDir(), made.name(host)
 	run(t, nil, "tar", "-xzf", filepath.Join(made.out, name+".tar.gz"), "-C", dir)
 	for _, program := range []string{"kvnode", "kvctl"} {
 		if out := run(t, nil, filepath.Join(dir, name, program), "--version"); !strings.Contains(out, version) {
@@ -120,7 +128,7 @@ func TestTheUnitIsGood(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	text = bytes.Replace(text, []byte("ExecStart=kvnode"), []byte("ExecStart="+filepath.Join(dir, "usr/bin/kvnode")), 1)
+	text = bytes.ReplaceAll(text, []byte("=kvnode "), []byte("="+filepath.Join(dir, "usr/bin/kvnode")+" "))
 	if err := os.WriteFile(unit, text, 0o644); err != nil {
 		t.Fatal(err)
 	}
@@ -129,9 +137,10 @@ func TestTheUnitIsGood(t *testing.T) {
 	}
 }
 
-// A node that is started as the image says forms a cluster and serves.
-func TestTheImageServes(t *testing.T) {
-	image, err := tarball.ImageFromPath(filepath.Join(made.out, made.name(runtime.GOARCH)+".image.tar"), nil)
+// unpackedImage returns a directory with the files of the image, and its configuration.
+func unpackedImage(t *testing.T) (string, v1.Config) {
+	t.Helper()
+	image, err := tarball.ImageFromPath(filepath.Join(made.out, made.name(host)+".image.tar"), nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -166,38 +175,105 @@ func TestTheImageServes(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	var env []string
-	for _, pair := range config.Config.Env { // the image's root is not this machine's
-		env = append(env, strings.ReplaceAll(pair, "=/", "="+root+"/"))
-	}
+	return root, config.Config
+}
+
+func freeAddress(t *testing.T) string {
+	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
-	address := l.Addr().String()
-	l.Close()
-	node := exec.Command(filepath.Join(root, config.Config.Entrypoint[0]), "--name", "n1", "--listen", address, "--gossip-listen", "127.0.0.1:0", "--admin-listen", "off")
-	node.Env, node.Stderr = append(os.Environ(), env...), t.Output()
-	if err := node.Start(); err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		if err := errors.Join(node.Process.Signal(os.Interrupt), node.Wait()); err != nil {
-			t.Error(err)
-		}
-	})
-	env = append(env, "RINGFORT_ENDPOINTS="+address)
-	kvctl := filepath.Join(root, "bin/kvctl")
-	run(t, env, kvctl, "cluster", "init", "--wait", "--replication-factor", "1")
-	run(t, env, kvctl, "cluster", "init", "--wait", "--replication-factor", "1")
-	run(t, env, filepath.Join(root, config.Config.Healthcheck.Test[1]), config.Config.Healthcheck.Test[2:]...)
-	run(t, env, kvctl, "put", "hello", "world")
-	if _, err := os.Stat(filepath.Join(root, "data/store")); err != nil {
-		t.Errorf("the data is not in the volume: %v", err)
+	defer l.Close()
+	return l.Addr().String()
+}
+
+// A node that is started as the image says forms a cluster, serves and passes the health check.
+func TestTheImageServes(t *testing.T) {
+	for name, secure := range map[string]bool{"with certificates": true, "without an admin listener": false} {
+		t.Run(name, func(t *testing.T) {
+			root, config := unpackedImage(t)
+			kvctl, address := filepath.Join(root, "bin/kvctl"), freeAddress(t)
+			env := []string{"RINGFORT_ENDPOINTS=" + address, "RINGFORT_NODE_ADMIN_LISTEN=" + freeAddress(t)}
+			for _, pair := range config.Env { // the image's root is not this machine's
+				env = append(env, strings.ReplaceAll(pair, "=/", "="+root+"/"))
+			}
+			operator := append(slices.Clone(env), "XDG_CONFIG_HOME="+t.TempDir())
+			flag := "--admin-listen=off"
+			if secure {
+				certs := t.TempDir()
+				run(t, operator, kvctl, "cert", "create", "--dir", certs, "--hosts", address)
+				flag, operator = "--certs="+certs+"/127.0.0.1", append(operator, "RINGFORT_CERTS="+certs+"/root")
+			}
+			node := exec.Command(filepath.Join(root, config.Entrypoint[0]), "--name", "n1", "--listen", address, "--gossip-listen", "127.0.0.1:0", flag)
+			node.Env, node.Stderr = append(os.Environ(), env...), t.Output()
+			if err := node.Start(); err != nil {
+				t.Fatal(err)
+			}
+			t.Cleanup(func() {
+				if err := errors.Join(node.Process.Signal(os.Interrupt), node.Wait()); err != nil {
+					t.Error(err)
+				}
+			})
+			run(t, operator, kvctl, "cluster", "init", "--wait", "--replication-factor", "1")
+			run(t, operator, kvctl, "cluster", "init", "--wait", "--replication-factor", "1")
+			run(t, env, filepath.Join(root, config.Healthcheck.Test[1]), config.Healthcheck.Test[2:]...)
+			run(t, operator, kvctl, "put", "hello", "world")
+			if _, err := os.Stat(filepath.Join(root, "data/store")); err != nil {
+				t.Errorf("the data is not in the volume: %v", err)
+			}
+		})
 	}
 }
 
-// Kubernetes knows every field, and a node takes the flags.
+func TestTheImageTrustsPublicCAs(t *testing.T) {
+	root, _ := unpackedImage(t)
+	names := map[string]bool{}
+	for _, cert := range readCertificates(t, filepath.Join(root, "etc/ssl/certs/ca-certificates.crt")) {
+		names[cert.Subject.CommonName] = true
+	}
+	for _, want := range []string{"Amazon Root CA 1", "GTS Root R1", "ISRG Root X1"} {
+		if !names[want] {
+			t.Errorf("%s is not among the %d roots", want, len(names))
+		}
+	}
+}
+
+func readCertificates(t *testing.T, path string) (certs []*x509.Certificate) {
+	t.Helper()
+	text, err := os.ReadFile(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for block, rest := pem.Decode(text); block != nil; block, rest = pem.Decode(rest) {
+		cert, err := x509.ParseCertificate(block.Bytes)
+		if err != nil {
+			t.Fatal(err)
+		}
+		certs = append(certs, cert)
+	}
+	return certs
+}
+
+func TestWindowsGetsAZipFile(t *testing.T) {
+	r := made
+	r.out = t.TempDir()
+	name, err := r.archive(platform{os: "windows", arch: "arm64"}, []file{{name: "kvctl.exe", mode: 0o755, data: []byte("MZ")}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	archive, err := zip.OpenReader(filepath.Join(r.out, name))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer archive.Close()
+	if data, err := fs.ReadFile(archive, "ringfort-"+version+"-windows-arm64/kvctl.exe"); string(data) != "MZ" {
+		t.Errorf("%s has %q, %v", name, data, err)
+	}
+}
+
+// Kubernetes knows every field, a node takes the flags, and the certificate that the header
+// describes is valid for the names that clients in other namespaces use.
 func TestTheManifestsAreGood(t *testing.T) {
 	raw, err := os.ReadFile("../kubernetes.yaml")
 	if err != nil {
@@ -225,14 +301,35 @@ func TestTheManifestsAreGood(t *testing.T) {
 	if seen != len(kinds) {
 		t.Errorf("%d of %d kinds", seen, len(kinds))
 	}
-	certs := t.TempDir()
-	kvctl, kvnode := filepath.Join(unpacked(t), "usr/bin/kvctl"), filepath.Join(unpacked(t), "usr/bin/kvnode")
-	run(t, nil, kvctl, "cert", "create", "--dir", certs, "--hosts", "ringfort")
-	run(t, nil, kvctl, "cert", "node", "ringfort", "--dir", certs, "--hosts", "ringfort,ringfort-0.ringfort")
-	args := []string{"config", "check"}
-	for _, arg := range kinds["StatefulSet"].(*appsv1.StatefulSet).Spec.Template.Spec.Containers[0].Args {
-		arg = strings.ReplaceAll(arg, "$(POD_NAME)", "ringfort-0")
-		args = append(args, strings.ReplaceAll(arg, "=/certs", "="+filepath.Join(certs, "ringfort")))
+	dir, bin := t.TempDir(), filepath.Join(unpacked(t), "usr/bin")
+	for line := range strings.Lines(string(raw)) {
+		if command, ok := strings.CutPrefix(line, "#   kvctl "); ok {
+			run(t, []string{"NS=storage", "PATH=" + bin}, "sh", "-c", `cd "$0" && kvctl `+command, dir)
+		}
 	}
-	run(t, nil, kvnode, args...)
+	certs := filepath.Join(dir, "certs/ringfort")
+	own := readCertificates(t, filepath.Join(certs, "node.crt"))[0]
+	for _, name := range []string{"ringfort", "ringfort.storage", "ringfort.storage.svc", "ringfort.storage.svc.cluster.local", "ringfort-2.ringfort"} {
+		if err := own.VerifyHostname(name); err != nil {
+			t.Error(err)
+		}
+	}
+	container := kinds["StatefulSet"].(*appsv1.StatefulSet).Spec.Template.Spec.Containers[0]
+	for _, ip := range []string{"192.0.2.1", "2001:db8::1"} {
+		fields := map[string]string{"metadata.name": "ringfort-0", "metadata.namespace": "storage", "status.podIP": ip}
+		pairs := []string{"=/certs", "=" + certs}
+		for _, variable := range container.Env {
+			pairs = append(pairs, "$("+variable.Name+")", fields[variable.ValueFrom.FieldRef.FieldPath])
+		}
+		args := []string{"config", "check"}
+		for _, arg := range container.Args {
+			args = append(args, strings.NewReplacer(pairs...).Replace(arg))
+		}
+		run(t, nil, filepath.Join(bin, "kvnode"), args...)
+		for _, want := range []string{"--advertise=ringfort-0.ringfort.storage.svc:7401", "--advertise-gossip=[" + ip + "]:7501"} {
+			if !slices.Contains(args, want) {
+				t.Errorf("%s is not in %q", want, args)
+			}
+		}
+	}
 }

@@ -20,6 +20,18 @@ type file struct {
 	owner int
 }
 
+// readFiles reads files below dir and names each by the last element of its path.
+func readFiles(dir string, paths []string, mode int64) (files []file, err error) {
+	for _, path := range paths {
+		data, err := os.ReadFile(filepath.Join(dir, path))
+		if err != nil {
+			return nil, err
+		}
+		files = append(files, file{name: filepath.Base(path), mode: mode, data: data})
+	}
+	return files, nil
+}
+
 // pack makes a tar archive, with the same time for all.
 func pack(files []file, date time.Time) ([]byte, error) {
 	var out bytes.Buffer
@@ -51,10 +63,8 @@ func (r *release) completions() (files []file, err error) {
 }
 
 // thirdParty is the licences of all modules whose code is in the programs, as those ask for.
-func (r *release) thirdParty() ([]byte, error) {
-	cmd := exec.Command("go", "list", "-deps", "-f", "{{with .Module}}{{if not .Main}}{{.Path}} {{.Version}} {{.Dir}}{{end}}{{end}}", "./cmd/kvnode", "./cmd/kvctl")
-	cmd.Dir, cmd.Stderr = r.root, os.Stderr
-	cmd.Env = append(os.Environ(), "CGO_ENABLED=0", "GOOS=linux")
+func (r *release) thirdParty(p platform) ([]byte, error) {
+	cmd := p.goCommand(r.root, "list", "-deps", "-f", "{{with .Module}}{{if not .Main}}{{.Path}} {{.Version}} {{.Dir}}{{end}}{{end}}")
 	list, err := cmd.Output()
 	if err != nil {
 		return nil, err

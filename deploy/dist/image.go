@@ -16,10 +16,14 @@ import (
 // imageUser runs the node in the image. It is nobody's on the machine.
 const imageUser = 65532
 
-// image makes a container image of the programs and nothing else, for docker load, podman load
+// image makes a container image of the programs and root certificates, for docker load, podman load
 // or skopeo copy.
-func (r *release) image(arch string, files []file) (string, error) {
-	inside := []file{{name: "tmp/", mode: 0o1777}, {name: "data/", mode: 0o700, owner: imageUser}}
+func (r *release) image(p platform, files []file) (string, error) {
+	inside := []file{
+		{name: "tmp/", mode: 0o1777}, {name: "data/", mode: 0o700, owner: imageUser},
+		{name: "etc/", mode: 0o755}, {name: "etc/ssl/", mode: 0o755}, {name: "etc/ssl/certs/", mode: 0o755},
+		{name: rootsFile, mode: 0o644, data: rootCertificates()},
+	}
 	for _, f := range files {
 		switch f.name {
 		case "kvnode", "kvctl":
@@ -47,13 +51,13 @@ func (r *release) image(arch string, files []file) (string, error) {
 		return "", err
 	}
 	config = config.DeepCopy()
-	config.Architecture, config.OS, config.Created = arch, "linux", v1.Time{Time: r.date}
+	config.Architecture, config.OS, config.Created = p.arch, p.os, v1.Time{Time: r.date}
 	config.Config = v1.Config{
 		User: strconv.Itoa(imageUser), Entrypoint: []string{"/bin/kvnode"}, WorkingDir: "/data",
 		Env:          []string{"PATH=/bin", "HOME=/data", "RINGFORT_NODE_DATA_DIR=/data"},
 		ExposedPorts: map[string]struct{}{"7401/tcp": {}, "7501/tcp": {}, "7501/udp": {}},
 		Volumes:      map[string]struct{}{"/data": {}},
-		Healthcheck:  &v1.HealthConfig{Test: []string{"CMD", "/bin/kvctl", "node", "ready"}},
+		Healthcheck:  &v1.HealthConfig{Test: []string{"CMD", "/bin/kvctl", "node", "ready", "--local"}},
 	}
 	if image, err = mutate.ConfigFile(image, config); err != nil {
 		return "", err
@@ -62,6 +66,6 @@ func (r *release) image(arch string, files []file) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	file := r.name(arch) + ".image.tar"
+	file := r.name(p) + ".image.tar"
 	return file, tarball.WriteToFile(filepath.Join(r.out, file), tag, image)
 }
