@@ -25,7 +25,7 @@
 //     wrong by any amount and no other is out of reach. Otherwise the key may be gone
 //     early: by as far as they are apart, or, if the shard had no leader and nodes were
 //     restarted, by as long as that took.
-//   - Boot of the client's clock goes on while the machine is suspended, as on Linux. If it
+//   - Boot of the client's clock goes on while the machine is suspended, as the default does. If it
 //     stands still, the holder believes for that much longer that it has the lock.
 //   - nobody deletes or overwrites the key by hand. The holder notices that at its next
 //     renewal, after a third of the TTL.
