@@ -57,17 +57,6 @@ func (m *memory) Delete(_ context.Context, key string) error {
 	return nil
 }
 
-func (m *memory) Expire(_ context.Context, key string, ttl time.Duration) error {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	r := m.records[key]
-	if r == nil {
-		return fmt.Errorf("there is no key %q", key)
-	}
-	r.Expires = uint64(time.Now().Add(ttl).UnixMicro())
-	return nil
-}
-
 // compare is the order of a cut.
 func compare(a, b []byte) int {
 	return cmp.Or(cmp.Compare(shardmap.SlotOf(a), shardmap.SlotOf(b)), bytes.Compare(a, b))

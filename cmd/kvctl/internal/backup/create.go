@@ -42,12 +42,24 @@ const (
 type Options struct {
 	// Rate bounds the bytes per second that are read from the cluster; 0 for no bound.
 	Rate int64
-	// ToKey is an age recipient (age1…) for whom packs are encrypted; empty for nobody.
+	// ToKey lists the age public keys to encrypt for, separated by commas. The default is the
+	// ToKey of the cluster's newest backup.
 	ToKey string
+	// NoEncryption disables that default.
+	NoEncryption bool
+	// Note receives messages for the user, from any goroutine. It may be nil.
+	Note func(format string, args ...any)
 	// Progress hears of bytes that were read.
 	Progress func(int)
 
-	packBytes int // another size of packs, for tests
+	packBytes int      // another size of packs, for tests
+	keyring   *keyring // set by Follow, whose backups and changes share their key
+}
+
+func (o Options) note(format string, args ...any) {
+	if o.Note != nil {
+		o.Note(format, args...)
+	}
 }
 
 // Created is what a backup has cost.
@@ -63,9 +75,6 @@ func Create(ctx context.Context, cluster Cluster, to Storage, o Options) (*Creat
 		c.limit = rate.NewLimiter(rate.Limit(o.Rate), int(min(o.Rate, 1<<20)))
 	}
 	var err error
-	if c.key, err = parseRecipients(o.ToKey); err != nil {
-		return nil, err
-	}
 	if c.stored, err = to.List(ctx, packPrefix); err != nil {
 		return nil, err
 	}
@@ -75,12 +84,13 @@ func Create(ctx context.Context, cluster Cluster, to Storage, o Options) (*Creat
 	}
 	defer cluster.End(cut.GetCut())
 	m := &Manifest{
-		Format: manifestFormat, Time: time.UnixMicro(int64(cut.GetUnixUs())).UTC(), ClusterID: cut.GetClusterId(), ToKey: c.key.toKey,
+		Format: manifestFormat, Time: time.UnixMicro(int64(cut.GetUnixUs())).UTC(), ClusterID: cut.GetClusterId(),
 		Ranges: make([]Range, len(cut.GetShards())),
 	}
 	if err := c.readAll(ctx, cut, m); err != nil {
 		return nil, err
 	}
+	m.ToKey = c.key.toKey
 	if m.Access, err = storeAccess(cut, c.key); err != nil {
 		return nil, err
 	}
@@ -116,29 +126,31 @@ type creation struct {
 // making another. Those of other clusters are of no use: an encrypted pack is known by keys and versions,
 // which may be the same there, with other values.
 func (c *creation) lookBack(ctx context.Context, cluster string) error {
-	c.same, c.receipts = make(map[string]Pack), receiptsOf(cluster, c.key.toKey)
-	named := make(map[string]bool)
-	for m, err := range newestFirst(ctx, c.to) {
-		if bad := (*DamagedError)(nil); errors.As(err, &bad) {
-			continue
-		}
-		if err != nil {
+	earlier, err := findPrecedent(ctx, c.to, cluster)
+	if err != nil {
+		return err
+	}
+	// The key is chosen while the cut excludes other backups, so it cannot undo a rotation.
+	keys := c.options.keyring
+	if keys == nil {
+		if keys, err = newKeyring(c.options, earlier, ""); err != nil {
 			return err
 		}
-		if m.ClusterID != cluster {
-			continue
+	}
+	if c.key, err = keys.update(earlier.newest); err != nil {
+		return err
+	}
+	c.same, c.receipts = make(map[string]Pack), receiptsOf(cluster, c.key.toKey)
+	named := make(map[string]bool)
+	if m := earlier.newest; m != nil && m.ToKey == c.key.toKey {
+		c.before = m
+		for _, p := range m.packs() {
+			named[p.name()], c.same[p.Of] = true, p
 		}
-		if m.ToKey == c.key.toKey {
-			c.before = m
-			for _, p := range m.packs() {
-				named[p.name()], c.same[p.Of] = true, p
-			}
-		}
-		break
 	}
 	c.there, c.old = make(map[string]int64), make(map[string]time.Time)
 	for _, o := range c.stored {
-		if named[o.Name] || time.Since(o.Modified) < reusable {
+		if !o.Archived && !o.Retrieved && (named[o.Name] || time.Since(o.Modified) < reusable) {
 			c.there[o.Name] = o.Bytes
 		} else {
 			c.old[o.Name] = o.Modified

@@ -20,8 +20,15 @@
 // Up to which time the changes are there is known by marks: a position that a second watch begins at, and so has all that was
 // acknowledged before it was asked for.
 //
+// # What is restorable
+//
+// A pack is usable if it is listed with the right size, is not archived, and has not failed a
+// checksum comparison (inventory). A backup is restorable if its manifest is intact and its packs are
+// usable. A time is restorable if segments with usable packs lead to it from a restorable backup
+// (history). Listing, verifying, pruning, following and restoring all use this definition.
+//
 // # Goroutines
 //
 // Create has one for each of the shards that it reads at a time and one that keeps the cut, Restore one
-// for each write under way, Follow one for the watch, one for a mark and one for a backup. All wait for theirs.
+// for each write under way, Follow one for the watch, one for a mark and one for its auditor. All wait for theirs.
 package backup

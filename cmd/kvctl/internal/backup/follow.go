@@ -7,9 +7,8 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"iter"
+	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/klauspost/compress/zstd"
@@ -17,11 +16,10 @@ import (
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/client"
-	"github.com/ringfort/ringfort/internal/kverr"
 )
 
 const (
-	// segmentBytes of changes are in memory at most, and one set of them more.
+	// segmentBytes of changes, and at most one set more, make a segment.
 	segmentBytes = 4 << 20
 	// clocksApart is how far the clocks of the nodes and of this machine may be apart, so that what is said to be
 	// there up to a time is there.
@@ -32,33 +30,26 @@ const (
 	tryAgain = 5 * time.Second
 )
 
-// Watcher is the cluster's changes. A *client.Client is one.
-type Watcher interface {
-	Watch(ctx context.Context, keys client.Keys, opts ...client.WatchOption) iter.Seq2[client.Changes, error]
-}
-
 // FollowOptions are those of Follow, and of the backups that it makes.
 type FollowOptions struct {
 	Options
 	ClusterID string
 	// Every is how often what has changed is written.
 	Every time.Duration
-	// Note hears what somebody should know. Any goroutine may call it.
-	Note func(format string, args ...any)
 	// Now is the machine's clock.
 	Now func() time.Time
 }
 
-// Follow keeps every change of a cluster in a storage, so that it can be restored as it was at any time. It
-// goes on where an earlier one has ended, and makes a backup where there is none to go on from. It returns nil
-// once ctx has ended and everything is written that had been acknowledged by then. A backup that is
-// refused for want of a right ends it.
-func Follow(ctx context.Context, cluster Cluster, changes Watcher, to Storage, o FollowOptions) (err error) {
-	f := &follower{cluster: cluster, changes: changes, to: to, o: o, refused: make(chan error, 1)}
-	if err := f.resume(ctx); err != nil {
-		return err
-	}
-	if f.key, err = parseRecipients(f.o.ToKey); err != nil {
+// Follow records every change of a cluster, for point-in-time recovery. It resumes where an earlier
+// call ended, and creates a backup whenever the changes could not be restored without one. It returns
+// nil once ctx has ended and every write acknowledged by then is restorable.
+func Follow(ctx context.Context, cluster Cluster, changes Watcher, to Storage, o FollowOptions) error {
+	return follow(ctx, cluster, watchFeed{changes}, to, o)
+}
+
+func follow(ctx context.Context, cluster Cluster, changes feed, to Storage, o FollowOptions) (err error) {
+	f := &follower{feed: changes, to: to, o: o}
+	if err := f.resume(ctx, cluster); err != nil {
 		return err
 	}
 	if f.z, err = newEncoder(); err != nil {
@@ -66,18 +57,25 @@ func Follow(ctx context.Context, cluster Cluster, changes Watcher, to Storage, o
 	}
 	defer f.z.Close()
 	work, cancel := context.WithCancel(context.WithoutCancel(ctx))
-	defer f.backups.Wait()
+	creating, cancelBackup := context.WithCancel(work)
+	var auditing sync.WaitGroup
+	defer auditing.Wait()
 	defer cancel()
+	defer cancelBackup()
+	auditing.Go(func() { f.auditor.done <- f.auditor.run(work, creating) })
 	for {
 		err := f.watch(work, ctx.Done())
 		switch {
 		case err == nil:
-			return f.awaitBackup(cancel)
+			defer time.AfterFunc(finishWithin, cancelBackup).Stop()
+			defer time.AfterFunc(auditWithin, cancel).Stop()
+			close(f.auditor.stop)
+			return <-f.auditor.done
 		case errors.Is(err, client.ErrCompacted):
-			f.o.Note("some changes are lost, for no node remembers them any more: a new backup fills the gap")
-			f.at, f.from, f.previous, f.idle, f.based = client.Token{}, client.Token{}, "", nil, false
+			f.o.note("some changes are lost, for no node remembers them any more: a new backup fills the gap")
+			f.at, f.from, f.previous, f.idle = client.Token{}, client.Token{}, "", nil
 		case ctx.Err() == nil && (errors.Is(err, client.ErrUnavailable) || errors.Is(err, client.ErrOverloaded)):
-			f.o.Note("%v; trying again", err)
+			f.o.note("%v; trying again", err)
 			select {
 			case <-time.After(tryAgain):
 			case <-ctx.Done(): // the next watch has its time to finish
@@ -88,29 +86,15 @@ func Follow(ctx context.Context, cluster Cluster, changes Watcher, to Storage, o
 	}
 }
 
-// awaitBackup gives the backup under way, if there is one, some time to end.
-func (f *follower) awaitBackup(giveUp func()) error {
-	defer time.AfterFunc(finishWithin, giveUp).Stop()
-	f.backups.Wait()
-	if f.wanted.Load() > 0 {
-		return errors.New("the backup that these changes follow is not made, so they cannot be restored: start this again, or make a backup")
-	}
-	return nil
-}
-
 // follower is a Follow under way. Its fields are those of the goroutine that called it.
 type follower struct {
-	cluster Cluster
-	changes Watcher
-	to      Storage
-	o       FollowOptions
-	key     recipients
-	z       *zstd.Encoder
-	backups sync.WaitGroup
-	making  sync.Mutex   // a backup
-	wanted  atomic.Int32 // backups that are not made yet
-	refused chan error   // why no backup will be made; the first reason is kept
-	based   bool         // there is a backup that the changes follow, or it is being made
+	feed         feed
+	to           Storage
+	o            FollowOptions
+	z            *zstd.Encoder
+	auditor      *auditor
+	backups      []string // the ids of all backups, as of the last segment
+	deleteFailed bool     // the user has been warned
 
 	from     client.Token // every change up to it is written; zero before the first watch is set up
 	at       client.Token // … or in raw
@@ -124,28 +108,30 @@ type follower struct {
 	deadlines bool // some change a deadline only
 }
 
-// resume finds out where an earlier Follow has ended.
-func (f *follower) resume(ctx context.Context) error {
-	h, err := loadHistory(ctx, f.to, f.o.ClusterID)
+// resume chooses the key and finds out where an earlier Follow has ended.
+func (f *follower) resume(ctx context.Context, cluster Cluster) error {
+	catalog, err := OpenCatalog(ctx, f.to)
 	if err != nil {
 		return err
 	}
-	if f.o.ToKey == "" && len(h.backups) > 0 {
-		f.o.ToKey = h.backups[0].ToKey
+	earlier, err := findPrecedent(ctx, f.to, f.o.ClusterID)
+	if err != nil {
+		return err
 	}
-	if len(h.segments) == 0 {
-		return nil
+	h := catalog.history(f.o.ClusterID)
+	last := cmp.Or(h.lastSegment(), &Segment{})
+	if f.o.keyring, err = newKeyring(f.o.Options, earlier, last.ToKey); err != nil {
+		return err
 	}
-	last := h.segments[len(h.segments)-1]
+	if f.o.keyring.explicit && h.retired(f.o.keyring.key.toKey) {
+		return &KeyConflictError{h.backups[0]}
+	}
 	f.at, f.from, f.until, f.previous, f.written = last.To, last.To, last.Until, last.ID, written(last.ID)
-	f.based = len(h.backups) > 0 && positionOf(last.To).within(h.after(h.backups[0], time.Time{}).at)
+	f.auditor = &auditor{
+		cluster: cluster, catalog: catalog, o: f.o,
+		wake: make(chan struct{}, 1), stop: make(chan struct{}), done: make(chan error, 1),
+	}
 	return nil
-}
-
-// delivery is what a watch brings.
-type delivery struct {
-	client.Changes
-	err error
 }
 
 // mark is a position that has everything which was acknowledged by a time.
@@ -161,12 +147,8 @@ func (f *follower) watch(ctx context.Context, stop <-chan struct{}) error {
 	defer running.Wait()
 	watching, cancel := context.WithCancel(ctx)
 	defer cancel()
-	opts := []client.WatchOption{client.WithProgress(), client.WithStalls()}
-	if !f.at.IsZero() {
-		opts = append(opts, client.From(f.at))
-	}
-	changes, marks := make(chan delivery), make(chan mark)
-	running.Go(func() { f.deliver(watching, changes, opts) })
+	changes, backlog, marks := f.feed.changes(watching, f.at), newBacklog(), make(chan mark)
+	running.Go(func() { backlog.fill(watching, changes) })
 	tick := time.NewTicker(f.o.Every)
 	defer tick.Stop()
 	var (
@@ -194,7 +176,8 @@ func (f *follower) watch(ctx context.Context, stop <-chan struct{}) error {
 			running.Go(func() { f.look(watching, marks) })
 		}
 		select {
-		case d := <-changes:
+		case d := <-backlog.queue:
+			backlog.room.Release(d.bytes)
 			if d.err != nil {
 				return cmp.Or(f.flush(ctx), d.err)
 			}
@@ -213,7 +196,7 @@ func (f *follower) watch(ctx context.Context, stop <-chan struct{}) error {
 					return err
 				}
 			}
-		case err := <-f.refused:
+		case err := <-f.auditor.done:
 			return cmp.Or(f.flush(ctx), err)
 		case <-stop:
 			stop, stopped, late = nil, f.o.Now(), time.After(finishWithin)
@@ -223,27 +206,11 @@ func (f *follower) watch(ctx context.Context, stop <-chan struct{}) error {
 	}
 }
 
-func (f *follower) deliver(ctx context.Context, to chan<- delivery, opts []client.WatchOption) {
-	for ch, err := range f.changes.Watch(ctx, client.All(), opts...) {
-		select {
-		case to <- delivery{ch, err}:
-		case <-ctx.Done():
-			return
-		}
-	}
-}
-
-// look finds a mark: where a watch begins that is set up now. It asks for keys that hardly anybody has.
+// look finds a mark.
 func (f *follower) look(ctx context.Context, to chan<- mark) {
-	m := mark{time: f.o.Now(), err: client.ErrUnavailable}
-	for ch, err := range f.changes.Watch(ctx, client.Range("\x00", "\x00\x00"), client.FromNow()) {
-		if m.err = err; err == nil && ch.Token.IsZero() {
-			continue
-		}
-		m.at = positionOf(ch.Token)
-		break
-	}
-	if m.err != nil {
+	m := mark{time: f.o.Now()}
+	head, err := f.feed.head(ctx)
+	if m.at, m.err = positionOf(head), err; err != nil {
 		select {
 		case <-time.After(tryAgain):
 		case <-ctx.Done():
@@ -264,22 +231,21 @@ var kinds = map[client.EventType]kvv1.ChangeKind{
 func (f *follower) take(ctx context.Context, ch client.Changes) error {
 	switch ch.Kind {
 	case client.Stalled:
-		f.o.Note("%v; its changes follow when it is back", ch.Err)
+		f.o.note("%v; its changes follow when it is back", ch.Err)
 	case client.Resumed:
-		f.o.Note("that shard is watched again, and nothing was lost")
+		f.o.note("that shard is watched again, and nothing was lost")
 	}
 	if ch.Token.IsZero() {
 		return nil
 	}
 	if f.from.IsZero() {
-		f.from = ch.Token
+		start := ch.Token
+		f.from = start
+		f.auditor.needed.Store(true)
+		f.auditor.head.Store(&start)
+		f.auditor.request()
 	}
 	f.at = ch.Token
-	if !f.based {
-		f.based = true
-		f.wanted.Add(1)
-		f.backups.Go(func() { f.backUp(ctx) })
-	}
 	if len(ch.Events) == 0 {
 		return nil
 	}
@@ -312,15 +278,19 @@ func (f *follower) flush(ctx context.Context) error {
 }
 
 // write makes a segment, though nothing may have changed: then it says until when.
-func (f *follower) write(ctx context.Context) (err error) {
+func (f *follower) write(ctx context.Context) error {
+	key, audit, err := f.checkBackups(ctx)
+	if err != nil {
+		return err
+	}
 	s := &Segment{
-		Format: segmentFormat, ClusterID: f.o.ClusterID, ToKey: f.o.ToKey, Previous: f.previous,
+		Format: segmentFormat, ClusterID: f.o.ClusterID, ToKey: key.toKey, Previous: f.previous,
 		From: f.from, To: f.at, Until: f.until.UTC(), Deadlines: f.deadlines,
 	}
 	idle := f.idle
 	if f.raw.Len() > 0 {
 		idle = nil
-		data, err := f.key.seal(f.z.EncodeAll(f.raw.Bytes(), nil))
+		data, err := key.seal(f.z.EncodeAll(f.raw.Bytes(), nil))
 		if err != nil {
 			return err
 		}
@@ -345,41 +315,37 @@ func (f *follower) write(ctx context.Context) (err error) {
 	if len(s.Packs) == 0 {
 		f.idle = s
 	}
-	if idle == nil {
-		return nil
+	if idle != nil {
+		f.removeReplaced(ctx, idle)
 	}
-	if err := f.to.Delete(ctx, segmentPrefix+idle.ID+manifestSuffix); !errors.Is(err, fs.ErrNotExist) { // Prune may have been here
-		return err
+	if first := f.auditor.head.Swap(&s.To) == nil; first || audit {
+		f.auditor.request()
 	}
 	return nil
 }
 
-// backUp makes a backup for the changes from now on.
-func (f *follower) backUp(ctx context.Context) {
-	f.making.Lock() // an earlier one does not do
-	defer f.making.Unlock()
-	for ctx.Err() == nil {
-		made, err := Create(ctx, f.cluster, f.to, f.o.Options)
-		if err == nil {
-			f.wanted.Add(-1)
-			f.o.Note("backup %s is made: the cluster can be restored as it was at any time from now on", made.ID)
-			return
-		}
-		if ctx.Err() != nil { // the next Follow finds that there is none
-			f.o.Note("the backup under way was cut short: nothing can be restored from these changes before there is one")
-			return
-		}
-		if errors.Is(err, kverr.Denied) || errors.Is(err, kverr.Unauthenticated) {
-			select {
-			case f.refused <- fmt.Errorf("no backup was made that changes could follow: %w", err):
-			default:
-			}
-			return
-		}
-		f.o.Note("there is no backup yet: %v; trying again", err)
-		select {
-		case <-time.After(tryAgain):
-		case <-ctx.Done():
-		}
+// checkBackups returns the key for the next segment, and whether backups were added or removed.
+func (f *follower) checkBackups(ctx context.Context) (key recipients, changed bool, err error) {
+	ids, err := IDs(ctx, f.to)
+	var p precedent
+	if changed = !slices.Equal(ids, f.backups); changed && err == nil {
+		p, err = findPrecedent(ctx, f.to, f.o.ClusterID)
+	}
+	if err != nil {
+		return key, false, fmt.Errorf("look for new backups: %w", err)
+	}
+	if key, err = f.o.keyring.update(p.newest); err == nil {
+		f.backups = ids
+	}
+	return key, changed, err
+}
+
+// removeReplaced deletes an empty segment that a newer one covers. Leaving it does no harm, and
+// backup credentials often lack the permission.
+func (f *follower) removeReplaced(ctx context.Context, s *Segment) {
+	err := f.to.Delete(ctx, segmentPrefix+s.ID+manifestSuffix)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) && !f.deleteFailed {
+		f.deleteFailed = true
+		f.o.note("cannot delete an outdated progress marker, so these small objects stay until they are pruned: %v", err)
 	}
 }

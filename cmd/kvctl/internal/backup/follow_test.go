@@ -166,6 +166,11 @@ func (l *live) follow(to Storage, o FollowOptions) (end func() error) {
 	return func() error { cancel(); return <-done }
 }
 
+func segmentsIn(t *testing.T, from Storage) ([]*Segment, error) {
+	c, err := OpenCatalog(t.Context(), from)
+	return c.history("c").segments, err
+}
+
 // past restores a time, and compares it with what was written.
 func (l *live) past(from Storage, keys Keys, at time.Time) error {
 	l.t.Helper()
@@ -279,7 +284,7 @@ func TestAGapInTheChangesIsTold(t *testing.T) {
 		within := time.Now()
 		time.Sleep(time.Minute)
 		told := make(chan string, 10)
-		end = l.follow(dir, FollowOptions{Note: func(format string, args ...any) { told <- fmt.Sprintf(format, args...) }})
+		end = l.follow(dir, FollowOptions{Options: Options{Note: func(format string, args ...any) { told <- fmt.Sprintf(format, args...) }}})
 		if note := <-told; !strings.Contains(note, "a new backup fills the gap") {
 			t.Error(note)
 		}
@@ -312,7 +317,7 @@ func TestDamagedChangesAreNoticed(t *testing.T) {
 		l.must(err)
 		_, until, err := Followed(t.Context(), Dir(dir), m)
 		l.must(err)
-		segments, _, err := loadSegments(t.Context(), Dir(dir))
+		segments, err := segmentsIn(t, Dir(dir))
 		l.must(err)
 		changes := 0
 		err = filepath.WalkDir(dir, func(path string, e fs.DirEntry, err error) error {
@@ -379,13 +384,13 @@ func TestPruneRemovesChangesWithTheirBackup(t *testing.T) {
 		for _, at := range times {
 			l.must(l.past(dir, nil, at))
 		}
-		before, _, err := loadSegments(t.Context(), dir)
+		before, err := segmentsIn(t, dir)
 		l.must(err)
 		for range 2 { // again changes nothing
 			_, err := Prune(t.Context(), dir, Keep{Days: 2}, false)
 			l.must(err)
 		}
-		after, _, err := loadSegments(t.Context(), dir)
+		after, err := segmentsIn(t, dir)
 		l.must(err)
 		if len(after) >= len(before) {
 			t.Errorf("%d segments of %d are left", len(after), len(before))
@@ -414,7 +419,7 @@ func TestPruneRemovesChangesWithTheirBackup(t *testing.T) {
 		l.must(err)
 		l.write(100)
 		within := time.Now()
-		l.must(l.follow(dir, FollowOptions{Note: func(format string, args ...any) { t.Errorf(format, args...) }})())
+		l.must(l.follow(dir, FollowOptions{Options: Options{Note: func(format string, args ...any) { t.Errorf(format, args...) }}})())
 		time.Sleep(time.Minute)
 		l.must(l.follow(dir, FollowOptions{})())
 		l.must(l.past(dir, nil, within))
@@ -433,7 +438,7 @@ func TestP9_ChangesInMemoryAreBounded(t *testing.T) {
 			l.must(err)
 			time.Sleep(time.Second)
 		}
-		segments, _, err := loadSegments(t.Context(), dir)
+		segments, err := segmentsIn(t, dir)
 		l.must(err)
 		full := 0
 		for _, s := range segments {
@@ -447,6 +452,25 @@ func TestP9_ChangesInMemoryAreBounded(t *testing.T) {
 			t.Errorf("%d segments were written of 20 MB", full)
 		}
 		l.must(end())
+	})
+}
+
+// The nodes retain only 50 changes here, so Follow has to keep receiving while it uploads.
+func TestABurstDuringASlowUploadLeavesNoGap(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l, storage := newLive(t, kvtest.WithWatchHistory(50)), newObjects()
+		end := l.follow(slow{storage}, FollowOptions{})
+		time.Sleep(time.Minute)
+		for range 400 {
+			_, err := l.Put(t.Context(), "k", make([]byte, 100_000))
+			l.must(err)
+			synctest.Wait()
+		}
+		time.Sleep(time.Minute)
+		l.must(end())
+		if ids, err := IDs(t.Context(), storage); err != nil || len(ids) != 1 {
+			t.Errorf("a gap needed another backup: %v, %v", ids, err)
+		}
 	})
 }
 
@@ -485,7 +509,7 @@ func TestFollowEndsWithEverythingWritten(t *testing.T) {
 			ctx, cancel := context.WithCancel(t.Context())
 			done := make(chan error, 1)
 			go func() {
-				done <- Follow(ctx, l, late{l}, dir, FollowOptions{ClusterID: "c", Every: time.Second, Now: time.Now, Note: t.Logf})
+				done <- Follow(ctx, l, late{l}, dir, FollowOptions{ClusterID: "c", Every: time.Second, Now: time.Now, Options: Options{Note: t.Logf}})
 			}()
 			l.write(50)
 			time.Sleep(time.Duration(i) * 100 * time.Millisecond)
@@ -574,7 +598,7 @@ func TestChangesBeforeTheBackupAreNotRepeated(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	f := &follower{to: dir, z: z, o: FollowOptions{ClusterID: "c", Now: time.Now}, based: true, from: token(t, [2]uint64{40, 40})}
+	f := &follower{to: dir, z: z, o: FollowOptions{ClusterID: "c", Now: time.Now, Options: Options{keyring: &keyring{}}}, auditor: &auditor{}, from: token(t, [2]uint64{40, 40})}
 	for i, version := range []uint64{100, 50} {
 		ch := client.Changes{Kind: client.ChangeSet, Version: version, Events: []client.Event{{Type: client.EventPut, Key: keys[i], Value: []byte("of the changes")}}}
 		ch.Token = token(t, [2]uint64{100, 50})
@@ -618,7 +642,7 @@ func TestFollowEndsWithARefusal(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), 3*tryAgain)
 			defer cancel()
 			err := Follow(ctx, uncut{why: kverr.New(kind, "no")}, newLive(t), Dir(t.TempDir()),
-				FollowOptions{ClusterID: "c", Every: time.Minute, Note: t.Logf, Now: time.Now})
+				FollowOptions{ClusterID: "c", Every: time.Minute, Options: Options{Note: t.Logf}, Now: time.Now})
 			if byItself := ctx.Err() == nil; byItself != ends || errors.Is(err, kind) != ends {
 				t.Errorf("%v: it ended with %v; by itself: %v", kind, err, byItself)
 			}

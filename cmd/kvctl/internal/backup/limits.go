@@ -12,6 +12,7 @@ const (
 	maxManifestBytes = 256 << 20 // about a million packs, or 4 TiB of keys and values
 	maxSegmentBytes  = 4 << 20   // two positions, with a version for every slot at worst
 	maxPackBytes     = 128 << 20 // compressed or not
+	maxWindowBytes   = 32 << 20  // the memory that a zstd frame may ask for
 )
 
 func maxBytes(name string) int64 {

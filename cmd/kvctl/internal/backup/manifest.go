@@ -82,6 +82,14 @@ type DamagedError struct{ Object, What string }
 
 func (e *DamagedError) Error() string { return e.Object + " " + e.What }
 
+// InPack reports whether the object is a pack, as opposed to a manifest or a segment.
+func (e *DamagedError) InPack() bool { return strings.HasPrefix(e.Object, packPrefix) }
+
+func isDamage(err error) bool {
+	_, is := errors.AsType[*DamagedError](err)
+	return is
+}
+
 func sum(data []byte) string {
 	s := sha256.Sum256(data)
 	return hex.EncodeToString(s[:])
@@ -93,18 +101,19 @@ func (m *Manifest) write(ctx context.Context, to Storage) error {
 	if err != nil {
 		return err
 	}
+	if len(data) > maxManifestBytes {
+		return fmt.Errorf("the manifest would exceed the limit of %d MiB and could not be read back", maxManifestBytes>>20)
+	}
 	m.ID = m.Time.UTC().Format(timeInName) + "-" + sum(data)[:sumInName]
 	return to.Put(ctx, manifestPrefix+m.ID+manifestSuffix, data)
 }
 
 // IDs are the backups in a storage, oldest first.
 func IDs(ctx context.Context, from Storage) ([]string, error) {
-	objects, err := from.List(ctx, manifestPrefix)
+	objects, err := listOwn(ctx, from, manifestPrefix)
 	var ids []string
 	for _, o := range objects {
-		if id, ok := strings.CutSuffix(strings.TrimPrefix(o.Name, manifestPrefix), manifestSuffix); ok {
-			ids = append(ids, id)
-		}
+		ids = append(ids, idOf(o.Name))
 	}
 	return ids, err
 }
@@ -225,38 +234,9 @@ func (m *Manifest) covers() error {
 }
 
 // Verify finds what of a backup is missing or has another length, and with read what has other bytes.
-// done hears of the bytes that were looked at.
+// done hears of the bytes that were read.
 func (m *Manifest) Verify(ctx context.Context, from Storage, read bool, done func(int)) error {
 	return verify(ctx, from, m.packs(), read, done)
-}
-
-func verify(ctx context.Context, from Storage, packs []Pack, read bool, done func(int)) error {
-	objects, err := from.List(ctx, packPrefix)
-	if err != nil {
-		return err
-	}
-	there := make(map[string]int64, len(objects))
-	for _, o := range objects {
-		there[o.Name] = o.Bytes
-	}
-	var damaged []error
-	for _, p := range packs {
-		bytes, found := there[p.name()]
-		switch {
-		case !found:
-			damaged = append(damaged, &DamagedError{p.name(), "is missing"})
-		case bytes != p.Bytes:
-			damaged = append(damaged, &DamagedError{p.name(), fmt.Sprintf("has %d bytes instead of %d", bytes, p.Bytes)})
-		case read:
-			_, err := p.load(ctx, from)
-			if bad := (*DamagedError)(nil); err != nil && !errors.As(err, &bad) {
-				return err
-			}
-			damaged = append(damaged, err)
-		}
-		done(int(p.Bytes))
-	}
-	return errors.Join(damaged...)
 }
 
 // load reads a pack and compares its sum.

@@ -104,15 +104,22 @@ func readPack[T any, M interface {
 			return fmt.Errorf("%s: %w", p.name(), err)
 		}
 	}
-	z, err := zstd.NewReader(packed, zstd.WithDecoderConcurrency(1))
+	z, err := zstd.NewReader(packed, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxWindow(maxWindowBytes))
 	if err != nil {
 		return err
 	}
 	defer z.Close()
-	in := bufio.NewReaderSize(z, 64<<10)
+	raw := &io.LimitedReader{R: z, N: maxPackBytes}
+	in := bufio.NewReaderSize(raw, 64<<10)
 	for records := int64(0); ; records++ {
 		message := M(new(T))
 		err := protodelim.UnmarshalOptions{MaxSize: mostRecord}.UnmarshalFrom(in, message)
+		if raw.N == 0 {
+			return &DamagedError{p.name(), fmt.Sprintf("decompresses to more than the limit of %d MiB", maxPackBytes>>20)}
+		}
+		if err == nil && records >= p.Records {
+			return &DamagedError{p.name(), fmt.Sprintf("has more than the expected %d records", p.Records)}
+		}
 		if errors.Is(err, io.EOF) && records == p.Records {
 			return nil
 		}

@@ -2,8 +2,8 @@ package backup
 
 import (
 	"context"
+	"errors"
 	"math"
-	"slices"
 	"strings"
 	"time"
 )
@@ -39,7 +39,10 @@ func (e *GapError) Error() string {
 	if e.At != Latest {
 		at = e.At.UTC().Format(time.RFC3339Nano)
 	}
-	text := "the changes up to " + at + " are not all there; the nearest times that can be had: " + strings.Join(near, " and ")
+	text := "the changes up to " + at + " are not all there"
+	if len(near) > 0 {
+		text += "; the nearest times that can be had: " + strings.Join(near, " and ")
+	}
 	if e.Cause != nil {
 		text += ": " + e.Cause.Error()
 	}
@@ -49,27 +52,32 @@ func (e *GapError) Error() string {
 // Unwrap returns the damage, if there is any.
 func (e *GapError) Unwrap() error { return e.Cause }
 
-// FindPast finds what is needed for the cluster of a backup as it was at a time.
+// FindPast finds what is needed for the cluster of a backup as it was at a time. It starts from the
+// newest restorable backup whose changes reach that time.
 func FindPast(ctx context.Context, from Storage, of *Manifest, at time.Time) (*Past, error) {
 	h, err := loadHistory(ctx, from, of.ClusterID)
 	if err != nil {
 		return nil, err
 	}
-	i := slices.IndexFunc(h.backups, func(m *Manifest) bool { return !m.Time.After(at) })
 	gap := &GapError{At: at}
-	if later := slices.DeleteFunc(slices.Clone(h.backups), func(m *Manifest) bool { return !m.Time.After(at) }); len(later) > 0 {
-		gap.After = later[len(later)-1].Time
+	for _, m := range h.backups {
+		problem := h.problem(m)
+		switch {
+		case m.Time.After(at):
+			if problem == nil {
+				gap.After = m.Time
+			}
+		case problem != nil:
+			gap.Cause = errors.Join(gap.Cause, problem)
+		default: // an older backup cannot reach further than this one
+			q := h.after(m, at)
+			if at == Latest && h.complete(q) || !q.until.Before(at) {
+				return &Past{m, at, q.until, q.steps}, nil
+			}
+			gap.Before, gap.Cause = q.until, errors.Join(gap.Cause, h.damage(m))
+			return nil, gap
+		}
 	}
-	if i < 0 {
-		return nil, gap
-	}
-	m := h.backups[i]
-	q := h.after(m, at)
-	damage := h.damage(m, q)
-	if at == Latest && q.gap == nil && damage == nil || !q.until.Before(at) {
-		return &Past{m, at, q.until, q.steps}, nil
-	}
-	gap.Before, gap.Cause = q.until, damage
 	return nil, gap
 }
 
@@ -81,31 +89,10 @@ func Followed(ctx context.Context, from Storage, m *Manifest) (p *Past, until ti
 		return nil, until, err
 	}
 	q := h.after(m, time.Time{})
-	return &Past{m, Latest, q.until, q.steps}, q.until, h.damage(m, q)
+	return &Past{m, Latest, q.until, q.steps}, q.until, h.damage(m)
 }
 
-// Until says for each backup of a cluster until when its changes are there; not for those without any.
-func Until(ctx context.Context, from Storage, cluster string) (map[string]time.Time, error) {
-	h, err := loadHistory(ctx, from, cluster)
-	if err != nil {
-		return nil, err
-	}
-	until := make(map[string]time.Time)
-	for _, m := range h.backups {
-		if q := h.after(m, time.Time{}); q.until.After(m.Time) {
-			until[m.ID] = q.until
-		}
-	}
-	return until, nil
-}
-
-func (p *Past) packs() []Pack {
-	all := p.Manifest.packs()
-	for _, s := range p.steps {
-		all = append(all, s.Packs...)
-	}
-	return all
-}
+func (p *Past) packs() []Pack { return append(p.Manifest.packs(), packsOf(p.steps)...) }
 
 // Stored is how many bytes the objects have, and Data how many keys and values.
 func (p *Past) Stored() (stored, data int64) {
@@ -118,16 +105,6 @@ func (p *Past) Stored() (stored, data int64) {
 // Verify is that of a Manifest, with the changes.
 func (p *Past) Verify(ctx context.Context, from Storage, read bool, done func(int)) error {
 	return verify(ctx, from, p.packs(), read, done)
-}
-
-// EncryptedFor is the public key for which some of it is encrypted; empty where nothing is.
-func (p *Past) EncryptedFor() string {
-	for _, s := range p.steps {
-		if s.ToKey != "" {
-			return s.ToKey
-		}
-	}
-	return p.ToKey
 }
 
 // MissingKey is a public key for which packs are encrypted that keys cannot read; empty where they read all.

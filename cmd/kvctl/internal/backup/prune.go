@@ -4,131 +4,199 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
+	"maps"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 )
 
-// Keep says which backups stay: the newest of so many days, weeks and months that have one.
-type Keep struct{ Days, Weeks, Months int }
-
-// ParseKeep reads such as "7d,4w,6m".
-func ParseKeep(text string) (k Keep, err error) {
-	units := map[string]*int{"d": &k.Days, "w": &k.Weeks, "m": &k.Months}
-	for _, part := range strings.Split(text, ",") {
-		number, unit := part[:max(0, len(part)-1)], part[max(0, len(part)-1):]
-		n, err := strconv.Atoi(number)
-		if units[unit] == nil || err != nil || n < 1 || *units[unit] != 0 {
-			return Keep{}, fmt.Errorf("%q is not such as 7d,4w,6m: the newest backup of each of 7 days, 4 weeks and 6 months", text)
-		}
-		*units[unit] = n
-	}
-	return k, nil
-}
-
-// rule keeps the newest backup of each period, for as many as are left.
-type rule struct {
-	left   int
-	period func(time.Time) string
-	last   string
-}
-
-func (k Keep) rules() []rule {
-	return []rule{
-		{left: k.Days, period: func(t time.Time) string { return t.Format(time.DateOnly) }},
-		{left: k.Weeks, period: func(t time.Time) string { year, week := t.ISOWeek(); return fmt.Sprint(year, "/", week) }},
-		{left: k.Months, period: func(t time.Time) string { return t.Format("2006-01") }},
-	}
-}
-
-// surplus are those of backups, newest first, that need not stay. Each cluster's are looked at by
-// themselves, and its newest one always stays.
-func (k Keep) surplus(backups []*Manifest) (gone []*Manifest) {
-	clusters := make(map[string][]rule)
-	for _, m := range backups {
-		rules, known := clusters[m.ClusterID]
-		if !known {
-			rules = k.rules()
-			clusters[m.ClusterID] = rules
-		}
-		stays := !known
-		for i := range rules {
-			r := &rules[i]
-			if period := r.period(m.Time.UTC()); r.left > 0 && period != r.last {
-				r.last, stays = period, true
-				r.left--
-			}
-		}
-		if !stays {
-			gone = append(gone, m)
-		}
-	}
-	return gone
-}
-
-// Pruned is what Prune has removed.
+// Pruned is what Prune removed, or would remove.
 type Pruned struct {
-	Backups []*Manifest // newest first
-	Bytes   int64       // of packs
+	Backups  []*Manifest // newest first
+	Segments []*Segment
+	Packs    []string // object names
+	Bytes    int64    // of packs
+	// Lost has, by cluster, the ranges of time that were restorable and no longer are.
+	Lost map[string][]Interval
+	// Unrestorable are the remaining backups that cannot be restored.
+	Unrestorable []Entry
 }
 
-// Prune removes the backups that need not stay, and then the packs that none names any more. Those that are
-// young may be part of a backup under way. With dry it only says which backups would go.
+// Prune removes the backups that keep does not select, their changes, and unreferenced packs. With
+// dry it only reports them. It removes nothing from a location without a restorable backup; if
+// there is no backup at all, the error is ErrNone.
 func Prune(ctx context.Context, in Storage, keep Keep, dry bool) (*Pruned, error) {
-	began := time.Now() // it knows nothing of backups that are made from now on
-	var all []*Manifest
-	for m, err := range newestFirst(ctx, in) {
-		if err != nil { // nobody knows which packs a damaged one needs
-			return nil, fmt.Errorf("nothing was removed: %w", err)
-		}
-		all = append(all, m)
-	}
-	done := &Pruned{Backups: keep.surplus(all)}
-	if dry {
-		return done, nil
-	}
-	segments, _, err := loadSegments(ctx, in)
+	plan, err := planPrune(ctx, in, keep, time.Now())
 	if err != nil {
-		return nil, err
+		return nil, fmt.Errorf("nothing was removed: %w", err)
 	}
-	named := make(map[string]bool)
-	for _, m := range all {
-		if !slices.Contains(done.Backups, m) {
-			for _, p := range m.packs() {
-				named[p.name()] = true
-			}
-			continue
+	if dry {
+		return plan, nil
+	}
+	remove := func(name string) error {
+		if err := in.Delete(ctx, name); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return fmt.Errorf("remove %s: %w", name, err)
 		}
-		if err := in.Delete(ctx, manifestPrefix+m.ID+manifestSuffix); err != nil {
+		return ctx.Err()
+	}
+	// Packs go last, so that an interruption leaves nothing that refers to a removed one.
+	for _, m := range plan.Backups {
+		if err := remove(manifestPrefix + m.ID + manifestSuffix); err != nil {
 			return nil, err
 		}
 	}
-	last := make(map[string]*Segment) // of each cluster: Follow goes on from there
-	for _, s := range segments {
-		last[s.ClusterID] = s
+	for _, s := range plan.Segments {
+		if err := remove(segmentPrefix + s.ID + manifestSuffix); err != nil {
+			return nil, err
+		}
 	}
-	for _, s := range segments {
-		if s != last[s.ClusterID] && !needed(s, all, done.Backups) {
-			if err := in.Delete(ctx, segmentPrefix+s.ID+manifestSuffix); err != nil {
-				return nil, err
+	for _, name := range plan.Packs {
+		if err = errors.Join(err, remove(name)); ctx.Err() != nil {
+			break
+		}
+	}
+	return plan, err
+}
+
+// planPrune decides what to remove. now must be from before the location is read.
+func planPrune(ctx context.Context, in Storage, keep Keep, now time.Time) (*Pruned, error) {
+	c, err := OpenCatalog(ctx, in)
+	if err != nil {
+		return nil, err
+	}
+	if len(c.manifests) == 0 {
+		return nil, ErrNone
+	}
+	for _, m := range c.manifests {
+		if m.damage != nil { // the packs that it needs are unknown
+			return nil, m.damage
+		}
+	}
+	plan := &Pruned{Lost: make(map[string][]Interval)}
+	for _, cluster := range c.clusters() {
+		h := c.history(cluster)
+		gone, err := checkedSurplus(ctx, c, h, keep, now)
+		if err != nil {
+			return nil, err
+		}
+		left := h.without(gone)
+		plan.Backups = append(plan.Backups, gone...)
+		plan.Segments = append(plan.Segments, except(h.segments, left.segments)...)
+		plan.Lost[cluster] = subtract(h.intervals(), left.intervals())
+		for _, m := range except(left.backups, left.restorable()) {
+			plan.Unrestorable = append(plan.Unrestorable, c.Entry(m))
+		}
+	}
+	if len(plan.Unrestorable) == len(c.manifests) {
+		return nil, fmt.Errorf("no backup is restorable: %w", plan.Unrestorable[0].Problem)
+	}
+	slices.SortFunc(plan.Backups, func(a, b *Manifest) int { return strings.Compare(b.ID, a.ID) })
+	plan.addOrphans(c, now)
+	return plan, nil
+}
+
+// checkedSurplus returns the backups to remove. A listing does not reveal corruption, so it first
+// reads the newest restorable backup, which replaces them. It skips the packs that they all share:
+// if one of those is corrupt, keeping them would not help.
+func checkedSurplus(ctx context.Context, c *Catalog, h *history, keep Keep, now time.Time) ([]*Manifest, error) {
+	for {
+		restorable := h.restorable()
+		gone := keep.surplus(h.backups, restorable, now)
+		if len(gone) == 0 || keep.NoRead {
+			return gone, nil
+		}
+		shared := make(map[string]int)
+		for _, m := range gone {
+			for _, p := range m.packs() {
+				shared[p.SHA256]++
 			}
-			continue
 		}
-		for _, p := range s.Packs {
-			named[p.name()] = true
+		packs := slices.DeleteFunc(restorable[0].packs(), func(p Pack) bool { return shared[p.SHA256] == len(gone) })
+		if err := c.Read(ctx, packs, func(int) {}); err != nil || h.problem(restorable[0]) == nil {
+			return gone, err
 		}
 	}
-	objects, err := in.List(ctx, packPrefix)
-	for _, o := range objects {
-		if named[o.Name] || began.Sub(o.Modified) < orphanAge {
-			continue
-		}
-		if e := in.Delete(ctx, o.Name); e != nil {
-			err = errors.Join(err, e)
-			continue
-		}
-		done.Bytes += o.Bytes
+}
+
+// without returns the history that remains when some backups are removed. Each remaining backup
+// keeps the segments up to the next restorable one.
+func (h *history) without(gone []*Manifest) *history {
+	restorable := setOf(h.restorable())
+	if len(restorable) == 0 {
+		return h
 	}
-	return done, err
+	left := &history{backups: except(h.backups, gone), packs: h.packs}
+	kept := setOf(left.backups)
+	left.segments = slices.DeleteFunc(slices.Clone(h.segments), func(s *Segment) bool {
+		var next *Manifest
+		for _, m := range h.backups {
+			if kept[m] && !s.before(m) && (next == nil || positionOf(s.From).within(next.position())) {
+				return false
+			}
+			if restorable[m] {
+				next = m
+			}
+		}
+		return s != h.lastSegment()
+	})
+	return left
+}
+
+// addOrphans adds the packs that nothing will refer to. Young ones may belong to a backup in
+// progress, and those written within an hour of an unreadable segment may belong to it.
+func (p *Pruned) addOrphans(c *Catalog, now time.Time) {
+	orphans, backups, segments := maps.Clone(c.packs.listed), setOf(p.Backups), setOf(p.Segments)
+	keep := func(packs []Pack) {
+		for _, pack := range packs {
+			delete(orphans, pack.name())
+		}
+	}
+	for _, m := range c.manifests {
+		if !backups[m.value] {
+			keep(m.value.packs())
+		}
+	}
+	var unreadable []time.Time
+	for _, s := range c.segments {
+		if s.damage != nil {
+			unreadable = append(unreadable, written(idOf(s.Name)))
+		} else if !segments[s.value] {
+			keep(s.value.Packs)
+		}
+	}
+	for _, o := range orphans {
+		near := func(t time.Time) bool { return t.Sub(o.Modified).Abs() < time.Hour }
+		if now.Sub(o.Modified) >= orphanAge && !slices.ContainsFunc(unreadable, near) {
+			p.Packs, p.Bytes = append(p.Packs, o.Name), p.Bytes+o.Bytes
+		}
+	}
+	slices.Sort(p.Packs)
+}
+
+// subtract returns the parts of all that left does not cover. Both are in order, and each interval
+// of left lies within one of all.
+func subtract(all, left []Interval) (lost []Interval) {
+	for _, in := range all {
+		for ; len(left) > 0 && !left[0].From.After(in.To); left = left[1:] {
+			lost = append(lost, Interval{in.From, left[0].From})
+			in.From = left[0].To
+		}
+		lost = append(lost, in)
+	}
+	return slices.DeleteFunc(lost, func(in Interval) bool { return !in.From.Before(in.To) })
+}
+
+func setOf[T comparable](list []T) map[T]bool {
+	set := make(map[T]bool, len(list))
+	for _, v := range list {
+		set[v] = true
+	}
+	return set
+}
+
+// except returns the elements of all that are not in some.
+func except[T comparable](all, some []T) []T {
+	set := setOf(some)
+	return slices.DeleteFunc(slices.Clone(all), func(v T) bool { return set[v] })
 }

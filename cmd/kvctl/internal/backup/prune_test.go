@@ -6,10 +6,12 @@ import (
 	"path/filepath"
 	"testing"
 	"time"
+
+	"github.com/ringfort/ringfort/shardmap"
 )
 
 func TestKeepIsRead(t *testing.T) {
-	if k, err := ParseKeep("7d,4w,6m"); err != nil || k != (Keep{7, 4, 6}) {
+	if k, err := ParseKeep("24h,7d,4w,6m"); err != nil || k != (Keep{Within: 24 * time.Hour, Days: 7, Weeks: 4, Months: 6}) {
 		t.Errorf("%+v, %v", k, err)
 	}
 	for _, text := range []string{"", "7", "d", "0d", "-1d", "7x", "7d,", "7d,8d"} {
@@ -30,7 +32,7 @@ func TestSurplusBackups(t *testing.T) {
 	for _, m := range all {
 		stays[m.Time.Format("01-02 15h")] = true
 	}
-	for _, m := range (Keep{Days: 3, Weeks: 3, Months: 3}).surplus(all) {
+	for _, m := range (Keep{Days: 3, Weeks: 3, Months: 3}).surplus(all, all, newest) {
 		delete(stays, m.Time.Format("01-02 15h"))
 	}
 	want := []string{"12-23 18h", "12-22 18h", "12-21 18h", "12-20 18h", "12-13 18h", "11-30 18h", "10-31 18h"}
@@ -42,7 +44,7 @@ func TestSurplusBackups(t *testing.T) {
 			t.Errorf("%s is gone", day)
 		}
 	}
-	if gone := (Keep{}).surplus(all); len(gone) != len(all)-1 {
+	if gone := (Keep{}).surplus(all, all, newest); len(gone) != len(all)-1 {
 		t.Errorf("%d of %d go without a rule", len(gone), len(all))
 	}
 }
@@ -50,14 +52,20 @@ func TestSurplusBackups(t *testing.T) {
 // Two clusters are backed up each night to the same place. The rules are for each of them.
 func TestPruneLeavesTheOtherClustersBackups(t *testing.T) {
 	night := time.Date(2026, 12, 23, 1, 0, 0, 0, time.UTC)
-	var all []*Manifest // newest first
-	for i := range 7 {
-		day := night.AddDate(0, 0, -i)
-		all = append(all, &Manifest{ClusterID: "b", Time: day.Add(time.Hour)}, &Manifest{ClusterID: "a", Time: day})
+	storage := newObjects()
+	for i := range 14 {
+		m := &Manifest{Format: manifestFormat, ClusterID: []string{"a", "b"}[i%2], Time: night.AddDate(0, 0, -i/2), Ranges: []Range{{To: shardmap.Slots}}}
+		if err := m.write(t.Context(), storage); err != nil {
+			t.Fatal(err)
+		}
 	}
 	for keep, want := range map[Keep]int{{Days: 7}: 7, {Days: 3}: 3, {}: 1} {
 		left := map[string]int{"a": 7, "b": 7}
-		for _, m := range keep.surplus(all) {
+		done, err := Prune(t.Context(), storage, keep, true)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, m := range done.Backups {
 			left[m.ClusterID]--
 		}
 		if left["a"] != want || left["b"] != want {

@@ -64,6 +64,7 @@ func TestReadingBesideAPrune(t *testing.T) {
 // A prune has found the old packs of a backup that was cut short, and that one is repeated before it removes them.
 func TestAPruneBesideABackupTakesNothingOfIt(t *testing.T) {
 	dir, m := Dir(t.TempDir()), newMemory(2)
+	create(t, m, dir) // Prune refuses a location without backups
 	m.fill(rand.New(rand.NewPCG(1, 2)), 200<<10)
 	short, old := create(t, m, dir), time.Now().Add(-orphanAge-time.Minute)
 	err := dir.Delete(t.Context(), manifestPrefix+short.ID+manifestSuffix)
@@ -139,7 +140,7 @@ func TestFollowWithoutItsBackupDoesNotEndWell(t *testing.T) {
 		for _, needs := range []time.Duration{8 * time.Second, time.Hour} {
 			storage := newObjects()
 			ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second)
-			err := Follow(ctx, hesitant{l, needs}, l, storage, FollowOptions{ClusterID: "c", Every: time.Second, Now: time.Now, Note: t.Logf})
+			err := Follow(ctx, hesitant{l, needs}, l, storage, FollowOptions{ClusterID: "c", Every: time.Second, Now: time.Now, Options: Options{Note: t.Logf}})
 			cancel()
 			if restored, well := l.past(storage, nil, Latest), needs < finishWithin; (err == nil) != well || (restored == nil) != well {
 				t.Errorf("a backup of %s: follow ended with %v, a restore with %v", needs, err, restored)

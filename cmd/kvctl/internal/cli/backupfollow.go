@@ -14,22 +14,24 @@ import (
 const leastEvery = time.Second
 
 func (a *app) followCommand() *cobra.Command {
-	var to, rate, key string
+	var flags backupFlags
 	var every time.Duration
 	cmd := &cobra.Command{
 		Use:   "follow --to DIR",
-		Short: "Keep every change, so that any time can be restored",
-		Long: `Keep every change behind a backup, in the same place, so that kvctl backup restore --at can restore the cluster
-as it was at any time. It runs until it is interrupted, and ends with exit code 0 once everything is
-written that was acknowledged before. When it is started again, after whatever end, it goes on where it was.
+		Short: "Record every change, for point-in-time recovery",
+		Long: `Record every change next to the backups, so that kvctl backup restore --at can restore any time.
+The command runs until it is interrupted. Exit code 0 means that every write acknowledged by then is
+restorable. After a restart or a crash, it resumes where it stopped.
 
-It makes a backup when there is none to go on from. Nodes remember the newest changes only, 4 MiB of each
-shard: where some are lost, because this command did not run for long or was too slow, it says so and makes
-another backup; the times between cannot be restored. Go on making backups now and then, for a restore
-has to repeat all changes since the last one.
+It creates a backup whenever the changes could not be restored without one: on its first run, when
+objects are missing from DIR, and when it has fallen so far behind that the nodes no longer have the
+changes. Times in such a gap cannot be restored. Keep creating backups regularly, because a restore
+replays all changes since the last one.
 
---to and --to-key are those of kvctl backup create. Without --to-key changes are encrypted if the last
-backup is. It needs the rights to back up and to read all keys.`,
+Changes are encrypted for the keys of the newest backup, also when those change. With --to-key or
+--no-encryption, a new backup for other keys ends the command with exit code 4 instead.
+
+It needs the backup permission and read access to all keys.`,
 		Example:     `  kvctl backup follow --to /mnt/backups`,
 		Args:        arguments(),
 		Annotations: map[string]string{needsTarget: ""},
@@ -37,18 +39,16 @@ backup is. It needs the rights to back up and to read all keys.`,
 			if every < leastEvery {
 				return usageErrorf("", "--every: %s is less than %s", every, leastEvery)
 			}
-			return a.followBackup(cmd.Context(), to, rate, key, every)
+			return a.followBackup(cmd.Context(), flags, every)
 		},
 	}
-	storageFlag(cmd, &to, "to")
-	encryptionFlag(cmd, &key)
-	rateFlag(cmd, &rate)
+	flags.define(cmd)
 	cmd.Flags().DurationVar(&every, "every", time.Minute, "how often changes are written: what is lost if this machine and the cluster are")
 	return cmd
 }
 
-func (a *app) followBackup(ctx context.Context, place, rate, key string, every time.Duration) error {
-	to, options, err := a.backupOptions(place, rate, key)
+func (a *app) followBackup(ctx context.Context, flags backupFlags, every time.Duration) error {
+	to, options, err := a.backupOptions(flags)
 	if err != nil {
 		return err
 	}
@@ -58,8 +58,8 @@ func (a *app) followBackup(ctx context.Context, place, rate, key string, every t
 	}
 	return a.withStream(ctx, func(c *client.Client) error {
 		a.note("keeping the changes of cluster %s", status.ClusterID)
-		return damageOf(backup.Follow(ctx, &cutCluster{app: a}, c, to, backup.FollowOptions{
-			Options: options, ClusterID: status.ClusterID, Every: every, Note: a.note, Now: time.Now,
-		}))
+		return damageOf(encryptionError(backup.Follow(ctx, &cutCluster{app: a}, c, to, backup.FollowOptions{
+			Options: options, ClusterID: status.ClusterID, Every: every, Now: time.Now,
+		})))
 	})
 }

@@ -2,6 +2,10 @@ package cli
 
 import (
 	"context"
+	"errors"
+	"maps"
+	"slices"
+	"time"
 
 	"github.com/dustin/go-humanize"
 	"github.com/spf13/cobra"
@@ -9,35 +13,71 @@ import (
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/backup"
 )
 
+type pruneFlags struct {
+	from, keep, within string
+	last               int
+	dry, noRead        bool
+}
+
 func (a *app) pruneBackupsCommand() *cobra.Command {
-	var from, keep string
-	var dry bool
+	var f pruneFlags
 	cmd := &cobra.Command{
 		Use:   "prune --from DIR --keep 7d,4w,6m",
 		Short: "Remove old backups",
-		Long: `Remove old backups, and what only they needed. --keep 7d,4w,6m keeps the newest backup of each of the
-last 7 days, 4 weeks and 6 months that have one, by UTC. The newest one always stays. Where there are
-backups of several clusters, this goes for each cluster. Packs that no backup needs go when they are
-2 days old: a younger one may be part of a backup under way.
+		Long: `Remove old backups, their changes, and the packs that only they needed. A backup is kept if any
+of these options selects it. They apply to each cluster separately.
 
-The ids of the removed backups are printed; -o json prints what list does.`,
-		Example: `  kvctl backup prune --from /mnt/backups --keep 7d,4w,6m`,
+  --keep 7d,4w,6m    the newest backup of each of the last 7 days, 4 weeks and 6 months that have
+                     one (UTC); an entry in hours, such as 24h, means --keep-within 24h
+  --keep-within 7d   everything needed to restore any time in the last 7 days
+  --keep-last 7      the 7 newest backups
+
+The newest restorable backup is always kept, and it is checked for corruption before others are
+removed. A damaged backup never replaces a restorable one. Unreferenced packs are removed when they
+are 2 days old, since younger ones may belong to a backup in progress. Other files are left alone.
+
+The ids of the removed backups are printed; -o json prints the fields of kvctl backup list. Times
+that can no longer be restored are reported on standard error.`,
+		Example: `  kvctl backup prune --from /mnt/backups --keep 7d,4w,6m --keep-within 7d`,
 		Args:    arguments(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			k, err := backup.ParseKeep(keep)
+			keep, err := f.policy(cmd)
 			if err != nil {
-				return usageErrorf("", "--keep: %w", err)
+				return err
 			}
-			return a.pruneBackups(cmd.Context(), from, k, dry)
+			return a.pruneBackups(cmd.Context(), f.from, keep, f.dry)
 		},
 	}
-	storageFlag(cmd, &from, "from")
-	cmd.Flags().StringVar(&keep, "keep", "", "for how many days, weeks and months a backup stays")
-	cmd.Flags().BoolVar(&dry, "dry-run", false, "only print what would go")
-	if err := cmd.MarkFlagRequired("keep"); err != nil {
-		panic(err) // it was defined above
-	}
+	storageFlag(cmd, &f.from, "from")
+	cmd.Flags().StringVar(&f.keep, "keep", "", "number of daily, weekly and monthly backups to keep")
+	cmd.Flags().StringVar(&f.within, "keep-within", "", "keep every point in time of this period, such as 36h, 7d or 2w")
+	cmd.Flags().IntVar(&f.last, "keep-last", 0, "number of newest backups to keep")
+	cmd.Flags().BoolVar(&f.noRead, "no-read", false, "do not read the newest backup's packs to check them for corruption")
+	cmd.Flags().BoolVar(&f.dry, "dry-run", false, "only print what would be removed")
 	return cmd
+}
+
+func (f *pruneFlags) policy(cmd *cobra.Command) (keep backup.Keep, err error) {
+	if given(cmd, "keep") {
+		if keep, err = backup.ParseKeep(f.keep); err != nil {
+			return keep, usageErrorf("--keep-last 7 keeps the 7 newest backups; --keep-within 7d keeps every point of the last 7 days", "--keep: %w", err)
+		}
+	}
+	if given(cmd, "keep-within") {
+		within, err := backup.ParseWithin(f.within)
+		if err != nil {
+			return keep, usageErrorf("", "--keep-within: %w", err)
+		}
+		keep.Within = max(keep.Within, within)
+	}
+	if keep.Last = f.last; given(cmd, "keep-last") && f.last < 1 {
+		return keep, usageErrorf("", "--keep-last must be at least 1")
+	}
+	if keep == (backup.Keep{}) {
+		return keep, usageErrorf("", "one of --keep, --keep-within and --keep-last is required")
+	}
+	keep.NoRead = f.noRead
+	return keep, nil
 }
 
 func (a *app) pruneBackups(ctx context.Context, place string, keep backup.Keep, dry bool) error {
@@ -46,9 +86,13 @@ func (a *app) pruneBackups(ctx context.Context, place string, keep backup.Keep, 
 		return err
 	}
 	done, err := backup.Prune(ctx, in, keep, dry)
+	if errors.Is(err, backup.ErrNone) {
+		return noBackups(place)
+	}
 	if err != nil {
 		return damageOf(err)
 	}
+	defer a.notePruned(done, dry)
 	lines := []backupLine{}
 	for _, m := range done.Backups {
 		lines = append(lines, lineOf(m))
@@ -61,8 +105,24 @@ func (a *app) pruneBackups(ctx context.Context, place string, keep backup.Keep, 
 			return err
 		}
 	}
-	if !dry {
-		a.note("%d backups were removed, and %s of packs", len(lines), humanize.IBytes(uint64(done.Bytes)))
-	}
 	return nil
+}
+
+func (a *app) notePruned(done *backup.Pruned, dry bool) {
+	were, are := "were", "are no longer"
+	if dry {
+		were, are = "would be", "would no longer be"
+		for _, name := range done.Packs {
+			a.note("would remove %s", name)
+		}
+	}
+	a.note("%d backups %s removed, and %s of packs, along with %d change segments",
+		len(done.Backups), were, humanize.IBytes(uint64(done.Bytes)), len(done.Segments))
+	for _, cluster := range slices.Sorted(maps.Keys(done.Lost)) {
+		for _, lost := range done.Lost[cluster] {
+			a.note("times between %s and %s %s restorable for cluster %s (see --keep-within)",
+				lost.From.Format(time.RFC3339Nano), lost.To.Format(time.RFC3339Nano), are, cluster)
+		}
+	}
+	a.warnUnrestorable(done.Unrestorable)
 }

@@ -1,0 +1,123 @@
+package backup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/ringfort/ringfort/client"
+	"github.com/ringfort/ringfort/internal/kverr"
+)
+
+const (
+	// auditEvery is the number of write intervals between routine audits, which list every object.
+	auditEvery = 10
+	// auditWithin bounds the audit at the end of Follow.
+	auditWithin = time.Minute
+)
+
+// auditor checks that the changes Follow has written are restorable with the current key, and
+// creates a backup whenever they are not. It has its own goroutine, so that the watch never waits.
+type auditor struct {
+	cluster Cluster
+	catalog *Catalog
+	o       FollowOptions
+
+	head   atomic.Pointer[client.Token] // how far changes are written; nil before the watch is set up
+	needed atomic.Bool                  // a backup is known to be needed
+	wake   chan struct{}
+	stop   chan struct{} // closed to request the final audit
+	done   chan error    // receives the result of run
+}
+
+// request schedules an audit.
+func (a *auditor) request() {
+	select {
+	case a.wake <- struct{}{}:
+	default:
+	}
+}
+
+// run audits until it is stopped or meets a permanent error. creating, a child of ctx, ends
+// backups and retries but not checks.
+func (a *auditor) run(ctx, creating context.Context) error {
+	for wait, last := auditEvery*a.o.Every, false; ; {
+		select {
+		case <-a.wake:
+		case <-time.After(wait):
+		case <-a.stop:
+			last = true
+		case <-ctx.Done():
+		}
+		err := a.ensure(ctx, creating)
+		for err != nil && !permanent(err) && creating.Err() == nil {
+			a.o.note("the recorded changes may not be restorable yet: %v; retrying", err)
+			select {
+			case <-time.After(tryAgain):
+				err = a.ensure(ctx, creating)
+			case <-creating.Done():
+			}
+		}
+		switch {
+		case permanent(err):
+			return fmt.Errorf("cannot keep the recorded changes restorable: %w", err)
+		case err != nil: // not wrapped: it would pass for an interruption or a reason to retry
+			return fmt.Errorf("no backup is confirmed that the recorded changes can be restored from (%v): restart this command, or create a backup", err)
+		case last:
+			return nil
+		}
+	}
+}
+
+func permanent(err error) bool {
+	_, conflict := errors.AsType[*KeyConflictError](err)
+	return conflict || errors.Is(err, kverr.Denied) || errors.Is(err, kverr.Unauthenticated)
+}
+
+// ensure runs one audit.
+func (a *auditor) ensure(ctx, creating context.Context) error {
+	head := a.head.Load() // before listing, so that the catalog has all segments up to it
+	if head == nil || ctx.Err() != nil {
+		return ctx.Err()
+	}
+	if !a.needed.Swap(false) {
+		if ok, err := a.restorable(ctx, positionOf(*head)); ok || err != nil {
+			return err
+		}
+	}
+	made, err := Create(creating, a.cluster, a.catalog.from, a.o.Options)
+	if err != nil {
+		a.needed.Store(true)
+		return err
+	}
+	a.o.note("backup %s is made: the cluster can be restored as it was at any time from now on", made.ID)
+	return nil
+}
+
+// restorable reports whether head can be restored with the current key, and warns if not.
+func (a *auditor) restorable(ctx context.Context, head position) (bool, error) {
+	if err := a.catalog.refresh(ctx); err != nil {
+		return false, err
+	}
+	h := a.catalog.history(a.o.ClusterID)
+	backups := h.restorable()
+	if !slices.ContainsFunc(backups, func(m *Manifest) bool { return head.within(h.after(m, time.Time{}).at) }) {
+		a.o.note("warning: the recorded changes cannot be restored, because their backup or earlier changes are missing or damaged; creating a new backup")
+		return false, nil
+	}
+	key, err := a.o.keyring.update(h.backups[0])
+	if err != nil {
+		return false, err
+	}
+	usable := func(s *Segment) bool { return h.usable(s) && (s.ToKey == key.toKey || len(s.Packs) == 0) }
+	for _, m := range backups {
+		if (m.ToKey == key.toKey || m.ToKey == "" && m == h.backups[0]) && head.within(h.walk(m, time.Time{}, usable).at) {
+			return true, nil
+		}
+	}
+	a.o.note("restoring the newest changes depends on data written before the encryption key changed; creating a new backup")
+	return false, nil
+}

@@ -1,0 +1,88 @@
+package backup
+
+import (
+	"context"
+	"iter"
+
+	"golang.org/x/sync/semaphore"
+
+	"github.com/ringfort/ringfort/client"
+)
+
+// Watcher is the cluster's changes. A *client.Client is one.
+type Watcher interface {
+	Watch(ctx context.Context, keys client.Keys, opts ...client.WatchOption) iter.Seq2[client.Changes, error]
+}
+
+// feed is what Follow needs of a Watcher.
+type feed interface {
+	// changes yields all changes after a position, or from now on if that is zero.
+	changes(ctx context.Context, after client.Token) iter.Seq2[client.Changes, error]
+	// head returns a position that includes every write acknowledged before the call.
+	head(ctx context.Context) (client.Token, error)
+}
+
+type watchFeed struct{ Watcher }
+
+func (w watchFeed) changes(ctx context.Context, after client.Token) iter.Seq2[client.Changes, error] {
+	opts := []client.WatchOption{client.WithProgress(), client.WithStalls()}
+	if !after.IsZero() {
+		opts = append(opts, client.From(after))
+	}
+	return w.Watch(ctx, client.All(), opts...)
+}
+
+// head starts a watch of a nearly empty key range, only to learn where it begins.
+func (w watchFeed) head(ctx context.Context) (client.Token, error) {
+	for ch, err := range w.Watch(ctx, client.Range("\x00", "\x00\x00"), client.FromNow()) {
+		if err != nil || !ch.Token.IsZero() {
+			return ch.Token, err
+		}
+	}
+	return client.Token{}, client.ErrUnavailable
+}
+
+// The bounds of a backlog. At either one the watch waits, and the nodes have to retain the changes.
+const (
+	backlogBytes = 64 << 20
+	backlogSets  = 32 << 10
+)
+
+// backlog receives changes while a segment is being uploaded.
+type backlog struct {
+	queue chan *delivery
+	room  *semaphore.Weighted // the receiver releases each delivery's bytes
+}
+
+// delivery is one result of a watch.
+type delivery struct {
+	client.Changes
+	err   error
+	bytes int64
+}
+
+func newBacklog() backlog {
+	return backlog{make(chan *delivery, backlogSets), semaphore.NewWeighted(backlogBytes)}
+}
+
+func (b backlog) fill(ctx context.Context, changes iter.Seq2[client.Changes, error]) {
+	const eventOverhead, spanOverhead = 80, 16
+	for ch, err := range changes {
+		size := 0
+		for _, e := range ch.Events {
+			size += eventOverhead + len(e.Key) + len(e.Value)
+		}
+		for range ch.Token.Versions() {
+			size += spanOverhead
+		}
+		d := &delivery{ch, err, int64(min(size, backlogBytes))}
+		if b.room.Acquire(ctx, d.bytes) != nil {
+			return
+		}
+		select {
+		case b.queue <- d:
+		case <-ctx.Done():
+			return
+		}
+	}
+}

@@ -1,0 +1,146 @@
+package backup
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+)
+
+// history is the part of a catalog that belongs to one cluster.
+type history struct {
+	backups  []*Manifest // newest first
+	segments []*Segment  // oldest first
+	damaged  []damagedSegment
+	packs    *inventory
+}
+
+// damagedSegment cannot be read, so it may belong to any cluster.
+type damagedSegment struct {
+	written time.Time
+	why     error
+}
+
+func loadHistory(ctx context.Context, from Storage, cluster string) (*history, error) {
+	c, err := OpenCatalog(ctx, from)
+	if err != nil {
+		return nil, err
+	}
+	return c.history(cluster), nil
+}
+
+// problem says why a backup is not restorable, or returns nil.
+func (h *history) problem(m *Manifest) error { return h.packs.check(m.packs()...) }
+
+// restorable returns the backups without a problem, newest first.
+func (h *history) restorable() []*Manifest {
+	return slices.DeleteFunc(slices.Clone(h.backups), func(m *Manifest) bool { return h.problem(m) != nil })
+}
+
+// chain is the segments that follow a backup without a gap.
+type chain struct {
+	steps []*Segment
+	at    position
+	until time.Time
+	gap   *Segment // the first segment with changes that the chain does not reach; nil if there is none
+}
+
+// after returns the restorable chain that follows a backup. It ends as soon as it covers upTo,
+// unless that is zero.
+func (h *history) after(m *Manifest, upTo time.Time) chain { return h.walk(m, upTo, h.usable) }
+
+func (h *history) usable(s *Segment) bool { return h.packs.check(s.Packs...) == nil }
+
+// recorded returns the chain that would follow a backup if all packs were usable.
+func (h *history) recorded(m *Manifest) chain {
+	return h.walk(m, time.Time{}, func(*Segment) bool { return true })
+}
+
+// walk builds a chain from usable segments. They may overlap, since each change has a version, so
+// a later one can bridge a gap.
+func (h *history) walk(m *Manifest, upTo time.Time, usable func(*Segment) bool) chain {
+	q := chain{at: m.position(), until: m.Time}
+	var skipped []*Segment
+	for _, s := range h.segments {
+		if !upTo.IsZero() && !q.until.Before(upTo) {
+			break
+		}
+		if to := positionOf(s.To); !to.within(q.at) {
+			if !positionOf(s.From).within(q.at) || !usable(s) {
+				skipped = append(skipped, s)
+				continue
+			}
+			q.steps, q.at = append(q.steps, s), q.at.with(to)
+		}
+		if s.Until.After(q.until) {
+			q.until = s.Until
+		}
+	}
+	if i := slices.IndexFunc(skipped, func(s *Segment) bool { return !positionOf(s.To).within(q.at) }); i >= 0 {
+		q.gap = skipped[i]
+	}
+	return q
+}
+
+// complete reports whether a chain reaches the newest state that the location knows about.
+func (h *history) complete(q chain) bool {
+	newest := h.backups[0].Time
+	if last := h.lastSegment(); last != nil && written(last.ID).After(newest) {
+		newest = written(last.ID)
+	}
+	return q.gap == nil && h.backups[0].position().within(q.at) && h.damagedSince(newest) == nil
+}
+
+// lastSegment returns the segment that Follow resumes from, or nil.
+func (h *history) lastSegment() *Segment {
+	if len(h.segments) == 0 {
+		return nil
+	}
+	return h.segments[len(h.segments)-1]
+}
+
+// damage names the missing and damaged objects among the changes that follow a backup.
+func (h *history) damage(m *Manifest) error {
+	q := h.recorded(m)
+	var missing error
+	if s := q.gap; s != nil && s.Previous != "" && !h.prunedUpTo(s) &&
+		!slices.ContainsFunc(h.segments, func(p *Segment) bool { return p.ID == s.Previous }) {
+		missing = &DamagedError{segmentPrefix + s.Previous + manifestSuffix, "is missing or damaged"}
+	}
+	return errors.Join(h.packs.check(packsOf(q.steps)...), missing, h.damagedSince(m.Time))
+}
+
+func (h *history) damagedSince(t time.Time) error {
+	var all []error
+	for _, d := range h.damaged {
+		if !d.written.Before(t) {
+			all = append(all, d.why)
+		}
+	}
+	return errors.Join(all...)
+}
+
+// prunedUpTo reports whether Prune may have removed the predecessor of a segment. That is so if it
+// is the first one that a backup needs, or the one before that, which Follow was to resume from.
+func (h *history) prunedUpTo(s *Segment) bool {
+	later := h.segments[slices.Index(h.segments, s)+1:]
+	return slices.ContainsFunc(h.backups, func(m *Manifest) bool {
+		return positionOf(s.From).within(m.position()) && (!s.before(m) || len(later) == 0 || !later[0].before(m))
+	})
+}
+
+// Interval is a range of time.
+type Interval struct{ From, To time.Time }
+
+// intervals returns the restorable ranges of time, merged and in order.
+func (h *history) intervals() (all []Interval) {
+	for _, m := range slices.Backward(h.restorable()) {
+		until := h.after(m, time.Time{}).until
+		if n := len(all); n == 0 || all[n-1].To.Before(m.Time) {
+			all = append(all, Interval{m.Time, until})
+		} else if until.After(all[n-1].To) {
+			all[n-1].To = until
+		}
+	}
+	return all
+}

@@ -1,0 +1,112 @@
+package backup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+)
+
+// ErrKeyNeeded means that a cluster's first backup would be unencrypted among encrypted ones.
+// Their key is not reused, because the owner of this cluster may not have it.
+var ErrKeyNeeded = errors.New("the location holds encrypted backups of another cluster, and no key was given for this one")
+
+// KeyConflictError means that a backup has replaced the encryption that Follow was told to use.
+type KeyConflictError struct{ Backup *Manifest }
+
+func (e *KeyConflictError) Error() string {
+	return fmt.Sprintf("the encryption key has changed: the newest backup, %s, is encrypted for %s", e.Backup.ID, DescribeKeys(e.Backup.ToKey))
+}
+
+// precedent is what earlier backups say about the encryption of a cluster's next one.
+type precedent struct {
+	newest  *Manifest // the cluster's newest readable manifest, or nil
+	other   *Manifest // the newest one of another cluster, if that is newer
+	damaged error     // newer manifests that cannot be read
+}
+
+func findPrecedent(ctx context.Context, from Storage, cluster string) (p precedent, _ error) {
+	for m, err := range newestFirst(ctx, from) {
+		switch {
+		case isDamage(err):
+			p.damaged = errors.Join(p.damaged, err)
+		case err != nil:
+			return p, err
+		case m.ClusterID == cluster:
+			p.newest = m
+			return p, nil
+		case p.other == nil:
+			p.other = m
+		}
+	}
+	return p, nil
+}
+
+// keyring decides which key new data is encrypted for. Unless the user chose one, that is the key
+// of the cluster's newest backup. It never drops encryption. Safe for concurrent use.
+type keyring struct {
+	explicit bool
+	note     func(format string, args ...any)
+
+	mu   sync.Mutex
+	key  recipients
+	seen string // the id of the newest backup that key takes into account
+}
+
+// newKeyring chooses the initial key. fallback is used if neither options nor backups name one.
+func newKeyring(o Options, p precedent, fallback string) (k *keyring, err error) {
+	k = &keyring{explicit: o.ToKey != "" || o.NoEncryption, note: o.note}
+	if p.newest != nil {
+		k.seen = p.newest.ID
+	}
+	if p.damaged != nil && !k.explicit {
+		o.note("warning: the encryption key of a newer backup is unknown and will not be used: %v", p.damaged)
+	}
+	switch {
+	case k.explicit:
+	case p.newest != nil && p.newest.ToKey != "":
+		o.ToKey = p.newest.ToKey
+		o.note("encrypting for %s, like the newest backup", DescribeKeys(o.ToKey))
+	case fallback != "":
+		o.ToKey = fallback
+		o.note("encrypting for %s, like the changes recorded before", DescribeKeys(o.ToKey))
+	case p.newest == nil && p.other != nil && p.other.ToKey != "":
+		return nil, ErrKeyNeeded
+	}
+	k.key, err = parseRecipients(o.ToKey)
+	return k, err
+}
+
+// update takes the cluster's newest backup into account, if that is not nil, and returns the key.
+func (k *keyring) update(newest *Manifest) (recipients, error) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	switch {
+	case newest == nil || newest.ID <= k.seen:
+		return k.key, nil
+	case newest.ToKey == k.key.toKey:
+	case newest.ToKey == "":
+		k.note("warning: backup %s is not encrypted; changes are still encrypted for %s", newest.ID, DescribeKeys(k.key.toKey))
+	case k.explicit:
+		return k.key, &KeyConflictError{newest}
+	default:
+		key, err := parseRecipients(newest.ToKey)
+		if err != nil {
+			return k.key, fmt.Errorf("backup %s: %w", newest.ID, err)
+		}
+		k.key = key
+		k.note("changes are now encrypted for %s, like backup %s", DescribeKeys(key.toKey), newest.ID)
+	}
+	k.seen = newest.ID
+	return k.key, nil
+}
+
+// retired reports whether a key was in use before the newest backup replaced it with another.
+func (h *history) retired(toKey string) bool {
+	if len(h.backups) == 0 || h.backups[0].ToKey == toKey || h.backups[0].ToKey == "" {
+		return false
+	}
+	return slices.ContainsFunc(h.backups, func(m *Manifest) bool { return m.ToKey == toKey }) ||
+		slices.ContainsFunc(h.segments, func(s *Segment) bool { return s.ToKey == toKey && written(s.ID).Before(h.backups[0].Time) })
+}

@@ -1,0 +1,127 @@
+package backup
+
+import (
+	"bytes"
+	"errors"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"filippo.io/age"
+	"google.golang.org/protobuf/proto"
+)
+
+// encryptedSince checks that no pack written after a time is readable.
+func (w *world) encryptedSince(t time.Time) {
+	w.store.each(packPrefix, func(o *storedObject) {
+		if o.Modified.After(t) && !bytes.HasPrefix(o.data, []byte("age-encryption.org")) {
+			w.Errorf("%s is not encrypted", o.Name)
+		}
+	})
+}
+
+func TestFollowAdoptsTheKeyOfANewBackup(t *testing.T) {
+	inWorld(t, 1, func(w *world) {
+		w.follow(Options{})
+		first := w.create(Options{ToKey: w.newKey()})
+		w.record()
+		w.restores(Latest, w.keys[first.ToKey])
+		if n := len(w.list()); n != 2 {
+			w.Errorf("%d backups, want 2", n)
+		}
+		// These changes are still written for the first key, so Follow has to add a backup.
+		second := w.createWhile(Options{ToKey: w.newKey()}, w.record)
+		w.record()
+		w.restores(Latest, w.keys[second.ToKey])
+		w.encryptedSince(first.Time)
+	})
+}
+
+func TestFollowWithAnExplicitKeyStopsWhenThatIsReplaced(t *testing.T) {
+	inWorld(t, 1, func(w *world) {
+		old, next := Options{ToKey: w.newKey()}, w.newKey()
+		w.follow(old)
+		w.create(Options{ToKey: w.newKey()})
+		for _, restart := range []Options{old, {ToKey: next}} {
+			objects := w.store.count("")
+			w.record()
+			if _, is := errors.AsType[*KeyConflictError](w.stop()); !is || w.store.count("") != objects {
+				w.Error("Follow continued with the replaced key")
+			}
+			w.follow(restart)
+		}
+		w.record() // an unused key is a rotation, not a conflict
+		w.restores(Latest, w.keys[next])
+	})
+}
+
+func TestEncryptionEndsOnlyOnRequest(t *testing.T) {
+	inWorld(t, 1, func(w *world) {
+		key := w.create(Options{ToKey: w.newKey()}).ToKey
+		if got := w.create(Options{}).ToKey; got != key {
+			w.Errorf("the next backup is for %q", got)
+		}
+		other := newMemory(1)
+		other.id = "other"
+		if _, err := Create(w.Context(), other, w.store, Options{}); !errors.Is(err, ErrKeyNeeded) {
+			w.Errorf("the first backup of another cluster: %v", err)
+		}
+		w.follow(Options{})
+		plain := w.create(Options{NoEncryption: true})
+		w.restores(plain.Time, nil)
+		w.record()
+		w.must(w.stop())
+		w.follow(Options{})
+		w.record()
+		w.must(w.stop())
+		w.encryptedSince(plain.Time)
+		w.follow(Options{NoEncryption: true})
+		w.record()
+		w.restores(Latest, nil)
+	})
+}
+
+func TestEveryRecipientCanRestore(t *testing.T) {
+	inWorld(t, 1, func(w *world) {
+		hybrid, err := age.GenerateHybridIdentity()
+		w.must(err)
+		file, quantum := filepath.Join(w.TempDir(), "key"), hybrid.Recipient().String()
+		w.must(os.WriteFile(file, []byte(hybrid.String()), 0o600))
+		w.keys[quantum], err = ReadKeys(file)
+		w.must(err)
+		w.follow(Options{})
+		for _, public := range [][]string{{w.newKey(), w.newKey()}, {quantum}} {
+			w.create(Options{ToKey: strings.Join(public, ",")})
+			w.record()
+			for _, key := range public {
+				w.restores(Latest, w.keys[key])
+			}
+		}
+		secret := hybrid.String()
+		for _, bad := range []string{secret, strings.ToLower(secret), secret[5:], quantum + "," + w.newKey(), w.newKey() + ","} {
+			if err := CheckPublicKey(bad); err == nil || strings.Contains(err.Error(), bad[20:40]) {
+				w.Errorf("%.20s...: %v", bad, err)
+			}
+		}
+	})
+}
+
+func TestAccessTableIsEncryptedWithTheBackup(t *testing.T) {
+	inWorld(t, 1, func(w *world) {
+		for _, key := range []string{"", w.newKey()} {
+			m, err := Load(w.Context(), w.store, w.create(Options{ToKey: key}).ID)
+			w.must(err)
+			if table, err := m.ReadAccess(w.keys[key]); err != nil || !proto.Equal(table, journalAccess) {
+				w.Errorf("key %q: %v, %v", key, table, err)
+			}
+			if readable := bytes.Contains(m.Access.Table, []byte("secret")); readable != (key == "") {
+				w.Errorf("key %q: readable is %v", key, readable)
+			}
+		}
+		if _, err := create(w.T, newMemory(1), newObjects()).ReadAccess(nil); !errors.Is(err, ErrNoAccess) {
+			w.Errorf("a backup of older nodes: %v", err)
+		}
+	})
+}

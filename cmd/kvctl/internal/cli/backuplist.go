@@ -1,0 +1,143 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/dustin/go-humanize"
+	"github.com/spf13/cobra"
+
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/backup"
+)
+
+func (a *app) listBackupsCommand() *cobra.Command {
+	var from string
+	cmd := &cobra.Command{
+		Use:   "list --from DIR",
+		Short: "List backups, oldest first",
+		Long: `List backups, oldest first. Every time from a backup to its UNTIL can be restored. PROBLEM names
+missing, truncated and archived objects; kvctl backup verify --read also finds corrupt packs. CLUSTER
+is shown if there are several clusters, and KEY if any backup is encrypted.
+
+-o json prints an array of id, time, cluster_id, records, bytes (of keys and values), until, to_keys
+(if encrypted), access (whether it contains users and roles), problem (if it is not restorable) and
+changes_problem (if changes recorded after it are damaged).`,
+		Args: arguments(),
+		RunE: func(cmd *cobra.Command, _ []string) error { return a.listBackups(cmd.Context(), from) },
+	}
+	storageFlag(cmd, &from, "from")
+	return cmd
+}
+
+// backupLine is a backup in JSON.
+type backupLine struct {
+	ID             string    `json:"id"`
+	Time           time.Time `json:"time"`
+	Cluster        string    `json:"cluster_id,omitempty"`
+	Records        int64     `json:"records"`
+	Bytes          int64     `json:"bytes"`
+	Written        *int64    `json:"written_bytes,omitempty"`
+	ToKeys         []string  `json:"to_keys,omitempty"`
+	Access         bool      `json:"access"`
+	Until          time.Time `json:"until,omitzero"`
+	Problem        string    `json:"problem,omitempty"`
+	ChangesProblem string    `json:"changes_problem,omitempty"`
+}
+
+func lineOf(m *backup.Manifest) backupLine {
+	records, data, _ := m.Totals()
+	line := backupLine{ID: m.ID, Time: m.Time, Cluster: m.ClusterID, Records: records, Bytes: data, Access: m.Access != nil}
+	if m.ToKey != "" {
+		line.ToKeys = strings.Split(m.ToKey, ",")
+	}
+	return line
+}
+
+func linesOf(entries []backup.Entry) []backupLine {
+	lines := []backupLine{}
+	for _, e := range entries {
+		line := backupLine{ID: e.ID}
+		if e.Manifest != nil {
+			line = lineOf(e.Manifest)
+		}
+		line.Until, line.Problem, line.ChangesProblem = e.Until, firstDamage(e.Problem), firstDamage(e.ChangesProblem)
+		lines = append(lines, line)
+	}
+	return lines
+}
+
+// firstDamage shortens an error that names one object per line.
+func firstDamage(err error) string {
+	if err == nil {
+		return ""
+	}
+	objects := strings.Split(err.Error(), "\n")
+	if len(objects) == 1 {
+		return objects[0]
+	}
+	return fmt.Sprintf("%s (and %d more)", objects[0], len(objects)-1)
+}
+
+func noBackups(place string) error {
+	return &commandError{code: exitNotFound, err: fmt.Errorf("no backups in %s", place), hint: "check the path; kvctl backup create makes the first backup"}
+}
+
+func (a *app) listBackups(ctx context.Context, place string) error {
+	from, err := a.openBackups(place)
+	if err != nil {
+		return err
+	}
+	catalog, err := backup.OpenCatalog(ctx, from)
+	if err != nil {
+		return err
+	}
+	if catalog.Empty() && strings.HasPrefix(place, inS3) { // the equivalent of a missing directory
+		return noBackups(place)
+	}
+	lines := linesOf(catalog.Entries())
+	if len(lines) == 0 {
+		a.note("no backups in %s", place)
+	}
+	if a.settings.Output == "json" {
+		return a.printJSON(lines)
+	}
+	return a.printBackups(lines)
+}
+
+func (a *app) printBackups(lines []backupLine) error {
+	clusters, encrypted := make(map[string]bool), false
+	for _, l := range lines {
+		clusters[l.Cluster], encrypted = true, encrypted || len(l.ToKeys) > 0
+	}
+	delete(clusters, "")
+	row := func(id, cluster, records, size, until, key, problem string) string {
+		cells := []any{id}
+		if len(clusters) > 1 {
+			cells = append(cells, cluster)
+		}
+		if cells = append(cells, records, size, until); encrypted {
+			cells = append(cells, key)
+		}
+		return fields(append(cells, problem)...)
+	}
+	var rows []string
+	for _, l := range lines {
+		records, size, until, key, problem := fmt.Sprint(l.Records), humanize.IBytes(uint64(l.Bytes)), "-", "-", ""
+		if second := l.Until.Truncate(time.Second); second.After(l.Time) { // rounding must not leave the range
+			until = second.Format(time.RFC3339)
+		}
+		if !l.Time.IsZero() {
+			key = cmp.Or(backup.AbbreviateKeys(strings.Join(l.ToKeys, ","), 16), "unencrypted")
+		}
+		if l.Problem != "" {
+			records, size, problem = "-", "-", oneLine("", "not restorable: "+l.Problem)
+		} else if l.ChangesProblem != "" {
+			problem = oneLine("", "later changes: "+l.ChangesProblem)
+		}
+		rows = append(rows, row(l.ID, cmp.Or(l.Cluster, "-"), records, size, until, key, problem))
+	}
+	return a.table(row("ID", "CLUSTER", "RECORDS", "BYTES", "UNTIL", "KEY", "PROBLEM"), rows)
+}

@@ -1,0 +1,120 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/dustin/go-humanize"
+	"github.com/spf13/cobra"
+
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/backup"
+)
+
+type verifyBackupFlags struct {
+	from, id  string
+	all, read bool
+}
+
+func (a *app) verifyBackupCommand() *cobra.Command {
+	var f verifyBackupFlags
+	cmd := &cobra.Command{
+		Use:   "verify --from DIR",
+		Short: "Verify that a backup is complete",
+		Long: `Verify that every object of a backup, and of the changes recorded after it, exists, has the right
+size and is not archived. --read also reads the objects and compares their checksums. No private key
+is needed. Exit code 9 means damage, and the message names each damaged object.
+
+By default the newest backup is verified, and other backups that are not restorable cause a warning.
+--all verifies every backup. -o json prints the fields of kvctl backup list, as an array with --all.`,
+		Example: `  kvctl backup verify --from /mnt/backups --all --read`,
+		Args:    arguments(),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if err := exclusive(cmd, "all", "id"); err != nil {
+				return err
+			}
+			return a.verifyBackups(cmd.Context(), f)
+		},
+	}
+	storageFlag(cmd, &f.from, "from")
+	chosenBackup(cmd, &f.id)
+	cmd.Flags().BoolVar(&f.all, "all", false, "verify every backup in the location")
+	cmd.Flags().BoolVar(&f.read, "read", false, "compare checksums, not only sizes")
+	return cmd
+}
+
+func (a *app) verifyBackups(ctx context.Context, f verifyBackupFlags) (err error) {
+	var from backup.Storage
+	var only *backup.Manifest
+	if f.all {
+		from, err = a.openBackups(f.from)
+	} else {
+		from, only, err = a.findBackup(ctx, f.from, f.id)
+	}
+	if err != nil {
+		return err
+	}
+	catalog, err := backup.OpenCatalog(ctx, from)
+	if err != nil {
+		return err
+	}
+	chosen := catalog.Entries
+	if !f.all {
+		chosen = func() []backup.Entry { return []backup.Entry{catalog.Entry(only)} }
+	}
+	if f.read {
+		if err := a.readPacks(ctx, catalog, catalog.Packs(chosen())); err != nil {
+			return err
+		}
+	}
+	entries := chosen()
+	if len(entries) == 0 {
+		return noBackups(f.from)
+	}
+	if err = a.printVerified(entries, f.all); err == nil && !f.all {
+		a.warnUnrestorable(catalog.Entries())
+	}
+	return err
+}
+
+func (a *app) readPacks(ctx context.Context, catalog *backup.Catalog, packs []backup.Pack) error {
+	var total int64
+	for _, p := range packs {
+		total += p.Bytes
+	}
+	bar := a.newBar("comparing", total, true)
+	defer bar.finish()
+	return catalog.Read(ctx, packs, bar.add)
+}
+
+// printVerified reports the intact backups and returns the damage of the others.
+func (a *app) printVerified(entries []backup.Entry, all bool) (damage error) {
+	lines, asJSON := linesOf(entries), a.settings.Output == "json"
+	for i, e := range entries {
+		if err := errors.Join(e.Problem, e.ChangesProblem); err != nil {
+			damage = errors.Join(damage, fmt.Errorf("%s: %w", e.ID, err))
+		} else if !asJSON {
+			followed := ""
+			if !e.Until.IsZero() {
+				followed = ", and all changes until " + e.Until.Format(time.RFC3339)
+			}
+			a.note("%s is whole: %s records, %s%s", e.ID, humanize.Comma(lines[i].Records), humanize.IBytes(uint64(lines[i].Bytes)), followed)
+		}
+	}
+	switch {
+	case asJSON && all:
+		damage = errors.Join(damage, a.printJSON(lines))
+	case asJSON && damage == nil:
+		return a.printJSON(lines[0])
+	}
+	return damageOf(damage)
+}
+
+func (a *app) warnUnrestorable(entries []backup.Entry) {
+	for _, e := range entries {
+		if e.Problem != nil {
+			a.note("warning: backup %s is not restorable: %s", e.ID, firstDamage(e.Problem))
+		}
+	}
+}
