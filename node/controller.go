@@ -50,6 +50,8 @@ type controller struct {
 	uneven time.Time                        // since when other leaders would be better; zero: they would not
 	loads  loads
 
+	diverged map[[2]uint64]bool // shards and ids of the replicas whose divergence was noted
+
 	movedBytes atomic.Uint64 // sent for the moves
 
 	// The rest is for those who ask what goes on. mu also guards avoid and later while steps are
@@ -76,6 +78,7 @@ func (c *controller) reset() {
 	c.silent, c.avoid, c.lost = make(map[shardmap.NodeID]time.Time), make(map[shardmap.NodeID]time.Time), make(map[shardmap.NodeID]bool)
 	c.later, c.given = make(map[shardmap.ShardID]time.Time), make(map[placement.HandOver]time.Time)
 	c.uneven, c.loads = time.Time{}, loads{}
+	c.diverged = make(map[[2]uint64]bool)
 	c.show(placement.View{}, "")
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -174,6 +177,9 @@ func (n *Node) controlOnce(ctx context.Context, system systemShard) error {
 	view, lost, waits := n.survey(m, status, time.Now())
 	c.show(view, waits)
 	n.noteLost(ctx, system, lost)
+	for _, event := range c.newlyDiverged(status) {
+		n.note(ctx, system, event)
+	}
 	if steps := placement.Together(view); len(steps) > 0 {
 		return n.takeSteps(ctx, system, steps)
 	}
@@ -293,10 +299,13 @@ func (n *Node) survey(m *shardmap.Map, status *adminv1.ClusterStatusResponse, no
 			why = append(why, fmt.Sprintf("shard %d has no leader", shard))
 		}
 		for _, r := range s.GetReplicas() {
-			if r.GetState() == stateQuarantined && n.cfg.RepairAfter > 0 {
+			if r.GetState() == stateQuarantined && !r.GetDiverged() && n.cfg.RepairAfter > 0 {
 				v.Lost[shardmap.ReplicaID(r.GetReplica())] = true
 			}
 		}
+	}
+	if wait := divergenceWait(status); wait != "" {
+		v.Even, why = false, append(why, wait)
 	}
 	return v, lost, strings.Join(why, "; ")
 }

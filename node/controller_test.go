@@ -265,6 +265,8 @@ func TestMissingReplicasAreCounted(t *testing.T) {
 			t.Fatal(err)
 		}
 		to.SetImage(disk)
+		wantStale(t, to) // it has lost its votes too
+		to.Configure(func(c *config.Config) { c.AllowStaleData = true })
 		if err := to.Start(); err != nil {
 			t.Fatal(err)
 		}

@@ -25,7 +25,7 @@ func (n *Node) evenLeaders(ctx context.Context, status *adminv1.ClusterStatusRes
 	c := &n.placer
 	due := c.unevenLeaders(status)
 	switch {
-	case !n.cfg.Balance || len(due) == 0:
+	case !n.cfg.Balance || len(due) == 0 || divergenceWait(status) != "":
 		c.uneven = time.Time{}
 		return nil
 	case c.uneven.IsZero():

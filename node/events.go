@@ -26,6 +26,11 @@ const (
 
 	eventRecreated = "recreated" // a shard that had lost all replicas was replaced
 	eventFactor    = "factor"    // the replication factor was changed
+
+	eventDiverged     = "diverged"     // a replica was quarantined because its log conflicts with its leader's
+	eventInconsistent = "inconsistent" // a verification found that replicas differ
+	eventConsistent   = "consistent"   // a later one found them equal
+	eventRebuilt      = "rebuilt"      // a replica was replaced with a copy from its leader
 )
 
 // note writes an event down. One that cannot be written is logged only: what it tells of has

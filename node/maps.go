@@ -102,6 +102,9 @@ func (n *Node) followSystemShard(ctx context.Context) {
 		if m != nil {
 			n.offerAccess(&rights)
 		}
+		if err := n.verifications.load(system); err != nil {
+			n.log.Error("reading the results of replica verifications", "error", err)
+		}
 	}
 }
 

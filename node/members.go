@@ -178,6 +178,9 @@ func (s peerService) PlaceReplica(ctx context.Context, req *peerv1.PlaceReplicaR
 	if err != nil {
 		return nil, err
 	}
+	if err := discardDiverged(ctx, s.n.store.Load(), rec, shardmap.ReplicaID(req.GetDiscard())); err != nil {
+		return nil, err
+	}
 	id, err := s.n.place(ctx, rec, shardmap.ReplicaID(req.GetReplica()))
 	if err != nil {
 		return nil, err
@@ -204,8 +207,15 @@ func (n *Node) place(ctx context.Context, rec shardmap.Record, wanted shardmap.R
 	}
 	left, known, blank := store.Leftover(rec)
 	for _, q := range store.Quarantined() {
-		if q.Shard == rec.Shard {
+		switch {
+		case q.Shard != rec.Shard:
+		case !q.Diverged():
 			left = q.Replica
+		case wanted == 0: // only an operator deletes it
+			return 0, nil
+		default:
+			return 0, kverr.New(kverr.Conflict, "node %s keeps a diverged replica of shard %d: run kvctl shard rebuild %d --node %s",
+				n.self.Name, rec.Shard, rec.Shard, n.self.Name)
 		}
 	}
 	if g, here := store.Group(rec.Shard); here {

@@ -21,6 +21,7 @@ import (
 	"github.com/ringfort/ringfort/node/access"
 	"github.com/ringfort/ringfort/node/config"
 	"github.com/ringfort/ringfort/node/formation"
+	"github.com/ringfort/ringfort/node/generation"
 	"github.com/ringfort/ringfort/node/identity"
 	"github.com/ringfort/ringfort/node/kvserver"
 	"github.com/ringfort/ringfort/node/peers"
@@ -59,6 +60,9 @@ type Node struct {
 	seeds     *seeds
 	maps      *mapHolder
 	level     logLevel
+
+	generations   *generation.Tracker
+	verifications verifications
 
 	changed     broadcast     // membership or leadership of the system shard
 	applied     chan struct{} // capacity 1: the system shard has applied something
@@ -99,6 +103,7 @@ func New(cfg config.Config, deps Deps) (*Node, error) {
 		accessChanged: make(chan struct{}, 1),
 	}
 	n.access = n.newGate()
+	n.verifications.n = n
 	var err error
 	n.security, err = newGuard(&cfg, &deps, n.access.Tokens)
 	return n, err
@@ -123,7 +128,8 @@ func (n *Node) Run(ctx context.Context) error {
 	case failure = <-n.failed:
 		n.log.Error("the node stops", "error", failure)
 	}
-	return errors.Join(failure, n.stop(errors.Is(context.Cause(ctx), ErrCrash)))
+	stale := errors.Is(failure, generation.ErrStale) // it must not serve or vote a moment longer
+	return errors.Join(failure, n.stop(stale || errors.Is(context.Cause(ctx), ErrCrash)))
 }
 
 // fail makes Run end with err; the first one counts.

@@ -40,6 +40,9 @@ func (n *Node) start(ctx context.Context) (err error) {
 	if n.dir, err = identity.Open(n.deps.FS, n.cfg.DataDir, n.deps.Random, n.deps.Failpoints); err != nil {
 		return err
 	}
+	if n.generations, err = (staleGuard{n}).open(ctx); err != nil {
+		return errors.Join(err, n.dir.Close())
+	}
 	listener, err := n.deps.Listen(n.cfg.Listen)
 	if err != nil {
 		return errors.Join(fmt.Errorf("listen on %s: %w", n.cfg.Listen, cannotListen(err, "--listen")), n.dir.Close())
@@ -120,7 +123,7 @@ func (n *Node) connect() {
 	n.rpc = rpc{pool: n.pool, self: n.self.ID}
 	n.network = transport.New(transport.Options{
 		Self: n.self.ID, ClusterID: n.wireClusterID, NewestLevel: n.newestLevel(), Level: func() int { return n.maps.Map().Level() },
-		Dial: n.pool.Conn, Failure: n.pool.Failure, Logger: n.log,
+		Dial: n.pool.Conn, Failure: n.pool.Failure, Generations: n.generations, Logger: n.log,
 		MayCampaign:      n.mayCampaign,
 		HeartbeatTimeout: n.cfg.ElectionTimeout, Intercept: n.deps.Intercept,
 	})
@@ -199,7 +202,7 @@ func (n *Node) openStore(ctx context.Context) error {
 		EntriesInFlight: n.cfg.EntriesInFlight,
 		MaxLogBytes:     n.cfg.MaxLogBytes, LogBytesPerShard: n.cfg.LogBytesPerShard, FlushInterval: n.cfg.FlushInterval,
 		Fatal: n.deps.Fatal, Failpoints: n.deps.Failpoints,
-		Events: raftstore.Events{Leader: n.leader, Applied: func(shardmap.ShardID) { notify(n.applied) }},
+		Events: raftstore.Events{Leader: n.leader, Applied: func(shardmap.ShardID) { notify(n.applied) }, LostWrites: n.generations.MarkStale},
 	}
 	options.CacheBytes = n.cfg.CacheSize
 	options.MaxNodeQueuedBytes = n.cfg.MaxClientMemory / 2 // the rest is for shards that answer
@@ -310,7 +313,7 @@ func (n *Node) gossipSeeds() []string {
 func (n *Node) startLoops(ctx context.Context) {
 	ctx, n.stopLoops = context.WithCancel(context.WithoutCancel(ctx))
 	notify(n.applied)
-	for _, loop := range []func(context.Context){n.followSystemShard, n.followGossip, n.compareMaps, n.fetchMaps, n.publishMaps, n.createReplicas, n.retireUnnamed, recreator{n}.enforceFences, n.writeFirstEntries, n.join, n.control, n.checkAdvertised, n.followCertificates, n.keepAccess} {
+	for _, loop := range []func(context.Context){n.followSystemShard, n.followGossip, n.compareMaps, n.fetchMaps, n.publishMaps, n.createReplicas, n.retireUnnamed, recreator{n}.enforceFences, n.writeFirstEntries, n.join, n.control, n.checkAdvertised, n.followCertificates, n.keepAccess, staleGuard{n}.run, n.verifications.run} {
 		n.loops.Go(func() { loop(ctx) })
 	}
 	n.resumeFormation(ctx)
@@ -409,6 +412,7 @@ func (n *Node) shutdown(grace context.Context, crash bool) error {
 	n.servers.serving.Wait()
 	n.pool.Close()
 	note("admin", n.admin.close())
+	note("generation", n.generations.Close())
 	note("data directory", n.dir.Close())
 	n.log.Info("stopped")
 	return errors.Join(problems...)

@@ -60,7 +60,7 @@ func (n *Node) status() *adminv1.NodeStatusResponse {
 		Node: wire.NodeToProto(n.self), ClusterId: n.clusterID(), Version: n.deps.Version,
 		MapEpoch: n.maps.Map().Epoch(), Phase: n.phase(), AdminAddress: n.admin.addr(), UptimeUs: n.uptimeMicros(),
 		Links: n.links(), NewestLevel: uint32(n.newestLevel()),
-		Identifies: n.identifies(), Refusals: n.access.Refusals(), SharedSettings: n.cfg.Shared(),
+		Identifies: n.identifies(), Refusals: n.access.Refusals(), Divergences: n.verifications.divergences(), SharedSettings: n.cfg.Shared(),
 	}
 	if n.security != nil {
 		resp.Certificate = n.certificate()
@@ -76,7 +76,7 @@ func (n *Node) status() *adminv1.NodeStatusResponse {
 		for _, q := range gone {
 			resp.Replicas = append(resp.Replicas, &adminv1.ReplicaStatus{
 				Shard: uint64(q.Shard), Replica: uint64(q.Replica), NodeId: string(n.self.ID),
-				State: stateQuarantined, Problem: q.Reason,
+				State: stateQuarantined, Problem: q.Reason, Diverged: q.Diverged(),
 			})
 		}
 		resp.StoredLevel = uint32(store.Level())
@@ -288,6 +288,11 @@ func summarise(m *shardmap.Map, node shardmap.Node, alive bool, answer nodeAnswe
 func summariseShard(rec shardmap.Record, answers []nodeAnswer) *adminv1.ShardSummary {
 	s := &adminv1.ShardSummary{Record: wire.RecordToProto(rec)}
 	for _, answer := range answers {
+		for _, v := range answer.GetDivergences() {
+			if v.GetShard() == uint64(rec.Shard) {
+				s.Divergence = v
+			}
+		}
 		for _, r := range answer.GetReplicas() {
 			if r.GetShard() != uint64(rec.Shard) {
 				continue

@@ -26,6 +26,7 @@ import (
 	"github.com/ringfort/ringfort/node"
 	"github.com/ringfort/ringfort/node/config"
 	"github.com/ringfort/ringfort/node/faultinject"
+	"github.com/ringfort/ringfort/node/generation"
 	"github.com/ringfort/ringfort/node/identity"
 )
 
@@ -34,9 +35,9 @@ const (
 	exitOK           = 0
 	exitOther        = 1
 	exitUsage        = 2 // flags or configuration
-	exitLocked       = 3 // data directory in use
+	exitLocked       = 3 // data directory or node id in use
 	exitAddressInUse = 4
-	exitWrongCluster = 5 // or a format this build does not know
+	exitWrongCluster = 5 // or a format this build does not know, or a stale data directory
 	exitDisk         = 6 // it failed
 	exitHungDisk     = 7
 	exitFailpoint    = faults.ExitCode // it came to the one at which a test wanted its end
@@ -263,7 +264,7 @@ const lastWords = time.Second
 // fatalCode is the exit code for the reason of a Fatal.
 func fatalCode(err error) int {
 	switch {
-	case errors.Is(err, kverr.Format):
+	case errors.Is(err, kverr.Format), errors.Is(err, generation.ErrStale):
 		return exitWrongCluster
 	case node.HungDisk(err):
 		return exitHungDisk
@@ -295,7 +296,7 @@ func exitCode(err error) int {
 	switch {
 	case err == nil:
 		return exitOK
-	case errors.Is(err, identity.ErrLocked):
+	case errors.Is(err, identity.ErrLocked), errors.Is(err, node.ErrDuplicate):
 		return exitLocked
 	case errors.Is(err, syscall.EADDRINUSE):
 		return exitAddressInUse

@@ -93,6 +93,13 @@ type Config struct {
 	// the node that leads the system shard.
 	RepairAfter time.Duration
 	Balance     bool
+	// VerifyInterval is how often the replicas of each shard are compared; 0 disables it.
+	// VerifyRate limits the bytes per second that a node reads for that; 0 means no limit. The
+	// values on the leader of the system shard apply.
+	VerifyInterval time.Duration
+	VerifyRate     int64
+	// AllowStaleData starts the node even if its data directory was rolled back.
+	AllowStaleData bool
 	// StopTimeout bounds a graceful stop; then the node goes without grace.
 	StopTimeout time.Duration
 	// FaultInjection lets whoever reaches the admin listener break this node, for
@@ -182,6 +189,12 @@ func (c *Config) problems() []string {
 	}
 	if c.RepairAfter != 0 {
 		f.duration("--repair-after", c.RepairAfter, time.Second, 365*24*time.Hour)
+	}
+	if c.VerifyInterval != 0 {
+		f.duration("--verify-interval", c.VerifyInterval, time.Second, 365*24*time.Hour)
+	}
+	if c.VerifyRate != 0 {
+		f.bytes("--verify-rate", c.VerifyRate, 64<<10, 1<<40)
 	}
 	f.duration("--stop-timeout", c.StopTimeout, time.Second, 10*time.Minute)
 	f.size("--max-key-bytes", c.MaxKeyBytes, state.MaxKeyBytes)

@@ -35,6 +35,10 @@ type NodeFacts struct {
 	CertFailures    uint64  // changed files that could not be used
 	AccessVersion   uint64  // of who may do what
 	AccessRefused   uint64  // for want of a right, or would have been
+
+	ReplicasDiverged   int     // quarantined here because their logs conflict with their leaders'
+	ShardsInconsistent int     // whose replicas differ, if this node leads the system shard
+	VerifiedAge        float64 // seconds since the least recent verification; NaN if unknown here
 }
 
 // Registry holds all metrics of one node, of the process and of the Go runtime.
@@ -97,6 +101,12 @@ func addNode(b *catalog, from Sources) {
 		"", func(f NodeFacts) float64 { return float64(f.BytesDue) })
 	s.gauge("ringfort_placement_moves_stuck", "Replicas that have to move, and that no node can take.",
 		"Above 0: shards have too few copies. Add a node, or free disk space.", func(f NodeFacts) float64 { return float64(f.MovesStuck) })
+	s.gauge("ringfort_node_replicas_diverged", "Replicas on this node that are quarantined because their logs conflict with their leaders'.",
+		"Above 0: acknowledged writes may be lost. See divergence.md.", func(f NodeFacts) float64 { return float64(f.ReplicasDiverged) })
+	s.gauge("ringfort_verify_shards_inconsistent", "Shards whose replicas differed in their latest verification; reported by the leader of shard 1.",
+		"Above 0: reads depend on the replica. See divergence.md.", func(f NodeFacts) float64 { return float64(f.ShardsInconsistent) })
+	s.gauge("ringfort_verify_oldest_age_seconds", "Age of the oldest verification result; reported by the leader of shard 1.",
+		"Far above --verify-interval: a replica is down, or --verify-rate is too low.", func(f NodeFacts) float64 { return f.VerifiedAge })
 	s.gauge("ringfort_tls_expiry_seconds", "Time until the node's certificate ends, or the last authority that it trusts; none without TLS.",
 		"Below some weeks: kvctl cert renew makes new ones.", func(f NodeFacts) float64 { return f.CertExpires })
 	s.counter("ringfort_tls_reload_failures_total", "Times at which the files of certificates had changed and could not be used.",

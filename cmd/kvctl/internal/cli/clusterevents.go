@@ -127,6 +127,14 @@ func (e clusterEvent) sentence() string {
 		text = fmt.Sprintf("shard %d was merged with its neighbour", e.Shard)
 	case "recovery":
 		text = fmt.Sprintf("shard %d: recovered from its replica on %s alone", e.Shard, e.Node)
+	case "diverged":
+		text = fmt.Sprintf("shard %d: the replica on %s was quarantined", e.Shard, e.Node)
+	case "inconsistent":
+		text = fmt.Sprintf("shard %d: verification found that the replicas differ", e.Shard)
+	case "consistent":
+		text = fmt.Sprintf("shard %d: the replicas are equal again", e.Shard)
+	case "rebuilt":
+		text = fmt.Sprintf("shard %d: the replica on %s was rebuilt", e.Shard, e.Node)
 	case "removed":
 		text = e.Node + " is no member of the cluster any more"
 	}

@@ -1,0 +1,113 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+	"strconv"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
+	"github.com/ringfort/ringfort/cluster/health"
+)
+
+func (a *app) rebuildReplicaCommand() *cobra.Command {
+	var node string
+	var yes bool
+	cmd := &cobra.Command{
+		Use:        "rebuild SHARD",
+		SuggestFor: []string{"resync", "reseed"},
+		Short:      "Replace one replica with a fresh copy from the shard's leader",
+		Long: `Delete the replica of a shard on --node, copy the shard from its leader to the same node, and
+verify that all replicas are equal. The shard keeps serving, with one replica fewer until the copy
+is complete.
+
+Use it when kvctl cluster status reports a diverged replica. Such a replica may hold acknowledged
+writes that the others lack, so deleting it requires --yes. docs/divergence.md explains how to save
+its data first.
+
+Exit codes: 0 the replicas are equal, ` + fmt.Sprint(exitConflict) + ` nothing was changed, ` + fmt.Sprint(exitDiffer) + ` the replica was rebuilt but another
+one still differs, ` + fmt.Sprint(exitUnverified) + ` it was rebuilt but not all replicas could be compared.
+
+-o json prints shard, node and verification (equal, different or incomplete).`,
+		Example:     "  kvctl shard rebuild 2 --node n1",
+		Args:        arguments("SHARD"),
+		Annotations: map[string]string{needsTarget: ""},
+		RunE: func(cmd *cobra.Command, args []string) error {
+			shard, err := strconv.ParseUint(args[0], 10, 64)
+			if err != nil {
+				return usageErrorf("kvctl cluster shards lists them", "SHARD: %q is not a shard's number", args[0])
+			}
+			if node == "" {
+				return usageErrorf("kvctl cluster status names the replica that differs", "--node is required")
+			}
+			return a.rebuildReplica(cmd.Context(), shard, node, yes, a.longTimeoutOr(cmd, moveTimeout))
+		},
+	}
+	cmd.Flags().StringVar(&node, "node", "", "node whose replica is replaced, by name, id or address")
+	cmd.Flags().BoolVar(&yes, "yes", false, "delete the replica even if it may hold the only copy of some writes")
+	return cmd
+}
+
+func (a *app) rebuildReplica(ctx context.Context, shard uint64, named string, yes bool, limit time.Duration) error {
+	// The unprocessed status also has replicas that their shard has removed already.
+	var status *adminv1.ClusterStatusResponse
+	if err := a.askSystemLeader(ctx, a.settings.Timeout, asking(adminv1.AdminClient.ClusterStatus, &adminv1.ClusterStatusRequest{}, &status)); err != nil {
+		return err
+	}
+	node, err := findNode(statusOf(status).Nodes, named)
+	if err != nil {
+		return err
+	}
+	old, differs := replicaOn(status, shard, node.ID)
+	switch {
+	case old == 0:
+		return &commandError{code: exitNotFound, hint: "kvctl cluster shards lists the replicas",
+			err: fmt.Errorf("%s has no replica of shard %d", node.Label(), shard)}
+	case differs && !yes:
+		return &commandError{code: exitConflict, hint: "save its data as docs/divergence.md describes, then run the command again with --yes",
+			err: fmt.Errorf("the replica of shard %d on %s may hold writes that no other replica has", shard, node.Label())}
+	}
+	var resp *adminv1.RebuildReplicaResponse
+	req := &adminv1.RebuildReplicaRequest{Shard: shard, Node: node.ID, Replica: old}
+	if err := a.askSystemLeader(ctx, limit, asking(adminv1.AdminClient.RebuildReplica, req, &resp)); err != nil {
+		return err
+	}
+	if _, err := a.awaitStatus(ctx, func(s *health.Report) bool {
+		return s.Shard(shard) != nil && s.Shard(shard).MemberEpoch >= resp.GetRecord().GetMemberEpoch()
+	}); err != nil {
+		return err
+	}
+	_, report, err := a.verifyShards(ctx, []uint{uint(shard)}, limit)
+	if err != nil {
+		return fmt.Errorf("the replica was rebuilt, but not verified: %w", err)
+	}
+	result := report.Shards[0].Result
+	if err := a.answer(object{{"shard", shard}, {"node", node.Name}, {"verification", result}},
+		fmt.Sprintf("shard %d: rebuilt the replica on %s; verification: %s", shard, node.Label(), result)); err != nil {
+		return err
+	}
+	return verdictOf(report)
+}
+
+// replicaOn returns the id of a shard's replica on a node, or 0, and whether its data may differ
+// from the other replicas'.
+func replicaOn(status *adminv1.ClusterStatusResponse, shard uint64, node string) (id uint64, differs bool) {
+	for _, s := range status.GetShards() {
+		if s.GetRecord().GetShard() != shard {
+			continue
+		}
+		for _, r := range s.GetReplicas() {
+			if r.GetNodeId() == node {
+				return r.GetReplica(), r.GetDiverged() || s.GetDivergence() != nil
+			}
+		}
+		for _, member := range s.GetRecord().GetReplicas() {
+			if member.GetNodeId() == node {
+				return member.GetId(), true // its node did not answer
+			}
+		}
+	}
+	return 0, false
+}

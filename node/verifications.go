@@ -1,0 +1,171 @@
+package node
+
+import (
+	"context"
+	"fmt"
+	"math"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
+	"github.com/ringfort/ringfort/cluster/verify"
+	"github.com/ringfort/ringfort/node/registry"
+	"github.com/ringfort/ringfort/node/scrub"
+	"github.com/ringfort/ringfort/raftstore/state"
+	"github.com/ringfort/ringfort/shardmap"
+)
+
+// verifications keeps the results of replica comparisons in the system shard, and a copy in memory
+// for the status and the metrics. It implements scrub.Catalog.
+type verifications struct {
+	n       *Node
+	loading sync.Mutex // keeps an older view from replacing a newer one
+	cached  atomic.Pointer[map[shardmap.ShardID]*adminv1.Verification]
+}
+
+// run compares replicas in the background.
+func (v *verifications) run(ctx context.Context) {
+	n := v.n
+	dial := func(ctx context.Context, node string) (adminv1.AdminClient, func(), error) {
+		ctx, cancel := context.WithTimeout(ctx, statusTimeout)
+		defer cancel()
+		conn, release, err := n.pool.Fresh(ctx, shardmap.NodeID(node))
+		return adminv1.NewAdminClient(conn), release, err
+	}
+	scrub.Scrubber{
+		Catalog: v, Replicas: verify.Remote{Dial: dial, BytesPerSecond: uint64(n.cfg.VerifyRate)},
+		Interval: n.cfg.VerifyInterval, Now: n.now, Logger: n.log,
+	}.Run(ctx)
+}
+
+// load refreshes the copy in memory.
+func (v *verifications) load(system systemShard) error {
+	v.loading.Lock()
+	defer v.loading.Unlock()
+	latest, err := registry.Verifications(system.group.ScanLocal)
+	if err == nil {
+		v.cached.Store(&latest)
+	}
+	return err
+}
+
+// latest returns the results by shard, or nil unless this node leads the system shard.
+func (v *verifications) latest() map[shardmap.ShardID]*adminv1.Verification {
+	cached := v.cached.Load()
+	if _, err := v.n.leadSystem(); err != nil || cached == nil {
+		return nil
+	}
+	return *cached
+}
+
+// divergences lists the current shards whose replicas differ.
+func (v *verifications) divergences() (different []*adminv1.Verification) {
+	latest := v.latest()
+	for _, rec := range v.n.maps.Map().Records() {
+		if latest[rec.Shard].GetDifferent() {
+			different = append(different, latest[rec.Shard])
+		}
+	}
+	return different
+}
+
+// oldestAge is the age in seconds of the oldest result of a replicated shard, or NaN without one.
+func (v *verifications) oldestAge() float64 {
+	var ages []float64
+	latest := v.latest()
+	for _, rec := range v.n.maps.Map().Records() {
+		if last := latest[rec.Shard]; last != nil && len(rec.Replicas) > 1 {
+			ages = append(ages, v.n.now().Sub(time.UnixMicro(int64(last.GetUnixUs()))).Seconds())
+		}
+	}
+	if len(ages) == 0 {
+		return math.NaN()
+	}
+	return slices.Max(ages)
+}
+
+// Candidates implements scrub.Catalog.
+func (v *verifications) Candidates(ctx context.Context) (candidates []scrub.Candidate) {
+	latest := v.latest()
+	if latest == nil || v.n.maps.Map().Level() < shardmap.RecoveryLevel { // earlier releases ignore the rate limit
+		return nil
+	}
+	for _, s := range v.n.clusterStatus(ctx).GetShards() {
+		shard, members := verify.Shard{ID: s.GetRecord().GetShard(), Leader: s.GetLeaderNode()}, s.GetRecord().GetReplicas()
+		for _, member := range members {
+			if runs(s, member.GetId()) {
+				shard.Replicas = append(shard.Replicas, verify.Replica{ID: member.GetId(), NodeID: member.GetNodeId()})
+			}
+		}
+		if s.GetReady() && len(members) > 1 && len(shard.Replicas) == len(members) {
+			candidates = append(candidates, scrub.Candidate{Shard: shard, Last: latest[shardmap.ShardID(shard.ID)]})
+		}
+	}
+	return candidates
+}
+
+// Record implements scrub.Catalog. It keeps no results of shards that no longer exist.
+func (v *verifications) Record(ctx context.Context, results ...*adminv1.Verification) error {
+	system, err := v.n.leadSystem()
+	if err != nil {
+		return err
+	}
+	before, m := v.latest(), v.n.maps.Map()
+	var ops []state.Op
+	var changed []*adminv1.Verification
+	for _, result := range results {
+		shard := shardmap.ShardID(result.GetShard())
+		if _, known := m.Shard(shard); !known {
+			continue
+		}
+		result.UnixUs = v.n.deps.Clock.WallMicros()
+		entry := registry.VerificationEntry(result)
+		ops = append(ops, state.Op{Kind: state.OpPut, Key: entry.Key, Value: entry.Value})
+		if result.GetDifferent() != before[shard].GetDifferent() {
+			changed = append(changed, result)
+		}
+	}
+	for shard := range before {
+		if _, known := m.Shard(shard); !known {
+			ops = append(ops, state.Op{Kind: state.OpDelete, Key: registry.VerificationKey(shard)})
+		}
+	}
+	if len(ops) == 0 {
+		return nil
+	}
+	if err := system.propose(ctx, ops); err != nil {
+		return err
+	}
+	for _, result := range changed {
+		v.announce(ctx, system, result)
+	}
+	return v.load(system)
+}
+
+// announce reports that the replicas of a shard have started or stopped to differ.
+func (v *verifications) announce(ctx context.Context, system systemShard, result *adminv1.Verification) {
+	event := &adminv1.Event{Kind: eventConsistent, Shard: result.GetShard()}
+	if result.GetDifferent() {
+		var suspects []string
+		for _, id := range result.GetSuspectNodes() {
+			suspects = append(suspects, v.n.nameOf(shardmap.NodeID(id)))
+		}
+		event.Kind, event.Detail = eventInconsistent, "no majority agrees"
+		if len(suspects) > 0 {
+			event.Detail = fmt.Sprintf("the majority disagrees with %s", strings.Join(suspects, ", "))
+		}
+		v.n.log.Error("the replicas of a shard differ; see kvctl cluster status", "shard", event.Shard, "index", result.GetIndex(), "suspects", suspects)
+	}
+	v.n.note(ctx, system, event)
+}
+
+// RecordVerification implements adminv1.AdminServer.
+func (s adminService) RecordVerification(ctx context.Context, req *adminv1.RecordVerificationRequest) (*adminv1.RecordVerificationResponse, error) {
+	if err := s.n.verifications.Record(ctx, req.GetVerifications()...); err != nil {
+		return nil, err
+	}
+	return &adminv1.RecordVerificationResponse{}, nil
+}
