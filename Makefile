@@ -49,7 +49,7 @@ contract: ## counters and watches through kill -9 and lost answers (ADDS=100000 
 	$(GO) test -count=1 -v -timeout 60m ./tests/contract -contract.adds $(or $(ADDS),100000) -contract.events $(or $(EVENTS),1000000) -contract.seed $(or $(SEED),0)
 
 .PHONY: upgrade
-upgrade: ## upgrade clusters of the first release node by node, killing nodes and going back half way (ROUNDS=20 SEED=1)
+upgrade: ## upgrade clusters of each release node by node, killing nodes and going back half way (ROUNDS=20 SEED=1)
 	$(GO) test -count=1 -v -timeout 120m ./tests/upgrade -upgrade.rounds $(or $(ROUNDS),20) -upgrade.seed $(or $(SEED),1)
 
 .PHONY: secure
