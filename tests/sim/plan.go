@@ -31,6 +31,7 @@ type Plan struct {
 	SplitPause time.Duration
 	Loads      []string // workloads of package workload
 	Backups    bool     // the cluster is kept at one moment now and then, see cutter
+	Factors    []int    // replication factors that are set in turn, see factorChanger
 }
 
 // newPlan draws a plan. Two plans of one seed are equal.

@@ -16,6 +16,7 @@ type Report struct {
 	AskedDeposed, AskedLagging             int // reads that only a guard kept from being stale, see asked
 	Compared                               int // replicas found equal to another in the middle of the faults
 	Moves                                  int // of replicas from node to node
+	FactorChanges                          int
 	Splits                                 int
 	Backups                                int // moments of the whole cluster
 	Merges                                 int
@@ -39,6 +40,7 @@ func (s *scenario) report(ops []history.Op) Report {
 	if s.mover != nil {
 		r.Moves = s.mover.done
 	}
+	r.FactorChanges = s.factors.done
 	r.Splits, r.Backups = s.splitter.done, s.cutter.done
 	r.Merges, r.MergesRefused = s.merger.done, s.merger.refused
 	for _, srv := range s.cluster.Servers {

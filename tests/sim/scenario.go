@@ -45,6 +45,7 @@ type scenario struct {
 	splitter      *splitter
 	merger        *merger
 	cutter        *cutter
+	factors       *factorChanger
 	mirrors       mirrors
 	loads         loads
 	quiet         time.Duration // when the faults were over and all shards led
@@ -101,6 +102,7 @@ func run(t testing.TB, p Plan, logger *slog.Logger) (Report, []history.Op, error
 	})
 	s.work = newRegisters(p, piecesOf(s.cluster.Servers[0].Node().Map(), p.Cuts).of)
 	s.cutter = &cutter{s: s, rng: rand.New(rand.NewPCG(p.Seed, 0xc07))}
+	s.factors = &factorChanger{s: s}
 	s.merger = &merger{s: s, rng: rand.New(rand.NewPCG(p.Seed, 0x3e19))}
 	s.splitter = &splitter{s: s, rng: rand.New(rand.NewPCG(p.Seed, 0x5b18)), left: slices.Clone(p.Cuts)}
 	for _, srv := range s.cluster.Servers {
@@ -169,6 +171,7 @@ func (s *scenario) startClients() (stop func(), err error) {
 	}
 	workers.Go(func() { s.splitter.run(quit) })
 	workers.Go(func() { s.merger.run(quit) })
+	workers.Go(func() { s.factors.run(quit) })
 	if s.plan.Backups {
 		cl := s.work.Clients[0]
 		workers.Go(func() { s.cutter.count(cl, quit) })
@@ -395,6 +398,9 @@ func (s *scenario) recover() error {
 		if err := s.restart(i); err != nil {
 			return err
 		}
+	}
+	if err := s.factors.finish(); err != nil {
+		return fmt.Errorf("returning to replication factor %d: %w", factor, err)
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
