@@ -89,6 +89,7 @@ type Store struct {
 	writes, reads nodeBound     // of all groups
 	waitBegun     chan struct{} // capacity 1: a write, read or view came when there was none
 	watchShare    atomic.Int64  // what the change buffer of each may hold
+	watchReserve  atomic.Int64  // free bytes for Watch.Retain
 	hadSpace      atomic.Bool   // since yieldWhenLow looked, if only for a moment
 	logsFull      atomic.Bool   // the logs are far above their bound
 	nearStall     atomic.Bool   // puts must wait for the state database
@@ -133,6 +134,7 @@ func Open(o Options) (*Store, error) {
 	s.expirer = &expirer{store: s, more: make(chan struct{}, 1)}
 	s.deleteLimiter, s.entryLimiter = newReserveLimiter(), newReserveLimiter()
 	s.watchShare.Store(min(o.WatchBytesPerShard, o.MaxWatchBytes))
+	s.watchReserve.Store(watchReserveBytes)
 	if err := s.openDatabases(); err != nil {
 		return nil, err
 	}

@@ -14,8 +14,8 @@ import (
 // Watch is a position in the changes of a shard, as one replica remembers them. It
 // skips, repeats and reorders nothing (P6): changes come in the order of their
 // versions, those of one version together, and when some are not remembered any
-// more it says Compacted. It holds nothing but what it was given last, and the
-// apply loop does not know of it. One goroutine at a time uses it.
+// more it says Compacted. Without Retain it holds nothing but what it was given last. The
+// apply loop never waits for it. One goroutine at a time uses it.
 type Watch struct {
 	group  *Group
 	reader *changes.Reader
@@ -58,6 +58,13 @@ func (w *Watch) Ready() <-chan struct{} { return w.reader.Ready() }
 func (w *Watch) Take(most int) (parts [][]state.Change, err error) {
 	return w.reader.Take(int64(most))
 }
+
+// watchReserveBytes is what all replicas of a node together may hold for watches that retain changes.
+const watchReserveBytes = 64 << 20
+
+// Retain makes the replica keep the changes that this watch has yet to take, as far as the node's
+// reserve allows, until release is called.
+func (w *Watch) Retain() (release func()) { return w.reader.Retain(&w.group.store.watchReserve) }
 
 // UpTo is the version up to which everything was given out.
 func (w *Watch) UpTo() uint64 { return w.reader.UpTo() }

@@ -142,6 +142,9 @@ func (sh *shard) Watch(_ context.Context, after uint64, now bool) (kvserver.Watc
 func (w watch) Take(most int) ([][]state.Change, error) { return w.Reader.Take(int64(most)) }
 func (w watch) Record() shardmap.Record                 { return w.shard.record }
 
+// Retain implements kvserver.Watch. It retains nothing, so that tests can provoke ErrCompacted.
+func (w watch) Retain() (release func()) { return func() {} }
+
 // Confirm implements kvserver.Watch: the only replica is never cut off.
 func (w watch) Confirm(time.Duration, time.Duration) <-chan error {
 	confirmed := make(chan error, 1)

@@ -50,6 +50,8 @@ type Group interface {
 type Watch interface {
 	Ready() <-chan struct{}
 	Take(most int) ([][]state.Change, error)
+	// Retain keeps changes beyond the usual history for this watch, until release is called.
+	Retain() (release func())
 	UpTo() uint64
 	Record() shardmap.Record
 	// Confirm delivers nil once the replica is known to have all that was acknowledged

@@ -62,6 +62,11 @@ func (call *serverStream) watch(r *kvv1.WatchRequest, send func(*kvv1.WatchFrame
 	if err := w.open(r); err != nil {
 		return err
 	}
+	// A watch of all data feeds a backup or a mirror, for which a gap means copying everything again.
+	// Narrower watches must not use up the reserve.
+	if len(w.span.From) == 0 && len(w.span.To) == 0 && !w.keys {
+		defer w.from.Retain()()
+	}
 	if err := w.sendFrame(nil, 0, w.from.UpTo()); err != nil {
 		return err
 	}

@@ -60,6 +60,8 @@ func (g *fakeGroup) change(changes ...state.Change) (version uint64) {
 	return g.version
 }
 
+func (*fakeWatch) Retain() func() { return func() {} }
+
 func (w *fakeWatch) Ready() <-chan struct{} {
 	w.group.mu.Lock()
 	defer w.group.mu.Unlock()

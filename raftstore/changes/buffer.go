@@ -42,6 +42,11 @@ type Buffer struct {
 		why     error         // nothing more will come
 		rest    error         // likewise, but what is here is still given out
 		wake    chan struct{} // closed when something does; nil while nobody waits
+
+		// See Reader.Retain.
+		waiting  map[uint64]int // how many retaining readers take each entry next
+		reserve  *atomic.Int64
+		borrowed int64
 	}
 }
 
@@ -100,10 +105,15 @@ func (b *Buffer) Trim() {
 // trimLocked forgets the oldest entries. The newest stays, whatever its size: one
 // that a watcher could never get would cut all of them off.
 func (b *Buffer) trimLocked() {
-	n, bytes := 0, b.mu.bytes
+	n, bytes, excess := 0, b.mu.bytes, int64(0)
 	for share := b.share.Load(); bytes > share && n < len(b.mu.entries)-1; n++ {
+		if b.mu.waiting[b.mu.first+uint64(n)] > 0 && b.borrowLocked(bytes-share) {
+			excess = bytes - share
+			break
+		}
 		bytes -= b.mu.entries[n].bytes
 	}
+	b.borrowLocked(excess)
 	b.forgetLocked(n)
 }
 
@@ -132,6 +142,7 @@ func (b *Buffer) Reset(last uint64) {
 	defer b.mu.Unlock()
 	b.mu.first += uint64(len(b.mu.entries)) + 1 // no number that anybody has is the next one
 	b.mu.entries, b.mu.bytes = nil, 0
+	b.borrowLocked(0)
 	b.mu.floor, b.mu.last = last, last
 	b.wakeLocked()
 }
@@ -144,6 +155,7 @@ func (b *Buffer) End(why error) {
 		b.mu.why = why
 	}
 	b.mu.entries, b.mu.bytes = nil, 0
+	b.borrowLocked(0)
 	b.wakeLocked()
 }
 
@@ -175,6 +187,8 @@ func (b *Buffer) Divide(given func(key []byte) bool, why error) (kept, gave *Buf
 			}
 		}
 	}
+	kept.Trim() // only b holds entries for its retaining readers
+	gave.Trim()
 	b.mu.rest = why
 	b.wakeLocked()
 	return kept, gave
@@ -251,6 +265,8 @@ type Reader struct {
 	buffer *Buffer
 	next   uint64 // number of the entry to read next
 	upTo   uint64 // every change up to this version was given out, or not asked for
+
+	retains bool // it is counted in waiting
 }
 
 // Reader begins after a version, or after the last one.
@@ -300,6 +316,7 @@ func (rd *Reader) Take(most int64) ([][]state.Change, error) {
 	b := rd.buffer
 	b.mu.Lock()
 	defer b.mu.Unlock()
+	defer rd.movedLocked(rd.next)
 	if b.mu.why != nil || rd.next < b.mu.first {
 		if err := rd.seekLocked(); err != nil {
 			return nil, err

@@ -44,6 +44,8 @@ type watching struct {
 
 // watcher is one of the run's watches.
 type watcher struct {
+	ranged bool // it names a key range, so nodes retain no extra changes for it
+
 	*watching
 	name  string
 	view  *view
@@ -177,7 +179,11 @@ func ticks(ch client.Changes) bool {
 
 // follow runs a watch until it is through or its loop is told to stop.
 func (v *watcher) follow(ctx context.Context, cl *client.Client, goOn func() bool, options ...client.WatchOption) (through bool, err error) {
-	for ch, err := range cl.Watch(ctx, client.All(), append(options, client.WithProgress())...) {
+	keys := client.All()
+	if v.ranged {
+		keys = client.Range("\x00", "\xff")
+	}
+	for ch, err := range cl.Watch(ctx, keys, append(options, client.WithProgress())...) {
 		v.token = ch.Token
 		if err != nil {
 			return false, err
@@ -237,6 +243,7 @@ func (v *watcher) resuming(ctx context.Context) error {
 func (v *watcher) slow(ctx context.Context, large bool, options ...client.WatchOption) error {
 	cl := open(v.t, v.cluster, &v.faults.lines, 2)
 	defer cl.Close()
+	v.ranged = true
 	rest := 1500 * time.Millisecond
 	if large {
 		rest = 15 * time.Second

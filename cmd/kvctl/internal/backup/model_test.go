@@ -4,6 +4,7 @@ import (
 	"errors"
 	"flag"
 	"maps"
+	"runtime/debug"
 	"slices"
 	"strings"
 	"testing"
@@ -17,6 +18,7 @@ var (
 
 // Random sequences of operations and faults run against a location that lists in random order.
 func TestWhateverIsListedAsRestorableRestores(t *testing.T) {
+	defer debug.SetGCPercent(debug.SetGCPercent(1000)) // the heap is tiny, and every compressor allocates megabytes
 	tally := make(map[string]int)
 	for seed := *modelSeed; seed < *modelSeed+*modelRuns && !t.Failed(); seed++ {
 		inWorld(t, seed, func(w *world) {
