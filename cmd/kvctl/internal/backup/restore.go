@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"sync"
 	"time"
 
@@ -76,17 +75,12 @@ func (p *Past) RestoreSelected(ctx context.Context, from Storage, keys Keys, onl
 
 // VerifySelected is Verify for the packs that RestoreSelected reads.
 func (p *Past) VerifySelected(ctx context.Context, from Storage, only Selection, read bool) error {
-	packs := p.packsOf(orAllSlots(only.Slots))
-	for _, s := range p.steps {
-		packs = append(packs, s.Packs...)
-	}
+	packs := append(p.packsIn(orAllSlots(only.Slots)), packsOf(p.steps)...)
 	return verify(ctx, from, packs, read, func(int) {})
 }
 
 // HasChanges reports whether any recorded changes follow the backup.
-func (p *Past) HasChanges() bool {
-	return slices.ContainsFunc(p.steps, func(s *Segment) bool { return len(s.Packs) > 0 })
-}
+func (p *Past) HasChanges() bool { return len(packsOf(p.steps)) > 0 }
 
 func orAllSlots(slots shardmap.Arc) shardmap.Arc {
 	if slots == (shardmap.Arc{}) {
@@ -95,8 +89,8 @@ func orAllSlots(slots shardmap.Arc) shardmap.Arc {
 	return slots
 }
 
-// packsOf returns the packs that may have records in the given slots.
-func (m *Manifest) packsOf(slots shardmap.Arc) (packs []Pack) {
+// packsIn returns the packs that may have records in the given slots.
+func (m *Manifest) packsIn(slots shardmap.Arc) (packs []Pack) {
 	for _, r := range m.Ranges {
 		if slots.Overlaps(shardmap.Arc{From: shardmap.Slot(r.From), To: shardmap.Slot(r.To)}) {
 			packs = append(packs, r.Packs...)
@@ -147,7 +141,7 @@ func (r *restoring) write(ctx context.Context, writes *errgroup.Group, p *Past, 
 			writes.Go(func() error { return r.put(ctx, string(key), value, last.expires, true) })
 		}
 	}
-	for _, pack := range p.packsOf(index.Slots) {
+	for _, pack := range p.packsIn(index.Slots) {
 		err := readPack(ctx, r, &pack, p.ToKey, func(c *adminv1.CutRecord) error {
 			offer(inBackup, c.GetKey(), c.GetValue(), c.GetExpires())
 			return ctx.Err()
