@@ -49,6 +49,9 @@ that nor ` + config.EnvEndpoints + ` is set. Without an admin listener, the endp
 			if node.Phase != phaseServing {
 				return kverr.New(kverr.Unavailable, "%s does not serve: it is %s", node.Label(), node.Phase)
 			}
+			if node.CertificateProblem != "" {
+				return kverr.New(kverr.Unavailable, "%s is not ready: %s", node.Label(), node.CertificateProblem)
+			}
 			return a.answer(object{{"name", node.Name}, {"ready", true}}, node.Label()+" serves")
 		},
 	}
