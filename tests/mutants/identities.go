@@ -3,6 +3,16 @@ package mutants
 // identities: who is at the other end of a connection.
 var identities = []Mutant{
 	{
+		Name: "ready-with-expired-certificate",
+		Bug:  "A node whose certificate has expired stays ready, so load balancers keep sending it clients.",
+		Edits: []Edit{{
+			File: "node/adminlistener.go",
+			Old:  ` && r.Problem == ""`,
+			New:  "",
+		}},
+		Suite: []string{"health"},
+	},
+	{
 		Name: "any-certificate-is-a-nodes",
 		Bug:  "Who has a user's certificate is served as a node, and may write to logs and vote (Consul CVE-2022-40716).",
 		Edits: []Edit{{

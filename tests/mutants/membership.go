@@ -3,6 +3,16 @@ package mutants
 // membership: who a node is, and whether it is there.
 var membership = []Mutant{
 	{
+		Name: "healthy-with-one-copy",
+		Bug:  "The status does not compare voters with the replication factor, so one copy of three is healthy.",
+		Edits: []Edit{{
+			File: "cluster/health/problems.go",
+			Old:  ` s.underReplicated(),`,
+			New:  "",
+		}},
+		Suite: []string{"health"},
+	},
+	{
 		Name: "wiped-node-is-itself",
 		Bug:  "A node's id is made of where its directory is, so that one which was emptied comes back as the same node, without the votes and entries that it had promised to keep (RethinkDB#5289, redisraft#2, cockroachdb#756).",
 		Edits: []Edit{{

@@ -17,6 +17,7 @@ var stages = []Stage{
 	{Name: "splits", Package: "./raftstore", Args: []string{"-run=Split|Leftover"}, Limit: 3 * time.Minute},
 	{Name: "certificates", Package: "./node", Args: []string{"-run=CertificatesDecide|AuthoritiesAre"}, Limit: 3 * time.Minute},
 	{Name: "access", Package: "./node", Args: []string{"-run=RightsSay|DisabledUser|SpeakForUsers"}, Limit: 3 * time.Minute},
+	{Name: "health", Package: "./node", Args: []string{"-run=UnhealthyUntil|FollowTheCertificate"}, Limit: time.Minute},
 	{Name: "maps", Package: "./node", Args: []string{"-run=AFalseEpoch"}, Limit: time.Minute},
 	{Name: "merges", Package: "./raftstore", Args: []string{"-run=Merge|Frozen|ReplacesBoth|OtherTimes"}, Limit: 3 * time.Minute},
 	{Name: "rows", Package: "./raftstore", Args: []string{"-run=CachedRows"}, Limit: time.Minute},
