@@ -107,7 +107,7 @@ func addNode(b *catalog, from Sources) {
 		"Above 0: reads depend on the replica. See divergence.md.", func(f NodeFacts) float64 { return float64(f.ShardsInconsistent) })
 	s.gauge("ringfort_verify_oldest_age_seconds", "Age of the oldest verification result; reported by the leader of shard 1.",
 		"Far above --verify-interval: a replica is down, or --verify-rate is too low.", func(f NodeFacts) float64 { return f.VerifiedAge })
-	s.gauge("ringfort_tls_expiry_seconds", "Time until the node's certificate ends, or the last authority that it trusts; none without TLS.",
+	s.gauge("ringfort_tls_expiry_seconds", "Time until the first certificate in the node's chain expires; none without TLS.",
 		"Below some weeks: kvctl cert renew makes new ones.", func(f NodeFacts) float64 { return f.CertExpires })
 	s.counter("ringfort_tls_reload_failures_total", "Times at which the files of certificates had changed and could not be used.",
 		"Rises: the log says what is wrong with them. The former ones still count.", func(f NodeFacts) float64 { return float64(f.CertFailures) })
