@@ -108,12 +108,15 @@ func (a *app) finishUpgrade(ctx context.Context, without []string) error {
 	}
 	var done *adminv1.FinishUpgradeResponse
 	err := a.askSystemLeader(ctx, a.settings.Timeout, asking(adminv1.AdminClient.FinishUpgrade, &adminv1.FinishUpgradeRequest{Without: gone}, &done))
-	if kverr.KindOf(err) == kverr.Format { // an older node leads the system shard
+	// An older leader of the system shard either lacks the call or finds nothing to do.
+	if unsupported := kverr.KindOf(err) == kverr.Format; unsupported || err == nil && done.GetLevel() == done.GetWas() {
 		status, err := a.askUpgrade(ctx)
 		if err != nil {
 			return err
 		}
-		return kverr.New(kverr.Conflict, "the cluster stays at level %d, since not all nodes know more: %s", status.Level, status.waiting())
+		if unsupported || status.Newest > done.GetLevel() {
+			return kverr.New(kverr.Conflict, "the cluster stays at level %d, since not all nodes know more: %s", status.Level, status.waiting())
+		}
 	}
 	if err != nil {
 		return err
