@@ -26,18 +26,24 @@ func Build(dir, overlay string, commands ...string) error {
 	return nil
 }
 
-// FirstRelease is the commit that level 1 stands for.
-const FirstRelease = "29ead54"
+// Release is a released build.
+type Release struct {
+	Commit string
+	Level  int // the highest cluster level that it supports
+}
 
-// BuildFirstRelease builds its kvnode from the history, into a directory that is made.
-func BuildFirstRelease(dir string) error {
+// Releases lists all releases, oldest first.
+var Releases = []Release{{"29ead54", 1}, {"5cb3364", 2}}
+
+// Build builds the release's kvnode from the Git history into dir, which it creates.
+func (r Release) Build(dir string) error {
 	gitDir, err := exec.Command("git", "rev-parse", "--absolute-git-dir").Output()
 	if err != nil {
 		return fmt.Errorf("find the history: %w", err)
 	}
 	script := `mkdir -p "$2/source" && cd "$2/source" && git --git-dir "$1" archive "$0" | tar -x && go build -o ../ ./cmd/kvnode`
-	if out, err := exec.Command("sh", "-c", script, FirstRelease, strings.TrimSpace(string(gitDir)), dir).CombinedOutput(); err != nil {
-		return fmt.Errorf("build %s: %w\n%s", FirstRelease, err, out)
+	if out, err := exec.Command("sh", "-c", script, r.Commit, strings.TrimSpace(string(gitDir)), dir).CombinedOutput(); err != nil {
+		return fmt.Errorf("build %s: %w\n%s", r.Commit, err, out)
 	}
 	return nil
 }

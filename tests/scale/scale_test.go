@@ -78,7 +78,7 @@ func (c *cluster) today(nodes int) local.Config {
 func (c *cluster) firstRelease(nodes int) local.Config {
 	c.t.Helper()
 	dir := c.t.TempDir()
-	if err := harness.BuildFirstRelease(dir); err != nil {
+	if err := harness.Releases[0].Build(dir); err != nil {
 		c.t.Fatal(err)
 	}
 	return local.Config{Nodes: nodes, Binary: filepath.Join(dir, "kvnode"), FirstPort: firstPort}

@@ -1,5 +1,5 @@
-// Package upgrade holds tests of rolling upgrades on real processes: a cluster of the
-// first release, built from the history, is replaced node by node by today's build under
+// Package upgrade holds tests of rolling upgrades on real processes: a cluster of each
+// release, built from the history, is replaced node by node by today's build under
 // load, partly taken back, and finished. Nothing may be lost, and replicas must be equal
 // after each step.
 //

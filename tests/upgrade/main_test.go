@@ -12,14 +12,13 @@ import (
 )
 
 var (
-	rounds     = flag.Int("upgrade.rounds", 0, "how many upgrades with killed nodes are run; 0 is one without")
+	rounds     = flag.Int("upgrade.rounds", 0, "how many upgrades with killed nodes are run from each release; 0 is one without")
 	seedWanted = flag.Uint64("upgrade.seed", 1, "what the rounds are drawn from")
 )
 
-// home has today's binaries, and below older those of the release.
+// home has today's binaries.
 var home string
 
-func older() string { return filepath.Join(home, "older", "kvnode") }
 func today() string { return filepath.Join(home, "kvnode") }
 
 func TestMain(m *testing.M) {
@@ -28,8 +27,9 @@ func TestMain(m *testing.M) {
 }
 
 func run(m *testing.M) (code int) {
-	if err := exec.Command("git", "cat-file", "-e", harness.FirstRelease+"^{commit}").Run(); err != nil {
-		fmt.Printf("skipped: the history has no commit %s (%v); git fetch --unshallow brings it\n", harness.FirstRelease, err)
+	oldest := harness.Releases[0].Commit
+	if err := exec.Command("git", "cat-file", "-e", oldest+"^{commit}").Run(); err != nil {
+		fmt.Printf("skipped: the history has no commit %s (%v); git fetch --unshallow brings it\n", oldest, err)
 		return 0
 	}
 	var err error
@@ -38,11 +38,7 @@ func run(m *testing.M) (code int) {
 		return 1
 	}
 	defer os.RemoveAll(home)
-	err = harness.Build(home, "", "cmd/kvnode", "cmd/kvctl")
-	if err == nil {
-		err = harness.BuildFirstRelease(filepath.Dir(older()))
-	}
-	if err != nil {
+	if err := harness.Build(home, "", "cmd/kvnode", "cmd/kvctl"); err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		return 1
 	}

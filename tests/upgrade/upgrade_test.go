@@ -17,6 +17,7 @@ import (
 
 	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/cluster/local"
+	"github.com/ringfort/ringfort/shardmap"
 	"github.com/ringfort/ringfort/tests/harness"
 	"github.com/ringfort/ringfort/tests/model"
 )
@@ -34,34 +35,59 @@ const (
 type upgrade struct {
 	t       *testing.T
 	cluster *local.Cluster
-	kills   bool // nodes are killed, and not stopped
+	older   string // the kvnode of the release
+	kills   bool   // nodes are killed, and not stopped
 }
 
-func TestClusterOfTheFirstReleaseIsUpgraded(t *testing.T) {
-	if *rounds == 0 {
-		upgradeOnce(t, false, rand.New(rand.NewPCG(*seedWanted, 0)))
-	}
-	for i := range *rounds {
-		t.Run(fmt.Sprint(i+1), func(t *testing.T) { upgradeOnce(t, true, rand.New(rand.NewPCG(*seedWanted, uint64(i+1)<<32))) })
+func TestEachReleaseIsUpgraded(t *testing.T) {
+	for _, release := range harness.Releases {
+		t.Run(release.Commit, func(t *testing.T) {
+			dir := t.TempDir()
+			if err := release.Build(dir); err != nil {
+				t.Fatal(err)
+			}
+			older := filepath.Join(dir, "kvnode")
+			if *rounds == 0 {
+				start(t, older, false).run(release.Level, rand.New(rand.NewPCG(*seedWanted, 0)))
+			}
+			for i := range *rounds {
+				t.Run(fmt.Sprint(i+1), func(t *testing.T) {
+					start(t, older, true).run(release.Level, rand.New(rand.NewPCG(*seedWanted, uint64(i+1)<<32)))
+				})
+			}
+		})
 	}
 }
 
-func upgradeOnce(t *testing.T, kills bool, r *rand.Rand) {
-	u := start(t, kills)
+// run upgrades the cluster from a level to the newest one.
+func (u *upgrade) run(level int, r *rand.Rand) {
+	t := u.t
 	u.fill()
 	finishLoad := u.load(r)
 	names := []string{"n1", "n2", "n3"}
 	r.Shuffle(len(names), func(i, j int) { names[i], names[j] = names[j], names[i] })
 	u.replace(names[0], today())
 	u.replace(names[1], today())
-	u.kvctl("cluster", "upgrade").Wants(t, names[2]+" .* 1 .* runs an older build", "Off until it has level 2: moving replicas")
-	if r := u.kvctl("cluster", "upgrade", "finish"); r.Code != 4 || !strings.Contains(r.Stderr, names[2]) {
-		t.Fatalf("finished while %s runs the release: %v", names[2], r)
+	u.kvctl("cluster", "upgrade").Wants(t, fmt.Sprintf("%s .* %d .* runs an older build", names[2], level),
+		fmt.Sprintf("has level %d. Off until it has level %d: .*changing the replication factor", level, shardmap.NewestLevel))
+	for _, leader := range names[1:] { // of today's build, then of the release
+		harness.Eventually(t, leader+" leads the system shard", stepTimeout, func() bool {
+			return u.kvctl("cluster", "move-leader", "1", "--to", leader).Code == 0
+		})
+		if r := u.kvctl("cluster", "upgrade", "finish"); r.Code != 4 || !strings.Contains(r.Stderr, names[2]) {
+			t.Fatalf("finished while %s runs the release: %v", names[2], r)
+		}
 	}
-	u.replace(names[0], older()) // the way back is open
+	if level >= shardmap.MembersLevel {
+		u.must("shard", "split", "3", "--timeout", "1m")
+		u.must("shard", "merge", "3", "--timeout", "1m")
+		u.agree("nodes of both builds split and merged a shard")
+	}
+	u.replace(names[0], u.older) // the way back is open
 	u.replace(names[0], today())
 	u.replace(names[2], today())
 	u.must("cluster", "upgrade", "finish")
+	u.kvctl("cluster", "upgrade").Wants(t, fmt.Sprintf("has level %d, the highest", shardmap.NewestLevel))
 	u.agree("the upgrade is finished")
 
 	u.up(4)
@@ -77,12 +103,12 @@ func upgradeOnce(t *testing.T, kills bool, r *rand.Rand) {
 	u.olderMayNotJoin()
 }
 
-func start(t *testing.T, kills bool) *upgrade {
+func start(t *testing.T, older string, kills bool) *upgrade {
 	c, err := local.At(t.TempDir())
 	if err != nil {
 		t.Fatal(err)
 	}
-	u := &upgrade{t: t, cluster: c, kills: kills}
+	u := &upgrade{t: t, cluster: c, older: older, kills: kills}
 	t.Cleanup(func() {
 		ctx, cancel := context.WithTimeout(context.Background(), stepTimeout)
 		defer cancel()
@@ -94,7 +120,7 @@ func start(t *testing.T, kills bool) *upgrade {
 		}
 	})
 	flags := []string{"--log-bytes-per-shard", "64KiB", "--flush-interval", "1s"} // so that snapshots are needed
-	if _, err := c.Up(t.Context(), local.Config{Nodes: 3, Shards: 3, Binary: older(), FirstPort: firstPort, NodeFlags: flags}); err != nil {
+	if _, err := c.Up(t.Context(), local.Config{Nodes: 3, Shards: 3, Binary: u.older, FirstPort: firstPort, NodeFlags: flags}); err != nil {
 		t.Fatal(err)
 	}
 	return u
@@ -281,7 +307,7 @@ func (u *upgrade) olderMayNotJoin() {
 		u.t.Fatal(err)
 	}
 	defer log.Close()
-	cmd := exec.CommandContext(u.t.Context(), older(), "--name", "old", "--data-dir", filepath.Join(dir, "data"), "--join", endpoints[0],
+	cmd := exec.CommandContext(u.t.Context(), u.older, "--name", "old", "--data-dir", filepath.Join(dir, "data"), "--join", endpoints[0],
 		"--listen", "127.0.0.1:0", "--gossip-listen", "127.0.0.1:0")
 	cmd.Stdout, cmd.Stderr = log, log
 	if err := cmd.Start(); err != nil {
@@ -289,7 +315,7 @@ func (u *upgrade) olderMayNotJoin() {
 	}
 	harness.Eventually(u.t, "the older node is refused", stepTimeout, func() bool {
 		said, err := os.ReadFile(log.Name())
-		return err == nil && strings.Contains(string(said), "node old runs an older build, which does not know level 2 of this cluster")
+		return err == nil && strings.Contains(string(said), fmt.Sprintf("node old runs an older build, which does not know level %d of this cluster", shardmap.NewestLevel))
 	})
 	_ = cmd.Process.Kill()
 	_ = cmd.Wait() // it was killed
@@ -301,9 +327,9 @@ func (u *upgrade) refusesOlder(name string) {
 	if _, err := u.cluster.Stop(u.t.Context(), name); err != nil {
 		u.t.Fatal(err)
 	}
-	r := harness.Start(exec.CommandContext(u.t.Context(), older(), "--name", name, "--data-dir", u.cluster.DataDir(name),
+	r := harness.Start(exec.CommandContext(u.t.Context(), u.older, "--name", name, "--data-dir", u.cluster.DataDir(name),
 		"--listen", "127.0.0.1:0", "--gossip-listen", "127.0.0.1:0"), nil).Wait()
-	if r.Code != 5 || !strings.Contains(r.Stderr, "format 4") {
+	if r.Code != 5 || !strings.Contains(r.Stderr, "format 5") {
 		u.t.Errorf("the release on a finished upgrade's data: %v", r)
 	}
 	u.up(0)
