@@ -1,0 +1,77 @@
+package mutants
+
+// locations: what keeps the backups in a location restorable (ADR 0016).
+var locations = []Mutant{
+	{
+		Name:  "listing-not-sorted",
+		Bug:   "The order of a listing is taken for the order in time.",
+		Edits: []Edit{{File: "cmd/kvctl/internal/backup/inventory.go", Old: "return strings.Compare(a.Name, b.Name)", New: "return 0"}},
+		Suite: []string{"backup-model"},
+	},
+	{
+		Name:  "foreign-files-listed",
+		Bug:   "Files of other programs are taken for backups, or pruned.",
+		Edits: []Edit{{File: "cmd/kvctl/internal/backup/inventory.go", Old: "return !ownNames[prefix]", New: "return false && !ownNames[prefix]"}},
+		Suite: []string{"backup-model"},
+	},
+	{
+		Name:  "archived-pack-usable",
+		Bug:   "A backup in cold storage is listed as restorable.",
+		Edits: []Edit{{File: "cmd/kvctl/internal/backup/inventory.go", Old: "case o.Archived:", New: "case false:"}},
+		Suite: []string{"backup-model"},
+	},
+	{
+		Name:  "archived-pack-reused",
+		Bug:   "A new backup refers to packs in cold storage.",
+		Edits: []Edit{{File: "cmd/kvctl/internal/backup/create.go", Old: "!o.Archived && ", New: ""}},
+		Suite: []string{"backup-model"},
+	},
+	{
+		Name:  "segment-packs-unchecked",
+		Bug:   "Times are listed as restorable although a pack of changes is missing.",
+		Edits: []Edit{{File: "cmd/kvctl/internal/backup/history.go", Old: "return h.packs.check(s.Packs...) == nil", New: "return true"}},
+		Suite: []string{"backup-model"},
+	},
+	{
+		Name:  "segment-gap-ignored",
+		Bug:   "Changes are applied across a gap.",
+		Edits: []Edit{{File: "cmd/kvctl/internal/backup/history.go", Old: "!positionOf(s.From).within(q.at) || ", New: ""}},
+		Suite: []string{"backup-model"},
+	},
+	{
+		Name:  "damaged-backup-displaces",
+		Bug:   "Prune keeps a damaged backup instead of the last restorable one.",
+		Edits: []Edit{{File: "cmd/kvctl/internal/backup/retention.go", Old: ", k.selects(restorable, now)", New: ""}},
+		Suite: []string{"backup-model"},
+	},
+	{
+		Name:  "damaged-backup-ends-changes",
+		Bug:   "Prune removes the changes that lead past a damaged backup.",
+		Edits: []Edit{{File: "cmd/kvctl/internal/backup/prune.go", Old: "if restorable[m] {", New: "if true {"}},
+		Suite: []string{"backup-model"},
+	},
+	{
+		Name:  "window-loses-its-base",
+		Bug:   "Prune removes the backup that the start of the retention window depends on.",
+		Edits: []Edit{{File: "cmd/kvctl/internal/backup/retention.go", Old: "backups[i-1].Time", New: "m.Time"}},
+		Suite: []string{"backup-model"},
+	},
+	{
+		Name:  "follow-not-audited",
+		Bug:   "Follow keeps recording changes that cannot be restored.",
+		Edits: []Edit{{File: "cmd/kvctl/internal/backup/auditor.go", Old: "ok || err != nil", New: "ok || true"}},
+		Suite: []string{"backup-model"},
+	},
+	{
+		Name:  "follow-keeps-old-key",
+		Bug:   "Follow ignores the key of a new backup.",
+		Edits: []Edit{{File: "cmd/kvctl/internal/backup/keyring.go", Old: "\t\tk.key = key\n", New: ""}},
+		Suite: []string{"backup-model"},
+	},
+	{
+		Name:  "encryption-not-inherited",
+		Bug:   "A backup without a key flag is unencrypted after encrypted ones.",
+		Edits: []Edit{{File: "cmd/kvctl/internal/backup/keyring.go", Old: "\t\to.ToKey = p.newest.ToKey\n", New: ""}},
+		Suite: []string{"backup-model"},
+	},
+}
