@@ -19,7 +19,8 @@
 // not Unicode is refused, not repaired. What AppendLine has written is read back to
 // the same bytes.
 //
-// I4: an export that says where it ends is whole or refused.
+// I4: an export that says where it ends is whole or refused. One that declares itself partial
+// is accepted only with Options.AllowPartial.
 //
 // # Goroutines and locks
 //

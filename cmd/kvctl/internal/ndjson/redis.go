@@ -35,7 +35,7 @@ func redisRecord(m members) (*Record, error) {
 		}
 		record.TTL = max(time.Duration(seconds)*time.Second, redisMinTTL)
 	}
-	if size, notNumber := strconv.Atoi(m.text["size"]); notNumber == nil && m.text["type"] == "string" {
+	if size, notNumber := strconv.Atoi(m.text["size"]); notNumber == nil {
 		record.Value, err = redisValue(string(record.Value), size)
 	}
 	return record, err
