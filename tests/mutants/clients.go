@@ -62,4 +62,14 @@ var clients = []Mutant{
 		}},
 		Suite: []string{"lock"},
 	},
+	{
+		Name: "skipped-shard-not-reported",
+		Bug:  "A scan skips a lost shard silently, so a partial export passes for a complete one.",
+		Edits: []Edit{{
+			File: "client/scan_partial.go",
+			Old:  "s.missing(st.arc, err)",
+			New:  "",
+		}},
+		Suite: []string{"client"},
+	},
 }
