@@ -17,5 +17,7 @@ func (c *Config) Shared() map[string]string {
 		"repair-after":     c.RepairAfter.String(),
 		"split-bytes":      strconv.FormatInt(c.SplitBytes, 10),
 		"split-load":       strconv.Itoa(c.SplitLoad),
+		"verify-interval":  c.VerifyInterval.String(),
+		"verify-rate":      strconv.FormatInt(c.VerifyRate, 10),
 	}
 }

@@ -381,7 +381,7 @@ func (g *Group) appendWhenRoom(f *follower, target raft.ServerAddress,
 	r := route{lane: peerv1.Lane_LANE_LOG, connectTimeout: appendConnectTimeout, stop: stop,
 		limit: g.net.opts.HeartbeatTimeout + transferTime(trimEntries(args))}
 	for {
-		err := g.append(f, target, r, g.guardedAppend(f, args), resp)
+		err := g.guardedAppend(f, target, r, args, resp)
 		if kverr.KindOf(err) != kverr.NoSpace {
 			f.setNoSpace(false)
 			return err

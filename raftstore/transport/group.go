@@ -36,6 +36,7 @@ type Group struct {
 	news        news                          // for the followers of this replica
 	declined    atomic.Int64                  // when something was last declined for lack of space, in ns
 
+	ballot atomic.Pointer[ballot]
 	guard  LogGuard
 	probes errgroup.Group // checks of probes; started under mu
 

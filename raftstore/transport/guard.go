@@ -46,8 +46,26 @@ func (unguarded) For(shardmap.NodeID) *peerv1.Generations                    { r
 func (unguarded) CheckRequest(shardmap.NodeID, *peerv1.Generations) error    { return nil }
 func (unguarded) CheckResponse(shardmap.NodeID, *peerv1.Generations) error   { return nil }
 
-// guardedAppend encodes a request together with what the follower needs to check its log.
-func (g *Group) guardedAppend(f *follower, args *raft.AppendEntriesRequest) *peerv1.AppendEntries {
+// guardedAppend sends a request together with what the follower needs to check its log.
+func (g *Group) guardedAppend(f *follower, target raft.ServerAddress, r route, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
+	before := f.appliedIndex()
+	err := g.append(f, target, r, g.withProbe(f, args), resp)
+	if err != nil || resp.Success || f.appliedIndex() == before {
+		return err
+	}
+	// Only now is it known which entry to probe. Raft's next step may be a snapshot, which would
+	// overwrite a forked replica before anybody has noticed.
+	f.noteMatch(args, false)
+	return g.append(f, target, r, g.withProbe(f, args), resp)
+}
+
+func (f *follower) appliedIndex() uint64 {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.applied
+}
+
+func (g *Group) withProbe(f *follower, args *raft.AppendEntriesRequest) *peerv1.AppendEntries {
 	m := appendToProto(args)
 	f.mu.Lock()
 	matches, applied := f.matches, f.applied

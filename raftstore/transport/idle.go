@@ -94,7 +94,7 @@ func (f *follower) knows(args *raft.AppendEntriesRequest, heardWithin time.Durat
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	p := &f.progress
-	return f.cancelled == nil && f.reachable == nil && !p.NoSpace && p.Acked >= args.PrevLogEntry &&
+	return f.cancelled == nil && f.reachable == nil && f.matches && !p.NoSpace && p.Acked >= args.PrevLogEntry &&
 		min(p.Committed, f.committed) >= args.LeaderCommitIndex && time.Since(p.LastContact) < heardWithin
 }
 

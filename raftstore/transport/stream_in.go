@@ -137,6 +137,9 @@ func (in *inbound) dispatch(m *peerv1.Message) {
 		return
 	}
 	g.noteKnownCommit(m.GetAppend())
+	if m.GetVote() != nil {
+		g.ballot.Store(&ballot{ref, in.node, time.Now()})
+	}
 	var refusal peerv1.Refusal
 	if probe := m.GetAppend().GetProbe(); probe != nil {
 		refusal = g.acceptAfterProbe(in, ref, probe, command.(*raft.AppendEntriesRequest))
@@ -254,6 +257,9 @@ func (g *Group) returnAnswers() {
 		case u := <-g.pending:
 			select {
 			case r := <-u.reply:
+				if vote, is := r.Response.(*raft.RequestVoteResponse); is && !vote.Granted {
+					g.rejectBallot(u.rpc)
+				}
 				u.in.respond(u.rpc, r, g.committed(), g.guard.Applied())
 			case <-g.closed:
 				u.in.refuse(u.rpc, peerv1.Refusal_REFUSAL_CLOSED, "")
