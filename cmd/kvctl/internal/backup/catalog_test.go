@@ -26,6 +26,21 @@ func TestPruneKeepsTheLastRestorableBackup(t *testing.T) {
 	}
 }
 
+func TestPruneKeepsChangesThatLeadPastDamagedBackups(t *testing.T) {
+	inWorld(t, 1, func(w *world) {
+		intact := w.create(Options{})
+		w.follow(Options{})
+		for range 2 {
+			w.record()
+			w.record()
+			w.store.each(except(w.create(Options{}).packs(), intact.packs())[0].name(), w.store.lose)
+		}
+		w.must(w.stop())
+		w.prune(Keep{})
+		w.restores(Latest, nil)
+	})
+}
+
 func TestPruneRefusesALocationWithoutBackups(t *testing.T) {
 	inWorld(t, 1, func(w *world) {
 		m := w.create(Options{})
