@@ -174,6 +174,9 @@ func (n *Node) controlOnce(ctx context.Context, system systemShard) error {
 	if err != nil {
 		return err
 	}
+	if err := n.reopenMerge(ctx, system, m, status); err != nil {
+		n.log.Warn("could not settle the merge of a frozen shard", "error", err)
+	}
 	view, lost, waits := n.survey(m, status, time.Now())
 	c.show(view, waits)
 	n.noteLost(ctx, system, lost)

@@ -262,6 +262,40 @@ func (n *Node) settleMerge(ctx context.Context, system systemShard) error {
 	return nil
 }
 
+// reopenMerge settles the merge of a shard that is frozen although no merge is recorded, as after
+// a recovery of the system shard. The caller has the turn.
+func (n *Node) reopenMerge(ctx context.Context, system systemShard, m *shardmap.Map, status *adminv1.ClusterStatusResponse) error {
+	suspects := make(map[shardmap.NodeID]bool)
+	for _, s := range status.GetShards() {
+		for _, r := range s.GetReplicas() {
+			if r.GetReady() && r.GetProblem() != "" { // being frozen is one such problem
+				suspects[shardmap.NodeID(r.GetNodeId())] = true
+			}
+		}
+	}
+	for node := range suspects {
+		inventory, err := recreator{n}.Inventory(ctx, node)
+		if err != nil {
+			return err
+		}
+		for _, r := range inventory.Replicas {
+			if now, _ := m.Shard(r.Record.Shard); !r.Lineage.Frozen() || now.ArcEpoch != r.Record.ArcEpoch {
+				continue
+			}
+			if open, err := system.has(ctx, registry.MergeKey()); err != nil || open {
+				return err
+			}
+			entry := registry.MergeEntry(r.Lineage.Merge.Left, r.Lineage.Merge.Right)
+			reopen := state.Op{Kind: state.OpPut, Key: entry.Key, Value: entry.Value, Condition: state.IfAbsent}
+			if err := system.propose(ctx, []state.Op{reopen}); err != nil {
+				return err
+			}
+			return n.settleMerge(ctx, system)
+		}
+	}
+	return nil
+}
+
 // askMerge has a shard's leader take a step.
 func (n *Node) askMerge(ctx context.Context, of shardmap.Record, plan *peerv1.MergeShardRequest) (now shardmap.Record, err error) {
 	plan.ClusterId = n.clusterID()

@@ -18,6 +18,7 @@ import (
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/internal/testcert"
 	"github.com/ringfort/ringfort/node/nodetest"
+	"github.com/ringfort/ringfort/raftstore/state"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -331,5 +332,18 @@ func TestRebuiltSystemShardKeepsAccessControl(t *testing.T) {
 				}
 			}
 		}
+	})
+}
+
+// A recovered or rebuilt system shard may not know of a merge that had begun.
+func TestShardThawsAlthoughTheSystemShardForgotItsMerge(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := nodetest.Start(t, nodetest.Options{Logger: logger()})
+		left, _ := c.Servers[0].Node().Map().Shard(2)
+		right, _ := leaderOf(c, 3).Node().Store().Group(3)
+		if _, err := right.Merge(t.Context(), state.Merge{Step: state.MergeFreeze, Left: left, Right: right.Record()}); err != nil {
+			t.Fatal(err)
+		}
+		dial(t, c, 0).put(keyOf(c, 3), "v")
 	})
 }
