@@ -96,7 +96,7 @@ func (s systemShard) claimRecovery(ctx context.Context, now, goal shardmap.Recor
 			op.Condition, op.IfVersion = state.IfVersion, was.Version
 		case held.Replicas[0] != goal.Replicas[0]:
 			return goal, kverr.New(kverr.Conflict, "shard %d: replica %d on node %s was chosen before, and may have taken writes since: start that node and repeat. "+
-				"If it is lost too, kvctl export --level any reads what the others have, unless they are quarantined", goal.Shard, held.Replicas[0].ID, held.Replicas[0].Node.Short())
+				"If it is lost too, kvctl export --level any reads what the others have, unless they are quarantined, and kvctl shard recreate %[1]d replaces the shard", goal.Shard, held.Replicas[0].ID, held.Replicas[0].Node.Short())
 		default:
 			return held, nil
 		}

@@ -118,12 +118,13 @@ func (s *remains) choose() error {
 		return kverr.New(kverr.Conflict, "shard %d may have more than what answers: gossip sees %s, which did not say what it has; repeat the command, upgrade it if it runs an older build, or stop what is lost for good and wait until it is shown as down",
 			shard, strings.Join(silent, ", "))
 	case s.best.ID == 0 && learner.ID != 0:
-		return kverr.New(kverr.Conflict, "the only replica left of shard %d, on node %s, was still being made: bring back %s, or save what it has with kvctl export --level any",
+		return kverr.New(kverr.Conflict, "the only replica left of shard %d, on node %s, was still being made: bring back %s, or save what it has with kvctl export --level any --partial and run kvctl shard recreate %[1]d",
 			shard, learner.Node.Short(), strings.Join(missing, " or "))
 	case s.best.ID == 0:
-		return kverr.New(kverr.Conflict, "no replica of shard %d is left: bring back a node that has one, or restore a backup", shard)
+		return kverr.New(kverr.Conflict, "no replica of shard %d is left: bring back a node that has one, or run kvctl shard recreate %[1]d; "+
+			"kvctl export --partial --level any saves the keys of the other shards", shard)
 	case s.left[s.best.Node].Record.ArcEpoch < s.record.ArcEpoch:
-		return kverr.New(kverr.Conflict, "the replicas that are left of shard %d are from before it was split: kvctl export --level any reads what they have", shard)
+		return kverr.New(kverr.Conflict, "the replicas that are left of shard %d are from before it was split: kvctl export --level any --partial saves what they have, and kvctl shard recreate %[1]d replaces them", shard)
 	}
 	return nil
 }

@@ -167,8 +167,8 @@ func (c *Cluster) loadOrNew(cfg Config) (*state, error) {
 		if st.Factor == 0 {
 			st.Factor = min(want, 3)
 		}
-	} else if (cfg.Shards != 0 && cfg.Shards != st.Shards) || (cfg.ReplicationFactor != 0 && cfg.ReplicationFactor != st.Factor) {
-		cfg.note("the cluster was formed before: %d shards and replication factor %d stay as they are", st.Shards, st.Factor)
+	} else if cfg.Shards != 0 || cfg.ReplicationFactor != 0 { // both may have changed since they were stored
+		cfg.note("the cluster was formed before: its shards and replication factor stay as they are; see kvctl shard split and kvctl cluster replication-factor")
 	}
 	for len(st.Nodes) < want {
 		st.Nodes = append(st.Nodes, &nodeState{Name: nodeName(len(st.Nodes))})

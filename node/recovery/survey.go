@@ -58,7 +58,7 @@ func TakeSurvey(ctx context.Context, nodes Nodes, m *shardmap.Map) (*Survey, err
 				}
 			case errs[i] != nil && slices.ContainsFunc(alive, func(a shardmap.Node) bool { return a.ID == node.ID }):
 				return nil, kverr.New(kverr.Conflict, "node %s appears to be alive but did not report its replicas (%v): "+
-					"upgrade it if it runs an older version, or stop it and retry when kvctl cluster status shows it as down", node.Name, errs[i])
+					"if it has just failed, retry in a minute; otherwise stop it, or upgrade it if it runs an older version", node.Name, errs[i])
 			default: // it is down, or another node has its address
 				s.Unreachable = append(s.Unreachable, node)
 			}

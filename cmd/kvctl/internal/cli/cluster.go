@@ -24,7 +24,7 @@ func (a *app) clusterCommand() *cobra.Command {
 	return parent(&cobra.Command{Use: "cluster", Short: "Form a cluster, look into it, and spread its leaders"},
 		a.clusterInitCommand(), a.clusterStatusCommand(), a.clusterNodesCommand(), a.clusterShardsCommand(),
 		a.clusterVerifyCommand(), a.clusterContextCommand(), a.balanceLeadersCommand(), a.moveLeaderCommand(),
-		a.clusterUpgradeCommand(), a.clusterPlanCommand(), a.clusterEventsCommand())
+		a.clusterUpgradeCommand(), a.clusterPlanCommand(), a.clusterEventsCommand(), a.replicationFactorCommand())
 }
 
 func (a *app) clusterInitCommand() *cobra.Command {
@@ -39,14 +39,17 @@ them. It returns when all shards have leaders, or says which have none after
 before. An interrupted init is finished by repeating it.
 
 With --wait it waits for as many nodes as there are to be replicas, and a cluster that was
-formed before is no failure: so a program may run it at each start.
+formed before is no failure: so a program may run it at each start. If --replication-factor is
+given and that cluster has another factor, the exit code is 4.
 
 It leaves the context "` + initContext + `" with the cluster's id, and says how to use it. A
 context that there is, of that name or the one that named the nodes, is never
 changed: then it prints the command that does so.`,
 		Example:     "  kvctl cluster init --shards 12 --replication-factor 3",
 		Annotations: map[string]string{needsTarget: ""},
-		RunE:        func(cmd *cobra.Command, _ []string) error { return a.clusterInit(cmd.Context(), &request, wait) },
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			return a.clusterInit(cmd.Context(), &request, wait, cmd.Flags().Changed("replication-factor"))
+		},
 	}
 	cmd.Flags().Uint32Var(&request.Shards, "shards", 0, "number of shards, 0 for the default")
 	cmd.Flags().Uint32Var(&request.ReplicationFactor, "replication-factor", 3, "replicas of each shard")
@@ -81,7 +84,7 @@ func (a *app) awaitFirstLeaders(ctx context.Context) (nodes int) {
 // initPause is between two attempts to form a cluster of nodes that are still starting.
 const initPause = time.Second
 
-func (a *app) clusterInit(ctx context.Context, request *adminv1.InitRequest, wait bool) error {
+func (a *app) clusterInit(ctx context.Context, request *adminv1.InitRequest, wait, factorGiven bool) error {
 	if request.GetReplicationFactor() == 0 {
 		return usageErrorf("", "--replication-factor: 0 is not positive")
 	}
@@ -103,8 +106,15 @@ func (a *app) clusterInit(ctx context.Context, request *adminv1.InitRequest, wai
 			err = form()
 		}
 	}
-	if wait && errors.Is(err, kverr.Conflict) {
-		if status, e := a.askStatus(ctx); e == nil && status.ClusterID != "" {
+	if errors.Is(err, kverr.Conflict) {
+		switch status, e := a.askStatus(ctx); {
+		case e != nil || status.ClusterID == "":
+		case factorGiven && status.Factor != 0 && status.Factor != request.GetReplicationFactor():
+			return otherFactor(err, status.Factor, request.GetReplicationFactor())
+		case wait:
+			if shards := len(status.Shards) - 1; request.GetShards() != 0 && shards != int(request.GetShards()) {
+				a.note("warning: --shards has no effect on a formed cluster, which has %s; see kvctl shard split and merge", shardsOf(shards))
+			}
 			return a.println(fmt.Sprintf("cluster %s was formed before", status.ClusterID))
 		}
 	}
@@ -122,6 +132,9 @@ func (a *app) clusterInit(ctx context.Context, request *adminv1.InitRequest, wai
 		a.note("finished an init that had been interrupted")
 	}
 	a.keepNewCluster(answer.GetClusterId(), inWords(answer.GetNodes(), (*kvv1.NodeInfo).GetAddress))
+	if factorGiven && answer.GetReplicationFactor() != request.GetReplicationFactor() {
+		return otherFactor(errors.New("the cluster was formed as an earlier init had planned"), answer.GetReplicationFactor(), request.GetReplicationFactor())
+	}
 	if a.wantsJSON() {
 		members := []health.NodeRef{}
 		for _, n := range answer.GetNodes() {
@@ -133,4 +146,10 @@ func (a *app) clusterInit(ctx context.Context, request *adminv1.InitRequest, wai
 	_, err = fmt.Fprintf(a.stdout, "formed cluster %s of %d nodes: %d shards, replication factor %d\n",
 		answer.GetClusterId(), nodes, answer.GetShards(), answer.GetReplicationFactor())
 	return err
+}
+
+// otherFactor is the error of an init that did not result in the requested replication factor.
+func otherFactor(cause error, has, requested uint32) error {
+	return &commandError{code: exitConflict, err: fmt.Errorf("%w: the replication factor is %d, not %d", cause, has, requested),
+		hint: fmt.Sprintf("kvctl cluster replication-factor %d changes it", requested)}
 }

@@ -135,6 +135,10 @@ func (e clusterEvent) sentence() string {
 		text = fmt.Sprintf("shard %d: the replicas are equal again", e.Shard)
 	case "rebuilt":
 		text = fmt.Sprintf("shard %d: the replica on %s was rebuilt", e.Shard, e.Node)
+	case "recreated":
+		text = fmt.Sprintf("shard %d was recreated on %s", e.Shard, e.Node)
+	case "factor":
+		text = "the replication factor was changed"
 	case "removed":
 		text = e.Node + " is no member of the cluster any more"
 	}

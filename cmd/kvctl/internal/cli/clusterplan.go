@@ -3,6 +3,7 @@ package cli
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
@@ -11,6 +12,7 @@ import (
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/internal/clock"
+	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -18,6 +20,7 @@ import (
 var stepReasons = map[string]string{
 	"finish": "finish a move that was cut short", "missing": "the shard has too few replicas", "lost": "the replica does not run any more",
 	"leave": "its node is drained or lost", "spread": "two replicas share a zone", "even": "its node holds more than others",
+	lostQuorum: "the shard has no quorum: see kvctl shard recover", lostReplicas: "the shard has no running replica: see kvctl shard recreate",
 }
 
 // planStep is one step of what kvctl cluster plan prints.
@@ -66,12 +69,13 @@ func (a *app) clusterPlanCommand() *cobra.Command {
 		Long: `Show which replicas the cluster moves by itself: the step under way, those that follow if nothing
 else changes, and those that are stuck because no node can take the replica. A plan is never
 stored: it follows from the nodes and replicas that there are. Of steps under way it shows how
-much of the shard's data has been sent, how fast, and how long the rest will take.
+much of the shard's data has been sent, how fast, and how long the rest will take. A shard
+without a quorum is listed as stuck, because its replicas cannot move.
 
 -o json prints steps, a list of shard, from, to, reason (finish, missing, lost, leave, spread,
-even) and state (running, next, stuck), and waits, which says why a node's replicas still
-stay although it is silent. A running step may have sent_bytes, total_bytes, bytes_per_second
-and seconds_left. With --watch, or -o ndjson, a line has one plan.`,
+even, no_quorum, no_replicas) and state (running, next, stuck), and waits, which says why a
+node's replicas still stay although it is silent. A running step may have sent_bytes, total_bytes,
+bytes_per_second and seconds_left. With --watch, or -o ndjson, a line has one plan.`,
 		Example:     "  kvctl cluster plan --watch",
 		Args:        arguments(),
 		Annotations: map[string]string{needsTarget: ""},
@@ -99,9 +103,17 @@ func (a *app) clusterPlan(ctx context.Context, watch bool) error {
 // showPlan prints the plan once, and returns how many steps it has.
 func (a *app) showPlan(ctx context.Context) (int, error) {
 	steps, waits, err := a.askPlan(ctx)
+	if errors.Is(err, context.DeadlineExceeded) || errors.Is(err, kverr.Deadline) {
+		err = cmp.Or(a.needSystemQuorum(ctx), err)
+	}
 	if err != nil {
 		return 0, err
 	}
+	status, err := a.askStatus(ctx)
+	if err != nil {
+		return 0, err
+	}
+	steps = append(steps, lostSteps(status)...)
 	if a.wantsJSON() {
 		return len(steps), a.printJSON(object{{"steps", steps}, {"waits", waits}})
 	}
@@ -145,11 +157,14 @@ func (a *app) askPlan(ctx context.Context) (steps []planStep, waits string, err 
 func (a *app) printPlan(steps []planStep) error {
 	var rows []string
 	for _, s := range steps {
-		to := s.To
-		if s.State == "stuck" {
+		to, why := s.To, cmp.Or(stepReasons[s.Reason], s.Reason)
+		switch {
+		case s.State == "stuck" && s.Reason != lostQuorum && s.Reason != lostReplicas:
 			to = "no node can take it"
+		case s.Reason == "finish" && s.To == "":
+			why = "the shard does not need this replica"
 		}
-		rows = append(rows, fields(s.Shard, cmp.Or(s.From, "-"), cmp.Or(to, "-"), s.State, cmp.Or(stepReasons[s.Reason], s.Reason), s.progress()))
+		rows = append(rows, fields(s.Shard, cmp.Or(s.From, "-"), cmp.Or(to, "-"), s.State, why, s.progress()))
 	}
 	return a.table("SHARD\tFROM\tTO\tSTATE\tWHY\tSENT", rows)
 }

@@ -63,7 +63,8 @@ func (a *app) replaceNodeCommand() *cobra.Command {
 (--repair-after of kvnode): other nodes get its replicas from the copies that are left, and the
 node is taken out of the cluster. For a node that answers there is kvctl node drain.
 
-Exit code 4 means that the node answers, or that too few nodes are left.`,
+Exit code 4 means that the node answers, or that too few nodes are left. Exit code 5 means that one
+of its shards has no quorum, and needs kvctl shard recover or kvctl shard recreate first.`,
 		Example:           "  kvctl node replace n3",
 		Args:              arguments("NODE"),
 		ValidArgsFunction: a.completeClusterNodes,
@@ -76,7 +77,13 @@ Exit code 4 means that the node answers, or that too few nodes are left.`,
 			if node.Reachable {
 				return kverr.New(kverr.Conflict, "%s answers: kvctl node drain gives its replicas away", node.Label())
 			}
+			if err := a.needSystemQuorum(cmd.Context()); err != nil {
+				return err
+			}
 			if err := a.markDraining(cmd.Context(), node, false); err != nil {
+				return err
+			}
+			if err := a.needReplaceable(cmd.Context(), node); err != nil {
 				return err
 			}
 			if err := a.awaitEmpty(cmd.Context(), node, a.longTimeoutOr(cmd, moveTimeout)); err != nil {

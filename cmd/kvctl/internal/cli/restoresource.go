@@ -106,6 +106,10 @@ func (s *restoreSource) pinned() string { return flagsOfMark(s.mark()) }
 // noteSource says what is restored, and warns if that leaves recorded changes out.
 func (a *app) noteSource(ctx context.Context, s *restoreSource) {
 	a.note("restoring %s, of cluster %s", s, s.past.ClusterID)
+	a.noteOmittedChanges(ctx, s)
+}
+
+func (a *app) noteOmittedChanges(ctx context.Context, s *restoreSource) {
 	if !s.past.At.IsZero() {
 		return
 	}

@@ -4,5 +4,5 @@ import "github.com/spf13/cobra"
 
 func (a *app) shardCommand() *cobra.Command {
 	return parent(&cobra.Command{Use: "shard", Short: "Look into one shard, or change it"},
-		a.showShardCommand(), a.moveReplicaCommand(), a.splitShardCommand(), a.mergeShardCommand(), a.rebuildReplicaCommand(), a.recoverShardCommand())
+		a.showShardCommand(), a.moveReplicaCommand(), a.splitShardCommand(), a.mergeShardCommand(), a.rebuildReplicaCommand(), a.recoverShardCommand(), a.recreateShardCommand())
 }

@@ -28,19 +28,23 @@ func (a *app) recoverShardCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:        "recover [SHARD…]",
 		SuggestFor: []string{"unsafe-recover", "restore", "repair", "force-leader"},
-		Short:      "Have a shard go on that has lost most of its replicas for good",
-		Long: `Have shards go on that have lost the majority of their replicas for good, each with the one
-that has the longest log; without SHARD all that have no leader. WRITES THAT ONLY THE LOST REPLICAS HAD ARE
-GONE, though they were acknowledged: if their disks can be brought back, do that instead.
+		Short:      "Recover a shard that has permanently lost quorum",
+		Long: `Recover shards that have permanently lost most of their replicas. Each continues from the surviving
+replica with the most recent log. Without SHARD, all shards without a leader are recovered.
+ACKNOWLEDGED WRITES THAT ONLY THE LOST REPLICAS HAD ARE LOST: if you can bring their disks back, do
+that instead. For a shard without any replica, see kvctl shard recreate.
 
-Without --yes nothing is changed: it shows which replicas are left, how far each is, and which one would go
-on. Afterwards other nodes get replicas of the shard as of any other. Never start the nodes with the lost replicas
-where they see each other and not the rest of the cluster; elsewhere they are told, and
-delete what they had of the shard once it has other copies.
+Without --yes, this is a dry run that shows the surviving replicas and which one would be used.
+After a recovery, the cluster adds new replicas automatically. Never start the lost nodes where
+they can reach each other but not the rest of the cluster. If they can reach it, they stop their
+old replicas, and delete them once the shard is fully replicated.
 
--o json prints recovered and shards, with shard, best (a replica) and replicas; these have replica, node,
-node_id, lost (why it is of no use, or empty), last_term, last_index and applied. Exit code 4 means that a
-shard has its majority, or may have it: nothing is done then.`,
+A shard that cannot be recovered is reported, and does not keep the others from being recovered.
+Exit code 4 means that some shard has or may have a quorum, or has no usable replica.
+
+-o json prints recovered and shards, with shard, best (a replica) and replicas; these have replica,
+node, node_id, lost (why it is unusable, or empty), last_term, last_index and applied. Shards that
+cannot be recovered are listed in failed, with shard and error.`,
 		Example: `  kvctl shard recover
   kvctl shard recover 3 --yes`,
 		Args:              cobra.ArbitraryArgs,
@@ -96,35 +100,55 @@ func (a *app) recoverShards(ctx context.Context, shards []uint64, yes bool) erro
 		}
 	}
 	slices.Sort(shards) // the system shard first: it decides about the others
+	shards = slices.Compact(shards)
 	if system := status.Shard(uint64(shardmap.SystemShard)); yes && system != nil && system.Leader == nil && !slices.Contains(shards, system.ID) {
+		if lossOf(*system) == lostReplicas {
+			return fmt.Errorf("other shards cannot be recovered without the system shard, and %w", lossError(*system))
+		}
 		return kverr.New(kverr.Unavailable, "shard %d, which decides about the others, has no leader: recover it too", system.ID)
 	}
 	a.noteOlderBuilds(status, shards)
+	failed := []object{}
+	var noSystem error
+	// attempt runs one step for one shard and records a failure, so that the others can continue.
+	attempt := func(shard uint64, step func() error) (ok bool) {
+		problem := noSystem
+		if problem == nil {
+			problem = step()
+		}
+		if problem == nil {
+			return true
+		}
+		if yes && shard == uint64(shardmap.SystemShard) && a.needSystemQuorum(ctx) != nil {
+			noSystem = errors.New("not recovered, because the system shard must be repaired first")
+		}
+		failed = append(failed, object{{"shard", shard}, {"error", problem.Error()}})
+		err = errors.Join(err, fmt.Errorf("shard %d: %w", shard, problem))
+		return false
+	}
 	found := []remains{}
 	for _, shard := range shards {
-		left, oneErr := a.remainsOf(ctx, status, shard)
-		if oneErr != nil {
-			err = fmt.Errorf("shard %d: %w", shard, oneErr)
-			break
+		var left *remains
+		if attempt(shard, func() (err error) { left, err = a.remainsOf(ctx, status, shard); return err }) {
+			found = append(found, *left)
 		}
-		found = append(found, *left)
 	}
 	if !a.wantsJSON() { // before anything is lost
 		if printing := a.printRemains(found, yes); printing != nil {
 			return errors.Join(printing, err)
 		}
 	}
-	done := found
-	if yes { // as far as it was possible to look
-		for i, left := range found {
-			if oneErr := a.recoverFrom(ctx, left); oneErr != nil {
-				done, err = found[:i], errors.Join(fmt.Errorf("shard %d: %w", left.Shard, oneErr), err)
-				break
-			}
+	done := []remains{}
+	for _, left := range found {
+		if !yes || attempt(left.Shard, func() error { return a.recoverFrom(ctx, left) }) {
+			done = append(done, left)
 		}
 	}
 	if a.wantsJSON() {
-		return errors.Join(a.printJSON(object{{"recovered", yes}, {"shards", done}}), err)
+		return errors.Join(a.printJSON(object{{"recovered", yes}, {"shards", done}, {"failed", failed}}), err)
+	}
+	if yes && err != nil && len(done) > 0 {
+		a.note("recovered %d of %d shards", len(done), len(shards))
 	}
 	return err
 }

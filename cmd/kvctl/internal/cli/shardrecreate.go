@@ -1,0 +1,212 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
+	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
+	"github.com/ringfort/ringfort/api/wire"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/backup"
+	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/shardmap"
+)
+
+// recreateTimeout limits one request, which may have to wait for a running move.
+const recreateTimeout = 3 * time.Minute
+
+// recreateFlags are the arguments of kvctl shard recreate.
+type recreateFlags struct {
+	shard, minVersion uint64
+	yes, discard      bool
+	source            sourceFlags
+	limit             time.Duration
+}
+
+func (f recreateFlags) system() bool { return f.shard == uint64(shardmap.SystemShard) }
+
+func (a *app) recreateShardCommand() *cobra.Command {
+	var f recreateFlags
+	cmd := &cobra.Command{
+		Use:   "recreate SHARD",
+		Short: "Replace a shard that has permanently lost all replicas",
+		Long: `Replace a shard that has permanently lost all replicas. Without --yes, this is a dry run.
+
+The slots of a data shard go to a new, empty shard with a new number. ALL KEYS OF THE LOST SHARD
+ARE GIVEN UP: if its nodes return, they delete their copies. If you can bring back even one
+replica, use kvctl shard recover instead.
+
+With --from, the backup is verified first, and its keys in these slots are then restored. Keys
+that applications have written in the meantime are kept. Repeat the command to resume an
+interrupted restore.
+
+Shard 1, the system shard, holds no keys. It is rebuilt from the shard maps, users and roles that
+the surviving nodes have stored. Do this before you recover or recreate other shards.
+
+The lost nodes must be stopped, not merely disconnected. See docs/repair.md.
+
+-o json prints shard, recreated, already_done, new_shard, from and to (slots; to is exclusive),
+node, unreachable, warnings and restored_keys. Exit code 4 means that the shard has, or may have,
+a usable replica.`,
+		Example: `  kvctl shard recreate 2
+  kvctl shard recreate 2 --from /backups --at latest --yes
+  kvctl shard recreate 1 --yes`,
+		Args:              arguments("SHARD"),
+		ValidArgsFunction: cobra.NoFileCompletions,
+		Annotations:       map[string]string{needsTarget: ""},
+		RunE: func(cmd *cobra.Command, args []string) (err error) {
+			switch f.shard, err = strconv.ParseUint(args[0], 10, 64); {
+			case err != nil:
+				return usageErrorf("kvctl cluster shards lists them", "SHARD: %q is not a shard number", args[0])
+			case f.source.from == "" && f.source != sourceFlags{}:
+				return usageErrorf("name the backup location with --from", "--id, --at and --key-file need --from")
+			case f.source.from != "" && f.system():
+				return usageErrorf("omit --from", "the system shard is rebuilt from the surviving nodes, not from a backup")
+			}
+			f.limit = a.longTimeoutOr(cmd, recreateTimeout)
+			return a.recreateShard(cmd.Context(), f)
+		},
+	}
+	flags := cmd.Flags()
+	flags.BoolVar(&f.yes, "yes", false, "recreate the shard and give up what its lost replicas had")
+	flags.BoolVar(&f.discard, "discard-replicas", false, "also give up surviving replicas that kvctl shard recover cannot use")
+	flags.Uint64Var(&f.minVersion, "min-version", 0, "start above this version, if the clocks of the lost nodes were ahead")
+	flags.StringVar(&f.source.from, "from", "", "backup location to restore the shard's keys from")
+	refuseEmpty(flags, "from", "name a backup location, or omit --from for an empty shard")
+	f.source.register(cmd)
+	return cmd
+}
+
+func (a *app) recreateShard(ctx context.Context, f recreateFlags) error {
+	plan, err := a.askRecreate(ctx, f, nil)
+	if err != nil {
+		return err
+	}
+	var source *restoreSource
+	if f.source.from != "" {
+		if source, err = a.verifiedSource(ctx, f.source, recreatedSlots(plan)); err != nil {
+			return err
+		}
+	}
+	if source != nil && plan.GetAlreadyDone() {
+		if err := a.refuseLaterBackup(ctx, f, source); err != nil {
+			return err
+		}
+	}
+	if lost := plan.GetUnreachable(); len(lost) > 0 {
+		a.note("not reachable, and assumed to be stopped: %s", strings.Join(inWords(lost, (*kvv1.NodeInfo).GetName), ", "))
+	}
+	for _, warning := range plan.GetWarnings() {
+		a.note("warning: %s", warning)
+	}
+	if f.yes && !plan.GetAlreadyDone() {
+		if plan, err = a.askRecreate(ctx, f, plan); err != nil {
+			return err
+		}
+	}
+	text := describeRecreation(f, plan)
+	var restored backup.Restored
+	switch {
+	case source == nil:
+	case !f.yes:
+		a.noteOmittedChanges(ctx, source)
+		text += fmt.Sprintf("\nmissing keys in these slots would be restored from %s", source)
+	default:
+		if restored, err = a.restoreLive(ctx, source, recreatedSlots(plan), true); err != nil {
+			return fmt.Errorf("%s, but %w", text, err)
+		}
+		text += fmt.Sprintf("\nrestored %d keys from %s", restored.Records, source)
+	}
+	err = a.answer(object{
+		{"shard", f.shard}, {"recreated", plan.GetNewShard() != 0}, {"already_done", plan.GetAlreadyDone()}, {"new_shard", plan.GetNewShard()},
+		{"from", plan.GetSlots().GetFrom()}, {"to", plan.GetSlots().GetTo()}, {"node", plan.GetNode().GetName()},
+		{"unreachable", append([]string{}, inWords(plan.GetUnreachable(), (*kvv1.NodeInfo).GetName)...)},
+		{"warnings", append([]string{}, plan.GetWarnings()...)}, {"restored_keys", restored.Records},
+	}, text)
+	if f.yes {
+		a.note("further replicas are added automatically; kvctl cluster status shows what remains to be repaired")
+	} else {
+		a.note("this was a dry run: add --yes to proceed")
+	}
+	return err
+}
+
+// askRecreate requests a dry run, or with the result of one, the recreation.
+func (a *app) askRecreate(ctx context.Context, f recreateFlags, plan *adminv1.RecreateShardResponse) (answer *adminv1.RecreateShardResponse, err error) {
+	ctx, cancel := context.WithTimeout(ctx, f.limit)
+	defer cancel()
+	call := asking(adminv1.AdminClient.RecreateShard, &adminv1.RecreateShardRequest{
+		Shard: f.shard, Confirm: plan != nil, DiscardReplicas: f.discard, MinVersion: f.minVersion, By: whoAmI(),
+	}, &answer)
+	switch {
+	case !f.system():
+		if err = a.needSystemQuorum(ctx); err == nil {
+			err = a.askSystemLeader(ctx, f.limit, call)
+		}
+		return answer, err
+	case plan == nil:
+		err = a.askAdmin(ctx, wire.Unsent, call)
+	default:
+		_, err = a.askOne(ctx, plan.GetNode().GetAddress(), wire.MaybeSent, call)
+	}
+	if kverr.KindOf(err) == kverr.Format {
+		err = &commandError{code: exitConflict, err: &retold{"the node runs an older version that cannot rebuild the system shard", err},
+			hint: "restart the surviving nodes with this version of kvnode"}
+	}
+	return answer, err
+}
+
+// verifiedSource opens a backup and reads the selected part, before anything is given up for it.
+func (a *app) verifiedSource(ctx context.Context, f sourceFlags, only backup.Selection) (*restoreSource, error) {
+	source, err := a.openSource(ctx, f)
+	if err != nil {
+		return nil, err
+	}
+	status, err := a.formedStatus(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if source.past.ClusterID != status.ClusterID && f.id == "" {
+		return nil, &commandError{code: exitConflict, hint: "to use it anyway, add --id " + source.past.ID,
+			err: fmt.Errorf("backup %s is of cluster %s, not of this cluster, %s", source.past.ID, source.past.ClusterID, status.ClusterID)}
+	}
+	return source, source.verify(ctx, only, true)
+}
+
+// refuseLaterBackup keeps a repeated command from "restoring" a backup of the emptied slots, which
+// a schedule may have made in the meantime.
+func (a *app) refuseLaterBackup(ctx context.Context, f recreateFlags, source *restoreSource) error {
+	var log *adminv1.EventsResponse
+	err := a.askSystemLeader(ctx, f.limit, asking(adminv1.AdminClient.Events, &adminv1.EventsRequest{}, &log))
+	for _, e := range log.GetEvents() {
+		if e.GetKind() == "recreated" && e.GetShard() == f.shard && source.past.Time.UnixMicro() > int64(e.GetUnixUs()) {
+			return &commandError{code: exitConflict, hint: "choose an earlier one with --id or --at; see kvctl backup list",
+				err: fmt.Errorf("backup %s was made after shard %d was recreated, so it does not have the lost keys", source.past.ID, f.shard)}
+		}
+	}
+	return err
+}
+
+func recreatedSlots(plan *adminv1.RecreateShardResponse) backup.Selection {
+	return backup.Selection{Slots: shardmap.Arc{From: shardmap.Slot(plan.GetSlots().GetFrom()), To: shardmap.Slot(plan.GetSlots().GetTo())}}
+}
+
+func describeRecreation(f recreateFlags, plan *adminv1.RecreateShardResponse) string {
+	lost, node := fmt.Sprintf("shard %d (slots %d-%d)", f.shard, plan.GetSlots().GetFrom(), plan.GetSlots().GetTo()-1), plan.GetNode().GetName()
+	switch {
+	case f.system() && f.yes:
+		return "the system shard was rebuilt on " + node
+	case f.system():
+		return "the system shard would be rebuilt on " + node
+	case plan.GetAlreadyDone():
+		return fmt.Sprintf("%s has already been replaced by shard %d", lost, plan.GetNewShard())
+	case f.yes:
+		return fmt.Sprintf("%s was replaced by the new shard %d on %s", lost, plan.GetNewShard(), node)
+	}
+	return fmt.Sprintf("%s would be replaced by an empty shard on %s, and all its keys given up", lost, node)
+}
