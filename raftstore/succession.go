@@ -7,9 +7,13 @@ import (
 	"github.com/ringfort/ringfort/shardmap"
 )
 
-// successionPause is how long the next in line waits for the one before it to win an election:
-// two round trips and a sync.
-const successionPause = 100 * time.Millisecond
+// The next replica in line waits successionPause plus the time of successionSyncs syncs for the vote
+// request of the one before it. A candidate first syncs its term and its own vote, and each of them
+// may wait for a sync that is in progress.
+const (
+	successionPause = 100 * time.Millisecond
+	successionSyncs = 4
+)
 
 // Succeed has the shards that a node leads elect another leader now, instead of after the
 // election timeout. Call it when the node's machine refuses connections: its process has ended.
@@ -49,13 +53,16 @@ func (s *Store) succeed(node shardmap.NodeID) {
 	for turn := 0; len(orphaned) > 0 && !s.isStopping(); turn++ {
 		orphaned = slices.DeleteFunc(orphaned, func(g *Group) bool {
 			place, last := g.inLine(node)
-			if place == turn {
+			if candidate, ok := g.trans.Backs(); ok && candidate != node {
+				return turn > last // standing now would spoil that election, unless the vote is refused
+			}
+			if 0 <= place && place <= turn {
 				g.trans.Succeed()
 			}
-			return place <= turn || turn == last
+			return place <= turn
 		})
 		if len(orphaned) > 0 {
-			_ = s.pause(successionPause) // it never fails
+			_ = s.pause(successionPause + successionSyncs*s.log.LastSyncTime()) // it never fails
 		}
 		orphaned = slices.DeleteFunc(orphaned, func(g *Group) bool { return !g.orphaned(node) })
 	}

@@ -53,6 +53,7 @@ type DB struct {
 	excised               atomic.Uint64
 	usage                 atomic.Pointer[usage]
 	syncTimes             histogram.Histogram
+	lastSync              atomic.Int64 // its duration
 
 	mu struct {
 		sync.Mutex
@@ -158,6 +159,9 @@ func (d *DB) Metrics() (*pebble.Metrics, bool) {
 	defer d.users.Done()
 	return d.metrics(), true
 }
+
+// LastSyncTime is how long the latest sync took.
+func (d *DB) LastSyncTime() time.Duration { return time.Duration(d.lastSync.Load()) }
 
 // OldestPendingSync is how long the oldest write has waited for the disk, 0 when
 // none is waiting. An idle database syncs a probe each second, so a hung disk

@@ -293,7 +293,9 @@ func (w *writer) pebbleCommit(b *batch) bool {
 		return false
 	}
 	if b.sync {
-		d.syncTimes.Observe(time.Since(began), 1)
+		took := time.Since(began)
+		d.syncTimes.Observe(took, 1)
+		d.lastSync.Store(int64(took))
 	}
 	// Pebble reports a failed sync to its logger and then returns nil.
 	return d.alive()

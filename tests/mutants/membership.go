@@ -101,8 +101,8 @@ var membership = []Mutant{
 		Bug:  "The shards of a node whose process was killed wait for the election timeout, although its machine says that it is gone.",
 		Edits: []Edit{{
 			File: "raftstore/succession.go",
-			Old:  "\t\t\tif place == turn {\n",
-			New:  "\t\t\tif place == turn && turn > last {\n",
+			Old:  "\t\t\tif 0 <= place && place <= turn {\n",
+			New:  "\t\t\tif 0 <= place && place <= turn && turn > last {\n",
 		}},
 		Suite: []string{"successors"},
 	},
