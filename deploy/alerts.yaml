@@ -52,6 +52,13 @@ groups:
           summary: "Replicas have to move, but no node can take them."
           description: Add a node or free disk space.
 
+      - alert: RingfortReplicasDiverged
+        expr: ringfort_node_replicas_diverged + ringfort_verify_shards_inconsistent > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "The replicas of a shard differ."
+          description: Run kvctl cluster status and see docs/divergence.md.
+
       - alert: RingfortQuarantined
         expr: ringfort_raft_replicas_quarantined > 0
         labels: {severity: critical}

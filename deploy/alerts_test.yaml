@@ -78,6 +78,8 @@ tests:
       - {series: 'ringfort_shard_ready', values: '0x30'}
       - {series: 'ringfort_shard_no_quorum_seconds', values: '0+60x30'}
       - {series: 'ringfort_placement_moves_stuck', values: '1x30'}
+      - {series: 'ringfort_node_replicas_diverged', values: '0x30'}
+      - {series: 'ringfort_verify_shards_inconsistent', values: '1x30'}
       - {series: 'ringfort_raft_replicas_quarantined', values: '1x30'}
       - {series: 'ringfort_pebble_corruptions_total', values: '0+1x30'}
       - {series: 'ringfort_shard_commit_lag_entries', values: '2000x30'}
@@ -103,6 +105,7 @@ tests:
           - {labels: '{alertname="RingfortShardDown"}', value: 1}
           - {labels: '{alertname="RingfortNoLeader"}', value: 1}
           - {labels: '{alertname="RingfortMovesStuck"}', value: 1}
+          - {labels: '{alertname="RingfortReplicasDiverged"}', value: 1}
           - {labels: '{alertname="RingfortQuarantined"}', value: 1}
           - {labels: '{alertname="RingfortDamage"}', value: 1}
           - {labels: '{alertname="RingfortCommitLag"}', value: 1}

@@ -1,6 +1,7 @@
 package raftstore
 
 import (
+	"context"
 	"fmt"
 	"strings"
 	"sync/atomic"
@@ -70,6 +71,10 @@ func (l *logGuard) quarantine(evidence error) error {
 		g.store.restarts.Go(func() {
 			defer l.stopping.Store(false) // a group that was still starting is caught by the leader's retry
 			g.store.Quarantine(g, reason)
+			// Its log is never replayed, so a crash would lose what is applied but not flushed.
+			if err := g.store.flushThrottled(context.Background()); err != nil && !g.store.isStopping() {
+				g.store.opts.Logger.Warn("flushing the data of a diverged replica", "shard", g.shard, "err", err)
+			}
 		})
 	}
 	return reason

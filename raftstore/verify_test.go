@@ -282,3 +282,26 @@ func TestVerifyNoticesThatItsStateWasReplaced(t *testing.T) {
 		}
 	})
 }
+
+func TestVerifyKeepsToItsRateUnlessAnotherWaits(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newTestCluster(t, 1)
+		c.create(record(2, wholeRing, 1))
+		g := c.leader(2)
+		for i := range 8 {
+			mustPut(t, g, fmt.Sprint(i), string(make([]byte, paceBytes)))
+		}
+		slow := expect(t, c.nodes[nodeID(1)], 2, state.VerifyID{1})
+		slow.Limit(paceBytes / 4) // 32 s of virtual time in all
+		mark(t, g, state.VerifyID{1})
+		time.Sleep(10 * time.Second)
+		if len(slow.Done()) > 0 {
+			t.Fatal("the replica was read faster than the limit")
+		}
+		urgent := expect(t, c.nodes[nodeID(1)], 2, state.VerifyID{2})
+		mark(t, g, state.VerifyID{2})
+		if err := errors.Join(received(t, urgent.Done()).Err, received(t, slow.Done()).Err); err != nil {
+			t.Fatal(err)
+		}
+	})
+}

@@ -21,7 +21,7 @@ func (s *Report) replicaProblems() (all []Problem) {
 		}
 		for _, id := range shard.diverged {
 			add(ReplicaDiverged, id, " has diverged from its leader",
-				"the replica keeps its data, which may include writes that the others lack; read docs/repair.md, then run "+s.rebuildCommand(shard, id))
+				"the replica keeps its data, which may include writes that the others lack; read docs/divergence.md, then run "+s.rebuildCommand(shard, id))
 		}
 		for _, r := range shard.Replicas {
 			switch {
@@ -42,7 +42,7 @@ func (s *Report) replicasDiffer(shard Shard) Problem {
 	if len(p.Nodes) == 0 {
 		p.What = fmt.Sprintf("the replicas of shard %d differ, and no majority agrees", shard.ID)
 		p.Hint = fmt.Sprintf("compare them with kvctl cluster verify --shard %d, choose one to keep, "+
-			"and run kvctl shard rebuild %[1]d --node NODE for the others (docs/repair.md)", shard.ID)
+			"and run kvctl shard rebuild %[1]d --node NODE for the others (docs/divergence.md)", shard.ID)
 		return p
 	}
 	var labels, commands []string
@@ -50,7 +50,7 @@ func (s *Report) replicasDiffer(shard Shard) Problem {
 		labels, commands = append(labels, s.node(id).Label()), append(commands, s.rebuildCommand(shard, id))
 	}
 	p.What = fmt.Sprintf("shard %d's data on %s differs from the majority", shard.ID, strings.Join(labels, " and "))
-	p.Hint = "run " + strings.Join(commands, ", then ") + " (docs/repair.md)"
+	p.Hint = "run " + strings.Join(commands, ", then ") + " (docs/divergence.md)"
 	return p
 }
 

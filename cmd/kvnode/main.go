@@ -49,6 +49,9 @@ func main() {
 }
 
 func run(args []string) int {
+	if len(args) > 0 && args[0] == "dump" {
+		return runDump(args[1:])
+	}
 	hostname, err := os.Hostname()
 	if err != nil {
 		hostname = "" // then --name is required

@@ -253,7 +253,8 @@ func WriteHelp(w io.Writer) error {
 	b.WriteString("kvnode runs one node of a Ringfort cluster.\n\n" +
 		"  kvnode [flags]                run a node\n" +
 		"  kvnode config check [flags]   check flags, variables and file; start nothing\n" +
-		"  kvnode config show [flags]    print every setting and where its value came from\n\n" +
+		"  kvnode config show [flags]    print every setting and where its value came from\n" +
+		"  kvnode dump [flags]           print the keys of one replica of a stopped node\n\n" +
 		"Every flag can also be given as an environment variable (--data-dir as\n" +
 		"RINGFORT_NODE_DATA_DIR) or in the file that --config names (data-dir: DIR). Flags\n" +
 		"come before variables, variables before the file, the file before defaults.\n\n" +
@@ -271,8 +272,8 @@ func WriteHelp(w io.Writer) error {
 	}
 	b.WriteString("  --version\n        print the version\n\n" +
 		"SIGINT and SIGTERM stop the node. SIGHUP reloads the certificates and the log level.\n\n" +
-		"Exit codes: 0 stopped as told, 1 other trouble, 2 bad flags, 3 data directory in use,\n" +
-		"4 address in use, 5 wrong cluster or format, 6 disk failure,\n" +
+		"Exit codes: 0 stopped as told, 1 other trouble, 2 bad flags, 3 data directory or node id in use,\n" +
+		"4 address in use, 5 wrong cluster, unknown format or stale data, 6 disk failure,\n" +
 		"7 disk hangs, 8 a test with --fault-injection wanted it.\n")
 	_, err := io.WriteString(w, b.String())
 	return err

@@ -13,12 +13,12 @@ import (
 	"github.com/ringfort/ringfort/tests/harness"
 )
 
-// plant puts a key into the state of a node that is down, or takes it out.
-func plant(t *testing.T, node, key string, flags ...string) {
+// plant puts a key into the state of a node that is down.
+func plant(t *testing.T, node, key string) {
 	t.Helper()
 	slot := shardmap.SlotOf([]byte(key))
 	stored := append([]byte{byte(slot >> 8), byte(slot), 0x10}, key...)
-	args := append(flags, filepath.Join(theCluster.dir, node, "data", "store", "state"), hex.EncodeToString(stored))
+	args := []string{filepath.Join(theCluster.dir, node, "data", "store", "state"), hex.EncodeToString(stored)}
 	if out, err := exec.Command(filepath.Join(theCluster.bin, "plantkey"), args...).CombinedOutput(); err != nil {
 		t.Fatalf("plantkey: %v\n%s", err, out)
 	}
@@ -102,8 +102,10 @@ func TestVerify(t *testing.T) {
 		}
 	}
 
-	must(t, 0, "local", "kill", victim)
-	plant(t, victim, planted, "-delete")
-	must(t, 0, "local", "up")
+	// The status reports the mismatch until the replica is rebuilt.
+	must(t, 9, "cluster", "status", "--check")
+	must(t, 4, "shard", "rebuild", fmt.Sprint(different), "--node", victim)
+	must(t, 0, "shard", "rebuild", fmt.Sprint(different), "--node", victim, "--yes")
+	must(t, 0, "cluster", "status", "--check")
 	verifyCluster(t, 0)
 }

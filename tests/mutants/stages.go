@@ -34,6 +34,8 @@ var stages = []Stage{
 	{Name: "leaving", Package: "./node", Args: []string{"-run=ReplicaLeaves|ANodeIsRemoved"}, Limit: time.Minute},
 	{Name: "unfinished", Package: "./node", Args: []string{"-run=WaitsForTheNewShard|TheMapLacks|SplitsThatAreRefused|ASplitReaches"}, Limit: 2 * time.Minute},
 	{Name: "successors", Package: "./node", Args: []string{"-run=EndedProcess"}, Limit: 3 * time.Minute},
+	{Name: "stale", Package: "./node", Args: []string{"-run=^TestL[78]_"}, Limit: 3 * time.Minute},
+	{Name: "rollbacks", Package: "./tests/sim", Args: []string{"-run=^TestDiskRollbacks$"}, Limit: 3 * time.Minute},
 	{Name: "levels", Package: "./node", Args: []string{"-run=Older|Upgrade|Recovered|EverChosen"}, Limit: 3 * time.Minute},
 	{Name: "changes", Package: "./raftstore/changes", Args: append([]string{"-rapid.checks=2000"}, rapid...), Limit: time.Minute},
 	{Name: "transport", Package: "./raftstore/transport", Args: rapid, Limit: 3 * time.Minute},

@@ -1,0 +1,41 @@
+package main
+
+import (
+	"errors"
+	"flag"
+	"fmt"
+	"os"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/ringfort/ringfort/node/dump"
+	"github.com/ringfort/ringfort/shardmap"
+)
+
+const dumpHelp = `Usage: kvnode dump --data-dir DIR --shard N > FILE
+
+Print the keys of one replica of a stopped node, in the format of kvctl import. Use it to save the
+data of a quarantined replica. After a crash, the most recent writes may be missing.
+`
+
+func runDump(args []string) int {
+	flags := flag.NewFlagSet("kvnode dump", flag.ContinueOnError)
+	flags.Usage = func() {}
+	dir, shard := flags.String("data-dir", "", ""), flags.Uint64("shard", 0, "")
+	switch err := flags.Parse(args); {
+	case errors.Is(err, flag.ErrHelp):
+		fmt.Print(dumpHelp)
+		return exitOK
+	case err != nil || *dir == "" || *shard == 0 || flags.NArg() > 0:
+		fmt.Fprint(os.Stderr, dumpHelp)
+		return exitUsage
+	}
+	summary, err := dump.Shard(os.Stdout, vfs.Default, *dir, shardmap.ShardID(*shard), time.Now())
+	if err != nil {
+		fmt.Fprintln(os.Stderr, "kvnode: the dump failed:", err)
+		return exitCode(err)
+	}
+	fmt.Fprintf(os.Stderr, "dumped %d keys of shard %d as of log index %d\n", summary.Keys, *shard, summary.Applied)
+	return exitOK
+}

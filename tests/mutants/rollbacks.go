@@ -1,0 +1,41 @@
+package mutants
+
+// rollbacks: stale disks, cloned nodes, and replicas that diverge.
+var rollbacks = []Mutant{
+	{
+		Name:  "stale-node-votes",
+		Bug:   "Streams between nodes do not compare generations, so a rolled-back node elects a leader that lacks acknowledged writes.",
+		Edits: []Edit{{File: "node/run.go", Old: "Generations: n.generations, ", New: ""}},
+		Suite: []string{"stale"},
+	},
+	{
+		Name:  "lost-writes-unnoticed",
+		Bug:   "A follower that has lost acknowledged entries fetches them again without a word.",
+		Edits: []Edit{{File: "node/run.go", Old: ", LostWrites: n.generations.MarkStale", New: ""}},
+		Suite: []string{"stale"},
+	},
+	{
+		Name:  "clone-starts",
+		Bug:   "A copy of a running node's data directory starts and displaces that node.",
+		Edits: []Edit{{File: "node/staledata.go", Old: "if self < 0 {", New: "if self >= -1 {"}},
+		Suite: []string{"stale"},
+	},
+	{
+		Name:  "applied-entry-deleted",
+		Bug:   "A follower deletes entries that it has applied, and keeps their effects.",
+		Edits: []Edit{{File: "raftstore/logguard.go", Old: "from <= first ||", New: "from <= first || from > 0 ||"}},
+		Suite: []string{"stale"},
+	},
+	{
+		Name:  "diverged-replica-deleted",
+		Bug:   "Moving a diverged replica deletes the only copy of acknowledged writes.",
+		Edits: []Edit{{File: "node/members.go", Old: "case !q.Diverged():", New: "case q.Replica != 0:"}},
+		Suite: []string{"stale"},
+	},
+	{
+		Name:  "same-term-same-entry",
+		Bug:   "Entries with the same index and term count as equal although the term had two leaders.",
+		Edits: []Edit{{File: "raftstore/divergence/probe.go", Old: "d.Checksum = sum.Sum64()", New: "d.Checksum = 0"}},
+		Suite: []string{"rollbacks"},
+	},
+}
