@@ -267,7 +267,7 @@ const lastWords = time.Second
 // fatalCode is the exit code for the reason of a Fatal.
 func fatalCode(err error) int {
 	switch {
-	case errors.Is(err, kverr.Format), errors.Is(err, generation.ErrStale):
+	case errors.Is(err, kverr.Format):
 		return exitWrongCluster
 	case node.HungDisk(err):
 		return exitHungDisk
@@ -303,7 +303,7 @@ func exitCode(err error) int {
 		return exitLocked
 	case errors.Is(err, syscall.EADDRINUSE):
 		return exitAddressInUse
-	case errors.Is(err, kverr.WrongCluster), errors.Is(err, kverr.Format):
+	case errors.Is(err, kverr.WrongCluster), errors.Is(err, kverr.Format), errors.Is(err, generation.ErrStale):
 		return exitWrongCluster
 	case errors.Is(err, kverr.Invalid):
 		return exitUsage
