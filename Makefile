@@ -12,6 +12,7 @@ MODULES    := tests/peers deploy/dist# with dependencies that nobody should inhe
 CLUSTER    ?= .local-cluster
 SAMPLE     := deploy/sample.ndjson
 PLATFORMS  ?= linux/amd64 linux/arm64 darwin/amd64 darwin/arm64 windows/amd64 windows/arm64
+COMPILE    ?= darwin/arm64 windows/amd64
 OSPACKAGES := ./internal/platform ./internal/clock
 CROSSFLAGS := -trimpath -gcflags 'all=-N -l -dwarf=false'
 
@@ -92,20 +93,21 @@ lint: ## gofmt, vet, staticcheck, import directions and package docs
 	for module in $(MODULES); do (cd $$module && $(GO) vet ./... && $(TOOL) staticcheck ./...) || exit 1; done
 	$(GO) test ./internal/lint
 
-# The build flags turn off optimization and debug information, which cost time and find no errors.
-# go list -export compiles packages and their tests without linking a binary for each.
+# Compiling takes about two CPU minutes per platform even without optimization, so by default
+# only one architecture of macOS and of Windows is compiled. make dist compiles all.
 .PHONY: cross
-cross: ## compile for the other supported platforms (PLATFORMS=darwin/arm64 for one)
-	@for platform in $(filter-out $(shell $(GO) env GOOS)/$(shell $(GO) env GOARCH),$(PLATFORMS)); do \
-		echo "cross: $$platform"; \
-		export CGO_ENABLED=0 GOGC=400 GOOS=$${platform%/*} GOARCH=$${platform#*/}; \
-		case $$GOOS in \
-		windows) programs=./cmd/kvctl; packages='./client/... $(OSPACKAGES)';; \
-		*) programs='./cmd/kvnode ./cmd/kvctl'; packages=./...;; \
-		esac; \
-		$(GO) list $(CROSSFLAGS) -export -test $$packages >/dev/null || exit 1; \
-		for program in $$programs; do $(GO) build $(CROSSFLAGS) -ldflags '-s -w' -o /dev/null $$program || exit 1; done; \
-		if [ $$GOARCH = amd64 ]; then $(GO) vet $(CROSSFLAGS) $(OSPACKAGES) || exit 1; fi; \
+cross: ## type-check code and tests for all PLATFORMS, and build the programs for those in COMPILE
+	$(GO) build -trimpath -o bin/ ./internal/cmd/typecheck
+	for p in $(filter-out windows/%,$(PLATFORMS)); do bin/typecheck $$p -test ./... || exit 1; done
+	for p in $(filter windows/%,$(PLATFORMS)); do \
+		bin/typecheck $$p ./cmd/kvctl && bin/typecheck $$p -test ./client/... $(OSPACKAGES) || exit 1; \
+	done
+	for p in $(filter $(COMPILE),$(PLATFORMS)); do \
+		export CGO_ENABLED=0 GOGC=400 GOOS=$${p%/*} GOARCH=$${p#*/}; \
+		for program in kvctl $$(test $$GOOS = windows || echo kvnode); do \
+			$(GO) build $(CROSSFLAGS) -ldflags '-s -w' -o /dev/null ./cmd/$$program || exit 1; \
+		done; \
+		$(GO) vet $(CROSSFLAGS) $(OSPACKAGES) || exit 1; \
 	done
 
 .PHONY: linux-only

@@ -1,0 +1,15 @@
+package main
+
+import (
+	"strings"
+	"testing"
+)
+
+func TestFindsLinuxOnlyCodeInATest(t *testing.T) {
+	if err := check("linux/arm64", "-test", "./testdata/linuxonly"); err != nil {
+		t.Errorf("Linux: %v", err)
+	}
+	if err := check("darwin/arm64", "-test", "./testdata/linuxonly"); err == nil || !strings.Contains(err.Error(), "syscall.Gettid") {
+		t.Errorf("macOS: %v", err)
+	}
+}
