@@ -201,7 +201,7 @@ func remainsIn(answer *adminv1.RecoverShardResponse, shard uint64, nodes []healt
 // whoAmI is for the log of the nodes.
 func whoAmI() string {
 	host, err := os.Hostname()
-	return cmp.Or(os.Getenv("USER"), fmt.Sprint("user ", os.Getuid())) + " on " + cmp.Or(host, fmt.Sprint(err))
+	return cmp.Or(os.Getenv("USER"), os.Getenv("USERNAME"), fmt.Sprint("user ", os.Getuid())) + " on " + cmp.Or(host, fmt.Sprint(err))
 }
 
 func (a *app) printRemains(all []remains, yes bool) error {
