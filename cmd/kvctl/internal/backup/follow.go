@@ -196,8 +196,11 @@ func (f *follower) watch(ctx context.Context, stop <-chan struct{}) error {
 					return err
 				}
 			}
-		case err := <-f.auditor.done:
-			return cmp.Or(f.flush(ctx), err)
+		case err := <-f.auditor.done: // final, even if the flush could be retried
+			if err := f.flush(ctx); err != nil {
+				f.o.note("the last changes were not written: %v", err)
+			}
+			return err
 		case <-stop:
 			stop, stopped, late = nil, f.o.Now(), time.After(finishWithin)
 		case <-late:

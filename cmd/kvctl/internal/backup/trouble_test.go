@@ -13,6 +13,7 @@ import (
 	"filippo.io/age"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
+	"github.com/ringfort/ringfort/internal/kverr"
 )
 
 // meanwhile is a storage in which something happens right after the first list of a prefix.
@@ -145,6 +146,35 @@ func TestFollowWithoutItsBackupDoesNotEndWell(t *testing.T) {
 			if restored, well := l.past(storage, nil, Latest), needs < finishWithin; (err == nil) != well || (restored == nil) != well {
 				t.Errorf("a backup of %s: follow ended with %v, a restore with %v", needs, err, restored)
 			}
+		}
+	})
+}
+
+// refusing is a cluster that denies a cut after an hour.
+type refusing struct{ Cluster }
+
+func (refusing) Cut(context.Context) (*adminv1.CreateCutResponse, error) {
+	time.Sleep(time.Hour)
+	return nil, kverr.Denied
+}
+
+func TestAStorageOutageDoesNotHideARefusedBackup(t *testing.T) {
+	inWorld(t, 1, func(w *world) {
+		began, done := time.Now(), make(chan error, 1)
+		outage := writing{w.store, func(name string, data []byte) error {
+			if time.Since(began) >= time.Hour {
+				return kverr.Unavailable
+			}
+			return w.store.Put(w.Context(), name, data)
+		}}
+		ctx, cancel := context.WithTimeout(w.Context(), 2*time.Hour)
+		defer cancel()
+		go func() {
+			done <- follow(ctx, refusing{}, w.cluster, outage, FollowOptions{ClusterID: "c", Every: worldEvery, Now: time.Now})
+		}()
+		w.write(1)
+		if err := <-done; !errors.Is(err, kverr.Denied) {
+			w.Error(err)
 		}
 	})
 }
