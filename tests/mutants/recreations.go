@@ -1,0 +1,95 @@
+package mutants
+
+// recreations: what makes it safe to recreate a lost shard (ADR 0015) and to lower the replication factor.
+var recreations = []Mutant{
+	{
+		Name: "fence-not-enforced",
+		Bug:  "The replicas of a recreated shard return and serve the keys that were given up.",
+		Edits: []Edit{{
+			File: "shardmap/fence.go",
+			Old:  "if f.Arc.Contains(rec.Arc.From) {",
+			New:  "if false {",
+		}},
+		Suite: []string{"recreate"},
+	},
+	{
+		Name: "serves-before-polling",
+		Bug:  "A returning node answers reads from a fenced replica before it has asked for a newer map.",
+		Edits: []Edit{{
+			File: "node/shards.go",
+			Old:  "ok && !s.n.maps.unpolled.Load()",
+			New:  "ok",
+		}},
+		Suite: []string{"recreate"},
+	},
+	{
+		Name: "recreated-versions-restart",
+		Bug:  "A recreated shard starts at version 1, so older sessions and watches are ahead of it.",
+		Edits: []Edit{{
+			File: "node/recovery/data.go",
+			Old:  "return max(version, atLeast) + 1, nil",
+			New:  "return 1, nil",
+		}},
+		Suite: []string{"recreate"},
+	},
+	{
+		Name: "rebuilt-map-has-no-lead",
+		Bug:  "A lost system shard runs again and writes a map with a higher epoch than the rebuilt one.",
+		Edits: []Edit{{
+			File: "node/recovery/system.go",
+			Old:  "generationLead = 1 << 46",
+			New:  "generationLead = 1",
+		}},
+		Suite: []string{"recreate"},
+	},
+	{
+		Name: "rebuilt-access-is-open",
+		Bug:  "A rebuilt system shard has an empty access table, which admits everybody.",
+		Edits: []Edit{{
+			File: "node/recovery/system.go",
+			Old:  "registry.AccessEntry(access.GetTable())",
+			New:  "registry.AccessEntry(nil)",
+		}},
+		Suite: []string{"recreate"},
+	},
+	{
+		Name: "system-rebuilt-twice",
+		Bug:  "Two nodes rebuild the system shard at the same time.",
+		Edits: []Edit{{
+			File: "node/recreate.go",
+			Old:  "if plan.Node.ID != r.n.self.ID {",
+			New:  "if plan.Record.Replicas[0].Node = r.n.self.ID; false {",
+		}},
+		Suite: []string{"recreate"},
+	},
+	{
+		Name: "recreate-ignores-split",
+		Bug:  "Recreating a shard also empties the surviving half of a split that the map lacks.",
+		Edits: []Edit{{
+			File: "node/recovery/data.go",
+			Old:  "if len(put) == 0 {",
+			New:  "if len(put) >= 0 {",
+		}},
+		Suite: []string{"recreate"},
+	},
+	{
+		Name: "orphan-stays-frozen",
+		Bug:  "A shard stays frozen for a merge into a neighbour that was lost and recreated.",
+		Edits: []Edit{{
+			File: "node/merges.go",
+			Old:  "m.Step == state.MergeThaw && s.n.maps.Map().Fenced(left)",
+			New:  "false",
+		}},
+		Suite: []string{"recreate"},
+	},
+	{
+		Name: "surplus-ignores-health",
+		Bug:  "Lowering the replication factor keeps the replica on an unreachable node.",
+		Edits: []Edit{{
+			File: "node/placement/plan.go",
+			Old:  "bit(unwell), ",
+			New:  "bit(unwell && false), ",
+		}},
+		Suite: []string{"recreate"},
+	},
+}
