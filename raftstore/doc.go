@@ -106,6 +106,7 @@
 // finishes what a crash left between the two databases. Retire removes a replica for ever
 // and remembers its id. One whose data or log cannot be trusted is quarantined instead:
 // it stops, neither serves nor votes again, and what it has is kept until it is retired.
+// That includes a replica whose log has forked from its leader's (logguard).
 //
 // # What hashicorp/raft needs around it
 //
