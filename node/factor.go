@@ -40,6 +40,11 @@ func (s adminService) SetReplicationFactor(ctx context.Context, req *adminv1.Set
 	if factor > previous && factor > usable {
 		return nil, kverr.New(kverr.Conflict, "replication factor %d needs %[1]d nodes that are not draining, and the cluster has %d: add nodes first", factor, usable)
 	}
+	if factor < previous {
+		if err := refuseDiverged(s.n.clusterStatus(ctx), "lower the replication factor", m.Records()...); err != nil {
+			return nil, err
+		}
+	}
 	if factor != previous {
 		cluster, err := system.get(ctx, registry.ClusterKey())
 		if err != nil {

@@ -57,6 +57,9 @@ func (n *Node) mergeShard(ctx context.Context, system systemShard, shard, wanted
 	if err != nil || right.Shard == 0 {
 		return left, false, err
 	}
+	if err := refuseDiverged(n.clusterStatus(ctx), "merge", left, right); err != nil {
+		return rec, false, err
+	}
 	if left, right, err = n.bringTogether(ctx, system, left, right, dry); err != nil {
 		return rec, false, err
 	}

@@ -165,6 +165,9 @@ func (n *Node) move(ctx context.Context, system systemShard, shard shardmap.Shar
 			}
 		}
 		if step.Learn != nil {
+			if err := n.replaceSuspectLeader(ctx, rec); err != nil {
+				return done, err
+			}
 			if step.Learn.Id, err = n.prepareLearner(ctx, system, rec, to); err != nil {
 				return done, fmt.Errorf("%w: %w", errTarget, err)
 			}

@@ -115,7 +115,7 @@ func discardDiverged(ctx context.Context, store *raftstore.Store, rec shardmap.R
 // deletes another replica's, which could spread the wrong data or destroy the right one.
 func divergenceWait(status *adminv1.ClusterStatusResponse) string {
 	for _, s := range status.GetShards() {
-		if s.GetDivergence() != nil || slices.ContainsFunc(s.GetReplicas(), (*adminv1.ReplicaStatus).GetDiverged) {
+		if hasDiverged(s) {
 			return fmt.Sprintf("rebalancing is paused because the replicas of shard %d have diverged", s.GetRecord().GetShard())
 		}
 	}

@@ -65,6 +65,9 @@ func (n *Node) splitShard(ctx context.Context, system systemShard, shard shardma
 	case on != 0 && rec.ArcEpoch != on:
 		return rec, child, kverr.New(kverr.Conflict, "shard %d has other slots by now, %s: look where to split it, and repeat the command", shard, rec.Arc)
 	}
+	if err := refuseDiverged(n.clusterStatus(ctx), "split", rec); err != nil {
+		return rec, child, err
+	}
 	middle, err := n.readyToSplit(ctx, rec, m.ReplicationFactor())
 	if err != nil {
 		return rec, child, err
