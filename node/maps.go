@@ -326,7 +326,7 @@ func (n *Node) noteLacking(store *raftstore.Store, missing []shardmap.Record) {
 	for _, rec := range missing {
 		member, _ := rec.On(n.self.ID)
 		left, _, _ := store.Leftover(rec)
-		if _, runs := store.Group(rec.Shard); runs || left == member.ID || store.NamedBySplit(rec, member.ID) {
+		if g, runs := store.Group(rec.Shard); runs && g.Replica() == member.ID || left == member.ID || store.NamedBySplit(rec, member.ID) {
 			continue // it was being restarted, or is still to be made
 		}
 		lacking = append(lacking, raftstore.Quarantined{Shard: rec.Shard, Replica: member.ID,
@@ -376,10 +376,15 @@ func missingReplicas(m *shardmap.Map, self shardmap.NodeID, local []shardmap.Rec
 	for _, rec := range m.Records() {
 		member, here := rec.On(self)
 		covered := slices.ContainsFunc(local, func(l shardmap.Record) bool {
-			return l.Shard == rec.Shard || l.Arc.Overlaps(rec.Arc)
+			if l.Shard != rec.Shard {
+				return l.Arc.Overlaps(rec.Arc)
+			}
+			own, _ := l.On(self) // after a disk rollback, this may be the member's predecessor
+			return own.ID == member.ID || l.MemberEpoch >= rec.MemberEpoch
 		})
 		switch {
-		case !here || covered || rec.Shard == shardmap.SystemShard || retiredOrQuarantined(rec.Shard, member.ID):
+		case !here || covered || retiredOrQuarantined(rec.Shard, member.ID):
+		case rec.MemberEpoch == 1 && rec.Shard == shardmap.SystemShard:
 		case rec.MemberEpoch == 1 && rec.ArcEpoch != 1: // see createSplitOff
 		case rec.MemberEpoch != 1:
 			notCreatable = append(notCreatable, rec)

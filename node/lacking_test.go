@@ -1,0 +1,48 @@
+package node_test
+
+import (
+	"fmt"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/ringfort/ringfort/node/config"
+	"github.com/ringfort/ringfort/node/nodetest"
+	"github.com/ringfort/ringfort/shardmap"
+)
+
+// The map names a replica that was created after the disk image from which its node now runs.
+func TestAReplicaThatIsNewerThanTheDiskIsReplaced(t *testing.T) {
+	for _, shard := range []shardmap.ShardID{shardmap.SystemShard, 2} {
+		for _, hasPredecessor := range []bool{false, true} {
+			t.Run(fmt.Sprintf("shard %d, predecessor %t", shard, hasPredecessor), func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) {
+					c := nodetest.Start(t, nodetest.Options{Logger: logger(), Shards: 1, Configure: func(_ int, c *config.Config) { c.RepairAfter = time.Hour }})
+					s := c.Servers[2]
+					if !hasPredecessor {
+						s = joinNode(t, c, c.Servers[0])
+					}
+					time.Sleep(time.Second)
+					image := s.Image()
+					var err error
+					if hasPredecessor {
+						err = rebuild(t, c, shard, s, replicaID(t, s, shard))
+					} else {
+						_, err = move(t, c, shard, c.Servers[2], s)
+					}
+					if err != nil {
+						t.Fatal(err)
+					}
+					stopNodes(t, s)
+					s.SetImage(image)
+					s.Configure(func(c *config.Config) { c.AllowStaleData = true })
+					startNodes(t, s)
+					time.Sleep(3 * time.Second) // it fetches the map
+					awaitReplicas(t, c, 3)
+					time.Sleep(2 * time.Second)
+					wantHealthy(t, c, true)
+				})
+			})
+		}
+	}
+}
