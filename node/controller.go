@@ -301,8 +301,10 @@ func (n *Node) survey(m *shardmap.Map, status *adminv1.ClusterStatusResponse, no
 		if !s.GetReady() {
 			why = append(why, fmt.Sprintf("shard %d has no leader", shard))
 		}
+		rec, _ := m.Shard(shard)
+		surplus := len(rec.Replicas) > v.Factor // one must go even if repair is disabled
 		for _, r := range s.GetReplicas() {
-			if r.GetState() == stateQuarantined && !r.GetDiverged() && n.cfg.RepairAfter > 0 {
+			if r.GetState() == stateQuarantined && !r.GetDiverged() && (n.cfg.RepairAfter > 0 || surplus) {
 				v.Lost[shardmap.ReplicaID(r.GetReplica())] = true
 			}
 		}

@@ -11,6 +11,7 @@ import (
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/node/config"
 	"github.com/ringfort/ringfort/node/nodetest"
 	"github.com/ringfort/ringfort/shardmap"
 )
@@ -158,4 +159,19 @@ func TestImpossibleReplicationFactorsAreRefused(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestLoweringTheFactorRemovesQuarantinedReplicasWithRepairDisabled(t *testing.T) {
+	for damaged := range 3 {
+		synctest.Test(t, func(t *testing.T) {
+			c := nodetest.Start(t, nodetest.Options{Logger: logger(), Shards: 1, Configure: func(_ int, c *config.Config) { c.RepairAfter = 0 }})
+			store := c.Servers[damaged].Node().Store()
+			g, _ := store.Group(2)
+			store.Quarantine(g, errors.New("damaged"))
+			if err := setFactor(t, c, 1); err != nil {
+				t.Fatal(err)
+			}
+			awaitReplicas(t, c, 1)
+		})
+	}
 }
