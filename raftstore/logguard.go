@@ -45,10 +45,15 @@ func (l *logGuard) CheckProbe(probe *peerv1.Probe, args *raft.AppendEntriesReque
 	return nil
 }
 
-func (l *logGuard) CheckAcknowledged(index uint64) error {
+func (l *logGuard) CheckAcknowledged(term, index uint64) error {
 	g := l.group
 	last, err := g.log.LastIndex()
 	if err != nil || last >= index || g.store.opts.Events.LostWrites == nil {
+		return err
+	}
+	// A deposed leader may combine an old acknowledgement with its successor's commit index, after
+	// that successor has replaced the entries.
+	if current, err := g.log.GetUint64([]byte("CurrentTerm")); err != nil || term < current {
 		return err
 	}
 	return g.store.opts.Events.LostWrites(fmt.Sprintf("this node acknowledged entry %d of shard %d, but its log ends at %d", index, g.shard, last))

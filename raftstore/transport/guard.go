@@ -21,8 +21,8 @@ type LogGuard interface {
 	// CheckProbe returns an error if the request must not reach Raft. It may read from disk.
 	CheckProbe(*peerv1.Probe, *raft.AppendEntriesRequest) error
 	// CheckAcknowledged returns an error if the log ends before an index that the replica has
-	// acknowledged. It must not block.
-	CheckAcknowledged(index uint64) error
+	// acknowledged to the leader of term. It must not block.
+	CheckAcknowledged(term, index uint64) error
 }
 
 // Generations compares the data directories of two nodes whenever a stream opens between them
@@ -41,7 +41,7 @@ type unguarded struct{}
 func (unguarded) Applied() uint64                                            { return 0 }
 func (unguarded) Probe(...uint64) *peerv1.Probe                              { return nil }
 func (unguarded) CheckProbe(*peerv1.Probe, *raft.AppendEntriesRequest) error { return nil }
-func (unguarded) CheckAcknowledged(uint64) error                             { return nil }
+func (unguarded) CheckAcknowledged(uint64, uint64) error                     { return nil }
 func (unguarded) For(shardmap.NodeID) *peerv1.Generations                    { return nil }
 func (unguarded) CheckRequest(shardmap.NodeID, *peerv1.Generations) error    { return nil }
 func (unguarded) CheckResponse(shardmap.NodeID, *peerv1.Generations) error   { return nil }

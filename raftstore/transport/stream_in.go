@@ -130,7 +130,7 @@ func (in *inbound) dispatch(m *peerv1.Message) {
 	}
 	command, err := requestFromProto(ServerID(in.node, shardmap.ReplicaID(ref.from)), m)
 	if index := m.GetAppend().GetAcknowledged(); err == nil && index != 0 {
-		err = g.guard.CheckAcknowledged(index)
+		err = g.guard.CheckAcknowledged(m.GetAppend().GetTerm(), index)
 	}
 	if err != nil {
 		in.refuse(ref, peerv1.Refusal_REFUSAL_FAILED, err.Error())
