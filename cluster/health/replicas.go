@@ -41,7 +41,7 @@ func (s *Report) replicasDiffer(shard Shard) Problem {
 	p := Problem{Code: ReplicasDiffer, Nodes: shard.divergence.GetSuspectNodes(), Shards: []uint64{shard.ID}}
 	if len(p.Nodes) == 0 {
 		p.What = fmt.Sprintf("the replicas of shard %d differ, and no majority agrees", shard.ID)
-		p.Hint = fmt.Sprintf("compare them with kvctl cluster verify --shard %d, choose one to keep, "+
+		p.Hint = fmt.Sprintf("compare them with kvctl cluster verify --shard %d, make the one to keep the leader with kvctl cluster move-leader %[1]d --to NODE, "+
 			"and run kvctl shard rebuild %[1]d --node NODE for the others (docs/divergence.md)", shard.ID)
 		return p
 	}

@@ -61,7 +61,7 @@ func (s *Survey) plan(lost shardmap.Record, discard bool) (out Outcome, err erro
 		case r.Readable:
 			out.warn("The readable replica on %s is discarded.", node.Name)
 		case r.Version > 0:
-			out.warn("The quarantined replica on %s is discarded.", node.Name)
+			out.warn("The quarantined replica on %s is discarded. Until then, kvnode dump may be able to save its keys.", node.Name)
 		}
 	}
 	out.Node, err = s.target(lost)
