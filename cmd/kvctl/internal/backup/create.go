@@ -133,7 +133,7 @@ func (c *creation) lookBack(ctx context.Context, cluster string) error {
 	// The key is chosen while the cut excludes other backups, so it cannot undo a rotation.
 	keys := c.options.keyring
 	if keys == nil {
-		if keys, err = newKeyring(c.options, earlier, ""); err != nil {
+		if keys, err = newKeyring(ctx, c.to, c.options, earlier, ""); err != nil {
 			return err
 		}
 	}

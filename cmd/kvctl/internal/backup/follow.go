@@ -120,7 +120,7 @@ func (f *follower) resume(ctx context.Context, cluster Cluster) error {
 	}
 	h := catalog.history(f.o.ClusterID)
 	last := cmp.Or(h.lastSegment(), &Segment{})
-	if f.o.keyring, err = newKeyring(f.o.Options, earlier, last.ToKey); err != nil {
+	if f.o.keyring, err = newKeyring(ctx, f.to, f.o.Options, earlier, last.ToKey); err != nil {
 		return err
 	}
 	if f.o.keyring.explicit && h.retired(f.o.keyring.key.toKey) {

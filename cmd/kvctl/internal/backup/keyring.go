@@ -1,16 +1,18 @@
 package backup
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"slices"
 	"sync"
 )
 
-// ErrKeyNeeded means that a cluster's first backup would be unencrypted among encrypted ones.
-// Their key is not reused, because the owner of this cluster may not have it.
-var ErrKeyNeeded = errors.New("the location holds encrypted backups of another cluster, and no key was given for this one")
+// ErrKeyNeeded means that a backup would be unencrypted among encrypted data, and has no key to
+// inherit. Another cluster's key is not reused, because the owner of this one may not have it.
+var ErrKeyNeeded = errors.New("the location holds encrypted data, and no key was given")
 
 // KeyConflictError means that a backup has replaced the encryption that Follow was told to use.
 type KeyConflictError struct{ Backup *Manifest }
@@ -55,7 +57,7 @@ type keyring struct {
 }
 
 // newKeyring chooses the initial key. fallback is used if neither options nor backups name one.
-func newKeyring(o Options, p precedent, fallback string) (k *keyring, err error) {
+func newKeyring(ctx context.Context, in Storage, o Options, p precedent, fallback string) (k *keyring, err error) {
 	k = &keyring{explicit: o.ToKey != "" || o.NoEncryption, note: o.note}
 	if p.newest != nil {
 		k.seen = p.newest.ID
@@ -72,10 +74,32 @@ func newKeyring(o Options, p precedent, fallback string) (k *keyring, err error)
 		o.ToKey = fallback
 		o.note("encrypting for %s, like the changes recorded before", DescribeKeys(o.ToKey))
 	case p.newest == nil && p.other != nil && p.other.ToKey != "":
-		return nil, ErrKeyNeeded
+		return nil, fmt.Errorf("%w: the key of another cluster's backups is not inherited", ErrKeyNeeded)
+	case p.damaged != nil, p.newest == nil && p.other == nil:
+		if err := checkUnencrypted(ctx, in); err != nil {
+			return nil, err
+		}
 	}
 	k.key, err = parseRecipients(o.ToKey)
 	return k, err
+}
+
+// checkUnencrypted returns ErrKeyNeeded if the newest pack is encrypted. That is the only evidence
+// left when the manifest that named the key is lost or damaged.
+func checkUnencrypted(ctx context.Context, in Storage) error {
+	packs, err := listOwn(ctx, in, packPrefix)
+	packs = slices.DeleteFunc(packs, func(o Object) bool { return o.Bytes == 0 || o.Archived }) // receipts are empty
+	if err != nil || len(packs) == 0 {
+		return err
+	}
+	data, err := in.Get(ctx, slices.MaxFunc(packs, func(a, b Object) int { return a.Modified.Compare(b.Modified) }).Name)
+	switch {
+	case bytes.HasPrefix(data, []byte("age-encryption.org/")):
+		return fmt.Errorf("%w: the manifest that would name the key is missing or damaged", ErrKeyNeeded)
+	case isDamage(err), errors.Is(err, fs.ErrNotExist):
+		return nil
+	}
+	return err
 }
 
 // update takes the cluster's newest backup into account, if that is not nil, and returns the key.

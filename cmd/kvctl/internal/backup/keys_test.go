@@ -125,3 +125,25 @@ func TestAccessTableIsEncryptedWithTheBackup(t *testing.T) {
 		}
 	})
 }
+
+func TestEncryptionSurvivesTheLossOfItsManifest(t *testing.T) {
+	for i := range 3 {
+		inWorld(t, 1, func(w *world) {
+			damage := []func(*storedObject){w.store.lose, archive, truncate}[i]
+			w.create(Options{})
+			w.store.each(manifestPrefix, damage)
+			w.create(Options{}) // an unencrypted location needs no flag
+			key := w.create(Options{ToKey: w.newKey()}).ToKey
+			w.store.each(manifestPrefix, damage)
+			since := time.Now()
+			w.write(1)
+			_, created := Create(w.Context(), w.cluster, w.store, Options{})
+			w.follow(Options{})
+			if followed := w.stop(); !errors.Is(created, ErrKeyNeeded) || !errors.Is(followed, ErrKeyNeeded) {
+				w.Errorf("damage %d: create: %v; follow: %v", i, created, followed)
+			}
+			w.create(Options{ToKey: key})
+			w.encryptedSince(since)
+		})
+	}
+}

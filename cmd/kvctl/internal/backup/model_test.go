@@ -86,7 +86,18 @@ func (m *model) newestKey() (key string) {
 	return key
 }
 
+// keyIsLost reports whether damage has left encrypted data, but no key to inherit.
+func (m *model) keyIsLost() bool {
+	earlier, err := findPrecedent(m.Context(), m.store, "c")
+	m.must(err)
+	_, err = newKeyring(m.Context(), m.store, Options{}, earlier, "")
+	return m.damaged && len(m.keys) > 0 && errors.Is(err, ErrKeyNeeded)
+}
+
 func (m *model) backUp(key string) {
+	if key == "" && m.keyIsLost() {
+		key = m.newKey()
+	}
 	before, meanwhile := m.newestKey(), func() {}
 	if m.rng.IntN(3) == 0 {
 		meanwhile = m.record
@@ -101,6 +112,9 @@ func (m *model) toggleFollow() {
 	if m.stop == nil {
 		if m.rng.IntN(3) == 0 {
 			m.cluster.forgotten = len(m.cluster.log) - 1
+		}
+		if m.keyIsLost() {
+			m.backUp(m.newKey())
 		}
 		m.follow(Options{})
 		return
