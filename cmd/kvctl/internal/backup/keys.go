@@ -24,6 +24,9 @@ type Keys []age.Identity
 // ReadKeys reads a file as age-keygen writes it.
 func ReadKeys(path string) (Keys, error) {
 	text, err := bounded.ReadFile(path, bounded.Small)
+	if err != nil && hasPrivateKey(path) {
+		return nil, errors.New("this is a private key; pass the name of a file that contains it")
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -32,6 +35,10 @@ func ReadKeys(path string) (Keys, error) {
 		return nil, fmt.Errorf("%s is not a private key file from age-keygen: %w", path, err)
 	}
 	return keys, nil
+}
+
+func hasPrivateKey(text string) bool {
+	return strings.Contains(strings.ToUpper(text), "AGE-SECRET-KEY-")
 }
 
 // open reports whether one of the keys decrypts data that is encrypted for toKey.
@@ -79,7 +86,7 @@ func parseRecipients(toKey string) (r recipients, err error) {
 	if toKey == "" {
 		return r, nil
 	}
-	if strings.Contains(strings.ToUpper(toKey), "AGE-SECRET-KEY-") {
+	if hasPrivateKey(toKey) {
 		return r, errors.New("this is a private key; pass its public key, which age-keygen -y FILE prints")
 	}
 	public, hybrid := strings.Split(toKey, keySeparator), 0

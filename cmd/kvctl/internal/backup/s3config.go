@@ -34,7 +34,8 @@ func OpenS3(place string, getenv func(string) string, transport http.RoundTrippe
 	if bucket == "" {
 		return nil, fmt.Errorf("%s names no bucket: write s3://BUCKET/PATH", place)
 	}
-	if _, query, _ := strings.Cut(place, "?"); strings.Contains(bucket, "@") || strings.Contains(query, "=") {
+	hasUser := strings.ContainsAny(bucket, ":@") && strings.Contains(place, "@") // a secret key may contain slashes
+	if _, query, _ := strings.Cut(place, "?"); hasUser || strings.Contains(query, "=") {
 		// The URL is not repeated, because it may hold a secret.
 		return nil, errors.New("an S3 location has no credentials or options: write s3://BUCKET/PATH and set the AWS_* variables")
 	}

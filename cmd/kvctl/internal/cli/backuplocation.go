@@ -17,20 +17,23 @@ var (
 	// first element (gs://b, s3:b, host:/dir), or an S3 URL without its colon.
 	remoteLocation = regexp.MustCompile(`^[^/\\]*:|^(?i)s3;?//`)
 	// localColon matches the colons that directory names do have: drive letters and times of day.
-	localColon = regexp.MustCompile(`^[A-Za-z]:[/\\]([^/]|$)|\d\d(:\d\d)+(\D|$)`)
+	localColon = regexp.MustCompile(`^[A-Za-z]:[/\\]([^/]|$)|[0-2]\d(:[0-5]\d)+(\D|$)`)
+	// urlSecrets matches the password and the query of a URL, which errors must not repeat.
+	urlSecrets = regexp.MustCompile(`(:/*).*(@)|(\?).*`)
 )
 
 // checkDirectory refuses a location that was probably not meant as a relative path. A backup
 // written there would succeed and pass verification without ever leaving the machine.
 func checkDirectory(place string) error {
 	const forms = "a backup location is a directory or s3://BUCKET/PATH; start with ./ if a directory really has this name"
+	shown := urlSecrets.ReplaceAllString(place, "$1$3***$2")
 	switch {
 	case strings.TrimSpace(place) != place && !strings.HasPrefix(place, "./"):
-		return usageErrorf(forms, "backup location %q starts or ends with white space", place)
+		return usageErrorf(forms, "backup location %q starts or ends with white space", shown)
 	case remoteLocation.MatchString(localColon.ReplaceAllString(place, "/")):
-		return usageErrorf(forms, "backup location %q is not a supported URL", place)
+		return usageErrorf(forms, "backup location %q is not a supported URL", shown)
 	case strings.HasPrefix(place, "~"), strings.HasPrefix(place, "$"):
-		return usageErrorf("write the full path; "+forms, "backup location %q starts with a %c that no shell has expanded", place, place[0])
+		return usageErrorf("write the full path; "+forms, "backup location %q starts with a %c that no shell has expanded", shown, place[0])
 	}
 	return nil
 }

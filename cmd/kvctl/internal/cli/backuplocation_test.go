@@ -1,9 +1,14 @@
 package cli
 
 import (
+	"io"
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"strings"
 	"testing"
+
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/backup"
 )
 
 func TestAnUnknownURLIsNeverADirectory(t *testing.T) {
@@ -11,7 +16,7 @@ func TestAnUnknownURLIsNeverADirectory(t *testing.T) {
 	a := &app{getenv: func(string) string { return "" }}
 	for _, place := range []string{
 		"gs://backups/x", "S3://b", "s3:/b", "s3:b", "s3//b", "s://b", `s3:\\b`, "http://store.test/b", "file:///b", " s3://b", `"s3://b"`,
-		"~/bk", "$BACKUPS/x", "me@host:/backups", "store10:9000/b", "backups\r",
+		"~/bk", "$BACKUPS/x", "me@host:/backups", "store10:9000/b", "127.0.0.11:80/b", "backups\r",
 	} {
 		_, writing := a.createLocation(place)
 		_, reading := a.openBackups(place)
@@ -27,6 +32,34 @@ func TestAnUnknownURLIsNeverADirectory(t *testing.T) {
 	for _, place := range []string{"b", "s3", "s3/b", "b//c", "./gs:/b", "/mnt/a:b", "./~", `C:\b`, "C:/b", `\\host\share`, "b-2026-12-25T10:28:32+01:00"} {
 		if err := checkDirectory(place); err != nil {
 			t.Errorf("%q is a directory: %v", place, err)
+		}
+	}
+}
+
+// withEmptyBucket returns an app whose S3 endpoint is a server on loopback without any object.
+func withEmptyBucket(t *testing.T) *app {
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.Method != http.MethodGet || !r.URL.Query().Has("list-type") {
+			t.Errorf("unexpected request: %s %s", r.Method, r.URL)
+		}
+		io.WriteString(w, "<ListBucketResult></ListBucketResult>")
+	}))
+	t.Cleanup(server.Close)
+	env := map[string]string{"AWS_ACCESS_KEY_ID": "id", "AWS_SECRET_ACCESS_KEY": "secret", "AWS_ENDPOINT_URL": server.URL}
+	return &app{getenv: func(name string) string { return env[name] }, stdout: io.Discard, stderr: io.Discard}
+}
+
+func TestAnUnusedS3PathIsNotFound(t *testing.T) {
+	const place = "s3://bucket/typo"
+	a, ctx := withEmptyBucket(t), t.Context()
+	for command, err := range map[string]error{
+		"list":         a.listBackups(ctx, place),
+		"prune":        a.pruneBackups(ctx, place, backup.Keep{Days: 7}, false),
+		"verify":       a.verifyBackups(ctx, verifyBackupFlags{from: place}),
+		"verify --all": a.verifyBackups(ctx, verifyBackupFlags{from: place, all: true}),
+	} {
+		if exitCode(ctx, err) != exitNotFound || !strings.Contains(err.Error(), place) {
+			t.Errorf("%s: %v", command, err)
 		}
 	}
 }

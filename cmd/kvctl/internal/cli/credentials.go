@@ -2,6 +2,7 @@ package cli
 
 import (
 	"cmp"
+	"errors"
 	"strings"
 
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/config"
@@ -25,6 +26,9 @@ func (a *app) loadCredentials() (err error) {
 		return err
 	}
 	token, err := textfile.ReadFile(t.TokenFile)
+	if _, _, isToken := usertoken.Read(t.TokenFile); err != nil && isToken { // err would repeat it
+		return errors.New("cannot read the token file, whose name looks like a token: pass the name of a file that contains the token")
+	}
 	if err != nil {
 		return err
 	}
