@@ -118,7 +118,10 @@ func (a *app) restore(ctx context.Context, f restoreFlags) error {
 	case f.accessOnly:
 		source.past = &backup.Past{Manifest: source.past.Manifest} // changes to users are not recorded
 		a.note("restoring the users and roles of %s", source)
-		done.access, err = a.restoreAccess(ctx, source)
+		if done.access, err = a.restoreAccess(ctx, source); err == nil && done.access.weaker {
+			err = &commandError{code: exitConflict, err: errors.New("users and roles were restored, but their permissions are not enforced"),
+				hint: "retry as root, once all nodes require certificates"}
+		}
 	case len(only.Prefix) > 0 || f.slots != "" || f.ifAbsent:
 		done.Restored, err = a.restoreLive(ctx, source, only, f.ifAbsent)
 	default:
