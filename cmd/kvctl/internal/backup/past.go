@@ -92,6 +92,22 @@ func Followed(ctx context.Context, from Storage, m *Manifest) (p *Past, until ti
 	return &Past{m, Latest, q.until, q.steps}, q.until, h.damage(m)
 }
 
+// Lead returns how far the versions of changes that p leaves out were ahead of the clock that
+// recorded them. Changes are selected by version, so those made up to that long before At are missing.
+func (p *Past) Lead() (lead time.Duration) {
+	for _, s := range p.steps {
+		for _, span := range positionOf(s.To) {
+			if version := time.UnixMicro(int64(span.version)); version.After(p.At) {
+				lead = max(lead, version.Sub(written(s.ID)))
+			}
+		}
+	}
+	if lead <= clocksApart {
+		return 0
+	}
+	return lead
+}
+
 func (p *Past) packs() []Pack { return append(p.Manifest.packs(), packsOf(p.steps)...) }
 
 // Stored is how many bytes the objects have, and Data how many keys and values.

@@ -127,3 +127,23 @@ func TestSlotsAreRestoredDespiteDamageElsewhere(t *testing.T) {
 		t.Errorf("one slot more: %+v, %v", done, err)
 	}
 }
+
+func TestVersionsAheadOfTheClockAreReported(t *testing.T) {
+	for _, lead := range []time.Duration{0, time.Hour} {
+		inWorld(t, 1, func(w *world) {
+			w.cluster.lead = lead
+			w.follow(Options{})
+			w.write(1)
+			at := time.Now()
+			w.write(1)
+			w.must(w.stop())
+			for at, want := range map[time.Time]time.Duration{at: lead, Latest: 0} {
+				p, err := w.find(at)
+				w.must(err)
+				if got := p.Lead(); got > want || got < want/2 {
+					w.Errorf("at %s: a lead of %s, want about %s", at, got, want)
+				}
+			}
+		})
+	}
+}

@@ -26,6 +26,7 @@ import (
 type journal struct {
 	cutting chan struct{} // one cut at a time
 	cut     memory
+	lead    time.Duration // of new versions over the clock
 
 	mu        sync.Mutex
 	log       []client.Changes // the first entry only has the initial position
@@ -246,7 +247,7 @@ func (w *world) write(n int) {
 		if n == 1 || w.rng.IntN(3) > 0 {
 			e.Type, e.Value = client.EventPut, fmt.Append(nil, "secret", w.rng.Uint32())
 		}
-		version := uint64(time.Now().UnixMicro()) + 1 // after a cut of this instant
+		version := uint64(time.Now().Add(j.lead).UnixMicro()) + 1 // after a cut of this instant
 		j.mu.Lock()
 		j.versions[shardmap.SlotOf([]byte(e.Key))/(shardmap.Slots/2)] = version
 		j.log = append(j.log, client.Changes{Kind: client.ChangeSet, Version: version, Events: []client.Event{e}, Token: token(w.T, j.versions)})

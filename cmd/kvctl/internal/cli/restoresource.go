@@ -110,6 +110,10 @@ func (a *app) noteSource(ctx context.Context, s *restoreSource) {
 }
 
 func (a *app) noteOmittedChanges(ctx context.Context, s *restoreSource) {
+	if lead := s.past.Lead(); lead > 0 {
+		a.note("warning: a shard's versions were about %s ahead of the clock of kvctl backup follow, so its changes of that period "+
+			"before --at may be missing; --at latest includes them", lead.Round(time.Second))
+	}
 	if !s.past.At.IsZero() {
 		return
 	}
