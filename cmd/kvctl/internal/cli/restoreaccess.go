@@ -21,38 +21,38 @@ type restoredAccess struct {
 	Mode      string   `json:"mode"`                // of the cluster now
 	Conflicts []string `json:"conflicts,omitempty"` // users and roles that the cluster defines differently
 
-	withheld []string // the roles that restored users did not get, in words
-	weaker   bool     // the cluster refused the backup's mode
+	dropped []string // the roles that restored users did not get, in words
+	weaker  bool     // the cluster refused the backup's mode
 }
 
 // mergeAccess adds the saved users and roles that a table lacks, and raises its mode to at least
 // the given one. It never replaces an entry or weakens the mode (ADR 0017).
 func mergeAccess(table, saved *adminv1.AccessTable, mode adminv1.AccessMode) *restoredAccess {
 	saved = proto.CloneOf(saved)
-	withheld := withholdRedefinedRoles(table, saved)
+	dropped := dropRedefinedRoles(table, saved)
 	users, roles := addMissing(&table.Users, saved.GetUsers(), "user"), addMissing(&table.Roles, saved.GetRoles(), "role")
 	table.Mode = max(table.GetMode(), mode)
 	return &restoredAccess{
 		Users: len(saved.GetUsers()) - len(users), Roles: len(saved.GetRoles()) - len(roles),
 		Mode: modeName(table.GetMode()), Conflicts: slices.Concat(users, roles),
-		withheld: withheld, weaker: table.GetMode() < saved.GetMode(),
+		dropped: dropped, weaker: table.GetMode() < saved.GetMode(),
 	}
 }
 
-// withholdRedefinedRoles removes, from the saved users that a table lacks, the roles that it defines
+// dropRedefinedRoles removes, from the saved users that a table lacks, the roles that it defines
 // differently. Those would give them permissions that neither the backup nor the cluster granted.
-func withholdRedefinedRoles(table, saved *adminv1.AccessTable) (withheld []string) {
+func dropRedefinedRoles(table, saved *adminv1.AccessTable) (dropped []string) {
 	users, roles, savedRoles := entriesByName(table.GetUsers()), entriesByName(table.GetRoles()), entriesByName(saved.GetRoles())
 	for _, user := range saved.GetUsers() {
 		user.Roles = slices.DeleteFunc(user.Roles, func(role string) bool {
 			if users[user.GetName()] != nil || roles[role] == nil || proto.Equal(roles[role], savedRoles[role]) {
 				return false
 			}
-			withheld = append(withheld, "user "+user.GetName()+" without role "+role)
+			dropped = append(dropped, "user "+user.GetName()+" without role "+role)
 			return true
 		})
 	}
-	return withheld
+	return dropped
 }
 
 func entriesByName[E interface{ GetName() string }](list []E) map[string]E {
@@ -111,7 +111,7 @@ func (a *app) restoreAccess(ctx context.Context, source *restoreSource) (done *r
 	if len(done.Conflicts) > 0 {
 		a.note("warning: kept the cluster's own definition of %s; to use the backup's, delete it and restore with --access-only", strings.Join(done.Conflicts, ", "))
 	}
-	for _, what := range done.withheld {
+	for _, what := range done.dropped {
 		a.note("warning: restored %s, whose permissions differ from the backup's; kvctl user set --roles grants it", what)
 	}
 	if was := modeName(saved.GetMode()); was != done.Mode {
