@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"slices"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
@@ -64,6 +65,10 @@ func (n *Node) recoverShard(ctx context.Context, shard shardmap.ShardID, wanted 
 		}
 	case best.Node != n.self.ID:
 		return nil, kverr.New(kverr.NotLeader, "the system shard is recovered by the node that has the replica, %s", best.Node.Short())
+	default:
+		if err := n.checkSystemFences(); err != nil {
+			return nil, err
+		}
 	}
 	n.log.Warn("recovering a shard from one replica: what only the others had is lost", "shard", shard, "replica", best.ID, "node", best.Node.Short(),
 		"last_index", found.left[best.Node].LastIndex, "by", by)
@@ -76,6 +81,26 @@ func (n *Node) recoverShard(ctx context.Context, shard shardmap.ShardID, wanted 
 	}
 	n.note(ctx, system, &adminv1.Event{Kind: eventRecovery, Shard: uint64(shard), Node: string(best.Node), Detail: "by " + by})
 	return found, n.tellMap(ctx, system, rec)
+}
+
+// checkSystemFences refuses to recover from a local replica of the system shard that has missed the
+// recreation of a shard. Its map would drop the new shard and let the lost one run again (RC3).
+func (n *Node) checkSystemFences() error {
+	system, runs := n.systemShard()
+	if !runs {
+		return kverr.New(kverr.Unavailable, "the system shard's replica on node %s has stopped: retry the command", n.self.Name)
+	}
+	applied, err := registry.Build(system.group.ScanLocal)
+	if err != nil {
+		return err
+	}
+	for _, f := range n.maps.Map().Fences() {
+		if !slices.Contains(applied.Fences(), f) {
+			return kverr.New(kverr.Conflict, "the surviving replica of the system shard does not know that shard %d was recreated: "+
+				"run kvctl shard recreate %d --discard-replicas, which uses the newest shard map", f.Shard, shardmap.SystemShard)
+		}
+	}
+	return nil
 }
 
 // claimRecovery writes down which replica a shard is recovered from. One that was written

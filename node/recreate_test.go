@@ -347,3 +347,37 @@ func TestShardThawsAlthoughTheSystemShardForgotItsMerge(t *testing.T) {
 		dial(t, c, 0).put(keyOf(c, 3), "v")
 	})
 }
+
+func TestSystemShardIsNotRecoveredFromAReplicaThatMissedAFence(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := nodetest.Start(t, nodetest.Options{Logger: logger(), Nodes: 6, Shards: 1})
+		system, others := holders(c, shardmap.SystemShard)
+		placeOn(t, c, 2, others...)
+		loseReplicas(c, 2)
+		lagging := system[0]
+		loseNodes(lagging)
+		replacement := mustRecreate(t, c, 2)
+		time.Sleep(20 * time.Second)
+		placeOn(t, c, replacement, others...)
+		dial(t, c, others[0].Index).put("k", "v")
+		loseNodes(system[1:]...)
+		startNodes(t, lagging)
+		time.Sleep(20 * time.Second)
+		if _, err := recoverShard(t, c, lagging, shardmap.SystemShard, uint64(replicaID(t, lagging, shardmap.SystemShard))); !errors.Is(err, kverr.Conflict) {
+			time.Sleep(10 * time.Second)
+			m := others[0].Node().Map()
+			t.Fatalf("got %v, want a conflict; the map has the fences %v and the shards %v", err, m.Fences(), m.Records())
+		}
+
+		req := &adminv1.RecreateShardRequest{Shard: uint64(shardmap.SystemShard), Confirm: true, DiscardReplicas: true}
+		if !slices.ContainsFunc(others, func(s *nodetest.Server) bool {
+			conn := c.Conn(s.Index)
+			defer conn.Close()
+			_, err := adminv1.NewAdminClient(conn).RecreateShard(t.Context(), req)
+			return err == nil
+		}) {
+			t.Fatal("no node rebuilt the system shard")
+		}
+		dial(t, c, lagging.Index).wantValue("k", "v")
+	})
+}
