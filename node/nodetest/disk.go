@@ -62,12 +62,18 @@ func (f *faults) left() *vfs.MemFS {
 
 // openDisk is the disk of a new life, with the faults that tests ask for.
 func (s *Server) openDisk() vfs.FS {
-	s.faults = &faults{disk: s.disk, cut: func() { s.cluster.Network.sever(s.Index) }}
+	s.faults = &faults{disk: s.disk, cut: s.powerOff}
+	s.powered.Store(true)
 	fs := vfs.FS(errorfs.Wrap(s.disk, s.faults))
 	if wrap := s.cluster.options.WrapDisk; wrap != nil {
 		fs = wrap(s.Index, fs)
 	}
 	return fs
+}
+
+func (s *Server) powerOff() {
+	s.powered.Store(false)
+	s.cluster.Network.sever(s.Index)
 }
 
 // BreakDisk makes the next writing operation for which when is true fail; with nil,

@@ -41,6 +41,7 @@ type Server struct {
 	life *life      // nil while it is down
 
 	running atomic.Pointer[node.Node]
+	powered atomic.Bool
 }
 
 // life is one process, so to speak.
@@ -65,6 +66,10 @@ func (s *Server) Up() bool { return s.life != nil }
 // Running is the node of the current life once it answers, nil while it is down.
 // Any goroutine may ask.
 func (s *Server) Running() *node.Node { return s.running.Load() }
+
+// Powered reports whether what the node syncs will still be there in its next life. After a power
+// cut it runs on, without a network and on a discarded disk. Any goroutine may ask.
+func (s *Server) Powered() bool { return s.powered.Load() }
 
 // Done is closed when the current life has ended by itself.
 func (s *Server) Done() <-chan struct{} { return s.life.done }
@@ -166,7 +171,7 @@ func (s *Server) Crash(keepUnsynced int, rng *rand.Rand) {
 	if s.life == nil {
 		return
 	}
-	s.cluster.Network.sever(s.Index)
+	s.powerOff()
 	after := s.faults.left()
 	if after == nil {
 		after = s.disk.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: keepUnsynced, RNG: rng})

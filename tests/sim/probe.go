@@ -3,6 +3,7 @@ package sim
 import (
 	"errors"
 	"math/rand/v2"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -84,12 +85,23 @@ func (p *probe) group(key string) *raftstore.Group {
 func replicas(c *nodetest.Cluster, shard shardmap.ShardID) (groups []*raftstore.Group) {
 	for _, srv := range c.Servers {
 		if n := srv.Running(); n != nil {
-			if g, here := n.Store().Group(shard); here {
+			if g, here := n.Store().Group(shard); here && !commitsWithoutPower(c, g) {
 				groups = append(groups, g)
 			}
 		}
 	}
 	return groups
+}
+
+// commitsWithoutPower reports whether a replica is the only voter of its shard, on a node whose
+// power was cut. Such a replica keeps committing to its discarded disk. No client can hear its
+// answers, and probes, which bypass the network, must not either.
+func commitsWithoutPower(c *nodetest.Cluster, g *raftstore.Group) bool {
+	voters := slices.DeleteFunc(g.Record().Clone().Replicas, func(r shardmap.Replica) bool { return r.Role != shardmap.Voter })
+	return len(voters) == 1 && voters[0].ID == g.Replica() && !slices.ContainsFunc(c.Servers, func(srv *nodetest.Server) bool {
+		n := srv.Running()
+		return n != nil && srv.Powered() && slices.Contains(n.Store().Groups(), g)
+	})
 }
 
 // standing is how far a replica is, and the shard as a whole.
@@ -141,7 +153,7 @@ func (p *probe) get(g *raftstore.Group, key string) {
 		}})
 	<-done
 	op.Return = p.work.Now()
-	if op.Outcome == history.Done {
+	if op.Outcome == history.Done && !commitsWithoutPower(p.cluster, g) {
 		p.work.Record(op)
 	}
 }
@@ -201,5 +213,8 @@ func (p *probe) propose(g *raftstore.Group, key, value string) (history.Outcome,
 		},
 	})
 	<-done
+	if outcome == history.Done && commitsWithoutPower(p.cluster, g) {
+		return history.Unknown, 0
+	}
 	return outcome, version
 }
