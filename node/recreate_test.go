@@ -41,13 +41,15 @@ func mustRecreate(t *testing.T, c *nodetest.Cluster, shard shardmap.ShardID) sha
 // rebuildSystem asks all running nodes at once to rebuild the system shard. Exactly one must do so.
 func rebuildSystem(t *testing.T, c *nodetest.Cluster, admin func(index int) adminv1.AdminClient) {
 	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
 	results, asked, rebuilt := make(chan error), 0, 0
 	for _, s := range c.Servers {
 		if s.Up() {
 			asked++
 			node := admin(s.Index)
 			go func() {
-				_, err := node.RecreateShard(t.Context(), &adminv1.RecreateShardRequest{Shard: uint64(shardmap.SystemShard), Confirm: true})
+				_, err := node.RecreateShard(ctx, &adminv1.RecreateShardRequest{Shard: uint64(shardmap.SystemShard), Confirm: true})
 				results <- wire.ErrorFromStatus(err, wire.MaybeSent)
 			}()
 		}
@@ -57,6 +59,8 @@ func rebuildSystem(t *testing.T, c *nodetest.Cluster, admin func(index int) admi
 		err := <-results
 		if refusals = errors.Join(refusals, err); err == nil {
 			rebuilt++
+		} else if !errors.Is(err, kverr.Conflict) {
+			t.Errorf("a node neither rebuilt the system shard nor refused to: %v", err)
 		}
 	}
 	if rebuilt != 1 {

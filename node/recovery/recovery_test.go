@@ -134,6 +134,7 @@ func TestRC4_VersionsStartAboveAllThatSurvive(t *testing.T) {
 
 func TestRC4_ALaterRebuildFencesOneThatNobodyHeardOf(t *testing.T) {
 	s := survey(t, shardmap.RecoveryLevel, whole)
+	const twoYears = 2 * 365 * 24 * 3600 * 1e6 // for which the lost shard may write without overtaking
 	for generation := range 3 {
 		var plans [2]SystemPlan
 		for i := range plans {
@@ -143,7 +144,7 @@ func TestRC4_ALaterRebuildFencesOneThatNobodyHeardOf(t *testing.T) {
 			plans[i], _ = rebuild(t, s)
 		}
 		first, second := plans[0], plans[1]
-		if !second.Map.Fenced(first.Record) || second.Map.Epoch() <= first.Map.Epoch() || first.Map.Epoch() < s.Map.Epoch()+generationLead {
+		if !second.Map.Fenced(first.Record) || second.Map.Epoch() <= first.Map.Epoch() || first.Map.Epoch() < s.Map.Epoch()+twoYears {
 			t.Fatalf("generation %d: %+v follows %+v", generation, second.Record, first.Record)
 		}
 		s.Map = second.Map

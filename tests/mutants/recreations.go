@@ -40,7 +40,7 @@ var recreations = []Mutant{
 			Old:  "generationLead = 1 << 46",
 			New:  "generationLead = 1",
 		}},
-		Suite: []string{"recreate"},
+		Suite: []string{"recreate-plan"},
 	},
 	{
 		Name: "rebuilt-access-is-open",

@@ -37,6 +37,7 @@ var stages = []Stage{
 	{Name: "stale", Package: "./node", Args: []string{"-run=^TestL[78]_"}, Limit: 3 * time.Minute},
 	{Name: "rollbacks", Package: "./tests/sim", Args: []string{"-run=^TestDiskRollbacks$"}, Limit: 3 * time.Minute},
 	{Name: "levels", Package: "./node", Args: []string{"-run=Older|Upgrade|Recovered|EverChosen"}, Limit: 3 * time.Minute},
+	{Name: "recreate-plan", Package: "./node/recovery", Limit: time.Minute},
 	{Name: "recreate", Package: "./node", Args: []string{"-run=Recreated|SystemShard|LoweringTheFactor"}, Limit: 3 * time.Minute},
 	{Name: "changes", Package: "./raftstore/changes", Args: append([]string{"-rapid.checks=2000"}, rapid...), Limit: time.Minute},
 	{Name: "transport", Package: "./raftstore/transport", Args: rapid, Limit: 3 * time.Minute},
