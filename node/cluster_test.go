@@ -130,11 +130,13 @@ func writeMeanwhile(t *testing.T, c *nodetest.Cluster) (end func() [3]int) {
 			}
 		})
 	}
-	return func() [3]int {
+	end = sync.OnceValue(func() [3]int {
 		close(stop)
 		writers.Wait()
 		return written
-	}
+	})
+	t.Cleanup(func() { end() }) // after a failure, running writers would panic the whole test binary
+	return end
 }
 
 // awaitServed waits until every key can be served.

@@ -37,6 +37,9 @@ const (
 	laterFor = 30 * time.Second
 	// sizeInterval is between two looks at which shards are too large or too busy. One is split at a time.
 	sizeInterval = time.Minute
+	// predecessorGrace is how long a new controller leaves a surplus voter of the system shard to
+	// the previous one.
+	predecessorGrace = controlInterval
 )
 
 // controller is what the leader of the system shard knows from earlier looks at the cluster.
@@ -49,6 +52,7 @@ type controller struct {
 	given  map[placement.HandOver]time.Time // when it was handed over for the sake of balance, from whomever
 	uneven time.Time                        // since when other leaders would be better; zero: they would not
 	loads  loads
+	began  time.Time // when this node became the controller
 
 	diverged map[[2]uint64]bool // shards and ids of the replicas whose divergence was noted
 
@@ -140,6 +144,9 @@ func (n *Node) control(ctx context.Context) {
 		if leads && err != nil {
 			n.placer.reset()
 		}
+		if !leads {
+			n.placer.began = time.Now()
+		}
 		if leads = err == nil && n.maps.Map() != nil; leads {
 			if err := n.controlOnce(ctx, system); err != nil && ctx.Err() == nil {
 				n.log.Warn("placing replicas", "error", err)
@@ -178,6 +185,10 @@ func (n *Node) controlOnce(ctx context.Context, system systemShard) error {
 		n.log.Warn("could not settle the merge of a frozen shard", "error", err)
 	}
 	view, lost, waits := n.survey(m, status, time.Now())
+	if c.awaitsPredecessor(m, time.Now()) {
+		c.show(view, "the previous leader of the system shard may still be finishing a move")
+		return nil
+	}
 	c.show(view, waits)
 	n.noteLost(ctx, system, lost)
 	for _, event := range c.newlyDiverged(status) {
@@ -195,6 +206,14 @@ func (n *Node) controlOnce(ctx context.Context, system systemShard) error {
 		}
 	}
 	return n.evenLeaders(ctx, status)
+}
+
+// awaitsPredecessor reports whether the previous controller may be about to remove its own replica
+// of the system shard. It transfers the leadership just before that step. Only it knows which voter
+// is moving, so a plan made now could remove a different one and undo the move.
+func (c *controller) awaitsPredecessor(m *shardmap.Map, now time.Time) bool {
+	rec, _ := m.Shard(shardmap.SystemShard)
+	return len(rec.Replicas) > m.ReplicationFactor() && now.Sub(c.began) < predecessorGrace
 }
 
 // takeSteps has replicas move, for so long that others with a more urgent need do not wait.

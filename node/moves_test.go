@@ -110,6 +110,43 @@ func TestReplicasMoveUnderWrites(t *testing.T) {
 	})
 }
 
+// Moving the system shard off its leader starts another controller while the shard still has a
+// surplus voter. That controller must not remove a different voter than the one that is moving.
+func TestANewControllerLetsItsPredecessorFinishAMove(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := nodetest.Start(t, nodetest.Options{Logger: logger(), Nodes: 5, Shards: 3})
+		for range 7 {
+			awaitServed(t, c)
+			with, without := holders(c, shardmap.SystemShard)
+			from, to := leaderOf(c, shardmap.SystemShard), without[0]
+			moved, conn := make(chan error, 1), c.Conn(from.Index)
+			go func() {
+				defer conn.Close()
+				_, err := adminv1.NewAdminClient(conn).MoveReplica(t.Context(), &adminv1.MoveReplicaRequest{
+					Shard: uint64(shardmap.SystemShard), FromNode: string(from.Node().Self().ID), ToNode: string(to.Node().Self().ID),
+				})
+				moved <- wire.ErrorFromStatus(err, wire.MaybeSent)
+			}()
+			await(t, "a new leader", func() bool {
+				leader := leaderOf(c, shardmap.SystemShard)
+				return leader != nil && leader != from
+			})
+			joinNode(t, c, to) // a new map wakes the new controller before the last step
+			err := <-moved
+			if errors.Is(err, kverr.NotLeader) { // only the new leader can update the map
+				_, err = move(t, c, shardmap.SystemShard, from, to)
+			}
+			if err != nil {
+				t.Fatalf("move from %s to %s: %v", from.Name, to.Name, err)
+			}
+			now, _ := holders(c, shardmap.SystemShard)
+			if len(now) != len(with) || slices.Contains(now, from) || !slices.Contains(now, to) {
+				t.Fatalf("the system shard did not move from %s to %s", from.Name, to.Name)
+			}
+		}
+	})
+}
+
 // Also that of the system shard away from who writes the events.
 func TestEachMoveIsOneEvent(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

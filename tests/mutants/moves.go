@@ -73,6 +73,16 @@ var moves = []Mutant{
 		Suite: []string{"moves"},
 	},
 	{
+		Name: "successor-undoes-move",
+		Bug:  "A new controller removes another voter of the system shard than the one that its predecessor is moving.",
+		Edits: []Edit{{
+			File: "node/controller.go",
+			Old:  "now.Sub(c.began) < predecessorGrace",
+			New:  "now.Sub(c.began) < 0",
+		}},
+		Suite: []string{"moves"},
+	},
+	{
 		Name: "recovered-from-two",
 		Bug:  "Two members of a cluster that lost its majority are each made a cluster of their own (etcd's --force-new-cluster, given twice).",
 		Edits: []Edit{{
