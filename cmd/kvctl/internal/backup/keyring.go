@@ -79,6 +79,14 @@ func newKeyring(ctx context.Context, in Storage, o Options, p precedent, fallbac
 		if err := checkUnencrypted(ctx, in); err != nil {
 			return nil, err
 		}
+	case p.other == nil || p.other.ToKey == "":
+		// Not an error: the pack may belong to another cluster, or to a Follow that still encrypts.
+		if err := checkUnencrypted(ctx, in); errors.Is(err, ErrKeyNeeded) {
+			o.note("warning: not encrypting, like the newest backup, although the newest pack is encrypted; " +
+				"if an encrypted backup was lost, pass --to-key, and otherwise --no-encryption")
+		} else if err != nil {
+			o.note("warning: not encrypting, like the newest backup; cannot tell whether later data is encrypted: %v", err)
+		}
 	}
 	k.key, err = parseRecipients(o.ToKey)
 	return k, err

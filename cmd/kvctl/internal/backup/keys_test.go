@@ -147,3 +147,21 @@ func TestEncryptionSurvivesTheLossOfItsManifest(t *testing.T) {
 		})
 	}
 }
+
+func TestFallingBackToAnUnencryptedBackupIsReported(t *testing.T) {
+	for _, next := range []func(*world){func(w *world) { w.create(Options{}) }, func(w *world) { w.follow(Options{}) }} {
+		inWorld(t, 1, func(w *world) {
+			w.create(Options{})
+			w.create(Options{})
+			lost := w.create(Options{ToKey: w.newKey()})
+			if w.noted() != "" {
+				w.Errorf("false alarm: %s", w.noted())
+			}
+			w.store.each(manifestPrefix+lost.ID, w.store.lose)
+			next(w)
+			if !strings.Contains(w.noted(), "warning: not encrypting") {
+				w.Errorf("encryption ended without a warning: %s", w.noted())
+			}
+		})
+	}
+}
