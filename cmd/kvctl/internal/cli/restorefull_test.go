@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"strings"
 	"testing"
 	"time"
 
@@ -30,5 +31,14 @@ func TestARestoreNoticesKeysDeletedMeanwhile(t *testing.T) {
 	}
 	if err := checkKeyCount(t.Context(), c, backup.Restored{Records: 2, Expiring: 1}); err != nil {
 		t.Errorf("the other key may have expired: %v", err)
+	}
+}
+
+func TestARestoreWarnsOfABackupWithoutUsers(t *testing.T) {
+	var said strings.Builder
+	source := &restoreSource{past: &backup.Past{Manifest: &backup.Manifest{ID: "b"}}}
+	done, err := (&app{stderr: &said}).restoreAccessIfPossible(t.Context(), source)
+	if done != nil || err != nil || !strings.Contains(said.String(), "warning: users and roles were not restored") {
+		t.Errorf("got %v, %v and the message %q", done, err, said.String())
 	}
 }
