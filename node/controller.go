@@ -302,8 +302,10 @@ func (n *Node) survey(m *shardmap.Map, status *adminv1.ClusterStatusResponse, no
 			c.silent[node.ID] = now
 		}
 		at := placement.Node{ID: node.ID, Zone: node.Zone, Condition: n.condition(node, s, now)}
+		if !s.GetReachable() {
+			v.Even = false // it may come back with all it had, or its shards may need repair first
+		}
 		if since, silent := c.silent[node.ID]; silent {
-			v.Even = false // it may come back with all it had
 			if limit, repairs := n.silenceLimit(s); !repairs {
 				why = append(why, node.Name+" is silent, and nodes are not given up (--repair-after 0s)")
 			} else if left := limit - now.Sub(since); left > 0 {
@@ -311,6 +313,8 @@ func (n *Node) survey(m *shardmap.Map, status *adminv1.ClusterStatusResponse, no
 			} else {
 				lost = append(lost, node.ID)
 			}
+		} else if !s.GetReachable() {
+			why = append(why, node.Name+" is unreachable")
 		}
 		v.Nodes = append(v.Nodes, at)
 	}

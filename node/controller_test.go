@@ -12,6 +12,7 @@ import (
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/api/wire"
+	"github.com/ringfort/ringfort/cluster/gossip"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/node/config"
 	"github.com/ringfort/ringfort/node/nodetest"
@@ -398,5 +399,24 @@ func TestMovesTellHowFarTheyAre(t *testing.T) {
 		}); err != nil {
 			t.Error(err)
 		}
+	})
+}
+
+// Gossip reports a dead node as alive for some seconds. A rebalance in that time would take a
+// replica from a healthy node, although the shard already lacks the one on the dead node.
+func TestNoRebalanceWhileAMemberIsUnreachable(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := nodetest.Start(t, nodetest.Options{Logger: logger(), Shards: 5, Configure: placing})
+		dead := c.Servers[2]
+		c.ForgeGossip(gossip.Member{Node: dead.Node().Self(), Cluster: dead.Node().Map().ClusterID()})
+		dead.Crash(0, rng(1))
+		awaitServed(t, c)
+		joined := joinNode(t, c, c.Servers[0])
+		time.Sleep(30 * time.Second)
+		if got := len(joined.Node().Store().Groups()); got != 0 {
+			t.Fatalf("%d replicas were rebalanced while a member was unreachable", got)
+		}
+		startAll(t, dead)
+		awaitEven(t, c, 5)
 	})
 }
