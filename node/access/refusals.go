@@ -18,6 +18,9 @@ const (
 	logInterval = time.Minute
 )
 
+// roleSetReplaces keeps an operator who follows a refusal's advice from revoking other permissions.
+const roleSetReplaces = "that command replaces the role's permissions, so list the current ones too"
+
 // refusals remembers what was refused, or would have been.
 type refusals struct {
 	mu    sync.Mutex
@@ -66,9 +69,9 @@ func (g *Gate) refuse(t *table, c *Caller, right Right, key []byte) error {
 	case right == RootOnly:
 		return kverr.New(kverr.Denied, "user %s may not do this: only %s may, with the certificate in certs/%s", c.name, Root, Root)
 	case right == Read || right == Write:
-		return kverr.New(kverr.Denied, "user %s has no right to %s here: kvctl role set ROLE --%s PREFIX gives it", c.name, right, right)
+		return kverr.New(kverr.Denied, "user %s has no right to %s here: kvctl role set ROLE --%s PREFIX gives it; %s", c.name, right, right, roleSetReplaces)
 	}
-	return kverr.New(kverr.Denied, "user %s lacks the right %s: kvctl role set ROLE --may %s gives it", c.name, right, right)
+	return kverr.New(kverr.Denied, "user %s lacks the right %s: kvctl role set ROLE --may %s gives it; %s", c.name, right, right, roleSetReplaces)
 }
 
 // note counts a refusal, and says whether it is time to log it.
