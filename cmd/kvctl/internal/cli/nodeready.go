@@ -50,7 +50,8 @@ that nor ` + config.EnvEndpoints + ` is set. Without an admin listener, the endp
 				return kverr.New(kverr.Unavailable, "%s does not serve: it is %s", node.Label(), node.Phase)
 			}
 			if node.CertificateProblem != "" {
-				return kverr.New(kverr.Unavailable, "%s is not ready: %s", node.Label(), node.CertificateProblem)
+				return &commandError{code: exitUnavailable, err: kverr.New(kverr.Unavailable, "%s is not ready: %s", node.Label(), node.CertificateProblem),
+					hint: "check the node's clock and install a valid certificate; kvctl cert renew issues one (docs/security.md)"}
 			}
 			return a.answer(object{{"name", node.Name}, {"ready", true}}, node.Label()+" serves")
 		},
