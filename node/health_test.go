@@ -2,10 +2,15 @@ package node_test
 
 import (
 	"context"
+	"crypto/rand"
 	"crypto/tls"
+	"crypto/x509"
+	"encoding/pem"
+	"fmt"
 	"io"
 	"net"
 	"net/http"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -14,12 +19,15 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/cockroachdb/pebble/v2"
+
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/cluster/health"
 	"github.com/ringfort/ringfort/internal/certs"
 	"github.com/ringfort/ringfort/internal/testcert"
 	"github.com/ringfort/ringfort/node/config"
 	"github.com/ringfort/ringfort/node/nodetest"
+	"github.com/ringfort/ringfort/raftstore/state"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -174,5 +182,122 @@ func TestStatusAndReadinessFollowTheCertificate(t *testing.T) {
 		issue(certs.HolderLife)
 		wantDiagnosis(t, admin)
 		wantReadiness(http.StatusOK, "ok")
+	})
+}
+
+// reissue replaces a node's certificate with a changed one from the CA in dir, as an external
+// issuer would.
+func reissue(t *testing.T, dir, host string, change func(*x509.Certificate)) {
+	t.Helper()
+	ca, err := tls.LoadX509KeyPair(filepath.Join(dir, certs.AuthorityFile), filepath.Join(dir, "ca.key"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	set, err := certs.Load(filepath.Join(dir, host), certs.Node)
+	if err != nil {
+		t.Fatal(err)
+	}
+	leaf := set.Own.Leaf
+	change(leaf)
+	der, err := x509.CreateCertificate(rand.Reader, leaf, ca.Leaf, leaf.PublicKey, ca.PrivateKey)
+	if err != nil {
+		t.Fatal(err)
+	}
+	path := certs.FilesIn(filepath.Join(dir, host), certs.Node).Cert
+	if err := os.WriteFile(path, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der}), 0o600); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func TestStatusAndMetricsCoverTheWholeChain(t *testing.T) {
+	const host, day = "n1.test", 24 * time.Hour
+	dir := t.TempDir()
+	synctest.Test(t, func(t *testing.T) {
+		valid, root := certs.Lasting(time.Now(), day), certs.Identity{Kind: certs.User, Name: "root"}
+		store, _, err := certs.Create(dir, valid)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, holder := range []certs.Identity{root, {Kind: certs.Node, Name: host}} {
+			if _, err := store.Issue(holder, []string{host}, valid); err != nil {
+				t.Fatal(err)
+			}
+		}
+		reissue(t, dir, host, func(leaf *x509.Certificate) { leaf.NotAfter = time.Now().Add(365 * day) })
+		c := nodetest.New(t, nodetest.Options{Logger: logger(), Nodes: 1, Configure: func(i int, cfg *config.Config) {
+			withAdmin(i, cfg)
+			cfg.Certs = filepath.Join(dir, host)
+		}})
+		startNodes(t, c.Servers[0])
+		admin := adminv1.NewAdminClient(holder{t, dir, root}.conn(c, 0, false))
+		if _, err := admin.Init(t.Context(), &adminv1.InitRequest{Shards: 1, ReplicationFactor: 1}); err != nil {
+			t.Fatal(err)
+		}
+		awaitServed(t, c)
+
+		// The CA expires in a day, and the node's own certificate in a year.
+		status, err := admin.ClusterStatus(t.Context(), &adminv1.ClusterStatusRequest{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if w := health.Diagnose(status, time.Now()).Warnings; len(w) != 1 || !strings.Contains(w[0].What, "Ringfort CA") {
+			t.Errorf("the warnings do not name the CA: %v", w)
+		}
+		user, err := certs.Load(filepath.Join(dir, root.Name), certs.User)
+		if err != nil {
+			t.Fatal(err)
+		}
+		web := &http.Client{Transport: &http.Transport{
+			DisableKeepAlives: true, TLSClientConfig: user.Client(""),
+			DialContext: func(ctx context.Context, _, address string) (net.Conn, error) { return c.Dial(ctx, address) },
+		}}
+		resp, err := web.Get("https://" + host + ":7481/metrics")
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer resp.Body.Close()
+		text, err := io.ReadAll(resp.Body)
+		if err != nil {
+			t.Fatal(err)
+		}
+		_, value, _ := strings.Cut(string(text), "\nringfort_tls_expiry_seconds ")
+		var left float64
+		if _, err := fmt.Sscan(value, &left); err != nil || left <= 0 || left > day.Seconds() {
+			t.Errorf("the metric gives the chain %v seconds (%v), want at most a day", left, err)
+		}
+
+		// A running node rejects a certificate without clientAuth. After a restart it has no other.
+		reissue(t, dir, host, func(leaf *x509.Certificate) { leaf.ExtKeyUsage = []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth} })
+		time.Sleep(15 * time.Second)
+		wantDiagnosis(t, admin, health.CertificateExpiring, health.CertificateNotLoaded)
+		restart(t, c.Servers[0])
+		awaitServed(t, c)
+		wantDiagnosis(t, adminv1.NewAdminClient(holder{t, dir, root}.conn(c, 0, false)), health.CertificateInvalid)
+	})
+}
+
+func TestBackgroundVerificationKeepsToTheConfiguredRate(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const interval, size, rate = 20 * time.Second, 256 << 10, 4 << 10
+		c := nodetest.Start(t, nodetest.Options{Logger: logger(), Shards: 1, Configure: func(_ int, cfg *config.Config) {
+			cfg.VerifyInterval, cfg.VerifyRate = interval, rate
+		}})
+		dial(t, c, 0).put("large", strings.Repeat("v", size))
+		damaged, key := c.Servers[2], []byte("planted")
+		stopNodes(t, damaged)
+		if err := damaged.EditState(func(db *pebble.DB) error {
+			return db.Set(state.DataKey(nil, shardmap.SlotOf(key), key), []byte("x"), pebble.NoSync)
+		}); err != nil {
+			t.Fatal(err)
+		}
+		startNodes(t, damaged)
+
+		// No comparison can finish before it has read the large value at the configured rate.
+		const reading = size / rate * time.Second
+		admin := dial(t, c, 0)
+		time.Sleep(reading - 10*time.Second)
+		wantDiagnosis(t, admin)
+		time.Sleep(reading + interval)
+		wantDiagnosis(t, admin, health.ReplicasDiffer)
 	})
 }
