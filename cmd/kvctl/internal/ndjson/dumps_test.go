@@ -76,6 +76,38 @@ func TestIncompleteEtcdDumpsAreRefusedBeforeTheImport(t *testing.T) {
 	}
 }
 
+func TestATruncatedConsulDumpIsRefusedBeforeTheImport(t *testing.T) {
+	const entry = `{"key":"a","flags":0,"value":"Yg=="}`
+	const whole = "[\n" + entry + ",\n" + entry + "\n]"
+	for size := 1; size <= len(whole); size++ {
+		_, err := CheckWhole(t.Context(), strings.NewReader(whole[:size]), Options{})
+		if refused := err != nil && strings.Contains(err.Error(), "the file ends"); refused != (size < len(whole)) {
+			t.Errorf("%q: %v", whole[:size], err)
+		}
+	}
+	// The import itself stops at a bad record, as it does in any other input.
+	for _, text := range []string{whole, "[" + entry + `,{"key":"b"}]`} {
+		if _, err := CheckWhole(t.Context(), strings.NewReader(text), Options{}); err != nil {
+			t.Errorf("%q: %v", text, err)
+		}
+	}
+}
+
+func TestRecordsThatWaitForAValueAreLimited(t *testing.T) {
+	const keyOnly = `{"key":"YQ=="}`
+	d := etcdDump{heldBytes: maxHeld - heldOverhead - 1}
+	if err := d.add(1, []byte(keyOnly)); err != nil {
+		t.Errorf("at the limit: %v", err)
+	}
+	if err := d.add(1, []byte(keyOnly)); err == nil || !strings.Contains(err.Error(), "--keys-only") {
+		t.Errorf("past the limit: %v", err)
+	}
+	d = etcdDump{heldBytes: maxHeld}
+	if err := errors.Join(d.add(1, []byte(etcdKey)), d.add(1, []byte(keyOnly))); err != nil {
+		t.Errorf("a large dump with a value: %v", err)
+	}
+}
+
 func TestRedisDumpKeepsTTLsAndBinaryValues(t *testing.T) {
 	for fields, want := range map[string]string{
 		`"ttl":0,"value":"v","size":1`:                                   "k=v+500ms",

@@ -76,8 +76,8 @@ func (r *Reader) exports() int {
 
 // CheckWhole reads a file to its end, and says what of it is missing: before anything
 // is written, where a file can be read twice. An export that begins with its first line
-// and an etcd dump are read as Next does; other input is only searched for an export that
-// ended early.
+// and an etcd dump are read as Next does, and so is a JSON array, such as a Consul dump, up to
+// its first bad record. Other input is only searched for an export that ended early.
 //
 // Distinct says that the records are in the order of an export, where each key has one.
 func CheckWhole(ctx context.Context, r io.Reader, opts Options) (distinct bool, err error) {
@@ -92,7 +92,8 @@ func CheckWhole(ctx context.Context, r io.Reader, opts Options) (distinct bool, 
 			return distinct, nil
 		}
 		o, is := records.form.(*objects)
-		if !is || !o.marks.seen && !o.sawEtcd && !errors.As(err, new(*IncompleteError)) {
+		inArray := is && o.array > 0 && (err == nil || errors.Is(err, errCut))
+		if !is || !o.marks.seen && !o.sawEtcd && !inArray && !errors.As(err, new(*IncompleteError)) {
 			return false, records.checkEnd()
 		}
 		if err != nil {
