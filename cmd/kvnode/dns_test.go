@@ -2,10 +2,12 @@ package main
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"net"
 	"net/netip"
 	"strings"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -45,4 +47,12 @@ func TestStartWaitsForDNS(t *testing.T) {
 			t.Errorf("waited for a name that starting does not need: %v", err)
 		}
 	})
+}
+
+func TestAProcessThatWaitsForDNSHandlesSignals(t *testing.T) {
+	p := launchNodeProcess(t, "--advertise-gossip", "n1.test:7501")
+	p.awaitLog("cannot resolve a host name; retrying")
+	p.must(p.Process.Signal(syscall.SIGHUP))
+	p.awaitLog("reloaded the configuration")
+	p.must(errors.Join(p.Process.Signal(syscall.SIGTERM), p.Wait()))
 }

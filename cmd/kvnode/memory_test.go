@@ -4,12 +4,14 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"math"
 	"runtime/debug"
 	"slices"
 	"strings"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -70,6 +72,16 @@ func TestMemTablesAreOffHeapOnlyWithCgo(t *testing.T) {
 	if got := node.OffHeapBytes(&config.Config{CacheSize: 32 << 20}); got != want {
 		t.Errorf("%d MiB are outside the heap, want %d", got>>20, want>>20)
 	}
+}
+
+func TestAProcessCountsItsOffHeapMemory(t *testing.T) {
+	want := []string{"node started"}
+	if offHeap := node.OffHeapBytes(&config.Config{CacheSize: 32 << 20}); offHeap > 0 {
+		want = append(want, fmt.Sprint("max_bytes=", offHeap))
+	}
+	p := launchNodeProcess(t, "--cache-size", "32MiB")
+	p.awaitLog(want...)
+	p.must(errors.Join(p.Process.Signal(syscall.SIGTERM), p.Wait()))
 }
 
 func TestMemoryIsReturnedOnceAfterEachLoad(t *testing.T) {

@@ -2,7 +2,10 @@ package main
 
 import (
 	"bytes"
+	"context"
+	"errors"
 	"fmt"
+	"net"
 	"os"
 	"os/exec"
 	"strconv"
@@ -21,6 +24,9 @@ func TestMain(m *testing.M) {
 		go panic("for the test")
 		select {}
 	case "node":
+		net.DefaultResolver = &net.Resolver{PreferGo: true, Dial: func(context.Context, string, string) (net.Conn, error) {
+			return nil, errors.New("the DNS server is down")
+		}}
 		main()
 	case "files":
 		fmt.Println(openFiles())

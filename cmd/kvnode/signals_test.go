@@ -30,6 +30,13 @@ type nodeProcess struct {
 }
 
 func startNodeProcess(t *testing.T) *nodeProcess {
+	p := launchNodeProcess(t)
+	p.awaitLog("node started")
+	return p
+}
+
+// launchNodeProcess returns without waiting for the node to start.
+func launchNodeProcess(t *testing.T, flags ...string) *nodeProcess {
 	dir := t.TempDir()
 	p := &nodeProcess{t: t, config: filepath.Join(dir, "kvnode.yaml")}
 	p.must(os.WriteFile(p.config, []byte("log-level: info\n"), 0o600))
@@ -38,13 +45,13 @@ func startNodeProcess(t *testing.T) *nodeProcess {
 	p.Cmd = exec.CommandContext(ctx, os.Args[0], "--config", p.config, "--name", "n1", "--data-dir", filepath.Join(dir, "data"),
 		"--certs", filepath.Join(testcert.Dir(t, []string{"127.0.0.1"}, nil), "127.0.0.1"),
 		"--listen", "127.0.0.1:0", "--gossip-listen", "127.0.0.1:0", "--admin-listen", "off", "--ballast-size", "1MiB")
+	p.Args = append(p.Args, flags...)
 	p.Env = append(os.Environ(), roleVariable+"=node")
 	var err error
 	p.stderr, err = p.StderrPipe()
 	p.must(errors.Join(err, p.Start()))
 	t.Cleanup(func() { _ = p.Wait() }) // after a failure, when the context has killed it
 	p.lines = bufio.NewScanner(p.stderr)
-	p.awaitLog("node started")
 	return p
 }
 

@@ -137,6 +137,24 @@ func TestTheUnitIsGood(t *testing.T) {
 	}
 }
 
+func TestTheUnitReloadsAndRestarts(t *testing.T) {
+	text, err := os.ReadFile("../kvnode.service")
+	if err != nil {
+		t.Fatal(err)
+	}
+	lines := strings.Split(string(text), "\n")
+	for _, want := range []string{
+		"ExecReload=/bin/sh -c 'kill -HUP ${MAINPID}'",
+		"Restart=on-failure",
+		"RestartForceExitStatus=SIGHUP SIGPIPE",
+		"RestartPreventExitStatus=2 5", // A DNS failure exits with 1 and must be restarted.
+	} {
+		if !slices.Contains(lines, want) {
+			t.Errorf("the unit lacks %s", want)
+		}
+	}
+}
+
 // unpackedImage returns a directory with the files of the image, and its configuration.
 func unpackedImage(t *testing.T) (string, v1.Config) {
 	t.Helper()
