@@ -54,6 +54,8 @@ type controller struct {
 	loads  loads
 	began  time.Time // when this node became the controller
 
+	overtaken time.Time // when it last checked for maps of lost replicas of the system shard
+
 	diverged map[[2]uint64]bool // shards and ids of the replicas whose divergence was noted
 
 	movedBytes atomic.Uint64 // sent for the moves
@@ -180,6 +182,12 @@ func (n *Node) controlOnce(ctx context.Context, system systemShard) error {
 	m, err := registry.Build(system.group.ScanLocal) // with what others did until this turn
 	if err != nil {
 		return err
+	}
+	if time.Since(c.overtaken) >= controlInterval { // each write starts another look
+		c.overtaken = time.Now()
+		if err := overtakeAbandonedMaps(ctx, system, m, status); err != nil {
+			return err
+		}
 	}
 	if err := n.reopenMerge(ctx, system, m, status); err != nil {
 		n.log.Warn("could not settle the merge of a frozen shard", "error", err)

@@ -13,6 +13,7 @@ import (
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
 	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/node/peers"
+	"github.com/ringfort/ringfort/node/recovery"
 	"github.com/ringfort/ringfort/node/registry"
 	"github.com/ringfort/ringfort/raftstore"
 	"github.com/ringfort/ringfort/shardmap"
@@ -46,11 +47,8 @@ func (h *mapHolder) offer(m *shardmap.Map) bool {
 	}
 	for {
 		held := h.current.Load()
-		if m.Epoch() <= held.Epoch() {
+		if !recovery.Supersedes(m, held) {
 			return false
-		}
-		if system, _ := m.Shard(shardmap.SystemShard); held.Fenced(system) {
-			return false // from a system shard that has been replaced
 		}
 		if h.current.CompareAndSwap(held, m) {
 			h.changed.fire()

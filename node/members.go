@@ -229,7 +229,13 @@ func (n *Node) place(ctx context.Context, rec shardmap.Record, wanted shardmap.R
 	case blank && known == rec.MemberEpoch: // made for a step that is still to come
 		return left, nil
 	}
-	if left != 0 && wanted == 0 && !blank && !n.hasAllVoters(rec) {
+	keep := wanted == 0 && !n.hasAllVoters(rec)
+	if left != 0 && !blank {
+		if err := recovery.DropAbandonedSplits(ctx, store, n.maps.Map(), rec, keep); err != nil {
+			return 0, err
+		}
+	}
+	if left != 0 && !blank && keep {
 		if g, here := store.Group(rec.Shard); here {
 			store.Quarantine(g, kverr.New(kverr.Conflict, "shard %d goes on without it; its data is kept until the shard has all its replicas again", rec.Shard))
 		}

@@ -8,6 +8,7 @@ import (
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
 	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/node/recovery"
 	"github.com/ringfort/ringfort/node/registry"
 	"github.com/ringfort/ringfort/raftstore"
 	"github.com/ringfort/ringfort/raftstore/state"
@@ -19,10 +20,6 @@ import (
 // Two nodes must never both do it. Which replica it is, is the same for all who see the same
 // ones, and for every shard but the system shard it is first written down there, once. The
 // lost replicas, should they come back, find a map that does not name them, and are retired.
-
-// recoveryMargin is by how much term and member epoch of a recovered shard are above those
-// known: the lost replicas may have gone on without anybody's knowledge.
-const recoveryMargin = 1000
 
 // RecoverShard implements adminv1.AdminServer.
 func (s adminService) RecoverShard(ctx context.Context, req *adminv1.RecoverShardRequest) (*adminv1.RecoverShardResponse, error) {
@@ -54,7 +51,7 @@ func (n *Node) recoverShard(ctx context.Context, shard shardmap.ShardID, wanted 
 	}
 	goal := found.record
 	goal.Replicas = []shardmap.Replica{{ID: best.ID, Node: best.Node, Role: shardmap.Voter}}
-	goal.MemberEpoch += recoveryMargin
+	goal.MemberEpoch += recovery.Margin
 	switch {
 	case shard != shardmap.SystemShard:
 		if err := n.needsLevel(shardmap.MembersLevel, "recovering a shard"); err != nil {
@@ -72,7 +69,7 @@ func (n *Node) recoverShard(ctx context.Context, shard shardmap.ShardID, wanted 
 	}
 	n.log.Warn("recovering a shard from one replica: what only the others had is lost", "shard", shard, "replica", best.ID, "node", best.Node.Short(),
 		"last_index", found.left[best.Node].LastIndex, "by", by)
-	rec, err := n.recoverOn(ctx, goal, found.term+recoveryMargin)
+	rec, err := n.recoverOn(ctx, goal, found.term+recovery.Margin)
 	if err != nil {
 		return nil, err
 	}
@@ -90,11 +87,19 @@ func (n *Node) checkSystemFences() error {
 	if !runs {
 		return kverr.New(kverr.Unavailable, "the system shard's replica on node %s has stopped: retry the command", n.self.Name)
 	}
-	applied, err := registry.Build(system.group.ScanLocal)
+	var rights peerv1.VersionedAccess
+	applied, err := registry.Build(registry.NoteAccess(system.group.ScanLocal, &rights))
 	if err != nil {
 		return err
 	}
+	behind := applied.Epoch() < n.maps.Map().Epoch() || rights.GetVersion() < n.access.Held().GetVersion()
 	for _, f := range n.maps.Map().Fences() {
+		// The versions of a rebuilt system shard are ahead of the clock and grow by one per write.
+		// Nodes would ignore its maps and access tables until it had made up for what it missed.
+		if f.Shard == shardmap.SystemShard && behind {
+			return kverr.New(kverr.Conflict, "the surviving replica of the system shard is older than this node's shard map or users: "+
+				"run kvctl shard recreate %d --discard-replicas, which uses the newest ones", f.Shard)
+		}
 		if !slices.Contains(applied.Fences(), f) {
 			return kverr.New(kverr.Conflict, "the surviving replica of the system shard does not know that shard %d was recreated: "+
 				"run kvctl shard recreate %d --discard-replicas, which uses the newest shard map", f.Shard, shardmap.SystemShard)

@@ -17,4 +17,6 @@
 //     access table exceed all that a surviving node has seen.
 //   - RC5: a rebuilt system shard has the newest surviving access table. If none survives, a
 //     cluster that authenticates its users admits only root.
+//   - RC6: what a quorum recovery has abandoned does not return with the lost replicas. Their shard
+//     maps, Raft requests and splits are ignored.
 package recovery

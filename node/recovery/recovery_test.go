@@ -14,6 +14,7 @@ import (
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/node/registry"
 	"github.com/ringfort/ringfort/raftstore"
+	"github.com/ringfort/ringfort/raftstore/state"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -162,6 +163,29 @@ func TestRC5_AccessControlNeverFallsOpen(t *testing.T) {
 	s.Survivors[2].Access = &peerv1.VersionedAccess{}
 	if _, access := rebuild(t, s); access.GetTable().GetMode() != adminv1.AccessMode_ACCESS_MODE_ENFORCE || access.GetVersion() <= 2*wall {
 		t.Errorf("older tables are open: %v", access)
+	}
+}
+
+// A survivor that was down when the first users were created holds an empty table.
+func TestRC5_ARebuildThatLeavesTheClusterOpenSaysSo(t *testing.T) {
+	s := survey(t, shardmap.RecoveryLevel, whole)
+	s.Survivors[0].Authenticates, s.Survivors[0].Access = true, &peerv1.VersionedAccess{}
+	if p, _ := rebuild(t, s); len(p.Warnings) != 1 {
+		t.Errorf("warnings: %q", p.Warnings)
+	}
+}
+
+func TestASplitThatARecoveryAbandonedIsNotResolved(t *testing.T) {
+	recovered := whole.Clone()
+	recovered.MemberEpoch += 1000
+	s := survey(t, shardmap.RecoveryLevel, recovered)
+	parent, child := record(2, 0, 100, 2), record(3, 100, shardmap.Slots, 2)
+	s.Survivors[0].Replicas = []raftstore.StoredReplica{
+		{ID: 20, Record: parent, Lineage: state.Lineage{Child: child}, Readable: true},
+		{ID: 30, Record: child, Readable: true},
+	}
+	if got := s.resolve(); !reflect.DeepEqual(got, []shardmap.Record{recovered}) {
+		t.Errorf("got %v, want %v", got, recovered)
 	}
 }
 

@@ -15,9 +15,14 @@ import (
 // it has a placeholder with shard id 0 and no replicas.
 func (s *Survey) resolve() []shardmap.Record {
 	known := slices.Clone(s.Map.Records()) // first, so that the map wins ties
-	for _, r := range s.replicas() {
-		if r.Readable {
-			known = append(known, r.Record, r.Lineage.Child) // an absent child covers no slot
+	for _, inv := range s.Survivors {
+		for _, r := range inv.Replicas {
+			undone := func(current shardmap.Record) bool {
+				return current.MemberEpoch >= Margin && abandoned(s.Map, current, r.Record, inv.Replicas)
+			}
+			if r.Readable && !slices.ContainsFunc(s.Map.Records(), undone) {
+				known = append(known, r.Record, r.Lineage.Child) // an absent child covers no slot
+			}
 		}
 	}
 	newest := make(map[shardmap.ShardID]shardmap.Record)

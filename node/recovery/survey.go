@@ -53,7 +53,7 @@ func TakeSurvey(ctx context.Context, nodes Nodes, m *shardmap.Map) (*Survey, err
 			switch {
 			case errs[i] == nil && answers[i].Node.ID == node.ID:
 				s.Survivors = append(s.Survivors, answers[i])
-				if answers[i].Map.Epoch() > s.Map.Epoch() {
+				if Supersedes(answers[i].Map, s.Map) {
 					s.Map = answers[i].Map
 				}
 			case errs[i] != nil && slices.ContainsFunc(alive, func(a shardmap.Node) bool { return a.ID == node.ID }):

@@ -120,6 +120,8 @@ func (s *Survey) access(out *Outcome) (newest *peerv1.VersionedAccess) {
 		return &peerv1.VersionedAccess{Table: &adminv1.AccessTable{Mode: adminv1.AccessMode_ACCESS_MODE_ENFORCE}}
 	case newest.GetVersion() > 0 && authenticates:
 		out.warn("Users and roles come from the newest surviving copy. Repeat any change, such as a revocation, that reached no surviving node.")
+	case authenticates:
+		out.warn("No surviving node knows of any users or roles, so every certificate has full access. If you had created some, create them again and enforce them.")
 	}
 	return newest
 }

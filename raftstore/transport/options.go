@@ -87,6 +87,9 @@ type Options struct {
 	// MayCampaign says whether a replica that hears no leader may ask the others for their
 	// votes. It is asked each time. Default: always.
 	MayCampaign func(group uint64, replica shardmap.ReplicaID) bool
+	// Accepts says whether a group's Raft requests from a replica are delivered. It must not block.
+	// Default: always.
+	Accepts func(group uint64, sender shardmap.ReplicaID) bool
 	// Generations keeps a node with a stale data directory from opening or accepting streams.
 	// Default: no check.
 	Generations Generations
@@ -117,6 +120,9 @@ func (o Options) withDefaults() Options {
 	}
 	if o.MayCampaign == nil {
 		o.MayCampaign = func(uint64, shardmap.ReplicaID) bool { return true }
+	}
+	if o.Accepts == nil {
+		o.Accepts = func(uint64, shardmap.ReplicaID) bool { return true }
 	}
 	if o.NewestLevel == 0 {
 		o.NewestLevel = shardmap.NewestLevel

@@ -119,7 +119,7 @@ func (in *inbound) dispatch(m *peerv1.Message) {
 	}
 	ref := rpcRefOf(m)
 	g := in.net.receiver(ref.group, shardmap.ReplicaID(ref.to))
-	if g == nil {
+	if g == nil || !in.net.opts.Accepts(ref.group, shardmap.ReplicaID(ref.from)) {
 		in.refuse(ref, peerv1.Refusal_REFUSAL_UNKNOWN_REPLICA, "")
 		return
 	}

@@ -83,6 +83,66 @@ var recreations = []Mutant{
 		Suite: []string{"recreate"},
 	},
 	{
+		Name: "abandoned-map-wins",
+		Bug:  "A map that lost replicas of the system shard wrote replaces that of the recovered one.",
+		Edits: []Edit{{
+			File: "node/recovery/abandoned.go",
+			Old:  "writer.MemberEpoch < current.MemberEpoch",
+			New:  "false",
+		}},
+		Suite: []string{"abandoned"},
+	},
+	{
+		Name: "abandoned-map-stays",
+		Bug:  "Nodes that hold the map of lost replicas never accept the recovered system shard's.",
+		Edits: []Edit{{
+			File: "node/recreate.go",
+			Old:  "s.GetMapEpoch() > m.Epoch()",
+			New:  "false",
+		}},
+		Suite: []string{"abandoned"},
+	},
+	{
+		Name: "lost-replicas-heard",
+		Bug:  "Lost replicas learn the term of the recovered shard, and make it quarantine its survivor.",
+		Edits: []Edit{{
+			File: "node/recovery/abandoned.go",
+			Old:  "return newest.MemberEpoch < Margin ||",
+			New:  "return true ||",
+		}},
+		Suite: []string{"abandoned"},
+	},
+	{
+		Name: "abandoned-split-serves",
+		Bug:  "A returning node serves the slots of a split that a recovery has undone.",
+		Edits: []Edit{{
+			File: "node/recovery/abandoned.go",
+			Old:  "if current.MemberEpoch < Margin {",
+			New:  "if true {",
+		}},
+		Suite: []string{"abandoned"},
+	},
+	{
+		Name: "abandoned-split-mapped",
+		Bug:  "Recreating a shard writes a split into the map that a recovery has undone.",
+		Edits: []Edit{{
+			File: "node/recovery/resolve.go",
+			Old:  "return current.MemberEpoch >= Margin &&",
+			New:  "return false &&",
+		}},
+		Suite: []string{"recreate-plan"},
+	},
+	{
+		Name: "rebuilt-system-falls-behind",
+		Bug:  "A rebuilt system shard is recovered from a lagging replica, and nodes ignore its revocations.",
+		Edits: []Edit{{
+			File: "node/recovery.go",
+			Old:  "SystemShard && behind {",
+			New:  "SystemShard && behind && false {",
+		}},
+		Suite: []string{"abandoned"},
+	},
+	{
 		Name: "surplus-ignores-health",
 		Bug:  "Lowering the replication factor keeps the replica on an unreachable node.",
 		Edits: []Edit{{

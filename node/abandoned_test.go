@@ -1,0 +1,227 @@
+package node_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
+	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
+	"github.com/ringfort/ringfort/cluster/gossip"
+	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/node/nodetest"
+	"github.com/ringfort/ringfort/raftstore/transport"
+	"github.com/ringfort/ringfort/shardmap"
+)
+
+// A quorum recovery abandons the history of the lost replicas. These tests check that it stays abandoned.
+
+// The lost nodes return behind a partition and elect each other. When it heals, Raft's streams are
+// back before gossip, which contacts unknown members only every 5 to 15 seconds.
+func TestLostNodesThatReturnDoNotQuarantineTheRecoveredReplica(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := nodetest.Start(t, nodetest.Options{Logger: logger(), Nodes: 6, Shards: 1})
+		system, data := holders(c, shardmap.SystemShard)
+		placeOn(t, c, 2, data...)
+		survivor, lost := data[0], data[1:]
+		kept := append(system, survivor)
+		loseNodes(lost...)
+		recoverFound(t, c, 2)
+		raw := dial(t, c, system[0].Index)
+		raw.put("k", "after")
+		time.Sleep(30 * time.Second)
+
+		eachLink(lost, kept, c.Network.CutBoth)
+		startAll(t, lost...)
+		time.Sleep(15 * time.Second)
+		c.SilenceGossip(true)
+		for _, s := range lost { // they still see each other
+			c.ForgeGossip(gossip.Member{Node: s.Node().Self(), Cluster: s.Node().Map().ClusterID()})
+		}
+		eachLink(lost, kept, c.Network.HealBoth)
+		time.Sleep(5 * time.Second)
+		c.SilenceGossip(false)
+		time.Sleep(30 * time.Second)
+		if q := survivor.Node().Store().Quarantined(); len(q) > 0 {
+			t.Errorf("the recovered replica is quarantined: %+v", q)
+		}
+		raw.wantValue("k", "after")
+	})
+}
+
+// The order of docs/repair.md: the system shard is recovered, then a data shard is recreated. The lost
+// nodes return behind a partition, and their system shard changes its map.
+func TestAFenceSurvivesTheMapOfASystemShardFromBeforeARecovery(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := nodetest.Start(t, nodetest.Options{Logger: logger(), Nodes: 6, Shards: 1})
+		system, others := holders(c, shardmap.SystemShard)
+		lost := []*nodetest.Server{system[1], system[2], others[0]}
+		kept := []*nodetest.Server{system[0], others[1], others[2]}
+		placeOn(t, c, 2, lost...)
+		raw := dial(t, c, kept[0].Index)
+		raw.put("k", "old")
+		loseNodes(lost...)
+		if _, err := recoverShard(t, c, kept[0], shardmap.SystemShard, uint64(replicaID(t, kept[0], shardmap.SystemShard))); err != nil {
+			t.Fatal(err)
+		}
+		mustRecreate(t, c, 2)
+		awaitReplicas(t, c, 3)
+		raw.put("k", "new")
+
+		eachLink(lost, kept, c.Network.CutBoth)
+		stale := lost[0].Node().Map().Epoch()
+		lost[2].Move("elsewhere.test:7401", "elsewhere.test:7501")
+		startAll(t, lost...)
+		await(t, "the old system shard changes its map", func() bool { return lost[0].Node().Map().Epoch() > stale })
+		eachLink(lost, kept, c.Network.HealBoth)
+		time.Sleep(time.Minute)
+		for _, s := range c.Servers {
+			if m := s.Node().Map(); len(m.Fences()) != 1 {
+				t.Errorf("%s has lost the fence; its map has %v", s.Name, m.Records())
+			}
+		}
+		for _, s := range c.Servers {
+			dial(t, c, s.Index).wantValue("k", "new")
+		}
+	})
+}
+
+// Two replicas commit a split and fail before anybody else hears of it. The shard is recovered from
+// the third. Then the lost nodes return with the halves of the abandoned split.
+func TestASplitThatARecoveryAbandonedDoesNotReturn(t *testing.T) {
+	for _, returning := range []int{1, 2} {
+		t.Run(fmt.Sprint("returning=", returning), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				var deaf atomic.Pointer[shardmap.NodeID]
+				c := nodetest.Start(t, nodetest.Options{Logger: logger(), Nodes: 6, Shards: 1, Intercept: func(int) transport.Intercept {
+					return func(to shardmap.NodeID, m *peerv1.Message, send func(*peerv1.Message)) {
+						if d := deaf.Load(); d == nil || m.GetGroup() < 2 || m.GetGroup() == 2 && to != *d {
+							send(m)
+						}
+					}
+				}})
+				system, data := holders(c, shardmap.SystemShard)
+				placeOn(t, c, 2, data...)
+				leadBy(t, c, 2, data[0])
+				time.Sleep(10 * time.Second)
+				deaf.Store(new(data[2].Node().Self().ID))
+				ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second)
+				defer cancel()
+				if _, err := dial(t, c, leaderOf(c, shardmap.SystemShard).Index).SplitShard(ctx, &adminv1.SplitShardRequest{Shard: 2, At: 8192}); err == nil {
+					t.Fatal("the split was not interrupted")
+				}
+				loseNodes(data[:2]...)
+				deaf.Store(nil)
+				recoverFound(t, c, 2)
+				time.Sleep(30 * time.Second)
+				var router *nodetest.Server // a node without a replica, which goes by the map
+				for _, s := range system {
+					if _, has := s.Node().Store().Group(2); !has {
+						router = s
+					}
+				}
+				raw := dial(t, c, router.Index)
+				for k := range 20 {
+					raw.put(fmt.Sprint("k", k), "after")
+				}
+				wantAll := func(through kv) {
+					for k := range 20 {
+						through.wantValue(fmt.Sprint("k", k), "after")
+					}
+				}
+				startAll(t, data[:returning]...)
+				time.Sleep(30 * time.Second)
+				wantAll(raw)
+				for _, s := range data[:returning] {
+					for _, g := range s.Node().Store().Groups() {
+						if _, known := router.Node().Map().Shard(g.Shard()); !known {
+							t.Errorf("%s still runs shard %d of the abandoned split", s.Name, g.Shard())
+						}
+					}
+					if q := s.Node().Store().Quarantined(); len(q) > 0 {
+						t.Errorf("%s keeps %+v although the shard is fully replicated", s.Name, q)
+					}
+					wantAll(dial(t, c, s.Index))
+				}
+
+				before := router.Node().Map()
+				if _, err := recreate(t, c, 2, false); !errors.Is(err, kverr.Conflict) {
+					t.Fatalf("a dry run for a healthy shard: %v", err)
+				}
+				time.Sleep(30 * time.Second)
+				if now := router.Node().Map(); len(now.Records()) != len(before.Records()) {
+					t.Errorf("a refused dry run changed the shards from\n%v to\n%v", before.Records(), now.Records())
+				}
+				wantAll(raw)
+			})
+		})
+	}
+}
+
+// The versions of a rebuilt system shard count writes instead of following the clock. If it is later
+// recovered from a replica that lags, its maps and access tables must still be the newest.
+func TestARevocationAfterASystemShardRecoveryTakesEffect(t *testing.T) {
+	for _, rebuilt := range []bool{false, true} {
+		t.Run(fmt.Sprint("rebuilt=", rebuilt), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				c := nodetest.Start(t, nodetest.Options{Logger: logger(), Nodes: 6, Shards: 1})
+				if rebuilt {
+					loseReplicas(c, shardmap.SystemShard)
+					rebuildSystem(t, c, func(i int) adminv1.AdminClient { return dial(t, c, i) })
+					awaitReplicas(t, c, 3)
+				}
+				setUsers := func(names ...string) *adminv1.SetAccessResponse {
+					table := new(adminv1.AccessTable)
+					for _, name := range names {
+						table.Users = append(table.Users, &adminv1.AccessUser{Name: name})
+					}
+					resp, err := askController(t, c, func(ctx context.Context, admin adminv1.AdminClient) (*adminv1.SetAccessResponse, error) {
+						was, err := admin.GetAccess(ctx, &adminv1.GetAccessRequest{})
+						if err != nil {
+							return nil, err
+						}
+						return admin.SetAccess(ctx, &adminv1.SetAccessRequest{Table: table, IfVersion: was.GetVersion()})
+					})
+					if err != nil {
+						t.Fatal(err)
+					}
+					return resp
+				}
+				setUsers("billing")
+				time.Sleep(time.Second)
+				system, others := holders(c, shardmap.SystemShard)
+				lagging := system[0]
+				loseNodes(lagging)
+				for range 3 { // ordinary work while one replica is down
+					placeOn(t, c, 2, others...)
+					placeOn(t, c, 2, system[1], system[2], others[0])
+				}
+				placeOn(t, c, 2, others...)
+				held := setUsers("orders", "billing").GetVersion()
+				loseNodes(system[1:]...)
+				startNodes(t, lagging)
+				time.Sleep(20 * time.Second)
+				_, err := recoverShard(t, c, lagging, shardmap.SystemShard, uint64(replicaID(t, lagging, shardmap.SystemShard)))
+				if rebuilt && errors.Is(err, kverr.Conflict) { // follow the advice in the error
+					loseReplicas(c, shardmap.SystemShard)
+					rebuildSystem(t, c, func(i int) adminv1.AdminClient { return dial(t, c, i) })
+				} else if err != nil {
+					t.Fatal(err)
+				}
+				time.Sleep(time.Minute)
+				rec, _ := others[0].Node().Map().Shard(shardmap.SystemShard)
+				if g, _ := leaderOf(c, shardmap.SystemShard).Node().Store().Group(shardmap.SystemShard); rec.MemberEpoch != g.Record().MemberEpoch {
+					t.Errorf("the nodes ignore the maps of the recovered system shard: they have %v, it is %v", rec, g.Record())
+				}
+				if revoked := setUsers("orders"); revoked.GetVersion() <= held {
+					t.Errorf("the revocation succeeded with version %d, which nodes that hold %d ignore; reported as behind: %d of 6 (2 are down)",
+						revoked.GetVersion(), held, len(revoked.GetBehind()))
+				}
+			})
+		})
+	}
+}

@@ -1,0 +1,75 @@
+package recovery
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/raftstore"
+	"github.com/ringfort/ringfort/shardmap"
+)
+
+// A quorum recovery continues a shard from one replica, at a member epoch that is higher by Margin.
+// What only the lost replicas had is abandoned. This file keeps it from returning with them (RC6).
+
+// Margin is how far the term and the member epoch of a recovered shard exceed the highest known
+// ones, because the lost replicas may have advanced without anybody's knowledge.
+const Margin = 1000
+
+// Supersedes reports whether m replaces the map held. A higher epoch is not enough: epochs follow
+// the clock, so lost replicas of the system shard that run again can write the highest one.
+func Supersedes(m, held *shardmap.Map) bool {
+	writer, _ := m.Shard(shardmap.SystemShard)
+	current, _ := held.Shard(shardmap.SystemShard)
+	recoveredSince := writer.ArcEpoch == current.ArcEpoch && writer.MemberEpoch < current.MemberEpoch
+	return m.Epoch() > held.Epoch() && !held.Fenced(writer) && !recoveredSince
+}
+
+// Accepts reports whether the replica with the record local may receive Raft requests from sender.
+// Lost replicas would learn a recovered shard's term from a rejection, win the next term among
+// themselves, and make the survivor quarantine itself. A replica that lags still hears every real
+// leader, because a new member is in the map before it votes.
+func Accepts(m *shardmap.Map, local shardmap.Record, sender shardmap.ReplicaID) bool {
+	newest := local
+	if mapped, _ := m.Shard(local.Shard); mapped.MemberEpoch > local.MemberEpoch {
+		newest = mapped
+	}
+	return newest.MemberEpoch < Margin ||
+		slices.ContainsFunc(newest.Replicas, func(r shardmap.Replica) bool { return r.ID == sender })
+}
+
+// abandoned reports whether rec, one of the replicas stored on a node, comes from a split or merge
+// that the recovery of a shard has undone. current is that shard's record.
+func abandoned(m *shardmap.Map, current, rec shardmap.Record, stored []raftstore.StoredReplica) bool {
+	// Within one history, a record cannot have both later slots and earlier members than another.
+	forked := func(r shardmap.Record) bool {
+		return r.Shard == current.Shard && r.ArcEpoch > current.ArcEpoch && r.MemberEpoch < current.MemberEpoch
+	}
+	if _, known := m.Shard(rec.Shard); known {
+		return forked(rec)
+	}
+	return rec.Arc.Overlaps(current.Arc) && slices.ContainsFunc(stored, func(r raftstore.StoredReplica) bool { return forked(r.Record) })
+}
+
+// DropAbandonedSplits stops the local replicas of shards that only the lost replicas of a recovered
+// shard have split off. current is that shard's record from its leader, and does not name this node.
+// The replicas are deleted, or quarantined if keep is set.
+func DropAbandonedSplits(ctx context.Context, store *raftstore.Store, m *shardmap.Map, current shardmap.Record, keep bool) error {
+	if current.MemberEpoch < Margin {
+		return nil
+	}
+	stored, failed := store.Inventory(ctx)
+	for _, r := range stored {
+		if r.Record.Shard == current.Shard || !abandoned(m, current, r.Record, stored) {
+			continue
+		}
+		if !keep {
+			failed = errors.Join(failed, store.Retire(ctx, r.Record.Shard, r.ID))
+		} else if g, runs := store.Group(r.Record.Shard); runs {
+			store.Quarantine(g, kverr.New(kverr.Conflict, "the recovery of shard %d has undone the split that created this replica, "+
+				"which is deleted when that shard is fully replicated", current.Shard))
+		}
+	}
+	return failed
+}
