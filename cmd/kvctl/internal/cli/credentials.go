@@ -5,6 +5,8 @@ import (
 	"errors"
 	"strings"
 
+	"github.com/spf13/cobra"
+
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/config"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/textfile"
 	"github.com/ringfort/ringfort/internal/certs"
@@ -37,4 +39,18 @@ func (a *app) loadCredentials() (err error) {
 		a.note("warning: %s does not contain a token; kvctl user token NAME creates one", t.TokenFile)
 	}
 	return nil
+}
+
+// warnEmptyCredentials warns if a flag is empty, as with an unset variable, and the command
+// therefore runs as the user of the context or the environment, who may have more rights.
+func (a *app) warnEmptyCredentials(cmd *cobra.Command) {
+	used := cmp.Or(a.target.Certs, a.target.TokenFile)
+	if used == "" || a.flags.certs != "" || a.flags.tokenFile != "" {
+		return
+	}
+	for _, flag := range []string{"certs", "token-file"} {
+		if cmd.Flags().Changed(flag) {
+			a.note("warning: --%s is empty, so the credentials in %s are used", flag, used)
+		}
+	}
 }

@@ -149,6 +149,7 @@ func (a *app) prepare(cmd *cobra.Command, _ []string) error {
 			return usageErrorf("kvctl help environment explains where settings come from", "--endpoints names no node")
 		}
 		targetErr = a.resolveTarget(flags)
+		a.warnEmptyCredentials(cmd)
 		if want == optional && targetErr != nil {
 			a.note("warning: %v", targetErr)
 			targetErr = nil
