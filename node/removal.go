@@ -40,7 +40,7 @@ func (n *Node) drainNode(ctx context.Context, id shardmap.NodeID, draining bool)
 		}
 	}
 	if draining && stay < m.ReplicationFactor() {
-		return kverr.New(kverr.Conflict, "each shard has %d replicas on as many nodes, and %d would be left to hold them: add a node first",
+		return kverr.New(kverr.Conflict, "each shard has %d replicas on as many nodes, and %d would be left to hold them: add a node first, or lower the replication factor",
 			m.ReplicationFactor(), stay)
 	}
 	changed := false

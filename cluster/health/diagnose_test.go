@@ -61,7 +61,7 @@ func TestDiagnose(t *testing.T) {
 		"lost shard": {func(r *response) {
 			setVoters(r, 7, 8, 9)
 			r.Shards[0].LeaderNode, r.Shards[0].Replicas = "", nil
-		}, "error shard_unavailable [] [2]; error shard_lost [] [2]", "--partial, then run kvctl shard recreate 2 "},
+		}, "error shard_unavailable [] [2]; error shard_lost [] [2]", "--partial, then run kvctl shard recreate 2; --from "},
 		"shard being created": {func(r *response) { r.Shards[0].LeaderNode, r.Shards[0].Replicas = "", nil }, "error shard_unavailable [] [2]", ""},
 		"suspect replica": {func(r *response) {
 			r.Shards[0].Divergence = &adminv1.Verification{Different: true, SuspectNodes: []string{"id3"}}

@@ -7,7 +7,7 @@ import (
 )
 
 // saveTheRest is how to get at what a shard without a majority has left.
-const saveTheRest = "kvctl export --level any saves what shards without a majority have left, and kvctl shard recover has them go on with it; the newest writes may be missing (docs/repair.md)"
+const saveTheRest = "kvctl export --level any --partial saves what shards without a majority have left, and kvctl shard recover has them go on with it; the newest writes may be missing (docs/repair.md)"
 
 // outvoted reports whether a shard has lost quorum but still has a replica to recover from.
 func (s *Report) outvoted() bool {
@@ -77,14 +77,15 @@ func (s *Report) lostShards() []Problem {
 	if len(ids) == 0 {
 		return nil
 	}
-	argument := "SHARD for each of the shards " + joinIDs(ids)
+	// The system shard has the lowest id, and the others cannot be recreated without it.
+	argument := "SHARD for each of the shards " + joinIDs(slices.Sorted(slices.Values(ids))) + ", in that order"
 	if len(ids) == 1 {
 		argument = joinIDs(ids)
 	}
 	return []Problem{{
 		Code: ShardLost, Shards: ids, What: s.shardsHave(ids) + " no running replica",
 		Hint: "if no replica can be brought back, save the other shards with kvctl export --level any --partial, " +
-			"then run kvctl shard recreate " + argument + " (docs/repair.md)",
+			"then run kvctl shard recreate " + argument + "; --from restores a data shard's keys from a backup (docs/repair.md)",
 	}}
 }
 

@@ -67,7 +67,7 @@ func (c *cutCluster) Cut(ctx context.Context) (*adminv1.CreateCutResponse, error
 func (c *cutCluster) tryCut(ctx context.Context) (cut *adminv1.CreateCutResponse, err error) {
 	ctx, cancel := context.WithTimeout(ctx, c.app.timeoutOr(cutTimeout))
 	defer cancel()
-	err = c.app.askAdmin(ctx, wire.Unsent, func(ctx context.Context, admin adminv1.AdminClient) error {
+	err = c.app.askMember(ctx, func(ctx context.Context, admin adminv1.AdminClient) error {
 		cut, err = admin.CreateCut(ctx, &adminv1.CreateCutRequest{})
 		return err
 	})
@@ -135,7 +135,7 @@ func (c *cutCluster) node(address string) (adminv1.AdminClient, error) {
 func (c *cutCluster) End(cut []byte) {
 	ctx, cancel := context.WithTimeout(context.Background(), 2*probeTimeout)
 	defer cancel()
-	err := c.app.askAdmin(ctx, wire.Unsent, func(ctx context.Context, admin adminv1.AdminClient) error {
+	err := c.app.askMember(ctx, func(ctx context.Context, admin adminv1.AdminClient) error {
 		_, err := admin.EndCut(ctx, &adminv1.EndCutRequest{Cut: cut})
 		return err
 	})

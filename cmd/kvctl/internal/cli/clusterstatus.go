@@ -9,7 +9,6 @@ import (
 	"github.com/spf13/cobra"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
-	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/cluster/health"
 )
 
@@ -71,7 +70,7 @@ func (a *app) askStatus(ctx context.Context) (*health.Report, error) {
 	ctx, cancel := context.WithTimeout(ctx, a.settings.Timeout)
 	defer cancel()
 	var answer *adminv1.ClusterStatusResponse
-	if err := a.askAdmin(ctx, wire.Unsent, asking(adminv1.AdminClient.ClusterStatus, &adminv1.ClusterStatusRequest{}, &answer)); err != nil {
+	if err := a.askMember(ctx, asking(adminv1.AdminClient.ClusterStatus, &adminv1.ClusterStatusRequest{}, &answer)); err != nil {
 		return nil, err
 	}
 	return statusOf(answer), nil

@@ -165,7 +165,7 @@ func (a *app) askUpgrade(ctx context.Context) (*upgradeStatus, error) {
 	defer cancel()
 	var answer *adminv1.ClusterStatusResponse
 	ask := asking(adminv1.AdminClient.ClusterStatus, &adminv1.ClusterStatusRequest{}, &answer)
-	if err := a.askAdmin(ctx, wire.Unsent, ask); err != nil {
+	if err := a.askMember(ctx, ask); err != nil {
 		return nil, err
 	}
 	for _, n := range answer.GetNodes() {

@@ -197,9 +197,33 @@ func asking[Request, Answer any](method func(adminv1.AdminClient, context.Contex
 // askAdmin calls the first endpoint that shows that it lives. sent says whether
 // the call changes something: then it goes to one node only.
 func (a *app) askAdmin(ctx context.Context, sent wire.Sent, call adminCall) error {
+	return askInTurn(ctx, a.target.Endpoints, sent, func(address string) (bool, error) { return a.askOne(ctx, address, sent, call) })
+}
+
+// askMember is askAdmin for a question about the whole cluster. It prefers endpoints that belong to
+// a cluster, because a node that has restarted with an empty data directory knows nothing about it.
+func (a *app) askMember(ctx context.Context, call adminCall) error {
+	var outsiders []string
+	memberAnswered := false
+	err := askInTurn(ctx, a.target.Endpoints, wire.Unsent, func(address string) (bool, error) {
+		lives, err := a.probeAndAsk(ctx, address, wire.Unsent, call, true)
+		if errors.Is(err, errNoMember) {
+			outsiders = append(outsiders, address)
+		}
+		memberAnswered = memberAnswered || lives
+		return lives, err
+	})
+	if memberAnswered || len(outsiders) == 0 {
+		return err
+	}
+	return askInTurn(ctx, outsiders, wire.Unsent, func(address string) (bool, error) { return a.askOne(ctx, address, wire.Unsent, call) })
+}
+
+// askInTurn tries the addresses until one gives an answer that another could not improve on.
+func askInTurn(ctx context.Context, addresses []string, sent wire.Sent, ask func(address string) (lives bool, err error)) error {
 	var causes []error
-	for _, address := range a.target.Endpoints {
-		lives, err := a.askOne(ctx, address, sent, call)
+	for _, address := range addresses {
+		lives, err := ask(address)
 		if err == nil || lives && (sent == wire.MaybeSent || !isPassing(err)) {
 			return err
 		}
@@ -212,6 +236,13 @@ func (a *app) askAdmin(ctx context.Context, sent wire.Sent, call adminCall) erro
 }
 
 func (a *app) askOne(ctx context.Context, address string, sent wire.Sent, call adminCall) (lives bool, err error) {
+	return a.probeAndAsk(ctx, address, sent, call, false)
+}
+
+var errNoMember = errors.New("the node belongs to no cluster")
+
+// probeAndAsk calls a node that shows that it lives, and with membersOnly that it belongs to a cluster.
+func (a *app) probeAndAsk(ctx context.Context, address string, sent wire.Sent, call adminCall, membersOnly bool) (lives bool, err error) {
 	admin, closeConn, err := a.dialAdmin(address)
 	if err != nil {
 		return false, err
@@ -231,6 +262,9 @@ func (a *app) askOne(ctx context.Context, address string, sent wire.Sent, call a
 	if is, want := status.GetClusterId(), a.target.ClusterID; want != "" && is != "" && is != want {
 		return false, kverr.New(kverr.WrongCluster, "%s: the node there belongs to cluster %s, and %s is for cluster %s",
 			address, is, a.target.From, want)
+	}
+	if membersOnly && status.GetClusterId() == "" {
+		return false, fmt.Errorf("%s: %w", address, errNoMember)
 	}
 	if err := call(ctx, admin); err != nil {
 		return true, &answered{fmt.Errorf("%s: %w", address, wire.ErrorFromStatus(err, sent))}

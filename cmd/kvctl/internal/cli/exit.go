@@ -278,8 +278,8 @@ func (a *app) startHint(died *local.StartError) string {
 
 // startHints go by kvnode's exit code.
 var startHints = map[int]string{
-	3: "another process uses the data directory: look for a kvnode that still runs",
-	5: "the data directory belongs to another cluster or was written by a newer version",
+	3: "another process uses the data directory or its node id: look for a kvnode that still runs, or see docs/divergence.md",
+	5: "the data directory is stale (docs/divergence.md), belongs to another cluster, or was written by a newer version; its log says which",
 	6: "the disk failed: look at its log, and at the file system",
 }
 

@@ -47,7 +47,7 @@ that kvnode refuses are not remembered, and nothing is started (exit code 2).`,
 	cmd.Flags().IntVar(&up.factor, "replication-factor", 0,
 		"replicas of each shard of a new cluster, 0 for 3 or what the nodes allow")
 	cmd.Flags().IntVar(&up.port, "first-port", 0,
-		"where to look for free gRPC ports, 0 for where the first node is, or 7401")
+		"where to look for free gRPC ports, 0 for where the first node is, or 7401; gossip ports start 100 lower")
 	cmd.Flags().BoolVar(&up.secure, "secure", false, "give a new cluster certificates; kvctl finds its own by the context")
 	cmd.Flags().StringVar(&up.binary, "node-binary", "", "the kvnode to run, instead of the one beside kvctl or on $PATH")
 	return cmd

@@ -76,6 +76,16 @@ func (a *app) needSystemQuorum(ctx context.Context) error {
 	return nil
 }
 
+// explainSystemLoss says why a wait for the leader of the system shard has timed out, if more time
+// cannot help. system may be nil. The exit code remains that of a timeout.
+func explainSystemLoss(err error, system *health.Shard) error {
+	if system == nil || lossOf(*system) == "" || exitCode(context.Background(), err) != exitTimeout {
+		return err
+	}
+	return &commandError{code: exitTimeout, hint: "docs/repair.md describes the procedure",
+		err: &retold{fmt.Sprintf("this command needs the system shard, and %v", lossError(*system)), err}}
+}
+
 // needReplaceable fails if a replica on a node cannot be replaced, because its shard has no quorum.
 func (a *app) needReplaceable(ctx context.Context, node health.Node) error {
 	status, err := a.askStatus(ctx)

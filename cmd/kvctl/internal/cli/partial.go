@@ -84,7 +84,7 @@ func (a *app) scanItems(ctx context.Context, c *client.Client, keys client.Keys,
 		}
 		if len(skipped) > 0 {
 			yield(client.Item{}, &commandError{code: exitPartial, err: newPartialError(skipped),
-				hint: "kvctl cluster status shows the shards of these slots; --level any reads those that still have a replica"})
+				hint: "kvctl cluster status shows the shards of these slots; without --level any, shards that have lost quorum are skipped too"})
 		}
 	}
 }

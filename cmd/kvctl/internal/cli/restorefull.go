@@ -58,6 +58,10 @@ func (a *app) beginRestore(ctx context.Context, source *restoreSource, to *resto
 	if !to.resumed {
 		mark = source.mark()
 		for item, err := range to.client.Scan(ctx, client.All(), client.KeysOnly(), client.Limit(1)) {
+			if code := exitCode(ctx, err); code == exitUnavailable {
+				return "", &commandError{code: code, err: err,
+					hint: a.hintFor(err) + "; to restore a lost shard of this cluster, run kvctl shard recreate SHARD --from LOCATION"}
+			}
 			if err != nil {
 				return "", err
 			}

@@ -53,7 +53,11 @@ func (a *app) openSource(ctx context.Context, f sourceFlags) (_ *restoreSource, 
 	}
 	s.past, err = backup.FindPast(ctx, storage, m, at)
 	if gap, is := errors.AsType[*backup.GapError](err); is && gap.Cause == nil {
-		return nil, &commandError{code: exitNotFound, err: err, hint: "kvctl backup list shows which times can be restored"}
+		hint := "kvctl backup list shows which times can be restored"
+		if gap.After.IsZero() { // an earlier time would lose writes that may be about to arrive
+			hint += "; if kvctl backup follow is running, retry after it has written its next segment (--every)"
+		}
+		return nil, &commandError{code: exitNotFound, err: err, hint: hint}
 	}
 	return s, damageOf(err)
 }

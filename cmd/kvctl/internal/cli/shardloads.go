@@ -7,7 +7,6 @@ import (
 	"github.com/dustin/go-humanize"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
-	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/cluster/health"
 	"github.com/ringfort/ringfort/internal/kverr"
 )
@@ -20,7 +19,7 @@ func (a *app) addLoads(ctx context.Context, status *health.Report) {
 	ctx, cancel := context.WithTimeout(ctx, a.settings.Timeout)
 	defer cancel()
 	var answer *adminv1.ShardLoadsResponse
-	err := a.askAdmin(ctx, wire.Unsent, asking(adminv1.AdminClient.ShardLoads, &adminv1.ShardLoadsRequest{}, &answer))
+	err := a.askMember(ctx, asking(adminv1.AdminClient.ShardLoads, &adminv1.ShardLoadsRequest{}, &answer))
 	if err != nil && kverr.KindOf(err) != kverr.Format { // older nodes do not have the RPC
 		a.note("warning: shard sizes and request rates are not available: %v", err)
 	}

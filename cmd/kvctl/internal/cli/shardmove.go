@@ -133,12 +133,13 @@ func (a *app) askNewestStatus(ctx context.Context) (*health.Report, error) {
 func (a *app) askSystemLeader(ctx context.Context, limit time.Duration, call adminCall) error {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
+	var system *health.Shard // as last seen
 	for {
 		status, err := a.askStatus(ctx)
 		if err != nil {
-			return err
+			return explainSystemLoss(err, system)
 		}
-		if system := status.Shard(uint64(shardmap.SystemShard)); system != nil && system.Leader != nil {
+		if system = status.Shard(uint64(shardmap.SystemShard)); system != nil && system.Leader != nil {
 			_, err = a.askOne(ctx, system.Leader.Address, wire.MaybeSent, call)
 			if kverr.KindOf(err) == kverr.Format {
 				return &commandError{code: exitConflict, hint: "kvctl cluster upgrade shows which nodes are to be upgraded",
@@ -149,7 +150,7 @@ func (a *app) askSystemLeader(ctx context.Context, limit time.Duration, call adm
 			}
 		}
 		if clock.Sleep(ctx, settlePause) != nil {
-			return errors.Join(err, context.Cause(ctx))
+			return explainSystemLoss(errors.Join(err, context.Cause(ctx)), system)
 		}
 	}
 }

@@ -85,7 +85,7 @@ type leftReplica struct {
 }
 
 func (a *app) recoverShards(ctx context.Context, shards []uint64, yes bool) error {
-	status, err := a.askStatus(ctx)
+	status, err := a.formedStatus(ctx)
 	if err != nil {
 		return err
 	}
@@ -167,7 +167,7 @@ func (a *app) remainsOf(ctx context.Context, status *health.Report, shard uint64
 	ctx, cancel := context.WithTimeout(ctx, a.timeoutOr(recoverTimeout))
 	defer cancel()
 	var answer *adminv1.RecoverShardResponse
-	err := a.askAdmin(ctx, wire.Unsent, asking(adminv1.AdminClient.RecoverShard, &adminv1.RecoverShardRequest{Shard: shard, By: whoAmI()}, &answer))
+	err := a.askMember(ctx, asking(adminv1.AdminClient.RecoverShard, &adminv1.RecoverShardRequest{Shard: shard, By: whoAmI()}, &answer))
 	return remainsIn(answer, shard, status.Nodes), err
 }
 

@@ -150,7 +150,7 @@ func (a *app) askRecreate(ctx context.Context, f recreateFlags, plan *adminv1.Re
 		}
 		return answer, err
 	case plan == nil:
-		err = a.askAdmin(ctx, wire.Unsent, call)
+		err = a.askMember(ctx, call)
 	default:
 		_, err = a.askOne(ctx, plan.GetNode().GetAddress(), wire.MaybeSent, call)
 	}

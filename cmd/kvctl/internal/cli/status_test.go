@@ -47,7 +47,7 @@ func TestStatusTable(t *testing.T) {
 	}
 	want := `cluster c1: n10 is not reachable; shard 3 has no leader that serves
 hint: start kvnode there again, or look at its log and at the network between; kvctl local up starts nodes of this machine
-hint: a shard needs a majority of its replicas: bring back n10, unless an election is going on, which takes a second or two; if their data is lost for good, kvctl export --level any saves what shards without a majority have left, and kvctl shard recover has them go on with it; the newest writes may be missing (docs/repair.md)
+hint: a shard needs a majority of its replicas: bring back n10, unless an election is going on, which takes a second or two; if their data is lost for good, kvctl export --level any --partial saves what shards without a majority have left, and kvctl shard recover has them go on with it; the newest writes may be missing (docs/repair.md)
 map epoch 7, replication factor 1
 
 NODE  ID        ADDRESS  STATE      REPLICAS  LEADERS  VERSION  NOTE
