@@ -32,6 +32,9 @@ const (
 	// seedsReminder how long until it does again.
 	seedsTimeout  = 3 * time.Second
 	seedsReminder = time.Minute
+	// registerPause is the least time between two corrections of this node's entry. Two processes with
+	// one id would otherwise overwrite each other's address in a tight loop until one of them exits.
+	registerPause = time.Second
 )
 
 // join makes this node a member and keeps it one: it contacts the nodes named by --join,
@@ -39,9 +42,10 @@ const (
 // keeps its entry in the registry up to date. It waits while there is nothing to do.
 func (n *Node) join(ctx context.Context) {
 	pause, began, told := minJoinPause, time.Now(), time.Time{}
+	var registered time.Time
 	for {
 		changed, mapChanged := n.changed.next(), n.maps.changed.next()
-		done := n.joinOnce(ctx)
+		done := n.joinOnce(ctx, &registered)
 		if why := n.seeds.unheard(); why != "" && n.clusterID() == "" && time.Since(began) >= seedsTimeout && time.Since(told) >= seedsReminder {
 			told = time.Now()
 			n.log.Warn("this node is in no cluster yet: no node that --join names answers; correct --join, "+
@@ -65,7 +69,7 @@ func (n *Node) join(ctx context.Context) {
 }
 
 // joinOnce does what can be done now and reports whether nothing is left.
-func (n *Node) joinOnce(ctx context.Context) (done bool) {
+func (n *Node) joinOnce(ctx context.Context, registered *time.Time) (done bool) {
 	seedsDone := n.seeds.contact(ctx)
 	if err := n.seeds.checkClusters(n.clusterID(), n.seesOtherMembers()); err != nil {
 		n.fail(err)
@@ -73,7 +77,7 @@ func (n *Node) joinOnce(ctx context.Context) (done bool) {
 	}
 	switch {
 	case n.clusterID() != "":
-		return n.register(ctx) && seedsDone
+		return n.register(ctx, registered) && seedsDone
 	case n.dir.Plan() != nil:
 		n.startIfOthersHave(ctx)
 		return n.clusterID() != "" && seedsDone
@@ -97,7 +101,8 @@ func (n *Node) seesOtherMembers() bool {
 
 // register writes this node's entry if the map has a different one, and reports whether
 // the map's is right. So a node that was restarted at another address updates the map.
-func (n *Node) register(ctx context.Context) bool {
+// last is when it wrote the entry before.
+func (n *Node) register(ctx context.Context, last *time.Time) bool {
 	m := n.maps.Map()
 	if m == nil {
 		return true // the map's arrival comes back here
@@ -105,6 +110,9 @@ func (n *Node) register(ctx context.Context) bool {
 	if entry, ok := m.Node(n.self.ID); ok && isEntryOf(entry, n.self) {
 		n.removed.Store(false)
 		return true
+	}
+	if time.Since(*last) < registerPause {
+		return false
 	}
 	resp, err := n.registerNode(ctx, n.joinRequest(), 0)
 	if kverr.KindOf(err) == kverr.Conflict { // it was removed, for good
@@ -117,6 +125,7 @@ func (n *Node) register(ctx context.Context) bool {
 		n.log.Debug("registering this node", "error", err)
 		return false
 	}
+	*last = time.Now()
 	n.takeMap(resp)
 	return false // until the map has the entry
 }
