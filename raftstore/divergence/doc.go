@@ -12,7 +12,8 @@
 // entry of that leadership. The probe has the terms and checksums of two entries: the one before
 // the request, and the last one that the follower has applied. The follower checks the probe and
 // the request's entries before Raft sees them. Later requests extend a log that is known to
-// match, so steady replication pays nothing.
+// match, so steady replication pays nothing. That knowledge holds for one pair of processes: a
+// follower asks for another probe after it has restarted, or when a copy of its leader takes over.
 //
 // Comparing single entries is enough because entries are unique: commands carry a proposal id,
 // and Tag adds the process nonce to the empty entry with which Raft starts a term.

@@ -248,9 +248,10 @@ func (f *follower) noteAnswer(a *peerv1.AppendEntriesResult) (needsAppend bool) 
 	case a.GetTerm() < f.progress.Term:
 		return false
 	}
+	f.matches = f.matches && !a.GetNeedsProbe()
 	needsAppend = a.GetCommitted() < f.committed
 	f.committed = a.GetCommitted()
-	return needsAppend
+	return needsAppend || a.GetNeedsProbe()
 }
 
 func (f *follower) setSnapshot(sending bool) {

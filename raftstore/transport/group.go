@@ -38,6 +38,7 @@ type Group struct {
 
 	ballot atomic.Pointer[ballot]
 	guard  LogGuard
+	sender sender
 	probes errgroup.Group // checks of probes; started under mu
 
 	mu struct { // guards adding to consumer and pending; nothing blocks under it

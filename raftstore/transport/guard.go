@@ -1,6 +1,8 @@
 package transport
 
 import (
+	"errors"
+
 	"github.com/hashicorp/raft"
 
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
@@ -50,6 +52,10 @@ func (unguarded) CheckResponse(shardmap.NodeID, *peerv1.Generations) error   { r
 func (g *Group) guardedAppend(f *follower, target raft.ServerAddress, r route, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
 	before := f.appliedIndex()
 	err := g.append(f, target, r, g.withProbe(f, args), resp)
+	if errors.Is(err, errNeedsProbe) {
+		f.noteMatch(args, false)
+		err = g.append(f, target, r, g.withProbe(f, args), resp)
+	}
 	if err != nil || resp.Success || f.appliedIndex() == before {
 		return err
 	}
@@ -92,7 +98,7 @@ func (f *follower) noteMatch(args *raft.AppendEntriesRequest, accepted bool) {
 
 // acceptAfterProbe is accept for a request with a probe. The check runs on its own goroutine, since
 // it may read from disk and all groups share the stream.
-func (g *Group) acceptAfterProbe(in responder, ref rpcRef, probe *peerv1.Probe, args *raft.AppendEntriesRequest) peerv1.Refusal {
+func (g *Group) acceptAfterProbe(in responder, ref rpcRef, leader leaderProcess, probe *peerv1.Probe, args *raft.AppendEntriesRequest) peerv1.Refusal {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.mu.closed {
@@ -101,7 +107,10 @@ func (g *Group) acceptAfterProbe(in responder, ref rpcRef, probe *peerv1.Probe, 
 	started := g.probes.TryGo(func() error {
 		if err := g.guard.CheckProbe(probe, args); err != nil {
 			in.refuse(ref, peerv1.Refusal_REFUSAL_FAILED, err.Error())
-		} else if refusal := g.accept(in, ref, args, nil); refusal != peerv1.Refusal_REFUSAL_NONE {
+			return nil
+		}
+		g.sender.noteProbed(leader)
+		if refusal := g.accept(in, ref, args, nil); refusal != peerv1.Refusal_REFUSAL_NONE {
 			in.refuse(ref, refusal, "")
 		}
 		return nil

@@ -414,7 +414,7 @@ func (in *incoming) header() raft.RPCHeader {
 }
 
 // respond implements responder.
-func (in *incoming) respond(_ rpcRef, r raft.RPCResponse, _, _ uint64) {
+func (in *incoming) respond(_ rpcRef, r raft.RPCResponse, _ *Group) {
 	in.installed <- installResult{response: r}
 }
 

@@ -17,6 +17,7 @@ import (
 type inbound struct {
 	net  *Network
 	node shardmap.NodeID // whose hello was accepted
+	run  uint64          // identifies that node's process; 0 if it does not say
 	out  *outbox
 }
 
@@ -80,7 +81,7 @@ func (in *inbound) exchangeHellos(stream peerv1.Peer_ExchangeServer) error {
 		return err
 	}
 	h := first.GetHello()
-	in.node = shardmap.NodeID(h.GetFromNode())
+	in.node, in.run = shardmap.NodeID(h.GetFromNode()), h.GetGenerations().GetOwn().GetRun()
 	if err := in.net.checkHello(h, in.node, peerv1.Lane_LANE_CONTROL, peerv1.Lane_LANE_LOG); err != nil {
 		return err
 	}
@@ -136,13 +137,20 @@ func (in *inbound) dispatch(m *peerv1.Message) {
 		in.refuse(ref, peerv1.Refusal_REFUSAL_FAILED, err.Error())
 		return
 	}
+	leader, probe := leaderProcess{m.GetAppend().GetTerm(), ref.from, in.run}, m.GetAppend().GetProbe()
+	if args, is := command.(*raft.AppendEntriesRequest); is {
+		if refusal, detail := g.sender.admit(leader, args, probe != nil, in.net.opts.HeartbeatTimeout); refusal != peerv1.Refusal_REFUSAL_NONE {
+			in.refuse(ref, refusal, detail)
+			return
+		}
+	}
 	g.noteKnownCommit(m.GetAppend())
 	if m.GetVote() != nil {
 		g.ballot.Store(&ballot{ref, in.node, time.Now()})
 	}
 	var refusal peerv1.Refusal
-	if probe := m.GetAppend().GetProbe(); probe != nil {
-		refusal = g.acceptAfterProbe(in, ref, probe, command.(*raft.AppendEntriesRequest))
+	if probe != nil {
+		refusal = g.acceptAfterProbe(in, ref, leader, probe, command.(*raft.AppendEntriesRequest))
 	} else {
 		refusal = g.accept(in, ref, command, nil)
 	}
@@ -152,7 +160,7 @@ func (in *inbound) dispatch(m *peerv1.Message) {
 }
 
 // respond sends raft's answer back.
-func (in *inbound) respond(ref rpcRef, r raft.RPCResponse, committed, applied uint64) {
+func (in *inbound) respond(ref rpcRef, r raft.RPCResponse, from *Group) {
 	if r.Error != nil {
 		in.refuse(ref, peerv1.Refusal_REFUSAL_FAILED, r.Error.Error())
 		return
@@ -163,7 +171,8 @@ func (in *inbound) respond(ref rpcRef, r raft.RPCResponse, committed, applied ui
 		return
 	}
 	if a := body.GetAppendResult(); a != nil {
-		a.LowSpace, a.Committed, a.Applied = in.net.lowSpace.Load(), committed, applied
+		a.LowSpace, a.Committed, a.Applied = in.net.lowSpace.Load(), from.committed(), from.guard.Applied()
+		a.NeedsProbe = from.sender.awaitsProbe(in.run)
 	}
 	in.answer(ref, body)
 }
@@ -185,10 +194,10 @@ func (in *inbound) answer(ref rpcRef, body *peerv1.Message) {
 
 func (in *inbound) inject(m *peerv1.Message) { in.out.push(m, sizeOf(m)) }
 
-// responder gets raft's answer to an RPC and the replica's commit and applied indexes, or a
-// refusal: one of them, once. It does not block.
+// responder gets raft's answer to an RPC and the group that gave it, or a refusal: one of them,
+// once. It does not block.
 type responder interface {
-	respond(ref rpcRef, r raft.RPCResponse, committed, applied uint64)
+	respond(ref rpcRef, r raft.RPCResponse, from *Group)
 	refuse(ref rpcRef, why peerv1.Refusal, detail string)
 }
 
@@ -260,7 +269,7 @@ func (g *Group) returnAnswers() {
 				if vote, is := r.Response.(*raft.RequestVoteResponse); is && !vote.Granted {
 					g.rejectBallot(u.rpc)
 				}
-				u.in.respond(u.rpc, r, g.committed(), g.guard.Applied())
+				u.in.respond(u.rpc, r, g)
 			case <-g.closed:
 				u.in.refuse(u.rpc, peerv1.Refusal_REFUSAL_CLOSED, "")
 			}

@@ -38,4 +38,22 @@ var rollbacks = []Mutant{
 		Edits: []Edit{{File: "raftstore/divergence/probe.go", Old: "d.Checksum = sum.Sum64()", New: "d.Checksum = 0"}},
 		Suite: []string{"rollbacks"},
 	},
+	{
+		Name:  "replaced-follower-unprobed",
+		Bug:   "A leader appends to a copy of its follower without comparing their logs.",
+		Edits: []Edit{{File: "raftstore/transport/sender.go", Old: "if !s.probed && !hasProbe &&", New: "if false &&"}},
+		Suite: []string{"transport"},
+	},
+	{
+		Name:  "idle-leader-never-probes",
+		Bug:   "A diverged copy of a follower keeps serving for as long as its leader is idle.",
+		Edits: []Edit{{File: "raftstore/transport/followers.go", Old: "f.matches && !a.GetNeedsProbe()", New: "f.matches && true"}},
+		Suite: []string{"transport"},
+	},
+	{
+		Name:  "two-leader-processes",
+		Bug:   "A follower takes entries from a leader and from its copy in turns.",
+		Edits: []Edit{{File: "raftstore/transport/sender.go", Old: "time.Since(s.heard) < timeout", New: "false"}},
+		Suite: []string{"transport"},
+	},
 }

@@ -49,7 +49,7 @@ type rollback struct {
 	rng     *rand.Rand
 	cluster *nodetest.Cluster
 
-	victim          *nodetest.Server
+	victim, clone   *nodetest.Server
 	intact, lagging []*nodetest.Server
 	common          map[shardmap.ShardID]uint64 // the index up to which all nodes have the same log
 	refused         int
@@ -155,10 +155,10 @@ func (r *rollback) stop(servers ...*nodetest.Server) {
 	}
 }
 
-// exited accepts one error only: that the victim is refused.
+// exited accepts one error only: that the victim or its clone is refused.
 func (r *rollback) exited(s *nodetest.Server, err error) {
 	switch {
-	case s == r.victim && (errors.Is(err, generation.ErrStale) || errors.Is(err, node.ErrDuplicate)):
+	case (s == r.victim || s == r.clone) && (errors.Is(err, generation.ErrStale) || errors.Is(err, node.ErrDuplicate)):
 		r.refused++
 	case err != nil:
 		r.t.Fatalf("%s: %v", s.Name, err)
@@ -167,6 +167,7 @@ func (r *rollback) exited(s *nodetest.Server, err error) {
 
 // check compares all replicas that run. They must be at the same index with the same data. Only a
 // replica without a leader may lag, and only if it has applied nothing since the sides parted.
+// A clone and its original may both exit and leave a shard without quorum, which is then not compared.
 func (r *rollback) check() (pairs, diverged int) {
 	running := make(map[shardmap.ShardID][]*raftstore.Group)
 	led := make(map[shardmap.ShardID]bool)
@@ -188,6 +189,9 @@ func (r *rollback) check() (pairs, diverged int) {
 		}
 	}
 	for shard, groups := range running {
+		if r.clone != nil && !led[shard] {
+			continue
+		}
 		groups = slices.DeleteFunc(groups, func(g *raftstore.Group) bool { return !led[shard] && g.Status().Applied <= r.common[shard] })
 		if len(groups) == 0 {
 			continue

@@ -159,6 +159,8 @@ const (
 	Refusal_REFUSAL_FAILED Refusal = 4
 	// The disk has no room for entries; try again later.
 	Refusal_REFUSAL_NO_SPACE Refusal = 5
+	// The replica's process has not been probed by the sender's; send the request again with a probe.
+	Refusal_REFUSAL_NEEDS_PROBE Refusal = 6
 )
 
 // Enum value maps for Refusal.
@@ -170,6 +172,7 @@ var (
 		3: "REFUSAL_CLOSED",
 		4: "REFUSAL_FAILED",
 		5: "REFUSAL_NO_SPACE",
+		6: "REFUSAL_NEEDS_PROBE",
 	}
 	Refusal_value = map[string]int32{
 		"REFUSAL_NONE":            0,
@@ -178,6 +181,7 @@ var (
 		"REFUSAL_CLOSED":          3,
 		"REFUSAL_FAILED":          4,
 		"REFUSAL_NO_SPACE":        5,
+		"REFUSAL_NEEDS_PROBE":     6,
 	}
 )
 
@@ -2799,7 +2803,9 @@ type AppendEntriesResult struct {
 	// tell it again what it knows. 0 if the replica does not say.
 	Committed uint64 `protobuf:"varint,7,opt,name=committed,proto3" json:"committed,omitempty"`
 	// The answering replica's applied index, which the leader includes in its next probe.
-	Applied       uint64 `protobuf:"varint,8,opt,name=applied,proto3" json:"applied,omitempty"`
+	Applied uint64 `protobuf:"varint,8,opt,name=applied,proto3" json:"applied,omitempty"`
+	// The replica's process has not been probed by this leader's, which should do so even if it is idle.
+	NeedsProbe    bool `protobuf:"varint,9,opt,name=needs_probe,json=needsProbe,proto3" json:"needs_probe,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2888,6 +2894,13 @@ func (x *AppendEntriesResult) GetApplied() uint64 {
 		return x.Applied
 	}
 	return 0
+}
+
+func (x *AppendEntriesResult) GetNeedsProbe() bool {
+	if x != nil {
+		return x.NeedsProbe
+	}
+	return false
 }
 
 type Vote struct {
@@ -4961,7 +4974,7 @@ const file_peer_v1_peer_proto_rawDesc = "" +
 	"\rEntryChecksum\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x12\n" +
 	"\x04term\x18\x02 \x01(\x04R\x04term\x12\x1a\n" +
-	"\bchecksum\x18\x03 \x01(\x06R\bchecksum\"\xf9\x01\n" +
+	"\bchecksum\x18\x03 \x01(\x06R\bchecksum\"\x9a\x02\n" +
 	"\x13AppendEntriesResult\x12\x1a\n" +
 	"\bprotocol\x18\x01 \x01(\rR\bprotocol\x12\x12\n" +
 	"\x04term\x18\x02 \x01(\x04R\x04term\x12\x19\n" +
@@ -4970,7 +4983,9 @@ const file_peer_v1_peer_proto_rawDesc = "" +
 	"\x10no_retry_backoff\x18\x05 \x01(\bR\x0enoRetryBackoff\x12\x1b\n" +
 	"\tlow_space\x18\x06 \x01(\bR\blowSpace\x12\x1c\n" +
 	"\tcommitted\x18\a \x01(\x04R\tcommitted\x12\x18\n" +
-	"\aapplied\x18\b \x01(\x04R\aapplied\"\xb1\x01\n" +
+	"\aapplied\x18\b \x01(\x04R\aapplied\x12\x1f\n" +
+	"\vneeds_probe\x18\t \x01(\bR\n" +
+	"needsProbe\"\xb1\x01\n" +
 	"\x04Vote\x12\x1a\n" +
 	"\bprotocol\x18\x01 \x01(\rR\bprotocol\x12\x12\n" +
 	"\x04term\x18\x02 \x01(\x04R\x04term\x12$\n" +
@@ -5115,14 +5130,15 @@ const file_peer_v1_peer_proto_rawDesc = "" +
 	"\x10LANE_UNSPECIFIED\x10\x00\x12\x10\n" +
 	"\fLANE_CONTROL\x10\x01\x12\f\n" +
 	"\bLANE_LOG\x10\x02\x12\r\n" +
-	"\tLANE_BULK\x10\x03*\x88\x01\n" +
+	"\tLANE_BULK\x10\x03*\xa1\x01\n" +
 	"\aRefusal\x12\x10\n" +
 	"\fREFUSAL_NONE\x10\x00\x12\x10\n" +
 	"\fREFUSAL_BUSY\x10\x01\x12\x1b\n" +
 	"\x17REFUSAL_UNKNOWN_REPLICA\x10\x02\x12\x12\n" +
 	"\x0eREFUSAL_CLOSED\x10\x03\x12\x12\n" +
 	"\x0eREFUSAL_FAILED\x10\x04\x12\x14\n" +
-	"\x10REFUSAL_NO_SPACE\x10\x052\x8d\f\n" +
+	"\x10REFUSAL_NO_SPACE\x10\x05\x12\x17\n" +
+	"\x13REFUSAL_NEEDS_PROBE\x10\x062\x8d\f\n" +
 	"\x04Peer\x124\n" +
 	"\bExchange\x12\x11.peer.v1.Envelope\x1a\x11.peer.v1.Envelope(\x010\x01\x12C\n" +
 	"\fSendSnapshot\x12\x16.peer.v1.SnapshotChunk\x1a\x17.peer.v1.SnapshotAnswer(\x010\x01\x12<\n" +
