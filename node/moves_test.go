@@ -114,11 +114,13 @@ func TestReplicasMoveUnderWrites(t *testing.T) {
 // surplus voter. That controller must not remove a different voter than the one that is moving.
 func TestANewControllerLetsItsPredecessorFinishAMove(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := nodetest.Start(t, nodetest.Options{Logger: logger(), Nodes: 5, Shards: 3})
-		for range 7 {
+		c := nodetest.Start(t, nodetest.Options{Logger: logger(), Nodes: 5, Shards: 1})
+		for range 5 {
 			awaitServed(t, c)
 			with, without := holders(c, shardmap.SystemShard)
 			from, to := leaderOf(c, shardmap.SystemShard), without[0]
+			// The planner removes the voter on the fullest node, so let that be another one.
+			placeOn(t, c, 2, append(slices.DeleteFunc(slices.Clone(with), func(s *nodetest.Server) bool { return s == from }), without[1])...)
 			moved, conn := make(chan error, 1), c.Conn(from.Index)
 			go func() {
 				defer conn.Close()

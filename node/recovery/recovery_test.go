@@ -175,6 +175,34 @@ func TestRC5_ARebuildThatLeavesTheClusterOpenSaysSo(t *testing.T) {
 	}
 }
 
+func TestRC6_AMapOfLostSystemReplicasSupersedesNothing(t *testing.T) {
+	mapOf := func(epoch, arcEpoch, memberEpoch uint64) *shardmap.Map {
+		system := record(shardmap.SystemShard, shardmap.SystemArc.From, shardmap.SystemArc.To, arcEpoch)
+		system.MemberEpoch = memberEpoch
+		m, err := shardmap.NewMap(shardmap.MapSpec{
+			Epoch: epoch, ClusterID: "c", ReplicationFactor: 3, Nodes: []shardmap.Node{node(0), node(1), node(2)}, Records: []shardmap.Record{whole, system},
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		return m
+	}
+	recovered := mapOf(10, 1, Margin+1)
+	for name, c := range map[string]struct {
+		m    *shardmap.Map
+		want bool
+	}{
+		"a later write":     {mapOf(11, 1, Margin+1), true},
+		"an earlier write":  {mapOf(9, 1, Margin+1), false},
+		"the lost replicas": {mapOf(11, 1, 1), false},
+		"a later rebuild":   {mapOf(11, 2, 1), true},
+	} {
+		if got := Supersedes(c.m, recovered); got != c.want {
+			t.Errorf("the map of %s: got %v, want %v", name, got, c.want)
+		}
+	}
+}
+
 func TestASplitThatARecoveryAbandonedIsNotResolved(t *testing.T) {
 	recovered := whole.Clone()
 	recovered.MemberEpoch += 1000

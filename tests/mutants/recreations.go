@@ -90,7 +90,7 @@ var recreations = []Mutant{
 			Old:  "writer.MemberEpoch < current.MemberEpoch",
 			New:  "false",
 		}},
-		Suite: []string{"abandoned"},
+		Suite: []string{"recreate-plan"},
 	},
 	{
 		Name: "abandoned-map-stays",
