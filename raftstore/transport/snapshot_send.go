@@ -202,7 +202,8 @@ func (o *outgoing) commitSplit() error {
 	args := raft.AppendEntriesRequest{RPCHeader: o.request.RPCHeader, Term: o.request.Term,
 		PrevLogEntry: index, PrevLogTerm: term, LeaderCommitIndex: index}
 	var resp raft.AppendEntriesResponse
-	if err := o.g.append(o.follower, o.target, o.g.controlRoute(), appendToProto(&args), &resp); err != nil {
+	// Raft sends no other append until the snapshot has arrived, so this one must be able to probe.
+	if err := o.g.guardedAppend(o.follower, o.target, o.g.controlRoute(), &args, &resp); err != nil {
 		return err
 	}
 	if resp.Term > o.request.Term {
