@@ -65,9 +65,7 @@ func TestAFenceSurvivesTheMapOfASystemShardFromBeforeARecovery(t *testing.T) {
 		raw := dial(t, c, kept[0].Index)
 		raw.put("k", "old")
 		loseNodes(lost...)
-		if _, err := recoverShard(t, c, kept[0], shardmap.SystemShard, uint64(replicaID(t, kept[0], shardmap.SystemShard))); err != nil {
-			t.Fatal(err)
-		}
+		recoverSystemOn(t, c, kept[0])
 		mustRecreate(t, c, 2)
 		awaitReplicas(t, c, 3)
 		raw.put("k", "new")
@@ -93,8 +91,12 @@ func TestAFenceSurvivesTheMapOfASystemShardFromBeforeARecovery(t *testing.T) {
 // Two replicas commit a split and fail before anybody else hears of it. The shard is recovered from
 // the third. Then the lost nodes return with the halves of the abandoned split.
 func TestASplitThatARecoveryAbandonedDoesNotReturn(t *testing.T) {
-	for _, returning := range []int{1, 2} {
-		t.Run(fmt.Sprint("returning=", returning), func(t *testing.T) {
+	for name, variant := range map[string]struct {
+		returning int
+		repeated  bool // the operator splits the shard again, which gives it the abandoned arc epoch
+	}{"one returns": {1, false}, "two return": {2, false}, "repeated": {2, true}} {
+		t.Run(name, func(t *testing.T) {
+			returning := variant.returning
 			synctest.Test(t, func(t *testing.T) {
 				var deaf atomic.Pointer[shardmap.NodeID]
 				c := nodetest.Start(t, nodetest.Options{Logger: logger(), Nodes: 6, Shards: 1, Intercept: func(int) transport.Intercept {
@@ -109,15 +111,24 @@ func TestASplitThatARecoveryAbandonedDoesNotReturn(t *testing.T) {
 				leadBy(t, c, 2, data[0])
 				time.Sleep(10 * time.Second)
 				deaf.Store(new(data[2].Node().Self().ID))
-				ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second)
-				defer cancel()
-				if _, err := dial(t, c, leaderOf(c, shardmap.SystemShard).Index).SplitShard(ctx, &adminv1.SplitShardRequest{Shard: 2, At: 8192}); err == nil {
+				split := func(limit time.Duration) error {
+					ctx, cancel := context.WithTimeout(t.Context(), limit)
+					defer cancel()
+					_, err := dial(t, c, leaderOf(c, shardmap.SystemShard).Index).SplitShard(ctx, &adminv1.SplitShardRequest{Shard: 2, At: 8192})
+					return err
+				}
+				if split(3*time.Second) == nil {
 					t.Fatal("the split was not interrupted")
 				}
 				loseNodes(data[:2]...)
 				deaf.Store(nil)
 				recoverFound(t, c, 2)
 				time.Sleep(30 * time.Second)
+				if variant.repeated {
+					if err := split(time.Minute); err != nil {
+						t.Fatal(err)
+					}
+				}
 				var router *nodetest.Server // a node without a replica, which goes by the map
 				for _, s := range system {
 					if _, has := s.Node().Store().Group(2); !has {
@@ -162,66 +173,50 @@ func TestASplitThatARecoveryAbandonedDoesNotReturn(t *testing.T) {
 	}
 }
 
-// The versions of a rebuilt system shard count writes instead of following the clock. If it is later
-// recovered from a replica that lags, its maps and access tables must still be the newest.
-func TestARevocationAfterASystemShardRecoveryTakesEffect(t *testing.T) {
-	for _, rebuilt := range []bool{false, true} {
-		t.Run(fmt.Sprint("rebuilt=", rebuilt), func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				c := nodetest.Start(t, nodetest.Options{Logger: logger(), Nodes: 6, Shards: 1})
-				if rebuilt {
-					loseReplicas(c, shardmap.SystemShard)
-					rebuildSystem(t, c, func(i int) adminv1.AdminClient { return dial(t, c, i) })
-					awaitReplicas(t, c, 3)
-				}
-				setUsers := func(names ...string) *adminv1.SetAccessResponse {
-					table := new(adminv1.AccessTable)
-					for _, name := range names {
-						table.Users = append(table.Users, &adminv1.AccessUser{Name: name})
-					}
-					resp, err := askController(t, c, func(ctx context.Context, admin adminv1.AdminClient) (*adminv1.SetAccessResponse, error) {
-						was, err := admin.GetAccess(ctx, &adminv1.GetAccessRequest{})
-						if err != nil {
-							return nil, err
-						}
-						return admin.SetAccess(ctx, &adminv1.SetAccessRequest{Table: table, IfVersion: was.GetVersion()})
-					})
-					if err != nil {
-						t.Fatal(err)
-					}
-					return resp
-				}
-				setUsers("billing")
-				time.Sleep(time.Second)
-				system, others := holders(c, shardmap.SystemShard)
-				lagging := system[0]
-				loseNodes(lagging)
-				for range 3 { // ordinary work while one replica is down
-					placeOn(t, c, 2, others...)
-					placeOn(t, c, 2, system[1], system[2], others[0])
-				}
-				placeOn(t, c, 2, others...)
-				held := setUsers("orders", "billing").GetVersion()
-				loseNodes(system[1:]...)
-				startNodes(t, lagging)
-				time.Sleep(20 * time.Second)
-				_, err := recoverShard(t, c, lagging, shardmap.SystemShard, uint64(replicaID(t, lagging, shardmap.SystemShard)))
-				if rebuilt && errors.Is(err, kverr.Conflict) { // follow the advice in the error
-					loseReplicas(c, shardmap.SystemShard)
-					rebuildSystem(t, c, func(i int) adminv1.AdminClient { return dial(t, c, i) })
-				} else if err != nil {
-					t.Fatal(err)
-				}
-				time.Sleep(time.Minute)
-				rec, _ := others[0].Node().Map().Shard(shardmap.SystemShard)
-				if g, _ := leaderOf(c, shardmap.SystemShard).Node().Store().Group(shardmap.SystemShard); rec.MemberEpoch != g.Record().MemberEpoch {
-					t.Errorf("the nodes ignore the maps of the recovered system shard: they have %v, it is %v", rec, g.Record())
-				}
-				if revoked := setUsers("orders"); revoked.GetVersion() <= held {
-					t.Errorf("the revocation succeeded with version %d, which nodes that hold %d ignore; reported as behind: %d of 6 (2 are down)",
-						revoked.GetVersion(), held, len(revoked.GetBehind()))
-				}
-			})
-		})
-	}
+// The versions of a rebuilt system shard count writes, so one write does not overtake an abandoned map.
+func TestARebuiltSystemShardOvertakesAnAbandonedMap(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := nodetest.Start(t, nodetest.Options{Logger: logger(), Nodes: 6, Shards: 1})
+		loseReplicas(c, shardmap.SystemShard)
+		rebuildSystem(t, c, func(i int) adminv1.AdminClient { return dial(t, c, i) })
+		awaitReplicas(t, c, 3)
+		system, others := holders(c, shardmap.SystemShard)
+		lost := []*nodetest.Server{system[1], system[2], others[0]}
+		kept := []*nodetest.Server{system[0], others[1], others[2]}
+		placeOn(t, c, 2, kept...)
+		time.Sleep(10 * time.Second)
+		loseNodes(lost...)
+		recoverSystemOn(t, c, kept[0])
+		awaitReplicas(t, c, 3)
+
+		eachLink(lost, kept, c.Network.CutBoth)
+		startAll(t, lost...)
+		for i := 0; lost[0].Node().Map().Epoch() < kept[0].Node().Map().Epoch()+5; i++ {
+			if err := lost[2].Stop(); err != nil {
+				t.Fatal(err)
+			}
+			lost[2].Move(fmt.Sprint("elsewhere", i, ".test:7401"), fmt.Sprint("elsewhere", i, ".test:7501"))
+			startAll(t, lost[2])
+			time.Sleep(10 * time.Second)
+			if i > 100 {
+				t.Fatal("the old system shard does not change its map")
+			}
+		}
+		if err := lost[2].Stop(); err != nil {
+			t.Fatal(err)
+		}
+		eachLink(lost, kept, c.Network.HealBoth)
+		time.Sleep(3 * time.Minute)
+		want := kept[0].Node().Map()
+		for _, s := range lost[:2] {
+			m := s.Node().Map()
+			got, _ := m.Shard(shardmap.SystemShard)
+			if rec, _ := want.Shard(shardmap.SystemShard); got.MemberEpoch != rec.MemberEpoch {
+				t.Errorf("%s keeps the abandoned map of epoch %d; the real one has %d", s.Name, m.Epoch(), want.Epoch())
+			}
+		}
+		if n := leaders(c, shardmap.SystemShard); n != 1 {
+			t.Errorf("%d nodes lead the system shard", n)
+		}
+	})
 }

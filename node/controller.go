@@ -185,7 +185,7 @@ func (n *Node) controlOnce(ctx context.Context, system systemShard) error {
 	}
 	if time.Since(c.overtaken) >= controlInterval { // each write starts another look
 		c.overtaken = time.Now()
-		if err := overtakeAbandonedMaps(ctx, system, m, status); err != nil {
+		if err := system.overtakeAbandonedMaps(ctx, m, status); err != nil {
 			return err
 		}
 	}
@@ -277,7 +277,9 @@ func (n *Node) catchUp(ctx context.Context, system systemShard, status *adminv1.
 				continue
 			}
 			asking, cancel := context.WithTimeout(ctx, removedTimeout)
-			now, _, err := n.changeMembers(asking, rec, &peerv1.ChangeMembersRequest{})
+			leader := rec // after a recovery of the system shard, the map may not name the leader
+			leader.Replicas = append([]shardmap.Replica{{Node: shardmap.NodeID(r.GetNodeId())}}, rec.Replicas...)
+			now, _, err := n.changeMembers(asking, leader, &peerv1.ChangeMembersRequest{})
 			cancel()
 			if err == nil {
 				err = n.tellMap(ctx, system, now)
@@ -321,8 +323,6 @@ func (n *Node) survey(m *shardmap.Map, status *adminv1.ClusterStatusResponse, no
 			} else {
 				lost = append(lost, node.ID)
 			}
-		} else if !s.GetReachable() {
-			why = append(why, node.Name+" is unreachable")
 		}
 		v.Nodes = append(v.Nodes, at)
 	}

@@ -369,13 +369,14 @@ func (s peerService) mergeShard(ctx context.Context, req *peerv1.MergeShardReque
 
 // retireTakenIn retires replicas of shards that a neighbour has taken in, where the neighbour has no
 // member on this node any more that would see to it. That the map lacks a shard is no reason (F3), but
-// a later owner of its first slot is: a shard keeps that for as long as it is there.
+// a later owner of its first slot is: a shard keeps that for as long as it is there. Another owner
+// of the same arc epoch means that a recovery has abandoned the split that made the replica (RC6).
 func (n *Node) retireTakenIn(ctx context.Context) (failed error) {
 	store, m := n.store.Load(), n.maps.Map()
 	for _, g := range store.Groups() {
 		rec := g.Record()
 		owner, owned := m.Lookup(rec.Arc.From)
-		if _, known := m.Shard(rec.Shard); known || !owned || owner.ArcEpoch <= rec.ArcEpoch || holdsAny(owner, n.self.ID) || !n.hasAllVoters(owner) {
+		if _, known := m.Shard(rec.Shard); known || !owned || owner.ArcEpoch < rec.ArcEpoch || holdsAny(owner, n.self.ID) || !n.hasAllVoters(owner) {
 			continue
 		}
 		failed = errors.Join(failed, store.Retire(ctx, rec.Shard, g.Replica()))

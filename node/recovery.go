@@ -11,6 +11,7 @@ import (
 	"github.com/ringfort/ringfort/node/recovery"
 	"github.com/ringfort/ringfort/node/registry"
 	"github.com/ringfort/ringfort/raftstore"
+	"github.com/ringfort/ringfort/raftstore/replica"
 	"github.com/ringfort/ringfort/raftstore/state"
 	"github.com/ringfort/ringfort/shardmap"
 )
@@ -66,6 +67,12 @@ func (n *Node) recoverShard(ctx context.Context, shard shardmap.ShardID, wanted 
 		if err := n.checkSystemFences(); err != nil {
 			return nil, err
 		}
+		select {
+		case n.moving <- struct{}{}: // the controller must not give out an id before some are skipped
+			defer func() { <-n.moving }()
+		case <-ctx.Done():
+			return nil, ctx.Err()
+		}
 	}
 	n.log.Warn("recovering a shard from one replica: what only the others had is lost", "shard", shard, "replica", best.ID, "node", best.Node.Short(),
 		"last_index", found.left[best.Node].LastIndex, "by", by)
@@ -75,6 +82,11 @@ func (n *Node) recoverShard(ctx context.Context, shard shardmap.ShardID, wanted 
 	}
 	if system, err = n.leadSystem(); err != nil {
 		return nil, err
+	}
+	if shard == shardmap.SystemShard {
+		if err := system.skipWhatWasMissed(ctx, max(n.maps.Map().Epoch(), n.access.Held().GetVersion())); err != nil {
+			return nil, err
+		}
 	}
 	n.note(ctx, system, &adminv1.Event{Kind: eventRecovery, Shard: uint64(shard), Node: string(best.Node), Detail: "by " + by})
 	return found, n.tellMap(ctx, system, rec)
@@ -87,25 +99,52 @@ func (n *Node) checkSystemFences() error {
 	if !runs {
 		return kverr.New(kverr.Unavailable, "the system shard's replica on node %s has stopped: retry the command", n.self.Name)
 	}
-	var rights peerv1.VersionedAccess
-	applied, err := registry.Build(registry.NoteAccess(system.group.ScanLocal, &rights))
+	applied, err := registry.Build(system.group.ScanLocal)
 	if err != nil {
 		return err
 	}
-	behind := applied.Epoch() < n.maps.Map().Epoch() || rights.GetVersion() < n.access.Held().GetVersion()
 	for _, f := range n.maps.Map().Fences() {
-		// The versions of a rebuilt system shard are ahead of the clock and grow by one per write.
-		// Nodes would ignore its maps and access tables until it had made up for what it missed.
-		if f.Shard == shardmap.SystemShard && behind {
-			return kverr.New(kverr.Conflict, "the surviving replica of the system shard is older than this node's shard map or users: "+
-				"run kvctl shard recreate %d --discard-replicas, which uses the newest ones", f.Shard)
-		}
 		if !slices.Contains(applied.Fences(), f) {
 			return kverr.New(kverr.Conflict, "the surviving replica of the system shard does not know that shard %d was recreated: "+
 				"run kvctl shard recreate %d --discard-replicas, which uses the newest shard map", f.Shard, shardmap.SystemShard)
 		}
 	}
 	return nil
+}
+
+// skipWhatWasMissed moves the ids and versions of a recovered system shard beyond those that its lost
+// replicas gave out. held is the highest version that this node has seen of them.
+func (s systemShard) skipWhatWasMissed(ctx context.Context, held uint64) error {
+	const ids = 100_000
+	// The recovery cannot be repeated, so this must not end with the operator's call.
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), stepTimeout)
+	defer cancel()
+	err := s.propose(ctx, []state.Op{
+		{Kind: state.OpAdd, Key: registry.ReplicaNumberKey(), Delta: ids},
+		{Kind: state.OpAdd, Key: registry.ShardNumberKey(), Delta: ids},
+	})
+	if err != nil {
+		return err
+	}
+	return s.overtake(ctx, held)
+}
+
+// overtake writes a map whose epoch is above version, so that nodes accept it and all later maps and
+// access tables. One write is enough where versions follow the clock. Those of a rebuilt system shard
+// are ahead of it and grow by one per write, so the missing ones are used up first.
+func (s systemShard) overtake(ctx context.Context, version uint64) error {
+	const batch, most = 1000, 1_000_000 // a wider gap comes from a wrong clock, and only time closes it
+	for count := uint64(1); count > 0; {
+		results, err := s.decide(ctx, slices.Repeat([]state.Op{{Kind: state.OpAdd, Key: registry.ReplicaNumberKey(), Delta: 1}}, int(count)))
+		if err != nil {
+			return err
+		}
+		if count = version - min(version, results[len(results)-1].Version); count > most {
+			break
+		}
+		count = min(count, batch)
+	}
+	return s.change(ctx, registry.ClusterKey(), func(was replica.Value) ([]byte, error) { return was.Data, nil })
 }
 
 // claimRecovery writes down which replica a shard is recovered from. One that was written
@@ -171,4 +210,18 @@ func (s peerService) RecoverReplica(ctx context.Context, req *peerv1.RecoverRepl
 		Replica: uint64(p.Replica), Record: wire.RecordToProto(p.Record), Term: p.Term, LastTerm: p.LastTerm, LastIndex: p.LastIndex,
 		Applied: p.Applied, Blank: p.Blank, HasLeader: p.Leads || p.KnowsLeader,
 	}, err
+}
+
+// overtakeAbandonedMaps raises the map's epoch if a node holds a higher one than m, the system shard's
+// own. Only lost replicas of the system shard can have written that map, and its holders would never
+// accept ours.
+func (s systemShard) overtakeAbandonedMaps(ctx context.Context, m *shardmap.Map, status *adminv1.ClusterStatusResponse) error {
+	var highest uint64
+	for _, node := range status.GetNodes() {
+		highest = max(highest, node.GetMapEpoch())
+	}
+	if highest <= m.Epoch() {
+		return nil
+	}
+	return s.overtake(ctx, highest)
 }

@@ -3,7 +3,6 @@ package node
 import (
 	"context"
 	"fmt"
-	"slices"
 	"time"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
@@ -11,8 +10,6 @@ import (
 	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/node/recovery"
-	"github.com/ringfort/ringfort/node/registry"
-	"github.com/ringfort/ringfort/raftstore/replica"
 	"github.com/ringfort/ringfort/raftstore/state"
 	"github.com/ringfort/ringfort/shardmap"
 )
@@ -122,17 +119,6 @@ func (r recreator) enforceFences(ctx context.Context) {
 func (r recreator) accepts(shard uint64, sender shardmap.ReplicaID) bool {
 	g, runs := r.n.group(shardmap.ShardID(shard))
 	return !runs || recovery.Accepts(r.n.maps.Map(), g.Record(), sender)
-}
-
-// overtakeAbandonedMaps raises the map's epoch if a node holds a higher one than m, the system shard's
-// own. Only lost replicas of the system shard can have written that map, and its holders would never
-// accept ours. Any write takes the current time as its epoch.
-func overtakeAbandonedMaps(ctx context.Context, system systemShard, m *shardmap.Map, status *adminv1.ClusterStatusResponse) error {
-	ahead := func(s *adminv1.NodeSummary) bool { return s.GetMapEpoch() > m.Epoch() }
-	if !slices.ContainsFunc(status.GetNodes(), ahead) {
-		return nil
-	}
-	return system.change(ctx, registry.ClusterKey(), func(was replica.Value) ([]byte, error) { return was.Data, nil })
 }
 
 // Alive implements recovery.Nodes.

@@ -28,15 +28,19 @@ func Supersedes(m, held *shardmap.Map) bool {
 
 // Accepts reports whether the replica with the record local may receive Raft requests from sender.
 // Lost replicas would learn a recovered shard's term from a rejection, win the next term among
-// themselves, and make the survivor quarantine itself. A replica that lags still hears every real
-// leader, because a new member is in the map before it votes.
+// themselves, and make the survivor quarantine itself. A replica that lags must still hear members
+// that it does not know yet. Their ids are higher than all that it knows, which is true of no lost
+// replica once the survivor has been joined by a new member.
 func Accepts(m *shardmap.Map, local shardmap.Record, sender shardmap.ReplicaID) bool {
 	newest := local
 	if mapped, _ := m.Shard(local.Shard); mapped.MemberEpoch > local.MemberEpoch {
 		newest = mapped
 	}
-	return newest.MemberEpoch < Margin ||
-		slices.ContainsFunc(newest.Replicas, func(r shardmap.Replica) bool { return r.ID == sender })
+	named, joinedLater := false, len(newest.Replicas) > 1
+	for _, r := range newest.Replicas {
+		named, joinedLater = named || r.ID == sender, joinedLater && sender > r.ID
+	}
+	return newest.MemberEpoch < Margin || named || joinedLater
 }
 
 // abandoned reports whether rec, one of the replicas stored on a node, comes from a split or merge

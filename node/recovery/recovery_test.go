@@ -203,6 +203,23 @@ func TestRC6_AMapOfLostSystemReplicasSupersedesNothing(t *testing.T) {
 	}
 }
 
+func TestRC6_ARecoveredShardHearsNewMembersButNoLostOnes(t *testing.T) {
+	m := survey(t, shardmap.RecoveryLevel, whole).Map // from before the recovery
+	alone := whole.Clone()
+	alone.MemberEpoch, alone.Replicas = Margin+1, alone.Replicas[:1] // replica 20; 21 and 22 are lost
+	joined := alone.Clone()
+	joined.Replicas = append(joined.Replicas, shardmap.Replica{ID: 30, Node: node(1).ID, Role: shardmap.Voter})
+	for _, c := range []struct {
+		local  shardmap.Record
+		sender shardmap.ReplicaID
+		want   bool
+	}{{whole, 7, true}, {alone, 22, false}, {joined, 22, false}, {joined, 30, true}, {joined, 31, true}} {
+		if got := Accepts(m, c.local, c.sender); got != c.want {
+			t.Errorf("replica %d to %v: got %v, want %v", c.sender, c.local.Replicas, got, c.want)
+		}
+	}
+}
+
 func TestASplitThatARecoveryAbandonedIsNotResolved(t *testing.T) {
 	recovered := whole.Clone()
 	recovered.MemberEpoch += 1000

@@ -171,7 +171,7 @@ func (in *incoming) readOffer() error {
 func (in *incoming) serve() *peerv1.SnapshotAnswer {
 	counts := &in.net.counts
 	g := in.net.receiver(in.offer.GetGroup(), shardmap.ReplicaID(in.offer.GetTo()))
-	if g == nil {
+	if g == nil || !in.net.opts.Accepts(in.offer.GetGroup(), shardmap.ReplicaID(in.offer.GetFrom())) {
 		counts.refused.Add(1)
 		return &peerv1.SnapshotAnswer{Refusal: peerv1.Refusal_REFUSAL_UNKNOWN_REPLICA}
 	}

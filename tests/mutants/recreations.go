@@ -96,9 +96,9 @@ var recreations = []Mutant{
 		Name: "abandoned-map-stays",
 		Bug:  "Nodes that hold the map of lost replicas never accept the recovered system shard's.",
 		Edits: []Edit{{
-			File: "node/recreate.go",
-			Old:  "s.GetMapEpoch() > m.Epoch()",
-			New:  "false",
+			File: "node/recovery.go",
+			Old:  "if highest <= m.Epoch() {",
+			New:  "if true {",
 		}},
 		Suite: []string{"abandoned"},
 	},
@@ -137,8 +137,18 @@ var recreations = []Mutant{
 		Bug:  "A rebuilt system shard is recovered from a lagging replica, and nodes ignore its revocations.",
 		Edits: []Edit{{
 			File: "node/recovery.go",
-			Old:  "SystemShard && behind {",
-			New:  "SystemShard && behind && false {",
+			Old:  "count > most {",
+			New:  "count > most || true {",
+		}},
+		Suite: []string{"abandoned"},
+	},
+	{
+		Name: "recovered-system-reuses-ids",
+		Bug:  "A system shard that was recovered from a lagging replica gives out a replica id twice.",
+		Edits: []Edit{{
+			File: "node/recovery.go",
+			Old:  "const ids = 100_000",
+			New:  "const ids = -1",
 		}},
 		Suite: []string{"abandoned"},
 	},
