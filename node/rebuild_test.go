@@ -137,7 +137,8 @@ func TestL7_ADivergedReplicaStopsAndIsKeptUntilItIsRebuilt(t *testing.T) {
 // Leaders of earlier releases send no probes.
 func TestL7_AnAppliedEntryIsNeverDeleted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := nodetest.Start(t, nodetest.Options{Logger: logger(), Shards: 1, Intercept: func(int) transport.Intercept {
+		earlier := func(int) int { return shardmap.MembersLevel }
+		c := nodetest.Start(t, nodetest.Options{Logger: logger(), Shards: 1, NewestLevel: earlier, Intercept: func(int) transport.Intercept {
 			return func(_ shardmap.NodeID, m *peerv1.Message, send func(*peerv1.Message)) {
 				if m.GetAppend().GetProbe() != nil {
 					m = proto.CloneOf(m)

@@ -81,7 +81,10 @@ func (in *inbound) exchangeHellos(stream peerv1.Peer_ExchangeServer) error {
 		return err
 	}
 	h := first.GetHello()
-	in.node, in.run = shardmap.NodeID(h.GetFromNode()), h.GetGenerations().GetOwn().GetRun()
+	in.node = shardmap.NodeID(h.GetFromNode())
+	if h.GetNewestLevel() >= shardmap.RecoveryLevel { // earlier builds cannot be asked for probes
+		in.run = h.GetGenerations().GetOwn().GetRun()
+	}
 	if err := in.net.checkHello(h, in.node, peerv1.Lane_LANE_CONTROL, peerv1.Lane_LANE_LOG); err != nil {
 		return err
 	}
