@@ -164,13 +164,16 @@ func TestAForeignNodeAtAMembersAddressIsNamed(t *testing.T) {
 		}
 		wants := func(whose string) {
 			t.Helper()
-			for _, n := range dial(t, c, 0).status().GetNodes() {
-				if n.GetNode().GetId() == lost && !n.GetReachable() && strings.Contains(n.GetUnreachable(), foreign.Node().Self().ID.Short()+whose) &&
-					n.GetUnreachableReason() == adminv1.LinkReason_LINK_REASON_OTHER_CLUSTER {
-					return
+			// The first request may still meet the closed connection to the previous owner.
+			await(t, "the status names the node"+whose, func() bool {
+				for _, n := range dial(t, c, 0).status().GetNodes() {
+					if n.GetNode().GetId() == lost && !n.GetReachable() && strings.Contains(n.GetUnreachable(), foreign.Node().Self().ID.Short()+whose) &&
+						n.GetUnreachableReason() == adminv1.LinkReason_LINK_REASON_OTHER_CLUSTER {
+						return true
+					}
 				}
-			}
-			t.Errorf("want %q in %v", whose, dial(t, c, 0).status().GetNodes())
+				return false
+			})
 		}
 		wants(", which belongs to no cluster")
 		c.Network.CutBoth(0, 2) // or it would be asked to join
