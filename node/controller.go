@@ -189,6 +189,9 @@ func (n *Node) controlOnce(ctx context.Context, system systemShard) error {
 			return err
 		}
 	}
+	if err := n.fillGaps(ctx, system, m); err != nil {
+		n.log.Warn("the map lacks a shard that a split has created", "error", err)
+	}
 	if err := n.reopenMerge(ctx, system, m, status); err != nil {
 		n.log.Warn("could not settle the merge of a frozen shard", "error", err)
 	}

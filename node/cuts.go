@@ -149,6 +149,9 @@ func (n *Node) holdAll(ctx context.Context, id raftstore.CutID, limit time.Durat
 	if missing == uint32(shardmap.SystemSlot) {
 		which = "system shard"
 	}
+	if len(problems) == 0 {
+		problems = append(problems, errors.New("no node leads it"))
+	}
 	return nil, kverr.New(kverr.Unavailable, "no moment of the whole cluster: the %s has no leader that could let its writes rest: %w",
 		which, errors.Join(problems...))
 }

@@ -265,6 +265,16 @@ func (n *Node) settleMerge(ctx context.Context, system systemShard) error {
 	return nil
 }
 
+// settleMergeOf settles the open merge if the shard takes part in it. The outcome of a merge is read
+// from the ranges of its two shards, so neither may be split before that.
+func (n *Node) settleMergeOf(ctx context.Context, system systemShard, shard shardmap.ShardID) error {
+	left, right, err := catalog{n, system}.OpenMerge(ctx)
+	if err != nil || left.Shard != shard && right.Shard != shard {
+		return err
+	}
+	return n.settleMerge(ctx, system)
+}
+
 // reopenMerge settles the merge of a shard that is frozen although no merge is recorded, as after
 // a recovery of the system shard. The caller has the turn.
 func (n *Node) reopenMerge(ctx context.Context, system systemShard, m *shardmap.Map, status *adminv1.ClusterStatusResponse) error {

@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -48,6 +49,9 @@ func (s adminService) SplitShard(ctx context.Context, req *adminv1.SplitShardReq
 // Nothing is remembered of a split: the shard's own record has the new shard's, so whoever
 // repeats one that was cut short goes on where it stopped.
 func (n *Node) splitShard(ctx context.Context, system systemShard, shard shardmap.ShardID, at shardmap.Slot, on uint64, why string) (rec, child shardmap.Record, err error) {
+	if err := n.settleMergeOf(ctx, system, shard); err != nil {
+		return rec, child, fmt.Errorf("an earlier merge of shard %d is not finished yet: %w", shard, err)
+	}
 	m, err := registry.Build(system.group.ScanLocal)
 	if err != nil {
 		return rec, child, err
@@ -108,11 +112,33 @@ func (n *Node) settleSplit(ctx context.Context, system systemShard, m *shardmap.
 func (n *Node) finishSplit(ctx context.Context, system systemShard, rec, child shardmap.Record) (shardmap.Record, shardmap.Record, error) {
 	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
 	defer cancel()
-	child, _, err := n.changeMembers(ctx, child, &peerv1.ChangeMembersRequest{})
-	if err == nil {
-		err = system.writeRecords(ctx, rec, child)
+	now, _, err := n.changeMembers(ctx, child, &peerv1.ChangeMembersRequest{})
+	if err != nil {
+		return rec, now, err
 	}
-	return rec, child, err
+	if now.ArcEpoch == child.ArcEpoch { // a later split of the child is recorded with its own child
+		child = now
+	}
+	return rec, child, system.writeRecords(ctx, rec, child)
+}
+
+// fillGaps adds to the map every shard that was split off a shard whose smaller range the map
+// already has. Without it, no request for the slots in between could be routed.
+func (n *Node) fillGaps(ctx context.Context, system systemShard, m *shardmap.Map) error {
+	var errs []error
+	for _, rec := range m.Records() {
+		if _, owned := m.Lookup(rec.Arc.To); owned || rec.Arc.To >= shardmap.Slots {
+			continue
+		}
+		asking, cancel := context.WithTimeout(ctx, removedTimeout)
+		rec, child, err := n.askSplit(asking, rec, nil)
+		cancel()
+		if err == nil && child.Shard != 0 {
+			err = system.writeRecords(ctx, rec, child)
+		}
+		errs = append(errs, err)
+	}
+	return errors.Join(errs...)
 }
 
 // awaitChild comes before a voter is removed: its log may have a split that it has not applied, and
