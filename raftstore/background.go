@@ -8,7 +8,7 @@ import (
 	"github.com/ringfort/ringfort/raftstore/diskspace"
 )
 
-// This file says when flushes, compactions and snapshots give way to clients.
+// This file says when compactions and snapshots give way to clients.
 
 // Beyond any of these they have to keep up first. All are far from where puts are refused.
 const (

@@ -1,7 +1,6 @@
 package raftstore
 
 import (
-	"context"
 	"runtime"
 	"testing"
 	"testing/synctest"
@@ -36,10 +35,10 @@ func TestBackgroundWorkGivesWayOnlyWhileItKeepsUp(t *testing.T) {
 	}
 }
 
-func TestTheThrottleFollowsClientsAndThoseWhoWait(t *testing.T) {
+func TestTheThrottleFollowsClients(t *testing.T) {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1)) // a large machine has none
 	synctest.Test(t, func(t *testing.T) {
-		fs, g := hangingDisk(t)
+		_, g := hangingDisk(t)
 		s := g.store
 		expect := func(when string, rests bool) {
 			t.Helper()
@@ -50,24 +49,8 @@ func TestTheThrottleFollowsClientsAndThoseWhoWait(t *testing.T) {
 				t.Errorf("%s: a job rests for %v", when, time.Since(began))
 			}
 		}
-		flush := func(how func(context.Context) error) {
-			if err := how(t.Context()); err != nil {
-				t.Error(err)
-			}
-		}
 		expect("idle", false)
 		defer writeSteadily(t, g, 200*time.Millisecond)()
 		expect("with clients", true)
-		fs.tables.Begin()
-		go flush(s.flushWithin)
-		expect("somebody waits for a flush", false)
-		fs.tables.End()
-		expect("after it", true)
-		fs.tables.Begin()
-		go flush(s.flushThrottled)
-		expect("nobody waits for a flush", true)
-		expect("it takes long", false)
-		fs.tables.End()
-		expect("after it", true)
 	})
 }

@@ -224,7 +224,7 @@ func (s *Store) beginLogs(created []logstore.InitialLog) error {
 	s.opts.Failpoints.Hit(failpoint.CreateWritten)
 	// Before the flush the records are nowhere but in memory, and a log whose
 	// record was lost could not be replayed.
-	if err := s.flushThrottled(context.Background()); err != nil {
+	if err := s.flush(); err != nil {
 		return fmt.Errorf("raftstore: flush records: %w", err)
 	}
 	s.opts.Failpoints.Hit(failpoint.CreateFlushed)

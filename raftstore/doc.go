@@ -69,8 +69,8 @@
 // the follower's staging directory, and raft there is handed a descriptor, which comes
 // back in Restore.
 //
-// On a small machine the state's flushes, compactions and snapshots give way to clients as long
-// as they keep up (package throttle). After a load the flusher gives the memtables' memory back.
+// On a small machine the state's compactions and snapshots give way to clients as long
+// as they keep up (package throttle).
 //
 // # The members of a shard: members, memberchange
 //

@@ -29,8 +29,6 @@ const (
 	lowSpacePause = 5 * time.Second
 	// reclaimEvery is how often deletes are compacted while disk space is low.
 	reclaimEvery = 30 * time.Second
-	// throttledFlush is for how long a flush that was asked for gives way to clients.
-	throttledFlush = 5 * time.Second
 )
 
 // flusher decides for all groups of a node when the state database is flushed
@@ -50,7 +48,6 @@ type flusher struct {
 	last     time.Time // when the last flush of ours began
 	lastSize uint64    // log bytes appended until then
 	dirty    bool      // the log had something to replay when the store opened
-	loads    loadEnds
 }
 
 func newFlusher(s *Store) *flusher {
@@ -85,9 +82,6 @@ func (f *flusher) run() {
 				f.truncateLogs()
 			}
 			f.check()
-			if f.store.space.Level() == diskspace.OK && f.loads.ended(now, f.store.log.Stats().Bytes) {
-				f.releaseMemory()
-			}
 		}
 	}
 }
@@ -124,7 +118,7 @@ func (f *flusher) flush() {
 	}
 	f.last, f.lastSize, f.dirty = time.Now(), f.store.log.Stats().Bytes, false
 	f.store.opts.Failpoints.Hit(failpoint.FlushBegun)
-	if err := f.store.flushThrottled(context.Background()); err != nil {
+	if err := f.store.flush(); err != nil {
 		// A store that dies or stops ends the scheduler; a stop flushes by itself.
 		f.store.opts.Logger.Warn("flushing the state", "err", err)
 		return
@@ -226,14 +220,6 @@ func (s *Store) flush() error { return s.flushWithin(context.Background()) }
 
 // flushWithin is flush, but gives up when ctx ends.
 func (s *Store) flushWithin(ctx context.Context) error {
-	defer s.throttle.Hurry()()
-	return s.flushThrottled(ctx)
-}
-
-// flushThrottled is flushWithin where no client waits for it. Its caller may have the turn of
-// lifecycle: who needs that to serve clients hurries the throttle.
-func (s *Store) flushThrottled(ctx context.Context) error {
-	defer s.throttle.HurryAfter(throttledFlush)()
 	select {
 	case <-s.stopping:
 		return kverr.New(kverr.Closed, "raftstore: the store stops and flushes by itself")

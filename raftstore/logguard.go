@@ -1,7 +1,6 @@
 package raftstore
 
 import (
-	"context"
 	"fmt"
 	"strings"
 	"sync/atomic"
@@ -77,7 +76,7 @@ func (l *logGuard) quarantine(evidence error) error {
 			defer l.stopping.Store(false) // a group that was still starting is caught by the leader's retry
 			g.store.Quarantine(g, reason)
 			// Its log is never replayed, so a crash would lose what is applied but not flushed.
-			if err := g.store.flushThrottled(context.Background()); err != nil && !g.store.isStopping() {
+			if err := g.store.flush(); err != nil && !g.store.isStopping() {
 				g.store.opts.Logger.Warn("flushing the data of a diverged replica", "shard", g.shard, "err", err)
 			}
 		})

@@ -204,7 +204,6 @@ func (s *Store) FinishMerge(ctx context.Context, g *Group) error {
 	if err := s.endTakenIn(ctx, lineage.Merge); err != nil {
 		return err
 	}
-	defer s.throttle.Hurry()()
 	release, err := s.lifecycleTurn(ctx) // or the databases may close meanwhile
 	if err != nil {
 		return err
@@ -273,7 +272,6 @@ const takenInPause = time.Second
 
 // stopTakenIn stops the replica of a shard that a neighbour has taken in.
 func (s *Store) stopTakenIn(ctx context.Context, m state.Merge) error {
-	defer s.throttle.Hurry()()
 	release, err := s.lifecycleTurn(ctx)
 	if err != nil {
 		return err
@@ -315,7 +313,6 @@ func (g *Group) freezeNeighbour(term uint64, data []byte) error {
 		return err
 	}
 	g.lag.end() // whoever has the turn may have it for long, and no disk hangs
-	defer g.store.throttle.Hurry()()
 	select {
 	case g.store.lifecycle <- struct{}{}:
 		defer func() { <-g.store.lifecycle }()

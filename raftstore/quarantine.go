@@ -82,7 +82,6 @@ func (s *Store) quarantineReplica(m Quarantined) error {
 // mark is synced it goes on; after that it is stopped, and no restart brings it
 // back.
 func (s *Store) Quarantine(g *Group, reason error) {
-	defer s.throttle.Hurry()()
 	select {
 	case s.lifecycle <- struct{}{}:
 		defer func() { <-s.lifecycle }()

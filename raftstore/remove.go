@@ -128,7 +128,7 @@ func (s *Store) finishRemoval(ctx context.Context, rec shardmap.Record) error {
 // is opened meanwhile that needs a memtable too. On a full disk it waits for space until
 // ctx ends.
 func (s *Store) excise(ctx context.Context, arc shardmap.Arc) error {
-	if err := s.flushThrottled(ctx); err != nil {
+	if err := s.flushWithin(ctx); err != nil {
 		return err
 	}
 	from, to := state.Span(arc)

@@ -79,7 +79,6 @@ func (s *Store) lifecycleTurn(ctx context.Context) (release func(), err error) {
 
 // restartAfter is restart with something to be done while the replica does not run.
 func (s *Store) restartAfter(g *Group, why string, meanwhile func() error) error {
-	defer s.throttle.Hurry()()
 	select { // a channel: who waits here may wait for long
 	case s.lifecycle <- struct{}{}:
 		defer func() { <-s.lifecycle }()

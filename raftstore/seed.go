@@ -24,7 +24,6 @@ func (s *Store) Seed(ctx context.Context, rec shardmap.Record, seed state.Seed) 
 }
 
 func (s *Store) createSeeded(ctx context.Context, rec shardmap.Record, seed state.Seed) error {
-	defer s.throttle.Hurry()()
 	release, err := s.lifecycleTurn(ctx)
 	if err != nil {
 		return err

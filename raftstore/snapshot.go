@@ -154,7 +154,7 @@ func (g *Group) flushOwn(ctx context.Context) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, ingestFlush)
 	defer cancel()
-	if err := g.store.flushThrottled(ctx); err != nil {
+	if err := g.store.flushWithin(ctx); err != nil {
 		return fmt.Errorf("shard %d: before an ingest: %w", g.shard, err)
 	}
 	return nil
@@ -166,7 +166,6 @@ func (g *Group) flushOwn(ctx context.Context) error {
 // the marker with the applied index.
 func (g *Group) ingest(d snapshot.Descriptor) error {
 	s := g.store
-	defer s.throttle.Hurry()()                                   // raft waits
 	if err := g.admits(d.Replica, d.Index, d.Term); err != nil { // L4, again: time has passed since the offer
 		return err
 	}

@@ -134,7 +134,6 @@ func (g *Group) divide() {
 // that ends the process, and the next start goes on. Nobody serves the shard's keys before that,
 // so nothing is flushed: see splitOff.
 func (s *Store) startChild(parent *Group, made state.Lineage, known *changes.Buffer) {
-	defer s.throttle.Hurry()()
 	select {
 	case s.lifecycle <- struct{}{}:
 		defer func() { <-s.lifecycle }()

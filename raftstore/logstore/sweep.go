@@ -54,8 +54,6 @@ func (d *DB) sweep() {
 			}
 		case roomToFlush := <-d.shrinkRequests:
 			err = d.shrink(roomToFlush)
-		case <-d.releaseRequests:
-			err = pebblefix.ReleaseMemTables(d.pebble, d.sweepIdle)
 		case <-idle:
 			if now := d.bytes.Load(); now != written && time.Since(since) < maxFlushDelay {
 				idle, written = time.After(flushDelay), now
@@ -116,9 +114,6 @@ func (d *DB) Shrink(roomToFlush bool) {
 	default:
 	}
 }
-
-// ReleaseMemory gives the memory of the memtables back, soon. It flushes them.
-func (d *DB) ReleaseMemory() { wake.Up(d.releaseRequests) }
 
 // shrink turns to a new log until none is kept: each new one takes a kept one's place,
 // which the file system gives back while space is low (see diskspace).

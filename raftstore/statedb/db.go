@@ -36,7 +36,7 @@ type Options struct {
 	Tables        *pebble.FileCache
 	MemTableBytes uint64
 	DiskBytes     uint64             // size of the disk; 0 if it is not known
-	Throttle      *throttle.Throttle // of flushes and compactions
+	Throttle      *throttle.Throttle // of compactions
 	Logger        *slog.Logger
 	Events        *dbevents.Counter
 

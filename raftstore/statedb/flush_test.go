@@ -81,7 +81,7 @@ func openOn(t *testing.T, disk vfs.FS, th *throttle.Throttle) *DB {
 	return db
 }
 
-func TestAFlushRestsWhileTheThrottleIsOn(t *testing.T) {
+func TestOnlyCompactionsAreThrottled(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		th := throttle.New(2)
 		db := openOn(t, errorfs.Wrap(vfs.NewMem(), errorfs.InjectorFunc(func(op errorfs.Op) error {
@@ -92,16 +92,25 @@ func TestAFlushRestsWhileTheThrottleIsOn(t *testing.T) {
 		})), th)
 		value := make([]byte, 200<<10)
 		_, _ = rand.NewChaCha8([32]byte{}).Read(value)
-		flush := func(throttled bool) time.Duration {
+		timed := func(throttled bool) (flush, compaction time.Duration) {
 			th.Set(throttled)
 			began := time.Now()
-			if err := errors.Join(db.Set([]byte("k"), value, pebble.NoSync), db.FlushUntil(t.Context(), nil)); err != nil {
+			for range 2 { // two tables, or the compaction would only move one
+				if err := errors.Join(db.Set([]byte("k"), value, pebble.NoSync), db.FlushUntil(t.Context(), nil)); err != nil {
+					t.Fatal(err)
+				}
+			}
+			flushed := time.Now()
+			if err := db.Compact(t.Context(), []byte("a"), []byte("z"), false); err != nil {
 				t.Fatal(err)
 			}
-			return time.Since(began)
+			return flushed.Sub(began), time.Since(flushed)
 		}
-		if off, on := flush(false), flush(true); on <= off {
-			t.Errorf("%v of virtual time with the throttle, %v without", on, off)
+		flushOff, compactionOff := timed(false)
+		flushOn, compactionOn := timed(true)
+		if flushOn != flushOff || compactionOn <= compactionOff {
+			t.Errorf("virtual time with and without the throttle: flushes %v and %v, compaction %v and %v",
+				flushOn, flushOff, compactionOn, compactionOff)
 		}
 	})
 }

@@ -8,7 +8,7 @@ import (
 	"github.com/ringfort/ringfort/raftstore/throttle"
 )
 
-// throttledFS has flushes and compactions rest between the blocks that they write. Pebble holds
+// throttledFS has compactions rest between the blocks that they write. Pebble holds
 // none of its locks then.
 type throttledFS struct {
 	vfs.FS
@@ -21,13 +21,10 @@ const compactionCategory vfs.DiskWriteCategory = "pebble-compaction"
 // Create implements vfs.FS.
 func (fs throttledFS) Create(name string, category vfs.DiskWriteCategory) (vfs.File, error) {
 	f, err := fs.FS.Create(name, category)
-	if err != nil || !strings.HasSuffix(name, ".sst") {
+	if err != nil || category != compactionCategory || !strings.HasSuffix(name, ".sst") {
 		return f, err
 	}
-	if category == compactionCategory {
-		return throttledTable{f, fs.throttle.NewSlowJob()}, nil
-	}
-	return throttledTable{f, fs.throttle.NewJob()}, nil
+	return throttledTable{f, fs.throttle.NewSlowJob()}, nil
 }
 
 type throttledTable struct {

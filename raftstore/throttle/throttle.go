@@ -1,6 +1,6 @@
 // Package throttle keeps work that nobody waits for from holding up clients.
 //
-// Go's scheduler knows no priorities. A flush, a compaction or a snapshot keeps its processor for
+// Go's scheduler knows no priorities. A compaction or a snapshot keeps its processor for
 // 10 ms at a time, and a write needs one a dozen times on its way. So while the throttle is on,
 // such jobs work for a short slice, rest, and together take an eighth of the machine at most.
 // From eight processors on that is a whole one, and nothing rests.
@@ -53,17 +53,6 @@ func (t *Throttle) Hurry() (done func()) {
 	}
 	t.hurries.Add(1)
 	return func() { t.hurries.Add(-1) }
-}
-
-// HurryAfter is Hurry, unless done is called within some time.
-func (t *Throttle) HurryAfter(d time.Duration) (done func()) {
-	begun := make(chan func(), 1)
-	late := time.AfterFunc(d, func() { begun <- t.Hurry() })
-	return func() {
-		if !late.Stop() {
-			(<-begun)()
-		}
-	}
 }
 
 // Job is one piece of work, for one goroutine at a time.
