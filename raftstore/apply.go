@@ -104,6 +104,7 @@ func (g *Group) applySome(logs []*raft.Log) (n int, err error) {
 	}
 	g.store.appliedBytes.Add(uint64(batch.Len()))
 	g.store.opts.Failpoints.Hit(failpoint.ApplyBefore)
+	g.unpublished.Store(true)
 	if err := batch.Commit(); err != nil {
 		return 0, err
 	}
@@ -164,7 +165,7 @@ func (g *Group) tell(e *batchEffects) {
 	if e.split || e.merge {
 		g.rows.Reset(g.appliedIndex())
 	} else {
-		g.rows.Advance(g.appliedIndex(), e.changed)
+		g.rows.Advance(g.appliedIndex(), e.changed, g.leadership.Load() != nil)
 	}
 	g.publish()
 	switch {
@@ -201,6 +202,7 @@ func (g *Group) publish() {
 		index: g.appliedIndex(), version: g.machine.LastVersion(), shardTime: g.machine.ShardTime(), record: g.machine.Record(), lineage: g.machine.Lineage(),
 		requests: g.machine.Requests(), configuration: configuration,
 	})
+	g.unpublished.Store(false)
 }
 
 // Snapshot implements raft.FSM. The store never asks Raft for a snapshot: see

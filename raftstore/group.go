@@ -62,8 +62,11 @@ type Group struct {
 	// while that is under way. An iterator is good if it was even before it was opened and
 	// the same after that; a snapshot loses the keys even later.
 	excisions atomic.Uint64
-	served    servedKeys
-	rows      *rowcache.Shard
+	// unpublished is set before the shard changes in the state database, and cleared once applied
+	// shows the change.
+	unpublished atomic.Bool
+	served      servedKeys
+	rows        *rowcache.Shard
 
 	lag applyLag
 	// noSpaceMajority tells a leader that so many followers have no disk space that

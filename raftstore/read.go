@@ -341,7 +341,7 @@ type lookup struct {
 	group   *Group
 	view    statedb.PointReader
 	record  shardmap.Record
-	applied state.AppliedState // without the configuration
+	applied state.AppliedState // its index and last version
 	now     uint64             // shard time by which keys are due; 0: none is
 	due     []state.Op         // sweeps of what the last read found due
 	buf     []byte
@@ -350,7 +350,7 @@ type lookup struct {
 // openLookup opens a view of what is applied here. The arc is checked in the view that
 // answers (R2): a split applied meanwhile has changed both together.
 func (g *Group) openLookup() (*lookup, error) {
-	excisions := g.excisions.Load()
+	excisions, published := g.excisions.Load(), g.applied.Load()
 	view, err := g.store.state.NewPointReader()
 	if err != nil {
 		g.store.readFailed(err)
@@ -358,7 +358,10 @@ func (g *Group) openLookup() (*lookup, error) {
 	}
 	l := &lookup{group: g, view: view}
 	found := false
-	if l.record, found, err = state.ReadRecord(l.view, g.Record().Arc.From); err == nil && found {
+	if g.viewIsAt(published) {
+		l.record, found = published.record, true
+		l.applied = state.AppliedState{Index: published.index, LastVersion: published.version}
+	} else if l.record, found, err = state.ReadRecord(l.view, g.Record().Arc.From); err == nil && found {
 		l.applied, found, err = state.LoadPosition(l.view, l.record.Arc.From)
 	}
 	switch {
@@ -376,6 +379,14 @@ func (g *Group) openLookup() (*lookup, error) {
 		return nil, err
 	}
 	return l, nil
+}
+
+// viewIsAt reports whether a view shows exactly the state that was published before it was opened,
+// which saves reading the record and the position from it. The view has that state at least. If it
+// has a later one, that is either unpublished still or has replaced the published one. Only the
+// neighbour in a merge writes the shard's keys too, once this replica is frozen or stopped.
+func (g *Group) viewIsAt(published *appliedState) bool {
+	return !g.unpublished.Load() && g.applied.Load() == published && !published.lineage.Frozen() && !g.isClosing()
 }
 
 // close ends the view. Its error is that of a read, which was told.

@@ -194,6 +194,7 @@ func (g *Group) ingest(d snapshot.Descriptor) error {
 		defer giveBack()
 		arc = d.Arc
 	}
+	g.unpublished.Store(true)
 	g.excisions.Add(1)
 	from, to := state.Span(arc)
 	err = s.state.IngestAndExcise(context.Background(), paths, from, to)

@@ -1,32 +1,17 @@
-// Package rowcache keeps small values that were read lately, so that the next read of them needs
-// neither the database nor a goroutine that may wait for a disk.
-//
-// It answers one question: what a key held when its shard had applied a given index. That never
-// changes, so an answer cannot be stale; which index a read may go by is the caller's business.
-// A Shard knows of one index at a time. Its owner moves it on with all changes in between, and
-// rows that were read at another index are neither taken nor given.
-//
-// The rows of all shards share one set-associative table of a fixed size. A new row takes the
-// place of the oldest in its set. A Shard's lock is taken before a set's, and nothing blocks
-// under either.
 package rowcache
 
 import (
-	"bytes"
 	"hash/maphash"
-	"slices"
 	"sync"
 	"sync/atomic"
+	"unsafe"
 
 	"github.com/ringfort/ringfort/raftstore/changes"
 	"github.com/ringfort/ringfort/raftstore/state"
 )
 
-const (
-	// maxRowBytes bounds key and value together. Sending larger ones costs more than finding them.
-	maxRowBytes = 1 << 10
-	ways        = 8
-)
+// maxRowBytes bounds key and value together. Sending larger ones costs more than finding them.
+const maxRowBytes = 1 << 10
 
 // Cache is the rows of a node. Safe for concurrent use.
 type Cache struct {
@@ -35,23 +20,9 @@ type Cache struct {
 	owners atomic.Uint64
 }
 
-type set struct {
-	sync.Mutex
-	oldest int
-	hashes [ways]uint64
-	rows   [ways]*row
-}
-
-// row never changes: readers keep its value.
-type row struct {
-	owner      uint64
-	version    uint64
-	key, value []byte
-}
-
-// New returns a cache whose keys and values take about so many bytes at most.
+// New returns a cache that takes at most so many bytes, or one set.
 func New(bytes int64) *Cache {
-	return &Cache{seed: maphash.MakeSeed(), sets: make([]set, max(1, bytes/maxRowBytes/ways))}
+	return &Cache{seed: maphash.MakeSeed(), sets: make([]set, max(1, bytes/int64(setBytes+unsafe.Sizeof(set{}))))}
 }
 
 // Shard is one replica's part of a Cache. Safe for concurrent use.
@@ -66,19 +37,21 @@ type Shard struct {
 // NewShard returns an empty part, which is of no use before its first Reset.
 func (c *Cache) NewShard() *Shard { return &Shard{cache: c} }
 
-// Get returns what a key held at an index, if that is known. The value must not be changed.
+// Get returns a copy of what a key held at an index, if that is known.
 func (s *Shard) Get(index uint64, key []byte) (v state.Value, known bool) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	if index != s.index {
 		return v, false
 	}
-	set, _, way := s.lock(key)
+	set, id := s.lock(key)
 	defer set.Unlock()
+	way := set.find(id)
 	if way < 0 {
 		return v, false
 	}
-	return state.Value{Version: set.rows[way].version, Data: set.rows[way].value}, true
+	v.Version, v.Data = set.read(way)
+	return v, true
 }
 
 // Add offers what a key held at an index. It keeps a copy.
@@ -88,40 +61,47 @@ func (s *Shard) Add(index uint64, key []byte, v state.Value) {
 	if index != s.index || !fits(key, v) {
 		return
 	}
-	if s.owner == 0 {
-		s.owner = s.cache.owners.Add(1)
-	}
-	set, hash, way := s.lock(key)
+	s.claim()
+	set, id := s.lock(key)
 	defer set.Unlock()
-	if way < 0 {
-		set.hashes[set.oldest], set.rows[set.oldest] = hash, s.newRow(key, v)
-		set.oldest = (set.oldest + 1) % ways
+	if set.find(id) < 0 {
+		set.makeRoom(rowSize(key, v.Data))
+		set.insert(id, v.Version, v.Data, 0)
 	}
 }
 
-// Advance goes on to a later index. entries are all that has changed since the last one.
-func (s *Shard) Advance(index uint64, entries []changes.Entry) {
+// Advance goes on to a later index. entries are all that has changed since the last one. With fill,
+// as on a leader, values that are not cached yet are added where there is free room.
+func (s *Shard) Advance(index uint64, entries []changes.Entry, fill bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if fill {
+		s.claim()
+	}
 	if s.index = index; s.owner == 0 {
 		return
 	}
 	for _, e := range entries {
 		for i := range e.Changes {
-			s.apply(&e.Changes[i])
+			s.apply(&e.Changes[i], fill)
 		}
 	}
 }
 
-func (s *Shard) apply(c *state.Change) {
-	set, _, way := s.lock(c.Key)
+func (s *Shard) apply(c *state.Change, fill bool) {
+	cacheable := c.Kind == state.ChangePut && fits(c.Key, state.Value{Expires: c.Expires, Data: c.Value})
+	set, id := s.lock(c.Key)
 	defer set.Unlock()
-	if way < 0 {
-		return
+	var hits uint8
+	if way := set.find(id); way >= 0 {
+		if cacheable && set.overwrite(way, c.Version, c.Value) {
+			return
+		}
+		hits, fill = set.hits[way], true
+		set.remove(way)
 	}
-	set.rows[way] = nil
-	if v := (state.Value{Version: c.Version, Expires: c.Expires, Data: c.Value}); c.Kind == state.ChangePut && fits(c.Key, v) {
-		set.rows[way] = s.newRow(c.Key, v)
+	if cacheable && fill && set.hasRoom(rowSize(c.Key, c.Value)) {
+		set.insert(id, c.Version, c.Value, hits)
 	}
 }
 
@@ -132,25 +112,22 @@ func (s *Shard) Reset(index uint64) {
 	s.index, s.owner = index, 0
 }
 
-// lock returns a key's set, locked, and the way that has its row, or -1.
-func (s *Shard) lock(key []byte) (_ *set, hash uint64, way int) {
-	hash = maphash.Bytes(s.cache.seed, key)
+// claim gives the shard an owner number that no row has yet, unless it has one.
+func (s *Shard) claim() {
+	if s.owner == 0 {
+		s.owner = s.cache.owners.Add(1)
+	}
+}
+
+// lock returns a key's set, locked, and the name of its row.
+func (s *Shard) lock(key []byte) (*set, rowID) {
+	hash := maphash.Bytes(s.cache.seed, key)
 	set := &s.cache.sets[hash%uint64(len(s.cache.sets))]
 	set.Lock()
-	for way := range ways {
-		if r := set.rows[way]; set.hashes[way] == hash && r != nil && r.owner == s.owner && bytes.Equal(r.key, key) {
-			return set, hash, way
-		}
-	}
-	return set, hash, -1
+	return set, rowID{owner: s.owner, key: key, tag: uint16(hash >> 48)}
 }
 
 // fits leaves out keys with a deadline: whoever reads one may have to see to its expiry.
 func fits(key []byte, v state.Value) bool {
 	return v.Expires == 0 && len(key)+len(v.Data) <= maxRowBytes
-}
-
-func (s *Shard) newRow(key []byte, v state.Value) *row {
-	both := slices.Clip(slices.Concat(key, v.Data))
-	return &row{owner: s.owner, version: v.Version, key: both[:len(key)], value: both[len(key):]}
 }

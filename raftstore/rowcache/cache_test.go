@@ -28,7 +28,7 @@ func (r *replica) change(t *rapid.T, key string) (index uint64, c state.Change) 
 		Kind: rapid.SampledFrom([]state.ChangeKind{state.ChangePut, state.ChangePut, state.ChangeDeadline, state.ChangeDelete, state.ChangeExpire}).Draw(t, "kind")}
 	switch v, there := next[key]; {
 	case c.Kind == state.ChangePut:
-		c.Value = fmt.Appendf(make([]byte, rapid.SampledFrom([]int{0, 1, 2, maxRowBytes}).Draw(t, "size")), "%p", r)
+		c.Value = fmt.Appendf(make([]byte, rapid.SampledFrom([]int{0, 1, 2, 900, maxRowBytes}).Draw(t, "size")), "%p", r)
 		next[key] = state.Value{Version: index, Expires: c.Expires, Data: c.Value}
 	case c.Kind == state.ChangeDeadline && there:
 		next[key] = state.Value{Version: v.Version, Expires: c.Expires, Data: v.Data}
@@ -55,7 +55,7 @@ func TestARowIsWhatTheKeyHeldAtTheIndex(t *testing.T) {
 				r.Reset(index)
 			case step%2 == 0:
 				index, c := r.change(t, key)
-				r.Advance(index, []changes.Entry{{Changes: []state.Change{c}}})
+				r.Advance(index, []changes.Entry{{Changes: []state.Change{c}}}, rapid.Bool().Draw(t, "fill"))
 			default:
 				behind := rapid.IntRange(0, min(2, len(r.states)-1)).Draw(t, "behind")
 				index := uint64(len(r.states) - 1 - behind)
@@ -83,7 +83,7 @@ func TestShardsShareASetAtTheSameTime(t *testing.T) {
 		s := cache.NewShard()
 		all.Go(func() {
 			for index := range uint64(last) {
-				s.Advance(index, []changes.Entry{{Changes: []state.Change{{Kind: state.ChangePut, Key: key, Version: index}}}})
+				s.Advance(index, []changes.Entry{{Changes: []state.Change{{Kind: state.ChangePut, Key: key, Version: index}}}}, false)
 				all.Go(func() { s.Add(index, key, state.Value{Version: index}) })
 				if v, known := s.Get(index, key); known && v.Version != index {
 					t.Errorf("version %d at index %d", v.Version, index)
@@ -92,6 +92,68 @@ func TestShardsShareASetAtTheSameTime(t *testing.T) {
 		})
 	}
 	all.Wait()
+}
+
+// readAll reads keys through the cache, and returns the share that it had.
+func readAll(s *Shard, prefix string, keys, valueBytes int) float64 {
+	hits := 0
+	for i := range keys {
+		key := fmt.Appendf(nil, "%s/%d", prefix, i)
+		if _, known := s.Get(0, key); known {
+			hits++
+		} else {
+			s.Add(0, key, state.Value{Data: make([]byte, valueBytes)})
+		}
+	}
+	return float64(hits) / float64(keys)
+}
+
+func TestTheCacheIsBoundedInBytes(t *testing.T) {
+	const bound = 1 << 20
+	for _, valueBytes := range []int{120, 256, 1000} {
+		cache := New(bound)
+		readAll(cache.NewShard(), "k", 30_000, valueBytes)
+		held, allocated := 0, 0
+		for i := range cache.sets {
+			held, allocated = held+len(cache.sets[i].data), allocated+cap(cache.sets[i].data)
+		}
+		if held < bound*2/3 || allocated > bound {
+			t.Errorf("values of %d bytes: %d bytes held in %d, with a bound of %d", valueBytes, held, allocated, bound)
+		}
+	}
+}
+
+func TestTheWorkingSetSurvivesAScanButNotItsSuccessor(t *testing.T) {
+	const hot = 1000 // about 30 % of the cache
+	s := New(1 << 20).NewShard()
+	for range 2 {
+		readAll(s, "hot", hot, 256)
+	}
+	readAll(s, "scan", 50*hot, 256)
+	if share := readAll(s, "hot", hot, 256); share < 0.9 {
+		t.Errorf("%.2f of the working set is cached after a scan", share)
+	}
+	for _, prefix := range []string{"second", "third", "fourth", "fifth"} {
+		var share float64
+		for range 8 {
+			share = readAll(s, prefix, hot, 256)
+		}
+		if share < 0.5 {
+			t.Errorf("%.2f of the %s working set is cached", share, prefix)
+		}
+	}
+}
+
+func TestWritesFillFreeRoomAndEvictNothing(t *testing.T) {
+	s := New(0).NewShard()
+	for i := range 100 {
+		put := state.Change{Kind: state.ChangePut, Key: fmt.Append(nil, i), Value: make([]byte, 256)}
+		s.Advance(0, []changes.Entry{{Changes: []state.Change{put}}}, true)
+	}
+	_, first := s.Get(0, []byte("0"))
+	if _, last := s.Get(0, []byte("99")); !first || last {
+		t.Errorf("cached: the first write %t, the last %t", first, last)
+	}
 }
 
 func BenchmarkGet(b *testing.B) {

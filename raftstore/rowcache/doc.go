@@ -1,0 +1,23 @@
+// Package rowcache keeps small values in memory, so that a read of them needs neither the database
+// nor a goroutine that may wait for a disk.
+//
+// It answers one question: what a key held when its shard had applied a given index. That never
+// changes, so an answer cannot be stale; the caller decides which index a read may use. A Shard
+// knows one index at a time. Its owner advances it with all changes in between, and rows that were
+// read at another index are neither stored nor returned.
+//
+// # Size and eviction
+//
+// The rows of all shards share one set-associative table. Each set packs its rows into one buffer
+// of at most 4 KiB, so the cache is bounded in bytes, takes memory only as it fills, and gives the
+// garbage collector one pointer per set to follow.
+//
+// Eviction is a segmented policy within a set. A new row replaces the oldest of the rows with the
+// fewest hits, and hits decay only while rows with hits fill more than three quarters of the set.
+// A pass over many keys that are read once therefore leaves the working set in place. Writes are
+// cached only where there is free room, so they evict nothing.
+//
+// # Locks
+//
+// A Shard's lock is taken before a set's, and nothing blocks under either.
+package rowcache
