@@ -10,5 +10,5 @@ gossip-listen: 127.0.0.1:7501
 # zone: rack-1
 log-format: json
 max-client-memory: 512MiB
-cache-size: 128MiB
+# cache-size: 1GiB   # default: a sixteenth of the memory, at least 128MiB
 max-log-bytes: 256MiB

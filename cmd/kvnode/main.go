@@ -61,9 +61,11 @@ func run(args []string) int {
 		fmt.Fprintln(os.Stderr, "kvnode:", err)
 		return exitUsage
 	}
+	available := availableMemory(memlimit.FromCgroup, memlimit.FromSystem)
 	load := func() (*config.Config, []config.Origin, error) {
 		return config.Explain(args, config.Sources{
 			Env: os.LookupEnv, EnvNames: envNames, ReadFile: config.ReadFile, Hostname: hostname,
+			Memory: available,
 		})
 	}
 	cfg, origins, err := load()

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"log/slog"
 	"math"
+	"runtime/debug"
 	"runtime/metrics"
 	"time"
 
@@ -39,6 +40,21 @@ func limitMemory(l *slog.Logger, allowed memlimit.Provider, offHeap uint64) {
 	case limit != math.MaxInt64:
 		l.Info("the garbage collector keeps to a memory limit", "bytes", limit)
 	}
+}
+
+// availableMemory is the lowest of the limits that are known, or 0. The garbage collector's own
+// limit counts too, so that GOMEMLIMIT also bounds the default cache.
+func availableMemory(limits ...memlimit.Provider) uint64 {
+	least := uint64(debug.SetMemoryLimit(-1))
+	for _, limit := range limits {
+		if bytes, err := limit(); err == nil { // an error means that there is no such limit here
+			least = min(least, bytes)
+		}
+	}
+	if least == math.MaxInt64 {
+		return 0
+	}
+	return least
 }
 
 const (

@@ -261,3 +261,24 @@ func TestFaultInjectionKeepsToLoopback(t *testing.T) {
 		t.Errorf("no admin listener: %v", err)
 	}
 }
+
+func TestTheDefaultCacheFollowsTheMemory(t *testing.T) {
+	for _, c := range []struct {
+		memory uint64
+		args   []string
+		want   int64
+	}{
+		{0, nil, 128 << 20},
+		{1 << 30, nil, 128 << 20},
+		{32 << 30, nil, 2 << 30},
+		{32 << 30, []string{"--cache-size", "128MiB"}, 128 << 20},
+	} {
+		cfg, _, err := Explain(c.args, Sources{Env: func(string) (string, bool) { return "", false }, Hostname: "n1", Memory: c.memory})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if cfg.CacheSize != c.want {
+			t.Errorf("%d bytes of memory, flags %q: a cache of %d, want %d", c.memory, c.args, cfg.CacheSize, c.want)
+		}
+	}
+}

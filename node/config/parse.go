@@ -27,7 +27,15 @@ type Sources struct {
 	ReadFile func(string) ([]byte, error) // of --config; nil: there are no files
 	EnvNames func() []string              // all variables, to find misspelt ones; nil: none are looked for
 	Hostname string                       // the default name; empty: --name is required
+	Memory   uint64                       // bytes that the process may use; 0: unknown
 }
+
+// The default cache is this share of the memory, because the garbage collector may double it and the
+// kernel caches the same files. It is never smaller than the default in settings.
+const (
+	cacheShare      = 16
+	minDefaultCache = 128 << 20
+)
 
 // Origin says for one setting what it is and where that came from.
 type Origin struct {
@@ -67,6 +75,9 @@ func Explain(args []string, from Sources) (*Config, []Origin, error) {
 			}
 			origins = append(origins, origin)
 			continue
+		}
+		if s.name == "cache-size" && source == "default" && from.Memory/cacheShare > minDefaultCache {
+			value = fmt.Sprintf("%dMiB", from.Memory/cacheShare>>20)
 		}
 		origins = append(origins, Origin{Name: s.name, Value: value, Source: source})
 		if v, ok := file[s.name]; ok && v.source == source {

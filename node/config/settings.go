@@ -82,7 +82,7 @@ var settings = []setting{
 		help: "memory for requests and unread answers of all clients, half of it for writes in shards' queues; at least 32MiB",
 		set:  size(func(c *Config) *int64 { return &c.MaxClientMemory })},
 	{name: "cache-size", value: "SIZE", def: "128MiB",
-		help: "memory for blocks of the stored data; more saves reads from the disk (docs/sizing.md); at least 8MiB",
+		help: "memory for blocks of the stored data (docs/sizing.md); at least 8MiB; above 2GiB of memory, the default grows to a sixteenth of it",
 		set:  size(func(c *Config) *int64 { return &c.CacheSize })},
 	{name: "sync-pacing", value: "DURATION", def: "0s", help: "wait this long before a log sync, so that several shards share it",
 		set: duration(func(c *Config) *time.Duration { return &c.SyncPacing })},
