@@ -33,8 +33,8 @@ func TestConfigNamesAllFaults(t *testing.T) {
 	if err := testConfig().Validate(); err != nil {
 		t.Fatal(err)
 	}
-	err := Config{Load: "x", Warmup: -1, ValueSize: -1, ReadRatio: 2}.Validate()
-	for _, want := range []string{"load", "clients", "duration", "warmup", "value size", "keys", "read ratio"} {
+	err := Config{Load: "x", Warmup: -1, ValueSize: -1, ReadRatio: 2, Distribution: "x", Rate: -1}.Validate()
+	for _, want := range []string{"load", "clients", "duration", "warmup", "value size", "keys", "read ratio", "distribution", "rate"} {
 		if !strings.Contains(err.Error(), want) {
 			t.Errorf("%s is not in: %v", want, err)
 		}
@@ -188,6 +188,47 @@ func TestRunFindsTheGapOfOneShard(t *testing.T) {
 		}
 		if report.OverallGap.Milliseconds > 100 || report.Errors["unavailable"] == 0 || report.InDoubt != 0 {
 			t.Errorf("overall %+v, errors %v", report.OverallGap, report.Errors)
+		}
+	})
+}
+
+func TestFixedRate(t *testing.T) {
+	// Four clients and 10 ms per operation can serve 400 operations per second.
+	for rate, want := range map[float64]struct {
+		operations, unsent uint64
+		p99                time.Duration
+	}{
+		2:    {20, 0, 10 * time.Millisecond},
+		200:  {2000, 0, 10 * time.Millisecond},
+		4000: {4000, 36000, 8900 * time.Millisecond},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			cfg := testConfig()
+			cfg.Rate = rate
+			kv := &fakeKV{keys: map[string]bool{}, took: 10 * time.Millisecond}
+			got, err := Run(t.Context(), cfg, []KV{kv}, &fakeProbe{}, func(string) {})
+			if err != nil {
+				t.Fatal(err)
+			}
+			p99 := time.Duration(got.Latency.P99) * time.Microsecond
+			if got.Operations != want.operations || got.Unsent != want.unsent || (p99-want.p99).Abs() > want.p99/100 {
+				t.Errorf("rate %v: %d operations, %d unsent, p99 %v; want %+v", rate, got.Operations, got.Unsent, p99, want)
+			}
+		})
+	}
+}
+
+func TestReadModifyWriteIsOneOperation(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		cfg := testConfig()
+		cfg.Load = "ycsb-f"
+		kv := &fakeKV{keys: map[string]bool{}, took: 10 * time.Millisecond}
+		got, err := Run(t.Context(), cfg, []KV{kv}, &fakeProbe{}, func(string) {})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got.Distribution != "zipfian" || got.RMWLatency.P50/1000 != 20 || got.GetLatency.Count+got.RMWLatency.Count != got.Operations {
+			t.Errorf("%+v", got)
 		}
 	})
 }

@@ -1,6 +1,7 @@
 package bench
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -8,10 +9,11 @@ import (
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/client"
+	"github.com/ringfort/ringfort/internal/workload"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
-// The loads.
+// The basic loads. The others are those of workload.ParseMix.
 const (
 	LoadPut   = "put"   // overwrite random keys
 	LoadGet   = "get"   // read random keys, written beforehand
@@ -30,6 +32,9 @@ type Config struct {
 	Prefix    string  // of the keys
 	Seed      uint64  // of the choice of keys and operations
 	Preload   bool    // write all keys first, if the load reads
+
+	Distribution workload.Distribution // of the keys; empty means that of the load
+	Rate         float64               // operations per second of all clients; 0 means a closed loop
 }
 
 // Validate reports all faults at once.
@@ -40,7 +45,11 @@ func (c Config) Validate() error {
 			problems = append(problems, fmt.Errorf(format, args...))
 		}
 	}
-	check(c.Load == LoadPut || c.Load == LoadGet || c.Load == LoadMixed, "load: %q is not one of put, get, mixed", c.Load)
+	mix, err := c.mix()
+	check(err == nil, "load: %q is not one of put, get, mixed, ycsb-a, ycsb-b, ycsb-c, ycsb-f, or percentages such as 95/5", c.Load)
+	err = cmp.Or(mix.Distribution, workload.Uniform).Validate()
+	check(err == nil, "distribution: %v", err)
+	check(c.Rate >= 0 && c.Rate <= 1e9, "rate: %v is not in 0 to 1000000000", c.Rate)
 	check(c.Clients >= 1 && c.Clients <= 100_000, "clients: %d is not in 1 to 100000", c.Clients)
 	check(c.Duration > 0, "duration: %v is not positive", c.Duration)
 	check(c.Warmup >= 0, "warmup: %v is negative", c.Warmup)
@@ -50,17 +59,15 @@ func (c Config) Validate() error {
 	return errors.Join(problems...)
 }
 
-func (c Config) reads() bool { return c.Load == LoadGet || c.Load == LoadMixed && c.ReadRatio > 0 }
-
-// readShare is the part of the operations that are reads.
-func (c Config) readShare() float64 {
-	switch c.Load {
-	case LoadGet:
-		return 1
-	case LoadPut:
-		return 0
+// mix is what the load does, with the distribution that applies.
+func (c Config) mix() (mix workload.Mix, err error) {
+	if c.Load == LoadMixed {
+		mix = workload.Mix{Reads: c.ReadRatio, Write: workload.Put, Distribution: workload.Uniform}
+	} else {
+		mix, err = workload.ParseMix(c.Load)
 	}
-	return c.ReadRatio
+	mix.Distribution = cmp.Or(c.Distribution, mix.Distribution)
+	return mix, err
 }
 
 // KV is what the load goes to. It bounds every call by a timeout of its own, so

@@ -7,6 +7,10 @@
 // latencies are those of the operations that were made. The gap in service is
 // there to show what a closed loop hides.
 //
+// With Config.Rate the loop is open instead: operations are due at fixed times,
+// whichever client is free sends the next, and latency counts from the due time.
+// Operations that no client was free to send are reported as unsent.
+//
 // It does not open clients, print or choose exit codes. Load comes through the
 // KV interface and the counters of the nodes through Probe.
 //

@@ -8,6 +8,7 @@ import (
 	"github.com/HdrHistogram/hdrhistogram-go"
 
 	"github.com/ringfort/ringfort/client"
+	"github.com/ringfort/ringfort/internal/workload"
 )
 
 // Latencies are recorded in microseconds with three significant digits.
@@ -25,24 +26,28 @@ const stripes = 16
 type recorder struct {
 	mu       sync.Mutex
 	get, put *hdrhistogram.Histogram
+	rmw      *hdrhistogram.Histogram
 	errors   map[string]uint64
 	inDoubt  uint64
 }
 
 func newRecorder() *recorder {
-	return &recorder{get: newHistogram(), put: newHistogram(), errors: map[string]uint64{}}
+	return &recorder{get: newHistogram(), put: newHistogram(), rmw: newHistogram(), errors: map[string]uint64{}}
 }
 
 func newHistogram() *hdrhistogram.Histogram {
 	return hdrhistogram.New(lowestMicros, highestMicros, digits)
 }
 
-func (r *recorder) success(read bool, took time.Duration) {
+func (r *recorder) success(op workload.Op, took time.Duration) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	h := r.put
-	if read {
+	switch op {
+	case workload.Get:
 		h = r.get
+	case workload.ReadModifyWrite:
+		h = r.rmw
 	}
 	// Never out of range: clamped.
 	_ = h.RecordValue(min(max(took.Microseconds(), lowestMicros), highestMicros))

@@ -20,6 +20,10 @@ type Report struct {
 	ReadRatio float64 `json:"read_ratio"`
 	Seconds   float64 `json:"duration_s"`
 
+	Distribution string  `json:"distribution"`
+	Rate         float64 `json:"rate"`   // requested; 0 for a closed loop
+	Unsent       uint64  `json:"unsent"` // due at that rate, but no client was free
+
 	Operations uint64            `json:"operations"` // that succeeded
 	PerSecond  float64           `json:"ops_per_second"`
 	Errors     map[string]uint64 `json:"errors"`
@@ -28,6 +32,7 @@ type Report struct {
 	Latency    Latency `json:"latency_us"`
 	GetLatency Latency `json:"get_latency_us"`
 	PutLatency Latency `json:"put_latency_us"`
+	RMWLatency Latency `json:"read_modify_write_latency_us"`
 
 	LongestGap Gap `json:"longest_gap"`     // of any one shard's keys
 	OverallGap Gap `json:"longest_gap_all"` // of all keys together
@@ -51,21 +56,24 @@ type Report struct {
 }
 
 func (r *run) report(measured time.Duration) *Report {
-	get, put := newHistogram(), newHistogram()
+	get, put, rmw := newHistogram(), newHistogram(), newHistogram()
 	rep := &Report{
 		Load: r.cfg.Load, Clients: r.cfg.Clients, Conns: len(r.kvs), ValueSize: r.cfg.ValueSize, Keys: r.cfg.Keys,
-		ReadRatio: r.cfg.readShare(), Seconds: measured.Seconds(), Errors: map[string]uint64{}, Incomplete: []string{},
+		ReadRatio: r.mix.Reads, Seconds: measured.Seconds(), Errors: map[string]uint64{}, Incomplete: []string{},
+		Distribution: string(r.mix.Distribution), Rate: r.cfg.Rate,
 	}
 	for _, rec := range r.recorders {
 		get.Merge(rec.get)
 		put.Merge(rec.put)
+		rmw.Merge(rec.rmw)
 		for kind, n := range rec.errors {
 			rep.Errors[kind] += n
 		}
 		rep.InDoubt += rec.inDoubt
 	}
-	rep.GetLatency, rep.PutLatency = summarize(get), summarize(put)
+	rep.GetLatency, rep.PutLatency, rep.RMWLatency = summarize(get), summarize(put), summarize(rmw)
 	get.Merge(put)
+	get.Merge(rmw)
 	rep.Latency = summarize(get)
 	rep.Operations = rep.Latency.Count
 	rep.PerSecond = ratio(float64(rep.Operations), rep.Seconds)

@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/bench"
+	"github.com/ringfort/ringfort/internal/workload"
 )
 
 func (a *app) benchCommand() *cobra.Command {
@@ -20,9 +21,21 @@ func (a *app) benchCommand() *cobra.Command {
 	var keepKeys bool
 	cmd := &cobra.Command{
 		Use:   "bench",
-		Short: "Measure a closed loop of clients",
+		Short: "Measure throughput and latency under a generated load",
 		Long: `Measure a closed loop: each of --clients does one operation after the other on
-random keys, for --duration after --warmup. get and mixed write all keys first.
+random keys, for --duration after --warmup. Loads that read write all keys first.
+
+--load is put, get, mixed (see --read-ratio), percentages of gets and puts such
+as 95/5, or a YCSB mix: ycsb-a (50/50), ycsb-b (95/5), ycsb-c (gets only) or
+ycsb-f (half gets, half a get and then a put of one key). Keys are zipfian for
+the YCSB mixes and uniform otherwise, unless --distribution is given.
+
+With --rate, operations are due at fixed times and latency counts from the due
+time. Those that no client was free to send before the end are reported as
+unsent: the cluster, or the number of --clients, cannot sustain the rate.
+
+Clients that share a client object are batched together. To model independent
+processes, set --connections to their number.
 
 longest_gap is the longest time during which no operation on one shard's keys
 succeeded, from the start of the measurement or one success to the next one or
@@ -37,11 +50,13 @@ the clients), operations_per_server_frame, operations_per_entry (writes in one
 Raft entry), entries_per_log_sync, log_syncs_per_second, reads_per_round,
 server_cpu_us_per_operation (all nodes), client_cpu_us_per_operation (kvctl),
 client_retries, client_redirects, elections_won, overloaded, incomplete_nodes
-(restarted or silent: what they did is not in the figures).
+(restarted or silent: what they did is not in the figures), distribution, rate,
+unsent and read_modify_write_latency_us.
 
 Errors are counted and do not end the run. Exit code 5 means that not one
 operation succeeded. The keys stay: kvctl delete-range bench/ --yes removes them.`,
-		Example:     "  kvctl bench --load mixed --clients 64 --duration 10s --value-size 256 --keys 100000",
+		Example: "  kvctl bench --load mixed --clients 64 --duration 10s --value-size 256 --keys 100000\n" +
+			"  kvctl bench --load ycsb-b --clients 256 --connections 64 --rate 5000",
 		Annotations: map[string]string{needsTarget: ""},
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			cfg.Preload = !keepKeys
@@ -55,7 +70,9 @@ operation succeeded. The keys stay: kvctl delete-range bench/ --yes removes them
 		},
 	}
 	f := cmd.Flags()
-	f.StringVar(&cfg.Load, "load", bench.LoadMixed, "put, get or mixed")
+	f.StringVar(&cfg.Load, "load", bench.LoadMixed, "put, get, mixed, ycsb-a, ycsb-b, ycsb-c, ycsb-f, or gets/puts such as 95/5")
+	f.StringVar((*string)(&cfg.Distribution), "distribution", "", "uniform or zipfian keys (default: zipfian for the YCSB mixes, otherwise uniform)")
+	f.Float64Var(&cfg.Rate, "rate", 0, "operations per second of all clients together; 0 means a closed loop")
 	f.IntVar(&cfg.Clients, "clients", 64, "operations under way at a time")
 	f.IntVar(&connections, "connections", 1, "client objects, each with a connection to every node it needs")
 	f.DurationVar(&cfg.Duration, "duration", 10*time.Second, "time that is measured")
@@ -66,7 +83,8 @@ operation succeeded. The keys stay: kvctl delete-range bench/ --yes removes them
 	f.StringVar(&cfg.Prefix, "key-prefix", "bench/", "what the keys start with")
 	refuseEmpty(f, "key-prefix", "leave --key-prefix out for bench/; without a prefix the load could overwrite others' keys")
 	f.Uint64Var(&cfg.Seed, "seed", 1, "of the choice of keys and operations")
-	complete(cmd, "load", []string{bench.LoadPut, bench.LoadGet, bench.LoadMixed})
+	complete(cmd, "load", []string{bench.LoadPut, bench.LoadGet, bench.LoadMixed, "ycsb-a", "ycsb-b", "ycsb-c", "ycsb-f"})
+	complete(cmd, "distribution", []string{string(workload.Uniform), string(workload.Zipfian)})
 	f.BoolVar(&keepKeys, "no-preload", false, "the keys are there from an earlier run")
 	return cmd
 }
@@ -109,12 +127,18 @@ func (a *app) printBench(r *bench.Report) error {
 	row := func(name, format string, args ...any) { rows = append(rows, name+"\t"+fmt.Sprintf(format, args...)) }
 	row("load", "%s, %d clients, %d connections, %d keys of %d bytes, %.1f s",
 		r.Load, r.Clients, r.Conns, r.Keys, r.ValueSize, r.Seconds)
+	if r.Distribution != string(workload.Uniform) {
+		row("distribution", "%s", r.Distribution)
+	}
+	if r.Rate > 0 {
+		row("fixed rate", "%s/s, %s due but not sent", humanize.Commaf(r.Rate), humanize.Comma(int64(r.Unsent)))
+	}
 	row("operations", "%s, %s/s", humanize.Comma(int64(r.Operations)), humanize.Comma(int64(r.PerSecond)))
 	row("errors", "%s", errorList(r.Errors))
 	for _, l := range []struct {
 		name string
 		bench.Latency
-	}{{"get", r.GetLatency}, {"put", r.PutLatency}} {
+	}{{"get", r.GetLatency}, {"put", r.PutLatency}, {"read-modify-write", r.RMWLatency}} {
 		if l.Count > 0 {
 			row(l.name+" latency", "p50 %s  p95 %s  p99 %s  p99.9 %s  max %s",
 				micros(l.P50), micros(l.P95), micros(l.P99), micros(l.P999), micros(l.Max))
