@@ -146,11 +146,25 @@ bench: ## micro-benchmarks of the hot path
 	$(GO) test -run '^$$' -bench . -benchmem ./shardmap ./raftstore/... ./client ./node/kvserver
 
 .PHONY: bench-peers
-bench-peers: linux-only build ## the same load on etcd, NATS, Redis (where installed) and Ringfort in turns; about 12 minutes (CLIENTS=1,64 ROUNDS=3 CHART=peers.svg)
+bench-peers: linux-only build peers-tool ## Ringfort beside etcd, NATS, Redis (where installed) and two floors; about 45 minutes (SHAPES=256/64 LOADS=put,A KEYS=1000000 RATE=half ROUNDS=3 CHART=peers.svg JSON=peers.json ARGS=-h)
 	cd tests/peers && CGO_ENABLED=0 $(GO) build -trimpath -o $(CURDIR)/bin/etcd go.etcd.io/etcd/server/v3
 	cd tests/peers && CGO_ENABLED=0 $(GO) build -trimpath -o $(CURDIR)/bin/nats-server github.com/nats-io/nats-server/v2
-	cd tests/peers && $(GO) build -trimpath -o $(CURDIR)/bin/peers .
-	bin/peers $(if $(CLIENTS),-clients $(CLIENTS)) $(if $(ROUNDS),-rounds $(ROUNDS)) $(if $(CHART),-chart $(CHART))
+	bin/peers $(if $(SHAPES),-shapes $(SHAPES)) $(if $(RATE),-rate $(RATE)) $(if $(CHART),-chart $(CHART)) $(PEERSFLAGS)
+
+.PHONY: bench-scale
+bench-scale: linux-only build peers-tool ## costs per operation with 3, 6 and 9 nodes under equal load per node; about 5 minutes (QUOTA=0.12 NODES=3,6,9 ROUNDS=3 JSON=scale.json ARGS=-h)
+	bin/peers scale $(if $(QUOTA),-quota $(QUOTA)) $(if $(NODES),-nodes $(NODES)) $(PEERSFLAGS)
+
+.PHONY: bench-connections
+bench-connections: linux-only build peers-tool ## a node's memory per client connection (N=5000 JSON=connections.json ARGS=-h)
+	bin/peers connections $(if $(N),-n $(N)) $(if $(JSON),-json $(JSON)) $(ARGS)
+
+PEERSFLAGS = $(if $(LOADS),-loads $(LOADS)) $(if $(KEYS),-keys $(KEYS)) $(if $(ROUNDS),-rounds $(ROUNDS)) $(if $(JSON),-json $(JSON)) $(ARGS)
+
+# Built without cgo like kvnode, so that Pebble alone allocates as it does in a node.
+.PHONY: peers-tool
+peers-tool:
+	cd tests/peers && CGO_ENABLED=0 $(GO) build -trimpath -o $(CURDIR)/bin/peers .
 
 .PHONY: verify
 verify: lint generate test race ## everything CI could ask, and that generated code is fresh

@@ -1,52 +1,56 @@
 package main
 
 import (
-	"errors"
+	"bytes"
+	"fmt"
+	"html"
 	"os"
-
-	"gonum.org/v1/plot"
-	"gonum.org/v1/plot/plotter"
-	"gonum.org/v1/plot/plotutil"
-	"gonum.org/v1/plot/vg"
-	"gonum.org/v1/plot/vg/draw"
-	"gonum.org/v1/plot/vg/vgsvg"
+	"slices"
 )
 
-// series is what one system did under one load.
-type series struct {
-	system string
-	points plotter.XYs // operations a second by the number of clients
-}
+// The chart has no background. These colors are readable on white and on dark pages.
+const textColor = "#768390"
 
-// drawChart writes an SVG with a panel for each load.
-func drawChart(path string, loads []string, measured map[string][]series) (err error) {
-	panels := make([]*plot.Plot, len(loads))
-	for i, load := range loads {
-		p := plot.New()
-		p.Title.Text, p.X.Label.Text = load+", operations a second", "clients"
-		p.X.Scale, p.X.Tick.Marker = plot.LogScale{}, plot.LogTicks{Prec: -1}
-		p.Y.Min = 0
-		p.Legend.Top, p.Legend.Left = true, true
-		for k, s := range measured[load] {
-			line, dots, err := plotter.NewLinePoints(s.points)
-			if err != nil {
-				return err
-			}
-			line.Color, dots.Color, dots.Shape = plotutil.Color(k), plotutil.Color(k), plotutil.Shape(k)
-			p.Add(line, dots)
-			p.Legend.Add(s.system, line, dots)
+var barColors = []string{"#3b8eda", "#d9822b", "#2fa36b", "#b56cd6", "#d9566b", "#a39a2a"}
+
+// drawChart writes an SVG with one panel of bars for each load and shape. Each
+// panel has its own scale. The floors are left out, since they would dwarf the rest.
+func drawChart(path, title string, panels [][]row, columns int, format string, of figure) error {
+	const line, labelWidth, barWidth, panelWidth = 16, 76, 100, 236
+	bars := 0
+	for i, rows := range panels {
+		panels[i] = slices.DeleteFunc(slices.Clone(rows), func(r row) bool { return r.Floor })
+		bars = max(bars, len(panels[i]))
+	}
+	panelHeight := (bars + 2) * line
+	var svg bytes.Buffer
+	text := func(x, y int, attributes, content string) {
+		fmt.Fprintf(&svg, `<text x="%d" y="%d"%s>%s</text>`+"\n", x, y, attributes, html.EscapeString(content))
+	}
+	fmt.Fprintf(&svg, `<svg xmlns="http://www.w3.org/2000/svg" width="%d" height="%d" font-family="sans-serif" font-size="12" fill="%s">`+"\n",
+		max(columns, 2)*panelWidth, len(panels)/columns*panelHeight+2*line, textColor)
+	text(0, line, ` font-size="14" font-weight="bold"`, title)
+	for i, rows := range panels {
+		if len(rows) == 0 {
+			continue
 		}
-		panels[i] = p
+		x, y := i%columns*panelWidth, i/columns*panelHeight+3*line
+		text(x, y, ` font-weight="bold"`, fmt.Sprintf("%s, %s, %s", rows[0].Load, rows[0].Distribution, rows[0].Shape))
+		var longest float64
+		for _, r := range rows {
+			longest = max(longest, r.median(of))
+		}
+		for k, r := range rows {
+			y += line
+			width, label := 0, "failed"
+			if r.Error == "" {
+				width, label = int(barWidth*r.median(of)/longest), fmt.Sprintf(format, r.median(of))
+			}
+			text(x, y, "", r.System)
+			fmt.Fprintf(&svg, `<rect x="%d" y="%d" width="%d" height="11" fill="%s"/>`, x+labelWidth, y-10, width, barColors[k%len(barColors)])
+			text(x+labelWidth+width+4, y, "", label)
+		}
 	}
-	canvas := vgsvg.New(vg.Length(len(loads))*10*vg.Centimeter, 8*vg.Centimeter)
-	for i, at := range plot.Align([][]*plot.Plot{panels}, draw.Tiles{Rows: 1, Cols: len(loads), PadX: vg.Centimeter / 2}, draw.New(canvas))[0] {
-		panels[i].Draw(at)
-	}
-	f, err := os.Create(path)
-	if err != nil {
-		return err
-	}
-	defer func() { err = errors.Join(err, f.Close()) }()
-	_, err = canvas.WriteTo(f)
-	return err
+	svg.WriteString("</svg>\n")
+	return os.WriteFile(path, svg.Bytes(), 0o644)
 }

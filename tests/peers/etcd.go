@@ -12,25 +12,33 @@ import (
 type etcd struct {
 	servers
 	endpoints []string
+	tls       *tlsFiles
 }
 
-// startEtcd starts three members with their defaults.
-func startEtcd(_ context.Context, dir, binary string) (system, error) {
+// startEtcd starts three members with their defaults, but with room for the keys and their history.
+func startEtcd(_ context.Context, s setup) (system, error) {
 	addresses, err := freeAddresses(6)
 	if err != nil {
 		return nil, err
 	}
+	scheme, flags := "http://", []string{"--log-level", "error", "--quota-backend-bytes", fmt.Sprint(8<<30 + 4*s.keys*(s.valueSize+100))}
+	if s.tls != nil {
+		scheme = "https://"
+		for _, p := range []string{"--", "--peer-"} {
+			flags = append(flags, p+"cert-file", s.tls.Cert, p+"key-file", s.tls.Key, p+"trusted-ca-file", s.tls.Authorities, p+"client-cert-auth")
+		}
+	}
 	var cluster []string
 	for i, a := range addresses[:3] {
-		cluster = append(cluster, fmt.Sprintf("m%d=http://%s", i, a))
+		cluster = append(cluster, fmt.Sprintf("m%d=%s", i, scheme+a))
 	}
-	e := &etcd{endpoints: addresses[3:]}
+	e := &etcd{endpoints: addresses[3:], tls: s.tls}
 	for i, peer := range addresses[:3] {
 		name, client := fmt.Sprintf("m%d", i), addresses[3+i]
-		if err := e.start(binary, "--name", name, "--data-dir", filepath.Join(dir, name), "--log-level", "error",
-			"--listen-peer-urls", "http://"+peer, "--initial-advertise-peer-urls", "http://"+peer,
-			"--listen-client-urls", "http://"+client, "--advertise-client-urls", "http://"+client,
-			"--initial-cluster", strings.Join(cluster, ",")); err != nil {
+		if err := e.start(s.binary, append(flags, "--name", name, "--data-dir", filepath.Join(s.dir, name),
+			"--listen-peer-urls", scheme+peer, "--initial-advertise-peer-urls", scheme+peer,
+			"--listen-client-urls", scheme+client, "--advertise-client-urls", scheme+client,
+			"--initial-cluster", strings.Join(cluster, ","))...); err != nil {
 			e.stop()
 			return nil, err
 		}
@@ -38,16 +46,16 @@ func startEtcd(_ context.Context, dir, binary string) (system, error) {
 	return e, nil
 }
 
-// connections: etcd is slower with fewer, and with more.
-func (e *etcd) connections(clients int) int { return (clients + 63) / 64 }
-
 func (e *etcd) connect(ctx context.Context) (store, error) {
-	c, err := clientv3.New(clientv3.Config{Endpoints: e.endpoints, DialTimeout: startTimeout})
+	c, err := clientv3.New(clientv3.Config{Endpoints: e.endpoints, DialTimeout: startTimeout, TLS: e.tls.client()})
 	if err != nil {
 		return nil, err
 	}
-	s := etcdStore{c}
-	return s, until(ctx, func(ctx context.Context) error { return s.get(ctx, "ready") })
+	if err := until(ctx, func(ctx context.Context) error { _, err := c.Get(ctx, "ready"); return err }); err != nil {
+		_ = c.Close()
+		return nil, err
+	}
+	return etcdStore{c}, nil
 }
 
 type etcdStore struct{ c *clientv3.Client }
@@ -58,7 +66,19 @@ func (s etcdStore) put(ctx context.Context, key string, value []byte) error {
 }
 
 func (s etcdStore) get(ctx context.Context, key string) error {
-	_, err := s.c.Get(ctx, key)
+	r, err := s.c.Get(ctx, key)
+	if err == nil && len(r.Kvs) == 0 {
+		return fmt.Errorf("key %s is missing", key)
+	}
+	return err
+}
+
+func (s etcdStore) putMany(ctx context.Context, keys []string, values [][]byte) error {
+	ops := make([]clientv3.Op, len(keys))
+	for i, key := range keys {
+		ops[i] = clientv3.OpPut(key, string(values[i]))
+	}
+	_, err := s.c.Txn(ctx).Then(ops...).Commit()
 	return err
 }
 

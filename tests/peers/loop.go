@@ -1,142 +1,184 @@
 package main
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"os"
 	"slices"
-	"strconv"
 	"sync"
 	"time"
+
+	"github.com/ringfort/ringfort/internal/platform"
+	"github.com/ringfort/ringfort/internal/workload"
+	"github.com/ringfort/ringfort/tests/peers/internal/proc"
 )
 
-const (
-	keys      = 20000
-	valueSize = 256
-)
+// job is one measurement to make.
+type job struct {
+	shape shape
+	rate  float64 // operations per second; 0 for a closed loop
+	// count, if not nil, reads further running totals to report per operation.
+	count func(context.Context) (map[string]float64, error)
 
-// result is one measurement.
+	mix  workload.Mix
+	keys *workload.Keys
+	seed uint64
+}
+
+// result is one measurement. Times are in microseconds.
 type result struct {
-	perSecond float64
-	p50, p99  time.Duration
-	cpu       time.Duration // of all servers, for each operation
+	Operations int                `json:"operations"`
+	Unsent     uint64             `json:"unsent"`
+	PerSecond  float64            `json:"ops_per_second"`
+	P50        float64            `json:"p50_us"`
+	P99        float64            `json:"p99_us"`
+	P999       float64            `json:"p99_9_us"`
+	ServerCPU  float64            `json:"server_cpu_us_per_operation"`
+	ClientCPU  float64            `json:"client_cpu_us_per_operation"`
+	Counts     map[string]float64 `json:"per_operation,omitempty"`
+	Settled    bool               `json:"settled"` // all servers were nearly idle beforehand
 }
 
 func key(i int) string { return fmt.Sprintf("bench/%08d", i) }
 
-func newValue() []byte { return bytes.Repeat([]byte("v"), valueSize) }
-
-// preload writes every key once.
-func preload(ctx context.Context, s system) error {
-	const writers = 256
-	c, err := s.connect(ctx)
-	if err != nil {
-		return err
-	}
-	defer c.close()
-	return each(writers, func(w int) error {
-		value := newValue()
-		for i := w; i < keys; i += writers {
-			if err := c.put(ctx, key(i), value); err != nil {
-				return err
-			}
-		}
-		return nil
-	})
-}
-
-// measure has each client do one operation after the other.
-func measure(ctx context.Context, s system, clients, reads int, duration time.Duration) (result, error) {
+// measure connects, warms up and measures.
+func (o *options) measure(ctx context.Context, c *contender, j job) (result, error) {
+	s := c.system
 	var stores []store
-	for range s.connections(clients) {
-		c, err := s.connect(ctx)
+	for range j.shape.clients {
+		client, err := s.connect(ctx)
 		if err != nil {
-			return result{}, err
+			return result{}, fmt.Errorf("connect: %w", err)
 		}
-		defer c.close()
-		stores = append(stores, c)
+		defer client.close()
+		stores = append(stores, client)
 	}
-	for _, c := range stores { // connected before the clock runs
-		if err := c.get(ctx, key(0)); err != nil {
-			return result{}, err
+	// Clients connect to a server when they first need it. Reading a few keys per
+	// server keeps that out of the measurement, however short the warm-up is.
+	first, cancel := context.WithTimeout(ctx, startTimeout)
+	defer cancel()
+	if err := each(first, len(stores), func(ctx context.Context, i int) (err error) {
+		for k := 0; k < min(8*len(s.pids()), c.keys) && err == nil; k++ {
+			err = stores[i].get(ctx, key(k))
+		}
+		return err
+	}); err != nil {
+		return result{}, fmt.Errorf("connect: %w", err)
+	}
+	callers := make([]caller, j.shape.callers)
+	for i := range callers {
+		callers[i] = caller{
+			stores[i%len(stores)], workload.NewGenerator(j.keys, j.mix, j.seed, i),
+			workload.NewValues(j.seed, i), make([]byte, o.ValueSize),
 		}
 	}
-	before, err := cpuTime(s.pids())
-	if err != nil {
-		return result{}, err
+	if _, _, err := drive(ctx, callers, o.Warmup, j.rate); err != nil {
+		return result{}, fmt.Errorf("warm up: %w", err)
 	}
-	start := time.Now()
-	took := make([][]time.Duration, clients)
-	err = each(clients, func(i int) error {
-		c, value := stores[i%len(stores)], newValue()
-		for now := time.Now(); now.Sub(start) < duration; {
-			k := key(rand.IntN(keys))
-			var err error
-			if rand.IntN(100) < reads {
-				err = c.get(ctx, k)
-			} else {
-				err = c.put(ctx, k, value)
-			}
-			if err != nil {
-				return err
-			}
-			end := time.Now()
-			took[i] = append(took[i], end.Sub(now))
-			now = end
-		}
-		return nil
-	})
-	elapsed := time.Since(start)
-	after, e := cpuTime(s.pids())
-	if err = errors.Join(err, e); err != nil {
-		return result{}, err
+
+	var countsBefore, counts map[string]float64
+	var errs [5]error
+	var serverBefore, server time.Duration
+	if j.count != nil {
+		countsBefore, errs[0] = j.count(ctx)
+	}
+	serverBefore, errs[1] = proc.CPU(s.pids())
+	clientBefore, start := platform.CPUTime(), time.Now()
+	took, unsent, err := drive(ctx, callers, o.Duration, j.rate)
+	elapsed, client := max(time.Since(start), o.Duration), platform.CPUTime()-clientBefore
+	server, errs[2] = proc.CPU(s.pids())
+	if j.count != nil {
+		counts, errs[3] = j.count(ctx)
 	}
 	all := slices.Concat(took...)
+	errs[4] = require(err != nil || len(all) > 0, "no operation was sent")
+	if err = errors.Join(err, errors.Join(errs[:]...)); err != nil {
+		return result{}, err
+	}
+
+	if slices.Contains(s.pids(), os.Getpid()) {
+		client = 0 // It is already counted as the server's.
+	}
+	n := float64(len(all))
+	for name := range counts {
+		counts[name] = (counts[name] - countsBefore[name]) / n
+	}
 	slices.Sort(all)
 	return result{
-		perSecond: float64(len(all)) / elapsed.Seconds(),
-		p50:       all[len(all)/2], p99: all[len(all)*99/100],
-		cpu: (after - before) / time.Duration(len(all)),
+		Operations: len(all), Unsent: unsent, PerSecond: n / elapsed.Seconds(),
+		P50: micros(all[len(all)/2]), P99: micros(all[len(all)*99/100]), P999: micros(all[len(all)*999/1000]),
+		ServerCPU: micros(server-serverBefore) / n, ClientCPU: micros(client) / n, Counts: counts,
 	}, nil
 }
 
-// each runs fn so many times side by side.
-func each(n int, fn func(i int) error) error {
-	var wg sync.WaitGroup
-	errs := make([]error, n)
-	for i := range n {
-		wg.Go(func() { errs[i] = fn(i) })
-	}
-	wg.Wait()
-	for _, err := range errs {
-		if err != nil {
-			return err
-		}
-	}
-	return nil
+func micros(d time.Duration) float64 { return d.Seconds() * 1e6 }
+
+type caller struct {
+	store  store
+	ops    *workload.Generator
+	values workload.Values
+	value  []byte
 }
 
-// cpuTick is the unit of /proc/PID/stat on Linux.
-const cpuTick = 10 * time.Millisecond
-
-// cpuTime is what processes have used so far, in user and kernel.
-func cpuTime(pids []int) (sum time.Duration, err error) {
-	for _, pid := range pids {
-		stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
-		if err != nil {
-			return 0, err
-		}
-		fields := bytes.Fields(stat[bytes.LastIndexByte(stat, ')')+1:]) // from the third on
-		for _, field := range fields[11:13] {
-			ticks, err := strconv.Atoi(string(field))
-			if err != nil {
-				return 0, err
-			}
-			sum += time.Duration(ticks) * cpuTick
-		}
+func (c caller) do(ctx context.Context) (err error) {
+	op, number := c.ops.Next()
+	k := key(number)
+	if op != workload.Put {
+		err = c.store.get(ctx, k)
 	}
-	return sum, nil
+	if op != workload.Get && err == nil {
+		err = c.store.put(ctx, k, c.values.Fill(c.value))
+	}
+	return err
+}
+
+// drive runs the callers for a duration, waits for their last operations and
+// returns the latencies by caller.
+func drive(ctx context.Context, callers []caller, duration time.Duration, rate float64) (took [][]time.Duration, unsent uint64, err error) {
+	// This is not a deadline, because some clients would send one with every call.
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	defer time.AfterFunc(duration+stallTimeout, func() { cancel(fmt.Errorf("no answer within %v", stallTimeout)) }).Stop()
+
+	start := time.Now()
+	next := func(ctx context.Context) (time.Time, bool) {
+		now := time.Now()
+		return now, now.Sub(start) < duration && ctx.Err() == nil
+	}
+	var schedule *workload.Schedule
+	if rate > 0 {
+		schedule = workload.NewSchedule(start, duration, rate)
+		next = schedule.Wait
+	}
+	took = make([][]time.Duration, len(callers))
+	err = each(ctx, len(callers), func(ctx context.Context, i int) error {
+		for from, ok := next(ctx); ok; from, ok = next(ctx) {
+			if err := callers[i].do(ctx); err != nil {
+				return err
+			}
+			took[i] = append(took[i], time.Since(from))
+		}
+		return nil
+	})
+	if schedule != nil {
+		unsent = schedule.Unsent(time.Now())
+	}
+	return took, unsent, err
+}
+
+// each runs fn so many times side by side. The first error cancels the others.
+func each(ctx context.Context, n int, fn func(ctx context.Context, i int) error) error {
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	var wg sync.WaitGroup
+	for i := range n {
+		wg.Go(func() {
+			if err := fn(ctx, i); err != nil {
+				cancel(err)
+			}
+		})
+	}
+	wg.Wait()
+	return context.Cause(ctx)
 }

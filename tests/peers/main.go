@@ -2,184 +2,58 @@ package main
 
 import (
 	"context"
+	"errors"
 	"flag"
 	"fmt"
 	"os"
-	"os/exec"
 	"os/signal"
-	"path/filepath"
-	"regexp"
-	"runtime"
-	"slices"
-	"strconv"
 	"strings"
-	"time"
-
-	"gonum.org/v1/plot/plotter"
+	"syscall"
 )
 
-// store is what the loop needs of a client.
-type store interface {
-	put(ctx context.Context, key string, value []byte) error
-	get(ctx context.Context, key string) error
-	close()
-}
-
-// system is a running cluster.
-type system interface {
-	connect(ctx context.Context) (store, error)
-	connections(clients int) int // that suit so many clients best
-	pids() []int                 // of its servers
-	stop()
-}
-
-// known are the systems that can be measured, by the name of the program of their servers.
-var known = []struct {
-	name, program string
-	start         func(ctx context.Context, dir, binary string) (system, error)
-}{
-	{"etcd", "etcd", startEtcd},
-	{"NATS", "nats-server", startNATS},
-	{"Redis", "redis-server", startRedis},
-	{"Ringfort", "kvnode", startRingfort},
-}
-
-type options struct {
-	bin, chart     string
-	loads, clients []string
-	rounds         int
-	duration       time.Duration
+var commands = map[string]func(ctx context.Context, args []string) error{
+	"compare":     runCompare,
+	"scale":       runScale,
+	"connections": runConnections,
+	echoCommand:   runEchoServer,
 }
 
 func main() {
-	bin := flag.String("bin", "bin", "where the programs of the servers are; others are looked for on PATH")
-	chart := flag.String("chart", "", "SVG to draw")
-	clients := flag.String("clients", "1,64,256,1024", "numbers of clients")
-	loads := flag.String("loads", "put,get,95/5", "what they do: put, get, or gets/puts in percent")
-	rounds := flag.Int("rounds", 3, "how often each is measured")
-	duration := flag.Duration("duration", 4*time.Second, "how long each time")
-	flag.Parse()
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
+	name, args := "compare", os.Args[1:]
+	if len(args) > 0 && !strings.HasPrefix(args[0], "-") {
+		name, args = args[0], args[1:]
+	}
+	run, ok := commands[name]
+	if !ok {
+		note("peers: %q is not one of compare, scale, connections", name)
+		os.Exit(2)
+	}
+	// No signal that can be handled may end the process before the servers are stopped.
+	signal.Ignore(syscall.SIGPIPE)
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM, syscall.SIGHUP, syscall.SIGQUIT)
 	defer stop()
-	o := options{*bin, *chart, strings.Split(*loads, ","), strings.Split(*clients, ","), *rounds, *duration}
-	if err := o.run(ctx); err != nil {
-		fmt.Fprintln(os.Stderr, "peers:", err)
+	if err := run(ctx, args); err != nil {
+		note("peers: %v", err)
 		os.Exit(1)
 	}
 }
 
-func (o *options) run(ctx context.Context) error {
-	dir, err := os.MkdirTemp("", "peers-")
+// note reports progress on standard error, apart from the tables.
+func note(format string, args ...any) { fmt.Fprintf(os.Stderr, format+"\n", args...) }
+
+// parse parses the flags and exits with 2 if they or check find a problem.
+func parse(f *flag.FlagSet, args []string, check func() error) {
+	_ = f.Parse(args) // It exits on an error.
+	err := errors.Join(require(f.NArg() == 0, "unexpected argument "+f.Arg(0)), check())
 	if err != nil {
-		return err
+		note("%s: %v", f.Name(), err)
+		os.Exit(2)
 	}
-	defer os.RemoveAll(dir)
-	var names []string
-	var systems []system
-	for _, k := range known {
-		binary, version, err := o.find(k.program)
-		if err != nil {
-			fmt.Fprintf(os.Stderr, "%s is left out: %v\n", k.name, err)
-			continue
-		}
-		s, err := k.start(ctx, filepath.Join(dir, k.program), binary)
-		if err != nil {
-			return fmt.Errorf("%s: %w", k.name, err)
-		}
-		defer s.stop()
-		if err := preload(ctx, s); err != nil {
-			return fmt.Errorf("%s: write the keys that are read: %w", k.name, err)
-		}
-		names, systems = append(names, k.name+" "+version), append(systems, s)
-	}
-	fmt.Printf("%d processors, %s, %d rounds of %s\n\n", runtime.NumCPU(), runtime.Version(), o.rounds, o.duration)
-	fmt.Println("| load | clients | system | op/s | p50 | p99 | servers' CPU/op |\n|---|---|---|---|---|---|---|")
-	measured := make(map[string][]series)
-	for _, load := range o.loads {
-		reads, err := readShare(load)
-		if err != nil {
-			return err
-		}
-		for _, name := range names {
-			measured[load] = append(measured[load], series{system: name})
-		}
-		for _, text := range o.clients {
-			n, err := strconv.Atoi(text)
-			if err != nil || n < 1 {
-				return fmt.Errorf("%q is no number of clients", text)
-			}
-			results := make([][]result, len(systems))
-			for round := range o.rounds {
-				for i := range systems { // in rotation
-					i = (i + round) % len(systems)
-					r, err := measure(ctx, systems[i], n, reads, o.duration)
-					if err != nil {
-						return fmt.Errorf("%s, %s with %d clients: %w", names[i], load, n, err)
-					}
-					results[i] = append(results[i], r)
-				}
-			}
-			for i, name := range names {
-				m := medians(results[i])
-				fmt.Printf("| %s | %d | %s | %.0f | %.2f ms | %.1f ms | %d µs |\n", load, n, name, m.perSecond, ms(m.p50), ms(m.p99), m.cpu.Microseconds())
-				measured[load][i].points = append(measured[load][i].points, plotter.XY{X: float64(n), Y: m.perSecond})
-			}
-		}
-	}
-	if o.chart == "" {
+}
+
+func require(ok bool, problem string) error {
+	if ok {
 		return nil
 	}
-	return drawChart(o.chart, o.loads, measured)
-}
-
-var versionNumber = regexp.MustCompile(`\d+\.\d+\.\d+`)
-
-// find returns the path of a program and its version.
-func (o *options) find(program string) (path, version string, err error) {
-	if path, err = filepath.Abs(filepath.Join(o.bin, program)); err != nil {
-		return "", "", err
-	}
-	if _, err := os.Stat(path); err != nil {
-		if path, err = exec.LookPath(program); err != nil {
-			return "", "", err
-		}
-	}
-	out, err := exec.Command(path, "--version").Output()
-	return path, versionNumber.FindString(string(out)), err
-}
-
-func readShare(load string) (percent int, err error) {
-	switch load {
-	case "put":
-		return 0, nil
-	case "get":
-		return 100, nil
-	}
-	gets, puts, ok := strings.Cut(load, "/")
-	percent, err = strconv.Atoi(gets)
-	if p, e := strconv.Atoi(puts); !ok || err != nil || e != nil || p+percent != 100 {
-		return 0, fmt.Errorf("%q is no load: put, get, or percents such as 95/5", load)
-	}
-	return percent, nil
-}
-
-func ms(d time.Duration) float64 { return d.Seconds() * 1e3 }
-
-// medians has the median of each figure.
-func medians(rs []result) result {
-	return result{
-		perSecond: median(rs, func(r result) float64 { return r.perSecond }),
-		p50:       median(rs, func(r result) time.Duration { return r.p50 }),
-		p99:       median(rs, func(r result) time.Duration { return r.p99 }),
-		cpu:       median(rs, func(r result) time.Duration { return r.cpu }),
-	}
-}
-
-func median[T float64 | time.Duration](rs []result, of func(result) T) T {
-	var values []T
-	for _, r := range rs {
-		values = append(values, of(r))
-	}
-	slices.Sort(values)
-	return values[len(values)/2]
+	return errors.New(problem)
 }

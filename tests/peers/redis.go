@@ -1,11 +1,13 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net"
 	"os"
 	"path/filepath"
+	"strings"
 
 	"github.com/redis/go-redis/v9"
 )
@@ -13,6 +15,7 @@ import (
 type redisCluster struct {
 	servers
 	addresses []string
+	tls       *tlsFiles
 }
 
 const (
@@ -21,18 +24,23 @@ const (
 )
 
 // startRedis starts three masters that sync each write, and a replica of each.
-func startRedis(ctx context.Context, dir, binary string) (system, error) {
+func startRedis(ctx context.Context, s setup) (system, error) {
 	addresses, err := freeAddresses(4 * redisMasters)
 	if err != nil {
 		return nil, err
 	}
 	buses := addresses[2*redisMasters:]
-	r := &redisCluster{addresses: addresses[:2*redisMasters]}
+	r := &redisCluster{addresses: addresses[:2*redisMasters], tls: s.tls}
 	for i, address := range r.addresses {
-		home := filepath.Join(dir, fmt.Sprintf("s%d", i))
+		home := filepath.Join(s.dir, fmt.Sprintf("s%d", i))
+		listen := []string{"--port", portOf(address)}
+		if s.tls != nil {
+			listen = []string{"--port", "0", "--tls-port", portOf(address), "--tls-cluster", "yes", "--tls-replication", "yes",
+				"--tls-cert-file", s.tls.Cert, "--tls-key-file", s.tls.Key, "--tls-ca-cert-file", s.tls.Authorities}
+		}
 		if err = os.MkdirAll(home, 0o700); err == nil {
-			err = r.start(binary, "--bind", "127.0.0.1", "--port", portOf(address), "--cluster-port", portOf(buses[i]), "--dir", home,
-				"--logfile", filepath.Join(home, "log"), "--cluster-enabled", "yes", "--appendonly", "yes", "--appendfsync", "always", "--save", "")
+			err = r.start(s.binary, append(listen, "--bind", "127.0.0.1", "--cluster-port", portOf(buses[i]), "--dir", home,
+				"--logfile", filepath.Join(home, "log"), "--cluster-enabled", "yes", "--appendonly", "yes", "--appendfsync", "always", "--save", "")...)
 		}
 		if err != nil {
 			r.stop()
@@ -55,7 +63,7 @@ func portOf(address string) string {
 func (r *redisCluster) form(ctx context.Context, buses []string) error {
 	var ids []string
 	for i, address := range r.addresses {
-		c := redis.NewClient(&redis.Options{Addr: address})
+		c := redis.NewClient(&redis.Options{Addr: address, TLSConfig: r.tls.client()})
 		defer c.Close()
 		if err := until(ctx, func(ctx context.Context) error { return c.Ping(ctx).Err() }); err != nil {
 			return err
@@ -77,15 +85,27 @@ func (r *redisCluster) form(ctx context.Context, buses []string) error {
 			return err
 		}
 	}
+	// Each server refuses keys until it has heard of all slots.
+	for _, address := range r.addresses {
+		c := redis.NewClient(&redis.Options{Addr: address, TLSConfig: r.tls.client()})
+		defer c.Close()
+		if err := until(ctx, func(ctx context.Context) error {
+			info, err := c.ClusterInfo(ctx).Result()
+			return cmp.Or(err, require(strings.Contains(info, "cluster_state:ok"), "the cluster has not formed"))
+		}); err != nil {
+			return err
+		}
+	}
 	return nil
 }
 
-// connections: the client keeps a pool.
-func (r *redisCluster) connections(int) int { return 1 }
-
 func (r *redisCluster) connect(ctx context.Context) (store, error) {
-	s := redisStore{redis.NewClusterClient(&redis.ClusterOptions{Addrs: r.addresses, PoolSize: 1024})}
-	return s, until(ctx, func(ctx context.Context) error { return s.put(ctx, "ready", nil) })
+	s := redisStore{redis.NewClusterClient(&redis.ClusterOptions{Addrs: r.addresses, PoolSize: 1024, TLSConfig: r.tls.client()})}
+	if err := until(ctx, func(ctx context.Context) error { return s.put(ctx, "ready", nil) }); err != nil {
+		s.close()
+		return nil, err
+	}
+	return s, nil
 }
 
 type redisStore struct{ c *redis.ClusterClient }
@@ -95,5 +115,14 @@ func (s redisStore) put(ctx context.Context, key string, value []byte) error {
 }
 
 func (s redisStore) get(ctx context.Context, key string) error { return s.c.Get(ctx, key).Err() }
+
+func (s redisStore) putMany(ctx context.Context, keys []string, values [][]byte) error {
+	pipeline := s.c.Pipeline()
+	for i, key := range keys {
+		pipeline.Set(ctx, key, values[i], 0)
+	}
+	_, err := pipeline.Exec(ctx)
+	return err
+}
 
 func (s redisStore) close() { _ = s.c.Close() }

@@ -2,54 +2,94 @@ package main
 
 import (
 	"context"
-	"fmt"
-	"os"
+	"errors"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/credentials"
 
 	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/cluster/local"
 )
 
+// firstPort keeps the nodes away from the ports of a developer's own local cluster.
+const firstPort = 21400
+
 type ringfort struct {
-	cluster   *local.Cluster
-	endpoints []string
-	processes []int
+	cluster  *local.Cluster
+	nodes    []local.NodeStatus
+	admins   []*grpc.ClientConn // one for each node, connected on first use
+	security credentials.TransportCredentials
 }
 
-func startRingfort(ctx context.Context, dir, binary string) (system, error) {
-	c, err := local.At(dir)
-	if err != nil {
-		return nil, err
+// starter returns the function that starts so many nodes of the variant.
+func (v variant) starter(nodes int) func(context.Context, setup) (system, error) {
+	return func(ctx context.Context, s setup) (system, error) {
+		c, err := local.At(s.dir)
+		if err != nil {
+			return nil, err
+		}
+		flags := v.Flags
+		if v.Shards > 0 { // Splits and merges would change what is being compared.
+			flags = append([]string{"--split-bytes=0", "--split-load=0"}, flags...)
+		}
+		r := &ringfort{cluster: c}
+		if err := r.up(ctx, local.Config{
+			Binary: s.binary, Nodes: nodes, Shards: v.Shards, NodeFlags: flags, Secure: s.tls != nil, FirstPort: firstPort,
+		}); err != nil {
+			r.stop()
+			return nil, err
+		}
+		return r, nil
 	}
-	r := &ringfort{cluster: c}
-	if _, err := c.Up(ctx, local.Config{Binary: binary}); err != nil {
-		r.stop()
-		return nil, err
-	}
-	nodes, err := c.Processes()
-	if err != nil {
-		r.stop()
-		return nil, err
-	}
-	for _, n := range nodes {
-		r.endpoints, r.processes = append(r.endpoints, n.Address), append(r.processes, n.PID)
-	}
-	return r, nil
 }
 
-func (r *ringfort) pids() []int { return r.processes }
+func (r *ringfort) up(ctx context.Context, cfg local.Config) (err error) {
+	ctx, cancel := context.WithTimeout(ctx, 2*startTimeout)
+	defer cancel()
+	if _, err = r.cluster.Up(ctx, cfg); err != nil {
+		return err
+	}
+	if r.nodes, err = r.cluster.Processes(); err != nil {
+		return err
+	}
+	if r.security, err = r.cluster.Credentials(); err != nil {
+		return err
+	}
+	for _, n := range r.nodes {
+		conn, err := grpc.NewClient("passthrough:///"+n.Address, grpc.WithTransportCredentials(r.security), grpc.WithNoProxy())
+		if err != nil {
+			return err
+		}
+		r.admins = append(r.admins, conn)
+	}
+	return nil
+}
 
-// connections: one client object sends together what is called at the same time.
-func (r *ringfort) connections(int) int { return 1 }
+func (r *ringfort) pids() (pids []int) {
+	for _, n := range r.nodes {
+		pids = append(pids, n.PID)
+	}
+	return pids
+}
 
 func (r *ringfort) stop() {
-	if _, err := r.cluster.Down(context.Background(), true); err != nil {
-		fmt.Fprintln(os.Stderr, "peers: stop the nodes:", err)
+	for _, conn := range r.admins {
+		_ = conn.Close()
+	}
+	// A graceful stop is slow under a CPU quota, and the data is deleted anyway.
+	// Down deals with any node that Kill has missed.
+	_ = r.cluster.Kill(context.Background())
+	if _, err := r.cluster.Down(context.Background(), true); err != nil && !errors.Is(err, local.ErrNoCluster) {
+		note("peers: stop the nodes: %v", err)
 	}
 }
 
 func (r *ringfort) connect(ctx context.Context) (store, error) {
-	c, err := client.Open(ctx, r.endpoints[0])
-	return ringfortStore{c}, err
+	c, err := client.Open(ctx, r.nodes[0].Address, client.WithTransportCredentials(r.security), client.WithBlock())
+	if err != nil {
+		return nil, err
+	}
+	return ringfortStore{c}, nil
 }
 
 type ringfortStore struct{ c *client.Client }
@@ -61,6 +101,15 @@ func (s ringfortStore) put(ctx context.Context, key string, value []byte) error 
 
 func (s ringfortStore) get(ctx context.Context, key string) error {
 	_, err := s.c.Get(ctx, key)
+	return err
+}
+
+func (s ringfortStore) putMany(ctx context.Context, keys []string, values [][]byte) error {
+	pairs := make([]client.KV, len(keys))
+	for i, key := range keys {
+		pairs[i] = client.KV{Key: key, Value: values[i]}
+	}
+	_, err := s.c.PutMany(ctx, pairs)
 	return err
 }
 

@@ -14,6 +14,7 @@ import (
 const (
 	startTimeout = time.Minute
 	callTimeout  = 3 * time.Second
+	stallTimeout = 30 * time.Second // after this long without an answer, a system has failed
 )
 
 // servers are the processes of one system. They end with this one.

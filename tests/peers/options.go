@@ -1,0 +1,187 @@
+package main
+
+import (
+	"errors"
+	"flag"
+	"fmt"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/ringfort/ringfort/internal/workload"
+)
+
+// options are the flags that compare and scale share.
+type options struct {
+	Bin          string                `json:"-"`
+	JSON         string                `json:"-"`
+	Variants     []variant             `json:"ringfort"`
+	Loads        []load                `json:"-"`
+	Distribution workload.Distribution `json:"distribution,omitempty"`
+	Keys         int                   `json:"keys"`
+	ValueSize    int                   `json:"value_size"`
+	TLS          bool                  `json:"tls"`
+	Seed         uint64                `json:"seed"`
+	Rounds       int                   `json:"rounds"`
+	Duration     time.Duration         `json:"duration_ns"`
+	Warmup       time.Duration         `json:"warmup_ns"`
+	Settle       time.Duration         `json:"settle_ns"`
+
+	draws uint64 // rounds so far; each has its own seed
+}
+
+func (o *options) register(f *flag.FlagSet, loads string) {
+	f.StringVar(&o.Bin, "bin", "bin", "directory of the server programs; others are looked for on PATH")
+	f.StringVar(&o.JSON, "json", "", "`file` for the results of every round")
+	f.Func("ringfort", "a Ringfort `variant`, name=[path/to/kvnode][,shards=N][,keys=N][,--node-flag=value...]; may be repeated.\n"+
+		"With shards=N, automatic splits and merges are off", func(text string) error {
+		v, err := parseVariant(text)
+		if slices.ContainsFunc(o.Variants, func(other variant) bool { return other.Name == v.Name }) {
+			return errors.New("the name is taken")
+		}
+		o.Variants = append(o.Variants, v)
+		return err
+	})
+	listFlag(f, &o.Loads, "loads", loads, "put, get, gets/puts in percent, or the YCSB mixes A, B, C and F", parseLoad)
+	f.Func("distribution", "uniform or zipfian keys (default: zipfian for the YCSB mixes, otherwise uniform)", func(text string) error {
+		o.Distribution = workload.Distribution(text)
+		return o.Distribution.Validate()
+	})
+	f.IntVar(&o.ValueSize, "value-size", 256, "bytes of each value")
+	f.BoolVar(&o.TLS, "tls", false, "use mutual TLS for clients and between servers")
+	f.Uint64Var(&o.Seed, "seed", 1, "seed of keys, operations and values")
+	f.IntVar(&o.Rounds, "rounds", 3, "how often each measurement is made")
+	f.DurationVar(&o.Duration, "duration", 4*time.Second, "length of each measurement")
+	f.DurationVar(&o.Warmup, "warmup", 500*time.Millisecond, "unmeasured load before each measurement")
+	f.DurationVar(&o.Settle, "settle", 2*time.Minute, "longest wait for idle servers after the preload; before each measurement, a 40th of it")
+}
+
+func (o *options) check() error {
+	return errors.Join(
+		require(o.Keys > 0 && o.Rounds > 0 && o.Duration > 0, "-keys, -rounds and -duration must be positive"),
+		require(o.ValueSize >= 0 && o.Warmup >= 0 && o.Settle >= 0, "-value-size, -warmup and -settle must not be negative"))
+}
+
+// variants are the Ringfort configurations to measure.
+func (o *options) variants() []variant {
+	if len(o.Variants) == 0 {
+		return []variant{{Name: "Ringfort"}}
+	}
+	return o.Variants
+}
+
+// listFlag defines a flag that holds a comma-separated list.
+func listFlag[T any](f *flag.FlagSet, list *[]T, name, preset, usage string, parse func(string) (T, error)) {
+	set := func(text string) error {
+		*list = nil
+		for part := range strings.SplitSeq(text, ",") {
+			item, err := parse(part)
+			if err != nil {
+				return err
+			}
+			*list = append(*list, item)
+		}
+		return nil
+	}
+	f.Func(name, fmt.Sprintf("a `list`: %s (default %s)", usage, preset), set)
+	if err := set(preset); err != nil {
+		panic(err)
+	}
+}
+
+func parseCount(text string) (int, error) {
+	n, err := strconv.Atoi(text)
+	if err != nil || n < 1 {
+		return 0, fmt.Errorf("%q is not a positive number", text)
+	}
+	return n, nil
+}
+
+type load struct {
+	name string
+	mix  workload.Mix
+}
+
+func parseLoad(name string) (load, error) {
+	mix, err := workload.ParseMix(name)
+	return load{name, mix}, err
+}
+
+// shape is a number of callers and of the client objects that they share.
+type shape struct{ callers, clients int }
+
+func (s shape) String() string { return fmt.Sprintf("%d/%d", s.callers, s.clients) }
+
+func parseShape(text string) (shape, error) {
+	left, right, _ := strings.Cut(text, "/")
+	callers, errCallers := parseCount(left)
+	clients, errClients := parseCount(right)
+	if errCallers != nil || errClients != nil || clients > callers {
+		return shape{}, fmt.Errorf("%q is not callers/client-objects, such as 256/64", text)
+	}
+	return shape{callers, clients}, nil
+}
+
+// variant is a build and configuration of Ringfort. Zero values mean the defaults.
+type variant struct {
+	Name   string   `json:"name"`
+	Binary string   `json:"binary,omitempty"`
+	Shards int      `json:"shards,omitempty"`
+	Keys   int      `json:"keys,omitempty"`
+	Flags  []string `json:"flags,omitempty"`
+}
+
+func parseVariant(text string) (v variant, err error) {
+	parts := strings.Split(text, ",")
+	var ok bool
+	if v.Name, v.Binary, ok = strings.Cut(parts[0], "="); !ok || v.Name == "" {
+		return v, errors.New("it must start with name=path, or name= for the default kvnode")
+	}
+	for _, part := range parts[1:] {
+		switch name, value, _ := strings.Cut(part, "="); {
+		case name == "shards":
+			v.Shards, err = parseCount(value)
+		case name == "keys":
+			v.Keys, err = parseCount(value)
+		case strings.HasPrefix(name, "-"):
+			v.Flags = append(v.Flags, part)
+		default:
+			err = fmt.Errorf("%q is not shards=N, keys=N or a flag of kvnode", part)
+		}
+		if err != nil {
+			break
+		}
+	}
+	return v, err
+}
+
+// find returns the path of the variant's kvnode and its whole version line, which tells builds apart.
+func (v variant) find(bin string) (path, version string, err error) {
+	if v.Binary == "" {
+		return find(bin, "kvnode")
+	}
+	if path, err = filepath.Abs(v.Binary); err != nil {
+		return "", "", err
+	}
+	return find("/", path)
+}
+
+var versionNumber = regexp.MustCompile(`\d+\.\d+\.\d+`)
+
+// find returns the path of a program, in bin or on PATH, and what it prints for --version.
+func find(bin, program string) (path, version string, err error) {
+	if path, err = filepath.Abs(filepath.Join(bin, program)); err != nil {
+		return "", "", err
+	}
+	if _, err := exec.LookPath(path); err != nil {
+		if path, err = exec.LookPath(program); err != nil {
+			return "", "", err
+		}
+	}
+	out, err := exec.Command(path, "--version").Output()
+	return path, strings.TrimSpace(string(out)), err
+}

@@ -1,0 +1,101 @@
+package main
+
+import (
+	"encoding/json"
+	"fmt"
+	"os"
+	"runtime"
+	"slices"
+	"strings"
+)
+
+// figure picks one number from a result.
+type figure func(result) float64
+
+func perSecond(r result) float64 { return r.PerSecond }
+func p99(r result) float64       { return r.P99 }
+func serverCPU(r result) float64 { return r.ServerCPU }
+func clientCPU(r result) float64 { return r.ClientCPU }
+
+func (r row) median(of figure) float64 {
+	var values []float64
+	for _, round := range r.Rounds {
+		values = append(values, of(round))
+	}
+	return median(values)
+}
+
+// ratio is the median of the per-round ratios to base, or a dash if there is none.
+func (r row) ratio(base row, of figure) string {
+	var ratios []float64
+	for i := range min(len(r.Rounds), len(base.Rounds)) {
+		if b := of(base.Rounds[i]); b > 0 {
+			ratios = append(ratios, of(r.Rounds[i])/b)
+		}
+	}
+	if len(ratios) == 0 || base.Error != "" {
+		return "-"
+	}
+	return fmt.Sprintf("%.2f", median(ratios))
+}
+
+func median(values []float64) float64 {
+	if len(values) == 0 {
+		return 0
+	}
+	slices.Sort(values)
+	return (values[(len(values)-1)/2] + values[len(values)/2]) / 2
+}
+
+func printHeader(columns ...string) {
+	printCells(columns...)
+	fmt.Println(strings.Repeat("|---", len(columns)) + "|")
+}
+
+func printCells(cells ...string) { fmt.Println("| " + strings.Join(cells, " | ") + " |") }
+
+// print prints the row's labels and then its figures, or why it has none.
+func (r row) print(figures ...string) {
+	if r.Error != "" {
+		clear(figures)
+		figures[0] = fmt.Sprintf("failed: %.80s", strings.NewReplacer("\n", "; ", "|", "/").Replace(r.Error))
+	}
+	printCells(append([]string{r.Load + ", " + string(r.Distribution), r.Shape, r.System}, figures...)...)
+}
+
+func (o *options) printConditions(fleet []*contender) {
+	fmt.Printf("%d processors, %s, values of %d bytes, TLS %v, medians of %d rounds of %s\n\n",
+		runtime.NumCPU(), runtime.Version(), o.ValueSize, o.TLS, o.Rounds, o.Duration)
+	for _, c := range fleet {
+		fmt.Printf("- %s: %s\n", c.name, strings.TrimSuffix(fmt.Sprintf("%d keys, %s", c.keys, c.version), ", "))
+	}
+}
+
+// printUnsettled says how many measurements may have shared the machine with background work.
+func printUnsettled(rows []row) {
+	var all, busy int
+	for _, r := range rows {
+		for _, round := range r.Rounds {
+			if all++; !round.Settled {
+				busy++
+			}
+		}
+	}
+	if busy > 0 {
+		fmt.Printf("\n%d of %d measurements began before all servers were idle; see -settle.\n", busy, all)
+	}
+}
+
+// writeJSON saves results with their conditions, unless path is empty.
+func writeJSON(path string, settings, results any) error {
+	if path == "" {
+		return nil
+	}
+	text, err := json.MarshalIndent(map[string]any{
+		"processors": runtime.NumCPU(), "go": runtime.Version(), "settings": settings, "results": results,
+	}, "", "  ")
+	if err != nil {
+		return err
+	}
+	return os.WriteFile(path, append(text, '\n'), 0o644)
+}
