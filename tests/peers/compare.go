@@ -23,6 +23,7 @@ type comparison struct {
 	shapes         []shape
 	systems, rates []string
 	chart          string
+	cacheMiB       uint
 
 	fleet []*contender
 	rows  []row              // of all tables
@@ -35,6 +36,7 @@ func runCompare(ctx context.Context, args []string) (err error) {
 	c.register(f, "put,get,95/5,A,B,C,F")
 	f.IntVar(&c.Keys, "keys", 1_000_000, "number of keys")
 	f.StringVar(&c.chart, "chart", "", "SVG `file` to draw; the chart of a fixed rate gets the rate added to its name")
+	f.UintVar(&c.cacheMiB, "pebble-cache", 128, "block cache of Pebble alone in `MiB`; set it to the nodes' --cache-size")
 	listFlag(f, &c.shapes, "shapes", "1/1,64/64,256/64,256/1", "callers/client-objects", parseShape)
 	listFlag(f, &c.systems, "systems", "all", "etcd, nats, redis, ringfort, echo, pebble, or all that are installed", parseSystem)
 	listFlag(f, &c.rates, "rate", closedLoop, "max for a closed loop, operations per second, or half for max and then half of etcd's result", parseRate)
@@ -106,7 +108,7 @@ func (c *comparison) chooseFleet() error {
 		c.fleet = append(c.fleet, &contender{name: "echo", keys: c.Keys, floor: true, start: startEcho})
 	}
 	if c.selected("pebble") {
-		c.fleet = append(c.fleet, &contender{name: "Pebble", keys: c.Keys, floor: true, start: startPebble})
+		c.fleet = append(c.fleet, &contender{name: "Pebble", version: fmt.Sprintf("cache of %d MiB", c.cacheMiB), keys: c.Keys, floor: true, start: c.startPebble})
 	}
 	return nil
 }

@@ -18,9 +18,9 @@ type quietLogger struct{ pebble.Logger }
 func (quietLogger) Infof(string, ...any) {}
 
 // startPebble opens a database with the defaults of raftstore/statedb on a large disk.
-func startPebble(_ context.Context, s setup) (system, error) {
+func (c *comparison) startPebble(_ context.Context, s setup) (system, error) {
 	o := &pebble.Options{
-		CacheSize:    (128 + 3*64) << 20, // A node also adds room for the memtables, which Pebble takes from the cache.
+		CacheSize:    int64(c.cacheMiB+3*64) << 20, // A node also adds room for the memtables, which Pebble takes from the cache.
 		MemTableSize: 64 << 20, MemTableStopWritesThreshold: 4,
 		L0CompactionThreshold: 8, L0StopWritesThreshold: 1000,
 		FormatMajorVersion: dbformat.Version, DisableWAL: true, Logger: quietLogger{pebble.DefaultLogger},
