@@ -70,7 +70,7 @@ func benchClient(b *testing.B, opts ...Option) *Client {
 	if err != nil {
 		b.Fatal(err)
 	}
-	srv := grpc.NewServer(grpc.ReadBufferSize(bufferBytes), grpc.WriteBufferSize(bufferBytes),
+	srv := grpc.NewServer(grpc.ReadBufferSize(writeBufferBytes), grpc.WriteBufferSize(writeBufferBytes),
 		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: time.Second}))
 	kvv1.RegisterKVServer(srv, &noop{shards: wire.MapToProto(m), value: make([]byte, 256)})
 	go srv.Serve(lis)

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 	"log/slog"
+	"net"
 	"runtime"
 	"time"
 
@@ -14,6 +15,7 @@ import (
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/internal/rawconn"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -22,8 +24,11 @@ import (
 const (
 	// wireFormat is the format this client speaks.
 	wireFormat = 1
-	// helloTimeout bounds connecting and the exchange of hellos.
-	helloTimeout = 2 * time.Second
+	// helloTimeout bounds connecting and the exchange of hellos. It doubles after each timeout, up
+	// to maxHelloTimeout: when thousands of clients connect at once, a fixed limit would make all of
+	// them abandon handshakes that are nearly complete, again and again.
+	helloTimeout    = 2 * time.Second
+	maxHelloTimeout = 8 * time.Second
 	// The pauses between attempts to connect, which go on in the background.
 	reconnectFirst = 20 * time.Millisecond
 	reconnectLast  = 500 * time.Millisecond
@@ -32,8 +37,9 @@ const (
 	stableAfter = time.Second
 	// maxServerFrame bounds what is received at once, in bytes.
 	maxServerFrame = 64 << 20
-	// bufferBytes is the size of the socket buffers.
-	bufferBytes = 128 << 10
+	// writeBufferBytes is what is written to the socket at once. Connections share these buffers,
+	// whereas each keeps a read buffer, which therefore has gRPC's smaller default size.
+	writeBufferBytes = 128 << 10
 	// streamWindow and connWindow are what a node may send before it is read here. gRPC finds
 	// them by itself unless they are given, and sends a ping with about each message for that.
 	streamWindow = 4 << 20
@@ -48,12 +54,17 @@ type stream = grpc.BidiStreamingClient[kvv1.ClientFrame, kvv1.ServerFrame]
 
 // run keeps the connection up until it is closed.
 func (n *conn) run() {
-	failures := 0
+	failures, limit := 0, helloTimeout
 	for {
 		began := n.client.now()
-		reached, err := n.serveStream()
+		reached, err := n.serveStream(limit)
 		if n.ctx.Err() != nil {
 			return
+		}
+		if reached {
+			limit = helloTimeout
+		} else if n.client.now()-began >= limit {
+			limit = min(2*limit, maxHelloTimeout)
 		}
 		if reached && n.client.now()-began >= stableAfter {
 			failures = 0
@@ -82,7 +93,7 @@ func (n *conn) run() {
 
 // serveStream connects, serves the stream until it ends, and says whether hellos were
 // exchanged.
-func (n *conn) serveStream() (reached bool, err error) {
+func (n *conn) serveStream(helloLimit time.Duration) (reached bool, err error) {
 	ctx, cancel := context.WithCancelCause(n.ctx)
 	defer cancel(nil)
 	address := n.nextAddress()
@@ -91,7 +102,7 @@ func (n *conn) serveStream() (reached bool, err error) {
 		return false, err
 	}
 	defer cc.Close()
-	helloTimer := time.AfterFunc(helloTimeout, func() { cancel(errNoHello) })
+	helloTimer := time.AfterFunc(helloLimit, func() { cancel(noHelloError(helloLimit)) })
 	defer helloTimer.Stop()
 
 	service := kvv1.NewKVClient(cc)
@@ -109,7 +120,8 @@ func (n *conn) serveStream() (reached bool, err error) {
 		return false, streamEndError(ctx, address, err)
 	}
 	if !helloTimer.Stop() {
-		return false, streamEndError(ctx, address, errNoHello)
+		<-ctx.Done() // the timer has fired, and its cause is about to be set
+		return false, streamEndError(ctx, address, ctx.Err())
 	}
 	if err := n.checkHello(address, first); err != nil {
 		return false, err
@@ -207,17 +219,21 @@ func (n *conn) read(st stream) error {
 	}
 }
 
-var errNoHello = kverr.New(kverr.Unavailable, "no hello within %v", helloTimeout)
+// noHelloError is the time within which a node did not answer.
+type noHelloError time.Duration
+
+func (e noHelloError) Error() string { return "no hello within " + time.Duration(e).String() }
 
 // streamEndError gives the end of a stream a kind and a place. It does not wrap the cause:
 // that may hold a context error of the stream's own, which a caller would take for the
 // call's.
 func streamEndError(ctx context.Context, address string, err error) error {
+	late, timedOut := errors.AsType[noHelloError](context.Cause(ctx))
 	switch {
 	case errors.Is(err, io.EOF):
 		err = kverr.New(kverr.Unavailable, "it ended the stream")
-	case errors.Is(context.Cause(ctx), errNoHello):
-		err = errNoHello
+	case timedOut:
+		err = kverr.New(kverr.Unavailable, "%v", late)
 	default:
 		err = wire.ErrorFromStatus(err, wire.Unsent)
 	}
@@ -235,16 +251,22 @@ func (c *Client) dial(address string) (*grpc.ClientConn, error) {
 		grpc.WithTransportCredentials(c.cfg.credentials),
 		grpc.WithNoProxy(),
 		grpc.WithDisableServiceConfig(),
-		grpc.WithReadBufferSize(bufferBytes),
-		grpc.WithWriteBufferSize(bufferBytes),
+		grpc.WithWriteBufferSize(writeBufferBytes),
 		grpc.WithStaticStreamWindowSize(streamWindow),
 		grpc.WithStaticConnWindowSize(connWindow),
 		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(maxServerFrame)),
 		grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: keepaliveTime, Timeout: keepaliveTimeout}),
 	}
-	if c.cfg.dialer != nil {
-		opts = append(opts, grpc.WithContextDialer(c.cfg.dialer))
+	dialer := c.cfg.dialer
+	if dialer == nil {
+		dialer = func(ctx context.Context, address string) (net.Conn, error) {
+			// A host that is down needs no longer limit, and a fresh attempt finds it sooner once it is back.
+			ctx, cancel := context.WithTimeout(ctx, helloTimeout)
+			defer cancel()
+			return rawconn.Dial(ctx, address, keepaliveTimeout)
+		}
 	}
+	opts = append(opts, grpc.WithContextDialer(dialer))
 	cc, err := grpc.NewClient("passthrough:///"+address, append(opts, c.cfg.dialOptions...)...)
 	if err != nil {
 		return nil, kverr.New(kverr.Invalid, "dialling %s: %w", address, err)
@@ -347,7 +369,9 @@ func (n *conn) handleAnswers(answers []*kvv1.Answer) {
 	if reads {
 		n.queue.noteValueSize(largest)
 	}
-	n.wakeWriterLocked()
+	if n.queue.queued > 0 { // they may have waited for the room that the answers free
+		n.wakeWriterLocked()
+	}
 	n.mu.Unlock()
 	n.recordLatency(pace)
 	n.client.shardTime.saw(version)

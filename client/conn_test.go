@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"runtime"
 	"testing"
 	"time"
@@ -217,5 +218,25 @@ func TestEachCallHasOneAnswer(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
+	})
+}
+
+// A node that is busy with thousands of new connections answers each of them late.
+func TestASlowHandshakeSucceedsOnALaterAttempt(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		w := newWorld(t, 1)
+		slow := func(ctx context.Context, address string) (net.Conn, error) {
+			select {
+			case <-time.After(helloTimeout * 5 / 4):
+				return w.dial(ctx, address)
+			case <-ctx.Done():
+				return nil, ctx.Err()
+			}
+		}
+		c, err := Open(t.Context(), "n1:7400", WithDialer(slow), WithBlock())
+		if err != nil {
+			t.Fatal(err)
+		}
+		c.Close()
 	})
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"math"
 	"net"
 	"slices"
 	"sync"
@@ -137,12 +138,13 @@ const (
 	// and manifests, connections to other nodes, gossip, the admin listener.
 	ownFiles = 2048
 
-	maxClientConns = 4096
+	maxClientConns = 16384
 	maxPeerConns   = 1024
 	// Connections that have said nothing yet: many clients may come at once, as after a restart.
-	// Where files are few, those that are served go first.
-	maxUndecided = 2048
-	fewUndecided = 256
+	// Where files are few, they get fewUndecided until usualClientConns are served.
+	maxUndecided     = 8192
+	fewUndecided     = 256
+	usualClientConns = 4096
 )
 
 // ownLimit is how many files the node keeps for itself under a limit: half of a low one.
@@ -164,11 +166,11 @@ func connectionLimits(files uint64) portmux.Limits {
 	if files == 0 {
 		return l
 	}
-	rest := files - ownLimit(files)
+	rest := min(files-ownLimit(files), math.MaxInt32)
 	l.MaxPeers = int(min(maxPeerConns, rest/4))
-	l.MaxUnidentified = int(min(fewUndecided, rest/4))
+	spare := max(int(rest)-l.MaxPeers-usualClientConns, fewUndecided)
+	l.MaxUnidentified = min(maxUndecided, int(rest/4), spare)
 	l.MaxClients = int(min(maxClientConns, rest-uint64(l.MaxPeers+l.MaxUnidentified)))
-	l.MaxUnidentified = int(min(maxUndecided, rest-uint64(l.MaxPeers+l.MaxClients)))
 	return l
 }
 

@@ -11,7 +11,12 @@ func TestConnectionsLeaveFilesForTheStore(t *testing.T) {
 			t.Errorf("of %d files %+v", files, l)
 		}
 	}
-	if most := connectionLimits(0); most != connectionLimits(1<<20) || most != connectionLimits(fewFiles) {
-		t.Errorf("no limit gives %+v; a limit that nobody is warned of must give the same", most)
+	if most := connectionLimits(0); most != connectionLimits(1<<20) {
+		t.Errorf("no limit gives %+v; a high limit must give the same", most)
+	}
+	for files, clients := range map[uint64]int{4096: 1280, 8192: 4096, fewFiles: 4096, 20_000: 5000} {
+		if l := connectionLimits(files); l.MaxClients < clients {
+			t.Errorf("%d files allow %d clients, want at least %d", files, l.MaxClients, clients)
+		}
 	}
 }

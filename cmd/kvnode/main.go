@@ -22,6 +22,7 @@ import (
 	"github.com/ringfort/ringfort/internal/clock"
 	"github.com/ringfort/ringfort/internal/faults"
 	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/internal/rawconn"
 	"github.com/ringfort/ringfort/internal/version"
 	"github.com/ringfort/ringfort/node"
 	"github.com/ringfort/ringfort/node/config"
@@ -231,14 +232,13 @@ func tellSupervisor(ctx context.Context, started <-chan struct{}) {
 
 // machine is the real world.
 func machine(l *log) node.Deps {
-	dialer := &net.Dialer{}
 	return node.Deps{
 		FS:     vfs.Default,
 		Clock:  clock.NewSystem(),
 		Random: rand.Reader,
-		Listen: func(address string) (net.Listener, error) { return net.Listen("tcp", address) },
+		Listen: rawconn.Listen,
 		Dial: func(ctx context.Context, address string) (net.Conn, error) {
-			return dialer.DialContext(ctx, "tcp", address)
+			return rawconn.Dial(ctx, address, 0)
 		},
 		Resolver: net.DefaultResolver,
 		StartGossip: func(o gossip.Options) (node.Gossip, error) {

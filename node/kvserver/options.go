@@ -203,7 +203,7 @@ type Limits struct {
 	MaxClientMemory int64
 	// MaxStreams and MaxUnary bound open streams and unary calls in progress,
 	// forwarded ones included; beyond them callers are refused as Overloaded.
-	// Defaults 1024 and 4096.
+	// Defaults 16384 and 4096.
 	MaxStreams int
 	MaxUnary   int
 	// MaxScans bounds the scans in progress; beyond them they are refused as
@@ -221,7 +221,7 @@ func (l Limits) withDefaults() Limits {
 	l.MaxInFlightOps = cmp.Or(l.MaxInFlightOps, max(8192, 2*l.MaxOpsPerFrame))
 	l.MaxInFlightBytes = cmp.Or(l.MaxInFlightBytes, max(16<<20, 2*l.MaxFrameBytes))
 	l.MaxClientMemory = cmp.Or(l.MaxClientMemory, max(512<<20, 2*int64(l.MaxInFlightBytes)))
-	l.MaxStreams = cmp.Or(l.MaxStreams, 1024)
+	l.MaxStreams = cmp.Or(l.MaxStreams, 16384)
 	l.MaxUnary = cmp.Or(l.MaxUnary, 4096)
 	l.MaxScans = cmp.Or(l.MaxScans, 64)
 	l.MaxWatches = cmp.Or(l.MaxWatches, 4096)

@@ -74,6 +74,7 @@ type Mux struct {
 	mu struct {
 		sync.Mutex
 		unidentified map[net.Conn]string // their hosts; nil once closed
+		ofHost       map[string]int      // how many of them each host has
 	}
 }
 
@@ -85,7 +86,7 @@ func Start(l net.Listener, limits Limits, secure Secure, logger *slog.Logger) *M
 	m.clients = newListener(m, "clients", limits.MaxClients)
 	m.peers = newListener(m, "nodes", limits.MaxPeers)
 	m.refused = newListener(m, "refused", limits.perHost())
-	m.mu.unidentified = make(map[net.Conn]string)
+	m.mu.unidentified, m.mu.ofHost = make(map[net.Conn]string), make(map[string]int)
 	m.workers.Go(m.accept)
 	return m
 }
@@ -166,21 +167,16 @@ func (m *Mux) admit(conn net.Conn) bool {
 	if m.mu.unidentified == nil {
 		return false
 	}
-	same := 0
-	for _, other := range m.mu.unidentified {
-		if other == host && host != "" {
-			same++
-		}
-	}
 	switch {
 	case len(m.mu.unidentified) >= m.limits.MaxUnidentified:
 		m.refusals.note(tooManyUnidentified, "from", conn.RemoteAddr(), "bound", m.limits.MaxUnidentified)
 		return false
-	case same >= m.limits.perHost():
+	case host != "" && m.mu.ofHost[host] >= m.limits.perHost():
 		m.refusals.note(tooManyOfOneHost, "host", host, "bound", m.limits.perHost())
 		return false
 	}
 	m.mu.unidentified[conn] = host
+	m.mu.ofHost[host]++
 	return true
 }
 
@@ -189,6 +185,10 @@ func (m *Mux) route(conn net.Conn) {
 	to, delivered, refusal := m.classify(conn)
 	m.mu.Lock()
 	open := m.mu.unidentified != nil
+	host := m.mu.unidentified[conn]
+	if m.mu.ofHost[host]--; m.mu.ofHost[host] <= 0 {
+		delete(m.mu.ofHost, host)
+	}
 	delete(m.mu.unidentified, conn)
 	m.mu.Unlock()
 	if to == nil {

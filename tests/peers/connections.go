@@ -29,11 +29,12 @@ type connectionCost struct {
 	Stacks      float64 `json:"stacks_kib"`
 }
 
-// runConnections opens many client objects at once to a cluster of one node.
+// runConnections opens many client objects to a cluster of one node.
 func runConnections(ctx context.Context, args []string) error {
 	o, v := options{Keys: 1, ValueSize: 256, Settle: 10 * time.Second}, variant{Name: "Ringfort"}
 	f := flag.NewFlagSet("peers connections", flag.ExitOnError)
 	n := f.Int("n", 5000, "number of connections")
+	atOnce := f.Int("at-once", 1000, "how many connect at the same time; this one process does the work of all")
 	f.StringVar(&o.Bin, "bin", "bin", "directory of kvnode; otherwise it is looked for on PATH")
 	f.StringVar(&o.JSON, "json", "", "`file` for the result")
 	f.BoolVar(&o.TLS, "tls", false, "use mutual TLS")
@@ -41,7 +42,7 @@ func runConnections(ctx context.Context, args []string) error {
 		v, err = parseVariant(text)
 		return err
 	})
-	parse(f, args, func() error { return require(*n > 0, "-n must be positive") })
+	parse(f, args, func() error { return require(*n > 0 && *atOnce > 0, "-n and -at-once must be positive") })
 	binary, _, err := v.find(o.Bin)
 	if err != nil {
 		return err
@@ -51,7 +52,7 @@ func runConnections(ctx context.Context, args []string) error {
 		if c.err != nil {
 			return c.err
 		}
-		cost, err := c.system.(*ringfort).openMany(ctx, *n)
+		cost, err := c.system.(*ringfort).openMany(ctx, *n, *atOnce)
 		if cost == nil {
 			return err
 		}
@@ -63,9 +64,9 @@ func runConnections(ctx context.Context, args []string) error {
 	})
 }
 
-// openMany connects n client objects concurrently. A connect lasts until the
+// openMany connects n client objects, atOnce at a time. A connect lasts until the
 // answer to the first get. If some fail, it returns both a result and an error.
-func (r *ringfort) openMany(ctx context.Context, n int) (*connectionCost, error) {
+func (r *ringfort) openMany(ctx context.Context, n, atOnce int) (*connectionCost, error) {
 	before, err := r.footprint(ctx)
 	if err != nil {
 		return nil, err
@@ -78,12 +79,14 @@ func (r *ringfort) openMany(ctx context.Context, n int) (*connectionCost, error)
 			}
 		}
 	}()
-	if err := each(ctx, n, func(ctx context.Context, i int) error {
-		start := time.Now()
-		if stores[i], errs[i] = r.connect(ctx); errs[i] == nil {
-			errs[i] = stores[i].get(ctx, key(0))
+	if err := each(ctx, atOnce, func(ctx context.Context, first int) error {
+		for i := first; i < n; i += atOnce {
+			start := time.Now()
+			if stores[i], errs[i] = r.connect(ctx); errs[i] == nil {
+				errs[i] = stores[i].get(ctx, key(0))
+			}
+			took[i] = micros(time.Since(start)) / 1e3
 		}
-		took[i] = micros(time.Since(start)) / 1e3
 		return nil
 	}); err != nil {
 		return nil, err
