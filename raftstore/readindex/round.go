@@ -1,8 +1,10 @@
 package readindex
 
 import (
+	"cmp"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/ringfort/ringfort/raftstore/transport"
 	"github.com/ringfort/ringfort/shardmap"
@@ -49,11 +51,19 @@ func (p *part) countSelf(wall uint64) {
 
 func (p *part) majority() bool { return p.yes > p.Voters/2 }
 
-// firstWave asks, for each part, just enough voters, the fastest first.
-func (r *round) firstWave(order func(a, b shardmap.NodeID) int) map[shardmap.NodeID][]question {
+// firstWave asks, for each part, just enough voters, the fastest first. A node that is asked
+// for another part anyway needs no further message, so it is preferred unless it is twice as slow.
+// Any majority of the voters proves the same.
+func (r *round) firstWave(rtt map[shardmap.NodeID]time.Duration) map[shardmap.NodeID][]question {
 	out := make(map[shardmap.NodeID][]question)
+	cost := func(v Voter) time.Duration {
+		if len(out[v.Node]) > 0 {
+			return rtt[v.Node] / 2
+		}
+		return rtt[v.Node]
+	}
 	for _, p := range r.parts {
-		slices.SortFunc(p.Others, func(a, b Voter) int { return order(a.Node, b.Node) })
+		slices.SortFunc(p.Others, func(a, b Voter) int { return cmp.Or(cmp.Compare(cost(a), cost(b)), cmp.Compare(a.Node, b.Node)) })
 		need := max(0, min(p.Voters/2+1-p.yes, len(p.Others)))
 		for _, v := range p.Others[:need] {
 			out[v.Node] = append(out[v.Node], question{p, v.Replica})

@@ -13,8 +13,6 @@
 package readindex
 
 import (
-	"cmp"
-	"maps"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -160,7 +158,7 @@ func (r *Rounds) loop() {
 		if round == nil {
 			continue
 		}
-		r.ask(round, round.firstWave(r.order()))
+		r.ask(round, r.firstWave(round))
 		wave := time.NewTimer(secondWave)
 		select {
 		case <-round.finished:
@@ -266,15 +264,11 @@ func (r *Rounds) roundEnded() {
 	signal(r.ended)
 }
 
-// order is the nodes by how fast they answered lately.
-func (r *Rounds) order() func(a, b shardmap.NodeID) int {
+// firstWave chooses voters by how fast their nodes answered lately. Nobody else has the round yet.
+func (r *Rounds) firstWave(round *round) map[shardmap.NodeID][]question {
 	r.mu.Lock()
-	rtt := make(map[shardmap.NodeID]time.Duration, len(r.mu.rtt))
-	maps.Copy(rtt, r.mu.rtt)
-	r.mu.Unlock()
-	return func(a, b shardmap.NodeID) int {
-		return cmp.Or(cmp.Compare(rtt[a], rtt[b]), cmp.Compare(a, b))
-	}
+	defer r.mu.Unlock()
+	return round.firstWave(r.mu.rtt)
 }
 
 func (r *Rounds) observe(node shardmap.NodeID, took time.Duration) {
