@@ -5,6 +5,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/ringfort/ringfort/internal/failpoint"
 	"github.com/ringfort/ringfort/raftstore/replica"
 	"github.com/ringfort/ringfort/raftstore/state"
 )
@@ -70,5 +71,40 @@ func TestR2_CachedRowsEndWithASnapshot(t *testing.T) {
 			t.Error("it caught up without a snapshot: the test shows nothing")
 		}
 		wantCached(t, behind.group(2), "key", "new")
+	})
+}
+
+// A view that is opened between a commit and its publication has the new value, and must not pass
+// for the old index: the row cache would keep it there, and a split could go unnoticed.
+func TestCachedRowsComeFromAViewThatKnowsItsIndex(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newTestCluster(t, 1)
+		defer c.stop()
+		c.create(record(2, wholeRing, 1))
+		g := c.leader(2)
+		mustPut(t, g, "k", "old")
+		before := g.applied.Load()
+		var seen state.AppliedState
+		c.nodes[nodeID(1)].fail.Hook(func(at failpoint.Name) {
+			if at != failpoint.ApplyAfter {
+				return
+			}
+			l, err := g.openLookup()
+			if err != nil {
+				t.Error(err)
+				return
+			}
+			defer l.close()
+			seen = l.applied
+		})
+		mustPut(t, g, "k", "new")
+		synctest.Wait()
+		after := g.applied.Load()
+		if seen.Index != after.index || seen.LastVersion != after.version {
+			t.Errorf("a view of index %d, version %d passed for %d, %d", after.index, after.version, seen.Index, seen.LastVersion)
+		}
+		if g.viewIsAt(before) || !g.viewIsAt(after) {
+			t.Errorf("a view is at the replaced state: %t, at the current one: %t", g.viewIsAt(before), g.viewIsAt(after))
+		}
 	})
 }

@@ -93,6 +93,16 @@ var reading = []Mutant{
 		Suite: []string{"rowcache"},
 	},
 	{
+		Name: "view-ahead-of-its-index",
+		Bug:  "A view that already has a committed batch passes for the state before it.",
+		Edits: []Edit{{
+			File: "raftstore/read.go",
+			Old:  "!g.unpublished.Load() && ",
+			New:  "",
+		}},
+		Suite: []string{"rows"},
+	},
+	{
 		Name: "rows-outlive-a-split",
 		Bug:  "A shard answers from the row cache for keys that it has given away.",
 		Edits: []Edit{{
