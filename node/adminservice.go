@@ -90,7 +90,7 @@ func (s adminService) Counters(context.Context, *adminv1.CountersRequest) (*admi
 	kv := s.n.kv.Counters()
 	resp := &adminv1.CountersResponse{
 		FramesIn: kv.Frames, Operations: kv.Operations, Writes: kv.Writes, Reads: kv.Reads, Overloaded: kv.Overloaded,
-		CpuUs: cpuMicros(), UptimeUs: s.n.uptimeMicros(),
+		CpuUs: cpuMicros(), UptimeUs: s.n.uptimeMicros(), PeerMessages: s.n.network.MessagesSent(),
 	}
 	if store := s.n.store.Load(); store != nil {
 		c := store.Counters()

@@ -199,7 +199,7 @@ func TestClusterFormsAndServes(t *testing.T) {
 			t.Errorf("%d leaders", leaders)
 		}
 		counters, err := client.Counters(t.Context(), &adminv1.CountersRequest{})
-		if err != nil || counters.GetLogSyncs() == 0 || counters.GetCpuUs() == 0 {
+		if err != nil || counters.GetLogSyncs() == 0 || counters.GetCpuUs() == 0 || counters.GetPeerMessages() == 0 {
 			t.Errorf("%+v, %v", counters, err)
 		}
 	})

@@ -28,6 +28,7 @@ type Network struct {
 	snapshotSlots chan struct{} // one token for each snapshot being sent
 	counts        snapshotCounts
 	lowSpace      atomic.Bool
+	sent          atomic.Uint64
 
 	mu struct {
 		sync.RWMutex
@@ -38,6 +39,11 @@ type Network struct {
 		heard   map[shardmap.NodeID]int // streams from nodes
 	}
 }
+
+// MessagesSent is how many requests and answers were handed to streams.
+func (n *Network) MessagesSent() uint64 { return n.sent.Load() }
+
+func (n *Network) countSent(batch []*peerv1.Message) { n.sent.Add(uint64(len(batch))) }
 
 type linkKey struct {
 	node shardmap.NodeID

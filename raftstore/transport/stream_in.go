@@ -58,7 +58,7 @@ func (n *Network) Serve(stream peerv1.Peer_ExchangeServer) error {
 	defer n.hears(in.node)()
 	broken := make(chan error, 2)
 	n.workers.Go(func() { broken <- in.receive(stream) })
-	n.workers.Go(func() { broken <- sendAll(stream.Context(), in.out, stream, func([]*peerv1.Message) {}) })
+	n.workers.Go(func() { broken <- sendAll(stream.Context(), in.out, stream, n.countSent) })
 	select {
 	case err := <-broken:
 		if err == io.EOF { // the peer has closed its side

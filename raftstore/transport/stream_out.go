@@ -159,6 +159,7 @@ func (l *link) answered(m *peerv1.Message) {
 
 // markSent notes that messages are about to be sent: their calls end with the stream.
 func (l *link) markSent(batch []*peerv1.Message) {
+	l.net.countSent(batch)
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, m := range batch {

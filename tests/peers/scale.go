@@ -105,7 +105,7 @@ func (s *scaling) limit(fleet []*contender) (err error) {
 }
 
 // The costs that are counted, as the JSON file names them.
-var costs = []string{"raft_entries", "peer_segments", "log_syncs", "read_rounds", "syscalls", "context_switches"}
+var costs = []string{"raft_entries", "peer_messages", "peer_segments", "log_syncs", "read_rounds", "syscalls", "context_switches"}
 
 func (s *scaling) table(ctx context.Context, fleet []*contender) (err error) {
 	quota := "no CPU quota"
@@ -121,7 +121,7 @@ func (s *scaling) table(ctx context.Context, fleet []*contender) (err error) {
 	fmt.Printf("\nEach node has GOMAXPROCS=%d and %s.\nCosts are per operation, summed over the nodes; ratios to %d nodes are in parentheses.\n"+
 		"Peer segments are TCP segments with data between nodes; one can carry several Raft messages.\n"+
 		"System calls are only those of the read and write families. Elections are totals of all rounds.\n\n", s.Procs, quota, s.Nodes[0])
-	printHeader("load", "callers/clients", "system", "op/s", "Raft entries", "peer segments", "log syncs", "read rounds",
+	printHeader("load", "callers/clients", "system", "op/s", "Raft entries", "peer messages", "peer segments", "log syncs", "read rounds",
 		"system calls", "context switches", "servers' CPU µs", "client CPU µs", "p99 ms", "elections")
 
 	var all []row
@@ -175,6 +175,7 @@ func (r *ringfort) count(ctx context.Context) (map[string]float64, error) {
 			return nil, fmt.Errorf("read the counters of %s: %w", conn.Target(), err)
 		}
 		totals["raft_entries"] += float64(c.GetEntriesProposed())
+		totals["peer_messages"] += float64(c.GetPeerMessages())
 		totals["log_syncs"] += float64(c.GetLogSyncs())
 		totals["read_rounds"] += float64(c.GetReadRounds())
 		totals["elections"] += float64(c.GetElectionsWon())

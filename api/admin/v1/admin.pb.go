@@ -3775,10 +3775,12 @@ type CountersResponse struct {
 	ReadRounds     uint64 `protobuf:"varint,10,opt,name=read_rounds,json=readRounds,proto3" json:"read_rounds,omitempty"`
 	ReadsConfirmed uint64 `protobuf:"varint,11,opt,name=reads_confirmed,json=readsConfirmed,proto3" json:"reads_confirmed,omitempty"`
 	// CPU time of the process, user and system.
-	CpuUs         uint64 `protobuf:"varint,12,opt,name=cpu_us,json=cpuUs,proto3" json:"cpu_us,omitempty"`
-	ElectionsWon  uint64 `protobuf:"varint,13,opt,name=elections_won,json=electionsWon,proto3" json:"elections_won,omitempty"`
-	Overloaded    uint64 `protobuf:"varint,14,opt,name=overloaded,proto3" json:"overloaded,omitempty"`
-	UptimeUs      uint64 `protobuf:"varint,15,opt,name=uptime_us,json=uptimeUs,proto3" json:"uptime_us,omitempty"`
+	CpuUs        uint64 `protobuf:"varint,12,opt,name=cpu_us,json=cpuUs,proto3" json:"cpu_us,omitempty"`
+	ElectionsWon uint64 `protobuf:"varint,13,opt,name=elections_won,json=electionsWon,proto3" json:"elections_won,omitempty"`
+	Overloaded   uint64 `protobuf:"varint,14,opt,name=overloaded,proto3" json:"overloaded,omitempty"`
+	UptimeUs     uint64 `protobuf:"varint,15,opt,name=uptime_us,json=uptimeUs,proto3" json:"uptime_us,omitempty"`
+	// Raft messages and read confirmations sent to other nodes, requests and answers alike.
+	PeerMessages  uint64 `protobuf:"varint,16,opt,name=peer_messages,json=peerMessages,proto3" json:"peer_messages,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3914,6 +3916,13 @@ func (x *CountersResponse) GetOverloaded() uint64 {
 func (x *CountersResponse) GetUptimeUs() uint64 {
 	if x != nil {
 		return x.UptimeUs
+	}
+	return 0
+}
+
+func (x *CountersResponse) GetPeerMessages() uint64 {
+	if x != nil {
+		return x.PeerMessages
 	}
 	return 0
 }
@@ -4912,7 +4921,7 @@ const file_admin_v1_admin_proto_rawDesc = "" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x18\n" +
 	"\aaddress\x18\x03 \x01(\tR\aaddress\x12\x14\n" +
 	"\x05alive\x18\x04 \x01(\bR\x05alive\"\x11\n" +
-	"\x0fCountersRequest\"\x89\x04\n" +
+	"\x0fCountersRequest\"\xae\x04\n" +
 	"\x10CountersResponse\x12\x1b\n" +
 	"\tframes_in\x18\x01 \x01(\x04R\bframesIn\x12\x1e\n" +
 	"\n" +
@@ -4934,7 +4943,8 @@ const file_admin_v1_admin_proto_rawDesc = "" +
 	"\n" +
 	"overloaded\x18\x0e \x01(\x04R\n" +
 	"overloaded\x12\x1b\n" +
-	"\tuptime_us\x18\x0f \x01(\x04R\buptimeUs\"'\n" +
+	"\tuptime_us\x18\x0f \x01(\x04R\buptimeUs\x12#\n" +
+	"\rpeer_messages\x18\x10 \x01(\x04R\fpeerMessages\"'\n" +
 	"\x0fLogLevelRequest\x12\x14\n" +
 	"\x05level\x18\x01 \x01(\tR\x05level\":\n" +
 	"\x10LogLevelResponse\x12\x14\n" +
