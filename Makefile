@@ -149,7 +149,7 @@ bench: ## micro-benchmarks of the hot path
 bench-peers: linux-only build peers-tool ## Ringfort beside etcd, NATS, Redis (where installed) and two floors; about 45 minutes (SHAPES=256/64 LOADS=put,A KEYS=1000000 RATE=half ROUNDS=3 CHART=peers.svg JSON=peers.json ARGS=-h)
 	cd tests/peers && CGO_ENABLED=0 $(GO) build -trimpath -o $(CURDIR)/bin/etcd go.etcd.io/etcd/server/v3
 	cd tests/peers && CGO_ENABLED=0 $(GO) build -trimpath -o $(CURDIR)/bin/nats-server github.com/nats-io/nats-server/v2
-	bin/peers $(if $(SHAPES),-shapes $(SHAPES)) $(if $(RATE),-rate $(RATE)) $(if $(CHART),-chart $(CHART)) $(PEERSFLAGS)
+	bin/peers $(if $(SHAPES),-shapes $(SHAPES))$(if $(CLIENTS),$(error CLIENTS=256 is now SHAPES=256/1, callers and client objects)) $(if $(RATE),-rate $(RATE)) $(if $(CHART),-chart $(CHART)) $(PEERSFLAGS)
 
 .PHONY: bench-scale
 bench-scale: linux-only build peers-tool ## costs per operation with 3, 6 and 9 nodes under equal load per node; about 5 minutes (QUOTA=0.12 NODES=3,6,9 ROUNDS=3 JSON=scale.json ARGS=-h)

@@ -36,7 +36,7 @@ func runCompare(ctx context.Context, args []string) (err error) {
 	c.register(f, "put,get,95/5,A,B,C,F")
 	f.IntVar(&c.Keys, "keys", 1_000_000, "number of keys")
 	f.StringVar(&c.chart, "chart", "", "SVG `file` to draw; the chart of a fixed rate gets the rate added to its name")
-	f.UintVar(&c.cacheMiB, "pebble-cache", 128, "block cache of Pebble alone in `MiB`; set it to the nodes' --cache-size")
+	f.UintVar(&c.cacheMiB, "pebble-cache", 0, "block cache of Pebble alone in `MiB`; 0 is the default of a node")
 	listFlag(f, &c.shapes, "shapes", "1/1,64/64,256/64,256/1", "callers/client-objects", parseShape)
 	listFlag(f, &c.systems, "systems", "all", "etcd, nats, redis, ringfort, echo, pebble, or all that are installed", parseSystem)
 	listFlag(f, &c.rates, "rate", closedLoop, "max for a closed loop, operations per second, or half for max and then half of etcd's result", parseRate)
@@ -108,6 +108,12 @@ func (c *comparison) chooseFleet() error {
 		c.fleet = append(c.fleet, &contender{name: "echo", keys: c.Keys, floor: true, start: startEcho})
 	}
 	if c.selected("pebble") {
+		if c.cacheMiB == 0 {
+			var err error
+			if c.cacheMiB, err = defaultCacheMiB(c.Bin); err != nil {
+				return err
+			}
+		}
 		c.fleet = append(c.fleet, &contender{name: "Pebble", version: fmt.Sprintf("cache of %d MiB", c.cacheMiB), keys: c.Keys, floor: true, start: c.startPebble})
 	}
 	return nil

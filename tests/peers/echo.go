@@ -15,6 +15,7 @@ import (
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/internal/certs"
+	"github.com/ringfort/ringfort/internal/rawconn"
 	"github.com/ringfort/ringfort/internal/workload"
 )
 
@@ -42,7 +43,7 @@ func runEchoServer(ctx context.Context, args []string) error {
 		}
 		security = credentials.NewTLS(set.Server("h2"))
 	}
-	l, err := net.Listen("tcp", fmt.Sprintf("127.0.0.1:%d", *port))
+	l, err := rawconn.Listen(fmt.Sprintf("127.0.0.1:%d", *port))
 	if err != nil {
 		return err
 	}
@@ -134,6 +135,7 @@ type echoCall struct {
 
 func (s *echoStore) dial(address string, security credentials.TransportCredentials) error {
 	conn, err := grpc.NewClient("passthrough:///"+address, grpc.WithTransportCredentials(security), grpc.WithNoProxy(),
+		grpc.WithContextDialer(func(ctx context.Context, address string) (net.Conn, error) { return rawconn.Dial(ctx, address, 0) }),
 		grpc.WithStaticStreamWindowSize(streamWindow), grpc.WithStaticConnWindowSize(connWindow))
 	if err != nil {
 		return err

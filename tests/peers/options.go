@@ -160,14 +160,45 @@ func parseVariant(text string) (v variant, err error) {
 }
 
 // find returns the path of the variant's kvnode and its whole version line, which tells builds apart.
+// The cache size follows it, since the default depends on the machine.
 func (v variant) find(bin string) (path, version string, err error) {
-	if v.Binary == "" {
-		return find(bin, "kvnode")
+	program := "kvnode"
+	if v.Binary != "" {
+		if program, err = filepath.Abs(v.Binary); err != nil {
+			return "", "", err
+		}
+		bin = "/"
 	}
-	if path, err = filepath.Abs(v.Binary); err != nil {
+	if path, version, err = find(bin, program); err != nil {
 		return "", "", err
 	}
-	return find("/", path)
+	cache, err := cacheSize(path, v.Flags)
+	return path, version + ", cache of " + cache, err
+}
+
+var cacheSetting = regexp.MustCompile(`(?m)^cache-size: "(.+?)"`)
+
+// cacheSize asks kvnode for the --cache-size that it would run with.
+func cacheSize(kvnode string, flags []string) (string, error) {
+	out, err := exec.Command(kvnode, append([]string{"config", "show"}, flags...)...).CombinedOutput()
+	match := cacheSetting.FindSubmatch(out)
+	if err != nil || match == nil {
+		return "", fmt.Errorf("%s config show does not print the cache size: %s", kvnode, out)
+	}
+	return string(match[1]), nil
+}
+
+// defaultCacheMiB is the cache of a node on this machine that has no --cache-size.
+func defaultCacheMiB(bin string) (mib uint, err error) {
+	kvnode, _, err := find(bin, "kvnode")
+	if err != nil {
+		return 0, err
+	}
+	size, err := cacheSize(kvnode, nil)
+	if err == nil {
+		_, err = fmt.Sscanf(size, "%dMiB", &mib)
+	}
+	return mib, err
 }
 
 var versionNumber = regexp.MustCompile(`\d+\.\d+\.\d+`)
