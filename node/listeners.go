@@ -69,8 +69,10 @@ func serverOptions(maxMessage int) []grpc.ServerOption {
 // openServers begins to answer on the listener.
 func (n *Node) openServers(l net.Listener) {
 	warnOfFewFiles(n.log, n.deps.OpenFiles)
+	limits := connectionLimits(n.deps.OpenFiles)
+	limits.MaxClients = min(limits.MaxClients, max(usualClientConns, affordableConns(n.deps.Memory)))
 	s := &servers{
-		mux:     portmux.Start(l, connectionLimits(n.deps.OpenFiles), n.security.Secure(), n.log),
+		mux:     portmux.Start(l, limits, n.security.Secure(), n.log),
 		clients: grpc.NewServer(slices.Concat(serverOptions(n.kv.Limits().MaxFrameBytes), n.gateOptions(), n.kv.ServerOptions())...),
 		peers:   grpc.NewServer(append(serverOptions(transport.MaxEnvelopeBytes), n.gateOptions()...)...),
 		refused: grpc.NewServer(append(serverOptions(maxRefusedBytes), n.refusingOptions()...)...),
@@ -146,6 +148,21 @@ const (
 	fewUndecided     = 256
 	usualClientConns = 4096
 )
+
+const (
+	// memoryPerConn keeps connections, of about 100 KiB each, within a fifth of the memory.
+	memoryPerConn = 512 << 10
+	// fewStreams are allowed however little memory there is.
+	fewStreams = 1024
+)
+
+// affordableConns is how many client connections suit this much memory; 0 is no limit.
+func affordableConns(memory uint64) int {
+	if memory == 0 {
+		return maxClientConns
+	}
+	return int(min(maxClientConns, memory/memoryPerConn))
+}
 
 // ownLimit is how many files the node keeps for itself under a limit: half of a low one.
 func ownLimit(files uint64) uint64 {

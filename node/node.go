@@ -242,6 +242,8 @@ type Deps struct {
 	// OpenFiles is how many files and connections the process may have open; 0 is no
 	// limit.
 	OpenFiles uint64
+	// Memory is how many bytes the process may use; 0 is no limit.
+	Memory uint64
 	// Intercept injects faults between nodes; nil in production.
 	Intercept transport.Intercept
 	// Faults answers /faults on the admin listener; nil: nothing is there.

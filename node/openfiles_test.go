@@ -20,3 +20,11 @@ func TestConnectionsLeaveFilesForTheStore(t *testing.T) {
 		}
 	}
 }
+
+func TestConnectionsSuitTheMemory(t *testing.T) {
+	for memory, want := range map[uint64]int{0: maxClientConns, 1 << 30: 2048, 4 << 30: 8192, 1 << 40: maxClientConns} {
+		if got := affordableConns(memory); got != want {
+			t.Errorf("%d bytes allow %d connections, want %d", memory, got, want)
+		}
+	}
+}

@@ -253,7 +253,8 @@ func (n *Node) kvOptions() kvserver.Options {
 	return kvserver.Options{
 		ClusterID: n.clusterID, Self: n.self.ID, Shards: dataShards{n}, Peers: forwarder{n}, Clock: n.deps.Clock,
 		Authorize: n.authorize, AuthorizeRange: n.authorizeRange,
-		Limits: kvserver.Limits{MaxKeyBytes: n.cfg.MaxKeyBytes, MaxValueBytes: n.cfg.MaxValueBytes, MaxClientMemory: n.cfg.MaxClientMemory},
+		Limits: kvserver.Limits{MaxKeyBytes: n.cfg.MaxKeyBytes, MaxValueBytes: n.cfg.MaxValueBytes, MaxClientMemory: n.cfg.MaxClientMemory,
+			MaxStreams: max(fewStreams, affordableConns(n.deps.Memory))},
 		Logger: n.log,
 	}
 }

@@ -238,7 +238,7 @@ func machine(l *log) node.Deps {
 		Random: rand.Reader,
 		Listen: rawconn.Listen,
 		Dial: func(ctx context.Context, address string) (net.Conn, error) {
-			return rawconn.Dial(ctx, address, 0)
+			return rawconn.Dial(ctx, address, node.UserTimeout)
 		},
 		Resolver: net.DefaultResolver,
 		StartGossip: func(o gossip.Options) (node.Gossip, error) {
@@ -258,6 +258,7 @@ func machine(l *log) node.Deps {
 		},
 		Logger:    l.Logger,
 		OpenFiles: openFiles(),
+		Memory:    availableMemory(memlimit.FromCgroup, memlimit.FromSystem),
 		LogLevel:  l.level,
 		Version:   version.Get().Version,
 	}

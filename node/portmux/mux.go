@@ -25,6 +25,9 @@ const (
 	handshakeTimeout = 10 * time.Second
 	// acceptPause keeps a listener that is out of file descriptors from spinning.
 	acceptPause = 50 * time.Millisecond
+	// maxRefused bounds the connections that are told why they are refused, since Limits do not
+	// count their file descriptors.
+	maxRefused = 512
 )
 
 // WritePreface tells the other side that a new connection is a node's.
@@ -85,7 +88,7 @@ func Start(l net.Listener, limits Limits, secure Secure, logger *slog.Logger) *M
 	m.refusals.logger, m.refusals.causes = logger, make(map[cause]*refusalCount)
 	m.clients = newListener(m, "clients", limits.MaxClients)
 	m.peers = newListener(m, "nodes", limits.MaxPeers)
-	m.refused = newListener(m, "refused", limits.perHost())
+	m.refused = newListener(m, "refused", min(maxRefused, limits.perHost()))
 	m.mu.unidentified, m.mu.ofHost = make(map[net.Conn]string), make(map[string]int)
 	m.workers.Go(m.accept)
 	return m

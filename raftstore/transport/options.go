@@ -148,6 +148,10 @@ const (
 	dialTimeout      = 2 * time.Second
 )
 
+// UserTimeout is how long data may stay unacknowledged on a connection between nodes
+// (TCP_USER_TIMEOUT). Whoever dials sets it, because gRPC does so only on plain TCP connections.
+const UserTimeout = keepaliveTimeout
+
 // What one end may send before the other has read it. gRPC finds such windows by itself
 // unless they are given, and sends a ping with about each message for that.
 const (

@@ -118,7 +118,7 @@ var reading = []Mutant{
 		Edits: []Edit{{
 			File: "raftstore/snapshot.go",
 			Old:  "g.rows.Reset(g.appliedIndex())",
-			New:  "g.rows.Advance(g.appliedIndex(), nil)",
+			New:  "g.rows.Advance(g.appliedIndex(), nil, false)",
 		}},
 		Suite: []string{"rows"},
 	},
