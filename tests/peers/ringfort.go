@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"errors"
+	"os"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials"
@@ -76,11 +77,26 @@ func (r *ringfort) stop() {
 	for _, conn := range r.admins {
 		_ = conn.Close()
 	}
+	r.explainDeaths()
 	// A graceful stop is slow under a CPU quota, and the data is deleted anyway.
 	// Down deals with any node that Kill has missed.
 	_ = r.cluster.Kill(context.Background())
 	if _, err := r.cluster.Down(context.Background(), true); err != nil && !errors.Is(err, local.ErrNoCluster) {
 		note("peers: stop the nodes: %v", err)
+	}
+}
+
+// explainDeaths prints the end of the log of each node that exited by itself, before it is deleted.
+func (r *ringfort) explainDeaths() {
+	nodes, err := r.cluster.Processes()
+	for _, n := range nodes {
+		if n.State == "dead" {
+			note("peers: node %s at %s exited; its log ends with:", n.Name, n.Address)
+			err = errors.Join(err, r.cluster.Logs(context.Background(), os.Stderr, local.LogOptions{Names: []string{n.Name}, Tail: 10}))
+		}
+	}
+	if err != nil && !errors.Is(err, local.ErrNoCluster) {
+		note("peers: read the logs of the nodes: %v", err)
 	}
 }
 
