@@ -11,10 +11,10 @@ import (
 )
 
 // The pause after a conflict is random, up to a multiple of the time that the failed run took. That
-// time grows with the queue for the locks, so callers pause longer the more of them compete. The pause
-// does not grow with a caller's own conflicts, which would starve those that have already lost.
+// time grows with the queue for the locks, so callers pause longer the more of them compete. The
+// multiple falls to 1 with a caller's own conflicts, which favors those that have lost most often.
 const (
-	pausePerRun   = 4
+	maxPauseRuns  = 4
 	minPauseBound = time.Millisecond
 	maxPauseBound = time.Second
 )
@@ -153,7 +153,8 @@ func (u *update) validate(ctx context.Context, tx *Tx) (changed string, err erro
 // pause waits before a run that follows a conflict.
 func (u *update) pause(ctx context.Context) error {
 	if u.conflicts > 0 {
-		bound := min(max(pausePerRun*u.lastRun, minPauseBound), maxPauseBound)
+		runs := time.Duration(max(maxPauseRuns+1-u.conflicts, 1))
+		bound := min(max(runs*u.lastRun, minPauseBound), maxPauseBound)
 		timer := time.NewTimer(time.Duration(u.client.random.below(uint64(bound))))
 		defer timer.Stop()
 		select {
