@@ -57,6 +57,22 @@ func (r *Result) keep() string {
 	return string(b)
 }
 
+// keptSize is an upper bound of the length of keep's result.
+func (r *Result) keptSize() int {
+	const fields = 2 + 4*binary.MaxVarintLen64                         // of a detail or a leaf, but for its values
+	const stored = binary.MaxVarintLen32 + valueHeader + deadlineBytes // of a value, but for its data
+	n := fields
+	if d := r.Detail; d != nil {
+		if d.Previous != nil {
+			n += stored + len(d.Previous.Data)
+		}
+		for i := range d.Leaves {
+			n += fields + 2*stored + d.Leaves[i].Bytes()
+		}
+	}
+	return min(n, maxDetail)
+}
+
 // kept is the inverse of keep; ok is false for what keep does not write.
 func kept(version uint64, s string) (r Result, ok bool) {
 	if s == "" {

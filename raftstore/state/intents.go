@@ -202,7 +202,7 @@ const (
 
 // owned returns a copy of the intent that shares no memory with the log entry, which may be far larger.
 func (i *Intent) owned() (*Intent, error) {
-	b := []byte{intentFormat}
+	b := append(make([]byte, 0, OpSize(&Op{Kind: OpTxn, Txn: &i.Txn})), intentFormat)
 	for _, v := range [...]uint64{uint64(i.Home), i.Version, i.Time} {
 		b = binary.AppendUvarint(b, v)
 	}

@@ -191,7 +191,7 @@ const (
 func (s *Step) size() int {
 	n := stepOverhead + len(s.Parts)*partOverhead
 	if s.Kind == StepCommit {
-		n += maxDetail
+		n += s.Answer.keptSize()
 	}
 	return n
 }

@@ -267,7 +267,10 @@ func (m *Machine) applyIntent(b Batch, intent *Intent, otherwise bool, version u
 	}
 	d := m.newDecision(b, intent.Slot)
 	d.now = intent.Time
-	if err := d.lookAll(&Op{Kind: OpTxn, Txn: &Txn{Then: leaves}}); err != nil {
+	op := Op{Kind: OpTxn, Txn: &Txn{Then: leaves}}
+	if !slices.ContainsFunc(leaves, func(leaf Op) bool { return leaf.reads() }) {
+		d.note(&op) // as after a plain put or delete, the sweep removes a deadline that the key had
+	} else if err := d.lookAll(&op); err != nil {
 		return err
 	}
 	for i := range leaves {
