@@ -33,7 +33,7 @@ func runTxn(ctx context.Context, args []string) error {
 	b := &txnBench{}
 	f := flag.NewFlagSet("peers txn", flag.ExitOnError)
 	b.register(f, "get,put")
-	b.Rounds, b.Duration, b.Settle = 5, 2*time.Second, 20*time.Second
+	b.Rounds, b.Duration, b.Settle = 5, 5*time.Second, 20*time.Second
 	f.VisitAll(func(shared *flag.Flag) { shared.DefValue = shared.Value.String() }) // for -h
 	f.Lookup("loads").Usage += "; for the part single"
 	f.IntVar(&b.Keys, "keys", 100_000, "number of keys, which are also the accounts")
