@@ -23,7 +23,7 @@ var consensus = []Mutant{
 		if handle := g.handle.Load(); handle != nil {
 			go func() {
 				(*handle)(raft.RPC{Command: command, RespChan: reply})
-				in.respond(ref, <-reply, 0)
+				in.respond(ref, <-reply, g)
 			}()
 			return peerv1.Refusal_REFUSAL_NONE
 		}
