@@ -29,6 +29,7 @@ import (
 	"github.com/ringfort/ringfort/node/recovery"
 	"github.com/ringfort/ringfort/node/security"
 	"github.com/ringfort/ringfort/node/slowlog"
+	"github.com/ringfort/ringfort/node/stepstream"
 	"github.com/ringfort/ringfort/node/traffic"
 	"github.com/ringfort/ringfort/raftstore"
 	"github.com/ringfort/ringfort/raftstore/transport"
@@ -54,6 +55,7 @@ type Node struct {
 	member    *formation.Member
 	addresses *peers.AddressTable
 	pool      *peers.Pool
+	steps     *stepstream.Client
 	rpc       rpc
 	network   *transport.Network
 	store     atomic.Pointer[raftstore.Store] // nil until it is open

@@ -6,7 +6,6 @@ import (
 	"math/rand/v2"
 	"strconv"
 
-	"google.golang.org/grpc"
 	"google.golang.org/grpc/metadata"
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
@@ -15,6 +14,7 @@ import (
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/node/access"
 	"github.com/ringfort/ringfort/node/registry"
+	"github.com/ringfort/ringfort/node/stepstream"
 	"github.com/ringfort/ringfort/raftstore/replica"
 	"github.com/ringfort/ringfort/shardmap"
 )
@@ -57,12 +57,9 @@ func (s peerService) Forward(ctx context.Context, req *peerv1.ForwardRequest) (*
 	return &peerv1.ForwardResponse{Answer: s.n.kv.ServeOperation(access.With(ctx, access.Forwarded(req.GetCaller())), req.GetOperation())}, nil
 }
 
-// ApplyStep implements peerv1.PeerServer.
-func (s peerService) ApplyStep(ctx context.Context, req *peerv1.ApplyStepRequest) (*peerv1.ApplyStepResponse, error) {
-	if err := s.n.sameCluster(req.GetClusterId()); err != nil {
-		return nil, err
-	}
-	return s.n.kv.ServeStep(ctx, req.GetStep()), nil
+// ApplySteps implements peerv1.PeerServer.
+func (s peerService) ApplySteps(stream peerv1.Peer_ApplyStepsServer) error {
+	return stepstream.Serve(stream, s.n.sameCluster, s.n.kv.ServeStep)
 }
 
 // AcceptPlan implements peerv1.PeerServer.
@@ -235,15 +232,6 @@ func (f forwarder) Forward(ctx context.Context, id shardmap.NodeID, op *kvv1.Ope
 }
 
 // ApplyStep implements kvserver.Peers.
-func (f forwarder) ApplyStep(ctx context.Context, id shardmap.NodeID, step []byte) (*peerv1.ApplyStepResponse, error) {
-	conn, err := f.n.pool.Ready(ctx, id)
-	if err != nil {
-		return nil, kverr.New(kverr.Unavailable, "%w", err)
-	}
-	response, err := peerv1.NewPeerClient(conn).ApplyStep(ctx, &peerv1.ApplyStepRequest{ClusterId: f.n.clusterID(), Step: step},
-		grpc.MaxCallRecvMsgSize(maxForwardedAnswerBytes))
-	if err != nil {
-		return nil, kverr.New(kverr.OutcomeUnknown, "%w", wire.ErrorFromStatus(err, wire.MaybeSent))
-	}
-	return response, nil
+func (f forwarder) ApplyStep(ctx context.Context, id shardmap.NodeID, step []byte) (*peerv1.StepResponse, error) {
+	return f.n.steps.Apply(ctx, id, step)
 }

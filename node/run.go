@@ -18,6 +18,7 @@ import (
 	"github.com/ringfort/ringfort/node/identity"
 	"github.com/ringfort/ringfort/node/kvserver"
 	"github.com/ringfort/ringfort/node/peers"
+	"github.com/ringfort/ringfort/node/stepstream"
 	"github.com/ringfort/ringfort/raftstore"
 	"github.com/ringfort/ringfort/raftstore/transport"
 	"github.com/ringfort/ringfort/shardmap"
@@ -129,6 +130,7 @@ func (n *Node) connect() {
 		n.deps.AddressLookup(n.addressOf)
 	}
 	n.rpc = rpc{pool: n.pool, self: n.self.ID}
+	n.steps = stepstream.NewClient(n.pool, n.clusterID)
 	n.network = transport.New(transport.Options{
 		Self: n.self.ID, ClusterID: n.wireClusterID, NewestLevel: n.newestLevel(), Level: func() int { return n.maps.Map().Level() },
 		Dial: n.pool.Conn, Failure: n.pool.Failure, Generations: n.generations, Logger: n.log,
@@ -439,6 +441,7 @@ func (n *Node) shutdown(grace context.Context, crash bool) error {
 	n.servers.refused.Stop()
 	note("listener", n.servers.mux.Close())
 	n.servers.serving.Wait()
+	n.steps.Close()
 	n.pool.Close()
 	note("admin", n.admin.close())
 	note("generation", n.generations.Close())

@@ -149,13 +149,16 @@ type writeQueue struct {
 		sync.Mutex
 		waiting    []*writeCall
 		ops, bytes int
-		closed     error // refuses everything; nil while open
+		closed     error       // refuses everything; nil while open
+		lazy       *time.Timer // runs while only lazy writes wait
 	}
 }
 
 func newWriteQueue(maxOps, maxBytes int) *writeQueue {
 	q := &writeQueue{maxOps: maxOps, maxBytes: maxBytes, ready: make(chan struct{}, 1)}
 	q.mu.closed = kverr.New(kverr.Unavailable, "the replica is starting")
+	q.mu.lazy = time.AfterFunc(replica.MaxLazyWait, func() { signal(q.ready) })
+	q.mu.lazy.Stop()
 	return q
 }
 
@@ -182,7 +185,12 @@ func (q *writeQueue) put(c *writeCall) error {
 	q.mu.ops += len(c.Ops)
 	q.mu.bytes += c.bytes
 	q.mu.waiting = append(q.mu.waiting, c)
-	signal(q.ready)
+	switch {
+	case !c.Lazy:
+		signal(q.ready)
+	case len(q.mu.waiting) == 1: // otherwise it goes with those before it
+		q.mu.lazy.Reset(replica.MaxLazyWait)
+	}
 	return nil
 }
 
@@ -192,6 +200,7 @@ func (q *writeQueue) put(c *writeCall) error {
 func (q *writeQueue) take(limit int) (calls []*writeCall, bytes int) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
+	q.mu.lazy.Stop()
 	n, growing := 0, 0
 	for _, c := range q.mu.waiting {
 		if len(calls) > 0 && (bytes+c.bytes > limit || growing+c.growing > replica.MaxGrowingOps) {

@@ -3,6 +3,7 @@ package raftstore
 import (
 	"errors"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/ringfort/ringfort/internal/kverr"
@@ -160,4 +161,40 @@ func TestQueueDeadline(t *testing.T) {
 	if calls, _ := q.take(1 << 20); len(calls) != 0 || !q.idle() {
 		t.Fatal("an answered write was taken or kept in the account")
 	}
+}
+
+func TestALazyWriteWaitsForAnotherOneButNotForLong(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		q := openQueue(10, 1<<20)
+		put := func(lazy bool) {
+			c, _ := sizedWrite(10)
+			c.Lazy = lazy
+			if err := q.put(c); err != nil {
+				t.Fatal(err)
+			}
+		}
+		expect := func(after time.Duration, want int) {
+			t.Helper()
+			time.Sleep(after)
+			synctest.Wait()
+			var calls []*writeCall
+			select {
+			case <-q.ready:
+				calls, _ = q.take(1 << 20)
+			default:
+			}
+			if len(calls) != want {
+				t.Fatalf("the proposer got %d writes, want %d", len(calls), want)
+			}
+		}
+		put(true)
+		expect(replica.MaxLazyWait/2, 0)
+		put(false)
+		expect(0, 2)
+
+		put(true)
+		expect(replica.MaxLazyWait/2, 0)
+		put(true)
+		expect(replica.MaxLazyWait/2, 2)
+	})
 }

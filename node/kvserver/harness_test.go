@@ -250,7 +250,7 @@ func (f *fakeShards) LocalFor(slot shardmap.Slot) (Group, bool) {
 // fakePeers forwards to a function.
 type fakePeers func(ctx context.Context, node shardmap.NodeID, op *kvv1.Operation) (*kvv1.Answer, error)
 
-func (fakePeers) ApplyStep(context.Context, shardmap.NodeID, []byte) (*peerv1.ApplyStepResponse, error) {
+func (fakePeers) ApplyStep(context.Context, shardmap.NodeID, []byte) (*peerv1.StepResponse, error) {
 	return nil, kverr.New(kverr.Unavailable, "the fake peers take no transaction steps")
 }
 

@@ -86,7 +86,7 @@ type Peers interface {
 	// a kind leaves the outcome open.
 	Forward(ctx context.Context, node shardmap.NodeID, op *kvv1.Operation) (*kvv1.Answer, error)
 	// ApplyStep calls ServeStep on a node. Errors are as for Forward.
-	ApplyStep(ctx context.Context, node shardmap.NodeID, step []byte) (*peerv1.ApplyStepResponse, error)
+	ApplyStep(ctx context.Context, node shardmap.NodeID, step []byte) (*peerv1.StepResponse, error)
 }
 
 // Verb is what an operation does to its key, for Options.Authorize.

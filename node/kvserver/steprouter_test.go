@@ -21,12 +21,12 @@ type stepPeers struct {
 	calls        int
 }
 
-func (p *stepPeers) ApplyStep(context.Context, shardmap.NodeID, []byte) (*peerv1.ApplyStepResponse, error) {
+func (p *stepPeers) ApplyStep(context.Context, shardmap.NodeID, []byte) (*peerv1.StepResponse, error) {
 	switch p.calls++; {
 	case p.calls > 1:
-		return &peerv1.ApplyStepResponse{Result: (&state.Result{Verdict: state.Applied}).AppendTo(nil)}, nil
+		return &peerv1.StepResponse{Result: (&state.Result{Verdict: state.Applied}).AppendTo(nil)}, nil
 	case p.refusal != nil:
-		return &peerv1.ApplyStepResponse{Error: wire.ErrorToProto(p.refusal)}, nil
+		return &peerv1.StepResponse{Error: wire.ErrorToProto(p.refusal)}, nil
 	}
 	return nil, p.err
 }

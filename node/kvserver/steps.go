@@ -20,22 +20,23 @@ import (
 
 // ServeStep applies an encoded step for a coordinator on another node. Only nodes may call it: the
 // coordinator has authorized the transaction.
-func (s *Server) ServeStep(ctx context.Context, encoded []byte) *peerv1.ApplyStepResponse {
-	op, err := state.DecodeStep(encoded)
+func (s *Server) ServeStep(ctx context.Context, request *peerv1.StepRequest) *peerv1.StepResponse {
+	op, err := state.DecodeStep(request.GetStep())
 	if err != nil {
-		return &peerv1.ApplyStepResponse{Error: s.failure(0, kverr.New(kverr.Invalid, "%v", err))}
+		return &peerv1.StepResponse{Error: s.failure(0, kverr.New(kverr.Invalid, "%v", err))}
 	}
 	if err := s.enterUnary(); err != nil {
-		return &peerv1.ApplyStepResponse{Error: s.failure(0, err)}
+		return &peerv1.StepResponse{Error: s.failure(0, err)}
 	}
 	defer s.leaveUnary()
-	ctx, cancel := context.WithTimeout(ctx, DefaultTimeLeft)
+	timeLeft := min(request.GetTimeLeftUs(), uint64(DefaultTimeLeft.Microseconds()))
+	ctx, cancel := context.WithTimeout(ctx, time.Duration(timeLeft)*time.Microsecond)
 	defer s.untilCut(cancel)()
 	res, refusal := s.applyStep(ctx, op)
 	if refusal != nil {
-		return &peerv1.ApplyStepResponse{Error: refusal.Error, Record: refusal.Record, Leader: refusal.Leader}
+		return &peerv1.StepResponse{Error: refusal.Error, Record: refusal.Record, Leader: refusal.Leader}
 	}
-	return &peerv1.ApplyStepResponse{Result: res.AppendTo(nil)}
+	return &peerv1.StepResponse{Result: res.AppendTo(nil)}
 }
 
 // applyStep applies a step on this node. A refusal says where to go instead.
@@ -87,6 +88,7 @@ func (l localShard) propose(ctx context.Context, op state.Op) (state.Result, err
 	done := make(chan outcome, 1)
 	deadline, _ := ctx.Deadline()
 	w := &replica.Write{Ops: []state.Op{op}, Deadline: workDeadline(time.Now(), deadline)}
+	w.Lazy = op.Step.Kind == state.StepForget // the client already has its answer
 	again := func(err error) {
 		switch {
 		case err != nil && !errors.Is(err, locks.ErrMoved):
@@ -122,7 +124,7 @@ func (l localShard) propose(ctx context.Context, op state.Op) (state.Result, err
 }
 
 // decodeStepResponse is the inverse of what ServeStep returns.
-func decodeStepResponse(r *peerv1.ApplyStepResponse) (state.Result, *kvv1.Answer) {
+func decodeStepResponse(r *peerv1.StepResponse) (state.Result, *kvv1.Answer) {
 	if r.Error != nil {
 		return state.Result{}, &kvv1.Answer{Error: r.Error, Record: r.Record, Leader: r.Leader}
 	}

@@ -20,6 +20,8 @@ type Write struct {
 	// Indivisible keeps the operations in one entry, and so in order: if cache leases block one of
 	// them, all are Blocked. For locks to do the same, all but the first must be Chained.
 	Indivisible bool
+	// Lazy lets the write wait up to MaxLazyWait for another one, whose log entry it then shares.
+	Lazy bool
 	// Deadline is when the caller stops waiting. A write still queued then is
 	// answered Deadline, one already proposed OutcomeUnknown.
 	Deadline time.Time
@@ -45,6 +47,8 @@ const (
 	// batch, which Pebble bounds at 4 GiB by a panic, and its answers are in memory at
 	// once: on every replica, and again at every start until it is durable.
 	MaxGrowingOps = 64
+	// MaxLazyWait is how long a Lazy write waits before it gets a log entry of its own.
+	MaxLazyWait = 20 * time.Millisecond
 )
 
 // ReadLevel says what a read must show. All of them show whole entries and never

@@ -62,6 +62,7 @@ var stages = []Stage{
 	{Name: "txn-store", Package: "./raftstore", Args: []string{"-run=^TestTX"}, Limit: time.Minute},
 	{Name: "locks", Package: "./raftstore/locks", Limit: time.Minute},
 	{Name: "txn-server", Package: "./node/kvserver", Args: []string{"-run=^TestTX"}, Limit: time.Minute},
+	{Name: "txn-stream", Package: "./node/stepstream", Limit: time.Minute},
 	{Name: "txn-level", Package: "./node", Args: []string{"-run=^TestACrossSlotTransactionNeeds"}, Limit: time.Minute},
 	{Name: "executor", Package: "./node/executor", Limit: time.Minute},
 	{Name: "redis-access", Package: "./node/resp", Args: []string{"-run=PermissionMatrix|OpenConnections"}, Limit: 2 * time.Minute},

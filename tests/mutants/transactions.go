@@ -94,6 +94,36 @@ var transactions = []Mutant{
 		Suite: []string{"txn-server"},
 	},
 	{
+		Name: "txn-sent-step-is-not-in-doubt",
+		Bug:  "A step whose stream breaks before the response is reported as not sent, so a commit is repeated (TX2).",
+		Edits: []Edit{{
+			File: "node/stepstream/link.go",
+			Old:  "return nil, kverr.New(kverr.OutcomeUnknown, ",
+			New:  "return nil, kverr.New(kverr.Unavailable, ",
+		}},
+		Suite: []string{"txn-stream"},
+	},
+	{
+		Name: "txn-withdrawn-step-is-sent",
+		Bug:  "A step that was reported as not sent stays in the queue and is sent later (TX2).",
+		Edits: []Edit{{
+			File: "node/stepstream/outbox.go",
+			Old:  "	if i >= 0 {",
+			New:  "	if false {",
+		}},
+		Suite: []string{"txn-stream"},
+	},
+	{
+		Name: "txn-resolve-never-reads",
+		Bug:  "A resolve applies an add or a put that keeps its TTL as if the key did not exist.",
+		Edits: []Edit{{
+			File: "raftstore/state/twophase.go",
+			Old:  "return leaf.reads() })",
+			New:  "return false })",
+		}},
+		Suite: []string{"txn"},
+	},
+	{
 		Name: "txn-step-timeout-is-a-refusal",
 		Bug:  "A commit that is still in its shard's queue or log is reported as not applied when its time is over (TX2).",
 		Edits: []Edit{{

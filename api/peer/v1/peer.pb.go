@@ -212,29 +212,28 @@ func (Refusal) EnumDescriptor() ([]byte, []int) {
 	return file_peer_v1_peer_proto_rawDescGZIP(), []int{2}
 }
 
-type ApplyStepRequest struct {
-	state     protoimpl.MessageState `protogen:"open.v1"`
-	ClusterId string                 `protobuf:"bytes,1,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
-	// The operation, encoded as in a log entry.
-	Step          []byte `protobuf:"bytes,2,opt,name=step,proto3" json:"step,omitempty"`
+type ApplyStepsRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	ClusterId     string                 `protobuf:"bytes,1,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
+	Requests      []*StepRequest         `protobuf:"bytes,2,rep,name=requests,proto3" json:"requests,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
-func (x *ApplyStepRequest) Reset() {
-	*x = ApplyStepRequest{}
+func (x *ApplyStepsRequest) Reset() {
+	*x = ApplyStepsRequest{}
 	mi := &file_peer_v1_peer_proto_msgTypes[0]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
 
-func (x *ApplyStepRequest) String() string {
+func (x *ApplyStepsRequest) String() string {
 	return protoimpl.X.MessageStringOf(x)
 }
 
-func (*ApplyStepRequest) ProtoMessage() {}
+func (*ApplyStepsRequest) ProtoMessage() {}
 
-func (x *ApplyStepRequest) ProtoReflect() protoreflect.Message {
+func (x *ApplyStepsRequest) ProtoReflect() protoreflect.Message {
 	mi := &file_peer_v1_peer_proto_msgTypes[0]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
@@ -246,26 +245,132 @@ func (x *ApplyStepRequest) ProtoReflect() protoreflect.Message {
 	return mi.MessageOf(x)
 }
 
-// Deprecated: Use ApplyStepRequest.ProtoReflect.Descriptor instead.
-func (*ApplyStepRequest) Descriptor() ([]byte, []int) {
+// Deprecated: Use ApplyStepsRequest.ProtoReflect.Descriptor instead.
+func (*ApplyStepsRequest) Descriptor() ([]byte, []int) {
 	return file_peer_v1_peer_proto_rawDescGZIP(), []int{0}
 }
 
-func (x *ApplyStepRequest) GetClusterId() string {
+func (x *ApplyStepsRequest) GetClusterId() string {
 	if x != nil {
 		return x.ClusterId
 	}
 	return ""
 }
 
-func (x *ApplyStepRequest) GetStep() []byte {
+func (x *ApplyStepsRequest) GetRequests() []*StepRequest {
+	if x != nil {
+		return x.Requests
+	}
+	return nil
+}
+
+type ApplyStepsResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Responses     []*StepResponse        `protobuf:"bytes,1,rep,name=responses,proto3" json:"responses,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ApplyStepsResponse) Reset() {
+	*x = ApplyStepsResponse{}
+	mi := &file_peer_v1_peer_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ApplyStepsResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ApplyStepsResponse) ProtoMessage() {}
+
+func (x *ApplyStepsResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_peer_v1_peer_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ApplyStepsResponse.ProtoReflect.Descriptor instead.
+func (*ApplyStepsResponse) Descriptor() ([]byte, []int) {
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *ApplyStepsResponse) GetResponses() []*StepResponse {
+	if x != nil {
+		return x.Responses
+	}
+	return nil
+}
+
+type StepRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Unique within the stream.
+	Id uint64 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
+	// The operation, encoded as in a log entry.
+	Step          []byte `protobuf:"bytes,2,opt,name=step,proto3" json:"step,omitempty"`
+	TimeLeftUs    uint64 `protobuf:"varint,3,opt,name=time_left_us,json=timeLeftUs,proto3" json:"time_left_us,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *StepRequest) Reset() {
+	*x = StepRequest{}
+	mi := &file_peer_v1_peer_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *StepRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*StepRequest) ProtoMessage() {}
+
+func (x *StepRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_peer_v1_peer_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use StepRequest.ProtoReflect.Descriptor instead.
+func (*StepRequest) Descriptor() ([]byte, []int) {
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *StepRequest) GetId() uint64 {
+	if x != nil {
+		return x.Id
+	}
+	return 0
+}
+
+func (x *StepRequest) GetStep() []byte {
 	if x != nil {
 		return x.Step
 	}
 	return nil
 }
 
-type ApplyStepResponse struct {
+func (x *StepRequest) GetTimeLeftUs() uint64 {
+	if x != nil {
+		return x.TimeLeftUs
+	}
+	return 0
+}
+
+type StepResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The encoded result, if the step reached the shard's log.
 	Result []byte    `protobuf:"bytes,1,opt,name=result,proto3" json:"result,omitempty"`
@@ -273,25 +378,26 @@ type ApplyStepResponse struct {
 	// If the step was sent to the wrong node or shard: what this node knows about its slot.
 	Record        *v1.ShardRecord `protobuf:"bytes,3,opt,name=record,proto3" json:"record,omitempty"`
 	Leader        *v1.LeaderHint  `protobuf:"bytes,4,opt,name=leader,proto3" json:"leader,omitempty"`
+	Id            uint64          `protobuf:"varint,5,opt,name=id,proto3" json:"id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
-func (x *ApplyStepResponse) Reset() {
-	*x = ApplyStepResponse{}
-	mi := &file_peer_v1_peer_proto_msgTypes[1]
+func (x *StepResponse) Reset() {
+	*x = StepResponse{}
+	mi := &file_peer_v1_peer_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
 
-func (x *ApplyStepResponse) String() string {
+func (x *StepResponse) String() string {
 	return protoimpl.X.MessageStringOf(x)
 }
 
-func (*ApplyStepResponse) ProtoMessage() {}
+func (*StepResponse) ProtoMessage() {}
 
-func (x *ApplyStepResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[1]
+func (x *StepResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_peer_v1_peer_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -302,37 +408,44 @@ func (x *ApplyStepResponse) ProtoReflect() protoreflect.Message {
 	return mi.MessageOf(x)
 }
 
-// Deprecated: Use ApplyStepResponse.ProtoReflect.Descriptor instead.
-func (*ApplyStepResponse) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{1}
+// Deprecated: Use StepResponse.ProtoReflect.Descriptor instead.
+func (*StepResponse) Descriptor() ([]byte, []int) {
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{3}
 }
 
-func (x *ApplyStepResponse) GetResult() []byte {
+func (x *StepResponse) GetResult() []byte {
 	if x != nil {
 		return x.Result
 	}
 	return nil
 }
 
-func (x *ApplyStepResponse) GetError() *v1.Error {
+func (x *StepResponse) GetError() *v1.Error {
 	if x != nil {
 		return x.Error
 	}
 	return nil
 }
 
-func (x *ApplyStepResponse) GetRecord() *v1.ShardRecord {
+func (x *StepResponse) GetRecord() *v1.ShardRecord {
 	if x != nil {
 		return x.Record
 	}
 	return nil
 }
 
-func (x *ApplyStepResponse) GetLeader() *v1.LeaderHint {
+func (x *StepResponse) GetLeader() *v1.LeaderHint {
 	if x != nil {
 		return x.Leader
 	}
 	return nil
+}
+
+func (x *StepResponse) GetId() uint64 {
+	if x != nil {
+		return x.Id
+	}
+	return 0
 }
 
 type PauseCommitsRequest struct {
@@ -347,7 +460,7 @@ type PauseCommitsRequest struct {
 
 func (x *PauseCommitsRequest) Reset() {
 	*x = PauseCommitsRequest{}
-	mi := &file_peer_v1_peer_proto_msgTypes[2]
+	mi := &file_peer_v1_peer_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -359,7 +472,7 @@ func (x *PauseCommitsRequest) String() string {
 func (*PauseCommitsRequest) ProtoMessage() {}
 
 func (x *PauseCommitsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[2]
+	mi := &file_peer_v1_peer_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -372,7 +485,7 @@ func (x *PauseCommitsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseCommitsRequest.ProtoReflect.Descriptor instead.
 func (*PauseCommitsRequest) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{2}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *PauseCommitsRequest) GetClusterId() string {
@@ -404,7 +517,7 @@ type PauseCommitsResponse struct {
 
 func (x *PauseCommitsResponse) Reset() {
 	*x = PauseCommitsResponse{}
-	mi := &file_peer_v1_peer_proto_msgTypes[3]
+	mi := &file_peer_v1_peer_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -416,7 +529,7 @@ func (x *PauseCommitsResponse) String() string {
 func (*PauseCommitsResponse) ProtoMessage() {}
 
 func (x *PauseCommitsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[3]
+	mi := &file_peer_v1_peer_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -429,7 +542,7 @@ func (x *PauseCommitsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseCommitsResponse.ProtoReflect.Descriptor instead.
 func (*PauseCommitsResponse) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{3}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{5}
 }
 
 type HoldCutRequest struct {
@@ -445,7 +558,7 @@ type HoldCutRequest struct {
 
 func (x *HoldCutRequest) Reset() {
 	*x = HoldCutRequest{}
-	mi := &file_peer_v1_peer_proto_msgTypes[4]
+	mi := &file_peer_v1_peer_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -457,7 +570,7 @@ func (x *HoldCutRequest) String() string {
 func (*HoldCutRequest) ProtoMessage() {}
 
 func (x *HoldCutRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[4]
+	mi := &file_peer_v1_peer_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -470,7 +583,7 @@ func (x *HoldCutRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HoldCutRequest.ProtoReflect.Descriptor instead.
 func (*HoldCutRequest) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{4}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *HoldCutRequest) GetClusterId() string {
@@ -503,7 +616,7 @@ type HoldCutResponse struct {
 
 func (x *HoldCutResponse) Reset() {
 	*x = HoldCutResponse{}
-	mi := &file_peer_v1_peer_proto_msgTypes[5]
+	mi := &file_peer_v1_peer_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -515,7 +628,7 @@ func (x *HoldCutResponse) String() string {
 func (*HoldCutResponse) ProtoMessage() {}
 
 func (x *HoldCutResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[5]
+	mi := &file_peer_v1_peer_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -528,7 +641,7 @@ func (x *HoldCutResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HoldCutResponse.ProtoReflect.Descriptor instead.
 func (*HoldCutResponse) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{5}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *HoldCutResponse) GetShards() []*HeldShard {
@@ -558,7 +671,7 @@ type HeldShard struct {
 
 func (x *HeldShard) Reset() {
 	*x = HeldShard{}
-	mi := &file_peer_v1_peer_proto_msgTypes[6]
+	mi := &file_peer_v1_peer_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -570,7 +683,7 @@ func (x *HeldShard) String() string {
 func (*HeldShard) ProtoMessage() {}
 
 func (x *HeldShard) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[6]
+	mi := &file_peer_v1_peer_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -583,7 +696,7 @@ func (x *HeldShard) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeldShard.ProtoReflect.Descriptor instead.
 func (*HeldShard) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{6}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *HeldShard) GetShard() uint64 {
@@ -647,7 +760,7 @@ type ConfirmCutRequest struct {
 
 func (x *ConfirmCutRequest) Reset() {
 	*x = ConfirmCutRequest{}
-	mi := &file_peer_v1_peer_proto_msgTypes[7]
+	mi := &file_peer_v1_peer_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -659,7 +772,7 @@ func (x *ConfirmCutRequest) String() string {
 func (*ConfirmCutRequest) ProtoMessage() {}
 
 func (x *ConfirmCutRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[7]
+	mi := &file_peer_v1_peer_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -672,7 +785,7 @@ func (x *ConfirmCutRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfirmCutRequest.ProtoReflect.Descriptor instead.
 func (*ConfirmCutRequest) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{7}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *ConfirmCutRequest) GetClusterId() string {
@@ -708,7 +821,7 @@ type ConfirmCutResponse struct {
 
 func (x *ConfirmCutResponse) Reset() {
 	*x = ConfirmCutResponse{}
-	mi := &file_peer_v1_peer_proto_msgTypes[8]
+	mi := &file_peer_v1_peer_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -720,7 +833,7 @@ func (x *ConfirmCutResponse) String() string {
 func (*ConfirmCutResponse) ProtoMessage() {}
 
 func (x *ConfirmCutResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[8]
+	mi := &file_peer_v1_peer_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -733,7 +846,7 @@ func (x *ConfirmCutResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfirmCutResponse.ProtoReflect.Descriptor instead.
 func (*ConfirmCutResponse) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{8}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *ConfirmCutResponse) GetRestoring() string {
@@ -760,7 +873,7 @@ type EndCutRequest struct {
 
 func (x *EndCutRequest) Reset() {
 	*x = EndCutRequest{}
-	mi := &file_peer_v1_peer_proto_msgTypes[9]
+	mi := &file_peer_v1_peer_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -772,7 +885,7 @@ func (x *EndCutRequest) String() string {
 func (*EndCutRequest) ProtoMessage() {}
 
 func (x *EndCutRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[9]
+	mi := &file_peer_v1_peer_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -785,7 +898,7 @@ func (x *EndCutRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndCutRequest.ProtoReflect.Descriptor instead.
 func (*EndCutRequest) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{9}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *EndCutRequest) GetClusterId() string {
@@ -810,7 +923,7 @@ type EndCutResponse struct {
 
 func (x *EndCutResponse) Reset() {
 	*x = EndCutResponse{}
-	mi := &file_peer_v1_peer_proto_msgTypes[10]
+	mi := &file_peer_v1_peer_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -822,7 +935,7 @@ func (x *EndCutResponse) String() string {
 func (*EndCutResponse) ProtoMessage() {}
 
 func (x *EndCutResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[10]
+	mi := &file_peer_v1_peer_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -835,7 +948,7 @@ func (x *EndCutResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndCutResponse.ProtoReflect.Descriptor instead.
 func (*EndCutResponse) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{10}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{12}
 }
 
 type MergeShardRequest struct {
@@ -851,7 +964,7 @@ type MergeShardRequest struct {
 
 func (x *MergeShardRequest) Reset() {
 	*x = MergeShardRequest{}
-	mi := &file_peer_v1_peer_proto_msgTypes[11]
+	mi := &file_peer_v1_peer_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -863,7 +976,7 @@ func (x *MergeShardRequest) String() string {
 func (*MergeShardRequest) ProtoMessage() {}
 
 func (x *MergeShardRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[11]
+	mi := &file_peer_v1_peer_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -876,7 +989,7 @@ func (x *MergeShardRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MergeShardRequest.ProtoReflect.Descriptor instead.
 func (*MergeShardRequest) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{11}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *MergeShardRequest) GetClusterId() string {
@@ -917,7 +1030,7 @@ type MergeShardResponse struct {
 
 func (x *MergeShardResponse) Reset() {
 	*x = MergeShardResponse{}
-	mi := &file_peer_v1_peer_proto_msgTypes[12]
+	mi := &file_peer_v1_peer_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -929,7 +1042,7 @@ func (x *MergeShardResponse) String() string {
 func (*MergeShardResponse) ProtoMessage() {}
 
 func (x *MergeShardResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[12]
+	mi := &file_peer_v1_peer_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -942,7 +1055,7 @@ func (x *MergeShardResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MergeShardResponse.ProtoReflect.Descriptor instead.
 func (*MergeShardResponse) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{12}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *MergeShardResponse) GetRecord() *v1.ShardRecord {
@@ -966,7 +1079,7 @@ type RecoverReplicaRequest struct {
 
 func (x *RecoverReplicaRequest) Reset() {
 	*x = RecoverReplicaRequest{}
-	mi := &file_peer_v1_peer_proto_msgTypes[13]
+	mi := &file_peer_v1_peer_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -978,7 +1091,7 @@ func (x *RecoverReplicaRequest) String() string {
 func (*RecoverReplicaRequest) ProtoMessage() {}
 
 func (x *RecoverReplicaRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[13]
+	mi := &file_peer_v1_peer_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -991,7 +1104,7 @@ func (x *RecoverReplicaRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecoverReplicaRequest.ProtoReflect.Descriptor instead.
 func (*RecoverReplicaRequest) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{13}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *RecoverReplicaRequest) GetClusterId() string {
@@ -1049,7 +1162,7 @@ type RecoverReplicaResponse struct {
 
 func (x *RecoverReplicaResponse) Reset() {
 	*x = RecoverReplicaResponse{}
-	mi := &file_peer_v1_peer_proto_msgTypes[14]
+	mi := &file_peer_v1_peer_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1061,7 +1174,7 @@ func (x *RecoverReplicaResponse) String() string {
 func (*RecoverReplicaResponse) ProtoMessage() {}
 
 func (x *RecoverReplicaResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[14]
+	mi := &file_peer_v1_peer_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1074,7 +1187,7 @@ func (x *RecoverReplicaResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecoverReplicaResponse.ProtoReflect.Descriptor instead.
 func (*RecoverReplicaResponse) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{14}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *RecoverReplicaResponse) GetReplica() uint64 {
@@ -1142,7 +1255,7 @@ type InventoryRequest struct {
 
 func (x *InventoryRequest) Reset() {
 	*x = InventoryRequest{}
-	mi := &file_peer_v1_peer_proto_msgTypes[15]
+	mi := &file_peer_v1_peer_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1154,7 +1267,7 @@ func (x *InventoryRequest) String() string {
 func (*InventoryRequest) ProtoMessage() {}
 
 func (x *InventoryRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[15]
+	mi := &file_peer_v1_peer_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1167,7 +1280,7 @@ func (x *InventoryRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InventoryRequest.ProtoReflect.Descriptor instead.
 func (*InventoryRequest) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{15}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *InventoryRequest) GetClusterId() string {
@@ -1195,7 +1308,7 @@ type InventoryResponse struct {
 
 func (x *InventoryResponse) Reset() {
 	*x = InventoryResponse{}
-	mi := &file_peer_v1_peer_proto_msgTypes[16]
+	mi := &file_peer_v1_peer_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1207,7 +1320,7 @@ func (x *InventoryResponse) String() string {
 func (*InventoryResponse) ProtoMessage() {}
 
 func (x *InventoryResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[16]
+	mi := &file_peer_v1_peer_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1220,7 +1333,7 @@ func (x *InventoryResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InventoryResponse.ProtoReflect.Descriptor instead.
 func (*InventoryResponse) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{16}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *InventoryResponse) GetNode() *v1.NodeInfo {
@@ -1292,7 +1405,7 @@ type StoredReplica struct {
 
 func (x *StoredReplica) Reset() {
 	*x = StoredReplica{}
-	mi := &file_peer_v1_peer_proto_msgTypes[17]
+	mi := &file_peer_v1_peer_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1304,7 +1417,7 @@ func (x *StoredReplica) String() string {
 func (*StoredReplica) ProtoMessage() {}
 
 func (x *StoredReplica) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[17]
+	mi := &file_peer_v1_peer_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1317,7 +1430,7 @@ func (x *StoredReplica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoredReplica.ProtoReflect.Descriptor instead.
 func (*StoredReplica) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{17}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *StoredReplica) GetReplica() uint64 {
@@ -1378,7 +1491,7 @@ type OfferMapRequest struct {
 
 func (x *OfferMapRequest) Reset() {
 	*x = OfferMapRequest{}
-	mi := &file_peer_v1_peer_proto_msgTypes[18]
+	mi := &file_peer_v1_peer_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1390,7 +1503,7 @@ func (x *OfferMapRequest) String() string {
 func (*OfferMapRequest) ProtoMessage() {}
 
 func (x *OfferMapRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[18]
+	mi := &file_peer_v1_peer_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1403,7 +1516,7 @@ func (x *OfferMapRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OfferMapRequest.ProtoReflect.Descriptor instead.
 func (*OfferMapRequest) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{18}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *OfferMapRequest) GetMap() *v1.ShardMap {
@@ -1421,7 +1534,7 @@ type OfferMapResponse struct {
 
 func (x *OfferMapResponse) Reset() {
 	*x = OfferMapResponse{}
-	mi := &file_peer_v1_peer_proto_msgTypes[19]
+	mi := &file_peer_v1_peer_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1433,7 +1546,7 @@ func (x *OfferMapResponse) String() string {
 func (*OfferMapResponse) ProtoMessage() {}
 
 func (x *OfferMapResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[19]
+	mi := &file_peer_v1_peer_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1446,7 +1559,7 @@ func (x *OfferMapResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OfferMapResponse.ProtoReflect.Descriptor instead.
 func (*OfferMapResponse) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{19}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{21}
 }
 
 type SeedReplicaRequest struct {
@@ -1461,7 +1574,7 @@ type SeedReplicaRequest struct {
 
 func (x *SeedReplicaRequest) Reset() {
 	*x = SeedReplicaRequest{}
-	mi := &file_peer_v1_peer_proto_msgTypes[20]
+	mi := &file_peer_v1_peer_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1473,7 +1586,7 @@ func (x *SeedReplicaRequest) String() string {
 func (*SeedReplicaRequest) ProtoMessage() {}
 
 func (x *SeedReplicaRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[20]
+	mi := &file_peer_v1_peer_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1486,7 +1599,7 @@ func (x *SeedReplicaRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SeedReplicaRequest.ProtoReflect.Descriptor instead.
 func (*SeedReplicaRequest) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{20}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *SeedReplicaRequest) GetClusterId() string {
@@ -1518,7 +1631,7 @@ type SeedReplicaResponse struct {
 
 func (x *SeedReplicaResponse) Reset() {
 	*x = SeedReplicaResponse{}
-	mi := &file_peer_v1_peer_proto_msgTypes[21]
+	mi := &file_peer_v1_peer_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1530,7 +1643,7 @@ func (x *SeedReplicaResponse) String() string {
 func (*SeedReplicaResponse) ProtoMessage() {}
 
 func (x *SeedReplicaResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[21]
+	mi := &file_peer_v1_peer_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1543,7 +1656,7 @@ func (x *SeedReplicaResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SeedReplicaResponse.ProtoReflect.Descriptor instead.
 func (*SeedReplicaResponse) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{21}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{23}
 }
 
 type PrepareSplitRequest struct {
@@ -1558,7 +1671,7 @@ type PrepareSplitRequest struct {
 
 func (x *PrepareSplitRequest) Reset() {
 	*x = PrepareSplitRequest{}
-	mi := &file_peer_v1_peer_proto_msgTypes[22]
+	mi := &file_peer_v1_peer_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1570,7 +1683,7 @@ func (x *PrepareSplitRequest) String() string {
 func (*PrepareSplitRequest) ProtoMessage() {}
 
 func (x *PrepareSplitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[22]
+	mi := &file_peer_v1_peer_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1583,7 +1696,7 @@ func (x *PrepareSplitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PrepareSplitRequest.ProtoReflect.Descriptor instead.
 func (*PrepareSplitRequest) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{22}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *PrepareSplitRequest) GetClusterId() string {
@@ -1625,7 +1738,7 @@ type PrepareSplitResponse struct {
 
 func (x *PrepareSplitResponse) Reset() {
 	*x = PrepareSplitResponse{}
-	mi := &file_peer_v1_peer_proto_msgTypes[23]
+	mi := &file_peer_v1_peer_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1637,7 +1750,7 @@ func (x *PrepareSplitResponse) String() string {
 func (*PrepareSplitResponse) ProtoMessage() {}
 
 func (x *PrepareSplitResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[23]
+	mi := &file_peer_v1_peer_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1650,7 +1763,7 @@ func (x *PrepareSplitResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PrepareSplitResponse.ProtoReflect.Descriptor instead.
 func (*PrepareSplitResponse) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{23}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *PrepareSplitResponse) GetRecord() *v1.ShardRecord {
@@ -1702,7 +1815,7 @@ type SplitShardRequest struct {
 
 func (x *SplitShardRequest) Reset() {
 	*x = SplitShardRequest{}
-	mi := &file_peer_v1_peer_proto_msgTypes[24]
+	mi := &file_peer_v1_peer_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1714,7 +1827,7 @@ func (x *SplitShardRequest) String() string {
 func (*SplitShardRequest) ProtoMessage() {}
 
 func (x *SplitShardRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[24]
+	mi := &file_peer_v1_peer_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1727,7 +1840,7 @@ func (x *SplitShardRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SplitShardRequest.ProtoReflect.Descriptor instead.
 func (*SplitShardRequest) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{24}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *SplitShardRequest) GetClusterId() string {
@@ -1769,7 +1882,7 @@ type SplitShardResponse struct {
 
 func (x *SplitShardResponse) Reset() {
 	*x = SplitShardResponse{}
-	mi := &file_peer_v1_peer_proto_msgTypes[25]
+	mi := &file_peer_v1_peer_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1781,7 +1894,7 @@ func (x *SplitShardResponse) String() string {
 func (*SplitShardResponse) ProtoMessage() {}
 
 func (x *SplitShardResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[25]
+	mi := &file_peer_v1_peer_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1794,7 +1907,7 @@ func (x *SplitShardResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SplitShardResponse.ProtoReflect.Descriptor instead.
 func (*SplitShardResponse) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{25}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *SplitShardResponse) GetRecord() *v1.ShardRecord {
@@ -1829,7 +1942,7 @@ type ChangeMembersRequest struct {
 
 func (x *ChangeMembersRequest) Reset() {
 	*x = ChangeMembersRequest{}
-	mi := &file_peer_v1_peer_proto_msgTypes[26]
+	mi := &file_peer_v1_peer_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1841,7 +1954,7 @@ func (x *ChangeMembersRequest) String() string {
 func (*ChangeMembersRequest) ProtoMessage() {}
 
 func (x *ChangeMembersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[26]
+	mi := &file_peer_v1_peer_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1854,7 +1967,7 @@ func (x *ChangeMembersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeMembersRequest.ProtoReflect.Descriptor instead.
 func (*ChangeMembersRequest) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{26}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *ChangeMembersRequest) GetClusterId() string {
@@ -1921,7 +2034,7 @@ type ChangeMembersResponse struct {
 
 func (x *ChangeMembersResponse) Reset() {
 	*x = ChangeMembersResponse{}
-	mi := &file_peer_v1_peer_proto_msgTypes[27]
+	mi := &file_peer_v1_peer_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1933,7 +2046,7 @@ func (x *ChangeMembersResponse) String() string {
 func (*ChangeMembersResponse) ProtoMessage() {}
 
 func (x *ChangeMembersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[27]
+	mi := &file_peer_v1_peer_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1946,7 +2059,7 @@ func (x *ChangeMembersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeMembersResponse.ProtoReflect.Descriptor instead.
 func (*ChangeMembersResponse) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{27}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *ChangeMembersResponse) GetRecord() *v1.ShardRecord {
@@ -1992,7 +2105,7 @@ type PlaceReplicaRequest struct {
 
 func (x *PlaceReplicaRequest) Reset() {
 	*x = PlaceReplicaRequest{}
-	mi := &file_peer_v1_peer_proto_msgTypes[28]
+	mi := &file_peer_v1_peer_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2004,7 +2117,7 @@ func (x *PlaceReplicaRequest) String() string {
 func (*PlaceReplicaRequest) ProtoMessage() {}
 
 func (x *PlaceReplicaRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[28]
+	mi := &file_peer_v1_peer_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2017,7 +2130,7 @@ func (x *PlaceReplicaRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlaceReplicaRequest.ProtoReflect.Descriptor instead.
 func (*PlaceReplicaRequest) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{28}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *PlaceReplicaRequest) GetClusterId() string {
@@ -2058,7 +2171,7 @@ type PlaceReplicaResponse struct {
 
 func (x *PlaceReplicaResponse) Reset() {
 	*x = PlaceReplicaResponse{}
-	mi := &file_peer_v1_peer_proto_msgTypes[29]
+	mi := &file_peer_v1_peer_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2070,7 +2183,7 @@ func (x *PlaceReplicaResponse) String() string {
 func (*PlaceReplicaResponse) ProtoMessage() {}
 
 func (x *PlaceReplicaResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[29]
+	mi := &file_peer_v1_peer_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2083,7 +2196,7 @@ func (x *PlaceReplicaResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlaceReplicaResponse.ProtoReflect.Descriptor instead.
 func (*PlaceReplicaResponse) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{29}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *PlaceReplicaResponse) GetReplica() uint64 {
@@ -2103,7 +2216,7 @@ type Envelope struct {
 
 func (x *Envelope) Reset() {
 	*x = Envelope{}
-	mi := &file_peer_v1_peer_proto_msgTypes[30]
+	mi := &file_peer_v1_peer_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2115,7 +2228,7 @@ func (x *Envelope) String() string {
 func (*Envelope) ProtoMessage() {}
 
 func (x *Envelope) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[30]
+	mi := &file_peer_v1_peer_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2128,7 +2241,7 @@ func (x *Envelope) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Envelope.ProtoReflect.Descriptor instead.
 func (*Envelope) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{30}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *Envelope) GetHello() *Hello {
@@ -2162,7 +2275,7 @@ type Hello struct {
 
 func (x *Hello) Reset() {
 	*x = Hello{}
-	mi := &file_peer_v1_peer_proto_msgTypes[31]
+	mi := &file_peer_v1_peer_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2174,7 +2287,7 @@ func (x *Hello) String() string {
 func (*Hello) ProtoMessage() {}
 
 func (x *Hello) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[31]
+	mi := &file_peer_v1_peer_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2187,7 +2300,7 @@ func (x *Hello) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Hello.ProtoReflect.Descriptor instead.
 func (*Hello) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{31}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *Hello) GetFormat() uint32 {
@@ -2252,7 +2365,7 @@ type Generation struct {
 
 func (x *Generation) Reset() {
 	*x = Generation{}
-	mi := &file_peer_v1_peer_proto_msgTypes[32]
+	mi := &file_peer_v1_peer_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2264,7 +2377,7 @@ func (x *Generation) String() string {
 func (*Generation) ProtoMessage() {}
 
 func (x *Generation) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[32]
+	mi := &file_peer_v1_peer_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2277,7 +2390,7 @@ func (x *Generation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Generation.ProtoReflect.Descriptor instead.
 func (*Generation) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{32}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *Generation) GetRun() uint64 {
@@ -2307,7 +2420,7 @@ type Generations struct {
 
 func (x *Generations) Reset() {
 	*x = Generations{}
-	mi := &file_peer_v1_peer_proto_msgTypes[33]
+	mi := &file_peer_v1_peer_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2319,7 +2432,7 @@ func (x *Generations) String() string {
 func (*Generations) ProtoMessage() {}
 
 func (x *Generations) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[33]
+	mi := &file_peer_v1_peer_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2332,7 +2445,7 @@ func (x *Generations) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Generations.ProtoReflect.Descriptor instead.
 func (*Generations) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{33}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *Generations) GetOwn() *Generation {
@@ -2366,7 +2479,7 @@ type GenerationFile struct {
 
 func (x *GenerationFile) Reset() {
 	*x = GenerationFile{}
-	mi := &file_peer_v1_peer_proto_msgTypes[34]
+	mi := &file_peer_v1_peer_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2378,7 +2491,7 @@ func (x *GenerationFile) String() string {
 func (*GenerationFile) ProtoMessage() {}
 
 func (x *GenerationFile) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[34]
+	mi := &file_peer_v1_peer_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2391,7 +2504,7 @@ func (x *GenerationFile) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GenerationFile.ProtoReflect.Descriptor instead.
 func (*GenerationFile) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{34}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *GenerationFile) GetRuns() []*Generation {
@@ -2433,7 +2546,7 @@ type ExchangeGenerationsRequest struct {
 
 func (x *ExchangeGenerationsRequest) Reset() {
 	*x = ExchangeGenerationsRequest{}
-	mi := &file_peer_v1_peer_proto_msgTypes[35]
+	mi := &file_peer_v1_peer_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2445,7 +2558,7 @@ func (x *ExchangeGenerationsRequest) String() string {
 func (*ExchangeGenerationsRequest) ProtoMessage() {}
 
 func (x *ExchangeGenerationsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[35]
+	mi := &file_peer_v1_peer_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2458,7 +2571,7 @@ func (x *ExchangeGenerationsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExchangeGenerationsRequest.ProtoReflect.Descriptor instead.
 func (*ExchangeGenerationsRequest) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{35}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *ExchangeGenerationsRequest) GetFromNode() string {
@@ -2491,7 +2604,7 @@ type ExchangeGenerationsResponse struct {
 
 func (x *ExchangeGenerationsResponse) Reset() {
 	*x = ExchangeGenerationsResponse{}
-	mi := &file_peer_v1_peer_proto_msgTypes[36]
+	mi := &file_peer_v1_peer_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2503,7 +2616,7 @@ func (x *ExchangeGenerationsResponse) String() string {
 func (*ExchangeGenerationsResponse) ProtoMessage() {}
 
 func (x *ExchangeGenerationsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[36]
+	mi := &file_peer_v1_peer_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2516,7 +2629,7 @@ func (x *ExchangeGenerationsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExchangeGenerationsResponse.ProtoReflect.Descriptor instead.
 func (*ExchangeGenerationsResponse) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{36}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *ExchangeGenerationsResponse) GetGenerations() *Generations {
@@ -2557,7 +2670,7 @@ type Message struct {
 
 func (x *Message) Reset() {
 	*x = Message{}
-	mi := &file_peer_v1_peer_proto_msgTypes[37]
+	mi := &file_peer_v1_peer_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2569,7 +2682,7 @@ func (x *Message) String() string {
 func (*Message) ProtoMessage() {}
 
 func (x *Message) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[37]
+	mi := &file_peer_v1_peer_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2582,7 +2695,7 @@ func (x *Message) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Message.ProtoReflect.Descriptor instead.
 func (*Message) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{37}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *Message) GetRpc() uint64 {
@@ -2724,7 +2837,7 @@ type Entry struct {
 
 func (x *Entry) Reset() {
 	*x = Entry{}
-	mi := &file_peer_v1_peer_proto_msgTypes[38]
+	mi := &file_peer_v1_peer_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2736,7 +2849,7 @@ func (x *Entry) String() string {
 func (*Entry) ProtoMessage() {}
 
 func (x *Entry) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[38]
+	mi := &file_peer_v1_peer_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2749,7 +2862,7 @@ func (x *Entry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Entry.ProtoReflect.Descriptor instead.
 func (*Entry) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{38}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *Entry) GetIndex() uint64 {
@@ -2811,7 +2924,7 @@ type AppendEntries struct {
 
 func (x *AppendEntries) Reset() {
 	*x = AppendEntries{}
-	mi := &file_peer_v1_peer_proto_msgTypes[39]
+	mi := &file_peer_v1_peer_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2823,7 +2936,7 @@ func (x *AppendEntries) String() string {
 func (*AppendEntries) ProtoMessage() {}
 
 func (x *AppendEntries) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[39]
+	mi := &file_peer_v1_peer_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2836,7 +2949,7 @@ func (x *AppendEntries) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AppendEntries.ProtoReflect.Descriptor instead.
 func (*AppendEntries) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{39}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *AppendEntries) GetProtocol() uint32 {
@@ -2912,7 +3025,7 @@ type Probe struct {
 
 func (x *Probe) Reset() {
 	*x = Probe{}
-	mi := &file_peer_v1_peer_proto_msgTypes[40]
+	mi := &file_peer_v1_peer_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2924,7 +3037,7 @@ func (x *Probe) String() string {
 func (*Probe) ProtoMessage() {}
 
 func (x *Probe) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[40]
+	mi := &file_peer_v1_peer_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2937,7 +3050,7 @@ func (x *Probe) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Probe.ProtoReflect.Descriptor instead.
 func (*Probe) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{40}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *Probe) GetEntries() []*EntryChecksum {
@@ -2960,7 +3073,7 @@ type EntryChecksum struct {
 
 func (x *EntryChecksum) Reset() {
 	*x = EntryChecksum{}
-	mi := &file_peer_v1_peer_proto_msgTypes[41]
+	mi := &file_peer_v1_peer_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2972,7 +3085,7 @@ func (x *EntryChecksum) String() string {
 func (*EntryChecksum) ProtoMessage() {}
 
 func (x *EntryChecksum) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[41]
+	mi := &file_peer_v1_peer_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2985,7 +3098,7 @@ func (x *EntryChecksum) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EntryChecksum.ProtoReflect.Descriptor instead.
 func (*EntryChecksum) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{41}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *EntryChecksum) GetIndex() uint64 {
@@ -3032,7 +3145,7 @@ type AppendEntriesResult struct {
 
 func (x *AppendEntriesResult) Reset() {
 	*x = AppendEntriesResult{}
-	mi := &file_peer_v1_peer_proto_msgTypes[42]
+	mi := &file_peer_v1_peer_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3044,7 +3157,7 @@ func (x *AppendEntriesResult) String() string {
 func (*AppendEntriesResult) ProtoMessage() {}
 
 func (x *AppendEntriesResult) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[42]
+	mi := &file_peer_v1_peer_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3057,7 +3170,7 @@ func (x *AppendEntriesResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AppendEntriesResult.ProtoReflect.Descriptor instead.
 func (*AppendEntriesResult) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{42}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *AppendEntriesResult) GetProtocol() uint32 {
@@ -3136,7 +3249,7 @@ type Vote struct {
 
 func (x *Vote) Reset() {
 	*x = Vote{}
-	mi := &file_peer_v1_peer_proto_msgTypes[43]
+	mi := &file_peer_v1_peer_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3148,7 +3261,7 @@ func (x *Vote) String() string {
 func (*Vote) ProtoMessage() {}
 
 func (x *Vote) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[43]
+	mi := &file_peer_v1_peer_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3161,7 +3274,7 @@ func (x *Vote) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Vote.ProtoReflect.Descriptor instead.
 func (*Vote) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{43}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *Vote) GetProtocol() uint32 {
@@ -3210,7 +3323,7 @@ type VoteResult struct {
 
 func (x *VoteResult) Reset() {
 	*x = VoteResult{}
-	mi := &file_peer_v1_peer_proto_msgTypes[44]
+	mi := &file_peer_v1_peer_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3222,7 +3335,7 @@ func (x *VoteResult) String() string {
 func (*VoteResult) ProtoMessage() {}
 
 func (x *VoteResult) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[44]
+	mi := &file_peer_v1_peer_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3235,7 +3348,7 @@ func (x *VoteResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VoteResult.ProtoReflect.Descriptor instead.
 func (*VoteResult) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{44}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *VoteResult) GetProtocol() uint32 {
@@ -3268,7 +3381,7 @@ type TimeoutNow struct {
 
 func (x *TimeoutNow) Reset() {
 	*x = TimeoutNow{}
-	mi := &file_peer_v1_peer_proto_msgTypes[45]
+	mi := &file_peer_v1_peer_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3280,7 +3393,7 @@ func (x *TimeoutNow) String() string {
 func (*TimeoutNow) ProtoMessage() {}
 
 func (x *TimeoutNow) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[45]
+	mi := &file_peer_v1_peer_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3293,7 +3406,7 @@ func (x *TimeoutNow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TimeoutNow.ProtoReflect.Descriptor instead.
 func (*TimeoutNow) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{45}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *TimeoutNow) GetProtocol() uint32 {
@@ -3312,7 +3425,7 @@ type TimeoutNowResult struct {
 
 func (x *TimeoutNowResult) Reset() {
 	*x = TimeoutNowResult{}
-	mi := &file_peer_v1_peer_proto_msgTypes[46]
+	mi := &file_peer_v1_peer_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3324,7 +3437,7 @@ func (x *TimeoutNowResult) String() string {
 func (*TimeoutNowResult) ProtoMessage() {}
 
 func (x *TimeoutNowResult) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[46]
+	mi := &file_peer_v1_peer_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3337,7 +3450,7 @@ func (x *TimeoutNowResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TimeoutNowResult.ProtoReflect.Descriptor instead.
 func (*TimeoutNowResult) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{46}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *TimeoutNowResult) GetProtocol() uint32 {
@@ -3357,7 +3470,7 @@ type Confirm struct {
 
 func (x *Confirm) Reset() {
 	*x = Confirm{}
-	mi := &file_peer_v1_peer_proto_msgTypes[47]
+	mi := &file_peer_v1_peer_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3369,7 +3482,7 @@ func (x *Confirm) String() string {
 func (*Confirm) ProtoMessage() {}
 
 func (x *Confirm) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[47]
+	mi := &file_peer_v1_peer_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3382,7 +3495,7 @@ func (x *Confirm) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Confirm.ProtoReflect.Descriptor instead.
 func (*Confirm) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{47}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *Confirm) GetQuestions() []*TermQuestion {
@@ -3405,7 +3518,7 @@ type TermQuestion struct {
 
 func (x *TermQuestion) Reset() {
 	*x = TermQuestion{}
-	mi := &file_peer_v1_peer_proto_msgTypes[48]
+	mi := &file_peer_v1_peer_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3417,7 +3530,7 @@ func (x *TermQuestion) String() string {
 func (*TermQuestion) ProtoMessage() {}
 
 func (x *TermQuestion) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[48]
+	mi := &file_peer_v1_peer_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3430,7 +3543,7 @@ func (x *TermQuestion) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TermQuestion.ProtoReflect.Descriptor instead.
 func (*TermQuestion) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{48}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *TermQuestion) GetGroup() uint64 {
@@ -3477,7 +3590,7 @@ type ConfirmResult struct {
 
 func (x *ConfirmResult) Reset() {
 	*x = ConfirmResult{}
-	mi := &file_peer_v1_peer_proto_msgTypes[49]
+	mi := &file_peer_v1_peer_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3489,7 +3602,7 @@ func (x *ConfirmResult) String() string {
 func (*ConfirmResult) ProtoMessage() {}
 
 func (x *ConfirmResult) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[49]
+	mi := &file_peer_v1_peer_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3502,7 +3615,7 @@ func (x *ConfirmResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfirmResult.ProtoReflect.Descriptor instead.
 func (*ConfirmResult) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{49}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *ConfirmResult) GetSameTerm() []bool {
@@ -3538,7 +3651,7 @@ type ReadIndex struct {
 
 func (x *ReadIndex) Reset() {
 	*x = ReadIndex{}
-	mi := &file_peer_v1_peer_proto_msgTypes[50]
+	mi := &file_peer_v1_peer_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3550,7 +3663,7 @@ func (x *ReadIndex) String() string {
 func (*ReadIndex) ProtoMessage() {}
 
 func (x *ReadIndex) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[50]
+	mi := &file_peer_v1_peer_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3563,7 +3676,7 @@ func (x *ReadIndex) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadIndex.ProtoReflect.Descriptor instead.
 func (*ReadIndex) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{50}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *ReadIndex) GetGroups() []uint64 {
@@ -3583,7 +3696,7 @@ type ReadIndexResult struct {
 
 func (x *ReadIndexResult) Reset() {
 	*x = ReadIndexResult{}
-	mi := &file_peer_v1_peer_proto_msgTypes[51]
+	mi := &file_peer_v1_peer_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3595,7 +3708,7 @@ func (x *ReadIndexResult) String() string {
 func (*ReadIndexResult) ProtoMessage() {}
 
 func (x *ReadIndexResult) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[51]
+	mi := &file_peer_v1_peer_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3608,7 +3721,7 @@ func (x *ReadIndexResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadIndexResult.ProtoReflect.Descriptor instead.
 func (*ReadIndexResult) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{51}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *ReadIndexResult) GetIndexes() []uint64 {
@@ -3636,7 +3749,7 @@ type SnapshotChunk struct {
 
 func (x *SnapshotChunk) Reset() {
 	*x = SnapshotChunk{}
-	mi := &file_peer_v1_peer_proto_msgTypes[52]
+	mi := &file_peer_v1_peer_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3648,7 +3761,7 @@ func (x *SnapshotChunk) String() string {
 func (*SnapshotChunk) ProtoMessage() {}
 
 func (x *SnapshotChunk) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[52]
+	mi := &file_peer_v1_peer_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3661,7 +3774,7 @@ func (x *SnapshotChunk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotChunk.ProtoReflect.Descriptor instead.
 func (*SnapshotChunk) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{52}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *SnapshotChunk) GetOffer() *SnapshotOffer {
@@ -3729,7 +3842,7 @@ type SnapshotOffer struct {
 
 func (x *SnapshotOffer) Reset() {
 	*x = SnapshotOffer{}
-	mi := &file_peer_v1_peer_proto_msgTypes[53]
+	mi := &file_peer_v1_peer_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3741,7 +3854,7 @@ func (x *SnapshotOffer) String() string {
 func (*SnapshotOffer) ProtoMessage() {}
 
 func (x *SnapshotOffer) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[53]
+	mi := &file_peer_v1_peer_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3754,7 +3867,7 @@ func (x *SnapshotOffer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotOffer.ProtoReflect.Descriptor instead.
 func (*SnapshotOffer) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{53}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *SnapshotOffer) GetHello() *Hello {
@@ -3880,7 +3993,7 @@ type SnapshotFileEnd struct {
 
 func (x *SnapshotFileEnd) Reset() {
 	*x = SnapshotFileEnd{}
-	mi := &file_peer_v1_peer_proto_msgTypes[54]
+	mi := &file_peer_v1_peer_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3892,7 +4005,7 @@ func (x *SnapshotFileEnd) String() string {
 func (*SnapshotFileEnd) ProtoMessage() {}
 
 func (x *SnapshotFileEnd) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[54]
+	mi := &file_peer_v1_peer_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3905,7 +4018,7 @@ func (x *SnapshotFileEnd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotFileEnd.ProtoReflect.Descriptor instead.
 func (*SnapshotFileEnd) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{54}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *SnapshotFileEnd) GetBytes() uint64 {
@@ -3934,7 +4047,7 @@ type SnapshotEnd struct {
 
 func (x *SnapshotEnd) Reset() {
 	*x = SnapshotEnd{}
-	mi := &file_peer_v1_peer_proto_msgTypes[55]
+	mi := &file_peer_v1_peer_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3946,7 +4059,7 @@ func (x *SnapshotEnd) String() string {
 func (*SnapshotEnd) ProtoMessage() {}
 
 func (x *SnapshotEnd) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[55]
+	mi := &file_peer_v1_peer_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3959,7 +4072,7 @@ func (x *SnapshotEnd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotEnd.ProtoReflect.Descriptor instead.
 func (*SnapshotEnd) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{55}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *SnapshotEnd) GetFiles() uint64 {
@@ -3997,7 +4110,7 @@ type SnapshotAnswer struct {
 
 func (x *SnapshotAnswer) Reset() {
 	*x = SnapshotAnswer{}
-	mi := &file_peer_v1_peer_proto_msgTypes[56]
+	mi := &file_peer_v1_peer_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4009,7 +4122,7 @@ func (x *SnapshotAnswer) String() string {
 func (*SnapshotAnswer) ProtoMessage() {}
 
 func (x *SnapshotAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[56]
+	mi := &file_peer_v1_peer_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4022,7 +4135,7 @@ func (x *SnapshotAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotAnswer.ProtoReflect.Descriptor instead.
 func (*SnapshotAnswer) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{56}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *SnapshotAnswer) GetRefusal() Refusal {
@@ -4058,7 +4171,7 @@ type InstallSnapshotResult struct {
 
 func (x *InstallSnapshotResult) Reset() {
 	*x = InstallSnapshotResult{}
-	mi := &file_peer_v1_peer_proto_msgTypes[57]
+	mi := &file_peer_v1_peer_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4070,7 +4183,7 @@ func (x *InstallSnapshotResult) String() string {
 func (*InstallSnapshotResult) ProtoMessage() {}
 
 func (x *InstallSnapshotResult) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[57]
+	mi := &file_peer_v1_peer_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4083,7 +4196,7 @@ func (x *InstallSnapshotResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InstallSnapshotResult.ProtoReflect.Descriptor instead.
 func (*InstallSnapshotResult) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{57}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *InstallSnapshotResult) GetProtocol() uint32 {
@@ -4119,7 +4232,7 @@ type ForwardRequest struct {
 
 func (x *ForwardRequest) Reset() {
 	*x = ForwardRequest{}
-	mi := &file_peer_v1_peer_proto_msgTypes[58]
+	mi := &file_peer_v1_peer_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4131,7 +4244,7 @@ func (x *ForwardRequest) String() string {
 func (*ForwardRequest) ProtoMessage() {}
 
 func (x *ForwardRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[58]
+	mi := &file_peer_v1_peer_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4144,7 +4257,7 @@ func (x *ForwardRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForwardRequest.ProtoReflect.Descriptor instead.
 func (*ForwardRequest) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{58}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *ForwardRequest) GetOperation() *v1.Operation {
@@ -4177,7 +4290,7 @@ type ForwardResponse struct {
 
 func (x *ForwardResponse) Reset() {
 	*x = ForwardResponse{}
-	mi := &file_peer_v1_peer_proto_msgTypes[59]
+	mi := &file_peer_v1_peer_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4189,7 +4302,7 @@ func (x *ForwardResponse) String() string {
 func (*ForwardResponse) ProtoMessage() {}
 
 func (x *ForwardResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[59]
+	mi := &file_peer_v1_peer_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4202,7 +4315,7 @@ func (x *ForwardResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForwardResponse.ProtoReflect.Descriptor instead.
 func (*ForwardResponse) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{59}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *ForwardResponse) GetAnswer() *v1.Answer {
@@ -4225,7 +4338,7 @@ type ForwardBatchRequest struct {
 
 func (x *ForwardBatchRequest) Reset() {
 	*x = ForwardBatchRequest{}
-	mi := &file_peer_v1_peer_proto_msgTypes[60]
+	mi := &file_peer_v1_peer_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4237,7 +4350,7 @@ func (x *ForwardBatchRequest) String() string {
 func (*ForwardBatchRequest) ProtoMessage() {}
 
 func (x *ForwardBatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[60]
+	mi := &file_peer_v1_peer_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4250,7 +4363,7 @@ func (x *ForwardBatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForwardBatchRequest.ProtoReflect.Descriptor instead.
 func (*ForwardBatchRequest) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{60}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *ForwardBatchRequest) GetOperations() []*v1.Operation {
@@ -4286,7 +4399,7 @@ type ForwardBatchResponse struct {
 
 func (x *ForwardBatchResponse) Reset() {
 	*x = ForwardBatchResponse{}
-	mi := &file_peer_v1_peer_proto_msgTypes[61]
+	mi := &file_peer_v1_peer_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4298,7 +4411,7 @@ func (x *ForwardBatchResponse) String() string {
 func (*ForwardBatchResponse) ProtoMessage() {}
 
 func (x *ForwardBatchResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[61]
+	mi := &file_peer_v1_peer_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4311,7 +4424,7 @@ func (x *ForwardBatchResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForwardBatchResponse.ProtoReflect.Descriptor instead.
 func (*ForwardBatchResponse) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{61}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *ForwardBatchResponse) GetAnswers() []*v1.Answer {
@@ -4337,7 +4450,7 @@ type LeadershipsRequest struct {
 
 func (x *LeadershipsRequest) Reset() {
 	*x = LeadershipsRequest{}
-	mi := &file_peer_v1_peer_proto_msgTypes[62]
+	mi := &file_peer_v1_peer_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4349,7 +4462,7 @@ func (x *LeadershipsRequest) String() string {
 func (*LeadershipsRequest) ProtoMessage() {}
 
 func (x *LeadershipsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[62]
+	mi := &file_peer_v1_peer_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4362,7 +4475,7 @@ func (x *LeadershipsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeadershipsRequest.ProtoReflect.Descriptor instead.
 func (*LeadershipsRequest) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{62}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *LeadershipsRequest) GetClusterId() string {
@@ -4383,7 +4496,7 @@ type LeadershipsResponse struct {
 
 func (x *LeadershipsResponse) Reset() {
 	*x = LeadershipsResponse{}
-	mi := &file_peer_v1_peer_proto_msgTypes[63]
+	mi := &file_peer_v1_peer_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4395,7 +4508,7 @@ func (x *LeadershipsResponse) String() string {
 func (*LeadershipsResponse) ProtoMessage() {}
 
 func (x *LeadershipsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[63]
+	mi := &file_peer_v1_peer_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4408,7 +4521,7 @@ func (x *LeadershipsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeadershipsResponse.ProtoReflect.Descriptor instead.
 func (*LeadershipsResponse) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{63}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *LeadershipsResponse) GetLeaderships() []*Leadership {
@@ -4435,7 +4548,7 @@ type Leadership struct {
 
 func (x *Leadership) Reset() {
 	*x = Leadership{}
-	mi := &file_peer_v1_peer_proto_msgTypes[64]
+	mi := &file_peer_v1_peer_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4447,7 +4560,7 @@ func (x *Leadership) String() string {
 func (*Leadership) ProtoMessage() {}
 
 func (x *Leadership) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[64]
+	mi := &file_peer_v1_peer_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4460,7 +4573,7 @@ func (x *Leadership) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Leadership.ProtoReflect.Descriptor instead.
 func (*Leadership) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{64}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *Leadership) GetShard() uint64 {
@@ -4499,7 +4612,7 @@ type Plan struct {
 
 func (x *Plan) Reset() {
 	*x = Plan{}
-	mi := &file_peer_v1_peer_proto_msgTypes[65]
+	mi := &file_peer_v1_peer_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4511,7 +4624,7 @@ func (x *Plan) String() string {
 func (*Plan) ProtoMessage() {}
 
 func (x *Plan) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[65]
+	mi := &file_peer_v1_peer_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4524,7 +4637,7 @@ func (x *Plan) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Plan.ProtoReflect.Descriptor instead.
 func (*Plan) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{65}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *Plan) GetFormat() uint32 {
@@ -4592,7 +4705,7 @@ type AcceptPlanRequest struct {
 
 func (x *AcceptPlanRequest) Reset() {
 	*x = AcceptPlanRequest{}
-	mi := &file_peer_v1_peer_proto_msgTypes[66]
+	mi := &file_peer_v1_peer_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4604,7 +4717,7 @@ func (x *AcceptPlanRequest) String() string {
 func (*AcceptPlanRequest) ProtoMessage() {}
 
 func (x *AcceptPlanRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[66]
+	mi := &file_peer_v1_peer_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4617,7 +4730,7 @@ func (x *AcceptPlanRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcceptPlanRequest.ProtoReflect.Descriptor instead.
 func (*AcceptPlanRequest) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{66}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *AcceptPlanRequest) GetPlan() *Plan {
@@ -4637,7 +4750,7 @@ type AcceptPlanResponse struct {
 
 func (x *AcceptPlanResponse) Reset() {
 	*x = AcceptPlanResponse{}
-	mi := &file_peer_v1_peer_proto_msgTypes[67]
+	mi := &file_peer_v1_peer_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4649,7 +4762,7 @@ func (x *AcceptPlanResponse) String() string {
 func (*AcceptPlanResponse) ProtoMessage() {}
 
 func (x *AcceptPlanResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[67]
+	mi := &file_peer_v1_peer_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4662,7 +4775,7 @@ func (x *AcceptPlanResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcceptPlanResponse.ProtoReflect.Descriptor instead.
 func (*AcceptPlanResponse) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{67}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *AcceptPlanResponse) GetHeld() *Plan {
@@ -4680,7 +4793,7 @@ type StoredPlanRequest struct {
 
 func (x *StoredPlanRequest) Reset() {
 	*x = StoredPlanRequest{}
-	mi := &file_peer_v1_peer_proto_msgTypes[68]
+	mi := &file_peer_v1_peer_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4692,7 +4805,7 @@ func (x *StoredPlanRequest) String() string {
 func (*StoredPlanRequest) ProtoMessage() {}
 
 func (x *StoredPlanRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[68]
+	mi := &file_peer_v1_peer_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4705,7 +4818,7 @@ func (x *StoredPlanRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoredPlanRequest.ProtoReflect.Descriptor instead.
 func (*StoredPlanRequest) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{68}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{70}
 }
 
 type StoredPlanResponse struct {
@@ -4723,7 +4836,7 @@ type StoredPlanResponse struct {
 
 func (x *StoredPlanResponse) Reset() {
 	*x = StoredPlanResponse{}
-	mi := &file_peer_v1_peer_proto_msgTypes[69]
+	mi := &file_peer_v1_peer_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4735,7 +4848,7 @@ func (x *StoredPlanResponse) String() string {
 func (*StoredPlanResponse) ProtoMessage() {}
 
 func (x *StoredPlanResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[69]
+	mi := &file_peer_v1_peer_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4748,7 +4861,7 @@ func (x *StoredPlanResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoredPlanResponse.ProtoReflect.Descriptor instead.
 func (*StoredPlanResponse) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{69}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *StoredPlanResponse) GetPlan() *Plan {
@@ -4795,7 +4908,7 @@ type StartPlanRequest struct {
 
 func (x *StartPlanRequest) Reset() {
 	*x = StartPlanRequest{}
-	mi := &file_peer_v1_peer_proto_msgTypes[70]
+	mi := &file_peer_v1_peer_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4807,7 +4920,7 @@ func (x *StartPlanRequest) String() string {
 func (*StartPlanRequest) ProtoMessage() {}
 
 func (x *StartPlanRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[70]
+	mi := &file_peer_v1_peer_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4820,7 +4933,7 @@ func (x *StartPlanRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartPlanRequest.ProtoReflect.Descriptor instead.
 func (*StartPlanRequest) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{70}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *StartPlanRequest) GetClusterId() string {
@@ -4838,7 +4951,7 @@ type StartPlanResponse struct {
 
 func (x *StartPlanResponse) Reset() {
 	*x = StartPlanResponse{}
-	mi := &file_peer_v1_peer_proto_msgTypes[71]
+	mi := &file_peer_v1_peer_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4850,7 +4963,7 @@ func (x *StartPlanResponse) String() string {
 func (*StartPlanResponse) ProtoMessage() {}
 
 func (x *StartPlanResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[71]
+	mi := &file_peer_v1_peer_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4863,7 +4976,7 @@ func (x *StartPlanResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartPlanResponse.ProtoReflect.Descriptor instead.
 func (*StartPlanResponse) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{71}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{73}
 }
 
 type JoinRequest struct {
@@ -4880,7 +4993,7 @@ type JoinRequest struct {
 
 func (x *JoinRequest) Reset() {
 	*x = JoinRequest{}
-	mi := &file_peer_v1_peer_proto_msgTypes[72]
+	mi := &file_peer_v1_peer_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4892,7 +5005,7 @@ func (x *JoinRequest) String() string {
 func (*JoinRequest) ProtoMessage() {}
 
 func (x *JoinRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[72]
+	mi := &file_peer_v1_peer_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4905,7 +5018,7 @@ func (x *JoinRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinRequest.ProtoReflect.Descriptor instead.
 func (*JoinRequest) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{72}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *JoinRequest) GetFormat() uint32 {
@@ -4946,7 +5059,7 @@ type JoinResponse struct {
 
 func (x *JoinResponse) Reset() {
 	*x = JoinResponse{}
-	mi := &file_peer_v1_peer_proto_msgTypes[73]
+	mi := &file_peer_v1_peer_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4958,7 +5071,7 @@ func (x *JoinResponse) String() string {
 func (*JoinResponse) ProtoMessage() {}
 
 func (x *JoinResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[73]
+	mi := &file_peer_v1_peer_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4971,7 +5084,7 @@ func (x *JoinResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinResponse.ProtoReflect.Descriptor instead.
 func (*JoinResponse) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{73}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *JoinResponse) GetClusterId() string {
@@ -5000,7 +5113,7 @@ type FetchMapRequest struct {
 
 func (x *FetchMapRequest) Reset() {
 	*x = FetchMapRequest{}
-	mi := &file_peer_v1_peer_proto_msgTypes[74]
+	mi := &file_peer_v1_peer_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5012,7 +5125,7 @@ func (x *FetchMapRequest) String() string {
 func (*FetchMapRequest) ProtoMessage() {}
 
 func (x *FetchMapRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[74]
+	mi := &file_peer_v1_peer_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5025,7 +5138,7 @@ func (x *FetchMapRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FetchMapRequest.ProtoReflect.Descriptor instead.
 func (*FetchMapRequest) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{74}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *FetchMapRequest) GetClusterId() string {
@@ -5061,7 +5174,7 @@ type FetchMapResponse struct {
 
 func (x *FetchMapResponse) Reset() {
 	*x = FetchMapResponse{}
-	mi := &file_peer_v1_peer_proto_msgTypes[75]
+	mi := &file_peer_v1_peer_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5073,7 +5186,7 @@ func (x *FetchMapResponse) String() string {
 func (*FetchMapResponse) ProtoMessage() {}
 
 func (x *FetchMapResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[75]
+	mi := &file_peer_v1_peer_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5086,7 +5199,7 @@ func (x *FetchMapResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FetchMapResponse.ProtoReflect.Descriptor instead.
 func (*FetchMapResponse) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{75}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *FetchMapResponse) GetMap() *v1.ShardMap {
@@ -5115,7 +5228,7 @@ type VersionedAccess struct {
 
 func (x *VersionedAccess) Reset() {
 	*x = VersionedAccess{}
-	mi := &file_peer_v1_peer_proto_msgTypes[76]
+	mi := &file_peer_v1_peer_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5127,7 +5240,7 @@ func (x *VersionedAccess) String() string {
 func (*VersionedAccess) ProtoMessage() {}
 
 func (x *VersionedAccess) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[76]
+	mi := &file_peer_v1_peer_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5140,7 +5253,7 @@ func (x *VersionedAccess) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VersionedAccess.ProtoReflect.Descriptor instead.
 func (*VersionedAccess) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{76}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *VersionedAccess) GetTable() *v11.AccessTable {
@@ -5167,7 +5280,7 @@ type OfferAccessRequest struct {
 
 func (x *OfferAccessRequest) Reset() {
 	*x = OfferAccessRequest{}
-	mi := &file_peer_v1_peer_proto_msgTypes[77]
+	mi := &file_peer_v1_peer_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5179,7 +5292,7 @@ func (x *OfferAccessRequest) String() string {
 func (*OfferAccessRequest) ProtoMessage() {}
 
 func (x *OfferAccessRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[77]
+	mi := &file_peer_v1_peer_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5192,7 +5305,7 @@ func (x *OfferAccessRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OfferAccessRequest.ProtoReflect.Descriptor instead.
 func (*OfferAccessRequest) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{77}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *OfferAccessRequest) GetClusterId() string {
@@ -5217,7 +5330,7 @@ type OfferAccessResponse struct {
 
 func (x *OfferAccessResponse) Reset() {
 	*x = OfferAccessResponse{}
-	mi := &file_peer_v1_peer_proto_msgTypes[78]
+	mi := &file_peer_v1_peer_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5229,7 +5342,7 @@ func (x *OfferAccessResponse) String() string {
 func (*OfferAccessResponse) ProtoMessage() {}
 
 func (x *OfferAccessResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[78]
+	mi := &file_peer_v1_peer_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5242,23 +5355,31 @@ func (x *OfferAccessResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OfferAccessResponse.ProtoReflect.Descriptor instead.
 func (*OfferAccessResponse) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{78}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{80}
 }
 
 var File_peer_v1_peer_proto protoreflect.FileDescriptor
 
 const file_peer_v1_peer_proto_rawDesc = "" +
 	"\n" +
-	"\x12peer/v1/peer.proto\x12\apeer.v1\x1a\x14admin/v1/admin.proto\x1a\x0ekv/v1/kv.proto\"E\n" +
-	"\x10ApplyStepRequest\x12\x1d\n" +
+	"\x12peer/v1/peer.proto\x12\apeer.v1\x1a\x14admin/v1/admin.proto\x1a\x0ekv/v1/kv.proto\"d\n" +
+	"\x11ApplyStepsRequest\x12\x1d\n" +
 	"\n" +
-	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x12\n" +
-	"\x04step\x18\x02 \x01(\fR\x04step\"\xa6\x01\n" +
-	"\x11ApplyStepResponse\x12\x16\n" +
+	"cluster_id\x18\x01 \x01(\tR\tclusterId\x120\n" +
+	"\brequests\x18\x02 \x03(\v2\x14.peer.v1.StepRequestR\brequests\"I\n" +
+	"\x12ApplyStepsResponse\x123\n" +
+	"\tresponses\x18\x01 \x03(\v2\x15.peer.v1.StepResponseR\tresponses\"S\n" +
+	"\vStepRequest\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x12\n" +
+	"\x04step\x18\x02 \x01(\fR\x04step\x12 \n" +
+	"\ftime_left_us\x18\x03 \x01(\x04R\n" +
+	"timeLeftUs\"\xb1\x01\n" +
+	"\fStepResponse\x12\x16\n" +
 	"\x06result\x18\x01 \x01(\fR\x06result\x12\"\n" +
 	"\x05error\x18\x02 \x01(\v2\f.kv.v1.ErrorR\x05error\x12*\n" +
 	"\x06record\x18\x03 \x01(\v2\x12.kv.v1.ShardRecordR\x06record\x12)\n" +
-	"\x06leader\x18\x04 \x01(\v2\x11.kv.v1.LeaderHintR\x06leader\"a\n" +
+	"\x06leader\x18\x04 \x01(\v2\x11.kv.v1.LeaderHintR\x06leader\x12\x0e\n" +
+	"\x02id\x18\x05 \x01(\x04R\x02id\"a\n" +
 	"\x13PauseCommitsRequest\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x10\n" +
@@ -5658,13 +5779,14 @@ const file_peer_v1_peer_proto_rawDesc = "" +
 	"\x0eREFUSAL_CLOSED\x10\x03\x12\x12\n" +
 	"\x0eREFUSAL_FAILED\x10\x04\x12\x14\n" +
 	"\x10REFUSAL_NO_SPACE\x10\x05\x12\x17\n" +
-	"\x13REFUSAL_NEEDS_PROBE\x10\x062\xb5\x0e\n" +
+	"\x13REFUSAL_NEEDS_PROBE\x10\x062\xbc\x0e\n" +
 	"\x04Peer\x124\n" +
 	"\bExchange\x12\x11.peer.v1.Envelope\x1a\x11.peer.v1.Envelope(\x010\x01\x12C\n" +
 	"\fSendSnapshot\x12\x16.peer.v1.SnapshotChunk\x1a\x17.peer.v1.SnapshotAnswer(\x010\x01\x12<\n" +
 	"\aForward\x12\x17.peer.v1.ForwardRequest\x1a\x18.peer.v1.ForwardResponse\x12K\n" +
-	"\fForwardBatch\x12\x1c.peer.v1.ForwardBatchRequest\x1a\x1d.peer.v1.ForwardBatchResponse\x12B\n" +
-	"\tApplyStep\x12\x19.peer.v1.ApplyStepRequest\x1a\x1a.peer.v1.ApplyStepResponse\x12H\n" +
+	"\fForwardBatch\x12\x1c.peer.v1.ForwardBatchRequest\x1a\x1d.peer.v1.ForwardBatchResponse\x12I\n" +
+	"\n" +
+	"ApplySteps\x12\x1a.peer.v1.ApplyStepsRequest\x1a\x1b.peer.v1.ApplyStepsResponse(\x010\x01\x12H\n" +
 	"\vLeaderships\x12\x1b.peer.v1.LeadershipsRequest\x1a\x1c.peer.v1.LeadershipsResponse\x12E\n" +
 	"\n" +
 	"AcceptPlan\x12\x1a.peer.v1.AcceptPlanRequest\x1a\x1b.peer.v1.AcceptPlanResponse\x12E\n" +
@@ -5705,236 +5827,240 @@ func file_peer_v1_peer_proto_rawDescGZIP() []byte {
 }
 
 var file_peer_v1_peer_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_peer_v1_peer_proto_msgTypes = make([]protoimpl.MessageInfo, 80)
+var file_peer_v1_peer_proto_msgTypes = make([]protoimpl.MessageInfo, 82)
 var file_peer_v1_peer_proto_goTypes = []any{
 	(MergeStep)(0),                      // 0: peer.v1.MergeStep
 	(Lane)(0),                           // 1: peer.v1.Lane
 	(Refusal)(0),                        // 2: peer.v1.Refusal
-	(*ApplyStepRequest)(nil),            // 3: peer.v1.ApplyStepRequest
-	(*ApplyStepResponse)(nil),           // 4: peer.v1.ApplyStepResponse
-	(*PauseCommitsRequest)(nil),         // 5: peer.v1.PauseCommitsRequest
-	(*PauseCommitsResponse)(nil),        // 6: peer.v1.PauseCommitsResponse
-	(*HoldCutRequest)(nil),              // 7: peer.v1.HoldCutRequest
-	(*HoldCutResponse)(nil),             // 8: peer.v1.HoldCutResponse
-	(*HeldShard)(nil),                   // 9: peer.v1.HeldShard
-	(*ConfirmCutRequest)(nil),           // 10: peer.v1.ConfirmCutRequest
-	(*ConfirmCutResponse)(nil),          // 11: peer.v1.ConfirmCutResponse
-	(*EndCutRequest)(nil),               // 12: peer.v1.EndCutRequest
-	(*EndCutResponse)(nil),              // 13: peer.v1.EndCutResponse
-	(*MergeShardRequest)(nil),           // 14: peer.v1.MergeShardRequest
-	(*MergeShardResponse)(nil),          // 15: peer.v1.MergeShardResponse
-	(*RecoverReplicaRequest)(nil),       // 16: peer.v1.RecoverReplicaRequest
-	(*RecoverReplicaResponse)(nil),      // 17: peer.v1.RecoverReplicaResponse
-	(*InventoryRequest)(nil),            // 18: peer.v1.InventoryRequest
-	(*InventoryResponse)(nil),           // 19: peer.v1.InventoryResponse
-	(*StoredReplica)(nil),               // 20: peer.v1.StoredReplica
-	(*OfferMapRequest)(nil),             // 21: peer.v1.OfferMapRequest
-	(*OfferMapResponse)(nil),            // 22: peer.v1.OfferMapResponse
-	(*SeedReplicaRequest)(nil),          // 23: peer.v1.SeedReplicaRequest
-	(*SeedReplicaResponse)(nil),         // 24: peer.v1.SeedReplicaResponse
-	(*PrepareSplitRequest)(nil),         // 25: peer.v1.PrepareSplitRequest
-	(*PrepareSplitResponse)(nil),        // 26: peer.v1.PrepareSplitResponse
-	(*SplitShardRequest)(nil),           // 27: peer.v1.SplitShardRequest
-	(*SplitShardResponse)(nil),          // 28: peer.v1.SplitShardResponse
-	(*ChangeMembersRequest)(nil),        // 29: peer.v1.ChangeMembersRequest
-	(*ChangeMembersResponse)(nil),       // 30: peer.v1.ChangeMembersResponse
-	(*PlaceReplicaRequest)(nil),         // 31: peer.v1.PlaceReplicaRequest
-	(*PlaceReplicaResponse)(nil),        // 32: peer.v1.PlaceReplicaResponse
-	(*Envelope)(nil),                    // 33: peer.v1.Envelope
-	(*Hello)(nil),                       // 34: peer.v1.Hello
-	(*Generation)(nil),                  // 35: peer.v1.Generation
-	(*Generations)(nil),                 // 36: peer.v1.Generations
-	(*GenerationFile)(nil),              // 37: peer.v1.GenerationFile
-	(*ExchangeGenerationsRequest)(nil),  // 38: peer.v1.ExchangeGenerationsRequest
-	(*ExchangeGenerationsResponse)(nil), // 39: peer.v1.ExchangeGenerationsResponse
-	(*Message)(nil),                     // 40: peer.v1.Message
-	(*Entry)(nil),                       // 41: peer.v1.Entry
-	(*AppendEntries)(nil),               // 42: peer.v1.AppendEntries
-	(*Probe)(nil),                       // 43: peer.v1.Probe
-	(*EntryChecksum)(nil),               // 44: peer.v1.EntryChecksum
-	(*AppendEntriesResult)(nil),         // 45: peer.v1.AppendEntriesResult
-	(*Vote)(nil),                        // 46: peer.v1.Vote
-	(*VoteResult)(nil),                  // 47: peer.v1.VoteResult
-	(*TimeoutNow)(nil),                  // 48: peer.v1.TimeoutNow
-	(*TimeoutNowResult)(nil),            // 49: peer.v1.TimeoutNowResult
-	(*Confirm)(nil),                     // 50: peer.v1.Confirm
-	(*TermQuestion)(nil),                // 51: peer.v1.TermQuestion
-	(*ConfirmResult)(nil),               // 52: peer.v1.ConfirmResult
-	(*ReadIndex)(nil),                   // 53: peer.v1.ReadIndex
-	(*ReadIndexResult)(nil),             // 54: peer.v1.ReadIndexResult
-	(*SnapshotChunk)(nil),               // 55: peer.v1.SnapshotChunk
-	(*SnapshotOffer)(nil),               // 56: peer.v1.SnapshotOffer
-	(*SnapshotFileEnd)(nil),             // 57: peer.v1.SnapshotFileEnd
-	(*SnapshotEnd)(nil),                 // 58: peer.v1.SnapshotEnd
-	(*SnapshotAnswer)(nil),              // 59: peer.v1.SnapshotAnswer
-	(*InstallSnapshotResult)(nil),       // 60: peer.v1.InstallSnapshotResult
-	(*ForwardRequest)(nil),              // 61: peer.v1.ForwardRequest
-	(*ForwardResponse)(nil),             // 62: peer.v1.ForwardResponse
-	(*ForwardBatchRequest)(nil),         // 63: peer.v1.ForwardBatchRequest
-	(*ForwardBatchResponse)(nil),        // 64: peer.v1.ForwardBatchResponse
-	(*LeadershipsRequest)(nil),          // 65: peer.v1.LeadershipsRequest
-	(*LeadershipsResponse)(nil),         // 66: peer.v1.LeadershipsResponse
-	(*Leadership)(nil),                  // 67: peer.v1.Leadership
-	(*Plan)(nil),                        // 68: peer.v1.Plan
-	(*AcceptPlanRequest)(nil),           // 69: peer.v1.AcceptPlanRequest
-	(*AcceptPlanResponse)(nil),          // 70: peer.v1.AcceptPlanResponse
-	(*StoredPlanRequest)(nil),           // 71: peer.v1.StoredPlanRequest
-	(*StoredPlanResponse)(nil),          // 72: peer.v1.StoredPlanResponse
-	(*StartPlanRequest)(nil),            // 73: peer.v1.StartPlanRequest
-	(*StartPlanResponse)(nil),           // 74: peer.v1.StartPlanResponse
-	(*JoinRequest)(nil),                 // 75: peer.v1.JoinRequest
-	(*JoinResponse)(nil),                // 76: peer.v1.JoinResponse
-	(*FetchMapRequest)(nil),             // 77: peer.v1.FetchMapRequest
-	(*FetchMapResponse)(nil),            // 78: peer.v1.FetchMapResponse
-	(*VersionedAccess)(nil),             // 79: peer.v1.VersionedAccess
-	(*OfferAccessRequest)(nil),          // 80: peer.v1.OfferAccessRequest
-	(*OfferAccessResponse)(nil),         // 81: peer.v1.OfferAccessResponse
-	nil,                                 // 82: peer.v1.GenerationFile.PeersEntry
-	(*v1.Error)(nil),                    // 83: kv.v1.Error
-	(*v1.ShardRecord)(nil),              // 84: kv.v1.ShardRecord
-	(*v1.LeaderHint)(nil),               // 85: kv.v1.LeaderHint
-	(*v11.AccessTable)(nil),             // 86: admin.v1.AccessTable
-	(*v1.NodeInfo)(nil),                 // 87: kv.v1.NodeInfo
-	(*v1.ShardMap)(nil),                 // 88: kv.v1.ShardMap
-	(*v1.Replica)(nil),                  // 89: kv.v1.Replica
-	(*v1.Operation)(nil),                // 90: kv.v1.Operation
-	(*v1.Answer)(nil),                   // 91: kv.v1.Answer
+	(*ApplyStepsRequest)(nil),           // 3: peer.v1.ApplyStepsRequest
+	(*ApplyStepsResponse)(nil),          // 4: peer.v1.ApplyStepsResponse
+	(*StepRequest)(nil),                 // 5: peer.v1.StepRequest
+	(*StepResponse)(nil),                // 6: peer.v1.StepResponse
+	(*PauseCommitsRequest)(nil),         // 7: peer.v1.PauseCommitsRequest
+	(*PauseCommitsResponse)(nil),        // 8: peer.v1.PauseCommitsResponse
+	(*HoldCutRequest)(nil),              // 9: peer.v1.HoldCutRequest
+	(*HoldCutResponse)(nil),             // 10: peer.v1.HoldCutResponse
+	(*HeldShard)(nil),                   // 11: peer.v1.HeldShard
+	(*ConfirmCutRequest)(nil),           // 12: peer.v1.ConfirmCutRequest
+	(*ConfirmCutResponse)(nil),          // 13: peer.v1.ConfirmCutResponse
+	(*EndCutRequest)(nil),               // 14: peer.v1.EndCutRequest
+	(*EndCutResponse)(nil),              // 15: peer.v1.EndCutResponse
+	(*MergeShardRequest)(nil),           // 16: peer.v1.MergeShardRequest
+	(*MergeShardResponse)(nil),          // 17: peer.v1.MergeShardResponse
+	(*RecoverReplicaRequest)(nil),       // 18: peer.v1.RecoverReplicaRequest
+	(*RecoverReplicaResponse)(nil),      // 19: peer.v1.RecoverReplicaResponse
+	(*InventoryRequest)(nil),            // 20: peer.v1.InventoryRequest
+	(*InventoryResponse)(nil),           // 21: peer.v1.InventoryResponse
+	(*StoredReplica)(nil),               // 22: peer.v1.StoredReplica
+	(*OfferMapRequest)(nil),             // 23: peer.v1.OfferMapRequest
+	(*OfferMapResponse)(nil),            // 24: peer.v1.OfferMapResponse
+	(*SeedReplicaRequest)(nil),          // 25: peer.v1.SeedReplicaRequest
+	(*SeedReplicaResponse)(nil),         // 26: peer.v1.SeedReplicaResponse
+	(*PrepareSplitRequest)(nil),         // 27: peer.v1.PrepareSplitRequest
+	(*PrepareSplitResponse)(nil),        // 28: peer.v1.PrepareSplitResponse
+	(*SplitShardRequest)(nil),           // 29: peer.v1.SplitShardRequest
+	(*SplitShardResponse)(nil),          // 30: peer.v1.SplitShardResponse
+	(*ChangeMembersRequest)(nil),        // 31: peer.v1.ChangeMembersRequest
+	(*ChangeMembersResponse)(nil),       // 32: peer.v1.ChangeMembersResponse
+	(*PlaceReplicaRequest)(nil),         // 33: peer.v1.PlaceReplicaRequest
+	(*PlaceReplicaResponse)(nil),        // 34: peer.v1.PlaceReplicaResponse
+	(*Envelope)(nil),                    // 35: peer.v1.Envelope
+	(*Hello)(nil),                       // 36: peer.v1.Hello
+	(*Generation)(nil),                  // 37: peer.v1.Generation
+	(*Generations)(nil),                 // 38: peer.v1.Generations
+	(*GenerationFile)(nil),              // 39: peer.v1.GenerationFile
+	(*ExchangeGenerationsRequest)(nil),  // 40: peer.v1.ExchangeGenerationsRequest
+	(*ExchangeGenerationsResponse)(nil), // 41: peer.v1.ExchangeGenerationsResponse
+	(*Message)(nil),                     // 42: peer.v1.Message
+	(*Entry)(nil),                       // 43: peer.v1.Entry
+	(*AppendEntries)(nil),               // 44: peer.v1.AppendEntries
+	(*Probe)(nil),                       // 45: peer.v1.Probe
+	(*EntryChecksum)(nil),               // 46: peer.v1.EntryChecksum
+	(*AppendEntriesResult)(nil),         // 47: peer.v1.AppendEntriesResult
+	(*Vote)(nil),                        // 48: peer.v1.Vote
+	(*VoteResult)(nil),                  // 49: peer.v1.VoteResult
+	(*TimeoutNow)(nil),                  // 50: peer.v1.TimeoutNow
+	(*TimeoutNowResult)(nil),            // 51: peer.v1.TimeoutNowResult
+	(*Confirm)(nil),                     // 52: peer.v1.Confirm
+	(*TermQuestion)(nil),                // 53: peer.v1.TermQuestion
+	(*ConfirmResult)(nil),               // 54: peer.v1.ConfirmResult
+	(*ReadIndex)(nil),                   // 55: peer.v1.ReadIndex
+	(*ReadIndexResult)(nil),             // 56: peer.v1.ReadIndexResult
+	(*SnapshotChunk)(nil),               // 57: peer.v1.SnapshotChunk
+	(*SnapshotOffer)(nil),               // 58: peer.v1.SnapshotOffer
+	(*SnapshotFileEnd)(nil),             // 59: peer.v1.SnapshotFileEnd
+	(*SnapshotEnd)(nil),                 // 60: peer.v1.SnapshotEnd
+	(*SnapshotAnswer)(nil),              // 61: peer.v1.SnapshotAnswer
+	(*InstallSnapshotResult)(nil),       // 62: peer.v1.InstallSnapshotResult
+	(*ForwardRequest)(nil),              // 63: peer.v1.ForwardRequest
+	(*ForwardResponse)(nil),             // 64: peer.v1.ForwardResponse
+	(*ForwardBatchRequest)(nil),         // 65: peer.v1.ForwardBatchRequest
+	(*ForwardBatchResponse)(nil),        // 66: peer.v1.ForwardBatchResponse
+	(*LeadershipsRequest)(nil),          // 67: peer.v1.LeadershipsRequest
+	(*LeadershipsResponse)(nil),         // 68: peer.v1.LeadershipsResponse
+	(*Leadership)(nil),                  // 69: peer.v1.Leadership
+	(*Plan)(nil),                        // 70: peer.v1.Plan
+	(*AcceptPlanRequest)(nil),           // 71: peer.v1.AcceptPlanRequest
+	(*AcceptPlanResponse)(nil),          // 72: peer.v1.AcceptPlanResponse
+	(*StoredPlanRequest)(nil),           // 73: peer.v1.StoredPlanRequest
+	(*StoredPlanResponse)(nil),          // 74: peer.v1.StoredPlanResponse
+	(*StartPlanRequest)(nil),            // 75: peer.v1.StartPlanRequest
+	(*StartPlanResponse)(nil),           // 76: peer.v1.StartPlanResponse
+	(*JoinRequest)(nil),                 // 77: peer.v1.JoinRequest
+	(*JoinResponse)(nil),                // 78: peer.v1.JoinResponse
+	(*FetchMapRequest)(nil),             // 79: peer.v1.FetchMapRequest
+	(*FetchMapResponse)(nil),            // 80: peer.v1.FetchMapResponse
+	(*VersionedAccess)(nil),             // 81: peer.v1.VersionedAccess
+	(*OfferAccessRequest)(nil),          // 82: peer.v1.OfferAccessRequest
+	(*OfferAccessResponse)(nil),         // 83: peer.v1.OfferAccessResponse
+	nil,                                 // 84: peer.v1.GenerationFile.PeersEntry
+	(*v1.Error)(nil),                    // 85: kv.v1.Error
+	(*v1.ShardRecord)(nil),              // 86: kv.v1.ShardRecord
+	(*v1.LeaderHint)(nil),               // 87: kv.v1.LeaderHint
+	(*v11.AccessTable)(nil),             // 88: admin.v1.AccessTable
+	(*v1.NodeInfo)(nil),                 // 89: kv.v1.NodeInfo
+	(*v1.ShardMap)(nil),                 // 90: kv.v1.ShardMap
+	(*v1.Replica)(nil),                  // 91: kv.v1.Replica
+	(*v1.Operation)(nil),                // 92: kv.v1.Operation
+	(*v1.Answer)(nil),                   // 93: kv.v1.Answer
 }
 var file_peer_v1_peer_proto_depIdxs = []int32{
-	83,  // 0: peer.v1.ApplyStepResponse.error:type_name -> kv.v1.Error
-	84,  // 1: peer.v1.ApplyStepResponse.record:type_name -> kv.v1.ShardRecord
-	85,  // 2: peer.v1.ApplyStepResponse.leader:type_name -> kv.v1.LeaderHint
-	9,   // 3: peer.v1.HoldCutResponse.shards:type_name -> peer.v1.HeldShard
-	86,  // 4: peer.v1.ConfirmCutResponse.access:type_name -> admin.v1.AccessTable
-	0,   // 5: peer.v1.MergeShardRequest.step:type_name -> peer.v1.MergeStep
-	84,  // 6: peer.v1.MergeShardRequest.left:type_name -> kv.v1.ShardRecord
-	84,  // 7: peer.v1.MergeShardRequest.right:type_name -> kv.v1.ShardRecord
-	84,  // 8: peer.v1.MergeShardResponse.record:type_name -> kv.v1.ShardRecord
-	84,  // 9: peer.v1.RecoverReplicaResponse.record:type_name -> kv.v1.ShardRecord
-	87,  // 10: peer.v1.InventoryResponse.node:type_name -> kv.v1.NodeInfo
-	88,  // 11: peer.v1.InventoryResponse.map:type_name -> kv.v1.ShardMap
-	79,  // 12: peer.v1.InventoryResponse.access:type_name -> peer.v1.VersionedAccess
-	20,  // 13: peer.v1.InventoryResponse.replicas:type_name -> peer.v1.StoredReplica
-	84,  // 14: peer.v1.StoredReplica.record:type_name -> kv.v1.ShardRecord
-	84,  // 15: peer.v1.StoredReplica.child:type_name -> kv.v1.ShardRecord
-	14,  // 16: peer.v1.StoredReplica.frozen:type_name -> peer.v1.MergeShardRequest
-	88,  // 17: peer.v1.OfferMapRequest.map:type_name -> kv.v1.ShardMap
-	84,  // 18: peer.v1.PrepareSplitResponse.record:type_name -> kv.v1.ShardRecord
-	84,  // 19: peer.v1.SplitShardRequest.record:type_name -> kv.v1.ShardRecord
-	84,  // 20: peer.v1.SplitShardRequest.child:type_name -> kv.v1.ShardRecord
-	84,  // 21: peer.v1.SplitShardResponse.record:type_name -> kv.v1.ShardRecord
-	84,  // 22: peer.v1.SplitShardResponse.child:type_name -> kv.v1.ShardRecord
-	89,  // 23: peer.v1.ChangeMembersRequest.learn:type_name -> kv.v1.Replica
-	84,  // 24: peer.v1.ChangeMembersResponse.record:type_name -> kv.v1.ShardRecord
-	84,  // 25: peer.v1.PlaceReplicaRequest.record:type_name -> kv.v1.ShardRecord
-	34,  // 26: peer.v1.Envelope.hello:type_name -> peer.v1.Hello
-	40,  // 27: peer.v1.Envelope.messages:type_name -> peer.v1.Message
-	1,   // 28: peer.v1.Hello.lane:type_name -> peer.v1.Lane
-	36,  // 29: peer.v1.Hello.generations:type_name -> peer.v1.Generations
-	35,  // 30: peer.v1.Generations.own:type_name -> peer.v1.Generation
-	35,  // 31: peer.v1.Generations.seen:type_name -> peer.v1.Generation
-	35,  // 32: peer.v1.GenerationFile.runs:type_name -> peer.v1.Generation
-	82,  // 33: peer.v1.GenerationFile.peers:type_name -> peer.v1.GenerationFile.PeersEntry
-	36,  // 34: peer.v1.ExchangeGenerationsRequest.generations:type_name -> peer.v1.Generations
-	36,  // 35: peer.v1.ExchangeGenerationsResponse.generations:type_name -> peer.v1.Generations
-	2,   // 36: peer.v1.Message.refusal:type_name -> peer.v1.Refusal
-	42,  // 37: peer.v1.Message.append:type_name -> peer.v1.AppendEntries
-	45,  // 38: peer.v1.Message.append_result:type_name -> peer.v1.AppendEntriesResult
-	46,  // 39: peer.v1.Message.vote:type_name -> peer.v1.Vote
-	47,  // 40: peer.v1.Message.vote_result:type_name -> peer.v1.VoteResult
-	46,  // 41: peer.v1.Message.pre_vote:type_name -> peer.v1.Vote
-	47,  // 42: peer.v1.Message.pre_vote_result:type_name -> peer.v1.VoteResult
-	48,  // 43: peer.v1.Message.timeout_now:type_name -> peer.v1.TimeoutNow
-	49,  // 44: peer.v1.Message.timeout_now_result:type_name -> peer.v1.TimeoutNowResult
-	50,  // 45: peer.v1.Message.confirm:type_name -> peer.v1.Confirm
-	52,  // 46: peer.v1.Message.confirm_result:type_name -> peer.v1.ConfirmResult
-	53,  // 47: peer.v1.Message.read_index:type_name -> peer.v1.ReadIndex
-	54,  // 48: peer.v1.Message.read_index_result:type_name -> peer.v1.ReadIndexResult
-	41,  // 49: peer.v1.AppendEntries.entries:type_name -> peer.v1.Entry
-	43,  // 50: peer.v1.AppendEntries.probe:type_name -> peer.v1.Probe
-	44,  // 51: peer.v1.Probe.entries:type_name -> peer.v1.EntryChecksum
-	51,  // 52: peer.v1.Confirm.questions:type_name -> peer.v1.TermQuestion
-	56,  // 53: peer.v1.SnapshotChunk.offer:type_name -> peer.v1.SnapshotOffer
-	57,  // 54: peer.v1.SnapshotChunk.file_end:type_name -> peer.v1.SnapshotFileEnd
-	58,  // 55: peer.v1.SnapshotChunk.end:type_name -> peer.v1.SnapshotEnd
-	34,  // 56: peer.v1.SnapshotOffer.hello:type_name -> peer.v1.Hello
-	2,   // 57: peer.v1.SnapshotAnswer.refusal:type_name -> peer.v1.Refusal
-	60,  // 58: peer.v1.SnapshotAnswer.result:type_name -> peer.v1.InstallSnapshotResult
-	90,  // 59: peer.v1.ForwardRequest.operation:type_name -> kv.v1.Operation
-	91,  // 60: peer.v1.ForwardResponse.answer:type_name -> kv.v1.Answer
-	90,  // 61: peer.v1.ForwardBatchRequest.operations:type_name -> kv.v1.Operation
-	91,  // 62: peer.v1.ForwardBatchResponse.answers:type_name -> kv.v1.Answer
-	85,  // 63: peer.v1.ForwardBatchResponse.leader:type_name -> kv.v1.LeaderHint
-	67,  // 64: peer.v1.LeadershipsResponse.leaderships:type_name -> peer.v1.Leadership
-	84,  // 65: peer.v1.Plan.system:type_name -> kv.v1.ShardRecord
-	87,  // 66: peer.v1.Plan.nodes:type_name -> kv.v1.NodeInfo
-	68,  // 67: peer.v1.AcceptPlanRequest.plan:type_name -> peer.v1.Plan
-	68,  // 68: peer.v1.AcceptPlanResponse.held:type_name -> peer.v1.Plan
-	68,  // 69: peer.v1.StoredPlanResponse.plan:type_name -> peer.v1.Plan
-	87,  // 70: peer.v1.JoinRequest.node:type_name -> kv.v1.NodeInfo
-	88,  // 71: peer.v1.JoinResponse.map:type_name -> kv.v1.ShardMap
-	88,  // 72: peer.v1.FetchMapResponse.map:type_name -> kv.v1.ShardMap
-	79,  // 73: peer.v1.FetchMapResponse.access:type_name -> peer.v1.VersionedAccess
-	86,  // 74: peer.v1.VersionedAccess.table:type_name -> admin.v1.AccessTable
-	79,  // 75: peer.v1.OfferAccessRequest.access:type_name -> peer.v1.VersionedAccess
-	35,  // 76: peer.v1.GenerationFile.PeersEntry.value:type_name -> peer.v1.Generation
-	33,  // 77: peer.v1.Peer.Exchange:input_type -> peer.v1.Envelope
-	55,  // 78: peer.v1.Peer.SendSnapshot:input_type -> peer.v1.SnapshotChunk
-	61,  // 79: peer.v1.Peer.Forward:input_type -> peer.v1.ForwardRequest
-	63,  // 80: peer.v1.Peer.ForwardBatch:input_type -> peer.v1.ForwardBatchRequest
-	3,   // 81: peer.v1.Peer.ApplyStep:input_type -> peer.v1.ApplyStepRequest
-	65,  // 82: peer.v1.Peer.Leaderships:input_type -> peer.v1.LeadershipsRequest
-	69,  // 83: peer.v1.Peer.AcceptPlan:input_type -> peer.v1.AcceptPlanRequest
-	71,  // 84: peer.v1.Peer.StoredPlan:input_type -> peer.v1.StoredPlanRequest
-	73,  // 85: peer.v1.Peer.StartPlan:input_type -> peer.v1.StartPlanRequest
-	75,  // 86: peer.v1.Peer.Join:input_type -> peer.v1.JoinRequest
-	77,  // 87: peer.v1.Peer.FetchMap:input_type -> peer.v1.FetchMapRequest
-	80,  // 88: peer.v1.Peer.OfferAccess:input_type -> peer.v1.OfferAccessRequest
-	38,  // 89: peer.v1.Peer.ExchangeGenerations:input_type -> peer.v1.ExchangeGenerationsRequest
-	29,  // 90: peer.v1.Peer.ChangeMembers:input_type -> peer.v1.ChangeMembersRequest
-	31,  // 91: peer.v1.Peer.PlaceReplica:input_type -> peer.v1.PlaceReplicaRequest
-	16,  // 92: peer.v1.Peer.RecoverReplica:input_type -> peer.v1.RecoverReplicaRequest
-	18,  // 93: peer.v1.Peer.Inventory:input_type -> peer.v1.InventoryRequest
-	21,  // 94: peer.v1.Peer.OfferMap:input_type -> peer.v1.OfferMapRequest
-	23,  // 95: peer.v1.Peer.SeedReplica:input_type -> peer.v1.SeedReplicaRequest
-	25,  // 96: peer.v1.Peer.PrepareSplit:input_type -> peer.v1.PrepareSplitRequest
-	27,  // 97: peer.v1.Peer.SplitShard:input_type -> peer.v1.SplitShardRequest
-	14,  // 98: peer.v1.Peer.MergeShard:input_type -> peer.v1.MergeShardRequest
-	5,   // 99: peer.v1.Peer.PauseCommits:input_type -> peer.v1.PauseCommitsRequest
-	7,   // 100: peer.v1.Peer.HoldCut:input_type -> peer.v1.HoldCutRequest
-	10,  // 101: peer.v1.Peer.ConfirmCut:input_type -> peer.v1.ConfirmCutRequest
-	12,  // 102: peer.v1.Peer.EndCut:input_type -> peer.v1.EndCutRequest
-	33,  // 103: peer.v1.Peer.Exchange:output_type -> peer.v1.Envelope
-	59,  // 104: peer.v1.Peer.SendSnapshot:output_type -> peer.v1.SnapshotAnswer
-	62,  // 105: peer.v1.Peer.Forward:output_type -> peer.v1.ForwardResponse
-	64,  // 106: peer.v1.Peer.ForwardBatch:output_type -> peer.v1.ForwardBatchResponse
-	4,   // 107: peer.v1.Peer.ApplyStep:output_type -> peer.v1.ApplyStepResponse
-	66,  // 108: peer.v1.Peer.Leaderships:output_type -> peer.v1.LeadershipsResponse
-	70,  // 109: peer.v1.Peer.AcceptPlan:output_type -> peer.v1.AcceptPlanResponse
-	72,  // 110: peer.v1.Peer.StoredPlan:output_type -> peer.v1.StoredPlanResponse
-	74,  // 111: peer.v1.Peer.StartPlan:output_type -> peer.v1.StartPlanResponse
-	76,  // 112: peer.v1.Peer.Join:output_type -> peer.v1.JoinResponse
-	78,  // 113: peer.v1.Peer.FetchMap:output_type -> peer.v1.FetchMapResponse
-	81,  // 114: peer.v1.Peer.OfferAccess:output_type -> peer.v1.OfferAccessResponse
-	39,  // 115: peer.v1.Peer.ExchangeGenerations:output_type -> peer.v1.ExchangeGenerationsResponse
-	30,  // 116: peer.v1.Peer.ChangeMembers:output_type -> peer.v1.ChangeMembersResponse
-	32,  // 117: peer.v1.Peer.PlaceReplica:output_type -> peer.v1.PlaceReplicaResponse
-	17,  // 118: peer.v1.Peer.RecoverReplica:output_type -> peer.v1.RecoverReplicaResponse
-	19,  // 119: peer.v1.Peer.Inventory:output_type -> peer.v1.InventoryResponse
-	22,  // 120: peer.v1.Peer.OfferMap:output_type -> peer.v1.OfferMapResponse
-	24,  // 121: peer.v1.Peer.SeedReplica:output_type -> peer.v1.SeedReplicaResponse
-	26,  // 122: peer.v1.Peer.PrepareSplit:output_type -> peer.v1.PrepareSplitResponse
-	28,  // 123: peer.v1.Peer.SplitShard:output_type -> peer.v1.SplitShardResponse
-	15,  // 124: peer.v1.Peer.MergeShard:output_type -> peer.v1.MergeShardResponse
-	6,   // 125: peer.v1.Peer.PauseCommits:output_type -> peer.v1.PauseCommitsResponse
-	8,   // 126: peer.v1.Peer.HoldCut:output_type -> peer.v1.HoldCutResponse
-	11,  // 127: peer.v1.Peer.ConfirmCut:output_type -> peer.v1.ConfirmCutResponse
-	13,  // 128: peer.v1.Peer.EndCut:output_type -> peer.v1.EndCutResponse
-	103, // [103:129] is the sub-list for method output_type
-	77,  // [77:103] is the sub-list for method input_type
-	77,  // [77:77] is the sub-list for extension type_name
-	77,  // [77:77] is the sub-list for extension extendee
-	0,   // [0:77] is the sub-list for field type_name
+	5,   // 0: peer.v1.ApplyStepsRequest.requests:type_name -> peer.v1.StepRequest
+	6,   // 1: peer.v1.ApplyStepsResponse.responses:type_name -> peer.v1.StepResponse
+	85,  // 2: peer.v1.StepResponse.error:type_name -> kv.v1.Error
+	86,  // 3: peer.v1.StepResponse.record:type_name -> kv.v1.ShardRecord
+	87,  // 4: peer.v1.StepResponse.leader:type_name -> kv.v1.LeaderHint
+	11,  // 5: peer.v1.HoldCutResponse.shards:type_name -> peer.v1.HeldShard
+	88,  // 6: peer.v1.ConfirmCutResponse.access:type_name -> admin.v1.AccessTable
+	0,   // 7: peer.v1.MergeShardRequest.step:type_name -> peer.v1.MergeStep
+	86,  // 8: peer.v1.MergeShardRequest.left:type_name -> kv.v1.ShardRecord
+	86,  // 9: peer.v1.MergeShardRequest.right:type_name -> kv.v1.ShardRecord
+	86,  // 10: peer.v1.MergeShardResponse.record:type_name -> kv.v1.ShardRecord
+	86,  // 11: peer.v1.RecoverReplicaResponse.record:type_name -> kv.v1.ShardRecord
+	89,  // 12: peer.v1.InventoryResponse.node:type_name -> kv.v1.NodeInfo
+	90,  // 13: peer.v1.InventoryResponse.map:type_name -> kv.v1.ShardMap
+	81,  // 14: peer.v1.InventoryResponse.access:type_name -> peer.v1.VersionedAccess
+	22,  // 15: peer.v1.InventoryResponse.replicas:type_name -> peer.v1.StoredReplica
+	86,  // 16: peer.v1.StoredReplica.record:type_name -> kv.v1.ShardRecord
+	86,  // 17: peer.v1.StoredReplica.child:type_name -> kv.v1.ShardRecord
+	16,  // 18: peer.v1.StoredReplica.frozen:type_name -> peer.v1.MergeShardRequest
+	90,  // 19: peer.v1.OfferMapRequest.map:type_name -> kv.v1.ShardMap
+	86,  // 20: peer.v1.PrepareSplitResponse.record:type_name -> kv.v1.ShardRecord
+	86,  // 21: peer.v1.SplitShardRequest.record:type_name -> kv.v1.ShardRecord
+	86,  // 22: peer.v1.SplitShardRequest.child:type_name -> kv.v1.ShardRecord
+	86,  // 23: peer.v1.SplitShardResponse.record:type_name -> kv.v1.ShardRecord
+	86,  // 24: peer.v1.SplitShardResponse.child:type_name -> kv.v1.ShardRecord
+	91,  // 25: peer.v1.ChangeMembersRequest.learn:type_name -> kv.v1.Replica
+	86,  // 26: peer.v1.ChangeMembersResponse.record:type_name -> kv.v1.ShardRecord
+	86,  // 27: peer.v1.PlaceReplicaRequest.record:type_name -> kv.v1.ShardRecord
+	36,  // 28: peer.v1.Envelope.hello:type_name -> peer.v1.Hello
+	42,  // 29: peer.v1.Envelope.messages:type_name -> peer.v1.Message
+	1,   // 30: peer.v1.Hello.lane:type_name -> peer.v1.Lane
+	38,  // 31: peer.v1.Hello.generations:type_name -> peer.v1.Generations
+	37,  // 32: peer.v1.Generations.own:type_name -> peer.v1.Generation
+	37,  // 33: peer.v1.Generations.seen:type_name -> peer.v1.Generation
+	37,  // 34: peer.v1.GenerationFile.runs:type_name -> peer.v1.Generation
+	84,  // 35: peer.v1.GenerationFile.peers:type_name -> peer.v1.GenerationFile.PeersEntry
+	38,  // 36: peer.v1.ExchangeGenerationsRequest.generations:type_name -> peer.v1.Generations
+	38,  // 37: peer.v1.ExchangeGenerationsResponse.generations:type_name -> peer.v1.Generations
+	2,   // 38: peer.v1.Message.refusal:type_name -> peer.v1.Refusal
+	44,  // 39: peer.v1.Message.append:type_name -> peer.v1.AppendEntries
+	47,  // 40: peer.v1.Message.append_result:type_name -> peer.v1.AppendEntriesResult
+	48,  // 41: peer.v1.Message.vote:type_name -> peer.v1.Vote
+	49,  // 42: peer.v1.Message.vote_result:type_name -> peer.v1.VoteResult
+	48,  // 43: peer.v1.Message.pre_vote:type_name -> peer.v1.Vote
+	49,  // 44: peer.v1.Message.pre_vote_result:type_name -> peer.v1.VoteResult
+	50,  // 45: peer.v1.Message.timeout_now:type_name -> peer.v1.TimeoutNow
+	51,  // 46: peer.v1.Message.timeout_now_result:type_name -> peer.v1.TimeoutNowResult
+	52,  // 47: peer.v1.Message.confirm:type_name -> peer.v1.Confirm
+	54,  // 48: peer.v1.Message.confirm_result:type_name -> peer.v1.ConfirmResult
+	55,  // 49: peer.v1.Message.read_index:type_name -> peer.v1.ReadIndex
+	56,  // 50: peer.v1.Message.read_index_result:type_name -> peer.v1.ReadIndexResult
+	43,  // 51: peer.v1.AppendEntries.entries:type_name -> peer.v1.Entry
+	45,  // 52: peer.v1.AppendEntries.probe:type_name -> peer.v1.Probe
+	46,  // 53: peer.v1.Probe.entries:type_name -> peer.v1.EntryChecksum
+	53,  // 54: peer.v1.Confirm.questions:type_name -> peer.v1.TermQuestion
+	58,  // 55: peer.v1.SnapshotChunk.offer:type_name -> peer.v1.SnapshotOffer
+	59,  // 56: peer.v1.SnapshotChunk.file_end:type_name -> peer.v1.SnapshotFileEnd
+	60,  // 57: peer.v1.SnapshotChunk.end:type_name -> peer.v1.SnapshotEnd
+	36,  // 58: peer.v1.SnapshotOffer.hello:type_name -> peer.v1.Hello
+	2,   // 59: peer.v1.SnapshotAnswer.refusal:type_name -> peer.v1.Refusal
+	62,  // 60: peer.v1.SnapshotAnswer.result:type_name -> peer.v1.InstallSnapshotResult
+	92,  // 61: peer.v1.ForwardRequest.operation:type_name -> kv.v1.Operation
+	93,  // 62: peer.v1.ForwardResponse.answer:type_name -> kv.v1.Answer
+	92,  // 63: peer.v1.ForwardBatchRequest.operations:type_name -> kv.v1.Operation
+	93,  // 64: peer.v1.ForwardBatchResponse.answers:type_name -> kv.v1.Answer
+	87,  // 65: peer.v1.ForwardBatchResponse.leader:type_name -> kv.v1.LeaderHint
+	69,  // 66: peer.v1.LeadershipsResponse.leaderships:type_name -> peer.v1.Leadership
+	86,  // 67: peer.v1.Plan.system:type_name -> kv.v1.ShardRecord
+	89,  // 68: peer.v1.Plan.nodes:type_name -> kv.v1.NodeInfo
+	70,  // 69: peer.v1.AcceptPlanRequest.plan:type_name -> peer.v1.Plan
+	70,  // 70: peer.v1.AcceptPlanResponse.held:type_name -> peer.v1.Plan
+	70,  // 71: peer.v1.StoredPlanResponse.plan:type_name -> peer.v1.Plan
+	89,  // 72: peer.v1.JoinRequest.node:type_name -> kv.v1.NodeInfo
+	90,  // 73: peer.v1.JoinResponse.map:type_name -> kv.v1.ShardMap
+	90,  // 74: peer.v1.FetchMapResponse.map:type_name -> kv.v1.ShardMap
+	81,  // 75: peer.v1.FetchMapResponse.access:type_name -> peer.v1.VersionedAccess
+	88,  // 76: peer.v1.VersionedAccess.table:type_name -> admin.v1.AccessTable
+	81,  // 77: peer.v1.OfferAccessRequest.access:type_name -> peer.v1.VersionedAccess
+	37,  // 78: peer.v1.GenerationFile.PeersEntry.value:type_name -> peer.v1.Generation
+	35,  // 79: peer.v1.Peer.Exchange:input_type -> peer.v1.Envelope
+	57,  // 80: peer.v1.Peer.SendSnapshot:input_type -> peer.v1.SnapshotChunk
+	63,  // 81: peer.v1.Peer.Forward:input_type -> peer.v1.ForwardRequest
+	65,  // 82: peer.v1.Peer.ForwardBatch:input_type -> peer.v1.ForwardBatchRequest
+	3,   // 83: peer.v1.Peer.ApplySteps:input_type -> peer.v1.ApplyStepsRequest
+	67,  // 84: peer.v1.Peer.Leaderships:input_type -> peer.v1.LeadershipsRequest
+	71,  // 85: peer.v1.Peer.AcceptPlan:input_type -> peer.v1.AcceptPlanRequest
+	73,  // 86: peer.v1.Peer.StoredPlan:input_type -> peer.v1.StoredPlanRequest
+	75,  // 87: peer.v1.Peer.StartPlan:input_type -> peer.v1.StartPlanRequest
+	77,  // 88: peer.v1.Peer.Join:input_type -> peer.v1.JoinRequest
+	79,  // 89: peer.v1.Peer.FetchMap:input_type -> peer.v1.FetchMapRequest
+	82,  // 90: peer.v1.Peer.OfferAccess:input_type -> peer.v1.OfferAccessRequest
+	40,  // 91: peer.v1.Peer.ExchangeGenerations:input_type -> peer.v1.ExchangeGenerationsRequest
+	31,  // 92: peer.v1.Peer.ChangeMembers:input_type -> peer.v1.ChangeMembersRequest
+	33,  // 93: peer.v1.Peer.PlaceReplica:input_type -> peer.v1.PlaceReplicaRequest
+	18,  // 94: peer.v1.Peer.RecoverReplica:input_type -> peer.v1.RecoverReplicaRequest
+	20,  // 95: peer.v1.Peer.Inventory:input_type -> peer.v1.InventoryRequest
+	23,  // 96: peer.v1.Peer.OfferMap:input_type -> peer.v1.OfferMapRequest
+	25,  // 97: peer.v1.Peer.SeedReplica:input_type -> peer.v1.SeedReplicaRequest
+	27,  // 98: peer.v1.Peer.PrepareSplit:input_type -> peer.v1.PrepareSplitRequest
+	29,  // 99: peer.v1.Peer.SplitShard:input_type -> peer.v1.SplitShardRequest
+	16,  // 100: peer.v1.Peer.MergeShard:input_type -> peer.v1.MergeShardRequest
+	7,   // 101: peer.v1.Peer.PauseCommits:input_type -> peer.v1.PauseCommitsRequest
+	9,   // 102: peer.v1.Peer.HoldCut:input_type -> peer.v1.HoldCutRequest
+	12,  // 103: peer.v1.Peer.ConfirmCut:input_type -> peer.v1.ConfirmCutRequest
+	14,  // 104: peer.v1.Peer.EndCut:input_type -> peer.v1.EndCutRequest
+	35,  // 105: peer.v1.Peer.Exchange:output_type -> peer.v1.Envelope
+	61,  // 106: peer.v1.Peer.SendSnapshot:output_type -> peer.v1.SnapshotAnswer
+	64,  // 107: peer.v1.Peer.Forward:output_type -> peer.v1.ForwardResponse
+	66,  // 108: peer.v1.Peer.ForwardBatch:output_type -> peer.v1.ForwardBatchResponse
+	4,   // 109: peer.v1.Peer.ApplySteps:output_type -> peer.v1.ApplyStepsResponse
+	68,  // 110: peer.v1.Peer.Leaderships:output_type -> peer.v1.LeadershipsResponse
+	72,  // 111: peer.v1.Peer.AcceptPlan:output_type -> peer.v1.AcceptPlanResponse
+	74,  // 112: peer.v1.Peer.StoredPlan:output_type -> peer.v1.StoredPlanResponse
+	76,  // 113: peer.v1.Peer.StartPlan:output_type -> peer.v1.StartPlanResponse
+	78,  // 114: peer.v1.Peer.Join:output_type -> peer.v1.JoinResponse
+	80,  // 115: peer.v1.Peer.FetchMap:output_type -> peer.v1.FetchMapResponse
+	83,  // 116: peer.v1.Peer.OfferAccess:output_type -> peer.v1.OfferAccessResponse
+	41,  // 117: peer.v1.Peer.ExchangeGenerations:output_type -> peer.v1.ExchangeGenerationsResponse
+	32,  // 118: peer.v1.Peer.ChangeMembers:output_type -> peer.v1.ChangeMembersResponse
+	34,  // 119: peer.v1.Peer.PlaceReplica:output_type -> peer.v1.PlaceReplicaResponse
+	19,  // 120: peer.v1.Peer.RecoverReplica:output_type -> peer.v1.RecoverReplicaResponse
+	21,  // 121: peer.v1.Peer.Inventory:output_type -> peer.v1.InventoryResponse
+	24,  // 122: peer.v1.Peer.OfferMap:output_type -> peer.v1.OfferMapResponse
+	26,  // 123: peer.v1.Peer.SeedReplica:output_type -> peer.v1.SeedReplicaResponse
+	28,  // 124: peer.v1.Peer.PrepareSplit:output_type -> peer.v1.PrepareSplitResponse
+	30,  // 125: peer.v1.Peer.SplitShard:output_type -> peer.v1.SplitShardResponse
+	17,  // 126: peer.v1.Peer.MergeShard:output_type -> peer.v1.MergeShardResponse
+	8,   // 127: peer.v1.Peer.PauseCommits:output_type -> peer.v1.PauseCommitsResponse
+	10,  // 128: peer.v1.Peer.HoldCut:output_type -> peer.v1.HoldCutResponse
+	13,  // 129: peer.v1.Peer.ConfirmCut:output_type -> peer.v1.ConfirmCutResponse
+	15,  // 130: peer.v1.Peer.EndCut:output_type -> peer.v1.EndCutResponse
+	105, // [105:131] is the sub-list for method output_type
+	79,  // [79:105] is the sub-list for method input_type
+	79,  // [79:79] is the sub-list for extension type_name
+	79,  // [79:79] is the sub-list for extension extendee
+	0,   // [0:79] is the sub-list for field type_name
 }
 
 func init() { file_peer_v1_peer_proto_init() }
@@ -5948,7 +6074,7 @@ func file_peer_v1_peer_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_peer_v1_peer_proto_rawDesc), len(file_peer_v1_peer_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   80,
+			NumMessages:   82,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -25,7 +25,7 @@ const (
 	Peer_SendSnapshot_FullMethodName        = "/peer.v1.Peer/SendSnapshot"
 	Peer_Forward_FullMethodName             = "/peer.v1.Peer/Forward"
 	Peer_ForwardBatch_FullMethodName        = "/peer.v1.Peer/ForwardBatch"
-	Peer_ApplyStep_FullMethodName           = "/peer.v1.Peer/ApplyStep"
+	Peer_ApplySteps_FullMethodName          = "/peer.v1.Peer/ApplySteps"
 	Peer_Leaderships_FullMethodName         = "/peer.v1.Peer/Leaderships"
 	Peer_AcceptPlan_FullMethodName          = "/peer.v1.Peer/AcceptPlan"
 	Peer_StoredPlan_FullMethodName          = "/peer.v1.Peer/StoredPlan"
@@ -66,9 +66,9 @@ type PeerClient interface {
 	// ForwardBatch is Forward for several operations of one shard, which take effect in order. It
 	// requires cluster version 3.
 	ForwardBatch(ctx context.Context, in *ForwardBatchRequest, opts ...grpc.CallOption) (*ForwardBatchResponse, error)
-	// ApplyStep has this node, which leads the shard, apply one step of a cross-shard transaction. It
-	// requires cluster version 3.
-	ApplyStep(ctx context.Context, in *ApplyStepRequest, opts ...grpc.CallOption) (*ApplyStepResponse, error)
+	// ApplySteps applies steps of cross-shard transactions in the shards that this node leads, and
+	// answers them in any order. It requires cluster version 3.
+	ApplySteps(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[ApplyStepsRequest, ApplyStepsResponse], error)
 	// Leaderships reports the shards that this node leads, and where Redis Cluster clients reach it.
 	Leaderships(ctx context.Context, in *LeadershipsRequest, opts ...grpc.CallOption) (*LeadershipsResponse, error)
 	// Formation (rule F1).
@@ -173,15 +173,18 @@ func (c *peerClient) ForwardBatch(ctx context.Context, in *ForwardBatchRequest, 
 	return out, nil
 }
 
-func (c *peerClient) ApplyStep(ctx context.Context, in *ApplyStepRequest, opts ...grpc.CallOption) (*ApplyStepResponse, error) {
+func (c *peerClient) ApplySteps(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[ApplyStepsRequest, ApplyStepsResponse], error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	out := new(ApplyStepResponse)
-	err := c.cc.Invoke(ctx, Peer_ApplyStep_FullMethodName, in, out, cOpts...)
+	stream, err := c.cc.NewStream(ctx, &Peer_ServiceDesc.Streams[2], Peer_ApplySteps_FullMethodName, cOpts...)
 	if err != nil {
 		return nil, err
 	}
-	return out, nil
+	x := &grpc.GenericClientStream[ApplyStepsRequest, ApplyStepsResponse]{ClientStream: stream}
+	return x, nil
 }
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type Peer_ApplyStepsClient = grpc.BidiStreamingClient[ApplyStepsRequest, ApplyStepsResponse]
 
 func (c *peerClient) Leaderships(ctx context.Context, in *LeadershipsRequest, opts ...grpc.CallOption) (*LeadershipsResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
@@ -410,9 +413,9 @@ type PeerServer interface {
 	// ForwardBatch is Forward for several operations of one shard, which take effect in order. It
 	// requires cluster version 3.
 	ForwardBatch(context.Context, *ForwardBatchRequest) (*ForwardBatchResponse, error)
-	// ApplyStep has this node, which leads the shard, apply one step of a cross-shard transaction. It
-	// requires cluster version 3.
-	ApplyStep(context.Context, *ApplyStepRequest) (*ApplyStepResponse, error)
+	// ApplySteps applies steps of cross-shard transactions in the shards that this node leads, and
+	// answers them in any order. It requires cluster version 3.
+	ApplySteps(grpc.BidiStreamingServer[ApplyStepsRequest, ApplyStepsResponse]) error
 	// Leaderships reports the shards that this node leads, and where Redis Cluster clients reach it.
 	Leaderships(context.Context, *LeadershipsRequest) (*LeadershipsResponse, error)
 	// Formation (rule F1).
@@ -483,8 +486,8 @@ func (UnimplementedPeerServer) Forward(context.Context, *ForwardRequest) (*Forwa
 func (UnimplementedPeerServer) ForwardBatch(context.Context, *ForwardBatchRequest) (*ForwardBatchResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ForwardBatch not implemented")
 }
-func (UnimplementedPeerServer) ApplyStep(context.Context, *ApplyStepRequest) (*ApplyStepResponse, error) {
-	return nil, status.Error(codes.Unimplemented, "method ApplyStep not implemented")
+func (UnimplementedPeerServer) ApplySteps(grpc.BidiStreamingServer[ApplyStepsRequest, ApplyStepsResponse]) error {
+	return status.Error(codes.Unimplemented, "method ApplySteps not implemented")
 }
 func (UnimplementedPeerServer) Leaderships(context.Context, *LeadershipsRequest) (*LeadershipsResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Leaderships not implemented")
@@ -620,23 +623,12 @@ func _Peer_ForwardBatch_Handler(srv interface{}, ctx context.Context, dec func(i
 	return interceptor(ctx, in, info, handler)
 }
 
-func _Peer_ApplyStep_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
-	in := new(ApplyStepRequest)
-	if err := dec(in); err != nil {
-		return nil, err
-	}
-	if interceptor == nil {
-		return srv.(PeerServer).ApplyStep(ctx, in)
-	}
-	info := &grpc.UnaryServerInfo{
-		Server:     srv,
-		FullMethod: Peer_ApplyStep_FullMethodName,
-	}
-	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
-		return srv.(PeerServer).ApplyStep(ctx, req.(*ApplyStepRequest))
-	}
-	return interceptor(ctx, in, info, handler)
+func _Peer_ApplySteps_Handler(srv interface{}, stream grpc.ServerStream) error {
+	return srv.(PeerServer).ApplySteps(&grpc.GenericServerStream[ApplyStepsRequest, ApplyStepsResponse]{ServerStream: stream})
 }
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type Peer_ApplyStepsServer = grpc.BidiStreamingServer[ApplyStepsRequest, ApplyStepsResponse]
 
 func _Peer_Leaderships_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(LeadershipsRequest)
@@ -1032,10 +1024,6 @@ var Peer_ServiceDesc = grpc.ServiceDesc{
 			Handler:    _Peer_ForwardBatch_Handler,
 		},
 		{
-			MethodName: "ApplyStep",
-			Handler:    _Peer_ApplyStep_Handler,
-		},
-		{
 			MethodName: "Leaderships",
 			Handler:    _Peer_Leaderships_Handler,
 		},
@@ -1130,6 +1118,12 @@ var Peer_ServiceDesc = grpc.ServiceDesc{
 		{
 			StreamName:    "SendSnapshot",
 			Handler:       _Peer_SendSnapshot_Handler,
+			ServerStreams: true,
+			ClientStreams: true,
+		},
+		{
+			StreamName:    "ApplySteps",
+			Handler:       _Peer_ApplySteps_Handler,
 			ServerStreams: true,
 			ClientStreams: true,
 		},
