@@ -6,7 +6,6 @@ import (
 	"net/http"
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
-	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/internal/kvjson"
 	"github.com/ringfort/ringfort/raftstore/state"
 )
@@ -17,9 +16,6 @@ func (x *exchange) txn() error {
 		return err
 	}
 	a, err := x.write(txnOperation(&kvv1.Txn{Compares: compares(t.If), Then: leaves(t.Then), Otherwise: leaves(t.Else), CrossSlot: t.CrossSlot}))
-	if kverr.KindOf(err) == kverr.CrossSlot && !t.CrossSlot {
-		return classOf[kverr.CrossSlot].errorf(`%v; over HTTP, "cross_slot": true allows keys in any slots`, err)
-	}
 	if err != nil {
 		return err
 	}
@@ -45,7 +41,7 @@ func (x *exchange) readTxn() (t kvjson.Txn, err error) {
 	}
 	switch t, err = kvjson.ParseTxn(body, state.MaxTxnOps); {
 	case errors.Is(err, kvjson.ErrTooLong):
-		return t, tooLarge.errorf("%v", err)
+		return t, tooLarge.errorf("a transaction may have at most %d comparisons and operations: %v", state.MaxTxnOps, err)
 	case err != nil:
 		return t, invalid.errorf("%v", err)
 	case len(t.Then)+len(t.Else) == 0:

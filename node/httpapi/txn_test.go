@@ -139,7 +139,7 @@ func TestBadTransactions(t *testing.T) {
 			{`{"then": [{"op": "get", "key": ""}]}`, 400, "invalid", "empty"},
 			{`{"then": [{"op": "expire", "key": "a", "ttl": "2562047h"}]}`, 400, "invalid", "TTL"},
 			{`{"then": [{"op": "get", "key": "a"}, {"op": "get", "key": "b"}]}`, 400, "cross-slot", "hash tag"},
-			{`{"cross_slot": false, "then": [{"op": "get", "key": "a"}, {"op": "get", "key": "b"}]}`, 400, "cross-slot", `"cross_slot": true`},
+			{`{"cross_slot": false, "then": [{"op": "get", "key": "a"}, {"op": "get", "key": "b"}]}`, 400, "cross-slot", "set cross_slot to true"},
 			{`{"cross_slot": 1, "then": [{"op": "get", "key": "a"}]}`, 400, "invalid", "true or false"},
 			{strings.Repeat("[", 1<<20), 400, "invalid", "nested"},
 			{`{"then": [` + strings.Repeat("{},", 1<<18) + `{}]}`, 413, "too-large", "1024"},

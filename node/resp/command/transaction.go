@@ -56,7 +56,7 @@ func parts(txn *kvv1.Txn) int {
 func CheckSize(op *kvv1.Operation) protocol.Value {
 	if n := parts(op.Txn); n > state.MaxTxnOps {
 		return protocol.Errorf("ERR too many keys to change atomically: this takes %d reads and writes, and the limit is %d; "+
-			"nothing was written; send fewer keys at a time, and with xargs use -n 500", n, state.MaxTxnOps)
+			"nothing was written; send fewer keys at a time", n, state.MaxTxnOps)
 	}
 	return protocol.Null
 }
