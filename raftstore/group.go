@@ -379,6 +379,10 @@ func (g *Group) unavailable() error {
 // ScanLocal walks the data of the local replica's applied state in key order,
 // from one view. It is for the system shard, whose replicas all may read it.
 func (g *Group) ScanLocal(fn func(key, value []byte, version uint64) error) error {
+	if !g.store.lateReads.TryRLock() {
+		return errStoreStopped
+	}
+	defer g.store.lateReads.RUnlock()
 	from, to := state.SlotDataSpan(g.Record().Arc.From)
 	return statedb.Read(g.store.state).Scan(from, to, func(k, v []byte) error {
 		_, key, ok := state.ParseDataKey(k)
@@ -417,6 +421,10 @@ func (g *Group) Hash() (index, hash uint64, err error) {
 // durableApplied reads what a crash would leave of a shard. Another one may have had its first slot
 // before.
 func (s *Store) durableApplied(shard shardmap.ShardID, from shardmap.Slot) (state.AppliedState, bool, error) {
+	if !s.lateReads.TryRLock() {
+		return state.AppliedState{}, false, errStoreStopped
+	}
+	defer s.lateReads.RUnlock()
 	rec, found, err := state.ReadRecord(s.state.Durable(), from)
 	if err != nil || !found || rec.Shard != shard {
 		return state.AppliedState{}, false, err

@@ -15,6 +15,8 @@ import (
 	"github.com/ringfort/ringfort/internal/failpoint"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/raftstore/replica"
+	"github.com/ringfort/ringfort/raftstore/state"
+	"github.com/ringfort/ringfort/raftstore/transport"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -464,16 +466,28 @@ func TestAVoterIsNotMadeAgainBlank(t *testing.T) {
 }
 
 // Peers are served until after the store has stopped.
-func TestLeftoverAfterAStop(t *testing.T) {
+func TestCallsOfPeersAfterAStop(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newTestCluster(t, 1)
 		rec := record(2, wholeRing, 1)
 		c.create(rec)
 		n := c.nodes[nodeID(1)]
 		store := n.store
+		g, _ := store.Group(rec.Shard)
 		n.stop()
 		if id, _, _ := store.Leftover(rec); id != 0 {
 			t.Errorf("a stopped store names replica %d", id)
+		}
+		_, position := g.Position()
+		_, merge := g.mayTakeIn(state.RequestStats{}, 0)
+		_, snapshot := store.admitSnapshot(transport.SnapshotOffer{Group: uint64(rec.Shard)})
+		for call, err := range map[string]error{
+			"join": g.ScanLocal(nil), "recovery": position, "merge": merge, "snapshot offer": snapshot,
+			"snapshot install": g.flushOwn(t.Context()), "flush": store.state.FlushUntil(t.Context(), nil),
+		} {
+			if kverr.KindOf(err) != kverr.Closed {
+				t.Errorf("%s: %v", call, err)
+			}
 		}
 	})
 }

@@ -122,7 +122,7 @@ func (g *Group) admitStep(ctx context.Context, t *leadership, s *state.Merge) er
 		if err := g.timesMeet(t, right); err != nil {
 			return err
 		}
-		if fits, err := state.MayTakeIn(now.requests, statedb.Read(g.store.state), s.Right.Arc.From); err != nil || !fits {
+		if fits, err := g.mayTakeIn(now.requests, s.Right.Arc.From); err != nil || !fits {
 			return errors.Join(err, kverr.New(kverr.Conflict, "shard %d: cannot merge with shard %d: the combined request deduplication table would be too large; try again in a few minutes", g.shard, s.Right.Shard))
 		}
 		return g.pollUntil(ctx, t, func() bool { // no deadline of its own may come early
@@ -131,6 +131,14 @@ func (g *Group) admitStep(ctx context.Context, t *leadership, s *state.Merge) er
 		})
 	}
 	return nil
+}
+
+func (g *Group) mayTakeIn(own state.RequestStats, right shardmap.Slot) (bool, error) {
+	if !g.store.lateReads.TryRLock() {
+		return false, errStoreStopped
+	}
+	defer g.store.lateReads.RUnlock()
+	return state.MayTakeIn(own, statedb.Read(g.store.state), right)
 }
 
 // MayMerge refuses, before anything is done, a merge that could not be ended. This replica leads the

@@ -23,6 +23,10 @@ type Position struct {
 
 // Position is where the replica is now.
 func (g *Group) Position() (Position, error) {
+	if !g.store.lateReads.TryRLock() {
+		return Position{}, errStoreStopped
+	}
+	defer g.store.lateReads.RUnlock()
 	now := g.applied.Load()
 	_, led := g.Leader()
 	p := Position{

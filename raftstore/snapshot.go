@@ -47,6 +47,10 @@ func (s *Store) snapshots(g *Group, from shardmap.Slot) *snapshot.Store {
 
 // admitSnapshot decides on a peer's offer of a snapshot (rules L4, G1).
 func (s *Store) admitSnapshot(o transport.SnapshotOffer) (transport.SnapshotReceiver, error) {
+	if !s.lateReads.TryRLock() {
+		return nil, errStoreStopped
+	}
+	defer s.lateReads.RUnlock()
 	g, ok := s.Group(shardmap.ShardID(o.Group))
 	if !ok {
 		return nil, kverr.New(kverr.Conflict, "shard %d: no replica is running on this node", o.Group)

@@ -355,6 +355,9 @@ func (s *Store) HandOver(ctx context.Context) {
 	wg.Wait()
 }
 
+// errStoreStopped is for a caller that cannot get lateReads.
+var errStoreStopped = kverr.New(kverr.Closed, "raftstore: the store has stopped")
+
 // Stop stops every group, flushes the state so that a restart replays nothing,
 // and closes the databases. Call HandOver first for a graceful stop. The error
 // joins all that went wrong; after a Fatal nothing is flushed.

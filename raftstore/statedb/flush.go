@@ -71,7 +71,7 @@ func (db *DB) beginFlush(call *flushCall) {
 	f.mu.Lock()
 	f.next = nil // who comes from here on may have written what this flush has not
 	f.mu.Unlock()
-	flushed, err := db.AsyncFlush()
+	flushed, err := db.asyncFlush()
 	if err == nil {
 		select {
 		case <-flushed:
@@ -83,4 +83,14 @@ func (db *DB) beginFlush(call *flushCall) {
 	}
 	call.err = err
 	close(call.ended)
+}
+
+// asyncFlush is Pebble's, but fails after Close, where Pebble would panic.
+func (db *DB) asyncFlush() (<-chan struct{}, error) {
+	db.closing.RLock()
+	defer db.closing.RUnlock()
+	if db.closed {
+		return nil, kverr.New(kverr.Closed, "the state database is closed")
+	}
+	return db.AsyncFlush()
 }
