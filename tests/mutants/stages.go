@@ -63,6 +63,7 @@ var stages = []Stage{
 	{Name: "locks", Package: "./raftstore/locks", Limit: time.Minute},
 	{Name: "txn-server", Package: "./node/kvserver", Args: []string{"-run=^TestTX"}, Limit: time.Minute},
 	{Name: "txn-stream", Package: "./node/stepstream", Limit: time.Minute},
+	{Name: "txn-sim", Package: "./tests/sim", Args: []string{"-run=^TestTransactions$", "-sim.transactions=10"}, Limit: 5 * time.Minute},
 	{Name: "txn-level", Package: "./node", Args: []string{"-run=^TestACrossSlotTransactionNeeds"}, Limit: time.Minute},
 	{Name: "executor", Package: "./node/executor", Limit: time.Minute},
 	{Name: "redis-access", Package: "./node/resp", Args: []string{"-run=PermissionMatrix|OpenConnections"}, Limit: 2 * time.Minute},

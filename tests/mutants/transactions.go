@@ -124,6 +124,16 @@ var transactions = []Mutant{
 		Suite: []string{"txn"},
 	},
 	{
+		Name: "txn-recovery-keeps-records",
+		Bug:  "Recovery resolves a committed transaction but never deletes its record.",
+		Edits: []Edit{{
+			File: "raftstore/txn/recovery.go",
+			Old:  "kind = state.StepForget;",
+			New:  "kind = state.StepInquire;",
+		}},
+		Suite: []string{"txn-sim"},
+	},
+	{
 		Name: "txn-step-timeout-is-a-refusal",
 		Bug:  "A commit that is still in its shard's queue or log is reported as not applied when its time is over (TX2).",
 		Edits: []Edit{{
