@@ -44,6 +44,8 @@ type cut struct {
 	id    CutID
 	begun time.Time
 	held  chan struct{} // closed when the writes have rested, or could not
+	// dropping is full while holds are dropped. That may wait for the disk, so mu is not held meanwhile.
+	dropping chan struct{}
 
 	mu    sync.RWMutex // held by readers
 	holds []*hold      // nil once it is over
@@ -71,7 +73,7 @@ func (s *Store) HoldCut(ctx context.Context, id CutID, limit time.Duration) ([]C
 	if s.space.Status().Level > diskspace.OK {
 		return nil, kverr.New(kverr.NoSpace, "node %s has too little disk space for a backup, which retains old SSTables until it finishes", s.opts.Name)
 	}
-	c := &cut{id: id, begun: time.Now(), held: make(chan struct{})}
+	c := &cut{id: id, begun: time.Now(), held: make(chan struct{}), dropping: make(chan struct{}, 1)}
 	if err := s.cuts.admit(c); err != nil {
 		return nil, err
 	}
@@ -161,16 +163,28 @@ func (s *Store) ConfirmCut(ctx context.Context, id CutID, shards []shardmap.Shar
 
 // keep is touch, and gives up all shards but those named.
 func (c *cut) keep(shards []shardmap.ShardID) []*hold {
-	c.mu.Lock()
-	c.holds = slices.DeleteFunc(c.holds, func(h *hold) bool {
-		surplus := !slices.Contains(shards, h.group.shard)
-		if surplus {
-			h.drop()
-		}
-		return surplus
-	})
-	c.mu.Unlock()
+	c.dropExcept(shards)
 	return c.touch()
+}
+
+// dropExcept gives up all shards but those named. It also waits for those that another call is dropping.
+func (c *cut) dropExcept(shards []shardmap.ShardID) {
+	c.dropping <- struct{}{}
+	defer func() { <-c.dropping }()
+	var kept, surplus []*hold
+	c.mu.Lock()
+	for _, h := range c.holds {
+		if slices.Contains(shards, h.group.shard) {
+			kept = append(kept, h)
+		} else {
+			surplus = append(surplus, h)
+		}
+	}
+	c.holds = kept
+	c.mu.Unlock()
+	for _, h := range surplus {
+		h.drop()
+	}
 }
 
 // touch has the cut last on. It returns nil when it is over, or empty.
@@ -258,15 +272,10 @@ func (s *Store) EndCut(id CutID) {
 // end ends a cut, once nobody reads it.
 func (cs *cuts) end(c *cut) {
 	<-c.held
-	c.mu.Lock()
-	for _, h := range c.holds {
-		h.drop()
-	}
-	c.holds = nil
+	c.dropExcept(nil)
 	if c.idle != nil {
 		c.idle.Stop()
 	}
-	c.mu.Unlock()
 	cs.mu.Lock()
 	defer cs.mu.Unlock()
 	if cs.mu.now == c {
