@@ -141,7 +141,8 @@ func (s *Store) createAll(ctx context.Context, records []shardmap.Record, begins
 		return err
 	}
 	for _, rec := range fresh {
-		if err := ctx.Err(); err != nil {
+		// Nobody repeats the call of an abandoned move, and a blank replica is cleaned up only if it runs.
+		if err := ctx.Err(); err != nil && begins != blank {
 			return err // the rest starts at the next boot or a repeated Create
 		}
 		member, _ := rec.On(s.opts.Self) // admitted

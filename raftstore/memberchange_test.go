@@ -276,6 +276,27 @@ func TestL2_ABlankReplicaSurvivesACrashAtAnyStep(t *testing.T) {
 	}
 }
 
+// Nobody repeats the call of a move that was abandoned, and a node looks for the leftovers of such moves
+// only among its running replicas.
+func TestABlankReplicaStartsAlthoughItsCallerHasGivenUp(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newTestCluster(t, 2)
+		c.createMembers(record(2, wholeRing, 1))
+		store := c.nodes[nodeID(2)].store
+		ctx, giveUp := context.WithCancel(t.Context())
+		defer giveUp()
+		store.opts.Failpoints.Hook(func(at failpoint.Name) {
+			if at == failpoint.CreateFlushed {
+				giveUp()
+			}
+		})
+		err := store.CreateBlank(ctx, c.leader(2).Record(), 900)
+		if err := errors.Join(err, store.Unowned()); err != nil || ctx.Err() == nil {
+			t.Errorf("got %v; the caller's context: %v", err, ctx.Err())
+		}
+	})
+}
+
 // A learner that gets nowhere, since its disk is full, costs nobody the leadership.
 func TestALearnerThatIsStuckCostsNoLeadership(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
