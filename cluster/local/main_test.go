@@ -23,6 +23,10 @@ func TestMain(m *testing.M) {
 	if _, is := os.LookupEnv(localtest.Env); is {
 		os.Exit(localtest.Main())
 	}
+	// The fake nodes are this binary. Under the race detector, each would sleep a second before it exits.
+	if err := os.Setenv("GORACE", os.Getenv("GORACE")+" atexit_sleep_ms=0"); err != nil {
+		panic(err)
+	}
 	goleak.VerifyTestMain(m)
 }
 

@@ -3,6 +3,7 @@ package cli
 import (
 	"os"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -15,11 +16,11 @@ import (
 func TestAnInterruptsEchoIsNoSecondOne(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		interrupts, done := make(chan os.Signal, 1), make(chan struct{})
-		var ended, released bool
+		var ended, released atomic.Bool
 		var listener sync.WaitGroup
-		listener.Go(func() { heed(interrupts, done, func() { ended = true }, func() { released = true }) })
+		listener.Go(func() { heed(interrupts, done, func() { ended.Store(true) }, func() { released.Store(true) }) })
 		synctest.Wait()
-		if ended {
+		if ended.Load() {
 			t.Error("ended without an interrupt")
 		}
 		interrupts <- os.Interrupt
@@ -27,12 +28,12 @@ func TestAnInterruptsEchoIsNoSecondOne(t *testing.T) {
 		interrupts <- os.Interrupt
 		time.Sleep(echoOfInterrupt - time.Millisecond)
 		synctest.Wait()
-		if !ended || released {
-			t.Errorf("right after the interrupt: ended %v, later ones let go %v", ended, released)
+		if !ended.Load() || released.Load() {
+			t.Errorf("right after the interrupt: ended %v, later ones let go %v", ended.Load(), released.Load())
 		}
 		time.Sleep(2 * time.Millisecond)
 		synctest.Wait()
-		if !released {
+		if !released.Load() {
 			t.Error("an interrupt of later would not end the process")
 		}
 		listener.Wait()
