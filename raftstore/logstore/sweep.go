@@ -157,8 +157,10 @@ func (d *DB) sweepIdle() error {
 // truncatedSpans lists what is truncated durably.
 func (d *DB) truncatedSpans() ([]span, error) {
 	o := &spansOp{db: d}
-	err := d.submit(&request{op: o})
-	return o.spans, err
+	if err := d.submit(&request{op: o}); err != nil {
+		return nil, err // the writer may still be filling in the spans
+	}
+	return o.spans, nil
 }
 
 // spansOp runs in a batch of its own, and syncs it: an excise is durable at once,
