@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"reflect"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -198,11 +199,16 @@ func TestTracingAllocatesNothing(t *testing.T) {
 		if _, err := c.Put(ctx, "k", []byte("v")); err != nil {
 			t.Fatal(err)
 		}
-		allocated = append(allocated, testing.AllocsPerRun(100, func() {
-			if _, err := c.Get(ctx, "k", client.Any()); err != nil {
-				t.Fatal(err)
-			}
-		}))
+		// Under the race detector, pools drop objects at random, which makes an average vary.
+		runs := make([]float64, 100)
+		for i := range runs {
+			runs[i] = testing.AllocsPerRun(1, func() {
+				if _, err := c.Get(ctx, "k", client.Any()); err != nil {
+					t.Fatal(err)
+				}
+			})
+		}
+		allocated = append(allocated, slices.Min(runs))
 	}
 	if allocated[1] > allocated[0] {
 		t.Errorf("%v allocations with a tracer, %v without", allocated[1], allocated[0])

@@ -37,6 +37,7 @@ func TestAStartWaitsForDiskSpace(t *testing.T) {
 		started := make(chan error, 1)
 		go func() { started <- c.Servers[0].Start() }()
 		time.Sleep(time.Minute)
+		synctest.Wait() // unlike the sleep, this orders the start's writes before the reads below
 		select {
 		case err := <-started:
 			t.Fatalf("a start on a full disk came to an end: %v", err)

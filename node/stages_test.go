@@ -156,6 +156,7 @@ func TestDelaysShowUnderTheirStage(t *testing.T) {
 					c := newStagedCluster(t, tc.nodes, tc.inFlight)
 					if tc.read != nil {
 						c.user.write(key, "v")
+						time.Sleep(time.Second) // until the followers have applied it, or their read would wait for that too
 					}
 					tc.fault(c)
 					c.others.Go(func() {
