@@ -215,7 +215,7 @@ bench-console: linux-only build peers-tool ## the CPU time that an open console 
 	bin/peers console $(if $(BEFORE),-ringfort before=$(BEFORE)$(CONSOLESHARDS)) -ringfort now=$(CONSOLESHARDS) $(PEERSFLAGS)
 
 .PHONY: bench-txn
-bench-txn: linux-only build peers-tool etcd-tool ## cross-shard transactions beside etcd's STM, and gets and puts beside an earlier build if given; about 5 minutes (BEFORE=path/to/kvnode PARTS=single,commit,transfers,contention ROUNDS=5 JSON=txn.json ARGS=-h)
+bench-txn: linux-only build peers-tool etcd-tool ## cross-shard transactions beside etcd's STM, and gets and puts beside an earlier build if given; about 8 minutes (BEFORE=path/to/kvnode PARTS=single,commit,transfers,contention ROUNDS=5 JSON=txn.json ARGS=-h)
 	bin/peers txn $(if $(BEFORE),-ringfort before=$(BEFORE)) -ringfort Ringfort= $(if $(PARTS),-parts $(PARTS)) $(PEERSFLAGS)
 
 CONSOLESHARDS = $(SHARDS:%=,shards=%)
