@@ -128,7 +128,8 @@
 // Expiration times ([WithTTL], [Client.Expire]) are measured in shard time, a clock that
 // the replicas of a shard agree on. A key is removed when shard time has passed its
 // expiration time and the shard has applied the expiration; watches then receive an
-// [EventExpire]. A key never expires early, but an outage can make it expire late.
+// [EventExpire]. A key does not expire early by more than the accuracy of the nodes' clocks, but
+// an outage can make it expire late.
 //
 // # Timeouts and unreachable nodes
 //

@@ -232,7 +232,7 @@ func (g *Group) stamp(t *leadership) (uint64, bool) {
 		// right one is heard (ADR 0004).
 		mono := clk.Mono()
 		floor := max(g.timeFloor.Load().at(mono), found.Floor)
-		t.clock.step(floor, found.Wall, found.Voters, clk.WallMicros(), mono)
+		t.clock.step(floor, found.Wall(mono), found.Voters, clk.WallMicros(), mono)
 		t.publishClock()
 	}
 }

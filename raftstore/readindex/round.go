@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/ringfort/ringfort/internal/clock"
 	"github.com/ringfort/ringfort/raftstore/transport"
 	"github.com/ringfort/ringfort/shardmap"
 )
@@ -31,9 +32,9 @@ type part struct {
 	clocks []chan<- Clocks
 
 	yes     int
-	wall    []uint64
-	agreed  []uint64 // wall when the part was decided
-	floor   uint64   // the latest shard time that a voter knows of
+	began   reading   // this node's wall clock; like wall, only if clocks are wanted
+	wall    []reading // of the voters that answered before the part was decided
+	floor   uint64    // the latest shard time that a voter knows of
 	decided bool
 }
 
@@ -42,10 +43,16 @@ type question struct {
 	replica shardmap.ReplicaID
 }
 
-func (p *part) countSelf(wall uint64) {
+func (p *part) countSelf(clk clock.Clock) {
 	if p.Self {
 		p.yes = 1
-		p.wall = append(p.wall, wall)
+	}
+	if len(p.clocks) == 0 {
+		return
+	}
+	p.began = reading{micros: clk.WallMicros(), mono: clk.Mono()}
+	if p.Self {
+		p.wall = append(p.wall, p.began)
 	}
 }
 
@@ -100,8 +107,11 @@ func (r *round) answered(qs []question, a transport.Confirmation) {
 	for i, q := range qs {
 		if i < len(a.Same) && a.Same[i] {
 			q.part.yes++
-			q.part.wall = append(q.part.wall, a.WallMicros)
-			if len(a.Times) > 0 && !q.part.decided {
+			if len(q.part.clocks) == 0 || q.part.decided {
+				continue
+			}
+			q.part.wall = append(q.part.wall, voterReading(q.part.began, a.WallMicros, r.owner.clock.Mono()))
+			if len(a.Times) > 0 {
 				q.part.floor = max(q.part.floor, a.Times[i])
 			}
 		}
@@ -110,7 +120,6 @@ func (r *round) answered(qs []question, a transport.Confirmation) {
 	for _, p := range r.parts {
 		if !p.decided && p.majority() {
 			p.decided = true
-			p.agreed = slices.Clone(p.wall) // later answers still append to wall
 			won = append(won, p)
 			r.mu.undecided--
 		}
@@ -133,7 +142,7 @@ func (r *round) answered(qs []question, a transport.Confirmation) {
 		r.owner.left(p.group)
 		if p.Readers.Confirmed() {
 			for _, ch := range p.clocks {
-				ch <- Clocks{Wall: p.agreed, Voters: p.Voters, Floor: p.floor}
+				ch <- Clocks{Voters: p.Voters, Floor: p.floor, wall: p.wall}
 			}
 		}
 		r.owner.more(p.group)

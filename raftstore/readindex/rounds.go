@@ -69,13 +69,6 @@ type Readers interface {
 	Lost()
 }
 
-// Clocks is what a round has learnt of the voters' clocks.
-type Clocks struct {
-	Wall   []uint64 // of those that answered
-	Voters int      // in all
-	Floor  uint64   // the latest shard time that one of them knows of
-}
-
 // Rounds runs the rounds of a node. Safe for concurrent use.
 type Rounds struct {
 	confirm Confirm
@@ -215,7 +208,7 @@ func (r *Rounds) begin() *round {
 		r.mu.inRound[g] = struct{}{}
 		r.mu.Unlock()
 		part := &part{Member: m, group: g, clocks: clocks[g]}
-		part.countSelf(r.clock.WallMicros())
+		part.countSelf(r.clock)
 		round.parts = append(round.parts, part)
 	}
 	if len(round.parts) == 0 {

@@ -53,6 +53,26 @@ var data = []Mutant{
 		Suite: []string{"rules"},
 	},
 	{
+		Name: "clocks-lag-by-the-round",
+		Bug:  "A leader uses clock readings as old as its clock round, so shard time lags, and TTLs end early when the next leader corrects it.",
+		Edits: []Edit{{
+			File: "raftstore/readindex/clocks.go",
+			Old:  "wall[i] = r.at(mono)",
+			New:  "wall[i] = r.micros",
+		}},
+		Suite: []string{"clocks"},
+	},
+	{
+		Name: "slow-round-confirms-any-clock",
+		Bug:  "A leader whose clock is ahead attributes the whole difference to a slow clock round, and advances shard time by it.",
+		Edits: []Edit{{
+			File: "raftstore/readindex/clocks.go",
+			Old:  " && now-micros <= uint64(maxTransit.Microseconds()) {",
+			New:  " {",
+		}},
+		Suite: []string{"clocks"},
+	},
+	{
 		Name: "time-goes-back",
 		Bug:  "A leader whose clock went back while it was down takes the shard's time back with it (cockroachdb#23104, #83345).",
 		Edits: []Edit{{

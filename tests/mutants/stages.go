@@ -12,6 +12,7 @@ var stages = []Stage{
 	{Name: "node", Package: "./node", Limit: 5 * time.Minute},
 	{Name: "rules", Package: "./raftstore", Args: append([]string{"-run=^Test[A-Z]+[0-9]_"}, rapid...), Limit: 5 * time.Minute},
 	{Name: "deadlines", Package: "./raftstore", Args: append([]string{"-run=Deadline|Due|Clock|Sweep"}, rapid...), Limit: 3 * time.Minute},
+	{Name: "clocks", Package: "./raftstore/readindex", Limit: time.Minute},
 	{Name: "snapshots", Package: "./raftstore", Args: append([]string{"-run=AnOldSnapshot|BehindTheLog|SourceMayCrash|Ingest|Logs|ALog|PowerCut"}, rapid...), Limit: 3 * time.Minute},
 	{Name: "members", Package: "./raftstore", Args: []string{"-run=Member|Blank|Removed|Learner|ReplicaMoves|StaleEnd|IsInTheLog"}, Limit: 3 * time.Minute},
 	{Name: "splits", Package: "./raftstore", Args: []string{"-run=Split|Leftover"}, Limit: 3 * time.Minute},
