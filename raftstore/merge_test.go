@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -280,10 +281,12 @@ func TestL2_AMergeAfterOneThatWasTakenBackOutlastsACrash(t *testing.T) {
 		for _, n := range c.nodes {
 			n.crash()
 			started := make(chan *Store, 1)
+			var leftApplies atomic.Bool
 			n.opts = func(o *Options) {
 				o.BeforeApply = func(shard shardmap.ShardID) {
 					store := <-started
 					started <- store
+					leftApplies.CompareAndSwap(false, shard == 2)
 					frozen := func() bool {
 						right, runs := store.Group(3)
 						return !runs || right.Lineage().Frozen()
@@ -292,6 +295,9 @@ func TestL2_AMergeAfterOneThatWasTakenBackOutlastsACrash(t *testing.T) {
 						time.Sleep(time.Millisecond)
 					}
 					if shard == 3 && frozen() {
+						for !leftApplies.Load() && !store.isStopping() { // the left shard may have to elect a leader first
+							time.Sleep(time.Millisecond)
+						}
 						time.Sleep(100 * time.Millisecond)
 					}
 				}
