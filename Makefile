@@ -42,8 +42,8 @@ test-all: test ## run the quick suite, then the long suites in full
 	$(TESTSUM) -timeout 60m $(SAMPLED) $(LONG)
 
 .PHONY: race
-race: ## run all tests under the race detector (needs a C compiler)
-	CGO_ENABLED=1 $(TESTSUM) -race -timeout 30m ./...
+race: ## run all tests under the race detector; about two hours on two cores (needs a C compiler)
+	CGO_ENABLED=1 $(TESTSUM) -race -timeout 90m ./...
 
 .PHONY: sim
 sim: ## run N random simulator scenarios from SEED (N=100 SEED=1); ends on a summary
