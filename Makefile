@@ -126,7 +126,7 @@ fault-power: linux-only ## cut the power of real nodes under load; needs root (C
 	$(GO) test -count=1 -v -timeout 60m -run TestPowerCuts ./tests/power -power.cuts $(or $(CUTS),25) -power.seed $(or $(SEED),0) $(if $(MUTANT),-power.mutant $(MUTANT))
 
 .PHONY: mutants
-mutants: ## put known bugs back, one at a time, and see each caught; ONLY=names, ten to thirty minutes
+mutants: ## put known bugs back, one at a time, and see each caught; ONLY=names, over an hour on two cores
 	$(GO) run ./internal/cmd/mutants $(if $(ONLY),-only $(ONLY))
 
 .PHONY: mutants-list
