@@ -127,7 +127,7 @@ func readResponse(t *testing.T, resp *http.Response) response {
 	t.Helper()
 	defer resp.Body.Close()
 	r := response{Response: resp, t: t}
-	if resp.Header.Get("Content-Type") != "text/event-stream" {
+	if !strings.HasPrefix(resp.Header.Get("Content-Type"), "text/event-stream") {
 		body, err := io.ReadAll(resp.Body)
 		if err != nil {
 			t.Fatal(err)

@@ -112,7 +112,10 @@ func checkResponse(t *testing.T, r response) {
 			}
 		}
 	}
-	contentType := r.Header.Get("Content-Type")
+	contentType, parameters, _ := strings.Cut(r.Header.Get("Content-Type"), "; ")
+	if strings.HasPrefix(contentType, "text/") && parameters != "charset=utf-8" {
+		r.failf("%s does not declare UTF-8, so some clients decode it as Latin-1", contentType)
+	}
 	content := at(described, "content", contentType)
 	if content == nil && (contentType != "" || described["content"] != nil) {
 		r.failf("openapi.yaml does not describe the content type %q", contentType)

@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"sync"
@@ -141,7 +142,7 @@ func (s *eventStream) begin() error {
 		return unavailable.errorf("the watch could not be established on every shard within %v; see kvctl cluster status", executor.Timeout)
 	}
 	s.open = true
-	s.w.Header().Set("Content-Type", "text/event-stream")
+	s.w.Header().Set("Content-Type", "text/event-stream; charset=utf-8")
 	s.w.Header().Set("X-Accel-Buffering", "no") // nginx would hold events back
 	return s.progress()
 }
@@ -174,7 +175,12 @@ func (s *eventStream) event(name string, data any) error {
 
 // formatEvent puts the id last, so that a client which stores it at once has the whole event.
 func formatEvent(name string, id client.Token, data any) []byte {
-	return fmt.Appendf(nil, "event: %s\ndata: %sid: %s\n\n", name, encode(data), id)
+	event := fmt.Appendf(nil, "event: %s\ndata: %sid: %s\n\n", name, encode(data), id)
+	// Some clients split lines at U+0085, the only Unicode line boundary that encode does not escape.
+	if nextLine := []byte("\u0085"); bytes.Contains(event, nextLine) {
+		event = bytes.ReplaceAll(event, nextLine, []byte(`\u0085`))
+	}
+	return event
 }
 
 // changeSet holds all changes of one version, so a transaction is one event.

@@ -37,6 +37,22 @@ func TestAWatchDeliversWholeTransactions(t *testing.T) {
 	})
 }
 
+// Python's requests splits decoded text at every Unicode line boundary, not only at newlines.
+func TestAnEventIsOneLineOfUTF8(t *testing.T) {
+	withNode(t, func(t *testing.T, a *caller) {
+		const value = "Brasília Å \n\r\v\f\x1c\x1d\x1e\u0085\u2028\u2029"
+		s := a.watch("key=k")
+		a.put("k", value)
+		data := s.await("change")
+		if got := decode[changeSet](t, data).Changes[0].Value; got != value {
+			t.Errorf("the value is %q, want %q", got, value)
+		}
+		if strings.ContainsAny(data, "\r\v\f\x1c\x1d\x1e\u0085\u2028\u2029") {
+			t.Errorf("%q contains a line boundary", data)
+		}
+	})
+}
+
 func TestHeartbeatsAdvanceTheID(t *testing.T) {
 	withNode(t, func(t *testing.T, a *caller) {
 		s := a.watch("prefix=quiet/")
