@@ -33,7 +33,7 @@ type Release struct {
 }
 
 // Releases lists all releases, oldest first.
-var Releases = []Release{{"29ead54", 1}, {"5cb3364", 2}}
+var Releases = []Release{{"29ead54", 1}, {"5cb3364", 2}, {"c907879", 3}}
 
 // Build builds the release's kvnode from the Git history into dir, which it creates.
 func (r Release) Build(dir string) error {

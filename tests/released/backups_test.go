@@ -36,7 +36,7 @@ func TestBackupsRestoreWhole(t *testing.T) {
 				t.Run(release+"/"+location+"/"+point, func(t *testing.T) {
 					c := start(t, t.TempDir(), local.Config{Nodes: 1, Shards: 2})
 					c.must(slices.Concat([]string{"backup", "verify", "--read"}, from)...)
-					// These changes have no cross-slot transactions, so there is nothing to say about them.
+					// No transaction was in progress at these points, so there is nothing to say about one.
 					if r := c.kvctl(slices.Concat([]string{"backup", "restore"}, from, key, at)...); r.Code != 0 || strings.Contains(r.Stderr, "transaction") {
 						t.Fatal(r)
 					}

@@ -56,7 +56,8 @@ cluster=reshaped
 kvctl local up --dir "$work/reshaped" --nodes 3 --shards 3 --secure -- --balance off
 fill 0
 kvctl role set readers --read user/ --may view
-kvctl user set reader --roles readers
+kvctl role set caches --read user/ --may lease
+kvctl user set reader --roles readers,caches
 kvctl user token reader
 kvctl user set former --roles readers
 kvctl user disable former
@@ -66,6 +67,9 @@ mkdir -p "$work/backups"
 point() { # NAME of a state that the tests restore
   "$bin/kvctl" scan -o ndjson >"$work/backups/$1.ndjson"
   date -u +%Y-%m-%dT%H:%M:%S.%6NZ >"$work/backups/$1.time"
+}
+across() { # VALUE of a cross-shard transaction, which makes its change segment one of format 2
+  printf 'then:\n put across/{a} "%s"\n put across/{b} "%s"\n put across/{c} "%s"\n' "$1" "$1" "$1" | kvctl txn --cross-slot
 }
 backup() {
   kvctl backup create --to "$work/backups/plain"
@@ -79,6 +83,7 @@ for location in plain encrypted; do
   until grep -Eqs '(keeping|recording) the changes' "$work/$location.log"; do kill -0 $!; sleep 0.2; done
 done
 kvctl put user/02 'before the split'
+across 'before the split'
 kvctl shard split 2
 kvctl delete-range user/1 --yes
 kvctl shard merge 3
@@ -91,6 +96,7 @@ backup
 point backup
 kvctl persist user/03
 kvctl del user/04
+across 'after the backup'
 printf '\xfe\x00' | kvctl put bytes -
 point latest
 kill -TERM "${followers[@]}"
