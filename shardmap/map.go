@@ -137,8 +137,12 @@ const (
 	PortsLevel = 3
 	// TxnLevel is needed for transactions over several slots.
 	TxnLevel = 3
+	// IsolationLevel is needed to keep the request IDs of different users apart in the log.
+	IsolationLevel = 4
+	// HistoryLevel is needed to record the history that a repair discards.
+	HistoryLevel = 4
 	// NewestLevel is the highest that this build knows.
-	NewestLevel = RecoveryLevel
+	NewestLevel = 4
 )
 
 // MapSpec is what a Map is made of.

@@ -69,7 +69,7 @@ func (u *upgrade) run(level int, r *rand.Rand) {
 	u.replace(names[0], today())
 	u.replace(names[1], today())
 	u.kvctl("cluster", "upgrade").Wants(t, fmt.Sprintf("%s .* %d .* runs an older build", names[2], level),
-		fmt.Sprintf("has level %d. Disabled until level %d: .*changing the replication factor", level, shardmap.NewestLevel))
+		fmt.Sprintf("has level %d. Disabled until level %d: .*request IDs", level, shardmap.NewestLevel))
 	for _, leader := range names[1:] { // of today's build, then of the release
 		harness.Eventually(t, leader+" leads the system shard", stepTimeout, func() bool {
 			return u.kvctl("cluster", "move-leader", "1", "--to", leader).Code == 0
@@ -329,7 +329,7 @@ func (u *upgrade) refusesOlder(name string) {
 	}
 	r := harness.Start(exec.CommandContext(u.t.Context(), u.older, "--name", name, "--data-dir", u.cluster.DataDir(name),
 		"--listen", "127.0.0.1:0", "--gossip-listen", "127.0.0.1:0"), nil).Wait()
-	if r.Code != 5 || !strings.Contains(r.Stderr, "format 5") {
+	if r.Code != 5 || !strings.Contains(r.Stderr, "format 6") {
 		u.t.Errorf("the release on a finished upgrade's data: %v", r)
 	}
 	u.up(0)

@@ -20,8 +20,9 @@ import (
 
 // offBelow is what a cluster does not do before it has a level.
 var offBelow = map[uint32][]string{
-	shardmap.MembersLevel:  {"moving replicas, and so replacing lost ones", "splitting shards", "draining and removing nodes"},
-	shardmap.RecoveryLevel: {"changing the replication factor", "recreating lost shards", "background verification", "rebuilding replicas", "cache leases"},
+	shardmap.MembersLevel:   {"moving replicas, and so replacing lost ones", "splitting shards", "draining and removing nodes"},
+	shardmap.RecoveryLevel:  {"changing the replication factor", "recreating lost shards", "background verification", "rebuilding replicas", "cache leases"},
+	shardmap.IsolationLevel: {"separate request IDs for each user"},
 }
 
 // upgradeStatus is what -o json prints.
