@@ -1935,9 +1935,12 @@ type ChangeMembersRequest struct {
 	Promote     uint64      `protobuf:"varint,5,opt,name=promote,proto3" json:"promote,omitempty"`
 	Remove      uint64      `protobuf:"varint,6,opt,name=remove,proto3" json:"remove,omitempty"`
 	// With remove: a learner that first has to have all that is committed.
-	After         uint64 `protobuf:"varint,7,opt,name=after,proto3" json:"after,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	After uint64 `protobuf:"varint,7,opt,name=after,proto3" json:"after,omitempty"`
+	// A replica with another history has been removed, so all watch positions issued so far must be
+	// reported as compacted. It requires cluster version 4.
+	DiscardHistory bool `protobuf:"varint,8,opt,name=discard_history,json=discardHistory,proto3" json:"discard_history,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *ChangeMembersRequest) Reset() {
@@ -2017,6 +2020,13 @@ func (x *ChangeMembersRequest) GetAfter() uint64 {
 		return x.After
 	}
 	return 0
+}
+
+func (x *ChangeMembersRequest) GetDiscardHistory() bool {
+	if x != nil {
+		return x.DiscardHistory
+	}
+	return false
 }
 
 type ChangeMembersResponse struct {
@@ -5489,7 +5499,7 @@ const file_peer_v1_peer_proto_rawDesc = "" +
 	"\x05child\x18\x04 \x01(\v2\x12.kv.v1.ShardRecordR\x05child\"j\n" +
 	"\x12SplitShardResponse\x12*\n" +
 	"\x06record\x18\x01 \x01(\v2\x12.kv.v1.ShardRecordR\x06record\x12(\n" +
-	"\x05child\x18\x02 \x01(\v2\x12.kv.v1.ShardRecordR\x05child\"\xdc\x01\n" +
+	"\x05child\x18\x02 \x01(\v2\x12.kv.v1.ShardRecordR\x05child\"\x85\x02\n" +
 	"\x14ChangeMembersRequest\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x14\n" +
@@ -5498,7 +5508,8 @@ const file_peer_v1_peer_proto_rawDesc = "" +
 	"\x05learn\x18\x04 \x01(\v2\x0e.kv.v1.ReplicaR\x05learn\x12\x18\n" +
 	"\apromote\x18\x05 \x01(\x04R\apromote\x12\x16\n" +
 	"\x06remove\x18\x06 \x01(\x04R\x06remove\x12\x14\n" +
-	"\x05after\x18\a \x01(\x04R\x05after\"\x9b\x01\n" +
+	"\x05after\x18\a \x01(\x04R\x05after\x12'\n" +
+	"\x0fdiscard_history\x18\b \x01(\bR\x0ediscardHistory\"\x9b\x01\n" +
 	"\x15ChangeMembersResponse\x12*\n" +
 	"\x06record\x18\x01 \x01(\v2\x12.kv.v1.ShardRecordR\x06record\x12\x16\n" +
 	"\x06silent\x18\x02 \x03(\x04R\x06silent\x12\x1d\n" +
