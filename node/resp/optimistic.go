@@ -45,7 +45,7 @@ func (c *conn) optimistic(keys [][]byte, redirect bool, body func(*command.View)
 		}
 		reply, commit := runOnView(command.NewView(&c.env, distinct, current), body)
 		if commit != nil {
-			switch answer := c.do([]*kvv1.Operation{commit}, executor.Mode{})[0]; {
+			switch answer := c.commitView(commit); {
 			case answer.Error != nil:
 				return command.Failure(wire.ErrorFromProto(answer.Error))
 			case !answer.Otherwise:
@@ -67,6 +67,16 @@ func (c *conn) optimistic(keys [][]byte, redirect bool, body func(*command.View)
 		}
 	}
 	return errContention
+}
+
+// commitView runs the transaction of a view. Its second branch only saves a round trip, so it is left out
+// if the values that it reads have grown too large.
+func (c *conn) commitView(commit *kvv1.Operation) *kvv1.Answer {
+	answer := c.do([]*kvv1.Operation{commit}, executor.Mode{})[0]
+	if answer.Error.GetKind() == kvv1.ErrorKind_ERROR_KIND_TXN_TOO_LARGE && len(commit.Txn.Otherwise) > 0 {
+		return c.commitView(command.WithoutOtherwise(commit.Txn))
+	}
+	return answer
 }
 
 // runOnView returns the reply of body, and the transaction that must commit first if there is one.

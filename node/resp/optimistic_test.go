@@ -3,11 +3,13 @@ package resp_test
 import (
 	"slices"
 	"strconv"
+	"strings"
 	"sync"
 	"testing"
 	"time"
 
 	"github.com/ringfort/ringfort/node/nodetest"
+	"github.com/ringfort/ringfort/raftstore/state"
 	"github.com/ringfort/ringfort/tests/respclient"
 )
 
@@ -103,5 +105,40 @@ func TestAViewKeepsTheExpirationTime(t *testing.T) {
 		s.want("APPEND {t}a v", "2", "RENAME {t}a {t}b", "OK", "RENAME {t}b "+low, "OK", "RENAME "+low+" "+high, "OK", "PEXPIRETIME "+high, deadline)
 		time.Sleep(5*time.Second + time.Millisecond)
 		s.want("GET "+high, "(nil)", "DBSIZE", "0")
+	})
+}
+
+func TestAViewIsNotRefusedForValuesThatItNeverReads(t *testing.T) {
+	withNode(t, func(t *testing.T, c *cluster) {
+		s := c.connect(plainPort, 0)
+		keys, transaction := "{t}log", []string{"MULTI", "OK", "APPEND {t}log x", "QUEUED"}
+		for i := range state.MaxTxnRead>>20 + 1 {
+			key := "{t}" + strconv.Itoa(i)
+			s.want("SETRANGE "+key+" 1048575 x", "1048576")
+			keys, transaction = keys+" "+key, append(transaction, "SET "+key+" small", "QUEUED")
+		}
+		s.want("EVAL "+incrementScript+" 10 "+keys, "1")
+		s.want(append(transaction, "EXEC", "[2"+strings.Repeat(" OK", 9)+"]")...)
+	})
+}
+
+func TestAViewIsNotRefusedForValuesThatGrowBeforeItCommits(t *testing.T) {
+	withNode(t, func(t *testing.T, c *cluster) {
+		s, other := c.connect(plainPort, 0), c.connect(plainPort, 0)
+		keys := "{t}n {t}last"
+		for i := range state.MaxTxnRead >> 20 {
+			key := "{t}" + strconv.Itoa(i)
+			s.want("SETRANGE "+key+" 1048575 x", "1048576")
+			keys += " " + key
+		}
+		// The script reads exactly the limit, while the write that exceeds it waits for the log.
+		c.Servers[0].HangLog()
+		grown := other.start("SET {t}last x", "OK")
+		time.Sleep(10 * time.Millisecond)
+		incremented := s.start("EVAL "+incrementScript+" 10 "+keys, "1")
+		time.Sleep(10 * time.Millisecond)
+		c.Servers[0].Unhang()
+		grown()
+		incremented()
 	})
 }

@@ -47,6 +47,11 @@ func LockingRead(reads []*kvv1.Operation) *kvv1.Operation {
 	return transaction(txn)
 }
 
+// WithoutOtherwise returns a transaction that is like txn, but does nothing if a comparison fails.
+func WithoutOtherwise(txn *kvv1.Txn) *kvv1.Operation {
+	return transaction(&kvv1.Txn{Compares: txn.Compares, Then: txn.Then})
+}
+
 func parts(txn *kvv1.Txn) int {
 	return len(txn.GetCompares()) + len(txn.GetThen()) + len(txn.GetOtherwise())
 }

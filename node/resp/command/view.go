@@ -19,6 +19,7 @@ type View struct {
 	keys    [][]byte
 	entries []entry // parallel to keys
 	byKey   map[string]*entry
+	stored  int // bytes of the values as they were read
 	work    int
 	aborted protocol.Value
 }
@@ -49,6 +50,7 @@ func NewView(env *Env, keys [][]byte, answers []*kvv1.Answer) *View {
 			e.expiry = expiry{mode: kvv1.Expiry_EXPIRY_AT, micros: a.ExpiresUs}
 		}
 		v.byKey[string(e.key)] = e
+		v.stored += len(a.Value)
 	}
 	return v
 }
@@ -110,8 +112,9 @@ func (v *View) Commit() *kvv1.Operation {
 	}
 	// Reading again in the same log entry spares a retry one round trip. Without that, a node that is
 	// not the leader would lose every race for a busy key. Across slots it would cost more than it saves,
-	// because every shard would be locked even after a comparison has failed.
-	if len(txn.Compares) > 0 && parts(txn)+len(v.keys) <= state.MaxTxnOps && OneSlot(v.keys) {
+	// because every shard would be locked even after a comparison has failed. These reads count toward
+	// the shard's limits whichever branch it takes.
+	if len(txn.Compares) > 0 && parts(txn)+len(v.keys) <= state.MaxTxnOps && v.stored <= state.MaxTxnRead && OneSlot(v.keys) {
 		for _, e := range v.entries {
 			txn.Otherwise = append(txn.Otherwise, leafOf(Get(e.key)))
 		}
