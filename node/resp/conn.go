@@ -55,6 +55,7 @@ type conn struct {
 	moved       map[shardmap.Slot]protocol.Value // the redirects among them
 	transaction transaction
 	tracking    tracking
+	noDatabase  bool // a SELECT was refused (RP6)
 	closing     bool // no further request is served
 
 	identity struct { // CLIENT LIST reads it from other connections

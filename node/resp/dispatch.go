@@ -32,7 +32,10 @@ func (c *conn) dispatch(args [][]byte) {
 func (c *conn) admit(args [][]byte) (*entry, protocol.Value) {
 	e := lookup(c.commands, args[0])
 	if e == nil {
-		return nil, unknownCommand(args)
+		return nil, c.unknownCommand(args)
+	}
+	if e.leavesDatabase(args) { // whichever check refuses it
+		c.noDatabase = true
 	}
 	if e.subcommands != nil && len(args) > 1 {
 		if e = lookup(e.subcommands, args[1]); e == nil {
@@ -52,6 +55,9 @@ func (c *conn) admit(args [][]byte) (*entry, protocol.Value) {
 	if e.clusterOnly && !c.cluster { // clients look for this text to find out which port they have
 		return e, protocol.Errorf("ERR This instance has cluster support disabled")
 	}
+	if c.noDatabase {
+		return e, c.checkDatabase(e, args)
+	}
 	return e, protocol.Null
 }
 
@@ -68,9 +74,9 @@ func lookup(table map[string]*entry, name []byte) *entry {
 	return table[string(lower[:len(name)])]
 }
 
-func unknownCommand(args [][]byte) protocol.Value {
-	if feature := unsupportedFeature(args[0]); feature != "" {
-		return protocol.Errorf("ERR unknown command '%s': Ringfort stores only strings and does not support %s", args[0], feature)
+func (s *Server) unknownCommand(args [][]byte) protocol.Value {
+	if refusal := s.refuseUnsupported(args[0]); refusal.IsError() {
+		return refusal
 	}
 	const quoted = 128
 	var rest []byte

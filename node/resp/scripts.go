@@ -75,11 +75,16 @@ func (s *Server) callFromScript(v *command.View, args [][]byte, readOnly bool) p
 	e := lookup(s.commands, args[0])
 	switch {
 	case e == nil && unsupportedFeature(args[0]) != "":
-		return unknownCommand(args)
+		return s.refuseUnsupported(args[0])
 	case e == nil:
 		return protocol.Errorf("ERR Unknown Redis command called from script")
+	case e.leavesDatabase(args): // the script could catch an ordinary error and continue (RP6)
+		v.Abort(errScriptDatabase)
+		return errScriptDatabase
 	case !e.Accepts(len(args)):
 		return protocol.Errorf("ERR Wrong number of args calling Redis command from script")
+	case e.data == nil && e.Flags&(command.Reads|command.Writes) != 0:
+		return protocol.Errorf("UNSUPPORTED %s is not allowed from script, because it does not name its keys", strings.ToUpper(e.Name))
 	case e.data == nil || e.Flags&command.Counted != 0:
 		return protocol.Errorf("ERR This Redis command is not allowed from script")
 	case readOnly && e.Flags&command.Writes != 0:
@@ -87,7 +92,7 @@ func (s *Server) callFromScript(v *command.View, args [][]byte, readOnly bool) p
 	}
 	keys := e.Keys(args)
 	if i := slices.IndexFunc(keys, func(key []byte) bool { return !v.Has(key) }); i >= 0 {
-		return protocol.Errorf("ERR Script attempted to access the key '%.128s', which is not declared in KEYS", keys[i])
+		return protocol.Errorf("UNSUPPORTED Script attempted to access the key '%.128s', which is not declared in KEYS", keys[i])
 	}
 	plan := e.data.Plan(&s.env, args)
 	return v.Run(&plan)

@@ -53,6 +53,7 @@ type Server struct {
 	commands map[string]*entry
 	scripts  *script.Engine
 	locks    keyLocks
+	warnings warnings
 	started  time.Time
 
 	accepted atomic.Int64 // connections so far

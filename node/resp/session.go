@@ -90,7 +90,7 @@ func (c *conn) refuseHTTP([][]byte) protocol.Value {
 
 func (c *conn) reset([][]byte) protocol.Value {
 	c.endTransaction()
-	c.out.RESP3, c.tracking = false, tracking{}
+	c.out.RESP3, c.tracking, c.noDatabase = false, tracking{}, false
 	c.setIdentity(&c.identity.name, "")
 	c.logOut()
 	return protocol.Status("RESET")

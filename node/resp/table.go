@@ -20,6 +20,7 @@ type entry struct {
 	serve       handler
 	subcommands map[string]*entry
 	immediate   bool // MULTI does not queue it
+	onDatabase  bool // it uses keys, although its flags do not say so
 	clusterOnly bool
 	hidden      bool // COMMAND does not list it
 	calls       atomic.Int64
@@ -36,6 +37,8 @@ func (e *entry) needs(right access.Right) *entry { e.right = right; return e }
 func (e *entry) flagged(flags command.Flags) *entry { e.Flags = flags; return e }
 
 func (e *entry) unqueued() *entry { e.immediate = true; return e }
+
+func (e *entry) withKeys() *entry { e.onDatabase = true; return e }
 
 func (e *entry) inCluster() *entry {
 	e.clusterOnly = true
@@ -73,7 +76,7 @@ func ok(*conn, [][]byte) protocol.Value { return protocol.OK }
 
 // commandTable returns all commands by name.
 func (s *Server) commandTable() map[string]*entry {
-	watch := define("watch", -2, (*conn).watch).unqueued()
+	watch := define("watch", -2, (*conn).watch).unqueued().withKeys()
 	watch.FirstKey, watch.LastKey, watch.KeyStep = 1, -1, 1
 	entries := []*entry{
 		define("hello", -1, (*conn).hello).needs(access.Anybody),
@@ -97,7 +100,7 @@ func (s *Server) commandTable() map[string]*entry {
 		),
 
 		define("multi", 1, (*conn).multi).unqueued(),
-		define("exec", 1, (*conn).exec).unqueued(),
+		define("exec", 1, (*conn).exec).unqueued().withKeys(),
 		define("discard", 1, (*conn).discard).unqueued(),
 		watch,
 		define("unwatch", 1, (*conn).unwatch),
@@ -123,8 +126,8 @@ func (s *Server) commandTable() map[string]*entry {
 			define("myid", 2, (*conn).clusterMyID),
 			define("replicas", 3, (*conn).clusterReplicas),
 			define("keyslot", 3, clusterKeySlot),
-			define("countkeysinslot", 3, (*conn).countKeysInSlot),
-			define("getkeysinslot", 4, (*conn).getKeysInSlot),
+			define("countkeysinslot", 3, (*conn).countKeysInSlot).withKeys(),
+			define("getkeysinslot", 4, (*conn).getKeysInSlot).withKeys(),
 		).inCluster(),
 		define("readonly", 1, ok).inCluster(),
 		define("readwrite", 1, ok).inCluster(),
@@ -155,30 +158,4 @@ func (s *Server) commandTable() map[string]*entry {
 		table[e.Name] = e
 	}
 	return table
-}
-
-// unsupported lists the commands of Redis features that Ringfort does not have.
-var unsupported = map[string]string{
-	"hashes": "hdel hexists hget hgetall hincrby hincrbyfloat hkeys hlen hmget hmset hrandfield hscan hset hsetnx hstrlen hvals hexpire hpexpire httl",
-	"lists":  "blmove blmpop blpop brpop brpoplpush lindex linsert llen lmove lmpop lpop lpos lpush lpushx lrange lrem lset ltrim rpop rpoplpush rpush rpushx sort",
-	"sets":   "sadd scard sdiff sdiffstore sinter sintercard sinterstore sismember smembers smismember smove spop srandmember srem sscan sunion sunionstore",
-	"sorted sets": "bzmpop bzpopmax bzpopmin zadd zcard zcount zdiff zdiffstore zincrby zinter zintercard zinterstore zlexcount zmpop zmscore zpopmax zpopmin " +
-		"zrandmember zrange zrangebylex zrangebyscore zrangestore zrank zrem zremrangebylex zremrangebyrank zremrangebyscore zrevrange zrevrangebylex " +
-		"zrevrangebyscore zrevrank zscan zscore zunion zunionstore",
-	"streams":            "xack xadd xautoclaim xclaim xdel xgroup xinfo xlen xpending xrange xread xreadgroup xrevrange xsetid xtrim",
-	"pub/sub":            "psubscribe publish pubsub punsubscribe spublish ssubscribe subscribe sunsubscribe unsubscribe",
-	"geospatial indexes": "geoadd geodist geohash geopos georadius georadiusbymember geosearch geosearchstore",
-	"HyperLogLogs":       "pfadd pfcount pfmerge",
-}
-
-// unsupportedFeature returns the feature that a command belongs to, or "" if it is not known.
-func unsupportedFeature(name []byte) string {
-	for feature, names := range unsupported {
-		for known := range strings.FieldsSeq(names) {
-			if command.Is(name, known) {
-				return feature
-			}
-		}
-	}
-	return ""
 }

@@ -182,4 +182,24 @@ var ports = []Mutant{
 		}},
 		Suite: []string{"redis"},
 	},
+	{
+		Name: "redis-select-ignored",
+		Bug:  "A connection whose SELECT was refused goes on to flush database 0 (RP6).",
+		Edits: []Edit{{
+			File: "node/resp/dispatch.go",
+			Old:  "if c.noDatabase {",
+			New:  "if false {",
+		}},
+		Suite: []string{"redis"},
+	},
+	{
+		Name: "redis-script-select-ignored",
+		Bug:  "A script that catches the refusal of its SELECT writes to database 0 (RP6).",
+		Edits: []Edit{{
+			File: "node/resp/scripts.go",
+			Old:  "v.Abort(errScriptDatabase)",
+			New:  "",
+		}},
+		Suite: []string{"redis"},
+	},
 }

@@ -108,7 +108,7 @@ func checkDatabase(arg []byte) protocol.Value {
 	case index < math.MinInt32 || index > math.MaxInt32:
 		return protocol.Errorf("ERR value is out of range, value must between %d and %d", math.MinInt32, math.MaxInt32)
 	case index != 0:
-		return protocol.Errorf("ERR DB index is out of range")
+		return protocol.Errorf("NODB DB index is out of range: Ringfort has only database 0; use that with a key prefix")
 	}
 	return protocol.Null
 }

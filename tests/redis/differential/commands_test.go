@@ -145,7 +145,7 @@ var grammar = []syntax{
 	{"TYPE", 1, key, nil},
 	{"RENAME", 1, all(key, key), nil},
 	{"RENAMENX", 1, all(key, key), nil},
-	{"COPY", 2, all(key, key, repeat(0, 2, either(word("REPLACE"), all(word("DB"), database)))), nil},
+	{"COPY", 2, all(key, key, repeat(0, 2, either(word("REPLACE"), all(word("DB"), database)))), oneDatabase},
 
 	{"EXPIRE", 2, all(key, seconds, conditions), nil},
 	{"PEXPIRE", 2, all(key, milliseconds, conditions), nil},
@@ -171,7 +171,7 @@ var outsideTransactions = []syntax{
 	{"KEYS", 1, one(func(g *generator) string { return g.prefix() + g.pattern() }), keyOrder},
 	{"PING", 1, optional(value), nil},
 	{"ECHO", 1, value, nil},
-	{"SELECT", 1, database, nil},
+	{"SELECT", 1, word("0"), nil}, // any other is in limit
 	{"UNWATCH", 1, all(), nil},
 }
 
@@ -187,6 +187,9 @@ func (g *generator) draw(table []syntax) command {
 		return n < 0
 	})]
 	c := command{args: append([]string{s.name}, s.args(g)...), subject: s.name, rule: s.rule}
+	if s.name == "SELECT" { // a mistake would fall under refusedSelect
+		return c
+	}
 	switch g.IntN(40) {
 	case 0:
 		c.args = c.args[:1+g.IntN(len(c.args))]

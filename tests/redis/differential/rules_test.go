@@ -34,8 +34,17 @@ var (
 	longTTL   = &rule{name: "longest TTL", refusal: "ERR invalid expire time"}
 	keyCount  = &rule{name: "keys per command", refusal: "ERR too many keys"}
 
-	declaredKeys = &rule{name: "declared keys", refusal: "ERR Script attempted to access"}
+	declaredKeys = &rule{name: "declared keys", refusal: "UNSUPPORTED Script attempted to access"}
 	keyCommands  = &rule{name: "commands in transactions and scripts", refusal: "ERR"}
+	allKeys      = &rule{name: "commands in transactions and scripts", refusal: "UNSUPPORTED"}
+
+	// Redis would let the connection continue on database 0.
+	refusedSelect = &rule{name: "refused SELECT", refusal: "NODB"}
+	// Redis runs with one database here, and reports the others with the code ERR.
+	oneDatabase = &rule{name: "one database", tolerates: func(_ command, ringfort, redis reply, _ time.Duration) bool {
+		const reason = " DB index is out of range"
+		return ringfort.isError() && strings.HasPrefix(ringfort.text, "NODB"+reason) && strings.HasPrefix(redis.text, "ERR"+reason)
+	}}
 
 	// The servers execute a command at different times, so a remaining TTL differs, and so does a
 	// deadline that was given as a TTL. A deadline that was given as such must be exact.
@@ -83,7 +92,7 @@ var (
 )
 
 var rules = []*rule{
-	keySize, valueSize, longTTL, keyCount, declaredKeys, keyCommands,
+	keySize, valueSize, longTTL, keyCount, declaredKeys, keyCommands, allKeys, refusedSelect, oneDatabase,
 	elapsedTime, keyOrder, scriptCache, luaRemainder, fieldOverflow, absentWatch,
 }
 

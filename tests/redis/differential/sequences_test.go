@@ -78,7 +78,7 @@ func (g *generator) misplaced() command {
 // limit goes up to one of Ringfort's limits, where the servers must agree, and then beyond it.
 func (g *generator) limit() []command {
 	c, k := newCommand, g.key()
-	switch g.IntN(11) {
+	switch g.IntN(12) {
 	case 0:
 		longest := k + strings.Repeat("k", maxKey-len(k))
 		return []command{c("SET", longest, "v"), c("GETDEL", longest), c("SET", g.pick("", longest+"k"), "v").under(keySize)}
@@ -105,7 +105,7 @@ func (g *generator) limit() []command {
 	case 4:
 		return []command{c("EVAL", "return redis.call('set', ARGV[1], 'v')", "1", k, k+"undeclared").under(declaredKeys)}
 	case 5:
-		return []command{c("EVAL", "return redis.call(unpack(ARGV))", "1", k, g.pick("DBSIZE", "RANDOMKEY", "FLUSHALL")).under(keyCommands)}
+		return []command{c("EVAL", "return redis.call(unpack(ARGV))", "1", k, g.pick("DBSIZE", "RANDOMKEY", "FLUSHALL")).under(allKeys)}
 	case 6:
 		refused := c(strings.Fields(g.pick("DBSIZE", "RANDOMKEY", "FLUSHDB", "KEYS *", "SCAN 0", "CLIENT ID"))...)
 		return []command{c("MULTI"), refused.under(keyCommands), g.unknown(), c("EXEC")}
@@ -120,6 +120,11 @@ func (g *generator) limit() []command {
 		return []command{
 			c("DEL", k), c("WATCH", k), c("BITFIELD", k, "OVERFLOW", "FAIL", "SET", "i8", "0", "128"), c("MULTI"), c("EXEC").under(fieldOverflow),
 			c("BITFIELD", k, "OVERFLOW", "SAT", "SET", "i8", "0", "-9223372036854775808", "GET", "i8", "0").under(fieldOverflow), c("DEL", k),
+		}
+	case 10:
+		return []command{
+			c("SELECT", g.pick("1", "15", "-1")).under(refusedSelect), c("DEL", k).under(refusedSelect), c("FLUSHDB").under(refusedSelect),
+			c("SELECT", "0"), c("EVAL", "redis.pcall('select', 1) return redis.call('del', KEYS[1])", "1", k).under(refusedSelect), c("GET", k),
 		}
 	}
 	// A key that existed counts as changed even if it gets its value back.

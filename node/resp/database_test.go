@@ -1,0 +1,75 @@
+package resp_test
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+)
+
+func TestRP6_ARefusedSelectKeepsAConnectionFromAllKeys(t *testing.T) {
+	withNode(t, func(t *testing.T, c *cluster) {
+		other := c.connect(plainPort, 0)
+		other.want("SET {t}a 7", "OK", "SET {t}b 7", "OK")
+		expand := strings.NewReplacer(
+			"$a2", "{t}c", "$a", "{t}a", "$b", "{t}b", "$slot", fmt.Sprint(slotOf("t")),
+			"$read", readScript, "$write", writeScript, "$sha", other.do("SCRIPT LOAD "+readScript).Text,
+		)
+		// The permission matrix has every command. Its rows for administration and for all users concern no keys.
+		for _, p := range []port{plainPort, clusterPort} {
+			s := c.connect(p, 0)
+			s.want("SELECT 1", "NODB")
+			for _, row := range matrix {
+				if strings.Contains(row.allowed, "operator") {
+					continue
+				}
+				for _, request := range row.requests {
+					replies := fmt.Sprint(s.pipeline(strings.Split(expand.Replace(request), " ; ")...))
+					if !strings.Contains(replies, "NODB") && !strings.Contains(replies, "cluster support disabled") && request != "INFO keyspace" {
+						t.Errorf("%q on port %d was answered with %.200s", request, p, replies)
+					}
+				}
+			}
+			s.want("PING", "PONG", "CLIENT SETNAME x", "OK")
+		}
+		other.want("MGET {t}a {t}b", `["7" "7"]`, "DBSIZE", "2", "TTL {t}a", "-1")
+	})
+}
+
+func TestRP6_EveryRouteToAnotherDatabaseIsClosed(t *testing.T) {
+	const selectInScript = "redis.call('DEL',KEYS[1]);redis.pcall('SELECT',unpack(ARGV));return(redis.pcall('SET',KEYS[1],'8'))"
+	withNode(t, func(t *testing.T, c *cluster) {
+		for name, exchange := range map[string][]string{
+			"pipeline":      {"GET k", `"7"`, "SELECT 1", "NODB", "FLUSHDB", "NODB", "SELECT 0", "OK", "GET k", `"7"`},
+			"reset":         {"SELECT 15", "NODB", "DEL k", "NODB", "RESET", "RESET", "GET k", `"7"`},
+			"not a number":  {"SELECT cache", "ERR value is not an integer", "DEL k", "NODB"},
+			"arity":         {"SELECT 1 2", "ERR wrong number", "DEL k", "NODB", "SELECT 0 0", "ERR wrong number", "DEL k", "NODB"},
+			"in MULTI":      {"MULTI", "OK", "DEL k", "QUEUED", "SELECT 1", "NODB", "DEL k", "NODB", "EXEC", "EXECABORT", "DEL k", "NODB"},
+			"back in MULTI": {"MULTI", "OK", "SELECT 1", "NODB", "DEL k", "NODB", "SELECT 0", "NODB", "EXEC", "EXECABORT", "DEL k", "NODB"},
+			"discarded":     {"SELECT 1", "NODB", "MULTI", "OK", "SELECT 0", "NODB", "DISCARD", "OK", "DEL k", "NODB"},
+			"watched":       {"WATCH k", "OK", "SELECT 1", "NODB", "MULTI", "OK", "EXEC", "EXECABORT"},
+			"database 0":    {"MULTI", "OK", "SELECT 0", "QUEUED", "GET k", "QUEUED", "EXEC", `[OK "7"]`},
+			// As in Redis, a script's SELECT ends with the script.
+			"script":          {"EVAL " + selectInScript + " 1 k 1", "NODB", "EVAL " + selectInScript + " 1 k", "NODB", "GET k", `"7"`},
+			"script in MULTI": {"MULTI", "OK", "DEL k", "QUEUED", "EVAL " + selectInScript + " 1 k 1", "QUEUED", "EXEC", "NODB"},
+			"script on 0":     {"EVAL redis.call('SELECT',0);" + readScript + " 1 k", `"7"`},
+			"other commands":  {"COPY k {k}2 DB 1", "NODB", "MOVE k 1", "UNSUPPORTED", "SWAPDB 0 1", "UNSUPPORTED", "DBSIZE", "1"},
+		} {
+			for _, p := range []port{plainPort, clusterPort} {
+				t.Log(name, p)
+				other := c.connect(plainPort, 0)
+				other.want("SET k 7", "OK")
+				c.connect(p, 0).want(exchange...)
+				other.want("GET k", `"7"`)
+			}
+		}
+		c.wantNoMemoryHeld()
+	})
+}
+
+func TestRP6_ASelectBeforeTheLoginCountsToo(t *testing.T) {
+	withSecureCluster(t, 1, func(t *testing.T, c *secureCluster) {
+		login := "AUTH " + c.tokens["limited"]
+		c.anonymous(plainPort, 0).want("SELECT 1", "NOAUTH", "SET a/k 1", "NOAUTH", login, "OK", "SET a/k 1", "NODB")
+		c.anonymous(plainPort, 0).want("SELECT 0", "NOAUTH", login, "OK", "SET a/k 1", "OK")
+	})
+}
