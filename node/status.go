@@ -148,6 +148,7 @@ func (n *Node) replicaStatus(st raftstore.Status, rec shardmap.Record, held lock
 		QueuedWrites: uint64(st.QueuedWrites), QueuedBytes: uint64(st.QueuedBytes),
 		RequestRecords: uint64(st.Requests.Records), RequestClients: uint64(st.Requests.Clients), Problem: st.Problem,
 		ArcEpoch: rec.ArcEpoch, MemberEpoch: rec.MemberEpoch, Served: st.Served, Locks: lockStatus(held),
+		CaughtUp: proto.Bool(st.CaughtUp), ReceivingSnapshot: st.Receiving,
 	}
 	if st.LogBytes >= 0 {
 		r.LogBytes = proto.Uint64(uint64(st.LogBytes))

@@ -178,6 +178,7 @@ func (s *Store) startChild(parent *Group, made state.Lineage, known *changes.Buf
 		}
 		return
 	}
+	g.inheritCatchUp(parent)
 	if err := s.register(g); err != nil {
 		s.logCloseError(g.stop())
 		return

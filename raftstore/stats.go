@@ -27,6 +27,10 @@ type Status struct {
 	Version   uint64          // the shard's last version, as applied here
 	Leader    shardmap.NodeID // empty when unknown
 	Ready     bool            // leads, and its own term's first entry is applied
+	// CaughtUp: it serves as the leader, or is at most a few seconds behind the leader.
+	CaughtUp bool
+	// Receiving: a snapshot is being received or installed.
+	Receiving bool
 	// Restarts is how often the replica was restarted in place since the process
 	// started, LastRestart why it was the last time.
 	Restarts    uint64

@@ -11,6 +11,7 @@ import (
 
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
 	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/raftstore/catchup"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -35,6 +36,8 @@ type Group struct {
 	log         Log                           // see SetLog
 	news        news                          // for the followers of this replica
 	declined    atomic.Int64                  // when something was last declined for lack of space, in ns
+
+	catchUp *catchup.Tracker
 
 	ballot atomic.Pointer[ballot]
 	guard  LogGuard
@@ -68,6 +71,7 @@ func newGroup(n *Network, id uint64, replica shardmap.ReplicaID) *Group {
 		pending:   make(chan pendingRPC, 2*consumerDepth),
 		closed:    make(chan struct{}),
 		responded: make(chan struct{}),
+		catchUp:   catchup.NewTracker(n.opts.HeartbeatTimeout),
 	}
 	g.probes.SetLimit(maxProbes)
 	g.mu.muted = make(chan struct{})
@@ -187,6 +191,9 @@ func (g *Group) heartbeat(f *follower, target raft.ServerAddress,
 	r.stop = stop
 	m := appendToProto(args)
 	m.KnownCommit = g.committed()
+	if m.KnownCommit > 0 { // a leader that steps down is still caught up
+		g.catchUp.Observe(time.Now(), m.KnownCommit, g.guard.Applied())
+	}
 	if err := g.append(f, target, r, m, resp); err != nil {
 		return err
 	}
@@ -487,4 +494,8 @@ func (g *Group) noteKnownCommit(a *peerv1.AppendEntries) {
 		*h = KnownCommit{Term: a.GetTerm()}
 	}
 	h.Index, h.At = max(h.Index, a.GetKnownCommit()), time.Now()
+	g.catchUp.Observe(h.At, h.Index, g.guard.Applied())
 }
+
+// CatchUp returns the tracker that observes the heartbeats which this replica sends and receives.
+func (g *Group) CatchUp() *catchup.Tracker { return g.catchUp }

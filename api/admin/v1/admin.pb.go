@@ -2855,9 +2855,14 @@ type ReplicaStatus struct {
 	// until an operator rebuilds it.
 	Diverged bool `protobuf:"varint,22,opt,name=diverged,proto3" json:"diverged,omitempty"`
 	// Unset when the replica has no lock and no transaction record.
-	Locks         *LockStatus `protobuf:"bytes,23,opt,name=locks,proto3" json:"locks,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Locks *LockStatus `protobuf:"bytes,23,opt,name=locks,proto3" json:"locks,omitempty"`
+	// The replica serves as the leader, or is at most a few seconds behind the leader. Unset by
+	// older nodes.
+	CaughtUp *bool `protobuf:"varint,24,opt,name=caught_up,json=caughtUp,proto3,oneof" json:"caught_up,omitempty"`
+	// A snapshot is being received or installed.
+	ReceivingSnapshot bool `protobuf:"varint,25,opt,name=receiving_snapshot,json=receivingSnapshot,proto3" json:"receiving_snapshot,omitempty"`
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
 }
 
 func (x *ReplicaStatus) Reset() {
@@ -3049,6 +3054,20 @@ func (x *ReplicaStatus) GetLocks() *LockStatus {
 		return x.Locks
 	}
 	return nil
+}
+
+func (x *ReplicaStatus) GetCaughtUp() bool {
+	if x != nil && x.CaughtUp != nil {
+		return *x.CaughtUp
+	}
+	return false
+}
+
+func (x *ReplicaStatus) GetReceivingSnapshot() bool {
+	if x != nil {
+		return x.ReceivingSnapshot
+	}
+	return false
 }
 
 // LockStatus describes the unfinished cross-shard transactions of a replica.
@@ -4959,7 +4978,7 @@ const file_admin_v1_admin_proto_rawDesc = "" +
 	"\breplicas\x18\a \x03(\v2\x17.admin.v1.ReplicaStatusR\breplicas\x126\n" +
 	"\n" +
 	"divergence\x18\b \x01(\v2\x16.admin.v1.VerificationR\n" +
-	"divergence\"\xd1\x05\n" +
+	"divergence\"\xb0\x06\n" +
 	"\rReplicaStatus\x12\x14\n" +
 	"\x05shard\x18\x01 \x01(\x04R\x05shard\x12\x18\n" +
 	"\areplica\x18\x02 \x01(\x04R\areplica\x12\x17\n" +
@@ -4988,9 +5007,13 @@ const file_admin_v1_admin_proto_rawDesc = "" +
 	"\fmember_epoch\x18\x14 \x01(\x04R\vmemberEpoch\x12\x16\n" +
 	"\x06served\x18\x15 \x01(\x04R\x06served\x12\x1a\n" +
 	"\bdiverged\x18\x16 \x01(\bR\bdiverged\x12*\n" +
-	"\x05locks\x18\x17 \x01(\v2\x14.admin.v1.LockStatusR\x05locksB\f\n" +
+	"\x05locks\x18\x17 \x01(\v2\x14.admin.v1.LockStatusR\x05locks\x12 \n" +
+	"\tcaught_up\x18\x18 \x01(\bH\x01R\bcaughtUp\x88\x01\x01\x12-\n" +
+	"\x12receiving_snapshot\x18\x19 \x01(\bR\x11receivingSnapshotB\f\n" +
 	"\n" +
-	"_log_bytes\"\x88\x01\n" +
+	"_log_bytesB\f\n" +
+	"\n" +
+	"_caught_up\"\x88\x01\n" +
 	"\n" +
 	"LockStatus\x12\x1f\n" +
 	"\vlocked_keys\x18\x01 \x01(\x04R\n" +

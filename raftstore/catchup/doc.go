@@ -1,0 +1,12 @@
+// Package catchup decides whether a replica is close enough to its leader to take the place of
+// another member in the quorum.
+//
+// The distance is measured in time, because a number of entries means nothing without their size
+// and the write rate: under heavy load, a healthy follower is always many entries behind. Every
+// heartbeat carries the leader's commit index. A [Tracker] takes one such index as its goal, and
+// the next one when the replica has applied that. A replica is caught up once it reaches a goal
+// quickly. It stays so until a goal takes much longer or the heartbeats stop, so that a replica
+// near the limit does not alternate between the two states.
+//
+// The result is advice for operators. No read, write or election depends on it.
+package catchup
