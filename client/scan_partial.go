@@ -13,6 +13,8 @@ import (
 // goroutine with the slots that were not read completely, and the last error. Some keys of
 // those slots may have been returned already. Other errors, such as ErrDenied or the end of the
 // context, still end the scan.
+//
+// With Any, an interrupted scan may continue on an older replica, so do not watch from its token.
 func SkipUnavailable(missing func(slots shardmap.Arc, cause error)) ScanOption {
 	return scanOption(func(c *scanConfig) {
 		if missing == nil {

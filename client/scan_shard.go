@@ -207,7 +207,7 @@ func (st *shardScan) splitByRoute() (others []*shardScan) {
 			continue
 		}
 		other := s.newShardScan(part)
-		other.lastKey, other.started = st.lastKey, st.started
+		other.lastKey, other.started, other.version = st.lastKey, st.started, st.version
 		others = append(others, other)
 	}
 	return others
@@ -234,6 +234,12 @@ func (st *shardScan) request(r *route) *kvv1.ScanRequest {
 		case s.token != nil:
 			req.MinVersion = s.token.most(st.arc)
 		}
+	}
+	// The token has the first page's version, so a later stream must not read an older snapshot,
+	// except to rescue data. That version also meets a staleness bound, which counts from the call.
+	rescue := s.missing != nil && s.level == kvv1.ReadLevel_READ_LEVEL_ANY
+	if st.started && s.level != kvv1.ReadLevel_READ_LEVEL_LINEARIZABLE && !rescue {
+		req.Level, req.MinVersion, req.MaxAgeUs = kvv1.ReadLevel_READ_LEVEL_SESSION, max(req.MinVersion, st.version), 0
 	}
 	return req
 }
