@@ -58,3 +58,31 @@ func ExampleKeys_After() {
 	// [session/cleo session/dan]
 	// [session/eve]
 }
+
+// The newest orders first, two at a time.
+func ExampleStartAfter() {
+	c, end := openExample()
+	defer end()
+	ctx := context.Background()
+	for n := range 5 {
+		if _, err := c.Put(ctx, fmt.Sprint("order/", n), nil); err != nil {
+			log.Fatal(err)
+		}
+	}
+
+	for last, full := "", true; full; {
+		var page []string
+		for item, err := range c.Scan(ctx, client.Prefix("order/"), client.Reverse(), client.StartAfter(last), client.Limit(2)) {
+			if err != nil {
+				log.Fatal(err)
+			}
+			page, last = append(page, item.Key), item.Key
+		}
+		fmt.Println(page)
+		full = len(page) == 2
+	}
+	// Output:
+	// [order/4 order/3]
+	// [order/2 order/1]
+	// [order/0]
+}

@@ -14,6 +14,7 @@ type Keys struct {
 	one      bool   // all of them lie in slot
 	slot     shardmap.Slot
 	slots    shardmap.Arc // of InSlots; empty for all
+	raised   bool         // After has raised from
 	nothing  bool
 	problem  string
 }
@@ -59,15 +60,29 @@ func Range(from, to string) Keys {
 	return k
 }
 
-// After narrows the selection to keys greater than key, which need not exist. To paginate a
-// scan in [ByKey] order, pass the last key of the previous page. An empty key leaves the
-// selection unchanged.
+// After narrows the selection to keys greater than key, which need not exist. An empty key
+// leaves the selection unchanged.
+//
+// After is a lower bound whatever the order of a scan, so it paginates only in ascending key
+// order; [StartAfter] paginates in every order. To prevent that mistake, a scan in another
+// order fails with [ErrInvalid] if it has After and [Limit] but no StartAfter.
 func (k Keys) After(key string) Keys {
 	if key == "" || k.problem != "" {
 		return k
 	}
-	k.from = max(k.from, key+"\x00")
+	if key >= k.from {
+		k.from, k.raised = key+"\x00", true
+	}
 	k.nothing = k.nothing || k.to != "" && k.from >= k.to
+	return k
+}
+
+// before narrows the selection to keys less than key, which must not be empty.
+func (k Keys) before(key string) Keys {
+	if k.to == "" || key < k.to {
+		k.to = key
+	}
+	k.nothing = k.nothing || k.from >= k.to
 	return k
 }
 

@@ -19,6 +19,9 @@ type scanConfig struct {
 	count   bool
 	report  *ScanReport
 	missing func(shardmap.Arc, error) // of SkipUnavailable
+
+	startAfter string
+	paged      bool // StartAfter was given, possibly with an empty key
 }
 
 type scanOption func(c *scanConfig)

@@ -40,8 +40,11 @@ func (c *Client) newScan(ctx context.Context, v verb, keys Keys, opts []ScanOpti
 	if problem == "" {
 		problem = keys.check(&c.limits)
 	}
-	if problem == "" && v != verbScan && (s.reverse || s.limit != 0 || s.ordered) {
+	if problem == "" && v != verbScan && (s.reverse || s.limit != 0 || s.ordered || s.paged) {
 		problem = "order and limit options cannot be used with " + v.String()
+	}
+	if problem == "" {
+		problem = s.checkStart()
 	}
 	if problem != "" {
 		return s, invalid(v.String(), "", "%s", problem)
@@ -61,9 +64,7 @@ func (c *Client) newScan(ctx context.Context, v verb, keys Keys, opts []ScanOpti
 	if s.bySlot || keys.one { // within a slot the orders are the same
 		s.order = kvv1.ScanOrder_SCAN_ORDER_SLOT
 	}
-	if !keys.nothing {
-		s.pending = []*shardScan{s.newShardScan(keys.arc())}
-	}
+	s.start()
 	return s, nil
 }
 

@@ -2,6 +2,7 @@ package cli
 
 import (
 	"context"
+	"strconv"
 
 	"github.com/dustin/go-humanize"
 	"github.com/spf13/cobra"
@@ -52,6 +53,10 @@ such cells; --spreadsheet prefixes them with ' to make them text.
 cheaper with many shards, and sorts by key within each slot. A PREFIX with a complete hash tag, such
 as {user17}, needs only one seek in one shard.
 
+To get the next page in any order, repeat the command with --after and the last key as it was
+printed. To watch from the first page's token afterward, read the later pages at the default level
+or with that token as --token.
+
 Each shard is read from one consistent snapshot. --timeout limits how long the scan may go without
 progress, not its total duration. --report prints statistics to standard error, along with a token
 from which kvctl watch shows every change that the scan does not include.
@@ -66,7 +71,7 @@ from which kvctl watch shows every change that the scan does not include.
 		Args:        atMostOne("PREFIX"),
 		Annotations: map[string]string{needsTarget: "", outputs: listOutputs},
 		RunE: func(cmd *cobra.Command, args []string) error {
-			keys, opts, err := f.parse(cmd, args)
+			keys, opts, err := f.parse(cmd, args, a.settings.Output)
 			if err != nil {
 				return err
 			}
@@ -90,7 +95,7 @@ from which kvctl watch shows every change that the scan does not include.
 	f.rangeFlags.register(cmd)
 	flags := cmd.Flags()
 	flags.BoolVar(&f.keysOnly, "keys-only", false, "read only the keys, not their values")
-	flags.StringVar(&f.after, "after", "", "start after this key, such as the last key of the previous page; it does not have to exist")
+	flags.StringVar(&f.after, "after", "", "start after this key in the order of the scan; it does not have to exist")
 	refuseEmpty(flags, "after", "omit --after for the first page")
 	flags.IntVar(&f.limit, "limit", 0, "stop after this many keys")
 	flags.BoolVar(&f.reverse, "reverse", false, "scan in descending order")
@@ -130,18 +135,19 @@ func (a *app) scan(ctx context.Context, f scanFlags, keys client.Keys, opts []cl
 	return report, err
 }
 
-func (f *scanFlags) parse(cmd *cobra.Command, args []string) (keys client.Keys, opts []client.ScanOption, err error) {
+func (f *scanFlags) parse(cmd *cobra.Command, args []string, output string) (keys client.Keys, opts []client.ScanOption, err error) {
 	if keys, err = f.rangeFlags.keys(cmd, f.coding, args); err != nil {
 		return keys, nil, err
 	}
-	if keys, err = f.behind(keys); err != nil {
+	after, err := f.afterKey(output)
+	if err != nil {
 		return keys, nil, err
 	}
 	how, err := f.readFlags.options(cmd)
 	if err != nil {
 		return keys, nil, err
 	}
-	opts = how.scan()
+	opts = append(how.scan(), client.StartAfter(after))
 	if given(cmd, "limit") {
 		if f.limit < 1 {
 			return keys, nil, usageErrorf("", "--limit: %d is not positive", f.limit)
@@ -164,18 +170,13 @@ func (f *scanFlags) parse(cmd *cobra.Command, args []string) (keys client.Keys, 
 	return keys, opts, nil
 }
 
-// behind is what --after leaves of the choice.
-func (f *scanFlags) behind(keys client.Keys) (client.Keys, error) {
-	switch {
-	case f.after == "":
-		return keys, nil
-	case f.order != "key":
-		return keys, usageErrorf("", "--after requires --order key, not %s", f.order)
-	case f.reverse:
-		return keys, usageErrorf("to page backward, run: kvctl scan --reverse --from PREFIX --to KEY", "--after and --reverse cannot be combined")
+// afterKey returns the key that --after names. A table quotes some keys, and the next page must
+// start after the key itself, not after its quoted form.
+func (f *scanFlags) afterKey(output string) (string, error) {
+	if key, err := strconv.Unquote(f.after); err == nil && output == "table" && f.shown(key) == f.after {
+		return key, nil
 	}
-	after, err := f.decode("--after", f.after)
-	return keys.After(after), err
+	return f.decode("--after", f.after)
 }
 
 func (a *app) printReport(r client.ScanReport) {
