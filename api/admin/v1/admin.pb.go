@@ -3720,8 +3720,12 @@ type DiskUsage struct {
 	LowBytes   uint64 `protobuf:"varint,6,opt,name=low_bytes,json=lowBytes,proto3" json:"low_bytes,omitempty"`
 	// Where the node keeps its databases.
 	Dir string `protobuf:"bytes,7,opt,name=dir,proto3" json:"dir,omitempty"`
-	// Syncs of the log hang: all replicas of the node are silent, so that others lead.
-	Hangs         bool `protobuf:"varint,8,opt,name=hangs,proto3" json:"hangs,omitempty"`
+	// Syncs of the log hang. The node's replicas step down wherever others can lead.
+	Hangs bool `protobuf:"varint,8,opt,name=hangs,proto3" json:"hangs,omitempty"`
+	// How long a sync of the log takes at present; 0 if the node does not say.
+	SyncUs uint64 `protobuf:"varint,9,opt,name=sync_us,json=syncUs,proto3" json:"sync_us,omitempty"`
+	// The node does not exit for its stalled disk, because no other nodes can take over.
+	WaitsOutStall bool `protobuf:"varint,10,opt,name=waits_out_stall,json=waitsOutStall,proto3" json:"waits_out_stall,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3808,6 +3812,20 @@ func (x *DiskUsage) GetDir() string {
 func (x *DiskUsage) GetHangs() bool {
 	if x != nil {
 		return x.Hangs
+	}
+	return false
+}
+
+func (x *DiskUsage) GetSyncUs() uint64 {
+	if x != nil {
+		return x.SyncUs
+	}
+	return 0
+}
+
+func (x *DiskUsage) GetWaitsOutStall() bool {
+	if x != nil {
+		return x.WaitsOutStall
 	}
 	return false
 }
@@ -5076,7 +5094,7 @@ const file_admin_v1_admin_proto_rawDesc = "" +
 	"\vexpiring_ca\x18\x05 \x01(\tR\n" +
 	"expiringCa\x12\x18\n" +
 	"\aproblem\x18\x06 \x01(\tR\aproblem\x12!\n" +
-	"\freload_error\x18\a \x01(\tR\vreloadError\"\x83\x02\n" +
+	"\freload_error\x18\a \x01(\tR\vreloadError\"\xc4\x02\n" +
 	"\tDiskUsage\x12\x1b\n" +
 	"\tlog_bytes\x18\x01 \x01(\x04R\blogBytes\x12\x1f\n" +
 	"\vstate_bytes\x18\x02 \x01(\x04R\n" +
@@ -5089,7 +5107,10 @@ const file_admin_v1_admin_proto_rawDesc = "" +
 	"totalBytes\x12\x1b\n" +
 	"\tlow_bytes\x18\x06 \x01(\x04R\blowBytes\x12\x10\n" +
 	"\x03dir\x18\a \x01(\tR\x03dir\x12\x14\n" +
-	"\x05hangs\x18\b \x01(\bR\x05hangsB\r\n" +
+	"\x05hangs\x18\b \x01(\bR\x05hangs\x12\x17\n" +
+	"\async_us\x18\t \x01(\x04R\x06syncUs\x12&\n" +
+	"\x0fwaits_out_stall\x18\n" +
+	" \x01(\bR\rwaitsOutStallB\r\n" +
 	"\v_free_bytes\"k\n" +
 	"\fGossipMember\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x12\x12\n" +

@@ -161,6 +161,9 @@ const (
 	Refusal_REFUSAL_NO_SPACE Refusal = 5
 	// The replica's process has not been probed by the sender's; send the request again with a probe.
 	Refusal_REFUSAL_NEEDS_PROBE Refusal = 6
+	// The node's state database cannot keep up with the entries; try again later. Releases that do
+	// not know this value treat it as REFUSAL_FAILED.
+	Refusal_REFUSAL_WRITE_STALL Refusal = 7
 )
 
 // Enum value maps for Refusal.
@@ -173,6 +176,7 @@ var (
 		4: "REFUSAL_FAILED",
 		5: "REFUSAL_NO_SPACE",
 		6: "REFUSAL_NEEDS_PROBE",
+		7: "REFUSAL_WRITE_STALL",
 	}
 	Refusal_value = map[string]int32{
 		"REFUSAL_NONE":            0,
@@ -182,6 +186,7 @@ var (
 		"REFUSAL_FAILED":          4,
 		"REFUSAL_NO_SPACE":        5,
 		"REFUSAL_NEEDS_PROBE":     6,
+		"REFUSAL_WRITE_STALL":     7,
 	}
 )
 
@@ -2674,8 +2679,11 @@ type Message struct {
 	ConfirmResult    *ConfirmResult       `protobuf:"bytes,21,opt,name=confirm_result,json=confirmResult,proto3" json:"confirm_result,omitempty"`
 	ReadIndex        *ReadIndex           `protobuf:"bytes,22,opt,name=read_index,json=readIndex,proto3" json:"read_index,omitempty"`
 	ReadIndexResult  *ReadIndexResult     `protobuf:"bytes,23,opt,name=read_index_result,json=readIndexResult,proto3" json:"read_index_result,omitempty"`
-	unknownFields    protoimpl.UnknownFields
-	sizeCache        protoimpl.SizeCache
+	// Releases that do not know the query refuse it, because it names no replica.
+	DiskQuery     *DiskQuery  `protobuf:"bytes,41,opt,name=disk_query,json=diskQuery,proto3" json:"disk_query,omitempty"`
+	DiskReport    *DiskReport `protobuf:"bytes,42,opt,name=disk_report,json=diskReport,proto3" json:"disk_report,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Message) Reset() {
@@ -2834,6 +2842,102 @@ func (x *Message) GetReadIndexResult() *ReadIndexResult {
 	return nil
 }
 
+func (x *Message) GetDiskQuery() *DiskQuery {
+	if x != nil {
+		return x.DiskQuery
+	}
+	return nil
+}
+
+func (x *Message) GetDiskReport() *DiskReport {
+	if x != nil {
+		return x.DiskReport
+	}
+	return nil
+}
+
+// DiskQuery asks a node whether its disk is slow too.
+type DiskQuery struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DiskQuery) Reset() {
+	*x = DiskQuery{}
+	mi := &file_peer_v1_peer_proto_msgTypes[40]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DiskQuery) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DiskQuery) ProtoMessage() {}
+
+func (x *DiskQuery) ProtoReflect() protoreflect.Message {
+	mi := &file_peer_v1_peer_proto_msgTypes[40]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DiskQuery.ProtoReflect.Descriptor instead.
+func (*DiskQuery) Descriptor() ([]byte, []int) {
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{40}
+}
+
+type DiskReport struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// How long the node currently waits for its disk.
+	DelayUs       uint64 `protobuf:"varint,1,opt,name=delay_us,json=delayUs,proto3" json:"delay_us,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DiskReport) Reset() {
+	*x = DiskReport{}
+	mi := &file_peer_v1_peer_proto_msgTypes[41]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DiskReport) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DiskReport) ProtoMessage() {}
+
+func (x *DiskReport) ProtoReflect() protoreflect.Message {
+	mi := &file_peer_v1_peer_proto_msgTypes[41]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DiskReport.ProtoReflect.Descriptor instead.
+func (*DiskReport) Descriptor() ([]byte, []int) {
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{41}
+}
+
+func (x *DiskReport) GetDelayUs() uint64 {
+	if x != nil {
+		return x.DelayUs
+	}
+	return 0
+}
+
 type Entry struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Index         uint64                 `protobuf:"varint,1,opt,name=index,proto3" json:"index,omitempty"`
@@ -2847,7 +2951,7 @@ type Entry struct {
 
 func (x *Entry) Reset() {
 	*x = Entry{}
-	mi := &file_peer_v1_peer_proto_msgTypes[40]
+	mi := &file_peer_v1_peer_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2859,7 +2963,7 @@ func (x *Entry) String() string {
 func (*Entry) ProtoMessage() {}
 
 func (x *Entry) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[40]
+	mi := &file_peer_v1_peer_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2872,7 +2976,7 @@ func (x *Entry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Entry.ProtoReflect.Descriptor instead.
 func (*Entry) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{40}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *Entry) GetIndex() uint64 {
@@ -2934,7 +3038,7 @@ type AppendEntries struct {
 
 func (x *AppendEntries) Reset() {
 	*x = AppendEntries{}
-	mi := &file_peer_v1_peer_proto_msgTypes[41]
+	mi := &file_peer_v1_peer_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2946,7 +3050,7 @@ func (x *AppendEntries) String() string {
 func (*AppendEntries) ProtoMessage() {}
 
 func (x *AppendEntries) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[41]
+	mi := &file_peer_v1_peer_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2959,7 +3063,7 @@ func (x *AppendEntries) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AppendEntries.ProtoReflect.Descriptor instead.
 func (*AppendEntries) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{41}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *AppendEntries) GetProtocol() uint32 {
@@ -3035,7 +3139,7 @@ type Probe struct {
 
 func (x *Probe) Reset() {
 	*x = Probe{}
-	mi := &file_peer_v1_peer_proto_msgTypes[42]
+	mi := &file_peer_v1_peer_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3047,7 +3151,7 @@ func (x *Probe) String() string {
 func (*Probe) ProtoMessage() {}
 
 func (x *Probe) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[42]
+	mi := &file_peer_v1_peer_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3060,7 +3164,7 @@ func (x *Probe) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Probe.ProtoReflect.Descriptor instead.
 func (*Probe) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{42}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *Probe) GetEntries() []*EntryChecksum {
@@ -3083,7 +3187,7 @@ type EntryChecksum struct {
 
 func (x *EntryChecksum) Reset() {
 	*x = EntryChecksum{}
-	mi := &file_peer_v1_peer_proto_msgTypes[43]
+	mi := &file_peer_v1_peer_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3095,7 +3199,7 @@ func (x *EntryChecksum) String() string {
 func (*EntryChecksum) ProtoMessage() {}
 
 func (x *EntryChecksum) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[43]
+	mi := &file_peer_v1_peer_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3108,7 +3212,7 @@ func (x *EntryChecksum) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EntryChecksum.ProtoReflect.Descriptor instead.
 func (*EntryChecksum) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{43}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *EntryChecksum) GetIndex() uint64 {
@@ -3148,14 +3252,16 @@ type AppendEntriesResult struct {
 	// The answering replica's applied index, which the leader includes in its next probe.
 	Applied uint64 `protobuf:"varint,8,opt,name=applied,proto3" json:"applied,omitempty"`
 	// The replica's process has not been probed by this leader's, which should do so even if it is idle.
-	NeedsProbe    bool `protobuf:"varint,9,opt,name=needs_probe,json=needsProbe,proto3" json:"needs_probe,omitempty"`
+	NeedsProbe bool `protobuf:"varint,9,opt,name=needs_probe,json=needsProbe,proto3" json:"needs_probe,omitempty"`
+	// The transport has answered a heartbeat, because Raft is still storing this leader's entries.
+	Storing       bool `protobuf:"varint,10,opt,name=storing,proto3" json:"storing,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *AppendEntriesResult) Reset() {
 	*x = AppendEntriesResult{}
-	mi := &file_peer_v1_peer_proto_msgTypes[44]
+	mi := &file_peer_v1_peer_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3167,7 +3273,7 @@ func (x *AppendEntriesResult) String() string {
 func (*AppendEntriesResult) ProtoMessage() {}
 
 func (x *AppendEntriesResult) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[44]
+	mi := &file_peer_v1_peer_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3180,7 +3286,7 @@ func (x *AppendEntriesResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AppendEntriesResult.ProtoReflect.Descriptor instead.
 func (*AppendEntriesResult) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{44}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *AppendEntriesResult) GetProtocol() uint32 {
@@ -3246,6 +3352,13 @@ func (x *AppendEntriesResult) GetNeedsProbe() bool {
 	return false
 }
 
+func (x *AppendEntriesResult) GetStoring() bool {
+	if x != nil {
+		return x.Storing
+	}
+	return false
+}
+
 type Vote struct {
 	state              protoimpl.MessageState `protogen:"open.v1"`
 	Protocol           uint32                 `protobuf:"varint,1,opt,name=protocol,proto3" json:"protocol,omitempty"`
@@ -3259,7 +3372,7 @@ type Vote struct {
 
 func (x *Vote) Reset() {
 	*x = Vote{}
-	mi := &file_peer_v1_peer_proto_msgTypes[45]
+	mi := &file_peer_v1_peer_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3271,7 +3384,7 @@ func (x *Vote) String() string {
 func (*Vote) ProtoMessage() {}
 
 func (x *Vote) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[45]
+	mi := &file_peer_v1_peer_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3284,7 +3397,7 @@ func (x *Vote) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Vote.ProtoReflect.Descriptor instead.
 func (*Vote) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{45}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *Vote) GetProtocol() uint32 {
@@ -3333,7 +3446,7 @@ type VoteResult struct {
 
 func (x *VoteResult) Reset() {
 	*x = VoteResult{}
-	mi := &file_peer_v1_peer_proto_msgTypes[46]
+	mi := &file_peer_v1_peer_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3345,7 +3458,7 @@ func (x *VoteResult) String() string {
 func (*VoteResult) ProtoMessage() {}
 
 func (x *VoteResult) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[46]
+	mi := &file_peer_v1_peer_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3358,7 +3471,7 @@ func (x *VoteResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VoteResult.ProtoReflect.Descriptor instead.
 func (*VoteResult) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{46}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *VoteResult) GetProtocol() uint32 {
@@ -3391,7 +3504,7 @@ type TimeoutNow struct {
 
 func (x *TimeoutNow) Reset() {
 	*x = TimeoutNow{}
-	mi := &file_peer_v1_peer_proto_msgTypes[47]
+	mi := &file_peer_v1_peer_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3403,7 +3516,7 @@ func (x *TimeoutNow) String() string {
 func (*TimeoutNow) ProtoMessage() {}
 
 func (x *TimeoutNow) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[47]
+	mi := &file_peer_v1_peer_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3416,7 +3529,7 @@ func (x *TimeoutNow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TimeoutNow.ProtoReflect.Descriptor instead.
 func (*TimeoutNow) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{47}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *TimeoutNow) GetProtocol() uint32 {
@@ -3435,7 +3548,7 @@ type TimeoutNowResult struct {
 
 func (x *TimeoutNowResult) Reset() {
 	*x = TimeoutNowResult{}
-	mi := &file_peer_v1_peer_proto_msgTypes[48]
+	mi := &file_peer_v1_peer_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3447,7 +3560,7 @@ func (x *TimeoutNowResult) String() string {
 func (*TimeoutNowResult) ProtoMessage() {}
 
 func (x *TimeoutNowResult) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[48]
+	mi := &file_peer_v1_peer_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3460,7 +3573,7 @@ func (x *TimeoutNowResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TimeoutNowResult.ProtoReflect.Descriptor instead.
 func (*TimeoutNowResult) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{48}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *TimeoutNowResult) GetProtocol() uint32 {
@@ -3480,7 +3593,7 @@ type Confirm struct {
 
 func (x *Confirm) Reset() {
 	*x = Confirm{}
-	mi := &file_peer_v1_peer_proto_msgTypes[49]
+	mi := &file_peer_v1_peer_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3492,7 +3605,7 @@ func (x *Confirm) String() string {
 func (*Confirm) ProtoMessage() {}
 
 func (x *Confirm) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[49]
+	mi := &file_peer_v1_peer_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3505,7 +3618,7 @@ func (x *Confirm) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Confirm.ProtoReflect.Descriptor instead.
 func (*Confirm) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{49}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *Confirm) GetQuestions() []*TermQuestion {
@@ -3528,7 +3641,7 @@ type TermQuestion struct {
 
 func (x *TermQuestion) Reset() {
 	*x = TermQuestion{}
-	mi := &file_peer_v1_peer_proto_msgTypes[50]
+	mi := &file_peer_v1_peer_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3540,7 +3653,7 @@ func (x *TermQuestion) String() string {
 func (*TermQuestion) ProtoMessage() {}
 
 func (x *TermQuestion) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[50]
+	mi := &file_peer_v1_peer_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3553,7 +3666,7 @@ func (x *TermQuestion) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TermQuestion.ProtoReflect.Descriptor instead.
 func (*TermQuestion) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{50}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *TermQuestion) GetGroup() uint64 {
@@ -3600,7 +3713,7 @@ type ConfirmResult struct {
 
 func (x *ConfirmResult) Reset() {
 	*x = ConfirmResult{}
-	mi := &file_peer_v1_peer_proto_msgTypes[51]
+	mi := &file_peer_v1_peer_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3612,7 +3725,7 @@ func (x *ConfirmResult) String() string {
 func (*ConfirmResult) ProtoMessage() {}
 
 func (x *ConfirmResult) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[51]
+	mi := &file_peer_v1_peer_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3625,7 +3738,7 @@ func (x *ConfirmResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfirmResult.ProtoReflect.Descriptor instead.
 func (*ConfirmResult) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{51}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *ConfirmResult) GetSameTerm() []bool {
@@ -3661,7 +3774,7 @@ type ReadIndex struct {
 
 func (x *ReadIndex) Reset() {
 	*x = ReadIndex{}
-	mi := &file_peer_v1_peer_proto_msgTypes[52]
+	mi := &file_peer_v1_peer_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3673,7 +3786,7 @@ func (x *ReadIndex) String() string {
 func (*ReadIndex) ProtoMessage() {}
 
 func (x *ReadIndex) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[52]
+	mi := &file_peer_v1_peer_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3686,7 +3799,7 @@ func (x *ReadIndex) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadIndex.ProtoReflect.Descriptor instead.
 func (*ReadIndex) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{52}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *ReadIndex) GetGroups() []uint64 {
@@ -3706,7 +3819,7 @@ type ReadIndexResult struct {
 
 func (x *ReadIndexResult) Reset() {
 	*x = ReadIndexResult{}
-	mi := &file_peer_v1_peer_proto_msgTypes[53]
+	mi := &file_peer_v1_peer_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3718,7 +3831,7 @@ func (x *ReadIndexResult) String() string {
 func (*ReadIndexResult) ProtoMessage() {}
 
 func (x *ReadIndexResult) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[53]
+	mi := &file_peer_v1_peer_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3731,7 +3844,7 @@ func (x *ReadIndexResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadIndexResult.ProtoReflect.Descriptor instead.
 func (*ReadIndexResult) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{53}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *ReadIndexResult) GetIndexes() []uint64 {
@@ -3759,7 +3872,7 @@ type SnapshotChunk struct {
 
 func (x *SnapshotChunk) Reset() {
 	*x = SnapshotChunk{}
-	mi := &file_peer_v1_peer_proto_msgTypes[54]
+	mi := &file_peer_v1_peer_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3771,7 +3884,7 @@ func (x *SnapshotChunk) String() string {
 func (*SnapshotChunk) ProtoMessage() {}
 
 func (x *SnapshotChunk) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[54]
+	mi := &file_peer_v1_peer_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3784,7 +3897,7 @@ func (x *SnapshotChunk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotChunk.ProtoReflect.Descriptor instead.
 func (*SnapshotChunk) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{54}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *SnapshotChunk) GetOffer() *SnapshotOffer {
@@ -3852,7 +3965,7 @@ type SnapshotOffer struct {
 
 func (x *SnapshotOffer) Reset() {
 	*x = SnapshotOffer{}
-	mi := &file_peer_v1_peer_proto_msgTypes[55]
+	mi := &file_peer_v1_peer_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3864,7 +3977,7 @@ func (x *SnapshotOffer) String() string {
 func (*SnapshotOffer) ProtoMessage() {}
 
 func (x *SnapshotOffer) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[55]
+	mi := &file_peer_v1_peer_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3877,7 +3990,7 @@ func (x *SnapshotOffer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotOffer.ProtoReflect.Descriptor instead.
 func (*SnapshotOffer) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{55}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *SnapshotOffer) GetHello() *Hello {
@@ -4003,7 +4116,7 @@ type SnapshotFileEnd struct {
 
 func (x *SnapshotFileEnd) Reset() {
 	*x = SnapshotFileEnd{}
-	mi := &file_peer_v1_peer_proto_msgTypes[56]
+	mi := &file_peer_v1_peer_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4015,7 +4128,7 @@ func (x *SnapshotFileEnd) String() string {
 func (*SnapshotFileEnd) ProtoMessage() {}
 
 func (x *SnapshotFileEnd) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[56]
+	mi := &file_peer_v1_peer_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4028,7 +4141,7 @@ func (x *SnapshotFileEnd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotFileEnd.ProtoReflect.Descriptor instead.
 func (*SnapshotFileEnd) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{56}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *SnapshotFileEnd) GetBytes() uint64 {
@@ -4057,7 +4170,7 @@ type SnapshotEnd struct {
 
 func (x *SnapshotEnd) Reset() {
 	*x = SnapshotEnd{}
-	mi := &file_peer_v1_peer_proto_msgTypes[57]
+	mi := &file_peer_v1_peer_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4069,7 +4182,7 @@ func (x *SnapshotEnd) String() string {
 func (*SnapshotEnd) ProtoMessage() {}
 
 func (x *SnapshotEnd) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[57]
+	mi := &file_peer_v1_peer_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4082,7 +4195,7 @@ func (x *SnapshotEnd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotEnd.ProtoReflect.Descriptor instead.
 func (*SnapshotEnd) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{57}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *SnapshotEnd) GetFiles() uint64 {
@@ -4120,7 +4233,7 @@ type SnapshotAnswer struct {
 
 func (x *SnapshotAnswer) Reset() {
 	*x = SnapshotAnswer{}
-	mi := &file_peer_v1_peer_proto_msgTypes[58]
+	mi := &file_peer_v1_peer_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4132,7 +4245,7 @@ func (x *SnapshotAnswer) String() string {
 func (*SnapshotAnswer) ProtoMessage() {}
 
 func (x *SnapshotAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[58]
+	mi := &file_peer_v1_peer_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4145,7 +4258,7 @@ func (x *SnapshotAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotAnswer.ProtoReflect.Descriptor instead.
 func (*SnapshotAnswer) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{58}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *SnapshotAnswer) GetRefusal() Refusal {
@@ -4181,7 +4294,7 @@ type InstallSnapshotResult struct {
 
 func (x *InstallSnapshotResult) Reset() {
 	*x = InstallSnapshotResult{}
-	mi := &file_peer_v1_peer_proto_msgTypes[59]
+	mi := &file_peer_v1_peer_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4193,7 +4306,7 @@ func (x *InstallSnapshotResult) String() string {
 func (*InstallSnapshotResult) ProtoMessage() {}
 
 func (x *InstallSnapshotResult) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[59]
+	mi := &file_peer_v1_peer_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4206,7 +4319,7 @@ func (x *InstallSnapshotResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InstallSnapshotResult.ProtoReflect.Descriptor instead.
 func (*InstallSnapshotResult) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{59}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *InstallSnapshotResult) GetProtocol() uint32 {
@@ -4242,7 +4355,7 @@ type ForwardRequest struct {
 
 func (x *ForwardRequest) Reset() {
 	*x = ForwardRequest{}
-	mi := &file_peer_v1_peer_proto_msgTypes[60]
+	mi := &file_peer_v1_peer_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4254,7 +4367,7 @@ func (x *ForwardRequest) String() string {
 func (*ForwardRequest) ProtoMessage() {}
 
 func (x *ForwardRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[60]
+	mi := &file_peer_v1_peer_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4267,7 +4380,7 @@ func (x *ForwardRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForwardRequest.ProtoReflect.Descriptor instead.
 func (*ForwardRequest) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{60}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *ForwardRequest) GetOperation() *v1.Operation {
@@ -4300,7 +4413,7 @@ type ForwardResponse struct {
 
 func (x *ForwardResponse) Reset() {
 	*x = ForwardResponse{}
-	mi := &file_peer_v1_peer_proto_msgTypes[61]
+	mi := &file_peer_v1_peer_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4312,7 +4425,7 @@ func (x *ForwardResponse) String() string {
 func (*ForwardResponse) ProtoMessage() {}
 
 func (x *ForwardResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[61]
+	mi := &file_peer_v1_peer_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4325,7 +4438,7 @@ func (x *ForwardResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForwardResponse.ProtoReflect.Descriptor instead.
 func (*ForwardResponse) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{61}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *ForwardResponse) GetAnswer() *v1.Answer {
@@ -4348,7 +4461,7 @@ type ForwardBatchRequest struct {
 
 func (x *ForwardBatchRequest) Reset() {
 	*x = ForwardBatchRequest{}
-	mi := &file_peer_v1_peer_proto_msgTypes[62]
+	mi := &file_peer_v1_peer_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4360,7 +4473,7 @@ func (x *ForwardBatchRequest) String() string {
 func (*ForwardBatchRequest) ProtoMessage() {}
 
 func (x *ForwardBatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[62]
+	mi := &file_peer_v1_peer_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4373,7 +4486,7 @@ func (x *ForwardBatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForwardBatchRequest.ProtoReflect.Descriptor instead.
 func (*ForwardBatchRequest) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{62}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *ForwardBatchRequest) GetOperations() []*v1.Operation {
@@ -4409,7 +4522,7 @@ type ForwardBatchResponse struct {
 
 func (x *ForwardBatchResponse) Reset() {
 	*x = ForwardBatchResponse{}
-	mi := &file_peer_v1_peer_proto_msgTypes[63]
+	mi := &file_peer_v1_peer_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4421,7 +4534,7 @@ func (x *ForwardBatchResponse) String() string {
 func (*ForwardBatchResponse) ProtoMessage() {}
 
 func (x *ForwardBatchResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[63]
+	mi := &file_peer_v1_peer_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4434,7 +4547,7 @@ func (x *ForwardBatchResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForwardBatchResponse.ProtoReflect.Descriptor instead.
 func (*ForwardBatchResponse) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{63}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *ForwardBatchResponse) GetAnswers() []*v1.Answer {
@@ -4460,7 +4573,7 @@ type LeadershipsRequest struct {
 
 func (x *LeadershipsRequest) Reset() {
 	*x = LeadershipsRequest{}
-	mi := &file_peer_v1_peer_proto_msgTypes[64]
+	mi := &file_peer_v1_peer_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4472,7 +4585,7 @@ func (x *LeadershipsRequest) String() string {
 func (*LeadershipsRequest) ProtoMessage() {}
 
 func (x *LeadershipsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[64]
+	mi := &file_peer_v1_peer_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4485,7 +4598,7 @@ func (x *LeadershipsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeadershipsRequest.ProtoReflect.Descriptor instead.
 func (*LeadershipsRequest) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{64}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *LeadershipsRequest) GetClusterId() string {
@@ -4506,7 +4619,7 @@ type LeadershipsResponse struct {
 
 func (x *LeadershipsResponse) Reset() {
 	*x = LeadershipsResponse{}
-	mi := &file_peer_v1_peer_proto_msgTypes[65]
+	mi := &file_peer_v1_peer_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4518,7 +4631,7 @@ func (x *LeadershipsResponse) String() string {
 func (*LeadershipsResponse) ProtoMessage() {}
 
 func (x *LeadershipsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[65]
+	mi := &file_peer_v1_peer_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4531,7 +4644,7 @@ func (x *LeadershipsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeadershipsResponse.ProtoReflect.Descriptor instead.
 func (*LeadershipsResponse) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{65}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *LeadershipsResponse) GetLeaderships() []*Leadership {
@@ -4558,7 +4671,7 @@ type Leadership struct {
 
 func (x *Leadership) Reset() {
 	*x = Leadership{}
-	mi := &file_peer_v1_peer_proto_msgTypes[66]
+	mi := &file_peer_v1_peer_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4570,7 +4683,7 @@ func (x *Leadership) String() string {
 func (*Leadership) ProtoMessage() {}
 
 func (x *Leadership) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[66]
+	mi := &file_peer_v1_peer_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4583,7 +4696,7 @@ func (x *Leadership) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Leadership.ProtoReflect.Descriptor instead.
 func (*Leadership) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{66}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *Leadership) GetShard() uint64 {
@@ -4622,7 +4735,7 @@ type Plan struct {
 
 func (x *Plan) Reset() {
 	*x = Plan{}
-	mi := &file_peer_v1_peer_proto_msgTypes[67]
+	mi := &file_peer_v1_peer_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4634,7 +4747,7 @@ func (x *Plan) String() string {
 func (*Plan) ProtoMessage() {}
 
 func (x *Plan) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[67]
+	mi := &file_peer_v1_peer_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4647,7 +4760,7 @@ func (x *Plan) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Plan.ProtoReflect.Descriptor instead.
 func (*Plan) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{67}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *Plan) GetFormat() uint32 {
@@ -4715,7 +4828,7 @@ type AcceptPlanRequest struct {
 
 func (x *AcceptPlanRequest) Reset() {
 	*x = AcceptPlanRequest{}
-	mi := &file_peer_v1_peer_proto_msgTypes[68]
+	mi := &file_peer_v1_peer_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4727,7 +4840,7 @@ func (x *AcceptPlanRequest) String() string {
 func (*AcceptPlanRequest) ProtoMessage() {}
 
 func (x *AcceptPlanRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[68]
+	mi := &file_peer_v1_peer_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4740,7 +4853,7 @@ func (x *AcceptPlanRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcceptPlanRequest.ProtoReflect.Descriptor instead.
 func (*AcceptPlanRequest) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{68}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *AcceptPlanRequest) GetPlan() *Plan {
@@ -4760,7 +4873,7 @@ type AcceptPlanResponse struct {
 
 func (x *AcceptPlanResponse) Reset() {
 	*x = AcceptPlanResponse{}
-	mi := &file_peer_v1_peer_proto_msgTypes[69]
+	mi := &file_peer_v1_peer_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4772,7 +4885,7 @@ func (x *AcceptPlanResponse) String() string {
 func (*AcceptPlanResponse) ProtoMessage() {}
 
 func (x *AcceptPlanResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[69]
+	mi := &file_peer_v1_peer_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4785,7 +4898,7 @@ func (x *AcceptPlanResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcceptPlanResponse.ProtoReflect.Descriptor instead.
 func (*AcceptPlanResponse) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{69}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *AcceptPlanResponse) GetHeld() *Plan {
@@ -4803,7 +4916,7 @@ type StoredPlanRequest struct {
 
 func (x *StoredPlanRequest) Reset() {
 	*x = StoredPlanRequest{}
-	mi := &file_peer_v1_peer_proto_msgTypes[70]
+	mi := &file_peer_v1_peer_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4815,7 +4928,7 @@ func (x *StoredPlanRequest) String() string {
 func (*StoredPlanRequest) ProtoMessage() {}
 
 func (x *StoredPlanRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[70]
+	mi := &file_peer_v1_peer_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4828,7 +4941,7 @@ func (x *StoredPlanRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoredPlanRequest.ProtoReflect.Descriptor instead.
 func (*StoredPlanRequest) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{70}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{72}
 }
 
 type StoredPlanResponse struct {
@@ -4846,7 +4959,7 @@ type StoredPlanResponse struct {
 
 func (x *StoredPlanResponse) Reset() {
 	*x = StoredPlanResponse{}
-	mi := &file_peer_v1_peer_proto_msgTypes[71]
+	mi := &file_peer_v1_peer_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4858,7 +4971,7 @@ func (x *StoredPlanResponse) String() string {
 func (*StoredPlanResponse) ProtoMessage() {}
 
 func (x *StoredPlanResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[71]
+	mi := &file_peer_v1_peer_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4871,7 +4984,7 @@ func (x *StoredPlanResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoredPlanResponse.ProtoReflect.Descriptor instead.
 func (*StoredPlanResponse) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{71}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *StoredPlanResponse) GetPlan() *Plan {
@@ -4918,7 +5031,7 @@ type StartPlanRequest struct {
 
 func (x *StartPlanRequest) Reset() {
 	*x = StartPlanRequest{}
-	mi := &file_peer_v1_peer_proto_msgTypes[72]
+	mi := &file_peer_v1_peer_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4930,7 +5043,7 @@ func (x *StartPlanRequest) String() string {
 func (*StartPlanRequest) ProtoMessage() {}
 
 func (x *StartPlanRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[72]
+	mi := &file_peer_v1_peer_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4943,7 +5056,7 @@ func (x *StartPlanRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartPlanRequest.ProtoReflect.Descriptor instead.
 func (*StartPlanRequest) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{72}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *StartPlanRequest) GetClusterId() string {
@@ -4961,7 +5074,7 @@ type StartPlanResponse struct {
 
 func (x *StartPlanResponse) Reset() {
 	*x = StartPlanResponse{}
-	mi := &file_peer_v1_peer_proto_msgTypes[73]
+	mi := &file_peer_v1_peer_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4973,7 +5086,7 @@ func (x *StartPlanResponse) String() string {
 func (*StartPlanResponse) ProtoMessage() {}
 
 func (x *StartPlanResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[73]
+	mi := &file_peer_v1_peer_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4986,7 +5099,7 @@ func (x *StartPlanResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartPlanResponse.ProtoReflect.Descriptor instead.
 func (*StartPlanResponse) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{73}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{75}
 }
 
 type JoinRequest struct {
@@ -5003,7 +5116,7 @@ type JoinRequest struct {
 
 func (x *JoinRequest) Reset() {
 	*x = JoinRequest{}
-	mi := &file_peer_v1_peer_proto_msgTypes[74]
+	mi := &file_peer_v1_peer_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5015,7 +5128,7 @@ func (x *JoinRequest) String() string {
 func (*JoinRequest) ProtoMessage() {}
 
 func (x *JoinRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[74]
+	mi := &file_peer_v1_peer_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5028,7 +5141,7 @@ func (x *JoinRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinRequest.ProtoReflect.Descriptor instead.
 func (*JoinRequest) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{74}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *JoinRequest) GetFormat() uint32 {
@@ -5069,7 +5182,7 @@ type JoinResponse struct {
 
 func (x *JoinResponse) Reset() {
 	*x = JoinResponse{}
-	mi := &file_peer_v1_peer_proto_msgTypes[75]
+	mi := &file_peer_v1_peer_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5081,7 +5194,7 @@ func (x *JoinResponse) String() string {
 func (*JoinResponse) ProtoMessage() {}
 
 func (x *JoinResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[75]
+	mi := &file_peer_v1_peer_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5094,7 +5207,7 @@ func (x *JoinResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinResponse.ProtoReflect.Descriptor instead.
 func (*JoinResponse) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{75}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *JoinResponse) GetClusterId() string {
@@ -5123,7 +5236,7 @@ type FetchMapRequest struct {
 
 func (x *FetchMapRequest) Reset() {
 	*x = FetchMapRequest{}
-	mi := &file_peer_v1_peer_proto_msgTypes[76]
+	mi := &file_peer_v1_peer_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5135,7 +5248,7 @@ func (x *FetchMapRequest) String() string {
 func (*FetchMapRequest) ProtoMessage() {}
 
 func (x *FetchMapRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[76]
+	mi := &file_peer_v1_peer_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5148,7 +5261,7 @@ func (x *FetchMapRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FetchMapRequest.ProtoReflect.Descriptor instead.
 func (*FetchMapRequest) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{76}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *FetchMapRequest) GetClusterId() string {
@@ -5184,7 +5297,7 @@ type FetchMapResponse struct {
 
 func (x *FetchMapResponse) Reset() {
 	*x = FetchMapResponse{}
-	mi := &file_peer_v1_peer_proto_msgTypes[77]
+	mi := &file_peer_v1_peer_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5196,7 +5309,7 @@ func (x *FetchMapResponse) String() string {
 func (*FetchMapResponse) ProtoMessage() {}
 
 func (x *FetchMapResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[77]
+	mi := &file_peer_v1_peer_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5209,7 +5322,7 @@ func (x *FetchMapResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FetchMapResponse.ProtoReflect.Descriptor instead.
 func (*FetchMapResponse) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{77}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *FetchMapResponse) GetMap() *v1.ShardMap {
@@ -5238,7 +5351,7 @@ type VersionedAccess struct {
 
 func (x *VersionedAccess) Reset() {
 	*x = VersionedAccess{}
-	mi := &file_peer_v1_peer_proto_msgTypes[78]
+	mi := &file_peer_v1_peer_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5250,7 +5363,7 @@ func (x *VersionedAccess) String() string {
 func (*VersionedAccess) ProtoMessage() {}
 
 func (x *VersionedAccess) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[78]
+	mi := &file_peer_v1_peer_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5263,7 +5376,7 @@ func (x *VersionedAccess) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VersionedAccess.ProtoReflect.Descriptor instead.
 func (*VersionedAccess) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{78}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *VersionedAccess) GetTable() *v11.AccessTable {
@@ -5290,7 +5403,7 @@ type OfferAccessRequest struct {
 
 func (x *OfferAccessRequest) Reset() {
 	*x = OfferAccessRequest{}
-	mi := &file_peer_v1_peer_proto_msgTypes[79]
+	mi := &file_peer_v1_peer_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5302,7 +5415,7 @@ func (x *OfferAccessRequest) String() string {
 func (*OfferAccessRequest) ProtoMessage() {}
 
 func (x *OfferAccessRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[79]
+	mi := &file_peer_v1_peer_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5315,7 +5428,7 @@ func (x *OfferAccessRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OfferAccessRequest.ProtoReflect.Descriptor instead.
 func (*OfferAccessRequest) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{79}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *OfferAccessRequest) GetClusterId() string {
@@ -5340,7 +5453,7 @@ type OfferAccessResponse struct {
 
 func (x *OfferAccessResponse) Reset() {
 	*x = OfferAccessResponse{}
-	mi := &file_peer_v1_peer_proto_msgTypes[80]
+	mi := &file_peer_v1_peer_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5352,7 +5465,7 @@ func (x *OfferAccessResponse) String() string {
 func (*OfferAccessResponse) ProtoMessage() {}
 
 func (x *OfferAccessResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[80]
+	mi := &file_peer_v1_peer_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5365,7 +5478,7 @@ func (x *OfferAccessResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OfferAccessResponse.ProtoReflect.Descriptor instead.
 func (*OfferAccessResponse) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{80}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{82}
 }
 
 var File_peer_v1_peer_proto protoreflect.FileDescriptor
@@ -5558,7 +5671,7 @@ const file_peer_v1_peer_proto_rawDesc = "" +
 	"\ato_node\x18\x02 \x01(\tR\x06toNode\x126\n" +
 	"\vgenerations\x18\x03 \x01(\v2\x14.peer.v1.GenerationsR\vgenerations\"U\n" +
 	"\x1bExchangeGenerationsResponse\x126\n" +
-	"\vgenerations\x18\x01 \x01(\v2\x14.peer.v1.GenerationsR\vgenerations\"\xb5\x06\n" +
+	"\vgenerations\x18\x01 \x01(\v2\x14.peer.v1.GenerationsR\vgenerations\"\x9e\a\n" +
 	"\aMessage\x12\x10\n" +
 	"\x03rpc\x18\x01 \x01(\x04R\x03rpc\x12\x14\n" +
 	"\x05group\x18\x02 \x01(\x04R\x05group\x12\x12\n" +
@@ -5581,7 +5694,15 @@ const file_peer_v1_peer_proto_rawDesc = "" +
 	"\x0econfirm_result\x18\x15 \x01(\v2\x16.peer.v1.ConfirmResultR\rconfirmResult\x121\n" +
 	"\n" +
 	"read_index\x18\x16 \x01(\v2\x12.peer.v1.ReadIndexR\treadIndex\x12D\n" +
-	"\x11read_index_result\x18\x17 \x01(\v2\x18.peer.v1.ReadIndexResultR\x0freadIndexResultJ\x04\b\x18\x10)\"y\n" +
+	"\x11read_index_result\x18\x17 \x01(\v2\x18.peer.v1.ReadIndexResultR\x0freadIndexResult\x121\n" +
+	"\n" +
+	"disk_query\x18) \x01(\v2\x12.peer.v1.DiskQueryR\tdiskQuery\x124\n" +
+	"\vdisk_report\x18* \x01(\v2\x13.peer.v1.DiskReportR\n" +
+	"diskReportJ\x04\b\x18\x10)\"\v\n" +
+	"\tDiskQuery\"'\n" +
+	"\n" +
+	"DiskReport\x12\x19\n" +
+	"\bdelay_us\x18\x01 \x01(\x04R\adelayUs\"y\n" +
 	"\x05Entry\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x12\n" +
 	"\x04term\x18\x02 \x01(\x04R\x04term\x12\x12\n" +
@@ -5606,7 +5727,7 @@ const file_peer_v1_peer_proto_rawDesc = "" +
 	"\rEntryChecksum\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x12\n" +
 	"\x04term\x18\x02 \x01(\x04R\x04term\x12\x1a\n" +
-	"\bchecksum\x18\x03 \x01(\x06R\bchecksum\"\x9a\x02\n" +
+	"\bchecksum\x18\x03 \x01(\x06R\bchecksum\"\xb4\x02\n" +
 	"\x13AppendEntriesResult\x12\x1a\n" +
 	"\bprotocol\x18\x01 \x01(\rR\bprotocol\x12\x12\n" +
 	"\x04term\x18\x02 \x01(\x04R\x04term\x12\x19\n" +
@@ -5617,7 +5738,9 @@ const file_peer_v1_peer_proto_rawDesc = "" +
 	"\tcommitted\x18\a \x01(\x04R\tcommitted\x12\x18\n" +
 	"\aapplied\x18\b \x01(\x04R\aapplied\x12\x1f\n" +
 	"\vneeds_probe\x18\t \x01(\bR\n" +
-	"needsProbe\"\xb1\x01\n" +
+	"needsProbe\x12\x18\n" +
+	"\astoring\x18\n" +
+	" \x01(\bR\astoring\"\xb1\x01\n" +
 	"\x04Vote\x12\x1a\n" +
 	"\bprotocol\x18\x01 \x01(\rR\bprotocol\x12\x12\n" +
 	"\x04term\x18\x02 \x01(\x04R\x04term\x12$\n" +
@@ -5782,7 +5905,7 @@ const file_peer_v1_peer_proto_rawDesc = "" +
 	"\x10LANE_UNSPECIFIED\x10\x00\x12\x10\n" +
 	"\fLANE_CONTROL\x10\x01\x12\f\n" +
 	"\bLANE_LOG\x10\x02\x12\r\n" +
-	"\tLANE_BULK\x10\x03*\xa1\x01\n" +
+	"\tLANE_BULK\x10\x03*\xba\x01\n" +
 	"\aRefusal\x12\x10\n" +
 	"\fREFUSAL_NONE\x10\x00\x12\x10\n" +
 	"\fREFUSAL_BUSY\x10\x01\x12\x1b\n" +
@@ -5790,7 +5913,8 @@ const file_peer_v1_peer_proto_rawDesc = "" +
 	"\x0eREFUSAL_CLOSED\x10\x03\x12\x12\n" +
 	"\x0eREFUSAL_FAILED\x10\x04\x12\x14\n" +
 	"\x10REFUSAL_NO_SPACE\x10\x05\x12\x17\n" +
-	"\x13REFUSAL_NEEDS_PROBE\x10\x062\xbc\x0e\n" +
+	"\x13REFUSAL_NEEDS_PROBE\x10\x06\x12\x17\n" +
+	"\x13REFUSAL_WRITE_STALL\x10\a2\xbc\x0e\n" +
 	"\x04Peer\x124\n" +
 	"\bExchange\x12\x11.peer.v1.Envelope\x1a\x11.peer.v1.Envelope(\x010\x01\x12C\n" +
 	"\fSendSnapshot\x12\x16.peer.v1.SnapshotChunk\x1a\x17.peer.v1.SnapshotAnswer(\x010\x01\x12<\n" +
@@ -5838,7 +5962,7 @@ func file_peer_v1_peer_proto_rawDescGZIP() []byte {
 }
 
 var file_peer_v1_peer_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_peer_v1_peer_proto_msgTypes = make([]protoimpl.MessageInfo, 82)
+var file_peer_v1_peer_proto_msgTypes = make([]protoimpl.MessageInfo, 84)
 var file_peer_v1_peer_proto_goTypes = []any{
 	(MergeStep)(0),                      // 0: peer.v1.MergeStep
 	(Lane)(0),                           // 1: peer.v1.Lane
@@ -5883,87 +6007,89 @@ var file_peer_v1_peer_proto_goTypes = []any{
 	(*ExchangeGenerationsRequest)(nil),  // 40: peer.v1.ExchangeGenerationsRequest
 	(*ExchangeGenerationsResponse)(nil), // 41: peer.v1.ExchangeGenerationsResponse
 	(*Message)(nil),                     // 42: peer.v1.Message
-	(*Entry)(nil),                       // 43: peer.v1.Entry
-	(*AppendEntries)(nil),               // 44: peer.v1.AppendEntries
-	(*Probe)(nil),                       // 45: peer.v1.Probe
-	(*EntryChecksum)(nil),               // 46: peer.v1.EntryChecksum
-	(*AppendEntriesResult)(nil),         // 47: peer.v1.AppendEntriesResult
-	(*Vote)(nil),                        // 48: peer.v1.Vote
-	(*VoteResult)(nil),                  // 49: peer.v1.VoteResult
-	(*TimeoutNow)(nil),                  // 50: peer.v1.TimeoutNow
-	(*TimeoutNowResult)(nil),            // 51: peer.v1.TimeoutNowResult
-	(*Confirm)(nil),                     // 52: peer.v1.Confirm
-	(*TermQuestion)(nil),                // 53: peer.v1.TermQuestion
-	(*ConfirmResult)(nil),               // 54: peer.v1.ConfirmResult
-	(*ReadIndex)(nil),                   // 55: peer.v1.ReadIndex
-	(*ReadIndexResult)(nil),             // 56: peer.v1.ReadIndexResult
-	(*SnapshotChunk)(nil),               // 57: peer.v1.SnapshotChunk
-	(*SnapshotOffer)(nil),               // 58: peer.v1.SnapshotOffer
-	(*SnapshotFileEnd)(nil),             // 59: peer.v1.SnapshotFileEnd
-	(*SnapshotEnd)(nil),                 // 60: peer.v1.SnapshotEnd
-	(*SnapshotAnswer)(nil),              // 61: peer.v1.SnapshotAnswer
-	(*InstallSnapshotResult)(nil),       // 62: peer.v1.InstallSnapshotResult
-	(*ForwardRequest)(nil),              // 63: peer.v1.ForwardRequest
-	(*ForwardResponse)(nil),             // 64: peer.v1.ForwardResponse
-	(*ForwardBatchRequest)(nil),         // 65: peer.v1.ForwardBatchRequest
-	(*ForwardBatchResponse)(nil),        // 66: peer.v1.ForwardBatchResponse
-	(*LeadershipsRequest)(nil),          // 67: peer.v1.LeadershipsRequest
-	(*LeadershipsResponse)(nil),         // 68: peer.v1.LeadershipsResponse
-	(*Leadership)(nil),                  // 69: peer.v1.Leadership
-	(*Plan)(nil),                        // 70: peer.v1.Plan
-	(*AcceptPlanRequest)(nil),           // 71: peer.v1.AcceptPlanRequest
-	(*AcceptPlanResponse)(nil),          // 72: peer.v1.AcceptPlanResponse
-	(*StoredPlanRequest)(nil),           // 73: peer.v1.StoredPlanRequest
-	(*StoredPlanResponse)(nil),          // 74: peer.v1.StoredPlanResponse
-	(*StartPlanRequest)(nil),            // 75: peer.v1.StartPlanRequest
-	(*StartPlanResponse)(nil),           // 76: peer.v1.StartPlanResponse
-	(*JoinRequest)(nil),                 // 77: peer.v1.JoinRequest
-	(*JoinResponse)(nil),                // 78: peer.v1.JoinResponse
-	(*FetchMapRequest)(nil),             // 79: peer.v1.FetchMapRequest
-	(*FetchMapResponse)(nil),            // 80: peer.v1.FetchMapResponse
-	(*VersionedAccess)(nil),             // 81: peer.v1.VersionedAccess
-	(*OfferAccessRequest)(nil),          // 82: peer.v1.OfferAccessRequest
-	(*OfferAccessResponse)(nil),         // 83: peer.v1.OfferAccessResponse
-	nil,                                 // 84: peer.v1.GenerationFile.PeersEntry
-	(*v1.Error)(nil),                    // 85: kv.v1.Error
-	(*v1.ShardRecord)(nil),              // 86: kv.v1.ShardRecord
-	(*v1.LeaderHint)(nil),               // 87: kv.v1.LeaderHint
-	(*v11.AccessTable)(nil),             // 88: admin.v1.AccessTable
-	(*v1.NodeInfo)(nil),                 // 89: kv.v1.NodeInfo
-	(*v1.ShardMap)(nil),                 // 90: kv.v1.ShardMap
-	(*v1.Replica)(nil),                  // 91: kv.v1.Replica
-	(*v1.Operation)(nil),                // 92: kv.v1.Operation
-	(*v1.Answer)(nil),                   // 93: kv.v1.Answer
+	(*DiskQuery)(nil),                   // 43: peer.v1.DiskQuery
+	(*DiskReport)(nil),                  // 44: peer.v1.DiskReport
+	(*Entry)(nil),                       // 45: peer.v1.Entry
+	(*AppendEntries)(nil),               // 46: peer.v1.AppendEntries
+	(*Probe)(nil),                       // 47: peer.v1.Probe
+	(*EntryChecksum)(nil),               // 48: peer.v1.EntryChecksum
+	(*AppendEntriesResult)(nil),         // 49: peer.v1.AppendEntriesResult
+	(*Vote)(nil),                        // 50: peer.v1.Vote
+	(*VoteResult)(nil),                  // 51: peer.v1.VoteResult
+	(*TimeoutNow)(nil),                  // 52: peer.v1.TimeoutNow
+	(*TimeoutNowResult)(nil),            // 53: peer.v1.TimeoutNowResult
+	(*Confirm)(nil),                     // 54: peer.v1.Confirm
+	(*TermQuestion)(nil),                // 55: peer.v1.TermQuestion
+	(*ConfirmResult)(nil),               // 56: peer.v1.ConfirmResult
+	(*ReadIndex)(nil),                   // 57: peer.v1.ReadIndex
+	(*ReadIndexResult)(nil),             // 58: peer.v1.ReadIndexResult
+	(*SnapshotChunk)(nil),               // 59: peer.v1.SnapshotChunk
+	(*SnapshotOffer)(nil),               // 60: peer.v1.SnapshotOffer
+	(*SnapshotFileEnd)(nil),             // 61: peer.v1.SnapshotFileEnd
+	(*SnapshotEnd)(nil),                 // 62: peer.v1.SnapshotEnd
+	(*SnapshotAnswer)(nil),              // 63: peer.v1.SnapshotAnswer
+	(*InstallSnapshotResult)(nil),       // 64: peer.v1.InstallSnapshotResult
+	(*ForwardRequest)(nil),              // 65: peer.v1.ForwardRequest
+	(*ForwardResponse)(nil),             // 66: peer.v1.ForwardResponse
+	(*ForwardBatchRequest)(nil),         // 67: peer.v1.ForwardBatchRequest
+	(*ForwardBatchResponse)(nil),        // 68: peer.v1.ForwardBatchResponse
+	(*LeadershipsRequest)(nil),          // 69: peer.v1.LeadershipsRequest
+	(*LeadershipsResponse)(nil),         // 70: peer.v1.LeadershipsResponse
+	(*Leadership)(nil),                  // 71: peer.v1.Leadership
+	(*Plan)(nil),                        // 72: peer.v1.Plan
+	(*AcceptPlanRequest)(nil),           // 73: peer.v1.AcceptPlanRequest
+	(*AcceptPlanResponse)(nil),          // 74: peer.v1.AcceptPlanResponse
+	(*StoredPlanRequest)(nil),           // 75: peer.v1.StoredPlanRequest
+	(*StoredPlanResponse)(nil),          // 76: peer.v1.StoredPlanResponse
+	(*StartPlanRequest)(nil),            // 77: peer.v1.StartPlanRequest
+	(*StartPlanResponse)(nil),           // 78: peer.v1.StartPlanResponse
+	(*JoinRequest)(nil),                 // 79: peer.v1.JoinRequest
+	(*JoinResponse)(nil),                // 80: peer.v1.JoinResponse
+	(*FetchMapRequest)(nil),             // 81: peer.v1.FetchMapRequest
+	(*FetchMapResponse)(nil),            // 82: peer.v1.FetchMapResponse
+	(*VersionedAccess)(nil),             // 83: peer.v1.VersionedAccess
+	(*OfferAccessRequest)(nil),          // 84: peer.v1.OfferAccessRequest
+	(*OfferAccessResponse)(nil),         // 85: peer.v1.OfferAccessResponse
+	nil,                                 // 86: peer.v1.GenerationFile.PeersEntry
+	(*v1.Error)(nil),                    // 87: kv.v1.Error
+	(*v1.ShardRecord)(nil),              // 88: kv.v1.ShardRecord
+	(*v1.LeaderHint)(nil),               // 89: kv.v1.LeaderHint
+	(*v11.AccessTable)(nil),             // 90: admin.v1.AccessTable
+	(*v1.NodeInfo)(nil),                 // 91: kv.v1.NodeInfo
+	(*v1.ShardMap)(nil),                 // 92: kv.v1.ShardMap
+	(*v1.Replica)(nil),                  // 93: kv.v1.Replica
+	(*v1.Operation)(nil),                // 94: kv.v1.Operation
+	(*v1.Answer)(nil),                   // 95: kv.v1.Answer
 }
 var file_peer_v1_peer_proto_depIdxs = []int32{
 	5,   // 0: peer.v1.ApplyStepsRequest.requests:type_name -> peer.v1.StepRequest
 	6,   // 1: peer.v1.ApplyStepsResponse.responses:type_name -> peer.v1.StepResponse
-	85,  // 2: peer.v1.StepResponse.error:type_name -> kv.v1.Error
-	86,  // 3: peer.v1.StepResponse.record:type_name -> kv.v1.ShardRecord
-	87,  // 4: peer.v1.StepResponse.leader:type_name -> kv.v1.LeaderHint
+	87,  // 2: peer.v1.StepResponse.error:type_name -> kv.v1.Error
+	88,  // 3: peer.v1.StepResponse.record:type_name -> kv.v1.ShardRecord
+	89,  // 4: peer.v1.StepResponse.leader:type_name -> kv.v1.LeaderHint
 	11,  // 5: peer.v1.HoldCutResponse.shards:type_name -> peer.v1.HeldShard
-	88,  // 6: peer.v1.ConfirmCutResponse.access:type_name -> admin.v1.AccessTable
+	90,  // 6: peer.v1.ConfirmCutResponse.access:type_name -> admin.v1.AccessTable
 	0,   // 7: peer.v1.MergeShardRequest.step:type_name -> peer.v1.MergeStep
-	86,  // 8: peer.v1.MergeShardRequest.left:type_name -> kv.v1.ShardRecord
-	86,  // 9: peer.v1.MergeShardRequest.right:type_name -> kv.v1.ShardRecord
-	86,  // 10: peer.v1.MergeShardResponse.record:type_name -> kv.v1.ShardRecord
-	86,  // 11: peer.v1.RecoverReplicaResponse.record:type_name -> kv.v1.ShardRecord
-	89,  // 12: peer.v1.InventoryResponse.node:type_name -> kv.v1.NodeInfo
-	90,  // 13: peer.v1.InventoryResponse.map:type_name -> kv.v1.ShardMap
-	81,  // 14: peer.v1.InventoryResponse.access:type_name -> peer.v1.VersionedAccess
+	88,  // 8: peer.v1.MergeShardRequest.left:type_name -> kv.v1.ShardRecord
+	88,  // 9: peer.v1.MergeShardRequest.right:type_name -> kv.v1.ShardRecord
+	88,  // 10: peer.v1.MergeShardResponse.record:type_name -> kv.v1.ShardRecord
+	88,  // 11: peer.v1.RecoverReplicaResponse.record:type_name -> kv.v1.ShardRecord
+	91,  // 12: peer.v1.InventoryResponse.node:type_name -> kv.v1.NodeInfo
+	92,  // 13: peer.v1.InventoryResponse.map:type_name -> kv.v1.ShardMap
+	83,  // 14: peer.v1.InventoryResponse.access:type_name -> peer.v1.VersionedAccess
 	22,  // 15: peer.v1.InventoryResponse.replicas:type_name -> peer.v1.StoredReplica
-	86,  // 16: peer.v1.StoredReplica.record:type_name -> kv.v1.ShardRecord
-	86,  // 17: peer.v1.StoredReplica.child:type_name -> kv.v1.ShardRecord
+	88,  // 16: peer.v1.StoredReplica.record:type_name -> kv.v1.ShardRecord
+	88,  // 17: peer.v1.StoredReplica.child:type_name -> kv.v1.ShardRecord
 	16,  // 18: peer.v1.StoredReplica.frozen:type_name -> peer.v1.MergeShardRequest
-	90,  // 19: peer.v1.OfferMapRequest.map:type_name -> kv.v1.ShardMap
-	86,  // 20: peer.v1.PrepareSplitResponse.record:type_name -> kv.v1.ShardRecord
-	86,  // 21: peer.v1.SplitShardRequest.record:type_name -> kv.v1.ShardRecord
-	86,  // 22: peer.v1.SplitShardRequest.child:type_name -> kv.v1.ShardRecord
-	86,  // 23: peer.v1.SplitShardResponse.record:type_name -> kv.v1.ShardRecord
-	86,  // 24: peer.v1.SplitShardResponse.child:type_name -> kv.v1.ShardRecord
-	91,  // 25: peer.v1.ChangeMembersRequest.learn:type_name -> kv.v1.Replica
-	86,  // 26: peer.v1.ChangeMembersResponse.record:type_name -> kv.v1.ShardRecord
-	86,  // 27: peer.v1.PlaceReplicaRequest.record:type_name -> kv.v1.ShardRecord
+	92,  // 19: peer.v1.OfferMapRequest.map:type_name -> kv.v1.ShardMap
+	88,  // 20: peer.v1.PrepareSplitResponse.record:type_name -> kv.v1.ShardRecord
+	88,  // 21: peer.v1.SplitShardRequest.record:type_name -> kv.v1.ShardRecord
+	88,  // 22: peer.v1.SplitShardRequest.child:type_name -> kv.v1.ShardRecord
+	88,  // 23: peer.v1.SplitShardResponse.record:type_name -> kv.v1.ShardRecord
+	88,  // 24: peer.v1.SplitShardResponse.child:type_name -> kv.v1.ShardRecord
+	93,  // 25: peer.v1.ChangeMembersRequest.learn:type_name -> kv.v1.Replica
+	88,  // 26: peer.v1.ChangeMembersResponse.record:type_name -> kv.v1.ShardRecord
+	88,  // 27: peer.v1.PlaceReplicaRequest.record:type_name -> kv.v1.ShardRecord
 	36,  // 28: peer.v1.Envelope.hello:type_name -> peer.v1.Hello
 	42,  // 29: peer.v1.Envelope.messages:type_name -> peer.v1.Message
 	1,   // 30: peer.v1.Hello.lane:type_name -> peer.v1.Lane
@@ -5971,107 +6097,109 @@ var file_peer_v1_peer_proto_depIdxs = []int32{
 	37,  // 32: peer.v1.Generations.own:type_name -> peer.v1.Generation
 	37,  // 33: peer.v1.Generations.seen:type_name -> peer.v1.Generation
 	37,  // 34: peer.v1.GenerationFile.runs:type_name -> peer.v1.Generation
-	84,  // 35: peer.v1.GenerationFile.peers:type_name -> peer.v1.GenerationFile.PeersEntry
+	86,  // 35: peer.v1.GenerationFile.peers:type_name -> peer.v1.GenerationFile.PeersEntry
 	38,  // 36: peer.v1.ExchangeGenerationsRequest.generations:type_name -> peer.v1.Generations
 	38,  // 37: peer.v1.ExchangeGenerationsResponse.generations:type_name -> peer.v1.Generations
 	2,   // 38: peer.v1.Message.refusal:type_name -> peer.v1.Refusal
-	44,  // 39: peer.v1.Message.append:type_name -> peer.v1.AppendEntries
-	47,  // 40: peer.v1.Message.append_result:type_name -> peer.v1.AppendEntriesResult
-	48,  // 41: peer.v1.Message.vote:type_name -> peer.v1.Vote
-	49,  // 42: peer.v1.Message.vote_result:type_name -> peer.v1.VoteResult
-	48,  // 43: peer.v1.Message.pre_vote:type_name -> peer.v1.Vote
-	49,  // 44: peer.v1.Message.pre_vote_result:type_name -> peer.v1.VoteResult
-	50,  // 45: peer.v1.Message.timeout_now:type_name -> peer.v1.TimeoutNow
-	51,  // 46: peer.v1.Message.timeout_now_result:type_name -> peer.v1.TimeoutNowResult
-	52,  // 47: peer.v1.Message.confirm:type_name -> peer.v1.Confirm
-	54,  // 48: peer.v1.Message.confirm_result:type_name -> peer.v1.ConfirmResult
-	55,  // 49: peer.v1.Message.read_index:type_name -> peer.v1.ReadIndex
-	56,  // 50: peer.v1.Message.read_index_result:type_name -> peer.v1.ReadIndexResult
-	43,  // 51: peer.v1.AppendEntries.entries:type_name -> peer.v1.Entry
-	45,  // 52: peer.v1.AppendEntries.probe:type_name -> peer.v1.Probe
-	46,  // 53: peer.v1.Probe.entries:type_name -> peer.v1.EntryChecksum
-	53,  // 54: peer.v1.Confirm.questions:type_name -> peer.v1.TermQuestion
-	58,  // 55: peer.v1.SnapshotChunk.offer:type_name -> peer.v1.SnapshotOffer
-	59,  // 56: peer.v1.SnapshotChunk.file_end:type_name -> peer.v1.SnapshotFileEnd
-	60,  // 57: peer.v1.SnapshotChunk.end:type_name -> peer.v1.SnapshotEnd
-	36,  // 58: peer.v1.SnapshotOffer.hello:type_name -> peer.v1.Hello
-	2,   // 59: peer.v1.SnapshotAnswer.refusal:type_name -> peer.v1.Refusal
-	62,  // 60: peer.v1.SnapshotAnswer.result:type_name -> peer.v1.InstallSnapshotResult
-	92,  // 61: peer.v1.ForwardRequest.operation:type_name -> kv.v1.Operation
-	93,  // 62: peer.v1.ForwardResponse.answer:type_name -> kv.v1.Answer
-	92,  // 63: peer.v1.ForwardBatchRequest.operations:type_name -> kv.v1.Operation
-	93,  // 64: peer.v1.ForwardBatchResponse.answers:type_name -> kv.v1.Answer
-	87,  // 65: peer.v1.ForwardBatchResponse.leader:type_name -> kv.v1.LeaderHint
-	69,  // 66: peer.v1.LeadershipsResponse.leaderships:type_name -> peer.v1.Leadership
-	86,  // 67: peer.v1.Plan.system:type_name -> kv.v1.ShardRecord
-	89,  // 68: peer.v1.Plan.nodes:type_name -> kv.v1.NodeInfo
-	70,  // 69: peer.v1.AcceptPlanRequest.plan:type_name -> peer.v1.Plan
-	70,  // 70: peer.v1.AcceptPlanResponse.held:type_name -> peer.v1.Plan
-	70,  // 71: peer.v1.StoredPlanResponse.plan:type_name -> peer.v1.Plan
-	89,  // 72: peer.v1.JoinRequest.node:type_name -> kv.v1.NodeInfo
-	90,  // 73: peer.v1.JoinResponse.map:type_name -> kv.v1.ShardMap
-	90,  // 74: peer.v1.FetchMapResponse.map:type_name -> kv.v1.ShardMap
-	81,  // 75: peer.v1.FetchMapResponse.access:type_name -> peer.v1.VersionedAccess
-	88,  // 76: peer.v1.VersionedAccess.table:type_name -> admin.v1.AccessTable
-	81,  // 77: peer.v1.OfferAccessRequest.access:type_name -> peer.v1.VersionedAccess
-	37,  // 78: peer.v1.GenerationFile.PeersEntry.value:type_name -> peer.v1.Generation
-	35,  // 79: peer.v1.Peer.Exchange:input_type -> peer.v1.Envelope
-	57,  // 80: peer.v1.Peer.SendSnapshot:input_type -> peer.v1.SnapshotChunk
-	63,  // 81: peer.v1.Peer.Forward:input_type -> peer.v1.ForwardRequest
-	65,  // 82: peer.v1.Peer.ForwardBatch:input_type -> peer.v1.ForwardBatchRequest
-	3,   // 83: peer.v1.Peer.ApplySteps:input_type -> peer.v1.ApplyStepsRequest
-	67,  // 84: peer.v1.Peer.Leaderships:input_type -> peer.v1.LeadershipsRequest
-	71,  // 85: peer.v1.Peer.AcceptPlan:input_type -> peer.v1.AcceptPlanRequest
-	73,  // 86: peer.v1.Peer.StoredPlan:input_type -> peer.v1.StoredPlanRequest
-	75,  // 87: peer.v1.Peer.StartPlan:input_type -> peer.v1.StartPlanRequest
-	77,  // 88: peer.v1.Peer.Join:input_type -> peer.v1.JoinRequest
-	79,  // 89: peer.v1.Peer.FetchMap:input_type -> peer.v1.FetchMapRequest
-	82,  // 90: peer.v1.Peer.OfferAccess:input_type -> peer.v1.OfferAccessRequest
-	40,  // 91: peer.v1.Peer.ExchangeGenerations:input_type -> peer.v1.ExchangeGenerationsRequest
-	31,  // 92: peer.v1.Peer.ChangeMembers:input_type -> peer.v1.ChangeMembersRequest
-	33,  // 93: peer.v1.Peer.PlaceReplica:input_type -> peer.v1.PlaceReplicaRequest
-	18,  // 94: peer.v1.Peer.RecoverReplica:input_type -> peer.v1.RecoverReplicaRequest
-	20,  // 95: peer.v1.Peer.Inventory:input_type -> peer.v1.InventoryRequest
-	23,  // 96: peer.v1.Peer.OfferMap:input_type -> peer.v1.OfferMapRequest
-	25,  // 97: peer.v1.Peer.SeedReplica:input_type -> peer.v1.SeedReplicaRequest
-	27,  // 98: peer.v1.Peer.PrepareSplit:input_type -> peer.v1.PrepareSplitRequest
-	29,  // 99: peer.v1.Peer.SplitShard:input_type -> peer.v1.SplitShardRequest
-	16,  // 100: peer.v1.Peer.MergeShard:input_type -> peer.v1.MergeShardRequest
-	7,   // 101: peer.v1.Peer.PauseCommits:input_type -> peer.v1.PauseCommitsRequest
-	9,   // 102: peer.v1.Peer.HoldCut:input_type -> peer.v1.HoldCutRequest
-	12,  // 103: peer.v1.Peer.ConfirmCut:input_type -> peer.v1.ConfirmCutRequest
-	14,  // 104: peer.v1.Peer.EndCut:input_type -> peer.v1.EndCutRequest
-	35,  // 105: peer.v1.Peer.Exchange:output_type -> peer.v1.Envelope
-	61,  // 106: peer.v1.Peer.SendSnapshot:output_type -> peer.v1.SnapshotAnswer
-	64,  // 107: peer.v1.Peer.Forward:output_type -> peer.v1.ForwardResponse
-	66,  // 108: peer.v1.Peer.ForwardBatch:output_type -> peer.v1.ForwardBatchResponse
-	4,   // 109: peer.v1.Peer.ApplySteps:output_type -> peer.v1.ApplyStepsResponse
-	68,  // 110: peer.v1.Peer.Leaderships:output_type -> peer.v1.LeadershipsResponse
-	72,  // 111: peer.v1.Peer.AcceptPlan:output_type -> peer.v1.AcceptPlanResponse
-	74,  // 112: peer.v1.Peer.StoredPlan:output_type -> peer.v1.StoredPlanResponse
-	76,  // 113: peer.v1.Peer.StartPlan:output_type -> peer.v1.StartPlanResponse
-	78,  // 114: peer.v1.Peer.Join:output_type -> peer.v1.JoinResponse
-	80,  // 115: peer.v1.Peer.FetchMap:output_type -> peer.v1.FetchMapResponse
-	83,  // 116: peer.v1.Peer.OfferAccess:output_type -> peer.v1.OfferAccessResponse
-	41,  // 117: peer.v1.Peer.ExchangeGenerations:output_type -> peer.v1.ExchangeGenerationsResponse
-	32,  // 118: peer.v1.Peer.ChangeMembers:output_type -> peer.v1.ChangeMembersResponse
-	34,  // 119: peer.v1.Peer.PlaceReplica:output_type -> peer.v1.PlaceReplicaResponse
-	19,  // 120: peer.v1.Peer.RecoverReplica:output_type -> peer.v1.RecoverReplicaResponse
-	21,  // 121: peer.v1.Peer.Inventory:output_type -> peer.v1.InventoryResponse
-	24,  // 122: peer.v1.Peer.OfferMap:output_type -> peer.v1.OfferMapResponse
-	26,  // 123: peer.v1.Peer.SeedReplica:output_type -> peer.v1.SeedReplicaResponse
-	28,  // 124: peer.v1.Peer.PrepareSplit:output_type -> peer.v1.PrepareSplitResponse
-	30,  // 125: peer.v1.Peer.SplitShard:output_type -> peer.v1.SplitShardResponse
-	17,  // 126: peer.v1.Peer.MergeShard:output_type -> peer.v1.MergeShardResponse
-	8,   // 127: peer.v1.Peer.PauseCommits:output_type -> peer.v1.PauseCommitsResponse
-	10,  // 128: peer.v1.Peer.HoldCut:output_type -> peer.v1.HoldCutResponse
-	13,  // 129: peer.v1.Peer.ConfirmCut:output_type -> peer.v1.ConfirmCutResponse
-	15,  // 130: peer.v1.Peer.EndCut:output_type -> peer.v1.EndCutResponse
-	105, // [105:131] is the sub-list for method output_type
-	79,  // [79:105] is the sub-list for method input_type
-	79,  // [79:79] is the sub-list for extension type_name
-	79,  // [79:79] is the sub-list for extension extendee
-	0,   // [0:79] is the sub-list for field type_name
+	46,  // 39: peer.v1.Message.append:type_name -> peer.v1.AppendEntries
+	49,  // 40: peer.v1.Message.append_result:type_name -> peer.v1.AppendEntriesResult
+	50,  // 41: peer.v1.Message.vote:type_name -> peer.v1.Vote
+	51,  // 42: peer.v1.Message.vote_result:type_name -> peer.v1.VoteResult
+	50,  // 43: peer.v1.Message.pre_vote:type_name -> peer.v1.Vote
+	51,  // 44: peer.v1.Message.pre_vote_result:type_name -> peer.v1.VoteResult
+	52,  // 45: peer.v1.Message.timeout_now:type_name -> peer.v1.TimeoutNow
+	53,  // 46: peer.v1.Message.timeout_now_result:type_name -> peer.v1.TimeoutNowResult
+	54,  // 47: peer.v1.Message.confirm:type_name -> peer.v1.Confirm
+	56,  // 48: peer.v1.Message.confirm_result:type_name -> peer.v1.ConfirmResult
+	57,  // 49: peer.v1.Message.read_index:type_name -> peer.v1.ReadIndex
+	58,  // 50: peer.v1.Message.read_index_result:type_name -> peer.v1.ReadIndexResult
+	43,  // 51: peer.v1.Message.disk_query:type_name -> peer.v1.DiskQuery
+	44,  // 52: peer.v1.Message.disk_report:type_name -> peer.v1.DiskReport
+	45,  // 53: peer.v1.AppendEntries.entries:type_name -> peer.v1.Entry
+	47,  // 54: peer.v1.AppendEntries.probe:type_name -> peer.v1.Probe
+	48,  // 55: peer.v1.Probe.entries:type_name -> peer.v1.EntryChecksum
+	55,  // 56: peer.v1.Confirm.questions:type_name -> peer.v1.TermQuestion
+	60,  // 57: peer.v1.SnapshotChunk.offer:type_name -> peer.v1.SnapshotOffer
+	61,  // 58: peer.v1.SnapshotChunk.file_end:type_name -> peer.v1.SnapshotFileEnd
+	62,  // 59: peer.v1.SnapshotChunk.end:type_name -> peer.v1.SnapshotEnd
+	36,  // 60: peer.v1.SnapshotOffer.hello:type_name -> peer.v1.Hello
+	2,   // 61: peer.v1.SnapshotAnswer.refusal:type_name -> peer.v1.Refusal
+	64,  // 62: peer.v1.SnapshotAnswer.result:type_name -> peer.v1.InstallSnapshotResult
+	94,  // 63: peer.v1.ForwardRequest.operation:type_name -> kv.v1.Operation
+	95,  // 64: peer.v1.ForwardResponse.answer:type_name -> kv.v1.Answer
+	94,  // 65: peer.v1.ForwardBatchRequest.operations:type_name -> kv.v1.Operation
+	95,  // 66: peer.v1.ForwardBatchResponse.answers:type_name -> kv.v1.Answer
+	89,  // 67: peer.v1.ForwardBatchResponse.leader:type_name -> kv.v1.LeaderHint
+	71,  // 68: peer.v1.LeadershipsResponse.leaderships:type_name -> peer.v1.Leadership
+	88,  // 69: peer.v1.Plan.system:type_name -> kv.v1.ShardRecord
+	91,  // 70: peer.v1.Plan.nodes:type_name -> kv.v1.NodeInfo
+	72,  // 71: peer.v1.AcceptPlanRequest.plan:type_name -> peer.v1.Plan
+	72,  // 72: peer.v1.AcceptPlanResponse.held:type_name -> peer.v1.Plan
+	72,  // 73: peer.v1.StoredPlanResponse.plan:type_name -> peer.v1.Plan
+	91,  // 74: peer.v1.JoinRequest.node:type_name -> kv.v1.NodeInfo
+	92,  // 75: peer.v1.JoinResponse.map:type_name -> kv.v1.ShardMap
+	92,  // 76: peer.v1.FetchMapResponse.map:type_name -> kv.v1.ShardMap
+	83,  // 77: peer.v1.FetchMapResponse.access:type_name -> peer.v1.VersionedAccess
+	90,  // 78: peer.v1.VersionedAccess.table:type_name -> admin.v1.AccessTable
+	83,  // 79: peer.v1.OfferAccessRequest.access:type_name -> peer.v1.VersionedAccess
+	37,  // 80: peer.v1.GenerationFile.PeersEntry.value:type_name -> peer.v1.Generation
+	35,  // 81: peer.v1.Peer.Exchange:input_type -> peer.v1.Envelope
+	59,  // 82: peer.v1.Peer.SendSnapshot:input_type -> peer.v1.SnapshotChunk
+	65,  // 83: peer.v1.Peer.Forward:input_type -> peer.v1.ForwardRequest
+	67,  // 84: peer.v1.Peer.ForwardBatch:input_type -> peer.v1.ForwardBatchRequest
+	3,   // 85: peer.v1.Peer.ApplySteps:input_type -> peer.v1.ApplyStepsRequest
+	69,  // 86: peer.v1.Peer.Leaderships:input_type -> peer.v1.LeadershipsRequest
+	73,  // 87: peer.v1.Peer.AcceptPlan:input_type -> peer.v1.AcceptPlanRequest
+	75,  // 88: peer.v1.Peer.StoredPlan:input_type -> peer.v1.StoredPlanRequest
+	77,  // 89: peer.v1.Peer.StartPlan:input_type -> peer.v1.StartPlanRequest
+	79,  // 90: peer.v1.Peer.Join:input_type -> peer.v1.JoinRequest
+	81,  // 91: peer.v1.Peer.FetchMap:input_type -> peer.v1.FetchMapRequest
+	84,  // 92: peer.v1.Peer.OfferAccess:input_type -> peer.v1.OfferAccessRequest
+	40,  // 93: peer.v1.Peer.ExchangeGenerations:input_type -> peer.v1.ExchangeGenerationsRequest
+	31,  // 94: peer.v1.Peer.ChangeMembers:input_type -> peer.v1.ChangeMembersRequest
+	33,  // 95: peer.v1.Peer.PlaceReplica:input_type -> peer.v1.PlaceReplicaRequest
+	18,  // 96: peer.v1.Peer.RecoverReplica:input_type -> peer.v1.RecoverReplicaRequest
+	20,  // 97: peer.v1.Peer.Inventory:input_type -> peer.v1.InventoryRequest
+	23,  // 98: peer.v1.Peer.OfferMap:input_type -> peer.v1.OfferMapRequest
+	25,  // 99: peer.v1.Peer.SeedReplica:input_type -> peer.v1.SeedReplicaRequest
+	27,  // 100: peer.v1.Peer.PrepareSplit:input_type -> peer.v1.PrepareSplitRequest
+	29,  // 101: peer.v1.Peer.SplitShard:input_type -> peer.v1.SplitShardRequest
+	16,  // 102: peer.v1.Peer.MergeShard:input_type -> peer.v1.MergeShardRequest
+	7,   // 103: peer.v1.Peer.PauseCommits:input_type -> peer.v1.PauseCommitsRequest
+	9,   // 104: peer.v1.Peer.HoldCut:input_type -> peer.v1.HoldCutRequest
+	12,  // 105: peer.v1.Peer.ConfirmCut:input_type -> peer.v1.ConfirmCutRequest
+	14,  // 106: peer.v1.Peer.EndCut:input_type -> peer.v1.EndCutRequest
+	35,  // 107: peer.v1.Peer.Exchange:output_type -> peer.v1.Envelope
+	63,  // 108: peer.v1.Peer.SendSnapshot:output_type -> peer.v1.SnapshotAnswer
+	66,  // 109: peer.v1.Peer.Forward:output_type -> peer.v1.ForwardResponse
+	68,  // 110: peer.v1.Peer.ForwardBatch:output_type -> peer.v1.ForwardBatchResponse
+	4,   // 111: peer.v1.Peer.ApplySteps:output_type -> peer.v1.ApplyStepsResponse
+	70,  // 112: peer.v1.Peer.Leaderships:output_type -> peer.v1.LeadershipsResponse
+	74,  // 113: peer.v1.Peer.AcceptPlan:output_type -> peer.v1.AcceptPlanResponse
+	76,  // 114: peer.v1.Peer.StoredPlan:output_type -> peer.v1.StoredPlanResponse
+	78,  // 115: peer.v1.Peer.StartPlan:output_type -> peer.v1.StartPlanResponse
+	80,  // 116: peer.v1.Peer.Join:output_type -> peer.v1.JoinResponse
+	82,  // 117: peer.v1.Peer.FetchMap:output_type -> peer.v1.FetchMapResponse
+	85,  // 118: peer.v1.Peer.OfferAccess:output_type -> peer.v1.OfferAccessResponse
+	41,  // 119: peer.v1.Peer.ExchangeGenerations:output_type -> peer.v1.ExchangeGenerationsResponse
+	32,  // 120: peer.v1.Peer.ChangeMembers:output_type -> peer.v1.ChangeMembersResponse
+	34,  // 121: peer.v1.Peer.PlaceReplica:output_type -> peer.v1.PlaceReplicaResponse
+	19,  // 122: peer.v1.Peer.RecoverReplica:output_type -> peer.v1.RecoverReplicaResponse
+	21,  // 123: peer.v1.Peer.Inventory:output_type -> peer.v1.InventoryResponse
+	24,  // 124: peer.v1.Peer.OfferMap:output_type -> peer.v1.OfferMapResponse
+	26,  // 125: peer.v1.Peer.SeedReplica:output_type -> peer.v1.SeedReplicaResponse
+	28,  // 126: peer.v1.Peer.PrepareSplit:output_type -> peer.v1.PrepareSplitResponse
+	30,  // 127: peer.v1.Peer.SplitShard:output_type -> peer.v1.SplitShardResponse
+	17,  // 128: peer.v1.Peer.MergeShard:output_type -> peer.v1.MergeShardResponse
+	8,   // 129: peer.v1.Peer.PauseCommits:output_type -> peer.v1.PauseCommitsResponse
+	10,  // 130: peer.v1.Peer.HoldCut:output_type -> peer.v1.HoldCutResponse
+	13,  // 131: peer.v1.Peer.ConfirmCut:output_type -> peer.v1.ConfirmCutResponse
+	15,  // 132: peer.v1.Peer.EndCut:output_type -> peer.v1.EndCutResponse
+	107, // [107:133] is the sub-list for method output_type
+	81,  // [81:107] is the sub-list for method input_type
+	81,  // [81:81] is the sub-list for extension type_name
+	81,  // [81:81] is the sub-list for extension extendee
+	0,   // [0:81] is the sub-list for field type_name
 }
 
 func init() { file_peer_v1_peer_proto_init() }
@@ -6085,7 +6213,7 @@ func file_peer_v1_peer_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_peer_v1_peer_proto_rawDesc), len(file_peer_v1_peer_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   82,
+			NumMessages:   84,
 			NumExtensions: 0,
 			NumServices:   1,
 		},
