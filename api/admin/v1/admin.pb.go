@@ -2462,8 +2462,10 @@ type NodeSummary struct {
 	Certificate *Certificate `protobuf:"bytes,19,opt,name=certificate,proto3" json:"certificate,omitempty"`
 	// As in NodeStatusResponse.
 	SharedSettings map[string]string `protobuf:"bytes,20,rep,name=shared_settings,json=sharedSettings,proto3" json:"shared_settings,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// Its machine refused the connection, which suggests that no process listens there.
+	Refused       bool `protobuf:"varint,21,opt,name=refused,proto3" json:"refused,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *NodeSummary) Reset() {
@@ -2636,6 +2638,13 @@ func (x *NodeSummary) GetSharedSettings() map[string]string {
 	return nil
 }
 
+func (x *NodeSummary) GetRefused() bool {
+	if x != nil {
+		return x.Refused
+	}
+	return false
+}
+
 // PeerLink is how a node's own connection to another node is. The connection of the
 // other one to it is another link.
 type PeerLink struct {
@@ -2646,7 +2655,9 @@ type PeerLink struct {
 	Cause  string     `protobuf:"bytes,3,opt,name=cause,proto3" json:"cause,omitempty"`
 	Reason LinkReason `protobuf:"varint,4,opt,name=reason,proto3,enum=admin.v1.LinkReason" json:"reason,omitempty"`
 	// For how long it has not been up.
-	DownUs        uint64 `protobuf:"varint,5,opt,name=down_us,json=downUs,proto3" json:"down_us,omitempty"`
+	DownUs uint64 `protobuf:"varint,5,opt,name=down_us,json=downUs,proto3" json:"down_us,omitempty"`
+	// A status request over it has just failed. Set only where the views of nodes are combined.
+	RequestFailed bool `protobuf:"varint,6,opt,name=request_failed,json=requestFailed,proto3" json:"request_failed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2714,6 +2725,13 @@ func (x *PeerLink) GetDownUs() uint64 {
 		return x.DownUs
 	}
 	return 0
+}
+
+func (x *PeerLink) GetRequestFailed() bool {
+	if x != nil {
+		return x.RequestFailed
+	}
+	return false
 }
 
 type ShardSummary struct {
@@ -4951,7 +4969,7 @@ const file_admin_v1_admin_proto_rawDesc = "" +
 	"\x05nodes\x18\x04 \x03(\v2\x15.admin.v1.NodeSummaryR\x05nodes\x12.\n" +
 	"\x06shards\x18\x05 \x03(\v2\x16.admin.v1.ShardSummaryR\x06shards\x12\x14\n" +
 	"\x05level\x18\x06 \x01(\rR\x05level\x12\x1c\n" +
-	"\trestoring\x18\a \x01(\tR\trestoring\"\xb3\x06\n" +
+	"\trestoring\x18\a \x01(\tR\trestoring\"\xcd\x06\n" +
 	"\vNodeSummary\x12#\n" +
 	"\x04node\x18\x01 \x01(\v2\x0f.kv.v1.NodeInfoR\x04node\x12\x1c\n" +
 	"\treachable\x18\x02 \x01(\bR\treachable\x12\x14\n" +
@@ -4974,16 +4992,18 @@ const file_admin_v1_admin_proto_rawDesc = "" +
 	"\fnewest_level\x18\x11 \x01(\rR\vnewestLevel\x12!\n" +
 	"\fstored_level\x18\x12 \x01(\rR\vstoredLevel\x127\n" +
 	"\vcertificate\x18\x13 \x01(\v2\x15.admin.v1.CertificateR\vcertificate\x12R\n" +
-	"\x0fshared_settings\x18\x14 \x03(\v2).admin.v1.NodeSummary.SharedSettingsEntryR\x0esharedSettings\x1aA\n" +
+	"\x0fshared_settings\x18\x14 \x03(\v2).admin.v1.NodeSummary.SharedSettingsEntryR\x0esharedSettings\x12\x18\n" +
+	"\arefused\x18\x15 \x01(\bR\arefused\x1aA\n" +
 	"\x13SharedSettingsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x90\x01\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xb7\x01\n" +
 	"\bPeerLink\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x12\x0e\n" +
 	"\x02up\x18\x02 \x01(\bR\x02up\x12\x14\n" +
 	"\x05cause\x18\x03 \x01(\tR\x05cause\x12,\n" +
 	"\x06reason\x18\x04 \x01(\x0e2\x14.admin.v1.LinkReasonR\x06reason\x12\x17\n" +
-	"\adown_us\x18\x05 \x01(\x04R\x06downUs\"\xae\x02\n" +
+	"\adown_us\x18\x05 \x01(\x04R\x06downUs\x12%\n" +
+	"\x0erequest_failed\x18\x06 \x01(\bR\rrequestFailed\"\xae\x02\n" +
 	"\fShardSummary\x12*\n" +
 	"\x06record\x18\x01 \x01(\v2\x12.kv.v1.ShardRecordR\x06record\x12\x1f\n" +
 	"\vleader_node\x18\x02 \x01(\tR\n" +
