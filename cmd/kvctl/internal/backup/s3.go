@@ -141,5 +141,9 @@ func (s *S3) explain(err error) error {
 		return kverr.New(kverr.Invalid, "bucket %s: %s: %s (the request was for region %s; set AWS_REGION to the bucket's region)",
 			s.bucket, answer.ErrorCode(), answer.ErrorMessage(), s.client.Options().Region)
 	}
+	if r, is := errors.AsType[*smithyhttp.ResponseError](err); is && r.HTTPStatusCode()/100 == 3 {
+		return kverr.New(kverr.Invalid, "bucket %s: the endpoint answered with a redirect (status %d), as a proxy or a sign-in page might; "+
+			"set AWS_ENDPOINT_URL_S3 to the address of the store itself", s.bucket, r.HTTPStatusCode())
+	}
 	return kverr.New(kind, "bucket %s: %s: %s", s.bucket, answer.ErrorCode(), answer.ErrorMessage())
 }

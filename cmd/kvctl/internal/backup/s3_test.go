@@ -117,24 +117,22 @@ func openBucket(t *testing.T) (*S3, *bucket) {
 	return openStore(t, server), b
 }
 
-// transportTo refuses to dial anything but the server.
-func transportTo(t *testing.T, server *httptest.Server) *http.Transport {
-	transport := &http.Transport{DialContext: func(ctx context.Context, network, address string) (net.Conn, error) {
+// dialOnly refuses to dial anything but the server, so that no test can reach a metadata service.
+func dialOnly(t *testing.T, server *httptest.Server) DialFunc {
+	return func(ctx context.Context, network, address string) (net.Conn, error) {
 		if own := server.Listener.Addr().String(); address != own {
 			t.Errorf("%s was dialled, and only %s may be", address, own)
 			return nil, fmt.Errorf("%s is out of bounds", address)
 		}
 		return (&net.Dialer{}).DialContext(ctx, network, address)
-	}}
-	t.Cleanup(transport.CloseIdleConnections)
-	return transport
+	}
 }
 
 // openStore is the storage in a server's bucket. Whoever dials anybody else is refused.
 func openStore(t *testing.T, server *httptest.Server) *S3 {
 	t.Helper()
 	env := map[string]string{"AWS_ACCESS_KEY_ID": "id", "AWS_SECRET_ACCESS_KEY": "secret", "AWS_ENDPOINT_URL": server.URL}
-	s, err := OpenS3("s3://bucket/some/path/", func(name string) string { return env[name] }, transportTo(t, server))
+	s, err := OpenS3("s3://bucket/some/path/", func(name string) string { return env[name] }, dialOnly(t, server))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"net/http"
 	"net/url"
 	"strings"
@@ -12,6 +13,7 @@ import (
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 	v4 "github.com/aws/aws-sdk-go-v2/aws/signer/v4"
+	awshttp "github.com/aws/aws-sdk-go-v2/aws/transport/http"
 	"github.com/aws/aws-sdk-go-v2/config"
 	"github.com/aws/aws-sdk-go-v2/credentials"
 	"github.com/aws/aws-sdk-go-v2/service/s3"
@@ -27,9 +29,9 @@ const (
 
 // OpenS3 opens the location s3://BUCKET/PATH. By default it reads the standard AWS variables with
 // getenv and nothing else. With RINGFORT_S3_CREDENTIALS=chain the SDK configures itself from the
-// process environment, its files, and the container or instance metadata service. A nil transport
-// is the default one.
-func OpenS3(place string, getenv func(string) string, transport http.RoundTripper) (*S3, error) {
+// process environment, its files, and the container or instance metadata service. If dial is not
+// nil, it replaces the SDK's dialer and proxy.
+func OpenS3(place string, getenv func(string) string, dial DialFunc) (*S3, error) {
 	bucket, prefix, _ := strings.Cut(strings.TrimPrefix(place, "s3://"), "/")
 	if bucket == "" {
 		return nil, fmt.Errorf("%s has no bucket name: use s3://BUCKET/PATH", place)
@@ -46,9 +48,9 @@ func OpenS3(place string, getenv func(string) string, transport http.RoundTrippe
 	var err error
 	switch source := getenv(envCredentials); source {
 	case "", "env":
-		cfg, err = configFromVariables(getenv, transport)
+		cfg, err = configFromVariables(getenv, httpClient(dial))
 	case "chain":
-		cfg, err = configFromChain(transport)
+		cfg, err = configFromChain(httpClient(dial))
 	default:
 		err = fmt.Errorf("%s is %q: set it to env or chain", envCredentials, source)
 	}
@@ -69,13 +71,27 @@ func OpenS3(place string, getenv func(string) string, transport http.RoundTrippe
 	return &S3{client: client, bucket: bucket, prefix: prefix}, nil
 }
 
-func configFromVariables(getenv func(string) string, transport http.RoundTripper) (aws.Config, error) {
+// DialFunc opens a connection, like net.Dialer.DialContext.
+type DialFunc func(ctx context.Context, network, address string) (net.Conn, error)
+
+// httpClient returns the SDK's client. Unlike a plain http.Client, it follows only the redirects that
+// keep the method, and does not send the session token to another host.
+func httpClient(dial DialFunc) aws.HTTPClient {
+	client := awshttp.NewBuildableClient()
+	if dial == nil {
+		return client
+	}
+	// Unless the client is frozen, the SDK's S3 and metadata clients put their own dialers back.
+	return client.WithTransportOptions(func(t *http.Transport) { t.DialContext, t.Proxy = dial, nil }).Freeze()
+}
+
+func configFromVariables(getenv func(string) string, client aws.HTTPClient) (aws.Config, error) {
 	keys := credentials.NewStaticCredentialsProvider(getenv("AWS_ACCESS_KEY_ID"), getenv("AWS_SECRET_ACCESS_KEY"), getenv("AWS_SESSION_TOKEN"))
 	if !keys.Value.HasKeys() {
 		return aws.Config{}, fmt.Errorf("no credentials: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or %s=chain for an IAM role or a profile", envCredentials)
 	}
 	cfg := aws.Config{
-		Credentials: keys, HTTPClient: &http.Client{Transport: transport},
+		Credentials: keys, HTTPClient: client,
 		Region: cmp.Or(getenv("AWS_REGION"), getenv("AWS_DEFAULT_REGION"), defaultRegion),
 	}
 	if endpoint := cmp.Or(getenv("AWS_ENDPOINT_URL_S3"), getenv("AWS_ENDPOINT_URL")); endpoint != "" {
@@ -86,16 +102,12 @@ func configFromVariables(getenv func(string) string, transport http.RoundTripper
 
 // configFromChain only chooses the provider. Credentials are fetched with the first request, and
 // again when they expire.
-func configFromChain(transport http.RoundTripper) (aws.Config, error) {
-	options := []func(*config.LoadOptions) error{
-		config.WithDefaultRegion(defaultRegion), config.WithLogger(logging.Nop{}),
+func configFromChain(client aws.HTTPClient) (aws.Config, error) {
+	cfg, err := config.LoadDefaultConfig(context.Background(),
+		config.WithDefaultRegion(defaultRegion), config.WithLogger(logging.Nop{}), config.WithHTTPClient(client),
 		// Renew early, so that no request is signed with credentials that expire on its way.
 		config.WithCredentialsCacheOptions(func(o *aws.CredentialsCacheOptions) { o.ExpiryWindow = time.Minute }),
-	}
-	if transport != nil { // AWS_CA_BUNDLE works only with the SDK's own client
-		options = append(options, config.WithHTTPClient(&http.Client{Transport: transport}))
-	}
-	cfg, err := config.LoadDefaultConfig(context.Background(), options...)
+	)
 	chain := cfg.Credentials
 	cfg.Credentials = aws.CredentialsProviderFunc(func(ctx context.Context) (aws.Credentials, error) {
 		keys, err := chain.Retrieve(ctx)

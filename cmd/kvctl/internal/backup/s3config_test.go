@@ -16,18 +16,18 @@ import (
 
 // fakeAWS is S3, STS and the container and instance metadata services, in one server on loopback.
 type fakeAWS struct {
-	t         *testing.T
-	url, dir  string
-	transport *http.Transport
-	issued    atomic.Int64 // credentials
+	t        *testing.T
+	url, dir string
+	dial     DialFunc
+	issued   atomic.Int64 // credentials
 }
 
 // newFakeAWS replaces the machine's AWS settings, so that every source of the credential chain is
 // either off or this server.
 func newFakeAWS(t *testing.T) *fakeAWS {
 	f := &fakeAWS{t: t, dir: t.TempDir()}
-	server, transport := serve(t, f.answer)
-	f.url, f.transport = server.URL, transport
+	server, dial := serve(t, f.answer)
+	f.url, f.dial = server.URL, dial
 	for _, pair := range os.Environ() {
 		if name, _, _ := strings.Cut(pair, "="); strings.HasPrefix(name, "AWS_") {
 			t.Setenv(name, "") // puts the value back after the test
@@ -90,7 +90,7 @@ func (f *fakeAWS) answer(w http.ResponseWriter, r *http.Request) {
 
 // signers returns the ids of the keys that sign two requests.
 func (f *fakeAWS) signers() (string, error) {
-	s, err := OpenS3("s3://bucket", os.Getenv, f.transport)
+	s, err := OpenS3("s3://bucket", os.Getenv, f.dial)
 	if err != nil {
 		return "", err
 	}

@@ -15,11 +15,11 @@ import (
 	"github.com/ringfort/ringfort/internal/kverr"
 )
 
-// serve starts a server on loopback, and returns it with a transport that reaches nothing else.
-func serve(t *testing.T, handler http.HandlerFunc) (*httptest.Server, *http.Transport) {
+// serve starts a server on loopback, and returns it with a dialer that reaches nothing else.
+func serve(t *testing.T, handler http.HandlerFunc) (*httptest.Server, DialFunc) {
 	server := httptest.NewServer(handler)
 	t.Cleanup(server.Close)
-	return server, transportTo(t, server)
+	return server, dialOnly(t, server)
 }
 
 func answerS3Error(w http.ResponseWriter, status int, code string) {
@@ -89,14 +89,14 @@ func TestS3ListingsAreSortedAndShowArchivedObjects(t *testing.T) {
 }
 
 func TestS3ReadsTheStandardVariables(t *testing.T) {
-	server, transport := serve(t, func(w http.ResponseWriter, r *http.Request) {
+	server, dial := serve(t, func(w http.ResponseWriter, r *http.Request) {
 		if !strings.HasPrefix(r.URL.Path, "/right/") || !strings.Contains(r.Header.Get("Authorization"), "/eu-west-3/s3/") {
 			answerS3Error(w, http.StatusBadRequest, "AuthorizationHeaderMalformed")
 		}
 	})
 	put := func(env map[string]string) error {
 		env["AWS_ACCESS_KEY_ID"], env["AWS_SECRET_ACCESS_KEY"] = "id", "secret"
-		s, err := OpenS3("s3://bucket", func(name string) string { return env[name] }, transport)
+		s, err := OpenS3("s3://bucket", func(name string) string { return env[name] }, dial)
 		if err != nil {
 			return err
 		}
