@@ -5,6 +5,7 @@ import (
 	"encoding/base64"
 	"flag"
 	"fmt"
+	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"strings"
@@ -142,11 +143,15 @@ func recordLogs(t *testing.T, name string) {
 			rec = recordedShard(shardmap.SystemShard)
 		}
 		m, s := createRecorded(t, rec)
+		r := rand.New(rand.NewPCG(uint64(seed), 0))
 		news := 0 // bytes up to the last entry with a new case
 		var lines strings.Builder
 		fmt.Fprintf(&lines, "log %d\n", rec.Shard)
 		for i := range log {
 			l := &log[i]
+			if seed%2 == 1 && l.configuration == nil {
+				useVersion3(r, m, l)
+			}
 			what, data := "entry", l.data
 			if l.configuration != nil {
 				what, data = "configuration", l.configuration
@@ -154,7 +159,11 @@ func recordLogs(t *testing.T, name string) {
 			known := len(seen)
 			for j, r := range applyRecorded(t, m, s, l) {
 				op := &l.entry.Ops[j]
-				seen[fmt.Sprint(op.Kind, op.Condition, op.Expiry, r.Verdict, r.Repeated)] = true
+				name := fmt.Sprint(op.Kind, op.Condition, op.Expiry, r.Verdict, r.Repeated)
+				if op.Step != nil {
+					name += fmt.Sprint(op.Step.Kind, op.Step.Else, r.Detail != nil && r.Detail.Step != nil && r.Detail.Step.Applied > 0)
+				}
+				seen[name] = true
 			}
 			hash, err := Hash(s, rec.Arc)
 			if err != nil {
@@ -174,4 +183,49 @@ func recordLogs(t *testing.T, name string) {
 		t.Fatal(err)
 	}
 	t.Logf("%s: %d cases, %d bytes", name, len(seen), out.Len())
+}
+
+// useVersion3 rewrites an entry to contain what cluster version 3 added: steps of two-phase commit,
+// absolute expiration times, chained operations and leased prefixes.
+func useVersion3(r *rand.Rand, m *Machine, l *logEntry) {
+	for i := range l.entry.Ops {
+		switch op := &l.entry.Ops[i]; {
+		case op.Kind == OpTxn:
+			*op = stepFor(r, m, op)
+		case op.Kind == OpVerify:
+			*op = LeasePrefixesOp([]string{"a/", "b/"}[:r.IntN(3)])
+		case op.Expiry == ExpireAfter:
+			op.Expiry, op.TTL, op.Chained = ExpireAt, l.entry.ShardTime+1+r.Uint64N(100), i > 0
+		}
+	}
+	l.data = l.entry.AppendTo(nil)
+}
+
+// stepFor turns a transaction into a random step of one of two attempts, which also have a slot in
+// another shard.
+func stepFor(r *rand.Rand, m *Machine, txn *Op) Op {
+	own, other := Part{Slot: shardmap.SlotOf(txn.Key)}, Part{Slot: shardmap.Slots - 1, Version: 1}
+	s := &Step{Kind: StepKind(1 + r.IntN(int(StepInquire))), Attempt: AttemptID{byte(r.IntN(2))}, Home: own.Slot}
+	if intent := m.open.intents[intentID{s.Attempt, own.Slot}]; intent != nil {
+		own.Version = intent.Version
+	}
+	for _, leaves := range [][]Op{txn.Txn.Then, txn.Txn.Else} {
+		for i := range leaves {
+			if leaves[i].Kind == OpAdd { // A coordinator never commits an addition that fails.
+				leaves[i].Key, leaves[i].Delta = []byte("{bar}counter"), 1
+			}
+		}
+	}
+	op, branch := Op{Kind: OpStep, Step: s}, Branch{Else: r.IntN(2) == 0, Written: 2}
+	switch s.Kind {
+	case StepBegin:
+		op.Key, op.Txn, op.Request, s.Parts = txn.Key, txn.Txn, txn.Request, []Part{{Slot: other.Slot}}
+	case StepPrepare:
+		op.Key, op.Txn, s.Home = txn.Key, txn.Txn, 0
+	case StepCommit:
+		op.Request, s.Parts, s.Branch, s.Answer = txn.Request, []Part{own, other}, branch, Result{Verdict: Applied}
+	case StepResolve:
+		s.Parts, s.Branch = []Part{own}, branch
+	}
+	return op
 }
