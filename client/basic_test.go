@@ -1,9 +1,11 @@
 package client
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -296,11 +298,18 @@ func TestCloseEndsWaitingCalls(t *testing.T) {
 	})
 }
 
-// The race detector checks that a value is not read after its call.
+// The caller clears its value as soon as the call returns, so a later read of it would send zeros. The
+// race detector also notices a read that happens to find the value intact.
 func TestValueIsTheCallersAgainAfterTheCall(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t, 1)
+		sent := bytes.Repeat([]byte("x"), 100)
+		var received atomic.Int64
 		w.nodes[0].script(func(_ *fakeSession, op *kvv1.Operation) *kvv1.Answer {
+			received.Add(1)
+			if got := op.GetValue(); !bytes.Equal(got, sent) {
+				t.Errorf("the node received %q", got)
+			}
 			if op.GetId()%3 == 0 {
 				return nil
 			}
@@ -311,8 +320,13 @@ func TestValueIsTheCallersAgainAfterTheCall(t *testing.T) {
 		for range 8 {
 			go func() {
 				value := make([]byte, 100)
-				for range 50 {
+				for i := range 50 {
+					copy(value, sent)
+					// Every other call ends while it is still queued.
 					ctx, cancel := context.WithTimeout(context.Background(), time.Millisecond)
+					if i%2 == 1 {
+						go cancel()
+					}
 					_, _ = c.Put(ctx, "a", value)
 					cancel()
 					clear(value)
@@ -322,6 +336,9 @@ func TestValueIsTheCallersAgainAfterTheCall(t *testing.T) {
 		}
 		for range 8 {
 			<-done
+		}
+		if received.Load() == 0 {
+			t.Error("the node received no put")
 		}
 	})
 }

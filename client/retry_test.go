@@ -199,8 +199,8 @@ func TestHangingUpIsNotReconnectedInALoop(t *testing.T) {
 		for range 10 {
 			_, _ = c.Get(within(t, time.Second), "a")
 		}
-		if n := hellos.Load(); n > 60 {
-			t.Fatalf("%d connections in 10 s", n)
+		if n := hellos.Load(); n < 10 || n > 60 {
+			t.Fatalf("%d connections in 10 s, want at least one for each call and at most 60", n)
 		}
 	})
 }

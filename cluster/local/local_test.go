@@ -231,11 +231,11 @@ func TestDeathDuringUpIsNoticed(t *testing.T) {
 		t.Fatal(err)
 	}
 	// Up may also have looked only after the kill, and then simply starts it.
-	for want := "n1=running n2=running n3=running"; ; {
+	for ctx, want := testContext(t), "n1=running n2=running n3=running"; ; {
 		if got, _ := states(t, c); got == want {
 			break
 		}
-		if t.Context().Err() != nil {
+		if ctx.Err() != nil {
 			t.Fatal("n2 was not started again")
 		}
 	}

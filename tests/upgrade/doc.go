@@ -3,6 +3,6 @@
 // load, partly taken back, and finished. Nothing may be lost, and replicas must be equal
 // after each step.
 //
-// It is small in make test; make upgrade runs many rounds, in which nodes are killed.
-// Without the history, as in a shallow clone, it is skipped and says so.
+// By default, it upgrades once from the latest release. make upgrade runs many rounds from every
+// release and kills the nodes. The test fails without the Git history, as in a shallow clone.
 package upgrade

@@ -13,6 +13,7 @@ import (
 
 var (
 	rounds     = flag.Int("upgrade.rounds", 0, "how many upgrades with killed nodes are run from each release; 0 is one without")
+	from       = flag.String("upgrade.from", harness.Releases[len(harness.Releases)-1].Commit, "the release to upgrade from, or all")
 	seedWanted = flag.Uint64("upgrade.seed", 1, "what the rounds are drawn from")
 )
 
@@ -29,8 +30,8 @@ func TestMain(m *testing.M) {
 func run(m *testing.M) (code int) {
 	oldest := harness.Releases[0].Commit
 	if err := exec.Command("git", "cat-file", "-e", oldest+"^{commit}").Run(); err != nil {
-		fmt.Printf("skipped: the history has no commit %s (%v); git fetch --unshallow brings it\n", oldest, err)
-		return 0
+		fmt.Fprintf(os.Stderr, "cannot build release %s, because the Git history does not contain it (%v); run git fetch --unshallow\n", oldest, err)
+		return 1
 	}
 	var err error
 	if home, err = os.MkdirTemp("", "ringfort-upgrade-"); err != nil {

@@ -10,6 +10,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -40,7 +41,11 @@ type upgrade struct {
 }
 
 func TestEachReleaseIsUpgraded(t *testing.T) {
-	for _, release := range harness.Releases {
+	releases := slices.DeleteFunc(slices.Clone(harness.Releases), func(r harness.Release) bool { return *from != "all" && *from != r.Commit })
+	if len(releases) == 0 {
+		t.Fatalf("-upgrade.from: %s is not a release; the releases are %v", *from, harness.Releases)
+	}
+	for _, release := range releases {
 		t.Run(release.Commit, func(t *testing.T) {
 			dir := t.TempDir()
 			if err := release.Build(dir); err != nil {
