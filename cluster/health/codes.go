@@ -42,6 +42,7 @@ const (
 	ReplicaDiverged    Code = "replica_diverged"
 	ReplicaQuarantined Code = "replica_quarantined"
 	ReplicaDegraded    Code = "replica_degraded"
+	ReplicaLagging     Code = "replica_lagging"
 	LocksStuck         Code = "locks_stuck"
 )
 

@@ -44,6 +44,7 @@ func Diagnose(answer *adminv1.ClusterStatusResponse, now time.Time) *Report {
 	})
 	slices.SortFunc(status.Shards, func(x, y Shard) int { return cmp.Compare(x.From, y.From) })
 	slices.SortFunc(status.Leaders, func(x, y Leader) int { return cmp.Compare(x.Shard, y.Shard) })
+	status.markLagging()
 	for _, p := range status.findProblems() {
 		if p.Severity = p.Code.Severity(); p.Severity == Warning {
 			status.Warnings = append(status.Warnings, p)
@@ -119,6 +120,7 @@ func (r *Replica) Update(told *adminv1.ReplicaStatus) {
 	r.Ready = told.GetReady() || told.GetState() == "follower" && told.GetLeaderNode() != ""
 	r.Queued, r.QueuedSize = told.GetQueuedWrites(), told.GetQueuedBytes()
 	r.Requests, r.Clients, r.Problem = told.GetRequestRecords(), told.GetRequestClients(), told.GetProblem()
+	r.progress = progressOf(told)
 }
 
 func roleName(role kvv1.Role) string {

@@ -11,7 +11,7 @@ import (
 func (s *Report) findProblems() []Problem {
 	return slices.Concat(
 		s.nodeProblems(), s.unserved(s.away()), s.lostShards(), s.clusterProblems(), s.underReplicated(),
-		s.stuckLocks(), s.replicaProblems(), s.singleCopy(), s.zoneRisks(), s.differentSettings(),
+		s.stuckLocks(), s.replicaProblems(), s.lagProblems(), s.singleCopy(), s.zoneRisks(), s.differentSettings(),
 	)
 }
 

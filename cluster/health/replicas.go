@@ -26,6 +26,7 @@ func (s *Report) replicaProblems() (all []Problem) {
 		for _, r := range shard.Replicas {
 			switch {
 			case slices.Contains(shard.diverged, r.NodeID): // reported above
+			case r.Lagging: // reported once per node
 			case r.State == StateQuarantined:
 				add(ReplicaQuarantined, r.NodeID, " is quarantined",
 					"kvctl cluster shards shows why a replica is quarantined; the shard stays available as long as a majority of its replicas is healthy")

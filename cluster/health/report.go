@@ -160,6 +160,10 @@ type Replica struct {
 	Requests   uint64  `json:"request_records"`
 	Clients    uint64  `json:"request_clients"`
 	Problem    string  `json:"problem"` // in words; empty when nothing is wrong
+	Lagging    bool    `json:"lagging"` // a voter that has not caught up with its leader; Problem says how
+
+	progress
+	inTransit bool // absent only because a move has just removed it or a split is creating it
 }
 
 // NodeName is the name of the replica's node, or what there is instead of one.

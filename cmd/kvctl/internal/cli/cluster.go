@@ -60,9 +60,8 @@ prints the command that updates the context instead.`,
 // firstLeadersTimeout bounds the wait for leaders after a cluster was formed.
 const firstLeadersTimeout = 20 * time.Second
 
-// awaitFirstLeaders waits until the new cluster serves every key, so that the
-// command after this one does not fail. That it does not yet is no failure of
-// init.
+// awaitFirstLeaders waits until the new cluster serves every key and its replicas have caught
+// up, so that the command after this one does not fail. That it does not yet is no failure of init.
 func (a *app) awaitFirstLeaders(ctx context.Context) (nodes int) {
 	ctx, cancel := context.WithTimeout(ctx, firstLeadersTimeout)
 	defer cancel()
@@ -70,12 +69,14 @@ func (a *app) awaitFirstLeaders(ctx context.Context) (nodes int) {
 	for {
 		if status, err := a.askStatus(ctx); err == nil {
 			nodes = len(status.Nodes)
-			if missing = status.Leaderless(); missing == "" {
+			if missing = status.Leaderless(); missing == "" && status.Lagging() == "" {
 				return nodes
 			}
 		}
 		if clock.Sleep(ctx, 100*time.Millisecond) != nil {
-			a.note("warning: the cluster is formed but does not serve all keys yet: %s (check kvctl cluster status)", missing)
+			if missing != "" {
+				a.note("warning: the cluster is formed but does not serve all keys yet: %s (check kvctl cluster status)", missing)
+			}
 			return nodes
 		}
 	}

@@ -16,7 +16,7 @@ func (a *app) clusterShardsCommand() *cobra.Command {
 		Long: `List the shards and their replicas, with the applied index, commit index and log size of each
 replica. RAFT is the state that the replica reports, or - if its node did not respond. A
 quarantined replica has been stopped because its data or log cannot be trusted. PROBLEM gives the
-reason, and any other fault of a replica.
+reason, any other fault of a replica, and the progress of a voter that is catching up.
 
 A second table shows each shard's size on disk, the keys that it reads and writes per second
 (measured over half a second), and its busiest slot with that slot's share of recent requests.
@@ -30,8 +30,8 @@ for.
 range; to is exclusive), arc_epoch (the version of the slot range), member_epoch, leader (null if
 unknown), ready, term, applied, commit, no_quorum_s, no_quorum_since and replicas. Each replica
 has id, node, node_id, role, state, applied, commit, term, first_index, last_index, log_bytes
-(null if unknown), ready, queued_writes, queued_bytes, request_records, request_clients and
-problem. A shard that was measured also has load, with data_bytes, keys_per_second, busiest_slot
+(null if unknown), ready, queued_writes, queued_bytes, request_records, request_clients, problem
+and lagging. A shard that was measured also has load, with data_bytes, keys_per_second, busiest_slot
 (null if none stands out) and busiest_slot_share. A shard in the third table also has locks, with
 locked_keys, open_transactions, oldest_lock_s and waits_for_shard (0 without a lock).
 

@@ -98,7 +98,7 @@ func shardState(s health.Shard) string {
 
 // shardCondition is shardState for people, who look for what is missing too.
 func shardCondition(s health.Shard) string {
-	switch n := missingReplicas(s); n {
+	switch n := s.Missing(); n {
 	case 0:
 		return shardState(s)
 	case 1:
@@ -106,16 +106,6 @@ func shardCondition(s health.Shard) string {
 	default:
 		return fmt.Sprintf("%s, %d replicas missing", shardState(s), n)
 	}
-}
-
-// missingReplicas counts the replicas that their nodes do not tell of, or that do not run.
-func missingReplicas(s health.Shard) (n int) {
-	for _, r := range s.Replicas {
-		if r.State == "" || r.State == health.StateQuarantined {
-			n++
-		}
-	}
-	return n
 }
 
 func shardRow(s health.Shard) string {

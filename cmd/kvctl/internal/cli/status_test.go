@@ -55,9 +55,9 @@ n2    aaaaaaaa  n2:1     reachable  0         0        v1
 n10   bbbbbbbb  n10:1    down       0         0        v1
 
 SHARD       SLOTS       LEADER    TERM  APPLIED  REPLICAS          STATE
-2           0-8191      n2        0     0        n2 n10 (learner)  ready, 1 replica missing
-3           8192-16383  -         0     0        n2 n10 (learner)  no quorum for 2.5 s, 2 replicas missing
-1 (system)  -           cccccccc  3     0        n2 n10 (learner)  ready, 2 replicas missing
+2           0-8191      n2        0     0        n2 n10 (learner)  ready
+3           8192-16383  -         0     0        n2 n10 (learner)  no quorum for 2.5 s, 1 replica missing
+1 (system)  -           cccccccc  3     0        n2 n10 (learner)  ready, 1 replica missing
 `
 	var trimmed []string
 	for line := range strings.Lines(out.String()) {
