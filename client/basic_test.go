@@ -1,13 +1,13 @@
 package client
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"time"
+
+	"google.golang.org/grpc"
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 )
@@ -298,47 +298,37 @@ func TestCloseEndsWaitingCalls(t *testing.T) {
 	})
 }
 
-// The caller clears its value as soon as the call returns, so a later read of it would send zeros. The
-// race detector also notices a read that happens to find the value intact.
+// slowStream serializes operations only after a delay.
+type slowStream struct{ grpc.ClientStream }
+
+func (s slowStream) SendMsg(m any) error {
+	if frame, ok := m.(*kvv1.ClientFrame); ok && len(frame.GetOperations()) > 0 {
+		time.Sleep(time.Second)
+	}
+	return s.ClientStream.SendMsg(m)
+}
+
+// A put times out while its frame is being sent, and the caller reuses the value's memory.
 func TestValueIsTheCallersAgainAfterTheCall(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t, 1)
-		sent := bytes.Repeat([]byte("x"), 100)
-		var received atomic.Int64
+		received := make(chan string, 1)
 		w.nodes[0].script(func(_ *fakeSession, op *kvv1.Operation) *kvv1.Answer {
-			received.Add(1)
-			if got := op.GetValue(); !bytes.Equal(got, sent) {
-				t.Errorf("the node received %q", got)
-			}
-			if op.GetId()%3 == 0 {
-				return nil
-			}
+			received <- string(op.GetValue())
 			return success(op)
 		})
-		c := w.open("n1:7400")
-		done := make(chan struct{})
-		for range 8 {
-			go func() {
-				value := make([]byte, 100)
-				for i := range 50 {
-					copy(value, sent)
-					// Every other call ends while it is still queued.
-					ctx, cancel := context.WithTimeout(context.Background(), time.Millisecond)
-					if i%2 == 1 {
-						go cancel()
-					}
-					_, _ = c.Put(ctx, "a", value)
-					cancel()
-					clear(value)
-				}
-				done <- struct{}{}
-			}()
+		slow := func(ctx context.Context, desc *grpc.StreamDesc, cc *grpc.ClientConn, method string, open grpc.Streamer, opts ...grpc.CallOption) (grpc.ClientStream, error) {
+			stream, err := open(ctx, desc, cc, method, opts...)
+			return slowStream{stream}, err
 		}
-		for range 8 {
-			<-done
+		c := w.open("n1:7400", WithDialOptions(grpc.WithChainStreamInterceptor(slow)))
+		value := []byte("intact")
+		if _, err := c.Put(within(t, 500*time.Millisecond), "a", value); !errors.Is(err, ErrInDoubt) {
+			t.Fatalf("the put did not time out while it was being sent: %v", err)
 		}
-		if received.Load() == 0 {
-			t.Error("the node received no put")
+		copy(value, "reused")
+		if got := <-received; got != "intact" {
+			t.Errorf("the node received %q", got)
 		}
 	})
 }
