@@ -65,7 +65,7 @@
 // # Limits
 //
 // The amount of data is not limited. All other limits are the defaults of a node, including
-// 1,024 clients and 64 concurrent scans. Each shard retains [WithWatchHistory] versions for
+// 16,384 clients and 64 concurrent scans. Each shard retains [WithWatchHistory] versions for
 // watches, up to 4 MiB. The server closes a scan or watch stream that the client has not
 // read for 30 seconds, and the client then resumes it.
 package kvtest

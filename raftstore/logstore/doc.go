@@ -44,9 +44,11 @@
 //     it when it excises, since another replica's log begins lower.
 //   - L5: the log's beginning is truncated only up to what pins allow, and not while an
 //     ingest is marked. PinnedBytes says what that costs; whoever pins bounds it.
-//   - S3: a vote is one record, written in one synced batch (upstream #661).
+//   - S3: a vote is one record, written in one synced batch
+//     (https://github.com/hashicorp/raft/issues/661).
 //   - LS1: StoreLogs and DeleteRange return nil or do not return. A failed append
-//     after a truncation would leave raft with a wrong last index (#666), and a
+//     after a truncation would leave raft with a wrong last index
+//     (https://github.com/hashicorp/raft/issues/666), and a
 //     leader that merely steps down is elected again on the same bad disk.
 //   - LS2: nothing that was added is visible to readers before it is durable, but for a
 //     leader's entries (StoreLeaderLogs): Synced tells when those are. What is truncated
