@@ -141,6 +141,8 @@ const (
 	IsolationLevel = 4
 	// HistoryLevel is needed to record the history that a repair discards.
 	HistoryLevel = 4
+	// CursorLevel is needed for HTTP scan cursors that carry the versions of the first page.
+	CursorLevel = 4
 	// NewestLevel is the highest that this build knows.
 	NewestLevel = 4
 )

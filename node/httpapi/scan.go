@@ -1,7 +1,6 @@
 package httpapi
 
 import (
-	"encoding/base64"
 	"encoding/json"
 	"net/http"
 	"time"
@@ -9,6 +8,7 @@ import (
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/internal/kvjson"
+	"github.com/ringfort/ringfort/shardmap"
 )
 
 const (
@@ -20,8 +20,9 @@ const (
 
 type page struct {
 	Items    []json.RawMessage `json:"items"`
-	Cursor   string            `json:"cursor,omitempty"`   // the last key; absent on the last page
+	Cursor   string            `json:"cursor,omitempty"`   // absent on the last page
 	Position string            `json:"position,omitempty"` // a watch token; only on the first page
+	last     string            // the last key, if another page follows
 }
 
 type item struct {
@@ -33,7 +34,7 @@ type item struct {
 
 type scanRequest struct {
 	keys     client.Keys
-	after    string
+	cursor   cursor
 	limit    int
 	keysOnly bool
 	consistency
@@ -45,11 +46,24 @@ func (x *exchange) scan() error {
 		return err
 	}
 	p, position, err := x.readPage(request)
+	if err == nil && request.level == kvv1.ReadLevel_READ_LEVEL_BOUNDED_STALE && !request.cursor.admits(position) {
+		// A scan cannot ask for both an age and a version, but a linearizable one satisfies both.
+		x.memory.Release()
+		request.level = kvv1.ReadLevel_READ_LEVEL_LINEARIZABLE
+		p, position, err = x.readPage(request)
+	}
 	if err != nil {
 		return err
 	}
-	if request.after == "" {
+	next := cursor{p.last, request.cursor.first}
+	if request.cursor.after == "" {
 		p.Position = position.String()
+		if request.mayBeStale() && x.executor.Map().Level() >= shardmap.CursorLevel {
+			next.first = position
+		}
+	}
+	if p.last != "" {
+		p.Cursor = next.String()
 	}
 	seen := request.session
 	for _, version := range position.Versions() {
@@ -70,13 +84,16 @@ func parseScan(q query) (r scanRequest, err error) {
 	if r.consistency, err = q.consistency(); err != nil {
 		return r, err
 	}
-	after, err := base64.RawURLEncoding.Strict().DecodeString(q["cursor"])
-	if err != nil {
-		return r, invalid.errorf("cursor: %.64q is not the cursor of a page", q["cursor"])
+	if r.cursor, err = parseCursor(q["cursor"]); err != nil {
+		return r, err
 	}
 	limit, err := q.integer("limit", defaultPageItems, 1, maxPageItems)
-	r.after, r.limit = string(after), int(limit)
+	r.limit = int(limit)
 	return r, err
+}
+
+func (r scanRequest) mayBeStale() bool {
+	return r.level == kvv1.ReadLevel_READ_LEVEL_BOUNDED_STALE || r.level == kvv1.ReadLevel_READ_LEVEL_ANY
 }
 
 func (r scanRequest) options() []client.ScanOption {
@@ -89,7 +106,11 @@ func (r scanRequest) options() []client.ScanOption {
 	case kvv1.ReadLevel_READ_LEVEL_BOUNDED_STALE:
 		opts = append(opts, client.BoundedStale(r.maxAge))
 	case kvv1.ReadLevel_READ_LEVEL_ANY:
-		opts = append(opts, client.Any())
+		if r.cursor.first.IsZero() {
+			opts = append(opts, client.Any())
+		} else {
+			opts = append(opts, client.AtLeast(r.cursor.first))
+		}
 	}
 	return opts
 }
@@ -100,7 +121,7 @@ func (x *exchange) readPage(r scanRequest) (p page, position client.Token, _ err
 	var size int
 	var last string
 	p.Items = []json.RawMessage{}
-	for found, err := range x.executor.Scan(x.ctx, r.keys.After(r.after), append(r.options(), client.WithReport(&report))...) {
+	for found, err := range x.executor.Scan(x.ctx, r.keys.After(r.cursor.after), append(r.options(), client.WithReport(&report))...) {
 		if err != nil {
 			return p, position, err
 		}
@@ -115,7 +136,7 @@ func (x *exchange) readPage(r scanRequest) (p page, position client.Token, _ err
 				return p, position, err
 			}
 		}
-		p.Cursor = base64.RawURLEncoding.EncodeToString([]byte(last))
+		p.last = last
 		break
 	}
 	return p, report.Token(), nil

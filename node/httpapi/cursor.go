@@ -1,0 +1,59 @@
+package httpapi
+
+import (
+	"encoding/base64"
+	"strings"
+
+	"github.com/ringfort/ringfort/client"
+	"github.com/ringfort/ringfort/shardmap"
+)
+
+// cursor is where a scan continues. Its text is the key in base64, followed by a dot and the token
+// if there is one.
+type cursor struct {
+	after string // the last key of the previous page; empty for the first page
+	// first is the position of the first page, if that was read at a weak level. No later page may
+	// be older, because a watch from that position would never correct it.
+	first client.Token
+}
+
+func parseCursor(text string) (cursor, error) {
+	key, token, hasToken := strings.Cut(text, ".")
+	after, keyErr := base64.RawURLEncoding.Strict().DecodeString(key)
+	first, tokenErr := client.ParseToken(token)
+	if keyErr != nil || tokenErr != nil || hasToken && (key == "" || token == "") {
+		return cursor{}, invalid.errorf("cursor: %.64q is not the cursor of a page", text)
+	}
+	return cursor{string(after), first}, nil
+}
+
+func (c cursor) String() string {
+	text := base64.RawURLEncoding.EncodeToString([]byte(c.after))
+	if !c.first.IsZero() {
+		text += "." + c.first.String()
+	}
+	return text
+}
+
+// admits reports whether a page with this position is nowhere older than the first page.
+func (c cursor) admits(position client.Token) bool {
+	type part struct {
+		shardmap.Arc
+		version uint64
+	}
+	var least []part
+	for arc, version := range c.first.Versions() {
+		least = append(least, part{arc, version})
+	}
+	for arc, version := range position.Versions() { // both are ordered by slot
+		for len(least) > 0 && least[0].To <= arc.From {
+			least = least[1:]
+		}
+		for i := 0; i < len(least) && least[i].From < arc.To; i++ {
+			if version < least[i].version {
+				return false
+			}
+		}
+	}
+	return true
+}
