@@ -76,11 +76,6 @@ func (c *clientID) lowestOpen() uint64 {
 	return c.next
 }
 
-// idempotentClients are the client ids of all writes with an idempotency key. Such writes stay in a
-// shard's request table until they expire. The table's limits per client keep two clients to half of it,
-// so these writes cannot crowd out the others.
-var idempotentClients = [2][]byte{[]byte("idempotency-key0"), []byte("idempotency-key1")}
-
 // idempotentID derives a request id that every node computes alike. It covers the user and the
 // operation, so a reused idempotency key can neither reveal nor suppress a different write.
 func idempotentID(user, key string, op *kvv1.Operation) (client []byte, number uint64, err error) {
@@ -90,5 +85,6 @@ func idempotentID(user, key string, op *kvv1.Operation) (client []byte, number u
 	}
 	input, err = proto.MarshalOptions{Deterministic: true}.MarshalAppend(input, op)
 	sum := sha256.Sum256(input)
-	return idempotentClients[sum[8]%2], max(binary.BigEndian.Uint64(sum[:])>>1, 1), err
+	id := state.IdempotencyClient(sum[8])
+	return id[:], max(binary.BigEndian.Uint64(sum[:])>>1, 1), err
 }

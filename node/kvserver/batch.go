@@ -75,10 +75,13 @@ func (s *Server) write(t *shardBatch, writes []int32, in requestBatch) {
 	b := &writeBatch{batch: s.newBatch(t, writes, in), group: t.group, parked: in.parked}
 	b.write = replica.Write{Ops: make([]state.Op, n), Indivisible: in.ordered, Deadline: t.deadline, Done: b.done}
 	b.write.Timeline.Start = in.arrived
+	if in.owner != state.NoOwner && s.opts.Shards.Map().Level() < shardmap.IsolationLevel {
+		in.owner = state.NoOwner // older replicas could not apply it
+	}
 	for i, index := range writes {
 		op := in.ops[index]
 		b.kinds[opOf(op.Kind)]++
-		b.write.Ops[i] = kvop.Write(op, in.caller.request(op))
+		b.write.Ops[i] = kvop.Write(op, in.caller.request(op, in.owner))
 		b.write.Ops[i].Chained = in.ordered && i > 0
 		b.prepare(i, op)
 		b.charge += requestBytes(op, in.estimate)

@@ -149,7 +149,7 @@ type Options struct {
 	AuthorizeRange func(ctx context.Context, verb Verb, from, to []byte) error
 	// LeasesEnabled reports whether every node of the cluster honors cache leases. Nil means no.
 	LeasesEnabled func() bool
-	// User names the caller of a stream, for operators. It may be nil.
+	// User names the caller, who owns the request ids that it sends. It may be nil.
 	User func(context.Context) string
 	// SlowLog receives the requests that it considers slow. It may be nil.
 	SlowLog SlowLog

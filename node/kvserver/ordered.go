@@ -17,8 +17,8 @@ import (
 
 var (
 	routings = sync.Pool{New: func() any { return new(routing) }}
-	// anonymous is the caller of operations that carry their own request ids. It is never modified.
-	anonymous caller
+	// portCaller is the caller of batches, whose operations carry their own request ids. It is never modified.
+	portCaller = caller{port: true}
 )
 
 // BatchLen returns how many of the leading operations one call of ServeBatch takes, which is at least
@@ -81,8 +81,11 @@ func (s *Server) ServeBatch(ctx context.Context, ops []*kvv1.Operation, deadline
 		op.Id = uint64(i)
 	}
 	waiter := make(waiter, len(ops)) // every delivery answers at least one operation
-	in := requestBatch{ops: ops, caller: &anonymous, arrived: time.Now(), responder: waiter, ordered: true}
+	in := requestBatch{ops: ops, caller: &portCaller, arrived: time.Now(), responder: waiter, ordered: true}
 	in.latest = workDeadline(in.arrived, deadline)
+	if !isRead(ops[0]) {
+		in.owner = s.ownerOf(ctx)
+	}
 	p := routings.Get().(*routing)
 	s.groupByShard(ctx, p, in)
 	p.admitAll()

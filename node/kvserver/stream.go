@@ -13,6 +13,7 @@ import (
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/raftstore/state"
 )
 
 // stream is one client's Stream call.
@@ -21,6 +22,7 @@ type stream struct {
 	rpc     kvv1.KV_StreamServer
 	outbox  outbox
 	caller  caller        // the reader's alone
+	owner   state.Owner   // likewise
 	routing routing       // the reader's alone
 	leases  *streamLeases // the reader's alone; nil if the client wants none
 	parked  parkedWrites
@@ -121,6 +123,7 @@ func (st *stream) acceptHello(hello *kvv1.ClientHello) error {
 		return s.fault(kverr.WrongCluster, "this node belongs to cluster %s, not %s; check the endpoints",
 			cluster, hello.ClusterId)
 	}
+	st.owner = s.ownerOf(st.rpc.Context())
 	st.caller.firstKinds = hello.NewestErrorKind < uint32(kverr.Denied)
 	switch len(hello.ClientId) {
 	case 0:
@@ -157,7 +160,7 @@ func (st *stream) serve(frame *kvv1.ClientFrame) bool {
 	st.leases.beginFrame(frame.Leases)
 	for ops := frame.Operations; len(ops) > 0; {
 		n := min(len(ops), s.limits.MaxOpsPerFrame)
-		in := requestBatch{ops: ops[:n], caller: &st.caller, arrived: arrived, estimate: st.outbox.readEstimate(), responder: st, leases: st.leases, parked: &st.parked}
+		in := requestBatch{ops: ops[:n], caller: &st.caller, owner: st.owner, arrived: arrived, estimate: st.outbox.readEstimate(), responder: st, leases: st.leases, parked: &st.parked}
 		s.groupByShard(st.rpc.Context(), &st.routing, in)
 		if !st.submit(in) {
 			return false

@@ -125,6 +125,9 @@ func (s *Server) serveHere(ctx context.Context, op *kvv1.Operation) *kvv1.Answer
 			"this node does not belong to a cluster yet: wait until it has joined one, or form a new cluster with kvctl cluster init"))}
 	}
 	in := requestBatch{ops: []*kvv1.Operation{op}, caller: &caller{}, arrived: time.Now()}
+	if !isRead(op) {
+		in.owner = s.ownerOf(ctx)
+	}
 	if at, ok := ctx.Deadline(); ok {
 		in.latest = workDeadline(in.arrived, at)
 	}

@@ -17,6 +17,7 @@ import (
 type requestBatch struct {
 	ops       []*kvv1.Operation
 	caller    *caller
+	owner     state.Owner // of their request ids
 	arrived   time.Time
 	latest    time.Time // no work after this, whatever the operations say; zero for no bound
 	estimate  int       // what a read was charged with beside its key
@@ -36,6 +37,7 @@ type caller struct {
 	named      bool // client is set
 	lowestOpen uint64
 	firstKinds bool // the client knows only the error kinds of the first release
+	port       bool // a node has assigned the request ids, for its HTTP or Redis port
 }
 
 // groupByShard checks every operation of a batch and groups them by shard (K2).
@@ -226,16 +228,33 @@ func checkRequest(op *kvv1.Operation, c *caller) error {
 		return kverr.New(kverr.Invalid, "a write with a request number requires a client_id")
 	case op.NotAfterUs == 0:
 		return kverr.New(kverr.Invalid, "a write with a request number requires not_after_us")
+	case !c.port && c.clientOf(op).ForIdempotency():
+		return kverr.New(kverr.Invalid, "client_id %q is reserved for the HTTP port; use 16 random bytes", c.clientOf(op)[:])
 	}
 	return nil
 }
 
+func (c *caller) clientOf(op *kvv1.Operation) *state.ClientID {
+	if len(op.ClientId) == 0 {
+		return &c.client
+	}
+	return (*state.ClientID)(op.ClientId)
+}
+
+// ownerOf returns the owner of the request ids that a caller sends.
+func (s *Server) ownerOf(ctx context.Context) state.Owner {
+	if s.opts.User == nil {
+		return state.NoOwner
+	}
+	return state.OwnerOf(s.opts.User(ctx))
+}
+
 // request is the identity of a write that passed checkRequest.
-func (c *caller) request(op *kvv1.Operation) state.RequestID {
+func (c *caller) request(op *kvv1.Operation, owner state.Owner) state.RequestID {
 	if op.Number == 0 {
 		return state.RequestID{}
 	}
-	id := state.RequestID{Client: c.client, Number: op.Number, LowestOpen: c.lowestOpen, NotAfter: op.NotAfterUs}
+	id := state.RequestID{Client: c.client, Owner: owner, Number: op.Number, LowestOpen: c.lowestOpen, NotAfter: op.NotAfterUs}
 	if len(op.ClientId) != 0 {
 		id.Client, id.LowestOpen = state.ClientID(op.ClientId), op.LowestOpen
 	}

@@ -12,6 +12,10 @@ import (
 // MaxLimit is the most entries in a list, which keeps a report well below gRPC's message limit.
 const MaxLimit = 1000
 
+// idDigits is how much of a client ID a report shows. That tells holders apart, but is useless as a
+// request ID.
+const idDigits = 8
+
 // Merge combines the reports of nodes, and keeps at most limit entries in each list.
 func Merge(reports []*adminv1.CacheLeasesResponse, limit uint32) *adminv1.CacheLeasesResponse {
 	all, prefixes := &adminv1.CacheLeasesResponse{}, make(map[string]*adminv1.LeasePrefix)
@@ -38,7 +42,8 @@ func Merge(reports []*adminv1.CacheLeasesResponse, limit uint32) *adminv1.CacheL
 	return ranked(all, limit)
 }
 
-// ranked sorts the lists of a report and cuts them to a limit.
+// ranked sorts the lists of a report and cuts them to a limit. It also shortens the client IDs, which
+// older nodes report in full.
 func ranked(r *adminv1.CacheLeasesResponse, limit uint32) *adminv1.CacheLeasesResponse {
 	slices.SortFunc(r.Prefixes, func(a, b *adminv1.LeasePrefix) int {
 		return cmp.Or(cmp.Compare(b.Holders, a.Holders), bytes.Compare(a.Prefix, b.Prefix))
@@ -53,7 +58,19 @@ func ranked(r *adminv1.CacheLeasesResponse, limit uint32) *adminv1.CacheLeasesRe
 	n := int(min(cmp.Or(limit, MaxLimit), MaxLimit))
 	r.Truncated = r.Truncated || max(len(r.Prefixes), len(r.Holders), len(r.Delays)) > n
 	r.Prefixes, r.Holders, r.Delays = first(r.Prefixes, n), first(r.Holders, n), first(r.Delays, n)
+	for _, h := range r.Holders {
+		shortenID(h.Client)
+	}
+	for _, d := range r.Delays {
+		shortenID(d.Client)
+	}
 	return r
+}
+
+func shortenID(c *adminv1.LeaseClient) {
+	if len(c.GetId()) > idDigits {
+		c.Id = c.Id[:idDigits]
+	}
 }
 
 func compareClients(a, b *adminv1.LeaseClient) int {

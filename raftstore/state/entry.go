@@ -9,7 +9,7 @@ import (
 
 // An encoded entry, the payload of one Raft log entry:
 //
-//	format     u8 = 2
+//	format     u8 = 3, plus formatOwners if a request has an owner
 //	shard time uvarint, µs
 //	term       uvarint
 //	proposal   replica uvarint, nonce u64 BE, counter uvarint
@@ -42,7 +42,7 @@ func (e *Entry) AppendTo(dst []byte) []byte {
 	dst = binary.BigEndian.AppendUint64(dst, e.Proposal.Nonce)
 	dst = binary.AppendUvarint(dst, e.Proposal.Counter)
 	dst = binary.AppendUvarint(dst, uint64(len(e.Ops)))
-	var last *ClientID
+	var last *RequestID
 	for i := range e.Ops {
 		op := &e.Ops[i]
 		if err := op.Validate(); err != nil {
@@ -50,7 +50,8 @@ func (e *Entry) AppendTo(dst []byte) []byte {
 		}
 		dst = op.appendTo(dst, e.ShardTime, last)
 		if op.Request.Number != 0 {
-			last = &op.Request.Client
+			last = &op.Request
+			setFlag(&dst[start], formatOwners, last.Owner != NoOwner)
 		}
 	}
 	if n := len(dst) - start; n > MaxEntryBytes {
@@ -67,7 +68,9 @@ func DecodeEntry(b []byte) (Entry, error) {
 	if len(b) > MaxEntryBytes {
 		return Entry{}, corrupt("log entry of %d bytes", len(b))
 	}
-	c, err := open("log entry", b, entryFormat)
+	format := byte(entryFormat)
+	setFlag(&format, formatOwners, len(b) > 0 && b[0]&formatOwners != 0)
+	c, err := open("log entry", b, format)
 	if err != nil {
 		return Entry{}, err
 	}
@@ -82,15 +85,20 @@ func DecodeEntry(b []byte) (Entry, error) {
 	if n := c.count(MaxEntryOps, minOpBytes); n > 0 {
 		e.Ops = make([]Op, n)
 	}
-	var last *ClientID
+	var last *RequestID
+	due := byte(entryFormat)
 	for i := range e.Ops {
 		op := &e.Ops[i]
 		if err := op.decode(&c, e.ShardTime, last); err != nil {
 			return Entry{}, err
 		}
 		if op.Request.Number != 0 {
-			last = &op.Request.Client
+			last = &op.Request
+			setFlag(&due, formatOwners, last.Owner != NoOwner)
 		}
+	}
+	if format != due {
+		c.invalidate()
 	}
 	if err := c.finish("log entry"); err != nil {
 		return Entry{}, err
@@ -100,8 +108,9 @@ func DecodeEntry(b []byte) (Entry, error) {
 
 // An encoded operation:
 //
-//	head      u8: bits 0-3 kind, bit 4 has a request, bit 5 same client as the
-//	          last operation with a request, bit 6 has options, bit 7 chained
+//	head      u8: bits 0-3 kind, bit 6 has options, bit 7 chained. Bit 4 alone: it has a
+//	          request. Bit 5 alone: it has one with an owner. Both: it has one with the
+//	          client and owner of the last operation with a request
 //	options   u8, only if bit 6, not 0: bits 0-1 condition, 2-3 expiry, 4 previous
 //	key       uvarint length, bytes; 16 of them for a verification
 //	value     uvarint length, bytes; puts only
@@ -113,16 +122,17 @@ func DecodeEntry(b []byte) (Entry, error) {
 //	            compare  kind u8, key, version uvarint or value, by kind
 //	            leaf     an operation without request
 //	step      steps only; see step.go
-//	request   only if bit 4: client 16 bytes unless bit 5, number uvarint,
+//	request   client 16 bytes and owner u64 BE as the head says, number uvarint,
 //	          lowest open as distance from the number, not-after as distance
 //	          from the shard time (see appendNear)
 //
 // Merged entries repeat a client many times and its times lie close together;
-// bit 5 and the distances make 50 bytes of request identity about 8.
+// the head and the distances make 50 bytes of request identity about 8.
 const (
 	headKind       = 0x0f
 	headRequest    = 0x10
-	headSameClient = 0x20
+	headSameClient = 0x20 // together with headRequest
+	headOwned      = 0x20 // without it
 	headOptions    = 0x40
 	headChained    = 0x80
 
@@ -132,7 +142,7 @@ const (
 )
 
 const (
-	opOverhead      = 1 + 2*binary.MaxVarintLen32 + len(ClientID{}) + 3*binary.MaxVarintLen64
+	opOverhead      = 1 + 2*binary.MaxVarintLen32 + len(ClientID{}) + ownerBytes + 3*binary.MaxVarintLen64
 	detailOverhead  = 1 + 3*binary.MaxVarintLen64 // of options and what they bring
 	compareOverhead = 1 + binary.MaxVarintLen32 + binary.MaxVarintLen64
 	minOpBytes      = 3 // head, length, one byte of key
@@ -175,7 +185,7 @@ func (o *Op) options() byte {
 	return b
 }
 
-func (o *Op) appendTo(dst []byte, shardTime uint64, last *ClientID) []byte {
+func (o *Op) appendTo(dst []byte, shardTime uint64, last *RequestID) []byte {
 	r := &o.Request
 	head := byte(o.Kind)
 	setFlag(&head, headChained, o.Chained)
@@ -183,13 +193,8 @@ func (o *Op) appendTo(dst []byte, shardTime uint64, last *ClientID) []byte {
 	if options != 0 {
 		head |= headOptions
 	}
-	if r.Number != 0 {
-		head |= headRequest
-		if last != nil && *last == r.Client {
-			head |= headSameClient
-		}
-	}
-	dst = append(dst, head)
+	form := r.form(last)
+	dst = append(dst, head|form)
 	if options != 0 {
 		dst = append(dst, options)
 	}
@@ -213,15 +218,30 @@ func (o *Op) appendTo(dst []byte, shardTime uint64, last *ClientID) []byte {
 	case OpStep:
 		dst = o.appendStep(dst)
 	}
-	if head&headRequest == 0 {
+	switch form {
+	case 0:
 		return dst
-	}
-	if head&headSameClient == 0 {
+	case headRequest:
 		dst = append(dst, r.Client[:]...)
+	case headOwned:
+		dst = r.Owner.appendTo(append(dst, r.Client[:]...))
 	}
 	dst = binary.AppendUvarint(dst, r.Number)
 	dst = appendNear(dst, r.Number, r.LowestOpen)
 	return appendNear(dst, shardTime, r.NotAfter)
+}
+
+// form returns the bits of the head that say how a request is encoded after another, which may be nil.
+func (r *RequestID) form(last *RequestID) byte {
+	switch {
+	case r.Number == 0:
+		return 0
+	case last != nil && last.Client == r.Client && last.Owner == r.Owner:
+		return headRequest | headSameClient
+	case r.Owner != NoOwner:
+		return headOwned
+	}
+	return headRequest
 }
 
 func (t *Txn) appendTo(dst []byte) []byte {
@@ -251,25 +271,13 @@ func appendBytes(dst, b []byte) []byte {
 
 // decode reads one operation. Damage spoils the cursor; only a kind of a newer
 // build is an error of its own.
-func (o *Op) decode(c *cursor, shardTime uint64, last *ClientID) error {
+func (o *Op) decode(c *cursor, shardTime uint64, last *RequestID) error {
 	head := c.byte()
 	if err := o.decodeBody(c, head); err != nil || !c.ok() {
 		return err
 	}
-	switch head & (headRequest | headSameClient) {
-	case 0:
-	case headRequest:
-		o.Request.decode(c, shardTime, nil)
-		if last != nil && *last == o.Request.Client {
-			c.invalidate() // bit 5 was due: one value, one encoding
-		}
-	case headRequest | headSameClient:
-		if last == nil {
-			c.invalidate()
-		}
-		o.Request.decode(c, shardTime, last)
-	default:
-		c.invalidate()
+	if form := head & (headRequest | headSameClient); form != 0 {
+		o.Request.decode(c, form, shardTime, last)
 	}
 	if c.ok() && o.Validate() != nil {
 		c.invalidate()
@@ -359,13 +367,16 @@ func (o *Op) decodeLeaf(c *cursor) error {
 	return o.decodeBody(c, head)
 }
 
-func (r *RequestID) decode(c *cursor, shardTime uint64, client *ClientID) {
-	if client == nil {
-		copy(r.Client[:], c.bytes(uint64(len(r.Client))))
+func (r *RequestID) decode(c *cursor, form byte, shardTime uint64, last *RequestID) {
+	if form == headRequest|headSameClient && last != nil {
+		r.Client, r.Owner = last.Client, last.Owner
 	} else {
-		r.Client = *client
+		copy(r.Client[:], c.bytes(uint64(len(r.Client))))
 	}
-	if r.Number = c.uvarint(); r.Number == 0 {
+	if form == headOwned {
+		r.Owner = c.owner()
+	}
+	if r.Number = c.uvarint(); r.form(last) != form { // one value, one encoding
 		c.invalidate()
 	}
 	r.LowestOpen = c.near(r.Number)

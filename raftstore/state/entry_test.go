@@ -19,6 +19,7 @@ func drawAnyRequest(t *rapid.T) RequestID {
 	}
 	return RequestID{
 		Client:     ClientID{rapid.ByteMax(2).Draw(t, "client")},
+		Owner:      Owner(rapid.Uint64Max(2).Draw(t, "owner")),
 		Number:     rapid.Uint64Min(1).Draw(t, "number"),
 		LowestOpen: rapid.Uint64().Draw(t, "lowest open"),
 		NotAfter:   rapid.Uint64().Draw(t, "not after"),
@@ -85,7 +86,7 @@ func TestEntryRoundTrip(t *testing.T) {
 func TestOpSizeBoundsTheLargestOp(t *testing.T) {
 	op := Op{
 		Kind: OpPut, Key: make([]byte, MaxKeyBytes), Value: make([]byte, MaxValueBytes),
-		Request: RequestID{Client: ClientID{1}, Number: 1, LowestOpen: 1 << 63, NotAfter: 1 << 63},
+		Request: RequestID{Client: ClientID{1}, Owner: 1, Number: 1, LowestOpen: 1 << 63, NotAfter: 1 << 63},
 	}
 	with := Entry{ShardTime: MaxVersion, Term: math.MaxUint64, Ops: []Op{op},
 		Proposal: ProposalID{math.MaxUint64, math.MaxUint64, math.MaxUint64}}

@@ -96,6 +96,9 @@ func (w *world) deliver(t *rapid.T) {
 	}
 	w.now += rapid.SampledFrom([]uint64{0, 1, 15, 60}).Draw(t, "time passes")
 	ops := rapid.SliceOfN(rapid.SampledFrom(w.network), 1, 6).Draw(t, "delivered")
+	for i := range ops { // during an upgrade, only some leaders record the owner
+		ops[i].Request.Owner = rapid.SampledFrom([]Owner{NoOwner, 7}).Draw(t, "owner")
+	}
 	index, term := w.m.Applied()
 	e := Entry{ShardTime: w.now, Term: term, Ops: ops}
 	if rapid.IntRange(0, 7).Draw(t, "leader changed") == 0 {

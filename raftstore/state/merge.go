@@ -245,7 +245,7 @@ func MayTakeIn(left RequestStats, r Reader, from shardmap.Slot) (bool, error) {
 		return false, err
 	}
 	t, l := right.requests, &defaultLimits
-	return t.records <= MaxEntryOps && left.Records+t.records < l.records && left.Clients+len(t.clients) < l.clients &&
+	return t.records <= MaxEntryOps && left.Records+t.records < l.records && left.Clients+t.clients.count < l.clients &&
 		left.Detail+t.detail < l.detail, nil
 }
 
@@ -271,9 +271,9 @@ func (t *table) unite(other *table, index, shardTime uint64) {
 			if c.home != p {
 				continue // a later page knows it better
 			}
-			own := t.clients[c.id]
+			own := t.clients.find(c.id, c.owner)
 			if own == nil {
-				own = t.addClient(c.id)
+				own = t.clients.add(c.id, c.owner)
 			}
 			t.touch(own)
 			t.closeBelow(own, c.lowestOpen)
@@ -284,7 +284,7 @@ func (t *table) unite(other *table, index, shardTime uint64) {
 		t.current.merged = true
 	}
 	for _, r := range other.open() {
-		own := t.clients[r.client.id]
+		own := t.clients.find(r.client.id, r.client.owner)
 		if _, known := own.answers.find(r.number); !known && r.number >= own.lowestOpen {
 			t.remember(recorded{client: own, number: r.number, version: r.version, detail: r.detail})
 		}

@@ -76,6 +76,7 @@ type ClientID [16]byte
 // attempt is sent.
 type RequestID struct {
 	Client     ClientID
+	Owner      Owner
 	Number     uint64
 	LowestOpen uint64 // every lower number of this client is closed
 	NotAfter   uint64 // shard time in µs after which it must not be applied

@@ -158,7 +158,7 @@ func (t *table) expire(p *page) {
 	}
 	for _, c := range p.mentions {
 		if c.home == p {
-			delete(t.clients, c.id)
+			t.clients.remove(c)
 		}
 	}
 	t.release(p)
@@ -204,10 +204,11 @@ func (l *pageList) remove(p *page) {
 
 // A stored page of the request table:
 //
-//	format   u8 = 3
+//	format   u8 = 3, plus formatOwners if a client has an owner
 //	horizon  uvarint, shard time in µs
 //	mentions uvarint, then each:
 //	  client      16 bytes
+//	  owner       u64 BE, only with formatOwners
 //	  not-after   uvarint: 0 when a later page is the client's home,
 //	              otherwise 1 + its distance below the horizon
 //	  lowest open uvarint, unless not-after is 0
@@ -229,17 +230,29 @@ const (
 	minAnswerBytes  = 4
 )
 
-func (p *page) appendTo(dst []byte) []byte {
-	if p.merged {
-		dst = append(dst, mergedPageFormat)
-	} else {
-		dst = append(dst, pageFormat)
+func formatOfPage(merged, owners bool) byte {
+	format := byte(pageFormat)
+	if merged {
+		format = mergedPageFormat
 	}
-	dst = binary.AppendUvarint(dst, p.horizon)
+	setFlag(&format, formatOwners, owners)
+	return format
+}
+
+func anyOwned(clients []*client) bool {
+	return slices.ContainsFunc(clients, func(c *client) bool { return c.owner != NoOwner })
+}
+
+func (p *page) appendTo(dst []byte) []byte {
+	owners := anyOwned(p.mentions)
+	dst = binary.AppendUvarint(append(dst, formatOfPage(p.merged, owners)), p.horizon)
 	dst = binary.AppendUvarint(dst, uint64(len(p.mentions)))
 	for i, c := range p.mentions {
 		c.mention = i
 		dst = append(dst, c.id[:]...)
+		if owners {
+			dst = c.owner.appendTo(dst)
+		}
 		if c.home != p {
 			// The client has moved on. Its state of today would be out of order
 			// here: a page in between knows it as it was then.
@@ -285,25 +298,25 @@ func loadTable(r Reader, from shardmap.Slot, position *AppliedState, l limits) (
 
 // loadPage replays a page through the same steps that once made it.
 func (t *table) loadPage(index uint64, value []byte, position *AppliedState) error {
-	format, merged := byte(pageFormat), len(value) > 0 && value[0] == mergedPageFormat
-	if merged {
-		format = mergedPageFormat
+	var merged, owners bool
+	if len(value) > 0 {
+		merged, owners = value[0]&^formatOwners == mergedPageFormat, value[0]&formatOwners != 0
 	}
-	c, err := open("request table page", value, format)
+	c, err := open("request table page", value, formatOfPage(merged, owners))
 	if err != nil {
 		return err
 	}
 	t.index = index
 	t.current = &page{index: index, merged: merged, horizon: c.limited(position.ShardTime + maxRequestAheadMicros)}
 	for range c.count(MaxEntryOps, minMentionBytes) {
-		t.loadMention(&c)
+		t.loadMention(&c, owners)
 	}
 	var last recorded
 	for range c.count(MaxEntryOps, minAnswerBytes) {
 		last = t.loadAnswer(&c, last, position.LastVersion)
 	}
 	newest := t.pages.newest
-	if len(t.touched) == 0 || newest != nil && newest.horizon > t.current.horizon {
+	if len(t.touched) == 0 || anyOwned(t.touched) != owners || newest != nil && newest.horizon > t.current.horizon {
 		c.invalidate()
 	}
 	if err := c.finish("request table page"); err != nil {
@@ -316,17 +329,21 @@ func (t *table) loadPage(index uint64, value []byte, position *AppliedState) err
 
 // loadMention reads one client's state, which cannot be behind that in an older
 // page.
-func (t *table) loadMention(c *cursor) {
+func (t *table) loadMention(c *cursor, owners bool) {
 	var id ClientID
 	copy(id[:], c.bytes(uint64(len(id))))
+	owner := NoOwner
+	if owners {
+		owner = c.owner()
+	}
 	below := c.limited(1 + t.current.horizon)
 	var lowestOpen uint64
 	if below != 0 {
 		lowestOpen = c.uvarint()
 	}
-	cl := t.clients[id]
+	cl := t.clients.find(id, owner)
 	if cl == nil {
-		cl = t.addClient(id)
+		cl = t.clients.add(id, owner)
 	}
 	if cl.home == t.current {
 		c.invalidate()

@@ -10,9 +10,9 @@ import (
 // pages it names.
 type table struct {
 	limits  limits
-	clients map[ClientID]*client // looked up, never ranged over (RS2)
-	records int                  // open answers of all clients
-	detail  int                  // bytes of their details
+	clients clientSet
+	records int // open answers of all clients
+	detail  int // bytes of their details
 	pages   pageList
 
 	// Of the entry between begin and commit.
@@ -25,12 +25,14 @@ type table struct {
 	released []uint64   // result: pages whose keys are to be deleted
 }
 
-// client is one client id with something to remember.
+// client is one client id of one owner, with something to remember.
 type client struct {
 	id         ClientID
-	lowestOpen uint64 // every lower number is closed; never falls
-	notAfter   uint64 // the largest of all its answers, open or closed; never falls
-	home       *page  // the newest page that mentions it
+	owner      Owner
+	next       *client // with the same id; see clientSet
+	lowestOpen uint64  // every lower number is closed; never falls
+	notAfter   uint64  // the largest of all its answers, open or closed; never falls
+	home       *page   // the newest page that mentions it
 	answers    answers
 	mention    int // scratch of whoever walks a page
 }
@@ -57,7 +59,7 @@ var defaultLimits = limits{
 }
 
 func newTable(l limits) *table {
-	return &table{limits: l, clients: make(map[ClientID]*client)}
+	return &table{limits: l, clients: clientSet{first: make(map[ClientID]*client)}}
 }
 
 // begin starts the entry at index with so many operations, and drops what has
@@ -85,6 +87,9 @@ func (t *table) begin(index, shardTime uint64, ops int) {
 // back, a closed number must not be looked up (its answer is gone), a repeated
 // one must get its answer even from a full table, and closings must count
 // even when the table is full, or it could not drain.
+//
+// A request closes only the numbers of its own client. It is looked up in all that it meets, since
+// an earlier attempt may have been recorded with or without its owner.
 func (t *table) admit(r *RequestID, detailed bool, shardTime uint64) (known Result, admitted bool) {
 	if shardTime > r.NotAfter {
 		return Result{Verdict: Expired, Version: shardTime}, false
@@ -92,57 +97,64 @@ func (t *table) admit(r *RequestID, detailed bool, shardTime uint64) (known Resu
 	if r.NotAfter-shardTime > maxRequestAheadMicros {
 		return Result{Verdict: TooFar, Version: shardTime}, false
 	}
-	c := t.clients[r.Client]
+	var own *client
 	lowestOpen := r.LowestOpen
-	if c != nil {
-		t.closeBelow(c, r.LowestOpen)
-		lowestOpen = c.lowestOpen
-	}
-	if r.Number < lowestOpen {
-		return Result{Verdict: StaleDuplicate}, false
-	}
-	if c != nil {
+	for c := range t.clients.withID(r.Client) {
+		if !c.owner.meets(r.Owner) {
+			continue
+		}
+		if c.owner == r.Owner {
+			own = c
+			t.closeBelow(c, r.LowestOpen)
+		}
+		lowestOpen = max(lowestOpen, c.lowestOpen)
 		if a, ok := c.answers.find(r.Number); ok {
 			known, _ = kept(a.version, a.detail) // what was kept is sound
 			known.Repeated = true
-			return known, false
 		}
 	}
-	if t.full(c, detailed) {
+	switch {
+	case r.Number < lowestOpen:
+		return Result{Verdict: StaleDuplicate}, false
+	case known.Repeated:
+		return known, false
+	case t.full(r, own, detailed):
 		return Result{Verdict: TableFull}, false
 	}
 	return Result{}, true
 }
 
-// full reports whether there is no room for another answer to a client, which is
+// full reports whether there is no room for the answer to a request. Its client is
 // nil if it is unknown yet.
-func (t *table) full(c *client, detailed bool) bool {
-	if t.records >= t.limits.records || detailed && t.detail >= t.limits.detail {
+func (t *table) full(r *RequestID, own *client, detailed bool) bool {
+	if t.records >= t.limits.records || detailed && t.detail >= t.limits.detail ||
+		own == nil && t.clients.count >= t.limits.clients {
 		return true
 	}
-	if c == nil {
-		return len(t.clients) >= t.limits.clients
+	var records, detail int
+	switch {
+	case r.Client.ForIdempotency():
+		for c := range t.clients.withID(r.Client) {
+			records, detail = records+c.answers.count, detail+c.answers.detail
+		}
+	case own == nil:
+		return false
+	default:
+		records, detail = own.answers.count, own.answers.detail
 	}
-	return c.answers.count >= t.limits.recordsPerClient ||
-		detailed && c.answers.detail >= t.limits.detailPerClient
+	return records >= t.limits.recordsPerClient || detailed && detail >= t.limits.detailPerClient
 }
 
 // record remembers how an admitted operation was answered.
 func (t *table) record(r *RequestID, res *Result) {
-	c := t.clients[r.Client]
+	c := t.clients.find(r.Client, r.Owner)
 	if c == nil {
-		c = t.addClient(r.Client)
+		c = t.clients.add(r.Client, r.Owner)
 		c.lowestOpen = r.LowestOpen
 	}
 	t.touch(c)
 	c.notAfter = max(c.notAfter, r.NotAfter)
 	t.remember(recorded{client: c, number: r.Number, version: res.Version, detail: res.keep()})
-}
-
-func (t *table) addClient(id ClientID) *client {
-	c := &client{id: id}
-	t.clients[id] = c
-	return c
 }
 
 func (t *table) remember(r recorded) {
@@ -179,17 +191,17 @@ type RequestStats struct {
 
 // Estimated memory of one of each, with their part of maps and spare capacity.
 const (
-	clientBytes = 192
+	clientBytes = 208
 	recordBytes = 104
 	pageBytes   = 160
 )
 
 func (t *table) stats() RequestStats {
 	return RequestStats{
-		Clients: len(t.clients),
+		Clients: t.clients.count,
 		Records: t.records,
 		Detail:  t.detail,
-		Bytes:   t.detail + len(t.clients)*clientBytes + t.records*recordBytes + t.pages.count*pageBytes,
+		Bytes:   t.detail + t.clients.count*clientBytes + t.records*recordBytes + t.pages.count*pageBytes,
 	}
 }
 

@@ -402,9 +402,10 @@ func dumpTable(t *table) string {
 			}
 		}
 	}
-	for _, id := range slices.SortedFunc(maps.Keys(t.clients), compareIDs) {
-		c := t.clients[id]
-		fmt.Fprintf(&b, "client %x lowest open %d not after %d home %d\n", id[:1], c.lowestOpen, c.notAfter, c.home.index)
+	for _, id := range slices.SortedFunc(maps.Keys(t.clients.first), compareIDs) {
+		for c := range t.clients.withID(id) {
+			fmt.Fprintf(&b, "client %x lowest open %d not after %d home %d\n", id[:1], c.lowestOpen, c.notAfter, c.home.index)
+		}
 	}
 	return b.String()
 }
@@ -431,20 +432,23 @@ func checkTable(t interface {
 		checkPage(t, tb, p)
 		residents, open = residents+p.residents, open+p.open
 	}
-	held, detail := 0, 0
-	for id, c := range tb.clients {
-		if c.id != id {
-			t.Fatalf("client %x is filed under %x", c.id, id)
+	clients, held, detail := 0, 0, 0
+	for id := range tb.clients.first {
+		for c := range tb.clients.withID(id) {
+			if c.id != id || c.next != nil && c.next.owner <= c.owner {
+				t.Fatalf("client %x of owner %d is misplaced under %x", c.id, c.owner, id)
+			}
+			clients++
+			held += c.answers.count
+			detail += c.answers.detail
 		}
-		held += c.answers.count
-		detail += c.answers.detail
 	}
 	if detail != tb.detail {
 		t.Fatalf("the clients hold %d bytes of detail, %d are counted", detail, tb.detail)
 	}
-	if tb.pages.newest != prev || tb.pages.count != pages || residents != len(tb.clients) || open != tb.records || held != open {
+	if tb.pages.newest != prev || tb.pages.count != pages || residents != clients || clients != tb.clients.count || open != tb.records || held != open {
 		t.Fatalf("%d pages (%d counted), %d residents of %d clients, %d open, %d held, %d counted",
-			pages, tb.pages.count, residents, len(tb.clients), open, held, tb.records)
+			pages, tb.pages.count, residents, tb.clients.count, open, held, tb.records)
 	}
 }
 
@@ -455,7 +459,7 @@ func checkPage(t interface {
 	t.Helper()
 	residents, open := 0, 0
 	for _, c := range p.mentions {
-		if tb.clients[c.id] != c {
+		if tb.clients.find(c.id, c.owner) != c {
 			t.Fatalf("page %d mentions client %x, which is gone", p.index, c.id)
 		}
 		if c.home == p {

@@ -100,10 +100,11 @@ func (m *Machine) begin(b Batch, op *Op, out *StepResult) (res Result, err error
 	return res, err
 }
 
-// resolving reports whether a request has committed and may still have intents.
+// resolving reports whether a request has committed and may still have intents. A record has no owner,
+// so pending ones must not count: another user could keep creating them.
 func (m *Machine) resolving(r *RequestID) bool {
 	for _, record := range m.open.records {
-		if record.Client == r.Client && record.Number == r.Number {
+		if record.Committed && record.Client == r.Client && record.Number == r.Number {
 			return true
 		}
 	}
