@@ -12,6 +12,7 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/peer"
 
+	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/internal/certs"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/node/access"
@@ -58,7 +59,12 @@ func (n *Node) gateOptions() []grpc.ServerOption {
 // admit lets a call in, and returns its context with who makes it. req is nil for a stream.
 func (n *Node) admit(ctx context.Context, method string, req any) (context.Context, error) {
 	caller, right := callerOf(ctx), access.OfMethod(method)
-	return access.With(ctx, caller), n.audited(ctx, caller, method, right, req, nil, n.access.Call(caller, right))
+	err := n.audited(ctx, caller, method, right, req, nil, n.access.Call(caller, right))
+	if method == kvv1.KV_Stream_FullMethodName && errors.Is(err, kverr.Denied) {
+		// This is a client's login. It would take any other refusal for an outage, and wait for its timeout.
+		err = kverr.New(kverr.Unauthenticated, "%v", err)
+	}
+	return access.With(ctx, caller), err
 }
 
 // callerOf is whom the certificate of the connection names, or else the token of the call.

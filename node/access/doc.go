@@ -13,6 +13,8 @@
 //   - A3 A caller's rights are those of the newest table, also on calls that began earlier.
 //   - A4 Nobody is locked out for good: the user root has a certificate, no entry, and all
 //     rights.
+//   - A5 While permissions are enforced, a user who is disabled or not in the table can make only
+//     the calls that need no credentials.
 //
 // # Goroutines and locks
 //

@@ -159,7 +159,7 @@ func (g *Gate) Call(c *Caller, right Right) error {
 		return err
 	}
 	t, free := g.free(c)
-	if free || right == Keys && c.name != "" { // each key is asked for, later
+	if free || right == Keys && c.name != "" && !g.locksOut(t, c) { // each key is asked for, later
 		return nil
 	}
 	if t != nil {
@@ -168,6 +168,11 @@ func (g *Gate) Call(c *Caller, right Right) error {
 		}
 	}
 	return g.refuse(t, c, right, nil)
+}
+
+// locksOut reports whether a caller is refused everything, also what needs no permission (A5).
+func (g *Gate) locksOut(t *table, c *Caller) bool {
+	return t != nil && c.by(t).grants == nil && g.enforces(t, c)
 }
 
 // identify refuses those who do not say who they are, where everybody has to, and who shows a

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
+	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/node/access"
 	"github.com/ringfort/ringfort/node/executor"
 )
@@ -110,7 +111,10 @@ func (c *Console) serve(w http.ResponseWriter, req *http.Request, route route) {
 	frame := frame{Node: c.opts.Node, Section: route.section}
 	memory := c.opts.Executor.Memory()
 	defer memory.Release()
-	ctx, err := c.opts.Executor.Authenticate(req.Context(), credentialsOf(req))
+	credentials := credentialsOf(req)
+	ctx, err := c.opts.Executor.Authenticate(req.Context(), credentials)
+	// A disabled user must be able to sign out too.
+	frame.HasToken = kverr.KindOf(err) == kverr.Denied && len(credentials.Certificates) == 0
 	if err == nil {
 		user := access.From(ctx)
 		frame.User, frame.HasToken = user.Name(), user.Via() == "token"

@@ -165,6 +165,7 @@ func (c *secureCluster) checkMatrix(p port, node int, a2, b string) {
 }
 
 func checkAdmitted(user, replies string, lines []auditLine, audited bool) (problem string) {
+	replies, _, _ = strings.Cut(replies, "# Errorstats") // INFO names the codes of earlier refusals
 	for _, refusal := range []string{"NOAUTH", "NOPERM", "WRONGPASS", "TRYAGAIN", "MOVED", "NOSCRIPT", "CROSSSLOT", "ERR wrong", "ERR unknown", "ERR syntax"} {
 		if strings.Contains(replies, refusal) {
 			return "it was refused"
@@ -307,7 +308,9 @@ func withSecureCluster(t *testing.T, nodes int, test func(*testing.T, *secureClu
 			Audit: func(int) *node.AuditLog {
 				return &node.AuditLog{Queue: c, Write: func(line []byte) error { _, err := c.Write(line); return err }}
 			},
-			Configure: func(i int, cfg *config.Config) { cfg.Certs = filepath.Join(dir, hosts[i]) },
+			Configure: func(i int, cfg *config.Config) {
+				cfg.Certs, cfg.HTTPListen = filepath.Join(dir, hosts[i]), httpPort.of(i)
+			},
 		}))
 		for _, s := range c.Servers {
 			c.must(s.Start())
@@ -363,10 +366,18 @@ func (c *secureCluster) withCertificate(user string, p port, node int) *session 
 	return newSession(c.t, tls.Client(c.dial(p, node), c.tls(user, node)))
 }
 
-func (c *secureCluster) anonymous(p port, node int) *session {
+// tlsOrAnonymous presents no certificate if user is empty.
+func (c *secureCluster) tlsOrAnonymous(user string, node int) *tls.Config {
+	if user != "" {
+		return c.tls(user, node)
+	}
 	settings := c.tls("root", node)
 	settings.Certificates, settings.GetClientCertificate = nil, nil
-	return newSession(c.t, tls.Client(c.dial(p, node), settings))
+	return settings
+}
+
+func (c *secureCluster) anonymous(p port, node int) *session {
+	return newSession(c.t, tls.Client(c.dial(p, node), c.tlsOrAnonymous("", node)))
 }
 
 // Write adds a line to the audit log.

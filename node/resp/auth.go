@@ -42,11 +42,11 @@ func (c *conn) logIn(credentials executor.Credentials) error {
 }
 
 // authorize checks that the client may send a command. Keys are checked where they are used.
-func (c *conn) authorize(e *entry) protocol.Value {
+func (c *conn) authorize(name string, right access.Right) protocol.Value {
 	if problem := c.requireLogin(); problem.IsError() {
 		return problem
 	}
-	if err := c.opts.Executor.Authorize(c.ctx, e.Name, e.right); err != nil {
+	if err := c.opts.Executor.Authorize(c.ctx, name, right); err != nil {
 		return command.Failure(err)
 	}
 	return protocol.Null
@@ -77,7 +77,14 @@ func (c *conn) auth(args [][]byte) protocol.Value {
 }
 
 // authenticate takes a token, which names its user. Clients that have no user name send "default".
+// As on every port, the token of a client that has presented a certificate is ignored.
 func (c *conn) authenticate(user, token []byte) protocol.Value {
+	if len(c.certificates) > 0 {
+		if problem := c.authorize("auth", access.Keys); problem.IsError() {
+			return problem
+		}
+		return protocol.OK
+	}
 	holder, wellFormed := access.Holder(string(token))
 	switch {
 	case !wellFormed && !c.opts.RequireAuth:
@@ -89,7 +96,7 @@ func (c *conn) authenticate(user, token []byte) protocol.Value {
 		token = nil // so that it is refused and audited like any other bad token
 	}
 	switch err := c.logIn(executor.Credentials{Token: string(token)}); {
-	case errors.Is(err, kverr.Unauthenticated):
+	case errors.Is(err, kverr.Unauthenticated) || errors.Is(err, kverr.Denied):
 		return errWrongPass
 	case err != nil:
 		return command.Failure(err)

@@ -49,7 +49,7 @@ func (c *conn) admit(args [][]byte) (*entry, protocol.Value) {
 	if e.right == access.Anybody {
 		return e, protocol.Null
 	}
-	if problem := c.authorize(e); problem.IsError() {
+	if problem := c.authorize(e.Name, e.right); problem.IsError() {
 		return e, problem
 	}
 	if e.clusterOnly && !c.cluster { // clients look for this text to find out which port they have

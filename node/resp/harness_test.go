@@ -33,6 +33,7 @@ const (
 	plainPort   port = 6379
 	clusterPort port = 6380
 	adminPort   port = 7402
+	httpPort    port = 7601
 )
 
 func (p port) of(node int) string { return fmt.Sprintf("n%d.test:%d", node+1, p) }

@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/ringfort/ringfort/node/access"
 	"github.com/ringfort/ringfort/node/resp/command"
 	"github.com/ringfort/ringfort/node/resp/protocol"
 )
@@ -55,7 +56,7 @@ func (c *conn) helloOptions(args [][]byte) protocol.Value {
 			return protocol.Errorf("ERR Syntax error in HELLO option '%.128s'", args[0])
 		}
 	}
-	if problem := c.requireLogin(); problem.IsError() || name == nil {
+	if problem := c.authorize("hello", access.Keys); problem.IsError() || name == nil {
 		return problem
 	}
 	return c.setLabel(&c.identity.name, name)
