@@ -64,13 +64,23 @@ func TestReadOnlyFlag(t *testing.T) {
 func TestDifferencesFromRedis(t *testing.T) {
 	const at = " script: SHA, on @user_script:1."
 	checkExamples(t, []example{
-		{`return cmsgpack.pack(1)`, "-ERR user_script:1: 'cmsgpack' is not supported by Ringfort" + at},
-		{`return loadstring("")`, "-ERR user_script:1: 'loadstring' is not supported by Ringfort" + at},
-		{`redis.setresp(3)`, "-ERR RESP3 is not supported inside scripts by Ringfort." + at},
-		{`redis.set_repl(redis.REPL_NONE)`, "-ERR Ringfort replicates every write: only REPL_ALL is supported." + at},
+		{`return cmsgpack.pack(1)`, "-UNSUPPORTED user_script:1: 'cmsgpack' is not supported by Ringfort" + at},
+		{`return loadstring("")`, "-UNSUPPORTED user_script:1: 'loadstring' is not supported by Ringfort" + at},
+		{`redis.setresp(3)`, "-UNSUPPORTED RESP3 is not supported inside scripts by Ringfort." + at},
+		{`redis.set_repl(redis.REPL_NONE)`, "-UNSUPPORTED Ringfort replicates every write: only REPL_ALL is supported." + at},
 		{`local t = {} return {tostring(t), tostring(type), tostring(t)}`, `["table: 0x00000001", "function: 0x00000002", "table: 0x00000001"]`},
 		{`return #{[3] = 1}`, "3"},
 		{`return cjson.encode({b = 1, a = 2, c = 3})`, `"{\"b\":1,\"a\":2,\"c\":3}"`},
+	})
+}
+
+func TestAStringCanBeBuiltByAppending(t *testing.T) {
+	checkExamples(t, []example{
+		{`local s = "" for i = 1, 4000 do s = s .. "0123456789" end return #s`, "40000"},
+		{`local s = "" for i = 1, 20000 do local line = i .. "\n" s = s .. "line " .. line end return #s`, "208894"},
+		// Strings that share a buffer stay as they were.
+		{`local a = ("x"):rep(5000) .. "1" local b = a .. "2" local c = b .. "3" local d = b .. "4" local e = c .. "5"
+		  return {a:sub(5000), b:sub(5000), c:sub(5000), d:sub(5000), e:sub(5000)}`, `["x1", "x12", "x123", "x124", "x1235"]`},
 	})
 }
 

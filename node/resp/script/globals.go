@@ -70,7 +70,7 @@ func (m *machine) open(functions library, values constants) *lua.LTable {
 func undefinedGlobal(f frame) int {
 	name := f.string(2)
 	if slices.Contains(unsupported, name) {
-		f.fail("'%s' is not supported by Ringfort", name)
+		f.refuse(string(f.withPosition("'"+name+"' is not supported by Ringfort", 1)))
 	}
 	f.fail("Script attempted to access nonexistent global variable '%.200s'", name)
 	return 0

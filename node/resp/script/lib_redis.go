@@ -66,13 +66,17 @@ var redisLibrary = library{
 	},
 	"replicate_commands": func(f frame) int { return f.ret(lua.LTrue) },
 	"set_repl": func(f frame) int {
-		f.require(f.arg(1) == lua.LNumber(replicateAll), "Ringfort replicates every write: only REPL_ALL is supported.")
+		if f.arg(1) != lua.LNumber(replicateAll) {
+			f.refuse("Ringfort replicates every write: only REPL_ALL is supported.")
+		}
 		return 0
 	},
 	"setresp": func(f frame) int {
 		f.require(f.argc() == 1, "redis.setresp() requires one argument.")
 		version, _ := f.toNumber(f.arg(1))
-		f.require(version != 3, "RESP3 is not supported inside scripts by Ringfort.")
+		if version == 3 {
+			f.refuse("RESP3 is not supported inside scripts by Ringfort.")
+		}
 		f.require(version == 2, "RESP version must be 2 or 3.")
 		return 0
 	},
@@ -88,6 +92,11 @@ func (m *machine) require(ok bool, message string) {
 	if !ok {
 		m.throw(m.redisError(message))
 	}
+}
+
+// refuse raises the error for something that Redis has and Ringfort does not.
+func (m *machine) refuse(message string) {
+	m.throw(m.tagged("err", m.newString([]byte("UNSUPPORTED "+message))))
 }
 
 func runCommand(f frame) (reply lua.LValue, failed bool) {

@@ -37,6 +37,7 @@ type run struct {
 	thrown     lua.LValue
 	errorLine  int
 	random     rand48
+	joined     *buffer            // holds the latest long result of ..
 	identities map[lua.LValue]int // stand for addresses in the result of tostring
 }
 

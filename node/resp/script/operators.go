@@ -78,10 +78,34 @@ func concatenate(f frame) int {
 		}
 		slices.Reverse(parts)
 		f.step(len(parts))
-		f.alloc(size + valueSize)
-		right = lua.LString(strings.Join(parts, ""))
+		right = f.join(parts, size)
 	}
 	return f.ret(right)
+}
+
+// longString is the size from which a concatenation may be extended in place.
+const longString = 1 << 10
+
+// join returns the concatenation of parts, which has size bytes. The meter never learns that a string has
+// become garbage, so copying in a loop of s = s .. x would cost memory in the square of the length. Instead,
+// a string that begins with the latest long result shares its buffer.
+func (m *machine) join(parts []string, size int) lua.LString {
+	if size < longString {
+		m.alloc(size + valueSize)
+		return lua.LString(strings.Join(parts, ""))
+	}
+	if m.joined != nil && parts[0] == string(m.joined.value()) {
+		parts, size = parts[1:], size-len(parts[0])
+	} else {
+		m.alloc(3 * valueSize)
+		m.joined = m.newBuffer()
+	}
+	m.alloc(valueSize)
+	m.joined.reserve(size)
+	for _, part := range parts {
+		m.joined.write(part)
+	}
+	return m.joined.value()
 }
 
 func (m *machine) concatByMetamethod(left, right lua.LValue) lua.LValue {
