@@ -44,6 +44,9 @@ func (g portGuard) Authorize(ctx context.Context, call string, right access.Righ
 	return g.n.audited(ctx, caller, call, right, nil, nil, g.n.access.Call(caller, right))
 }
 
+// ReadsAll implements executor.Guard.
+func (g portGuard) ReadsAll(ctx context.Context) bool { return g.n.access.ReadsAll(access.From(ctx)) }
+
 // AuthorizeKey implements executor.Guard.
 func (g portGuard) AuthorizeKey(ctx context.Context, verb kvserver.Verb, key []byte) error {
 	return g.n.authorize(ctx, verb, key)

@@ -115,6 +115,12 @@ func (g *Gate) MayRead(c *Caller, key []byte) bool {
 	return allowed || t != nil && !g.enforces(t, c)
 }
 
+// ReadsAll reports whether a caller could read every key without a refusal being made or reported.
+func (g *Gate) ReadsAll(c *Caller) bool {
+	_, allowed := g.allows(c, Read, nil) // only the empty prefix covers the empty key
+	return allowed
+}
+
 // allows returns the table, and whether it gives the caller a right to a key.
 func (g *Gate) allows(c *Caller, right Right, key []byte) (t *table, allowed bool) {
 	t, allowed = g.free(c)

@@ -29,6 +29,8 @@ type Guard interface {
 	Authenticate(context.Context, Credentials) (context.Context, error)
 	// Authorize checks a permission that does not concern keys.
 	Authorize(ctx context.Context, call string, right access.Right) error
+	// ReadsAll is access.Gate.ReadsAll.
+	ReadsAll(context.Context) bool
 	// AuthorizeKey is kvserver.Options.Authorize.
 	AuthorizeKey(ctx context.Context, verb kvserver.Verb, key []byte) error
 	// AuthorizeRange is kvserver.Options.AuthorizeRange.
@@ -61,6 +63,12 @@ func (e *Executor) Authorize(ctx context.Context, call string, right access.Righ
 		return err
 	}
 	return e.opts.Guard.Authorize(ctx, call, right)
+}
+
+// ReadsAll reports whether the caller may read every key. A negative answer is not a refusal, so it is
+// not audited.
+func (e *Executor) ReadsAll(ctx context.Context) bool {
+	return e.checkLogin(ctx) == nil && e.opts.Guard.ReadsAll(ctx)
 }
 
 // checkLogin refuses a context without a valid login. The gate notices a revoked token by itself.

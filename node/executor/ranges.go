@@ -42,6 +42,11 @@ func (e *Executor) AuthorizeWatch(ctx context.Context, keys client.Keys) error {
 	return e.authorizeRange(ctx, kvserver.VerbWatch, keys)
 }
 
+// AuthorizeScan reports whether the caller may scan the keys.
+func (e *Executor) AuthorizeScan(ctx context.Context, keys client.Keys) error {
+	return e.authorizeRange(ctx, kvserver.VerbScan, keys)
+}
+
 // Count is client.Client.Count with the caller's permissions.
 func (e *Executor) Count(ctx context.Context, keys client.Keys) (uint64, error) {
 	c, leave, err := e.enter(ctx, kvserver.VerbScan, keys)

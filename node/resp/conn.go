@@ -60,7 +60,7 @@ type conn struct {
 
 	identity struct { // CLIENT LIST reads it from other connections
 		sync.Mutex
-		user, name, libName, libVersion string
+		user, name, protocol, libName, libVersion string
 	}
 }
 

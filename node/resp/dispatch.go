@@ -3,6 +3,7 @@ package resp
 import (
 	"bytes"
 	"fmt"
+	"time"
 
 	"github.com/ringfort/ringfort/node/access"
 	"github.com/ringfort/ringfort/node/resp/command"
@@ -17,15 +18,25 @@ func (c *conn) dispatch(args [][]byte) {
 	e, problem := c.admit(args)
 	switch {
 	case problem.IsError():
-		c.enqueue(step{plan: command.Plan{Result: c.reject(e, problem)}})
+		problem = c.reject(e, problem)
+		c.stats.rejected(e, problem)
+		c.enqueue(step{plan: command.Plan{Result: problem}})
 	case c.transaction.open && !e.immediate:
-		c.reply(c.queue(e, args))
+		c.serveAlone(e, func() protocol.Value { return c.queue(e, args) })
 	case e.data != nil:
-		c.serveData(e.data, args)
+		c.serveData(e, args)
 	default:
-		c.drain()
-		c.reply(e.serve(c, args))
+		c.serveAlone(e, func() protocol.Value { return e.serve(c, args) })
 	}
+}
+
+// serveAlone runs a command that cannot be a step of the pipeline, after those that are.
+func (c *conn) serveAlone(e *entry, serve func() protocol.Value) {
+	c.drain()
+	began := time.Now()
+	reply := serve()
+	c.stats.served(e, reply, began)
+	c.reply(reply)
 }
 
 // admit finds the command of a request, and checks what does not depend on its data.
@@ -45,7 +56,6 @@ func (c *conn) admit(args [][]byte) (*entry, protocol.Value) {
 	if !e.Accepts(len(args)) {
 		return e, command.WrongArity(e.Name)
 	}
-	e.calls.Add(1)
 	if e.right == access.Anybody {
 		return e, protocol.Null
 	}
@@ -89,27 +99,27 @@ func (s *Server) unknownCommand(args [][]byte) protocol.Value {
 }
 
 // serveData serves a command of package command outside a transaction.
-func (c *conn) serveData(cmd *command.Command, args [][]byte) {
-	keys := cmd.Keys(args)
+func (c *conn) serveData(e *entry, args [][]byte) {
+	keys := e.Keys(args)
 	crossSlot := !command.OneSlot(keys)
 	if crossSlot && c.cluster {
-		c.enqueue(step{plan: command.Plan{Result: command.ErrCrossSlot}})
+		c.enqueue(step{entry: e, plan: command.Plan{Result: command.ErrCrossSlot}})
 		return
 	}
-	plan := cmd.Plan(&c.env, args)
+	plan := e.data.Plan(&c.env, args)
 	if plan.Writes() {
 		if problem := command.CheckSize(plan.Ops[0]); problem.IsError() {
 			plan = command.Plan{Result: problem}
 		}
 	}
 	if plan.Apply == nil {
-		c.enqueue(step{plan: plan, keys: keys, crossSlot: crossSlot})
+		c.enqueue(step{entry: e, plan: plan, keys: keys, crossSlot: crossSlot})
 		return
 	}
-	c.drain()
-	reply, moved := c.alreadyMoved(keys)
-	if !moved {
-		reply = c.optimistic(keys, c.cluster, func(v *command.View) protocol.Value { return v.Run(&plan) })
-	}
-	c.reply(reply)
+	c.serveAlone(e, func() protocol.Value {
+		if moved, is := c.alreadyMoved(keys); is {
+			return moved
+		}
+		return c.optimistic(keys, c.cluster, func(v *command.View) protocol.Value { return v.Run(&plan) })
+	})
 }

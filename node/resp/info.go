@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/node/resp/command"
 	"github.com/ringfort/ringfort/node/resp/protocol"
 	"github.com/ringfort/ringfort/shardmap"
@@ -28,7 +29,7 @@ func lines(pairs ...any) string {
 	return text.String()
 }
 
-var infoSections = []string{"Server", "Clients", "Memory", "Persistence", "Stats", "Replication", "Commandstats", "Cluster", "Keyspace"}
+var infoSections = []string{"Server", "Clients", "Memory", "Persistence", "Stats", "Replication", "Commandstats", "Errorstats", "Cluster", "Keyspace"}
 
 func (c *conn) info(args [][]byte) protocol.Value {
 	asks := func(names ...string) bool {
@@ -43,12 +44,15 @@ func (c *conn) info(args [][]byte) protocol.Value {
 			continue
 		}
 		text := c.infoSection(title)
-		if title == "Keyspace" && named { // counting reads every key, and clients send a bare INFO when they connect
-			count := c.countKeys(c.served())
-			if count.IsError() {
-				return count
+		switch {
+		case title != "Keyspace":
+		case named:
+			if err := c.opts.Executor.AuthorizeScan(c.ctx, client.All()); err != nil {
+				return command.Failure(err)
 			}
-			text = lines("db0", fmt.Sprintf("keys=%d", count.Int))
+			text = c.estimateKeys()
+		case c.opts.Executor.ReadsAll(c.ctx): // clients send a bare INFO when they connect, whatever they may read
+			text = c.estimateKeys()
 		}
 		sections = append(sections, "# "+title+"\r\n"+text)
 	}
@@ -70,21 +74,13 @@ func (c *conn) infoSection(title string) string {
 	case "Persistence":
 		return lines("loading", 0, "aof_enabled", 1)
 	case "Stats":
-		var total int64
-		for _, e := range c.entries() {
-			total += e.calls.Load()
-		}
-		return lines("total_connections_received", c.accepted.Load(), "total_commands_processed", total)
+		return c.totalStats()
 	case "Replication":
 		return lines("role", "master", "connected_slaves", 0)
 	case "Commandstats":
-		var text strings.Builder
-		for _, e := range c.entries() {
-			if calls := e.calls.Load(); calls > 0 {
-				text.WriteString(lines("cmdstat_"+e.Name, fmt.Sprintf("calls=%d", calls)))
-			}
-		}
-		return text.String()
+		return c.commandStats()
+	case "Errorstats":
+		return c.errorStats()
 	case "Cluster":
 		return lines("cluster_enabled", protocol.Bool(c.cluster).Int)
 	}
@@ -121,13 +117,6 @@ func (c *conn) configSet(args [][]byte) protocol.Value {
 		if value, known := settings[strings.ToLower(string(pair[0]))]; !known || value != string(pair[1]) {
 			return protocol.Errorf("ERR CONFIG SET cannot change '%.128s': Ringfort has no such setting, or a fixed value for it", pair[0])
 		}
-	}
-	return protocol.OK
-}
-
-func (c *conn) configResetStat([][]byte) protocol.Value {
-	for _, e := range c.entries() {
-		e.calls.Store(0)
 	}
 	return protocol.OK
 }

@@ -1,10 +1,15 @@
 package resp
 
 import (
+	"context"
+	"fmt"
+	"iter"
 	"math"
+	"time"
 
 	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/node/resp/command"
+	"github.com/ringfort/ringfort/node/resp/keycount"
 	"github.com/ringfort/ringfort/node/resp/protocol"
 	"github.com/ringfort/ringfort/shardmap"
 )
@@ -67,6 +72,35 @@ func (c *conn) countKeys(arcs []shardmap.Arc) protocol.Value {
 }
 
 func (c *conn) dbSize([][]byte) protocol.Value { return c.countKeys(c.served()) }
+
+// estimateKeys returns the section Keyspace of INFO. The caller must be allowed to read all keys.
+func (c *conn) estimateKeys() string {
+	estimator := &c.plainKeys
+	if c.cluster {
+		estimator = &c.clusterKeys
+	}
+	e, known := estimator.Estimate(c.ctx, c.served(), c.Server.scanToCount)
+	if !known {
+		return ""
+	}
+	return lines("db0", fmt.Sprintf("keys=%d,expires=%d,avg_ttl=%d", e.Keys, e.Expiring, e.MeanTTL.Milliseconds()))
+}
+
+// scanToCount is a keycount.Scan. It needs no quorum, so one shard without a leader does not hold it up.
+func (s *Server) scanToCount(ctx context.Context, slots shardmap.Arc, after string, limit int) iter.Seq2[keycount.Key, error] {
+	return func(yield func(keycount.Key, error) bool) {
+		keys, now := client.All().InSlots(slots).After(after), s.opts.Executor.Now()
+		for item, err := range s.opts.Executor.Scan(ctx, keys, client.BySlot(), client.KeysOnly(), client.Limit(limit), client.Any()) {
+			key := keycount.Key{Name: item.Key}
+			if !item.Expires.IsZero() {
+				key.TTL = max(item.Expires.Sub(now), time.Millisecond)
+			}
+			if !yield(key, err) {
+				return
+			}
+		}
+	}
+}
 
 // randomKey returns the first key from a random slot on.
 func (c *conn) randomKey([][]byte) protocol.Value {

@@ -2,6 +2,7 @@ package resp
 
 import (
 	"slices"
+	"time"
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/node/executor"
@@ -23,6 +24,7 @@ const (
 
 // step is a pipelined command that needs no view.
 type step struct {
+	entry   *entry // nil if the request was rejected
 	plan    command.Plan
 	keys    [][]byte
 	answers []*kvv1.Answer
@@ -122,6 +124,7 @@ func leadingReads(steps []step) int {
 // holds, and returns their number.
 func (c *conn) readUnchanged(steps []step) (served int) {
 	defer c.replyMemory.Release()
+	began := time.Now()
 	c.submit(steps, executor.Mode{})
 	var probes []*kvv1.Operation
 	for _, s := range steps {
@@ -134,7 +137,7 @@ func (c *conn) readUnchanged(steps []step) (served int) {
 		if !slices.EqualFunc(s.answers, again[:len(s.answers)], unchanged) {
 			break
 		}
-		c.out.Write(s.result())
+		c.answer(&s, s.result(), began)
 		again, served = again[len(s.answers):], served+1
 	}
 	return served
@@ -142,10 +145,10 @@ func (c *conn) readUnchanged(steps []step) (served int) {
 
 // runGroup runs steps at once and writes their replies.
 func (c *conn) runGroup(steps []step) {
-	r := c.newRedirector(c.cluster)
+	r, began := c.newRedirector(c.cluster), time.Now()
 	for i := range steps {
 		if moved, is := c.alreadyMoved(steps[i].keys); is {
-			steps[i] = step{plan: command.Plan{Result: moved}}
+			steps[i] = step{entry: steps[i].entry, plan: command.Plan{Result: moved}}
 		}
 	}
 	c.submit(steps, r.mode())
@@ -158,9 +161,9 @@ func (c *conn) runGroup(steps []step) {
 			s.answers = c.do(s.plan.Ops, r.mode())
 		}
 		if moved, is := r.moved(s.plan.Ops, s.answers); is {
-			c.out.Write(moved)
+			c.answer(s, moved, began)
 		} else {
-			c.out.Write(c.atomicResult(s))
+			c.answer(s, c.atomicResult(s), began)
 		}
 		if s.answers = nil; squeezed {
 			c.replyMemory.Release()
@@ -168,6 +171,17 @@ func (c *conn) runGroup(steps []step) {
 		}
 	}
 	c.replyMemory.Release()
+}
+
+// answer writes the reply of a step, and counts it.
+func (c *conn) answer(s *step, reply protocol.Value, began time.Time) {
+	if s.entry != nil {
+		c.stats.served(s.entry, reply, began)
+	}
+	if s.reads() && !reply.IsError() {
+		c.stats.countReads(s.answers)
+	}
+	c.out.Write(reply)
 }
 
 func lacksRoom(a *kvv1.Answer) bool {

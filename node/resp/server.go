@@ -16,6 +16,7 @@ import (
 	"github.com/ringfort/ringfort/internal/clock"
 	"github.com/ringfort/ringfort/node/executor"
 	"github.com/ringfort/ringfort/node/resp/command"
+	"github.com/ringfort/ringfort/node/resp/keycount"
 	"github.com/ringfort/ringfort/node/resp/script"
 	"github.com/ringfort/ringfort/node/resp/topology"
 	"github.com/ringfort/ringfort/shardmap"
@@ -54,7 +55,11 @@ type Server struct {
 	scripts  *script.Engine
 	locks    keyLocks
 	warnings warnings
+	stats    serverStats
 	started  time.Time
+
+	// The two ports cover different slots.
+	plainKeys, clusterKeys keycount.Estimator
 
 	accepted atomic.Int64 // connections so far
 
@@ -88,6 +93,8 @@ func (s *Server) listeners() []net.Listener {
 // Shutdown closes the ports, and each connection once the requests that it has read are answered. When
 // ctx ends first, it cuts the remaining connections and returns ctx's error.
 func (s *Server) Shutdown(ctx context.Context) error {
+	defer s.plainKeys.Wait()
+	defer s.clusterKeys.Wait()
 	defer s.cut()
 	s.stopping.Store(true)
 	var err error

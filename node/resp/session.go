@@ -35,6 +35,7 @@ func (c *conn) hello(args [][]byte) protocol.Value {
 		return problem
 	}
 	c.out.RESP3 = version == 3
+	c.setIdentity(&c.identity.protocol, strconv.FormatInt(version, 10))
 	return fields(
 		"server", protocol.Bulk("redis"), "version", protocol.Bulk(redisVersion), "proto", protocol.Int(version), "id", protocol.Int(c.id),
 		"mode", protocol.Bulk(c.mode()), "role", protocol.Bulk("master"), "modules", protocol.Array(),
@@ -93,6 +94,7 @@ func (c *conn) reset([][]byte) protocol.Value {
 	c.endTransaction()
 	c.out.RESP3, c.tracking, c.noDatabase = false, tracking{}, false
 	c.setIdentity(&c.identity.name, "")
+	c.setIdentity(&c.identity.protocol, "")
 	c.logOut()
 	return protocol.Status("RESET")
 }
@@ -138,14 +140,18 @@ func (c *conn) clientSetInfo(args [][]byte) protocol.Value {
 	return protocol.Errorf("ERR Unrecognized option '%.128s'", args[2])
 }
 
-// attributes returns what CLIENT LIST shows and CLIENT KILL selects by, as names and values.
+// attributes returns what CLIENT LIST shows and CLIENT KILL selects by, as names and values. Clients
+// expect all fields of Redis, so those that are not tracked have the values of an idle connection.
 func (c *conn) attributes() [][2]string {
 	c.identity.Lock()
 	defer c.identity.Unlock()
 	return [][2]string{
 		{"id", strconv.FormatInt(c.id, 10)}, {"addr", c.socket.raw.RemoteAddr().String()}, {"laddr", c.socket.raw.LocalAddr().String()},
-		{"name", c.identity.name}, {"age", strconv.Itoa(int(c.opts.Executor.Now().Sub(c.opened).Seconds()))}, {"flags", "N"}, {"db", "0"},
-		{"user", cmp.Or(c.identity.user, "default")}, {"lib-name", c.identity.libName}, {"lib-ver", c.identity.libVersion},
+		{"fd", "-1"}, {"name", c.identity.name}, {"age", strconv.Itoa(int(c.opts.Executor.Now().Sub(c.opened).Seconds()))}, {"idle", "0"},
+		{"flags", "N"}, {"db", "0"}, {"sub", "0"}, {"psub", "0"}, {"ssub", "0"}, {"multi", "-1"}, {"qbuf", "0"}, {"qbuf-free", "0"},
+		{"argv-mem", "0"}, {"multi-mem", "0"}, {"rbs", "0"}, {"rbp", "0"}, {"obl", "0"}, {"oll", "0"}, {"omem", "0"}, {"tot-mem", "0"},
+		{"events", "r"}, {"cmd", "NULL"}, {"user", cmp.Or(c.identity.user, "default")}, {"redir", "-1"}, {"resp", cmp.Or(c.identity.protocol, "2")},
+		{"lib-name", c.identity.libName}, {"lib-ver", c.identity.libVersion},
 	}
 }
 

@@ -4,7 +4,6 @@ import (
 	"maps"
 	"slices"
 	"strings"
-	"sync/atomic"
 
 	"github.com/ringfort/ringfort/node/access"
 	"github.com/ringfort/ringfort/node/resp/command"
@@ -23,7 +22,7 @@ type entry struct {
 	onDatabase  bool // it uses keys, although its flags do not say so
 	clusterOnly bool
 	hidden      bool // COMMAND does not list it
-	calls       atomic.Int64
+	stats       commandStats
 }
 
 type handler = func(c *conn, args [][]byte) protocol.Value
