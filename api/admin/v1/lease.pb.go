@@ -258,7 +258,7 @@ func (x *LeasePrefix) GetGraceUs() uint64 {
 // LeaseClient is one client's stream to one node.
 type LeaseClient struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The client's own id, in hexadecimal.
+	// The first eight hexadecimal digits of the client's own id.
 	Id string `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
 	// Empty without authentication.
 	User          string `protobuf:"bytes,2,opt,name=user,proto3" json:"user,omitempty"`

@@ -1965,7 +1965,8 @@ type Answer struct {
 	// hold; with an error, the leaf (of otherwise, if that is set, or then) that it was
 	// refused for.
 	Part uint32 `protobuf:"varint,18,opt,name=part,proto3" json:"part,omitempty"`
-	// With EXPIRED: shard time when that was decided.
+	// With EXPIRED: shard time when that was decided. Between nodes, also of a get that the leader
+	// has served for the HTTP or Redis port.
 	ShardTimeUs uint64 `protobuf:"varint,19,opt,name=shard_time_us,json=shardTimeUs,proto3" json:"shard_time_us,omitempty"`
 	// Of a get: every write that had been acknowledged, to anybody, this long before the
 	// request arrived is reflected. Rounded up, and at least 1; 0 when it is not known,

@@ -4613,8 +4613,10 @@ type LeadershipsResponse struct {
 	Leaderships []*Leadership          `protobuf:"bytes,1,rep,name=leaderships,proto3" json:"leaderships,omitempty"`
 	// Empty if the node does not serve Redis Cluster clients.
 	RedisClusterAddress string `protobuf:"bytes,2,opt,name=redis_cluster_address,json=redisClusterAddress,proto3" json:"redis_cluster_address,omitempty"`
-	unknownFields       protoimpl.UnknownFields
-	sizeCache           protoimpl.SizeCache
+	// The current time of one of the shards that the node leads; 0 if there is none.
+	ShardTimeUs   uint64 `protobuf:"varint,3,opt,name=shard_time_us,json=shardTimeUs,proto3" json:"shard_time_us,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *LeadershipsResponse) Reset() {
@@ -4659,6 +4661,13 @@ func (x *LeadershipsResponse) GetRedisClusterAddress() string {
 		return x.RedisClusterAddress
 	}
 	return ""
+}
+
+func (x *LeadershipsResponse) GetShardTimeUs() uint64 {
+	if x != nil {
+		return x.ShardTimeUs
+	}
+	return 0
 }
 
 type Leadership struct {
@@ -5831,10 +5840,11 @@ const file_peer_v1_peer_proto_rawDesc = "" +
 	"\x06leader\x18\x02 \x01(\v2\x11.kv.v1.LeaderHintR\x06leader\"3\n" +
 	"\x12LeadershipsRequest\x12\x1d\n" +
 	"\n" +
-	"cluster_id\x18\x01 \x01(\tR\tclusterId\"\x80\x01\n" +
+	"cluster_id\x18\x01 \x01(\tR\tclusterId\"\xa4\x01\n" +
 	"\x13LeadershipsResponse\x125\n" +
 	"\vleaderships\x18\x01 \x03(\v2\x13.peer.v1.LeadershipR\vleaderships\x122\n" +
-	"\x15redis_cluster_address\x18\x02 \x01(\tR\x13redisClusterAddress\"6\n" +
+	"\x15redis_cluster_address\x18\x02 \x01(\tR\x13redisClusterAddress\x12\"\n" +
+	"\rshard_time_us\x18\x03 \x01(\x04R\vshardTimeUs\"6\n" +
 	"\n" +
 	"Leadership\x12\x14\n" +
 	"\x05shard\x18\x01 \x01(\x04R\x05shard\x12\x12\n" +
