@@ -478,7 +478,7 @@ func (s *Store) makeRoom(g *Group, o transport.SnapshotOffer) error {
 		if rec.ArcEpoch >= o.ArcEpoch {
 			return kverr.New(kverr.Conflict, "shard %d: the snapshot covers %s, but shard %d on this node has a newer claim to some of those slots", o.Group, o.Arc, rec.Shard)
 		}
-		s.restarts.Go(func() {
+		s.spawn(func() {
 			if err := s.Retire(context.Background(), rec.Shard, s.residentOf(rec)); err != nil && !s.isStopping() {
 				s.opts.Logger.Error("could not remove the replica of a merged shard", "shard", rec.Shard, "err", err)
 			}

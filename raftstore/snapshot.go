@@ -38,7 +38,7 @@ func (s *Store) snapshots(g *Group, from shardmap.Slot) *snapshot.Store {
 		OpenFailed: func(err error) {
 			s.opts.Logger.Error("cannot send a snapshot to a follower", "shard", g.shard, "err", err)
 			if pebble.IsCorruptionError(err) {
-				s.restarts.Go(func() { s.Quarantine(g, err) })
+				s.spawn(func() { s.Quarantine(g, err) })
 			}
 		},
 		Logger: s.opts.Logger,
@@ -66,7 +66,7 @@ func (s *Store) admitSnapshot(o transport.SnapshotOffer) (transport.SnapshotRece
 		return nil, err
 	}
 	if g.conflictsAt(o.Index, o.IndexTerm) && !g.membersApplied(g.Record()) {
-		s.restarts.Go(func() { s.dropConflict(g, o.Index, o.IndexTerm) })
+		s.spawn(func() { s.dropConflict(g, o.Index, o.IndexTerm) })
 		return nil, kverr.New(kverr.Overloaded, "shard %d: the log of replica %d ends with a conflicting membership change and is being truncated", o.Group, o.To)
 	}
 	in, err := s.staging.Begin(snapshot.Offer{
