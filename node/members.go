@@ -156,6 +156,8 @@ func (s peerService) changeMembers(ctx context.Context, req *peerv1.ChangeMember
 		c.Learn = shardmap.Replica{ID: shardmap.ReplicaID(l.GetId()), Node: shardmap.NodeID(l.GetNodeId())}
 	}
 	switch {
+	case req.GetDiscardHistory():
+		return g.Record(), g.DiscardHistory(ctx)
 	case c.Learn.ID == 0 && c.Promote == 0 && c.Remove == 0:
 		return g.Record(), nil
 	case c.Remove == g.Replica(): // its successor removes it

@@ -76,10 +76,12 @@ type batchEffects struct {
 	split   bool   // the last entry divided the shard
 	merge   bool   // it was a step of a merge
 	term    uint64 // of the last entry; 0 when nothing was new
+
+	discard *state.Discard // the last entry, if it is one
 }
 
 // ends reports whether the batch must end here: the state is wanted as it is now.
-func (e *batchEffects) ends() bool { return len(e.marks) > 0 || e.split || e.merge }
+func (e *batchEffects) ends() bool { return len(e.marks) > 0 || e.split || e.merge || e.discard != nil }
 
 // applySome applies a run of entries as one state batch and says how many.
 func (g *Group) applySome(logs []*raft.Log) (n int, err error) {
@@ -135,6 +137,10 @@ func (g *Group) applyLog(batch *statedb.Batch, l *raft.Log, e *batchEffects) (er
 	case state.IsSplit(l.Data):
 		e.split, err = g.machine.ApplySplit(batch, l.Index, l.Term, l.Data)
 		return err
+	case state.IsDiscard(l.Data):
+		d, err := g.machine.ApplyDiscard(l.Index, l.Term, l.Data)
+		e.discard = &d
+		return err
 	case state.IsMerge(l.Data):
 		if err := g.freezeNeighbour(l.Term, l.Data); err != nil {
 			return err
@@ -166,7 +172,12 @@ func (g *Group) tell(e *batchEffects) {
 	}
 	// Before anybody can know that it is applied: a watch that begins after what is
 	// applied begins after what it has.
-	g.changes.Load().Append(e.changed, g.machine.LastVersion())
+	if e.discard == nil {
+		g.changes.Load().Append(e.changed, g.machine.LastVersion())
+	} else { // V1: no earlier position can be trusted
+		g.changes.Load().Reset(g.machine.LastVersion())
+		g.discarded.Store(e.discard.ShardTime)
+	}
 	if e.split || e.merge {
 		g.rows.Reset(g.appliedIndex())
 		g.locks.Replace(g.machine, g.publish)

@@ -39,6 +39,7 @@ type Group struct {
 	sweepMore atomic.Bool                    // more was due than one sweep takes
 	expiries  expiries                       // that reads wait for
 	changes   atomic.Pointer[changes.Buffer] // the newest, for those who watch; another one after a split
+	discarded atomic.Uint64                  // the time of the last state.Discard that this process has applied
 
 	queue        *writeQueue
 	proposals    *proposalTable

@@ -8,6 +8,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/raftstore/state"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -55,7 +56,7 @@ type Recovery struct {
 // The replica stops, gets one more entry at the end of its log, in the new term, which has
 // the new configuration, and starts again. Raft goes by the latest configuration in its
 // log, committed or not: the replica elects itself, and commits all that it has in the
-// usual way.
+// usual way. A state.Discard precedes that entry, so that nobody continues from the lost writes.
 //
 // The caller knows that the others are lost, and that nobody else recovers the shard.
 func (s *Store) Recover(ctx context.Context, shard shardmap.ShardID, replica shardmap.ReplicaID, r Recovery) (shardmap.Record, error) {
@@ -74,7 +75,8 @@ func (s *Store) Recover(ctx context.Context, shard shardmap.ShardID, replica sha
 		if _, led := g.Leader(); led || !g.raft.LastContact().Equal(contact) {
 			return rec, kverr.New(kverr.Conflict, "shard %d has heard from a leader again, so it was not recovered: check kvctl cluster status", shard)
 		}
-		err := s.restartAfter(g, "the shard is being recovered from this replica", func() error { return g.appendRecovery(r) })
+		now := s.latestTime()
+		err := s.restartAfter(g, "the shard is being recovered from this replica", func() error { return g.appendRecovery(r, now) })
 		if err != nil {
 			return rec, err
 		}
@@ -83,8 +85,8 @@ func (s *Store) Recover(ctx context.Context, shard shardmap.ShardID, replica sha
 }
 
 // appendRecovery runs while the replica does not. The term goes first: no entry may be of a
-// later one than raft has seen.
-func (g *Group) appendRecovery(r Recovery) error {
+// later one than raft has seen. The lost replicas have stopped by the shard time now.
+func (g *Group) appendRecovery(r Recovery, now uint64) error {
 	last, err := g.log.LastIndex()
 	if err != nil {
 		return err
@@ -93,10 +95,19 @@ func (g *Group) appendRecovery(r Recovery) error {
 		return err
 	}
 	only := raft.Configuration{Servers: []raft.Server{{ID: g.self, Address: raft.ServerAddress(g.self), Suffrage: raft.Voter}}}
-	return g.log.StoreLog(&raft.Log{
+	var entries []*raft.Log // stored atomically
+	switch {
+	case g.shard == shardmap.SystemShard: // it has no watches, and the controller advances its versions
+	case g.store.Level() >= shardmap.HistoryLevel:
+		last++
+		entries = append(entries, &raft.Log{Index: last, Term: r.Term, Type: raft.LogCommand, Data: state.Discard{ShardTime: now}.AppendTo(nil)})
+	default:
+		g.store.opts.Logger.Warn("at this cluster version, watches, caches and backup follow do not notice a recovery: see docs/repair.md", "shard", g.shard)
+	}
+	return g.log.StoreLogs(append(entries, &raft.Log{
 		Index: last + 1, Term: r.Term, Type: raft.LogConfiguration, Data: raft.EncodeConfiguration(only),
 		Extensions: binary.BigEndian.AppendUint64(nil, r.MemberEpoch),
-	})
+	}))
 }
 
 // recoveredEpoch is the member epoch that a configuration entry of a recovery brings, 0 for

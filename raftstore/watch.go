@@ -39,7 +39,7 @@ func (g *Group) Watch(ctx context.Context, after uint64, now bool) (*Watch, erro
 		// Not the buffer's version: that stops when the replica begins to stop, and applying does not.
 		if last = g.applied.Load().version; !now && after > last {
 			return nil, kverr.New(kverr.Invalid, "shard %d is at version %d and has not reached version %d: the token is from "+
-				"another cluster or is corrupt", g.shard, last, after)
+				"another cluster or from writes that the shard has lost; read the keys again", g.shard, last, after)
 		}
 	}
 	r, err := g.changes.Load().Reader(after, now)

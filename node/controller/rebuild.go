@@ -25,7 +25,8 @@ func (c *Controller) Rebuild(ctx context.Context, req *adminv1.RebuildReplicaReq
 		return nil, err
 	}
 	defer unlock()
-	if err := checkRebuild(c.cluster.Status(ctx), req, c.NameOf); err != nil {
+	status := c.cluster.Status(ctx)
+	if err := checkRebuild(status, req, c.NameOf); err != nil {
 		return nil, err
 	}
 	rec, _ := c.cluster.Map().Shard(shard)
@@ -37,6 +38,13 @@ func (c *Controller) Rebuild(ctx context.Context, req *adminv1.RebuildReplicaReq
 			return nil, err
 		}
 		if rec, _, err = c.shards.ChangeMembers(ctx, rec, &peerv1.ChangeMembersRequest{MemberEpoch: rec.MemberEpoch, Remove: req.GetReplica()}); err != nil {
+			return nil, err
+		}
+	}
+	// The replica no longer serves, and a diverged one is reported until it is deleted, so a retry
+	// repeats this step.
+	if c.discardsHistory(status, shard) {
+		if _, _, err := c.shards.ChangeMembers(ctx, rec, &peerv1.ChangeMembersRequest{DiscardHistory: true}); err != nil {
 			return nil, err
 		}
 	}
@@ -52,6 +60,15 @@ func (c *Controller) Rebuild(ctx context.Context, req *adminv1.RebuildReplicaReq
 	}
 	c.RecordEvent(ctx, system, &adminv1.Event{Kind: catalog.EventRebuilt, Shard: uint64(shard), Node: string(node)})
 	return &adminv1.RebuildReplicaResponse{Record: wire.RecordToProto(done.record)}, nil
+}
+
+// discardsHistory reports whether a rebuild must reset the shard's watches, because clients may have
+// seen a history that it deletes (V1).
+func (c *Controller) discardsHistory(status *adminv1.ClusterStatusResponse, shard shardmap.ShardID) bool {
+	return shard != shardmap.SystemShard && c.cluster.Map().Level() >= shardmap.HistoryLevel &&
+		slices.ContainsFunc(status.GetShards(), func(s *adminv1.ShardSummary) bool {
+			return s.GetRecord().GetShard() == uint64(shard) && hasDiverged(s)
+		})
 }
 
 // checkRebuild refuses a rebuild that could not finish, or that would spread suspect data.

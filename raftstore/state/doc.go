@@ -76,6 +76,11 @@
 // one's log then decides. MergeCommit takes the right one's state in as it was frozen, the same
 // on every replica; MergeAbort lets it thaw.
 //
+// # Discarded histories
+//
+// A [Discard] is the entry by which a repair gives up writes that clients may have seen. It raises the
+// shard's version above all of theirs.
+//
 // # Transactions over several slots
 //
 // Such a transaction is a series of [Step]s in the logs of its shards (twophase.go), which package
