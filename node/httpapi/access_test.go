@@ -55,6 +55,7 @@ var matrix = []row{
 	{"GET /v1/kv", "/v1/kv?prefix=a/", "", readers},
 	{"GET /v1/kv", "/v1/kv?prefix=a/&cursor=AA", "", readers},
 	{"GET /v1/kv", "/v1/kv?from=a/&keys_only", "", ""},
+	{"HEAD /v1/kv", "/v1/kv?prefix=a/", "", readers},
 	{"GET /v1/watch", "/v1/watch?prefix=a/", "", readers},
 	{"GET /v1/watch", "/v1/watch", "", ""},
 	{"POST /v1/txn", "/v1/txn", `{"then": [{"op": "put", "key": "a/k", "value": "1"}]}`, writers},
@@ -62,6 +63,7 @@ var matrix = []row{
 	{"POST /v1/txn", "/v1/txn", `{"if": [{"key": "a/k", "absent": true}], "then": [{"op": "del", "key": "a/k"}]}`, "both"},
 	{"POST /v1/txn", "/v1/txn", `{"then": [{"op": "get", "key": "a/{t}"}], "else": [{"op": "del", "key": "b/{t}"}]}`, ""},
 	{"GET /v1/openapi.yaml", "/v1/openapi.yaml", "", everyone},
+	{"HEAD /v1/openapi.yaml", "/v1/openapi.yaml", "", everyone},
 }
 
 func (r row) method() string { return strings.Fields(r.route)[0] }

@@ -12,6 +12,8 @@ import (
 const (
 	ifMatch     = "If-Match"
 	ifNoneMatch = "If-None-Match"
+
+	ifUnmodifiedSince = "If-Unmodified-Since"
 )
 
 func etag(version uint64) string { return `"` + strconv.FormatUint(version, 10) + `"` }
@@ -32,17 +34,30 @@ func (x *exchange) tags(name string) (tags, error) {
 	if !t.given || t.any {
 		return t, nil
 	}
-	for tag := range strings.SplitSeq(list, ",") {
-		tag, weak := strings.CutPrefix(strings.TrimSpace(tag), "W/")
-		if len(tag) < 2 || tag[0] != '"' || tag[len(tag)-1] != '"' {
+	for {
+		tag, weak, rest, ok := cutTag(list)
+		if !ok {
 			return t, invalid.errorf(`%s must be * or an ETag with its double quotes, as in "17"`, name)
 		}
-		version, err := strconv.ParseUint(tag[1:len(tag)-1], 10, 64)
-		if err == nil && version > 0 && version <= state.MaxVersion && tag == etag(version) && (!weak || name == ifNoneMatch) {
+		version, err := strconv.ParseUint(tag, 10, 64)
+		if err == nil && version > 0 && version <= state.MaxVersion && tag[0] != '0' && (!weak || name == ifNoneMatch) {
 			t.versions = append(t.versions, version)
 		}
+		if list = rest; list == "" {
+			return t, nil
+		}
 	}
-	return t, nil
+}
+
+// cutTag removes the first entity tag from a list and returns it without its quotes. A tag may
+// contain commas, and a list may have empty elements (RFC 9110, sections 8.8.3 and 5.6.1.2).
+func cutTag(list string) (tag string, weak bool, rest string, ok bool) {
+	const space, separators = " \t", " \t,"
+	rest, weak = strings.CutPrefix(strings.TrimLeft(list, separators), "W/")
+	rest, opened := strings.CutPrefix(rest, `"`)
+	tag, rest, closed := strings.Cut(rest, `"`)
+	rest = strings.TrimLeft(rest, space)
+	return tag, weak, strings.TrimLeft(rest, separators), opened && closed && (rest == "" || rest[0] == ',')
 }
 
 // conditions returns both conditional headers.

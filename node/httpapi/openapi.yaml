@@ -151,7 +151,7 @@ paths:
     get:
       operationId: scan
       summary: List one page of keys in bytewise order
-      parameters:
+      parameters: &scanParameters
         - $ref: "#/components/parameters/Prefix"
         - $ref: "#/components/parameters/From"
         - $ref: "#/components/parameters/To"
@@ -167,7 +167,7 @@ paths:
         - $ref: "#/components/parameters/Consistency"
         - $ref: "#/components/parameters/Session"
         - $ref: "#/components/parameters/MaxAge"
-      responses:
+      responses: &scanResponses
         "200":
           description: A page.
           headers:
@@ -176,6 +176,11 @@ paths:
             application/json:
               schema: {$ref: "#/components/schemas/Page"}
         default: {$ref: "#/components/responses/Problem"}
+    head:
+      operationId: headScan
+      summary: Get only the headers of a page
+      parameters: *scanParameters
+      responses: *scanResponses
 
   /v1/txn:
     post:
@@ -241,12 +246,17 @@ paths:
       operationId: describe
       summary: Get this file
       security: []
-      responses:
+      responses: &describeResponses
         "200":
           description: This file.
           content:
             application/yaml: {}
         default: {$ref: "#/components/responses/Problem"}
+    head:
+      operationId: headDescription
+      summary: Get only the headers of this file
+      security: []
+      responses: *describeResponses
 
 components:
   securitySchemes:

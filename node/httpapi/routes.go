@@ -28,6 +28,7 @@ const keyPattern = "{key}"
 
 var (
 	readParams     = []string{"consistency", "session", "max_age"}
+	scanParams     = append([]string{"prefix", "from", "to", "keys_only", "limit", "cursor"}, readParams...)
 	bothConditions = []string{ifMatch, ifNoneMatch}
 )
 
@@ -43,12 +44,13 @@ var routes = slices.Concat(
 		route{method: http.MethodPost, serve: (*exchange).add, params: []string{"by", "ttl"}},
 	),
 	[]route{
-		{method: http.MethodGet, path: "/v1/kv", serve: (*exchange).scan,
-			params: append([]string{"prefix", "from", "to", "keys_only", "limit", "cursor"}, readParams...)},
+		{method: http.MethodGet, path: "/v1/kv", serve: (*exchange).scan, params: scanParams},
+		{method: http.MethodHead, path: "/v1/kv", serve: (*exchange).scan, params: scanParams},
 		{method: http.MethodPost, path: "/v1/txn", serve: (*exchange).txn, body: true},
 		{method: http.MethodGet, path: "/v1/watch", serve: (*exchange).watch,
 			params: []string{"key", "prefix", "from", "to", "keys_only", "position"}},
 		{method: http.MethodGet, path: "/v1/openapi.yaml", serve: (*exchange).describe, public: true},
+		{method: http.MethodHead, path: "/v1/openapi.yaml", serve: (*exchange).describe, public: true},
 	},
 )
 
@@ -137,8 +139,9 @@ func (x *exchange) authenticate() error {
 // refuseUnused refuses the headers and bodies whose sender expects an effect that the route does not
 // have (H4).
 func (x *exchange) refuseUnused(route *route) error {
-	for _, name := range []string{ifMatch, ifNoneMatch, "If-Unmodified-Since", "Content-Range"} {
-		if x.r.Header[name] != nil && !slices.Contains(route.conditions, name) {
+	for _, name := range []string{ifMatch, ifNoneMatch, ifUnmodifiedSince, "Content-Range"} {
+		overridden := name == ifUnmodifiedSince && x.r.Header[ifMatch] != nil // RFC 9110, section 13.1.4
+		if x.r.Header[name] != nil && !overridden && !slices.Contains(route.conditions, name) {
 			return invalid.errorf("%s %s does not support the header %s", route.method, route.path, name)
 		}
 	}
