@@ -20,6 +20,7 @@ import (
 	"github.com/ringfort/ringfort/node/portmux"
 	"github.com/ringfort/ringfort/node/resp"
 	"github.com/ringfort/ringfort/node/resp/topology"
+	"github.com/ringfort/ringfort/shardmap"
 )
 
 // The names of the ports, which are also their flags without "-listen".
@@ -117,7 +118,7 @@ func (p *ports) serve() {
 		bound, _, _ := net.SplitHostPort(n.cfg.HTTPListen)
 		p.console = console.New(console.Options{Admin: adminv1.NewAdminClient(consoleAdmin{n}), Executor: p.executor, Node: n.self.Name})
 		p.http = httpapi.Start(httpapi.Options{
-			Listener: l, TLS: n.security.AdminTLS(), Executor: p.executor, Console: p.console, Logger: n.log,
+			Listener: l, TLS: n.security.AdminTLS(), Executor: p.executor, Console: p.console, NotReady: p.notReady, Logger: n.log,
 			Hosts: slices.Concat([]string{advertised, cmp.Or(bound, advertised)}, n.cfg.HTTPAllowedHosts),
 		})
 	}
@@ -134,6 +135,21 @@ func (p *ports) serve() {
 	for _, c := range p.connections() {
 		n.log.Info("serving clients", "port", c.Port, "address", p.listeners[c.Port].Addr().String())
 	}
+}
+
+// notReady says why clients should use another node. Unlike the admin listener's readiness, it
+// includes the cluster version that the ports need, and does not look at every replica.
+func (p *ports) notReady() string {
+	n := p.n
+	switch problem, phase := n.security.Problem(n.now()), n.phase(); {
+	case problem != "":
+		return problem
+	case phase != phaseServing:
+		return "its phase is " + phase
+	case n.maps.Map().Level() < shardmap.PortsLevel:
+		return fmt.Sprintf("this port requires cluster version %d; finish the upgrade first", shardmap.PortsLevel)
+	}
+	return ""
 }
 
 // shutdown lets requests finish until ctx ends.

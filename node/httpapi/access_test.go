@@ -64,6 +64,10 @@ var matrix = []row{
 	{"POST /v1/txn", "/v1/txn", `{"then": [{"op": "get", "key": "a/{t}"}], "else": [{"op": "del", "key": "b/{t}"}]}`, ""},
 	{"GET /v1/openapi.yaml", "/v1/openapi.yaml", "", everyone},
 	{"HEAD /v1/openapi.yaml", "/v1/openapi.yaml", "", everyone},
+	{"GET /healthz", "/healthz", "", everyone},
+	{"HEAD /healthz", "/healthz", "", everyone},
+	{"GET /readyz", "/readyz", "", everyone},
+	{"HEAD /readyz", "/readyz", "", everyone},
 }
 
 func (r row) method() string { return strings.Fields(r.route)[0] }

@@ -10,6 +10,9 @@ import (
 // This file keeps web pages out. A browser reaches loopback and private addresses for any page that
 // it shows, and presents a client certificate without being asked to, so authentication is not enough.
 
+// proxyAdvice names the usual innocent cause of a refusal.
+const proxyAdvice = "a proxy must pass on the client's Host header with its port (in nginx: proxy_set_header Host $http_host)"
+
 // hostSet holds the names under which the node may be addressed.
 type hostSet map[string]bool
 
@@ -30,7 +33,7 @@ func (set hostSet) check(host string) error {
 	if _, err := netip.ParseAddr(name); err == nil || host == "" || set[canonicalName(name)] {
 		return nil
 	}
-	return hostNotAllowed.errorf("this node does not accept the host name %.255q; use its IP address, or add the name to --http-allowed-hosts", name)
+	return hostNotAllowed.errorf("this node does not accept the host name %.255q; use its IP address, or add the name to --http-allowed-hosts; %s", name, proxyAdvice)
 }
 
 // checkOrigin refuses a request that a browser has made for a page of another origin (H1). Unlike
@@ -45,7 +48,8 @@ func checkOrigin(r *http.Request) error {
 		// A plain listener may be behind a proxy that terminates TLS, so it accepts both schemes.
 		same := strings.EqualFold(origin, "https://"+r.Host) || r.TLS == nil && strings.EqualFold(origin, "http://"+r.Host)
 		if !same {
-			return crossOrigin.errorf("requests from pages of other origins are not allowed (Origin is %.255q)", origin)
+			return crossOrigin.errorf("requests from pages of other origins are not allowed (Origin is %.255q, but Host is %.255q); %s",
+				origin, r.Host, proxyAdvice)
 		}
 	}
 	return nil

@@ -2,6 +2,8 @@ package httpapi
 
 import (
 	"cmp"
+	"fmt"
+	"html"
 	"net/http"
 	"strings"
 )
@@ -22,11 +24,31 @@ func (x *exchange) serveConsole() error {
 	}
 	switch {
 	case err != nil:
-		return err
+		x.refusePage(problemOf(err))
 	case !strings.HasPrefix(x.r.URL.Path, consolePath):
 		http.Redirect(x.w, x.r, consolePath, http.StatusFound)
 	default:
 		x.server.console.ServeHTTP(x.w, x.r)
 	}
 	return nil
+}
+
+// refusalPage loads nothing, because its requests would be refused too, and reveals nothing about the
+// node, because another site may be reading it. The console's script looks for the two ids.
+const refusalPage = `<!doctype html>
+<html lang="en">
+<meta name="viewport" content="width=device-width, initial-scale=1">
+<meta name="color-scheme" content="light dark">
+<title>Request refused · Ringfort</title>
+<header id="header">Ringfort</header>
+<main id="main" tabindex="-1">
+<h1>Request refused</h1>
+<p role="alert">Nothing was changed, because %s.</p>
+<p>Error code: <code>%s</code></p>
+</main>
+</html>
+`
+
+func (x *exchange) refusePage(p *problem) {
+	x.respond(p.Status, "text/html; charset=utf-8", fmt.Appendf(nil, refusalPage, html.EscapeString(p.Detail), p.Code))
 }

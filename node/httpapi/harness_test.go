@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/tls"
 	"encoding/json"
+	"fmt"
 	"io"
 	"net"
 	"net/http"
@@ -297,9 +298,7 @@ func (s *stream) next() event {
 	if s.lastID = fields["id"]; s.lastID == "" {
 		s.t.Fatalf("%+v has no id", e)
 	}
-	if schema, ok := map[string]string{"change": "ChangeSet", "problem": "Problem"}[e.name]; ok {
-		checkJSON(s.t, e.data, schemaNamed(schema))
-	}
+	checkJSON(s.t, fmt.Sprintf(`{"event":%q,"data":%s,"id":%q}`, e.name, e.data, s.lastID), schemaNamed("Event"))
 	return e
 }
 

@@ -6,6 +6,13 @@ info:
     Every node serves every key. Unknown or repeated query parameters are errors. Versions are below
     2^53, so JavaScript reads them exactly. In JSON, a key or value that is not UTF-8 is written as
     key_base64 or value_base64. The manual is docs/http.md.
+  license: {name: Apache License 2.0, identifier: Apache-2.0}
+servers:
+  - url: "{scheme}://{address}"
+    description: Any node, or a proxy in front of the nodes.
+    variables:
+      scheme: {enum: [http, https], default: http}
+      address: {default: "127.0.0.1:7601", description: The host and port of --http-listen.}
 security:
   - token: []
   - certificate: []
@@ -49,7 +56,8 @@ paths:
       requestBody: &putBody
         description: The value. Its Content-Type is ignored and not stored.
         content:
-          application/octet-stream: {}
+          application/octet-stream:
+            schema: {$ref: "#/components/schemas/Bytes"}
       responses: &putResponses
         "204": {$ref: "#/components/responses/Written"}
         "412": {$ref: "#/components/responses/ConditionFailed"}
@@ -175,6 +183,7 @@ paths:
           content:
             application/json:
               schema: {$ref: "#/components/schemas/Page"}
+        "400": {$ref: "#/components/responses/Invalid"}
         default: {$ref: "#/components/responses/Problem"}
     head:
       operationId: headScan
@@ -229,11 +238,11 @@ paths:
       responses:
         "200":
           description: |
-            Every event has an id from which the watch can resume. The data of a change event is a
-            ChangeSet. A progress event, with an empty object, opens the stream and repeats every 10
-            seconds. A problem event, with a Problem, ends it.
+            A stream of server-sent events in UTF-8. The schema describes one event, with its data
+            parsed as JSON. Every event has an id from which the watch can resume.
           content:
-            text/event-stream: {}
+            text/event-stream:
+              schema: {$ref: "#/components/schemas/Event"}
         "410":
           description: The changes after the position are no longer retained (compacted).
           content: &problem
@@ -250,13 +259,48 @@ paths:
         "200":
           description: This file.
           content:
-            application/yaml: {}
+            application/yaml:
+              schema: {type: string}
+        "400": {$ref: "#/components/responses/Invalid"}
         default: {$ref: "#/components/responses/Problem"}
     head:
       operationId: headDescription
       summary: Get only the headers of this file
       security: []
       responses: *describeResponses
+
+  /healthz:
+    get:
+      operationId: live
+      summary: Check that the process responds
+      security: []
+      responses: &liveResponses
+        "200": {$ref: "#/components/responses/OK"}
+        "400": {$ref: "#/components/responses/Invalid"}
+        default: {$ref: "#/components/responses/Problem"}
+    head:
+      operationId: headLive
+      summary: Check that the process responds
+      security: []
+      responses: *liveResponses
+
+  /readyz:
+    get:
+      operationId: ready
+      summary: Check that the node serves this API
+      security: []
+      responses: &readyResponses
+        "200": {$ref: "#/components/responses/OK"}
+        "400": {$ref: "#/components/responses/Invalid"}
+        "503":
+          description: The node is not ready (unavailable). The detail says why.
+          content: *problem
+        default: {$ref: "#/components/responses/Problem"}
+    head:
+      operationId: headReady
+      summary: Check that the node serves this API
+      security: []
+      responses: *readyResponses
 
 components:
   securitySchemes:
@@ -346,7 +390,8 @@ components:
         Ringfort-Expires: {$ref: "#/components/headers/Expires"}
         Ringfort-Session: {$ref: "#/components/headers/Session"}
       content:
-        application/octet-stream: {}
+        application/octet-stream:
+          schema: {$ref: "#/components/schemas/Bytes"}
     NotModified:
       description: The key still has a version that If-None-Match names.
       headers: *valueHeaders
@@ -365,6 +410,14 @@ components:
       content:
         application/json:
           schema: {$ref: "#/components/schemas/Counter"}
+    OK:
+      description: The check has passed.
+      content:
+        text/plain:
+          schema: {type: string}
+    Invalid:
+      description: A parameter or header is unknown, repeated or malformed (invalid).
+      content: *problem
     NotFound:
       description: The key does not exist (not-found).
       content: *problem
@@ -386,6 +439,10 @@ components:
 
   schemas:
     Version: {type: integer, format: int64, minimum: 0, maximum: 9007199254740991}
+    Bytes:
+      type: string
+      format: binary
+      description: A value as raw bytes. A client must not encode or parse it as JSON.
     Problem:
       type: object
       required: [title, status, code, outcome, detail]
@@ -426,6 +483,35 @@ components:
         value_base64: {type: string, contentEncoding: base64}
         version: {$ref: "#/components/schemas/Version"}
         expires: {type: string, format: date-time}
+    Event:
+      oneOf:
+        - $ref: "#/components/schemas/ChangeEvent"
+        - $ref: "#/components/schemas/ProgressEvent"
+        - $ref: "#/components/schemas/ProblemEvent"
+    ChangeEvent:
+      description: All selected changes of one write or transaction.
+      type: object
+      required: [event, data, id]
+      properties:
+        event: {type: string, enum: [change]}
+        data: {$ref: "#/components/schemas/ChangeSet"}
+        id: {type: string}
+    ProgressEvent:
+      description: It opens the stream and repeats every 10 seconds.
+      type: object
+      required: [event, data, id]
+      properties:
+        event: {type: string, enum: [progress]}
+        data: {type: object}
+        id: {type: string}
+    ProblemEvent:
+      description: It ends the stream.
+      type: object
+      required: [event, data, id]
+      properties:
+        event: {type: string, enum: [problem]}
+        data: {$ref: "#/components/schemas/Problem"}
+        id: {type: string}
     ChangeSet:
       type: object
       required: [version, changes]

@@ -120,7 +120,11 @@ func checkResponse(t *testing.T, r response) {
 	if content == nil && (contentType != "" || described["content"] != nil) {
 		r.failf("openapi.yaml does not describe the content type %q", contentType)
 	}
-	if schema := at(content, "schema"); schema != nil && r.Request.Method != "HEAD" {
+	schema := at(content, "schema")
+	if content != nil && schema == nil {
+		r.failf("openapi.yaml has no schema for %s", contentType)
+	}
+	if strings.HasSuffix(contentType, "json") && r.Request.Method != "HEAD" {
 		checkJSON(t, r.body, schema)
 		if r.StatusCode >= 400 && r.StatusCode != decode[struct{ Status int }](t, r.body).Status {
 			r.failf("the member status differs")
@@ -159,6 +163,18 @@ func checkJSON(t *testing.T, text string, schema object) {
 func validate(v any, schema object) error {
 	if schema == nil {
 		return fmt.Errorf("%.100v is not described", v)
+	}
+	if choices := list(schema["oneOf"]); choices != nil {
+		var failures []error
+		for _, choice := range choices {
+			if err := validate(v, at(choice)); err != nil {
+				failures = append(failures, err)
+			}
+		}
+		if len(failures) != len(choices)-1 {
+			return fmt.Errorf("not exactly one choice matches: %v", failures)
+		}
+		return nil
 	}
 	if enum := list(schema["enum"]); enum != nil && !slices.Contains(enum, v) {
 		return fmt.Errorf("%v is not one of %v", v, enum)

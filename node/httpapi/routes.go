@@ -51,6 +51,10 @@ var routes = slices.Concat(
 			params: []string{"key", "prefix", "from", "to", "keys_only", "position"}},
 		{method: http.MethodGet, path: "/v1/openapi.yaml", serve: (*exchange).describe, public: true},
 		{method: http.MethodHead, path: "/v1/openapi.yaml", serve: (*exchange).describe, public: true},
+		{method: http.MethodGet, path: "/healthz", serve: (*exchange).live, public: true},
+		{method: http.MethodHead, path: "/healthz", serve: (*exchange).live, public: true},
+		{method: http.MethodGet, path: "/readyz", serve: (*exchange).ready, public: true},
+		{method: http.MethodHead, path: "/readyz", serve: (*exchange).ready, public: true},
 	},
 )
 

@@ -26,8 +26,9 @@ type Options struct {
 	Listener net.Listener // limits the connections; the server closes it
 	TLS      *tls.Config  // nil serves plain HTTP
 	Executor *executor.Executor
-	Hosts    []string     // names accepted in the Host header, beside IP addresses and localhost
-	Console  http.Handler // serves /ui/; it may be nil
+	Hosts    []string      // names accepted in the Host header, beside IP addresses and localhost
+	Console  http.Handler  // serves /ui/; it may be nil
+	NotReady func() string // says why the node cannot serve this port, or returns ""
 	Logger   *slog.Logger
 }
 
@@ -36,6 +37,7 @@ type Server struct {
 	executor *executor.Executor
 	hosts    hostSet
 	console  http.Handler
+	notReady func() string
 	http     *http.Server
 
 	stopping context.Context // ends when Shutdown begins
@@ -46,7 +48,7 @@ type Server struct {
 
 // Start serves until Shutdown.
 func Start(opts Options) *Server {
-	s := &Server{executor: opts.Executor, hosts: newHostSet(opts.Hosts), console: opts.Console}
+	s := &Server{executor: opts.Executor, hosts: newHostSet(opts.Hosts), console: opts.Console, notReady: opts.NotReady}
 	s.stopping, s.stop = context.WithCancel(context.Background())
 	requests, cut := context.WithCancel(context.Background())
 	s.cut = cut

@@ -1,0 +1,17 @@
+package httpapi
+
+import "net/http"
+
+// These routes let a load balancer probe the port to which it sends its traffic.
+
+func (x *exchange) live() error {
+	x.respond(http.StatusOK, "text/plain; charset=utf-8", []byte("ok\n"))
+	return nil
+}
+
+func (x *exchange) ready() error {
+	if reason := x.server.notReady(); reason != "" {
+		return unavailable.errorf("this node is not ready: %s", reason)
+	}
+	return x.live()
+}
