@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
+	"github.com/ringfort/ringfort/cluster/views"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/node/access"
 	"github.com/ringfort/ringfort/node/catalog"
@@ -83,6 +84,8 @@ func (s adminService) NodeStatus(ctx context.Context, _ *adminv1.NodeStatusReque
 // ClusterStatus implements adminv1.AdminServer.
 func (s adminService) ClusterStatus(ctx context.Context, _ *adminv1.ClusterStatusRequest,
 ) (*adminv1.ClusterStatusResponse, error) {
+	ctx, cancel := views.WithReserve(ctx)
+	defer cancel()
 	return s.n.clusterStatus(ctx), nil
 }
 

@@ -36,7 +36,7 @@ func (a consoleAdmin) Invoke(ctx context.Context, method string, req, reply any,
 	methods := adminv1.Admin_ServiceDesc.Methods
 	i := slices.IndexFunc(methods, func(m grpc.MethodDesc) bool { return m.MethodName == path.Base(method) })
 	decode := func(into any) error { proto.Merge(into.(proto.Message), req.(proto.Message)); return nil }
-	response, err := methods[i].Handler(adminService{n: a.n}, ctx, decode, nil)
+	response, err := methods[i].Handler(consoleService{adminService{n: a.n}}, ctx, decode, nil)
 	switch {
 	case errors.Is(err, kverr.NotLeader):
 		return a.invokeOnSystemLeader(ctx, method, req, reply)

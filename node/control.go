@@ -5,6 +5,7 @@ import (
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/api/wire"
+	"github.com/ringfort/ringfort/cluster/views"
 	"github.com/ringfort/ringfort/node/catalog"
 	"github.com/ringfort/ringfort/node/controller"
 	"github.com/ringfort/ringfort/node/registry"
@@ -103,16 +104,25 @@ func (s adminService) DrainNode(ctx context.Context, req *adminv1.DrainNodeReque
 
 // RemoveNode implements adminv1.AdminServer.
 func (s adminService) RemoveNode(ctx context.Context, req *adminv1.RemoveNodeRequest) (*adminv1.RemoveNodeResponse, error) {
+	if err := s.confirm(ctx, views.Drained(req.GetNode())); err != nil {
+		return nil, err
+	}
 	return &adminv1.RemoveNodeResponse{}, s.n.controller.Remove(ctx, shardmap.NodeID(req.GetNode()))
 }
 
 // RecoverShard implements adminv1.AdminServer.
 func (s adminService) RecoverShard(ctx context.Context, req *adminv1.RecoverShardRequest) (*adminv1.RecoverShardResponse, error) {
+	if err := s.confirm(ctx, views.ReachesReplicas(req.GetShard())); err != nil {
+		return nil, err
+	}
 	return s.n.controller.Recover(ctx, shardmap.ShardID(req.GetShard()), shardmap.ReplicaID(req.GetReplica()), req.GetBy())
 }
 
 // RebuildReplica implements adminv1.AdminServer.
 func (s adminService) RebuildReplica(ctx context.Context, req *adminv1.RebuildReplicaRequest) (*adminv1.RebuildReplicaResponse, error) {
+	if err := s.confirm(ctx, views.ReachesReplicas(req.GetShard())); err != nil {
+		return nil, err
+	}
 	return s.n.controller.Rebuild(ctx, req)
 }
 

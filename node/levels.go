@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
+	"github.com/ringfort/ringfort/cluster/views"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/node/registry"
 	"github.com/ringfort/ringfort/shardmap"
@@ -21,6 +22,11 @@ func (n *Node) newestLevel() int { return cmp.Or(n.deps.NewestLevel, shardmap.Ne
 
 // FinishUpgrade implements adminv1.AdminServer.
 func (s adminService) FinishUpgrade(ctx context.Context, req *adminv1.FinishUpgradeRequest) (*adminv1.FinishUpgradeResponse, error) {
+	if without := req.GetWithout(); len(without) > 0 {
+		if err := s.confirm(ctx, views.Skipped(without)); err != nil {
+			return nil, err
+		}
+	}
 	was, err := s.n.finishUpgrade(ctx, req.GetWithout())
 	if err != nil {
 		return nil, err

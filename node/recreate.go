@@ -8,6 +8,7 @@ import (
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
 	"github.com/ringfort/ringfort/api/wire"
+	"github.com/ringfort/ringfort/cluster/views"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/node/catalog"
 	"github.com/ringfort/ringfort/node/controller"
@@ -21,6 +22,9 @@ import (
 // RecreateShard implements adminv1.AdminServer.
 func (s adminService) RecreateShard(ctx context.Context, pb *adminv1.RecreateShardRequest) (*adminv1.RecreateShardResponse, error) {
 	if err := s.n.sameCluster(s.n.clusterID()); err != nil {
+		return nil, err
+	}
+	if err := s.confirm(ctx, views.ReachesAll); err != nil {
 		return nil, err
 	}
 	req := recovery.Request{

@@ -12,7 +12,9 @@ import (
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/api/wire"
+	"github.com/ringfort/ringfort/cluster/views"
 	"github.com/ringfort/ringfort/internal/certs"
+	"github.com/ringfort/ringfort/internal/platform"
 	"github.com/ringfort/ringfort/node/controller"
 	"github.com/ringfort/ringfort/raftstore"
 	"github.com/ringfort/ringfort/raftstore/locks"
@@ -243,7 +245,7 @@ func summarise(m *shardmap.Map, node shardmap.Node, alive bool, answer nodeAnswe
 	answered := answer.NodeStatusResponse != nil
 	s := &adminv1.NodeSummary{
 		Node: wire.NodeToProto(node), Reachable: answered, Alive: alive || answered,
-		Unreachable: answer.problem, UnreachableReason: answer.reason,
+		Unreachable: answer.problem, UnreachableReason: answer.reason, Refused: answer.refused,
 	}
 	if answered {
 		s.Node, s.Version, s.MapEpoch = answer.GetNode(), answer.GetVersion(), answer.GetMapEpoch()
@@ -298,7 +300,7 @@ func summarise(m *shardmap.Map, node shardmap.Node, alive bool, answer nodeAnswe
 	return s
 }
 
-// summariseShard takes the replica that leads in the highest term for the leader.
+// summariseShard collects what the nodes say about a shard.
 func summariseShard(rec shardmap.Record, answers []nodeAnswer) *adminv1.ShardSummary {
 	s := &adminv1.ShardSummary{Record: wire.RecordToProto(rec)}
 	for _, answer := range answers {
@@ -312,21 +314,9 @@ func summariseShard(rec shardmap.Record, answers []nodeAnswer) *adminv1.ShardSum
 				continue
 			}
 			s.Replicas = append(s.Replicas, r)
-			s.Applied = max(s.Applied, r.GetApplied())
-			s.NoQuorumUs = max(s.NoQuorumUs, r.GetNoQuorumUs())
-			if r.GetState() == "leader" && (s.LeaderNode == "" || r.GetTerm() > s.Term) {
-				s.LeaderNode, s.Term, s.Ready = r.GetNodeId(), r.GetTerm(), r.GetReady()
-			}
 		}
 	}
-	if s.Ready {
-		s.NoQuorumUs = 0 // a replica cut off from a healthy shard
-	}
-	if s.LeaderNode == "" {
-		for _, r := range s.Replicas {
-			s.Term = max(s.Term, r.GetTerm())
-		}
-	}
+	views.Summarize(s)
 	return s
 }
 
@@ -350,6 +340,7 @@ type nodeAnswer struct {
 	*adminv1.NodeStatusResponse // nil when it did not answer
 	problem                     string
 	reason                      adminv1.LinkReason
+	refused                     bool
 }
 
 // askNode asks another node about itself.
@@ -357,7 +348,7 @@ func (n *Node) askNode(ctx context.Context, id shardmap.NodeID) nodeAnswer {
 	answer, err := n.rpc.nodeStatus(ctx, id)
 	if err != nil {
 		err = cmp.Or(n.pool.Failure(id), err)
-		v := nodeAnswer{problem: err.Error(), reason: transport.ReasonOf(err)}
+		v := nodeAnswer{problem: err.Error(), reason: transport.ReasonOf(err), refused: platform.IsRefused(err)}
 		if v.reason == adminv1.LinkReason_LINK_REASON_NO_ANSWER {
 			v.problem = "no response within " + statusTimeout.String()
 		}

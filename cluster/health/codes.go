@@ -48,6 +48,7 @@ const (
 
 // Codes of warnings.
 const (
+	MinorityView         Code = "minority_view"
 	SingleCopy           Code = "single_copy"
 	ZoneQuorum           Code = "zone_quorum"
 	SettingsDiffer       Code = "settings_differ"
@@ -58,7 +59,7 @@ const (
 // Severity returns the severity of problems with this code.
 func (c Code) Severity() Severity {
 	switch c {
-	case SingleCopy, ZoneQuorum, SettingsDiffer, CertificateExpiring, CertificateNotLoaded:
+	case MinorityView, SingleCopy, ZoneQuorum, SettingsDiffer, CertificateExpiring, CertificateNotLoaded:
 		return Warning
 	}
 	return Error

@@ -29,7 +29,7 @@ func Diagnose(answer *adminv1.ClusterStatusResponse, now time.Time) *Report {
 			Phase: n.GetPhase(), AdminAddress: n.GetAdminAddress(), Uptime: seconds(n.GetUptimeUs()),
 			LogBytes: n.GetDisk().GetLogBytes(), StateBytes: n.GetDisk().GetStateBytes(), Disk: DiskOf(n.GetDisk()),
 			Unreachable: n.GetUnreachable(), reason: n.GetUnreachableReason(), Links: n.GetLinksUp(), Broken: BrokenLinks(n.GetLinksDown(), byID),
-			Settings: n.GetSharedSettings(), certificate: n.GetCertificate(),
+			refused: n.GetRefused(), Settings: n.GetSharedSettings(), certificate: n.GetCertificate(),
 		})
 	}
 	for _, s := range answer.GetShards() {

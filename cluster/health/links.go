@@ -1,10 +1,7 @@
 package health
 
 import (
-	"cmp"
 	"fmt"
-	"slices"
-	"strings"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 )
@@ -16,6 +13,8 @@ type BrokenLink struct {
 	Cause  string  `json:"cause"` // empty while the first attempt is under way
 	Down   float64 `json:"down_s"`
 	reason adminv1.LinkReason
+
+	requestFailed bool
 }
 
 // BrokenLinks converts the links that a node reports as down.
@@ -24,6 +23,7 @@ func BrokenLinks(links []*adminv1.PeerLink, byID map[string]NodeRef) []BrokenLin
 	for _, l := range links {
 		broken = append(broken, BrokenLink{
 			Node: byID[l.GetNodeId()].Name, NodeID: l.GetNodeId(), Cause: l.GetCause(), Down: seconds(l.GetDownUs()), reason: l.GetReason(),
+			requestFailed: l.GetRequestFailed(),
 		})
 	}
 	return broken
@@ -63,38 +63,4 @@ func awayHint(n Node) string {
 		return hint
 	}
 	return "restart kvnode on the unreachable node, or check its log and the network; for a local cluster, run kvctl local up"
-}
-
-// linkProblems are the connections that a node cannot make to others which answer. A
-// node without any works only as long as those last that the others have made to it.
-func (s *Report) linkProblems(n Node) []Problem {
-	var causes []adminv1.LinkReason
-	to := map[adminv1.LinkReason][]string{}
-	first := map[adminv1.LinkReason]string{}
-	for _, l := range n.Broken {
-		i := slices.IndexFunc(s.Nodes, func(m Node) bool { return m.ID == l.NodeID && m.Reachable })
-		if i < 0 || n.Links > 0 && l.Down < passingLink {
-			continue
-		}
-		if to[l.reason] == nil {
-			causes, first[l.reason] = append(causes, l.reason), l.Cause
-		}
-		to[l.reason] = append(to[l.reason], s.Nodes[i].Label())
-	}
-	var all []Problem
-	for _, reason := range causes {
-		slices.Sort(to[reason])
-		others := strings.Join(to[reason], " and ")
-		p := Problem{Code: LinkDown, What: fmt.Sprintf("%s cannot connect to %s: %s", n.Label(), others, oneLine(first[reason])),
-			Hint: advice(reason, n.Label(), others)}
-		if first[reason] == "" {
-			p.What = fmt.Sprintf("%s has not connected to %s yet", n.Label(), others)
-		}
-		if n.Links == 0 {
-			p.Hint = strings.TrimPrefix(p.Hint+"; ", "; ") + "do not restart other nodes until " + n.Label() + " can connect to the others"
-		}
-		p.Hint = cmp.Or(p.Hint, "check the network and firewall between "+n.Label()+" and "+others)
-		all = append(all, p)
-	}
-	return all
 }

@@ -10,8 +10,8 @@ import (
 // findProblems runs all checks: nodes first, then shards, then replicas, then risks.
 func (s *Report) findProblems() []Problem {
 	return slices.Concat(
-		s.nodeProblems(), s.unserved(s.away()), s.lostShards(), s.clusterProblems(), s.underReplicated(),
-		s.stuckLocks(), s.replicaProblems(), s.lagProblems(), s.singleCopy(), s.zoneRisks(), s.differentSettings(),
+		s.nodeProblems(), s.linkProblems(), s.unserved(s.away()), s.lostShards(), s.clusterProblems(), s.underReplicated(),
+		s.stuckLocks(), s.replicaProblems(), s.lagProblems(), s.minorityView(), s.singleCopy(), s.zoneRisks(), s.differentSettings(),
 	)
 }
 
@@ -27,7 +27,7 @@ func (s *Report) nodeProblems() (all []Problem) {
 
 func (s *Report) connectivity(n Node) []Problem {
 	if n.Reachable {
-		return s.linkProblems(n)
+		return nil
 	}
 	what := n.Label() + " is not reachable"
 	if heir := s.heirOf(n); heir != "" {
@@ -69,7 +69,7 @@ func (s *Report) clusterProblems() (all []Problem) {
 // wayOut is how every key gets all its copies again after a replica was lost for good.
 func (s *Report) wayOut() string {
 	if s.outvoted() {
-		return saveTheRest
+		return s.unlessPartitioned(saveTheRest)
 	}
 	return "the replicas of a node that is unreachable for --repair-after are replaced automatically if enough nodes remain; " +
 		"to replace them now, run kvctl node replace ID (docs/repair.md)"

@@ -31,7 +31,7 @@ func TestANodeWhoseAddressIsTakenIsToldApart(t *testing.T) {
 		Shards: []Shard{{Leader: &NodeRef{}, Ready: true}},
 	}
 	got := s.findProblems()
-	if len(got) != 2 || got[0].What != "n1 is not reachable, and another node, bb, has its address" || got[1].What != "n2 is not reachable" ||
+	if len(got) != 3 || got[2].Code != MinorityView || got[0].What != "n1 is not reachable, and another node, bb, has its address" || got[1].What != "n2 is not reachable" ||
 		!strings.Contains(got[0].Hint, "kvctl node replace") {
 		t.Errorf("%+v", got)
 	}

@@ -88,6 +88,7 @@ type Node struct {
 	// Unreachable is why the asked node cannot reach it.
 	Unreachable string `json:"unreachable,omitempty"`
 	reason      adminv1.LinkReason
+	refused     bool
 	// The node's own word: zero when it did not answer.
 	Phase        string  `json:"phase"`
 	AdminAddress string  `json:"admin_address"`

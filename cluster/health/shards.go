@@ -51,15 +51,18 @@ func (s *Report) unserved(away []string) []Problem {
 		return nil
 	}
 	hint := "an election takes a second or two, so check again; if the problem persists, inspect the replicas with kvctl cluster shards"
+	if len(s.Disconnected()) > 0 {
+		hint = "a leader needs links to a majority of its shard's replicas: repair the broken links"
+	}
 	if len(away) > 0 {
 		hint = "a shard needs a majority of its replicas: bring back " + strings.Join(away, " or ") +
 			", unless an election is in progress, which takes a second or two"
 	}
 	switch lost := s.outvoted(); {
 	case lost && len(away) > 0:
-		hint += "; if their data is permanently lost, " + saveTheRest
+		hint += "; " + s.unlessPartitioned("if their data is permanently lost, "+saveTheRest)
 	case lost:
-		hint = saveTheRest
+		hint = s.unlessPartitioned(saveTheRest)
 	}
 	return []Problem{{Code: ShardUnavailable, Shards: ids, What: s.shardsHave(ids) + " no serving leader", Hint: hint}}
 }
@@ -84,8 +87,8 @@ func (s *Report) lostShards() []Problem {
 	}
 	return []Problem{{
 		Code: ShardLost, Shards: ids, What: s.shardsHave(ids) + " no running replica",
-		Hint: "if no replica can be brought back, save the other shards with kvctl export --level any --partial, " +
-			"then run kvctl shard recreate " + argument + "; --from restores a data shard's keys from a backup (docs/repair.md)",
+		Hint: s.unlessPartitioned("if no replica can be brought back, save the other shards with kvctl export --level any --partial, " +
+			"then run kvctl shard recreate " + argument + "; --from restores a data shard's keys from a backup (docs/repair.md)"),
 	}}
 }
 

@@ -21,8 +21,8 @@ func (a *app) clusterNodesCommand() *cobra.Command {
 		Long: `List the nodes with their state, replica and leader counts, disk usage and free space.
 
 STATE is one of:
-  reachable  the node responds
-  silent     gossip reports the node as alive, but the queried node cannot reach it
+  reachable  the node responds, to this command or to another node
+  silent     gossip reports the node as alive, but it responds to none of the nodes that were asked
   down       the node is unreachable, and gossip does not report it as alive
 
 SPACE is one of the following. FREE is the free space, or - if the disk does not report it.

@@ -17,8 +17,10 @@ func (a *app) clusterStatusCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "status",
 		Short: "Show the cluster's health, nodes, shards and leaders",
-		Long: `Show the cluster's health, nodes, shards and leaders, as seen by the queried node and the nodes
-that it can reach.
+		Long: `Show the cluster's health, nodes, shards and leaders. If the queried node cannot reach some nodes,
+kvctl asks those and others, and combines their views. A node that responds to anybody is shown as
+reachable, and its broken links as a full, partial or one-way partition. A warning says when the
+status is the view of only a minority of the nodes.
 
 A cluster is healthy when every node is reachable, can connect to the others, and has disk space
 and a valid certificate; every shard has a serving leader and at least as many voters as the
@@ -65,14 +67,23 @@ func (a *app) showsStatus(cmd *cobra.Command, print func(*health.Report) error) 
 	return cmd
 }
 
+// askStatus diagnoses the cluster from the combined views of its nodes.
 func (a *app) askStatus(ctx context.Context) (*health.Report, error) {
+	return a.askStatusUnless(ctx, func(*health.Report) bool { return false })
+}
+
+// askStatusUnless is askStatus, unless the view of the first node is enough for the caller.
+func (a *app) askStatusUnless(ctx context.Context, enough func(*health.Report) bool) (*health.Report, error) {
 	ctx, cancel := context.WithTimeout(ctx, a.settings.Timeout)
 	defer cancel()
-	var answer *adminv1.ClusterStatusResponse
-	if err := a.askMember(ctx, asking(adminv1.AdminClient.ClusterStatus, &adminv1.ClusterStatusRequest{}, &answer)); err != nil {
+	view, err := a.askView(ctx)
+	if err != nil {
 		return nil, err
 	}
-	return statusOf(answer), nil
+	if status := statusOf(view.Status); !view.HasGaps() || enough(status) {
+		return status, nil
+	}
+	return statusOf(a.network().Combine(ctx, view)), nil
 }
 
 func statusOf(answer *adminv1.ClusterStatusResponse) *health.Report {

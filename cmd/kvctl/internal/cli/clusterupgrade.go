@@ -13,6 +13,7 @@ import (
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/cluster/health"
+	"github.com/ringfort/ringfort/cluster/views"
 	"github.com/ringfort/ringfort/internal/clock"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/shardmap"
@@ -82,7 +83,7 @@ the highest that all nodes support. It cannot be undone: the older version then 
 the nodes' data and cannot join the cluster. If the upgrade is already finished, nothing changes.
 
 Use --without to skip a node that is permanently lost, and remove it afterwards with kvctl node
-remove.
+remove. kvctl contacts that node first, and exits with 4 if it is running.
 
 The command prints the new level. -o json prints level and was (the previous level). Exit code 4
 means that a node is unreachable or runs an older version; the message lists all such nodes.`,
@@ -113,7 +114,11 @@ func (a *app) finishUpgrade(ctx context.Context, without []string) error {
 		}
 	}
 	var done *adminv1.FinishUpgradeResponse
-	err := a.askSystemLeader(ctx, a.settings.Timeout, asking(adminv1.AdminClient.FinishUpgrade, &adminv1.FinishUpgradeRequest{Without: gone}, &done))
+	call := asking(adminv1.AdminClient.FinishUpgrade, &adminv1.FinishUpgradeRequest{Without: gone}, &done)
+	if len(gone) > 0 {
+		call = a.guarded(views.Skipped(gone), call)
+	}
+	err := a.askSystemLeader(ctx, a.settings.Timeout, call)
 	// An older leader of the system shard either lacks the call or finds nothing to do.
 	if unsupported := kverr.KindOf(err) == kverr.Format; unsupported || err == nil && done.GetLevel() == done.GetWas() {
 		status, err := a.askUpgrade(ctx)
@@ -169,21 +174,20 @@ func (a *app) awaitStored(ctx context.Context, level uint32, without []string) e
 func (a *app) askUpgrade(ctx context.Context) (*upgradeStatus, error) {
 	ctx, cancel := context.WithTimeout(ctx, a.settings.Timeout)
 	defer cancel()
-	var answer *adminv1.ClusterStatusResponse
-	ask := asking(adminv1.AdminClient.ClusterStatus, &adminv1.ClusterStatusRequest{}, &answer)
-	if err := a.askMember(ctx, ask); err != nil {
+	view, err := a.askView(ctx)
+	if err != nil {
 		return nil, err
 	}
-	for _, n := range answer.GetNodes() {
-		if answer.GetLevel() > 0 {
+	for _, n := range view.Status.GetNodes() {
+		if view.Status.GetLevel() > 0 {
 			break
 		}
-		older := answer
-		if _, err := a.askOne(ctx, n.GetNode().GetAddress(), wire.Unsent, ask); err != nil {
-			answer = older // it is listed as what it is
+		older := view
+		if _, err := a.askOne(ctx, n.GetNode().GetAddress(), wire.Unsent, viewInto(&view)); err != nil {
+			view = older // it is listed as what it is
 		}
 	}
-	return upgradeOf(answer), nil
+	return upgradeOf(a.network().Combine(ctx, view)), nil
 }
 
 func upgradeOf(answer *adminv1.ClusterStatusResponse) *upgradeStatus {

@@ -55,6 +55,9 @@ func (a *app) openClient(ctx context.Context, opts ...client.Option) (*client.Cl
 	if a.settings.TimeoutGiven { // who says how long to wait wants to wait
 		own = append(own, client.WithUnreachableTimeout(a.settings.Timeout))
 	}
+	if a.dial != nil {
+		own = append(own, client.WithDialer(a.dial))
+	}
 	return client.Open(ctx, "kv://"+strings.Join(a.target.Endpoints, ","), append(own, opts...)...)
 }
 
@@ -91,7 +94,7 @@ func (a *app) allRefuse(ctx context.Context) bool {
 	var other atomic.Bool
 	for _, address := range a.target.Endpoints {
 		wait.Go(func() {
-			conn, err := (&net.Dialer{}).DialContext(ctx, "tcp", address)
+			conn, err := a.connect(ctx, address)
 			if err == nil {
 				conn.Close()
 			}
@@ -103,6 +106,13 @@ func (a *app) allRefuse(ctx context.Context) bool {
 	}
 	wait.Wait()
 	return !other.Load()
+}
+
+func (a *app) connect(ctx context.Context, address string) (net.Conn, error) {
+	if a.dial != nil {
+		return a.dial(ctx, address)
+	}
+	return (&net.Dialer{}).DialContext(ctx, "tcp", address)
 }
 
 // timeoutOr is --timeout, or what a verb takes for its default.
@@ -170,9 +180,14 @@ func (a *app) dialAdmin(address string) (admin adminv1.AdminClient, closeConn fu
 		return nil, nil, err
 	}
 	// gRPC's own timeout must be longer than ours, whose end says what happened.
-	conn, err := grpc.NewClient("passthrough:///"+address,
+	options := []grpc.DialOption{
 		grpc.WithTransportCredentials(a.security), token, grpc.WithNoProxy(), grpc.WithDisableServiceConfig(),
-		grpc.WithConnectParams(grpc.ConnectParams{Backoff: backoff.DefaultConfig, MinConnectTimeout: 2 * probeTimeout}))
+		grpc.WithConnectParams(grpc.ConnectParams{Backoff: backoff.DefaultConfig, MinConnectTimeout: 2 * probeTimeout}),
+	}
+	if a.dial != nil {
+		options = append(options, grpc.WithContextDialer(a.dial))
+	}
+	conn, err := grpc.NewClient("passthrough:///"+address, options...)
 	if err != nil {
 		return nil, nil, fmt.Errorf("dial %s: %w", address, err)
 	}

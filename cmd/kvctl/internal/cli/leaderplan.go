@@ -24,12 +24,13 @@ type leaderCount struct {
 // planLeaders spreads the leaderships so that no further move, and no chain of them,
 // would bring two nodes nearer to each other: where replicas allow it no node leads
 // two shards more than another. It moves as few as that takes, and only to voters that
-// follow, on nodes that answer and have disk space.
+// follow, on nodes that answer and have disk space and no broken link.
 func planLeaders(s *health.Report) (moves []leaderMove, counts []leaderCount) {
 	fit := map[shardmap.NodeID]health.NodeRef{}
 	var nodes []shardmap.NodeID
+	disconnected := s.Disconnected()
 	for i := range s.Nodes {
-		if n := &s.Nodes[i]; fitToLead(n) {
+		if n := &s.Nodes[i]; fitToLead(n) && !disconnected[n.ID] {
 			id := shardmap.NodeID(n.ID)
 			fit[id], nodes = n.NodeRef, append(nodes, id)
 		}
@@ -110,9 +111,12 @@ func diskFault(n *health.Node) string {
 // leftOut says which nodes that answer get no leadership, and why.
 func leftOut(s *health.Report) []string {
 	var out []string
+	disconnected := s.Disconnected()
 	for i := range s.Nodes {
 		if n := &s.Nodes[i]; n.Reachable && n.Replicas > 0 && !fitToLead(n) {
 			out = append(out, fmt.Sprintf("%s is skipped: %s", n.Label(), diskFault(n)))
+		} else if disconnected[n.ID] {
+			out = append(out, n.Label()+" is skipped: it has a broken link")
 		}
 	}
 	return out

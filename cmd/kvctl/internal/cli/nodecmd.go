@@ -262,7 +262,7 @@ func (a *app) completeClusterNodes(cmd *cobra.Command, args []string, _ string) 
 	}
 	ctx, cancel := context.WithTimeout(cmd.Context(), probeTimeout)
 	defer cancel()
-	status, err := a.askStatus(ctx)
+	status, err := a.askStatusUnless(ctx, func(*health.Report) bool { return true })
 	if err != nil {
 		return nil, cobra.ShellCompDirectiveNoFileComp
 	}

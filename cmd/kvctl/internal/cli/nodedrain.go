@@ -10,6 +10,7 @@ import (
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/cluster/health"
+	"github.com/ringfort/ringfort/cluster/views"
 	"github.com/ringfort/ringfort/internal/clock"
 	"github.com/ringfort/ringfort/internal/kverr"
 )
@@ -63,8 +64,9 @@ func (a *app) replaceNodeCommand() *cobra.Command {
 kvnode's --repair-after. Its replicas are rebuilt on other nodes from the surviving copies, and
 the node is removed from the cluster. For a node that is still reachable, use kvctl node drain.
 
-Exit code 4 means that the node is reachable, or that too few nodes remain. Exit code 5 means that
-one of its shards has no quorum and needs kvctl shard recover or kvctl shard recreate first.`,
+Exit code 4 means that the node responds to kvctl or to any other node, or that too few nodes
+remain. Exit code 5 means that one of its shards has no quorum and needs kvctl shard recover or
+kvctl shard recreate first.`,
 		Example:           "  kvctl node replace n3",
 		Args:              arguments("NODE"),
 		ValidArgsFunction: a.completeClusterNodes,
@@ -74,14 +76,16 @@ one of its shards has no quorum and needs kvctl shard recover or kvctl shard rec
 			if err != nil {
 				return err
 			}
+			const advice = "use kvctl node drain to move its replicas"
 			if node.Reachable {
-				return kverr.New(kverr.Conflict, "%s is still reachable: use kvctl node drain to move its replicas", node.Label())
+				return kverr.New(kverr.Conflict, "%s is still reachable: %s", node.Label(), advice)
 			}
 			if err := a.needSystemQuorum(cmd.Context()); err != nil {
 				return err
 			}
-			if err := a.markDraining(cmd.Context(), node, false); err != nil {
-				return err
+			drain := a.guarded(views.Stopped(advice, node.ID), asking(adminv1.AdminClient.DrainNode, &adminv1.DrainNodeRequest{Node: node.ID}, nil))
+			if err := a.askSystemLeader(cmd.Context(), a.settings.Timeout, drain); err != nil {
+				return fmt.Errorf("replace %s: %w", node.Label(), err)
 			}
 			if err := a.needReplaceable(cmd.Context(), node); err != nil {
 				return err

@@ -10,6 +10,7 @@ import (
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/cluster/health"
+	"github.com/ringfort/ringfort/cluster/views"
 )
 
 func (a *app) removeNodeCommand() *cobra.Command {
@@ -25,7 +26,7 @@ new node. If the context in use lists the node's address, kvctl replaces it with
 the remaining nodes.
 
 -o json prints removed, with name and id. Exit code 3 means that the node does not exist, and 4
-that it still holds replicas.`,
+that it still holds replicas, or still runs some while it is cut off from the cluster.`,
 		Example:     "  kvctl node drain n1 && kvctl node remove n1",
 		Args:        arguments("NODE"),
 		Annotations: map[string]string{needsTarget: ""},
@@ -44,7 +45,8 @@ that it still holds replicas.`,
 const removeTimeout = 2 * time.Minute
 
 func (a *app) removeNode(ctx context.Context, node health.Node) error {
-	err := a.askSystemLeader(ctx, a.timeoutOr(removeTimeout), asking(adminv1.AdminClient.RemoveNode, &adminv1.RemoveNodeRequest{Node: node.ID}, nil))
+	call := asking(adminv1.AdminClient.RemoveNode, &adminv1.RemoveNodeRequest{Node: node.ID}, nil)
+	err := a.askSystemLeader(ctx, a.timeoutOr(removeTimeout), a.guarded(views.Drained(node.ID), call))
 	var status *health.Report
 	if err == nil {
 		status, err = a.awaitGone(ctx, node.ID)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"net"
 	"os"
 	"os/signal"
 	"slices"
@@ -29,6 +30,8 @@ type System struct {
 	Getenv func(string) string
 	// Progress says that Stderr is a terminal, where a progress bar can move.
 	Progress bool
+	// Dial, unless nil, opens the connections to the gRPC ports of nodes in place of TCP.
+	Dial func(ctx context.Context, address string) (net.Conn, error)
 }
 
 // OS is the System of this process.
@@ -86,7 +89,7 @@ func heed(interrupts <-chan os.Signal, done <-chan struct{}, first, letGo func()
 func Run(ctx context.Context, system System) int {
 	a := &app{
 		stdin: system.Stdin, stdout: system.Stdout, stderr: system.Stderr,
-		getenv: system.Getenv, progress: system.Progress,
+		getenv: system.Getenv, progress: system.Progress, dial: system.Dial,
 	}
 	root := a.root()
 	root.SetArgs(negativeNumber(root, system.Args))
@@ -127,6 +130,8 @@ type app struct {
 	stderr   io.Writer
 	getenv   func(string) string
 	progress bool
+	dial     func(ctx context.Context, address string) (net.Conn, error) // nil for TCP
+	timedOut timeouts
 
 	flags    flagValues
 	settings config.Settings

@@ -128,6 +128,11 @@ func (a *app) askNewestStatus(ctx context.Context) (*health.Report, error) {
 	return statusOf(answer), nil
 }
 
+func hasSystemLeader(status *health.Report) bool {
+	system := status.Shard(uint64(shardmap.SystemShard))
+	return system != nil && system.Leader != nil
+}
+
 // askSystemLeader calls the node that leads the system shard, and its successor if it
 // changes. The call may be repeated.
 func (a *app) askSystemLeader(ctx context.Context, limit time.Duration, call adminCall) error {
@@ -135,7 +140,7 @@ func (a *app) askSystemLeader(ctx context.Context, limit time.Duration, call adm
 	defer cancel()
 	var system *health.Shard // as last seen
 	for {
-		status, err := a.askStatus(ctx)
+		status, err := a.askStatusUnless(ctx, hasSystemLeader)
 		if err != nil {
 			return explainSystemLoss(err, system)
 		}

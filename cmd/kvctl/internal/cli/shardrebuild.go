@@ -10,6 +10,7 @@ import (
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/cluster/health"
+	"github.com/ringfort/ringfort/cluster/views"
 )
 
 func (a *app) rebuildReplicaCommand() *cobra.Command {
@@ -53,7 +54,8 @@ one still differs, ` + fmt.Sprint(exitUnverified) + ` it was rebuilt but not all
 func (a *app) rebuildReplica(ctx context.Context, shard uint64, named string, yes bool, limit time.Duration) error {
 	// The unprocessed status also has replicas that their shard has removed already.
 	var status *adminv1.ClusterStatusResponse
-	if err := a.askSystemLeader(ctx, a.settings.Timeout, asking(adminv1.AdminClient.ClusterStatus, &adminv1.ClusterStatusRequest{}, &status)); err != nil {
+	premise := views.ReachesReplicas(shard)
+	if err := a.askSystemLeader(ctx, a.settings.Timeout, a.guarded(premise, asking(adminv1.AdminClient.ClusterStatus, &adminv1.ClusterStatusRequest{}, &status))); err != nil {
 		return err
 	}
 	node, err := findNode(statusOf(status).Nodes, named)
@@ -71,7 +73,7 @@ func (a *app) rebuildReplica(ctx context.Context, shard uint64, named string, ye
 	}
 	var resp *adminv1.RebuildReplicaResponse
 	req := &adminv1.RebuildReplicaRequest{Shard: shard, Node: node.ID, Replica: old}
-	if err := a.askSystemLeader(ctx, limit, asking(adminv1.AdminClient.RebuildReplica, req, &resp)); err != nil {
+	if err := a.askSystemLeader(ctx, limit, a.guarded(premise, asking(adminv1.AdminClient.RebuildReplica, req, &resp))); err != nil {
 		return err
 	}
 	if _, err := a.awaitStatus(ctx, func(s *health.Report) bool {

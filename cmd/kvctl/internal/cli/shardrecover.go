@@ -8,6 +8,7 @@ import (
 	"os"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -15,6 +16,7 @@ import (
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/cluster/health"
+	"github.com/ringfort/ringfort/cluster/views"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/shardmap"
 )
@@ -41,7 +43,8 @@ they can reach each other but not the rest of the cluster. If they can reach it,
 old replicas, and delete them once the shard is fully replicated.
 
 A shard that cannot be recovered is reported, and does not keep the others from being recovered.
-Exit code 4 means that some shard has or may have a quorum, or has no usable replica.
+kvctl first contacts the nodes that would be given up, also in a dry run. Exit code 4 means that one
+of them is running, or that some shard has or may have a quorum, or has no usable replica.
 
 -o json prints recovered and shards, with shard, best (a replica) and replicas; these have replica,
 node, node_id, lost (why it is unusable, or empty), last_term, last_index and applied. Shards that
@@ -96,6 +99,10 @@ func (a *app) recoverShards(ctx context.Context, shards []uint64, yes bool) erro
 				shards = append(shards, s.ID)
 			}
 		}
+		if len(shards) == 0 && len(status.Disconnected()) > 0 {
+			return &commandError{code: exitConflict, hint: strings.Join(status.Hints(), "; "),
+				err: fmt.Errorf("no shard was recovered, because every shard has a leader; the fault is in the network: %s", status.Summary())}
+		}
 		if len(shards) == 0 {
 			a.note("every shard has a leader: there is nothing to recover")
 		}
@@ -142,6 +149,9 @@ func (a *app) recoverShards(ctx context.Context, shards []uint64, yes bool) erro
 	if status.Level >= shardmap.TxnLevel && slices.ContainsFunc(found, func(r remains) bool { return r.Shard != uint64(shardmap.SystemShard) }) {
 		a.note(tornTransactions)
 	}
+	if nodes := status.Unconfirmed(); nodes != "" && len(found) > 0 {
+		a.note("warning: %s may be running behind a network partition; unless they are stopped, a recovery discards all writes that they accept", nodes)
+	}
 	done := []remains{}
 	for _, left := range found {
 		if !yes || attempt(left.Shard, func() error { return a.recoverFrom(ctx, left) }) {
@@ -171,7 +181,8 @@ func (a *app) remainsOf(ctx context.Context, status *health.Report, shard uint64
 	ctx, cancel := context.WithTimeout(ctx, a.timeoutOr(recoverTimeout))
 	defer cancel()
 	var answer *adminv1.RecoverShardResponse
-	err := a.askMember(ctx, asking(adminv1.AdminClient.RecoverShard, &adminv1.RecoverShardRequest{Shard: shard, By: whoAmI()}, &answer))
+	call := asking(adminv1.AdminClient.RecoverShard, &adminv1.RecoverShardRequest{Shard: shard, By: whoAmI()}, &answer)
+	err := a.askMember(ctx, a.guarded(views.ReachesReplicas(shard), call))
 	return remainsIn(answer, shard, status.Nodes), err
 }
 
@@ -181,6 +192,7 @@ func (a *app) recoverFrom(ctx context.Context, left remains) error {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	call := asking(adminv1.AdminClient.RecoverShard, &adminv1.RecoverShardRequest{Shard: left.Shard, Replica: left.Best, By: whoAmI()}, nil)
+	call = a.guarded(views.ReachesReplicas(left.Shard), call)
 	if left.Shard != uint64(shardmap.SystemShard) {
 		return a.askSystemLeader(ctx, limit, call)
 	}

@@ -12,6 +12,7 @@ import (
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/api/wire"
+	"github.com/ringfort/ringfort/cluster/views"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/backup"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/shardmap"
@@ -49,11 +50,12 @@ interrupted restore.
 Shard 1, the system shard, holds no keys. It is rebuilt from the shard maps, users and roles that
 the surviving nodes have stored. Do this before you recover or recreate other shards.
 
-The lost nodes must be stopped, not merely disconnected. See docs/repair.md.
+The lost nodes must be stopped, not merely disconnected. kvctl contacts them first, also in a dry
+run, and refuses if one is running. See docs/repair.md.
 
 -o json prints shard, recreated, already_done, new_shard, from and to (slots; to is exclusive),
 node, unreachable, warnings and restored_keys. Exit code 4 means that the shard has, or may have,
-a usable replica.`,
+a usable replica, or that a node that was taken for lost is running.`,
 		Example: `  kvctl shard recreate 2
   kvctl shard recreate 2 --from /backups --at latest --yes
   kvctl shard recreate 1 --yes`,
@@ -147,6 +149,7 @@ func (a *app) askRecreate(ctx context.Context, f recreateFlags, plan *adminv1.Re
 	call := asking(adminv1.AdminClient.RecreateShard, &adminv1.RecreateShardRequest{
 		Shard: f.shard, Confirm: plan != nil, DiscardReplicas: f.discard, MinVersion: f.minVersion, By: whoAmI(),
 	}, &answer)
+	call = a.guarded(views.ReachesAll, call)
 	switch {
 	case !f.system():
 		if err = a.needSystemQuorum(ctx); err == nil {

@@ -42,12 +42,16 @@ func statusFixture() *adminv1.ClusterStatusResponse {
 func TestStatusTable(t *testing.T) {
 	var out bytes.Buffer
 	a := &app{stdout: &out, settings: config.Settings{Output: "table"}}
-	if err := a.printStatus(statusOf(statusFixture())); err != nil {
+	answer := statusFixture()
+	answer.Nodes[0].Refused = true
+	if err := a.printStatus(statusOf(answer)); err != nil {
 		t.Fatal(err)
 	}
 	want := `cluster c1: n10 is not reachable; shard 3 has no serving leader
 hint: restart kvnode on the unreachable node, or check its log and the network; for a local cluster, run kvctl local up
 hint: a shard needs a majority of its replicas: bring back n10, unless an election is in progress, which takes a second or two; if their data is permanently lost, save the surviving data with kvctl export --level any --partial, then run kvctl shard recover for the shards without quorum; the most recent writes may be lost (docs/repair.md)
+warning: this is only the view of n2, because no other node could be reached
+hint: if the other nodes are running, they may still serve; run kvctl cluster status from a machine that reaches them
 map epoch 7, replication factor 1
 
 NODE  ID        ADDRESS  STATE      REPLICAS  LEADERS  VERSION  NOTE
@@ -248,7 +252,7 @@ func TestStatusNamesTheCause(t *testing.T) {
 					{NodeId: "aaaaaaaaaa", Cause: authority, Reason: adminv1.LinkReason_LINK_REASON_UNKNOWN_AUTHORITY},
 				}
 			},
-			"n10 cannot connect to n2: " + authority,
+			"n10 cannot connect to n2: " + authority + " (one-way)",
 			"the CA file of n10 (--tls-ca, or ca.crt with --certs) must contain the CA that signed the certificate of n2; during a CA rotation it needs both the old and the new CA; " +
 				"do not restart other nodes until n10 can connect to the others", "",
 		},
@@ -268,7 +272,7 @@ func TestStatusNamesTheCause(t *testing.T) {
 			func(s *adminv1.ClusterStatusResponse) {
 				s.Nodes[0].LinksUp = 1
 				s.Nodes[0].LinksDown = []*adminv1.PeerLink{{NodeId: "aaaaaaaaaa", Cause: "EOF", DownUs: 9e6}}
-			}, "n10 cannot connect to n2: EOF", "check the network and firewall between n10 and n2", "",
+			}, "n10 cannot connect to n2: EOF (one-way)", "check the network and firewall between n10 and n2", "",
 		},
 	} {
 		answer := statusFixture()
