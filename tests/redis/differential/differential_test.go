@@ -49,6 +49,7 @@ func TestRepliesMatchRedis(t *testing.T) {
 	}
 	t.Logf("%d commands, of which %d got an error; tolerated differences: %v", r.record.commands, r.record.errors, r.record.tolerated)
 	r.checkCoverage()
+	r.checkMissingCommands()
 }
 
 func (r *run) open(protocol int) *session {

@@ -96,16 +96,17 @@ var rules = []*rule{
 	elapsedTime, keyOrder, scriptCache, luaRemainder, fieldOverflow, absentWatch,
 }
 
+const manual = "../../../docs/redis.md"
+
 func TestRulesAreDocumented(t *testing.T) {
-	const path = "../../../docs/redis.md"
-	page, err := os.ReadFile(path)
+	page, err := os.ReadFile(manual)
 	if err != nil {
 		t.Fatal(err)
 	}
 	text := strings.ToLower(strings.ReplaceAll(string(page), "`", ""))
 	for _, r := range rules {
 		if !strings.Contains(text, strings.ToLower(r.name)) {
-			t.Errorf("%s does not mention %q", path, r.name)
+			t.Errorf("%s does not mention %q", manual, r.name)
 		}
 	}
 }
