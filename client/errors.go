@@ -66,7 +66,8 @@ var (
 	// cluster other than the one passed to WithClusterID.
 	ErrWrongCluster = errors.New("wrong cluster")
 	// ErrUnauthenticated means that the nodes require a client certificate or an access
-	// token and did not receive a valid one; see LoadCertificates and WithAccessToken.
+	// token and did not receive a valid one; see LoadCertificates and WithAccessToken. A client
+	// that connects as a disabled or unknown user gets it too.
 	ErrUnauthenticated = errors.New("not authenticated")
 	// ErrDenied means that the user lacks permission for the operation. Nothing was
 	// changed.

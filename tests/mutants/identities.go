@@ -73,6 +73,16 @@ var identities = []Mutant{
 		Suite: []string{"access"},
 	},
 	{
+		Name: "disabled-user-logs-in",
+		Bug:  "A disabled user is refused only keys, and can still connect and run scripts (A5).",
+		Edits: []Edit{{
+			File: "node/access/gate.go",
+			Old:  " && !g.locksOut(t, c)",
+			New:  "",
+		}},
+		Suite: []string{"redis-access"},
+	},
+	{
 		Name: "watch-never-asked-again",
 		Bug:  "A watch goes on after its user has lost the right to it.",
 		Edits: []Edit{{

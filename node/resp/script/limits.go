@@ -69,7 +69,7 @@ func (e *StoppedError) Error() string {
 	case StepLimit:
 		what = fmt.Sprintf("exceeded the limit of %d instructions", maxSteps)
 	case MemoryLimit:
-		what = fmt.Sprintf("exceeded the memory limit of %d MiB, which includes discarded values (table.concat joins strings with less)", maxMemory>>20)
+		what = fmt.Sprintf("exceeded the memory limit of %d MiB (discarded values count too, so join strings with table.concat)", maxMemory>>20)
 	case TimeLimit:
 		what = fmt.Sprintf("exceeded the time limit of %v", maxDuration)
 	case StackLimit:
