@@ -47,7 +47,7 @@ func newReserveLimiter() *rate.Limiter { return rate.NewLimiter(reserveRate, res
 
 // admitsAll is Admits for a whole Write.
 func (g *Group) admitsAll(ops []state.Op) error {
-	if g.store.space.Level() == diskspace.OK && !g.noSpaceMajority.Load() && !g.store.nearOrInStall(false) {
+	if g.store.space.Level() == diskspace.OK && !g.noSpaceMajority.Load() && !g.stalledMajority.Load() && !g.store.nearOrInStall(false) {
 		return nil
 	}
 	cost := len(ops) * deleteCost
@@ -78,7 +78,7 @@ func (g *Group) admitsAll(ops []state.Op) error {
 //   - as NoSpace, puts while disk space is low, and all but a few deletes while it is
 //     critical, or while a majority of the shard's replicas has no disk space;
 //   - as Overloaded, puts while a database is near a write stall, and deletes too during
-//     one.
+//     one, or while a majority of the shard's replicas declines entries for that reason.
 //
 // The system shard, whose entries are few and which must go on, is refused only when
 // space is critical. Propose asks by itself and refuses a Write whole; who would rather
@@ -130,11 +130,17 @@ func (g *Group) noSpace() *kverr.Error {
 
 // refuseNearStall refuses what the databases cannot take on now.
 func (g *Group) refuseNearStall(kind state.OpKind) error {
-	if !g.store.nearOrInStall(!takesSpace(kind)) || g.shard == shardmap.SystemShard || g.leadership.Load() == nil {
+	message := "the node's databases cannot keep up with the write load; try again shortly"
+	switch {
+	case g.shard == shardmap.SystemShard || g.leadership.Load() == nil:
+		return nil
+	case g.stalledMajority.Load():
+		message = "the databases of the shard's followers cannot keep up with the write load; try again shortly"
+	case !g.store.nearOrInStall(!takesSpace(kind)):
 		return nil
 	}
 	return &kverr.Error{Kind: kverr.Overloaded, Shard: uint64(g.shard), Node: string(g.store.opts.Self), RetryAfter: stallRetry,
-		Message: "the node's databases cannot keep up with the write load; try again shortly"}
+		Message: message}
 }
 
 const (
@@ -187,7 +193,7 @@ func (s *Store) checkNearStall(d Databases) {
 	}
 	what := "the state database has caught up: accepting puts again"
 	if now {
-		what = "the state database is near a write stall because its disk cannot keep up: rejecting puts"
+		what = "the state database is near a write stall because its disk cannot keep up: rejecting puts and declining entries"
 	}
 	s.opts.Logger.Warn(what, "memtable_bytes", d.State.MemTable.Size, "l0_sublevels", d.State.Levels[0].Sublevels)
 }
@@ -203,33 +209,54 @@ func nearStall(m *pebble.Metrics, memTableBytes uint64, was bool) bool {
 	return m.MemTable.Size > memory || m.Levels[0].Sublevels >= layers
 }
 
-// checkFollowerSpace notes whether so many followers of a leader have no disk space that
-// nothing can be committed: a write that it took then would only wait, and be in doubt in
-// the end. The entry that is being offered to them tells when that is over.
-func (g *Group) checkFollowerSpace() {
-	t, full := g.leadership.Load(), false
+// checkFollowers notes whether so many followers of a leader decline entries that nothing can be
+// committed: a write that it took then would only wait, and be in doubt in the end. The entry
+// that is being offered to them tells when that is over.
+func (g *Group) checkFollowers() {
+	t, declines := g.leadership.Load(), false
 	if t != nil {
-		g.trans.Followers(func(_ raft.ServerID, f transport.Progress) { full = full || f.NoSpace && f.Term == t.term })
+		g.trans.Followers(func(_ raft.ServerID, f transport.Progress) { declines = declines || f.Declines() && f.Term == t.term })
 	}
-	if !full {
+	if !declines {
 		g.noSpaceMajority.Store(false)
+		g.stalledMajority.Store(false)
 		return
 	}
 	set, err := g.voterSet()
 	if err != nil {
 		return // what was known still is
 	}
-	room := 0
-	if set.self {
-		room++
-	}
+	full, stalled := 0, 0
 	for _, v := range set.others {
-		p, known := g.trans.FollowerProgress(transport.ServerID(v.node, v.replica))
-		if !known || !p.NoSpace || p.Term != t.term {
-			room++
+		switch p, known := g.trans.FollowerProgress(transport.ServerID(v.node, v.replica)); {
+		case !known || p.Term != t.term:
+		case p.NoSpace:
+			full++
+		case p.WriteStall:
+			stalled++
 		}
 	}
-	g.noSpaceMajority.Store(room <= set.voters/2)
+	g.noSpaceMajority.Store(set.voters-full <= set.voters/2)
+	g.stalledMajority.Store(stalled > 0 && set.voters-full-stalled <= set.voters/2)
+}
+
+// stallBacklog is how many entries may wait for a state database that is in a write stall. Raft's
+// main loop would block at 128 batches, and could then not even vote.
+const stallBacklog = 32
+
+// declinesInStall decides for the transport whether a follower declines entries because the state
+// database is near a write stall. It still takes a few small ones, and those of the system shard,
+// so that a new leader can become ready. It may be called by several goroutines.
+func (s *Store) declinesInStall(group uint64, bytes int) bool {
+	if !s.nearStall.Load() && !s.events.state.Stalling() {
+		return false
+	}
+	if g, ok := s.Group(shardmap.ShardID(group)); ok && (bytes <= smallEntries || g.shard == shardmap.SystemShard) &&
+		g.raft.CommitIndex() < g.applied.Load().index+stallBacklog {
+		return false
+	}
+	s.disk.declined.Add(1)
+	return true
 }
 
 // takesDeletes reports whether the disk, which is critical, has room for so many deletes.

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/ringfort/ringfort/raftstore/diskhealth"
+	"github.com/ringfort/ringfort/raftstore/peerdisks"
 	"github.com/ringfort/ringfort/raftstore/transport"
 	"github.com/ringfort/ringfort/shardmap"
 )
@@ -25,6 +26,8 @@ type HungDiskError struct {
 	// Shard is the shard whose committed entries are not applied, 0 when the log
 	// of all shards is not synced.
 	Shard shardmap.ShardID
+	// Flush says instead that the state database takes no writes because a flush or compaction hangs.
+	Flush bool
 	For   time.Duration
 	Dir   string // where the databases are
 }
@@ -32,7 +35,10 @@ type HungDiskError struct {
 // Error says what hangs, where, and what to look at.
 func (e *HungDiskError) Error() string {
 	what := "a sync of the Raft log"
-	if e.Shard != 0 {
+	switch {
+	case e.Flush:
+		what = "a flush or compaction of the state database"
+	case e.Shard != 0:
 		what = fmt.Sprintf("applying committed entries of shard %d", e.Shard)
 	}
 	return fmt.Sprintf("raftstore: %s has stalled for %s: the disk of %s is considered faulty; check it, then restart the node",
@@ -48,7 +54,8 @@ func (e *HungDiskError) Error() string {
 // each group's committed entries that are not applied. After Options.DiskStallTimeout
 // the groups concerned are muted: their transport sends nothing, they do not lead and
 // are no candidates. After Options.DiskExitTimeout the node goes down. Groups are muted
-// until the disk has worked for a while.
+// until the disk has worked for a while. Both times count only while other nodes can take
+// over (rule D3).
 //
 // Time counts only while the detector itself runs (see maxStallStep): after a pause of
 // the whole process nothing looks older than before.
@@ -58,10 +65,20 @@ type stallDetector struct {
 	logStall stallState
 	runtime  time.Duration // of the detector, pauses left out
 	pressure pressurePoll
+
+	logDB, stateDB database
+	nearStall      hangTimer // of the state database
+	peers          *peerdisks.Survey
+	waitedAt       time.Duration // the runtime at which an exit was last found useless
 }
 
 func newStallDetector(s *Store) *stallDetector {
-	return &stallDetector{store: s, logStall: newStallState(s.opts.DiskStallTimeout)}
+	return &stallDetector{
+		store: s, logStall: newStallState(s.opts.DiskStallTimeout),
+		logDB:   database{dir: s.opts.FS.PathJoin(s.opts.Dir, "log"), events: &s.events.log},
+		stateDB: database{dir: s.opts.FS.PathJoin(s.opts.Dir, "state"), events: &s.events.state},
+		peers:   peerdisks.NewSurvey(s.opts.Self, s.opts.Network.AskDiskDelay),
+	}
 }
 
 // run looks until the store is closed or dead.
@@ -91,37 +108,66 @@ func (d *stallDetector) look(passed time.Duration) {
 	s.health.Check()
 	d.pressure.poll(s)
 	s.flusher.checkLogBound() // the flusher may be waiting for a flush, while logs grow
-	hung := d.log.pending(s.log.OldestPendingSync(), step)
+	d.logDB.update(s.health, step)
+	d.stateDB.update(s.health, step)
+
+	logWait := d.log.pending(s.log.OldestPendingSync(), step)
 	wasStalled := d.logStall.stalled // in a statement of its own: update changes it
-	logStalled := d.logStall.update(hung, step)
-	if logStalled != wasStalled {
-		d.reportStall(logStalled)
+	if stalled := d.logStall.update(logWait, step); stalled != wasStalled {
+		d.reportStall(stalled)
 	}
-	if hung >= s.opts.DiskExitTimeout {
-		s.fatal(&HungDiskError{For: hung, Dir: s.opts.Dir})
-		return
+	worst := HungDiskError{For: d.logDB.hang(logWait)}
+	// Near a write stall no entries are taken, so none would be seen to wait for a flush that hangs.
+	flushWait := min(d.nearStall.still(s.nearStall.Load(), step), d.stateDB.oldest.age)
+	if flushWait > worst.For {
+		worst = HungDiskError{Flush: true, For: flushWait}
 	}
+	delay := max(logWait, flushWait)
+	d.askPeers(delay)
 	for _, g := range s.Groups() {
-		lag := g.lag.update(g.progress(), d.runtime, step)
-		if stuck := g.lag.stuck(); stuck >= s.opts.DiskExitTimeout {
-			s.fatal(&HungDiskError{Shard: g.shard, For: stuck, Dir: s.opts.Dir})
-			return
+		d.lookAt(g, logWait, step)
+		stuck := g.lag.stuck()
+		delay = max(delay, stuck)
+		if hang := d.stateDB.hang(stuck); hang > worst.For {
+			worst = HungDiskError{Shard: g.shard, For: hang}
 		}
-		g.checkFollowerSpace()
-		wasStalled := g.lag.stall.stalled
-		stalled := g.lag.stall.update(lag, step)
-		if stalled != wasStalled {
-			g.reportStall(stalled)
-		}
-		switch {
-		case stalled || logStalled:
-			g.mute(!stalled)
-		case g.muted.Load():
-			g.trans.SetSendMode(transport.SendAll)
-			g.muted.Store(false) // the watch goroutine begins a leadership if raft leads
-		}
-		g.settle()
 	}
+	s.opts.Network.SetDiskDelay(max(delay, s.log.LastSyncTime())) // a slow disk is slow between syncs too
+	d.checkExit(worst)
+}
+
+// askPeers keeps the reports of the peers current while this node waits for its disk, and reports
+// whether it does.
+func (d *stallDetector) askPeers(wait time.Duration) bool {
+	waits := wait >= d.store.opts.DiskStallTimeout/slownessRatio
+	if waits {
+		d.peers.Refresh(time.Now(), d.store.peerNodes)
+	}
+	return waits
+}
+
+// lookAt mutes a replica that has held up its shard for the stall timeout, or lets it resume.
+func (d *stallDetector) lookAt(g *Group, logWait, step time.Duration) {
+	lag := g.lag.update(g.progress(), d.runtime, step)
+	wasStalled := g.lag.stall.stalled
+	applyStalled := g.lag.stall.update(lag, step)
+	if applyStalled != wasStalled {
+		g.reportStall(applyStalled)
+	}
+	wait := max(lag, logWait)
+	if d.askPeers(wait) && d.peers.Irreplaceable(g.Record(), wait/slownessRatio) {
+		wait = 0
+	}
+	switch holdsUp := g.holdsUp.update(g.waitsAlone.pending(wait, step), step); {
+	case holdsUp:
+		g.mute(!applyStalled)
+	case g.muted.Load():
+		g.trans.SetSendMode(transport.SendAll)
+		g.muted.Store(false) // the watch goroutine begins a leadership if raft leads
+	}
+	g.checkFollowers()
+	g.adjustElectionTimeout(time.Now())
+	g.settle()
 }
 
 func (d *stallDetector) reportStall(stalled bool) {
@@ -129,7 +175,7 @@ func (d *stallDetector) reportStall(stalled bool) {
 	s.disk.logStalled.Store(stalled)
 	if stalled {
 		s.disk.stalls.Add(1)
-		s.opts.Logger.Warn("disk stalled while syncing the Raft log: all replicas on this node step down so that other nodes can lead",
+		s.opts.Logger.Warn("disk stalled while syncing the Raft log: the replicas on this node step down wherever other nodes can lead",
 			"after", s.opts.DiskStallTimeout, "dir", s.opts.Dir)
 		return
 	}
@@ -140,7 +186,7 @@ func (g *Group) reportStall(stalled bool) {
 	s := g.store
 	if stalled {
 		s.disk.stalls.Add(1)
-		s.opts.Logger.Warn("disk stalled while applying committed entries: this replica steps down so that another can lead",
+		s.opts.Logger.Warn("disk stalled while applying committed entries: this replica steps down if another can lead",
 			"shard", g.shard, "after", s.opts.DiskStallTimeout, "dir", s.opts.Dir)
 		return
 	}
@@ -185,7 +231,7 @@ func (l *stallState) update(age, step time.Duration) bool {
 	switch {
 	case age >= l.limit:
 		l.stalled, l.fastFor = true, 0
-	case age >= l.limit/4:
+	case age >= l.limit/2:
 		l.fastFor = 0
 	default:
 		l.fastFor += step
@@ -310,9 +356,10 @@ func (l *applyLag) stuck() time.Duration { return max(l.inStep.age, l.handing.ag
 
 // diskState is what the store knows of its disk.
 type diskState struct {
-	logStalled atomic.Bool // log syncs hang: all groups are muted
-	stalls     atomic.Uint64
-	declined   atomic.Uint64 // appends of peers, for want of space
+	logStalled    atomic.Bool // log syncs hang
+	waitsOutStall atomic.Bool
+	stalls        atomic.Uint64
+	declined      atomic.Uint64 // appends of peers
 }
 
 // slowDisk notes an operation of the disk that takes long. What belongs to neither

@@ -120,7 +120,8 @@
 //
 //   - S1: its heartbeat fast path changes term and state on another goroutine
 //     (upstream #695). The transport never calls it, so heartbeats queue behind
-//     slow appends; LeaderLeaseTimeout therefore equals HeartbeatTimeout.
+//     Raft's syncs, except those that the transport answers during an append;
+//     LeaderLeaseTimeout therefore equals HeartbeatTimeout.
 //   - S2: followers may commit past what was verified; the transport clamps.
 //   - S3: a vote is two writes (upstream #661); logstore makes them one.
 //   - S4: VerifyLeader counts answers to requests sent before the call. It is
@@ -138,7 +139,8 @@
 // checked as at boot and opened again, with everybody who waited told the truth.
 //
 // Raft does not notice either that a disk hangs: the stall detector has replicas step
-// down, and ends the process when it lasts.
+// down, and ends the process when it lasts, unless no other nodes can take over (package
+// peerdisks). It also adapts the election timeout to the time that syncs take.
 //
 // # Invariants
 //

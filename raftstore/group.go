@@ -73,9 +73,16 @@ type Group struct {
 	locks       *locks.Table
 
 	lag applyLag
+	// These three are the stall detector's. The replica holds up its shard when it has waited for
+	// its disk too long while the others could have done without it.
+	waitsAlone hangTimer
+	holdsUp    stallState
+	lateVotes  lateVotes
+
 	// noSpaceMajority tells a leader that so many followers have no disk space that
 	// nothing can be committed.
 	noSpaceMajority atomic.Bool
+	stalledMajority atomic.Bool // the same for followers that are near a write stall
 	muted           atomic.Bool // D1: the disk hangs, so this replica neither leads nor campaigns
 
 	begun *state.AppliedState // what it began with, if that was not durable; see splitOff
@@ -135,7 +142,7 @@ func (s *Store) openWith(rec shardmap.Record, replica shardmap.ReplicaID, known 
 	g.timeFloor.Store(reached)
 	g.queue.node, g.reads.node = &s.writes, &s.reads
 	g.proposals = newProposalTable(g.releaseProposal)
-	g.lag.stall = newStallState(s.opts.DiskStallTimeout)
+	g.lag.stall, g.holdsUp = newStallState(s.opts.DiskStallTimeout), newStallState(s.opts.DiskStallTimeout)
 	g.leaderless.Store(int64(s.opts.Clock.Mono()) + 1)
 	g.rows = s.rows.NewShard()
 	g.rows.Reset(g.appliedIndex())
@@ -203,8 +210,8 @@ func (s *Store) raftConfig(g *Group) *raft.Config {
 	c.ProtocolVersion = raft.ProtocolVersionMax
 	c.LocalID = g.self
 	c.HeartbeatTimeout = s.opts.ElectionTimeout
-	c.ElectionTimeout = s.opts.ElectionTimeout
-	c.LeaderLeaseTimeout = s.opts.ElectionTimeout // S1: see doc.go
+	c.ElectionTimeout = max(s.opts.ElectionTimeout, s.electionTime()) // see adjustElectionTimeout
+	c.LeaderLeaseTimeout = s.opts.ElectionTimeout                     // S1: see doc.go
 	c.CommitTimeout = min(100*time.Millisecond, s.opts.ElectionTimeout/4)
 	c.MaxAppendEntries = 64
 	c.ShutdownOnRemove = false

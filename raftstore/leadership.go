@@ -97,8 +97,11 @@ func (g *Group) reconcile() {
 }
 
 // firstEntryTimeout is how long the first entry of a term is waited for before another
-// is proposed.
-const firstEntryTimeout = time.Second
+// is proposed. The wait doubles up to maxFirstEntryTimeout, since slow disks need longer for each.
+const (
+	firstEntryTimeout    = time.Second
+	maxFirstEntryTimeout = time.Minute
+)
 
 // becomeReady does what a new leader must before it serves: ask the voters for their
 // clocks (T1), then have an entry of this term applied here, so that every earlier
@@ -109,17 +112,19 @@ func (g *Group) becomeReady(t *leadership) bool {
 	// Writes wait here meanwhile: refused, they would come back later than the few messages that
 	// this takes. If it takes long the leadership ends, and their wait with it.
 	g.queue.open(func() bool { return g.current(t) })
+	wait := max(firstEntryTimeout, g.store.electionTime())
 	for committed := false; !committed; {
 		p := g.propose(t, nil, 0, 0)
 		if p == nil {
 			return false
 		}
-		late := time.NewTimer(firstEntryTimeout)
+		late := time.NewTimer(wait)
 		select {
 		case <-p.done:
 			committed = p.committed
 		case <-late.C:
 			g.proposals.forget(p) // it carries no writes, so nobody waits for its outcome
+			wait = min(2*wait, maxFirstEntryTimeout)
 		case <-t.done:
 			late.Stop()
 			return false

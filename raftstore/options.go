@@ -124,8 +124,8 @@ type Options struct {
 	// DiskStallTimeout and DiskExitTimeout are rule D1: for how long a log sync, or the
 	// oldest committed entry of a shard that is not applied, may be under way before the
 	// replicas concerned step down, so that others lead, and before Fatal is called with
-	// a *HungDiskError. Defaults 2 s and 15 s. Shorter ones make slow disks look like
-	// broken ones.
+	// a *HungDiskError. Both count only while other nodes can take over (rule D3). Defaults
+	// 2 s and 15 s. Shorter ones make slow disks look like broken ones.
 	DiskStallTimeout time.Duration
 	DiskExitTimeout  time.Duration
 	// LowSpaceBytes is the free space on the disk of Dir below which leaders here

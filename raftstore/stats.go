@@ -149,10 +149,12 @@ func (s *Store) Backpressure() Backpressure {
 
 // Disk is what a store knows of its disk. It is read from memory.
 type Disk struct {
-	LogStalled      bool   // log syncs hang: all replicas here have stepped down (rule D1)
-	MutedReplicas   int    // replicas that stepped down because the disk hangs
-	Stalls          uint64 // times that replicas here did so: all at once counts once
-	DeclinedAppends uint64 // appends of peers declined for want of space
+	LogStalled      bool          // log syncs hang: replicas here step down where others can lead (rule D1)
+	WaitsOutStall   bool          // the node does not exit for its stall, since no others can take over (rule D3)
+	SyncTime        time.Duration // of the log, at present
+	MutedReplicas   int           // replicas that stepped down because the disk hangs
+	Stalls          uint64        // of the log, or of one replica that applies entries
+	DeclinedAppends uint64        // appends of peers declined for want of space, or near a write stall
 	Space           diskspace.Status
 }
 
@@ -168,6 +170,7 @@ func (s *Store) Disk() Disk {
 	d := Disk{
 		LogStalled: s.disk.logStalled.Load(), Stalls: s.disk.stalls.Load(),
 		DeclinedAppends: s.disk.declined.Load(), Space: s.space.Status(),
+		WaitsOutStall: s.disk.waitsOutStall.Load(), SyncTime: s.log.SyncTime(),
 	}
 	for _, g := range s.Groups() {
 		if g.muted.Load() {

@@ -159,6 +159,7 @@ func Open(o Options) (*Store, error) {
 	o.Network.OnConfirm(s.answerTerms)
 	o.Network.OnReadIndex(s.serveReadIndex)
 	o.Network.OnEntries(s.takesEntries)
+	o.Network.OnWriteStall(s.declinesInStall)
 	o.Network.OnSnapshot(s.admitSnapshot)
 	if err := s.boot(); err != nil {
 		return nil, errors.Join(err, s.Stop(context.Background()))

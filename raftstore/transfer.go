@@ -117,7 +117,7 @@ func (g *Group) handOverNow(ctx context.Context, t *leadership, who successor) e
 // lacks half the log, blocks all writes until it gives up, and two such attempts
 // can leave it refusing writes for ever (upstream #696).
 func (g *Group) awaitTarget(ctx context.Context, t *leadership, who successor, whole bool) (voter, error) {
-	limit := g.store.opts.ElectionTimeout
+	limit := g.electionTimeout()
 	if !whole {
 		limit *= handOverTries
 	}
@@ -207,7 +207,7 @@ func (g *Group) unfit(t *leadership, v voter, whole bool) error {
 func (g *Group) askRaft(t *leadership, v voter) error {
 	g.transferTo(v)
 	g.store.opts.Failpoints.Hit(failpoint.TransferAsked)
-	late := time.NewTimer(2*g.store.opts.ElectionTimeout + transferSlack)
+	late := time.NewTimer(2*g.electionTimeout() + transferSlack)
 	defer late.Stop()
 	look := time.NewTicker(g.store.opts.ElectionTimeout / 4)
 	defer look.Stop()

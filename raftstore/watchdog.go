@@ -223,7 +223,7 @@ func (w *watchdog) examineFollowers(c *replicaCheck, now time.Time) {
 	last := g.raft.LastIndex()
 	g.trans.Followers(func(id raft.ServerID, f transport.Progress) {
 		alive := f.Term == term && time.Since(f.LastContact) <= g.store.opts.ElectionTimeout
-		if !alive || f.Snapshot || f.NoSpace || f.Acked >= last && f.Committed >= c.commit {
+		if !alive || f.Snapshot || f.Declines() || f.Acked >= last && f.Committed >= c.commit {
 			delete(c.followers, id)
 			return
 		}

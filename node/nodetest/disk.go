@@ -6,6 +6,7 @@ import (
 	"math/rand/v2"
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -167,7 +168,13 @@ func (s *Server) Unhang() {
 	s.applyHang.End()
 }
 
+// SlowLog makes every sync of the node's log take so long, in any life; 0 ends that.
+func (s *Server) SlowLog(sync time.Duration) { s.syncTime.Store(int64(sync)) }
+
 func (s *Server) tuneHangs(o *raftstore.Options) {
-	o.BeforeSync = s.logHang.Pass
+	o.BeforeSync = func() {
+		s.logHang.Pass()
+		time.Sleep(time.Duration(s.syncTime.Load()))
+	}
 	o.BeforeApply = func(shardmap.ShardID) { s.applyHang.Pass() }
 }

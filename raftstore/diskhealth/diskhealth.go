@@ -1,6 +1,7 @@
 package diskhealth
 
 import (
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -48,6 +49,19 @@ func (w *Monitor) Check() {
 	for _, s := range late {
 		w.report(s)
 	}
+}
+
+// Oldest returns the age of the oldest operation in progress under a directory, or 0.
+func (w *Monitor) Oldest(dir string) (age time.Duration) {
+	now := w.now()
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for t := range w.mu.open {
+		if since := t.since.Load(); since != 0 && strings.HasPrefix(t.path, dir) {
+			age = max(age, time.Duration(now-since))
+		}
+	}
+	return age
 }
 
 func (w *Monitor) now() int64 { return int64(time.Since(w.start)) + 1 }

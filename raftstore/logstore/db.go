@@ -53,6 +53,7 @@ type DB struct {
 	usage                 atomic.Pointer[usage]
 	syncTimes             histogram.Histogram
 	lastSync              atomic.Int64 // its duration
+	syncBefore            atomic.Int64 // that of the one before it
 
 	mu struct {
 		sync.Mutex
@@ -161,6 +162,12 @@ func (d *DB) Metrics() (*pebble.Metrics, bool) {
 
 // LastSyncTime is how long the latest sync took.
 func (d *DB) LastSyncTime() time.Duration { return time.Duration(d.lastSync.Load()) }
+
+// SyncTime is how long syncs take at present: the shorter of the latest two, so that a single
+// sync that hung does not count.
+func (d *DB) SyncTime() time.Duration {
+	return time.Duration(min(d.lastSync.Load(), d.syncBefore.Load()))
+}
 
 // OldestPendingSync is how long the oldest write has waited for the disk, 0 when
 // none is waiting. An idle database syncs a probe each second, so a hung disk

@@ -295,7 +295,7 @@ func (w *writer) pebbleCommit(b *batch) bool {
 	if b.sync {
 		took := time.Since(began)
 		d.syncTimes.Observe(took, 1)
-		d.lastSync.Store(int64(took))
+		d.syncBefore.Store(d.lastSync.Swap(int64(took)))
 	}
 	// Pebble reports a failed sync to its logger and then returns nil.
 	return d.alive()

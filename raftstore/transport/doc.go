@@ -32,7 +32,7 @@
 // their state. Another stream is opened when something is to be sent, and again when it
 // breaks while a call waits for it. RPCs that were sent fail with the stream, at once;
 // the others wait for the next one, up to their own limit. Votes and heartbeats wait for
-// at most raft's heartbeat timeout, appends up to 10 s longer (see
+// a stream for at most raft's heartbeat timeout, appends up to 10 s longer (see
 // appendConnectTimeout), TimeoutNow and term questions not at all. An append after one
 // that failed waits, however long, until the follower answers a heartbeat again, so
 // that raft's backoff stays short (see follower). The wait ends with the leadership,
@@ -93,8 +93,8 @@
 // timeout (idle.go). All groups of a node have the same beats, so their heartbeats to
 // another node leave in one envelope, and timers and streams rest in between.
 //
-// Nothing answers or sends a heartbeat on behalf of a raft: each is a call of the leader's raft
-// for one term, and the follower's raft gets it through Consumer. So a follower is content
+// Nothing sends a heartbeat on behalf of a raft: each is a call of the leader's raft for one
+// term, and the follower's raft gets it through Consumer (but see below). So a follower is content
 // exactly while its leader's raft runs and leads, and what ends that ends the heartbeats
 // too: a newer term, a shutdown, a removal, a muted group (rule D1).
 //
@@ -105,6 +105,14 @@
 // raft takes from it neither an index nor a vote, only that the follower is alive. Its view
 // of that may be two beats older than without this, so a leader that is cut off notices that
 // much later. It confirms no reads meanwhile: these have rounds of their own.
+//
+// # Slow disks
+//
+// Raft's main loop waits for its syncs, and so does every RPC in its queue (slowdisks.go). While a
+// follower's raft stores entries, its transport answers the heartbeats of the same leader, which
+// then keeps its lease and keeps waiting for the append. Such an answer is not contact in the sense
+// of Progress. A vote request waits much longer than an election, so that the owner learns how long
+// votes take. Nodes can also ask each other how long they wait for their disks.
 //
 // # Goroutines and locks
 //

@@ -1,6 +1,7 @@
 package transport
 
 import (
+	"errors"
 	"maps"
 	"sync"
 	"time"
@@ -40,6 +41,7 @@ type follower struct {
 	reachable chan struct{} // not nil after a failed append: closed when a heartbeat is answered
 	committed uint64        // how far it has committed, by its latest answer in the term
 	beaten    time.Time     // when the latest heartbeat was sent
+	storing   time.Time     // when it last answered one in place of its raft, see answerWhileStoring
 	applied   uint64        // its applied index, by its latest answer
 	matches   bool          // its log is known to match, so requests need no probe
 }
@@ -66,11 +68,16 @@ type Progress struct {
 	// NoSpace: the follower's disk had no room for the last entries, or snapshot. It
 	// makes no progress until space is freed there.
 	NoSpace bool
+	// WriteStall: it declined the last entries because its database cannot keep up.
+	WriteStall bool
 	// LowSpace: its disk is short of space, so it would refuse puts as a leader.
 	LowSpace bool
 	// Failures counts what had no answer, snapshots too.
 	Failures uint64
 }
+
+// Declines reports whether the follower makes no progress for a reason that it has given.
+func (p Progress) Declines() bool { return p.NoSpace || p.WriteStall }
 
 // FollowerProgress is the record of a follower, if this replica leads, or led last,
 // and has sent it anything in its term.
@@ -233,6 +240,14 @@ func (f *follower) setNoSpace(declined bool) {
 	f.progress.NoSpace = declined
 }
 
+// noteDeclined notes whether, and why, the follower declined an append, and reports whether it did.
+func (f *follower) noteDeclined(err error) bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.progress.NoSpace, f.progress.WriteStall = kverr.KindOf(err) == kverr.NoSpace, errors.Is(err, errWriteStall)
+	return f.progress.Declines()
+}
+
 // noteAnswer notes what an answer says beside raft's fields. It reports whether the follower
 // needs an append although there may be no entry for it: it has forgotten what is committed, as
 // it does when it restarts, or it is in a newer term. Raft learns of that by appends only, and
@@ -288,10 +303,14 @@ func (f *follower) appendAnswered(term uint64, accepted bool, acked, committed u
 }
 
 // heartbeatAnswered lets a delayed append go on, whatever the answer says: the
-// replica's main loop runs.
-func (f *follower) heartbeatAnswered(resp *raft.AppendEntriesResponse) {
+// replica's main loop runs. An answer from its transport does not show that.
+func (f *follower) heartbeatAnswered(resp *raft.AppendEntriesResponse, storing bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
+	if storing {
+		f.storing = time.Now()
+		return
+	}
 	f.contactLocked(resp.Term)
 	if f.reachable != nil {
 		close(f.reachable)
@@ -345,30 +364,35 @@ func (n *Network) OnEntries(f EntriesFunc) { n.entries.Store(&f) }
 // of space, so that no leadership is handed to it.
 func (n *Network) SetLowSpace(low bool) { n.lowSpace.Store(low) }
 
-// declines reports whether an append, or nil, is refused for lack of disk space.
-func (n *Network) declines(m *peerv1.AppendEntries) bool {
+// errWriteStall says that a follower has declined entries because its database cannot keep up.
+var errWriteStall = errors.New("the replica's database cannot keep up with the writes")
+
+// declines says why an append, which may be nil, is declined, if it is.
+func (n *Network) declines(group uint64, m *peerv1.AppendEntries) (why peerv1.Refusal, detail string) {
 	if len(m.GetEntries()) == 0 {
-		return false
-	}
-	takes := n.entries.Load()
-	if takes == nil {
-		return false
+		return peerv1.Refusal_REFUSAL_NONE, ""
 	}
 	bytes := 0
 	for _, e := range m.GetEntries() {
 		bytes += len(e.GetData())
 	}
-	return !(*takes)(bytes)
+	if takes := n.entries.Load(); takes != nil && !(*takes)(bytes) {
+		return peerv1.Refusal_REFUSAL_NO_SPACE, ""
+	}
+	if stalls := n.writeStall.Load(); stalls != nil && (*stalls)(group, bytes) {
+		return peerv1.Refusal_REFUSAL_WRITE_STALL, errWriteStall.Error() // earlier releases log the detail
+	}
+	return peerv1.Refusal_REFUSAL_NONE, ""
 }
 
 // Declining reports whether this replica refuses entries or snapshots for lack of disk
-// space: it did so when they last came.
+// space or in a write stall: it did so when they last came.
 func (g *Group) Declining() bool {
 	return time.Since(time.Unix(0, g.declined.Load())) < 4*noSpacePause
 }
 
 // appendWhenRoom sends an append that is no heartbeat, again and again while the
-// follower has no room for it. To raft each refusal would be a failure, and after
+// follower declines it. To raft each refusal would be a failure, and after
 // some of them it sleeps for up to 10.24 s; so the follower would wait that long
 // after it has room again.
 func (g *Group) appendWhenRoom(f *follower, target raft.ServerAddress,
@@ -381,13 +405,12 @@ func (g *Group) appendWhenRoom(f *follower, target raft.ServerAddress,
 	}
 	r := route{lane: peerv1.Lane_LANE_LOG, connectTimeout: appendConnectTimeout, stop: stop,
 		limit: g.net.opts.HeartbeatTimeout + transferTime(trimEntries(args))}
+	r.extend = func() bool { return f.isStoring(g.net.opts.HeartbeatTimeout) }
 	for {
 		err := g.guardedAppend(f, target, r, args, resp)
-		if kverr.KindOf(err) != kverr.NoSpace {
-			f.setNoSpace(false)
+		if !f.noteDeclined(err) {
 			return err
 		}
-		f.setNoSpace(true)
 		if len(args.Entries) > 1 { // one may find room where all do not
 			args.Entries = args.Entries[:1]
 		}

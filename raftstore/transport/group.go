@@ -35,7 +35,9 @@ type Group struct {
 	commitIndex atomic.Pointer[func() uint64] // see SetCommitIndex
 	log         Log                           // see SetLog
 	news        news                          // for the followers of this replica
-	declined    atomic.Int64                  // when something was last declined for lack of space, in ns
+	declined    atomic.Int64                  // when something was last declined, in ns
+	storing     atomic.Int32                  // appends with entries that raft has not answered yet
+	voteTime    atomic.Int64                  // see TakeVoteTime
 
 	catchUp *catchup.Tracker
 
@@ -52,6 +54,7 @@ type Group struct {
 		receiving   bool                             // a snapshot is being received or installed
 		sending     map[raft.ServerAddress]*outgoing // the latest snapshot for each target
 		knownCommit KnownCommit
+		storingTerm uint64 // of the latest append with entries
 	}
 }
 
@@ -194,22 +197,24 @@ func (g *Group) heartbeat(f *follower, target raft.ServerAddress,
 	if m.KnownCommit > 0 { // a leader that steps down is still caught up
 		g.catchUp.Observe(time.Now(), m.KnownCommit, g.guard.Applied())
 	}
-	if err := g.append(f, target, r, m, resp); err != nil {
+	answer, err := g.append(f, target, r, m, resp)
+	if err != nil {
 		return err
 	}
-	f.heartbeatAnswered(resp)
+	f.heartbeatAnswered(resp, answer.GetStoring())
 	return nil
 }
 
 // append sends a request and decodes its answer.
-func (g *Group) append(f *follower, target raft.ServerAddress, r route, m *peerv1.AppendEntries, resp *raft.AppendEntriesResponse) error {
+func (g *Group) append(f *follower, target raft.ServerAddress, r route, m *peerv1.AppendEntries,
+	resp *raft.AppendEntriesResponse) (*peerv1.AppendEntriesResult, error) {
 	answer, err := g.ask(target, r, &peerv1.Message{Append: m})
 	if err != nil {
-		return err
+		return nil, err
 	}
 	a := answer.GetAppendResult()
 	if a == nil {
-		return errMismatch(g.nodeOf(target))
+		return nil, errMismatch(g.nodeOf(target))
 	}
 	if f.noteAnswer(a) {
 		g.news.tell()
@@ -218,7 +223,7 @@ func (g *Group) append(f *follower, target raft.ServerAddress, r route, m *peerv
 		RPCHeader: headerOf(target, a.GetProtocol()), Term: a.GetTerm(), LastLog: a.GetLastLog(),
 		Success: a.GetSuccess(), NoRetryBackoff: a.GetNoRetryBackoff(),
 	}
-	return nil
+	return a, nil
 }
 
 // RequestVote implements raft.Transport.
@@ -227,10 +232,10 @@ func (g *Group) RequestVote(_ raft.ServerID, target raft.ServerAddress,
 	if args.Term > 0 { // a candidate leads no earlier term
 		g.CancelUpTo(args.Term - 1)
 	}
-	answer, err := g.ask(target, g.controlRoute(), &peerv1.Message{Vote: &peerv1.Vote{
+	answer, err := g.askForVote(target, &peerv1.Vote{
 		Protocol: uint32(args.ProtocolVersion), Term: args.Term,
 		LastLogIndex: args.LastLogIndex, LastLogTerm: args.LastLogTerm, LeadershipTransfer: args.LeadershipTransfer,
-	}})
+	})
 	if err != nil {
 		return err
 	}
@@ -299,6 +304,8 @@ type route struct {
 	connectTimeout time.Duration
 	failFast       bool
 	stop           <-chan struct{} // ends the call early; nil never does
+	// extend, unless nil, says whether a peer that is connected gets limit once more.
+	extend func() bool
 }
 
 func (g *Group) controlRoute() route {
@@ -360,6 +367,11 @@ func (g *Group) ask(target raft.ServerAddress, r route, m *peerv1.Message) (*pee
 				timer.Reset(r.limit)
 			}
 		case <-timer.C:
+			if connected == nil && r.extend != nil && r.extend() {
+				limit += r.limit
+				timer.Reset(r.limit)
+				continue
+			}
 			l.cancel(c)
 			return nil, errLate(node, limit)
 		case <-muted:

@@ -51,10 +51,10 @@ func (unguarded) CheckResponse(shardmap.NodeID, *peerv1.Generations) error   { r
 // guardedAppend sends a request together with what the follower needs to check its log.
 func (g *Group) guardedAppend(f *follower, target raft.ServerAddress, r route, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
 	before := f.appliedIndex()
-	err := g.append(f, target, r, g.withProbe(f, args), resp)
+	_, err := g.append(f, target, r, g.withProbe(f, args), resp)
 	if errors.Is(err, errNeedsProbe) {
 		f.noteMatch(args, false)
-		err = g.append(f, target, r, g.withProbe(f, args), resp)
+		_, err = g.append(f, target, r, g.withProbe(f, args), resp)
 	}
 	if err != nil || resp.Success || f.appliedIndex() == before {
 		return err
@@ -62,7 +62,8 @@ func (g *Group) guardedAppend(f *follower, target raft.ServerAddress, r route, a
 	// Only now is it known which entry to probe. Raft's next step may be a snapshot, which would
 	// overwrite a forked replica before anybody has noticed.
 	f.noteMatch(args, false)
-	return g.append(f, target, r, g.withProbe(f, args), resp)
+	_, err = g.append(f, target, r, g.withProbe(f, args), resp)
+	return err
 }
 
 func (f *follower) appliedIndex() uint64 {

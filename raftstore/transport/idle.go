@@ -17,9 +17,8 @@ func (n *Network) beat() time.Duration { return n.opts.HeartbeatTimeout / 3 }
 // theirs then travel together, and the processor sleeps in between. One that is late already
 // is not delayed. It returns what ends the call that follows.
 //
-// Nobody sends heartbeats on raft's behalf: each is a call of the raft that leads, and is
-// answered by the raft that follows. So a leader that has ended, is muted or hangs keeps no
-// follower, as if there were no beats.
+// Nobody sends heartbeats on raft's behalf: each is a call of the raft that leads. So a leader
+// that has ended, is muted or hangs keeps no follower, as if there were no beats.
 func (g *Group) awaitBeat(f *follower) (stop <-chan struct{}, err error) {
 	stop, _, err = f.ready()
 	if err != nil {
@@ -94,7 +93,7 @@ func (f *follower) knows(args *raft.AppendEntriesRequest, heardWithin time.Durat
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	p := &f.progress
-	return f.cancelled == nil && f.reachable == nil && f.matches && !p.NoSpace && p.Acked >= args.PrevLogEntry &&
+	return f.cancelled == nil && f.reachable == nil && f.matches && !p.Declines() && p.Acked >= args.PrevLogEntry &&
 		min(p.Committed, f.committed) >= args.LeaderCommitIndex && time.Since(p.LastContact) < heardWithin
 }
 

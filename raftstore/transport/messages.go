@@ -257,6 +257,8 @@ func refusalError(node shardmap.NodeID, m *peerv1.Message) error {
 		e.Kind, e.Message = kverr.NoSpace, "the replica's disk has no space for log entries"
 	case peerv1.Refusal_REFUSAL_NEEDS_PROBE:
 		e.Err = errNeedsProbe
+	case peerv1.Refusal_REFUSAL_WRITE_STALL:
+		e.Kind, e.Err = kverr.Overloaded, errWriteStall
 	default:
 		e.Kind, e.Message = kverr.Internal, "the replica failed: "+m.GetDetail()
 	}

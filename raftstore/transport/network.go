@@ -24,10 +24,12 @@ type Network struct {
 	confirm       atomic.Pointer[ConfirmFunc]
 	readIndex     atomic.Pointer[ReadIndexFunc]
 	entries       atomic.Pointer[EntriesFunc]
+	writeStall    atomic.Pointer[WriteStallFunc]
 	admit         atomic.Pointer[AdmitSnapshot]
 	snapshotSlots chan struct{} // one token for each snapshot being sent
 	counts        snapshotCounts
 	lowSpace      atomic.Bool
+	diskDelay     atomic.Int64
 	sent          atomic.Uint64
 
 	mu struct {

@@ -121,15 +121,19 @@ func (in *inbound) dispatch(m *peerv1.Message) {
 		in.answerReadIndex(m)
 		return
 	}
+	if m.GetDiskQuery() != nil {
+		in.answerDiskQuery(m)
+		return
+	}
 	ref := rpcRefOf(m)
 	g := in.net.receiver(ref.group, shardmap.ReplicaID(ref.to))
 	if g == nil || !in.net.opts.Accepts(ref.group, shardmap.ReplicaID(ref.from)) {
 		in.refuse(ref, peerv1.Refusal_REFUSAL_UNKNOWN_REPLICA, "")
 		return
 	}
-	if in.net.declines(m.GetAppend()) {
+	if why, detail := in.net.declines(ref.group, m.GetAppend()); why != peerv1.Refusal_REFUSAL_NONE {
 		g.declined.Store(time.Now().UnixNano())
-		in.refuse(ref, peerv1.Refusal_REFUSAL_NO_SPACE, "")
+		in.refuse(ref, why, detail)
 		return
 	}
 	command, err := requestFromProto(ServerID(in.node, shardmap.ReplicaID(ref.from)), m)
@@ -148,6 +152,9 @@ func (in *inbound) dispatch(m *peerv1.Message) {
 		}
 	}
 	g.noteKnownCommit(m.GetAppend())
+	if args, is := command.(*raft.AppendEntriesRequest); is && probe == nil && g.answerWhileStoring(in, ref, args) {
+		return
+	}
 	if m.GetVote() != nil {
 		g.ballot.Store(&ballot{ref, in.node, time.Now()})
 	}
@@ -174,10 +181,16 @@ func (in *inbound) respond(ref rpcRef, r raft.RPCResponse, from *Group) {
 		return
 	}
 	if a := body.GetAppendResult(); a != nil {
-		a.LowSpace, a.Committed, a.Applied = in.net.lowSpace.Load(), from.committed(), from.guard.Applied()
-		a.NeedsProbe = from.sender.awaitsProbe(in.run)
+		in.describe(from, a)
 	}
 	in.answer(ref, body)
+}
+
+// describe adds what a follower tells its leader beside raft's fields, and returns a.
+func (in *inbound) describe(g *Group, a *peerv1.AppendEntriesResult) *peerv1.AppendEntriesResult {
+	a.LowSpace, a.Committed, a.Applied = in.net.lowSpace.Load(), g.committed(), g.guard.Applied()
+	a.NeedsProbe = g.sender.awaitsProbe(in.run)
+	return a
 }
 
 func (in *inbound) refuse(ref rpcRef, why peerv1.Refusal, detail string) {
@@ -206,9 +219,10 @@ type responder interface {
 
 // pendingRPC was handed to raft and is not answered yet.
 type pendingRPC struct {
-	in    responder
-	rpc   rpcRef
-	reply <-chan raft.RPCResponse
+	in     responder
+	rpc    rpcRef
+	reply  <-chan raft.RPCResponse
+	stores bool // it counts in Group.storing
 }
 
 // accept hands a command, and for a snapshot its data, to raft, or says why not. It
@@ -226,9 +240,14 @@ func (g *Group) accept(in responder, ref rpcRef, command any, data io.Reader) pe
 	case len(g.consumer) == cap(g.consumer) || len(g.pending) == cap(g.pending):
 		return peerv1.Refusal_REFUSAL_BUSY
 	}
+	args, stores := command.(*raft.AppendEntriesRequest)
+	if stores = stores && len(args.Entries) > 0; stores {
+		g.storing.Add(1)
+		g.mu.storingTerm = args.Term
+	}
 	// There is room in both: nobody adds without the lock.
 	g.consumer <- raft.RPC{Command: command, Reader: data, RespChan: reply}
-	g.pending <- pendingRPC{in, ref, reply}
+	g.pending <- pendingRPC{in, ref, reply, stores}
 	return peerv1.Refusal_REFUSAL_NONE
 }
 
@@ -269,6 +288,9 @@ func (g *Group) returnAnswers() {
 		case u := <-g.pending:
 			select {
 			case r := <-u.reply:
+				if u.stores {
+					g.storing.Add(-1)
+				}
 				if vote, is := r.Response.(*raft.RequestVoteResponse); is && !vote.Granted {
 					g.rejectBallot(u.rpc)
 				}

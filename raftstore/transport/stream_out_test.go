@@ -164,9 +164,10 @@ func TestLink_StalledStream(t *testing.T) {
 		})
 		data := make([]byte, 1<<20)
 		send := func() error { // past the gate, which would hold all back after the first failure
-			return a.append(new(follower), b.LocalAddr(), route{lane: peerv1.Lane_LANE_LOG, limit: 2 * time.Second},
+			_, err := a.append(new(follower), b.LocalAddr(), route{lane: peerv1.Lane_LANE_LOG, limit: 2 * time.Second},
 				appendToProto(&raft.AppendEntriesRequest{Term: 1, PrevLogEntry: 1,
 					Entries: []*raft.Log{{Index: 2, Data: data}}}), &raft.AppendEntriesResponse{})
+			return err
 		}
 		for round := range 2 {
 			errs := make(chan error)

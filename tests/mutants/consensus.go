@@ -114,8 +114,8 @@ var consensus = []Mutant{
 		Bug:  "A leader whose log is not synced any more sends heartbeats for ever, so that nobody else is elected (hashicorp/raft#503, #614, #683).",
 		Edits: []Edit{{
 			File: "raftstore/diskstall.go",
-			Old:  "\t\tcase stalled || logStalled:\n",
-			New:  "\t\tcase stalled && logStalled:\n",
+			Old:  "wait := max(lag, logWait)",
+			New:  "wait := lag",
 		}},
 		Suite: []string{"rules"},
 	},

@@ -1,0 +1,161 @@
+package raftstore
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
+
+	"github.com/ringfort/ringfort/internal/hang"
+	"github.com/ringfort/ringfort/internal/kverr"
+)
+
+// slowTables is a state database whose tables take long to sync, or hang. Pebble holds no lock
+// meanwhile, so virtual time passes as long as only one shard writes and nobody asks for a flush.
+type slowTables struct {
+	hang.Point
+	sync atomic.Int64
+}
+
+func (n *testNode) watchTables() *slowTables {
+	tables := new(slowTables)
+	n.stop()
+	n.listen()
+	n.opts = func(o *Options) {
+		o.FlushInterval, o.FlushBytes = time.Hour, 1<<40
+		o.FS = errorfs.Wrap(o.FS, errorfs.InjectorFunc(func(op errorfs.Op) error {
+			syncs := op.Kind == errorfs.OpFileSync || op.Kind == errorfs.OpFileSyncData
+			if syncs && strings.Contains(op.Path, "state") && strings.HasSuffix(op.Path, ".sst") {
+				tables.Pass()
+				time.Sleep(time.Duration(tables.sync.Load()))
+			}
+			return nil
+		}))
+	}
+	n.start()
+	n.cluster.t.Cleanup(tables.heal)
+	return tables
+}
+
+func (s *slowTables) heal() {
+	s.sync.Store(0)
+	s.End()
+}
+
+// fillMemTables writes seven memtables' worth of values, with a pause after each.
+func fillMemTables(t *testing.T, g *Group, pause time.Duration) {
+	t.Helper()
+	for i := range 7 * 16 {
+		mustPut(t, g, fmt.Sprint("k", i), incompressible(i, 64<<10))
+		time.Sleep(pause)
+	}
+}
+
+// slowFollowers returns the leader of a new shard, and count followers whose tables are slow.
+func slowFollowers(t *testing.T, count int, sync time.Duration) (g *Group, nodes []*testNode, tables []*slowTables) {
+	c := newTestCluster(t, 3)
+	all := make(map[*testNode]*slowTables)
+	for _, n := range c.nodes {
+		all[n] = n.watchTables()
+	}
+	c.create(record(2, wholeRing, 1, 2, 3))
+	g = c.leader(2)
+	for n, s := range all {
+		if n.store != g.store && len(nodes) < count {
+			s.sync.Store(int64(sync))
+			nodes, tables = append(nodes, n), append(tables, s)
+		}
+	}
+	return g, nodes, tables
+}
+
+func slowFollower(t *testing.T, sync time.Duration) (*Group, *testNode, *slowTables) {
+	g, nodes, tables := slowFollowers(t, 1, sync)
+	return g, nodes[0], tables[0]
+}
+
+func (n *testNode) catchesUpWith(leader *Group) {
+	n.cluster.t.Helper()
+	n.cluster.await("the follower catches up", time.Minute, func() bool {
+		g, ok := n.store.Group(leader.shard)
+		return ok && g.applied.Load().index == leader.applied.Load().index
+	})
+	n.cluster.agree(leader.shard)
+}
+
+// A burst of writes stalls the database before the follower can decline anything. Each sync
+// returns after 8 s, but a flush takes several.
+func TestD3_AWriteStallIsNoHungDisk(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g, n, tables := slowFollower(t, 8*time.Second)
+		fillMemTables(t, g, 0)
+		time.Sleep(40 * time.Second)
+		if _, state := n.store.DatabaseEvents(); state.Stalled < 16*time.Second {
+			t.Errorf("a write stall of %v proves nothing", state.Stalled)
+		}
+		tables.heal()
+		n.catchesUpWith(g)
+	})
+}
+
+func TestAFollowerDeclinesEntriesNearAWriteStall(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g, n, tables := slowFollower(t, 8*time.Second)
+		term := g.Status().Term
+		fillMemTables(t, g, 50*time.Millisecond)
+		if _, state := n.store.DatabaseEvents(); state.Stalls > 0 || n.store.Disk().DeclinedAppends == 0 {
+			t.Errorf("%d write stalls, %d declined appends", state.Stalls, n.store.Disk().DeclinedAppends)
+		}
+		time.Sleep(30 * time.Second) // longer than any watchdog waits
+		if st := g.Status(); !st.Ready || st.Term != term || n.store.Counters().GroupRestarts > 0 {
+			t.Errorf("the shard was disturbed: %+v", st)
+		}
+		tables.heal()
+		n.catchesUpWith(g)
+	})
+}
+
+// The follower declines entries, so nothing waits for its disk. It must exit all the same.
+func TestD1_AHungFlushEndsTheNode(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g, n, tables := slowFollower(t, 0)
+		n.mayDie = true
+		tables.Begin()
+		start := time.Now()
+		fillMemTables(t, g, 50*time.Millisecond)
+		if _, hung := errors.AsType[*HungDiskError](n.awaitDeath()); !hung {
+			t.Error("the node did not exit for a hung disk")
+		}
+		within(t, "the end", time.Since(start), 15*time.Second, 20*time.Second)
+	})
+}
+
+// Writes that no quorum would take are rejected as not applied, and reads continue.
+func TestALeaderRejectsWritesWhileItsQuorumIsNearAWriteStall(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g, _, tables := slowFollowers(t, 2, 12*time.Second)
+		mustPut(t, g, "a", "1")
+		var err error
+		for i := 0; err == nil && i < 200; i++ {
+			select {
+			case err = <-propose(g, fmt.Sprint("k", i), incompressible(i, 64<<10)):
+				time.Sleep(50 * time.Millisecond)
+			case <-time.After(time.Second): // it waits for the followers
+			}
+		}
+		if !errors.Is(err, kverr.Overloaded) {
+			t.Errorf("a put: %v; want overloaded", err)
+		}
+		mustGet(t, g, "a", "1")
+		for _, s := range tables {
+			s.heal()
+		}
+		time.Sleep(15 * time.Second)
+		mustPut(t, g, "a", "2")
+	})
+}
