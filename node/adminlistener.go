@@ -123,7 +123,7 @@ func (n *Node) readiness() adminhttp.Readiness {
 	r.Phase, r.Problem = n.phase(), n.security.Problem(n.now())
 	r.Ready = r.Phase == phaseServing && r.Problem == ""
 	for _, g := range n.store.Load().Groups() {
-		r.Shards = append(r.Shards, shardReadiness(g.Status()))
+		r.Shards = append(r.Shards, shardReadiness(g.Status(), n.votes(g)))
 	}
 	if r.Ready {
 		r.Unfinished = n.unfinished(r.Shards)
@@ -131,10 +131,22 @@ func (n *Node) readiness() adminhttp.Readiness {
 	return r
 }
 
-func shardReadiness(st raftstore.Status) adminhttp.Shard {
+// votes reports whether a replica is a voter. Neither source suffices alone: a removed replica is
+// not told, and the map of a node that has just started is old.
+func (n *Node) votes(g *raftstore.Group) bool {
+	rec := g.Record()
+	if mapped, ok := n.maps.Map().Shard(rec.Shard); ok && mapped.MemberEpoch >= rec.MemberEpoch {
+		rec = mapped
+	}
+	member, ok := rec.On(n.self.ID)
+	return ok && member.ID == g.Replica() && member.Role == shardmap.Voter
+}
+
+func shardReadiness(st raftstore.Status, votes bool) adminhttp.Shard {
 	return adminhttp.Shard{
 		Shard: uint64(st.Shard), Replica: uint64(st.Replica), State: st.State, Leader: string(st.Leader), Term: st.Term,
-		Ready:  st.Ready || st.State == "follower" && st.Leader != "",
+		Ready:    st.Ready || st.State == "follower" && st.Leader != "",
+		CaughtUp: st.CaughtUp, NonVoter: !votes,
 		Commit: st.Commit, Applied: st.Applied, NoQuorum: st.NoQuorumFor.Seconds(),
 	}
 }
@@ -213,10 +225,8 @@ func (n *Node) facts() metrics.NodeFacts {
 func (n *Node) unfinished(shards []adminhttp.Shard) string {
 	m := n.maps.Map()
 	var missing, underReplicated []string
-	holds := false
 	for _, rec := range m.Records() {
 		if _, wanted := rec.On(n.self.ID); wanted {
-			holds = true
 			if !n.hasAllVoters(rec) {
 				underReplicated = append(underReplicated, fmt.Sprint(rec.Shard))
 			}
@@ -231,15 +241,29 @@ func (n *Node) unfinished(shards []adminhttp.Shard) string {
 	if len(underReplicated) > 0 {
 		return "these shards have fewer voters than the replication factor: " + strings.Join(underReplicated, ", ")
 	}
-	if lost, ok := predecessor(m, n.self); ok && !holds {
-		return fmt.Sprintf("this node has no replicas, but node %s, which had its address, had some: "+
+	if lost, ok := predecessor(m, n.self); ok {
+		return fmt.Sprintf("the replicas of node %s, which had its address, have not all been replaced: "+
 			"a node that loses its data directory rejoins as a new, empty node and receives replicas gradually; see kvctl cluster plan", lost.Short())
 	}
 	// Without another node that leads a shard here, the others may just be down.
 	if slices.ContainsFunc(shards, func(s adminhttp.Shard) bool { return s.Leader != "" && s.Leader != string(n.self.ID) }) {
-		return n.isolation()
+		return cmp.Or(n.isolation(), lagging(shards))
 	}
 	return ""
+}
+
+// lagging names the voters that have not caught up; it is empty if there are none.
+func lagging(shards []adminhttp.Shard) string {
+	var ids []string
+	for _, s := range shards {
+		if !s.NonVoter && !s.CaughtUp {
+			ids = append(ids, fmt.Sprint(s.Shard))
+		}
+	}
+	if len(ids) == 0 {
+		return ""
+	}
+	return "this node has not caught up on these shards: " + strings.Join(ids, ", ")
 }
 
 // predecessor is the node with replicas that the map has at the address of another one.

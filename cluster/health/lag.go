@@ -41,13 +41,13 @@ func (s *Report) markLagging() {
 		if at < 0 || !shard.Ready {
 			continue
 		}
-		leader := shard.Replicas[at]
+		leader, truncated := shard.Replicas[at], shard.truncatedTo()
 		for j := range shard.Replicas {
 			r := &shard.Replicas[j]
 			switch {
 			case j == at || r.Role != roleVoter || r.Problem != "" || r.State == StateQuarantined || !s.node(r.NodeID).Reachable:
 			case r.State != "":
-				r.Problem = r.lagBehind(leader)
+				r.Problem = r.lagBehind(leader, truncated)
 				r.Lagging = r.Problem != ""
 			case leader.memberEpoch > shard.MemberEpoch, i > 0 && s.Shards[i-1].splitsOn(r.NodeID):
 				r.inTransit = true
@@ -56,6 +56,17 @@ func (s *Report) markLagging() {
 			}
 		}
 	}
+}
+
+// truncatedTo is the highest index up to which a voter has truncated its log. Any voter may become
+// the leader, and a replica whose log ends before that index would then need a snapshot.
+func (s Shard) truncatedTo() (index uint64) {
+	for _, r := range s.Replicas {
+		if r.Role == roleVoter {
+			index = max(index, r.FirstIndex)
+		}
+	}
+	return index
 }
 
 // splitsOn reports whether a node's replica is caught up, and yet has not applied the shard's latest
@@ -67,13 +78,15 @@ func (s Shard) splitsOn(nodeID string) bool {
 }
 
 // lagBehind says how a running replica lags behind its leader, or returns "" if it does not.
-func (r Replica) lagBehind(leader Replica) string {
+func (r Replica) lagBehind(leader Replica, truncated uint64) string {
 	unapplied := leader.Commit - min(leader.Commit, r.Applied)
 	switch {
 	case r.receiving:
 		return "catching up: receiving a snapshot"
 	case r.LastIndex < leader.FirstIndex:
 		return "catching up: needs a snapshot"
+	case r.LastIndex < truncated:
+		return "catching up: needs entries that not all other replicas have kept"
 	case r.caughtUp != nil && *r.caughtUp:
 		return ""
 	case !r.Ready:
@@ -124,4 +137,29 @@ func (s Shard) Missing() (n int) {
 		}
 	}
 	return n
+}
+
+// Tolerates reports whether every shard keeps a majority of its voters without the nodes of the
+// given names.
+func (s *Report) Tolerates(names ...string) bool {
+	return !slices.ContainsFunc(s.Shards, func(shard Shard) bool {
+		voters := shard.voters()
+		quorum := len(voters)/2 + 1
+		return len(slices.DeleteFunc(voters, func(id string) bool { return slices.Contains(names, s.node(id).Name) })) < quorum
+	})
+}
+
+// ProblemAt returns the first error that concerns a node, an earlier node with its address, or a
+// shard that it has a replica of.
+func (s *Report) ProblemAt(node NodeRef) (Problem, bool) {
+	isHere := func(id string) bool { return id == node.ID || s.node(id).Address == node.Address }
+	held := s.shardIDs(func(shard Shard) bool {
+		return slices.ContainsFunc(shard.Replicas, func(r Replica) bool { return r.NodeID == node.ID })
+	})
+	for _, p := range s.Problems {
+		if slices.ContainsFunc(p.Nodes, isHere) || slices.ContainsFunc(p.Shards, func(id uint64) bool { return slices.Contains(held, id) }) {
+			return p, true
+		}
+	}
+	return Problem{}, false
 }

@@ -42,20 +42,24 @@ func TestLaggingVoters(t *testing.T) {
 		want    string // in the problem of n3's replica of the last shard
 		missing int
 	}{
-		"level":                       {func(*response) {}, "", 0},
-		"under heavy load":            {at(90_000, 80_000, yes), "", 0},
-		"behind":                      {at(99_990, 99_990, no), "entry 99990 of 100000", 0},
-		"replaying its log":           {at(100_000, 99_000, no), "entry 99000 of 100000", 0},
-		"before its first heartbeat":  {at(100_000, 99_998, no), "", 0},
-		"waiting for a snapshot":      {at(13, 13, no), "needs a snapshot", 0},
-		"misled by an old heartbeat":  {at(13, 13, yes), "needs a snapshot", 0},
-		"receiving a snapshot":        {func(r *response) { third(r).ReceivingSnapshot = true }, "receiving a snapshot", 0},
-		"just started":                {func(r *response) { third(r).LeaderNode, third(r).CaughtUp = "", no }, "has not heard", 0},
-		"during a transfer":           {func(r *response) { third(r).LeaderNode = "" }, "", 0},
-		"older node under load":       {at(99_000, 98_000, nil), "", 0},
-		"older node behind":           {at(60_000, 60_000, nil), "entry 60000 of 100000", 0},
-		"older node without its log":  {at(49_999, 49_999, nil), "needs a snapshot", 0},
-		"older node just started":     {func(r *response) { third(r).LeaderNode, third(r).CaughtUp = "", nil }, "has not heard", 0},
+		"level":                      {func(*response) {}, "", 0},
+		"under heavy load":           {at(90_000, 80_000, yes), "", 0},
+		"behind":                     {at(99_990, 99_990, no), "entry 99990 of 100000", 0},
+		"replaying its log":          {at(100_000, 99_000, no), "entry 99000 of 100000", 0},
+		"before its first heartbeat": {at(100_000, 99_998, no), "", 0},
+		"waiting for a snapshot":     {at(13, 13, no), "needs a snapshot", 0},
+		"misled by an old heartbeat": {at(13, 13, yes), "needs a snapshot", 0},
+		"receiving a snapshot":       {func(r *response) { third(r).ReceivingSnapshot = true }, "receiving a snapshot", 0},
+		"just started":               {func(r *response) { third(r).LeaderNode, third(r).CaughtUp = "", no }, "has not heard", 0},
+		"during a transfer":          {func(r *response) { third(r).LeaderNode = "" }, "", 0},
+		"older node under load":      {at(99_000, 98_000, nil), "", 0},
+		"older node behind":          {at(60_000, 60_000, nil), "entry 60000 of 100000", 0},
+		"older node without its log": {at(49_999, 49_999, nil), "needs a snapshot", 0},
+		"older node just started":    {func(r *response) { third(r).LeaderNode, third(r).CaughtUp = "", nil }, "has not heard", 0},
+		"after a snapshot": {func(r *response) {
+			at(99_000, 99_000, nil)(r)
+			r.Shards[0].Replicas[1].FirstIndex = 99_500
+		}, "not all other replicas have kept", 0},
 		"not created":                 {absent, "has not started", 1},
 		"removed, but still in a map": {func(r *response) { absent(r); r.Shards[0].Replicas[0].MemberEpoch++ }, "", 0},
 		"about to be split off":       {split, "", 0},
@@ -77,5 +81,26 @@ func TestLaggingVoters(t *testing.T) {
 		if strings.HasPrefix(report.Lagging(), "n3 has not caught up on shard ") != lagging || report.Lagging("n3") != "" {
 			t.Errorf("%s: lagging are %q, and %q without n3", name, report.Lagging(), report.Lagging("n3"))
 		}
+	}
+}
+
+func TestWhatARollingRestartAsks(t *testing.T) {
+	r := level()
+	r.Shards[0].Replicas[2].ReceivingSnapshot = true
+	report := Diagnose(r, time.Time{})
+	if !report.Tolerates("n1", "n4") || report.Tolerates("n1", "n2") {
+		t.Error("a shard on n1, n2 and n3 must tolerate the loss of exactly one of them")
+	}
+	for _, n := range report.Nodes {
+		if p, found := report.ProblemAt(n.NodeRef); found != (n.Name != "n4") {
+			t.Errorf("%s: the problem is %v", n.Name, p)
+		}
+	}
+
+	r = level()
+	r.Nodes[2].Reachable, r.Nodes[3].Node.Address = false, r.Nodes[2].Node.Address
+	report = Diagnose(r, time.Time{})
+	if p, _ := report.ProblemAt(report.Nodes[3].NodeRef); p.Code != NodeReplaced {
+		t.Errorf("a node that has taken the address of a lost one has the problem %v", p)
 	}
 }

@@ -151,18 +151,27 @@ func (c *Cluster) awaitGossip(ctx context.Context, st *state, first *nodeState, 
 // awaitLeaders waits until every slot has a leader that serves and every node
 // is reachable at the address it was started with.
 func (c *Cluster) awaitLeaders(ctx context.Context, st *state) (shards int, err error) {
+	err = c.awaitStatus(ctx, st, func(answer *adminv1.ClusterStatusResponse) (missing string) {
+		shards, missing = notServing(answer, st)
+		return missing
+	})
+	return shards, err
+}
+
+// awaitStatus asks the nodes in turn for the cluster's status until check finds nothing missing.
+func (c *Cluster) awaitStatus(ctx context.Context, st *state, check func(*adminv1.ClusterStatusResponse) (missing string)) error {
 	missing := "no node responds"
 	asked, silent := 0, 0
 	var conns []adminv1.AdminClient
 	for _, n := range st.Nodes {
 		admin, closeConn, err := c.dial(n.Listen)
 		if err != nil {
-			return 0, err
+			return err
 		}
 		defer closeConn()
 		conns = append(conns, admin)
 	}
-	err = poll(ctx, func() (bool, error) {
+	err := poll(ctx, func() (bool, error) {
 		if err := c.findDead(st); err != nil {
 			return false, err
 		}
@@ -181,10 +190,10 @@ func (c *Cluster) awaitLeaders(ctx context.Context, st *state) (shards int, err 
 			return false, nil
 		}
 		silent = 0
-		shards, missing = notServing(answer, st)
+		missing = check(answer)
 		return missing == "", nil
 	})
-	return shards, notReady(ctx, err, "%s", missing)
+	return notReady(ctx, err, "%s", missing)
 }
 
 // awaitMembers waits until every node serves in this cluster: one that joins

@@ -85,12 +85,12 @@ func (c *Cluster) Restart(ctx context.Context, cfg Config, names ...string) erro
 }
 
 // RollingRestart restarts the nodes one after the other, each when all shards
-// have leaders, so that the cluster serves all the while. Those that do not run
-// are started first, all at once. Only Binary, NodeFlags, FirstPort and Note of
-// cfg are used.
+// have leaders and the other nodes have caught up, so that the cluster serves all the
+// while. Those that do not run are started first, all at once. Only Binary, NodeFlags,
+// FirstPort and Note of cfg are used.
 //
 // A node that does not come back does not keep the others from their turns while the
-// cluster serves without it; when it does not serve, those that are left are not
+// cluster can serve without both; when it cannot, those that are left are not
 // touched. The error consists of *NodeError (see NodeErrors), one for each node that
 // was not restarted or did not come back, ErrLeftAlone for the untouched; or it is
 // that of an argument.
@@ -115,11 +115,19 @@ func (c *Cluster) RollingRestart(ctx context.Context, cfg Config, names ...strin
 	for i, turn := range turns {
 		// One that hangs must not use up the time of those after it.
 		turnCtx, cancel := shareTime(ctx, len(turns)-i)
+		if i > 0 || len(down) == 0 {
+			if err := c.awaitTurn(turnCtx, turn[0], failedNames(failed)); err != nil {
+				cancel()
+				return errors.Join(failed, leftAlone(turns[i:], err))
+			}
+		}
+		cancel()
+		turnCtx, cancel = shareTime(ctx, len(turns)-i)
 		own := perNode(turn, c.Restart(turnCtx, cfg, turn...))
 		cancel()
 		failed = errors.Join(failed, own)
 		turnCtx, cancel = shareTime(ctx, len(turns)-i)
-		err := c.awaitServing(turnCtx, NodeErrors(failed))
+		err := c.awaitServing(turnCtx, failedNames(failed))
 		cancel()
 		if err == nil {
 			continue
@@ -127,12 +135,14 @@ func (c *Cluster) RollingRestart(ctx context.Context, cfg Config, names ...strin
 		if own == nil {
 			failed = errors.Join(failed, perNode(turn, fmt.Errorf("after restart %d of %d: %w", i+1, len(turns), err)))
 		}
-		for _, left := range turns[i+1:] {
-			failed = errors.Join(failed, perNode(left, fmt.Errorf("%w: %w", ErrLeftAlone, err)))
-		}
-		break
+		return errors.Join(failed, leftAlone(turns[i+1:], err))
 	}
 	return failed
+}
+
+// leftAlone is the error of the nodes whose turns do not come.
+func leftAlone(turns [][]string, why error) error {
+	return perNode(slices.Concat(turns...), fmt.Errorf("%w: %w", ErrLeftAlone, why))
 }
 
 // shareTime is ctx with the time that the first of n equal pieces of work may take.
@@ -165,24 +175,6 @@ func perNode(nodes []string, err error) error {
 		}
 	}
 	return all
-}
-
-// awaitServing waits until every shard has a leader, as seen by the nodes that
-// run now; others, and those that failed, are not waited for. A cluster that was not
-// formed has none.
-func (c *Cluster) awaitServing(ctx context.Context, failed []*NodeError) error {
-	st, err := c.load()
-	if err != nil || st.ClusterID == "" {
-		return err
-	}
-	st.Nodes = slices.DeleteFunc(st.Nodes, func(n *nodeState) bool {
-		return n.Process.look() != running || slices.ContainsFunc(failed, func(e *NodeError) bool { return e.Node == n.Name })
-	})
-	if len(st.Nodes) == 0 {
-		return &NotReadyError{What: "no node is running normally"}
-	}
-	_, err = c.awaitLeaders(ctx, st)
-	return err
 }
 
 // lockExisting takes the lock only where a cluster is: the lock file must not

@@ -85,6 +85,7 @@ func (c *Cluster) attemptUp(ctx context.Context, cfg Config, report *Report) err
 	if err := c.awaitMembers(ctx, st, cfg); err != nil {
 		return err
 	}
+	c.settle(ctx, st, cfg)
 	if !report.Formed && cfg.Note != nil && c.awaitsUpgrade(ctx, st) {
 		cfg.note("the HTTP and Redis ports reject requests until you raise the cluster version with kvctl cluster upgrade finish")
 	}

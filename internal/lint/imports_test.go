@@ -21,7 +21,7 @@ var directions = map[string][]string{
 	"cluster/events":  {"shardmap", "api"},
 	"cluster/health":  {"shardmap", "api"},
 	"cluster/verify":  {"api", "api/wire", "internal"},
-	"cluster/local":   {"shardmap", "api", "api/wire", "internal"},
+	"cluster/local":   {"cluster/health", "shardmap", "api", "api/wire", "internal"},
 	"node":            {"raftstore/lease", "raftstore/locks", "raftstore/txn", "node/kvserver", "node/executor", "node/resp", "node/httpapi", "node/console", "raftstore", "raftstore/replica", "raftstore/state", "raftstore/kvop", "cluster", "cluster/verify", "shardmap", "api", "api/wire", "internal"},
 	"client":          {"api", "api/wire", "shardmap", "internal"},
 	"raftstore/kvop":  {"raftstore/state", "shardmap", "api", "internal"},

@@ -5,9 +5,9 @@
 //	/metrics         Prometheus text format
 //	/healthz         200 while the process answers
 //	/readyz          200 while the node serves; ?verbose adds the shards
-//	/shards          200 while a rolling restart may go on: every replica that belongs here
-//	                 serves or knows who does, its shard has all its voters, and the node can
-//	                 connect to others
+//	/shards          200 while a rolling restart may go on: every voter that belongs here
+//	                 serves or has caught up with its leader, its shard has all its voters, and
+//	                 the node can connect to others
 //	/debug/pprof/    profiles of net/http/pprof
 //	/faults          only where fault injection is on, see package internal/faults
 //

@@ -22,7 +22,7 @@ const index = `Ringfort node
 /metrics              Prometheus metrics
 /healthz              liveness: the process responds
 /readyz               readiness: the node is serving; add ?verbose to list its shards
-/shards               every replica assigned to this node is a serving leader or follows one
+/shards               this node's replicas have caught up, so the next node may be restarted
 /debug/pprof/         Go profiles
 `
 

@@ -32,6 +32,10 @@ type Shard struct {
 	Ready  bool   `json:"ready"`
 	Leader string `json:"leader,omitempty"` // node id
 	Term   uint64 `json:"term"`
+	// CaughtUp: it serves as the leader, or is at most a few seconds behind the leader.
+	CaughtUp bool `json:"caught_up"`
+	// NonVoter: it is a learner or has been removed, so no quorum depends on it.
+	NonVoter bool `json:"non_voter,omitempty"`
 	// Applied lags behind Commit while the replica catches up.
 	Commit   uint64  `json:"commit"`
 	Applied  uint64  `json:"applied"`
@@ -40,7 +44,7 @@ type Shard struct {
 
 // settled reports whether a rolling restart may go on with the next node.
 func (r Readiness) settled() bool {
-	return r.Ready && r.Unfinished == "" && !slices.ContainsFunc(r.Shards, func(s Shard) bool { return !s.Ready })
+	return r.Ready && r.Unfinished == "" && !slices.ContainsFunc(r.Shards, func(s Shard) bool { return !s.Ready && !s.NonVoter })
 }
 
 func (r Readiness) write(w http.ResponseWriter) {

@@ -68,7 +68,7 @@ func (c *Controller) unevenLeaders(status *adminv1.ClusterStatusResponse) []plac
 		led := placement.Led{Shard: shardmap.ShardID(s.GetRecord().GetShard()), Nodes: []shardmap.NodeID{shardmap.NodeID(s.GetLeaderNode())}}
 		led.Weight = weights[led.Shard]
 		for _, r := range s.GetRecord().GetReplicas() {
-			if id := shardmap.NodeID(r.GetNodeId()); id != led.Nodes[0] && slices.Contains(fit, id) {
+			if id := shardmap.NodeID(r.GetNodeId()); id != led.Nodes[0] && slices.Contains(fit, id) && !lags(s, id) {
 				led.Nodes = append(led.Nodes, id)
 			}
 		}
@@ -78,5 +78,13 @@ func (c *Controller) unevenLeaders(status *adminv1.ClusterStatusResponse) []plac
 	}
 	return placement.Leaders(fit, shards, func(h placement.HandOver) bool {
 		return time.Since(c.given[placement.HandOver{Shard: h.Shard, To: h.To}]) < givenFor
+	})
+}
+
+// lags reports whether a node says that its replica has not caught up. Writes would pause while a
+// transfer waited for it.
+func lags(s *adminv1.ShardSummary, node shardmap.NodeID) bool {
+	return slices.ContainsFunc(s.GetReplicas(), func(r *adminv1.ReplicaStatus) bool {
+		return r.GetNodeId() == string(node) && r.CaughtUp != nil && !r.GetCaughtUp()
 	})
 }

@@ -177,6 +177,9 @@ func addShards(b *catalog, from Sources) {
 	gauge("ready", "1 if this replica is a serving leader or follows a leader.",
 		"If it is 0 on all nodes, the shard is unavailable.",
 		func(st raftstore.Status) float64 { return truth(st.Ready || st.State == "follower" && st.Leader != "") })
+	gauge("caught_up", "1 if this replica is a serving leader or is at most a few seconds behind its leader.",
+		"While it is 0 for a voter, stopping another node may stop the shard's writes.",
+		func(st raftstore.Status) float64 { return truth(st.CaughtUp) })
 	gauge("no_quorum_seconds", "How long this replica has been without a known leader; 0 if it knows one.",
 		"Above a few seconds, the other replicas are down or unreachable.",
 		func(st raftstore.Status) float64 { return st.NoQuorumFor.Seconds() })

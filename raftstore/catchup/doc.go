@@ -8,5 +8,10 @@
 // quickly. It stays so until a goal takes much longer or the heartbeats stop, so that a replica
 // near the limit does not alternate between the two states.
 //
+// Time alone is not enough after a snapshot. The leader keeps the log that follows the snapshot for
+// the replica, but the other members do not. If the leader stopped while the replica still needed
+// that part, the next leader would have to send another snapshot. A replica is therefore not caught
+// up before it lacks only entries that every member retains.
+//
 // The result is advice for operators. No read, write or election depends on it.
 package catchup

@@ -26,7 +26,8 @@ type progress struct {
 	goal     uint64    // a commit index of the leader
 	learned  time.Time // when the goal was set
 	pending  bool      // the goal has not been applied
-	caughtUp bool
+	timely   bool      // goals are being reached in time
+	caughtUp bool      // it has also been seen within reach of the other logs since then
 }
 
 // NewTracker returns a tracker for a replica with the given election timeout.
@@ -45,12 +46,15 @@ func (t *Tracker) Observe(now time.Time, commit, applied uint64) {
 	}
 }
 
-// CaughtUp reports whether the replica, which has the given applied index, is caught up.
-func (t *Tracker) CaughtUp(now time.Time, applied uint64) bool {
+// CaughtUp reports whether the replica, which has the given applied index, is caught up. retained
+// says whether the entries that it lacks are so few that every member still has them.
+func (t *Tracker) CaughtUp(now time.Time, applied uint64, retained bool) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.updateLocked(now, applied)
-	return t.progress.caughtUp
+	p := &t.progress
+	p.caughtUp = p.caughtUp || p.timely && retained
+	return p.caughtUp
 }
 
 // Assume counts the replica as caught up until heartbeats show otherwise or fail to arrive. It is
@@ -58,17 +62,17 @@ func (t *Tracker) CaughtUp(now time.Time, applied uint64) bool {
 func (t *Tracker) Assume(now time.Time) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.progress = progress{learned: now, caughtUp: true}
+	t.progress = progress{learned: now, timely: true, caughtUp: true}
 }
 
 func (t *Tracker) updateLocked(now time.Time, applied uint64) {
 	p := &t.progress
 	age := now.Sub(p.learned)
 	if age > fallBehindAfter*t.timeout {
-		p.caughtUp = false
+		p.timely, p.caughtUp = false, false
 	}
 	if p.pending && applied >= p.goal {
 		p.pending = false
-		p.caughtUp = p.caughtUp || age <= catchUpWithin*t.timeout
+		p.timely = p.timely || age <= catchUpWithin*t.timeout
 	}
 }

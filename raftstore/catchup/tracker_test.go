@@ -22,12 +22,12 @@ func (s *shard) now() time.Time { return time.Unix(0, 0).Add(s.elapsed) }
 // run has the follower trail its leader by lag, or stand still until it does. It returns the final
 // state and how often the state changed.
 func (s *shard) run(duration, lag time.Duration) (caughtUp bool, changes int) {
-	caughtUp = s.CaughtUp(s.now(), s.applied)
+	caughtUp = s.CaughtUp(s.now(), s.applied, true)
 	for range duration / beat {
 		s.elapsed += beat
 		s.applied = max(s.applied, uint64((s.elapsed - lag).Microseconds()))
 		s.Observe(s.now(), uint64(s.elapsed.Microseconds()), s.applied)
-		if is := s.CaughtUp(s.now(), s.applied); is != caughtUp {
+		if is := s.CaughtUp(s.now(), s.applied, true); is != caughtUp {
 			caughtUp = is
 			changes++
 		}
@@ -61,7 +61,7 @@ func TestAReplicaWithoutHeartbeatsIsBehind(t *testing.T) {
 	s := &shard{Tracker: NewTracker(timeout), applied: 7}
 	want := func(when string, caughtUp bool) {
 		t.Helper()
-		if s.CaughtUp(s.now(), s.applied) != caughtUp {
+		if s.CaughtUp(s.now(), s.applied, true) != caughtUp {
 			t.Errorf("%s: caught up is not %t", when, caughtUp)
 		}
 	}
@@ -76,4 +76,14 @@ func TestAReplicaWithoutHeartbeatsIsBehind(t *testing.T) {
 	want("after a split", true)
 	s.elapsed += 11 * timeout
 	want("without a leader after a split", false)
+}
+
+func TestAReplicaThatNeedsItsLeadersLogIsBehind(t *testing.T) {
+	tracker, now := NewTracker(timeout), time.Unix(0, 0)
+	tracker.Observe(now, 7, 7)
+	for i, step := range []struct{ retained, caughtUp bool }{{false, false}, {true, true}, {false, true}} {
+		if tracker.CaughtUp(now, 7, step.retained) != step.caughtUp {
+			t.Errorf("step %d: caught up is not %t", i+1, step.caughtUp)
+		}
+	}
 }

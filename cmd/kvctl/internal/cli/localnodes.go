@@ -48,9 +48,9 @@ returns when the node responds; its replicas may still be catching up.
 
 With several nodes or --all, this is a rolling restart that keeps the cluster available. Nodes
 that are down start first. The others then restart one at a time, each after all shards have
-leaders again. If a node fails to come back, the restart continues as long as all shards have
-leaders without it; otherwise the remaining nodes are skipped. Every failed or skipped node is
-reported. --timeout applies per node.`,
+leaders again and the replicas on the other nodes have caught up. If a node fails to come back,
+the restart continues as long as all shards keep a quorum without it; otherwise the remaining
+nodes are skipped. Every failed or skipped node is reported. --timeout applies per node.`,
 		each: true,
 	}
 	verb.do = func(c *local.Cluster, ctx context.Context, names ...string) error {

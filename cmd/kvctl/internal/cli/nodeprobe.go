@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -31,12 +32,12 @@ func localAdminAddress(getenv func(string) string) string {
 	}
 }
 
-// probeReady asks /readyz of an admin listener, with or without TLS.
-func probeReady(ctx context.Context, address string) error {
+// probeReady requests a path of an admin listener, with or without TLS.
+func probeReady(ctx context.Context, address, path string) error {
 	// The probe has no CA to verify the certificate with, and sends nothing confidential.
 	client := http.Client{Transport: &http.Transport{DisableKeepAlives: true, TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}}
 	get := func(scheme string) (*http.Response, error) {
-		request, err := http.NewRequestWithContext(ctx, http.MethodGet, scheme+"://"+address+"/readyz", nil)
+		request, err := http.NewRequestWithContext(ctx, http.MethodGet, scheme+"://"+address+path, nil)
 		if err != nil {
 			return nil, err
 		}
@@ -52,7 +53,11 @@ func probeReady(ctx context.Context, address string) error {
 	defer response.Body.Close()
 	if response.StatusCode != http.StatusOK {
 		reason, _ := io.ReadAll(io.LimitReader(response.Body, 1<<10)) // the status is enough without it
-		return kverr.New(kverr.Unavailable, "the node at %s is not ready (%s): %s", address, response.Status, strings.TrimSpace(string(reason)))
+		why := strings.TrimSpace(string(reason))
+		if path == "/shards" { // its body is a list, and it gives the reason only to those who may view
+			why = cmp.Or(response.Header.Get("Ringfort-Unfinished"), "its replicas have not caught up")
+		}
+		return kverr.New(kverr.Unavailable, "the node at %s is not ready (%s): %s", address, response.Status, why)
 	}
 	return nil
 }

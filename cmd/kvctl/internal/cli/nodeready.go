@@ -5,6 +5,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/ringfort/ringfort/cluster/health"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/config"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/internal/platform"
@@ -14,7 +15,7 @@ import (
 const phaseServing = "serving"
 
 func (a *app) nodeReadyCommand() *cobra.Command {
-	var local bool
+	var local, caughtUp bool
 	cmd := &cobra.Command{
 		Use:   "ready [NAME|ID|ADDRESS]",
 		Short: "Check whether a node is ready to serve clients",
@@ -25,8 +26,12 @@ that has not joined a cluster.
 With --local, kvctl queries /readyz on the admin listener of the node on this machine, which needs
 no credentials. The address is ` + envAdminListen + `, or ` + defaultAdminListen + ` if neither that
 variable nor ` + config.EnvEndpoints + ` is set. If there is no admin listener, kvctl queries the
-endpoints.`,
-		Example:           "  kvctl node ready",
+endpoints.
+
+A node serves clients while its replicas are still catching up after a restart. With --caught-up,
+it is ready only when they have caught up, so that the next node of a rolling restart may stop.
+Together with --local, this queries /shards. Do not use it in a check that restarts the node.`,
+		Example:           "  kvctl node ready\n  until kvctl node ready --local --caught-up; do sleep 1; done",
 		Args:              cobra.MaximumNArgs(1),
 		ValidArgsFunction: a.completeClusterNodes,
 		Annotations:       map[string]string{needsTarget: ""},
@@ -37,7 +42,11 @@ endpoints.`,
 			if address := localAdminAddress(a.getenv); local && address != "" {
 				ctx, cancel := context.WithTimeout(cmd.Context(), a.settings.Timeout)
 				defer cancel()
-				switch err := probeReady(ctx, address); {
+				path := "/readyz"
+				if caughtUp {
+					path = "/shards"
+				}
+				switch err := probeReady(ctx, address, path); {
 				case err == nil:
 					return a.answer(object{{"admin_address", address}, {"ready", true}}, "the node at "+address+" is ready")
 				case !platform.IsRefused(err):
@@ -55,9 +64,28 @@ endpoints.`,
 				return &commandError{code: exitUnavailable, err: kverr.New(kverr.Unavailable, "%s is not ready: %s", node.Label(), node.CertificateProblem),
 					hint: "check the node's clock and install a valid certificate; kvctl cert renew issues one (docs/security.md)"}
 			}
+			if caughtUp {
+				if err := a.checkCaughtUp(cmd.Context(), node.NodeRef); err != nil {
+					return err
+				}
+			}
 			return a.answer(object{{"name", node.Name}, {"ready", true}}, node.Label()+" is ready")
 		},
 	}
 	cmd.Flags().BoolVar(&local, "local", false, "query the admin listener on this machine, without credentials")
+	cmd.Flags().BoolVar(&caughtUp, "caught-up", false, "also require that the node's replicas have caught up with their leaders")
 	return cmd
+}
+
+// checkCaughtUp fails while the status has an error that concerns a node, its address or one of its
+// shards.
+func (a *app) checkCaughtUp(ctx context.Context, node health.NodeRef) error {
+	status, err := a.askStatus(ctx)
+	if err != nil {
+		return err
+	}
+	if p, found := status.ProblemAt(node); found {
+		return &commandError{code: exitUnavailable, err: kverr.New(kverr.Unavailable, "%s is not ready: %s", node.Label(), p.What), hint: p.Hint}
+	}
+	return nil
 }
