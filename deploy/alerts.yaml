@@ -193,19 +193,21 @@ groups:
           description: Check the disks of their followers and the network.
           runbook_url: https://github.com/ringfort/ringfort/blob/main/docs/troubleshooting.md#writes-are-slow
 
-      # Nodes are scraped at different moments, so a replica is compared with an earlier index.
+      # The second condition is for older nodes, which do not measure their lag. Nodes are scraped
+      # at different moments, so it compares a replica with an earlier index.
       - alert: RingfortReplicasLag
         expr: |
           count by (job, instance) (
-            ringfort_shard_applied_index
+            (ringfort_shard_caught_up == 0 and ringfort_shard_ready == 1)
+            or ringfort_shard_applied_index
             < on (job, shard) group_left max by (job, shard) (ringfort_shard_commit_index offset 2m)
           )
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: "Replicas on {{ $labels.instance }} that are over two minutes behind: {{ $value }}."
-          description: Run kvctl cluster shards, and check the disk and the network of the node.
-          runbook_url: https://github.com/ringfort/ringfort/blob/main/docs/troubleshooting.md#replica_degraded
+          summary: "Replicas on {{ $labels.instance }} that do not catch up: {{ $value }}."
+          description: Do not stop another node. Run kvctl cluster shards, and check this node's disk and network.
+          runbook_url: https://github.com/ringfort/ringfort/blob/main/docs/troubleshooting.md#replica_lagging
 
       # One restart causes as many elections as the node led shards, so the rule looks for
       # elections that continue and that neither restarts nor moves explain.

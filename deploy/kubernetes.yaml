@@ -86,8 +86,9 @@ spec:
             #ports - {name: http, containerPort: 7601}
             #ports - {name: redis, containerPort: 7701}
             #ports - {name: redis-cluster, containerPort: 7801}
-          # A rolling update continues with the next pod once this pod's replicas have rejoined their
-          # shards. Before the cluster is initialized, that can take indefinitely long.
+          # The pod is not ready until its replicas have caught up, so a rolling update and the
+          # disruption budget wait for that. It can take indefinitely long before the cluster is
+          # initialized, or if a replica needs a snapshot; a lower threshold would restart the pod.
           startupProbe: {httpGet: {path: /shards, port: admin, scheme: HTTPS}, periodSeconds: 2, failureThreshold: 1000000}
           readinessProbe: {httpGet: {path: /readyz, port: admin, scheme: HTTPS}, periodSeconds: 5}
           livenessProbe: {httpGet: {path: /healthz, port: admin, scheme: HTTPS}, periodSeconds: 10, timeoutSeconds: 5, failureThreshold: 6}

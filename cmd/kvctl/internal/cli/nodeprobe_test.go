@@ -44,3 +44,22 @@ func TestLocalAdminAddress(t *testing.T) {
 		}
 	}
 }
+
+func TestTheLocalProbeForCatchUpAsksShards(t *testing.T) {
+	mux := http.NewServeMux()
+	mux.HandleFunc("GET /readyz", func(http.ResponseWriter, *http.Request) {})
+	mux.HandleFunc("GET /shards", func(w http.ResponseWriter, _ *http.Request) {
+		w.Header().Set("Ringfort-Unfinished", "shard 2 is behind")
+		http.Error(w, "[]", http.StatusServiceUnavailable)
+	})
+	server := httptest.NewServer(mux)
+	defer server.Close()
+	env := map[string]string{envAdminListen: server.Listener.Addr().String(), config.EnvEndpoints: server.Listener.Addr().String()}
+	var out bytes.Buffer
+	code := Run(t.Context(), System{
+		Args: []string{"node", "ready", "--local", "--caught-up"}, Stdout: &out, Stderr: &out, Getenv: func(name string) string { return env[name] },
+	})
+	if code != exitUnavailable || !strings.Contains(out.String(), "shard 2 is behind") {
+		t.Errorf("exit code %d, %s", code, &out)
+	}
+}
