@@ -42,6 +42,7 @@ var stages = []Stage{
 	{Name: "levels", Package: "./node", Args: []string{"-run=Older|Upgrade|Recovered|EverChosen"}, Limit: 3 * time.Minute},
 	{Name: "recreate-plan", Package: "./node/recovery", Limit: time.Minute},
 	{Name: "recreate", Package: "./node", Args: []string{"-run=Recreated|SystemShard|LoweringTheFactor"}, Limit: 3 * time.Minute},
+	{Name: "rolling-restart", Package: "./node", Args: []string{"-run=ARollingRestartUnderLoad"}, Limit: 2 * time.Minute},
 	{Name: "abandoned", Package: "./node", Args: []string{"-run=LostNodesThatReturn|AFenceSurvives|RecoveryAbandoned|ARevocationAfter|Overtakes|ReuseReplicaIDs"}, Limit: 2 * time.Minute},
 	{Name: "changes", Package: "./raftstore/changes", Args: append([]string{"-rapid.checks=2000"}, rapid...), Limit: time.Minute},
 	{Name: "transport", Package: "./raftstore/transport", Args: rapid, Limit: 3 * time.Minute},
