@@ -102,4 +102,34 @@ var clients = []Mutant{
 		}},
 		Suite: []string{"client"},
 	},
+	{
+		Name: "reverse-pages-lose-keys",
+		Bug:  "A loop that pages with Keys.After in reverse or by slot ends early without an error.",
+		Edits: []Edit{{
+			File: "client/scan_start.go",
+			Old:  "if s.keys.raised &&",
+			New:  "if false &&",
+		}},
+		Suite: []string{"kvtest"},
+	},
+	{
+		Name: "resumed-scan-goes-back",
+		Bug:  "An interrupted scan continues on a replica that is behind its token, so a watch from the token misses changes.",
+		Edits: []Edit{{
+			File: "client/scan_shard.go",
+			Old:  "max(req.MinVersion, st.version)",
+			New:  "req.MinVersion",
+		}},
+		Suite: []string{"client"},
+	},
+	{
+		Name: "cursor-without-minimum",
+		Bug:  "A later page over HTTP is older than the first page's position, so a watch from there misses changes.",
+		Edits: []Edit{{
+			File: "node/httpapi/scan.go",
+			Old:  "next.first = position",
+			New:  "",
+		}},
+		Suite: []string{"http-cursor"},
+	},
 }

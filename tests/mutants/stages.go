@@ -68,6 +68,7 @@ var stages = []Stage{
 	{Name: "txn-stream", Package: "./node/stepstream", Limit: time.Minute},
 	{Name: "txn-sim", Package: "./tests/sim", Args: []string{"-run=^TestTransactions$", "-sim.transactions=10"}, Limit: 5 * time.Minute},
 	{Name: "txn-level", Package: "./node", Args: []string{"-run=^TestACrossSlotTransactionNeeds"}, Limit: time.Minute},
+	{Name: "http-cursor", Package: "./node/httpapi", Args: []string{"-run=TestALaterPage"}, Limit: time.Minute},
 	{Name: "executor", Package: "./node/executor", Limit: time.Minute},
 	{Name: "redis-access", Package: "./node/resp", Args: []string{"-run=PermissionMatrix|OpenConnections|OnEveryPort"}, Limit: 2 * time.Minute},
 	{Name: "redis", Package: "./node/resp", Args: []string{"-run=^TestRP|AppliedOnce|ACursor"}, Limit: 2 * time.Minute},
