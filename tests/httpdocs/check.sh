@@ -1,0 +1,83 @@
+#!/usr/bin/env bash
+# Runs the nginx configuration of docs/proxy.md and the generated client of docs/http.md against a
+# local cluster, and lints the OpenAPI file. It installs the npm packages in a temporary directory.
+#
+#	make build && tests/httpdocs/check.sh bin
+#
+# It needs curl, Node.js and nginx; NGINX_BINARY names an executable that is not on the PATH. It
+# listens only on loopback, on ports near FIRST_PORT and on ports that the kernel picks.
+set -euo pipefail
+
+root=$(cd "$(dirname "$0")/../.." && pwd)
+bin=$(cd "${1:?usage: check.sh DIRECTORY-WITH-KVCTL-AND-KVNODE}" && pwd)
+first=${FIRST_PORT:-18401}
+dir=$(mktemp -d)
+cd "$dir"
+export REDOCLY_TELEMETRY=off REDOCLY_SUPPRESS_UPDATE_NOTICE=true npm_config_update_notifier=false
+
+kvctl() { HOME=$dir XDG_CONFIG_HOME=$dir "$bin/kvctl" "$@"; }
+
+finish() {
+	if [ -n "${nginx:-}" ]; then kill "$nginx" && wait "$nginx" || true; fi
+	kvctl local down --dir "$dir/cluster" >/dev/null && rm -rf "$dir"
+}
+trap finish EXIT
+
+# block FILE LANGUAGE N prints the Nth code block of that language.
+block() {
+	awk -v fence='```'"$2" -v n="$3" '/^```/ { inside = $0 == fence && ++seen == n; next } inside' "$root/$1"
+}
+
+# want TEXT ARGUMENT... requires the text in what curl prints, which ends with the status.
+want() {
+	local text=$1 got
+	shift
+	got=$(curl --silent --noproxy '*' --globoff --write-out ' status %{http_code}' "$@") || true
+	[[ $got == *"$text"* ]] || { echo "FAIL: curl ${*:1:3}: want $text, got ${got:0:500}" >&2; exit 1; }
+}
+
+kvctl local up --dir "$dir/cluster" --first-port "$first" --shards 2 >/dev/null
+read -r node second third < <(kvctl local status --dir "$dir/cluster" -o json | grep -o '"http[a-z_]*": *"[^"]*"' | grep -o '127[0-9.:]*' | xargs)
+: "${third:?kvctl local status did not list three HTTP addresses}"
+proxy=127.0.0.1:$((first + 90))
+
+block docs/proxy.md nginx 2 >subpath.conf
+{
+	echo "daemon off; master_process off; pid nginx.pid; events {} http { access_log off;"
+	for use in client_body proxy fastcgi uwsgi scgi; do echo "${use}_temp_path $use;"; done
+	block docs/proxy.md nginx 1 | sed -e "s/127.0.0.1:8080;/$proxy; include subpath.conf;/" \
+		-e "s/127.0.0.1:7601/$node/; s/127.0.0.1:7602/$second/; s/127.0.0.1:7603/$third/"
+	echo "server { listen 127.0.0.1:$((first + 91)); location / { proxy_pass http://$node; } } }"
+} >nginx.conf
+"${NGINX_BINARY:-nginx}" -p "$dir" -c nginx.conf -e stderr &
+nginx=$!
+
+want 'status 200' --retry 10 --retry-connrefused "$proxy/readyz"
+want 'status 204' -X PUT -d slashes "$proxy/v1/kv/a//b"
+want slashes "$node/v1/key?key=a//b"
+want slashes "$proxy/ringfort/v1/key?key=a//b"
+want 'status 404' "$proxy/ringfort/v1/kv/a//b"
+want 'status 200' -H "X-Padding: $(printf '%15000s' | tr ' ' x)" "$proxy/v1/kv"
+printf '{"then": [%2000000s{"op": "get", "key": "k"}]}' '' >large.json
+want '"succeeded":true' --data-binary @large.json "$proxy/v1/txn"
+want 'event: progress' --max-time 3 "$proxy/v1/watch?prefix=job/"
+
+# Save a key in the console, with the headers of a browser.
+form=(-H 'Sec-Fetch-Site: same-origin' -F key=saved -F value=yes -F format=text -F version=0 -F form=1)
+want 'status 303' -H "Origin: http://$proxy" "${form[@]}" "$proxy/ui/data/new"
+want yes "$proxy/v1/kv/saved"
+want 'status 403' -H 'Origin: http://other.example' "${form[@]}" "$proxy/ui/data/new"
+careless=127.0.0.1:$((first + 91))
+want 'proxy_set_header Host' -H "Origin: http://$careless" "${form[@]}" "$careless/ui/data/new"
+
+echo '{"type": "module"}' >package.json
+npm install --silent --no-audit --no-fund --ignore-scripts \
+	@redocly/cli@2.83.0 openapi-typescript@7.13.0 openapi-fetch@0.17.0 typescript@5.9.3
+curl --silent --fail --noproxy '*' --remote-name "$proxy/v1/openapi.yaml"
+npx --no-install redocly lint --extends recommended-strict openapi.yaml
+npx --no-install openapi-typescript openapi.yaml -o ringfort.d.ts
+block docs/http.md ts 1 | sed "s/127.0.0.1:7601/$proxy/" >example.ts
+npx --no-install tsc --strict --module nodenext --target es2022 example.ts
+[ "$(node example.js)" = "$(printf 'Brasília\ngreeting Brasília')" ] || { echo "FAIL: the generated client" >&2; exit 1; }
+want 'Brasília status 200' "$node/v1/kv/greeting"
+echo PASS
