@@ -78,6 +78,7 @@ func (f *flusher) run() {
 				f.store.state.Reclaim()
 			}
 		case now := <-tick.C:
+			f.store.recordCommitted()
 			if f.store.pins.look(now) {
 				f.truncateLogs()
 			}

@@ -9,6 +9,7 @@ import (
 
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
 	"github.com/ringfort/ringfort/raftstore/divergence"
+	"github.com/ringfort/ringfort/raftstore/logstore"
 )
 
 // divergedPrefix starts the stored quarantine reason of a diverged replica. It is part of the
@@ -28,12 +29,30 @@ type logGuard struct {
 
 func (l *logGuard) Applied() uint64 { return l.group.applied.Load().index }
 
+// committed is the highest index that the replica has ever applied, as far as it remembers. After a
+// crash that can be more than its state shows.
+func (l *logGuard) committed() uint64 { return max(l.Applied(), l.group.log.Committed()) }
+
+// recordCommitted notes in the logs how far they are applied. The state is flushed too rarely to
+// witness that after a crash.
+func (s *Store) recordCommitted() {
+	indexes := make(map[*logstore.Group]uint64)
+	for _, g := range s.Groups() {
+		if applied := g.applied.Load().index; applied > g.log.Committed() {
+			indexes[g.log] = applied
+		}
+	}
+	if err := s.log.RecordCommitted(indexes); err != nil && !s.isStopping() {
+		s.opts.Logger.Warn("could not record how far the Raft logs are committed", "err", err)
+	}
+}
+
 func (l *logGuard) Probe(indexes ...uint64) *peerv1.Probe {
 	return divergence.Probe(l.group.log, indexes...)
 }
 
 func (l *logGuard) CheckProbe(probe *peerv1.Probe, args *raft.AppendEntriesRequest) error {
-	applied := l.Applied() // before the term: see divergence.Check
+	applied := l.committed() // before the term: see divergence.Check
 	term, err := l.group.log.GetUint64([]byte("CurrentTerm"))
 	if err != nil || args.Term < term { // Raft rejects a deposed leader
 		return err
@@ -62,7 +81,7 @@ func (l *logGuard) CheckAcknowledged(term, index uint64) error {
 // protects against leaders of earlier releases, which send no probes.
 func (l *logGuard) checkDelete(from, committed uint64) error {
 	first, err := l.group.log.FirstIndex()
-	if err != nil || from <= first || from > max(committed, l.Applied()) {
+	if err != nil || from <= first || from > max(committed, l.committed()) {
 		return err
 	}
 	return l.quarantine(&divergence.Error{Index: from, Conflict: "is committed here, but the leader replaces it"})

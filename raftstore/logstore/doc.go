@@ -52,7 +52,7 @@
 //     leader that merely steps down is elected again on the same bad disk.
 //   - LS2: nothing that was added is visible to readers before it is durable, but for a
 //     leader's entries (StoreLeaderLogs): Synced tells when those are. What is truncated
-//     is invisible from before that.
+//     is invisible from before that. A recorded commit index is only a hint, and may be lost.
 //
 // # Why FirstIndex and LastIndex are the boundary in a new log
 //

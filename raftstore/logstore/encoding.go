@@ -29,11 +29,12 @@ const (
 type kind uint8
 
 const (
-	kindBoundary kind = 2 // index and term below which nothing exists (L1), and whose log it is
-	kindTerm     kind = 3 // CurrentTerm
-	kindVote     kind = 4 // last vote: term and candidate in one value (S3)
-	kindIngest   kind = 5 // a snapshot is being ingested (L2)
-	kindEntry    kind = 16
+	kindBoundary  kind = 2 // index and term below which nothing exists (L1), and whose log it is
+	kindTerm      kind = 3 // CurrentTerm
+	kindVote      kind = 4 // last vote: term and candidate in one value (S3)
+	kindIngest    kind = 5 // a snapshot is being ingested (L2)
+	kindCommitted kind = 6 // an index that is known to be committed
+	kindEntry     kind = 16
 )
 
 // Kinds of a replica's records, in their own space.
@@ -124,6 +125,7 @@ func parseMemberKey(b []byte) (k kind, m Member, ok bool) {
 //	term         term u64
 //	vote         term u64 | candidate
 //	ingest       index u64 | term u64
+//	committed    index u64
 //	retired      empty
 //	quarantined  reason
 const sealLen = 1 + 4

@@ -61,6 +61,7 @@ type logState struct {
 	lastTerm       uint64
 	term           uint64
 	vote           vote
+	commitIndex    uint64 // see Committed
 	ingest         Marker // zero: none
 	// floor is a boundary that is durable, whatever becomes of later ones.
 	floor       uint64

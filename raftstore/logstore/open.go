@@ -273,7 +273,7 @@ func (g *Group) load(it *pebble.Iterator) (more bool, err error) {
 
 func (g *Group) loadRecord(k kind, key, value []byte) error {
 	s := &g.state
-	if k < kindBoundary || k > kindIngest {
+	if k < kindBoundary || k > kindCommitted {
 		return errFormat
 	}
 	body, err := unseal(key, value)
@@ -290,6 +290,8 @@ func (g *Group) loadRecord(k kind, key, value []byte) error {
 		s.vote, err = decodeVote(body)
 	case kindIngest:
 		err = readNumbers(body, &s.ingest.Index, &s.ingest.Term)
+	case kindCommitted:
+		err = readNumbers(body, &s.commitIndex)
 	}
 	return err
 }

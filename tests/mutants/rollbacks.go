@@ -27,6 +27,12 @@ var rollbacks = []Mutant{
 		Suite: []string{"stale"},
 	},
 	{
+		Name:  "crash-forgets-commits",
+		Bug:   "After a crash, a follower gives up the committed entries that it had not flushed.",
+		Edits: []Edit{{File: "raftstore/logguard.go", Old: "max(l.Applied(), l.group.log.Committed())", New: "l.Applied()"}},
+		Suite: []string{"stale"},
+	},
+	{
 		Name:  "diverged-replica-deleted",
 		Bug:   "Moving a diverged replica deletes the only copy of acknowledged writes.",
 		Edits: []Edit{{File: "node/members.go", Old: "case !q.Diverged():", New: "case q.Replica != 0:"}},
