@@ -53,6 +53,10 @@ func (o observer) Status(ctx context.Context) *adminv1.ClusterStatusResponse {
 	return o.n.clusterStatus(ctx)
 }
 
+func (o observer) Combine(ctx context.Context, own *adminv1.ClusterStatusResponse) *adminv1.ClusterStatusResponse {
+	return peerViews{o.n, own}.combine(ctx)
+}
+
 func (o observer) Alive() (alive []shardmap.NodeID) {
 	for _, m := range o.n.gossip.Members() {
 		alive = append(alive, m.ID)

@@ -8,9 +8,9 @@
 //
 // # Invariants
 //
-//   - V1: a node that responds to anybody who is asked is reported as reachable, and a failed
+//   - VW1: a node that responds to anybody who is asked is reported as reachable, and a failed
 //     request to it as a broken link.
-//   - V2: a destructive operation is refused if a node that it takes for lost responds, either to
+//   - VW2: a destructive operation is refused if a node that it takes for lost responds, either to
 //     the caller or to a node that the caller reaches.
 //
 // # Goroutines and locks

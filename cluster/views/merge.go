@@ -35,7 +35,7 @@ func find(status *adminv1.ClusterStatusResponse, id string) *adminv1.NodeSummary
 }
 
 // merge combines views of one cluster without modifying them. The shards are those of the newest
-// map. Each node and replica is described by a view that has reached it (V1).
+// map. Each node and replica is described by a view that has reached it (VW1).
 func merge(views []View) *adminv1.ClusterStatusResponse {
 	if len(views) == 1 {
 		return views[0].Status

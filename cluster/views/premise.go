@@ -17,7 +17,7 @@ import (
 // returns an error of kind Conflict if a survey contradicts that.
 type Premise func(*Survey) error
 
-// Confirm checks a premise against everything that can be reached (V2). decider is the view of the
+// Confirm checks a premise against everything that can be reached (VW2). decider is the view of the
 // node that would perform the operation. A survey that was cut short confirms nothing.
 func (n Network) Confirm(ctx context.Context, decider View, premise Premise) error {
 	if err := premise(n.Survey(ctx, decider)); err != nil {

@@ -56,6 +56,7 @@ type Survey struct {
 	first View
 
 	mu     sync.Mutex // guards the rest until the survey is complete
+	asked  map[string]bool
 	views  []View
 	merged *adminv1.ClusterStatusResponse
 	// responded has the nodes that responded to Dial, even if they then gave no view.
@@ -84,7 +85,7 @@ func WithReserve(ctx context.Context) (context.Context, context.CancelFunc) {
 // Survey asks the nodes that the first view lacks, and those that claim a link to one of them.
 func (n Network) Survey(ctx context.Context, first View) *Survey {
 	s := &Survey{
-		first: first, views: []View{first}, merged: first.Status,
+		first: first, asked: map[string]bool{first.Observer: true}, views: []View{first}, merged: first.Status,
 		responded: make(map[string]*adminv1.NodeStatusResponse), rejected: make(map[string]error),
 	}
 	if !first.HasGaps() || first.Status.GetClusterId() == "" {
@@ -96,11 +97,10 @@ func (n Network) Survey(ctx context.Context, first View) *Survey {
 			round = append(round, source{node: &kvv1.NodeInfo{Address: address}})
 		}
 	}
-	asked := map[string]bool{first.Observer: true}
 	slots := make(chan struct{}, viewsAtOnce)
 	for range maxRounds {
 		var calls sync.WaitGroup
-		for _, from := range append(round, s.sources(asked)...) {
+		for _, from := range append(round, s.sources()...) {
 			calls.Go(func() { s.ask(ctx, n, from, slots) })
 		}
 		calls.Wait()
@@ -115,12 +115,12 @@ type source struct {
 	witness bool // it is reachable itself, and claims a link to a node that is not
 }
 
-// sources returns the nodes to ask next, and adds them to asked. A node that has been down for a
+// sources returns the nodes to ask next, and marks them as asked. A node that has been down for a
 // while has no witnesses, so it costs only an attempt to connect.
-func (s *Survey) sources(asked map[string]bool) (next []source) {
+func (s *Survey) sources() (next []source) {
 	witnesses := make(map[string]bool)
 	for _, missing := range unreachable(s.merged) {
-		if !asked[idOf(missing)] && !addressTaken(missing) {
+		if !s.asked[idOf(missing)] && !addressTaken(missing) {
 			next = append(next, source{node: missing.GetNode()})
 		}
 		found := 0
@@ -128,7 +128,7 @@ func (s *Survey) sources(asked map[string]bool) (next []source) {
 			if found == witnessesPerNode {
 				break
 			}
-			if !n.GetReachable() || asked[idOf(n)] || linkDown(n, idOf(missing)) != nil {
+			if !n.GetReachable() || s.asked[idOf(n)] || linkDown(n, idOf(missing)) != nil {
 				continue
 			}
 			if found++; !witnesses[idOf(n)] {
@@ -137,7 +137,7 @@ func (s *Survey) sources(asked map[string]bool) (next []source) {
 		}
 	}
 	for _, from := range next {
-		asked[from.node.GetId()] = true
+		s.asked[from.node.GetId()] = true
 	}
 	return next
 }
@@ -169,6 +169,7 @@ func (s *Survey) ask(ctx context.Context, n Network, from source, slots chan str
 	s.mu.Lock()
 	s.responded[id] = contact.Status
 	useful := !find(s.merged, id).GetReachable() || from.witness && len(unreachable(s.merged)) > 0
+	s.asked[id] = useful // otherwise it may yet be needed as a witness
 	s.mu.Unlock()
 	if !useful {
 		return

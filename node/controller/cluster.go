@@ -56,6 +56,8 @@ type Observer interface {
 	Changed() (leadership, shardMap <-chan struct{})
 	// Status asks all nodes for their state.
 	Status(ctx context.Context) *adminv1.ClusterStatusResponse
+	// Combine adds to a status what other nodes know about those that this node cannot reach.
+	Combine(ctx context.Context, own *adminv1.ClusterStatusResponse) *adminv1.ClusterStatusResponse
 	// Alive returns the nodes that gossip considers alive.
 	Alive() []shardmap.NodeID
 	// Suspects returns the nodes whose replica differed from the majority at the last verification.

@@ -50,6 +50,7 @@ type Controller struct {
 	diverged  map[[2]uint64]bool               // shards and replicas that were reported as diverged
 	given     map[placement.HandOver]time.Time // when each leadership was last transferred to a node
 	stayApart map[shardmap.ShardID]time.Time   // when a shard last refused to merge with its neighbor
+	broken    map[placement.Link]time.Time     // since when each link between running nodes has been broken
 	uneven    time.Time                        // since when leaders have been unbalanced, or zero
 	overtaken time.Time                        // the last check for maps of lost system shard replicas
 	loads     loads

@@ -38,7 +38,7 @@ const (
 func (c *Controller) reset() {
 	c.silent, c.avoid, c.lost = make(map[shardmap.NodeID]time.Time), make(map[shardmap.NodeID]time.Time), make(map[shardmap.NodeID]bool)
 	c.later, c.given = make(map[shardmap.ShardID]time.Time), make(map[placement.HandOver]time.Time)
-	c.uneven, c.loads = time.Time{}, loads{}
+	c.uneven, c.loads, c.broken = time.Time{}, loads{}, nil
 	c.diverged = make(map[[2]uint64]bool)
 	c.show(placement.View{}, "")
 	c.mu.Lock()
@@ -115,6 +115,9 @@ func (c *Controller) controlOnce(ctx context.Context, system catalog.Catalog) er
 	for _, event := range c.newlyDiverged(status) {
 		c.RecordEvent(ctx, system, event)
 	}
+	if c.avoidBrokenLinks(ctx, m, status); !system.Leads() {
+		return nil
+	}
 	if steps := placement.Together(view); len(steps) > 0 {
 		return c.takeSteps(ctx, system, steps)
 	}
@@ -125,6 +128,10 @@ func (c *Controller) controlOnce(ctx context.Context, system catalog.Catalog) er
 		if changed, err := c.resize(ctx, system, sizes, status); changed || err != nil {
 			return err
 		}
+	}
+	if len(c.broken) > 0 { // rebalancing would move leaders back to the link
+		c.uneven = time.Time{}
+		return nil
 	}
 	return c.evenLeaders(ctx, status)
 }

@@ -23,7 +23,7 @@ var (
 	firstSeed = flag.Uint64("operator.seed", 0, "seed of the first scenario")
 )
 
-func TestV1_V2_NoCommandLosesWritesInAPartition(t *testing.T) {
+func TestVW1_VW2_NoCommandLosesWritesInAPartition(t *testing.T) {
 	var total tally
 	for i := range uint64(*count) {
 		seed := *firstSeed + i

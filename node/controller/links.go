@@ -1,0 +1,107 @@
+package controller
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
+	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
+	"github.com/ringfort/ringfort/node/placement"
+	"github.com/ringfort/ringfort/raftstore/diskspace"
+	"github.com/ringfort/ringfort/shardmap"
+)
+
+// brokenFor is how long the controller watches a broken link before it acts, because the links of a
+// node that has just started need a moment.
+const brokenFor = controlInterval
+
+// avoidBrokenLinks transfers leaderships away from broken links between running nodes. The steps of
+// cross-shard transactions travel directly between leaders, and so do forwarded requests.
+func (c *Controller) avoidBrokenLinks(ctx context.Context, m *shardmap.Map, own *adminv1.ClusterStatusResponse) {
+	if !slices.ContainsFunc(own.GetNodes(), func(n *adminv1.NodeSummary) bool { return len(n.GetLinksDown()) > 0 }) {
+		c.broken = nil
+		return
+	}
+	status := c.cluster.Combine(ctx, own) // this node may be an end of the link
+	running := runningMembers(m, status)
+	lasting := c.noteBrokenLinks(running, time.Now())
+	if len(lasting) == 0 || divergenceWait(status) != "" {
+		return
+	}
+	var shards []placement.Led
+	direct := runningMembers(m, own)
+	for _, s := range status.GetShards() {
+		if s.GetReady() && direct[shardmap.NodeID(s.GetLeaderNode())] != nil {
+			shards = append(shards, c.successors(s, running))
+		}
+	}
+	for _, h := range placement.AwayFromLinks(lasting, shards) {
+		c.log.Info("transferring leadership away from a broken link", "shard", h.Shard, "from", h.From, "to", h.To)
+		c.given[placement.HandOver{Shard: h.Shard, To: h.To}] = time.Now()
+		if err := c.shards.TransferLeader(ctx, h.From, h.Shard, h.To); err != nil { // it must not block the others
+			c.log.Warn("could not transfer a leadership away from a broken link", "shard", h.Shard, "error", err)
+		}
+	}
+}
+
+func runningMembers(m *shardmap.Map, status *adminv1.ClusterStatusResponse) map[shardmap.NodeID]*adminv1.NodeSummary {
+	running := make(map[shardmap.NodeID]*adminv1.NodeSummary)
+	for _, s := range status.GetNodes() {
+		if node, member := m.Node(shardmap.NodeID(s.GetNode().GetId())); member && s.GetReachable() && s.GetPhase() == PhaseServing {
+			running[node.ID] = s
+		}
+	}
+	return running
+}
+
+// noteBrokenLinks updates c.broken, and returns the links that have been broken for brokenFor. A
+// link that has only failed one request does not count, since its peer may merely be slow.
+func (c *Controller) noteBrokenLinks(running map[shardmap.NodeID]*adminv1.NodeSummary, now time.Time) (lasting []placement.Link) {
+	before := c.broken
+	c.broken = make(map[placement.Link]time.Time)
+	for id, node := range running {
+		for _, l := range node.GetLinksDown() {
+			if peer := shardmap.NodeID(l.GetNodeId()); running[peer] != nil && l.GetDownUs() > 0 {
+				c.broken[placement.LinkBetween(id, peer)] = now
+			}
+		}
+	}
+	for link := range c.broken {
+		if since, known := before[link]; known {
+			if c.broken[link] = since; now.Sub(since) >= brokenFor {
+				lasting = append(lasting, link)
+			}
+		}
+	}
+	return lasting
+}
+
+// successors returns the leader of a shard and the voters that could take over from it: they have
+// disk space and links to the leader and to a quorum, and were not tried a moment ago.
+func (c *Controller) successors(s *adminv1.ShardSummary, running map[shardmap.NodeID]*adminv1.NodeSummary) placement.Led {
+	leader := shardmap.NodeID(s.GetLeaderNode())
+	led := placement.Led{Shard: shardmap.ShardID(s.GetRecord().GetShard()), Nodes: []shardmap.NodeID{leader}}
+	var voters []shardmap.NodeID // those that run
+	all := 0
+	for _, r := range s.GetRecord().GetReplicas() {
+		if r.GetRole() != kvv1.Role_ROLE_VOTER {
+			continue
+		}
+		if all++; running[shardmap.NodeID(r.GetNodeId())] != nil && Runs(s, r.GetId()) {
+			voters = append(voters, shardmap.NodeID(r.GetNodeId()))
+		}
+	}
+	for _, id := range voters {
+		linked := slices.DeleteFunc(slices.Clone(voters), func(peer shardmap.NodeID) bool {
+			_, broken := c.broken[placement.LinkBetween(id, peer)]
+			return broken
+		})
+		disk := running[id].GetDisk()
+		if id != leader && slices.Contains(linked, leader) && len(linked) > all/2 && !disk.GetHangs() && disk.GetSpaceLevel() == diskspace.OK.String() &&
+			time.Since(c.given[placement.HandOver{Shard: led.Shard, To: id}]) >= laterFor {
+			led.Nodes = append(led.Nodes, id)
+		}
+	}
+	return led
+}
