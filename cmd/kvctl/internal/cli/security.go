@@ -6,7 +6,6 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
-	"net"
 	"strings"
 	"time"
 
@@ -63,7 +62,7 @@ func (a *app) tlsHint() string {
 		security = credentials.NewTLS(&tls.Config{InsecureSkipVerify: true})
 	}
 	for _, address := range a.target.Endpoints {
-		conn, err := (&net.Dialer{}).DialContext(ctx, "tcp", address)
+		conn, err := a.connect(ctx, address)
 		if err != nil {
 			continue
 		}

@@ -10,7 +10,8 @@
 //     of their premises. It skips those whose lost nodes are all out of its own reach, because no
 //     check can tell such a node from a machine that is switched off.
 //
-// The network then heals, and every acknowledged write must be readable.
+// The network then heals, and every acknowledged write must be readable. Where a firewall refuses
+// connections, the operator reaches all nodes, since the others would look stopped.
 //
 //	go test ./cmd/kvctl/internal/operator -operator.n 200 -operator.seed 1
 package operator

@@ -19,7 +19,7 @@ import (
 )
 
 var (
-	count     = flag.Int("operator.n", len(kinds), "number of scenarios")
+	count     = flag.Int("operator.n", len(kinds)+1, "number of scenarios")
 	firstSeed = flag.Uint64("operator.seed", 0, "seed of the first scenario")
 )
 

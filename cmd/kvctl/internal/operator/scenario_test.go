@@ -49,7 +49,7 @@ func newScenario(t *testing.T, seed uint64) *scenario {
 	s.cut = minority()
 	// Behind a rejecting firewall, a node that nobody reaches looks exactly like a stopped one.
 	if s.kind != rejected {
-		s.hidden = [][]int{nil, nil, s.cut, minority()}[s.rng.IntN(4)]
+		s.hidden = [][]int{nil, minority(), nil, s.cut}[seed/uint64(len(kinds))%4]
 	}
 	s.writer = s.client()
 	return s
