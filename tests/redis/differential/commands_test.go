@@ -171,7 +171,7 @@ var outsideTransactions = []syntax{
 	{"KEYS", 1, one(func(g *generator) string { return g.prefix() + g.pattern() }), keyOrder},
 	{"PING", 1, optional(value), nil},
 	{"ECHO", 1, value, nil},
-	{"SELECT", 1, word("0"), nil}, // any other is in limit
+	{"SELECT", 1, one(func(*generator) string { return "0" }), nil}, // any other is in limit
 	{"UNWATCH", 1, all(), nil},
 }
 
