@@ -281,3 +281,32 @@ func TestRebuildingTheSystemShardKeepsWatches(t *testing.T) {
 		}
 	})
 }
+
+// This is the order that docs/repair.md recommends for a cluster that loses nodes during an upgrade.
+func TestV1_AnUpgradeCanBeFinishedBeforeTheDataShardsAreRecovered(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		level := shardmap.HistoryLevel - 1
+		c := nodetest.Start(t, nodetest.Options{Logger: logger(), Shards: 1, NewestLevel: func(int) int { return level }})
+		level++
+		for _, s := range c.Servers {
+			restart(t, s)
+		}
+		app, survivor := openApplication(t, c), c.Servers[0]
+		app.put("price", "10")
+		survivor.Crash(0, nil)
+		app.put("price", "99")
+		_, lost := app.scan()
+		gone := []string{string(c.Servers[1].Node().Self().ID), string(c.Servers[2].Node().Self().ID)}
+		loseNodes(c.Servers[1:]...)
+		startNodes(t, survivor)
+		time.Sleep(20 * time.Second)
+
+		recoverSystemOn(t, c, survivor)
+		if _, err := finishUpgrade(t, c, gone...); err != nil {
+			t.Fatal(err)
+		}
+		recoverFound(t, c, 2)
+		app.put("order", "open")
+		app.wantCompacted("after a write", lost)
+	})
+}

@@ -81,3 +81,32 @@ func TestARecoveryDiscardsOnlyAtItsLevel(t *testing.T) {
 		})
 	}
 }
+
+// The survivor's wall clock is an hour slow, but it has been counting since its last entry.
+func TestV1_ASlowClockDoesNotHideTheLostVersions(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newTestCluster(t, 3)
+		defer c.stop()
+		c.createHalves()
+		survivor := c.nodes[nodeID(1)]
+		survivor.stop()
+		mustPut(t, c.leader(2), keyIn(lower), "led by a correct clock")
+		survivor.wall = -time.Hour
+		survivor.start()
+		if err := survivor.store.RaiseLevel(shardmap.HistoryLevel); err != nil {
+			t.Fatal(err)
+		}
+		mustPut(t, c.leader(2), keyIn(lower), "kept")
+		time.Sleep(time.Minute)
+		lost := uint64(time.Now().UnixMicro()) // what the others may have issued unnoticed
+		c.nodes[nodeID(2)].crash()
+		c.nodes[nodeID(3)].crash()
+		time.Sleep(10 * time.Second)
+		if _, err := survivor.recover(t, 2, Recovery{MemberEpoch: 1000, Term: 1000}); err != nil {
+			t.Fatal(err)
+		}
+		if version := survivor.group(2).Status().Version; version <= lost {
+			t.Errorf("the shard continues at version %d, but %d may be lost", version, lost)
+		}
+	})
+}
