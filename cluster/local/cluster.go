@@ -241,6 +241,8 @@ type NodeStatus struct {
 	Version string `json:"version,omitempty"`
 	// Problem says why there is no answer from a running node.
 	Problem string `json:"problem,omitempty"`
+	// Exit says why a dead node died. Only Status sets it.
+	Exit *Exit `json:"exit,omitempty"`
 
 	gossip string
 }
@@ -289,8 +291,11 @@ func (c *Cluster) Status(ctx context.Context) ([]NodeStatus, error) {
 	var wait sync.WaitGroup
 	for i, n := range st.Nodes {
 		nodes[i] = c.look(n)
-		if nodes[i].State == stateRunning {
+		switch nodes[i].State {
+		case stateRunning:
 			wait.Go(func() { nodes[i].ask(ctx, c) })
+		case stateDead:
+			nodes[i].Exit = findExit(nodes[i].Log, n.LogOffset)
 		}
 	}
 	wait.Wait()

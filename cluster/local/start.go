@@ -145,7 +145,7 @@ func (c *Cluster) spawnAll(st *state, nodes []*nodeState, binary string, free *p
 		if err != nil {
 			return nil, errors.Join(fmt.Errorf("start %s: %w", n.Name, err), c.save(st))
 		}
-		n.StartedAt, n.Stopped = time.Now().UTC(), false
+		n.StartedAt, n.LogOffset, n.Stopped = time.Now().UTC(), offset, false
 	}
 	return offsets, c.save(st)
 }

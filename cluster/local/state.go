@@ -41,6 +41,8 @@ type nodeState struct {
 	Admin     string    `json:"admin_address,omitempty"` // as the node said after its start
 	Process   process   `json:"process"`
 	StartedAt time.Time `json:"started_at,omitzero"`
+	// LogOffset is where the log of its latest process begins.
+	LogOffset int64 `json:"log_offset,omitempty"`
 	// Stopped tells a node that was stopped on purpose from one that died.
 	Stopped bool `json:"stopped,omitempty"`
 	// The addresses of the client ports are empty if the node was started without them.

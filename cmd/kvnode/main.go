@@ -130,7 +130,7 @@ func runNode(cfg *config.Config, origins []config.Origin, load loader) int {
 	go returnMemory(ctx, allocatedBytes, debug.FreeOSMemory)
 	reload := &reloader{hangups: hangups, load: load, log: l, started: origins, level: cfg.LogLevel}
 	if err := serve(cfg, l, reload, injector); err != nil {
-		l.Error("kvnode is exiting because of an error", "error", err)
+		l.Error("kvnode is exiting because of an error", "error", err, "exit_code", exitCode(err))
 		return exitCode(err)
 	}
 	return exitOK
@@ -252,7 +252,7 @@ func machine(l *log) node.Deps {
 			// P10: whatever is in flight stays unanswered, so nothing that the disk
 			// may not hold is acknowledged. Whoever reads the log may be stuck on the
 			// same disk, and is not waited for.
-			l.Error(fatalReason(err)+": kvnode is exiting immediately", "error", err)
+			l.Error(fatalReason(err)+": kvnode is exiting immediately", "error", err, "exit_code", fatalCode(err))
 			l.queue.Flush(lastWords)
 			os.Exit(fatalCode(err))
 		},

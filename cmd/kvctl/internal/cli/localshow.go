@@ -16,9 +16,9 @@ func (a *app) localStatusCommand(f *localFlags) *cobra.Command {
 		Use:   "status",
 		Short: "Show the node processes and their state",
 		Long: `Show the node processes and the status that each reports. STATE is running, paused, dead (exited
-unexpectedly), stopped or new. Below the table are the cluster's directory, the --node-binary and
-node flags from kvctl local up that apply at the next start, and the addresses of the HTTP API and
-the two Redis ports.
+unexpectedly), stopped or new. Below the table are the reason that each dead node logged, the
+cluster's directory, the --node-binary and node flags from kvctl local up that apply at the next
+start, and the addresses of the HTTP API and the two Redis ports.
 
 ADMIN is the node's admin address, which serves /metrics, /readyz, /debug/pprof/ and more. It uses
 a free port, chosen at each start, unless you passed --admin-listen as a node flag to kvctl local
@@ -26,7 +26,7 @@ up.
 
 -o json prints dir and nodes. Each node has name, state, pid, address, admin_address, started_at,
 data_dir, log, http_address, redis_address, redis_cluster_address, node_id, phase, version and
-problem.
+problem. A dead node also has exit, with the reason and, if the node logged it, the code.
 
 For shards and leaders, see kvctl cluster status.`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -73,7 +73,7 @@ func (a *app) printLocalStatus(c *local.Cluster, nodes []local.NodeStatus, binar
 	if err := a.table("NODE\tSTATE\tPID\tADDRESS\tADMIN\tLOG\tPHASE", rows); err != nil {
 		return err
 	}
-	footer := "\ndirectory   " + c.Dir() + "\n"
+	footer := exitLines(nodes) + "\ndirectory   " + c.Dir() + "\n"
 	if binary != "" {
 		footer += "kvnode      " + binary + "\n"
 	}
@@ -88,6 +88,23 @@ func (a *app) printLocalStatus(c *local.Cluster, nodes []local.NodeStatus, binar
 	}
 	_, err := fmt.Fprint(a.stdout, footer)
 	return err
+}
+
+// exitLines says why the dead nodes died, after an empty line, or returns "" if none is dead.
+func exitLines(nodes []local.NodeStatus) (lines string) {
+	for _, n := range nodes {
+		switch {
+		case n.Exit == nil:
+		case n.Exit.Code != 0:
+			lines += fmt.Sprintf("%s exited with code %d: %s\n", n.Name, n.Exit.Code, n.Exit.Reason)
+		default:
+			lines += fmt.Sprintf("%s died: %s\n", n.Name, n.Exit.Reason)
+		}
+	}
+	if lines == "" {
+		return ""
+	}
+	return "\n" + lines
 }
 
 // addressLine lists one kind of address of all nodes that have it, or returns "" if none has.
