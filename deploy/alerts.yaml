@@ -285,7 +285,7 @@ groups:
         expr: increase(ringfort_disk_silences_total[30m]) > 0
         labels: {severity: warning}
         annotations:
-          summary: "Replicas on {{ $labels.instance }} have stepped down because its disk stalled."
+          summary: "The disk of {{ $labels.instance }} has stalled."
           description: Check the disk and the kernel log.
           runbook_url: https://github.com/ringfort/ringfort/blob/main/docs/disk.md#when-a-disk-fails-or-hangs
 

@@ -26,10 +26,6 @@ import (
 
 // This file says how the node starts and stops, in the order of the package comment.
 
-// fullDiskTimeout is how long a log on a full disk waits for space: less than the time
-// after which a hung disk ends the process.
-const fullDiskTimeout = 10 * time.Second
-
 const (
 	spaceCheckInterval = time.Second // between two attempts to start on a full disk
 	spaceLogInterval   = time.Minute
@@ -226,7 +222,8 @@ func (n *Node) openStore(ctx context.Context) error {
 	options.CacheBytes = n.cfg.CacheSize
 	options.MaxNodeQueuedBytes = n.cfg.MaxClientMemory / 2 // the rest is for shards that answer
 	options.LowSpaceBytes, options.BallastBytes = n.cfg.LowSpace, n.cfg.BallastSize
-	options.FullDiskTimeout = fullDiskTimeout
+	options.DiskStallTimeout, options.DiskExitTimeout = n.cfg.DiskStallTimeout, n.cfg.DiskExitTimeout
+	options.FullDiskTimeout = n.cfg.DiskExitTimeout * 2 / 3 // a full disk must not be taken for a hung one
 	options.MaxOpenTables = openTables(n.deps.OpenFiles)
 	if options.SnapshotBytesPerSecond = n.cfg.SnapshotRate; n.cfg.SnapshotRate == 0 {
 		options.SnapshotBytesPerSecond = -1

@@ -4,14 +4,18 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
 	"github.com/ringfort/ringfort/client"
+	"github.com/ringfort/ringfort/cluster/health"
 	"github.com/ringfort/ringfort/node"
 	"github.com/ringfort/ringfort/node/config"
 	"github.com/ringfort/ringfort/node/nodetest"
@@ -32,7 +36,13 @@ const diskKeys = 12
 func withDiskCluster(t *testing.T, o nodetest.Options, test func(*testing.T, *diskCluster)) {
 	synctest.Test(t, func(t *testing.T) {
 		o.Shards = 3
-		o.Configure = func(_ int, c *config.Config) { c.ElectionTimeout = 500 * time.Millisecond }
+		configure := o.Configure
+		o.Configure = func(i int, c *config.Config) {
+			c.ElectionTimeout = 500 * time.Millisecond
+			if configure != nil {
+				configure(i, c)
+			}
+		}
 		c := &diskCluster{Cluster: nodetest.Start(t, o), t: t}
 		var err error
 		if c.kv, err = client.Open(t.Context(), "kv://"+c.Servers[0].Address(), client.WithDialer(c.Dial)); err != nil {
@@ -157,6 +167,18 @@ func (c *diskCluster) wantExit(s *nodetest.Server, earliest, latest time.Duratio
 	}
 }
 
+// problems returns the errors in the status, as a node that runs reports it.
+func (c *diskCluster) problems(code health.Code) []health.Problem {
+	c.t.Helper()
+	conn := c.Conn(slices.IndexFunc(c.Servers, (*nodetest.Server).Up))
+	defer conn.Close()
+	answer, err := adminv1.NewAdminClient(conn).ClusterStatus(c.t.Context(), &adminv1.ClusterStatusRequest{})
+	if err != nil {
+		c.t.Fatal(err)
+	}
+	return slices.DeleteFunc(health.Diagnose(answer, time.Now()).Problems, func(p health.Problem) bool { return p.Code != code })
+}
+
 func (c *diskCluster) freeze() {
 	for _, s := range c.Servers {
 		s.HangLog()
@@ -176,6 +198,9 @@ func TestD3_AllDisksFreezeForAMinuteAndStaySlow(t *testing.T) {
 				time.Sleep(time.Minute)
 				c.wantNoExit()
 				c.readAll("first")
+				if stalled := c.problems(health.DiskStalled); len(stalled) != 3 || !strings.Contains(stalled[0].Hint, "keeps running") {
+					t.Errorf("the status during the freeze: %+v", stalled)
+				}
 
 				for _, s := range c.Servers {
 					s.SlowLog(300 * time.Millisecond)
@@ -345,4 +370,47 @@ func TestElectionsSucceedWithSlowSyncs(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestTheStatusShowsTheSyncTimeWhileElectionsFail(t *testing.T) {
+	withDiskCluster(t, nodetest.Options{}, func(t *testing.T, c *diskCluster) {
+		for _, s := range c.Servers {
+			s.SlowLog(1500 * time.Millisecond)
+		}
+		time.Sleep(6 * time.Second)
+		c.leader().Crash(0, nil)
+		time.Sleep(4 * time.Second) // an election takes at least three syncs
+		if slow := c.problems(health.DiskSlow); len(slow) != 1 || !strings.Contains(slow[0].What, "1500 ms on n") {
+			t.Errorf("%+v", slow)
+		}
+	})
+}
+
+// A replica that has nobody to step down for must not look healthy.
+func TestTheStatusShowsAnOnlyReplicaThatAppliesNothing(t *testing.T) {
+	withDiskCluster(t, nodetest.Options{Nodes: 1}, func(t *testing.T, c *diskCluster) {
+		c.Servers[0].HangApply()
+		defer c.load()()
+		time.Sleep(4 * time.Second)
+		if len(c.problems(health.ReplicaDegraded)) == 0 {
+			t.Error("the status shows no degraded replica")
+		}
+	})
+}
+
+func TestD1_BothTimeoutsAreSettings(t *testing.T) {
+	patient := nodetest.Options{Configure: func(_ int, c *config.Config) {
+		c.DiskStallTimeout, c.DiskExitTimeout = 8*time.Second, 25*time.Second
+	}}
+	withDiskCluster(t, patient, func(t *testing.T, c *diskCluster) {
+		hung := c.leader()
+		hung.HangLog()
+		for _, want := range []bool{false, true} {
+			time.Sleep(5 * time.Second)
+			if d := hung.Node().Store().Disk(); d.MutedReplicas > 0 != want {
+				t.Errorf("%d replicas have stepped down; want some: %t", d.MutedReplicas, want)
+			}
+		}
+		c.wantExit(hung, 14*time.Second, 17*time.Second)
+	})
 }

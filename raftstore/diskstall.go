@@ -184,6 +184,7 @@ func (d *stallDetector) reportStall(stalled bool) {
 
 func (g *Group) reportStall(stalled bool) {
 	s := g.store
+	g.applyStalled.Store(stalled)
 	if stalled {
 		s.disk.stalls.Add(1)
 		s.opts.Logger.Warn("disk stalled while applying committed entries: this replica steps down if another can lead",

@@ -83,6 +83,7 @@ type Group struct {
 	// nothing can be committed.
 	noSpaceMajority atomic.Bool
 	stalledMajority atomic.Bool // the same for followers that are near a write stall
+	applyStalled    atomic.Bool // lag.stall, for other goroutines
 	muted           atomic.Bool // D1: the disk hangs, so this replica neither leads nor campaigns
 
 	begun *state.AppliedState // what it began with, if that was not durable; see splitOff
@@ -326,6 +327,10 @@ func (g *Group) problem() string {
 		return "stepped down: disk stalled while syncing the Raft log"
 	case g.muted.Load():
 		return "stepped down: disk stalled while applying committed entries"
+	case g.store.disk.logStalled.Load():
+		return "waiting: disk stalled while syncing the Raft log"
+	case g.applyStalled.Load():
+		return "waiting: disk stalled while applying committed entries"
 	case g.frozen() != nil:
 		return "not serving requests: the shard is being merged into its neighbour"
 	case g.noSpaceMajority.Load() && g.shard != shardmap.SystemShard:

@@ -34,6 +34,7 @@ const (
 	DiskLow            Code = "disk_low"
 	DiskCritical       Code = "disk_critical"
 	DiskStalled        Code = "disk_stalled"
+	DiskSlow           Code = "disk_slow"
 	CertificateInvalid Code = "certificate_invalid"
 	ShardUnavailable   Code = "shard_unavailable"
 	ShardLost          Code = "shard_lost"

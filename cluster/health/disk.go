@@ -22,6 +22,9 @@ type Disk struct {
 	LowAt uint64  `json:"low_bytes"`   // free space below which the level is low
 	Dir   string  `json:"store_dir"`
 	Hangs bool    `json:"disk_hangs"`
+	Sync  float64 `json:"sync_s"` // how long a sync of the log takes; 0 when it did not say
+
+	waitsOutStall bool
 }
 
 // DiskOf converts the disk usage that a node reports, which may be nil.
@@ -31,7 +34,7 @@ func DiskOf(d *adminv1.DiskUsage) Disk {
 	}
 	return Disk{
 		Level: d.GetSpaceLevel(), Free: d.FreeBytes, Total: d.GetTotalBytes(), LowAt: d.GetLowBytes(),
-		Dir: d.GetDir(), Hangs: d.GetHangs(),
+		Dir: d.GetDir(), Hangs: d.GetHangs(), Sync: seconds(d.GetSyncUs()), waitsOutStall: d.GetWaitsOutStall(),
 	}
 }
 
@@ -58,7 +61,14 @@ func (d Disk) problems(node string) []Problem {
 		all = append(all, Problem{Code: DiskCritical, Hint: hint, What: fmt.Sprintf(
 			"%s is almost out of disk space%s: the shards that it leads reject all writes except a few deletes, and its replicas fall behind", node, d.FreeNote())})
 	}
-	if d.Hangs {
+	switch {
+	case d.waitsOutStall:
+		all = append(all, Problem{
+			Code: DiskStalled,
+			What: fmt.Sprintf("the disk of %s is stalled, and no other nodes can take over", node),
+			Hint: fmt.Sprintf("check the storage of %s, and whether its file system is frozen: the node keeps running and resumes when its disk does", node),
+		})
+	case d.Hangs:
 		all = append(all, Problem{
 			Code: DiskStalled,
 			What: fmt.Sprintf("the disk of %s is stalled: its replicas have stepped down", node),

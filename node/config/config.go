@@ -70,6 +70,9 @@ type Config struct {
 	// ElectionTimeout is how long followers wait for a leader that does not answer: 1 to 3
 	// times this. Shorter fails over faster and takes busy machines for dead ones.
 	ElectionTimeout time.Duration
+	// DiskStallTimeout and DiskExitTimeout are how long the disk may hang before the node's
+	// replicas step down and before it exits, if other nodes can take over.
+	DiskStallTimeout, DiskExitTimeout time.Duration
 	// MaxKeyBytes and MaxValueBytes bound what clients may write.
 	MaxKeyBytes, MaxValueBytes int
 	// MaxClientMemory bounds the memory of requests and unread answers of all clients;
@@ -183,6 +186,11 @@ func (c *Config) problems() []string {
 		f.add("--log-format is %q; it must be text or json", c.LogFormat)
 	}
 	f.duration("--election-timeout", c.ElectionTimeout, 100*time.Millisecond, time.Minute)
+	f.duration("--disk-stall-timeout", c.DiskStallTimeout, time.Second, time.Hour)
+	f.duration("--disk-exit-timeout", c.DiskExitTimeout, 2*time.Second, 24*time.Hour)
+	if c.DiskExitTimeout < 2*c.DiskStallTimeout {
+		f.add("--disk-exit-timeout is %s; it must be at least twice --disk-stall-timeout (%s)", c.DiskExitTimeout, c.DiskStallTimeout)
+	}
 	f.duration("--sync-pacing", c.SyncPacing, 0, 100*time.Millisecond)
 	f.size("--entries-in-flight", c.EntriesInFlight, 16)
 	f.bytes("--max-client-memory", c.MaxClientMemory, 32<<20, 1<<40)

@@ -44,6 +44,7 @@ func TestDefaults(t *testing.T) {
 		Name: "host1", DataDir: "ringfort-data", Listen: "127.0.0.1:7401", GossipListen: "127.0.0.1:7501",
 		AdminListen: "127.0.0.1:7481",
 		LogLevel:    slog.LevelInfo, LogFormat: "text", ElectionTimeout: 500 * time.Millisecond,
+		DiskStallTimeout: 2 * time.Second, DiskExitTimeout: 15 * time.Second,
 		MaxKeyBytes: 4096, MaxValueBytes: 1 << 20, MaxClientMemory: 512 << 20, CacheSize: 128 << 20, StopTimeout: 10 * time.Second, EntriesInFlight: 1,
 		MaxLogBytes: 256 << 20, LogBytesPerShard: 16 << 20, FlushInterval: 30 * time.Second, SnapshotRate: 64 << 20, SplitBytes: 1 << 30, SplitLoad: 10000, VerifyInterval: 24 * time.Hour, VerifyRate: 16 << 20, SlowRequestThreshold: 100 * time.Millisecond, RepairAfter: 5 * time.Minute, Balance: true,
 	}
@@ -280,5 +281,14 @@ func TestTheDefaultCacheFollowsTheMemory(t *testing.T) {
 		if cfg.CacheSize != c.want {
 			t.Errorf("%d bytes of memory, flags %q: a cache of %d, want %d", c.memory, c.args, cfg.CacheSize, c.want)
 		}
+	}
+}
+
+func TestANodeStepsDownWellBeforeItExits(t *testing.T) {
+	if _, err := parse(nil, "--disk-stall-timeout", "10s"); err == nil || !strings.Contains(err.Error(), "at least twice --disk-stall-timeout") {
+		t.Errorf("with the default exit timeout: %v", err)
+	}
+	if _, err := parse(nil, "--disk-stall-timeout", "10s", "--disk-exit-timeout", "20s"); err != nil {
+		t.Error(err)
 	}
 }

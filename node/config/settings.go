@@ -122,7 +122,8 @@ var settings = []setting{
 		set:  text(func(c *Config) *string { return &c.LogFormat })},
 	{name: "election-timeout", value: "DURATION", def: "500ms",
 		help: "Raft election timeout. A follower starts an election after it has not heard from its leader for one to three times " +
-			"this duration. A shorter timeout fails over faster, but may mistake a busy node for a failed one.",
+			"this duration. A shorter timeout fails over faster, but may mistake a busy node for a failed one. " +
+			"On slow disks, candidates wait longer for votes automatically.",
 		set: duration(func(c *Config) *time.Duration { return &c.ElectionTimeout })},
 	{name: "max-key-bytes", value: "N", def: "4096",
 		help: "Maximum size of a key that can be written, in bytes (at most 4096).",
@@ -181,6 +182,13 @@ var settings = []setting{
 		help: "Size of the ballast, a reserve file that the node deletes when the disk is full so that it can keep running. auto is " +
 			"1% of the disk, at most 16MiB; off disables the ballast.",
 		set: sizeOrWord(func(c *Config) *int64 { return &c.BallastSize })},
+	{name: "disk-stall-timeout", value: "DURATION", def: "2s",
+		help: "How long the disk may hang before the node's replicas step down, in the shards that other nodes can lead.",
+		set:  duration(func(c *Config) *time.Duration { return &c.DiskStallTimeout })},
+	{name: "disk-exit-timeout", value: "DURATION", def: "15s",
+		help: "How long the disk may hang before the node exits with code 7 (at least twice --disk-stall-timeout). " +
+			"The time counts only while other nodes can take over.",
+		set: duration(func(c *Config) *time.Duration { return &c.DiskExitTimeout })},
 	{name: "repair-after", value: "DURATION", def: "5m",
 		help: "How long a node may be unreachable before its replicas are rebuilt on other nodes. 0s disables automatic repair.",
 		set:  duration(func(c *Config) *time.Duration { return &c.RepairAfter })},

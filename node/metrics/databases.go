@@ -102,13 +102,13 @@ func addDisk(b *catalog, from Sources) {
 			return float64(read(d))
 		}
 	}
-	s.gauge("ringfort_disk_silent", "1 while log syncs are stalled and all replicas on this node have stepped down so that other nodes can lead.",
-		"The process exits unless the disk recovers within seconds.",
+	s.gauge("ringfort_disk_silent", "1 while log syncs are stalled. The replicas on this node then step down wherever other nodes can lead.",
+		"If other nodes can take over, the process exits unless the disk recovers within seconds.",
 		func(d raftstore.Disk) float64 { return truth(d.LogStalled) })
 	s.gauge("ringfort_disk_silent_replicas", "Replicas that have stepped down because of a disk stall.", "",
 		func(d raftstore.Disk) float64 { return float64(d.MutedReplicas) })
-	s.counter("ringfort_disk_silences_total", "Times that one replica, or all replicas at once, stepped down because of a disk stall.",
-		"If it rises, repeated disk stalls are causing leader changes.",
+	s.counter("ringfort_disk_silences_total", "Disk stalls: times that the log stalled, or that one replica could not apply entries.",
+		"If it rises, repeated disk stalls are delaying writes or causing leader changes.",
 		func(d raftstore.Disk) float64 { return float64(d.Stalls) })
 	s.gauge("ringfort_disk_space_level", "Disk space state: 0 is normal, 1 is low and 2 is critical.",
 		"At 1, the node rejects puts. At 2, it also rejects most deletes, and its followers decline log entries.",
@@ -129,7 +129,7 @@ func addDisk(b *catalog, from Sources) {
 	s.counter("ringfort_disk_tables_refused_total", "SSTable writes rejected to protect the last reserve of disk space.",
 		"If it rises, flushes and compactions have stopped.",
 		func(d raftstore.Disk) float64 { return float64(d.Space.TablesRefused) })
-	s.counter("ringfort_disk_declined_appends_total", "Appends from leaders on other nodes that were declined for lack of disk space.",
+	s.counter("ringfort_disk_declined_appends_total", "Appends from leaders on other nodes that were declined for lack of disk space or near a write stall.",
 		"If it rises, the replicas on this node are falling behind.",
 		func(d raftstore.Disk) float64 { return float64(d.DeclinedAppends) })
 }

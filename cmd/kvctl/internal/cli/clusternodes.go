@@ -33,7 +33,7 @@ SPACE is one of the following. FREE is the free space, or - if the disk does not
 -o json prints cluster_id and nodes. Each node has name, id, address, gossip_address, zone,
 reachable, alive, version, map_epoch, replicas, leaders, note, phase, admin_address, uptime_s,
 log_bytes, state_bytes, space_level, free_bytes (null if unknown), total_bytes, low_bytes (the
-threshold for low), store_dir and disk_hangs. The field unreachable says why the queried node
+threshold for low), store_dir, disk_hangs and sync_s. The field unreachable says why the queried node
 cannot reach it, links_up counts its connections to other nodes, and links_down lists the missing
 connections with node, node_id, cause and down_s. For an unreachable node, the fields that only
 the node itself can report are empty or 0.
