@@ -89,7 +89,7 @@ func TestCertificatesThatKeepNodesApartAreSeen(t *testing.T) {
 		return !strings.Contains(r.Stdout, "has not connected")
 	})
 	r.Wants(t, "^cluster .*: t3 cannot connect to t1 and t2: .*"+refused, "^hint: the CA file of t3 .*--tls-ca.* must contain .* do not restart other nodes")
-	ask(2, "cluster", "status").Wants(t, "^t1 .* does not answer: .*"+refused)
+	ask(2, "cluster", "status").Wants(t, "^cluster .*: t3 cannot connect to t1 and t2: .*"+refused, "^t1 .* reachable ")
 
 	harness.Eventually(t, "its log says so", time.Minute, func() bool {
 		return regexp.MustCompile("no stream to peer.*" + refused).MatchString(nodes[2].said())
