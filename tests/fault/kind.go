@@ -40,7 +40,8 @@ const (
 	// Disks.
 	DiskFails  Kind = "disk fails"  // S, P: writes or syncs of a node's disk fail
 	DiskHangs  Kind = "disk hangs"  // S, P: syncs of a node's disk do not return
-	DiskSlow   Kind = "disk slow"   // P: syncs take their time
+	DiskSlow   Kind = "disk slow"   // S, P: syncs take their time
+	Freeze     Kind = "freeze"      // S: the disks of all nodes hang together, and thaw one after another
 	DiskFull   Kind = "disk full"   // S, P: no space is left, and some is freed at the end
 	DamageFile Kind = "damage file" // P: a byte of a node's file is flipped, or its end is cut off
 

@@ -120,6 +120,36 @@ var consensus = []Mutant{
 		Suite: []string{"rules"},
 	},
 	{
+		Name: "last-thaw-exits",
+		Bug:  "After a freeze of all disks, the node whose disk thaws last exits as soon as the others work again.",
+		Edits: []Edit{{
+			File: "raftstore/diskexit.go",
+			Old:  "min(hang.For, d.runtime-d.waitedAt) >= s.opts.DiskExitTimeout",
+			New:  "!waits && hang.For >= s.opts.DiskExitTimeout",
+		}},
+		Suite: []string{"stalls"},
+	},
+	{
+		Name: "backlog-is-a-hang",
+		Bug:  "A node exits because its database waits for flushes, although its disk works.",
+		Edits: []Edit{{
+			File: "raftstore/diskexit.go",
+			Old:  "return min(waited, max(db.oldest.age, db.quiet.age))",
+			New:  "return waited",
+		}},
+		Suite: []string{"rules"},
+	},
+	{
+		Name: "heartbeats-wait-for-syncs",
+		Bug:  "A leader loses its lease while its heartbeats wait behind the syncs of slow followers.",
+		Edits: []Edit{{
+			File: "raftstore/transport/slowdisks.go",
+			Old:  "g.storing.Load() == 0",
+			New:  "g.storing.Load() >= 0",
+		}},
+		Suite: []string{"stalls"},
+	},
+	{
 		Name: "leader-counts-unsynced",
 		Bug:  "A leader that sends entries before its disk has them counts itself too soon, and a power cut takes what it had acknowledged (Raft §3.8 of Ongaro's dissertation, 10.2.1).",
 		Edits: []Edit{{

@@ -56,6 +56,6 @@
 //
 // Not simulated: a process that is stopped as a whole. Hold stops all bytes to
 // and from a node while its timers go on; a node with a long election timeout
-// stands for a leader that has not noticed time passing. Slow and hanging disks
-// are for tests of real processes; lag delays applying, above Pebble (rule M1).
+// stands for a leader that has not noticed time passing. Disks hang, freeze and slow
+// down above Pebble (rule M1): before a sync of the log, or before entries are applied.
 package sim

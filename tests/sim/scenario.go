@@ -274,6 +274,10 @@ func (s *scenario) inject(step fault.Step) error {
 			s.injected[fault.HangEnds]++
 			return s.crash(fault.Step{Nodes: step.Nodes, At: step.At + step.For}, 0)
 		})
+	case fault.Freeze:
+		s.freeze(step)
+	case fault.DiskSlow:
+		s.slowDown(step)
 	case fault.DiskFull:
 		s.fill(step)
 	case fault.Stop:
