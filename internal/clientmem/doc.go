@@ -1,0 +1,23 @@
+// Package clientmem bounds the memory that a node holds for its clients, on all ports together.
+// ADR 0025 has the reasons for its rules.
+//
+// A [Pool] counts the bytes against --max-client-memory. An [Account] is the part of one request or
+// buffer. A [Wait] limits how long a client may keep such memory by being slow. Package grpcmem applies
+// all three to the buffers inside gRPC.
+//
+// # Invariants
+//
+//   - CM1 No reservation takes the pool beyond its limit. Only a charge for memory that exists already
+//     can do that, such as the result of a write that has been applied.
+//   - CM2 Reservations that a client can prolong leave a quarter of the pool to the requests that the
+//     node is working on, and the first [Allowance] bytes of an account are never refused. Slow clients
+//     therefore cannot keep small requests out.
+//   - CM3 A client that keeps the node waiting loses its memory: after [Patience] while more than half
+//     of the pool is in use, sooner while the pool is overdrawn, and after [MaxWait] in any case. No
+//     client is evicted for an account within its allowance, or for time that the node itself takes.
+//
+// # Goroutines and locks
+//
+// A Wait has a timer, whose function End waits for. The lock of a Wait is taken before those of its
+// accounts. The pool has no lock and no list of its accounts, so no cost grows with their number.
+package clientmem

@@ -1,0 +1,89 @@
+package grpcmem
+
+import (
+	"context"
+	"net"
+	"time"
+
+	"google.golang.org/grpc/credentials"
+	"google.golang.org/grpc/peer"
+
+	"github.com/ringfort/ringfort/internal/clientmem"
+)
+
+// Credentials returns server credentials whose connections are charged to a pool.
+//
+// evicted is called when a connection is closed for being too slow, possibly more than once. If it is
+// nil, none is closed. That suits a connection from a node, which carries the calls of many clients and
+// cancels those of the slow ones itself.
+func Credentials(inner credentials.TransportCredentials, pool *clientmem.Pool, evicted func(net.Addr)) credentials.TransportCredentials {
+	return charging{inner, pool, evicted}
+}
+
+type charging struct {
+	credentials.TransportCredentials
+	pool    *clientmem.Pool
+	evicted func(net.Addr)
+}
+
+// ServerHandshake implements credentials.TransportCredentials.
+func (c charging) ServerHandshake(raw net.Conn) (net.Conn, credentials.AuthInfo, error) {
+	secured, info, err := c.TransportCredentials.ServerHandshake(raw)
+	if err != nil {
+		return nil, nil, err
+	}
+	wrapped := &conn{Conn: secured, evicted: c.evicted}
+	wrapped.unsent.init(c.pool, wrapped.evict)
+	return wrapped, info, nil
+}
+
+// Clone implements credentials.TransportCredentials.
+func (c charging) Clone() credentials.TransportCredentials {
+	return charging{c.TransportCredentials.Clone(), c.pool, c.evicted}
+}
+
+type conn struct {
+	net.Conn
+	evicted func(net.Addr)
+	unsent  unsent
+}
+
+// localAddr leads from a call to its connection, to which gRPC gives a handler no other access.
+type localAddr struct {
+	net.Addr
+	conn *conn
+}
+
+// LocalAddr implements net.Conn.
+func (c *conn) LocalAddr() net.Addr { return localAddr{c.Conn.LocalAddr(), c} }
+
+// connOf returns nil if the server of a call was built without Credentials.
+func connOf(ctx context.Context) *conn {
+	if from, ok := peer.FromContext(ctx); ok {
+		addr, _ := from.LocalAddr.(localAddr)
+		return addr.conn
+	}
+	return nil
+}
+
+// Close implements net.Conn.
+func (c *conn) Close() error {
+	c.unsent.close()
+	return c.Conn.Close()
+}
+
+// evict makes gRPC close the connection. Closing it here could block on TLS.
+func (c *conn) evict() {
+	if c.evicted != nil {
+		c.evicted(c.RemoteAddr())
+		_ = c.SetDeadline(time.Unix(1, 0)) // it fails only if the connection is closed already
+	}
+}
+
+// Evict closes the connection of a call, which is the only way to free what gRPC holds for a client that
+// does not read. It does not block.
+func Evict(ctx context.Context) {
+	if c := connOf(ctx); c != nil {
+		c.evict()
+	}
+}

@@ -1,0 +1,91 @@
+package grpcmem
+
+import (
+	"context"
+	"slices"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/encoding"
+	protocodec "google.golang.org/grpc/encoding/proto"
+	"google.golang.org/grpc/mem"
+	"google.golang.org/protobuf/proto"
+)
+
+// response tells the codec which connection a message is for.
+type response struct {
+	message proto.Message
+	conn    *conn
+}
+
+// Codec returns the codec of protobuf, extended by the responses of a [Registrar]'s services.
+func Codec() encoding.CodecV2 { return codec{encoding.GetCodecV2(protocodec.Name)} }
+
+type codec struct{ encoding.CodecV2 }
+
+// Marshal implements encoding.CodecV2.
+func (c codec) Marshal(v any) (mem.BufferSlice, error) {
+	r, ok := v.(*response)
+	if !ok {
+		return c.CodecV2.Marshal(v)
+	}
+	size, options := proto.Size(r.message), proto.MarshalOptions{UseCachedSize: true}
+	if mem.IsBelowBufferPoolingThreshold(size) { // gRPC does not report when it frees these
+		data, err := options.Marshal(r.message)
+		return mem.BufferSlice{mem.SliceBuffer(data)}, err
+	}
+	data := buffers.Get(size)
+	if _, err := options.MarshalAppend((*data)[:0], r.message); err != nil {
+		return nil, err
+	}
+	return mem.BufferSlice{r.conn.unsent.add(data)}, nil
+}
+
+// Registrar registers services whose responses are charged. The server must use [Codec].
+func Registrar(server grpc.ServiceRegistrar) grpc.ServiceRegistrar { return registrar{server} }
+
+type registrar struct{ server grpc.ServiceRegistrar }
+
+// RegisterService implements grpc.ServiceRegistrar.
+func (r registrar) RegisterService(original *grpc.ServiceDesc, service any) {
+	desc := *original
+	desc.Methods, desc.Streams = slices.Clone(desc.Methods), slices.Clone(desc.Streams)
+	for i := range desc.Methods {
+		desc.Methods[i].Handler = chargeCall(desc.Methods[i].Handler)
+	}
+	for i := range desc.Streams {
+		desc.Streams[i].Handler = chargeStream(desc.Streams[i].Handler)
+	}
+	r.server.RegisterService(&desc, service)
+}
+
+func chargeCall(serve grpc.MethodHandler) grpc.MethodHandler {
+	return func(service any, ctx context.Context, decode func(any) error, interceptor grpc.UnaryServerInterceptor) (any, error) {
+		result, err := serve(service, ctx, decode, interceptor)
+		if c := connOf(ctx); c != nil && err == nil {
+			return &response{result.(proto.Message), c}, nil
+		}
+		return result, err
+	}
+}
+
+func chargeStream(serve grpc.StreamHandler) grpc.StreamHandler {
+	return func(service any, stream grpc.ServerStream) error {
+		if c := connOf(stream.Context()); c != nil {
+			stream = &serverStream{stream, response{conn: c}}
+		}
+		return serve(service, stream)
+	}
+}
+
+type serverStream struct {
+	grpc.ServerStream
+	out response // one at a time is sent
+}
+
+// SendMsg implements grpc.ServerStream.
+func (s *serverStream) SendMsg(message any) error {
+	s.out.message = message.(proto.Message)
+	err := s.ServerStream.SendMsg(&s.out)
+	s.out.message = nil
+	return err
+}
