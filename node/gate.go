@@ -35,10 +35,13 @@ func (n *Node) newGate() *access.Gate {
 // identifies reports whether everybody needs a certificate or a token here.
 func (n *Node) identifies() bool { return n.cfg.Certs != "" && !n.cfg.CertsOptional }
 
+// gateCredentials tell the gate whom the certificate of a connection names.
+var gateCredentials = connCredentials(func(conn net.Conn) credentials.AuthInfo { return holderInfo(security.HolderOf(conn)) })
+
 // gateOptions are those of servers that ask the gate about each call.
-func (n *Node) gateOptions() []grpc.ServerOption {
+func (n *Node) gateOptions(creds credentials.TransportCredentials) []grpc.ServerOption {
 	return []grpc.ServerOption{
-		grpc.Creds(connCredentials(func(conn net.Conn) credentials.AuthInfo { return holderInfo(security.HolderOf(conn)) })),
+		grpc.Creds(creds),
 		grpc.ChainUnaryInterceptor(func(ctx context.Context, req any, call *grpc.UnaryServerInfo, answer grpc.UnaryHandler) (any, error) {
 			ctx, err := n.admit(ctx, call.FullMethod, req)
 			if err != nil {

@@ -20,6 +20,7 @@ import (
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
 	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/internal/certs"
+	"github.com/ringfort/ringfort/internal/clientmem/grpcmem"
 	"github.com/ringfort/ringfort/node/config"
 	"github.com/ringfort/ringfort/node/portmux"
 	"github.com/ringfort/ringfort/node/security"
@@ -70,16 +71,17 @@ func serverOptions(maxMessage int) []grpc.ServerOption {
 func (n *Node) openServers(l net.Listener) {
 	warnOfFewFiles(n.log, n.deps.OpenFiles)
 	limits, _ := n.connectionBudget()
+	clientGate, peerGate := n.gateOptions(n.kv.ClientCredentials(gateCredentials)), n.gateOptions(n.kv.PeerCredentials(gateCredentials))
 	s := &servers{
 		mux:     portmux.Start(l, limits, n.security.Secure(), n.log),
-		clients: grpc.NewServer(slices.Concat(serverOptions(n.kv.Limits().MaxFrameBytes), n.gateOptions(), n.kv.ServerOptions())...),
-		peers:   grpc.NewServer(slices.Concat(n.kv.ServerOptions(), serverOptions(transport.MaxEnvelopeBytes), n.gateOptions())...),
+		clients: grpc.NewServer(slices.Concat(serverOptions(n.kv.Limits().MaxFrameBytes), clientGate, n.kv.ServerOptions())...),
+		peers:   grpc.NewServer(slices.Concat(n.kv.ServerOptions(), serverOptions(transport.MaxEnvelopeBytes), peerGate)...),
 		refused: grpc.NewServer(append(serverOptions(maxRefusedBytes), n.refusingOptions()...)...),
 		health:  health.NewServer(),
 	}
 	for _, server := range []*grpc.Server{s.clients, s.peers} {
 		n.kv.Register(server) // peers scan and watch for their HTTP and Redis clients
-		adminv1.RegisterAdminServer(server, adminService{n: n})
+		adminv1.RegisterAdminServer(grpcmem.Registrar(server), adminService{n: n})
 		healthv1.RegisterHealthServer(server, s.health)
 	}
 	healthv1.RegisterHealthServer(s.refused, s.health) // load balancers have no certificate

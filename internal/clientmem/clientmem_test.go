@@ -85,14 +85,15 @@ func TestCM3WhenAClientIsEvicted(t *testing.T) {
 		step                  func(*Wait) // follows each Begin
 		want                  time.Duration
 	}{
-		"memory is plentiful":     {limit / 4, mib, 0, stall, MaxWait},
-		"memory is scarce":        {limit / 2, mib, 0, stall, Patience},
-		"the pool is overdrawn":   {limit, mib, 0, stall, Lag},
-		"the backlog overdraws":   {limit - 1, 0, mib, stall, Lag},
-		"within the allowance":    {limit + 1, Allowance, 0, stall, never},
-		"it trickles":             {limit / 2, mib, 0, func(w *Wait) { time.Sleep(Lag * 3 / 10); w.End() }, Patience},
-		"it keeps catching up":    {limit / 2, mib, 0, func(w *Wait) { time.Sleep(Patience - Lag); w.Reset() }, never},
-		"the node takes the time": {limit, mib, 0, func(w *Wait) { w.End(); time.Sleep(time.Minute) }, never},
+		"memory is plentiful":      {limit / 4, mib, 0, stall, MaxWait},
+		"memory is scarce":         {limit / 2, mib, 0, stall, Patience},
+		"the pool is overdrawn":    {limit, mib, 0, stall, Lag},
+		"the backlog fits":         {limit / 2, 0, mib, stall, Patience},
+		"the backlog does not fit": {limit * 3 / 4, 0, mib, stall, Lag},
+		"within the allowance":     {limit + 1, Allowance, 0, stall, never},
+		"it trickles":              {limit / 2, mib, 0, func(w *Wait) { time.Sleep(Lag * 3 / 10); w.End() }, Patience},
+		"it keeps catching up":     {limit / 2, mib, 0, func(w *Wait) { time.Sleep(Patience - Lag); w.Reset() }, never},
+		"the node takes the time":  {limit, mib, 0, func(w *Wait) { w.End(); time.Sleep(time.Minute) }, never},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			p, start := newPool(), time.Now()
@@ -100,7 +101,7 @@ func TestCM3WhenAClientIsEvicted(t *testing.T) {
 			p.Adjust(c.others)
 			a.Adjust(c.held)
 			var evicted atomic.Int64
-			w := NewWait(func() { evicted.CompareAndSwap(0, int64(time.Since(start))) }, a)
+			w := p.NewWait(func() { evicted.CompareAndSwap(0, int64(time.Since(start))) }, a)
 			w.Backlog = c.backlog
 			for evicted.Load() == 0 && time.Since(start) < never {
 				w.Begin()

@@ -13,8 +13,8 @@
 //     node is working on, and the first [Allowance] bytes of an account are never refused. Slow clients
 //     therefore cannot keep small requests out.
 //   - CM3 A client that keeps the node waiting loses its memory: after [Patience] while more than half
-//     of the pool is in use, sooner while the pool is overdrawn, and after [MaxWait] in any case. No
-//     client is evicted for an account within its allowance, or for time that the node itself takes.
+//     of the pool is in use, after [Lag] if its memory does not fit, and after [MaxWait] in any case.
+//     No client is evicted for an account within its allowance.
 //
 // # Goroutines and locks
 //

@@ -16,6 +16,8 @@ type Pool struct {
 	limit  int64
 	used   atomic.Int64
 	refuse func() error
+
+	evictions atomic.Uint64
 }
 
 // NewPool returns a pool of limit bytes. It calls refuse for the error of each refusal by an account.
@@ -23,6 +25,9 @@ func NewPool(limit int64, refuse func() error) *Pool { return &Pool{limit: limit
 
 // InUse returns the bytes that are charged.
 func (p *Pool) InUse() int { return int(p.used.Load()) }
+
+// Evictions returns how often a client was found to be too slow.
+func (p *Pool) Evictions() uint64 { return p.evictions.Load() }
 
 // Reserve charges bytes that the node gives back at its own pace, such as those of a request that waits
 // for its shard. A caller that has own bytes already is limited to its share, and any other may take all

@@ -32,10 +32,11 @@ func (p *Pool) patience() time.Duration {
 // then, because only Reset starts the sum again. It is safe for concurrent use.
 type Wait struct {
 	// Backlog is how much can pile up behind the client in buffers that the node cannot measure, such as
-	// a flow control window. It is charged from the first check of a wait to its end. It must not be
-	// changed during a wait.
+	// a flow control window. It is charged from the first check of a wait to its end, and the client is
+	// evicted if it does not fit. It must not be changed during a wait.
 	Backlog int
 
+	pool     *Pool
 	accounts []*Account
 	evict    func()
 
@@ -46,13 +47,18 @@ type Wait struct {
 	backlog int           // what is charged of Backlog
 }
 
-// NewWait returns the time limit for one or more accounts of a pool.
+// NewWait returns the time limit for some accounts of the pool.
 //
 // The function evict must make their owner release them, and must neither block nor use the Wait. It is
 // called only between Begin and End, and again at every check until it has had its effect. It may
 // therefore use whatever the owner leaves alone during a wait.
-func NewWait(evict func(), accounts ...*Account) *Wait {
-	return &Wait{accounts: accounts, evict: evict}
+func (p *Pool) NewWait(evict func(), accounts ...*Account) *Wait {
+	return &Wait{pool: p, accounts: accounts, evict: evict}
+}
+
+// Interrupt returns an evict function that ends a blocked read or write by means of its deadline.
+func Interrupt(setDeadline func(time.Time) error) (evict func()) {
+	return func() { _ = setDeadline(time.Unix(1, 0)) } // it fails only on a closed connection
 }
 
 // Begin notes that the node now waits for the client. It does nothing during a wait, or if there is no
@@ -81,10 +87,11 @@ func (w *Wait) check() {
 	if w.began.IsZero() {
 		return
 	}
-	pool := w.accounts[0].pool
-	pool.Adjust(w.Backlog - w.backlog)
-	w.backlog = w.Backlog
-	if w.before+time.Since(w.began) >= pool.patience() {
+	if w.backlog < w.Backlog && w.pool.Hold(w.Backlog, 0) {
+		w.backlog = w.Backlog
+	}
+	if w.backlog < w.Backlog || w.before+time.Since(w.began) >= w.pool.patience() {
+		w.pool.evictions.Add(1)
 		w.evict()
 	}
 	w.timer.Reset(Lag)
@@ -112,7 +119,7 @@ func (w *Wait) endLocked() {
 	w.timer.Stop()
 	w.before, w.began = w.before+time.Since(w.began), time.Time{}
 	if w.backlog > 0 {
-		w.accounts[0].pool.Adjust(-w.backlog)
+		w.pool.Adjust(-w.backlog)
 		w.backlog = 0
 	}
 }

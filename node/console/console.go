@@ -8,6 +8,7 @@ import (
 	"time"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
+	"github.com/ringfort/ringfort/internal/clientmem"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/node/access"
 	"github.com/ringfort/ringfort/node/executor"
@@ -90,7 +91,7 @@ type request struct {
 	*Console
 	ctx    context.Context // names the user
 	w      http.ResponseWriter
-	memory *executor.Memory // charged until the page has been sent
+	memory *clientmem.Account // charged until the page has been sent
 }
 
 func (r *request) param(name string) string { return r.URL.Query().Get(name) }
@@ -109,7 +110,7 @@ func (c *Console) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 
 func (c *Console) serve(w http.ResponseWriter, req *http.Request, route route) {
 	frame := frame{Node: c.opts.Node, Section: route.section}
-	memory := c.opts.Executor.Memory()
+	memory := c.opts.Executor.Memory().NewAccount()
 	defer memory.Release()
 	credentials := credentialsOf(req)
 	ctx, err := c.opts.Executor.Authenticate(req.Context(), credentials)
@@ -126,7 +127,7 @@ func (c *Console) serve(w http.ResponseWriter, req *http.Request, route route) {
 	if err != nil {
 		frame.page = errorPage(err, req.Header.Get("Authorization") != "" || req.TLS != nil && len(req.TLS.PeerCertificates) > 0)
 	}
-	frame.render(w)
+	frame.render(w, c.opts.Executor.Memory(), memory)
 }
 
 func credentialsOf(r *http.Request) executor.Credentials {

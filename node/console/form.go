@@ -9,6 +9,7 @@ import (
 
 	"github.com/dustin/go-humanize"
 
+	"github.com/ringfort/ringfort/internal/clientmem"
 	"github.com/ringfort/ringfort/internal/kverr"
 )
 
@@ -24,7 +25,9 @@ const (
 
 // readForm reads the body of a POST, after which field returns its fields.
 func (r *request) readForm() error {
-	r.Body = http.MaxBytesReader(r.w, &chargedBody{ReadCloser: r.Body, request: r}, maxFormBytes)
+	wait := r.opts.Executor.Memory().NewWait(clientmem.Interrupt(http.NewResponseController(r.w).SetReadDeadline), r.memory)
+	defer wait.End()
+	r.Body = http.MaxBytesReader(r.w, &chargedBody{ReadCloser: r.Body, request: r, wait: wait}, maxFormBytes)
 	err := r.ParseMultipartForm(maxFormBytes) // with this limit, nothing goes to a temporary file
 	if _, is := errors.AsType[*http.MaxBytesError](err); is {
 		return kverr.New(kverr.TooLarge, "the form exceeds the limit of %s; use kvctl put for large values", humanize.IBytes(maxFormBytes))
@@ -44,6 +47,7 @@ func (r *request) field(name string) string { return r.PostForm.Get(name) }
 type chargedBody struct {
 	io.ReadCloser
 	request        *request
+	wait           *clientmem.Wait
 	read, nextStep int
 }
 
@@ -52,6 +56,7 @@ func (b *chargedBody) Read(p []byte) (int, error) {
 		b.nextStep = b.read + formStepBytes
 		_ = http.NewResponseController(b.request.w).SetReadDeadline(time.Now().Add(formStepTimeout)) // if it fails, so does the read
 	}
+	b.wait.Begin()
 	n, err := b.ReadCloser.Read(p)
 	b.read += n
 	if refusal := b.request.memory.Reserve(2 * n); refusal != nil { // the parser copies each field

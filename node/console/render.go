@@ -13,6 +13,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/ringfort/ringfort/internal/clientmem"
 	"github.com/ringfort/ringfort/internal/kverr"
 )
 
@@ -65,7 +66,7 @@ var templates = sync.OnceValue(func() map[string]*template.Template {
 	return sets
 })
 
-func (f frame) render(w http.ResponseWriter) {
+func (f frame) render(w http.ResponseWriter, pool *clientmem.Pool, memory *clientmem.Account) {
 	// Gathering the figures may have used up the server's deadline. If this fails, so does the write.
 	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(writeTimeout))
 	if f.redirect != "" {
@@ -84,6 +85,12 @@ func (f frame) render(w http.ResponseWriter) {
 	w.Header().Set("Content-Type", "text/html; charset=utf-8")
 	w.Header().Set("Content-Length", strconv.Itoa(body.Len()))
 	w.WriteHeader(cmp.Or(f.status, http.StatusOK))
+	// The page replaces the estimates of its parts. It is not refused, because it may report an action.
+	memory.Release()
+	memory.Adjust(body.Cap())
+	wait := pool.NewWait(clientmem.Interrupt(http.NewResponseController(w).SetWriteDeadline), memory)
+	wait.Begin()
+	defer wait.End()
 	_, _ = body.WriteTo(w) // the browser has gone
 }
 

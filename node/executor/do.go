@@ -9,6 +9,7 @@ import (
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/api/wire"
+	"github.com/ringfort/ringfort/internal/clientmem"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/node/access"
 	"github.com/ringfort/ringfort/raftstore/kvop"
@@ -24,8 +25,6 @@ const (
 
 	// clockMargin extends the lifetime of request ids, since clocks differ.
 	clockMargin = 30 * time.Second
-	// freeValueBytes is the size up to which the values of a batch are not charged to Mode.Memory.
-	freeValueBytes = 64 << 10
 	// maxLanes bounds the shards that one call uses at the same time.
 	maxLanes = 16
 )
@@ -39,8 +38,9 @@ type Mode struct {
 	// node. A repeated call gets the first result. It is meant for calls with one operation.
 	IdempotencyKey string
 	// Memory, if set, is charged with the values in the answers. Reads that it has no room for are
-	// refused. The results of writes are returned in any case, so the caller must bound their number.
-	Memory *Memory
+	// refused. The results of writes are returned in any case, so the caller must bound their number, and
+	// writes that return values are refused while the node's memory is nearly full.
+	Memory *clientmem.Account
 }
 
 // call is one Do in progress.

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
+	"github.com/ringfort/ringfort/internal/clientmem"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/shardmap"
 )
@@ -244,19 +245,28 @@ func TestX4_AFailedForwardIsInDoubtUnlessItWasNotSent(t *testing.T) {
 func TestValuesThatFindNoMemoryRefuseReadsButNotWrites(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		value := make([]byte, 1<<20)
-		w.batchLen, w.freeBytes = 1, 2*len(value)
+		w.batchLen = 1
+		w.memory = clientmem.NewPool(20<<20, func() error { return kverr.New(kverr.Overloaded, "no memory") }) // two values are a share
 		w.serve = func(at attempt) ([]*kvv1.Answer, error) {
 			if isWrite(at.ops[0]) {
 				return []*kvv1.Answer{{Previous: &kvv1.Previous{Found: true, Value: value}}}, nil
 			}
 			return []*kvv1.Answer{{Value: value}}, nil
 		}
-		mode := Mode{Memory: w.executor.Memory()}
+		mode := Mode{Memory: w.memory.NewAccount()}
 		w.want(gets(a, a, b, c), mode, applied, applied, kverr.Overloaded, kverr.Overloaded)
 		w.wantAttempts("1:{bar}a 1:{bar}a 1:{bar}b")
 		w.want(puts(a), mode, applied)
-		if mode.Memory.Release(); w.freeBytes != 2*len(value) {
-			t.Errorf("%d bytes are free at the end", w.freeBytes)
+		if used := w.memory.InUse(); used != 3*len(value) {
+			t.Errorf("%d bytes are charged for three values", used)
 		}
+
+		// Without room for any result, only the writes that return nothing are sent.
+		mode.Memory.Adjust(13 << 20)
+		swap := puts(a)
+		swap[0].WantPrevious = true
+		w.want(swap, mode, kverr.Overloaded)
+		w.want(puts(b), mode, applied)
+		w.wantAttempts("1:{bar}a 1:{bar}a 1:{bar}b 1:{bar}a 1:{bar}b")
 	})
 }

@@ -4,10 +4,10 @@ import (
 	"context"
 	"io"
 	"net"
-	"sync/atomic"
 	"time"
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
+	"github.com/ringfort/ringfort/internal/clientmem"
 	"github.com/ringfort/ringfort/internal/clock"
 	"github.com/ringfort/ringfort/node/kvserver"
 	"github.com/ringfort/ringfort/shardmap"
@@ -21,8 +21,7 @@ type Local interface {
 	LeaderChanged() <-chan struct{}
 	PushLeader(shardmap.LeaderHint)
 	Limits() kvserver.Limits
-	ReserveMemory(bytes, own int) error
-	ReleaseMemory(bytes int)
+	Memory() *clientmem.Pool
 }
 
 // Peers reaches the other nodes.
@@ -78,33 +77,5 @@ func (e *Executor) Map() *shardmap.Map { return e.opts.Map() }
 // Now returns the node's wall clock, which is close to the time by which keys expire.
 func (e *Executor) Now() time.Time { return time.UnixMicro(int64(e.opts.Clock.WallMicros())) }
 
-// Memory returns an empty account for the buffers of one connection or request.
-func (e *Executor) Memory() *Memory { return &Memory{local: e.opts.Local} }
-
-// Memory counts buffers against the node's --max-client-memory. One account may take an eighth of what
-// is free, so slow clients cannot use it all. It is safe for concurrent use.
-type Memory struct {
-	local Local
-	held  atomic.Int64
-}
-
-// Reserve charges bytes, or returns an error of kind Overloaded.
-func (m *Memory) Reserve(bytes int) error { return m.reserve(bytes, max(int(m.held.Load()), 1)) }
-
-// overdraw charges what cannot be refused, up to all that is free. New requests are then held back.
-func (m *Memory) overdraw(bytes int) error { return m.reserve(bytes, 0) }
-
-func (m *Memory) reserve(bytes, own int) error {
-	err := m.local.ReserveMemory(bytes, own)
-	if err == nil {
-		m.held.Add(int64(bytes))
-	}
-	return err
-}
-
-// Release returns everything that was charged. The account can be used again.
-func (m *Memory) Release() {
-	if held := m.held.Swap(0); held > 0 {
-		m.local.ReleaseMemory(int(held))
-	}
-}
+// Memory returns the node's memory for clients, to which a port charges its buffers.
+func (e *Executor) Memory() *clientmem.Pool { return e.opts.Local.Memory() }

@@ -17,6 +17,7 @@ import (
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/api/wire"
+	"github.com/ringfort/ringfort/internal/clientmem"
 	"github.com/ringfort/ringfort/internal/clock"
 	"github.com/ringfort/ringfort/internal/kverr"
 	_ "github.com/ringfort/ringfort/internal/racebubble"
@@ -60,12 +61,12 @@ func (a attempt) String() string {
 
 // world is an executor whose nodes answer as a test says.
 type world struct {
-	Guard     // for the methods that no test reaches
-	t         *testing.T
-	executor  *Executor
-	ctx       context.Context
-	batchLen  int
-	freeBytes int
+	Guard    // for the methods that no test reaches
+	t        *testing.T
+	executor *Executor
+	ctx      context.Context
+	batchLen int
+	memory   *clientmem.Pool
 	// serve answers a batch. An error is that of the connection to another node.
 	serve func(attempt) ([]*kvv1.Answer, error)
 
@@ -106,15 +107,7 @@ func (w *world) LeaderChanged() <-chan struct{}     { return nil }
 func (w *world) PushLeader(shardmap.LeaderHint)     {}
 func (w *world) Limits() kvserver.Limits            { return kvserver.Limits{MaxValueBytes: 1 << 20} }
 
-func (w *world) ReleaseMemory(bytes int) { w.freeBytes += bytes }
-
-func (w *world) ReserveMemory(bytes, _ int) error {
-	if bytes > w.freeBytes {
-		return kverr.New(kverr.Overloaded, "no memory")
-	}
-	w.freeBytes -= bytes
-	return nil
-}
+func (w *world) Memory() *clientmem.Pool { return w.memory }
 
 func (w *world) Leader(shard shardmap.ShardID) shardmap.LeaderHint {
 	return shardmap.LeaderHint{Shard: shard, Term: 1, Node: nodeID(2)}

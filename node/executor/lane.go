@@ -54,6 +54,9 @@ func (l *lane) run(ctx context.Context) {
 func (l *lane) runBatch(ctx context.Context) error {
 	l.batch = l.opts.Local.BatchLen(l.ops)
 	if isWrite(l.ops[0]) {
+		if err := l.admitResults(); err != nil {
+			return err
+		}
 		numbers := l.numbers.open(l.shard, l.batch)
 		defer l.numbers.close(numbers)
 		if err := l.identify(ctx, l.ops[:l.batch], numbers); err != nil {
@@ -188,16 +191,26 @@ func (l *lane) servedSlots(answers []*kvv1.Answer) map[shardmap.Slot]bool {
 	return served
 }
 
+// admitResults refuses writes that return values while there is no room for any. Once they are applied, it
+// is too late for that.
+func (l *lane) admitResults() error {
+	returnsValues := func(op *kvv1.Operation) bool { return kvserver.ReturnedValues(op) > 0 }
+	if l.mode.Memory == nil || !slices.ContainsFunc(l.ops[:l.batch], returnsValues) {
+		return nil
+	}
+	return l.mode.Memory.Admit()
+}
+
 func (l *lane) charge(answers []*kvv1.Answer) error {
 	bytes := 0
 	for _, a := range answers {
 		bytes += kvserver.ValueBytes(a)
 	}
-	if l.mode.Memory == nil || bytes <= freeValueBytes {
+	if l.mode.Memory == nil || bytes == 0 {
 		return nil
 	}
 	if isWrite(l.ops[0]) {
-		_ = l.mode.Memory.overdraw(bytes) // the writes are applied, so their results go out in any case
+		l.mode.Memory.Adjust(bytes) // the writes are applied, so their results go out in any case
 		return nil
 	}
 	return l.mode.Memory.Reserve(bytes)

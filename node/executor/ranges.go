@@ -33,7 +33,9 @@ func (e *Executor) Scan(ctx context.Context, keys client.Keys, opts ...client.Sc
 
 // Watch is client.Client.Watch with the caller's permissions.
 func (e *Executor) Watch(ctx context.Context, keys client.Keys, opts ...client.WatchOption) iter.Seq2[client.Changes, error] {
-	return stream(ctx, e, kvserver.VerbWatch, keys, func(c *client.Client) iter.Seq2[client.Changes, error] { return c.Watch(ctx, keys, opts...) })
+	return stream(ctx, e, kvserver.VerbWatch, keys, func(c *client.Client) iter.Seq2[client.Changes, error] {
+		return evictable(ctx, func(ctx context.Context) iter.Seq2[client.Changes, error] { return c.Watch(ctx, keys, opts...) })
+	})
 }
 
 // AuthorizeWatch reports whether the caller may still watch the keys. Watch checks that only when it
@@ -185,7 +187,8 @@ func (r *rangeClient) get(ctx context.Context) (*client.Client, error) {
 	}
 	var err error
 	r.client, err = client.Open(ctx, strings.Join(addresses, ","), client.WithClusterID(m.ClusterID()), client.WithTimeout(Timeout),
-		client.WithDialer(r.opts.Peers.Dial), client.WithClock(r.opts.Clock), client.WithRand(rand.NewChaCha8(r.seed)))
+		client.WithDialer(r.opts.Peers.Dial), client.WithClock(r.opts.Clock), client.WithRand(rand.NewChaCha8(r.seed)),
+		client.WithDialOptions(chargeWatches(r.opts.Local.Memory())...))
 	return r.client, fromClient(err)
 }
 
@@ -211,7 +214,7 @@ func fromClient(err error) error {
 		kind = kverr.Invalid
 	case errors.Is(err, client.ErrCompacted):
 		kind = kverr.Compacted
-	case errors.Is(err, client.ErrOverloaded):
+	case errors.Is(err, client.ErrOverloaded) || err == errSlowWatch:
 		kind = kverr.Overloaded
 	}
 	return kverr.New(kind, "%w", err)

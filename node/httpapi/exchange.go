@@ -11,7 +11,9 @@ import (
 	"slices"
 	"strconv"
 	"time"
+	"unicode/utf8"
 
+	"github.com/ringfort/ringfort/internal/clientmem"
 	"github.com/ringfort/ringfort/node/executor"
 )
 
@@ -30,7 +32,7 @@ const (
 type exchange struct {
 	server   *Server
 	executor *executor.Executor
-	memory   *executor.Memory
+	memory   *clientmem.Account
 	ctx      context.Context // names the caller once it is authenticated
 
 	r          *http.Request
@@ -44,7 +46,7 @@ type exchange struct {
 
 func newExchange(s *Server, w http.ResponseWriter, r *http.Request) *exchange {
 	return &exchange{
-		server: s, executor: s.executor, memory: s.executor.Memory(), ctx: r.Context(),
+		server: s, executor: s.executor, memory: s.executor.Memory().NewAccount(), ctx: r.Context(),
 		r: r, bodyUnread: r.ContentLength != 0, w: w, conn: http.NewResponseController(w),
 	}
 }
@@ -71,6 +73,11 @@ func (x *exchange) readBody(limit int) ([]byte, error) {
 	if x.r.ContentLength >= 0 {
 		room = int(x.r.ContentLength) + 1
 	}
+	var wait *clientmem.Wait
+	if room > clientmem.Allowance {
+		wait = x.newWait(x.conn.SetReadDeadline)
+		defer wait.End()
+	}
 	var body []byte
 	for nextStep := 0; x.bodyUnread; {
 		if len(body) == cap(body) {
@@ -78,7 +85,9 @@ func (x *exchange) readBody(limit int) ([]byte, error) {
 			if err := x.memory.Reserve(size - len(body)); err != nil {
 				return nil, err
 			}
-			body = append(make([]byte, 0, size), body...)
+			if body = append(make([]byte, 0, size), body...); wait != nil {
+				wait.Begin()
+			}
 		}
 		if len(body) >= nextStep {
 			nextStep = len(body) + stepBytes
@@ -91,7 +100,8 @@ func (x *exchange) readBody(limit int) ([]byte, error) {
 		case err == io.EOF:
 			x.bodyUnread = false
 		case os.IsTimeout(err):
-			return nil, tooSlow.errorf("the body arrived too slowly; send at least %d KiB every %v", stepBytes>>10, stepTimeout)
+			return nil, tooSlow.errorf("the body arrived too slowly; send at least %d KiB every %v, and all of it within %v while the node is short of memory",
+				stepBytes>>10, stepTimeout, clientmem.Patience)
 		case err != nil:
 			return nil, invalid.errorf("the body is incomplete or malformed: %v", err)
 		}
@@ -115,6 +125,11 @@ func (x *exchange) respond(status int, contentType string, body []byte) {
 
 // send writes and flushes a part of the response.
 func (x *exchange) send(data []byte) error {
+	if x.memory.Charged() {
+		wait := x.newWait(x.conn.SetWriteDeadline)
+		wait.Begin()
+		defer wait.End()
+	}
 	extend := func() error { return x.conn.SetWriteDeadline(time.Now().Add(stepTimeout)) }
 	for step := range slices.Chunk(data, stepBytes) {
 		if err := extend(); err != nil {
@@ -125,6 +140,27 @@ func (x *exchange) send(data []byte) error {
 		}
 	}
 	return cmp.Or(extend(), x.conn.Flush())
+}
+
+// newWait limits the time for which a transfer may hold the memory of the exchange.
+func (x *exchange) newWait(setDeadline func(time.Time) error) *clientmem.Wait {
+	return x.executor.Memory().NewWait(clientmem.Interrupt(setDeadline), x.memory)
+}
+
+// encodedSize estimates what a key and its value take as a JSON object, so that there is no need to encode
+// what does not fit. Each control character takes six bytes.
+func encodedSize(key string, value []byte) int {
+	const fields = 128
+	size := fields + len(key) + len(value)
+	if !utf8.Valid(value) {
+		return size + len(value)/3 // base64
+	}
+	for _, b := range value {
+		if b < ' ' {
+			size += len(`\u0000`) - 1
+		}
+	}
+	return size
 }
 
 // encode returns JSON on one line, with a final newline.

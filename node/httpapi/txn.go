@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"net/http"
+	"slices"
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/internal/kvjson"
@@ -19,15 +20,38 @@ func (x *exchange) txn() error {
 	if err != nil {
 		return err
 	}
-	result := txnResult(t, a)
-	body := encode(result)
-	// The transaction has been applied, so a lack of memory must not become an error (H5).
-	if len(body) > firstBufferBytes && x.memory.Reserve(len(body)) != nil {
-		result.Results, result.ResultsLost = []kvjson.OpResult{}, true
-		body = encode(result)
+	body, err := x.encodeResult(t, a)
+	if err != nil {
+		if !slices.ContainsFunc(appliedBranch(t, a), func(op kvjson.Op) bool { return op.Name != "get" }) {
+			return err
+		}
+		// The writes have been applied, so a lack of memory must not become an error (H5).
+		x.memory.Release()
+		a.DetailDropped = true
+		body = encode(txnResult(t, a))
 	}
 	x.respond(http.StatusOK, jsonType, body)
 	return nil
+}
+
+// encodeResult charges the result before it encodes it.
+func (x *exchange) encodeResult(t kvjson.Txn, a *kvv1.Answer) ([]byte, error) {
+	size := 0
+	for _, leaf := range a.Leaves {
+		size += encodedSize("", leaf.Value) + encodedSize("", leaf.Previous.GetValue())
+	}
+	if err := x.memory.Reserve(size); err != nil {
+		return nil, err
+	}
+	body := encode(txnResult(t, a))
+	return body, x.memory.Cover(len(body))
+}
+
+func appliedBranch(t kvjson.Txn, a *kvv1.Answer) []kvjson.Op {
+	if a.Otherwise {
+		return t.Else
+	}
+	return t.Then
 }
 
 // readTxn reads the body as JSON whatever its Content-Type is, because curl -d claims to send a form.
@@ -111,9 +135,9 @@ func leaves(ops []kvjson.Op) (all []*kvv1.Leaf) {
 
 func txnResult(t kvjson.Txn, a *kvv1.Answer) kvjson.TxnResult {
 	result := kvjson.TxnResult{Succeeded: !a.Otherwise, Version: a.Version, Results: []kvjson.OpResult{}, VersionsLost: a.VersionsLost}
-	applied := t.Then
+	applied := appliedBranch(t, a)
 	if a.Otherwise {
-		applied, result.FailedCompare = t.Else, int(a.Part)
+		result.FailedCompare = int(a.Part)
 	}
 	if a.DetailDropped || len(a.Leaves) != len(applied) {
 		result.ResultsLost = true

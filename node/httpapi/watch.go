@@ -158,11 +158,16 @@ func (s *eventStream) forward(n notice) error {
 	if err := s.begin(); err != nil {
 		return err
 	}
+	defer s.memory.Release()
+	for _, e := range n.Events {
+		if err := s.memory.Reserve(encodedSize(e.Key, e.Value)); err != nil {
+			return err
+		}
+	}
 	event := formatEvent("change", n.Token, changeSetOf(n.Changes, s.keysOnly))
-	if err := s.memory.Reserve(len(event)); err != nil {
+	if err := s.memory.Cover(len(event)); err != nil {
 		return err
 	}
-	defer s.memory.Release()
 	s.position = n.Token
 	return s.send(event)
 }

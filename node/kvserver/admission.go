@@ -1,9 +1,9 @@
 package kvserver
 
 import (
-	"sync/atomic"
 	"time"
 
+	"github.com/ringfort/ringfort/internal/clientmem"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/internal/quota"
 	"github.com/ringfort/ringfort/shardmap"
@@ -120,7 +120,7 @@ func (b *outbox) reserveLocked(s *shardQuota, ops, charge int) quotaReason {
 		return streamFull
 	case !(one && s.ops == 0) && !(quota.Fits(s.ops, b.mu.unanswered, ops, b.maxOps) && quota.Fits(s.bytes, b.mu.bytes, charge, b.maxBytes)):
 		return shardQuotaFull
-	case !b.server.memory.reserve(charge, own):
+	case !b.reserveMemoryLocked(charge, own):
 		if b.mu.ops == 0 {
 			return nodeMemoryFullAndIdle
 		}
@@ -133,6 +133,14 @@ func (b *outbox) reserveLocked(s *shardQuota, ops, charge int) quotaReason {
 	s.ops += ops
 	s.bytes += charge
 	return withinQuota
+}
+
+// reserveMemoryLocked charges the node's memory. A stream whose answers pile up counts as a slow client.
+func (b *outbox) reserveMemoryLocked(charge, own int) bool {
+	if b.mu.queued > clientmem.Allowance {
+		return b.server.memory.Hold(charge, own)
+	}
+	return b.server.memory.Reserve(charge, own)
 }
 
 // mayWaitLocked reports whether what does not fit may wait, and until when.
@@ -192,7 +200,7 @@ func (b *outbox) releaseRequestsLocked(d *delivery) {
 	n := len(d.answers)
 	b.mu.unanswered -= n
 	b.mu.bytes -= d.charge
-	b.server.memory.adjust(-d.charge)
+	b.server.memory.Adjust(-d.charge)
 	d.quota.ops -= n
 	d.quota.bytes -= d.charge
 	if 2*d.quota.ops <= d.quota.slowOps {
@@ -217,7 +225,7 @@ func (p *routing) nextCheck() time.Time {
 // quotaError is the refusal of operations that waited for room for too long.
 func (s *Server) quotaError(shard shardmap.ShardID, why quotaReason) error {
 	if why == nodeMemoryFull || why == nodeMemoryFullAndIdle {
-		s.memory.refused.Add(1)
+		s.refusedForMemory.Add(1)
 		return s.memoryError()
 	}
 	e := kverr.New(kverr.Overloaded, "shard %d is responding slowly and has used up its share of this stream's capacity; retry shortly", shard)
@@ -227,33 +235,3 @@ func (s *Server) quotaError(shard shardmap.ShardID, why quotaReason) error {
 	e.Node, e.Shard, e.RetryAfter = string(s.opts.Self), uint64(shard), busyRetry
 	return e
 }
-
-// freeFraction: one stream may use this part of the memory that is free, an eighth. So n
-// streams that do not read use n parts of n+freeFraction, and some is always left.
-const freeFraction = 8
-
-// memoryAccount counts the memory that requests and answers of all clients use. Each
-// stream has bounds of its own, and a thousand streams within theirs would still be too
-// much.
-type memoryAccount struct {
-	max     int64
-	bytes   atomic.Int64
-	refused atomic.Uint64
-}
-
-// reserve charges a caller that uses own bytes already, or returns false. A caller that
-// uses nothing may take all that is left.
-func (m *memoryAccount) reserve(bytes, own int) bool {
-	free := m.max - m.bytes.Add(int64(bytes))
-	if free < 0 || own > 0 && int64(own+bytes) > free/freeFraction {
-		m.adjust(-bytes)
-		return false
-	}
-	return true
-}
-
-// adjust charges what cannot be refused, such as a refusal, or takes a charge back.
-func (m *memoryAccount) adjust(bytes int) { m.bytes.Add(int64(bytes)) }
-
-// MemoryInUse is what requests and answers of all clients use, in bytes.
-func (s *Server) MemoryInUse() int { return int(s.memory.bytes.Load()) }

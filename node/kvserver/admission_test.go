@@ -11,6 +11,7 @@ import (
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/api/wire"
+	"github.com/ringfort/ringfort/internal/clientmem"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/raftstore/replica"
 )
@@ -175,7 +176,7 @@ func TestAShardThatAnswersIsWaitedFor(t *testing.T) {
 // Several deaf shards leave room as well, and it never runs out.
 func TestP8_ManyDeafShardsLeaveRoom(t *testing.T) {
 	s := &Server{limits: Limits{}.withDefaults()}
-	s.memory.max = s.limits.MaxClientMemory
+	s.memory = clientmem.NewPool(s.limits.MaxClientMemory, nil)
 	var b outbox
 	b.init(s)
 	for n := 1; n <= 12; n++ {
@@ -235,7 +236,7 @@ func TestP9_SlowClientsTogetherAreBounded(t *testing.T) {
 		quick.do(put(0, "foo", value))
 		most := 0
 		for range 12 {
-			slow := e.open()
+			slow := e.separate().open()
 			go func() { // as much as flow control lets it, without ever reading
 				for slow.rpc.Send(&kvv1.ClientFrame{Operations: []*kvv1.Operation{get(1, "foo")}}) == nil {
 				}
@@ -263,8 +264,8 @@ func TestP9_SlowClientsTogetherAreBounded(t *testing.T) {
 			t.Errorf("the quick client was served %d times, refused %d times", served, refused)
 		}
 		time.Sleep(20 * time.Second) // they are cut
-		if got := e.server.Counters(); got.Streams != 1 || got.Stalled != 12 {
-			t.Errorf("%d streams, %d cut", got.Streams, got.Stalled)
+		if got := e.server.Counters(); got.Streams != 1 || got.Stalled+e.server.memory.Evictions() < 12 {
+			t.Errorf("%d streams, %d cut, %d evicted", got.Streams, got.Stalled, e.server.memory.Evictions())
 		}
 		if held := e.server.MemoryInUse(); held != 0 {
 			t.Errorf("%d bytes are held by nobody", held)
@@ -288,7 +289,7 @@ func TestP9_AtTheBoundOfANodeClientsAreRefused(t *testing.T) {
 		if len(stuck) != 2 {
 			t.Fatalf("%d writes were taken", len(stuck))
 		}
-		e.server.memory.adjust(8*mib - e.server.MemoryInUse()) // others
+		e.server.memory.Adjust(8*mib - e.server.MemoryInUse()) // others
 		other := e.open()
 		a := other.do(put(1, "bar", "v"), get(2, "bar"))
 		for id := range uint64(2) {
@@ -308,7 +309,7 @@ func TestP9_AtTheBoundOfANodeClientsAreRefused(t *testing.T) {
 		if got := e.server.Counters(); got.RefusedForMemory != 3 || got.Overloaded != 4 {
 			t.Errorf("%+v", got)
 		}
-		e.server.memory.adjust(2*mib - 8*mib)
+		e.server.memory.Adjust(2*mib - 8*mib)
 		wantKind(t, other.do(put(3, "bar", "v"))[3], kverr.None, "")
 		e.upper.apply(<-stuck)
 		e.upper.apply(<-stuck)
@@ -317,7 +318,7 @@ func TestP9_AtTheBoundOfANodeClientsAreRefused(t *testing.T) {
 		if held := e.server.MemoryInUse(); held != 2*mib-(2*(mib/4+3+opOverhead)) {
 			t.Errorf("%d bytes are held", held)
 		}
-		e.server.memory.bytes.Store(0)
+		e.server.memory.Adjust(-e.server.MemoryInUse())
 	})
 }
 
@@ -334,7 +335,7 @@ func TestP8_AGreedyStreamLeavesRoom(t *testing.T) {
 			for greedy.rpc.Send(&kvv1.ClientFrame{Operations: []*kvv1.Operation{put(1, "foo", value)}}) == nil {
 			}
 		}()
-		time.Sleep(time.Second)
+		time.Sleep(clientmem.Lag / 2) // after that, what it has sent ahead is charged too
 		if got := e.server.MemoryInUse(); got > mib || got < mib*3/4 {
 			t.Errorf("one stream holds %d of 9 MiB", got)
 		}
@@ -366,12 +367,12 @@ func TestCallsAreCharged(t *testing.T) {
 			t.Fatal(err)
 		}
 		synctest.Wait()
-		e.server.memory.adjust(512*mib - mib/2) // room for the question, not for the answer
+		e.server.memory.Adjust(512*mib - mib/2) // room for the question, not for the answer
 		_, err := e.client.Get(context.Background(), &kvv1.GetRequest{Key: []byte("foo")})
 		if !errors.Is(wire.ErrorFromStatus(err, wire.Unsent), kverr.Overloaded) {
 			t.Errorf("a value for which there is no room: %v", err)
 		}
-		e.server.memory.adjust(mib/2 - 512*mib)
+		e.server.memory.Adjust(mib/2 - 512*mib)
 		if _, err := e.client.Get(context.Background(), &kvv1.GetRequest{Key: []byte("foo")}); err != nil {
 			t.Error(err)
 		}
@@ -392,8 +393,8 @@ func TestP9_ValuesBeyondTheBoundOfANodeAreShed(t *testing.T) {
 			}
 			r.Done(values, 9, nil)
 		}
-		others := 512*mib - 3*mib
-		e.server.memory.adjust(others)
+		others := 384*mib - 3*mib // the last quarter is not for large values
+		e.server.memory.Adjust(others)
 		var ops []*kvv1.Operation
 		for id := range uint64(10) {
 			ops = append(ops, get(id, "foo"))
@@ -410,15 +411,14 @@ func TestP9_ValuesBeyondTheBoundOfANodeAreShed(t *testing.T) {
 			t.Errorf("%d values of 1 MiB came, with room for 3 and their answers", full)
 		}
 		synctest.Wait()
-		e.server.memory.adjust(-others)
+		e.server.memory.Adjust(-others)
 	})
 }
 
 // What is handed to gRPC while the stream is closed is taken off the account once.
 func TestAClosedStreamGivesBackOnce(t *testing.T) {
 	s := &Server{limits: Limits{MaxInFlightOps: 10, MaxInFlightBytes: mib}}
-	h := &s.memory
-	h.max = mib
+	s.memory = clientmem.NewPool(mib, nil)
 	var b outbox
 	b.init(s)
 	b.sendHello(&kvv1.ServerHello{}, nil, 0, 0, nil)
@@ -437,11 +437,11 @@ func TestAClosedStreamGivesBackOnce(t *testing.T) {
 	b.close()
 	b.release(1, opOverhead)
 	left := requestBytes(in.ops[1], 0)
-	if got := h.bytes.Load(); got != int64(left) {
+	if got := s.MemoryInUse(); got != left {
 		t.Errorf("%d bytes are held with one operation of %d under way", got, left)
 	}
 	b.deliver(delivery{answers: make([]kvv1.Answer, 1), quota: of, charge: left})
-	if got := h.bytes.Load(); got != 0 {
+	if got := s.MemoryInUse(); got != 0 {
 		t.Errorf("%d bytes are left", got)
 	}
 }
@@ -454,12 +454,12 @@ func TestP9_ACallIsRefusedBeforeItIsDecoded(t *testing.T) {
 			err := e.raw.Invoke(context.Background(), kvv1.KV_Put_FullMethodName, []byte{0xff}, nil, grpc.ForceCodecV2(rawCodec{}))
 			return kverr.KindOf(wire.ErrorFromStatus(err, wire.MaybeSent))
 		}
-		room := int(e.server.memory.max)
-		e.server.memory.adjust(room)
+		room := int(e.server.limits.MaxClientMemory)
+		e.server.memory.Adjust(room)
 		if kind := call(); kind != kverr.Overloaded || e.server.Counters().RefusedForMemory != 1 {
 			t.Errorf("without room: %v, %+v", kind, e.server.Counters())
 		}
-		e.server.memory.adjust(-room)
+		e.server.memory.Adjust(-room)
 		if kind := call(); kind == kverr.Overloaded || e.server.MemoryInUse() != 0 {
 			t.Errorf("with room: %v, %d bytes are held", kind, e.server.MemoryInUse())
 		}

@@ -69,7 +69,7 @@
 // and keeps the order of arrival; OVERLOADED answers would come back as more
 // frames. OVERLOADED is for what cannot be foreseen or pushed back: values that
 // turn out larger than the stream may hold, a shard's full queue, too many unary
-// calls or streams, and the memory of all clients together (see memoryAccount). A
+// calls or streams, and the memory of all clients together (see package clientmem). A
 // stream may use an eighth of the memory that is free; above that it is not read from.
 // A stream with nothing in flight is refused instead: nothing would ever wake it. A
 // client that takes no frame for StallTimeout is cut.

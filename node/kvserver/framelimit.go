@@ -7,13 +7,14 @@ import (
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/encoding"
-	"google.golang.org/grpc/encoding/proto"
 	"google.golang.org/grpc/mem"
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/api/wire"
+	"github.com/ringfort/ringfort/internal/clientmem"
+	"github.com/ringfort/ringfort/internal/clientmem/grpcmem"
 	"github.com/ringfort/ringfort/internal/kverr"
 )
 
@@ -33,7 +34,7 @@ const minItemBytes = 2
 func (s *Server) ServerOptions() []grpc.ServerOption {
 	return []grpc.ServerOption{
 		grpc.MaxRecvMsgSize(s.limits.MaxFrameBytes),
-		grpc.ForceServerCodecV2(boundedCodec{encoding.GetCodecV2(proto.Name)}),
+		grpc.ForceServerCodecV2(boundedCodec{grpcmem.Codec()}),
 	}
 }
 
@@ -52,13 +53,13 @@ func (s *Server) Register(to grpc.ServiceRegistrar) {
 			m.Handler = s.boundedStream(m.Handler, shape)
 		}
 	}
-	to.RegisterService(&desc, s)
+	grpcmem.Registrar(to).RegisterService(&desc, s)
 }
 
 func (s *Server) boundedCall(serve grpc.MethodHandler, shape *shape) grpc.MethodHandler {
 	return func(srv any, ctx context.Context, decode func(any) error, interceptor grpc.UnaryServerInterceptor) (any, error) {
 		bounded := func(message any) error {
-			in := inbound{message: message, shape: shape, memory: &s.memory}
+			in := inbound{message: message, shape: shape, memory: s.memory}
 			if err := decode(&in); err != nil {
 				return err
 			}
@@ -97,8 +98,7 @@ func (s *Server) bound(in *inbound) error {
 	case kverr.None:
 		return nil
 	case kverr.Overloaded:
-		s.countMemoryRefusal()
-		return wire.StatusFromError(s.memoryError())
+		return wire.StatusFromError(s.refuseForMemory())
 	}
 	return s.fault(kverr.TooLarge, "more than %d operations and comparisons, including those inside transactions, in one frame or call", MaxFrameItems)
 }
@@ -107,9 +107,9 @@ func (s *Server) bound(in *inbound) error {
 // error into one of its own, so a refusal takes this way.
 type inbound struct {
 	message any
-	shape   *shape         // nil: it has no items
-	memory  *memoryAccount // charged for a call while it is decoded; then the call is. Nil for frames
-	refused kverr.Kind     // None: it was not
+	shape   *shape          // nil: it has no items
+	memory  *clientmem.Pool // charged for a call while it is decoded; then the call is. Nil for frames
+	refused kverr.Kind      // None: it was not
 }
 
 // boundedCodec is the codec of protobuf, but decodes no inbound message with too many
@@ -124,11 +124,11 @@ func (c boundedCodec) Unmarshal(data mem.BufferSlice, v any) error {
 		return c.CodecV2.Unmarshal(data, v)
 	}
 	if bytes := data.Len(); in.memory != nil {
-		if !in.memory.reserve(bytes, 0) {
+		if !in.memory.Reserve(bytes, 0) {
 			in.refused = kverr.Overloaded
 			return nil
 		}
-		defer in.memory.adjust(-bytes)
+		defer in.memory.Adjust(-bytes)
 	}
 	if in.shape != nil && data.Len() > minItemBytes*MaxFrameItems {
 		whole := data.MaterializeToBuffer(mem.DefaultBufferPool())

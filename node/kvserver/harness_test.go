@@ -260,6 +260,7 @@ func (f fakePeers) Forward(ctx context.Context, node shardmap.NodeID, op *kvv1.O
 
 // env is one server over bufconn with two local groups.
 type env struct {
+	listener     *bufconn.Listener
 	t            testing.TB
 	opts         Options
 	server       *Server
@@ -305,16 +306,11 @@ func newEnv(t testing.TB, change func(*Options)) *env {
 
 func (e *env) listen() {
 	listener := bufconn.Listen(1 << 16)
-	srv := grpc.NewServer(e.server.ServerOptions()...)
+	srv := grpc.NewServer(append(e.server.ServerOptions(), grpc.Creds(e.server.ClientCredentials(insecure.NewCredentials())))...)
 	e.server.Register(srv)
 	go srv.Serve(listener)
-	conn, err := grpc.NewClient("passthrough:bufconn",
-		grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) { return listener.DialContext(ctx) }),
-		grpc.WithTransportCredentials(insecure.NewCredentials()),
-		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(64<<20)))
-	if err != nil {
-		e.t.Fatal(err)
-	}
+	e.listener = listener
+	conn := e.connect()
 	e.raw, e.client = conn, kvv1.NewKVClient(conn)
 	e.t.Cleanup(func() {
 		conn.Close()
@@ -328,6 +324,18 @@ func (e *env) listen() {
 			e.t.Errorf("%d bytes are charged to nobody at the end", held)
 		}
 	})
+}
+
+// connect opens a connection, which the caller must close.
+func (e *env) connect(opts ...grpc.DialOption) *grpc.ClientConn {
+	conn, err := grpc.NewClient("passthrough:bufconn", append(opts,
+		grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) { return e.listener.DialContext(ctx) }),
+		grpc.WithTransportCredentials(insecure.NewCredentials()),
+		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(64<<20)))...)
+	if err != nil {
+		e.t.Fatal(err)
+	}
+	return conn
 }
 
 // conn is one client stream.

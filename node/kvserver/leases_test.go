@@ -13,6 +13,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
+	"github.com/ringfort/ringfort/internal/clientmem"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/raftstore/lease"
 	"github.com/ringfort/ringfort/raftstore/replica"
@@ -219,7 +220,7 @@ func TestLeasesAreRefusedWhenTheTableIsFull(t *testing.T) {
 // A read that loses its value is refused, so it must not also say that the key may be cached.
 func TestADroppedValueTakesItsLeaseAlong(t *testing.T) {
 	s := &Server{limits: Limits{MaxInFlightBytes: 1500}, valueDropped: &kvv1.Error{Message: "no room"}}
-	s.memory.max = mib
+	s.memory = clientmem.NewPool(mib, nil)
 	var b outbox
 	b.init(s)
 	answers := make([]kvv1.Answer, 2) // there is room for one

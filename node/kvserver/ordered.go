@@ -76,7 +76,7 @@ func (s *Server) ServeBatch(ctx context.Context, ops []*kvv1.Operation, deadline
 		return s.failRest(answers, ops, func(*kvv1.Operation) error { return err })
 	}
 	defer s.leaveUnary()
-	defer s.memory.adjust(-charge)
+	defer s.memory.Adjust(-charge)
 	for i, op := range ops {
 		op.Id = uint64(i)
 	}
@@ -123,9 +123,9 @@ func (s *Server) enterBatch(ops []*kvv1.Operation) (charge int, err error) {
 	}
 	s.counters.frames.Add(1)
 	s.counters.operations.Add(uint64(len(ops)))
-	if err := s.ReserveMemory(charge, 0); err != nil {
+	if !s.memory.Reserve(charge, 0) {
 		s.leaveUnary()
-		return 0, err
+		return 0, s.refuseForMemory()
 	}
 	return charge, nil
 }
@@ -149,19 +149,6 @@ func (s *Server) failRest(answers []*kvv1.Answer, ops []*kvv1.Operation, cause f
 
 // ValueBytes returns the size of the values in an answer.
 func ValueBytes(a *kvv1.Answer) int { return valueBytes(a) }
-
-// ReserveMemory charges bytes to the memory of all clients, for a caller that holds own bytes already.
-// A caller with own above zero may use an eighth of what is free. The error is of kind Overloaded.
-func (s *Server) ReserveMemory(bytes, own int) error {
-	if !s.memory.reserve(bytes, own) {
-		s.countMemoryRefusal()
-		return s.memoryError()
-	}
-	return nil
-}
-
-// ReleaseMemory returns what ReserveMemory has charged.
-func (s *Server) ReleaseMemory(bytes int) { s.memory.adjust(-bytes) }
 
 // Leader returns the newest hint for a shard. Its Node is empty if there is none.
 func (s *Server) Leader(shard shardmap.ShardID) shardmap.LeaderHint { return s.leader(shard) }

@@ -26,7 +26,7 @@ const firstReadEstimate = 4 << 10
 // raise the queued bytes above MaxInFlightBytes loses its value and says
 // OVERLOADED. A read changed nothing, so that is both true and safe to repeat. A
 // write that was applied loses what it brings back, and says so instead. The same
-// happens at the bound of all clients' memory (see memoryAccount).
+// happens at the bound of all clients' memory (see package clientmem).
 type outbox struct {
 	server           *Server // for refusals
 	maxOps, maxBytes int
@@ -110,11 +110,11 @@ func (b *outbox) deliver(d delivery) (dropped int) {
 	for i := range d.answers {
 		a := &d.answers[i]
 		largest = max(largest, len(a.Value))
-		if n := valueBytes(a); n > 0 && (b.mu.queued > 0 && b.mu.queued+answerBytes(a) > b.maxBytes || !b.server.memory.reserve(n, 0)) {
+		if n := valueBytes(a); n > 0 && (b.mu.queued > 0 && b.mu.queued+answerBytes(a) > b.maxBytes || !b.server.memory.Hold(n, 0)) {
 			b.dropValue(a)
 			dropped++
 		}
-		b.server.memory.adjust(opOverhead)
+		b.server.memory.Adjust(opOverhead)
 		b.mu.queued += answerBytes(a)
 		b.mu.answers = append(b.mu.answers, a)
 	}
@@ -156,7 +156,7 @@ func (b *outbox) release(ops, bytes int) {
 	if b.mu.closed {
 		return // close has taken all of it off
 	}
-	b.server.memory.adjust(-bytes)
+	b.server.memory.Adjust(-bytes)
 	b.mu.ops -= ops
 	b.mu.queued -= bytes
 	if 2*b.mu.ops <= b.mu.slowOps {
@@ -248,7 +248,7 @@ func (b *outbox) close() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if !b.mu.closed {
-		b.server.memory.adjust(-b.mu.queued)
+		b.server.memory.Adjust(-b.mu.queued)
 		b.mu.queued = 0
 	}
 	b.mu.closed = true

@@ -3,8 +3,10 @@ package kvserver
 import (
 	"context"
 	"sync"
+	"sync/atomic"
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
+	"github.com/ringfort/ringfort/internal/clientmem"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/raftstore/kvop"
 	"github.com/ringfort/ringfort/raftstore/lease"
@@ -19,19 +21,20 @@ const Format = 1
 // Server serves kv.v1.KV. Safe for concurrent use.
 type Server struct {
 	kvv1.UnimplementedKVServer
-	opts          Options
-	limits        Limits
-	writeLimits   kvop.Limits // the same, for writes
-	hints         *hintTable
-	counters      counters
-	measures      measures
-	observer      Observer // may be nil
-	memory        memoryAccount
-	holders       *lease.Registry
-	leaseCounters leaseCounters
-	lockMonitor   *locks.Monitor
-	coordinator   *txn.Coordinator
-	valueDropped  *kvv1.Error // shared by all answers whose value was dropped
+	opts             Options
+	limits           Limits
+	writeLimits      kvop.Limits // the same, for writes
+	hints            *hintTable
+	counters         counters
+	measures         measures
+	observer         Observer // may be nil
+	memory           *clientmem.Pool
+	refusedForMemory atomic.Uint64
+	holders          *lease.Registry
+	leaseCounters    leaseCounters
+	lockMonitor      *locks.Monitor
+	coordinator      *txn.Coordinator
+	valueDropped     *kvv1.Error // shared by all answers whose value was dropped
 
 	draining chan struct{}   // closed when Close begins
 	life     context.Context // ends when Close waits no longer
@@ -80,7 +83,7 @@ func New(opts Options) (*Server, error) {
 	s.life, s.cut = context.WithCancel(context.Background())
 	s.valueDropped = s.failure(0, &kverr.Error{Kind: kverr.Overloaded, RetryAfter: overflowRetry,
 		Message: "the values exceed this stream's limit for unread responses; read fewer keys at a time"})
-	s.memory.max = s.limits.MaxClientMemory
+	s.memory = clientmem.NewPool(s.limits.MaxClientMemory, s.refuseForMemory)
 	s.mu.streams = make(map[*stream]struct{})
 	return s, nil
 }

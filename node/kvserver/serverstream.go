@@ -90,13 +90,11 @@ func (call *serverStream) guardSend(send func() error) error {
 
 // setMemory sets what the stream is charged with. More may be refused as Overloaded.
 func (call *serverStream) setMemory(bytes int) error {
-	h := &call.server.memory
-	if more := bytes - call.charge; more > 0 && !h.reserve(more, call.charge) {
-		h.refused.Add(1)
-		call.server.counters.overloaded.Add(1)
-		return call.server.memoryError()
+	h := call.server.memory
+	if more := bytes - call.charge; more > 0 && !h.Hold(more, call.charge) {
+		return call.server.refuseForMemory()
 	} else if more < 0 {
-		h.adjust(more)
+		h.Adjust(more)
 	}
 	call.charge = bytes
 	return nil

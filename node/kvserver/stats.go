@@ -204,7 +204,7 @@ func (s *Server) Counters() Counters {
 	return Counters{
 		Frames: c.frames.Load(), Operations: c.operations.Load(), Reads: c.reads.Load(), Writes: c.writes.Load(),
 		Overloaded: c.overloaded.Load(), Forwarded: c.forwarded.Load(), Stalled: c.stalled.Load(), ValuesDropped: c.valuesDropped.Load(),
-		RefusedForMemory: s.memory.refused.Load(), Streams: streams,
+		RefusedForMemory: s.refusedForMemory.Load(), Streams: streams,
 		Scans: c.serverStreams[scanStream].Load(), ScansFailed: c.scansFailed.Load(), ScanItems: c.scanItems.Load(), ScanBytes: c.scanBytes.Load(),
 		ScanSeeks: c.scanSeeks.Load(), ScanExamined: c.scanExamined.Load(), ServerStreamsStalled: c.serverStreamsStalled.Load(),
 		Watches: c.serverStreams[watchStream].Load(), WatchesCompacted: c.watchesCompacted.Load(), WatchesCutOff: c.watchesCutOff.Load(),

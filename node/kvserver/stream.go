@@ -12,6 +12,8 @@ import (
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/api/wire"
+	"github.com/ringfort/ringfort/internal/clientmem"
+	"github.com/ringfort/ringfort/internal/clientmem/grpcmem"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/raftstore/state"
 )
@@ -26,6 +28,7 @@ type stream struct {
 	routing routing       // the reader's alone
 	leases  *streamLeases // the reader's alone; nil if the client wants none
 	parked  parkedWrites
+	blocked *clientmem.Wait // runs while the reader waits for room
 
 	over       chan struct{} // closed by end
 	once       sync.Once
@@ -37,6 +40,7 @@ type stream struct {
 func (s *Server) Stream(rpc kvv1.KV_StreamServer) error {
 	st := &stream{server: s, rpc: rpc, over: make(chan struct{})}
 	st.outbox.init(s)
+	st.blocked = s.memory.NewWait(func() { grpcmem.Evict(rpc.Context()) })
 	if err := s.enterStream(st); err != nil {
 		return wire.StatusFromError(err)
 	}
@@ -162,7 +166,7 @@ func (st *stream) serve(frame *kvv1.ClientFrame) bool {
 		n := min(len(ops), s.limits.MaxOpsPerFrame)
 		in := requestBatch{ops: ops[:n], caller: &st.caller, owner: st.owner, arrived: arrived, estimate: st.outbox.readEstimate(), responder: st, leases: st.leases, parked: &st.parked}
 		s.groupByShard(st.rpc.Context(), &st.routing, in)
-		if !st.submit(in) {
+		if !st.submit(frame, in) {
 			return false
 		}
 		ops = ops[n:]
@@ -171,14 +175,18 @@ func (st *stream) serve(frame *kvv1.ClientFrame) bool {
 }
 
 // submit hands the routed operations to their shards, as there is room for them.
-func (st *stream) submit(in requestBatch) bool {
+func (st *stream) submit(frame *kvv1.ClientFrame, in requestBatch) bool {
 	p := &st.routing
 	defer p.reset()
-	for {
+	defer st.blocked.Reset()
+	for first := true; ; first = false {
 		waits := st.outbox.admit(p, in)
 		st.server.dispatch(p, in)
 		if !waits {
 			return true
+		}
+		if first {
+			st.blocked.Backlog = backlogOf(frame)
 		}
 		if !st.awaitRoom(p.nextCheck()) {
 			return false
@@ -187,10 +195,13 @@ func (st *stream) submit(in requestBatch) bool {
 	}
 }
 
-// awaitRoom waits until there may be room, or the time has come to refuse.
+// awaitRoom waits until there may be room, or the time has come to refuse. Waiting for a shard
+// ends after maxQuotaWait, so only a client that does not read can make the wait last until it is checked.
 func (st *stream) awaitRoom(due time.Time) bool {
+	st.blocked.Begin()
 	select {
 	case <-st.outbox.room:
+		st.blocked.Reset()
 	case <-time.After(time.Until(due)):
 	case <-st.over:
 		return false

@@ -58,11 +58,10 @@ func (s *Server) call(ctx context.Context, op *kvv1.Operation) (*kvv1.Answer, er
 	defer s.leaveUnary()
 	s.countUnary()
 	charge := requestBytes(op, firstReadEstimate)
-	if !s.memory.reserve(charge, 0) {
-		s.countMemoryRefusal()
-		return nil, wire.StatusFromError(s.memoryError())
+	if !s.memory.Reserve(charge, 0) {
+		return nil, wire.StatusFromError(s.refuseForMemory())
 	}
-	defer s.memory.adjust(-charge)
+	defer s.memory.Adjust(-charge)
 	left := DefaultTimeLeft
 	if at, ok := ctx.Deadline(); ok {
 		left = min(time.Until(at), MaxTimeLeft)
@@ -70,13 +69,12 @@ func (s *Server) call(ctx context.Context, op *kvv1.Operation) (*kvv1.Answer, er
 	ctx, cancel := context.WithTimeout(ctx, left)
 	defer s.untilCut(cancel)()
 	a := s.serveOrForward(ctx, op)
-	if value := valueBytes(a); value > 0 { // until the handler returns; then it is gRPC's
+	if value := valueBytes(a); value > 0 { // until the handler returns; then package grpcmem charges it
 		switch {
-		case s.memory.reserve(value, 0):
-			defer s.memory.adjust(-value)
+		case s.memory.Hold(value, 0):
+			defer s.memory.Adjust(-value)
 		case op.Kind == kvv1.OperationKind_OPERATION_KIND_GET:
-			s.countMemoryRefusal()
-			return nil, wire.StatusFromError(s.memoryError())
+			return nil, wire.StatusFromError(s.refuseForMemory())
 		default: // it was applied
 			s.countMemoryRefusal()
 			a.Previous, a.Leaves, a.DetailDropped = nil, nil, true
@@ -98,19 +96,13 @@ func (s *Server) ServeOperation(ctx context.Context, op *kvv1.Operation) *kvv1.A
 	defer s.leaveUnary()
 	s.countUnary()
 	charge := requestBytes(op, firstReadEstimate)
-	if !s.memory.reserve(charge, 0) {
-		s.countMemoryRefusal()
-		return &kvv1.Answer{Id: op.Id, Error: s.failure(0, s.memoryError())}
+	if !s.memory.Reserve(charge, 0) {
+		return &kvv1.Answer{Id: op.Id, Error: s.failure(0, s.refuseForMemory())}
 	}
-	defer s.memory.adjust(-charge)
+	defer s.memory.Adjust(-charge)
 	ctx, cancel := context.WithCancel(ctx)
 	defer s.untilCut(cancel)()
 	return s.serveHere(ctx, op)
-}
-
-func (s *Server) countMemoryRefusal() {
-	s.memory.refused.Add(1)
-	s.counters.overloaded.Add(1)
 }
 
 func (s *Server) countUnary() {

@@ -145,7 +145,7 @@ func (s *Server) enterParked(b *writeBatch) error {
 // once more, because it stays parked if its call is cancelled.
 func (s *Server) reserveParked(b *writeBatch) bool {
 	if b.parked == nil {
-		return s.memory.reserve(b.charge, 0)
+		return s.memory.Reserve(b.charge, 0)
 	}
 	ops, bytes := int(b.parked.ops.Add(1)), int(b.parked.bytes.Add(int64(b.charge)))
 	if ops > 1 && (ops > s.limits.MaxInFlightOps/parkedShare || bytes > s.limits.MaxInFlightBytes/parkedShare) {
@@ -157,7 +157,7 @@ func (s *Server) reserveParked(b *writeBatch) bool {
 
 func (s *Server) unpark(b *writeBatch) {
 	if b.parked == nil {
-		s.memory.adjust(-b.charge)
+		s.memory.Adjust(-b.charge)
 		return
 	}
 	b.parked.ops.Add(-1)

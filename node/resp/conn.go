@@ -10,8 +10,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/ringfort/ringfort/internal/clientmem"
 	"github.com/ringfort/ringfort/internal/kverr"
-	"github.com/ringfort/ringfort/node/executor"
 	"github.com/ringfort/ringfort/node/resp/command"
 	"github.com/ringfort/ringfort/node/resp/protocol"
 	"github.com/ringfort/ringfort/shardmap"
@@ -42,8 +42,7 @@ type conn struct {
 	socket  *socket
 	out     *protocol.Writer
 	random  *rand.Rand
-	// Accounts for the input buffer, for the values of the current replies, and for a queued transaction.
-	inputMemory, replyMemory, queueMemory *executor.Memory
+	accounts
 
 	certificates []*x509.Certificate
 	ctx          context.Context // from executor.Authenticate; nil before
@@ -65,12 +64,9 @@ type conn struct {
 }
 
 func (s *Server) newConn(raw net.Conn, cluster bool) *conn {
-	e := s.opts.Executor
-	c := &conn{
-		Server: s, id: s.accepted.Add(1), cluster: cluster, opened: e.Now(),
-		inputMemory: e.Memory(), replyMemory: e.Memory(), queueMemory: e.Memory(),
-	}
-	c.socket = newSocket(raw, s.opts.TLS, anonymousLimits, c.inputMemory)
+	c := &conn{Server: s, id: s.accepted.Add(1), cluster: cluster, opened: s.opts.Executor.Now()}
+	c.openAccounts(s.opts.Executor.Memory(), clientmem.Interrupt(raw.SetWriteDeadline))
+	c.socket = newSocket(raw, s.opts.TLS, anonymousLimits, c.inputMemory, c.writeWait)
 	c.out = protocol.NewWriter(c.socket)
 	c.random = rand.New(rand.NewPCG(s.opts.Seed, uint64(c.id)))
 	return c
@@ -99,9 +95,7 @@ func (c *conn) serve() {
 
 func (c *conn) close() {
 	c.socket.close()
-	c.inputMemory.Release()
-	c.replyMemory.Release()
-	c.queueMemory.Release()
+	c.accounts.release()
 }
 
 // fatalReply tells the client why its connection is closed, unless the connection itself has failed.
@@ -127,7 +121,10 @@ func (c *conn) await() error {
 				deadline, begun = limit, true
 			}
 		}
-		switch err := c.socket.fill(deadline); {
+		c.queueWait.Begin()
+		err := c.socket.fill(deadline)
+		c.queueWait.End()
+		switch {
 		case timedOut(err) && begun:
 			return &protocol.Error{Reason: fmt.Sprintf("the request was not complete within %v", requestTimeout)}
 		case timedOut(err):
@@ -163,9 +160,11 @@ func (c *conn) serveBuffered() (err error) {
 			sent = false
 		case sent:
 			clear(c.moved)
+			c.writeWait.Reset()
 			return err
 		default:
 			c.drain()
+			c.requestMemory.Release()
 			c.tracking.invalidate(c.out)
 			if failed := c.out.Flush(); failed != nil {
 				return failed

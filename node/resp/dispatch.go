@@ -16,6 +16,9 @@ const maxNameBytes = 32
 // dispatch serves a request, or adds it to the pipeline.
 func (c *conn) dispatch(args [][]byte) {
 	e, problem := c.admit(args)
+	if !problem.IsError() {
+		problem = c.chargeRequest(args)
+	}
 	switch {
 	case problem.IsError():
 		problem = c.reject(e, problem)
@@ -25,8 +28,13 @@ func (c *conn) dispatch(args [][]byte) {
 		c.serveAlone(e, func() protocol.Value { return c.queue(e, args) })
 	case e.data != nil:
 		c.serveData(e, args)
-	default:
+	case e.Name == "exec": // it has charged its reply before it commits
 		c.serveAlone(e, func() protocol.Value { return e.serve(c, args) })
+	default:
+		c.serveAlone(e, func() protocol.Value { return c.chargeReply(e.serve(c, args)) })
+	}
+	if len(c.pipeline) == 0 {
+		c.requestMemory.Release()
 	}
 }
 

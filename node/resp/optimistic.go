@@ -9,6 +9,7 @@ import (
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/node/executor"
+	"github.com/ringfort/ringfort/node/kvserver"
 	"github.com/ringfort/ringfort/node/resp/command"
 	"github.com/ringfort/ringfort/node/resp/protocol"
 )
@@ -43,7 +44,9 @@ func (c *conn) optimistic(keys [][]byte, redirect bool, body func(*command.View)
 			}
 			consistent = oneState(reads, current)
 		}
-		reply, commit := runOnView(command.NewView(&c.env, distinct, current), body)
+		view := command.NewView(&c.env, distinct, current)
+		view.ChargeTo(c.replyMemory)
+		reply, commit := runOnView(view, body)
 		if commit != nil {
 			switch answer := c.commitView(commit); {
 			case answer.Error != nil:
@@ -52,6 +55,8 @@ func (c *conn) optimistic(keys [][]byte, redirect bool, body func(*command.View)
 				return reply
 			default:
 				current = command.LeafAnswers(commit.Txn, answer)
+				c.replyMemory.Release() // only the new values remain
+				c.replyMemory.Adjust(kvserver.ValueBytes(answer))
 				continue
 			}
 		}

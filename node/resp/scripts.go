@@ -59,13 +59,14 @@ func (s *Server) planScript(args [][]byte, find func([]byte) (*script.Script, pr
 		return command.Plan{Result: problem}
 	}
 	return command.Plan{Apply: func(v *command.View) protocol.Value {
-		reply, err := s.scripts.Run(s.life, found, script.Call{
+		reply, err := s.scripts.Run(v.Context(s.life), found, script.Call{
 			Keys: args[3 : 3+count], Args: args[3+count:],
 			Command: func(args [][]byte) protocol.Value { return s.callFromScript(v, args, readOnly || found.ReadOnly()) },
 		})
 		if err != nil {
 			v.Abort(protocol.Errorf("%v", err))
 		}
+		v.Reserve(reply.Size()) // the limits of scripts no longer cover it
 		return reply
 	}}
 }

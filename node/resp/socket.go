@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/ringfort/ringfort/internal/clientmem"
 	"github.com/ringfort/ringfort/node/resp/protocol"
 )
 
@@ -44,13 +45,14 @@ type socket struct {
 	deadline    time.Time // that was last set for reads
 
 	stall     *time.Timer
+	wait      *clientmem.Wait // runs while a write is stalled
 	writing   atomic.Bool
 	stalled   atomic.Bool   // readAhead has started for the current write
 	stallOver chan struct{} // capacity 1: readAhead has returned
 }
 
-func newSocket(raw net.Conn, config *tls.Config, limits protocol.Limits, memory protocol.Memory) *socket {
-	s := &socket{raw: raw, conn: raw, stallOver: make(chan struct{}, 1)}
+func newSocket(raw net.Conn, config *tls.Config, limits protocol.Limits, memory protocol.Memory, wait *clientmem.Wait) *socket {
+	s := &socket{raw: raw, conn: raw, wait: wait, stallOver: make(chan struct{}, 1)}
 	if config != nil {
 		s.conn = tls.Server(raw, config)
 	}
@@ -108,6 +110,7 @@ func (s *socket) Write(p []byte) (int, error) {
 	if !s.stall.Stop() {
 		_ = s.raw.SetReadDeadline(longAgo)
 		<-s.stallOver
+		s.wait.End()
 		s.stalled.Store(false)
 		s.setReadDeadline(time.Time{})
 		_ = s.raw.SetWriteDeadline(time.Time{})
@@ -121,7 +124,8 @@ func (s *socket) readAhead() {
 	s.stalled.Store(true)
 	s.limitWrite()
 	_ = s.raw.SetReadDeadline(time.Time{}) // before the check, after which Write ends the read
-	for s.writing.Load() && s.in.Buffered() < readAheadFactor*s.in.Limits.Bytes {
+	// The wait begins only once there is memory at stake, which may be the input itself.
+	for s.wait.Begin(); s.writing.Load() && s.in.Buffered() < readAheadFactor*s.in.Limits.Bytes; s.wait.Begin() {
 		if s.in.Fill() != nil {
 			return // fill meets the same error, if it lasts
 		}

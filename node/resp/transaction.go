@@ -2,7 +2,11 @@ package resp
 
 import (
 	"bytes"
+	"cmp"
+	"context"
+	"fmt"
 	"slices"
+	"time"
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/node/executor"
@@ -14,13 +18,18 @@ import (
 // argOverhead is what an argument costs in memory beside its bytes.
 const argOverhead = 48
 
-var queued = protocol.Status("QUEUED")
+var (
+	queued     = protocol.Status("QUEUED")
+	errEvicted = protocol.Errorf("it was open for too long while it held memory; send it again without pauses")
+	errTooSlow = fmt.Errorf("it exceeded the time limit of %v", executor.Timeout)
+)
 
 // transaction is a connection's state between WATCH or MULTI and EXEC. It is forwarded rather than
 // redirected, because a client would have to repeat all of it elsewhere.
 type transaction struct {
 	open     bool
 	rejected bool // a command could not be queued
+	evicted  bool // its commands and watches were dropped
 	requests []queuedRequest
 	bytes    int
 	watched  []*kvv1.Compare
@@ -33,6 +42,14 @@ type queuedRequest struct {
 
 func (c *conn) endTransaction() {
 	c.transaction = transaction{}
+	c.queueMemory.Release()
+	c.queueWait.Reset()
+}
+
+// evictTransaction frees a transaction that was left open for too long. The connection stays, and EXEC
+// fails. It runs while the connection's goroutine waits for input.
+func (c *conn) evictTransaction() {
+	c.transaction = transaction{open: c.transaction.open, evicted: true}
 	c.queueMemory.Release()
 }
 
@@ -70,6 +87,9 @@ func (c *conn) queue(e *entry, args [][]byte) protocol.Value {
 	c.drain()
 	if e.data == nil && e.Name != "unwatch" {
 		return c.reject(e, protocol.Errorf("ERR Command not allowed inside a transaction"))
+	}
+	if c.transaction.evicted {
+		return queued
 	}
 	if problem := c.retain(args); problem.IsError() {
 		return c.reject(e, problem)
@@ -131,6 +151,9 @@ func (c *conn) exec([][]byte) protocol.Value {
 		return protocol.Errorf("ERR EXEC without MULTI")
 	}
 	defer c.endTransaction()
+	if t.evicted {
+		return execAbort(errEvicted)
+	}
 	if t.rejected {
 		return protocol.Errorf("EXECABORT Transaction discarded because of previous errors.")
 	}
@@ -142,7 +165,10 @@ func (c *conn) exec([][]byte) protocol.Value {
 }
 
 func (c *conn) commit(t *transaction) protocol.Value {
-	plans, keys := c.compile(t)
+	plans, keys, problem := c.compile(t)
+	if problem.IsError() {
+		return problem
+	}
 	if c.cluster && !command.OneSlot(keys) {
 		return command.ErrCrossSlot
 	}
@@ -160,17 +186,22 @@ func (c *conn) commit(t *transaction) protocol.Value {
 		if slices.ContainsFunc(t.watched, func(w *kvv1.Compare) bool { return v.Version(w.Key) != w.Version }) {
 			return protocol.NullArray
 		}
-		replies := make([]protocol.Value, len(plans))
-		for i := range plans {
-			replies[i] = v.Run(&plans[i])
-		}
-		return protocol.Array(replies...)
+		ctx, cancel := context.WithTimeoutCause(c.life, executor.Timeout, errTooSlow)
+		defer cancel()
+		return v.RunAll(ctx, plans)
 	})
 }
 
 // compile returns the plans of a transaction and all keys that it involves.
-func (c *conn) compile(t *transaction) (plans []command.Plan, keys [][]byte) {
+func (c *conn) compile(t *transaction) (plans []command.Plan, keys [][]byte, problem protocol.Value) {
+	began := time.Now()
 	for _, r := range t.requests {
+		if err := c.requestMemory.Reserve(planOverhead * len(r.args)); err != nil {
+			return nil, nil, command.Failure(err)
+		}
+		if c.life.Err() != nil || time.Since(began) > executor.Timeout { // scripts wait for the compiler
+			return nil, nil, command.Stopped(cmp.Or(c.life.Err(), errTooSlow))
+		}
 		plan := command.Plan{Result: protocol.OK}
 		if r.command != nil {
 			plan = r.command.Plan(&c.env, r.args)
@@ -183,5 +214,5 @@ func (c *conn) compile(t *transaction) (plans []command.Plan, keys [][]byte) {
 	for _, w := range t.watched {
 		keys = append(keys, w.Key)
 	}
-	return plans, keys
+	return plans, keys, protocol.Null
 }

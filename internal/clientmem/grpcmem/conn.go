@@ -3,7 +3,7 @@ package grpcmem
 import (
 	"context"
 	"net"
-	"time"
+	"sync"
 
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/peer"
@@ -13,9 +13,9 @@ import (
 
 // Credentials returns server credentials whose connections are charged to a pool.
 //
-// evicted is called when a connection is closed for being too slow, possibly more than once. If it is
-// nil, none is closed. That suits a connection from a node, which carries the calls of many clients and
-// cancels those of the slow ones itself.
+// evicted is called when a connection is closed for being too slow. If it is nil, none is closed. That
+// suits a connection from a node, which carries the calls of many clients and itself cancels those of
+// the slow ones.
 func Credentials(inner credentials.TransportCredentials, pool *clientmem.Pool, evicted func(net.Addr)) credentials.TransportCredentials {
 	return charging{inner, pool, evicted}
 }
@@ -32,7 +32,13 @@ func (c charging) ServerHandshake(raw net.Conn) (net.Conn, credentials.AuthInfo,
 	if err != nil {
 		return nil, nil, err
 	}
-	wrapped := &conn{Conn: secured, evicted: c.evicted}
+	wrapped := &conn{Conn: secured}
+	wrapped.evict = sync.OnceFunc(func() {
+		if c.evicted != nil {
+			c.evicted(secured.RemoteAddr())
+			clientmem.Interrupt(secured.SetDeadline)() // gRPC then closes it, which can block on TLS
+		}
+	})
 	wrapped.unsent.init(c.pool, wrapped.evict)
 	return wrapped, info, nil
 }
@@ -44,8 +50,8 @@ func (c charging) Clone() credentials.TransportCredentials {
 
 type conn struct {
 	net.Conn
-	evicted func(net.Addr)
-	unsent  unsent
+	evict  func()
+	unsent unsent
 }
 
 // localAddr leads from a call to its connection, to which gRPC gives a handler no other access.
@@ -70,14 +76,6 @@ func connOf(ctx context.Context) *conn {
 func (c *conn) Close() error {
 	c.unsent.close()
 	return c.Conn.Close()
-}
-
-// evict makes gRPC close the connection. Closing it here could block on TLS.
-func (c *conn) evict() {
-	if c.evicted != nil {
-		c.evicted(c.RemoteAddr())
-		_ = c.SetDeadline(time.Unix(1, 0)) // it fails only if the connection is closed already
-	}
 }
 
 // Evict closes the connection of a call, which is the only way to free what gRPC holds for a client that

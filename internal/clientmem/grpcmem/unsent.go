@@ -39,7 +39,7 @@ type generation struct {
 
 func (u *unsent) init(pool *clientmem.Pool, evict func()) {
 	u.account = pool.NewAccount()
-	u.wait = clientmem.NewWait(evict, u.account)
+	u.wait = pool.NewWait(evict, u.account)
 	u.older, u.newer = &generation{BufferPool: buffers, owner: u}, &generation{BufferPool: buffers, owner: u}
 }
 

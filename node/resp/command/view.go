@@ -2,6 +2,7 @@ package command
 
 import (
 	"bytes"
+	"context"
 	"math"
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
@@ -22,6 +23,8 @@ type View struct {
 	stored  int // bytes of the values as they were read
 	work    int
 	aborted protocol.Value
+	ctx     context.Context // set by RunAll
+	charges
 }
 
 // item is the state of a key. Its value is never modified in place.
@@ -37,6 +40,7 @@ type entry struct {
 	version       uint64 // as read; 0 if the key was absent
 	now           uint64 // the time of the key's shard
 	read, written bool
+	charge
 }
 
 // NewView returns a view of distinct keys, given the answers to their reads.
@@ -136,8 +140,7 @@ func (v *View) read(key []byte) item {
 }
 
 func (v *View) write(key []byte, it item) {
-	if v.spend(len(it.value)) {
-		e := v.byKey[string(key)]
+	if e := v.byKey[string(key)]; v.spend(len(it.value)) && v.chargeValue(e, len(it.value)) {
 		e.item, e.written = it, true
 	}
 }

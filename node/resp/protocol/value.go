@@ -72,3 +72,15 @@ func Map(pairs ...Value) Value { return Value{Kind: KindMap, Items: pairs} }
 
 // IsError reports whether v is an error reply.
 func (v Value) IsError() bool { return v.Kind == KindError }
+
+// valueBytes is the size of a Value itself.
+const valueBytes = 64
+
+// Size returns the memory that v takes if it shares none.
+func (v Value) Size() int {
+	size := valueBytes + len(v.Text)
+	for _, item := range v.Items {
+		size += item.Size()
+	}
+	return size
+}

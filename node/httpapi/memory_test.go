@@ -1,0 +1,122 @@
+package httpapi_test
+
+import (
+	"fmt"
+	"io"
+	"runtime"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/ringfort/ringfort/internal/clientmem"
+	"github.com/ringfort/ringfort/node/nodetest"
+)
+
+const mib = 1 << 20
+
+// liveHeap shows what the node holds, whether or not it knows.
+func liveHeap() int {
+	runtime.GC()
+	runtime.GC() // the second cycle empties the buffer pools
+	var stats runtime.MemStats
+	runtime.ReadMemStats(&stats)
+	return int(stats.HeapAlloc)
+}
+
+func TestH6SlowWatchersHoldBoundedMemory(t *testing.T) {
+	withCluster(t, nodetest.Options{Nodes: 1, Shards: 4, Configure: smallMemory}, func(t *testing.T, c *nodetest.Cluster) {
+		a, value := newCaller(t, c, 0, nil), strings.Repeat("x", 100_000)
+		const watchers, puts = 24, 80
+		a.put("job/first", "v")
+		for range watchers {
+			conn := a.raw("GET", "/v1/watch?prefix=job/")
+			go func() { // just enough to meet the limit of the port
+				for err := error(nil); err == nil; time.Sleep(time.Second) {
+					_, err = io.CopyN(io.Discard, conn, 16<<10)
+				}
+			}()
+			defer time.Sleep(time.Second)
+			defer conn.Close()
+		}
+		quick, received := a.watch("prefix=job/"), make(chan int)
+		go func() {
+			n := 0
+			for n < puts {
+				line, err := quick.in.ReadString('\n')
+				if err != nil {
+					break
+				}
+				n += strings.Count(line, "event: change")
+			}
+			received <- n
+		}()
+		time.Sleep(time.Second)
+		before := liveHeap()
+		for i := range puts {
+			for a.do("PUT", fmt.Sprint("/v1/kv/job/", i), value).StatusCode == 429 {
+				time.Sleep(time.Second)
+			}
+			time.Sleep(10 * time.Millisecond)
+		}
+		// The limit is 32 MiB. The values are also in the log, the state and the history of changes.
+		if grown := liveHeap() - before; grown > 96*mib {
+			t.Errorf("the heap grew by %d MiB", grown/mib)
+		} else {
+			t.Logf("the heap grew by %d MiB", grown/mib)
+		}
+		time.Sleep(2 * clientmem.Patience)
+		a.put("large", strings.Repeat("x", mib/2))
+		if n := <-received; n != puts {
+			t.Errorf("a watcher that keeps up got %d of %d changes", n, puts)
+		}
+	})
+}
+
+func TestH6TricklingClientsAreEvictedWhileMemoryIsScarce(t *testing.T) {
+	large := strings.Repeat("x", 1_000_000)
+	for name, begin := range map[string]func(*caller) (step func() error){
+		"upload": func(a *caller) func() error {
+			conn := a.raw("PUT", "/v1/kv/k", fmt.Sprint("Content-Length: ", len(large)))
+			conn.send(large[:600_000])
+			return func() error { _, err := io.WriteString(conn, large[:16<<10]); return err }
+		},
+		"download": func(a *caller) func() error {
+			conn := a.raw("GET", "/v1/kv/large")
+			return func() error { _, err := io.CopyN(io.Discard, conn, 16<<10); return err }
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withCluster(t, nodetest.Options{Nodes: 1, Configure: smallMemory}, func(t *testing.T, c *nodetest.Cluster) {
+				a := newCaller(t, c, 0, nil)
+				a.put("large", large)
+				var steps []func() error
+				for range 26 {
+					steps = append(steps, begin(a))
+					time.Sleep(10 * time.Millisecond)
+				}
+				a.get("large").wantProblem(429, "overloaded")
+				for start := time.Now(); time.Since(start) < clientmem.Patience+clientmem.Lag; time.Sleep(time.Second) {
+					for _, step := range steps {
+						_ = step() // some were refused, and the others are evicted in the end
+					}
+				}
+				a.get("large").wantBody(large)
+			})
+		})
+	}
+}
+
+func TestH6AResultThatDoesNotFitIsNotEncoded(t *testing.T) {
+	withCluster(t, nodetest.Options{Nodes: 1, Configure: smallMemory}, func(t *testing.T, c *nodetest.Cluster) {
+		a := newCaller(t, c, 0, nil)
+		a.put("k", strings.Repeat("\x00", 400<<10)) // six times as long in JSON
+		var before, after runtime.MemStats
+		runtime.ReadMemStats(&before)
+		r := a.do("POST", "/v1/txn", `{"then": [`+strings.Repeat(`{"op": "get", "key": "k"},`, 7)+`{"op": "get", "key": "k"}]}`)
+		runtime.ReadMemStats(&after)
+		if allocated := after.TotalAlloc - before.TotalAlloc; allocated > 18*mib {
+			t.Errorf("the request allocated %d MiB", allocated/mib)
+		}
+		r.wantProblem(429, "overloaded")
+	})
+}
