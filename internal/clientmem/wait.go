@@ -45,6 +45,7 @@ type Wait struct {
 	began   time.Time     // of the current wait; zero if there is none
 	before  time.Duration // the sum of the earlier waits
 	backlog int           // what is charged of Backlog
+	evicted bool          // during the current wait
 }
 
 // NewWait returns the time limit for some accounts of the pool.
@@ -91,7 +92,10 @@ func (w *Wait) check() {
 		w.backlog = w.Backlog
 	}
 	if w.backlog < w.Backlog || w.before+time.Since(w.began) >= w.pool.patience() {
-		w.pool.evictions.Add(1)
+		if !w.evicted {
+			w.evicted = true
+			w.pool.evictions.Add(1)
+		}
 		w.evict()
 	}
 	w.timer.Reset(Lag)
@@ -117,7 +121,7 @@ func (w *Wait) endLocked() {
 		return
 	}
 	w.timer.Stop()
-	w.before, w.began = w.before+time.Since(w.began), time.Time{}
+	w.before, w.began, w.evicted = w.before+time.Since(w.began), time.Time{}, false
 	if w.backlog > 0 {
 		w.pool.Adjust(-w.backlog)
 		w.backlog = 0

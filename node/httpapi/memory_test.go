@@ -5,6 +5,7 @@ import (
 	"io"
 	"runtime"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -28,14 +29,15 @@ func TestH6SlowWatchersHoldBoundedMemory(t *testing.T) {
 		a, value := newCaller(t, c, 0, nil), strings.Repeat("x", 100_000)
 		const watchers, puts = 24, 80
 		a.put("job/first", "v")
+		var readers sync.WaitGroup
+		defer readers.Wait()
 		for range watchers {
 			conn := a.raw("GET", "/v1/watch?prefix=job/")
-			go func() { // just enough to meet the limit of the port
+			readers.Go(func() { // just enough to meet the limit of the port
 				for err := error(nil); err == nil; time.Sleep(time.Second) {
 					_, err = io.CopyN(io.Discard, conn, 16<<10)
 				}
-			}()
-			defer time.Sleep(time.Second)
+			})
 			defer conn.Close()
 		}
 		quick, received := a.watch("prefix=job/"), make(chan int)

@@ -168,6 +168,7 @@ type Counters struct {
 	Forwarded        uint64 // unary operations sent to another node
 	Stalled          uint64 // streams cut because the client did not read
 	RefusedForMemory uint64 // of one frame for one shard, and calls, refused for MaxClientMemory
+	Evictions        uint64 // times that memory was taken from a slow client, on any port
 	ValuesDropped    uint64 // of Overloaded: reads whose value was dropped for want of room in the stream
 	Streams          int
 
@@ -204,7 +205,7 @@ func (s *Server) Counters() Counters {
 	return Counters{
 		Frames: c.frames.Load(), Operations: c.operations.Load(), Reads: c.reads.Load(), Writes: c.writes.Load(),
 		Overloaded: c.overloaded.Load(), Forwarded: c.forwarded.Load(), Stalled: c.stalled.Load(), ValuesDropped: c.valuesDropped.Load(),
-		RefusedForMemory: s.refusedForMemory.Load(), Streams: streams,
+		RefusedForMemory: s.refusedForMemory.Load(), Evictions: s.memory.Evictions(), Streams: streams,
 		Scans: c.serverStreams[scanStream].Load(), ScansFailed: c.scansFailed.Load(), ScanItems: c.scanItems.Load(), ScanBytes: c.scanBytes.Load(),
 		ScanSeeks: c.scanSeeks.Load(), ScanExamined: c.scanExamined.Load(), ServerStreamsStalled: c.serverStreamsStalled.Load(),
 		Watches: c.serverStreams[watchStream].Load(), WatchesCompacted: c.watchesCompacted.Load(), WatchesCutOff: c.watchesCutOff.Load(),

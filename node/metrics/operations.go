@@ -95,6 +95,9 @@ func addServer(b *catalog, from Sources) {
 	s.counter("ringfort_kv_refused_memory_total", "Calls and batches rejected because of --max-client-memory; included in ringfort_kv_refused_overloaded_total.",
 		"If it rises, see ringfort_kv_held_bytes.",
 		func(c kvserver.Counters) float64 { return float64(c.RefusedForMemory) })
+	s.counter("ringfort_kv_evictions_total", "Connections, watches and open Redis transactions that were ended because a slow client held memory for too long.",
+		"If it rises, look for clients that read slowly or leave transactions open, or raise --max-client-memory.",
+		func(c kvserver.Counters) float64 { return float64(c.Evictions) })
 	s.counter("ringfort_kv_values_shed_total", "Completed reads that failed as overloaded because their values exceeded the stream's limit for unread responses.",
 		"It rises when clients read large values in large batches. ringfort_kv_operations_total counts these reads as ok.",
 		func(c kvserver.Counters) float64 { return float64(c.ValuesDropped) })

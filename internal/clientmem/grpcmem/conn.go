@@ -33,12 +33,12 @@ func (c charging) ServerHandshake(raw net.Conn) (net.Conn, credentials.AuthInfo,
 		return nil, nil, err
 	}
 	wrapped := &conn{Conn: secured}
-	wrapped.evict = sync.OnceFunc(func() {
-		if c.evicted != nil {
+	if c.evicted != nil {
+		wrapped.evict = sync.OnceFunc(func() {
 			c.evicted(secured.RemoteAddr())
 			clientmem.Interrupt(secured.SetDeadline)() // gRPC then closes it, which can block on TLS
-		}
-	})
+		})
+	}
 	wrapped.unsent.init(c.pool, wrapped.evict)
 	return wrapped, info, nil
 }
@@ -50,7 +50,7 @@ func (c charging) Clone() credentials.TransportCredentials {
 
 type conn struct {
 	net.Conn
-	evict  func()
+	evict  func() // nil if it is never closed
 	unsent unsent
 }
 
@@ -81,7 +81,7 @@ func (c *conn) Close() error {
 // Evict closes the connection of a call, which is the only way to free what gRPC holds for a client that
 // does not read. It does not block.
 func Evict(ctx context.Context) {
-	if c := connOf(ctx); c != nil {
+	if c := connOf(ctx); c != nil && c.evict != nil {
 		c.evict()
 	}
 }

@@ -39,7 +39,9 @@ type generation struct {
 
 func (u *unsent) init(pool *clientmem.Pool, evict func()) {
 	u.account = pool.NewAccount()
-	u.wait = pool.NewWait(evict, u.account)
+	if u.wait = pool.NewWait(evict, u.account); evict == nil {
+		u.wait = pool.NewWait(nil) // it has nothing at stake, so it never begins
+	}
 	u.older, u.newer = &generation{BufferPool: buffers, owner: u}, &generation{BufferPool: buffers, owner: u}
 }
 
