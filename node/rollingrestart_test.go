@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"math/rand/v2"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -173,5 +174,37 @@ func TestANodeThatLostItsDiskIsNotDoneWhileItIsRefilled(t *testing.T) {
 			time.Sleep(time.Second)
 		}
 		await(t, "the node is done", func() bool { code, _ := httpGet(t, c, 2, "/shards"); return code == 200 })
+	})
+}
+
+// A transfer pauses writes while it waits for its target, so it must not begin while the target
+// waits for a snapshot.
+func TestATransferToAReplicaThatNeedsASnapshotPausesNoWrite(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := startSlowCluster(t)
+		defer saturate(t, c)()
+		behind := c.Servers[(leaderOf(c, 2).Index+1)%3]
+		behind.Crash(0, nil)
+		time.Sleep(6 * time.Second)
+		startAll(t, behind)
+		await(t, "the snapshot is on its way", func() bool { return behind.Node().Store().Snapshots().SnapshotsReceiving > 0 })
+		if series, _ := scrape(t, c, behind.Index); series[`ringfort_shard_caught_up{shard="2"}`] != 0 {
+			t.Error("the metric says that the replica has caught up")
+		}
+
+		leader, _ := leaderOf(c, 2).Node().Store().Group(2)
+		before, began := leader.Status().Commit, time.Now()
+		err := leader.TransferLeadership(t.Context(), behind.Node().Self().ID)
+		if err == nil || !strings.Contains(err.Error(), "needs a snapshot") {
+			t.Errorf("the transfer ended with: %v", err)
+		}
+		if committed, want := leader.Status().Commit-before, uint64(time.Since(began)/entryDelay/2); committed < want {
+			t.Errorf("%d entries were committed during the attempt, want at least %d", committed, want)
+		}
+		await(t, "the metric says that it has caught up", func() bool {
+			time.Sleep(time.Second)
+			series, _ := scrape(t, c, behind.Index)
+			return series[`ringfort_shard_caught_up{shard="2"}`] == 1
+		})
 	})
 }

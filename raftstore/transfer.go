@@ -193,6 +193,8 @@ func (g *Group) unfit(t *leadership, v voter, whole bool) error {
 	case time.Since(p.LastContact) > g.store.opts.ElectionTimeout:
 		return kverr.New(kverr.Unavailable, "shard %d: node %s has not responded for %s",
 			g.shard, v.node.Short(), time.Since(p.LastContact).Round(time.Millisecond))
+	case p.Snapshot:
+		return kverr.New(kverr.Unavailable, "shard %d: node %s is behind: it needs a snapshot", g.shard, v.node.Short())
 	case whole && p.Acked < last:
 		return kverr.New(kverr.Unavailable, "shard %d: node %s is behind: it has replicated the log up to index %d of %d",
 			g.shard, v.node.Short(), p.Acked, last)
