@@ -27,7 +27,7 @@ const (
 	// the level may change several times a second while tables are written and removed,
 	// and each flush adds a table that has to be compacted.
 	lowSpacePause = 5 * time.Second
-	// reclaimEvery is how often deletes are compacted while disk space is low.
+	// reclaimEvery is how often deletes are compacted while disk space is low or writes are few.
 	reclaimEvery = 30 * time.Second
 )
 
@@ -48,6 +48,7 @@ type flusher struct {
 	last     time.Time // when the last flush of ours began
 	lastSize uint64    // log bytes appended until then
 	dirty    bool      // the log had something to replay when the store opened
+	applied  uint64    // bytes applied until the last reclaim
 }
 
 func newFlusher(s *Store) *flusher {
@@ -74,9 +75,7 @@ func (f *flusher) run() {
 		case <-f.lowSpace:
 			f.check()
 		case <-reclaim.C:
-			if space := f.store.space; space.Level() > diskspace.OK && !space.InReserve() {
-				f.store.state.Reclaim()
-			}
+			f.reclaim()
 		case now := <-tick.C:
 			f.store.recordCommitted()
 			if f.store.pins.look(now) {
@@ -84,6 +83,19 @@ func (f *flusher) run() {
 			}
 			f.check()
 		}
+	}
+}
+
+// reclaim frees the space of deleted values. Under heavy writes Pebble's own compactions do that.
+func (f *flusher) reclaim() {
+	before := f.applied
+	f.applied = f.store.appliedBytes.Load()
+	switch space := f.store.space; {
+	case space.InReserve():
+	case space.Level() > diskspace.OK:
+		f.store.state.Reclaim()
+	case float64(f.applied-before) <= throttledRate*reclaimEvery.Seconds():
+		f.store.state.CollectGarbage()
 	}
 }
 
