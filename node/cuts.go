@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -146,8 +147,12 @@ func (n *Node) holdAll(ctx context.Context, id raftstore.CutID, limit time.Durat
 	}
 	held := make(map[uint64]heldShard)
 	var problems []error
+	var full []string
 	for range nodes {
 		a := <-answers
+		if kverr.KindOf(a.err) == kverr.NoSpace {
+			full = append(full, a.node.Name)
+		}
 		if a.err != nil {
 			problems = append(problems, kverr.New(kverr.KindOf(a.err), "node %s: %w", a.node.Name, a.err))
 		}
@@ -164,6 +169,11 @@ func (n *Node) holdAll(ctx context.Context, id raftstore.CutID, limit time.Durat
 	}
 	if i := slices.IndexFunc(problems, func(err error) bool { return kverr.KindOf(err) == kverr.Conflict }); i >= 0 {
 		return nil, problems[i] // somebody else's backup is reason enough
+	}
+	if len(full) > 0 {
+		slices.Sort(full)
+		return nil, kverr.New(kverr.NoSpace, "too little disk space on %s for a backup, which keeps old data files until it finishes; "+
+			"free space there, or save the keys with kvctl export --file, which needs none", strings.Join(full, ", "))
 	}
 	_, missing := inRing(held)
 	which := fmt.Sprintf("shard that owns slot %d", missing)
@@ -221,7 +231,11 @@ func (n *Node) confirmAll(ctx context.Context, id raftstore.CutID, parts []heldS
 		system, err = cmp.Or(system, a.resp), errors.Join(err, a.err)
 	}
 	if err != nil {
-		return nil, kverr.New(kverr.Unavailable, "cannot take a consistent backup snapshot: %w", err)
+		kind := kverr.Unavailable
+		if errors.Is(err, kverr.NoSpace) {
+			kind = kverr.NoSpace
+		}
+		return nil, kverr.New(kind, "cannot take a consistent backup snapshot: %w", err)
 	}
 	return system, nil
 }

@@ -71,6 +71,9 @@ func newCuts(s *Store) *cuts { return &cuts{store: s, readers: make(chan struct{
 // there is another cut, NoSpace where the disk has little.
 func (s *Store) HoldCut(ctx context.Context, id CutID, limit time.Duration) ([]CutShard, error) {
 	if s.space.Status().Level > diskspace.OK {
+		if !slices.ContainsFunc(s.Groups(), (*Group).serves) {
+			return nil, nil // the backup needs nothing from this node
+		}
 		return nil, kverr.New(kverr.NoSpace, "node %s has too little disk space for a backup, which retains old SSTables until it finishes", s.opts.Name)
 	}
 	c := &cut{id: id, begun: time.Now(), held: make(chan struct{}), dropping: make(chan struct{}, 1)}
