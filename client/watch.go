@@ -138,6 +138,8 @@ type Changes struct {
 	// Err is the cause of Stalled, as an *Error that identifies the shard. It is nil for
 	// all other kinds.
 	Err error
+	// Shard is the ID of the shard that Stalled or Resumed is about, or 0 if it is unknown.
+	Shard uint64
 	// Token is the position after this notification and all earlier ones. Pass it to From
 	// to resume in another watch. During a Reset it remains at the position before the
 	// Reset until the last part, and is valid only if the application still has the state

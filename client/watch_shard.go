@@ -78,14 +78,15 @@ func (t *shardWatch) noteStall(k *streamRetry, cause error) {
 		return
 	}
 	t.stalled = true
-	t.watch.stallEvents.add(t, Changes{Kind: Stalled, Err: callError(&k.probe, ErrUnavailable, cause), arc: t.arc})
+	err := callError(&k.probe, ErrUnavailable, cause)
+	t.watch.stallEvents.add(t, Changes{Kind: Stalled, Err: err, Shard: err.Shard, arc: t.arc})
 }
 
 // noteResume adds an event when the shard can be watched again.
-func (t *shardWatch) noteResume() {
+func (t *shardWatch) noteResume(shard uint64) {
 	if t.stalled {
 		t.stalled = false
-		t.watch.stallEvents.add(t, Changes{Kind: Resumed, arc: t.arc})
+		t.watch.stallEvents.add(t, Changes{Kind: Resumed, Shard: shard, arc: t.arc})
 	}
 }
 
@@ -104,7 +105,7 @@ func (t *shardWatch) runStream() error {
 	if err != nil {
 		return streamError(err)
 	}
-	for {
+	for first := true; ; first = false {
 		disarm := c.arm(watchIdleTimeout)
 		frame, err := stream.Recv()
 		disarm()
@@ -119,7 +120,9 @@ func (t *shardWatch) runStream() error {
 			return wire.ErrorFromProto(frame.GetError())
 		}
 		t.compacted = nil
-		t.noteResume()
+		if !first || !t.positioned { // a replica needs no quorum to confirm a position that it is given
+			t.noteResume(uint64(r.record.Shard))
+		}
 		if !t.accept(frame) {
 			return errStop
 		}
@@ -280,7 +283,7 @@ func (t *shardWatch) sendReset() (whole bool, err error) {
 		if err != nil {
 			return false, err
 		}
-		t.noteResume()
+		t.noteResume(uint64(st.retry.probe.try.shard))
 		if st.snapshotMoved {
 			return false, nil
 		}

@@ -212,3 +212,42 @@ func TestStallEvents(t *testing.T) {
 		t.Errorf("stalled again: %v", got)
 	}
 }
+
+// Any replica opens a watch and sends a first frame, also while its shard has no quorum.
+func TestAShardWithoutAQuorumIsNotReportedAsResumed(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		m := newModel(t, 1, 2)
+		c := m.w.open("n1:7400")
+		var ill atomic.Bool
+		m.streams.onFrame = func(_ *fakeNode, r *kvv1.WatchRequest, count int) error {
+			if ill.Load() && r.GetShard() == 3 && count > 0 {
+				time.Sleep(3 * time.Second)
+				return wire.StatusFromError(&kverr.Error{Kind: kverr.Unavailable, Message: "no quorum", Shard: 3})
+			}
+			return nil
+		}
+		w := watchAll(c, All(), WithStalls())
+		want := func(events ...string) {
+			t.Helper()
+			w.mu.Lock()
+			defer w.mu.Unlock()
+			var got []string
+			for _, ch := range w.all {
+				if name := map[ChangesKind]string{Stalled: "stalled", Resumed: "resumed"}[ch.Kind]; name != "" {
+					got = append(got, fmt.Sprint(name, " ", ch.Shard))
+				}
+			}
+			if !slices.Equal(got, events) {
+				t.Errorf("got %q, want %q", got, events)
+			}
+		}
+		time.Sleep(time.Second)
+		ill.Store(true)
+		time.Sleep(30 * time.Second)
+		want("stalled 3")
+		ill.Store(false)
+		time.Sleep(10 * time.Second)
+		want("stalled 3", "resumed 3")
+		_, _ = w.stop()
+	})
+}

@@ -73,7 +73,7 @@ func TestWatchWithoutQuorumIsNotSilent(t *testing.T) {
 	if err := cmd.Wait(); err != nil || out.String() != "put\tstalled/a\t2\n" {
 		t.Fatalf("%v: %q", err, out.String())
 	}
-	if !says(`(?m)^the shard is available again`)() {
+	if !says(`(?m)^shard \d+ is available again`)() {
 		t.Error("nothing was said of its end")
 	}
 }

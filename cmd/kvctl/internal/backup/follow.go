@@ -237,7 +237,7 @@ func (f *follower) take(ctx context.Context, ch client.Changes) error {
 	case client.Stalled:
 		f.o.note("%v; the shard's changes will be recorded when it is available again", ch.Err)
 	case client.Resumed:
-		f.o.note("the shard is available again; no changes were lost")
+		f.o.note("shard %d is available again; none of its changes were lost", ch.Shard)
 	}
 	if ch.Token.IsZero() {
 		return nil
