@@ -47,7 +47,8 @@ include. Counts are printed to standard error.
 
 ` + partialHelp + `
 A partial export is kept even with --file, which must then name a new file. Its last line lists the
-missing slots, and kvctl import accepts it only with --allow-partial.
+missing slots, and kvctl import accepts it only with --allow-partial. With --level any, the command
+warns about each shard that has no leader and whose replicas have not applied all of their log.
 
 ` + levelHelp,
 		Example: `  kvctl export --file all.ndjson.gz
@@ -111,6 +112,9 @@ func (a *app) export(ctx context.Context, f exportFlags, args []string, keys cli
 	err = to.end(records, err)
 	if err == nil && records == 0 && len(args) > 0 {
 		a.noteNoExport(f, args[0])
+	}
+	if f.level == "any" && (err == nil || isPartial(err)) {
+		a.warnUnapplied(ctx, f.partial)
 	}
 	a.note("%s records, %s in %.1f s", humanize.Comma(int64(records)), humanize.IBytes(uint64(size)), time.Since(began).Seconds())
 	if err == nil && f.report {
