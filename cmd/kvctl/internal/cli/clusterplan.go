@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/dustin/go-humanize"
@@ -64,10 +65,11 @@ func (a *app) clusterPlanCommand() *cobra.Command {
 come next if nothing changes, and those that are stuck because no node can take the replica. A
 shard without a quorum is also listed as stuck, because its replicas cannot move. The plan is not
 stored; it is computed from the current nodes and replicas. For a running move, the command shows
-the data sent so far, the transfer rate and the estimated time remaining.
+the data sent so far, the transfer rate and the estimated time remaining. If no move is left and
+nodes are short of disk space, it warns and says how much space or how many nodes are needed.
 
--o json prints steps and waits. Each step has shard, from, to, reason (finish, missing, lost,
-leave, spread, even, no_quorum, no_replicas) and state (running, next, stuck). A running step may
+-o json prints steps, waits and shortage. Each step has shard, from, to, reason (finish, missing,
+lost, leave, spread, even, no_quorum, no_replicas) and state (running, next, stuck). A running step may
 also have sent_bytes, total_bytes, bytes_per_second and seconds_left. The field waits explains why
 the replicas of an unreachable node are not being replaced yet. With --watch or -o ndjson, each
 plan is one line.`,
@@ -109,8 +111,15 @@ func (a *app) showPlan(ctx context.Context) (int, error) {
 		return 0, err
 	}
 	steps = append(steps, lostSteps(status)...)
+	var shortage string
+	if !slices.ContainsFunc(steps, func(s planStep) bool { return s.State != "stuck" }) { // moves may yet free the space
+		shortage = status.Shortage()
+	}
 	if a.wantsJSON() {
-		return len(steps), a.printJSON(object{{"steps", steps}, {"waits", waits}})
+		return len(steps), a.printJSON(object{{"steps", steps}, {"waits", waits}, {"shortage", shortage}})
+	}
+	if shortage != "" {
+		a.note("warning: %s", shortage)
 	}
 	if waits != "" {
 		a.note("%s", waits)
