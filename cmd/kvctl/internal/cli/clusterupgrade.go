@@ -21,9 +21,15 @@ import (
 
 // offBelow is what a cluster does not do before it has a level.
 var offBelow = map[uint32][]string{
-	shardmap.MembersLevel:   {"moving replicas, and so replacing lost ones", "splitting shards", "draining and removing nodes"},
-	shardmap.RecoveryLevel:  {"changing the replication factor", "recreating lost shards", "background verification", "rebuilding replicas", "cache leases"},
-	shardmap.IsolationLevel: {"separate request IDs for each user"},
+	shardmap.MembersLevel: {"moving replicas, and so replacing lost ones", "splitting shards", "draining and removing nodes"},
+	shardmap.RecoveryLevel: {
+		"changing the replication factor", "recreating lost shards", "background verification", "rebuilding replicas", "cache leases",
+		"cross-shard transactions", "the HTTP and Redis ports",
+	},
+	shardmap.IsolationLevel: {
+		"separate request IDs for each user", "resetting watches and backups after a repair that loses writes",
+		"HTTP scan cursors that keep the versions of the first page",
+	},
 }
 
 // upgradeStatus is what -o json prints.
