@@ -28,7 +28,7 @@ var offBelow = map[uint32][]string{
 	},
 	shardmap.IsolationLevel: {
 		"separate request IDs for each user", "resetting watches and backups after a repair that loses writes",
-		"HTTP scan cursors that keep the versions of the first page",
+		"detecting a disk rollback after the intact node has crashed", "HTTP scan cursors that keep the versions of the first page",
 	},
 }
 
