@@ -1,0 +1,45 @@
+package mutants
+
+// views: what keeps one side of a partition from deciding for the cluster (ADR 0021).
+var views = []Mutant{
+	{
+		Name: "premise-not-checked",
+		Bug:  "kvctl lets a node that is cut off recover shards whose majority is serving.",
+		Edits: []Edit{{
+			File: "cmd/kvctl/internal/cli/views.go",
+			Old:  "a.network().Confirm(ctx, decider, premise); err != nil {",
+			New:  "a.network().Confirm(ctx, decider, premise); false {",
+		}},
+		Suite: []string{"operator"},
+	},
+	{
+		Name: "status-from-one-view",
+		Bug:  "The status of a node that is cut off advises the recovery of healthy shards.",
+		Edits: []Edit{{
+			File: "cmd/kvctl/internal/cli/clusterstatus.go",
+			Old:  "!view.HasGaps() || enough(status)",
+			New:  "true",
+		}},
+		Suite: []string{"operator"},
+	},
+	{
+		Name: "silence-taken-for-death",
+		Bug:  "The status advises a recovery although the missing nodes may be serving out of reach.",
+		Edits: []Edit{{
+			File: "cluster/health/partitions.go",
+			Old:  "holders[n.ID] && s.mayRun(n)",
+			New:  "false",
+		}},
+		Suite: []string{"diagnosis"},
+	},
+	{
+		Name: "node-asks-no-witness",
+		Bug:  "For an older kvctl, a node gives up members that its peers reach.",
+		Edits: []Edit{{
+			File: "node/views.go",
+			Old:  "views.Network{Dial: p.dial}.Confirm(ctx, p.view(), premise)",
+			New:  "views.Network{Dial: p.dial}.Confirm(ctx, p.view(), func(*views.Survey) error { return nil })",
+		}},
+		Suite: []string{"witnesses"},
+	},
+}
