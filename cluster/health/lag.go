@@ -30,7 +30,7 @@ func progressOf(told *adminv1.ReplicaStatus) progress {
 	return progress{told.CaughtUp, told.GetReceivingSnapshot(), told.GetArcEpoch(), told.GetMemberEpoch()}
 }
 
-// markLagging judges the voters of every shard that has a serving leader to compare them with. It
+// markLagging examines the voters of every shard that has a serving leader to compare them with. It
 // leaves out those that another check reports. The shards must be ordered by slot range.
 func (s *Report) markLagging() {
 	for i := range s.Shards {

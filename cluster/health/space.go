@@ -7,12 +7,12 @@ import (
 	"github.com/dustin/go-humanize"
 )
 
-// Shortage says how much more space the nodes need that are short of it, and how many more nodes
+// SpaceNeeded says how much more space the nodes that are short of it need, and how many more nodes
 // would free that space. It is empty if no node is short of space.
 //
 // The number of nodes is an estimate. It supposes that the data spreads evenly, and that new nodes
 // have room for their share.
-func (s *Report) Shortage() string {
+func (s *Report) SpaceNeeded() string {
 	var data uint64
 	for _, n := range s.Nodes {
 		data += n.StateBytes

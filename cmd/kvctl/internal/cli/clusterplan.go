@@ -68,7 +68,7 @@ stored; it is computed from the current nodes and replicas. For a running move, 
 the data sent so far, the transfer rate and the estimated time remaining. If no move is left and
 nodes are short of disk space, it warns and says how much space or how many nodes are needed.
 
--o json prints steps, waits and shortage. Each step has shard, from, to, reason (finish, missing,
+-o json prints steps, waits and space_needed. Each step has shard, from, to, reason (finish, missing,
 lost, leave, spread, even, no_quorum, no_replicas) and state (running, next, stuck). A running step may
 also have sent_bytes, total_bytes, bytes_per_second and seconds_left. The field waits explains why
 the replicas of an unreachable node are not being replaced yet. With --watch or -o ndjson, each
@@ -111,15 +111,15 @@ func (a *app) showPlan(ctx context.Context) (int, error) {
 		return 0, err
 	}
 	steps = append(steps, lostSteps(status)...)
-	var shortage string
+	var spaceNeeded string
 	if !slices.ContainsFunc(steps, func(s planStep) bool { return s.State != "stuck" }) { // moves may yet free the space
-		shortage = status.Shortage()
+		spaceNeeded = status.SpaceNeeded()
 	}
 	if a.wantsJSON() {
-		return len(steps), a.printJSON(object{{"steps", steps}, {"waits", waits}, {"shortage", shortage}})
+		return len(steps), a.printJSON(object{{"steps", steps}, {"waits", waits}, {"space_needed", spaceNeeded}})
 	}
-	if shortage != "" {
-		a.note("warning: %s", shortage)
+	if spaceNeeded != "" {
+		a.note("warning: %s", spaceNeeded)
 	}
 	if waits != "" {
 		a.note("%s", waits)
