@@ -107,6 +107,7 @@ func (g *Group) propose(t *leadership, calls []*writeCall, bytes int, ticket lea
 	for _, c := range calls {
 		entry.Ops = c.appendProposed(entry.Ops)
 	}
+	entry.ProlongIdempotency()
 	data := encode(&entry, bytes)
 
 	p := &proposal{id: entry.Proposal, term: t.term, calls: calls, bytes: len(data), done: make(chan struct{}), leases: t.leases, ticket: ticket}

@@ -1,5 +1,7 @@
 package state
 
+import "time"
+
 // idempotencyPrefix is followed by one digit in the client IDs of writes with an idempotency key.
 const idempotencyPrefix = "idempotency-key"
 
@@ -14,4 +16,23 @@ func IdempotencyClient(hash byte) (id ClientID) {
 // ForIdempotency reports whether IdempotencyClient returns this ID. Only nodes may use it.
 func (id *ClientID) ForIdempotency() bool {
 	return string(id[:]) == idempotencyPrefix+"0" || string(id[:]) == idempotencyPrefix+"1"
+}
+
+const (
+	// IdempotencyWindow is how long after its first attempt a write with an idempotency key can be
+	// repeated safely.
+	IdempotencyWindow = 5 * time.Minute
+	// idempotencyMicros adds a margin, since a new leader can advance shard time.
+	idempotencyMicros = uint64((IdempotencyWindow + 30*time.Second) / time.Microsecond)
+)
+
+// ProlongIdempotency makes the results of the entry's writes with an idempotency key last for the whole
+// window, however slow the clock was that chose their expiration time. A request that has expired
+// stays so, which keeps a delayed attempt from being applied. The proposer calls it before encoding.
+func (e *Entry) ProlongIdempotency() {
+	for i := range e.Ops {
+		if r := &e.Ops[i].Request; r.Client.ForIdempotency() && r.NotAfter >= e.ShardTime {
+			r.NotAfter = max(r.NotAfter, e.ShardTime+idempotencyMicros)
+		}
+	}
 }
