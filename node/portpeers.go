@@ -22,6 +22,9 @@ import (
 // maxForwardedAnswerBytes exceeds the answers of one batch under the largest limits.
 const maxForwardedAnswerBytes = 64 << 20
 
+// shardTimeTimeout is how long one node may take to tell a shard's time. A client is waiting for it.
+const shardTimeTimeout = 250 * time.Millisecond
+
 // portPeers is the calling end.
 type portPeers struct{ n *Node }
 
@@ -86,6 +89,22 @@ func (p portPeers) leaderships(ctx context.Context, node shardmap.NodeID) (*peer
 	return ask(ctx, p.n.rpc, node, statusTimeout, wire.Unsent, peerv1.PeerClient.Leaderships, req)
 }
 
+// shardTime returns the time of a shard that this node leads, or else of one that a peer leads. It
+// returns 0 if it finds none soon.
+func (p portPeers) shardTime() uint64 {
+	ctx, cancel := context.WithTimeout(context.Background(), 2*shardTimeTimeout)
+	defer cancel()
+	for _, node := range p.live() {
+		once, cancel := context.WithTimeout(ctx, shardTimeTimeout)
+		response, _ := p.leaderships(once, node) // after an error, the next node is asked
+		cancel()
+		if response.GetShardTimeUs() != 0 || ctx.Err() != nil {
+			return response.GetShardTimeUs()
+		}
+	}
+	return 0
+}
+
 // Leaderships implements peerv1.PeerServer.
 func (s peerService) Leaderships(_ context.Context, req *peerv1.LeadershipsRequest) (*peerv1.LeadershipsResponse, error) {
 	if err := s.n.sameCluster(req.GetClusterId()); err != nil {
@@ -94,6 +113,9 @@ func (s peerService) Leaderships(_ context.Context, req *peerv1.LeadershipsReque
 	response := &peerv1.LeadershipsResponse{RedisClusterAddress: s.n.ports.redisClusterAddress}
 	for _, g := range s.n.store.Load().Groups() {
 		if hint, known := g.Leader(); known && hint.Node == s.n.self.ID {
+			if now, ok := g.ShardTime(); ok {
+				response.ShardTimeUs = max(response.ShardTimeUs, now)
+			}
 			response.Leaderships = append(response.Leaderships, &peerv1.Leadership{Shard: uint64(hint.Shard), Term: hint.Term})
 		}
 	}

@@ -20,6 +20,7 @@ import (
 	"github.com/ringfort/ringfort/node/portmux"
 	"github.com/ringfort/ringfort/node/resp"
 	"github.com/ringfort/ringfort/node/resp/topology"
+	"github.com/ringfort/ringfort/node/shardclock"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -113,6 +114,7 @@ func (p *ports) prepare() (err error) {
 
 func (p *ports) serve() {
 	n := p.n
+	shardClock := shardclock.New(n.deps.Clock, portPeers{n}.shardTime)
 	if l := p.listener(httpPort); l != nil {
 		advertised, _, _ := net.SplitHostPort(n.self.Address) // it was validated
 		bound, _, _ := net.SplitHostPort(n.cfg.HTTPListen)
@@ -126,7 +128,7 @@ func (p *ports) serve() {
 		peers := portPeers{n}
 		p.redis = resp.Start(resp.Options{
 			Plain: plain, Cluster: cluster, TLS: n.security.AdminTLS(), RequireAuth: n.identifies(), ParallelPipelines: n.cfg.RedisParallelPipelines,
-			Executor: p.executor, Self: n.self.ID, Version: n.deps.Version, Seed: n.deps.Clock.WallMicros(), Logger: n.log,
+			Executor: p.executor, ShardTime: shardClock.Now, Self: n.self.ID, Version: n.deps.Version, Seed: n.deps.Clock.WallMicros(), Logger: n.log,
 			Directory: topology.NewDirectory(topology.Options{
 				Map: n.maps.Map, Live: peers.live, Ask: peers.leaderships, Learn: n.kv.PushLeader, Now: n.deps.Clock.Mono,
 			}),

@@ -256,6 +256,9 @@ func (g *Group) cached(index uint64, r *replica.Read) (values []replica.Value) {
 // answer completes a busy read with values of the shard as it was at an index.
 func (g *Group) answer(c *readCall, values []replica.Value, rec shardmap.Record, index, version uint64) {
 	c.Served, c.Record, c.Age = c.served(), rec, c.ageIn(g, index)
+	if c.WantTime && c.led {
+		c.ShardTime = g.reachedTime().base
+	}
 	g.store.counters.reads[c.Served].Add(uint64(len(c.Keys)))
 	g.served.add(g.shard, len(c.Keys), func(i int) []byte { return c.Keys[i] })
 	if c.move(phaseBusy, phaseAnswered) {

@@ -104,7 +104,7 @@ func (s *Server) read(t *shardBatch, class *readClass, in requestBatch) {
 	s.counters.reads.Add(uint64(n))
 	b := &readBatch{batch: s.newBatch(t, class.ops, in)}
 	b.read = replica.Read{ReadSpec: class.spec, Keys: make([][]byte, n), MaxBytes: s.limits.MaxInFlightBytes, Deadline: t.deadline, Done: b.done}
-	b.read.Timeline.Start = in.arrived
+	b.read.Timeline.Start, b.read.WantTime = in.arrived, in.caller.port
 	for i, index := range class.ops {
 		op := in.ops[index]
 		b.read.Keys[i] = op.Key
@@ -213,7 +213,7 @@ func (b *readBatch) done(values []replica.Value, shardVersion uint64, err error)
 				redirects = b.refuse(i, b.server.valueDropped, OpGet, keys[i], redirects)
 			default:
 				a.Found, a.Version, a.ExpiresUs, a.ServedBy = v.Found, v.Version, v.Expires, servedBy(b.read.Served)
-				a.NotModified, a.AgeUs = known, age
+				a.NotModified, a.AgeUs, a.ShardTimeUs = known, age, b.read.ShardTime
 				if !bare {
 					a.Value = v.Data
 				}

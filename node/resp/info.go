@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/node/resp/command"
@@ -64,7 +65,7 @@ func (c *conn) infoSection(title string) string {
 	case "Server":
 		_, port := splitAddress(c.socket.raw.LocalAddr().String())
 		return lines("redis_version", redisVersion, "ringfort_version", c.opts.Version, "redis_mode", c.mode(), "process_id", os.Getpid(),
-			"run_id", c.opts.Self, "tcp_port", port, "uptime_in_seconds", int(c.opts.Executor.Now().Sub(c.started).Seconds()))
+			"run_id", c.opts.Self, "tcp_port", port, "uptime_in_seconds", int(time.Since(c.started).Seconds()))
 	case "Clients":
 		return lines("connected_clients", len(c.connections()), "blocked_clients", 0)
 	case "Memory":

@@ -40,6 +40,7 @@ type Options struct {
 	ParallelPipelines bool
 
 	Executor  *executor.Executor
+	ShardTime func() time.Time // see command.Env
 	Directory *topology.Directory
 	Self      shardmap.NodeID
 	Version   string
@@ -75,8 +76,8 @@ type Server struct {
 // Start serves the listeners, which belong to the server from now on.
 func Start(opts Options) *Server {
 	s := &Server{
-		opts: opts, scripts: script.NewEngine(), started: opts.Executor.Now(), conns: make(map[int64]*conn),
-		env: command.Env{Now: opts.Executor.Now, MaxValueBytes: opts.Executor.Limits().MaxValueBytes},
+		opts: opts, scripts: script.NewEngine(), started: time.Now(), conns: make(map[int64]*conn),
+		env: command.Env{Now: opts.Executor.Now, ShardTime: opts.ShardTime, MaxValueBytes: opts.Executor.Limits().MaxValueBytes},
 	}
 	s.commands = s.commandTable()
 	s.life, s.cut = context.WithCancel(context.Background())

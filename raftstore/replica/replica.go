@@ -118,6 +118,8 @@ type Read struct {
 	// MaxBytes bounds the Data of all values together, but for the first one; 0 for no
 	// bound. What does not fit is Omitted.
 	MaxBytes int
+	// WantTime asks for ShardTime.
+	WantTime bool
 	Deadline time.Time
 	// Done is called exactly once, with one value per key from a single view, or
 	// with an error as in Write (never OutcomeUnknown). It must not block. Data
@@ -131,6 +133,8 @@ type Read struct {
 	// long before the read was handed over is in the answer (R4). AgeUnknown when nobody
 	// can tell.
 	Age time.Duration
+	// ShardTime is the shard's time in µs, if it was wanted and the leader has served the read.
+	ShardTime uint64
 	// Timeline says where the time went.
 	Timeline Timeline
 }

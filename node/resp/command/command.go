@@ -65,7 +65,10 @@ type Command struct {
 
 // Env is what commands need to know about the node.
 type Env struct {
-	Now           func() time.Time
+	// Now is the node's own clock. It only bounds the times that commands accept.
+	Now func() time.Time
+	// ShardTime estimates shard time where no answer of a shard tells it.
+	ShardTime     func() time.Time
 	MaxValueBytes int
 }
 

@@ -78,9 +78,10 @@ func LeafAnswers(txn *kvv1.Txn, a *kvv1.Answer) (answers []*kvv1.Answer) {
 		branch = txn.Otherwise
 	}
 	for i, l := range a.Leaves {
+		version := shardVersion(a, branch[i].Key) // a transaction takes its version from shard time
 		answers = append(answers, &kvv1.Answer{
 			Found: l.Found, Value: l.Value, Version: l.Version, ExpiresUs: l.ExpiresUs, Counter: l.Counter, Previous: l.Previous,
-			ShardVersion: shardVersion(a, branch[i].Key),
+			ShardVersion: version, ShardTimeUs: version,
 		})
 	}
 	return answers
