@@ -20,6 +20,8 @@ type Options struct {
 	// the leader of the system shard for the calls that need it.
 	Admin    adminv1.AdminClient
 	Executor *executor.Executor
+	// ShardTime estimates the time by which keys expire.
+	ShardTime func() time.Time
 	// Node is this node's name.
 	Node string
 }

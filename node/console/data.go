@@ -75,7 +75,7 @@ func (l *keyList) scan(r *request) error {
 		if err := r.chargeText(2*len(item.Key) + previewBytes); err != nil { // the key is also in its link
 			return err
 		}
-		row := keyRow{Key: item.Key, entry: entry{uint64(len(item.Value)), item.Version, item.Expires, item.Expires.Sub(r.now())}}
+		row := keyRow{Key: item.Key, entry: entry{uint64(len(item.Value)), item.Version, item.Expires, r.remaining(item.Expires)}}
 		row.Preview, row.Binary = preview(item.Value)
 		l.Rows, read = append(l.Rows, row), read+len(item.Value)
 	}
@@ -120,9 +120,17 @@ func (r *request) readKey(key string) (*storedKey, error) {
 	k.Found, k.value, k.Size, k.Version = a.Found, a.Value, uint64(len(a.Value)), a.Version
 	if a.ExpiresUs != 0 {
 		k.Expires = instant(a.ExpiresUs)
-		k.TTL = k.Expires.Sub(r.now())
+		k.TTL = r.remaining(k.Expires)
 	}
 	return k, nil
+}
+
+// remaining returns the TTL of a key, or 0 if it has no expiration time.
+func (r *request) remaining(expires time.Time) time.Duration {
+	if expires.IsZero() {
+		return 0
+	}
+	return expires.Sub(r.opts.ShardTime())
 }
 
 // render prepares the value for the page.

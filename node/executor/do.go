@@ -13,15 +13,13 @@ import (
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/node/access"
 	"github.com/ringfort/ringfort/raftstore/kvop"
+	"github.com/ringfort/ringfort/raftstore/state"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
 const (
 	// Timeout is how long Do keeps trying. It covers an election.
 	Timeout = 5 * time.Second
-	// IdempotencyWindow is how long after its first attempt a write with an idempotency key can be
-	// repeated safely.
-	IdempotencyWindow = 5 * time.Minute
 
 	// clockMargin extends the lifetime of request ids, since clocks differ.
 	clockMargin = 30 * time.Second
@@ -109,12 +107,13 @@ func (c *call) lanes(m *shardmap.Map, ops []*kvv1.Operation) (lanes []*lane) {
 func (c *call) idLifetime() uint64 {
 	lifetime := Timeout + clockMargin
 	if c.mode.IdempotencyKey != "" {
-		lifetime += IdempotencyWindow
+		lifetime += state.IdempotencyWindow
 	}
 	return uint64(lifetime.Microseconds())
 }
 
-// identify gives each write of a batch its request id.
+// identify gives each write of a batch its request id. This node's clock only proposes a lifetime: the
+// leader prolongs that of an idempotency key, and a shard that refuses one tells its time.
 func (c *call) identify(ctx context.Context, ops []*kvv1.Operation, numbers block) (err error) {
 	notAfter := c.opts.Clock.WallMicros() + c.idLifetime()
 	for i, op := range ops {

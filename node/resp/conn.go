@@ -64,7 +64,7 @@ type conn struct {
 }
 
 func (s *Server) newConn(raw net.Conn, cluster bool) *conn {
-	c := &conn{Server: s, id: s.accepted.Add(1), cluster: cluster, opened: s.opts.Executor.Now()}
+	c := &conn{Server: s, id: s.accepted.Add(1), cluster: cluster, opened: time.Now()}
 	c.openAccounts(s.opts.Executor.Memory(), clientmem.Interrupt(raw.SetWriteDeadline))
 	c.socket = newSocket(raw, s.opts.TLS, anonymousLimits, c.inputMemory, c.writeWait)
 	c.out = protocol.NewWriter(c.socket)

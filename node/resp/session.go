@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/ringfort/ringfort/node/access"
 	"github.com/ringfort/ringfort/node/resp/command"
@@ -147,7 +148,7 @@ func (c *conn) attributes() [][2]string {
 	defer c.identity.Unlock()
 	return [][2]string{
 		{"id", strconv.FormatInt(c.id, 10)}, {"addr", c.socket.raw.RemoteAddr().String()}, {"laddr", c.socket.raw.LocalAddr().String()},
-		{"fd", "-1"}, {"name", c.identity.name}, {"age", strconv.Itoa(int(c.opts.Executor.Now().Sub(c.opened).Seconds()))}, {"idle", "0"},
+		{"fd", "-1"}, {"name", c.identity.name}, {"age", strconv.Itoa(int(time.Since(c.opened).Seconds()))}, {"idle", "0"},
 		{"flags", "N"}, {"db", "0"}, {"sub", "0"}, {"psub", "0"}, {"ssub", "0"}, {"multi", "-1"}, {"qbuf", "0"}, {"qbuf-free", "0"},
 		{"argv-mem", "0"}, {"multi-mem", "0"}, {"rbs", "0"}, {"rbp", "0"}, {"obl", "0"}, {"oll", "0"}, {"omem", "0"}, {"tot-mem", "0"},
 		{"events", "r"}, {"cmd", "NULL"}, {"user", cmp.Or(c.identity.user, "default")}, {"redir", "-1"}, {"resp", cmp.Or(c.identity.protocol, "2")},

@@ -10,13 +10,18 @@ import (
 
 // Combine returns the body of a MULTI as one transaction that needs no view, and so cannot lose a race
 // for a busy key. Its reply is that of EXEC. It returns false unless the plans write, and consist of
-// operations without conditions.
+// operations without conditions. Only a view can hide a key from later commands if an absolute expiration
+// time is already past.
 func Combine(plans []Plan, watched []*kvv1.Compare) (Plan, bool) {
 	txn := &kvv1.Txn{Compares: watched}
+	mayBeGone := make(map[string]bool)
 	for _, p := range plans {
 		for _, op := range p.Ops {
-			if op.Kind == kindTxn || op.Condition != kvv1.Condition_CONDITION_NONE {
+			if op.Kind == kindTxn || op.Condition != kvv1.Condition_CONDITION_NONE || mayBeGone[string(op.Key)] {
 				return Plan{}, false
+			}
+			if op.Expiry == kvv1.Expiry_EXPIRY_AT {
+				mayBeGone[string(op.Key)] = true
 			}
 			txn.Then = append(txn.Then, leafOf(op))
 		}

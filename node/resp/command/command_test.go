@@ -14,7 +14,9 @@ import (
 
 // The replies are compared with those of Redis in tests/redis. These tests cover what a client cannot see.
 
-var testEnv = &Env{Now: func() time.Time { return time.Unix(1000, 0) }, MaxValueBytes: 1 << 20}
+func testTime() time.Time { return time.Unix(1000, 0) }
+
+var testEnv = &Env{Now: testTime, ShardTime: testTime, MaxValueBytes: 1 << 20}
 
 // compile returns false for a request that the server would refuse before it reaches this package.
 func compile(request string) (p Plan, keys [][]byte, valid bool) {
@@ -58,6 +60,8 @@ func TestCommitDependsOnExactlyWhatWasRead(t *testing.T) {
 		"rename a b":          "if a, delete a EXPIRY_NONE, put b EXPIRY_AT",
 		"copy a b":            "if b, if a, put b EXPIRY_AT",
 		"expire b 5; set a x": "if b, put a EXPIRY_NONE",
+		"expireat a 999":      "if a, delete a EXPIRY_NONE", // a leader of an earlier release tells no time
+		"set b x exat 1001":   "put b EXPIRY_AT",
 		"msetnx b x":          "if b, put b EXPIRY_NONE",
 	} {
 		v := newView()
@@ -82,7 +86,7 @@ func TestCommitDependsOnExactlyWhatWasRead(t *testing.T) {
 func TestEachKeyOfAViewHasTheTimeOfItsShard(t *testing.T) {
 	txn := &kvv1.Txn{Then: []*kvv1.Leaf{{Key: []byte("a")}, {Key: []byte("b")}}} // slots 15495 and 3300
 	answers := LeafAnswers(txn, &kvv1.Answer{
-		Leaves:   []*kvv1.LeafAnswer{{Found: true, ExpiresUs: 1100e6}, {Found: true, ExpiresUs: 4100e6}},
+		Leaves:   []*kvv1.LeafAnswer{{Found: true, ExpiresUs: 1000e6}, {Found: true, ExpiresUs: 4100e6}},
 		Versions: []*kvv1.ArcVersion{{Arc: &kvv1.Arc{To: 8192}, Version: 4000e6}, {Arc: &kvv1.Arc{From: 8192, To: 16384}, Version: 900e6}},
 	})
 	v := NewView(testEnv, [][]byte{[]byte("a"), []byte("b")}, answers)
@@ -106,6 +110,8 @@ func TestAViewBoundsTheValuesThatItProduces(t *testing.T) {
 func TestOnlyUnconditionalWritesAreCombined(t *testing.T) {
 	for requests, want := range map[string]bool{
 		"incr a; expire a 5; ping; pttl a": true,
+		"set a x; expireat a 5; get b":     true,
+		"expireat a 5; get a":              false,
 		"get a; get b":                     false,
 		"set a x nx":                       false,
 		"set a x; append a y":              false,

@@ -22,7 +22,8 @@ var (
 )
 
 // expiry is what a write does to a key's TTL. A relative TTL stays relative, so that it runs from the
-// moment at which the shard applies it.
+// moment at which the shard applies it. An absolute one goes to the shard even if it seems to be past,
+// because only shard time may decide that.
 type expiry struct {
 	mode   kvv1.Expiry
 	micros uint64
@@ -66,7 +67,7 @@ func (env *Env) parseExpiry(arg []byte, unit timeUnit, name []byte) (e expiry, p
 		e.mode, remaining = kvv1.Expiry_EXPIRY_AT, max(millis, 0)-now
 	}
 	switch {
-	case remaining <= 0:
+	case millis <= 0:
 		e = expiry{past: true}
 	case remaining > state.MaxTTL.Milliseconds():
 		problem = errInvalidExpiry(name, ": a TTL is limited to 100 years")
@@ -179,7 +180,11 @@ func ttl(unit timeUnit) compiler {
 	}
 }
 
-// shardTime estimates the time of the shard that gave an answer. Versions never run ahead of it.
+// shardTime returns the time of the shard that gave an answer. A leader of an earlier release does not
+// tell it, but its versions never run ahead of it.
 func (env *Env) shardTime(a *kvv1.Answer) uint64 {
-	return max(uint64(env.Now().UnixMicro()), a.ShardVersion)
+	if a.ShardTimeUs != 0 {
+		return a.ShardTimeUs
+	}
+	return max(uint64(env.ShardTime().UnixMicro()), a.ShardVersion)
 }

@@ -88,9 +88,12 @@ func ping(_ *Env, args [][]byte) Plan {
 
 func echo(_ *Env, args [][]byte) Plan { return result(protocol.Bulk(args[1])) }
 
-func serverTime(env *Env, _ [][]byte) Plan {
-	now := env.Now().UnixMicro()
-	return result(protocol.Array(protocol.Bulk(decimal(now/1e6)), protocol.Bulk(decimal(now%1e6))))
+// serverTime answers with shard time, because clients compute expiration times from it.
+func serverTime(*Env, [][]byte) Plan {
+	return apply(func(v *View) protocol.Value {
+		now := int64(v.time())
+		return protocol.Array(protocol.Bulk(decimal(now/1e6)), protocol.Bulk(decimal(now%1e6)))
+	})
 }
 
 func selectDatabase(_ *Env, args [][]byte) Plan {

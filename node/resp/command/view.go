@@ -23,6 +23,7 @@ type View struct {
 	stored  int // bytes of the values as they were read
 	work    int
 	aborted protocol.Value
+	moment  uint64          // see time
 	ctx     context.Context // set by RunAll
 	charges
 }
@@ -46,10 +47,9 @@ type entry struct {
 // NewView returns a view of distinct keys, given the answers to their reads.
 func NewView(env *Env, keys [][]byte, answers []*kvv1.Answer) *View {
 	v := &View{env: env, keys: keys, entries: make([]entry, len(keys)), byKey: make(map[string]*entry, len(keys))}
-	now := uint64(env.Now().UnixMicro())
 	for i, a := range answers {
 		e := &v.entries[i]
-		*e = entry{item: item{exists: a.Found, value: a.Value}, key: keys[i], version: a.Version, now: max(now, a.ShardVersion)}
+		*e = entry{item: item{exists: a.Found, value: a.Value}, key: keys[i], version: a.Version, now: env.shardTime(a)}
 		if a.ExpiresUs != 0 {
 			e.expiry = expiry{mode: kvv1.Expiry_EXPIRY_AT, micros: a.ExpiresUs}
 		}
@@ -133,6 +133,17 @@ func Unchanged(key []byte, version uint64) *kvv1.Compare {
 
 func (v *View) now(key []byte) uint64 { return v.byKey[string(key)].now }
 
+// time returns the time of the first key's shard, or an estimate if there are no keys. It stands still.
+func (v *View) time() uint64 {
+	if len(v.entries) > 0 {
+		return v.entries[0].now
+	}
+	if v.moment == 0 {
+		v.moment = uint64(v.env.ShardTime().UnixMicro())
+	}
+	return v.moment
+}
+
 func (v *View) read(key []byte) item {
 	e := v.byKey[string(key)]
 	e.read = e.read || !e.written
@@ -197,7 +208,7 @@ func (v *View) doLeaf(l *kvv1.Leaf) *kvv1.Answer {
 	if l.Kind != kindPut && l.Kind != kindDelete || l.WantPrevious || l.IfPresent || l.Expiry == kvv1.Expiry_EXPIRY_KEEP {
 		old = v.read(l.Key)
 	}
-	a := &kvv1.Answer{Found: old.exists, ShardVersion: v.now(l.Key)}
+	a := &kvv1.Answer{Found: old.exists, ShardTimeUs: v.now(l.Key)}
 	if l.WantPrevious && old.exists {
 		a.Previous = &kvv1.Previous{Found: true, Value: old.value}
 	}
@@ -205,18 +216,24 @@ func (v *View) doLeaf(l *kvv1.Leaf) *kvv1.Answer {
 	if l.Expiry == kvv1.Expiry_EXPIRY_KEEP {
 		e = old.expiry
 	}
+	stored := func(value []byte) item {
+		if l.Expiry == kvv1.Expiry_EXPIRY_AT && l.TtlUs <= a.ShardTimeUs { // shard time never goes back
+			return item{}
+		}
+		return item{true, value, e}
+	}
 	switch l.Kind {
 	case kindGet:
-		a.Value, a.ExpiresUs = old.value, old.expiry.deadline(a.ShardVersion)
+		a.Value, a.ExpiresUs = old.value, old.expiry.deadline(a.ShardTimeUs)
 	case kindPut:
-		v.write(l.Key, item{true, l.Value, e})
+		v.write(l.Key, stored(l.Value))
 	case kindDelete:
 		if old.exists || !l.IfPresent {
 			v.write(l.Key, item{})
 		}
 	case kindExpire:
 		if old.exists {
-			v.write(l.Key, item{true, old.value, e})
+			v.write(l.Key, stored(old.value))
 		}
 	case kindAdd:
 		return v.add(l.Key, old, l.Delta)

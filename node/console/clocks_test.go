@@ -1,0 +1,18 @@
+package console_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/ringfort/ringfort/node/nodetest"
+)
+
+func TestT1_TTLsAreShownByShardTime(t *testing.T) {
+	var skews nodetest.Skews
+	withCluster(t, nodetest.Options{Clock: skews.Clock}, func(t *testing.T, _ cluster, b *browser) {
+		skews.Set(0, time.Hour)
+		b.send("PUT", "/v1/kv/k?ttl=3h", "v")
+		b.open("/ui/data").wantText("#keys", "3 h")
+		b.open("/ui/data/key?key=k").wantText(".tiles", "TTL 3 h")
+	})
+}
