@@ -78,7 +78,7 @@ func (c *Controller) noteBrokenLinks(running map[shardmap.NodeID]*adminv1.NodeSu
 }
 
 // successors returns the leader of a shard and the voters that could take over from it: they have
-// disk space and links to the leader and to a quorum, and were not tried a moment ago.
+// caught up, have disk space and links to the leader and to a quorum, and were not tried a moment ago.
 func (c *Controller) successors(s *adminv1.ShardSummary, running map[shardmap.NodeID]*adminv1.NodeSummary) placement.Led {
 	leader := shardmap.NodeID(s.GetLeaderNode())
 	led := placement.Led{Shard: shardmap.ShardID(s.GetRecord().GetShard()), Nodes: []shardmap.NodeID{leader}}
@@ -99,7 +99,7 @@ func (c *Controller) successors(s *adminv1.ShardSummary, running map[shardmap.No
 		})
 		disk := running[id].GetDisk()
 		if id != leader && slices.Contains(linked, leader) && len(linked) > all/2 && !disk.GetHangs() && disk.GetSpaceLevel() == diskspace.OK.String() &&
-			time.Since(c.given[placement.HandOver{Shard: led.Shard, To: id}]) >= laterFor {
+			!lags(s, id) && time.Since(c.given[placement.HandOver{Shard: led.Shard, To: id}]) >= laterFor {
 			led.Nodes = append(led.Nodes, id)
 		}
 	}
