@@ -3,7 +3,6 @@ package views
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -24,7 +23,7 @@ func (n Network) Confirm(ctx context.Context, decider View, premise Premise) err
 		return err
 	}
 	if err := ctx.Err(); err != nil {
-		return fmt.Errorf("nothing was changed, because the unreachable nodes could not be checked in time: %w", err)
+		return kverr.New(kverr.Deadline, "nothing was changed, because the unreachable nodes could not be checked in time: %w", err)
 	}
 	return nil
 }

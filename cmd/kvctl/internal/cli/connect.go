@@ -212,7 +212,7 @@ func asking[Request, Answer any](method func(adminv1.AdminClient, context.Contex
 // askAdmin calls the first endpoint that shows that it lives. sent says whether
 // the call changes something: then it goes to one node only.
 func (a *app) askAdmin(ctx context.Context, sent wire.Sent, call adminCall) error {
-	return askInTurn(ctx, a.target.Endpoints, sent, func(address string) (bool, error) { return a.askOne(ctx, address, sent, call) })
+	return askInTurn(ctx, a.timedOut.last(a.target.Endpoints), sent, func(address string) (bool, error) { return a.askOne(ctx, address, sent, call) })
 }
 
 // askMember is askAdmin for a question about the whole cluster. It prefers endpoints that belong to
@@ -220,7 +220,7 @@ func (a *app) askAdmin(ctx context.Context, sent wire.Sent, call adminCall) erro
 func (a *app) askMember(ctx context.Context, call adminCall) error {
 	var outsiders []string
 	memberAnswered := false
-	err := askInTurn(ctx, a.target.Endpoints, wire.Unsent, func(address string) (bool, error) {
+	err := askInTurn(ctx, a.timedOut.last(a.target.Endpoints), wire.Unsent, func(address string) (bool, error) {
 		lives, err := a.probeAndAsk(ctx, address, wire.Unsent, call, true)
 		if errors.Is(err, errNoMember) {
 			outsiders = append(outsiders, address)
@@ -270,6 +270,7 @@ func (a *app) probeAndAsk(ctx context.Context, address string, sent wire.Sent, c
 		err = wire.ErrorFromStatus(err, wire.Unsent)
 		if ctx.Err() == nil && probe.Err() != nil {
 			// Our own impatience, not the caller's time.
+			a.timedOut.add(address)
 			err = kverr.New(kverr.Unavailable, "no response within %v", probeTimeout)
 		}
 		return false, fmt.Errorf("%s: %w", address, err)

@@ -70,12 +70,20 @@ func newOperator(s *scenario, total *tally) *operator {
 	return &operator{scenario: s, total: total, home: s.t.TempDir()}
 }
 
-const exitConflict = 4
+const (
+	exitConflict = 4
+	exitTimeout  = 6
+)
 
 func (o *operator) kvctl(endpoints []int, command string) (code int, stdout, stderr string) {
+	return o.run(endpoints, command+" --timeout 10s")
+}
+
+// run is kvctl with the default timeouts.
+func (o *operator) run(endpoints []int, command string) (code int, stdout, stderr string) {
 	var out, errs bytes.Buffer
 	code = cli.Run(o.t.Context(), cli.System{
-		Args:  append(strings.Fields(command), "--endpoints", o.addresses(endpoints), "--timeout", "10s"),
+		Args:  append(strings.Fields(command), "--endpoints", o.addresses(endpoints)),
 		Stdin: strings.NewReader(""), Stdout: &out, Stderr: &errs, Dial: o.dialAsOperator,
 		Getenv: func(name string) string { return map[string]string{"HOME": o.home}[name] },
 	})
