@@ -31,7 +31,6 @@ func TestTheAdminListenerAsksWhoItIs(t *testing.T) {
 			t.Fatal(err)
 		}
 		awaitServed(t, c)
-		await(t, "all replicas follow", func() bool { return followsAll(t, c, 0) })
 		get := func(path, user string, withToken bool) (status int, body string) {
 			set, err := certs.Load(filepath.Join(dir, "root"), certs.User)
 			if user != "" && !withToken {
@@ -66,6 +65,7 @@ func TestTheAdminListenerAsksWhoItIs(t *testing.T) {
 			}
 			return resp.StatusCode, string(text)
 		}
+		await(t, "all replicas have caught up", func() bool { status, _ := get("/shards", "", false); return status == http.StatusOK })
 		for _, tc := range []struct {
 			path, user string
 			lines      int

@@ -25,7 +25,7 @@ import (
 var (
 	rounds    = flag.Int("restart.rounds", 0, "how many rolling restarts to run; three use each check once")
 	seed      = flag.Uint64("restart.seed", 1, "what the first check and the order of the nodes are drawn from")
-	firstPort = flag.Int("restart.port", 27601, "port of the first node")
+	firstPort = flag.Int("restart.port", 27701, "port of the first node")
 )
 
 const (
