@@ -414,3 +414,14 @@ func TestD1_BothTimeoutsAreSettings(t *testing.T) {
 		c.wantExit(hung, 14*time.Second, 17*time.Second)
 	})
 }
+
+// A graceful stop waits for the disk in several places, so only the exit timeout can end it.
+func TestD1_AStopDuringASharedFreezeEnds(t *testing.T) {
+	withDiskCluster(t, nodetest.Options{}, func(t *testing.T, c *diskCluster) {
+		c.freeze()
+		time.Sleep(5 * time.Second)
+		stopping, start := c.Servers[0], time.Now()
+		stopping.Node().Store().HandOver(t.Context()) // as its first step does; Stop would thaw the disk
+		c.wantExit(stopping, 0, 16*time.Second-time.Since(start))
+	})
+}

@@ -43,8 +43,8 @@ func (db *database) hang(waited time.Duration) time.Duration {
 // freeze has all of it.
 func (d *stallDetector) checkExit(hang HungDiskError) {
 	s := d.store
-	// A stop must end too, and there is nothing left to serve.
-	waits := hang.For >= s.opts.DiskStallTimeout && !s.isStopping() && d.exitIsUseless(hang.For)
+	stops := s.disk.leaving.Load() || s.isStopping() // a stop waits for the disk, and must end all the same
+	waits := hang.For >= s.opts.DiskStallTimeout && !stops && d.exitIsUseless(hang.For)
 	if waits {
 		d.waitedAt = d.runtime
 	}

@@ -359,6 +359,7 @@ func (l *applyLag) stuck() time.Duration { return max(l.inStep.age, l.handing.ag
 type diskState struct {
 	logStalled    atomic.Bool // log syncs hang
 	waitsOutStall atomic.Bool
+	leaving       atomic.Bool // the node has begun to stop
 	stalls        atomic.Uint64
 	declined      atomic.Uint64 // appends of peers
 }

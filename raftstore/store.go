@@ -339,8 +339,9 @@ func (s *Store) sweepOnce(now time.Time) {
 
 // HandOver transfers the leadership of every group led here to another voter,
 // all at once, until ctx ends. Shards that could not be handed over elect another leader
-// when this node is gone.
+// when this node is gone. It begins a stop, so the store no longer waits out a disk stall.
 func (s *Store) HandOver(ctx context.Context) {
+	s.disk.leaving.Store(true)
 	var wg sync.WaitGroup
 	for _, g := range s.Groups() {
 		t := g.leadership.Load()
