@@ -114,7 +114,8 @@ const (
 	// Stalled reports that a shard has been unavailable for several seconds, with the cause
 	// in Err. The watch keeps retrying. It is delivered only with WithStalls.
 	Stalled
-	// Resumed reports that a stalled shard is available again. No changes were lost.
+	// Resumed reports that a stalled shard is available again. Its changes continue without a gap
+	// or, under WithResync, with a Reset.
 	Resumed
 )
 
