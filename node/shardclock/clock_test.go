@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/ringfort/ringfort/internal/clock"
+	_ "github.com/ringfort/ringfort/internal/racebubble"
 )
 
 func TestTheLatestReadingCorrectsTheOwnClock(t *testing.T) {

@@ -45,5 +45,8 @@ func (s *scenario) newWorkload(name string, workers int) (workload.Workload, err
 		}
 	}
 	network := workload.Network{Addresses: func(port workload.Port) []string { return addresses[port] }, Dial: s.cluster.Dial}
+	if name == workload.Clocks {
+		return workload.NewClocks(network, s.plan.Suspect), nil
+	}
 	return workload.NewThrough(name, workload.Ports(), network, workersPerPort)
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/ringfort/ringfort/raftstore/state"
 	"github.com/ringfort/ringfort/shardmap"
 	"github.com/ringfort/ringfort/tests/history"
+	"github.com/ringfort/ringfort/tests/workload"
 )
 
 // probe talks to replicas directly, past the client library, which would soon
@@ -21,14 +22,15 @@ import (
 // and sends every write twice under one request id, to two nodes and with a pause
 // between: what a network that repeats messages may do at any time.
 type probe struct {
-	work    *registers
-	cluster *nodetest.Cluster
-	id      int
-	rng     *rand.Rand
-	client  state.ClientID
-	number  uint64
-	writes  bool // or reads: a write to a deposed leader would keep it for seconds
-	asked   *asked
+	work       *registers
+	cluster    *nodetest.Cluster
+	id         int
+	rng        *rand.Rand
+	client     state.ClientID
+	number     uint64
+	writes     bool // or reads: a write to a deposed leader would keep it for seconds
+	asked      *asked
+	idLifetime time.Duration
 }
 
 // asked counts the reads that only a guard of the read path keeps from being
@@ -40,7 +42,10 @@ type asked struct {
 
 func (s *scenario) newProbe(id int, writes bool) *probe {
 	p := &probe{work: s.work, cluster: s.cluster, id: id, rng: rand.New(rand.NewPCG(s.plan.Seed, uint64(id))),
-		writes: writes, asked: &s.asked}
+		writes: writes, asked: &s.asked, idLifetime: 5 * time.Minute}
+	if slices.Contains(s.plan.Loads, workload.Clocks) { // a shard keeps all later results as long as the probe's
+		p.idLifetime = 30 * time.Second
+	}
 	for i := range p.client {
 		p.client[i] = byte(p.rng.Uint32())
 	}
@@ -199,7 +204,7 @@ func (p *probe) propose(g *raftstore.Group, key, value string) (history.Outcome,
 	g.Propose(&replica.Write{
 		Ops: []state.Op{{Kind: state.OpPut, Key: []byte(key), Value: []byte(value), Request: state.RequestID{
 			Client: p.client, Number: p.number, LowestOpen: p.number,
-			NotAfter: uint64(time.Now().Add(5 * time.Minute).UnixMicro()),
+			NotAfter: uint64(time.Now().Add(p.idLifetime).UnixMicro()),
 		}}},
 		Deadline: time.Now().Add(2 * time.Second),
 		Done: func(r []state.Result, _ uint64, err error) {

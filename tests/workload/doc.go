@@ -37,6 +37,7 @@
 // NewThrough runs registers or counters through the HTTP and Redis ports as well, on shared keys. HTTP
 // workers use conditions and idempotency keys. Redis workers use pipelines, WATCH, MULTI and scripts.
 // A write is recorded as not applied whenever a port says so, so that a false claim is a violation.
+// NewClocks sends the requests to those ports in whose answers one node's wrong clock would show.
 //
 // # Goroutines
 //

@@ -1,0 +1,30 @@
+package sim
+
+import (
+	"math/rand/v2"
+	"slices"
+
+	"github.com/ringfort/ringfort/tests/fault"
+	"github.com/ringfort/ringfort/tests/workload"
+)
+
+// skews are the errors of a clock, in seconds, that scenarios take in turn. The first leaves little of
+// an idempotency key's lifetime, and -33 little of another request ID's. With an hour, shards refuse both.
+var skews = []int{-320, 120, -33, 3600, -120, 30, -3600}
+
+// newSkewPlan is the seed's plan for the ports, in which one node's clock is wrong throughout. It keeps
+// the faults under which shard time must still be right.
+func newSkewPlan(seed uint64) Plan {
+	p := newPortPlan(seed)
+	p.Suspect = rand.New(rand.NewPCG(seed, 0x5ce3)).IntN(p.Nodes)
+	skew := fault.Step{Kind: fault.ClockJump, Nodes: []int{p.Suspect}, Amount: skews[(seed-1)%uint64(len(skews))], For: p.Length}
+	p.Steps = slices.Insert(slices.DeleteFunc(p.Steps, func(s fault.Step) bool {
+		with := Plan{Steps: []fault.Step{skew, s}}
+		return s.Kind == fault.ClockJump || s.Kind == fault.ClockDown || !with.honestClocks()
+	}), 0, skew)
+	if skew.Amount == skews[0] { // the idempotency keys of other nodes would keep the suspect's alive
+		p.Loads = nil
+	}
+	p.Loads = append(p.Loads, workload.Clocks)
+	return p
+}
