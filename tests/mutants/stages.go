@@ -73,6 +73,8 @@ var stages = []Stage{
 	{Name: "txn-sim", Package: "./tests/sim", Args: []string{"-run=^TestTransactions$", "-sim.transactions=10"}, Limit: 5 * time.Minute},
 	{Name: "txn-level", Package: "./node", Args: []string{"-run=^TestACrossSlotTransactionNeeds"}, Limit: time.Minute},
 	{Name: "http-cursor", Package: "./node/httpapi", Args: []string{"-run=TestALaterPage"}, Limit: time.Minute},
+	{Name: "request-ids", Package: "./node/httpapi", Args: []string{"-run=^TestP3_"}, Limit: 2 * time.Minute},
+	{Name: "skew-sim", Package: "./tests/sim", Args: []string{"-run=^TestClockSkew$"}, Limit: 3 * time.Minute},
 	{Name: "executor", Package: "./node/executor", Limit: time.Minute},
 	{Name: "redis-access", Package: "./node/resp", Args: []string{"-run=PermissionMatrix|OpenConnections|OnEveryPort"}, Limit: 2 * time.Minute},
 	{Name: "redis", Package: "./node/resp", Args: []string{"-run=^TestRP|AppliedOnce|ACursor"}, Limit: 2 * time.Minute},
