@@ -267,6 +267,7 @@ func TestP9_SlowClientsTogetherAreBounded(t *testing.T) {
 		if got := e.server.Counters(); got.Streams != 1 || got.Stalled+e.server.memory.Evictions() < 12 {
 			t.Errorf("%d streams, %d cut, %d evicted", got.Streams, got.Stalled, e.server.memory.Evictions())
 		}
+		time.Sleep(clientmem.MaxWait) // gRPC keeps their last frames until their connections are closed
 		if held := e.server.MemoryInUse(); held != 0 {
 			t.Errorf("%d bytes are held by nobody", held)
 		}
@@ -335,8 +336,8 @@ func TestP8_AGreedyStreamLeavesRoom(t *testing.T) {
 			for greedy.rpc.Send(&kvv1.ClientFrame{Operations: []*kvv1.Operation{put(1, "foo", value)}}) == nil {
 			}
 		}()
-		time.Sleep(clientmem.Lag / 2) // after that, what it has sent ahead is charged too
-		if got := e.server.MemoryInUse(); got > mib || got < mib*3/4 {
+		time.Sleep(clientmem.Lag / 2)                                               // after that, what it has sent ahead is charged too
+		if got := e.server.MemoryInUse(); got > mib+2*len(value) || got < mib*3/4 { // one frame may be incomplete
 			t.Errorf("one stream holds %d of 9 MiB", got)
 		}
 		wantKind(t, e.open().do(put(1, "bar", string(make([]byte, mib))))[1], kverr.None, "")

@@ -225,7 +225,10 @@ func (b *readBatch) done(values []replica.Value, shardVersion uint64, err error)
 	b.report(&b.read.Timeline, b.measure(), OpGet, keys[0])
 	b.observe(b, false)
 	clear(keys)
-	b.responder.deliver(delivery{answers: b.answers, redirects: redirects, quota: b.quota, charge: b.charge, reads: true})
+	// The group refers to this batch until it has answered all others of its round, which may be thousands.
+	answers := b.answers
+	b.answers = nil
+	b.responder.deliver(delivery{answers: answers, redirects: redirects, quota: b.quota, charge: b.charge, reads: true})
 }
 
 func servedBy(by replica.ServedBy) kvv1.ServedBy {

@@ -76,7 +76,7 @@ func benchStream(b *testing.B, kind string, ops int) {
 	if err != nil {
 		b.Skip(err)
 	}
-	srv := grpc.NewServer(s.ServerOptions()...)
+	srv := grpc.NewServer(append(s.ServerOptions(), grpc.Creds(s.ClientCredentials(insecure.NewCredentials())))...)
 	s.Register(srv)
 	go srv.Serve(listener)
 	defer srv.Stop()

@@ -80,7 +80,8 @@ func (s *Server) ServeBatch(ctx context.Context, ops []*kvv1.Operation, deadline
 	for i, op := range ops {
 		op.Id = uint64(i)
 	}
-	waiter := make(waiter, len(ops)) // every delivery answers at least one operation
+	waiter := s.newWaiter(len(ops)) // every delivery answers at least one operation
+	defer waiter.close()
 	in := requestBatch{ops: ops, caller: &portCaller, arrived: time.Now(), responder: waiter, ordered: true}
 	in.latest = workDeadline(in.arrived, deadline)
 	if !isRead(ops[0]) {
@@ -94,7 +95,7 @@ func (s *Server) ServeBatch(ctx context.Context, ops []*kvv1.Operation, deadline
 	routings.Put(p)
 	for open := len(ops); open > 0; {
 		select {
-		case d := <-waiter:
+		case d := <-waiter.deliveries:
 			s.finish(d)
 			for i := range d.answers {
 				answers[d.answers[i].Id] = &d.answers[i]

@@ -123,19 +123,20 @@ func (s *Server) serveHere(ctx context.Context, op *kvv1.Operation) *kvv1.Answer
 	if at, ok := ctx.Deadline(); ok {
 		in.latest = workDeadline(in.arrived, at)
 	}
-	waiter := make(waiter, 1)
+	waiter := s.newWaiter(1)
+	defer waiter.close()
 	in.responder = waiter
 	p := &routing{}
 	s.groupByShard(ctx, p, in)
 	p.admitAll()
 	s.dispatch(p, in)
 	select {
-	case d := <-waiter:
+	case d := <-waiter.deliveries:
 		return s.finish(d)
 	case <-ctx.Done():
 	}
 	select { // both were ready: the answer is worth more
-	case d := <-waiter:
+	case d := <-waiter.deliveries:
 		return s.finish(d)
 	default:
 		return &kvv1.Answer{Id: op.Id, Error: s.failure(0, timeOver(op))}
@@ -155,11 +156,6 @@ func timeOver(op *kvv1.Operation) error {
 	}
 	return kverr.New(kverr.OutcomeUnknown, "the deadline expired before the write was acknowledged")
 }
-
-// waiter is the responder of one unary operation. It has room for its one delivery.
-type waiter chan delivery
-
-func (w waiter) deliver(d delivery) { w <- d }
 
 func (s *Server) finish(d delivery) *kvv1.Answer {
 	for i := range d.redirects {

@@ -3,7 +3,6 @@ package grpcmem
 import (
 	"context"
 	"net"
-	"sync"
 
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/peer"
@@ -13,9 +12,9 @@ import (
 
 // Credentials returns server credentials whose connections are charged to a pool.
 //
-// evicted is called when a connection is closed for being too slow. If it is nil, none is closed. That
-// suits a connection from a node, which carries the calls of many clients and itself cancels those of
-// the slow ones.
+// evicted is called when a connection is closed for being too slow. If it is nil, none is closed and only
+// responses are charged. That suits a connection from a node, which carries Raft messages and the calls
+// of many clients, and itself cancels those of the slow ones.
 func Credentials(inner credentials.TransportCredentials, pool *clientmem.Pool, evicted func(net.Addr)) credentials.TransportCredentials {
 	return charging{inner, pool, evicted}
 }
@@ -32,15 +31,12 @@ func (c charging) ServerHandshake(raw net.Conn) (net.Conn, credentials.AuthInfo,
 	if err != nil {
 		return nil, nil, err
 	}
-	wrapped := &conn{Conn: secured}
-	if c.evicted != nil {
-		wrapped.evict = sync.OnceFunc(func() {
-			c.evicted(secured.RemoteAddr())
-			clientmem.Interrupt(secured.SetDeadline)() // gRPC then closes it, which can block on TLS
-		})
+	if c.evicted == nil {
+		node := &conn{Conn: secured}
+		node.unsent.init(c.pool, nil)
+		return node, info, nil
 	}
-	wrapped.unsent.init(c.pool, wrapped.evict)
-	return wrapped, info, nil
+	return newClientConn(secured, c.pool, c.evicted), info, nil
 }
 
 // Clone implements credentials.TransportCredentials.
@@ -51,7 +47,7 @@ func (c charging) Clone() credentials.TransportCredentials {
 type conn struct {
 	net.Conn
 	evict  func() // nil if it is never closed
-	unsent unsent
+	unsent messages
 }
 
 // localAddr leads from a call to its connection, to which gRPC gives a handler no other access.

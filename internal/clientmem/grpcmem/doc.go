@@ -6,7 +6,12 @@
 // through [Registrar], charges each such message until gRPC frees it, and closes the connection of a
 // client that does not read in time.
 //
+// Likewise, gRPC buffers a request whole before any handler sees it. The connection therefore follows the
+// HTTP/2 frames that pass through it, charges incomplete requests, and stops reading while a large one has
+// no room.
+//
 // # Goroutines and locks
 //
-// The package starts no goroutines. The lock of a connection is taken before that of its wait.
+// The package starts no goroutines. Its locks are taken in this order: the streams of a connection, its
+// messages, their wait.
 package grpcmem
