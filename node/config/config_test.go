@@ -263,6 +263,18 @@ func TestFaultInjectionKeepsToLoopback(t *testing.T) {
 	}
 }
 
+func TestTheDefaultClientMemoryFitsASmallNode(t *testing.T) {
+	for memory, want := range map[uint64]int64{0: 512 << 20, 512 << 20: 64 << 20, 1 << 30: 64 << 20, 1536 << 20: 256 << 20, 2 << 30: 512 << 20, 32 << 30: 512 << 20} {
+		cfg, _, err := Explain(nil, Sources{Env: func(string) (string, bool) { return "", false }, Hostname: "n1", Memory: memory})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if cfg.MaxClientMemory != want {
+			t.Errorf("with %d bytes of memory, clients get %d, want %d", memory, cfg.MaxClientMemory, want)
+		}
+	}
+}
+
 func TestTheDefaultCacheFollowsTheMemory(t *testing.T) {
 	for _, c := range []struct {
 		memory uint64

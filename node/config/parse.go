@@ -37,6 +37,12 @@ const (
 	minDefaultCache = 128 << 20
 )
 
+// defaultClientMemory gives clients half of what exceeds the 1 GiB that a node needs, within the default
+// in settings. More would let them take a small node beyond its memory.
+func defaultClientMemory(memory uint64) uint64 {
+	return min(max((max(memory, 1<<30)-1<<30)/2, 64<<20), 512<<20)
+}
+
 // Origin says for one setting what it is and where that came from.
 type Origin struct {
 	Name, Value, Source string // Source: a flag, a variable, a line of a file or "default"
@@ -78,6 +84,9 @@ func Explain(args []string, from Sources) (*Config, []Origin, error) {
 		}
 		if s.name == "cache-size" && source == "default" && from.Memory/cacheShare > minDefaultCache {
 			value = fmt.Sprintf("%dMiB", from.Memory/cacheShare>>20)
+		}
+		if s.name == "max-client-memory" && source == "default" && from.Memory != 0 {
+			value = fmt.Sprintf("%dMiB", defaultClientMemory(from.Memory)>>20)
 		}
 		origins = append(origins, Origin{Name: s.name, Value: value, Source: source})
 		if v, ok := file[s.name]; ok && v.source == source {

@@ -133,7 +133,7 @@ var settings = []setting{
 		set:  number(func(c *Config) *int { return &c.MaxValueBytes })},
 	{name: "max-client-memory", value: "SIZE", def: "512MiB",
 		help: "Memory limit for the requests and unread responses of all clients (at least 32MiB). Writes that are queued in shards " +
-			"may use half of it.",
+			"may use half of it. If the process may use less than 2GiB of memory, the default is half of what exceeds 1GiB, and at least 64MiB.",
 		set: size(func(c *Config) *int64 { return &c.MaxClientMemory })},
 	{name: "cache-size", value: "SIZE", def: "128MiB",
 		help: "Size of the cache for stored data (at least 8MiB). If the process may use more than 2GiB of memory, the default is one " +

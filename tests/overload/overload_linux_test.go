@@ -27,7 +27,7 @@ var (
 	each      = flag.Bool("overload.each", false, "also run each kind of client by itself")
 	seed      = flag.Uint64("overload.seed", 0, "what the order of the connections is drawn from; 0 draws it")
 	firstPort = flag.Int("overload.port", 16401, "the first of the node's six ports")
-	nodeFlags = flag.String("overload.flags", "--cache-size 32MiB --max-client-memory 64MiB", "the node's settings; the default is what docs/sizing.md recommends")
+	nodeFlags = flag.String("overload.flags", "", "further flags for the node")
 )
 
 // servedWithin is how soon after the last stalled client has connected the others must be served.
