@@ -107,6 +107,8 @@
 // so all replicas forget at the same entry. An outage makes expiry late, never
 // early.
 //
+// A request also has an [Owner], so that users who send the same id do not meet.
+//
 // What the client owes in return:
 //
 //   - a number names one operation for ever, and all its attempts carry the same

@@ -200,10 +200,11 @@ func (p *probe) propose(g *raftstore.Group, key, value string) (history.Outcome,
 		return history.NotApplied, 0
 	}
 	outcome, version := history.Unknown, uint64(0)
+	owner := state.Owner(p.rng.IntN(2)) // as during an upgrade, only some attempts have one
 	done := make(chan struct{})
 	g.Propose(&replica.Write{
 		Ops: []state.Op{{Kind: state.OpPut, Key: []byte(key), Value: []byte(value), Request: state.RequestID{
-			Client: p.client, Number: p.number, LowestOpen: p.number,
+			Client: p.client, Owner: owner, Number: p.number, LowestOpen: p.number,
 			NotAfter: uint64(time.Now().Add(p.idLifetime).UnixMicro()),
 		}}},
 		Deadline: time.Now().Add(2 * time.Second),
