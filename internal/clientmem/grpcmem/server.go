@@ -11,9 +11,10 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// response tells the codec which connection a message is for.
+// response tells the codec which call and connection a message is for.
 type response struct {
 	message proto.Message
+	call    context.Context
 	conn    *conn
 }
 
@@ -33,36 +34,12 @@ func (c codec) Marshal(v any) (mem.BufferSlice, error) {
 		data, err := options.Marshal(r.message)
 		return mem.BufferSlice{mem.SliceBuffer(data)}, err
 	}
-	in := r.conn.unsent.add(size) // first, because a large allocation can wait for the garbage collector
-	data := buffers.Get(size)
-	in.grow(cap(*data) - size)
-	encoded := mem.NewBuffer(data, (*bufferOwner)(in))
-	if _, err := options.MarshalAppend((*data)[:0], r.message); err != nil {
+	encoded, data := newBuffer(r.call, &r.conn.unsent, size)
+	if _, err := options.MarshalAppend(data[:0], r.message); err != nil {
 		encoded.Free()
 		return nil, err
 	}
 	return mem.BufferSlice{encoded}, nil
-}
-
-// buffers has a size for each power of two. gRPC's own pool takes 1 MiB for anything above 32 KiB.
-var buffers = func() mem.BufferPool {
-	pool, err := mem.NewBinaryTieredBufferPool(11, 12, 13, 14, 15, 16, 17, 18, 19, 20)
-	if err != nil {
-		panic(err) // the exponents are valid
-	}
-	return pool
-}()
-
-// bufferOwner is the pool to which gRPC returns the buffer of a response once it is written or dropped.
-type bufferOwner generation
-
-// Get implements mem.BufferPool.
-func (*bufferOwner) Get(size int) *[]byte { return buffers.Get(size) }
-
-// Put implements mem.BufferPool.
-func (o *bufferOwner) Put(data *[]byte) {
-	(*generation)(o).remove(cap(*data))
-	buffers.Put(data)
 }
 
 // Registrar registers services whose responses are charged. The server must use [Codec].
@@ -87,7 +64,7 @@ func chargeCall(serve grpc.MethodHandler) grpc.MethodHandler {
 	return func(service any, ctx context.Context, decode func(any) error, interceptor grpc.UnaryServerInterceptor) (any, error) {
 		result, err := serve(service, ctx, decode, interceptor)
 		if c := connOf(ctx); c != nil && err == nil {
-			return &response{result.(proto.Message), c}, nil
+			return &response{result.(proto.Message), ctx, c}, nil
 		}
 		return result, err
 	}
@@ -96,7 +73,7 @@ func chargeCall(serve grpc.MethodHandler) grpc.MethodHandler {
 func chargeStream(serve grpc.StreamHandler) grpc.StreamHandler {
 	return func(service any, stream grpc.ServerStream) error {
 		if c := connOf(stream.Context()); c != nil {
-			stream = &serverStream{stream, response{conn: c}}
+			stream = &serverStream{stream, response{call: stream.Context(), conn: c}}
 		}
 		return serve(service, stream)
 	}
