@@ -3,6 +3,7 @@ package resp_test
 import (
 	"fmt"
 	"strconv"
+	"strings"
 	"testing"
 	"time"
 
@@ -87,5 +88,16 @@ func TestT1_TimeIsShardTime(t *testing.T) {
 		}
 		wantAbout(t, "TIME in a script", s.do("EVAL "+scriptTime+" 1 "+low), now)
 		wantAbout(t, "TIME in a script without keys", s.do("EVAL "+scriptTime+" 0"), now)
+	})
+}
+
+func TestT1_TheMeanTTLOfInfoGoesByShardTime(t *testing.T) {
+	withWrongClock(t, func(t *testing.T, s *session) {
+		s.want("SET "+low+" v EX 100", "OK")
+		time.Sleep(time.Second) // the estimate may be read from a follower
+		_, field, _ := strings.Cut(s.do("INFO keyspace").Text, "avg_ttl=")
+		if millis, _ := strconv.Atoi(strings.TrimSpace(field)); millis < 98_000 || millis > 100_000 {
+			t.Errorf("avg_ttl is %q, want about 99 seconds", field)
+		}
 	})
 }

@@ -89,7 +89,7 @@ func (c *conn) estimateKeys() string {
 // scanToCount is a keycount.Scan. It needs no quorum, so one shard without a leader does not hold it up.
 func (s *Server) scanToCount(ctx context.Context, slots shardmap.Arc, after string, limit int) iter.Seq2[keycount.Key, error] {
 	return func(yield func(keycount.Key, error) bool) {
-		keys, now := client.All().InSlots(slots).After(after), s.opts.Executor.Now()
+		keys, now := client.All().InSlots(slots).After(after), s.opts.ShardTime()
 		for item, err := range s.opts.Executor.Scan(ctx, keys, client.BySlot(), client.KeysOnly(), client.Limit(limit), client.Any()) {
 			key := keycount.Key{Name: item.Key}
 			if !item.Expires.IsZero() {
