@@ -94,9 +94,9 @@ To get started:
 	group("data", a.putCommand(), a.getCommand(), a.delCommand(), a.addCommand(),
 		a.ttlCommand(), a.expireCommand(), a.persistCommand(), a.txnCommand(), a.locateCommand(),
 		a.scanCommand(), a.countCommand(), a.watchCommand(), a.deleteRangeCommand(),
-		a.exportCommand(), a.importCommand(), a.benchCommand(), a.tortureCommand())
+		a.exportCommand(), a.importCommand())
 	group("clusters", a.clusterCommand(), a.nodeGroupCommand(), a.shardCommand(), a.topCommand(), a.cacheCommand(), a.slowlogCommand(), a.backupCommand(), a.certCommand(), a.userCommand(), a.roleCommand(), a.accessCommand(), a.localCommand())
-	group("other", a.completionCommand(), a.versionCommand())
+	group("other", a.benchCommand(), a.tortureCommand(), a.completionCommand(), a.versionCommand())
 	root.AddCommand( // without a Run a command is a help topic: kvctl help exit-codes
 		&cobra.Command{Use: "exit-codes", Short: "Exit codes and their meanings", Long: exitCodesHelp},
 		&cobra.Command{Use: "environment", Short: "Environment variables, contexts, credentials and timeouts", Long: environmentHelp},
