@@ -2,6 +2,7 @@ package lint
 
 import (
 	"fmt"
+	"maps"
 	"regexp"
 	"slices"
 	"strings"
@@ -50,7 +51,12 @@ func oldWordsOf(f *file) (messages []string) {
 	if generated(f) || f.dir() == "internal/lint" {
 		return nil
 	}
+	words := slices.Collect(maps.Keys(oldWords))
 	for i, line := range strings.Split(string(f.src), "\n") {
+		// The pattern is slow, and few lines can match it.
+		if lower := strings.ToLower(line); !slices.ContainsFunc(words, func(w string) bool { return strings.Contains(lower, w) }) {
+			continue
+		}
 		line = keptWords.ReplaceAllString(line, "")
 		for _, m := range wordPattern.FindAllStringSubmatch(line, -1) {
 			word := strings.ToLower(m[1] + m[2])
