@@ -7,7 +7,7 @@ DATE       ?= $(shell git log -1 --format=%cI 2>/dev/null || echo unknown)
 VERSIONPKG := github.com/ringfort/ringfort/internal/version
 LDFLAGS    := -s -w -X $(VERSIONPKG).Version=$(VERSION) -X $(VERSIONPKG).Commit=$(COMMIT) -X $(VERSIONPKG).Date=$(DATE)
 TOOL       := $(GO) tool -modfile=$(CURDIR)/tools/go.mod
-TESTSUM    := $(TOOL) gotestsum --format pkgname --
+TESTSUM    := $(TOOL) gotestsum --format pkgname -- -vet=off# make lint runs vet
 MODULES    := tests/peers tests/redis deploy/dist# with dependencies that nobody should inherit; run go mod tidy there too when go.mod has changed
 CLUSTER    ?= .local-cluster
 SAMPLE     := deploy/sample.ndjson
@@ -16,11 +16,20 @@ COMPILE    ?= darwin/arm64 windows/amd64
 OSPACKAGES := ./internal/atomicfile ./internal/platform ./internal/clock
 CROSSFLAGS := -trimpath -gcflags 'all=-N -l -dwarf=false'
 
+# Tests and tools are compiled like a release, so every package is compiled only once.
+export CGO_ENABLED := 0
+export GOFLAGS     += -trimpath
+
 # make test leaves out the LONG packages and runs a part of the SAMPLED ones, the only ones that may
 # look at testing.Short. The slowest come first, so that they overlap with the others.
 SAMPLED    := ./tests/sim ./tests/cli
 LONG       := ./tests/upgrade ./node ./tests/damage ./tests/torture ./tests/contract ./tests/faultinject ./tests/released \
               ./tests/checker ./tests/leasemodel ./cmd/kvctl ./cmd/kvctl/internal/backup ./cluster/local
+
+# CI runs these packages under the race detector. That needs cgo, which the last one behaves differently with.
+CONCURRENT := ./client ./node/kvserver ./node/executor ./internal/clientmem/... ./cmd/kvnode
+
+comma := ,
 
 .DEFAULT_GOAL := help
 
@@ -38,12 +47,30 @@ test: ## run the quick suite: unit tests, a real cluster and some simulator scen
 	$(TESTSUM) -short -timeout 15m $(SAMPLED) $(filter-out $(shell $(GO) list $(SAMPLED) $(LONG)),$(shell $(GO) list ./...))
 
 .PHONY: test-all
-test-all: test ## run the quick suite, then the long suites in full
+test-all: test ## run the quick suite, then the long suites
 	$(TESTSUM) -timeout 60m $(SAMPLED) $(LONG)
 
 .PHONY: race
-race: ## run all tests under the race detector; about two hours on two cores (needs a C compiler)
-	CGO_ENABLED=1 $(TESTSUM) -race -timeout 90m ./...
+race: ## run tests under the race detector; all take about two hours on two cores (PACKAGES=./... ONLY=TestA,TestB; needs a C compiler)
+	CGO_ENABLED=1 $(TESTSUM) -race -timeout 90m $(if $(ONLY),-run '^($(subst $(comma),|,$(ONLY)))$$') $(or $(PACKAGES),./...)
+
+.PHONY: race-quick
+race-quick: ## run the most concurrent packages under the race detector, as CI does
+	@$(MAKE) --no-print-directory race PACKAGES='$(CONCURRENT)'
+
+.PHONY: soak
+soak: build ## divide a time among new seeds, the fuzz tests and the suites that CI leaves out (DURATION=30m SEED=drawn ONLY=sim,fuzz JOBS=2)
+	@$(GO) build -o bin/ ./internal/cmd/soak
+	@bin/soak -duration $(or $(DURATION),30m) -seed $(or $(SEED),0) -only '$(ONLY)' -jobs $(or $(JOBS),2)
+
+.PHONY: fuzz
+fuzz: ## run each fuzz test for a time; a failing input is saved in its package's testdata (FUZZTIME=1m ONLY=pattern)
+	@tests=$$(git grep -oE '^func Fuzz[A-Za-z0-9_]*' -- '*_test.go' | sed 's|/[^/]*:func |:|' | grep -E '$(ONLY)') || \
+		{ echo 'no fuzz test matches $(ONLY)' >&2; exit 1; }; \
+	for test in $$tests; do \
+		echo "$$test"; \
+		$(GO) test -vet=off -run '^$$' -fuzz "^$${test#*:}$$" -fuzztime $(or $(FUZZTIME),1m) "./$${test%:*}" || exit 1; \
+	done
 
 .PHONY: sim
 sim: ## run N random simulator scenarios from SEED (N=100 SEED=1); ends on a summary
@@ -56,6 +83,30 @@ transactions: ## run N simulator scenarios with cross-shard transactions, killin
 	@line=$$(mktemp) && \
 	$(GO) test -count=1 -timeout 240m -run 'TestTransactions' ./tests/sim -sim.transactions=$(or $(N),100) -sim.seed=$(or $(SEED),1) -sim.summary=$$line; \
 	code=$$?; cat $$line; rm -f $$line; exit $$code
+
+.PHONY: ports
+ports: ## run N simulator scenarios through the HTTP and Redis ports (N=100 SEED=1)
+	$(GO) test -count=1 -timeout 120m -run TestPorts ./tests/sim -sim.ports=$(or $(N),100) -sim.seed=$(or $(SEED),1)
+
+.PHONY: skew
+skew: ## run N simulator scenarios through the HTTP and Redis ports with one wrong clock (N=70 SEED=1)
+	$(GO) test -count=1 -timeout 120m -run TestClockSkew ./tests/sim -sim.skew=$(or $(N),70) -sim.seed=$(or $(SEED),1)
+
+.PHONY: freezes
+freezes: ## run N simulator scenarios in which all disks freeze and then stay slow (N=100 SEED=1)
+	$(GO) test -count=1 -timeout 120m -run TestFreezes ./tests/sim -sim.freezes=$(or $(N),100) -sim.seed=$(or $(SEED),1)
+
+.PHONY: operator
+operator: ## let a simulated operator follow every hint of the status through N partitions (N=200 SEED=0)
+	$(GO) test -count=1 -v -timeout 120m -run NoCommandLosesWrites ./cmd/kvctl/internal/operator -operator.n $(or $(N),200) -operator.seed $(or $(SEED),0)
+
+.PHONY: restart
+restart: ## restart real nodes in turn under saturating writes, paced by the documented checks (ROUNDS=3 SEED=1)
+	$(GO) test -count=1 -v -timeout 120m ./tests/restart -restart.rounds $(or $(ROUNDS),3) -restart.seed $(or $(SEED),1)
+
+.PHONY: overload
+overload: linux-only ## open N stalled or greedy connections on each port of a node with 1 GiB of memory (N=500 SEED=drawn)
+	$(GO) test -count=1 -v -timeout 30m ./tests/overload -overload.conns $(or $(N),500) -overload.seed $(or $(SEED),0)
 
 .PHONY: rollbacks
 rollbacks: ## simulate N disk rollbacks and check that no replicas that differ keep serving (N=100 SEED=1)
@@ -74,14 +125,17 @@ bank-backups: ## restore N backups and N points in time of a bank under cross-sh
 	$(GO) test -count=1 -v -timeout 60m ./tests/contract -run TestRestores -contract.backups $(or $(N),50) -contract.seed $(or $(SEED),0)
 
 .PHONY: upgrade
-upgrade: ## upgrade clusters of each release node by node, killing nodes and going back half way (ROUNDS=20 SEED=1)
-	$(GO) test -count=1 -v -timeout 120m ./tests/upgrade -upgrade.rounds $(or $(ROUNDS),20) -upgrade.seed $(or $(SEED),1)
+upgrade: ## upgrade clusters of each release node by node, killing nodes and going back half way (ROUNDS=20 SEED=1 FROM=all)
+	$(GO) test -count=1 -v -timeout 120m ./tests/upgrade -upgrade.from $(or $(FROM),all) -upgrade.rounds $(or $(ROUNDS),20) -upgrade.seed $(or $(SEED),1)
 
 REDISTEST = cd tests/redis && PATH="$$PATH:$(CURDIR)/bin" $(GO) test -count=1 -v -timeout 30m
 
 .PHONY: test-redis
-test-redis: ## compare replies with redis-server and run the Go Redis clients through faults; needs redis-server (COMMANDS=100000 SEED=1)
+test-redis: test-redis-go ## compare replies with redis-server and run the Go Redis clients through faults; needs redis-server (COMMANDS=100000 SEED=1)
 	$(REDISTEST) ./differential -redis.commands $(or $(COMMANDS),100000) -redis.seed $(or $(SEED),1)
+
+.PHONY: test-redis-go
+test-redis-go: ## run the Go Redis clients through faults
 	$(REDISTEST) ./clients -run '^TestGo'
 
 .PHONY: redis-clients
@@ -141,15 +195,18 @@ lint: ## gofmt, vet, staticcheck, import directions and package docs
 	for module in $(MODULES); do (cd $$module && $(GO) vet ./... && $(TOOL) staticcheck ./...) || exit 1; done
 	$(GO) test ./internal/lint
 
-# Compiling takes about two CPU minutes per platform even without optimization, so by default
-# only one architecture of macOS and of Windows is compiled. make dist compiles all.
-.PHONY: cross
-cross: ## type-check code and tests for all PLATFORMS, and build the programs for those in COMPILE
+.PHONY: typecheck
+typecheck: ## type-check code and tests for all PLATFORMS
 	$(GO) build -trimpath -o bin/ ./internal/cmd/typecheck
 	for p in $(filter-out windows/%,$(PLATFORMS)); do bin/typecheck $$p -test ./... || exit 1; done
 	for p in $(filter windows/%,$(PLATFORMS)); do \
 		bin/typecheck $$p ./cmd/kvctl && bin/typecheck $$p -test ./client/... $(OSPACKAGES) || exit 1; \
 	done
+
+# Compiling takes about two CPU minutes per platform even without optimization, so by default
+# only one architecture of macOS and of Windows is compiled. make dist compiles all.
+.PHONY: cross
+cross: typecheck ## typecheck, then build the programs for the platforms in COMPILE
 	for p in $(filter $(COMPILE),$(PLATFORMS)); do \
 		export CGO_ENABLED=0 GOGC=400 GOOS=$${p%/*} GOARCH=$${p#*/}; \
 		for program in kvctl $$(test $$GOOS = windows || echo kvnode); do \
@@ -231,9 +288,12 @@ peers-tool:
 etcd-tool:
 	cd tests/peers && CGO_ENABLED=0 $(GO) build -trimpath -o $(CURDIR)/bin/etcd go.etcd.io/etcd/server/v3
 
-.PHONY: verify
-verify: lint generate test race ## everything CI could ask, and that generated code is fresh
+.PHONY: generate-check
+generate-check: generate ## check that the committed protobuf code is up to date
 	@git diff --exit-code -- api || { echo 'generated code is stale: commit the result of make generate'; exit 1; }
+
+.PHONY: verify
+verify: lint generate-check test race ## lint, generate-check, the quick suite and a full race run
 
 .PHONY: dist
 dist: ## make what people install, in dist/: archives, Debian packages, container images (VERSION=0.1.0)

@@ -47,6 +47,7 @@ var directions = map[string][]string{
 	"raftstore/changes":    {"raftstore/state", "shardmap", "internal"},
 	"raftstore/replica":    {"raftstore/state", "shardmap", "internal"},
 	"internal/cmd/mutants": {"tests", "internal"},
+	"internal/cmd/soak":    {"tests", "internal"},
 }
 
 // testsMay adds to directions for the _test.go files of an area.

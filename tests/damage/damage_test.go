@@ -21,6 +21,9 @@ var (
 	verbose   = flag.Bool("damage.v", false, "tell of every trial")
 )
 
+// defaultTrials is the fewest trials with which every kind of file must have been damaged.
+const defaultTrials = 40
+
 // trialsPerBase is how many copies of one loaded cluster are damaged.
 const trialsPerBase = 20
 

@@ -5,5 +5,5 @@
 //   - clients runs unmodified clients and libraries through a shard split and a leader's death.
 //   - drivers has the programs through which clients operates the JavaScript and Python libraries.
 //
-// make test-redis runs what CI runs, and make redis-clients runs everything.
+// CI runs make test-redis-go, and make redis-clients runs everything.
 package redis

@@ -13,7 +13,7 @@ import (
 	"github.com/ringfort/ringfort/tests/workload"
 )
 
-var transactionScenarios = flag.Int("sim.transactions", 1, "scenarios with all cross-shard workloads to run")
+var transactionScenarios = flag.Int("sim.transactions", 5, "scenarios with all cross-shard workloads to run")
 
 // Cross-shard transactions stay strictly serializable under all faults, and leave no locks.
 func TestTransactions(t *testing.T) {
