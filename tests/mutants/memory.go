@@ -1,0 +1,45 @@
+package mutants
+
+// memory: what a node holds for a client is charged and has a time limit (CM1 to CM3).
+var memory = []Mutant{
+	{
+		Name:  "slow-clients-take-the-headroom",
+		Bug:   "Slow clients fill the whole pool, and small requests are refused (CM2).",
+		Edits: []Edit{{File: "internal/clientmem/pool.go", Old: "p.take(bytes, own, p.headroom())", New: "p.take(bytes, own, 0)"}},
+		Suite: []string{"client-memory"},
+	},
+	{
+		Name:  "trickling-client-keeps-its-memory",
+		Bug:   "A client that sends or reads a little now and then is never evicted (CM3).",
+		Edits: []Edit{{File: "internal/clientmem/wait.go", Old: "= w.before+time.Since(w.began), time.Time{}", New: "= 0, time.Time{}"}},
+		Suite: []string{"client-memory"},
+	},
+	{
+		Name:  "grpc-responses-uncharged",
+		Bug:   "Responses that gRPC has queued for a client that does not read are outside the limit.",
+		Edits: []Edit{{File: "node/kvserver/framelimit.go", Old: "grpcmem.Registrar(to).RegisterService", New: "to.RegisterService"}},
+		Suite: []string{"grpc-memory"},
+	},
+	{
+		Name:  "grpc-uploads-unbounded",
+		Bug:   "The node reads any number of large requests at once.",
+		Edits: []Edit{{File: "internal/clientmem/grpcmem/clientconn.go", Old: "!c.uploads.admit() &&", New: "false &&"}},
+		Suite: []string{"grpc-memory"},
+	},
+	{
+		Name:  "answered-read-keeps-values",
+		Bug:   "The values of a round of reads stay in memory, uncharged, until its last read is answered.",
+		Edits: []Edit{{File: "node/kvserver/batch.go", Old: "\tb.answers = nil\n", New: ""}},
+		Suite: []string{"grpc-memory"},
+	},
+	{
+		Name: "http-watch-frames-uncharged",
+		Bug:  "Each slow HTTP watcher makes the node buffer 4 MiB for each shard.",
+		Edits: []Edit{{
+			File: "node/executor/ranges.go",
+			Old:  "chargeWatches(r.opts.Local.Memory())...",
+			New:  "",
+		}},
+		Suite: []string{"http-memory"},
+	},
+}
