@@ -86,13 +86,13 @@ func TestCM3WhenAClientIsEvicted(t *testing.T) {
 		want                  time.Duration
 	}{
 		"memory is plentiful":      {limit / 4, mib, 0, stall, MaxWait},
-		"memory is scarce":         {limit / 2, mib, 0, stall, Patience},
+		"memory is scarce":         {limit / 2, mib, 0, stall, ScarceWait},
 		"the pool is overdrawn":    {limit, mib, 0, stall, Lag},
-		"the backlog fits":         {limit / 2, 0, mib, stall, Patience},
+		"the backlog fits":         {limit / 2, 0, mib, stall, ScarceWait},
 		"the backlog does not fit": {limit * 3 / 4, 0, mib, stall, Lag},
 		"within the allowance":     {limit + 1, Allowance, 0, stall, never},
-		"it trickles":              {limit / 2, mib, 0, func(w *Wait) { time.Sleep(Lag * 3 / 10); w.End() }, Patience},
-		"it keeps catching up":     {limit / 2, mib, 0, func(w *Wait) { time.Sleep(Patience - Lag); w.Reset() }, never},
+		"it reads slowly":          {limit / 2, mib, 0, func(w *Wait) { time.Sleep(Lag * 3 / 10); w.End() }, ScarceWait},
+		"it keeps catching up":     {limit / 2, mib, 0, func(w *Wait) { time.Sleep(ScarceWait - Lag); w.Reset() }, never},
 		"the node takes the time":  {limit, mib, 0, func(w *Wait) { w.End(); time.Sleep(time.Minute) }, never},
 	} {
 		synctest.Test(t, func(t *testing.T) {

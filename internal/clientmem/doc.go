@@ -2,7 +2,7 @@
 // ADR 0025 has the reasons for its rules.
 //
 // A [Pool] counts the bytes against --max-client-memory. An [Account] is the part of one request or
-// buffer. A [Wait] limits how long a client may keep such memory by being slow. Package grpcmem applies
+// buffer. A [Wait] limits how long a client may keep such memory by being slow. Package kvserver/grpcmem applies
 // all three to the buffers inside gRPC.
 //
 // # Invariants
@@ -12,7 +12,7 @@
 //   - CM2 Reservations that a client can prolong leave a quarter of the pool to the requests that the
 //     node is working on, and the first [Allowance] bytes of an account are never refused. Slow clients
 //     therefore cannot keep small requests out.
-//   - CM3 A client that keeps the node waiting loses its memory: after [Patience] while more than half
+//   - CM3 A client that keeps the node waiting loses its memory: after [ScarceWait] while more than half
 //     of the pool is in use, after [Lag] if its memory does not fit, and after [MaxWait] in any case.
 //     No client is evicted for an account within its allowance.
 //

@@ -9,20 +9,20 @@ import (
 const (
 	// Lag is how often a wait is checked, and how long it may last while the pool is overdrawn.
 	Lag = 500 * time.Millisecond
-	// Patience is how long a client may keep the node waiting while more than half of the pool is in use.
-	Patience = 5 * time.Second
+	// ScarceWait is how long a client may keep the node waiting while more than half of the pool is in use.
+	ScarceWait = 5 * time.Second
 	// MaxWait applies however much is free. It exceeds the time that the ports allow for their largest
 	// transfer at their lowest rate.
 	MaxWait = 15 * time.Minute
 )
 
-// patience is how long a client may keep the node waiting at the moment (CM3).
-func (p *Pool) patience() time.Duration {
+// timeout is how long a client may keep the node waiting at the moment (CM3).
+func (p *Pool) timeout() time.Duration {
 	switch used := p.used.Load(); {
 	case used > p.limit:
 		return Lag
 	case used > p.limit/2:
-		return Patience
+		return ScarceWait
 	}
 	return MaxWait
 }
@@ -91,7 +91,7 @@ func (w *Wait) check() {
 	if w.backlog < w.Backlog && w.pool.Hold(w.Backlog, 0) {
 		w.backlog = w.Backlog
 	}
-	if w.backlog < w.Backlog || w.before+time.Since(w.began) >= w.pool.patience() {
+	if w.backlog < w.Backlog || w.before+time.Since(w.began) >= w.pool.timeout() {
 		if !w.evicted {
 			w.evicted = true
 			w.pool.evictions.Add(1)

@@ -101,7 +101,7 @@ func (x *exchange) readBody(limit int) ([]byte, error) {
 			x.bodyUnread = false
 		case os.IsTimeout(err):
 			return nil, tooSlow.errorf("the body arrived too slowly; send at least %d KiB every %v, and all of it within %v while the node is short of memory",
-				stepBytes>>10, stepTimeout, clientmem.Patience)
+				stepBytes>>10, stepTimeout, clientmem.ScarceWait)
 		case err != nil:
 			return nil, invalid.errorf("the body is incomplete or malformed: %v", err)
 		}

@@ -66,7 +66,7 @@ func TestH6SlowWatchersHoldBoundedMemory(t *testing.T) {
 		} else {
 			t.Logf("the heap grew by %d MiB", grown/mib)
 		}
-		time.Sleep(2 * clientmem.Patience)
+		time.Sleep(2 * clientmem.ScarceWait)
 		a.put("large", strings.Repeat("x", mib/2))
 		if n := <-received; n != puts {
 			t.Errorf("a watcher that keeps up got %d of %d changes", n, puts)
@@ -83,8 +83,8 @@ func TestH6TricklingClientsAreEvictedWhileMemoryIsScarce(t *testing.T) {
 			return func() error { _, err := io.WriteString(conn, large[:16<<10]); return err }
 		},
 		"download": func(a *caller) func() error {
-			conn := a.raw("GET", "/v1/kv/large")
-			return func() error { _, err := io.CopyN(io.Discard, conn, 16<<10); return err }
+			body := a.raw("GET", "/v1/kv/large").head().Body
+			return func() error { _, err := io.CopyN(io.Discard, body, 16<<10); return err }
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -97,7 +97,7 @@ func TestH6TricklingClientsAreEvictedWhileMemoryIsScarce(t *testing.T) {
 					time.Sleep(10 * time.Millisecond)
 				}
 				a.get("large").wantProblem(429, "overloaded")
-				for start := time.Now(); time.Since(start) < clientmem.Patience+clientmem.Lag; time.Sleep(time.Second) {
+				for start := time.Now(); time.Since(start) < clientmem.ScarceWait+clientmem.Lag; time.Sleep(time.Second) {
 					for _, step := range steps {
 						_ = step() // some were refused, and the others are evicted in the end
 					}

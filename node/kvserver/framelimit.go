@@ -14,8 +14,8 @@ import (
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/internal/clientmem"
-	"github.com/ringfort/ringfort/internal/clientmem/grpcmem"
 	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/node/kvserver/grpcmem"
 )
 
 // This file says how frames that would take too much memory are refused before they are

@@ -7,7 +7,7 @@ import (
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/internal/clientmem"
-	"github.com/ringfort/ringfort/internal/clientmem/grpcmem"
+	"github.com/ringfort/ringfort/node/kvserver/grpcmem"
 )
 
 // This file connects the server to the memory of all clients, which the other ports share with it.

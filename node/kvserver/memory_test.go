@@ -77,7 +77,7 @@ func TestP9_UnreadResponsesOfCallsAreChargedAndEvicted(t *testing.T) {
 			t.Errorf("%d bytes are charged", held)
 		}
 		wantKind(t, quick.do(put(1, "bar", "v"))[1], kverr.None, "")
-		time.Sleep(clientmem.Patience - 4*time.Second + clientmem.Lag)
+		time.Sleep(clientmem.ScarceWait - 4*time.Second + clientmem.Lag)
 		if held := e.server.MemoryInUse(); held != 0 {
 			t.Errorf("%d bytes are still charged", held)
 		}
@@ -190,7 +190,7 @@ func TestP9_UnfinishedRequestsAreBoundedAndEvicted(t *testing.T) {
 		time.Sleep(time.Second)
 		start := time.Now()
 		wantKind(t, quick.do(put(2, "bar", string(make([]byte, mib))))[2], kverr.None, "")
-		if took := time.Since(start); took < time.Second || took > clientmem.Patience {
+		if took := time.Since(start); took < time.Second || took > clientmem.ScarceWait {
 			t.Errorf("the request took %v", took)
 		}
 		senders.Wait()

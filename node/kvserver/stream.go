@@ -13,8 +13,8 @@ import (
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/internal/clientmem"
-	"github.com/ringfort/ringfort/internal/clientmem/grpcmem"
 	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/node/kvserver/grpcmem"
 	"github.com/ringfort/ringfort/raftstore/state"
 )
 

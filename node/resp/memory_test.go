@@ -107,7 +107,7 @@ func TestIdleTransactionsDoNotKeepOthersOut(t *testing.T) {
 			idle = append(idle, s)
 		}
 		other.want("SET a 1", "OK", "GET a", `"1"`)
-		for start := time.Now(); time.Since(start) <= clientmem.Patience+clientmem.Lag; time.Sleep(100 * time.Millisecond) {
+		for start := time.Now(); time.Since(start) <= clientmem.ScarceWait+clientmem.Lag; time.Sleep(100 * time.Millisecond) {
 			for _, s := range idle { // a sign of life does not extend the time
 				s.do("PING")
 			}
@@ -127,8 +127,8 @@ func TestIdleTransactionsDoNotKeepOthersOut(t *testing.T) {
 func TestSlowReadersAreDisconnectedOnlyWhileMemoryIsScarce(t *testing.T) {
 	withSmallMemory(t, func(t *testing.T, c *cluster) {
 		c.connect(plainPort, 0).want("SETRANGE k 1048575 x", "1048576")
-		// trickle reads a reply of 1 MiB in 16 seconds, and reports whether it got all of it.
-		trickle := func(complete chan<- bool) {
+		// readSlowly reads a reply of 1 MiB in 16 seconds, and reports whether it got all of it.
+		readSlowly := func(complete chan<- bool) {
 			s := c.connect(plainPort, 0)
 			s.send("GET k\r\n")
 			synctest.Wait()
@@ -142,14 +142,14 @@ func TestSlowReadersAreDisconnectedOnlyWhileMemoryIsScarce(t *testing.T) {
 			}()
 		}
 		complete := make(chan bool, 20)
-		if trickle(complete); !<-complete {
+		if readSlowly(complete); !<-complete {
 			t.Error("a slow reader was disconnected although memory was plentiful")
 		}
 		for range cap(complete) {
-			trickle(complete)
+			readSlowly(complete)
 		}
 		before := c.heldBytes()
-		time.Sleep(clientmem.Patience + 2*clientmem.Lag)
+		time.Sleep(clientmem.ScarceWait + 2*clientmem.Lag)
 		if after := c.heldBytes(); before <= smallMemory/2 || after > smallMemory/2 {
 			t.Errorf("slow readers held %d bytes, and %d after their time was up", before, after)
 		}

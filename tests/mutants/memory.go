@@ -23,7 +23,7 @@ var memory = []Mutant{
 	{
 		Name:  "grpc-uploads-unbounded",
 		Bug:   "The node reads any number of large requests at once.",
-		Edits: []Edit{{File: "internal/clientmem/grpcmem/clientconn.go", Old: "!c.uploads.admit() &&", New: "false &&"}},
+		Edits: []Edit{{File: "node/kvserver/grpcmem/clientconn.go", Old: "!c.uploads.admit() &&", New: "false &&"}},
 		Suite: []string{"grpc-memory"},
 	},
 	{

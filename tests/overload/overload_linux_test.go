@@ -183,7 +183,7 @@ func metric(t *testing.T, name string) string {
 	return found[1]
 }
 
-// useEveryPort connects to each port anew, writes a value of 1 MiB and reads one.
+// useEveryPort connects to each port again, writes a value of 1 MiB and reads one.
 func useEveryPort(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, servedWithin/3)
 	defer cancel()
