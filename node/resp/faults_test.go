@@ -84,7 +84,8 @@ func TestRP3_AWriteThatLosesItsQuorumIsNotToBeRetried(t *testing.T) {
 				c.Servers[1].Unhang()
 				c.Servers[2].Unhang()
 			}
-			c.connect(plainPort, node).want(valuesOf(tag), `["1" "1" "1"]`)
+			// The leader stays, so a read need not wait for the last write. A later write does.
+			c.connect(plainPort, node).want("SET "+tag+"barrier 1", "OK", valuesOf(tag), `["1" "1" "1"]`)
 		}
 	})
 }
