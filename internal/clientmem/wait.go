@@ -3,6 +3,7 @@ package clientmem
 import (
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -40,6 +41,8 @@ type Wait struct {
 	accounts []*Account
 	evict    func()
 
+	begun atomic.Bool // since the last Reset; it spares small requests the lock
+
 	mu      sync.Mutex
 	timer   *time.Timer
 	began   time.Time     // of the current wait; zero if there is none
@@ -74,6 +77,7 @@ func (w *Wait) Begin() {
 		return
 	}
 	w.began = time.Now()
+	w.begun.Store(true)
 	// The checks go by the sum, so that many short waits do not escape them.
 	if next := Lag - w.before%Lag; w.timer == nil {
 		w.timer = time.AfterFunc(next, w.check)
@@ -103,6 +107,9 @@ func (w *Wait) check() {
 
 // End notes that the node no longer waits. After it, evict does not run until the next Begin.
 func (w *Wait) End() {
+	if !w.begun.Load() {
+		return
+	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.endLocked()
@@ -110,10 +117,14 @@ func (w *Wait) End() {
 
 // Reset is End for a client that has caught up, whose earlier waits no longer count.
 func (w *Wait) Reset() {
+	if !w.begun.Load() {
+		return
+	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.endLocked()
 	w.before = 0
+	w.begun.Store(false)
 }
 
 func (w *Wait) endLocked() {
