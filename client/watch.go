@@ -20,7 +20,7 @@ import (
 // An error ends the iteration. The [Changes] value that accompanies it contains only a
 // Token, from which another watch can resume. [ErrCompacted] means that no replica retains
 // the changes after that position; see [WithResync]. [ErrUnavailable] means that a shard
-// was unreachable for one minute.
+// was unreachable or had no quorum for one minute.
 //
 // The client does not buffer changes for a slow loop, apart from data in flight on the
 // streams. If the loop blocks a node for too long, the node closes the stream, and the

@@ -120,13 +120,18 @@ func (t *shardWatch) runStream() error {
 			return wire.ErrorFromProto(frame.GetError())
 		}
 		t.compacted = nil
-		if !first || !t.positioned { // a replica needs no quorum to confirm a position that it is given
+		// A replica needs no quorum to confirm a position that it is given, so such a frame
+		// neither ends a stall nor, unless it brings something new, restarts the timeout.
+		serving, before := !first || !t.positioned, t.version
+		if serving {
 			t.noteResume(uint64(r.record.Shard))
 		}
 		if !t.accept(frame) {
 			return errStop
 		}
-		t.retry.progressed() // only now: time that a slow loop took does not count
+		if serving || t.version > before {
+			t.retry.progressed() // only now: time that a slow loop took does not count
+		}
 	}
 }
 

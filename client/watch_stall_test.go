@@ -251,3 +251,38 @@ func TestAShardWithoutAQuorumIsNotReportedAsResumed(t *testing.T) {
 		_, _ = w.stop()
 	})
 }
+
+// A replica without a quorum accepts a watch again and again, which must not restart the minute.
+func TestAWatchEndsAfterAMinuteWithoutAQuorum(t *testing.T) {
+	for name, opts := range map[string][]WatchOption{"plain": nil, "resync": {WithResync(), WithStalls()}} {
+		t.Run(name, func(t *testing.T) {
+			bubble(t, func(t *testing.T) {
+				m := newModel(t, 1, 2)
+				c := m.w.open("n1:7400")
+				began := time.Now()
+				const second = 200 * time.Second // when the outage begins that does not end
+				m.streams.onFrame = func(_ *fakeNode, r *kvv1.WatchRequest, count int) error {
+					since := time.Since(began)
+					ill := since > 5*time.Second && since < 55*time.Second || since > second
+					if ill && r.GetShard() == 3 && count > 0 {
+						time.Sleep(3 * time.Second)
+						return wire.StatusFromError(&kverr.Error{Kind: kverr.Unavailable, Message: "no quorum", Shard: 3})
+					}
+					return nil
+				}
+				defer time.Sleep(time.Minute)
+				for ch, err := range c.Watch(within(t, 10*time.Minute), All(), opts...) {
+					if err == nil {
+						continue
+					}
+					if after := time.Since(began) - second; !errors.Is(err, ErrUnavailable) || after < 55*time.Second || after > 70*time.Second {
+						t.Errorf("%v into the second outage: %v", after, err)
+					}
+					if ch.Token.IsZero() || !strings.Contains(err.Error(), "no quorum") {
+						t.Errorf("token %q: %v", ch.Token, err)
+					}
+				}
+			})
+		})
+	}
+}
