@@ -72,7 +72,7 @@ func follow(ctx context.Context, cluster Cluster, changes feed, to Storage, o Fo
 			close(f.auditor.stop)
 			return <-f.auditor.done
 		case errors.Is(err, client.ErrCompacted):
-			f.o.note("some changes cannot be recorded because the nodes no longer have them; recording resumes from a new backup")
+			f.o.note("the recording has a gap because the nodes no longer have some changes; recording resumes from a new backup")
 			f.at, f.from, f.previous, f.idle = client.Token{}, client.Token{}, "", nil
 		case ctx.Err() == nil && (errors.Is(err, client.ErrUnavailable) || errors.Is(err, client.ErrOverloaded)):
 			f.o.note("%v; retrying", err)
@@ -235,9 +235,9 @@ var kinds = map[client.EventType]kvv1.ChangeKind{
 func (f *follower) take(ctx context.Context, ch client.Changes) error {
 	switch ch.Kind {
 	case client.Stalled:
-		f.o.note("%v; the shard's changes will be recorded when it is available again", ch.Err)
-	case client.Resumed:
-		f.o.note("shard %d is available again; none of its changes were lost", ch.Shard)
+		f.o.note("%v; waiting for the shard to become available again", ch.Err)
+	case client.Resumed: // It may have been repaired, and this watch may have begun after the gap.
+		f.o.note("shard %d is available again", ch.Shard)
 	}
 	if ch.Token.IsZero() {
 		return nil

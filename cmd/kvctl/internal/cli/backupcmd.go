@@ -127,7 +127,7 @@ func (a *app) createBackup(ctx context.Context, flags backupFlags) error {
 		return a.printJSON(line)
 	}
 	fmt.Fprintln(a.stdout, made.ID)
-	a.note("%s records, %s, of which %s are new, in %.1f s", humanize.Comma(line.Records),
+	a.note("%s records, %s of keys and values; wrote %s of new packs in %.1f s", humanize.Comma(line.Records),
 		humanize.IBytes(uint64(line.Bytes)), humanize.IBytes(uint64(made.Written)), time.Since(began).Seconds())
 	return nil
 }

@@ -213,7 +213,7 @@ func (w *watching) show(ch client.Changes) error {
 	case ch.Kind == client.Stalled:
 		w.note("%s; retrying for up to a minute", stallText(ch.Err))
 	case ch.Kind == client.Resumed:
-		w.note("shard %d is available again; none of its changes were lost", ch.Shard)
+		w.note("shard %d is available again", ch.Shard)
 	case !w.ready:
 		w.ready = true
 		w.note("watching; token: %s", ch.Token)

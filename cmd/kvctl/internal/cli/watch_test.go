@@ -10,6 +10,7 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/client/kvtest"
 )
 
@@ -79,5 +80,14 @@ func TestInterruptedWatchEndsWithAWholeLine(t *testing.T) {
 	text := out.String()
 	if lines := strings.Count(text, "\n"); code != exitOK || lines > 300 || !strings.HasSuffix(text, "}\n") {
 		t.Errorf("exit code %d, %d lines, the last ends with %q; %s", code, lines, text[len(text)-10:], stderr)
+	}
+}
+
+// With --resync, a shard may return after a repair has discarded some of its writes.
+func TestWatchDoesNotPromiseThatAReturningShardLostNothing(t *testing.T) {
+	var stderr bytes.Buffer
+	w := &watching{app: &app{stderr: &stderr}}
+	if err := w.show(client.Changes{Kind: client.Resumed, Shard: 4}); err != nil || stderr.String() != "shard 4 is available again\n" {
+		t.Errorf("%q, %v", &stderr, err)
 	}
 }
