@@ -59,7 +59,7 @@
 //   - If the error does not match [ErrInDoubt], the write was not applied and never will
 //     be. You can safely retry it, although a retry cannot succeed after [ErrInvalid].
 //   - If the error matches [ErrInDoubt], the write may have been applied, or may still be
-//     applied later. Read the key, or retry with the same [WithRequestID].
+//     applied later, even if a read does not show it yet. Retry with the same [WithRequestID].
 //
 // The shard decides [ErrConditionFailed], [ErrNotANumber], [ErrOverflow] and a
 // transaction's [ErrTooLarge] at the moment when it would apply the write. After one of

@@ -53,7 +53,7 @@ func ExampleClient_Put() {
 	_, err := c.Put(ctx, "hello", []byte("world"))
 	switch {
 	case errors.Is(err, client.ErrInDoubt):
-		fmt.Println("it may or may not have been written: read it back")
+		fmt.Println("it may have been written, or may still be")
 	case err != nil:
 		fmt.Println("definitely not written:", err)
 	}

@@ -2,6 +2,7 @@ package health
 
 import (
 	"fmt"
+	"slices"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 )
@@ -58,9 +59,28 @@ func advice(reason adminv1.LinkReason, from, to string) string {
 }
 
 // awayHint is what to do about a node that cannot be reached.
-func awayHint(n Node) string {
-	if hint := advice(n.reason, "the queried node", n.Label()); hint != "" {
+func (s *Report) awayHint(n Node) string {
+	hint := advice(n.reason, "the queried node", n.Label())
+	switch {
+	case s.mayBeGivenUp(n) && (hint == "" || n.reason == adminv1.LinkReason_LINK_REASON_OTHER_CLUSTER):
+		return "no shard has a replica on " + n.Label() + ": if a recovery gave it up, move its data directory aside, keep it, " +
+			"and start the node with an empty one, or it deletes old replicas that may hold lost writes (docs/repair.md); " +
+			"otherwise restart it, or check its log and the network"
+	case hint != "":
 		return hint
+	case slices.ContainsFunc(s.Nodes, s.mayBeGivenUp): // kvctl local up would start those nodes too.
+		return "restart kvnode on " + n.Label() + ", or check its log and the network"
 	}
 	return "restart kvnode on the unreachable node, or check its log and the network; for a local cluster, run kvctl local up"
+}
+
+// mayBeGivenUp reports whether an unreachable node is a member of no shard. The status cannot tell a
+// node that a recovery has given up from one that was drained or never had a replica.
+func (s *Report) mayBeGivenUp(n Node) bool {
+	if n.Reachable || len(s.Shards) == 0 || s.heirOf(n) != "" {
+		return false
+	}
+	return !slices.ContainsFunc(s.Shards, func(shard Shard) bool {
+		return slices.ContainsFunc(shard.Replicas, func(r Replica) bool { return r.NodeID == n.ID })
+	})
 }

@@ -256,9 +256,14 @@ func (s *Report) minorityView() []Problem {
 	if len(ids) == 0 || unknown < len(ids) {
 		return nil
 	}
+	hint := "if the other nodes are running, they may still serve; run kvctl cluster status from a machine that reaches them"
+	if len(s.Shards) > 0 && len(s.away()) == 0 {
+		hint = "no shard has a replica on the other nodes; if a recovery gave them up, make sure that they are stopped, " +
+			"because any writes that they accept are discarded"
+	}
 	return []Problem{{
 		Code: MinorityView, Nodes: ids,
 		What: fmt.Sprintf("this is only the view of %s, because no other node could be reached", nodeList(labels)),
-		Hint: "if the other nodes are running, they may still serve; run kvctl cluster status from a machine that reaches them",
+		Hint: hint,
 	}}
 }

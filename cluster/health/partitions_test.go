@@ -37,6 +37,36 @@ func TestKindsOfPartition(t *testing.T) {
 	}
 }
 
+func TestNoHintRestartsANodeThatARecoveryGaveUp(t *testing.T) {
+	const keep = "no shard has a replica on n3: if a recovery gave it up, move its data directory aside, keep it"
+	for name, tc := range map[string]struct {
+		voters         []uint64
+		reason         adminv1.LinkReason
+		want, unwanted []string
+	}{
+		"before the recovery":  {[]uint64{1, 2, 3}, 0, []string{"kvctl local up", "may still serve"}, []string{keep}},
+		"after it":             {[]uint64{1}, 0, []string{keep, "make sure that they are stopped"}, []string{"kvctl local up", "may still serve"}},
+		"a member is down too": {[]uint64{1, 2, 4}, 0, []string{keep, "restart kvnode on n2", "may still serve"}, []string{"kvctl local up"}},
+		"its address is taken": {[]uint64{1}, adminv1.LinkReason_LINK_REASON_OTHER_CLUSTER, []string{keep}, []string{"original data directory"}},
+	} {
+		r := healthy()
+		setVoters(r, tc.voters...)
+		for _, n := range r.Nodes[1:3] {
+			n.Reachable, n.UnreachableReason = false, tc.reason
+		}
+		report := Diagnose(r, time.Time{})
+		var hints string
+		for _, p := range slices.Concat(report.Problems, report.Warnings) {
+			hints += p.Hint + "\n"
+		}
+		for _, text := range slices.Concat(tc.want, tc.unwanted) {
+			if want := slices.Contains(tc.want, text); strings.Contains(hints, text) != want {
+				t.Errorf("%s: want %q: %t, in\n%s", name, text, want, hints)
+			}
+		}
+	}
+}
+
 func TestLossyRepairsAreAdvisedOnlyForStoppedNodes(t *testing.T) {
 	for name, tc := range map[string]struct {
 		silent, refusing []int

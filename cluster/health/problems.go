@@ -36,13 +36,13 @@ func (s *Report) connectivity(n Node) []Problem {
 	if n.reason == adminv1.LinkReason_LINK_REASON_OTHER_CLUSTER {
 		what += ", and a node from outside this cluster has its address"
 	}
-	return []Problem{{Code: NodeUnreachable, What: what, Hint: awayHint(n)}}
+	return []Problem{{Code: NodeUnreachable, What: what, Hint: s.awayHint(n)}}
 }
 
-// away returns the labels of the unreachable nodes that may come back.
+// away returns the labels of the unreachable nodes that may come back with a replica.
 func (s *Report) away() (labels []string) {
 	for _, n := range s.Nodes {
-		if !n.Reachable && s.heirOf(n) == "" {
+		if !n.Reachable && s.heirOf(n) == "" && !s.mayBeGivenUp(n) {
 			labels = append(labels, n.Label())
 		}
 	}

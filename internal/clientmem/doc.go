@@ -11,7 +11,8 @@
 //     can do that, such as the result of a write that has been applied.
 //   - CM2 Reservations that a client can prolong leave a quarter of the pool to the requests that the
 //     node is working on, and the first [Allowance] bytes of an account are never refused. Slow clients
-//     therefore cannot keep small requests out.
+//     therefore cannot keep small requests out, except for writes that return values, which
+//     [Account.Admit] refuses while that quarter is in use.
 //   - CM3 A client that keeps the node waiting loses its memory: after [ScarceWait] while more than half
 //     of the pool is in use, after [Lag] if its memory does not fit, and after [MaxWait] in any case.
 //     No client is evicted for an account within its allowance.

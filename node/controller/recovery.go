@@ -43,7 +43,7 @@ func (c *Controller) recoverShard(ctx context.Context, shard shardmap.ShardID, w
 	}
 	best := found.best
 	if best.ID != wanted {
-		return nil, kverr.New(kverr.Conflict, "shard %d: replica %d on node %s is now a better choice than replica %d: run the command again", shard, best.ID, best.Node.Short(), wanted)
+		return nil, kverr.New(kverr.Conflict, "shard %d: replica %d on node %s is now a better choice than replica %d: run the command again", shard, best.ID, c.NameOf(best.Node), wanted)
 	}
 	goal := found.record
 	goal.Replicas = []shardmap.Replica{{ID: best.ID, Node: best.Node, Role: shardmap.Voter}}
@@ -57,7 +57,7 @@ func (c *Controller) recoverShard(ctx context.Context, shard shardmap.ShardID, w
 			return nil, err
 		}
 	case best.Node != c.cfg.Self.ID:
-		return nil, kverr.New(kverr.NotLeader, "the system shard must be recovered by node %s, which has the surviving replica", best.Node.Short())
+		return nil, kverr.New(kverr.NotLeader, "the system shard must be recovered by node %s, which has the surviving replica", c.NameOf(best.Node))
 	default:
 		if err := c.checkSystemFences(); err != nil {
 			return nil, err

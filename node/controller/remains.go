@@ -21,13 +21,14 @@ type remains struct {
 	alive    map[shardmap.NodeID]bool // according to gossip
 	led      bool
 	best     shardmap.Replica
+	nameOf   func(shardmap.NodeID) string
 }
 
 // remainsOf asks every node for its replica of a shard, because the map may lack a recent membership
 // change.
 func (c *Controller) remainsOf(ctx context.Context, known shardmap.Record) *remains {
 	s := &remains{
-		record: known, left: make(map[shardmap.NodeID]raftstore.Position),
+		record: known, nameOf: c.NameOf, left: make(map[shardmap.NodeID]raftstore.Position),
 		answered: make(map[shardmap.NodeID]bool), alive: make(map[shardmap.NodeID]bool),
 	}
 	var mu sync.Mutex
@@ -75,7 +76,7 @@ func (s *remains) choose() error {
 		p, here := s.left[r.Node]
 		here = here && p.Replica == r.ID
 		if s.alive[r.Node] && !s.answered[r.Node] {
-			silent = append(silent, r.Node.Short())
+			silent = append(silent, s.nameOf(r.Node))
 		}
 		best := &s.best
 		if r.Role == shardmap.Voter {
@@ -83,7 +84,7 @@ func (s *remains) choose() error {
 			if here {
 				answer++
 			} else if !s.answered[r.Node] {
-				missing = append(missing, r.Node.Short())
+				missing = append(missing, s.nameOf(r.Node))
 			}
 		} else {
 			best = &learner
@@ -99,11 +100,12 @@ func (s *remains) choose() error {
 	case s.led || answer > voters/2:
 		return kverr.New(kverr.Conflict, "shard %d has not lost quorum: %d of %d voters are available; kvctl cluster status shows what it is waiting for", shard, answer, voters)
 	case len(silent) > 0:
-		return kverr.New(kverr.Conflict, "shard %d may have more surviving replicas: gossip lists %s as alive, but no replica state was reported; retry the command, upgrade nodes that run an older release, or stop permanently lost nodes and wait until they are shown as down",
+		return kverr.New(kverr.Conflict, "shard %d may have more surviving replicas: some nodes that gossip still lists as alive did not report (%s); "+
+			"if they are stopped, a retry will work within a minute; if they are running, check their logs and links, and upgrade any that run an older release",
 			shard, strings.Join(silent, ", "))
 	case s.best.ID == 0 && learner.ID != 0:
 		return kverr.New(kverr.Conflict, "the only surviving replica of shard %d, on node %s, is a learner and may be incomplete: bring back %s, or save its data with kvctl export --level any --partial and run kvctl shard recreate %[1]d",
-			shard, learner.Node.Short(), strings.Join(missing, " or "))
+			shard, s.nameOf(learner.Node), strings.Join(missing, " or "))
 	case s.best.ID == 0:
 		return kverr.New(kverr.Conflict, "no replica of shard %d is left: bring back a node that has one, or run kvctl shard recreate %[1]d; "+
 			"kvctl export --partial --level any saves the keys of the other shards", shard)

@@ -197,6 +197,9 @@ func TestH5AnUnacknowledgedWriteHasAnUnknownOutcome(t *testing.T) {
 		if p := decode[problem](t, r.body); p.Outcome != "unknown" || r.Header.Get("Retry-After") != "" {
 			r.failf("want an unknown outcome that invites no retry")
 		}
+		if !strings.Contains(r.body, "may still be applied later") {
+			r.failf("want a warning that the write may still be applied")
+		}
 		other := newCaller(t, c, (leader+1)%3, nil)
 		other.get("n").wantBody("2")
 		other.add("n", 2, "Idempotency-Key: k")

@@ -95,7 +95,7 @@ func problemOf(err error) *problem {
 // advice completes the executor's messages, which know nothing of HTTP.
 var advice = map[class]string{
 	unauthenticated: "; over HTTP, send a token in the header Authorization: Bearer, or present a client certificate",
-	outcomeUnknown:  "; read the key, or repeat the request with the same " + idempotencyHeader,
+	outcomeUnknown:  "; the write may still be applied later, even if a read does not show it yet, so repeat the request only with the same " + idempotencyHeader,
 }
 
 func (x *exchange) fail(err error) {

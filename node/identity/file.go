@@ -33,7 +33,10 @@ func (d *Dir) write(name string, data []byte) error {
 }
 
 func writeFile(fs vfs.FS, dir, name string, data []byte, points *failpoint.Set) error {
-	at := placesOf[name]
+	at, named := placesOf[name]
+	if !named {
+		points = nil // The other files have no failpoints.
+	}
 	if err := durable.ReplaceFile(fs, dir, name, data, func() { points.Hit(at.written) }); err != nil {
 		return err
 	}

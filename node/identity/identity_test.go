@@ -40,6 +40,13 @@ func reopen(t *testing.T, fs vfs.FS, d *Dir) *Dir {
 	return open(t, fs)
 }
 
+func TestAFileWithoutFailpointsHitsNone(t *testing.T) {
+	points := new(failpoint.Set)
+	if err := writeFile(vfs.NewMem(), "/", generationFile, nil, points); err != nil || len(points.Hits()) > 0 {
+		t.Errorf("hits %v, error %v", points.Hits(), err)
+	}
+}
+
 func TestIdentityLastsAndIsSetOnce(t *testing.T) {
 	fs := vfs.NewMem()
 	d := open(t, fs)

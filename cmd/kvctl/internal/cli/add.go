@@ -25,8 +25,8 @@ The addition is applied exactly once, even if kvctl has to retry the request. -o
 number, version and token.
 
 Exit code 4 means that the value is not a 64-bit integer or that the result would overflow; the key
-is unchanged. Exit code 7 means that the addition may have been applied, so check the value before
-you run the command again.`,
+is unchanged. Exit code 7 means that the addition may have been applied, or may still be applied
+later even if a read does not show it yet. Running the command again may therefore add twice.`,
 		Example: `  kvctl add visits 1
   kvctl add stock -3`,
 		Args:        arguments("KEY", "N"),

@@ -61,10 +61,13 @@ const exitCodesHelp = `Exit codes of kvctl:
   130  interrupted; an interrupted watch or logs -f exits with 0 instead
 
 Exit codes 2, 3, 4, 5, 6, 8 and 12 guarantee that a write was not applied, and so does 13 for put
-and del. After exit code 7, read the key to find out, or retry the command. Writing the same value
-again is safe, but an add or txn may be applied twice, and a condition may be evaluated against
-the command's own first write. An interrupted command reports whether the outcome of a write is
-unknown.`
+and del. After exit code 7, the write may still be applied later, even if a read does not show it
+yet. Writing the same value again is safe, but an add or txn may be applied twice, and a condition
+may be evaluated against the command's own first write. An interrupted command reports whether the
+outcome of a write is unknown.`
+
+// mayApplyLater begins the hints for a write whose outcome is unknown.
+const mayApplyLater = "the write may still be applied later, even if a read does not show it yet"
 
 // errInterrupted is the cause of the context's end after an interrupt.
 var errInterrupted = errors.New("interrupted")
@@ -201,9 +204,9 @@ func (a *app) hintFor(err error) string {
 		return ""
 	case errors.Is(err, client.ErrInDoubt), errors.Is(err, kverr.OutcomeUnknown):
 		if told := (*client.Error)(nil); errors.As(err, &told) && (told.Op == "add" || told.Op == "txn") {
-			return "read the key to check the outcome; a retry may apply the command twice"
+			return mayApplyLater + "; a retry may apply the command twice"
 		}
-		return "read the key to check the outcome, or retry the command: writing the same value again is safe"
+		return mayApplyLater + "; you can retry the command, because writing the same value again is safe"
 	case errors.Is(err, client.ErrCompacted):
 		return "use kvctl watch --resync to read the keys again and continue, or resume from the token that kvctl scan --report prints"
 	case errors.Is(err, client.ErrNotANumber):

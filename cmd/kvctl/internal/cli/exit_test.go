@@ -166,7 +166,7 @@ func TestErrorsInJSON(t *testing.T) {
 			`{"kind":"unavailable","message":"wrapped: put \"k\": unavailable: a <b>","key":"k","in_doubt":false,"exit_code":5}`},
 		{clientError(client.ErrTimeout, true, nil),
 			`{"kind":"outcome_unknown","message":"wrapped: put \"k\": timed out (outcome unknown: it may or may not have been applied)",` +
-				`"key":"k","in_doubt":true,"hint":"read the key to check the outcome, or retry the command: writing the same value again is safe","exit_code":7}`},
+				`"key":"k","in_doubt":true,"hint":"the write may still be applied later, even if a read does not show it yet; you can retry the command, because writing the same value again is safe","exit_code":7}`},
 		{clientError(client.ErrTimeout, false, kverr.New(kverr.Unavailable, "no quorum")),
 			`{"kind":"unavailable","message":"wrapped: put \"k\": unavailable: no quorum","key":"k","in_doubt":false,"hint":"allow more time with --timeout","exit_code":5}`},
 		{clientError(client.ErrTooLarge, false, nil), `{"kind":"too_large","message":"wrapped: put \"k\": too large","key":"k","in_doubt":false,"exit_code":2}`},

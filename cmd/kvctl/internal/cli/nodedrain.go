@@ -72,9 +72,17 @@ kvctl shard recreate first.`,
 		ValidArgsFunction: a.completeClusterNodes,
 		Annotations:       map[string]string{needsTarget: ""},
 		RunE: func(cmd *cobra.Command, args []string) error {
-			node, err := a.findClusterNode(cmd.Context(), args[0])
+			status, err := a.askStatus(cmd.Context())
 			if err != nil {
 				return err
+			}
+			node, err := findNode(status.Nodes, args[0])
+			if err != nil {
+				return err
+			}
+			if status.Disconnected()[node.ID] {
+				return kverr.New(kverr.Conflict, "%s is running, but has broken links to other nodes, so nothing was changed: "+
+					"repair the links first, which loses no data; kvctl cluster status shows them", node.Label())
 			}
 			const advice = "use kvctl node drain to move its replicas"
 			if node.Reachable {

@@ -45,7 +45,7 @@ the key did not exist. -o json prints key, version and a token for kvctl get --t
 only the value that --prev requests.
 
 The write is retried until it is acknowledged or --timeout expires, and it takes effect at most
-once. Exit code 7 means that it may or may not have been applied. Exit code 13 means that a
+once. Exit code 7 means that it may have been applied, or may still be. Exit code 13 means that a
 condition failed; nothing was changed, and the error reports the key's current version.
 
 ` + explainHelp,
@@ -218,7 +218,7 @@ func conditionError(err error, conditional bool) error {
 	var told *client.Error
 	if conditional && errors.Is(err, client.ErrInDoubt) {
 		return &commandError{code: exitOutcomeUnknown, err: err,
-			hint: "read the key to check whether the write was applied; if it was, a retry would evaluate the condition against that write"}
+			hint: mayApplyLater + "; a retry may evaluate the condition against that write"}
 	}
 	if !errors.As(err, &told) || told.Kind != client.ErrConditionFailed {
 		return err

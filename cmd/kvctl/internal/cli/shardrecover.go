@@ -158,6 +158,10 @@ func (a *app) recoverShards(ctx context.Context, shards []uint64, yes bool) erro
 			done = append(done, left)
 		}
 	}
+	if yes && err == nil && len(done) > 0 {
+		a.note("next, run kvctl cluster status, and replace the lost nodes once every shard has a leader; keep their data directories, " +
+			"but do not start a node from one, because it would delete old replicas that may hold lost writes (docs/repair.md)")
+	}
 	if a.wantsJSON() {
 		return errors.Join(a.printJSON(object{{"recovered", yes}, {"shards", done}, {"failed", failed}}), err)
 	}

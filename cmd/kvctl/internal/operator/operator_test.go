@@ -194,10 +194,13 @@ func (o *operator) actOnOneView() {
 // wantRefusal also accepts a timeout, since the operator may not reach the system shard's leader.
 func (o *operator) wantRefusal(endpoints []int, format string, argument any) {
 	command := fmt.Sprintf(format, argument)
-	switch code, _, _ := o.kvctl(endpoints, command); code {
+	switch code, _, stderr := o.kvctl(endpoints, command); code {
 	case 0:
 		o.t.Errorf("kvctl %s succeeded", command)
 	case exitConflict:
 		o.total.refused++
+		if strings.HasPrefix(command, "node replace") && !strings.Contains(stderr, "repair the") {
+			o.t.Errorf("kvctl %s does not advise repairing the links: %s", command, stderr)
+		}
 	}
 }
