@@ -89,7 +89,7 @@ func heed(interrupts <-chan os.Signal, done <-chan struct{}, first, letGo func()
 func Run(ctx context.Context, system System) int {
 	a := &app{
 		stdin: system.Stdin, stdout: system.Stdout, stderr: system.Stderr,
-		getenv: system.Getenv, progress: system.Progress, dial: system.Dial,
+		getenv: system.Getenv, progress: system.Progress, dial: system.Dial, timedOut: new(timeouts),
 	}
 	root := a.root()
 	root.SetArgs(negativeNumber(root, system.Args))
@@ -131,7 +131,7 @@ type app struct {
 	getenv   func(string) string
 	progress bool
 	dial     func(ctx context.Context, address string) (net.Conn, error) // nil for TCP
-	timedOut timeouts
+	timedOut *timeouts
 
 	flags    flagValues
 	settings config.Settings
