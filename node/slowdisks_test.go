@@ -35,7 +35,7 @@ const diskKeys = 12
 
 func withDiskCluster(t *testing.T, o nodetest.Options, test func(*testing.T, *diskCluster)) {
 	synctest.Test(t, func(t *testing.T) {
-		o.Shards = 3
+		o.Shards, o.Logger = 3, logger()
 		configure := o.Configure
 		o.Configure = func(i int, c *config.Config) {
 			c.ElectionTimeout = 500 * time.Millisecond
@@ -328,6 +328,31 @@ func TestD3_PeersThatDoNotReportTheirDisks(t *testing.T) {
 	})
 	if refused.Load() == 0 {
 		t.Error("no node asked its peers")
+	}
+}
+
+func TestD3_ANodeThatIsDownCannotTakeOver(t *testing.T) {
+	for name, fail := range map[string]func(c *diskCluster, index int){
+		"it has crashed": func(c *diskCluster, index int) { c.Servers[index].Crash(0, nil) },
+		"it is cut off": func(c *diskCluster, index int) {
+			for _, other := range []int{(index + 1) % 3, (index + 2) % 3} {
+				c.Network.Cut(index, other)
+				c.Network.Cut(other, index)
+			}
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withDiskCluster(t, nodetest.Options{}, func(t *testing.T, c *diskCluster) {
+				fail(c, 2)
+				time.Sleep(5 * time.Second)
+				c.writeAll("two nodes", 10*time.Second)
+				c.Servers[1].HangLog()
+				time.Sleep(30 * time.Second)
+				c.wantNoExit()
+				c.Servers[1].Unhang()
+				c.writeAll("thawed", 5*time.Second)
+			})
+		})
 	}
 }
 

@@ -187,8 +187,8 @@ var settings = []setting{
 		set:  duration(func(c *Config) *time.Duration { return &c.DiskStallTimeout })},
 	{name: "disk-exit-timeout", value: "DURATION", def: "15s",
 		help: "How long the disk may hang before the node exits with code 7 (at least twice --disk-stall-timeout). " +
-			"The time does not count while the node is the only voter of a shard, while stalled disks leave the other voters " +
-			"without a quorum, or while no peer is known to have a working disk. A peer that is down does not count as stalled.",
+			"The time does not count while the node is the only voter of a shard, while the other voters have no quorum " +
+			"because they are stalled or unreachable, or while no peer is known to have a working disk.",
 		set: duration(func(c *Config) *time.Duration { return &c.DiskExitTimeout })},
 	{name: "repair-after", value: "DURATION", def: "5m",
 		help: "How long a node may be unreachable before its replicas are rebuilt on other nodes. 0s disables automatic repair.",

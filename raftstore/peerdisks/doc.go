@@ -5,8 +5,8 @@
 // the outage. A node that waits for its disk therefore asks its peers how long they wait for theirs.
 // A node whose disk is fast sends nothing.
 //
-// A peer that is unreachable, or runs a release that does not know the question, has no report. It
-// counts neither as stalled nor as working.
+// A peer that does not respond cannot take over either, so it counts as stalled. One that runs a
+// release that does not know the question has no report, and counts neither as stalled nor as working.
 //
 // The reports are hints. They decide who leads and who runs, but never what is committed or read.
 //

@@ -48,7 +48,7 @@ func (s *Survey) Refresh(now time.Time, nodes func() []shardmap.NodeID) {
 		if node == s.self {
 			continue
 		}
-		s.ask(node, validFor, func(delay time.Duration, err error) {
+		s.ask(node, validFor/2, func(delay time.Duration, err error) {
 			s.mu.Lock()
 			defer s.mu.Unlock()
 			if err == nil && now.After(s.reports[node].asked) {

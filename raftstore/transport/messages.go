@@ -1,6 +1,7 @@
 package transport
 
 import (
+	"errors"
 	"fmt"
 	"math"
 	"strconv"
@@ -240,6 +241,8 @@ func errMismatch(node shardmap.NodeID) error {
 		Message: "node " + node.Short() + " sent a response that does not match the request"}
 }
 
+var errUnknownReplica = errors.New("the node does not hold this replica")
+
 // refusalError is nil for an answer that carries no refusal. The text of a
 // failure is raft's own: it compares one (see Message.detail).
 func refusalError(node shardmap.NodeID, m *peerv1.Message) error {
@@ -250,7 +253,7 @@ func refusalError(node shardmap.NodeID, m *peerv1.Message) error {
 	case peerv1.Refusal_REFUSAL_BUSY:
 		e.Kind, e.Message = kverr.Overloaded, "the replica's queue is full"
 	case peerv1.Refusal_REFUSAL_UNKNOWN_REPLICA:
-		e.Message = "the node does not hold this replica"
+		e.Err = errUnknownReplica
 	case peerv1.Refusal_REFUSAL_CLOSED:
 		e.Message = "the replica is stopping"
 	case peerv1.Refusal_REFUSAL_NO_SPACE:

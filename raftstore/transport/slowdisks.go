@@ -1,6 +1,8 @@
 package transport
 
 import (
+	"errors"
+	"math"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -70,24 +72,33 @@ func (n *Network) OnWriteStall(f WriteStallFunc) { n.writeStall.Store(&f) }
 // SetDiskDelay sets what this node reports to AskDiskDelay.
 func (n *Network) SetDiskDelay(delay time.Duration) { n.diskDelay.Store(int64(delay)) }
 
-// AskDiskDelay asks another node how long it waits for its disk. A node that is known to be down
-// fails at once, and one of an earlier release refuses. done is called exactly once, possibly before
-// AskDiskDelay returns, and must not block.
+// unreachableDelay is the delay of a node that does not respond, and so is of no more use than one
+// whose disk hangs.
+const unreachableDelay = time.Duration(math.MaxInt64)
+
+// AskDiskDelay asks another node how long it waits for its disk. The delay of a node that does not
+// respond is the longest possible. A node of an earlier release refuses, which is an error. done is
+// called exactly once, possibly before AskDiskDelay returns, and must not block.
 func (n *Network) AskDiskDelay(node shardmap.NodeID, timeout time.Duration, done func(time.Duration, error)) {
+	finish := func(m *peerv1.Message, err error) {
+		switch {
+		case errors.Is(err, errUnknownReplica):
+			done(0, err)
+		case err != nil:
+			done(unreachableDelay, nil)
+		case m.GetDiskReport() == nil:
+			done(0, errMismatch(node))
+		default:
+			done(time.Duration(m.GetDiskReport().GetDelayUs())*time.Microsecond, nil)
+		}
+	}
 	l, err := n.link(node, peerv1.Lane_LANE_CONTROL)
 	if err == nil {
-		_, err = l.submit(&peerv1.Message{DiskQuery: &peerv1.DiskQuery{}}, &call{
-			expire: max(timeout, 1), // 0 would mean no limit
-			finish: func(m *peerv1.Message, err error) {
-				if err == nil && m.GetDiskReport() == nil {
-					err = errMismatch(node)
-				}
-				done(time.Duration(m.GetDiskReport().GetDelayUs())*time.Microsecond, err)
-			},
-		})
+		// An expiry of 0 would mean no limit.
+		_, err = l.submit(&peerv1.Message{DiskQuery: &peerv1.DiskQuery{}}, &call{expire: max(timeout, 1), finish: finish})
 	}
 	if err != nil {
-		done(0, err)
+		finish(nil, err)
 	}
 }
 
