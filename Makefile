@@ -26,7 +26,10 @@ SAMPLED    := ./tests/sim ./tests/cli
 LONG       := ./tests/upgrade ./node ./tests/damage ./tests/torture ./tests/contract ./tests/faultinject ./tests/released \
               ./tests/checker ./tests/leasemodel ./cmd/kvctl ./cmd/kvctl/internal/backup ./cluster/local
 
-# CI runs these packages under the race detector. That needs cgo, which the last one behaves differently with.
+# Tests with real processes mostly wait, so more packages run at once than there are cores.
+OVERLAP    ?= $(shell echo $$(($$(getconf _NPROCESSORS_ONLN) + 2)))
+
+# CI runs these packages under the race detector. The last is there because it differs with cgo.
 CONCURRENT := ./client ./node/kvserver ./node/executor ./internal/clientmem/... ./cmd/kvnode
 
 comma := ,
@@ -44,11 +47,11 @@ build: ## build bin/kvnode and bin/kvctl, static
 
 .PHONY: test
 test: ## run the quick suite: unit tests, a real cluster and some simulator scenarios
-	$(TESTSUM) -short -timeout 15m $(SAMPLED) $(filter-out $(shell $(GO) list $(SAMPLED) $(LONG)),$(shell $(GO) list ./...))
+	$(TESTSUM) -short -p $(OVERLAP) -timeout 15m $(SAMPLED) $(filter-out $(shell $(GO) list $(SAMPLED) $(LONG)),$(shell $(GO) list ./...))
 
 .PHONY: test-all
 test-all: test ## run the quick suite, then the long suites
-	$(TESTSUM) -timeout 60m $(SAMPLED) $(LONG)
+	$(TESTSUM) -p $(OVERLAP) -timeout 60m $(SAMPLED) $(LONG)
 
 .PHONY: race
 race: ## run tests under the race detector; all take about two hours on two cores (PACKAGES=./... ONLY=TestA,TestB; needs a C compiler)
