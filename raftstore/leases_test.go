@@ -188,6 +188,7 @@ func TestCL1_PrefixesArriveWithASnapshot(t *testing.T) {
 		cutLogs(c, g, 100)
 		behind.start()
 		c.agree(2)
+		synctest.Wait() // The sender counts the snapshot only when the answer has arrived.
 		if g.store.opts.Network.Stats().SnapshotsSent == 0 {
 			t.Fatal("the replica caught up without a snapshot")
 		}

@@ -67,6 +67,7 @@ func TestR2_CachedRowsEndWithASnapshot(t *testing.T) {
 		cutLogs(c, g, 100)
 		c.isolate(behind.id, false)
 		c.agree(2)
+		synctest.Wait() // The sender counts the snapshot only when the answer has arrived.
 		if g.store.opts.Network.Stats().SnapshotsSent == 0 {
 			t.Error("it caught up without a snapshot: the test shows nothing")
 		}

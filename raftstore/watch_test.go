@@ -164,6 +164,7 @@ func TestP6_AnInstalledSnapshotIsAGapThatIsTold(t *testing.T) {
 		c.isolate(behind.id, false)
 		c.await("the snapshot is told", time.Minute, func() bool { _, err := w.Take(1); return kverr.KindOf(err) == kverr.Compacted })
 		c.agree(2)
+		synctest.Wait() // The sender counts the snapshot only when the answer has arrived.
 		if c.leader(2).store.opts.Network.Stats().SnapshotsSent == 0 {
 			t.Error("it caught up without a snapshot: the test shows nothing")
 		}
