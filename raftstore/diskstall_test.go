@@ -225,6 +225,8 @@ func TestD1_ALonelyLeaderResumes(t *testing.T) {
 		start := time.Now()
 		c.leader(2)
 		within(t, "ready again", time.Since(start), 0, 3*time.Second)
+		// The leader never stepped down, so nothing orders a read after the unacknowledged write.
+		synctest.Wait()
 		mustGet(t, g, "a", "2") // it was in the log
 		mustPut(t, g, "a", "3")
 	})
