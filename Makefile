@@ -20,17 +20,20 @@ CROSSFLAGS := -trimpath -gcflags 'all=-N -l -dwarf=false'
 export CGO_ENABLED := 0
 export GOFLAGS     += -trimpath
 
-# make test leaves out the LONG packages and runs a part of the SAMPLED ones, the only ones that may
-# look at testing.Short. The slowest come first, so that they overlap with the others.
-SAMPLED    := ./tests/sim ./tests/cli
-LONG       := ./tests/upgrade ./node ./tests/damage ./tests/torture ./tests/contract ./tests/faultinject ./tests/released \
-              ./tests/checker ./tests/leasemodel ./cmd/kvctl ./cmd/kvctl/internal/backup ./cluster/local
+# make test leaves out the LONG and the SOAKED packages and runs a part of the SAMPLED ones, the only
+# ones that may look at testing.Short. CI also runs the LONG ones. The slowest come first, so that
+# they overlap with the others.
+SAMPLED    := ./tests/cli ./tests/sim
+LONG       := ./node ./cmd/kvctl/internal/backup ./tests/upgrade ./tests/released ./cmd/kvctl ./cluster/local
+SOAKED     := ./tests/torture ./tests/faultinject ./tests/checker ./tests/contract ./tests/damage ./tests/leasemodel
 
 # Tests with real processes mostly wait, so more packages run at once than there are cores.
 OVERLAP    ?= $(shell echo $$(($$(getconf _NPROCESSORS_ONLN) + 2)))
 
-# CI runs these packages under the race detector. The last is there because it differs with cgo.
+# CI runs these packages under the race detector, without the slowest of their property tests. The
+# last package is there because it differs with cgo.
 CONCURRENT := ./client ./node/kvserver ./node/executor ./internal/clientmem/... ./cmd/kvnode
+RACESKIP   := ThroughTrouble|AmongWrites|RandomHistories|TellsOfStalls|AccountsForEveryKey
 
 comma := ,
 
@@ -47,19 +50,26 @@ build: ## build bin/kvnode and bin/kvctl, static
 
 .PHONY: test
 test: ## run the quick suite: unit tests, a real cluster and some simulator scenarios
-	$(TESTSUM) -short -p $(OVERLAP) -timeout 15m $(SAMPLED) $(filter-out $(shell $(GO) list $(SAMPLED) $(LONG)),$(shell $(GO) list ./...))
+	$(TESTSUM) -short -p $(OVERLAP) -timeout 15m $(SAMPLED) $(filter-out $(shell $(GO) list $(SAMPLED) $(LONG) $(SOAKED)),$(shell $(GO) list ./...))
 
-.PHONY: test-all
-test-all: test ## run the quick suite, then the long suites
+.PHONY: test-long
+test-long: ## run the long suites that CI runs: all command-line scripts, more simulator scenarios, nodes, backups and upgrades
 	$(TESTSUM) -p $(OVERLAP) -timeout 60m $(SAMPLED) $(LONG)
 
+.PHONY: test-soaked
+test-soaked: ## run the long suites that CI leaves to make soak
+	$(TESTSUM) -count=1 -timeout 60m $(SOAKED)
+
+.PHONY: test-all
+test-all: test test-long test-soaked ## run the quick suite, then all long suites
+
 .PHONY: race
-race: ## run tests under the race detector; all take about two hours on two cores (PACKAGES=./... ONLY=TestA,TestB; needs a C compiler)
-	CGO_ENABLED=1 $(TESTSUM) -race -timeout 90m $(if $(ONLY),-run '^($(subst $(comma),|,$(ONLY)))$$') $(or $(PACKAGES),./...)
+race: ## run tests under the race detector; all take about two hours on two cores (PACKAGES=./... ONLY=TestA,TestB SKIP=pattern; needs a C compiler)
+	CGO_ENABLED=1 $(TESTSUM) -race -timeout 90m $(if $(SKIP),-skip '$(SKIP)') $(if $(ONLY),-run '^($(subst $(comma),|,$(ONLY)))$$') $(or $(PACKAGES),./...)
 
 .PHONY: race-quick
 race-quick: ## run the most concurrent packages under the race detector, as CI does
-	@$(MAKE) --no-print-directory race PACKAGES='$(CONCURRENT)'
+	@$(MAKE) --no-print-directory race PACKAGES='$(CONCURRENT)' SKIP='$(RACESKIP)'
 
 .PHONY: soak
 soak: build ## divide a time among new seeds, the fuzz tests and the suites that CI leaves out (DURATION=30m SEED=drawn ONLY=sim,fuzz JOBS=2)
@@ -86,6 +96,10 @@ transactions: ## run N simulator scenarios with cross-shard transactions, killin
 	@line=$$(mktemp) && \
 	$(GO) test -count=1 -timeout 240m -run 'TestTransactions' ./tests/sim -sim.transactions=$(or $(N),100) -sim.seed=$(or $(SEED),1) -sim.summary=$$line; \
 	code=$$?; cat $$line; rm -f $$line; exit $$code
+
+.PHONY: sim-leases
+sim-leases: ## run N simulator scenarios with cache leases (N=20 SEED=1)
+	$(GO) test -count=1 -timeout 120m -run TestCacheLeases ./tests/sim -sim.leases=$(or $(N),20) -sim.seed=$(or $(SEED),1)
 
 .PHONY: ports
 ports: ## run N simulator scenarios through the HTTP and Redis ports (N=100 SEED=1)

@@ -45,7 +45,8 @@ func allStages(seed uint64, duration time.Duration, tests []test) []stage {
 	return []stage{
 		once("fuzz", fmt.Sprint("fuzz FUZZTIME=", max(duration/fuzzDivisor, time.Second).Round(time.Second))),
 		seeded("upgrade", 2, "upgrade ROUNDS=#", 1),
-		once("cross", "cross"),
+		once("cross", "cross generate-check"),
+		once("long", "test-soaked"),
 		once("console", "test-console"),
 		seeded("redis", 1, "redis-clients COMMANDS=50000", 1),
 		once("secure", "secure"),
@@ -53,6 +54,7 @@ func allStages(seed uint64, duration time.Duration, tests []test) []stage {
 		seeded("overload", 1, "overload N=500", 1),
 		seeded("sim", 8, "sim N=#", 10),
 		seeded("transactions", 6, "transactions N=#", 5),
+		seeded("leases", 1, "sim-leases N=#", 3),
 		seeded("ports", 2, "ports N=#", 6),
 		seeded("skew", 1, "skew N=#", 6),
 		seeded("freezes", 1, "freezes N=#", 5),
