@@ -41,7 +41,7 @@ type follower struct {
 	reachable chan struct{} // not nil after a failed append: closed when a heartbeat is answered
 	committed uint64        // how far it has committed, by its latest answer in the term
 	beaten    time.Time     // when the latest heartbeat was sent
-	storing   time.Time     // when it last answered one in place of its raft, see answerWhileStoring
+	storing   time.Time     // when it last answered one in place of its raft, see acceptHeartbeat
 	applied   uint64        // its applied index, by its latest answer
 	matches   bool          // its log is known to match, so requests need no probe
 }

@@ -33,25 +33,24 @@ func (g *Group) askForVote(target raft.ServerAddress, vote *peerv1.Vote) (*peerv
 // since the last call.
 func (g *Group) TakeVoteTime() time.Duration { return time.Duration(g.voteTime.Swap(0)) }
 
-// answerWhileStoring answers a heartbeat that would wait in Raft's queue behind entries of the same
-// leader, and reports whether it did. Raft's main loop syncs those entries, and a leader whose
-// heartbeats wait for that longer than its lease would step down.
+// acceptHeartbeat hands a heartbeat to Raft, unless it would wait in Raft's queue behind entries of
+// the same leader. Raft's main loop syncs those entries, and a leader whose heartbeats wait for that
+// longer than its lease would step down, so the transport answers instead. Entries arrive on another
+// stream, so deciding and queuing must be one step.
 //
 // The answer only renews that lease, on which no read or commit depends. Raft needs no heartbeat
 // either, because it counts the end of the append as contact with its leader.
-func (g *Group) answerWhileStoring(in *inbound, ref rpcRef, args *raft.AppendEntriesRequest) bool {
-	if !isHeartbeat(args) || g.storing.Load() == 0 {
-		return false
-	}
+func (g *Group) acceptHeartbeat(in *inbound, ref rpcRef, args *raft.AppendEntriesRequest) peerv1.Refusal {
 	g.mu.Lock()
-	answers := g.mu.storingTerm == args.Term && g.mu.sendMode == SendAll && !g.mu.closed
-	g.mu.Unlock()
-	if answers {
-		in.answer(ref, &peerv1.Message{AppendResult: in.describe(g, &peerv1.AppendEntriesResult{
-			Protocol: uint32(args.ProtocolVersion), Term: args.Term, Success: true, Storing: true,
-		})})
+	if g.storing.Load() == 0 || g.mu.storingTerm != args.Term || g.mu.sendMode != SendAll || g.mu.closed {
+		defer g.mu.Unlock()
+		return g.acceptLocked(in, ref, args, nil)
 	}
-	return answers
+	g.mu.Unlock()
+	in.answer(ref, &peerv1.Message{AppendResult: in.describe(g, &peerv1.AppendEntriesResult{
+		Protocol: uint32(args.ProtocolVersion), Term: args.Term, Success: true, Storing: true,
+	})})
+	return peerv1.Refusal_REFUSAL_NONE
 }
 
 // isStoring reports whether the follower has said within some time that it is storing entries.

@@ -152,15 +152,14 @@ func (in *inbound) dispatch(m *peerv1.Message) {
 		}
 	}
 	g.noteKnownCommit(m.GetAppend())
-	if args, is := command.(*raft.AppendEntriesRequest); is && probe == nil && g.answerWhileStoring(in, ref, args) {
-		return
-	}
 	if m.GetVote() != nil {
 		g.ballot.Store(&ballot{ref, in.node, time.Now()})
 	}
 	var refusal peerv1.Refusal
 	if probe != nil {
 		refusal = g.acceptAfterProbe(in, ref, leader, probe, command.(*raft.AppendEntriesRequest))
+	} else if args, is := command.(*raft.AppendEntriesRequest); is && isHeartbeat(args) {
+		refusal = g.acceptHeartbeat(in, ref, args)
 	} else {
 		refusal = g.accept(in, ref, command, nil)
 	}
@@ -229,9 +228,13 @@ type pendingRPC struct {
 // never blocks: one group whose disk hangs must not stop the stream that all groups
 // share.
 func (g *Group) accept(in responder, ref rpcRef, command any, data io.Reader) peerv1.Refusal {
-	reply := make(chan raft.RPCResponse, 1) // raft's main loop never waits for us
 	g.mu.Lock()
 	defer g.mu.Unlock()
+	return g.acceptLocked(in, ref, command, data)
+}
+
+func (g *Group) acceptLocked(in responder, ref rpcRef, command any, data io.Reader) peerv1.Refusal {
+	reply := make(chan raft.RPCResponse, 1) // raft's main loop never waits for us
 	switch {
 	case g.mu.closed:
 		return peerv1.Refusal_REFUSAL_CLOSED
