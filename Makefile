@@ -20,12 +20,12 @@ CROSSFLAGS := -trimpath -gcflags 'all=-N -l -dwarf=false'
 export CGO_ENABLED := 0
 export GOFLAGS     += -trimpath
 
-# make test leaves out the LONG and the SOAKED packages and runs a part of the SAMPLED ones, the only
-# ones that may look at testing.Short. CI also runs the LONG ones. The slowest come first, so that
-# they overlap with the others.
-SAMPLED    := ./tests/cli ./tests/sim
-LONG       := ./node ./cmd/kvctl/internal/backup ./tests/upgrade ./tests/released ./cmd/kvctl ./cluster/local
-SOAKED     := ./tests/torture ./tests/faultinject ./tests/checker ./tests/contract ./tests/damage ./tests/leasemodel
+# make test runs a part of the SAMPLED packages, the only ones that may look at testing.Short, and
+# leaves out the other LONG and SOAKED ones. CI also runs the LONG ones, and make soak the SOAKED
+# ones. The slowest come first, so that they overlap with the others.
+SAMPLED    := ./tests/sim ./tests/cli
+LONG       := ./tests/cli ./node ./tests/upgrade ./cmd/kvctl/internal/backup ./tests/released ./cmd/kvctl ./cluster/local
+SOAKED     := ./tests/sim ./tests/torture ./tests/faultinject ./tests/checker ./tests/contract ./tests/damage ./tests/leasemodel
 
 # Tests with real processes mostly wait, so more packages run at once than there are cores.
 OVERLAP    ?= $(shell echo $$(($$(getconf _NPROCESSORS_ONLN) + 2)))
@@ -53,11 +53,11 @@ test: ## run the quick suite: unit tests, a real cluster and some simulator scen
 	$(TESTSUM) -short -p $(OVERLAP) -timeout 15m $(SAMPLED) $(filter-out $(shell $(GO) list $(SAMPLED) $(LONG) $(SOAKED)),$(shell $(GO) list ./...))
 
 .PHONY: test-long
-test-long: ## run the long suites that CI runs: all command-line scripts, more simulator scenarios, nodes, backups and upgrades
-	$(TESTSUM) -p $(OVERLAP) -timeout 60m $(SAMPLED) $(LONG)
+test-long: ## run the long suites that CI runs: all command-line scripts, nodes, backups and upgrades
+	$(TESTSUM) -p $(OVERLAP) -timeout 60m $(LONG)
 
 .PHONY: test-soaked
-test-soaked: ## run the long suites that CI leaves to make soak
+test-soaked: ## run the long suites that CI leaves to make soak, including the whole simulator with fixed seeds
 	$(TESTSUM) -count=1 -timeout 60m $(SOAKED)
 
 .PHONY: test-all

@@ -2,4 +2,4 @@
 
 package sim
 
-const defaultScenarios, defaultLeaseScenarios, defaultPortScenarios = 24, 3, 3
+const defaultScenarios, defaultLeaseScenarios, defaultPortScenarios = 50, 8, 6

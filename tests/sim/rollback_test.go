@@ -19,7 +19,7 @@ import (
 	"github.com/ringfort/ringfort/shardmap"
 )
 
-var rollbacks = flag.Int("sim.rollbacks", 12, "disk rollbacks to simulate, starting at -sim.seed")
+var rollbacks = flag.Int("sim.rollbacks", 25, "disk rollbacks to simulate, starting at -sim.seed")
 
 // A rollback may lose acknowledged writes, so these scenarios cannot use the history checkers. They
 // check what still holds: once all nodes can reach each other, no two replicas that run differ.
