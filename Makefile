@@ -76,13 +76,20 @@ soak: build ## divide a time among new seeds, the fuzz tests and the suites that
 	@$(GO) build -o bin/ ./internal/cmd/soak
 	@bin/soak -duration $(or $(DURATION),30m) -seed $(or $(SEED),0) -only '$(ONLY)' -jobs $(or $(JOBS),2)
 
+# Go 1.26 can report the end of -fuzztime as a failure without an input (https://go.dev/issue/75804).
+# Only that is tried again.
 .PHONY: fuzz
 fuzz: ## run each fuzz test for a time; a failing input is saved in its package's testdata (FUZZTIME=1m ONLY=pattern)
 	@tests=$$(git grep -oE '^func Fuzz[A-Za-z0-9_]*' -- '*_test.go' | sed 's|/[^/]*:func |:|' | grep -E '$(ONLY)') || \
 		{ echo 'no fuzz test matches $(ONLY)' >&2; exit 1; }; \
 	for test in $$tests; do \
 		echo "$$test"; \
-		$(GO) test -vet=off -run '^$$' -fuzz "^$${test#*:}$$" -fuzztime $(or $(FUZZTIME),1m) "./$${test%:*}" || exit 1; \
+		for attempt in 1 2 3; do \
+			out=$$($(GO) test -vet=off -run '^$$' -fuzz "^$${test#*:}$$" -fuzztime $(or $(FUZZTIME),1m) "./$${test%:*}" 2>&1); code=$$?; \
+			echo "$$out"; \
+			echo "$$out" | grep -qx '    context deadline exceeded' || break; \
+		done; \
+		test $$code = 0 || exit 1; \
 	done
 
 .PHONY: sim
