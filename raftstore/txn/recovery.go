@@ -41,13 +41,14 @@ func (c *Coordinator) Recover(ctx context.Context) {
 		}
 	}
 	for c.awaitPass(ctx) {
-		for _, table := range c.opts.Locks.Busy() {
-			if !table.Leads() {
-				continue
-			}
+		led := slices.DeleteFunc(c.opts.Locks.Busy(), func(t *locks.Table) bool { return !t.Leads() })
+		// Records go first. An inquiry about an intent claims the same attempt, and cannot finish it.
+		for _, table := range led {
 			for _, r := range table.Records() {
 				start(r.Attempt, func() bool { return c.finish(ctx, r) })
 			}
+		}
+		for _, table := range led {
 			for attempt, intents := range oldIntents(table) {
 				start(attempt, func() bool { return c.releaseOrphans(ctx, intents) })
 			}
