@@ -255,7 +255,11 @@ func TestP3_RetriesThatStraddleTheEndOfAnUpgradeCountOnce(t *testing.T) {
 		sendAll(0, 1)
 		_, err := c.admin(leaderOf(c.Cluster, shardmap.SystemShard).Index).FinishUpgrade(t.Context(), &adminv1.FinishUpgradeRequest{})
 		c.must(err)
-		c.must(c.AwaitLeaders(t.Context()))
+		for _, s := range c.Servers { // the call can return before any node has published the new map
+			for s.Node().Map().Level() < shardmap.IsolationLevel {
+				time.Sleep(10 * time.Millisecond)
+			}
+		}
 
 		// The guest can no longer close what was recorded without a user.
 		_, err = c.txn("guest", 0, requestID(client, 1<<63, 1<<63), additions(c.inShards("guest")[:1], 1)...)
