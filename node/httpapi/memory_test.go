@@ -74,6 +74,33 @@ func TestH6SlowWatchersHoldBoundedMemory(t *testing.T) {
 	})
 }
 
+func TestH6AWatcherWaitsForMemoryThatOthersHold(t *testing.T) {
+	withCluster(t, nodetest.Options{Nodes: 1, Configure: smallMemory}, func(t *testing.T, c *nodetest.Cluster) {
+		a := newCaller(t, c, 0, nil)
+		a.put("large", strings.Repeat("x", 1_000_000))
+		s := a.watch("key=k")
+		for range 2 { // each event has its own time limit
+			for range 20 {
+				a.raw("GET", "/v1/kv/large").head() // stalls until it is evicted
+			}
+			// The value fits into the memory that is left, but is six times as long in JSON.
+			values := []string{"before", strings.Repeat("\x00", 300<<10), "after"}
+			for _, value := range values {
+				a.put("k", value)
+			}
+			for _, want := range values {
+				if got := s.change().Changes[0].Value; got != want {
+					t.Fatalf("got a value of %d bytes, want %d", len(got), len(want))
+				}
+			}
+			time.Sleep(time.Minute) // until the other downloads have timed out
+		}
+
+		a.put("k", strings.Repeat("\x00", mib)) // this event never fits
+		s.wantEnd("overloaded")
+	})
+}
+
 func TestH6TricklingClientsAreEvictedWhileMemoryIsScarce(t *testing.T) {
 	large := strings.Repeat("x", 1_000_000)
 	for name, begin := range map[string]func(*caller) (step func() error){

@@ -22,6 +22,10 @@ const (
 	// library does not confirm such a watch, and only a status stops an EventSource from reconnecting
 	// forever with a position that is refused.
 	refusalWait = time.Second
+	// memoryWait is how long an event waits for client memory. Slow clients are evicted well before.
+	memoryWait = 30 * time.Second
+	// memoryRetry is how often such an event is fetched again.
+	memoryRetry = time.Second
 )
 
 type watchRequest struct {
@@ -41,22 +45,8 @@ func (x *exchange) watch() error {
 	if err != nil {
 		return err
 	}
-	var receiver sync.WaitGroup
-	defer receiver.Wait()
-	ctx, cancel := context.WithCancel(x.ctx)
-	defer cancel()
-	notices := make(chan notice) // unbuffered: a slow client delays the watch itself
-	receiver.Go(func() {
-		for changes, err := range x.executor.Watch(ctx, request.keys, request.options()...) {
-			select {
-			case notices <- notice{changes, err}:
-			case <-ctx.Done():
-				return
-			}
-		}
-	})
 	s := &eventStream{exchange: x, watchRequest: request, position: request.from}
-	if err = s.run(notices); !s.open {
+	if err = s.run(); !s.open {
 		return err
 	}
 	_ = s.event("problem", problemOf(err)) // the client may be gone
@@ -85,27 +75,61 @@ func (x *exchange) parseWatch() (r watchRequest, err error) {
 	return r, nil
 }
 
-func (r watchRequest) options() []client.WatchOption {
-	opts := []client.WatchOption{client.WithProgress()}
-	if r.keysOnly {
-		opts = append(opts, client.KeysOnly())
-	}
-	if !r.from.IsZero() {
-		opts = append(opts, client.From(r.from))
-	}
-	return opts
-}
-
 // eventStream writes a watch as server-sent events.
 type eventStream struct {
 	*exchange
 	watchRequest
 	open     bool         // the status has been sent
 	position client.Token // the client has been sent every change up to here
+
+	notices     <-chan notice    // nil while an event waits for memory
+	unsubscribe func()           // ends the watch behind notices, and may be repeated
+	retry       <-chan time.Time // when to subscribe again
+	refusedAt   time.Time        // when the next event was first refused memory, or zero
+}
+
+// subscribe starts the executor's watch at the current position.
+func (s *eventStream) subscribe() {
+	opts := []client.WatchOption{client.WithProgress()}
+	if s.keysOnly {
+		opts = append(opts, client.KeysOnly())
+	}
+	if !s.position.IsZero() {
+		opts = append(opts, client.From(s.position))
+	}
+	ctx, cancel := context.WithCancel(s.ctx)
+	notices := make(chan notice) // unbuffered: a slow client delays the watch itself
+	var receiver sync.WaitGroup
+	receiver.Go(func() {
+		for changes, err := range s.executor.Watch(ctx, s.keys, opts...) {
+			select {
+			case notices <- notice{changes, err}:
+			case <-ctx.Done():
+				return
+			}
+		}
+	})
+	s.notices, s.unsubscribe = notices, func() { cancel(); receiver.Wait() }
+}
+
+// awaitMemory handles an event that was refused memory, which other clients may be holding. The
+// stream frees what it has fetched, so that it is not evicted with them, and fetches it again later.
+func (s *eventStream) awaitMemory(refusal error) error {
+	if s.refusedAt.IsZero() {
+		s.refusedAt = time.Now()
+	}
+	if time.Since(s.refusedAt) >= memoryWait {
+		return refusal
+	}
+	s.unsubscribe()
+	s.notices, s.retry = nil, time.After(memoryRetry)
+	return nil
 }
 
 // run forwards notices until the watch fails, the client leaves or the server stops.
-func (s *eventStream) run(notices <-chan notice) (err error) {
+func (s *eventStream) run() (err error) {
+	s.subscribe()
+	defer func() { s.unsubscribe() }()
 	wait := refusalWait
 	if s.from.IsZero() {
 		wait = executor.Timeout
@@ -116,8 +140,10 @@ func (s *eventStream) run(notices <-chan notice) (err error) {
 	defer heartbeat.Stop()
 	for err == nil {
 		select {
-		case n := <-notices:
+		case n := <-s.notices:
 			err = s.forward(n)
+		case <-s.retry:
+			s.subscribe()
 		case <-opening.C:
 			err = s.begin()
 		case <-heartbeat.C:
@@ -161,14 +187,14 @@ func (s *eventStream) forward(n notice) error {
 	defer s.memory.Release()
 	for _, e := range n.Events {
 		if err := s.memory.Reserve(encodedSize(e.Key, e.Value)); err != nil {
-			return err
+			return s.awaitMemory(err)
 		}
 	}
 	event := formatEvent("change", n.Token, changeSetOf(n.Changes, s.keysOnly))
 	if err := s.memory.Cover(len(event)); err != nil {
-		return err
+		return s.awaitMemory(err)
 	}
-	s.position = n.Token
+	s.position, s.refusedAt = n.Token, time.Time{}
 	return s.send(event)
 }
 

@@ -42,4 +42,10 @@ var memory = []Mutant{
 		}},
 		Suite: []string{"http-memory"},
 	},
+	{
+		Name:  "http-watch-ends-without-memory",
+		Bug:   "An HTTP watcher that keeps up is disconnected while slow clients hold the memory.",
+		Edits: []Edit{{File: "node/httpapi/watch.go", Old: "time.Since(s.refusedAt) >= memoryWait", New: "true"}},
+		Suite: []string{"http-memory"},
+	},
 }

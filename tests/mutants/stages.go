@@ -77,7 +77,7 @@ var stages = []Stage{
 	{Name: "skew-sim", Package: "./tests/sim", Args: []string{"-run=^TestClockSkew$"}, Limit: 3 * time.Minute},
 	{Name: "client-memory", Package: "./internal/clientmem", Limit: time.Minute},
 	{Name: "grpc-memory", Package: "./node/kvserver", Args: []string{"-test.run", "TestP9_"}, Limit: time.Minute},
-	{Name: "http-memory", Package: "./node/httpapi", Args: []string{"-test.run", "TestH6SlowWatchers"}, Limit: time.Minute},
+	{Name: "http-memory", Package: "./node/httpapi", Args: []string{"-test.run", "TestH6SlowWatchers|TestH6AWatcher"}, Limit: time.Minute},
 	{Name: "executor", Package: "./node/executor", Limit: time.Minute},
 	{Name: "redis-access", Package: "./node/resp", Args: []string{"-run=PermissionMatrix|OpenConnections|OnEveryPort"}, Limit: 2 * time.Minute},
 	{Name: "redis", Package: "./node/resp", Args: []string{"-run=^TestRP|AppliedOnce|ACursor"}, Limit: 2 * time.Minute},
