@@ -338,3 +338,35 @@ func TestAPauseWaitsForCommittedTransactionsAndHoldsBackOthers(t *testing.T) {
 		w.wantError(addOne(2), 3, kverr.None)
 	})
 }
+
+func TestAnUnavailableShardDoesNotKeepOtherShardsLocked(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		w.failAll(state.StepResolve)
+		for i := range 2 * maxRecoveries {
+			stuck := &state.Txn{Then: []state.Op{put(fmt.Appendf(nil, "{%s}%d", spread[0], i), "v"), put(fmt.Appendf(nil, "{%s}%d", spread[1], i), "v")}}
+			w.wantError(stuck, 0, kverr.OutcomeUnknown)
+		}
+		// A late prepare leaves an intent without a record in the last shard.
+		var late func() (state.Result, error)
+		w.setIntercept(func(op state.Op, deliver func() (state.Result, error)) (state.Result, error) {
+			if op.Step.Kind != state.StepPrepare {
+				return deliver()
+			}
+			late = deliver
+			return state.Result{}, errLost
+		})
+		w.wantError(&state.Txn{Then: []state.Op{put(spread[2], "v"), put(spread[3], "v")}}, 0, kverr.Unavailable)
+		_, _ = late()
+		w.wantVerdict(put(spread[3], "x"), state.Locked)
+
+		w.setIntercept(func(op state.Op, deliver func() (state.Result, error)) (state.Result, error) {
+			if op.StepSlot() == slotOf(1) {
+				time.Sleep(3 * time.Second)
+				return state.Result{}, errDown
+			}
+			return deliver()
+		})
+		w.recoverFor(10 * time.Second)
+		w.wantVerdict(put(spread[3], "x"), state.Applied)
+	})
+}

@@ -19,17 +19,19 @@ const (
 	recoverEvery = 100 * time.Millisecond
 	// inquireAfter is the age from which a shard asks the home of an intent whether it still counts.
 	inquireAfter = time.Second
-	// maxRecoveries bounds the transactions that a node recovers at the same time.
+	// maxRecoveries bounds the records that a node finishes at the same time, and likewise its inquiries.
 	maxRecoveries = 256
 )
 
 // Recover finishes the transactions that coordinators have left in the shards that this node leads,
 // until ctx ends. Whatever fails is found again on the next pass.
 func (c *Coordinator) Recover(ctx context.Context) {
-	var running errgroup.Group
-	running.SetLimit(maxRecoveries)
-	defer func() { _ = running.Wait() }() // the tasks return no errors
-	start := func(attempt state.AttemptID, task func() (done bool)) {
+	// Records that wait for an unavailable shard must leave room for the inquiries of the other shards.
+	var records, inquiries errgroup.Group
+	records.SetLimit(maxRecoveries)
+	inquiries.SetLimit(maxRecoveries)
+	defer func() { _, _ = records.Wait(), inquiries.Wait() }() // the tasks return no errors
+	start := func(running *errgroup.Group, attempt state.AttemptID, task func() (done bool)) {
 		if c.claim(attempt) && !running.TryGo(func() error {
 			defer c.release(attempt)
 			if task() {
@@ -45,12 +47,12 @@ func (c *Coordinator) Recover(ctx context.Context) {
 		// Records go first. An inquiry about an intent claims the same attempt, and cannot finish it.
 		for _, table := range led {
 			for _, r := range table.Records() {
-				start(r.Attempt, func() bool { return c.finish(ctx, r) })
+				start(&records, r.Attempt, func() bool { return c.finish(ctx, r) })
 			}
 		}
 		for _, table := range led {
 			for attempt, intents := range oldIntents(table) {
-				start(attempt, func() bool { return c.releaseOrphans(ctx, intents) })
+				start(&inquiries, attempt, func() bool { return c.releaseOrphans(ctx, intents) })
 			}
 		}
 	}
