@@ -95,9 +95,26 @@ func TestH6AWatcherWaitsForMemoryThatOthersHold(t *testing.T) {
 			}
 			time.Sleep(time.Minute) // until the other downloads have timed out
 		}
+	})
+}
 
-		a.put("k", strings.Repeat("\x00", mib)) // this event never fits
-		s.wantEnd("overloaded")
+// The changes of other shards must not hide that one shard delivers nothing.
+func TestH6AnEventThatNeverFitsEndsTheWatch(t *testing.T) {
+	withCluster(t, nodetest.Options{Nodes: 1, Shards: 2, Configure: smallMemory}, func(t *testing.T, c *nodetest.Cluster) {
+		a := newCaller(t, c, 0, nil)
+		s := a.watch("prefix={")
+		a.put("{foo}", strings.Repeat("\x00", mib))
+		for start := time.Now(); time.Since(start) < 35*time.Second; time.Sleep(time.Second) {
+			a.put("{bar}", "v")
+		}
+		ended := time.Now()
+		e := s.next()
+		for (e.name == "change" || e.name == "progress") && time.Since(ended) < time.Second {
+			e = s.next()
+		}
+		if time.Since(ended) >= time.Second || decode[problem](t, e.data).Code != "overloaded" {
+			t.Errorf("after 35 seconds, the watch has not ended as overloaded: %+v", e)
+		}
 	})
 }
 

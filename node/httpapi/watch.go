@@ -85,7 +85,8 @@ type eventStream struct {
 	notices     <-chan notice    // nil while an event waits for memory
 	unsubscribe func()           // ends the watch behind notices, and may be repeated
 	retry       <-chan time.Time // when to subscribe again
-	refusedAt   time.Time        // when the next event was first refused memory, or zero
+	refusedAt   time.Time        // since when an event has been waiting for memory, or zero
+	refusedKey  string           // a key of that event
 }
 
 // subscribe starts the executor's watch at the current position.
@@ -114,9 +115,9 @@ func (s *eventStream) subscribe() {
 
 // awaitMemory handles an event that was refused memory, which other clients may be holding. The
 // stream frees what it has fetched, so that it is not evicted with them, and fetches it again later.
-func (s *eventStream) awaitMemory(refusal error) error {
+func (s *eventStream) awaitMemory(changes client.Changes, refusal error) error {
 	if s.refusedAt.IsZero() {
-		s.refusedAt = time.Now()
+		s.refusedAt, s.refusedKey = time.Now(), changes.Events[0].Key
 	}
 	if time.Since(s.refusedAt) >= memoryWait {
 		return refusal
@@ -187,14 +188,17 @@ func (s *eventStream) forward(n notice) error {
 	defer s.memory.Release()
 	for _, e := range n.Events {
 		if err := s.memory.Reserve(encodedSize(e.Key, e.Value)); err != nil {
-			return s.awaitMemory(err)
+			return s.awaitMemory(n.Changes, err)
 		}
 	}
 	event := formatEvent("change", n.Token, changeSetOf(n.Changes, s.keysOnly))
 	if err := s.memory.Cover(len(event)); err != nil {
-		return s.awaitMemory(err)
+		return s.awaitMemory(n.Changes, err)
 	}
-	s.position, s.refusedAt = n.Token, time.Time{}
+	if n.Covers(s.refusedKey) { // other shards can deliver while that event still waits
+		s.refusedAt = time.Time{}
+	}
+	s.position = n.Token
 	return s.send(event)
 }
 
