@@ -19,7 +19,7 @@ import (
 )
 
 // testPort keeps these tests away from the ports of a cluster somebody uses.
-const testPort = 17401
+const testPort = 17601
 
 // newCluster returns a cluster of stand-ins that misbehave as mode says; what is
 // left of it is killed at the end.

@@ -166,7 +166,7 @@ func TestAFreshClusterTakesLittleDisk(t *testing.T) {
 			t.Error(down)
 		}
 	})
-	must(t, 0, "local", "up", "--dir", dir, "--nodes", "3", "--first-port", "24701", "--", "--ballast-size", "off")
+	must(t, 0, "local", "up", "--dir", dir, "--nodes", "3", "--first-port", "28151", "--", "--ballast-size", "off")
 	must(t, 0, "import", records(t, "few", 4000))
 	out, err := exec.CommandContext(t.Context(), "du", "-sm", dir).Output()
 	if err != nil {

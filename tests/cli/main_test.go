@@ -26,7 +26,7 @@ var theCluster struct {
 var secure = flag.Bool("cli.secure", false, "give the shared cluster certificates")
 
 // firstPort keeps the cluster away from one that somebody uses.
-const firstPort = "24401"
+const firstPort = "28101"
 
 // quickTests run with -short: the data commands, and the crash of a leader and of all nodes.
 const quickTests = `^(TestScripts|TestImportSurvivesTheDeathOfALeader|TestKillOfAllLosesNothingAcknowledged)$/^(data|conditions|numbers|scan|txn|watch|export)$`

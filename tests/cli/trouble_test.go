@@ -33,7 +33,7 @@ func TestTroubleIsSeen(t *testing.T) {
 			t.Error(down)
 		}
 	})
-	must(t, 0, local("up", "--nodes", "3", "--first-port", "24601", "--", "--ballast-size", "off", "--low-space", "off")...)
+	must(t, 0, local("up", "--nodes", "3", "--first-port", "28161", "--", "--ballast-size", "off", "--low-space", "off")...)
 	must(t, 0, "cluster", "status", "--check").Wants(t, ": healthy$")
 	must(t, 0, "put", "a", "1")
 
