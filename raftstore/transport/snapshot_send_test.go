@@ -299,8 +299,9 @@ func TestSnapshot_ANewerOneSupersedes(t *testing.T) {
 		time.Sleep(time.Second)
 		second := &fakeSource{files: 1, pieces: 1, size: 10}
 		var resp raft.InstallSnapshotResponse
-		start := time.Now()
-		if err := s.a.InstallSnapshot("", s.b.LocalAddr(), s.request(), &resp, second); err != nil || !resp.Success || time.Since(start) > time.Second {
+		// A newer term would also end the first through its follower, and race to name the cause.
+		sameTerm, start := testRequest(), time.Now()
+		if err := s.a.InstallSnapshot("", s.b.LocalAddr(), sameTerm, &resp, second); err != nil || !resp.Success || time.Since(start) > time.Second {
 			t.Errorf("%v after %s", err, time.Since(start))
 		}
 		wantKind(t, "the first", <-first, kverr.Closed)
