@@ -52,6 +52,7 @@ type writer struct {
 	bytes   int
 	batches uint64
 	served  time.Time // when the last request came
+	synced  time.Time // when the last sync ended
 	pacer   pacer
 }
 
@@ -68,16 +69,15 @@ func (w *writer) run() {
 		select {
 		case r := <-w.queue:
 			ok = w.inTurn(func() bool { return w.serve(r) })
-			probe.Reset(probeInterval)
 		case <-probe.C:
 			wait := probeInterval
 			ok = w.inTurn(func() bool {
-				rest := time.Since(w.served)
-				if rest < probeInterval { // callers have served themselves
-					wait -= rest
+				// Only a sync shows that the disk works, so other writes do not postpone the probe.
+				if since := time.Since(w.synced); since < probeInterval {
+					wait -= since
 					return true
 				}
-				return w.probe(rest)
+				return w.probe(time.Since(w.served))
 			})
 			probe.Reset(wait)
 		case <-w.db.dead:
@@ -293,7 +293,8 @@ func (w *writer) pebbleCommit(b *batch) bool {
 		return false
 	}
 	if b.sync {
-		took := time.Since(began)
+		w.synced = time.Now()
+		took := w.synced.Sub(began)
 		d.syncTimes.Observe(took, 1)
 		d.syncBefore.Store(d.lastSync.Swap(int64(took)))
 	}

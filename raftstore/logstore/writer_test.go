@@ -54,6 +54,24 @@ func TestD1_HungDiskIsSeen(t *testing.T) {
 	})
 }
 
+// Peers compare their delays during a shared freeze (D3), so none may notice it late.
+func TestAWriteWithoutASyncDoesNotPostponeTheProbe(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d := mustOpen(t, options(t, vfs.NewCrashableMem()))
+		defer mustClose(t, d)
+		g := createLog(t, d, 7)
+		must(t, g.StoreLogs(entries(11, 1, 5)))
+		before := d.Stats().SyncTimes.Count
+		time.Sleep(probeInterval / 2)
+		must(t, g.DeleteRange(10, 10)) // not synced
+		time.Sleep(probeInterval / 2)
+		synctest.Wait()
+		if probes := d.Stats().SyncTimes.Count - before; probes != 1 {
+			t.Errorf("%d probes one interval after the last sync", probes)
+		}
+	})
+}
+
 // Each sync is counted with its time, the probes of an idle disk too.
 func TestSyncTimesAreCounted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
