@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"strings"
 	"testing"
 
@@ -117,6 +118,7 @@ func TestHelpListsEveryExitCode(t *testing.T) {
 
 func TestHints(t *testing.T) {
 	a := &app{target: config.Target{Endpoints: []string{"h:1"}, From: "the flag"}}
+	a.dial = func(context.Context, string) (net.Conn, error) { return nil, errors.New("no such host") }
 	sent := &client.Error{Op: "get", Kind: client.ErrUnavailable, Attempts: 3}
 	for _, c := range []struct {
 		err  error
