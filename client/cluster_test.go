@@ -8,6 +8,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 )
 
@@ -128,13 +129,14 @@ func TestEndpointsUnderOtherNames(t *testing.T) {
 		w := newWorld(t, 3)
 		names := map[string]string{"a.example:7400": "n1:7400", "b.example:7400": "n2:7400", "c.example:7400": "n3:7400"}
 		var dialled atomic.Int64
-		c := w.open("a.example:7400,b.example:7400,c.example:7400", WithDialer(func(ctx context.Context, address string) (net.Conn, error) {
+		c := w.open("a.example:7400,b.example:7400,c.example:7400", WithBlock(), WithDialer(func(ctx context.Context, address string) (net.Conn, error) {
 			dialled.Add(1)
 			if own, ok := names[address]; ok {
 				address = own
 			}
 			return w.dial(ctx, address)
 		}))
+		synctest.Wait() // Until an endpoint has answered, nobody knows which node it is.
 		for range 20 {
 			for _, from := range []PlaceOption{FromFollower(), Nearest()} {
 				if _, err := c.Get(t.Context(), "a", from); err != nil {

@@ -292,8 +292,8 @@ func (f *fakeService) Stream(st grpc.BidiStreamingServer[kvv1.ClientFrame, kvv1.
 	if n.first != nil {
 		first = n.first()
 	}
+	n.mu.Lock() // A test that has seen the hello must be able to push to the session.
 	s.send(first)
-	n.mu.Lock()
 	n.sessions[s] = true
 	n.frames = append(n.frames, opening)
 	n.mu.Unlock()

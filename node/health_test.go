@@ -27,6 +27,7 @@ import (
 	"github.com/ringfort/ringfort/internal/testcert"
 	"github.com/ringfort/ringfort/node/config"
 	"github.com/ringfort/ringfort/node/nodetest"
+	"github.com/ringfort/ringfort/raftstore"
 	"github.com/ringfort/ringfort/raftstore/state"
 	"github.com/ringfort/ringfort/shardmap"
 )
@@ -101,6 +102,12 @@ func TestAMoveKeepsTheClusterHealthy(t *testing.T) {
 			from = with[1]
 		}
 		admin := dial(t, c, from.Index)
+		// Before its first heartbeat, a follower counts as lagging whenever an entry is on its way.
+		await(t, "all replicas have caught up", func() bool {
+			return !slices.ContainsFunc(c.Servers, func(s *nodetest.Server) bool {
+				return slices.ContainsFunc(s.Node().Store().Groups(), func(g *raftstore.Group) bool { return !g.Status().CaughtUp })
+			})
+		})
 		await(t, "the cluster is healthy", func() bool { return diagnosis(t, admin) == nil })
 		var moved atomic.Bool
 		go func() {

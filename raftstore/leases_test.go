@@ -228,6 +228,7 @@ func TestCL6_RecoveryWaitsForLeasesThatItCannotKnow(t *testing.T) {
 		c.create(record(2, wholeRing, 1, 2, 3))
 		c.leader(2)
 		survivor := c.nodes[nodeID(3)]
+		c.await("the survivor knows the leader", time.Minute, func() bool { _, led := survivor.group(2).Leader(); return led })
 		c.isolate(survivor.id, true)
 		c.await("the survivor knows no leader", time.Minute, func() bool { _, led := survivor.group(2).Leader(); return !led })
 		expires := c.grantLease(2, silentHolder(), "key1")
@@ -259,6 +260,7 @@ func TestRecoveryStopsIfALeaderReturnsWhileItWaitsForLeases(t *testing.T) {
 		c.create(record(2, wholeRing, 1, 2, 3))
 		c.leader(2)
 		survivor := c.nodes[nodeID(3)]
+		c.await("the survivor knows the leader", time.Minute, func() bool { _, led := survivor.group(2).Leader(); return led })
 		c.isolate(survivor.id, true)
 		c.await("the survivor knows no leader", time.Minute, func() bool { _, led := survivor.group(2).Leader(); return !led })
 		c.leader(2)

@@ -66,6 +66,7 @@ func TestTX5_ALinearizableReadWaitsForAWriter(t *testing.T) {
 			resolve := prepare(t, g, 1, putOp("a", "new"))
 			c.agree(2)
 			read := ask(reader, anyReplica, "a", time.Second)
+			wantWaiting(t, read)
 			wantValue(t, ask(reader, replica.ReadSpec{Level: replica.Any}, "a", time.Second), "old")
 			mustDo(t, g, resolve, state.Applied)
 			next := prepare(t, g, 2, putOp("a", "newer"))

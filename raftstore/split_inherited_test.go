@@ -22,6 +22,7 @@ func TestP6_AWatchMissesNothingOfAShardThatStopsInASplit(t *testing.T) {
 		g, n, key := c.leader(2), c.nodes[nodeID(1)], keyIn(upper)
 		seen := mustPut(t, g, key, "1")
 		last := mustPut(t, g, key, "2")
+		synctest.Wait() // The put is answered while it is still being applied.
 		n.apply.Begin()
 		rec := g.Record()
 		ended := make(chan error, 2)

@@ -11,7 +11,7 @@ func TestT1_TTLsAreShownByShardTime(t *testing.T) {
 	var skews nodetest.Skews
 	withCluster(t, nodetest.Options{Clock: skews.Clock}, func(t *testing.T, _ cluster, b *browser) {
 		skews.Set(0, time.Hour)
-		b.send("PUT", "/v1/kv/k?ttl=3h", "v")
+		b.send("PUT", "/v1/kv/k?ttl=3h30m", "v")
 		b.open("/ui/data").wantText("#keys", "3 h")
 		b.open("/ui/data/key?key=k").wantText(".tiles", "TTL 3 h")
 	})

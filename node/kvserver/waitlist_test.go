@@ -20,6 +20,7 @@ func TestCL5_OnlyTheBlockedOperationsOfAFrameWait(t *testing.T) {
 		if got := writer.answers(2); len(got) != 2 || got[2] == nil || got[4] == nil || time.Since(began) > 0 {
 			t.Fatalf("after %v the answers are %v", time.Since(began), got)
 		}
+		synctest.Wait()
 		if waiting := e.server.LeaseStats().WaitingWrites; waiting != 2 || e.server.MemoryInUse() == 0 {
 			t.Errorf("%d writes are waiting with %d bytes", waiting, e.server.MemoryInUse())
 		}
