@@ -91,7 +91,8 @@ func testLockStatus(t *testing.T, step failpoint.Name, wantValue string) {
 
 	points.Hook(func(n failpoint.Name) {
 		if n == step {
-			for _, s := range victims {
+			// The leader goes last, or the other two could elect a successor in between.
+			for _, s := range slices.Backward(victims) {
 				s.CutPowerNow(0, nil)
 			}
 		}
