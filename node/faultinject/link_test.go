@@ -193,10 +193,10 @@ func TestAnEndWithoutBytesIsHeld(t *testing.T) {
 			if arrives(t, far, "x", time.Minute-time.Millisecond) {
 				t.Error("something arrives")
 			}
-			put(t, i, faults.Link{})
-			if err := far.SetReadDeadline(time.Time{}); err != nil {
+			if err := far.SetReadDeadline(time.Time{}); err != nil { // a closed pipe would refuse this
 				t.Fatal(err)
 			}
+			put(t, i, faults.Link{})
 			if _, err := far.Read(make([]byte, 1)); !errors.Is(err, io.EOF) {
 				t.Errorf("%+v: %v", l, err)
 			}
