@@ -1,0 +1,30 @@
+package keyindex
+
+// The index follows the last slot in the state database:
+//
+//	0xf0             the record: which slots are covered, and which await a sweep
+//	0xf1 user key    an entry, with an empty value
+const (
+	recordPrefix = 0xf0
+	entryPrefix  = 0xf1
+)
+
+var (
+	recordKey = []byte{recordPrefix}
+	indexEnd  = []byte{entryPrefix + 1}
+)
+
+// Key appends the entry of a user's key to dst.
+func Key(dst, userKey []byte) []byte { return append(append(dst, entryPrefix), userKey...) }
+
+// UserKey returns the user's key that an entry names. It aliases entry.
+func UserKey(entry []byte) []byte { return entry[1:] }
+
+// Span returns the bounds of the entries of the user's keys in [from, to). An empty to means that
+// there is no upper limit.
+func Span(from, to []byte) (lower, upper []byte) {
+	if len(to) == 0 {
+		return Key(nil, from), []byte{entryPrefix + 1}
+	}
+	return Key(nil, from), Key(nil, to)
+}
