@@ -3606,11 +3606,13 @@ func (x *ScanRequest) GetForDelete() bool {
 }
 
 type ScanItem struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Key           []byte                 `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`
-	Value         []byte                 `protobuf:"bytes,2,opt,name=value,proto3" json:"value,omitempty"`
-	Version       uint64                 `protobuf:"varint,3,opt,name=version,proto3" json:"version,omitempty"`
-	ExpiresUs     uint64                 `protobuf:"varint,4,opt,name=expires_us,json=expiresUs,proto3" json:"expires_us,omitempty"`
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Key       []byte                 `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`
+	Value     []byte                 `protobuf:"bytes,2,opt,name=value,proto3" json:"value,omitempty"`
+	Version   uint64                 `protobuf:"varint,3,opt,name=version,proto3" json:"version,omitempty"`
+	ExpiresUs uint64                 `protobuf:"varint,4,opt,name=expires_us,json=expiresUs,proto3" json:"expires_us,omitempty"`
+	// Of a scan with a separator: the key stands for all keys that begin with it, and only it is set.
+	IsPrefix      bool `protobuf:"varint,6,opt,name=is_prefix,json=isPrefix,proto3" json:"is_prefix,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3671,6 +3673,13 @@ func (x *ScanItem) GetExpiresUs() uint64 {
 		return x.ExpiresUs
 	}
 	return 0
+}
+
+func (x *ScanItem) GetIsPrefix() bool {
+	if x != nil {
+		return x.IsPrefix
+	}
+	return false
 }
 
 type ScanPage struct {
@@ -5011,13 +5020,14 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\vany_replica\x18\x0f \x01(\bR\n" +
 	"anyReplica\x12\x1d\n" +
 	"\n" +
-	"for_delete\x18\x10 \x01(\bR\tforDeleteJ\x04\b\x11\x10 \"k\n" +
+	"for_delete\x18\x10 \x01(\bR\tforDeleteJ\x04\b\x11\x10 \"\x88\x01\n" +
 	"\bScanItem\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\fR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\fR\x05value\x12\x18\n" +
 	"\aversion\x18\x03 \x01(\x04R\aversion\x12\x1d\n" +
 	"\n" +
-	"expires_us\x18\x04 \x01(\x04R\texpiresUs\"\xea\x02\n" +
+	"expires_us\x18\x04 \x01(\x04R\texpiresUs\x12\x1b\n" +
+	"\tis_prefix\x18\x06 \x01(\bR\bisPrefix\"\xea\x02\n" +
 	"\bScanPage\x12\"\n" +
 	"\x05error\x18\x01 \x01(\v2\f.kv.v1.ErrorR\x05error\x12*\n" +
 	"\x06record\x18\x02 \x01(\v2\x12.kv.v1.ShardRecordR\x06record\x12)\n" +
