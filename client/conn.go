@@ -8,7 +8,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/client/internal/leasing"
 	"github.com/ringfort/ringfort/shardmap"
 )
@@ -61,6 +60,7 @@ type conn struct {
 	phase        atomic.Int32
 	failed       atomic.Int32                    // tries in a row that came to nothing
 	suspectUntil atomic.Int64                    // instant
+	shunnedUntil atomic.Int64                    // instant; until then, scans prefer other nodes
 	known        atomic.Pointer[shardmap.NodeID] // node, once it has answered
 	readLatency  atomic.Int64                    // running mean for reads, in ns; 0: none yet
 
@@ -77,7 +77,7 @@ type conn struct {
 	held       *leasing.Held // the cache leases of the current stream; nil without WithLeases
 	maxFrame   int
 	lastHeard  instant
-	service    kvv1.KVClient // for scans and watches; valid while ready
+	service    *services     // for scans and watches; valid while ready
 	changed    chan struct{} // closed when the phase changes
 }
 

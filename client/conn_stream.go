@@ -54,6 +54,12 @@ const (
 
 type stream = grpc.BidiStreamingClient[kvv1.ClientFrame, kvv1.ServerFrame]
 
+// services gives access to the gRPC services of a connected node.
+type services struct {
+	kvv1.KVClient
+	channel grpc.ClientConnInterface // for the other services
+}
+
 // run keeps the connection up until it is closed.
 func (n *conn) run() {
 	failures, limit := 0, helloTimeout
@@ -107,7 +113,7 @@ func (n *conn) serveStream(helloLimit time.Duration) (reached bool, err error) {
 	helloTimer := time.AfterFunc(helloLimit, func() { cancel(noHelloError(helloLimit)) })
 	defer helloTimer.Stop()
 
-	service := kvv1.NewKVClient(cc)
+	service := &services{kvv1.NewKVClient(cc), cc}
 	st, err := service.Stream(ctx)
 	if err != nil {
 		return false, streamEndError(ctx, address, err)
@@ -155,7 +161,7 @@ func (n *conn) nextAddress() string {
 }
 
 // ready opens the connection for sending.
-func (n *conn) ready(h *kvv1.ServerHello, session *clientSession, service kvv1.KVClient) {
+func (n *conn) ready(h *kvv1.ServerHello, session *clientSession, service *services) {
 	now := n.client.now()
 	n.client.counters.connects.Add(1)
 	n.client.log.LogAttrs(n.ctx, slog.LevelDebug, "connected", slog.String("node", h.GetNodeId()))

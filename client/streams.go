@@ -33,7 +33,7 @@ func newStreamRetry(c *Client, v verb, slot shardmap.Slot, r replicas) streamRet
 }
 
 // connect connects to where the next attempt should go. The route is not nil.
-func (k *streamRetry) connect(ctx context.Context) (kvv1.KVClient, *route, error) {
+func (k *streamRetry) connect(ctx context.Context) (*services, *route, error) {
 	for {
 		if err := k.ended(ctx); err != nil {
 			return nil, nil, err
@@ -169,7 +169,7 @@ func (k *streamRetry) ended(ctx context.Context) error {
 
 // awaitReady connects to the node for a stream beside that of calls. Only a node that has
 // said hello will do: nothing on such a stream tells one cluster from another.
-func (n *conn) awaitReady(ctx context.Context) (kvv1.KVClient, error) {
+func (n *conn) awaitReady(ctx context.Context) (*services, error) {
 	var timeout <-chan time.Time
 	for {
 		n.mu.Lock()
