@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 	"iter"
+	"slices"
 	"time"
 
 	"github.com/ringfort/ringfort/shardmap"
@@ -27,6 +28,17 @@ import (
 // watch resumes if the changes are still retained. The watch runs until ctx is done; the
 // client's timeout does not apply.
 func (c *Client) Watch(ctx context.Context, keys Keys, opts ...WatchOption) iter.Seq2[Changes, error] {
+	return c.WatchMany(ctx, []Keys{keys}, opts...)
+}
+
+// WatchMany is like [Client.Watch] for the union of up to [MaxWatchSelections] selections,
+// which may overlap. They share one order and one token, and the changes of one version arrive
+// together even if they belong to different selections.
+//
+// A node of an earlier release can watch only one range. There, the client watches the range
+// that encloses all selections and discards the rest, which needs permission for that range.
+func (c *Client) WatchMany(ctx context.Context, keys []Keys, opts ...WatchOption) iter.Seq2[Changes, error] {
+	keys = slices.Clone(keys)
 	return func(yield func(Changes, error) bool) {
 		ctx, t := c.trace(ctx, verbWatch, 0)
 		var err error
@@ -57,7 +69,10 @@ type watchConfig struct {
 	resync   bool
 	progress bool
 	stalls   bool
+	types    []EventType // nil: all
 }
+
+func (c *watchConfig) wants(t EventType) bool { return c.types == nil || slices.Contains(c.types, t) }
 
 type watchOption func(c *watchConfig)
 
@@ -97,6 +112,24 @@ func WithProgress() WatchOption { return watchOption(func(c *watchConfig) { c.pr
 // Without WithStalls, an unavailable shard delivers nothing until the watch fails with
 // [ErrUnavailable] after one minute.
 func WithStalls() WatchOption { return watchOption(func(c *watchConfig) { c.stalls = true }) }
+
+// OnlyEvents makes a watch deliver only events of the given types, of which there must be at
+// least one. It does not affect a [Reset]. If the option is repeated, the types add up.
+func OnlyEvents(types ...EventType) WatchOption {
+	types = slices.Clone(types)
+	return watchOption(func(c *watchConfig) {
+		if len(types) == 0 {
+			c.reject("OnlyEvents requires at least one type of event")
+		}
+		for _, t := range types {
+			if t < EventPut || t > EventDeadline {
+				c.reject("OnlyEvents: %d is not a type of event", t)
+			} else if !slices.Contains(c.types, t) {
+				c.types = append(c.types, t)
+			}
+		}
+	})
+}
 
 // ChangesKind identifies what a [Changes] value contains.
 type ChangesKind uint8

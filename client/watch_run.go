@@ -19,7 +19,9 @@ type watch struct {
 	ctx    context.Context // ends also with the loop
 	cancel context.CancelFunc
 	shards sync.WaitGroup
-	keys   Keys
+	keys   Keys // enclose the selection
+
+	selection selection
 
 	out         chan delivery // from the shard watches; nothing is buffered
 	ready       chan delivery // … where they begin
@@ -38,25 +40,24 @@ type delivery struct {
 	err      error   // the watch is over
 }
 
-func (c *Client) newWatch(ctx context.Context, keys Keys, opts []WatchOption) (*watch, error) {
-	w := &watch{client: c, caller: ctx, keys: keys, out: make(chan delivery), ready: make(chan delivery)}
+func (c *Client) newWatch(ctx context.Context, many []Keys, opts []WatchOption) (*watch, error) {
+	w := &watch{client: c, caller: ctx, out: make(chan delivery), ready: make(chan delivery)}
 	w.stallEvents.wake = make(chan struct{}, 1)
 	for _, opt := range opts {
 		opt.watch(&w.watchConfig)
 	}
 	problem := w.params.check(verbWatch)
 	if problem == "" {
-		problem = keys.check(&c.limits)
+		w.selection, problem = newSelection(many, &c.limits)
 	}
 	if problem == "" && w.started && w.now {
 		problem = "From and FromNow are mutually exclusive"
 	}
-	if problem == "" && keys.nothing {
-		problem = "the range is empty"
-	}
 	if problem != "" {
 		return nil, invalid(verbWatch.String(), "", "%s", problem)
 	}
+	keys := Keys{from: w.selection.hull().from, to: w.selection.hull().to, slots: w.selection.span()}
+	w.keys = keys
 	if w.started {
 		if err := w.checkStart(ctx); err != nil {
 			return nil, err
@@ -142,7 +143,9 @@ func (w *watch) loop(yield func(Changes, error) bool) error {
 		if d.advances {
 			w.ranges = raised(w.ranges, d.changes.arc, d.changes.Version)
 		}
-		if d.hidden {
+		d.changes.Events = slices.DeleteFunc(d.changes.Events, func(e Event) bool { return !w.wants(e.Type) || !w.selection.contains(e.Key) })
+		d.changes.Items = slices.DeleteFunc(d.changes.Items, func(i Item) bool { return !w.selection.contains(i.Key) })
+		if d.hidden || d.changes.Kind == ChangeSet && len(d.changes.Events) == 0 {
 			continue
 		}
 		d.changes.Token = w.token()
