@@ -220,6 +220,7 @@ func (n *Node) openStore(ctx context.Context) error {
 		},
 	}
 	options.CacheBytes = n.cfg.CacheSize
+	options.MaybeRolledBack = n.cfg.AllowStaleData
 	options.MaxNodeQueuedBytes = n.cfg.MaxClientMemory / 2 // the rest is for shards that answer
 	options.LowSpaceBytes, options.BallastBytes = n.cfg.LowSpace, n.cfg.BallastSize
 	options.DiskStallTimeout, options.DiskExitTimeout = n.cfg.DiskStallTimeout, n.cfg.DiskExitTimeout

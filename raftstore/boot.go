@@ -21,7 +21,7 @@ import (
 // half done, and starts the sound ones. All are checked before any starts: raft
 // panics on a log with a hole, and a panic would take the sound ones along. One
 // that cannot be trusted is quarantined; the others run.
-func (s *Store) boot() error {
+func (s *Store) boot(histories savedHistories) error {
 	for _, m := range s.log.Retired() {
 		s.opts.Network.Retire(m.Group, shardmap.ReplicaID(m.Replica))
 	}
@@ -86,7 +86,7 @@ func (s *Store) boot() error {
 	if _, err := s.staging.Recover(func(snapshot.Descriptor) bool { return false }); err != nil {
 		return err
 	}
-	return s.startAll(start)
+	return s.startAll(start, histories)
 }
 
 // resident is a shard and who this node is in it.
@@ -109,12 +109,12 @@ func (s *Store) residentOf(rec shardmap.Record) shardmap.ReplicaID {
 
 // startAll starts groups that have passed the checks, from the highest slots on: a shard may
 // take in its right neighbour as soon as it runs. What that asks for waits until all do.
-func (s *Store) startAll(residents []resident) error {
+func (s *Store) startAll(residents []resident, histories savedHistories) error {
 	s.lifecycle <- struct{}{}
 	defer func() { <-s.lifecycle }()
 	slices.Reverse(residents)
 	for _, r := range residents {
-		g, err := s.open(r.record, r.replica)
+		g, err := s.openWith(r.record, r.replica, s.restoreHistory(histories, r), nil)
 		if err != nil {
 			return err
 		}
@@ -122,6 +122,7 @@ func (s *Store) startAll(residents []resident) error {
 			return err
 		}
 	}
+	s.dropHistories(histories)
 	return nil
 }
 

@@ -99,6 +99,8 @@ type Options struct {
 	// and 256 MiB.
 	WatchBytesPerShard int64
 	MaxWatchBytes      int64
+	// MaybeRolledBack says that Dir may be an old copy. Its saved watch history is then not used.
+	MaybeRolledBack bool
 	// MaxViews bounds the views open on the node, which scans hold; beyond them they
 	// are refused as Overloaded. Each may pin the memtables of its moment. Default 64.
 	MaxViews int

@@ -137,6 +137,7 @@ func Open(o Options) (*Store, error) {
 	s.deleteLimiter, s.entryLimiter = newReserveLimiter(), newReserveLimiter()
 	s.watchShare.Store(min(o.WatchBytesPerShard, o.MaxWatchBytes))
 	s.watchReserve.Store(watchReserveBytes)
+	histories := s.takeHistories()
 	if err := s.openDatabases(); err != nil {
 		return nil, err
 	}
@@ -161,7 +162,7 @@ func Open(o Options) (*Store, error) {
 	o.Network.OnEntries(s.takesEntries)
 	o.Network.OnWriteStall(s.declinesInStall)
 	o.Network.OnSnapshot(s.admitSnapshot)
-	if err := s.boot(); err != nil {
+	if err := s.boot(histories); err != nil {
 		return nil, errors.Join(err, s.Stop(context.Background()))
 	}
 	return s, nil
@@ -361,8 +362,8 @@ func (s *Store) HandOver(ctx context.Context) {
 var errStoreStopped = kverr.New(kverr.Closed, "raftstore: the store has stopped")
 
 // Stop stops every group, flushes the state so that a restart replays nothing,
-// and closes the databases. Call HandOver first for a graceful stop. The error
-// joins all that went wrong; after a Fatal nothing is flushed.
+// saves the watch history and closes the databases. Call HandOver first for a graceful
+// stop. The error joins all that went wrong; after a Fatal nothing is flushed.
 func (s *Store) Stop(ctx context.Context) error {
 	s.mu.Lock()
 	if s.mu.stopped {
@@ -385,6 +386,7 @@ func (s *Store) Stop(ctx context.Context) error {
 	var wg sync.WaitGroup
 	errs := make(chan error, len(groups))
 	for _, g := range groups {
+		g.changes.Load().Preserve()
 		wg.Go(func() { errs <- g.stop() })
 	}
 	wg.Wait()
@@ -404,7 +406,9 @@ func (s *Store) Stop(ctx context.Context) error {
 	s.verifier.close()
 	s.cuts.close()
 	if !s.dead.Load() {
-		err = errors.Join(err, s.lastFlush(ctx))
+		if err = errors.Join(err, s.lastFlush(ctx)); err == nil {
+			s.saveHistories(ctx, groups)
+		}
 	}
 	s.space.Close()
 	s.lateReads.Lock() // for good

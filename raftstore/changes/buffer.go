@@ -43,6 +43,8 @@ type Buffer struct {
 		rest    error         // likewise, but what is here is still given out
 		wake    chan struct{} // closed when something does; nil while nobody waits
 
+		preserved bool // see Preserve
+
 		// See Reader.Retain.
 		waiting  map[uint64]int // how many retaining readers take each entry next
 		reserve  *atomic.Int64
@@ -83,7 +85,7 @@ func New(share *atomic.Int64, floor uint64) *Buffer {
 func (b *Buffer) Append(entries []Entry, last uint64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.mu.why != nil {
+	if b.mu.why != nil && !b.mu.preserved {
 		return
 	}
 	for _, e := range entries {
@@ -154,7 +156,9 @@ func (b *Buffer) End(why error) {
 	if b.mu.why == nil {
 		b.mu.why = why
 	}
-	b.mu.entries, b.mu.bytes = nil, 0
+	if !b.mu.preserved {
+		b.mu.entries, b.mu.bytes = nil, 0
+	}
 	b.borrowLocked(0)
 	b.wakeLocked()
 }

@@ -45,6 +45,9 @@ type Network struct {
 // MessagesSent is how many requests and answers were handed to streams.
 func (n *Network) MessagesSent() uint64 { return n.sent.Load() }
 
+// ClusterID is the ID of the node's cluster, or empty while it belongs to none.
+func (n *Network) ClusterID() string { return n.opts.ClusterID() }
+
 func (n *Network) countSent(batch []*peerv1.Message) { n.sent.Add(uint64(len(batch))) }
 
 type linkKey struct {
