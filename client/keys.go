@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 
@@ -74,6 +75,22 @@ func (k Keys) After(key string) Keys {
 		k.from, k.raised = key+"\x00", true
 	}
 	k.nothing = k.nothing || k.to != "" && k.from >= k.to
+	return k
+}
+
+// Within narrows the selection to the keys that [Range] selects for the same arguments. For example,
+// Prefix("log/").Within("log/2026", "") selects the keys with that prefix from "log/2026" on.
+func (k Keys) Within(from, to string) Keys {
+	r := Range(from, to)
+	k.problem = cmp.Or(k.problem, r.problem)
+	if from = max(from, k.from); to == "" || k.to != "" && k.to < to {
+		to = k.to
+	}
+	if to != "" && from >= to {
+		k.nothing = true
+		return k
+	}
+	k.from, k.to = from, to
 	return k
 }
 
