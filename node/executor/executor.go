@@ -2,6 +2,7 @@ package executor
 
 import (
 	"context"
+	"errors"
 	"io"
 	"net"
 	"time"
@@ -49,24 +50,25 @@ type Options struct {
 type Executor struct {
 	opts    Options
 	numbers *numbers
-	ranges  rangeClient
+	// Scans have their own connections, so that watches cannot use up their streams.
+	scans, watches *rangeClient
 }
 
 // New returns an executor, which connects to nothing until it is used.
 func New(opts Options) (*Executor, error) {
-	var seeds [2][32]byte
+	var seeds [3][32]byte
 	for i := range seeds {
 		if _, err := io.ReadFull(opts.Random, seeds[i][:]); err != nil {
 			return nil, err
 		}
 	}
 	e := &Executor{opts: opts, numbers: newNumbers(seeds[0])}
-	e.ranges.init(&e.opts, seeds[1])
+	e.scans, e.watches = newRangeClient(&e.opts, seeds[1], maxScans), newRangeClient(&e.opts, seeds[2], MaxWatches)
 	return e, nil
 }
 
 // Close ends all scans and watches.
-func (e *Executor) Close() error { return e.ranges.close() }
+func (e *Executor) Close() error { return errors.Join(e.scans.close(), e.watches.close()) }
 
 // Limits returns the node's limits for keys, values and requests.
 func (e *Executor) Limits() kvserver.Limits { return e.opts.Local.Limits() }

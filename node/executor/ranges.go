@@ -8,12 +8,9 @@ import (
 	"strings"
 	"sync"
 
-	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
-	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/node/kvserver"
-	"github.com/ringfort/ringfort/shardmap"
 )
 
 const (
@@ -21,15 +18,7 @@ const (
 	maxScans = 16
 	// MaxWatches bounds the watches in progress. Others are refused.
 	MaxWatches = 1024
-	// deleteBatch is how many keys DeleteRange deletes at a time.
-	deleteBatch = 1024
 )
-
-// Scan is client.Client.Scan with the caller's permissions. Few scans run at a time, so the loop must
-// not wait for a client.
-func (e *Executor) Scan(ctx context.Context, keys client.Keys, opts ...client.ScanOption) iter.Seq2[client.Item, error] {
-	return stream(ctx, e, kvserver.VerbScan, keys, func(c *client.Client) iter.Seq2[client.Item, error] { return c.Scan(ctx, keys, opts...) })
-}
 
 // Watch is client.Client.Watch with the caller's permissions.
 func (e *Executor) Watch(ctx context.Context, keys client.Keys, opts ...client.WatchOption) iter.Seq2[client.Changes, error] {
@@ -42,61 +31,6 @@ func (e *Executor) Watch(ctx context.Context, keys client.Keys, opts ...client.W
 // delivers something, so an idle watch calls this from time to time.
 func (e *Executor) AuthorizeWatch(ctx context.Context, keys client.Keys) error {
 	return e.authorizeRange(ctx, kvserver.VerbWatch, keys)
-}
-
-// AuthorizeScan reports whether the caller may scan the keys.
-func (e *Executor) AuthorizeScan(ctx context.Context, keys client.Keys) error {
-	return e.authorizeRange(ctx, kvserver.VerbScan, keys)
-}
-
-// Count is client.Client.Count with the caller's permissions.
-func (e *Executor) Count(ctx context.Context, keys client.Keys) (uint64, error) {
-	c, leave, err := e.enter(ctx, kvserver.VerbScan, keys)
-	if err != nil {
-		return 0, err
-	}
-	defer leave()
-	n, err := c.Count(ctx, keys)
-	return n, fromClient(err)
-}
-
-// DeleteRange deletes the selected keys in some slots one by one, and is audited as a range delete. After
-// an error of kind OutcomeUnknown, some of the keys may be gone.
-func (e *Executor) DeleteRange(ctx context.Context, keys client.Keys, slots []shardmap.Arc) error {
-	for _, verb := range []kvserver.Verb{kvserver.VerbScan, kvserver.VerbDelete, kvserver.VerbDeleteRange} {
-		if err := e.authorizeRange(ctx, verb, keys); err != nil {
-			return err
-		}
-	}
-	for _, arc := range slots {
-		if err := e.deleteAll(ctx, keys.InSlots(arc)); err != nil {
-			return kverr.New(kverr.OutcomeUnknown, "some of the keys may remain; run the command again: %w", err)
-		}
-	}
-	return nil
-}
-
-func (e *Executor) deleteAll(ctx context.Context, keys client.Keys) error {
-	var ops []*kvv1.Operation
-	flush := func() error {
-		for _, a := range e.Do(ctx, ops, Mode{}) {
-			if a.Error != nil {
-				return wire.ErrorFromProto(a.Error)
-			}
-		}
-		ops = nil
-		return nil
-	}
-	for item, err := range e.Scan(ctx, keys, client.BySlot(), client.KeysOnly()) {
-		ops = append(ops, &kvv1.Operation{Kind: kvv1.OperationKind_OPERATION_KIND_DELETE, Key: []byte(item.Key)})
-		if err == nil && len(ops) == deleteBatch {
-			err = flush()
-		}
-		if err != nil {
-			return err
-		}
-	}
-	return flush()
 }
 
 // stream passes on what the client library delivers for as long as the caller may see it (X1).
@@ -134,41 +68,51 @@ func (e *Executor) enter(ctx context.Context, verb kvserver.Verb, keys client.Ke
 	if err := e.authorizeRange(ctx, verb, keys); err != nil {
 		return nil, nil, err
 	}
-	if c, err = e.ranges.get(ctx); err != nil {
+	if verb == kvserver.VerbWatch {
+		return e.enterWatch(ctx)
+	}
+	return e.enterScan(ctx)
+}
+
+func (e *Executor) enterWatch(ctx context.Context) (c *client.Client, leave func(), err error) {
+	if c, err = e.watches.get(ctx); err != nil {
 		return nil, nil, err
 	}
-	if verb == kvserver.VerbWatch {
-		select {
-		case e.ranges.watches <- struct{}{}:
-			return c, func() { <-e.ranges.watches }, nil
-		default:
-			return nil, nil, kverr.New(kverr.Overloaded, "this node has reached its limit of %d watches; use another node", MaxWatches)
-		}
+	select {
+	case e.watches.running <- struct{}{}:
+		return c, func() { <-e.watches.running }, nil
+	default:
+		return nil, nil, kverr.New(kverr.Overloaded, "this node has reached its limit of %d watches; use another node", MaxWatches)
+	}
+}
+
+func (e *Executor) enterScan(ctx context.Context) (c *client.Client, leave func(), err error) {
+	if c, err = e.scans.get(ctx); err != nil {
+		return nil, nil, err
 	}
 	wait, cancel := context.WithTimeout(ctx, Timeout)
 	defer cancel()
 	select {
-	case e.ranges.scans <- struct{}{}:
-		return c, func() { <-e.ranges.scans }, nil
+	case e.scans.running <- struct{}{}:
+		return c, func() { <-e.scans.running }, nil
 	case <-wait.Done():
 		return nil, nil, kverr.New(kverr.Overloaded, "this node has reached its limit of %d concurrent scans; retry shortly", maxScans)
 	}
 }
 
-// rangeClient is the client for scans and watches. It is opened on first use.
+// rangeClient is the client for scans or for watches. It is opened on first use.
 type rangeClient struct {
-	opts           *Options
-	seed           [32]byte
-	scans, watches chan struct{} // semaphores
+	opts    *Options
+	seed    [32]byte
+	running chan struct{} // a semaphore
 
 	mu     sync.Mutex
 	client *client.Client
 	closed bool
 }
 
-func (r *rangeClient) init(opts *Options, seed [32]byte) {
-	r.opts, r.seed = opts, seed
-	r.scans, r.watches = make(chan struct{}, maxScans), make(chan struct{}, MaxWatches)
+func newRangeClient(opts *Options, seed [32]byte, limit int) *rangeClient {
+	return &rangeClient{opts: opts, seed: seed, running: make(chan struct{}, limit)}
 }
 
 func (r *rangeClient) get(ctx context.Context) (*client.Client, error) {

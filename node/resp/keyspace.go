@@ -31,17 +31,17 @@ func (c *conn) served() []shardmap.Arc {
 	return nil
 }
 
-// collect appends the keys that match a pattern, among the first limit keys of a selection.
-func (c *conn) collect(into []protocol.Value, keys client.Keys, match pattern, limit int) ([]protocol.Value, error) {
-	for item, err := range c.opts.Executor.Scan(c.ctx, keys, client.BySlot(), client.KeysOnly(), client.Limit(limit)) {
-		if err == nil && match.matches(item.Key) {
-			into, err = append(into, protocol.Bulk(item.Key)), c.replyMemory.Reserve(keyOverhead+len(item.Key))
+// collect returns the keys in some slots that match a pattern.
+func (c *conn) collect(match pattern, slots []shardmap.Arc, opts ...client.ScanOption) (found []protocol.Value, _ error) {
+	for key, err := range c.opts.Executor.ScanKeys(c.ctx, match.keys(), slots, opts...) {
+		if err == nil && match.matches(key) {
+			found, err = append(found, protocol.Bulk(key)), c.replyMemory.Reserve(keyOverhead+len(key))
 		}
 		if err != nil {
 			return nil, err
 		}
 	}
-	return into, nil
+	return found, nil
 }
 
 func (c *conn) keys(args [][]byte) protocol.Value {
@@ -49,12 +49,9 @@ func (c *conn) keys(args [][]byte) protocol.Value {
 	if problem.IsError() {
 		return problem
 	}
-	var found []protocol.Value
-	for _, arc := range c.served() {
-		var err error
-		if found, err = c.collect(found, match.keys().InSlots(arc), match, math.MaxInt); err != nil {
-			return command.Failure(err)
-		}
+	found, err := c.collect(match, c.served())
+	if err != nil {
+		return command.Failure(err)
 	}
 	return protocol.Array(found...)
 }
@@ -106,7 +103,7 @@ func (s *Server) scanToCount(ctx context.Context, slots shardmap.Arc, after stri
 func (c *conn) randomKey([][]byte) protocol.Value {
 	arcs := c.served()
 	for _, arc := range append(from(arcs, shardmap.Slot(c.random.IntN(shardmap.Slots))), arcs...) {
-		found, err := c.collect(nil, client.All().InSlots(arc), matchAll, 1)
+		found, err := c.collect(matchAll, []shardmap.Arc{arc}, client.Limit(1))
 		if err != nil {
 			return command.Failure(err)
 		}
@@ -135,7 +132,7 @@ func (c *conn) flush(args [][]byte) protocol.Value {
 	if !syncOrAsync(args[1:]) {
 		return command.ErrSyntax
 	}
-	if err := c.opts.Executor.DeleteRange(c.ctx, client.All(), c.served()); err != nil {
+	if _, err := c.opts.Executor.DeleteRange(c.ctx, client.All(), c.served()); err != nil {
 		return command.Failure(err)
 	}
 	return protocol.OK
@@ -163,7 +160,7 @@ func (c *conn) getKeysInSlot(args [][]byte) protocol.Value {
 	case limit == 0:
 		return protocol.Array()
 	}
-	found, err := c.collect(nil, client.All().InSlots(slot), matchAll, int(min(limit, math.MaxInt32)))
+	found, err := c.collect(matchAll, []shardmap.Arc{slot}, client.Limit(int(min(limit, math.MaxInt32))))
 	if err != nil {
 		return command.Failure(err)
 	}

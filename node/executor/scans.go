@@ -1,0 +1,126 @@
+package executor
+
+import (
+	"cmp"
+	"context"
+	"iter"
+
+	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
+	"github.com/ringfort/ringfort/api/wire"
+	"github.com/ringfort/ringfort/client"
+	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/node/kvserver"
+	"github.com/ringfort/ringfort/shardmap"
+)
+
+// deleteBatch is how many keys DeleteRange deletes at a time.
+const deleteBatch = 1024
+
+// Scan is client.Client.Scan with the caller's permissions. Few scans run at a time, so the loop must
+// not wait for a client.
+func (e *Executor) Scan(ctx context.Context, keys client.Keys, opts ...client.ScanOption) iter.Seq2[client.Item, error] {
+	return stream(ctx, e, kvserver.VerbScan, keys, func(c *client.Client) iter.Seq2[client.Item, error] { return c.Scan(ctx, keys, opts...) })
+}
+
+// List is client.Client.List with the caller's permissions. It counts as a scan.
+func (e *Executor) List(ctx context.Context, prefix, separator string, opts ...client.ScanOption) iter.Seq2[client.Entry, error] {
+	return stream(ctx, e, kvserver.VerbScan, client.Prefix(prefix), func(c *client.Client) iter.Seq2[client.Entry, error] {
+		return c.List(ctx, prefix, separator, opts...)
+	})
+}
+
+// AuthorizeScan reports whether the caller may scan the keys.
+func (e *Executor) AuthorizeScan(ctx context.Context, keys client.Keys) error {
+	return e.authorizeRange(ctx, kvserver.VerbScan, keys)
+}
+
+// Count is client.Client.Count with the caller's permissions.
+func (e *Executor) Count(ctx context.Context, keys client.Keys, opts ...client.ScanOption) (uint64, error) {
+	c, leave, err := e.enter(ctx, kvserver.VerbScan, keys)
+	if err != nil {
+		return 0, err
+	}
+	defer leave()
+	n, err := c.Count(ctx, keys, opts...)
+	return n, fromClient(err)
+}
+
+// PrefersKeyOrder reports whether the keys in some slots are cheaper to scan by key than by slot. A scan
+// by slot seeks in every slot, while the index finds a key range at once. But the index mixes all slots,
+// so each slot range would walk it again, and it only adds work to a scan of all keys.
+func (e *Executor) PrefersKeyOrder(keys client.Keys, slots []shardmap.Arc) bool {
+	from, to := keys.Bounds()
+	m := e.opts.Map()
+	return from+to != "" && len(slots) == 1 && m != nil && m.Level() >= shardmap.CursorLevel
+}
+
+// ScanKeys yields the selected keys in some slots, without their values and in the cheapest order.
+func (e *Executor) ScanKeys(ctx context.Context, keys client.Keys, slots []shardmap.Arc, opts ...client.ScanOption) iter.Seq2[string, error] {
+	order := client.BySlot()
+	if e.PrefersKeyOrder(keys, slots) {
+		order = client.ByKey()
+	}
+	opts = append([]client.ScanOption{order, client.KeysOnly()}, opts...)
+	return func(yield func(string, error) bool) {
+		for _, arc := range slots {
+			for item, err := range e.Scan(ctx, keys.InSlots(arc), opts...) {
+				if !yield(item.Key, err) || err != nil {
+					return
+				}
+			}
+		}
+	}
+}
+
+// DeleteRange deletes the selected keys in some slots one by one, and is audited as a range delete. It
+// returns the number of deletes that were acknowledged, even with an error. Only an error of kind
+// OutcomeUnknown can mean that keys are gone (X4).
+func (e *Executor) DeleteRange(ctx context.Context, keys client.Keys, slots []shardmap.Arc) (deleted uint64, err error) {
+	for _, verb := range []kvserver.Verb{kvserver.VerbScan, kvserver.VerbDelete, kvserver.VerbDeleteRange} {
+		if err := e.authorizeRange(ctx, verb, keys); err != nil {
+			return 0, err
+		}
+	}
+	d := &rangeDelete{Executor: e}
+	if err = d.run(ctx, e.ScanKeys(ctx, keys, slots)); err != nil && (d.deleted > 0 || d.inDoubt) {
+		err = kverr.New(kverr.OutcomeUnknown, "some of the keys may remain; run the command again: %w", err)
+	}
+	return d.deleted, err
+}
+
+// rangeDelete is one DeleteRange in progress.
+type rangeDelete struct {
+	*Executor
+	batch   []*kvv1.Operation
+	deleted uint64
+	inDoubt bool // a delete that was not acknowledged may have been applied
+}
+
+func (d *rangeDelete) run(ctx context.Context, keys iter.Seq2[string, error]) error {
+	for key, err := range keys {
+		if err != nil {
+			return err
+		}
+		d.batch = append(d.batch, &kvv1.Operation{Kind: kvv1.OperationKind_OPERATION_KIND_DELETE, Key: []byte(key)})
+		if len(d.batch) == deleteBatch {
+			if err := d.flush(ctx); err != nil {
+				return err
+			}
+		}
+	}
+	return d.flush(ctx)
+}
+
+// flush looks at every answer, because the other shards continue when one fails.
+func (d *rangeDelete) flush(ctx context.Context) (err error) {
+	for _, a := range d.Do(ctx, d.batch, Mode{}) {
+		if a.Error == nil {
+			d.deleted++
+			continue
+		}
+		d.inDoubt = d.inDoubt || kindOf(a) == kverr.OutcomeUnknown
+		err = cmp.Or(err, wire.ErrorFromProto(a.Error))
+	}
+	d.batch = nil
+	return err
+}
