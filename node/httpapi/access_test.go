@@ -56,6 +56,10 @@ var matrix = []row{
 	{"GET /v1/kv", "/v1/kv?prefix=a/&cursor=AA", "", readers},
 	{"GET /v1/kv", "/v1/kv?from=a/&keys_only", "", ""},
 	{"HEAD /v1/kv", "/v1/kv?prefix=a/", "", readers},
+	{"GET /v1/kv", "/v1/kv?prefix=a/&separator=/&reverse", "", readers},
+	{"GET /v1/kv", "/v1/kv?separator=/", "", ""},
+	{"GET /v1/count", "/v1/count?prefix=a/&from=a", "", readers},
+	{"DELETE /v1/kv", "/v1/kv?prefix=a/", "", "both"},
 	{"GET /v1/watch", "/v1/watch?prefix=a/", "", readers},
 	{"GET /v1/watch", "/v1/watch", "", ""},
 	{"POST /v1/txn", "/v1/txn", `{"then": [{"op": "put", "key": "a/k", "value": "1"}]}`, writers},
@@ -69,6 +73,9 @@ var matrix = []row{
 	{"GET /readyz", "/readyz", "", everyone},
 	{"HEAD /readyz", "/readyz", "", everyone},
 }
+
+// auditedSuccesses has the lines that a route adds to the audit log when it is allowed.
+var auditedSuccesses = map[string]int{"DELETE /v1/kv": 1}
 
 func (r row) method() string { return strings.Fields(r.route)[0] }
 
@@ -206,7 +213,7 @@ func TestThePermissionMatrix(t *testing.T) {
 				r := row.send(a)
 				lines := c.takeAudit()
 				if slices.Contains(strings.Fields(row.allowed), user) {
-					if r.StatusCode >= 300 || len(lines) > 0 {
+					if r.StatusCode >= 300 || len(lines) != auditedSuccesses[row.route] {
 						r.failf("want success for %s; audit log: %q", user, lines)
 					}
 					continue

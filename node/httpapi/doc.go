@@ -6,13 +6,16 @@
 // # Invariants
 //
 //   - H1 A request that a browser sent for another origin, or under a host name that is not allowed,
-//     reaches no route.
+//     reaches no route. The exception is an origin that the operator has allowed. Its pages reach the
+//     API but not the console, and never act with the browser's certificate.
 //   - H2 No response can be rendered, embedded by another origin, or cached.
 //   - H3 The path is never cleaned or redirected, so every key has an address.
 //   - H4 A parameter, condition or body that a route does not use is refused, never ignored.
 //   - H5 An error says "not-applied" only if this request has had no effect and will have none.
 //   - H6 Bodies, pages and events are charged to the node's client memory while a client can delay
 //     them, and a client that stalls is disconnected.
+//   - H7 A range delete with a missing or empty bound is refused, unless it says all=true and has no
+//     empty parameter.
 //
 // # Goroutines and locks
 //

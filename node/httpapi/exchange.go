@@ -25,6 +25,9 @@ const (
 	// firstBufferBytes is what a body is charged before any of it has arrived.
 	firstBufferBytes = 4 << 10
 
+	// maxDiscardBytes bounds what is read of a body after its request has been refused.
+	maxDiscardBytes = 64 << 20
+
 	jsonType = "application/json"
 )
 
@@ -35,10 +38,11 @@ type exchange struct {
 	memory   *clientmem.Account
 	ctx      context.Context // names the caller once it is authenticated
 
-	r          *http.Request
-	key        []byte
-	query      query
-	bodyUnread bool
+	r           *http.Request
+	key         []byte
+	query       query
+	bodyUnread  bool
+	crossOrigin bool // it comes from a page of an allowed origin
 
 	w    http.ResponseWriter
 	conn *http.ResponseController
@@ -107,6 +111,21 @@ func (x *exchange) readBody(limit int) ([]byte, error) {
 		}
 	}
 	return body, nil
+}
+
+// discardBody reads the rest of a refused body. Many clients send all of it before they look at the
+// response, and closing the connection earlier would show them a reset instead.
+func (x *exchange) discardBody() {
+	_ = x.conn.SetReadDeadline(time.Now().Add(stepTimeout)) // if it fails, so does the read
+	interrupted := make(chan struct{})
+	stop := context.AfterFunc(x.server.stopping, func() {
+		defer close(interrupted)
+		_ = x.conn.SetReadDeadline(time.Now())
+	})
+	_, _ = io.CopyN(io.Discard, x.r.Body, maxDiscardBytes) // the connection is closed in any case
+	if !stop() {
+		<-interrupted // the connection must not be used after the handler has returned
+	}
 }
 
 // respond sends a whole response. The caller has charged the body if it can be large.

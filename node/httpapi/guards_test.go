@@ -76,8 +76,8 @@ func TestH4MistakesAreRefused(t *testing.T) {
 			{"PATCH /v1/kv/k"}, {"PATCH /v1/kv/k?ttl=keep"},
 			{"POST /v1/counters/k?by=1.5"}, {"POST /v1/counters/k?by="}, {"POST /v1/counters/k", `If-Match: "1"`},
 			{"GET /v1/kv/k?consistency=eventual"}, {"GET /v1/kv/k?consistency=session"}, {"GET /v1/kv/k?max_age=1s"},
-			{"GET /v1/kv?limit=0"}, {"GET /v1/kv?limit=1001"}, {"GET /v1/kv?cursor=!"}, {"GET /v1/kv?prefix=a&to=b"},
-			{"GET /v1/kv?from=b&to=a"}, {"GET /v1/kv?keys_only=yes"},
+			{"GET /v1/kv?limit=0"}, {"GET /v1/kv?limit=1001"}, {"GET /v1/kv?cursor=!"}, {"GET /v1/kv?separator=/&to=b"},
+			{"GET /v1/kv?from=b&to=a"}, {"GET /v1/kv?prefix=a&from=b&to=a"}, {"GET /v1/kv?keys_only=yes"},
 			{"GET /v1/watch?key="}, {"GET /v1/watch?key=a&prefix=a"}, {"GET /v1/watch?position="}, {"GET /v1/watch", "Last-Event-ID: 17"},
 		} {
 			method, target, _ := strings.Cut(request[0], " ")

@@ -163,10 +163,20 @@ paths:
         - $ref: "#/components/parameters/Prefix"
         - $ref: "#/components/parameters/From"
         - $ref: "#/components/parameters/To"
+        - name: separator
+          in: query
+          description: >-
+            Lists only the direct children of prefix. Keys that contain the separator after the prefix
+            are grouped into prefixes. It cannot be combined with from or to.
+          schema: {type: string}
+        - name: reverse
+          in: query
+          description: Lists in descending order.
+          schema: {type: boolean, default: false}
         - $ref: "#/components/parameters/KeysOnly"
         - name: limit
           in: query
-          description: The most items in the page. A page also ends at 1 MiB.
+          description: The most items and prefixes in the page. A page also ends at 1 MiB.
           schema: {type: integer, minimum: 1, maximum: 1000, default: 100}
         - name: cursor
           in: query
@@ -190,6 +200,53 @@ paths:
       summary: Get only the headers of a page
       parameters: *scanParameters
       responses: *scanResponses
+    delete:
+      operationId: deleteRange
+      summary: Delete the selected keys, one by one
+      description: It needs prefix, or both from and to, or all. No parameter may be empty.
+      parameters:
+        - $ref: "#/components/parameters/Prefix"
+        - $ref: "#/components/parameters/From"
+        - $ref: "#/components/parameters/To"
+        - name: all
+          in: query
+          description: Allows a selection that lacks one bound or both.
+          schema: {type: boolean, default: false}
+      responses:
+        "200":
+          description: Every key that the request found has been deleted.
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/DeleteCount"}
+        "400": {$ref: "#/components/responses/Invalid"}
+        "424":
+          description: Some keys may be gone and others may remain (outcome-unknown).
+          content: &problem
+            application/problem+json:
+              schema: {$ref: "#/components/schemas/Problem"}
+        default: {$ref: "#/components/responses/Problem"}
+
+  /v1/count:
+    get:
+      operationId: count
+      summary: Count the selected keys
+      parameters:
+        - $ref: "#/components/parameters/Prefix"
+        - $ref: "#/components/parameters/From"
+        - $ref: "#/components/parameters/To"
+        - $ref: "#/components/parameters/Consistency"
+        - $ref: "#/components/parameters/Session"
+        - $ref: "#/components/parameters/MaxAge"
+      responses:
+        "200":
+          description: The number of keys.
+          headers:
+            Ringfort-Session: {$ref: "#/components/headers/Session"}
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/Count"}
+        "400": {$ref: "#/components/responses/Invalid"}
+        default: {$ref: "#/components/responses/Problem"}
 
   /v1/txn:
     post:
@@ -245,9 +302,7 @@ paths:
               schema: {$ref: "#/components/schemas/Event"}
         "410":
           description: The changes after the position are no longer retained (compacted).
-          content: &problem
-            application/problem+json:
-              schema: {$ref: "#/components/schemas/Problem"}
+          content: *problem
         default: {$ref: "#/components/responses/Problem"}
 
   /v1/openapi.yaml:
@@ -460,6 +515,20 @@ components:
           enum: [not-applied, unknown]
           description: It describes this request only, not earlier ones with the same Idempotency-Key.
         detail: {type: string}
+        deleted:
+          type: integer
+          format: int64
+          description: Of a range delete that stopped. At least this many keys were deleted.
+    Count:
+      type: object
+      required: [count]
+      properties:
+        count: {type: integer, format: int64}
+    DeleteCount:
+      type: object
+      required: [deleted]
+      properties:
+        deleted: {type: integer, format: int64}
     Counter:
       type: object
       required: [value, version]
@@ -471,8 +540,17 @@ components:
       required: [items]
       properties:
         items: {type: array, items: {$ref: "#/components/schemas/Item"}}
+        prefixes:
+          type: array
+          description: With a separator, the common prefixes of the keys that are not items.
+          items: {$ref: "#/components/schemas/CommonPrefix"}
         cursor: {type: string, description: Present if another page follows.}
         position: {type: string, description: "On the first page, where a watch continues the scan."}
+    CommonPrefix:
+      type: object
+      properties:
+        key: {type: string}
+        key_base64: {type: string, contentEncoding: base64}
     Item:
       type: object
       required: [version]
@@ -568,7 +646,7 @@ components:
         value_base64: {type: string, contentEncoding: base64}
         value_hex: {type: string, contentEncoding: base16}
         by: {type: integer, format: int64, description: Of add.}
-        ttl: {type: string, description: Of put and expire.}
+        ttl: {type: [string, number], description: Of put and expire. A duration such as 30s or a number of seconds.}
         keep_ttl: {type: boolean, description: Of put.}
         prev: {type: boolean, description: Of put and del. Returns the previous value.}
     OpName: {type: string, enum: [put, del, add, get, expire, persist]}

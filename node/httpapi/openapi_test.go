@@ -189,7 +189,9 @@ func validate(v any, schema object) error {
 	case string:
 		kind, err = "string", validateString(v, schema)
 	case json.Number:
-		kind, err = "integer", validateInteger(v, schema)
+		if kind = "number"; !slices.Contains(list(schema["type"]), any(kind)) {
+			kind, err = "integer", validateInteger(v, schema)
+		}
 	case []any:
 		kind = "array"
 		for _, element := range v {

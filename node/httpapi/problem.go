@@ -64,11 +64,12 @@ var classOf = map[kverr.Kind]class{
 
 // problem is an error in the format of RFC 9457.
 type problem struct {
-	Title   string `json:"title"`
-	Status  int    `json:"status"`
-	Code    string `json:"code"`
-	Outcome string `json:"outcome"`
-	Detail  string `json:"detail"`
+	Title   string  `json:"title"`
+	Status  int     `json:"status"`
+	Code    string  `json:"code"`
+	Outcome string  `json:"outcome"`
+	Detail  string  `json:"detail"`
+	Deleted *uint64 `json:"deleted,omitempty"` // of a range delete that stopped
 }
 
 func (p *problem) Error() string { return p.Detail }
@@ -112,4 +113,7 @@ func (x *exchange) fail(err error) {
 	}
 	x.memory.Release()
 	x.respond(p.Status, "application/problem+json", encode(p))
+	if x.bodyUnread && p.Status != tooSlow.status {
+		x.discardBody()
+	}
 }

@@ -56,12 +56,15 @@ func (q query) integer(name string, otherwise, least, most int64) (int64, error)
 
 // flag returns a boolean parameter, which is true if it has no value.
 func (q query) flag(name string) (bool, error) {
-	switch value, given := q[name]; value {
-	case "", "true", "false":
-		return given && value != "false", nil
-	default:
-		return false, invalid.errorf("%s: %.64q is neither true nor false", name, value)
+	text, given := q[name]
+	if text == "" {
+		return given, nil
 	}
+	value, err := strconv.ParseBool(text)
+	if err != nil {
+		return false, invalid.errorf("%s: %.64q is not one of true, false, 1, 0", name, text)
+	}
+	return value, nil
 }
 
 // duration returns a parameter in the syntax of kvctl's TTLs.
@@ -133,12 +136,12 @@ func (q query) consistency() (c consistency, err error) {
 func (q query) keys() (client.Keys, error) {
 	ranged := q.has("from") || q.has("to")
 	switch {
-	case q.has("key") && (ranged || q.has("prefix")), ranged && q.has("prefix"):
-		return client.Keys{}, invalid.errorf("select keys in only one way: with key, with prefix, or with from and to")
+	case q.has("key") && (ranged || q.has("prefix")):
+		return client.Keys{}, invalid.errorf("key cannot be combined with prefix, from or to")
 	case q.has("key"):
 		return client.Key(q["key"]), nil
-	case ranged:
+	case q["prefix"] == "":
 		return client.Range(q["from"], q["to"]), nil
 	}
-	return client.Prefix(q["prefix"]), nil
+	return client.Prefix(q["prefix"]).Within(q["from"], q["to"]), nil
 }

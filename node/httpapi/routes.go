@@ -28,7 +28,8 @@ const keyPattern = "{key}"
 
 var (
 	readParams     = []string{"consistency", "session", "max_age"}
-	scanParams     = append([]string{"prefix", "from", "to", "keys_only", "limit", "cursor"}, readParams...)
+	rangeParams    = []string{"prefix", "from", "to"}
+	scanParams     = slices.Concat(rangeParams, []string{"separator", "reverse", "keys_only", "limit", "cursor"}, readParams)
 	bothConditions = []string{ifMatch, ifNoneMatch}
 )
 
@@ -46,6 +47,8 @@ var routes = slices.Concat(
 	[]route{
 		{method: http.MethodGet, path: "/v1/kv", serve: (*exchange).scan, params: scanParams},
 		{method: http.MethodHead, path: "/v1/kv", serve: (*exchange).scan, params: scanParams},
+		{method: http.MethodDelete, path: "/v1/kv", serve: (*exchange).deleteRange, params: slices.Concat(rangeParams, []string{"all"})},
+		{method: http.MethodGet, path: "/v1/count", serve: (*exchange).count, params: slices.Concat(rangeParams, readParams)},
 		{method: http.MethodPost, path: "/v1/txn", serve: (*exchange).txn, body: true},
 		{method: http.MethodGet, path: "/v1/watch", serve: (*exchange).watch,
 			params: []string{"key", "prefix", "from", "to", "keys_only", "position"}},
@@ -73,8 +76,11 @@ func keyRoutes(prefix, queryPath string, templates ...route) (all []route) {
 // dispatch checks a request and serves it. It reads the body last, so a client that has sent
 // Expect: 100-continue learns of most refusals before it sends one.
 func (x *exchange) dispatch() error {
-	if err := cmp.Or(x.server.hosts.check(x.r.Host), checkOrigin(x.r)); err != nil {
+	if err := cmp.Or(x.server.hosts.check(x.r.Host), x.admitOrigin()); err != nil {
 		return err
+	}
+	if x.isPreflight() {
+		return x.preflight()
 	}
 	route, err := x.findRoute()
 	if err != nil {
@@ -123,7 +129,7 @@ func (x *exchange) findRoute() (*route, error) {
 
 func (x *exchange) authenticate() error {
 	credentials := executor.Credentials{Port: "http", Remote: x.r.RemoteAddr}
-	if x.r.TLS != nil {
+	if x.r.TLS != nil && !x.crossOrigin { // a browser presents its certificate for any page (H1)
 		credentials.Certificates = x.r.TLS.PeerCertificates
 	}
 	authorization, _, err := x.header("Authorization")

@@ -2,6 +2,7 @@ package httpapi
 
 import (
 	"encoding/json"
+	"iter"
 	"net/http"
 	"time"
 
@@ -20,6 +21,7 @@ const (
 
 type page struct {
 	Items    []json.RawMessage `json:"items"`
+	Prefixes []json.RawMessage `json:"prefixes,omitzero"`  // only with a separator
 	Cursor   string            `json:"cursor,omitempty"`   // absent on the last page
 	Position string            `json:"position,omitempty"` // a watch token; only on the first page
 	last     string            // the last key, if another page follows
@@ -33,10 +35,12 @@ type item struct {
 }
 
 type scanRequest struct {
-	keys     client.Keys
-	cursor   cursor
-	limit    int
-	keysOnly bool
+	keys              client.Keys
+	prefix, separator string // of a listing
+	reverse           bool
+	cursor            cursor
+	limit             int
+	keysOnly          bool
 	consistency
 }
 
@@ -65,17 +69,27 @@ func (x *exchange) scan() error {
 	if p.last != "" {
 		p.Cursor = next.String()
 	}
-	seen := request.session
-	for _, version := range position.Versions() {
-		seen = max(seen, version)
-	}
-	x.setSession(seen)
+	x.setScanSession(request.consistency, position)
 	x.respond(http.StatusOK, jsonType, encode(p))
 	return nil
 }
 
+func (x *exchange) setScanSession(c consistency, position client.Token) {
+	seen := c.session
+	for _, version := range position.Versions() {
+		seen = max(seen, version)
+	}
+	x.setSession(seen)
+}
+
 func parseScan(q query) (r scanRequest, err error) {
 	if r.keys, err = q.keys(); err != nil {
+		return r, err
+	}
+	if r.prefix, r.separator = q["prefix"], q["separator"]; r.separator != "" && (q.has("from") || q.has("to")) {
+		return r, invalid.errorf("separator cannot be combined with from or to; select keys with prefix")
+	}
+	if r.reverse, err = q.flag("reverse"); err != nil {
 		return r, err
 	}
 	if r.keysOnly, err = q.flag("keys_only"); err != nil {
@@ -97,42 +111,69 @@ func (r scanRequest) mayBeStale() bool {
 }
 
 func (r scanRequest) options() []client.ScanOption {
-	opts := []client.ScanOption{client.Limit(r.limit + 1)} // one more shows whether a page follows
+	// One more than the limit shows whether a page follows.
+	opts := append(r.scanOptions(r.cursor.first), client.Limit(r.limit+1), client.StartAfter(r.cursor.after))
 	if r.keysOnly {
 		opts = append(opts, client.KeysOnly())
 	}
-	// The client library cannot make a token from a version, so a session gets a linearizable scan.
-	switch r.level {
-	case kvv1.ReadLevel_READ_LEVEL_BOUNDED_STALE:
-		opts = append(opts, client.BoundedStale(r.maxAge))
-	case kvv1.ReadLevel_READ_LEVEL_ANY:
-		if r.cursor.first.IsZero() {
-			opts = append(opts, client.Any())
-		} else {
-			opts = append(opts, client.AtLeast(r.cursor.first))
-		}
+	if r.reverse {
+		opts = append(opts, client.Reverse())
 	}
 	return opts
+}
+
+// scanOptions returns the level of a scan that must not be older than first, which may be zero. The client
+// library cannot make a token from a version, so a session gets a linearizable scan.
+func (c consistency) scanOptions(first client.Token) []client.ScanOption {
+	switch {
+	case c.level == kvv1.ReadLevel_READ_LEVEL_BOUNDED_STALE:
+		return []client.ScanOption{client.BoundedStale(c.maxAge)}
+	case c.level != kvv1.ReadLevel_READ_LEVEL_ANY:
+		return nil
+	case first.IsZero():
+		return []client.ScanOption{client.Any()}
+	}
+	return []client.ScanOption{client.AtLeast(first)}
+}
+
+// entries runs a listing, or a scan whose items it presents as entries.
+func (x *exchange) entries(r scanRequest, report *client.ScanReport) iter.Seq2[client.Entry, error] {
+	opts := append(r.options(), client.WithReport(report))
+	if r.separator != "" {
+		return x.executor.List(x.ctx, r.prefix, r.separator, opts...)
+	}
+	return func(yield func(client.Entry, error) bool) {
+		for item, err := range x.executor.Scan(x.ctx, r.keys, opts...) {
+			if !yield(client.Entry{Item: item}, err) {
+				return
+			}
+		}
+	}
 }
 
 // readPage collects a whole page before any of it is sent, so that a slow client holds no scan.
 func (x *exchange) readPage(r scanRequest) (p page, position client.Token, _ error) {
 	var report client.ScanReport
-	var size int
+	var count, size int
 	var last string
-	p.Items = []json.RawMessage{}
-	for found, err := range x.executor.Scan(x.ctx, r.keys.After(r.cursor.after), append(r.options(), client.WithReport(&report))...) {
+	if p.Items = []json.RawMessage{}; r.separator != "" {
+		p.Prefixes = []json.RawMessage{}
+	}
+	for found, err := range x.entries(r, &report) {
 		if err != nil {
 			return p, position, err
 		}
-		if len(p.Items) < r.limit && size < pageBytes {
-			encoded := encodeItem(found, r.keysOnly)
+		if count < r.limit && size < pageBytes {
+			list, encoded := &p.Items, encodeEntry(found, r.keysOnly)
+			if found.IsPrefix {
+				list = &p.Prefixes
+			}
 			err := x.memory.Reserve(len(encoded))
 			if err == nil {
-				p.Items, size, last = append(p.Items, encoded), size+len(encoded), found.Key
+				*list, count, size, last = append(*list, encoded), count+1, size+len(encoded), found.Key
 				continue
 			}
-			if len(p.Items) == 0 { // otherwise the page is just shorter
+			if count == 0 { // otherwise the page is just shorter
 				return p, position, err
 			}
 		}
@@ -142,8 +183,12 @@ func (x *exchange) readPage(r scanRequest) (p page, position client.Token, _ err
 	return p, report.Token(), nil
 }
 
-func encodeItem(found client.Item, keyOnly bool) []byte {
-	i := item{Key: kvjson.Text.Key(found.Key), Version: found.Version, Expires: found.Expires.UTC()}
+func encodeEntry(found client.Entry, keyOnly bool) []byte {
+	key := kvjson.Text.Key(found.Key)
+	if found.IsPrefix {
+		return encode(key)
+	}
+	i := item{Key: key, Version: found.Version, Expires: found.Expires.UTC()}
 	if !keyOnly {
 		i.Value = kvjson.Text.Value(found.Value)
 	}

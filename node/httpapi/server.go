@@ -27,6 +27,7 @@ type Options struct {
 	TLS      *tls.Config  // nil serves plain HTTP
 	Executor *executor.Executor
 	Hosts    []string      // names accepted in the Host header, beside IP addresses and localhost
+	Origins  []string      // of the web pages that may use the API
 	Console  http.Handler  // serves /ui/; it may be nil
 	NotReady func() string // says why the node cannot serve this port, or returns ""
 	Logger   *slog.Logger
@@ -36,6 +37,7 @@ type Options struct {
 type Server struct {
 	executor *executor.Executor
 	hosts    hostSet
+	origins  []string
 	console  http.Handler
 	notReady func() string
 	http     *http.Server
@@ -48,7 +50,7 @@ type Server struct {
 
 // Start serves until Shutdown.
 func Start(opts Options) *Server {
-	s := &Server{executor: opts.Executor, hosts: newHostSet(opts.Hosts), console: opts.Console, notReady: opts.NotReady}
+	s := &Server{executor: opts.Executor, hosts: newHostSet(opts.Hosts), origins: opts.Origins, console: opts.Console, notReady: opts.NotReady}
 	s.stopping, s.stop = context.WithCancel(context.Background())
 	requests, cut := context.WithCancel(context.Background())
 	s.cut = cut
