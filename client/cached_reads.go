@@ -157,7 +157,7 @@ func (c *call) cachedItem(client *Client, key string, s *readcache.State) (Item,
 		return Item{Key: key, Served: served}, c.notFound(key)
 	}
 	return Item{
-		Key: key, Value: bytes.Clone(s.Value), Version: s.Version, Expires: shardInstant(s.Expires), Served: served,
+		Key: key, Value: bytes.Clone(s.Value), Version: s.Version, Expires: shardInstant(s.Expires), Ephemeral: s.Ephemeral, Served: served,
 	}, nil
 }
 
@@ -166,7 +166,7 @@ func (c *call) cachedItem(client *Client, key string, s *readcache.State) (Item,
 func (c *call) fetchedItem(key string, known *readcache.State) (Item, readcache.State, error) {
 	a := c.answer
 	s := readcache.State{
-		Found: a.GetFound(), Version: a.GetVersion(), Expires: a.GetExpiresUs(),
+		Found: a.GetFound(), Version: a.GetVersion(), Expires: a.GetExpiresUs(), Ephemeral: a.GetEphemeral(),
 		ShardVersion: a.GetShardVersion(), Fresh: c.freshness(), Arc: c.arc(a), Node: c.served().Node, Lease: c.try.lease,
 	}
 	item, err := c.item(key)

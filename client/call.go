@@ -208,7 +208,7 @@ func (c *call) item(key string) (Item, error) {
 	}
 	return Item{
 		Key: key, Value: a.GetValue(), Version: a.GetVersion(), Expires: shardInstant(a.GetExpiresUs()),
-		NotModified: a.GetNotModified(), Served: c.served(),
+		Ephemeral: a.GetEphemeral(), NotModified: a.GetNotModified(), Served: c.served(),
 	}, nil
 }
 
@@ -252,7 +252,10 @@ func previousItem[K string | []byte](key K, p *kvv1.Previous) *Item {
 	if !p.GetFound() {
 		return nil
 	}
-	return &Item{Key: string(key), Value: p.GetValue(), Version: p.GetVersion(), Expires: shardInstant(p.GetExpiresUs())}
+	return &Item{
+		Key: string(key), Value: p.GetValue(), Version: p.GetVersion(), Expires: shardInstant(p.GetExpiresUs()),
+		Ephemeral: p.GetEphemeral(),
+	}
 }
 
 // shardInstant is a shard time as other programs write times; 0 is the zero time.

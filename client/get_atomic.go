@@ -171,6 +171,7 @@ func (r *rounds) readLocked(ctx context.Context, keys []string) ([]Item, error) 
 		}
 		if got.Found {
 			items[i].Value, items[i].Version, items[i].Expires = got.Value, got.Version, got.Expires
+			items[i].Ephemeral = got.Ephemeral
 		}
 	}
 	return items, nil

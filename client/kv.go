@@ -16,6 +16,8 @@ type Item struct {
 	Version uint64
 	// Expires is the expiration time in shard time, or zero if the key has no TTL.
 	Expires time.Time
+	// Ephemeral reports that the key exists only as long as the client that registered it.
+	Ephemeral bool
 	// NotModified reports that the key still has the version passed to IfNotVersion. Value
 	// is then omitted.
 	NotModified bool

@@ -87,7 +87,7 @@ func (st *shardScan) take() Item {
 	st.completeItems--
 	return Item{
 		Key: string(i.GetKey()), Value: i.GetValue(), Version: i.GetVersion(), Expires: shardInstant(i.GetExpiresUs()),
-		Served: st.served,
+		Ephemeral: i.GetEphemeral(), Served: st.served,
 	}
 }
 

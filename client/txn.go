@@ -115,6 +115,8 @@ type OpResult struct {
 	Version uint64    // OpGet: version of the value; with CrossSlot, also that of a write
 	Expires time.Time // OpGet: the expiration time, or zero if the key has no TTL
 	Number  int64     // OpAdd: the value after the addition
+	// Ephemeral reports that the key read by OpGet is ephemeral.
+	Ephemeral bool
 	// Previous is the item that an operation with WithPrevious replaced, or nil if the key
 	// did not exist.
 	Previous *Item

@@ -178,7 +178,7 @@ func (t *Txn) result(c *call) TxnResult {
 	for i, leaf := range a.GetLeaves() {
 		r.Results[i] = OpResult{
 			Key: ops[i].key, Found: leaf.GetFound(), Value: leaf.GetValue(), Version: leaf.GetVersion(),
-			Expires: shardInstant(leaf.GetExpiresUs()), Number: leaf.GetCounter(),
+			Expires: shardInstant(leaf.GetExpiresUs()), Ephemeral: leaf.GetEphemeral(), Number: leaf.GetCounter(),
 			Previous: previousItem(ops[i].key, leaf.GetPrevious()),
 		}
 		// Who allows any slots need not know whether the keys happen to share one.

@@ -441,7 +441,7 @@ func (l *lookup) read(keys [][]byte, maxBytes int) ([]replica.Value, error) {
 		if l.now != 0 && val.Due(l.now) {
 			l.due = append(l.due, state.Op{Kind: state.OpSweep, Key: k, Deadline: val.Expires})
 		}
-		values[i] = replica.Value{Found: true, Version: val.Version, Expires: val.Expires, Data: val.Data}
+		values[i] = replica.Value{Found: true, Version: val.Version, Expires: val.Expires, Ephemeral: val.Ephemeral, Data: val.Data}
 		if bytes > 0 && maxBytes > 0 && bytes+len(val.Data) > maxBytes {
 			values[i].Data, values[i].Omitted = nil, true
 		}

@@ -105,7 +105,7 @@ func (sh *shard) read(r *replica.Read) ([]replica.Value, error) {
 		if err != nil {
 			return nil, err
 		}
-		values[i] = replica.Value{Found: found, Version: v.Version, Expires: v.Expires, Data: v.Data}
+		values[i] = replica.Value{Found: found, Version: v.Version, Expires: v.Expires, Ephemeral: v.Ephemeral, Data: v.Data}
 		if r.MaxBytes > 0 && size > 0 && size+len(v.Data) > r.MaxBytes {
 			values[i].Data, values[i].Omitted = nil, true
 			continue

@@ -213,7 +213,7 @@ func (b *readBatch) done(values []replica.Value, shardVersion uint64, err error)
 				redirects = b.refuse(i, b.server.valueDropped, OpGet, keys[i], redirects)
 			default:
 				a.Found, a.Version, a.ExpiresUs, a.ServedBy = v.Found, v.Version, v.Expires, servedBy(b.read.Served)
-				a.NotModified, a.AgeUs, a.ShardTimeUs = known, age, b.read.ShardTime
+				a.NotModified, a.Ephemeral, a.AgeUs, a.ShardTimeUs = known, v.Ephemeral, age, b.read.ShardTime
 				if !bare {
 					a.Value = v.Data
 				}

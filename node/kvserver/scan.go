@@ -165,7 +165,7 @@ func scanPage(p *scan.Page, cost scan.Cost, counted bool) *kvv1.ScanPage {
 	page.Items = make([]*kvv1.ScanItem, len(p.Items))
 	for i, item := range p.Items {
 		m := &items[i]
-		m.Key, m.Value, m.Version, m.ExpiresUs = item.Key, item.Value, item.Version, item.Expires
+		m.Key, m.Value, m.Version, m.ExpiresUs, m.Ephemeral = item.Key, item.Value, item.Version, item.Expires, item.Ephemeral
 		page.Items[i] = m
 	}
 	return page

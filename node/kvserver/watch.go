@@ -208,7 +208,7 @@ func (w *watch) sendChanges(parts [][]state.Change) error {
 				}
 				sets = append(sets, last)
 			}
-			m := &kvv1.Change{Kind: kvv1.ChangeKind(c.Kind), Key: c.Key, ExpiresUs: c.Expires}
+			m := &kvv1.Change{Kind: kvv1.ChangeKind(c.Kind), Key: c.Key, ExpiresUs: c.Expires, Ephemeral: c.Ephemeral}
 			if !w.keys {
 				m.Value = c.Value
 			}

@@ -256,7 +256,7 @@ func Answer(a *kvv1.Answer, r *state.Result) bool {
 		l := &d.Leaves[i]
 		a.Leaves[i] = &kvv1.LeafAnswer{
 			Found: l.Found, Value: l.Value.Data, Version: l.Value.Version, ExpiresUs: l.Value.Expires,
-			Counter: l.Number, Previous: previousOf(l.Previous),
+			Ephemeral: l.Value.Ephemeral, Counter: l.Number, Previous: previousOf(l.Previous),
 		}
 	}
 	return true
@@ -266,7 +266,7 @@ func previousOf(v *state.Value) *kvv1.Previous {
 	if v == nil {
 		return nil
 	}
-	return &kvv1.Previous{Found: true, Value: v.Data, Version: v.Version, ExpiresUs: v.Expires}
+	return &kvv1.Previous{Found: true, Value: v.Data, Version: v.Version, ExpiresUs: v.Expires, Ephemeral: v.Ephemeral}
 }
 
 // Refusal is the error of a write that was decided against, or not decided. It names

@@ -20,6 +20,7 @@ func GetResponse(a *kvv1.Answer) *kvv1.GetResponse {
 	return &kvv1.GetResponse{
 		Found: a.GetFound(), Value: a.GetValue(), Version: a.GetVersion(), ShardVersion: a.GetShardVersion(),
 		ServedBy: a.GetServedBy(), ExpiresUs: a.GetExpiresUs(), NotModified: a.GetNotModified(), AgeUs: a.GetAgeUs(),
+		Ephemeral: a.GetEphemeral(),
 	}
 }
 
@@ -28,7 +29,7 @@ func PutOperation(r *kvv1.PutRequest) *kvv1.Operation {
 	return identify(&kvv1.Operation{
 		Kind: kvv1.OperationKind_OPERATION_KIND_PUT, Key: r.GetKey(), Value: r.GetValue(),
 		Condition: r.GetCondition(), IfVersion: r.GetIfVersion(), Expiry: r.GetExpiry(), TtlUs: r.GetTtlUs(),
-		WantPrevious: r.GetWantPrevious(),
+		WantPrevious: r.GetWantPrevious(), Owner: r.GetOwner(),
 	}, r.GetRequestId())
 }
 
@@ -44,7 +45,7 @@ func PutResponse(a *kvv1.Answer) *kvv1.PutResponse {
 func DeleteOperation(r *kvv1.DeleteRequest) *kvv1.Operation {
 	return identify(&kvv1.Operation{
 		Kind: kvv1.OperationKind_OPERATION_KIND_DELETE, Key: r.GetKey(),
-		Condition: r.GetCondition(), IfVersion: r.GetIfVersion(), WantPrevious: r.GetWantPrevious(),
+		Condition: r.GetCondition(), IfVersion: r.GetIfVersion(), WantPrevious: r.GetWantPrevious(), Owner: r.GetOwner(),
 	}, r.GetRequestId())
 }
 

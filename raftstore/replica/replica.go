@@ -146,6 +146,7 @@ const AgeUnknown time.Duration = -1
 type Value struct {
 	Found      bool
 	WrongShard bool // the key's slot is outside the shard's arc in this view
+	Ephemeral  bool
 	Version    uint64
 	Expires    uint64 // shard time in µs from which the key is due; 0 for never
 	Data       []byte

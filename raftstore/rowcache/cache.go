@@ -89,7 +89,7 @@ func (s *Shard) Advance(index uint64, entries []changes.Entry, fill bool) {
 }
 
 func (s *Shard) apply(c *state.Change, fill bool) {
-	cacheable := c.Kind == state.ChangePut && fits(c.Key, state.Value{Expires: c.Expires, Data: c.Value})
+	cacheable := c.Kind == state.ChangePut && fits(c.Key, state.Value{Expires: c.Expires, Ephemeral: c.Ephemeral, Data: c.Value})
 	set, id := s.lock(c.Key)
 	defer set.Unlock()
 	var hits uint8
@@ -128,6 +128,7 @@ func (s *Shard) lock(key []byte) (*set, rowID) {
 }
 
 // fits leaves out keys with a deadline: whoever reads one may have to see to its expiry.
+// It also leaves out ephemeral keys, because a row has no flags.
 func fits(key []byte, v state.Value) bool {
-	return v.Expires == 0 && len(key)+len(v.Data) <= maxRowBytes
+	return v.Expires == 0 && !v.Ephemeral && len(key)+len(v.Data) <= maxRowBytes
 }

@@ -266,13 +266,13 @@ func (c *cursor) slot() shardmap.Slot { return shardmap.Slot(c.limited(uint64(sh
 //	| u8 = 1 | u8    | u64 BE     | u64 BE, if flag | to the end  |
 //	+--------+-------+------------+-----------------+-------------+
 //
-// Each flag that is set adds a field of its own between version and data; a flag
-// this build does not know makes the whole value unreadable, so it is refused as
-// a format.
+// A flag may add a field of its own between version and data; a flag this build
+// does not know makes the whole value unreadable, so it is refused as a format.
 const (
 	valueFormat   = 1
 	valueHeader   = 10
 	flagDeadline  = 0x01
+	flagEphemeral = 0x02 // only from cluster version 4 on
 	deadlineBytes = 8
 )
 
@@ -281,6 +281,8 @@ type Value struct {
 	Version uint64 // shard-time stamp of the write, 1 to MaxVersion
 	Expires uint64 // shard time in µs from which the key is due; 0 for never
 	Data    []byte
+	// Ephemeral says that the key has a [Registration].
+	Ephemeral bool
 }
 
 // Due reports whether the value's deadline has come at shard time now.
@@ -292,6 +294,7 @@ func (v *Value) AppendTo(dst []byte) []byte {
 	if v.Expires != 0 {
 		flags |= flagDeadline
 	}
+	setFlag(&flags, flagEphemeral, v.Ephemeral)
 	dst = append(dst, valueFormat, flags)
 	dst = binary.BigEndian.AppendUint64(dst, v.Version)
 	if v.Expires != 0 {
@@ -310,10 +313,10 @@ func DecodeValue(b []byte) (Value, error) {
 		return Value{}, corrupt("stored value is truncated at %d bytes", len(b))
 	}
 	flags := b[1]
-	if flags&^flagDeadline != 0 {
+	if flags&^(flagDeadline|flagEphemeral) != 0 {
 		return Value{}, kverr.New(kverr.Format, "stored value has flags %#x, which this version does not support", flags)
 	}
-	v := Value{Version: binary.BigEndian.Uint64(b[2:]), Data: b[valueHeader:]}
+	v := Value{Version: binary.BigEndian.Uint64(b[2:]), Data: b[valueHeader:], Ephemeral: flags&flagEphemeral != 0}
 	if v.Version == 0 || v.Version > MaxVersion {
 		return Value{}, corrupt("stored value has the invalid version %d", v.Version)
 	}

@@ -524,12 +524,14 @@ const (
 // Change is what one applied write did to one key. All changes of an atomic
 // group have the same version.
 type Change struct {
-	Kind    ChangeKind
-	Version uint64
-	Expires uint64 // of a put or deadline: shard time in µs, 0 for never
-	Key     []byte
-	Value   []byte   // of a put
-	Txn     *TxnMark // nil unless a transaction wrote several slots
+	Kind ChangeKind
+	// Ephemeral, of a put or deadline, says that the key is ephemeral afterwards.
+	Ephemeral bool
+	Version   uint64
+	Expires   uint64 // of a put or deadline: shard time in µs, 0 for never
+	Key       []byte
+	Value     []byte   // of a put
+	Txn       *TxnMark // nil unless a transaction wrote several slots
 }
 
 // Changes are the changes of the last entry applied, in the order of their

@@ -192,6 +192,10 @@ const (
 	Condition_CONDITION_PRESENT Condition = 2
 	// The key exists and its version is if_version.
 	Condition_CONDITION_VERSION Condition = 3
+	// The key is ephemeral and belongs to owner. It requires cluster version 4.
+	Condition_CONDITION_OWNED Condition = 4
+	// The key does not exist, or CONDITION_OWNED holds.
+	Condition_CONDITION_ABSENT_OR_OWNED Condition = 5
 )
 
 // Enum value maps for Condition.
@@ -201,12 +205,16 @@ var (
 		1: "CONDITION_ABSENT",
 		2: "CONDITION_PRESENT",
 		3: "CONDITION_VERSION",
+		4: "CONDITION_OWNED",
+		5: "CONDITION_ABSENT_OR_OWNED",
 	}
 	Condition_value = map[string]int32{
-		"CONDITION_NONE":    0,
-		"CONDITION_ABSENT":  1,
-		"CONDITION_PRESENT": 2,
-		"CONDITION_VERSION": 3,
+		"CONDITION_NONE":            0,
+		"CONDITION_ABSENT":          1,
+		"CONDITION_PRESENT":         2,
+		"CONDITION_VERSION":         3,
+		"CONDITION_OWNED":           4,
+		"CONDITION_ABSENT_OR_OWNED": 5,
 	}
 )
 
@@ -250,6 +258,9 @@ const (
 	// The deadline is ttl_us, in microseconds since the Unix epoch by shard time. It may be in the
 	// past. It requires cluster version 3.
 	Expiry_EXPIRY_AT Expiry = 3
+	// A put makes the key ephemeral: it has no deadline, and is removed when its owner has sent no
+	// keep-alive for ttl_us. It requires cluster version 4, and is not allowed in a transaction.
+	Expiry_EXPIRY_WITH_OWNER Expiry = 4
 )
 
 // Enum value maps for Expiry.
@@ -259,12 +270,14 @@ var (
 		1: "EXPIRY_KEEP",
 		2: "EXPIRY_AFTER",
 		3: "EXPIRY_AT",
+		4: "EXPIRY_WITH_OWNER",
 	}
 	Expiry_value = map[string]int32{
-		"EXPIRY_NONE":  0,
-		"EXPIRY_KEEP":  1,
-		"EXPIRY_AFTER": 2,
-		"EXPIRY_AT":    3,
+		"EXPIRY_NONE":       0,
+		"EXPIRY_KEEP":       1,
+		"EXPIRY_AFTER":      2,
+		"EXPIRY_AT":         3,
+		"EXPIRY_WITH_OWNER": 4,
 	}
 )
 
@@ -1340,7 +1353,9 @@ type Operation struct {
 	// A linearizable get at the leader asks for a cache lease on its key.
 	WantLease bool `protobuf:"varint,25,opt,name=want_lease,json=wantLease,proto3" json:"want_lease,omitempty"`
 	// The answer is to say where the time went.
-	Explain       bool `protobuf:"varint,26,opt,name=explain,proto3" json:"explain,omitempty"`
+	Explain bool `protobuf:"varint,26,opt,name=explain,proto3" json:"explain,omitempty"`
+	// 16 random bytes, with EXPIRY_WITH_OWNER or a condition on the owner; see ephemeral.proto.
+	Owner         []byte `protobuf:"bytes,27,opt,name=owner,proto3" json:"owner,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1555,6 +1570,13 @@ func (x *Operation) GetExplain() bool {
 		return x.Explain
 	}
 	return false
+}
+
+func (x *Operation) GetOwner() []byte {
+	if x != nil {
+		return x.Owner
+	}
+	return nil
 }
 
 // Txn: if all compares hold the leaves of then are applied, otherwise those of
@@ -1984,7 +2006,9 @@ type Answer struct {
 	Versions []*ArcVersion `protobuf:"bytes,25,rep,name=versions,proto3" json:"versions,omitempty"`
 	// Of a transaction over several slots: it was applied, but the versions of some writes are not
 	// known and are 0 in the leaves. This happens after a retry.
-	VersionsLost  bool `protobuf:"varint,26,opt,name=versions_lost,json=versionsLost,proto3" json:"versions_lost,omitempty"`
+	VersionsLost bool `protobuf:"varint,26,opt,name=versions_lost,json=versionsLost,proto3" json:"versions_lost,omitempty"`
+	// Of a get: the key is ephemeral.
+	Ephemeral     bool `protobuf:"varint,27,opt,name=ephemeral,proto3" json:"ephemeral,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2201,6 +2225,13 @@ func (x *Answer) GetVersionsLost() bool {
 	return false
 }
 
+func (x *Answer) GetEphemeral() bool {
+	if x != nil {
+		return x.Ephemeral
+	}
+	return false
+}
+
 // Timing divides the time that an operation spent on the node that served it into consecutive stages,
 // in microseconds. They add up to total_us. A stage that did not occur is 0.
 type Timing struct {
@@ -2299,6 +2330,7 @@ type Previous struct {
 	Value         []byte                 `protobuf:"bytes,2,opt,name=value,proto3" json:"value,omitempty"`
 	Version       uint64                 `protobuf:"varint,3,opt,name=version,proto3" json:"version,omitempty"`
 	ExpiresUs     uint64                 `protobuf:"varint,4,opt,name=expires_us,json=expiresUs,proto3" json:"expires_us,omitempty"`
+	Ephemeral     bool                   `protobuf:"varint,5,opt,name=ephemeral,proto3" json:"ephemeral,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2361,6 +2393,13 @@ func (x *Previous) GetExpiresUs() uint64 {
 	return 0
 }
 
+func (x *Previous) GetEphemeral() bool {
+	if x != nil {
+		return x.Ephemeral
+	}
+	return false
+}
+
 type LeafAnswer struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Found         bool                   `protobuf:"varint,1,opt,name=found,proto3" json:"found,omitempty"`
@@ -2369,6 +2408,7 @@ type LeafAnswer struct {
 	ExpiresUs     uint64                 `protobuf:"varint,4,opt,name=expires_us,json=expiresUs,proto3" json:"expires_us,omitempty"`
 	Counter       int64                  `protobuf:"zigzag64,5,opt,name=counter,proto3" json:"counter,omitempty"`
 	Previous      *Previous              `protobuf:"bytes,6,opt,name=previous,proto3" json:"previous,omitempty"`
+	Ephemeral     bool                   `protobuf:"varint,7,opt,name=ephemeral,proto3" json:"ephemeral,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2443,6 +2483,13 @@ func (x *LeafAnswer) GetPrevious() *Previous {
 		return x.Previous
 	}
 	return nil
+}
+
+func (x *LeafAnswer) GetEphemeral() bool {
+	if x != nil {
+		return x.Ephemeral
+	}
+	return false
 }
 
 type GetRequest struct {
@@ -2548,6 +2595,7 @@ type GetResponse struct {
 	NotModified  bool                   `protobuf:"varint,7,opt,name=not_modified,json=notModified,proto3" json:"not_modified,omitempty"`
 	// As in Answer.
 	AgeUs         uint64 `protobuf:"varint,8,opt,name=age_us,json=ageUs,proto3" json:"age_us,omitempty"`
+	Ephemeral     bool   `protobuf:"varint,9,opt,name=ephemeral,proto3" json:"ephemeral,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2638,16 +2686,25 @@ func (x *GetResponse) GetAgeUs() uint64 {
 	return 0
 }
 
+func (x *GetResponse) GetEphemeral() bool {
+	if x != nil {
+		return x.Ephemeral
+	}
+	return false
+}
+
 type PutRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Key           []byte                 `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`
-	Value         []byte                 `protobuf:"bytes,2,opt,name=value,proto3" json:"value,omitempty"`
-	RequestId     *RequestId             `protobuf:"bytes,3,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
-	Condition     Condition              `protobuf:"varint,4,opt,name=condition,proto3,enum=kv.v1.Condition" json:"condition,omitempty"`
-	IfVersion     uint64                 `protobuf:"varint,5,opt,name=if_version,json=ifVersion,proto3" json:"if_version,omitempty"`
-	Expiry        Expiry                 `protobuf:"varint,6,opt,name=expiry,proto3,enum=kv.v1.Expiry" json:"expiry,omitempty"`
-	TtlUs         uint64                 `protobuf:"varint,7,opt,name=ttl_us,json=ttlUs,proto3" json:"ttl_us,omitempty"`
-	WantPrevious  bool                   `protobuf:"varint,8,opt,name=want_previous,json=wantPrevious,proto3" json:"want_previous,omitempty"`
+	state        protoimpl.MessageState `protogen:"open.v1"`
+	Key          []byte                 `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`
+	Value        []byte                 `protobuf:"bytes,2,opt,name=value,proto3" json:"value,omitempty"`
+	RequestId    *RequestId             `protobuf:"bytes,3,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
+	Condition    Condition              `protobuf:"varint,4,opt,name=condition,proto3,enum=kv.v1.Condition" json:"condition,omitempty"`
+	IfVersion    uint64                 `protobuf:"varint,5,opt,name=if_version,json=ifVersion,proto3" json:"if_version,omitempty"`
+	Expiry       Expiry                 `protobuf:"varint,6,opt,name=expiry,proto3,enum=kv.v1.Expiry" json:"expiry,omitempty"`
+	TtlUs        uint64                 `protobuf:"varint,7,opt,name=ttl_us,json=ttlUs,proto3" json:"ttl_us,omitempty"`
+	WantPrevious bool                   `protobuf:"varint,8,opt,name=want_previous,json=wantPrevious,proto3" json:"want_previous,omitempty"`
+	// As in Operation.
+	Owner         []byte `protobuf:"bytes,9,opt,name=owner,proto3" json:"owner,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2738,6 +2795,13 @@ func (x *PutRequest) GetWantPrevious() bool {
 	return false
 }
 
+func (x *PutRequest) GetOwner() []byte {
+	if x != nil {
+		return x.Owner
+	}
+	return nil
+}
+
 type PutResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Version       uint64                 `protobuf:"varint,1,opt,name=version,proto3" json:"version,omitempty"`
@@ -2823,12 +2887,14 @@ func (x *PutResponse) GetDetailDropped() bool {
 }
 
 type DeleteRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Key           []byte                 `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`
-	RequestId     *RequestId             `protobuf:"bytes,2,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
-	Condition     Condition              `protobuf:"varint,3,opt,name=condition,proto3,enum=kv.v1.Condition" json:"condition,omitempty"`
-	IfVersion     uint64                 `protobuf:"varint,4,opt,name=if_version,json=ifVersion,proto3" json:"if_version,omitempty"`
-	WantPrevious  bool                   `protobuf:"varint,5,opt,name=want_previous,json=wantPrevious,proto3" json:"want_previous,omitempty"`
+	state        protoimpl.MessageState `protogen:"open.v1"`
+	Key          []byte                 `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`
+	RequestId    *RequestId             `protobuf:"bytes,2,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
+	Condition    Condition              `protobuf:"varint,3,opt,name=condition,proto3,enum=kv.v1.Condition" json:"condition,omitempty"`
+	IfVersion    uint64                 `protobuf:"varint,4,opt,name=if_version,json=ifVersion,proto3" json:"if_version,omitempty"`
+	WantPrevious bool                   `protobuf:"varint,5,opt,name=want_previous,json=wantPrevious,proto3" json:"want_previous,omitempty"`
+	// As in Operation.
+	Owner         []byte `protobuf:"bytes,6,opt,name=owner,proto3" json:"owner,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2896,6 +2962,13 @@ func (x *DeleteRequest) GetWantPrevious() bool {
 		return x.WantPrevious
 	}
 	return false
+}
+
+func (x *DeleteRequest) GetOwner() []byte {
+	if x != nil {
+		return x.Owner
+	}
+	return nil
 }
 
 type DeleteResponse struct {
@@ -3611,6 +3684,7 @@ type ScanItem struct {
 	Value     []byte                 `protobuf:"bytes,2,opt,name=value,proto3" json:"value,omitempty"`
 	Version   uint64                 `protobuf:"varint,3,opt,name=version,proto3" json:"version,omitempty"`
 	ExpiresUs uint64                 `protobuf:"varint,4,opt,name=expires_us,json=expiresUs,proto3" json:"expires_us,omitempty"`
+	Ephemeral bool                   `protobuf:"varint,5,opt,name=ephemeral,proto3" json:"ephemeral,omitempty"`
 	// Of a scan with a separator: the key stands for all keys that begin with it, and only it is set.
 	IsPrefix      bool `protobuf:"varint,6,opt,name=is_prefix,json=isPrefix,proto3" json:"is_prefix,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -3673,6 +3747,13 @@ func (x *ScanItem) GetExpiresUs() uint64 {
 		return x.ExpiresUs
 	}
 	return 0
+}
+
+func (x *ScanItem) GetEphemeral() bool {
+	if x != nil {
+		return x.Ephemeral
+	}
+	return false
 }
 
 func (x *ScanItem) GetIsPrefix() bool {
@@ -3921,11 +4002,13 @@ func (x *WatchRequest) GetKeysOnly() bool {
 }
 
 type Change struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Kind          ChangeKind             `protobuf:"varint,1,opt,name=kind,proto3,enum=kv.v1.ChangeKind" json:"kind,omitempty"`
-	Key           []byte                 `protobuf:"bytes,2,opt,name=key,proto3" json:"key,omitempty"`
-	Value         []byte                 `protobuf:"bytes,3,opt,name=value,proto3" json:"value,omitempty"`
-	ExpiresUs     uint64                 `protobuf:"varint,4,opt,name=expires_us,json=expiresUs,proto3" json:"expires_us,omitempty"`
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Kind      ChangeKind             `protobuf:"varint,1,opt,name=kind,proto3,enum=kv.v1.ChangeKind" json:"kind,omitempty"`
+	Key       []byte                 `protobuf:"bytes,2,opt,name=key,proto3" json:"key,omitempty"`
+	Value     []byte                 `protobuf:"bytes,3,opt,name=value,proto3" json:"value,omitempty"`
+	ExpiresUs uint64                 `protobuf:"varint,4,opt,name=expires_us,json=expiresUs,proto3" json:"expires_us,omitempty"`
+	// Of a put or a change of the deadline: the key is ephemeral afterwards.
+	Ephemeral     bool `protobuf:"varint,5,opt,name=ephemeral,proto3" json:"ephemeral,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3986,6 +4069,13 @@ func (x *Change) GetExpiresUs() uint64 {
 		return x.ExpiresUs
 	}
 	return 0
+}
+
+func (x *Change) GetEphemeral() bool {
+	if x != nil {
+		return x.Ephemeral
+	}
+	return false
 }
 
 // ChangeSet is all changes of one version that the watch asked for: an atomic
@@ -4777,7 +4867,7 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\x06now_us\x18\x04 \x01(\x04R\x05nowUs\x12\"\n" +
 	"\rmax_key_bytes\x18\x05 \x01(\rR\vmaxKeyBytes\x12&\n" +
 	"\x0fmax_value_bytes\x18\x06 \x01(\rR\rmaxValueBytes\x12&\n" +
-	"\x0fmax_frame_bytes\x18\a \x01(\rR\rmaxFrameBytesJ\x04\b\b\x10\x10\"\xaa\x06\n" +
+	"\x0fmax_frame_bytes\x18\a \x01(\rR\rmaxFrameBytesJ\x04\b\b\x10\x10\"\xc0\x06\n" +
 	"\tOperation\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12(\n" +
 	"\x04kind\x18\x02 \x01(\x0e2\x14.kv.v1.OperationKindR\x04kind\x12\x10\n" +
@@ -4814,7 +4904,8 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	".kv.v1.TxnR\x03txn\x12\x1d\n" +
 	"\n" +
 	"want_lease\x18\x19 \x01(\bR\twantLease\x12\x18\n" +
-	"\aexplain\x18\x1a \x01(\bR\aexplainJ\x04\b\x1b\x10)\"\x9c\x01\n" +
+	"\aexplain\x18\x1a \x01(\bR\aexplain\x12\x14\n" +
+	"\x05owner\x18\x1b \x01(\fR\x05ownerJ\x04\b\x1c\x10)\"\x9c\x01\n" +
 	"\x03Txn\x12*\n" +
 	"\bcompares\x18\x01 \x03(\v2\x0e.kv.v1.CompareR\bcompares\x12\x1f\n" +
 	"\x04then\x18\x02 \x03(\v2\v.kv.v1.LeafR\x04then\x12)\n" +
@@ -4846,7 +4937,7 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\amessage\x18\x02 \x01(\tR\amessage\x12$\n" +
 	"\x0eretry_after_us\x18\x03 \x01(\x04R\fretryAfterUs\x12\x14\n" +
 	"\x05shard\x18\x04 \x01(\x04R\x05shard\x12\x17\n" +
-	"\anode_id\x18\x05 \x01(\tR\x06nodeId\"\x84\a\n" +
+	"\anode_id\x18\x05 \x01(\tR\x06nodeId\"\xa2\a\n" +
 	"\x06Answer\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\"\n" +
 	"\x05error\x18\x02 \x01(\v2\f.kv.v1.ErrorR\x05error\x12\x14\n" +
@@ -4876,20 +4967,22 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\blease_id\x18\x17 \x01(\x04R\aleaseId\x12%\n" +
 	"\x06timing\x18\x18 \x01(\v2\r.kv.v1.TimingR\x06timing\x12-\n" +
 	"\bversions\x18\x19 \x03(\v2\x11.kv.v1.ArcVersionR\bversions\x12#\n" +
-	"\rversions_lost\x18\x1a \x01(\bR\fversionsLostJ\x04\b\x1b\x10)\"\xaa\x01\n" +
+	"\rversions_lost\x18\x1a \x01(\bR\fversionsLost\x12\x1c\n" +
+	"\tephemeral\x18\x1b \x01(\bR\tephemeralJ\x04\b\x1c\x10)\"\xaa\x01\n" +
 	"\x06Timing\x12\x19\n" +
 	"\btotal_us\x18\x01 \x01(\x04R\atotalUs\x12\x19\n" +
 	"\bqueue_us\x18\x02 \x01(\x04R\aqueueUs\x12\x19\n" +
 	"\blease_us\x18\x03 \x01(\x04R\aleaseUs\x12\x17\n" +
 	"\async_us\x18\x04 \x01(\x04R\x06syncUs\x12\x1b\n" +
 	"\tquorum_us\x18\x05 \x01(\x04R\bquorumUs\x12\x19\n" +
-	"\bapply_us\x18\x06 \x01(\x04R\aapplyUs\"o\n" +
+	"\bapply_us\x18\x06 \x01(\x04R\aapplyUs\"\x8d\x01\n" +
 	"\bPrevious\x12\x14\n" +
 	"\x05found\x18\x01 \x01(\bR\x05found\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\fR\x05value\x12\x18\n" +
 	"\aversion\x18\x03 \x01(\x04R\aversion\x12\x1d\n" +
 	"\n" +
-	"expires_us\x18\x04 \x01(\x04R\texpiresUs\"\xb8\x01\n" +
+	"expires_us\x18\x04 \x01(\x04R\texpiresUs\x12\x1c\n" +
+	"\tephemeral\x18\x05 \x01(\bR\tephemeral\"\xd6\x01\n" +
 	"\n" +
 	"LeafAnswer\x12\x14\n" +
 	"\x05found\x18\x01 \x01(\bR\x05found\x12\x14\n" +
@@ -4898,7 +4991,8 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\n" +
 	"expires_us\x18\x04 \x01(\x04R\texpiresUs\x12\x18\n" +
 	"\acounter\x18\x05 \x01(\x12R\acounter\x12+\n" +
-	"\bprevious\x18\x06 \x01(\v2\x0f.kv.v1.PreviousR\bprevious\"\xef\x01\n" +
+	"\bprevious\x18\x06 \x01(\v2\x0f.kv.v1.PreviousR\bprevious\x12\x1c\n" +
+	"\tephemeral\x18\a \x01(\bR\tephemeral\"\xef\x01\n" +
 	"\n" +
 	"GetRequest\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\fR\x03key\x12&\n" +
@@ -4910,7 +5004,7 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\vany_replica\x18\x05 \x01(\bR\n" +
 	"anyReplica\x12\x1b\n" +
 	"\tkeys_only\x18\x06 \x01(\bR\bkeysOnly\x12$\n" +
-	"\x0eif_not_version\x18\a \x01(\x04R\fifNotVersionJ\x04\b\b\x10\x10\"\x85\x02\n" +
+	"\x0eif_not_version\x18\a \x01(\x04R\fifNotVersionJ\x04\b\b\x10\x10\"\xa3\x02\n" +
 	"\vGetResponse\x12\x14\n" +
 	"\x05found\x18\x01 \x01(\bR\x05found\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\fR\x05value\x12\x18\n" +
@@ -4920,7 +5014,9 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\n" +
 	"expires_us\x18\x06 \x01(\x04R\texpiresUs\x12!\n" +
 	"\fnot_modified\x18\a \x01(\bR\vnotModified\x12\x15\n" +
-	"\x06age_us\x18\b \x01(\x04R\x05ageUsJ\x04\b\t\x10\x10\"\x9d\x02\n" +
+	"\x06age_us\x18\b \x01(\x04R\x05ageUs\x12\x1c\n" +
+	"\tephemeral\x18\t \x01(\bR\tephemeralJ\x04\b\n" +
+	"\x10\x10\"\xb3\x02\n" +
 	"\n" +
 	"PutRequest\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\fR\x03key\x12\x14\n" +
@@ -4932,14 +5028,16 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"if_version\x18\x05 \x01(\x04R\tifVersion\x12%\n" +
 	"\x06expiry\x18\x06 \x01(\x0e2\r.kv.v1.ExpiryR\x06expiry\x12\x15\n" +
 	"\x06ttl_us\x18\a \x01(\x04R\x05ttlUs\x12#\n" +
-	"\rwant_previous\x18\b \x01(\bR\fwantPreviousJ\x04\b\t\x10\x10\"\xf0\x01\n" +
+	"\rwant_previous\x18\b \x01(\bR\fwantPrevious\x12\x14\n" +
+	"\x05owner\x18\t \x01(\fR\x05ownerJ\x04\b\n" +
+	"\x10\x10\"\xf0\x01\n" +
 	"\vPutResponse\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\x04R\aversion\x12#\n" +
 	"\rshard_version\x18\x02 \x01(\x04R\fshardVersion\x12\x1a\n" +
 	"\brepeated\x18\x03 \x01(\bR\brepeated\x12,\n" +
 	"\tserved_by\x18\x04 \x01(\x0e2\x0f.kv.v1.ServedByR\bservedBy\x12+\n" +
 	"\bprevious\x18\x05 \x01(\v2\x0f.kv.v1.PreviousR\bprevious\x12%\n" +
-	"\x0edetail_dropped\x18\x06 \x01(\bR\rdetailDroppedJ\x04\b\a\x10\x10\"\xcc\x01\n" +
+	"\x0edetail_dropped\x18\x06 \x01(\bR\rdetailDroppedJ\x04\b\a\x10\x10\"\xe2\x01\n" +
 	"\rDeleteRequest\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\fR\x03key\x12/\n" +
 	"\n" +
@@ -4947,7 +5045,8 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\tcondition\x18\x03 \x01(\x0e2\x10.kv.v1.ConditionR\tcondition\x12\x1d\n" +
 	"\n" +
 	"if_version\x18\x04 \x01(\x04R\tifVersion\x12#\n" +
-	"\rwant_previous\x18\x05 \x01(\bR\fwantPreviousJ\x04\b\x06\x10\x10\"\xf3\x01\n" +
+	"\rwant_previous\x18\x05 \x01(\bR\fwantPrevious\x12\x14\n" +
+	"\x05owner\x18\x06 \x01(\fR\x05ownerJ\x04\b\a\x10\x10\"\xf3\x01\n" +
 	"\x0eDeleteResponse\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\x04R\aversion\x12#\n" +
 	"\rshard_version\x18\x02 \x01(\x04R\fshardVersion\x12\x1a\n" +
@@ -5020,13 +5119,14 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\vany_replica\x18\x0f \x01(\bR\n" +
 	"anyReplica\x12\x1d\n" +
 	"\n" +
-	"for_delete\x18\x10 \x01(\bR\tforDeleteJ\x04\b\x11\x10 \"\x88\x01\n" +
+	"for_delete\x18\x10 \x01(\bR\tforDeleteJ\x04\b\x11\x10 \"\xa6\x01\n" +
 	"\bScanItem\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\fR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\fR\x05value\x12\x18\n" +
 	"\aversion\x18\x03 \x01(\x04R\aversion\x12\x1d\n" +
 	"\n" +
-	"expires_us\x18\x04 \x01(\x04R\texpiresUs\x12\x1b\n" +
+	"expires_us\x18\x04 \x01(\x04R\texpiresUs\x12\x1c\n" +
+	"\tephemeral\x18\x05 \x01(\bR\tephemeral\x12\x1b\n" +
 	"\tis_prefix\x18\x06 \x01(\bR\bisPrefix\"\xea\x02\n" +
 	"\bScanPage\x12\"\n" +
 	"\x05error\x18\x01 \x01(\v2\f.kv.v1.ErrorR\x05error\x12*\n" +
@@ -5050,13 +5150,14 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\x02to\x18\x05 \x01(\fR\x02to\x12#\n" +
 	"\rafter_version\x18\x06 \x01(\x04R\fafterVersion\x12\x19\n" +
 	"\bfrom_now\x18\a \x01(\bR\afromNow\x12\x1b\n" +
-	"\tkeys_only\x18\b \x01(\bR\bkeysOnlyJ\x04\b\t\x10\x10\"v\n" +
+	"\tkeys_only\x18\b \x01(\bR\bkeysOnlyJ\x04\b\t\x10\x10\"\x94\x01\n" +
 	"\x06Change\x12%\n" +
 	"\x04kind\x18\x01 \x01(\x0e2\x11.kv.v1.ChangeKindR\x04kind\x12\x10\n" +
 	"\x03key\x18\x02 \x01(\fR\x03key\x12\x14\n" +
 	"\x05value\x18\x03 \x01(\fR\x05value\x12\x1d\n" +
 	"\n" +
-	"expires_us\x18\x04 \x01(\x04R\texpiresUs\"\x82\x01\n" +
+	"expires_us\x18\x04 \x01(\x04R\texpiresUs\x12\x1c\n" +
+	"\tephemeral\x18\x05 \x01(\bR\tephemeral\"\x82\x01\n" +
 	"\tChangeSet\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\x04R\aversion\x12'\n" +
 	"\achanges\x18\x02 \x03(\v2\r.kv.v1.ChangeR\achanges\x12\x15\n" +
@@ -5140,17 +5241,20 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\x15OPERATION_KIND_DELETE\x10\x03\x12\x16\n" +
 	"\x12OPERATION_KIND_ADD\x10\x04\x12\x19\n" +
 	"\x15OPERATION_KIND_EXPIRE\x10\x05\x12\x16\n" +
-	"\x12OPERATION_KIND_TXN\x10\x06\"\x04\b\a\x10\x1f*c\n" +
+	"\x12OPERATION_KIND_TXN\x10\x06\"\x04\b\a\x10\x1f*\x97\x01\n" +
 	"\tCondition\x12\x12\n" +
 	"\x0eCONDITION_NONE\x10\x00\x12\x14\n" +
 	"\x10CONDITION_ABSENT\x10\x01\x12\x15\n" +
 	"\x11CONDITION_PRESENT\x10\x02\x12\x15\n" +
-	"\x11CONDITION_VERSION\x10\x03*K\n" +
+	"\x11CONDITION_VERSION\x10\x03\x12\x13\n" +
+	"\x0fCONDITION_OWNED\x10\x04\x12\x1d\n" +
+	"\x19CONDITION_ABSENT_OR_OWNED\x10\x05*b\n" +
 	"\x06Expiry\x12\x0f\n" +
 	"\vEXPIRY_NONE\x10\x00\x12\x0f\n" +
 	"\vEXPIRY_KEEP\x10\x01\x12\x10\n" +
 	"\fEXPIRY_AFTER\x10\x02\x12\r\n" +
-	"\tEXPIRY_AT\x10\x03*x\n" +
+	"\tEXPIRY_AT\x10\x03\x12\x15\n" +
+	"\x11EXPIRY_WITH_OWNER\x10\x04*x\n" +
 	"\tReadLevel\x12\x1b\n" +
 	"\x17READ_LEVEL_LINEARIZABLE\x10\x00\x12\x16\n" +
 	"\x12READ_LEVEL_SESSION\x10\x01\x12\x1c\n" +

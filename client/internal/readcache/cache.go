@@ -72,10 +72,11 @@ type Stats struct {
 // State is what a key was in the state of its shard at one version. It is immutable, its
 // value too.
 type State struct {
-	Found   bool
-	Value   []byte
-	Version uint64 // of the value
-	Expires uint64 // deadline in shard time, µs; 0 for none
+	Found     bool
+	Ephemeral bool
+	Value     []byte
+	Version   uint64 // of the value
+	Expires   uint64 // deadline in shard time, µs; 0 for none
 
 	ShardVersion uint64        // the V of the rules
 	Fresh        time.Duration // by the boot clock: every write acknowledged by then is included

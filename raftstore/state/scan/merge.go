@@ -46,6 +46,7 @@ type head struct {
 type entry struct {
 	from, to         int // in buf
 	version, expires uint64
+	ephemeral        bool
 	key              []byte // set when it is given out
 }
 
@@ -62,7 +63,7 @@ func (m *merge) key() []byte { return m.last }
 func (m *merge) held() int   { return m.bytes }
 
 func (m *merge) item(i *Item, withValue bool) error {
-	i.Version, i.Expires = m.found.version, m.found.expires
+	i.Version, i.Expires, i.Ephemeral = m.found.version, m.found.expires, m.found.ephemeral
 	if !withValue {
 		return nil
 	}
@@ -190,7 +191,7 @@ func (m *merge) fill(h *head, in span, key []byte, value state.Value) error {
 	for {
 		n := len(h.buf)
 		h.buf = append(h.buf, key...)
-		h.entries = append(h.entries, entry{from: n, to: len(h.buf), version: value.Version, expires: value.Expires})
+		h.entries = append(h.entries, entry{from: n, to: len(h.buf), version: value.Version, expires: value.Expires, ephemeral: value.Ephemeral})
 		if len(h.buf)+len(h.entries)*entryOverhead >= share {
 			break
 		}

@@ -34,7 +34,7 @@ func (w *pass) key() []byte { return w.last }
 func (w *pass) held() int   { return 0 }
 
 func (w *pass) item(i *Item, withValue bool) error {
-	i.Version, i.Expires = w.value.Version, w.value.Expires
+	i.Version, i.Expires, i.Ephemeral = w.value.Version, w.value.Expires, w.value.Ephemeral
 	if withValue {
 		i.Value = w.value.Data
 	}

@@ -75,6 +75,7 @@ func (s *Spec) Validate() error {
 type Item struct {
 	Key, Value       []byte
 	Version, Expires uint64
+	Ephemeral        bool
 }
 
 // bytes is about what an item takes, in memory and on the wire.
