@@ -64,6 +64,7 @@ func Linearizable() LevelOption {
 // than it has seen before. The result may miss later writes by other clients. A token from
 // another cluster causes [ErrBadToken].
 func AtLeast(t Token) LevelOption {
+	t = t.flat()
 	return paramOption(func(p *params) {
 		p.setLevel(kvv1.ReadLevel_READ_LEVEL_SESSION)
 		if !t.IsZero() {

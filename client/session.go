@@ -41,7 +41,7 @@ func (s *Session) Merge(t Token) error {
 		return badToken("session", "the token belongs to cluster %s, but the session belongs to %s", t.cluster, s.cluster)
 	}
 	s.cluster = t.cluster
-	for _, m := range t.ranges {
+	for _, m := range t.flat().ranges {
 		s.raiseLocked(shardmap.Arc{From: m.from, To: m.to}, m.version)
 	}
 	return nil

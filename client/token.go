@@ -24,6 +24,22 @@ type Token struct {
 	cluster string
 	exact   bool           // a position
 	ranges  []versionRange // by slot, without overlaps; never changed
+	// raises are still to be applied to ranges. Only a watch leaves any; see position. Call flat
+	// before reading the ranges of a token that comes from the application.
+	raises []versionRange
+}
+
+// flat returns the same token without raises.
+func (t Token) flat() Token {
+	if len(t.raises) > 0 {
+		var ranges []versionRange
+		for _, m := range withRaises(t.ranges, t.raises) {
+			ranges = joined(ranges, m)
+		}
+		t.ranges = ranges
+	}
+	t.raises = nil
+	return t
 }
 
 // versionRange is a version of the slots [from, to).
@@ -37,13 +53,13 @@ type versionRange struct {
 const maxSessionRanges = 64
 
 // IsZero reports whether the token is empty.
-func (t Token) IsZero() bool { return len(t.ranges) == 0 }
+func (t Token) IsZero() bool { return len(t.ranges)+len(t.raises) == 0 }
 
 // Versions returns an iterator over the token's slot ranges, in order, with the shard
 // version observed for each.
 func (t Token) Versions() iter.Seq2[shardmap.Arc, uint64] {
 	return func(yield func(shardmap.Arc, uint64) bool) {
-		for _, m := range t.ranges {
+		for _, m := range t.flat().ranges {
 			if !yield(shardmap.Arc{From: m.from, To: m.to}, m.version) {
 				return
 			}
@@ -53,7 +69,7 @@ func (t Token) Versions() iter.Seq2[shardmap.Arc, uint64] {
 
 // at is the version that the token has for a slot, 0 for none.
 func (t Token) at(s shardmap.Slot) uint64 {
-	if m, ok := findRange(t.ranges, s); ok {
+	if m, ok := findRange(t.flat().ranges, s); ok {
 		return m.version
 	}
 	return 0
@@ -61,7 +77,7 @@ func (t Token) at(s shardmap.Slot) uint64 {
 
 // most is the highest version that the token has in an arc.
 func (t Token) most(arc shardmap.Arc) (v uint64) {
-	for _, m := range t.ranges {
+	for _, m := range t.flat().ranges {
 		if m.from < arc.To && arc.From < m.to {
 			v = max(v, m.version)
 		}
@@ -157,6 +173,7 @@ func (t Token) String() string {
 	if t.IsZero() {
 		return ""
 	}
+	t = t.flat()
 	kind := byte(tokenSession)
 	if t.exact {
 		kind = tokenPosition
