@@ -52,9 +52,10 @@ type NodeScanRequest struct {
 	// For READ_LEVEL_SESSION, in ascending order and without overlaps. A shard is at least as new as
 	// every entry that overlaps the slots that are read from it.
 	MinVersions []*ArcVersion `protobuf:"bytes,13,rep,name=min_versions,json=minVersions,proto3" json:"min_versions,omitempty"`
-	// If not 0, the first page has at most this many items and each later one twice as many as the one
-	// before. A client that merges several nodes uses it to get its first items early.
-	FirstPageItems uint32 `protobuf:"varint,14,opt,name=first_page_items,json=firstPageItems,proto3" json:"first_page_items,omitempty"`
+	// If not 0, the node pauses after so many items, until the client closes its side of the stream or
+	// sends another message, whose content is ignored. It then continues in the same snapshot. A client
+	// that merges several nodes thus fetches only what it needs. Ignored with count_only.
+	PauseAfter uint64 `protobuf:"varint,14,opt,name=pause_after,json=pauseAfter,proto3" json:"pause_after,omitempty"`
 	// The client will delete the keys that it finds. This only adds a line to the audit log.
 	ForDelete     bool `protobuf:"varint,15,opt,name=for_delete,json=forDelete,proto3" json:"for_delete,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -182,9 +183,9 @@ func (x *NodeScanRequest) GetMinVersions() []*ArcVersion {
 	return nil
 }
 
-func (x *NodeScanRequest) GetFirstPageItems() uint32 {
+func (x *NodeScanRequest) GetPauseAfter() uint64 {
 	if x != nil {
-		return x.FirstPageItems
+		return x.PauseAfter
 	}
 	return 0
 }
@@ -449,7 +450,7 @@ var File_kv_v1_ranges_proto protoreflect.FileDescriptor
 
 const file_kv_v1_ranges_proto_rawDesc = "" +
 	"\n" +
-	"\x12kv/v1/ranges.proto\x12\x05kv.v1\x1a\x0ekv/v1/kv.proto\"\xe1\x03\n" +
+	"\x12kv/v1/ranges.proto\x12\x05kv.v1\x1a\x0ekv/v1/kv.proto\"\xd8\x03\n" +
 	"\x0fNodeScanRequest\x12 \n" +
 	"\x05slots\x18\x01 \x03(\v2\n" +
 	".kv.v1.ArcR\x05slots\x12\x12\n" +
@@ -467,8 +468,9 @@ const file_kv_v1_ranges_proto_rawDesc = "" +
 	"\x05level\x18\v \x01(\x0e2\x10.kv.v1.ReadLevelR\x05level\x12\x1c\n" +
 	"\n" +
 	"max_age_us\x18\f \x01(\x04R\bmaxAgeUs\x124\n" +
-	"\fmin_versions\x18\r \x03(\v2\x11.kv.v1.ArcVersionR\vminVersions\x12(\n" +
-	"\x10first_page_items\x18\x0e \x01(\rR\x0efirstPageItems\x12\x1d\n" +
+	"\fmin_versions\x18\r \x03(\v2\x11.kv.v1.ArcVersionR\vminVersions\x12\x1f\n" +
+	"\vpause_after\x18\x0e \x01(\x04R\n" +
+	"pauseAfter\x12\x1d\n" +
 	"\n" +
 	"for_delete\x18\x0f \x01(\bR\tforDelete\"\x80\x02\n" +
 	"\fNodeScanPage\x12*\n" +
@@ -490,9 +492,9 @@ const file_kv_v1_ranges_proto_rawDesc = "" +
 	".kv.v1.ArcR\x05slots\x12\"\n" +
 	"\x05error\x18\x02 \x01(\v2\f.kv.v1.ErrorR\x05error\x12*\n" +
 	"\x06record\x18\x03 \x01(\v2\x12.kv.v1.ShardRecordR\x06record\x12)\n" +
-	"\x06leader\x18\x04 \x01(\v2\x11.kv.v1.LeaderHintR\x06leader2?\n" +
-	"\x06Ranges\x125\n" +
-	"\x04Scan\x12\x16.kv.v1.NodeScanRequest\x1a\x13.kv.v1.NodeScanPage0\x01B-Z+github.com/ringfort/ringfort/api/kv/v1;kvv1b\x06proto3"
+	"\x06leader\x18\x04 \x01(\v2\x11.kv.v1.LeaderHintR\x06leader2A\n" +
+	"\x06Ranges\x127\n" +
+	"\x04Scan\x12\x16.kv.v1.NodeScanRequest\x1a\x13.kv.v1.NodeScanPage(\x010\x01B-Z+github.com/ringfort/ringfort/api/kv/v1;kvv1b\x06proto3"
 
 var (
 	file_kv_v1_ranges_proto_rawDescOnce sync.Once

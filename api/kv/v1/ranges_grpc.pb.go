@@ -32,8 +32,9 @@ const (
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 type RangesClient interface {
 	// Scan streams keys in key order from one snapshot of the node. The node answers from its own
-	// replicas, whether they lead or follow, and refuses the slots that it cannot serve.
-	Scan(ctx context.Context, in *NodeScanRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[NodeScanPage], error)
+	// replicas, whether they lead or follow, and refuses the slots that it cannot serve. The client
+	// sends one request and closes its side of the stream, at once unless it has set pause_after.
+	Scan(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[NodeScanRequest, NodeScanPage], error)
 }
 
 type rangesClient struct {
@@ -44,32 +45,27 @@ func NewRangesClient(cc grpc.ClientConnInterface) RangesClient {
 	return &rangesClient{cc}
 }
 
-func (c *rangesClient) Scan(ctx context.Context, in *NodeScanRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[NodeScanPage], error) {
+func (c *rangesClient) Scan(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[NodeScanRequest, NodeScanPage], error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	stream, err := c.cc.NewStream(ctx, &Ranges_ServiceDesc.Streams[0], Ranges_Scan_FullMethodName, cOpts...)
 	if err != nil {
 		return nil, err
 	}
 	x := &grpc.GenericClientStream[NodeScanRequest, NodeScanPage]{ClientStream: stream}
-	if err := x.ClientStream.SendMsg(in); err != nil {
-		return nil, err
-	}
-	if err := x.ClientStream.CloseSend(); err != nil {
-		return nil, err
-	}
 	return x, nil
 }
 
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
-type Ranges_ScanClient = grpc.ServerStreamingClient[NodeScanPage]
+type Ranges_ScanClient = grpc.BidiStreamingClient[NodeScanRequest, NodeScanPage]
 
 // RangesServer is the server API for Ranges service.
 // All implementations must embed UnimplementedRangesServer
 // for forward compatibility.
 type RangesServer interface {
 	// Scan streams keys in key order from one snapshot of the node. The node answers from its own
-	// replicas, whether they lead or follow, and refuses the slots that it cannot serve.
-	Scan(*NodeScanRequest, grpc.ServerStreamingServer[NodeScanPage]) error
+	// replicas, whether they lead or follow, and refuses the slots that it cannot serve. The client
+	// sends one request and closes its side of the stream, at once unless it has set pause_after.
+	Scan(grpc.BidiStreamingServer[NodeScanRequest, NodeScanPage]) error
 	mustEmbedUnimplementedRangesServer()
 }
 
@@ -80,7 +76,7 @@ type RangesServer interface {
 // pointer dereference when methods are called.
 type UnimplementedRangesServer struct{}
 
-func (UnimplementedRangesServer) Scan(*NodeScanRequest, grpc.ServerStreamingServer[NodeScanPage]) error {
+func (UnimplementedRangesServer) Scan(grpc.BidiStreamingServer[NodeScanRequest, NodeScanPage]) error {
 	return status.Error(codes.Unimplemented, "method Scan not implemented")
 }
 func (UnimplementedRangesServer) mustEmbedUnimplementedRangesServer() {}
@@ -105,15 +101,11 @@ func RegisterRangesServer(s grpc.ServiceRegistrar, srv RangesServer) {
 }
 
 func _Ranges_Scan_Handler(srv interface{}, stream grpc.ServerStream) error {
-	m := new(NodeScanRequest)
-	if err := stream.RecvMsg(m); err != nil {
-		return err
-	}
-	return srv.(RangesServer).Scan(m, &grpc.GenericServerStream[NodeScanRequest, NodeScanPage]{ServerStream: stream})
+	return srv.(RangesServer).Scan(&grpc.GenericServerStream[NodeScanRequest, NodeScanPage]{ServerStream: stream})
 }
 
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
-type Ranges_ScanServer = grpc.ServerStreamingServer[NodeScanPage]
+type Ranges_ScanServer = grpc.BidiStreamingServer[NodeScanRequest, NodeScanPage]
 
 // Ranges_ServiceDesc is the grpc.ServiceDesc for Ranges service.
 // It's only intended for direct use with grpc.RegisterService,
@@ -127,6 +119,7 @@ var Ranges_ServiceDesc = grpc.ServiceDesc{
 			StreamName:    "Scan",
 			Handler:       _Ranges_Scan_Handler,
 			ServerStreams: true,
+			ClientStreams: true,
 		},
 	},
 	Metadata: "kv/v1/ranges.proto",
