@@ -58,3 +58,29 @@ func TestResultsHaveTheMembersOfTheirOperation(t *testing.T) {
 		}
 	}
 }
+
+func TestATTLMayBeANumberOfSeconds(t *testing.T) {
+	for ttl, want := range map[string]time.Duration{`30`: 30 * time.Second, `0.5`: time.Second / 2, `"1m"`: time.Minute, `null`: 0} {
+		txn, err := ParseTxn([]byte(`{"then": [{"op": "put", "key": "a", "value": "", "ttl": `+ttl+`}]}`), 10)
+		if err != nil || txn.Then[0].TTL != want {
+			t.Errorf("%s: %+v, %v", ttl, txn, err)
+		}
+	}
+}
+
+func TestErrorsSayWhereTheyAre(t *testing.T) {
+	const get = `{"op": "get", "key": "é"}`
+	for text, want := range map[string]string{
+		`{"else": [` + get + `, {"op": "add", "key": "a", "by": "1"}]}`: `operation 2 of "else": "by" is a JSON string, but must be a 64-bit integer`,
+		`{"then": [` + get + `, {"op": "get", "kee": "a"}]}`:            `operation 2 of "then": json: unknown field "kee"`,
+		`{"then": [{"op": "expire", "key": "a", "ttl": true}]}`:         `operation 1 of "then": "ttl" is a JSON bool`,
+		`{"then": [{"op": "expire", "key": "a", "ttl": 0}]}`:            `operation 1 of "then": ttl: 0s is not positive`,
+		`{"if": [{"key": "a", "version": "1"}]}`:                        `comparison 1 of "if": "version" is a JSON string`,
+		"{\"then\": [\n" + get + ",]}":                                  `line 2, column 27: invalid character ']'`,
+		`{'then': []}`:                                                  `line 1, column 2: invalid character '\''`,
+	} {
+		if _, err := ParseTxn([]byte(text), 10); err == nil || !strings.HasPrefix(err.Error(), want) {
+			t.Errorf("%s: %v, want %s", text, err, want)
+		}
+	}
+}

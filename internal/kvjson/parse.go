@@ -1,6 +1,9 @@
 package kvjson
 
-import "fmt"
+import (
+	"encoding/json"
+	"fmt"
+)
 
 type txnJSON struct {
 	If        []compareJSON `json:"if"`
@@ -22,10 +25,22 @@ type opJSON struct {
 	Op string `json:"op"`
 	Key
 	Value
-	By       *int64 `json:"by"`
-	TTL      string `json:"ttl"`
-	KeepTTL  bool   `json:"keep_ttl"`
-	Previous bool   `json:"prev"`
+	By       *int64  `json:"by"`
+	TTL      ttlJSON `json:"ttl"`
+	KeepTTL  bool    `json:"keep_ttl"`
+	Previous bool    `json:"prev"`
+}
+
+// ttlJSON is a TTL as it was written: a string, or a number of seconds.
+type ttlJSON string
+
+// UnmarshalJSON implements json.Unmarshaler.
+func (t *ttlJSON) UnmarshalJSON(text []byte) error {
+	if c := text[0]; c == '-' || '0' <= c && c <= '9' {
+		*t = ttlJSON(text)
+		return nil
+	}
+	return json.Unmarshal(text, (*string)(t))
 }
 
 // ParseTxn parses a transaction. An array or object with more than maxLen elements causes
@@ -78,5 +93,5 @@ func (o opJSON) op() (Op, error) {
 	if err != nil {
 		return Op{}, err
 	}
-	return OpSpec{Name: o.Op, Key: *key, Value: value, By: o.By, TTL: o.TTL, KeepTTL: o.KeepTTL, Previous: o.Previous}.Checked()
+	return OpSpec{Name: o.Op, Key: *key, Value: value, By: o.By, TTL: string(o.TTL), KeepTTL: o.KeepTTL, Previous: o.Previous}.Checked()
 }

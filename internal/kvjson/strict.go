@@ -2,6 +2,7 @@ package kvjson
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -24,17 +25,22 @@ func decodeStrictly(text []byte, maxLen int, into *txnJSON) error {
 		return err
 	}
 	if err := checkStructure(json.NewDecoder(bytes.NewReader(text)), MaxDepth, maxLen); err != nil {
-		return err
+		return locateSyntax(text, err)
 	}
-	decoder := json.NewDecoder(bytes.NewReader(text))
-	decoder.DisallowUnknownFields()
+	decoder := strictDecoder(text)
 	if err := decoder.Decode(into); err != nil {
-		return wrongType(err)
+		return cmp.Or(locateElement(text), wrongType("the transaction", err))
 	}
 	if _, err := decoder.Token(); err != io.EOF {
 		return errors.New("more than one JSON value")
 	}
 	return nil
+}
+
+func strictDecoder(text []byte) *json.Decoder {
+	decoder := json.NewDecoder(bytes.NewReader(text))
+	decoder.DisallowUnknownFields()
+	return decoder
 }
 
 // CheckText refuses JSON text in which encoding/json would silently replace something with U+FFFD.
@@ -122,8 +128,8 @@ func badJSON(err error) error {
 	return err
 }
 
-// wrongType describes a type error in terms of JSON instead of Go.
-func wrongType(err error) error {
+// wrongType describes a type error in terms of JSON instead of Go. The subject names what was decoded.
+func wrongType(subject string, err error) error {
 	var wrong *json.UnmarshalTypeError
 	if !errors.As(err, &wrong) {
 		return err
@@ -144,7 +150,7 @@ func wrongType(err error) error {
 		want = "an object"
 	}
 	if wrong.Field == "" {
-		return fmt.Errorf("the transaction is a JSON %s, but must be %s", wrong.Value, want)
+		return fmt.Errorf("%s is a JSON %s, but must be %s", subject, wrong.Value, want)
 	}
 	// Embedded structs are part of the path, with the names of their types.
 	var path []string
