@@ -13,6 +13,7 @@ gossip-listen: 127.0.0.1:7501
 # The HTTP API and the Redis ports are off unless they have an address. They use TLS if the node does.
 # http-listen: 127.0.0.1:7601
 # http-allowed-hosts: [kv.example.com]   # names that clients use, other than this node's own
+# http-allowed-origins: [https://app.example.com]   # web pages that may use the HTTP API
 # redis-listen: 127.0.0.1:7701
 # redis-cluster-listen: 127.0.0.1:7801   # enable it on all nodes or on none
 # advertise-redis-cluster: kv1.example.com:7801   # only if clients reach it at another address

@@ -121,7 +121,7 @@ func (p *ports) serve() {
 		p.console = console.New(console.Options{Admin: adminv1.NewAdminClient(consoleAdmin{n}), Executor: p.executor, ShardTime: shardClock.Now, Node: n.self.Name})
 		p.http = httpapi.Start(httpapi.Options{
 			Listener: l, TLS: n.security.AdminTLS(), Executor: p.executor, Console: p.console, NotReady: p.notReady, Logger: n.log,
-			Hosts: slices.Concat([]string{advertised, cmp.Or(bound, advertised)}, n.cfg.HTTPAllowedHosts),
+			Hosts: slices.Concat([]string{advertised, cmp.Or(bound, advertised)}, n.cfg.HTTPAllowedHosts), Origins: n.cfg.HTTPAllowedOrigins,
 		})
 	}
 	if plain, cluster := p.listener(redisPort), p.listener(redisClusterPort); plain != nil || cluster != nil {

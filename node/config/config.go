@@ -36,6 +36,8 @@ type Config struct {
 	AdvertiseRedisCluster string
 	// HTTPAllowedHosts are host names that the HTTP API accepts in addition to the node's own.
 	HTTPAllowedHosts []string
+	// HTTPAllowedOrigins are the origins of the web pages that may use the HTTP API.
+	HTTPAllowedOrigins []string
 	// RedisParallelPipelines lets RedisListen keep the order of a pipeline only within each slot.
 	RedisParallelPipelines bool
 	// Advertise and AdvertiseGossip are where others reach the two; empty means

@@ -2,9 +2,11 @@ package config
 
 import (
 	"net"
+	"net/url"
 	"regexp"
 	"slices"
 	"strconv"
+	"strings"
 )
 
 // listener is a listen address and the flag that sets it. The address is empty if it is disabled.
@@ -41,6 +43,23 @@ func (c *Config) clientPortProblems(f *problemList) {
 			f.add("--http-allowed-hosts %q is not a host name such as kv.example.com: omit the scheme and the port, and do not use wildcards", host)
 		}
 	}
+	for _, origin := range c.HTTPAllowedOrigins {
+		if !isOrigin(origin) {
+			f.add("--http-allowed-origins %q is not an origin such as https://app.example.com or http://localhost:3000: "+
+				"omit the path, the final slash and a default port, and do not use wildcards", origin)
+		}
+	}
+}
+
+// isOrigin reports whether text is an origin in the form in which browsers send it.
+func isOrigin(text string) bool {
+	u, err := url.Parse(text)
+	if err != nil {
+		return false
+	}
+	defaultPort, known := map[string]string{"http": "80", "https": "443"}[u.Scheme]
+	validHost := hostName.MatchString(u.Hostname()) || net.ParseIP(u.Hostname()) != nil
+	return known && validHost && u.Port() != defaultPort && text == u.Scheme+"://"+strings.TrimSuffix(u.Host, ":")
 }
 
 // overlap reports whether two listeners would bind the same port of the same interface.

@@ -74,3 +74,12 @@ func TestClientPortProblems(t *testing.T) {
 		wantProblem(t, args, problem)
 	}
 }
+
+func TestAllowedOriginsAreExact(t *testing.T) {
+	wantProblem(t, "--http-allowed-origins https://app.example.com,http://localhost:3000,http://[::1]:8080", "")
+	for _, origin := range []string{
+		"*", "null", "app.example.com", "https://*.example.com", "https://a/", "https://a:443", "https://a:", "https://u@a", "https://a?", "file://a",
+	} {
+		wantProblem(t, "--http-allowed-origins "+origin, "is not an origin")
+	}
+}

@@ -65,6 +65,10 @@ var settings = []setting{
 		help: "Comma-separated host names, without ports, under which clients reach the HTTP API. IP addresses, localhost and the " +
 			"host of --advertise are always accepted. Requests for other names are rejected, which prevents DNS rebinding.",
 		set: list(func(c *Config) *[]string { return &c.HTTPAllowedHosts })},
+	{name: "http-allowed-origins", value: "ORIGIN,…", absent: "not set: none",
+		help: "Comma-separated origins, such as https://app.example.com, whose web pages may use the HTTP API (CORS). On a cluster " +
+			"without certificates, these pages can read and change every key. On a secure cluster, they need a token.",
+		set: list(func(c *Config) *[]string { return &c.HTTPAllowedOrigins })},
 	{name: "redis-listen", value: "HOST:PORT", def: "off",
 		help: "Address for Redis clients that are not in cluster mode, or off to disable it. The node forwards each command to the " +
 			"shard's leader.",
