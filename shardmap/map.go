@@ -143,6 +143,8 @@ const (
 	HistoryLevel = 4
 	// CursorLevel is needed for HTTP scan cursors that carry the versions of the first page.
 	CursorLevel = 4
+	// IndexLevel is needed for the ordered key index.
+	IndexLevel = 4
 	// NewestLevel is the highest that this build knows.
 	NewestLevel = 4
 )

@@ -8,4 +8,26 @@
 //
 // IX1: in every state that an iterator or a crash can see, each data key of a covered slot has an
 // entry. There may be extra entries, so a reader looks up the data key of each entry.
+//
+// The database has no write-ahead log, so a crash leaves a prefix of its batches, together with
+// every ingest and excise that had finished. Four rules keep IX1 under that condition:
+//
+//   - A [Batch] writes and deletes an entry together with its data key.
+//   - [Index.Replace] makes a slot durably uncovered before its data changes in any other way.
+//   - The builder covers a slot after it has committed the slot's entries, and only if no Replace
+//     has touched the slot since it began to read.
+//   - The sweep deletes entries only in stale slots, which nobody covers before it has finished.
+//
+// # The life of a slot
+//
+//	            build, or CoverEmpty
+//	uncovered ───────────────────────▶ covered
+//	    ▲                                 │
+//	    └──────────── stale ◀─────────────┘
+//	        sweep               Replace
+//
+// # Goroutines and locks
+//
+// [Index.Run] builds, sweeps and rebuilds, one job at a time. Batches and readers take no lock.
+// Changes of the record take turns, and a turn may include a flush and an ingest or excise.
 package keyindex

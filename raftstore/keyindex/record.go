@@ -20,6 +20,14 @@ const (
 	recordBytes  = 1 + 2*shardmap.Slots/8
 )
 
+var errMalformed = kverr.New(kverr.Internal, "the record of the key index is malformed")
+
+// allStale is the record of an index in which no entry can be trusted.
+func allStale() (rec record) {
+	rec.stale.Add(shardmap.Arc{To: shardmap.Slots})
+	return rec
+}
+
 // Covered returns the slots for which IX1 holds in a reader's view. It costs one point read. An
 // iterator behind the reader must have no upper bound.
 func Covered(r state.Reader) (Slots, error) {
@@ -33,7 +41,7 @@ func readRecord(r state.Reader) (rec record, found bool, err error) {
 		return record{}, false, err
 	}
 	if len(b) != recordBytes || b[0] != recordFormat {
-		return record{}, true, kverr.New(kverr.Internal, "the record of the key index is malformed")
+		return record{}, true, errMalformed
 	}
 	covered, stale := b[1:], b[1+shardmap.Slots/8:]
 	for i := range rec.covered {

@@ -38,6 +38,33 @@ func (s *Slots) Remove(arc shardmap.Arc) {
 	}
 }
 
+func (s Slots) empty() bool { return s == Slots{} }
+
+func (s Slots) with(other Slots) Slots {
+	for i := range s {
+		s[i] |= other[i]
+	}
+	return s
+}
+
+func (s Slots) without(other Slots) Slots {
+	for i := range s {
+		s[i] &^= other[i]
+	}
+	return s
+}
+
+// firstArc returns the lowest run of slots in a set that is not empty, cut to at most limit slots.
+func (s *Slots) firstArc(limit int) (arc shardmap.Arc) {
+	for !s.Has(arc.From) {
+		arc.From++
+	}
+	for arc.To = arc.From; s.Has(arc.To) && arc.Len() < limit; {
+		arc.To++
+	}
+	return arc
+}
+
 // words yields the position and the bits of each word that holds slots of an arc.
 func words(arc shardmap.Arc) iter.Seq2[int, uint64] {
 	return func(yield func(int, uint64) bool) {
