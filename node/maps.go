@@ -317,6 +317,10 @@ func (n *Node) createMissing(ctx context.Context) error {
 	if len(missing) == 0 {
 		return nil
 	}
+	// publishMaps may not have got this far yet, and new shards are indexed only at a stored version.
+	if err := store.RaiseLevel(n.maps.Map().Level()); err != nil {
+		return err
+	}
 	if err := store.Create(ctx, missing); err != nil {
 		return err
 	}

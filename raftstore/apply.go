@@ -85,7 +85,7 @@ func (e *batchEffects) ends() bool { return len(e.marks) > 0 || e.split || e.mer
 
 // applySome applies a run of entries as one state batch and says how many.
 func (g *Group) applySome(logs []*raft.Log) (n int, err error) {
-	batch := g.store.state.NewBatch()
+	batch := g.store.index.NewBatch()
 	defer func() { err = errors.Join(err, batch.Close()) }()
 
 	var e batchEffects
@@ -121,7 +121,7 @@ func (g *Group) applySome(logs []*raft.Log) (n int, err error) {
 }
 
 // applyLog puts the effect of one log entry into the batch.
-func (g *Group) applyLog(batch *statedb.Batch, l *raft.Log, e *batchEffects) (err error) {
+func (g *Group) applyLog(batch state.Batch, l *raft.Log, e *batchEffects) (err error) {
 	switch {
 	case l.Type == raft.LogConfiguration:
 		members, err := replicasOf(raft.DecodeConfiguration(l.Data))

@@ -10,6 +10,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/raftstore/keyindex"
 	"github.com/ringfort/ringfort/raftstore/logstore"
 	"github.com/ringfort/ringfort/raftstore/snapshot"
 	"github.com/ringfort/ringfort/raftstore/state"
@@ -163,7 +164,8 @@ type stored struct {
 // data and no readable record is noted and passed over; the log of its shard,
 // which is then without a record, is quarantined by boot.
 func (s *Store) storedRecords() (found stored, err error) {
-	it, err := s.state.NewIter(&pebble.IterOptions{})
+	index, _ := keyindex.Bounds()
+	it, err := s.state.NewIter(&pebble.IterOptions{UpperBound: index})
 	if err != nil {
 		return stored{}, fmt.Errorf("raftstore: read records: %w", err)
 	}

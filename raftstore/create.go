@@ -137,6 +137,11 @@ func (s *Store) createAll(ctx context.Context, records []shardmap.Record, begins
 	if err != nil || len(fresh) == 0 {
 		return err
 	}
+	if begins != blank {
+		if err := s.indexNewShards(ctx, fresh); err != nil {
+			return err
+		}
+	}
 	if err := s.writeInitialState(fresh, begins); err != nil {
 		return err
 	}

@@ -314,6 +314,7 @@ func (g *Group) Status() Status {
 	t := g.leadership.Load()
 	st.Ready = t != nil && t.ready.Load()
 	st.CaughtUp, st.Receiving = g.caughtUp(), g.trans.Receiving()
+	st.Indexed = g.store.index.Covers(g.Record().Arc)
 	st.Restarts, st.LastRestart = g.store.history.of(g.shard)
 	st.Problem = g.problem()
 	st.Served = g.served.count.Load()

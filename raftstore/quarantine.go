@@ -13,6 +13,7 @@ import (
 
 	"github.com/ringfort/ringfort/internal/failpoint"
 	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/raftstore/keyindex"
 	"github.com/ringfort/ringfort/raftstore/logstore"
 	"github.com/ringfort/ringfort/raftstore/state"
 	"github.com/ringfort/ringfort/shardmap"
@@ -114,6 +115,7 @@ type inspector struct {
 	mu struct {
 		sync.Mutex
 		from, to []byte // what to look at; nil for nothing
+		inIndex  bool   // a table of the key index is damaged
 		cause    error
 		reported map[string]bool // files told of: every read of a damaged one is an event
 	}
@@ -139,6 +141,9 @@ func (i *inspector) suspect(info pebble.DataCorruptionInfo) {
 		i.mu.reported = make(map[string]bool)
 	}
 	i.mu.reported[info.Path] = true
+	if index, _ := keyindex.Bounds(); first && bytes.Compare(to, index) >= 0 {
+		i.mu.inIndex = true
+	}
 	i.mu.Unlock()
 	if first {
 		i.store.opts.Logger.Error("the state database is damaged; checking which replicas are affected", "info", info.String())
@@ -161,9 +166,12 @@ func (i *inspector) run() {
 
 func (i *inspector) inspect() {
 	i.mu.Lock()
-	from, to, cause := i.mu.from, i.mu.to, i.mu.cause
-	i.mu.from, i.mu.to = nil, nil
+	from, to, inIndex, cause := i.mu.from, i.mu.to, i.mu.inIndex, i.mu.cause
+	i.mu.from, i.mu.to, i.mu.inIndex = nil, nil, false
 	i.mu.Unlock()
+	if inIndex {
+		i.store.index.Rebuild(cause)
+	}
 	for _, g := range i.store.Groups() {
 		first, end := state.Span(g.Record().Arc)
 		if bytes.Compare(end, from) <= 0 || bytes.Compare(to, first) < 0 {

@@ -116,7 +116,10 @@ func (r snapshotReceiver) Prepare(ctx context.Context) error {
 	if err := r.Verify(ctx); err != nil {
 		return err
 	}
-	return r.group.flushOwn(ctx)
+	if err := r.group.flushOwn(ctx); err != nil {
+		return err
+	}
+	return r.group.withdrawIndex(ctx)
 }
 
 // Check implements transport.SnapshotReceiver: it asks once more before raft hears of it.
@@ -198,12 +201,7 @@ func (g *Group) ingest(d snapshot.Descriptor) error {
 		defer giveBack()
 		arc = d.Arc
 	}
-	g.unpublished.Store(true)
-	g.excisions.Add(1)
-	from, to := state.Span(arc)
-	err = s.state.IngestAndExcise(context.Background(), paths, from, to)
-	g.excisions.Add(1)
-	if err != nil {
+	if err := g.replaceState(arc, paths); err != nil {
 		return errors.Join(fmt.Errorf("shard %d: ingest: %w", g.shard, err), s.log.DropIngest(group))
 	}
 	s.opts.Failpoints.Hit(failpoint.IngestDone)
@@ -221,6 +219,19 @@ func (g *Group) ingest(d snapshot.Descriptor) error {
 	s.opts.Failpoints.Hit(failpoint.IngestCleaned)
 	s.opts.Logger.Info("installed a snapshot", "shard", g.shard, "index", d.Index, "bytes", d.Bytes)
 	return nil
+}
+
+// replaceState replaces everything in an arc by the contents of some tables.
+func (g *Group) replaceState(arc shardmap.Arc, tables []string) error {
+	ctx, cancel := context.WithTimeout(context.Background(), ingestFlush)
+	defer cancel()
+	return g.store.index.Replace(ctx, arc, func() error {
+		g.unpublished.Store(true)
+		g.excisions.Add(1)
+		defer g.excisions.Add(1)
+		from, to := state.Span(arc)
+		return g.store.state.IngestAndExcise(context.Background(), tables, from, to)
+	})
 }
 
 // unstage removes what was staged. What it cannot remove the next start does.

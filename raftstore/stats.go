@@ -9,6 +9,7 @@ import (
 	"github.com/ringfort/ringfort/internal/dbevents"
 	"github.com/ringfort/ringfort/internal/histogram"
 	"github.com/ringfort/ringfort/raftstore/diskspace"
+	"github.com/ringfort/ringfort/raftstore/keyindex"
 	"github.com/ringfort/ringfort/raftstore/replica"
 	"github.com/ringfort/ringfort/raftstore/state"
 	"github.com/ringfort/ringfort/raftstore/transport"
@@ -31,6 +32,8 @@ type Status struct {
 	CaughtUp bool
 	// Receiving: a snapshot is being received or installed.
 	Receiving bool
+	// Indexed: the key index covers all of the replica's slots. Never true of the system shard.
+	Indexed bool
 	// Restarts is how often the replica was restarted in place since the process
 	// started, LastRestart why it was the last time.
 	Restarts    uint64
@@ -90,6 +93,8 @@ type Counters struct {
 	// for nobody else; PinsBroken is how often it was cut for want of disk space.
 	PinnedBytes int64
 	PinsBroken  uint64
+	// IndexRebuilds is how often the key index was found damaged.
+	IndexRebuilds uint64
 }
 
 // Counters returns running totals since Open.
@@ -120,6 +125,7 @@ func (s *Store) Counters() Counters {
 		SyncTimes:       log.SyncTimes,
 		PinnedBytes:     s.pins.held(),
 		PinsBroken:      s.pins.broken.Load(),
+		IndexRebuilds:   s.index.Rebuilds(),
 
 		OldestPendingSync: s.log.OldestPendingSync(),
 	}
@@ -163,7 +169,10 @@ type Disk struct {
 func (s *Store) Level() int { return s.log.Level() }
 
 // RaiseLevel notes durably that the cluster has a level.
-func (s *Store) RaiseLevel(level int) error { return s.log.RaiseLevel(level) }
+func (s *Store) RaiseLevel(level int) error {
+	defer s.enableIndex()
+	return s.log.RaiseLevel(level)
+}
 
 // Disk returns what is known now.
 func (s *Store) Disk() Disk {
@@ -195,6 +204,8 @@ type Databases struct {
 	At    time.Time
 	Log   *pebble.Metrics // nil once the log database is closed
 	State *pebble.Metrics
+	// IndexBytes is the part of StateBytes that the key index takes.
+	IndexBytes uint64
 }
 
 // LogBytes is what the logs of all shards take on disk.
@@ -221,6 +232,7 @@ func (s *Store) Databases(limit time.Duration) Databases { return s.sampler.get(
 func (s *Store) sample() Databases {
 	d := Databases{At: time.Now(), State: s.state.Metrics()}
 	d.Log, _ = s.log.Metrics()
+	d.IndexBytes, _ = s.state.EstimateDiskUsage(keyindex.Bounds())
 	s.checkNearStall(d)
 	s.setThrottle(d)
 	return d

@@ -20,6 +20,7 @@ import (
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/raftstore/diskhealth"
 	"github.com/ringfort/ringfort/raftstore/diskspace"
+	"github.com/ringfort/ringfort/raftstore/keyindex"
 	"github.com/ringfort/ringfort/raftstore/logstore"
 	"github.com/ringfort/ringfort/raftstore/readindex"
 	"github.com/ringfort/ringfort/raftstore/replica"
@@ -47,6 +48,7 @@ type Store struct {
 	cache  *pebble.Cache
 	files  *pebble.FileCache
 	state  *statedb.DB
+	index  *keyindex.Index
 	log    *logstore.DB
 
 	rounds        *readindex.Rounds
@@ -148,7 +150,7 @@ func Open(o Options) (*Store, error) {
 	s.rows = rowcache.New(o.CacheBytes / rowCacheShare)
 	s.readers = newReadPool(o.ReadWorkers)
 	s.views, s.indexClient = newViews(o.MaxViews, s.waitBegun), newReadIndexClient(s)
-	for _, loop := range []func(){s.sweep, s.flusher.run, s.inspector.run, s.expirer.run, s.runSuccession} {
+	for _, loop := range []func(){s.sweep, s.flusher.run, s.inspector.run, s.expirer.run, s.runSuccession, s.maintainIndex} {
 		s.loops.Go(loop)
 	}
 	if !o.unwatched {
@@ -198,7 +200,7 @@ func (s *Store) openDatabases() (err error) {
 			Fatal: s.fatal, Flushed: s.flusher.flushEnded, Damaged: s.inspector.suspect, Failed: s.died, Stopping: s.stopping,
 		})
 		if err == nil {
-			if err = s.openSnapshots(); err != nil {
+			if err = errors.Join(s.openSnapshots(), s.openIndex()); err != nil {
 				err = errors.Join(err, s.state.Close())
 			}
 		}

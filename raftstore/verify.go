@@ -11,6 +11,7 @@ import (
 
 	"github.com/ringfort/ringfort/internal/clock"
 	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/raftstore/keyindex"
 	"github.com/ringfort/ringfort/raftstore/state"
 	"github.com/ringfort/ringfort/raftstore/statedb"
 	"github.com/ringfort/ringfort/shardmap"
@@ -70,6 +71,11 @@ type Verified struct {
 	Replica shardmap.ReplicaID
 	Index   uint64
 	state.Digest
+	// IndexedKeys is how many keys were looked up in the key index. IndexDamage is what was wrong
+	// with it. The index is rebuilt then, and the digest is still valid.
+	IndexedKeys uint64
+	IndexDamage error
+
 	Err error // then there is no digest
 }
 
@@ -176,7 +182,11 @@ func (w *Verification) hash() Verified {
 	arc := w.group.Record().Arc
 	rec, found, err := state.ReadRecord(view, arc.From)
 	if err == nil && found {
-		out.Digest, err = state.Sum(pacedReader{view, w}, rec.Arc)
+		check := keyindex.NewCheck(w.view)
+		out.Digest, err = state.Sum(pacedReader{view, w, check}, rec.Arc)
+		if out.IndexedKeys, out.IndexDamage = check.Close(); out.IndexDamage != nil {
+			w.owner.store.index.Rebuild(out.IndexDamage)
+		}
 	}
 	var applied state.AppliedState
 	if err == nil {
@@ -198,9 +208,11 @@ func (w *Verification) hash() Verified {
 }
 
 // pacedReader limits the rate of a verification's scan, and ends the scan when nobody waits for it.
+// It has each key checked against the key index.
 type pacedReader struct {
 	statedb.Reader
-	of *Verification
+	of    *Verification
+	index *keyindex.Check
 }
 
 // paceBytes is how much is read between two pauses.
@@ -220,6 +232,7 @@ func (r pacedReader) Scan(from, to []byte, fn func(k, v []byte) error) error {
 			}
 			read = 0
 		}
+		r.index.Key(k)
 		return fn(k, v)
 	})
 }

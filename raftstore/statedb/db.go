@@ -7,6 +7,7 @@
 package statedb
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -23,7 +24,9 @@ import (
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/raftstore/diskspace"
 	"github.com/ringfort/ringfort/raftstore/pebblefix"
+	"github.com/ringfort/ringfort/raftstore/state"
 	"github.com/ringfort/ringfort/raftstore/throttle"
+	"github.com/ringfort/ringfort/shardmap"
 )
 
 // StopMemTables is how many memtables' worth of bytes the database may hold before
@@ -142,6 +145,7 @@ func (db *DB) pebbleOptions() *pebble.Options {
 	o.Experimental.CompactionScheduler = scheduler
 	// A flushable ingest lives in the write-ahead log, and there is none.
 	o.Experimental.DisableIngestAsFlushable = func() bool { return true }
+	o.Experimental.SpanPolicyFunc = endTablesAtLastSlot
 	for i := range o.Levels {
 		o.Levels[i].FilterPolicy = bloom.FilterPolicy(10)
 	}
@@ -181,6 +185,16 @@ func (db *DB) pebbleOptions() *pebble.Options {
 	listener.EnsureDefaults(nil)
 	o.EventListener = listener
 	return o
+}
+
+// endTablesAtLastSlot keeps the key index, which follows the slots, in tables of its own. Damage to
+// one of them then costs no replica, and compactions of the index rewrite no values.
+func endTablesAtLastSlot(start []byte) (pebble.SpanPolicy, []byte, error) {
+	_, end := state.Span(shardmap.SystemArc)
+	if bytes.Compare(start, end) >= 0 {
+		end = nil
+	}
+	return pebble.SpanPolicy{}, end, nil
 }
 
 // What a compaction writes must find room after space has become low (5 % of the disk),

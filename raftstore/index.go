@@ -1,0 +1,74 @@
+package raftstore
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/ringfort/ringfort/raftstore/diskspace"
+	"github.com/ringfort/ringfort/raftstore/keyindex"
+	"github.com/ringfort/ringfort/shardmap"
+)
+
+// This file connects package keyindex to the store.
+
+func (s *Store) openIndex() (err error) {
+	s.index, err = keyindex.Open(keyindex.Options{
+		DB: s.state, Wanted: s.slotsWithData, Flush: s.flushWithin, Logger: s.opts.Logger,
+		Paused: func() bool { return s.space.Level() > diskspace.OK || s.nearOrInStall(false) },
+	})
+	if err != nil {
+		return fmt.Errorf("raftstore: %w", err)
+	}
+	s.enableIndex()
+	return nil
+}
+
+// enableIndex starts indexing once the stored cluster version keeps earlier releases out.
+func (s *Store) enableIndex() {
+	if s.Level() >= shardmap.IndexLevel {
+		s.index.Enable()
+	}
+}
+
+// maintainIndex runs the index's background work until the store stops or fails.
+func (s *Store) maintainIndex() {
+	ctx, cancel := context.WithCancel(context.Background())
+	s.loops.Go(func() { s.index.Run(ctx) })
+	defer cancel()
+	select {
+	case <-s.stopping:
+	case <-s.died:
+	}
+}
+
+// slotsWithData returns the slots of the running replicas, except those that await their first
+// snapshot.
+func (s *Store) slotsWithData() (slots keyindex.Slots) {
+	for _, g := range s.Groups() {
+		if !g.Blank() {
+			slots.Add(g.Record().Arc)
+		}
+	}
+	return slots
+}
+
+// indexNewShards covers shards that begin empty, so that their first scan can use the index.
+func (s *Store) indexNewShards(ctx context.Context, records []shardmap.Record) error {
+	for _, rec := range records {
+		if err := s.index.CoverEmpty(ctx, rec.Arc); err != nil {
+			return fmt.Errorf("raftstore: shard %d: create: %w", rec.Shard, err)
+		}
+	}
+	return nil
+}
+
+// withdrawIndex flushes ahead of an ingest, so that Raft's main loop need not wait for it.
+func (g *Group) withdrawIndex(ctx context.Context) error {
+	if !g.store.lateReads.TryRLock() {
+		return errStoreStopped
+	}
+	defer g.store.lateReads.RUnlock()
+	ctx, cancel := context.WithTimeout(ctx, ingestFlush)
+	defer cancel()
+	return g.store.index.Withdraw(ctx, g.Record().Arc)
+}
