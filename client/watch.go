@@ -188,6 +188,10 @@ type Changes struct {
 // the key is among the watched keys.
 func (c *Changes) Covers(key string) bool { return c.arc.Contains(shardmap.SlotOf([]byte(key))) }
 
+// Slots returns the slot range that this notification is about. Use it to pair [Stalled] with
+// [Resumed]: the shard may split or merge in between, but every stalled slot is resumed.
+func (c *Changes) Slots() shardmap.Arc { return c.arc }
+
 // EventType identifies what happened to a key.
 type EventType uint8
 
