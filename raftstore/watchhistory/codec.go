@@ -14,6 +14,7 @@ import (
 // These are the flags of a change.
 const (
 	flagTxn = 1 << iota
+	flagEphemeral
 
 	knownFlags = 1<<iota - 1
 )
@@ -39,6 +40,9 @@ func appendChange(b []byte, c *state.Change) []byte {
 	var flags uint64
 	if c.Txn != nil {
 		flags |= flagTxn
+	}
+	if c.Ephemeral {
+		flags |= flagEphemeral
 	}
 	b = appendNumbers(b, uint64(c.Kind), flags, c.Version, c.Expires)
 	b = appendBytes(appendBytes(b, c.Key), c.Value)
@@ -114,6 +118,7 @@ func (d *decoder) position() Position {
 func (d *decoder) change() state.Change {
 	kind, flags := state.ChangeKind(d.upTo(uint64(state.ChangeDeadline))), d.upTo(knownFlags)
 	c := state.Change{Kind: kind, Version: d.number(), Expires: d.number(), Key: d.bytes(), Value: d.bytes()}
+	c.Ephemeral = flags&flagEphemeral != 0
 	d.require(kind != 0)
 	if flags&flagTxn != 0 {
 		attempt := d.bytes()
