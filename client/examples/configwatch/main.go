@@ -1,13 +1,12 @@
-// Command configwatch shows how to keep a local copy of the keys under a prefix. It loads them
-// with a scan and follows them with a watch, without missing a change in between. It handles
-// deletions, expirations, outages and compacted history. The code to copy is in config.go.
+// Command configwatch shows how to keep a local copy of the keys under a prefix with package mirror,
+// which takes care of deletions, expirations, outages and compacted history.
 //
 // Run it from the root of the repository:
 //
 //	make cluster
 //	go run ./client/examples/configwatch
 //
-// It prints the settings after every change until you press Ctrl-C. In another terminal, try:
+// It prints the settings and then every change until you press Ctrl-C. In another terminal, try:
 //
 //	bin/kvctl put config/log-level debug
 //	bin/kvctl put config/banner "back soon" --ttl 5s
@@ -18,14 +17,16 @@ package main
 
 import (
 	"context"
-	"errors"
 	"flag"
+	"fmt"
+	"io"
 	"log"
 	"os"
 	"os/signal"
 	"syscall"
 
 	"github.com/ringfort/ringfort/client"
+	"github.com/ringfort/ringfort/client/mirror"
 )
 
 func main() {
@@ -46,21 +47,32 @@ func run(target, prefix string) error {
 	}
 	defer c.Close()
 
-	cfg, err := Load(ctx, c, prefix)
-	if err != nil {
-		return err
-	}
-	log.Printf("loaded: %q", cfg.Current())
-	for {
-		err := cfg.Follow(ctx, func(s Settings) { log.Printf("changed: %q", s) })
-		switch {
-		case ctx.Err() != nil:
-			return nil
-		case errors.Is(err, client.ErrUnavailable):
-			// The watch has already retried for a minute, so no further backoff is needed.
-			log.Printf("settings may be stale, still retrying: %v", err)
-		default:
+	// The rest of an application would read its settings with settings.Get.
+	settings := mirror.New(c, client.Prefix(prefix))
+	defer settings.Close()
+	for update, err := range settings.Updates(ctx) {
+		if ctx.Err() != nil {
+			break
+		}
+		if err != nil {
 			return err
 		}
+		report(os.Stdout, update)
+	}
+	return nil
+}
+
+func report(out io.Writer, update mirror.Update) {
+	for _, change := range update.Changes {
+		if change.New == nil {
+			fmt.Fprintf(out, "%s was removed\n", change.Key)
+		} else {
+			fmt.Fprintf(out, "%s = %q\n", change.Key, change.New.Value)
+		}
+	}
+	if update.Stale != nil {
+		fmt.Fprintf(out, "the settings may be stale: %v\n", update.Stale)
+	} else if len(update.Changes) == 0 {
+		fmt.Fprintln(out, "the settings are current")
 	}
 }
