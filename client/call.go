@@ -280,6 +280,7 @@ const (
 	verbTxn
 	verbBatch
 	verbScan
+	verbList
 	verbCount
 	verbDeleteRange
 	verbWatch
@@ -304,6 +305,7 @@ var verbs = [...]struct {
 	verbTxn:         {"txn", kvv1.OperationKind_OPERATION_KIND_TXN, optWrites | optCrossSlot},
 	verbBatch:       {"batch", kvv1.OperationKind_OPERATION_KIND_TXN, optWrites},
 	verbScan:        {"scan", 0, optReads},
+	verbList:        {"list", 0, optReads},
 	verbCount:       {"count", 0, optReads &^ optKeysOnly},
 	verbDeleteRange: {"delete range", 0, 0},
 	verbWatch:       {"watch", 0, optKeysOnly | optReplica},

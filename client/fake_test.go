@@ -35,6 +35,9 @@ type world struct {
 	cluster string
 	nodes   []*fakeNode // n1 is nodes[0]
 
+	level  int // the cluster version; 0 for the first
+	factor int // replicas of each shard; 0 for one on every node
+
 	mu *sync.Mutex
 	m  *shardmap.Map
 }
@@ -58,8 +61,9 @@ type fakeNode struct {
 	// serve is called for each operation; nil means no answer (yet).
 	serve func(s *fakeSession, op *kvv1.Operation) *kvv1.Answer
 	// scan and watch serve the streams of their own; nil: there are none.
-	scan  func(n *fakeNode, r *kvv1.ScanRequest, st grpc.ServerStreamingServer[kvv1.ScanPage]) error
-	watch func(n *fakeNode, r *kvv1.WatchRequest, st grpc.ServerStreamingServer[kvv1.WatchFrame]) error
+	scan   func(n *fakeNode, r *kvv1.ScanRequest, st grpc.ServerStreamingServer[kvv1.ScanPage]) error
+	ranges func(n *fakeNode, st kvv1.Ranges_ScanServer) error
+	watch  func(n *fakeNode, r *kvv1.WatchRequest, st grpc.ServerStreamingServer[kvv1.WatchFrame]) error
 }
 
 // fakeSession is one stream as the node sees it.
@@ -101,10 +105,13 @@ func newCluster(t *testing.T, cluster string, addresses ...string) *world {
 	return w
 }
 
-// record makes a record with a replica on every node.
+// record makes a record with a replica on every node, unless the world has a factor.
 func (w *world) record(shard shardmap.ShardID, from, to shardmap.Slot, epoch uint64) shardmap.Record {
 	rec := shardmap.Record{Shard: shard, Arc: shardmap.Arc{From: from, To: to}, ArcEpoch: epoch, MemberEpoch: 1}
 	for i, node := range w.nodes {
+		if w.factor > 0 && (i+int(shard))%len(w.nodes) >= w.factor {
+			continue
+		}
 		id := shardmap.ReplicaID(uint64(shard)*100 + uint64(i) + 1)
 		rec.Replicas = append(rec.Replicas, shardmap.Replica{ID: id, Node: node.id, Role: shardmap.Voter})
 	}
@@ -112,7 +119,7 @@ func (w *world) record(shard shardmap.ShardID, from, to shardmap.Slot, epoch uin
 }
 
 func (w *world) setMap(epoch uint64, records ...shardmap.Record) {
-	spec := shardmap.MapSpec{Epoch: epoch, ClusterID: w.cluster, ReplicationFactor: len(w.nodes), Records: records}
+	spec := shardmap.MapSpec{Epoch: epoch, ClusterID: w.cluster, ReplicationFactor: len(w.nodes), Records: records, Level: w.level}
 	for _, node := range w.nodes {
 		spec.Nodes = append(spec.Nodes, shardmap.Node{ID: node.id, Address: node.addr})
 	}
@@ -177,6 +184,7 @@ func (n *fakeNode) up(opts ...grpc.ServerOption) {
 		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: keepaliveTime / 2}))...)
 	n.sessions = make(map[*fakeSession]bool)
 	kvv1.RegisterKVServer(n.server, &fakeService{node: n})
+	kvv1.RegisterRangesServer(n.server, fakeRanges{node: n})
 	go func(s *grpc.Server, l net.Listener) { _ = s.Serve(l) }(n.server, n.lis)
 }
 

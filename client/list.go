@@ -5,6 +5,8 @@ import (
 	"iter"
 	"slices"
 	"strings"
+
+	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 )
 
 // Entry is one result of [Client.List]: a key, or a prefix that stands for the keys below it.
@@ -20,43 +22,21 @@ type Entry struct {
 // part up to and including that separator is returned once, with IsPrefix set. An empty
 // separator groups nothing.
 //
+// The nodes skip over the keys below a child, so the cost depends on the number of entries. Below
+// cluster version 4, the client has to read those keys.
+//
 // List has the guarantees and options of [Client.Scan], except for [BySlot]. [Limit] counts
 // entries, and [StartAfter] takes the Key of the last entry of the previous page.
 func (c *Client) List(ctx context.Context, prefix, separator string, opts ...ScanOption) iter.Seq2[Entry, error] {
 	return func(yield func(Entry, error) bool) {
 		tree := hierarchy{len(prefix), separator}
-		var cfg scanConfig
-		for _, opt := range opts {
-			opt.scan(&cfg)
-		}
-		unlimited := scanOption(func(c *scanConfig) {
-			if c.limit = 0; c.bySlot {
-				c.reject("BySlot cannot be used with list")
+		c.scanInto(ctx, verbList, Prefix(prefix), append(slices.Clip(opts), tree), func(item Item, err error) bool {
+			_, isPrefix := tree.child(item.Key)
+			if isPrefix {
+				item.Served.ShardVersion = 0 // its keys may be in any shard
 			}
-			if strings.HasPrefix(c.startAfter, prefix) {
-				if child, ok := tree.child(c.startAfter); ok && c.reverse && child != c.startAfter {
-					c.startAfter = prefixEnd(child)
-				}
-			}
+			return yield(Entry{item, isPrefix}, err)
 		})
-		last, given := cfg.startAfter, uint64(0)
-		for item, err := range c.Scan(ctx, Prefix(prefix), append(slices.Clip(opts), unlimited)...) {
-			if err != nil {
-				yield(Entry{}, err)
-				return
-			}
-			entry := Entry{Item: item}
-			if child, ok := tree.child(item.Key); ok {
-				entry = Entry{Item{Key: child, Served: item.Served}, true}
-			}
-			if last != "" && (entry.Key == last || entry.Key < last != cfg.reverse) {
-				continue
-			}
-			last = entry.Key
-			if given++; !yield(entry, nil) || given == cfg.limit {
-				return
-			}
-		}
 	}
 }
 
@@ -66,10 +46,14 @@ type hierarchy struct {
 	separator string
 }
 
-// child returns the common prefix that stands for a key, if there is one. The key must begin
-// with the listing's prefix.
+// scan implements ScanOption.
+func (h hierarchy) scan(c *scanConfig) { c.tree = h }
+
+func (h hierarchy) groups() bool { return h.separator != "" }
+
+// child returns the common prefix that stands for a key with the listing's prefix, if there is one.
 func (h hierarchy) child(key string) (string, bool) {
-	if h.separator == "" {
+	if !h.groups() || len(key) < h.prefixLen {
 		return "", false
 	}
 	i := strings.Index(key[h.prefixLen:], h.separator)
@@ -77,4 +61,46 @@ func (h hierarchy) child(key string) (string, bool) {
 		return "", false
 	}
 	return key[:h.prefixLen+i+len(h.separator)], true
+}
+
+// following narrows the keys to those whose entries come after start in the order of the scan.
+func (h hierarchy) following(keys Keys, start string, reverse bool) Keys {
+	if !reverse {
+		return h.pastChild(keys.After(start), []byte(start), false)
+	}
+	// A child sorts before the keys below it, so it is still to come if start is one of those.
+	if child, ok := h.child(start); ok && child != start {
+		if start = prefixEnd(child); start == "" {
+			return keys
+		}
+	}
+	return keys.before(start)
+}
+
+// pastChild leaves out the keys of the child that last belongs to, if they come after last.
+func (h hierarchy) pastChild(keys Keys, last []byte, reverse bool) Keys {
+	if !h.groups() || reverse {
+		return keys
+	}
+	if child, ok := h.child(string(last)); ok {
+		end := prefixEnd(child)
+		keys.from = max(keys.from, end)
+		keys.nothing = keys.nothing || end == "" || keys.to != "" && keys.from >= keys.to
+	}
+	return keys
+}
+
+// fold replaces the keys below each child by one item, as the Ranges service does itself. last is
+// the key of the previous entry.
+func (h hierarchy) fold(items []*kvv1.ScanItem, last []byte) (entries []*kvv1.ScanItem) {
+	for _, item := range items {
+		if child, ok := h.child(string(item.GetKey())); ok {
+			if child == string(last) {
+				continue
+			}
+			item = &kvv1.ScanItem{Key: []byte(child), IsPrefix: true}
+		}
+		entries, last = append(entries, item), item.GetKey()
+	}
+	return entries
 }

@@ -166,10 +166,7 @@ func (t *topology) pickReplica(r *route, c *call, now instant) *conn {
 	}
 	var leader *conn
 	if c.replicas == replicaFollower {
-		leader = r.recent.Load()
-		if l := r.leader.Load(); l != nil && l.conn != nil {
-			leader = l.conn
-		}
+		leader = r.likelyLeader()
 	}
 	var room [8]*conn
 	fit := room[:0]
@@ -191,6 +188,14 @@ func (t *topology) pickReplica(r *route, c *call, now instant) *conn {
 	}
 	c.nextReplica++
 	return best
+}
+
+// likelyLeader is the node that is thought to lead the shard, or nil.
+func (r *route) likelyLeader() *conn {
+	if l := r.leader.Load(); l != nil && l.conn != nil {
+		return l.conn
+	}
+	return r.recent.Load()
 }
 
 // causes says why each node could not be reached.
@@ -228,6 +233,7 @@ func (r *route) refused(n *conn, followed *leaderHint) {
 // A slot follows the record with the highest arc epoch that claims it: splits
 // and merges raise it above that of every shard they take slots from.
 func (t *topology) installLocked(r *route) {
+	t.layout.Store(nil)
 	old := t.routes[r.record.Shard]
 	t.routes[r.record.Shard] = r
 	if old != nil {

@@ -1,13 +1,14 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"iter"
 
 	"github.com/ringfort/ringfort/shardmap"
 )
 
-// ScanOption configures a Scan or a Count.
+// ScanOption configures a Scan, a List or a Count.
 type ScanOption interface{ scan(c *scanConfig) }
 
 type scanConfig struct {
@@ -17,6 +18,7 @@ type scanConfig struct {
 	ordered bool // the order was chosen
 	limit   uint64
 	count   bool
+	tree    hierarchy // of a List
 	report  *ScanReport
 	missing func(shardmap.Arc, error) // of SkipUnavailable
 
@@ -42,12 +44,12 @@ func Limit(n int) ScanOption {
 	})
 }
 
-// ByKey scans in bytewise key order, which is the default. If the keys span several shards,
-// the client merges their streams.
+// ByKey scans in bytewise key order, which is the default. The client asks as few nodes
+// as possible, and merges their streams if one node does not hold all the shards.
 func ByKey() ScanOption { return scanOption(func(c *scanConfig) { c.setOrder(false) }) }
 
 // BySlot scans one shard after another, ordered by slot and then by key. It makes a single
-// pass over each shard and is the cheapest order for keys that span many slots.
+// pass over each shard and is the cheapest order for reading many keys.
 func BySlot() ScanOption { return scanOption(func(c *scanConfig) { c.setOrder(true) }) }
 
 func (c *scanConfig) setOrder(bySlot bool) {
@@ -66,7 +68,7 @@ type ScanReport struct {
 	Items    uint64 // items returned or counted
 	Seeks    uint64 // storage seeks on the nodes
 	Examined uint64 // keys that the nodes examined
-	Streams  int    // streams opened: one per shard, plus one per interruption and per batch
+	Streams  int    // streams opened: one per node or shard, plus one per interruption and batch
 	Resumed  int    // streams that resumed where an earlier stream ended
 	position Token
 }
@@ -93,33 +95,32 @@ func (r *ScanReport) Token() Token { return r.position }
 // Canceling ctx ends the whole scan. If ctx has no deadline, the scan fails with
 // [ErrTimeout] when it receives nothing for the client's timeout.
 //
-// A scan in [ByKey] order has at most 48 streams open, regardless of the number of shards.
-// Up to 32 of them stay open, and each buffers a 256 KiB page plus one value. The remaining
-// shards are read in batches, each from a newer snapshot as after an interruption. These
-// shards share a buffer of 16 MiB, or one key per shard if that is larger, and values that
-// do not fit are fetched when the scan reaches them. Other scans buffer one page. Data in
-// flight on the connections is additional to these limits.
+// A scan in [ByKey] order sends one request to each of the fewest nodes that hold all the shards,
+// and these nodes also answer for the shards that they do not lead. Below cluster version 4, it
+// sends one request to each shard. It has at most 48 streams open. Up to 32 of them stay open, and
+// each buffers a 256 KiB page plus one value. Any others are read in batches, each from a newer
+// snapshot as after an interruption. They share a buffer of 16 MiB, or one key each if that is
+// larger, and values that do not fit are fetched when the scan reaches them. A scan in [BySlot]
+// order buffers one page at a time, or one per node while it finds out whether it has few keys.
+// Data in flight on the connections is additional to these limits.
 func (c *Client) Scan(ctx context.Context, keys Keys, opts ...ScanOption) iter.Seq2[Item, error] {
-	return func(yield func(Item, error) bool) {
-		s, err := c.newScan(ctx, verbScan, keys, opts)
-		defer s.end(&err)
-		if err == nil && s.bySlot {
-			err = s.eachShard(func(st *shardScan) error { return s.drain(st, yield) })
-		} else if err == nil {
-			err = s.merge(yield)
-		}
-		if err == errStop {
-			err = nil
-		}
-		if err != nil {
-			yield(Item{}, err)
-		}
-	}
+	return func(yield func(Item, error) bool) { c.scanInto(ctx, verbScan, keys, opts, yield) }
 }
 
-// countAhead is how many shards count at the same time as the one whose turn it is. Nodes
-// bound how many scans they serve.
-const countAhead = 4
+// scanInto runs a scan as the body of an iterator.
+func (c *Client) scanInto(ctx context.Context, v verb, keys Keys, opts []ScanOption, yield func(Item, error) bool) {
+	s, err := c.newScan(ctx, v, keys, opts)
+	defer s.end(&err)
+	if err == nil {
+		err = s.run(yield)
+	}
+	if err == errStop {
+		err = nil
+	}
+	if err != nil {
+		yield(Item{}, err)
+	}
+}
 
 // Count returns the number of selected keys without transferring their values. Like a scan
 // in [BySlot] order, it reads one snapshot per shard, each taken at a different time.
@@ -129,25 +130,9 @@ func (c *Client) Count(ctx context.Context, keys Keys, opts ...ScanOption) (uint
 	if err != nil {
 		return 0, err
 	}
-	err = s.eachShard(func(st *shardScan) error {
-		// Start some shards ahead, so that they count at the same time.
-		for i := 0; i < min(countAhead, len(s.pending)); i++ {
-			if s.pending[i].stream == nil {
-				if err := s.pending[i].open(s.insertAfter(i)); err != nil {
-					return err
-				}
-			}
-		}
-		for !st.done {
-			n, err := st.receive(s.addNext)
-			if err != nil {
-				return err
-			}
-			s.given += n
-			s.report.Items = s.given
-		}
-		return nil
-	})
+	if err = s.countSmall(); err == nil {
+		err = s.countAll()
+	}
 	return s.given, err
 }
 
@@ -170,7 +155,11 @@ type DeleteProgress struct {
 // with [ErrInDoubt].
 func (c *Client) DeleteRange(ctx context.Context, keys Keys, progress func(DeleteProgress)) (uint64, error) {
 	s, err := c.newScan(ctx, verbDeleteRange, keys, nil)
-	defer s.end(&err)
+	var deleted uint64
+	defer func() {
+		s.given = deleted
+		s.end(&err)
+	}()
 	if err != nil {
 		return 0, err
 	}
@@ -181,7 +170,7 @@ func (c *Client) DeleteRange(ctx context.Context, keys Keys, progress func(Delet
 			results, err := c.finishMany(s.ctx, c.deletes(step, nil))
 			for i := range results {
 				if results[i].Err == nil {
-					s.given++
+					deleted++
 				}
 			}
 			if err != nil {
@@ -191,29 +180,19 @@ func (c *Client) DeleteRange(ctx context.Context, keys Keys, progress func(Delet
 		}
 		if progress != nil {
 			arc := keys.arc()
-			progress(DeleteProgress{Deleted: s.given, Fraction: float64(behind-arc.From) / float64(arc.Len())})
+			progress(DeleteProgress{Deleted: deleted, Fraction: float64(behind-arc.From) / float64(arc.Len())})
 		}
 		return nil
 	}
-	err = s.eachShard(func(st *shardScan) error {
-		for {
-			ok, err := st.next(s.addNext)
-			if err != nil {
-				return err
-			}
-			if !ok {
-				return nil
-			}
-			step = append(step, st.take().Key)
-			if len(step) == deleteStep {
-				if err := flush(shardmap.SlotOf([]byte(step[len(step)-1]))); err != nil {
-					return err
-				}
-			}
+	var failed error
+	err = s.run(func(item Item, _ error) bool {
+		if step = append(step, item.Key); len(step) == deleteStep {
+			failed = flush(slotOf(item.Key))
 		}
+		return failed == nil
 	})
-	if err == nil {
+	if err = cmp.Or(failed, err); err == nil {
 		err = flush(keys.arc().To)
 	}
-	return s.given, err
+	return deleted, err
 }

@@ -3,6 +3,7 @@ package client
 import (
 	"errors"
 
+	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -24,13 +25,20 @@ func SkipUnavailable(missing func(slots shardmap.Arc, cause error)) ScanOption {
 	})
 }
 
-// giveUp handles the final error of a shard scan. It returns nil if the shard is skipped.
+// rescues reports whether the scan wants whatever data is left, however stale.
+func (s *scan) rescues() bool { return s.missing != nil && s.level == kvv1.ReadLevel_READ_LEVEL_ANY }
+
+// giveUp handles the final error of a source. It returns nil if the scan continues.
 func (st *shardScan) giveUp(err error, also func([]*shardScan)) error {
 	s := st.scan
 	unavailable := errors.Is(err, ErrUnavailable) || errors.Is(err, ErrTimeout)
-	// Without a route, the cluster was never reached and no shard is known to be at fault.
-	if s.missing == nil || !unavailable || s.ctx.Err() != nil || st.retry.probe.try.route == nil {
+	switch {
+	case s.missing == nil || !unavailable || s.ctx.Err() != nil:
 		return err
+	case !st.routed:
+		return nil // a node has failed, so try the others and then each shard
+	case st.retry.probe.try.route == nil:
+		return err // the cluster was never reached, and no shard is known to be at fault
 	}
 	if st.skipRead(); !st.done {
 		also(st.splitByRoute()) // the arc may still cover other shards

@@ -1,6 +1,7 @@
 package client
 
 import (
+	"bytes"
 	"cmp"
 	"container/heap"
 	"context"
@@ -10,7 +11,7 @@ import (
 	"github.com/ringfort/ringfort/shardmap"
 )
 
-// This file runs scans: one shard after the other, or all of them merged by key.
+// This file runs scans: one source after the other, or all of them merged by key.
 
 // scan is one scan that is running. It belongs to the goroutine of the loop.
 type scan struct {
@@ -22,6 +23,8 @@ type scan struct {
 	trace        trace
 	keys         Keys
 	order        kvv1.ScanOrder
+	ranges       bool         // it uses the Ranges service
+	position     Token        // the version at which each slot was first read
 	lastProgress *instant     // when any shard scan last got something
 	given        uint64       // items given out, counted or deleted
 	pending      []*shardScan // in the order of the scan
@@ -40,7 +43,10 @@ func (c *Client) newScan(ctx context.Context, v verb, keys Keys, opts []ScanOpti
 	if problem == "" {
 		problem = keys.check(&c.limits)
 	}
-	if problem == "" && v != verbScan && (s.reverse || s.limit != 0 || s.ordered || s.paged) {
+	if problem == "" && v == verbList && s.bySlot {
+		problem = "BySlot cannot be used with list"
+	}
+	if problem == "" && v != verbScan && v != verbList && (s.reverse || s.limit != 0 || s.ordered || s.paged) {
 		problem = "order and limit options cannot be used with " + v.String()
 	}
 	if problem == "" {
@@ -59,18 +65,76 @@ func (c *Client) newScan(ctx context.Context, v verb, keys Keys, opts []ScanOpti
 		s.report = new(ScanReport)
 	}
 	*s.report = ScanReport{}
-	s.count, s.bySlot = v == verbCount, s.bySlot || v != verbScan
-	s.order = kvv1.ScanOrder_SCAN_ORDER_KEY
-	if s.bySlot || keys.one { // within a slot the orders are the same
-		s.order = kvv1.ScanOrder_SCAN_ORDER_SLOT
-	}
-	s.start()
-	return s, nil
+	s.count, s.bySlot = v == verbCount, s.bySlot || v == verbCount || v == verbDeleteRange
+	return s, s.start()
 }
 
 func (s *scan) end(err *error) {
 	s.cancel()
 	s.trace.endStream(s.given, *err)
+}
+
+// extendPosition adds slots that are read for the first time to the token.
+func (s *scan) extendPosition(versions []versionRange) {
+	if s.position.IsZero() {
+		s.position = Token{cluster: s.client.topology.cluster(), exact: true, ranges: versions}
+	} else {
+		all := slices.Concat(s.position.ranges, versions)
+		slices.SortFunc(all, func(a, b versionRange) int { return cmp.Compare(a.from, b.from) })
+		s.position.ranges = all[:0]
+		for _, m := range all {
+			s.position.ranges = joined(s.position.ranges, m)
+		}
+	}
+	s.report.position = s.position
+}
+
+// run gives out all items in the order of the scan. The error is errStop if the loop or the limit
+// has ended it early.
+func (s *scan) run(yield func(Item, error) bool) error {
+	if !s.bySlot {
+		return s.merge(yield)
+	}
+	items, err := s.collectSmall()
+	if err != nil {
+		return err
+	}
+	for _, item := range items {
+		if err := s.emit(item, yield); err != nil {
+			return err
+		}
+	}
+	return s.eachShard(func(st *shardScan) error { return s.drain(st, yield) })
+}
+
+// countAhead is how many sources count at the same time as the one whose turn it is. Nodes
+// bound how many scans they serve.
+const countAhead = 4
+
+// countAll adds up the counts of all sources. The error is errStop if they reach the limit.
+func (s *scan) countAll() error {
+	return s.eachShard(func(st *shardScan) error {
+		if err := st.open(s.addNext); err != nil {
+			return err
+		}
+		// Start some sources ahead, so that they count at the same time.
+		for i := 0; i < min(countAhead, len(s.pending)); i++ {
+			if err := s.pending[i].open(s.insertAfter(i)); err != nil {
+				return err
+			}
+		}
+		for !st.done {
+			n, err := st.receive(s.addNext)
+			if err != nil {
+				return err
+			}
+			s.given += n
+			if s.report.Items = s.given; s.limit != 0 && s.given >= s.limit {
+				return errStop
+			}
+		}
+		return nil
+	})
 }
 
 // eachShard has use read each shard scan to its end, in the order of the slots. A shard
@@ -176,7 +240,9 @@ func (s *scan) merge(yield func(Item, error) bool) error {
 			return nil
 		}
 		st := h.scans[0]
-		if st.completeItems == 0 {
+		// Several sources may have keys below the same child of a listing.
+		repeated := s.tree.groups() && bytes.Equal(st.items[0].GetKey(), s.last)
+		if st.completeItems == 0 && !repeated {
 			ok, err := st.readValue(s.addNext)
 			if err != nil {
 				return err
@@ -184,10 +250,11 @@ func (s *scan) merge(yield func(Item, error) bool) error {
 			s.fixHead(ok)
 			continue // another key may be the first now
 		}
-		item := st.take()
-		s.last = append(s.last[:0], item.Key...)
-		if err := s.emit(item, yield); err != nil {
-			return err
+		if item := st.take(); !repeated {
+			s.last = append(s.last[:0], item.Key...)
+			if err := s.emit(item, yield); err != nil {
+				return err
+			}
 		}
 		ok, err := st.next(s.addNext)
 		if err != nil {
@@ -212,9 +279,6 @@ func (s *scan) fixHead(ok bool) {
 func (s *scan) fillHeap() error {
 	for len(s.pending) > 0 {
 		for i := 0; i < len(s.pending) && len(s.open) < s.streams; i++ {
-			if s.pending[i].stream != nil {
-				continue
-			}
 			if err := s.pending[i].open(s.insertAfter(i)); err != nil {
 				return err
 			}
@@ -369,7 +433,7 @@ func (st *shardScan) readValue(also func([]*shardScan)) (bool, error) {
 	item := st.items[0]
 	for _, k := range keys {
 		// Keys before it are gone; keys outside the arc belong to another shard scan now.
-		if s.before(item.GetKey(), k.GetKey()) && st.arc.Contains(shardmap.SlotOf(k.GetKey())) {
+		if s.before(item.GetKey(), k.GetKey()) && (k.GetIsPrefix() || st.owns(shardmap.SlotOf(k.GetKey()))) {
 			st.items = append(st.items, k)
 		}
 	}

@@ -411,7 +411,7 @@ func TestScanByKeyAmongWrites(t *testing.T) {
 	for seed := range uint64(80) {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 			bubble(t, func(t *testing.T) {
-				b, r := scanAmongWrites(t, seed)
+				b, r := scanAmongWrites(t, seed, newModel)
 				bare, resumed = bare+b, resumed+r
 			})
 		})
@@ -421,7 +421,7 @@ func TestScanByKeyAmongWrites(t *testing.T) {
 	}
 }
 
-func scanAmongWrites(t *testing.T, seed uint64) (bare, resumed int) {
+func scanAmongWrites(t *testing.T, seed uint64, newModel modelMaker) (bare, resumed int) {
 	rng := rand.New(rand.NewPCG(seed, 2))
 	m := newModel(t, 2, 3+rng.IntN(10))
 	m.streams.page, m.streams.most = 1+rng.IntN(5), 2+rng.IntN(10)

@@ -10,7 +10,9 @@ import (
 )
 
 // A watch from the scan's token would never correct a value that is older than the token.
-func TestAResumedScanIsNotOlderThanItsToken(t *testing.T) {
+func TestAResumedScanIsNotOlderThanItsToken(t *testing.T) { resumedScans(t, newModel) }
+
+func resumedScans(t *testing.T, newModel modelMaker) {
 	for name, level := range map[string]LevelOption{"any": Any(), "bounded": BoundedStale(time.Hour), "session": AtLeast(Token{})} {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, func(t *testing.T) {

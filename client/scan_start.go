@@ -1,6 +1,11 @@
 package client
 
-import "fmt"
+import (
+	"fmt"
+
+	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
+	"github.com/ringfort/ringfort/shardmap"
+)
 
 // StartAfter makes a scan begin after key in the scan's own order, so it paginates with any
 // combination of [ByKey], [BySlot] and [Reverse]. Pass the last key of the previous page, which
@@ -18,6 +23,9 @@ func (s *scan) checkStart() string {
 	if most := int(s.client.limits.key.Load()); len(s.startAfter) > most {
 		return fmt.Sprintf("the key of StartAfter has %d bytes, the limit for keys is %d", len(s.startAfter), most)
 	}
+	if most := int(s.client.limits.key.Load()); len(s.tree.separator) > most {
+		return fmt.Sprintf("the separator has %d bytes, the limit for keys is %d", len(s.tree.separator), most)
+	}
 	// This is how a loop that passes its last key to Keys.After would lose keys.
 	ascending := !s.reverse && (!s.bySlot || s.keys.arc().Len() == 1)
 	if s.keys.raised && s.limit != 0 && !ascending && !s.paged {
@@ -27,21 +35,44 @@ func (s *scan) checkStart() string {
 	return ""
 }
 
-// start creates the first shard scan, unless no key can follow the start.
-func (s *scan) start() {
-	var lastKey []byte
-	switch {
-	case s.startAfter == "":
-	case s.bySlot:
-		lastKey = []byte(s.startAfter) // as if the scan had been interrupted there
-	case s.reverse:
-		s.keys = s.keys.before(s.startAfter)
-	default:
-		s.keys = s.keys.After(s.startAfter)
+// start creates the first source, unless no key can follow the start.
+func (s *scan) start() error {
+	s.order = kvv1.ScanOrder_SCAN_ORDER_KEY
+	if s.bySlot || s.keys.one { // within a slot the orders are the same
+		s.order = kvv1.ScanOrder_SCAN_ORDER_SLOT
 	}
-	if !s.keys.nothing {
-		st := s.newShardScan(s.keys.arc())
-		st.lastKey = lastKey
-		s.pending = []*shardScan{st}
+	if s.startAfter != "" && !s.bySlot {
+		s.keys = s.tree.following(s.keys, s.startAfter, s.reverse)
 	}
+	if s.keys.nothing {
+		return nil
+	}
+	st := s.newShardScan(s.keys.arc())
+	s.pending = []*shardScan{st}
+	if s.bySlot {
+		st.lastKey = []byte(s.startAfter) // as if the scan had been interrupted there
+		return nil
+	}
+	return s.chooseService(st)
+}
+
+// chooseService decides whether a scan in key order reads from nodes or from shards. A single
+// slot is in key order anyway. A rescue reads from shards, because that asks their leaders first.
+func (s *scan) chooseService(first *shardScan) error {
+	t, arc := &s.client.topology, s.keys.arc()
+	if s.keys.one && !s.tree.groups() || s.rescues() {
+		return nil
+	}
+	if t.epoch() == 0 { // the first connection brings the map, and with it the cluster version
+		if _, _, err := first.retry.connect(s.ctx); err != nil && t.epoch() == 0 {
+			return err
+		}
+	}
+	s.ranges = t.level() >= shardmap.IndexLevel
+	// Within one shard the route is best: it leads to the leader, which answers soonest.
+	if s.ranges && t.lookup(arc.From) != t.lookup(arc.To-1) {
+		first.routed = false
+		first.assign(share{slots: []shardmap.Arc{arc}})
+	}
+	return nil
 }

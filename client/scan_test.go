@@ -141,11 +141,13 @@ func TestScanLeftEarly(t *testing.T) {
 
 // TestScanThroughTrouble interrupts scans in every way: the keys that do not change
 // are all there, once and in order.
-func TestScanThroughTrouble(t *testing.T) {
+func TestScanThroughTrouble(t *testing.T) { scansThroughTrouble(t, newModel) }
+
+func scansThroughTrouble(t *testing.T, newModel modelMaker) {
 	resumed := 0
 	for seed := range uint64(40) {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
-			bubble(t, func(t *testing.T) { resumed += troubledScan(t, seed) })
+			bubble(t, func(t *testing.T) { resumed += troubledScan(t, seed, newModel) })
 		})
 	}
 	if resumed < 60 {
@@ -153,7 +155,7 @@ func TestScanThroughTrouble(t *testing.T) {
 	}
 }
 
-func troubledScan(t *testing.T, seed uint64) (resumed int) {
+func troubledScan(t *testing.T, seed uint64, newModel modelMaker) (resumed int) {
 	rng := rand.New(rand.NewPCG(seed, 1))
 	m := newModel(t, 3, 1+int(seed%3))
 	c := m.w.open("n1:7400,n2:7400,n3:7400")

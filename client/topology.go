@@ -20,6 +20,8 @@ type topology struct {
 	all      atomic.Pointer[[]*conn]       // seeds, then the other nodes
 	mapEpoch atomic.Uint64                 // of current
 	turns    atomic.Uint64                 // where reads begin to go round the replicas
+	layout   atomic.Pointer[layout]        // nil until a scan needs it, and after a route has changed
+	scans    atomic.Uint64                 // counts scans, which take turns among equivalent nodes
 	led      atomic.Pointer[chan struct{}] // closed and replaced when a leader is heard of
 
 	mu        sync.Mutex // taken before a connection's; never held while waiting

@@ -1,0 +1,216 @@
+package client
+
+import (
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/ringfort/ringfort/shardmap"
+)
+
+// This file chooses the nodes that a scan reads from.
+
+const (
+	// maxCovers bounds how many equivalent choices of nodes a client keeps and uses in turn.
+	maxCovers = 8
+	// shunFor is how long scans prefer other nodes to one that has failed or refused a scan.
+	shunFor = 5 * time.Second
+)
+
+// share is the slots that a scan reads from one node. If node is nil, no node was eligible, and
+// slots is one range that follows one route.
+type share struct {
+	node  *conn
+	slots []shardmap.Arc // in ascending order; never changed
+}
+
+// routeSpan is a range of slots that follow one route, which is nil if none is known.
+type routeSpan struct {
+	arc   shardmap.Arc
+	route *route
+}
+
+// layout is an immutable view of all routes. It is dropped when any route changes.
+type layout struct {
+	spans []routeSpan
+	// covers returns the smallest known ways to read all slots if every node is healthy.
+	covers func() [][]share
+}
+
+func (t *topology) currentLayout() *layout {
+	if l := t.layout.Load(); l != nil {
+		return l
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if l := t.layout.Load(); l != nil {
+		return l
+	}
+	l := new(layout)
+	for slot := range shardmap.Slot(shardmap.Slots) {
+		if r := t.lookup(slot); slot == 0 || r != l.spans[len(l.spans)-1].route {
+			l.spans = append(l.spans, routeSpan{shardmap.Arc{From: slot}, r})
+		}
+		l.spans[len(l.spans)-1].arc.To = slot + 1
+	}
+	l.covers = sync.OnceValue(func() [][]share { return smallestCovers(l.spans, t.client.random) })
+	t.layout.Store(l)
+	return l
+}
+
+// within returns the parts of the spans that lie in the slots.
+func (l *layout) within(slots []shardmap.Arc) (parts []routeSpan) {
+	spans := l.spans
+	for _, arc := range slots {
+		for arc.From < arc.To {
+			for spans[0].arc.To <= arc.From {
+				spans = spans[1:]
+			}
+			to := min(arc.To, spans[0].arc.To)
+			parts = append(parts, routeSpan{shardmap.Arc{From: arc.From, To: to}, spans[0].route})
+			arc.From = to
+		}
+	}
+	return parts
+}
+
+// smallestCovers begins a cover with each of several nodes and keeps those with the fewest shares.
+func smallestCovers(spans []routeSpan, r *random) (best [][]share) {
+	var firsts []*conn
+	for _, span := range spans {
+		for _, n := range span.route.replicas() {
+			if !slices.Contains(firsts, n) { // in random order, so that clients spread
+				firsts = slices.Insert(firsts, int(r.below(uint64(len(firsts)+1))), n)
+			}
+		}
+	}
+	for _, first := range firsts[:min(len(firsts), maxCovers)] {
+		shares := cover(spans, first, func(*route, *conn) bool { return true })
+		switch {
+		case len(best) == 0 || len(shares) < len(best[0]):
+			best = [][]share{shares}
+		case len(shares) == len(best[0]):
+			best = append(best, shares)
+		}
+	}
+	return best
+}
+
+// cover divides the spans among few nodes: after first, which may be nil, it always takes the node
+// that is eligible for most of the remaining slots. Shares without a node come last.
+func cover(spans []routeSpan, first *conn, eligible func(*route, *conn) bool) (shares []share) {
+	rest := slices.Clone(spans)
+	for n := first; len(rest) > 0; n = nil {
+		if n == nil {
+			if n = widest(rest, eligible); n == nil {
+				break
+			}
+		}
+		sh := share{node: n}
+		rest = slices.DeleteFunc(rest, func(span routeSpan) bool {
+			held := slices.Contains(span.route.replicas(), n) && eligible(span.route, n)
+			if held {
+				sh.slots = appendArc(sh.slots, span.arc)
+			}
+			return held
+		})
+		if len(sh.slots) > 0 {
+			shares = append(shares, sh)
+		}
+	}
+	for _, span := range rest {
+		shares = append(shares, share{slots: []shardmap.Arc{span.arc}})
+	}
+	return shares
+}
+
+// widest returns the node that is eligible for the most slots, or nil. Among equals it prefers one
+// that is connected.
+func widest(spans []routeSpan, eligible func(*route, *conn) bool) (best *conn) {
+	held := make(map[*conn]int)
+	for _, span := range spans {
+		for _, n := range span.route.replicas() {
+			if !eligible(span.route, n) {
+				continue
+			}
+			held[n] += span.arc.Len()
+			if held[n] > held[best] || held[n] == held[best] && n.inPhase(phaseReady) {
+				best = n
+			}
+		}
+	}
+	return best
+}
+
+// coverSlots divides slots among the fewest nodes that are expected to answer, leaving out those
+// that were tried.
+func (t *topology) coverSlots(slots []shardmap.Arc, prefer replicas, tried []*conn) []share {
+	l, now := t.currentLayout(), t.client.now()
+	if slotCount(slots) == shardmap.Slots && len(tried) == 0 && prefer != replicaFollower {
+		if shares := t.nextCover(l.covers(), prefer, now); shares != nil {
+			return shares
+		}
+	}
+	usable := func(r *route, n *conn) bool {
+		return n.usable(now) && !slices.Contains(tried, n) && (prefer != replicaFollower || n != r.likelyLeader())
+	}
+	spans := l.within(slots)
+	shares := cover(spans, nil, func(r *route, n *conn) bool { return usable(r, n) && !n.shunned(now) })
+	if shares[len(shares)-1].node == nil {
+		shares = cover(spans, nil, usable)
+	}
+	return shares
+}
+
+// nextCover takes the covers in turn and returns one whose nodes are all connected and healthy, or
+// nil. It never waits for a connection, but starts one for later scans, unless this is the client's
+// first scan and perhaps its only one.
+func (t *topology) nextCover(covers [][]share, prefer replicas, now instant) (best []share) {
+	turn := t.scans.Add(1)
+	for i := range uint64(len(covers)) {
+		shares, healthy := covers[(turn+i)%uint64(len(covers))], true
+		for _, sh := range shares {
+			n := sh.node
+			if n != nil && n.inPhase(phaseIdle) && turn > 1 {
+				n.start()
+			}
+			healthy = healthy && n != nil && n.inPhase(phaseReady) && n.usable(now) && !n.shunned(now)
+		}
+		switch {
+		case !healthy:
+		case prefer != replicaNearest:
+			return shares
+		case best == nil || slowest(shares) < slowest(best):
+			best = shares
+		}
+	}
+	return best
+}
+
+// slowest returns the highest read latency among the nodes.
+func slowest(shares []share) (latency int64) {
+	for _, sh := range shares {
+		latency = max(latency, sh.node.readLatency.Load())
+	}
+	return latency
+}
+
+func (n *conn) shun(now instant) { n.shunnedUntil.Store(int64(now + shunFor)) }
+
+func (n *conn) shunned(now instant) bool { return now < instant(n.shunnedUntil.Load()) }
+
+// appendArc appends a range of higher slots, or extends the last range by it.
+func appendArc(arcs []shardmap.Arc, arc shardmap.Arc) []shardmap.Arc {
+	if n := len(arcs); n > 0 && arcs[n-1].To == arc.From {
+		arcs[n-1].To = arc.To
+		return arcs
+	}
+	return append(arcs, arc)
+}
+
+func slotCount(arcs []shardmap.Arc) (n int) {
+	for _, arc := range arcs {
+		n += arc.Len()
+	}
+	return n
+}

@@ -1,0 +1,242 @@
+package client
+
+import (
+	"cmp"
+	"io"
+	"math"
+	"slices"
+
+	"google.golang.org/grpc"
+
+	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
+	"github.com/ringfort/ringfort/api/wire"
+	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/shardmap"
+)
+
+// This file reads many shards at once through the Ranges service of a node.
+
+// nodeStream is the state of one stream of the Ranges service.
+type nodeStream struct {
+	viaRanges  bool
+	versions   []versionRange // of the slots that the node serves; nil before the first page
+	pauseAfter uint64         // the node waits after this many items until it is asked; 0: never
+	received   uint64
+}
+
+// assign makes the source read a share.
+func (st *shardScan) assign(sh share) {
+	st.share, st.arc = sh, sh.slots[0]
+	st.retry.probe.slot, st.retry.probe.try = st.arc.From, attempt{}
+}
+
+// chooseNodes divides the source's slots among nodes. It keeps the first share and returns
+// sources for the others. Slots for which no node is left follow their shard's route.
+func (st *shardScan) chooseNodes() (others []*shardScan) {
+	s, t := st.scan, &st.scan.client.topology
+	var shares []share
+	if s.ranges {
+		shares = t.coverSlots(st.slots, s.replicas, st.tried)
+	} else {
+		shares = cover(t.currentLayout().within(st.slots), nil, func(*route, *conn) bool { return false })
+	}
+	if s.missing != nil {
+		*s.lastProgress = s.client.now() // a shard is skipped only after a full timeout of its own
+	}
+	for i, sh := range shares {
+		source := st
+		if i > 0 {
+			source = st.sibling(sh.slots[0])
+			others = append(others, source)
+		}
+		source.assign(sh)
+		source.routed, source.tried = sh.node == nil, slices.Clip(st.tried)
+		source.version = s.position.most(source.arc)
+	}
+	return others
+}
+
+// leaveNode makes the next attempt choose again. An overloaded node may be asked again, because
+// asking each shard instead would add load, unless the shards must be told apart to skip them.
+func (st *shardScan) leaveNode(kind kverr.Kind) {
+	if rules[kind].next != stepGiveUp && st.scan.ctx.Err() == nil {
+		st.node.shun(st.scan.client.now())
+	}
+	if kind != kverr.Overloaded || st.scan.missing != nil {
+		st.tried = append(st.tried, st.node)
+	}
+	st.node = nil
+}
+
+// beginAtNode begins a stream at the node that was chosen.
+func (st *shardScan) beginAtNode() error {
+	p := &st.retry.probe
+	p.try.conn, p.lastNode = st.node, st.node
+	service, err := st.node.awaitReady(st.scan.ctx)
+	if err != nil {
+		return err
+	}
+	return st.begin(service, nil)
+}
+
+// requestFromNode opens a stream and sends the request.
+func (st *shardScan) requestFromNode(service *services) (grpc.ClientStream, error) {
+	if st.routed {
+		st.slots = []shardmap.Arc{st.arc}
+	}
+	req := st.nodeRequest()
+	stream, err := kvv1.NewRangesClient(service.channel).Scan(st.idle.ctx)
+	if err != nil {
+		return nil, err
+	}
+	if err := stream.Send(req); err != nil && err != io.EOF { // after io.EOF, Recv has the reason
+		return nil, err
+	}
+	if st.pauseAfter = req.GetPauseAfter(); st.pauseAfter == 0 {
+		return stream, stream.CloseSend()
+	}
+	return stream, nil
+}
+
+func (st *shardScan) nodeRequest() *kvv1.NodeScanRequest {
+	s := st.scan
+	req := &kvv1.NodeScanRequest{
+		From: []byte(s.keys.from), To: []byte(s.keys.to), After: st.lastKey, Reverse: s.reverse,
+		Limit: st.limitStream(s.remaining()), KeysOnly: s.keysOnly || st.withoutValues, CountOnly: s.count,
+		Separator: []byte(s.tree.separator), PrefixLength: uint32(s.tree.prefixLen),
+		Level: s.level, MaxAgeUs: s.maxAge, ForDelete: s.verb == verbDeleteRange,
+	}
+	for _, arc := range st.slots {
+		req.Slots = append(req.Slots, &kvv1.Arc{From: uint32(arc.From), To: uint32(arc.To)})
+	}
+	if !st.oneBatch && !s.count {
+		req.PauseAfter = likelyItems(req.Limit, float64(slotCount(st.slots))/float64(s.keys.arc().Len()))
+	}
+	floor := s.floor().ranges
+	if st.keepsPosition() {
+		req.Level, req.MaxAgeUs = kvv1.ReadLevel_READ_LEVEL_SESSION, 0
+		for _, m := range s.position.ranges {
+			floor = raised(floor, shardmap.Arc{From: m.from, To: m.to}, m.version)
+		}
+	}
+	for _, m := range floor {
+		req.MinVersions = append(req.MinVersions, &kvv1.ArcVersion{Arc: &kvv1.Arc{From: uint32(m.from), To: uint32(m.to)}, Version: m.version})
+	}
+	return req
+}
+
+// likelyItems returns how many of the first limit items a source with the given fraction of the
+// slots will rarely exceed, or 0 if that may be all of them. Hashing makes the number binomial, so
+// this is the mean plus three standard deviations, plus the item that ends the merge.
+func likelyItems(limit uint64, fraction float64) uint64 {
+	mean := float64(limit) * fraction
+	if n := math.Ceil(mean+3*math.Sqrt(mean*(1-fraction))) + 1; n < float64(limit) {
+		return uint64(n)
+	}
+	return 0
+}
+
+// receiveFromNode takes in the next page and returns how many keys it counted.
+func (st *shardScan) receiveFromNode(also func([]*shardScan)) (uint64, error) {
+	if st.pauseAfter > 0 && st.received >= st.pauseAfter {
+		st.pauseAfter = 0
+		_ = st.stream.CloseSend() // asks for the rest; RecvMsg reports any failure
+	}
+	p := new(kvv1.NodeScanPage)
+	if err := st.stream.RecvMsg(p); err != nil {
+		return 0, streamError(err)
+	}
+	if st.versions == nil {
+		if err := st.acceptSlots(p, also); err != nil {
+			return 0, err
+		}
+	}
+	if p.GetDone() {
+		// The end of the stream follows at once. Canceling instead would cost another message.
+		_ = st.stream.RecvMsg(new(kvv1.NodeScanPage))
+	}
+	st.received += uint64(len(p.GetItems()))
+	st.accept(p)
+	return p.GetCount(), nil
+}
+
+// acceptSlots takes in what the first page says about the slots. Refused slots get a source of
+// their own. If the node serves none, the attempt has failed.
+func (st *shardScan) acceptSlots(p *kvv1.NodeScanPage, also func([]*shardScan)) error {
+	s, node := st.scan, st.retry.probe.try.conn
+	versions, served, refused, ok := dividedSlots(p, st.slots)
+	if !ok {
+		return kverr.New(kverr.Internal, "the node's response does not account for every requested slot")
+	}
+	for _, r := range p.GetRefused() {
+		st.retry.updateRoutes(r.GetRecord(), r.GetLeader())
+	}
+	if len(served) == 0 {
+		return wire.ErrorFromProto(p.GetRefused()[0].GetError())
+	}
+	if len(refused) > 0 {
+		node.shun(s.client.now())
+		other := st.sibling(refused[0])
+		other.assign(share{slots: refused})
+		other.routed, other.tried = false, append(slices.Clip(st.tried), node)
+		also([]*shardScan{other})
+	}
+	st.routed, st.share, st.versions = false, share{node, served}, versions
+	st.served = Served{By: servedBy(p.GetServed().GetServedBy()), Node: string(node.name())}
+	if !st.started {
+		s.extendPosition(versions)
+	}
+	s.sawVersions(versions)
+	return nil
+}
+
+// dividedSlots decodes which of the requested slots are served, at which versions, and which are
+// refused. It reports whether the two add up, since a gap would silently lose keys.
+func dividedSlots(p *kvv1.NodeScanPage, requested []shardmap.Arc) (versions []versionRange, served, refused []shardmap.Arc, ok bool) {
+	from, to, at := p.GetServed().GetFrom(), p.GetServed().GetTo(), p.GetServed().GetVersions()
+	if len(to) != len(from) || len(at) != len(from) {
+		return nil, nil, nil, false
+	}
+	versions = make([]versionRange, 0, len(from))
+	for i := range from {
+		arc := shardmap.Arc{From: shardmap.Slot(from[i]), To: shardmap.Slot(to[i])}
+		versions, served = joined(versions, versionRange{arc.From, arc.To, at[i]}), appendArc(served, arc)
+	}
+	for _, r := range p.GetRefused() {
+		if r.GetError() == nil {
+			return nil, nil, nil, false
+		}
+		refused = append(refused, shardmap.Arc{From: shardmap.Slot(r.GetSlots().GetFrom()), To: shardmap.Slot(r.GetSlots().GetTo())})
+	}
+	all := served
+	if len(refused) > 0 {
+		all, refused = sortedArcs(slices.Concat(served, refused)), sortedArcs(refused)
+	}
+	return versions, served, refused, slices.Equal(all, requested)
+}
+
+// sortedArcs sorts ranges and joins those that are adjacent.
+func sortedArcs(arcs []shardmap.Arc) (out []shardmap.Arc) {
+	slices.SortFunc(arcs, func(a, b shardmap.Arc) int { return cmp.Compare(a.From, b.From) })
+	for _, arc := range arcs {
+		out = appendArc(out, arc)
+	}
+	return out
+}
+
+// sawVersions passes the versions of a node's snapshot on to the session and the shard clock.
+func (s *scan) sawVersions(versions []versionRange) {
+	t := &s.client.topology
+	var newest uint64
+	for _, m := range versions {
+		if newest = max(newest, m.version); s.session == nil {
+			continue
+		}
+		arc := shardmap.Arc{From: m.from, To: m.to}
+		if first, last := t.lookup(m.from), t.lookup(m.to-1); first != nil && last != nil {
+			arc = shardmap.Arc{From: first.record.Arc.From, To: last.record.Arc.To} // a version holds for its whole shard
+		}
+		s.session.saw(s.position.cluster, arc, m.version)
+	}
+	s.client.shardTime.saw(newest)
+}

@@ -1,0 +1,85 @@
+package client
+
+import (
+	"cmp"
+	"context"
+	"slices"
+
+	"github.com/ringfort/ringfort/shardmap"
+)
+
+// Reading a key range in slot order costs one seek per slot, but then little per key. Reading it in
+// key order costs one seek per key. Scans that need slot order or no order therefore try key order
+// first, and abandon it once the selection has enough keys to be worth the seeks.
+const (
+	smallScanItems  = 512
+	smallScanBytes  = 256 << 10
+	smallCountItems = shardmap.Slots / 2
+)
+
+// mayBeSmall reports whether key order is worth trying. Without bounds, slot order needs no seeks.
+// A scan that is divided by slots or into pages would repeat the attempt for every part.
+func (s *scan) mayBeSmall() bool {
+	return s.bySlot && s.missing == nil && (s.keys.from != "" || s.keys.to != "") &&
+		s.keys.arc().Len() == shardmap.Slots && s.startAfter == "" && (s.limit == 0 || s.limit >= smallScanItems)
+}
+
+// trySmall runs read on a scan of the same keys in key order. If that ends within most items, it
+// takes the place of this scan.
+func (s *scan) trySmall(most uint64, read func(*scan) error) (small bool, err error) {
+	if !s.mayBeSmall() {
+		return false, nil
+	}
+	trial := &scan{scanConfig: s.scanConfig, client: s.client, verb: s.verb, keys: s.keys}
+	trial.bySlot, trial.reverse, trial.limit = false, false, most+1
+	trial.ctx, trial.cancel = context.WithCancel(s.ctx)
+	defer trial.cancel()
+	if err := trial.start(); err != nil || !trial.ranges {
+		return false, err
+	}
+	if err = read(trial); err != nil && err != errStop {
+		return false, err
+	}
+	if err == errStop || s.report.Resumed > 0 { // slot order promises one snapshot per shard
+		s.report.Items, s.report.Resumed, s.report.position = 0, 0, Token{}
+		*s.lastProgress = s.client.now()
+		return false, nil
+	}
+	s.report.Items, s.pending = 0, nil
+	return true, nil
+}
+
+// collectSmall returns all items in slot order if there are few, and otherwise none.
+func (s *scan) collectSmall() ([]Item, error) {
+	var items []Item
+	size := 0
+	small, err := s.trySmall(smallScanItems, func(trial *scan) error {
+		return trial.merge(func(item Item, _ error) bool {
+			items = append(items, item)
+			size += len(item.Key) + len(item.Value)
+			return size <= smallScanBytes
+		})
+	})
+	if !small {
+		return nil, err
+	}
+	slices.SortStableFunc(items, func(a, b Item) int { return cmp.Compare(slotOf(a.Key), slotOf(b.Key)) })
+	if s.reverse {
+		slices.Reverse(items)
+	}
+	return items, nil
+}
+
+// countSmall counts the keys if there are few, and otherwise leaves that to the sources.
+func (s *scan) countSmall() error {
+	var n uint64
+	small, err := s.trySmall(smallCountItems, func(trial *scan) error {
+		err := trial.countAll()
+		n = trial.given
+		return err
+	})
+	if small {
+		s.given, s.report.Items = n, n
+	}
+	return err
+}
