@@ -219,4 +219,6 @@ type Event struct {
 	Key     string
 	Value   []byte    // EventPut: the new value
 	Expires time.Time // EventPut, EventDeadline: expiration time in shard time, or zero
+	// Ephemeral is set in an EventPut or EventDeadline if the key is ephemeral.
+	Ephemeral bool
 }

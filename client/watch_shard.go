@@ -336,7 +336,7 @@ func (p *resetPart) flush(last bool) bool {
 }
 
 func eventOf(c *kvv1.Change) Event {
-	e := Event{Key: string(c.GetKey()), Value: c.GetValue(), Expires: shardInstant(c.GetExpiresUs())}
+	e := Event{Key: string(c.GetKey()), Value: c.GetValue(), Expires: shardInstant(c.GetExpiresUs()), Ephemeral: c.GetEphemeral()}
 	switch c.GetKind() {
 	case kvv1.ChangeKind_CHANGE_KIND_PUT:
 		e.Type = EventPut
