@@ -242,7 +242,7 @@ func TestAUserOfOnePrefixCanBrowseIt(t *testing.T) {
 		if p := reader.get("/ui/data").wantText("#keys", "Enter a prefix"); len(p.all("#prefix")) != 1 {
 			p.failf("want the field for the prefix")
 		}
-		if p := reader.open("/ui/data?prefix=a/"); p.text("#keys .key") != "a/k" {
+		if p := reader.open("/ui/data?prefix=a/"); p.text("#keys tbody .key") != "k" {
 			p.failf("want only a/k")
 		}
 		refused := reader.open("/ui/data/edit?key=a/k").form().with("value", "mine").submit()

@@ -35,19 +35,27 @@ type keyRow struct {
 	entry
 	Key, Preview string
 	Binary       bool
+	Name, URL    string // the name leaves out the folder that the page shows
+	Folder       bool
 }
 
 type keyList struct {
 	freshness
-	Prefix   string
-	Denied   bool
-	Rows     []keyRow
-	Pages    []link
-	WatchURL string
+	Prefix       string
+	Flat         bool // it lists all keys with the prefix instead of folders
+	Trail, Views []link
+	Denied       bool
+	Rows         []keyRow
+	Pages        []link
+	WatchURL     string
 }
 
 func dataPage(r *request) (page, error) {
-	list := &keyList{Prefix: parseKey(r.param("prefix"))}
+	list := &keyList{Prefix: parseKey(r.param("prefix")), Flat: r.param("view") == "flat"}
+	list.Views = []link{{"Folders", r.with("view", "", "after", ""), !list.Flat}, {"Flat", r.with("view", "flat", "after", ""), list.Flat}}
+	if !list.Flat {
+		list.Trail = trail(list.Prefix)
+	}
 	list.WatchURL = "/v1/watch?prefix=" + url.QueryEscape(list.Prefix)
 	if r.param("after") != "" {
 		list.Pages = append(list.Pages, link{Label: "First", URL: r.with("after", "")})
@@ -63,8 +71,11 @@ func dataPage(r *request) (page, error) {
 func (l *keyList) scan(r *request) error {
 	ctx, cancel := context.WithTimeout(r.ctx, readTimeout)
 	defer cancel()
-	read := 0
-	for item, err := range r.opts.Executor.Scan(ctx, client.Prefix(l.Prefix).After(r.param("after")), client.Limit(keysPerPage+1)) {
+	read, separator := 0, folderSeparator
+	if l.Flat {
+		separator = ""
+	}
+	for item, err := range r.opts.Executor.List(ctx, l.Prefix, separator, client.StartAfter(r.param("after")), client.Limit(keysPerPage+1)) {
 		if err != nil {
 			return err
 		}
@@ -75,11 +86,23 @@ func (l *keyList) scan(r *request) error {
 		if err := r.chargeText(2*len(item.Key) + previewBytes); err != nil { // the key is also in its link
 			return err
 		}
-		row := keyRow{Key: item.Key, entry: entry{uint64(len(item.Value)), item.Version, item.Expires, r.remaining(item.Expires)}}
-		row.Preview, row.Binary = preview(item.Value)
-		l.Rows, read = append(l.Rows, row), read+len(item.Value)
+		l.Rows, read = append(l.Rows, l.row(r, item)), read+len(item.Value)
 	}
 	return nil
+}
+
+func (l *keyList) row(r *request, item client.Entry) keyRow {
+	row := keyRow{Key: item.Key, Name: item.Key, Folder: item.IsPrefix}
+	if name := item.Key[len(folderOf(l.Prefix)):]; !l.Flat && name != "" {
+		row.Name = name
+	}
+	if row.Folder {
+		row.URL = folderURL(item.Key)
+		return row
+	}
+	row.URL, row.entry = keyURL(item.Key), entry{uint64(len(item.Value)), item.Version, item.Expires, r.remaining(item.Expires)}
+	row.Preview, row.Binary = preview(item.Value)
+	return row
 }
 
 // readStatus returns the status of a page whose read has failed. An outage is not the page's failure (UI4).

@@ -52,16 +52,17 @@ func TestMarkupStaysText(t *testing.T) {
 			b.open(target).wantInert().wantText("#header", markup)
 		}
 		for target, selector := range map[string]string{
-			"/ui/nodes": "#nodes", "/ui/events": ".timeline", "/ui/traffic": "#hot-keys", "/ui/data": ".preview",
-			"/ui/data?prefix=" + url.QueryEscape(key):        "#keys .key",
-			"/ui/shards?node=" + url.QueryEscape(markup):     ".placement",
-			"/ui/data/key" + keyQuery(key):                   "#value",
-			"/ui/data/edit" + keyQuery(key):                  "#text",
-			"/ui/data/delete" + keyQuery(key):                "h1",
-			"/ui/data/new?prefix=" + url.QueryEscape(markup): "#header",
+			"/ui/nodes": "#nodes", "/ui/events": ".timeline", "/ui/traffic": "#hot-keys", "/ui/data?prefix=a/": ".preview",
+			"/ui/data?view=flat&prefix=" + url.QueryEscape(key): "#keys .key",
+			"/ui/shards?node=" + url.QueryEscape(markup):        ".placement",
+			"/ui/data/key" + keyQuery(key):                      "#value",
+			"/ui/data/edit" + keyQuery(key):                     "#text",
+			"/ui/data/delete" + keyQuery(key):                   "h1",
+			"/ui/data/new?prefix=" + url.QueryEscape(markup):    "#header",
 		} {
 			b.open(target).wantInert().wantText(selector, markup)
 		}
+		b.open("/ui/data?prefix="+url.QueryEscape(key)).wantInert().wantText(".trail", "textarea><")
 		taken := b.open("/ui/data/new").form().with("key", key, "value", markup)
 		taken.submit().want(http.StatusConflict).wantInert().wantText("#current", markup)
 		taken.with("ttl", markup).submit().want(http.StatusBadRequest).wantInert()

@@ -81,7 +81,7 @@ describe("a healthy cluster", { concurrency: 3 }, () => {
   test("markup in a key and a value stays text", async (t) => {
     const key = "markup/'\"><i data-injected>key</i>";
     const value = "</textarea></pre><i data-injected>value</i>&amp;";
-    const page = await open(t, "data?prefix=markup/");
+    const page = await open(t, "data?prefix=markup/&view=flat");
     /**
      * @param {string} selector
      * @param {string} text
@@ -111,6 +111,29 @@ describe("a healthy cluster", { concurrency: 3 }, () => {
     await showsAsText("#value", value);
   });
 
+  test("folders lead to a key and back, and their names stay text", async (t) => {
+    const folder = "<i data-injected>&amp; #?/";
+    await cluster.kvctl("put", `tree/${folder}leaf`, "deep");
+    await cluster.kvctl("put", "tree/top", "shallow");
+    const page = await open(t, "data");
+    const rows = page.locator("#keys tbody th");
+    const trail = page.getByRole("navigation", { name: "Folder" });
+
+    await page.getByRole("link", { name: "tree/" }).click();
+    await shows(rows, "top");
+    assert.deepEqual(await rows.allTextContents(), [folder, "top"]);
+    await page.getByRole("link", { name: folder }).click();
+    await shows(page.locator("#keys .preview"), "deep");
+    assert.deepEqual(await trail.getByRole("link").allTextContents(), ["All keys", "tree/", folder]);
+    assert.equal(await page.locator("[data-injected]").count(), 0);
+
+    await activate(trail.getByRole("link", { name: "tree/" }));
+    await shows(rows, "top");
+    await page.getByRole("link", { name: "Flat" }).click();
+    await shows(rows, "tree/top");
+    assert.deepEqual(await rows.allTextContents(), [`tree/${folder}leaf`, "tree/top"]);
+  });
+
   test("a key can be found and edited by keyboard alone", async (t) => {
     await cluster.kvctl("put", "keyboard/a", "old");
     const page = await open(t, "events");
@@ -118,7 +141,7 @@ describe("a healthy cluster", { concurrency: 3 }, () => {
     await tabTo(page.getByLabel("Prefix"));
     await page.keyboard.type("keyboard/\n");
     await page.waitForURL(/prefix=keyboard/);
-    await activate(page.getByRole("link", { name: "keyboard/a" }));
+    await activate(page.getByRole("link", { name: "a", exact: true }));
     await activate(page.getByRole("link", { name: "Edit…" }));
     await tabTo(page.getByLabel("Value", { exact: true }));
     await page.keyboard.press("ControlOrMeta+A");

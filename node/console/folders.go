@@ -1,0 +1,40 @@
+package console
+
+import (
+	"net/url"
+	"slices"
+	"strings"
+)
+
+// This file presents keys as a tree of folders.
+
+const (
+	folderSeparator = "/"
+	// maxCrumbs bounds the trail, whose size would grow with the square of the prefix.
+	maxCrumbs = 8
+)
+
+// folderOf returns a key or a prefix up to and including its last separator.
+func folderOf(key string) string { return key[:strings.LastIndex(key, folderSeparator)+1] }
+
+func folderURL(prefix string) string {
+	if prefix == "" {
+		return "/ui/data"
+	}
+	return "/ui/data?prefix=" + url.QueryEscape(formatKey(prefix))
+}
+
+// trail returns links to the top and to the innermost folders that contain a prefix.
+func trail(prefix string) (links []link) {
+	for folder := folderOf(prefix); folder != ""; {
+		parent := folderOf(strings.TrimSuffix(folder, folderSeparator))
+		if len(links) == maxCrumbs-1 {
+			parent = "" // the last link stands for all that remain
+		}
+		links = append(links, link{formatKey(folder[len(parent):]), folderURL(folder), folder == prefix})
+		folder = parent
+	}
+	links = append(links, link{"All keys", folderURL(""), prefix == ""})
+	slices.Reverse(links)
+	return links
+}
