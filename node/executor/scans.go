@@ -51,7 +51,7 @@ func (e *Executor) Count(ctx context.Context, keys client.Keys, opts ...client.S
 func (e *Executor) PrefersKeyOrder(keys client.Keys, slots []shardmap.Arc) bool {
 	from, to := keys.Bounds()
 	m := e.opts.Map()
-	return from+to != "" && len(slots) == 1 && m != nil && m.Level() >= shardmap.CursorLevel
+	return from+to != "" && len(slots) == 1 && m != nil && m.Level() >= shardmap.IndexLevel
 }
 
 // ScanKeys yields the selected keys in some slots, without their values and in the cheapest order.
@@ -81,8 +81,12 @@ func (e *Executor) DeleteRange(ctx context.Context, keys client.Keys, slots []sh
 			return 0, err
 		}
 	}
+	return e.deleteKeys(ctx, e.ScanKeys(ctx, keys, slots))
+}
+
+func (e *Executor) deleteKeys(ctx context.Context, keys iter.Seq2[string, error]) (deleted uint64, err error) {
 	d := &rangeDelete{Executor: e}
-	if err = d.run(ctx, e.ScanKeys(ctx, keys, slots)); err != nil && (d.deleted > 0 || d.inDoubt) {
+	if err = d.run(ctx, keys); err != nil && (d.deleted > 0 || d.inDoubt) {
 		err = kverr.New(kverr.OutcomeUnknown, "some of the keys may remain; run the command again: %w", err)
 	}
 	return d.deleted, err

@@ -117,6 +117,7 @@ func withSecureCluster(t *testing.T, test func(*testing.T, *secureCluster)) {
 			},
 			Configure: func(i int, cfg *config.Config) {
 				cfg.HTTPListen, cfg.Certs, cfg.AuditKeys = addressOf(cfg.Name), filepath.Join(dir, hosts[i]), true
+				cfg.HTTPAllowedOrigins = []string{allowedOrigin}
 			},
 		})
 		for _, s := range c.Servers {

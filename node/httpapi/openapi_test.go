@@ -98,11 +98,14 @@ func checkResponse(t *testing.T, r response) {
 	t.Helper()
 	for name, want := range map[string]string{
 		"Cache-Control": "no-store", "X-Content-Type-Options": "nosniff", "Cross-Origin-Resource-Policy": "same-origin",
-		"Content-Security-Policy": "sandbox; default-src 'none'; frame-ancestors 'none'", "Access-Control-Allow-Origin": "",
+		"Content-Security-Policy": "sandbox; default-src 'none'; frame-ancestors 'none'", "Access-Control-Allow-Credentials": "",
 	} {
 		if got := r.Header.Get(name); got != want {
 			r.failf("%s is %q, want %q", name, got, want)
 		}
+	}
+	if got := r.Header.Get("Access-Control-Allow-Origin"); got != "" && (got != allowedOrigin || got != r.Request.Header.Get("Origin")) {
+		r.failf("the response admits the origin %q", got)
 	}
 	described := describedResponse(r)
 	for name, header := range at(described, "headers") {

@@ -16,6 +16,10 @@ type page struct {
 		KeyBase64 []byte `json:"key_base64"`
 		Value     *string
 	}
+	Prefixes []struct {
+		Key       string
+		KeyBase64 []byte `json:"key_base64"`
+	}
 	Cursor, Position string
 }
 

@@ -50,6 +50,10 @@ func TestACursorSurvivesSplitsAndAChangeOfNode(t *testing.T) {
 			return c.connect(plainPort, pages%3)
 		}), keys)
 		wantKeys(t, scanAll(t, "MATCH k1?", func([]string) *session { return s }), keys[10:20])
+		// With COUNT 11, the matches fit one page. With COUNT 10, they are paged by slot.
+		for _, count := range []string{"10", "11"} {
+			wantKeys(t, scanAll(t, "MATCH k11* COUNT "+count, func([]string) *session { return s }), slices.Concat(keys[11:12], keys[110:120]))
+		}
 	})
 }
 

@@ -1,0 +1,30 @@
+package executor
+
+import (
+	"testing"
+
+	"github.com/ringfort/ringfort/internal/kverr"
+)
+
+func TestX4_ARangeDeleteCountsWhatWasAcknowledged(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		for _, tc := range []struct {
+			answers []kverr.Kind
+			deleted uint64
+			want    kverr.Kind
+		}{
+			{kinds(applied), 3, applied},
+			{kinds(kverr.Denied), 0, kverr.Denied},
+			{kinds(kverr.Denied, applied), 2, kverr.OutcomeUnknown},
+			{kinds(kverr.Denied, kverr.OutcomeUnknown), 0, kverr.OutcomeUnknown},
+		} {
+			w.script(tc.answers)
+			deleted, err := w.executor.deleteKeys(w.ctx, func(yield func(string, error) bool) {
+				_ = yield("{t}1", nil) && yield("{t}2", nil) && yield("{t}3", nil)
+			})
+			if deleted != tc.deleted || kverr.KindOf(err) != tc.want {
+				t.Errorf("%v: got %d and %v, want %d and %v", tc.answers, deleted, err, tc.deleted, tc.want)
+			}
+		}
+	})
+}
