@@ -105,7 +105,9 @@ func (g *Group) Admits(kind state.OpKind) error {
 }
 
 // frees reports whether operations of a kind make room in the end.
-func frees(kind state.OpKind) bool { return kind == state.OpDelete || kind == state.OpSweep }
+func frees(kind state.OpKind) bool {
+	return kind == state.OpDelete || kind == state.OpSweep || kind == state.OpEvict
+}
 
 // takesSpace reports whether they may leave more behind than there was. A transaction
 // counts as a put, whatever is in it.

@@ -145,6 +145,8 @@ const (
 	CursorLevel = 4
 	// IndexLevel is needed for the ordered key index.
 	IndexLevel = 4
+	// EphemeralLevel is needed for ephemeral keys.
+	EphemeralLevel = 4
 	// NewestLevel is the highest that this build knows.
 	NewestLevel = 4
 )

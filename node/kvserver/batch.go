@@ -82,6 +82,9 @@ func (s *Server) write(t *shardBatch, writes []int32, in requestBatch) {
 		op := in.ops[index]
 		b.kinds[opOf(op.Kind)]++
 		b.write.Ops[i] = kvop.Write(op, in.caller.request(op, in.owner))
+		if o := b.write.Ops[i].KeyOwner; o != nil {
+			o.User = in.owner
+		}
 		b.write.Ops[i].Chained = in.ordered && i > 0
 		b.prepare(i, op)
 		b.charge += requestBytes(op, in.estimate)

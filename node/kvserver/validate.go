@@ -163,6 +163,9 @@ func (s *Server) check(ctx context.Context, op *kvv1.Operation, c *caller) error
 		if kvop.HasConditionalLeaf(op) && s.opts.Shards.Map().Level() < shardmap.TxnLevel {
 			return kverr.New(kverr.Invalid, "if_present requires cluster version %d: finish the upgrade first", shardmap.TxnLevel)
 		}
+		if len(op.Owner) > 0 && s.opts.Shards.Map().Level() < shardmap.EphemeralLevel {
+			return kverr.New(kverr.Invalid, "ephemeral keys require cluster version %d: finish the upgrade first", shardmap.EphemeralLevel)
+		}
 		if kvop.SpansSlots(op) && s.opts.Shards.Map().Level() < shardmap.TxnLevel {
 			return kverr.New(kverr.CrossSlot, "a transaction over several slots requires cluster version %d: finish the upgrade first", shardmap.TxnLevel)
 		}
@@ -174,7 +177,8 @@ func (s *Server) check(ctx context.Context, op *kvv1.Operation, c *caller) error
 	if verb == VerbTxn {
 		err = s.authorizeTxn(ctx, op.Txn)
 	} else {
-		err = s.authorize(ctx, verb, key, op.WantPrevious || op.Condition != kvv1.Condition_CONDITION_NONE)
+		// An owner needs conditions to delete its key, so it must be able to read from the start.
+		err = s.authorize(ctx, verb, key, op.WantPrevious || op.Condition != kvv1.Condition_CONDITION_NONE || len(op.Owner) > 0)
 	}
 	if kind := kverr.KindOf(err); c.firstKinds && (kind == kverr.Denied || kind == kverr.Unauthenticated) {
 		return kverr.New(kverr.Invalid, "%s: %w", kind, err) // it would not know whether a write was applied

@@ -14,8 +14,8 @@ import (
 // The numbers of these enums are the same on the wire and in the log; beyond the
 // highest that this build knows, an operation is refused before it is converted.
 const (
-	_ = uint(kvv1.Condition_CONDITION_VERSION) - uint(state.IfVersion)
-	_ = uint(kvv1.Expiry_EXPIRY_AT) - uint(state.ExpireAt)
+	_ = uint(kvv1.Condition_CONDITION_ABSENT_OR_OWNED) - uint(state.IfAbsentOrOwned)
+	_ = uint(kvv1.Expiry_EXPIRY_WITH_OWNER) - uint(state.WithOwner)
 	_ = uint(kvv1.CompareKind_COMPARE_KIND_VALUE_GREATER) - uint(state.CompareValueGreater)
 )
 
@@ -78,12 +78,17 @@ func homeKey(t *kvv1.Txn) (home []byte, several bool) {
 	return home, several
 }
 
-// Write is the shard's form of a write that passed Check.
+// Write is the shard's form of a write that passed Check. The caller fills in the user of its
+// KeyOwner.
 func Write(op *kvv1.Operation, request state.RequestID) state.Op {
 	o := state.Op{
 		Key: Key(op), Value: op.Value, Request: request,
 		Condition: state.Condition(op.Condition), IfVersion: op.IfVersion,
 		Expiry: state.Expiry(op.Expiry), TTL: op.TtlUs, Delta: op.Delta, Previous: op.WantPrevious,
+	}
+	if len(op.Owner) > 0 {
+		o.KeyOwner = new(state.KeyOwner)
+		copy(o.KeyOwner.ID[:], op.Owner)
 	}
 	switch op.Kind { // the map is for the rest: these are the hot ones
 	case kvv1.OperationKind_OPERATION_KIND_PUT:
@@ -132,7 +137,7 @@ func leavesOf(leaves []*kvv1.Leaf) []state.Op {
 // no look at fields that it has not.
 func isPlain(op *kvv1.Operation) bool {
 	return (op.Kind == kvv1.OperationKind_OPERATION_KIND_PUT || op.Kind == kvv1.OperationKind_OPERATION_KIND_DELETE) &&
-		op.Condition == 0 && op.IfVersion == 0 && op.Expiry == 0 && op.TtlUs == 0 && op.Delta == 0 && op.Txn == nil
+		op.Condition == 0 && op.IfVersion == 0 && op.Expiry == 0 && op.TtlUs == 0 && op.Delta == 0 && op.Txn == nil && len(op.Owner) == 0
 }
 
 // Limits are a node's own bounds, which may be lower than the shards'.
@@ -153,8 +158,13 @@ func (l Limits) Check(op *kvv1.Operation) error {
 	if isPlain(op) {
 		return nil
 	}
-	if op.Condition < 0 || op.Condition > kvv1.Condition_CONDITION_VERSION || !knownExpiry(op.Expiry) {
+	if op.Condition < 0 || op.Condition > kvv1.Condition_CONDITION_ABSENT_OR_OWNED || !knownExpiry(op.Expiry) {
 		return kverr.New(kverr.Invalid, "condition %d or expiry mode %d is not supported by this node", op.Condition, op.Expiry)
+	}
+	if len(op.Owner) > 0 {
+		if err := CheckOwner(op.Owner); err != nil {
+			return err
+		}
 	}
 	if op.Txn != nil {
 		if err := l.checkTxn(op.Txn); err != nil {
@@ -171,7 +181,15 @@ func (l Limits) Check(op *kvv1.Operation) error {
 	return o.Validate()
 }
 
-func knownExpiry(e kvv1.Expiry) bool { return e >= 0 && e <= kvv1.Expiry_EXPIRY_AT }
+func knownExpiry(e kvv1.Expiry) bool { return e >= 0 && e <= kvv1.Expiry_EXPIRY_WITH_OWNER }
+
+// CheckOwner refuses what cannot be the ID of an owner of ephemeral keys.
+func CheckOwner(id []byte) error {
+	if want := len(state.KeyOwner{}.ID); len(id) != want {
+		return kverr.New(kverr.Invalid, "the owner is %d bytes long; it must be %d bytes", len(id), want)
+	}
+	return nil
+}
 
 // HasAbsoluteExpiry reports whether an operation, or any part of its transaction, uses EXPIRY_AT.
 func HasAbsoluteExpiry(op *kvv1.Operation) bool {
@@ -282,7 +300,7 @@ func Refusal(r *state.Result, op *state.Op) *kverr.Error {
 		e.Kind = kverr.TxnTooLarge
 	case state.StaleDuplicate:
 		e.Kind = kverr.StaleDuplicate
-	case state.TableFull:
+	case state.TableFull, state.EphemeralFull:
 		e.Kind, e.RetryAfter = kverr.Overloaded, tableFullRetry
 	case state.Locked, state.LocksFull:
 		e.Kind, e.RetryAfter = kverr.Overloaded, lockedRetry

@@ -205,9 +205,8 @@ func (m *Machine) expire(w Writer, slot shardmap.Slot, key []byte, deadline, ver
 	if err := m.unindex(w, slot, deadline, key); err != nil {
 		return err
 	}
-	m.key = DataKey(m.key[:0], slot, key)
 	m.changed(Change{Kind: ChangeExpire, Version: version, Key: key})
-	return w.Delete(m.key)
+	return m.remove(w, slot, key)
 }
 
 func (m *Machine) unindex(w Writer, slot shardmap.Slot, deadline uint64, key []byte) error {
@@ -240,7 +239,7 @@ func (m *Machine) sweep(b Batch, slot shardmap.Slot, op *Op) (Result, error) {
 func (d *decision) single(op *Op, res *Result) {
 	t := d.at(op.Key)
 	found, keyVersion := t.exists, t.value.Version
-	if !op.holds(t) {
+	if !d.holds(op, t) {
 		res.Verdict = CondFailed
 		res.Detail = &Detail{Found: found, KeyVersion: keyVersion}
 		return
@@ -256,8 +255,12 @@ func (d *decision) single(op *Op, res *Result) {
 }
 
 // holds reports whether the operation's condition does.
-func (o *Op) holds(t *keyState) bool {
+func (d *decision) holds(o *Op, t *keyState) bool {
 	switch o.Condition {
+	case IfOwned:
+		return d.m.ephemeral.owns(o)
+	case IfAbsentOrOwned:
+		return !t.exists || d.m.ephemeral.owns(o)
 	case IfAbsent:
 		return !t.exists
 	case IfPresent:
@@ -361,9 +364,10 @@ func (d *decision) leaf(op *Op, version uint64) (Leaf, Verdict) {
 	case OpPut:
 		leaf.keepPrevious(op, t)
 		t.set(op.Value, op.deadline(d.now, t.value.Expires), version, ChangePut)
+		t.value.Ephemeral = op.Expiry == WithOwner || op.Expiry == KeepExpiry && t.value.Ephemeral
 	case OpDelete:
 		leaf.keepPrevious(op, t)
-		if op.holds(t) {
+		if d.holds(op, t) {
 			t.exists, t.value, t.changed = false, Value{}, ChangeDelete
 		}
 	case OpExpire:
@@ -389,7 +393,7 @@ func (l *Leaf) keepPrevious(op *Op, t *keyState) {
 }
 
 func (t *keyState) set(data []byte, expires, version uint64, kind ChangeKind) {
-	t.exists, t.value = true, Value{Version: version, Expires: expires, Data: data}
+	t.exists, t.value = true, Value{Version: version, Expires: expires, Ephemeral: t.value.Ephemeral, Data: data}
 	if kind == ChangePut || t.changed != ChangePut {
 		t.changed = kind
 	}
@@ -451,13 +455,12 @@ func (d *decision) write(version uint64) error {
 		}
 		if !t.exists {
 			m.changed(Change{Kind: ChangeDelete, Version: version, Key: t.key})
-			m.key = DataKey(m.key[:0], d.slotOf(t.key), t.key)
-			if err := d.b.Delete(m.key); err != nil {
+			if err := m.remove(d.b, d.slotOf(t.key), t.key); err != nil {
 				return err
 			}
 			continue
 		}
-		c := Change{Kind: t.changed, Version: version, Expires: t.value.Expires, Key: t.key}
+		c := Change{Kind: t.changed, Version: version, Expires: t.value.Expires, Ephemeral: t.value.Ephemeral, Key: t.key}
 		if t.changed == ChangePut {
 			c.Value = t.value.Data
 		}

@@ -62,6 +62,13 @@
 // the deadline that it overwrites; the sweep of that entry finds another deadline,
 // or none, and takes the entry away.
 //
+// # Ephemeral keys
+//
+// A put [WithOwner] marks the value as ephemeral and gives the key a [Registration], which is kept
+// like an intent (see below). The registration ends when the key is removed, or is replaced by a put
+// without [KeepExpiry]. Time plays no part here: a leader proposes an [OpEvict] when the owner has
+// gone silent.
+//
 // # Splits
 //
 // A [Split] is a log entry of its own. Applying it writes, beside the smaller record, the

@@ -111,11 +111,13 @@ func DecodeEntry(b []byte) (Entry, error) {
 //	head      u8: bits 0-3 kind, bit 6 has options, bit 7 chained. Bit 4 alone: it has a
 //	          request. Bit 5 alone: it has one with an owner. Both: it has one with the
 //	          client and owner of the last operation with a request
-//	options   u8, only if bit 6, not 0: bits 0-1 condition, 2-3 expiry, 4 previous
+//	options   u8, only if bit 6, not 0: bits 0-1 condition, 2-3 expiry, 4 previous,
+//	          5 and 6 the third bits of condition and expiry
 //	key       uvarint length, bytes; 16 of them for a verification
 //	value     uvarint length, bytes; puts only
 //	version   uvarint, if the condition is IfVersion
-//	ttl       uvarint, µs, if the expiry is ExpireAfter
+//	ttl       uvarint, µs, if the expiry has one
+//	key owner user u64 BE, ID 16 bytes, if the condition or expiry needs one
 //	delta     zigzag varint; adds only
 //	deadline  uvarint; sweeps only
 //	txn       transactions only: compares, then, else, each uvarint and so many
@@ -136,9 +138,11 @@ const (
 	headOptions    = 0x40
 	headChained    = 0x80
 
-	optionCondition = 0x03
-	optionExpiry    = 0x0c
-	optionPrevious  = 0x10
+	optionCondition  = 0x03
+	optionExpiry     = 0x0c
+	optionPrevious   = 0x10
+	optionCondition4 = 0x20 // adds 4 to the condition
+	optionExpiry4    = 0x40 // and to the expiry
 )
 
 const (
@@ -157,6 +161,9 @@ func OpSize(op *Op) int {
 		return n
 	}
 	n += detailOverhead
+	if op.KeyOwner != nil {
+		n += keyOwnerBytes
+	}
 	if op.Step != nil {
 		n += op.Step.size()
 	}
@@ -178,7 +185,9 @@ func OpSize(op *Op) int {
 }
 
 func (o *Op) options() byte {
-	b := byte(o.Condition) | byte(o.Expiry)<<2
+	b := byte(o.Condition)&optionCondition | byte(o.Expiry)<<2&optionExpiry
+	setFlag(&b, optionCondition4, o.Condition&4 != 0)
+	setFlag(&b, optionExpiry4, o.Expiry&4 != 0)
 	if o.Previous {
 		b |= optionPrevious
 	}
@@ -207,6 +216,9 @@ func (o *Op) appendTo(dst []byte, shardTime uint64, last *RequestID) []byte {
 	}
 	if o.Expiry.timed() {
 		dst = binary.AppendUvarint(dst, o.TTL)
+	}
+	if o.KeyOwner != nil {
+		dst = o.KeyOwner.appendTo(dst)
 	}
 	switch o.Kind {
 	case OpAdd:
@@ -291,16 +303,16 @@ func (o *Op) decodeBody(c *cursor, head byte) error {
 	switch {
 	case !c.ok():
 		return nil
-	case o.Kind == 0 || o.Kind > OpStep:
+	case o.Kind == 0 || o.Kind > OpEvict:
 		return kverr.New(kverr.Format, "log entry holds operation %d, which this version does not support", o.Kind)
 	}
 	if head&headOptions != 0 {
 		options := c.byte()
-		if options == 0 || options&^(optionCondition|optionExpiry|optionPrevious) != 0 {
+		if options == 0 || options&^(optionCondition|optionExpiry|optionPrevious|optionCondition4|optionExpiry4) != 0 {
 			c.invalidate()
 		}
-		o.Condition = Condition(options & optionCondition)
-		o.Expiry = Expiry(options & optionExpiry >> 2)
+		o.Condition = Condition(options&optionCondition | options&optionCondition4>>3)
+		o.Expiry = Expiry(options&optionExpiry>>2 | options&optionExpiry4>>4)
 		o.Previous = options&optionPrevious != 0
 	}
 	o.Key = c.bytes(c.limited(MaxKeyBytes))
@@ -312,6 +324,9 @@ func (o *Op) decodeBody(c *cursor, head byte) error {
 	}
 	if o.Expiry.timed() {
 		o.TTL = c.uvarint()
+	}
+	if o.needsOwner() {
+		o.KeyOwner = new(c.keyOwner())
 	}
 	switch o.Kind {
 	case OpAdd:

@@ -134,7 +134,7 @@ func (m *Machine) deleteTxnRecord(w Writer, r *TxnRecord) error {
 	return w.Delete(m.key)
 }
 
-// handOver moves the intents and records of some slots to another shard, in a split or merge.
+// handOver moves the intents, records and registrations of some slots to another shard, in a split or merge.
 func (m *Machine) handOver(w Writer, to *Machine, slots shardmap.Arc) error {
 	for _, i := range m.open.intents {
 		if !slots.Contains(i.Slot) {
@@ -158,7 +158,7 @@ func (m *Machine) handOver(w Writer, to *Machine, slots shardmap.Arc) error {
 			return err
 		}
 	}
-	return nil
+	return m.handOverRegistrations(w, to, slots)
 }
 
 func newOpenTxns() openTxns {

@@ -10,15 +10,16 @@ import (
 // Machine is the state machine of one shard on one replica. It is used by one
 // goroutine at a time.
 type Machine struct {
-	record   shardmap.Record
-	lineage  Lineage
-	position AppliedState
-	written  AppliedState // as of the last Finish or Load
-	requests *table
-	prefixes []string
-	open     openTxns
-	sealed   bool  // the freeze is written: nothing else is, before the thaw
-	err      error // set once; memory and batch may disagree from then on
+	record    shardmap.Record
+	lineage   Lineage
+	position  AppliedState
+	written   AppliedState // as of the last Finish or Load
+	requests  *table
+	prefixes  []string
+	open      openTxns
+	ephemeral registrations
+	sealed    bool  // the freeze is written: nothing else is, before the thaw
+	err       error // set once; memory and batch may disagree from then on
 
 	marks      []VerifyID // of the last entry applied
 	changes    []Change   // likewise
@@ -60,9 +61,13 @@ func load(r Reader, from shardmap.Slot, l limits) (*Machine, bool, error) {
 	if err != nil {
 		return nil, false, err
 	}
+	ephemeral, err := loadRegistrations(r, rec.Arc)
+	if err != nil {
+		return nil, false, err
+	}
 	return &Machine{
 		record: rec, lineage: lineage, position: position, written: position, requests: requests, prefixes: prefixes, open: txns,
-		sealed: lineage.Frozen(),
+		ephemeral: ephemeral, sealed: lineage.Frozen(),
 	}, true, nil
 }
 
@@ -213,6 +218,7 @@ const maxScratch = 64 << 10
 // machine refuses all further work with the same error.
 func (m *Machine) ApplyEntry(b Batch, index, term uint64, data []byte) (Entry, []Result, error) {
 	m.marks, m.changes, m.open.changes = m.marks[:0], m.changes[:0], LockChanges{}
+	m.ephemeral.changes = nil
 	if err := m.advance(index, term); err != nil {
 		return Entry{}, nil, err
 	}
@@ -281,7 +287,13 @@ func (m *Machine) applyOp(b Batch, op *Op) (Result, error) {
 	if m.open.blocks(op) {
 		return Result{Verdict: Locked}, nil // not recorded, so that a retry can succeed
 	}
+	if op.Expiry == WithOwner && !m.ephemeral.hasRoom(op.Key) {
+		return Result{Verdict: EphemeralFull}, nil // likewise
+	}
 	res, err := m.perform(b, slot, op)
+	if err == nil && op.Expiry == WithOwner && res.Verdict == Applied {
+		err = m.register(b, op, res.Version)
+	}
 	if err != nil {
 		return Result{}, err
 	}
@@ -295,6 +307,9 @@ func (m *Machine) applyOp(b Batch, op *Op) (Result, error) {
 func (m *Machine) perform(b Batch, slot shardmap.Slot, op *Op) (Result, error) {
 	if op.Kind == OpSweep {
 		return m.sweep(b, slot, op)
+	}
+	if op.Kind == OpEvict {
+		return m.evict(b, slot, op)
 	}
 	if op.reads() {
 		return m.decide(b, slot, op)
@@ -321,16 +336,29 @@ func (m *Machine) nextVersion() (uint64, error) {
 func (m *Machine) write(w Writer, slot shardmap.Slot, op *Op, version uint64) error {
 	if op.Kind == OpDelete {
 		m.changed(Change{Kind: ChangeDelete, Version: version, Key: op.Key})
-		m.key = DataKey(m.key[:0], slot, op.Key)
-		return w.Delete(m.key)
+		return m.remove(w, slot, op.Key)
 	}
-	v := Value{Version: version, Expires: op.deadline(m.position.ShardTime, 0), Data: op.Value}
-	m.changed(Change{Kind: ChangePut, Version: version, Expires: v.Expires, Key: op.Key, Value: op.Value})
+	v := Value{Version: version, Expires: op.deadline(m.position.ShardTime, 0), Ephemeral: op.Expiry == WithOwner, Data: op.Value}
+	m.changed(Change{Kind: ChangePut, Version: version, Expires: v.Expires, Ephemeral: v.Ephemeral, Key: op.Key, Value: op.Value})
 	return m.set(w, slot, op.Key, &v)
+}
+
+// remove deletes a key, and its registration if it is ephemeral.
+func (m *Machine) remove(w Writer, slot shardmap.Slot, key []byte) error {
+	if err := m.unregister(w, key); err != nil {
+		return err
+	}
+	m.key = DataKey(m.key[:0], slot, key)
+	return w.Delete(m.key)
 }
 
 // set writes a value, and its deadline into the index.
 func (m *Machine) set(w Writer, slot shardmap.Slot, key []byte, v *Value) error {
+	if !v.Ephemeral {
+		if err := m.unregister(w, key); err != nil {
+			return err
+		}
+	}
 	m.key = DataKey(m.key[:0], slot, key)
 	m.value = v.AppendTo(m.value[:0])
 	if err := w.Set(m.key, m.value); err != nil || v.Expires == 0 {

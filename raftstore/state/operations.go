@@ -37,6 +37,9 @@ const (
 	// OpStep is a [Step] of a transaction over several slots. It comes from nodes, and only from
 	// cluster version 3 on.
 	OpStep OpKind = 10
+	// OpEvict removes an ephemeral key whose owner has gone silent (see [Registration.Eviction]). It
+	// comes from leaders, and only from cluster version 4 on.
+	OpEvict OpKind = 11
 )
 
 // Condition must hold for a put or delete to take effect.
@@ -48,6 +51,10 @@ const (
 	IfAbsent  Condition = 1
 	IfPresent Condition = 2
 	IfVersion Condition = 3 // the key exists and its version is Op.IfVersion
+
+	// These two exist only from cluster version 4 on.
+	IfOwned         Condition = 4 // the key is ephemeral and belongs to Op.KeyOwner
+	IfAbsentOrOwned Condition = 5
 )
 
 // Expiry is what a put or expire does to the key's deadline.
@@ -59,10 +66,11 @@ const (
 	KeepExpiry  Expiry = 1 // a put leaves it as it is
 	ExpireAfter Expiry = 2 // Op.TTL after the entry's shard time
 	ExpireAt    Expiry = 3 // Op.TTL is the deadline itself; only from cluster version 3 on
+	WithOwner   Expiry = 4 // a put has none, and registers the key for Op.KeyOwner with Op.TTL; only from cluster version 4 on
 )
 
 // timed reports whether an operation with this mode has a TTL field.
-func (e Expiry) timed() bool { return e == ExpireAfter || e == ExpireAt }
+func (e Expiry) timed() bool { return e == ExpireAfter || e == ExpireAt || e == WithOwner }
 
 // VerifyID names one comparison of a shard's replicas; random.
 type VerifyID [16]byte
@@ -99,6 +107,7 @@ type Op struct {
 	Delta     int64
 	Txn       *Txn // Key is one of its keys then
 	Step      *Step
+	KeyOwner  *KeyOwner
 	Request   RequestID
 }
 
@@ -193,6 +202,7 @@ const (
 	LocksFull      Verdict = 13 // not applied: the shard's intents or transaction records are at a bound
 	Aborted        Verdict = 14 // a commit was not applied, and its attempt never will be
 	Committed      Verdict = 15 // a step was not applied: the transaction has committed and is being resolved
+	EphemeralFull  Verdict = 16 // not applied: the shard's ephemeral keys are at a bound
 )
 
 func (v Verdict) String() string {
@@ -227,6 +237,8 @@ func (v Verdict) String() string {
 		return "the transaction was aborted"
 	case Committed:
 		return "the transaction has committed and is still being applied"
+	case EphemeralFull:
+		return fmt.Sprintf("the shard has reached its limit of %d ephemeral keys or %d MiB of their names", MaxEphemeralKeys, MaxEphemeralKeyBytes>>20)
 	}
 	return fmt.Sprintf("verdict %d", uint8(v))
 }
@@ -304,6 +316,10 @@ func (o *Op) Validate() error {
 		if o.Deadline == 0 || o.Deadline > MaxVersion || o.Request.Number != 0 {
 			return kverr.New(kverr.Invalid, "a sweep must have an expiration time and no request id")
 		}
+	case OpEvict:
+		if o.Condition != IfVersion || o.Request.Number != 0 {
+			return kverr.New(kverr.Invalid, "an eviction must have a version and no request id")
+		}
 	case OpLeasePrefixes:
 		if _, err := decodePrefixes(o.Key); err != nil || o.Request.Number != 0 {
 			return kverr.New(kverr.Invalid, "a change of lease prefixes must have a valid list and no request id")
@@ -322,20 +338,20 @@ func (o *Op) Validate() error {
 func (o *Op) validateFields() error {
 	put, del := o.Kind == OpPut, o.Kind == OpDelete
 	switch {
-	case o.Kind == 0 || o.Kind > OpStep:
+	case o.Kind == 0 || o.Kind > OpEvict:
 		return kverr.New(kverr.Invalid, "unknown operation %d", o.Kind)
 	case !put && len(o.Value) != 0:
 		return kverr.New(kverr.Invalid, "operation %d does not take a value", o.Kind)
 	case len(o.Value) > MaxValueBytes:
 		return kverr.New(kverr.TooLarge, "value of %d bytes is over the limit of %d", len(o.Value), MaxValueBytes)
-	case o.Condition > IfVersion || o.Condition != Always && !put && !del:
+	case o.Condition > IfAbsentOrOwned || o.Condition != Always && !put && !del && o.Kind != OpEvict:
 		return kverr.New(kverr.Invalid, "operation %d does not support condition %d", o.Kind, o.Condition)
 	case o.Previous && !put && !del:
 		return kverr.New(kverr.Invalid, "operation %d cannot return the previous value", o.Kind)
 	case (o.Condition == IfVersion) != (o.IfVersion != 0) || o.IfVersion > MaxVersion:
 		return kverr.New(kverr.Invalid, "condition %d is invalid with version %d", o.Condition, o.IfVersion)
-	case o.Expiry > ExpireAt || o.Expiry != NoExpiry && !put && o.Kind != OpExpire ||
-		o.Expiry == KeepExpiry && !put:
+	case o.Expiry > WithOwner || o.Expiry != NoExpiry && !put && o.Kind != OpExpire ||
+		(o.Expiry == KeepExpiry || o.Expiry == WithOwner) && !put:
 		return kverr.New(kverr.Invalid, "operation %d does not support expiry mode %d", o.Kind, o.Expiry)
 	case o.Expiry.timed() != (o.TTL != 0) || o.TTL > MaxVersion || o.Expiry == ExpireAfter && o.TTL > maxTTLMicros:
 		return kverr.New(kverr.Invalid, "invalid TTL of %d µs with expiry mode %d; the maximum TTL is %v", o.TTL, o.Expiry, MaxTTL)
@@ -343,7 +359,7 @@ func (o *Op) validateFields() error {
 		(o.Txn != nil) != (o.Kind == OpTxn || o.Step != nil && o.Step.prepares()):
 		return kverr.New(kverr.Invalid, "operation %d has missing fields or fields of another operation type", o.Kind)
 	}
-	return nil
+	return o.validateOwner()
 }
 
 func (t *Txn) validateInSlot(key []byte) error {
@@ -388,10 +404,12 @@ func (t *Txn) Validate() error {
 
 func (o *Op) validateLeaf() error {
 	switch {
-	case o.Kind == OpVerify || o.Kind == OpSweep || o.Kind == OpLeasePrefixes || o.Kind == OpTxn || o.Kind == OpStep || o.Chained:
+	case o.Kind == OpVerify || o.Kind == OpSweep || o.Kind == OpLeasePrefixes || o.Kind == OpTxn || o.Kind == OpStep || o.Kind == OpEvict || o.Chained:
 		return kverr.New(kverr.Invalid, "operation %d cannot be part of a transaction", o.Kind)
 	case o.Condition != Always && (o.Kind != OpDelete || o.Condition != IfPresent): // from cluster version 3 on
 		return kverr.New(kverr.Invalid, "an operation in a transaction cannot have a condition: use a comparison")
+	case o.Expiry == WithOwner:
+		return kverr.New(kverr.Invalid, "a transaction cannot create an ephemeral key")
 	case o.Request != (RequestID{}):
 		return kverr.New(kverr.Invalid, "an operation in a transaction cannot have its own request id")
 	}

@@ -29,7 +29,7 @@ const (
 type KeepAliveRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Owner []byte                 `protobuf:"bytes,1,opt,name=owner,proto3" json:"owner,omitempty"`
-	// The user on whose behalf a node calls. It is ignored for all other callers.
+	// The user on whose behalf a node calls. Other callers must leave it empty.
 	User          string `protobuf:"bytes,2,opt,name=user,proto3" json:"user,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
