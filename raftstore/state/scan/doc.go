@@ -16,7 +16,15 @@
 // out the least of them. A slot whose keys are used up is sought again for more;
 // the value of a key is sought when it is given out. So the price of a key is one
 // seek and a share of one; over many slots it is several times that of the other
-// order. A range within one slot costs the same in both.
+// order. A range within one slot costs the same in both. With a limit, the merge first reads one key
+// of each slot and keeps only the slots that the limit can reach.
+//
+// # Scans of a node
+//
+// [NewNode] scans several shards of one view in key order. It walks the node's key index and looks
+// up each key, so a page costs one seek plus one per key, however many slots there are. Slots that
+// the index does not cover are merged as above, into the same sequence. A scan that has spent more on
+// the index than a merge costs, such as a long count, continues as a merge.
 //
 // # Memory
 //

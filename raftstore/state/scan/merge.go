@@ -3,6 +3,7 @@ package scan
 import (
 	"bytes"
 	"container/heap"
+	"sort"
 
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/raftstore/state"
@@ -25,6 +26,8 @@ type merge struct {
 	spec  *Spec
 	probe *probe
 	pass  *pass // finds the slots that hold keys, as long as heads are missing
+	ahead parts // that no pass has looked at yet
+	width int   // slots in all parts
 	heads heads
 	bytes int // of all heads
 	bound int // of all heads together; a field for tests
@@ -50,17 +53,27 @@ type entry struct {
 	key              []byte // set when it is given out
 }
 
-func newMerge(spec *Spec, p *probe) *merge {
-	m := &merge{spec: spec, probe: p, bound: HeadBytes}
+func newMerge(spec *Spec, p *probe, of parts) *merge {
+	m := &merge{spec: spec, probe: p, ahead: of, width: of.slots(), bound: HeadBytes}
 	m.heads.reverse = spec.Reverse
-	bySlot := *spec // the same keys; only the order in which slots are looked at differs
-	m.pass = newPass(&bySlot, p)
+	m.nextPass()
 	return m
+}
+
+// nextPass begins to look for the heads of the next part, or to merge if there is none.
+func (m *merge) nextPass() {
+	if len(m.ahead) == 0 {
+		m.pass = nil
+		heap.Init(&m.heads)
+		return
+	}
+	m.pass, m.ahead = newPass(m.spec, m.probe, m.ahead[0].Slots), m.ahead[1:]
 }
 
 func (m *merge) done() bool  { return m.pass == nil && len(m.heads.all) == 0 }
 func (m *merge) key() []byte { return m.last }
 func (m *merge) held() int   { return m.bytes }
+func (m *merge) narrowed()   {} // step passes over the keys that are no longer in the range
 
 func (m *merge) item(i *Item, withValue bool) error {
 	i.Version, i.Expires, i.Ephemeral = m.found.version, m.found.expires, m.found.ephemeral
@@ -98,7 +111,9 @@ func (m *merge) step() (bool, error) {
 	}
 	m.found, m.slot = h.entries[h.next], h.slot
 	m.found.key = h.buf[m.found.from:m.found.to]
-	m.last = m.found.key
+	if m.spec.span().has(m.found.key) {
+		m.last = m.found.key
+	}
 	h.next++
 	switch {
 	case h.next < len(h.entries):
@@ -108,7 +123,7 @@ func (m *merge) step() (bool, error) {
 	}
 	// With nothing left of it and more to come it stays first, and is refilled in the
 	// next step: until then the key given out must stay where it is.
-	return true, nil
+	return m.last != nil, nil
 }
 
 // gather looks for the next slot with keys and makes its head.
@@ -124,24 +139,35 @@ func (m *merge) gather() error {
 		}
 		m.heads.all = append(m.heads.all, h)
 		m.pass.leave()
+		m.trim()
 	}
 	if m.pass.done() {
-		m.pass = nil
-		heap.Init(&m.heads)
+		m.nextPass()
 	}
 	return nil
 }
 
+// trim drops heads that a limit puts out of reach: k keys come from the k slots with the first heads.
+// That does not hold in a listing, where one item may stand for the keys of many slots.
+func (m *merge) trim() {
+	keep := m.spec.Limit
+	if keep == 0 || len(m.spec.Separator) > 0 || uint64(len(m.heads.all))/2 < keep {
+		return
+	}
+	sort.Sort(&m.heads)
+	for uint64(len(m.heads.all)) > keep {
+		m.bytes -= m.heads.Pop().(*head).bytes
+	}
+}
+
 // refill reads on in a slot whose keys are used up.
 func (m *merge) refill(h *head) (err error) {
-	in, _ := m.spec.spanOf(h.slot)
-	last := h.entries[len(h.entries)-1]
-	key := bytes.Clone(h.buf[last.from:last.to])
+	in := m.spec.span().after(h.first(), m.spec.Reverse)
 	var at bool
 	if m.spec.Reverse {
-		at, err = m.probe.seek(h.slot, key, true)
+		at, err = m.probe.seek(h.slot, in.to, true)
 	} else {
-		at, err = m.probe.seek(h.slot, append(key, 0), false)
+		at, err = m.probe.seek(h.slot, in.from, false)
 	}
 	if err != nil {
 		return err
@@ -176,7 +202,7 @@ func (m *merge) refill(h *head) (err error) {
 // look is the user's key at the cursor, if it is one of the span.
 func (m *merge) look(slot shardmap.Slot, in span) (key []byte, inside bool, err error) {
 	of, key, isData := state.ParseDataKey(m.probe.at.Key())
-	if !isData || of != slot || bytes.Compare(key, in.from) < 0 || len(in.to) > 0 && bytes.Compare(key, in.to) >= 0 {
+	if !isData || of != slot || !in.has(key) {
 		return nil, false, nil
 	}
 	return key, true, nil
@@ -186,13 +212,14 @@ func (m *merge) look(slot shardmap.Slot, in span) (key []byte, inside bool, err 
 // the head, up to its share.
 func (m *merge) fill(h *head, in span, key []byte, value state.Value) error {
 	m.bytes -= h.bytes
+	most := m.readAhead(h)
 	h.entries, h.buf, h.next, h.more = h.entries[:0], h.buf[:0], 0, true
 	share := min(slotBytes, m.bound/m.slots())
 	for {
 		n := len(h.buf)
 		h.buf = append(h.buf, key...)
 		h.entries = append(h.entries, entry{from: n, to: len(h.buf), version: value.Version, expires: value.Expires, ephemeral: value.Ephemeral})
-		if len(h.buf)+len(h.entries)*entryOverhead >= share {
+		if len(h.entries) == most || len(h.buf)+len(h.entries)*entryOverhead >= share {
 			break
 		}
 		inside, err := m.onward(h, in, &key, &value)
@@ -207,6 +234,15 @@ func (m *merge) fill(h *head, in span, key []byte, value state.Value) error {
 	h.bytes = headOverhead + len(h.buf) + len(h.entries)*entryOverhead
 	m.bytes += h.bytes
 	return nil
+}
+
+// readAhead is how many keys the next fill of a head may read, or 0 for its whole share. A scan with a
+// limit or a separator may never need them, so it begins with one key and doubles from there.
+func (m *merge) readAhead(h *head) int {
+	if m.spec.Limit == 0 && len(m.spec.Separator) == 0 {
+		return 0
+	}
+	return max(1, 2*len(h.entries))
 }
 
 // onward goes to the next key of the span that is not due.
@@ -233,7 +269,7 @@ func (m *merge) onward(h *head, in span, key *[]byte, value *state.Value) (insid
 // share of what is shared now.
 func (m *merge) slots() int {
 	if m.pass != nil {
-		return int(m.spec.Slots.To - m.spec.Slots.From)
+		return m.width
 	}
 	return max(1, len(m.heads.all))
 }

@@ -11,6 +11,7 @@ import (
 type pass struct {
 	spec  *Spec
 	probe *probe
+	slots shardmap.Arc
 	slot  shardmap.Slot // where it is
 	in    span          // what of that slot
 	open  bool          // in is that of slot, and the cursor is inside or behind it
@@ -21,10 +22,10 @@ type pass struct {
 	last  []byte // aliases the cursor's key
 }
 
-func newPass(spec *Spec, p *probe) *pass {
-	w := &pass{spec: spec, probe: p, slot: spec.Slots.From}
+func newPass(spec *Spec, p *probe, slots shardmap.Arc) *pass {
+	w := &pass{spec: spec, probe: p, slots: slots, slot: slots.From}
 	if spec.Reverse {
-		w.slot = spec.Slots.To - 1
+		w.slot = slots.To - 1
 	}
 	return w
 }
@@ -32,6 +33,7 @@ func newPass(spec *Spec, p *probe) *pass {
 func (w *pass) done() bool  { return w.over }
 func (w *pass) key() []byte { return w.last }
 func (w *pass) held() int   { return 0 }
+func (w *pass) narrowed()   { w.open, w.moved = false, false }
 
 func (w *pass) item(i *Item, withValue bool) error {
 	i.Version, i.Expires, i.Ephemeral = w.value.Version, w.value.Expires, w.value.Ephemeral
@@ -107,12 +109,12 @@ func (w *pass) enter() (err error) {
 func (w *pass) leave() {
 	w.open, w.moved = false, false
 	if w.spec.Reverse {
-		if w.slot == w.spec.Slots.From {
+		if w.slot == w.slots.From {
 			w.over = true
 			return
 		}
 		w.slot--
-	} else if w.slot++; w.slot >= w.spec.Slots.To {
+	} else if w.slot++; w.slot >= w.slots.To {
 		w.over = true
 	}
 }
@@ -121,7 +123,7 @@ func (w *pass) leave() {
 // Where the span begins at the slot's end that the cursor came in by, and it stands
 // at data, there is nothing to seek.
 func (w *pass) come(slot shardmap.Slot) error {
-	if slot < w.spec.Slots.From || slot >= w.spec.Slots.To {
+	if !w.slots.Contains(slot) {
 		w.over = true
 		return nil
 	}

@@ -51,6 +51,11 @@ type Spec struct {
 	Now uint64
 	// Locked are keys that a transaction holds. They expire late, so they are never passed over.
 	Locked map[string]bool
+	// Separator, if not empty, makes the scan a listing in key order. A key that contains it after its
+	// first PrefixLength bytes belongs to a child, whose name ends with the first such separator. A
+	// child is one item, and After and Limit apply to it like to a key.
+	Separator    []byte
+	PrefixLength int
 }
 
 // Validate says why there can be no such scan (kverr.Invalid).
@@ -62,6 +67,10 @@ func (s *Spec) Validate() error {
 		return kverr.New(kverr.Invalid, "scan order %d is not supported by this node", s.Order)
 	case len(s.To) > 0 && bytes.Compare(s.From, s.To) > 0:
 		return kverr.New(kverr.Invalid, "the start of the range is after its end")
+	case len(s.Separator) > 0 && s.Order != ByKey:
+		return kverr.New(kverr.Invalid, "a separator requires key order")
+	case len(s.Separator) > state.MaxKeyBytes || s.PrefixLength < 0 || s.PrefixLength > state.MaxKeyBytes:
+		return kverr.New(kverr.Invalid, "the separator or the prefix is longer than the key size limit of %d bytes", state.MaxKeyBytes)
 	}
 	for _, key := range [][]byte{s.From, s.To, s.After} {
 		if len(key) > state.MaxKeyBytes+1 { // the successor of the longest key is a good bound
@@ -76,6 +85,7 @@ type Item struct {
 	Key, Value       []byte
 	Version, Expires uint64
 	Ephemeral        bool
+	IsPrefix         bool // Key is the name of a child, and nothing else is set
 }
 
 // bytes is about what an item takes, in memory and on the wire.
@@ -111,13 +121,15 @@ type Cost struct {
 
 // Scan is a scan under way.
 type Scan struct {
-	spec Spec
-	walk walker
-	cost Cost
-	left uint64 // of the limit
-	last []byte // the last key covered; of its own memory once there is one
-	done bool
-	room []byte // for keys and values of items
+	spec  Spec // in key order, its range shrinks as the scan skips keys
+	probe probe
+	walk  walker
+	index *indexWalk // nil unless the walk uses the index
+	cost  Cost
+	left  uint64 // of the limit
+	last  []byte // the last key covered; of its own memory once there is one
+	done  bool
+	room  []byte // for keys and values of items
 }
 
 // walker finds one key after the other.
@@ -130,18 +142,30 @@ type walker interface {
 	key() []byte
 	// item fills in the rest of what was found.
 	item(i *Item, withValue bool) error
+	// narrowed tells it that the range of its spec now begins beyond the key that it has found.
+	narrowed()
 	// held is about how many bytes of memory it holds.
 	held() int
 }
 
 // New begins a scan that passed Validate.
 func New(spec Spec, at Cursor) *Scan {
-	s := &Scan{spec: spec, left: spec.Limit, last: bytes.Clone(spec.After)}
-	p := &probe{at: at, cost: &s.cost, now: spec.Now, locked: spec.Locked}
-	if spec.Order == ByKey && spec.Slots.To-spec.Slots.From > 1 {
-		s.walk = newMerge(&s.spec, p)
+	s := newScan(spec, []Part{{Slots: spec.Slots, Now: spec.Now}}, at)
+	if spec.Order == ByKey && spec.Slots.Len() > 1 {
+		s.walk = newMerge(&s.spec, &s.probe, s.probe.parts)
 	} else {
-		s.walk = newPass(&s.spec, p)
+		s.walk = newPass(&s.spec, &s.probe, spec.Slots)
+	}
+	return s
+}
+
+// newScan returns a scan that has no walker yet.
+func newScan(spec Spec, of parts, at Cursor) *Scan {
+	s := &Scan{spec: spec, left: spec.Limit, last: bytes.Clone(spec.After)}
+	s.probe = probe{at: at, cost: &s.cost, parts: of, locked: spec.Locked}
+	if spec.Order == ByKey {
+		s.spec.After = nil
+		s.done = !s.spec.skipPast(spec.After)
 	}
 	return s
 }
@@ -161,10 +185,11 @@ func (s *Scan) Page(b Bounds) (Page, error) {
 		if err != nil {
 			return Page{}, err
 		}
+		name, isChild := s.spec.nameOf(s.walk.key())
 		if found {
 			p.Count++
 			if !s.spec.CountOnly {
-				if err := s.take(&p); err != nil {
+				if err := s.take(&p, name, isChild); err != nil {
 					return Page{}, err
 				}
 			}
@@ -173,8 +198,14 @@ func (s *Scan) Page(b Bounds) (Page, error) {
 			}
 		}
 		s.done = s.done || s.walk.done()
-		if key := s.walk.key(); key != nil {
-			s.last = append(s.last[:0], key...)
+		if name != nil && (found || !isChild) { // a dead key says nothing about the rest of its child
+			s.last = append(s.last[:0], name...)
+		}
+		if found && isChild {
+			s.skipChild()
+		}
+		if s.index != nil && !s.done && s.mergeIsCheaper() {
+			s.leaveIndex()
 		}
 		if len(p.Items) >= max(b.Items, 1) || p.Bytes >= b.Bytes && len(p.Items) > 0 || s.cost.Seeks+s.cost.Examined >= end {
 			break
@@ -185,19 +216,28 @@ func (s *Scan) Page(b Bounds) (Page, error) {
 }
 
 // take adds what was found to the page.
-func (s *Scan) take(p *Page) error {
-	var i Item
-	if err := s.walk.item(&i, !s.spec.KeysOnly); err != nil {
-		return err
+func (s *Scan) take(p *Page, name []byte, isChild bool) error {
+	if p.Items == nil {
+		p.Items = make([]Item, 0, firstItems)
 	}
-	i.Key, i.Value = s.keep(s.walk.key()), s.keep(i.Value)
-	p.Items = append(p.Items, i)
+	p.Items = append(p.Items, Item{IsPrefix: isChild})
+	i := &p.Items[len(p.Items)-1]
+	if !isChild {
+		if err := s.walk.item(i, !s.spec.KeysOnly); err != nil {
+			return err
+		}
+	}
+	i.Key, i.Value = s.keep(name), s.keep(i.Value)
 	p.Bytes += i.bytes()
 	return nil
 }
 
-// roomBytes is how much room for items is made at a time.
-const roomBytes = 32 << 10
+// Most scans are short, so the room for items starts small. It doubles up to roomBytes at a time.
+const (
+	firstItems     = 16
+	firstRoomBytes = 2 << 10
+	roomBytes      = 32 << 10
+)
 
 // keep copies b to where it can stay. Items share allocations, so one that is kept
 // for long keeps its neighbours.
@@ -209,7 +249,7 @@ func (s *Scan) keep(b []byte) []byte {
 		return bytes.Clone(b)
 	}
 	if cap(s.room)-len(s.room) < len(b) {
-		s.room = make([]byte, 0, roomBytes)
+		s.room = make([]byte, 0, min(max(firstRoomBytes, 2*cap(s.room), len(b)), roomBytes))
 	}
 	n := len(s.room)
 	s.room = append(s.room, b...)
@@ -220,18 +260,18 @@ func (s *Scan) keep(b []byte) []byte {
 type probe struct {
 	at     Cursor
 	cost   *Cost
-	now    uint64
+	parts  parts
 	locked map[string]bool
 	buf    []byte
 }
 
 // expired reports whether the key at the cursor, which has this value, is to be passed over.
 func (p *probe) expired(v *state.Value) bool {
-	if !v.Due(p.now) {
+	if v.Expires == 0 {
 		return false
 	}
-	_, key, _ := state.ParseDataKey(p.at.Key())
-	return !p.locked[string(key)]
+	slot, key, _ := state.ParseDataKey(p.at.Key())
+	return v.Due(p.parts.find(slot).Now) && !p.locked[string(key)]
 }
 
 // seek goes to the first data key of a slot at or behind a user's key, or to the
@@ -293,27 +333,47 @@ type span struct{ from, to []byte }
 // empty reports that nothing can be in it.
 func (s span) empty() bool { return len(s.to) > 0 && bytes.Compare(s.from, s.to) >= 0 }
 
-// spanOf is what is left of a slot behind After.
+// has reports whether a key is in it.
+func (s span) has(key []byte) bool {
+	return bytes.Compare(key, s.from) >= 0 && (len(s.to) == 0 || bytes.Compare(key, s.to) < 0)
+}
+
+// span is the range of keys.
+func (s *Spec) span() span { return span{s.From, s.To} }
+
+// spanOf is what is left of a slot behind After. In key order, After has become part of the range.
 func (s *Spec) spanOf(slot shardmap.Slot) (span, bool) {
-	in := span{s.From, s.To}
+	in := s.span()
 	if len(s.After) == 0 {
 		return in, !in.empty()
 	}
-	if s.Order == BySlot {
-		switch after := state.SlotFor(s.Shard, s.After); {
-		case slot == after:
-		case (slot > after) == s.Reverse:
-			return span{}, false
-		default:
-			return in, !in.empty()
-		}
-	}
-	if s.Reverse {
-		if len(in.to) == 0 || bytes.Compare(s.After, in.to) < 0 {
-			in.to = s.After
-		}
-	} else if bytes.Compare(s.After, in.from) >= 0 {
-		in.from = append(bytes.Clone(s.After), 0)
+	switch after := state.SlotFor(s.Shard, s.After); {
+	case slot == after:
+		in = in.after(s.After, s.Reverse)
+	case (slot > after) == s.Reverse:
+		return span{}, false
 	}
 	return in, !in.empty()
+}
+
+// after is the part of the span that comes after a key in the direction of a scan.
+func (s span) after(key []byte, reverse bool) span {
+	if reverse {
+		return s.below(bytes.Clone(key))
+	}
+	return s.startingAt(append(bytes.Clone(key), 0))
+}
+
+func (s span) below(bound []byte) span {
+	if len(s.to) == 0 || bytes.Compare(bound, s.to) < 0 {
+		s.to = bound
+	}
+	return s
+}
+
+func (s span) startingAt(bound []byte) span {
+	if bytes.Compare(bound, s.from) > 0 {
+		s.from = bound
+	}
+	return s
 }

@@ -1,0 +1,86 @@
+package scan
+
+import (
+	"github.com/ringfort/ringfort/raftstore/state"
+	"github.com/ringfort/ringfort/shardmap"
+)
+
+// indexWalk walks the node's index and looks up the data of the keys in the indexed parts.
+type indexWalk struct {
+	spec  *Spec
+	probe *probe
+	at    NodeCursors
+	open  bool // the index cursor is at the entry that was looked at last
+	over  bool
+	last  []byte // aliases the index cursor's key
+	found Item   // without the key; its value is a copy, because a merge may share the data cursor
+
+	// For Scan.mergeIsCheaper.
+	slots            int    // of the whole scan
+	foreign, lookups uint64 // entries of other slots, and of these
+}
+
+func (w *indexWalk) done() bool  { return w.over }
+func (w *indexWalk) key() []byte { return w.last }
+func (w *indexWalk) held() int   { return cap(w.found.Value) }
+func (w *indexWalk) narrowed()   { w.open = false }
+
+func (w *indexWalk) item(i *Item, _ bool) error {
+	*i = w.found
+	return nil
+}
+
+// step looks at one entry.
+func (w *indexWalk) step() (found bool, err error) {
+	w.last = nil
+	if !w.move() || !w.spec.span().has(w.at.Index.Key()) {
+		w.over = true
+		return false, w.at.Index.Error()
+	}
+	w.probe.cost.Examined++
+	w.last = w.at.Index.Key()
+	slot := shardmap.SlotOf(w.last)
+	if part := w.probe.parts.find(slot); part == nil || !part.Indexed {
+		w.foreign++
+		return false, nil
+	}
+	return w.lookUp(slot)
+}
+
+func (w *indexWalk) move() bool {
+	switch {
+	case w.open && w.spec.Reverse:
+		return w.at.Index.Prev()
+	case w.open:
+		return w.at.Index.Next()
+	}
+	w.open = true
+	w.probe.cost.Seeks++
+	if w.spec.Reverse {
+		return w.at.Index.SeekLT(w.spec.To)
+	}
+	return w.at.Index.SeekGE(w.spec.From)
+}
+
+// lookUp reads the key of the current entry. The index may name keys that no longer exist.
+func (w *indexWalk) lookUp(slot shardmap.Slot) (found bool, err error) {
+	w.lookups++
+	w.probe.cost.Seeks++
+	w.probe.buf = state.DataKey(w.probe.buf[:0], slot, w.last)
+	if !w.at.Data.Find(w.probe.buf) {
+		return false, w.at.Data.Error()
+	}
+	raw, err := w.at.Data.ValueAndErr()
+	if err != nil {
+		return false, err
+	}
+	v, err := state.DecodeValue(raw)
+	if err != nil || w.probe.expired(&v) {
+		return false, err
+	}
+	w.found.Version, w.found.Expires, w.found.Ephemeral = v.Version, v.Expires, v.Ephemeral
+	if w.spec.wantsValues() {
+		w.found.Value = append(w.found.Value[:0], v.Data...)
+	}
+	return true, nil
+}

@@ -1,0 +1,115 @@
+package scan
+
+import (
+	"sort"
+
+	"github.com/ringfort/ringfort/shardmap"
+)
+
+// This file has the scan of several shards in one view of a node.
+
+// Part is slots of one shard.
+type Part struct {
+	Slots shardmap.Arc
+	// Now is the shard time by which keys are due.
+	Now uint64
+	// Indexed says that the index has an entry for every key of the slots.
+	Indexed bool
+}
+
+// NodeCursors are positions in one view of a node's store.
+type NodeCursors struct {
+	Data DataCursor
+	// Index is needed only if a part is indexed.
+	Index IndexCursor
+}
+
+// DataCursor is a Cursor that can also look up single keys.
+type DataCursor interface {
+	Cursor
+	// Find goes to exactly this key and reports whether it exists. The next move must be a seek.
+	Find(key []byte) bool
+}
+
+// IndexCursor is a position among the users' keys that the index names, whose data may not exist. Its
+// methods are like those of a Cursor, except that SeekLT of an empty key goes to the last one.
+type IndexCursor interface {
+	SeekGE(key []byte) bool
+	SeekLT(key []byte) bool
+	Next() bool
+	Prev() bool
+	Key() []byte
+	Error() error
+}
+
+// NewNode begins a scan in key order of parts that are sorted and disjoint. The spec must have passed
+// Validate. Its Shard, Slots, Order and Now are not used.
+func NewNode(spec Spec, of []Part, at NodeCursors) *Scan {
+	spec.Order = ByKey
+	s := newScan(spec, of, at.Data)
+	if len(of) == 1 && of[0].Slots.Len() == 1 { // one slot is in key order already
+		s.walk = newPass(&s.spec, &s.probe, of[0].Slots)
+		return s
+	}
+	others := parts(of).unindexed()
+	if len(others) == len(of) {
+		s.walk = newMerge(&s.spec, &s.probe, others)
+		return s
+	}
+	s.index = &indexWalk{spec: &s.spec, probe: &s.probe, at: at, slots: parts(of).slots()}
+	if s.walk = s.index; len(others) > 0 {
+		s.walk = newUnion(&s.spec, s.index, newMerge(&s.spec, &s.probe, others))
+	}
+	return s
+}
+
+// entriesPerSeek is about how many index entries can be passed over in the time of one seek.
+const entriesPerSeek = 16
+
+// mergeIsCheaper reports whether the index has cost more seeks than starting a merge does, which is
+// one per slot, for work that a merge does not have. That is passing over the keys of other slots,
+// and looking up keys whose values are not wanted.
+func (s *Scan) mergeIsCheaper() bool {
+	slots, extra := uint64(s.index.slots), s.index.foreign/entriesPerSeek
+	mayGoFar := s.spec.Limit == 0 || s.left > slots
+	if mayGoFar && !s.spec.wantsValues() && len(s.spec.Separator) == 0 {
+		extra += s.index.lookups
+	}
+	return extra > slots
+}
+
+// leaveIndex continues the scan as a merge of all its slots, in the same view.
+func (s *Scan) leaveIndex() {
+	s.done = !s.spec.skipPast(s.last)
+	s.index, s.walk = nil, newMerge(&s.spec, &s.probe, s.probe.parts)
+}
+
+func (s *Spec) wantsValues() bool { return !s.KeysOnly && !s.CountOnly }
+
+// parts are sorted and disjoint.
+type parts []Part
+
+// find returns the part that has a slot, or nil.
+func (ps parts) find(slot shardmap.Slot) *Part {
+	i := sort.Search(len(ps), func(i int) bool { return ps[i].Slots.To > slot })
+	if i == len(ps) || ps[i].Slots.From > slot {
+		return nil
+	}
+	return &ps[i]
+}
+
+func (ps parts) slots() (n int) {
+	for i := range ps {
+		n += ps[i].Slots.Len()
+	}
+	return n
+}
+
+func (ps parts) unindexed() (some parts) {
+	for _, p := range ps {
+		if !p.Indexed {
+			some = append(some, p)
+		}
+	}
+	return some
+}
