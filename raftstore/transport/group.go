@@ -55,6 +55,7 @@ type Group struct {
 		sending     map[raft.ServerAddress]*outgoing // the latest snapshot for each target
 		knownCommit KnownCommit
 		storingTerm uint64 // of the latest append with entries
+		received    received
 	}
 }
 

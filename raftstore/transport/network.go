@@ -23,6 +23,7 @@ type Network struct {
 	workers       sync.WaitGroup
 	confirm       atomic.Pointer[ConfirmFunc]
 	readIndex     atomic.Pointer[ReadIndexFunc]
+	poll          atomic.Pointer[PollFunc]
 	entries       atomic.Pointer[EntriesFunc]
 	writeStall    atomic.Pointer[WriteStallFunc]
 	admit         atomic.Pointer[AdmitSnapshot]

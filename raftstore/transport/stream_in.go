@@ -121,6 +121,10 @@ func (in *inbound) dispatch(m *peerv1.Message) {
 		in.answerReadIndex(m)
 		return
 	}
+	if m.GetPoll() != nil {
+		in.answerPoll(m)
+		return
+	}
 	if m.GetDiskQuery() != nil {
 		in.answerDiskQuery(m)
 		return
@@ -247,6 +251,7 @@ func (g *Group) acceptLocked(in responder, ref rpcRef, command any, data io.Read
 	if stores = stores && len(args.Entries) > 0; stores {
 		g.storing.Add(1)
 		g.mu.storingTerm = args.Term
+		g.mu.received = receivedWith(args)
 	}
 	// There is room in both: nobody adds without the lock.
 	g.consumer <- raft.RPC{Command: command, Reader: data, RespChan: reply}

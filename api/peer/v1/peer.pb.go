@@ -2680,8 +2680,11 @@ type Message struct {
 	ReadIndex        *ReadIndex           `protobuf:"bytes,22,opt,name=read_index,json=readIndex,proto3" json:"read_index,omitempty"`
 	ReadIndexResult  *ReadIndexResult     `protobuf:"bytes,23,opt,name=read_index_result,json=readIndexResult,proto3" json:"read_index_result,omitempty"`
 	// Releases that do not know the query refuse it, because it names no replica.
-	DiskQuery     *DiskQuery  `protobuf:"bytes,41,opt,name=disk_query,json=diskQuery,proto3" json:"disk_query,omitempty"`
-	DiskReport    *DiskReport `protobuf:"bytes,42,opt,name=disk_report,json=diskReport,proto3" json:"disk_report,omitempty"`
+	DiskQuery  *DiskQuery  `protobuf:"bytes,41,opt,name=disk_query,json=diskQuery,proto3" json:"disk_query,omitempty"`
+	DiskReport *DiskReport `protobuf:"bytes,42,opt,name=disk_report,json=diskReport,proto3" json:"disk_report,omitempty"`
+	// The same holds for the poll.
+	Poll          *Poll       `protobuf:"bytes,43,opt,name=poll,proto3" json:"poll,omitempty"`
+	PollResult    *PollResult `protobuf:"bytes,44,opt,name=poll_result,json=pollResult,proto3" json:"poll_result,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2852,6 +2855,20 @@ func (x *Message) GetDiskQuery() *DiskQuery {
 func (x *Message) GetDiskReport() *DiskReport {
 	if x != nil {
 		return x.DiskReport
+	}
+	return nil
+}
+
+func (x *Message) GetPoll() *Poll {
+	if x != nil {
+		return x.Poll
+	}
+	return nil
+}
+
+func (x *Message) GetPollResult() *PollResult {
+	if x != nil {
+		return x.PollResult
 	}
 	return nil
 }
@@ -3854,6 +3871,151 @@ func (x *ReadIndexResult) GetIndexes() []uint64 {
 	return nil
 }
 
+// Poll is Confirm and ReadIndex in one message, which the node answers at once: the asker counts the
+// quorum itself (ADR 0027). The lists have one element per question.
+type Poll struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Groups []uint64               `protobuf:"varint,1,rep,packed,name=groups,proto3" json:"groups,omitempty"`
+	// The replica that is asked.
+	Replicas []uint64 `protobuf:"varint,2,rep,packed,name=replicas,proto3" json:"replicas,omitempty"`
+	// The term of the asker's replica.
+	Terms         []uint64 `protobuf:"varint,3,rep,packed,name=terms,proto3" json:"terms,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Poll) Reset() {
+	*x = Poll{}
+	mi := &file_peer_v1_peer_proto_msgTypes[56]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Poll) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Poll) ProtoMessage() {}
+
+func (x *Poll) ProtoReflect() protoreflect.Message {
+	mi := &file_peer_v1_peer_proto_msgTypes[56]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Poll.ProtoReflect.Descriptor instead.
+func (*Poll) Descriptor() ([]byte, []int) {
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{56}
+}
+
+func (x *Poll) GetGroups() []uint64 {
+	if x != nil {
+		return x.Groups
+	}
+	return nil
+}
+
+func (x *Poll) GetReplicas() []uint64 {
+	if x != nil {
+		return x.Replicas
+	}
+	return nil
+}
+
+func (x *Poll) GetTerms() []uint64 {
+	if x != nil {
+		return x.Terms
+	}
+	return nil
+}
+
+type PollResult struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// One per question: the replica is in that term.
+	SameTerm []bool `protobuf:"varint,1,rep,packed,name=same_term,json=sameTerm,proto3" json:"same_term,omitempty"`
+	// The other lists have one element for each question whose replica leads that term. This one has
+	// the positions of those questions.
+	Led []uint32 `protobuf:"varint,2,rep,packed,name=led,proto3" json:"led,omitempty"`
+	// The leader's commit index.
+	Indexes []uint64 `protobuf:"varint,3,rep,packed,name=indexes,proto3" json:"indexes,omitempty"`
+	// The log index of the configuration that names the leader's current voters.
+	Configurations []uint64 `protobuf:"varint,4,rep,packed,name=configurations,proto3" json:"configurations,omitempty"`
+	ShardTimeUs    []uint64 `protobuf:"fixed64,5,rep,packed,name=shard_time_us,json=shardTimeUs,proto3" json:"shard_time_us,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
+}
+
+func (x *PollResult) Reset() {
+	*x = PollResult{}
+	mi := &file_peer_v1_peer_proto_msgTypes[57]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PollResult) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PollResult) ProtoMessage() {}
+
+func (x *PollResult) ProtoReflect() protoreflect.Message {
+	mi := &file_peer_v1_peer_proto_msgTypes[57]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PollResult.ProtoReflect.Descriptor instead.
+func (*PollResult) Descriptor() ([]byte, []int) {
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{57}
+}
+
+func (x *PollResult) GetSameTerm() []bool {
+	if x != nil {
+		return x.SameTerm
+	}
+	return nil
+}
+
+func (x *PollResult) GetLed() []uint32 {
+	if x != nil {
+		return x.Led
+	}
+	return nil
+}
+
+func (x *PollResult) GetIndexes() []uint64 {
+	if x != nil {
+		return x.Indexes
+	}
+	return nil
+}
+
+func (x *PollResult) GetConfigurations() []uint64 {
+	if x != nil {
+		return x.Configurations
+	}
+	return nil
+}
+
+func (x *PollResult) GetShardTimeUs() []uint64 {
+	if x != nil {
+		return x.ShardTimeUs
+	}
+	return nil
+}
+
 // SnapshotChunk is one step of a transfer. Exactly one of the bodies is set.
 type SnapshotChunk struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -3872,7 +4034,7 @@ type SnapshotChunk struct {
 
 func (x *SnapshotChunk) Reset() {
 	*x = SnapshotChunk{}
-	mi := &file_peer_v1_peer_proto_msgTypes[56]
+	mi := &file_peer_v1_peer_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3884,7 +4046,7 @@ func (x *SnapshotChunk) String() string {
 func (*SnapshotChunk) ProtoMessage() {}
 
 func (x *SnapshotChunk) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[56]
+	mi := &file_peer_v1_peer_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3897,7 +4059,7 @@ func (x *SnapshotChunk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotChunk.ProtoReflect.Descriptor instead.
 func (*SnapshotChunk) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{56}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *SnapshotChunk) GetOffer() *SnapshotOffer {
@@ -3965,7 +4127,7 @@ type SnapshotOffer struct {
 
 func (x *SnapshotOffer) Reset() {
 	*x = SnapshotOffer{}
-	mi := &file_peer_v1_peer_proto_msgTypes[57]
+	mi := &file_peer_v1_peer_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3977,7 +4139,7 @@ func (x *SnapshotOffer) String() string {
 func (*SnapshotOffer) ProtoMessage() {}
 
 func (x *SnapshotOffer) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[57]
+	mi := &file_peer_v1_peer_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3990,7 +4152,7 @@ func (x *SnapshotOffer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotOffer.ProtoReflect.Descriptor instead.
 func (*SnapshotOffer) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{57}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *SnapshotOffer) GetHello() *Hello {
@@ -4116,7 +4278,7 @@ type SnapshotFileEnd struct {
 
 func (x *SnapshotFileEnd) Reset() {
 	*x = SnapshotFileEnd{}
-	mi := &file_peer_v1_peer_proto_msgTypes[58]
+	mi := &file_peer_v1_peer_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4128,7 +4290,7 @@ func (x *SnapshotFileEnd) String() string {
 func (*SnapshotFileEnd) ProtoMessage() {}
 
 func (x *SnapshotFileEnd) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[58]
+	mi := &file_peer_v1_peer_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4141,7 +4303,7 @@ func (x *SnapshotFileEnd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotFileEnd.ProtoReflect.Descriptor instead.
 func (*SnapshotFileEnd) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{58}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *SnapshotFileEnd) GetBytes() uint64 {
@@ -4170,7 +4332,7 @@ type SnapshotEnd struct {
 
 func (x *SnapshotEnd) Reset() {
 	*x = SnapshotEnd{}
-	mi := &file_peer_v1_peer_proto_msgTypes[59]
+	mi := &file_peer_v1_peer_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4182,7 +4344,7 @@ func (x *SnapshotEnd) String() string {
 func (*SnapshotEnd) ProtoMessage() {}
 
 func (x *SnapshotEnd) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[59]
+	mi := &file_peer_v1_peer_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4195,7 +4357,7 @@ func (x *SnapshotEnd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotEnd.ProtoReflect.Descriptor instead.
 func (*SnapshotEnd) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{59}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *SnapshotEnd) GetFiles() uint64 {
@@ -4233,7 +4395,7 @@ type SnapshotAnswer struct {
 
 func (x *SnapshotAnswer) Reset() {
 	*x = SnapshotAnswer{}
-	mi := &file_peer_v1_peer_proto_msgTypes[60]
+	mi := &file_peer_v1_peer_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4245,7 +4407,7 @@ func (x *SnapshotAnswer) String() string {
 func (*SnapshotAnswer) ProtoMessage() {}
 
 func (x *SnapshotAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[60]
+	mi := &file_peer_v1_peer_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4258,7 +4420,7 @@ func (x *SnapshotAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotAnswer.ProtoReflect.Descriptor instead.
 func (*SnapshotAnswer) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{60}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *SnapshotAnswer) GetRefusal() Refusal {
@@ -4294,7 +4456,7 @@ type InstallSnapshotResult struct {
 
 func (x *InstallSnapshotResult) Reset() {
 	*x = InstallSnapshotResult{}
-	mi := &file_peer_v1_peer_proto_msgTypes[61]
+	mi := &file_peer_v1_peer_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4306,7 +4468,7 @@ func (x *InstallSnapshotResult) String() string {
 func (*InstallSnapshotResult) ProtoMessage() {}
 
 func (x *InstallSnapshotResult) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[61]
+	mi := &file_peer_v1_peer_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4319,7 +4481,7 @@ func (x *InstallSnapshotResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InstallSnapshotResult.ProtoReflect.Descriptor instead.
 func (*InstallSnapshotResult) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{61}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *InstallSnapshotResult) GetProtocol() uint32 {
@@ -4355,7 +4517,7 @@ type ForwardRequest struct {
 
 func (x *ForwardRequest) Reset() {
 	*x = ForwardRequest{}
-	mi := &file_peer_v1_peer_proto_msgTypes[62]
+	mi := &file_peer_v1_peer_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4367,7 +4529,7 @@ func (x *ForwardRequest) String() string {
 func (*ForwardRequest) ProtoMessage() {}
 
 func (x *ForwardRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[62]
+	mi := &file_peer_v1_peer_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4380,7 +4542,7 @@ func (x *ForwardRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForwardRequest.ProtoReflect.Descriptor instead.
 func (*ForwardRequest) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{62}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *ForwardRequest) GetOperation() *v1.Operation {
@@ -4413,7 +4575,7 @@ type ForwardResponse struct {
 
 func (x *ForwardResponse) Reset() {
 	*x = ForwardResponse{}
-	mi := &file_peer_v1_peer_proto_msgTypes[63]
+	mi := &file_peer_v1_peer_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4425,7 +4587,7 @@ func (x *ForwardResponse) String() string {
 func (*ForwardResponse) ProtoMessage() {}
 
 func (x *ForwardResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[63]
+	mi := &file_peer_v1_peer_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4438,7 +4600,7 @@ func (x *ForwardResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForwardResponse.ProtoReflect.Descriptor instead.
 func (*ForwardResponse) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{63}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *ForwardResponse) GetAnswer() *v1.Answer {
@@ -4461,7 +4623,7 @@ type ForwardBatchRequest struct {
 
 func (x *ForwardBatchRequest) Reset() {
 	*x = ForwardBatchRequest{}
-	mi := &file_peer_v1_peer_proto_msgTypes[64]
+	mi := &file_peer_v1_peer_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4473,7 +4635,7 @@ func (x *ForwardBatchRequest) String() string {
 func (*ForwardBatchRequest) ProtoMessage() {}
 
 func (x *ForwardBatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[64]
+	mi := &file_peer_v1_peer_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4486,7 +4648,7 @@ func (x *ForwardBatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForwardBatchRequest.ProtoReflect.Descriptor instead.
 func (*ForwardBatchRequest) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{64}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *ForwardBatchRequest) GetOperations() []*v1.Operation {
@@ -4522,7 +4684,7 @@ type ForwardBatchResponse struct {
 
 func (x *ForwardBatchResponse) Reset() {
 	*x = ForwardBatchResponse{}
-	mi := &file_peer_v1_peer_proto_msgTypes[65]
+	mi := &file_peer_v1_peer_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4534,7 +4696,7 @@ func (x *ForwardBatchResponse) String() string {
 func (*ForwardBatchResponse) ProtoMessage() {}
 
 func (x *ForwardBatchResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[65]
+	mi := &file_peer_v1_peer_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4547,7 +4709,7 @@ func (x *ForwardBatchResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForwardBatchResponse.ProtoReflect.Descriptor instead.
 func (*ForwardBatchResponse) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{65}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *ForwardBatchResponse) GetAnswers() []*v1.Answer {
@@ -4573,7 +4735,7 @@ type LeadershipsRequest struct {
 
 func (x *LeadershipsRequest) Reset() {
 	*x = LeadershipsRequest{}
-	mi := &file_peer_v1_peer_proto_msgTypes[66]
+	mi := &file_peer_v1_peer_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4585,7 +4747,7 @@ func (x *LeadershipsRequest) String() string {
 func (*LeadershipsRequest) ProtoMessage() {}
 
 func (x *LeadershipsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[66]
+	mi := &file_peer_v1_peer_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4598,7 +4760,7 @@ func (x *LeadershipsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeadershipsRequest.ProtoReflect.Descriptor instead.
 func (*LeadershipsRequest) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{66}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *LeadershipsRequest) GetClusterId() string {
@@ -4621,7 +4783,7 @@ type LeadershipsResponse struct {
 
 func (x *LeadershipsResponse) Reset() {
 	*x = LeadershipsResponse{}
-	mi := &file_peer_v1_peer_proto_msgTypes[67]
+	mi := &file_peer_v1_peer_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4633,7 +4795,7 @@ func (x *LeadershipsResponse) String() string {
 func (*LeadershipsResponse) ProtoMessage() {}
 
 func (x *LeadershipsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[67]
+	mi := &file_peer_v1_peer_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4646,7 +4808,7 @@ func (x *LeadershipsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeadershipsResponse.ProtoReflect.Descriptor instead.
 func (*LeadershipsResponse) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{67}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *LeadershipsResponse) GetLeaderships() []*Leadership {
@@ -4680,7 +4842,7 @@ type Leadership struct {
 
 func (x *Leadership) Reset() {
 	*x = Leadership{}
-	mi := &file_peer_v1_peer_proto_msgTypes[68]
+	mi := &file_peer_v1_peer_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4692,7 +4854,7 @@ func (x *Leadership) String() string {
 func (*Leadership) ProtoMessage() {}
 
 func (x *Leadership) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[68]
+	mi := &file_peer_v1_peer_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4705,7 +4867,7 @@ func (x *Leadership) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Leadership.ProtoReflect.Descriptor instead.
 func (*Leadership) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{68}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *Leadership) GetShard() uint64 {
@@ -4744,7 +4906,7 @@ type Plan struct {
 
 func (x *Plan) Reset() {
 	*x = Plan{}
-	mi := &file_peer_v1_peer_proto_msgTypes[69]
+	mi := &file_peer_v1_peer_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4756,7 +4918,7 @@ func (x *Plan) String() string {
 func (*Plan) ProtoMessage() {}
 
 func (x *Plan) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[69]
+	mi := &file_peer_v1_peer_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4769,7 +4931,7 @@ func (x *Plan) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Plan.ProtoReflect.Descriptor instead.
 func (*Plan) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{69}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *Plan) GetFormat() uint32 {
@@ -4837,7 +4999,7 @@ type AcceptPlanRequest struct {
 
 func (x *AcceptPlanRequest) Reset() {
 	*x = AcceptPlanRequest{}
-	mi := &file_peer_v1_peer_proto_msgTypes[70]
+	mi := &file_peer_v1_peer_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4849,7 +5011,7 @@ func (x *AcceptPlanRequest) String() string {
 func (*AcceptPlanRequest) ProtoMessage() {}
 
 func (x *AcceptPlanRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[70]
+	mi := &file_peer_v1_peer_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4862,7 +5024,7 @@ func (x *AcceptPlanRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcceptPlanRequest.ProtoReflect.Descriptor instead.
 func (*AcceptPlanRequest) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{70}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *AcceptPlanRequest) GetPlan() *Plan {
@@ -4882,7 +5044,7 @@ type AcceptPlanResponse struct {
 
 func (x *AcceptPlanResponse) Reset() {
 	*x = AcceptPlanResponse{}
-	mi := &file_peer_v1_peer_proto_msgTypes[71]
+	mi := &file_peer_v1_peer_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4894,7 +5056,7 @@ func (x *AcceptPlanResponse) String() string {
 func (*AcceptPlanResponse) ProtoMessage() {}
 
 func (x *AcceptPlanResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[71]
+	mi := &file_peer_v1_peer_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4907,7 +5069,7 @@ func (x *AcceptPlanResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcceptPlanResponse.ProtoReflect.Descriptor instead.
 func (*AcceptPlanResponse) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{71}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *AcceptPlanResponse) GetHeld() *Plan {
@@ -4925,7 +5087,7 @@ type StoredPlanRequest struct {
 
 func (x *StoredPlanRequest) Reset() {
 	*x = StoredPlanRequest{}
-	mi := &file_peer_v1_peer_proto_msgTypes[72]
+	mi := &file_peer_v1_peer_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4937,7 +5099,7 @@ func (x *StoredPlanRequest) String() string {
 func (*StoredPlanRequest) ProtoMessage() {}
 
 func (x *StoredPlanRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[72]
+	mi := &file_peer_v1_peer_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4950,7 +5112,7 @@ func (x *StoredPlanRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoredPlanRequest.ProtoReflect.Descriptor instead.
 func (*StoredPlanRequest) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{72}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{74}
 }
 
 type StoredPlanResponse struct {
@@ -4968,7 +5130,7 @@ type StoredPlanResponse struct {
 
 func (x *StoredPlanResponse) Reset() {
 	*x = StoredPlanResponse{}
-	mi := &file_peer_v1_peer_proto_msgTypes[73]
+	mi := &file_peer_v1_peer_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4980,7 +5142,7 @@ func (x *StoredPlanResponse) String() string {
 func (*StoredPlanResponse) ProtoMessage() {}
 
 func (x *StoredPlanResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[73]
+	mi := &file_peer_v1_peer_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4993,7 +5155,7 @@ func (x *StoredPlanResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoredPlanResponse.ProtoReflect.Descriptor instead.
 func (*StoredPlanResponse) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{73}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *StoredPlanResponse) GetPlan() *Plan {
@@ -5040,7 +5202,7 @@ type StartPlanRequest struct {
 
 func (x *StartPlanRequest) Reset() {
 	*x = StartPlanRequest{}
-	mi := &file_peer_v1_peer_proto_msgTypes[74]
+	mi := &file_peer_v1_peer_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5052,7 +5214,7 @@ func (x *StartPlanRequest) String() string {
 func (*StartPlanRequest) ProtoMessage() {}
 
 func (x *StartPlanRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[74]
+	mi := &file_peer_v1_peer_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5065,7 +5227,7 @@ func (x *StartPlanRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartPlanRequest.ProtoReflect.Descriptor instead.
 func (*StartPlanRequest) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{74}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *StartPlanRequest) GetClusterId() string {
@@ -5083,7 +5245,7 @@ type StartPlanResponse struct {
 
 func (x *StartPlanResponse) Reset() {
 	*x = StartPlanResponse{}
-	mi := &file_peer_v1_peer_proto_msgTypes[75]
+	mi := &file_peer_v1_peer_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5095,7 +5257,7 @@ func (x *StartPlanResponse) String() string {
 func (*StartPlanResponse) ProtoMessage() {}
 
 func (x *StartPlanResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[75]
+	mi := &file_peer_v1_peer_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5108,7 +5270,7 @@ func (x *StartPlanResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartPlanResponse.ProtoReflect.Descriptor instead.
 func (*StartPlanResponse) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{75}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{77}
 }
 
 type JoinRequest struct {
@@ -5125,7 +5287,7 @@ type JoinRequest struct {
 
 func (x *JoinRequest) Reset() {
 	*x = JoinRequest{}
-	mi := &file_peer_v1_peer_proto_msgTypes[76]
+	mi := &file_peer_v1_peer_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5137,7 +5299,7 @@ func (x *JoinRequest) String() string {
 func (*JoinRequest) ProtoMessage() {}
 
 func (x *JoinRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[76]
+	mi := &file_peer_v1_peer_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5150,7 +5312,7 @@ func (x *JoinRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinRequest.ProtoReflect.Descriptor instead.
 func (*JoinRequest) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{76}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *JoinRequest) GetFormat() uint32 {
@@ -5191,7 +5353,7 @@ type JoinResponse struct {
 
 func (x *JoinResponse) Reset() {
 	*x = JoinResponse{}
-	mi := &file_peer_v1_peer_proto_msgTypes[77]
+	mi := &file_peer_v1_peer_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5203,7 +5365,7 @@ func (x *JoinResponse) String() string {
 func (*JoinResponse) ProtoMessage() {}
 
 func (x *JoinResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[77]
+	mi := &file_peer_v1_peer_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5216,7 +5378,7 @@ func (x *JoinResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinResponse.ProtoReflect.Descriptor instead.
 func (*JoinResponse) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{77}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *JoinResponse) GetClusterId() string {
@@ -5245,7 +5407,7 @@ type FetchMapRequest struct {
 
 func (x *FetchMapRequest) Reset() {
 	*x = FetchMapRequest{}
-	mi := &file_peer_v1_peer_proto_msgTypes[78]
+	mi := &file_peer_v1_peer_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5257,7 +5419,7 @@ func (x *FetchMapRequest) String() string {
 func (*FetchMapRequest) ProtoMessage() {}
 
 func (x *FetchMapRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[78]
+	mi := &file_peer_v1_peer_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5270,7 +5432,7 @@ func (x *FetchMapRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FetchMapRequest.ProtoReflect.Descriptor instead.
 func (*FetchMapRequest) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{78}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *FetchMapRequest) GetClusterId() string {
@@ -5306,7 +5468,7 @@ type FetchMapResponse struct {
 
 func (x *FetchMapResponse) Reset() {
 	*x = FetchMapResponse{}
-	mi := &file_peer_v1_peer_proto_msgTypes[79]
+	mi := &file_peer_v1_peer_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5318,7 +5480,7 @@ func (x *FetchMapResponse) String() string {
 func (*FetchMapResponse) ProtoMessage() {}
 
 func (x *FetchMapResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[79]
+	mi := &file_peer_v1_peer_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5331,7 +5493,7 @@ func (x *FetchMapResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FetchMapResponse.ProtoReflect.Descriptor instead.
 func (*FetchMapResponse) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{79}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *FetchMapResponse) GetMap() *v1.ShardMap {
@@ -5360,7 +5522,7 @@ type VersionedAccess struct {
 
 func (x *VersionedAccess) Reset() {
 	*x = VersionedAccess{}
-	mi := &file_peer_v1_peer_proto_msgTypes[80]
+	mi := &file_peer_v1_peer_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5372,7 +5534,7 @@ func (x *VersionedAccess) String() string {
 func (*VersionedAccess) ProtoMessage() {}
 
 func (x *VersionedAccess) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[80]
+	mi := &file_peer_v1_peer_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5385,7 +5547,7 @@ func (x *VersionedAccess) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VersionedAccess.ProtoReflect.Descriptor instead.
 func (*VersionedAccess) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{80}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *VersionedAccess) GetTable() *v11.AccessTable {
@@ -5412,7 +5574,7 @@ type OfferAccessRequest struct {
 
 func (x *OfferAccessRequest) Reset() {
 	*x = OfferAccessRequest{}
-	mi := &file_peer_v1_peer_proto_msgTypes[81]
+	mi := &file_peer_v1_peer_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5424,7 +5586,7 @@ func (x *OfferAccessRequest) String() string {
 func (*OfferAccessRequest) ProtoMessage() {}
 
 func (x *OfferAccessRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[81]
+	mi := &file_peer_v1_peer_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5437,7 +5599,7 @@ func (x *OfferAccessRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OfferAccessRequest.ProtoReflect.Descriptor instead.
 func (*OfferAccessRequest) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{81}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *OfferAccessRequest) GetClusterId() string {
@@ -5462,7 +5624,7 @@ type OfferAccessResponse struct {
 
 func (x *OfferAccessResponse) Reset() {
 	*x = OfferAccessResponse{}
-	mi := &file_peer_v1_peer_proto_msgTypes[82]
+	mi := &file_peer_v1_peer_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5474,7 +5636,7 @@ func (x *OfferAccessResponse) String() string {
 func (*OfferAccessResponse) ProtoMessage() {}
 
 func (x *OfferAccessResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[82]
+	mi := &file_peer_v1_peer_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5487,7 +5649,7 @@ func (x *OfferAccessResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OfferAccessResponse.ProtoReflect.Descriptor instead.
 func (*OfferAccessResponse) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{82}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{84}
 }
 
 var File_peer_v1_peer_proto protoreflect.FileDescriptor
@@ -5680,7 +5842,7 @@ const file_peer_v1_peer_proto_rawDesc = "" +
 	"\ato_node\x18\x02 \x01(\tR\x06toNode\x126\n" +
 	"\vgenerations\x18\x03 \x01(\v2\x14.peer.v1.GenerationsR\vgenerations\"U\n" +
 	"\x1bExchangeGenerationsResponse\x126\n" +
-	"\vgenerations\x18\x01 \x01(\v2\x14.peer.v1.GenerationsR\vgenerations\"\x9e\a\n" +
+	"\vgenerations\x18\x01 \x01(\v2\x14.peer.v1.GenerationsR\vgenerations\"\xf7\a\n" +
 	"\aMessage\x12\x10\n" +
 	"\x03rpc\x18\x01 \x01(\x04R\x03rpc\x12\x14\n" +
 	"\x05group\x18\x02 \x01(\x04R\x05group\x12\x12\n" +
@@ -5707,7 +5869,10 @@ const file_peer_v1_peer_proto_rawDesc = "" +
 	"\n" +
 	"disk_query\x18) \x01(\v2\x12.peer.v1.DiskQueryR\tdiskQuery\x124\n" +
 	"\vdisk_report\x18* \x01(\v2\x13.peer.v1.DiskReportR\n" +
-	"diskReportJ\x04\b\x18\x10)\"\v\n" +
+	"diskReport\x12!\n" +
+	"\x04poll\x18+ \x01(\v2\r.peer.v1.PollR\x04poll\x124\n" +
+	"\vpoll_result\x18, \x01(\v2\x13.peer.v1.PollResultR\n" +
+	"pollResultJ\x04\b\x18\x10)\"\v\n" +
 	"\tDiskQuery\"'\n" +
 	"\n" +
 	"DiskReport\x12\x19\n" +
@@ -5780,7 +5945,18 @@ const file_peer_v1_peer_proto_rawDesc = "" +
 	"\tReadIndex\x12\x16\n" +
 	"\x06groups\x18\x01 \x03(\x04R\x06groups\"+\n" +
 	"\x0fReadIndexResult\x12\x18\n" +
-	"\aindexes\x18\x01 \x03(\x04R\aindexes\"\xc0\x01\n" +
+	"\aindexes\x18\x01 \x03(\x04R\aindexes\"P\n" +
+	"\x04Poll\x12\x16\n" +
+	"\x06groups\x18\x01 \x03(\x04R\x06groups\x12\x1a\n" +
+	"\breplicas\x18\x02 \x03(\x04R\breplicas\x12\x14\n" +
+	"\x05terms\x18\x03 \x03(\x04R\x05terms\"\xa1\x01\n" +
+	"\n" +
+	"PollResult\x12\x1b\n" +
+	"\tsame_term\x18\x01 \x03(\bR\bsameTerm\x12\x10\n" +
+	"\x03led\x18\x02 \x03(\rR\x03led\x12\x18\n" +
+	"\aindexes\x18\x03 \x03(\x04R\aindexes\x12&\n" +
+	"\x0econfigurations\x18\x04 \x03(\x04R\x0econfigurations\x12\"\n" +
+	"\rshard_time_us\x18\x05 \x03(\x06R\vshardTimeUs\"\xc0\x01\n" +
 	"\rSnapshotChunk\x12,\n" +
 	"\x05offer\x18\x01 \x01(\v2\x16.peer.v1.SnapshotOfferR\x05offer\x12\x12\n" +
 	"\x04data\x18\x02 \x01(\fR\x04data\x12\x10\n" +
@@ -5972,7 +6148,7 @@ func file_peer_v1_peer_proto_rawDescGZIP() []byte {
 }
 
 var file_peer_v1_peer_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_peer_v1_peer_proto_msgTypes = make([]protoimpl.MessageInfo, 84)
+var file_peer_v1_peer_proto_msgTypes = make([]protoimpl.MessageInfo, 86)
 var file_peer_v1_peer_proto_goTypes = []any{
 	(MergeStep)(0),                      // 0: peer.v1.MergeStep
 	(Lane)(0),                           // 1: peer.v1.Lane
@@ -6033,73 +6209,75 @@ var file_peer_v1_peer_proto_goTypes = []any{
 	(*ConfirmResult)(nil),               // 56: peer.v1.ConfirmResult
 	(*ReadIndex)(nil),                   // 57: peer.v1.ReadIndex
 	(*ReadIndexResult)(nil),             // 58: peer.v1.ReadIndexResult
-	(*SnapshotChunk)(nil),               // 59: peer.v1.SnapshotChunk
-	(*SnapshotOffer)(nil),               // 60: peer.v1.SnapshotOffer
-	(*SnapshotFileEnd)(nil),             // 61: peer.v1.SnapshotFileEnd
-	(*SnapshotEnd)(nil),                 // 62: peer.v1.SnapshotEnd
-	(*SnapshotAnswer)(nil),              // 63: peer.v1.SnapshotAnswer
-	(*InstallSnapshotResult)(nil),       // 64: peer.v1.InstallSnapshotResult
-	(*ForwardRequest)(nil),              // 65: peer.v1.ForwardRequest
-	(*ForwardResponse)(nil),             // 66: peer.v1.ForwardResponse
-	(*ForwardBatchRequest)(nil),         // 67: peer.v1.ForwardBatchRequest
-	(*ForwardBatchResponse)(nil),        // 68: peer.v1.ForwardBatchResponse
-	(*LeadershipsRequest)(nil),          // 69: peer.v1.LeadershipsRequest
-	(*LeadershipsResponse)(nil),         // 70: peer.v1.LeadershipsResponse
-	(*Leadership)(nil),                  // 71: peer.v1.Leadership
-	(*Plan)(nil),                        // 72: peer.v1.Plan
-	(*AcceptPlanRequest)(nil),           // 73: peer.v1.AcceptPlanRequest
-	(*AcceptPlanResponse)(nil),          // 74: peer.v1.AcceptPlanResponse
-	(*StoredPlanRequest)(nil),           // 75: peer.v1.StoredPlanRequest
-	(*StoredPlanResponse)(nil),          // 76: peer.v1.StoredPlanResponse
-	(*StartPlanRequest)(nil),            // 77: peer.v1.StartPlanRequest
-	(*StartPlanResponse)(nil),           // 78: peer.v1.StartPlanResponse
-	(*JoinRequest)(nil),                 // 79: peer.v1.JoinRequest
-	(*JoinResponse)(nil),                // 80: peer.v1.JoinResponse
-	(*FetchMapRequest)(nil),             // 81: peer.v1.FetchMapRequest
-	(*FetchMapResponse)(nil),            // 82: peer.v1.FetchMapResponse
-	(*VersionedAccess)(nil),             // 83: peer.v1.VersionedAccess
-	(*OfferAccessRequest)(nil),          // 84: peer.v1.OfferAccessRequest
-	(*OfferAccessResponse)(nil),         // 85: peer.v1.OfferAccessResponse
-	nil,                                 // 86: peer.v1.GenerationFile.PeersEntry
-	(*v1.Error)(nil),                    // 87: kv.v1.Error
-	(*v1.ShardRecord)(nil),              // 88: kv.v1.ShardRecord
-	(*v1.LeaderHint)(nil),               // 89: kv.v1.LeaderHint
-	(*v11.AccessTable)(nil),             // 90: admin.v1.AccessTable
-	(*v1.NodeInfo)(nil),                 // 91: kv.v1.NodeInfo
-	(*v1.ShardMap)(nil),                 // 92: kv.v1.ShardMap
-	(*v1.Replica)(nil),                  // 93: kv.v1.Replica
-	(*v1.Operation)(nil),                // 94: kv.v1.Operation
-	(*v1.Answer)(nil),                   // 95: kv.v1.Answer
+	(*Poll)(nil),                        // 59: peer.v1.Poll
+	(*PollResult)(nil),                  // 60: peer.v1.PollResult
+	(*SnapshotChunk)(nil),               // 61: peer.v1.SnapshotChunk
+	(*SnapshotOffer)(nil),               // 62: peer.v1.SnapshotOffer
+	(*SnapshotFileEnd)(nil),             // 63: peer.v1.SnapshotFileEnd
+	(*SnapshotEnd)(nil),                 // 64: peer.v1.SnapshotEnd
+	(*SnapshotAnswer)(nil),              // 65: peer.v1.SnapshotAnswer
+	(*InstallSnapshotResult)(nil),       // 66: peer.v1.InstallSnapshotResult
+	(*ForwardRequest)(nil),              // 67: peer.v1.ForwardRequest
+	(*ForwardResponse)(nil),             // 68: peer.v1.ForwardResponse
+	(*ForwardBatchRequest)(nil),         // 69: peer.v1.ForwardBatchRequest
+	(*ForwardBatchResponse)(nil),        // 70: peer.v1.ForwardBatchResponse
+	(*LeadershipsRequest)(nil),          // 71: peer.v1.LeadershipsRequest
+	(*LeadershipsResponse)(nil),         // 72: peer.v1.LeadershipsResponse
+	(*Leadership)(nil),                  // 73: peer.v1.Leadership
+	(*Plan)(nil),                        // 74: peer.v1.Plan
+	(*AcceptPlanRequest)(nil),           // 75: peer.v1.AcceptPlanRequest
+	(*AcceptPlanResponse)(nil),          // 76: peer.v1.AcceptPlanResponse
+	(*StoredPlanRequest)(nil),           // 77: peer.v1.StoredPlanRequest
+	(*StoredPlanResponse)(nil),          // 78: peer.v1.StoredPlanResponse
+	(*StartPlanRequest)(nil),            // 79: peer.v1.StartPlanRequest
+	(*StartPlanResponse)(nil),           // 80: peer.v1.StartPlanResponse
+	(*JoinRequest)(nil),                 // 81: peer.v1.JoinRequest
+	(*JoinResponse)(nil),                // 82: peer.v1.JoinResponse
+	(*FetchMapRequest)(nil),             // 83: peer.v1.FetchMapRequest
+	(*FetchMapResponse)(nil),            // 84: peer.v1.FetchMapResponse
+	(*VersionedAccess)(nil),             // 85: peer.v1.VersionedAccess
+	(*OfferAccessRequest)(nil),          // 86: peer.v1.OfferAccessRequest
+	(*OfferAccessResponse)(nil),         // 87: peer.v1.OfferAccessResponse
+	nil,                                 // 88: peer.v1.GenerationFile.PeersEntry
+	(*v1.Error)(nil),                    // 89: kv.v1.Error
+	(*v1.ShardRecord)(nil),              // 90: kv.v1.ShardRecord
+	(*v1.LeaderHint)(nil),               // 91: kv.v1.LeaderHint
+	(*v11.AccessTable)(nil),             // 92: admin.v1.AccessTable
+	(*v1.NodeInfo)(nil),                 // 93: kv.v1.NodeInfo
+	(*v1.ShardMap)(nil),                 // 94: kv.v1.ShardMap
+	(*v1.Replica)(nil),                  // 95: kv.v1.Replica
+	(*v1.Operation)(nil),                // 96: kv.v1.Operation
+	(*v1.Answer)(nil),                   // 97: kv.v1.Answer
 }
 var file_peer_v1_peer_proto_depIdxs = []int32{
 	5,   // 0: peer.v1.ApplyStepsRequest.requests:type_name -> peer.v1.StepRequest
 	6,   // 1: peer.v1.ApplyStepsResponse.responses:type_name -> peer.v1.StepResponse
-	87,  // 2: peer.v1.StepResponse.error:type_name -> kv.v1.Error
-	88,  // 3: peer.v1.StepResponse.record:type_name -> kv.v1.ShardRecord
-	89,  // 4: peer.v1.StepResponse.leader:type_name -> kv.v1.LeaderHint
+	89,  // 2: peer.v1.StepResponse.error:type_name -> kv.v1.Error
+	90,  // 3: peer.v1.StepResponse.record:type_name -> kv.v1.ShardRecord
+	91,  // 4: peer.v1.StepResponse.leader:type_name -> kv.v1.LeaderHint
 	11,  // 5: peer.v1.HoldCutResponse.shards:type_name -> peer.v1.HeldShard
-	90,  // 6: peer.v1.ConfirmCutResponse.access:type_name -> admin.v1.AccessTable
+	92,  // 6: peer.v1.ConfirmCutResponse.access:type_name -> admin.v1.AccessTable
 	0,   // 7: peer.v1.MergeShardRequest.step:type_name -> peer.v1.MergeStep
-	88,  // 8: peer.v1.MergeShardRequest.left:type_name -> kv.v1.ShardRecord
-	88,  // 9: peer.v1.MergeShardRequest.right:type_name -> kv.v1.ShardRecord
-	88,  // 10: peer.v1.MergeShardResponse.record:type_name -> kv.v1.ShardRecord
-	88,  // 11: peer.v1.RecoverReplicaResponse.record:type_name -> kv.v1.ShardRecord
-	91,  // 12: peer.v1.InventoryResponse.node:type_name -> kv.v1.NodeInfo
-	92,  // 13: peer.v1.InventoryResponse.map:type_name -> kv.v1.ShardMap
-	83,  // 14: peer.v1.InventoryResponse.access:type_name -> peer.v1.VersionedAccess
+	90,  // 8: peer.v1.MergeShardRequest.left:type_name -> kv.v1.ShardRecord
+	90,  // 9: peer.v1.MergeShardRequest.right:type_name -> kv.v1.ShardRecord
+	90,  // 10: peer.v1.MergeShardResponse.record:type_name -> kv.v1.ShardRecord
+	90,  // 11: peer.v1.RecoverReplicaResponse.record:type_name -> kv.v1.ShardRecord
+	93,  // 12: peer.v1.InventoryResponse.node:type_name -> kv.v1.NodeInfo
+	94,  // 13: peer.v1.InventoryResponse.map:type_name -> kv.v1.ShardMap
+	85,  // 14: peer.v1.InventoryResponse.access:type_name -> peer.v1.VersionedAccess
 	22,  // 15: peer.v1.InventoryResponse.replicas:type_name -> peer.v1.StoredReplica
-	88,  // 16: peer.v1.StoredReplica.record:type_name -> kv.v1.ShardRecord
-	88,  // 17: peer.v1.StoredReplica.child:type_name -> kv.v1.ShardRecord
+	90,  // 16: peer.v1.StoredReplica.record:type_name -> kv.v1.ShardRecord
+	90,  // 17: peer.v1.StoredReplica.child:type_name -> kv.v1.ShardRecord
 	16,  // 18: peer.v1.StoredReplica.frozen:type_name -> peer.v1.MergeShardRequest
-	92,  // 19: peer.v1.OfferMapRequest.map:type_name -> kv.v1.ShardMap
-	88,  // 20: peer.v1.PrepareSplitResponse.record:type_name -> kv.v1.ShardRecord
-	88,  // 21: peer.v1.SplitShardRequest.record:type_name -> kv.v1.ShardRecord
-	88,  // 22: peer.v1.SplitShardRequest.child:type_name -> kv.v1.ShardRecord
-	88,  // 23: peer.v1.SplitShardResponse.record:type_name -> kv.v1.ShardRecord
-	88,  // 24: peer.v1.SplitShardResponse.child:type_name -> kv.v1.ShardRecord
-	93,  // 25: peer.v1.ChangeMembersRequest.learn:type_name -> kv.v1.Replica
-	88,  // 26: peer.v1.ChangeMembersResponse.record:type_name -> kv.v1.ShardRecord
-	88,  // 27: peer.v1.PlaceReplicaRequest.record:type_name -> kv.v1.ShardRecord
+	94,  // 19: peer.v1.OfferMapRequest.map:type_name -> kv.v1.ShardMap
+	90,  // 20: peer.v1.PrepareSplitResponse.record:type_name -> kv.v1.ShardRecord
+	90,  // 21: peer.v1.SplitShardRequest.record:type_name -> kv.v1.ShardRecord
+	90,  // 22: peer.v1.SplitShardRequest.child:type_name -> kv.v1.ShardRecord
+	90,  // 23: peer.v1.SplitShardResponse.record:type_name -> kv.v1.ShardRecord
+	90,  // 24: peer.v1.SplitShardResponse.child:type_name -> kv.v1.ShardRecord
+	95,  // 25: peer.v1.ChangeMembersRequest.learn:type_name -> kv.v1.Replica
+	90,  // 26: peer.v1.ChangeMembersResponse.record:type_name -> kv.v1.ShardRecord
+	90,  // 27: peer.v1.PlaceReplicaRequest.record:type_name -> kv.v1.ShardRecord
 	36,  // 28: peer.v1.Envelope.hello:type_name -> peer.v1.Hello
 	42,  // 29: peer.v1.Envelope.messages:type_name -> peer.v1.Message
 	1,   // 30: peer.v1.Hello.lane:type_name -> peer.v1.Lane
@@ -6107,7 +6285,7 @@ var file_peer_v1_peer_proto_depIdxs = []int32{
 	37,  // 32: peer.v1.Generations.own:type_name -> peer.v1.Generation
 	37,  // 33: peer.v1.Generations.seen:type_name -> peer.v1.Generation
 	37,  // 34: peer.v1.GenerationFile.runs:type_name -> peer.v1.Generation
-	86,  // 35: peer.v1.GenerationFile.peers:type_name -> peer.v1.GenerationFile.PeersEntry
+	88,  // 35: peer.v1.GenerationFile.peers:type_name -> peer.v1.GenerationFile.PeersEntry
 	38,  // 36: peer.v1.ExchangeGenerationsRequest.generations:type_name -> peer.v1.Generations
 	38,  // 37: peer.v1.ExchangeGenerationsResponse.generations:type_name -> peer.v1.Generations
 	2,   // 38: peer.v1.Message.refusal:type_name -> peer.v1.Refusal
@@ -6125,91 +6303,93 @@ var file_peer_v1_peer_proto_depIdxs = []int32{
 	58,  // 50: peer.v1.Message.read_index_result:type_name -> peer.v1.ReadIndexResult
 	43,  // 51: peer.v1.Message.disk_query:type_name -> peer.v1.DiskQuery
 	44,  // 52: peer.v1.Message.disk_report:type_name -> peer.v1.DiskReport
-	45,  // 53: peer.v1.AppendEntries.entries:type_name -> peer.v1.Entry
-	47,  // 54: peer.v1.AppendEntries.probe:type_name -> peer.v1.Probe
-	48,  // 55: peer.v1.Probe.entries:type_name -> peer.v1.EntryChecksum
-	55,  // 56: peer.v1.Confirm.questions:type_name -> peer.v1.TermQuestion
-	60,  // 57: peer.v1.SnapshotChunk.offer:type_name -> peer.v1.SnapshotOffer
-	61,  // 58: peer.v1.SnapshotChunk.file_end:type_name -> peer.v1.SnapshotFileEnd
-	62,  // 59: peer.v1.SnapshotChunk.end:type_name -> peer.v1.SnapshotEnd
-	36,  // 60: peer.v1.SnapshotOffer.hello:type_name -> peer.v1.Hello
-	2,   // 61: peer.v1.SnapshotAnswer.refusal:type_name -> peer.v1.Refusal
-	64,  // 62: peer.v1.SnapshotAnswer.result:type_name -> peer.v1.InstallSnapshotResult
-	94,  // 63: peer.v1.ForwardRequest.operation:type_name -> kv.v1.Operation
-	95,  // 64: peer.v1.ForwardResponse.answer:type_name -> kv.v1.Answer
-	94,  // 65: peer.v1.ForwardBatchRequest.operations:type_name -> kv.v1.Operation
-	95,  // 66: peer.v1.ForwardBatchResponse.answers:type_name -> kv.v1.Answer
-	89,  // 67: peer.v1.ForwardBatchResponse.leader:type_name -> kv.v1.LeaderHint
-	71,  // 68: peer.v1.LeadershipsResponse.leaderships:type_name -> peer.v1.Leadership
-	88,  // 69: peer.v1.Plan.system:type_name -> kv.v1.ShardRecord
-	91,  // 70: peer.v1.Plan.nodes:type_name -> kv.v1.NodeInfo
-	72,  // 71: peer.v1.AcceptPlanRequest.plan:type_name -> peer.v1.Plan
-	72,  // 72: peer.v1.AcceptPlanResponse.held:type_name -> peer.v1.Plan
-	72,  // 73: peer.v1.StoredPlanResponse.plan:type_name -> peer.v1.Plan
-	91,  // 74: peer.v1.JoinRequest.node:type_name -> kv.v1.NodeInfo
-	92,  // 75: peer.v1.JoinResponse.map:type_name -> kv.v1.ShardMap
-	92,  // 76: peer.v1.FetchMapResponse.map:type_name -> kv.v1.ShardMap
-	83,  // 77: peer.v1.FetchMapResponse.access:type_name -> peer.v1.VersionedAccess
-	90,  // 78: peer.v1.VersionedAccess.table:type_name -> admin.v1.AccessTable
-	83,  // 79: peer.v1.OfferAccessRequest.access:type_name -> peer.v1.VersionedAccess
-	37,  // 80: peer.v1.GenerationFile.PeersEntry.value:type_name -> peer.v1.Generation
-	35,  // 81: peer.v1.Peer.Exchange:input_type -> peer.v1.Envelope
-	59,  // 82: peer.v1.Peer.SendSnapshot:input_type -> peer.v1.SnapshotChunk
-	65,  // 83: peer.v1.Peer.Forward:input_type -> peer.v1.ForwardRequest
-	67,  // 84: peer.v1.Peer.ForwardBatch:input_type -> peer.v1.ForwardBatchRequest
-	3,   // 85: peer.v1.Peer.ApplySteps:input_type -> peer.v1.ApplyStepsRequest
-	69,  // 86: peer.v1.Peer.Leaderships:input_type -> peer.v1.LeadershipsRequest
-	73,  // 87: peer.v1.Peer.AcceptPlan:input_type -> peer.v1.AcceptPlanRequest
-	75,  // 88: peer.v1.Peer.StoredPlan:input_type -> peer.v1.StoredPlanRequest
-	77,  // 89: peer.v1.Peer.StartPlan:input_type -> peer.v1.StartPlanRequest
-	79,  // 90: peer.v1.Peer.Join:input_type -> peer.v1.JoinRequest
-	81,  // 91: peer.v1.Peer.FetchMap:input_type -> peer.v1.FetchMapRequest
-	84,  // 92: peer.v1.Peer.OfferAccess:input_type -> peer.v1.OfferAccessRequest
-	40,  // 93: peer.v1.Peer.ExchangeGenerations:input_type -> peer.v1.ExchangeGenerationsRequest
-	31,  // 94: peer.v1.Peer.ChangeMembers:input_type -> peer.v1.ChangeMembersRequest
-	33,  // 95: peer.v1.Peer.PlaceReplica:input_type -> peer.v1.PlaceReplicaRequest
-	18,  // 96: peer.v1.Peer.RecoverReplica:input_type -> peer.v1.RecoverReplicaRequest
-	20,  // 97: peer.v1.Peer.Inventory:input_type -> peer.v1.InventoryRequest
-	23,  // 98: peer.v1.Peer.OfferMap:input_type -> peer.v1.OfferMapRequest
-	25,  // 99: peer.v1.Peer.SeedReplica:input_type -> peer.v1.SeedReplicaRequest
-	27,  // 100: peer.v1.Peer.PrepareSplit:input_type -> peer.v1.PrepareSplitRequest
-	29,  // 101: peer.v1.Peer.SplitShard:input_type -> peer.v1.SplitShardRequest
-	16,  // 102: peer.v1.Peer.MergeShard:input_type -> peer.v1.MergeShardRequest
-	7,   // 103: peer.v1.Peer.PauseCommits:input_type -> peer.v1.PauseCommitsRequest
-	9,   // 104: peer.v1.Peer.HoldCut:input_type -> peer.v1.HoldCutRequest
-	12,  // 105: peer.v1.Peer.ConfirmCut:input_type -> peer.v1.ConfirmCutRequest
-	14,  // 106: peer.v1.Peer.EndCut:input_type -> peer.v1.EndCutRequest
-	35,  // 107: peer.v1.Peer.Exchange:output_type -> peer.v1.Envelope
-	63,  // 108: peer.v1.Peer.SendSnapshot:output_type -> peer.v1.SnapshotAnswer
-	66,  // 109: peer.v1.Peer.Forward:output_type -> peer.v1.ForwardResponse
-	68,  // 110: peer.v1.Peer.ForwardBatch:output_type -> peer.v1.ForwardBatchResponse
-	4,   // 111: peer.v1.Peer.ApplySteps:output_type -> peer.v1.ApplyStepsResponse
-	70,  // 112: peer.v1.Peer.Leaderships:output_type -> peer.v1.LeadershipsResponse
-	74,  // 113: peer.v1.Peer.AcceptPlan:output_type -> peer.v1.AcceptPlanResponse
-	76,  // 114: peer.v1.Peer.StoredPlan:output_type -> peer.v1.StoredPlanResponse
-	78,  // 115: peer.v1.Peer.StartPlan:output_type -> peer.v1.StartPlanResponse
-	80,  // 116: peer.v1.Peer.Join:output_type -> peer.v1.JoinResponse
-	82,  // 117: peer.v1.Peer.FetchMap:output_type -> peer.v1.FetchMapResponse
-	85,  // 118: peer.v1.Peer.OfferAccess:output_type -> peer.v1.OfferAccessResponse
-	41,  // 119: peer.v1.Peer.ExchangeGenerations:output_type -> peer.v1.ExchangeGenerationsResponse
-	32,  // 120: peer.v1.Peer.ChangeMembers:output_type -> peer.v1.ChangeMembersResponse
-	34,  // 121: peer.v1.Peer.PlaceReplica:output_type -> peer.v1.PlaceReplicaResponse
-	19,  // 122: peer.v1.Peer.RecoverReplica:output_type -> peer.v1.RecoverReplicaResponse
-	21,  // 123: peer.v1.Peer.Inventory:output_type -> peer.v1.InventoryResponse
-	24,  // 124: peer.v1.Peer.OfferMap:output_type -> peer.v1.OfferMapResponse
-	26,  // 125: peer.v1.Peer.SeedReplica:output_type -> peer.v1.SeedReplicaResponse
-	28,  // 126: peer.v1.Peer.PrepareSplit:output_type -> peer.v1.PrepareSplitResponse
-	30,  // 127: peer.v1.Peer.SplitShard:output_type -> peer.v1.SplitShardResponse
-	17,  // 128: peer.v1.Peer.MergeShard:output_type -> peer.v1.MergeShardResponse
-	8,   // 129: peer.v1.Peer.PauseCommits:output_type -> peer.v1.PauseCommitsResponse
-	10,  // 130: peer.v1.Peer.HoldCut:output_type -> peer.v1.HoldCutResponse
-	13,  // 131: peer.v1.Peer.ConfirmCut:output_type -> peer.v1.ConfirmCutResponse
-	15,  // 132: peer.v1.Peer.EndCut:output_type -> peer.v1.EndCutResponse
-	107, // [107:133] is the sub-list for method output_type
-	81,  // [81:107] is the sub-list for method input_type
-	81,  // [81:81] is the sub-list for extension type_name
-	81,  // [81:81] is the sub-list for extension extendee
-	0,   // [0:81] is the sub-list for field type_name
+	59,  // 53: peer.v1.Message.poll:type_name -> peer.v1.Poll
+	60,  // 54: peer.v1.Message.poll_result:type_name -> peer.v1.PollResult
+	45,  // 55: peer.v1.AppendEntries.entries:type_name -> peer.v1.Entry
+	47,  // 56: peer.v1.AppendEntries.probe:type_name -> peer.v1.Probe
+	48,  // 57: peer.v1.Probe.entries:type_name -> peer.v1.EntryChecksum
+	55,  // 58: peer.v1.Confirm.questions:type_name -> peer.v1.TermQuestion
+	62,  // 59: peer.v1.SnapshotChunk.offer:type_name -> peer.v1.SnapshotOffer
+	63,  // 60: peer.v1.SnapshotChunk.file_end:type_name -> peer.v1.SnapshotFileEnd
+	64,  // 61: peer.v1.SnapshotChunk.end:type_name -> peer.v1.SnapshotEnd
+	36,  // 62: peer.v1.SnapshotOffer.hello:type_name -> peer.v1.Hello
+	2,   // 63: peer.v1.SnapshotAnswer.refusal:type_name -> peer.v1.Refusal
+	66,  // 64: peer.v1.SnapshotAnswer.result:type_name -> peer.v1.InstallSnapshotResult
+	96,  // 65: peer.v1.ForwardRequest.operation:type_name -> kv.v1.Operation
+	97,  // 66: peer.v1.ForwardResponse.answer:type_name -> kv.v1.Answer
+	96,  // 67: peer.v1.ForwardBatchRequest.operations:type_name -> kv.v1.Operation
+	97,  // 68: peer.v1.ForwardBatchResponse.answers:type_name -> kv.v1.Answer
+	91,  // 69: peer.v1.ForwardBatchResponse.leader:type_name -> kv.v1.LeaderHint
+	73,  // 70: peer.v1.LeadershipsResponse.leaderships:type_name -> peer.v1.Leadership
+	90,  // 71: peer.v1.Plan.system:type_name -> kv.v1.ShardRecord
+	93,  // 72: peer.v1.Plan.nodes:type_name -> kv.v1.NodeInfo
+	74,  // 73: peer.v1.AcceptPlanRequest.plan:type_name -> peer.v1.Plan
+	74,  // 74: peer.v1.AcceptPlanResponse.held:type_name -> peer.v1.Plan
+	74,  // 75: peer.v1.StoredPlanResponse.plan:type_name -> peer.v1.Plan
+	93,  // 76: peer.v1.JoinRequest.node:type_name -> kv.v1.NodeInfo
+	94,  // 77: peer.v1.JoinResponse.map:type_name -> kv.v1.ShardMap
+	94,  // 78: peer.v1.FetchMapResponse.map:type_name -> kv.v1.ShardMap
+	85,  // 79: peer.v1.FetchMapResponse.access:type_name -> peer.v1.VersionedAccess
+	92,  // 80: peer.v1.VersionedAccess.table:type_name -> admin.v1.AccessTable
+	85,  // 81: peer.v1.OfferAccessRequest.access:type_name -> peer.v1.VersionedAccess
+	37,  // 82: peer.v1.GenerationFile.PeersEntry.value:type_name -> peer.v1.Generation
+	35,  // 83: peer.v1.Peer.Exchange:input_type -> peer.v1.Envelope
+	61,  // 84: peer.v1.Peer.SendSnapshot:input_type -> peer.v1.SnapshotChunk
+	67,  // 85: peer.v1.Peer.Forward:input_type -> peer.v1.ForwardRequest
+	69,  // 86: peer.v1.Peer.ForwardBatch:input_type -> peer.v1.ForwardBatchRequest
+	3,   // 87: peer.v1.Peer.ApplySteps:input_type -> peer.v1.ApplyStepsRequest
+	71,  // 88: peer.v1.Peer.Leaderships:input_type -> peer.v1.LeadershipsRequest
+	75,  // 89: peer.v1.Peer.AcceptPlan:input_type -> peer.v1.AcceptPlanRequest
+	77,  // 90: peer.v1.Peer.StoredPlan:input_type -> peer.v1.StoredPlanRequest
+	79,  // 91: peer.v1.Peer.StartPlan:input_type -> peer.v1.StartPlanRequest
+	81,  // 92: peer.v1.Peer.Join:input_type -> peer.v1.JoinRequest
+	83,  // 93: peer.v1.Peer.FetchMap:input_type -> peer.v1.FetchMapRequest
+	86,  // 94: peer.v1.Peer.OfferAccess:input_type -> peer.v1.OfferAccessRequest
+	40,  // 95: peer.v1.Peer.ExchangeGenerations:input_type -> peer.v1.ExchangeGenerationsRequest
+	31,  // 96: peer.v1.Peer.ChangeMembers:input_type -> peer.v1.ChangeMembersRequest
+	33,  // 97: peer.v1.Peer.PlaceReplica:input_type -> peer.v1.PlaceReplicaRequest
+	18,  // 98: peer.v1.Peer.RecoverReplica:input_type -> peer.v1.RecoverReplicaRequest
+	20,  // 99: peer.v1.Peer.Inventory:input_type -> peer.v1.InventoryRequest
+	23,  // 100: peer.v1.Peer.OfferMap:input_type -> peer.v1.OfferMapRequest
+	25,  // 101: peer.v1.Peer.SeedReplica:input_type -> peer.v1.SeedReplicaRequest
+	27,  // 102: peer.v1.Peer.PrepareSplit:input_type -> peer.v1.PrepareSplitRequest
+	29,  // 103: peer.v1.Peer.SplitShard:input_type -> peer.v1.SplitShardRequest
+	16,  // 104: peer.v1.Peer.MergeShard:input_type -> peer.v1.MergeShardRequest
+	7,   // 105: peer.v1.Peer.PauseCommits:input_type -> peer.v1.PauseCommitsRequest
+	9,   // 106: peer.v1.Peer.HoldCut:input_type -> peer.v1.HoldCutRequest
+	12,  // 107: peer.v1.Peer.ConfirmCut:input_type -> peer.v1.ConfirmCutRequest
+	14,  // 108: peer.v1.Peer.EndCut:input_type -> peer.v1.EndCutRequest
+	35,  // 109: peer.v1.Peer.Exchange:output_type -> peer.v1.Envelope
+	65,  // 110: peer.v1.Peer.SendSnapshot:output_type -> peer.v1.SnapshotAnswer
+	68,  // 111: peer.v1.Peer.Forward:output_type -> peer.v1.ForwardResponse
+	70,  // 112: peer.v1.Peer.ForwardBatch:output_type -> peer.v1.ForwardBatchResponse
+	4,   // 113: peer.v1.Peer.ApplySteps:output_type -> peer.v1.ApplyStepsResponse
+	72,  // 114: peer.v1.Peer.Leaderships:output_type -> peer.v1.LeadershipsResponse
+	76,  // 115: peer.v1.Peer.AcceptPlan:output_type -> peer.v1.AcceptPlanResponse
+	78,  // 116: peer.v1.Peer.StoredPlan:output_type -> peer.v1.StoredPlanResponse
+	80,  // 117: peer.v1.Peer.StartPlan:output_type -> peer.v1.StartPlanResponse
+	82,  // 118: peer.v1.Peer.Join:output_type -> peer.v1.JoinResponse
+	84,  // 119: peer.v1.Peer.FetchMap:output_type -> peer.v1.FetchMapResponse
+	87,  // 120: peer.v1.Peer.OfferAccess:output_type -> peer.v1.OfferAccessResponse
+	41,  // 121: peer.v1.Peer.ExchangeGenerations:output_type -> peer.v1.ExchangeGenerationsResponse
+	32,  // 122: peer.v1.Peer.ChangeMembers:output_type -> peer.v1.ChangeMembersResponse
+	34,  // 123: peer.v1.Peer.PlaceReplica:output_type -> peer.v1.PlaceReplicaResponse
+	19,  // 124: peer.v1.Peer.RecoverReplica:output_type -> peer.v1.RecoverReplicaResponse
+	21,  // 125: peer.v1.Peer.Inventory:output_type -> peer.v1.InventoryResponse
+	24,  // 126: peer.v1.Peer.OfferMap:output_type -> peer.v1.OfferMapResponse
+	26,  // 127: peer.v1.Peer.SeedReplica:output_type -> peer.v1.SeedReplicaResponse
+	28,  // 128: peer.v1.Peer.PrepareSplit:output_type -> peer.v1.PrepareSplitResponse
+	30,  // 129: peer.v1.Peer.SplitShard:output_type -> peer.v1.SplitShardResponse
+	17,  // 130: peer.v1.Peer.MergeShard:output_type -> peer.v1.MergeShardResponse
+	8,   // 131: peer.v1.Peer.PauseCommits:output_type -> peer.v1.PauseCommitsResponse
+	10,  // 132: peer.v1.Peer.HoldCut:output_type -> peer.v1.HoldCutResponse
+	13,  // 133: peer.v1.Peer.ConfirmCut:output_type -> peer.v1.ConfirmCutResponse
+	15,  // 134: peer.v1.Peer.EndCut:output_type -> peer.v1.EndCutResponse
+	109, // [109:135] is the sub-list for method output_type
+	83,  // [83:109] is the sub-list for method input_type
+	83,  // [83:83] is the sub-list for extension type_name
+	83,  // [83:83] is the sub-list for extension extendee
+	0,   // [0:83] is the sub-list for field type_name
 }
 
 func init() { file_peer_v1_peer_proto_init() }
@@ -6223,7 +6403,7 @@ func file_peer_v1_peer_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_peer_v1_peer_proto_rawDesc), len(file_peer_v1_peer_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   84,
+			NumMessages:   86,
 			NumExtensions: 0,
 			NumServices:   1,
 		},
