@@ -192,7 +192,7 @@ func (s adminService) VerifyReplica(req *adminv1.VerifyReplicaRequest, stream gr
 	say := func(stage adminv1.VerifyStage, v raftstore.Verified) error {
 		return stream.Send(&adminv1.VerifyReplicaResponse{
 			Stage: stage, NodeId: string(s.n.self.ID), Replica: uint64(v.Replica), Index: v.Index,
-			Hash: v.Hash, Keys: v.Keys, Bytes: v.Bytes,
+			Hash: v.Hash, Keys: v.Keys, Bytes: v.Bytes, IndexDamaged: v.IndexDamage != nil,
 		})
 	}
 	if err := say(adminv1.VerifyStage_VERIFY_STAGE_WAITING, raftstore.Verified{Replica: group.Replica()}); err != nil {

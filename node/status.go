@@ -71,7 +71,9 @@ func (n *Node) status() *adminv1.NodeStatusResponse {
 	}
 	if store := n.store.Load(); store != nil {
 		for _, g := range store.Groups() {
-			resp.Replicas = append(resp.Replicas, n.replicaStatus(g.Status(), g.Record(), g.Locks().Stats()))
+			r := n.replicaStatus(g.Status(), g.Record(), g.Locks().Stats())
+			r.Indexing = g.Indexing()
+			resp.Replicas = append(resp.Replicas, r)
 		}
 		gone := store.Quarantined()
 		if lacking := n.lacking.Load(); lacking != nil {
@@ -86,7 +88,7 @@ func (n *Node) status() *adminv1.NodeStatusResponse {
 		resp.StoredLevel = uint32(store.Level())
 		db := store.Databases(usageTimeout)
 		resp.Disk = diskUsage(store.Disk(), n.dir.StoreDir())
-		resp.Disk.LogBytes, resp.Disk.StateBytes = db.LogBytes(), db.StateBytes()
+		resp.Disk.LogBytes, resp.Disk.StateBytes, resp.Disk.IndexBytes = db.LogBytes(), db.StateBytes(), db.IndexBytes
 	}
 	for _, m := range n.gossip.Members() {
 		resp.Members = append(resp.Members, &adminv1.GossipMember{

@@ -52,6 +52,12 @@ func (s *Store) slotsWithData() (slots keyindex.Slots) {
 	return slots
 }
 
+// Indexing reports whether the key index has yet to cover the replica. That is never so for the
+// system shard, or below the cluster version that has an index.
+func (g *Group) Indexing() bool {
+	return g.shard != shardmap.SystemShard && g.store.Level() >= shardmap.IndexLevel && !g.store.index.Covers(g.Record().Arc)
+}
+
 // indexNewShards covers shards that begin empty, so that their first scan can use the index.
 func (s *Store) indexNewShards(ctx context.Context, records []shardmap.Record) error {
 	for _, rec := range records {

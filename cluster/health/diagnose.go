@@ -120,7 +120,7 @@ func (r *Replica) Update(told *adminv1.ReplicaStatus) {
 	r.Ready = told.GetReady() || told.GetState() == "follower" && told.GetLeaderNode() != ""
 	r.Queued, r.QueuedSize = told.GetQueuedWrites(), told.GetQueuedBytes()
 	r.Requests, r.Clients, r.Problem = told.GetRequestRecords(), told.GetRequestClients(), told.GetProblem()
-	r.progress = progressOf(told)
+	r.progress, r.Indexing = progressOf(told), told.GetIndexing()
 }
 
 func roleName(role kvv1.Role) string {

@@ -160,8 +160,9 @@ type Replica struct {
 	QueuedSize uint64  `json:"queued_bytes"`
 	Requests   uint64  `json:"request_records"`
 	Clients    uint64  `json:"request_clients"`
-	Problem    string  `json:"problem"` // in words; empty when nothing is wrong
-	Lagging    bool    `json:"lagging"` // a voter that has not caught up with its leader; Problem says how
+	Problem    string  `json:"problem"`  // in words; empty when nothing is wrong
+	Lagging    bool    `json:"lagging"`  // a voter that has not caught up with its leader; Problem says how
+	Indexing   bool    `json:"indexing"` // the key index does not cover it yet
 
 	progress
 	inTransit bool // absent only because a move has just removed it or a split is creating it

@@ -92,10 +92,11 @@ func (s Shard) result(tries []replicaTry, problem error) Result {
 			out.Result = Incomplete
 		case problem == nil:
 			told.Hash, told.Keys, told.Bytes = fmt.Sprintf("%016x", t.taken.Hash), t.taken.Keys, t.taken.Bytes
+			told.IndexDamaged = t.taken.IndexDamaged
 			if first == nil {
 				first, out.Index = &t.taken, t.taken.Index
 			}
-			different = different || t.taken != *first
+			different = different || !t.taken.sameData(*first)
 		}
 		out.Replicas = append(out.Replicas, told)
 	}

@@ -89,5 +89,8 @@ func (w *replicaWatch) Hashed() (Taken, error) {
 			return Taken{}, err
 		}
 	}
-	return Taken{Index: w.said.GetIndex(), Hash: w.said.GetHash(), Keys: w.said.GetKeys(), Bytes: w.said.GetBytes()}, nil
+	return Taken{
+		Index: w.said.GetIndex(), Hash: w.said.GetHash(), Keys: w.said.GetKeys(), Bytes: w.said.GetBytes(),
+		IndexDamaged: w.said.GetIndexDamaged(),
+	}, nil
 }

@@ -26,6 +26,12 @@ type Shard struct {
 type Taken struct {
 	Index             uint64
 	Hash, Keys, Bytes uint64
+	IndexDamaged      bool // says nothing about the data
+}
+
+// sameData reports whether two replicas that were taken at one index are equal.
+func (t Taken) sameData(other Taken) bool {
+	return t.Hash == other.Hash && t.Keys == other.Keys && t.Bytes == other.Bytes
 }
 
 // Cluster is what a verification asks. Safe for concurrent use.
@@ -87,6 +93,8 @@ type ReplicaResult struct {
 	Keys    uint64 `json:"keys"`
 	Bytes   uint64 `json:"bytes"`
 	Problem string `json:"problem,omitempty"`
+	// IndexDamaged says that the node's key index was damaged and is being rebuilt.
+	IndexDamaged bool `json:"index_damaged,omitempty"`
 }
 
 // Replicas have firstTimeout to come to the entry once it is written. The timeout doubles

@@ -72,6 +72,7 @@ func newCatalog(from Sources) *catalog {
 	addSnapshots(b, from)
 	addLog(b, from)
 	addDisk(b, from)
+	addKeyIndex(b, from)
 	addDatabaseEvents(b, from)
 	addDatabases(b, from)
 	return b

@@ -2879,8 +2879,10 @@ type ReplicaStatus struct {
 	CaughtUp *bool `protobuf:"varint,24,opt,name=caught_up,json=caughtUp,proto3,oneof" json:"caught_up,omitempty"`
 	// A snapshot is being received or installed.
 	ReceivingSnapshot bool `protobuf:"varint,25,opt,name=receiving_snapshot,json=receivingSnapshot,proto3" json:"receiving_snapshot,omitempty"`
-	unknownFields     protoimpl.UnknownFields
-	sizeCache         protoimpl.SizeCache
+	// The node's key index does not cover the replica yet, so scans of it are slower.
+	Indexing      bool `protobuf:"varint,26,opt,name=indexing,proto3" json:"indexing,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ReplicaStatus) Reset() {
@@ -3084,6 +3086,13 @@ func (x *ReplicaStatus) GetCaughtUp() bool {
 func (x *ReplicaStatus) GetReceivingSnapshot() bool {
 	if x != nil {
 		return x.ReceivingSnapshot
+	}
+	return false
+}
+
+func (x *ReplicaStatus) GetIndexing() bool {
+	if x != nil {
+		return x.Indexing
 	}
 	return false
 }
@@ -3744,6 +3753,8 @@ type DiskUsage struct {
 	SyncUs uint64 `protobuf:"varint,9,opt,name=sync_us,json=syncUs,proto3" json:"sync_us,omitempty"`
 	// The node does not exit for its stalled disk, because no other nodes can take over.
 	WaitsOutStall bool `protobuf:"varint,10,opt,name=waits_out_stall,json=waitsOutStall,proto3" json:"waits_out_stall,omitempty"`
+	// The part of state_bytes that the key index takes.
+	IndexBytes    uint64 `protobuf:"varint,11,opt,name=index_bytes,json=indexBytes,proto3" json:"index_bytes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3846,6 +3857,13 @@ func (x *DiskUsage) GetWaitsOutStall() bool {
 		return x.WaitsOutStall
 	}
 	return false
+}
+
+func (x *DiskUsage) GetIndexBytes() uint64 {
+	if x != nil {
+		return x.IndexBytes
+	}
+	return 0
 }
 
 type GossipMember struct {
@@ -4378,9 +4396,11 @@ type VerifyReplicaResponse struct {
 	// From TAKEN on.
 	Index uint64 `protobuf:"varint,4,opt,name=index,proto3" json:"index,omitempty"`
 	// With HASHED: of all keys and values of the shard, its own included.
-	Hash          uint64 `protobuf:"fixed64,5,opt,name=hash,proto3" json:"hash,omitempty"`
-	Keys          uint64 `protobuf:"varint,6,opt,name=keys,proto3" json:"keys,omitempty"`
-	Bytes         uint64 `protobuf:"varint,7,opt,name=bytes,proto3" json:"bytes,omitempty"`
+	Hash  uint64 `protobuf:"fixed64,5,opt,name=hash,proto3" json:"hash,omitempty"`
+	Keys  uint64 `protobuf:"varint,6,opt,name=keys,proto3" json:"keys,omitempty"`
+	Bytes uint64 `protobuf:"varint,7,opt,name=bytes,proto3" json:"bytes,omitempty"`
+	// With HASHED: the node's key index was found damaged and is being rebuilt. The hash is valid.
+	IndexDamaged  bool `protobuf:"varint,8,opt,name=index_damaged,json=indexDamaged,proto3" json:"index_damaged,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4462,6 +4482,13 @@ func (x *VerifyReplicaResponse) GetBytes() uint64 {
 		return x.Bytes
 	}
 	return 0
+}
+
+func (x *VerifyReplicaResponse) GetIndexDamaged() bool {
+	if x != nil {
+		return x.IndexDamaged
+	}
+	return false
 }
 
 type ProposeVerifyRequest struct {
@@ -5016,7 +5043,7 @@ const file_admin_v1_admin_proto_rawDesc = "" +
 	"\breplicas\x18\a \x03(\v2\x17.admin.v1.ReplicaStatusR\breplicas\x126\n" +
 	"\n" +
 	"divergence\x18\b \x01(\v2\x16.admin.v1.VerificationR\n" +
-	"divergence\"\xb0\x06\n" +
+	"divergence\"\xcc\x06\n" +
 	"\rReplicaStatus\x12\x14\n" +
 	"\x05shard\x18\x01 \x01(\x04R\x05shard\x12\x18\n" +
 	"\areplica\x18\x02 \x01(\x04R\areplica\x12\x17\n" +
@@ -5047,7 +5074,8 @@ const file_admin_v1_admin_proto_rawDesc = "" +
 	"\bdiverged\x18\x16 \x01(\bR\bdiverged\x12*\n" +
 	"\x05locks\x18\x17 \x01(\v2\x14.admin.v1.LockStatusR\x05locks\x12 \n" +
 	"\tcaught_up\x18\x18 \x01(\bH\x01R\bcaughtUp\x88\x01\x01\x12-\n" +
-	"\x12receiving_snapshot\x18\x19 \x01(\bR\x11receivingSnapshotB\f\n" +
+	"\x12receiving_snapshot\x18\x19 \x01(\bR\x11receivingSnapshot\x12\x1a\n" +
+	"\bindexing\x18\x1a \x01(\bR\bindexingB\f\n" +
 	"\n" +
 	"_log_bytesB\f\n" +
 	"\n" +
@@ -5114,7 +5142,7 @@ const file_admin_v1_admin_proto_rawDesc = "" +
 	"\vexpiring_ca\x18\x05 \x01(\tR\n" +
 	"expiringCa\x12\x18\n" +
 	"\aproblem\x18\x06 \x01(\tR\aproblem\x12!\n" +
-	"\freload_error\x18\a \x01(\tR\vreloadError\"\xc4\x02\n" +
+	"\freload_error\x18\a \x01(\tR\vreloadError\"\xe5\x02\n" +
 	"\tDiskUsage\x12\x1b\n" +
 	"\tlog_bytes\x18\x01 \x01(\x04R\blogBytes\x12\x1f\n" +
 	"\vstate_bytes\x18\x02 \x01(\x04R\n" +
@@ -5130,7 +5158,9 @@ const file_admin_v1_admin_proto_rawDesc = "" +
 	"\x05hangs\x18\b \x01(\bR\x05hangs\x12\x17\n" +
 	"\async_us\x18\t \x01(\x04R\x06syncUs\x12&\n" +
 	"\x0fwaits_out_stall\x18\n" +
-	" \x01(\bR\rwaitsOutStallB\r\n" +
+	" \x01(\bR\rwaitsOutStall\x12\x1f\n" +
+	"\vindex_bytes\x18\v \x01(\x04R\n" +
+	"indexBytesB\r\n" +
 	"\v_free_bytes\"k\n" +
 	"\fGossipMember\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x12\x12\n" +
@@ -5173,7 +5203,7 @@ const file_admin_v1_admin_proto_rawDesc = "" +
 	"\x14VerifyReplicaRequest\x12\x14\n" +
 	"\x05shard\x18\x01 \x01(\x04R\x05shard\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\fR\x02id\x12(\n" +
-	"\x10bytes_per_second\x18\x03 \x01(\x04R\x0ebytesPerSecond\"\xcb\x01\n" +
+	"\x10bytes_per_second\x18\x03 \x01(\x04R\x0ebytesPerSecond\"\xf0\x01\n" +
 	"\x15VerifyReplicaResponse\x12+\n" +
 	"\x05stage\x18\x01 \x01(\x0e2\x15.admin.v1.VerifyStageR\x05stage\x12\x17\n" +
 	"\anode_id\x18\x02 \x01(\tR\x06nodeId\x12\x18\n" +
@@ -5181,7 +5211,8 @@ const file_admin_v1_admin_proto_rawDesc = "" +
 	"\x05index\x18\x04 \x01(\x04R\x05index\x12\x12\n" +
 	"\x04hash\x18\x05 \x01(\x06R\x04hash\x12\x12\n" +
 	"\x04keys\x18\x06 \x01(\x04R\x04keys\x12\x14\n" +
-	"\x05bytes\x18\a \x01(\x04R\x05bytes\"<\n" +
+	"\x05bytes\x18\a \x01(\x04R\x05bytes\x12#\n" +
+	"\rindex_damaged\x18\b \x01(\bR\findexDamaged\"<\n" +
 	"\x14ProposeVerifyRequest\x12\x14\n" +
 	"\x05shard\x18\x01 \x01(\x04R\x05shard\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\fR\x02id\"\x17\n" +

@@ -30,10 +30,11 @@ for.
 range; to is exclusive), arc_epoch (the version of the slot range), member_epoch, leader (null if
 unknown), ready, term, applied, commit, no_quorum_s, no_quorum_since and replicas. Each replica
 has id, node, node_id, role, state, applied, commit, term, first_index, last_index, log_bytes
-(null if unknown), ready, queued_writes, queued_bytes, request_records, request_clients, problem
-and lagging. A shard that was measured also has load, with data_bytes, keys_per_second, busiest_slot
-(null if none stands out) and busiest_slot_share. A shard in the third table also has locks, with
-locked_keys, open_transactions, oldest_lock_s and waits_for_shard (0 without a lock).
+(null if unknown), ready, queued_writes, queued_bytes, request_records, request_clients, problem,
+lagging and indexing (the key index does not cover it yet). A shard that was measured also has load,
+with data_bytes, keys_per_second, busiest_slot (null if none stands out) and busiest_slot_share. A
+shard in the third table also has locks, with locked_keys, open_transactions, oldest_lock_s and
+waits_for_shard (0 without a lock).
 
 -o raw prints one tab-separated line per replica, without a header: shard, from, to, shard state,
 node, replica, role, replica state, term, applied, commit, log_bytes, problem.`,

@@ -27,6 +27,9 @@ func (a *app) printStatus(s *health.Report) error {
 	if s.Upgrading {
 		fmt.Fprintln(a.stdout, "hint: an upgrade is in progress, and lost replicas are not replaced until it is finished; see kvctl cluster upgrade")
 	}
+	if indexing := s.Indexing(); indexing != "" {
+		fmt.Fprintf(a.stdout, "note: scans are slower until the key index is built %s\n", indexing)
+	}
 	fmt.Fprintf(a.stdout, "map epoch %d, replication factor %d\n\n", s.MapEpoch, s.Factor)
 	var rows []string
 	for _, n := range s.Nodes {

@@ -31,7 +31,8 @@ func (a *app) clusterVerifyCommand() *cobra.Command {
 		Long: `Verify that the replicas of every shard are identical. Each replica hashes its data as of the same
 log entry, so writes can continue. Every node reads all of its data, one shard at a time, and no
 data is changed. The result is recorded: kvctl cluster status reports a mismatch until a later
-verification finds none.
+verification finds none. Each node also checks its key index, and rebuilds it in the background if
+it is damaged. That does not affect the result or the exit code.
 
 --timeout limits the whole verification (5m by default). Transient failures are retried within
 that time.
@@ -43,9 +44,9 @@ timeout expired.
 
 -o json prints cluster_id, agree (no replicas differ), complete (all were compared) and shards.
 Each shard has shard, result (equal, different or incomplete), index, attempts, problem and
-replicas. Each replica has replica, node, node_id, hash, keys, bytes and problem. The ENTRIES
-column (keys in JSON) counts everything that a replica hashes: user keys, expiration entries and
-shard metadata. To count only keys, use kvctl count.
+replicas. Each replica has replica, node, node_id, hash, keys, bytes, problem and, if true,
+index_damaged. The ENTRIES column (keys in JSON) counts everything that a replica hashes: user keys,
+expiration entries and shard metadata. To count only keys, use kvctl count.
 
 -o raw prints one tab-separated line per replica, without a header: shard, result, index, node,
 replica, hash, keys, bytes, problem.`,
@@ -157,6 +158,9 @@ func (a *app) printVerify(cluster string, report *verify.Report) error {
 			row := fields(r.Node, "-", "-", "-", oneLine(s.Problem, r.Problem))
 			if r.Hash != "" {
 				row = fields(r.Node, r.Hash, r.Keys, humanize.IBytes(r.Bytes), "")
+			}
+			if r.IndexDamaged {
+				row += "the key index was damaged and is being rebuilt"
 			}
 			rows = append(rows, head+"\t"+row)
 			head = "\t\t"

@@ -36,6 +36,7 @@ type nodeDetail struct {
 	MapEpoch      uint64  `json:"map_epoch"`
 	LogBytes      uint64  `json:"log_bytes"`
 	StateBytes    uint64  `json:"state_bytes"`
+	IndexBytes    uint64  `json:"index_bytes"` // part of StateBytes
 	health.Disk
 	Links    uint32              `json:"links_up"` // its own connections to other nodes
 	Broken   []health.BrokenLink `json:"links_down"`
@@ -72,9 +73,10 @@ Identify the node by name, id, id prefix or gRPC address. The default is the fir
 responds. kvctl queries the node directly, so it must be reachable from this machine.
 
 -o json prints name, id, address, cluster_id, gossip_address, admin_address, zone, phase, version,
-uptime_s, map_epoch, log_bytes, state_bytes, space_level, free_bytes, total_bytes, low_bytes,
-store_dir, disk_hangs, sync_s, links_up, links_down, replicas, members, settings (those that should be
-equal on all nodes) and, if the certificate is invalid, certificate_problem.
+uptime_s, map_epoch, log_bytes, state_bytes, index_bytes (the key index's part of state_bytes),
+space_level, free_bytes, total_bytes, low_bytes, store_dir, disk_hangs, sync_s, links_up, links_down,
+replicas, members, settings (those that should be equal on all nodes) and, if the certificate is
+invalid, certificate_problem.
 
 Exit code 3 means that the cluster has no such node.`,
 		Example: "  kvctl node status n1",
@@ -161,7 +163,7 @@ func detailOf(answer *adminv1.NodeStatusResponse) *nodeDetail {
 		NodeRef: health.RefOf(answer.GetNode()), ClusterID: answer.GetClusterId(), GossipAddress: answer.GetNode().GetGossipAddress(),
 		AdminAddress: answer.GetAdminAddress(), Zone: answer.GetNode().GetZone(), Phase: answer.GetPhase(),
 		Version: answer.GetVersion(), Uptime: seconds(answer.GetUptimeUs()), MapEpoch: answer.GetMapEpoch(),
-		LogBytes: answer.GetDisk().GetLogBytes(), StateBytes: answer.GetDisk().GetStateBytes(),
+		LogBytes: answer.GetDisk().GetLogBytes(), StateBytes: answer.GetDisk().GetStateBytes(), IndexBytes: answer.GetDisk().GetIndexBytes(),
 		Disk: health.DiskOf(answer.GetDisk()), Replicas: []nodeReplica{}, Members: []memberSummary{},
 		Settings: answer.GetSharedSettings(), CertificateProblem: answer.GetCertificate().GetProblem(),
 	}
@@ -213,6 +215,9 @@ func (a *app) printNode(d *nodeDetail) error {
 		fields("on disk", fmt.Sprintf("%s logs, %s data", humanize.IBytes(d.LogBytes), humanize.IBytes(d.StateBytes))),
 		fields("space", diskSentence(d.Disk)), fields("directory", cmp.Or(d.Dir, "-")),
 		fields("sees", cmp.Or(strings.Join(seen, " "), "nobody")),
+	}
+	if d.IndexBytes > 0 {
+		rows = append(rows, fields("key index", humanize.IBytes(d.IndexBytes)+" of the data"))
 	}
 	if others := int(d.Links) + len(d.Broken); others > 0 {
 		rows = append(rows, fields("connected", fmt.Sprintf("to %d of %d other nodes", d.Links, others)))
