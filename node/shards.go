@@ -78,9 +78,23 @@ func (g dataGroup) View(ctx context.Context, spec replica.ReadSpec) (kvserver.Vi
 
 // Watch implements kvserver.Group.
 func (g dataGroup) Watch(ctx context.Context, after uint64, now bool) (kvserver.Watch, error) {
-	w, err := g.Group.Watch(ctx, after, now)
+	return dataWatchOf(g.Group.Watch(ctx, after, now))
+}
+
+// Tail implements kvserver.Group.
+func (g dataGroup) Tail() (kvserver.Watch, error) { return dataWatchOf(g.Group.Tail()) }
+
+// dataWatch is a position in a replica's changes, as the watch hub uses it.
+type dataWatch struct{ *raftstore.Watch }
+
+// Fork implements kvserver.Watch.
+func (w dataWatch) Fork(after uint64) (kvserver.Watch, error) {
+	return dataWatchOf(w.Watch.Fork(after))
+}
+
+func dataWatchOf(w *raftstore.Watch, err error) (kvserver.Watch, error) {
 	if err != nil {
-		return nil, err // without a typed nil
+		return nil, err
 	}
-	return w, nil
+	return dataWatch{w}, nil
 }

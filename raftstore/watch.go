@@ -42,7 +42,22 @@ func (g *Group) Watch(ctx context.Context, after uint64, now bool) (*Watch, erro
 				"another cluster or from writes that the shard has lost; read the keys again", g.shard, last, after)
 		}
 	}
-	r, err := g.changes.Load().Reader(after, now)
+	return g.watchOf(g.changes.Load().Reader(after, now))
+}
+
+// Tail begins after the last change that was applied here, without asking whether that is current.
+func (g *Group) Tail() (*Watch, error) {
+	if err := g.servesNobody(); err != nil {
+		return nil, err
+	}
+	return g.watchOf(g.changes.Load().Reader(0, true))
+}
+
+// Fork returns another position in the same history, even if a split or merge has ended it.
+// Errors are those of Take.
+func (w *Watch) Fork(after uint64) (*Watch, error) { return w.group.watchOf(w.reader.Fork(after)) }
+
+func (g *Group) watchOf(r *changes.Reader, err error) (*Watch, error) {
 	if err != nil {
 		return nil, err
 	}

@@ -192,6 +192,15 @@ func (sh *shard) Watch(_ context.Context, after uint64, now bool) (kvserver.Watc
 	return watch{reader, sh}, err
 }
 
+// Tail implements kvserver.Group.
+func (sh *shard) Tail() (kvserver.Watch, error) { return sh.Watch(context.Background(), 0, true) }
+
+// Fork implements kvserver.Watch.
+func (w watch) Fork(after uint64) (kvserver.Watch, error) {
+	reader, err := w.Reader.Fork(after)
+	return watch{reader, w.shard}, err
+}
+
 func (w watch) Take(most int) ([][]state.Change, error) { return w.Reader.Take(int64(most)) }
 func (w watch) Record() shardmap.Record                 { return w.shard.record }
 

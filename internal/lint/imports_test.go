@@ -36,7 +36,8 @@ var directions = map[string][]string{
 	"tests/damage":    {"tests", "node", "raftstore", "client", "shardmap", "internal"},
 	"tests/sim":       {"raftstore/lease", "raftstore/locks", "tests", "node", "raftstore", "raftstore/replica", "raftstore/state", "cluster", "client", "shardmap", "api", "api/wire", "internal"},
 
-	"node/kvserver":        {"raftstore/lease", "raftstore/locks", "raftstore/txn", "raftstore/replica", "raftstore/state", "raftstore/kvop", "shardmap", "api", "api/wire", "internal"},
+	"node/watchhub":        {"raftstore/state", "shardmap", "api", "internal"},
+	"node/kvserver":        {"node/watchhub", "raftstore/lease", "raftstore/locks", "raftstore/txn", "raftstore/replica", "raftstore/state", "raftstore/kvop", "shardmap", "api", "api/wire", "internal"},
 	"node/executor":        {"node", "node/kvserver", "client", "raftstore/state", "raftstore/kvop", "shardmap", "api", "api/wire", "internal"},
 	"node/resp":            {"node", "node/kvserver", "node/executor", "client", "raftstore/state", "shardmap", "api", "api/wire", "internal"},
 	"node/console":         {"node", "node/executor", "client", "cluster/events", "cluster/health", "shardmap", "api", "api/wire", "internal"},
@@ -54,6 +55,7 @@ var directions = map[string][]string{
 var testsMay = map[string][]string{
 	"node":          {"client", "client/kvtest", "cluster/health"},
 	"node/kvserver": {"client"},
+	"node/watchhub": {"raftstore/changes"},
 	"node/resp":     {"tests"},
 	"cmd/kvctl":     {"node", "client/kvtest"},
 	"client":        {"client/kvtest"},

@@ -63,6 +63,17 @@ func (g *Gate) Held() *peerv1.VersionedAccess {
 	return &peerv1.VersionedAccess{Table: t.source, Version: t.version}
 }
 
+// Version changes whenever the gate's decisions may have changed.
+func (g *Gate) Version() uint64 {
+	switch t := g.table.Load(); {
+	case t != nil:
+		return t.version + 2
+	case g.options.OpenWithout():
+		return 1
+	}
+	return 0
+}
+
 // Tokens reports whether some user has a token. Until then nobody is let in without a
 // certificate where everybody has to say who they are.
 func (g *Gate) Tokens() bool {

@@ -54,13 +54,10 @@
 //
 // # Watches
 //
-// A Watch is a stream of what one replica applies, of which the node remembers a
-// bounded part. Frames end between versions, and each says up to where all was sent.
-// In a second without other frames a watch sends its progress. Where the shard has no
-// changes at all it does so only once a ReadIndex round has shown that the replica is
-// not cut off; without such a round for 3 s the watch ends (P6). A client that reads
-// slowly falls behind what is remembered and is told Compacted; one that takes nothing
-// for StallTimeout is told Overloaded. Each watch looks at each change of its shard.
+// Package watchhub matches changes with watches and queues them. Watches.Stream carries all
+// watches of a client (watches.go), and a KV.Watch call is a stream with one watch on one shard
+// (watch.go). Frames end between versions. A client that reads slowly falls behind the history
+// and is told Compacted; one that takes nothing for StallTimeout is told Overloaded.
 //
 // # At the bounds
 //
@@ -83,7 +80,8 @@
 // # Goroutines and locks
 //
 // A scan or a watch has two: gRPC's handler and the one that sends; the Server waits for that,
-// too. A stream has three goroutines: gRPC's handler, which waits for the end of the
+// too. Watches.Stream has a third, which reads commands.
+// A stream has three goroutines: gRPC's handler, which waits for the end of the
 // other two's work; a reader; a writer. A handler must return before gRPC frees
 // the other two from Recv and Send, so the Server, not the handler, waits for
 // them: Close returns when all are gone.

@@ -40,8 +40,13 @@ func (s *Server) ServerOptions() []grpc.ServerOption {
 
 // Register adds the data API to a gRPC server that was built with ServerOptions.
 func (s *Server) Register(to grpc.ServiceRegistrar) {
-	desc := kvv1.KV_ServiceDesc
-	methods := kvv1.File_kv_v1_kv_proto.Services().ByName("KV").Methods()
+	s.register(to, kvv1.KV_ServiceDesc, kvv1.File_kv_v1_kv_proto, s)
+	s.register(to, kvv1.Watches_ServiceDesc, kvv1.File_kv_v1_watches_proto, s.Watches())
+}
+
+// register adds the only service of a file, with the bounds on what it decodes.
+func (s *Server) register(to grpc.ServiceRegistrar, desc grpc.ServiceDesc, file protoreflect.FileDescriptor, service any) {
+	methods := file.Services().Get(0).Methods()
 	desc.Methods, desc.Streams = slices.Clone(desc.Methods), slices.Clone(desc.Streams)
 	for i := range desc.Methods {
 		m := &desc.Methods[i]
@@ -53,7 +58,7 @@ func (s *Server) Register(to grpc.ServiceRegistrar) {
 			m.Handler = s.boundedStream(m.Handler, shape)
 		}
 	}
-	grpcmem.Registrar(to).RegisterService(&desc, s)
+	grpcmem.Registrar(to).RegisterService(&desc, service)
 }
 
 func (s *Server) boundedCall(serve grpc.MethodHandler, shape *shape) grpc.MethodHandler {

@@ -14,6 +14,7 @@ import (
 	"github.com/ringfort/ringfort/internal/clock"
 	"github.com/ringfort/ringfort/internal/failpoint"
 	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/node/watchhub"
 	"github.com/ringfort/ringfort/raftstore/lease"
 	"github.com/ringfort/ringfort/raftstore/locks"
 	"github.com/ringfort/ringfort/raftstore/replica"
@@ -54,20 +55,12 @@ type Group interface {
 	View(context.Context, replica.ReadSpec) (View, error)
 	// Watch begins after a version, or after all that was acknowledged before the call.
 	Watch(ctx context.Context, after uint64, now bool) (Watch, error)
+	// Tail begins after the last change that was applied here. It does not block.
+	Tail() (Watch, error)
 }
 
 // Watch is a position in the changes of a shard, as *raftstore.Watch is.
-type Watch interface {
-	Ready() <-chan struct{}
-	Take(most int) ([][]state.Change, error)
-	// Retain keeps changes beyond the usual history for this watch, until release is called.
-	Retain() (release func())
-	UpTo() uint64
-	Record() shardmap.Record
-	// Confirm delivers nil once the replica is known to have all that was acknowledged
-	// age ago.
-	Confirm(age, limit time.Duration) <-chan error
-}
+type Watch = watchhub.Reader
 
 // View is one moment of a shard's replica, as *raftstore.View is.
 type View interface {
@@ -144,9 +137,12 @@ type Options struct {
 	// sets a deadline) is asked for as a get, too. It must not block. Nil allows everything.
 	Authorize func(ctx context.Context, verb Verb, key []byte) error
 	// AuthorizeRange is the same for what concerns all keys of [from, to); an empty to
-	// has no bound. It is asked for each page of a scan and each frame of a watch. Nil allows
+	// has no bound. It is asked for each page of a scan and each frame of a KV.Watch. Nil allows
 	// everything.
 	AuthorizeRange func(ctx context.Context, verb Verb, from, to []byte) error
+	// PermissionsVersion changes whenever AuthorizeRange may answer differently. Watches that share a
+	// stream are checked again only then. Nil means that permissions never change.
+	PermissionsVersion func() uint64
 	// LeasesEnabled reports whether every node of the cluster honors cache leases. Nil means no.
 	LeasesEnabled func() bool
 	// User names the caller, who owns the request ids that it sends. It may be nil.
@@ -236,8 +232,12 @@ type Limits struct {
 	// MaxScans bounds the scans in progress; beyond them they are refused as
 	// Overloaded. Default 64, which is how many views the store has.
 	MaxScans int
-	// MaxWatches bounds the watches likewise. Default 4096.
+	// MaxWatches bounds the KV.Watch calls likewise. Default 4096.
 	MaxWatches int
+	// MaxNodeWatches and MaxStreamWatches bound the watches of the node and of one Watches.Stream,
+	// however many shards they cover. Defaults 200,000 and 100,000.
+	MaxNodeWatches   int
+	MaxStreamWatches int
 	// MaxLeaseBytes bounds the memory for cache leases. One stream may use an eighth of it, and gets
 	// no further leases beyond that. Default 64 MiB.
 	MaxLeaseBytes int64
@@ -255,6 +255,8 @@ func (l Limits) withDefaults() Limits {
 	l.MaxUnary = cmp.Or(l.MaxUnary, 4096)
 	l.MaxScans = cmp.Or(l.MaxScans, 64)
 	l.MaxWatches = cmp.Or(l.MaxWatches, 4096)
+	l.MaxNodeWatches = cmp.Or(l.MaxNodeWatches, 200_000)
+	l.MaxStreamWatches = cmp.Or(l.MaxStreamWatches, 100_000)
 	l.MaxLeaseBytes = cmp.Or(l.MaxLeaseBytes, 64<<20)
 	return l
 }
@@ -271,6 +273,7 @@ func (l Limits) validate(demand func(ok bool, format string, args ...any)) {
 		{"MaxOpsPerFrame", l.MaxOpsPerFrame}, {"MaxInFlightOps", l.MaxInFlightOps},
 		{"MaxInFlightBytes", l.MaxInFlightBytes}, {"MaxStreams", l.MaxStreams}, {"MaxUnary", l.MaxUnary},
 		{"MaxScans", l.MaxScans}, {"MaxWatches", l.MaxWatches},
+		{"MaxNodeWatches", l.MaxNodeWatches}, {"MaxStreamWatches", l.MaxStreamWatches},
 	} {
 		demand(f.value > 0, "%s must be above 0, not %d", f.name, f.value)
 	}

@@ -8,6 +8,7 @@ import (
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/internal/clientmem"
 	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/node/watchhub"
 	"github.com/ringfort/ringfort/raftstore/kvop"
 	"github.com/ringfort/ringfort/raftstore/lease"
 	"github.com/ringfort/ringfort/raftstore/locks"
@@ -30,6 +31,9 @@ type Server struct {
 	observer         Observer // may be nil
 	memory           *clientmem.Pool
 	refusedForMemory atomic.Uint64
+	refusedScan      atomic.Pointer[limitRefusal]
+	refusedWatch     atomic.Pointer[limitRefusal]
+	hub              *watchhub.Hub
 	holders          *lease.Registry
 	leaseCounters    leaseCounters
 	lockMonitor      *locks.Monitor
@@ -84,6 +88,7 @@ func New(opts Options) (*Server, error) {
 	s.valueDropped = s.failure(0, &kverr.Error{Kind: kverr.Overloaded, RetryAfter: overflowRetry,
 		Message: "the values exceed this stream's limit for unread responses; read fewer keys at a time"})
 	s.memory = clientmem.NewPool(s.limits.MaxClientMemory, s.refuseForMemory)
+	s.hub = s.newHub()
 	s.mu.streams = make(map[*stream]struct{})
 	return s, nil
 }
@@ -111,6 +116,7 @@ func (s *Server) GoingAway() {
 // clients then see UNAVAILABLE without knowing the outcome of what was open.
 // It may be called again.
 func (s *Server) Close(ctx context.Context) error {
+	defer s.hub.Close()
 	s.GoingAway()
 	s.mu.Lock()
 	if !s.mu.closing {

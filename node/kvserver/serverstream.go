@@ -2,6 +2,7 @@ package kvserver
 
 import (
 	"context"
+	"sync"
 	"time"
 
 	"google.golang.org/grpc/status"
@@ -19,10 +20,11 @@ type streamKind uint8
 const (
 	scanStream streamKind = iota
 	watchStream
+	sharedWatchStream
 	numStreamKinds
 )
 
-func (k streamKind) String() string { return [...]string{"scan", "watch"}[k] }
+func (k streamKind) String() string { return [...]string{"scan", "watch", "Watches.Stream"}[k] }
 
 // serverStream is one such call. What it sends comes from one goroutine, which the
 // Server waits for: the handler must return for gRPC to free it from Send.
@@ -32,6 +34,8 @@ type serverStream struct {
 	ctx    context.Context // of the sending; ends with the call and with the server's draining
 	stall  *time.Timer
 	charge int // bytes of memory it is charged with; the sending goroutine's
+	// readers receive from the client. They too are freed only when the handler returns.
+	readers sync.WaitGroup
 }
 
 // serveStream runs a call: send is given the stream and returns the call's error.
@@ -51,6 +55,7 @@ func (s *Server) serveStream(rpc context.Context, kind streamKind, most int, sen
 		_ = call.setMemory(0) // less is never refused
 		call.stall.Stop()
 		ended <- err
+		call.readers.Wait()
 	}()
 	defer cancel()
 	select {
@@ -71,7 +76,7 @@ func (s *Server) serveStream(rpc context.Context, kind streamKind, most int, sen
 // stalledError is what a client is told that takes nothing for too long: a scan can
 // go on where it was, a watch must know that it was too slow.
 func (call *serverStream) stalledError() error {
-	if call.kind == watchStream {
+	if call.kind != scanStream {
 		return &kverr.Error{Kind: kverr.Overloaded, Node: string(call.server.opts.Self), RetryAfter: busyRetry,
 			Message: "the watch is too slow: the client read no changes for " + call.server.opts.StallTimeout.String()}
 	}
@@ -112,7 +117,7 @@ func (s *Server) enterServerStream(kind streamKind, most int) error {
 	case s.mu.leaving:
 		return s.stopping()
 	case s.mu.serverStreams[kind] >= most:
-		return s.overloaded("this node has reached its limit of %d concurrent %s calls; retry shortly or use another replica", most, kind)
+		return s.atLimit(kind, "this node has reached its limit of %d concurrent %s calls; retry shortly or use another replica", most, kind)
 	}
 	s.mu.serverStreams[kind]++
 	s.counters.serverStreams[kind].Add(1)

@@ -129,7 +129,7 @@ type InFlight struct {
 	Streams    int
 	Unary      int // calls, forwarded ones included
 	Scans      int
-	Watches    int
+	Watches    int // once for each shard that a watch covers
 	Operations int // of streams, until their answers were handed to gRPC
 	// Batches are the reads or the writes of one frame for one shard that its group
 	// has not answered.
@@ -144,7 +144,7 @@ type InFlight struct {
 // InFlight adds up all streams. They are asked one by one.
 func (s *Server) InFlight() InFlight {
 	s.mu.Lock()
-	f := InFlight{Streams: len(s.mu.streams), Unary: s.mu.unary, Scans: s.mu.serverStreams[scanStream], Watches: s.mu.serverStreams[watchStream], MemoryInUse: s.MemoryInUse()}
+	f := InFlight{Streams: len(s.mu.streams), Unary: s.mu.unary, Scans: s.mu.serverStreams[scanStream], Watches: s.hub.Stats().Pieces, MemoryInUse: s.MemoryInUse()}
 	streams := slices.Collect(maps.Keys(s.mu.streams))
 	s.mu.Unlock()
 	for _, st := range streams {
@@ -191,7 +191,7 @@ type counters struct {
 	frames, operations, reads, writes, overloaded, forwarded, stalled, valuesDropped atomic.Uint64
 
 	serverStreams                                              [numStreamKinds]atomic.Uint64
-	watchesCompacted, watchesCutOff, watchChanges, watchBytes  atomic.Uint64
+	sharedWatchesStarted, watchChanges, watchBytes             atomic.Uint64
 	serverStreamsStalled                                       atomic.Uint64
 	scansFailed, scanItems, scanBytes, scanSeeks, scanExamined atomic.Uint64
 }
@@ -201,14 +201,14 @@ func (s *Server) Counters() Counters {
 	s.mu.Lock()
 	streams := len(s.mu.streams)
 	s.mu.Unlock()
-	c := &s.counters
+	c, hub := &s.counters, s.hub.Stats()
 	return Counters{
 		Frames: c.frames.Load(), Operations: c.operations.Load(), Reads: c.reads.Load(), Writes: c.writes.Load(),
 		Overloaded: c.overloaded.Load(), Forwarded: c.forwarded.Load(), Stalled: c.stalled.Load(), ValuesDropped: c.valuesDropped.Load(),
 		RefusedForMemory: s.refusedForMemory.Load(), Evictions: s.memory.Evictions(), Streams: streams,
 		Scans: c.serverStreams[scanStream].Load(), ScansFailed: c.scansFailed.Load(), ScanItems: c.scanItems.Load(), ScanBytes: c.scanBytes.Load(),
 		ScanSeeks: c.scanSeeks.Load(), ScanExamined: c.scanExamined.Load(), ServerStreamsStalled: c.serverStreamsStalled.Load(),
-		Watches: c.serverStreams[watchStream].Load(), WatchesCompacted: c.watchesCompacted.Load(), WatchesCutOff: c.watchesCutOff.Load(),
+		Watches: c.serverStreams[watchStream].Load() + c.sharedWatchesStarted.Load(), WatchesCompacted: hub.Compacted, WatchesCutOff: hub.CutOff,
 		WatchChanges: c.watchChanges.Load(), WatchBytes: c.watchBytes.Load(),
 	}
 }

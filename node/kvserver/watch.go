@@ -1,129 +1,56 @@
 package kvserver
 
 import (
-	"bytes"
 	"context"
-	"errors"
-	"time"
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/internal/kverr"
-	"github.com/ringfort/ringfort/raftstore/state"
+	"github.com/ringfort/ringfort/node/watchhub"
 	"github.com/ringfort/ringfort/raftstore/state/scan"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
-const (
-	// watchBytes is about what a frame holds; one version's changes may pass it.
-	watchBytes = 256 << 10
-	// progressEvery is how often a watch without changes sends its progress.
-	progressEvery = time.Second
-	// maxUnconfirmed is for how long the replica may not know whether it is cut off
-	// before its watches end, so that clients look for another one (P6).
-	maxUnconfirmed = 3 * time.Second
-)
+// This file serves KV.Watch, as a stream of the hub that has one watch on one shard.
+
+// watchBytes is about what a frame holds; one version's changes may pass it.
+const watchBytes = 256 << 10
 
 // Watch implements kvv1.KVServer.
 func (s *Server) Watch(r *kvv1.WatchRequest, rpc kvv1.KV_WatchServer) error {
 	return s.serveStream(rpc.Context(), watchStream, s.limits.MaxWatches, func(call *serverStream) error {
-		err := call.watch(r, rpc.Send)
+		err := (&shardWatch{call: call, request: r, send: rpc.Send}).run()
 		shard, slot := shardmap.ShardID(r.GetShard()), shardmap.Slot(min(r.GetSlots().GetFrom(), shardmap.Slots-1))
 		if a, is := s.redirectAnswer(err, shard, slot); is {
 			return call.guardSend(func() error {
 				return rpc.Send(&kvv1.WatchFrame{Error: a.Error, Record: a.Record, Leader: a.Leader})
 			})
 		}
-		if kverr.KindOf(err) == kverr.Compacted {
-			s.counters.watchesCompacted.Add(1)
-		}
 		return err
 	})
 }
 
-// watch is one Watch call under way.
-type watch struct {
-	stream *serverStream
-	send   func(*kvv1.WatchFrame) error
-	group  Group
-	from   Watch
-	slots  shardmap.Arc
-	all    bool // slots are the whole arc
-	span   scan.Spec
-	keys   bool // without values
-
-	sent             time.Time    // the last frame
-	confirmation     <-chan error // whether the replica is cut off; nil while nobody asks
-	askedAt          time.Time
-	unconfirmedSince time.Time // since when it is not known; zero while it is
+// shardWatch is one Watch call under way.
+type shardWatch struct {
+	call     *serverStream
+	request  *kvv1.WatchRequest
+	send     func(*kvv1.WatchFrame) error
+	started  bool
+	position uint64 // every change up to it has been sent
 }
 
-func (call *serverStream) watch(r *kvv1.WatchRequest, send func(*kvv1.WatchFrame) error) error {
-	w := &watch{stream: call, send: send, keys: r.GetKeysOnly()}
-	if err := w.open(r); err != nil {
+func (w *shardWatch) run() error {
+	stream := w.call.server.hub.NewStream(watchhub.EveryConfirmation)
+	defer stream.Close()
+	if err := w.create(stream); err != nil {
 		return err
 	}
-	// A watch of all data feeds a backup or a mirror, for which a gap means copying everything again.
-	// Narrower watches must not use up the reserve.
-	if len(w.span.From) == 0 && len(w.span.To) == 0 && !w.keys {
-		defer w.from.Retain()()
-	}
-	if err := w.sendFrame(nil, 0, w.from.UpTo()); err != nil {
-		return err
-	}
-	tick := time.NewTicker(progressEvery)
-	defer tick.Stop()
-	for mark := false; ; {
-		ready := w.from.Ready() // before looking, so that nothing is missed
-		parts, err := w.from.Take(watchBytes)
-		if kverr.KindOf(err) == kverr.WrongShard {
-			// The shard was split or merged. Who goes on elsewhere begins from here.
-			return errors.Join(w.sendFrame(nil, 0, w.from.UpTo()), err)
-		}
+	for {
+		batch, err := stream.Next(w.call.ctx)
 		if err != nil {
+			return watchAbandoned(err)
+		}
+		if err := w.sendBatch(batch); err != nil {
 			return err
-		}
-		if len(parts) > 0 {
-			if err := w.sendChanges(parts); err != nil {
-				return err
-			}
-			if err := call.ctx.Err(); err != nil {
-				return watchAbandoned(err)
-			}
-			if time.Since(w.sent) < progressEvery {
-				continue
-			}
-			// The changes are not of the watched keys. They show that the replica goes
-			// on, and the client, which sees none of them, has to be told.
-			if err := checkSlots(w.from.Record(), w.slots); err != nil {
-				return err
-			}
-			mark = true
-		}
-		if mark {
-			mark = false
-			if err := w.sendFrame(nil, 0, w.from.UpTo()); err != nil {
-				return err
-			}
-			if len(parts) > 0 {
-				continue
-			}
-		}
-		select {
-		case <-ready:
-		case <-tick.C:
-			if err := checkSlots(w.from.Record(), w.slots); err != nil {
-				return err
-			}
-			if w.confirmation == nil && time.Since(w.sent) >= progressEvery {
-				w.askedAt, w.confirmation = time.Now(), w.from.Confirm(progressEvery, maxUnconfirmed)
-			}
-		case err := <-w.confirmation:
-			w.confirmation = nil
-			if mark, err = w.confirmed(err); err != nil {
-				return err
-			}
-		case <-call.ctx.Done():
-			return watchAbandoned(call.ctx.Err())
 		}
 	}
 }
@@ -132,114 +59,106 @@ func watchAbandoned(err error) error {
 	return kverr.New(kverr.Deadline, "the watch was canceled or timed out: %w", err)
 }
 
-func (w *watch) open(r *kvv1.WatchRequest) (err error) {
-	s := w.stream.server
-	if w.slots, err = slotsOf(r.GetSlots()); err != nil {
+func (w *shardWatch) create(stream *watchhub.Stream) error {
+	s, r := w.call.server, w.request
+	slots, err := slotsOf(r.GetSlots())
+	if err != nil {
 		return err
 	}
-	w.span = scan.Spec{Shard: shardmap.ShardID(r.GetShard()), Slots: w.slots, From: r.GetFrom(), To: r.GetTo()}
-	if err = w.span.Validate(); err != nil {
+	keys, err := s.watchedRange(w.call.ctx, r.GetFrom(), r.GetTo())
+	if err != nil {
 		return err
 	}
-	if err = s.authorizeRange(w.stream.ctx, VerbWatch, w.span.From, w.span.To); err != nil {
+	shard := shardmap.ShardID(r.GetShard())
+	group, err := s.localGroup(shard, slots.From)
+	if err != nil {
 		return err
 	}
-	if w.group, err = s.localGroup(w.span.Shard, w.slots.From); err != nil {
+	if err := checkSlots(group.Record(), slots); err != nil {
 		return err
 	}
-	if err = checkSlots(w.group.Record(), w.slots); err != nil {
-		return err
+	request := watchhub.Request{
+		Filter: watchhub.Filter{Ranges: []watchhub.Range{keys}, KeysOnly: r.GetKeysOnly()},
+		Arcs:   []watchhub.Arc{{Slots: slots, After: r.GetAfterVersion(), FromNow: r.GetFromNow()}},
 	}
-	ctx, cancel := context.WithTimeout(w.stream.ctx, DefaultTimeLeft)
-	defer cancel()
-	if w.from, err = w.group.Watch(ctx, r.GetAfterVersion(), r.GetFromNow()); err != nil {
-		return err
-	}
-	w.all = w.from.Record().Arc == w.slots
-	return checkSlots(w.from.Record(), w.slots) // a split or merge may have come between
+	return stream.Create([]watchhub.Request{request}, func(shardmap.Slot) watchhub.Location {
+		return watchhub.Location{Shard: shard, Slots: slots, Replica: group}
+	})
 }
 
-// confirmed takes the result of a ReadIndex round, which says whether the replica is cut
-// off. Only a replica that is not may send its progress.
-func (w *watch) confirmed(err error) (mark bool, _ error) {
-	if err == nil {
-		w.unconfirmedSince = time.Time{}
-		return true, nil
+// watchedRange validates and authorizes the bounds of a watch.
+func (s *Server) watchedRange(ctx context.Context, from, to []byte) (watchhub.Range, error) {
+	span := scan.Spec{Slots: shardmap.Arc{To: shardmap.SlotEnd}, From: from, To: to}
+	if err := span.Validate(); err != nil {
+		return watchhub.Range{}, err
 	}
-	if w.unconfirmedSince.IsZero() {
-		w.unconfirmedSince = w.askedAt
-	}
-	if time.Since(w.unconfirmedSince) < maxUnconfirmed {
-		return false, nil // the next tick asks again: there may be an election
-	}
-	w.stream.server.counters.watchesCutOff.Add(1)
-	return false, &kverr.Error{Kind: kverr.Unavailable, Shard: uint64(w.span.Shard), Node: string(w.stream.server.opts.Self), Err: err,
-		Message: "this replica cannot confirm that it is in contact with its shard's leader; watch another replica: " + err.Error()}
+	return watchhub.Range{From: string(from), To: string(to)}, s.authorizeRange(ctx, VerbWatch, from, to)
 }
 
-// wants reports whether a change is one that was asked for.
-func (w *watch) wants(c *state.Change) bool {
-	return bytes.Compare(c.Key, w.span.From) >= 0 && (len(w.span.To) == 0 || bytes.Compare(c.Key, w.span.To) < 0) &&
-		(w.all || w.slots.Contains(state.SlotFor(w.span.Shard, c.Key)))
-}
-
-// sendChanges sends the watched changes of some entries, in frames that end between
-// versions.
-func (w *watch) sendChanges(parts [][]state.Change) error {
-	var sets []*kvv1.ChangeSet
-	size := 0
-	var last *kvv1.ChangeSet
-	for _, changes := range parts {
-		for i := range changes {
-			c := &changes[i]
-			if !w.wants(c) {
-				continue
-			}
-			if last == nil || last.Version != c.Version {
-				if size >= watchBytes { // what is there is whole: a version's changes come together
-					if err := w.sendFrame(sets, size, last.Version); err != nil {
-						return err
-					}
-					sets, size = nil, 0
-				}
-				last = &kvv1.ChangeSet{Version: c.Version}
-				if c.Txn != nil {
-					last.TxnId, last.TxnSlots = c.Txn.Attempt[:], uint32(c.Txn.Slots)
-				}
-				sets = append(sets, last)
-			}
-			m := &kvv1.Change{Kind: kvv1.ChangeKind(c.Kind), Key: c.Key, ExpiresUs: c.Expires, Ephemeral: c.Ephemeral}
-			if !w.keys {
-				m.Value = c.Value
-			}
-			last.Changes = append(last.Changes, m)
-			size += changeOverhead + len(m.Key) + len(m.Value)
+func (w *shardWatch) sendBatch(batch *watchhub.Batch) error {
+	for events := batch.Events; len(events) > 0; {
+		var err error
+		if events[0].Set != nil {
+			events, err = w.sendSets(events)
+		} else {
+			events, err = events[1:], w.sendControl(&events[0])
+		}
+		if err != nil {
+			return err
 		}
 	}
-	if len(sets) == 0 {
-		return nil
+	for _, progress := range batch.Progress {
+		if err := w.sendFrame(nil, progress.Version); err != nil {
+			return err
+		}
 	}
-	return w.sendFrame(sets, size, w.from.UpTo())
+	return nil
 }
 
-const changeOverhead = 128
+// sendSets sends the first sets in one frame, and returns the other events.
+func (w *shardWatch) sendSets(events []watchhub.Event) ([]watchhub.Event, error) {
+	var sets []*kvv1.ChangeSet
+	for size := 0; len(sets) < len(events) && events[len(sets)].Set != nil && size < watchBytes; {
+		size += events[len(sets)].SetBytes
+		sets = append(sets, events[len(sets)].Set)
+	}
+	n := len(sets)
+	if err := w.sendFrame(sets, sets[n-1].Version); err != nil {
+		return nil, err
+	}
+	w.call.server.countSent(events[:n])
+	return events[n:], nil
+}
 
-// sendFrame sends one frame, if the caller may still see it. Without changes there is one each second.
-func (w *watch) sendFrame(sets []*kvv1.ChangeSet, size int, progress uint64) error {
-	if err := w.stream.server.authorizeRange(w.stream.ctx, VerbWatch, w.span.From, w.span.To); err != nil { // it may be gone by now
+// sendControl handles the start or the end of the watch, and returns the reason for the end.
+func (w *shardWatch) sendControl(e *watchhub.Event) error {
+	switch {
+	case e.Err == nil:
+		w.started = true
+		return w.sendFrame(nil, e.Version)
+	case w.started && kverr.KindOf(e.Err) == kverr.WrongShard: // the client continues elsewhere from here
+		if err := w.sendFrame(nil, e.Version); err != nil {
+			return err
+		}
+	}
+	return e.Err
+}
+
+// sendFrame sends one frame, if the caller may still see it. There is at least one each second.
+func (w *shardWatch) sendFrame(sets []*kvv1.ChangeSet, upTo uint64) error {
+	if err := w.call.server.authorizeRange(w.call.ctx, VerbWatch, w.request.GetFrom(), w.request.GetTo()); err != nil { // it may be gone by now
 		return err
 	}
-	if err := w.stream.setMemory(size); err != nil {
-		return err
+	w.position = max(w.position, upTo)
+	return w.call.guardSend(func() error { return w.send(&kvv1.WatchFrame{Sets: sets, Progress: w.position}) })
+}
+
+// countSent counts the changes in events that have been sent.
+func (s *Server) countSent(events []watchhub.Event) {
+	changes, bytes := 0, 0
+	for i := range events {
+		changes, bytes = changes+events[i].Deliveries, bytes+events[i].SetBytes
 	}
-	if err := w.stream.guardSend(func() error { return w.send(&kvv1.WatchFrame{Sets: sets, Progress: progress}) }); err != nil {
-		return err
-	}
-	_ = w.stream.setMemory(0) // less is never refused
-	w.sent = time.Now()
-	for _, set := range sets {
-		w.stream.server.counters.watchChanges.Add(uint64(len(set.Changes)))
-	}
-	w.stream.server.counters.watchBytes.Add(uint64(size))
-	return nil
+	s.counters.watchChanges.Add(uint64(changes))
+	s.counters.watchBytes.Add(uint64(bytes))
 }

@@ -14,6 +14,7 @@ import (
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/node/watchhub"
 	"github.com/ringfort/ringfort/raftstore/state"
 	"github.com/ringfort/ringfort/shardmap"
 )
@@ -29,6 +30,10 @@ func (g *fakeGroup) Watch(_ context.Context, after uint64, now bool) (Watch, err
 	if g.onWatch != nil {
 		g.onWatch()
 	}
+	return g.watchFrom(after, now)
+}
+
+func (g *fakeGroup) watchFrom(after uint64, now bool) (Watch, error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	w := &fakeWatch{group: g, upTo: after}
@@ -59,6 +64,10 @@ func (g *fakeGroup) change(changes ...state.Change) (version uint64) {
 	}
 	return g.version
 }
+
+func (g *fakeGroup) Tail() (Watch, error) { return g.watchFrom(0, true) }
+
+func (w *fakeWatch) Fork(after uint64) (Watch, error) { return w.group.watchFrom(after, false) }
 
 func (*fakeWatch) Retain() func() { return func() {} }
 
@@ -229,7 +238,7 @@ func TestP6_ACutOffReplicaEndsItsWatches(t *testing.T) {
 		start := time.Now()
 		e.upper.set(func() { e.upper.cutOff = kverr.New(kverr.Unavailable, "no quorum") })
 		w.expect(kverr.Unavailable.String())
-		if took := time.Since(start); took < maxUnconfirmed || took > maxUnconfirmed+2*progressEvery {
+		if took := time.Since(start); took < watchhub.MaxUnconfirmed || took > watchhub.MaxUnconfirmed+2*watchhub.ProgressEvery {
 			t.Errorf("it ended after %v", took)
 		}
 		if c := e.server.Counters(); c.WatchesCutOff != 1 {
@@ -257,7 +266,7 @@ func TestP6_AWatchThatNothingMatchesSendsMarks(t *testing.T) {
 				t.Fatalf("%v, %v, after a mark at %d", f, err, last)
 			}
 			last = f.Progress
-			if quiet := time.Since(at); quiet > 2*progressEvery {
+			if quiet := time.Since(at); quiet > 2*watchhub.ProgressEvery {
 				t.Fatalf("nothing came for %v", quiet)
 			}
 		}
@@ -309,7 +318,7 @@ func TestWatchesThatCannotBe(t *testing.T) {
 			t.Errorf("the wrong shard: %v, %v", f, err)
 		}
 		synctest.Wait()
-		e.upper.set(func() { e.upper.floor = 10 })
+		e.upper.set(func() { e.upper.floor, e.upper.version = 10, 10 })
 		e.watch(&kvv1.WatchRequest{Shard: 3, Slots: upperSlots, AfterVersion: 9}).expect(kverr.Compacted.String())
 		synctest.Wait()
 		w := e.watch(&kvv1.WatchRequest{Shard: 3, Slots: upperSlots, AfterVersion: 10})

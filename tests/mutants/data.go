@@ -126,9 +126,9 @@ var data = []Mutant{
 		Name: "watch-tears-groups",
 		Bug:  "Changes of one transaction arrive in several pieces, so that a watcher sees half of it (etcd#20221, #15271).",
 		Edits: []Edit{{
-			File: "node/kvserver/watch.go",
-			Old:  "if last == nil || last.Version != c.Version {",
-			New:  "if last == nil || last.Version != c.Version || len(last.Changes) > 0 {",
+			File: "node/watchhub/set.go",
+			Old:  "changes[n].Version == changes[0].Version {",
+			New:  "changes[n].Version < changes[0].Version {",
 		}},
 		Suite: []string{"kvserver", "sim"},
 	},

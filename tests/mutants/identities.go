@@ -88,8 +88,8 @@ var identities = []Mutant{
 		Edits: []Edit{{
 			File: "node/kvserver/watch.go",
 			Old:  "err != nil { // it may be gone by now",
-			New:  "err != nil && w.sent.IsZero() {",
+			New:  "err != nil && !w.started {",
 		}},
-		Suite: []string{"access"},
+		Suite: []string{"kvserver"},
 	},
 }

@@ -96,9 +96,9 @@ var splits = []Mutant{
 		Name: "watch-begins-in-a-split",
 		Bug:  "A watch of a whole arc that begins while it is divided gives progress for slots whose changes it will never see.",
 		Edits: []Edit{{
-			File: "node/kvserver/watch.go",
-			Old:  "return checkSlots(w.from.Record(), w.slots) //",
-			New:  "return nil //",
+			File: "node/watchhub/start.go",
+			Old:  "if now.Record().Arc != f.slots {",
+			New:  "if false {",
 		}},
 		Suite: []string{"kvserver"},
 	},

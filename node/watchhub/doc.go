@@ -1,0 +1,32 @@
+// Package watchhub dispatches the changes of a node's replicas to the watches that they concern.
+// ADR 0028 has the reasons for its design, and api/kv/v1/watches.proto has the protocol.
+//
+// A [Stream] is one client's connection. Each of its watches is entered once in the hub's index of
+// key ranges, and has one piece for each shard that it follows here. A feed reads one replica's
+// change buffer, looks each version up in the index, and queues it on the streams that want it.
+//
+// A piece belongs to a cursor, which is in one of three states:
+//
+//	waiting ──▶ behind ◀──▶ live
+//
+// A waiting cursor needs a ReadIndex round before it can start. A cursor that is behind has its own
+// reader of the change buffer, which it reads at the pace of its stream. When it reaches the feed,
+// its pieces move to the stream's live cursor on that feed, which has no position of its own. When
+// a change does not fit a stream's queue, the pieces that wanted it fall behind again. An idle piece
+// is therefore eight bytes that nothing visits.
+//
+// # Invariants
+//
+//   - WH1 A piece changes its cursor only while the feed is locked and both cursors are at the same
+//     version, so it neither misses nor repeats a change (P6).
+//   - WH2 Progress never passes a change that has not been queued, and is reported only for a
+//     replica that is applying changes or has confirmed that it is current (P6).
+//   - WH3 A change wakes only the streams that have a matching watch.
+//   - WH4 A feed never waits for a client, and the apply loop never waits for a feed.
+//
+// # Goroutines and locks
+//
+// A feed has one goroutine while it has watches, and a second one while cursors wait for a round.
+// [Hub.Close] waits for both. Cursors that are behind run in [Stream.Next]. Locks are taken in this
+// order: a feed, a stream, the index. Matching reads an immutable version of the index.
+package watchhub

@@ -1,0 +1,298 @@
+package watchhub
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
+	"github.com/ringfort/ringfort/internal/wake"
+	"github.com/ringfort/ringfort/shardmap"
+)
+
+// Event concerns the pieces that some watches have for one arc. With Set it has their next changes,
+// with Err it ends or refuses them, and with neither it starts them. Its contents are shared and must
+// not be changed.
+type Event struct {
+	IDs   []uint64
+	Slots shardmap.Arc
+	// Version is the position of the pieces after the event, or 0 if they were refused.
+	Version uint64
+
+	Shard shardmap.ShardID // of a start or an end
+	Feed  uint64           // of a start
+	Err   error
+
+	Set      *kvv1.ChangeSet
+	SetBytes int
+	// Deliveries counts each change once for every watch that wants it.
+	Deliveries int
+}
+
+const eventOverhead = 128
+
+// Bytes is about how much memory the event takes.
+func (e *Event) Bytes() int { return eventOverhead + 8*len(e.IDs) + e.SetBytes }
+
+// Progress says that all pieces on a feed have had every change up to a version.
+type Progress struct{ Feed, Version uint64 }
+
+// Batch is what a stream sends next. Progress applies after Events.
+type Batch struct {
+	Events   []Event
+	Progress []Progress
+}
+
+// Reporting says when a stream reports progress.
+type Reporting bool
+
+const (
+	// Heartbeat returns a batch once a second, even an empty one, with the feeds that have advanced.
+	Heartbeat Reporting = false
+	// EveryConfirmation reports a feed as soon as it is confirmed, whether or not it has advanced.
+	EveryConfirmation Reporting = true
+)
+
+// After a change that went to many streams, each of them pauses in proportion to their number. The
+// following changes then share a frame, and with it the system calls that dominate the cost of a
+// delivery. A change after a quiet period is never delayed, and neither are other streams.
+const (
+	pausePerStream = 50 * time.Microsecond
+	minPause       = time.Millisecond
+	maxPause       = 50 * time.Millisecond
+)
+
+// spareEvents is the largest queue whose memory is kept for reuse.
+const spareEvents = 64
+
+// Stream has the watches of one client, and the events that wait to be sent to it. One goroutine
+// calls Next and finally Close. Another one may call the other methods, also after Close.
+type Stream struct {
+	hub       *Hub
+	reporting Reporting
+	index     index         // of this stream's watches, for cursors that are behind
+	wake      chan struct{} // Next has something to do
+	drained   chan struct{} // Next has emptied the queue
+
+	// These belong to the caller of Next.
+	heartbeat <-chan time.Time
+	resumeAt  time.Time
+	batch     Batch
+
+	mu         sync.Mutex
+	closed     bool
+	watches    map[uint64]*watch
+	cursors    map[cursorID]*cursor
+	nextCursor cursorID
+	behind     []*cursor // in the order of their turns
+	charged    int       // for watches and cursors
+
+	queue           []Event
+	queued, sending int // bytes in queue and in batch
+	fanOut          int // the most streams that any queued change went to
+	due             []*subscription
+}
+
+// NewStream returns a stream without watches.
+func (h *Hub) NewStream(reporting Reporting) *Stream {
+	s := &Stream{
+		hub: h, reporting: reporting, wake: make(chan struct{}, 1), drained: make(chan struct{}, 1),
+		watches: make(map[uint64]*watch), cursors: make(map[cursorID]*cursor),
+	}
+	if reporting == Heartbeat {
+		s.heartbeat = time.Tick(ProgressEvery)
+	}
+	return s
+}
+
+// Next waits for something to send. The batch stays valid, and charged, until the next call. The only
+// error is that of the context.
+func (s *Stream) Next(ctx context.Context) (*Batch, error) {
+	s.releaseBatch()
+	if pause := time.Until(s.resumeAt); pause > 0 {
+		time.Sleep(pause)
+	}
+	for beat := false; ctx.Err() == nil; {
+		if c := s.firstBehind(); c != nil {
+			s.catchUp(c)
+		}
+		select {
+		case <-s.heartbeat:
+			beat = true
+		case <-s.wake: // take covers it
+		default:
+		}
+		ready, behind := s.take(beat)
+		if ready {
+			return &s.batch, nil
+		}
+		if !behind {
+			select {
+			case <-s.heartbeat:
+				beat = true
+			case <-s.wake:
+			case <-ctx.Done():
+			}
+		}
+	}
+	return nil, ctx.Err()
+}
+
+func (s *Stream) firstBehind() *cursor {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if len(s.behind) == 0 {
+		return nil
+	}
+	return s.behind[0]
+}
+
+func (s *Stream) releaseBatch() {
+	clear(s.batch.Events)
+	if s.batch.Events, s.batch.Progress = s.batch.Events[:0], s.batch.Progress[:0]; cap(s.batch.Events) > spareEvents {
+		s.batch.Events = nil
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.hub.opts.Memory.Adjust(-s.sending)
+	s.sending = 0
+}
+
+// take moves the queue to the batch. The progress is taken at the same moment, so that it cannot pass
+// a change that is still queued (WH2).
+func (s *Stream) take(beat bool) (ready, behind bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if beat || s.reporting == EveryConfirmation {
+		s.takeProgressLocked()
+	}
+	s.batch.Events, s.queue = s.queue, s.batch.Events
+	s.sending, s.queued = s.queued, 0
+	behind = len(s.behind) > 0
+	if pause := time.Duration(s.fanOut) * pausePerStream; pause >= minPause && !behind {
+		s.resumeAt = time.Now().Add(min(pause, maxPause))
+	}
+	s.fanOut = 0
+	wake.Up(s.drained)
+	return beat || len(s.batch.Events) > 0 || len(s.batch.Progress) > 0, behind
+}
+
+func (s *Stream) takeProgressLocked() {
+	for _, c := range s.behind {
+		c.sub.confirmed = min(c.sub.confirmed, c.version)
+	}
+	for _, sub := range s.due {
+		sub.due, sub.reported = false, sub.confirmed
+		s.batch.Progress = append(s.batch.Progress, Progress{sub.feed.id, sub.confirmed})
+	}
+	clear(s.due)
+	s.due = s.due[:0]
+}
+
+// confirm notes that a feed, which must be locked, is current at a version.
+func (s *Stream) confirm(sub *subscription, version uint64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.reporting == Heartbeat && !sub.started && version == sub.reported {
+		return
+	}
+	sub.confirmed, sub.started = version, false
+	if !sub.due {
+		sub.due, s.due = true, append(s.due, sub)
+	}
+	if s.reporting == EveryConfirmation {
+		wake.Up(s.wake)
+	}
+}
+
+// deliver queues a set for the live pieces that want it. The feed must be locked.
+func (s *Stream) deliver(m *matcher, g group, fanOut int) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.closed {
+		return
+	}
+	selections := m.selectFor(g.sub.live, g.hits)
+	for i := range selections {
+		e, ok := m.event(&selections[i])
+		if !ok {
+			continue
+		}
+		if !s.holdLocked(e.Bytes()) {
+			s.fallBehindLocked(g.sub, &selections[i], e.Version)
+			continue
+		}
+		s.pushLocked(e)
+		s.fanOut = max(s.fanOut, fanOut)
+	}
+}
+
+// holdLocked charges an event if the queue has room. An empty queue has room for any size.
+func (s *Stream) holdLocked(bytes int) bool {
+	held := s.queued + s.sending
+	return (held == 0 || held+bytes <= s.hub.opts.QueueBytes) && s.hub.opts.Memory.Hold(bytes, held)
+}
+
+// pushLocked queues an event that has been charged.
+func (s *Stream) pushLocked(e Event) {
+	s.queue = append(s.queue, e)
+	s.queued += e.Bytes()
+	wake.Up(s.wake)
+}
+
+// pushControlLocked queues a start or an end, which cannot be refused. There are at most two for each
+// piece, and AwaitRoom bounds how many pieces a client that does not read can ask for.
+func (s *Stream) pushControlLocked(e Event) {
+	s.hub.opts.Memory.Adjust(e.Bytes())
+	s.pushLocked(e)
+}
+
+// AwaitRoom waits until the queue is within its limit. It must be called before each Create.
+func (s *Stream) AwaitRoom(ctx context.Context) error {
+	for {
+		s.mu.Lock()
+		full := s.queued > s.hub.opts.QueueBytes
+		s.mu.Unlock()
+		if !full {
+			return nil
+		}
+		select {
+		case <-s.drained:
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+}
+
+func (s *Stream) reserveLocked(bytes int) error {
+	err := s.hub.reserve(bytes)
+	if err == nil {
+		s.charged += bytes
+	}
+	return err
+}
+
+func (s *Stream) chargeLocked(bytes int) {
+	s.charged += bytes
+	s.hub.adjust(bytes)
+}
+
+// Close removes the watches and releases all memory. Feeds forget the stream at their next tick.
+func (s *Stream) Close() {
+	s.mu.Lock()
+	watches, behind := s.watches, s.behind
+	s.chargeLocked(-s.charged)
+	s.hub.opts.Memory.Adjust(-s.queued - s.sending)
+	s.closed, s.queued, s.sending = true, 0, 0
+	s.watches, s.cursors, s.behind, s.queue, s.batch = nil, nil, nil, nil, Batch{}
+	s.mu.Unlock()
+
+	for _, c := range behind {
+		c.release()
+	}
+	for _, w := range watches { // without the lock, which feeds may be waiting for
+		s.hub.index.remove(w)
+		s.hub.pieces.Add(-int64(len(w.pieces)))
+	}
+	s.hub.watches.Add(-int64(len(watches)))
+}
