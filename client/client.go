@@ -10,6 +10,7 @@ import (
 
 	"github.com/ringfort/ringfort/client/internal/leasing"
 	"github.com/ringfort/ringfort/client/internal/readcache"
+	"github.com/ringfort/ringfort/internal/clientmem"
 	"github.com/ringfort/ringfort/internal/endpoints"
 	"github.com/ringfort/ringfort/internal/kverr"
 )
@@ -29,6 +30,8 @@ type Client struct {
 	cache     *readcache.Cache // nil: none
 	leases    *leaseState      // nil: none
 	drivers   sync.Pool        // of *driver, for calls with one key; channels and timers stay within one synctest bubble
+
+	watchMemory *clientmem.Pool // bounds what watches buffer
 
 	closed      atomic.Bool
 	closing     chan struct{} // closed by Close
@@ -67,7 +70,7 @@ func Open(ctx context.Context, target string, opts ...Option) (*Client, error) {
 	c := &Client{
 		cfg: cfg, log: cfg.logger, started: time.Now(), random: random,
 		numbers: newNumbers(random), shardTime: newShardTime(cfg.clock),
-		closing: make(chan struct{}), firstHello: make(chan struct{}),
+		closing: make(chan struct{}), firstHello: make(chan struct{}), watchMemory: newWatchMemory(),
 	}
 	if cfg.cacheBytes > 0 {
 		c.cache = readcache.New(cfg.cacheBytes, c.shardTime.now, cfg.clock.Boot)

@@ -16,6 +16,7 @@ import (
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/client/internal/leasing"
+	"github.com/ringfort/ringfort/client/internal/watchmux"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/internal/rawconn"
 	"github.com/ringfort/ringfort/shardmap"
@@ -58,6 +59,7 @@ type stream = grpc.BidiStreamingClient[kvv1.ClientFrame, kvv1.ServerFrame]
 type services struct {
 	kvv1.KVClient
 	channel grpc.ClientConnInterface // for the other services
+	watches *watchmux.Mux
 }
 
 // run keeps the connection up until it is closed.
@@ -113,7 +115,7 @@ func (n *conn) serveStream(helloLimit time.Duration) (reached bool, err error) {
 	helloTimer := time.AfterFunc(helloLimit, func() { cancel(noHelloError(helloLimit)) })
 	defer helloTimer.Stop()
 
-	service := &services{kvv1.NewKVClient(cc), cc}
+	service := &services{kvv1.NewKVClient(cc), cc, watchmux.New(kvv1.NewWatchesClient(cc), n.client.spawn)}
 	st, err := service.Stream(ctx)
 	if err != nil {
 		return false, streamEndError(ctx, address, err)

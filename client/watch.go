@@ -23,17 +23,18 @@ import (
 // the changes after that position; see [WithResync]. [ErrUnavailable] means that a shard
 // was unreachable or had no quorum for one minute.
 //
-// The client does not buffer changes for a slow loop, apart from data in flight on the
-// streams. If the loop blocks a node for too long, the node closes the stream, and the
-// watch resumes if the changes are still retained. The watch runs until ctx is done; the
-// client's timeout does not apply.
+// All watches of a client share one stream per node, and a slow loop does not delay the others.
+// The client buffers up to about 28 MiB for it, and 256 MiB for all watches. When the buffer is
+// full, the watch pauses, and later resumes if the changes are still retained. The watch runs
+// until ctx is done; the client's timeout does not apply.
 func (c *Client) Watch(ctx context.Context, keys Keys, opts ...WatchOption) iter.Seq2[Changes, error] {
 	return c.WatchMany(ctx, []Keys{keys}, opts...)
 }
 
 // WatchMany is like [Client.Watch] for the union of up to [MaxWatchSelections] selections,
-// which may overlap. They share one order and one token, and the changes of one version arrive
-// together even if they belong to different selections.
+// which may overlap. They share one order and one token, and the changes that a transaction makes
+// in one slot arrive together even if they belong to different selections. With [WithResync], each
+// contiguous range of keys gets a [Reset] of its own, and the token advances with the last of them.
 //
 // A node of an earlier release can watch only one range. There, the client watches the range
 // that encloses all selections and discards the rest, which needs permission for that range.
@@ -51,10 +52,9 @@ func (c *Client) WatchMany(ctx context.Context, keys []Keys, opts ...WatchOption
 		defer w.end()
 		if err = w.loop(yield); err == errStop {
 			err = nil
+			return
 		}
-		if err != nil {
-			yield(Changes{Token: w.token()}, err)
-		}
+		yield(Changes{Token: w.end()}, err)
 	}
 }
 
@@ -63,13 +63,33 @@ type WatchOption interface{ watch(c *watchConfig) }
 
 type watchConfig struct {
 	params
-	start    Token
-	started  bool // From was given
-	now      bool // FromNow was given
-	resync   bool
-	progress bool
-	stalls   bool
-	types    []EventType // nil: all
+	start     Token
+	started   bool // From was given
+	now       bool // FromNow was given
+	resync    bool
+	progress  bool
+	stalls    bool
+	types     []EventType   // nil: all
+	heartbeat time.Duration // of ProgressEvery
+}
+
+// check returns what is wrong with the options, or "".
+func (c *watchConfig) check() string {
+	switch {
+	case c.started && c.now:
+		c.reject("From and FromNow are mutually exclusive")
+	case c.progress && c.heartbeat > 0:
+		c.reject("WithProgress and ProgressEvery are mutually exclusive")
+	}
+	return c.params.check(verbWatch)
+}
+
+// progressInterval returns how often the watch reports progress, or 0 for never.
+func (c *watchConfig) progressInterval() time.Duration {
+	if c.progress {
+		return time.Second
+	}
+	return c.heartbeat
 }
 
 func (c *watchConfig) wants(t EventType) bool { return c.types == nil || slices.Contains(c.types, t) }
@@ -82,7 +102,7 @@ func (o watchOption) watch(c *watchConfig) { o(c) }
 // earlier watch. The token must belong to this cluster and cover every slot that the
 // watched keys can be in. Otherwise the watch fails with [ErrBadToken].
 func From(t Token) WatchOption {
-	return watchOption(func(c *watchConfig) { c.start, c.started = t, true })
+	return watchOption(func(c *watchConfig) { c.start, c.started = t.flat(), true })
 }
 
 // FromNow, the default, starts a watch at the first change after all writes that were
@@ -102,6 +122,17 @@ func WithResync() WatchOption { return watchOption(func(c *watchConfig) { c.resy
 // has received writes, so that the token advances even if no watched key changes. A shard
 // without writes sends no Progress, and the last token remains valid.
 func WithProgress() WatchOption { return watchOption(func(c *watchConfig) { c.progress = true }) }
+
+// ProgressEvery makes a watch deliver one [Progress] at each interval d, which must be at least a
+// second. It has the newest token for all shards and the Version 0, and arrives even if the token
+// has not changed. With many shards, this is much cheaper than [WithProgress].
+func ProgressEvery(d time.Duration) WatchOption {
+	return watchOption(func(c *watchConfig) {
+		if c.heartbeat = d; d < time.Second {
+			c.reject("ProgressEvery requires at least a second, not %v", d)
+		}
+	})
+}
 
 // WithStalls makes a watch report interruptions. It delivers [Stalled] after a shard has
 // been unavailable for three to eight seconds, for example because it has no leader, and
@@ -180,13 +211,17 @@ type Changes struct {
 	// that it had at that position. It is zero until a FromNow watch is established.
 	Token Token
 
-	arc shardmap.Arc
+	arc  shardmap.Arc
+	keys *keyRange // of a Reset, if the watch has several ranges
 }
 
 // Covers reports whether key is in the slot range that this notification is about. For a
 // [Reset], it tells you whether to discard your copy of the key. It does not check whether
-// the key is among the watched keys.
-func (c *Changes) Covers(key string) bool { return c.arc.Contains(shardmap.SlotOf([]byte(key))) }
+// the key is among the watched keys, except that a Reset of [Client.WatchMany] covers only
+// its own range.
+func (c *Changes) Covers(key string) bool {
+	return c.arc.Contains(shardmap.SlotOf([]byte(key))) && (c.keys == nil || c.keys.contains(key))
+}
 
 // Slots returns the slot range that this notification is about. Use it to pair [Stalled] with
 // [Resumed]: the shard may split or merge in between, but every stalled slot is resumed.

@@ -2,82 +2,75 @@ package client
 
 import (
 	"context"
-	"slices"
 	"sync"
+	"time"
 
+	"github.com/ringfort/ringfort/internal/clientmem"
 	"github.com/ringfort/ringfort/internal/wake"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
-// watch is one watch that is running. Each shardWatch follows a part of the slots, in a
-// goroutine of its own, and hands what it gets to the loop's goroutine, which alone knows
-// the position.
+// watch is one running watch. Its slots are divided into shardWatches, one for each shard. They
+// receive changes through legs (watch_leg.go) and put them into one queue (watch_queue.go), which
+// the caller's goroutine empties. While some shard is not being served, one more goroutine looks
+// for nodes (watch_outage.go, watch_place.go). An idle watch has no goroutine of its own.
 type watch struct {
 	watchConfig
+	selection
 	client *Client
 	caller context.Context
-	ctx    context.Context // ends also with the loop
+	ctx    context.Context // ends also with the watch
 	cancel context.CancelFunc
-	shards sync.WaitGroup
-	keys   Keys // enclose the selection
+	tasks  sync.WaitGroup
 
-	selection selection
+	wake        chan struct{} // of the loop
+	stallEvents stallEvents
+	memory      *clientmem.Account // of queue and batch
+	nodeMemory  bool               // memory belongs to the node in which this client runs
 
-	out         chan delivery // from the shard watches; nothing is buffered
-	ready       chan delivery // … where they begin
-	stallEvents stallEvents   // that a shard is stalled, or is no longer
-	held        *delivery     // received, to be given out after the stall events
+	// These belong to the loop, except that position is guarded by mu until missing is 0.
+	cluster  string // empty until the watch is established
+	position position
+	batch    []delivery // taken from the queue
+	next     int        // index into batch
 
-	cluster string         // empty until the watch is set up
-	ranges  []versionRange // the position
+	mu         sync.Mutex
+	shards     []*shardWatch // in slot order
+	legs       map[*conn]*leg
+	queue      []delivery
+	missing    int     // slots whose starting position is not known
+	followedAt instant // when the shards last took over the progress of their feeds
+	outages    int     // shards that have one
+	placer     chan struct{}
+	ownStreams bool  // see overflow
+	stopped    bool  // nothing more is received
+	err        error // why, unless the loop has ended the watch
 }
 
-// delivery is what a shard watch hands to the loop.
-type delivery struct {
-	changes  Changes // without token
-	advances bool    // Version becomes the position, for the arc of the changes
-	hidden   bool    // only the position changes: the caller's loop does not get it
-	err      error   // the watch is over
-}
-
-func (c *Client) newWatch(ctx context.Context, many []Keys, opts []WatchOption) (*watch, error) {
-	w := &watch{client: c, caller: ctx, out: make(chan delivery), ready: make(chan delivery)}
-	w.stallEvents.wake = make(chan struct{}, 1)
+func (c *Client) newWatch(ctx context.Context, keys []Keys, opts []WatchOption) (*watch, error) {
+	w := &watch{client: c, caller: ctx, wake: make(chan struct{}, 1), legs: make(map[*conn]*leg)}
+	w.stallEvents.wake = w.wake
 	for _, opt := range opts {
 		opt.watch(&w.watchConfig)
 	}
-	problem := w.params.check(verbWatch)
+	problem := w.watchConfig.check()
 	if problem == "" {
-		w.selection, problem = newSelection(many, &c.limits)
-	}
-	if problem == "" && w.started && w.now {
-		problem = "From and FromNow are mutually exclusive"
+		w.selection, problem = newSelection(keys, &c.limits)
 	}
 	if problem != "" {
 		return nil, invalid(verbWatch.String(), "", "%s", problem)
 	}
-	keys := Keys{from: w.selection.hull().from, to: w.selection.hull().to, slots: w.selection.span()}
-	w.keys = keys
 	if w.started {
 		if err := w.checkStart(ctx); err != nil {
 			return nil, err
 		}
 	}
+	w.memory = clientmem.WatchAccount(ctx)
+	if w.nodeMemory = w.memory != nil; !w.nodeMemory {
+		w.memory = c.watchMemory.NewAccount()
+	}
 	w.ctx, w.cancel = context.WithCancel(ctx)
-	if !w.started {
-		w.watchShard(&shardWatch{arc: keys.arc()})
-		return w, nil
-	}
-	w.cluster = w.start.cluster
-	for _, m := range w.start.ranges {
-		arc := shardmap.Arc{From: max(m.from, keys.arc().From), To: min(m.to, keys.arc().To)}
-		if arc.From < arc.To {
-			w.ranges = raised(w.ranges, arc, m.version)
-		}
-	}
-	for _, m := range w.ranges {
-		w.watchShard(&shardWatch{arc: shardmap.Arc{From: m.from, To: m.to}, version: m.version, positioned: true})
-	}
+	w.begin()
 	return w, nil
 }
 
@@ -90,12 +83,14 @@ func (w *watch) checkStart(ctx context.Context) error {
 	case !w.start.exact:
 		return badToken(op, "a session token cannot start a watch: use a token from a scan or a watch")
 	}
-	for at := w.keys.arc().From; at < w.keys.arc().To; {
-		m, ok := findRange(w.start.ranges, at)
-		if !ok {
-			return badToken(op, "the token does not cover slot %d", at)
+	for _, arc := range w.arcs {
+		for at := arc.From; at < arc.To; {
+			m, ok := findRange(w.start.ranges, at)
+			if !ok {
+				return badToken(op, "the token does not cover slot %d", at)
+			}
+			at = m.to
 		}
-		at = m.to
 	}
 	err := w.client.checkCluster(ctx, &params{token: &w.start})
 	if err == nil {
@@ -105,162 +100,123 @@ func (w *watch) checkStart(ctx context.Context) error {
 	return err
 }
 
-// watchShard starts a shard watch.
-func (w *watch) watchShard(t *shardWatch) {
-	t.watch = w
-	w.shards.Add(1)
-	if !w.client.spawn(func() { defer w.shards.Done(); t.run() }) {
-		w.shards.Done() // the loop sees that the client is closed
+// begin creates the first shard watches. They are divided further once the routes are known.
+func (w *watch) begin() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.cluster = w.start.cluster
+	for _, arc := range w.arcs {
+		if !w.started {
+			w.shards = append(w.shards, &shardWatch{watch: w, arc: arc})
+			w.missing += arc.Len()
+		}
+		for _, m := range w.start.ranges {
+			if part := (shardmap.Arc{From: max(m.from, arc.From), To: min(m.to, arc.To)}); part.From < part.To {
+				w.shards = append(w.shards, &shardWatch{watch: w, arc: part, version: m.version, positioned: true})
+				w.position.raise(part, m.version)
+			}
+		}
+	}
+	for _, t := range w.shards {
+		t.seek()
 	}
 }
 
-// end waits for all shard watches.
-func (w *watch) end() {
-	w.cancel()
-	w.shards.Wait()
+// spawnLocked starts a goroutine that end waits for.
+func (w *watch) spawnLocked(f func()) {
+	if w.stopped {
+		return
+	}
+	w.tasks.Add(1)
+	if !w.client.spawn(func() { defer w.tasks.Done(); f() }) {
+		w.tasks.Done()
+		w.stopLocked(watchError(ErrClosed))
+	}
 }
 
-// token is the position. Before the watch is set up there is none, though some shards may
-// have told theirs: nobody could go on from a part.
+// stopLocked leaves all nodes. The loop gets err after what is in the queue.
+func (w *watch) stopLocked(err error) {
+	if w.stopped {
+		return
+	}
+	w.stopped, w.err = true, err
+	for _, t := range w.shards {
+		t.leave()
+	}
+	w.cancel()
+	wake.Up(w.wake)
+}
+
+// end stops the watch and returns its final position, which includes the progress that precedes
+// the first notification that the loop has not seen.
+func (w *watch) end() Token {
+	w.mu.Lock()
+	w.stopLocked(nil)
+	w.mu.Unlock()
+	w.tasks.Wait()
+	w.memory.Release()
+	for _, d := range append(w.batch[w.next:], w.queue...) {
+		if d.set != nil || d.reset != nil {
+			break
+		}
+		w.advance(&d)
+	}
+	w.batch, w.next, w.queue = nil, 0, nil
+	return w.token()
+}
+
+// token is the position. Before the watch is established there is none, though some shards may
+// have told theirs: nobody could resume from a part.
 func (w *watch) token() Token {
 	if w.cluster == "" {
 		return Token{}
 	}
-	return Token{cluster: w.cluster, exact: true, ranges: w.ranges}
+	return w.position.token(w.cluster)
 }
 
-// loop gives out what the shard watches deliver. A watch from now first waits until all of
-// them know where they begin, so that every token that it gives out is complete.
+// loop gives out notifications until the caller stops, with errStop, or the watch fails.
 func (w *watch) loop(yield func(Changes, error) bool) error {
-	if err := w.setUp(yield); err != nil {
-		return err
+	defer context.AfterFunc(w.caller, func() { wake.Up(w.wake) })()
+	var tick <-chan time.Time
+	if every := w.progressInterval(); every > 0 {
+		ticker := time.NewTicker(every)
+		defer ticker.Stop()
+		tick = ticker.C
 	}
 	for {
-		d, err := w.receive(w.out)
-		if err != nil {
+		if err := w.interrupted(); err != nil {
 			return err
 		}
-		if d.advances {
-			w.ranges = raised(w.ranges, d.changes.arc, d.changes.Version)
-		}
-		d.changes.Events = slices.DeleteFunc(d.changes.Events, func(e Event) bool { return !w.wants(e.Type) || !w.selection.contains(e.Key) })
-		d.changes.Items = slices.DeleteFunc(d.changes.Items, func(i Item) bool { return !w.selection.contains(i.Key) })
-		if d.hidden || d.changes.Kind == ChangeSet && len(d.changes.Events) == 0 {
-			continue
-		}
-		d.changes.Token = w.token()
-		if !yield(d.changes, nil) {
-			return errStop
-		}
-	}
-}
-
-func (w *watch) setUp(yield func(Changes, error) bool) error {
-	if w.started {
-		return nil
-	}
-	missing := w.keys.arc().Len()
-	for missing > 0 {
-		d, err := w.receive(w.ready)
-		if err != nil {
-			return err
-		}
-		if k := d.changes.Kind; k == Stalled || k == Resumed {
-			if !yield(d.changes, nil) {
+		if note, ok := w.stallEvents.next(); ok {
+			if note.Token = w.token(); !yield(note, nil) {
 				return errStop
 			}
 			continue
 		}
-		missing -= d.changes.arc.Len()
-		w.ranges = raised(w.ranges, d.changes.arc, d.changes.Version)
+		if w.next == len(w.batch) {
+			if err := w.refill(tick); err != nil {
+				return err
+			}
+			continue
+		}
+		d := w.batch[w.next]
+		w.batch[w.next] = delivery{}
+		w.next++
+		if changes := w.notification(&d); changes.Kind != 0 && !yield(changes, nil) {
+			return errStop
+		}
+		w.done(&d)
 	}
-	w.cluster = w.client.topology.cluster()
-	if !yield(Changes{Kind: Progress, Token: w.token(), arc: w.keys.arc()}, nil) {
-		return errStop
+}
+
+func (w *watch) interrupted() error {
+	if err := w.caller.Err(); err != nil {
+		return watchError(endKind(err))
+	}
+	if w.client.isClosed() {
+		return watchError(ErrClosed)
 	}
 	return nil
 }
 
-func (w *watch) receive(from <-chan delivery) (delivery, error) {
-	over := func(err error) error { return &Error{Op: verbWatch.String(), Kind: endKind(err)} }
-	for {
-		// A shard watch adds its event before what it delivers next.
-		if note, ok := w.stallEvents.next(); ok {
-			return delivery{changes: note}, nil
-		}
-		if d := w.held; d != nil {
-			w.held = nil
-			return *d, d.err
-		}
-		select {
-		case d := <-from:
-			w.held = &d
-		case <-w.stallEvents.wake:
-		case <-w.caller.Done():
-			return delivery{}, over(w.caller.Err())
-		case <-w.client.closing:
-			return delivery{}, over(ErrClosed)
-		}
-	}
-}
-
-// deliver hands something to the loop, and returns false when the loop has ended.
-func (w *watch) deliver(to chan<- delivery, d delivery) bool {
-	select {
-	case to <- d:
-		return true
-	case <-w.ctx.Done():
-	case <-w.client.closing:
-	}
-	return false
-}
-
-// stallEvents are the Stalled and Resumed that the loop of a watch has not got yet. A shard
-// watch must not wait for the loop: it has a shard to find again. So it leaves its event
-// here, at most one for each shard watch.
-type stallEvents struct {
-	mu      sync.Mutex
-	waiting []*shardWatch // in the order in which they were added
-	wake    chan struct{}
-}
-
-// add adds an event. If the shard watch has one here already, they are a stall and its end,
-// or the other way round: the loop knows already how it is, and both are dropped.
-func (n *stallEvents) add(t *shardWatch, c Changes) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	for i, other := range n.waiting {
-		if other == t {
-			n.waiting = append(n.waiting[:i], n.waiting[i+1:]...)
-			return
-		}
-	}
-	t.stallEvent = c
-	n.waiting = append(n.waiting, t)
-	wake.Up(n.wake)
-}
-
-// split gives the event of t to another shard watch too, which follows a part of its slots
-// from now on.
-func (n *stallEvents) split(t, other *shardWatch) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	if slices.Contains(n.waiting, t) {
-		other.stallEvent = t.stallEvent
-		t.stallEvent.arc.To, other.stallEvent.arc = other.arc.From, other.arc
-		n.waiting = append(n.waiting, other)
-		return
-	}
-}
-
-// next returns the oldest event, if there is one.
-func (n *stallEvents) next() (c Changes, ok bool) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	if len(n.waiting) == 0 {
-		return c, false
-	}
-	c = n.waiting[0].stallEvent
-	n.waiting = n.waiting[1:]
-	return c, true
-}
+func watchError(kind error) error { return &Error{Op: verbWatch.String(), Kind: kind} }

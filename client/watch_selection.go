@@ -12,6 +12,9 @@ import (
 // MaxWatchSelections is the most selections of keys that [Client.WatchMany] accepts.
 const MaxWatchSelections = 256
 
+// maxSelectionBytes keeps a watch within one frame. A larger frame would break the shared stream.
+const maxSelectionBytes = 256 << 10
+
 // selection is the union of the Keys of one watch. It is immutable.
 type selection struct {
 	keys   []Keys
@@ -32,7 +35,11 @@ func newSelection(keys []Keys, l *limits) (s selection, problem string) {
 	if len(keys) == 0 || len(keys) > MaxWatchSelections {
 		return s, fmt.Sprintf("a watch takes 1 to %d selections of keys, not %d", MaxWatchSelections, len(keys))
 	}
+	size := 0
 	for _, k := range keys {
+		if size += len(k.from) + len(k.to); size > maxSelectionBytes && len(keys) > 1 {
+			return s, fmt.Sprintf("the bounds of the selections exceed the limit of %d bytes in total", maxSelectionBytes)
+		}
 		if problem := k.check(l); problem != "" {
 			return s, problem
 		}
@@ -85,6 +92,18 @@ func (s *selection) span() shardmap.Arc {
 func (s *selection) rangeOf(key string) (int, bool) {
 	i := sort.Search(len(s.ranges), func(i int) bool { return s.ranges[i].from > key }) - 1
 	return i, i >= 0 && s.ranges[i].contains(key)
+}
+
+// rangesIn returns the indexes of the ranges that can have selected keys in an arc.
+func (s *selection) rangesIn(arc shardmap.Arc) (indexes []int) {
+	for _, k := range s.keys {
+		if k.arc().Overlaps(arc) {
+			i, _ := s.rangeOf(k.from)
+			indexes = append(indexes, i)
+		}
+	}
+	slices.Sort(indexes)
+	return slices.Compact(indexes)
 }
 
 // contains reports whether a key from one of the arcs is selected.
