@@ -264,6 +264,7 @@ type params struct {
 	expiry    kvv1.Expiry
 	ttl       uint64 // µs
 	previous  bool
+	owner     []byte // of an ephemeral key; immutable
 
 	// Of reads.
 	level        kvv1.ReadLevel

@@ -29,7 +29,8 @@ type Client struct {
 	counters  counters
 	cache     *readcache.Cache // nil: none
 	leases    *leaseState      // nil: none
-	drivers   sync.Pool        // of *driver, for calls with one key; channels and timers stay within one synctest bubble
+	keeper    keeper
+	drivers   sync.Pool // of *driver, for calls with one key; channels and timers stay within one synctest bubble
 
 	watchMemory *clientmem.Pool // bounds what watches buffer
 
@@ -79,6 +80,7 @@ func Open(ctx context.Context, target string, opts ...Option) (*Client, error) {
 		c.leases = &leaseState{policy: leasing.NewPolicy(cfg.leasePrefixes)}
 	}
 	c.limits.init()
+	c.keeper.init(c)
 	c.drivers.New = func() any { return newDriver(c, nil) }
 	c.topology.init(c, endpoints)
 	if cfg.block {
@@ -105,7 +107,11 @@ func parseTarget(target string) ([]string, error) {
 // been applied also matches [ErrInDoubt]. Calling Close again has no effect.
 //
 // A client with [WithLeases] first returns its leases, and waits up to 100 ms for that.
+//
+// A client with ephemeral keys (see [Client.Register]) first deletes them, and waits up to
+// 3 seconds for that. If it fails, Close returns the error and the keys expire after their TTL.
 func (c *Client) Close() error {
+	err := c.keeper.close()
 	c.life.Lock()
 	first := !c.life.ended
 	if first {
@@ -119,7 +125,7 @@ func (c *Client) Close() error {
 	}
 	c.topology.closeAll(ErrClosed)
 	c.life.wg.Wait()
-	return nil
+	return err
 }
 
 func (c *Client) isClosed() bool { return c.closed.Load() }

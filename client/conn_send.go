@@ -311,7 +311,7 @@ func (b *frameBuilder) add(i int, c *call, own *clientSession) *kvv1.Operation {
 	}
 	op.Value = b.copy(c.value)
 	op.Condition, op.IfVersion = c.condition, c.ifVersion
-	op.Expiry, op.TtlUs = c.expiry, c.ttl
+	op.Expiry, op.TtlUs, op.Owner = c.expiry, c.ttl, c.owner
 	op.Delta, op.Txn, op.WantPrevious = c.delta, c.txn, c.previous
 	switch c.identity {
 	case identityNumbered:

@@ -40,6 +40,9 @@ var (
 	ErrOverflow = errors.New("number overflow")
 	// ErrCompacted means that a watch needs changes that no replica retains any longer.
 	ErrCompacted = errors.New("change history compacted")
+	// ErrKeyLost means that a Registration has ended because its key no longer belongs to
+	// this client.
+	ErrKeyLost = errors.New("ephemeral key lost")
 	// ErrUnavailable means that no replica could serve the key, or that no node is
 	// reachable; see WithUnreachableTimeout.
 	ErrUnavailable = errors.New("unavailable")
@@ -58,7 +61,7 @@ var (
 	ErrCanceled = errors.New("canceled")
 	// ErrExpired means that the write's request ID has expired.
 	ErrExpired = errors.New("request expired")
-	// ErrClosed means that the client was closed.
+	// ErrClosed means that the client, or a Registration, was closed.
 	ErrClosed = errors.New("client closed")
 	// ErrNotInitialized means that the nodes do not belong to a cluster yet.
 	ErrNotInitialized = errors.New("cluster not initialized")

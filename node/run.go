@@ -397,6 +397,7 @@ func (n *Node) stop(crash bool) error {
 // stopClients is the graceful part: steps 1 to 3.
 func (n *Node) stopClients(grace context.Context) {
 	n.servers.health.Shutdown()
+	n.store.Load().Ephemeral().Suspend()
 	n.kv.GoingAway()
 
 	handOver, cancel := context.WithTimeout(grace, n.cfg.StopTimeout/handOverFraction)

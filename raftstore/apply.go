@@ -73,6 +73,7 @@ type batchEffects struct {
 	changed []changes.Entry
 	marks   []state.VerifyID
 	locks   state.LockChanges
+	owners  []state.RegistrationChange
 	split   bool   // the last entry divided the shard
 	merge   bool   // it was a step of a merge
 	term    uint64 // of the last entry; 0 when nothing was new
@@ -157,6 +158,7 @@ func (g *Group) applyLog(batch state.Batch, l *raft.Log, e *batchEffects) (err e
 	}
 	e.marks = g.machine.Verifications()
 	e.locks.Append(g.machine.LockChanges())
+	e.owners = append(e.owners, g.machine.RegistrationChanges()...)
 	if c := g.machine.Changes(); len(c) > 0 {
 		e.changed = append(e.changed, changes.NewEntry(c, l.Data))
 	}
@@ -181,9 +183,11 @@ func (g *Group) tell(e *batchEffects) {
 	if e.split || e.merge {
 		g.rows.Reset(g.appliedIndex())
 		g.locks.Replace(g.machine, g.publish)
+		g.loadEphemeral()
 	} else {
 		g.rows.Advance(g.appliedIndex(), e.changed, g.leadership.Load() != nil)
 		g.locks.Update(e.locks, g.publish)
+		g.ephemeral.Update(e.owners)
 	}
 	switch {
 	case e.split:

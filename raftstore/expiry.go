@@ -41,6 +41,7 @@ type expirer struct {
 }
 
 func (e *expirer) run() {
+	e.store.loops.Go(func() { e.store.Ephemeral().Run(e.store.stopSweep) })
 	tick := time.NewTicker(expireEvery)
 	defer tick.Stop()
 	for {

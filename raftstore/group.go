@@ -11,6 +11,7 @@ import (
 
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/raftstore/changes"
+	"github.com/ringfort/ringfort/raftstore/ephemeral"
 	"github.com/ringfort/ringfort/raftstore/locks"
 	"github.com/ringfort/ringfort/raftstore/logstore"
 	"github.com/ringfort/ringfort/raftstore/rowcache"
@@ -71,6 +72,7 @@ type Group struct {
 	served      servedKeys
 	rows        *rowcache.Shard
 	locks       *locks.Table
+	ephemeral   *ephemeral.Table
 
 	lag applyLag
 	// These three are the stall detector's. The replica holds up its shard when it has waited for
@@ -149,9 +151,12 @@ func (s *Store) openWith(rec shardmap.Record, replica shardmap.ReplicaID, known 
 	g.rows.Reset(g.appliedIndex())
 	g.locks = s.opts.Locks.NewTable(g.serves)
 	g.locks.Replace(machine, g.publish)
+	g.ephemeral = s.Ephemeral().NewTable(ephemeralShard{g})
+	g.loadEphemeral()
 	defer func() {
 		if err != nil {
 			g.locks.Close()
+			g.ephemeral.Close()
 		}
 	}()
 	if err := g.noteBegun(rec.Arc.From); err != nil {
@@ -248,6 +253,7 @@ func (g *Group) stopWith(why error) error {
 	g.proposals.abandon()
 	g.reads.close(why)
 	g.locks.Close()
+	g.ephemeral.Close()
 	g.store.views.endOf(g, why)
 	return err
 }
@@ -336,6 +342,8 @@ func (g *Group) problem() string {
 		return "not serving requests: the shard is being merged into its neighbour"
 	case g.noSpaceMajority.Load() && g.shard != shardmap.SystemShard:
 		return "rejecting writes: a majority of the shard's replicas are out of disk space"
+	case g.serves() && g.ephemeral.Full():
+		return "rejecting new ephemeral keys: " + state.EphemeralFull.String()
 	}
 	return ""
 }

@@ -143,6 +143,7 @@ func (g *Group) becomeReady(t *leadership) bool {
 		return false
 	}
 	t.ready.Store(true)
+	g.ephemeral.LeadershipChanged()
 	return true
 }
 
@@ -159,6 +160,7 @@ func (g *Group) endLeadership(t *leadership) {
 		return
 	}
 	t.ready.Store(false)
+	g.ephemeral.LeadershipChanged()
 	close(t.done)
 	g.queue.close(g.notServing())
 	g.proposals.deposed(t.term, time.Now().Add(deposedGrace))

@@ -16,6 +16,7 @@ import (
 	"github.com/ringfort/ringfort/internal/clock"
 	"github.com/ringfort/ringfort/internal/failpoint"
 	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/raftstore/ephemeral"
 	"github.com/ringfort/ringfort/raftstore/locks"
 	"github.com/ringfort/ringfort/raftstore/replica"
 	"github.com/ringfort/ringfort/raftstore/statedb"
@@ -50,6 +51,9 @@ type Options struct {
 	Network *transport.Network
 	Events  Events
 	Locks   *locks.Monitor // gives each replica its lock table; default: one that nobody watches
+
+	// ephemeral gives each replica its table of ephemeral keys.
+	ephemeral *ephemeral.Registry
 
 	// Fatal is called when the node must not go on (rule P10: a failed log
 	// write, a corrupt entry). In production it ends the process; in tests it
@@ -152,6 +156,9 @@ type Options struct {
 }
 
 func (o Options) withDefaults() Options {
+	if o.Clock != nil {
+		o.ephemeral = ephemeral.NewRegistry(o.Clock.Boot)
+	}
 	if o.Locks == nil && o.Clock != nil {
 		o.Locks = locks.NewMonitor(o.Clock.Mono, nil)
 	}

@@ -262,6 +262,7 @@ func (g *Group) reload(d snapshot.Descriptor) error {
 	}
 	g.rows.Reset(g.appliedIndex())
 	g.locks.Replace(machine, g.publish)
+	g.loadEphemeral()
 	// L6: entries of ours may be among what the snapshot jumped over.
 	g.proposals.abandon()
 	g.run(g.reached())

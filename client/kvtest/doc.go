@@ -38,6 +38,9 @@
 // then expire exactly at their expiration time, their events are on the way to watches when
 // Advance returns, and versions are the same in every run.
 //
+// The keys of [client.Client.Register] always follow package time. To see them expire, cut
+// their client off with [Server.Disconnect].
+//
 // All features work both inside and outside a bubble. A server created in a bubble must be
 // used only in that bubble.
 //

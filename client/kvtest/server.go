@@ -57,6 +57,7 @@ type Server struct {
 	mapped  *shardmap.Map
 	node    *kvserver.Server // serves the calls, as on a node
 	faults  faults
+	links   sync.Map // of *link, by *client.Client
 
 	watchBytes atomic.Int64 // constant
 
@@ -133,7 +134,7 @@ func NewServer(t testing.TB, opts ...Option) *Server {
 // place makes the shards and the map that names them.
 func (s *Server) place() (err error) {
 	spec := shardmap.MapSpec{
-		Epoch: 1, ClusterID: s.cluster, ReplicationFactor: 1, Level: shardmap.TxnLevel,
+		Epoch: 1, ClusterID: s.cluster, ReplicationFactor: 1, Level: shardmap.EphemeralLevel,
 		Nodes: []shardmap.Node{{ID: nodeID, Name: "kvtest", Address: address}},
 	}
 	for i, arc := range shardmap.Arcs(s.cfg.shards) {
@@ -166,6 +167,7 @@ func (s *Server) start() (err error) {
 		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: time.Second, PermitWithoutStream: true}),
 	)
 	kvv1.RegisterKVServer(s.grpc, s)
+	s.serveEphemeral()
 	s.running.Go(func() { _ = s.grpc.Serve(s.listener) }) // ends by Stop, or the listener's end
 	for _, sh := range s.shards {
 		sh.locks = s.node.LockMonitor().NewTable(func() bool { return true })
@@ -219,12 +221,17 @@ func (s *Server) virtual() bool { return s.cfg.virtual }
 // them.
 func (s *Server) Client(opts ...client.Option) *client.Client {
 	s.t.Helper()
-	opts = append([]client.Option{client.WithDialer(s.Dial), client.WithClock(s.clock)}, opts...)
+	l := &link{server: s}
+	opts = append([]client.Option{client.WithDialer(l.dial), client.WithClock(s.clock)}, opts...)
 	c, err := client.Open(context.Background(), s.Target(), opts...)
 	if err != nil {
 		s.t.Fatalf("kvtest: %v", err)
 	}
-	s.t.Cleanup(func() { _ = c.Close() })
+	s.links.Store(c, l)
+	s.t.Cleanup(func() {
+		l.restore() // or Close would wait to delete its ephemeral keys
+		_ = c.Close()
+	})
 	return c
 }
 

@@ -10,6 +10,7 @@ import (
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/internal/wake"
 	"github.com/ringfort/ringfort/raftstore/changes"
+	"github.com/ringfort/ringfort/raftstore/ephemeral"
 	"github.com/ringfort/ringfort/raftstore/lease"
 	"github.com/ringfort/ringfort/raftstore/locks"
 	"github.com/ringfort/ringfort/raftstore/state"
@@ -37,6 +38,7 @@ type shard struct {
 	changes   *changes.Buffer
 	leases    *lease.Table
 	locks     *locks.Table
+	ephemeral *ephemeral.Table
 
 	confirmed   bool // a read has made sure that this is the leader, last at
 	confirmedAt time.Duration
@@ -236,6 +238,7 @@ func (sh *shard) apply(ops []state.Op) ([]state.Result, error) {
 		return nil, kverr.New(kverr.Internal, "shard %d: %w", sh.record.Shard, err)
 	}
 	sh.locks.Update(sh.machine.LockChanges(), func() { sh.remember(sh.machine.Changes()) })
+	sh.ephemeral.Update(sh.machine.RegistrationChanges())
 	return results, nil
 }
 

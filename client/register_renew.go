@@ -1,0 +1,185 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
+	"github.com/ringfort/ringfort/api/wire"
+	"github.com/ringfort/ringfort/internal/clock"
+	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/shardmap"
+)
+
+// This file sends the keep-alives. They go to every node of the cluster, so that they reach each
+// shard's leader however outdated the client's routes are.
+
+const (
+	renewalsPerTTL = 3
+	// maxRenewalInterval bounds how long the loss of a key with a long TTL goes unnoticed.
+	maxRenewalInterval = 10 * time.Second
+	// renewalRetry is the pause before a keep-alive that has failed is sent again.
+	renewalRetry = 200 * time.Millisecond
+	// maxExcuses is how often in a row the client's own writes may explain an unexpected response.
+	maxExcuses = 2
+)
+
+// renewal is what the keeper remembers of one node. The keeper's mutex guards it.
+type renewal struct {
+	// digest is that of the live keys in slots, as of changes. Caching it keeps the cost of a
+	// keep-alive independent of the number of keys.
+	digest  uint64
+	slots   slotSet
+	changes uint64
+
+	excuses   int
+	repairing bool
+}
+
+// slotSet is a sorted list of slot ranges.
+type slotSet []shardmap.Arc
+
+func slotSetOf(arcs []*kvv1.Arc) slotSet {
+	s := make(slotSet, len(arcs))
+	for i, arc := range arcs {
+		s[i] = shardmap.Arc{From: shardmap.Slot(arc.GetFrom()), To: shardmap.Slot(arc.GetTo())}
+	}
+	return s
+}
+
+func (s slotSet) contains(slot shardmap.Slot) bool {
+	return slices.ContainsFunc(s, func(arc shardmap.Arc) bool { return arc.Contains(slot) })
+}
+
+// renewAll sends a round of keep-alives at every interval, until no registration is left.
+func (k *keeper) renewAll() {
+	var nodes map[*conn]*renewal
+	for {
+		interval := k.nextInterval()
+		if interval == 0 {
+			return
+		}
+		nodes = k.currentNodes(nodes)
+		for n, state := range nodes {
+			k.workers.Go(func() { k.renew(n, state, interval) })
+		}
+		select {
+		case <-time.After(interval):
+		case <-k.hurry:
+		case <-k.ctx.Done():
+			return
+		}
+	}
+}
+
+func (k *keeper) nextInterval() time.Duration {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if len(k.live)+len(k.locked) == 0 {
+		k.interval = 0
+	}
+	return k.interval
+}
+
+// currentNodes returns the nodes of the cluster, with what is known about each.
+func (k *keeper) currentNodes(known map[*conn]*renewal) map[*conn]*renewal {
+	t := &k.client.topology
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	nodes := make(map[*conn]*renewal, len(t.nodes))
+	for _, n := range t.nodes {
+		if nodes[n] = known[n]; nodes[n] == nil {
+			nodes[n] = new(renewal)
+		}
+	}
+	return nodes
+}
+
+// renew delivers one keep-alive to a node, and acts on the response.
+func (k *keeper) renew(n *conn, state *renewal, interval time.Duration) {
+	k.mu.Lock()
+	before := k.changes
+	k.mu.Unlock()
+	service, response, err := k.keepAlive(n, interval)
+	if refusedAccess(err) {
+		k.refused(err)
+	}
+	if err != nil {
+		return
+	}
+	if slots := slotSetOf(response.GetSlots()); k.needsRepair(state, slots, response.GetDigest(), before) {
+		k.repair(service, slots)
+		k.mu.Lock()
+		state.repairing = false
+		k.mu.Unlock()
+	}
+}
+
+// keepAlive keeps trying until the next round, so that a node hears the client as soon as it is back.
+func (k *keeper) keepAlive(n *conn, interval time.Duration) (kvv1.EphemeralClient, *kvv1.KeepAliveResponse, error) {
+	ctx, cancel := context.WithTimeout(k.ctx, interval)
+	defer cancel()
+	for {
+		services, err := n.awaitReady(ctx)
+		if err == nil {
+			service := kvv1.NewEphemeralClient(services.channel)
+			var response *kvv1.KeepAliveResponse
+			if response, err = service.KeepAlive(ctx, &kvv1.KeepAliveRequest{Owner: k.owner}); err == nil {
+				return service, response, nil
+			}
+			err = wire.ErrorFromStatus(err, wire.Unsent)
+		}
+		if refusedAccess(err) || clock.Sleep(ctx, renewalRetry) != nil {
+			return nil, nil, err
+		}
+	}
+}
+
+func refusedAccess(err error) bool {
+	return errors.Is(err, kverr.Denied) || errors.Is(err, kverr.Unauthenticated)
+}
+
+// refused ends the registrations whose keep-alives have been refused for their whole TTL. A user who
+// is locked out has no other way to learn that the keys are gone.
+func (k *keeper) refused(cause error) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	now := k.client.now()
+	if k.refusedSince == 0 {
+		k.refusedSince = now
+	}
+	for _, r := range k.live {
+		if now-k.refusedSince >= r.ttl {
+			k.endLocked(r, r.failure(ErrKeyLost, fmt.Errorf("the nodes refuse its keep-alives: %w", cause)))
+		}
+	}
+}
+
+// needsRepair compares a node's digest with the registrations. before is the count of changes when
+// the keep-alive was sent. If it returns true, the caller must repair and then clear state.repairing.
+func (k *keeper) needsRepair(state *renewal, slots slotSet, digest, before uint64) bool {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.refusedSince = 0
+	if state.changes != k.changes || !slices.Equal(state.slots, slots) {
+		state.digest, state.slots, state.changes = 0, slots, k.changes
+		for key, r := range k.live {
+			if slots.contains(r.slot) {
+				state.digest += wire.KeyDigest(key)
+			}
+		}
+	}
+	if digest == state.digest || state.repairing {
+		state.excuses = 0
+		return false
+	}
+	if writing := k.changes != before || len(k.locked) > 0; writing && state.excuses < maxExcuses {
+		state.excuses++
+		return false
+	}
+	state.excuses, state.repairing = 0, true
+	return true
+}

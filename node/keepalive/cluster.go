@@ -1,0 +1,157 @@
+package keepalive
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"google.golang.org/grpc"
+
+	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
+	"github.com/ringfort/ringfort/api/wire"
+	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/shardmap"
+)
+
+const (
+	// peerTimeout is how long one unresponsive node can delay a call.
+	peerTimeout = time.Second
+	// deleteBatch is how many keys Release deletes at a time.
+	deleteBatch = 512
+)
+
+// Cluster acts on all nodes for an owner of the caller that a context names. It is safe for concurrent
+// use.
+type Cluster struct {
+	Self  shardmap.NodeID
+	Local *Service
+	Map   func() *shardmap.Map
+	// Peer returns the connection to another node.
+	Peer func(context.Context, shardmap.NodeID) (*grpc.ClientConn, error)
+	// Do runs operations as the caller, wherever their leaders are.
+	Do func(context.Context, []*kvv1.Operation) []*kvv1.Answer
+}
+
+// Renewal is the result of [Cluster.Renew].
+type Renewal struct {
+	Keys int // that were renewed
+	// Complete reports that one leader responded for every slot. Only then does a number of keys below
+	// the expected one mean that some are lost.
+	Complete bool
+}
+
+// Renew sends a keep-alive to every node.
+func (c *Cluster) Renew(ctx context.Context, owner []byte) (Renewal, error) {
+	user, err := c.admit(ctx, owner)
+	if err != nil {
+		return Renewal{}, err
+	}
+	local, err := c.Local.KeepAlive(ctx, &kvv1.KeepAliveRequest{Owner: owner})
+	if err != nil {
+		return Renewal{}, err
+	}
+	var r Renewal
+	var slots []*kvv1.Arc
+	for _, response := range append(askPeers(ctx, c, kvv1.EphemeralClient.KeepAlive, &kvv1.KeepAliveRequest{Owner: owner, User: user}), local) {
+		r.Keys, slots = r.Keys+int(response.Keys), append(slots, response.Slots...)
+	}
+	r.Complete = coverAllSlotsOnce(slots)
+	return r, nil
+}
+
+func coverAllSlotsOnce(arcs []*kvv1.Arc) bool {
+	slices.SortFunc(arcs, func(a, b *kvv1.Arc) int { return int(a.From) - int(b.From) })
+	next := uint32(0)
+	for _, arc := range arcs {
+		if arc.From != next {
+			return false
+		}
+		next = arc.To
+	}
+	return next == uint32(shardmap.Slots)
+}
+
+// Release deletes the keys of an owner and returns their number. Keys of which no reachable node knows
+// are left to expire.
+func (c *Cluster) Release(ctx context.Context, owner []byte) (deleted int, err error) {
+	user, err := c.admit(ctx, owner)
+	for more := true; more && err == nil; {
+		var keys []string
+		before := deleted
+		keys, more, err = c.list(ctx, owner, user)
+		for batch := range slices.Chunk(keys, deleteBatch) {
+			n, err := c.delete(ctx, owner, batch)
+			if deleted += n; err != nil {
+				return deleted, err
+			}
+		}
+		more = more && deleted > before // a replica that lags behind keeps listing what is gone
+	}
+	return deleted, err
+}
+
+// list returns some or all of an owner's keys.
+func (c *Cluster) list(ctx context.Context, owner []byte, user string) (keys []string, more bool, err error) {
+	local, err := c.Local.ListOwned(ctx, &kvv1.ListOwnedRequest{Owner: owner})
+	if err != nil {
+		return nil, false, err
+	}
+	for _, response := range append(askPeers(ctx, c, kvv1.EphemeralClient.ListOwned, &kvv1.ListOwnedRequest{Owner: owner, User: user}), local) {
+		for _, key := range response.Keys {
+			keys = append(keys, string(key))
+		}
+		more = more || response.More
+	}
+	slices.Sort(keys)
+	return slices.Compact(keys), more, nil
+}
+
+func (c *Cluster) delete(ctx context.Context, owner []byte, keys []string) (deleted int, err error) {
+	ops := make([]*kvv1.Operation, len(keys))
+	for i, key := range keys {
+		ops[i] = &kvv1.Operation{
+			Kind: kvv1.OperationKind_OPERATION_KIND_DELETE, Key: []byte(key), Condition: kvv1.Condition_CONDITION_OWNED, Owner: owner,
+		}
+	}
+	for _, a := range c.Do(ctx, ops) {
+		switch {
+		case a.Error == nil:
+			deleted++
+		case a.Error.Kind != kvv1.ErrorKind_ERROR_KIND_CONDITION_FAILED:
+			err = wire.ErrorFromProto(a.Error)
+		}
+	}
+	return deleted, err
+}
+
+// admit returns the caller's user, or why the call is refused.
+func (c *Cluster) admit(ctx context.Context, owner []byte) (user string, err error) {
+	if m := c.Map(); m == nil || m.Level() < shardmap.EphemeralLevel {
+		return "", kverr.New(kverr.Invalid, "ephemeral keys require cluster version %d: finish the upgrade first", shardmap.EphemeralLevel)
+	}
+	return c.Local.user(ctx, owner, "")
+}
+
+// askPeers calls all other nodes at once, and returns the responses that arrive in time.
+func askPeers[Q, R any](ctx context.Context, c *Cluster,
+	method func(kvv1.EphemeralClient, context.Context, *Q, ...grpc.CallOption) (*R, error), request *Q,
+) []*R {
+	ctx, cancel := context.WithTimeout(ctx, peerTimeout)
+	defer cancel()
+	nodes := c.Map().Nodes()
+	responses := make([]*R, len(nodes))
+	var calls sync.WaitGroup
+	for i, node := range nodes {
+		if node.ID == c.Self {
+			continue
+		}
+		calls.Go(func() {
+			if conn, err := c.Peer(ctx, node.ID); err == nil {
+				responses[i], _ = method(kvv1.NewEphemeralClient(conn), ctx, request) // nil after an error
+			}
+		})
+	}
+	calls.Wait()
+	return slices.DeleteFunc(responses, func(r *R) bool { return r == nil })
+}

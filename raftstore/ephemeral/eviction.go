@@ -1,0 +1,95 @@
+package ephemeral
+
+import (
+	"time"
+
+	"github.com/ringfort/ringfort/internal/wake"
+	"github.com/ringfort/ringfort/raftstore/replica"
+	"github.com/ringfort/ringfort/raftstore/state"
+)
+
+const (
+	// evictBatch is how many keys one proposal removes. A table has one under way at a time, so
+	// evictions never fill the shard's queue. A nearly full disk still admits this many deletions.
+	evictBatch = 512
+	// stepTimeout bounds the confirmation, and then the proposal.
+	stepTimeout = time.Second
+)
+
+// eviction is one attempt to remove the keys of a table that were due at some time. Its steps run in
+// the shard's callbacks, so none of them blocks.
+type eviction struct {
+	table *Table
+	due   time.Duration
+}
+
+// confirm asks a quorum whether this replica still leads (EK4).
+func (e *eviction) confirm() {
+	e.table.shard.Get(&replica.Read{
+		Deadline: time.Now().Add(stepTimeout),
+		Done:     func(_ []replica.Value, _ uint64, err error) { e.propose(err == nil) },
+	})
+}
+
+func (e *eviction) propose(confirmed bool) {
+	ops := e.decide(confirmed)
+	if len(ops) == 0 {
+		e.finish(nil)
+		return
+	}
+	e.table.shard.Propose(&replica.Write{
+		Ops: ops, Deadline: time.Now().Add(stepTimeout),
+		Done: func(results []state.Result, _ uint64, _ error) { e.finish(results) },
+	})
+}
+
+func (e *eviction) decide(confirmed bool) (ops []state.Op) {
+	t, r := e.table, e.table.registry
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	now := r.now()
+	if !confirmed { // whatever kept the quorum away may have kept the owners away too
+		t.restartTimers(now)
+		return nil
+	}
+	for _, h := range t.holdings {
+		if len(ops) < evictBatch && t.dueAt(h, h.shortest) <= e.due {
+			ops = e.collect(ops, h)
+		}
+	}
+	return ops
+}
+
+// collect appends the evictions of a holding's due keys, as far as the batch has room.
+func (e *eviction) collect(ops []state.Op, h *holding) []state.Op {
+	shortest := state.MaxEphemeralTTL
+	for _, reg := range h.keys {
+		if len(ops) == evictBatch {
+			return ops
+		}
+		if shortest = min(shortest, reg.TTL); e.table.dueAt(h, reg.TTL) <= e.due {
+			ops = append(ops, reg.Eviction())
+		}
+	}
+	h.shortest = shortest
+	return ops
+}
+
+// finish ends the attempt. Keys that it has not removed are still in the table, where the next check
+// finds them.
+func (e *eviction) finish(results []state.Result) {
+	removed := 0
+	for i := range results {
+		if results[i].Verdict == state.Applied && results[i].Version != 0 {
+			removed++
+		}
+	}
+	r := e.table.registry
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	e.table.evicting = false
+	r.evicted += uint64(removed)
+	if removed > 0 && len(results) == evictBatch { // there may be more
+		wake.Up(r.wake)
+	}
+}

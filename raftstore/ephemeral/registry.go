@@ -1,0 +1,178 @@
+package ephemeral
+
+import (
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/ringfort/ringfort/raftstore/state"
+	"github.com/ringfort/ringfort/shardmap"
+)
+
+const (
+	// checkEvery is how late a silent owner may be noticed.
+	checkEvery = 100 * time.Millisecond
+	// pauseLimit is the longest time without a check that does not count as a pause of the process.
+	// An owner that renews three times per TTL survives a shorter one.
+	pauseLimit = state.MinEphemeralTTL / 2
+)
+
+// Registry knows the owners that have ephemeral keys on this node. It is safe for concurrent use.
+type Registry struct {
+	clock func() time.Duration
+	wake  chan struct{} // capacity 1: a table needs a check
+
+	mu      sync.Mutex
+	owners  map[state.KeyOwner]*owner
+	led     map[*Table]struct{}
+	watched map[*Table]struct{} // those of led that have keys
+	slots   []shardmap.Arc      // of led; nil after a change
+	running time.Duration       // when the process was last seen running
+	stopped bool
+	evicted uint64
+}
+
+// owner exists as long as it has keys in some table.
+type owner struct {
+	heard    time.Duration
+	holdings map[*Table]*holding
+}
+
+// NewRegistry returns an empty registry. The clock must keep running while the machine is suspended.
+func NewRegistry(clock func() time.Duration) *Registry {
+	return &Registry{
+		clock: clock, wake: make(chan struct{}, 1),
+		owners: make(map[state.KeyOwner]*owner), led: make(map[*Table]struct{}), watched: make(map[*Table]struct{}),
+	}
+}
+
+// Summary describes an owner's keys in the shards that this node leads.
+type Summary struct {
+	Slots  []shardmap.Arc // of those shards, in ascending order; shared and read-only
+	Keys   int
+	Digest uint64 // the sum of their [wire.KeyDigest]
+}
+
+// KeepAlive restarts the timers of an owner's keys. Its cost does not depend on their number.
+func (r *Registry) KeepAlive(id state.KeyOwner) Summary {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	s := Summary{Slots: r.ledSlots()}
+	o := r.owners[id]
+	if o == nil {
+		return s
+	}
+	o.heard = r.now()
+	for t, h := range o.holdings {
+		if t.term != 0 {
+			s.Keys, s.Digest = s.Keys+len(h.keys), s.Digest+h.digest
+		}
+	}
+	return s
+}
+
+func (r *Registry) ledSlots() []shardmap.Arc {
+	if r.slots == nil {
+		r.slots = make([]shardmap.Arc, 0, len(r.led))
+		for t := range r.led {
+			r.slots = append(r.slots, t.arc)
+		}
+		slices.SortFunc(r.slots, func(a, b shardmap.Arc) int { return int(a.From) - int(b.From) })
+	}
+	return r.slots
+}
+
+// keyOverhead is what a listed key counts beside its length.
+const keyOverhead = 32
+
+// Keys returns an owner's keys in all replicas, in no order, until they have about maxBytes.
+func (r *Registry) Keys(id state.KeyOwner, maxBytes int) (keys [][]byte, more bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	o := r.owners[id]
+	if o == nil {
+		return nil, false
+	}
+	for _, h := range o.holdings {
+		for key := range h.keys {
+			if maxBytes <= 0 {
+				return keys, true
+			}
+			keys, maxBytes = append(keys, []byte(key)), maxBytes-keyOverhead-len(key)
+		}
+	}
+	return keys, false
+}
+
+// Stats describes the ephemeral keys of a node.
+type Stats struct {
+	Keys    int    // in the shards that it leads
+	Evicted uint64 // by its proposals
+}
+
+// Stats returns the current figures.
+func (r *Registry) Stats() Stats {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	s := Stats{Evicted: r.evicted}
+	for t := range r.watched {
+		s.Keys += t.keys
+	}
+	return s
+}
+
+// Suspend ends all evictions. A node calls it before it turns its clients away, because their silence
+// means nothing from then on.
+func (r *Registry) Suspend() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.stopped = true
+}
+
+// Run evicts keys until stop is closed. It sleeps while this node leads no ephemeral key.
+func (r *Registry) Run(stop <-chan struct{}) {
+	timer := time.NewTimer(checkEvery)
+	defer timer.Stop()
+	for {
+		select {
+		case <-stop:
+			return
+		case <-r.wake:
+		case <-timer.C:
+		}
+		if r.check() {
+			timer.Reset(checkEvery)
+		}
+	}
+}
+
+// check begins the evictions that are due, and reports whether any table is watched.
+func (r *Registry) check() bool {
+	r.mu.Lock()
+	now, watching := r.now(), len(r.watched) > 0
+	var begun []*eviction
+	for t := range r.watched {
+		if !t.evicting && t.anyDue(now) && !r.stopped {
+			t.evicting = true
+			begun = append(begun, &eviction{table: t, due: now})
+		}
+	}
+	r.mu.Unlock()
+	for _, e := range begun {
+		e.confirm()
+	}
+	return watching
+}
+
+// now reads the clock, and restarts all timers if the process has been paused (EK3). The keep-alives
+// of that time are still waiting in its sockets.
+func (r *Registry) now() time.Duration {
+	now := r.clock()
+	if now-r.running > pauseLimit {
+		for t := range r.watched {
+			t.restartTimers(now)
+		}
+	}
+	r.running = now
+	return now
+}
