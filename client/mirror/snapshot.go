@@ -82,7 +82,7 @@ func (s *Snapshot) delete(key string) {
 
 // apply applies one event of the write with the given version.
 func (s *Snapshot) apply(e client.Event, version uint64) {
-	item := client.Item{Key: e.Key, Value: e.Value, Version: version, Expires: e.Expires}
+	item := client.Item{Key: e.Key, Value: e.Value, Version: version, Expires: e.Expires, Ephemeral: e.Ephemeral}
 	switch e.Type {
 	case client.EventPut:
 		s.put(item)
