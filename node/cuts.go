@@ -294,9 +294,13 @@ func (s adminService) ReadCut(ctx context.Context, req *adminv1.ReadCutRequest) 
 	if err != nil {
 		return nil, err
 	}
-	resp := &adminv1.ReadCutResponse{Last: page.Last, Done: page.Done, Records: make([]*adminv1.CutRecord, len(page.Items))}
-	for i, item := range page.Items {
-		resp.Records[i] = &adminv1.CutRecord{Key: item.Key, Value: item.Value, Version: item.Version, Expires: item.Expires}
+	resp := &adminv1.ReadCutResponse{Last: page.Last, Done: page.Done, Records: make([]*adminv1.CutRecord, 0, len(page.Items))}
+	for _, item := range page.Items {
+		if item.Ephemeral { // restored, it would have no owner; omitting it here also covers an older kvctl
+			resp.EphemeralKeys++
+			continue
+		}
+		resp.Records = append(resp.Records, &adminv1.CutRecord{Key: item.Key, Value: item.Value, Version: item.Version, Expires: item.Expires})
 	}
 	return resp, nil
 }

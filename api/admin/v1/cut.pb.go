@@ -305,7 +305,9 @@ type ReadCutResponse struct {
 	// What to go on after.
 	Last []byte `protobuf:"bytes,2,opt,name=last,proto3" json:"last,omitempty"`
 	// There is nothing behind them.
-	Done          bool `protobuf:"varint,3,opt,name=done,proto3" json:"done,omitempty"`
+	Done bool `protobuf:"varint,3,opt,name=done,proto3" json:"done,omitempty"`
+	// The number of ephemeral keys that this page has passed over. They are never among the records.
+	EphemeralKeys uint64 `protobuf:"varint,4,opt,name=ephemeral_keys,json=ephemeralKeys,proto3" json:"ephemeral_keys,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -359,6 +361,13 @@ func (x *ReadCutResponse) GetDone() bool {
 		return x.Done
 	}
 	return false
+}
+
+func (x *ReadCutResponse) GetEphemeralKeys() uint64 {
+	if x != nil {
+		return x.EphemeralKeys
+	}
+	return 0
 }
 
 type CutRecord struct {
@@ -625,11 +634,12 @@ const file_admin_v1_cut_proto_rawDesc = "" +
 	"\x0eReadCutRequest\x12\x10\n" +
 	"\x03cut\x18\x01 \x01(\fR\x03cut\x12\x14\n" +
 	"\x05shard\x18\x02 \x01(\x04R\x05shard\x12\x14\n" +
-	"\x05after\x18\x03 \x01(\fR\x05after\"h\n" +
+	"\x05after\x18\x03 \x01(\fR\x05after\"\x8f\x01\n" +
 	"\x0fReadCutResponse\x12-\n" +
 	"\arecords\x18\x01 \x03(\v2\x13.admin.v1.CutRecordR\arecords\x12\x12\n" +
 	"\x04last\x18\x02 \x01(\fR\x04last\x12\x12\n" +
-	"\x04done\x18\x03 \x01(\bR\x04done\"g\n" +
+	"\x04done\x18\x03 \x01(\bR\x04done\x12%\n" +
+	"\x0eephemeral_keys\x18\x04 \x01(\x04R\rephemeralKeys\"g\n" +
 	"\tCutRecord\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\fR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\fR\x05value\x12\x18\n" +

@@ -228,6 +228,7 @@ func (c *creation) readShard(ctx context.Context, cut *adminv1.CreateCutResponse
 		if err != nil {
 			return r, err
 		}
+		r.EphemeralKeys += int64(page.GetEphemeralKeys())
 		size := 0
 		for _, record := range page.GetRecords() {
 			size += len(record.GetKey()) + len(record.GetValue())

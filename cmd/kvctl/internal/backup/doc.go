@@ -20,6 +20,12 @@
 // Up to which time the changes are there is known by marks: a position that a second watch begins at, and so has all that was
 // acknowledged before it was asked for.
 //
+// # Ephemeral keys
+//
+// Nothing restores an ephemeral key, because it would have no owner. The nodes leave such keys out of a
+// backup, and Follow records each write of one as a delete, which also hides the value that it replaced.
+// Neither needs a new format.
+//
 // # Transactions
 //
 // Each shard applies its part of a cross-slot transaction under a version of its own, so a time, or the end of

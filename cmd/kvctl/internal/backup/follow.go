@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/dustin/go-humanize/english"
 	"github.com/klauspost/compress/zstd"
 	"google.golang.org/protobuf/encoding/protodelim"
 
@@ -56,6 +57,7 @@ func follow(ctx context.Context, cluster Cluster, changes feed, to Storage, o Fo
 		return err
 	}
 	defer f.z.Close()
+	defer f.noteEphemeral()
 	work, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	creating, cancelBackup := context.WithCancel(work)
 	var auditing sync.WaitGroup
@@ -95,6 +97,7 @@ type follower struct {
 	auditor      *auditor
 	backups      []string // the ids of all backups, as of the last segment
 	deleteFailed bool     // the user has been warned
+	ephemeral    int64    // writes of ephemeral keys that were recorded as deletes
 
 	from     client.Token // every change up to it is written; zero before the first watch is set up
 	at       client.Token // … or in raw
@@ -258,7 +261,11 @@ func (f *follower) take(ctx context.Context, ch client.Changes) error {
 		set.TxnId, set.TxnSlots, f.txns = ch.TxnID[:], uint32(ch.TxnSlots), true
 	}
 	for _, e := range ch.Events {
-		c := &kvv1.Change{Kind: kinds[e.Type], Key: []byte(e.Key), Value: e.Value}
+		if e.Ephemeral { // no restore may bring back this value, or the one that it has replaced
+			e = client.Event{Type: client.EventDelete, Key: e.Key, Ephemeral: true}
+			f.ephemeral++
+		}
+		c := &kvv1.Change{Kind: kinds[e.Type], Key: []byte(e.Key), Value: e.Value, Ephemeral: e.Ephemeral}
 		if !e.Expires.IsZero() {
 			c.ExpiresUs = uint64(e.Expires.UnixMicro())
 		}
@@ -274,6 +281,12 @@ func (f *follower) take(ctx context.Context, ch client.Changes) error {
 		return nil
 	}
 	return f.write(ctx)
+}
+
+func (f *follower) noteEphemeral() {
+	if f.ephemeral > 0 {
+		f.o.note("the recording leaves out %s of ephemeral keys", english.Plural(int(f.ephemeral), "write", ""))
+	}
 }
 
 // flush writes what is in memory.

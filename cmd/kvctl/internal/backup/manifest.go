@@ -46,6 +46,8 @@ type Range struct {
 	To      uint32 `json:"to"`
 	Version uint64 `json:"version"` // the shard's last one: while that is the same, so are all keys
 	Packs   []Pack `json:"packs"`   // by slot and key
+	// EphemeralKeys is the number of keys that the packs leave out because they were ephemeral.
+	EphemeralKeys int64 `json:"ephemeral_keys,omitempty"`
 }
 
 // Pack is an object with records.
@@ -67,6 +69,14 @@ func (m *Manifest) Totals() (records, data, stored int64) {
 		records, data, stored = records+p.Records, data+p.Data, stored+p.Bytes
 	}
 	return records, data, stored
+}
+
+// EphemeralKeys returns the number of ephemeral keys that the backup leaves out.
+func (m *Manifest) EphemeralKeys() (n int64) {
+	for _, r := range m.Ranges {
+		n += r.EphemeralKeys
+	}
+	return n
 }
 
 func (m *Manifest) packs() []Pack {

@@ -47,6 +47,8 @@ type Restored struct {
 	Due      int64 // skipped because they have expired
 	Existing int64 // skipped by the target with ErrExists
 	Txns     TxnReport
+	// EphemeralWrites counts the recorded changes that left a key absent because it was ephemeral.
+	EphemeralWrites int64
 }
 
 // Restore writes all keys of a backup. keys are for an encrypted one.
@@ -156,7 +158,12 @@ func (r *restoring) write(ctx context.Context, writes *errgroup.Group, p *Past, 
 			return err
 		}
 	}
-	restore := func(n int64, c *kvv1.Change) { offer(n, c.GetKey(), c.GetValue(), c.GetExpiresUs()) }
+	restore := func(n int64, c *kvv1.Change) {
+		if c.GetEphemeral() && index.has(c.GetKey()) {
+			r.count(&r.done.EphemeralWrites)
+		}
+		offer(n, c.GetKey(), c.GetValue(), c.GetExpiresUs())
+	}
 	omit := func(version uint64, key []byte) {
 		if index.has(key) {
 			r.done.Txns.omit(version) // no other goroutine uses this field

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/dustin/go-humanize"
+	"github.com/dustin/go-humanize/english"
 	"github.com/spf13/cobra"
 
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/backup"
@@ -46,7 +47,7 @@ func (a *app) createBackupCommand() *cobra.Command {
 shards. Writes pause briefly at the start; the data is then read while the cluster keeps serving.
 
 Backups are incremental, but each can be restored on its own. If the command is interrupted, run it
-again: it reuses what was written. Cluster settings and certificates are not backed up.
+again: it reuses what was written. Ephemeral keys, cluster settings and certificates are left out.
 
 DIR may be s3://BUCKET/PATH. Credentials come from AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and
 AWS_SESSION_TOKEN. RINGFORT_S3_CREDENTIALS=chain uses the AWS SDK credential chain instead, for IAM
@@ -129,7 +130,15 @@ func (a *app) createBackup(ctx context.Context, flags backupFlags) error {
 	fmt.Fprintln(a.stdout, made.ID)
 	a.note("%s records, %s of keys and values; wrote %s of new packs in %.1f s", humanize.Comma(line.Records),
 		humanize.IBytes(uint64(line.Bytes)), humanize.IBytes(uint64(made.Written)), time.Since(began).Seconds())
+	a.noteEphemeral("the backup", line.EphemeralKeys)
 	return nil
+}
+
+// noteEphemeral says how many ephemeral keys a backup or an export leaves out, if any.
+func (a *app) noteEphemeral(what string, keys int64) {
+	if keys > 0 {
+		a.note("%s leaves out %s", what, english.Plural(int(keys), "ephemeral key", ""))
+	}
 }
 
 // findBackup opens the directory and the backup in it.

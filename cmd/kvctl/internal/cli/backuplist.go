@@ -39,6 +39,7 @@ type backupLine struct {
 	Cluster        string    `json:"cluster_id,omitempty"`
 	Records        int64     `json:"records"`
 	Bytes          int64     `json:"bytes"`
+	EphemeralKeys  int64     `json:"ephemeral_keys,omitempty"`
 	Written        *int64    `json:"written_bytes,omitempty"`
 	ToKeys         []string  `json:"to_keys,omitempty"`
 	Access         bool      `json:"access"`
@@ -50,6 +51,7 @@ type backupLine struct {
 func lineOf(m *backup.Manifest) backupLine {
 	records, data, _ := m.Totals()
 	line := backupLine{ID: m.ID, Time: m.Time, Cluster: m.ClusterID, Records: records, Bytes: data, Access: m.Access != nil}
+	line.EphemeralKeys = m.EphemeralKeys()
 	if m.ToKey != "" {
 		line.ToKeys = strings.Split(m.ToKey, ",")
 	}

@@ -100,6 +100,7 @@ func (a *app) printVerified(entries []backup.Entry, all bool) (damage error) {
 				followed = ", and all changes until " + e.Until.Format(time.RFC3339)
 			}
 			a.note("%s is complete: %s records, %s%s", e.ID, humanize.Comma(lines[i].Records), humanize.IBytes(uint64(lines[i].Bytes)), followed)
+			a.noteEphemeral(e.ID, lines[i].EphemeralKeys)
 		}
 	}
 	switch {

@@ -3,6 +3,7 @@ package cli
 import (
 	"context"
 	"fmt"
+	"iter"
 	"os"
 	"time"
 
@@ -29,7 +30,7 @@ func (a *app) exportCommand() *cobra.Command {
 		Long: `Export the keys that start with PREFIX, the keys in the range from --from to --to, or all keys. The
 output is NDJSON that kvctl import reads back byte for byte, with one {"key": …, "value": …} line
 per key. Binary data is written as "key_base64" and "value_base64", and "ttl_ms" holds the remaining
-TTL in milliseconds.
+TTL in milliseconds. Ephemeral keys are left out, because an import would make them permanent.
 
 --file writes a file atomically: the file appears, or replaces an existing one, only when it is
 complete and synced to disk. Names that end in .gz or .zst are compressed. The first line records
@@ -97,7 +98,7 @@ func (a *app) export(ctx context.Context, f exportFlags, args []string, keys cli
 	began := time.Now()
 	var report client.ScanReport
 	var records int
-	var size int64
+	var size, ephemeral int64
 	err := a.withStream(ctx, func(c *client.Client) error {
 		bar := &bar{}
 		if f.file != "" || !isTerminal(a.stdout) { // where the records are seen to go by
@@ -105,22 +106,36 @@ func (a *app) export(ctx context.Context, f exportFlags, args []string, keys cli
 		}
 		defer bar.finish()
 		var err error
-		records, size, err = exportTo(to, a.scanItems(ctx, c, keys, f.partial, append(how.scan(), client.BySlot(), client.WithReport(&report))...),
-			&lifetimes{ctx: ctx, client: c}, bar.add)
+		items := a.scanItems(ctx, c, keys, f.partial, append(how.scan(), client.BySlot(), client.WithReport(&report))...)
+		records, size, err = exportTo(to, withoutEphemeral(items, &ephemeral), &lifetimes{ctx: ctx, client: c}, bar.add)
 		return err
 	})
 	err = to.end(records, err)
-	if err == nil && records == 0 && len(args) > 0 {
+	if err == nil && records == 0 && ephemeral == 0 && len(args) > 0 {
 		a.noteNoExport(f, args[0])
 	}
 	if f.level == "any" && (err == nil || isPartial(err)) {
 		a.warnUnapplied(ctx, f.partial)
 	}
 	a.note("%s records, %s in %.1f s", humanize.Comma(int64(records)), humanize.IBytes(uint64(size)), time.Since(began).Seconds())
+	a.noteEphemeral("the export", ephemeral)
 	if err == nil && f.report {
 		a.printReport(report)
 	}
 	return err
+}
+
+// withoutEphemeral drops the ephemeral keys from a scan and counts them.
+func withoutEphemeral(items iter.Seq2[client.Item, error], dropped *int64) iter.Seq2[client.Item, error] {
+	return func(yield func(client.Item, error) bool) {
+		for item, err := range items {
+			if item.Ephemeral {
+				*dropped++
+			} else if !yield(item, err) {
+				return
+			}
+		}
+	}
 }
 
 // described is the choice of keys as the first line of a file has it.

@@ -22,9 +22,9 @@ func (a *app) getCommand() *cobra.Command {
 		Long: `Read the value of one or more keys. Reads are linearizable by default.
 
 The command prints the value and a newline; -o raw omits the newline. -o json prints key and value
-(key_base64 and value_base64 for binary data), version, expires (if the key has a TTL), served (how
-the read was served) and token. A later read that passes this token to --token sees data that is at
-least as recent. Exit code 3 means that the key does not exist.
+(key_base64 and value_base64 for binary data), version, expires (if the key has a TTL), ephemeral
+(if it is), served (how the read was served) and token. A later read that passes this token to
+--token sees data that is at least as recent. Exit code 3 means that the key does not exist.
 
 Multiple keys are read independently and printed in the order given, in the format of kvctl scan.
 Keys that do not exist are listed on standard error, and the exit code is 3. --prefix reads all keys
@@ -106,6 +106,9 @@ func itemObject(c coding, item client.Item, keyOnly bool) object {
 	o = append(o, member{"version", item.Version})
 	if !item.Expires.IsZero() {
 		o = append(o, member{"expires", instant(item.Expires)})
+	}
+	if item.Ephemeral {
+		o = append(o, member{"ephemeral", true})
 	}
 	return o
 }

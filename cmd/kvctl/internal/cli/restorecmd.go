@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/dustin/go-humanize"
+	"github.com/dustin/go-humanize/english"
 	"github.com/spf13/cobra"
 
 	"github.com/ringfort/ringfort/client"
@@ -198,6 +199,10 @@ func (a *app) writeKeys(ctx context.Context, source *restoreSource, only backup.
 	}
 	if err == nil {
 		a.noteTxns(source, done.Txns)
+		a.noteEphemeral("the backup", source.past.EphemeralKeys())
+		if n := done.EphemeralWrites; n > 0 {
+			a.note("the recorded changes leave out %s of ephemeral keys", english.Plural(int(n), "write", ""))
+		}
 	}
 	return done, err
 }

@@ -1,0 +1,49 @@
+package backup
+
+import (
+	"bytes"
+	"maps"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/ringfort/ringfort/client"
+)
+
+func TestAnEphemeralKeyIsRestoredAsAbsent(t *testing.T) {
+	inWorld(t, 1, func(w *world) {
+		change := func(e client.Event) time.Time {
+			e.Key = "service"
+			w.apply(client.Changes{Events: []client.Event{e}})
+			w.pass(0)
+			return time.Now()
+		}
+		change(client.Event{Type: client.EventPut, Value: []byte("stored")})
+		w.follow(Options{})
+		stored := time.Now()
+		registered := change(client.Event{Type: client.EventPut, Value: []byte("ephemeral"), Ephemeral: true})
+		withTTL := change(client.Event{Type: client.EventDeadline, Expires: time.Now().Add(1000 * time.Hour), Ephemeral: true})
+		replaced := change(client.Event{Type: client.EventPut, Value: []byte("permanent")})
+		w.pass(worldEvery)
+		w.must(w.stop())
+
+		for at, want := range map[time.Time]struct {
+			value  string
+			writes int64
+		}{stored: {"stored", 0}, registered: {"", 1}, withTTL: {"", 2}, replaced: {"permanent", 2}} {
+			past, err := w.find(at)
+			w.must(err)
+			got := newMemory(1)
+			done, err := past.Restore(w.Context(), w.store, nil, got, func(int) {})
+			w.must(err)
+			record, exists := got.records["service"]
+			if exists != (want.value != "") || !bytes.Equal(record.GetValue(), []byte(want.value)) || done.EphemeralWrites != want.writes {
+				w.Errorf("got %q among %q, without %d writes; want %+v", record.GetValue(), slices.Sorted(maps.Keys(got.records)), done.EphemeralWrites, want)
+			}
+		}
+		if !strings.Contains(w.noted(), "the recording leaves out 2 writes of ephemeral keys") {
+			w.Errorf("Follow said %q", w.noted())
+		}
+	})
+}
