@@ -52,6 +52,7 @@ type Store struct {
 	log    *logstore.DB
 
 	rounds        *readindex.Rounds
+	polls         *readindex.Polls
 	readers       *readPool
 	rows          *rowcache.Cache
 	views         *views
@@ -147,6 +148,7 @@ func Open(o Options) (*Store, error) {
 	s.verifier = newVerifier(s)
 	s.cuts = newCuts(s)
 	s.rounds = readindex.New(o.Network.Confirm, o.Clock)
+	s.polls = readindex.NewPolls(o.Self, o.Network.Poll, o.Clock)
 	s.rows = rowcache.New(o.CacheBytes / rowCacheShare)
 	s.readers = newReadPool(o.ReadWorkers)
 	s.views, s.indexClient = newViews(o.MaxViews, s.waitBegun), newReadIndexClient(s)
@@ -161,6 +163,7 @@ func Open(o Options) (*Store, error) {
 	s.space.Start()
 	o.Network.OnConfirm(s.answerTerms)
 	o.Network.OnReadIndex(s.serveReadIndex)
+	o.Network.OnPoll(s.answerPoll)
 	o.Network.OnEntries(s.takesEntries)
 	o.Network.OnWriteStall(s.declinesInStall)
 	o.Network.OnSnapshot(s.admitSnapshot)

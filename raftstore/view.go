@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -42,15 +43,23 @@ const (
 // wait for each other.
 type View struct {
 	replica.ViewInfo
+	pinned
+	group *Group
+}
 
-	group  *Group
+// pinned is what all kinds of view have: iterators that are counted and closed in time.
+type pinned struct {
+	store  *Store
+	groups []*Group         // the view ends when one of them stops
+	shard  shardmap.ShardID // for errors; 0 for a view of the node
 	opened time.Time
 
 	mu struct {
 		sync.Mutex
-		it   *pebble.Iterator // nil once it is closed
-		why  error            // it is closed
-		used time.Time
+		it    *pebble.Iterator // nil once it is closed
+		index *pebble.Iterator // a clone of it, or nil
+		why   error            // it is closed
+		used  time.Time
 	}
 }
 
@@ -62,26 +71,49 @@ func (g *Group) View(ctx context.Context, spec replica.ReadSpec) (*View, error) 
 	if err != nil {
 		return nil, err
 	}
-	v := &View{ViewInfo: replica.ViewInfo{Served: c.Served}, group: g, opened: time.Now()}
-	v.mu.used = v.opened
-	if err := g.store.views.admit(v); err != nil {
-		g.store.counters.overloaded.Add(1)
+	v := &View{ViewInfo: replica.ViewInfo{Served: c.Served}, pinned: pinned{store: g.store, groups: []*Group{g}, shard: g.shard}, group: g}
+	err = v.open(func() error {
+		if err := v.openLocked(); err != nil {
+			return err
+		}
+		if c.checked && v.Record.Arc.To > c.arc.To { // TX5
+			return v.errorf(kverr.Unavailable, "it was merged while the read waited; try again")
+		}
+		return nil
+	})
+	if err != nil {
 		return nil, err
+	}
+	return v, nil
+}
+
+// open admits the view and has openLocked open its iterators.
+func (v *pinned) open(openLocked func() error) error {
+	v.opened = time.Now()
+	v.mu.used = v.opened
+	if err := v.store.views.admit(v); err != nil {
+		v.store.counters.overloaded.Add(1)
+		return err
 	}
 	// Locked, so that a stop of the store waits until it is open, or finds it failed.
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	if v.mu.why == nil {
-		v.mu.why = v.openLocked()
+		if err := openLocked(); err != nil {
+			v.endLocked(err)
+		}
 	}
-	if v.mu.why == nil && c.checked && v.Record.Arc.To > c.arc.To { // TX5
-		v.endLocked(kverr.New(kverr.Unavailable, "shard %d: it was merged while the read waited; try again", g.shard))
+	return v.mu.why
+}
+
+// errorf returns an error that names the view's shard, if it has one.
+func (v *pinned) errorf(kind kverr.Kind, format string, args ...any) error {
+	if v.shard != 0 {
+		format = fmt.Sprintf("shard %d: %s", v.shard, format)
 	}
-	if v.mu.why != nil {
-		g.store.views.leave(v)
-		return nil, v.mu.why
-	}
-	return v, nil
+	err := kverr.New(kind, format, args...)
+	err.Shard = uint64(v.shard)
+	return err
 }
 
 // Info says what the view is a view of.
@@ -147,56 +179,67 @@ func (v *View) describeLocked(it *pebble.Iterator, arc shardmap.Arc) (ours bool,
 // position is that of the last use. While fn runs the view is not closed, so it
 // must not wait for anybody.
 func (v *View) Use(fn func(scan.Cursor) error) error {
+	return v.use(func() error { return fn(v.mu.it) })
+}
+
+func (v *pinned) use(fn func() error) error {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	if v.mu.why != nil {
 		return v.mu.why
 	}
-	err := fn(v.mu.it)
+	err := fn()
 	if e := v.mu.it.Error(); e != nil {
-		v.group.store.readFailed(e)
-		err = kverr.New(kverr.Internal, "shard %d: read: %w", v.group.shard, e)
+		v.store.readFailed(e)
+		err = v.errorf(kverr.Internal, "read: %w", e)
+	} else if v.mu.index != nil && v.mu.index.Error() != nil { // a damaged index is rebuilt, and the data can be read without it
+		v.store.readFailed(v.mu.index.Error())
+		err = v.errorf(kverr.Unavailable, "read the key index: %w; try again", v.mu.index.Error())
 	}
-	if v.group.store.dead.Load() {
-		err = kverr.New(kverr.Unavailable, "shard %d: the node has failed", v.group.shard)
+	if v.store.dead.Load() {
+		err = v.errorf(kverr.Unavailable, "the node has failed")
 	}
 	v.mu.used = time.Now()
 	return err
 }
 
-// Close gives up what the view pins. It may be called again.
-func (v *View) Close() { v.end(kverr.New(kverr.Closed, "the view is closed")) }
+var errViewClosed = kverr.New(kverr.Closed, "the view is closed")
 
-func (v *View) end(why error) {
+// Close gives up what the view pins. It may be called again.
+func (v *pinned) Close() { v.end(errViewClosed) }
+
+func (v *pinned) end(why error) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	v.endLocked(why)
 }
 
-func (v *View) endLocked(why error) {
+func (v *pinned) endLocked(why error) {
 	if v.mu.why != nil {
 		return
 	}
 	v.mu.why = why
-	if v.mu.it != nil {
-		if err := v.mu.it.Close(); err != nil { // of a read, which was told already
-			v.group.store.opts.Logger.Warn("could not close a read view", "shard", v.group.shard, "err", err)
+	for _, it := range []*pebble.Iterator{v.mu.it, v.mu.index} {
+		if it == nil {
+			continue
 		}
-		v.mu.it = nil
+		if err := it.Close(); err != nil { // of a read, which was told already
+			v.store.opts.Logger.Warn("could not close a read view", "shard", v.shard, "err", err)
+		}
 	}
-	v.group.store.views.leave(v)
+	v.mu.it, v.mu.index = nil, nil
+	v.store.views.leave(v)
 }
 
 // closeIfOld ends a view that was unused or open for too long, unless it is in use this
 // moment.
-func (v *View) closeIfOld(now time.Time) {
+func (v *pinned) closeIfOld(now time.Time) {
 	if !v.mu.TryLock() {
 		return
 	}
 	defer v.mu.Unlock()
 	if now.Sub(v.mu.used) >= viewIdle || now.Sub(v.opened) >= viewAge {
-		v.endLocked(&kverr.Error{Kind: kverr.Unavailable, Shard: uint64(v.group.shard), Message: fmt.Sprintf(
-			"shard %d: the read view expired (idle for %s or older than %s); continue with a new one", v.group.shard, viewIdle, viewAge)})
+		v.endLocked(v.errorf(kverr.Unavailable, "the read view expired (idle for %s or older than %s); continue with a new one", viewIdle, viewAge))
 	}
 }
 
@@ -205,20 +248,20 @@ type views struct {
 	max   int
 	begun chan<- struct{} // told of each that is opened
 
-	mu struct { // after View.mu
+	mu struct { // after pinned.mu
 		sync.Mutex
-		open   map[*View]struct{}
+		open   map[*pinned]struct{}
 		closed bool
 	}
 }
 
 func newViews(most int, begun chan<- struct{}) *views {
 	v := &views{max: most, begun: begun}
-	v.mu.open = make(map[*View]struct{})
+	v.mu.open = make(map[*pinned]struct{})
 	return v
 }
 
-func (vs *views) admit(v *View) error {
+func (vs *views) admit(v *pinned) error {
 	vs.mu.Lock()
 	defer vs.mu.Unlock()
 	switch {
@@ -233,7 +276,7 @@ func (vs *views) admit(v *View) error {
 	return nil
 }
 
-func (vs *views) leave(v *View) {
+func (vs *views) leave(v *pinned) {
 	vs.mu.Lock()
 	defer vs.mu.Unlock()
 	delete(vs.mu.open, v)
@@ -245,10 +288,10 @@ func (vs *views) count() int {
 	return len(vs.mu.open)
 }
 
-func (vs *views) all(which func(*View) bool) []*View {
+func (vs *views) all(which func(*pinned) bool) []*pinned {
 	vs.mu.Lock()
 	defer vs.mu.Unlock()
-	var some []*View
+	var some []*pinned
 	for v := range vs.mu.open {
 		if which(v) {
 			some = append(some, v)
@@ -259,14 +302,14 @@ func (vs *views) all(which func(*View) bool) []*View {
 
 // sweep closes views that were unused or open for too long.
 func (vs *views) sweep(now time.Time) {
-	for _, v := range vs.all(func(*View) bool { return true }) {
+	for _, v := range vs.all(func(*pinned) bool { return true }) {
 		v.closeIfOld(now)
 	}
 }
 
 // endOf closes the views of a group that stops.
 func (vs *views) endOf(g *Group, why error) {
-	for _, v := range vs.all(func(v *View) bool { return v.group == g }) {
+	for _, v := range vs.all(func(v *pinned) bool { return slices.Contains(v.groups, g) }) {
 		v.end(why)
 	}
 }
@@ -276,7 +319,7 @@ func (vs *views) close() {
 	vs.mu.Lock()
 	vs.mu.closed = true
 	vs.mu.Unlock()
-	for _, v := range vs.all(func(*View) bool { return true }) {
+	for _, v := range vs.all(func(*pinned) bool { return true }) {
 		v.end(kverr.New(kverr.Closed, "raftstore: the store is stopped"))
 	}
 }

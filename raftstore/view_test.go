@@ -192,7 +192,7 @@ func TestP9_ViewsAreBounded(t *testing.T) {
 		last = mustView(t, c.leader(2), replica.ReadSpec{})
 		store := n.store
 		n.stop()
-		if err := store.views.admit(last); kverr.KindOf(err) != kverr.Closed { // one that was on its way then
+		if err := store.views.admit(&last.pinned); kverr.KindOf(err) != kverr.Closed { // one that was on its way then
 			t.Errorf("a view of a stopped store was admitted: %v", err)
 		}
 		if _, err := last.list(scan.BySlot); kverr.KindOf(err) == kverr.None {
