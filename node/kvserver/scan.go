@@ -2,7 +2,6 @@ package kvserver
 
 import (
 	"context"
-	"time"
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/api/wire"
@@ -10,17 +9,6 @@ import (
 	"github.com/ringfort/ringfort/raftstore/replica"
 	"github.com/ringfort/ringfort/raftstore/state/scan"
 	"github.com/ringfort/ringfort/shardmap"
-)
-
-// A page holds at most so much; one value more may pass pageBytes. A page is made
-// while gRPC sends the one before, so one is ahead of what the client's window takes.
-const (
-	pageItems = 1000
-	pageBytes = 256 << 10
-	// pageSteps bounds the work between two checks whether the client still waits.
-	pageSteps = 8192
-	// pageEvery is how often a scan that finds nothing sends an empty page.
-	pageEvery = time.Second
 )
 
 // Scan implements kvv1.KVServer.
@@ -98,50 +86,23 @@ func (call *serverStream) scan(r *kvv1.ScanRequest, send func(*kvv1.ScanPage) er
 		}
 	}
 	spec.Now, spec.Locked = info.ShardTime, info.Locked
-	var under *scan.Scan
+	p := &pager{call: call, from: spec.From, to: spec.To}
+	p.inView = func(fn func() error) error { return view.Use(func(scan.Cursor) error { return fn() }) }
 	record := wire.RecordToProto(info.Record) // in the first page: which slots its version holds for
-	sent := time.Now()
-	for done := false; !done; {
-		if err := call.ctx.Err(); err != nil {
-			return kverr.New(kverr.Deadline, "the scan was canceled or timed out: %w", err)
-		}
-		var page scan.Page
-		err := view.Use(func(at scan.Cursor) (err error) {
-			if under == nil {
-				under = scan.New(spec, at)
-			}
-			page, err = under.Page(scan.Bounds{Items: pageItems, Bytes: pageBytes, Steps: pageSteps})
-			return err
-		})
-		if err != nil {
-			return err
-		}
-		done = page.Done
-		if !done && page.Count == 0 && time.Since(sent) < pageEvery {
-			continue
-		}
-		if err := call.setMemory(page.Bytes + under.Held()); err != nil {
-			return err
-		}
-		if err := s.authorizeRange(call.ctx, VerbScan, spec.From, spec.To); err != nil { // the right may be gone by now
-			return err
-		}
-		message := scanPage(&page, under.Cost(), spec.CountOnly)
+	p.send = func(page *scan.Page) error {
+		message := scanPage(page, p.scan.Cost(), spec.CountOnly)
 		message.Version, message.ServedBy, message.Record = info.Version, servedBy(info.Served), record
 		record = nil
-		if err := call.guardSend(func() error { return send(message) }); err != nil {
-			return err
-		}
-		if err := call.setMemory(under.Held()); err != nil {
-			return err
-		}
-		s.counters.scanItems.Add(uint64(len(page.Items)))
-		s.counters.scanBytes.Add(uint64(page.Bytes))
-		sent = time.Now()
+		return send(message)
 	}
-	s.counters.scanSeeks.Add(under.Cost().Seeks)
-	s.counters.scanExamined.Add(under.Cost().Examined)
-	return nil
+	err = view.Use(func(at scan.Cursor) error {
+		p.scan = scan.New(spec, at)
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	return p.sendItems(0)
 }
 
 // view waits for a view no longer than an operation without a time of its own.
@@ -154,19 +115,9 @@ func (call *serverStream) view(group Group, r *kvv1.ScanRequest) (View, error) {
 }
 
 func scanPage(p *scan.Page, cost scan.Cost, counted bool) *kvv1.ScanPage {
-	page := &kvv1.ScanPage{Last: p.Last, Done: p.Done, Seeks: cost.Seeks, Examined: cost.Examined}
+	page := &kvv1.ScanPage{Items: scanItems(p.Items), Last: p.Last, Done: p.Done, Seeks: cost.Seeks, Examined: cost.Examined}
 	if counted {
 		page.Count = p.Count
-	}
-	if len(p.Items) == 0 {
-		return page
-	}
-	items := make([]kvv1.ScanItem, len(p.Items))
-	page.Items = make([]*kvv1.ScanItem, len(p.Items))
-	for i, item := range p.Items {
-		m := &items[i]
-		m.Key, m.Value, m.Version, m.ExpiresUs, m.Ephemeral = item.Key, item.Value, item.Version, item.Expires, item.Ephemeral
-		page.Items[i] = m
 	}
 	return page
 }

@@ -1,0 +1,97 @@
+package kvserver
+
+import (
+	"time"
+
+	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
+	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/raftstore/state/scan"
+)
+
+// A page holds at most so much; one value more may pass pageBytes. A page is made
+// while gRPC sends the one before, so one is ahead of what the client's window takes.
+const (
+	pageItems = 1000
+	pageBytes = 256 << 10
+	// pageSteps bounds the work between two checks whether the client still waits.
+	pageSteps = 8192
+	// pageEvery is how often a scan that finds nothing sends an empty page.
+	pageEvery = time.Second
+)
+
+// pager sends the pages of a scan, for both services that have one.
+type pager struct {
+	call     *serverStream
+	from, to []byte // the caller must stay permitted to read this range
+	scan     *scan.Scan
+	inView   func(func() error) error // runs a function that moves the scan's cursors
+	send     func(*scan.Page) error
+	held     int // bytes that the call holds beside the scan and its page
+	done     bool
+}
+
+// sendItems sends pages until the scan is done or, unless most is 0, until they hold so many items.
+func (p *pager) sendItems(most uint64) error {
+	for sent := uint64(0); !p.done && (most == 0 || sent < most); {
+		items := uint64(pageItems)
+		if most > 0 {
+			items = min(items, most-sent)
+		}
+		page, err := p.next(int(items))
+		if err == nil {
+			err = p.deliver(&page)
+		}
+		if err != nil {
+			return err
+		}
+		sent += uint64(len(page.Items))
+	}
+	return nil
+}
+
+// next returns a page that has found something, ends the scan, or has taken long.
+func (p *pager) next(items int) (page scan.Page, err error) {
+	for began := time.Now(); ; {
+		if err := p.call.ctx.Err(); err != nil {
+			return page, kverr.New(kverr.Deadline, "the scan was canceled or timed out: %w", err)
+		}
+		err = p.inView(func() (err error) {
+			page, err = p.scan.Page(scan.Bounds{Items: items, Bytes: pageBytes, Steps: pageSteps})
+			return err
+		})
+		if err != nil || page.Done || page.Count > 0 || time.Since(began) >= pageEvery {
+			return page, err
+		}
+	}
+}
+
+func (p *pager) deliver(page *scan.Page) error {
+	s, held := p.call.server, p.held+p.scan.Held()
+	if err := p.call.setMemory(held + page.Bytes); err != nil {
+		return err
+	}
+	if err := s.authorizeRange(p.call.ctx, VerbScan, p.from, p.to); err != nil { // the right may be gone by now
+		return err
+	}
+	if err := p.call.guardSend(func() error { return p.send(page) }); err != nil {
+		return err
+	}
+	s.counters.scanItems.Add(uint64(len(page.Items)))
+	s.counters.scanBytes.Add(uint64(page.Bytes))
+	if p.done = page.Done; p.done {
+		s.counters.scanSeeks.Add(p.scan.Cost().Seeks)
+		s.counters.scanExamined.Add(p.scan.Cost().Examined)
+	}
+	return p.call.setMemory(held)
+}
+
+func scanItems(from []scan.Item) []*kvv1.ScanItem {
+	items, pointers := make([]kvv1.ScanItem, len(from)), make([]*kvv1.ScanItem, len(from))
+	for i, item := range from {
+		m := &items[i]
+		m.Key, m.Value, m.Version, m.ExpiresUs = item.Key, item.Value, item.Version, item.Expires
+		m.Ephemeral, m.IsPrefix = item.Ephemeral, item.IsPrefix
+		pointers[i] = m
+	}
+	return pointers
+}
