@@ -2,6 +2,7 @@ package raftstore
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"sync"
 	"sync/atomic"
@@ -71,9 +72,7 @@ type Verified struct {
 	Replica shardmap.ReplicaID
 	Index   uint64
 	state.Digest
-	// IndexedKeys is how many keys were looked up in the key index. IndexDamage is what was wrong
-	// with it. The index is rebuilt then, and the digest is still valid.
-	IndexedKeys uint64
+	// IndexDamage is what was wrong with the key index, which is being rebuilt. The digest is valid.
 	IndexDamage error
 
 	Err error // then there is no digest
@@ -182,11 +181,7 @@ func (w *Verification) hash() Verified {
 	arc := w.group.Record().Arc
 	rec, found, err := state.ReadRecord(view, arc.From)
 	if err == nil && found {
-		check := keyindex.NewCheck(w.view)
-		out.Digest, err = state.Sum(pacedReader{view, w, check}, rec.Arc)
-		if out.IndexedKeys, out.IndexDamage = check.Close(); out.IndexDamage != nil {
-			w.owner.store.index.Rebuild(out.IndexDamage)
-		}
+		err = w.sum(rec.Arc, &out)
 	}
 	var applied state.AppliedState
 	if err == nil {
@@ -205,6 +200,19 @@ func (w *Verification) hash() Verified {
 		out.Digest, out.Err = state.Digest{}, err
 	}
 	return out
+}
+
+// sum hashes an arc of the view, and checks the key index in the same pass.
+func (w *Verification) sum(arc shardmap.Arc, out *Verified) error {
+	check := keyindex.NewCheck(w.view)
+	digest, err := state.Sum(pacedReader{statedb.Read(w.view), w, check}, arc)
+	indexErr := check.Close()
+	if damaged(indexErr) {
+		w.owner.store.index.Rebuild(indexErr)
+		out.IndexDamage, indexErr = indexErr, nil
+	}
+	out.Digest = digest
+	return errors.Join(err, indexErr)
 }
 
 // pacedReader limits the rate of a verification's scan, and ends the scan when nobody waits for it.

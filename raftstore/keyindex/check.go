@@ -12,7 +12,6 @@ type Check struct {
 	it      *pebble.Iterator // one view of the record and the entries, even if they are excised
 	covered Slots
 	entry   []byte
-	checked uint64
 	err     error
 }
 
@@ -32,7 +31,6 @@ func (c *Check) Key(k []byte) {
 	if !ok || c.err != nil || !c.covered.Has(slot) {
 		return
 	}
-	c.checked++
 	c.entry = Key(c.entry[:0], userKey)
 	if c.it.SeekPrefixGE(c.entry) {
 		return
@@ -42,12 +40,12 @@ func (c *Check) Key(k []byte) {
 	}
 }
 
-// Close returns how many keys were looked up, and the first damage that was found.
-func (c *Check) Close() (checked uint64, damage error) {
+// Close returns the first missing entry or read error.
+func (c *Check) Close() error {
 	if c.it != nil {
 		if err := c.it.Close(); c.err == nil {
 			c.err = err
 		}
 	}
-	return c.checked, c.err
+	return c.err
 }

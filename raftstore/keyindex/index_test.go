@@ -269,7 +269,7 @@ func TestACheckFindsAMissingEntryAndARebuildRestoresIt(t *testing.T) {
 		n.Enable()
 		keys := keysIn(low, "k", 10)
 		n.put(keys...)
-		check := func() (uint64, error) {
+		check := func() error {
 			view := n.db.NewSnapshot()
 			defer view.Close()
 			c := NewCheck(view)
@@ -279,19 +279,19 @@ func TestACheckFindsAMissingEntryAndARebuildRestoresIt(t *testing.T) {
 			return c.Close()
 		}
 		n.must(n.db.Delete(Key(nil, []byte(keys[3])), pebble.NoSync))
-		if checked, damage := check(); checked != 0 || damage != nil {
-			t.Fatalf("%d keys of uncovered slots were checked: %v", checked, damage)
+		if damage := check(); damage != nil {
+			t.Fatalf("keys of uncovered slots were checked: %v", damage)
 		}
 		n.settle()
 		n.must(n.db.Delete(Key(nil, []byte(keys[3])), pebble.NoSync))
-		_, damage := check()
+		damage := check()
 		if damage == nil {
 			t.Fatal("the missing entry was not found")
 		}
 		n.Rebuild(damage)
 		n.settle()
-		if checked, damage := check(); checked != 10 || damage != nil || n.Rebuilds() != 1 {
-			t.Errorf("after %d rebuilds, %d keys were checked: %v", n.Rebuilds(), checked, damage)
+		if damage := check(); damage != nil || !n.Covers(low) || n.Rebuilds() != 1 {
+			t.Errorf("after %d rebuilds, the slots are covered: %t, with the damage %v", n.Rebuilds(), n.Covers(low), damage)
 		}
 	})
 }

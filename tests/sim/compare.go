@@ -76,6 +76,8 @@ func (c *comparer) once() {
 		case got := <-w.Done():
 			switch {
 			case got.Err != nil: // its node stopped
+			case got.IndexDamage != nil:
+				c.differ = fmt.Errorf("shard %d: replica %d on %s: %w", leader.Shard(), got.Replica, name, got.IndexDamage)
 			case first.Index == 0:
 				first = got
 			case got.Index != first.Index || got.Digest != first.Digest:

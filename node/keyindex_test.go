@@ -1,0 +1,43 @@
+package node_test
+
+import (
+	"testing"
+	"testing/synctest"
+
+	"github.com/cockroachdb/pebble/v2"
+
+	"github.com/ringfort/ringfort/node/nodetest"
+	"github.com/ringfort/ringfort/raftstore/keyindex"
+)
+
+func TestIX2_VerificationRebuildsAnIndexThatLacksAnEntry(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := nodetest.Start(t, nodetest.Options{Logger: logger(), Shards: 1, Configure: withAdmin})
+		openApplication(t, c).put("key", "value")
+		verified(t, c, 2, 1) // all replicas have applied the put
+		damaged := c.Servers[2]
+		stopNodes(t, damaged)
+		if err := damaged.EditState(func(db *pebble.DB) error {
+			return db.Delete(keyindex.Key(nil, []byte("key")), pebble.NoSync)
+		}); err != nil {
+			t.Fatal(err)
+		}
+		startNodes(t, damaged)
+		awaitServed(t, c)
+
+		found := verified(t, c, 2, 2)
+		for name, said := range found {
+			if said.GetIndexDamaged() != (name == damaged.Name) || said.GetHash() != found[damaged.Name].GetHash() {
+				t.Errorf("%s says %v", name, said)
+			}
+		}
+		await(t, "the index is rebuilt", func() bool {
+			series, _ := scrape(t, c, damaged.Index)
+			return series["ringfort_index_rebuilds_total"] == 1 && series["ringfort_index_pending_replicas"] == 0
+		})
+		if said := verified(t, c, 2, 3)[damaged.Name]; said.GetIndexDamaged() {
+			t.Errorf("after the rebuild, the node says %v", said)
+		}
+		wantHealthy(t, c, true)
+	})
+}
