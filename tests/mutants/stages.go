@@ -23,6 +23,7 @@ var stages = []Stage{
 	{Name: "maps", Package: "./node", Args: []string{"-run=AFalseEpoch"}, Limit: time.Minute},
 	{Name: "merges", Package: "./raftstore", Args: []string{"-run=Merge|Frozen|ReplacesBoth|OtherTimes"}, Limit: 3 * time.Minute},
 	{Name: "rows", Package: "./raftstore", Args: []string{"-run=CachedRows"}, Limit: time.Minute},
+	{Name: "keyindex", Package: "./raftstore/keyindex", Limit: time.Minute},
 	{Name: "rowcache", Package: "./raftstore/rowcache", Args: rapid, Limit: time.Minute},
 	{Name: "backup-model", Package: "./cmd/kvctl/internal/backup", Args: []string{"-run=ListedAsRestorable|TestPruneKeeps"}, Limit: 3 * time.Minute},
 	{Name: "cuts", Package: "./raftstore", Args: []string{"-run=TestACut"}, Limit: time.Minute},
