@@ -46,6 +46,9 @@
 // and of all replicas after the faults end, that the cluster serves every key again,
 // and that the run had reads, writes and faults at all: a quiet run fails.
 //
+// Several times a second, one view of each node is scanned through the key index and by merging the
+// slots, and both must return the same items (indexes.go).
+//
 // What it cannot see: the clamp of the commit index (S2) and the check of a proposal's
 // term at apply (L6), which have tests of their own. R2 hardly shows in what clients
 // are told, for a new leader serves only once its own term's first entry is applied. So the

@@ -31,6 +31,7 @@ type Report struct {
 	Failpoints                             map[failpoint.Name]int // how often they were come to
 	CutAt                                  map[failpoint.Name]int // where they cut a node's power
 	Mirror                                 model.Report
+	Index                                  IndexReport
 	Cache                                  workload.CacheActivity
 	Ports                                  map[workload.Port]workload.PortActivity // of one plan with Ports
 	Traffic                                map[string]int                          // operations of each workload of package workload
@@ -39,7 +40,7 @@ type Report struct {
 func (s *scenario) report(ops []history.Op) Report {
 	r := Report{
 		AskedDeposed: int(s.asked.deposed.Load()), AskedLagging: int(s.asked.lagging.Load()),
-		Compared: s.comparer.pairs, Faults: s.injected, Messages: s.messageFaults.tally(), Mirror: s.mirrors.report,
+		Compared: s.comparer.pairs, Faults: s.injected, Messages: s.messageFaults.tally(), Mirror: s.mirrors.report, Index: s.indexes.report,
 		Traffic: make(map[string]int), Ports: make(map[workload.Port]workload.PortActivity),
 	}
 	s.visits(&r)
@@ -112,6 +113,7 @@ func (r *Report) add(o Report) {
 	r.Unknown += o.Unknown
 	r.NotApplied += o.NotApplied
 	r.Mirror.Add(o.Mirror)
+	r.Index.add(o.Index)
 	r.Cache.Add(o.Cache)
 	addCounts(r.Faults, o.Faults)
 	addCounts(r.Failpoints, o.Failpoints)

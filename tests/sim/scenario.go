@@ -44,6 +44,7 @@ type scenario struct {
 	disks         []*disk
 	work          *registers
 	comparer      *comparer
+	indexes       *indexChecker
 	ids           []shardmap.NodeID // by server
 	mover         *mover            // nil where every node has every shard
 	splitter      *splitter
@@ -122,6 +123,7 @@ func run(t testing.TB, p Plan, logger *slog.Logger) (Report, []history.Op, error
 		s.mover = &mover{s: s, rng: rand.New(rand.NewPCG(p.Seed, 0x30fe)), open: make(map[shardmap.ShardID]route)}
 	}
 	s.comparer = &comparer{cluster: s.cluster, rng: rand.New(rand.NewPCG(p.Seed, 0xc0))}
+	s.indexes = newIndexChecker(s)
 	stopWork, err := s.startClients()
 	if err != nil {
 		return Report{}, nil, err
@@ -137,7 +139,7 @@ func run(t testing.TB, p Plan, logger *slog.Logger) (Report, []history.Op, error
 	ops := s.work.history.Ops()
 	report := s.report(ops)
 	err = errors.Join(err, s.loads.finish(well, &s.plan, s.quiet, &report))
-	return report, ops, errors.Join(err, s.comparer.differ, errors.Join(s.cutter.errs...), checker.Join(checker.Register(ops), checker.Versions(ops), checker.Shards(ops)), report.loud())
+	return report, ops, errors.Join(err, s.comparer.differ, s.indexes.differ, errors.Join(s.cutter.errs...), checker.Join(checker.Register(ops), checker.Versions(ops), checker.Shards(ops)), report.loud())
 }
 
 func (s *scenario) endpoints() string {
@@ -176,6 +178,7 @@ func (s *scenario) startClients() (stop func(), err error) {
 		workers.Go(func() { p.run(quit) })
 	}
 	workers.Go(func() { s.comparer.run(quit) })
+	workers.Go(func() { s.indexes.run(quit) })
 	if s.mover != nil {
 		workers.Go(func() { s.mover.run(quit) })
 	}
@@ -460,7 +463,7 @@ func (s *scenario) recover() error {
 	if err := s.work.Settle(ctx, s.work.World); err != nil {
 		return err
 	}
-	return s.compareReplicas()
+	return errors.Join(s.compareReplicas(), s.indexes.finish())
 }
 
 // awaitWrites waits until every shard takes writes. Where disks were full that is some

@@ -52,9 +52,9 @@ func TestRandomScenarios(t *testing.T) {
 		}
 	}
 	t.Logf("%d scenarios: %d operations, %d acknowledged (%d writes), %d unknown, %d not applied\n"+
-		"replicas compared meanwhile %d, moved %d, shards split %d, merged %d (%d refused); reads asked of deposed leaders %d, of lagging ones %d\nfaults %v\nmessages %v\nfailpoints %v\npower cut at %v\nmirrors %+v\ntraffic %v",
+		"replicas compared meanwhile %d, moved %d, shards split %d, merged %d (%d refused); reads asked of deposed leaders %d, of lagging ones %d\nfaults %v\nmessages %v\nfailpoints %v\npower cut at %v\nmirrors %+v\nindexed scans %+v\ntraffic %v",
 		*scenarios**repeat, total.Ops, total.Acknowledged, total.Writes, total.Unknown, total.NotApplied,
-		total.Compared, total.Moves, total.Splits, total.Merges, total.MergesRefused, total.AskedDeposed, total.AskedLagging, total.Faults, total.Messages, total.Failpoints, total.CutAt, total.Mirror, total.Traffic)
+		total.Compared, total.Moves, total.Splits, total.Merges, total.MergesRefused, total.AskedDeposed, total.AskedLagging, total.Faults, total.Messages, total.Failpoints, total.CutAt, total.Mirror, total.Index, total.Traffic)
 	defer func() { summarize(t, total) }()
 	if *scenarios >= manyScenarios {
 		if err := total.committed(); err != nil {
@@ -80,6 +80,9 @@ func TestRandomScenarios(t *testing.T) {
 	}
 	if *scenarios >= manyScenarios && total.Compared < *scenarios {
 		t.Errorf("%d scenarios compared %d replicas in the middle of the faults", *scenarios, total.Compared)
+	}
+	if index := total.Index; *scenarios >= manyScenarios && (index.Keys < 100**scenarios || min(index.Uncovered, index.Returned, index.Expiring) == 0) {
+		t.Errorf("%d scenarios compared too few indexed scans: %+v", *scenarios, index)
 	}
 	if *scenarios >= manyScenarios && (total.AskedDeposed == 0 || total.AskedLagging == 0) {
 		t.Errorf("%d scenarios asked %d reads of deposed leaders and %d of lagging ones: "+
