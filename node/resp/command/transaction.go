@@ -81,7 +81,7 @@ func LeafAnswers(txn *kvv1.Txn, a *kvv1.Answer) (answers []*kvv1.Answer) {
 		version := shardVersion(a, branch[i].Key) // a transaction takes its version from shard time
 		answers = append(answers, &kvv1.Answer{
 			Found: l.Found, Value: l.Value, Version: l.Version, ExpiresUs: l.ExpiresUs, Counter: l.Counter, Previous: l.Previous,
-			ShardVersion: version, ShardTimeUs: version,
+			Ephemeral: l.Ephemeral, ShardVersion: version, ShardTimeUs: version,
 		})
 	}
 	return answers

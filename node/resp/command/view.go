@@ -41,6 +41,8 @@ type entry struct {
 	version       uint64 // as read; 0 if the key was absent
 	now           uint64 // the time of the key's shard
 	read, written bool
+	ephemeral     bool // the stored key has an owner, and no command has replaced or deleted it
+	ttlChanged    bool
 	charge
 }
 
@@ -49,7 +51,7 @@ func NewView(env *Env, keys [][]byte, answers []*kvv1.Answer) *View {
 	v := &View{env: env, keys: keys, entries: make([]entry, len(keys)), byKey: make(map[string]*entry, len(keys))}
 	for i, a := range answers {
 		e := &v.entries[i]
-		*e = entry{item: item{exists: a.Found, value: a.Value}, key: keys[i], version: a.Version, now: env.shardTime(a)}
+		*e = entry{item: item{exists: a.Found, value: a.Value}, key: keys[i], version: a.Version, now: env.shardTime(a), ephemeral: a.Ephemeral}
 		if a.ExpiresUs != 0 {
 			e.expiry = expiry{mode: kvv1.Expiry_EXPIRY_AT, micros: a.ExpiresUs}
 		}
@@ -105,6 +107,8 @@ func (v *View) Commit() *kvv1.Operation {
 			txn.Compares = append(txn.Compares, Unchanged(e.key, e.version))
 		}
 		switch {
+		case e.written && e.ephemeral:
+			txn.Then = append(txn.Then, e.writeKeepingOwner()...)
 		case e.written && e.exists:
 			txn.Then = append(txn.Then, leafOf(e.expiry.put(e.key, e.value)))
 		case e.written:
@@ -124,6 +128,15 @@ func (v *View) Commit() *kvv1.Operation {
 		}
 	}
 	return transaction(txn)
+}
+
+// writeKeepingOwner returns the writes for an ephemeral key, which any other put would make permanent.
+func (e *entry) writeKeepingOwner() []*kvv1.Leaf {
+	leaves := []*kvv1.Leaf{leafOf(expiry{mode: kvv1.Expiry_EXPIRY_KEEP}.put(e.key, e.value))}
+	if e.ttlChanged {
+		leaves = append(leaves, leafOf(e.expiry.change(e.key)))
+	}
+	return leaves
 }
 
 // Unchanged is the comparison that a key still has a version, or is still absent if that is 0.
@@ -152,12 +165,21 @@ func (v *View) read(key []byte) item {
 
 func (v *View) write(key []byte, it item) {
 	if e := v.byKey[string(key)]; v.spend(len(it.value)) && v.chargeValue(e, len(it.value)) {
-		e.item, e.written = it, true
+		e.item, e.written, e.ephemeral = it, true, false
 	}
 }
 
+// amend is write for the commands that change a key instead of replacing it, so it keeps its owner.
+func (v *View) amend(key []byte, it item) {
+	e := v.byKey[string(key)]
+	ephemeral := e.ephemeral && it.exists
+	e.ttlChanged = e.ttlChanged || it.expiry != e.expiry
+	v.write(key, it)
+	e.ephemeral = ephemeral
+}
+
 // update writes a value and keeps the TTL.
-func (v *View) update(key, value []byte) { v.write(key, item{true, value, v.read(key).expiry}) }
+func (v *View) update(key, value []byte) { v.amend(key, item{true, value, v.read(key).expiry}) }
 
 // modify is update for the commands that leave a key alone, and its watchers too, if its value stays
 // the same. The value must not be empty.
@@ -226,14 +248,18 @@ func (v *View) doLeaf(l *kvv1.Leaf) *kvv1.Answer {
 	case kindGet:
 		a.Value, a.ExpiresUs = old.value, old.expiry.deadline(a.ShardTimeUs)
 	case kindPut:
-		v.write(l.Key, stored(l.Value))
+		if l.Expiry == kvv1.Expiry_EXPIRY_KEEP {
+			v.amend(l.Key, stored(l.Value))
+		} else {
+			v.write(l.Key, stored(l.Value))
+		}
 	case kindDelete:
 		if old.exists || !l.IfPresent {
 			v.write(l.Key, item{})
 		}
 	case kindExpire:
 		if old.exists {
-			v.write(l.Key, stored(old.value))
+			v.amend(l.Key, stored(old.value))
 		}
 	case kindAdd:
 		return v.add(l.Key, old, l.Delta)
