@@ -29,6 +29,7 @@ type entry struct {
 	Size, Version uint64
 	Expires       time.Time // zero without a TTL
 	TTL           time.Duration
+	Ephemeral     bool
 }
 
 type keyRow struct {
@@ -100,7 +101,7 @@ func (l *keyList) row(r *request, item client.Entry) keyRow {
 		row.URL = folderURL(item.Key)
 		return row
 	}
-	row.URL, row.entry = keyURL(item.Key), entry{uint64(len(item.Value)), item.Version, item.Expires, r.remaining(item.Expires)}
+	row.URL, row.entry = keyURL(item.Key), entry{uint64(len(item.Value)), item.Version, item.Expires, r.remaining(item.Expires), item.Ephemeral}
 	row.Preview, row.Binary = preview(item.Value)
 	return row
 }
@@ -141,6 +142,7 @@ func (r *request) readKey(key string) (*storedKey, error) {
 		return nil, k.Err
 	}
 	k.Found, k.value, k.Size, k.Version = a.Found, a.Value, uint64(len(a.Value)), a.Version
+	k.Ephemeral = a.Ephemeral
 	if a.ExpiresUs != 0 {
 		k.Expires = instant(a.ExpiresUs)
 		k.TTL = r.remaining(k.Expires)

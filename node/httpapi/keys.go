@@ -54,6 +54,9 @@ func (x *exchange) get() error {
 	if a.ExpiresUs != 0 {
 		x.w.Header().Set(expiresHeader, instant(a.ExpiresUs).Format(time.RFC3339Nano))
 	}
+	if a.Ephemeral {
+		x.w.Header().Set(ephemeralHeader, "true")
+	}
 	switch {
 	case match.given && !match.match(a.Version):
 		return conditionFailed.errorf("the key's version is %d", a.Version)
@@ -69,6 +72,9 @@ func (x *exchange) get() error {
 func (x *exchange) put() (err error) {
 	op := &kvv1.Operation{Kind: kvv1.OperationKind_OPERATION_KIND_PUT, Key: x.key}
 	if op.Expiry, op.TtlUs, err = x.query.expiry(); err != nil {
+		return err
+	}
+	if err := x.query.setOwner(op); err != nil {
 		return err
 	}
 	if op.Condition, op.IfVersion, err = x.writeCondition(); err != nil {

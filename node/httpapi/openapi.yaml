@@ -50,6 +50,10 @@ paths:
           in: query
           description: A duration such as 30s, 1h30m, 7d or 90 (seconds); keep; or none.
           schema: {type: string, default: none}
+        - name: owner
+          in: query
+          description: Makes the key ephemeral. It is deleted when this owner has not been renewed for ttl.
+          schema: {type: string, minLength: 1, maxLength: 255}
         - $ref: "#/components/parameters/IfMatch"
         - $ref: "#/components/parameters/IfNoneMatch"
         - $ref: "#/components/parameters/IdempotencyKey"
@@ -212,7 +216,7 @@ paths:
           in: query
           description: Allows a selection that lacks one bound or both.
           schema: {type: boolean, default: false}
-      responses:
+      responses: &deleteManyResponses
         "200":
           description: Every key that the request found has been deleted.
           content:
@@ -247,6 +251,34 @@ paths:
               schema: {$ref: "#/components/schemas/Count"}
         "400": {$ref: "#/components/responses/Invalid"}
         default: {$ref: "#/components/responses/Problem"}
+
+  /v1/owners/{owner}:
+    parameters:
+      - name: owner
+        in: path
+        required: true
+        description: The name under which the caller has put ephemeral keys.
+        schema: {type: string, minLength: 1, maxLength: 255}
+    post:
+      operationId: renewOwner
+      summary: Renew all ephemeral keys of an owner
+      parameters:
+        - name: expect
+          in: query
+          description: How many keys the owner should have.
+          schema: {type: integer, minimum: 0, default: 1}
+      responses:
+        "200":
+          description: The keys that still exist have been renewed.
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/Renewal"}
+        "400": {$ref: "#/components/responses/Invalid"}
+        default: {$ref: "#/components/responses/Problem"}
+    delete:
+      operationId: closeOwner
+      summary: Delete all ephemeral keys of an owner
+      responses: *deleteManyResponses
 
   /v1/txn:
     post:
@@ -432,6 +464,9 @@ components:
     Expires:
       description: When the key expires, if it has a TTL.
       schema: {type: string, format: date-time}
+    Ephemeral:
+      description: Present if the key is ephemeral.
+      schema: {type: string, enum: ["true"]}
     Session:
       description: The session token, a decimal number. Keep the highest.
       required: true
@@ -443,6 +478,7 @@ components:
       headers: &valueHeaders
         ETag: {$ref: "#/components/headers/ETag"}
         Ringfort-Expires: {$ref: "#/components/headers/Expires"}
+        Ringfort-Ephemeral: {$ref: "#/components/headers/Ephemeral"}
         Ringfort-Session: {$ref: "#/components/headers/Session"}
       content:
         application/octet-stream:
@@ -518,7 +554,7 @@ components:
         deleted:
           type: integer
           format: int64
-          description: Of a range delete that stopped. At least this many keys were deleted.
+          description: Of a delete of many keys that stopped. At least this many keys were deleted.
     Count:
       type: object
       required: [count]
@@ -535,6 +571,13 @@ components:
       properties:
         value: {type: integer, format: int64}
         version: {$ref: "#/components/schemas/Version"}
+    Renewal:
+      type: object
+      required: [keys, complete, lost]
+      properties:
+        keys: {type: integer, description: How many keys were renewed.}
+        complete: {type: boolean, description: Whether the leaders of all shards answered.}
+        lost: {type: boolean, description: Whether the owner certainly has fewer keys than expected.}
     Page:
       type: object
       required: [items]
@@ -561,6 +604,7 @@ components:
         value_base64: {type: string, contentEncoding: base64}
         version: {$ref: "#/components/schemas/Version"}
         expires: {type: string, format: date-time}
+        ephemeral: {type: boolean, description: Present if the key is ephemeral.}
     Event:
       oneOf:
         - $ref: "#/components/schemas/ChangeEvent"

@@ -138,6 +138,9 @@ func checkResponse(t *testing.T, r response) {
 func describedResponse(r response) object {
 	r.t.Helper()
 	path := regexp.MustCompile(`(?s)^(/v1/(?:kv|counters)/).*`).ReplaceAllString(cmp.Or(r.Request.URL.RawPath, r.Request.URL.Path), "$1{key}")
+	if strings.HasPrefix(path, "/v1/owners/") {
+		path = "/v1/owners/{owner}"
+	}
 	responses := at(spec(), "paths", path, strings.ToLower(r.Request.Method), "responses")
 	status := strconv.Itoa(r.StatusCode)
 	switch {

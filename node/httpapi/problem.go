@@ -69,7 +69,7 @@ type problem struct {
 	Code    string  `json:"code"`
 	Outcome string  `json:"outcome"`
 	Detail  string  `json:"detail"`
-	Deleted *uint64 `json:"deleted,omitempty"` // of a range delete that stopped
+	Deleted *uint64 `json:"deleted,omitempty"` // of a delete of many keys that stopped
 }
 
 func (p *problem) Error() string { return p.Detail }

@@ -39,17 +39,24 @@ func (x *exchange) deleteRange() error {
 	if err != nil {
 		return err
 	}
+	return x.deleteMany(func(ctx context.Context) (uint64, error) {
+		return x.executor.DeleteRange(ctx, keys, []shardmap.Arc{{To: shardmap.Slots}})
+	})
+}
+
+// deleteMany runs a delete that is not atomic, and says how far it came (H5).
+func (x *exchange) deleteMany(run func(context.Context) (deleted uint64, err error)) error {
 	if x.r.Header[idempotencyHeader] != nil { // H4
-		return invalid.errorf("a range delete does not support %s: repeating it also deletes the keys that were written since", idempotencyHeader)
+		return invalid.errorf("this route does not support %s: repeating the request also deletes the keys that were written since", idempotencyHeader)
 	}
 	// It can take longer than a stop allows, which would leave the client without the count.
 	ctx, cancel := context.WithCancel(x.ctx)
 	defer cancel()
 	defer context.AfterFunc(x.server.stopping, cancel)()
 
-	deleted, err := x.executor.DeleteRange(ctx, keys, []shardmap.Arc{{To: shardmap.Slots}})
+	deleted, err := run(ctx)
 	if kverr.KindOf(err) == kverr.OutcomeUnknown {
-		p := outcomeUnknown.errorf("the range delete stopped after at least %d keys; %v", deleted, err)
+		p := outcomeUnknown.errorf("the request stopped after deleting at least %d keys; %v", deleted, err)
 		p.Deleted = &deleted
 		return p
 	}

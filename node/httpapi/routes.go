@@ -37,7 +37,7 @@ var routes = slices.Concat(
 	keyRoutes("/v1/kv/", "/v1/key",
 		route{method: http.MethodGet, serve: (*exchange).get, params: readParams, conditions: bothConditions},
 		route{method: http.MethodHead, serve: (*exchange).get, params: readParams, conditions: bothConditions},
-		route{method: http.MethodPut, serve: (*exchange).put, params: []string{"ttl"}, conditions: bothConditions, body: true},
+		route{method: http.MethodPut, serve: (*exchange).put, params: []string{"ttl", "owner"}, conditions: bothConditions, body: true},
 		route{method: http.MethodPatch, serve: (*exchange).changeTTL, params: []string{"ttl"}, conditions: []string{ifMatch}},
 		route{method: http.MethodDelete, serve: (*exchange).delete, conditions: bothConditions},
 	),
@@ -49,6 +49,8 @@ var routes = slices.Concat(
 		{method: http.MethodHead, path: "/v1/kv", serve: (*exchange).scan, params: scanParams},
 		{method: http.MethodDelete, path: "/v1/kv", serve: (*exchange).deleteRange, params: slices.Concat(rangeParams, []string{"all"})},
 		{method: http.MethodGet, path: "/v1/count", serve: (*exchange).count, params: slices.Concat(rangeParams, readParams)},
+		{method: http.MethodPost, path: "/v1/owners/{owner}", serve: (*exchange).renewOwner, params: []string{"expect"}},
+		{method: http.MethodDelete, path: "/v1/owners/{owner}", serve: (*exchange).closeOwner},
 		{method: http.MethodPost, path: "/v1/txn", serve: (*exchange).txn, body: true},
 		{method: http.MethodGet, path: "/v1/watch", serve: (*exchange).watch,
 			params: []string{"key", "prefix", "from", "to", "keys_only", "position"}},
@@ -109,7 +111,7 @@ func (x *exchange) findRoute() (*route, error) {
 	var methods []string
 	for i := range routes {
 		route := &routes[i]
-		prefix, hasKey := strings.CutSuffix(route.path, keyPattern)
+		prefix, _, hasKey := strings.Cut(route.path, "{") // the key, or the name of an owner
 		switch {
 		case !strings.HasPrefix(sent, prefix) || !hasKey && sent != prefix:
 		case route.method != x.r.Method:

@@ -30,8 +30,9 @@ type page struct {
 type item struct {
 	kvjson.Key
 	kvjson.Value
-	Version uint64    `json:"version"`
-	Expires time.Time `json:"expires,omitzero"`
+	Version   uint64    `json:"version"`
+	Expires   time.Time `json:"expires,omitzero"`
+	Ephemeral bool      `json:"ephemeral,omitzero"`
 }
 
 type scanRequest struct {
@@ -188,7 +189,7 @@ func encodeEntry(found client.Entry, keyOnly bool) []byte {
 	if found.IsPrefix {
 		return encode(key)
 	}
-	i := item{Key: key, Version: found.Version, Expires: found.Expires.UTC()}
+	i := item{Key: key, Version: found.Version, Expires: found.Expires.UTC(), Ephemeral: found.Ephemeral}
 	if !keyOnly {
 		i.Value = kvjson.Text.Value(found.Value)
 	}

@@ -26,6 +26,7 @@ type Options struct {
 	Listener net.Listener // limits the connections; the server closes it
 	TLS      *tls.Config  // nil serves plain HTTP
 	Executor *executor.Executor
+	Owners   Owners
 	Hosts    []string      // names accepted in the Host header, beside IP addresses and localhost
 	Origins  []string      // of the web pages that may use the API
 	Console  http.Handler  // serves /ui/; it may be nil
@@ -36,6 +37,7 @@ type Options struct {
 // Server serves the HTTP API on one listener.
 type Server struct {
 	executor *executor.Executor
+	owners   Owners
 	hosts    hostSet
 	origins  []string
 	console  http.Handler
@@ -50,7 +52,10 @@ type Server struct {
 
 // Start serves until Shutdown.
 func Start(opts Options) *Server {
-	s := &Server{executor: opts.Executor, hosts: newHostSet(opts.Hosts), origins: opts.Origins, console: opts.Console, notReady: opts.NotReady}
+	s := &Server{
+		executor: opts.Executor, owners: opts.Owners,
+		hosts: newHostSet(opts.Hosts), origins: opts.Origins, console: opts.Console, notReady: opts.NotReady,
+	}
 	s.stopping, s.stop = context.WithCancel(context.Background())
 	requests, cut := context.WithCancel(context.Background())
 	s.cut = cut
