@@ -25,7 +25,7 @@ const (
 	Expire  Kind = 5 // also sent by Persist
 	Txn     Kind = 6 // also sent by Batch, Update, GetAtomic on busy keys, Add with WithTTL, and Expire or Persist with IfVersion
 	Scan    Kind = 7 // one per shard; also sent by Count and DeleteRange
-	Watch   Kind = 8 // one per shard
+	Watch   Kind = 8 // one per watch, and another whenever some of its shards resume
 )
 
 // The numbers are those of the wire.

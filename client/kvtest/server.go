@@ -167,6 +167,7 @@ func (s *Server) start() (err error) {
 		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: time.Second, PermitWithoutStream: true}),
 	)
 	kvv1.RegisterKVServer(s.grpc, s)
+	kvv1.RegisterWatchesServer(s.grpc, watchesService{server: s})
 	s.serveEphemeral()
 	s.running.Go(func() { _ = s.grpc.Serve(s.listener) }) // ends by Stop, or the listener's end
 	for _, sh := range s.shards {
