@@ -72,8 +72,8 @@
 // # Waiting
 //
 // Locks are not fair: there is no queue, and the next holder is chosen at random. Each
-// waiter keeps a watch open, which receives three small events per TTL. A node serves up to
-// 4,096 watches.
+// waiter keeps a watch open, which receives three small events per TTL. A waiter that
+// cannot watch, for example because the nodes are at their limit, polls the lock instead.
 //
 // To avoid a thundering herd, each waiter delays its attempt by a random time of up to half
 // a second, longer when there are more waiters. It skips the attempt if it learns that

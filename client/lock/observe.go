@@ -77,9 +77,17 @@ func read(ctx context.Context, c *client.Client, key string) (Holder, uint64, er
 // may miss changes, and then continues with the current holder. An error, such as one from
 // [client.Client.Watch], ends the iteration.
 func Observe(ctx context.Context, c *client.Client, key string) iter.Seq2[Holder, error] {
+	return observe(ctx, c, key, client.WithResync())
+}
+
+// observe is Observe with options for its watch. With client.WithStalls, a stall is an error.
+func observe(ctx context.Context, c *client.Client, key string, opts ...client.WatchOption) iter.Seq2[Holder, error] {
 	return func(yield func(Holder, error) bool) {
 		o := observer{yield: yield}
-		for ch, err := range c.Watch(ctx, client.Key(key), client.WithResync()) {
+		for ch, err := range c.Watch(ctx, client.Key(key), opts...) {
+			if ch.Kind == client.Stalled {
+				err = ch.Err
+			}
 			if err == nil && ch.Kind == client.Progress { // the watch is set up: what was before is to be read
 				o.now, o.version, err = read(ctx, c, key)
 			} else if err != nil {

@@ -14,8 +14,10 @@ const (
 	// write, and the news of it. All of them together get no more than maxDelay.
 	perWaiter = 2 * time.Millisecond
 	maxDelay  = 500 * time.Millisecond
-	// outagePause is between requests, and between watches, during an outage.
+	// outagePause is between requests, and between polls, during an outage.
 	outagePause = time.Second
+	// pollsPerWatch is how often a waiter reads the lock before it tries to watch it again.
+	pollsPerWatch = 5
 )
 
 // drawDelay is when this waiter tries to take a lock that has come free. If all tried at once,
@@ -76,23 +78,29 @@ func (a *attempt) wait(ctx context.Context) (*Lease, error) {
 	}
 }
 
-// follow hands on what Observe tells, through outages, until ctx ends.
+// follow hands on what Observe tells, through outages, until ctx ends. Whenever the lock cannot be
+// watched, for example because the nodes are at their limit of watches, it reads the lock instead.
 func follow(ctx context.Context, c *client.Client, key string, seen chan<- observation) {
+	tell := func(h Holder, err error) bool {
+		if err != nil && isTemporary(err) {
+			return false
+		}
+		select {
+		case seen <- observation{h, err}:
+			return true
+		case <-ctx.Done():
+			return false
+		}
+	}
 	for {
-		for h, err := range Observe(ctx, c, key) {
-			if err != nil && isTemporary(err) {
-				break
-			}
+		observe(ctx, c, key, client.WithResync(), client.WithStalls())(tell)
+		for range pollsPerWatch {
+			tell(Current(ctx, c, key))
 			select {
-			case seen <- observation{h, err}:
+			case <-time.After(outagePause):
 			case <-ctx.Done():
 				return
 			}
-		}
-		select {
-		case <-time.After(outagePause):
-		case <-ctx.Done():
-			return
 		}
 	}
 }
