@@ -4,6 +4,7 @@ import (
 	"context"
 	"iter"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/ringfort/ringfort/shardmap"
@@ -246,6 +247,19 @@ func (t EventType) String() string {
 		return eventNames[t]
 	}
 	return eventNames[0]
+}
+
+// ParseEventTypes parses a comma-separated list of the names that [EventType.String] returns. It
+// fails with [ErrInvalid] if a name is empty or unknown.
+func ParseEventTypes(list string) (types []EventType, _ error) {
+	for name := range strings.SplitSeq(list, ",") {
+		i := slices.Index(eventNames[:], name)
+		if i < int(EventPut) {
+			return nil, invalid(verbWatch.String(), "", "%s is not one of put, delete, expire and deadline", quoteKey(name))
+		}
+		types = append(types, EventType(i))
+	}
+	return types, nil
 }
 
 // Event describes the effect of one write on one key.

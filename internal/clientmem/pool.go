@@ -23,6 +23,9 @@ type Pool struct {
 // NewPool returns a pool of limit bytes. It calls refuse for the error of each refusal by an account.
 func NewPool(limit int64, refuse func() error) *Pool { return &Pool{limit: limit, refuse: refuse} }
 
+// Limit returns the size of the pool.
+func (p *Pool) Limit() int64 { return p.limit }
+
 // InUse returns the bytes that are charged.
 func (p *Pool) InUse() int { return int(p.used.Load()) }
 

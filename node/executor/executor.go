@@ -63,7 +63,7 @@ func New(opts Options) (*Executor, error) {
 		}
 	}
 	e := &Executor{opts: opts, numbers: newNumbers(seeds[0])}
-	e.scans, e.watches = newRangeClient(&e.opts, seeds[1], maxScans), newRangeClient(&e.opts, seeds[2], MaxWatches)
+	e.scans, e.watches = newRangeClient(&e.opts, seeds[1], maxScans), newRangeClient(&e.opts, seeds[2], maxWatches(e.Memory()))
 	return e, nil
 }
 

@@ -13,25 +13,8 @@ import (
 	"github.com/ringfort/ringfort/node/kvserver"
 )
 
-const (
-	// maxScans bounds the scans in progress, each of which may buffer about 24 MiB. Others wait.
-	maxScans = 16
-	// MaxWatches bounds the watches in progress. Others are refused.
-	MaxWatches = 1024
-)
-
-// Watch is client.Client.Watch with the caller's permissions.
-func (e *Executor) Watch(ctx context.Context, keys client.Keys, opts ...client.WatchOption) iter.Seq2[client.Changes, error] {
-	return stream(ctx, e, kvserver.VerbWatch, keys, func(c *client.Client) iter.Seq2[client.Changes, error] {
-		return evictable(ctx, func(ctx context.Context) iter.Seq2[client.Changes, error] { return c.Watch(ctx, keys, opts...) })
-	})
-}
-
-// AuthorizeWatch reports whether the caller may still watch the keys. Watch checks that only when it
-// delivers something, so an idle watch calls this from time to time.
-func (e *Executor) AuthorizeWatch(ctx context.Context, keys client.Keys) error {
-	return e.authorizeRange(ctx, kvserver.VerbWatch, keys)
-}
+// maxScans bounds the scans in progress, each of which may buffer about 24 MiB. Others wait.
+const maxScans = 16
 
 // stream passes on what the client library delivers for as long as the caller may see it (X1).
 func stream[T any](ctx context.Context, e *Executor, verb kvserver.Verb, keys client.Keys, open func(*client.Client) iter.Seq2[T, error]) iter.Seq2[T, error] {
@@ -63,27 +46,12 @@ func (e *Executor) authorizeRange(ctx context.Context, verb kvserver.Verb, keys 
 	return e.opts.Guard.AuthorizeRange(ctx, verb, []byte(from), []byte(to))
 }
 
-// enter authorizes and admits a scan or a watch.
+// enter authorizes and admits a scan.
 func (e *Executor) enter(ctx context.Context, verb kvserver.Verb, keys client.Keys) (c *client.Client, leave func(), err error) {
 	if err := e.authorizeRange(ctx, verb, keys); err != nil {
 		return nil, nil, err
 	}
-	if verb == kvserver.VerbWatch {
-		return e.enterWatch(ctx)
-	}
 	return e.enterScan(ctx)
-}
-
-func (e *Executor) enterWatch(ctx context.Context) (c *client.Client, leave func(), err error) {
-	if c, err = e.watches.get(ctx); err != nil {
-		return nil, nil, err
-	}
-	select {
-	case e.watches.running <- struct{}{}:
-		return c, func() { <-e.watches.running }, nil
-	default:
-		return nil, nil, kverr.New(kverr.Overloaded, "this node has reached its limit of %d watches; use another node", MaxWatches)
-	}
 }
 
 func (e *Executor) enterScan(ctx context.Context) (c *client.Client, leave func(), err error) {
@@ -131,8 +99,7 @@ func (r *rangeClient) get(ctx context.Context) (*client.Client, error) {
 	}
 	var err error
 	r.client, err = client.Open(ctx, strings.Join(addresses, ","), client.WithClusterID(m.ClusterID()), client.WithTimeout(Timeout),
-		client.WithDialer(r.opts.Peers.Dial), client.WithClock(r.opts.Clock), client.WithRand(rand.NewChaCha8(r.seed)),
-		client.WithDialOptions(chargeWatches(r.opts.Local.Memory())...))
+		client.WithDialer(r.opts.Peers.Dial), client.WithClock(r.opts.Clock), client.WithRand(rand.NewChaCha8(r.seed)))
 	return r.client, fromClient(err)
 }
 

@@ -18,8 +18,9 @@ import (
 // query holds the parameters of a request.
 type query map[string]string
 
-// parseQuery refuses malformed, unknown and repeated parameters (H4).
-func parseQuery(raw string, accepted []string) (query, error) {
+// parseQuery refuses malformed, unknown and repeated parameters (H4). Of a parameter that may be
+// repeated, the query holds the first value.
+func parseQuery(raw string, accepted []string, repeatable ...string) (query, error) {
 	values, err := url.ParseQuery(raw)
 	if err != nil {
 		return nil, invalid.errorf("the query is malformed: %v", err)
@@ -29,7 +30,7 @@ func parseQuery(raw string, accepted []string) (query, error) {
 		switch {
 		case !slices.Contains(accepted, name):
 			return nil, invalid.errorf("unknown parameter %.64q; this route accepts %s", name, cmp.Or(strings.Join(accepted, ", "), "none"))
-		case len(values[name]) > 1:
+		case len(values[name]) > 1 && !slices.Contains(repeatable, name):
 			return nil, invalid.errorf("the parameter %s is repeated", name)
 		}
 		q[name] = values[name][0]

@@ -4,19 +4,22 @@ import (
 	"bytes"
 	"context"
 	"fmt"
+	"maps"
+	"net/url"
 	"sync"
 	"time"
 
 	"github.com/ringfort/ringfort/client"
+	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/internal/kvjson"
 	"github.com/ringfort/ringfort/node/executor"
 )
 
 const (
-	// heartbeatEvery keeps proxies from closing an idle stream. It also limits progress events, since
-	// each shard reports progress every second and the id grows with the number of shards.
+	// heartbeatEvery keeps proxies from closing an idle stream.
 	heartbeatEvery = 10 * time.Second
-	// recheckEvery is how often an idle watch is authorized again.
+	// recheckEvery is how often an idle watch is authorized again. It also limits the progress
+	// events that follow changes without an id, and those that report a stall.
 	recheckEvery = time.Second
 	// refusalWait is how long a resumed watch delays its status while nothing happens. The client
 	// library does not confirm such a watch, and only a status stops an EventSource from reconnecting
@@ -29,9 +32,11 @@ const (
 )
 
 type watchRequest struct {
-	keys     client.Keys
-	keysOnly bool
-	from     client.Token // zero starts now
+	keys        []client.Keys
+	types       []client.EventType // nil selects all
+	keysOnly    bool
+	periodicIDs bool         // changes have no id (ADR 0030)
+	from        client.Token // zero starts now
 }
 
 // notice is one result of the executor's watch.
@@ -54,8 +59,16 @@ func (x *exchange) watch() error {
 }
 
 func (x *exchange) parseWatch() (r watchRequest, err error) {
-	if r.keys, err = x.query.keys(); err != nil {
+	if r.keys, err = x.query.watchedKeys(x.r.URL.Query()); err != nil {
 		return r, err
+	}
+	if x.query.has("events") {
+		if r.types, err = client.ParseEventTypes(x.query["events"]); err != nil {
+			return r, invalid.errorf("events: %.64q is not a list of put, delete, expire and deadline", x.query["events"])
+		}
+	}
+	if r.periodicIDs = x.query["ids"] == "periodic"; x.query.has("ids") && !r.periodicIDs && x.query["ids"] != "all" {
+		return r, invalid.errorf("ids: %.64q is neither all nor periodic", x.query["ids"])
 	}
 	if r.keysOnly, err = x.query.flag("keys_only"); err != nil {
 		return r, err
@@ -75,12 +88,36 @@ func (x *exchange) parseWatch() (r watchRequest, err error) {
 	return r, nil
 }
 
+// watchedKeys returns one selection for each key or prefix among all values of the query.
+func (q query) watchedKeys(all url.Values) ([]client.Keys, error) {
+	name, one := "prefix", maps.Clone(q)
+	if q.has("key") {
+		name = "key"
+	}
+	selections := make([]client.Keys, max(1, len(all[name])))
+	if len(selections) > client.MaxWatchSelections {
+		return nil, invalid.errorf("a watch takes at most %d keys or prefixes", client.MaxWatchSelections)
+	}
+	for i := range selections {
+		if q.has(name) {
+			one[name] = all[name][i]
+		}
+		var err error
+		if selections[i], err = one.keys(); err != nil {
+			return nil, err
+		}
+	}
+	return selections, nil
+}
+
 // eventStream writes a watch as server-sent events.
 type eventStream struct {
 	*exchange
 	watchRequest
 	open     bool         // the status has been sent
 	position client.Token // the client has been sent every change up to here
+	behind   bool         // a change was sent after the last id
+	stall    error        // the cause of a stall that the client has not been told of
 
 	notices     <-chan notice    // nil while an event waits for memory
 	unsubscribe func()           // ends the watch behind notices, and may be repeated
@@ -91,7 +128,10 @@ type eventStream struct {
 
 // subscribe starts the executor's watch at the current position.
 func (s *eventStream) subscribe() {
-	opts := []client.WatchOption{client.WithProgress()}
+	opts := []client.WatchOption{client.ProgressEvery(heartbeatEvery), client.WithStalls()}
+	if s.types != nil {
+		opts = append(opts, client.OnlyEvents(s.types...))
+	}
 	if s.keysOnly {
 		opts = append(opts, client.KeysOnly())
 	}
@@ -135,10 +175,9 @@ func (s *eventStream) run() (err error) {
 	if s.from.IsZero() {
 		wait = executor.Timeout
 	}
-	opening, recheck, heartbeat := time.NewTimer(wait), time.NewTicker(recheckEvery), time.NewTicker(heartbeatEvery)
+	opening, recheck := time.NewTimer(wait), time.NewTicker(recheckEvery)
 	defer opening.Stop()
 	defer recheck.Stop()
-	defer heartbeat.Stop()
 	for err == nil {
 		select {
 		case n := <-s.notices:
@@ -147,10 +186,8 @@ func (s *eventStream) run() (err error) {
 			s.subscribe()
 		case <-opening.C:
 			err = s.begin()
-		case <-heartbeat.C:
-			err = s.progress()
 		case <-recheck.C:
-			err = s.executor.AuthorizeWatch(s.ctx, s.keys)
+			err = s.recheck()
 		case <-s.server.stopping.Done():
 			err = unavailable.errorf("this node is stopping; use another node")
 		case <-s.ctx.Done():
@@ -160,11 +197,22 @@ func (s *eventStream) run() (err error) {
 	return err
 }
 
+func (s *eventStream) recheck() error {
+	if err := s.executor.AuthorizeWatch(s.ctx, s.keys); err != nil || !s.open || !s.behind && s.stall == nil {
+		return err
+	}
+	return s.progress()
+}
+
 // begin sends the status and the starting position, unless it has done so.
 func (s *eventStream) begin() error {
 	switch {
 	case s.open:
 		return nil
+	case s.stall != nil && kverr.KindOf(s.stall) == kverr.Overloaded:
+		return s.stall
+	case s.position.IsZero() && s.stall != nil:
+		return unavailable.errorf("the watch could not be established on every shard within %v: %v", executor.Timeout, s.stall)
 	case s.position.IsZero():
 		return unavailable.errorf("the watch could not be established on every shard within %v; see kvctl cluster status", executor.Timeout)
 	}
@@ -175,11 +223,19 @@ func (s *eventStream) begin() error {
 }
 
 func (s *eventStream) forward(n notice) error {
-	if n.err != nil {
+	switch {
+	case n.err != nil:
 		return n.err
-	}
-	if n.Kind != client.ChangeSet {
-		s.position = n.Token
+	case n.Kind == client.Stalled:
+		s.stall = n.Err
+		return nil
+	case n.Kind == client.Resumed:
+		return nil
+	case n.Kind == client.Progress:
+		if s.position = n.Token; s.open {
+			return s.progress()
+		}
+		s.stall = nil // the watch is established
 		return s.begin()
 	}
 	if err := s.begin(); err != nil {
@@ -191,26 +247,44 @@ func (s *eventStream) forward(n notice) error {
 			return s.awaitMemory(n.Changes, err)
 		}
 	}
-	event := formatEvent("change", n.Token, changeSetOf(n.Changes, s.keysOnly))
+	id := n.Token
+	if s.periodicIDs {
+		id = client.Token{}
+	}
+	event := formatEvent("change", id, changeSetOf(n.Changes, s.keysOnly))
 	if err := s.memory.Cover(len(event)); err != nil {
 		return s.awaitMemory(n.Changes, err)
 	}
 	if n.Covers(s.refusedKey) { // other shards can deliver while that event still waits
 		s.refusedAt = time.Time{}
 	}
-	s.position = n.Token
+	s.position, s.behind = n.Token, s.periodicIDs
 	return s.send(event)
 }
 
-func (s *eventStream) progress() error { return s.event("progress", struct{}{}) }
+func (s *eventStream) progress() error {
+	var data struct {
+		Stalled string `json:"stalled,omitempty"`
+	}
+	if s.stall != nil {
+		data.Stalled = s.stall.Error()
+	}
+	s.behind, s.stall = false, nil
+	return s.event("progress", data)
+}
 
 func (s *eventStream) event(name string, data any) error {
 	return s.send(formatEvent(name, s.position, data))
 }
 
-// formatEvent puts the id last, so that a client which stores it at once has the whole event.
+// formatEvent puts the id last, so that a client which stores it at once has the whole event. It
+// omits a zero id, because an empty one would make an EventSource forget its position.
 func formatEvent(name string, id client.Token, data any) []byte {
-	event := fmt.Appendf(nil, "event: %s\ndata: %sid: %s\n\n", name, encode(data), id)
+	event := fmt.Appendf(nil, "event: %s\ndata: %s", name, encode(data))
+	if !id.IsZero() {
+		event = fmt.Appendf(event, "id: %s\n", id)
+	}
+	event = append(event, '\n')
 	// Some clients split lines at U+0085, the only Unicode line boundary that encode does not escape.
 	if nextLine := []byte("\u0085"); bytes.Contains(event, nextLine) {
 		event = bytes.ReplaceAll(event, nextLine, []byte(`\u0085`))
@@ -228,13 +302,14 @@ type change struct {
 	Type string `json:"type"`
 	kvjson.Key
 	kvjson.Value
-	Expires time.Time `json:"expires,omitzero"`
+	Expires   time.Time `json:"expires,omitzero"`
+	Ephemeral bool      `json:"ephemeral,omitempty"`
 }
 
 func changeSetOf(changes client.Changes, keysOnly bool) changeSet {
 	set := changeSet{Version: changes.Version}
 	for _, e := range changes.Events {
-		c := change{Type: e.Type.String(), Key: kvjson.Text.Key(e.Key), Expires: e.Expires.UTC()}
+		c := change{Type: e.Type.String(), Key: kvjson.Text.Key(e.Key), Expires: e.Expires.UTC(), Ephemeral: e.Ephemeral}
 		if e.Type == client.EventPut && !keysOnly {
 			c.Value = kvjson.Text.Value(e.Value)
 		}

@@ -76,7 +76,7 @@ var clients = []Mutant{
 		Name: "silent-stream-trusted",
 		Bug:  "A watch whose stream has died without a word waits for ever (opensandbox#1673, #1533).",
 		Edits: []Edit{{
-			File: "client/watch_shard.go",
+			File: "client/watch_stream.go",
 			Old:  "disarm := c.arm(watchIdleTimeout)",
 			New:  "disarm := c.arm(1000 * watchIdleTimeout)",
 		}},

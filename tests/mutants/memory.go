@@ -34,11 +34,11 @@ var memory = []Mutant{
 	},
 	{
 		Name: "http-watch-frames-uncharged",
-		Bug:  "Each slow HTTP watcher makes the node buffer 4 MiB for each shard.",
+		Bug:  "Each slow HTTP watcher makes the node buffer changes outside the pool.",
 		Edits: []Edit{{
-			File: "node/executor/ranges.go",
-			Old:  "chargeWatches(r.opts.Local.Memory())...",
-			New:  "",
+			File: "node/executor/watches.go",
+			Old:  "clientmem.WithWatchAccount(ctx, buffer)",
+			New:  "ctx",
 		}},
 		Suite: []string{"http-memory"},
 	},
