@@ -16,7 +16,7 @@ type watchFlags struct {
 	coding
 	rangeFlags
 	marks           bool
-	token           string
+	token, events   string
 	limit           int
 	follower        bool
 	keysOnly        bool
@@ -26,16 +26,16 @@ type watchFlags struct {
 func (a *app) watchCommand() *cobra.Command {
 	var f watchFlags
 	cmd := &cobra.Command{
-		Use:        "watch KEY | [PREFIX] --prefix",
+		Use:        "watch KEY... | [PREFIX...] --prefix",
 		SuggestFor: []string{"subscribe", "tail", "follow"},
-		Short:      "Watch a key or a prefix for changes",
-		Long: `Print the changes of a key as they happen, or with --prefix those of all keys that start with the
-argument. The watch runs until it is interrupted (exit code 0) or reaches --limit.
+		Short:      "Watch keys or prefixes for changes",
+		Long: `Print the changes of some keys as they happen, or with --prefix those of all keys that start with
+one of the arguments. The watch runs until it is interrupted (exit code 0) or reaches --limit.
 
 Each change is printed immediately as a tab-separated line with the type, the key, and the value or
 expiration time. The type is put, delete, expire (the key expired) or deadline (its TTL was set or
 removed). -o ndjson and -o json both print one object per line, with type, key, value, expires,
-version and token.
+version and token. --events selects some of the types.
 
 Changes within a shard arrive in order, without gaps or duplicates. Changes that were written
 together arrive as a group, and only the last change of a group has a token.
@@ -58,8 +58,9 @@ If it stays unavailable for a minute, the watch fails with exit code 5.`,
   kvctl watch --prefix --progress -o ndjson          # all keys, with progress tokens
   kvctl watch job/ --prefix --token "$TOKEN"         # resume an earlier watch
   kvctl watch job/ --prefix --initial --resync       # keep a mirror in sync
+  kvctl watch a/ b/ --prefix --events delete,expire  # keys that disappear
   kvctl watch ready --limit 1                        # wait for a change`,
-		Args:                  atMostOne("KEY"),
+		Args:                  cobra.ArbitraryArgs,
 		DisableFlagsInUseLine: true,
 		Annotations:           map[string]string{needsTarget: "", outputs: "table json ndjson raw"},
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -67,7 +68,7 @@ If it stays unavailable for a minute, the watch fails with exit code 5.`,
 			if err != nil {
 				return err
 			}
-			if !f.prefix && len(args) > 0 {
+			if !f.prefix && len(args) == 1 {
 				a.note("watching only the key %q; --prefix watches all keys that start with it", args[0])
 			}
 			return a.withStream(cmd.Context(), func(c *client.Client) error {
@@ -79,6 +80,7 @@ If it stays unavailable for a minute, the watch fails with exit code 5.`,
 	f.rangeFlags.register(cmd)
 	flags := cmd.Flags()
 	flags.StringVar(&f.token, "token", "", "resume after the position of this token")
+	flags.StringVar(&f.events, "events", "", "print only these types of change, separated by commas")
 	flags.IntVar(&f.limit, "limit", 0, "stop after this many changes and items; the last group is printed in full")
 	flags.BoolVar(&f.initial, "initial", false, "print the existing keys first, then the changes")
 	flags.BoolVar(&f.resync, "resync", false, "if changes are no longer available, print the existing keys and continue")
@@ -88,20 +90,59 @@ If it stays unavailable for a minute, the watch fails with exit code 5.`,
 	return cmd
 }
 
-func (f *watchFlags) parse(cmd *cobra.Command, args []string) (keys client.Keys, opts []client.WatchOption, err error) {
-	ranged := given(cmd, "from") || given(cmd, "to")
+// selections returns one selection for each argument, or the one that the flags describe.
+func (f *watchFlags) selections(cmd *cobra.Command, args []string) ([]client.Keys, error) {
+	ranged := f.prefix || given(cmd, "from") || given(cmd, "to")
 	switch {
-	case f.prefix || ranged:
-		keys, err = f.rangeFlags.keys(cmd, f.coding, args)
+	case len(args) > client.MaxWatchSelections:
+		return nil, usageErrorf("", "kvctl watch takes at most %d keys or prefixes", client.MaxWatchSelections)
+	case len(args) == 0 && !ranged:
+		return nil, usageErrorf("kvctl watch --prefix watches every key", "kvctl watch needs a KEY, --prefix, --from or --to")
 	case len(args) == 0:
-		return keys, nil, usageErrorf("kvctl watch --prefix watches every key", "kvctl watch needs a KEY, --prefix, --from or --to")
-	default:
-		var key string
-		key, err = f.decode("KEY", args[0])
-		keys = client.Key(key)
+		keys, err := f.rangeFlags.keys(cmd, f.coding, nil)
+		return []client.Keys{keys}, err
 	}
-	if err != nil {
+	all := make([]client.Keys, len(args))
+	for i, arg := range args {
+		var err error
+		if ranged {
+			all[i], err = f.rangeFlags.keys(cmd, f.coding, []string{arg})
+		} else {
+			arg, err = f.decode("KEY", arg)
+			all[i] = client.Key(arg)
+		}
+		if err != nil {
+			return nil, err
+		}
+	}
+	return withoutNested(all), nil
+}
+
+// withoutNested sorts keys or prefixes and drops those that another one includes, so that a reset
+// prints no key twice.
+func withoutNested(all []client.Keys) (outer []client.Keys) {
+	from := func(k client.Keys) string { from, _ := k.Bounds(); return from }
+	slices.SortFunc(all, func(a, b client.Keys) int { return cmp.Compare(from(a), from(b)) })
+	end := ""
+	for i, k := range all {
+		if i == 0 || end != "" && from(k) >= end {
+			outer = append(outer, k)
+			_, end = k.Bounds()
+		}
+	}
+	return outer
+}
+
+func (f *watchFlags) parse(cmd *cobra.Command, args []string) (keys []client.Keys, opts []client.WatchOption, err error) {
+	if keys, err = f.selections(cmd, args); err != nil {
 		return keys, nil, err
+	}
+	if given(cmd, "events") {
+		types, err := client.ParseEventTypes(f.events)
+		if err != nil {
+			return keys, nil, usageErrorf("", "--events: %q is not a list of put, delete, expire and deadline", f.events)
+		}
+		opts = append(opts, client.OnlyEvents(types...))
 	}
 	if given(cmd, "limit") && f.limit < 1 {
 		return keys, nil, usageErrorf("", "--limit: %d is not positive", f.limit)
@@ -134,7 +175,7 @@ type watching struct {
 	*app
 	watchFlags
 	client *client.Client
-	keys   client.Keys
+	keys   []client.Keys
 	opts   []client.WatchOption // but where to begin
 	out    *changes
 	from   client.Token // everything before it has been printed
@@ -142,7 +183,7 @@ type watching struct {
 	ready  bool         // standard error has been told that the watch is set up
 }
 
-func (a *app) watch(ctx context.Context, c *client.Client, f watchFlags, keys client.Keys, opts []client.WatchOption) error {
+func (a *app) watch(ctx context.Context, c *client.Client, f watchFlags, keys []client.Keys, opts []client.WatchOption) error {
 	w := &watching{app: a, watchFlags: f, client: c, keys: keys, opts: opts, out: &changes{a.newLines(f.coding), f.keysOnly}}
 	var err error
 	if w.from, err = client.ParseToken(f.token); err != nil {
@@ -189,7 +230,7 @@ func (w *watching) follow(ctx context.Context) error {
 	if !w.from.IsZero() {
 		opts = append(slices.Clip(opts), client.From(w.from))
 	}
-	for ch, err := range w.client.Watch(ctx, w.keys, opts...) {
+	for ch, err := range w.client.WatchMany(ctx, w.keys, opts...) {
 		if err == nil {
 			err = w.show(ch)
 		}
@@ -243,22 +284,47 @@ func (w *watching) reset(ctx context.Context) error {
 	if err := w.out.mark("reset", client.Token{}); err != nil {
 		return err
 	}
+	var from client.Token
+	if len(w.keys) > 1 {
+		// The scans have no common position, so the watch continues from one that precedes them all.
+		for ch, err := range w.client.WatchMany(ctx, w.keys) {
+			if err != nil {
+				return err
+			}
+			from = ch.Token
+			break
+		}
+	}
+	for _, keys := range w.keys {
+		token, err := w.items(ctx, keys)
+		if err != nil {
+			return err
+		}
+		if from.IsZero() {
+			from = token
+		}
+	}
+	w.from, w.ready = from, true
+	return w.out.mark("synced", w.from)
+}
+
+// items prints the existing keys of one selection, and returns the position of its scan.
+func (w *watching) items(ctx context.Context, keys client.Keys) (client.Token, error) {
 	var report client.ScanReport
 	opts := []client.ScanOption{client.BySlot(), client.WithReport(&report)}
 	if w.keysOnly {
 		opts = append(opts, client.KeysOnly())
 	}
-	for item, err := range w.client.Scan(ctx, w.keys, opts...) {
+	for item, err := range w.client.Scan(ctx, keys, opts...) {
 		if err == nil {
 			err = w.out.item(item)
 		}
 		if err != nil {
-			return err
+			return client.Token{}, err
 		}
 		w.seen++
 	}
-	w.from, w.ready = report.Token(), true
-	return w.out.mark("synced", w.from)
+	return report.Token(), nil
 }
 
 // changes writes what a watch gets.
@@ -291,6 +357,9 @@ func (c *changes) event(e client.Event, version uint64, token string) error {
 		}
 		if !e.Expires.IsZero() || e.Type == client.EventDeadline {
 			o = append(o, member{"expires", instant(e.Expires)})
+		}
+		if e.Ephemeral {
+			o = append(o, member{"ephemeral", true})
 		}
 		o = append(o, member{"version", version})
 		if token != "" {
