@@ -270,6 +270,7 @@ func (n *Node) kvOptions() kvserver.Options {
 	return kvserver.Options{
 		ClusterID: n.clusterID, Self: n.self.ID, Shards: dataShards{n}, Peers: forwarder{n}, Clock: n.deps.Clock,
 		Random: n.deps.Random, Failpoints: n.deps.Failpoints,
+		NodeView:  dataShards{n}.view,
 		Authorize: n.authorize, AuthorizeRange: n.authorizeRange, PermissionsVersion: func() uint64 { return n.access.Version() },
 		LeasesEnabled: func() bool { return n.maps.Map().Level() >= shardmap.LeaseLevel },
 		User:          func(ctx context.Context) string { return access.From(ctx).Name() },

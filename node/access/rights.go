@@ -67,6 +67,7 @@ func OfMethod(fullName string) Right {
 var ofService = map[string]Right{
 	healthv1.Health_ServiceDesc.ServiceName: Anybody,
 	kvv1.KV_ServiceDesc.ServiceName:         Keys,
+	kvv1.Ranges_ServiceDesc.ServiceName:     Keys,
 	kvv1.Watches_ServiceDesc.ServiceName:    Keys,
 	kvv1.Ephemeral_ServiceDesc.ServiceName:  Keys,
 	peerv1.Peer_ServiceDesc.ServiceName:     Nodes,

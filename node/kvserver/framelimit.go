@@ -41,6 +41,7 @@ func (s *Server) ServerOptions() []grpc.ServerOption {
 // Register adds the data API to a gRPC server that was built with ServerOptions.
 func (s *Server) Register(to grpc.ServiceRegistrar) {
 	s.register(to, kvv1.KV_ServiceDesc, kvv1.File_kv_v1_kv_proto, s)
+	s.register(to, kvv1.Ranges_ServiceDesc, kvv1.File_kv_v1_ranges_proto, s.Ranges())
 	s.register(to, kvv1.Watches_ServiceDesc, kvv1.File_kv_v1_watches_proto, s.Watches())
 }
 

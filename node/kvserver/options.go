@@ -118,6 +118,8 @@ type Options struct {
 	ClusterID func() string
 	Self      shardmap.NodeID
 	Shards    Shards
+	// NodeView opens a view of several local replicas. If it is nil, kv.v1.Ranges is not implemented.
+	NodeView func(context.Context, *replica.NodeReadSpec) (NodeView, error)
 	// Peers may be nil: then nothing is forwarded.
 	Peers Peers
 	Clock clock.Clock
