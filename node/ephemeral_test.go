@@ -1,0 +1,136 @@
+package node_test
+
+import (
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
+	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
+	"github.com/ringfort/ringfort/api/wire"
+	"github.com/ringfort/ringfort/client"
+	"github.com/ringfort/ringfort/internal/certs"
+	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/internal/testcert"
+	"github.com/ringfort/ringfort/node/nodetest"
+	"github.com/ringfort/ringfort/shardmap"
+)
+
+// unrenewedPut creates an ephemeral key for which nobody sends keep-alives.
+func unrenewedPut(key string) *kvv1.PutRequest {
+	return &kvv1.PutRequest{Key: []byte(key), Expiry: kvv1.Expiry_EXPIRY_WITH_OWNER, TtlUs: 2e6, Owner: make([]byte, 16)}
+}
+
+func TestEK3_EK4_LiveEphemeralKeysSurvive(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := nodetest.Start(t, nodetest.Options{Logger: logger(), Nodes: 4, Shards: 1})
+		owner := newLeaseUser(t, c)
+		versions := make(map[string]uint64)
+		for i := range 8 {
+			r, err := owner.Register(t.Context(), fmt.Sprint("k", i), nil, client.MinEphemeralTTL, client.WithoutRestore())
+			if err != nil {
+				t.Fatal(err)
+			}
+			versions[r.Key()] = r.Version()
+		}
+		survives := func(what string, err error) {
+			t.Helper()
+			if err != nil {
+				t.Fatalf("%s: %v", what, err)
+			}
+			time.Sleep(7 * time.Second) // longer than a new leader waits
+			for key, version := range versions {
+				if item, err := owner.Get(t.Context(), key); err != nil || item.Version != version || !item.Ephemeral {
+					t.Fatalf("after %s, %s is %+v: %v", what, key, item, err)
+				}
+			}
+		}
+		with, without := holders(c, 2)
+		if leader := leaderOf(c, 2); leader != nil {
+			with[0] = leader
+		}
+		_, err := move(t, c, 2, with[0], without[0])
+		survives("a move", err)
+		_, err = split(t, c, &adminv1.SplitShardRequest{Shard: 2})
+		survives("a split", err)
+		_, err = merge(t, c, &adminv1.MergeShardRequest{Shard: 2})
+		survives("a merge", err)
+
+		links := func(set func(a, b int)) {
+			for a := range c.Servers {
+				for b := range a {
+					set(a, b)
+				}
+				set(a, nodetest.Outside)
+			}
+		}
+		links(c.Network.CutBoth)
+		time.Sleep(20 * time.Second)
+		links(c.Network.HealBoth)
+		survives("a partition of everything", nil)
+
+		for _, s := range c.Servers {
+			s.Crash(0, rand.New(rand.NewPCG(1, 1)))
+		}
+		time.Sleep(time.Minute)
+		for _, s := range c.Servers {
+			err = errors.Join(err, s.Start())
+		}
+		survives("a restart of all nodes", err)
+
+		if _, err := dial(t, c, 0).Put(t.Context(), unrenewedPut("dead")); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(client.MinEphemeralTTL + time.Second)
+		if _, err := owner.Get(t.Context(), "dead"); !errors.Is(err, client.ErrNotFound) {
+			t.Errorf("a key without keep-alives: %v", err)
+		}
+	})
+}
+
+func TestEphemeralKeysNeedClusterVersion4(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := nodetest.Start(t, nodetest.Options{Logger: logger(), Nodes: 1, Shards: 1, NewestLevel: func(int) int { return shardmap.TxnLevel }})
+		_, byClient := newLeaseUser(t, c).Register(t.Context(), "k", nil, time.Minute)
+		_, byNode := dial(t, c, 0).Put(t.Context(), unrenewedPut("k"))
+		for _, err := range []error{byClient, byNode} {
+			if err == nil || !strings.Contains(err.Error(), "cluster version 4") {
+				t.Errorf("got %v", err)
+			}
+		}
+	})
+}
+
+func TestEK5_OwnersBelongToTheirUser(t *testing.T) {
+	hosts := testHosts
+	dir := testcert.Dir(t, hosts, []string{"root", "both"})
+	synctest.Test(t, func(t *testing.T) {
+		c := secureCluster(t, dir, hosts, nil)
+		table, _ := cellTable(t)
+		setAccess(t, c, dir, table)
+		leader := leaderOf(c, 2).Index
+		root := holder{t, dir, certs.Identity{Kind: certs.User, Name: "root"}}.conn(c, leader, false)
+		both := holder{t, dir, certs.Identity{Kind: certs.User, Name: "both"}}.conn(c, leader, false)
+		put := unrenewedPut("k")
+		if _, err := kvv1.NewKVClient(root).Put(t.Context(), put); err != nil {
+			t.Fatal(err)
+		}
+		want := func(as kvv1.EphemeralClient, onBehalfOf string, keys uint64, kind kverr.Kind) {
+			t.Helper()
+			response, err := as.KeepAlive(t.Context(), &kvv1.KeepAliveRequest{Owner: put.Owner, User: onBehalfOf})
+			if response.GetKeys() != keys || kverr.KindOf(wire.ErrorFromStatus(err, wire.Unsent)) != kind {
+				t.Errorf("renewed %d keys (%v), want %d (%v)", response.GetKeys(), err, keys, kind)
+			}
+		}
+		want(kvv1.NewEphemeralClient(root), "", 1, kverr.None)
+		want(kvv1.NewEphemeralClient(both), "", 0, kverr.None)
+		want(kvv1.NewEphemeralClient(both), "root", 0, kverr.Denied)
+		table.GetUsers()[2].Disabled = true
+		setAccess(t, c, dir, table)
+		want(kvv1.NewEphemeralClient(both), "", 0, kverr.Denied)
+	})
+}
