@@ -53,6 +53,7 @@ type scenario struct {
 	factors       *factorChanger
 	mirrors       mirrors
 	loads         loads
+	owners        owners
 	quiet         time.Duration // when the faults were over and all shards led
 	rng           *rand.Rand
 	injected      map[fault.Kind]int
@@ -124,6 +125,9 @@ func run(t testing.TB, p Plan, logger *slog.Logger) (Report, []history.Op, error
 	}
 	s.comparer = &comparer{cluster: s.cluster, rng: rand.New(rand.NewPCG(p.Seed, 0xc0))}
 	s.indexes = newIndexChecker(s)
+	if err := s.startOwners(); err != nil {
+		return Report{}, nil, errors.Join(err, s.owners.finish(false))
+	}
 	stopWork, err := s.startClients()
 	if err != nil {
 		return Report{}, nil, err
@@ -139,6 +143,7 @@ func run(t testing.TB, p Plan, logger *slog.Logger) (Report, []history.Op, error
 	ops := s.work.history.Ops()
 	report := s.report(ops)
 	err = errors.Join(err, s.loads.finish(well, &s.plan, s.quiet, &report))
+	err = errors.Join(err, s.owners.finish(well))
 	return report, ops, errors.Join(err, s.comparer.differ, s.indexes.differ, errors.Join(s.cutter.errs...), checker.Join(checker.Register(ops), checker.Versions(ops), checker.Shards(ops)), report.loud())
 }
 
