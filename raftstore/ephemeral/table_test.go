@@ -86,8 +86,10 @@ func TestSilentOwnerLosesAllKeysAtOnce(t *testing.T) {
 func TestEK3_TimersRestart(t *testing.T) {
 	for name, interrupt := range map[string]func(*fakeShard){
 		"leadership": func(s *fakeShard) { s.lead(0); s.pass(time.Minute, 1); s.lead(2) },
-		"split":      func(s *fakeShard) { s.Replace(shardmap.Arc{To: 1}, slices.Values([]*state.Registration{s.stored["0"]})) },
-		"pause":      func(s *fakeShard) { s.now += time.Minute },
+		"split": func(s *fakeShard) {
+			s.Replace(shardmap.Arc{To: 1}, slices.Values([]*state.Registration{s.stored["0"]}))
+		},
+		"pause": func(s *fakeShard) { s.now += time.Minute },
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := newShard(t, 1)
