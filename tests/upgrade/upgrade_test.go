@@ -91,8 +91,10 @@ func (u *upgrade) run(level int, r *rand.Rand) {
 	u.replace(names[0], u.older) // the way back is open
 	u.replace(names[0], today())
 	u.replace(names[2], today())
+	u.wantNoIndex(names)
 	u.must("cluster", "upgrade", "finish")
 	u.kvctl("cluster", "upgrade").Wants(t, fmt.Sprintf("has level %d, the highest", shardmap.NewestLevel))
+	u.wantIndexed(names)
 	u.agree("the upgrade is finished")
 
 	u.up(4)
@@ -103,6 +105,7 @@ func (u *upgrade) run(level int, r *rand.Rand) {
 	u.must("shard", "split", "2")
 	u.agree("a shard was split")
 	finishLoad()
+	u.wantIndexed(names)
 	u.wantFilled()
 	u.refusesOlder(names[1])
 	u.olderMayNotJoin()
@@ -199,7 +202,7 @@ func (u *upgrade) logs(without string) span {
 
 func (u *upgrade) agree(after string) {
 	u.t.Helper()
-	if r := u.kvctl("cluster", "verify", "--timeout", "1m"); r.Code != 0 {
+	if r := u.kvctl("cluster", "verify", "--timeout", "1m"); r.Code != 0 || strings.Contains(r.Stdout, "key index") {
 		u.t.Fatalf("after %s: %v", after, r)
 	}
 	u.t.Logf("%s, and replicas are equal", after)
