@@ -143,12 +143,13 @@ func TestIX2_ADamagedIndexTableIsRebuiltAndQuarantinesNothing(t *testing.T) {
 	})
 }
 
-// indexTables flushes, and returns the files that hold entries. None may hold anything else.
+// indexTables returns the files that hold entries. None may hold anything else. It compacts everything
+// first, so that no later compaction replaces the files or meets their damage.
 func indexTables(t *testing.T, db *statedb.DB) (names []string) {
-	if err := db.Flush(); err != nil {
+	from, to := keyindex.Bounds()
+	if err := db.Compact(t.Context(), []byte{0}, to, false); err != nil {
 		t.Fatal(err)
 	}
-	from, to := keyindex.Bounds()
 	levels, err := db.SSTables(pebble.WithKeyRangeFilter(from, to))
 	if err != nil {
 		t.Fatal(err)
