@@ -6,12 +6,14 @@ import (
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/hashicorp/raft"
 
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/raftstore/replica"
+	"github.com/ringfort/ringfort/raftstore/state"
 	"github.com/ringfort/ringfort/raftstore/state/scan"
 	"github.com/ringfort/ringfort/shardmap"
 )
@@ -36,7 +38,12 @@ func twoIndexedShards(t *testing.T) *testCluster {
 // scanNode scans all slots linearizably.
 func scanNode(t *testing.T, s *Store, spec scan.Spec) (map[string]string, *replica.NodeViewInfo) {
 	t.Helper()
-	read := replica.NodeReadSpec{ReadSpec: replica.ReadSpec{Range: &replica.KeyRange{}}, Slots: []shardmap.Arc{{To: shardmap.Slots}}}
+	return scanNodeAt(t, s, replica.NodeReadSpec{}, spec)
+}
+
+func scanNodeAt(t *testing.T, s *Store, read replica.NodeReadSpec, spec scan.Spec) (map[string]string, *replica.NodeViewInfo) {
+	t.Helper()
+	read.Range, read.Slots = &replica.KeyRange{}, []shardmap.Arc{{To: shardmap.Slots}}
 	v, err := s.NodeView(context.Background(), &read, func(*shardmap.Record) bool { return true })
 	if err != nil {
 		t.Fatal(err)
@@ -163,4 +170,66 @@ func TestR1_ALeaderComparesItsLatestVotersWithTheAppliedOnes(t *testing.T) {
 	if sameVoters(configurationOf(four), three.Replicas) || sameVoters(configurationOf(three), four.Replicas) {
 		t.Error("an added or removed voter went unnoticed")
 	}
+}
+
+func TestTX5_ANodeViewWaitsForWriters(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, key := twoIndexedShards(t), keyIn(lowerHalf)
+		resolve := prepare(t, c.leader(2), 1, putOp(key, "new"))
+		c.agree(2)
+		for id, n := range c.nodes {
+			if _, info := scanNode(t, n.store, scan.Spec{}); len(info.Refused) != 1 || kverr.KindOf(info.Refused[0].Err) != kverr.Overloaded {
+				t.Errorf("node %s with a locked key: %+v", id, info)
+			}
+			_, info := scanNodeAt(t, n.store, replica.NodeReadSpec{ReadSpec: replica.ReadSpec{Level: replica.Any}}, scan.Spec{})
+			if len(info.Refused) != 0 || !info.Locked[key] {
+				t.Errorf("node %s at the level Any: %+v", id, info)
+			}
+		}
+		mustDo(t, c.leader(2), resolve, state.Applied)
+		for id, n := range c.nodes {
+			if found, _ := scanNode(t, n.store, scan.Spec{}); found[key] != "new" {
+				t.Errorf("node %s after the commit: %v", id, found)
+			}
+		}
+	})
+}
+
+func TestAFollowersNodeViewHasTheLeadersShardTime(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := twoIndexedShards(t)
+		time.Sleep(time.Second) // shard time goes on without an entry
+		for id, n := range c.nodes {
+			least := c.leader(2).shardNow()
+			if _, info := scanNode(t, n.store, scan.Spec{}); info.Parts[0].Now < least {
+				t.Errorf("node %s lets keys expire by %d, the leader by %d", id, info.Parts[0].Now, least)
+			}
+		}
+	})
+}
+
+func TestWeakerNodeViewsAskOnlyWhenTheyMust(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, key := twoIndexedShards(t), keyIn(lowerHalf)
+		follower := c.nodes[nodeID(3)].store
+		if follower == c.leader(2).store {
+			follower = c.nodes[nodeID(2)].store
+		}
+		session := replica.NodeReadSpec{ReadSpec: replica.ReadSpec{Level: replica.Session}}
+		session.MinVersions = []replica.ArcVersion{{Arc: shardmap.Arc{From: 10, To: 20}, Version: mustPut(t, c.leader(2), key, "1")}}
+		bounded := replica.NodeReadSpec{ReadSpec: replica.ReadSpec{Level: replica.BoundedStale, MaxAge: time.Second}}
+		for _, read := range []replica.NodeReadSpec{session, bounded} {
+			if found, _ := scanNodeAt(t, follower, read, scan.Spec{}); found[key] != "1" {
+				t.Errorf("level %d: found %v", read.Level, found)
+			}
+			if _, info := scanNodeAt(t, follower, read, scan.Spec{}); info.Served != replica.ByReplica {
+				t.Errorf("level %d asked again: %+v", read.Level, info)
+			}
+		}
+		c.isolate(follower.opts.Self, true)
+		time.Sleep(2 * bounded.MaxAge)
+		if _, info := scanNodeAt(t, follower, bounded, scan.Spec{}); len(info.Parts) != 0 {
+			t.Errorf("R4: an index that is too old served %+v", info)
+		}
+	})
 }
