@@ -66,6 +66,7 @@ func (n *Node) status() *adminv1.NodeStatusResponse {
 		Links: n.links(), NewestLevel: uint32(n.newestLevel()),
 		Identifies: n.identifies(), Refusals: n.access.Refusals(), Divergences: n.verifications.divergences(), SharedSettings: n.cfg.Shared(),
 	}
+	resp.RefusedScans, resp.RefusedWatches = n.kv.Refusals()
 	if n.security != nil {
 		resp.Certificate = n.certificate()
 	}
@@ -256,6 +257,7 @@ func summarise(m *shardmap.Map, node shardmap.Node, alive bool, answer nodeAnswe
 		s.UptimeUs, s.Disk = answer.GetUptimeUs(), answer.GetDisk()
 		s.NewestLevel, s.StoredLevel = answer.GetNewestLevel(), answer.GetStoredLevel()
 		s.Certificate, s.SharedSettings = answer.GetCertificate(), answer.GetSharedSettings()
+		s.RefusedScans, s.RefusedWatches = answer.GetRefusedScans(), answer.GetRefusedWatches()
 		for _, r := range answer.GetReplicas() {
 			if r.GetState() == stateQuarantined {
 				s.Note = fmt.Sprintf("its replica of shard %d is quarantined: %s", r.GetShard(), r.GetProblem())

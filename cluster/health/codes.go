@@ -55,12 +55,13 @@ const (
 	SettingsDiffer       Code = "settings_differ"
 	CertificateExpiring  Code = "certificate_expiring"
 	CertificateNotLoaded Code = "certificate_not_loaded"
+	LimitReached         Code = "limit_reached"
 )
 
 // Severity returns the severity of problems with this code.
 func (c Code) Severity() Severity {
 	switch c {
-	case MinorityView, SingleCopy, ZoneQuorum, SettingsDiffer, CertificateExpiring, CertificateNotLoaded:
+	case MinorityView, SingleCopy, ZoneQuorum, SettingsDiffer, CertificateExpiring, CertificateNotLoaded, LimitReached:
 		return Warning
 	}
 	return Error

@@ -102,6 +102,8 @@ type Node struct {
 	// Settings are those that should be equal on all nodes, by flag name.
 	Settings    map[string]string `json:"settings,omitempty"`
 	certificate *adminv1.Certificate
+
+	refusedScans, refusedWatches string // why, if a limit has done so recently
 }
 
 // Serving reports whether the node answers as a member of the cluster.

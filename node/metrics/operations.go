@@ -61,7 +61,7 @@ func addServer(b *catalog, from Sources) {
 		"The node rejects new scans at 64.",
 		func(f kvserver.InFlight) float64 { return float64(f.Scans) })
 	now.gauge("ringfort_kv_watches", "Watches in progress.",
-		"The node rejects new watches at 4096.",
+		"Each counts once per shard.",
 		func(f kvserver.InFlight) float64 { return float64(f.Watches) })
 	now.gauge("ringfort_kv_operations_in_flight", "Stream operations that were accepted and have no response yet.",
 		"If it grows under constant load, shards are responding slowly.",

@@ -2463,9 +2463,12 @@ type NodeSummary struct {
 	// As in NodeStatusResponse.
 	SharedSettings map[string]string `protobuf:"bytes,20,rep,name=shared_settings,json=sharedSettings,proto3" json:"shared_settings,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	// Its machine refused the connection, which suggests that no process listens there.
-	Refused       bool `protobuf:"varint,21,opt,name=refused,proto3" json:"refused,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Refused bool `protobuf:"varint,21,opt,name=refused,proto3" json:"refused,omitempty"`
+	// As in NodeStatusResponse.
+	RefusedScans   string `protobuf:"bytes,22,opt,name=refused_scans,json=refusedScans,proto3" json:"refused_scans,omitempty"`
+	RefusedWatches string `protobuf:"bytes,23,opt,name=refused_watches,json=refusedWatches,proto3" json:"refused_watches,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *NodeSummary) Reset() {
@@ -2643,6 +2646,20 @@ func (x *NodeSummary) GetRefused() bool {
 		return x.Refused
 	}
 	return false
+}
+
+func (x *NodeSummary) GetRefusedScans() string {
+	if x != nil {
+		return x.RefusedScans
+	}
+	return ""
+}
+
+func (x *NodeSummary) GetRefusedWatches() string {
+	if x != nil {
+		return x.RefusedWatches
+	}
+	return ""
 }
 
 // PeerLink is how a node's own connection to another node is. The connection of the
@@ -3466,6 +3483,9 @@ type NodeStatusResponse struct {
 	Divergences []*Verification `protobuf:"bytes,18,rep,name=divergences,proto3" json:"divergences,omitempty"`
 	// The settings that should be equal on all nodes, by flag name.
 	SharedSettings map[string]string `protobuf:"bytes,17,rep,name=shared_settings,json=sharedSettings,proto3" json:"shared_settings,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	// Why a limit has refused a scan or a watch in the last minute; empty if none has.
+	RefusedScans   string `protobuf:"bytes,19,opt,name=refused_scans,json=refusedScans,proto3" json:"refused_scans,omitempty"`
+	RefusedWatches string `protobuf:"bytes,20,opt,name=refused_watches,json=refusedWatches,proto3" json:"refused_watches,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -3624,6 +3644,20 @@ func (x *NodeStatusResponse) GetSharedSettings() map[string]string {
 		return x.SharedSettings
 	}
 	return nil
+}
+
+func (x *NodeStatusResponse) GetRefusedScans() string {
+	if x != nil {
+		return x.RefusedScans
+	}
+	return ""
+}
+
+func (x *NodeStatusResponse) GetRefusedWatches() string {
+	if x != nil {
+		return x.RefusedWatches
+	}
+	return ""
 }
 
 // Certificate is what a node shows others.
@@ -4996,7 +5030,7 @@ const file_admin_v1_admin_proto_rawDesc = "" +
 	"\x05nodes\x18\x04 \x03(\v2\x15.admin.v1.NodeSummaryR\x05nodes\x12.\n" +
 	"\x06shards\x18\x05 \x03(\v2\x16.admin.v1.ShardSummaryR\x06shards\x12\x14\n" +
 	"\x05level\x18\x06 \x01(\rR\x05level\x12\x1c\n" +
-	"\trestoring\x18\a \x01(\tR\trestoring\"\xcd\x06\n" +
+	"\trestoring\x18\a \x01(\tR\trestoring\"\x9b\a\n" +
 	"\vNodeSummary\x12#\n" +
 	"\x04node\x18\x01 \x01(\v2\x0f.kv.v1.NodeInfoR\x04node\x12\x1c\n" +
 	"\treachable\x18\x02 \x01(\bR\treachable\x12\x14\n" +
@@ -5020,7 +5054,9 @@ const file_admin_v1_admin_proto_rawDesc = "" +
 	"\fstored_level\x18\x12 \x01(\rR\vstoredLevel\x127\n" +
 	"\vcertificate\x18\x13 \x01(\v2\x15.admin.v1.CertificateR\vcertificate\x12R\n" +
 	"\x0fshared_settings\x18\x14 \x03(\v2).admin.v1.NodeSummary.SharedSettingsEntryR\x0esharedSettings\x12\x18\n" +
-	"\arefused\x18\x15 \x01(\bR\arefused\x1aA\n" +
+	"\arefused\x18\x15 \x01(\bR\arefused\x12#\n" +
+	"\rrefused_scans\x18\x16 \x01(\tR\frefusedScans\x12'\n" +
+	"\x0frefused_watches\x18\x17 \x01(\tR\x0erefusedWatches\x1aA\n" +
 	"\x13SharedSettingsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xb7\x01\n" +
@@ -5105,7 +5141,7 @@ const file_admin_v1_admin_proto_rawDesc = "" +
 	"\rbusiest_share\x18\x05 \x01(\x01R\fbusiestShare\x12\x1f\n" +
 	"\vfrom_leader\x18\x06 \x01(\bR\n" +
 	"fromLeader\"\x13\n" +
-	"\x11NodeStatusRequest\"\xcd\x06\n" +
+	"\x11NodeStatusRequest\"\x9b\a\n" +
 	"\x12NodeStatusResponse\x12#\n" +
 	"\x04node\x18\x01 \x01(\v2\x0f.kv.v1.NodeInfoR\x04node\x12\x1d\n" +
 	"\n" +
@@ -5128,7 +5164,9 @@ const file_admin_v1_admin_proto_rawDesc = "" +
 	"identifies\x123\n" +
 	"\brefusals\x18\x10 \x03(\v2\x17.admin.v1.AccessRefusalR\brefusals\x128\n" +
 	"\vdivergences\x18\x12 \x03(\v2\x16.admin.v1.VerificationR\vdivergences\x12Y\n" +
-	"\x0fshared_settings\x18\x11 \x03(\v20.admin.v1.NodeStatusResponse.SharedSettingsEntryR\x0esharedSettings\x1aA\n" +
+	"\x0fshared_settings\x18\x11 \x03(\v20.admin.v1.NodeStatusResponse.SharedSettingsEntryR\x0esharedSettings\x12#\n" +
+	"\rrefused_scans\x18\x13 \x01(\tR\frefusedScans\x12'\n" +
+	"\x0frefused_watches\x18\x14 \x01(\tR\x0erefusedWatches\x1aA\n" +
 	"\x13SharedSettingsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xd9\x01\n" +
