@@ -123,6 +123,56 @@ var data = []Mutant{
 		Suite: []string{"changes", "rules"},
 	},
 	{
+		Name: "watch-drops-at-a-full-queue",
+		Bug:  "The change that does not fit the queue of a stream is lost.",
+		Edits: []Edit{{
+			File: "node/watchhub/catchup.go",
+			Old:  "sub.feed.reader.Fork(version - 1)",
+			New:  "sub.feed.reader.Fork(version)",
+		}},
+		Suite: []string{"watchhub"},
+	},
+	{
+		Name: "watch-rejoins-early",
+		Bug:  "A watch that is catching up rejoins its feed before it has reached it.",
+		Edits: []Edit{{
+			File: "node/watchhub/catchup.go",
+			Old:  "reached, err := s.replay(c, f.upTo.Load())",
+			New:  "reached, err := s.replay(c, f.upTo.Load()-1)",
+		}},
+		Suite: []string{"watchhub"},
+	},
+	{
+		Name: "watch-progress-passes-changes",
+		Bug:  "Progress ignores the watches that are catching up.",
+		Edits: []Edit{{
+			File: "node/watchhub/stream.go",
+			Old:  "min(c.sub.confirmed, c.version)",
+			New:  "max(c.sub.confirmed, c.version)",
+		}},
+		Suite: []string{"watchhub"},
+	},
+	{
+		Name: "watch-index-forgets-a-range",
+		Bug:  "The index skips a long range that begins before a short one.",
+		Edits: []Edit{{
+			File: "node/watchhub/index.go",
+			Old:  "c.end = laterEnd(c.end, left.end)",
+			New:  "_ = left.end",
+		}},
+		Suite: []string{"watchhub"},
+	},
+	{
+		Name: "shared-watch-never-asked-again",
+		Bug:  "A watch on a shared stream continues after its permission was revoked.",
+		Edits: []Edit{{
+			File: "node/kvserver/watches.go",
+			Old:  "if version == w.permissions.version {",
+			New:  "if version >= w.permissions.version {",
+		}},
+		Suite: []string{"kvserver"},
+	},
+	{
 		Name: "watch-tears-groups",
 		Bug:  "Changes of one transaction arrive in several pieces, so that a watcher sees half of it (etcd#20221, #15271).",
 		Edits: []Edit{{

@@ -56,6 +56,7 @@ var stages = []Stage{
 	{Name: "snapshot", Package: "./raftstore/snapshot", Limit: 3 * time.Minute},
 	{Name: "state", Package: "./raftstore/state", Args: rapid, Limit: 3 * time.Minute},
 	{Name: "scan", Package: "./raftstore/state/scan", Args: rapid, Limit: 3 * time.Minute},
+	{Name: "watchhub", Package: "./node/watchhub", Limit: time.Minute},
 	{Name: "kvserver", Package: "./node/kvserver", Limit: 3 * time.Minute},
 	{Name: "client", Package: "./client", Args: rapid, Limit: 3 * time.Minute},
 	{Name: "readcache", Package: "./client/internal/readcache", Args: rapid, Limit: time.Minute},
