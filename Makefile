@@ -271,9 +271,10 @@ bench: ## micro-benchmarks of the hot path
 	$(GO) test -run '^$$' -bench . -benchmem ./shardmap ./raftstore/... ./client ./node/kvserver
 
 .PHONY: bench-peers
-bench-peers: linux-only build peers-tool etcd-tool ## Ringfort beside etcd, NATS, Redis (where installed) and two floors; about 45 minutes (SHAPES=256/64 LOADS=put,A KEYS=1000000 RATE=half ROUNDS=3 CHART=peers.svg JSON=peers.json ARGS=-h)
+bench-peers: linux-only build peers-tool etcd-tool ## Ringfort beside etcd, NATS, Redis (where installed) and two floors; about 45 minutes; by default also bench-prefixes and bench-ephemeral (SHAPES=256/64 LOADS=put,A KEYS=1000000 RATE=half ROUNDS=3 CHART=peers.svg JSON=peers.json ARGS=-h)
 	cd tests/peers && CGO_ENABLED=0 $(GO) build -trimpath -o $(CURDIR)/bin/nats-server github.com/nats-io/nats-server/v2
 	bin/peers $(if $(SHAPES),-shapes $(SHAPES))$(if $(CLIENTS),$(error CLIENTS=256 is now SHAPES=256/1, callers and client objects)) $(if $(RATE),-rate $(RATE)) $(if $(CHART),-chart $(CHART)) $(PEERSFLAGS)
+	$(if $(SHAPES)$(LOADS)$(RATE)$(JSON)$(ARGS),,$(MAKE) --no-print-directory bench-prefixes bench-ephemeral)
 
 .PHONY: bench-scale
 bench-scale: linux-only build peers-tool ## costs per operation with 3, 6 and 9 nodes under equal load per node; about 5 minutes (QUOTA=0.12 NODES=3,6,9 ROUNDS=3 JSON=scale.json ARGS=-h)
@@ -298,6 +299,14 @@ bench-console: linux-only build peers-tool ## the CPU time that an open console 
 .PHONY: bench-txn
 bench-txn: linux-only build peers-tool etcd-tool ## cross-shard transactions beside etcd's STM, and gets and puts beside an earlier build if given; about 8 minutes (BEFORE=path/to/kvnode PARTS=single,commit,transfers,contention ROUNDS=5 JSON=txn.json ARGS=-h)
 	bin/peers txn $(if $(BEFORE),-ringfort before=$(BEFORE)) -ringfort Ringfort= $(if $(PARTS),-parts $(PARTS)) $(PEERSFLAGS)
+
+.PHONY: bench-prefixes
+bench-prefixes: linux-only build peers-tool etcd-tool ## listings and watches beside etcd, with 6 and 96 shards; about 12 minutes (PARTS=list,page,watches,fanout KEYS=1000000 ROUNDS=3 JSON=prefixes.json ARGS=-h)
+	bin/peers prefixes $(if $(PARTS),-parts $(PARTS)) $(PEERSFLAGS)
+
+.PHONY: bench-ephemeral
+bench-ephemeral: linux-only build peers-tool ## keep the ephemeral keys of N clients alive through faults, then kill the clients; about 4 minutes (N=1000 ARGS=-h)
+	bin/peers ephemeral $(if $(N),-clients $(N)) $(ARGS)
 
 CONSOLESHARDS = $(SHARDS:%=,shards=%)
 

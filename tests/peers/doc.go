@@ -7,6 +7,8 @@
 //	peers redis [flags]        redis-benchmark on the Redis ports beside Redis Cluster (make bench-redis)
 //	peers console [flags]      the CPU time that an open web console costs (make bench-console)
 //	peers txn [flags]          cross-shard transactions beside etcd's STM (make bench-txn)
+//	peers prefixes [flags]     listings and watches beside etcd (make bench-prefixes)
+//	peers ephemeral [flags]    ephemeral keys of many clients through faults (make bench-ephemeral)
 //
 // Each prints Markdown tables and lists its flags with -h. It is a module of its own, so that
 // nobody who uses Ringfort inherits the dependencies.
@@ -79,4 +81,21 @@
 //   - transfers: Client.Update beside etcd's STM. Both read two accounts in one call and then commit
 //     if neither has changed. The total of all accounts must be the same afterwards.
 //   - contention: the same on ten accounts. It fails if one of Ringfort's callers commits nothing.
+//
+// # Prefixes
+//
+// The prefixes command compares etcd with Ringfort at 6 and 96 shards. The parts are:
+//   - list: linearizable listings of a random prefix with ten keys and their values. Every result
+//     is checked.
+//   - page: the same 100 keys, as a whole prefix and as the first page of all keys.
+//   - watches: puts without and with idle watches on other prefixes, one prefix per watch.
+//   - fanout: a writer puts one key and waits until all watchers have the value. The watchers share
+//     one client object, or have one each. They watch the key as a prefix, which in Ringfort covers
+//     all shards.
+//
+// # Ephemeral keys
+//
+// The ephemeral command fails if keep-alives add log entries, if a key of a live client expires
+// during a fault, or if a key of a killed client outlives its TTL by more than a second. All clients
+// are in this process, so a kill closes a client's connections and lets it open no others.
 package main

@@ -19,6 +19,8 @@ var commands = map[string]func(ctx context.Context, args []string) error{
 	"redis":       runRedisBenchmark,
 	"console":     runConsole,
 	"txn":         runTxn,
+	"prefixes":    runPrefixes,
+	"ephemeral":   runEphemeral,
 	echoCommand:   runEchoServer,
 }
 
@@ -29,7 +31,7 @@ func main() {
 	}
 	run, ok := commands[name]
 	if !ok {
-		note("peers: %q is not one of compare, scale, connections, cache, redis, console, txn", name)
+		note("peers: %q is not one of compare, scale, connections, cache, redis, console, txn, prefixes, ephemeral", name)
 		os.Exit(2)
 	}
 	// No signal that can be handled may end the process before the servers are stopped.
