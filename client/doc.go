@@ -106,9 +106,11 @@
 //
 // Keys are distributed over shards by hash, so keys that sort next to each other are
 // usually in different shards. A prefix with a complete hash tag, such as
-// Prefix("{user17}"), costs one seek in one shard. Any other prefix queries every shard.
-// [ByKey] merges the results of the shards in key order. [BySlot] reads one shard after
-// another and is cheaper. [WithReport] reports the cost of a scan.
+// Prefix("{user17}"), costs one seek in one shard. For any other prefix, [ByKey] asks the
+// fewest nodes that hold all the shards, often just one, and these use an index to return
+// their keys in order. [BySlot] reads one shard after another and is cheaper for many keys.
+// [Client.List] returns one level of a hierarchy of keys. [WithReport] reports the cost of
+// a scan.
 //
 // # Watches
 //
