@@ -31,7 +31,7 @@ func (a *app) scanCommand() *cobra.Command {
 	var f scanFlags
 	cmd := &cobra.Command{
 		Use:        "scan [PREFIX]",
-		SuggestFor: []string{"keys", "ls", "list", "range"},
+		SuggestFor: []string{"keys", "list", "range"},
 		Short:      "Read the keys with a prefix or in a range",
 		Long: `Read the keys that start with PREFIX, the keys in the range from --from to --to, or all keys.
 
@@ -50,8 +50,8 @@ CSV is byte-exact, and a spreadsheet evaluates cells that start with =, +, - or 
 such cells; --spreadsheet prefixes them with ' to make them text.
 
 --order key, the default, sorts keys bytewise. --order slot reads one shard after another, which is
-cheaper with many shards, and sorts by key within each slot. A PREFIX with a complete hash tag, such
-as {user17}, needs only one seek in one shard.
+cheaper for many keys, and sorts by key within each slot. A PREFIX with a complete hash tag, such as
+{user17}, needs only one seek in one shard. To see one level of a hierarchy, use kvctl ls.
 
 To get the next page in any order, repeat the command with --after and the last key as it was
 printed. To watch from the first page's token afterward, read the later pages at the default level
@@ -74,9 +74,6 @@ from which kvctl watch shows every change that the scan does not include.
 			keys, opts, err := f.parse(cmd, args, a.settings.Output)
 			if err != nil {
 				return err
-			}
-			if f.spreadsheet && a.settings.Output != "csv" {
-				return usageErrorf("add -o csv", "--spreadsheet applies only to CSV output")
 			}
 			report, err := a.scan(cmd.Context(), f, keys, opts)
 			if err != nil {
@@ -126,31 +123,42 @@ func (a *app) scan(ctx context.Context, f scanFlags, keys client.Keys, opts []cl
 		}
 		return out.end(nil)
 	})
+	a.noteCSV(out)
+	return report, err
+}
+
+// noteCSV warns about cells that other programs would misread.
+func (a *app) noteCSV(out *items) {
 	if out.formula != "" {
 		a.note("warning: a spreadsheet would evaluate the key %q or its value as a formula; --spreadsheet writes such cells as text", out.formula)
 	}
 	if out.noText != "" {
 		a.note("the CSV is not valid UTF-8: the key %q or its value is binary; use --base64 or --hex to encode all keys and values", out.noText)
 	}
-	return report, err
 }
 
 func (f *scanFlags) parse(cmd *cobra.Command, args []string, output string) (keys client.Keys, opts []client.ScanOption, err error) {
 	if keys, err = f.rangeFlags.keys(cmd, f.coding, args); err != nil {
 		return keys, nil, err
 	}
+	opts, err = f.scanOptions(cmd, output)
+	return keys, opts, err
+}
+
+// scanOptions translates the flags that do not select keys.
+func (f *scanFlags) scanOptions(cmd *cobra.Command, output string) (opts []client.ScanOption, err error) {
 	after, err := f.afterKey(output)
 	if err != nil {
-		return keys, nil, err
+		return nil, err
 	}
 	how, err := f.readFlags.options(cmd)
 	if err != nil {
-		return keys, nil, err
+		return nil, err
 	}
 	opts = append(how.scan(), client.StartAfter(after))
 	if given(cmd, "limit") {
 		if f.limit < 1 {
-			return keys, nil, usageErrorf("", "--limit: %d is not positive", f.limit)
+			return nil, usageErrorf("", "--limit: %d is not positive", f.limit)
 		}
 		opts = append(opts, client.Limit(f.limit))
 	}
@@ -159,7 +167,10 @@ func (f *scanFlags) parse(cmd *cobra.Command, args []string, output string) (key
 	case "slot":
 		opts = append(opts, client.BySlot())
 	default:
-		return keys, nil, usageErrorf("", "--order: %q is not key or slot", f.order)
+		return nil, usageErrorf("", "--order: %q is not key or slot", f.order)
+	}
+	if f.spreadsheet && output != "csv" {
+		return nil, usageErrorf("add -o csv", "--spreadsheet applies only to CSV output")
 	}
 	if f.reverse {
 		opts = append(opts, client.Reverse())
@@ -167,7 +178,7 @@ func (f *scanFlags) parse(cmd *cobra.Command, args []string, output string) (key
 	if f.keysOnly {
 		opts = append(opts, client.KeysOnly())
 	}
-	return keys, opts, nil
+	return opts, nil
 }
 
 // afterKey returns the key that --after names. A table quotes some keys, and the next page must

@@ -142,22 +142,26 @@ func (i *items) columns(key, value, version, expires string) []string {
 }
 
 func (i *items) item(item client.Item) error {
-	value := string(item.Value)
 	switch i.output {
 	case "json", "ndjson":
 		return i.object(itemObject(i.coding, item, i.keysOnly))
 	case "csv":
-		if i.noText == "" && !utf8.ValidString(i.plain(item.Key)+i.plain(value)) {
-			i.noText = item.Key
-		}
-		expires := ""
-		if !item.Expires.IsZero() {
-			expires = fmt.Sprint(instant(item.Expires))
-		}
-		return i.row(i.columns(i.csvCell(item.Key, item.Key), i.csvCell(item.Key, value), strconv.FormatUint(item.Version, 10), expires)...)
+		return i.row(i.columns(i.csvCells(item))...)
 	}
 	if i.keysOnly {
 		return i.line(i.cell(item.Key))
 	}
-	return i.line(i.cell(item.Key), i.cell(value))
+	return i.line(i.cell(item.Key), i.cell(string(item.Value)))
+}
+
+// csvCells formats an item for CSV, and notes what the user should be warned about.
+func (i *items) csvCells(item client.Item) (key, value, version, expires string) {
+	value = string(item.Value)
+	if i.noText == "" && !utf8.ValidString(i.plain(item.Key)+i.plain(value)) {
+		i.noText = item.Key
+	}
+	if !item.Expires.IsZero() {
+		expires = fmt.Sprint(instant(item.Expires))
+	}
+	return i.csvCell(item.Key, item.Key), i.csvCell(item.Key, value), strconv.FormatUint(item.Version, 10), expires
 }

@@ -1,0 +1,117 @@
+package cli
+
+import (
+	"context"
+	"strconv"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/ringfort/ringfort/client"
+)
+
+func (a *app) lsCommand() *cobra.Command {
+	f := scanFlags{keysOnly: true, order: "key"}
+	var separator string
+	cmd := &cobra.Command{
+		Use:        "ls [PREFIX]",
+		SuggestFor: []string{"dir", "list"},
+		Short:      "List the keys and folders directly below a prefix",
+		Long: `List one level of the keys that start with PREFIX, like a directory. Keys that contain the separator
+after PREFIX are grouped into a folder, which is printed once and ends with the separator. PREFIX is
+literal, so end it with the separator to look inside a folder. Without PREFIX, the command lists the
+top level.
+
+The command prints one full name per line in bytewise order, quoted as by kvctl scan. It reads no
+values. The other output formats are:
+
+  -o raw     the same lines without quoting
+  -o csv     a header and the columns key, is_prefix, version and expires
+  -o ndjson  one object per line with key (or key_base64) and either "is_prefix": true for a
+             folder, or version and, if the key has a TTL, expires
+  -o json    one array of those objects, which is left unclosed if the listing fails
+
+To get the next page, repeat the command with --after and the last name as it was printed. From
+cluster version 4, the nodes skip over the keys inside a folder, so their number does not matter.
+
+` + levelHelp,
+		Example: `  kvctl ls
+  kvctl ls config/
+  kvctl ls user: --separator :
+  kvctl ls logs/ --limit 100 --after "$LAST"    # the next page`,
+		Args:        atMostOne("PREFIX"),
+		Annotations: map[string]string{needsTarget: "", outputs: listOutputs},
+		RunE: func(cmd *cobra.Command, args []string) error {
+			prefix, err := f.decode("PREFIX", strings.Join(args, ""))
+			if err == nil && given(cmd, "separator") {
+				separator, err = f.decode("--separator", separator)
+			}
+			if err != nil {
+				return err
+			}
+			opts, err := f.scanOptions(cmd, a.settings.Output)
+			if err != nil {
+				return err
+			}
+			var report client.ScanReport
+			if err := a.ls(cmd.Context(), f, prefix, separator, append(opts, client.WithReport(&report))); err != nil {
+				return err
+			}
+			if report.Items == 0 {
+				a.notePattern(f.coding, args, "omit PREFIX to list the top level")
+			}
+			if f.report {
+				a.printReport(report)
+			}
+			return nil
+		},
+	}
+	f.coding.register(cmd)
+	flags := cmd.Flags()
+	flags.StringVar(&separator, "separator", "/", "the text that ends the name of a folder")
+	refuseEmpty(flags, "separator", "kvctl scan --keys-only lists keys without grouping them")
+	flags.StringVar(&f.after, "after", "", "start after this key or folder; it does not have to exist")
+	refuseEmpty(flags, "after", "omit --after for the first page")
+	flags.IntVar(&f.limit, "limit", 0, "stop after this many keys and folders")
+	flags.BoolVar(&f.reverse, "reverse", false, "list in descending order")
+	flags.BoolVar(&f.report, "report", false, "print scan statistics and a token to standard error")
+	flags.BoolVar(&f.spreadsheet, "spreadsheet", false, "with -o csv, write cells that a spreadsheet would evaluate as text")
+	f.readFlags.register(cmd)
+	return cmd
+}
+
+// ls prints the entries of a listing.
+func (a *app) ls(ctx context.Context, f scanFlags, prefix, separator string, opts []client.ScanOption) error {
+	out := &items{lines: a.newLines(f.coding), keysOnly: true, spreadsheet: f.spreadsheet}
+	if out.output == "csv" {
+		if err := out.row(out.name("key"), "is_prefix", "version", "expires"); err != nil {
+			return err
+		}
+	}
+	defer a.noteCSV(out)
+	return a.withStream(ctx, func(c *client.Client) error {
+		for entry, err := range c.List(ctx, prefix, separator, opts...) {
+			if err == nil {
+				err = out.entry(entry)
+			}
+			if err != nil {
+				return out.end(err)
+			}
+		}
+		return out.end(nil)
+	})
+}
+
+func (i *items) entry(e client.Entry) error {
+	switch {
+	case i.output == "csv":
+		key, _, version, expires := i.csvCells(e.Item)
+		if e.IsPrefix {
+			version = ""
+		}
+		return i.row(key, strconv.FormatBool(e.IsPrefix), version, expires)
+	case e.IsPrefix && (i.output == "json" || i.output == "ndjson"):
+		return i.object(object{i.field("key", e.Key), {"is_prefix", true}})
+	}
+	return i.item(e.Item)
+}
