@@ -38,6 +38,8 @@ func TestIX2_VerificationRebuildsAnIndexThatLacksAnEntry(t *testing.T) {
 		if said := verified(t, c, 2, 3)[damaged.Name]; said.GetIndexDamaged() {
 			t.Errorf("after the rebuild, the node says %v", said)
 		}
-		wantHealthy(t, c, true)
+		if held := damaged.Node().Store().Quarantined(); len(held) > 0 {
+			t.Errorf("replicas were quarantined: %+v", held)
+		}
 	})
 }
