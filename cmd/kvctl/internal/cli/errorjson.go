@@ -39,7 +39,7 @@ var exitKinds = map[int]string{
 	exitUsage: "usage", exitNotFound: "not_found", exitConflict: "conflict", exitUnavailable: "unavailable",
 	exitTimeout: "timeout", exitOutcomeUnknown: "outcome_unknown", exitUnhealthy: "unhealthy", exitDiffer: "differ",
 	exitUnverified: "unverified", exitUnauthenticated: "unauthenticated", exitNoSpace: "no_space", exitCondition: "condition_failed", exitCompacted: "compacted",
-	exitPartial: "partial", exitInterrupted: "interrupted",
+	exitPartial: "partial", exitLost: "lost", exitInterrupted: "interrupted",
 }
 
 func kindOf(err error, code int) string {

@@ -30,6 +30,7 @@ const (
 	exitCondition       = 13
 	exitCompacted       = 14
 	exitPartial         = 15
+	exitLost            = 16
 	exitInterrupted     = 130
 )
 
@@ -58,7 +59,8 @@ const exitCodesHelp = `Exit codes of kvctl:
        changed; for txn, a comparison failed and the "else" branch was applied
    14  compacted: the changes that a watch needs in order to resume are no longer retained
    15  partial: export or scan with --partial wrote everything except the listed slots
-  130  interrupted; an interrupted watch or logs -f exits with 0 instead
+   16  lost: the key of register was replaced by another writer, or has vanished under --no-restore
+  130  interrupted; an interrupted watch, register or logs -f exits with 0 instead
 
 Exit codes 2, 3, 4, 5, 6, 8 and 12 guarantee that a write was not applied, and so does 13 for put
 and del. After exit code 7, the write may still be applied later, even if a read does not show it

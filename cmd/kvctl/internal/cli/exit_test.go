@@ -108,7 +108,7 @@ func TestHelpListsEveryExitCode(t *testing.T) {
 	for _, code := range []int{
 		exitOK, exitOther, exitUsage, exitNotFound, exitConflict, exitUnavailable, exitTimeout,
 		exitOutcomeUnknown, exitUnauthenticated, exitUnhealthy, exitDiffer, exitUnverified, exitNoSpace,
-		exitCondition, exitCompacted, exitInterrupted,
+		exitCondition, exitCompacted, exitLost, exitInterrupted,
 	} {
 		if !strings.Contains(exitCodesHelp, fmt.Sprintf("\n%5d  ", code)) {
 			t.Errorf("%d is not in the help", code)

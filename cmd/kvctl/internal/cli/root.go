@@ -92,7 +92,7 @@ To get started:
 		}
 	}
 	group("data", a.putCommand(), a.getCommand(), a.delCommand(), a.addCommand(),
-		a.ttlCommand(), a.expireCommand(), a.persistCommand(), a.txnCommand(), a.locateCommand(),
+		a.ttlCommand(), a.expireCommand(), a.persistCommand(), a.registerCommand(), a.txnCommand(), a.locateCommand(),
 		a.scanCommand(), a.lsCommand(), a.countCommand(), a.watchCommand(), a.deleteRangeCommand(),
 		a.exportCommand(), a.importCommand())
 	group("clusters", a.clusterCommand(), a.nodeGroupCommand(), a.shardCommand(), a.topCommand(), a.cacheCommand(), a.slowlogCommand(), a.backupCommand(), a.certCommand(), a.userCommand(), a.roleCommand(), a.accessCommand(), a.localCommand())
