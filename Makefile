@@ -120,6 +120,10 @@ skew: ## run N simulator scenarios through the HTTP and Redis ports with one wro
 freezes: ## run N simulator scenarios in which all disks freeze and then stay slow (N=100 SEED=1)
 	$(GO) test -count=1 -timeout 120m -run TestFreezes ./tests/sim -sim.freezes=$(or $(N),100) -sim.seed=$(or $(SEED),1)
 
+.PHONY: ephemeral
+ephemeral: ## run N simulator scenarios with ephemeral keys, and one with so many owners (N=20 OWNERS=20 SEED=1)
+	$(GO) test -count=1 -timeout 120m -run TestEphemeralKeys ./tests/sim -sim.ephemeral=$(or $(N),20) -sim.owners=$(or $(OWNERS),20) -sim.seed=$(or $(SEED),1)
+
 .PHONY: operator
 operator: ## let a simulated operator follow every hint of the status through N partitions (N=200 SEED=0)
 	$(GO) test -count=1 -v -timeout 120m -run NoCommandLosesWrites ./cmd/kvctl/internal/operator -operator.n $(or $(N),200) -operator.seed $(or $(SEED),0)
