@@ -3871,14 +3871,14 @@ func (x *ReadIndexResult) GetIndexes() []uint64 {
 	return nil
 }
 
-// Poll is Confirm and ReadIndex in one message, which the node answers at once: the asker counts the
+// Poll is Confirm and ReadIndex in one message, which the node answers at once: the sender counts the
 // quorum itself (ADR 0027). The lists have one element per question.
 type Poll struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Groups []uint64               `protobuf:"varint,1,rep,packed,name=groups,proto3" json:"groups,omitempty"`
 	// The replica that is asked.
 	Replicas []uint64 `protobuf:"varint,2,rep,packed,name=replicas,proto3" json:"replicas,omitempty"`
-	// The term of the asker's replica.
+	// The term of the sender's replica.
 	Terms         []uint64 `protobuf:"varint,3,rep,packed,name=terms,proto3" json:"terms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
