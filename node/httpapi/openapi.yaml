@@ -310,12 +310,27 @@ paths:
       parameters:
         - name: key
           in: query
-          description: Selects one key.
-          schema: {type: string}
-        - $ref: "#/components/parameters/Prefix"
+          description: Selects one key. It may be repeated, up to 256 times.
+          schema: {oneOf: [{type: string}, {type: array, items: {type: string}}]}
+        - name: prefix
+          in: query
+          description: |
+            Selects the keys with this prefix. It may be repeated, up to 256 times. Without a selection,
+            all keys are selected.
+          schema: {oneOf: [{type: string}, {type: array, items: {type: string}}]}
         - $ref: "#/components/parameters/From"
         - $ref: "#/components/parameters/To"
         - $ref: "#/components/parameters/KeysOnly"
+        - name: events
+          in: query
+          description: Selects types of change, separated by commas, among put, delete, expire and deadline.
+          schema: {type: string}
+        - name: ids
+          in: query
+          description: |
+            With periodic, change events have no id, and a progress event follows within a second. The
+            changes after the last id are repeated when the watch resumes.
+          schema: {type: string, enum: [all, periodic], default: all}
         - name: position
           in: query
           description: The position of a scan, or the id of an event. The default is now.
@@ -328,7 +343,7 @@ paths:
         "200":
           description: |
             A stream of server-sent events in UTF-8. The schema describes one event, with its data
-            parsed as JSON. Every event has an id from which the watch can resume.
+            parsed as JSON. The watch can resume from the id of any event.
           content:
             text/event-stream:
               schema: {$ref: "#/components/schemas/Event"}
@@ -611,9 +626,9 @@ components:
         - $ref: "#/components/schemas/ProgressEvent"
         - $ref: "#/components/schemas/ProblemEvent"
     ChangeEvent:
-      description: All selected changes of one write or transaction.
+      description: All selected changes of one write or transaction. It has an id unless ids is periodic.
       type: object
-      required: [event, data, id]
+      required: [event, data]
       properties:
         event: {type: string, enum: [change]}
         data: {$ref: "#/components/schemas/ChangeSet"}
@@ -624,7 +639,10 @@ components:
       required: [event, data, id]
       properties:
         event: {type: string, enum: [progress]}
-        data: {type: object}
+        data:
+          type: object
+          properties:
+            stalled: {type: string, description: Why a shard has been unavailable for some seconds.}
         id: {type: string}
     ProblemEvent:
       description: It ends the stream.
@@ -650,6 +668,7 @@ components:
         value: {type: string}
         value_base64: {type: string, contentEncoding: base64}
         expires: {type: string, format: date-time}
+        ephemeral: {type: boolean}
     Txn:
       type: object
       additionalProperties: false

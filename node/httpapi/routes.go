@@ -18,6 +18,7 @@ type route struct {
 	method, path string
 	serve        func(*exchange) error // returns an error only if it has not responded
 	params       []string              // the query parameters that it accepts
+	repeatable   []string              // those of them that may be given more than once
 	conditions   []string              // the conditional headers that it accepts
 	body         bool
 	public       bool // it needs no credentials
@@ -53,7 +54,7 @@ var routes = slices.Concat(
 		{method: http.MethodDelete, path: "/v1/owners/{owner}", serve: (*exchange).closeOwner},
 		{method: http.MethodPost, path: "/v1/txn", serve: (*exchange).txn, body: true},
 		{method: http.MethodGet, path: "/v1/watch", serve: (*exchange).watch,
-			params: []string{"key", "prefix", "from", "to", "keys_only", "position"}},
+			params: []string{"key", "prefix", "from", "to", "keys_only", "events", "ids", "position"}, repeatable: []string{"key", "prefix"}},
 		{method: http.MethodGet, path: "/v1/openapi.yaml", serve: (*exchange).describe, public: true},
 		{method: http.MethodHead, path: "/v1/openapi.yaml", serve: (*exchange).describe, public: true},
 		{method: http.MethodGet, path: "/healthz", serve: (*exchange).live, public: true},
@@ -93,7 +94,7 @@ func (x *exchange) dispatch() error {
 			return err
 		}
 	}
-	if x.query, err = parseQuery(x.r.URL.RawQuery, route.params); err != nil {
+	if x.query, err = parseQuery(x.r.URL.RawQuery, route.params, route.repeatable...); err != nil {
 		return err
 	}
 	if key, ok := x.query["key"]; ok {

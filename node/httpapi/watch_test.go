@@ -37,6 +37,42 @@ func TestAWatchDeliversWholeTransactions(t *testing.T) {
 	})
 }
 
+func TestAWatchOfSeveralPrefixesAndSomeEvents(t *testing.T) {
+	withNode(t, func(t *testing.T, a *caller) {
+		s := a.watch("prefix={t}a&prefix={t}c&events=delete,expire")
+		a.txn(`{"then": [{"op": "put", "key": "{t}a0", "value": "v"}]}`)
+		a.txn(`{"then": [{"op": "del", "key": "{t}a"}, {"op": "del", "key": "{t}b"}, {"op": "del", "key": "{t}c"}]}`)
+		if got := fmt.Sprint(s.change().Changes); got != "[{delete {t}a } {delete {t}c }]" {
+			t.Errorf("got %s", got)
+		}
+		for _, query := range []string{"events=", "events=put,create", "ids=none", "ids=all&ids=all", "key=a&key=", strings.Repeat("key=a&", 257)} {
+			a.do("GET", "/v1/watch?"+query, "").wantProblem(400, "invalid")
+		}
+	})
+}
+
+func TestPeriodicIDsFollowTheChanges(t *testing.T) {
+	withNode(t, func(t *testing.T, a *caller) {
+		s := a.watch("prefix=k&ids=periodic")
+		first := s.lastID
+		a.put("k1", "v")
+		var lines [3]string
+		for i := range lines {
+			lines[i], _ = s.in.ReadString('\n')
+		}
+		if lines[0] != "event: change\n" || lines[2] != "\n" {
+			t.Fatalf("a change must have no id: %q", lines)
+		}
+		if start, e := time.Now(), s.next(); e.name != "progress" || time.Since(start) > time.Second {
+			t.Fatalf("after %v: %+v", time.Since(start), e)
+		}
+		a.put("k2", "v")
+		if set := a.watch("prefix=k", "Last-Event-ID: "+s.lastID).change(); set.Changes[0].Key != "k2" || s.lastID == first {
+			t.Errorf("the id does not include the change before it: %+v", set)
+		}
+	})
+}
+
 // Python's requests splits decoded text at every Unicode line boundary, not only at newlines.
 func TestAnEventIsOneLineOfUTF8(t *testing.T) {
 	withNode(t, func(t *testing.T, a *caller) {
