@@ -24,7 +24,7 @@ const (
 	Add     Kind = 4
 	Expire  Kind = 5 // also sent by Persist
 	Txn     Kind = 6 // also sent by Batch, Update, GetAtomic on busy keys, Add with WithTTL, and Expire or Persist with IfVersion
-	Scan    Kind = 7 // one per shard; also sent by Count and DeleteRange
+	Scan    Kind = 7 // one, or one per shard in slot order; also sent by List, Count and DeleteRange
 	Watch   Kind = 8 // one per watch, and another whenever some of its shards resume
 )
 

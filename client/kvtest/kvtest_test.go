@@ -420,8 +420,9 @@ func TestShardsAreLikeACluster(t *testing.T) {
 	var report client.ScanReport
 	got := keysOf(t, c.Scan(ctx, client.All(), client.WithReport(&report)))
 	want(t, "in order", slices.Equal(got, wanted), true)
+	want(t, "one stream for the node", report.Streams, 1)
+	bySlot := keysOf(t, c.Scan(ctx, client.All(), client.BySlot(), client.WithReport(&report)))
 	want(t, "one stream for each shard", report.Streams, 16)
-	bySlot := keysOf(t, c.Scan(ctx, client.All(), client.BySlot()))
 	want(t, "another order", slices.Equal(bySlot, wanted), false)
 	slices.Sort(bySlot)
 	want(t, "of the same keys", slices.Equal(bySlot, wanted), true)

@@ -155,7 +155,7 @@ func (s *Server) place() (err error) {
 
 func (s *Server) start() (err error) {
 	s.node, err = kvserver.New(kvserver.Options{
-		ClusterID: func() string { return s.cluster }, Self: nodeID, Shards: table{s}, Clock: s.clock,
+		ClusterID: func() string { return s.cluster }, Self: nodeID, Shards: table{s}, NodeView: s.nodeView, Clock: s.clock,
 		LeasesEnabled: func() bool { return true }, Failpoints: s.cfg.failpoints,
 		Limits: kvserver.Limits{MaxKeyBytes: MaxKeyBytes, MaxValueBytes: MaxValueBytes, MaxFrameBytes: MaxFrameBytes},
 	})
@@ -167,6 +167,7 @@ func (s *Server) start() (err error) {
 		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: time.Second, PermitWithoutStream: true}),
 	)
 	kvv1.RegisterKVServer(s.grpc, s)
+	kvv1.RegisterRangesServer(s.grpc, rangesService{server: s})
 	kvv1.RegisterWatchesServer(s.grpc, watchesService{server: s})
 	s.serveEphemeral()
 	s.running.Go(func() { _ = s.grpc.Serve(s.listener) }) // ends by Stop, or the listener's end
