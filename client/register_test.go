@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
@@ -139,14 +141,14 @@ func TestRegister_KeepAlivesDoNotGrowWithTheKeys(t *testing.T) {
 
 func TestRegister_EachKeyHasItsOwnTTL(t *testing.T) {
 	withRegistry(t, func(t *testing.T, r registry) {
-		r.must(r.owner.Register(t.Context(), "{a}long", []byte("v"), time.Hour))
+		r.must(r.owner.Register(t.Context(), "{a}long", []byte("v"), 10*registerTTL))
 		r.register("{a}short", "v")
-		time.Sleep(time.Minute)
+		time.Sleep(2 * registerTTL)
 		r.want("{a}short", "v ephemeral")
 		r.expire()
 		r.want("{a}short", "absent")
 		r.want("{a}long", "v ephemeral")
-		time.Sleep(time.Hour)
+		time.Sleep(9 * registerTTL)
 		r.want("{a}long", "absent")
 	})
 }
@@ -215,6 +217,20 @@ func TestRegister_FailedCallsLeaveNoKeyBehind(t *testing.T) {
 		r.want("late", "absent")
 		r.want("stays", "v ephemeral")
 	})
+}
+
+func TestRegister_RefusedKeepAlivesEndTheRegistration(t *testing.T) {
+	refuse := grpc.WithUnaryInterceptor(func(context.Context, string, any, any, *grpc.ClientConn, grpc.UnaryInvoker, ...grpc.CallOption) error {
+		return status.Error(codes.PermissionDenied, "the user is disabled")
+	})
+	withRegistry(t, func(t *testing.T, r registry) {
+		reg := r.register("k", "v")
+		time.Sleep(registerTTL / 2)
+		r.must(nil, reg.Err())
+		time.Sleep(registerTTL)
+		r.wantEnded(reg, client.ErrKeyLost)
+		r.want("k", "absent")
+	}, client.WithDialOptions(refuse))
 }
 
 func TestRegister_OtherWrites(t *testing.T) {

@@ -9,14 +9,18 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
+
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/internal/certs"
 	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/internal/quotafs"
 	"github.com/ringfort/ringfort/internal/testcert"
 	"github.com/ringfort/ringfort/node/nodetest"
+	"github.com/ringfort/ringfort/raftstore"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -89,6 +93,42 @@ func TestEK3_EK4_LiveEphemeralKeysSurvive(t *testing.T) {
 		if _, err := owner.Get(t.Context(), "dead"); !errors.Is(err, client.ErrNotFound) {
 			t.Errorf("a key without keep-alives: %v", err)
 		}
+	})
+}
+
+func TestEphemeralKeysAreRemovedFromAFullDisk(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var disk *quotafs.FS
+		c := nodetest.Start(t, nodetest.Options{Logger: logger(), Nodes: 1, Shards: 1,
+			Tune: func(_ int, o *raftstore.Options) { o.LowSpaceBytes, o.BallastBytes = lowSpace, -1 },
+			WrapDisk: func(_ int, fs vfs.FS) vfs.FS {
+				var err error
+				if disk, err = quotafs.New(fs, "/data", smallDisk); err != nil {
+					t.Error(err)
+				}
+				return disk
+			},
+		})
+		owner, node := newLeaseUser(t, c), dial(t, c, 0)
+		closed, err := owner.Register(t.Context(), "closed", nil, time.Minute)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if _, err := node.Put(t.Context(), unrenewedPut("dead")); err != nil {
+			t.Fatal(err)
+		}
+		disk.FillUp(lowSpace - 1<<20)
+		await(t, "puts are refused", func() bool { // each accepted one restarts the TTL
+			_, err := node.Put(t.Context(), unrenewedPut("dead"))
+			return err != nil
+		})
+		if err := closed.Close(t.Context()); err != nil {
+			t.Error(err)
+		}
+		await(t, "both keys are gone", func() bool {
+			n, err := owner.Count(t.Context(), client.Prefix(""))
+			return n == 0 && err == nil
+		})
 	})
 }
 

@@ -88,7 +88,6 @@ func (e *eviction) finish(results []state.Result) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	e.table.evicting = false
-	r.evicted += uint64(removed)
 	if removed > 0 && len(results) == evictBatch { // there may be more
 		wake.Up(r.wake)
 	}

@@ -29,7 +29,6 @@ type Registry struct {
 	slots   []shardmap.Arc      // of led; nil after a change
 	running time.Duration       // when the process was last seen running
 	stopped bool
-	evicted uint64
 }
 
 // owner exists as long as it has keys in some table.
@@ -102,23 +101,6 @@ func (r *Registry) Keys(id state.KeyOwner, maxBytes int) (keys [][]byte, more bo
 		}
 	}
 	return keys, false
-}
-
-// Stats describes the ephemeral keys of a node.
-type Stats struct {
-	Keys    int    // in the shards that it leads
-	Evicted uint64 // by its proposals
-}
-
-// Stats returns the current figures.
-func (r *Registry) Stats() Stats {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	s := Stats{Evicted: r.evicted}
-	for t := range r.watched {
-		s.Keys += t.keys
-	}
-	return s
 }
 
 // Suspend ends all evictions. A node calls it before it turns its clients away, because their silence

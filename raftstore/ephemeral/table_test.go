@@ -78,8 +78,8 @@ func TestSilentOwnerLosesAllKeysAtOnce(t *testing.T) {
 	}
 	s.pass(ttl-checkEvery, 10_000)
 	s.pass(checkEvery, 0)
-	if r := s.registry; s.proposals != 20 || r.Stats().Evicted != 10_000 || len(r.owners)+len(r.watched) != 0 {
-		t.Errorf("%d proposals, %+v, %d owners, %d watched tables", s.proposals, r.Stats(), len(r.owners), len(r.watched))
+	if r := s.registry; s.proposals != 20 || len(r.owners)+len(r.watched) != 0 {
+		t.Errorf("%d proposals, %d owners, %d watched tables", s.proposals, len(r.owners), len(r.watched))
 	}
 }
 
