@@ -126,7 +126,23 @@ func (w *watches) begin(op *history.Op) {
 
 // asked reports whether a watch is for a key.
 func (at *watch) asked(key string) bool {
-	return key >= at.begun.From && (at.begun.To == "" || key < at.begun.To)
+	within := func(r [2]string) bool { return key >= r[0] && (r[1] == "" || key < r[1]) }
+	return within([2]string{at.begun.From, at.begun.To}) && (at.begun.Ranges == nil || slices.ContainsFunc(at.begun.Ranges, within))
+}
+
+// wants reports whether a watch is for an event.
+func (at *watch) wants(key string, t history.EventType) bool {
+	return at.asked(key) && (at.begun.Only == nil || slices.Contains(at.begun.Only, t))
+}
+
+func (e *effect) eventType() history.EventType {
+	switch {
+	case e.gone:
+		return history.EventDelete
+	case e.same:
+		return history.EventDeadline
+	}
+	return history.EventPut
 }
 
 func (w *watches) take(at *watch, op *history.Op) {
@@ -196,7 +212,7 @@ func (w *watches) upTo(at *watch, s *stream, op *history.Op, version uint64) {
 	of := w.writes[op.Shard]
 	for ; s.next < len(of) && of[s.next].version < version; s.next++ {
 		for _, e := range of[s.next].effects {
-			if at.asked(e.key) {
+			if at.wants(e.key, e.eventType()) {
 				anomaly, ops := WatchGap, []*history.Op{of[s.next].op, op}
 				if op.Kind == history.Progress {
 					anomaly = FalseProgress
@@ -218,7 +234,7 @@ func (w *watches) missedBefore(at *watch, s *stream, op *history.Op) {
 	for i := range of[:s.next] {
 		if of[i].op.Call > at.begun.Return {
 			for _, e := range of[i].effects {
-				if at.asked(e.key) {
+				if at.wants(e.key, e.eventType()) {
 					w.bad(WatchGap, e.key, []*history.Op{at.begun, of[i].op, op}, "version %d was called after watch %d had been set up, and was not told", of[i].version, at.begun.Watch)
 				}
 			}
@@ -244,12 +260,14 @@ func (w *watches) changes(at *watch, s *stream, op *history.Op) {
 		told[ev.Key] = true
 		if !at.asked(ev.Key) {
 			w.bad(WatchFilter, ev.Key, []*history.Op{at.begun, op}, "it is not in [%q, %q)", at.begun.From, at.begun.To)
+		} else if !at.wants(ev.Key, ev.Type) {
+			w.bad(WatchFilter, ev.Key, []*history.Op{at.begun, op}, "its type %s is not among %v", ev.Type, at.begun.Only)
 		}
 		w.event(op, ev, there, writer)
 		w.previous(op, ev)
 	}
 	for i := range there {
-		if e := &there[i]; at.asked(e.key) && !told[e.key] {
+		if e := &there[i]; at.wants(e.key, e.eventType()) && !told[e.key] {
 			w.bad(TornGroup, e.key, []*history.Op{writer, op}, "version %d is told without it", op.Version)
 		}
 	}
@@ -270,13 +288,7 @@ func (w *watches) event(op *history.Op, ev *history.Event, there []effect, write
 		return
 	}
 	e := &there[i]
-	want := history.EventPut
-	switch {
-	case e.gone:
-		want = history.EventDelete
-	case e.same:
-		want = history.EventDeadline
-	}
+	want := e.eventType()
 	switch {
 	case ev.Type != want || want == history.EventPut && !e.vague && ev.Value != e.value:
 		w.bad(WrongEvent, ev.Key, []*history.Op{writer, op}, "it is told as %s %q", ev.Type, ev.Value)

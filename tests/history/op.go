@@ -126,6 +126,9 @@ type Op struct {
 	Watch   int     `json:"watch,omitempty"`   // which one
 	Resumes int     `json:"resumes,omitempty"` // of Watch: it goes on behind the last message of that one, or 0
 	Events  []Event `json:"events,omitempty"`  // of Changes
+	// Ranges and Only narrow a Watch, if they are set: to parts [from, to) of its range, and to types of event.
+	Ranges [][2]string `json:"ranges,omitempty"`
+	Only   []EventType `json:"only,omitempty"`
 
 	Token uint64 `json:"token,omitempty"` // of Acquire, Release and Use
 }

@@ -15,8 +15,9 @@ import (
 	"github.com/ringfort/ringfort/tests/history"
 )
 
-// watches writes keys and watches them: one watch runs through, the others are left
-// again and again and taken up from their token by other clients.
+// watches writes keys and watches them: two watches of one client run through, one of
+// them with several ranges and a filter. The others are left again and again and taken up
+// from their token by other clients.
 //
 // The parts of a watch are arcs, and a message may be about a part of a shard's. So
 // what its history calls a shard is a group of keys in one slot: a message is about all
@@ -36,7 +37,9 @@ const (
 	watchPrefix = "watched/"
 	watchKeys   = 24
 	watchGroups = 4
-	watchers    = 3
+	watchers    = 4
+	// narrowWatcher gets only the puts of some keys in each group, which include the markers.
+	narrowWatcher = 3
 )
 
 func watchKey(n int) string { return fmt.Sprintf("%s{%d}/%d", watchPrefix, n%watchGroups, n) }
@@ -67,7 +70,7 @@ func (v *watches) Work(w *World, stop <-chan struct{}) {
 	v.cancel, w = cancel, v.world(w)
 	for i := range watchers {
 		k := w.newWorker(nil)
-		k.client = w.Clients[i%len(w.Clients)]
+		k.client = w.Clients[i%narrowWatcher%len(w.Clients)]
 		v.watchers.Go(func() { v.follow(ctx, k, i) })
 	}
 	w.work(v.workers, stop, v.write)
@@ -99,17 +102,17 @@ func (v *watches) write(k *worker) {
 // follow is one watcher: watches that follow each other without a gap.
 func (v *watches) follow(ctx context.Context, k *worker, which int) {
 	var token client.Token
-	before := 0
+	before, leaves := 0, which != 0 && which != narrowWatcher
 	for ctx.Err() == nil {
 		life, end := ctx, context.CancelFunc(func() {})
-		if which > 0 {
+		if leaves {
 			life, end = context.WithTimeout(ctx, 200*time.Millisecond+time.Duration(k.rng.Int64N(int64(3*time.Second))))
 		}
 		if next, number := v.watch(life, k, which, token, before); number != 0 {
 			token, before = next, number
 		}
 		end()
-		if which > 0 {
+		if leaves {
 			_ = clock.Sleep(ctx, time.Duration(k.rng.Int64N(int64(maxAbsence))))
 		}
 		k.client = k.Clients[k.rng.IntN(len(k.Clients))]
@@ -127,6 +130,14 @@ func (v *watches) watch(ctx context.Context, k *worker, which int, token client.
 	op := history.Op{Client: k.id, Kind: history.Watch, Watch: int(v.numbers.Add(1)), Resumes: before, From: watchPrefix, To: after(watchPrefix),
 		Call: k.Now(), Outcome: history.Done}
 	opts := []client.WatchOption{client.WithProgress(), client.WithResync(), client.FromNow()}
+	keys := []client.Keys{client.Range(op.From, op.To)}
+	if which == narrowWatcher {
+		keys, op.Only, opts = nil, []history.EventType{history.EventPut}, append(opts, client.OnlyEvents(client.EventPut))
+		for group := range watchGroups {
+			from := fmt.Sprintf("%s{%d}/", watchPrefix, group)
+			keys, op.Ranges = append(keys, client.Range(from, from+"4")), append(op.Ranges, [2]string{from, from + "4"})
+		}
+	}
 	isUp := !token.IsZero()
 	if isUp {
 		opts[2] = client.From(token)
@@ -138,7 +149,7 @@ func (v *watches) watch(ctx context.Context, k *worker, which int, token client.
 	}
 	resets := make(map[shardmap.ShardID][]history.Item)
 	var early []history.Op // what parts tell before all of them are set up
-	for ch, err := range k.client.Watch(ctx, client.Range(op.From, op.To), opts...) {
+	for ch, err := range k.client.WatchMany(ctx, keys, opts...) {
 		if err != nil {
 			if errors.Is(err, client.ErrCompacted) { // WithResync says that it does not come
 				k.Record(history.Op{Client: k.id, Kind: history.Progress, Watch: op.Watch, Call: k.Now(), Return: k.Now(),
