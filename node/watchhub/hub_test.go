@@ -3,6 +3,8 @@ package watchhub
 import (
 	"fmt"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -115,4 +117,37 @@ func BenchmarkMatch(b *testing.B) {
 			}
 		})
 	}
+}
+
+// BenchmarkDispatch takes changes of one key from the buffer to 1,000 streams, beside 10,000 idle
+// watches, and reports how many changes share a batch.
+func BenchmarkDispatch(b *testing.B) {
+	n := newTestNode(6, 1<<20)
+	n.share.Store(1 << 30)
+	defer n.hub.Close()
+	var readers sync.WaitGroup
+	var batches atomic.Int64
+	for i := range 1000 {
+		s := n.hub.NewStream(Heartbeat)
+		defer s.Close()
+		n.create(b, s, prefixRequest(0, "hot"))
+		for id := 1; id <= 10; id++ {
+			n.create(b, s, prefixRequest(id, fmt.Sprint(i, "-", id)))
+		}
+		readers.Go(func() {
+			for left := b.N; left > 0; batches.Add(1) {
+				batch, _ := s.Next(b.Context())
+				for _, e := range batch.Events {
+					left -= e.Deliveries
+				}
+			}
+		})
+	}
+	b.ResetTimer()
+	for range b.N {
+		n.write(state.ChangePut, "hot/key")
+	}
+	readers.Wait()
+	b.StopTimer()
+	b.ReportMetric(float64(b.N)*1000/float64(batches.Load()), "changes/batch")
 }
