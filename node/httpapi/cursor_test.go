@@ -19,7 +19,7 @@ func TestALaterPageIsNotOlderThanTheFirst(t *testing.T) {
 		for _, key := range []string{"a", "b", "c"} {
 			stale.put(key, "old")
 		}
-		stale.page("") // the node now has a read index for bounded reads
+		stale.get("a").want(200) // the node now has a read index for bounded reads; any node may serve a scan
 		for _, other := range others {
 			c.Network.CutBoth(isolated, other)
 		}

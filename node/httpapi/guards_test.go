@@ -185,6 +185,12 @@ func TestH6StalledClientsHoldBoundedMemory(t *testing.T) {
 					stall(a)
 					time.Sleep(10 * time.Millisecond)
 				}
+				if name == "page" { // a scan needs memory of its own, so pages alone leave room for a few values
+					for range 4 {
+						a.raw("GET", "/v1/kv/large")
+						time.Sleep(10 * time.Millisecond)
+					}
+				}
 				if name == "event" {
 					a.put("large", large)
 					time.Sleep(time.Second)
