@@ -84,7 +84,7 @@ func inWorld(t *testing.T, test func(*testing.T, *world)) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		w := &world{t: t, batchLen: 1024}
+		w := &world{t: t, batchLen: 1024, memory: clientmem.NewPool(1<<30, func() error { return kverr.New(kverr.Overloaded, "no memory") })}
 		w.executor, err = New(Options{
 			Self: self, Map: func() *shardmap.Map { return m }, Local: w, Peers: w, Guard: w, Clock: clock.NewVirtual(), Random: rand.NewChaCha8([32]byte{}),
 		})
