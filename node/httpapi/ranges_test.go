@@ -126,8 +126,10 @@ func TestARefusedBodyMayBeSentToItsEnd(t *testing.T) {
 	withNode(t, func(t *testing.T, a *caller) {
 		body := make([]byte, 9<<20)
 		conn := a.raw("PUT", "/v1/kv/k", fmt.Sprint("Content-Length: ", len(body)))
-		if _, err := conn.Write(body); err != nil {
-			t.Fatalf("a client that sends before it reads gets: %v", err)
+		for part := range slices.Chunk(body, 64<<10) { // the test network would buffer a single write whole
+			if _, err := conn.Write(part); err != nil {
+				t.Fatalf("a client that sends before it reads gets: %v", err)
+			}
 		}
 		conn.response().wantProblem(413, "too-large")
 	})
