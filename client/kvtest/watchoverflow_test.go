@@ -3,10 +3,12 @@ package kvtest
 import (
 	"fmt"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/internal/clientmem"
 )
@@ -38,5 +40,28 @@ func TestP6_ASlowWatchPausesAndBlocksNoOther(t *testing.T) {
 			}
 		}
 		want(t, "memory after the watch", pool.InUse(), 0)
+	})
+}
+
+// Nodes retain extra history for a watch of all data only while it is connected.
+func TestP6_ASlowWatchOfAllDataStaysConnected(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const puts = 36 // more than the buffer of one watch
+		var own atomic.Int32
+		c := NewServer(t, WithShards(1)).Client(onStream(func(method string) error {
+			if method == kvv1.KV_Watch_FullMethodName {
+				own.Add(1)
+			}
+			return nil
+		}))
+		slow, value := established(t, c, prefixes("")), strings.Repeat("x", 900<<10)
+		for i := range puts {
+			put(t, c, fmt.Sprint("k", i), value)
+			synctest.Wait()
+		}
+		want(t, "streams of its own", own.Load(), 1)
+		for i := range puts {
+			want(t, "key", slow.next(t, client.ChangeSet).Events[0].Key, fmt.Sprint("k", i))
+		}
 	})
 }
