@@ -46,7 +46,6 @@ type placement struct {
 // placeRequest is a shard watch that wants a node now, and the nodes that it would accept.
 type placeRequest struct {
 	shard *shardWatch
-	route *route
 	nodes []*conn
 }
 
@@ -86,7 +85,7 @@ func (p *placement) consider(t *shardWatch) {
 	if t.reroute(); t.incomplete {
 		t.startReset()
 	} else if nodes := t.candidates(); len(nodes) > 0 {
-		p.requests = append(p.requests, placeRequest{t, o.route, nodes})
+		p.requests = append(p.requests, placeRequest{t, nodes})
 	} else if t.isCompacted() {
 		t.handleCompacted(p)
 	} else {
@@ -121,9 +120,14 @@ func (t *shardWatch) candidates() []*conn {
 	nodes = slices.DeleteFunc(slices.Clone(nodes), func(n *conn) bool {
 		return !n.open() || slices.Contains(o.tried, n) || slices.Contains(o.compacted, n)
 	})
-	if t.watch.replicas == replicaFollower && o.route != nil && len(nodes) > 1 {
-		leader := o.route.likelyLeader()
-		nodes = slices.DeleteFunc(nodes, func(n *conn) bool { return n == leader })
+	if o.route == nil || len(nodes) < 2 {
+		return nodes
+	}
+	switch leader := o.route.likelyLeader(); {
+	case t.watch.replicas == replicaFollower:
+		return slices.DeleteFunc(nodes, func(n *conn) bool { return n == leader })
+	case t.watch.replicas == replicaLeader && slices.Contains(nodes, leader) && leader.usable(t.watch.client.now()):
+		return []*conn{leader} // a follower learns of a commit only with the next append
 	}
 	return nodes
 }
@@ -182,20 +186,18 @@ func (p *placement) choose(w *watch) (*conn, []*shardWatch) {
 	}
 	all := *w.client.topology.all.Load() // in another order for each client, so that they spread
 	merits := func(n *conn) []int {
-		return []int{rank(n.usable(p.now)), len(served[n]), p.preference(w, n), rank(n.inPhase(phaseReady)), -slices.Index(all, n)}
+		return []int{rank(n.usable(p.now)), len(served[n]), w.nearness(n), rank(n.inPhase(phaseReady)), -slices.Index(all, n)}
 	}
 	best := slices.MaxFunc(nodes, func(a, b *conn) int { return slices.Compare(merits(a), merits(b)) })
 	return best, served[best]
 }
 
-// preference orders nodes that serve equally many shards. A single shard is watched at its leader,
-// which has its changes first.
-func (p *placement) preference(w *watch, n *conn) int {
-	if w.replicas == replicaNearest {
-		return -int(n.readLatency.Load() / int64(time.Microsecond))
+// nearness orders nodes that serve equally many shards, if the watch has the option Nearest.
+func (w *watch) nearness(n *conn) int {
+	if w.replicas != replicaNearest {
+		return 0
 	}
-	r := p.requests[0].route
-	return rank(len(p.requests) == 1 && r != nil && n == r.likelyLeader())
+	return -int(n.readLatency.Load() / int64(time.Microsecond))
 }
 
 func rank(better bool) int {
