@@ -35,7 +35,8 @@ func (c *Client) Watch(ctx context.Context, keys Keys, opts ...WatchOption) iter
 // WatchMany is like [Client.Watch] for the union of up to [MaxWatchSelections] selections,
 // which may overlap. They share one order and one token, and the changes that a transaction makes
 // in one slot arrive together even if they belong to different selections. With [WithResync], each
-// contiguous range of keys gets a [Reset] of its own, and the token advances with the last of them.
+// selection gets a [Reset] of its own, except that those whose ranges overlap share one. The token
+// advances with the last of them.
 //
 // A node of an earlier release can watch only one range. There, the client watches the range
 // that encloses all selections and discards the rest, which needs permission for that range.

@@ -53,12 +53,14 @@ func newSelection(keys []Keys, l *limits) (s selection, problem string) {
 	return s, ""
 }
 
+// joinRanges joins the ranges that overlap. Ranges that only touch stay apart, because there may be
+// no single permission that covers both.
 func joinRanges(ranges []keyRange) []keyRange {
 	slices.SortFunc(ranges, func(a, b keyRange) int { return cmp.Compare(a.from, b.from) })
 	out := ranges[:1]
 	for _, r := range ranges[1:] {
 		switch last := &out[len(out)-1]; {
-		case last.to != "" && last.to < r.from:
+		case last.to != "" && last.to <= r.from:
 			out = append(out, r)
 		case last.to != "" && (r.to == "" || r.to > last.to):
 			last.to = r.to
