@@ -48,7 +48,8 @@ func (r *Registry) NewTable(shard Shard) *Table {
 	return &Table{registry: r, shard: shard, holdings: make(map[state.KeyOwner]*holding)}
 }
 
-// Replace sets the table's contents: at the start, and after a snapshot, a split or a merge.
+// Replace sets the table's contents: at the start, and after a snapshot, a split or a merge. That is
+// no sign of life, so it restarts only this table's timers, which gives each key its whole TTL (EK3).
 func (t *Table) Replace(arc shardmap.Arc, all iter.Seq[*state.Registration]) {
 	r := t.registry
 	r.mu.Lock()
@@ -63,7 +64,7 @@ func (t *Table) Replace(arc shardmap.Arc, all iter.Seq[*state.Registration]) {
 	t.enlist()
 }
 
-// Update follows the entries that the replica has applied.
+// Update follows the entries that the replica has applied. A put counts as a sign of life.
 func (t *Table) Update(changes []state.RegistrationChange) {
 	if len(changes) == 0 {
 		return
@@ -76,6 +77,7 @@ func (t *Table) Update(changes []state.RegistrationChange) {
 			t.remove(c.Registration)
 		} else {
 			t.add(c.Registration, now)
+			t.holdings[c.Registration.Owner].owner.heard = now // so that the key has its whole TTL
 		}
 	}
 	t.enlist()
@@ -136,10 +138,8 @@ func (t *Table) enlist() {
 	}
 }
 
-// add counts the put as a sign of life, so that the key has its whole TTL.
 func (t *Table) add(reg *state.Registration, now time.Duration) {
 	h := t.holdingOf(reg.Owner)
-	h.owner.heard = now
 	h.keys[reg.Key] = reg
 	h.digest += wire.KeyDigest(reg.Key)
 	h.shortest = min(h.shortest, reg.TTL)

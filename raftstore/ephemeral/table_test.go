@@ -101,6 +101,34 @@ func TestEK3_TimersRestart(t *testing.T) {
 	}
 }
 
+func TestAnotherShardsReloadDoesNotRenewAnOwner(t *testing.T) {
+	s := newShard(t, 1)
+	s.pass(ttl-checkEvery, 1)
+	other := s.registry.NewTable(&fakeShard{})
+	other.Replace(shardmap.Arc{To: 1}, slices.Values([]*state.Registration{{Key: "other", Owner: someone, TTL: ttl}}))
+	s.pass(checkEvery, 0)
+}
+
+func TestEK3_ReloadedKeysOfAnOwnerThatWasNeverHeardGetTheirWholeTTL(t *testing.T) {
+	for name, follows := range map[string]bool{"leader": false, "follower": true} {
+		t.Run(name, func(t *testing.T) {
+			s := newShard(t, 0)
+			s.pass(time.Minute, 0)
+			s.stored["0"] = &state.Registration{Key: "0", Owner: someone, TTL: ttl, Version: 1}
+			if follows {
+				s.lead(0)
+			}
+			s.Replace(shardmap.Arc{To: 1}, slices.Values([]*state.Registration{s.stored["0"]}))
+			if follows {
+				s.pass(time.Minute, 1)
+				s.lead(2)
+			}
+			s.pass(ttl-checkEvery, 1)
+			s.pass(checkEvery, 0)
+		})
+	}
+}
+
 func TestEK4_EvictionNeedsAQuorumAndContinuedSilence(t *testing.T) {
 	for name, meanwhile := range map[string]func(*fakeShard) error{
 		"no quorum":  func(*fakeShard) error { return errors.New("no quorum") },
