@@ -75,7 +75,7 @@ func (w *sharedWatches) sendAll(ctx context.Context) error {
 		if ended != nil {
 			return context.Cause(ctx)
 		}
-		if err = w.reauthorize(batch); err == nil {
+		if err = w.reauthorize(); err == nil {
 			err = w.sendBatch(batch)
 		}
 	}
@@ -140,7 +140,7 @@ func (s *Server) watchEnded(e *watchhub.Event) *kvv1.WatchEnded {
 
 // reauthorize checks the stream's watches again if the permissions have changed. It ends the whole
 // stream after a refusal, because a queued set may combine the changes of several watches.
-func (w *sharedWatches) reauthorize(batch *watchhub.Batch) error {
+func (w *sharedWatches) reauthorize() error {
 	version := w.server.permissionsVersion()
 	if version == w.permissions.version {
 		return nil
@@ -148,13 +148,7 @@ func (w *sharedWatches) reauthorize(batch *watchhub.Batch) error {
 	w.permissions.creating.Lock()
 	defer w.permissions.creating.Unlock()
 	w.permissions.version = version
-	ranges := w.stream.Ranges()
-	for i := range batch.Events { // their watches may have ended since they were queued
-		for _, c := range batch.Events[i].Set.GetChanges() {
-			ranges = append(ranges, watchhub.Range{From: string(c.Key), To: string(c.Key) + "\x00"})
-		}
-	}
-	if slices.ContainsFunc(ranges, w.denied) {
+	if slices.ContainsFunc(w.stream.Ranges(), w.denied) {
 		return &kverr.Error{Kind: kverr.Unavailable, Node: string(w.server.opts.Self),
 			Message: "the permission for one of this stream's watches was revoked; create the watches again"}
 	}

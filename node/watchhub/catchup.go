@@ -19,7 +19,8 @@ func (s *Stream) fallBehindLocked(sub *subscription, sel *selection, version uin
 		return
 	}
 	c := s.newCursorLocked(sub.feed.shard)
-	c.slots, c.watches, c.version = sel.slots, slices.Clone(sel.watches), version-1
+	c.slots, c.version = sel.slots, version-1
+	c.list(sel.watches...)
 	s.chargeLocked(memberBytes * len(c.watches))
 	moveLocked(c.watches, c.slots, sub.live, c)
 	s.followLocked(c, sub, reader)

@@ -119,7 +119,7 @@ func (s *Stream) add(r *Request, b *creation) error {
 			c.slots, c.version, c.fromNow = p.Slots, p.After, p.FromNow
 			b.cursors[p], b.order = c, append(b.order, c)
 		}
-		c.watches = append(c.watches, w)
+		c.list(w)
 		c.pieces++
 		i, _ := w.overlapping(p.Slots)
 		w.pieces = slices.Insert(w.pieces, i, piece{p.Slots, c.id})
@@ -157,7 +157,7 @@ func (s *Stream) admitLocked(r *Request, pieces int) (*watch, error) {
 		h.watches.Add(-1)
 		return nil, h.opts.AtLimit("this node has reached its limit of %d watches", h.opts.MaxWatches)
 	}
-	w := &watch{id: [1]uint64{r.ID}, serial: h.serial.Add(1), stream: s, Filter: r.Filter}
+	w := &watch{id: [1]uint64{r.ID}, serial: h.serial.Add(1), stream: s, Filter: r.Filter, holders: 1}
 	w.Ranges = disjoint(w.Ranges)
 	if err := s.reserveLocked(bytes + w.bytes()); err != nil {
 		h.watches.Add(-1)
@@ -178,13 +178,19 @@ func (s *Stream) Cancel(id uint64) {
 	}
 }
 
-// Ranges returns the key ranges of all watches of the stream.
+// Ranges returns all keys that the stream may still send: the ranges of its watches, and the keys in
+// the last batch and in the queue, whose watches may have ended. Only the caller of Next may call it.
 func (s *Stream) Ranges() []Range {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	var ranges []Range
 	for _, w := range s.watches {
 		ranges = append(ranges, w.Ranges...)
+	}
+	for _, e := range slices.Concat(s.batch.Events, s.queue) {
+		for _, c := range e.Set.GetChanges() {
+			ranges = append(ranges, Range{string(c.Key), string(c.Key) + "\x00"})
+		}
 	}
 	return ranges
 }

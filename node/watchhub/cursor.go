@@ -50,6 +50,21 @@ func (s *Stream) newCursorLocked(shard shardmap.ShardID) *cursor {
 	return c
 }
 
+// list adds watches to a cursor, which keeps them in memory, and so charged, until it is dropped.
+func (c *cursor) list(watches ...*watch) {
+	c.watches = append(c.watches, watches...)
+	for _, w := range watches {
+		w.holders++
+	}
+}
+
+// releaseLocked lets go of a watch, and refunds its memory if nothing else holds it.
+func (s *Stream) releaseLocked(w *watch) {
+	if w.holders--; w.holders == 0 {
+		s.chargeLocked(-w.bytes())
+	}
+}
+
 // dropCursorLocked forgets a cursor that has no pieces.
 func (s *Stream) dropCursorLocked(c *cursor) {
 	if s.closed {
@@ -57,6 +72,9 @@ func (s *Stream) dropCursorLocked(c *cursor) {
 	}
 	delete(s.cursors, c.id)
 	s.chargeLocked(-cursorBytes - memberBytes*len(c.watches))
+	for _, w := range c.watches {
+		s.releaseLocked(w)
+	}
 }
 
 // moveLocked moves the pieces that some watches have for an arc from one cursor to another.
@@ -114,7 +132,7 @@ func (s *Stream) removePiecesLocked(w *watch, from, to int) {
 		s.index.remove(w)
 		s.hub.index.remove(w)
 		s.hub.watches.Add(-1)
-		s.chargeLocked(-w.bytes())
+		s.releaseLocked(w)
 	}
 }
 

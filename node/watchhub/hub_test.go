@@ -2,12 +2,15 @@ package watchhub
 
 import (
 	"fmt"
+	"runtime"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
+	"weak"
 
 	"github.com/ringfort/ringfort/raftstore/state"
 )
@@ -88,6 +91,77 @@ func TestLimitsRefuseAtOnceAndAreNamed(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestRangesCoverTheQueuedChangesOfACanceledWatch(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newTestNode(1, 1<<20)
+		defer n.hub.Close()
+		s := n.hub.NewStream(Heartbeat)
+		defer s.Close()
+		n.create(t, s, prefixRequest(1, "a"), prefixRequest(2, "b"))
+		n.write(state.ChangePut, "a/key")
+		synctest.Wait()
+		s.Cancel(1)
+		want := []Range{{"b/", "b0"}, {"a/key", "a/key\x00"}}
+		if got := s.Ranges(); !slices.Equal(got, want) {
+			t.Errorf("with the change in the queue: got %q, want %q", got, want)
+		}
+		if _, err := s.Next(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		if got := s.Ranges(); !slices.Equal(got, want) {
+			t.Errorf("with the change in the batch: got %q, want %q", got, want)
+		}
+	})
+}
+
+func TestACanceledWatchIsChargedUntilItsCursorsAreDropped(t *testing.T) {
+	const bound = 10_000
+	for name, fromNow := range map[string]bool{"waiting for a round": true, "behind": false} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				n := newTestNode(1, 1<<20)
+				n.roundTime = time.Millisecond
+				defer n.hub.Close()
+				s := n.hub.NewStream(Heartbeat)
+				defer s.Close()
+				n.write(state.ChangePut, "unwatched")
+				r := prefixRequest(1, strings.Repeat("a", bound))
+				r.Arcs[0].FromNow = fromNow
+				n.create(t, s, r)
+				s.Cancel(1)
+				if held := n.hub.bytes.Load(); held < 2*bound {
+					t.Errorf("only %d bytes are charged", held)
+				}
+				if _, err := s.Next(t.Context()); err != nil {
+					t.Fatal(err)
+				}
+				time.Sleep(2 * ProgressEvery)
+				if held := n.hub.bytes.Load(); held != 0 {
+					t.Errorf("%d bytes stay charged", held)
+				}
+			})
+		})
+	}
+}
+
+func TestARoundKeepsNoWatchOfAClosedStream(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newTestNode(1, 1<<20)
+		n.roundTime = time.Millisecond
+		defer n.hub.Close()
+		s := n.hub.NewStream(Heartbeat)
+		r := prefixRequest(1, "a")
+		r.Arcs[0].FromNow = true
+		n.create(t, s, r)
+		synctest.Wait()
+		w := weak.Make(s.watches[1])
+		s.Close()
+		if runtime.GC(); w.Value() != nil {
+			t.Error("the watch is no longer charged, but still in memory")
+		}
+	})
 }
 
 // BenchmarkMatch matches a write of 1,024 keys with 100,000 watches.

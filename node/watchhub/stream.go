@@ -66,7 +66,7 @@ const (
 const spareEvents = 64
 
 // Stream has the watches of one client, and the events that wait to be sent to it. One goroutine
-// calls Next and finally Close. Another one may call the other methods, also after Close.
+// calls Next, Ranges and finally Close. Another one may call the other methods, also after Close.
 type Stream struct {
 	hub       *Hub
 	reporting Reporting
@@ -283,6 +283,10 @@ func (s *Stream) Close() {
 	watches, behind := s.watches, s.behind
 	s.chargeLocked(-s.charged)
 	s.hub.opts.Memory.Adjust(-s.queued - s.sending)
+	for _, c := range s.cursors { // a round may keep them, and through them the stream, a while longer
+		c.watches = nil
+	}
+	s.index.root.Store(nil)
 	s.closed, s.queued, s.sending = true, 0, 0
 	s.watches, s.cursors, s.behind, s.queue, s.batch = nil, nil, nil, nil, Batch{}
 	s.mu.Unlock()

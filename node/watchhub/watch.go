@@ -57,7 +57,9 @@ type watch struct {
 	stream *Stream
 	Filter
 
-	pieces []piece // sorted and disjoint; guarded by the stream's lock
+	// The stream's lock guards the rest.
+	pieces  []piece // sorted and disjoint
+	holders int     // the stream, until the last piece ends, and each cursor that lists the watch
 }
 
 // piece is the part of a watch that follows one shard. It has no pointer, so that the garbage
