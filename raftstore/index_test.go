@@ -2,6 +2,7 @@ package raftstore
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -161,4 +162,36 @@ func indexTables(t *testing.T, db *statedb.DB) (names []string) {
 		names = append(names, fmt.Sprintf("data/state/%s.sst", table.BackingSSTNum))
 	}
 	return names
+}
+
+// A flush has to wait for space, which only the removals can free.
+func TestABootFinishesRemovalsOnAFullDisk(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, disks := withSmallDisks(t)
+		c.enableIndexes()
+		c.create(record(2, lowerHalf, 1, 2, 3), record(3, upperHalf, 1, 2, 3))
+		n, disk := c.nodes[nodeID(3)], disks[2]
+		for _, shard := range []shardmap.ShardID{2, 3} {
+			mustPut(t, c.leader(shard), keyIn(n.group(shard).Record().Arc), "v")
+			c.agree(shard)
+		}
+		for _, g := range n.store.Groups() { // as if the node had crashed after each tombstone
+			n.store.unregister(g)
+			if err := errors.Join(n.store.stopUnregistered(g), n.store.log.Retire(uint64(g.shard), uint64(g.replica))); err != nil {
+				t.Fatal(err)
+			}
+		}
+		n.stop()
+		disk.FillUp(1 << 20)
+		n.listen()
+		rescue := time.AfterFunc(time.Minute, func() { disk.FillUp(50 << 20) })
+		if n.start(); !rescue.Stop() {
+			t.Error("the boot waited for space")
+		}
+		if keys := n.keysOf(wholeRing); keys != 0 {
+			t.Errorf("%d keys are left", keys)
+		}
+		disk.FillUp(50 << 20)
+		c.await("the entries are swept", time.Minute, func() bool { return len(n.indexEntries()) == 0 })
+	})
 }

@@ -132,7 +132,7 @@ func (s *Store) excise(ctx context.Context, arc shardmap.Arc) error {
 		return err
 	}
 	from, to := state.Span(arc)
-	return s.index.Replace(ctx, arc, func() error { return s.state.Excise(context.Background(), from, to) })
+	return s.index.Remove(ctx, arc, func() error { return s.state.Excise(context.Background(), from, to) })
 }
 
 // recordOf finds the stored record of a replica that does not run. damage is what

@@ -43,7 +43,7 @@ func (s *Store) createSeeded(ctx context.Context, rec shardmap.Record, seed stat
 	if err := s.excise(ctx, rec.Arc); err != nil {
 		return err
 	}
-	batch := s.state.NewBatch()
+	batch := s.index.NewBatch() // the slots may still be covered
 	if err = state.CreateSeeded(batch, rec, initial.Index, initial.Term, raft.EncodeConfiguration(configurationOf(rec)), seed); err == nil {
 		err = batch.Commit()
 	}

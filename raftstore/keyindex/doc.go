@@ -13,7 +13,7 @@
 // every ingest and excise that had finished. Four rules keep IX1 under that condition:
 //
 //   - A [Batch] writes and deletes an entry together with its data key.
-//   - [Index.Replace] makes a slot durably uncovered before its data changes in any other way.
+//   - [Index.Replace] makes a slot durably uncovered before it gains data in any other way.
 //   - The builder covers a slot after it has committed the slot's entries, and only if no Replace
 //     has touched the slot since it began to read.
 //   - The sweep deletes entries only in stale slots, which nobody covers before it has finished.
@@ -24,7 +24,7 @@
 //	uncovered ───────────────────────▶ covered
 //	    ▲                                 │
 //	    └──────────── stale ◀─────────────┘
-//	        sweep               Replace
+//	        sweep           Replace, Remove
 //
 // # Goroutines and locks
 //

@@ -41,6 +41,7 @@ type Index struct {
 
 	turn      chan struct{} // capacity 1; guards what follows
 	claimed   Slots         // the slots of the running job that were not replaced since it began
+	removed   Slots         // excised, and not withdrawn yet
 	unflushed bool          // a crash could bring back coverage that was withdrawn
 }
 
@@ -122,14 +123,49 @@ func (ix *Index) Withdraw(ctx context.Context, arc shardmap.Arc) error {
 	return ix.Replace(ctx, arc, func() error { return nil })
 }
 
+// Remove is Replace for a change that only deletes. Empty slots satisfy IX1, so while the database
+// has no room, Remove writes nothing and leaves the withdrawal to Run. Otherwise a flush, for this
+// removal or the next, would wait for the space that the removal is meant to free.
+func (ix *Index) Remove(ctx context.Context, arc shardmap.Arc, excise func() error) error {
+	if !ix.opts.Paused() {
+		return ix.Replace(ctx, arc, excise)
+	}
+	return ix.inTurn(ctx, func() error {
+		if ix.enabled.Load() && ix.needsSweep(arc) {
+			ix.removed.Add(arc)
+		}
+		return excise()
+	})
+}
+
+// withdrawRemoved has the entries that Remove has left swept. No job may be running.
+func (ix *Index) withdrawRemoved(ctx context.Context) error {
+	return ix.inTurn(ctx, func() error {
+		rec := *ix.record.Load()
+		rec.covered, rec.stale = rec.covered.without(ix.removed), rec.stale.with(ix.removed)
+		if err := ix.withdraw(rec); err != nil {
+			return err
+		}
+		ix.removed = Slots{}
+		return nil
+	})
+}
+
+// needsSweep reports whether an arc may have entries. That of a blank replica has none.
+func (ix *Index) needsSweep(arc shardmap.Arc) bool {
+	covered := ix.record.Load().covered
+	others := covered
+	others.Remove(arc)
+	return others != covered || ix.holdsData(arc)
+}
+
 func (ix *Index) uncover(ctx context.Context, arc shardmap.Arc) error {
 	if !ix.enabled.Load() {
 		return nil
 	}
-	before := ix.record.Load()
-	rec := *before
+	rec := *ix.record.Load()
 	rec.covered.Remove(arc)
-	if rec.covered != before.covered || ix.holdsData(arc) { // a blank replica needs no sweep
+	if ix.needsSweep(arc) {
 		rec.stale.Add(arc)
 	}
 	if err := ix.withdraw(rec); err != nil || !ix.unflushed {
@@ -141,7 +177,7 @@ func (ix *Index) uncover(ctx context.Context, arc shardmap.Arc) error {
 	return err
 }
 
-// withdraw saves a record that must be durable before the next ingest or excise.
+// withdraw saves a record that must be durable before the next ingest.
 func (ix *Index) withdraw(rec record) error {
 	ix.unflushed = ix.unflushed || rec != *ix.record.Load()
 	return ix.save(rec)

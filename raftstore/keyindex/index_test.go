@@ -99,6 +99,24 @@ func TestIX1_CoverageIsWithdrawnDurablyBeforeAnIngest(t *testing.T) {
 	})
 }
 
+func TestIX1_AnIngestAfterARemovalIsDurablyUncovered(t *testing.T) {
+	for _, paused := range []bool{false, true} {
+		onNode(t, func(t *testing.T, n *node) {
+			n.Enable()
+			n.put(keysIn(low, "old", 5)...)
+			n.settle()
+			n.paused = paused
+			n.install(low)
+			n.checkIX1()
+			from, to := state.Span(low)
+			n.must(n.Replace(t.Context(), low, func() error {
+				return n.db.IngestAndExcise(t.Context(), []string{n.table(keysIn(low, "new", 5))}, from, to)
+			}))
+			n.checkIX1()
+		})
+	}
+}
+
 func TestIX1_AFailedWithdrawalIsFlushedByTheNextReplace(t *testing.T) {
 	onNode(t, func(t *testing.T, n *node) {
 		n.Enable()

@@ -50,6 +50,9 @@ func (ix *Index) step(ctx context.Context) (worked bool, err error) {
 	if !ix.batches.all(true) || ix.opts.Paused() {
 		return false, nil
 	}
+	if err := ix.withdrawRemoved(ctx); err != nil {
+		return false, err
+	}
 	rec := ix.record.Load()
 	if missing := ix.opts.Wanted().without(rec.covered).without(rec.stale); !missing.empty() {
 		return true, ix.build(ctx, missing.firstArc(buildSlots))

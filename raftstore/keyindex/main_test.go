@@ -146,10 +146,11 @@ func (n *node) install(arc shardmap.Arc, keys ...string) {
 	ctx := n.t.Context()
 	from, to := state.Span(arc)
 	n.must(n.db.Flush())
+	if len(keys) == 0 {
+		n.must(n.Remove(ctx, arc, func() error { return n.db.Excise(ctx, from, to) }))
+		return
+	}
 	n.must(n.Replace(ctx, arc, func() error {
-		if len(keys) == 0 {
-			return n.db.Excise(ctx, from, to)
-		}
 		return n.db.IngestAndExcise(ctx, []string{n.table(keys)}, from, to)
 	}))
 }
