@@ -77,7 +77,7 @@ func (s *Store) makeCurrent(ctx context.Context, spec *replica.NodeReadSpec, sha
 	}
 	proofs, err := s.polls.Prove(ctx, replicas)
 	if err == nil {
-		r.deadline = time.Now().Add(nodeReadWait)
+		r.deadline = shareDeadline(ctx, shares)
 		for i, sh := range unproven {
 			r.follow(sh, &proofs[i])
 		}
@@ -87,6 +87,15 @@ func (s *Store) makeCurrent(ctx context.Context, spec *replica.NodeReadSpec, sha
 		return kverr.New(kverr.Deadline, "the read was canceled or timed out: %w", err)
 	}
 	return nil
+}
+
+// shareDeadline returns when replicas that are not ready are refused. A leader that is asked alone
+// keeps no others waiting and is the client's last resort, so it waits as long as a View would.
+func shareDeadline(ctx context.Context, shares []share) time.Time {
+	if len(shares) == 1 && shares[0].group.serves() {
+		return awaitDeadline(ctx)
+	}
+	return time.Now().Add(nodeReadWait)
 }
 
 // isNewEnough reports whether a replica meets the level without asking anybody.

@@ -24,8 +24,9 @@ type NodeView struct {
 }
 
 // NodeView opens a view of the local replicas of some slots, each as new as spec asks. It leaves out
-// those that usable rejects, and refuses those that are not ready within about a second. An error
-// concerns the whole node. The caller closes the view.
+// those that usable rejects, and refuses those that are not ready within about a second, except that a
+// leader that is asked alone waits like a View. An error concerns the whole node. The caller closes
+// the view.
 func (s *Store) NodeView(ctx context.Context, spec *replica.NodeReadSpec, usable func(*shardmap.Record) bool) (*NodeView, error) {
 	if err := spec.Validate(); err != nil {
 		return nil, err

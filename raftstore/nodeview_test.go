@@ -233,3 +233,46 @@ func TestWeakerNodeViewsAskOnlyWhenTheyMust(t *testing.T) {
 		}
 	})
 }
+
+// The client's last resort is to ask the leader for one shard, so that request must not be refused early.
+func TestANodeViewOfOneShardWaitsAtItsLeader(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newTestCluster(t, 3)
+		var holds []func() func()
+		for _, n := range c.nodes {
+			holds = append(holds, c.holdable(n))
+		}
+		c.create(record(2, lowerHalf, 1, 2, 3))
+		leader := c.leader(2)
+		mustPut(t, leader, keyIn(lowerHalf), "0")
+		c.agree(2)
+		var releases []func()
+		for _, hold := range holds {
+			releases = append(releases, hold())
+		}
+		go func() { _, _ = put(leader, keyIn(lowerHalf), "1") }()
+		time.Sleep(nodeReadWait) // it is committed, and nobody applies it
+		serves := func(ctx context.Context, g *Group) bool {
+			spec := replica.NodeReadSpec{Slots: []shardmap.Arc{lowerHalf}}
+			spec.Range = &replica.KeyRange{}
+			v, err := g.store.NodeView(ctx, &spec, func(*shardmap.Record) bool { return true })
+			if err != nil {
+				t.Error(err)
+				return false
+			}
+			defer v.Close()
+			return len(v.Info().Parts) == 1
+		}
+		atLeader, atFollower := make(chan bool, 1), make(chan bool, 1)
+		follower := c.follower(2)
+		go func() { atLeader <- serves(t.Context(), leader) }()
+		go func() { atFollower <- serves(t.Context(), follower) }()
+		time.Sleep(3 * nodeReadWait)
+		for _, release := range releases {
+			release()
+		}
+		if led, followed := <-atLeader, <-atFollower; !led || followed {
+			t.Errorf("the leader waited for the write: %t, the follower: %t", led, followed)
+		}
+	})
+}

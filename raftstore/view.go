@@ -327,6 +327,13 @@ func (vs *views) close() {
 // awaitLimit bounds the wait of those who name no deadline.
 const awaitLimit = 10 * time.Second
 
+func awaitDeadline(ctx context.Context) time.Time {
+	if at, ok := ctx.Deadline(); ok {
+		return at
+	}
+	return time.Now().Add(awaitLimit)
+}
+
 // await waits until what is applied here is as new as spec asks.
 func (g *Group) await(ctx context.Context, spec replica.ReadSpec) (replica.ServedBy, error) {
 	c, err := g.awaitCall(ctx, spec)
@@ -334,12 +341,8 @@ func (g *Group) await(ctx context.Context, spec replica.ReadSpec) (replica.Serve
 }
 
 func (g *Group) awaitCall(ctx context.Context, spec replica.ReadSpec) (*readCall, error) {
-	deadline := time.Now().Add(awaitLimit)
-	if at, ok := ctx.Deadline(); ok {
-		deadline = at
-	}
 	done := make(chan error, 1)
-	c := &readCall{Read: &replica.Read{ReadSpec: spec, Deadline: deadline}}
+	c := &readCall{Read: &replica.Read{ReadSpec: spec, Deadline: awaitDeadline(ctx)}}
 	c.Done = func(_ []replica.Value, _ uint64, err error) { done <- err }
 	g.read(c)
 	select {
