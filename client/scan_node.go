@@ -225,16 +225,21 @@ func sortedArcs(arcs []shardmap.Arc) (out []shardmap.Arc) {
 }
 
 // sawVersions passes the versions of a node's snapshot on to the session and the shard clock.
+// A version holds for its whole shard, so it is extended beyond the ends of the scan's slots. Within
+// them the node's borders count, because the routes may predate a split.
 func (s *scan) sawVersions(versions []versionRange) {
-	t := &s.client.topology
+	t, scanned := &s.client.topology, s.keys.arc()
 	var newest uint64
 	for _, m := range versions {
 		if newest = max(newest, m.version); s.session == nil {
 			continue
 		}
 		arc := shardmap.Arc{From: m.from, To: m.to}
-		if first, last := t.lookup(m.from), t.lookup(m.to-1); first != nil && last != nil {
-			arc = shardmap.Arc{From: first.record.Arc.From, To: last.record.Arc.To} // a version holds for its whole shard
+		if r := t.lookup(m.from); r != nil && m.from == scanned.From {
+			arc.From = r.record.Arc.From
+		}
+		if r := t.lookup(m.to - 1); r != nil && m.to == scanned.To {
+			arc.To = r.record.Arc.To
 		}
 		s.session.saw(s.position.cluster, arc, m.version)
 	}

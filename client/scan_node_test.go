@@ -379,3 +379,45 @@ func listInBatches(c *Client, prefix, separator string, budget int, opts []ScanO
 		}
 	}
 }
+
+func TestNodeScanLeavesANodeWithDamagedData(t *testing.T) {
+	for _, failingPage := range []int{0, 1} {
+		bubble(t, func(t *testing.T) {
+			m := newRangesModel(t, 3, 6, 3)
+			c := m.w.open("n1:7400")
+			keys := m.fill(t, c, numbered("k%02d", 30)...)
+			m.warmUp(t, c)
+			m.streams.page = 5
+			m.streams.onPage = func(n *fakeNode, _ *kvv1.ScanRequest, page int) error {
+				if n != m.w.nodes[0] && page == failingPage {
+					return wire.StatusFromError(kverr.New(kverr.Internal, "checksum mismatch"))
+				}
+				return nil
+			}
+			for range m.w.nodes {
+				if got := keysOf(t, c.Scan(within(t, time.Minute), All())); !slices.Equal(got, keys) {
+					t.Errorf("got %q", got)
+				}
+			}
+			m.failScans(kverr.Internal, func(*kvv1.ScanRequest, int) bool { return true })
+			if _, err := c.Count(within(t, time.Minute), Prefix("k")); !errors.Is(err, ErrInternal) {
+				t.Errorf("with damage on every node: %v", err)
+			}
+		})
+	}
+}
+
+func TestNodeScanKeepsTheVersionsOfAnUnknownSplitApart(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		m := newRangesModel(t, 1, 1, 1)
+		m.w.nodes[0].ranges = func(_ *fakeNode, st kvv1.Ranges_ScanServer) error {
+			halves := &kvv1.ServedSlots{From: []uint32{0, 100}, To: []uint32{100, shardmap.Slots}, Versions: []uint64{7, 9}}
+			return st.Send(&kvv1.NodeScanPage{Done: true, Served: halves})
+		}
+		session := NewSession()
+		keysOf(t, m.w.open("n1:7400").Scan(within(t, time.Minute), All(), WithSession(session)))
+		if session.at(99) != 7 || session.at(100) != 9 {
+			t.Errorf("the session has %v", session.Token().ranges)
+		}
+	})
+}

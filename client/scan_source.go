@@ -244,6 +244,9 @@ func (st *shardScan) afterFailure(cause error, also func([]*shardScan)) error {
 		st.overloaded = true
 	}
 	if !st.routed {
+		if kind == kverr.Internal { // the damage may be this node's alone
+			kind, cause = kverr.Unavailable, kverr.New(kverr.Unavailable, "%w", cause)
+		}
 		st.leaveNode(kind)
 	}
 	if err := st.retry.afterFailure(s.ctx, cause); err != nil {
