@@ -13,7 +13,7 @@ import (
 )
 
 // Changes that no node remembers are an exit code of their own, and never silence:
-// what nodes remember ends with their process.
+// nodes keep their history through a graceful restart, but not through a crash.
 func TestP6_WatchFromForgottenChanges(t *testing.T) {
 	healthy(t)
 	must(t, 0, "put", "forgotten/a", "1")
@@ -27,6 +27,11 @@ func TestP6_WatchFromForgottenChanges(t *testing.T) {
 	// remember it.
 	must(t, 0, "cluster", "verify")
 	must(t, 0, "local", "restart", "--all", "--dir", theCluster.dir)
+	if kept := must(t, 0, "watch", "forgotten/a", "--token", token[1], "--limit", "1"); kept.Stdout != "put\tforgotten/a\t2\n" {
+		t.Fatal(kept)
+	}
+	must(t, 0, "local", "kill", "--all", "--dir", theCluster.dir)
+	must(t, 0, "local", "up", "--dir", theCluster.dir)
 	late := must(t, 14, "watch", "forgotten/a", "--token", token[1], "--limit", "1")
 	if late.Stdout != "" || !strings.Contains(late.Stderr, "hint: use kvctl watch --resync to read the keys again") {
 		t.Fatal(late)
