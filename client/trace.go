@@ -22,7 +22,7 @@ type Tracer interface {
 // the whole iteration, and an Update is a single call that includes all runs of its function.
 type CallInfo struct {
 	// Op is the name of the operation, as in Error.Op. GetMany is a "get" with several
-	// keys.
+	// keys, and Register is a "put".
 	Op string
 	// Keys is the number of keys in the call, or the number of comparisons and operations
 	// in a transaction. For Scan, Count and DeleteRange it is the number of keys returned,

@@ -114,9 +114,27 @@ func TestTracerSeesEveryCall(t *testing.T) {
 			}
 			return nil
 		}, client.CallInfo{Op: "watch"}},
+		{"WatchMany", func() error {
+			for range c.WatchMany(ctx, []client.Keys{all, client.Key("n")}) {
+				break
+			}
+			return nil
+		}, client.CallInfo{Op: "watch"}},
+		{"List", func() (last error) {
+			for _, last = range c.List(ctx, "{a}", "/") {
+			}
+			return last
+		}, client.CallInfo{Op: "list", Keys: 3}},
 		{"Count", func() error { _, err := c.Count(ctx, all); return err }, client.CallInfo{Op: "count", Keys: 3}},
 		{"DeleteMany", func() error { _, err := c.DeleteMany(ctx, keys); return err }, client.CallInfo{Op: "delete", Keys: 2, Attempts: 1}},
 		{"DeleteRange", func() error { _, err := c.DeleteRange(ctx, all, nil); return err }, client.CallInfo{Op: "delete range", Keys: 1}},
+		{"Register", func() error {
+			r, err := c.Register(ctx, "service", nil, time.Hour)
+			if err == nil {
+				t.Cleanup(func() { _ = r.Close(ctx) }) // the client's Close would delete it without the caller's context
+			}
+			return err
+		}, client.CallInfo{Op: "put", Keys: 1, Attempts: 1, Shard: 1}},
 	} {
 		covered[row.method] = true
 		seen.all = nil

@@ -84,7 +84,7 @@ func (t *tracer) TraceEnd(ctx context.Context, call client.CallInfo) {
 	if !span.IsRecording() {
 		return
 	}
-	if call.Op == "scan" {
+	if call.Op == "scan" || call.Op == "list" {
 		span.SetAttributes(semconv.DBResponseReturnedRows(call.Keys))
 	}
 	if call.Node != "" {
