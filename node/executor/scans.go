@@ -103,7 +103,7 @@ type rangeDelete struct {
 func (d *rangeDelete) run(ctx context.Context, keys iter.Seq2[string, error]) error {
 	for key, err := range keys {
 		if err != nil {
-			return err
+			return cmp.Or(d.flush(ctx), err) // the keys found so far may be in shards that work
 		}
 		d.batch = append(d.batch, &kvv1.Operation{Kind: kvv1.OperationKind_OPERATION_KIND_DELETE, Key: []byte(key)})
 		if len(d.batch) == deleteBatch {

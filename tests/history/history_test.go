@@ -21,7 +21,7 @@ func every() []Op {
 		{Kind: Put, Key: "k", Value: "b", Outcome: Refused, If: IfAbsent, Version: 7, Error: "condition failed"},
 		{Kind: Txn, Leaves: []Leaf{{Kind: Append, Key: "x", Value: "1"}, {Kind: Get, Key: "x", List: []string{"1"}, Version: 1}, {Kind: Add, Key: "a", Delta: -3, Sum: 4}}, Outcome: Unknown},
 		{Kind: Scan, From: "a", To: "b", Order: BySlot, Reverse: true, Limit: 4, Resumed: 1, Items: []Item{{Shard: 2, Key: "a1", Value: "v", Version: 3}}, Outcome: Done},
-		{Kind: Watch, Watch: 2, Resumes: 1, Outcome: Done},
+		{Kind: Watch, Watch: 2, Resumes: 1, Ranges: [][2]string{{"a", "b"}}, Only: []EventType{EventPut}, Outcome: Done},
 		{Kind: Changes, Watch: 2, Shard: 2, Version: 8, Events: []Event{{Type: EventPut, Key: "k", Value: "c", Previous: &before, Created: &yes}}, Outcome: Done},
 		{Kind: Acquire, Key: "lock", Token: 5, TTL: time.Second, Outcome: Done},
 		{Kind: Add, Key: "n", Delta: 1, Sum: 3, Outcome: Done},
