@@ -28,7 +28,7 @@ values. The other output formats are:
   -o raw     the same lines without quoting
   -o csv     a header and the columns key, is_prefix, version and expires
   -o ndjson  one object per line with key (or key_base64) and either "is_prefix": true for a
-             folder, or version and, if the key has a TTL, expires
+             folder, or version and, where they apply, expires and ephemeral
   -o json    one array of those objects, which is left unclosed if the listing fails
 
 To get the next page, repeat the command with --after and the last name as it was printed. From

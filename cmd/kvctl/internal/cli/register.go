@@ -30,7 +30,8 @@ command is killed or cut off, the key expires after --ttl. An outage of the clus
 against the TTL. The command needs cluster version 4, and permission to read and write the key.
 
 Standard error reports the registration, outages of the key's shard, and each time that the key had
-expired or was deleted and has been written again. The command keeps retrying during an outage.
+expired or was deleted and has been written again. Once the key is registered, the command keeps
+retrying during an outage. Before that, it fails like kvctl put.
 
 Exit code 0 means that the command was interrupted and has given up the key. With exit code 130, the
 key may remain until it expires. Exit code 16 means that the key was lost: another writer replaced

@@ -76,6 +76,7 @@ func TestRegisterKeepsAKeyUntilItIsInterrupted(t *testing.T) {
 		time.Sleep(10 * time.Second)
 		r.start("get", "svc/a", "-o", "ndjson")(exitOK, `"ephemeral":true`)
 		r.start("scan", "svc/", "-o", "ndjson")(exitOK, `"ephemeral":true`)
+		r.start("watch", "svc/a", "--initial", "-o", "ndjson")(exitOK, `"ephemeral":true`)
 		exported := r.start("export")(exitOK, "svc/stored", "the export leaves out 1 ephemeral key\n")
 		if strings.Contains(exported, "svc/a") {
 			t.Errorf("the export has the ephemeral key:\n%s", exported)

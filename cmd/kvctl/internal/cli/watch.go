@@ -35,7 +35,7 @@ one of the arguments. The watch runs until it is interrupted (exit code 0) or re
 Each change is printed immediately as a tab-separated line with the type, the key, and the value or
 expiration time. The type is put, delete, expire (the key expired) or deadline (its TTL was set or
 removed). -o ndjson and -o json both print one object per line, with type, key, value, expires,
-version and token. --events selects some of the types.
+ephemeral, version and token. --events selects some of the types.
 
 Changes within a shard arrive in order, without gaps or duplicates. Changes that were written
 together arrive as a group, and only the last change of a group has a token.
@@ -389,6 +389,9 @@ func (c *changes) item(item client.Item) error {
 		}
 		if !item.Expires.IsZero() {
 			o = append(o, member{"expires", instant(item.Expires)})
+		}
+		if item.Ephemeral {
+			o = append(o, member{"ephemeral", true})
 		}
 		return c.ndjson(append(o, member{"version", item.Version}))
 	}
