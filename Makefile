@@ -305,7 +305,7 @@ bench-txn: linux-only build peers-tool etcd-tool ## cross-shard transactions bes
 	bin/peers txn $(if $(BEFORE),-ringfort before=$(BEFORE)) -ringfort Ringfort= $(if $(PARTS),-parts $(PARTS)) $(PEERSFLAGS)
 
 .PHONY: bench-prefixes
-bench-prefixes: linux-only build peers-tool etcd-tool ## listings and watches beside etcd, with 6 and 96 shards; about 12 minutes (PARTS=list,page,watches,fanout KEYS=1000000 ROUNDS=3 JSON=prefixes.json ARGS=-h)
+bench-prefixes: linux-only build peers-tool etcd-tool ## listings and watches beside etcd, with 6 and 96 shards; about 20 minutes (PARTS=list,page,watches,fanout KEYS=1000000 ROUNDS=3 JSON=prefixes.json ARGS=-h)
 	bin/peers prefixes $(if $(PARTS),-parts $(PARTS)) $(PEERSFLAGS)
 
 .PHONY: bench-ephemeral
