@@ -34,6 +34,7 @@ func (s *Stream) followLocked(c *cursor, sub *subscription, reader Reader) {
 	}
 	sub.behind++
 	s.behind = append(s.behind, c)
+	s.pacer.interruptLocked()
 	wake.Up(s.wake)
 }
 

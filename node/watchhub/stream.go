@@ -53,15 +53,6 @@ const (
 	EveryConfirmation Reporting = true
 )
 
-// After a change that went to many streams, each of them pauses in proportion to their number. The
-// following changes then share a frame, and with it the system calls that dominate the cost of a
-// delivery. A change after a quiet period is never delayed, and neither are other streams.
-const (
-	pausePerStream = 50 * time.Microsecond
-	minPause       = time.Millisecond
-	maxPause       = 50 * time.Millisecond
-)
-
 // spareEvents is the largest queue whose memory is kept for reuse.
 const spareEvents = 64
 
@@ -73,10 +64,10 @@ type Stream struct {
 	index     index         // of this stream's watches, for cursors that are behind
 	wake      chan struct{} // Next has something to do
 	drained   chan struct{} // Next has emptied the queue
+	pacer     pacer
 
 	// These belong to the caller of Next.
 	heartbeat <-chan time.Time
-	resumeAt  time.Time
 	batch     Batch
 
 	mu         sync.Mutex
@@ -89,7 +80,6 @@ type Stream struct {
 
 	queue           []Event
 	queued, sending int // bytes in queue and in batch
-	fanOut          int // the most streams that any queued change went to
 	due             []*subscription
 }
 
@@ -97,7 +87,7 @@ type Stream struct {
 func (h *Hub) NewStream(reporting Reporting) *Stream {
 	s := &Stream{
 		hub: h, reporting: reporting, wake: make(chan struct{}, 1), drained: make(chan struct{}, 1),
-		watches: make(map[uint64]*watch), cursors: make(map[cursorID]*cursor),
+		watches: make(map[uint64]*watch), cursors: make(map[cursorID]*cursor), pacer: newPacer(),
 	}
 	if reporting == Heartbeat {
 		s.heartbeat = time.Tick(ProgressEvery)
@@ -109,9 +99,7 @@ func (h *Hub) NewStream(reporting Reporting) *Stream {
 // error is that of the context.
 func (s *Stream) Next(ctx context.Context) (*Batch, error) {
 	s.releaseBatch()
-	if pause := time.Until(s.resumeAt); pause > 0 {
-		time.Sleep(pause)
-	}
+	s.pacer.wait(ctx)
 	for beat := false; ctx.Err() == nil; {
 		if c := s.firstBehind(); c != nil {
 			s.catchUp(c)
@@ -169,10 +157,7 @@ func (s *Stream) take(beat bool) (ready, behind bool) {
 	s.batch.Events, s.queue = s.queue, s.batch.Events
 	s.sending, s.queued = s.queued, 0
 	behind = len(s.behind) > 0
-	if pause := time.Duration(s.fanOut) * pausePerStream; pause >= minPause && !behind {
-		s.resumeAt = time.Now().Add(min(pause, maxPause))
-	}
-	s.fanOut = 0
+	s.pacer.tookLocked(behind)
 	wake.Up(s.drained)
 	return beat || len(s.batch.Events) > 0 || len(s.batch.Progress) > 0, behind
 }
@@ -223,7 +208,7 @@ func (s *Stream) deliver(m *matcher, g group, fanOut int) {
 			continue
 		}
 		s.pushLocked(e)
-		s.fanOut = max(s.fanOut, fanOut)
+		s.pacer.queuedLocked(fanOut)
 	}
 }
 
@@ -245,6 +230,7 @@ func (s *Stream) pushLocked(e Event) {
 func (s *Stream) pushControlLocked(e Event) {
 	s.hub.opts.Memory.Adjust(e.Bytes())
 	s.pushLocked(e)
+	s.pacer.interruptLocked()
 }
 
 // AwaitRoom waits until the queue is within its limit. It must be called before each Create.
