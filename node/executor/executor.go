@@ -23,6 +23,8 @@ type Local interface {
 	PushLeader(shardmap.LeaderHint)
 	Limits() kvserver.Limits
 	Memory() *clientmem.Pool
+	NoteRefusedScan(error) error
+	NoteRefusedWatch(error) error
 }
 
 // Peers reaches the other nodes.

@@ -70,8 +70,9 @@ type world struct {
 	// serve answers a batch. An error is that of the connection to another node.
 	serve func(attempt) ([]*kvv1.Answer, error)
 
-	mu       sync.Mutex
-	attempts []attempt
+	mu          sync.Mutex
+	attempts    []attempt
+	refusedScan error
 }
 
 func inWorld(t *testing.T, test func(*testing.T, *world)) {
@@ -107,7 +108,9 @@ func (w *world) LeaderChanged() <-chan struct{}     { return nil }
 func (w *world) PushLeader(shardmap.LeaderHint)     {}
 func (w *world) Limits() kvserver.Limits            { return kvserver.Limits{MaxValueBytes: 1 << 20} }
 
-func (w *world) Memory() *clientmem.Pool { return w.memory }
+func (w *world) Memory() *clientmem.Pool          { return w.memory }
+func (w *world) NoteRefusedScan(err error) error  { w.refusedScan = err; return err }
+func (w *world) NoteRefusedWatch(err error) error { return err }
 
 func (w *world) Leader(shard shardmap.ShardID) shardmap.LeaderHint {
 	return shardmap.LeaderHint{Shard: shard, Term: 1, Node: nodeID(2)}

@@ -64,7 +64,8 @@ func (e *Executor) enterScan(ctx context.Context) (c *client.Client, leave func(
 	case e.scans.running <- struct{}{}:
 		return c, func() { <-e.scans.running }, nil
 	case <-wait.Done():
-		return nil, nil, kverr.New(kverr.Overloaded, "this node has reached its limit of %d concurrent scans; retry shortly", maxScans)
+		return nil, nil, e.opts.Local.NoteRefusedScan(kverr.New(kverr.Overloaded,
+			"this node has reached its limit of %d concurrent scans; retry shortly", maxScans))
 	}
 }
 

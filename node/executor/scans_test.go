@@ -28,3 +28,15 @@ func TestX4_ARangeDeleteCountsWhatWasAcknowledged(t *testing.T) {
 		}
 	})
 }
+
+func TestAScanThatGetsNoTurnIsNotedForTheStatus(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		defer w.executor.Close()
+		for range maxScans {
+			w.executor.scans.running <- struct{}{}
+		}
+		if _, _, err := w.executor.enterScan(w.ctx); kverr.KindOf(err) != kverr.Overloaded || w.refusedScan != err {
+			t.Errorf("the caller got %v, and the status has %v", err, w.refusedScan)
+		}
+	})
+}

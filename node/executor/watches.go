@@ -40,7 +40,10 @@ func (e *Executor) Watch(ctx context.Context, keys []client.Keys, opts ...client
 				yield(client.Changes{}, denied)
 				return
 			}
-			if changes.Err = stallCause(changes.Err); !yield(changes, fromClient(err)) {
+			if changes.Err = stallCause(changes.Err); e.isOwnLimit(changes.Err) { // such as memory for its buffer
+				changes.Err = e.NoteRefusedWatch(changes.Err)
+			}
+			if !yield(changes, fromClient(err)) {
 				return
 			}
 		}
@@ -69,10 +72,13 @@ func (e *Executor) enterWatch(ctx context.Context, keys []client.Keys) (c *clien
 	case e.watches.running <- struct{}{}:
 		return c, func() { <-e.watches.running }, nil
 	default:
-		return nil, nil, kverr.New(kverr.Overloaded,
-			"this node has reached its limit of %d watches over HTTP; use another node or raise --max-client-memory", cap(e.watches.running))
+		return nil, nil, e.NoteRefusedWatch(kverr.New(kverr.Overloaded,
+			"this node has reached its limit of %d watches over HTTP; use another node or raise --max-client-memory", cap(e.watches.running)))
 	}
 }
+
+// NoteRefusedWatch shows in the node's status that a limit has refused a watch. It returns err.
+func (e *Executor) NoteRefusedWatch(err error) error { return e.opts.Local.NoteRefusedWatch(err) }
 
 // chargedWatch charges the buffer of a watch to the pool, and ends the watch with errSlowWatch if its
 // loop holds that memory for too long.
@@ -102,6 +108,12 @@ func chargedWatch(ctx context.Context, pool *clientmem.Pool, c *client.Client, k
 			}
 		}
 	}
+}
+
+// isOwnLimit reports whether err is a refusal by this node. Other nodes show theirs themselves.
+func (e *Executor) isOwnLimit(err error) bool {
+	refusal, ok := errors.AsType[*kverr.Error](err)
+	return ok && refusal.Kind == kverr.Overloaded && refusal.Node == string(e.opts.Self)
 }
 
 // stallCause gives the error of a stall a kind: Overloaded if a node is at a limit.

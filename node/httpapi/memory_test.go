@@ -115,6 +115,7 @@ func TestH6AnEventThatNeverFitsEndsTheWatch(t *testing.T) {
 		if time.Since(ended) >= time.Second || decode[problem](t, e.data).Code != "overloaded" {
 			t.Errorf("after 35 seconds, the watch has not ended as overloaded: %+v", e)
 		}
+		a.wantRefusedWatches("--max-client-memory")
 	})
 }
 

@@ -160,7 +160,7 @@ func (s *eventStream) awaitMemory(changes client.Changes, refusal error) error {
 		s.refusedAt, s.refusedKey = time.Now(), changes.Events[0].Key
 	}
 	if time.Since(s.refusedAt) >= memoryWait {
-		return refusal
+		return s.executor.NoteRefusedWatch(refusal)
 	}
 	s.unsubscribe()
 	s.notices, s.retry = nil, time.After(memoryRetry)

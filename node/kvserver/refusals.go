@@ -13,7 +13,16 @@ type limitRefusal struct {
 
 // atLimit returns the error for a scan or watch that a limit refuses, and notes it for the status.
 func (s *Server) atLimit(kind streamKind, format string, args ...any) error {
-	err := s.overloaded(format, args...)
+	return s.noteRefusal(kind, s.overloaded(format, args...))
+}
+
+// NoteRefusedScan shows in the status that a limit of another port has refused a scan. It returns err.
+func (s *Server) NoteRefusedScan(err error) error { return s.noteRefusal(scanStream, err) }
+
+// NoteRefusedWatch is NoteRefusedScan for a watch.
+func (s *Server) NoteRefusedWatch(err error) error { return s.noteRefusal(watchStream, err) }
+
+func (s *Server) noteRefusal(kind streamKind, err error) error {
 	last := &s.refusedWatch
 	if kind == scanStream {
 		last = &s.refusedScan

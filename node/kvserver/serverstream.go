@@ -97,7 +97,7 @@ func (call *serverStream) guardSend(send func() error) error {
 func (call *serverStream) setMemory(bytes int) error {
 	h := call.server.memory
 	if more := bytes - call.charge; more > 0 && !h.Hold(more, call.charge) {
-		return call.server.refuseForMemory()
+		return call.server.noteRefusal(call.kind, call.server.refuseForMemory())
 	} else if more < 0 {
 		h.Adjust(more)
 	}

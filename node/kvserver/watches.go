@@ -26,8 +26,9 @@ func (s *Server) newHub() *watchhub.Hub {
 	return watchhub.New(watchhub.Options{
 		Self: s.opts.Self, MaxWatches: s.limits.MaxNodeWatches, MaxStreamWatches: s.limits.MaxStreamWatches,
 		MaxWatchBytes: s.limits.MaxClientMemory / watchMemoryShare, QueueBytes: watchQueueBytes,
-		Memory: s.memory, NoMemory: s.refuseForMemory,
-		AtLimit: func(format string, args ...any) error { return s.atLimit(watchStream, format, args...) },
+		Memory:   s.memory,
+		NoMemory: func() error { return s.noteRefusal(watchStream, s.refuseForMemory()) },
+		AtLimit:  func(format string, args ...any) error { return s.atLimit(watchStream, format, args...) },
 	})
 }
 

@@ -83,3 +83,15 @@ func TestARefusedWatchIsRememberedForTheStatus(t *testing.T) {
 		}
 	})
 }
+
+func TestAWatchThatIsRefusedForMemoryIsRememberedForTheStatus(t *testing.T) {
+	inBubble(t, func(*Options) {}, func(e *env) {
+		pool := e.server.Memory()
+		pool.Adjust(int(pool.Limit()))
+		defer pool.Adjust(-int(pool.Limit()))
+		_, event := e.createWatches(1)
+		if _, watches := e.server.Refusals(); !strings.Contains(watches, "--max-client-memory") || event.GetEnded().GetError().GetMessage() != watches {
+			t.Errorf("the client got %v, and the status has %q", event, watches)
+		}
+	})
+}
