@@ -79,7 +79,7 @@ func inWorld(t *testing.T, test func(*testing.T, *world)) {
 	synctest.Test(t, func(t *testing.T) {
 		spec := shardmap.MapSpec{Epoch: 1, ClusterID: "c1", ReplicationFactor: 3, Level: shardmap.PortsLevel, Records: []shardmap.Record{lower, upper}}
 		for n := 1; n <= 3; n++ {
-			spec.Nodes = append(spec.Nodes, shardmap.Node{ID: nodeID(n), Name: fmt.Sprint("n", n)})
+			spec.Nodes = append(spec.Nodes, shardmap.Node{ID: nodeID(n), Address: fmt.Sprintf("n%d.test:7400", n), Name: fmt.Sprint("n", n)})
 		}
 		m, err := shardmap.NewMap(spec)
 		if err != nil {
