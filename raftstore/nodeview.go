@@ -63,6 +63,7 @@ func (v *NodeView) openLocked(spec *replica.NodeReadSpec, shares []share) error 
 		sh := &shares[i]
 		sh.excisions, sh.published = sh.group.excisions.Load(), sh.group.applied.Load()
 	}
+	mark := v.store.index.Mark()
 	it, err := v.store.state.NewIter(nil)
 	if err == nil {
 		v.mu.it = it
@@ -70,7 +71,7 @@ func (v *NodeView) openLocked(spec *replica.NodeReadSpec, shares []share) error 
 	}
 	if err == nil {
 		v.divide(spec.Slots, shares)
-		err = v.openCursorsLocked(spec.Range)
+		err = v.openCursorsLocked(spec.Range, mark)
 	}
 	if err != nil {
 		v.store.readFailed(err)
@@ -164,14 +165,14 @@ func (sh *share) addTo(info *replica.NodeViewInfo, slots shardmap.Arc) {
 
 // openCursorsLocked marks the parts that the index covers in this view, and bounds the iterators, so
 // that they do not step through deleted keys outside of what is read.
-func (v *NodeView) openCursorsLocked(keys *replica.KeyRange) (err error) {
+func (v *NodeView) openCursorsLocked(keys *replica.KeyRange, mark keyindex.Mark) (err error) {
 	parts := v.info.Parts
 	v.cursors.Data = dataCursor{v.mu.it}
 	if len(parts) == 0 {
 		return nil
 	}
 	slots := shardmap.Arc{From: parts[0].Slots.From, To: parts[len(parts)-1].Slots.To}
-	if slots.Len() > 1 && v.markIndexedLocked() {
+	if slots.Len() > 1 && v.markIndexedLocked(mark) {
 		lower, upper := keyindex.Span(keys.From, keys.To)
 		v.mu.index, err = v.mu.it.Clone(pebble.CloneOptions{IterOptions: &pebble.IterOptions{LowerBound: lower, UpperBound: upper}})
 		v.cursors.Index = &indexCursor{Iterator: v.mu.index}
@@ -181,8 +182,8 @@ func (v *NodeView) openCursorsLocked(keys *replica.KeyRange) (err error) {
 }
 
 // markIndexedLocked reports whether any part is indexed. If the index cannot be read, none is.
-func (v *NodeView) markIndexedLocked() (some bool) {
-	covered, err := keyindex.Covered(statedb.ReadIter(v.mu.it))
+func (v *NodeView) markIndexedLocked(mark keyindex.Mark) (some bool) {
+	covered, err := v.store.index.CoveredSince(mark, statedb.ReadIter(v.mu.it))
 	if err != nil {
 		v.store.readFailed(v.mu.it.Error())
 		return false

@@ -80,6 +80,23 @@ func (ix *Index) Covers(arc shardmap.Arc) bool {
 	return !ix.damaged.Load() && ix.record.Load().covered.HasAll(arc)
 }
 
+// Mark is the state of an index just before a view is opened.
+type Mark struct{ before *record }
+
+// Mark must be called before the view is opened that [Index.CoveredSince] is asked about.
+func (ix *Index) Mark() Mark { return Mark{ix.record.Load()} }
+
+// CoveredSince is [Covered] for a view that was opened after a mark. The result is read only. It
+// reads from the view only if the record has changed meanwhile, because the record in memory is
+// replaced after entries are added and before any are lost.
+func (ix *Index) CoveredSince(m Mark, view state.Reader) (*Slots, error) {
+	if ix.record.Load() == m.before {
+		return &m.before.covered, nil
+	}
+	covered, err := Covered(view)
+	return &covered, err
+}
+
 // Rebuild has the index discarded and built again from the data. It does not block.
 func (ix *Index) Rebuild(cause error) {
 	if ix.enabled.Load() && !ix.damaged.Swap(true) {

@@ -14,6 +14,7 @@ import (
 
 	"github.com/ringfort/ringfort/internal/clock"
 	"github.com/ringfort/ringfort/raftstore/state"
+	"github.com/ringfort/ringfort/raftstore/statedb"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -174,6 +175,32 @@ func TestIX1_ASweepSparesAShardThatReturns(t *testing.T) {
 		n.settle()
 		n.wantEntries(keys[:2])
 	})
+}
+
+func TestIX1_AViewGetsTheCoverageOfItsOwnMoment(t *testing.T) {
+	n := newNode(t, low)
+	n.Enable()
+	n.settle()
+	coveredInView := func(before, after func()) bool {
+		mark := n.Mark()
+		before()
+		it, err := n.db.NewIter(nil)
+		n.must(err)
+		after()
+		covered, err := n.CoveredSince(mark, statedb.ReadIter(it))
+		n.must(errors.Join(err, it.Close()))
+		return covered.HasAll(low)
+	}
+	if covered, err := n.CoveredSince(n.Mark(), nil); err != nil || !covered.HasAll(low) {
+		t.Errorf("an unchanged record must answer without reading the view: %v", err)
+	}
+	install := func() { n.install(low, keysIn(low, "installed", 3)...) }
+	if coveredInView(install, n.settle) {
+		t.Error("a view between a snapshot and its indexing is covered, like the states before and after it")
+	}
+	if !coveredInView(func() {}, install) {
+		t.Error("a view from before a snapshot has lost its coverage")
+	}
 }
 
 func TestASweepRemovesTheEntriesOfADepartedReplicaDespiteACrash(t *testing.T) {
