@@ -86,7 +86,7 @@
 //
 // The prefixes command compares etcd with Ringfort at 6 and 96 shards. The parts are:
 //   - list: linearizable listings of a random prefix with ten keys and their values. Every result
-//     is checked.
+//     is checked. It is measured right after the load, and again after every key has been listed.
 //   - page: the same 100 keys, as a whole prefix and as the first page of all keys.
 //   - watches: puts without and with idle watches on other prefixes, one prefix per watch.
 //   - fanout: a writer puts one key and waits until all watchers have the value. The watchers share

@@ -21,15 +21,49 @@ type lister interface {
 	list(ctx context.Context, prefix string, limit int) (keys []string, err error)
 }
 
+// listTable measures twice, because the load leaves Pebble's block cache empty, and a few rounds are
+// too short to fill it. etcd reads through the kernel's page cache, which the load has filled.
 func (b *prefixBench) listTable(ctx context.Context) error {
-	fmt.Printf("\nListing a random prefix with %d of the %d keys:\n\n", listedKeys, b.Keys)
+	if err := b.listRates(ctx, "cold", "right after the load"); err != nil {
+		return err
+	}
+	for _, c := range b.fleet {
+		if c.err != nil {
+			continue // The tables report it.
+		}
+		if err := listEverything(ctx, c); err != nil {
+			return fmt.Errorf("%s: list all keys: %w", c.name, err)
+		}
+	}
+	return b.listRates(ctx, "warm", "after every key has been listed once")
+}
+
+func (b *prefixBench) listRates(ctx context.Context, cache, when string) error {
+	fmt.Printf("\nListing a random prefix with %d of the %d keys, %s:\n\n", listedKeys, b.Keys, when)
 	b.printRatesHeader("callers/clients", "listings")
 	for _, s := range []shape{{1, 1}, {16, 16}} {
-		if err := b.compareRates(ctx, s.String(), job{shape: s, operation: listRandomPrefix}); err != nil {
+		if err := b.compareRates(ctx, s.String()+" "+cache, job{shape: s, operation: listRandomPrefix}); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// listEverything divides the keys among enough clients to reach every server.
+func listEverything(ctx context.Context, c *contender) error {
+	const clients = 16
+	return each(ctx, clients, func(ctx context.Context, n int) error {
+		s, err := c.system.connect(ctx)
+		if err != nil {
+			return err
+		}
+		defer s.close()
+		for first := n * pageKeys; first < c.keys && err == nil; first += clients * pageKeys {
+			k := key(first)
+			err = expectListing(ctx, s, k[:len(k)-2], 0, first, pageKeys)
+		}
+		return err
+	})
 }
 
 func listRandomPrefix(ctx context.Context, c caller) error {
