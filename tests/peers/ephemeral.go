@@ -5,9 +5,12 @@ import (
 	"errors"
 	"flag"
 	"fmt"
-	"net"
 	"os"
+	"slices"
 	"time"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/client"
@@ -29,8 +32,8 @@ type registry struct {
 	ttl, outage       time.Duration
 
 	observer *client.Client
-	kills    []context.CancelFunc // by client
-	versions map[string]uint64    // with which the keys were registered
+	owners   servers           // the process of the first client, and that of all others
+	versions map[string]uint64 // with which the keys were registered
 }
 
 func runEphemeral(ctx context.Context, args []string) error {
@@ -41,9 +44,13 @@ func runEphemeral(ctx context.Context, args []string) error {
 	f.IntVar(&r.keysEach, "keys", 10, "ephemeral keys of each client")
 	f.DurationVar(&r.ttl, "ttl", 10*time.Second, "TTL of the keys")
 	f.DurationVar(&r.outage, "outage", time.Minute, "time without a quorum")
+	node := f.String("own", "", "internal: only run the clients, against the node at this address")
 	parse(f, args, func() error {
-		return require(r.clients > 1 && r.keysEach > 0, "-clients must be at least 2, and -keys positive")
+		return require((r.clients > 1 || *node != "") && r.keysEach > 0, "-clients must be at least 2, and -keys positive")
 	})
+	if *node != "" {
+		return r.own(ctx, *node)
+	}
 	binary, _, err := find(*bin, "kvnode")
 	if err != nil {
 		return err
@@ -67,57 +74,64 @@ func runEphemeral(ctx context.Context, args []string) error {
 }
 
 func (r *registry) run(ctx context.Context) error {
-	clients := make([]*client.Client, r.clients)
-	r.kills = make([]context.CancelFunc, r.clients)
-	defer each(context.WithoutCancel(ctx), len(clients), func(_ context.Context, i int) error {
-		if clients[i] != nil {
-			clients[i].Close()
-		}
-		return nil
-	})
-	err := each(ctx, openingAtOnce, func(ctx context.Context, first int) (err error) {
-		for i := first; i < r.clients && err == nil; i += openingAtOnce {
-			clients[i], err = r.register(ctx, i)
-		}
-		return err
-	})
+	defer r.owners.stop()
+	err := r.startOwners(ctx)
 	if err != nil {
 		return fmt.Errorf("register: %w", err)
 	}
 	if r.versions, err = r.read(ctx); err != nil {
 		return err
 	}
-	if len(r.versions) != r.clients*r.keysEach {
-		return fmt.Errorf("%d of %d keys exist after their registration", len(r.versions), r.clients*r.keysEach)
-	}
 	fmt.Printf("%d keys of %d clients with a TTL of %v, on 3 nodes with 6 shards\n\n", len(r.versions), r.clients, r.ttl)
 	printHeader("what", "result")
 	return errors.Join(r.idle(ctx), r.faults(ctx), r.expiries(ctx))
 }
 
-// register opens client i and registers its keys. It returns the client even with an error.
-func (r *registry) register(ctx context.Context, i int) (*client.Client, error) {
-	alive, kill := context.WithCancel(context.Background())
-	r.kills[i] = kill
-	c, err := r.open(ctx, client.WithDialer(dialWhile(alive)))
-	for k := 0; k < r.keysEach && err == nil; k++ {
-		_, err = c.Register(ctx, fmt.Sprintf("%s%d/%d", registryPrefix, i, k), []byte("10.0.0.1:8080"), r.ttl)
+// startOwners runs the clients in processes that can really be killed. Clients that were only cut off
+// would all keep reconnecting, and take the CPU from the nodes and the observer.
+func (r *registry) startOwners(ctx context.Context) error {
+	self, err := os.Executable()
+	if err != nil {
+		return err
 	}
-	return c, err
+	for _, clients := range []int{1, r.clients - 1} {
+		if err := r.owners.start(self, "ephemeral", "-own", r.nodes[0].Address,
+			"-clients", fmt.Sprint(clients), "-keys", fmt.Sprint(r.keysEach), "-ttl", r.ttl.String()); err != nil {
+			return err
+		}
+	}
+	return r.awaitKeysOf(ctx, r.clients)
 }
 
-// dialWhile dials connections that close for good when alive ends, like those of a killed process.
-func dialWhile(alive context.Context) func(context.Context, string) (net.Conn, error) {
-	return func(ctx context.Context, address string) (net.Conn, error) {
-		if err := alive.Err(); err != nil {
-			return nil, err
+// own registers the keys of all clients, and keeps them alive until the process ends.
+func (r *registry) own(ctx context.Context, node string) error {
+	err := each(ctx, openingAtOnce, func(ctx context.Context, first int) (err error) {
+		for i := first; i < r.clients && err == nil; i += openingAtOnce {
+			err = r.register(ctx, node, fmt.Sprintf("%s%d.%d/", registryPrefix, os.Getpid(), i))
 		}
-		conn, err := new(net.Dialer).DialContext(ctx, "tcp", address)
-		if err == nil {
-			context.AfterFunc(alive, func() { _ = conn.Close() })
-		}
-		return conn, err
+		return err
+	})
+	if err == nil {
+		<-ctx.Done()
 	}
+	return err
+}
+
+// register opens a client, which is never closed, and registers its keys.
+func (r *registry) register(ctx context.Context, node, prefix string) error {
+	c, err := client.Open(ctx, node, client.WithBlock())
+	for k := 0; k < r.keysEach && err == nil; k++ {
+		_, err = c.Register(ctx, fmt.Sprint(prefix, k), []byte("10.0.0.1:8080"), r.ttl)
+	}
+	return err
+}
+
+// awaitKeysOf waits until the number of keys is that of so many clients.
+func (r *registry) awaitKeysOf(ctx context.Context, clients int) error {
+	return until(ctx, func(ctx context.Context) error {
+		keys, err := r.observer.Count(ctx, client.Prefix(registryPrefix))
+		return errors.Join(err, require(int(keys) == clients*r.keysEach, fmt.Sprintf("%d keys exist, not %d", keys, clients*r.keysEach)))
+	})
 }
 
 func (r *registry) read(ctx context.Context) (map[string]uint64, error) {
@@ -149,19 +163,18 @@ func (r *registry) idle(ctx context.Context) error {
 // faults compares versions, because a client registers an expired key again.
 func (r *registry) faults(ctx context.Context) (failed error) {
 	var split *adminv1.SplitShardResponse
-	admin := adminv1.NewAdminClient(r.admins[0])
 	for _, fault := range []struct {
 		name   string
 		inject func() error
 	}{
-		{"a split", func() (err error) {
+		{"a split", r.onController(func(admin adminv1.AdminClient) (err error) {
 			split, err = admin.SplitShard(ctx, &adminv1.SplitShardRequest{Shard: 2})
 			return err
-		}},
-		{"a merge", func() error {
+		})},
+		{"a merge", r.onController(func(admin adminv1.AdminClient) error {
 			_, err := admin.MergeShard(ctx, &adminv1.MergeShardRequest{Shard: 2, Right: split.GetChild().GetShard()})
 			return err
-		}},
+		})},
 		{"a failover", func() error { return r.killFor(ctx, 2*r.ttl, r.nodes[0].Name) }},
 		{fmt.Sprint(r.outage, " without a quorum"), func() error { return r.killFor(ctx, r.outage, r.nodes[1].Name, r.nodes[2].Name) }},
 	} {
@@ -185,6 +198,19 @@ func (r *registry) faults(ctx context.Context) (failed error) {
 	return failed
 }
 
+// onController returns a function that tries a call on each node, because all but the leader of the
+// system shard refuse it.
+func (r *registry) onController(call func(adminv1.AdminClient) error) func() error {
+	return func() (err error) {
+		for _, conn := range r.admins {
+			if err = call(adminv1.NewAdminClient(conn)); status.Code(err) != codes.Aborted {
+				break
+			}
+		}
+		return err
+	}
+}
+
 func (r *registry) killFor(ctx context.Context, d time.Duration, names ...string) error {
 	if err := errors.Join(r.cluster.Kill(ctx, names...), clock.Sleep(ctx, d)); err != nil {
 		return err
@@ -195,28 +221,49 @@ func (r *registry) killFor(ctx context.Context, d time.Duration, names ...string
 	return err
 }
 
-// expiries kills one client, and then all others at once.
+// expiries kills one client, and then all others at once. A new leader restarts the timers, so the
+// bound holds only without leader changes, and the rebalancing after the outage must be over.
 func (r *registry) expiries(ctx context.Context) (failed error) {
-	for _, n := range []int{1, r.clients} {
-		took, err := r.killClients(ctx, n)
+	for i, killed := range []int{1, r.clients} {
+		before, err := r.awaitEvenLeaders(ctx)
 		if err != nil {
 			return err
 		}
-		printCells(fmt.Sprintf("%d of the clients killed", n), fmt.Sprintf("their keys are gone after %.1f s", took.Seconds()))
+		start := time.Now()
+		if err := errors.Join(r.owners[i].Process.Kill(), r.awaitKeysOf(ctx, r.clients-killed)); err != nil {
+			return err
+		}
+		took := time.Since(start)
+		after, err := r.awaitEvenLeaders(ctx)
+		if err != nil {
+			return err
+		}
+		printCells(fmt.Sprintf("%d of the clients killed, once the leaders are rebalanced", killed),
+			fmt.Sprintf("their keys are gone after %.1f s; %d elections meanwhile", took.Seconds(), after-before))
 		failed = errors.Join(failed, require(took <= r.ttl+expiryGrace, "keys outlived their TTL by more than a second"))
 	}
 	return failed
 }
 
-// killClients kills the first n clients, and returns the time until their keys are gone.
-func (r *registry) killClients(ctx context.Context, n int) (time.Duration, error) {
-	start := time.Now()
-	for _, kill := range r.kills[:n] {
-		kill()
-	}
-	err := until(ctx, func(ctx context.Context) error {
-		left, err := r.observer.Count(ctx, client.Prefix(registryPrefix))
-		return errors.Join(err, require(int(left) == (r.clients-n)*r.keysEach, fmt.Sprintf("%d keys are left", left)))
+// awaitEvenLeaders waits until the nodes lead equally many shards, and returns the sum of the terms.
+func (r *registry) awaitEvenLeaders(ctx context.Context) (terms uint64, err error) {
+	err = until(ctx, func(ctx context.Context) error {
+		cluster, err := adminv1.NewAdminClient(r.admins[0]).ClusterStatus(ctx, &adminv1.ClusterStatusRequest{})
+		if err != nil {
+			return err
+		}
+		terms = 0
+		for _, s := range cluster.GetShards() {
+			if !s.GetReady() {
+				return fmt.Errorf("shard %d has no leader", s.GetRecord().GetShard())
+			}
+			terms += s.GetTerm()
+		}
+		var led []uint32
+		for _, n := range cluster.GetNodes() {
+			led = append(led, n.GetLeaders())
+		}
+		return require(slices.Max(led)-slices.Min(led) <= 1, fmt.Sprint("the nodes lead uneven numbers of shards: ", led))
 	})
-	return time.Since(start), err
+	return terms, err
 }
