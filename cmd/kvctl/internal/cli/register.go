@@ -14,6 +14,9 @@ import (
 	"github.com/ringfort/ringfort/internal/wake"
 )
 
+// slowUnregister is how long the deletion of the key may take without an explanation.
+const slowUnregister = time.Second
+
 type registerFlags struct {
 	coding
 	ttl                 string
@@ -93,13 +96,26 @@ func (a *app) register(ctx context.Context, c *client.Client, f registerFlags, k
 	if err := r.Err(); err != nil {
 		return &commandError{code: exitLost, err: err, hint: "kvctl get shows the key's current value"}
 	}
-	deleting, cancel := context.WithTimeout(context.WithoutCancel(ctx), a.settings.Timeout)
-	defer cancel()
-	if err := r.Close(deleting); err != nil {
+	if err := a.unregister(context.WithoutCancel(ctx), r, f.shown(key)); err != nil {
 		return fmt.Errorf("the key may remain until its TTL of %s has passed: %w", ttl, err)
 	}
 	a.note("unregistered %s", f.shown(key))
 	return nil
+}
+
+// unregister deletes the key, and says what it is waiting for if that takes long.
+func (a *app) unregister(ctx context.Context, r *client.Registration, shownKey string) error {
+	ctx, cancel := context.WithTimeout(ctx, a.settings.Timeout)
+	defer cancel()
+	closed := make(chan error, 1)
+	go func() { closed <- r.Close(ctx) }()
+	select {
+	case err := <-closed:
+		return err
+	case <-time.After(slowUnregister):
+		a.note("waiting up to %s for the key's shard to delete %s; interrupt again to let the key expire instead", a.settings.Timeout, shownKey)
+		return <-closed
+	}
 }
 
 // holdRegistration reports what happens to a registration until it or ctx ends.

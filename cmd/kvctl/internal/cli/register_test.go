@@ -112,6 +112,6 @@ func TestRegisterReportsOutages(t *testing.T) {
 		outage.Lift()
 		time.Sleep(15 * time.Second)
 		r.server.FailNext(kvtest.Match{Kind: kvtest.Delete, Times: kvtest.Forever}, client.ErrUnavailable)
-		end(exitInterrupted, "shard is unavailable", "available again", "may remain until its TTL")
+		end(exitInterrupted, "shard is unavailable", "available again", "waiting up to 10s for the key's shard to delete a;", "may remain until its TTL")
 	})
 }
