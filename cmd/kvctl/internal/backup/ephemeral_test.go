@@ -2,12 +2,15 @@ package backup
 
 import (
 	"bytes"
+	"context"
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/client"
 )
 
@@ -46,4 +49,33 @@ func TestAnEphemeralKeyIsRestoredAsAbsent(t *testing.T) {
 			w.Errorf("Follow said %q", w.noted())
 		}
 	})
+}
+
+// withEphemeralKeys is a cluster that leaves two ephemeral keys out of every page.
+type withEphemeralKeys struct{ *memory }
+
+func (m withEphemeralKeys) Read(ctx context.Context, cut []byte, of *adminv1.CutShard, after []byte) (*adminv1.ReadCutResponse, error) {
+	page, err := m.memory.Read(ctx, cut, of, after)
+	page.EphemeralKeys = 2
+	return page, err
+}
+
+func TestABackupCountsTheEphemeralKeysThatItLeavesOut(t *testing.T) {
+	dir, m := Dir(t.TempDir()), newMemory(2)
+	for i := range 500 {
+		_ = m.Put(t.Context(), fmt.Sprint("k", i), nil, 0) // it never fails
+	}
+	const pages = 6
+	for _, backup := range []string{"a new backup", "one that reuses its shards"} {
+		if _, err := Create(t.Context(), withEphemeralKeys{m}, dir, Options{}); err != nil {
+			t.Fatal(err)
+		}
+		stored, err := Find(t.Context(), dir, "")
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := stored.EphemeralKeys(); got != 2*pages || m.reads != pages {
+			t.Errorf("%s counts %d keys after %d pages, want %d after %d", backup, got, m.reads, 2*pages, pages)
+		}
+	}
 }
