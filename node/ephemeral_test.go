@@ -16,6 +16,7 @@ import (
 	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/internal/certs"
+	"github.com/ringfort/ringfort/internal/failpoint"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/internal/quotafs"
 	"github.com/ringfort/ringfort/internal/testcert"
@@ -129,6 +130,50 @@ func TestEphemeralKeysAreRemovedFromAFullDisk(t *testing.T) {
 			n, err := owner.Count(t.Context(), client.Prefix(""))
 			return n == 0 && err == nil
 		})
+	})
+}
+
+func TestALockedEphemeralKeyExpiresAfterItsTransaction(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		points := &failpoint.Set{}
+		c := nodetest.Start(t, nodetest.Options{
+			Logger: logger(), Nodes: 1, Shards: 2, Configure: withAdmin, Failpoints: func(int) *failpoint.Set { return points },
+		})
+		user := newLeaseUser(t, c)
+		counts := func() string {
+			series, _ := scrape(t, c, 0)
+			return fmt.Sprint(series["ringfort_ephemeral_keys"], " left, ", series["ringfort_ephemeral_expired_total"], " expired")
+		}
+		for _, key := range []string{"{foo}locked", "{foo}free"} {
+			if _, err := dial(t, c, 0).Put(t.Context(), unrenewedPut(key)); err != nil {
+				t.Fatal(err)
+			}
+		}
+		time.Sleep(client.MinEphemeralTTL - 200*time.Millisecond)
+		prepared, resume, done := make(chan struct{}), make(chan struct{}), make(chan error)
+		points.Hook(func(n failpoint.Name) {
+			if n == failpoint.TxnPrepared {
+				close(prepared)
+				<-resume
+			}
+		})
+		go func() {
+			_, err := user.Txn().Then(client.OpPut("bar", nil), client.OpPut("{foo}locked", nil, client.KeepTTL())).Commit(t.Context(), client.CrossSlot())
+			done <- err
+		}()
+		<-prepared
+		time.Sleep(600 * time.Millisecond)
+		if got := counts(); got != "1 left, 1 expired" {
+			t.Errorf("while one key is locked: %s", got)
+		}
+		close(resume)
+		if err := <-done; err != nil {
+			t.Fatal(err)
+		}
+		await(t, "the unlocked key has expired", func() bool { return counts() == "0 left, 2 expired" })
+		if _, err := user.Get(t.Context(), "{foo}locked"); !errors.Is(err, client.ErrNotFound) {
+			t.Errorf("after its expiry: %v", err)
+		}
 	})
 }
 

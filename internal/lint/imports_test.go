@@ -43,7 +43,7 @@ var directions = map[string][]string{
 	"node/console":         {"node", "node/executor", "client", "cluster/events", "cluster/health", "shardmap", "api", "api/wire", "internal"},
 	"node/keepalive":       {"raftstore/ephemeral", "raftstore/kvop", "raftstore/state", "shardmap", "api", "api/wire", "internal"},
 	"node/httpapi":         {"node/keepalive", "node", "node/executor", "client", "raftstore/state", "shardmap", "api", "api/wire", "internal"},
-	"raftstore/ephemeral":  {"raftstore/replica", "raftstore/state", "shardmap", "api/wire", "internal"},
+	"raftstore/ephemeral":  {"raftstore/locks", "raftstore/replica", "raftstore/state", "shardmap", "api/wire", "internal"},
 	"raftstore/lease":      {"raftstore/replica", "raftstore/state", "shardmap", "api", "api/wire"},
 	"raftstore/locks":      {"raftstore/state", "shardmap", "internal"},
 	"raftstore/txn":        {"raftstore/locks", "raftstore/state", "shardmap", "internal"},

@@ -64,6 +64,7 @@ func newCatalog(from Sources) *catalog {
 	addScans(b, from)
 	addWatches(b, from)
 	addLeases(b, from)
+	addEphemeralKeys(b, from)
 	addTransactions(b, from)
 	addShards(b, from)
 	addReplication(b, from)

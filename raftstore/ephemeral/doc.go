@@ -10,7 +10,8 @@
 //  1. It notices that an owner has been silent for the TTL of a key.
 //  2. It confirms the leadership with a quorum.
 //  3. It proposes the evictions that were due before step 2 and still are. They pass cache leases and
-//     transaction locks like any write, and are decided again if those hold them up.
+//     transaction locks like any write, and are decided again if those hold them up. A key that is
+//     known to be locked is not proposed.
 //
 // # Invariants
 //

@@ -21,6 +21,9 @@ const (
 type eviction struct {
 	table *Table
 	due   time.Duration
+	// locked are the keys that transactions hold. Proposing them would add a log entry at every check
+	// for as long as a transaction is stuck, and could crowd other keys out of the batch.
+	locked map[string]bool
 }
 
 // confirm asks a quorum whether this replica still leads (EK4).
@@ -32,6 +35,7 @@ func (e *eviction) confirm() {
 }
 
 func (e *eviction) propose(confirmed bool) {
+	e.locked = e.table.shard.Locks().LockedKeys()
 	ops := e.decide(confirmed)
 	if len(ops) == 0 {
 		e.finish(nil)
@@ -67,7 +71,8 @@ func (e *eviction) collect(ops []state.Op, h *holding) []state.Op {
 		if len(ops) == evictBatch {
 			return ops
 		}
-		if shortest = min(shortest, reg.TTL); e.table.dueAt(h, reg.TTL) <= e.due {
+		shortest = min(shortest, reg.TTL)
+		if !e.locked[reg.Key] && e.table.dueAt(h, reg.TTL) <= e.due {
 			ops = append(ops, reg.Eviction())
 		}
 	}
@@ -88,6 +93,7 @@ func (e *eviction) finish(results []state.Result) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	e.table.evicting = false
+	r.expired += uint64(removed)
 	if removed > 0 && len(results) == evictBatch { // there may be more
 		wake.Up(r.wake)
 	}

@@ -29,6 +29,7 @@ type Registry struct {
 	slots   []shardmap.Arc      // of led; nil after a change
 	running time.Duration       // when the process was last seen running
 	stopped bool
+	expired uint64 // keys that this node's evictions have removed
 }
 
 // owner exists as long as it has keys in some table.
@@ -101,6 +102,23 @@ func (r *Registry) Keys(id state.KeyOwner, maxBytes int) (keys [][]byte, more bo
 		}
 	}
 	return keys, false
+}
+
+// Stats describes the ephemeral keys of a node.
+type Stats struct {
+	Keys    int    // in the shards that it leads
+	Expired uint64 // keys that it has evicted since it started
+}
+
+// Stats returns the current numbers.
+func (r *Registry) Stats() Stats {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	s := Stats{Expired: r.expired}
+	for t := range r.watched {
+		s.Keys += t.keys
+	}
+	return s
 }
 
 // Suspend ends all evictions. A node calls it before it turns its clients away, because their silence

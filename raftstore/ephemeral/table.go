@@ -6,6 +6,7 @@ import (
 
 	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/internal/wake"
+	"github.com/ringfort/ringfort/raftstore/locks"
 	"github.com/ringfort/ringfort/raftstore/replica"
 	"github.com/ringfort/ringfort/raftstore/state"
 	"github.com/ringfort/ringfort/shardmap"
@@ -15,6 +16,7 @@ import (
 type Shard interface {
 	Get(*replica.Read)
 	Propose(*replica.Write)
+	Locks() *locks.Table
 	// ServingTerm is the term in which the replica serves as the leader, or 0. It takes no lock.
 	ServingTerm() uint64
 }

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ringfort/ringfort/raftstore/locks"
 	"github.com/ringfort/ringfort/raftstore/replica"
 	"github.com/ringfort/ringfort/raftstore/state"
 	"github.com/ringfort/ringfort/shardmap"
@@ -24,6 +25,7 @@ type fakeShard struct {
 	serving   uint64
 	onConfirm func() error
 	stored    map[string]*state.Registration
+	locks     *locks.Table
 	proposals int
 }
 
@@ -31,6 +33,7 @@ type fakeShard struct {
 func newShard(t *testing.T, n int) *fakeShard {
 	s := &fakeShard{t: t, onConfirm: func() error { return nil }, stored: make(map[string]*state.Registration)}
 	s.Table = NewRegistry(func() time.Duration { return s.now }).NewTable(s)
+	s.locks = locks.NewMonitor(s.registry.clock, nil).NewTable(func() bool { return true })
 	s.lead(1)
 	for i := range n {
 		r := &state.Registration{Key: fmt.Sprint(i), Owner: someone, TTL: ttl, Version: 1}
@@ -41,6 +44,7 @@ func newShard(t *testing.T, n int) *fakeShard {
 }
 
 func (s *fakeShard) ServingTerm() uint64 { return s.serving }
+func (s *fakeShard) Locks() *locks.Table { return s.locks }
 func (s *fakeShard) Get(r *replica.Read) { r.Done(nil, 0, s.onConfirm()) }
 
 func (s *fakeShard) Propose(w *replica.Write) {
@@ -81,6 +85,34 @@ func TestSilentOwnerLosesAllKeysAtOnce(t *testing.T) {
 	if r := s.registry; s.proposals != 20 || len(r.owners)+len(r.watched) != 0 {
 		t.Errorf("%d proposals, %d owners, %d watched tables", s.proposals, len(r.owners), len(r.watched))
 	}
+}
+
+// The number of proposals depends on the keys and not on their owners, and no batch waits for the next
+// check.
+func TestManySilentOwnersLoseTheirKeysAtOnce(t *testing.T) {
+	s := newShard(t, 0)
+	for i := range 10_000 {
+		r := &state.Registration{Key: fmt.Sprint(i), Owner: state.KeyOwner{User: state.Owner(i / 10)}, TTL: ttl, Version: 1}
+		s.stored[r.Key] = r
+		s.Update([]state.RegistrationChange{{Registration: r}})
+	}
+	s.pass(ttl-checkEvery, 10_000)
+	s.pass(checkEvery, 0)
+	if stats := s.registry.Stats(); s.proposals != 20 || stats != (Stats{Expired: 10_000}) {
+		t.Errorf("%d proposals, %+v", s.proposals, stats)
+	}
+}
+
+func TestLockedKeyIsNotProposedUntilItIsUnlocked(t *testing.T) {
+	s := newShard(t, 3)
+	intents := []*state.Intent{{Txn: state.Txn{Then: []state.Op{{Kind: state.OpPut, Key: []byte("1")}}}}}
+	s.locks.Update(state.LockChanges{Locked: intents}, func() {})
+	s.pass(3*ttl, 1)
+	if s.proposals != 1 {
+		t.Errorf("%d proposals, want one for the other keys", s.proposals)
+	}
+	s.locks.Update(state.LockChanges{Unlocked: intents}, func() {})
+	s.pass(checkEvery, 0)
 }
 
 func TestEK3_TimersRestart(t *testing.T) {
