@@ -61,9 +61,10 @@ type fakeNode struct {
 	// serve is called for each operation; nil means no answer (yet).
 	serve func(s *fakeSession, op *kvv1.Operation) *kvv1.Answer
 	// scan and watch serve the streams of their own; nil: there are none.
-	scan   func(n *fakeNode, r *kvv1.ScanRequest, st grpc.ServerStreamingServer[kvv1.ScanPage]) error
-	ranges func(n *fakeNode, st kvv1.Ranges_ScanServer) error
-	watch  func(n *fakeNode, r *kvv1.WatchRequest, st grpc.ServerStreamingServer[kvv1.WatchFrame]) error
+	scan    func(n *fakeNode, r *kvv1.ScanRequest, st grpc.ServerStreamingServer[kvv1.ScanPage]) error
+	ranges  func(n *fakeNode, st kvv1.Ranges_ScanServer) error
+	watch   func(n *fakeNode, r *kvv1.WatchRequest, st grpc.ServerStreamingServer[kvv1.WatchFrame]) error
+	watches func(n *fakeNode, st kvv1.Watches_StreamServer) error
 }
 
 // fakeSession is one stream as the node sees it.
@@ -185,6 +186,7 @@ func (n *fakeNode) up(opts ...grpc.ServerOption) {
 	n.sessions = make(map[*fakeSession]bool)
 	kvv1.RegisterKVServer(n.server, &fakeService{node: n})
 	kvv1.RegisterRangesServer(n.server, fakeRanges{node: n})
+	kvv1.RegisterWatchesServer(n.server, fakeWatches{node: n})
 	go func(s *grpc.Server, l net.Listener) { _ = s.Serve(l) }(n.server, n.lis)
 }
 

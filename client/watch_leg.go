@@ -151,6 +151,8 @@ func (l *leg) Broken(err error) {
 	case watchmux.ErrUnsupported:
 	case watchmux.ErrSilent:
 		err = errWatchSilent
+	case watchmux.ErrNoStream:
+		err = errNoStream
 	default:
 		err = streamError(err)
 	}

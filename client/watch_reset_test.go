@@ -14,7 +14,7 @@ import (
 )
 
 func TestWatchCompacted(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+	onOldAndNewNodes(t, func(t *testing.T, newModel modelMaker) {
 		m := newModel(t, 3, 1)
 		c := m.w.open("n1:7400,n2:7400,n3:7400")
 		m.fill(t, c, numbered("k%02d", 10)...)
@@ -70,7 +70,7 @@ func TestWatchCompacted(t *testing.T) {
 // than it goes on from. Nothing of that is told twice, and nothing is lost.
 func TestP6_ResetIsInterrupted(t *testing.T) {
 	for _, split := range []bool{false, true} {
-		bubble(t, func(t *testing.T) {
+		onOldAndNewNodes(t, func(t *testing.T, newModel modelMaker) {
 			m := newModel(t, 3, 1)
 			c := m.w.open("n1:7400,n2:7400,n3:7400")
 			keys := m.fill(t, c, numbered("k%02d", 20)...)
@@ -130,7 +130,7 @@ func TestP6_ResetIsInterrupted(t *testing.T) {
 // A reset whose scan is interrupted while keys change shows one snapshot all the same:
 // another watch that goes on from its token is told nothing that was shown.
 func TestP6_TokenOfAnInterruptedReset(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+	onOldAndNewNodes(t, func(t *testing.T, newModel modelMaker) {
 		m := newModel(t, 1, 1)
 		c := m.w.open("n1:7400")
 		keys := m.fill(t, c, numbered("k%02d", 20)...)
@@ -183,7 +183,7 @@ func TestP6_TokenOfAnInterruptedReset(t *testing.T) {
 // arc is split then, the other half needs a reset too, even if there is a replica again
 // that remembers all its changes: most keys had none.
 func TestP6_ResetOfASplitShardIsWhole(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+	onOldAndNewNodes(t, func(t *testing.T, newModel modelMaker) {
 		m := newModel(t, 3, 1)
 		c := m.w.open("n1:7400,n2:7400,n3:7400")
 		keys := m.fillLarge(t, c, 60)

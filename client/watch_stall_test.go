@@ -10,6 +10,8 @@ import (
 	"testing"
 	"time"
 
+	"google.golang.org/grpc"
+
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/internal/kverr"
@@ -19,7 +21,7 @@ import (
 // A shard that cannot be watched is told of, before and after the watch is set up, and
 // so is that it can be again.
 func TestWatchTellsOfStalls(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+	onOldAndNewNodes(t, func(t *testing.T, newModel modelMaker) {
 		m := newModel(t, 1, 2)
 		c := m.w.open("n1:7400")
 		keys := m.fill(t, c, numbered("k%02d", 20)...)
@@ -82,7 +84,7 @@ func TestWatchTellsOfStalls(t *testing.T) {
 // A watch whose loop is slow goes on meanwhile, also when it has a stall to tell of: the
 // shard was away for seconds only.
 func TestWatchTellsOfStallsWithoutWaitingForTheLoop(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+	onOldAndNewNodes(t, func(t *testing.T, newModel modelMaker) {
 		m := newModel(t, 1, 2)
 		c := m.w.open("n1:7400")
 		var ill atomic.Bool
@@ -128,7 +130,7 @@ func TestWatchTellsOfStallsWithoutWaitingForTheLoop(t *testing.T) {
 // A shard that is away in the middle of a reset is told of, too; and where it is split
 // while it is away, each part is told to be back.
 func TestWatchTellsOfStallsOfResetsAndParts(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+	onOldAndNewNodes(t, func(t *testing.T, newModel modelMaker) {
 		m := newModel(t, 1, 1)
 		c := m.w.open("n1:7400")
 		keys := m.fill(t, c, numbered("k%02d", 20)...)
@@ -215,7 +217,7 @@ func TestStallEvents(t *testing.T) {
 
 // Any replica opens a watch and sends a first frame, also while its shard has no quorum.
 func TestAShardWithoutAQuorumIsNotReportedAsResumed(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+	onOldAndNewNodes(t, func(t *testing.T, newModel modelMaker) {
 		m := newModel(t, 1, 2)
 		c := m.w.open("n1:7400")
 		var ill atomic.Bool
@@ -256,7 +258,7 @@ func TestAShardWithoutAQuorumIsNotReportedAsResumed(t *testing.T) {
 func TestAWatchEndsAfterAMinuteWithoutAQuorum(t *testing.T) {
 	for name, opts := range map[string][]WatchOption{"plain": nil, "resync": {WithResync(), WithStalls()}} {
 		t.Run(name, func(t *testing.T) {
-			bubble(t, func(t *testing.T) {
+			onOldAndNewNodes(t, func(t *testing.T, newModel modelMaker) {
 				m := newModel(t, 1, 2)
 				c := m.w.open("n1:7400")
 				began := time.Now()
@@ -283,6 +285,25 @@ func TestAWatchEndsAfterAMinuteWithoutAQuorum(t *testing.T) {
 					}
 				}
 			})
+		})
+	}
+}
+
+// gRPC makes a stream wait while the connection is at the node's limit.
+func TestAWatchWithoutAFreeStreamNamesTheLimit(t *testing.T) {
+	// The stream of calls takes one stream, and the first shard on an old node takes another.
+	for streams, newModel := range map[uint32]modelMaker{1: withSharedWatches, 2: newModel} {
+		bubble(t, func(t *testing.T) {
+			m := newModel(t, 1, 2)
+			m.w.nodes[0].down()
+			m.w.nodes[0].up(grpc.MaxConcurrentStreams(streams))
+			w := watchAll(m.w.open("n1:7400"), All(), WithStalls())
+			<-w.done
+			for _, err := range []error{w.all[0].Err, w.err} {
+				if !errors.Is(err, ErrUnavailable) || !strings.Contains(err.Error(), "limit of concurrent streams") {
+					t.Errorf("with %d streams: %v", streams, err)
+				}
+			}
 		})
 	}
 }

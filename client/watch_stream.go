@@ -35,9 +35,11 @@ type shardStream struct {
 func (s *shardStream) run(ctx context.Context, service kvv1.KVClient, request *kvv1.WatchRequest) error {
 	c := newIdleTimeout(ctx)
 	defer c.cancel(nil)
-	opened := c.arm(watchIdleTimeout) // gRPC waits while the connection has no free stream
+	opened := c.arm(watchmux.OpenTimeout)
 	stream, err := service.Watch(c.ctx, request)
-	opened()
+	if !opened() {
+		return watchmux.ErrNoStream
+	}
 	for err == nil {
 		var frame *kvv1.WatchFrame
 		disarm := c.arm(watchIdleTimeout)

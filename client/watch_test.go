@@ -66,7 +66,7 @@ func (w *watching) events() (texts []string) {
 }
 
 func TestWatch(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+	onOldAndNewNodes(t, func(t *testing.T, newModel modelMaker) {
 		m := newModel(t, 3, 3)
 		c, ctx := m.w.open("n1:7400"), context.Background()
 		m.fill(t, c, "{u}a", "before")
@@ -120,7 +120,7 @@ func TestWatch(t *testing.T) {
 }
 
 func TestWatchFromAScan(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+	onOldAndNewNodes(t, func(t *testing.T, newModel modelMaker) {
 		m := newModel(t, 1, 3)
 		c, ctx := m.w.open("n1:7400"), context.Background()
 		m.fill(t, c, numbered("k%02d", 20)...)
@@ -170,7 +170,7 @@ func (m *model) contents(prefix string) map[string]string {
 }
 
 func TestWatchProgress(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+	onOldAndNewNodes(t, func(t *testing.T, newModel modelMaker) {
 		m := newModel(t, 1, 1)
 		c := m.w.open("n1:7400")
 		m.fill(t, c, "a")
@@ -193,7 +193,7 @@ func TestWatchProgress(t *testing.T) {
 // A shard that was never reached leaves the watch without a position, even if the others
 // have told theirs: From it would be refused.
 func TestWatchThatWasNotSetUpHasNoToken(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+	onOldAndNewNodes(t, func(t *testing.T, newModel modelMaker) {
 		m := newModel(t, 1, 2)
 		m.streams.onFrame = func(_ *fakeNode, r *kvv1.WatchRequest, _ int) error {
 			if r.GetShard() == 3 {
@@ -212,7 +212,7 @@ func TestWatchThatWasNotSetUpHasNoToken(t *testing.T) {
 
 // A node that says nothing at all is given up, though its connection stands.
 func TestP6_SilentStreamIsBrokenOff(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+	onOldAndNewNodes(t, func(t *testing.T, newModel modelMaker) {
 		m := newModel(t, 3, 1)
 		c := m.w.open("n1:7400,n2:7400,n3:7400")
 		m.fill(t, c, "a")
@@ -231,7 +231,7 @@ func TestP6_SilentStreamIsBrokenOff(t *testing.T) {
 }
 
 func TestWatchFailures(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+	onOldAndNewNodes(t, func(t *testing.T, newModel modelMaker) {
 		m := newModel(t, 1, 2)
 		c := m.w.open("n1:7400")
 		m.fill(t, c, "a")
@@ -283,11 +283,16 @@ func TestWatchFailures(t *testing.T) {
 // must end with what the model holds, and must have seen every change of a shard
 // once and in order, but for those that a reset stands for.
 func TestP6_WatchThroughTrouble(t *testing.T) {
+	t.Run("KV.Watch", func(t *testing.T) { troubledWatches(t, newModel, 30) })
+	t.Run("Watches.Stream", func(t *testing.T) { troubledWatches(t, withSharedWatches, 12) })
+}
+
+func troubledWatches(t *testing.T, newModel modelMaker, seeds uint64) {
 	resets, events := 0, 0
-	for seed := range uint64(30) {
+	for seed := range seeds {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 			bubble(t, func(t *testing.T) {
-				r, e := troubledWatch(t, seed)
+				r, e := troubledWatch(t, newModel, seed)
 				resets += r
 				events += e
 			})
@@ -350,7 +355,7 @@ func (f *follower) take(ch Changes) {
 	}
 }
 
-func troubledWatch(t *testing.T, seed uint64) (resets, events int) {
+func troubledWatch(t *testing.T, newModel modelMaker, seed uint64) (resets, events int) {
 	rng := rand.New(rand.NewPCG(seed, 1))
 	m := newModel(t, 3, 1+int(seed%3))
 	target := "n1:7400,n2:7400,n3:7400"

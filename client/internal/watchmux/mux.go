@@ -16,6 +16,8 @@ var (
 	ErrUnsupported = errors.New("the node does not support shared watch streams")
 	// ErrSilent means that the stream has brought nothing for IdleTimeout.
 	ErrSilent = errors.New("the watch stream is silent")
+	// ErrNoStream means that the connection had no free stream for OpenTimeout.
+	ErrNoStream = errors.New("the watch stream could not be opened")
 	// ErrClosed means that no more goroutines may be started.
 	ErrClosed = errors.New("the client is closed")
 )

@@ -17,9 +17,11 @@ import (
 )
 
 const (
-	// IdleTimeout is how long a stream may take to open, or bring nothing. Nodes send a frame
-	// about once a second.
+	// IdleTimeout is how long a stream may bring nothing. Nodes send a frame about once a second.
 	IdleTimeout = 5 * time.Second
+	// OpenTimeout is how long gRPC may wait for a free stream on the connection. It is shorter than
+	// IdleTimeout, so that the cause is known when a watch reports the stall.
+	OpenTimeout = 4 * time.Second
 	// frameBytes and frameCancels keep a frame of commands well below the limits of a node.
 	frameBytes   = 32 << 10
 	frameCancels = 4096
@@ -58,9 +60,9 @@ func (st *stream) closeLocked() {
 // run serves the stream, and then tells the remaining subscriptions why it has ended.
 func (st *stream) run() {
 	err := st.serve()
-	switch {
-	case context.Cause(st.ctx) == ErrSilent:
-		err = ErrSilent
+	switch cause := context.Cause(st.ctx); {
+	case cause == ErrSilent, cause == ErrNoStream:
+		err = cause
 	case status.Code(err) == codes.Unimplemented:
 		err = ErrUnsupported
 	}
@@ -76,13 +78,13 @@ func (st *stream) run() {
 }
 
 func (st *stream) serve() error {
-	// The timeout includes opening, because gRPC waits while the connection has no free stream.
-	idle := time.AfterFunc(IdleTimeout, func() { st.cancel(ErrSilent) })
-	defer idle.Stop()
+	opening := time.AfterFunc(OpenTimeout, func() { st.cancel(ErrNoStream) })
 	rpc, err := st.mux.service.Stream(st.ctx)
-	if err != nil {
+	if opening.Stop(); err != nil {
 		return err
 	}
+	idle := time.AfterFunc(IdleTimeout, func() { st.cancel(ErrSilent) })
+	defer idle.Stop()
 	var writer sync.WaitGroup
 	defer writer.Wait()
 	defer st.cancel(nil)
