@@ -64,6 +64,9 @@ func (keys ownedKeys) check(t *rapid.T, s store, machines ...*Machine) {
 		if err != nil {
 			t.Fatal(err)
 		}
+		if m.ephemeral.bytes != loaded.ephemeral.bytes {
+			t.Fatalf("the registrations count %d bytes, but %d after a restart", m.ephemeral.bytes, loaded.ephemeral.bytes)
+		}
 		for _, key := range []string{"bar", "foo"} {
 			slot := shardmap.SlotOf([]byte(key))
 			want, exists := keys[key]
@@ -97,6 +100,9 @@ func TestEK1_EK2_RegistrationsFollowTheModel(t *testing.T) {
 			}
 			keys.check(rt, s, m)
 			for _, c := range m.RegistrationChanges() {
+				if was := announced[c.Key]; c.Ended && was != c.Registration || !c.Ended && was != nil {
+					rt.Fatalf("change %v (ended: %t) follows registration %v", c.Registration, c.Ended, was)
+				}
 				if announced[c.Key] = c.Registration; c.Ended {
 					delete(announced, c.Key)
 				}
