@@ -47,7 +47,12 @@
 // and that the run had reads, writes and faults at all: a quiet run fails.
 //
 // Several times a second, one view of each node is scanned through the key index and by merging the
-// slots, and both must return the same items (indexes.go).
+// slots, and both must return the same items (indexes.go). The summary counts these comparisons by
+// their circumstances (indexreport.go).
+//
+// Some random plans begin at the cluster version of release c907879, which has no index. They restart
+// each node, raise the version among their faults, and crash a node as it builds its index (upgrade.go).
+// All nodes run today's code; package tests/upgrade runs the released programs.
 //
 // What it cannot see: the clamp of the commit index (S2) and the check of a proposal's
 // term at apply (L6), which have tests of their own. R2 hardly shows in what clients

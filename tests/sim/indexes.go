@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/ringfort/ringfort/internal/failpoint"
 	"github.com/ringfort/ringfort/node/nodetest"
 	"github.com/ringfort/ringfort/raftstore"
 	"github.com/ringfort/ringfort/raftstore/replica"
@@ -16,50 +17,39 @@ import (
 	"github.com/ringfort/ringfort/shardmap"
 )
 
-// IndexReport says what the comparisons of indexed scans with the slot merge have covered.
-type IndexReport struct {
-	Scans     int // comparisons in which at least one replica was read through the index
-	Keys      int // that they returned
-	Expiring  int // those of the keys that had a TTL
-	Uncovered int // replicas that a view showed before the index covered them
-	Returned  int // indexed replicas on a node that had held an earlier replica of their shard
-}
-
-func (r *IndexReport) add(o IndexReport) {
-	r.Scans += o.Scans
-	r.Keys += o.Keys
-	r.Expiring += o.Expiring
-	r.Uncovered += o.Uncovered
-	r.Returned += o.Returned
-}
-
 // indexChecker scans one view of a node twice, through the key index and by merging the slots, and
 // wants the same items (IX1). It looks often, because the next put of a key hides a missing entry.
 type indexChecker struct {
-	s      *scenario
-	rng    *rand.Rand
-	last   map[residence]shardmap.ReplicaID // the replica that was last compared there
-	report IndexReport
-	differ error // the first difference
-}
-
-type residence struct {
-	node  shardmap.NodeID
-	shard shardmap.ShardID
+	s       *scenario
+	rng     *rand.Rand
+	hurry   chan struct{} // takes one notice that the upgrade's builds have begun
+	tallies []indexTally  // by server
+	report  IndexReport
+	differ  error // the first difference
 }
 
 func newIndexChecker(s *scenario) *indexChecker {
-	return &indexChecker{s: s, rng: rand.New(rand.NewPCG(s.plan.Seed, 0x1de8)), last: make(map[residence]shardmap.ReplicaID)}
+	c := &indexChecker{s: s, rng: rand.New(rand.NewPCG(s.plan.Seed, 0x1de8)), hurry: make(chan struct{}, 1), report: make(IndexReport)}
+	for range s.plan.Nodes {
+		c.tallies = append(c.tallies, indexTally{past: nodePast{old: s.plan.Upgrade > 0}, replicas: make(map[shardmap.ShardID]shardmap.Record)})
+	}
+	return c
 }
 
 func (c *indexChecker) run(stop <-chan struct{}) {
-	for c.differ == nil {
+	for hurried := 0; c.differ == nil; hurried-- {
+		pause := between(c.rng, 100*time.Millisecond, 400*time.Millisecond)
+		if hurried > 0 {
+			pause = buildTime / 6
+		}
 		select {
 		case <-stop:
 			return
-		case <-time.After(between(c.rng, 100*time.Millisecond, 400*time.Millisecond)):
-			c.differ = c.compareAll()
+		case <-c.hurry:
+			hurried = 12
+		case <-time.After(pause):
 		}
+		c.differ = c.compareAll()
 	}
 }
 
@@ -67,15 +57,15 @@ func (c *indexChecker) run(stop <-chan struct{}) {
 func (c *indexChecker) finish() error {
 	deadline := time.Now().Add(time.Minute)
 	for _, srv := range c.s.cluster.Servers {
-		for slices.ContainsFunc(srv.Node().Store().Groups(), (*raftstore.Group).Indexing) {
+		for store := srv.Node().Store(); store.Level() < shardmap.IndexLevel || slices.ContainsFunc(store.Groups(), (*raftstore.Group).Indexing); {
 			if time.Now().After(deadline) {
 				return fmt.Errorf("%s has not indexed its replicas a minute after the last fault", srv.Name)
 			}
 			time.Sleep(100 * time.Millisecond)
 		}
 	}
-	before := c.report.Scans
-	if err := c.compareAll(); err != nil || c.report.Scans > before {
+	before := c.report[indexedScans]
+	if err := c.compareAll(); err != nil || c.report[indexedScans] > before {
 		return err
 	}
 	return errors.New("no scan used the key index after the last fault")
@@ -91,14 +81,16 @@ func (c *indexChecker) compareAll() error {
 }
 
 func (c *indexChecker) compare(srv *nodetest.Server) error {
+	past := nodePast{crashes: int(c.s.crashes[srv.Index].Load()), snapshots: c.s.fails[srv.Index].Hits()[failpoint.IngestDone]}
 	n := srv.Running()
 	if n == nil {
 		return nil
 	}
+	past.old = n.Store().Level() < shardmap.IndexLevel
 	var records []shardmap.Record
 	view, err := n.Store().NodeView(context.Background(), &replica.NodeReadSpec{
 		ReadSpec: replica.ReadSpec{Level: replica.Any, Range: new(replica.KeyRange)},
-		Slots:    []shardmap.Arc{{To: shardmap.Slots}},
+		Slots:    c.drawArcs(),
 	}, func(rec *shardmap.Record) bool { records = append(records, *rec); return true })
 	if err != nil {
 		return nil // the node is stopping, or its disk has failed
@@ -107,6 +99,9 @@ func (c *indexChecker) compare(srv *nodetest.Server) error {
 	parts := view.Info().Parts
 	merged := slices.Clone(parts)
 	for i := range merged {
+		if parts[i].Indexed && n.Store().Level() < shardmap.IndexLevel {
+			return fmt.Errorf("slots %s are indexed at cluster version %d", parts[i].Slots, n.Store().Level())
+		}
 		merged[i].Indexed = false
 	}
 	spec := scan.Spec{Order: scan.ByKey, Reverse: c.rng.IntN(2) == 0, Locked: view.Info().Locked}
@@ -120,8 +115,18 @@ func (c *indexChecker) compare(srv *nodetest.Server) error {
 			return fmt.Errorf("IX1: item %d of a scan of %+v is %s through the index and %s in the slot merge", i, parts, itemAt(got, i), itemAt(want, i))
 		}
 	}
-	c.count(n.Self().ID, records, parts, got)
+	c.tallies[srv.Index].count(c.report, &comparison{
+		past: past, node: n.Self().ID, records: records, parts: parts, locked: spec.Locked, items: got,
+		whole: !slices.ContainsFunc(view.Info().Refused, func(r replica.Refusal) bool { return r.Err != nil }),
+	})
 	return nil
+}
+
+// drawArcs divides all slots in two, so that a scan also uses the index for a replica that the
+// builder has covered only in part.
+func (c *indexChecker) drawArcs() []shardmap.Arc {
+	cut := shardmap.Slot(1 + c.rng.IntN(shardmap.Slots-1))
+	return []shardmap.Arc{{To: cut}, {From: cut, To: shardmap.Slots}}
 }
 
 func scanParts(view *raftstore.NodeView, spec scan.Spec, parts []scan.Part) (items []scan.Item, err error) {
@@ -141,29 +146,4 @@ func itemAt(items []scan.Item, i int) string {
 		return "missing"
 	}
 	return fmt.Sprintf("%q at version %d", items[i].Key, items[i].Version)
-}
-
-// count adds a comparison to the report. Only what was read through the index counts.
-func (c *indexChecker) count(node shardmap.NodeID, records []shardmap.Record, parts []scan.Part, items []scan.Item) {
-	indexed := slices.DeleteFunc(slices.Clone(parts), func(p scan.Part) bool { return !p.Indexed })
-	isIndexed := func(slot shardmap.Slot) bool {
-		return slices.ContainsFunc(indexed, func(p scan.Part) bool { return p.Slots.Contains(slot) })
-	}
-	c.report.Scans += min(len(indexed), 1)
-	c.report.Uncovered += len(parts) - len(indexed)
-	for _, item := range items {
-		if isIndexed(shardmap.SlotOf(item.Key)) {
-			c.report.Keys++
-			c.report.Expiring += int(min(item.Expires, 1))
-		}
-	}
-	for _, rec := range records {
-		if member, here := rec.On(node); here && isIndexed(rec.Arc.From) {
-			at := residence{node, rec.Shard}
-			if earlier := c.last[at]; earlier != 0 && earlier != member.ID {
-				c.report.Returned++
-			}
-			c.last[at] = member.ID
-		}
-	}
 }

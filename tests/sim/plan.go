@@ -40,6 +40,8 @@ type Plan struct {
 	Holder     bool     // one client holds leases although there is no cache workload
 	// ApplyDelay is the longest that every replica waits before it applies entries, apart from faults.
 	ApplyDelay time.Duration
+	// Upgrade is when the cluster version is raised, or 0 if the cluster begins at the newest one.
+	Upgrade time.Duration
 }
 
 // newPlan draws a plan. Two plans of one seed are equal.
@@ -166,6 +168,9 @@ func (p Plan) String() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "seed %d: %d nodes, %d shards, %d clients, sluggish %d, tiny logs %t, slow snapshots %t, loads %v, cuts %v, %s\n",
 		p.Seed, p.Nodes, p.Shards, p.Clients, p.Sluggish, p.Storage.TinyLogs, p.Storage.SlowSnapshots, p.Loads, p.Cuts, p.Length)
+	if p.Upgrade > 0 {
+		fmt.Fprintf(&b, "cluster version %d until %s\n", oldLevel, p.Upgrade)
+	}
 	b.WriteString(fault.Describe(p.Steps))
 	return b.String()
 }

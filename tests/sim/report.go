@@ -113,8 +113,8 @@ func (r *Report) add(o Report) {
 	r.Unknown += o.Unknown
 	r.NotApplied += o.NotApplied
 	r.Mirror.Add(o.Mirror)
-	r.Index.add(o.Index)
 	r.Cache.Add(o.Cache)
+	addCounts(r.Index, o.Index)
 	addCounts(r.Faults, o.Faults)
 	addCounts(r.Failpoints, o.Failpoints)
 	addCounts(r.CutAt, o.CutAt)

@@ -8,6 +8,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -45,6 +46,8 @@ type scenario struct {
 	work          *registers
 	comparer      *comparer
 	indexes       *indexChecker
+	upgrader      *upgrader
+	crashes       []atomic.Int32    // by server
 	ids           []shardmap.NodeID // by server
 	mover         *mover            // nil where every node has every shard
 	splitter      *splitter
@@ -76,8 +79,9 @@ func run(t testing.TB, p Plan, logger *slog.Logger) (Report, []history.Op, error
 	s := &scenario{
 		t: t, plan: p, messageFaults: newMessageFaults(p.Seed), rng: rand.New(rand.NewPCG(p.Seed, 0xfa17)),
 		injected: make(map[fault.Kind]int), cutAt: make(map[failpoint.Name]int), logger: logger,
-		staller: &staller{rng: rand.New(rand.NewPCG(p.Seed, 0x57a1))},
+		staller: &staller{rng: rand.New(rand.NewPCG(p.Seed, 0x57a1))}, crashes: make([]atomic.Int32, p.Nodes),
 	}
+	s.upgrader = &upgrader{s: s, rng: rand.New(rand.NewPCG(p.Seed, 0x0b95))}
 	for i := range p.Nodes {
 		s.clocks = append(s.clocks, &skewedClock{RateClock: faults.NewRateClock(clock.NewVirtual())})
 		s.fails = append(s.fails, new(failpoint.Set))
@@ -86,7 +90,7 @@ func run(t testing.TB, p Plan, logger *slog.Logger) (Report, []history.Op, error
 		s.disks = append(s.disks, new(disk))
 	}
 	s.cluster = nodetest.Start(t, nodetest.Options{
-		Nodes: p.Nodes, Shards: p.Shards, Seed: p.Seed, Logger: logger,
+		Nodes: p.Nodes, Shards: p.Shards, Seed: p.Seed, Logger: logger, NewestLevel: s.upgrader.newestLevel,
 		Intercept:  s.messageFaults.intercept,
 		Failpoints: func(i int) *failpoint.Set { return s.fails[i] },
 		WrapDisk:   func(i int, fs vfs.FS) vfs.FS { return s.disks[i].wrap(fs) },
@@ -125,8 +129,8 @@ func run(t testing.TB, p Plan, logger *slog.Logger) (Report, []history.Op, error
 	}
 	s.comparer = &comparer{cluster: s.cluster, rng: rand.New(rand.NewPCG(p.Seed, 0xc0))}
 	s.indexes = newIndexChecker(s)
-	if err := s.startOwners(); err != nil {
-		return Report{}, nil, errors.Join(err, s.owners.finish(false))
+	if err := errors.Join(s.upgrader.start(), s.startOwners()); err != nil {
+		return Report{}, nil, errors.Join(err, s.upgrader.close(false), s.owners.finish(false))
 	}
 	stopWork, err := s.startClients()
 	if err != nil {
@@ -139,7 +143,7 @@ func run(t testing.TB, p Plan, logger *slog.Logger) (Report, []history.Op, error
 		err = s.recover()
 	}
 	well := err == nil
-	err = errors.Join(err, s.mirrors.finish(well))
+	err = errors.Join(err, s.mirrors.finish(well), s.upgrader.close(well))
 	ops := s.work.history.Ops()
 	report := s.report(ops)
 	err = errors.Join(err, s.loads.finish(well, &s.plan, s.quiet, &report))
@@ -184,6 +188,7 @@ func (s *scenario) startClients() (stop func(), err error) {
 	}
 	workers.Go(func() { s.comparer.run(quit) })
 	workers.Go(func() { s.indexes.run(quit) })
+	workers.Go(func() { s.upgrader.run(quit) })
 	if s.mover != nil {
 		workers.Go(func() { s.mover.run(quit) })
 	}
@@ -366,6 +371,7 @@ func (s *scenario) crash(step fault.Step, keep int) error {
 			continue
 		}
 		srv.Crash(keep, s.rng)
+		s.crashes[i].Add(1)
 		s.injected[fault.Crash]++
 		s.after(step, func() error { return s.restart(i) })
 	}
@@ -436,6 +442,9 @@ func (s *scenario) recover() error {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
 	if err := s.cluster.AwaitLeaders(ctx); err != nil {
+		return fmt.Errorf("a minute after the last fault: %w", err)
+	}
+	if err := s.upgrader.finish(ctx); err != nil {
 		return fmt.Errorf("a minute after the last fault: %w", err)
 	}
 	if s.mover != nil {

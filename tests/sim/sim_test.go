@@ -38,7 +38,7 @@ const (
 
 // newTotal returns an empty report to which others can be added.
 func newTotal() Report {
-	return Report{Faults: make(map[fault.Kind]int), Messages: make(map[string]int), Failpoints: make(map[failpoint.Name]int), CutAt: make(map[failpoint.Name]int), Traffic: make(map[string]int)}
+	return Report{Faults: make(map[fault.Kind]int), Messages: make(map[string]int), Failpoints: make(map[failpoint.Name]int), CutAt: make(map[failpoint.Name]int), Traffic: make(map[string]int), Index: make(IndexReport)}
 }
 
 func TestRandomScenarios(t *testing.T) {
@@ -52,9 +52,9 @@ func TestRandomScenarios(t *testing.T) {
 		}
 	}
 	t.Logf("%d scenarios: %d operations, %d acknowledged (%d writes), %d unknown, %d not applied\n"+
-		"replicas compared meanwhile %d, moved %d, shards split %d, merged %d (%d refused); reads asked of deposed leaders %d, of lagging ones %d\nfaults %v\nmessages %v\nfailpoints %v\npower cut at %v\nmirrors %+v\nindexed scans %+v\ntraffic %v",
+		"replicas compared meanwhile %d, moved %d, shards split %d, merged %d (%d refused); reads asked of deposed leaders %d, of lagging ones %d\nfaults %v\nmessages %v\nfailpoints %v\npower cut at %v\nmirrors %+v\ntraffic %v",
 		*scenarios**repeat, total.Ops, total.Acknowledged, total.Writes, total.Unknown, total.NotApplied,
-		total.Compared, total.Moves, total.Splits, total.Merges, total.MergesRefused, total.AskedDeposed, total.AskedLagging, total.Faults, total.Messages, total.Failpoints, total.CutAt, total.Mirror, total.Index, total.Traffic)
+		total.Compared, total.Moves, total.Splits, total.Merges, total.MergesRefused, total.AskedDeposed, total.AskedLagging, total.Faults, total.Messages, total.Failpoints, total.CutAt, total.Mirror, total.Traffic)
 	defer func() { summarize(t, total) }()
 	if *scenarios >= manyScenarios {
 		if err := total.committed(); err != nil {
@@ -81,8 +81,8 @@ func TestRandomScenarios(t *testing.T) {
 	if *scenarios >= manyScenarios && total.Compared < *scenarios {
 		t.Errorf("%d scenarios compared %d replicas in the middle of the faults", *scenarios, total.Compared)
 	}
-	if index := total.Index; *scenarios >= manyScenarios && (index.Keys < 100**scenarios || min(index.Uncovered, index.Returned, index.Expiring) == 0) {
-		t.Errorf("%d scenarios compared too few indexed scans: %+v", *scenarios, index)
+	if index := total.Index; *scenarios >= manyScenarios && (index[indexedKeys] < 100**scenarios || !index.complete()) {
+		t.Errorf("%d scenarios compared too few indexed scans: %v", *scenarios, index)
 	}
 	if *scenarios >= manyScenarios && (total.AskedDeposed == 0 || total.AskedLagging == 0) {
 		t.Errorf("%d scenarios asked %d reads of deposed leaders and %d of lagging ones: "+
@@ -104,7 +104,7 @@ func TestStorms(t *testing.T) {
 	}
 }
 
-// summarize writes the line with which make sim ends.
+// summarize writes the lines with which make sim ends.
 func summarize(t *testing.T, total Report) {
 	ops, faults := total.Ops+total.Mirror.Ops, 0
 	for _, n := range total.Traffic {
@@ -113,8 +113,8 @@ func summarize(t *testing.T, total Report) {
 	for _, n := range total.Faults {
 		faults += n
 	}
-	writeSummary(t, fmt.Sprintf("sim: %d scenarios, seeds %d to %d: %d operations checked, %d faults of %d kinds",
-		*scenarios**repeat, *firstSeed, *firstSeed+uint64(*scenarios)-1, ops, faults, len(total.Faults)))
+	writeSummary(t, fmt.Sprintf("index compared with the slot merge: %v\nsim: %d scenarios, seeds %d to %d: %d operations checked, %d faults of %d kinds",
+		total.Index, *scenarios**repeat, *firstSeed, *firstSeed+uint64(*scenarios)-1, ops, faults, len(total.Faults)))
 }
 
 // writeSummary adds the test's verdict to a summary, and writes it to the file of -sim.summary.
@@ -133,7 +133,7 @@ func writeSummary(t *testing.T, text string) {
 }
 
 func runSeed(t *testing.T, seed uint64) Report {
-	plan, again := newPlan(seed), fmt.Sprintf("-run TestRandomScenarios -sim.n 1 -sim.seed %d -sim.repeat 20", seed)
+	plan, again := withUpgrade(newPlan(seed)), fmt.Sprintf("-run TestRandomScenarios -sim.n 1 -sim.seed %d -sim.repeat 20", seed)
 	if *wanted != "" {
 		again += " -sim.workload " + *wanted
 		if !slices.Contains(plan.Loads, *wanted) {
@@ -188,7 +188,7 @@ func runPlan(t *testing.T, plan Plan, again string) Report {
 
 func TestAPlanIsFixedByItsSeed(t *testing.T) {
 	for seed := range uint64(50) {
-		if a, b := newPlan(seed).String(), newPlan(seed).String(); a != b {
+		if a, b := withUpgrade(newPlan(seed)).String(), withUpgrade(newPlan(seed)).String(); a != b {
 			t.Fatalf("seed %d gives two plans:\n%s\n%s", seed, a, b)
 		}
 	}

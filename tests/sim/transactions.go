@@ -38,7 +38,7 @@ func newTransactionPlan(seed uint64) Plan {
 	for len(p.Cuts) < 2*maxCuts {
 		p.Cuts = append(p.Cuts, shardmap.Slot(1+rng.IntN(shardmap.Slots-1)))
 	}
-	return p
+	return withUpgrade(p)
 }
 
 // coordinatorTraps cuts the power of one coordinator after another, each after the next step.
