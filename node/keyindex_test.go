@@ -3,12 +3,42 @@ package node_test
 import (
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2"
 
+	"github.com/ringfort/ringfort/node/config"
 	"github.com/ringfort/ringfort/node/nodetest"
 	"github.com/ringfort/ringfort/raftstore/keyindex"
 )
+
+// dropIndexEntry restarts a node without the index entry of a key.
+func dropIndexEntry(t *testing.T, s *nodetest.Server, key string) {
+	t.Helper()
+	stopNodes(t, s)
+	if err := s.EditState(func(db *pebble.DB) error {
+		return db.Delete(keyindex.Key(nil, []byte(key)), pebble.NoSync)
+	}); err != nil {
+		t.Fatal(err)
+	}
+	startNodes(t, s)
+}
+
+func TestIX2_BackgroundVerificationChecksTheIndexOfASingleReplica(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := nodetest.Start(t, nodetest.Options{Logger: logger(), Nodes: 1, Shards: 1})
+		dial(t, c, 0).put("key", "value")
+		only := c.Servers[0]
+		only.Configure(func(cfg *config.Config) { cfg.VerifyInterval = time.Second })
+		dropIndexEntry(t, only, "key")
+		awaitServed(t, c)
+		await(t, "the index is rebuilt", func() bool {
+			store := only.Node().Store()
+			g, _ := store.Group(2)
+			return store.Counters().IndexRebuilds == 1 && !g.Indexing()
+		})
+	})
+}
 
 func TestIX2_VerificationRebuildsAnIndexThatLacksAnEntry(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -16,13 +46,7 @@ func TestIX2_VerificationRebuildsAnIndexThatLacksAnEntry(t *testing.T) {
 		openApplication(t, c).put("key", "value")
 		verified(t, c, 2, 1) // all replicas have applied the put
 		damaged := c.Servers[2]
-		stopNodes(t, damaged)
-		if err := damaged.EditState(func(db *pebble.DB) error {
-			return db.Delete(keyindex.Key(nil, []byte("key")), pebble.NoSync)
-		}); err != nil {
-			t.Fatal(err)
-		}
-		startNodes(t, damaged)
+		dropIndexEntry(t, damaged, "key")
 		awaitServed(t, c)
 
 		found := verified(t, c, 2, 2)

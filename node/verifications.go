@@ -92,7 +92,8 @@ func (v *verifications) oldestAge() float64 {
 // Candidates implements scrub.Catalog.
 func (v *verifications) Candidates(ctx context.Context) (candidates []scrub.Candidate) {
 	latest := v.latest()
-	if latest == nil || v.n.maps.Map().Level() < shardmap.RecoveryLevel { // earlier releases ignore the rate limit
+	level := v.n.maps.Map().Level()
+	if latest == nil || level < shardmap.RecoveryLevel { // earlier releases ignore the rate limit
 		return nil
 	}
 	for _, s := range v.n.clusterStatus(ctx).GetShards() {
@@ -102,7 +103,9 @@ func (v *verifications) Candidates(ctx context.Context) (candidates []scrub.Cand
 				shard.Replicas = append(shard.Replicas, verify.Replica{ID: member.GetId(), NodeID: member.GetNodeId()})
 			}
 		}
-		if s.GetReady() && len(members) > 1 && len(shard.Replicas) == len(members) {
+		// A single replica has no other to differ from, but its key index can differ from its data.
+		indexed := level >= shardmap.IndexLevel && shardmap.ShardID(shard.ID) != shardmap.SystemShard
+		if s.GetReady() && (len(members) > 1 || indexed) && len(shard.Replicas) == len(members) {
 			candidates = append(candidates, scrub.Candidate{Shard: shard, Last: latest[shardmap.ShardID(shard.ID)]})
 		}
 	}

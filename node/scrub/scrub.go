@@ -25,8 +25,8 @@ type Candidate struct {
 
 // Catalog lists shards and stores their results.
 type Catalog interface {
-	// Candidates lists the shards that have a leader and several replicas, all of them running.
-	// It returns none unless this node leads the system shard.
+	// Candidates lists the shards that have a leader and several replicas or a key index, and whose
+	// replicas all run. It returns none unless this node leads the system shard.
 	Candidates(context.Context) []Candidate
 	// Record stores results.
 	Record(context.Context, ...*adminv1.Verification) error
