@@ -38,4 +38,10 @@ var indexes = []Mutant{
 		Edits: []Edit{{File: "raftstore/keyindex/jobs.go", Old: "!ix.batches.all(true)", New: "!ix.batches.indexing.Load()"}},
 		Suite: []string{"keyindex"},
 	},
+	{
+		Name:  "index-precedes-the-upgrade",
+		Bug:   "Slots are covered at a cluster version whose nodes may add keys without entries.",
+		Edits: []Edit{{File: "raftstore/index.go", Old: "if s.Level() >= shardmap.IndexLevel {", New: "if true {"}},
+		Suite: []string{"sim"},
+	},
 }
