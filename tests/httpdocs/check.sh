@@ -43,6 +43,8 @@ proxy=127.0.0.1:$((first + 90))
 
 block docs/proxy.md nginx 2 >subpath.conf
 {
+	# As root, nginx would look up the group nobody, which Debian does not have.
+	if [ "$(id -u)" = 0 ]; then echo "user $(id -un) $(id -gn);"; fi
 	echo "daemon off; master_process off; pid nginx.pid; events {} http { access_log off;"
 	for use in client_body proxy fastcgi uwsgi scgi; do echo "${use}_temp_path $use;"; done
 	block docs/proxy.md nginx 1 | sed -e "s/127.0.0.1:8080;/$proxy; include subpath.conf;/" \
@@ -52,7 +54,7 @@ block docs/proxy.md nginx 2 >subpath.conf
 "${NGINX_BINARY:-nginx}" -p "$dir" -c nginx.conf -e stderr &
 nginx=$!
 
-want 'status 200' --retry 10 --retry-connrefused "$proxy/readyz"
+want 'status 200' --retry 10 --retry-delay 1 --retry-connrefused "$proxy/readyz"
 want 'status 204' -X PUT -d slashes "$proxy/v1/kv/a//b"
 want slashes "$node/v1/key?key=a//b"
 want slashes "$proxy/ringfort/v1/key?key=a//b"
