@@ -56,6 +56,7 @@ func TestScanCostDoesNotDependOnShards(t *testing.T) {
 				check("a page", slices.Equal(keysOf(t, c.Scan(ctx, Prefix("row/"), Limit(100))), keys[:100]), min(100*tc.requests, 170))
 				check("all", slices.Equal(keysOf(t, c.Scan(ctx, Prefix("row/"))), keys), rows)
 				check("few by slot", slices.Equal(keysOf(t, c.Scan(ctx, Prefix("row/0001"), BySlot(), Reverse())), reversed(bySlot(keys[10:20]))), 10)
+				check("a short page by slot", slices.Equal(keysOf(t, c.Scan(ctx, Prefix("row/0001"), BySlot(), Limit(10))), bySlot(keys[10:20])), 10)
 				check("a listing", slices.Equal(namesOf(t, c.List(ctx, "", "/")), []string{"row/ *"}), 1)
 				n, err := c.Count(ctx, Prefix("row/"))
 				check("a count", err == nil && n == rows, 0)
@@ -76,6 +77,10 @@ func TestLargeSelectionsFallBackToSlotOrder(t *testing.T) {
 		got := keysOf(t, c.Scan(ctx, Prefix("k0"), BySlot(), WithReport(&report)))
 		if !slices.Equal(got, bySlot(keys)) || report.Items != 1000 || report.Resumed != 0 || report.Streams != 2+4 {
 			t.Errorf("%d keys, %+v", len(got), report)
+		}
+		got = keysOf(t, c.Scan(ctx, Prefix("k000"), BySlot(), Limit(9), WithReport(&report)))
+		if !slices.Equal(got, bySlot(keys[:10])[:9]) || report.Items != 9 {
+			t.Errorf("with one key more than the limit: %q, %+v", got, report)
 		}
 		var fractions []float64
 		n, err := c.DeleteRange(ctx, Prefix("k0"), func(p DeleteProgress) { fractions = append(fractions, p.Fraction) })

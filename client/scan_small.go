@@ -18,20 +18,21 @@ const (
 )
 
 // mayBeSmall reports whether key order is worth trying. Without bounds, slot order needs no seeks.
-// A scan that is divided by slots or into pages would repeat the attempt for every part.
+// A scan that is divided by slots would repeat the attempt for every part, and a later page already
+// knows its result.
 func (s *scan) mayBeSmall() bool {
 	return s.bySlot && s.missing == nil && (s.keys.from != "" || s.keys.to != "") &&
-		s.keys.arc().Len() == shardmap.Slots && s.startAfter == "" && (s.limit == 0 || s.limit >= smallScanItems)
+		s.keys.arc().Len() == shardmap.Slots && s.startAfter == ""
 }
 
 // trySmall runs read on a scan of the same keys in key order. If that ends within most items, it
-// takes the place of this scan.
+// takes the place of this scan. It stays within the scan's limit, so a short page remains cheap.
 func (s *scan) trySmall(most uint64, read func(*scan) error) (small bool, err error) {
 	if !s.mayBeSmall() {
 		return false, nil
 	}
 	trial := &scan{scanConfig: s.scanConfig, client: s.client, verb: s.verb, keys: s.keys}
-	trial.bySlot, trial.reverse, trial.limit = false, false, most+1
+	trial.bySlot, trial.reverse, trial.limit = false, false, min(most, cmp.Or(s.limit, most))+1
 	trial.ctx, trial.cancel = context.WithCancel(s.ctx)
 	defer trial.cancel()
 	if err := trial.start(); err != nil || !trial.ranges {

@@ -45,22 +45,9 @@ func (e *Executor) Count(ctx context.Context, keys client.Keys, opts ...client.S
 	return n, fromClient(err)
 }
 
-// PrefersKeyOrder reports whether the keys in some slots are cheaper to scan by key than by slot. A scan
-// by slot seeks in every slot, while the index finds a key range at once. But the index mixes all slots,
-// so each slot range would walk it again, and it only adds work to a scan of all keys.
-func (e *Executor) PrefersKeyOrder(keys client.Keys, slots []shardmap.Arc) bool {
-	from, to := keys.Bounds()
-	m := e.opts.Map()
-	return from+to != "" && len(slots) == 1 && m != nil && m.Level() >= shardmap.IndexLevel
-}
-
-// ScanKeys yields the selected keys in some slots, without their values and in the cheapest order.
+// ScanKeys yields the selected keys in some slots, in slot order and without their values.
 func (e *Executor) ScanKeys(ctx context.Context, keys client.Keys, slots []shardmap.Arc, opts ...client.ScanOption) iter.Seq2[string, error] {
-	order := client.BySlot()
-	if e.PrefersKeyOrder(keys, slots) {
-		order = client.ByKey()
-	}
-	opts = append([]client.ScanOption{order, client.KeysOnly()}, opts...)
+	opts = append([]client.ScanOption{client.BySlot(), client.KeysOnly()}, opts...)
 	return func(yield func(string, error) bool) {
 		for _, arc := range slots {
 			for item, err := range e.Scan(ctx, keys.InSlots(arc), opts...) {

@@ -105,11 +105,6 @@ func (c *conn) scanPage(keys client.Keys, at cursor, count int) (page []string, 
 	if at.rank > 0 && len(arcs) > 0 && arcs[0].From == at.slot {
 		return c.scanSlot(keys, at)
 	}
-	if at == (cursor{}) && c.opts.Executor.PrefersKeyOrder(keys, arcs) {
-		if page, complete, err := c.onlyPage(keys, arcs, count); complete || err != nil {
-			return page, next, err
-		}
-	}
 	for _, arc := range arcs {
 		// One key more than is wanted shows whether the last slot is complete.
 		for item, err := range c.opts.Executor.Scan(c.ctx, keys.InSlots(arc), client.BySlot(), client.KeysOnly(), client.Limit(count+1-len(page))) {
@@ -128,17 +123,6 @@ func (c *conn) scanPage(keys client.Keys, at cursor, count int) (page []string, 
 		break
 	}
 	return page, next, nil
-}
-
-// onlyPage returns all the keys if there are at most count. That needs no cursor, so any order will do.
-func (c *conn) onlyPage(keys client.Keys, arcs []shardmap.Arc, count int) (page []string, complete bool, _ error) {
-	for key, err := range c.opts.Executor.ScanKeys(c.ctx, keys, arcs, client.Limit(count+1)) {
-		if err != nil {
-			return nil, false, err
-		}
-		page = append(page, key)
-	}
-	return page, len(page) <= count, nil
 }
 
 // scanSlot returns the rest of one slot, or as much of it as fits a page. It reads the whole slot.
