@@ -3,6 +3,7 @@ package executor
 import (
 	"cmp"
 	"context"
+	"errors"
 	"iter"
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
@@ -90,7 +91,7 @@ type rangeDelete struct {
 func (d *rangeDelete) run(ctx context.Context, keys iter.Seq2[string, error]) error {
 	for key, err := range keys {
 		if err != nil {
-			return cmp.Or(d.flush(ctx), err) // the keys found so far may be in shards that work
+			return cmp.Or(d.flush(ctx), asRangeDelete(err)) // the keys found so far may be in shards that work
 		}
 		d.batch = append(d.batch, &kvv1.Operation{Kind: kvv1.OperationKind_OPERATION_KIND_DELETE, Key: []byte(key)})
 		if len(d.batch) == deleteBatch {
@@ -100,6 +101,17 @@ func (d *rangeDelete) run(ctx context.Context, keys iter.Seq2[string, error]) er
 		}
 	}
 	return d.flush(ctx)
+}
+
+// asRangeDelete makes an error of the scan name the operation that the caller asked for.
+func asRangeDelete(err error) error {
+	scan, ok := errors.AsType[*client.Error](err)
+	if !ok {
+		return err
+	}
+	renamed := *scan
+	renamed.Op = "delete range"
+	return fromClient(&renamed)
 }
 
 // flush looks at every answer, because the other shards continue when one fails.

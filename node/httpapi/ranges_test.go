@@ -118,7 +118,11 @@ func TestH5ARangeDeleteThatCannotScanIsNotApplied(t *testing.T) {
 		c.Network.CutBoth(0, 1)
 		c.Network.CutBoth(0, 2)
 		time.Sleep(5 * time.Second)
-		a.do("DELETE", "/v1/kv?prefix=k", "").wantProblem(503, "unavailable")
+		r := a.do("DELETE", "/v1/kv?prefix=k", "")
+		r.wantProblem(503, "unavailable")
+		if p := decode[problem](t, r.body); !strings.HasPrefix(p.Detail, "delete range: ") {
+			t.Errorf("the error does not name the operation: %s", p.Detail)
+		}
 	})
 }
 
