@@ -2,6 +2,7 @@ package cli
 
 import (
 	"context"
+	"fmt"
 	"strconv"
 	"strings"
 
@@ -26,7 +27,7 @@ The command prints one full name per line in bytewise order, quoted as by kvctl 
 values. The other output formats are:
 
   -o raw     the same lines without quoting
-  -o csv     a header and the columns key, is_prefix, version and expires
+  -o csv     a header and the columns key, is_prefix, version, expires and ephemeral
   -o ndjson  one object per line with key (or key_base64) and either "is_prefix": true for a
              folder, or version and, where they apply, expires and ephemeral
   -o json    one array of those objects, which is left unclosed if the listing fails
@@ -50,6 +51,9 @@ cluster version 4, the nodes skip over the keys inside a folder, so their number
 				return err
 			}
 			opts, err := f.scanOptions(cmd, a.settings.Output)
+			if err == nil {
+				err = f.checkAfter(prefix, a.settings.Output)
+			}
 			if err != nil {
 				return err
 			}
@@ -70,7 +74,7 @@ cluster version 4, the nodes skip over the keys inside a folder, so their number
 	flags := cmd.Flags()
 	flags.StringVar(&separator, "separator", "/", "the text that ends the name of a folder")
 	refuseEmpty(flags, "separator", "kvctl scan --keys-only lists keys without grouping them")
-	flags.StringVar(&f.after, "after", "", "start after this key or folder; it does not have to exist")
+	flags.StringVar(&f.after, "after", "", "start after the key or folder with this full name; it does not have to exist")
 	refuseEmpty(flags, "after", "omit --after for the first page")
 	flags.IntVar(&f.limit, "limit", 0, "stop after this many keys and folders")
 	flags.BoolVar(&f.reverse, "reverse", false, "list in descending order")
@@ -80,11 +84,22 @@ cluster version 4, the nodes skip over the keys inside a folder, so their number
 	return cmd
 }
 
+// checkAfter refuses a name that is relative to the prefix. It would sort before or after all
+// entries, so a loop over pages would repeat the first one forever or miss the others.
+func (f *scanFlags) checkAfter(prefix, output string) error {
+	after, err := f.afterKey(output)
+	if err != nil || after == "" || strings.HasPrefix(after, prefix) {
+		return err
+	}
+	return usageErrorf(fmt.Sprintf("--after takes a full name; did you mean %q?", f.plain(prefix+after)),
+		"--after: %q does not start with PREFIX %q", f.plain(after), f.plain(prefix))
+}
+
 // ls prints the entries of a listing.
 func (a *app) ls(ctx context.Context, f scanFlags, prefix, separator string, opts []client.ScanOption) error {
 	out := &items{lines: a.newLines(f.coding), keysOnly: true, spreadsheet: f.spreadsheet}
 	if out.output == "csv" {
-		if err := out.row(out.name("key"), "is_prefix", "version", "expires"); err != nil {
+		if err := out.row(out.name("key"), "is_prefix", "version", "expires", "ephemeral"); err != nil {
 			return err
 		}
 	}
@@ -107,9 +122,9 @@ func (i *items) entry(e client.Entry) error {
 	case i.output == "csv":
 		key, _, version, expires := i.csvCells(e.Item)
 		if e.IsPrefix {
-			version = ""
+			return i.row(key, "true", "", "", "")
 		}
-		return i.row(key, strconv.FormatBool(e.IsPrefix), version, expires)
+		return i.row(key, "false", version, expires, strconv.FormatBool(e.Ephemeral))
 	case e.IsPrefix && (i.output == "json" || i.output == "ndjson"):
 		return i.object(object{i.field("key", e.Key), {"is_prefix", true}})
 	}
