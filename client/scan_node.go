@@ -25,95 +25,95 @@ type nodeStream struct {
 }
 
 // assign makes the source read a share.
-func (st *shardScan) assign(sh share) {
-	st.share, st.arc = sh, sh.slots[0]
-	st.retry.probe.slot, st.retry.probe.try = st.arc.From, attempt{}
+func (src *scanSource) assign(sh share) {
+	src.share, src.arc = sh, sh.slots[0]
+	src.retry.probe.slot, src.retry.probe.try = src.arc.From, attempt{}
 }
 
 // chooseNodes divides the source's slots among nodes. It keeps the first share and returns
 // sources for the others. Slots for which no node is left follow their shard's route.
-func (st *shardScan) chooseNodes() (others []*shardScan) {
-	s, t := st.scan, &st.scan.client.topology
+func (src *scanSource) chooseNodes() (others []*scanSource) {
+	s, t := src.scan, &src.scan.client.topology
 	var shares []share
 	if s.ranges {
-		shares = t.coverSlots(st.slots, s.replicas, st.tried)
+		shares = t.coverSlots(src.slots, s.replicas, src.tried)
 	} else {
-		shares = cover(t.currentLayout().within(st.slots), nil, func(*route, *conn) bool { return false })
+		shares = cover(t.currentLayout().within(src.slots), nil, func(*route, *conn) bool { return false })
 	}
 	if s.missing != nil {
 		*s.lastProgress = s.client.now() // a shard is skipped only after a full timeout of its own
 	}
 	for i, sh := range shares {
-		source := st
+		next := src
 		if i > 0 {
-			source = st.sibling(sh.slots[0])
-			others = append(others, source)
+			next = src.sibling(sh.slots[0])
+			others = append(others, next)
 		}
-		source.assign(sh)
-		source.routed, source.tried = sh.node == nil, slices.Clip(st.tried)
-		source.version = s.position.most(source.arc)
+		next.assign(sh)
+		next.routed, next.tried = sh.node == nil, slices.Clip(src.tried)
+		next.version = s.position.most(next.arc)
 	}
 	return others
 }
 
 // leaveNode makes the next attempt choose again. An overloaded node may be asked again, because
 // asking each shard instead would add load, unless the shards must be told apart to skip them.
-func (st *shardScan) leaveNode(kind kverr.Kind) {
-	if rules[kind].next != stepGiveUp && st.scan.ctx.Err() == nil {
-		st.node.shun(st.scan.client.now())
+func (src *scanSource) leaveNode(kind kverr.Kind) {
+	if rules[kind].next != stepGiveUp && src.scan.ctx.Err() == nil {
+		src.node.shun(src.scan.client.now())
 	}
-	if kind != kverr.Overloaded || st.scan.missing != nil {
-		st.tried = append(st.tried, st.node)
+	if kind != kverr.Overloaded || src.scan.missing != nil {
+		src.tried = append(src.tried, src.node)
 	}
-	st.node = nil
+	src.node = nil
 }
 
 // beginAtNode begins a stream at the node that was chosen.
-func (st *shardScan) beginAtNode() error {
-	p := &st.retry.probe
-	p.try.conn, p.lastNode = st.node, st.node
-	service, err := st.node.awaitReady(st.scan.ctx)
+func (src *scanSource) beginAtNode() error {
+	p := &src.retry.probe
+	p.try.conn, p.lastNode = src.node, src.node
+	service, err := src.node.awaitReady(src.scan.ctx)
 	if err != nil {
 		return err
 	}
-	return st.begin(service, nil)
+	return src.begin(service, nil)
 }
 
 // requestFromNode opens a stream and sends the request.
-func (st *shardScan) requestFromNode(service *services) (grpc.ClientStream, error) {
-	if st.routed {
-		st.slots = []shardmap.Arc{st.arc}
+func (src *scanSource) requestFromNode(service *services) (grpc.ClientStream, error) {
+	if src.routed {
+		src.slots = []shardmap.Arc{src.arc}
 	}
-	req := st.nodeRequest()
-	stream, err := kvv1.NewRangesClient(service.channel).Scan(st.idle.ctx)
+	req := src.nodeRequest()
+	stream, err := kvv1.NewRangesClient(service.channel).Scan(src.idle.ctx)
 	if err != nil {
 		return nil, err
 	}
 	if err := stream.Send(req); err != nil && err != io.EOF { // after io.EOF, Recv has the reason
 		return nil, err
 	}
-	if st.pauseAfter = req.GetPauseAfter(); st.pauseAfter == 0 {
+	if src.pauseAfter = req.GetPauseAfter(); src.pauseAfter == 0 {
 		return stream, stream.CloseSend()
 	}
 	return stream, nil
 }
 
-func (st *shardScan) nodeRequest() *kvv1.NodeScanRequest {
-	s := st.scan
+func (src *scanSource) nodeRequest() *kvv1.NodeScanRequest {
+	s := src.scan
 	req := &kvv1.NodeScanRequest{
-		From: []byte(s.keys.from), To: []byte(s.keys.to), After: st.lastKey, Reverse: s.reverse,
-		Limit: st.limitStream(s.remaining()), KeysOnly: s.keysOnly || st.withoutValues, CountOnly: s.count,
+		From: []byte(s.keys.from), To: []byte(s.keys.to), After: src.lastKey, Reverse: s.reverse,
+		Limit: src.limitStream(s.remaining()), KeysOnly: s.keysOnly || src.withoutValues, CountOnly: s.count,
 		Separator: []byte(s.tree.separator), PrefixLength: uint32(s.tree.prefixLen),
 		Level: s.level, MaxAgeUs: s.maxAge, ForDelete: s.verb == verbDeleteRange,
 	}
-	for _, arc := range st.slots {
+	for _, arc := range src.slots {
 		req.Slots = append(req.Slots, &kvv1.Arc{From: uint32(arc.From), To: uint32(arc.To)})
 	}
-	if !st.oneBatch && !s.count {
-		req.PauseAfter = likelyItems(req.Limit, float64(slotCount(st.slots))/float64(s.keys.arc().Len()))
+	if !src.oneBatch && !s.count {
+		req.PauseAfter = likelyItems(req.Limit, float64(slotCount(src.slots))/float64(s.keys.arc().Len()))
 	}
 	floor := s.floor().ranges
-	if st.keepsPosition() {
+	if src.keepsPosition() {
 		req.Level, req.MaxAgeUs = kvv1.ReadLevel_READ_LEVEL_SESSION, 0
 		for _, m := range s.position.ranges {
 			floor = raised(floor, shardmap.Arc{From: m.from, To: m.to}, m.version)
@@ -137,53 +137,53 @@ func likelyItems(limit uint64, fraction float64) uint64 {
 }
 
 // receiveFromNode takes in the next page and returns how many keys it counted.
-func (st *shardScan) receiveFromNode(also func([]*shardScan)) (uint64, error) {
-	if st.pauseAfter > 0 && st.received >= st.pauseAfter {
-		st.pauseAfter = 0
-		_ = st.stream.CloseSend() // asks for the rest; RecvMsg reports any failure
+func (src *scanSource) receiveFromNode(also func([]*scanSource)) (uint64, error) {
+	if src.pauseAfter > 0 && src.received >= src.pauseAfter {
+		src.pauseAfter = 0
+		_ = src.stream.CloseSend() // asks for the rest; RecvMsg reports any failure
 	}
 	p := new(kvv1.NodeScanPage)
-	if err := st.stream.RecvMsg(p); err != nil {
+	if err := src.stream.RecvMsg(p); err != nil {
 		return 0, streamError(err)
 	}
-	if st.versions == nil {
-		if err := st.acceptSlots(p, also); err != nil {
+	if src.versions == nil {
+		if err := src.acceptSlots(p, also); err != nil {
 			return 0, err
 		}
 	}
 	if p.GetDone() {
 		// The end of the stream follows at once. Canceling instead would cost another message.
-		_ = st.stream.RecvMsg(new(kvv1.NodeScanPage))
+		_ = src.stream.RecvMsg(new(kvv1.NodeScanPage))
 	}
-	st.received += uint64(len(p.GetItems()))
-	st.accept(p)
+	src.received += uint64(len(p.GetItems()))
+	src.accept(p)
 	return p.GetCount(), nil
 }
 
 // acceptSlots takes in what the first page says about the slots. Refused slots get a source of
 // their own. If the node serves none, the attempt has failed.
-func (st *shardScan) acceptSlots(p *kvv1.NodeScanPage, also func([]*shardScan)) error {
-	s, node := st.scan, st.retry.probe.try.conn
-	versions, served, refused, ok := dividedSlots(p, st.slots)
+func (src *scanSource) acceptSlots(p *kvv1.NodeScanPage, also func([]*scanSource)) error {
+	s, node := src.scan, src.retry.probe.try.conn
+	versions, served, refused, ok := dividedSlots(p, src.slots)
 	if !ok {
 		return kverr.New(kverr.Internal, "the node's response does not account for every requested slot")
 	}
 	for _, r := range p.GetRefused() {
-		st.retry.updateRoutes(r.GetRecord(), r.GetLeader())
+		src.retry.updateRoutes(r.GetRecord(), r.GetLeader())
 	}
 	if len(served) == 0 {
 		return wire.ErrorFromProto(p.GetRefused()[0].GetError())
 	}
 	if len(refused) > 0 {
 		node.shun(s.client.now())
-		other := st.sibling(refused[0])
+		other := src.sibling(refused[0])
 		other.assign(share{slots: refused})
-		other.routed, other.tried = false, append(slices.Clip(st.tried), node)
-		also([]*shardScan{other})
+		other.routed, other.tried = false, append(slices.Clip(src.tried), node)
+		also([]*scanSource{other})
 	}
-	st.routed, st.share, st.versions = false, share{node, served}, versions
-	st.served = Served{By: servedBy(p.GetServed().GetServedBy()), Node: string(node.name())}
-	if !st.started {
+	src.routed, src.share, src.versions = false, share{node, served}, versions
+	src.served = Served{By: servedBy(p.GetServed().GetServedBy()), Node: string(node.name())}
+	if !src.started {
 		s.extendPosition(versions)
 	}
 	s.sawVersions(versions)

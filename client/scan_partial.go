@@ -29,22 +29,22 @@ func SkipUnavailable(missing func(slots shardmap.Arc, cause error)) ScanOption {
 func (s *scan) rescues() bool { return s.missing != nil && s.level == kvv1.ReadLevel_READ_LEVEL_ANY }
 
 // giveUp handles the final error of a source. It returns nil if the scan continues.
-func (st *shardScan) giveUp(err error, also func([]*shardScan)) error {
-	s := st.scan
+func (src *scanSource) giveUp(err error, also func([]*scanSource)) error {
+	s := src.scan
 	unavailable := errors.Is(err, ErrUnavailable) || errors.Is(err, ErrTimeout)
 	switch {
 	case s.missing == nil || !unavailable || s.ctx.Err() != nil:
 		return err
-	case !st.routed:
+	case !src.routed:
 		return nil // a node has failed, so try the others and then each shard
-	case st.retry.probe.try.route == nil:
+	case src.retry.probe.try.route == nil:
 		return err // the cluster was never reached, and no shard is known to be at fault
 	}
-	if st.skipRead(); !st.done {
-		also(st.splitByRoute()) // the arc may still cover other shards
-		s.missing(st.arc, err)
+	if src.skipRead(); !src.done {
+		also(src.splitByRoute()) // the arc may still cover other shards
+		s.missing(src.arc, err)
 	}
-	st.done = true
+	src.done = true
 	*s.lastProgress = s.client.now() // the next shard gets a full timeout
 	return nil
 }

@@ -23,12 +23,12 @@ type scan struct {
 	trace        trace
 	keys         Keys
 	order        kvv1.ScanOrder
-	ranges       bool         // it uses the Ranges service
-	position     Token        // the version at which each slot was first read
-	lastProgress *instant     // when any shard scan last got something
-	given        uint64       // items given out, counted or deleted
-	pending      []*shardScan // in the order of the scan
-	merger                    // of a scan by key
+	ranges       bool          // it uses the Ranges service
+	position     Token         // the version at which each slot was first read
+	lastProgress *instant      // when any source last got something
+	given        uint64        // items given out, counted or deleted
+	pending      []*scanSource // in the order of the scan
+	merger                     // of a scan by key
 }
 
 // newScan begins a scan, which its caller ends, even if there is an error.
@@ -104,7 +104,7 @@ func (s *scan) run(yield func(Item, error) bool) error {
 			return err
 		}
 	}
-	return s.eachShard(func(st *shardScan) error { return s.drain(st, yield) })
+	return s.eachSource(func(src *scanSource) error { return s.drain(src, yield) })
 }
 
 // countAhead is how many sources count at the same time as the one whose turn it is. Nodes
@@ -113,8 +113,8 @@ const countAhead = 4
 
 // countAll adds up the counts of all sources. The error is errStop if they reach the limit.
 func (s *scan) countAll() error {
-	return s.eachShard(func(st *shardScan) error {
-		if err := st.open(s.addNext); err != nil {
+	return s.eachSource(func(src *scanSource) error {
+		if err := src.open(s.addNext); err != nil {
 			return err
 		}
 		// Start some sources ahead, so that they count at the same time.
@@ -123,8 +123,8 @@ func (s *scan) countAll() error {
 				return err
 			}
 		}
-		for !st.done {
-			n, err := st.receive(s.addNext)
+		for !src.done {
+			n, err := src.receive(s.addNext)
 			if err != nil {
 				return err
 			}
@@ -137,30 +137,30 @@ func (s *scan) countAll() error {
 	})
 }
 
-// eachShard has use read each shard scan to its end, in the order of the slots. A shard
-// scan whose arc turns out to lie in several shards is split.
-func (s *scan) eachShard(use func(*shardScan) error) error {
+// eachSource calls use for each source in the order of the slots, including those that are split
+// off meanwhile.
+func (s *scan) eachSource(use func(*scanSource) error) error {
 	for len(s.pending) > 0 {
-		st := s.pending[0]
+		src := s.pending[0]
 		s.pending = s.pending[1:]
-		if err := use(st); err != nil {
+		if err := use(src); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// addNext puts shard scans that were split off where the scan comes to them next.
-func (s *scan) addNext(rest []*shardScan) { s.pending = append(rest, s.pending...) }
+// addNext puts sources that were split off where the scan comes to them next.
+func (s *scan) addNext(rest []*scanSource) { s.pending = append(rest, s.pending...) }
 
-// drain gives out all items of a shard scan.
-func (s *scan) drain(st *shardScan, yield func(Item, error) bool) error {
+// drain gives out all items of a source.
+func (s *scan) drain(src *scanSource, yield func(Item, error) bool) error {
 	for {
-		ok, err := st.next(s.addNext)
+		ok, err := src.next(s.addNext)
 		if err != nil || !ok {
 			return err
 		}
-		if err := s.emit(st.take(), yield); err != nil {
+		if err := s.emit(src.take(), yield); err != nil {
 			return err
 		}
 	}
@@ -184,9 +184,9 @@ func (s *scan) remaining() uint64 {
 	return s.limit - s.given
 }
 
-// insertAfter puts shard scans that were split off behind the i-th.
-func (s *scan) insertAfter(i int) func([]*shardScan) {
-	return func(rest []*shardScan) { s.pending = slices.Insert(s.pending, i+1, rest...) }
+// insertAfter puts sources that were split off behind the i-th.
+func (s *scan) insertAfter(i int) func([]*scanSource) {
+	return func(rest []*scanSource) { s.pending = slices.Insert(s.pending, i+1, rest...) }
 }
 
 // firstSlot is the slot at which the scan of an arc begins.
@@ -201,19 +201,19 @@ const (
 	// maxMergeStreams is how many streams a merge has open at a time. A node serves 64
 	// scans by default, and all may lead to one node; other clients need some.
 	maxMergeStreams = 48
-	// mergeMemory bounds what all shard scans together hold between their streams.
+	// mergeMemory bounds what all sources together hold between their streams.
 	mergeMemory = 16 << 20
 )
 
-// merger is what a scan by key needs beside its shard scans. Two thirds of its streams stay
-// open until their shard is read to its end, which is then one snapshot. If there are more
-// shards than that, the others take turns, a batch at a time: see docs/adr/0005.
+// merger is what a scan by key needs beside its sources. Two thirds of its streams stay
+// open until their source is read to its end, which is then one snapshot. If there are more
+// sources than that, the others take turns, a batch at a time: see docs/adr/0005.
 type merger struct {
 	merging     bool
-	streams     int          // how many may be open at a time
-	budget      int          // bytes that all batches in memory may take
-	open        []*shardScan // those with a stream
-	placesTaken int          // shard scans whose stream stays open
+	streams     int           // how many may be open at a time
+	budget      int           // bytes that all batches in memory may take
+	open        []*scanSource // those with a stream
+	placesTaken int           // sources whose stream stays open
 	heads       scanHeap
 	last        []byte // the last key given out
 	size        sizes
@@ -225,7 +225,7 @@ type sizes struct{ item, key int }
 // itemOverhead is what an item takes beside its bytes.
 const itemOverhead = 128
 
-// merge gives out the items of all shard scans by key.
+// merge gives out the items of all sources by key.
 func (s *scan) merge(yield func(Item, error) bool) error {
 	if s.streams == 0 {
 		s.streams, s.budget = maxMergeStreams, mergeMemory
@@ -239,24 +239,24 @@ func (s *scan) merge(yield func(Item, error) bool) error {
 		if h.Len() == 0 {
 			return nil
 		}
-		st := h.scans[0]
+		src := h.scans[0]
 		// Several sources may have keys below the same child of a listing.
-		repeated := s.tree.groups() && bytes.Equal(st.items[0].GetKey(), s.last)
-		if st.completeItems == 0 && !repeated {
-			ok, err := st.readValue(s.addNext)
+		repeated := s.tree.groups() && bytes.Equal(src.items[0].GetKey(), s.last)
+		if src.completeItems == 0 && !repeated {
+			ok, err := src.readValue(s.addNext)
 			if err != nil {
 				return err
 			}
 			s.fixHead(ok)
 			continue // another key may be the first now
 		}
-		if item := st.take(); !repeated {
+		if item := src.take(); !repeated {
 			s.last = append(s.last[:0], item.Key...)
 			if err := s.emit(item, yield); err != nil {
 				return err
 			}
 		}
-		ok, err := st.next(s.addNext)
+		ok, err := src.next(s.addNext)
 		if err != nil {
 			return err
 		}
@@ -264,7 +264,7 @@ func (s *scan) merge(yield func(Item, error) bool) error {
 	}
 }
 
-// fixHead puts the shard scan on top of the heap where it belongs now, or takes it out.
+// fixHead puts the source on top of the heap where it belongs now, or takes it out.
 func (s *scan) fixHead(ok bool) {
 	if ok {
 		heap.Fix(&s.heads, 0)
@@ -273,7 +273,7 @@ func (s *scan) fixHead(ok bool) {
 	}
 }
 
-// fillHeap gets the first items of the shard scans that have none yet: all at the
+// fillHeap gets the first items of the sources that have none yet: all at the
 // beginning, later those that were split off. Streams are started ahead, so that the nodes
 // work at the same time.
 func (s *scan) fillHeap() error {
@@ -283,22 +283,22 @@ func (s *scan) fillHeap() error {
 				return err
 			}
 		}
-		st := s.pending[0]
+		src := s.pending[0]
 		s.pending = s.pending[1:]
-		if ok, err := st.next(s.addNext); err != nil {
+		if ok, err := src.next(s.addNext); err != nil {
 			return err
 		} else if ok {
-			heap.Push(&s.heads, st)
+			heap.Push(&s.heads, src)
 		}
 	}
 	return nil
 }
 
 // streamOpened and streamClosed keep account of the open streams.
-func (s *scan) streamOpened(st *shardScan) { s.open = append(s.open, st) }
+func (s *scan) streamOpened(src *scanSource) { s.open = append(s.open, src) }
 
-func (s *scan) streamClosed(st *shardScan) {
-	if i := slices.Index(s.open, st); i >= 0 {
+func (s *scan) streamClosed(src *scanSource) {
+	if i := slices.Index(s.open, src); i >= 0 {
 		s.open = slices.Delete(s.open, i, i+1)
 	}
 }
@@ -306,15 +306,15 @@ func (s *scan) streamClosed(st *shardScan) {
 // closeSome closes streams to a node that has refused one more than once: it might be
 // waiting for this scan's streams to end. If the scan has none at that node it closes all
 // others: another scan like this one may hold what this one waits for, and wait for what
-// this one holds. Each shard scan goes on later behind what it has received.
+// this one holds. Each source goes on later behind what it has received.
 func (s *scan) closeSome(refusing *conn) {
 	if !s.merging {
 		return
 	}
-	var there []*shardScan
-	for _, st := range s.open {
-		if st.retry.probe.try.conn == refusing {
-			there = append(there, st)
+	var there []*scanSource
+	for _, src := range s.open {
+		if src.retry.probe.try.conn == refusing {
+			there = append(there, src)
 		}
 	}
 	if len(there) == 0 {
@@ -325,88 +325,88 @@ func (s *scan) closeSome(refusing *conn) {
 	}
 	rest := len(s.open) - len(there)
 	s.streams = min(s.streams, max(1, rest+min(s.streams-rest, len(there)+1)/2))
-	for _, st := range there {
-		st.close()
+	for _, src := range there {
+		src.close()
 	}
 }
 
-// isLast reports whether no other shard scan is left that might need a stream.
-func (s *scan) isLast(st *shardScan) bool {
-	other := func(o *shardScan) bool { return o != st }
+// isLast reports whether no other source is left that might need a stream.
+func (s *scan) isLast(src *scanSource) bool {
+	other := func(o *scanSource) bool { return o != src }
 	return !slices.ContainsFunc(s.pending, other) && !slices.ContainsFunc(s.heads.scans, other)
 }
 
 // planStream decides what the next stream is to bring.
-func (st *shardScan) planStream() {
-	s := st.scan
-	st.oneBatch, st.withoutValues, st.batchItems = st.oneItem, false, 0
-	if st.oneItem {
-		st.batchItems = 1
+func (src *scanSource) planStream() {
+	s := src.scan
+	src.oneBatch, src.withoutValues, src.batchItems = src.oneItem, false, 0
+	if src.oneItem {
+		src.batchItems = 1
 	}
-	if !s.merging || st.oneItem {
+	if !s.merging || src.oneItem {
 		return
 	}
 	places := s.streams * 2 / 3
-	if places == 0 && s.isLast(st) {
+	if places == 0 && s.isLast(src) {
 		places = 1
 	}
 	if s.placesTaken > places {
-		st.releasePlace()
-	} else if !st.keepsStream && s.placesTaken < places {
-		st.keepsStream = true
+		src.releasePlace()
+	} else if !src.keepsStream && s.placesTaken < places {
+		src.keepsStream = true
 		s.placesTaken++
 	}
-	if st.oneBatch = !st.keepsStream; st.keepsStream {
+	if src.oneBatch = !src.keepsStream; src.keepsStream {
 		return
 	}
 	// Whatever does not fit is sent twice, so ask for what will fit.
 	share, size := s.memoryShare(), cmp.Or(s.size.item, 1<<10)
-	if st.withoutValues = size > share; st.withoutValues {
+	if src.withoutValues = size > share; src.withoutValues {
 		size = cmp.Or(s.size.key, 64)
 	}
-	st.batchItems = uint64(max(1, share/size))
+	src.batchItems = uint64(max(1, share/size))
 }
 
-// releasePlace lets another stream stay open instead. A shard scan keeps its place until
+// releasePlace lets another stream stay open instead. A source keeps its place until
 // its last page is given out.
-func (st *shardScan) releasePlace() {
-	if st.keepsStream {
-		st.keepsStream = false
-		st.scan.placesTaken--
+func (src *scanSource) releasePlace() {
+	if src.keepsStream {
+		src.keepsStream = false
+		src.scan.placesTaken--
 	}
 }
 
-// memoryShare is what one shard scan may hold between its streams.
+// memoryShare is what one source may hold between its streams.
 func (s *scan) memoryShare() int { return s.budget / (s.heads.Len() + len(s.pending) + 1) }
 
-// trimBatch keeps as much of a batch as the shard scan may hold, and at least one key. The
+// trimBatch keeps as much of a batch as the source may hold, and at least one key. The
 // rest is read again when its turn comes.
-func (st *shardScan) trimBatch() {
-	s, share, held := st.scan, st.scan.memoryShare(), 0
-	for i, item := range st.items {
+func (src *scanSource) trimBatch() {
+	s, share, held := src.scan, src.scan.memoryShare(), 0
+	for i, item := range src.items {
 		size := len(item.GetKey()) + len(item.GetValue()) + itemOverhead
 		mean(&s.size.key, len(item.GetKey())+itemOverhead)
-		if !st.withoutValues {
+		if !src.withoutValues {
 			mean(&s.size.item, size)
 		}
-		if held += size; held <= share || st.oneItem {
+		if held += size; held <= share || src.oneItem {
 			continue
 		}
 		if i == 0 {
-			item.Value, st.withoutValues = nil, true
+			item.Value, src.withoutValues = nil, true
 			i = 1
 		}
-		if i < len(st.items) || st.withoutValues {
-			st.done = st.done && i == len(st.items)
-			clear(st.items[i:])
-			st.items = st.items[:i:i]
-			st.lastKey = st.items[i-1].GetKey()
+		if i < len(src.items) || src.withoutValues {
+			src.done = src.done && i == len(src.items)
+			clear(src.items[i:])
+			src.items = src.items[:i:i]
+			src.lastKey = src.items[i-1].GetKey()
 		}
 		break
 	}
-	st.completeItems = len(st.items)
-	if st.withoutValues {
-		st.completeItems = 0
+	src.completeItems = len(src.items)
+	if src.withoutValues {
+		src.completeItems = 0
 	}
 }
 
@@ -419,31 +419,31 @@ func mean(m *int, size int) {
 
 // readValue reads the value of the first key. It is of a newer snapshot than the key, so it
 // reads whatever comes first behind the last key given out. It returns false when there is
-// nothing more. When the value is larger than one shard scan may hold, and another key may
+// nothing more. When the value is larger than one source may hold, and another key may
 // come before it, the value is dropped again. REQUIRES: the first item has no value.
-func (st *shardScan) readValue(also func([]*shardScan)) (bool, error) {
-	s := st.scan
-	keys, after, done := st.items, st.lastKey, st.done
-	st.items, st.lastKey, st.done, st.oneItem = nil, s.last, false, true
-	ok, err := st.next(also)
-	st.oneItem = false
+func (src *scanSource) readValue(also func([]*scanSource)) (bool, error) {
+	s := src.scan
+	keys, after, done := src.items, src.lastKey, src.done
+	src.items, src.lastKey, src.done, src.oneItem = nil, s.last, false, true
+	ok, err := src.next(also)
+	src.oneItem = false
 	if err != nil || !ok {
 		return ok, err
 	}
-	item := st.items[0]
+	item := src.items[0]
 	for _, k := range keys {
-		// Keys before it are gone; keys outside the arc belong to another shard scan now.
-		if s.before(item.GetKey(), k.GetKey()) && (k.GetIsPrefix() || st.owns(shardmap.SlotOf(k.GetKey()))) {
-			st.items = append(st.items, k)
+		// Keys before it are gone; keys outside the arc belong to another source now.
+		if s.before(item.GetKey(), k.GetKey()) && (k.GetIsPrefix() || src.owns(shardmap.SlotOf(k.GetKey()))) {
+			src.items = append(src.items, k)
 		}
 	}
-	if st.done = done; !s.before(after, item.GetKey()) {
-		st.lastKey = after
+	if src.done = done; !s.before(after, item.GetKey()) {
+		src.lastKey = after
 	}
-	st.completeItems = 1
-	// Scans that were just split off get their first items next, which may come before.
+	src.completeItems = 1
+	// Sources that were just split off get their first items next, which may come before.
 	if (len(s.pending) > 0 || s.heads.anotherFirst()) && len(item.GetValue()) > s.memoryShare() {
-		item.Value, st.completeItems = nil, 0
+		item.Value, src.completeItems = nil, 0
 	}
 	return true, nil
 }
@@ -457,13 +457,13 @@ func (s *scan) before(a, b []byte) bool {
 	return by < 0
 }
 
-// scanHeap orders shard scans by the keys of their next items.
+// scanHeap orders sources by the keys of their next items.
 type scanHeap struct {
-	scans   []*shardScan
+	scans   []*scanSource
 	reverse bool
 }
 
-// anotherFirst reports whether the shard scan on top does not belong there any more.
+// anotherFirst reports whether the source on top does not belong there any more.
 func (h *scanHeap) anotherFirst() bool {
 	return h.Len() > 1 && h.Less(1, 0) || h.Len() > 2 && h.Less(2, 0)
 }
@@ -480,12 +480,12 @@ func (h *scanHeap) Less(i, j int) bool {
 
 func (h *scanHeap) Swap(i, j int) { h.scans[i], h.scans[j] = h.scans[j], h.scans[i] }
 
-func (h *scanHeap) Push(x any) { h.scans = append(h.scans, x.(*shardScan)) }
+func (h *scanHeap) Push(x any) { h.scans = append(h.scans, x.(*scanSource)) }
 
 func (h *scanHeap) Pop() any {
 	last := len(h.scans) - 1
-	st := h.scans[last]
+	src := h.scans[last]
 	h.scans[last] = nil
 	h.scans = h.scans[:last]
-	return st
+	return src
 }

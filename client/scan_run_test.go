@@ -153,7 +153,7 @@ func TestScanByKeyStaysOneSnapshotPerShardThroughARefusal(t *testing.T) {
 	}
 }
 
-// When the others are read to their end, the last shard scan keeps its stream, whatever
+// When the others are read to their end, the last source keeps its stream, whatever
 // was refused before.
 func TestScanByKeyLastShardKeepsItsStream(t *testing.T) {
 	bubble(t, func(t *testing.T) {

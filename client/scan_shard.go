@@ -8,10 +8,10 @@ import (
 // This file reads one shard through KV.Scan. That serves slot order, single slots, and
 // clusters whose nodes do not have the Ranges service.
 
-// splitByRoute leaves the scan with the part of its arc that follows one route from its
-// first slot on. It returns scans of the rest, one for each route that is known.
-func (st *shardScan) splitByRoute() (others []*shardScan) {
-	s, t, rest := st.scan, &st.scan.client.topology, st.arc
+// splitByRoute leaves the source with the part of its arc that follows one route from its
+// first slot on. It returns sources for the rest, one for each route that is known.
+func (src *scanSource) splitByRoute() (others []*scanSource) {
+	s, t, rest := src.scan, &src.scan.client.topology, src.arc
 	for own := true; rest.From < rest.To; own = false {
 		part := rest
 		if s.bySlot && s.reverse {
@@ -22,57 +22,57 @@ func (st *shardScan) splitByRoute() (others []*shardScan) {
 			rest.From = part.To
 		}
 		if own {
-			st.arc = part
+			src.arc = part
 			continue
 		}
-		others = append(others, st.sibling(part))
+		others = append(others, src.sibling(part))
 	}
 	return others
 }
 
-func (st *shardScan) request(r *route) *kvv1.ScanRequest {
-	s := st.scan
-	keys, wanted := s.tree.pastChild(s.keys, st.lastKey, s.reverse), s.remaining()
+func (src *scanSource) request(r *route) *kvv1.ScanRequest {
+	s := src.scan
+	keys, wanted := s.tree.pastChild(s.keys, src.lastKey, s.reverse), s.remaining()
 	if s.tree.groups() {
 		wanted = 0 // one entry may stand for any number of keys
 	}
 	req := &kvv1.ScanRequest{
 		Shard: uint64(r.record.Shard), ArcEpoch: r.record.ArcEpoch,
-		Slots: &kvv1.Arc{From: uint32(st.arc.From), To: uint32(st.arc.To)},
-		From:  []byte(keys.from), To: []byte(keys.to), After: st.lastKey,
-		Reverse: s.reverse, Order: s.order, Limit: st.limitStream(wanted),
-		KeysOnly: s.keysOnly || st.withoutValues, CountOnly: s.count, ForDelete: s.verb == verbDeleteRange,
-		Level: s.level, MinVersion: s.floor().most(st.arc), MaxAgeUs: s.maxAge, AnyReplica: s.replicas != replicaLeader,
+		Slots: &kvv1.Arc{From: uint32(src.arc.From), To: uint32(src.arc.To)},
+		From:  []byte(keys.from), To: []byte(keys.to), After: src.lastKey,
+		Reverse: s.reverse, Order: s.order, Limit: src.limitStream(wanted),
+		KeysOnly: s.keysOnly || src.withoutValues, CountOnly: s.count, ForDelete: s.verb == verbDeleteRange,
+		Level: s.level, MinVersion: s.floor().most(src.arc), MaxAgeUs: s.maxAge, AnyReplica: s.replicas != replicaLeader,
 	}
-	if st.keepsPosition() {
-		req.Level, req.MinVersion, req.MaxAgeUs = kvv1.ReadLevel_READ_LEVEL_SESSION, max(req.MinVersion, st.version), 0
+	if src.keepsPosition() {
+		req.Level, req.MinVersion, req.MaxAgeUs = kvv1.ReadLevel_READ_LEVEL_SESSION, max(req.MinVersion, src.version), 0
 	}
 	return req
 }
 
 // receiveFromShard takes in the next page and returns how many keys it counted.
-func (st *shardScan) receiveFromShard() (uint64, error) {
-	s, p := st.scan, new(kvv1.ScanPage)
-	if err := st.stream.RecvMsg(p); err != nil {
+func (src *scanSource) receiveFromShard() (uint64, error) {
+	s, p := src.scan, new(kvv1.ScanPage)
+	if err := src.stream.RecvMsg(p); err != nil {
 		return 0, streamError(err)
 	}
 	if p.GetError() != nil {
-		st.retry.updateRoutes(p.GetRecord(), p.GetLeader())
+		src.retry.updateRoutes(p.GetRecord(), p.GetLeader())
 		return 0, wire.ErrorFromProto(p.GetError())
 	}
-	if !st.started {
-		st.version = p.GetVersion()
-		s.extendPosition([]versionRange{{st.arc.From, st.arc.To, st.version}})
+	if !src.started {
+		src.version = p.GetVersion()
+		s.extendPosition([]versionRange{{src.arc.From, src.arc.To, src.version}})
 	}
 	if s.session != nil {
-		if told, ok := arcOf(p.GetRecord(), st.arc.From); ok {
-			st.seen = told
+		if told, ok := arcOf(p.GetRecord(), src.arc.From); ok {
+			src.seen = told
 		}
-		s.session.saw(s.position.cluster, st.seen, p.GetVersion())
+		s.session.saw(s.position.cluster, src.seen, p.GetVersion())
 	}
 	s.client.shardTime.saw(p.GetVersion())
-	st.snapshotMoved = st.snapshotMoved || p.GetVersion() != st.version
-	st.served = Served{By: servedBy(p.GetServedBy()), Node: string(st.retry.probe.try.conn.name()), ShardVersion: p.GetVersion()}
-	st.accept(p)
+	src.snapshotMoved = src.snapshotMoved || p.GetVersion() != src.version
+	src.served = Served{By: servedBy(p.GetServedBy()), Node: string(src.retry.probe.try.conn.name()), ShardVersion: p.GetVersion()}
+	src.accept(p)
 	return p.GetCount(), nil
 }

@@ -19,14 +19,14 @@ const scanIdleTimeout = 5 * time.Second
 // errStop ends a scan whose loop wants nothing more.
 var errStop = errors.New("stop")
 
-// shardScan is one source of a scan. It reads some slots through one stream at a time, and after
+// scanSource is one source of a scan. It reads some slots through one stream at a time, and after
 // an interruption it continues after the last key received. If one stream can no longer read all
 // its slots, it hands some of them to new sources, which begin after the same key.
 //
 // A source finds its node in one of two ways. A routed source has one arc and follows the route of
 // that shard, like any call. Every other source has slots of any number of shards and reads them
 // from a node that has replicas of all of them. It becomes routed when no such node is left.
-type shardScan struct {
+type scanSource struct {
 	scan    *scan
 	lastKey []byte // the last key received
 	retry   streamRetry
@@ -44,7 +44,7 @@ type shardScan struct {
 	seeks      uint64
 	examined   uint64
 
-	keepsStream   bool   // its stream stays open until the shard is read
+	keepsStream   bool   // its stream stays open until the source is read
 	oneBatch      bool   // the stream brings one batch for the merge, no more
 	oneItem       bool   // … of one item, with its value
 	batchItems    uint64 // items of the batch; 0 for any number
@@ -60,43 +60,43 @@ type shardScan struct {
 	done          bool // nothing more will be received
 }
 
-// newShardScan returns a routed source.
-func (s *scan) newShardScan(arc shardmap.Arc) *shardScan {
-	st := &shardScan{scan: s, routed: true, arc: arc, retry: newStreamRetry(s.client, s.verb, s.firstSlot(arc), s.replicas)}
+// newSource returns a routed source.
+func (s *scan) newSource(arc shardmap.Arc) *scanSource {
+	src := &scanSource{scan: s, routed: true, arc: arc, retry: newStreamRetry(s.client, s.verb, s.firstSlot(arc), s.replicas)}
 	if s.lastProgress == nil {
-		s.lastProgress = st.retry.lastProgress
+		s.lastProgress = src.retry.lastProgress
 	}
-	st.retry.lastProgress = s.lastProgress
+	src.retry.lastProgress = s.lastProgress
 	if _, ok := s.ctx.Deadline(); !ok || s.missing != nil {
-		st.retry.timeout = s.client.cfg.timeout
+		src.retry.timeout = s.client.cfg.timeout
 	}
-	return st
+	return src
 }
 
 // sibling returns a routed source for some of this one's slots, which continues where this one is.
-func (st *shardScan) sibling(arc shardmap.Arc) *shardScan {
-	other := st.scan.newShardScan(arc)
-	other.lastKey, other.started, other.version = st.lastKey, st.started, st.version
+func (src *scanSource) sibling(arc shardmap.Arc) *scanSource {
+	other := src.scan.newSource(arc)
+	other.lastKey, other.started, other.version = src.lastKey, src.started, src.version
 	return other
 }
 
 // owns reports whether the source reads a slot.
-func (st *shardScan) owns(slot shardmap.Slot) bool {
-	if st.routed {
-		return st.arc.Contains(slot)
+func (src *scanSource) owns(slot shardmap.Slot) bool {
+	if src.routed {
+		return src.arc.Contains(slot)
 	}
-	return slices.ContainsFunc(st.slots, func(arc shardmap.Arc) bool { return arc.Contains(slot) })
+	return slices.ContainsFunc(src.slots, func(arc shardmap.Arc) bool { return arc.Contains(slot) })
 }
 
 // next makes sure that there is an item to take, and returns false at the end. It passes the
 // sources that it hands slots to on to also.
-func (st *shardScan) next(also func([]*shardScan)) (bool, error) {
-	for len(st.items) == 0 {
-		if st.done {
-			st.releasePlace()
+func (src *scanSource) next(also func([]*scanSource)) (bool, error) {
+	for len(src.items) == 0 {
+		if src.done {
+			src.releasePlace()
 			return false, nil
 		}
-		if _, err := st.receive(also); err != nil {
+		if _, err := src.receive(also); err != nil {
 			return false, err
 		}
 	}
@@ -104,16 +104,16 @@ func (st *shardScan) next(also func([]*shardScan)) (bool, error) {
 }
 
 // take returns the next item. REQUIRES: there is one.
-func (st *shardScan) take() Item {
-	i := st.items[0]
-	st.items[0] = nil
-	st.items = st.items[1:]
-	st.completeItems = max(0, st.completeItems-1)
+func (src *scanSource) take() Item {
+	i := src.items[0]
+	src.items[0] = nil
+	src.items = src.items[1:]
+	src.completeItems = max(0, src.completeItems-1)
 	item := Item{
 		Key: string(i.GetKey()), Value: i.GetValue(), Version: i.GetVersion(), Expires: shardInstant(i.GetExpiresUs()),
-		Ephemeral: i.GetEphemeral(), Served: st.served,
+		Ephemeral: i.GetEphemeral(), Served: src.served,
 	}
-	if m, ok := findRange(st.versions, shardmap.SlotOf(i.GetKey())); ok {
+	if m, ok := findRange(src.versions, shardmap.SlotOf(i.GetKey())); ok {
 		item.Served.ShardVersion = m.version
 	}
 	return item
@@ -121,61 +121,61 @@ func (st *shardScan) take() Item {
 
 // receive gets the next page, from whichever node has it, and returns how many keys it
 // counted.
-func (st *shardScan) receive(also func([]*shardScan)) (counted uint64, err error) {
-	*st.retry.lastProgress = st.scan.client.now() // time that a slow loop took does not count
+func (src *scanSource) receive(also func([]*scanSource)) (counted uint64, err error) {
+	*src.retry.lastProgress = src.scan.client.now() // time that a slow loop took does not count
 	for {
-		if err := st.open(also); err != nil || st.done {
+		if err := src.open(also); err != nil || src.done {
 			return 0, err
 		}
-		disarm := st.idle.arm(scanIdleTimeout << min(st.retry.probe.timeouts, 4))
-		if st.viaRanges {
-			counted, err = st.receiveFromNode(also)
+		disarm := src.idle.arm(scanIdleTimeout << min(src.retry.probe.timeouts, 4))
+		if src.viaRanges {
+			counted, err = src.receiveFromNode(also)
 		} else {
-			counted, err = st.receiveFromShard()
+			counted, err = src.receiveFromShard()
 		}
 		if disarm(); err == nil {
 			return counted, nil
 		}
-		if st.idle.fired() {
-			st.retry.probe.timeouts++
+		if src.idle.fired() {
+			src.retry.probe.timeouts++
 			err = idleError(scanIdleTimeout)
 		}
-		st.close()
-		if err := st.afterFailure(err, also); err != nil {
+		src.close()
+		if err := src.afterFailure(err, also); err != nil {
 			return 0, err
 		}
 	}
 }
 
 // open begins a stream at a node that has the source's slots, unless one is open.
-func (st *shardScan) open(also func([]*shardScan)) error {
-	if st.stream != nil {
+func (src *scanSource) open(also func([]*scanSource)) error {
+	if src.stream != nil {
 		return nil
 	}
-	for st.skipRead(); !st.done; st.skipRead() {
-		if !st.routed && (st.node == nil || !st.scan.ranges) {
-			also(st.chooseNodes())
+	for src.skipRead(); !src.done; src.skipRead() {
+		if !src.routed && (src.node == nil || !src.scan.ranges) {
+			also(src.chooseNodes())
 		}
 		var err error
-		if st.routed {
-			service, r, final := st.retry.connect(st.scan.ctx)
+		if src.routed {
+			service, r, final := src.retry.connect(src.scan.ctx)
 			if final != nil {
-				return st.giveUp(final, also)
+				return src.giveUp(final, also)
 			}
-			if rest := st.splitByRoute(); len(rest) > 0 {
+			if rest := src.splitByRoute(); len(rest) > 0 {
 				also(rest)
 			}
-			err = st.begin(service, r)
+			err = src.begin(service, r)
 		} else {
-			if final := st.retry.ended(st.scan.ctx); final != nil {
+			if final := src.retry.ended(src.scan.ctx); final != nil {
 				return final
 			}
-			err = st.beginAtNode()
+			err = src.beginAtNode()
 		}
 		if err == nil {
 			return nil
 		}
-		if err := st.afterFailure(err, also); err != nil {
+		if err := src.afterFailure(err, also); err != nil {
 			return err
 		}
 	}
@@ -183,40 +183,40 @@ func (st *shardScan) open(also func([]*shardScan)) error {
 }
 
 // begin sends the request. The route is nil unless the source is routed.
-func (st *shardScan) begin(service *services, r *route) (err error) {
-	s := st.scan
-	st.planStream()
-	st.idle, st.nodeStream = newIdleTimeout(s.ctx), nodeStream{viaRanges: s.ranges}
-	disarm := st.idle.arm(st.openTimeout())
-	if st.viaRanges {
-		st.stream, err = st.requestFromNode(service)
+func (src *scanSource) begin(service *services, r *route) (err error) {
+	s := src.scan
+	src.planStream()
+	src.idle, src.nodeStream = newIdleTimeout(s.ctx), nodeStream{viaRanges: s.ranges}
+	disarm := src.idle.arm(src.openTimeout())
+	if src.viaRanges {
+		src.stream, err = src.requestFromNode(service)
 	} else {
-		st.stream, err = service.Scan(st.idle.ctx, st.request(r))
+		src.stream, err = service.Scan(src.idle.ctx, src.request(r))
 	}
 	if disarm(); err != nil {
-		if err = streamError(err); st.idle.ctx.Err() != nil {
+		if err = streamError(err); src.idle.ctx.Err() != nil {
 			err = errNoStream
-			st.retry.probe.lastErr = err // also if it was the caller's deadline that ended the wait
+			src.retry.probe.lastErr = err // also if it was the caller's deadline that ended the wait
 		}
-		st.close()
+		src.close()
 		return err
 	}
-	s.streamOpened(st)
+	s.streamOpened(src)
 	s.report.Streams++
-	if st.started {
+	if src.started {
 		s.report.Resumed++
 	}
-	st.seeks, st.examined, st.seen = 0, 0, st.arc
+	src.seeks, src.examined, src.seen = 0, 0, src.arc
 	return nil
 }
 
 // openTimeout bounds opening a stream. gRPC itself would wait for as long as the connection has
 // all the streams that the node allows.
-func (st *shardScan) openTimeout() time.Duration {
-	if st.retry.timeout == 0 {
+func (src *scanSource) openTimeout() time.Duration {
+	if src.retry.timeout == 0 {
 		return scanIdleTimeout
 	}
-	left := st.retry.timeout - (st.scan.client.now() - *st.retry.lastProgress)
+	left := src.retry.timeout - (src.scan.client.now() - *src.retry.lastProgress)
 	return min(scanIdleTimeout, max(left, connectTimeout))
 }
 
@@ -224,64 +224,64 @@ var errNoStream = kverr.New(kverr.Unavailable,
 	"no stream became free in time: the connection has reached the node's limit of concurrent streams; "+
 		"end some scans or watches of this client, or use another client")
 
-func (st *shardScan) close() {
-	st.idle.cancel(nil)
-	st.stream = nil
-	st.scan.streamClosed(st)
+func (src *scanSource) close() {
+	src.idle.cancel(nil)
+	src.stream = nil
+	src.scan.streamClosed(src)
 }
 
 // afterFailure prepares the next attempt, or returns the error that ends the scan.
-func (st *shardScan) afterFailure(cause error, also func([]*shardScan)) error {
-	s, kind := st.scan, kverr.KindOf(cause)
-	if kind == kverr.Format && st.viaRanges { // the node does not have the service
-		s.ranges, st.viaRanges = false, false
+func (src *scanSource) afterFailure(cause error, also func([]*scanSource)) error {
+	s, kind := src.scan, kverr.KindOf(cause)
+	if kind == kverr.Format && src.viaRanges { // the node does not have the service
+		s.ranges, src.viaRanges = false, false
 		return nil
 	}
 	if kind == kverr.Overloaded {
-		if st.overloaded { // the first time a pause may be enough
-			s.closeSome(st.retry.probe.try.conn)
+		if src.overloaded { // the first time a pause may be enough
+			s.closeSome(src.retry.probe.try.conn)
 		}
-		st.overloaded = true
+		src.overloaded = true
 	}
-	if !st.routed {
+	if !src.routed {
 		if kind == kverr.Internal { // the damage may be this node's alone
 			kind, cause = kverr.Unavailable, kverr.New(kverr.Unavailable, "%w", cause)
 		}
-		st.leaveNode(kind)
+		src.leaveNode(kind)
 	}
-	if err := st.retry.afterFailure(s.ctx, cause); err != nil {
-		return st.giveUp(err, also)
+	if err := src.retry.afterFailure(s.ctx, cause); err != nil {
+		return src.giveUp(err, also)
 	}
 	return nil
 }
 
 // skipRead leaves out the slots that were read already.
-func (st *shardScan) skipRead() {
-	s := st.scan
-	st.done = st.done || s.tree.pastChild(s.keys, st.lastKey, s.reverse).nothing
-	if !st.routed {
+func (src *scanSource) skipRead() {
+	s := src.scan
+	src.done = src.done || s.tree.pastChild(s.keys, src.lastKey, s.reverse).nothing
+	if !src.routed {
 		return
 	}
-	if s.order == kvv1.ScanOrder_SCAN_ORDER_SLOT && len(st.lastKey) > 0 {
-		if slot := shardmap.SlotOf(st.lastKey); s.reverse {
-			st.arc.To = min(st.arc.To, slot+1)
+	if s.order == kvv1.ScanOrder_SCAN_ORDER_SLOT && len(src.lastKey) > 0 {
+		if slot := shardmap.SlotOf(src.lastKey); s.reverse {
+			src.arc.To = min(src.arc.To, slot+1)
 		} else {
-			st.arc.From = max(st.arc.From, slot)
+			src.arc.From = max(src.arc.From, slot)
 		}
 	}
-	st.done = st.done || st.arc.From >= st.arc.To
-	if !st.done {
-		st.retry.probe.slot = s.firstSlot(st.arc)
+	src.done = src.done || src.arc.From >= src.arc.To
+	if !src.done {
+		src.retry.probe.slot = s.firstSlot(src.arc)
 	}
 }
 
 // limitStream notes and returns how many items the next stream may bring, or 0 for any number.
-func (st *shardScan) limitStream(wanted uint64) uint64 {
-	st.sentLimit = wanted
-	if st.batchItems > 0 && (wanted == 0 || st.batchItems < wanted) {
-		st.sentLimit = st.batchItems
+func (src *scanSource) limitStream(wanted uint64) uint64 {
+	src.sentLimit = wanted
+	if src.batchItems > 0 && (wanted == 0 || src.batchItems < wanted) {
+		src.sentLimit = src.batchItems
 	}
-	return st.sentLimit
+	return src.sentLimit
 }
 
 // floor returns the versions that the caller requires at the session level.
@@ -298,8 +298,8 @@ func (s *scan) floor() Token {
 // keepsPosition reports whether the next stream must be at least as new as the scan's token. The
 // token has the first page's versions, so a later stream must not read an older snapshot, except
 // to rescue data. Those versions also meet a staleness bound, which counts from the call.
-func (st *shardScan) keepsPosition() bool {
-	return st.started && st.scan.level != kvv1.ReadLevel_READ_LEVEL_LINEARIZABLE && !st.scan.rescues()
+func (src *scanSource) keepsPosition() bool {
+	return src.started && src.scan.level != kvv1.ReadLevel_READ_LEVEL_LINEARIZABLE && !src.scan.rescues()
 }
 
 // page is what the pages of both services have in common.
@@ -312,32 +312,32 @@ type page interface {
 }
 
 // accept takes in a page.
-func (st *shardScan) accept(p page) {
-	s := st.scan
-	st.retry.progressed()
-	st.started, st.overloaded, st.tried = true, false, nil
-	s.report.Seeks += p.GetSeeks() - st.seeks
-	s.report.Examined += p.GetExamined() - st.examined
-	st.seeks, st.examined = p.GetSeeks(), p.GetExamined()
+func (src *scanSource) accept(p page) {
+	s := src.scan
+	src.retry.progressed()
+	src.started, src.overloaded, src.tried = true, false, nil
+	s.report.Seeks += p.GetSeeks() - src.seeks
+	s.report.Examined += p.GetExamined() - src.examined
+	src.seeks, src.examined = p.GetSeeks(), p.GetExamined()
 	received, last := uint64(len(p.GetItems())), p.GetLast()
-	if st.items = p.GetItems(); s.tree.groups() && !st.viaRanges {
-		st.items, last = s.tree.fold(st.items, st.lastKey), nil
+	if src.items = p.GetItems(); s.tree.groups() && !src.viaRanges {
+		src.items, last = s.tree.fold(src.items, src.lastKey), nil
 	}
-	st.completeItems = len(st.items)
+	src.completeItems = len(src.items)
 	switch {
 	case len(last) > 0:
-		st.lastKey = last
-	case len(st.items) > 0:
-		st.lastKey = st.items[len(st.items)-1].GetKey()
+		src.lastKey = last
+	case len(src.items) > 0:
+		src.lastKey = src.items[len(src.items)-1].GetKey()
 	}
 	switch {
-	case st.oneBatch && len(st.items) > 0:
+	case src.oneBatch && len(src.items) > 0:
 		// A node is done also when it has sent as many as it was told to.
-		st.done = p.GetDone() && received < st.sentLimit
-		st.close()
-		st.trimBatch()
+		src.done = p.GetDone() && received < src.sentLimit
+		src.close()
+		src.trimBatch()
 	case p.GetDone():
-		st.done = true
-		st.close()
+		src.done = true
+		src.close()
 	}
 }

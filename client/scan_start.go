@@ -47,18 +47,18 @@ func (s *scan) start() error {
 	if s.keys.nothing {
 		return nil
 	}
-	st := s.newShardScan(s.keys.arc())
-	s.pending = []*shardScan{st}
+	src := s.newSource(s.keys.arc())
+	s.pending = []*scanSource{src}
 	if s.bySlot {
-		st.lastKey = []byte(s.startAfter) // as if the scan had been interrupted there
+		src.lastKey = []byte(s.startAfter) // as if the scan had been interrupted there
 		return nil
 	}
-	return s.chooseService(st)
+	return s.chooseService(src)
 }
 
 // chooseService decides whether a scan in key order reads from nodes or from shards. A single
 // slot is in key order anyway. A rescue reads from shards, because that asks their leaders first.
-func (s *scan) chooseService(first *shardScan) error {
+func (s *scan) chooseService(first *scanSource) error {
 	t, arc := &s.client.topology, s.keys.arc()
 	if s.keys.one && !s.tree.groups() || s.rescues() {
 		return nil

@@ -64,7 +64,7 @@ func (r *reset) send(index int, final bool) (whole bool, err error) {
 		part.keys = &w.ranges[index]
 	}
 	for {
-		more, err := st.next(func([]*shardScan) { r.handRest(st.arc.To) })
+		more, err := st.next(func([]*scanSource) { r.handRest(st.arc.To) })
 		if err != nil {
 			return false, err
 		}
@@ -94,11 +94,11 @@ func (r *reset) send(index int, final bool) (whole bool, err error) {
 	return true, r.flush(part, st.version, r.oldest)
 }
 
-func (r *reset) newScan(ctx context.Context, keys keyRange) *shardScan {
+func (r *reset) newScan(ctx context.Context, keys keyRange) *scanSource {
 	w := r.watch
 	s := &scan{client: w.client, verb: verbWatch, ctx: ctx, keys: Keys{from: keys.from, to: keys.to}}
 	s.report, s.bySlot, s.keysOnly = new(ScanReport), true, w.keysOnly
-	st := s.newShardScan(r.arc)
+	st := s.newSource(r.arc)
 	st.retry.timeout = watchUnreachableTimeout
 	if w.stalls {
 		st.retry.onFailure = func(cause error) {

@@ -18,7 +18,7 @@ var oldWords = map[string]string{
 	"condemn": "quarantine", "barred": "retiredOrQuarantined", "trickle": "reserveLimiter",
 	"asker": "readIndexClient", "confirmer": "ReadIndex round", "parcel": "item", "sift": "filter", "tamper": "Intercept",
 	"doorway": "portmux", "knock": "preface", "enrol": "join", "mates": "other members", "goodbye": "leave",
-	"shortage": "quota", "unasked": "notice", "strand": "shardScan or sequence", "cede": "handRest",
+	"shortage": "quota", "unasked": "notice", "strand": "scanSource or sequence", "cede": "handRest",
 	"mischief": "faults", "aftermath": "final checks", "judge": "checker", "vandal": "what it does",
 	"thief": "what it does", "scribbler": "what it does", "bender": "what it does", "nudge": "notify",
 	"withhold": "refuseForSpace", "abdicate": "forceTransfer", "wedge": "stuckFollower", "needless": "notNeeded",

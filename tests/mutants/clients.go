@@ -97,7 +97,7 @@ var clients = []Mutant{
 		Bug:  "A scan skips a lost shard silently, so a partial export passes for a complete one.",
 		Edits: []Edit{{
 			File: "client/scan_partial.go",
-			Old:  "s.missing(st.arc, err)",
+			Old:  "s.missing(src.arc, err)",
 			New:  "",
 		}},
 		Suite: []string{"client"},
@@ -117,7 +117,7 @@ var clients = []Mutant{
 		Bug:  "An interrupted scan continues on a replica that is behind its token, so a watch from the token misses changes.",
 		Edits: []Edit{{
 			File: "client/scan_shard.go",
-			Old:  "max(req.MinVersion, st.version)",
+			Old:  "max(req.MinVersion, src.version)",
 			New:  "req.MinVersion",
 		}},
 		Suite: []string{"client"},
