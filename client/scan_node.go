@@ -226,7 +226,9 @@ func sortedArcs(arcs []shardmap.Arc) (out []shardmap.Arc) {
 
 // sawVersions passes the versions of a node's snapshot on to the session and the shard clock.
 // A version holds for its whole shard, so it is extended beyond the ends of the scan's slots. Within
-// them the node's borders count, because the routes may predate a split.
+// them the node's borders count, because the routes may predate a split. Beyond them such a route
+// makes the session ask for more than it has seen, as a session with many ranges does. That is safe:
+// a replica that does not reach the version soon serves the read linearizably.
 func (s *scan) sawVersions(versions []versionRange) {
 	t, scanned := &s.client.topology, s.keys.arc()
 	var newest uint64

@@ -18,12 +18,13 @@ func StartAfter(key string) ScanOption {
 	return scanOption(func(c *scanConfig) { c.startAfter, c.paged = key, true })
 }
 
-// checkStart returns why a Scan cannot begin as asked, or "" if it can.
+// checkStart returns why a scan cannot begin as asked, or "" if it can.
 func (s *scan) checkStart() string {
-	if most := int(s.client.limits.key.Load()); len(s.startAfter) > most {
+	most := int(s.client.limits.key.Load())
+	if len(s.startAfter) > most {
 		return fmt.Sprintf("the key of StartAfter has %d bytes, the limit for keys is %d", len(s.startAfter), most)
 	}
-	if most := int(s.client.limits.key.Load()); len(s.tree.separator) > most {
+	if len(s.tree.separator) > most {
 		return fmt.Sprintf("the separator has %d bytes, the limit for keys is %d", len(s.tree.separator), most)
 	}
 	// This is how a loop that passes its last key to Keys.After would lose keys.
