@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -41,9 +42,9 @@ Changes within a shard arrive in order, without gaps or duplicates. Changes that
 together arrive as a group, and only the last change of a group has a token.
 
 --token resumes a watch without missing changes. Take the token from a change, from kvctl scan
---report, or from standard error, where it is printed when the watch starts and when it ends. Nodes
-retain changes for a limited time; exit code 14 means that the changes after the token are no longer
-available.
+--report, or from standard error, where it is printed when the watch ends. Without --token or
+--initial, it is also printed when the watch starts. Nodes retain changes for a limited time; exit
+code 14 means that the changes after the token are no longer available.
 
 With --resync, the watch reads the keys again instead of failing. It prints "reset" (discard what
 you know about the keys), an "item" line with the key and value of each existing key, and "synced",
@@ -68,8 +69,8 @@ If it stays unavailable for a minute, the watch fails with exit code 5.`,
 			if err != nil {
 				return err
 			}
-			if !f.prefix && len(args) == 1 {
-				a.note("watching only the key %q; --prefix watches all keys that start with it", args[0])
+			if !f.prefix {
+				a.noteExactKeys(args)
 			}
 			return a.withStream(cmd.Context(), func(c *client.Client) error {
 				return a.watch(cmd.Context(), c, f, keys, opts)
@@ -88,6 +89,17 @@ If it stays unavailable for a minute, the watch fails with exit code 5.`,
 	flags.BoolVar(&f.marks, "progress", false, "with -o ndjson, also print up-to-date tokens when only other keys change")
 	flags.BoolVar(&f.follower, "from-follower", false, "prefer followers to the leader")
 	return cmd
+}
+
+// noteExactKeys points out --prefix for a single key, and among several for those that look like prefixes.
+func (a *app) noteExactKeys(keys []string) {
+	for _, key := range keys {
+		if len(keys) == 1 {
+			a.note("watching only the key %q; --prefix watches all keys that start with it", key)
+		} else if strings.HasSuffix(key, "/") {
+			a.note("%q is watched as a single key; --prefix watches all keys that start with it", key)
+		}
+	}
 }
 
 // selections returns one selection for each argument, or the one that the flags describe.

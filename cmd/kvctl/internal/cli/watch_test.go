@@ -91,3 +91,21 @@ func TestWatchDoesNotPromiseThatAReturningShardLostNothing(t *testing.T) {
 		t.Errorf("%q, %v", &stderr, err)
 	}
 }
+
+func TestWatchPointsOutPrefixForKeysThatEndInASlash(t *testing.T) {
+	s := kvtest.NewServer(t)
+	if _, err := s.Client().Put(t.Context(), "a/", nil); err != nil {
+		t.Fatal(err)
+	}
+	endpoint := listen(t, s)
+	for args, hints := range map[string]int{"a/": 1, "a/ b c/": 2, "a/ c/ --prefix": 0} {
+		var stderr bytes.Buffer
+		code := Run(t.Context(), System{
+			Args:   append([]string{"watch", "--initial", "--limit", "1", "--endpoints", endpoint}, strings.Fields(args)...),
+			Stdout: io.Discard, Stderr: &stderr, Getenv: func(string) string { return "" },
+		})
+		if code != exitOK || strings.Count(stderr.String(), "--prefix watches all keys") != hints {
+			t.Errorf("%s: exit code %d, want %d hints in %q", args, code, hints, &stderr)
+		}
+	}
+}
