@@ -96,6 +96,7 @@
 // # Ephemeral keys
 //
 // The ephemeral command fails if keep-alives add log entries, if a key of a live client expires
-// during a fault, or if a key of a killed client outlives its TTL by more than a second. All clients
-// are in this process, so a kill closes a client's connections and lets it open no others.
+// during a fault, or if a key of a killed client outlives its TTL by more than a second. The
+// clients run in two child processes. These are killed once the leaders have been rebalanced, because
+// a new leader restarts the timers.
 package main
