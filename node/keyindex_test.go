@@ -26,7 +26,7 @@ func dropIndexEntry(t *testing.T, s *nodetest.Server, key string) {
 
 func TestIX2_BackgroundVerificationChecksTheIndexOfASingleReplica(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := nodetest.Start(t, nodetest.Options{Logger: logger(), Nodes: 1, Shards: 1})
+		c := nodetest.Start(t, nodetest.Options{Logger: logger(), Nodes: 1, Shards: 1, Configure: withAdmin})
 		dial(t, c, 0).put("key", "value")
 		only := c.Servers[0]
 		only.Configure(func(cfg *config.Config) { cfg.VerifyInterval = time.Second })
@@ -36,6 +36,10 @@ func TestIX2_BackgroundVerificationChecksTheIndexOfASingleReplica(t *testing.T) 
 			store := only.Node().Store()
 			g, _ := store.Group(2)
 			return store.Counters().IndexRebuilds == 1 && !g.Indexing()
+		})
+		await(t, "the age of the result is reported", func() bool {
+			series, _ := scrape(t, c, 0)
+			return series["ringfort_verify_oldest_age_seconds"] > 0
 		})
 	})
 }

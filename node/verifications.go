@@ -74,12 +74,18 @@ func (v *verifications) divergences() (different []*adminv1.Verification) {
 	return different
 }
 
-// oldestAge is the age in seconds of the oldest result of a replicated shard, or NaN without one.
+// verifiable reports whether background verification has anything to compare in a shard. A single
+// replica has no other to differ from, but its key index can differ from its data.
+func verifiable(shard shardmap.ShardID, replicas, level int) bool {
+	return replicas > 1 || level >= shardmap.IndexLevel && shard != shardmap.SystemShard
+}
+
+// oldestAge is the age in seconds of the oldest result of a verifiable shard, or NaN without one.
 func (v *verifications) oldestAge() float64 {
 	var ages []float64
-	latest := v.latest()
-	for _, rec := range v.n.maps.Map().Records() {
-		if last := latest[rec.Shard]; last != nil && len(rec.Replicas) > 1 {
+	latest, m := v.latest(), v.n.maps.Map()
+	for _, rec := range m.Records() {
+		if last := latest[rec.Shard]; last != nil && verifiable(rec.Shard, len(rec.Replicas), m.Level()) {
 			ages = append(ages, v.n.now().Sub(time.UnixMicro(int64(last.GetUnixUs()))).Seconds())
 		}
 	}
@@ -103,9 +109,7 @@ func (v *verifications) Candidates(ctx context.Context) (candidates []scrub.Cand
 				shard.Replicas = append(shard.Replicas, verify.Replica{ID: member.GetId(), NodeID: member.GetNodeId()})
 			}
 		}
-		// A single replica has no other to differ from, but its key index can differ from its data.
-		indexed := level >= shardmap.IndexLevel && shardmap.ShardID(shard.ID) != shardmap.SystemShard
-		if s.GetReady() && (len(members) > 1 || indexed) && len(shard.Replicas) == len(members) {
+		if s.GetReady() && verifiable(shardmap.ShardID(shard.ID), len(members), level) && len(shard.Replicas) == len(members) {
 			candidates = append(candidates, scrub.Candidate{Shard: shard, Last: latest[shardmap.ShardID(shard.ID)]})
 		}
 	}
