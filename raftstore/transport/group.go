@@ -38,6 +38,7 @@ type Group struct {
 	declined    atomic.Int64                  // when something was last declined, in ns
 	storing     atomic.Int32                  // appends with entries that raft has not answered yet
 	voteTime    atomic.Int64                  // see TakeVoteTime
+	retainFrom  atomic.Uint64                 // see RetainFrom
 
 	catchUp *catchup.Tracker
 
@@ -194,7 +195,7 @@ func (g *Group) heartbeat(f *follower, target raft.ServerAddress,
 	r := g.controlRoute()
 	r.stop = stop
 	m := appendToProto(args)
-	m.KnownCommit = g.committed()
+	m.KnownCommit, m.RetainFrom = g.committed(), g.RetainFrom()
 	if m.KnownCommit > 0 { // a leader that steps down is still caught up
 		g.catchUp.Observe(time.Now(), m.KnownCommit, g.guard.Applied())
 	}
@@ -508,7 +509,15 @@ func (g *Group) noteKnownCommit(a *peerv1.AppendEntries) {
 	}
 	h.Index, h.At = max(h.Index, a.GetKnownCommit()), time.Now()
 	g.catchUp.Observe(h.At, h.Index, g.guard.Applied())
+	g.SetRetainFrom(a.GetRetainFrom())
 }
+
+// RetainFrom returns the lowest index that a member still needs, as this replica announces it in its
+// heartbeats or as its leader did last. It is 0 if the leader runs a release that announces none.
+func (g *Group) RetainFrom() uint64 { return g.retainFrom.Load() }
+
+// SetRetainFrom sets what RetainFrom returns until a heartbeat arrives.
+func (g *Group) SetRetainFrom(index uint64) { g.retainFrom.Store(index) }
 
 // CatchUp returns the tracker that observes the heartbeats which this replica sends and receives.
 func (g *Group) CatchUp() *catchup.Tracker { return g.catchUp }

@@ -3048,7 +3048,10 @@ type AppendEntries struct {
 	Acknowledged uint64 `protobuf:"varint,8,opt,name=acknowledged,proto3" json:"acknowledged,omitempty"`
 	// Set until the receiver has accepted an entry of this leadership. The receiver compares the
 	// entries with its own before Raft sees the request.
-	Probe         *Probe `protobuf:"bytes,9,opt,name=probe,proto3" json:"probe,omitempty"`
+	Probe *Probe `protobuf:"bytes,9,opt,name=probe,proto3" json:"probe,omitempty"`
+	// On a heartbeat, the lowest index that a member still needs. Every replica retains its log from
+	// there, so that a later leader can serve that member too. 0 if the sender does not say.
+	RetainFrom    uint64 `protobuf:"varint,10,opt,name=retain_from,json=retainFrom,proto3" json:"retain_from,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3144,6 +3147,13 @@ func (x *AppendEntries) GetProbe() *Probe {
 		return x.Probe
 	}
 	return nil
+}
+
+func (x *AppendEntries) GetRetainFrom() uint64 {
+	if x != nil {
+		return x.RetainFrom
+	}
+	return 0
 }
 
 // Probe describes entries of the leader's log.
@@ -5884,7 +5894,7 @@ const file_peer_v1_peer_proto_rawDesc = "" +
 	"\x04data\x18\x04 \x01(\fR\x04data\x12\x1e\n" +
 	"\n" +
 	"extensions\x18\x05 \x01(\fR\n" +
-	"extensions\"\xb7\x02\n" +
+	"extensions\"\xd8\x02\n" +
 	"\rAppendEntries\x12\x1a\n" +
 	"\bprotocol\x18\x01 \x01(\rR\bprotocol\x12\x12\n" +
 	"\x04term\x18\x02 \x01(\x04R\x04term\x12\x1d\n" +
@@ -5895,7 +5905,10 @@ const file_peer_v1_peer_proto_rawDesc = "" +
 	"\aentries\x18\x06 \x03(\v2\x0e.peer.v1.EntryR\aentries\x12!\n" +
 	"\fknown_commit\x18\a \x01(\x04R\vknownCommit\x12\"\n" +
 	"\facknowledged\x18\b \x01(\x04R\facknowledged\x12$\n" +
-	"\x05probe\x18\t \x01(\v2\x0e.peer.v1.ProbeR\x05probe\"9\n" +
+	"\x05probe\x18\t \x01(\v2\x0e.peer.v1.ProbeR\x05probe\x12\x1f\n" +
+	"\vretain_from\x18\n" +
+	" \x01(\x04R\n" +
+	"retainFrom\"9\n" +
 	"\x05Probe\x120\n" +
 	"\aentries\x18\x01 \x03(\v2\x16.peer.v1.EntryChecksumR\aentries\"U\n" +
 	"\rEntryChecksum\x12\x14\n" +
