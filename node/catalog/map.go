@@ -92,10 +92,6 @@ func (c Catalog) Update(ctx context.Context, base *shardmap.Map, put []registry.
 // arc epoch, the shard was merged into that one, and the same entry deletes it from the map.
 func (c Catalog) WriteRecords(ctx context.Context, records ...shardmap.Record) error {
 	for {
-		m, err := c.AppliedMap()
-		if err != nil {
-			return err
-		}
 		var ops []state.Op
 		for _, rec := range records {
 			entry := registry.ShardEntry(rec)
@@ -113,6 +109,10 @@ func (c Catalog) WriteRecords(ctx context.Context, records ...shardmap.Record) e
 				if held.ArcEpoch > rec.ArcEpoch || held.ArcEpoch == rec.ArcEpoch && held.MemberEpoch >= rec.MemberEpoch {
 					continue
 				}
+			}
+			m, err := c.AppliedMap() // after the read, so that it shows a merge that has deleted the record
+			if err != nil {
+				return err
 			}
 			if takenIn, itself := overtaken(m, rec); !itself {
 				ops = append(ops, op)

@@ -38,7 +38,11 @@ type Controller struct {
 	shards  Shards
 	cluster Observer
 
-	busy       chan struct{} // the placement lock, as a channel so that waiting can be cancelled
+	locks      *locks
+	merging    chan struct{}  // held while the catalog's one entry for a merge is in use
+	background sync.WaitGroup // the operations that Run has started
+	ended      chan struct{}  // tells Run that one of them has ended
+	forgetting atomic.Bool    // dead nodes are being removed
 	movedBytes atomic.Uint64
 	life       context.Context // for steps that outlive their request; ends with Close
 	end        context.CancelFunc
@@ -49,21 +53,20 @@ type Controller struct {
 	lost      map[shardmap.NodeID]bool         // nodes that were reported as dead
 	diverged  map[[2]uint64]bool               // shards and replicas that were reported as diverged
 	given     map[placement.HandOver]time.Time // when each leadership was last transferred to a node
-	stayApart map[shardmap.ShardID]time.Time   // when a shard last refused to merge with its neighbor
 	broken    map[placement.Link]time.Time     // since when each link between running nodes has been broken
 	uneven    time.Time                        // since when leaders have been unbalanced, or zero
 	overtaken time.Time                        // the last check for maps of lost system shard replicas
 	loads     loads
 
-	mu sync.Mutex
-	// Run reads these two without mu, since only its own concurrent steps write them.
-	avoid map[shardmap.NodeID]time.Time  // until when a node gets no replicas
-	later map[shardmap.ShardID]time.Time // until when a shard is not moved
+	mu        sync.Mutex
+	stayApart map[shardmap.ShardID]time.Time // when a shard last refused to merge with its neighbor
+	avoid     map[shardmap.NodeID]time.Time  // until when a node gets no replicas
+	later     map[shardmap.ShardID]time.Time // until when a shard is not moved
 	// The rest is the latest view of the cluster, for Plan and Stats.
 	view        placement.View
 	sizes       map[shardmap.ShardID]uint64
 	looked      bool // view is set
-	running     []underWay
+	running     map[shardmap.ShardID]underWay
 	waits       string // what the plan is waiting for
 	shown       uint64 // counts the views
 	planned     uint64 // the view that next and stuck were computed from
@@ -75,7 +78,8 @@ func New(cfg Config, shards Shards, cluster Observer) *Controller {
 	life, end := context.WithCancel(context.Background())
 	return &Controller{
 		cfg: cfg, log: cfg.Logger, shards: shards, cluster: cluster, life: life, end: end,
-		busy: make(chan struct{}, 1), stayApart: make(map[shardmap.ShardID]time.Time),
+		locks: newLocks(), merging: make(chan struct{}, 1), ended: make(chan struct{}, 1),
+		stayApart: make(map[shardmap.ShardID]time.Time), running: make(map[shardmap.ShardID]underWay),
 	}
 }
 
@@ -90,41 +94,6 @@ func (c *Controller) Lead() (catalog.Catalog, error) {
 		return system, kverr.New(kverr.NotLeader, "node %s does not lead the system shard, which controls replica placement", c.cfg.Self.Name)
 	}
 	return system, nil
-}
-
-// Lock takes the placement lock on the leader of the system shard.
-func (c *Controller) Lock(ctx context.Context) (system catalog.Catalog, unlock func(), err error) {
-	if system, err = c.Lead(); err != nil {
-		return system, nil, err
-	}
-	unlock, err = c.lock(ctx)
-	return system, unlock, err
-}
-
-// lock takes the placement lock and settles an unfinished merge.
-func (c *Controller) lock(ctx context.Context) (unlock func(), err error) {
-	if err := RequireLevel(c.cluster.Map(), shardmap.MembersLevel, "changing replica placement"); err != nil {
-		return nil, err
-	}
-	if unlock, err = c.Pause(ctx); err != nil {
-		return nil, kverr.New(kverr.Conflict, "another placement operation is in progress, and only one can run at a time: %w", err)
-	}
-	if system, err := c.Lead(); err == nil {
-		if err := c.settleMerge(ctx, system); err != nil { // it must not block other shards
-			c.log.Warn("could not settle an unfinished shard merge", "error", err)
-		}
-	}
-	return unlock, nil
-}
-
-// Pause takes the placement lock without using the system shard, for procedures that repair it.
-func (c *Controller) Pause(ctx context.Context) (resume func(), err error) {
-	select {
-	case c.busy <- struct{}{}:
-		return func() { <-c.busy }, nil
-	case <-ctx.Done():
-		return nil, ctx.Err()
-	}
 }
 
 // RecordEvent appends an event to the cluster's event log. A failure is only logged, because what

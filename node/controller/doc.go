@@ -15,7 +15,10 @@
 //
 // # Locking
 //
-// One operation changes the placement at a time. Exported methods take that lock themselves, and
-// [Controller.Lock] offers it to other procedures. Whoever takes it first settles an unfinished merge.
+// An operation holds the locks of the shards that it changes, so operations on different shards run
+// concurrently. The control loop starts its operations in the background and never waits for them.
+// Exported methods take their locks themselves. The placement lock, which [Controller.Lock] offers to
+// other procedures, excludes all operations. It interrupts them instead of waiting, which is as safe
+// as a failover, and they resume afterwards. Whoever takes a lock first settles an abandoned merge.
 // [Controller.Recover] is the exception: it must work while the system shard has no leader.
 package controller

@@ -3,7 +3,6 @@ package controller
 import (
 	"context"
 	"errors"
-	"sync"
 	"time"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
@@ -35,14 +34,16 @@ const (
 	predecessorGrace = controlInterval
 )
 
+// reset forgets what this node knew as the leader of the system shard.
 func (c *Controller) reset() {
-	c.silent, c.avoid, c.lost = make(map[shardmap.NodeID]time.Time), make(map[shardmap.NodeID]time.Time), make(map[shardmap.NodeID]bool)
-	c.later, c.given = make(map[shardmap.ShardID]time.Time), make(map[placement.HandOver]time.Time)
+	c.silent, c.lost = make(map[shardmap.NodeID]time.Time), make(map[shardmap.NodeID]bool)
+	c.given = make(map[placement.HandOver]time.Time)
 	c.uneven, c.loads, c.broken = time.Time{}, loads{}, nil
 	c.diverged = make(map[[2]uint64]bool)
 	c.show(placement.View{}, "")
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	c.avoid, c.later = make(map[shardmap.NodeID]time.Time), make(map[shardmap.ShardID]time.Time)
 	c.looked = false
 }
 
@@ -50,11 +51,15 @@ func (c *Controller) reset() {
 // repairs and rebalances replicas as package placement plans, splits and merges shards, and
 // rebalances leaders.
 func (c *Controller) Run(ctx context.Context) {
+	defer c.background.Wait()
 	c.reset()
 	for leads := false; ; {
 		changed, mapChanged := c.cluster.Changed()
 		system, err := c.Lead()
 		if leads && err != nil {
+			// The next leader takes over. A move of the system shard continues, because giving the
+			// leadership away is one of its steps.
+			c.locks.interrupt(errPaused, func(shard shardmap.ShardID) bool { return shard != shardmap.SystemShard })
 			c.reset()
 		}
 		if !leads {
@@ -72,21 +77,24 @@ func (c *Controller) Run(ctx context.Context) {
 		case <-time.After(controlInterval):
 		case <-mapChanged:
 		case <-changed:
+		case <-c.ended:
 		}
 	}
 }
 
-// controlOnce makes one pass of the control loop and takes the most urgent steps.
+// controlOnce makes one pass of the control loop and starts the most urgent operations.
 func (c *Controller) controlOnce(ctx context.Context, system catalog.Catalog) error {
 	if err := RequireLevel(c.cluster.Map(), shardmap.MembersLevel, "changing replica placement"); err != nil {
 		c.show(placement.View{}, err.Error())
 		return nil
 	}
-	unlock, err := c.lock(ctx)
-	if err != nil {
+	pass := &operation{kind: kindPass}
+	if err := c.locks.acquire(ctx, pass); err != nil {
 		return err
 	}
-	defer unlock()
+	defer c.locks.release(pass)
+	c.locks.beginPass()
+	c.settleAbandonedMerge(ctx, system)
 	status := c.cluster.Status(ctx) // after the placement lock, which may have taken a long time
 	c.catchUp(ctx, system, status)
 	m, err := system.AppliedMap() // includes the changes of earlier holders of the lock
@@ -102,9 +110,7 @@ func (c *Controller) controlOnce(ctx context.Context, system catalog.Catalog) er
 	if err := c.fillGaps(ctx, system, m); err != nil {
 		c.log.Warn("could not add a shard created by a split to the shard map", "error", err)
 	}
-	if err := c.reopenMerge(ctx, system, m, status); err != nil {
-		c.log.Warn("could not settle the merge of a frozen shard", "error", err)
-	}
+	c.unlessMerging(func() error { return c.reopenMerge(ctx, system, m, status) })
 	view, lost, waits := c.survey(m, status, time.Now())
 	if c.awaitsPredecessor(m, time.Now()) {
 		c.show(view, "the previous leader of the system shard may still be finishing a move")
@@ -118,10 +124,16 @@ func (c *Controller) controlOnce(ctx context.Context, system catalog.Catalog) er
 	if c.avoidBrokenLinks(ctx, m, status); !system.Leads() {
 		return nil
 	}
-	if steps := placement.Together(view); len(steps) > 0 {
-		return c.takeSteps(ctx, system, steps)
+	if c.locks.count(kindMove) > 0 {
+		return nil
 	}
-	c.forget(ctx, system, m, lost)
+	if steps := placement.Together(view); len(steps) > 0 {
+		for _, step := range steps {
+			c.start(ctx, kindMove, func(ctx context.Context) error { return c.takeStep(ctx, system, step) }, step.Shard)
+		}
+		return nil
+	}
+	c.forget(ctx, m, lost)
 	if waits == "" && time.Since(c.loads.looked) >= sizeInterval { // a split needs every replica
 		sizes := c.shardSizes(ctx)
 		c.loads.look(time.Now(), sizes, status)
@@ -144,25 +156,16 @@ func (c *Controller) awaitsPredecessor(m *shardmap.Map, now time.Time) bool {
 	return len(rec.Replicas) > m.ReplicationFactor() && now.Sub(c.began) < predecessorGrace
 }
 
-// takeSteps runs the steps concurrently. Each is limited to moveReview, so that more urgent moves do
-// not wait for long.
-func (c *Controller) takeSteps(ctx context.Context, system catalog.Catalog, steps []placement.Step) error {
-	c.run(steps...)
-	defer c.run()
-	failed := make([]error, len(steps))
-	var taken sync.WaitGroup
-	for i, step := range steps {
-		taken.Go(func() { failed[i] = c.takeStep(ctx, system, step) })
-	}
-	taken.Wait()
-	return errors.Join(failed...)
-}
-
+// takeStep runs a move for at most moveReview, so that more urgent moves do not wait for long.
 func (c *Controller) takeStep(ctx context.Context, system catalog.Catalog, step placement.Step) error {
+	defer c.track(step)()
 	moving, cancel := context.WithTimeout(ctx, moveReview)
 	defer cancel()
 	done, err := c.move(moving, system, step.Shard, step.From, step.To)
 	late := moving.Err() != nil
+	if ctx.Err() != nil {
+		return nil
+	}
 	c.noteStep(step, done.moved, err)
 	if err == nil && !done.moved || late || errors.Is(err, kverr.NotLeader) {
 		return nil // the move resumes in a later pass, or has to wait
@@ -194,6 +197,9 @@ func (c *Controller) noteStep(step placement.Step, moved bool, err error) {
 func (c *Controller) catchUp(ctx context.Context, system catalog.Catalog, status *adminv1.ClusterStatusResponse) {
 	for _, s := range status.GetShards() {
 		rec, _ := c.cluster.Map().Shard(shardmap.ShardID(s.GetRecord().GetShard()))
+		if c.locks.busy(rec.Shard) { // its operation updates the map
+			continue
+		}
 		for _, r := range s.GetReplicas() {
 			if r.GetNodeId() != s.GetLeaderNode() || r.GetMemberEpoch() <= rec.MemberEpoch && r.GetArcEpoch() <= rec.ArcEpoch {
 				continue

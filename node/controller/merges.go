@@ -23,22 +23,35 @@ const readyTimeout = 3 * time.Second
 
 // Merge merges the right neighbor of a shard into it and returns the resulting record. A nonzero right
 // names the neighbor that the caller expects, which makes a retry safe. A dry run only checks.
-func (c *Controller) Merge(ctx context.Context, shard, right shardmap.ShardID, dryRun bool) (shardmap.Record, error) {
-	system, unlock, err := c.Lock(ctx)
-	if err != nil {
-		return shardmap.Record{}, err
+func (c *Controller) Merge(ctx context.Context, shard, right shardmap.ShardID, dryRun bool) (rec shardmap.Record, err error) {
+	if right == 0 { // its lock is needed too
+		if right, err = c.rightOf(ctx, shard); err != nil {
+			return rec, err
+		}
 	}
-	defer unlock()
-	rec, merged, err := c.mergeShard(ctx, system, shard, right, dryRun)
-	if merged {
-		c.wantShards(ctx, system, -1)
-	}
+	err = c.command(ctx, kindMerge, func(ctx context.Context, system catalog.Catalog) (err error) {
+		var merged bool
+		if rec, merged, err = c.mergeShard(ctx, system, shard, right, dryRun); merged {
+			c.wantShards(ctx, system, -1)
+		}
+		return err
+	}, shard, right)
 	return rec, err
 }
 
+// rightOf returns the right neighbor of a shard.
+func (c *Controller) rightOf(ctx context.Context, shard shardmap.ShardID) (id shardmap.ShardID, err error) {
+	err = c.command(ctx, kindMerge, func(ctx context.Context, system catalog.Catalog) error {
+		_, right, err := c.neighbours(ctx, system, shard, 0)
+		id = right.Shard
+		return err
+	}, shard)
+	return id, err
+}
+
 // mergeShard merges a shard's right neighbor into it. It returns the shard's record and whether this
-// call merged them. wanted is the neighbor that the caller expects, or 0 for any. The caller holds
-// the placement lock.
+// call merged them. wanted is the neighbor that the caller expects. The caller holds the locks of
+// both shards.
 //
 // The merge is written to the catalog before the neighbor is frozen, so that the next leader of the
 // system shard can complete it or roll it back. Package raftstore explains why the steps are safe in
@@ -69,6 +82,11 @@ func (c *Controller) mergeShard(ctx context.Context, system catalog.Catalog, sha
 		left.Arc.To = right.Arc.To
 		return left, false, nil
 	}
+	unlock, err := c.lockMerging(ctx)
+	if err != nil {
+		return rec, false, err
+	}
+	defer unlock()
 	c.log.Info("merging two shards", "shard", shard, "arc", left.Arc, "neighbour", right.Shard, "to", right.Arc.To)
 	entry := registry.MergeEntry(left, right)
 	if err := system.Propose(ctx, []state.Op{{Kind: state.OpPut, Key: entry.Key, Value: entry.Value, Condition: state.IfAbsent}}); err != nil {
@@ -241,13 +259,51 @@ func (c *Controller) forgetMerge(ctx context.Context, system catalog.Catalog, re
 	return system.Propose(ctx, []state.Op{{Kind: state.OpDelete, Key: registry.MergeKey()}})
 }
 
-// settleMerge completes an unfinished merge or rolls it back. The caller holds the placement lock.
+// lockMerging waits until no merge is between its entry in the catalog and its outcome. An entry that
+// the holder finds is therefore abandoned.
+func (c *Controller) lockMerging(ctx context.Context) (unlock func(), err error) {
+	select {
+	case c.merging <- struct{}{}:
+		return func() { <-c.merging }, nil
+	case <-ctx.Done():
+		return nil, kverr.New(kverr.Conflict, "another merge is in progress: %w", ctx.Err())
+	}
+}
+
+// unlessMerging calls settle with the lock of lockMerging, or does nothing if that lock is held.
+func (c *Controller) unlessMerging(settle func() error) {
+	select {
+	case c.merging <- struct{}{}:
+		defer func() { <-c.merging }()
+		if err := settle(); err != nil { // it must not block other shards
+			c.log.Warn("could not settle an unfinished shard merge", "error", err)
+		}
+	default:
+	}
+}
+
+// settleAbandonedMerge is like settleMerge, but neither waits for a running merge nor fails.
+func (c *Controller) settleAbandonedMerge(ctx context.Context, system catalog.Catalog) {
+	c.unlessMerging(func() error { return c.endOpenMerge(ctx, system) })
+}
+
+// settleMerge completes an unfinished merge or rolls it back.
 func (c *Controller) settleMerge(ctx context.Context, system catalog.Catalog) error {
+	unlock, err := c.lockMerging(ctx)
+	if err != nil {
+		return err
+	}
+	defer unlock()
+	return c.endOpenMerge(ctx, system)
+}
+
+// endOpenMerge is settleMerge for a caller that holds the lock of lockMerging.
+func (c *Controller) endOpenMerge(ctx context.Context, system catalog.Catalog) error {
 	left, right, err := system.OpenMerge(ctx)
 	if err != nil || left.Shard == 0 {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, queryTimeout) // a repair may be waiting for the placement lock
+	ctx, cancel := context.WithTimeout(ctx, queryTimeout) // the control loop may be waiting
 	defer cancel()
 	if _, err = c.endMerge(ctx, system, left, right, peerv1.MergeStep_MERGE_STEP_ABORT, nil); err == nil {
 		return nil
@@ -269,7 +325,7 @@ func (c *Controller) settleMergeOf(ctx context.Context, system catalog.Catalog, 
 }
 
 // reopenMerge settles the merge of a shard that is frozen although no merge is recorded, which can
-// happen after a recovery of the system shard. The caller holds the placement lock.
+// happen after a recovery of the system shard. The caller holds the lock of lockMerging.
 func (c *Controller) reopenMerge(ctx context.Context, system catalog.Catalog, m *shardmap.Map, status *adminv1.ClusterStatusResponse) error {
 	suspects := make(map[shardmap.NodeID]bool)
 	for _, s := range status.GetShards() {
@@ -285,7 +341,7 @@ func (c *Controller) reopenMerge(ctx context.Context, system catalog.Catalog, m 
 			return err
 		}
 		for _, r := range inventory.Replicas {
-			if now, _ := m.Shard(r.Record.Shard); !r.Lineage.Frozen() || now.ArcEpoch != r.Record.ArcEpoch {
+			if now, _ := m.Shard(r.Record.Shard); !r.Lineage.Frozen() || now.ArcEpoch != r.Record.ArcEpoch || c.locks.busy(now.Shard) {
 				continue
 			}
 			if open, err := system.Has(ctx, registry.MergeKey()); err != nil || open {
@@ -296,7 +352,7 @@ func (c *Controller) reopenMerge(ctx context.Context, system catalog.Catalog, m 
 			if err := system.Propose(ctx, []state.Op{reopen}); err != nil {
 				return err
 			}
-			return c.settleMerge(ctx, system)
+			return c.endOpenMerge(ctx, system)
 		}
 	}
 	return nil

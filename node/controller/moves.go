@@ -18,15 +18,14 @@ import (
 // Move moves a shard's replica from one node to another at an operator's request, and returns the
 // resulting record. If the source node could not delete its copy, left describes what remains.
 func (c *Controller) Move(ctx context.Context, shard shardmap.ShardID, from, to shardmap.NodeID) (rec shardmap.Record, left string, err error) {
-	system, unlock, err := c.Lock(ctx)
-	if err != nil {
-		return rec, "", err
-	}
-	defer unlock()
-	if err := c.checkMove(shard, from, to); err != nil {
-		return rec, "", err
-	}
-	done, err := c.move(ctx, system, shard, from, to)
+	var done moveResult
+	err = c.command(ctx, kindMove, func(ctx context.Context, system catalog.Catalog) (err error) {
+		if err := c.checkMove(shard, from, to); err != nil {
+			return err
+		}
+		done, err = c.move(ctx, system, shard, from, to)
+		return err
+	}, shard)
 	if err == nil && !done.moved && !holdsAny(done.record, from, to) {
 		err = kverr.New(kverr.Invalid, "shard %d has no replica on node %s", shard, c.NameOf(from))
 	}

@@ -1,7 +1,9 @@
 package controller
 
 import (
+	"cmp"
 	"context"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -23,7 +25,10 @@ func (c *Controller) Plan(ctx context.Context) (*adminv1.PlacementPlanResponse, 
 	}
 	next, stuck := c.plan()
 	c.mu.Lock()
-	running, waits, looked := slices.Clone(c.running), c.waits, c.looked
+	running := slices.SortedFunc(maps.Values(c.running), func(a, b underWay) int {
+		return cmp.Or(cmp.Compare(a.Reason, b.Reason), cmp.Compare(a.Shard, b.Shard))
+	})
+	waits, looked := c.waits, c.looked
 	c.mu.Unlock()
 	if !looked {
 		return nil, kverr.New(kverr.NotLeader, "node %s has just become the leader of the system shard and has no plan yet", c.cfg.Self.Name)
@@ -103,12 +108,15 @@ func (c *Controller) plan() (next, stuck []placement.Step) {
 	return next, stuck
 }
 
-func (c *Controller) run(steps ...placement.Step) {
+// track shows a step as running until the returned function is called.
+func (c *Controller) track(step placement.Step) (done func()) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.running = nil
-	for _, s := range steps {
-		c.running = append(c.running, underWay{s, time.Now()})
+	c.running[step.Shard] = underWay{step, time.Now()}
+	return func() {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		delete(c.running, step.Shard)
 	}
 }
 

@@ -15,16 +15,19 @@ import (
 // Rebuild removes a replica from its shard, deletes its data, and adds a new replica on the same
 // node. A retry skips the completed steps. A replica whose data differs from the others' is reported
 // and kept until an operator rebuilds it.
-func (c *Controller) Rebuild(ctx context.Context, req *adminv1.RebuildReplicaRequest) (*adminv1.RebuildReplicaResponse, error) {
-	shard, node := shardmap.ShardID(req.GetShard()), shardmap.NodeID(req.GetNode())
+func (c *Controller) Rebuild(ctx context.Context, req *adminv1.RebuildReplicaRequest) (resp *adminv1.RebuildReplicaResponse, err error) {
 	if err := RequireLevel(c.cluster.Map(), shardmap.RecoveryLevel, "rebuilding a replica"); err != nil {
 		return nil, err
 	}
-	system, unlock, err := c.Lock(ctx)
-	if err != nil {
-		return nil, err
-	}
-	defer unlock()
+	err = c.command(ctx, kindRebuild, func(ctx context.Context, system catalog.Catalog) (err error) {
+		resp, err = c.rebuild(ctx, system, req)
+		return err
+	}, shardmap.ShardID(req.GetShard()))
+	return resp, err
+}
+
+func (c *Controller) rebuild(ctx context.Context, system catalog.Catalog, req *adminv1.RebuildReplicaRequest) (_ *adminv1.RebuildReplicaResponse, err error) {
+	shard, node := shardmap.ShardID(req.GetShard()), shardmap.NodeID(req.GetNode())
 	status := c.cluster.Status(ctx)
 	if err := checkRebuild(status, req, c.NameOf); err != nil {
 		return nil, err

@@ -2,6 +2,7 @@ package controller
 
 import (
 	"context"
+	"slices"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
@@ -77,6 +78,42 @@ func (c *Controller) Remove(ctx context.Context, id shardmap.NodeID) error {
 	return c.removeNode(ctx, system, id, false)
 }
 
+// forget starts to remove the dead nodes that have no replicas left from the cluster. A node that runs
+// again rejoins as an empty member.
+func (c *Controller) forget(ctx context.Context, m *shardmap.Map, lost []shardmap.NodeID) {
+	empty := slices.DeleteFunc(slices.Clone(lost), func(id shardmap.NodeID) bool {
+		return slices.ContainsFunc(m.Records(), func(rec shardmap.Record) bool { return holdsAny(rec, id) })
+	})
+	if len(empty) == 0 || !c.forgetting.CompareAndSwap(false, true) {
+		return
+	}
+	c.background.Go(func() {
+		defer c.forgetting.Store(false)
+		for _, id := range empty {
+			if err := c.forgetNode(ctx, m, id); err != nil && ctx.Err() == nil {
+				c.log.Warn("could not remove a dead node that has no replicas left", "node", id.Short(), "error", err)
+			}
+		}
+	})
+}
+
+func (c *Controller) forgetNode(ctx context.Context, m *shardmap.Map, id shardmap.NodeID) error {
+	if err := c.canSpareAll(ctx, m, id); err != nil { // do not interrupt the moves in vain
+		return err
+	}
+	waiting, cancel := context.WithTimeout(ctx, StepTimeout)
+	defer cancel()
+	system, unlock, err := c.Lock(waiting)
+	if err != nil {
+		return err
+	}
+	defer unlock()
+	if slices.Contains(c.cluster.Alive(), id) {
+		return nil
+	}
+	return c.removeNode(ctx, system, id, true)
+}
+
 // removeNode removes a node that has no replicas from the map. With mayReturn, the node rejoins
 // automatically when it runs again. Removing a node twice is not an error, because the response to an
 // earlier call may have been lost.
@@ -85,10 +122,8 @@ func (c *Controller) removeNode(ctx context.Context, system catalog.Catalog, id 
 	if err != nil {
 		return err
 	}
-	for _, rec := range m.Records() {
-		if err := c.canSpare(ctx, rec, id); err != nil {
-			return err
-		}
+	if err := c.canSpareAll(ctx, m, id); err != nil {
+		return err
 	}
 	changed, name := false, ""
 	err = system.Change(ctx, registry.NodeKey(id), func(was replica.Value) ([]byte, error) {
@@ -106,6 +141,15 @@ func (c *Controller) removeNode(ctx context.Context, system catalog.Catalog, id 
 		c.RecordEvent(ctx, system, &adminv1.Event{Kind: catalog.EventRemoved, Node: string(id), NodeName: name})
 	}
 	return err
+}
+
+func (c *Controller) canSpareAll(ctx context.Context, m *shardmap.Map, id shardmap.NodeID) error {
+	for _, rec := range m.Records() {
+		if err := c.canSpare(ctx, rec, id); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // canSpare fails if the node is still a member of the shard, or if the shard has an unfinished move

@@ -13,17 +13,17 @@ import (
 	"github.com/ringfort/ringfort/shardmap"
 )
 
-// resize splits a shard that is too large or too busy, or merges two small ones, and reports whether
-// it did. The caller holds the placement lock.
-func (c *Controller) resize(ctx context.Context, system catalog.Catalog, sizes []shardSize, status *adminv1.ClusterStatusResponse) (changed bool, err error) {
+// resize starts to split a shard that is too large or too busy, or to merge two small ones, and
+// reports whether it did.
+func (c *Controller) resize(ctx context.Context, system catalog.Catalog, sizes []shardSize, status *adminv1.ClusterStatusResponse) (started bool, err error) {
 	rec, at, why := c.nextSplit(ctx, sizes, status)
 	if why == "" {
 		return c.mergeSmall(ctx, system, sizes)
 	}
-	if _, _, err := c.splitShard(ctx, system, rec.Shard, at, rec.ArcEpoch, "; the original shard "+why); err != nil {
-		return false, fmt.Errorf("could not split shard %d, which %s: %w", rec.Shard, why, err)
-	}
-	return true, nil
+	return c.start(ctx, kindSplit, func(ctx context.Context) error {
+		_, _, err := c.splitShard(ctx, system, rec.Shard, at, rec.ArcEpoch, "; the original shard "+why)
+		return err
+	}, rec.Shard), nil
 }
 
 // nextSplit returns the shard to split, the slot to split it at, and the reason. why is empty if no
@@ -119,18 +119,22 @@ func (c *Controller) mergeSmall(ctx context.Context, system catalog.Catalog, siz
 	if shards := len(c.cluster.Map().Records()) - 1; err != nil || shards <= formed+int(max(0, wanted)) {
 		return false, err
 	}
+	c.mu.Lock()
 	sizes = slices.DeleteFunc(sizes, func(s shardSize) bool {
 		return time.Since(c.stayApart[s.record.Shard]) < apartFor || !c.loads.calm(s.record.Shard, c.cfg.SplitLoad)
 	})
+	c.mu.Unlock()
 	left, right, found := tooSmall(sizes, uint64(c.cfg.SplitBytes))
 	if !found {
 		return false, nil
 	}
-	if _, _, err := c.mergeShard(ctx, system, left.record.Shard, right.record.Shard, false); err != nil {
+	return c.start(ctx, kindMerge, func(ctx context.Context) error {
+		_, _, err := c.mergeShard(ctx, system, left.record.Shard, right.record.Shard, false)
 		if kverr.KindOf(err) == kverr.Conflict { // their shard times may differ, and each attempt delays clients
+			c.mu.Lock()
+			defer c.mu.Unlock()
 			c.stayApart[left.record.Shard] = time.Now()
 		}
-		return false, fmt.Errorf("could not merge the small shards %d and %d: %w", left.record.Shard, right.record.Shard, err)
-	}
-	return true, nil
+		return err
+	}, left.record.Shard, right.record.Shard), nil
 }

@@ -18,26 +18,24 @@ import (
 // both parts. With a nonzero arcEpoch it splits only that slot range, which makes a retry safe.
 // Automatic merges do not undo the split.
 func (c *Controller) Split(ctx context.Context, shard shardmap.ShardID, at shardmap.Slot, arcEpoch uint64) (rec, child shardmap.Record, err error) {
-	system, unlock, err := c.Lock(ctx)
-	if err != nil {
-		return rec, child, err
-	}
-	defer unlock()
-	before, err := system.AppliedMap()
-	if err != nil {
-		return rec, child, err
-	}
-	if rec, child, err = c.splitShard(ctx, system, shard, at, arcEpoch, ""); err != nil {
-		return rec, child, err
-	}
-	if _, repeated := before.Shard(child.Shard); !repeated {
-		c.wantShards(ctx, system, 1)
-	}
-	return rec, child, nil
+	err = c.command(ctx, kindSplit, func(ctx context.Context, system catalog.Catalog) error {
+		before, err := system.AppliedMap()
+		if err != nil {
+			return err
+		}
+		if rec, child, err = c.splitShard(ctx, system, shard, at, arcEpoch, ""); err != nil {
+			return err
+		}
+		if _, repeated := before.Shard(child.Shard); !repeated {
+			c.wantShards(ctx, system, 1)
+		}
+		return nil
+	}, shard)
+	return rec, child, err
 }
 
 // splitShard splits a shard at a slot, or in the middle of its data if at is 0. on is the arc epoch
-// that the caller expects, or 0 for any. why is appended to the event. The caller holds the placement
+// that the caller expects, or 0 for any. why is appended to the event. The caller holds the shard's
 // lock.
 //
 // The controller keeps no state for a split. The shard itself stores the record of the new shard, so

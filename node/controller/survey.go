@@ -3,7 +3,7 @@ package controller
 import (
 	"context"
 	"fmt"
-	"slices"
+	"maps"
 	"strings"
 	"time"
 
@@ -21,6 +21,12 @@ func (c *Controller) survey(m *shardmap.Map, status *adminv1.ClusterStatusRespon
 		Factor: m.ReplicationFactor(), Records: m.Records(), Even: c.cfg.Balance,
 		Lost: make(map[shardmap.ReplicaID]bool), Later: make(map[shardmap.ShardID]bool), Weight: c.loads.replicas(),
 	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	maps.DeleteFunc(c.silent, func(id shardmap.NodeID, _ time.Time) bool {
+		_, member := m.Node(id)
+		return !member // if it returns, it must not be declared dead immediately
+	})
 	var why []string
 	for _, s := range status.GetNodes() {
 		node, member := m.Node(shardmap.NodeID(s.GetNode().GetId()))
@@ -50,7 +56,7 @@ func (c *Controller) survey(m *shardmap.Map, status *adminv1.ClusterStatusRespon
 	}
 	for _, s := range status.GetShards() {
 		shard := shardmap.ShardID(s.GetRecord().GetShard())
-		v.Later[shard] = !s.GetReady() || now.Before(c.later[shard])
+		v.Later[shard] = !s.GetReady() || now.Before(c.later[shard]) || c.locks.busy(shard)
 		if !s.GetReady() {
 			why = append(why, fmt.Sprintf("shard %d has no leader", shard))
 		}
@@ -101,20 +107,5 @@ func (c *Controller) noteLost(ctx context.Context, system catalog.Catalog, lost 
 			c.lost[id] = true
 			c.RecordEvent(ctx, system, &adminv1.Event{Kind: catalog.EventLost, Node: string(id)})
 		}
-	}
-}
-
-// forget removes the dead nodes that have no replicas left from the cluster. A node that runs again
-// rejoins as an empty member.
-func (c *Controller) forget(ctx context.Context, system catalog.Catalog, m *shardmap.Map, lost []shardmap.NodeID) {
-	for _, id := range lost {
-		if slices.ContainsFunc(m.Records(), func(rec shardmap.Record) bool { return holdsAny(rec, id) }) {
-			continue
-		}
-		if err := c.removeNode(ctx, system, id, true); err != nil {
-			c.log.Warn("could not remove a dead node that has no replicas left", "node", id.Short(), "error", err)
-			continue
-		}
-		delete(c.silent, id) // if it returns, it must not be declared dead immediately
 	}
 }

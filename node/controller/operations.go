@@ -1,0 +1,109 @@
+package controller
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/node/catalog"
+	"github.com/ringfort/ringfort/shardmap"
+)
+
+// start runs an operation in the background with the locks of the given shards, and reports whether
+// it did: it never waits for a lock. Only a pass of the control loop calls it, and Run waits for the
+// operation. run may be interrupted at any time through its context, and is not called again. If it
+// fails for another reason, its shards are left alone for laterFor.
+func (c *Controller) start(ctx context.Context, k kind, run func(context.Context) error, shards ...shardmap.ShardID) bool {
+	ctx, interrupt := context.WithCancelCause(ctx)
+	op := &operation{kind: k, shards: shards, background: true, interrupt: interrupt}
+	if !c.locks.tryAcquire(op) {
+		interrupt(nil)
+		return false
+	}
+	c.background.Go(func() {
+		defer interrupt(nil)
+		if err := run(ctx); err != nil && ctx.Err() == nil {
+			c.log.Warn("a placement operation failed", "operation", k, "shards", shards, "error", err)
+			c.postpone(shards...)
+		}
+		c.locks.release(op)
+		select {
+		case c.ended <- struct{}{}:
+		default: // a pass is already due
+		}
+	})
+	return true
+}
+
+// postpone makes the control loop leave shards alone for laterFor.
+func (c *Controller) postpone(shards ...shardmap.ShardID) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, shard := range shards {
+		c.later[shard] = time.Now().Add(laterFor)
+	}
+}
+
+// command runs an operator's command with the locks of the given shards. If the command is paused,
+// run is called again afterwards. A split is never interrupted, because it is short and a second call
+// could split the shard again.
+func (c *Controller) command(ctx context.Context, k kind, run func(context.Context, catalog.Catalog) error, shards ...shardmap.ShardID) error {
+	for {
+		attempt, interrupt := context.WithCancelCause(ctx)
+		op := &operation{kind: k, shards: shards}
+		if k != kindSplit {
+			op.interrupt = interrupt
+		}
+		err := c.attempt(attempt, op, run)
+		cause := context.Cause(attempt)
+		interrupt(nil)
+		switch {
+		case err == nil || cause == nil || ctx.Err() != nil:
+			return err
+		case !errors.Is(cause, errPaused):
+			return cause
+		}
+	}
+}
+
+func (c *Controller) attempt(ctx context.Context, op *operation, run func(context.Context, catalog.Catalog) error) error {
+	system, err := c.leadPlacement()
+	if err != nil {
+		return err
+	}
+	if err := c.locks.acquire(ctx, op); err != nil {
+		return err
+	}
+	defer c.locks.release(op)
+	if system, err = c.Lead(); err != nil { // the wait may have been long
+		return err
+	}
+	c.settleAbandonedMerge(ctx, system)
+	return run(ctx, system)
+}
+
+// leadPlacement is like Lead, but also fails if the cluster version does not allow placement changes.
+func (c *Controller) leadPlacement() (catalog.Catalog, error) {
+	system, err := c.Lead()
+	if err != nil {
+		return system, err
+	}
+	return system, RequireLevel(c.cluster.Map(), shardmap.MembersLevel, "changing replica placement")
+}
+
+// Lock takes the placement lock on the leader of the system shard. It interrupts the operations on
+// all shards, which resume after unlock. Snapshots that are being sent continue in the meantime.
+func (c *Controller) Lock(ctx context.Context) (system catalog.Catalog, unlock func(), err error) {
+	if system, err = c.leadPlacement(); err != nil {
+		return system, nil, err
+	}
+	if unlock, err = c.Pause(ctx); err != nil {
+		return system, nil, kverr.New(kverr.Conflict, "another placement operation is in progress and could not be paused in time: %w", err)
+	}
+	c.settleAbandonedMerge(ctx, system)
+	return system, unlock, nil
+}
+
+// Pause takes the placement lock without using the system shard, for procedures that repair it.
+func (c *Controller) Pause(ctx context.Context) (resume func(), err error) { return c.locks.pause(ctx) }
