@@ -33,6 +33,11 @@ type Options struct {
 	Shards            int // data shards; default 2
 	ReplicationFactor int // default min(3, Nodes)
 	Seed              uint64
+	// Production gives the nodes the default settings of kvnode, which include balancing, splits and
+	// repairs, and makes the default of Shards that of kvctl cluster init.
+	Production bool
+	// Latency is how long bytes take in each direction of a connection.
+	Latency time.Duration
 	// Configure changes a node's configuration before its first life.
 	Configure func(index int, c *config.Config)
 	// Tune changes a node's store options, in each of its lives; caches are small
@@ -73,12 +78,15 @@ type Cluster struct {
 // the test.
 func New(tb testing.TB, o Options) *Cluster {
 	tb.Helper()
-	o.Nodes, o.Shards = cmp.Or(o.Nodes, 3), cmp.Or(o.Shards, 2)
+	o.Nodes = cmp.Or(o.Nodes, 3)
+	if !o.Production {
+		o.Shards = cmp.Or(o.Shards, 2)
+	}
 	o.ReplicationFactor = cmp.Or(o.ReplicationFactor, min(3, o.Nodes))
 	if o.Clock == nil {
 		o.Clock = func(int) clock.Clock { return clock.NewVirtual() }
 	}
-	c := &Cluster{Network: newNetwork(), tb: tb, options: o}
+	c := &Cluster{Network: newNetwork(o.Latency), tb: tb, options: o}
 	c.hub = newHub(c.Network)
 	for i := range o.Nodes {
 		c.add(i)
@@ -96,10 +104,7 @@ func (c *Cluster) add(i int) *Server {
 	name := fmt.Sprintf("n%d", i+1)
 	s := &Server{
 		Index: i, Name: name, cluster: c, random: rand.NewChaCha8(seed), clock: c.options.Clock(i), disk: vfs.NewCrashableMem(),
-		cfg: config.Config{
-			Name: name, DataDir: "/data", ElectionTimeout: time.Second, MaxKeyBytes: 4096, MaxValueBytes: 1 << 20,
-			StopTimeout: 10 * time.Second, CacheSize: 1 << 20,
-		},
+		cfg: c.settings(name),
 	}
 	s.Move(name+".test:7401", name+".test:7501")
 	if c.options.Configure != nil {
@@ -107,6 +112,22 @@ func (c *Cluster) add(i int) *Server {
 	}
 	c.Servers = append(c.Servers, s)
 	return s
+}
+
+// settings returns a node's configuration before Options.Configure has changed it.
+func (c *Cluster) settings(name string) config.Config {
+	if !c.options.Production {
+		return config.Config{
+			Name: name, DataDir: "/data", ElectionTimeout: time.Second, MaxKeyBytes: 4096, MaxValueBytes: 1 << 20,
+			StopTimeout: 10 * time.Second, CacheSize: 1 << 20,
+		}
+	}
+	noEnv := func(string) (string, bool) { return "", false }
+	cfg, _, err := config.Explain([]string{"--name", name, "--data-dir", "/data", "--admin-listen", "off"}, config.Sources{Env: noEnv})
+	if err != nil {
+		c.tb.Fatal(err)
+	}
+	return *cfg
 }
 
 // Start returns a formed cluster that serves every key.

@@ -8,7 +8,9 @@ import (
 	"net"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"syscall"
+	"time"
 
 	"google.golang.org/grpc/test/bufconn"
 
@@ -25,6 +27,7 @@ const bufferBytes = 256 << 10
 // from 0. Safe for concurrent use.
 type Network struct {
 	changed func() // called after every change of what is cut
+	latency time.Duration
 
 	mu        sync.Mutex
 	listeners map[string]*listener // by address
@@ -33,17 +36,28 @@ type Network struct {
 	fenced    map[int]bool  // nodes that may not dial
 	refused   map[int]error // why the dials of a node fail, while others still dial it
 	conns     map[*conn]struct{}
+	carried   map[link]*atomic.Uint64 // bytes, over all connections so far
 }
 
 type link struct{ from, to int }
 
 type listener struct {
 	*bufconn.Listener
-	node int
+	node    int
+	latency time.Duration
 }
 
-func newNetwork() *Network {
+func (l *listener) Accept() (net.Conn, error) {
+	raw, err := l.Listener.Accept()
+	if err != nil {
+		return nil, err
+	}
+	return withLatency(raw, l.latency), nil
+}
+
+func newNetwork(latency time.Duration) *Network {
 	return &Network{
+		latency: latency, carried: make(map[link]*atomic.Uint64),
 		listeners: make(map[string]*listener), cut: make(map[link]bool), healed: make(chan struct{}),
 		fenced: make(map[int]bool), refused: make(map[int]error), conns: make(map[*conn]struct{}),
 	}
@@ -51,7 +65,11 @@ func newNetwork() *Network {
 
 // listen opens a node's listener.
 func (n *Network) listen(node int, address string) net.Listener {
-	l := &listener{Listener: bufconn.Listen(bufferBytes), node: node}
+	size := bufferBytes
+	if n.latency > 0 {
+		size = delayedBufferBytes
+	}
+	l := &listener{Listener: bufconn.Listen(size), node: node, latency: n.latency}
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.listeners[address] = l
@@ -81,7 +99,7 @@ func (n *Network) dialer(from int) func(context.Context, string) (net.Conn, erro
 		if err != nil {
 			return nil, fmt.Errorf("dial %s: %w", address, err)
 		}
-		c := newConn(raw, n, link{from, l.node})
+		c := newConn(withLatency(raw, n.latency), n, link{from, l.node})
 		if !n.admit(c) {
 			return nil, errors.Join(fmt.Errorf("dial %s: the node is fenced", address), c.Close())
 		}
@@ -98,6 +116,19 @@ func (n *Network) admit(c *conn) bool {
 	}
 	n.conns[c] = struct{}{}
 	return true
+}
+
+// Carried returns how many bytes have traveled from one node to another, on all connections
+// between them. Either may be Outside.
+func (n *Network) Carried(from, to int) uint64 { return n.counter(link{from, to}).Load() }
+
+func (n *Network) counter(l link) *atomic.Uint64 {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if n.carried[l] == nil {
+		n.carried[l] = new(atomic.Uint64)
+	}
+	return n.carried[l]
 }
 
 var errGone = errors.New("connection severed")
@@ -220,6 +251,8 @@ type conn struct {
 	queued  chan struct{} // capacity 1: there is something to carry
 	room    chan struct{} // capacity 1: something was carried
 
+	sent, received *atomic.Uint64 // see Network.Carried
+
 	mu     sync.Mutex
 	buffer []byte
 	broken error // of a write that was accepted earlier
@@ -229,6 +262,7 @@ func newConn(raw net.Conn, n *Network, out link) *conn {
 	c := &conn{
 		Conn: raw, network: n, out: out, gone: make(chan struct{}),
 		queued: make(chan struct{}, 1), room: make(chan struct{}, 1),
+		sent: n.counter(out), received: n.counter(link{out.to, out.from}),
 	}
 	go c.carry()
 	return c
@@ -272,6 +306,7 @@ func (c *conn) carry() {
 		c.buffer = nil
 		c.mu.Unlock()
 		wake.Up(c.room)
+		c.sent.Add(uint64(len(data)))
 		if _, err := c.Conn.Write(data); err != nil {
 			c.mu.Lock()
 			c.broken = err
@@ -289,6 +324,7 @@ func (c *conn) Read(p []byte) (int, error) {
 	if err := c.network.pass(link{c.out.to, c.out.from}, c.gone); err != nil {
 		return 0, err
 	}
+	c.received.Add(uint64(n))
 	return n, nil
 }
 

@@ -35,8 +35,9 @@ type Server struct {
 	disk    *vfs.MemFS
 	faults  *faults // of the current life's disk
 
-	logHang, applyHang hang.Point   // of the disk, in any life
-	syncTime           atomic.Int64 // see SlowLog
+	logHang, applyHang hang.Point    // of the disk, in any life
+	syncTime           atomic.Int64  // see SlowLog
+	syncs              atomic.Uint64 // see Syncs
 
 	node *node.Node // of the current or last life
 	life *life      // nil while it is down
@@ -154,7 +155,9 @@ func (s *Server) deps(l *life) node.Deps {
 		},
 		TuneStore: func(o *raftstore.Options) {
 			o.FullDiskTimeout = 0 // nothing may wait below Pebble in a bubble (M1)
-			o.MemTableBytes = 1 << 20
+			if !c.options.Production {
+				o.MemTableBytes = 1 << 20
+			}
 			s.tuneHangs(o)
 			if c.options.Tune != nil {
 				c.options.Tune(s.Index, o)
