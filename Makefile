@@ -195,6 +195,11 @@ leases: build ## check cache lease hits under faults, in the simulator and on re
 scale-demo: ## grow, shrink, heal and split a cluster under load, and check what clients saw (FILE=records.ndjson PART=nodes|shards UPGRADE=1 RATE=64MiB KEEP=new-directory)
 	CGO_ENABLED=0 $(GO) test -count=1 -v -timeout 60m ./tests/scale -scale.run $(if $(FILE),-scale.file $(abspath $(FILE))) $(if $(PART),-scale.part $(PART)) $(if $(RATE),-scale.rate $(RATE)) $(if $(UPGRADE),-scale.upgrade) $(if $(KEEP),-scale.keep $(abspath $(KEEP)))
 
+.PHONY: growth
+growth: ## count the work of operations, growth, repairs and moves with up to 96 nodes on the virtual clock (ONLY=pattern NODES=3,12,30,48,96 RATE=10000 SEED=1)
+	$(GO) test -count=1 -v -cpu 1 -timeout 120m -run '$(ONLY)' ./tests/growth -growth.costs $(or $(NODES),3$(comma)12$(comma)30$(comma)48$(comma)96) \
+		-growth.rate $(or $(RATE),10000) -growth.ops 2000 -growth.grow 48 -growth.repair 30 -growth.idle 12 -growth.idle-shards 256 -growth.seed $(or $(SEED),1)
+
 .PHONY: drill
 drill: ## back a secure cluster up to SeaweedFS under load, destroy it and restore it; needs weed on the PATH (FILE=records.ndjson)
 	CGO_ENABLED=0 $(GO) test -count=1 -v -timeout 30m ./tests/drill -drill.run $(if $(FILE),-drill.file $(abspath $(FILE)))

@@ -34,6 +34,7 @@ var directions = map[string][]string{
 	"tests":           {"client", "cluster/local", "shardmap", "api", "api/wire", "internal"},
 	"tests/torture":   {"tests", "client", "cluster/local", "shardmap", "api", "api/wire", "internal"},
 	"tests/damage":    {"tests", "node", "raftstore", "client", "shardmap", "internal"},
+	"tests/growth":    {"node", "raftstore", "client", "shardmap", "api", "internal"},
 	"tests/sim":       {"raftstore/lease", "raftstore/locks", "tests", "node", "raftstore", "raftstore/replica", "raftstore/state", "cluster", "client", "shardmap", "api", "api/wire", "internal"},
 
 	"node/watchhub":        {"raftstore/state", "shardmap", "api", "internal"},

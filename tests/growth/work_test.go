@@ -1,0 +1,104 @@
+package growth
+
+import (
+	"fmt"
+	"sync"
+
+	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
+	"github.com/ringfort/ringfort/node/nodetest"
+	"github.com/ringfort/ringfort/raftstore/transport"
+	"github.com/ringfort/ringfort/shardmap"
+)
+
+// work is what one node has done.
+type work struct {
+	served        uint64 // keys written or read as a leader
+	entries       uint64 // Raft entries proposed as a leader
+	syncs         uint64 // of any file or directory
+	confirmations uint64 // messages that ask a peer to confirm leadership for reads
+	peerBytes     uint64 // sent to other nodes, for any purpose
+}
+
+func (w work) minus(earlier work) work {
+	return work{
+		w.served - earlier.served, w.entries - earlier.entries, w.syncs - earlier.syncs,
+		w.confirmations - earlier.confirmations, w.peerBytes - earlier.peerBytes,
+	}
+}
+
+func (c *cluster) workOf(s *nodetest.Server) work {
+	counters := s.Node().Store().Counters()
+	w := work{
+		served: counters.WritesProposed + counters.ReadsByLeader, entries: counters.EntriesProposed,
+		syncs: s.Syncs(), confirmations: c.messages.confirmationsBy(s.Index),
+	}
+	for _, peer := range c.Servers {
+		if peer != s {
+			w.peerBytes += c.Network.Carried(s.Index, peer.Index)
+		}
+	}
+	return w
+}
+
+// count returns the work that each running node does while f runs.
+func (c *cluster) count(f func()) []work {
+	servers := c.Running()
+	done := make([]work, len(servers))
+	for i, s := range servers {
+		done[i] = c.workOf(s)
+	}
+	f()
+	for i, s := range servers {
+		done[i] = c.workOf(s).minus(done[i])
+	}
+	return done
+}
+
+// messages counts the read confirmations that each node sends.
+type messages struct {
+	mu            sync.Mutex
+	confirmations map[int]uint64
+}
+
+func newMessages() *messages { return &messages{confirmations: make(map[int]uint64)} }
+
+func (m *messages) intercept(node int) transport.Intercept {
+	return func(_ shardmap.NodeID, message *peerv1.Message, send func(*peerv1.Message)) {
+		if message.GetConfirm() != nil {
+			m.mu.Lock()
+			m.confirmations[node]++
+			m.mu.Unlock()
+		}
+		send(message)
+	}
+}
+
+func (m *messages) confirmationsBy(node int) uint64 {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.confirmations[node]
+}
+
+// spread is a quantity on the average node and on the node that has most of it.
+type spread struct{ mean, most float64 }
+
+func spreadOf[T any, N int | uint64](nodes []T, quantity func(T) N) (s spread) {
+	for _, node := range nodes {
+		q := float64(quantity(node))
+		s.mean += q / float64(len(nodes))
+		s.most = max(s.most, q)
+	}
+	return s
+}
+
+func (s spread) per(n float64) spread { return spread{s.mean / n, s.most / n} }
+
+// imbalance is the busiest node's multiple of the mean.
+func (s spread) imbalance() float64 { return s.most / s.mean }
+
+func (s spread) String() string {
+	if s.mean >= 100 {
+		return fmt.Sprintf("%.0f (%.0f)", s.mean, s.most)
+	}
+	return fmt.Sprintf("%.3g (%.3g)", s.mean, s.most)
+}
