@@ -72,6 +72,8 @@ type Progress struct {
 	WriteStall bool
 	// LowSpace: its disk is short of space, so it would refuse puts as a leader.
 	LowSpace bool
+	// WriteBudget is the bytes per second that it can absorb, by its latest answer; 0 is no limit.
+	WriteBudget uint64
 	// Failures counts what had no answer, snapshots too.
 	Failures uint64
 }
@@ -256,6 +258,7 @@ func (f *follower) noteAnswer(a *peerv1.AppendEntriesResult) (needsAppend bool) 
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.progress.LowSpace, f.applied = a.GetLowSpace(), a.GetApplied()
+	f.progress.WriteBudget = a.GetWriteBudget()
 	switch {
 	case a.GetTerm() > f.progress.Term:
 		f.committed = 0 // nothing is known of it
@@ -363,6 +366,10 @@ func (n *Network) OnEntries(f EntriesFunc) { n.entries.Store(&f) }
 // SetLowSpace sets what answers to leaders say about this node's disk: that it is short
 // of space, so that no leadership is handed to it.
 func (n *Network) SetLowSpace(low bool) { n.lowSpace.Store(low) }
+
+// SetWriteBudget sets how many bytes per second this replica's answers ask its leader to stay
+// within. 0 means no limit.
+func (g *Group) SetWriteBudget(bytesPerSecond uint64) { g.writeBudget.Store(bytesPerSecond) }
 
 // errWriteStall says that a follower has declined entries because its database cannot keep up.
 var errWriteStall = errors.New("the replica's database cannot keep up with the writes")

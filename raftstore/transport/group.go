@@ -38,6 +38,7 @@ type Group struct {
 	declined    atomic.Int64                  // when something was last declined, in ns
 	storing     atomic.Int32                  // appends with entries that raft has not answered yet
 	voteTime    atomic.Int64                  // see TakeVoteTime
+	writeBudget atomic.Uint64                 // see SetWriteBudget
 	retainFrom  atomic.Uint64                 // see RetainFrom
 
 	catchUp *catchup.Tracker

@@ -193,6 +193,7 @@ func (in *inbound) respond(ref rpcRef, r raft.RPCResponse, from *Group) {
 func (in *inbound) describe(g *Group, a *peerv1.AppendEntriesResult) *peerv1.AppendEntriesResult {
 	a.LowSpace, a.Committed, a.Applied = in.net.lowSpace.Load(), g.committed(), g.guard.Applied()
 	a.NeedsProbe = g.sender.awaitsProbe(in.run)
+	a.WriteBudget = g.writeBudget.Load()
 	return a
 }
 

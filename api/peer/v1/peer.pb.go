@@ -3281,7 +3281,10 @@ type AppendEntriesResult struct {
 	// The replica's process has not been probed by this leader's, which should do so even if it is idle.
 	NeedsProbe bool `protobuf:"varint,9,opt,name=needs_probe,json=needsProbe,proto3" json:"needs_probe,omitempty"`
 	// The transport has answered a heartbeat, because Raft is still storing this leader's entries.
-	Storing       bool `protobuf:"varint,10,opt,name=storing,proto3" json:"storing,omitempty"`
+	Storing bool `protobuf:"varint,10,opt,name=storing,proto3" json:"storing,omitempty"`
+	// How many bytes of entries per second the answering replica can absorb. The leader paces its
+	// proposals to that (ADR 0033). 0 means no limit, which is also what earlier releases send.
+	WriteBudget   uint64 `protobuf:"varint,11,opt,name=write_budget,json=writeBudget,proto3" json:"write_budget,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3384,6 +3387,13 @@ func (x *AppendEntriesResult) GetStoring() bool {
 		return x.Storing
 	}
 	return false
+}
+
+func (x *AppendEntriesResult) GetWriteBudget() uint64 {
+	if x != nil {
+		return x.WriteBudget
+	}
+	return 0
 }
 
 type Vote struct {
@@ -5914,7 +5924,7 @@ const file_peer_v1_peer_proto_rawDesc = "" +
 	"\rEntryChecksum\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x12\n" +
 	"\x04term\x18\x02 \x01(\x04R\x04term\x12\x1a\n" +
-	"\bchecksum\x18\x03 \x01(\x06R\bchecksum\"\xb4\x02\n" +
+	"\bchecksum\x18\x03 \x01(\x06R\bchecksum\"\xd7\x02\n" +
 	"\x13AppendEntriesResult\x12\x1a\n" +
 	"\bprotocol\x18\x01 \x01(\rR\bprotocol\x12\x12\n" +
 	"\x04term\x18\x02 \x01(\x04R\x04term\x12\x19\n" +
@@ -5927,7 +5937,8 @@ const file_peer_v1_peer_proto_rawDesc = "" +
 	"\vneeds_probe\x18\t \x01(\bR\n" +
 	"needsProbe\x12\x18\n" +
 	"\astoring\x18\n" +
-	" \x01(\bR\astoring\"\xb1\x01\n" +
+	" \x01(\bR\astoring\x12!\n" +
+	"\fwrite_budget\x18\v \x01(\x04R\vwriteBudget\"\xb1\x01\n" +
 	"\x04Vote\x12\x1a\n" +
 	"\bprotocol\x18\x01 \x01(\rR\bprotocol\x12\x12\n" +
 	"\x04term\x18\x02 \x01(\x04R\x04term\x12$\n" +
