@@ -52,7 +52,7 @@ func run(m *testing.M) int {
 	theCluster.env = append(os.Environ(),
 		"RINGFORT_CONFIG="+filepath.Join(home, "config.json"),
 		"PATH="+theCluster.bin+string(os.PathListSeparator)+os.Getenv("PATH"))
-	if err := harness.Build(theCluster.bin, "", "cmd/kvnode", "cmd/kvctl", "internal/cmd/plantkey"); err != nil {
+	if err := harness.Build(theCluster.bin, "cmd/kvnode", "cmd/kvctl", "internal/cmd/plantkey"); err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		return 1
 	}

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/ringfort/ringfort/client"
-	"github.com/ringfort/ringfort/cluster/local"
+	"github.com/ringfort/ringfort/tests/harness"
 	"github.com/ringfort/ringfort/tests/lines"
 )
 
@@ -26,7 +26,7 @@ const (
 )
 
 // open returns a client whose connections break, or, without lines, do not.
-func open(t *testing.T, c *local.Cluster, l *lines.Lines, first int) *client.Client {
+func open(t *testing.T, c *harness.Cluster, l *lines.Lines, first int) *client.Client {
 	endpoints, err := c.Endpoints()
 	if err != nil {
 		t.Error(err)
@@ -174,7 +174,7 @@ func untilAnswered(ctx context.Context, r *rand.Rand, call func(context.Context)
 	}
 }
 
-func (a *adding) check(t *testing.T, c *local.Cluster) {
+func (a *adding) check(t *testing.T, c *harness.Cluster) {
 	cl := open(t, c, nil, 0)
 	defer cl.Close()
 	var total int64

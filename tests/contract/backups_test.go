@@ -5,8 +5,6 @@ import (
 	"encoding/json"
 	"flag"
 	"os"
-	"os/exec"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -31,12 +29,9 @@ const (
 
 // Backups and points in time of a bank are taken and restored while it makes transfers across shards.
 func TestRestoresHaveWholeTransactions(t *testing.T) {
-	if err := harness.Build(home, "", "cmd/kvctl"); err != nil {
-		t.Fatal(err)
-	}
 	seed, location := newSeed(t), t.TempDir()
-	source := newOperator(t, newCluster(t))
-	target := newOperator(t, startCluster(t, "target", local.Config{Nodes: 1, Shards: 2, Binary: config().Binary, FirstPort: firstPort + 50}))
+	source := newOperator(newCluster(t))
+	target := newOperator(harness.New(t, t.TempDir(), local.Config{Nodes: 1, Shards: 2, FirstPort: firstPort + 50}))
 	b := openBank(t, source.client, seed)
 	source.follow(location)
 
@@ -89,33 +84,11 @@ func TestRestoresHaveWholeTransactions(t *testing.T) {
 // operator runs kvctl against a cluster.
 type operator struct {
 	*testing.T
-	cluster *local.Cluster
+	cluster *harness.Cluster
 	client  *client.Client
 }
 
-func newOperator(t *testing.T, c *local.Cluster) *operator {
-	o := &operator{t, c, open(t, c, nil, 0)}
-	if t.Failed() {
-		t.FailNow()
-	}
-	t.Cleanup(func() { o.client.Close() })
-	return o
-}
-
-func (o *operator) must(err error) {
-	o.Helper()
-	if err != nil {
-		o.Fatal(err)
-	}
-}
-
-// start runs a command, at most until the test ends.
-func (o *operator) start(args ...string) *harness.Command {
-	endpoints, err := o.cluster.Endpoints()
-	o.must(err)
-	cmd := exec.CommandContext(o.Context(), filepath.Join(home, "kvctl"), args...)
-	return harness.Start(cmd, []string{"HOME=" + home, "RINGFORT_ENDPOINTS=" + strings.Join(endpoints, ",")})
-}
+func newOperator(c *harness.Cluster) *operator { return &operator{c.T, c, c.Client()} }
 
 // retry repeats a command that has to succeed for as long as it exits with the given code.
 func (o *operator) retry(code int, args ...string) (r harness.Result, tries int) {
@@ -123,7 +96,7 @@ func (o *operator) retry(code int, args ...string) (r harness.Result, tries int)
 	ctx, cancel := context.WithTimeout(o.Context(), stepTimeout)
 	defer cancel()
 	for tries = 1; ; tries++ {
-		if r = o.start(args...).Wait(); r.Code == 0 {
+		if r = o.cluster.Kvctl(args...); r.Code == 0 {
 			return r, tries
 		}
 		if r.Code != code || !harness.Pause(ctx, 200*time.Millisecond) {
@@ -139,7 +112,7 @@ func (o *operator) whenAvailable(args ...string) (harness.Result, int) {
 
 // follow records changes until the test ends. It returns when their first backup is complete.
 func (o *operator) follow(location string) {
-	follower := o.start("backup", "follow", "--to", location, "--every", "1s")
+	follower := o.cluster.Begin("backup", "follow", "--to", location, "--every", "1s")
 	o.Cleanup(func() {
 		if r := follower.Wait(); o.Failed() {
 			o.Log(r)
@@ -157,10 +130,10 @@ func (o *operator) backUp(location string) (id string, attempts int) {
 
 func (o *operator) failedSnapshots() (n int) {
 	names, err := o.cluster.Names()
-	o.must(err)
+	harness.Check(o, err)
 	for _, name := range names {
 		log, err := os.ReadFile(o.cluster.LogPath(name))
-		o.must(err)
+		harness.Check(o, err)
 		n += strings.Count(string(log), "could not take a consistent backup snapshot; retrying")
 	}
 	return n
@@ -172,7 +145,7 @@ func (o *operator) timeWithinTransfer() time.Time {
 	defer cancel()
 	versions := make(map[[16]byte]uint64)
 	for ch, err := range o.client.Watch(ctx, client.All()) {
-		o.must(err)
+		harness.Check(o, err)
 		if other := versions[ch.TxnID]; ch.TxnSlots > 1 && other != 0 && other != ch.Version {
 			return time.UnixMicro(int64(min(other, ch.Version)))
 		}
@@ -191,7 +164,7 @@ type restored struct {
 func (o *operator) restore(args ...string) (done restored) {
 	o.Helper()
 	r, _ := o.retry(exitNotFound, append([]string{"backup", "restore", "-o", "json"}, args...)...)
-	o.must(json.Unmarshal([]byte(r.Stdout), &done))
+	harness.Check(o, json.Unmarshal([]byte(r.Stdout), &done))
 	if err := checkTotal(o.Context(), o.client); err != nil {
 		o.Errorf("%v after %v", err, r)
 	}

@@ -26,7 +26,7 @@ const (
 // faults is the trouble of one run.
 type faults struct {
 	t       *testing.T
-	cluster *local.Cluster
+	cluster *harness.Cluster
 	lines   lines.Lines
 
 	kills, moves atomic.Int64
@@ -38,7 +38,7 @@ type faults struct {
 
 // start goes on until the function that it returns is called; after that all nodes
 // run.
-func (f *faults) start(t *testing.T, c *local.Cluster, seed uint64) (stop func()) {
+func (f *faults) start(t *testing.T, c *harness.Cluster, seed uint64) (stop func()) {
 	f.t, f.cluster = t, c
 	ctx, cancel := context.WithCancel(t.Context())
 	var sequences sync.WaitGroup
@@ -61,7 +61,7 @@ func (f *faults) killNodes(ctx context.Context, r *rand.Rand) {
 		f.count()
 		harness.Pause(ctx, between(r, 0, 1500*time.Millisecond))
 		if err == nil {
-			_, err = f.cluster.Up(whole, config())
+			_, err = f.cluster.Up(whole, local.Config{})
 		}
 		cancel()
 		if err != nil {

@@ -1,12 +1,9 @@
 package contract
 
 import (
-	"context"
 	"flag"
-	"fmt"
 	"math/rand/v2"
 	"os"
-	"path/filepath"
 	"testing"
 	"time"
 
@@ -25,64 +22,14 @@ const (
 	firstPort = 26101
 	// shards is few, so that each is busy.
 	shards = 4
-	// downTimeout bounds the end of the cluster.
-	downTimeout = 30 * time.Second
 )
 
-// home is where binaries and nodes are.
-var home string
-
-func TestMain(m *testing.M) {
-	flag.Parse()
-	os.Exit(run(m))
-}
-
-func run(m *testing.M) (code int) {
-	var err error
-	if home, err = os.MkdirTemp("", "ringfort-contract-"); err != nil {
-		fmt.Fprintln(os.Stderr, err)
-		return 1
-	}
-	defer os.RemoveAll(home)
-	if err := harness.Build(home, "", "cmd/kvnode"); err != nil {
-		fmt.Fprintln(os.Stderr, err)
-		return 1
-	}
-	return m.Run()
-}
+func TestMain(m *testing.M) { os.Exit(harness.Main(m)) }
 
 // newCluster starts three nodes, which end with the test.
-func newCluster(t *testing.T) *local.Cluster {
+func newCluster(t *testing.T) *harness.Cluster {
 	t.Helper()
-	return startCluster(t, "", config())
-}
-
-// startCluster starts one of a test's clusters.
-func startCluster(t *testing.T, name string, cfg local.Config) *local.Cluster {
-	t.Helper()
-	c, err := local.At(filepath.Join(home, t.Name()+name))
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		ctx, cancel := context.WithTimeout(context.Background(), downTimeout)
-		defer cancel()
-		if t.Failed() {
-			_ = c.Logs(ctx, os.Stderr, local.LogOptions{Tail: 60})
-		}
-		if _, err := c.Down(ctx, true); err != nil {
-			t.Errorf("end of the cluster: %v", err)
-		}
-	})
-	_, err = c.Up(t.Context(), cfg)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return c
-}
-
-func config() local.Config {
-	return local.Config{Nodes: 3, Shards: shards, Binary: filepath.Join(home, "kvnode"), FirstPort: firstPort}
+	return harness.New(t, t.TempDir(), local.Config{Nodes: 3, Shards: shards, FirstPort: firstPort})
 }
 
 // newSeed is the run's.

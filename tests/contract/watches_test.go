@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"github.com/ringfort/ringfort/client"
-	"github.com/ringfort/ringfort/cluster/local"
 	"github.com/ringfort/ringfort/tests/harness"
 )
 
@@ -32,7 +31,7 @@ const (
 // watching is one run of TestWatchesMissNothing.
 type watching struct {
 	t       *testing.T
-	cluster *local.Cluster
+	cluster *harness.Cluster
 	faults  *faults
 	load    *load
 	written chan struct{} // closed when all is written and load.mu.last complete

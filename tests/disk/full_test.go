@@ -11,6 +11,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/ringfort/ringfort/tests/harness"
 )
 
 const (
@@ -173,8 +175,8 @@ func oneCycle(t *testing.T, c *cluster, l *load, disks []*smallDisk, cycle int, 
 			return l.refusals()["put"] > before+50
 		})
 		c.Eventually("the first node has looked at its disk", 5*time.Second, func() bool {
-			level := c.metric(0, "ringfort_disk_space_level")
-			return level == "1" || level == "2"
+			level := c.spaceLevel()
+			return level == 1 || level == 2
 		})
 		c.refuses(shards, leave)
 	} else {
@@ -206,17 +208,17 @@ func oneCycle(t *testing.T, c *cluster, l *load, disks []*smallDisk, cycle int, 
 	c.Eventually("puts in all shards again", resume, func() bool { return l.since("put", freed) })
 	t.Logf("cycle %d, %d MiB left on %d disks: puts were refused, or had other leaders, after %.1f s; %.1f s after the space came back all shards took them; refused %v",
 		cycle, leave/mib, len(disks), refused.Sub(filled).Seconds(), time.Since(freed).Seconds(), l.refusals())
-	c.Eventually("the first node has seen the space", resume, func() bool { return c.metric(0, "ringfort_disk_space_level") == "0" })
+	c.Eventually("the first node has seen the space", resume, func() bool { return c.spaceLevel() == 0 })
 }
 
 // saysWhatToFree: the leader is short of space, or so many followers that they are a majority.
 var saysWhatToFree = regexp.MustCompile("free disk space on (node|their nodes)")
 
 // refuses wants kvctl to say what it promises of a shard whose leader's disk is full.
-func (c *cluster) refuses(shards []shard, leave int64) {
+func (c *cluster) refuses(shards []harness.Shard, leave int64) {
 	c.t.Helper()
 	for _, s := range shards {
-		if s.System || s.Leader == nil || s.Leader.Name != c.Nodes[0].Name {
+		if s.System || s.Leader.Name != c.Nodes[0].Name {
 			continue
 		}
 		key := tagOf(s) + "by hand"

@@ -15,6 +15,7 @@ import (
 
 	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/shardmap"
+	"github.com/ringfort/ringfort/tests/harness"
 )
 
 const (
@@ -61,7 +62,7 @@ type served struct {
 }
 
 // startLoad begins; the cluster's shards are those of its status.
-func startLoad(t *testing.T, c *cluster, shards []shard, m mix, size int) *load {
+func startLoad(t *testing.T, c *cluster, shards []harness.Shard, m mix, size int) *load {
 	t.Helper()
 	kv, err := client.Open(t.Context(), "kv://"+c.Endpoints(), client.WithTimeout(timeout), client.WithBlock())
 	if err != nil {
@@ -83,10 +84,10 @@ func startLoad(t *testing.T, c *cluster, shards []shard, m mix, size int) *load 
 }
 
 // tagOf finds a hash tag whose keys are the shard's.
-func tagOf(s shard) string {
+func tagOf(s harness.Shard) string {
 	for i := 0; ; i++ {
 		tag := fmt.Sprintf("{t%d}", i)
-		if slot := uint32(shardmap.SlotOf([]byte(tag))); slot >= s.From && slot < s.To {
+		if slot := shardmap.SlotOf([]byte(tag)); slot >= s.From && slot < s.To {
 			return tag
 		}
 	}

@@ -4,7 +4,6 @@ package disk
 
 import (
 	"flag"
-	"fmt"
 	"os"
 	"testing"
 
@@ -21,9 +20,6 @@ const (
 	roleInside   = "inside"
 )
 
-// bin is where the built binaries are.
-var bin string
-
 func TestMain(m *testing.M) {
 	if os.Getenv(roleVariable) == roleServer {
 		os.Exit(serveHangFS(os.Args[1], os.Args[2]))
@@ -33,7 +29,7 @@ func TestMain(m *testing.M) {
 	case !*withFaults || os.Geteuid() != 0: // the tests say so
 		os.Exit(m.Run())
 	case os.Getenv(roleVariable) == roleInside:
-		os.Exit(build(m))
+		os.Exit(harness.Main(m))
 	}
 	os.Exit(harness.RunInside(roleVariable, roleInside))
 }
@@ -47,19 +43,4 @@ func needed(t *testing.T) {
 	case os.Geteuid() != 0:
 		t.Skip("NOT RUN: NEEDS ROOT to mount file systems; run make fault-disk as root")
 	}
-}
-
-func build(m *testing.M) int {
-	home, err := os.MkdirTemp("", "ringfort-disk-bin-")
-	if err != nil {
-		fmt.Fprintln(os.Stderr, err)
-		return 1
-	}
-	defer os.RemoveAll(home)
-	bin = home
-	if err := harness.Build(bin, "", "cmd/kvnode", "cmd/kvctl"); err != nil {
-		fmt.Fprintln(os.Stderr, err)
-		return 1
-	}
-	return m.Run()
 }

@@ -62,11 +62,7 @@ func TestDeletesEmptySmallDisks(t *testing.T) {
 	needed(t)
 	c := newCluster(t, func(_ int, dir string) { mountImage(t, dir) })
 	t.Logf("on disk, empty: %s", c.used(t))
-	kv, err := client.Open(t.Context(), "kv://"+c.Endpoints(), client.WithTimeout(timeout), client.WithBlock())
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { kv.Close() })
+	kv := c.Client(client.WithTimeout(timeout), client.WithBlock())
 	keys := c.fill(kv, "first")
 	began := time.Now()
 	remove(t, kv, keys)

@@ -4,11 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 	"sync/atomic"
 	"testing"
 
 	"github.com/ringfort/ringfort/client"
+	"github.com/ringfort/ringfort/tests/harness"
 )
 
 // application is a user that may read all keys and write under its own prefix.
@@ -24,13 +24,6 @@ func (a *application) prefix() string { return "drill-" + a.name + "/" }
 
 func (a *application) record(n int64) (key, value string) {
 	return fmt.Sprintf("%s%09d", a.prefix(), n), fmt.Sprint("record ", n, " of ", a.name)
-}
-
-func (a *application) connect(t *testing.T, endpoints []string) *client.Client {
-	c, err := client.Open(t.Context(), "kv://"+strings.Join(endpoints, ","), a.options...)
-	must(t, err)
-	t.Cleanup(func() { must(t, c.Close()) })
-	return c
 }
 
 // write adds records until ctx ends.
@@ -51,7 +44,7 @@ func (a *application) write(ctx context.Context, t *testing.T, c *client.Client)
 func (a *application) check(t *testing.T, c *client.Client) {
 	var found int64
 	for item, err := range c.Scan(t.Context(), client.Prefix(a.prefix()), client.ByKey()) {
-		must(t, err)
+		harness.Check(t, err)
 		if key, value := a.record(found); item.Key != key || string(item.Value) != value {
 			t.Fatalf("found %s = %q, want %s = %q", item.Key, item.Value, key, value)
 		}
@@ -64,7 +57,7 @@ func (a *application) check(t *testing.T, c *client.Client) {
 	t.Logf("%s found all of its %d acknowledged records", a.name, want)
 	key, value := a.record(want)
 	_, err := c.Put(t.Context(), key, []byte(value))
-	must(t, err)
+	harness.Check(t, err)
 	if _, err := c.Put(t.Context(), "elsewhere", nil); !errors.Is(err, client.ErrDenied) {
 		t.Errorf("%s wrote outside its prefix: %v", a.name, err)
 	}

@@ -31,7 +31,7 @@ func startSeaweedFS(t *testing.T) (env []string) {
 	}
 	dir, id, secret := t.TempDir(), rand.Text(), rand.Text()
 	identities := fmt.Appendf(nil, `{"identities":[{"name":"drill","credentials":[{"accessKey":%q,"secretKey":%q}],"actions":["Admin"]}]}`, id, secret)
-	must(t, os.WriteFile(dir+"/s3.json", identities, 0o600))
+	harness.Check(t, os.WriteFile(dir+"/s3.json", identities, 0o600))
 	args := []string{
 		"-logtostderr", "server", "-dir=.", "-ip=127.0.0.1", "-ip.bind=127.0.0.1", "-master.telemetry=false", "-master.telemetry.url=",
 		"-master.volumeSizeLimitMB=1024", "-volume.max=32", "-filer.localSocket=filer.sock",

@@ -303,7 +303,7 @@ func TestCrashAtAFailpoint(t *testing.T) {
 			if code := victim.ended(t); code != faults.ExitCode {
 				t.Errorf("exit code %d, want %d", code, faults.ExitCode)
 			}
-			c = healthy(t)
+			c = c.restarted()
 			c.served()
 			c.mustReadAll(string(at))
 		})

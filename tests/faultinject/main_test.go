@@ -1,14 +1,9 @@
 package faultinject
 
 import (
-	"context"
 	"errors"
-	"flag"
-	"fmt"
 	"net/http"
 	"os"
-	"path/filepath"
-	"strings"
 	"testing"
 	"time"
 
@@ -24,63 +19,7 @@ import (
 // run this have other work.
 const timeout = 60 * time.Second
 
-// theCluster is the one that all tests of this package share, one after the other.
-var theCluster struct {
-	*local.Cluster
-	config local.Config
-}
-
-func TestMain(m *testing.M) {
-	flag.Parse()
-	os.Exit(run(m))
-}
-
-func run(m *testing.M) int {
-	home, err := os.MkdirTemp("", "ringfort-faultinject-")
-	if err != nil {
-		fmt.Fprintln(os.Stderr, err)
-		return 1
-	}
-	defer os.RemoveAll(home)
-	binary := filepath.Join(home, "kvnode")
-	if err := harness.Build(home, "", "cmd/kvnode"); err != nil {
-		fmt.Fprintln(os.Stderr, err)
-		return 1
-	}
-	if theCluster.Cluster, err = local.At(filepath.Join(home, "cluster")); err != nil {
-		fmt.Fprintln(os.Stderr, err)
-		return 1
-	}
-	theCluster.config = local.Config{
-		Nodes: 3, Binary: binary, FirstPort: 26401, NodeFlags: []string{"--fault-injection"},
-	}
-	ctx, cancel := context.WithTimeout(context.Background(), 2*timeout)
-	defer cancel()
-	defer func() {
-		down, cancel := context.WithTimeout(context.Background(), timeout)
-		defer cancel()
-		if _, err := theCluster.Down(down, true); err != nil {
-			fmt.Fprintln(os.Stderr, err)
-		}
-	}()
-	if _, err := theCluster.Up(ctx, theCluster.config); err != nil {
-		fmt.Fprintln(os.Stderr, err)
-		return 1
-	}
-	code := m.Run()
-	if code != 0 {
-		printLogs()
-	}
-	return code
-}
-
-// printLogs shows what the nodes had to say, since their directory is removed.
-func printLogs() {
-	for _, name := range []string{"n1", "n2", "n3"} {
-		raw, _ := os.ReadFile(theCluster.LogPath(name))
-		fmt.Fprintf(os.Stderr, "%s:\n%s\n", name, raw[max(0, len(raw)-20_000):])
-	}
-}
+func TestMain(m *testing.M) { os.Exit(harness.Main(m)) }
 
 // node is one of the three and how to break it.
 type node struct {
@@ -93,32 +32,35 @@ func (n node) peer() faults.Peer { return faults.Peer{Address: n.Address, Gossip
 
 // cluster is what a test has of the cluster.
 type cluster struct {
-	t     *testing.T
-	nodes []node
-	kv    *client.Client
+	processes *harness.Cluster
+	t         *testing.T
+	nodes     []node
+	kv        *client.Client
 }
 
-// healthy returns the cluster, all nodes up and without faults; the next test finds it
-// so too.
+// healthy starts three nodes without faults.
 func healthy(t *testing.T) *cluster {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), 2*timeout)
-	defer cancel()
-	if _, err := theCluster.Up(ctx, theCluster.config); err != nil {
-		t.Fatal(err)
-	}
-	statuses, err := theCluster.Status(ctx)
-	if err != nil {
-		t.Fatal(err)
-	}
-	c := &cluster{t: t}
+	return connect(t, harness.New(t, t.TempDir(), local.Config{Nodes: 3, FirstPort: 26401, NodeFlags: []string{"--fault-injection"}}))
+}
+
+// restarted starts the nodes that have ended.
+func (c *cluster) restarted() *cluster {
+	c.t.Helper()
+	c.processes.Apply(local.Config{})
+	return connect(c.t, c.processes)
+}
+
+func connect(t *testing.T, processes *harness.Cluster) *cluster {
+	t.Helper()
+	statuses, err := processes.Status(t.Context())
+	harness.Check(t, err)
+	c := &cluster{processes: processes, t: t, kv: processes.Client()}
 	transport := &http.Transport{}
 	t.Cleanup(transport.CloseIdleConnections)
-	var addresses []string
 	for _, s := range statuses {
 		n := node{NodeStatus: s, faults: &faults.Client{Admin: s.AdminAddress, HTTP: &http.Client{Transport: transport, Timeout: 10 * time.Second}}}
 		c.nodes = append(c.nodes, n)
-		addresses = append(addresses, s.Address)
 	}
 	seen := c.status(c.nodes[0])
 	for i := range c.nodes {
@@ -131,19 +73,6 @@ func healthy(t *testing.T) *cluster {
 			t.Fatalf("no gossip address of %s", c.nodes[i].Name)
 		}
 	}
-	t.Cleanup(func() {
-		for _, n := range c.nodes {
-			_, _ = n.faults.Heal(context.Background()) // it may be dead
-		}
-	})
-	if c.kv, err = client.Open(ctx, "kv://"+strings.Join(addresses, ",")); err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		if err := c.kv.Close(); err != nil {
-			t.Error(err)
-		}
-	})
 	return c
 }
 

@@ -2,23 +2,59 @@ package harness
 
 import (
 	"fmt"
+	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"sync"
+	"testing"
 )
 
-const module = "github.com/ringfort/ringfort/"
+const module = "github.com/ringfort/ringfort"
 
-// Build builds commands, named as in "cmd/kvnode", into a directory, which is made if
-// it does not exist. With an overlay (go help build) some source files are replaced by
-// others; empty is none. The error has what the compiler says.
-func Build(dir, overlay string, commands ...string) error {
-	args := []string{"build", "-o", dir + string(filepath.Separator)}
-	if overlay != "" {
-		args = append(args, "-overlay", overlay)
+// Overlay names a file (see go help build) that replaces source files of the programs, for mutants.
+var Overlay string
+
+// programs is the directory for today's programs while Main runs.
+var programs string
+
+var buildPrograms = sync.OnceValue(func() error { return Build(programs, "cmd/kvnode", "cmd/kvctl") })
+
+// Main runs the tests of a package that uses Program, and returns their exit code.
+func Main(m *testing.M) int {
+	var err error
+	if programs, err = os.MkdirTemp("", "ringfort-programs-"); err != nil {
+		fmt.Fprintln(os.Stderr, err)
+		return 1
+	}
+	defer os.RemoveAll(programs)
+	return m.Run()
+}
+
+// Program returns the path of today's kvnode or kvctl. The first call builds both, so that a suite
+// whose tests are skipped builds nothing.
+func Program(t testing.TB, name string) string {
+	t.Helper()
+	if programs == "" {
+		t.Fatal("the package's TestMain must call harness.Main")
+	}
+	Check(t, buildPrograms())
+	return filepath.Join(programs, name)
+}
+
+// Build builds commands, named as in "cmd/kvnode", into a directory, which it creates. It builds in
+// the main module, so that modules of tests need not have the programs' dependencies.
+func Build(dir string, commands ...string) error {
+	root, err := exec.Command("go", "list", "-m", "-f", "{{.Dir}}", module).Output()
+	if err != nil {
+		return fmt.Errorf("find the main module: %w", err)
+	}
+	args := []string{"build", "-C", strings.TrimSpace(string(root)), "-o", dir + string(filepath.Separator)}
+	if Overlay != "" {
+		args = append(args, "-overlay", Overlay)
 	}
 	for _, c := range commands {
-		args = append(args, module+c)
+		args = append(args, "./"+c)
 	}
 	if out, err := exec.Command("go", args...).CombinedOutput(); err != nil {
 		return fmt.Errorf("go build: %w\n%s", err, out)
@@ -35,15 +71,14 @@ type Release struct {
 // Releases lists all releases, oldest first.
 var Releases = []Release{{"29ead54", 1}, {"5cb3364", 2}, {"c907879", 3}}
 
-// Build builds the release's kvnode from the Git history into dir, which it creates.
-func (r Release) Build(dir string) error {
-	gitDir, err := exec.Command("git", "rev-parse", "--absolute-git-dir").Output()
-	if err != nil {
-		return fmt.Errorf("find the history: %w", err)
+// Build builds the release's kvnode from the Git history and returns its path.
+func (r Release) Build(t testing.TB) string {
+	t.Helper()
+	const script = `git=$(git rev-parse --absolute-git-dir) && mkdir "$1/source" && cd "$1/source" &&
+		git --git-dir "$git" archive "$0" | tar -x && go build -o ../ ./cmd/kvnode`
+	dir := t.TempDir()
+	if out, err := exec.Command("sh", "-c", script, r.Commit, dir).CombinedOutput(); err != nil {
+		t.Fatalf("build release %s (a shallow clone needs git fetch --unshallow): %v\n%s", r.Commit, err, out)
 	}
-	script := `mkdir -p "$2/source" && cd "$2/source" && git --git-dir "$1" archive "$0" | tar -x && go build -o ../ ./cmd/kvnode`
-	if out, err := exec.Command("sh", "-c", script, r.Commit, strings.TrimSpace(string(gitDir)), dir).CombinedOutput(); err != nil {
-		return fmt.Errorf("build %s: %w\n%s", r.Commit, err, out)
-	}
-	return nil
+	return filepath.Join(dir, "kvnode")
 }

@@ -29,3 +29,11 @@ func Eventually(t testing.TB, what string, within time.Duration, is func() bool)
 func Pause(ctx context.Context, d time.Duration) bool {
 	return clock.Sleep(ctx, d) == nil
 }
+
+// Check ends the test if there is an error.
+func Check(t testing.TB, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}

@@ -38,10 +38,10 @@ type node struct {
 	pid int
 }
 
-func startNode(t *testing.T, bin string) *node {
+func startNode(t *testing.T) *node {
 	dir := t.TempDir()
 	args := append([]string{
-		filepath.Join(bin, "kvnode"), "--name", "n1", "--data-dir", filepath.Join(dir, "data"),
+		harness.Program(t, "kvnode"), "--name", "n1", "--data-dir", filepath.Join(dir, "data"),
 		"--listen", address(grpcPort), "--gossip-listen", address(gossipPort), "--admin-listen", address(adminPort),
 		"--http-listen", address(httpPort), "--redis-listen", address(redisPort), "--redis-cluster-listen", address(redisClusterPort),
 	}, strings.Fields(*nodeFlags)...)
@@ -67,9 +67,9 @@ func startNode(t *testing.T, bin string) *node {
 			t.Logf("the node's log ends with:\n%s", log[max(0, len(log)-2000):])
 		}
 	})
+	operator := harness.NewOperator(t, func() ([]string, error) { return []string{address(grpcPort)}, nil })
 	harness.Eventually(t, "a cluster is formed", time.Minute, func() bool {
-		init := exec.CommandContext(t.Context(), filepath.Join(bin, "kvctl"), "cluster", "init", "--shards", "6", "--replication-factor", "1")
-		code := harness.Start(init, []string{"HOME=" + dir, "RINGFORT_ENDPOINTS=" + address(grpcPort)}).Wait().Code
+		code := operator.Kvctl("cluster", "init", "--shards", "6", "--replication-factor", "1").Code
 		return code == 0 || code == 4
 	})
 	return &node{t, cmd.Process.Pid}

@@ -10,6 +10,7 @@ import (
 	"net"
 	"net/http"
 	"net/url"
+	"os"
 	"regexp"
 	"slices"
 	"strings"
@@ -38,13 +39,11 @@ type connection struct {
 	kind kind
 }
 
+func TestMain(m *testing.M) { os.Exit(harness.Main(m)) }
+
 func TestANodeSurvivesStalledAndGreedyClients(t *testing.T) {
 	if *conns == 0 {
 		t.Skip("it runs only with -overload.conns")
-	}
-	bin := t.TempDir()
-	if err := harness.Build(bin, "", "cmd/kvnode", "cmd/kvctl"); err != nil {
-		t.Fatal(err)
 	}
 	if *seed == 0 {
 		*seed = rand.Uint64()
@@ -62,23 +61,23 @@ func TestANodeSurvivesStalledAndGreedyClients(t *testing.T) {
 	}
 	rand.New(rand.NewPCG(*seed, 0)).Shuffle(len(all), func(i, j int) { all[i], all[j] = all[j], all[i] })
 	t.Run("all", func(t *testing.T) {
-		if reached := overload(t, bin, all); !reached && *conns >= 500 {
+		if reached := overload(t, all); !reached && *conns >= 500 {
 			t.Error("the clients never reached the node's limit, so the run shows nothing")
 		}
 	})
-	t.Run("long-transaction", func(t *testing.T) { longTransaction(t, bin) })
+	t.Run("long-transaction", func(t *testing.T) { longTransaction(t) })
 	for _, p := range ports {
 		for _, k := range p.kinds {
 			if *each && p.port != redisClusterPort { // it differs from the plain port only in its redirects
-				t.Run(p.name+"-"+k.name, func(t *testing.T) { overload(t, bin, plan(p.port, k)) })
+				t.Run(p.name+"-"+k.name, func(t *testing.T) { overload(t, plan(p.port, k)) })
 			}
 		}
 	}
 }
 
 // A transaction that only computes cannot be timed in virtual time.
-func longTransaction(t *testing.T, bin string) {
-	startNode(t, bin)
+func longTransaction(t *testing.T) {
+	startNode(t)
 	raw, err := new(net.Dialer).DialContext(t.Context(), "tcp", address(redisPort))
 	if err != nil {
 		t.Fatal(err)
@@ -99,8 +98,8 @@ func longTransaction(t *testing.T, bin string) {
 }
 
 // overload reports whether the connections took the node to its limit.
-func overload(t *testing.T, bin string, connections []connection) bool {
-	n := startNode(t, bin)
+func overload(t *testing.T, connections []connection) bool {
+	n := startNode(t)
 	var running sync.WaitGroup
 	defer running.Wait()
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)

@@ -27,7 +27,7 @@ type node struct {
 
 // cluster is all of them; they end with the test.
 type cluster struct {
-	*harness.Cluster
+	*harness.Supervised
 	t     *testing.T
 	r     *rand.Rand
 	nodes []*node
@@ -41,8 +41,8 @@ type cluster struct {
 func newCluster(t *testing.T, r *rand.Rand) *cluster {
 	t.Helper()
 	c := &cluster{t: t, r: r}
-	c.Cluster = harness.New(t, harness.Config{
-		Bin: home, Dir: home, FirstPort: 26601, Nodes: nodeCount, Init: []string{"--shards", fmt.Sprint(shards)},
+	c.Supervised = harness.Supervise(t, harness.Config{
+		Dir: home, FirstPort: 26601, Nodes: nodeCount, Init: []string{"--shards", fmt.Sprint(shards)},
 		// Small enough that logs are cut, and state flushed, many times in a run.
 		Flags: []string{"--flush-interval", "2s", "--log-bytes-per-shard", "1MiB", "--max-log-bytes", "64MiB"},
 		Prepare: func(_ int, dir string) {

@@ -25,7 +25,7 @@ var (
 // roleVariable tells the test binary that it is in a mount namespace of its own.
 const roleVariable = "RINGFORT_POWER_TEST_INSIDE"
 
-// home is where binaries, images and logs are.
+// home is where images and logs are.
 var home string
 
 func TestMain(m *testing.M) {
@@ -41,12 +41,12 @@ func TestMain(m *testing.M) {
 
 func prepare(m *testing.M) int {
 	var err error
-	if home, err = os.MkdirTemp("", "ringfort-power-"); err == nil {
-		err = build()
+	if home, err = os.MkdirTemp("", "ringfort-power-"); err == nil && *mutantWanted != "" {
+		harness.Overlay, err = overlay(*mutantWanted)
 	}
 	code := 1
 	if err == nil {
-		code = m.Run()
+		code = harness.Main(m)
 	} else {
 		fmt.Fprintln(os.Stderr, err)
 	}
@@ -68,17 +68,6 @@ var mutants = map[string]mutant{
 	"nosync": {"raftstore/logstore/writer.go", "\t\thow = pebble.Sync\n", "\t\thow = pebble.NoSync\n"},
 	// One in eight writes of the log is not; the next one's sync makes it good.
 	"nosync8": {"raftstore/logstore/writer.go", "\t\thow = pebble.Sync\n", "\t\tif d.syncs.Load()%8 != 7 {\n\t\t\thow = pebble.Sync\n\t\t}\n"},
-}
-
-func build() error {
-	replaced := ""
-	if *mutantWanted != "" {
-		var err error
-		if replaced, err = overlay(*mutantWanted); err != nil {
-			return err
-		}
-	}
-	return harness.Build(home, replaced, "cmd/kvnode", "cmd/kvctl")
 }
 
 // overlay is a file for go build that has it read a broken copy of one source file.

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/ringfort/ringfort/cluster/local"
+	"github.com/ringfort/ringfort/tests/harness"
 )
 
 // TestBackupsRestoreWhole restores the backups of each release, plain and encrypted: the newest
@@ -34,13 +35,13 @@ func TestBackupsRestoreWhole(t *testing.T) {
 			from := []string{"--from", filepath.Join(dir, location)}
 			for point, at := range points {
 				t.Run(release+"/"+location+"/"+point, func(t *testing.T) {
-					c := start(t, t.TempDir(), local.Config{Nodes: 1, Shards: 2})
-					c.must(slices.Concat([]string{"backup", "verify", "--read"}, from)...)
+					c := harness.New(t, t.TempDir(), local.Config{Nodes: 1, Shards: 2})
+					c.Must(0, slices.Concat([]string{"backup", "verify", "--read"}, from)...)
 					// No transaction was in progress at these points, so there is nothing to say about one.
-					if r := c.kvctl(slices.Concat([]string{"backup", "restore"}, from, key, at)...); r.Code != 0 || strings.Contains(r.Stderr, "transaction") {
+					if r := c.Kvctl(slices.Concat([]string{"backup", "restore"}, from, key, at)...); r.Code != 0 || strings.Contains(r.Stderr, "transaction") {
 						t.Fatal(r)
 					}
-					got, want := c.must("scan", "-o", "ndjson"), readFile(t, filepath.Join(dir, point+".ndjson"))
+					got, want := c.Must(0, "scan", "-o", "ndjson").Stdout, readFile(t, filepath.Join(dir, point+".ndjson"))
 					if !slices.EqualFunc(parseItems(t, got), parseItems(t, want), item.restores) {
 						t.Errorf("restored:\n%.40v\nwant:\n%.40v", parseItems(t, got), parseItems(t, want))
 					}
@@ -60,7 +61,7 @@ type item struct {
 // restores allows for the delay of the write that sets a restored key's remaining TTL.
 func (i item) restores(original item) bool {
 	return i.Key == original.Key && i.Value == original.Value && i.Base64 == original.Base64 &&
-		i.Expires.Sub(original.Expires).Abs() < timeout
+		i.Expires.Sub(original.Expires).Abs() < 2*time.Minute
 }
 
 func parseItems(t *testing.T, lines string) (items []item) {

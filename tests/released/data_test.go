@@ -12,7 +12,10 @@ import (
 
 	"github.com/ringfort/ringfort/cluster/local"
 	"github.com/ringfort/ringfort/internal/testcert"
+	"github.com/ringfort/ringfort/tests/harness"
 )
+
+func TestMain(m *testing.M) { os.Exit(harness.Main(m)) }
 
 // TestDataOpensWhole starts today's nodes on what released builds left in their data
 // directories: each key has its value, version and deadline, and counters go on.
@@ -31,8 +34,8 @@ func TestDataOpensWhole(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
-			c := start(t, dir, local.Config{})
-			kvctl := c.must
+			c := harness.New(t, dir, local.Config{})
+			kvctl := func(args ...string) string { return c.Must(0, args...).Stdout }
 			// The nodes were killed behind one more write, whose version is not in the list.
 			if got := kvctl("get", "user/60"); filepath.Base(name) == "three" && got != "last\n" {
 				t.Errorf("the last acknowledged write is gone: user/60 is %q", got)
@@ -64,9 +67,9 @@ func without(lines, key string) string {
 }
 
 // checkAccess checks that the recorded users and roles are present and enforced.
-func checkAccess(t *testing.T, c *cluster, name string) {
+func checkAccess(t *testing.T, c *harness.Cluster, name string) {
 	for _, kind := range []string{"user", "role"} {
-		if got, want := c.must(kind, "list", "-o", "json"), readFile(t, name+"."+kind+".json"); got != want {
+		if got, want := c.Must(0, kind, "list", "-o", "json").Stdout, readFile(t, name+"."+kind+".json"); got != want {
 			t.Errorf("%s list:\n%s\nwant:\n%s", kind, got, want)
 		}
 	}
@@ -75,7 +78,7 @@ func checkAccess(t *testing.T, c *cluster, name string) {
 		user, key string
 		code      int
 	}{{"reader", "user/01", 0}, {"reader", "counter", denied}, {"former", "user/01", denied}} {
-		if r := c.kvctl("get", tc.key, "--certs", filepath.Join(c.certs, "..", tc.user)); r.Code != tc.code {
+		if r := c.Kvctl("get", tc.key, "--certs", filepath.Join(c.Certs(), "..", tc.user)); r.Code != tc.code {
 			t.Errorf("want exit code %d: %v", tc.code, r)
 		}
 	}

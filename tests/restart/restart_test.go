@@ -2,22 +2,17 @@ package restart
 
 import (
 	"context"
-	"encoding/json"
 	"flag"
 	"fmt"
 	"math"
 	"math/rand/v2"
 	"os"
-	"os/exec"
-	"path/filepath"
-	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
 
-	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/cluster/local"
 	"github.com/ringfort/ringfort/tests/harness"
 )
@@ -39,12 +34,12 @@ const (
 
 // cluster is three nodes under load.
 type cluster struct {
-	*local.Cluster
+	*harness.Cluster
 	t       *testing.T
-	bin     string
-	cfg     local.Config
 	written atomic.Int64
 }
+
+func TestMain(m *testing.M) { os.Exit(harness.Main(m)) }
 
 func TestRollingRestartsUnderLoadFailNoWrite(t *testing.T) {
 	if *rounds == 0 {
@@ -56,7 +51,7 @@ func TestRollingRestartsUnderLoadFailNoWrite(t *testing.T) {
 	first, names := random.IntN(len(procedures)), []string{"n1", "n2", "n3"}
 	for round := 0; round < *rounds && !t.Failed(); round++ {
 		random.Shuffle(len(names), func(i, j int) { names[i], names[j] = names[j], names[i] })
-		harness.Eventually(t, "the cluster is healthy", stepTimeout, c.healthy)
+		harness.Eventually(t, "the cluster is healthy", stepTimeout, c.Healthy)
 		began, procedure := time.Now(), (first+round)%len(procedures)
 		procedures[procedure](names)
 		t.Logf("seed %d, round %d, procedure %d: restarted %v in %s; %d writes so far",
@@ -68,24 +63,21 @@ func TestRollingRestartsUnderLoadFailNoWrite(t *testing.T) {
 func (c *cluster) pacedByStatus(names []string) {
 	for _, name := range names {
 		c.restart(name)
-		c.await(name, c.healthy)
+		c.await(name, c.Healthy)
 	}
 }
 
 func (c *cluster) pacedByNode(names []string) {
 	for _, name := range names {
 		c.restart(name)
-		env := "RINGFORT_NODE_ADMIN_LISTEN=" + c.adminAddress(name)
-		c.await(name, func() bool { return c.kvctl([]string{env}, "node", "ready", "--local", "--caught-up").Code == 0 })
+		c.await(name, func() bool { return c.CaughtUp(name) })
 	}
 }
 
 // pacedByLocal stops a node first, because kvctl local restarts them too quickly to need snapshots.
 func (c *cluster) pacedByLocal(names []string) {
 	c.stop(names[0])
-	if r := c.kvctl(nil, "local", "restart", "--all", "--dir", c.Dir(), "--timeout", stepTimeout.String()); r.Code != 0 {
-		c.t.Fatal(r)
-	}
+	c.Must(0, "local", "restart", "--all", "--dir", c.Dir(), "--timeout", stepTimeout.String())
 }
 
 // await polls a check as the manual's loops do.
@@ -97,18 +89,16 @@ func (c *cluster) await(name string, check func() bool) {
 // wantSteadyHealth fails if the status finds a lagging replica although all nodes stay up.
 func (c *cluster) wantSteadyHealth() {
 	for range 20 {
-		if r := c.kvctl(nil, "cluster", "status", "-o", "json"); strings.Contains(r.Stdout, "replica_lagging") {
+		if r := c.Kvctl("cluster", "status", "-o", "json"); strings.Contains(r.Stdout, "replica_lagging") {
 			c.t.Fatalf("a replica lags again: %v", r)
 		}
 		harness.Pause(c.t.Context(), 250*time.Millisecond)
 	}
 }
 
-func (c *cluster) healthy() bool { return c.kvctl(nil, "cluster", "status", "--check").Code == 0 }
-
 func (c *cluster) restart(name string) {
 	c.stop(name)
-	if err := c.Restart(c.t.Context(), c.cfg, name); err != nil {
+	if err := c.Restart(c.t.Context(), local.Config{}, name); err != nil {
 		c.t.Fatal(err)
 	}
 }
@@ -127,21 +117,8 @@ func (c *cluster) stop(name string) {
 
 // logOfDataShard returns the highest last index and the lowest first index of the running replicas.
 func (c *cluster) logOfDataShard() (last, first uint64) {
-	var status struct {
-		Shards []struct {
-			Replicas []struct {
-				State string
-				First uint64 `json:"first_index"`
-				Last  uint64 `json:"last_index"`
-			}
-		}
-	}
-	r := c.kvctl(nil, "cluster", "status", "-o", "json")
-	if err := json.Unmarshal([]byte(r.Stdout), &status); err != nil {
-		c.t.Fatal(err, r)
-	}
 	first = math.MaxUint64
-	for _, replica := range status.Shards[0].Replicas {
+	for _, replica := range c.DataShards()[0].Replicas {
 		if replica.State != "" {
 			last, first = max(last, replica.Last), min(first, replica.First)
 		}
@@ -149,60 +126,14 @@ func (c *cluster) logOfDataShard() (last, first uint64) {
 	return last, first
 }
 
-func (c *cluster) adminAddress(name string) string {
-	nodes, err := c.Status(c.t.Context())
-	if err != nil {
-		c.t.Fatal(err)
-	}
-	return nodes[slices.IndexFunc(nodes, func(n local.NodeStatus) bool { return n.Name == name })].AdminAddress
-}
-
-func (c *cluster) endpoints() string {
-	endpoints, err := c.Endpoints()
-	if err != nil {
-		c.t.Fatal(err)
-	}
-	return strings.Join(endpoints, ",")
-}
-
-func (c *cluster) kvctl(env []string, args ...string) harness.Result {
-	cmd := exec.CommandContext(c.t.Context(), filepath.Join(c.bin, "kvctl"), args...)
-	return harness.Start(cmd, append(env, "HOME="+c.bin, "XDG_CONFIG_HOME="+c.bin, "RINGFORT_ENDPOINTS="+c.endpoints())).Wait()
-}
-
 func start(t *testing.T) *cluster {
-	c := &cluster{t: t, bin: t.TempDir()}
-	err := harness.Build(c.bin, "", "cmd/kvnode", "cmd/kvctl")
-	if err == nil {
-		c.Cluster, err = local.At(t.TempDir())
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		ctx, cancel := context.WithTimeout(context.Background(), stepTimeout)
-		defer cancel()
-		if t.Failed() {
-			_ = c.Logs(ctx, os.Stderr, local.LogOptions{Tail: 60})
-		}
-		if _, err := c.Down(ctx, true); err != nil {
-			t.Errorf("end of the cluster: %v", err)
-		}
-	})
-	c.cfg = local.Config{Nodes: 3, Shards: 1, Binary: filepath.Join(c.bin, "kvnode"), FirstPort: *firstPort,
-		NodeFlags: []string{"--snapshot-rate", snapshotRate, "--log-bytes-per-shard", "4MiB", "--flush-interval", "1s"}}
-	if _, err := c.Up(t.Context(), c.cfg); err != nil {
-		t.Fatal(err)
-	}
-	return c
+	return &cluster{t: t, Cluster: harness.New(t, t.TempDir(), local.Config{Nodes: 3, Shards: 1, FirstPort: *firstPort,
+		NodeFlags: []string{"--snapshot-rate", snapshotRate, "--log-bytes-per-shard", "4MiB", "--flush-interval", "1s"}})}
 }
 
 // saturate loads the bulk, and then has writers send each put as soon as the last has returned.
 func (c *cluster) saturate() (end func()) {
-	kv, err := client.Open(c.t.Context(), "kv://"+c.endpoints())
-	if err != nil {
-		c.t.Fatal(err)
-	}
+	kv := c.Client()
 	random, value := rand.NewChaCha8([32]byte{}), make([]byte, bulkValueBytes)
 	for i := range bulkValues {
 		_, _ = random.Read(value) // it never fails
@@ -229,8 +160,5 @@ func (c *cluster) saturate() (end func()) {
 	return func() {
 		stop.Store(true)
 		all.Wait()
-		if err := kv.Close(); err != nil {
-			c.t.Error(err)
-		}
 	}
 }

@@ -45,12 +45,7 @@ type timedCall struct {
 	took  time.Duration
 }
 
-func newLoad(t *testing.T, endpoints string, slow *slowCalls) *load {
-	t.Helper()
-	c, err := client.Open(t.Context(), endpoints, client.WithTimeout(callTimeout), client.WithTracer(slow))
-	if err != nil {
-		t.Fatal(err)
-	}
+func newLoad(t *testing.T, c *client.Client) *load {
 	ctx, stop := context.WithCancel(t.Context())
 	l := &load{client: c, stop: stop}
 	for w := range workers {
@@ -181,7 +176,6 @@ func (l *load) check(t *testing.T) {
 	t.Helper()
 	l.stop()
 	l.ends.Wait()
-	defer l.client.Close()
 	for _, err := range l.errors {
 		t.Errorf("a call failed: %v", err)
 	}

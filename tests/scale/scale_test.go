@@ -2,12 +2,9 @@ package scale
 
 import (
 	"cmp"
-	"context"
-	"encoding/json"
 	"flag"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -15,6 +12,7 @@ import (
 
 	"github.com/dustin/go-humanize"
 
+	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/cluster/local"
 	"github.com/ringfort/ringfort/tests/harness"
 )
@@ -31,8 +29,6 @@ var (
 const (
 	// firstPort keeps the nodes away from those of other tests and of users.
 	firstPort = 26301
-	// downTimeout bounds the end of the cluster.
-	downTimeout = 30 * time.Second
 	// calm is how long the load is measured while nothing changes.
 	calm = 20 * time.Second
 	// askEvery keeps the processes that ask for the status from being a load of their own.
@@ -41,71 +37,33 @@ const (
 	repairAfter = "15s"
 )
 
-// cluster is the nodes, and kvctl with them as endpoints.
+func TestMain(m *testing.M) { os.Exit(harness.Main(m)) }
+
+// cluster remembers the moves that have been reported.
 type cluster struct {
-	*local.Cluster
-	t       *testing.T
-	bin     string
+	*harness.Cluster
 	moves   []time.Time // when each ended
 	counted uint64      // the last event whose bytes were
 }
 
-func (c *cluster) kvctl(args ...string) harness.Result {
-	c.t.Helper()
-	endpoints, err := c.Endpoints()
-	if err != nil {
-		c.t.Fatal(err)
-	}
-	return harness.Start(exec.CommandContext(c.t.Context(), filepath.Join(c.bin, "kvctl"), args...),
-		[]string{"HOME=" + c.bin, "RINGFORT_ENDPOINTS=" + strings.Join(endpoints, ",")}).Wait()
-}
-
-func (c *cluster) must(args ...string) string {
-	c.t.Helper()
-	r := c.kvctl(args...)
-	if r.Code != 0 {
-		c.t.Fatal(r)
-	}
-	return r.Stdout
-}
-
 // today is so many nodes of today's build.
-func (c *cluster) today(nodes int) local.Config {
-	return local.Config{Nodes: nodes, Binary: filepath.Join(c.bin, "kvnode"), FirstPort: firstPort, NodeFlags: []string{"--repair-after", repairAfter, "--snapshot-rate", *rate}}
-}
-
-// firstRelease is so many nodes of that build.
-func (c *cluster) firstRelease(nodes int) local.Config {
-	c.t.Helper()
-	dir := c.t.TempDir()
-	if err := harness.Releases[0].Build(dir); err != nil {
-		c.t.Fatal(err)
-	}
-	return local.Config{Nodes: nodes, Binary: filepath.Join(dir, "kvnode"), FirstPort: firstPort}
-}
-
-func (c *cluster) up(cfg local.Config) {
-	c.t.Helper()
-	if _, err := c.Up(c.t.Context(), cfg); err != nil {
-		c.t.Fatal(err)
-	}
+func today(t *testing.T, nodes int) local.Config {
+	return local.Config{Nodes: nodes, Binary: harness.Program(t, "kvnode"), FirstPort: firstPort, NodeFlags: []string{"--repair-after", repairAfter, "--snapshot-rate", *rate}}
 }
 
 // upgrade restarts one node after the other with today's build.
 func (c *cluster) upgrade() {
-	c.t.Helper()
-	if err := c.RollingRestart(c.t.Context(), c.today(0)); err != nil {
-		c.t.Fatal(err)
-	}
-	c.must("cluster", "upgrade", "finish")
+	c.T.Helper()
+	harness.Check(c.T, c.RollingRestart(c.T.Context(), today(c.T, 0)))
+	c.Must(0, "cluster", "upgrade", "finish")
 }
 
 // awaitRest waits until nothing has to move any more.
 func (c *cluster) awaitRest() {
-	c.t.Helper()
+	c.T.Helper()
 	calm := 0
-	harness.Eventually(c.t, "replicas come to rest", 10*time.Minute, func() bool {
-		if r := c.kvctl("cluster", "plan", "--watch"); r.Code != 0 || !strings.HasPrefix(r.Stdout, "nothing has to move") || r.Stderr != "" {
+	harness.Eventually(c.T, "replicas come to rest", 10*time.Minute, func() bool {
+		if r := c.Kvctl("cluster", "plan", "--watch"); r.Code != 0 || !strings.HasPrefix(r.Stdout, "nothing has to move") || r.Stderr != "" {
 			calm = 0
 		} else {
 			calm++
@@ -116,20 +74,10 @@ func (c *cluster) awaitRest() {
 
 // shards are those that hold keys.
 func (c *cluster) shards() (ids []string) {
-	c.t.Helper()
-	var status struct {
-		Shards []struct {
-			ID       uint64     `json:"id"`
-			System   bool       `json:"system"`
-			Replicas []struct{} `json:"replicas"`
-		} `json:"shards"`
-	}
-	if err := json.Unmarshal([]byte(c.must("cluster", "status", "-o", "json")), &status); err != nil {
-		c.t.Fatal(err)
-	}
-	for _, s := range status.Shards {
+	c.T.Helper()
+	for _, s := range c.Shards() {
 		if len(s.Replicas) != 3 {
-			c.t.Errorf("shard %d has %d replicas", s.ID, len(s.Replicas))
+			c.T.Errorf("shard %d has %d replicas", s.ID, len(s.Replicas))
 		}
 		if !s.System {
 			ids = append(ids, fmt.Sprint(s.ID))
@@ -140,15 +88,13 @@ func (c *cluster) shards() (ids []string) {
 
 // newlyMoved is the replicas that have moved since the last call, and what was sent of their data.
 func (c *cluster) newlyMoved() string {
-	c.t.Helper()
+	c.T.Helper()
 	var events []struct {
 		Number, Bytes uint64
 		Kind          string
 		Time          time.Time
 	}
-	if err := json.Unmarshal([]byte(c.must("cluster", "events", "-o", "json")), &events); err != nil {
-		c.t.Fatal(err)
-	}
+	c.JSON(&events, "cluster", "events")
 	sum, replicas := uint64(0), 0
 	for _, e := range events {
 		if e.Number > c.counted {
@@ -169,36 +115,13 @@ func TestScale(t *testing.T) {
 	if !*wanted {
 		t.Skip("it takes minutes: make scale-demo")
 	}
-	c := &cluster{t: t, bin: t.TempDir()}
-	if err := harness.Build(c.bin, "", "cmd/kvnode", "cmd/kvctl"); err != nil {
-		t.Fatal(err)
-	}
-	var err error
-	dir := cmp.Or(*keep, t.TempDir())
-	if err := os.MkdirAll(dir, 0o755); err != nil {
-		t.Fatal(err)
-	}
-	if c.Cluster, err = local.At(filepath.Join(dir, "cluster")); err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		ctx, cancel := context.WithTimeout(context.Background(), downTimeout)
-		defer cancel()
-		if _, err := c.Down(ctx, *keep == ""); err != nil {
-			t.Error(err)
-		}
-	})
+	dir, cfg := cmp.Or(*keep, t.TempDir()), today(t, 3)
 	if *upgrade {
-		c.up(c.firstRelease(3))
-	} else {
-		c.up(c.today(3))
+		cfg.Binary, cfg.NodeFlags = harness.Releases[0].Build(t), nil
 	}
-	c.must("import", *file)
-	endpoints, err := c.Endpoints()
-	if err != nil {
-		t.Fatal(err)
-	}
-	l := newLoad(t, "kv://"+strings.Join(endpoints, ","), slowCallsIn(t, dir))
+	c := &cluster{Cluster: harness.New(t, filepath.Join(dir, "cluster"), cfg)}
+	c.Must(0, "import", *file)
+	l := newLoad(t, c.Client(client.WithTimeout(callTimeout), client.WithTracer(slowCallsIn(t, dir))))
 	step := func(name string, do func()) {
 		began := time.Now()
 		do()
@@ -217,21 +140,21 @@ func TestScale(t *testing.T) {
 	}
 	step("after", func() { harness.Pause(t.Context(), calm) })
 	l.check(t)
-	c.must("cluster", "status", "--check")
-	c.must("cluster", "verify")
-	c.must("import", "--verify-only", *file)
+	c.Must(0, "cluster", "status", "--check")
+	c.Agree()
+	c.Must(0, "import", "--verify-only", *file)
 	if got := len(c.shards()); got != 6 {
 		t.Errorf("%d shards, want 6", got)
 	}
-	t.Logf("events:\n%s", c.must("cluster", "events"))
+	t.Logf("events:\n%s", c.Must(0, "cluster", "events").Stdout)
 }
 
 // changeNodes has the cluster grow, shrink, and heal.
 func changeNodes(t *testing.T, c *cluster, step func(name string, do func())) {
-	step("from 3 nodes to 5", func() { c.up(c.today(5)); c.awaitRest() })
+	step("from 3 nodes to 5", func() { c.Apply(today(t, 5)); c.awaitRest() })
 	step("drain and remove n1", func() {
-		c.must("node", "drain", "n1")
-		c.must("node", "remove", "n1")
+		c.Must(0, "node", "drain", "n1")
+		c.Must(0, "node", "remove", "n1")
 		if _, err := c.Stop(t.Context(), "n1"); err != nil {
 			t.Error(err)
 		}
@@ -242,7 +165,7 @@ func changeNodes(t *testing.T, c *cluster, step func(name string, do func())) {
 			t.Error(err)
 		}
 		harness.Eventually(t, "n2 is replaced", 5*time.Minute, func() bool {
-			return harness.Pause(t.Context(), askEvery) && c.kvctl("cluster", "status", "--check").Code == 0
+			return harness.Pause(t.Context(), askEvery) && c.Healthy()
 		})
 		c.awaitRest()
 	})
@@ -253,7 +176,7 @@ func changeShards(t *testing.T, c *cluster, step func(name string, do func())) {
 	step("split every shard twice", func() {
 		for range 2 {
 			for _, id := range c.shards() {
-				c.must("shard", "split", id)
+				c.Must(0, "shard", "split", id)
 			}
 		}
 		c.awaitRest()
@@ -265,7 +188,7 @@ func changeShards(t *testing.T, c *cluster, step func(name string, do func())) {
 		for range 2 {
 			ids := c.shards() // in the order of their slots
 			for i := 0; i < len(ids); i += 2 {
-				c.must("shard", "merge", ids[i])
+				c.Must(0, "shard", "merge", ids[i])
 			}
 		}
 		c.awaitRest()

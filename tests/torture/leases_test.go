@@ -8,6 +8,7 @@ import (
 
 	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/tests/fault"
+	"github.com/ringfort/ringfort/tests/harness"
 	"github.com/ringfort/ringfort/tests/workload"
 )
 
@@ -16,7 +17,7 @@ import (
 func TestRealProcessesServeNoStaleHits(t *testing.T) {
 	rep, err := Run(t.Context(), Options{
 		Nodes: 4, Shards: 2, Duration: *length, Seed: *seed, Leases: true, MinHits: 1 << 30, Workloads: []string{workload.Cache},
-		Dir: t.TempDir(), Binary: binary, FirstPort: firstPort,
+		Dir: t.TempDir(), Binary: harness.Program(t, "kvnode"), FirstPort: firstPort,
 	})
 	if err != nil {
 		t.Fatal(err)

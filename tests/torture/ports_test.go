@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/ringfort/ringfort/tests/fault"
+	"github.com/ringfort/ringfort/tests/harness"
 	"github.com/ringfort/ringfort/tests/history"
 )
 
@@ -15,7 +16,7 @@ func TestRealProcessesAreLinearizableThroughAllPorts(t *testing.T) {
 	rep, err := Run(t.Context(), Options{
 		Nodes: 3, Shards: 3, Duration: *length, Seed: *seed, Via: PortNames(), Workers: 4, AtOnce: 2,
 		Faults: []fault.Kind{fault.Kill, fault.Pause, fault.Reset, fault.Transfer, fault.Split},
-		Dir:    t.TempDir(), Binary: binary, FirstPort: firstPort,
+		Dir:    t.TempDir(), Binary: harness.Program(t, "kvnode"), FirstPort: firstPort,
 	})
 	if err != nil {
 		t.Fatal(err)

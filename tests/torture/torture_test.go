@@ -2,9 +2,7 @@ package torture
 
 import (
 	"flag"
-	"fmt"
 	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -16,9 +14,7 @@ import (
 // firstPort keeps the nodes away from those of other tests and of users.
 const firstPort = 26901
 
-// binary is the kvnode that TestMain builds, or finds built.
 var (
-	binary  string
 	overlay = flag.String("torture.overlay", "", "overlay file that kvnode is built with, for mutants")
 	seed    = flag.Uint64("torture.seed", 1, "seed of the run of real processes")
 	length  = flag.Duration("torture.duration", 12*time.Second, "how long faults strike in the run of real processes")
@@ -26,28 +22,14 @@ var (
 
 func TestMain(m *testing.M) {
 	flag.Parse()
-	os.Exit(withBinary(m))
-}
-
-func withBinary(m *testing.M) int {
-	dir, err := os.MkdirTemp("", "ringfort-torture-test-")
-	if err != nil {
-		fmt.Fprintln(os.Stderr, err)
-		return 1
-	}
-	defer os.RemoveAll(dir)
-	binary = filepath.Join(dir, "kvnode")
-	if err := harness.Build(dir, *overlay, "cmd/kvnode"); err != nil {
-		fmt.Fprintln(os.Stderr, err)
-		return 1
-	}
-	return m.Run()
+	harness.Overlay = *overlay
+	os.Exit(harness.Main(m))
 }
 
 // A short run of real processes is clean, and had faults, load and checkers.
 func TestRealProcessesKeepTheirPromises(t *testing.T) {
 	rep, err := Run(t.Context(), Options{
-		Nodes: 5, Shards: 4, Duration: *length, Seed: *seed, Dir: t.TempDir(), Binary: binary, FirstPort: firstPort, Note: func(s string) { t.Log(s) },
+		Nodes: 5, Shards: 4, Duration: *length, Seed: *seed, Dir: t.TempDir(), Binary: harness.Program(t, "kvnode"), FirstPort: firstPort, Note: func(s string) { t.Log(s) },
 	})
 	if err != nil {
 		t.Fatal(err)

@@ -1,7 +1,6 @@
 package upgrade
 
 import (
-	"encoding/json"
 	"slices"
 
 	"github.com/ringfort/ringfort/client"
@@ -11,14 +10,11 @@ import (
 // index returns the size of a node's key index, and whether it has yet to cover a replica.
 func (u *upgrade) index(name string) (bytes uint64, indexing bool) {
 	u.t.Helper()
-	r := u.kvctl("node", "status", name, "-o", "json")
 	var status struct {
 		Bytes    uint64 `json:"index_bytes"`
 		Replicas []struct{ Indexing bool }
 	}
-	if err := json.Unmarshal([]byte(r.Stdout), &status); err != nil {
-		u.t.Fatal(err, r)
-	}
+	u.JSON(&status, "node", "status", name)
 	return status.Bytes, slices.ContainsFunc(status.Replicas, func(r struct{ Indexing bool }) bool { return r.Indexing })
 }
 
@@ -48,8 +44,7 @@ func (u *upgrade) wantIndexed(names []string) {
 
 func (u *upgrade) wantFilledInOrder() {
 	u.t.Helper()
-	c := u.open()
-	defer c.Close()
+	c := u.Client()
 	var got, want []string
 	for i := range filled {
 		want = append(want, fillKey(i))

@@ -2,7 +2,6 @@ package upgrade
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"math"
 	"math/rand/v2"
@@ -16,7 +15,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/cluster/local"
 	"github.com/ringfort/ringfort/shardmap"
 	"github.com/ringfort/ringfort/tests/harness"
@@ -34,10 +32,10 @@ const (
 
 // upgrade is one upgrade of a cluster.
 type upgrade struct {
-	t       *testing.T
-	cluster *local.Cluster
-	older   string // the kvnode of the release
-	kills   bool   // nodes are killed, and not stopped
+	*harness.Cluster
+	t     *testing.T
+	older string // the kvnode of the release
+	kills bool   // nodes are killed, and not stopped
 }
 
 func TestEachReleaseIsUpgraded(t *testing.T) {
@@ -47,11 +45,7 @@ func TestEachReleaseIsUpgraded(t *testing.T) {
 	}
 	for _, release := range releases {
 		t.Run(release.Commit, func(t *testing.T) {
-			dir := t.TempDir()
-			if err := release.Build(dir); err != nil {
-				t.Fatal(err)
-			}
-			older := filepath.Join(dir, "kvnode")
+			older := release.Build(t)
 			if *rounds == 0 {
 				start(t, older, false).run(release.Level, rand.New(rand.NewPCG(*seedWanted, 0)))
 			}
@@ -66,43 +60,43 @@ func TestEachReleaseIsUpgraded(t *testing.T) {
 
 // run upgrades the cluster from a level to the newest one.
 func (u *upgrade) run(level int, r *rand.Rand) {
-	t := u.t
+	t, today := u.t, harness.Program(u.t, "kvnode")
 	u.fill()
 	finishLoad := u.load(r)
 	names := []string{"n1", "n2", "n3"}
 	r.Shuffle(len(names), func(i, j int) { names[i], names[j] = names[j], names[i] })
-	u.replace(names[0], today())
-	u.replace(names[1], today())
-	u.kvctl("cluster", "upgrade").Wants(t, fmt.Sprintf("%s .* %d .* runs an older build", names[2], level),
+	u.replace(names[0], today)
+	u.replace(names[1], today)
+	u.Kvctl("cluster", "upgrade").Wants(t, fmt.Sprintf("%s .* %d .* runs an older build", names[2], level),
 		fmt.Sprintf("has level %d. Disabled until level %d: .*request IDs", level, shardmap.NewestLevel))
 	for _, leader := range names[1:] { // of today's build, then of the release
 		harness.Eventually(t, leader+" leads the system shard", stepTimeout, func() bool {
-			return u.kvctl("cluster", "move-leader", "1", "--to", leader).Code == 0
+			return u.Kvctl("cluster", "move-leader", "1", "--to", leader).Code == 0
 		})
-		if r := u.kvctl("cluster", "upgrade", "finish"); r.Code != 4 || !strings.Contains(r.Stderr, names[2]) {
+		if r := u.Kvctl("cluster", "upgrade", "finish"); r.Code != 4 || !strings.Contains(r.Stderr, names[2]) {
 			t.Fatalf("finished while %s runs the release: %v", names[2], r)
 		}
 	}
 	if level >= shardmap.MembersLevel {
-		u.must("shard", "split", "3", "--timeout", "1m")
-		u.must("shard", "merge", "3", "--timeout", "1m")
+		u.Must(0, "shard", "split", "3", "--timeout", "1m")
+		u.Must(0, "shard", "merge", "3", "--timeout", "1m")
 		u.agree("nodes of both builds split and merged a shard")
 	}
 	u.replace(names[0], u.older) // the way back is open
-	u.replace(names[0], today())
-	u.replace(names[2], today())
+	u.replace(names[0], today)
+	u.replace(names[2], today)
 	u.wantNoIndex(names)
-	u.must("cluster", "upgrade", "finish")
-	u.kvctl("cluster", "upgrade").Wants(t, fmt.Sprintf("has level %d, the highest", shardmap.NewestLevel))
+	u.Must(0, "cluster", "upgrade", "finish")
+	u.Kvctl("cluster", "upgrade").Wants(t, fmt.Sprintf("has level %d, the highest", shardmap.NewestLevel))
 	u.wantIndexed(names)
 	u.agree("the upgrade is finished")
 
-	u.up(4)
+	u.Apply(local.Config{Nodes: 4})
 	harness.Eventually(t, "replicas are moved to n4", stepTimeout, func() bool {
-		return regexp.MustCompile(`(?m)^n4\t.*\tserving\t[1-9]`).MatchString(u.kvctl("cluster", "nodes", "-o", "raw").Stdout)
+		return regexp.MustCompile(`(?m)^n4\t.*\tserving\t[1-9]`).MatchString(u.Kvctl("cluster", "nodes", "-o", "raw").Stdout)
 	})
 	u.agree("replicas were moved")
-	u.must("shard", "split", "2")
+	u.Must(0, "shard", "split", "2")
 	u.agree("a shard was split")
 	finishLoad()
 	u.wantIndexed(names)
@@ -112,36 +106,9 @@ func (u *upgrade) run(level int, r *rand.Rand) {
 }
 
 func start(t *testing.T, older string, kills bool) *upgrade {
-	c, err := local.At(t.TempDir())
-	if err != nil {
-		t.Fatal(err)
-	}
-	u := &upgrade{t: t, cluster: c, older: older, kills: kills}
-	t.Cleanup(func() {
-		ctx, cancel := context.WithTimeout(context.Background(), stepTimeout)
-		defer cancel()
-		if t.Failed() {
-			_ = c.Logs(ctx, os.Stderr, local.LogOptions{Tail: 60})
-		}
-		if _, err := c.Down(ctx, true); err != nil {
-			t.Errorf("end of the cluster: %v", err)
-		}
-	})
 	flags := []string{"--log-bytes-per-shard", "64KiB", "--flush-interval", "1s"} // so that snapshots are needed
-	if _, err := c.Up(t.Context(), local.Config{Nodes: 3, Shards: 3, Binary: u.older, FirstPort: firstPort, NodeFlags: flags}); err != nil {
-		t.Fatal(err)
-	}
-	return u
-}
-
-// up grows the cluster with nodes of today's build.
-func (u *upgrade) up(nodes int) {
-	u.t.Helper()
-	ctx, cancel := context.WithTimeout(u.t.Context(), stepTimeout)
-	defer cancel()
-	if _, err := u.cluster.Up(ctx, local.Config{Nodes: nodes, Binary: today(), FirstPort: firstPort}); err != nil {
-		u.t.Fatal(err)
-	}
+	c := harness.New(t, t.TempDir(), local.Config{Nodes: 3, Shards: 3, Binary: older, FirstPort: firstPort, NodeFlags: flags})
+	return &upgrade{Cluster: c, t: t, older: older, kills: kills}
 }
 
 // replace has a node go on with another build, which gets a snapshot from the others, and
@@ -152,9 +119,9 @@ func (u *upgrade) replace(name, binary string) {
 	defer cancel()
 	var err error
 	if u.kills {
-		err = u.cluster.Kill(ctx, name)
+		err = u.Kill(ctx, name)
 	} else {
-		_, err = u.cluster.Stop(ctx, name)
+		_, err = u.Stop(ctx, name)
 	}
 	if err != nil {
 		u.t.Fatal(err)
@@ -163,7 +130,7 @@ func (u *upgrade) replace(name, binary string) {
 	for had := end; had.last >= end.first; end = u.logs(name) {
 		u.fill()
 	}
-	if err := u.cluster.RollingRestart(ctx, local.Config{Binary: binary, FirstPort: firstPort}, name); err != nil {
+	if err := u.RollingRestart(ctx, local.Config{Binary: binary, FirstPort: firstPort}, name); err != nil {
 		u.t.Fatal(err)
 	}
 	u.agree(fmt.Sprintf("%s runs %s", name, binary))
@@ -175,22 +142,8 @@ type span struct{ first, last uint64 }
 // logs is the span that all replicas of shard 2 have but that of one node.
 func (u *upgrade) logs(without string) span {
 	u.t.Helper()
-	r := u.kvctl("cluster", "status", "-o", "json")
-	var status struct {
-		Shards []struct {
-			ID       int
-			Replicas []struct {
-				Node  string
-				First uint64 `json:"first_index"`
-				Last  uint64 `json:"last_index"`
-			}
-		}
-	}
-	if err := json.Unmarshal([]byte(r.Stdout), &status); err != nil {
-		u.t.Fatal(err, r)
-	}
 	all := span{last: math.MaxUint64}
-	for _, shard := range status.Shards {
+	for _, shard := range u.DataShards() {
 		for _, replica := range shard.Replicas {
 			if shard.ID == 2 && replica.Node != without {
 				all = span{max(all.first, replica.First), min(all.last, replica.Last)}
@@ -202,40 +155,10 @@ func (u *upgrade) logs(without string) span {
 
 func (u *upgrade) agree(after string) {
 	u.t.Helper()
-	if r := u.kvctl("cluster", "verify", "--timeout", "1m"); r.Code != 0 || strings.Contains(r.Stdout, "key index") {
+	if r := u.Kvctl("cluster", "verify", "--timeout", "1m"); r.Code != 0 || strings.Contains(r.Stdout, "key index") {
 		u.t.Fatalf("after %s: %v", after, r)
 	}
 	u.t.Logf("%s, and replicas are equal", after)
-}
-
-func (u *upgrade) kvctl(args ...string) harness.Result {
-	u.t.Helper()
-	endpoints, err := u.cluster.Endpoints()
-	if err != nil {
-		u.t.Fatal(err)
-	}
-	cmd := exec.CommandContext(u.t.Context(), filepath.Join(home, "kvctl"), args...) // of today
-	return harness.Start(cmd, []string{"HOME=" + home, "RINGFORT_ENDPOINTS=" + strings.Join(endpoints, ",")}).Wait()
-}
-
-func (u *upgrade) must(args ...string) {
-	u.t.Helper()
-	if r := u.kvctl(args...); r.Code != 0 {
-		u.t.Fatal(r)
-	}
-}
-
-func (u *upgrade) open() *client.Client {
-	u.t.Helper()
-	endpoints, err := u.cluster.Endpoints()
-	if err != nil {
-		u.t.Fatal(err)
-	}
-	c, err := client.Open(u.t.Context(), "kv://"+strings.Join(endpoints, ","))
-	if err != nil {
-		u.t.Fatal(err)
-	}
-	return c
 }
 
 func fillKey(i int) string { return fmt.Sprintf("filled/%d", i) }
@@ -244,7 +167,7 @@ func fillValue(i int) string { return strings.Repeat(fmt.Sprint(i, " "), 4000) }
 
 func (u *upgrade) fill() {
 	u.t.Helper()
-	c := u.open()
+	c := u.Client()
 	defer c.Close()
 	for i := range filled {
 		if _, err := c.Put(u.t.Context(), fillKey(i), []byte(fillValue(i))); err != nil {
@@ -255,8 +178,7 @@ func (u *upgrade) fill() {
 
 func (u *upgrade) wantFilled() {
 	u.t.Helper()
-	c := u.open()
-	defer c.Close()
+	c := u.Client()
 	for i := range filled {
 		if got, err := c.Get(u.t.Context(), fillKey(i)); err != nil || string(got.Value) != fillValue(i) {
 			u.t.Errorf("%s has %d bytes, %v", fillKey(i), len(got.Value), err)
@@ -270,10 +192,8 @@ func (u *upgrade) load(r *rand.Rand) (finish func()) {
 	var running sync.WaitGroup
 	var all []*model.Worker
 	for i := range workers {
-		c := u.open()
-		u.t.Cleanup(func() { _ = c.Close() })
 		w := model.New(model.Options{
-			Name: fmt.Sprint("w", i), Client: c, Rand: rand.New(rand.NewPCG(r.Uint64(), 0)),
+			Name: fmt.Sprint("w", i), Client: u.Client(), Rand: rand.New(rand.NewPCG(r.Uint64(), 0)),
 			Now: func() time.Duration { return time.Since(began) }, Honest: true,
 		})
 		all = append(all, w)
@@ -305,17 +225,13 @@ func (u *upgrade) load(r *rand.Rand) (finish func()) {
 // olderMayNotJoin has a new node run the release, and wants it to be told why it stays out.
 func (u *upgrade) olderMayNotJoin() {
 	u.t.Helper()
-	endpoints, err := u.cluster.Endpoints()
-	if err != nil {
-		u.t.Fatal(err)
-	}
 	dir := u.t.TempDir()
 	log, err := os.Create(filepath.Join(dir, "log"))
 	if err != nil {
 		u.t.Fatal(err)
 	}
 	defer log.Close()
-	cmd := exec.CommandContext(u.t.Context(), u.older, "--name", "old", "--data-dir", filepath.Join(dir, "data"), "--join", endpoints[0],
+	cmd := exec.CommandContext(u.t.Context(), u.older, "--name", "old", "--data-dir", filepath.Join(dir, "data"), "--join", u.Node("n1").Address,
 		"--listen", "127.0.0.1:0", "--gossip-listen", "127.0.0.1:0")
 	cmd.Stdout, cmd.Stderr = log, log
 	if err := cmd.Start(); err != nil {
@@ -332,13 +248,13 @@ func (u *upgrade) olderMayNotJoin() {
 // refusesOlder wants the release not to open what a finished upgrade has left.
 func (u *upgrade) refusesOlder(name string) {
 	u.t.Helper()
-	if _, err := u.cluster.Stop(u.t.Context(), name); err != nil {
+	if _, err := u.Stop(u.t.Context(), name); err != nil {
 		u.t.Fatal(err)
 	}
-	r := harness.Start(exec.CommandContext(u.t.Context(), u.older, "--name", name, "--data-dir", u.cluster.DataDir(name),
+	r := harness.Start(exec.CommandContext(u.t.Context(), u.older, "--name", name, "--data-dir", u.DataDir(name),
 		"--listen", "127.0.0.1:0", "--gossip-listen", "127.0.0.1:0"), nil).Wait()
 	if r.Code != 5 || !strings.Contains(r.Stderr, "format 6") {
 		u.t.Errorf("the release on a finished upgrade's data: %v", r)
 	}
-	u.up(0)
+	u.Apply(local.Config{})
 }

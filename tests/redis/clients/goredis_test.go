@@ -24,9 +24,9 @@ func TestGoRedis(t *testing.T) {
 
 func TestGoRedisWithTLSAndToken(t *testing.T) {
 	c := testbed.StartRingfort(t, true)
-	c.Kvctl("role", "set", "application", "--read-all", "--write", "plain:", "--write", "cluster:")
-	c.Kvctl("user", "set", "application", "--roles", "application")
-	token := strings.TrimSpace(c.Kvctl("user", "token", "application"))
+	c.Must(0, "role", "set", "application", "--read-all", "--write", "plain:", "--write", "cluster:")
+	c.Must(0, "user", "set", "application", "--roles", "application")
+	token := strings.TrimSpace(c.Must(0, "user", "token", "application").Stdout)
 	authority, err := os.ReadFile(filepath.Join(c.Certs(), certs.AuthorityFile))
 	if err != nil {
 		t.Fatal(err)

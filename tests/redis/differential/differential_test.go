@@ -11,6 +11,7 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/ringfort/ringfort/tests/harness"
 	"github.com/ringfort/ringfort/tests/redis/internal/testbed"
 )
 
@@ -24,7 +25,7 @@ const (
 	sessionsPerRound = 12
 )
 
-func TestMain(m *testing.M) { os.Exit(testbed.Main(m)) }
+func TestMain(m *testing.M) { os.Exit(harness.Main(m)) }
 
 // run is one comparison of the two servers.
 type run struct {
