@@ -147,6 +147,8 @@ const (
 	IndexLevel = 4
 	// EphemeralLevel is needed for ephemeral keys.
 	EphemeralLevel = 4
+	// RangeLevel verifies and backs up a shard in slot ranges.
+	RangeLevel = 4
 	// NewestLevel is the highest that this build knows.
 	NewestLevel = 4
 )

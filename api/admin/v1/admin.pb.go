@@ -4367,8 +4367,12 @@ type VerifyReplicaRequest struct {
 	Id []byte `protobuf:"bytes,2,opt,name=id,proto3" json:"id,omitempty"`
 	// Limits how fast the replica is read; 0 means no limit.
 	BytesPerSecond uint64 `protobuf:"varint,3,opt,name=bytes_per_second,json=bytesPerSecond,proto3" json:"bytes_per_second,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// If range_bytes is not 0, the replica hashes only the shard's metadata and the slots from
+	// from_slot up to the one in which it has read that many bytes. It requires cluster version 4.
+	FromSlot      uint32 `protobuf:"varint,4,opt,name=from_slot,json=fromSlot,proto3" json:"from_slot,omitempty"`
+	RangeBytes    uint64 `protobuf:"varint,5,opt,name=range_bytes,json=rangeBytes,proto3" json:"range_bytes,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *VerifyReplicaRequest) Reset() {
@@ -4422,6 +4426,20 @@ func (x *VerifyReplicaRequest) GetBytesPerSecond() uint64 {
 	return 0
 }
 
+func (x *VerifyReplicaRequest) GetFromSlot() uint32 {
+	if x != nil {
+		return x.FromSlot
+	}
+	return 0
+}
+
+func (x *VerifyReplicaRequest) GetRangeBytes() uint64 {
+	if x != nil {
+		return x.RangeBytes
+	}
+	return 0
+}
+
 type VerifyReplicaResponse struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Stage   VerifyStage            `protobuf:"varint,1,opt,name=stage,proto3,enum=admin.v1.VerifyStage" json:"stage,omitempty"`
@@ -4434,7 +4452,10 @@ type VerifyReplicaResponse struct {
 	Keys  uint64 `protobuf:"varint,6,opt,name=keys,proto3" json:"keys,omitempty"`
 	Bytes uint64 `protobuf:"varint,7,opt,name=bytes,proto3" json:"bytes,omitempty"`
 	// With HASHED: the node's key index was found damaged and is being rebuilt. The hash is valid.
-	IndexDamaged  bool `protobuf:"varint,8,opt,name=index_damaged,json=indexDamaged,proto3" json:"index_damaged,omitempty"`
+	IndexDamaged bool `protobuf:"varint,8,opt,name=index_damaged,json=indexDamaged,proto3" json:"index_damaged,omitempty"`
+	// With HASHED: the slot after the last one that was hashed, and the slot after the shard's last.
+	NextSlot      uint32 `protobuf:"varint,9,opt,name=next_slot,json=nextSlot,proto3" json:"next_slot,omitempty"`
+	EndSlot       uint32 `protobuf:"varint,10,opt,name=end_slot,json=endSlot,proto3" json:"end_slot,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4523,6 +4544,20 @@ func (x *VerifyReplicaResponse) GetIndexDamaged() bool {
 		return x.IndexDamaged
 	}
 	return false
+}
+
+func (x *VerifyReplicaResponse) GetNextSlot() uint32 {
+	if x != nil {
+		return x.NextSlot
+	}
+	return 0
+}
+
+func (x *VerifyReplicaResponse) GetEndSlot() uint32 {
+	if x != nil {
+		return x.EndSlot
+	}
+	return 0
 }
 
 type ProposeVerifyRequest struct {
@@ -4622,7 +4657,11 @@ type Verification struct {
 	UnixUs    uint64 `protobuf:"varint,3,opt,name=unix_us,json=unixUs,proto3" json:"unix_us,omitempty"`
 	Different bool   `protobuf:"varint,4,opt,name=different,proto3" json:"different,omitempty"`
 	// The nodes whose replicas differ from the majority; empty if no majority agrees.
-	SuspectNodes  []string `protobuf:"bytes,5,rep,name=suspect_nodes,json=suspectNodes,proto3" json:"suspect_nodes,omitempty"`
+	SuspectNodes []string `protobuf:"bytes,5,rep,name=suspect_nodes,json=suspectNodes,proto3" json:"suspect_nodes,omitempty"`
+	// When the first slot range was compared, if the comparison ran in the background.
+	BeganUnixUs uint64 `protobuf:"varint,6,opt,name=began_unix_us,json=beganUnixUs,proto3" json:"began_unix_us,omitempty"`
+	// The number of bytes that the largest replica has hashed.
+	Bytes         uint64 `protobuf:"varint,7,opt,name=bytes,proto3" json:"bytes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4692,6 +4731,90 @@ func (x *Verification) GetSuspectNodes() []string {
 	return nil
 }
 
+func (x *Verification) GetBeganUnixUs() uint64 {
+	if x != nil {
+		return x.BeganUnixUs
+	}
+	return 0
+}
+
+func (x *Verification) GetBytes() uint64 {
+	if x != nil {
+		return x.Bytes
+	}
+	return 0
+}
+
+// VerificationPass is a comparison of a shard that has covered some of its slots so far.
+type VerificationPass struct {
+	state       protoimpl.MessageState `protogen:"open.v1"`
+	Shard       uint64                 `protobuf:"varint,1,opt,name=shard,proto3" json:"shard,omitempty"`
+	BeganUnixUs uint64                 `protobuf:"varint,2,opt,name=began_unix_us,json=beganUnixUs,proto3" json:"began_unix_us,omitempty"`
+	// The first slot that has not been compared.
+	NextSlot      uint32                      `protobuf:"varint,3,opt,name=next_slot,json=nextSlot,proto3" json:"next_slot,omitempty"`
+	Replicas      []*VerificationPass_Replica `protobuf:"bytes,4,rep,name=replicas,proto3" json:"replicas,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *VerificationPass) Reset() {
+	*x = VerificationPass{}
+	mi := &file_admin_v1_admin_proto_msgTypes[61]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *VerificationPass) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*VerificationPass) ProtoMessage() {}
+
+func (x *VerificationPass) ProtoReflect() protoreflect.Message {
+	mi := &file_admin_v1_admin_proto_msgTypes[61]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use VerificationPass.ProtoReflect.Descriptor instead.
+func (*VerificationPass) Descriptor() ([]byte, []int) {
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{61}
+}
+
+func (x *VerificationPass) GetShard() uint64 {
+	if x != nil {
+		return x.Shard
+	}
+	return 0
+}
+
+func (x *VerificationPass) GetBeganUnixUs() uint64 {
+	if x != nil {
+		return x.BeganUnixUs
+	}
+	return 0
+}
+
+func (x *VerificationPass) GetNextSlot() uint32 {
+	if x != nil {
+		return x.NextSlot
+	}
+	return 0
+}
+
+func (x *VerificationPass) GetReplicas() []*VerificationPass_Replica {
+	if x != nil {
+		return x.Replicas
+	}
+	return nil
+}
+
 type RecordVerificationRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Verifications []*Verification        `protobuf:"bytes,1,rep,name=verifications,proto3" json:"verifications,omitempty"`
@@ -4701,7 +4824,7 @@ type RecordVerificationRequest struct {
 
 func (x *RecordVerificationRequest) Reset() {
 	*x = RecordVerificationRequest{}
-	mi := &file_admin_v1_admin_proto_msgTypes[61]
+	mi := &file_admin_v1_admin_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4713,7 +4836,7 @@ func (x *RecordVerificationRequest) String() string {
 func (*RecordVerificationRequest) ProtoMessage() {}
 
 func (x *RecordVerificationRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[61]
+	mi := &file_admin_v1_admin_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4726,7 +4849,7 @@ func (x *RecordVerificationRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordVerificationRequest.ProtoReflect.Descriptor instead.
 func (*RecordVerificationRequest) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{61}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *RecordVerificationRequest) GetVerifications() []*Verification {
@@ -4744,7 +4867,7 @@ type RecordVerificationResponse struct {
 
 func (x *RecordVerificationResponse) Reset() {
 	*x = RecordVerificationResponse{}
-	mi := &file_admin_v1_admin_proto_msgTypes[62]
+	mi := &file_admin_v1_admin_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4756,7 +4879,7 @@ func (x *RecordVerificationResponse) String() string {
 func (*RecordVerificationResponse) ProtoMessage() {}
 
 func (x *RecordVerificationResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[62]
+	mi := &file_admin_v1_admin_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4769,7 +4892,7 @@ func (x *RecordVerificationResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordVerificationResponse.ProtoReflect.Descriptor instead.
 func (*RecordVerificationResponse) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{62}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{63}
 }
 
 type RebuildReplicaRequest struct {
@@ -4784,7 +4907,7 @@ type RebuildReplicaRequest struct {
 
 func (x *RebuildReplicaRequest) Reset() {
 	*x = RebuildReplicaRequest{}
-	mi := &file_admin_v1_admin_proto_msgTypes[63]
+	mi := &file_admin_v1_admin_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4796,7 +4919,7 @@ func (x *RebuildReplicaRequest) String() string {
 func (*RebuildReplicaRequest) ProtoMessage() {}
 
 func (x *RebuildReplicaRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[63]
+	mi := &file_admin_v1_admin_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4809,7 +4932,7 @@ func (x *RebuildReplicaRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RebuildReplicaRequest.ProtoReflect.Descriptor instead.
 func (*RebuildReplicaRequest) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{63}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *RebuildReplicaRequest) GetShard() uint64 {
@@ -4842,7 +4965,7 @@ type RebuildReplicaResponse struct {
 
 func (x *RebuildReplicaResponse) Reset() {
 	*x = RebuildReplicaResponse{}
-	mi := &file_admin_v1_admin_proto_msgTypes[64]
+	mi := &file_admin_v1_admin_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4854,7 +4977,7 @@ func (x *RebuildReplicaResponse) String() string {
 func (*RebuildReplicaResponse) ProtoMessage() {}
 
 func (x *RebuildReplicaResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[64]
+	mi := &file_admin_v1_admin_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4867,7 +4990,7 @@ func (x *RebuildReplicaResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RebuildReplicaResponse.ProtoReflect.Descriptor instead.
 func (*RebuildReplicaResponse) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{64}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *RebuildReplicaResponse) GetRecord() *v1.ShardRecord {
@@ -4875,6 +4998,75 @@ func (x *RebuildReplicaResponse) GetRecord() *v1.ShardRecord {
 		return x.Record
 	}
 	return nil
+}
+
+type VerificationPass_Replica struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Id    uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
+	// Of all ranges so far.
+	Hash          uint64 `protobuf:"fixed64,2,opt,name=hash,proto3" json:"hash,omitempty"`
+	Keys          uint64 `protobuf:"varint,3,opt,name=keys,proto3" json:"keys,omitempty"`
+	Bytes         uint64 `protobuf:"varint,4,opt,name=bytes,proto3" json:"bytes,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *VerificationPass_Replica) Reset() {
+	*x = VerificationPass_Replica{}
+	mi := &file_admin_v1_admin_proto_msgTypes[68]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *VerificationPass_Replica) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*VerificationPass_Replica) ProtoMessage() {}
+
+func (x *VerificationPass_Replica) ProtoReflect() protoreflect.Message {
+	mi := &file_admin_v1_admin_proto_msgTypes[68]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use VerificationPass_Replica.ProtoReflect.Descriptor instead.
+func (*VerificationPass_Replica) Descriptor() ([]byte, []int) {
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{61, 0}
+}
+
+func (x *VerificationPass_Replica) GetId() uint64 {
+	if x != nil {
+		return x.Id
+	}
+	return 0
+}
+
+func (x *VerificationPass_Replica) GetHash() uint64 {
+	if x != nil {
+		return x.Hash
+	}
+	return 0
+}
+
+func (x *VerificationPass_Replica) GetKeys() uint64 {
+	if x != nil {
+		return x.Keys
+	}
+	return 0
+}
+
+func (x *VerificationPass_Replica) GetBytes() uint64 {
+	if x != nil {
+		return x.Bytes
+	}
+	return 0
 }
 
 var File_admin_v1_admin_proto protoreflect.FileDescriptor
@@ -5237,11 +5429,14 @@ const file_admin_v1_admin_proto_rawDesc = "" +
 	"\x15TransferLeaderRequest\x12\x14\n" +
 	"\x05shard\x18\x01 \x01(\x04R\x05shard\x12\x17\n" +
 	"\ato_node\x18\x02 \x01(\tR\x06toNode\"\x18\n" +
-	"\x16TransferLeaderResponse\"f\n" +
+	"\x16TransferLeaderResponse\"\xa4\x01\n" +
 	"\x14VerifyReplicaRequest\x12\x14\n" +
 	"\x05shard\x18\x01 \x01(\x04R\x05shard\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\fR\x02id\x12(\n" +
-	"\x10bytes_per_second\x18\x03 \x01(\x04R\x0ebytesPerSecond\"\xf0\x01\n" +
+	"\x10bytes_per_second\x18\x03 \x01(\x04R\x0ebytesPerSecond\x12\x1b\n" +
+	"\tfrom_slot\x18\x04 \x01(\rR\bfromSlot\x12\x1f\n" +
+	"\vrange_bytes\x18\x05 \x01(\x04R\n" +
+	"rangeBytes\"\xa8\x02\n" +
 	"\x15VerifyReplicaResponse\x12+\n" +
 	"\x05stage\x18\x01 \x01(\x0e2\x15.admin.v1.VerifyStageR\x05stage\x12\x17\n" +
 	"\anode_id\x18\x02 \x01(\tR\x06nodeId\x12\x18\n" +
@@ -5250,17 +5445,32 @@ const file_admin_v1_admin_proto_rawDesc = "" +
 	"\x04hash\x18\x05 \x01(\x06R\x04hash\x12\x12\n" +
 	"\x04keys\x18\x06 \x01(\x04R\x04keys\x12\x14\n" +
 	"\x05bytes\x18\a \x01(\x04R\x05bytes\x12#\n" +
-	"\rindex_damaged\x18\b \x01(\bR\findexDamaged\"<\n" +
+	"\rindex_damaged\x18\b \x01(\bR\findexDamaged\x12\x1b\n" +
+	"\tnext_slot\x18\t \x01(\rR\bnextSlot\x12\x19\n" +
+	"\bend_slot\x18\n" +
+	" \x01(\rR\aendSlot\"<\n" +
 	"\x14ProposeVerifyRequest\x12\x14\n" +
 	"\x05shard\x18\x01 \x01(\x04R\x05shard\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\fR\x02id\"\x17\n" +
-	"\x15ProposeVerifyResponse\"\x96\x01\n" +
+	"\x15ProposeVerifyResponse\"\xd0\x01\n" +
 	"\fVerification\x12\x14\n" +
 	"\x05shard\x18\x01 \x01(\x04R\x05shard\x12\x14\n" +
 	"\x05index\x18\x02 \x01(\x04R\x05index\x12\x17\n" +
 	"\aunix_us\x18\x03 \x01(\x04R\x06unixUs\x12\x1c\n" +
 	"\tdifferent\x18\x04 \x01(\bR\tdifferent\x12#\n" +
-	"\rsuspect_nodes\x18\x05 \x03(\tR\fsuspectNodes\"Y\n" +
+	"\rsuspect_nodes\x18\x05 \x03(\tR\fsuspectNodes\x12\"\n" +
+	"\rbegan_unix_us\x18\x06 \x01(\x04R\vbeganUnixUs\x12\x14\n" +
+	"\x05bytes\x18\a \x01(\x04R\x05bytes\"\x82\x02\n" +
+	"\x10VerificationPass\x12\x14\n" +
+	"\x05shard\x18\x01 \x01(\x04R\x05shard\x12\"\n" +
+	"\rbegan_unix_us\x18\x02 \x01(\x04R\vbeganUnixUs\x12\x1b\n" +
+	"\tnext_slot\x18\x03 \x01(\rR\bnextSlot\x12>\n" +
+	"\breplicas\x18\x04 \x03(\v2\".admin.v1.VerificationPass.ReplicaR\breplicas\x1aW\n" +
+	"\aReplica\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x12\n" +
+	"\x04hash\x18\x02 \x01(\x06R\x04hash\x12\x12\n" +
+	"\x04keys\x18\x03 \x01(\x04R\x04keys\x12\x14\n" +
+	"\x05bytes\x18\x04 \x01(\x04R\x05bytes\"Y\n" +
 	"\x19RecordVerificationRequest\x12<\n" +
 	"\rverifications\x18\x01 \x03(\v2\x16.admin.v1.VerificationR\rverifications\"\x1c\n" +
 	"\x1aRecordVerificationResponse\"[\n" +
@@ -5351,7 +5561,7 @@ func file_admin_v1_admin_proto_rawDescGZIP() []byte {
 }
 
 var file_admin_v1_admin_proto_enumTypes = make([]protoimpl.EnumInfo, 4)
-var file_admin_v1_admin_proto_msgTypes = make([]protoimpl.MessageInfo, 67)
+var file_admin_v1_admin_proto_msgTypes = make([]protoimpl.MessageInfo, 69)
 var file_admin_v1_admin_proto_goTypes = []any{
 	(AccessMode)(0),                      // 0: admin.v1.AccessMode
 	(AccessRight)(0),                     // 1: admin.v1.AccessRight
@@ -5418,34 +5628,36 @@ var file_admin_v1_admin_proto_goTypes = []any{
 	(*ProposeVerifyRequest)(nil),         // 62: admin.v1.ProposeVerifyRequest
 	(*ProposeVerifyResponse)(nil),        // 63: admin.v1.ProposeVerifyResponse
 	(*Verification)(nil),                 // 64: admin.v1.Verification
-	(*RecordVerificationRequest)(nil),    // 65: admin.v1.RecordVerificationRequest
-	(*RecordVerificationResponse)(nil),   // 66: admin.v1.RecordVerificationResponse
-	(*RebuildReplicaRequest)(nil),        // 67: admin.v1.RebuildReplicaRequest
-	(*RebuildReplicaResponse)(nil),       // 68: admin.v1.RebuildReplicaResponse
-	nil,                                  // 69: admin.v1.NodeSummary.SharedSettingsEntry
-	nil,                                  // 70: admin.v1.NodeStatusResponse.SharedSettingsEntry
-	(*v1.ShardRecord)(nil),               // 71: kv.v1.ShardRecord
-	(*v1.NodeInfo)(nil),                  // 72: kv.v1.NodeInfo
-	(*TrafficRequest)(nil),               // 73: admin.v1.TrafficRequest
-	(*HistoryRequest)(nil),               // 74: admin.v1.HistoryRequest
-	(*SlowRequestsRequest)(nil),          // 75: admin.v1.SlowRequestsRequest
-	(*CacheLeasesRequest)(nil),           // 76: admin.v1.CacheLeasesRequest
-	(*RecreateShardRequest)(nil),         // 77: admin.v1.RecreateShardRequest
-	(*SetReplicationFactorRequest)(nil),  // 78: admin.v1.SetReplicationFactorRequest
-	(*CreateCutRequest)(nil),             // 79: admin.v1.CreateCutRequest
-	(*ReadCutRequest)(nil),               // 80: admin.v1.ReadCutRequest
-	(*EndCutRequest)(nil),                // 81: admin.v1.EndCutRequest
-	(*MarkRestoreRequest)(nil),           // 82: admin.v1.MarkRestoreRequest
-	(*TrafficResponse)(nil),              // 83: admin.v1.TrafficResponse
-	(*HistoryResponse)(nil),              // 84: admin.v1.HistoryResponse
-	(*SlowRequestsResponse)(nil),         // 85: admin.v1.SlowRequestsResponse
-	(*CacheLeasesResponse)(nil),          // 86: admin.v1.CacheLeasesResponse
-	(*RecreateShardResponse)(nil),        // 87: admin.v1.RecreateShardResponse
-	(*SetReplicationFactorResponse)(nil), // 88: admin.v1.SetReplicationFactorResponse
-	(*CreateCutResponse)(nil),            // 89: admin.v1.CreateCutResponse
-	(*ReadCutResponse)(nil),              // 90: admin.v1.ReadCutResponse
-	(*EndCutResponse)(nil),               // 91: admin.v1.EndCutResponse
-	(*MarkRestoreResponse)(nil),          // 92: admin.v1.MarkRestoreResponse
+	(*VerificationPass)(nil),             // 65: admin.v1.VerificationPass
+	(*RecordVerificationRequest)(nil),    // 66: admin.v1.RecordVerificationRequest
+	(*RecordVerificationResponse)(nil),   // 67: admin.v1.RecordVerificationResponse
+	(*RebuildReplicaRequest)(nil),        // 68: admin.v1.RebuildReplicaRequest
+	(*RebuildReplicaResponse)(nil),       // 69: admin.v1.RebuildReplicaResponse
+	nil,                                  // 70: admin.v1.NodeSummary.SharedSettingsEntry
+	nil,                                  // 71: admin.v1.NodeStatusResponse.SharedSettingsEntry
+	(*VerificationPass_Replica)(nil),     // 72: admin.v1.VerificationPass.Replica
+	(*v1.ShardRecord)(nil),               // 73: kv.v1.ShardRecord
+	(*v1.NodeInfo)(nil),                  // 74: kv.v1.NodeInfo
+	(*TrafficRequest)(nil),               // 75: admin.v1.TrafficRequest
+	(*HistoryRequest)(nil),               // 76: admin.v1.HistoryRequest
+	(*SlowRequestsRequest)(nil),          // 77: admin.v1.SlowRequestsRequest
+	(*CacheLeasesRequest)(nil),           // 78: admin.v1.CacheLeasesRequest
+	(*RecreateShardRequest)(nil),         // 79: admin.v1.RecreateShardRequest
+	(*SetReplicationFactorRequest)(nil),  // 80: admin.v1.SetReplicationFactorRequest
+	(*CreateCutRequest)(nil),             // 81: admin.v1.CreateCutRequest
+	(*ReadCutRequest)(nil),               // 82: admin.v1.ReadCutRequest
+	(*EndCutRequest)(nil),                // 83: admin.v1.EndCutRequest
+	(*MarkRestoreRequest)(nil),           // 84: admin.v1.MarkRestoreRequest
+	(*TrafficResponse)(nil),              // 85: admin.v1.TrafficResponse
+	(*HistoryResponse)(nil),              // 86: admin.v1.HistoryResponse
+	(*SlowRequestsResponse)(nil),         // 87: admin.v1.SlowRequestsResponse
+	(*CacheLeasesResponse)(nil),          // 88: admin.v1.CacheLeasesResponse
+	(*RecreateShardResponse)(nil),        // 89: admin.v1.RecreateShardResponse
+	(*SetReplicationFactorResponse)(nil), // 90: admin.v1.SetReplicationFactorResponse
+	(*CreateCutResponse)(nil),            // 91: admin.v1.CreateCutResponse
+	(*ReadCutResponse)(nil),              // 92: admin.v1.ReadCutResponse
+	(*EndCutResponse)(nil),               // 93: admin.v1.EndCutResponse
+	(*MarkRestoreResponse)(nil),          // 94: admin.v1.MarkRestoreResponse
 }
 var file_admin_v1_admin_proto_depIdxs = []int32{
 	0,  // 0: admin.v1.AccessTable.mode:type_name -> admin.v1.AccessMode
@@ -5464,27 +5676,27 @@ var file_admin_v1_admin_proto_depIdxs = []int32{
 	24, // 13: admin.v1.PlacementPlanResponse.stuck:type_name -> admin.v1.PlacementStep
 	24, // 14: admin.v1.PlacementPlanResponse.moving:type_name -> admin.v1.PlacementStep
 	27, // 15: admin.v1.EventsResponse.events:type_name -> admin.v1.Event
-	71, // 16: admin.v1.MoveReplicaResponse.record:type_name -> kv.v1.ShardRecord
-	71, // 17: admin.v1.SplitShardResponse.record:type_name -> kv.v1.ShardRecord
-	71, // 18: admin.v1.SplitShardResponse.child:type_name -> kv.v1.ShardRecord
-	71, // 19: admin.v1.MergeShardResponse.record:type_name -> kv.v1.ShardRecord
-	72, // 20: admin.v1.InitResponse.nodes:type_name -> kv.v1.NodeInfo
+	73, // 16: admin.v1.MoveReplicaResponse.record:type_name -> kv.v1.ShardRecord
+	73, // 17: admin.v1.SplitShardResponse.record:type_name -> kv.v1.ShardRecord
+	73, // 18: admin.v1.SplitShardResponse.child:type_name -> kv.v1.ShardRecord
+	73, // 19: admin.v1.MergeShardResponse.record:type_name -> kv.v1.ShardRecord
+	74, // 20: admin.v1.InitResponse.nodes:type_name -> kv.v1.NodeInfo
 	40, // 21: admin.v1.ClusterStatusResponse.nodes:type_name -> admin.v1.NodeSummary
 	42, // 22: admin.v1.ClusterStatusResponse.shards:type_name -> admin.v1.ShardSummary
-	72, // 23: admin.v1.NodeSummary.node:type_name -> kv.v1.NodeInfo
+	74, // 23: admin.v1.NodeSummary.node:type_name -> kv.v1.NodeInfo
 	52, // 24: admin.v1.NodeSummary.disk:type_name -> admin.v1.DiskUsage
 	2,  // 25: admin.v1.NodeSummary.unreachable_reason:type_name -> admin.v1.LinkReason
 	41, // 26: admin.v1.NodeSummary.links_down:type_name -> admin.v1.PeerLink
 	51, // 27: admin.v1.NodeSummary.certificate:type_name -> admin.v1.Certificate
-	69, // 28: admin.v1.NodeSummary.shared_settings:type_name -> admin.v1.NodeSummary.SharedSettingsEntry
+	70, // 28: admin.v1.NodeSummary.shared_settings:type_name -> admin.v1.NodeSummary.SharedSettingsEntry
 	2,  // 29: admin.v1.PeerLink.reason:type_name -> admin.v1.LinkReason
-	71, // 30: admin.v1.ShardSummary.record:type_name -> kv.v1.ShardRecord
+	73, // 30: admin.v1.ShardSummary.record:type_name -> kv.v1.ShardRecord
 	43, // 31: admin.v1.ShardSummary.replicas:type_name -> admin.v1.ReplicaStatus
 	64, // 32: admin.v1.ShardSummary.divergence:type_name -> admin.v1.Verification
 	44, // 33: admin.v1.ReplicaStatus.locks:type_name -> admin.v1.LockStatus
 	45, // 34: admin.v1.LockStatus.oldest:type_name -> admin.v1.OldestLock
 	48, // 35: admin.v1.ShardLoadsResponse.shards:type_name -> admin.v1.ShardLoad
-	72, // 36: admin.v1.NodeStatusResponse.node:type_name -> kv.v1.NodeInfo
+	74, // 36: admin.v1.NodeStatusResponse.node:type_name -> kv.v1.NodeInfo
 	43, // 37: admin.v1.NodeStatusResponse.replicas:type_name -> admin.v1.ReplicaStatus
 	53, // 38: admin.v1.NodeStatusResponse.members:type_name -> admin.v1.GossipMember
 	52, // 39: admin.v1.NodeStatusResponse.disk:type_name -> admin.v1.DiskUsage
@@ -5492,79 +5704,80 @@ var file_admin_v1_admin_proto_depIdxs = []int32{
 	51, // 41: admin.v1.NodeStatusResponse.certificate:type_name -> admin.v1.Certificate
 	11, // 42: admin.v1.NodeStatusResponse.refusals:type_name -> admin.v1.AccessRefusal
 	64, // 43: admin.v1.NodeStatusResponse.divergences:type_name -> admin.v1.Verification
-	70, // 44: admin.v1.NodeStatusResponse.shared_settings:type_name -> admin.v1.NodeStatusResponse.SharedSettingsEntry
+	71, // 44: admin.v1.NodeStatusResponse.shared_settings:type_name -> admin.v1.NodeStatusResponse.SharedSettingsEntry
 	3,  // 45: admin.v1.VerifyReplicaResponse.stage:type_name -> admin.v1.VerifyStage
-	64, // 46: admin.v1.RecordVerificationRequest.verifications:type_name -> admin.v1.Verification
-	71, // 47: admin.v1.RebuildReplicaResponse.record:type_name -> kv.v1.ShardRecord
-	36, // 48: admin.v1.Admin.Init:input_type -> admin.v1.InitRequest
-	38, // 49: admin.v1.Admin.ClusterStatus:input_type -> admin.v1.ClusterStatusRequest
-	49, // 50: admin.v1.Admin.NodeStatus:input_type -> admin.v1.NodeStatusRequest
-	46, // 51: admin.v1.Admin.ShardLoads:input_type -> admin.v1.ShardLoadsRequest
-	73, // 52: admin.v1.Admin.Traffic:input_type -> admin.v1.TrafficRequest
-	74, // 53: admin.v1.Admin.History:input_type -> admin.v1.HistoryRequest
-	75, // 54: admin.v1.Admin.SlowRequests:input_type -> admin.v1.SlowRequestsRequest
-	76, // 55: admin.v1.Admin.CacheLeases:input_type -> admin.v1.CacheLeasesRequest
-	54, // 56: admin.v1.Admin.Counters:input_type -> admin.v1.CountersRequest
-	56, // 57: admin.v1.Admin.LogLevel:input_type -> admin.v1.LogLevelRequest
-	58, // 58: admin.v1.Admin.TransferLeader:input_type -> admin.v1.TransferLeaderRequest
-	60, // 59: admin.v1.Admin.VerifyReplica:input_type -> admin.v1.VerifyReplicaRequest
-	62, // 60: admin.v1.Admin.ProposeVerify:input_type -> admin.v1.ProposeVerifyRequest
-	65, // 61: admin.v1.Admin.RecordVerification:input_type -> admin.v1.RecordVerificationRequest
-	67, // 62: admin.v1.Admin.RebuildReplica:input_type -> admin.v1.RebuildReplicaRequest
-	30, // 63: admin.v1.Admin.MoveReplica:input_type -> admin.v1.MoveReplicaRequest
-	32, // 64: admin.v1.Admin.SplitShard:input_type -> admin.v1.SplitShardRequest
-	34, // 65: admin.v1.Admin.MergeShard:input_type -> admin.v1.MergeShardRequest
-	28, // 66: admin.v1.Admin.RemoveNode:input_type -> admin.v1.RemoveNodeRequest
-	18, // 67: admin.v1.Admin.FinishUpgrade:input_type -> admin.v1.FinishUpgradeRequest
-	20, // 68: admin.v1.Admin.DrainNode:input_type -> admin.v1.DrainNodeRequest
-	22, // 69: admin.v1.Admin.PlacementPlan:input_type -> admin.v1.PlacementPlanRequest
-	25, // 70: admin.v1.Admin.Events:input_type -> admin.v1.EventsRequest
-	15, // 71: admin.v1.Admin.RecoverShard:input_type -> admin.v1.RecoverShardRequest
-	77, // 72: admin.v1.Admin.RecreateShard:input_type -> admin.v1.RecreateShardRequest
-	78, // 73: admin.v1.Admin.SetReplicationFactor:input_type -> admin.v1.SetReplicationFactorRequest
-	9,  // 74: admin.v1.Admin.GetAccess:input_type -> admin.v1.GetAccessRequest
-	12, // 75: admin.v1.Admin.SetAccess:input_type -> admin.v1.SetAccessRequest
-	79, // 76: admin.v1.Admin.CreateCut:input_type -> admin.v1.CreateCutRequest
-	80, // 77: admin.v1.Admin.ReadCut:input_type -> admin.v1.ReadCutRequest
-	81, // 78: admin.v1.Admin.EndCut:input_type -> admin.v1.EndCutRequest
-	82, // 79: admin.v1.Admin.MarkRestore:input_type -> admin.v1.MarkRestoreRequest
-	37, // 80: admin.v1.Admin.Init:output_type -> admin.v1.InitResponse
-	39, // 81: admin.v1.Admin.ClusterStatus:output_type -> admin.v1.ClusterStatusResponse
-	50, // 82: admin.v1.Admin.NodeStatus:output_type -> admin.v1.NodeStatusResponse
-	47, // 83: admin.v1.Admin.ShardLoads:output_type -> admin.v1.ShardLoadsResponse
-	83, // 84: admin.v1.Admin.Traffic:output_type -> admin.v1.TrafficResponse
-	84, // 85: admin.v1.Admin.History:output_type -> admin.v1.HistoryResponse
-	85, // 86: admin.v1.Admin.SlowRequests:output_type -> admin.v1.SlowRequestsResponse
-	86, // 87: admin.v1.Admin.CacheLeases:output_type -> admin.v1.CacheLeasesResponse
-	55, // 88: admin.v1.Admin.Counters:output_type -> admin.v1.CountersResponse
-	57, // 89: admin.v1.Admin.LogLevel:output_type -> admin.v1.LogLevelResponse
-	59, // 90: admin.v1.Admin.TransferLeader:output_type -> admin.v1.TransferLeaderResponse
-	61, // 91: admin.v1.Admin.VerifyReplica:output_type -> admin.v1.VerifyReplicaResponse
-	63, // 92: admin.v1.Admin.ProposeVerify:output_type -> admin.v1.ProposeVerifyResponse
-	66, // 93: admin.v1.Admin.RecordVerification:output_type -> admin.v1.RecordVerificationResponse
-	68, // 94: admin.v1.Admin.RebuildReplica:output_type -> admin.v1.RebuildReplicaResponse
-	31, // 95: admin.v1.Admin.MoveReplica:output_type -> admin.v1.MoveReplicaResponse
-	33, // 96: admin.v1.Admin.SplitShard:output_type -> admin.v1.SplitShardResponse
-	35, // 97: admin.v1.Admin.MergeShard:output_type -> admin.v1.MergeShardResponse
-	29, // 98: admin.v1.Admin.RemoveNode:output_type -> admin.v1.RemoveNodeResponse
-	19, // 99: admin.v1.Admin.FinishUpgrade:output_type -> admin.v1.FinishUpgradeResponse
-	21, // 100: admin.v1.Admin.DrainNode:output_type -> admin.v1.DrainNodeResponse
-	23, // 101: admin.v1.Admin.PlacementPlan:output_type -> admin.v1.PlacementPlanResponse
-	26, // 102: admin.v1.Admin.Events:output_type -> admin.v1.EventsResponse
-	16, // 103: admin.v1.Admin.RecoverShard:output_type -> admin.v1.RecoverShardResponse
-	87, // 104: admin.v1.Admin.RecreateShard:output_type -> admin.v1.RecreateShardResponse
-	88, // 105: admin.v1.Admin.SetReplicationFactor:output_type -> admin.v1.SetReplicationFactorResponse
-	10, // 106: admin.v1.Admin.GetAccess:output_type -> admin.v1.GetAccessResponse
-	13, // 107: admin.v1.Admin.SetAccess:output_type -> admin.v1.SetAccessResponse
-	89, // 108: admin.v1.Admin.CreateCut:output_type -> admin.v1.CreateCutResponse
-	90, // 109: admin.v1.Admin.ReadCut:output_type -> admin.v1.ReadCutResponse
-	91, // 110: admin.v1.Admin.EndCut:output_type -> admin.v1.EndCutResponse
-	92, // 111: admin.v1.Admin.MarkRestore:output_type -> admin.v1.MarkRestoreResponse
-	80, // [80:112] is the sub-list for method output_type
-	48, // [48:80] is the sub-list for method input_type
-	48, // [48:48] is the sub-list for extension type_name
-	48, // [48:48] is the sub-list for extension extendee
-	0,  // [0:48] is the sub-list for field type_name
+	72, // 46: admin.v1.VerificationPass.replicas:type_name -> admin.v1.VerificationPass.Replica
+	64, // 47: admin.v1.RecordVerificationRequest.verifications:type_name -> admin.v1.Verification
+	73, // 48: admin.v1.RebuildReplicaResponse.record:type_name -> kv.v1.ShardRecord
+	36, // 49: admin.v1.Admin.Init:input_type -> admin.v1.InitRequest
+	38, // 50: admin.v1.Admin.ClusterStatus:input_type -> admin.v1.ClusterStatusRequest
+	49, // 51: admin.v1.Admin.NodeStatus:input_type -> admin.v1.NodeStatusRequest
+	46, // 52: admin.v1.Admin.ShardLoads:input_type -> admin.v1.ShardLoadsRequest
+	75, // 53: admin.v1.Admin.Traffic:input_type -> admin.v1.TrafficRequest
+	76, // 54: admin.v1.Admin.History:input_type -> admin.v1.HistoryRequest
+	77, // 55: admin.v1.Admin.SlowRequests:input_type -> admin.v1.SlowRequestsRequest
+	78, // 56: admin.v1.Admin.CacheLeases:input_type -> admin.v1.CacheLeasesRequest
+	54, // 57: admin.v1.Admin.Counters:input_type -> admin.v1.CountersRequest
+	56, // 58: admin.v1.Admin.LogLevel:input_type -> admin.v1.LogLevelRequest
+	58, // 59: admin.v1.Admin.TransferLeader:input_type -> admin.v1.TransferLeaderRequest
+	60, // 60: admin.v1.Admin.VerifyReplica:input_type -> admin.v1.VerifyReplicaRequest
+	62, // 61: admin.v1.Admin.ProposeVerify:input_type -> admin.v1.ProposeVerifyRequest
+	66, // 62: admin.v1.Admin.RecordVerification:input_type -> admin.v1.RecordVerificationRequest
+	68, // 63: admin.v1.Admin.RebuildReplica:input_type -> admin.v1.RebuildReplicaRequest
+	30, // 64: admin.v1.Admin.MoveReplica:input_type -> admin.v1.MoveReplicaRequest
+	32, // 65: admin.v1.Admin.SplitShard:input_type -> admin.v1.SplitShardRequest
+	34, // 66: admin.v1.Admin.MergeShard:input_type -> admin.v1.MergeShardRequest
+	28, // 67: admin.v1.Admin.RemoveNode:input_type -> admin.v1.RemoveNodeRequest
+	18, // 68: admin.v1.Admin.FinishUpgrade:input_type -> admin.v1.FinishUpgradeRequest
+	20, // 69: admin.v1.Admin.DrainNode:input_type -> admin.v1.DrainNodeRequest
+	22, // 70: admin.v1.Admin.PlacementPlan:input_type -> admin.v1.PlacementPlanRequest
+	25, // 71: admin.v1.Admin.Events:input_type -> admin.v1.EventsRequest
+	15, // 72: admin.v1.Admin.RecoverShard:input_type -> admin.v1.RecoverShardRequest
+	79, // 73: admin.v1.Admin.RecreateShard:input_type -> admin.v1.RecreateShardRequest
+	80, // 74: admin.v1.Admin.SetReplicationFactor:input_type -> admin.v1.SetReplicationFactorRequest
+	9,  // 75: admin.v1.Admin.GetAccess:input_type -> admin.v1.GetAccessRequest
+	12, // 76: admin.v1.Admin.SetAccess:input_type -> admin.v1.SetAccessRequest
+	81, // 77: admin.v1.Admin.CreateCut:input_type -> admin.v1.CreateCutRequest
+	82, // 78: admin.v1.Admin.ReadCut:input_type -> admin.v1.ReadCutRequest
+	83, // 79: admin.v1.Admin.EndCut:input_type -> admin.v1.EndCutRequest
+	84, // 80: admin.v1.Admin.MarkRestore:input_type -> admin.v1.MarkRestoreRequest
+	37, // 81: admin.v1.Admin.Init:output_type -> admin.v1.InitResponse
+	39, // 82: admin.v1.Admin.ClusterStatus:output_type -> admin.v1.ClusterStatusResponse
+	50, // 83: admin.v1.Admin.NodeStatus:output_type -> admin.v1.NodeStatusResponse
+	47, // 84: admin.v1.Admin.ShardLoads:output_type -> admin.v1.ShardLoadsResponse
+	85, // 85: admin.v1.Admin.Traffic:output_type -> admin.v1.TrafficResponse
+	86, // 86: admin.v1.Admin.History:output_type -> admin.v1.HistoryResponse
+	87, // 87: admin.v1.Admin.SlowRequests:output_type -> admin.v1.SlowRequestsResponse
+	88, // 88: admin.v1.Admin.CacheLeases:output_type -> admin.v1.CacheLeasesResponse
+	55, // 89: admin.v1.Admin.Counters:output_type -> admin.v1.CountersResponse
+	57, // 90: admin.v1.Admin.LogLevel:output_type -> admin.v1.LogLevelResponse
+	59, // 91: admin.v1.Admin.TransferLeader:output_type -> admin.v1.TransferLeaderResponse
+	61, // 92: admin.v1.Admin.VerifyReplica:output_type -> admin.v1.VerifyReplicaResponse
+	63, // 93: admin.v1.Admin.ProposeVerify:output_type -> admin.v1.ProposeVerifyResponse
+	67, // 94: admin.v1.Admin.RecordVerification:output_type -> admin.v1.RecordVerificationResponse
+	69, // 95: admin.v1.Admin.RebuildReplica:output_type -> admin.v1.RebuildReplicaResponse
+	31, // 96: admin.v1.Admin.MoveReplica:output_type -> admin.v1.MoveReplicaResponse
+	33, // 97: admin.v1.Admin.SplitShard:output_type -> admin.v1.SplitShardResponse
+	35, // 98: admin.v1.Admin.MergeShard:output_type -> admin.v1.MergeShardResponse
+	29, // 99: admin.v1.Admin.RemoveNode:output_type -> admin.v1.RemoveNodeResponse
+	19, // 100: admin.v1.Admin.FinishUpgrade:output_type -> admin.v1.FinishUpgradeResponse
+	21, // 101: admin.v1.Admin.DrainNode:output_type -> admin.v1.DrainNodeResponse
+	23, // 102: admin.v1.Admin.PlacementPlan:output_type -> admin.v1.PlacementPlanResponse
+	26, // 103: admin.v1.Admin.Events:output_type -> admin.v1.EventsResponse
+	16, // 104: admin.v1.Admin.RecoverShard:output_type -> admin.v1.RecoverShardResponse
+	89, // 105: admin.v1.Admin.RecreateShard:output_type -> admin.v1.RecreateShardResponse
+	90, // 106: admin.v1.Admin.SetReplicationFactor:output_type -> admin.v1.SetReplicationFactorResponse
+	10, // 107: admin.v1.Admin.GetAccess:output_type -> admin.v1.GetAccessResponse
+	13, // 108: admin.v1.Admin.SetAccess:output_type -> admin.v1.SetAccessResponse
+	91, // 109: admin.v1.Admin.CreateCut:output_type -> admin.v1.CreateCutResponse
+	92, // 110: admin.v1.Admin.ReadCut:output_type -> admin.v1.ReadCutResponse
+	93, // 111: admin.v1.Admin.EndCut:output_type -> admin.v1.EndCutResponse
+	94, // 112: admin.v1.Admin.MarkRestore:output_type -> admin.v1.MarkRestoreResponse
+	81, // [81:113] is the sub-list for method output_type
+	49, // [49:81] is the sub-list for method input_type
+	49, // [49:49] is the sub-list for extension type_name
+	49, // [49:49] is the sub-list for extension extendee
+	0,  // [0:49] is the sub-list for field type_name
 }
 
 func init() { file_admin_v1_admin_proto_init() }
@@ -5584,7 +5797,7 @@ func file_admin_v1_admin_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_admin_v1_admin_proto_rawDesc), len(file_admin_v1_admin_proto_rawDesc)),
 			NumEnums:      4,
-			NumMessages:   67,
+			NumMessages:   69,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -70,7 +70,9 @@ type CreateCutResponse struct {
 	Shards []*CutShard `protobuf:"bytes,4,rep,name=shards,proto3" json:"shards,omitempty"`
 	// The encoded AccessTable as of the cut. Absent if this node or the leader of the system shard
 	// is too old to supply it.
-	Access        []byte `protobuf:"bytes,5,opt,name=access,proto3,oneof" json:"access,omitempty"`
+	Access []byte `protobuf:"bytes,5,opt,name=access,proto3,oneof" json:"access,omitempty"`
+	// All nodes support the fields from, to and release of ReadCutRequest.
+	SlotRanges    bool `protobuf:"varint,6,opt,name=slot_ranges,json=slotRanges,proto3" json:"slot_ranges,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -138,6 +140,13 @@ func (x *CreateCutResponse) GetAccess() []byte {
 		return x.Access
 	}
 	return nil
+}
+
+func (x *CreateCutResponse) GetSlotRanges() bool {
+	if x != nil {
+		return x.SlotRanges
+	}
+	return false
 }
 
 type CutShard struct {
@@ -242,7 +251,13 @@ type ReadCutRequest struct {
 	// 0 reads nothing; the node then keeps its part for another minute.
 	Shard uint64 `protobuf:"varint,2,opt,name=shard,proto3" json:"shard,omitempty"`
 	// The last key of the answer before; empty for the first.
-	After         []byte `protobuf:"bytes,3,opt,name=after,proto3" json:"after,omitempty"`
+	After []byte `protobuf:"bytes,3,opt,name=after,proto3" json:"after,omitempty"`
+	// The slots [from, to) of the shard to read. If to is 0, all of them are read.
+	From uint32 `protobuf:"varint,4,opt,name=from,proto3" json:"from,omitempty"`
+	To   uint32 `protobuf:"varint,5,opt,name=to,proto3" json:"to,omitempty"`
+	// Reads nothing, and frees the disk space that the shard's snapshot retains. The shard cannot be
+	// read afterwards.
+	Release       bool `protobuf:"varint,6,opt,name=release,proto3" json:"release,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -296,6 +311,27 @@ func (x *ReadCutRequest) GetAfter() []byte {
 		return x.After
 	}
 	return nil
+}
+
+func (x *ReadCutRequest) GetFrom() uint32 {
+	if x != nil {
+		return x.From
+	}
+	return 0
+}
+
+func (x *ReadCutRequest) GetTo() uint32 {
+	if x != nil {
+		return x.To
+	}
+	return 0
+}
+
+func (x *ReadCutRequest) GetRelease() bool {
+	if x != nil {
+		return x.Release
+	}
+	return false
 }
 
 type ReadCutResponse struct {
@@ -614,14 +650,16 @@ var File_admin_v1_cut_proto protoreflect.FileDescriptor
 const file_admin_v1_cut_proto_rawDesc = "" +
 	"\n" +
 	"\x12admin/v1/cut.proto\x12\badmin.v1\"\x12\n" +
-	"\x10CreateCutRequest\"\xb1\x01\n" +
+	"\x10CreateCutRequest\"\xd2\x01\n" +
 	"\x11CreateCutResponse\x12\x10\n" +
 	"\x03cut\x18\x01 \x01(\fR\x03cut\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x02 \x01(\tR\tclusterId\x12\x17\n" +
 	"\aunix_us\x18\x03 \x01(\x04R\x06unixUs\x12*\n" +
 	"\x06shards\x18\x04 \x03(\v2\x12.admin.v1.CutShardR\x06shards\x12\x1b\n" +
-	"\x06access\x18\x05 \x01(\fH\x00R\x06access\x88\x01\x01B\t\n" +
+	"\x06access\x18\x05 \x01(\fH\x00R\x06access\x88\x01\x01\x12\x1f\n" +
+	"\vslot_ranges\x18\x06 \x01(\bR\n" +
+	"slotRangesB\t\n" +
 	"\a_access\"\xa7\x01\n" +
 	"\bCutShard\x12\x14\n" +
 	"\x05shard\x18\x01 \x01(\x04R\x05shard\x12\x12\n" +
@@ -630,11 +668,14 @@ const file_admin_v1_cut_proto_rawDesc = "" +
 	"\aversion\x18\x04 \x01(\x04R\aversion\x12\x14\n" +
 	"\x05bytes\x18\x05 \x01(\x04R\x05bytes\x12\x17\n" +
 	"\anode_id\x18\x06 \x01(\tR\x06nodeId\x12\x18\n" +
-	"\aaddress\x18\a \x01(\tR\aaddress\"N\n" +
+	"\aaddress\x18\a \x01(\tR\aaddress\"\x8c\x01\n" +
 	"\x0eReadCutRequest\x12\x10\n" +
 	"\x03cut\x18\x01 \x01(\fR\x03cut\x12\x14\n" +
 	"\x05shard\x18\x02 \x01(\x04R\x05shard\x12\x14\n" +
-	"\x05after\x18\x03 \x01(\fR\x05after\"\x8f\x01\n" +
+	"\x05after\x18\x03 \x01(\fR\x05after\x12\x12\n" +
+	"\x04from\x18\x04 \x01(\rR\x04from\x12\x0e\n" +
+	"\x02to\x18\x05 \x01(\rR\x02to\x12\x18\n" +
+	"\arelease\x18\x06 \x01(\bR\arelease\"\x8f\x01\n" +
 	"\x0fReadCutResponse\x12-\n" +
 	"\arecords\x18\x01 \x03(\v2\x13.admin.v1.CutRecordR\arecords\x12\x12\n" +
 	"\x04last\x18\x02 \x01(\fR\x04last\x12\x12\n" +
