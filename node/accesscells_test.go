@@ -1,11 +1,9 @@
 package node_test
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"os"
-	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -22,7 +20,6 @@ import (
 	"github.com/ringfort/ringfort/internal/certs"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/internal/testcert"
-	"github.com/ringfort/ringfort/internal/usertoken"
 	"github.com/ringfort/ringfort/node"
 	"github.com/ringfort/ringfort/node/config"
 	"github.com/ringfort/ringfort/node/nodetest"
@@ -172,12 +169,9 @@ func cellTable(t *testing.T) (table *adminv1.AccessTable, tokens map[string]stri
 	}}
 	tokens = make(map[string]string)
 	for i, name := range cellUsers[1:] {
-		token, sum, err := usertoken.New(bytes.NewReader(bytes.Repeat([]byte{byte(i)}, 32)), name)
-		if err != nil {
-			t.Fatal(err)
-		}
+		token, sum := nodetest.NewToken(name, byte(i))
 		tokens[name] = token
-		table.Users = append(table.Users, &adminv1.AccessUser{Name: name, Roles: []string{name}, Tokens: []*adminv1.AccessToken{{Sha256: sum[:]}}})
+		table.Users = append(table.Users, &adminv1.AccessUser{Name: name, Roles: []string{name}, Tokens: []*adminv1.AccessToken{{Sha256: sum}}})
 	}
 	return table, tokens
 }
@@ -217,19 +211,10 @@ func refused(t *testing.T, err error) bool {
 // secureCluster forms a cluster of nodes with certificates.
 func secureCluster(t *testing.T, dir string, hosts []string, audit func(index int) *node.AuditLog) *nodetest.Cluster {
 	t.Helper()
-	c := nodetest.New(t, nodetest.Options{Logger: logger(), Nodes: len(hosts), Audit: audit, Configure: func(i int, cfg *config.Config) {
-		cfg.Certs, cfg.AuditKeys = filepath.Join(dir, hosts[i]), true
-	}})
-	for _, s := range c.Servers {
-		if err := s.Start(); err != nil {
-			t.Fatal(err)
-		}
-	}
-	conn := holder{t, dir, certs.Identity{Kind: certs.User, Name: "root"}}.conn(c, 0, false)
-	if _, err := adminv1.NewAdminClient(conn).Init(t.Context(), &adminv1.InitRequest{Shards: 1}); err != nil {
-		t.Fatal(err)
-	}
-	awaitServed(t, c)
+	c := nodetest.Start(t, nodetest.Options{
+		Logger: logger(), Nodes: len(hosts), Shards: 1, Certs: dir, Audit: audit,
+		Configure: func(_ int, cfg *config.Config) { cfg.AuditKeys = true },
+	})
 	await(t, "every node knows the leaders", func() bool { // who does not answers for itself, not for the rights
 		for _, s := range c.Servers {
 			for _, g := range s.Node().Store().Groups() {

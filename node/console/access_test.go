@@ -84,7 +84,7 @@ func TestTheMatrixCoversEveryRoute(t *testing.T) {
 }
 
 func TestThePermissionMatrix(t *testing.T) {
-	withSecureCluster(t, nodetest.Options{Nodes: 2, ReplicationFactor: 1}, func(t *testing.T, c *secureCluster) {
+	withSecureCluster(t, nodetest.Options{Nodes: 2, ReplicationFactor: 1}, func(t *testing.T, c cluster) {
 		node := 1 - c.systemLeader() // the leader sees this node as the caller, so the check must be here
 		root := c.withCertificate("root", node)
 		root.put("a/k", "classified")
@@ -106,7 +106,7 @@ func TestThePermissionMatrix(t *testing.T) {
 				send, success = func(b *browser) page { return f.in(b).submit() }, http.StatusSeeOther
 			}
 			before := c.state(root)
-			c.takeAudit()
+			c.Audit.Take()
 			for user, browsers := range browsers {
 				if !slices.Contains(strings.Fields(row.allowed), user) {
 					c.wantRefusal(user, send(browsers[0]))
@@ -130,7 +130,7 @@ func TestThePermissionMatrix(t *testing.T) {
 			if changed := c.state(root) != before; changed != row.isForm() {
 				t.Fatalf("%s: changed is %v", row.route, changed)
 			}
-			if lines := c.takeAudit(); row.isForm() && row.allowed == "operator" {
+			if lines := c.Audit.Take(); row.isForm() && row.allowed == "operator" {
 				c.wantAuditedAction(row, lines)
 			} else if len(lines) > 0 {
 				t.Errorf("%s wrote %+v to the audit log", row.route, lines)
@@ -139,7 +139,7 @@ func TestThePermissionMatrix(t *testing.T) {
 	})
 }
 
-func (c *secureCluster) wantRefusal(user string, p page) {
+func (c cluster) wantRefusal(user string, p page) {
 	c.t.Helper()
 	if user == "" {
 		p.want(http.StatusUnauthorized).wantText("h1", "Sign in")
@@ -149,15 +149,15 @@ func (c *secureCluster) wantRefusal(user string, p page) {
 	if p.Request.Method == "GET" && strings.Contains(p.body, "classified") {
 		p.failf("want no value")
 	}
-	if lines := c.takeAudit(); len(lines) != 1 || lines[0].OK || lines[0].From == "" || user != "" && lines[0].User != user {
+	if lines := c.Audit.Take(); len(lines) != 1 || lines[0].OK || lines[0].From == "" || user != "" && lines[0].User != user {
 		p.failf("want one refusal of %q in the audit log, got %+v", user, lines)
 	}
 }
 
 // wantAuditedAction requires one line with the arguments of the call, although the form was sent twice.
-func (c *secureCluster) wantAuditedAction(r row, lines []auditLine) {
+func (c cluster) wantAuditedAction(r row, lines []nodetest.AuditLine) {
 	c.t.Helper()
-	calls := slices.DeleteFunc(slices.Clone(lines), func(l auditLine) bool { return !strings.HasPrefix(l.Call, "/admin.v1.Admin/") })
+	calls := slices.DeleteFunc(slices.Clone(lines), func(l nodetest.AuditLine) bool { return !strings.HasPrefix(l.Call, "/admin.v1.Admin/") })
 	if len(calls) != 1 || !calls[0].OK || calls[0].User != "operator" || calls[0].Via != "token" || calls[0].Right != "operate" ||
 		calls[0].From == "" || len(calls[0].Request) <= len("{}") {
 		c.t.Errorf("%s wrote %+v to the audit log", r.route, lines)
@@ -220,7 +220,7 @@ func (b *browser) makeHot(key string) {
 }
 
 func TestTheTrafficPageHidesKeyNames(t *testing.T) {
-	withSecureCluster(t, nodetest.Options{Nodes: 1, ReplicationFactor: 1}, func(t *testing.T, c *secureCluster) {
+	withSecureCluster(t, nodetest.Options{Nodes: 1, ReplicationFactor: 1}, func(t *testing.T, c cluster) {
 		root := c.withCertificate("root", 0)
 		c.Servers[0].HangLog()
 		time.AfterFunc(50*time.Millisecond, c.Servers[0].Unhang)
@@ -235,7 +235,7 @@ func TestTheTrafficPageHidesKeyNames(t *testing.T) {
 }
 
 func TestAUserOfOnePrefixCanBrowseIt(t *testing.T) {
-	withSecureCluster(t, nodetest.Options{Nodes: 1, ReplicationFactor: 1}, func(t *testing.T, c *secureCluster) {
+	withSecureCluster(t, nodetest.Options{Nodes: 1, ReplicationFactor: 1}, func(t *testing.T, c cluster) {
 		root, reader := c.withCertificate("root", 0), c.withToken("reader", 0)
 		root.put("a/k", "v")
 		root.put("b/k", "v")

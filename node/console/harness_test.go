@@ -1,28 +1,14 @@
 package console_test
 
 import (
-	"bytes"
-	"context"
-	"crypto/tls"
-	"encoding/json"
 	"fmt"
-	"net"
-	"path/filepath"
 	"slices"
 	"strings"
-	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
 
-	"google.golang.org/grpc"
-	"google.golang.org/grpc/credentials"
-
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
-	"github.com/ringfort/ringfort/internal/certs"
-	"github.com/ringfort/ringfort/internal/testcert"
-	"github.com/ringfort/ringfort/internal/usertoken"
-	"github.com/ringfort/ringfort/node"
 	"github.com/ringfort/ringfort/node/config"
 	"github.com/ringfort/ringfort/node/nodetest"
 	"github.com/ringfort/ringfort/shardmap"
@@ -151,107 +137,20 @@ var roles = []*adminv1.AccessRole{
 	{Name: "other", Rules: []*adminv1.AccessRule{{Prefix: []byte("b/"), Read: true, Write: true}}},
 }
 
-// secureCluster enforces permissions. It has a user for each of the roles, with the role's name.
-type secureCluster struct {
-	cluster
-	dir    string
-	tokens map[string]string
-
-	mu    sync.Mutex
-	audit []auditLine
+// withSecureCluster enforces permissions, and has a user for each of the roles.
+func withSecureCluster(t *testing.T, o nodetest.Options, test func(*testing.T, cluster)) {
+	o.Shards = 1
+	o.Configure = func(_ int, cfg *config.Config) { cfg.SlowRequestThreshold = time.Millisecond }
+	synctest.Test(t, func(t *testing.T) { test(t, cluster{nodetest.StartSecure(t, servingHTTP(o), roles...), t}) })
 }
 
-type auditLine struct {
-	User, Via, From, Call, Right string
-	OK                           bool
-	Request                      json.RawMessage
-}
-
-func withSecureCluster(t *testing.T, o nodetest.Options, test func(*testing.T, *secureCluster)) {
-	users := []string{"root"}
-	for _, role := range roles {
-		users = append(users, role.Name)
-	}
-	var hosts []string
-	for i := range o.Nodes {
-		hosts = append(hosts, hostOf(i))
-	}
-	dir := testcert.Dir(t, hosts, users)
-	synctest.Test(t, func(t *testing.T) {
-		c := &secureCluster{dir: dir, tokens: make(map[string]string)}
-		o.Audit = func(int) *node.AuditLog {
-			return &node.AuditLog{Queue: c, Write: func(line []byte) error { _, err := c.Write(line); return err }}
-		}
-		o.Configure = func(i int, cfg *config.Config) {
-			cfg.Certs, cfg.SlowRequestThreshold = filepath.Join(dir, hosts[i]), time.Millisecond
-		}
-		c.cluster = cluster{nodetest.New(t, servingHTTP(o)), t}
-		for _, s := range c.Servers {
-			must(t, s.Start())
-		}
-		_, err := c.admin(0).Init(t.Context(), &adminv1.InitRequest{Shards: 1, ReplicationFactor: uint32(o.ReplicationFactor)})
-		must(t, err)
-		must(t, c.AwaitLeaders(t.Context()))
-		c.createUsers()
-		test(t, c)
-	})
-}
-
-func (c *secureCluster) createUsers() {
-	table := &adminv1.AccessTable{Mode: adminv1.AccessMode_ACCESS_MODE_ENFORCE, Roles: roles}
-	for i, role := range roles {
-		token, sum, err := usertoken.New(bytes.NewReader(bytes.Repeat([]byte{byte(i)}, 32)), role.Name)
-		must(c.t, err)
-		c.tokens[role.Name] = token
-		table.Users = append(table.Users, &adminv1.AccessUser{Name: role.Name, Roles: []string{role.Name}, Tokens: []*adminv1.AccessToken{{Sha256: sum[:]}}})
-	}
-	admin := c.admin(c.systemLeader())
-	held, err := admin.GetAccess(c.t.Context(), &adminv1.GetAccessRequest{})
-	must(c.t, err)
-	_, err = admin.SetAccess(c.t.Context(), &adminv1.SetAccessRequest{Table: table, IfVersion: held.GetVersion()})
-	must(c.t, err)
-}
-
-func (c *secureCluster) tls(user string) *tls.Config {
-	set, err := certs.Load(filepath.Join(c.dir, user), certs.User)
-	must(c.t, err)
-	return set.Client("")
-}
-
-func (c *secureCluster) admin(node int) adminv1.AdminClient {
-	conn, err := grpc.NewClient("passthrough:///"+c.Servers[node].Address(), grpc.WithTransportCredentials(credentials.NewTLS(c.tls("root"))),
-		grpc.WithContextDialer(func(ctx context.Context, address string) (net.Conn, error) { return c.Dial(ctx, address) }))
-	must(c.t, err)
-	c.t.Cleanup(func() { conn.Close() })
-	return adminv1.NewAdminClient(conn)
-}
-
-func (c *secureCluster) withCertificate(user string, node int) *browser {
-	return newBrowser(c.t, c.Cluster, node, c.tls(user))
+func (c cluster) withCertificate(user string, node int) *browser {
+	return newBrowser(c.t, c.Cluster, node, c.TLS(user, node))
 }
 
 // withToken returns a browser without credentials if the user has no token.
-func (c *secureCluster) withToken(user string, node int) *browser {
-	settings := c.tls("root")
-	settings.Certificates = nil
-	b := newBrowser(c.t, c.Cluster, node, settings)
-	b.token = c.tokens[user]
+func (c cluster) withToken(user string, node int) *browser {
+	b := c.withCertificate("", node)
+	b.token = c.Tokens[user]
 	return b
-}
-
-// Write adds a line to the audit log.
-func (c *secureCluster) Write(text []byte) (int, error) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	var line auditLine
-	err := json.Unmarshal(text, &line)
-	c.audit = append(c.audit, line)
-	return len(text), err
-}
-
-func (c *secureCluster) takeAudit() (lines []auditLine) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	lines, c.audit = c.audit, nil
-	return lines
 }

@@ -1,31 +1,17 @@
 package httpapi_test
 
 import (
-	"bytes"
-	"context"
-	"crypto/tls"
 	"maps"
-	"net"
-	"path/filepath"
 	"slices"
 	"strings"
-	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
 
-	"google.golang.org/grpc"
-	"google.golang.org/grpc/credentials"
-
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
-	"github.com/ringfort/ringfort/internal/certs"
-	"github.com/ringfort/ringfort/internal/testcert"
-	"github.com/ringfort/ringfort/internal/usertoken"
-	"github.com/ringfort/ringfort/node"
 	"github.com/ringfort/ringfort/node/config"
 	"github.com/ringfort/ringfort/node/httpapi"
 	"github.com/ringfort/ringfort/node/nodetest"
-	"github.com/ringfort/ringfort/shardmap"
 )
 
 // The first three users have permissions for the prefix a/, and the last one for b/.
@@ -97,140 +83,66 @@ func TestTheMatrixCoversEveryRoute(t *testing.T) {
 	}
 }
 
-// secureCluster is a cluster with certificates that enforces permissions.
-type secureCluster struct {
+// cluster is real nodes whose HTTP ports require TLS.
+type cluster struct {
 	*nodetest.Cluster
-	t      *testing.T
-	dir    string
-	table  *adminv1.AccessTable
-	tokens map[string]string
-
-	mu    sync.Mutex
-	audit []string
+	t *testing.T
 }
 
-func withSecureCluster(t *testing.T, test func(*testing.T, *secureCluster)) {
-	hosts := []string{"n1.test", "n2.test", "n3.test"}
-	dir := testcert.Dir(t, hosts, append([]string{"root"}, users...))
-	synctest.Test(t, func(t *testing.T) {
-		c := &secureCluster{t: t, dir: dir}
-		c.Cluster = nodetest.New(t, nodetest.Options{
-			Audit: func(int) *node.AuditLog {
-				return &node.AuditLog{Queue: c, Write: func(line []byte) error { _, err := c.Write(line); return err }}
-			},
-			Configure: func(i int, cfg *config.Config) {
-				cfg.HTTPListen, cfg.Certs, cfg.AuditKeys = addressOf(cfg.Name), filepath.Join(dir, hosts[i]), true
-				cfg.HTTPAllowedOrigins = []string{allowedOrigin}
-			},
-		})
-		for _, s := range c.Servers {
-			c.must(s.Start())
-		}
-		_, err := c.admin(0).Init(t.Context(), &adminv1.InitRequest{Shards: 1})
-		c.must(err)
-		c.must(c.AwaitLeaders(t.Context()))
-		c.createUsers()
-		test(t, c)
-	})
+// withSecureCluster enforces permissions, and has a role of the same name for each of the users.
+func withSecureCluster(t *testing.T, test func(*testing.T, *cluster)) {
+	var roles []*adminv1.AccessRole
+	for i, rule := range []*adminv1.AccessRule{
+		{Prefix: []byte("a/"), Read: true}, {Prefix: []byte("a/"), Write: true},
+		{Prefix: []byte("a/"), Read: true, Write: true}, {Prefix: []byte("b/"), Read: true, Write: true},
+	} {
+		roles = append(roles, &adminv1.AccessRole{Name: users[i], Rules: []*adminv1.AccessRule{rule}})
+	}
+	o := nodetest.Options{Shards: 1, Configure: func(_ int, cfg *config.Config) {
+		cfg.HTTPListen, cfg.AuditKeys, cfg.HTTPAllowedOrigins = addressOf(cfg.Name), true, []string{allowedOrigin}
+	}}
+	synctest.Test(t, func(t *testing.T) { test(t, &cluster{nodetest.StartSecure(t, o, roles...), t}) })
 }
 
-func (c *secureCluster) must(err error) {
+func (c *cluster) must(err error) {
 	c.t.Helper()
 	if err != nil {
 		c.t.Fatal(err)
 	}
 }
 
-func (c *secureCluster) createUsers() {
-	c.table, c.tokens = &adminv1.AccessTable{Mode: adminv1.AccessMode_ACCESS_MODE_ENFORCE}, make(map[string]string)
-	for i, rule := range []*adminv1.AccessRule{
-		{Prefix: []byte("a/"), Read: true}, {Prefix: []byte("a/"), Write: true},
-		{Prefix: []byte("a/"), Read: true, Write: true}, {Prefix: []byte("b/"), Read: true, Write: true},
-	} {
-		name := users[i]
-		token, sum, err := usertoken.New(bytes.NewReader(bytes.Repeat([]byte{byte(i)}, 32)), name)
-		c.must(err)
-		c.tokens[name] = token
-		c.table.Roles = append(c.table.Roles, &adminv1.AccessRole{Name: name, Rules: []*adminv1.AccessRule{rule}})
-		c.table.Users = append(c.table.Users, &adminv1.AccessUser{Name: name, Roles: []string{name}, Tokens: []*adminv1.AccessToken{{Sha256: sum[:]}}})
-	}
-	c.storeTable()
-}
-
-func (c *secureCluster) storeTable() {
-	admin := c.admin(leaderOf(c.Cluster, shardmap.SystemShard).Index)
-	held, err := admin.GetAccess(c.t.Context(), &adminv1.GetAccessRequest{})
-	c.must(err)
-	_, err = admin.SetAccess(c.t.Context(), &adminv1.SetAccessRequest{Table: c.table, IfVersion: held.GetVersion()})
-	c.must(err)
-}
-
-func (c *secureCluster) tls(user string) *tls.Config {
-	set, err := certs.Load(filepath.Join(c.dir, user), certs.User)
-	c.must(err)
-	return set.Client("")
-}
-
-func (c *secureCluster) admin(index int) adminv1.AdminClient {
-	conn, err := grpc.NewClient("passthrough:///"+c.Servers[index].Address(), grpc.WithTransportCredentials(credentials.NewTLS(c.tls("root"))),
-		grpc.WithContextDialer(func(ctx context.Context, address string) (net.Conn, error) { return c.Dial(ctx, address) }))
-	c.must(err)
-	c.t.Cleanup(func() { conn.Close() })
-	return adminv1.NewAdminClient(conn)
-}
-
-func (c *secureCluster) withCertificate(user string, node int) *caller {
-	return newCaller(c.t, c.Cluster, node, c.tls(user))
+func (c *cluster) withCertificate(user string, node int) *caller {
+	return newCaller(c.t, c.Cluster, node, c.TLS(user, node))
 }
 
 // withToken returns a caller without credentials if the user has no token.
-func (c *secureCluster) withToken(user string, node int) *caller {
-	settings := c.tls("root")
-	settings.Certificates = nil
-	a := newCaller(c.t, c.Cluster, node, settings)
-	a.token = c.tokens[user]
+func (c *cluster) withToken(user string, node int) *caller {
+	a := c.withCertificate("", node)
+	a.token = c.Tokens[user]
 	return a
 }
 
-// Write adds a line to the audit log.
-func (c *secureCluster) Write(line []byte) (int, error) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.audit = append(c.audit, string(line))
-	return len(line), nil
-}
-
-func (c *secureCluster) takeAudit() (lines []string) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	lines, c.audit = c.audit, nil
-	return lines
-}
-
 func TestThePermissionMatrix(t *testing.T) {
-	withSecureCluster(t, func(t *testing.T, c *secureCluster) {
+	withSecureCluster(t, func(t *testing.T, c *cluster) {
 		root := c.withCertificate("root", 0)
 		check := func(user string, a *caller, refusal int) {
 			for _, row := range matrix {
 				before := root.put("a/k", "7").etag()
-				c.takeAudit()
+				c.Audit.Take()
 				r := row.send(a)
-				lines := c.takeAudit()
+				lines := c.Audit.Take()
 				if slices.Contains(strings.Fields(row.allowed), user) {
 					if r.StatusCode >= 300 || len(lines) != auditedSuccesses[row.route] {
-						r.failf("want success for %s; audit log: %q", user, lines)
+						r.failf("want success for %s; audit log: %+v", user, lines)
 					}
 					continue
 				}
 				if r.StatusCode != refusal || root.get("a/k").etag() != before || len(lines) != 1 {
-					r.failf("want %d for %s, no effect and one line in the audit log: %q", refusal, user, lines)
+					r.failf("want %d for %s, no effect and one line in the audit log: %+v", refusal, user, lines)
 				}
-				line := decode[struct {
-					User, Call, From string
-					OK               bool
-				}](t, lines[0])
+				line := lines[0]
 				if line.OK || line.From == "" || refusal == 403 && line.User != user || (refusal == 401) != (line.Call == "http") {
-					r.failf("the audit log of %s has %s", user, lines[0])
+					r.failf("the audit log of %s has %+v", user, line)
 				}
 			}
 		}
@@ -242,19 +154,19 @@ func TestThePermissionMatrix(t *testing.T) {
 			}
 			anonymous := c.withToken("anonymous", node)
 			check("anonymous", anonymous, 401)
-			anonymous.token = c.tokens["both"] + "x"
+			anonymous.token = c.Tokens["both"] + "x"
 			check("anonymous", anonymous, 401)
 		}
 	})
 }
 
 func TestCredentials(t *testing.T) {
-	withSecureCluster(t, func(t *testing.T, c *secureCluster) {
+	withSecureCluster(t, func(t *testing.T, c *cluster) {
 		r := c.withToken("anonymous", 0).get("a/k", "Host: localhost", "X-Forwarded-For: 127.0.0.1")
 		if r.wantProblem(401, "unauthenticated"); r.Header.Get("WWW-Authenticate") == "" || r.ProtoMajor != 1 {
 			r.failf("want a challenge over HTTP/1.1")
 		}
-		c.withToken("anonymous", 0).get("a/k", "Authorization: bearer "+c.tokens["both"]).want(404)
+		c.withToken("anonymous", 0).get("a/k", "Authorization: bearer "+c.Tokens["both"]).want(404)
 		// A condition reveals something about the key.
 		c.withToken("writer", 0).do("PUT", "/v1/kv/a/k", "v", "If-None-Match: *").wantProblem(403, "denied")
 		// A browser presents its certificate for any page.
@@ -269,7 +181,7 @@ func TestCredentials(t *testing.T) {
 }
 
 func TestRevocationEndsAWatch(t *testing.T) {
-	withSecureCluster(t, func(t *testing.T, c *secureCluster) {
+	withSecureCluster(t, func(t *testing.T, c *cluster) {
 		root := c.withCertificate("root", 0)
 		for _, tc := range []struct {
 			name   string
@@ -281,13 +193,13 @@ func TestRevocationEndsAWatch(t *testing.T) {
 			{"token, idle", func(u *adminv1.AccessUser) { u.Tokens = nil }, false},
 			{"role, idle", func(u *adminv1.AccessUser) { u.Roles = nil }, false},
 		} {
-			c.createUsers()
+			c.ResetAccess()
 			s := c.withToken("reader", 1).watch("prefix=a/")
 			root.put("a/early", "v")
 			s.change()
 			time.Sleep(3 * time.Second) // the shard reports its last progress
-			tc.revoke(c.table.Users[0])
-			c.storeTable()
+			tc.revoke(c.Access.Users[0])
+			c.StoreAccess()
 			start := time.Now()
 			if tc.busy {
 				root.put("a/late", "v")
@@ -296,8 +208,8 @@ func TestRevocationEndsAWatch(t *testing.T) {
 			if s.await(""); p.Code != "denied" && p.Code != "unauthenticated" || time.Since(start) > 2*time.Second {
 				t.Errorf("%s: the watch ended after %v with %+v", tc.name, time.Since(start), p)
 			}
-			if lines := strings.Join(c.takeAudit(), ""); !strings.Contains(lines, `"call":"watch"`) {
-				t.Errorf("%s: the audit log has %s", tc.name, lines)
+			if lines := c.Audit.Take(); !slices.ContainsFunc(lines, func(l nodetest.AuditLine) bool { return l.Call == "watch" }) {
+				t.Errorf("%s: the audit log has %+v", tc.name, lines)
 			}
 		}
 	})

@@ -40,7 +40,7 @@ func TestH1AnAllowedOriginReachesOnlyTheAPI(t *testing.T) {
 }
 
 func TestH1AnAllowedOriginNeedsAToken(t *testing.T) {
-	withSecureCluster(t, func(t *testing.T, c *secureCluster) {
+	withSecureCluster(t, func(t *testing.T, c *cluster) {
 		preflight := c.withToken("anonymous", 0).open("OPTIONS", "/v1/kv/a/k", "", append(fromAllowedPage, "Access-Control-Request-Method: PUT")...)
 		preflight.Body.Close()
 		if h := preflight.Header; preflight.StatusCode != 204 || h.Get("Access-Control-Allow-Origin") != allowedOrigin ||
@@ -49,7 +49,7 @@ func TestH1AnAllowedOriginNeedsAToken(t *testing.T) {
 		}
 		browser := c.withCertificate("root", 0)
 		browser.do("POST", "/v1/counters/a/n", "", fromAllowedPage...).wantProblem(401, "unauthenticated")
-		browser.token = c.tokens["both"]
+		browser.token = c.Tokens["both"]
 		browser.do("POST", "/v1/counters/a/n", "", fromAllowedPage...).want(200)
 		browser.do("POST", "/v1/counters/b/n", "", fromAllowedPage...).wantProblem(403, "denied")
 	})

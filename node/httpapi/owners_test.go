@@ -37,7 +37,7 @@ func TestEphemeralKeysLiveWhileAnyNodeRenewsThem(t *testing.T) {
 }
 
 func TestEK5OnlyItsUserRenewsOrClosesAnOwner(t *testing.T) {
-	withSecureCluster(t, func(t *testing.T, c *secureCluster) {
+	withSecureCluster(t, func(t *testing.T, c *cluster) {
 		for _, key := range []string{"a/1", "a/2"} {
 			c.withToken("both", 0).do("PUT", "/v1/kv/"+key+"?owner=web&ttl=1m", "v").want(204)
 		}

@@ -2,28 +2,22 @@ package httpapi_test
 
 import (
 	"bytes"
-	"context"
 	"crypto/sha256"
 	"encoding/binary"
 	"encoding/hex"
 	"fmt"
-	"net"
 	"net/http"
-	"path/filepath"
 	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
-	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
-	"github.com/ringfort/ringfort/internal/testcert"
 	"github.com/ringfort/ringfort/node/config"
 	"github.com/ringfort/ringfort/node/nodetest"
 	"github.com/ringfort/ringfort/shardmap"
@@ -37,61 +31,41 @@ const (
 
 // withTenants runs a test on a cluster of some version. Its nodes run this build, and the users
 // billing and guest each have the keys under their name.
-func withTenants(t *testing.T, level, shards int, test func(*testing.T, *secureCluster)) {
-	hosts := []string{"n1.test", "n2.test", "n3.test"}
-	dir := testcert.Dir(t, hosts, []string{"root", "billing", "guest"})
-	synctest.Test(t, func(t *testing.T) {
-		c := &secureCluster{t: t, dir: dir, table: &adminv1.AccessTable{Mode: adminv1.AccessMode_ACCESS_MODE_ENFORCE}}
-		newest := map[int]int{2: level}
-		c.Cluster = nodetest.New(t, nodetest.Options{
-			NewestLevel: func(i int) int { return newest[i] },
-			Configure: func(i int, cfg *config.Config) {
-				cfg.HTTPListen, cfg.Certs = addressOf(cfg.Name), filepath.Join(dir, hosts[i])
-			},
+func withTenants(t *testing.T, level, shards int, test func(*testing.T, *cluster)) {
+	var roles []*adminv1.AccessRole
+	for name, right := range map[string]adminv1.AccessRight{
+		"billing": adminv1.AccessRight_ACCESS_RIGHT_LEASE, "guest": adminv1.AccessRight_ACCESS_RIGHT_VIEW,
+	} {
+		roles = append(roles, &adminv1.AccessRole{
+			Name: name, Rights: []adminv1.AccessRight{right}, Rules: []*adminv1.AccessRule{{Prefix: []byte(name + "/"), Read: true, Write: true}},
 		})
-		for _, s := range c.Servers {
-			c.must(s.Start())
-		}
-		_, err := c.admin(0).Init(t.Context(), &adminv1.InitRequest{Shards: uint32(shards)})
-		c.must(err)
-		c.must(c.AwaitLeaders(t.Context()))
+	}
+	synctest.Test(t, func(t *testing.T) {
+		newest := map[int]int{2: level}
+		c := &cluster{nodetest.StartSecure(t, nodetest.Options{
+			Shards: shards, NewestLevel: func(i int) int { return newest[i] },
+			Configure: func(_ int, cfg *config.Config) { cfg.HTTPListen = addressOf(cfg.Name) },
+		}, roles...), t}
 		if level < shardmap.NewestLevel {
 			clear(newest)
 			c.must(c.Servers[2].Stop())
 			c.must(c.Servers[2].Start())
 			c.must(c.AwaitLeaders(t.Context()))
 		}
-		for name, right := range map[string]adminv1.AccessRight{
-			"billing": adminv1.AccessRight_ACCESS_RIGHT_LEASE, "guest": adminv1.AccessRight_ACCESS_RIGHT_VIEW,
-		} {
-			c.table.Users = append(c.table.Users, &adminv1.AccessUser{Name: name, Roles: []string{name}})
-			c.table.Roles = append(c.table.Roles, &adminv1.AccessRole{
-				Name: name, Rights: []adminv1.AccessRight{right}, Rules: []*adminv1.AccessRule{{Prefix: []byte(name + "/"), Read: true, Write: true}},
-			})
-		}
-		c.storeTable()
 		time.Sleep(3 * time.Second) // until every node has the table
 		test(t, c)
 	})
 }
 
-func (c *secureCluster) connect(user string, node int) *grpc.ClientConn {
-	conn, err := grpc.NewClient("passthrough:///"+c.Servers[node].Address(), grpc.WithTransportCredentials(credentials.NewTLS(c.tls(user))),
-		grpc.WithContextDialer(func(ctx context.Context, address string) (net.Conn, error) { return c.Dial(ctx, address) }))
-	c.must(err)
-	c.t.Cleanup(func() { conn.Close() })
-	return conn
-}
-
 // txn sends a unary transaction, which the node forwards unless it leads.
-func (c *secureCluster) txn(user string, node int, id *kvv1.RequestId, leaves ...*kvv1.Leaf) (*kvv1.TxnResponse, error) {
-	return kvv1.NewKVClient(c.connect(user, node)).Txn(c.t.Context(), &kvv1.TxnRequest{Txn: &kvv1.Txn{Then: leaves, CrossSlot: true}, RequestId: id})
+func (c *cluster) txn(user string, node int, id *kvv1.RequestId, leaves ...*kvv1.Leaf) (*kvv1.TxnResponse, error) {
+	return kvv1.NewKVClient(c.ConnAs(user, node)).Txn(c.t.Context(), &kvv1.TxnRequest{Txn: &kvv1.Txn{Then: leaves, CrossSlot: true}, RequestId: id})
 }
 
 // streamed sends an operation on a new stream to the leader of its key.
-func (c *secureCluster) streamed(user string, hello *kvv1.ClientHello, op *kvv1.Operation) (*kvv1.Answer, error) {
+func (c *cluster) streamed(user string, hello *kvv1.ClientHello, op *kvv1.Operation) (*kvv1.Answer, error) {
 	leader := leaderOf(c.Cluster, shardOf(c.Cluster, string(op.Key)))
-	stream, err := kvv1.NewKVClient(c.connect(user, leader.Index)).Stream(c.t.Context())
+	stream, err := kvv1.NewKVClient(c.ConnAs(user, leader.Index)).Stream(c.t.Context())
 	c.must(err)
 	hello.Format = 1
 	c.must(stream.Send(&kvv1.ClientFrame{Hello: hello, Operations: []*kvv1.Operation{op}}))
@@ -119,14 +93,14 @@ func idempotencyID(user, key string, op *kvv1.Operation) *kvv1.RequestId {
 
 var guestPut = &kvv1.Leaf{Kind: opPut, Key: []byte("guest/x")}
 
-func atBothLevels(t *testing.T, test func(*testing.T, *secureCluster)) {
+func atBothLevels(t *testing.T, test func(*testing.T, *cluster)) {
 	for _, level := range []int{shardmap.IsolationLevel - 1, shardmap.IsolationLevel} {
 		t.Run(fmt.Sprint("version ", level), func(t *testing.T) { withTenants(t, level, 1, test) })
 	}
 }
 
 func TestP3_NoUserReachesTheIdempotencyKeysOfAnother(t *testing.T) {
-	atBothLevels(t, func(t *testing.T, c *secureCluster) {
+	atBothLevels(t, func(t *testing.T, c *cluster) {
 		billing := c.withCertificate("billing", 0)
 		refused := func(what string, id *kvv1.RequestId) {
 			t.Helper()
@@ -165,7 +139,7 @@ func TestP3_NoUserReachesTheIdempotencyKeysOfAnother(t *testing.T) {
 }
 
 func TestTheClientIDOfALeaseHolderStaysPrivate(t *testing.T) {
-	atBothLevels(t, func(t *testing.T, c *secureCluster) {
+	atBothLevels(t, func(t *testing.T, c *cluster) {
 		id := []byte("the holder's id!")
 		for granted := false; !granted; time.Sleep(100 * time.Millisecond) {
 			a, err := c.streamed("billing", &kvv1.ClientHello{ClientId: id, LeasePrefixes: [][]byte{[]byte("billing/")}},
@@ -173,7 +147,7 @@ func TestTheClientIDOfALeaseHolderStaysPrivate(t *testing.T) {
 			c.must(err)
 			granted = a.LeaseResult == kvv1.LeaseResult_LEASE_RESULT_GRANTED
 		}
-		admin := adminv1.NewAdminClient(c.connect("guest", leaderOf(c.Cluster, shardOf(c.Cluster, "billing/card")).Index))
+		admin := adminv1.NewAdminClient(c.ConnAs("guest", leaderOf(c.Cluster, shardOf(c.Cluster, "billing/card")).Index))
 		for _, local := range []bool{false, true} {
 			report, err := admin.CacheLeases(t.Context(), &adminv1.CacheLeasesRequest{Local: local})
 			c.must(err)
@@ -185,7 +159,7 @@ func TestTheClientIDOfALeaseHolderStaysPrivate(t *testing.T) {
 }
 
 // inShards returns one key of a user in each shard, each time in the same slots.
-func (c *secureCluster) inShards(user string) (keys []string) {
+func (c *cluster) inShards(user string) (keys []string) {
 	seen := make(map[shardmap.ShardID]bool)
 	for i := range 20 {
 		if key := fmt.Sprintf("%s/{%d}", user, i); !seen[shardOf(c.Cluster, key)] {
@@ -204,7 +178,7 @@ func additions(keys []string, delta int64) (leaves []*kvv1.Leaf) {
 
 // The guest knows the client ID, and uses it on every path that a write can take.
 func TestP3_ARequestIDBelongsToItsUser(t *testing.T) {
-	withTenants(t, shardmap.IsolationLevel, 2, func(t *testing.T, c *secureCluster) {
+	withTenants(t, shardmap.IsolationLevel, 2, func(t *testing.T, c *cluster) {
 		var clients byte
 		check := func(path string, send func(user string, id *kvv1.RequestId, delta int64) (sum int64, repeated bool)) {
 			clients++
@@ -243,7 +217,7 @@ func TestP3_ARequestIDBelongsToItsUser(t *testing.T) {
 }
 
 func TestP3_RetriesThatStraddleTheEndOfAnUpgradeCountOnce(t *testing.T) {
-	withTenants(t, shardmap.IsolationLevel-1, 2, func(t *testing.T, c *secureCluster) {
+	withTenants(t, shardmap.IsolationLevel-1, 2, func(t *testing.T, c *cluster) {
 		keys, client := c.inShards("billing"), []byte("a billing client")
 		sendAll := func(node int, round uint64) {
 			for shards := range uint64(2) {
@@ -253,7 +227,7 @@ func TestP3_RetriesThatStraddleTheEndOfAnUpgradeCountOnce(t *testing.T) {
 			c.withCertificate("billing", node).do("POST", "/v1/counters/"+keys[0], "", fmt.Sprint("Idempotency-Key: ", round)).want(http.StatusOK)
 		}
 		sendAll(0, 1)
-		_, err := c.admin(leaderOf(c.Cluster, shardmap.SystemShard).Index).FinishUpgrade(t.Context(), &adminv1.FinishUpgradeRequest{})
+		_, err := adminv1.NewAdminClient(c.ConnAs(nodetest.Root, leaderOf(c.Cluster, shardmap.SystemShard).Index)).FinishUpgrade(t.Context(), &adminv1.FinishUpgradeRequest{})
 		c.must(err)
 		for _, s := range c.Servers { // the call can return before any node has published the new map
 			for s.Node().Map().Level() < shardmap.IsolationLevel {

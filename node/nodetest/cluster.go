@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"math/rand/v2"
 	"net"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -15,6 +16,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/status"
 
@@ -38,6 +40,9 @@ type Options struct {
 	Production bool
 	// Latency is how long bytes take in each direction of a connection.
 	Latency time.Duration
+	// Certs is a directory made by testcert.Dir for the hosts n1.test, n2.test and so on. With it the
+	// nodes require TLS, and Conn connects as Root.
+	Certs string
 	// Configure changes a node's configuration before its first life.
 	Configure func(index int, c *config.Config)
 	// Tune changes a node's store options, in each of its lives; caches are small
@@ -61,6 +66,8 @@ type Options struct {
 	LogLevel *slog.LevelVar
 }
 
+const defaultNodes = 3
+
 // pollEvery is how often waiting looks again. In a bubble it costs no time.
 const pollEvery = 20 * time.Millisecond
 
@@ -69,16 +76,22 @@ type Cluster struct {
 	Network *Network
 	Servers []*Server
 
+	// These are set only by StartSecure. Tokens are by user.
+	Access *adminv1.AccessTable
+	Tokens map[string]string
+	Audit  *Audit
+
 	tb      testing.TB
 	options Options
 	hub     *hub
+	roles   []*adminv1.AccessRole // of StartSecure
 }
 
 // New returns a cluster whose nodes are down, and stops what runs at the end of
 // the test.
 func New(tb testing.TB, o Options) *Cluster {
 	tb.Helper()
-	o.Nodes = cmp.Or(o.Nodes, 3)
+	o.Nodes = cmp.Or(o.Nodes, defaultNodes)
 	if !o.Production {
 		o.Shards = cmp.Or(o.Shards, 2)
 	}
@@ -107,6 +120,9 @@ func (c *Cluster) add(i int) *Server {
 		cfg: c.settings(name),
 	}
 	s.Move(name+".test:7401", name+".test:7501")
+	if c.options.Certs != "" {
+		s.cfg.Certs = filepath.Join(c.options.Certs, name+".test")
+	}
 	if c.options.Configure != nil {
 		c.options.Configure(i, &s.cfg)
 	}
@@ -174,9 +190,16 @@ func (c *Cluster) Dial(ctx context.Context, address string) (net.Conn, error) {
 
 // Conn opens a client's gRPC connection to a node; the caller closes it.
 func (c *Cluster) Conn(index int) *grpc.ClientConn {
+	if c.options.Certs != "" {
+		return c.connect(index, credentials.NewTLS(c.TLS(Root, index)))
+	}
+	return c.connect(index, insecure.NewCredentials())
+}
+
+func (c *Cluster) connect(index int, security credentials.TransportCredentials) *grpc.ClientConn {
 	conn, err := grpc.NewClient("passthrough:///"+c.Servers[index].Address(),
 		append(transport.DialOptions(),
-			grpc.WithTransportCredentials(insecure.NewCredentials()), grpc.WithContextDialer(c.Dial))...)
+			grpc.WithTransportCredentials(security), grpc.WithContextDialer(c.Dial))...)
 	if err != nil {
 		panic("nodetest: " + err.Error()) // the options are constant
 	}

@@ -1,33 +1,21 @@
 package resp_test
 
 import (
-	"bytes"
-	"context"
 	"crypto/tls"
-	"encoding/json"
 	"fmt"
-	"net"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
-	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
 
-	"google.golang.org/grpc"
-	"google.golang.org/grpc/credentials"
-
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
-	"github.com/ringfort/ringfort/internal/certs"
 	"github.com/ringfort/ringfort/internal/testcert"
-	"github.com/ringfort/ringfort/internal/usertoken"
-	"github.com/ringfort/ringfort/node"
 	"github.com/ringfort/ringfort/node/config"
 	"github.com/ringfort/ringfort/node/nodetest"
 	"github.com/ringfort/ringfort/node/resp"
-	"github.com/ringfort/ringfort/shardmap"
 )
 
 // Each role has one user of the same name.
@@ -116,17 +104,17 @@ func TestTheMatrixCoversEveryCommand(t *testing.T) {
 }
 
 func TestThePermissionMatrix(t *testing.T) {
-	withSecureCluster(t, 3, func(t *testing.T, c *secureCluster) {
+	withSecureCluster(t, 3, func(t *testing.T, c *cluster) {
 		leader := c.leaderOf("a/{t}")
 		c.checkMatrix(clusterPort, leader, "a/{t}2", "b/{t}")
 		c.checkMatrix(plainPort, (leader+1)%3, "a/{u}", "b/{v}") // three slots
 	})
 }
 
-func (c *secureCluster) checkMatrix(p port, node int, a2, b string) {
+func (c *cluster) checkMatrix(p port, node int, a2, b string) {
 	root, sessions := c.withCertificate("root", p, node), make(map[string]*session)
 	expand := strings.NewReplacer(
-		"$a2", a2, "$a", "a/{t}", "$b", b, "$slot", fmt.Sprint(slotOf("t")), "$token", c.tokens["viewer"],
+		"$a2", a2, "$a", "a/{t}", "$b", b, "$slot", fmt.Sprint(slotOf("t")), "$token", c.Tokens["viewer"],
 		"$read", readScript, "$write", writeScript, "$sha", root.do("SCRIPT LOAD "+readScript).Text,
 	)
 	restore := func() {
@@ -140,9 +128,9 @@ func (c *secureCluster) checkMatrix(p port, node int, a2, b string) {
 		for _, request := range row.requests {
 			for user := range strings.FieldsSeq(everyone) {
 				sessions[user] = c.logIn(sessions[user], user, p, node)
-				c.takeAudit()
+				c.Audit.Take()
 				replies := fmt.Sprint(sessions[user].pipeline(strings.Split(expand.Replace(request), " ; ")...))
-				lines, changed := c.takeAudit(), state() != original
+				lines, changed := c.Audit.Take(), state() != original
 				if changed {
 					restore()
 				}
@@ -164,7 +152,7 @@ func (c *secureCluster) checkMatrix(p port, node int, a2, b string) {
 	}
 }
 
-func checkAdmitted(user, replies string, lines []auditLine, audited bool) (problem string) {
+func checkAdmitted(user, replies string, lines []nodetest.AuditLine, audited bool) (problem string) {
 	replies, _, _ = strings.Cut(replies, "# Errorstats") // INFO names the codes of earlier refusals
 	for _, refusal := range []string{"NOAUTH", "NOPERM", "WRONGPASS", "TRYAGAIN", "MOVED", "NOSCRIPT", "CROSSSLOT", "ERR wrong", "ERR unknown", "ERR syntax"} {
 		if strings.Contains(replies, refusal) {
@@ -177,7 +165,7 @@ func checkAdmitted(user, replies string, lines []auditLine, audited bool) (probl
 	return ""
 }
 
-func checkRefused(user, replies string, lines []auditLine) (problem string) {
+func checkRefused(user, replies string, lines []nodetest.AuditLine) (problem string) {
 	code := "NOPERM"
 	if !strings.Contains(users, user) {
 		code, user = "NOAUTH", ""
@@ -185,14 +173,14 @@ func checkRefused(user, replies string, lines []auditLine) (problem string) {
 	switch {
 	case !strings.Contains(replies, code) || strings.Contains(replies, `"7"`):
 		return "want " + code
-	case len(lines) == 0 || slices.ContainsFunc(lines, func(l auditLine) bool { return l.OK || l.User != user || l.From == "" }):
+	case len(lines) == 0 || slices.ContainsFunc(lines, func(l nodetest.AuditLine) bool { return l.OK || l.User != user || l.From == "" }):
 		return "the audit log is wrong"
 	}
 	return ""
 }
 
 // logIn returns a connection of a caller in its initial state. It reuses s if that is still open.
-func (c *secureCluster) logIn(s *session, user string, p port, node int) *session {
+func (c *cluster) logIn(s *session, user string, p port, node int) *session {
 	if s != nil {
 		if _, err := s.try("RESET"); err != nil {
 			s = nil
@@ -205,28 +193,28 @@ func (c *secureCluster) logIn(s *session, user string, p port, node int) *sessio
 		s = c.anonymous(p, node)
 	}
 	if user == "impostor" {
-		s.want("AUTH "+c.newToken("reader", 99), "WRONGPASS")
-	} else if token := c.tokens[user]; token != "" {
+		s.want("AUTH "+unknownToken("reader"), "WRONGPASS")
+	} else if token := c.Tokens[user]; token != "" {
 		s.want("AUTH "+user+" "+token, "OK")
 	}
 	return s
 }
 
 func TestLogins(t *testing.T) {
-	withSecureCluster(t, 1, func(t *testing.T, c *secureCluster) {
+	withSecureCluster(t, 1, func(t *testing.T, c *cluster) {
 		s := c.anonymous(plainPort, 0)
-		for _, wrong := range []string{"secret", c.newToken("reader", 99), c.newToken("root", 99), "writer " + c.tokens["reader"]} {
-			c.takeAudit()
+		for _, wrong := range []string{"secret", unknownToken("reader"), unknownToken("root"), "writer " + c.Tokens["reader"]} {
+			c.Audit.Take()
 			s.want("AUTH "+wrong, "WRONGPASS")
-			if lines := c.takeAudit(); len(lines) != 1 || lines[0].OK || lines[0].Call != "redis" {
+			if lines := c.Audit.Take(); len(lines) != 1 || lines[0].OK || lines[0].Call != "redis" {
 				t.Errorf("after AUTH %.10s the audit log has %+v", wrong, lines)
 			}
 			s.want("GET a/k", "NOAUTH")
 		}
 		// Each command of a pipeline runs as the user who was logged in when it was sent.
 		s.want(
-			"AUTH "+c.tokens["reader"], "OK", "SET a/k 1", "NOPERM",
-			"AUTH "+c.tokens["writer"], "OK", "SET a/k 2", "OK", "GET a/k", "NOPERM",
+			"AUTH "+c.Tokens["reader"], "OK", "SET a/k 1", "NOPERM",
+			"AUTH "+c.Tokens["writer"], "OK", "SET a/k 2", "OK", "GET a/k", "NOPERM",
 			"AUTH secret", "WRONGPASS", "SET a/k 3", "OK",
 			"RESET", "RESET", "SET a/k 4", "NOAUTH",
 		)
@@ -242,7 +230,7 @@ func TestLogins(t *testing.T) {
 }
 
 func TestRevocationReachesOpenConnections(t *testing.T) {
-	withSecureCluster(t, 3, func(t *testing.T, c *secureCluster) {
+	withSecureCluster(t, 3, func(t *testing.T, c *cluster) {
 		node := (c.leaderOf("a/k") + 1) % 3
 		for _, tc := range []struct {
 			name    string
@@ -254,12 +242,12 @@ func TestRevocationReachesOpenConnections(t *testing.T) {
 			{"role", func() *session { return c.logIn(nil, "limited", plainPort, node) }, func(u *adminv1.AccessUser) { u.Roles = nil }, "NOPERM"},
 			{"user", func() *session { return c.withCertificate("limited", plainPort, node) }, func(u *adminv1.AccessUser) { u.Disabled = true }, "NOPERM"},
 		} {
-			c.createUsers()
+			c.ResetAccess()
 			s, queued := tc.connect(), tc.connect()
 			s.want("SET a/k 1", "OK")
 			queued.want("MULTI", "OK", "SET a/k 2", "QUEUED")
-			tc.revoke(c.table.Users[2])
-			c.storeTable()
+			tc.revoke(c.Access.Users[2])
+			c.StoreAccess()
 			s.want("GET a/k", tc.want, "SET a/k 2", tc.want, "KEYS a/*", tc.want, "EVAL "+readScript+" 1 a/k", tc.want)
 			if reply := queued.do("EXEC"); !strings.Contains(reply.Text, tc.want) {
 				t.Errorf("%s: EXEC was answered with %s", tc.name, reply)
@@ -271,128 +259,39 @@ func TestRevocationReachesOpenConnections(t *testing.T) {
 
 func TestRemovingAnAuthorityReachesOpenConnections(t *testing.T) {
 	other := testcert.Dir(t, []string{"n1.test"}, nil)
-	withSecureCluster(t, 1, func(t *testing.T, c *secureCluster) {
+	withSecureCluster(t, 1, func(t *testing.T, c *cluster) {
 		s := c.withCertificate("root", plainPort, 0)
 		s.want("SET k 1", "OK")
-		c.must(os.RemoveAll(filepath.Join(c.dir, "n1.test")))
-		c.must(os.Rename(filepath.Join(other, "n1.test"), filepath.Join(c.dir, "n1.test")))
+		c.Servers[0].Configure(func(cfg *config.Config) {
+			c.must(os.RemoveAll(cfg.Certs))
+			c.must(os.Rename(filepath.Join(other, "n1.test"), cfg.Certs))
+		})
 		c.Servers[0].Node().ReloadCertificates()
 		time.Sleep(time.Second)
 		s.want("GET k", "NOAUTH", "CLIENT LIST", "NOAUTH", "RESET", "RESET", "GET k", "NOAUTH")
 	})
 }
 
-// secureCluster has certificates and enforces permissions.
-type secureCluster struct {
-	*cluster
-	dir    string
-	table  *adminv1.AccessTable
-	tokens map[string]string
-
-	mu    sync.Mutex
-	audit []auditLine
-}
-
-type auditLine struct {
-	User, Call, From string
-	OK               bool
-}
-
-func withSecureCluster(t *testing.T, nodes int, test func(*testing.T, *secureCluster)) {
-	hosts := []string{"n1.test", "n2.test", "n3.test"}[:nodes]
-	dir := testcert.Dir(t, hosts, []string{"root", "limited"})
+// withSecureCluster enforces permissions, and has a user for each of the roles.
+func withSecureCluster(t *testing.T, nodes int, test func(*testing.T, *cluster)) {
+	o := withPorts(nodetest.Options{
+		Nodes: nodes, Shards: 1, Configure: func(i int, cfg *config.Config) { cfg.HTTPListen = httpPort.of(i) },
+	})
 	synctest.Test(t, func(t *testing.T) {
-		c := &secureCluster{cluster: &cluster{t: t}, dir: dir}
-		c.Cluster = nodetest.New(t, withPorts(nodetest.Options{
-			Nodes: nodes,
-			Audit: func(int) *node.AuditLog {
-				return &node.AuditLog{Queue: c, Write: func(line []byte) error { _, err := c.Write(line); return err }}
-			},
-			Configure: func(i int, cfg *config.Config) {
-				cfg.Certs, cfg.HTTPListen = filepath.Join(dir, hosts[i]), httpPort.of(i)
-			},
-		}))
-		for _, s := range c.Servers {
-			c.must(s.Start())
-		}
-		_, err := c.admin(0).Init(t.Context(), &adminv1.InitRequest{Shards: 1, ReplicationFactor: uint32(nodes)})
-		c.must(err)
-		c.must(c.AwaitLeaders(t.Context()))
-		c.createUsers()
-		c.adminTLS = c.tls("root", 0)
+		c := &cluster{Cluster: nodetest.StartSecure(t, o, roles()...), t: t}
+		c.adminTLS = c.TLS(nodetest.Root, 0)
 		test(t, c)
 	})
 }
 
-func (c *secureCluster) newToken(user string, seed byte) string {
-	token, _, err := usertoken.New(bytes.NewReader(bytes.Repeat([]byte{seed}, 32)), user)
-	c.must(err)
+// unknownToken returns a well-formed token that the cluster has not issued.
+func unknownToken(user string) string {
+	token, _ := nodetest.NewToken(user, 99)
 	return token
 }
 
-func (c *secureCluster) createUsers() {
-	c.table, c.tokens = &adminv1.AccessTable{Mode: adminv1.AccessMode_ACCESS_MODE_ENFORCE, Roles: roles()}, make(map[string]string)
-	for i, role := range c.table.Roles {
-		c.tokens[role.Name] = c.newToken(role.Name, byte(i))
-		_, sum, _ := usertoken.Read(c.tokens[role.Name])
-		c.table.Users = append(c.table.Users, &adminv1.AccessUser{Name: role.Name, Roles: []string{role.Name}, Tokens: []*adminv1.AccessToken{{Sha256: sum[:]}}})
-	}
-	c.storeTable()
+func (c *cluster) withCertificate(user string, p port, node int) *session {
+	return newSession(c.t, tls.Client(c.dial(p, node), c.TLS(user, node)))
 }
 
-func (c *secureCluster) storeTable() {
-	admin := c.admin(c.leader(shardmap.SystemShard))
-	held, err := admin.GetAccess(c.t.Context(), &adminv1.GetAccessRequest{})
-	c.must(err)
-	_, err = admin.SetAccess(c.t.Context(), &adminv1.SetAccessRequest{Table: c.table, IfVersion: held.GetVersion()})
-	c.must(err)
-}
-
-func (c *secureCluster) tls(user string, node int) *tls.Config {
-	set, err := certs.Load(filepath.Join(c.dir, user), certs.User)
-	c.must(err)
-	return set.Client(c.Servers[node].Name + ".test")
-}
-
-func (c *secureCluster) admin(node int) adminv1.AdminClient {
-	conn, err := grpc.NewClient("passthrough:///"+c.Servers[node].Address(), grpc.WithTransportCredentials(credentials.NewTLS(c.tls("root", node))),
-		grpc.WithContextDialer(func(ctx context.Context, address string) (net.Conn, error) { return c.Dial(ctx, address) }))
-	c.must(err)
-	c.t.Cleanup(func() { conn.Close() })
-	return adminv1.NewAdminClient(conn)
-}
-
-func (c *secureCluster) withCertificate(user string, p port, node int) *session {
-	return newSession(c.t, tls.Client(c.dial(p, node), c.tls(user, node)))
-}
-
-// tlsOrAnonymous presents no certificate if user is empty.
-func (c *secureCluster) tlsOrAnonymous(user string, node int) *tls.Config {
-	if user != "" {
-		return c.tls(user, node)
-	}
-	settings := c.tls("root", node)
-	settings.Certificates, settings.GetClientCertificate = nil, nil
-	return settings
-}
-
-func (c *secureCluster) anonymous(p port, node int) *session {
-	return newSession(c.t, tls.Client(c.dial(p, node), c.tlsOrAnonymous("", node)))
-}
-
-// Write adds a line to the audit log.
-func (c *secureCluster) Write(text []byte) (int, error) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	var line auditLine
-	err := json.Unmarshal(text, &line)
-	c.audit = append(c.audit, line)
-	return len(text), err
-}
-
-func (c *secureCluster) takeAudit() (lines []auditLine) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	lines, c.audit = c.audit, nil
-	return lines
-}
+func (c *cluster) anonymous(p port, node int) *session { return c.withCertificate("", p, node) }

@@ -67,8 +67,8 @@ func TestRP6_EveryRouteToAnotherDatabaseIsClosed(t *testing.T) {
 }
 
 func TestRP6_ASelectBeforeTheLoginCountsToo(t *testing.T) {
-	withSecureCluster(t, 1, func(t *testing.T, c *secureCluster) {
-		login := "AUTH " + c.tokens["limited"]
+	withSecureCluster(t, 1, func(t *testing.T, c *cluster) {
+		login := "AUTH " + c.Tokens["limited"]
 		c.anonymous(plainPort, 0).want("SELECT 1", "NOAUTH", "SET a/k 1", "NOAUTH", login, "OK", "SET a/k 1", "NODB")
 		c.anonymous(plainPort, 0).want("SELECT 0", "NOAUTH", login, "OK", "SET a/k 1", "OK")
 	})

@@ -48,20 +48,20 @@ func TestInfoCountsKeys(t *testing.T) {
 }
 
 func TestInfoShowsTheKeyCountOnlyToUsersWhoMayReadAllKeys(t *testing.T) {
-	withSecureCluster(t, 1, func(t *testing.T, c *secureCluster) {
+	withSecureCluster(t, 1, func(t *testing.T, c *cluster) {
 		c.withCertificate("root", plainPort, 0).want("SET b/k 1", "OK")
 		c.logIn(nil, "reader", plainPort, 0).wantLines("INFO", "db0:keys=1,.*")
 		// Clients send INFO when they connect, so it must not look like a missing permission either.
 		for _, mode := range []adminv1.AccessMode{adminv1.AccessMode_ACCESS_MODE_REPORT, adminv1.AccessMode_ACCESS_MODE_ENFORCE} {
-			c.table.Mode = mode
-			c.storeTable()
+			c.Access.Mode = mode
+			c.StoreAccess()
 			time.Sleep(time.Minute)
-			c.takeAudit()
+			c.Audit.Take()
 			if text := c.withCertificate("limited", plainPort, 0).do("INFO all").Text; !strings.HasSuffix(text, "# Keyspace\r\n") {
 				t.Errorf("%v: INFO ends with %q", mode, text[max(0, len(text)-60):])
 			}
-			lines := c.takeAudit()
-			held, err := c.admin(c.leader(shardmap.SystemShard)).GetAccess(t.Context(), &adminv1.GetAccessRequest{})
+			lines := c.Audit.Take()
+			held, err := adminv1.NewAdminClient(c.ConnAs(nodetest.Root, c.leader(shardmap.SystemShard))).GetAccess(t.Context(), &adminv1.GetAccessRequest{})
 			if c.must(err); len(lines) > 0 || len(held.Refusals) > 0 {
 				t.Errorf("%v: the audit log has %v, and the refusals are %v", mode, lines, held.Refusals)
 			}

@@ -67,7 +67,7 @@ func TestASlowRequestIsRefusedButAnIdleConnectionStays(t *testing.T) {
 }
 
 func TestUnauthenticatedClientsHaveSmallLimits(t *testing.T) {
-	withSecureCluster(t, 1, func(t *testing.T, c *secureCluster) {
+	withSecureCluster(t, 1, func(t *testing.T, c *cluster) {
 		for request, reason := range map[string]string{"*17\r\n": "at most 16 arguments", "*1\r\n$5000\r\n": "at most 4096 bytes"} {
 			s := c.anonymous(plainPort, 0)
 			s.send(request)
@@ -85,7 +85,7 @@ func TestUnauthenticatedClientsHaveSmallLimits(t *testing.T) {
 }
 
 func TestAnUnauthenticatedClientThatNeverReadsTakesLittleMemory(t *testing.T) {
-	withSecureCluster(t, 1, func(t *testing.T, c *secureCluster) {
+	withSecureCluster(t, 1, func(t *testing.T, c *cluster) {
 		c.anonymous(plainPort, 0).send(strings.Repeat("NOSUCHCOMMAND\r\n", 200_000))
 		time.Sleep(time.Second)
 		if held := c.heldBytes(); held > 128<<10 {

@@ -23,10 +23,10 @@ import (
 type login struct{ certificate, token string }
 
 // web returns the status and the body of a GET.
-func (c *secureCluster) web(as login, p port, path string) (int, string) {
+func (c *cluster) web(as login, p port, path string) (int, string) {
 	c.t.Helper()
 	browser := http.Client{Transport: &http.Transport{
-		DisableKeepAlives: true, TLSClientConfig: c.tlsOrAnonymous(as.certificate, 0),
+		DisableKeepAlives: true, TLSClientConfig: c.TLS(as.certificate, 0),
 		DialContext: func(ctx context.Context, _, address string) (net.Conn, error) { return c.Dial(ctx, address) },
 	}}
 	request, err := http.NewRequestWithContext(c.t.Context(), http.MethodGet, "https://"+p.of(0)+path, nil)
@@ -43,9 +43,9 @@ func (c *secureCluster) web(as login, p port, path string) (int, string) {
 }
 
 // open connects a Go client.
-func (c *secureCluster) open(as login) (*client.Client, error) {
+func (c *cluster) open(as login) (*client.Client, error) {
 	options := []client.Option{
-		client.WithBlock(), client.WithDialer(c.Dial), client.WithTransportCredentials(credentials.NewTLS(c.tlsOrAnonymous(as.certificate, 0))),
+		client.WithBlock(), client.WithDialer(c.Dial), client.WithTransportCredentials(credentials.NewTLS(c.TLS(as.certificate, 0))),
 	}
 	if as.token != "" {
 		options = append(options, client.WithAccessToken(as.token))
@@ -54,13 +54,13 @@ func (c *secureCluster) open(as login) (*client.Client, error) {
 }
 
 func TestA5_ADisabledOrDeletedUserIsRefusedOnEveryPort(t *testing.T) {
-	withSecureCluster(t, 1, func(t *testing.T, c *secureCluster) {
+	withSecureCluster(t, 1, func(t *testing.T, c *cluster) {
 		for name, revoke := range map[string]func(){
-			"disabled": func() { c.table.Users[2].Disabled = true },
-			"deleted":  func() { c.table.Users = slices.Delete(c.table.Users, 2, 3) },
+			"disabled": func() { c.Access.Users[2].Disabled = true },
+			"deleted":  func() { c.Access.Users = slices.Delete(c.Access.Users, 2, 3) },
 		} {
-			c.createUsers()
-			token := c.tokens["limited"]
+			c.ResetAccess()
+			token := c.Tokens["limited"]
 			var open []*session
 			for _, p := range []port{plainPort, clusterPort} {
 				open = append(open, c.withCertificate("limited", p, 0), c.logIn(nil, "limited", p, 0))
@@ -69,7 +69,7 @@ func TestA5_ADisabledOrDeletedUserIsRefusedOnEveryPort(t *testing.T) {
 				s.want("PING", "PONG")
 			}
 			revoke()
-			c.storeTable()
+			c.StoreAccess()
 
 			for _, s := range append(open, c.withCertificate("limited", plainPort, 0)) {
 				for _, request := range matrix[1].requests { // those that need no permission
@@ -101,7 +101,7 @@ func TestA5_ADisabledOrDeletedUserIsRefusedOnEveryPort(t *testing.T) {
 				}
 			}
 
-			c.createUsers()
+			c.ResetAccess()
 			for _, s := range open {
 				s.want("SET a/k 1", "OK")
 			}
@@ -110,17 +110,17 @@ func TestA5_ADisabledOrDeletedUserIsRefusedOnEveryPort(t *testing.T) {
 }
 
 func TestADisabledUserIsServedWhilePermissionsAreOnlyReported(t *testing.T) {
-	withSecureCluster(t, 1, func(t *testing.T, c *secureCluster) {
-		c.table.Mode, c.table.Users[2].Disabled = adminv1.AccessMode_ACCESS_MODE_REPORT, true
-		c.storeTable()
+	withSecureCluster(t, 1, func(t *testing.T, c *cluster) {
+		c.Access.Mode, c.Access.Users[2].Disabled = adminv1.AccessMode_ACCESS_MODE_REPORT, true
+		c.StoreAccess()
 		c.logIn(nil, "limited", plainPort, 0).want("PING", "PONG", "SET a/k 1", "OK")
 	})
 }
 
 func TestACertificateTakesPrecedenceOverATokenOnEveryPort(t *testing.T) {
-	withSecureCluster(t, 1, func(t *testing.T, c *secureCluster) {
+	withSecureCluster(t, 1, func(t *testing.T, c *cluster) {
 		c.withCertificate("root", plainPort, 0).want("SET a/k 1", "OK", "SET b/k 2", "OK")
-		for _, token := range []string{c.tokens["reader"], c.tokens["viewer"], c.newToken("reader", 99)} {
+		for _, token := range []string{c.Tokens["reader"], c.Tokens["viewer"], unknownToken("reader")} {
 			for _, p := range []port{plainPort, clusterPort} {
 				s := c.withCertificate("limited", p, 0)
 				s.want("AUTH "+token, "OK", "GET a/k", `"1"`, "GET b/k", "NOPERM", "AUTH writer "+token, "OK", "GET a/k", `"1"`)
@@ -149,9 +149,9 @@ func TestACertificateTakesPrecedenceOverATokenOnEveryPort(t *testing.T) {
 			c.must(kv.Close())
 		}
 		// A token does not make up for the certificate of a disabled user.
-		c.table.Users[2].Disabled = true
-		c.storeTable()
+		c.Access.Users[2].Disabled = true
+		c.StoreAccess()
 		time.Sleep(time.Second)
-		c.withCertificate("limited", plainPort, 0).want("AUTH "+c.tokens["reader"], "NOPERM", "GET b/k", "NOPERM")
+		c.withCertificate("limited", plainPort, 0).want("AUTH "+c.Tokens["reader"], "NOPERM", "GET b/k", "NOPERM")
 	})
 }
