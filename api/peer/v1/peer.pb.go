@@ -1944,6 +1944,9 @@ type ChangeMembersRequest struct {
 	// A replica with another history has been removed, so all watch positions issued so far must be
 	// reported as compacted. It requires cluster version 4.
 	DiscardHistory bool `protobuf:"varint,8,opt,name=discard_history,json=discardHistory,proto3" json:"discard_history,omitempty"`
+	// The node whose replica should send the shard's data to the learner. It is a hint, which every
+	// step of a move repeats. If it is empty, the leader sends. It requires cluster version 4.
+	SnapshotSource string `protobuf:"bytes,9,opt,name=snapshot_source,json=snapshotSource,proto3" json:"snapshot_source,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -2034,6 +2037,82 @@ func (x *ChangeMembersRequest) GetDiscardHistory() bool {
 	return false
 }
 
+func (x *ChangeMembersRequest) GetSnapshotSource() string {
+	if x != nil {
+		return x.SnapshotSource
+	}
+	return ""
+}
+
+// RecordedMove is the system shard's entry for a move that has begun. It requires cluster version 4.
+type RecordedMove struct {
+	state          protoimpl.MessageState `protogen:"open.v1"`
+	Shard          uint64                 `protobuf:"varint,1,opt,name=shard,proto3" json:"shard,omitempty"`
+	FromNode       string                 `protobuf:"bytes,2,opt,name=from_node,json=fromNode,proto3" json:"from_node,omitempty"`
+	ToNode         string                 `protobuf:"bytes,3,opt,name=to_node,json=toNode,proto3" json:"to_node,omitempty"`
+	SnapshotSource string                 `protobuf:"bytes,4,opt,name=snapshot_source,json=snapshotSource,proto3" json:"snapshot_source,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
+}
+
+func (x *RecordedMove) Reset() {
+	*x = RecordedMove{}
+	mi := &file_peer_v1_peer_proto_msgTypes[29]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RecordedMove) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RecordedMove) ProtoMessage() {}
+
+func (x *RecordedMove) ProtoReflect() protoreflect.Message {
+	mi := &file_peer_v1_peer_proto_msgTypes[29]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RecordedMove.ProtoReflect.Descriptor instead.
+func (*RecordedMove) Descriptor() ([]byte, []int) {
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{29}
+}
+
+func (x *RecordedMove) GetShard() uint64 {
+	if x != nil {
+		return x.Shard
+	}
+	return 0
+}
+
+func (x *RecordedMove) GetFromNode() string {
+	if x != nil {
+		return x.FromNode
+	}
+	return ""
+}
+
+func (x *RecordedMove) GetToNode() string {
+	if x != nil {
+		return x.ToNode
+	}
+	return ""
+}
+
+func (x *RecordedMove) GetSnapshotSource() string {
+	if x != nil {
+		return x.SnapshotSource
+	}
+	return ""
+}
+
 type ChangeMembersResponse struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Record *v1.ShardRecord        `protobuf:"bytes,1,opt,name=record,proto3" json:"record,omitempty"`
@@ -2049,7 +2128,7 @@ type ChangeMembersResponse struct {
 
 func (x *ChangeMembersResponse) Reset() {
 	*x = ChangeMembersResponse{}
-	mi := &file_peer_v1_peer_proto_msgTypes[29]
+	mi := &file_peer_v1_peer_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2061,7 +2140,7 @@ func (x *ChangeMembersResponse) String() string {
 func (*ChangeMembersResponse) ProtoMessage() {}
 
 func (x *ChangeMembersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[29]
+	mi := &file_peer_v1_peer_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2074,7 +2153,7 @@ func (x *ChangeMembersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeMembersResponse.ProtoReflect.Descriptor instead.
 func (*ChangeMembersResponse) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{29}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *ChangeMembersResponse) GetRecord() *v1.ShardRecord {
@@ -2120,7 +2199,7 @@ type PlaceReplicaRequest struct {
 
 func (x *PlaceReplicaRequest) Reset() {
 	*x = PlaceReplicaRequest{}
-	mi := &file_peer_v1_peer_proto_msgTypes[30]
+	mi := &file_peer_v1_peer_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2132,7 +2211,7 @@ func (x *PlaceReplicaRequest) String() string {
 func (*PlaceReplicaRequest) ProtoMessage() {}
 
 func (x *PlaceReplicaRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[30]
+	mi := &file_peer_v1_peer_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2145,7 +2224,7 @@ func (x *PlaceReplicaRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlaceReplicaRequest.ProtoReflect.Descriptor instead.
 func (*PlaceReplicaRequest) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{30}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *PlaceReplicaRequest) GetClusterId() string {
@@ -2186,7 +2265,7 @@ type PlaceReplicaResponse struct {
 
 func (x *PlaceReplicaResponse) Reset() {
 	*x = PlaceReplicaResponse{}
-	mi := &file_peer_v1_peer_proto_msgTypes[31]
+	mi := &file_peer_v1_peer_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2198,7 +2277,7 @@ func (x *PlaceReplicaResponse) String() string {
 func (*PlaceReplicaResponse) ProtoMessage() {}
 
 func (x *PlaceReplicaResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[31]
+	mi := &file_peer_v1_peer_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2211,7 +2290,7 @@ func (x *PlaceReplicaResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlaceReplicaResponse.ProtoReflect.Descriptor instead.
 func (*PlaceReplicaResponse) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{31}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *PlaceReplicaResponse) GetReplica() uint64 {
@@ -2231,7 +2310,7 @@ type Envelope struct {
 
 func (x *Envelope) Reset() {
 	*x = Envelope{}
-	mi := &file_peer_v1_peer_proto_msgTypes[32]
+	mi := &file_peer_v1_peer_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2243,7 +2322,7 @@ func (x *Envelope) String() string {
 func (*Envelope) ProtoMessage() {}
 
 func (x *Envelope) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[32]
+	mi := &file_peer_v1_peer_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2256,7 +2335,7 @@ func (x *Envelope) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Envelope.ProtoReflect.Descriptor instead.
 func (*Envelope) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{32}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *Envelope) GetHello() *Hello {
@@ -2290,7 +2369,7 @@ type Hello struct {
 
 func (x *Hello) Reset() {
 	*x = Hello{}
-	mi := &file_peer_v1_peer_proto_msgTypes[33]
+	mi := &file_peer_v1_peer_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2302,7 +2381,7 @@ func (x *Hello) String() string {
 func (*Hello) ProtoMessage() {}
 
 func (x *Hello) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[33]
+	mi := &file_peer_v1_peer_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2315,7 +2394,7 @@ func (x *Hello) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Hello.ProtoReflect.Descriptor instead.
 func (*Hello) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{33}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *Hello) GetFormat() uint32 {
@@ -2380,7 +2459,7 @@ type Generation struct {
 
 func (x *Generation) Reset() {
 	*x = Generation{}
-	mi := &file_peer_v1_peer_proto_msgTypes[34]
+	mi := &file_peer_v1_peer_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2392,7 +2471,7 @@ func (x *Generation) String() string {
 func (*Generation) ProtoMessage() {}
 
 func (x *Generation) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[34]
+	mi := &file_peer_v1_peer_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2405,7 +2484,7 @@ func (x *Generation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Generation.ProtoReflect.Descriptor instead.
 func (*Generation) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{34}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *Generation) GetRun() uint64 {
@@ -2435,7 +2514,7 @@ type Generations struct {
 
 func (x *Generations) Reset() {
 	*x = Generations{}
-	mi := &file_peer_v1_peer_proto_msgTypes[35]
+	mi := &file_peer_v1_peer_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2447,7 +2526,7 @@ func (x *Generations) String() string {
 func (*Generations) ProtoMessage() {}
 
 func (x *Generations) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[35]
+	mi := &file_peer_v1_peer_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2460,7 +2539,7 @@ func (x *Generations) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Generations.ProtoReflect.Descriptor instead.
 func (*Generations) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{35}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *Generations) GetOwn() *Generation {
@@ -2494,7 +2573,7 @@ type GenerationFile struct {
 
 func (x *GenerationFile) Reset() {
 	*x = GenerationFile{}
-	mi := &file_peer_v1_peer_proto_msgTypes[36]
+	mi := &file_peer_v1_peer_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2506,7 +2585,7 @@ func (x *GenerationFile) String() string {
 func (*GenerationFile) ProtoMessage() {}
 
 func (x *GenerationFile) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[36]
+	mi := &file_peer_v1_peer_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2519,7 +2598,7 @@ func (x *GenerationFile) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GenerationFile.ProtoReflect.Descriptor instead.
 func (*GenerationFile) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{36}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *GenerationFile) GetRuns() []*Generation {
@@ -2561,7 +2640,7 @@ type ExchangeGenerationsRequest struct {
 
 func (x *ExchangeGenerationsRequest) Reset() {
 	*x = ExchangeGenerationsRequest{}
-	mi := &file_peer_v1_peer_proto_msgTypes[37]
+	mi := &file_peer_v1_peer_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2573,7 +2652,7 @@ func (x *ExchangeGenerationsRequest) String() string {
 func (*ExchangeGenerationsRequest) ProtoMessage() {}
 
 func (x *ExchangeGenerationsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[37]
+	mi := &file_peer_v1_peer_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2586,7 +2665,7 @@ func (x *ExchangeGenerationsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExchangeGenerationsRequest.ProtoReflect.Descriptor instead.
 func (*ExchangeGenerationsRequest) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{37}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *ExchangeGenerationsRequest) GetFromNode() string {
@@ -2619,7 +2698,7 @@ type ExchangeGenerationsResponse struct {
 
 func (x *ExchangeGenerationsResponse) Reset() {
 	*x = ExchangeGenerationsResponse{}
-	mi := &file_peer_v1_peer_proto_msgTypes[38]
+	mi := &file_peer_v1_peer_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2631,7 +2710,7 @@ func (x *ExchangeGenerationsResponse) String() string {
 func (*ExchangeGenerationsResponse) ProtoMessage() {}
 
 func (x *ExchangeGenerationsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[38]
+	mi := &file_peer_v1_peer_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2644,7 +2723,7 @@ func (x *ExchangeGenerationsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExchangeGenerationsResponse.ProtoReflect.Descriptor instead.
 func (*ExchangeGenerationsResponse) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{38}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *ExchangeGenerationsResponse) GetGenerations() *Generations {
@@ -2691,7 +2770,7 @@ type Message struct {
 
 func (x *Message) Reset() {
 	*x = Message{}
-	mi := &file_peer_v1_peer_proto_msgTypes[39]
+	mi := &file_peer_v1_peer_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2703,7 +2782,7 @@ func (x *Message) String() string {
 func (*Message) ProtoMessage() {}
 
 func (x *Message) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[39]
+	mi := &file_peer_v1_peer_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2716,7 +2795,7 @@ func (x *Message) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Message.ProtoReflect.Descriptor instead.
 func (*Message) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{39}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *Message) GetRpc() uint64 {
@@ -2882,7 +2961,7 @@ type DiskQuery struct {
 
 func (x *DiskQuery) Reset() {
 	*x = DiskQuery{}
-	mi := &file_peer_v1_peer_proto_msgTypes[40]
+	mi := &file_peer_v1_peer_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2894,7 +2973,7 @@ func (x *DiskQuery) String() string {
 func (*DiskQuery) ProtoMessage() {}
 
 func (x *DiskQuery) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[40]
+	mi := &file_peer_v1_peer_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2907,7 +2986,7 @@ func (x *DiskQuery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiskQuery.ProtoReflect.Descriptor instead.
 func (*DiskQuery) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{40}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{41}
 }
 
 type DiskReport struct {
@@ -2920,7 +2999,7 @@ type DiskReport struct {
 
 func (x *DiskReport) Reset() {
 	*x = DiskReport{}
-	mi := &file_peer_v1_peer_proto_msgTypes[41]
+	mi := &file_peer_v1_peer_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2932,7 +3011,7 @@ func (x *DiskReport) String() string {
 func (*DiskReport) ProtoMessage() {}
 
 func (x *DiskReport) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[41]
+	mi := &file_peer_v1_peer_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2945,7 +3024,7 @@ func (x *DiskReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiskReport.ProtoReflect.Descriptor instead.
 func (*DiskReport) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{41}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *DiskReport) GetDelayUs() uint64 {
@@ -2968,7 +3047,7 @@ type Entry struct {
 
 func (x *Entry) Reset() {
 	*x = Entry{}
-	mi := &file_peer_v1_peer_proto_msgTypes[42]
+	mi := &file_peer_v1_peer_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2980,7 +3059,7 @@ func (x *Entry) String() string {
 func (*Entry) ProtoMessage() {}
 
 func (x *Entry) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[42]
+	mi := &file_peer_v1_peer_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2993,7 +3072,7 @@ func (x *Entry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Entry.ProtoReflect.Descriptor instead.
 func (*Entry) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{42}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *Entry) GetIndex() uint64 {
@@ -3058,7 +3137,7 @@ type AppendEntries struct {
 
 func (x *AppendEntries) Reset() {
 	*x = AppendEntries{}
-	mi := &file_peer_v1_peer_proto_msgTypes[43]
+	mi := &file_peer_v1_peer_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3070,7 +3149,7 @@ func (x *AppendEntries) String() string {
 func (*AppendEntries) ProtoMessage() {}
 
 func (x *AppendEntries) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[43]
+	mi := &file_peer_v1_peer_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3083,7 +3162,7 @@ func (x *AppendEntries) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AppendEntries.ProtoReflect.Descriptor instead.
 func (*AppendEntries) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{43}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *AppendEntries) GetProtocol() uint32 {
@@ -3166,7 +3245,7 @@ type Probe struct {
 
 func (x *Probe) Reset() {
 	*x = Probe{}
-	mi := &file_peer_v1_peer_proto_msgTypes[44]
+	mi := &file_peer_v1_peer_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3178,7 +3257,7 @@ func (x *Probe) String() string {
 func (*Probe) ProtoMessage() {}
 
 func (x *Probe) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[44]
+	mi := &file_peer_v1_peer_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3191,7 +3270,7 @@ func (x *Probe) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Probe.ProtoReflect.Descriptor instead.
 func (*Probe) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{44}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *Probe) GetEntries() []*EntryChecksum {
@@ -3214,7 +3293,7 @@ type EntryChecksum struct {
 
 func (x *EntryChecksum) Reset() {
 	*x = EntryChecksum{}
-	mi := &file_peer_v1_peer_proto_msgTypes[45]
+	mi := &file_peer_v1_peer_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3226,7 +3305,7 @@ func (x *EntryChecksum) String() string {
 func (*EntryChecksum) ProtoMessage() {}
 
 func (x *EntryChecksum) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[45]
+	mi := &file_peer_v1_peer_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3239,7 +3318,7 @@ func (x *EntryChecksum) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EntryChecksum.ProtoReflect.Descriptor instead.
 func (*EntryChecksum) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{45}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *EntryChecksum) GetIndex() uint64 {
@@ -3291,7 +3370,7 @@ type AppendEntriesResult struct {
 
 func (x *AppendEntriesResult) Reset() {
 	*x = AppendEntriesResult{}
-	mi := &file_peer_v1_peer_proto_msgTypes[46]
+	mi := &file_peer_v1_peer_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3303,7 +3382,7 @@ func (x *AppendEntriesResult) String() string {
 func (*AppendEntriesResult) ProtoMessage() {}
 
 func (x *AppendEntriesResult) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[46]
+	mi := &file_peer_v1_peer_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3316,7 +3395,7 @@ func (x *AppendEntriesResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AppendEntriesResult.ProtoReflect.Descriptor instead.
 func (*AppendEntriesResult) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{46}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *AppendEntriesResult) GetProtocol() uint32 {
@@ -3409,7 +3488,7 @@ type Vote struct {
 
 func (x *Vote) Reset() {
 	*x = Vote{}
-	mi := &file_peer_v1_peer_proto_msgTypes[47]
+	mi := &file_peer_v1_peer_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3421,7 +3500,7 @@ func (x *Vote) String() string {
 func (*Vote) ProtoMessage() {}
 
 func (x *Vote) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[47]
+	mi := &file_peer_v1_peer_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3434,7 +3513,7 @@ func (x *Vote) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Vote.ProtoReflect.Descriptor instead.
 func (*Vote) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{47}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *Vote) GetProtocol() uint32 {
@@ -3483,7 +3562,7 @@ type VoteResult struct {
 
 func (x *VoteResult) Reset() {
 	*x = VoteResult{}
-	mi := &file_peer_v1_peer_proto_msgTypes[48]
+	mi := &file_peer_v1_peer_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3495,7 +3574,7 @@ func (x *VoteResult) String() string {
 func (*VoteResult) ProtoMessage() {}
 
 func (x *VoteResult) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[48]
+	mi := &file_peer_v1_peer_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3508,7 +3587,7 @@ func (x *VoteResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VoteResult.ProtoReflect.Descriptor instead.
 func (*VoteResult) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{48}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *VoteResult) GetProtocol() uint32 {
@@ -3541,7 +3620,7 @@ type TimeoutNow struct {
 
 func (x *TimeoutNow) Reset() {
 	*x = TimeoutNow{}
-	mi := &file_peer_v1_peer_proto_msgTypes[49]
+	mi := &file_peer_v1_peer_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3553,7 +3632,7 @@ func (x *TimeoutNow) String() string {
 func (*TimeoutNow) ProtoMessage() {}
 
 func (x *TimeoutNow) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[49]
+	mi := &file_peer_v1_peer_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3566,7 +3645,7 @@ func (x *TimeoutNow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TimeoutNow.ProtoReflect.Descriptor instead.
 func (*TimeoutNow) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{49}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *TimeoutNow) GetProtocol() uint32 {
@@ -3585,7 +3664,7 @@ type TimeoutNowResult struct {
 
 func (x *TimeoutNowResult) Reset() {
 	*x = TimeoutNowResult{}
-	mi := &file_peer_v1_peer_proto_msgTypes[50]
+	mi := &file_peer_v1_peer_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3597,7 +3676,7 @@ func (x *TimeoutNowResult) String() string {
 func (*TimeoutNowResult) ProtoMessage() {}
 
 func (x *TimeoutNowResult) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[50]
+	mi := &file_peer_v1_peer_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3610,7 +3689,7 @@ func (x *TimeoutNowResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TimeoutNowResult.ProtoReflect.Descriptor instead.
 func (*TimeoutNowResult) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{50}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *TimeoutNowResult) GetProtocol() uint32 {
@@ -3630,7 +3709,7 @@ type Confirm struct {
 
 func (x *Confirm) Reset() {
 	*x = Confirm{}
-	mi := &file_peer_v1_peer_proto_msgTypes[51]
+	mi := &file_peer_v1_peer_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3642,7 +3721,7 @@ func (x *Confirm) String() string {
 func (*Confirm) ProtoMessage() {}
 
 func (x *Confirm) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[51]
+	mi := &file_peer_v1_peer_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3655,7 +3734,7 @@ func (x *Confirm) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Confirm.ProtoReflect.Descriptor instead.
 func (*Confirm) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{51}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *Confirm) GetQuestions() []*TermQuestion {
@@ -3678,7 +3757,7 @@ type TermQuestion struct {
 
 func (x *TermQuestion) Reset() {
 	*x = TermQuestion{}
-	mi := &file_peer_v1_peer_proto_msgTypes[52]
+	mi := &file_peer_v1_peer_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3690,7 +3769,7 @@ func (x *TermQuestion) String() string {
 func (*TermQuestion) ProtoMessage() {}
 
 func (x *TermQuestion) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[52]
+	mi := &file_peer_v1_peer_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3703,7 +3782,7 @@ func (x *TermQuestion) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TermQuestion.ProtoReflect.Descriptor instead.
 func (*TermQuestion) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{52}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *TermQuestion) GetGroup() uint64 {
@@ -3750,7 +3829,7 @@ type ConfirmResult struct {
 
 func (x *ConfirmResult) Reset() {
 	*x = ConfirmResult{}
-	mi := &file_peer_v1_peer_proto_msgTypes[53]
+	mi := &file_peer_v1_peer_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3762,7 +3841,7 @@ func (x *ConfirmResult) String() string {
 func (*ConfirmResult) ProtoMessage() {}
 
 func (x *ConfirmResult) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[53]
+	mi := &file_peer_v1_peer_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3775,7 +3854,7 @@ func (x *ConfirmResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfirmResult.ProtoReflect.Descriptor instead.
 func (*ConfirmResult) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{53}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *ConfirmResult) GetSameTerm() []bool {
@@ -3811,7 +3890,7 @@ type ReadIndex struct {
 
 func (x *ReadIndex) Reset() {
 	*x = ReadIndex{}
-	mi := &file_peer_v1_peer_proto_msgTypes[54]
+	mi := &file_peer_v1_peer_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3823,7 +3902,7 @@ func (x *ReadIndex) String() string {
 func (*ReadIndex) ProtoMessage() {}
 
 func (x *ReadIndex) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[54]
+	mi := &file_peer_v1_peer_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3836,7 +3915,7 @@ func (x *ReadIndex) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadIndex.ProtoReflect.Descriptor instead.
 func (*ReadIndex) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{54}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *ReadIndex) GetGroups() []uint64 {
@@ -3856,7 +3935,7 @@ type ReadIndexResult struct {
 
 func (x *ReadIndexResult) Reset() {
 	*x = ReadIndexResult{}
-	mi := &file_peer_v1_peer_proto_msgTypes[55]
+	mi := &file_peer_v1_peer_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3868,7 +3947,7 @@ func (x *ReadIndexResult) String() string {
 func (*ReadIndexResult) ProtoMessage() {}
 
 func (x *ReadIndexResult) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[55]
+	mi := &file_peer_v1_peer_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3881,7 +3960,7 @@ func (x *ReadIndexResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadIndexResult.ProtoReflect.Descriptor instead.
 func (*ReadIndexResult) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{55}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *ReadIndexResult) GetIndexes() []uint64 {
@@ -3906,7 +3985,7 @@ type Poll struct {
 
 func (x *Poll) Reset() {
 	*x = Poll{}
-	mi := &file_peer_v1_peer_proto_msgTypes[56]
+	mi := &file_peer_v1_peer_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3918,7 +3997,7 @@ func (x *Poll) String() string {
 func (*Poll) ProtoMessage() {}
 
 func (x *Poll) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[56]
+	mi := &file_peer_v1_peer_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3931,7 +4010,7 @@ func (x *Poll) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Poll.ProtoReflect.Descriptor instead.
 func (*Poll) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{56}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *Poll) GetGroups() []uint64 {
@@ -3973,7 +4052,7 @@ type PollResult struct {
 
 func (x *PollResult) Reset() {
 	*x = PollResult{}
-	mi := &file_peer_v1_peer_proto_msgTypes[57]
+	mi := &file_peer_v1_peer_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3985,7 +4064,7 @@ func (x *PollResult) String() string {
 func (*PollResult) ProtoMessage() {}
 
 func (x *PollResult) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[57]
+	mi := &file_peer_v1_peer_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3998,7 +4077,7 @@ func (x *PollResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PollResult.ProtoReflect.Descriptor instead.
 func (*PollResult) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{57}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *PollResult) GetSameTerm() []bool {
@@ -4054,7 +4133,7 @@ type SnapshotChunk struct {
 
 func (x *SnapshotChunk) Reset() {
 	*x = SnapshotChunk{}
-	mi := &file_peer_v1_peer_proto_msgTypes[58]
+	mi := &file_peer_v1_peer_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4066,7 +4145,7 @@ func (x *SnapshotChunk) String() string {
 func (*SnapshotChunk) ProtoMessage() {}
 
 func (x *SnapshotChunk) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[58]
+	mi := &file_peer_v1_peer_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4079,7 +4158,7 @@ func (x *SnapshotChunk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotChunk.ProtoReflect.Descriptor instead.
 func (*SnapshotChunk) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{58}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *SnapshotChunk) GetOffer() *SnapshotOffer {
@@ -4147,7 +4226,7 @@ type SnapshotOffer struct {
 
 func (x *SnapshotOffer) Reset() {
 	*x = SnapshotOffer{}
-	mi := &file_peer_v1_peer_proto_msgTypes[59]
+	mi := &file_peer_v1_peer_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4159,7 +4238,7 @@ func (x *SnapshotOffer) String() string {
 func (*SnapshotOffer) ProtoMessage() {}
 
 func (x *SnapshotOffer) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[59]
+	mi := &file_peer_v1_peer_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4172,7 +4251,7 @@ func (x *SnapshotOffer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotOffer.ProtoReflect.Descriptor instead.
 func (*SnapshotOffer) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{59}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *SnapshotOffer) GetHello() *Hello {
@@ -4298,7 +4377,7 @@ type SnapshotFileEnd struct {
 
 func (x *SnapshotFileEnd) Reset() {
 	*x = SnapshotFileEnd{}
-	mi := &file_peer_v1_peer_proto_msgTypes[60]
+	mi := &file_peer_v1_peer_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4310,7 +4389,7 @@ func (x *SnapshotFileEnd) String() string {
 func (*SnapshotFileEnd) ProtoMessage() {}
 
 func (x *SnapshotFileEnd) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[60]
+	mi := &file_peer_v1_peer_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4323,7 +4402,7 @@ func (x *SnapshotFileEnd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotFileEnd.ProtoReflect.Descriptor instead.
 func (*SnapshotFileEnd) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{60}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *SnapshotFileEnd) GetBytes() uint64 {
@@ -4352,7 +4431,7 @@ type SnapshotEnd struct {
 
 func (x *SnapshotEnd) Reset() {
 	*x = SnapshotEnd{}
-	mi := &file_peer_v1_peer_proto_msgTypes[61]
+	mi := &file_peer_v1_peer_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4364,7 +4443,7 @@ func (x *SnapshotEnd) String() string {
 func (*SnapshotEnd) ProtoMessage() {}
 
 func (x *SnapshotEnd) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[61]
+	mi := &file_peer_v1_peer_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4377,7 +4456,7 @@ func (x *SnapshotEnd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotEnd.ProtoReflect.Descriptor instead.
 func (*SnapshotEnd) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{61}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *SnapshotEnd) GetFiles() uint64 {
@@ -4415,7 +4494,7 @@ type SnapshotAnswer struct {
 
 func (x *SnapshotAnswer) Reset() {
 	*x = SnapshotAnswer{}
-	mi := &file_peer_v1_peer_proto_msgTypes[62]
+	mi := &file_peer_v1_peer_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4427,7 +4506,7 @@ func (x *SnapshotAnswer) String() string {
 func (*SnapshotAnswer) ProtoMessage() {}
 
 func (x *SnapshotAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[62]
+	mi := &file_peer_v1_peer_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4440,7 +4519,7 @@ func (x *SnapshotAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotAnswer.ProtoReflect.Descriptor instead.
 func (*SnapshotAnswer) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{62}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *SnapshotAnswer) GetRefusal() Refusal {
@@ -4476,7 +4555,7 @@ type InstallSnapshotResult struct {
 
 func (x *InstallSnapshotResult) Reset() {
 	*x = InstallSnapshotResult{}
-	mi := &file_peer_v1_peer_proto_msgTypes[63]
+	mi := &file_peer_v1_peer_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4488,7 +4567,7 @@ func (x *InstallSnapshotResult) String() string {
 func (*InstallSnapshotResult) ProtoMessage() {}
 
 func (x *InstallSnapshotResult) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[63]
+	mi := &file_peer_v1_peer_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4501,7 +4580,7 @@ func (x *InstallSnapshotResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InstallSnapshotResult.ProtoReflect.Descriptor instead.
 func (*InstallSnapshotResult) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{63}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *InstallSnapshotResult) GetProtocol() uint32 {
@@ -4537,7 +4616,7 @@ type ForwardRequest struct {
 
 func (x *ForwardRequest) Reset() {
 	*x = ForwardRequest{}
-	mi := &file_peer_v1_peer_proto_msgTypes[64]
+	mi := &file_peer_v1_peer_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4549,7 +4628,7 @@ func (x *ForwardRequest) String() string {
 func (*ForwardRequest) ProtoMessage() {}
 
 func (x *ForwardRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[64]
+	mi := &file_peer_v1_peer_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4562,7 +4641,7 @@ func (x *ForwardRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForwardRequest.ProtoReflect.Descriptor instead.
 func (*ForwardRequest) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{64}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *ForwardRequest) GetOperation() *v1.Operation {
@@ -4595,7 +4674,7 @@ type ForwardResponse struct {
 
 func (x *ForwardResponse) Reset() {
 	*x = ForwardResponse{}
-	mi := &file_peer_v1_peer_proto_msgTypes[65]
+	mi := &file_peer_v1_peer_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4607,7 +4686,7 @@ func (x *ForwardResponse) String() string {
 func (*ForwardResponse) ProtoMessage() {}
 
 func (x *ForwardResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[65]
+	mi := &file_peer_v1_peer_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4620,7 +4699,7 @@ func (x *ForwardResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForwardResponse.ProtoReflect.Descriptor instead.
 func (*ForwardResponse) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{65}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *ForwardResponse) GetAnswer() *v1.Answer {
@@ -4643,7 +4722,7 @@ type ForwardBatchRequest struct {
 
 func (x *ForwardBatchRequest) Reset() {
 	*x = ForwardBatchRequest{}
-	mi := &file_peer_v1_peer_proto_msgTypes[66]
+	mi := &file_peer_v1_peer_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4655,7 +4734,7 @@ func (x *ForwardBatchRequest) String() string {
 func (*ForwardBatchRequest) ProtoMessage() {}
 
 func (x *ForwardBatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[66]
+	mi := &file_peer_v1_peer_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4668,7 +4747,7 @@ func (x *ForwardBatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForwardBatchRequest.ProtoReflect.Descriptor instead.
 func (*ForwardBatchRequest) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{66}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *ForwardBatchRequest) GetOperations() []*v1.Operation {
@@ -4704,7 +4783,7 @@ type ForwardBatchResponse struct {
 
 func (x *ForwardBatchResponse) Reset() {
 	*x = ForwardBatchResponse{}
-	mi := &file_peer_v1_peer_proto_msgTypes[67]
+	mi := &file_peer_v1_peer_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4716,7 +4795,7 @@ func (x *ForwardBatchResponse) String() string {
 func (*ForwardBatchResponse) ProtoMessage() {}
 
 func (x *ForwardBatchResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[67]
+	mi := &file_peer_v1_peer_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4729,7 +4808,7 @@ func (x *ForwardBatchResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForwardBatchResponse.ProtoReflect.Descriptor instead.
 func (*ForwardBatchResponse) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{67}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *ForwardBatchResponse) GetAnswers() []*v1.Answer {
@@ -4755,7 +4834,7 @@ type LeadershipsRequest struct {
 
 func (x *LeadershipsRequest) Reset() {
 	*x = LeadershipsRequest{}
-	mi := &file_peer_v1_peer_proto_msgTypes[68]
+	mi := &file_peer_v1_peer_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4767,7 +4846,7 @@ func (x *LeadershipsRequest) String() string {
 func (*LeadershipsRequest) ProtoMessage() {}
 
 func (x *LeadershipsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[68]
+	mi := &file_peer_v1_peer_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4780,7 +4859,7 @@ func (x *LeadershipsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeadershipsRequest.ProtoReflect.Descriptor instead.
 func (*LeadershipsRequest) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{68}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *LeadershipsRequest) GetClusterId() string {
@@ -4803,7 +4882,7 @@ type LeadershipsResponse struct {
 
 func (x *LeadershipsResponse) Reset() {
 	*x = LeadershipsResponse{}
-	mi := &file_peer_v1_peer_proto_msgTypes[69]
+	mi := &file_peer_v1_peer_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4815,7 +4894,7 @@ func (x *LeadershipsResponse) String() string {
 func (*LeadershipsResponse) ProtoMessage() {}
 
 func (x *LeadershipsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[69]
+	mi := &file_peer_v1_peer_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4828,7 +4907,7 @@ func (x *LeadershipsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeadershipsResponse.ProtoReflect.Descriptor instead.
 func (*LeadershipsResponse) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{69}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *LeadershipsResponse) GetLeaderships() []*Leadership {
@@ -4862,7 +4941,7 @@ type Leadership struct {
 
 func (x *Leadership) Reset() {
 	*x = Leadership{}
-	mi := &file_peer_v1_peer_proto_msgTypes[70]
+	mi := &file_peer_v1_peer_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4874,7 +4953,7 @@ func (x *Leadership) String() string {
 func (*Leadership) ProtoMessage() {}
 
 func (x *Leadership) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[70]
+	mi := &file_peer_v1_peer_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4887,7 +4966,7 @@ func (x *Leadership) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Leadership.ProtoReflect.Descriptor instead.
 func (*Leadership) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{70}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *Leadership) GetShard() uint64 {
@@ -4926,7 +5005,7 @@ type Plan struct {
 
 func (x *Plan) Reset() {
 	*x = Plan{}
-	mi := &file_peer_v1_peer_proto_msgTypes[71]
+	mi := &file_peer_v1_peer_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4938,7 +5017,7 @@ func (x *Plan) String() string {
 func (*Plan) ProtoMessage() {}
 
 func (x *Plan) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[71]
+	mi := &file_peer_v1_peer_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4951,7 +5030,7 @@ func (x *Plan) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Plan.ProtoReflect.Descriptor instead.
 func (*Plan) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{71}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *Plan) GetFormat() uint32 {
@@ -5019,7 +5098,7 @@ type AcceptPlanRequest struct {
 
 func (x *AcceptPlanRequest) Reset() {
 	*x = AcceptPlanRequest{}
-	mi := &file_peer_v1_peer_proto_msgTypes[72]
+	mi := &file_peer_v1_peer_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5031,7 +5110,7 @@ func (x *AcceptPlanRequest) String() string {
 func (*AcceptPlanRequest) ProtoMessage() {}
 
 func (x *AcceptPlanRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[72]
+	mi := &file_peer_v1_peer_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5044,7 +5123,7 @@ func (x *AcceptPlanRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcceptPlanRequest.ProtoReflect.Descriptor instead.
 func (*AcceptPlanRequest) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{72}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *AcceptPlanRequest) GetPlan() *Plan {
@@ -5064,7 +5143,7 @@ type AcceptPlanResponse struct {
 
 func (x *AcceptPlanResponse) Reset() {
 	*x = AcceptPlanResponse{}
-	mi := &file_peer_v1_peer_proto_msgTypes[73]
+	mi := &file_peer_v1_peer_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5076,7 +5155,7 @@ func (x *AcceptPlanResponse) String() string {
 func (*AcceptPlanResponse) ProtoMessage() {}
 
 func (x *AcceptPlanResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[73]
+	mi := &file_peer_v1_peer_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5089,7 +5168,7 @@ func (x *AcceptPlanResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcceptPlanResponse.ProtoReflect.Descriptor instead.
 func (*AcceptPlanResponse) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{73}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *AcceptPlanResponse) GetHeld() *Plan {
@@ -5107,7 +5186,7 @@ type StoredPlanRequest struct {
 
 func (x *StoredPlanRequest) Reset() {
 	*x = StoredPlanRequest{}
-	mi := &file_peer_v1_peer_proto_msgTypes[74]
+	mi := &file_peer_v1_peer_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5119,7 +5198,7 @@ func (x *StoredPlanRequest) String() string {
 func (*StoredPlanRequest) ProtoMessage() {}
 
 func (x *StoredPlanRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[74]
+	mi := &file_peer_v1_peer_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5132,7 +5211,7 @@ func (x *StoredPlanRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoredPlanRequest.ProtoReflect.Descriptor instead.
 func (*StoredPlanRequest) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{74}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{75}
 }
 
 type StoredPlanResponse struct {
@@ -5150,7 +5229,7 @@ type StoredPlanResponse struct {
 
 func (x *StoredPlanResponse) Reset() {
 	*x = StoredPlanResponse{}
-	mi := &file_peer_v1_peer_proto_msgTypes[75]
+	mi := &file_peer_v1_peer_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5162,7 +5241,7 @@ func (x *StoredPlanResponse) String() string {
 func (*StoredPlanResponse) ProtoMessage() {}
 
 func (x *StoredPlanResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[75]
+	mi := &file_peer_v1_peer_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5175,7 +5254,7 @@ func (x *StoredPlanResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoredPlanResponse.ProtoReflect.Descriptor instead.
 func (*StoredPlanResponse) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{75}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *StoredPlanResponse) GetPlan() *Plan {
@@ -5222,7 +5301,7 @@ type StartPlanRequest struct {
 
 func (x *StartPlanRequest) Reset() {
 	*x = StartPlanRequest{}
-	mi := &file_peer_v1_peer_proto_msgTypes[76]
+	mi := &file_peer_v1_peer_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5234,7 +5313,7 @@ func (x *StartPlanRequest) String() string {
 func (*StartPlanRequest) ProtoMessage() {}
 
 func (x *StartPlanRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[76]
+	mi := &file_peer_v1_peer_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5247,7 +5326,7 @@ func (x *StartPlanRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartPlanRequest.ProtoReflect.Descriptor instead.
 func (*StartPlanRequest) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{76}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *StartPlanRequest) GetClusterId() string {
@@ -5265,7 +5344,7 @@ type StartPlanResponse struct {
 
 func (x *StartPlanResponse) Reset() {
 	*x = StartPlanResponse{}
-	mi := &file_peer_v1_peer_proto_msgTypes[77]
+	mi := &file_peer_v1_peer_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5277,7 +5356,7 @@ func (x *StartPlanResponse) String() string {
 func (*StartPlanResponse) ProtoMessage() {}
 
 func (x *StartPlanResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[77]
+	mi := &file_peer_v1_peer_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5290,7 +5369,7 @@ func (x *StartPlanResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartPlanResponse.ProtoReflect.Descriptor instead.
 func (*StartPlanResponse) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{77}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{78}
 }
 
 type JoinRequest struct {
@@ -5307,7 +5386,7 @@ type JoinRequest struct {
 
 func (x *JoinRequest) Reset() {
 	*x = JoinRequest{}
-	mi := &file_peer_v1_peer_proto_msgTypes[78]
+	mi := &file_peer_v1_peer_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5319,7 +5398,7 @@ func (x *JoinRequest) String() string {
 func (*JoinRequest) ProtoMessage() {}
 
 func (x *JoinRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[78]
+	mi := &file_peer_v1_peer_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5332,7 +5411,7 @@ func (x *JoinRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinRequest.ProtoReflect.Descriptor instead.
 func (*JoinRequest) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{78}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *JoinRequest) GetFormat() uint32 {
@@ -5373,7 +5452,7 @@ type JoinResponse struct {
 
 func (x *JoinResponse) Reset() {
 	*x = JoinResponse{}
-	mi := &file_peer_v1_peer_proto_msgTypes[79]
+	mi := &file_peer_v1_peer_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5385,7 +5464,7 @@ func (x *JoinResponse) String() string {
 func (*JoinResponse) ProtoMessage() {}
 
 func (x *JoinResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[79]
+	mi := &file_peer_v1_peer_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5398,7 +5477,7 @@ func (x *JoinResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinResponse.ProtoReflect.Descriptor instead.
 func (*JoinResponse) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{79}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *JoinResponse) GetClusterId() string {
@@ -5427,7 +5506,7 @@ type FetchMapRequest struct {
 
 func (x *FetchMapRequest) Reset() {
 	*x = FetchMapRequest{}
-	mi := &file_peer_v1_peer_proto_msgTypes[80]
+	mi := &file_peer_v1_peer_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5439,7 +5518,7 @@ func (x *FetchMapRequest) String() string {
 func (*FetchMapRequest) ProtoMessage() {}
 
 func (x *FetchMapRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[80]
+	mi := &file_peer_v1_peer_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5452,7 +5531,7 @@ func (x *FetchMapRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FetchMapRequest.ProtoReflect.Descriptor instead.
 func (*FetchMapRequest) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{80}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *FetchMapRequest) GetClusterId() string {
@@ -5488,7 +5567,7 @@ type FetchMapResponse struct {
 
 func (x *FetchMapResponse) Reset() {
 	*x = FetchMapResponse{}
-	mi := &file_peer_v1_peer_proto_msgTypes[81]
+	mi := &file_peer_v1_peer_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5500,7 +5579,7 @@ func (x *FetchMapResponse) String() string {
 func (*FetchMapResponse) ProtoMessage() {}
 
 func (x *FetchMapResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[81]
+	mi := &file_peer_v1_peer_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5513,7 +5592,7 @@ func (x *FetchMapResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FetchMapResponse.ProtoReflect.Descriptor instead.
 func (*FetchMapResponse) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{81}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *FetchMapResponse) GetMap() *v1.ShardMap {
@@ -5542,7 +5621,7 @@ type VersionedAccess struct {
 
 func (x *VersionedAccess) Reset() {
 	*x = VersionedAccess{}
-	mi := &file_peer_v1_peer_proto_msgTypes[82]
+	mi := &file_peer_v1_peer_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5554,7 +5633,7 @@ func (x *VersionedAccess) String() string {
 func (*VersionedAccess) ProtoMessage() {}
 
 func (x *VersionedAccess) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[82]
+	mi := &file_peer_v1_peer_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5567,7 +5646,7 @@ func (x *VersionedAccess) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VersionedAccess.ProtoReflect.Descriptor instead.
 func (*VersionedAccess) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{82}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *VersionedAccess) GetTable() *v11.AccessTable {
@@ -5594,7 +5673,7 @@ type OfferAccessRequest struct {
 
 func (x *OfferAccessRequest) Reset() {
 	*x = OfferAccessRequest{}
-	mi := &file_peer_v1_peer_proto_msgTypes[83]
+	mi := &file_peer_v1_peer_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5606,7 +5685,7 @@ func (x *OfferAccessRequest) String() string {
 func (*OfferAccessRequest) ProtoMessage() {}
 
 func (x *OfferAccessRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[83]
+	mi := &file_peer_v1_peer_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5619,7 +5698,7 @@ func (x *OfferAccessRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OfferAccessRequest.ProtoReflect.Descriptor instead.
 func (*OfferAccessRequest) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{83}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *OfferAccessRequest) GetClusterId() string {
@@ -5644,7 +5723,7 @@ type OfferAccessResponse struct {
 
 func (x *OfferAccessResponse) Reset() {
 	*x = OfferAccessResponse{}
-	mi := &file_peer_v1_peer_proto_msgTypes[84]
+	mi := &file_peer_v1_peer_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5656,7 +5735,7 @@ func (x *OfferAccessResponse) String() string {
 func (*OfferAccessResponse) ProtoMessage() {}
 
 func (x *OfferAccessResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[84]
+	mi := &file_peer_v1_peer_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5669,7 +5748,7 @@ func (x *OfferAccessResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OfferAccessResponse.ProtoReflect.Descriptor instead.
 func (*OfferAccessResponse) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{84}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{85}
 }
 
 var File_peer_v1_peer_proto protoreflect.FileDescriptor
@@ -5803,7 +5882,7 @@ const file_peer_v1_peer_proto_rawDesc = "" +
 	"\x05child\x18\x04 \x01(\v2\x12.kv.v1.ShardRecordR\x05child\"j\n" +
 	"\x12SplitShardResponse\x12*\n" +
 	"\x06record\x18\x01 \x01(\v2\x12.kv.v1.ShardRecordR\x06record\x12(\n" +
-	"\x05child\x18\x02 \x01(\v2\x12.kv.v1.ShardRecordR\x05child\"\x85\x02\n" +
+	"\x05child\x18\x02 \x01(\v2\x12.kv.v1.ShardRecordR\x05child\"\xae\x02\n" +
 	"\x14ChangeMembersRequest\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x14\n" +
@@ -5813,7 +5892,13 @@ const file_peer_v1_peer_proto_rawDesc = "" +
 	"\apromote\x18\x05 \x01(\x04R\apromote\x12\x16\n" +
 	"\x06remove\x18\x06 \x01(\x04R\x06remove\x12\x14\n" +
 	"\x05after\x18\a \x01(\x04R\x05after\x12'\n" +
-	"\x0fdiscard_history\x18\b \x01(\bR\x0ediscardHistory\"\x9b\x01\n" +
+	"\x0fdiscard_history\x18\b \x01(\bR\x0ediscardHistory\x12'\n" +
+	"\x0fsnapshot_source\x18\t \x01(\tR\x0esnapshotSource\"\x83\x01\n" +
+	"\fRecordedMove\x12\x14\n" +
+	"\x05shard\x18\x01 \x01(\x04R\x05shard\x12\x1b\n" +
+	"\tfrom_node\x18\x02 \x01(\tR\bfromNode\x12\x17\n" +
+	"\ato_node\x18\x03 \x01(\tR\x06toNode\x12'\n" +
+	"\x0fsnapshot_source\x18\x04 \x01(\tR\x0esnapshotSource\"\x9b\x01\n" +
 	"\x15ChangeMembersResponse\x12*\n" +
 	"\x06record\x18\x01 \x01(\v2\x12.kv.v1.ShardRecordR\x06record\x12\x16\n" +
 	"\x06silent\x18\x02 \x03(\x04R\x06silent\x12\x1d\n" +
@@ -6172,7 +6257,7 @@ func file_peer_v1_peer_proto_rawDescGZIP() []byte {
 }
 
 var file_peer_v1_peer_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_peer_v1_peer_proto_msgTypes = make([]protoimpl.MessageInfo, 86)
+var file_peer_v1_peer_proto_msgTypes = make([]protoimpl.MessageInfo, 87)
 var file_peer_v1_peer_proto_goTypes = []any{
 	(MergeStep)(0),                      // 0: peer.v1.MergeStep
 	(Lane)(0),                           // 1: peer.v1.Lane
@@ -6206,172 +6291,173 @@ var file_peer_v1_peer_proto_goTypes = []any{
 	(*SplitShardRequest)(nil),           // 29: peer.v1.SplitShardRequest
 	(*SplitShardResponse)(nil),          // 30: peer.v1.SplitShardResponse
 	(*ChangeMembersRequest)(nil),        // 31: peer.v1.ChangeMembersRequest
-	(*ChangeMembersResponse)(nil),       // 32: peer.v1.ChangeMembersResponse
-	(*PlaceReplicaRequest)(nil),         // 33: peer.v1.PlaceReplicaRequest
-	(*PlaceReplicaResponse)(nil),        // 34: peer.v1.PlaceReplicaResponse
-	(*Envelope)(nil),                    // 35: peer.v1.Envelope
-	(*Hello)(nil),                       // 36: peer.v1.Hello
-	(*Generation)(nil),                  // 37: peer.v1.Generation
-	(*Generations)(nil),                 // 38: peer.v1.Generations
-	(*GenerationFile)(nil),              // 39: peer.v1.GenerationFile
-	(*ExchangeGenerationsRequest)(nil),  // 40: peer.v1.ExchangeGenerationsRequest
-	(*ExchangeGenerationsResponse)(nil), // 41: peer.v1.ExchangeGenerationsResponse
-	(*Message)(nil),                     // 42: peer.v1.Message
-	(*DiskQuery)(nil),                   // 43: peer.v1.DiskQuery
-	(*DiskReport)(nil),                  // 44: peer.v1.DiskReport
-	(*Entry)(nil),                       // 45: peer.v1.Entry
-	(*AppendEntries)(nil),               // 46: peer.v1.AppendEntries
-	(*Probe)(nil),                       // 47: peer.v1.Probe
-	(*EntryChecksum)(nil),               // 48: peer.v1.EntryChecksum
-	(*AppendEntriesResult)(nil),         // 49: peer.v1.AppendEntriesResult
-	(*Vote)(nil),                        // 50: peer.v1.Vote
-	(*VoteResult)(nil),                  // 51: peer.v1.VoteResult
-	(*TimeoutNow)(nil),                  // 52: peer.v1.TimeoutNow
-	(*TimeoutNowResult)(nil),            // 53: peer.v1.TimeoutNowResult
-	(*Confirm)(nil),                     // 54: peer.v1.Confirm
-	(*TermQuestion)(nil),                // 55: peer.v1.TermQuestion
-	(*ConfirmResult)(nil),               // 56: peer.v1.ConfirmResult
-	(*ReadIndex)(nil),                   // 57: peer.v1.ReadIndex
-	(*ReadIndexResult)(nil),             // 58: peer.v1.ReadIndexResult
-	(*Poll)(nil),                        // 59: peer.v1.Poll
-	(*PollResult)(nil),                  // 60: peer.v1.PollResult
-	(*SnapshotChunk)(nil),               // 61: peer.v1.SnapshotChunk
-	(*SnapshotOffer)(nil),               // 62: peer.v1.SnapshotOffer
-	(*SnapshotFileEnd)(nil),             // 63: peer.v1.SnapshotFileEnd
-	(*SnapshotEnd)(nil),                 // 64: peer.v1.SnapshotEnd
-	(*SnapshotAnswer)(nil),              // 65: peer.v1.SnapshotAnswer
-	(*InstallSnapshotResult)(nil),       // 66: peer.v1.InstallSnapshotResult
-	(*ForwardRequest)(nil),              // 67: peer.v1.ForwardRequest
-	(*ForwardResponse)(nil),             // 68: peer.v1.ForwardResponse
-	(*ForwardBatchRequest)(nil),         // 69: peer.v1.ForwardBatchRequest
-	(*ForwardBatchResponse)(nil),        // 70: peer.v1.ForwardBatchResponse
-	(*LeadershipsRequest)(nil),          // 71: peer.v1.LeadershipsRequest
-	(*LeadershipsResponse)(nil),         // 72: peer.v1.LeadershipsResponse
-	(*Leadership)(nil),                  // 73: peer.v1.Leadership
-	(*Plan)(nil),                        // 74: peer.v1.Plan
-	(*AcceptPlanRequest)(nil),           // 75: peer.v1.AcceptPlanRequest
-	(*AcceptPlanResponse)(nil),          // 76: peer.v1.AcceptPlanResponse
-	(*StoredPlanRequest)(nil),           // 77: peer.v1.StoredPlanRequest
-	(*StoredPlanResponse)(nil),          // 78: peer.v1.StoredPlanResponse
-	(*StartPlanRequest)(nil),            // 79: peer.v1.StartPlanRequest
-	(*StartPlanResponse)(nil),           // 80: peer.v1.StartPlanResponse
-	(*JoinRequest)(nil),                 // 81: peer.v1.JoinRequest
-	(*JoinResponse)(nil),                // 82: peer.v1.JoinResponse
-	(*FetchMapRequest)(nil),             // 83: peer.v1.FetchMapRequest
-	(*FetchMapResponse)(nil),            // 84: peer.v1.FetchMapResponse
-	(*VersionedAccess)(nil),             // 85: peer.v1.VersionedAccess
-	(*OfferAccessRequest)(nil),          // 86: peer.v1.OfferAccessRequest
-	(*OfferAccessResponse)(nil),         // 87: peer.v1.OfferAccessResponse
-	nil,                                 // 88: peer.v1.GenerationFile.PeersEntry
-	(*v1.Error)(nil),                    // 89: kv.v1.Error
-	(*v1.ShardRecord)(nil),              // 90: kv.v1.ShardRecord
-	(*v1.LeaderHint)(nil),               // 91: kv.v1.LeaderHint
-	(*v11.AccessTable)(nil),             // 92: admin.v1.AccessTable
-	(*v1.NodeInfo)(nil),                 // 93: kv.v1.NodeInfo
-	(*v1.ShardMap)(nil),                 // 94: kv.v1.ShardMap
-	(*v1.Replica)(nil),                  // 95: kv.v1.Replica
-	(*v1.Operation)(nil),                // 96: kv.v1.Operation
-	(*v1.Answer)(nil),                   // 97: kv.v1.Answer
+	(*RecordedMove)(nil),                // 32: peer.v1.RecordedMove
+	(*ChangeMembersResponse)(nil),       // 33: peer.v1.ChangeMembersResponse
+	(*PlaceReplicaRequest)(nil),         // 34: peer.v1.PlaceReplicaRequest
+	(*PlaceReplicaResponse)(nil),        // 35: peer.v1.PlaceReplicaResponse
+	(*Envelope)(nil),                    // 36: peer.v1.Envelope
+	(*Hello)(nil),                       // 37: peer.v1.Hello
+	(*Generation)(nil),                  // 38: peer.v1.Generation
+	(*Generations)(nil),                 // 39: peer.v1.Generations
+	(*GenerationFile)(nil),              // 40: peer.v1.GenerationFile
+	(*ExchangeGenerationsRequest)(nil),  // 41: peer.v1.ExchangeGenerationsRequest
+	(*ExchangeGenerationsResponse)(nil), // 42: peer.v1.ExchangeGenerationsResponse
+	(*Message)(nil),                     // 43: peer.v1.Message
+	(*DiskQuery)(nil),                   // 44: peer.v1.DiskQuery
+	(*DiskReport)(nil),                  // 45: peer.v1.DiskReport
+	(*Entry)(nil),                       // 46: peer.v1.Entry
+	(*AppendEntries)(nil),               // 47: peer.v1.AppendEntries
+	(*Probe)(nil),                       // 48: peer.v1.Probe
+	(*EntryChecksum)(nil),               // 49: peer.v1.EntryChecksum
+	(*AppendEntriesResult)(nil),         // 50: peer.v1.AppendEntriesResult
+	(*Vote)(nil),                        // 51: peer.v1.Vote
+	(*VoteResult)(nil),                  // 52: peer.v1.VoteResult
+	(*TimeoutNow)(nil),                  // 53: peer.v1.TimeoutNow
+	(*TimeoutNowResult)(nil),            // 54: peer.v1.TimeoutNowResult
+	(*Confirm)(nil),                     // 55: peer.v1.Confirm
+	(*TermQuestion)(nil),                // 56: peer.v1.TermQuestion
+	(*ConfirmResult)(nil),               // 57: peer.v1.ConfirmResult
+	(*ReadIndex)(nil),                   // 58: peer.v1.ReadIndex
+	(*ReadIndexResult)(nil),             // 59: peer.v1.ReadIndexResult
+	(*Poll)(nil),                        // 60: peer.v1.Poll
+	(*PollResult)(nil),                  // 61: peer.v1.PollResult
+	(*SnapshotChunk)(nil),               // 62: peer.v1.SnapshotChunk
+	(*SnapshotOffer)(nil),               // 63: peer.v1.SnapshotOffer
+	(*SnapshotFileEnd)(nil),             // 64: peer.v1.SnapshotFileEnd
+	(*SnapshotEnd)(nil),                 // 65: peer.v1.SnapshotEnd
+	(*SnapshotAnswer)(nil),              // 66: peer.v1.SnapshotAnswer
+	(*InstallSnapshotResult)(nil),       // 67: peer.v1.InstallSnapshotResult
+	(*ForwardRequest)(nil),              // 68: peer.v1.ForwardRequest
+	(*ForwardResponse)(nil),             // 69: peer.v1.ForwardResponse
+	(*ForwardBatchRequest)(nil),         // 70: peer.v1.ForwardBatchRequest
+	(*ForwardBatchResponse)(nil),        // 71: peer.v1.ForwardBatchResponse
+	(*LeadershipsRequest)(nil),          // 72: peer.v1.LeadershipsRequest
+	(*LeadershipsResponse)(nil),         // 73: peer.v1.LeadershipsResponse
+	(*Leadership)(nil),                  // 74: peer.v1.Leadership
+	(*Plan)(nil),                        // 75: peer.v1.Plan
+	(*AcceptPlanRequest)(nil),           // 76: peer.v1.AcceptPlanRequest
+	(*AcceptPlanResponse)(nil),          // 77: peer.v1.AcceptPlanResponse
+	(*StoredPlanRequest)(nil),           // 78: peer.v1.StoredPlanRequest
+	(*StoredPlanResponse)(nil),          // 79: peer.v1.StoredPlanResponse
+	(*StartPlanRequest)(nil),            // 80: peer.v1.StartPlanRequest
+	(*StartPlanResponse)(nil),           // 81: peer.v1.StartPlanResponse
+	(*JoinRequest)(nil),                 // 82: peer.v1.JoinRequest
+	(*JoinResponse)(nil),                // 83: peer.v1.JoinResponse
+	(*FetchMapRequest)(nil),             // 84: peer.v1.FetchMapRequest
+	(*FetchMapResponse)(nil),            // 85: peer.v1.FetchMapResponse
+	(*VersionedAccess)(nil),             // 86: peer.v1.VersionedAccess
+	(*OfferAccessRequest)(nil),          // 87: peer.v1.OfferAccessRequest
+	(*OfferAccessResponse)(nil),         // 88: peer.v1.OfferAccessResponse
+	nil,                                 // 89: peer.v1.GenerationFile.PeersEntry
+	(*v1.Error)(nil),                    // 90: kv.v1.Error
+	(*v1.ShardRecord)(nil),              // 91: kv.v1.ShardRecord
+	(*v1.LeaderHint)(nil),               // 92: kv.v1.LeaderHint
+	(*v11.AccessTable)(nil),             // 93: admin.v1.AccessTable
+	(*v1.NodeInfo)(nil),                 // 94: kv.v1.NodeInfo
+	(*v1.ShardMap)(nil),                 // 95: kv.v1.ShardMap
+	(*v1.Replica)(nil),                  // 96: kv.v1.Replica
+	(*v1.Operation)(nil),                // 97: kv.v1.Operation
+	(*v1.Answer)(nil),                   // 98: kv.v1.Answer
 }
 var file_peer_v1_peer_proto_depIdxs = []int32{
 	5,   // 0: peer.v1.ApplyStepsRequest.requests:type_name -> peer.v1.StepRequest
 	6,   // 1: peer.v1.ApplyStepsResponse.responses:type_name -> peer.v1.StepResponse
-	89,  // 2: peer.v1.StepResponse.error:type_name -> kv.v1.Error
-	90,  // 3: peer.v1.StepResponse.record:type_name -> kv.v1.ShardRecord
-	91,  // 4: peer.v1.StepResponse.leader:type_name -> kv.v1.LeaderHint
+	90,  // 2: peer.v1.StepResponse.error:type_name -> kv.v1.Error
+	91,  // 3: peer.v1.StepResponse.record:type_name -> kv.v1.ShardRecord
+	92,  // 4: peer.v1.StepResponse.leader:type_name -> kv.v1.LeaderHint
 	11,  // 5: peer.v1.HoldCutResponse.shards:type_name -> peer.v1.HeldShard
-	92,  // 6: peer.v1.ConfirmCutResponse.access:type_name -> admin.v1.AccessTable
+	93,  // 6: peer.v1.ConfirmCutResponse.access:type_name -> admin.v1.AccessTable
 	0,   // 7: peer.v1.MergeShardRequest.step:type_name -> peer.v1.MergeStep
-	90,  // 8: peer.v1.MergeShardRequest.left:type_name -> kv.v1.ShardRecord
-	90,  // 9: peer.v1.MergeShardRequest.right:type_name -> kv.v1.ShardRecord
-	90,  // 10: peer.v1.MergeShardResponse.record:type_name -> kv.v1.ShardRecord
-	90,  // 11: peer.v1.RecoverReplicaResponse.record:type_name -> kv.v1.ShardRecord
-	93,  // 12: peer.v1.InventoryResponse.node:type_name -> kv.v1.NodeInfo
-	94,  // 13: peer.v1.InventoryResponse.map:type_name -> kv.v1.ShardMap
-	85,  // 14: peer.v1.InventoryResponse.access:type_name -> peer.v1.VersionedAccess
+	91,  // 8: peer.v1.MergeShardRequest.left:type_name -> kv.v1.ShardRecord
+	91,  // 9: peer.v1.MergeShardRequest.right:type_name -> kv.v1.ShardRecord
+	91,  // 10: peer.v1.MergeShardResponse.record:type_name -> kv.v1.ShardRecord
+	91,  // 11: peer.v1.RecoverReplicaResponse.record:type_name -> kv.v1.ShardRecord
+	94,  // 12: peer.v1.InventoryResponse.node:type_name -> kv.v1.NodeInfo
+	95,  // 13: peer.v1.InventoryResponse.map:type_name -> kv.v1.ShardMap
+	86,  // 14: peer.v1.InventoryResponse.access:type_name -> peer.v1.VersionedAccess
 	22,  // 15: peer.v1.InventoryResponse.replicas:type_name -> peer.v1.StoredReplica
-	90,  // 16: peer.v1.StoredReplica.record:type_name -> kv.v1.ShardRecord
-	90,  // 17: peer.v1.StoredReplica.child:type_name -> kv.v1.ShardRecord
+	91,  // 16: peer.v1.StoredReplica.record:type_name -> kv.v1.ShardRecord
+	91,  // 17: peer.v1.StoredReplica.child:type_name -> kv.v1.ShardRecord
 	16,  // 18: peer.v1.StoredReplica.frozen:type_name -> peer.v1.MergeShardRequest
-	94,  // 19: peer.v1.OfferMapRequest.map:type_name -> kv.v1.ShardMap
-	90,  // 20: peer.v1.PrepareSplitResponse.record:type_name -> kv.v1.ShardRecord
-	90,  // 21: peer.v1.SplitShardRequest.record:type_name -> kv.v1.ShardRecord
-	90,  // 22: peer.v1.SplitShardRequest.child:type_name -> kv.v1.ShardRecord
-	90,  // 23: peer.v1.SplitShardResponse.record:type_name -> kv.v1.ShardRecord
-	90,  // 24: peer.v1.SplitShardResponse.child:type_name -> kv.v1.ShardRecord
-	95,  // 25: peer.v1.ChangeMembersRequest.learn:type_name -> kv.v1.Replica
-	90,  // 26: peer.v1.ChangeMembersResponse.record:type_name -> kv.v1.ShardRecord
-	90,  // 27: peer.v1.PlaceReplicaRequest.record:type_name -> kv.v1.ShardRecord
-	36,  // 28: peer.v1.Envelope.hello:type_name -> peer.v1.Hello
-	42,  // 29: peer.v1.Envelope.messages:type_name -> peer.v1.Message
+	95,  // 19: peer.v1.OfferMapRequest.map:type_name -> kv.v1.ShardMap
+	91,  // 20: peer.v1.PrepareSplitResponse.record:type_name -> kv.v1.ShardRecord
+	91,  // 21: peer.v1.SplitShardRequest.record:type_name -> kv.v1.ShardRecord
+	91,  // 22: peer.v1.SplitShardRequest.child:type_name -> kv.v1.ShardRecord
+	91,  // 23: peer.v1.SplitShardResponse.record:type_name -> kv.v1.ShardRecord
+	91,  // 24: peer.v1.SplitShardResponse.child:type_name -> kv.v1.ShardRecord
+	96,  // 25: peer.v1.ChangeMembersRequest.learn:type_name -> kv.v1.Replica
+	91,  // 26: peer.v1.ChangeMembersResponse.record:type_name -> kv.v1.ShardRecord
+	91,  // 27: peer.v1.PlaceReplicaRequest.record:type_name -> kv.v1.ShardRecord
+	37,  // 28: peer.v1.Envelope.hello:type_name -> peer.v1.Hello
+	43,  // 29: peer.v1.Envelope.messages:type_name -> peer.v1.Message
 	1,   // 30: peer.v1.Hello.lane:type_name -> peer.v1.Lane
-	38,  // 31: peer.v1.Hello.generations:type_name -> peer.v1.Generations
-	37,  // 32: peer.v1.Generations.own:type_name -> peer.v1.Generation
-	37,  // 33: peer.v1.Generations.seen:type_name -> peer.v1.Generation
-	37,  // 34: peer.v1.GenerationFile.runs:type_name -> peer.v1.Generation
-	88,  // 35: peer.v1.GenerationFile.peers:type_name -> peer.v1.GenerationFile.PeersEntry
-	38,  // 36: peer.v1.ExchangeGenerationsRequest.generations:type_name -> peer.v1.Generations
-	38,  // 37: peer.v1.ExchangeGenerationsResponse.generations:type_name -> peer.v1.Generations
+	39,  // 31: peer.v1.Hello.generations:type_name -> peer.v1.Generations
+	38,  // 32: peer.v1.Generations.own:type_name -> peer.v1.Generation
+	38,  // 33: peer.v1.Generations.seen:type_name -> peer.v1.Generation
+	38,  // 34: peer.v1.GenerationFile.runs:type_name -> peer.v1.Generation
+	89,  // 35: peer.v1.GenerationFile.peers:type_name -> peer.v1.GenerationFile.PeersEntry
+	39,  // 36: peer.v1.ExchangeGenerationsRequest.generations:type_name -> peer.v1.Generations
+	39,  // 37: peer.v1.ExchangeGenerationsResponse.generations:type_name -> peer.v1.Generations
 	2,   // 38: peer.v1.Message.refusal:type_name -> peer.v1.Refusal
-	46,  // 39: peer.v1.Message.append:type_name -> peer.v1.AppendEntries
-	49,  // 40: peer.v1.Message.append_result:type_name -> peer.v1.AppendEntriesResult
-	50,  // 41: peer.v1.Message.vote:type_name -> peer.v1.Vote
-	51,  // 42: peer.v1.Message.vote_result:type_name -> peer.v1.VoteResult
-	50,  // 43: peer.v1.Message.pre_vote:type_name -> peer.v1.Vote
-	51,  // 44: peer.v1.Message.pre_vote_result:type_name -> peer.v1.VoteResult
-	52,  // 45: peer.v1.Message.timeout_now:type_name -> peer.v1.TimeoutNow
-	53,  // 46: peer.v1.Message.timeout_now_result:type_name -> peer.v1.TimeoutNowResult
-	54,  // 47: peer.v1.Message.confirm:type_name -> peer.v1.Confirm
-	56,  // 48: peer.v1.Message.confirm_result:type_name -> peer.v1.ConfirmResult
-	57,  // 49: peer.v1.Message.read_index:type_name -> peer.v1.ReadIndex
-	58,  // 50: peer.v1.Message.read_index_result:type_name -> peer.v1.ReadIndexResult
-	43,  // 51: peer.v1.Message.disk_query:type_name -> peer.v1.DiskQuery
-	44,  // 52: peer.v1.Message.disk_report:type_name -> peer.v1.DiskReport
-	59,  // 53: peer.v1.Message.poll:type_name -> peer.v1.Poll
-	60,  // 54: peer.v1.Message.poll_result:type_name -> peer.v1.PollResult
-	45,  // 55: peer.v1.AppendEntries.entries:type_name -> peer.v1.Entry
-	47,  // 56: peer.v1.AppendEntries.probe:type_name -> peer.v1.Probe
-	48,  // 57: peer.v1.Probe.entries:type_name -> peer.v1.EntryChecksum
-	55,  // 58: peer.v1.Confirm.questions:type_name -> peer.v1.TermQuestion
-	62,  // 59: peer.v1.SnapshotChunk.offer:type_name -> peer.v1.SnapshotOffer
-	63,  // 60: peer.v1.SnapshotChunk.file_end:type_name -> peer.v1.SnapshotFileEnd
-	64,  // 61: peer.v1.SnapshotChunk.end:type_name -> peer.v1.SnapshotEnd
-	36,  // 62: peer.v1.SnapshotOffer.hello:type_name -> peer.v1.Hello
+	47,  // 39: peer.v1.Message.append:type_name -> peer.v1.AppendEntries
+	50,  // 40: peer.v1.Message.append_result:type_name -> peer.v1.AppendEntriesResult
+	51,  // 41: peer.v1.Message.vote:type_name -> peer.v1.Vote
+	52,  // 42: peer.v1.Message.vote_result:type_name -> peer.v1.VoteResult
+	51,  // 43: peer.v1.Message.pre_vote:type_name -> peer.v1.Vote
+	52,  // 44: peer.v1.Message.pre_vote_result:type_name -> peer.v1.VoteResult
+	53,  // 45: peer.v1.Message.timeout_now:type_name -> peer.v1.TimeoutNow
+	54,  // 46: peer.v1.Message.timeout_now_result:type_name -> peer.v1.TimeoutNowResult
+	55,  // 47: peer.v1.Message.confirm:type_name -> peer.v1.Confirm
+	57,  // 48: peer.v1.Message.confirm_result:type_name -> peer.v1.ConfirmResult
+	58,  // 49: peer.v1.Message.read_index:type_name -> peer.v1.ReadIndex
+	59,  // 50: peer.v1.Message.read_index_result:type_name -> peer.v1.ReadIndexResult
+	44,  // 51: peer.v1.Message.disk_query:type_name -> peer.v1.DiskQuery
+	45,  // 52: peer.v1.Message.disk_report:type_name -> peer.v1.DiskReport
+	60,  // 53: peer.v1.Message.poll:type_name -> peer.v1.Poll
+	61,  // 54: peer.v1.Message.poll_result:type_name -> peer.v1.PollResult
+	46,  // 55: peer.v1.AppendEntries.entries:type_name -> peer.v1.Entry
+	48,  // 56: peer.v1.AppendEntries.probe:type_name -> peer.v1.Probe
+	49,  // 57: peer.v1.Probe.entries:type_name -> peer.v1.EntryChecksum
+	56,  // 58: peer.v1.Confirm.questions:type_name -> peer.v1.TermQuestion
+	63,  // 59: peer.v1.SnapshotChunk.offer:type_name -> peer.v1.SnapshotOffer
+	64,  // 60: peer.v1.SnapshotChunk.file_end:type_name -> peer.v1.SnapshotFileEnd
+	65,  // 61: peer.v1.SnapshotChunk.end:type_name -> peer.v1.SnapshotEnd
+	37,  // 62: peer.v1.SnapshotOffer.hello:type_name -> peer.v1.Hello
 	2,   // 63: peer.v1.SnapshotAnswer.refusal:type_name -> peer.v1.Refusal
-	66,  // 64: peer.v1.SnapshotAnswer.result:type_name -> peer.v1.InstallSnapshotResult
-	96,  // 65: peer.v1.ForwardRequest.operation:type_name -> kv.v1.Operation
-	97,  // 66: peer.v1.ForwardResponse.answer:type_name -> kv.v1.Answer
-	96,  // 67: peer.v1.ForwardBatchRequest.operations:type_name -> kv.v1.Operation
-	97,  // 68: peer.v1.ForwardBatchResponse.answers:type_name -> kv.v1.Answer
-	91,  // 69: peer.v1.ForwardBatchResponse.leader:type_name -> kv.v1.LeaderHint
-	73,  // 70: peer.v1.LeadershipsResponse.leaderships:type_name -> peer.v1.Leadership
-	90,  // 71: peer.v1.Plan.system:type_name -> kv.v1.ShardRecord
-	93,  // 72: peer.v1.Plan.nodes:type_name -> kv.v1.NodeInfo
-	74,  // 73: peer.v1.AcceptPlanRequest.plan:type_name -> peer.v1.Plan
-	74,  // 74: peer.v1.AcceptPlanResponse.held:type_name -> peer.v1.Plan
-	74,  // 75: peer.v1.StoredPlanResponse.plan:type_name -> peer.v1.Plan
-	93,  // 76: peer.v1.JoinRequest.node:type_name -> kv.v1.NodeInfo
-	94,  // 77: peer.v1.JoinResponse.map:type_name -> kv.v1.ShardMap
-	94,  // 78: peer.v1.FetchMapResponse.map:type_name -> kv.v1.ShardMap
-	85,  // 79: peer.v1.FetchMapResponse.access:type_name -> peer.v1.VersionedAccess
-	92,  // 80: peer.v1.VersionedAccess.table:type_name -> admin.v1.AccessTable
-	85,  // 81: peer.v1.OfferAccessRequest.access:type_name -> peer.v1.VersionedAccess
-	37,  // 82: peer.v1.GenerationFile.PeersEntry.value:type_name -> peer.v1.Generation
-	35,  // 83: peer.v1.Peer.Exchange:input_type -> peer.v1.Envelope
-	61,  // 84: peer.v1.Peer.SendSnapshot:input_type -> peer.v1.SnapshotChunk
-	67,  // 85: peer.v1.Peer.Forward:input_type -> peer.v1.ForwardRequest
-	69,  // 86: peer.v1.Peer.ForwardBatch:input_type -> peer.v1.ForwardBatchRequest
+	67,  // 64: peer.v1.SnapshotAnswer.result:type_name -> peer.v1.InstallSnapshotResult
+	97,  // 65: peer.v1.ForwardRequest.operation:type_name -> kv.v1.Operation
+	98,  // 66: peer.v1.ForwardResponse.answer:type_name -> kv.v1.Answer
+	97,  // 67: peer.v1.ForwardBatchRequest.operations:type_name -> kv.v1.Operation
+	98,  // 68: peer.v1.ForwardBatchResponse.answers:type_name -> kv.v1.Answer
+	92,  // 69: peer.v1.ForwardBatchResponse.leader:type_name -> kv.v1.LeaderHint
+	74,  // 70: peer.v1.LeadershipsResponse.leaderships:type_name -> peer.v1.Leadership
+	91,  // 71: peer.v1.Plan.system:type_name -> kv.v1.ShardRecord
+	94,  // 72: peer.v1.Plan.nodes:type_name -> kv.v1.NodeInfo
+	75,  // 73: peer.v1.AcceptPlanRequest.plan:type_name -> peer.v1.Plan
+	75,  // 74: peer.v1.AcceptPlanResponse.held:type_name -> peer.v1.Plan
+	75,  // 75: peer.v1.StoredPlanResponse.plan:type_name -> peer.v1.Plan
+	94,  // 76: peer.v1.JoinRequest.node:type_name -> kv.v1.NodeInfo
+	95,  // 77: peer.v1.JoinResponse.map:type_name -> kv.v1.ShardMap
+	95,  // 78: peer.v1.FetchMapResponse.map:type_name -> kv.v1.ShardMap
+	86,  // 79: peer.v1.FetchMapResponse.access:type_name -> peer.v1.VersionedAccess
+	93,  // 80: peer.v1.VersionedAccess.table:type_name -> admin.v1.AccessTable
+	86,  // 81: peer.v1.OfferAccessRequest.access:type_name -> peer.v1.VersionedAccess
+	38,  // 82: peer.v1.GenerationFile.PeersEntry.value:type_name -> peer.v1.Generation
+	36,  // 83: peer.v1.Peer.Exchange:input_type -> peer.v1.Envelope
+	62,  // 84: peer.v1.Peer.SendSnapshot:input_type -> peer.v1.SnapshotChunk
+	68,  // 85: peer.v1.Peer.Forward:input_type -> peer.v1.ForwardRequest
+	70,  // 86: peer.v1.Peer.ForwardBatch:input_type -> peer.v1.ForwardBatchRequest
 	3,   // 87: peer.v1.Peer.ApplySteps:input_type -> peer.v1.ApplyStepsRequest
-	71,  // 88: peer.v1.Peer.Leaderships:input_type -> peer.v1.LeadershipsRequest
-	75,  // 89: peer.v1.Peer.AcceptPlan:input_type -> peer.v1.AcceptPlanRequest
-	77,  // 90: peer.v1.Peer.StoredPlan:input_type -> peer.v1.StoredPlanRequest
-	79,  // 91: peer.v1.Peer.StartPlan:input_type -> peer.v1.StartPlanRequest
-	81,  // 92: peer.v1.Peer.Join:input_type -> peer.v1.JoinRequest
-	83,  // 93: peer.v1.Peer.FetchMap:input_type -> peer.v1.FetchMapRequest
-	86,  // 94: peer.v1.Peer.OfferAccess:input_type -> peer.v1.OfferAccessRequest
-	40,  // 95: peer.v1.Peer.ExchangeGenerations:input_type -> peer.v1.ExchangeGenerationsRequest
+	72,  // 88: peer.v1.Peer.Leaderships:input_type -> peer.v1.LeadershipsRequest
+	76,  // 89: peer.v1.Peer.AcceptPlan:input_type -> peer.v1.AcceptPlanRequest
+	78,  // 90: peer.v1.Peer.StoredPlan:input_type -> peer.v1.StoredPlanRequest
+	80,  // 91: peer.v1.Peer.StartPlan:input_type -> peer.v1.StartPlanRequest
+	82,  // 92: peer.v1.Peer.Join:input_type -> peer.v1.JoinRequest
+	84,  // 93: peer.v1.Peer.FetchMap:input_type -> peer.v1.FetchMapRequest
+	87,  // 94: peer.v1.Peer.OfferAccess:input_type -> peer.v1.OfferAccessRequest
+	41,  // 95: peer.v1.Peer.ExchangeGenerations:input_type -> peer.v1.ExchangeGenerationsRequest
 	31,  // 96: peer.v1.Peer.ChangeMembers:input_type -> peer.v1.ChangeMembersRequest
-	33,  // 97: peer.v1.Peer.PlaceReplica:input_type -> peer.v1.PlaceReplicaRequest
+	34,  // 97: peer.v1.Peer.PlaceReplica:input_type -> peer.v1.PlaceReplicaRequest
 	18,  // 98: peer.v1.Peer.RecoverReplica:input_type -> peer.v1.RecoverReplicaRequest
 	20,  // 99: peer.v1.Peer.Inventory:input_type -> peer.v1.InventoryRequest
 	23,  // 100: peer.v1.Peer.OfferMap:input_type -> peer.v1.OfferMapRequest
@@ -6383,21 +6469,21 @@ var file_peer_v1_peer_proto_depIdxs = []int32{
 	9,   // 106: peer.v1.Peer.HoldCut:input_type -> peer.v1.HoldCutRequest
 	12,  // 107: peer.v1.Peer.ConfirmCut:input_type -> peer.v1.ConfirmCutRequest
 	14,  // 108: peer.v1.Peer.EndCut:input_type -> peer.v1.EndCutRequest
-	35,  // 109: peer.v1.Peer.Exchange:output_type -> peer.v1.Envelope
-	65,  // 110: peer.v1.Peer.SendSnapshot:output_type -> peer.v1.SnapshotAnswer
-	68,  // 111: peer.v1.Peer.Forward:output_type -> peer.v1.ForwardResponse
-	70,  // 112: peer.v1.Peer.ForwardBatch:output_type -> peer.v1.ForwardBatchResponse
+	36,  // 109: peer.v1.Peer.Exchange:output_type -> peer.v1.Envelope
+	66,  // 110: peer.v1.Peer.SendSnapshot:output_type -> peer.v1.SnapshotAnswer
+	69,  // 111: peer.v1.Peer.Forward:output_type -> peer.v1.ForwardResponse
+	71,  // 112: peer.v1.Peer.ForwardBatch:output_type -> peer.v1.ForwardBatchResponse
 	4,   // 113: peer.v1.Peer.ApplySteps:output_type -> peer.v1.ApplyStepsResponse
-	72,  // 114: peer.v1.Peer.Leaderships:output_type -> peer.v1.LeadershipsResponse
-	76,  // 115: peer.v1.Peer.AcceptPlan:output_type -> peer.v1.AcceptPlanResponse
-	78,  // 116: peer.v1.Peer.StoredPlan:output_type -> peer.v1.StoredPlanResponse
-	80,  // 117: peer.v1.Peer.StartPlan:output_type -> peer.v1.StartPlanResponse
-	82,  // 118: peer.v1.Peer.Join:output_type -> peer.v1.JoinResponse
-	84,  // 119: peer.v1.Peer.FetchMap:output_type -> peer.v1.FetchMapResponse
-	87,  // 120: peer.v1.Peer.OfferAccess:output_type -> peer.v1.OfferAccessResponse
-	41,  // 121: peer.v1.Peer.ExchangeGenerations:output_type -> peer.v1.ExchangeGenerationsResponse
-	32,  // 122: peer.v1.Peer.ChangeMembers:output_type -> peer.v1.ChangeMembersResponse
-	34,  // 123: peer.v1.Peer.PlaceReplica:output_type -> peer.v1.PlaceReplicaResponse
+	73,  // 114: peer.v1.Peer.Leaderships:output_type -> peer.v1.LeadershipsResponse
+	77,  // 115: peer.v1.Peer.AcceptPlan:output_type -> peer.v1.AcceptPlanResponse
+	79,  // 116: peer.v1.Peer.StoredPlan:output_type -> peer.v1.StoredPlanResponse
+	81,  // 117: peer.v1.Peer.StartPlan:output_type -> peer.v1.StartPlanResponse
+	83,  // 118: peer.v1.Peer.Join:output_type -> peer.v1.JoinResponse
+	85,  // 119: peer.v1.Peer.FetchMap:output_type -> peer.v1.FetchMapResponse
+	88,  // 120: peer.v1.Peer.OfferAccess:output_type -> peer.v1.OfferAccessResponse
+	42,  // 121: peer.v1.Peer.ExchangeGenerations:output_type -> peer.v1.ExchangeGenerationsResponse
+	33,  // 122: peer.v1.Peer.ChangeMembers:output_type -> peer.v1.ChangeMembersResponse
+	35,  // 123: peer.v1.Peer.PlaceReplica:output_type -> peer.v1.PlaceReplicaResponse
 	19,  // 124: peer.v1.Peer.RecoverReplica:output_type -> peer.v1.RecoverReplicaResponse
 	21,  // 125: peer.v1.Peer.Inventory:output_type -> peer.v1.InventoryResponse
 	24,  // 126: peer.v1.Peer.OfferMap:output_type -> peer.v1.OfferMapResponse
@@ -6427,7 +6513,7 @@ func file_peer_v1_peer_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_peer_v1_peer_proto_rawDesc), len(file_peer_v1_peer_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   86,
+			NumMessages:   87,
 			NumExtensions: 0,
 			NumServices:   1,
 		},
