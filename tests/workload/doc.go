@@ -32,6 +32,9 @@
 //	cross-lists      lists, likewise
 //	cross-counters   additions to several counters at once, some of which have a TTL
 //
+// Mix has plain operations on single keys, for long runs that look for lost writes. Start runs it, or
+// any other workload, in the background of a test.
+//
 // # Ports
 //
 // NewThrough runs registers or counters through the HTTP and Redis ports as well, on shared keys. HTTP
