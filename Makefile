@@ -191,14 +191,23 @@ leases: build ## check cache lease hits under faults, in the simulator and on re
 	$(GO) test -count=1 -v -timeout 60m -run TestCacheLeases ./tests/sim -sim.leases=$(or $(N),20) -sim.hits=$(or $(HITS),1000000) -sim.seed=$(or $(SEED),1)
 	bin/kvctl torture --leases --min-hits $(or $(HITS),1000000) --duration $(or $(DURATION),4m) --seed $(or $(SEED),1) --report $(or $(REPORT),torture.html) $(ARGS)
 
+SCALETEST = $(GO) test -count=1 -v -timeout 4h ./tests/scale -scale.run $(if $(SIZE),-scale.size $(SIZE)) $(if $(RATE),-scale.rate $(RATE)) $(if $(KEEP),-scale.keep $(abspath $(KEEP))) $(ARGS)
+
 .PHONY: scale-demo
 scale-demo: ## grow, shrink, heal and split a cluster under load, and check what clients saw (FILE=records.ndjson PART=nodes|shards UPGRADE=1 RATE=64MiB KEEP=new-directory)
-	CGO_ENABLED=0 $(GO) test -count=1 -v -timeout 60m ./tests/scale -scale.run $(if $(FILE),-scale.file $(abspath $(FILE))) $(if $(PART),-scale.part $(PART)) $(if $(RATE),-scale.rate $(RATE)) $(if $(UPGRADE),-scale.upgrade) $(if $(KEEP),-scale.keep $(abspath $(KEEP)))
+	$(SCALETEST) -run TestScale $(if $(FILE),-scale.file $(abspath $(FILE))) $(if $(PART),-scale.part $(PART)) $(if $(UPGRADE),-scale.upgrade)
 
-.PHONY: growth
-growth: ## count the work of operations, growth, repairs and moves with up to 96 nodes on the virtual clock (ONLY=pattern NODES=3,12,30,48,96 RATE=10000 SEED=1)
-	$(GO) test -count=1 -v -cpu 1 -timeout 120m -run '$(ONLY)' ./tests/growth -growth.costs $(or $(NODES),3$(comma)12$(comma)30$(comma)48$(comma)96) \
-		-growth.rate $(or $(RATE),10000) -growth.ops 2000 -growth.grow 48 -growth.repair 30 -growth.idle 12 -growth.idle-shards 256 -growth.seed $(or $(SEED),1)
+.PHONY: scale-growth
+scale-growth: ## grow from three to nine nodes under load; all must lead data in time, and no request may fail (SIZE=256MiB WITHIN=3m)
+	$(SCALETEST) -run TestGrowth $(if $(WITHIN),-scale.within $(WITHIN))
+
+.PHONY: scale-saturation
+scale-saturation: linux-only ## saturate nodes whose data is 200 times their cache, through an outage and a move (SIZE=5GiB per node, MINUTES=30 KEEP=directory to reuse the data)
+	$(SCALETEST) -run TestSaturation $(if $(MINUTES),-scale.minutes $(MINUTES))
+
+.PHONY: scale-move
+scale-move: ## move a large shard while its receiver, its leader and its sender are killed (SIZE=4GiB RATE=64MiB KEEP=directory to reuse the data)
+	$(SCALETEST) -run TestInterruptedMove
 
 .PHONY: drill
 drill: ## back a secure cluster up to SeaweedFS under load, destroy it and restore it; needs weed on the PATH (FILE=records.ndjson)
@@ -284,10 +293,6 @@ bench-peers: linux-only build peers-tool etcd-tool ## Ringfort beside etcd, NATS
 	cd tests/peers && CGO_ENABLED=0 $(GO) build -trimpath -o $(CURDIR)/bin/nats-server github.com/nats-io/nats-server/v2
 	bin/peers $(if $(SHAPES),-shapes $(SHAPES))$(if $(CLIENTS),$(error CLIENTS=256 is now SHAPES=256/1, callers and client objects)) $(if $(RATE),-rate $(RATE)) $(if $(CHART),-chart $(CHART)) $(PEERSFLAGS)
 	$(if $(SHAPES)$(LOADS)$(RATE)$(JSON)$(ARGS),,$(MAKE) --no-print-directory bench-prefixes bench-ephemeral)
-
-.PHONY: bench-scale
-bench-scale: linux-only build peers-tool ## costs per operation with 3, 6 and 9 nodes under equal load per node; about 5 minutes (QUOTA=0.12 NODES=3,6,9 ROUNDS=3 JSON=scale.json ARGS=-h)
-	bin/peers scale $(if $(QUOTA),-quota $(QUOTA)) $(if $(NODES),-nodes $(NODES)) $(PEERSFLAGS)
 
 .PHONY: bench-connections
 bench-connections: linux-only build peers-tool ## a node's memory per client connection (N=5000 JSON=connections.json ARGS=-h)

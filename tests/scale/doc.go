@@ -1,8 +1,12 @@
-// Package scale lets a cluster of real processes grow, shrink, heal and split its shards
-// under load, and checks what clients saw of it: no acknowledged write is lost or counted
-// twice, no call fails, every key has one shard, and no replica is missing or left over.
+// Package scale tests how clusters of real processes grow and carry large datasets. The tests take
+// from minutes to an hour, and run only with -scale.run. Each fails if an acknowledged write is lost.
 //
-// It takes minutes: make scale-demo runs it, with the records of FILE if one is named. KEEP names a
-// directory for the nodes' files and logs, with a list of the calls that took long: when, how long,
-// which shard, how many attempts. With UPGRADE=1 the first release forms and fills the cluster.
+//	make scale-demo        grow, shrink, heal, split and merge without a failed call
+//	make scale-growth      grow from three to nine nodes, which must all lead data in time
+//	make scale-saturation  saturating puts on data much larger than the cache, with an outage and a move
+//	make scale-move        move a large shard while its receiver, leader and sender are killed
+//
+// KEEP names a directory in which the nodes' files and logs stay. The saturation and move tests reuse
+// the data that they find there. The other two need a new directory, and the demo leaves a list of
+// the calls that took long in it. With UPGRADE=1 the first release forms and fills the demo's cluster.
 package scale

@@ -1,11 +1,8 @@
 package scale
 
 import (
-	"cmp"
 	"flag"
 	"fmt"
-	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -13,31 +10,21 @@ import (
 	"github.com/dustin/go-humanize"
 
 	"github.com/ringfort/ringfort/client"
-	"github.com/ringfort/ringfort/cluster/local"
 	"github.com/ringfort/ringfort/tests/harness"
 )
 
 var (
-	wanted  = flag.Bool("scale.run", false, "run it: it takes minutes")
 	file    = flag.String("scale.file", "../../deploy/sample.ndjson", "records that are there from the beginning")
 	part    = flag.String("scale.part", "", "change only the nodes, or only the shards")
 	upgrade = flag.Bool("scale.upgrade", false, "have the first release form and fill the cluster, and upgrade it under the load")
-	rate    = flag.String("scale.rate", "64MiB", "--snapshot-rate of the nodes")
-	keep    = flag.String("scale.keep", "", "a new directory in which the nodes' files stay, with a list of the calls that took long")
 )
 
 const (
-	// firstPort keeps the nodes away from those of other tests and of users.
-	firstPort = 26301
 	// calm is how long the load is measured while nothing changes.
 	calm = 20 * time.Second
-	// askEvery keeps the processes that ask for the status from being a load of their own.
-	askEvery = time.Second
 	// repairAfter is short, so that a lost node is not waited for.
 	repairAfter = "15s"
 )
-
-func TestMain(m *testing.M) { os.Exit(harness.Main(m)) }
 
 // cluster remembers the moves that have been reported.
 type cluster struct {
@@ -46,20 +33,15 @@ type cluster struct {
 	counted uint64      // the last event whose bytes were
 }
 
-// today is so many nodes of today's build.
-func today(t *testing.T, nodes int) local.Config {
-	return local.Config{Nodes: nodes, Binary: harness.Program(t, "kvnode"), FirstPort: firstPort, NodeFlags: []string{"--repair-after", repairAfter, "--snapshot-rate", *rate}}
-}
-
 // upgrade restarts one node after the other with today's build.
 func (c *cluster) upgrade() {
 	c.T.Helper()
-	harness.Check(c.T, c.RollingRestart(c.T.Context(), today(c.T, 0)))
+	harness.Check(c.T, c.RollingRestart(c.T.Context(), today(c.T, 0, "--repair-after", repairAfter)))
 	c.Must(0, "cluster", "upgrade", "finish")
 }
 
 // awaitRest waits until nothing has to move any more.
-func (c *cluster) awaitRest() {
+func awaitRest(c *harness.Cluster) {
 	c.T.Helper()
 	calm := 0
 	harness.Eventually(c.T, "replicas come to rest", 10*time.Minute, func() bool {
@@ -112,20 +94,18 @@ func (c *cluster) newlyMoved() string {
 // A cluster of three nodes grows to five, gives one away, loses another for good, and splits
 // every shard twice and merges them again, while clients work.
 func TestScale(t *testing.T) {
-	if !*wanted {
-		t.Skip("it takes minutes: make scale-demo")
-	}
-	dir, cfg := cmp.Or(*keep, t.TempDir()), today(t, 3)
+	needed(t, "scale-demo")
+	dir, cfg := directory(t), today(t, 3, "--repair-after", repairAfter)
 	if *upgrade {
 		cfg.Binary, cfg.NodeFlags = harness.Releases[0].Build(t), nil
 	}
-	c := &cluster{Cluster: harness.New(t, filepath.Join(dir, "cluster"), cfg)}
+	c := &cluster{Cluster: harness.New(t, dir, cfg)}
 	c.Must(0, "import", *file)
-	l := newLoad(t, c.Client(client.WithTimeout(callTimeout), client.WithTracer(slowCallsIn(t, dir))))
+	l, checkLoad := startLight(t, c.Client(client.WithTracer(slowCallsIn(t, dir))))
 	step := func(name string, do func()) {
 		began := time.Now()
 		do()
-		t.Logf("%v   %s moved", l.since(name, began), c.newlyMoved())
+		t.Logf("%v   %s moved", since(l, name, began), c.newlyMoved())
 	}
 	if *upgrade {
 		step("upgrade", c.upgrade)
@@ -133,13 +113,13 @@ func TestScale(t *testing.T) {
 	step("before", func() { harness.Pause(t.Context(), calm) })
 	if *part != "shards" {
 		changeNodes(t, c, step)
-		t.Log(l.around("around the moves", c.moves))
+		t.Log(around(l, "around the moves", c.moves))
 	}
 	if *part != "nodes" {
 		changeShards(t, c, step)
 	}
 	step("after", func() { harness.Pause(t.Context(), calm) })
-	l.check(t)
+	checkLoad()
 	c.Must(0, "cluster", "status", "--check")
 	c.Agree()
 	c.Must(0, "import", "--verify-only", *file)
@@ -151,23 +131,21 @@ func TestScale(t *testing.T) {
 
 // changeNodes has the cluster grow, shrink, and heal.
 func changeNodes(t *testing.T, c *cluster, step func(name string, do func())) {
-	step("from 3 nodes to 5", func() { c.Apply(today(t, 5)); c.awaitRest() })
+	step("from 3 nodes to 5", func() { c.Apply(today(t, 5, "--repair-after", repairAfter)); awaitRest(c.Cluster) })
 	step("drain and remove n1", func() {
 		c.Must(0, "node", "drain", "n1")
 		c.Must(0, "node", "remove", "n1")
 		if _, err := c.Stop(t.Context(), "n1"); err != nil {
 			t.Error(err)
 		}
-		c.awaitRest()
+		awaitRest(c.Cluster)
 	})
 	step("kill -9 of n2 for good", func() {
 		if err := c.Kill(t.Context(), "n2"); err != nil {
 			t.Error(err)
 		}
-		harness.Eventually(t, "n2 is replaced", 5*time.Minute, func() bool {
-			return harness.Pause(t.Context(), askEvery) && c.Healthy()
-		})
-		c.awaitRest()
+		await(t, "n2 is replaced", 5*time.Minute, c.Healthy)
+		awaitRest(c.Cluster)
 	})
 }
 
@@ -179,7 +157,7 @@ func changeShards(t *testing.T, c *cluster, step func(name string, do func())) {
 				c.Must(0, "shard", "split", id)
 			}
 		}
-		c.awaitRest()
+		awaitRest(c.Cluster)
 	})
 	if got := len(c.shards()); got != 24 {
 		t.Errorf("%d shards, want 24", got)
@@ -191,6 +169,6 @@ func changeShards(t *testing.T, c *cluster, step func(name string, do func())) {
 				c.Must(0, "shard", "merge", ids[i])
 			}
 		}
-		c.awaitRest()
+		awaitRest(c.Cluster)
 	})
 }
