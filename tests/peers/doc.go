@@ -1,7 +1,6 @@
 // Command peers holds the benchmarks that start whole clusters on this machine:
 //
 //	peers [flags]              Ringfort beside etcd, NATS, Redis and two floors (make bench-peers)
-//	peers scale [flags]        Ringfort with 3, 6 and 9 nodes (make bench-scale)
 //	peers connections [flags]  the memory that a client connection costs a node
 //	peers cache [flags]        cache leases beside Redis client tracking (make bench-cache)
 //	peers redis [flags]        redis-benchmark on the Redis ports beside Redis Cluster (make bench-redis)

@@ -146,18 +146,31 @@ func (r *registry) read(ctx context.Context) (map[string]uint64, error) {
 }
 
 func (r *registry) idle(ctx context.Context) error {
-	const entries = "raft_entries"
-	before, errBefore := r.count(ctx)
+	before, errBefore := r.entries(ctx)
 	cpuBefore, errCPU := proc.CPU(r.pids())
 	errSleep := clock.Sleep(ctx, 2*r.ttl)
-	after, errAfter := r.count(ctx)
+	after, errAfter := r.entries(ctx)
 	cpu, err := proc.CPU(r.pids())
 	if err = errors.Join(errBefore, errCPU, errSleep, errAfter, err); err != nil {
 		return err
 	}
 	printCells(fmt.Sprint("nothing changes for ", 2*r.ttl),
-		fmt.Sprintf("%.0f log entries; the nodes use %.2f cores", after[entries]-before[entries], float64(cpu-cpuBefore)/float64(2*r.ttl)))
-	return require(after[entries] == before[entries], "keep-alives have added log entries")
+		fmt.Sprintf("%d log entries; the nodes use %.2f cores", after-before, float64(cpu-cpuBefore)/float64(2*r.ttl)))
+	return require(after == before, "keep-alives have added log entries")
+}
+
+// entries counts the log entries that the nodes have proposed.
+func (r *registry) entries(ctx context.Context) (total uint64, err error) {
+	ctx, cancel := context.WithTimeout(ctx, stallTimeout)
+	defer cancel()
+	for _, conn := range r.admins {
+		c, err := adminv1.NewAdminClient(conn).Counters(ctx, &adminv1.CountersRequest{})
+		if err != nil {
+			return 0, fmt.Errorf("read the counters of %s: %w", conn.Target(), err)
+		}
+		total += c.GetEntriesProposed()
+	}
+	return total, nil
 }
 
 // faults compares versions, because a client registers an expired key again.

@@ -13,7 +13,6 @@ import (
 
 var commands = map[string]func(ctx context.Context, args []string) error{
 	"compare":     runCompare,
-	"scale":       runScale,
 	"connections": runConnections,
 	"cache":       runCache,
 	"redis":       runRedisBenchmark,
@@ -31,7 +30,7 @@ func main() {
 	}
 	run, ok := commands[name]
 	if !ok {
-		note("peers: %q is not one of compare, scale, connections, cache, redis, console, txn, prefixes, ephemeral", name)
+		note("peers: %q is not one of compare, connections, cache, redis, console, txn, prefixes, ephemeral", name)
 		os.Exit(2)
 	}
 	// No signal that can be handled may end the process before the servers are stopped.

@@ -80,7 +80,7 @@ func (r *ringfort) stop() {
 		_ = conn.Close()
 	}
 	r.explainDeaths()
-	// A graceful stop is slow under a CPU quota, and the data is deleted anyway.
+	// A graceful stop is slow, and the data is deleted anyway.
 	// Down deals with any node that Kill has missed.
 	_ = r.cluster.Kill(context.Background())
 	if _, err := r.cluster.Down(context.Background(), true); err != nil && !errors.Is(err, local.ErrNoCluster) {

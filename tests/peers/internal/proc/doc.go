@@ -1,4 +1,3 @@
-// Package proc reads what Linux counts about other processes: CPU time, system
-// calls, context switches, memory and the TCP segments that they send each other.
+// Package proc reads what Linux counts about other processes: CPU time and memory.
 // Nothing has to be built into the processes, so all systems are measured alike.
 package proc
