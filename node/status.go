@@ -71,8 +71,13 @@ func (n *Node) status() *adminv1.NodeStatusResponse {
 		resp.Certificate = n.certificate()
 	}
 	if store := n.store.Load(); store != nil {
+		db := store.Databases(usageTimeout)
 		for _, g := range store.Groups() {
-			r := n.replicaStatus(g.Status(), g.Record(), g.Locks().Stats())
+			rec := g.Record()
+			r := n.replicaStatus(g.Status(), rec, g.Locks().Stats())
+			if bytes, known := db.Sizes.Of(rec); known {
+				r.DataBytes = &bytes
+			}
 			r.Indexing = g.Indexing()
 			resp.Replicas = append(resp.Replicas, r)
 		}
@@ -87,7 +92,6 @@ func (n *Node) status() *adminv1.NodeStatusResponse {
 			})
 		}
 		resp.StoredLevel = uint32(store.Level())
-		db := store.Databases(usageTimeout)
 		resp.Disk = diskUsage(store.Disk(), n.dir.StoreDir())
 		resp.Disk.LogBytes, resp.Disk.StateBytes, resp.Disk.IndexBytes = db.LogBytes(), db.StateBytes(), db.IndexBytes
 	}

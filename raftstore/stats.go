@@ -206,6 +206,7 @@ type Databases struct {
 	State *pebble.Metrics
 	// IndexBytes is the part of StateBytes that the key index takes.
 	IndexBytes uint64
+	Sizes      Sizes
 }
 
 // LogBytes is what the logs of all shards take on disk.
@@ -235,6 +236,8 @@ func (s *Store) sample() Databases {
 	d.IndexBytes, _ = s.state.EstimateDiskUsage(keyindex.Bounds())
 	s.checkNearStall(d)
 	s.setThrottle(d)
+	s.sizes = s.measureSizes(s.sizes)
+	d.Sizes = s.sizes
 	return d
 }
 

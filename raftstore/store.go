@@ -66,6 +66,7 @@ type Store struct {
 	staging       *snapshot.Staging // of what peers send
 	sampler       *sampler
 	sampled       activity // at the latest sample; the sampler's alone
+	sizes         Sizes    // likewise
 	throttle      *throttle.Throttle
 	verifier      *verifier
 	loops         sync.WaitGroup // sweep, flusher, inspector, expirer, watchdog

@@ -149,6 +149,8 @@ const (
 	EphemeralLevel = 4
 	// RangeLevel verifies and backs up a shard in slot ranges.
 	RangeLevel = 4
+	// ShardCountLevel is needed to derive the number of shards from the number of nodes.
+	ShardCountLevel = 4
 	// NewestLevel is the highest that this build knows.
 	NewestLevel = 4
 )

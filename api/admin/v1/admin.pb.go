@@ -1374,7 +1374,9 @@ type PlacementPlanResponse struct {
 	// Why nothing moves although it should; empty when there is no reason.
 	Waits string `protobuf:"bytes,4,opt,name=waits,proto3" json:"waits,omitempty"`
 	// All steps under way, the one in running first.
-	Moving        []*PlacementStep `protobuf:"bytes,5,rep,name=moving,proto3" json:"moving,omitempty"`
+	Moving []*PlacementStep `protobuf:"bytes,5,rep,name=moving,proto3" json:"moving,omitempty"`
+	// The automatic splits and merges that are running or come next.
+	ShardChanges  []*ShardChange `protobuf:"bytes,6,rep,name=shard_changes,json=shardChanges,proto3" json:"shard_changes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1444,6 +1446,93 @@ func (x *PlacementPlanResponse) GetMoving() []*PlacementStep {
 	return nil
 }
 
+func (x *PlacementPlanResponse) GetShardChanges() []*ShardChange {
+	if x != nil {
+		return x.ShardChanges
+	}
+	return nil
+}
+
+// ShardChange is an automatic split or merge.
+type ShardChange struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Shard uint64                 `protobuf:"varint,1,opt,name=shard,proto3" json:"shard,omitempty"`
+	// "split" or "merge".
+	Kind string `protobuf:"bytes,2,opt,name=kind,proto3" json:"kind,omitempty"`
+	// The neighbor that a merge joins to the shard.
+	Right uint64 `protobuf:"varint,3,opt,name=right,proto3" json:"right,omitempty"`
+	// The reason, in words.
+	Detail        string `protobuf:"bytes,4,opt,name=detail,proto3" json:"detail,omitempty"`
+	Running       bool   `protobuf:"varint,5,opt,name=running,proto3" json:"running,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ShardChange) Reset() {
+	*x = ShardChange{}
+	mi := &file_admin_v1_admin_proto_msgTypes[20]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ShardChange) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ShardChange) ProtoMessage() {}
+
+func (x *ShardChange) ProtoReflect() protoreflect.Message {
+	mi := &file_admin_v1_admin_proto_msgTypes[20]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ShardChange.ProtoReflect.Descriptor instead.
+func (*ShardChange) Descriptor() ([]byte, []int) {
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{20}
+}
+
+func (x *ShardChange) GetShard() uint64 {
+	if x != nil {
+		return x.Shard
+	}
+	return 0
+}
+
+func (x *ShardChange) GetKind() string {
+	if x != nil {
+		return x.Kind
+	}
+	return ""
+}
+
+func (x *ShardChange) GetRight() uint64 {
+	if x != nil {
+		return x.Right
+	}
+	return 0
+}
+
+func (x *ShardChange) GetDetail() string {
+	if x != nil {
+		return x.Detail
+	}
+	return ""
+}
+
+func (x *ShardChange) GetRunning() bool {
+	if x != nil {
+		return x.Running
+	}
+	return false
+}
+
 // PlacementStep is one move of a replica. from_node is empty where one is added, to_node where one
 // is only removed.
 type PlacementStep struct {
@@ -1464,7 +1553,7 @@ type PlacementStep struct {
 
 func (x *PlacementStep) Reset() {
 	*x = PlacementStep{}
-	mi := &file_admin_v1_admin_proto_msgTypes[20]
+	mi := &file_admin_v1_admin_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1476,7 +1565,7 @@ func (x *PlacementStep) String() string {
 func (*PlacementStep) ProtoMessage() {}
 
 func (x *PlacementStep) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[20]
+	mi := &file_admin_v1_admin_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1489,7 +1578,7 @@ func (x *PlacementStep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlacementStep.ProtoReflect.Descriptor instead.
 func (*PlacementStep) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{20}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *PlacementStep) GetShard() uint64 {
@@ -1551,7 +1640,7 @@ type EventsRequest struct {
 
 func (x *EventsRequest) Reset() {
 	*x = EventsRequest{}
-	mi := &file_admin_v1_admin_proto_msgTypes[21]
+	mi := &file_admin_v1_admin_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1563,7 +1652,7 @@ func (x *EventsRequest) String() string {
 func (*EventsRequest) ProtoMessage() {}
 
 func (x *EventsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[21]
+	mi := &file_admin_v1_admin_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1576,7 +1665,7 @@ func (x *EventsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EventsRequest.ProtoReflect.Descriptor instead.
 func (*EventsRequest) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{21}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *EventsRequest) GetAfter() uint64 {
@@ -1596,7 +1685,7 @@ type EventsResponse struct {
 
 func (x *EventsResponse) Reset() {
 	*x = EventsResponse{}
-	mi := &file_admin_v1_admin_proto_msgTypes[22]
+	mi := &file_admin_v1_admin_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1608,7 +1697,7 @@ func (x *EventsResponse) String() string {
 func (*EventsResponse) ProtoMessage() {}
 
 func (x *EventsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[22]
+	mi := &file_admin_v1_admin_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1621,7 +1710,7 @@ func (x *EventsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EventsResponse.ProtoReflect.Descriptor instead.
 func (*EventsResponse) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{22}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *EventsResponse) GetEvents() []*Event {
@@ -1656,7 +1745,7 @@ type Event struct {
 
 func (x *Event) Reset() {
 	*x = Event{}
-	mi := &file_admin_v1_admin_proto_msgTypes[23]
+	mi := &file_admin_v1_admin_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1668,7 +1757,7 @@ func (x *Event) String() string {
 func (*Event) ProtoMessage() {}
 
 func (x *Event) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[23]
+	mi := &file_admin_v1_admin_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1681,7 +1770,7 @@ func (x *Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Event.ProtoReflect.Descriptor instead.
 func (*Event) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{23}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *Event) GetNumber() uint64 {
@@ -1763,7 +1852,7 @@ type RemoveNodeRequest struct {
 
 func (x *RemoveNodeRequest) Reset() {
 	*x = RemoveNodeRequest{}
-	mi := &file_admin_v1_admin_proto_msgTypes[24]
+	mi := &file_admin_v1_admin_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1775,7 +1864,7 @@ func (x *RemoveNodeRequest) String() string {
 func (*RemoveNodeRequest) ProtoMessage() {}
 
 func (x *RemoveNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[24]
+	mi := &file_admin_v1_admin_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1788,7 +1877,7 @@ func (x *RemoveNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveNodeRequest.ProtoReflect.Descriptor instead.
 func (*RemoveNodeRequest) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{24}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *RemoveNodeRequest) GetNode() string {
@@ -1806,7 +1895,7 @@ type RemoveNodeResponse struct {
 
 func (x *RemoveNodeResponse) Reset() {
 	*x = RemoveNodeResponse{}
-	mi := &file_admin_v1_admin_proto_msgTypes[25]
+	mi := &file_admin_v1_admin_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1818,7 +1907,7 @@ func (x *RemoveNodeResponse) String() string {
 func (*RemoveNodeResponse) ProtoMessage() {}
 
 func (x *RemoveNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[25]
+	mi := &file_admin_v1_admin_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1831,7 +1920,7 @@ func (x *RemoveNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveNodeResponse.ProtoReflect.Descriptor instead.
 func (*RemoveNodeResponse) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{25}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{26}
 }
 
 type MoveReplicaRequest struct {
@@ -1845,7 +1934,7 @@ type MoveReplicaRequest struct {
 
 func (x *MoveReplicaRequest) Reset() {
 	*x = MoveReplicaRequest{}
-	mi := &file_admin_v1_admin_proto_msgTypes[26]
+	mi := &file_admin_v1_admin_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1857,7 +1946,7 @@ func (x *MoveReplicaRequest) String() string {
 func (*MoveReplicaRequest) ProtoMessage() {}
 
 func (x *MoveReplicaRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[26]
+	mi := &file_admin_v1_admin_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1870,7 +1959,7 @@ func (x *MoveReplicaRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveReplicaRequest.ProtoReflect.Descriptor instead.
 func (*MoveReplicaRequest) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{26}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *MoveReplicaRequest) GetShard() uint64 {
@@ -1905,7 +1994,7 @@ type MoveReplicaResponse struct {
 
 func (x *MoveReplicaResponse) Reset() {
 	*x = MoveReplicaResponse{}
-	mi := &file_admin_v1_admin_proto_msgTypes[27]
+	mi := &file_admin_v1_admin_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1917,7 +2006,7 @@ func (x *MoveReplicaResponse) String() string {
 func (*MoveReplicaResponse) ProtoMessage() {}
 
 func (x *MoveReplicaResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[27]
+	mi := &file_admin_v1_admin_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1930,7 +2019,7 @@ func (x *MoveReplicaResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveReplicaResponse.ProtoReflect.Descriptor instead.
 func (*MoveReplicaResponse) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{27}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *MoveReplicaResponse) GetRecord() *v1.ShardRecord {
@@ -1961,7 +2050,7 @@ type SplitShardRequest struct {
 
 func (x *SplitShardRequest) Reset() {
 	*x = SplitShardRequest{}
-	mi := &file_admin_v1_admin_proto_msgTypes[28]
+	mi := &file_admin_v1_admin_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1973,7 +2062,7 @@ func (x *SplitShardRequest) String() string {
 func (*SplitShardRequest) ProtoMessage() {}
 
 func (x *SplitShardRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[28]
+	mi := &file_admin_v1_admin_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1986,7 +2075,7 @@ func (x *SplitShardRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SplitShardRequest.ProtoReflect.Descriptor instead.
 func (*SplitShardRequest) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{28}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *SplitShardRequest) GetShard() uint64 {
@@ -2020,7 +2109,7 @@ type SplitShardResponse struct {
 
 func (x *SplitShardResponse) Reset() {
 	*x = SplitShardResponse{}
-	mi := &file_admin_v1_admin_proto_msgTypes[29]
+	mi := &file_admin_v1_admin_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2032,7 +2121,7 @@ func (x *SplitShardResponse) String() string {
 func (*SplitShardResponse) ProtoMessage() {}
 
 func (x *SplitShardResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[29]
+	mi := &file_admin_v1_admin_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2045,7 +2134,7 @@ func (x *SplitShardResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SplitShardResponse.ProtoReflect.Descriptor instead.
 func (*SplitShardResponse) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{29}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *SplitShardResponse) GetRecord() *v1.ShardRecord {
@@ -2076,7 +2165,7 @@ type MergeShardRequest struct {
 
 func (x *MergeShardRequest) Reset() {
 	*x = MergeShardRequest{}
-	mi := &file_admin_v1_admin_proto_msgTypes[30]
+	mi := &file_admin_v1_admin_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2088,7 +2177,7 @@ func (x *MergeShardRequest) String() string {
 func (*MergeShardRequest) ProtoMessage() {}
 
 func (x *MergeShardRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[30]
+	mi := &file_admin_v1_admin_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2101,7 +2190,7 @@ func (x *MergeShardRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MergeShardRequest.ProtoReflect.Descriptor instead.
 func (*MergeShardRequest) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{30}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *MergeShardRequest) GetShard() uint64 {
@@ -2135,7 +2224,7 @@ type MergeShardResponse struct {
 
 func (x *MergeShardResponse) Reset() {
 	*x = MergeShardResponse{}
-	mi := &file_admin_v1_admin_proto_msgTypes[31]
+	mi := &file_admin_v1_admin_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2147,7 +2236,7 @@ func (x *MergeShardResponse) String() string {
 func (*MergeShardResponse) ProtoMessage() {}
 
 func (x *MergeShardResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[31]
+	mi := &file_admin_v1_admin_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2160,7 +2249,7 @@ func (x *MergeShardResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MergeShardResponse.ProtoReflect.Descriptor instead.
 func (*MergeShardResponse) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{31}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *MergeShardResponse) GetRecord() *v1.ShardRecord {
@@ -2181,7 +2270,7 @@ type InitRequest struct {
 
 func (x *InitRequest) Reset() {
 	*x = InitRequest{}
-	mi := &file_admin_v1_admin_proto_msgTypes[32]
+	mi := &file_admin_v1_admin_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2193,7 +2282,7 @@ func (x *InitRequest) String() string {
 func (*InitRequest) ProtoMessage() {}
 
 func (x *InitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[32]
+	mi := &file_admin_v1_admin_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2206,7 +2295,7 @@ func (x *InitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InitRequest.ProtoReflect.Descriptor instead.
 func (*InitRequest) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{32}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *InitRequest) GetShards() uint32 {
@@ -2237,7 +2326,7 @@ type InitResponse struct {
 
 func (x *InitResponse) Reset() {
 	*x = InitResponse{}
-	mi := &file_admin_v1_admin_proto_msgTypes[33]
+	mi := &file_admin_v1_admin_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2249,7 +2338,7 @@ func (x *InitResponse) String() string {
 func (*InitResponse) ProtoMessage() {}
 
 func (x *InitResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[33]
+	mi := &file_admin_v1_admin_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2262,7 +2351,7 @@ func (x *InitResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InitResponse.ProtoReflect.Descriptor instead.
 func (*InitResponse) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{33}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *InitResponse) GetClusterId() string {
@@ -2308,7 +2397,7 @@ type ClusterStatusRequest struct {
 
 func (x *ClusterStatusRequest) Reset() {
 	*x = ClusterStatusRequest{}
-	mi := &file_admin_v1_admin_proto_msgTypes[34]
+	mi := &file_admin_v1_admin_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2320,7 +2409,7 @@ func (x *ClusterStatusRequest) String() string {
 func (*ClusterStatusRequest) ProtoMessage() {}
 
 func (x *ClusterStatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[34]
+	mi := &file_admin_v1_admin_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2333,7 +2422,7 @@ func (x *ClusterStatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClusterStatusRequest.ProtoReflect.Descriptor instead.
 func (*ClusterStatusRequest) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{34}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{35}
 }
 
 type ClusterStatusResponse struct {
@@ -2353,7 +2442,7 @@ type ClusterStatusResponse struct {
 
 func (x *ClusterStatusResponse) Reset() {
 	*x = ClusterStatusResponse{}
-	mi := &file_admin_v1_admin_proto_msgTypes[35]
+	mi := &file_admin_v1_admin_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2365,7 +2454,7 @@ func (x *ClusterStatusResponse) String() string {
 func (*ClusterStatusResponse) ProtoMessage() {}
 
 func (x *ClusterStatusResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[35]
+	mi := &file_admin_v1_admin_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2378,7 +2467,7 @@ func (x *ClusterStatusResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClusterStatusResponse.ProtoReflect.Descriptor instead.
 func (*ClusterStatusResponse) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{35}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *ClusterStatusResponse) GetClusterId() string {
@@ -2473,7 +2562,7 @@ type NodeSummary struct {
 
 func (x *NodeSummary) Reset() {
 	*x = NodeSummary{}
-	mi := &file_admin_v1_admin_proto_msgTypes[36]
+	mi := &file_admin_v1_admin_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2485,7 +2574,7 @@ func (x *NodeSummary) String() string {
 func (*NodeSummary) ProtoMessage() {}
 
 func (x *NodeSummary) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[36]
+	mi := &file_admin_v1_admin_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2498,7 +2587,7 @@ func (x *NodeSummary) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeSummary.ProtoReflect.Descriptor instead.
 func (*NodeSummary) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{36}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *NodeSummary) GetNode() *v1.NodeInfo {
@@ -2681,7 +2770,7 @@ type PeerLink struct {
 
 func (x *PeerLink) Reset() {
 	*x = PeerLink{}
-	mi := &file_admin_v1_admin_proto_msgTypes[37]
+	mi := &file_admin_v1_admin_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2693,7 +2782,7 @@ func (x *PeerLink) String() string {
 func (*PeerLink) ProtoMessage() {}
 
 func (x *PeerLink) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[37]
+	mi := &file_admin_v1_admin_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2706,7 +2795,7 @@ func (x *PeerLink) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PeerLink.ProtoReflect.Descriptor instead.
 func (*PeerLink) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{37}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *PeerLink) GetNodeId() string {
@@ -2771,7 +2860,7 @@ type ShardSummary struct {
 
 func (x *ShardSummary) Reset() {
 	*x = ShardSummary{}
-	mi := &file_admin_v1_admin_proto_msgTypes[38]
+	mi := &file_admin_v1_admin_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2783,7 +2872,7 @@ func (x *ShardSummary) String() string {
 func (*ShardSummary) ProtoMessage() {}
 
 func (x *ShardSummary) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[38]
+	mi := &file_admin_v1_admin_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2796,7 +2885,7 @@ func (x *ShardSummary) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShardSummary.ProtoReflect.Descriptor instead.
 func (*ShardSummary) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{38}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *ShardSummary) GetRecord() *v1.ShardRecord {
@@ -2897,14 +2986,17 @@ type ReplicaStatus struct {
 	// A snapshot is being received or installed.
 	ReceivingSnapshot bool `protobuf:"varint,25,opt,name=receiving_snapshot,json=receivingSnapshot,proto3" json:"receiving_snapshot,omitempty"`
 	// The node's key index does not cover the replica yet, so scans of it are slower.
-	Indexing      bool `protobuf:"varint,26,opt,name=indexing,proto3" json:"indexing,omitempty"`
+	Indexing bool `protobuf:"varint,26,opt,name=indexing,proto3" json:"indexing,omitempty"`
+	// The estimated size on disk, without writes that are not flushed yet. Unset by older nodes, and
+	// until the replica has been measured with its current slot range.
+	DataBytes     *uint64 `protobuf:"varint,27,opt,name=data_bytes,json=dataBytes,proto3,oneof" json:"data_bytes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ReplicaStatus) Reset() {
 	*x = ReplicaStatus{}
-	mi := &file_admin_v1_admin_proto_msgTypes[39]
+	mi := &file_admin_v1_admin_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2916,7 +3008,7 @@ func (x *ReplicaStatus) String() string {
 func (*ReplicaStatus) ProtoMessage() {}
 
 func (x *ReplicaStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[39]
+	mi := &file_admin_v1_admin_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2929,7 +3021,7 @@ func (x *ReplicaStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplicaStatus.ProtoReflect.Descriptor instead.
 func (*ReplicaStatus) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{39}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *ReplicaStatus) GetShard() uint64 {
@@ -3114,6 +3206,13 @@ func (x *ReplicaStatus) GetIndexing() bool {
 	return false
 }
 
+func (x *ReplicaStatus) GetDataBytes() uint64 {
+	if x != nil && x.DataBytes != nil {
+		return *x.DataBytes
+	}
+	return 0
+}
+
 // LockStatus describes the unfinished cross-shard transactions of a replica.
 type LockStatus struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
@@ -3128,7 +3227,7 @@ type LockStatus struct {
 
 func (x *LockStatus) Reset() {
 	*x = LockStatus{}
-	mi := &file_admin_v1_admin_proto_msgTypes[40]
+	mi := &file_admin_v1_admin_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3140,7 +3239,7 @@ func (x *LockStatus) String() string {
 func (*LockStatus) ProtoMessage() {}
 
 func (x *LockStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[40]
+	mi := &file_admin_v1_admin_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3153,7 +3252,7 @@ func (x *LockStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockStatus.ProtoReflect.Descriptor instead.
 func (*LockStatus) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{40}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *LockStatus) GetLockedKeys() uint64 {
@@ -3191,7 +3290,7 @@ type OldestLock struct {
 
 func (x *OldestLock) Reset() {
 	*x = OldestLock{}
-	mi := &file_admin_v1_admin_proto_msgTypes[41]
+	mi := &file_admin_v1_admin_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3203,7 +3302,7 @@ func (x *OldestLock) String() string {
 func (*OldestLock) ProtoMessage() {}
 
 func (x *OldestLock) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[41]
+	mi := &file_admin_v1_admin_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3216,7 +3315,7 @@ func (x *OldestLock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OldestLock.ProtoReflect.Descriptor instead.
 func (*OldestLock) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{41}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *OldestLock) GetAgeUs() uint64 {
@@ -3250,7 +3349,7 @@ type ShardLoadsRequest struct {
 
 func (x *ShardLoadsRequest) Reset() {
 	*x = ShardLoadsRequest{}
-	mi := &file_admin_v1_admin_proto_msgTypes[42]
+	mi := &file_admin_v1_admin_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3262,7 +3361,7 @@ func (x *ShardLoadsRequest) String() string {
 func (*ShardLoadsRequest) ProtoMessage() {}
 
 func (x *ShardLoadsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[42]
+	mi := &file_admin_v1_admin_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3275,7 +3374,7 @@ func (x *ShardLoadsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShardLoadsRequest.ProtoReflect.Descriptor instead.
 func (*ShardLoadsRequest) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{42}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *ShardLoadsRequest) GetLocal() bool {
@@ -3294,7 +3393,7 @@ type ShardLoadsResponse struct {
 
 func (x *ShardLoadsResponse) Reset() {
 	*x = ShardLoadsResponse{}
-	mi := &file_admin_v1_admin_proto_msgTypes[43]
+	mi := &file_admin_v1_admin_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3306,7 +3405,7 @@ func (x *ShardLoadsResponse) String() string {
 func (*ShardLoadsResponse) ProtoMessage() {}
 
 func (x *ShardLoadsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[43]
+	mi := &file_admin_v1_admin_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3319,7 +3418,7 @@ func (x *ShardLoadsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShardLoadsResponse.ProtoReflect.Descriptor instead.
 func (*ShardLoadsResponse) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{43}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *ShardLoadsResponse) GetShards() []*ShardLoad {
@@ -3348,7 +3447,7 @@ type ShardLoad struct {
 
 func (x *ShardLoad) Reset() {
 	*x = ShardLoad{}
-	mi := &file_admin_v1_admin_proto_msgTypes[44]
+	mi := &file_admin_v1_admin_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3360,7 +3459,7 @@ func (x *ShardLoad) String() string {
 func (*ShardLoad) ProtoMessage() {}
 
 func (x *ShardLoad) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[44]
+	mi := &file_admin_v1_admin_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3373,7 +3472,7 @@ func (x *ShardLoad) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShardLoad.ProtoReflect.Descriptor instead.
 func (*ShardLoad) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{44}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *ShardLoad) GetShard() uint64 {
@@ -3426,7 +3525,7 @@ type NodeStatusRequest struct {
 
 func (x *NodeStatusRequest) Reset() {
 	*x = NodeStatusRequest{}
-	mi := &file_admin_v1_admin_proto_msgTypes[45]
+	mi := &file_admin_v1_admin_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3438,7 +3537,7 @@ func (x *NodeStatusRequest) String() string {
 func (*NodeStatusRequest) ProtoMessage() {}
 
 func (x *NodeStatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[45]
+	mi := &file_admin_v1_admin_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3451,7 +3550,7 @@ func (x *NodeStatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeStatusRequest.ProtoReflect.Descriptor instead.
 func (*NodeStatusRequest) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{45}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{46}
 }
 
 type NodeStatusResponse struct {
@@ -3492,7 +3591,7 @@ type NodeStatusResponse struct {
 
 func (x *NodeStatusResponse) Reset() {
 	*x = NodeStatusResponse{}
-	mi := &file_admin_v1_admin_proto_msgTypes[46]
+	mi := &file_admin_v1_admin_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3504,7 +3603,7 @@ func (x *NodeStatusResponse) String() string {
 func (*NodeStatusResponse) ProtoMessage() {}
 
 func (x *NodeStatusResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[46]
+	mi := &file_admin_v1_admin_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3517,7 +3616,7 @@ func (x *NodeStatusResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeStatusResponse.ProtoReflect.Descriptor instead.
 func (*NodeStatusResponse) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{46}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *NodeStatusResponse) GetNode() *v1.NodeInfo {
@@ -3684,7 +3783,7 @@ type Certificate struct {
 
 func (x *Certificate) Reset() {
 	*x = Certificate{}
-	mi := &file_admin_v1_admin_proto_msgTypes[47]
+	mi := &file_admin_v1_admin_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3696,7 +3795,7 @@ func (x *Certificate) String() string {
 func (*Certificate) ProtoMessage() {}
 
 func (x *Certificate) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[47]
+	mi := &file_admin_v1_admin_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3709,7 +3808,7 @@ func (x *Certificate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Certificate.ProtoReflect.Descriptor instead.
 func (*Certificate) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{47}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *Certificate) GetHolder() string {
@@ -3795,7 +3894,7 @@ type DiskUsage struct {
 
 func (x *DiskUsage) Reset() {
 	*x = DiskUsage{}
-	mi := &file_admin_v1_admin_proto_msgTypes[48]
+	mi := &file_admin_v1_admin_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3807,7 +3906,7 @@ func (x *DiskUsage) String() string {
 func (*DiskUsage) ProtoMessage() {}
 
 func (x *DiskUsage) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[48]
+	mi := &file_admin_v1_admin_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3820,7 +3919,7 @@ func (x *DiskUsage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiskUsage.ProtoReflect.Descriptor instead.
 func (*DiskUsage) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{48}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *DiskUsage) GetLogBytes() uint64 {
@@ -3912,7 +4011,7 @@ type GossipMember struct {
 
 func (x *GossipMember) Reset() {
 	*x = GossipMember{}
-	mi := &file_admin_v1_admin_proto_msgTypes[49]
+	mi := &file_admin_v1_admin_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3924,7 +4023,7 @@ func (x *GossipMember) String() string {
 func (*GossipMember) ProtoMessage() {}
 
 func (x *GossipMember) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[49]
+	mi := &file_admin_v1_admin_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3937,7 +4036,7 @@ func (x *GossipMember) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GossipMember.ProtoReflect.Descriptor instead.
 func (*GossipMember) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{49}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *GossipMember) GetNodeId() string {
@@ -3976,7 +4075,7 @@ type CountersRequest struct {
 
 func (x *CountersRequest) Reset() {
 	*x = CountersRequest{}
-	mi := &file_admin_v1_admin_proto_msgTypes[50]
+	mi := &file_admin_v1_admin_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3988,7 +4087,7 @@ func (x *CountersRequest) String() string {
 func (*CountersRequest) ProtoMessage() {}
 
 func (x *CountersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[50]
+	mi := &file_admin_v1_admin_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4001,7 +4100,7 @@ func (x *CountersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CountersRequest.ProtoReflect.Descriptor instead.
 func (*CountersRequest) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{50}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{51}
 }
 
 type CountersResponse struct {
@@ -4033,7 +4132,7 @@ type CountersResponse struct {
 
 func (x *CountersResponse) Reset() {
 	*x = CountersResponse{}
-	mi := &file_admin_v1_admin_proto_msgTypes[51]
+	mi := &file_admin_v1_admin_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4045,7 +4144,7 @@ func (x *CountersResponse) String() string {
 func (*CountersResponse) ProtoMessage() {}
 
 func (x *CountersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[51]
+	mi := &file_admin_v1_admin_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4058,7 +4157,7 @@ func (x *CountersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CountersResponse.ProtoReflect.Descriptor instead.
 func (*CountersResponse) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{51}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *CountersResponse) GetFramesIn() uint64 {
@@ -4183,7 +4282,7 @@ type LogLevelRequest struct {
 
 func (x *LogLevelRequest) Reset() {
 	*x = LogLevelRequest{}
-	mi := &file_admin_v1_admin_proto_msgTypes[52]
+	mi := &file_admin_v1_admin_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4195,7 +4294,7 @@ func (x *LogLevelRequest) String() string {
 func (*LogLevelRequest) ProtoMessage() {}
 
 func (x *LogLevelRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[52]
+	mi := &file_admin_v1_admin_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4208,7 +4307,7 @@ func (x *LogLevelRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogLevelRequest.ProtoReflect.Descriptor instead.
 func (*LogLevelRequest) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{52}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *LogLevelRequest) GetLevel() string {
@@ -4229,7 +4328,7 @@ type LogLevelResponse struct {
 
 func (x *LogLevelResponse) Reset() {
 	*x = LogLevelResponse{}
-	mi := &file_admin_v1_admin_proto_msgTypes[53]
+	mi := &file_admin_v1_admin_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4241,7 +4340,7 @@ func (x *LogLevelResponse) String() string {
 func (*LogLevelResponse) ProtoMessage() {}
 
 func (x *LogLevelResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[53]
+	mi := &file_admin_v1_admin_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4254,7 +4353,7 @@ func (x *LogLevelResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogLevelResponse.ProtoReflect.Descriptor instead.
 func (*LogLevelResponse) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{53}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *LogLevelResponse) GetLevel() string {
@@ -4282,7 +4381,7 @@ type TransferLeaderRequest struct {
 
 func (x *TransferLeaderRequest) Reset() {
 	*x = TransferLeaderRequest{}
-	mi := &file_admin_v1_admin_proto_msgTypes[54]
+	mi := &file_admin_v1_admin_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4294,7 +4393,7 @@ func (x *TransferLeaderRequest) String() string {
 func (*TransferLeaderRequest) ProtoMessage() {}
 
 func (x *TransferLeaderRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[54]
+	mi := &file_admin_v1_admin_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4307,7 +4406,7 @@ func (x *TransferLeaderRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeaderRequest.ProtoReflect.Descriptor instead.
 func (*TransferLeaderRequest) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{54}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *TransferLeaderRequest) GetShard() uint64 {
@@ -4332,7 +4431,7 @@ type TransferLeaderResponse struct {
 
 func (x *TransferLeaderResponse) Reset() {
 	*x = TransferLeaderResponse{}
-	mi := &file_admin_v1_admin_proto_msgTypes[55]
+	mi := &file_admin_v1_admin_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4344,7 +4443,7 @@ func (x *TransferLeaderResponse) String() string {
 func (*TransferLeaderResponse) ProtoMessage() {}
 
 func (x *TransferLeaderResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[55]
+	mi := &file_admin_v1_admin_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4357,7 +4456,7 @@ func (x *TransferLeaderResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeaderResponse.ProtoReflect.Descriptor instead.
 func (*TransferLeaderResponse) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{55}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{56}
 }
 
 type VerifyReplicaRequest struct {
@@ -4377,7 +4476,7 @@ type VerifyReplicaRequest struct {
 
 func (x *VerifyReplicaRequest) Reset() {
 	*x = VerifyReplicaRequest{}
-	mi := &file_admin_v1_admin_proto_msgTypes[56]
+	mi := &file_admin_v1_admin_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4389,7 +4488,7 @@ func (x *VerifyReplicaRequest) String() string {
 func (*VerifyReplicaRequest) ProtoMessage() {}
 
 func (x *VerifyReplicaRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[56]
+	mi := &file_admin_v1_admin_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4402,7 +4501,7 @@ func (x *VerifyReplicaRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VerifyReplicaRequest.ProtoReflect.Descriptor instead.
 func (*VerifyReplicaRequest) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{56}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *VerifyReplicaRequest) GetShard() uint64 {
@@ -4462,7 +4561,7 @@ type VerifyReplicaResponse struct {
 
 func (x *VerifyReplicaResponse) Reset() {
 	*x = VerifyReplicaResponse{}
-	mi := &file_admin_v1_admin_proto_msgTypes[57]
+	mi := &file_admin_v1_admin_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4474,7 +4573,7 @@ func (x *VerifyReplicaResponse) String() string {
 func (*VerifyReplicaResponse) ProtoMessage() {}
 
 func (x *VerifyReplicaResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[57]
+	mi := &file_admin_v1_admin_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4487,7 +4586,7 @@ func (x *VerifyReplicaResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VerifyReplicaResponse.ProtoReflect.Descriptor instead.
 func (*VerifyReplicaResponse) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{57}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *VerifyReplicaResponse) GetStage() VerifyStage {
@@ -4570,7 +4669,7 @@ type ProposeVerifyRequest struct {
 
 func (x *ProposeVerifyRequest) Reset() {
 	*x = ProposeVerifyRequest{}
-	mi := &file_admin_v1_admin_proto_msgTypes[58]
+	mi := &file_admin_v1_admin_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4582,7 +4681,7 @@ func (x *ProposeVerifyRequest) String() string {
 func (*ProposeVerifyRequest) ProtoMessage() {}
 
 func (x *ProposeVerifyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[58]
+	mi := &file_admin_v1_admin_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4595,7 +4694,7 @@ func (x *ProposeVerifyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProposeVerifyRequest.ProtoReflect.Descriptor instead.
 func (*ProposeVerifyRequest) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{58}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *ProposeVerifyRequest) GetShard() uint64 {
@@ -4620,7 +4719,7 @@ type ProposeVerifyResponse struct {
 
 func (x *ProposeVerifyResponse) Reset() {
 	*x = ProposeVerifyResponse{}
-	mi := &file_admin_v1_admin_proto_msgTypes[59]
+	mi := &file_admin_v1_admin_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4632,7 +4731,7 @@ func (x *ProposeVerifyResponse) String() string {
 func (*ProposeVerifyResponse) ProtoMessage() {}
 
 func (x *ProposeVerifyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[59]
+	mi := &file_admin_v1_admin_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4645,7 +4744,7 @@ func (x *ProposeVerifyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProposeVerifyResponse.ProtoReflect.Descriptor instead.
 func (*ProposeVerifyResponse) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{59}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{60}
 }
 
 // Verification is the result of comparing the replicas of a shard at one log index.
@@ -4668,7 +4767,7 @@ type Verification struct {
 
 func (x *Verification) Reset() {
 	*x = Verification{}
-	mi := &file_admin_v1_admin_proto_msgTypes[60]
+	mi := &file_admin_v1_admin_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4680,7 +4779,7 @@ func (x *Verification) String() string {
 func (*Verification) ProtoMessage() {}
 
 func (x *Verification) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[60]
+	mi := &file_admin_v1_admin_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4693,7 +4792,7 @@ func (x *Verification) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Verification.ProtoReflect.Descriptor instead.
 func (*Verification) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{60}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *Verification) GetShard() uint64 {
@@ -4759,7 +4858,7 @@ type VerificationPass struct {
 
 func (x *VerificationPass) Reset() {
 	*x = VerificationPass{}
-	mi := &file_admin_v1_admin_proto_msgTypes[61]
+	mi := &file_admin_v1_admin_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4771,7 +4870,7 @@ func (x *VerificationPass) String() string {
 func (*VerificationPass) ProtoMessage() {}
 
 func (x *VerificationPass) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[61]
+	mi := &file_admin_v1_admin_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4784,7 +4883,7 @@ func (x *VerificationPass) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VerificationPass.ProtoReflect.Descriptor instead.
 func (*VerificationPass) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{61}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *VerificationPass) GetShard() uint64 {
@@ -4824,7 +4923,7 @@ type RecordVerificationRequest struct {
 
 func (x *RecordVerificationRequest) Reset() {
 	*x = RecordVerificationRequest{}
-	mi := &file_admin_v1_admin_proto_msgTypes[62]
+	mi := &file_admin_v1_admin_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4836,7 +4935,7 @@ func (x *RecordVerificationRequest) String() string {
 func (*RecordVerificationRequest) ProtoMessage() {}
 
 func (x *RecordVerificationRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[62]
+	mi := &file_admin_v1_admin_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4849,7 +4948,7 @@ func (x *RecordVerificationRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordVerificationRequest.ProtoReflect.Descriptor instead.
 func (*RecordVerificationRequest) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{62}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *RecordVerificationRequest) GetVerifications() []*Verification {
@@ -4867,7 +4966,7 @@ type RecordVerificationResponse struct {
 
 func (x *RecordVerificationResponse) Reset() {
 	*x = RecordVerificationResponse{}
-	mi := &file_admin_v1_admin_proto_msgTypes[63]
+	mi := &file_admin_v1_admin_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4879,7 +4978,7 @@ func (x *RecordVerificationResponse) String() string {
 func (*RecordVerificationResponse) ProtoMessage() {}
 
 func (x *RecordVerificationResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[63]
+	mi := &file_admin_v1_admin_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4892,7 +4991,7 @@ func (x *RecordVerificationResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordVerificationResponse.ProtoReflect.Descriptor instead.
 func (*RecordVerificationResponse) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{63}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{64}
 }
 
 type RebuildReplicaRequest struct {
@@ -4907,7 +5006,7 @@ type RebuildReplicaRequest struct {
 
 func (x *RebuildReplicaRequest) Reset() {
 	*x = RebuildReplicaRequest{}
-	mi := &file_admin_v1_admin_proto_msgTypes[64]
+	mi := &file_admin_v1_admin_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4919,7 +5018,7 @@ func (x *RebuildReplicaRequest) String() string {
 func (*RebuildReplicaRequest) ProtoMessage() {}
 
 func (x *RebuildReplicaRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[64]
+	mi := &file_admin_v1_admin_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4932,7 +5031,7 @@ func (x *RebuildReplicaRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RebuildReplicaRequest.ProtoReflect.Descriptor instead.
 func (*RebuildReplicaRequest) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{64}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *RebuildReplicaRequest) GetShard() uint64 {
@@ -4965,7 +5064,7 @@ type RebuildReplicaResponse struct {
 
 func (x *RebuildReplicaResponse) Reset() {
 	*x = RebuildReplicaResponse{}
-	mi := &file_admin_v1_admin_proto_msgTypes[65]
+	mi := &file_admin_v1_admin_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4977,7 +5076,7 @@ func (x *RebuildReplicaResponse) String() string {
 func (*RebuildReplicaResponse) ProtoMessage() {}
 
 func (x *RebuildReplicaResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[65]
+	mi := &file_admin_v1_admin_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4990,7 +5089,7 @@ func (x *RebuildReplicaResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RebuildReplicaResponse.ProtoReflect.Descriptor instead.
 func (*RebuildReplicaResponse) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{65}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *RebuildReplicaResponse) GetRecord() *v1.ShardRecord {
@@ -5013,7 +5112,7 @@ type VerificationPass_Replica struct {
 
 func (x *VerificationPass_Replica) Reset() {
 	*x = VerificationPass_Replica{}
-	mi := &file_admin_v1_admin_proto_msgTypes[68]
+	mi := &file_admin_v1_admin_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5025,7 +5124,7 @@ func (x *VerificationPass_Replica) String() string {
 func (*VerificationPass_Replica) ProtoMessage() {}
 
 func (x *VerificationPass_Replica) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[68]
+	mi := &file_admin_v1_admin_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5038,7 +5137,7 @@ func (x *VerificationPass_Replica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VerificationPass_Replica.ProtoReflect.Descriptor instead.
 func (*VerificationPass_Replica) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{61, 0}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{62, 0}
 }
 
 func (x *VerificationPass_Replica) GetId() uint64 {
@@ -5146,13 +5245,20 @@ const file_admin_v1_admin_proto_rawDesc = "" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x16\n" +
 	"\x06cancel\x18\x02 \x01(\bR\x06cancel\"\x13\n" +
 	"\x11DrainNodeResponse\"\x16\n" +
-	"\x14PlacementPlanRequest\"\xed\x01\n" +
+	"\x14PlacementPlanRequest\"\xa9\x02\n" +
 	"\x15PlacementPlanResponse\x121\n" +
 	"\arunning\x18\x01 \x01(\v2\x17.admin.v1.PlacementStepR\arunning\x12+\n" +
 	"\x04next\x18\x02 \x03(\v2\x17.admin.v1.PlacementStepR\x04next\x12-\n" +
 	"\x05stuck\x18\x03 \x03(\v2\x17.admin.v1.PlacementStepR\x05stuck\x12\x14\n" +
 	"\x05waits\x18\x04 \x01(\tR\x05waits\x12/\n" +
-	"\x06moving\x18\x05 \x03(\v2\x17.admin.v1.PlacementStepR\x06moving\"\xd2\x01\n" +
+	"\x06moving\x18\x05 \x03(\v2\x17.admin.v1.PlacementStepR\x06moving\x12:\n" +
+	"\rshard_changes\x18\x06 \x03(\v2\x15.admin.v1.ShardChangeR\fshardChanges\"\x7f\n" +
+	"\vShardChange\x12\x14\n" +
+	"\x05shard\x18\x01 \x01(\x04R\x05shard\x12\x12\n" +
+	"\x04kind\x18\x02 \x01(\tR\x04kind\x12\x14\n" +
+	"\x05right\x18\x03 \x01(\x04R\x05right\x12\x16\n" +
+	"\x06detail\x18\x04 \x01(\tR\x06detail\x12\x18\n" +
+	"\arunning\x18\x05 \x01(\bR\arunning\"\xd2\x01\n" +
 	"\rPlacementStep\x12\x14\n" +
 	"\x05shard\x18\x01 \x01(\x04R\x05shard\x12\x1b\n" +
 	"\tfrom_node\x18\x02 \x01(\tR\bfromNode\x12\x17\n" +
@@ -5271,7 +5377,7 @@ const file_admin_v1_admin_proto_rawDesc = "" +
 	"\breplicas\x18\a \x03(\v2\x17.admin.v1.ReplicaStatusR\breplicas\x126\n" +
 	"\n" +
 	"divergence\x18\b \x01(\v2\x16.admin.v1.VerificationR\n" +
-	"divergence\"\xcc\x06\n" +
+	"divergence\"\xff\x06\n" +
 	"\rReplicaStatus\x12\x14\n" +
 	"\x05shard\x18\x01 \x01(\x04R\x05shard\x12\x18\n" +
 	"\areplica\x18\x02 \x01(\x04R\areplica\x12\x17\n" +
@@ -5303,11 +5409,14 @@ const file_admin_v1_admin_proto_rawDesc = "" +
 	"\x05locks\x18\x17 \x01(\v2\x14.admin.v1.LockStatusR\x05locks\x12 \n" +
 	"\tcaught_up\x18\x18 \x01(\bH\x01R\bcaughtUp\x88\x01\x01\x12-\n" +
 	"\x12receiving_snapshot\x18\x19 \x01(\bR\x11receivingSnapshot\x12\x1a\n" +
-	"\bindexing\x18\x1a \x01(\bR\bindexingB\f\n" +
+	"\bindexing\x18\x1a \x01(\bR\bindexing\x12\"\n" +
+	"\n" +
+	"data_bytes\x18\x1b \x01(\x04H\x02R\tdataBytes\x88\x01\x01B\f\n" +
 	"\n" +
 	"_log_bytesB\f\n" +
 	"\n" +
-	"_caught_up\"\x88\x01\n" +
+	"_caught_upB\r\n" +
+	"\v_data_bytes\"\x88\x01\n" +
 	"\n" +
 	"LockStatus\x12\x1f\n" +
 	"\vlocked_keys\x18\x01 \x01(\x04R\n" +
@@ -5561,7 +5670,7 @@ func file_admin_v1_admin_proto_rawDescGZIP() []byte {
 }
 
 var file_admin_v1_admin_proto_enumTypes = make([]protoimpl.EnumInfo, 4)
-var file_admin_v1_admin_proto_msgTypes = make([]protoimpl.MessageInfo, 69)
+var file_admin_v1_admin_proto_msgTypes = make([]protoimpl.MessageInfo, 70)
 var file_admin_v1_admin_proto_goTypes = []any{
 	(AccessMode)(0),                      // 0: admin.v1.AccessMode
 	(AccessRight)(0),                     // 1: admin.v1.AccessRight
@@ -5587,77 +5696,78 @@ var file_admin_v1_admin_proto_goTypes = []any{
 	(*DrainNodeResponse)(nil),            // 21: admin.v1.DrainNodeResponse
 	(*PlacementPlanRequest)(nil),         // 22: admin.v1.PlacementPlanRequest
 	(*PlacementPlanResponse)(nil),        // 23: admin.v1.PlacementPlanResponse
-	(*PlacementStep)(nil),                // 24: admin.v1.PlacementStep
-	(*EventsRequest)(nil),                // 25: admin.v1.EventsRequest
-	(*EventsResponse)(nil),               // 26: admin.v1.EventsResponse
-	(*Event)(nil),                        // 27: admin.v1.Event
-	(*RemoveNodeRequest)(nil),            // 28: admin.v1.RemoveNodeRequest
-	(*RemoveNodeResponse)(nil),           // 29: admin.v1.RemoveNodeResponse
-	(*MoveReplicaRequest)(nil),           // 30: admin.v1.MoveReplicaRequest
-	(*MoveReplicaResponse)(nil),          // 31: admin.v1.MoveReplicaResponse
-	(*SplitShardRequest)(nil),            // 32: admin.v1.SplitShardRequest
-	(*SplitShardResponse)(nil),           // 33: admin.v1.SplitShardResponse
-	(*MergeShardRequest)(nil),            // 34: admin.v1.MergeShardRequest
-	(*MergeShardResponse)(nil),           // 35: admin.v1.MergeShardResponse
-	(*InitRequest)(nil),                  // 36: admin.v1.InitRequest
-	(*InitResponse)(nil),                 // 37: admin.v1.InitResponse
-	(*ClusterStatusRequest)(nil),         // 38: admin.v1.ClusterStatusRequest
-	(*ClusterStatusResponse)(nil),        // 39: admin.v1.ClusterStatusResponse
-	(*NodeSummary)(nil),                  // 40: admin.v1.NodeSummary
-	(*PeerLink)(nil),                     // 41: admin.v1.PeerLink
-	(*ShardSummary)(nil),                 // 42: admin.v1.ShardSummary
-	(*ReplicaStatus)(nil),                // 43: admin.v1.ReplicaStatus
-	(*LockStatus)(nil),                   // 44: admin.v1.LockStatus
-	(*OldestLock)(nil),                   // 45: admin.v1.OldestLock
-	(*ShardLoadsRequest)(nil),            // 46: admin.v1.ShardLoadsRequest
-	(*ShardLoadsResponse)(nil),           // 47: admin.v1.ShardLoadsResponse
-	(*ShardLoad)(nil),                    // 48: admin.v1.ShardLoad
-	(*NodeStatusRequest)(nil),            // 49: admin.v1.NodeStatusRequest
-	(*NodeStatusResponse)(nil),           // 50: admin.v1.NodeStatusResponse
-	(*Certificate)(nil),                  // 51: admin.v1.Certificate
-	(*DiskUsage)(nil),                    // 52: admin.v1.DiskUsage
-	(*GossipMember)(nil),                 // 53: admin.v1.GossipMember
-	(*CountersRequest)(nil),              // 54: admin.v1.CountersRequest
-	(*CountersResponse)(nil),             // 55: admin.v1.CountersResponse
-	(*LogLevelRequest)(nil),              // 56: admin.v1.LogLevelRequest
-	(*LogLevelResponse)(nil),             // 57: admin.v1.LogLevelResponse
-	(*TransferLeaderRequest)(nil),        // 58: admin.v1.TransferLeaderRequest
-	(*TransferLeaderResponse)(nil),       // 59: admin.v1.TransferLeaderResponse
-	(*VerifyReplicaRequest)(nil),         // 60: admin.v1.VerifyReplicaRequest
-	(*VerifyReplicaResponse)(nil),        // 61: admin.v1.VerifyReplicaResponse
-	(*ProposeVerifyRequest)(nil),         // 62: admin.v1.ProposeVerifyRequest
-	(*ProposeVerifyResponse)(nil),        // 63: admin.v1.ProposeVerifyResponse
-	(*Verification)(nil),                 // 64: admin.v1.Verification
-	(*VerificationPass)(nil),             // 65: admin.v1.VerificationPass
-	(*RecordVerificationRequest)(nil),    // 66: admin.v1.RecordVerificationRequest
-	(*RecordVerificationResponse)(nil),   // 67: admin.v1.RecordVerificationResponse
-	(*RebuildReplicaRequest)(nil),        // 68: admin.v1.RebuildReplicaRequest
-	(*RebuildReplicaResponse)(nil),       // 69: admin.v1.RebuildReplicaResponse
-	nil,                                  // 70: admin.v1.NodeSummary.SharedSettingsEntry
-	nil,                                  // 71: admin.v1.NodeStatusResponse.SharedSettingsEntry
-	(*VerificationPass_Replica)(nil),     // 72: admin.v1.VerificationPass.Replica
-	(*v1.ShardRecord)(nil),               // 73: kv.v1.ShardRecord
-	(*v1.NodeInfo)(nil),                  // 74: kv.v1.NodeInfo
-	(*TrafficRequest)(nil),               // 75: admin.v1.TrafficRequest
-	(*HistoryRequest)(nil),               // 76: admin.v1.HistoryRequest
-	(*SlowRequestsRequest)(nil),          // 77: admin.v1.SlowRequestsRequest
-	(*CacheLeasesRequest)(nil),           // 78: admin.v1.CacheLeasesRequest
-	(*RecreateShardRequest)(nil),         // 79: admin.v1.RecreateShardRequest
-	(*SetReplicationFactorRequest)(nil),  // 80: admin.v1.SetReplicationFactorRequest
-	(*CreateCutRequest)(nil),             // 81: admin.v1.CreateCutRequest
-	(*ReadCutRequest)(nil),               // 82: admin.v1.ReadCutRequest
-	(*EndCutRequest)(nil),                // 83: admin.v1.EndCutRequest
-	(*MarkRestoreRequest)(nil),           // 84: admin.v1.MarkRestoreRequest
-	(*TrafficResponse)(nil),              // 85: admin.v1.TrafficResponse
-	(*HistoryResponse)(nil),              // 86: admin.v1.HistoryResponse
-	(*SlowRequestsResponse)(nil),         // 87: admin.v1.SlowRequestsResponse
-	(*CacheLeasesResponse)(nil),          // 88: admin.v1.CacheLeasesResponse
-	(*RecreateShardResponse)(nil),        // 89: admin.v1.RecreateShardResponse
-	(*SetReplicationFactorResponse)(nil), // 90: admin.v1.SetReplicationFactorResponse
-	(*CreateCutResponse)(nil),            // 91: admin.v1.CreateCutResponse
-	(*ReadCutResponse)(nil),              // 92: admin.v1.ReadCutResponse
-	(*EndCutResponse)(nil),               // 93: admin.v1.EndCutResponse
-	(*MarkRestoreResponse)(nil),          // 94: admin.v1.MarkRestoreResponse
+	(*ShardChange)(nil),                  // 24: admin.v1.ShardChange
+	(*PlacementStep)(nil),                // 25: admin.v1.PlacementStep
+	(*EventsRequest)(nil),                // 26: admin.v1.EventsRequest
+	(*EventsResponse)(nil),               // 27: admin.v1.EventsResponse
+	(*Event)(nil),                        // 28: admin.v1.Event
+	(*RemoveNodeRequest)(nil),            // 29: admin.v1.RemoveNodeRequest
+	(*RemoveNodeResponse)(nil),           // 30: admin.v1.RemoveNodeResponse
+	(*MoveReplicaRequest)(nil),           // 31: admin.v1.MoveReplicaRequest
+	(*MoveReplicaResponse)(nil),          // 32: admin.v1.MoveReplicaResponse
+	(*SplitShardRequest)(nil),            // 33: admin.v1.SplitShardRequest
+	(*SplitShardResponse)(nil),           // 34: admin.v1.SplitShardResponse
+	(*MergeShardRequest)(nil),            // 35: admin.v1.MergeShardRequest
+	(*MergeShardResponse)(nil),           // 36: admin.v1.MergeShardResponse
+	(*InitRequest)(nil),                  // 37: admin.v1.InitRequest
+	(*InitResponse)(nil),                 // 38: admin.v1.InitResponse
+	(*ClusterStatusRequest)(nil),         // 39: admin.v1.ClusterStatusRequest
+	(*ClusterStatusResponse)(nil),        // 40: admin.v1.ClusterStatusResponse
+	(*NodeSummary)(nil),                  // 41: admin.v1.NodeSummary
+	(*PeerLink)(nil),                     // 42: admin.v1.PeerLink
+	(*ShardSummary)(nil),                 // 43: admin.v1.ShardSummary
+	(*ReplicaStatus)(nil),                // 44: admin.v1.ReplicaStatus
+	(*LockStatus)(nil),                   // 45: admin.v1.LockStatus
+	(*OldestLock)(nil),                   // 46: admin.v1.OldestLock
+	(*ShardLoadsRequest)(nil),            // 47: admin.v1.ShardLoadsRequest
+	(*ShardLoadsResponse)(nil),           // 48: admin.v1.ShardLoadsResponse
+	(*ShardLoad)(nil),                    // 49: admin.v1.ShardLoad
+	(*NodeStatusRequest)(nil),            // 50: admin.v1.NodeStatusRequest
+	(*NodeStatusResponse)(nil),           // 51: admin.v1.NodeStatusResponse
+	(*Certificate)(nil),                  // 52: admin.v1.Certificate
+	(*DiskUsage)(nil),                    // 53: admin.v1.DiskUsage
+	(*GossipMember)(nil),                 // 54: admin.v1.GossipMember
+	(*CountersRequest)(nil),              // 55: admin.v1.CountersRequest
+	(*CountersResponse)(nil),             // 56: admin.v1.CountersResponse
+	(*LogLevelRequest)(nil),              // 57: admin.v1.LogLevelRequest
+	(*LogLevelResponse)(nil),             // 58: admin.v1.LogLevelResponse
+	(*TransferLeaderRequest)(nil),        // 59: admin.v1.TransferLeaderRequest
+	(*TransferLeaderResponse)(nil),       // 60: admin.v1.TransferLeaderResponse
+	(*VerifyReplicaRequest)(nil),         // 61: admin.v1.VerifyReplicaRequest
+	(*VerifyReplicaResponse)(nil),        // 62: admin.v1.VerifyReplicaResponse
+	(*ProposeVerifyRequest)(nil),         // 63: admin.v1.ProposeVerifyRequest
+	(*ProposeVerifyResponse)(nil),        // 64: admin.v1.ProposeVerifyResponse
+	(*Verification)(nil),                 // 65: admin.v1.Verification
+	(*VerificationPass)(nil),             // 66: admin.v1.VerificationPass
+	(*RecordVerificationRequest)(nil),    // 67: admin.v1.RecordVerificationRequest
+	(*RecordVerificationResponse)(nil),   // 68: admin.v1.RecordVerificationResponse
+	(*RebuildReplicaRequest)(nil),        // 69: admin.v1.RebuildReplicaRequest
+	(*RebuildReplicaResponse)(nil),       // 70: admin.v1.RebuildReplicaResponse
+	nil,                                  // 71: admin.v1.NodeSummary.SharedSettingsEntry
+	nil,                                  // 72: admin.v1.NodeStatusResponse.SharedSettingsEntry
+	(*VerificationPass_Replica)(nil),     // 73: admin.v1.VerificationPass.Replica
+	(*v1.ShardRecord)(nil),               // 74: kv.v1.ShardRecord
+	(*v1.NodeInfo)(nil),                  // 75: kv.v1.NodeInfo
+	(*TrafficRequest)(nil),               // 76: admin.v1.TrafficRequest
+	(*HistoryRequest)(nil),               // 77: admin.v1.HistoryRequest
+	(*SlowRequestsRequest)(nil),          // 78: admin.v1.SlowRequestsRequest
+	(*CacheLeasesRequest)(nil),           // 79: admin.v1.CacheLeasesRequest
+	(*RecreateShardRequest)(nil),         // 80: admin.v1.RecreateShardRequest
+	(*SetReplicationFactorRequest)(nil),  // 81: admin.v1.SetReplicationFactorRequest
+	(*CreateCutRequest)(nil),             // 82: admin.v1.CreateCutRequest
+	(*ReadCutRequest)(nil),               // 83: admin.v1.ReadCutRequest
+	(*EndCutRequest)(nil),                // 84: admin.v1.EndCutRequest
+	(*MarkRestoreRequest)(nil),           // 85: admin.v1.MarkRestoreRequest
+	(*TrafficResponse)(nil),              // 86: admin.v1.TrafficResponse
+	(*HistoryResponse)(nil),              // 87: admin.v1.HistoryResponse
+	(*SlowRequestsResponse)(nil),         // 88: admin.v1.SlowRequestsResponse
+	(*CacheLeasesResponse)(nil),          // 89: admin.v1.CacheLeasesResponse
+	(*RecreateShardResponse)(nil),        // 90: admin.v1.RecreateShardResponse
+	(*SetReplicationFactorResponse)(nil), // 91: admin.v1.SetReplicationFactorResponse
+	(*CreateCutResponse)(nil),            // 92: admin.v1.CreateCutResponse
+	(*ReadCutResponse)(nil),              // 93: admin.v1.ReadCutResponse
+	(*EndCutResponse)(nil),               // 94: admin.v1.EndCutResponse
+	(*MarkRestoreResponse)(nil),          // 95: admin.v1.MarkRestoreResponse
 }
 var file_admin_v1_admin_proto_depIdxs = []int32{
 	0,  // 0: admin.v1.AccessTable.mode:type_name -> admin.v1.AccessMode
@@ -5671,113 +5781,114 @@ var file_admin_v1_admin_proto_depIdxs = []int32{
 	4,  // 8: admin.v1.SetAccessRequest.table:type_name -> admin.v1.AccessTable
 	14, // 9: admin.v1.SetAccessResponse.behind:type_name -> admin.v1.AccessBehind
 	17, // 10: admin.v1.RecoverShardResponse.replicas:type_name -> admin.v1.SurvivingReplica
-	24, // 11: admin.v1.PlacementPlanResponse.running:type_name -> admin.v1.PlacementStep
-	24, // 12: admin.v1.PlacementPlanResponse.next:type_name -> admin.v1.PlacementStep
-	24, // 13: admin.v1.PlacementPlanResponse.stuck:type_name -> admin.v1.PlacementStep
-	24, // 14: admin.v1.PlacementPlanResponse.moving:type_name -> admin.v1.PlacementStep
-	27, // 15: admin.v1.EventsResponse.events:type_name -> admin.v1.Event
-	73, // 16: admin.v1.MoveReplicaResponse.record:type_name -> kv.v1.ShardRecord
-	73, // 17: admin.v1.SplitShardResponse.record:type_name -> kv.v1.ShardRecord
-	73, // 18: admin.v1.SplitShardResponse.child:type_name -> kv.v1.ShardRecord
-	73, // 19: admin.v1.MergeShardResponse.record:type_name -> kv.v1.ShardRecord
-	74, // 20: admin.v1.InitResponse.nodes:type_name -> kv.v1.NodeInfo
-	40, // 21: admin.v1.ClusterStatusResponse.nodes:type_name -> admin.v1.NodeSummary
-	42, // 22: admin.v1.ClusterStatusResponse.shards:type_name -> admin.v1.ShardSummary
-	74, // 23: admin.v1.NodeSummary.node:type_name -> kv.v1.NodeInfo
-	52, // 24: admin.v1.NodeSummary.disk:type_name -> admin.v1.DiskUsage
-	2,  // 25: admin.v1.NodeSummary.unreachable_reason:type_name -> admin.v1.LinkReason
-	41, // 26: admin.v1.NodeSummary.links_down:type_name -> admin.v1.PeerLink
-	51, // 27: admin.v1.NodeSummary.certificate:type_name -> admin.v1.Certificate
-	70, // 28: admin.v1.NodeSummary.shared_settings:type_name -> admin.v1.NodeSummary.SharedSettingsEntry
-	2,  // 29: admin.v1.PeerLink.reason:type_name -> admin.v1.LinkReason
-	73, // 30: admin.v1.ShardSummary.record:type_name -> kv.v1.ShardRecord
-	43, // 31: admin.v1.ShardSummary.replicas:type_name -> admin.v1.ReplicaStatus
-	64, // 32: admin.v1.ShardSummary.divergence:type_name -> admin.v1.Verification
-	44, // 33: admin.v1.ReplicaStatus.locks:type_name -> admin.v1.LockStatus
-	45, // 34: admin.v1.LockStatus.oldest:type_name -> admin.v1.OldestLock
-	48, // 35: admin.v1.ShardLoadsResponse.shards:type_name -> admin.v1.ShardLoad
-	74, // 36: admin.v1.NodeStatusResponse.node:type_name -> kv.v1.NodeInfo
-	43, // 37: admin.v1.NodeStatusResponse.replicas:type_name -> admin.v1.ReplicaStatus
-	53, // 38: admin.v1.NodeStatusResponse.members:type_name -> admin.v1.GossipMember
-	52, // 39: admin.v1.NodeStatusResponse.disk:type_name -> admin.v1.DiskUsage
-	41, // 40: admin.v1.NodeStatusResponse.links:type_name -> admin.v1.PeerLink
-	51, // 41: admin.v1.NodeStatusResponse.certificate:type_name -> admin.v1.Certificate
-	11, // 42: admin.v1.NodeStatusResponse.refusals:type_name -> admin.v1.AccessRefusal
-	64, // 43: admin.v1.NodeStatusResponse.divergences:type_name -> admin.v1.Verification
-	71, // 44: admin.v1.NodeStatusResponse.shared_settings:type_name -> admin.v1.NodeStatusResponse.SharedSettingsEntry
-	3,  // 45: admin.v1.VerifyReplicaResponse.stage:type_name -> admin.v1.VerifyStage
-	72, // 46: admin.v1.VerificationPass.replicas:type_name -> admin.v1.VerificationPass.Replica
-	64, // 47: admin.v1.RecordVerificationRequest.verifications:type_name -> admin.v1.Verification
-	73, // 48: admin.v1.RebuildReplicaResponse.record:type_name -> kv.v1.ShardRecord
-	36, // 49: admin.v1.Admin.Init:input_type -> admin.v1.InitRequest
-	38, // 50: admin.v1.Admin.ClusterStatus:input_type -> admin.v1.ClusterStatusRequest
-	49, // 51: admin.v1.Admin.NodeStatus:input_type -> admin.v1.NodeStatusRequest
-	46, // 52: admin.v1.Admin.ShardLoads:input_type -> admin.v1.ShardLoadsRequest
-	75, // 53: admin.v1.Admin.Traffic:input_type -> admin.v1.TrafficRequest
-	76, // 54: admin.v1.Admin.History:input_type -> admin.v1.HistoryRequest
-	77, // 55: admin.v1.Admin.SlowRequests:input_type -> admin.v1.SlowRequestsRequest
-	78, // 56: admin.v1.Admin.CacheLeases:input_type -> admin.v1.CacheLeasesRequest
-	54, // 57: admin.v1.Admin.Counters:input_type -> admin.v1.CountersRequest
-	56, // 58: admin.v1.Admin.LogLevel:input_type -> admin.v1.LogLevelRequest
-	58, // 59: admin.v1.Admin.TransferLeader:input_type -> admin.v1.TransferLeaderRequest
-	60, // 60: admin.v1.Admin.VerifyReplica:input_type -> admin.v1.VerifyReplicaRequest
-	62, // 61: admin.v1.Admin.ProposeVerify:input_type -> admin.v1.ProposeVerifyRequest
-	66, // 62: admin.v1.Admin.RecordVerification:input_type -> admin.v1.RecordVerificationRequest
-	68, // 63: admin.v1.Admin.RebuildReplica:input_type -> admin.v1.RebuildReplicaRequest
-	30, // 64: admin.v1.Admin.MoveReplica:input_type -> admin.v1.MoveReplicaRequest
-	32, // 65: admin.v1.Admin.SplitShard:input_type -> admin.v1.SplitShardRequest
-	34, // 66: admin.v1.Admin.MergeShard:input_type -> admin.v1.MergeShardRequest
-	28, // 67: admin.v1.Admin.RemoveNode:input_type -> admin.v1.RemoveNodeRequest
-	18, // 68: admin.v1.Admin.FinishUpgrade:input_type -> admin.v1.FinishUpgradeRequest
-	20, // 69: admin.v1.Admin.DrainNode:input_type -> admin.v1.DrainNodeRequest
-	22, // 70: admin.v1.Admin.PlacementPlan:input_type -> admin.v1.PlacementPlanRequest
-	25, // 71: admin.v1.Admin.Events:input_type -> admin.v1.EventsRequest
-	15, // 72: admin.v1.Admin.RecoverShard:input_type -> admin.v1.RecoverShardRequest
-	79, // 73: admin.v1.Admin.RecreateShard:input_type -> admin.v1.RecreateShardRequest
-	80, // 74: admin.v1.Admin.SetReplicationFactor:input_type -> admin.v1.SetReplicationFactorRequest
-	9,  // 75: admin.v1.Admin.GetAccess:input_type -> admin.v1.GetAccessRequest
-	12, // 76: admin.v1.Admin.SetAccess:input_type -> admin.v1.SetAccessRequest
-	81, // 77: admin.v1.Admin.CreateCut:input_type -> admin.v1.CreateCutRequest
-	82, // 78: admin.v1.Admin.ReadCut:input_type -> admin.v1.ReadCutRequest
-	83, // 79: admin.v1.Admin.EndCut:input_type -> admin.v1.EndCutRequest
-	84, // 80: admin.v1.Admin.MarkRestore:input_type -> admin.v1.MarkRestoreRequest
-	37, // 81: admin.v1.Admin.Init:output_type -> admin.v1.InitResponse
-	39, // 82: admin.v1.Admin.ClusterStatus:output_type -> admin.v1.ClusterStatusResponse
-	50, // 83: admin.v1.Admin.NodeStatus:output_type -> admin.v1.NodeStatusResponse
-	47, // 84: admin.v1.Admin.ShardLoads:output_type -> admin.v1.ShardLoadsResponse
-	85, // 85: admin.v1.Admin.Traffic:output_type -> admin.v1.TrafficResponse
-	86, // 86: admin.v1.Admin.History:output_type -> admin.v1.HistoryResponse
-	87, // 87: admin.v1.Admin.SlowRequests:output_type -> admin.v1.SlowRequestsResponse
-	88, // 88: admin.v1.Admin.CacheLeases:output_type -> admin.v1.CacheLeasesResponse
-	55, // 89: admin.v1.Admin.Counters:output_type -> admin.v1.CountersResponse
-	57, // 90: admin.v1.Admin.LogLevel:output_type -> admin.v1.LogLevelResponse
-	59, // 91: admin.v1.Admin.TransferLeader:output_type -> admin.v1.TransferLeaderResponse
-	61, // 92: admin.v1.Admin.VerifyReplica:output_type -> admin.v1.VerifyReplicaResponse
-	63, // 93: admin.v1.Admin.ProposeVerify:output_type -> admin.v1.ProposeVerifyResponse
-	67, // 94: admin.v1.Admin.RecordVerification:output_type -> admin.v1.RecordVerificationResponse
-	69, // 95: admin.v1.Admin.RebuildReplica:output_type -> admin.v1.RebuildReplicaResponse
-	31, // 96: admin.v1.Admin.MoveReplica:output_type -> admin.v1.MoveReplicaResponse
-	33, // 97: admin.v1.Admin.SplitShard:output_type -> admin.v1.SplitShardResponse
-	35, // 98: admin.v1.Admin.MergeShard:output_type -> admin.v1.MergeShardResponse
-	29, // 99: admin.v1.Admin.RemoveNode:output_type -> admin.v1.RemoveNodeResponse
-	19, // 100: admin.v1.Admin.FinishUpgrade:output_type -> admin.v1.FinishUpgradeResponse
-	21, // 101: admin.v1.Admin.DrainNode:output_type -> admin.v1.DrainNodeResponse
-	23, // 102: admin.v1.Admin.PlacementPlan:output_type -> admin.v1.PlacementPlanResponse
-	26, // 103: admin.v1.Admin.Events:output_type -> admin.v1.EventsResponse
-	16, // 104: admin.v1.Admin.RecoverShard:output_type -> admin.v1.RecoverShardResponse
-	89, // 105: admin.v1.Admin.RecreateShard:output_type -> admin.v1.RecreateShardResponse
-	90, // 106: admin.v1.Admin.SetReplicationFactor:output_type -> admin.v1.SetReplicationFactorResponse
-	10, // 107: admin.v1.Admin.GetAccess:output_type -> admin.v1.GetAccessResponse
-	13, // 108: admin.v1.Admin.SetAccess:output_type -> admin.v1.SetAccessResponse
-	91, // 109: admin.v1.Admin.CreateCut:output_type -> admin.v1.CreateCutResponse
-	92, // 110: admin.v1.Admin.ReadCut:output_type -> admin.v1.ReadCutResponse
-	93, // 111: admin.v1.Admin.EndCut:output_type -> admin.v1.EndCutResponse
-	94, // 112: admin.v1.Admin.MarkRestore:output_type -> admin.v1.MarkRestoreResponse
-	81, // [81:113] is the sub-list for method output_type
-	49, // [49:81] is the sub-list for method input_type
-	49, // [49:49] is the sub-list for extension type_name
-	49, // [49:49] is the sub-list for extension extendee
-	0,  // [0:49] is the sub-list for field type_name
+	25, // 11: admin.v1.PlacementPlanResponse.running:type_name -> admin.v1.PlacementStep
+	25, // 12: admin.v1.PlacementPlanResponse.next:type_name -> admin.v1.PlacementStep
+	25, // 13: admin.v1.PlacementPlanResponse.stuck:type_name -> admin.v1.PlacementStep
+	25, // 14: admin.v1.PlacementPlanResponse.moving:type_name -> admin.v1.PlacementStep
+	24, // 15: admin.v1.PlacementPlanResponse.shard_changes:type_name -> admin.v1.ShardChange
+	28, // 16: admin.v1.EventsResponse.events:type_name -> admin.v1.Event
+	74, // 17: admin.v1.MoveReplicaResponse.record:type_name -> kv.v1.ShardRecord
+	74, // 18: admin.v1.SplitShardResponse.record:type_name -> kv.v1.ShardRecord
+	74, // 19: admin.v1.SplitShardResponse.child:type_name -> kv.v1.ShardRecord
+	74, // 20: admin.v1.MergeShardResponse.record:type_name -> kv.v1.ShardRecord
+	75, // 21: admin.v1.InitResponse.nodes:type_name -> kv.v1.NodeInfo
+	41, // 22: admin.v1.ClusterStatusResponse.nodes:type_name -> admin.v1.NodeSummary
+	43, // 23: admin.v1.ClusterStatusResponse.shards:type_name -> admin.v1.ShardSummary
+	75, // 24: admin.v1.NodeSummary.node:type_name -> kv.v1.NodeInfo
+	53, // 25: admin.v1.NodeSummary.disk:type_name -> admin.v1.DiskUsage
+	2,  // 26: admin.v1.NodeSummary.unreachable_reason:type_name -> admin.v1.LinkReason
+	42, // 27: admin.v1.NodeSummary.links_down:type_name -> admin.v1.PeerLink
+	52, // 28: admin.v1.NodeSummary.certificate:type_name -> admin.v1.Certificate
+	71, // 29: admin.v1.NodeSummary.shared_settings:type_name -> admin.v1.NodeSummary.SharedSettingsEntry
+	2,  // 30: admin.v1.PeerLink.reason:type_name -> admin.v1.LinkReason
+	74, // 31: admin.v1.ShardSummary.record:type_name -> kv.v1.ShardRecord
+	44, // 32: admin.v1.ShardSummary.replicas:type_name -> admin.v1.ReplicaStatus
+	65, // 33: admin.v1.ShardSummary.divergence:type_name -> admin.v1.Verification
+	45, // 34: admin.v1.ReplicaStatus.locks:type_name -> admin.v1.LockStatus
+	46, // 35: admin.v1.LockStatus.oldest:type_name -> admin.v1.OldestLock
+	49, // 36: admin.v1.ShardLoadsResponse.shards:type_name -> admin.v1.ShardLoad
+	75, // 37: admin.v1.NodeStatusResponse.node:type_name -> kv.v1.NodeInfo
+	44, // 38: admin.v1.NodeStatusResponse.replicas:type_name -> admin.v1.ReplicaStatus
+	54, // 39: admin.v1.NodeStatusResponse.members:type_name -> admin.v1.GossipMember
+	53, // 40: admin.v1.NodeStatusResponse.disk:type_name -> admin.v1.DiskUsage
+	42, // 41: admin.v1.NodeStatusResponse.links:type_name -> admin.v1.PeerLink
+	52, // 42: admin.v1.NodeStatusResponse.certificate:type_name -> admin.v1.Certificate
+	11, // 43: admin.v1.NodeStatusResponse.refusals:type_name -> admin.v1.AccessRefusal
+	65, // 44: admin.v1.NodeStatusResponse.divergences:type_name -> admin.v1.Verification
+	72, // 45: admin.v1.NodeStatusResponse.shared_settings:type_name -> admin.v1.NodeStatusResponse.SharedSettingsEntry
+	3,  // 46: admin.v1.VerifyReplicaResponse.stage:type_name -> admin.v1.VerifyStage
+	73, // 47: admin.v1.VerificationPass.replicas:type_name -> admin.v1.VerificationPass.Replica
+	65, // 48: admin.v1.RecordVerificationRequest.verifications:type_name -> admin.v1.Verification
+	74, // 49: admin.v1.RebuildReplicaResponse.record:type_name -> kv.v1.ShardRecord
+	37, // 50: admin.v1.Admin.Init:input_type -> admin.v1.InitRequest
+	39, // 51: admin.v1.Admin.ClusterStatus:input_type -> admin.v1.ClusterStatusRequest
+	50, // 52: admin.v1.Admin.NodeStatus:input_type -> admin.v1.NodeStatusRequest
+	47, // 53: admin.v1.Admin.ShardLoads:input_type -> admin.v1.ShardLoadsRequest
+	76, // 54: admin.v1.Admin.Traffic:input_type -> admin.v1.TrafficRequest
+	77, // 55: admin.v1.Admin.History:input_type -> admin.v1.HistoryRequest
+	78, // 56: admin.v1.Admin.SlowRequests:input_type -> admin.v1.SlowRequestsRequest
+	79, // 57: admin.v1.Admin.CacheLeases:input_type -> admin.v1.CacheLeasesRequest
+	55, // 58: admin.v1.Admin.Counters:input_type -> admin.v1.CountersRequest
+	57, // 59: admin.v1.Admin.LogLevel:input_type -> admin.v1.LogLevelRequest
+	59, // 60: admin.v1.Admin.TransferLeader:input_type -> admin.v1.TransferLeaderRequest
+	61, // 61: admin.v1.Admin.VerifyReplica:input_type -> admin.v1.VerifyReplicaRequest
+	63, // 62: admin.v1.Admin.ProposeVerify:input_type -> admin.v1.ProposeVerifyRequest
+	67, // 63: admin.v1.Admin.RecordVerification:input_type -> admin.v1.RecordVerificationRequest
+	69, // 64: admin.v1.Admin.RebuildReplica:input_type -> admin.v1.RebuildReplicaRequest
+	31, // 65: admin.v1.Admin.MoveReplica:input_type -> admin.v1.MoveReplicaRequest
+	33, // 66: admin.v1.Admin.SplitShard:input_type -> admin.v1.SplitShardRequest
+	35, // 67: admin.v1.Admin.MergeShard:input_type -> admin.v1.MergeShardRequest
+	29, // 68: admin.v1.Admin.RemoveNode:input_type -> admin.v1.RemoveNodeRequest
+	18, // 69: admin.v1.Admin.FinishUpgrade:input_type -> admin.v1.FinishUpgradeRequest
+	20, // 70: admin.v1.Admin.DrainNode:input_type -> admin.v1.DrainNodeRequest
+	22, // 71: admin.v1.Admin.PlacementPlan:input_type -> admin.v1.PlacementPlanRequest
+	26, // 72: admin.v1.Admin.Events:input_type -> admin.v1.EventsRequest
+	15, // 73: admin.v1.Admin.RecoverShard:input_type -> admin.v1.RecoverShardRequest
+	80, // 74: admin.v1.Admin.RecreateShard:input_type -> admin.v1.RecreateShardRequest
+	81, // 75: admin.v1.Admin.SetReplicationFactor:input_type -> admin.v1.SetReplicationFactorRequest
+	9,  // 76: admin.v1.Admin.GetAccess:input_type -> admin.v1.GetAccessRequest
+	12, // 77: admin.v1.Admin.SetAccess:input_type -> admin.v1.SetAccessRequest
+	82, // 78: admin.v1.Admin.CreateCut:input_type -> admin.v1.CreateCutRequest
+	83, // 79: admin.v1.Admin.ReadCut:input_type -> admin.v1.ReadCutRequest
+	84, // 80: admin.v1.Admin.EndCut:input_type -> admin.v1.EndCutRequest
+	85, // 81: admin.v1.Admin.MarkRestore:input_type -> admin.v1.MarkRestoreRequest
+	38, // 82: admin.v1.Admin.Init:output_type -> admin.v1.InitResponse
+	40, // 83: admin.v1.Admin.ClusterStatus:output_type -> admin.v1.ClusterStatusResponse
+	51, // 84: admin.v1.Admin.NodeStatus:output_type -> admin.v1.NodeStatusResponse
+	48, // 85: admin.v1.Admin.ShardLoads:output_type -> admin.v1.ShardLoadsResponse
+	86, // 86: admin.v1.Admin.Traffic:output_type -> admin.v1.TrafficResponse
+	87, // 87: admin.v1.Admin.History:output_type -> admin.v1.HistoryResponse
+	88, // 88: admin.v1.Admin.SlowRequests:output_type -> admin.v1.SlowRequestsResponse
+	89, // 89: admin.v1.Admin.CacheLeases:output_type -> admin.v1.CacheLeasesResponse
+	56, // 90: admin.v1.Admin.Counters:output_type -> admin.v1.CountersResponse
+	58, // 91: admin.v1.Admin.LogLevel:output_type -> admin.v1.LogLevelResponse
+	60, // 92: admin.v1.Admin.TransferLeader:output_type -> admin.v1.TransferLeaderResponse
+	62, // 93: admin.v1.Admin.VerifyReplica:output_type -> admin.v1.VerifyReplicaResponse
+	64, // 94: admin.v1.Admin.ProposeVerify:output_type -> admin.v1.ProposeVerifyResponse
+	68, // 95: admin.v1.Admin.RecordVerification:output_type -> admin.v1.RecordVerificationResponse
+	70, // 96: admin.v1.Admin.RebuildReplica:output_type -> admin.v1.RebuildReplicaResponse
+	32, // 97: admin.v1.Admin.MoveReplica:output_type -> admin.v1.MoveReplicaResponse
+	34, // 98: admin.v1.Admin.SplitShard:output_type -> admin.v1.SplitShardResponse
+	36, // 99: admin.v1.Admin.MergeShard:output_type -> admin.v1.MergeShardResponse
+	30, // 100: admin.v1.Admin.RemoveNode:output_type -> admin.v1.RemoveNodeResponse
+	19, // 101: admin.v1.Admin.FinishUpgrade:output_type -> admin.v1.FinishUpgradeResponse
+	21, // 102: admin.v1.Admin.DrainNode:output_type -> admin.v1.DrainNodeResponse
+	23, // 103: admin.v1.Admin.PlacementPlan:output_type -> admin.v1.PlacementPlanResponse
+	27, // 104: admin.v1.Admin.Events:output_type -> admin.v1.EventsResponse
+	16, // 105: admin.v1.Admin.RecoverShard:output_type -> admin.v1.RecoverShardResponse
+	90, // 106: admin.v1.Admin.RecreateShard:output_type -> admin.v1.RecreateShardResponse
+	91, // 107: admin.v1.Admin.SetReplicationFactor:output_type -> admin.v1.SetReplicationFactorResponse
+	10, // 108: admin.v1.Admin.GetAccess:output_type -> admin.v1.GetAccessResponse
+	13, // 109: admin.v1.Admin.SetAccess:output_type -> admin.v1.SetAccessResponse
+	92, // 110: admin.v1.Admin.CreateCut:output_type -> admin.v1.CreateCutResponse
+	93, // 111: admin.v1.Admin.ReadCut:output_type -> admin.v1.ReadCutResponse
+	94, // 112: admin.v1.Admin.EndCut:output_type -> admin.v1.EndCutResponse
+	95, // 113: admin.v1.Admin.MarkRestore:output_type -> admin.v1.MarkRestoreResponse
+	82, // [82:114] is the sub-list for method output_type
+	50, // [50:82] is the sub-list for method input_type
+	50, // [50:50] is the sub-list for extension type_name
+	50, // [50:50] is the sub-list for extension extendee
+	0,  // [0:50] is the sub-list for field type_name
 }
 
 func init() { file_admin_v1_admin_proto_init() }
@@ -5789,15 +5900,15 @@ func file_admin_v1_admin_proto_init() {
 	file_admin_v1_lease_proto_init()
 	file_admin_v1_recovery_proto_init()
 	file_admin_v1_traffic_proto_init()
-	file_admin_v1_admin_proto_msgTypes[39].OneofWrappers = []any{}
-	file_admin_v1_admin_proto_msgTypes[48].OneofWrappers = []any{}
+	file_admin_v1_admin_proto_msgTypes[40].OneofWrappers = []any{}
+	file_admin_v1_admin_proto_msgTypes[49].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_admin_v1_admin_proto_rawDesc), len(file_admin_v1_admin_proto_rawDesc)),
 			NumEnums:      4,
-			NumMessages:   69,
+			NumMessages:   70,
 			NumExtensions: 0,
 			NumServices:   1,
 		},
