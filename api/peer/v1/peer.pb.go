@@ -4219,7 +4219,14 @@ type SnapshotOffer struct {
 	// The version of the table format that the files are written in.
 	TableFormat uint32 `protobuf:"varint,15,opt,name=table_format,json=tableFormat,proto3" json:"table_format,omitempty"`
 	// The shard's arc epoch in that state.
-	ArcEpoch      uint64 `protobuf:"varint,16,opt,name=arc_epoch,json=arcEpoch,proto3" json:"arc_epoch,omitempty"`
+	ArcEpoch uint64 `protobuf:"varint,16,opt,name=arc_epoch,json=arcEpoch,proto3" json:"arc_epoch,omitempty"`
+	// The ID of the view that the files are built from, and the node that has it. Both are set from
+	// cluster version 4 on. The receiver fetches the files itself unless that node makes the offer.
+	View   string `protobuf:"bytes,17,opt,name=view,proto3" json:"view,omitempty"`
+	Source string `protobuf:"bytes,18,opt,name=source,proto3" json:"source,omitempty"`
+	// The entry that last changed the shard's slot range in that state; 0 if there is none.
+	SplitIndex    uint64 `protobuf:"varint,19,opt,name=split_index,json=splitIndex,proto3" json:"split_index,omitempty"`
+	SplitTerm     uint64 `protobuf:"varint,20,opt,name=split_term,json=splitTerm,proto3" json:"split_term,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4366,6 +4373,34 @@ func (x *SnapshotOffer) GetArcEpoch() uint64 {
 	return 0
 }
 
+func (x *SnapshotOffer) GetView() string {
+	if x != nil {
+		return x.View
+	}
+	return ""
+}
+
+func (x *SnapshotOffer) GetSource() string {
+	if x != nil {
+		return x.Source
+	}
+	return ""
+}
+
+func (x *SnapshotOffer) GetSplitIndex() uint64 {
+	if x != nil {
+		return x.SplitIndex
+	}
+	return 0
+}
+
+func (x *SnapshotOffer) GetSplitTerm() uint64 {
+	if x != nil {
+		return x.SplitTerm
+	}
+	return 0
+}
+
 type SnapshotFileEnd struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Bytes uint64                 `protobuf:"varint,1,opt,name=bytes,proto3" json:"bytes,omitempty"`
@@ -4487,7 +4522,13 @@ type SnapshotAnswer struct {
 	Detail  string  `protobuf:"bytes,2,opt,name=detail,proto3" json:"detail,omitempty"`
 	// Without refusal and result: the offer is admitted, or, later, the receiver is
 	// at work.
-	Result        *InstallSnapshotResult `protobuf:"bytes,3,opt,name=result,proto3" json:"result,omitempty"`
+	Result *InstallSnapshotResult `protobuf:"bytes,3,opt,name=result,proto3" json:"result,omitempty"`
+	// With the admission: how many files of the view the receiver has already.
+	Files uint64 `protobuf:"varint,4,opt,name=files,proto3" json:"files,omitempty"`
+	// How many bytes of the view it has.
+	Bytes uint64 `protobuf:"varint,5,opt,name=bytes,proto3" json:"bytes,omitempty"`
+	// With a refusal: the receiver could not fetch the files from the source.
+	SourceFailed  bool `protobuf:"varint,6,opt,name=source_failed,json=sourceFailed,proto3" json:"source_failed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4541,6 +4582,27 @@ func (x *SnapshotAnswer) GetResult() *InstallSnapshotResult {
 		return x.Result
 	}
 	return nil
+}
+
+func (x *SnapshotAnswer) GetFiles() uint64 {
+	if x != nil {
+		return x.Files
+	}
+	return 0
+}
+
+func (x *SnapshotAnswer) GetBytes() uint64 {
+	if x != nil {
+		return x.Bytes
+	}
+	return 0
+}
+
+func (x *SnapshotAnswer) GetSourceFailed() bool {
+	if x != nil {
+		return x.SourceFailed
+	}
+	return false
 }
 
 // InstallSnapshotResult is raft's answer; the last message.
@@ -6071,7 +6133,7 @@ const file_peer_v1_peer_proto_rawDesc = "" +
 	"\x04data\x18\x02 \x01(\fR\x04data\x12\x10\n" +
 	"\x03crc\x18\x03 \x01(\aR\x03crc\x123\n" +
 	"\bfile_end\x18\x04 \x01(\v2\x18.peer.v1.SnapshotFileEndR\afileEnd\x12&\n" +
-	"\x03end\x18\x05 \x01(\v2\x14.peer.v1.SnapshotEndR\x03end\"\xf8\x03\n" +
+	"\x03end\x18\x05 \x01(\v2\x14.peer.v1.SnapshotEndR\x03end\"\xe4\x04\n" +
 	"\rSnapshotOffer\x12$\n" +
 	"\x05hello\x18\x01 \x01(\v2\x0e.peer.v1.HelloR\x05hello\x12\x14\n" +
 	"\x05group\x18\x02 \x01(\x04R\x05group\x12\x12\n" +
@@ -6090,18 +6152,27 @@ const file_peer_v1_peer_proto_rawDesc = "" +
 	"\x06arc_to\x18\r \x01(\rR\x05arcTo\x12'\n" +
 	"\x0festimated_bytes\x18\x0e \x01(\x04R\x0eestimatedBytes\x12!\n" +
 	"\ftable_format\x18\x0f \x01(\rR\vtableFormat\x12\x1b\n" +
-	"\tarc_epoch\x18\x10 \x01(\x04R\barcEpoch\"9\n" +
+	"\tarc_epoch\x18\x10 \x01(\x04R\barcEpoch\x12\x12\n" +
+	"\x04view\x18\x11 \x01(\tR\x04view\x12\x16\n" +
+	"\x06source\x18\x12 \x01(\tR\x06source\x12\x1f\n" +
+	"\vsplit_index\x18\x13 \x01(\x04R\n" +
+	"splitIndex\x12\x1d\n" +
+	"\n" +
+	"split_term\x18\x14 \x01(\x04R\tsplitTerm\"9\n" +
 	"\x0fSnapshotFileEnd\x12\x14\n" +
 	"\x05bytes\x18\x01 \x01(\x04R\x05bytes\x12\x10\n" +
 	"\x03sum\x18\x02 \x01(\x06R\x03sum\"K\n" +
 	"\vSnapshotEnd\x12\x14\n" +
 	"\x05files\x18\x01 \x01(\x04R\x05files\x12\x14\n" +
 	"\x05bytes\x18\x02 \x01(\x04R\x05bytes\x12\x10\n" +
-	"\x03sum\x18\x03 \x01(\x06R\x03sum\"\x8c\x01\n" +
+	"\x03sum\x18\x03 \x01(\x06R\x03sum\"\xdd\x01\n" +
 	"\x0eSnapshotAnswer\x12*\n" +
 	"\arefusal\x18\x01 \x01(\x0e2\x10.peer.v1.RefusalR\arefusal\x12\x16\n" +
 	"\x06detail\x18\x02 \x01(\tR\x06detail\x126\n" +
-	"\x06result\x18\x03 \x01(\v2\x1e.peer.v1.InstallSnapshotResultR\x06result\"a\n" +
+	"\x06result\x18\x03 \x01(\v2\x1e.peer.v1.InstallSnapshotResultR\x06result\x12\x14\n" +
+	"\x05files\x18\x04 \x01(\x04R\x05files\x12\x14\n" +
+	"\x05bytes\x18\x05 \x01(\x04R\x05bytes\x12#\n" +
+	"\rsource_failed\x18\x06 \x01(\bR\fsourceFailed\"a\n" +
 	"\x15InstallSnapshotResult\x12\x1a\n" +
 	"\bprotocol\x18\x01 \x01(\rR\bprotocol\x12\x12\n" +
 	"\x04term\x18\x02 \x01(\x04R\x04term\x12\x18\n" +
