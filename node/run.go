@@ -219,7 +219,7 @@ func (n *Node) openStore(ctx context.Context) error {
 			Started: func(shardmap.ShardID) { notify(n.newReplica) },
 		},
 	}
-	options.CacheBytes = n.cfg.CacheSize
+	options.CacheBytes, options.MaxRetainedLogBytes = n.cfg.CacheSize, n.cfg.MaxRetainedLogBytes
 	options.MaybeRolledBack = n.cfg.AllowStaleData
 	options.MaxNodeQueuedBytes = n.cfg.MaxClientMemory / 2 // the rest is for shards that answer
 	options.LowSpaceBytes, options.BallastBytes = n.cfg.LowSpace, n.cfg.BallastSize

@@ -124,6 +124,7 @@ func (s *Store) startAll(residents []resident, histories savedHistories) error {
 		}
 	}
 	s.dropHistories(histories)
+	signal(s.flusher.flushed) // until the logs are next truncated, retained entries count towards MaxLogBytes
 	return nil
 }
 

@@ -62,7 +62,7 @@
 // take no puts; during a stall they take no writes; without disk space they take deletes
 // only. Refusals are Overloaded or NoSpace with a hint and mean "not applied".
 //
-// # Logs and snapshots: flush, pins, snapshot, background, memory
+// # Logs and snapshots: flush, pins, retainer, snapshot, background, memory
 //
 // The flusher watches how much log has been appended since the state database was
 // last flushed, flushes it for all groups at once, and truncates each log up to what is

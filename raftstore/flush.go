@@ -42,6 +42,7 @@ const (
 // full, which serves as well; the scheduler hears of it and only cuts.
 type flusher struct {
 	store    *Store
+	retainer retainer
 	flushed  chan struct{} // capacity 1: the state database has flushed
 	lowSpace chan struct{} // capacity 1: disk space has become low
 
@@ -52,7 +53,7 @@ type flusher struct {
 }
 
 func newFlusher(s *Store) *flusher {
-	return &flusher{store: s, flushed: make(chan struct{}, 1), lowSpace: make(chan struct{}, 1), dirty: true}
+	return &flusher{store: s, retainer: retainer{store: s}, flushed: make(chan struct{}, 1), lowSpace: make(chan struct{}, 1), dirty: true}
 }
 
 // flushEnded is called by Pebble, with its locks held.
@@ -78,7 +79,8 @@ func (f *flusher) run() {
 			f.reclaim()
 		case now := <-tick.C:
 			f.store.recordCommitted()
-			if f.store.pins.look(now) {
+			released := f.retainer.update(f.store.Groups())
+			if f.store.pins.look(now) || released {
 				f.truncateLogs()
 			}
 			f.check()
@@ -169,6 +171,7 @@ func (f *flusher) retained(groups int) int64 {
 // truncateLogs shortens every log that is longer than it may be, up to what is durable.
 func (f *flusher) truncateLogs() {
 	groups := f.store.Groups()
+	f.retainer.update(groups)
 	keep := f.retained(len(groups))
 	step := min(truncateStep, keep)
 	entries := uint64(keptEntries)

@@ -119,9 +119,12 @@ type Options struct {
 	LogBytesPerShard int64
 	// MaxLogBytes is what the logs of all shards may take on this node. Past it the
 	// state is flushed and logs are cut earlier; at one and a half times it, leaders
-	// here refuse writes as Overloaded until the disk has caught up. What followers need
-	// that are sent a snapshot does not count, see pins. Default 256 MiB.
+	// here refuse writes as Overloaded until the disk has caught up. What lagging members
+	// need does not count, see pins. Default 256 MiB.
 	MaxLogBytes int64
+	// MaxRetainedLogBytes is how much more log a shard keeps while a member needs it, if the shard
+	// itself is as large and the disk has room. Zero keeps none.
+	MaxRetainedLogBytes int64
 	// SnapshotBytesPerSecond limits what is sent to followers that need a snapshot,
 	// each. Default 64 MiB/s; negative is no limit.
 	SnapshotBytesPerSecond int64

@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/ringfort/ringfort/shardmap"
 )
 
 // pinGrace is for how long a follower that has its snapshot may take nothing of the log
@@ -16,9 +18,10 @@ import (
 const pinGrace = 30 * time.Second
 
 // pins keep what leaders' logs have for followers that are sent a snapshot: they go on
-// there afterwards, and would otherwise need another one, and another.
+// there afterwards, and would otherwise need another one, and another. They also keep what
+// the retainer asks for.
 //
-// A pin lives as long as its transfer does, which ends where nothing moves; then as long
+// A snapshot's pin lives as long as its transfer does, which ends where nothing moves; then as long
 // as the follower catches up. What pins keep does not count towards Options.MaxLogBytes.
 // Its bound is the disk: it may take half of the room above the space at which the disk
 // counts as low. Beyond that the shards with most of it let go.
@@ -33,7 +36,7 @@ type pins struct {
 // pin is the log from some index on, for one follower.
 type pin struct {
 	group    *Group
-	follower raft.ServerID
+	follower raft.ServerID // empty for the retainer's pin, which is for all members
 	// ended is when its snapshot was sent, the zero time if it was not, and nil while it
 	// is on its way.
 	ended atomic.Pointer[time.Time]
@@ -46,10 +49,7 @@ type pin struct {
 
 // add pins a log; what it returns ends the transfer.
 func (p *pins) add(g *Group, index uint64, follower raft.ServerID) (ended func(sent bool)) {
-	n := &pin{group: g, follower: follower, index: index, release: g.log.Pin(index)}
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.all = append(p.all, n)
+	n := p.pin(g, index, follower)
 	return func(sent bool) {
 		var at time.Time
 		if sent {
@@ -57,6 +57,30 @@ func (p *pins) add(g *Group, index uint64, follower raft.ServerID) (ended func(s
 		}
 		n.ended.Store(&at)
 	}
+}
+
+// retain pins a log for the members of its shard, until the pin is dropped.
+func (p *pins) retain(g *Group, index uint64) *pin { return p.pin(g, index, "") }
+
+func (p *pins) pin(g *Group, index uint64, follower raft.ServerID) *pin {
+	n := &pin{group: g, follower: follower, index: index, release: g.log.Pin(index)}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.all = append(p.all, n)
+	return n
+}
+
+// afterSnapshot returns the first index that a follower needs after its latest snapshot, or 0 if it
+// is sent none.
+func (p *pins) afterSnapshot(g *Group, follower raft.ServerID) uint64 {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, n := range slices.Backward(p.all) {
+		if n.group == g && n.follower == follower {
+			return n.index
+		}
+	}
+	return 0
 }
 
 func (p *pins) drop(n *pin) {
@@ -124,18 +148,25 @@ func (p *pins) fit() (less bool) {
 			break
 		}
 		over -= held
-		for _, n := range p.list() {
-			if n.group.shard != g.shard {
-				continue
-			}
-			p.drop(n)
+		if p.dropShard(g.shard) {
 			p.broken.Add(1)
 			less = true
-			p.store.opts.Logger.Warn("not enough disk space to retain the log that a follower needs after its snapshot; it will need another snapshot",
-				"shard", g.shard, "follower", n.follower, "bytes", held)
+			p.store.opts.Logger.Warn("not enough disk space to retain the log that a lagging replica needs; it will need a snapshot",
+				"shard", g.shard, "bytes", held)
 		}
 	}
 	return less
+}
+
+// dropShard drops the pins of a shard, and reports whether it had any.
+func (p *pins) dropShard(shard shardmap.ShardID) (found bool) {
+	for _, n := range p.list() {
+		if n.group.shard == shard {
+			p.drop(n)
+			found = true
+		}
+	}
+	return found
 }
 
 // roomForPins is how much pins may keep: as much as they leave free.

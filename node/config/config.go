@@ -91,6 +91,8 @@ type Config struct {
 	// MaxLogBytes bounds the Raft logs of all shards on disk; LogBytesPerShard is
 	// what is kept of each for followers that were away.
 	MaxLogBytes, LogBytesPerShard int64
+	// MaxRetainedLogBytes is how much more a shard keeps while a member needs it; 0 is none.
+	MaxRetainedLogBytes int64
 	// FlushInterval bounds how long a change of state may be in the logs only.
 	FlushInterval time.Duration
 	// LowSpace is the free disk space below which this node takes no new values; 0 is a
@@ -199,6 +201,9 @@ func (c *Config) problems() []string {
 	f.bytes("--cache-size", c.CacheSize, 8<<20, 1<<40)
 	f.bytes("--max-log-bytes", c.MaxLogBytes, 8<<20, 1<<40)
 	f.bytes("--log-bytes-per-shard", c.LogBytesPerShard, 64<<10, 1<<40)
+	if c.MaxRetainedLogBytes != 0 {
+		f.bytes("--max-retained-log-bytes", c.MaxRetainedLogBytes, 64<<10, 1<<50)
+	}
 	f.duration("--flush-interval", c.FlushInterval, 100*time.Millisecond, time.Hour)
 	if c.LowSpace > 0 {
 		f.bytes("--low-space", c.LowSpace, 1<<20, 1<<50)

@@ -41,7 +41,7 @@ var topics = []struct{ title, intro, names string }{
 	{"Raft", "", "election-timeout sync-pacing entries-in-flight snapshot-rate"},
 	{
 		"Disk", "See [Disk](disk.md).",
-		"max-log-bytes log-bytes-per-shard flush-interval low-space ballast-size disk-stall-timeout disk-exit-timeout",
+		"max-log-bytes log-bytes-per-shard max-retained-log-bytes flush-interval low-space ballast-size disk-stall-timeout disk-exit-timeout",
 	},
 	{
 		"Splitting, repair and rebalancing",

@@ -160,9 +160,14 @@ var settings = []setting{
 			"the node rejects writes as overloaded.",
 		set: size(func(c *Config) *int64 { return &c.MaxLogBytes })},
 	{name: "log-bytes-per-shard", value: "SIZE", def: "16MiB",
-		help: "Amount of Raft log that each shard retains for lagging followers. A follower that is further behind receives a " +
-			"snapshot.",
+		help: "Amount of Raft log that each shard always keeps for lagging followers. --max-retained-log-bytes covers followers " +
+			"that are further behind.",
 		set: size(func(c *Config) *int64 { return &c.LogBytesPerShard })},
+	{name: "max-retained-log-bytes", value: "SIZE", def: "64GiB",
+		help: "Additional Raft log that each shard retains while one of its replicas needs it, so that the replica catches up " +
+			"without a snapshot. It does not count towards --max-log-bytes, and is also limited by the size of the shard and by " +
+			"the free disk space. 0 disables it.",
+		set: size(func(c *Config) *int64 { return &c.MaxRetainedLogBytes })},
 	{name: "flush-interval", value: "DURATION", def: "30s",
 		help: "Maximum time between flushes of the state database while it has changes. It limits how much of the Raft log a restart " +
 			"replays.",

@@ -139,11 +139,11 @@ func addLog(b *catalog, from Sources) {
 		func(s stores) float64 { return float64(s.LogEntries) })
 	s.counter("ringfort_log_written_bytes_total", "Bytes committed to the Raft log, excluding the overhead of the database.", "",
 		func(s stores) float64 { return float64(s.LogBytes) })
-	s.gauge("ringfort_log_pinned_bytes", "Raft log retained beyond the size limits for followers that were sent a snapshot.",
-		"If it grows, those followers cannot keep up with the write rate.",
+	s.gauge("ringfort_log_pinned_bytes", "Raft log retained beyond the size limits for replicas that are down, lag or receive a snapshot.",
+		"If it grows while all nodes are running, a follower cannot keep up with the write rate.",
 		func(s stores) float64 { return float64(s.PinnedBytes) })
 	s.counter("ringfort_log_pins_broken_total", "Times that a lack of disk space truncated log that was retained for a follower.",
-		"If it rises, a follower needs repeated snapshots. Free disk space or reduce the write rate until it has caught up.",
+		"If it rises, a follower needs a snapshot, or repeated ones. Free disk space or reduce the write rate until it has caught up.",
 		func(s stores) float64 { return float64(s.PinsBroken) })
 	s.histogram("ringfort_log_sync_duration_seconds", "Duration of a synced commit, including the probe of an idle disk once a second.",
 		"Every write waits for a sync on a quorum of nodes. Above 10 ms the disk is the bottleneck, and above 2 s the node's leaders step down.",

@@ -103,6 +103,16 @@ var storage = []Mutant{
 		Suite: []string{"logstore"},
 	},
 	{
+		Name: "followers-retain-no-log",
+		Bug:  "Only the leader retains the log that a member needs, so an election during an outage costs a snapshot of the whole shard.",
+		Edits: []Edit{{
+			File: "raftstore/transport/group.go",
+			Old:  "\tg.SetRetainFrom(a.GetRetainFrom())\n",
+			New:  "\tg.SetRetainFrom(0)\n",
+		}},
+		Suite: []string{"retention"},
+	},
+	{
 		Name: "shorter-log-accepted",
 		Bug:  "A log whose end was damaged is taken for one that ends earlier, and acknowledged entries are lost without a word (cockroachdb/pebble#453).",
 		Edits: []Edit{{

@@ -128,7 +128,7 @@ func (c *cluster) logOfDataShard() (last, first uint64) {
 
 func start(t *testing.T) *cluster {
 	return &cluster{t: t, Cluster: harness.New(t, t.TempDir(), local.Config{Nodes: 3, Shards: 1, FirstPort: *firstPort,
-		NodeFlags: []string{"--snapshot-rate", snapshotRate, "--log-bytes-per-shard", "4MiB", "--flush-interval", "1s"}})}
+		NodeFlags: []string{"--snapshot-rate", snapshotRate, "--log-bytes-per-shard", "4MiB", "--max-retained-log-bytes", "0", "--flush-interval", "1s"}})}
 }
 
 // saturate loads the bulk, and then has writers send each put as soon as the last has returned.

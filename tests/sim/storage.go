@@ -83,6 +83,9 @@ func (p storagePlan) tune(o *raftstore.Options) {
 		o.LogBytesPerShard, o.FlushBytes, o.MaxLogBytes = 2<<10, 4<<10, 256<<10
 		o.FlushInterval = 300 * time.Millisecond
 	}
+	if len(p.Steps) == 0 { // the traps need many snapshots
+		o.MaxRetainedLogBytes = 1 << 30
+	}
 	if p.SlowSnapshots {
 		o.SnapshotBytesPerSecond = 32 << 10
 	}

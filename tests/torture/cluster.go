@@ -21,7 +21,7 @@ import (
 func nodeFlags() []string {
 	return []string{
 		"--fault-injection", "--log-bytes-per-shard", "64KiB", "--max-log-bytes", "32MiB", "--flush-interval", "1s",
-		"--snapshot-rate", "16MiB", "--low-space", "4MiB", "--ballast-size", "8MiB",
+		"--max-retained-log-bytes", "256KiB", "--snapshot-rate", "16MiB", "--low-space", "4MiB", "--ballast-size", "8MiB",
 	}
 }
 
