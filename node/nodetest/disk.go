@@ -6,7 +6,6 @@ import (
 	"math/rand/v2"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -20,9 +19,8 @@ import (
 
 // faults is what can go wrong with a disk in one life.
 type faults struct {
-	disk  *vfs.MemFS
-	cut   func() // fences the node
-	syncs *atomic.Uint64
+	disk *vfs.MemFS
+	cut  func() // fences the node
 
 	mu     sync.Mutex
 	broken bool
@@ -39,9 +37,6 @@ func (f *faults) String() string { return "nodetest" }
 func (f *faults) MaybeError(op errorfs.Op) error {
 	if op.Kind.ReadOrWrite() != errorfs.OpIsWrite {
 		return nil
-	}
-	if op.Kind == errorfs.OpFileSync || op.Kind == errorfs.OpFileSyncData {
-		f.syncs.Add(1)
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -68,7 +63,7 @@ func (f *faults) left() *vfs.MemFS {
 
 // openDisk is the disk of a new life, with the faults that tests ask for.
 func (s *Server) openDisk() vfs.FS {
-	s.faults = &faults{disk: s.disk, cut: s.powerOff, syncs: &s.syncs}
+	s.faults = &faults{disk: s.disk, cut: s.powerOff}
 	s.powered.Store(true)
 	fs := vfs.FS(errorfs.Wrap(s.disk, s.faults))
 	if wrap := s.cluster.options.WrapDisk; wrap != nil {
@@ -76,9 +71,6 @@ func (s *Server) openDisk() vfs.FS {
 	}
 	return fs
 }
-
-// Syncs returns how many times the node has synced a file or directory, in all its lives.
-func (s *Server) Syncs() uint64 { return s.syncs.Load() }
 
 func (s *Server) powerOff() {
 	s.powered.Store(false)

@@ -35,9 +35,8 @@ type Server struct {
 	disk    *vfs.MemFS
 	faults  *faults // of the current life's disk
 
-	logHang, applyHang hang.Point    // of the disk, in any life
-	syncTime           atomic.Int64  // see SlowLog
-	syncs              atomic.Uint64 // see Syncs
+	logHang, applyHang hang.Point   // of the disk, in any life
+	syncTime           atomic.Int64 // see SlowLog
 
 	node *node.Node // of the current or last life
 	life *life      // nil while it is down

@@ -16,6 +16,7 @@ import (
 	"github.com/ringfort/ringfort/internal/clock"
 	_ "github.com/ringfort/ringfort/internal/racebubble"
 	"github.com/ringfort/ringfort/node/config"
+	"github.com/ringfort/ringfort/node/formation"
 	"github.com/ringfort/ringfort/node/nodetest"
 	"github.com/ringfort/ringfort/raftstore"
 	"github.com/ringfort/ringfort/shardmap"
@@ -27,25 +28,26 @@ var (
 )
 
 const (
-	syncTime = time.Millisecond
+	maxNodes = formation.MaxNodes
 	latency  = 250 * time.Microsecond
 )
 
 // cluster is a cluster whose work is counted.
 type cluster struct {
 	*nodetest.Cluster
-	t        *testing.T
-	messages *messages
+	t      *testing.T
+	meters meters
 }
 
 // withCluster runs a test in a bubble. A shard count of 0 is the default of kvctl cluster init, and
 // configure may be nil.
 func withCluster(t *testing.T, nodes, shards int, configure func(*config.Config), test func(*cluster)) {
 	synctest.Test(t, func(t *testing.T) {
-		c := &cluster{t: t, messages: newMessages()}
+		c := &cluster{t: t}
 		o := nodetest.Options{
-			Nodes: nodes, Shards: shards, Seed: *seed, Production: true, Latency: latency, Intercept: c.messages.intercept,
-			Tune: func(_ int, o *raftstore.Options) { o.BeforeSync = func() { time.Sleep(syncTime) } },
+			Nodes: nodes, Shards: shards, Seed: *seed, Production: true, Latency: latency,
+			Intercept: c.meters.intercept, WrapDisk: c.meters.wrapDisk,
+			Tune: func(_ int, o *raftstore.Options) { o.BeforeSync = awaitSync },
 		}
 		if configure != nil {
 			o.Configure = func(_ int, cfg *config.Config) { configure(cfg) }

@@ -3,6 +3,7 @@ package growth
 import (
 	"flag"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -15,8 +16,8 @@ import (
 
 var (
 	costNodes     = flag.String("growth.costs", "4", "cluster sizes at which to count the work per operation")
-	ratePerNode   = flag.Float64("growth.rate", 10000, "operations per second and node")
-	opsPerNode    = flag.Int("growth.ops", 500, "puts, and then gets, that are counted per node")
+	ratePerNode   = flag.Float64("growth.rate", 10000, "operations per second and node of the heavy load; the light one is a tenth")
+	opsPerNode    = flag.Int("growth.ops", 250, "puts, and then gets, that are counted per node under the heavy load")
 	shardsPerNode = flag.Int("growth.shards", 0, "shards per node when counting the work per operation; 0 is the default of a new cluster")
 )
 
@@ -47,8 +48,7 @@ func TestCostPerOperationDoesNotGrowWithTheCluster(t *testing.T) {
 		sizes = append(sizes, nodes)
 		withCluster(t, nodes, nodes**shardsPerNode, nil, func(c *cluster) { costs[nodes] = c.measureCosts() })
 	}
-	t.Logf("%.0f operations per second and node, %d puts and gets per node, values of %d bytes; mean (busiest node)\n%s",
-		*ratePerNode, *opsPerNode, valueBytes, table(sizes, costs))
+	t.Logf("mean (busiest node); rates are per node, and values have %d bytes\n%s", valueBytes, table(sizes, costs))
 	for _, nodes := range sizes {
 		for i, base := range costs[baseNodes] {
 			if got := costs[nodes][i]; nodes > baseNodes && got.bounded && got.mean > maxGrowth*base.mean {
@@ -58,48 +58,52 @@ func TestCostPerOperationDoesNotGrowWithTheCluster(t *testing.T) {
 	}
 }
 
-// measureCosts counts the work of an idle cluster, of puts, and of gets of the same keys. The busiest
-// node's work is divided by the operations of an average node, so it includes any imbalance.
+// measureCosts counts the work of an idle cluster, and of two loads. The heavy load keeps the disks
+// busy, so that operations share entries and syncs. Under the light one they share little.
 func (c *cluster) measureCosts() []cost {
 	c.settle(idlePeriod)
-	idle := c.count(func() { time.Sleep(idlePeriod) })
-
-	nodes, perNode := len(c.Servers), float64(*opsPerNode)
-	l, rate, ops := c.newLoad(), *ratePerNode*float64(nodes), *opsPerNode*nodes
-	l.get(rate, l.put(rate, upTo(200*nodes))) // the clients connect and find the leaders
-	var keys []string
-	puts := c.count(func() { keys = l.put(rate, upTo(ops)) })
-	time.Sleep(100 * time.Millisecond) // followers finish the puts
-	gets := c.count(func() { l.get(rate, keys) })
-
-	served := func(w work) uint64 { return w.served }
-	syncs := func(w work) uint64 { return w.syncs }
-	peerBytes := func(w work) uint64 { return w.peerBytes }
-	held := c.holdings()
-	costs := []cost{
+	held, idle := c.holdings(), c.count(func() { time.Sleep(idlePeriod) })
+	l, warmUp := c.newLoad(), 100*len(c.Servers)
+	rate := *ratePerNode * float64(len(c.Servers))
+	l.get(rate, l.put(rate, upTo(warmUp))) // the clients connect and find the leaders
+	return slices.Concat([]cost{
 		{"shards led per node", spreadOf(held, func(h holding) int { return h.leaders }), false},
 		{"replicas per node", spreadOf(held, func(h holding) int { return h.replicas }), false},
 		{"peers per node", spreadOf(c.Servers, peersOf), false},
-		{"share of the puts", spreadOf(puts, served).per(perNode), false},
-		{"entries per put", spreadOf(puts, func(w work) uint64 { return w.entries }).per(perNode), true},
-		{"syncs per put", spreadOf(puts, syncs).per(perNode), true},
-		{"peer bytes per put", spreadOf(puts, peerBytes).per(perNode), true},
-		{"confirmations per get", spreadOf(gets, func(w work) uint64 { return w.confirmations }).per(perNode), true},
-		{"peer bytes per get", spreadOf(gets, peerBytes).per(perNode), true},
-		{"idle syncs per node and second", spreadOf(idle, syncs).per(idlePeriod.Seconds()), false},
-		{"idle peer bytes per node and second", spreadOf(idle, peerBytes).per(idlePeriod.Seconds()), false},
-	}
-	// A counter that misses work would pass every comparison.
-	for _, cost := range costs {
-		if cost.bounded && cost.mean == 0 {
-			c.t.Errorf("no %s were counted", cost.name)
-		}
-	}
-	if got := spreadOf(puts, peerBytes).per(perNode).mean; got < 2*valueBytes {
-		c.t.Errorf("%.0f peer bytes were counted per put, but two followers need its value of %d bytes", got, valueBytes)
-	}
-	return costs
+		{"idle: syncs per second", spreadOf(idle, syncs).per(idlePeriod.Seconds()), false},
+		{"idle: peer bytes per second", spreadOf(idle, peerBytes).per(idlePeriod.Seconds()), false},
+	}, c.measureLoad(l, *ratePerNode, *opsPerNode), c.measureLoad(l, *ratePerNode/10, *opsPerNode/5))
 }
+
+// measureLoad counts the work of puts, and then of gets of the same keys. The rate and the operations
+// are per node. The busiest node's work is divided by the same number, so it includes any imbalance.
+func (c *cluster) measureLoad(l *load, rate float64, ops int) []cost {
+	nodes := len(c.Servers)
+	var keys []string
+	puts := c.count(func() { keys = l.put(rate*float64(nodes), upTo(ops*nodes)) })
+	time.Sleep(100 * time.Millisecond) // followers finish the puts
+	gets := c.count(func() { l.get(rate*float64(nodes), keys) })
+
+	// A counter that misses work would pass every comparison.
+	perOperation := func(name string, done []work, quantity func(work) uint64, least float64) cost {
+		got := cost{fmt.Sprintf("%.0f/s: %s", rate, name), spreadOf(done, quantity).per(float64(ops)), true}
+		if got.mean <= least {
+			c.t.Errorf("%s: counted %v, but it must be more than %v", got.name, got.mean, least)
+		}
+		return got
+	}
+	return []cost{
+		perOperation("keys served per put", puts, func(w work) uint64 { return w.served }, 0.99),
+		perOperation("entries per put", puts, func(w work) uint64 { return w.entries }, 0),
+		perOperation("syncs per put", puts, syncs, 0),
+		perOperation("peer bytes per put", puts, peerBytes, 2*valueBytes),
+		perOperation("confirmations per get", gets, func(w work) uint64 { return w.confirmations }, 0),
+		perOperation("peer bytes per get", gets, peerBytes, 0),
+	}
+}
+
+func syncs(w work) uint64     { return w.syncs }
+func peerBytes(w work) uint64 { return w.peerBytes }
 
 // peersOf returns how many other nodes have a replica of one of a node's shards.
 func peersOf(s *nodetest.Server) int {

@@ -2,7 +2,9 @@ package growth
 
 import (
 	"fmt"
-	"sync"
+	"sync/atomic"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
 
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
 	"github.com/ringfort/ringfort/node/nodetest"
@@ -27,10 +29,13 @@ func (w work) minus(earlier work) work {
 }
 
 func (c *cluster) workOf(s *nodetest.Server) work {
-	counters := s.Node().Store().Counters()
+	counters, meter := s.Node().Store().Counters(), &c.meters[s.Index]
 	w := work{
 		served: counters.WritesProposed + counters.ReadsByLeader, entries: counters.EntriesProposed,
-		syncs: s.Syncs(), confirmations: c.messages.confirmationsBy(s.Index),
+		syncs: meter.syncs.Load(), confirmations: meter.confirmations.Load(),
+	}
+	if w.syncs < counters.LogSyncs {
+		c.t.Fatalf("%d syncs were counted on the disk of %s, but its log alone made %d", w.syncs, s.Name, counters.LogSyncs)
 	}
 	for _, peer := range c.Servers {
 		if peer != s {
@@ -54,29 +59,18 @@ func (c *cluster) count(f func()) []work {
 	return done
 }
 
-// messages counts the read confirmations that each node sends.
-type messages struct {
-	mu            sync.Mutex
-	confirmations map[int]uint64
-}
+// meters count what the nodes' own counters do not. There is one for each node index.
+type meters [maxNodes]struct{ syncs, confirmations atomic.Uint64 }
 
-func newMessages() *messages { return &messages{confirmations: make(map[int]uint64)} }
+func (m *meters) wrapDisk(node int, disk vfs.FS) vfs.FS { return countingDisk{disk, &m[node].syncs} }
 
-func (m *messages) intercept(node int) transport.Intercept {
+func (m *meters) intercept(node int) transport.Intercept {
 	return func(_ shardmap.NodeID, message *peerv1.Message, send func(*peerv1.Message)) {
 		if message.GetConfirm() != nil {
-			m.mu.Lock()
-			m.confirmations[node]++
-			m.mu.Unlock()
+			m[node].confirmations.Add(1)
 		}
 		send(message)
 	}
-}
-
-func (m *messages) confirmationsBy(node int) uint64 {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	return m.confirmations[node]
 }
 
 // spread is a quantity on the average node and on the node that has most of it.
