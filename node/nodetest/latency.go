@@ -53,13 +53,25 @@ func (d *delayed) deliver() {
 	for {
 		select {
 		case p := <-d.inFlight:
-			time.Sleep(time.Until(p.due))
+			if !d.await(p.due) {
+				return
+			}
 			if _, err := d.Conn.Write(p.data); err != nil {
 				return
 			}
 		case <-d.closed:
 			return
 		}
+	}
+}
+
+// await reports false if the connection was closed first. A bubble cannot end while a goroutine sleeps.
+func (d *delayed) await(due time.Time) bool {
+	select {
+	case <-time.After(time.Until(due)):
+		return true
+	case <-d.closed:
+		return false
 	}
 }
 
