@@ -209,6 +209,11 @@ scale-saturation: linux-only ## saturate nodes whose data is 200 times their cac
 scale-move: ## move a large shard while its receiver, its leader and its sender are killed (SIZE=4GiB RATE=64MiB KEEP=directory to reuse the data)
 	$(SCALETEST) -run TestInterruptedMove
 
+.PHONY: growth
+growth: ## count the work of operations, growth, repairs and moves with up to 96 nodes on the virtual clock; needs 8 GiB of memory (ONLY=pattern NODES=3,12,30,48,96 RATE=10000 SEED=1)
+	$(GO) test -count=1 -v -cpu 1 -timeout 120m -run '$(ONLY)' ./tests/growth -growth.costs $(or $(NODES),3$(comma)12$(comma)30$(comma)48$(comma)96) \
+		-growth.rate $(or $(RATE),10000) -growth.ops 1000 -growth.grow 48 -growth.repair 30 -growth.idle 12 -growth.idle-shards 256 -growth.seed $(or $(SEED),1)
+
 .PHONY: drill
 drill: ## back a secure cluster up to SeaweedFS under load, destroy it and restore it; needs weed on the PATH (FILE=records.ndjson)
 	CGO_ENABLED=0 $(GO) test -count=1 -v -timeout 30m ./tests/drill -drill.run $(if $(FILE),-drill.file $(abspath $(FILE)))
