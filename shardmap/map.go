@@ -151,6 +151,8 @@ const (
 	RangeLevel = 4
 	// ShardCountLevel is needed to derive the number of shards from the number of nodes.
 	ShardCountLevel = 4
+	// MoveLevel is needed to record moves, and to let any replica send their data.
+	MoveLevel = 4
 	// NewestLevel is the highest that this build knows.
 	NewestLevel = 4
 )

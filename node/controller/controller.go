@@ -68,8 +68,6 @@ type Controller struct {
 	looked      bool // view is set
 	running     map[shardmap.ShardID]underWay
 	waits       string // what the plan is waiting for
-	shown       uint64 // counts the views
-	planned     uint64 // the view that next and stuck were computed from
 	next, stuck []placement.Step
 }
 

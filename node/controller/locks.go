@@ -166,11 +166,11 @@ func (l *locks) count(k kind) (n int) {
 }
 
 // interrupt asks the operations on the chosen shards to end.
-func (l *locks) interrupt(cause error, chosen func(shardmap.ShardID) bool) {
+func (l *locks) interrupt(cause error, chosen func(shardmap.ShardID, *operation) bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for shard, op := range l.holders {
-		if chosen(shard) {
+		if chosen(shard, op) {
 			op.stop(cause)
 		}
 	}

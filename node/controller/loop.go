@@ -2,12 +2,10 @@ package controller
 
 import (
 	"context"
-	"errors"
 	"time"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
-	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/node/catalog"
 	"github.com/ringfort/ringfort/node/placement"
 	"github.com/ringfort/ringfort/shardmap"
@@ -19,9 +17,9 @@ const (
 	// replacedAfter is how soon an unreachable node is declared dead if another node uses its
 	// address, which means that its data directory is gone.
 	replacedAfter = 10 * time.Second
-	// moveReview is how long a move runs before it is planned again. It then resumes where it
-	// stopped, unless its target has become unfit.
-	moveReview = time.Minute
+	// passPause is the shortest time between two passes. Every step of every move triggers one, and
+	// each asks all nodes for their status.
+	passPause = 200 * time.Millisecond
 	// avoidFor is how long a node receives no replicas after a move to it has failed.
 	avoidFor = time.Minute
 	// laterFor is how long a shard is left alone after a step that failed or made no progress.
@@ -40,7 +38,7 @@ func (c *Controller) reset() {
 	c.given = make(map[placement.HandOver]time.Time)
 	c.uneven, c.loads, c.broken = time.Time{}, loads{}, nil
 	c.diverged = make(map[[2]uint64]bool)
-	c.show(placement.View{}, "")
+	c.show(placement.View{}, placement.Plan{}, "")
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.avoid, c.later = make(map[shardmap.NodeID]time.Time), make(map[shardmap.ShardID]time.Time)
@@ -59,7 +57,7 @@ func (c *Controller) Run(ctx context.Context) {
 		if leads && err != nil {
 			// The next leader takes over. A move of the system shard continues, because giving the
 			// leadership away is one of its steps.
-			c.locks.interrupt(errPaused, func(shard shardmap.ShardID) bool { return shard != shardmap.SystemShard })
+			c.locks.interrupt(errPaused, func(shard shardmap.ShardID, _ *operation) bool { return shard != shardmap.SystemShard })
 			c.reset()
 		}
 		if !leads {
@@ -74,7 +72,12 @@ func (c *Controller) Run(ctx context.Context) {
 		select {
 		case <-ctx.Done():
 			return
-		case <-time.After(controlInterval):
+		case <-time.After(passPause):
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(controlInterval - passPause):
 		case <-mapChanged:
 		case <-changed:
 		case <-c.ended:
@@ -85,7 +88,7 @@ func (c *Controller) Run(ctx context.Context) {
 // controlOnce makes one pass of the control loop and starts the most urgent operations.
 func (c *Controller) controlOnce(ctx context.Context, system catalog.Catalog) error {
 	if err := RequireLevel(c.cluster.Map(), shardmap.MembersLevel, "changing replica placement"); err != nil {
-		c.show(placement.View{}, err.Error())
+		c.show(placement.View{}, placement.Plan{}, err.Error())
 		return nil
 	}
 	pass := &operation{kind: kindPass}
@@ -94,6 +97,7 @@ func (c *Controller) controlOnce(ctx context.Context, system catalog.Catalog) er
 	}
 	defer c.locks.release(pass)
 	c.locks.beginPass()
+	running := c.runningSteps() // before the map, so that a move that ends now is in one of the two
 	c.settleAbandonedMerge(ctx, system)
 	status := c.cluster.Status(ctx) // after the placement lock, which may have taken a long time
 	c.catchUp(ctx, system, status)
@@ -112,11 +116,16 @@ func (c *Controller) controlOnce(ctx context.Context, system catalog.Catalog) er
 	}
 	c.unlessMerging(func() error { return c.reopenMerge(ctx, system, m, status) })
 	view, lost, waits := c.survey(m, status, time.Now())
+	view.Running = running
+	if view.Recorded, err = recordedMoves(system); err != nil {
+		return err
+	}
+	plan := placement.Make(view)
 	if c.awaitsPredecessor(m, time.Now()) {
-		c.show(view, "the previous leader of the system shard may still be finishing a move")
+		c.show(view, plan, "the previous leader of the system shard may still be finishing a move")
 		return nil
 	}
-	c.show(view, waits)
+	c.show(view, plan, waits)
 	c.noteLost(ctx, system, lost)
 	for _, event := range c.newlyDiverged(status) {
 		c.RecordEvent(ctx, system, event)
@@ -124,15 +133,7 @@ func (c *Controller) controlOnce(ctx context.Context, system catalog.Catalog) er
 	if c.avoidBrokenLinks(ctx, m, status); !system.Leads() {
 		return nil
 	}
-	if c.locks.count(kindMove) > 0 {
-		return nil
-	}
-	if steps := placement.Together(view); len(steps) > 0 {
-		for _, step := range steps {
-			c.start(ctx, kindMove, func(ctx context.Context) error { return c.takeStep(ctx, system, step) }, step.Shard)
-		}
-		return nil
-	}
+	c.follow(ctx, system, plan)
 	c.forget(ctx, m, lost)
 	if waits == "" && time.Since(c.loads.looked) >= sizeInterval { // a split needs every replica
 		sizes := c.shardSizes(ctx)
@@ -149,47 +150,11 @@ func (c *Controller) controlOnce(ctx context.Context, system catalog.Catalog) er
 }
 
 // awaitsPredecessor reports whether the previous controller may be about to remove its own replica
-// of the system shard. It transfers the leadership just before that step. Only it knows which voter
-// is moving, so a plan made now could remove a different one and undo the move.
+// of the system shard. It transfers the leadership just before that step. Below MoveLevel only it
+// knows which voter is moving, so a plan made now could remove a different one and undo the move.
 func (c *Controller) awaitsPredecessor(m *shardmap.Map, now time.Time) bool {
 	rec, _ := m.Shard(shardmap.SystemShard)
 	return len(rec.Replicas) > m.ReplicationFactor() && now.Sub(c.began) < predecessorGrace
-}
-
-// takeStep runs a move for at most moveReview, so that more urgent moves do not wait for long.
-func (c *Controller) takeStep(ctx context.Context, system catalog.Catalog, step placement.Step) error {
-	defer c.track(step)()
-	moving, cancel := context.WithTimeout(ctx, moveReview)
-	defer cancel()
-	done, err := c.move(moving, system, step.Shard, step.From, step.To)
-	late := moving.Err() != nil
-	if ctx.Err() != nil {
-		return nil
-	}
-	c.noteStep(step, done.moved, err)
-	if err == nil && !done.moved || late || errors.Is(err, kverr.NotLeader) {
-		return nil // the move resumes in a later pass, or has to wait
-	}
-	c.movedBytes.Add(done.bytes)
-	if err != nil {
-		c.RecordEvent(ctx, system, &adminv1.Event{
-			Kind: catalog.EventFailed, Shard: uint64(step.Shard), Node: string(step.From), ToNode: string(step.To), Bytes: done.bytes, Detail: err.Error(),
-		})
-	}
-	return err
-}
-
-// noteStep postpones a shard whose step failed or made no progress, and avoids a node that could not
-// accept a replica.
-func (c *Controller) noteStep(step placement.Step, moved bool, err error) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if err != nil || !moved {
-		c.later[step.Shard] = time.Now().Add(laterFor)
-	}
-	if errors.Is(err, errTarget) {
-		c.avoid[step.To] = time.Now().Add(avoidFor)
-	}
 }
 
 // catchUp writes to the map the records that are newer on a shard's leader. A controller may have

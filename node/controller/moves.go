@@ -6,12 +6,15 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"time"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
+	"github.com/ringfort/ringfort/internal/clock"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/node/catalog"
+	"github.com/ringfort/ringfort/node/placement"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -69,68 +72,118 @@ type moveResult struct {
 	bytes  uint64          // how much of the shard's data was sent
 }
 
-// move moves a shard's replica from one node to another. It only removes a replica if to is empty,
-// and only adds one if from is empty. While it moves a replica of the system shard, this node may
+// move carries out a move that is not part of a plan. The plans count it against their limits.
+func (c *Controller) move(ctx context.Context, system catalog.Catalog, shard shardmap.ShardID, from, to shardmap.NodeID) (moveResult, error) {
+	step := placement.Step{Shard: shard, From: from, To: to, Reason: placement.Requested}
+	defer c.track(step)()
+	return c.carryOut(ctx, system, step)
+}
+
+// carryOut moves a shard's replica from one node to another. It only removes a replica if To is empty,
+// and only adds one if From is empty. While it moves a replica of the system shard, this node may
 // lose the leadership, and its successor then continues. The other nodes' part is in node/members.go.
+// The caller holds the shard's lock.
 //
-// A move keeps no state. Each step is derived from the record that the shard's leader has, so a retry
-// of an interrupted move resumes where it stopped.
-func (c *Controller) move(ctx context.Context, system catalog.Catalog, shard shardmap.ShardID, from, to shardmap.NodeID) (done moveResult, err error) {
-	rec, _ := c.cluster.Map().Shard(shard)
-	note := sync.OnceFunc(func() { c.noteMoved(ctx, system, from, to, done) })
+// Each change is derived from the record that the shard's leader has, so a retry of an interrupted
+// move resumes where it stopped.
+func (c *Controller) carryOut(ctx context.Context, system catalog.Catalog, move placement.Step) (done moveResult, err error) {
+	done.record, _ = c.cluster.Map().Shard(move.Shard)
+	note := sync.OnceFunc(func() { c.noteMoved(ctx, system, move.From, move.To, done) })
+	record := sync.OnceValue(func() error { return c.recordMove(ctx, system, move) })
 	for {
-		var now *peerv1.ChangeMembersResponse
-		rec, now, err = c.shards.ChangeMembers(ctx, rec, &peerv1.ChangeMembersRequest{})
-		done.record = rec
-		if err != nil {
-			return done, err
-		}
-		if err := c.tellMap(ctx, system, rec); err != nil {
-			return done, err
-		}
-		old, _ := rec.On(from)
-		step, err := nextStep(rec, from, to, c.cluster.Map().ReplicationFactor(), slices.Contains(now.GetSilent(), uint64(old.ID)))
-		if err != nil {
+		rec, step, err := c.nextChange(ctx, system, done.record, move)
+		if done.record = rec; err != nil {
 			return done, err
 		}
 		if step == nil {
 			break
 		}
-		if old.Role == shardmap.Voter && step.Remove != 0 && step.Remove == uint64(old.ID) {
+		if _, stray := learnerBeside(rec, move.To); move.To != "" && !stray {
+			if err := record(); err != nil {
+				return done, err
+			}
+		}
+		if old, _ := rec.On(move.From); old.Role == shardmap.Voter && step.Remove != 0 && step.Remove == uint64(old.ID) {
 			if err := c.awaitChild(ctx, rec); err != nil {
 				return done, err
 			}
-			if shard == shardmap.SystemShard && from == c.cfg.Self.ID {
+			if move.Shard == shardmap.SystemShard && move.From == c.cfg.Self.ID {
 				note() // after this step, this node cannot record events
 			}
 		}
-		if step.Learn != nil {
-			if err := c.replaceSuspectLeader(ctx, rec); err != nil {
-				return done, err
-			}
-			if step.Learn.Id, err = c.prepareLearner(ctx, system, rec, to); err != nil {
-				return done, fmt.Errorf("%w: %w", errTarget, err)
-			}
-		}
-		c.log.Info("moving a replica", "shard", shard, "from", from.Short(), "to", to.Short(), "step", stepName(step))
-		before := rec
-		rec, now, err = c.shards.ChangeMembers(ctx, rec, step)
-		done.record = rec
-		if err != nil {
+		if err := c.prepareChange(ctx, system, rec, move, step); err != nil {
 			return done, err
 		}
-		done.moved = true
-		done.bytes = max(done.bytes, now.GetSentBytes()) // several steps report it
-		c.retireStray(ctx, before, rec, from)
+		if err := c.change(ctx, move, step, &done); err != nil {
+			return done, err
+		}
 	}
 	defer note()
-	if from == "" {
+	if done.moved {
+		c.forgetMove(ctx, system, move.Shard)
+	}
+	if move.From == "" {
 		return done, nil
 	}
-	if _, err := c.shards.Place(ctx, from, rec, 0); err != nil {
-		done.left = fmt.Sprintf("node %s still has the old replica's data and will delete it when it is back (%v)", from.Short(), err)
+	if _, err := c.shards.Place(ctx, move.From, done.record, 0); err != nil {
+		done.left = fmt.Sprintf("node %s still has the old replica's data and will delete it when it is back (%v)", move.From.Short(), err)
 	}
 	return done, nil
+}
+
+// nextChange returns the record that the shard's leader has and the move's next change, if any. It
+// also brings the map up to date.
+func (c *Controller) nextChange(ctx context.Context, system catalog.Catalog, known shardmap.Record, move placement.Step) (shardmap.Record, *peerv1.ChangeMembersRequest, error) {
+	rec, now, err := c.shards.ChangeMembers(ctx, known, &peerv1.ChangeMembersRequest{})
+	if err != nil {
+		return rec, nil, err
+	}
+	if err := c.tellMap(ctx, system, rec); err != nil {
+		return rec, nil, err
+	}
+	old, _ := rec.On(move.From)
+	step, err := nextStep(rec, move.From, move.To, c.cluster.Map().ReplicationFactor(), slices.Contains(now.GetSilent(), uint64(old.ID)))
+	return rec, step, err
+}
+
+// prepareChange names the sender in a change, and creates the replica if the change adds one.
+func (c *Controller) prepareChange(ctx context.Context, system catalog.Catalog, rec shardmap.Record, move placement.Step, step *peerv1.ChangeMembersRequest) (err error) {
+	if c.cluster.Map().Level() >= shardmap.MoveLevel && len(c.cluster.Suspects(rec.Shard)) == 0 {
+		step.SnapshotSource = string(move.Sender)
+	}
+	if step.Learn == nil {
+		return nil
+	}
+	if err := c.replaceSuspectLeader(ctx, rec); err != nil {
+		return err
+	}
+	if step.Learn.Id, err = c.prepareLearner(ctx, system, rec, move.To); err != nil {
+		return fmt.Errorf("%w: %w", errTarget, err)
+	}
+	return nil
+}
+
+// changeReview is how long a change may wait for a learner before it is derived again. A source that
+// has failed or returned in the meantime changes the order of the remaining changes.
+const changeReview = time.Minute
+
+// change makes one membership change and updates done, unless changeReview passes first.
+func (c *Controller) change(ctx context.Context, move placement.Step, step *peerv1.ChangeMembersRequest, done *moveResult) error {
+	c.log.Info("moving a replica", "shard", move.Shard, "from", move.From.Short(), "to", move.To.Short(), "step", stepName(step))
+	waiting, cancel := context.WithTimeout(ctx, changeReview)
+	defer cancel()
+	before := done.record
+	rec, now, err := c.shards.ChangeMembers(waiting, before, step)
+	if err != nil && waiting.Err() != nil {
+		return clock.Sleep(ctx, StepPause) // the leader refuses the next change until it has noticed
+	}
+	if done.record = rec; err != nil {
+		return err
+	}
+	done.moved = true
+	done.bytes = max(done.bytes, now.GetSentBytes()) // several steps report it
+	c.retireStray(ctx, before, rec, move.From)
+	return nil
 }
 
 // noteMoved records the event of a move, if the move changed anything.

@@ -12,6 +12,7 @@ import (
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/node/placement"
+	"github.com/ringfort/ringfort/shardmap"
 )
 
 // progressTimeout bounds the query for a move's progress. If it expires, the plan is returned without
@@ -23,24 +24,16 @@ func (c *Controller) Plan(ctx context.Context) (*adminv1.PlacementPlanResponse, 
 	if _, err := c.Lead(); err != nil {
 		return nil, err
 	}
-	next, stuck := c.plan()
 	c.mu.Lock()
-	running := slices.SortedFunc(maps.Values(c.running), func(a, b underWay) int {
-		return cmp.Or(cmp.Compare(a.Reason, b.Reason), cmp.Compare(a.Shard, b.Shard))
-	})
-	waits, looked := c.waits, c.looked
+	running, next := c.pending()
+	stuck, waits, looked := c.stuck, c.waits, c.looked
 	c.mu.Unlock()
 	if !looked {
 		return nil, kverr.New(kverr.NotLeader, "node %s has just become the leader of the system shard and has no plan yet", c.cfg.Self.Name)
 	}
-	resp := &adminv1.PlacementPlanResponse{Stuck: stepsToProto(stuck), Waits: waits, Moving: c.progress(ctx, running)}
+	resp := &adminv1.PlacementPlanResponse{Next: stepsToProto(next), Stuck: stepsToProto(stuck), Waits: waits, Moving: c.progress(ctx, running)}
 	if len(resp.Moving) > 0 {
 		resp.Running = resp.Moving[0]
-	}
-	for _, step := range stepsToProto(next) {
-		if !slices.ContainsFunc(running, func(r underWay) bool { return uint64(r.Shard) == step.GetShard() }) {
-			resp.Next = append(resp.Next, step)
-		}
 	}
 	return resp, nil
 }
@@ -82,30 +75,30 @@ type underWay struct {
 	since time.Time
 }
 
-func (c *Controller) show(v placement.View, waits string) {
+func (c *Controller) show(v placement.View, plan placement.Plan, waits string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.view, c.sizes, c.waits, c.looked = v, c.loads.bytes, waits, true
-	c.shown++
+	c.next, c.stuck = plan.Steps, plan.Stuck
 }
 
-// plan returns the pending moves, in order, and the moves that are impossible. Planning is slow with
-// thousands of shards, so it is done only on demand.
-func (c *Controller) plan() (next, stuck []placement.Step) {
-	c.mu.Lock()
-	view, shown, planned := c.view, c.shown, c.planned == c.shown
-	next, stuck = c.next, c.stuck
-	c.mu.Unlock()
-	if planned {
-		return next, stuck
-	}
-	next, stuck = placement.All(view) // without mu, so that it blocks nothing else
+// pending returns the running moves, the most urgent first, and the other moves of the latest plan.
+// The caller holds mu.
+func (c *Controller) pending() (running []underWay, next []placement.Step) {
+	running = slices.SortedFunc(maps.Values(c.running), func(a, b underWay) int {
+		return cmp.Or(cmp.Compare(a.Reason, b.Reason), cmp.Compare(a.Shard, b.Shard))
+	})
+	return running, slices.DeleteFunc(slices.Clone(c.next), func(s placement.Step) bool { return c.running[s.Shard].Step == s })
+}
+
+func (c *Controller) runningSteps() map[shardmap.ShardID]placement.Step {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if shown > c.planned {
-		c.next, c.stuck, c.planned = next, stuck, shown
+	steps := make(map[shardmap.ShardID]placement.Step, len(c.running))
+	for shard, r := range c.running {
+		steps[shard] = r.Step
 	}
-	return next, stuck
+	return steps
 }
 
 // track shows a step as running until the returned function is called.
@@ -127,12 +120,16 @@ type Stats struct {
 	MovedBytes           uint64 // sent by the moves of this controller
 }
 
-// Stats returns the current figures. Only MovedBytes is set on a node that is not the leader.
+// Stats counts the moves of the latest plan, without planning. Only MovedBytes is set on a node that
+// is not the leader.
 func (c *Controller) Stats() Stats {
-	next, stuck := c.plan()
-	stats := Stats{MovesDue: len(next), MovesStuck: len(stuck), MovedBytes: c.movedBytes.Load()}
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	running, next := c.pending()
+	stats := Stats{MovesDue: len(running) + len(next), MovesStuck: len(c.stuck), MovedBytes: c.movedBytes.Load()}
+	for _, r := range running {
+		stats.BytesDue += c.sizes[r.Shard]
+	}
 	for _, s := range next {
 		stats.BytesDue += c.sizes[s.Shard]
 	}

@@ -70,7 +70,7 @@ func memberOf(id shardmap.NodeID, entry replica.Value) (shardmap.Node, error) {
 
 // Remove permanently removes a node that has no replicas from the cluster.
 func (c *Controller) Remove(ctx context.Context, id shardmap.NodeID) error {
-	system, unlock, err := c.Lock(ctx) // a running move might give it a replica
+	system, unlock, err := c.Lock(ctx) // a move might be about to give it a replica
 	if err != nil {
 		return err
 	}
@@ -152,8 +152,9 @@ func (c *Controller) canSpareAll(ctx context.Context, m *shardmap.Map, id shardm
 	return nil
 }
 
-// canSpare fails if the node is still a member of the shard, or if the shard has an unfinished move
-// that may need to name the node. It asks the shard's leader, because the map may be stale.
+// canSpare fails if the node is still a member of the shard. It asks the shard's leader, because the
+// map may be stale. Unfinished moves between other nodes are no obstacle: even if a move has already
+// removed the node's replica, the control loop finishes it without naming the node.
 func (c *Controller) canSpare(ctx context.Context, rec shardmap.Record, id shardmap.NodeID) error {
 	if _, holds := rec.On(id); !holds {
 		asking, cancel := context.WithTimeout(ctx, queryTimeout)
@@ -165,9 +166,6 @@ func (c *Controller) canSpare(ctx context.Context, rec shardmap.Record, id shard
 	}
 	if _, holds := rec.On(id); holds {
 		return kverr.New(kverr.Conflict, "node %s still has a replica of shard %d: drain it first, or replace it if it is permanently lost", c.NameOf(id), rec.Shard)
-	}
-	if l, moving := learnerBeside(rec, ""); moving {
-		return kverr.New(kverr.Conflict, "the move of shard %d to node %s is not finished: retry it first", rec.Shard, l.Node.Short())
 	}
 	return nil
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"slices"
 	"strings"
 	"time"
 
@@ -18,16 +19,25 @@ import (
 // description of what the plan is waiting for.
 func (c *Controller) survey(m *shardmap.Map, status *adminv1.ClusterStatusResponse, now time.Time) (v placement.View, lost []shardmap.NodeID, waits string) {
 	v = placement.View{
-		Factor: m.ReplicationFactor(), Records: m.Records(), Even: c.cfg.Balance,
-		Lost: make(map[shardmap.ReplicaID]bool), Later: make(map[shardmap.ShardID]bool), Weight: c.loads.replicas(),
+		Factor: m.ReplicationFactor(), Records: m.Records(), Even: c.cfg.Balance, Weight: c.loads.replicas(),
+		Lost: make(map[shardmap.ReplicaID]bool), Later: make(map[shardmap.ShardID]bool), Paused: make(map[shardmap.ShardID]bool),
+		Senders: make(map[shardmap.ShardID][]shardmap.NodeID),
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	lost, why := c.surveyNodes(&v, m, status, now)
+	why = append(why, c.surveyShards(&v, m, status, now)...)
+	if wait := divergenceWait(status); wait != "" {
+		v.Even, why = false, append(why, wait)
+	}
+	return v, lost, strings.Join(why, "; ")
+}
+
+func (c *Controller) surveyNodes(v *placement.View, m *shardmap.Map, status *adminv1.ClusterStatusResponse, now time.Time) (lost []shardmap.NodeID, why []string) {
 	maps.DeleteFunc(c.silent, func(id shardmap.NodeID, _ time.Time) bool {
 		_, member := m.Node(id)
 		return !member // if it returns, it must not be declared dead immediately
 	})
-	var why []string
 	for _, s := range status.GetNodes() {
 		node, member := m.Node(shardmap.NodeID(s.GetNode().GetId()))
 		if !member {
@@ -39,28 +49,43 @@ func (c *Controller) survey(m *shardmap.Map, status *adminv1.ClusterStatusRespon
 		} else if c.silent[node.ID].IsZero() {
 			c.silent[node.ID] = now
 		}
-		at := placement.Node{ID: node.ID, Zone: node.Zone, Condition: c.condition(node, s, now)}
-		if !s.GetReachable() {
-			v.Even = false // it may return with all its replicas, or its shards may need repair first
+		v.Nodes = append(v.Nodes, placement.Node{ID: node.ID, Zone: node.Zone, Condition: c.condition(node, s, now), Away: !s.GetReachable()})
+		limit, repairs := c.silenceLimit(s)
+		switch since, silent := c.silent[node.ID]; {
+		case s.GetReachable():
+		case !silent:
+			why = append(why, node.Name+" is unreachable, so its shards are not rebalanced")
+		case !repairs:
+			why = append(why, node.Name+" is unreachable, and automatic repair is disabled (--repair-after 0s)")
+		case now.Sub(since) < limit:
+			why = append(why, fmt.Sprintf("%s is unreachable and will be declared dead in %v", node.Name, (limit-now.Sub(since)).Round(time.Second)))
+		default:
+			lost = append(lost, node.ID)
 		}
-		if since, silent := c.silent[node.ID]; silent {
-			if limit, repairs := c.silenceLimit(s); !repairs {
-				why = append(why, node.Name+" is unreachable, and automatic repair is disabled (--repair-after 0s)")
-			} else if left := limit - now.Sub(since); left > 0 {
-				why = append(why, fmt.Sprintf("%s is unreachable and will be declared dead in %v", node.Name, left.Round(time.Second)))
-			} else {
-				lost = append(lost, node.ID)
-			}
-		}
-		v.Nodes = append(v.Nodes, at)
 	}
+	return lost, why
+}
+
+func (c *Controller) surveyShards(v *placement.View, m *shardmap.Map, status *adminv1.ClusterStatusResponse, now time.Time) (why []string) {
+	present := make(map[shardmap.NodeID]bool, len(v.Nodes))
+	for _, n := range v.Nodes {
+		present[n.ID] = !n.Away
+	}
+	for _, rec := range v.Records {
+		v.Later[rec.Shard] = true // the status may be older than the map
+		v.Paused[rec.Shard] = slices.ContainsFunc(rec.Replicas, func(r shardmap.Replica) bool { return !present[r.Node] })
+	}
+	maps.DeleteFunc(c.later, func(_ shardmap.ShardID, until time.Time) bool { return !now.Before(until) })
 	for _, s := range status.GetShards() {
 		shard := shardmap.ShardID(s.GetRecord().GetShard())
-		v.Later[shard] = !s.GetReady() || now.Before(c.later[shard]) || c.locks.busy(shard)
-		if !s.GetReady() {
+		rec, _ := m.Shard(shard)
+		_, postponed := c.later[shard]
+		v.Later[shard] = !s.GetReady() || postponed || c.locks.busy(shard)
+		if s.GetReady() {
+			v.Senders[shard] = senders(s, rec, m.Level())
+		} else {
 			why = append(why, fmt.Sprintf("shard %d has no leader", shard))
 		}
-		rec, _ := m.Shard(shard)
 		surplus := len(rec.Replicas) > v.Factor // one must go even if repair is disabled
 		for _, r := range s.GetReplicas() {
 			if r.GetState() == StateQuarantined && !r.GetDiverged() && (c.cfg.RepairAfter > 0 || surplus) {
@@ -68,10 +93,22 @@ func (c *Controller) survey(m *shardmap.Map, status *adminv1.ClusterStatusRespon
 			}
 		}
 	}
-	if wait := divergenceWait(status); wait != "" {
-		v.Even, why = false, append(why, wait)
+	return why
+}
+
+// senders returns the nodes that may send a shard's data: its leader, and the voters that have caught
+// up. If the replicas differ, a move chooses a leader that can be trusted, and only that one sends.
+func senders(s *adminv1.ShardSummary, rec shardmap.Record, level int) []shardmap.NodeID {
+	nodes := []shardmap.NodeID{shardmap.NodeID(s.GetLeaderNode())}
+	if level < shardmap.MoveLevel || hasDiverged(s) {
+		return nodes
 	}
-	return v, lost, strings.Join(why, "; ")
+	for _, r := range rec.Replicas {
+		if r.Node != nodes[0] && r.Role == shardmap.Voter && Runs(s, uint64(r.ID)) && !lags(s, r.Node) {
+			nodes = append(nodes, r.Node)
+		}
+	}
+	return nodes
 }
 
 // unfitAfter is how long a node may be unreachable before moves to it are abandoned.

@@ -2,6 +2,7 @@ package placement
 
 import (
 	"fmt"
+	"maps"
 	"math"
 	"slices"
 	"testing"
@@ -39,19 +40,60 @@ func formed(t interface{ Fatal(...any) }, shards, on int, zones []string) View {
 	return v
 }
 
-// follow does all steps, each one planned again, and checks what they promise.
-func follow(t *rapid.T, v View) (done View, steps []Step) {
-	p := newPlanner(v)
-	for {
-		step, ok, _ := p.next()
-		if !ok {
-			return p.View, steps
+// after returns the view that results from some steps.
+func after(v View, steps ...Step) View {
+	v.Records = slices.Clone(v.Records)
+	for _, s := range steps {
+		rec := &v.Records[slices.IndexFunc(v.Records, func(r shardmap.Record) bool { return r.Shard == s.Shard })]
+		rec.Replicas = slices.DeleteFunc(slices.Clone(rec.Replicas), func(r shardmap.Replica) bool { return r.Node == s.From || r.Node == s.To })
+		if s.To != "" {
+			rec.Replicas = append(rec.Replicas, shardmap.Replica{Node: s.To, Role: shardmap.Voter})
 		}
+	}
+	return v
+}
+
+// follow starts the steps that each plan allows and ends them in any order. It checks the limits and
+// that the steps come to an end.
+func follow(t *rapid.T, v View) (done View, steps []Step) {
+	v.Running = map[shardmap.ShardID]Step{}
+	for {
+		plan := Make(v)
+		for _, step := range plan.Start {
+			if _, twice := v.Running[step.Shard]; twice {
+				t.Fatalf("%+v starts while its shard moves", step)
+			}
+			v.Running[step.Shard] = step
+		}
+		if len(v.Running) == 0 {
+			if len(plan.Steps) > 0 && !slices.ContainsFunc(v.Nodes, func(n Node) bool { return n.Away || n.Condition == Closed }) {
+				t.Fatalf("none of the steps starts: %v", plan.Steps)
+			}
+			return v, steps
+		}
+		if sends, receives := busiest(v); max(sends, receives) > repairsPerNode {
+			t.Fatalf("a node sends %d snapshots or receives %d: %+v", sends, receives, v.Running)
+		}
+		step := v.Running[rapid.SampledFrom(slices.Sorted(maps.Keys(v.Running))).Draw(t, "ends")]
 		if steps = append(steps, step); len(steps) > 3*len(v.Records)*v.Factor {
 			t.Fatalf("it does not come to rest: %v", steps[len(steps)-6:])
 		}
-		p.apply(step)
+		delete(v.Running, step.Shard)
+		v = after(v, step)
 	}
+}
+
+// busiest returns the most transfers that the plans have started from one node, and to one.
+func busiest(v View) (sends, receives int) {
+	from, to := map[shardmap.NodeID]int{}, map[shardmap.NodeID]int{}
+	for _, s := range v.Running {
+		if s.To != "" && s.Shard != shardmap.SystemShard && s.Reason != Finish {
+			from[s.Sender]++
+			to[s.To]++
+			sends, receives = max(sends, from[s.Sender]), max(receives, to[s.To])
+		}
+	}
+	return sends, receives
 }
 
 // From three nodes to five two fifths of the replicas move, and then nothing.
@@ -96,7 +138,7 @@ func TestPM1_PM2_AnythingComesToRest(t *testing.T) {
 		for _, rec := range done.Records {
 			if closed == 0 && staying >= v.Factor {
 				for _, r := range rec.Replicas {
-					if newPlanner(done).leaves(r) {
+					if done.Lost[r.ID] || newPlanner(done).node(r.Node).Condition == Leaving {
 						t.Fatalf("shard %d stays on node %s: %v", rec.Shard, r.Node, rec.Replicas)
 					}
 				}
@@ -149,15 +191,16 @@ func TestWeightsAreEvenedOut(t *testing.T) {
 		p := newPlanner(done)
 		for _, from := range done.Nodes {
 			for _, to := range done.Nodes {
-				if p.count[from.ID] > p.count[to.ID]+1 {
-					t.Fatalf("the nodes hold %v replicas", p.count)
+				from, to := p.node(from.ID), p.node(to.ID)
+				if from.count() > to.count()+1 {
+					t.Fatalf("two nodes hold %d and %d replicas", from.count(), to.count())
 				}
-				gap := p.weight[from.ID] - p.weight[to.ID]
+				gap := from.weight - to.weight
 				for _, a := range onlyOn(done, from.ID, to.ID) {
 					for _, b := range onlyOn(done, to.ID, from.ID) {
 						nearer := gap - math.Abs(gap-2*(v.Weight[a]-v.Weight[b]))
 						if nearer > 0.21*float64(v.Factor)/float64(len(v.Nodes)) {
-							t.Fatalf("the nodes hold %v, and %.2f of it could be evened out", p.weight, nearer)
+							t.Fatalf("two nodes differ by %.2f, and %.2f of it could be evened out", gap, nearer)
 						}
 					}
 				}
@@ -177,40 +220,6 @@ func onlyOn(v View, here, notThere shardmap.NodeID) (shards []shardmap.ShardID) 
 	return shards
 }
 
-// Steps that are taken together do not meet, and they come to the same end.
-func TestStepsAreTakenTogether(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
-		v := formed(t, rapid.IntRange(1, 24).Draw(t, "shards"), 3, make([]string, rapid.IntRange(3, 9).Draw(t, "nodes")))
-		v.Weight = drawWeights(t, v.Records)
-		v.Nodes[rapid.IntRange(0, len(v.Nodes)-1).Draw(t, "drained")].Condition = Leaving
-		p, most := newPlanner(v), 0
-		for range 3 * len(v.Records) * v.Factor {
-			steps := Together(p.View)
-			if len(steps) == 0 {
-				if _, ok, _ := newPlanner(p.View).next(); ok {
-					t.Fatal("a step is left, and none is taken")
-				}
-				if grown := len(v.Nodes) > 6 && len(v.Records) > 6; grown && most < 2 {
-					t.Fatal("one at a time")
-				}
-				return
-			}
-			most = max(most, len(steps))
-			gives, gets, shards := map[shardmap.NodeID]int{}, map[shardmap.NodeID]int{}, map[shardmap.ShardID]int{}
-			for _, s := range steps {
-				gives[s.From]++
-				gets[s.To]++
-				shards[s.Shard]++
-				if gives[s.From] > 1 || gets[s.To] > 1 || shards[s.Shard] > 1 || len(steps) > max(1, len(v.Nodes)/2) || s.Reason < steps[0].Reason {
-					t.Fatalf("together: %+v", steps)
-				}
-				p.apply(s)
-			}
-		}
-		t.Fatal("it does not come to rest")
-	})
-}
-
 // A step is the answer to one thing that is wrong.
 func TestStepsHaveReasons(t *testing.T) {
 	three, four := make([]string, 3), make([]string, 4)
@@ -222,7 +231,7 @@ func TestStepsHaveReasons(t *testing.T) {
 	}{
 		"at rest":                     {formed(t, 1, 3, three), func(*View) {}, Step{}, false},
 		"drained, with no other node": {formed(t, 1, 3, three), func(v *View) { v.Nodes[0].Condition = Leaving }, Step{}, false},
-		"drained":                     {formed(t, 1, 3, four), func(v *View) { v.Nodes[0].Condition = Leaving }, Step{1, id(0), id(3), Leave}, true},
+		"drained":                     {formed(t, 1, 3, four), func(v *View) { v.Nodes[0].Condition = Leaving }, Step{Shard: 1, From: id(0), To: id(3), Reason: Leave}, true},
 		"lost, with no other node: it is removed": {formed(t, 1, 3, three),
 			func(v *View) { v.Lost = map[shardmap.ReplicaID]bool{v.Records[0].Replicas[1].ID: true} },
 			Step{Shard: 1, Reason: Lost}, true},
@@ -235,7 +244,13 @@ func TestStepsHaveReasons(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			c.change(&c.view)
-			got, ok, _ := newPlanner(c.view).next()
+			var got Step
+			start := Make(c.view).Start
+			ok := len(start) > 0
+			if ok {
+				got = start[0]
+				got.Sender = ""
+			}
 			if name == "lost, with no other node: it is removed" {
 				c.want.From = c.view.Records[0].Replicas[1].Node
 			}

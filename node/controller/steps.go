@@ -1,0 +1,102 @@
+package controller
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
+	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
+	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/node/catalog"
+	"github.com/ringfort/ringfort/node/placement"
+	"github.com/ringfort/ringfort/node/registry"
+	"github.com/ringfort/ringfort/raftstore/state"
+	"github.com/ringfort/ringfort/shardmap"
+)
+
+// This file starts and stops the moves of a plan, and records moves for the next controller.
+
+// errRepair ends an operation whose move must replace a broken replica instead of its source.
+var errRepair = kverr.New(kverr.Conflict, "another replica of the shard was lost, and the new replica now replaces that one: "+
+	"retry the command when kvctl cluster plan shows that the repair has finished")
+
+// follow stops the moves that a plan gives up and starts those that it allows. An operator's move is
+// not stopped for its target, which the operator has chosen.
+func (c *Controller) follow(ctx context.Context, system catalog.Catalog, plan placement.Plan) {
+	c.locks.interrupt(errRepair, func(shard shardmap.ShardID, _ *operation) bool {
+		return slices.Contains(plan.Repair, shard)
+	})
+	c.locks.interrupt(errTarget, func(shard shardmap.ShardID, op *operation) bool {
+		return op.background && slices.Contains(plan.Unfit, shard)
+	})
+	for _, step := range plan.Start {
+		tracked := make(chan struct{})
+		if c.start(ctx, kindMove, func(ctx context.Context) error {
+			defer c.track(step)()
+			close(tracked)
+			return c.takeStep(ctx, system, step)
+		}, step.Shard) {
+			<-tracked // the next plan must count it
+		}
+	}
+}
+
+// takeStep carries out a planned move, however long it takes, and reports a failure as an event.
+func (c *Controller) takeStep(ctx context.Context, system catalog.Catalog, step placement.Step) error {
+	done, err := c.carryOut(ctx, system, step)
+	if err != nil && ctx.Err() != nil {
+		return nil // a later pass resumes it or gives it up
+	}
+	if err == nil && !done.moved || errors.Is(err, kverr.NotLeader) {
+		c.postpone(step.Shard)
+		return nil
+	}
+	c.movedBytes.Add(done.bytes)
+	if errors.Is(err, errTarget) {
+		c.mu.Lock()
+		c.avoid[step.To] = time.Now().Add(avoidFor)
+		c.mu.Unlock()
+	}
+	if err != nil {
+		c.RecordEvent(ctx, system, &adminv1.Event{
+			Kind: catalog.EventFailed, Shard: uint64(step.Shard), Node: string(step.From), ToNode: string(step.To), Bytes: done.bytes, Detail: err.Error(),
+		})
+	}
+	return err
+}
+
+// recordMove writes a move to the catalog, because a shard's record does not say which voter a
+// learner replaces. Below MoveLevel, an interrupted move may resume with another source.
+func (c *Controller) recordMove(ctx context.Context, system catalog.Catalog, step placement.Step) error {
+	if c.cluster.Map().Level() < shardmap.MoveLevel {
+		return nil
+	}
+	return system.Write(ctx, []registry.Entry{registry.MoveEntry(&peerv1.RecordedMove{
+		Shard: uint64(step.Shard), FromNode: string(step.From), ToNode: string(step.To), SnapshotSource: string(step.Sender),
+	})})
+}
+
+// forgetMove deletes the entry of a move that has ended. An entry that remains does no harm: it only
+// applies while both of its nodes have a replica, and the shard's next move replaces it.
+func (c *Controller) forgetMove(ctx context.Context, system catalog.Catalog, shard shardmap.ShardID) {
+	if c.cluster.Map().Level() < shardmap.MoveLevel {
+		return
+	}
+	if err := system.Propose(ctx, []state.Op{{Kind: state.OpDelete, Key: registry.MoveKey(shard)}}); err != nil {
+		c.log.Debug("could not delete the entry of a finished move", "shard", shard, "error", err)
+	}
+}
+
+func recordedMoves(system catalog.Catalog) (map[shardmap.ShardID]placement.Step, error) {
+	moves, err := registry.Moves(system.Scan)
+	steps := make(map[shardmap.ShardID]placement.Step, len(moves))
+	for _, m := range moves {
+		shard := shardmap.ShardID(m.GetShard())
+		steps[shard] = placement.Step{
+			Shard: shard, From: shardmap.NodeID(m.GetFromNode()), To: shardmap.NodeID(m.GetToNode()), Sender: shardmap.NodeID(m.GetSnapshotSource()),
+		}
+	}
+	return steps, err
+}
