@@ -23,7 +23,8 @@ const damagePause = time.Minute
 // Pebble asks once whether it may compact. Refused, it asks no more and waits to be
 // offered its turn, which its own scheduler does when another compaction ends and
 // after each tick; the only constructor that Pebble exports leaves out the tick. So
-// the end of a pause must offer the turn, or nothing would be compacted ever again.
+// the end of a pause must offer the turn, or nothing would be compacted ever again. So
+// must a flush, or the extra compactions that it allows would wait for the running one.
 type pausingScheduler struct {
 	pebble.CompactionScheduler
 	until  atomic.Int64   // in ns since 1970; 0: no pause yet
@@ -33,7 +34,7 @@ type pausingScheduler struct {
 		sync.Mutex
 		armed  bool        // timer will offer, or is about to
 		closed bool        // nothing is offered any more
-		timer  *time.Timer // at the end of the pause
+		timer  *time.Timer // of the next offer
 	}
 }
 
@@ -45,14 +46,23 @@ func newPausingScheduler() *pausingScheduler {
 func (s *pausingScheduler) pause() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.mu.closed {
-		return
-	}
 	s.until.Store(time.Now().Add(damagePause).UnixNano())
-	if !s.mu.armed {
+	s.armLocked(damagePause)
+}
+
+// UpdateGetAllowedWithoutPermission implements pebble.CompactionScheduler. Pebble calls it after each
+// flush and holds its locks, so the offer is made on another goroutine.
+func (s *pausingScheduler) UpdateGetAllowedWithoutPermission() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.armLocked(0)
+}
+
+func (s *pausingScheduler) armLocked(after time.Duration) {
+	if !s.mu.armed && !s.mu.closed {
 		s.mu.armed = true
 		s.offers.Add(1)
-		s.mu.timer = time.AfterFunc(damagePause, s.offer)
+		s.mu.timer = time.AfterFunc(after, s.offer)
 	}
 }
 

@@ -33,7 +33,7 @@ import (
 // Pebble stalls.
 const StopMemTables = 4
 
-// Options configure a DB. All are required but DiskBytes and Throttle.
+// Options configure a DB. All are required but DiskBytes, Processors, Throttle and LowSpace.
 type Options struct {
 	FS            vfs.FS
 	Dir           string
@@ -41,7 +41,9 @@ type Options struct {
 	Tables        *pebble.FileCache
 	MemTableBytes uint64
 	DiskBytes     uint64             // size of the disk; 0 if it is not known
+	Processors    int                // of the machine; compactions may use half of them
 	Throttle      *throttle.Throttle // of compactions
+	LowSpace      func() bool        // whether the disk is short of space; it must not block
 	Logger        *slog.Logger
 	Events        *dbevents.Counter
 
@@ -128,8 +130,9 @@ func (db *DB) EstimateDiskUsage(from, to []byte) (uint64, error) {
 // pebbleOptions has a comment for each setting that closes a trap of a database without
 // a log.
 func (db *DB) pebbleOptions() *pebble.Options {
+	deletions := newDeletionPacer(pebblefix.BufferTables(db.opts.FS), db)
 	o := &pebble.Options{
-		FS:                          idleWhenFailed{throttledFS{pebblefix.BufferTables(db.opts.FS), db.opts.Throttle}, db},
+		FS:                          idleWhenFailed{throttledFS{deletions, db.opts.Throttle}, db},
 		Cache:                       db.opts.Cache,
 		FileCache:                   db.opts.Tables,
 		FormatMajorVersion:          dbformat.Version,
@@ -168,12 +171,19 @@ func (db *DB) pebbleOptions() *pebble.Options {
 				db.opts.Fatal(fmt.Errorf("raftstore: state database: background work: %w", err))
 			}
 		},
-		CompactionEnd: failed.ended,
+		CompactionEnd: func(info pebble.CompactionInfo) {
+			deletions.jobEnded(info.JobID)
+			failed.ended(info)
+		},
+		TableDeleted: deletions.tableDeleted,
 		DataCorruption: func(info pebble.DataCorruptionInfo) {
 			events.Corruption()
 			db.opts.Damaged(info)
 		},
-		FlushEnd: func(pebble.FlushInfo) { db.opts.Flushed() },
+		FlushEnd: func(info pebble.FlushInfo) {
+			deletions.jobEnded(info.JobID)
+			db.opts.Flushed()
+		},
 		WriteStallBegin: func(info pebble.WriteStallBeginInfo) {
 			events.StallBegin()
 			db.opts.Logger.Warn("state database: write stall began", "reason", info.Reason)
@@ -219,4 +229,30 @@ func (db *DB) fitCompactions(o *pebble.Options) {
 	if db.opts.DiskBytes >= roomyDisk {
 		o.L0CompactionThreshold *= 2
 	}
+	o.CompactionConcurrencyRange = func() (lower, upper int) { return 1, db.maxCompactions() }
+	o.Experimental.L0CompactionConcurrency = sublevelsPerCompaction
 }
+
+const (
+	// sublevelsPerCompaction is how many sublevels of level 0 earn one more compaction. With Pebble's
+	// 10, flow control would slow clients long before the processors are used.
+	sublevelsPerCompaction = 2
+	// diskPerCompaction is the size of the disk that has room for the output of one more.
+	diskPerCompaction = 2 << 30
+	mostCompactions   = 12
+)
+
+// maxCompactions is how many compactions may run at once. A small machine gets two, so that a long
+// compaction of a lower level does not hold up level 0.
+func (db *DB) maxCompactions() int {
+	if db.shortOfSpace() {
+		return 1
+	}
+	most := min(max(db.opts.Processors/2, 2), mostCompactions)
+	if total := db.opts.DiskBytes; total > 0 {
+		most = int(min(uint64(most), max(total/diskPerCompaction, 1)))
+	}
+	return most
+}
+
+func (db *DB) shortOfSpace() bool { return db.opts.LowSpace != nil && db.opts.LowSpace() }

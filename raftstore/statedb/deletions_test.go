@@ -1,0 +1,56 @@
+package statedb
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+)
+
+// hugeTables reports each file as a second's worth of deletions.
+type hugeTables struct{ vfs.FS }
+
+type hugeInfo struct{ vfs.FileInfo }
+
+func (hugeInfo) Size() int64 { return deletionRate }
+
+func (fs hugeTables) Stat(name string) (vfs.FileInfo, error) {
+	info, err := fs.FS.Stat(name)
+	return hugeInfo{info}, err
+}
+
+func TestDeletionsArePacedUnlessSomethingWaitsForThem(t *testing.T) {
+	const tables = 10
+	for name, c := range map[string]struct {
+		then func(*testing.T, *DB)
+		left int64
+	}{
+		"nothing waits": {func(*testing.T, *DB) {}, tables},
+		"space is low":  {func(_ *testing.T, db *DB) { db.opts.LowSpace = func() bool { return true } }, 0},
+		"a stop":        {func(_ *testing.T, db *DB) { db.Release() }, 0},
+		"a long queue": {func(t *testing.T, db *DB) {
+			for range maxDeletionJobs {
+				flushOverlapping(t, db, 100)
+			}
+		}, 0},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				db := openOn(t, hugeTables{vfs.NewMem()}, nil)
+				for i := range byte(tables) {
+					flushOverlapping(t, db, i)
+				}
+				if err := db.Excise(t.Context(), []byte{0}, []byte{tables}); err != nil {
+					t.Fatal(err)
+				}
+				synctest.Wait()
+				c.then(t, db)
+				time.Sleep(1500 * time.Millisecond)
+				if left := db.Metrics().Table.ObsoleteCount; left != c.left {
+					t.Errorf("%d tables are left to delete; want %d", left, c.left)
+				}
+			})
+		})
+	}
+}
