@@ -247,10 +247,11 @@ func (g *Group) checkFollowers() {
 const stallBacklog = 32
 
 // declinesInStall decides for the transport whether a follower declines entries because the state
-// database is near a write stall. It still takes a few small ones, and those of the system shard,
-// so that a new leader can become ready. It may be called by several goroutines.
+// database is near a write stall, or the replica is over its write budget. It still takes a few small
+// ones, and those of the system shard, so that a new leader can become ready. It may be called by
+// several goroutines.
 func (s *Store) declinesInStall(group uint64, bytes int) bool {
-	if !s.nearStall.Load() && !s.events.state.Stalling() {
+	if !s.nearStall.Load() && !s.events.state.Stalling() && !s.flow.declines(shardmap.ShardID(group), bytes) {
 		return false
 	}
 	if g, ok := s.Group(shardmap.ShardID(group)); ok && (bytes <= smallEntries || g.shard == shardmap.SystemShard) &&

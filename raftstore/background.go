@@ -32,7 +32,7 @@ func (s *Store) setThrottle(d Databases) {
 	for i := range s.counters.reads {
 		now.read += s.counters.reads[i].Load()
 	}
-	s.throttle.Set(givesWay(s.sampled, now, d.State, s.opts.MemTableBytes) && s.space.Level() == diskspace.OK)
+	s.throttle.Set(givesWay(s.sampled, now, d.State, s.opts.MemTableBytes) && s.space.Level() == diskspace.OK && !s.flow.limited())
 	s.sampled = now
 }
 

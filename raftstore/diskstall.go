@@ -107,6 +107,7 @@ func (d *stallDetector) look(passed time.Duration) {
 	s := d.store
 	s.health.Check()
 	d.pressure.poll(s)
+	s.flow.distribute()
 	s.flusher.checkLogBound() // the flusher may be waiting for a flush, while logs grow
 	d.logDB.update(s.health, step)
 	d.stateDB.update(s.health, step)

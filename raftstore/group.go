@@ -74,6 +74,8 @@ type Group struct {
 	locks       *locks.Table
 	ephemeral   *ephemeral.Table
 
+	flow replicaFlow
+
 	lag applyLag
 	// These three are the stall detector's. The replica holds up its shard when it has waited for
 	// its disk too long while the others could have done without it.

@@ -29,6 +29,7 @@ type leadership struct {
 	// the proposer. What they derive from it is checked at apply.
 	published atomic.Pointer[shardClock]
 	leases    *lease.Table
+	flow      leaderFlow
 }
 
 func wantedObservation(o *raft.Observation) bool {

@@ -38,26 +38,52 @@ func (g *Group) runProposer() {
 // proposeMerged proposes what waits, merged, until the leadership ends.
 func (g *Group) proposeMerged(t *leadership) {
 	for {
-		select {
-		case <-t.done:
-			return
-		case <-g.closing:
-			return
-		case h := <-g.holds:
-			g.rest(t, h)
-			continue
-		case <-g.queue.ready:
-		}
-		if !g.awaitRoom(t) {
+		onlyUrgent, ok := g.awaitWrites(t)
+		if !ok || !g.awaitRoom(t) {
 			return
 		}
-		calls, bytes := g.queue.take(g.store.opts.MaxEntryBytes)
+		take, limit := g.queue.take, t.flow.pacer.EntryBytes(g.store.opts.MaxEntryBytes)
+		if onlyUrgent {
+			take, limit = g.queue.takeUrgent, g.store.opts.MaxEntryBytes
+		}
+		calls, bytes := take(limit)
 		calls, ticket := g.gate(t, calls)
 		if len(calls) == 0 {
 			continue
 		}
-		if g.propose(t, calls, bytes, ticket) == nil {
+		p := g.propose(t, calls, bytes, ticket)
+		if p == nil {
 			return
+		}
+		t.flow.pacer.Charge(p.bytes, onlyUrgent)
+	}
+}
+
+// awaitWrites waits until there may be writes to propose. While flow control delays the shard, those
+// are only urgent ones (FC1, FC2).
+func (g *Group) awaitWrites(t *leadership) (onlyUrgent, ok bool) {
+	for {
+		ready, delay := g.queue.ready, g.paceDelay(t)
+		var paced <-chan time.Time
+		if delay > 0 {
+			ready, paced = g.queue.urgent, time.After(min(delay, pacePoll))
+		}
+		select {
+		case <-t.done:
+			return false, false
+		case <-g.closing:
+			return false, false
+		case h := <-g.holds:
+			g.rest(t, h)
+		case <-ready:
+			ok = true
+		case <-paced:
+		}
+		if delay > 0 && len(g.queue.ready) > 0 {
+			t.flow.delayed.Store(true)
+		}
+		if ok {
+			return delay > 0, true
 		}
 	}
 }

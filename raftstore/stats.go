@@ -235,6 +235,7 @@ func (s *Store) sample() Databases {
 	d.Log, _ = s.log.Metrics()
 	d.IndexBytes, _ = s.state.EstimateDiskUsage(keyindex.Bounds())
 	s.checkNearStall(d)
+	s.flow.observe(d)
 	s.setThrottle(d)
 	s.sizes = s.measureSizes(s.sizes)
 	d.Sizes = s.sizes

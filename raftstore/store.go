@@ -20,6 +20,7 @@ import (
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/raftstore/diskhealth"
 	"github.com/ringfort/ringfort/raftstore/diskspace"
+	"github.com/ringfort/ringfort/raftstore/flow"
 	"github.com/ringfort/ringfort/raftstore/keyindex"
 	"github.com/ringfort/ringfort/raftstore/logstore"
 	"github.com/ringfort/ringfort/raftstore/readindex"
@@ -68,6 +69,7 @@ type Store struct {
 	sampled       activity // at the latest sample; the sampler's alone
 	sizes         Sizes    // likewise
 	throttle      *throttle.Throttle
+	flow          flowControl
 	verifier      *verifier
 	loops         sync.WaitGroup // sweep, flusher, inspector, expirer, watchdog
 	yields        sync.WaitGroup // yieldWhenLow
@@ -145,6 +147,7 @@ func Open(o Options) (*Store, error) {
 	if err := s.openDatabases(); err != nil {
 		return nil, err
 	}
+	s.flow.store, s.flow.budget = s, flow.NewBudget(s.opts.MemTableBytes)
 	s.sampler = newSampler(s.sample)
 	s.verifier = newVerifier(s)
 	s.cuts = newCuts(s)
@@ -201,6 +204,7 @@ func (s *Store) openDatabases() (err error) {
 		s.state, err = statedb.Open(statedb.Options{
 			FS: fs, Dir: fs.PathJoin(dir, "state"), Cache: s.cache, Tables: s.files, MemTableBytes: s.opts.MemTableBytes,
 			DiskBytes: s.space.Status().Total, Throttle: s.throttle, Logger: s.opts.Logger, Events: &s.events.state,
+			Processors: runtime.GOMAXPROCS(0), LowSpace: func() bool { return s.space.Level() > diskspace.OK },
 			Fatal: s.fatal, Flushed: s.flusher.flushEnded, Damaged: s.inspector.suspect, Failed: s.died, Stopping: s.stopping,
 		})
 		if err == nil {
@@ -329,7 +333,7 @@ func (s *Store) sweep() {
 
 func (s *Store) sweepOnce(now time.Time) {
 	for _, g := range s.Groups() {
-		g.queue.expire(now)
+		g.queue.expire(now, g.errLate)
 		g.proposals.noteCommitted(g.raft.CommitIndex())
 		g.proposals.expire(now)
 		g.reads.expire(now, g.unavailable)

@@ -45,12 +45,20 @@ func (g *Group) Propose(w *replica.Write) {
 			Message: "the node's Raft logs have reached their size limit because its disk cannot keep up; try again shortly"})
 		return
 	}
-	if err := g.queue.put(c); err != nil {
+	if err := g.enqueue(c); err != nil {
 		if kverr.KindOf(err) == kverr.Overloaded {
 			g.store.counters.overloaded.Add(uint64(len(w.Ops)))
 		}
 		c.refuse(phaseWaiting, err)
 	}
+}
+
+func (g *Group) enqueue(c *writeCall) error {
+	c.urgent = g.urgent(c.Ops)
+	if err := g.admitsPaced(c); err != nil {
+		return err
+	}
+	return g.queue.put(c)
 }
 
 func growing(ops []state.Op) (n int) {
@@ -81,6 +89,7 @@ type writeCall struct {
 	phase   atomic.Int32
 	bytes   int
 	growing int    // see MaxGrowingOps
+	urgent  bool   // it does not wait for flow control
 	blocked []bool // by operation: it waits for cache leases and is not in the entry; nil for none
 	// entry is nil unless the call is in an entry. It is set in phaseBusy.
 	entry *entryProgress
@@ -144,6 +153,7 @@ type writeQueue struct {
 	maxOps, maxBytes int
 	node             *nodeBound    // of all shards together; nil for none
 	ready            chan struct{} // capacity 1: something waits
+	urgent           chan struct{} // capacity 1: something urgent may wait
 
 	mu struct {
 		sync.Mutex
@@ -155,7 +165,7 @@ type writeQueue struct {
 }
 
 func newWriteQueue(maxOps, maxBytes int) *writeQueue {
-	q := &writeQueue{maxOps: maxOps, maxBytes: maxBytes, ready: make(chan struct{}, 1)}
+	q := &writeQueue{maxOps: maxOps, maxBytes: maxBytes, ready: make(chan struct{}, 1), urgent: make(chan struct{}, 1)}
 	q.mu.closed = kverr.New(kverr.Unavailable, "the replica is starting")
 	q.mu.lazy = time.AfterFunc(replica.MaxLazyWait, func() { signal(q.ready) })
 	q.mu.lazy.Stop()
@@ -185,6 +195,9 @@ func (q *writeQueue) put(c *writeCall) error {
 	q.mu.ops += len(c.Ops)
 	q.mu.bytes += c.bytes
 	q.mu.waiting = append(q.mu.waiting, c)
+	if c.urgent {
+		signal(q.urgent)
+	}
 	switch {
 	case !c.Lazy:
 		signal(q.ready)
@@ -200,9 +213,33 @@ func (q *writeQueue) put(c *writeCall) error {
 func (q *writeQueue) take(limit int) (calls []*writeCall, bytes int) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
+	return q.takeLocked(q.mu.waiting, limit)
+}
+
+// takeUrgent is take for the urgent calls, which move to the front. The others keep their order.
+func (q *writeQueue) takeUrgent(limit int) (calls []*writeCall, bytes int) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	var urgent []*writeCall
+	others := slices.DeleteFunc(q.mu.waiting, func(c *writeCall) bool {
+		if c.urgent {
+			urgent = append(urgent, c)
+		}
+		return c.urgent
+	})
+	q.mu.waiting = slices.Insert(others, 0, urgent...)
+	calls, bytes = q.takeLocked(urgent, limit)
+	if len(q.mu.waiting) > len(others) {
+		signal(q.urgent)
+	}
+	return calls, bytes
+}
+
+// takeLocked takes from the given calls, which are at the front of the queue.
+func (q *writeQueue) takeLocked(front []*writeCall, limit int) (calls []*writeCall, bytes int) {
 	q.mu.lazy.Stop()
 	n, growing := 0, 0
-	for _, c := range q.mu.waiting {
+	for _, c := range front {
 		if len(calls) > 0 && (bytes+c.bytes > limit || growing+c.growing > replica.MaxGrowingOps) {
 			break
 		}
@@ -276,7 +313,7 @@ func (q *writeQueue) closeIdle(err error, still func() bool) bool {
 
 // expire answers the waiting calls whose deadline has passed, and takes them off
 // the account: a shard that stands still must not hold what nobody waits for.
-func (q *writeQueue) expire(now time.Time) {
+func (q *writeQueue) expire(now time.Time, why func() error) {
 	q.mu.Lock()
 	var late []*writeCall
 	q.mu.waiting = slices.DeleteFunc(q.mu.waiting, func(c *writeCall) bool {
@@ -289,7 +326,7 @@ func (q *writeQueue) expire(now time.Time) {
 	})
 	q.mu.Unlock()
 	for _, c := range late {
-		c.refuse(phaseBusy, kverr.New(kverr.Deadline, "the write waited in the shard's queue past its deadline"))
+		c.refuse(phaseBusy, why())
 	}
 }
 

@@ -154,7 +154,7 @@ func TestQueueDeadline(t *testing.T) {
 	if err := q.put(c); err != nil {
 		t.Fatal(err)
 	}
-	q.expire(c.Deadline.Add(time.Second))
+	q.expire(c.Deadline.Add(time.Second), new(Group).errLate)
 	if log.times != 1 || !errors.Is(log.err, kverr.Deadline) {
 		t.Fatalf("%d answers, %v; want deadline, which means not applied", log.times, log.err)
 	}

@@ -1,6 +1,8 @@
 package statedb
 
 import (
+	"slices"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -23,17 +25,17 @@ func (fs hugeTables) Stat(name string) (vfs.FileInfo, error) {
 func TestDeletionsArePacedUnlessSomethingWaitsForThem(t *testing.T) {
 	const tables = 10
 	for name, c := range map[string]struct {
-		then func(*testing.T, *DB)
-		left int64
+		then  func(*testing.T, *DB)
+		paced bool
 	}{
-		"nothing waits": {func(*testing.T, *DB) {}, tables},
-		"space is low":  {func(_ *testing.T, db *DB) { db.opts.LowSpace = func() bool { return true } }, 0},
-		"a stop":        {func(_ *testing.T, db *DB) { db.Release() }, 0},
+		"nothing waits": {func(*testing.T, *DB) {}, true},
+		"space is low":  {func(_ *testing.T, db *DB) { db.opts.LowSpace = func() bool { return true } }, false},
+		"a stop":        {func(_ *testing.T, db *DB) { db.Release() }, false},
 		"a long queue": {func(t *testing.T, db *DB) {
 			for range maxDeletionJobs {
 				flushOverlapping(t, db, 100)
 			}
-		}, 0},
+		}, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -41,14 +43,19 @@ func TestDeletionsArePacedUnlessSomethingWaitsForThem(t *testing.T) {
 				for i := range byte(tables) {
 					flushOverlapping(t, db, i)
 				}
+				names, err := db.opts.FS.List("state")
+				if err != nil {
+					t.Fatal(err)
+				}
+				last := "state/" + slices.Max(slices.DeleteFunc(names, func(n string) bool { return !strings.HasSuffix(n, ".sst") }))
 				if err := db.Excise(t.Context(), []byte{0}, []byte{tables}); err != nil {
 					t.Fatal(err)
 				}
 				synctest.Wait()
 				c.then(t, db)
 				time.Sleep(1500 * time.Millisecond)
-				if left := db.Metrics().Table.ObsoleteCount; left != c.left {
-					t.Errorf("%d tables are left to delete; want %d", left, c.left)
+				if _, err := db.opts.FS.Stat(last); (err == nil) != c.paced {
+					t.Errorf("the last table, %s: %v", last, err)
 				}
 			})
 		})

@@ -1,0 +1,14 @@
+// Package flow slows writes down to the rate that a shard's replicas can absorb (ADR 0033).
+//
+//   - A [Budget] turns samples of a node's state database into the rate that the node can take, and
+//     [Share] divides that among its replicas.
+//   - An [Intake] belongs to a replica. It lowers the share while the replica is behind, which gives
+//     the budget that the replica reports to its leader. It also says when to decline entries,
+//     because the leader does not keep to that.
+//   - A [Selector] belongs to a leadership. It picks the lowest budget, but exempts one follower that
+//     is much slower than the others.
+//   - A [Pacer] tells the proposer how long to wait to stay within that limit.
+//
+// Rates are in bytes of log entries per second. The package reads no clock and starts no goroutine:
+// callers pass the time, as a reading of a monotonic clock.
+package flow
