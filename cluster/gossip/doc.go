@@ -1,5 +1,5 @@
 // Package gossip spreads three hints between the nodes of a cluster: who is
-// alive, where they listen, and how new the shard map is that they hold.
+// alive, where they listen, and which node holds the newest shard map.
 //
 // It decides nothing. No replica moves and no read is trusted because of
 // gossip, which is why it may be wrong for a while: a paused node looks dead, a
@@ -26,6 +26,7 @@
 //     enter memberlist's own either (two clusters must not merge through a stale
 //     address). Nodes of no cluster yet are visible to everyone.
 //   - G-META: encoded metadata is at most MaxMeta bytes.
+//   - G-EPOCH: a node starts one broadcast for each new highest epoch, however many nodes report it.
 //
 // # Goroutines and locks
 //

@@ -230,9 +230,7 @@ func (g *Gossip) Address() string { return g.address }
 // SetEpoch tells the others how new a map this node holds. Lower values than
 // before are ignored. It does not block.
 func (g *Gossip) SetEpoch(epoch uint64) {
-	for _, r := range g.members.learn([]epochReport{{node: g.selfMeta().node, epoch: epoch}}) {
-		g.del.announce(r)
-	}
+	g.del.learn(epochReport{node: g.selfMeta().node, epoch: epoch})
 }
 
 // SetCluster tells the others that this node now belongs to a cluster, and

@@ -30,7 +30,7 @@ const MaxMembers = 1024
 type Member struct {
 	shardmap.Node
 	Cluster string // empty: belongs to no cluster yet
-	Epoch   uint64 // of the map it holds, as last reported; 0 when unknown
+	Epoch   uint64 // of a map that it has held; usually outdated, except for the highest one
 	Run     uint64 // rises with every start of the node's process
 }
 
@@ -96,21 +96,37 @@ func (t *memberTable) setCluster(cluster string) {
 	t.touch()
 }
 
-// learn takes reports that are news and returns them. Reports about unknown nodes are
-// dropped, which bounds the table; the next probe brings them again.
-func (t *memberTable) learn(reports []epochReport) (news []epochReport) {
+// learn takes in reports, and returns whether they have raised the highest epoch. Reports about
+// unknown nodes are dropped, which bounds the table; the next probe brings them again.
+func (t *memberTable) learn(reports ...epochReport) (raised bool) {
 	t.mu.Lock()
+	defer t.mu.Unlock()
 	for _, r := range reports {
 		if r.epoch > t.epochs[r.node] && t.hasNodeLocked(r.node) {
+			raised = raised || r.epoch > t.highestLocked("").epoch
 			t.epochs[r.node] = r.epoch
-			news = append(news, r)
+			t.touch()
 		}
 	}
-	t.mu.Unlock()
-	if len(news) > 0 {
-		t.touch()
+	return raised
+}
+
+// highest returns the highest epoch of any member and a holder of it, which is the preferred node if
+// possible. The epoch is 0 if none is known.
+func (t *memberTable) highest(preferred shardmap.NodeID) epochReport {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.highestLocked(preferred)
+}
+
+func (t *memberTable) highestLocked(preferred shardmap.NodeID) epochReport {
+	best := epochReport{node: preferred, epoch: t.epochs[preferred]}
+	for node, epoch := range t.epochs {
+		if epoch > best.epoch {
+			best = epochReport{node: node, epoch: epoch}
+		}
 	}
-	return news
+	return best
 }
 
 func (t *memberTable) hasNodeLocked(id shardmap.NodeID) bool {
@@ -122,14 +138,10 @@ func (t *memberTable) hasNodeLocked(id shardmap.NodeID) bool {
 	return false
 }
 
-func (t *memberTable) reports() []epochReport {
+func (t *memberTable) report(id shardmap.NodeID) epochReport {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	out := make([]epochReport, 0, len(t.epochs))
-	for id, e := range t.epochs {
-		out = append(out, epochReport{node: id, epoch: e})
-	}
-	return out
+	return epochReport{node: id, epoch: t.epochs[id]}
 }
 
 func (t *memberTable) size() int {
@@ -181,46 +193,41 @@ var (
 // NodeMeta implements memberlist.Delegate.
 func (d *delegate) NodeMeta(int) []byte { return d.self().encode() }
 
-// NotifyMsg implements memberlist.Delegate: somebody's epoch report. News is
-// passed on, so that a report reaches nodes its author does not gossip to.
+// NotifyMsg implements memberlist.Delegate: somebody's epoch reports.
 func (d *delegate) NotifyMsg(b []byte) {
 	reports, err := decodeReports(b)
 	if err != nil {
 		d.logger.Debug("gossip: dropped a message", "error", err)
 		return
 	}
-	for _, r := range d.members.learn(reports) {
-		d.announce(r)
+	d.learn(reports...)
+}
+
+// learn passes an epoch on only if it is the highest so far (G-EPOCH).
+func (d *delegate) learn(reports ...epochReport) {
+	if d.members.learn(reports...) {
+		d.queue.QueueBroadcast(&epochBroadcast{d})
 	}
 }
 
-// announce queues a report; it replaces a queued older one about the same node.
-func (d *delegate) announce(r epochReport) {
-	d.queue.QueueBroadcast(&epochBroadcast{node: r.node, message: encodeReports(r)})
-}
+// highest encodes the highest epoch. It names this node as soon as that holds the map, so that
+// the nodes do not all fetch it from the first holder.
+func (d *delegate) highest() []byte { return encodeReports(d.members.highest(d.self().node)) }
 
 // GetBroadcasts implements memberlist.Delegate.
 func (d *delegate) GetBroadcasts(overhead, limit int) [][]byte {
 	return d.queue.GetBroadcasts(overhead, limit)
 }
 
-// LocalState implements memberlist.Delegate: all reports, for anti-entropy.
-func (d *delegate) LocalState(bool) []byte { return encodeReports(d.members.reports()...) }
+// LocalState implements memberlist.Delegate: the highest epoch, for anti-entropy.
+func (d *delegate) LocalState(bool) []byte { return d.highest() }
 
 // MergeRemoteState implements memberlist.Delegate.
 func (d *delegate) MergeRemoteState(b []byte, _ bool) { d.NotifyMsg(b) }
 
 // AckPayload implements memberlist.PingDelegate: a probe's answer has room for
 // the own epoch, which then reaches each prober within a probe interval.
-func (d *delegate) AckPayload() []byte {
-	self := d.self().node
-	for _, r := range d.members.reports() {
-		if r.node == self {
-			return encodeReports(r)
-		}
-	}
-	return nil
-}
+func (d *delegate) AckPayload() []byte { return encodeReports(d.members.report(d.self().node)) }
 
 // NotifyPingComplete implements memberlist.PingDelegate.
 func (d *delegate) NotifyPingComplete(_ *memberlist.Node, _ time.Duration, payload []byte) {
@@ -268,26 +275,20 @@ func (d *delegate) NotifyUpdate(n *memberlist.Node) { d.NotifyJoin(n) }
 // NotifyLeave implements memberlist.EventDelegate.
 func (d *delegate) NotifyLeave(n *memberlist.Node) { d.members.remove(n.Name) }
 
-// epochBroadcast is named by node: a newer report invalidates the queued one,
-// so the queue holds at most one per member.
-type epochBroadcast struct {
-	node    shardmap.NodeID
-	message []byte
-}
+// epochBroadcast carries the highest epoch at the time of each transmission. A new one replaces the
+// queued one, which restarts the count of transmissions.
+type epochBroadcast struct{ from *delegate }
 
 var _ memberlist.NamedBroadcast = (*epochBroadcast)(nil)
 
 // Name implements memberlist.NamedBroadcast.
-func (b *epochBroadcast) Name() string { return string(b.node) }
+func (b *epochBroadcast) Name() string { return "epoch" }
 
 // Invalidates implements memberlist.Broadcast.
-func (b *epochBroadcast) Invalidates(other memberlist.Broadcast) bool {
-	o, ok := other.(*epochBroadcast)
-	return ok && o.node == b.node
-}
+func (b *epochBroadcast) Invalidates(memberlist.Broadcast) bool { return true }
 
-// Message implements memberlist.Broadcast.
-func (b *epochBroadcast) Message() []byte { return b.message }
+// Message implements memberlist.Broadcast. Its length is constant, as the queue requires.
+func (b *epochBroadcast) Message() []byte { return b.from.highest() }
 
 // Finished implements memberlist.Broadcast.
 func (b *epochBroadcast) Finished() {}

@@ -22,12 +22,12 @@ func TestMemberTableIsBounded(t *testing.T) {
 	if !v.admits("m3", "") {
 		t.Fatal("refused an update of a member it has")
 	}
-	v.learn([]epochReport{{node: nodeID(3), epoch: 9}, {node: nodeID(MaxMembers + 1), epoch: 9}})
-	if r := v.reports(); len(r) != 1 || r[0].node != nodeID(3) {
+	v.learn(epochReport{node: nodeID(3), epoch: 9}, epochReport{node: nodeID(MaxMembers + 1), epoch: 9})
+	if r := v.epochs; len(r) != 1 || r[nodeID(3)] != 9 {
 		t.Fatalf("kept a report about an unknown node: %v", r)
 	}
 	v.remove("m3")
-	if r := v.reports(); len(r) != 0 {
+	if r := v.epochs; len(r) != 0 {
 		t.Fatalf("report outlived its member: %v", r)
 	}
 }

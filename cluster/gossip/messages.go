@@ -128,8 +128,8 @@ func nodeIDFromBytes(b []byte) shardmap.NodeID {
 //
 //	| format 1 | { node id 20 | epoch 8 }... |
 //
-// A broadcast carries one report, a push/pull exchange all that are known, a
-// probe's answer the answering node's own.
+// A broadcast and a push/pull exchange carry the highest epoch with one holder, and a probe's answer
+// carries the answering node's own. Earlier releases broadcast and exchange every report they know.
 const (
 	epochFormat = 1
 	reportBytes = nodeIDBytes + 8
