@@ -131,7 +131,7 @@ func (p *ports) serve() {
 			Plain: plain, Cluster: cluster, TLS: n.security.AdminTLS(), RequireAuth: n.identifies(), ParallelPipelines: n.cfg.RedisParallelPipelines,
 			Executor: p.executor, ShardTime: shardClock.Now, Self: n.self.ID, Version: n.deps.Version, Seed: n.deps.Clock.WallMicros(), Logger: n.log,
 			Directory: topology.NewDirectory(topology.Options{
-				Map: n.maps.Map, Live: peers.live, Ask: peers.leaderships, Learn: n.kv.PushLeader, Now: n.deps.Clock.Mono,
+				Self: n.self.ID, Map: n.maps.Map, Live: peers.live, Ask: peers.leaderships, Hint: n.kv.Leader, Learn: n.kv.PushLeader, Now: n.deps.Clock.Mono,
 			}),
 		})
 	}

@@ -36,7 +36,7 @@ func (r *redirector) mode() executor.Mode {
 }
 
 func (r *redirector) accept(leader shardmap.LeaderHint) bool {
-	primary := r.conn.topology().Confirmed(leader)
+	primary := r.conn.opts.Directory.Confirm(r.conn.life, leader)
 	if primary == nil {
 		return false
 	}

@@ -2,20 +2,10 @@ package topology
 
 import (
 	"cmp"
-	"context"
+	"maps"
 	"slices"
-	"sync"
-	"time"
 
-	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
 	"github.com/ringfort/ringfort/shardmap"
-)
-
-const (
-	// maxAge is how long a topology is reused. It bounds the traffic that clients can cause.
-	maxAge = 200 * time.Millisecond
-	// askTimeout is how long a silent node delays a new topology.
-	askTimeout = 300 * time.Millisecond
 )
 
 // Primary is a node that serves Redis Cluster clients.
@@ -31,7 +21,7 @@ type Topology struct {
 	Primaries []Primary // by id
 	// Leaderless counts the slots of shards that no node has claimed to lead.
 	Leaderless int
-	leaders    map[shardmap.ShardID]shardmap.NodeID
+	leaders    map[shardmap.ShardID]shardmap.LeaderHint
 }
 
 // Primary returns a node, or nil if it is unreachable or has no port for cluster clients.
@@ -45,82 +35,25 @@ func (t *Topology) Primary(id shardmap.NodeID) *Primary {
 
 // Confirmed returns the node that a hint names if that node says itself that it leads the shard.
 func (t *Topology) Confirmed(hint shardmap.LeaderHint) *Primary {
-	if t.leaders[hint.Shard] != hint.Node {
+	if t.leaders[hint.Shard].Node != hint.Node {
 		return nil
 	}
 	return t.Primary(hint.Node)
 }
 
-// Options configure a Directory. All are required.
-type Options struct {
-	Map func() *shardmap.Map
-	// Live returns the nodes that are worth asking, including this one.
-	Live func() []shardmap.NodeID
-	Ask  func(context.Context, shardmap.NodeID) (*peerv1.LeadershipsResponse, error)
-	// Learn is told each leader that was found.
-	Learn func(shardmap.LeaderHint)
-	Now   func() time.Duration // monotonic
-}
-
-// Directory finds the current topology. It is safe for concurrent use.
-type Directory struct {
-	opts Options
-
-	// turn has capacity 1. It is held while the nodes are asked, so that concurrent callers share the result.
-	turn    chan struct{}
-	current *Topology
-	found   time.Duration
-}
-
-// NewDirectory returns a directory that has asked nobody yet.
-func NewDirectory(opts Options) *Directory {
-	return &Directory{opts: opts, turn: make(chan struct{}, 1)}
-}
-
-// Current returns a recent topology.
-func (d *Directory) Current(ctx context.Context) *Topology {
-	d.turn <- struct{}{}
-	defer func() { <-d.turn }()
-	m := d.opts.Map()
-	if d.current == nil || d.current.Epoch != m.Epoch() || d.opts.Now()-d.found >= maxAge {
-		d.current = d.build(m, d.askAll(ctx))
-		d.found = d.opts.Now()
-	}
-	return d.current
-}
-
-type report struct {
-	node shardmap.NodeID
-	*peerv1.LeadershipsResponse
-}
-
-func (d *Directory) askAll(ctx context.Context) []report {
-	ctx, cancel := context.WithTimeout(ctx, askTimeout)
-	defer cancel()
-	nodes := slices.Compact(slices.Sorted(slices.Values(d.opts.Live())))
-	reports := make([]report, len(nodes))
-	var asking sync.WaitGroup
-	for i, node := range nodes {
-		asking.Go(func() {
-			response, _ := d.opts.Ask(ctx, node) // a node that does not answer is left out
-			reports[i] = report{node, response}
-		})
-	}
-	asking.Wait()
-	return reports
-}
-
-func (d *Directory) build(m *shardmap.Map, reports []report) *Topology {
-	t := &Topology{Epoch: m.Epoch(), leaders: make(map[shardmap.ShardID]shardmap.NodeID)}
-	terms := make(map[shardmap.ShardID]uint64)
-	for _, r := range reports {
+// build combines a map with the reports of the nodes. A claim to lead a shard counts only from a node
+// that the map still gives a replica of it, or that has made the claim since the map changed.
+func build(m *shardmap.Map, reports map[shardmap.NodeID]report) *Topology {
+	t := &Topology{Epoch: m.Epoch(), leaders: make(map[shardmap.ShardID]shardmap.LeaderHint)}
+	for _, node := range slices.Sorted(maps.Keys(reports)) {
+		r := reports[node]
 		if address := r.GetRedisClusterAddress(); address != "" {
-			t.Primaries = append(t.Primaries, Primary{ID: r.node, Address: address})
+			t.Primaries = append(t.Primaries, Primary{ID: node, Address: address})
 		}
-		for _, l := range r.GetLeaderships() {
-			if shard := shardmap.ShardID(l.Shard); l.Term > terms[shard] {
-				terms[shard], t.leaders[shard] = l.Term, r.node
-				d.opts.Learn(shardmap.LeaderHint{Shard: shard, Term: l.Term, Node: r.node})
+		for _, hint := range r.hints(node) {
+			record, _ := m.Shard(hint.Shard)
+			if _, member := record.On(node); (member || r.epoch == m.Epoch()) && hint.Term > t.leaders[hint.Shard].Term {
+				t.leaders[hint.Shard] = hint
 			}
 		}
 	}
@@ -133,7 +66,7 @@ func (d *Directory) build(m *shardmap.Map, reports []report) *Topology {
 		if p := t.owner(record); p != nil {
 			p.add(arc)
 		}
-		if t.leaders[record.Shard] == "" {
+		if t.leaders[record.Shard].Node == "" {
 			t.Leaderless += arc.Len()
 		}
 		slot = arc.To
@@ -144,7 +77,7 @@ func (d *Directory) build(m *shardmap.Map, reports []report) *Topology {
 // owner is the leader of a shard. While there is none that clients can reach, another node stands in and
 // forwards, so clients never see a slot without an owner.
 func (t *Topology) owner(record shardmap.Record) *Primary {
-	if p := t.Primary(t.leaders[record.Shard]); p != nil {
+	if p := t.Primary(t.leaders[record.Shard].Node); p != nil {
 		return p
 	}
 	for _, r := range record.Replicas {

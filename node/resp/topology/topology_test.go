@@ -53,6 +53,7 @@ func newDirectory(t *testing.T, answers reports) (d *Directory, asked *atomic.In
 	asked = new(atomic.Int64)
 	return NewDirectory(Options{
 		Map: func() *shardmap.Map { return m }, Live: func() []shardmap.NodeID { return live }, Learn: func(shardmap.LeaderHint) {}, Now: clock.NewVirtual().Mono,
+		Hint: func(shardmap.ShardID) shardmap.LeaderHint { return shardmap.LeaderHint{} },
 		Ask: func(ctx context.Context, node shardmap.NodeID) (*peerv1.LeadershipsResponse, error) {
 			asked.Add(1)
 			if answers[numbers[node]] == nil {
