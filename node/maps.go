@@ -14,7 +14,6 @@ import (
 	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/node/peers"
 	"github.com/ringfort/ringfort/node/recovery"
-	"github.com/ringfort/ringfort/node/registry"
 	"github.com/ringfort/ringfort/raftstore"
 	"github.com/ringfort/ringfort/shardmap"
 )
@@ -79,35 +78,6 @@ func (h *mapHolder) await(ctx context.Context) (*shardmap.Map, error) {
 // how late a node learns of a new map when both its own replica of the system
 // shard and gossip fail to tell.
 const fetchEvery = time.Second
-
-// followSystemShard rebuilds the map whenever the local replica of the system shard has
-// applied something.
-func (n *Node) followSystemShard(ctx context.Context) {
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-n.applied:
-		}
-		system, ok := n.systemShard()
-		if !ok {
-			continue
-		}
-		var rights peerv1.VersionedAccess
-		m, err := registry.Build(registry.NoteAccess(system.Scan, &rights))
-		if err != nil {
-			n.log.Error("could not build a shard map from the system shard", "error", err)
-			continue
-		}
-		n.maps.offer(m)
-		if m != nil {
-			n.offerAccess(&rights)
-		}
-		if err := n.verifications.load(system); err != nil {
-			n.log.Error("could not read the results of replica verifications", "error", err)
-		}
-	}
-}
 
 // followGossip keeps addresses up to date and asks for a map when gossip shows a newer
 // one.
