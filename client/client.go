@@ -145,7 +145,12 @@ func (c *Client) spawn(f func()) bool {
 func (c *Client) now() instant { return time.Since(c.started) }
 
 // reached notes that a node has said hello.
-func (c *Client) reached() { c.reachedOnce.Do(func() { close(c.firstHello) }) }
+func (c *Client) reached() {
+	c.reachedOnce.Do(func() {
+		close(c.firstHello)
+		c.spawn(c.topology.tendConnections)
+	})
+}
 
 // awaitHello connects, unless a node has said hello already.
 func (c *Client) awaitHello(ctx context.Context) *Error {

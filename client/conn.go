@@ -28,7 +28,7 @@ const (
 type phase int32
 
 const (
-	phaseIdle       phase = iota // nothing wanted it yet; takes calls
+	phaseIdle       phase = iota // not connected, because nothing needs it; takes calls
 	phaseConnecting              // first try, or first after a break; takes calls
 	phaseReady                   // a stream is open; takes calls
 	phaseLeaving                 // the node said that it is going away
@@ -62,6 +62,7 @@ type conn struct {
 	suspectUntil atomic.Int64                    // instant
 	shunnedUntil atomic.Int64                    // instant; until then, scans prefer other nodes
 	known        atomic.Pointer[shardmap.NodeID] // node, once it has answered
+	streams      atomic.Int32                    // scans and watches that are open
 	readLatency  atomic.Int64                    // running mean for reads, in ns; 0: none yet
 
 	mu         sync.Mutex
@@ -77,8 +78,12 @@ type conn struct {
 	held       *leasing.Held // the cache leases of the current stream; nil without WithLeases
 	maxFrame   int
 	lastHeard  instant
-	service    *services     // for scans and watches; valid while ready
-	changed    chan struct{} // closed when the phase changes
+	service    *services               // for scans and watches; valid while ready
+	changed    chan struct{}           // closed when the phase changes
+	routes     routeRequests           // of the current stream
+	usedAt     instant                 // when it last connected, was asked for, or was seen busy
+	unneeded   bool                    // nobody has asked for it since it was found idle, or opened as a standby
+	hangUp     context.CancelCauseFunc // ends the current stream
 }
 
 func newConn(c *Client, expect shardmap.NodeID, address string) *conn {
@@ -111,10 +116,16 @@ func (n *conn) usable(now instant) bool { return n.open() && instant(n.suspectUn
 func (n *conn) start() instant {
 	n.mu.Lock()
 	defer n.mu.Unlock()
+	n.useLocked(n.client.now())
+	return n.startedAt
+}
+
+// useLocked connects if necessary, and keeps the connection open for idleConnTimeout.
+func (n *conn) useLocked(now instant) {
+	n.usedAt, n.unneeded = now, false
 	if n.inPhase(phaseIdle) {
 		n.startLocked()
 	}
-	return n.startedAt
 }
 
 func (n *conn) startLocked() {
@@ -206,9 +217,7 @@ func (n *conn) lastCause() error {
 func (n *conn) submit(batch *callQueue, now instant) error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if n.inPhase(phaseIdle) {
-		n.startLocked()
-	}
+	n.useLocked(now)
 	if !n.open() {
 		return n.cause
 	}

@@ -213,6 +213,9 @@ func (n *conn) nextFrame() *kvv1.ClientFrame {
 			return &kvv1.ClientFrame{Leases: updates}
 		}
 	}
+	if frame := n.routes.nextFrame(); frame != nil {
+		return frame
+	}
 	var chosen callQueue
 	data := 0
 	if n.inPhase(phaseReady) {

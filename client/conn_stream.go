@@ -19,6 +19,7 @@ import (
 	"github.com/ringfort/ringfort/client/internal/watchmux"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/internal/rawconn"
+	"github.com/ringfort/ringfort/internal/wake"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -62,13 +63,14 @@ type services struct {
 	watches *watchmux.Mux
 }
 
-// run keeps the connection up until it is closed.
+// run keeps the connection up until it is closed or no longer needed.
 func (n *conn) run() {
 	failures, limit := 0, helloTimeout
 	for {
 		began := n.client.now()
 		reached, err := n.serveStream(limit)
-		if n.ctx.Err() != nil {
+		wake.Up(n.client.topology.lost)
+		if n.ctx.Err() != nil || n.rest() {
 			return
 		}
 		if reached {
@@ -115,8 +117,9 @@ func (n *conn) serveStream(helloLimit time.Duration) (reached bool, err error) {
 	helloTimer := time.AfterFunc(helloLimit, func() { cancel(noHelloError(helloLimit)) })
 	defer helloTimer.Stop()
 
-	service := &services{kvv1.NewKVClient(cc), cc, watchmux.New(kvv1.NewWatchesClient(cc), n.client.spawn)}
-	st, err := service.Stream(ctx)
+	channel := countingChannel{cc, &n.streams}
+	service := &services{kvv1.NewKVClient(channel), channel, watchmux.New(kvv1.NewWatchesClient(channel), n.client.spawn)}
+	st, err := kvv1.NewKVClient(cc).Stream(ctx)
 	if err != nil {
 		return false, streamEndError(ctx, address, err)
 	}
@@ -138,7 +141,7 @@ func (n *conn) serveStream(helloLimit time.Duration) (reached bool, err error) {
 	}
 	n.client.counters.connections.Add(1)
 	defer n.client.counters.connections.Add(-1)
-	n.ready(first.GetHello(), session, service)
+	n.ready(first.GetHello(), session, service, cancel)
 
 	var writers sync.WaitGroup
 	writers.Go(func() { n.write(ctx, st) })
@@ -163,14 +166,14 @@ func (n *conn) nextAddress() string {
 }
 
 // ready opens the connection for sending.
-func (n *conn) ready(h *kvv1.ServerHello, session *clientSession, service *services) {
+func (n *conn) ready(h *kvv1.ServerHello, session *clientSession, service *services, hangUp context.CancelCauseFunc) {
 	now := n.client.now()
 	n.client.counters.connects.Add(1)
 	n.client.log.LogAttrs(n.ctx, slog.LevelDebug, "connected", slog.String("node", h.GetNodeId()))
 	n.mu.Lock()
 	n.node = shardmap.NodeID(h.GetNodeId())
 	n.known.Store(new(n.node))
-	n.session, n.service = session, service
+	n.session, n.service, n.hangUp = session, service, hangUp
 	if n.client.leases != nil { // ids and sequence numbers belong to one stream
 		n.held = leasing.NewHeld(n.client.cfg.clock.Boot())
 	}
@@ -178,7 +181,7 @@ func (n *conn) ready(h *kvv1.ServerHello, session *clientSession, service *servi
 	if m := h.GetMaxFrameBytes(); m > 0 {
 		n.maxFrame = int(m)
 	}
-	n.lastHeard = now
+	n.lastHeard, n.usedAt = now, now
 	n.suspectUntil.Store(0)
 	n.failed.Store(0)
 	n.writerIdle = false
@@ -292,7 +295,7 @@ func (c *Client) dial(address string) (*grpc.ClientConn, error) {
 func (c *Client) hello(n *conn, session *clientSession) *kvv1.ClientHello {
 	hello := &kvv1.ClientHello{
 		Format: wireFormat, ClusterId: c.topology.helloCluster(n), ClientId: session.id[:], MapEpoch: c.topology.epoch(),
-		NewestErrorKind: uint32(kverr.Newest),
+		NewestErrorKind: uint32(kverr.Newest), RoutesOnDemand: true,
 	}
 	for _, p := range c.cfg.leasePrefixes {
 		hello.LeasePrefixes = append(hello.LeasePrefixes, []byte(p))
@@ -322,6 +325,9 @@ func (n *conn) checkHello(address string, f *kvv1.ServerFrame) error {
 	if err := n.client.topology.acceptHello(n, f); err != nil {
 		return err
 	}
+	n.mu.Lock()
+	n.routes = routeRequests{}
+	n.mu.Unlock()
 	n.updateTopology(f)
 	return nil
 }
@@ -346,6 +352,7 @@ func (n *conn) handleFrame(f *kvv1.ServerFrame) {
 func (n *conn) updateTopology(f *kvv1.ServerFrame) (moved []leaderMove) {
 	t := &n.client.topology
 	t.adoptMap(f.GetMap())
+	n.layoutAnnounced(f.GetLayoutEpoch())
 	for _, hint := range f.GetLeaders() {
 		moved = t.adoptHint(moved, hint)
 	}

@@ -246,6 +246,7 @@ func (d *driver) timerFired() {
 			if over, next, ok := c.try.conn.checkTimeout(c, now); over {
 				d.attemptEnded(c)
 			} else if ok {
+				d.followIfSlow(c, now)
 				d.setTimer(max(next, earliest))
 			}
 		}
@@ -294,6 +295,7 @@ func (d *driver) retryLater(c *call, atLeast time.Duration) {
 		atLeast += time.Duration(d.client.random.below(uint64(atLeast/8) + 1))
 	}
 	pause := max(d.client.random.backoff(c.backoffs, backoffFirst, backoffMax), atLeast)
+	d.client.topology.refreshMapAfter(c.lastErr)
 	c.backoffs++
 	c.quickRetries = 0
 	c.waiting, c.patient, c.leaderTerm = true, atLeast > 0, d.client.topology.leaderTerm(c.slot)

@@ -21,7 +21,7 @@ type keeper struct {
 	client  *Client
 	ctx     context.Context // ends when the client begins to close
 	cancel  context.CancelFunc
-	hurry   chan struct{}  // capacity 1: the interval has become shorter
+	hurry   chan struct{}  // capacity 1: the interval has become shorter, or a shard has moved
 	workers sync.WaitGroup // the renewal loop and what it starts
 	release sync.Once
 
@@ -30,6 +30,7 @@ type keeper struct {
 	live    map[string]*Registration
 	locked  map[string]chan struct{} // keys that are being written; closed when that is over
 	changes uint64                   // counts changes of live, and completed writes
+	slots   liveSlots
 	// interval is the time between keep-alives. It is 0 while the renewal loop does not run.
 	interval     time.Duration
 	refusedSince instant // 0 unless nodes have only refused keep-alives since then

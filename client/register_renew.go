@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -11,11 +12,12 @@ import (
 	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/internal/clock"
 	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/internal/wake"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
-// This file sends the keep-alives. They go to every node of the cluster, so that they reach each
-// shard's leader however outdated the client's routes are.
+// This file sends the keep-alives. They go to all voters of the shards that have the client's keys,
+// so an election needs no new route. Each voter reports changes of the membership (EK7).
 
 const (
 	renewalsPerTTL = 3
@@ -56,15 +58,20 @@ func (s slotSet) contains(slot shardmap.Slot) bool {
 
 // renewAll sends a round of keep-alives at every interval, until no registration is left.
 func (k *keeper) renewAll() {
-	var nodes map[*conn]*renewal
+	nodes := make(map[*conn]*renewal)
 	for {
 		interval := k.nextInterval()
 		if interval == 0 {
 			return
 		}
-		nodes = k.currentNodes(nodes)
-		for n, state := range nodes {
-			k.workers.Go(func() { k.renew(n, state, interval) })
+		requests := k.requests()
+		maps.DeleteFunc(nodes, func(n *conn, _ *renewal) bool { return requests[n] == nil })
+		for n, request := range requests {
+			if nodes[n] == nil {
+				nodes[n] = new(renewal)
+			}
+			state := nodes[n]
+			k.workers.Go(func() { k.renew(n, request, state, interval) })
 		}
 		select {
 		case <-time.After(interval):
@@ -84,31 +91,75 @@ func (k *keeper) nextInterval() time.Duration {
 	return k.interval
 }
 
-// currentNodes returns the nodes of the cluster, with what is known about each.
-func (k *keeper) currentNodes(known map[*conn]*renewal) map[*conn]*renewal {
+// liveSlots caches the slots of the live keys. The keeper's mutex guards it.
+type liveSlots struct {
+	slots   []shardmap.Slot // without repetitions
+	changes uint64
+}
+
+// keySlots returns the slots of the keys that are registered or being written.
+func (k *keeper) keySlots() []shardmap.Slot {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if k.slots.changes != k.changes {
+		var slots []shardmap.Slot
+		for _, r := range k.live {
+			slots = append(slots, r.slot)
+		}
+		slices.Sort(slots)
+		k.slots = liveSlots{slices.Compact(slots), k.changes}
+	}
+	slots := slices.Clip(k.slots.slots)
+	for key := range k.locked {
+		slots = append(slots, slotOf(key))
+	}
+	return slots
+}
+
+// requests returns the keep-alives of one round. A slot without a route is taken to any node, whose
+// response supplies one.
+func (k *keeper) requests() map[*conn]*kvv1.KeepAliveRequest {
 	t := &k.client.topology
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	nodes := make(map[*conn]*renewal, len(t.nodes))
-	for _, n := range t.nodes {
-		if nodes[n] = known[n]; nodes[n] == nil {
-			nodes[n] = new(renewal)
+	requests, seen := make(map[*conn]*kvv1.KeepAliveRequest), make(map[*route]bool)
+	for _, slot := range k.keySlots() {
+		r := t.lookup(slot)
+		if r != nil && seen[r] {
+			continue
+		}
+		seen[r] = true
+		nodes, epoch := r.replicas(), uint32(0)
+		if len(nodes) > 0 {
+			epoch = uint32(r.record.MemberEpoch)
+		} else if n := t.pickAny(new(call), k.client.now()); n != nil {
+			nodes = []*conn{n}
+		}
+		for _, n := range nodes {
+			if requests[n] == nil {
+				requests[n] = &kvv1.KeepAliveRequest{Owner: k.owner}
+			}
+			request := requests[n]
+			request.Slots, request.MemberEpochs = append(request.Slots, uint32(slot)), append(request.MemberEpochs, epoch)
 		}
 	}
-	return nodes
+	return requests
 }
 
 // renew delivers one keep-alive to a node, and acts on the response.
-func (k *keeper) renew(n *conn, state *renewal, interval time.Duration) {
+func (k *keeper) renew(n *conn, request *kvv1.KeepAliveRequest, state *renewal, interval time.Duration) {
 	k.mu.Lock()
 	before := k.changes
 	k.mu.Unlock()
-	service, response, err := k.keepAlive(n, interval)
+	service, response, err := k.keepAlive(n, request, interval)
 	if refusedAccess(err) {
 		k.refused(err)
 	}
 	if err != nil {
 		return
+	}
+	for _, record := range response.GetRecords() {
+		if k.client.topology.adoptRecord(record) {
+			wake.Up(k.hurry)
+		}
 	}
 	if slots := slotSetOf(response.GetSlots()); k.needsRepair(state, slots, response.GetDigest(), before) {
 		k.repair(service, slots)
@@ -119,7 +170,7 @@ func (k *keeper) renew(n *conn, state *renewal, interval time.Duration) {
 }
 
 // keepAlive keeps trying until the next round, so that a node hears the client as soon as it is back.
-func (k *keeper) keepAlive(n *conn, interval time.Duration) (kvv1.EphemeralClient, *kvv1.KeepAliveResponse, error) {
+func (k *keeper) keepAlive(n *conn, request *kvv1.KeepAliveRequest, interval time.Duration) (kvv1.EphemeralClient, *kvv1.KeepAliveResponse, error) {
 	ctx, cancel := context.WithTimeout(k.ctx, interval)
 	defer cancel()
 	for {
@@ -127,11 +178,12 @@ func (k *keeper) keepAlive(n *conn, interval time.Duration) (kvv1.EphemeralClien
 		if err == nil {
 			service := kvv1.NewEphemeralClient(services.channel)
 			var response *kvv1.KeepAliveResponse
-			if response, err = service.KeepAlive(ctx, &kvv1.KeepAliveRequest{Owner: k.owner}); err == nil {
+			if response, err = service.KeepAlive(ctx, request); err == nil {
 				return service, response, nil
 			}
 			err = wire.ErrorFromStatus(err, wire.Unsent)
 		}
+		k.client.topology.refreshMapAfter(err)
 		if refusedAccess(err) || clock.Sleep(ctx, renewalRetry) != nil {
 			return nil, nil, err
 		}

@@ -163,15 +163,16 @@ func (t *topology) coverSlots(slots []shardmap.Arc, prefer replicas, tried []*co
 }
 
 // nextCover takes the covers in turn and returns one whose nodes are all connected and healthy, or
-// nil. It never waits for a connection, but starts one for later scans, unless this is the client's
-// first scan and perhaps its only one.
+// nil. It never waits for a connection, but starts one for later scans if they are frequent
+// enough to keep the connections of all covers in use.
 func (t *topology) nextCover(covers [][]share, prefer replicas, now instant) (best []share) {
-	turn := t.scans.Add(1)
+	turn, previous := t.scans.Add(1), instant(t.lastScan.Swap(int64(now)))
+	frequent := turn > 1 && now-previous < idleConnTimeout/maxCovers
 	for i := range uint64(len(covers)) {
 		shares, healthy := covers[(turn+i)%uint64(len(covers))], true
 		for _, sh := range shares {
 			n := sh.node
-			if n != nil && n.inPhase(phaseIdle) && turn > 1 {
+			if n != nil && n.inPhase(phaseIdle) && frequent {
 				n.start()
 			}
 			healthy = healthy && n != nil && n.inPhase(phaseReady) && n.usable(now) && !n.shunned(now)

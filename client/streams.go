@@ -138,6 +138,7 @@ func (k *streamRetry) pause(ctx context.Context, atLeast time.Duration) error {
 	if k.onFailure != nil {
 		k.onFailure(p.lastErr)
 	}
+	k.client.topology.refreshMapAfter(p.lastErr)
 	pause := max(k.client.random.backoff(p.backoffs, backoffFirst, backoffMax), min(atLeast, maxRetryHint))
 	p.backoffs++
 	p.quickRetries = 0
@@ -173,9 +174,7 @@ func (n *conn) awaitReady(ctx context.Context) (*services, error) {
 	var timeout <-chan time.Time
 	for {
 		n.mu.Lock()
-		if n.inPhase(phaseIdle) {
-			n.startLocked()
-		}
+		n.useLocked(n.client.now())
 		service, ready, open, cause, changed := n.service, n.inPhase(phaseReady), n.open(), n.cause, n.changed
 		n.mu.Unlock()
 		switch {

@@ -12,8 +12,8 @@ import (
 )
 
 // topology is what the client knows of the cluster: its nodes, each with its one
-// connection, and the route of every slot. The nodes tell it all, in hellos, notices and
-// refusals; the client never polls. Looking up takes no lock.
+// connection, and the route of every slot. The nodes tell it in hellos, notices and
+// refusals, and routes_request.go asks for the rest. Looking up takes no lock.
 type topology struct {
 	client   *Client
 	slots    [shardmap.Slots]atomic.Pointer[route]
@@ -22,7 +22,12 @@ type topology struct {
 	turns    atomic.Uint64                 // where reads begin to go round the replicas
 	layout   atomic.Pointer[layout]        // nil until a scan needs it, and after a route has changed
 	scans    atomic.Uint64                 // counts scans, which take turns among equivalent nodes
+	lastScan atomic.Int64                  // instant
 	led      atomic.Pointer[chan struct{}] // closed and replaced when a leader is heard of
+	lost     chan struct{}                 // capacity 1: a connection has ended or failed
+
+	announced   atomic.Uint64 // the highest layout epoch that a node has announced
+	nextRefresh atomic.Int64  // instant; until then, refreshMap does nothing
 
 	mu        sync.Mutex // taken before a connection's; never held while waiting
 	clusterID string
@@ -37,6 +42,7 @@ func (t *topology) init(c *Client, endpoints []string) {
 	t.client, t.clusterID = c, c.cfg.clusterID
 	led := make(chan struct{})
 	t.led.Store(&led)
+	t.lost = make(chan struct{}, 1)
 	t.finder.init(t.clusterID)
 	t.nodes = make(map[shardmap.NodeID]*conn)
 	t.routes = make(map[shardmap.ShardID]*route)
@@ -182,23 +188,24 @@ func (t *topology) pruneLocked(m *shardmap.Map) {
 	}
 }
 
-// adoptRecord takes over a record from a refusal, if it is newer.
-func (t *topology) adoptRecord(pb *kvv1.ShardRecord) {
+// adoptRecord takes over a record from a response if it is newer, and reports whether it was.
+func (t *topology) adoptRecord(pb *kvv1.ShardRecord) bool {
 	if pb == nil {
-		return
+		return false
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	told := shardmap.Record{ArcEpoch: pb.GetArcEpoch(), MemberEpoch: pb.GetMemberEpoch()}
 	if old := t.routes[shardmap.ShardID(pb.GetShard())]; old != nil && !newerRecord(told, old.record) {
-		return // by far the most frequent case: not even decoded
+		return false // by far the most frequent case: not even decoded
 	}
 	rec, err := wire.RecordFromProto(pb)
 	if err != nil {
 		t.client.log.Debug("ignoring a shard descriptor", slog.Any("cause", err))
-		return
+		return false
 	}
 	t.installLocked(t.routeLocked(rec))
+	return true
 }
 
 // leaderMove says that a shard is no longer led by the node that calls were sent to.

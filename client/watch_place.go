@@ -165,6 +165,7 @@ func (p *placement) endRound(t *shardWatch) {
 			n.start()
 		}
 	}
+	c.topology.refreshMapAfter(o.cause)
 	if o.due = p.now + min(o.pause, watchUnreachableTimeout); o.rounds > 0 {
 		o.due = max(o.due, p.now+p.backoff)
 	}

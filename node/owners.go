@@ -12,7 +12,7 @@ import (
 // This file connects the owners of ephemeral keys to the node.
 
 func (n *Node) keepAliveService() *keepalive.Service {
-	return &keepalive.Service{Registry: n.store.Load().Ephemeral(), User: n.actingUser}
+	return &keepalive.Service{Registry: n.store.Load().Ephemeral(), User: n.actingUser, Locate: n.kv.Locate}
 }
 
 // owners lets a port renew and release ephemeral keys on all nodes.

@@ -4,6 +4,8 @@ import (
 	"context"
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
+	"github.com/ringfort/ringfort/api/wire"
+	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/raftstore/ephemeral"
 	"github.com/ringfort/ringfort/raftstore/kvop"
 	"github.com/ringfort/ringfort/raftstore/state"
@@ -21,6 +23,8 @@ type Service struct {
 	// User returns the user for whom a call acts, or refuses the call. onBehalfOf is the user that the
 	// request names, if any. Nil means that there are no users.
 	User func(ctx context.Context, onBehalfOf string) (string, error)
+	// Locate returns the record of the shard that owns a slot. Nil means that shards never move.
+	Locate func(shardmap.Slot) (shardmap.Record, bool)
 }
 
 // KeepAlive implements kvv1.EphemeralServer.
@@ -29,14 +33,36 @@ func (s *Service) KeepAlive(ctx context.Context, r *kvv1.KeepAliveRequest) (*kvv
 	if err != nil {
 		return nil, err
 	}
+	records, err := s.changedRecords(r.GetSlots(), r.GetMemberEpochs())
+	if err != nil {
+		return nil, err
+	}
 	summary := s.Registry.KeepAlive(owner)
-	response := &kvv1.KeepAliveResponse{Keys: uint64(summary.Keys), Digest: summary.Digest}
+	response := &kvv1.KeepAliveResponse{Keys: uint64(summary.Keys), Digest: summary.Digest, Records: records}
 	for _, arc := range summary.Slots {
 		if arc != shardmap.SystemArc {
 			response.Slots = append(response.Slots, &kvv1.Arc{From: uint32(arc.From), To: uint32(arc.To)})
 		}
 	}
 	return response, nil
+}
+
+// changedRecords tells an owner where its shards have moved, so that its keep-alives follow them (EK7).
+func (s *Service) changedRecords(slots, memberEpochs []uint32) (records []*kvv1.ShardRecord, err error) {
+	if len(slots) != len(memberEpochs) || len(slots) > shardmap.Slots {
+		return nil, kverr.New(kverr.Invalid, "the keep-alive has %d slots and %d member epochs; the numbers must be equal and at most %d",
+			len(slots), len(memberEpochs), shardmap.Slots)
+	}
+	told := make(map[shardmap.ShardID]bool)
+	for i, slot := range slots {
+		if s.Locate == nil || slot >= shardmap.Slots {
+			continue
+		}
+		if rec, ok := s.Locate(shardmap.Slot(slot)); ok && uint32(rec.MemberEpoch) != memberEpochs[i] && !told[rec.Shard] {
+			records, told[rec.Shard] = append(records, wire.RecordToProto(rec)), true
+		}
+	}
+	return records, nil
 }
 
 // ListOwned implements kvv1.EphemeralServer.

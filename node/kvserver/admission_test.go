@@ -422,7 +422,7 @@ func TestAClosedStreamGivesBackOnce(t *testing.T) {
 	s.memory = clientmem.NewPool(mib, nil)
 	var b outbox
 	b.init(s)
-	b.sendHello(&kvv1.ServerHello{}, nil, 0, 0, nil)
+	b.sendHello(&kvv1.ServerHello{})
 	in := requestBatch{ops: []*kvv1.Operation{put(1, "foo", string(make([]byte, 1000))), put(2, "foo", string(make([]byte, 2000)))}}
 	p := &routing{shards: []shardBatch{{shard: 3}}}
 	for i, op := range in.ops {

@@ -54,16 +54,17 @@ type outbox struct {
 
 // notices are what the server sends without being asked, only the newest of each kind.
 type notices struct {
-	hello    *kvv1.ServerHello
-	epoch    uint64 // of the newest map that was sent or is about to be
-	shardMap *kvv1.ShardMap
-	leaders  map[shardmap.ShardID]shardmap.LeaderHint
-	goAway   bool
-	leases   []*kvv1.LeaseNotice // all of them, in order; the holder's callbacks bound them
+	hello       *kvv1.ServerHello
+	epoch       uint64 // of the newest map that was sent or is about to be
+	shardMap    *kvv1.ShardMap
+	layoutEpoch uint64
+	leaders     map[shardmap.ShardID]shardmap.LeaderHint
+	goAway      bool
+	leases      []*kvv1.LeaseNotice // all of them, in order; the holder's callbacks bound them
 }
 
 func (u *notices) empty() bool {
-	return u.hello == nil && u.shardMap == nil && len(u.leaders) == 0 && !u.goAway && len(u.leases) == 0
+	return u.hello == nil && u.shardMap == nil && u.layoutEpoch == 0 && len(u.leaders) == 0 && !u.goAway && len(u.leases) == 0
 }
 
 // delivery is the answers of one batch.
@@ -173,41 +174,35 @@ func (b *outbox) giveRoomLocked() {
 }
 
 // sendHello lets sending begin: what was pushed meanwhile goes out with the hello.
-func (b *outbox) sendHello(hello *kvv1.ServerHello, shardMap *kvv1.ShardMap, epoch, known uint64, hints []shardmap.LeaderHint) {
+func (b *outbox) sendHello(hello *kvv1.ServerHello) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.mu.open = true
 	b.mu.notices.hello = hello
-	b.pushMapLocked(shardMap, epoch)
-	if b.mu.notices.epoch <= known { // the client has it, or a newer one
-		b.mu.notices.shardMap = nil
-	}
-	for _, h := range hints {
-		b.pushLeaderLocked(h)
-	}
 	wake.Up(b.wake)
 }
 
-func (b *outbox) pushMap(shardMap *kvv1.ShardMap, epoch uint64) {
+// pushMap sends a map, unless the stream has had that one or a newer one.
+func (b *outbox) pushMap(shardMap *kvv1.ShardMap) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.pushMapLocked(shardMap, epoch)
-}
-
-func (b *outbox) pushMapLocked(shardMap *kvv1.ShardMap, epoch uint64) {
-	if epoch > b.mu.notices.epoch {
+	if epoch := shardMap.GetEpoch(); epoch > b.mu.notices.epoch {
 		b.mu.notices.epoch, b.mu.notices.shardMap = epoch, shardMap
 		wake.Up(b.wake)
 	}
 }
 
+func (b *outbox) pushLayout(epoch uint64) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.mu.notices.layoutEpoch = epoch
+	wake.Up(b.wake)
+}
+
+// pushLeader ignores a hint that names no node.
 func (b *outbox) pushLeader(h shardmap.LeaderHint) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.pushLeaderLocked(h)
-}
-
-func (b *outbox) pushLeaderLocked(h shardmap.LeaderHint) {
 	if !newer(h, b.mu.notices.leaders[h.Shard]) {
 		return
 	}

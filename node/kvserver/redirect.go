@@ -1,8 +1,6 @@
 package kvserver
 
 import (
-	"maps"
-	"slices"
 	"sync"
 	"time"
 
@@ -134,6 +132,15 @@ func (s *Server) recordFor(slot shardmap.Slot, asked shardmap.Record) (shardmap.
 	return rec, ok && rec.Shard != asked.Shard
 }
 
+// Locate returns the newest record that this node has of the shard that owns a slot.
+func (s *Server) Locate(slot shardmap.Slot) (shardmap.Record, bool) {
+	rec, ok := s.recordFor(slot, shardmap.Record{})
+	if newest, found := s.recordOf(rec.Shard); found && newest.Arc.Contains(slot) {
+		return newest, true
+	}
+	return rec, ok
+}
+
 // hintTable keeps the newest leader hint per shard. It is as large as the number
 // of shards there ever were.
 type hintTable struct {
@@ -176,62 +183,11 @@ func (t *hintTable) get(shard shardmap.ShardID) shardmap.LeaderHint {
 	return t.mu.hints[shard]
 }
 
-func (t *hintTable) all() []shardmap.LeaderHint {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	return slices.Collect(maps.Values(t.mu.hints))
-}
-
 // changed is closed at the next change after this call.
 func (t *hintTable) changed() <-chan struct{} {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.mu.changed
-}
-
-// PushMap sends a map to all open streams if it is newer than every earlier one.
-// A stream that cannot take it yet gets the newest when it can. PushMap does not
-// block and keeps m.
-func (s *Server) PushMap(m *shardmap.Map) {
-	s.mu.Lock()
-	known := s.mu.mapEpoch
-	s.mu.Unlock()
-	if m.Epoch() <= known {
-		return
-	}
-	// One wire form for all streams, made outside the lock: it may take a while.
-	shardMap := wire.MapToProto(m)
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if m.Epoch() <= s.mu.mapEpoch {
-		return
-	}
-	s.mu.shardMap, s.mu.mapEpoch = shardMap, m.Epoch()
-	for st := range s.mu.streams {
-		st.outbox.pushMap(shardMap, m.Epoch())
-	}
-}
-
-// newestMap is the wire form of the newest map, nil while there is none. The
-// node may use a map before it pushes it, so both are asked.
-func (s *Server) newestMap() (shardMap *kvv1.ShardMap, epoch uint64) {
-	s.PushMap(s.opts.Shards.Map())
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.mu.shardMap, s.mu.mapEpoch
-}
-
-// PushLeader sends a hint to all open streams if it is new; each keeps the
-// newest per shard until it can send it. PushLeader does not block.
-func (s *Server) PushLeader(h shardmap.LeaderHint) {
-	if !s.hints.learn(h) {
-		return
-	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for st := range s.mu.streams {
-		st.outbox.pushLeader(h)
-	}
 }
 
 // leader is the newest hint from anybody; its Node is empty when there is none.
@@ -243,14 +199,4 @@ func (s *Server) leader(shard shardmap.ShardID) shardmap.LeaderHint {
 		}
 	}
 	return hint
-}
-
-// leaders are the newest hints for every shard that anything is known of.
-func (s *Server) leaders() []shardmap.LeaderHint {
-	for _, rec := range s.opts.Shards.Map().Records() {
-		if h := s.leader(rec.Shard); h.Node != "" {
-			s.PushLeader(h)
-		}
-	}
-	return s.hints.all()
 }

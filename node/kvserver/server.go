@@ -26,6 +26,7 @@ type Server struct {
 	limits           Limits
 	writeLimits      kvop.Limits // the same, for writes
 	hints            *hintTable
+	audience         *audience
 	counters         counters
 	measures         measures
 	observer         Observer // may be nil
@@ -53,8 +54,6 @@ type Server struct {
 		serverStreams [numStreamKinds]int
 		leaving       bool // new streams are refused, open ones were told
 		closing       bool // unary calls are refused too, streams drain
-		mapEpoch      uint64
-		shardMap      *kvv1.ShardMap // newest; shared by all streams, read-only
 	}
 }
 
@@ -71,6 +70,7 @@ func New(opts Options) (*Server, error) {
 		limits:      opts.Limits,
 		writeLimits: kvop.Limits{MaxKeyBytes: opts.Limits.MaxKeyBytes, MaxValueBytes: opts.Limits.MaxValueBytes},
 		hints:       newHintTable(),
+		audience:    newAudience(),
 		holders:     lease.NewRegistry(opts.Limits.MaxLeaseBytes),
 		draining:    make(chan struct{}),
 		idle:        make(chan struct{}),
@@ -156,6 +156,7 @@ func (s *Server) enterStream(st *stream) error {
 }
 
 func (s *Server) leaveStream(st *stream) {
+	s.audience.leave(st)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	delete(s.mu.streams, st)

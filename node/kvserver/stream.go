@@ -16,6 +16,7 @@ import (
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/node/kvserver/grpcmem"
 	"github.com/ringfort/ringfort/raftstore/state"
+	"github.com/ringfort/ringfort/shardmap"
 )
 
 // stream is one client's Stream call.
@@ -28,7 +29,8 @@ type stream struct {
 	routing routing       // the reader's alone
 	leases  *streamLeases // the reader's alone; nil if the client wants none
 	parked  parkedWrites
-	blocked *clientmem.Wait // runs while the reader waits for room
+	follows map[shardmap.ShardID]bool // the reader's alone; nil unless the client wants routes on demand
+	blocked *clientmem.Wait           // runs while the reader waits for room
 
 	over       chan struct{} // closed by end
 	once       sync.Once
@@ -140,7 +142,7 @@ func (st *stream) acceptHello(hello *kvv1.ClientHello) error {
 	if st.leases, err = st.newStreamLeases(hello); err != nil {
 		return err
 	}
-	shardMap, epoch := s.newestMap()
+	st.subscribe(hello)
 	st.outbox.sendHello(&kvv1.ServerHello{
 		Format:        Format,
 		ClusterId:     cluster,
@@ -149,7 +151,7 @@ func (st *stream) acceptHello(hello *kvv1.ClientHello) error {
 		MaxKeyBytes:   uint32(s.limits.MaxKeyBytes),
 		MaxValueBytes: uint32(s.limits.MaxValueBytes),
 		MaxFrameBytes: uint32(s.limits.MaxFrameBytes),
-	}, shardMap, epoch, hello.MapEpoch, s.leaders())
+	})
 	return nil
 }
 
@@ -162,10 +164,14 @@ func (st *stream) serve(frame *kvv1.ClientFrame) bool {
 	s.counters.operations.Add(uint64(len(frame.Operations)))
 	st.caller.lowestOpen = frame.LowestOpen
 	st.leases.beginFrame(frame.Leases)
+	st.serveRouteRequests(frame)
 	for ops := frame.Operations; len(ops) > 0; {
 		n := min(len(ops), s.limits.MaxOpsPerFrame)
 		in := requestBatch{ops: ops[:n], caller: &st.caller, owner: st.owner, arrived: arrived, estimate: st.outbox.readEstimate(), responder: st, leases: st.leases, parked: &st.parked}
 		s.groupByShard(st.rpc.Context(), &st.routing, in)
+		for i := range st.routing.shards {
+			st.follow(st.routing.shards[i].shard)
+		}
 		if !st.submit(frame, in) {
 			return false
 		}
@@ -282,7 +288,7 @@ func (st *stream) send(frame *kvv1.ServerFrame, l *outgoing, stall *time.Timer) 
 // moveTo puts the notices into a frame, in place of earlier ones.
 func (u *notices) moveTo(frame *kvv1.ServerFrame) {
 	frame.Hello, frame.Map, frame.GoingAway, frame.Leaders = u.hello, u.shardMap, u.goAway, nil
-	frame.Leases = u.leases
+	frame.Leases, frame.LayoutEpoch = u.leases, u.layoutEpoch
 	for _, h := range u.leaders {
 		frame.Leaders = append(frame.Leaders, wire.HintToProto(h))
 	}

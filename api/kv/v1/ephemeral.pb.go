@@ -30,7 +30,11 @@ type KeepAliveRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Owner []byte                 `protobuf:"bytes,1,opt,name=owner,proto3" json:"owner,omitempty"`
 	// The user on whose behalf a node calls. Other callers must leave it empty.
-	User          string `protobuf:"bytes,2,opt,name=user,proto3" json:"user,omitempty"`
+	User string `protobuf:"bytes,2,opt,name=user,proto3" json:"user,omitempty"`
+	// One slot of each shard for whose sake the call is made, and the lower 32 bits of the member
+	// epoch in the caller's record of that shard, or 0. The two lists have the same length.
+	Slots         []uint32 `protobuf:"fixed32,3,rep,packed,name=slots,proto3" json:"slots,omitempty"`
+	MemberEpochs  []uint32 `protobuf:"fixed32,4,rep,packed,name=member_epochs,json=memberEpochs,proto3" json:"member_epochs,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -79,6 +83,20 @@ func (x *KeepAliveRequest) GetUser() string {
 	return ""
 }
 
+func (x *KeepAliveRequest) GetSlots() []uint32 {
+	if x != nil {
+		return x.Slots
+	}
+	return nil
+}
+
+func (x *KeepAliveRequest) GetMemberEpochs() []uint32 {
+	if x != nil {
+		return x.MemberEpochs
+	}
+	return nil
+}
+
 // KeepAliveResponse summarizes the owner's keys in the shards that the node leads. An owner that
 // expects something else has lost keys.
 type KeepAliveResponse struct {
@@ -87,7 +105,9 @@ type KeepAliveResponse struct {
 	Slots []*Arc `protobuf:"bytes,1,rep,name=slots,proto3" json:"slots,omitempty"`
 	Keys  uint64 `protobuf:"varint,2,opt,name=keys,proto3" json:"keys,omitempty"`
 	// The sum of the XXH64 hashes of the keys, modulo 2^64.
-	Digest        uint64 `protobuf:"fixed64,3,opt,name=digest,proto3" json:"digest,omitempty"`
+	Digest uint64 `protobuf:"fixed64,3,opt,name=digest,proto3" json:"digest,omitempty"`
+	// The node's records for those slots of the request whose member epoch differs.
+	Records       []*ShardRecord `protobuf:"bytes,4,rep,name=records,proto3" json:"records,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -141,6 +161,13 @@ func (x *KeepAliveResponse) GetDigest() uint64 {
 		return x.Digest
 	}
 	return 0
+}
+
+func (x *KeepAliveResponse) GetRecords() []*ShardRecord {
+	if x != nil {
+		return x.Records
+	}
+	return nil
 }
 
 type ListOwnedRequest struct {
@@ -254,15 +281,18 @@ var File_kv_v1_ephemeral_proto protoreflect.FileDescriptor
 
 const file_kv_v1_ephemeral_proto_rawDesc = "" +
 	"\n" +
-	"\x15kv/v1/ephemeral.proto\x12\x05kv.v1\x1a\x0ekv/v1/kv.proto\"<\n" +
+	"\x15kv/v1/ephemeral.proto\x12\x05kv.v1\x1a\x0ekv/v1/kv.proto\"w\n" +
 	"\x10KeepAliveRequest\x12\x14\n" +
 	"\x05owner\x18\x01 \x01(\fR\x05owner\x12\x12\n" +
-	"\x04user\x18\x02 \x01(\tR\x04user\"a\n" +
+	"\x04user\x18\x02 \x01(\tR\x04user\x12\x14\n" +
+	"\x05slots\x18\x03 \x03(\aR\x05slots\x12#\n" +
+	"\rmember_epochs\x18\x04 \x03(\aR\fmemberEpochs\"\x8f\x01\n" +
 	"\x11KeepAliveResponse\x12 \n" +
 	"\x05slots\x18\x01 \x03(\v2\n" +
 	".kv.v1.ArcR\x05slots\x12\x12\n" +
 	"\x04keys\x18\x02 \x01(\x04R\x04keys\x12\x16\n" +
-	"\x06digest\x18\x03 \x01(\x06R\x06digest\"<\n" +
+	"\x06digest\x18\x03 \x01(\x06R\x06digest\x12,\n" +
+	"\arecords\x18\x04 \x03(\v2\x12.kv.v1.ShardRecordR\arecords\"<\n" +
 	"\x10ListOwnedRequest\x12\x14\n" +
 	"\x05owner\x18\x01 \x01(\fR\x05owner\x12\x12\n" +
 	"\x04user\x18\x02 \x01(\tR\x04user\";\n" +
@@ -292,18 +322,20 @@ var file_kv_v1_ephemeral_proto_goTypes = []any{
 	(*ListOwnedRequest)(nil),  // 2: kv.v1.ListOwnedRequest
 	(*ListOwnedResponse)(nil), // 3: kv.v1.ListOwnedResponse
 	(*Arc)(nil),               // 4: kv.v1.Arc
+	(*ShardRecord)(nil),       // 5: kv.v1.ShardRecord
 }
 var file_kv_v1_ephemeral_proto_depIdxs = []int32{
 	4, // 0: kv.v1.KeepAliveResponse.slots:type_name -> kv.v1.Arc
-	0, // 1: kv.v1.Ephemeral.KeepAlive:input_type -> kv.v1.KeepAliveRequest
-	2, // 2: kv.v1.Ephemeral.ListOwned:input_type -> kv.v1.ListOwnedRequest
-	1, // 3: kv.v1.Ephemeral.KeepAlive:output_type -> kv.v1.KeepAliveResponse
-	3, // 4: kv.v1.Ephemeral.ListOwned:output_type -> kv.v1.ListOwnedResponse
-	3, // [3:5] is the sub-list for method output_type
-	1, // [1:3] is the sub-list for method input_type
-	1, // [1:1] is the sub-list for extension type_name
-	1, // [1:1] is the sub-list for extension extendee
-	0, // [0:1] is the sub-list for field type_name
+	5, // 1: kv.v1.KeepAliveResponse.records:type_name -> kv.v1.ShardRecord
+	0, // 2: kv.v1.Ephemeral.KeepAlive:input_type -> kv.v1.KeepAliveRequest
+	2, // 3: kv.v1.Ephemeral.ListOwned:input_type -> kv.v1.ListOwnedRequest
+	1, // 4: kv.v1.Ephemeral.KeepAlive:output_type -> kv.v1.KeepAliveResponse
+	3, // 5: kv.v1.Ephemeral.ListOwned:output_type -> kv.v1.ListOwnedResponse
+	4, // [4:6] is the sub-list for method output_type
+	2, // [2:4] is the sub-list for method input_type
+	2, // [2:2] is the sub-list for extension type_name
+	2, // [2:2] is the sub-list for extension extendee
+	0, // [0:2] is the sub-list for field type_name
 }
 
 func init() { file_kv_v1_ephemeral_proto_init() }

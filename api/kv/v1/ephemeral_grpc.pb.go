@@ -35,8 +35,8 @@ const (
 // Both calls concern only the node that receives them. They are never forwarded, and they write
 // nothing.
 type EphemeralClient interface {
-	// KeepAlive restarts the timers of all keys of an owner. Send it to every node of the cluster,
-	// three times per TTL.
+	// KeepAlive restarts the timers of all keys of an owner. Send it three times per TTL to every
+	// voter of the shards that have those keys, or else to every node of the cluster.
 	KeepAlive(ctx context.Context, in *KeepAliveRequest, opts ...grpc.CallOption) (*KeepAliveResponse, error)
 	// ListOwned returns the keys of an owner in the node's replicas, which may lag behind.
 	ListOwned(ctx context.Context, in *ListOwnedRequest, opts ...grpc.CallOption) (*ListOwnedResponse, error)
@@ -77,8 +77,8 @@ func (c *ephemeralClient) ListOwned(ctx context.Context, in *ListOwnedRequest, o
 // Both calls concern only the node that receives them. They are never forwarded, and they write
 // nothing.
 type EphemeralServer interface {
-	// KeepAlive restarts the timers of all keys of an owner. Send it to every node of the cluster,
-	// three times per TTL.
+	// KeepAlive restarts the timers of all keys of an owner. Send it three times per TTL to every
+	// voter of the shards that have those keys, or else to every node of the cluster.
 	KeepAlive(context.Context, *KeepAliveRequest) (*KeepAliveResponse, error)
 	// ListOwned returns the keys of an owner in the node's replicas, which may lag behind.
 	ListOwned(context.Context, *ListOwnedRequest) (*ListOwnedResponse, error)

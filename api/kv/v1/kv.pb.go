@@ -806,7 +806,13 @@ type ClientFrame struct {
 	// that name no client_id of their own.
 	LowestOpen uint64 `protobuf:"varint,3,opt,name=lowest_open,json=lowestOpen,proto3" json:"lowest_open,omitempty"`
 	// Handled before the operations.
-	Leases        []*LeaseUpdate `protobuf:"bytes,4,rep,name=leases,proto3" json:"leases,omitempty"`
+	Leases []*LeaseUpdate `protobuf:"bytes,4,rep,name=leases,proto3" json:"leases,omitempty"`
+	// If not 0, asks for the shard map if its epoch is higher than this. Otherwise the node does not
+	// respond. A stream receives each map at most once.
+	WantMapAfter uint64 `protobuf:"varint,5,opt,name=want_map_after,json=wantMapAfter,proto3" json:"want_map_after,omitempty"`
+	// If not 0, asks for this shard's leader and its changes, if the node has a replica of it.
+	// Sending an operation for the shard does the same.
+	FollowShard   uint64 `protobuf:"varint,6,opt,name=follow_shard,json=followShard,proto3" json:"follow_shard,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -867,6 +873,20 @@ func (x *ClientFrame) GetLeases() []*LeaseUpdate {
 		return x.Leases
 	}
 	return nil
+}
+
+func (x *ClientFrame) GetWantMapAfter() uint64 {
+	if x != nil {
+		return x.WantMapAfter
+	}
+	return 0
+}
+
+func (x *ClientFrame) GetFollowShard() uint64 {
+	if x != nil {
+		return x.FollowShard
+	}
+	return 0
 }
 
 // LeaseUpdate is what a client says about one of its cache leases. A lease belongs to one stream
@@ -1047,8 +1067,11 @@ type ClientHello struct {
 	// The key prefixes under which the client may ask for cache leases: at most 16, none empty, and
 	// none covered by another.
 	LeasePrefixes [][]byte `protobuf:"bytes,6,rep,name=lease_prefixes,json=leasePrefixes,proto3" json:"lease_prefixes,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	// The client asks for maps and leaders when it needs them; see ServerFrame.layout_epoch. If this
+	// is not set, or if the node is too old to know it, the node sends every new map and leader.
+	RoutesOnDemand bool `protobuf:"varint,7,opt,name=routes_on_demand,json=routesOnDemand,proto3" json:"routes_on_demand,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *ClientHello) Reset() {
@@ -1123,16 +1146,27 @@ func (x *ClientHello) GetLeasePrefixes() [][]byte {
 	return nil
 }
 
+func (x *ClientHello) GetRoutesOnDemand() bool {
+	if x != nil {
+		return x.RoutesOnDemand
+	}
+	return false
+}
+
 type ServerFrame struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Hello   *ServerHello           `protobuf:"bytes,1,opt,name=hello,proto3" json:"hello,omitempty"`
 	Answers []*Answer              `protobuf:"bytes,2,rep,name=answers,proto3" json:"answers,omitempty"`
-	// Unasked: a newer map, and leaders as this node sees them.
+	// A newer map, and leaders as this node sees them.
 	Map     *ShardMap     `protobuf:"bytes,3,opt,name=map,proto3" json:"map,omitempty"`
 	Leaders []*LeaderHint `protobuf:"bytes,4,rep,name=leaders,proto3" json:"leaders,omitempty"`
 	// Set when the node is about to stop: send nothing more on this stream.
-	GoingAway     bool           `protobuf:"varint,5,opt,name=going_away,json=goingAway,proto3" json:"going_away,omitempty"`
-	Leases        []*LeaseNotice `protobuf:"bytes,6,rep,name=leases,proto3" json:"leases,omitempty"`
+	GoingAway bool           `protobuf:"varint,5,opt,name=going_away,json=goingAway,proto3" json:"going_away,omitempty"`
+	Leases    []*LeaseNotice `protobuf:"bytes,6,rep,name=leases,proto3" json:"leases,omitempty"`
+	// With routes_on_demand: the epoch since which the map's nodes, slot ranges and cluster version
+	// are unchanged, as far as this node knows. It is sent with the hello and whenever it rises. A
+	// client with an older map should ask one node for the new one, unless this frame includes it.
+	LayoutEpoch   uint64 `protobuf:"varint,7,opt,name=layout_epoch,json=layoutEpoch,proto3" json:"layout_epoch,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1207,6 +1241,13 @@ func (x *ServerFrame) GetLeases() []*LeaseNotice {
 		return x.Leases
 	}
 	return nil
+}
+
+func (x *ServerFrame) GetLayoutEpoch() uint64 {
+	if x != nil {
+		return x.LayoutEpoch
+	}
+	return 0
 }
 
 type ServerHello struct {
@@ -4821,7 +4862,7 @@ var File_kv_v1_kv_proto protoreflect.FileDescriptor
 
 const file_kv_v1_kv_proto_rawDesc = "" +
 	"\n" +
-	"\x0ekv/v1/kv.proto\x12\x05kv.v1\"\xbc\x01\n" +
+	"\x0ekv/v1/kv.proto\x12\x05kv.v1\"\x85\x02\n" +
 	"\vClientFrame\x12(\n" +
 	"\x05hello\x18\x01 \x01(\v2\x12.kv.v1.ClientHelloR\x05hello\x120\n" +
 	"\n" +
@@ -4829,7 +4870,9 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"operations\x12\x1f\n" +
 	"\vlowest_open\x18\x03 \x01(\x04R\n" +
 	"lowestOpen\x12*\n" +
-	"\x06leases\x18\x04 \x03(\v2\x12.kv.v1.LeaseUpdateR\x06leasesJ\x04\b\x05\x10\x10\"q\n" +
+	"\x06leases\x18\x04 \x03(\v2\x12.kv.v1.LeaseUpdateR\x06leases\x12$\n" +
+	"\x0ewant_map_after\x18\x05 \x01(\x04R\fwantMapAfter\x12!\n" +
+	"\ffollow_shard\x18\x06 \x01(\x04R\vfollowShardJ\x04\b\a\x10\x10\"q\n" +
 	"\vLeaseUpdate\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\"\n" +
 	"\facknowledged\x18\x02 \x01(\x04R\facknowledged\x12\x14\n" +
@@ -4842,7 +4885,7 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\vrevoked_key\x18\x04 \x01(\fR\n" +
 	"revokedKey\x12\x14\n" +
 	"\x05ended\x18\x05 \x01(\bR\x05ended\x12\x18\n" +
-	"\arenewed\x18\x06 \x01(\x04R\arenewed\"\xd7\x01\n" +
+	"\arenewed\x18\x06 \x01(\x04R\arenewed\"\x81\x02\n" +
 	"\vClientHello\x12\x16\n" +
 	"\x06format\x18\x01 \x01(\rR\x06format\x12\x1d\n" +
 	"\n" +
@@ -4850,7 +4893,8 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\tclient_id\x18\x03 \x01(\fR\bclientId\x12\x1b\n" +
 	"\tmap_epoch\x18\x04 \x01(\x04R\bmapEpoch\x12*\n" +
 	"\x11newest_error_kind\x18\x05 \x01(\rR\x0fnewestErrorKind\x12%\n" +
-	"\x0elease_prefixes\x18\x06 \x03(\fR\rleasePrefixesJ\x04\b\a\x10\x10\"\x81\x02\n" +
+	"\x0elease_prefixes\x18\x06 \x03(\fR\rleasePrefixes\x12(\n" +
+	"\x10routes_on_demand\x18\a \x01(\bR\x0eroutesOnDemandJ\x04\b\b\x10\x10\"\xa4\x02\n" +
 	"\vServerFrame\x12(\n" +
 	"\x05hello\x18\x01 \x01(\v2\x12.kv.v1.ServerHelloR\x05hello\x12'\n" +
 	"\aanswers\x18\x02 \x03(\v2\r.kv.v1.AnswerR\aanswers\x12!\n" +
@@ -4858,7 +4902,8 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\aleaders\x18\x04 \x03(\v2\x11.kv.v1.LeaderHintR\aleaders\x12\x1d\n" +
 	"\n" +
 	"going_away\x18\x05 \x01(\bR\tgoingAway\x12*\n" +
-	"\x06leases\x18\x06 \x03(\v2\x12.kv.v1.LeaseNoticeR\x06leasesJ\x04\b\a\x10\x10\"\xee\x01\n" +
+	"\x06leases\x18\x06 \x03(\v2\x12.kv.v1.LeaseNoticeR\x06leases\x12!\n" +
+	"\flayout_epoch\x18\a \x01(\x04R\vlayoutEpochJ\x04\b\b\x10\x10\"\xee\x01\n" +
 	"\vServerHello\x12\x16\n" +
 	"\x06format\x18\x01 \x01(\rR\x06format\x12\x1d\n" +
 	"\n" +

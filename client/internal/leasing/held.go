@@ -111,6 +111,16 @@ func (h *Held) Renew(now time.Duration) {
 	}
 }
 
+// Any reports whether some lease has not ended, or an update is waiting to be sent.
+func (h *Held) Any() bool {
+	for _, l := range h.byShard {
+		if !l.Ended() {
+			return true
+		}
+	}
+	return len(h.updates) > 0
+}
+
 // Release queues the release of every lease that has not ended.
 func (h *Held) Release() {
 	for _, l := range h.byShard {
