@@ -133,6 +133,12 @@
 // [EventExpire]. A key does not expire early by more than the accuracy of the nodes' clocks, but
 // an outage can make it expire late.
 //
+// # Connections
+//
+// The client connects to a node when it first has a request for it, and closes a connection
+// that has carried nothing for about a minute. One stays open, so that an idle client learns
+// of new nodes.
+//
 // # Timeouts and unreachable nodes
 //
 // A call fails with [ErrTimeout] when its context's deadline passes or, if the context has
@@ -182,8 +188,8 @@ package client
 //
 // A connection has two: one connects and reads, one writes. Calls and scans run in those of
 // their callers. A watch has one for each shard, which its loop waits for when it ends.
-// Close waits for all. Scans and watches have gRPC streams of their own, on the same
-// connection as calls; the end of the loop ends them.
+// One more closes idle connections. Close waits for all. Scans and watches have gRPC streams
+// of their own, on the same connection as calls; the end of the loop ends them.
 //
 // # Locks
 //

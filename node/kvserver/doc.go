@@ -86,6 +86,6 @@
 // the other two from Recv and Send, so the Server, not the handler, waits for
 // them: Close returns when all are gone.
 //
-// Server.mu is taken before outbox.mu, never after. No lock is held across a
-// call to a Group, to gRPC, or to a channel that could block.
+// Server.mu and audience.mu are taken before outbox.mu, never after. No lock is held
+// across a call to a Group, to gRPC, or to a channel that could block.
 package kvserver

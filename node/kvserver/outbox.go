@@ -52,7 +52,7 @@ type outbox struct {
 	}
 }
 
-// notices are what the server sends without being asked, only the newest of each kind.
+// notices are what the server sends besides answers, only the newest of each kind.
 type notices struct {
 	hello       *kvv1.ServerHello
 	epoch       uint64 // of the newest map that was sent or is about to be
