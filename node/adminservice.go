@@ -183,7 +183,8 @@ func (s adminService) VerifyReplica(req *adminv1.VerifyReplicaRequest, stream gr
 	if !ok {
 		return kverr.New(kverr.Invalid, "node %s has no replica of shard %d", s.n.self.Name, shard)
 	}
-	wait, err := s.n.store.Load().ExpectVerify(shard, id)
+	slots := state.Range{From: shardmap.Slot(min(req.GetFromSlot(), uint32(shardmap.SlotEnd))), Bytes: req.GetRangeBytes()}
+	wait, err := s.n.store.Load().ExpectVerifyRange(shard, id, slots)
 	if err != nil {
 		return err
 	}
@@ -192,7 +193,7 @@ func (s adminService) VerifyReplica(req *adminv1.VerifyReplicaRequest, stream gr
 	say := func(stage adminv1.VerifyStage, v raftstore.Verified) error {
 		return stream.Send(&adminv1.VerifyReplicaResponse{
 			Stage: stage, NodeId: string(s.n.self.ID), Replica: uint64(v.Replica), Index: v.Index,
-			Hash: v.Hash, Keys: v.Keys, Bytes: v.Bytes, IndexDamaged: v.IndexDamage != nil,
+			Hash: v.Hash, Keys: v.Keys, Bytes: v.Bytes, IndexDamaged: v.IndexDamage != nil, NextSlot: uint32(v.Next), EndSlot: uint32(v.End),
 		})
 	}
 	if err := say(adminv1.VerifyStage_VERIFY_STAGE_WAITING, raftstore.Verified{Replica: group.Replica()}); err != nil {

@@ -25,7 +25,7 @@ import (
 type verifications struct {
 	n       *Node
 	loading sync.Mutex // keeps an older view from replacing a newer one
-	cached  atomic.Pointer[map[shardmap.ShardID]*adminv1.Verification]
+	cached  atomic.Pointer[registry.Verified]
 }
 
 // run compares replicas in the background.
@@ -39,7 +39,7 @@ func (v *verifications) run(ctx context.Context) {
 	}
 	scrub.Scrubber{
 		Catalog: v, Replicas: verify.Remote{Dial: dial, BytesPerSecond: uint64(n.cfg.VerifyRate)},
-		Interval: n.cfg.VerifyInterval, Now: n.now, Logger: n.log,
+		Interval: n.cfg.VerifyInterval, Rate: uint64(n.cfg.VerifyRate), Now: n.now, Logger: n.log,
 	}.Run(ctx)
 }
 
@@ -54,13 +54,18 @@ func (v *verifications) load(system catalog.Catalog) error {
 	return err
 }
 
-// latest returns the results by shard, or nil unless this node leads the system shard.
-func (v *verifications) latest() map[shardmap.ShardID]*adminv1.Verification {
+// recorded returns the copy in memory. Its maps are nil unless this node leads the system shard.
+func (v *verifications) recorded() registry.Verified {
 	cached := v.cached.Load()
 	if _, err := v.n.controller.Lead(); err != nil || cached == nil {
-		return nil
+		return registry.Verified{}
 	}
 	return *cached
+}
+
+// latest returns the results by shard, or nil unless this node leads the system shard.
+func (v *verifications) latest() map[shardmap.ShardID]*adminv1.Verification {
+	return v.recorded().Latest
 }
 
 // divergences lists the current shards whose replicas differ.
@@ -97,33 +102,36 @@ func (v *verifications) oldestAge() float64 {
 
 // Candidates implements scrub.Catalog.
 func (v *verifications) Candidates(ctx context.Context) (candidates []scrub.Candidate) {
-	latest := v.latest()
+	recorded := v.recorded()
 	level := v.n.maps.Map().Level()
-	if latest == nil || level < shardmap.RecoveryLevel { // earlier releases ignore the rate limit
+	if recorded.Latest == nil || level < shardmap.RecoveryLevel { // earlier releases ignore the rate limit
 		return nil
 	}
 	for _, s := range v.n.clusterStatus(ctx).GetShards() {
 		shard, members := verify.Shard{ID: s.GetRecord().GetShard(), Leader: s.GetLeaderNode()}, s.GetRecord().GetReplicas()
+		if level >= shardmap.RangeLevel {
+			shard.From, shard.To = s.GetRecord().GetArc().GetFrom(), s.GetRecord().GetArc().GetTo()
+		}
 		for _, member := range members {
 			if controller.Runs(s, member.GetId()) {
 				shard.Replicas = append(shard.Replicas, verify.Replica{ID: member.GetId(), NodeID: member.GetNodeId()})
 			}
 		}
-		if s.GetReady() && verifiable(shardmap.ShardID(shard.ID), len(members), level) && len(shard.Replicas) == len(members) {
-			candidates = append(candidates, scrub.Candidate{Shard: shard, Last: latest[shardmap.ShardID(shard.ID)]})
+		if id := shardmap.ShardID(shard.ID); s.GetReady() && verifiable(id, len(members), level) && len(shard.Replicas) == len(members) {
+			candidates = append(candidates, scrub.Candidate{Shard: shard, Last: recorded.Latest[id], Pass: recorded.Passes[id]})
 		}
 	}
 	return candidates
 }
 
-// Record implements scrub.Catalog. It keeps no results of shards that no longer exist.
-func (v *verifications) Record(ctx context.Context, results ...*adminv1.Verification) error {
+// Record implements scrub.Catalog. It keeps no records of shards that no longer exist.
+func (v *verifications) Record(ctx context.Context, results []*adminv1.Verification, passes []*adminv1.VerificationPass) error {
 	system, err := v.n.controller.Lead()
 	if err != nil {
 		return err
 	}
 	before, m := v.latest(), v.n.maps.Map()
-	var ops []state.Op
+	ops := v.passOps(results, passes)
 	var changed []*adminv1.Verification
 	for _, result := range results {
 		shard := shardmap.ShardID(result.GetShard())
@@ -154,6 +162,22 @@ func (v *verifications) Record(ctx context.Context, results ...*adminv1.Verifica
 	return v.load(system)
 }
 
+// passOps stores passes, and deletes those that a result ends or whose shard no longer exists.
+func (v *verifications) passOps(results []*adminv1.Verification, passes []*adminv1.VerificationPass) (ops []state.Op) {
+	m := v.n.maps.Map()
+	for shard := range v.recorded().Passes {
+		_, known := m.Shard(shard)
+		if !known || slices.ContainsFunc(results, func(r *adminv1.Verification) bool { return r.GetShard() == uint64(shard) }) {
+			ops = append(ops, state.Op{Kind: state.OpDelete, Key: registry.PassKey(shard)})
+		}
+	}
+	for _, pass := range passes { // after the deletions, because a pass continues after a difference
+		entry := registry.PassEntry(pass)
+		ops = append(ops, state.Op{Kind: state.OpPut, Key: entry.Key, Value: entry.Value})
+	}
+	return ops
+}
+
 // announce reports that the replicas of a shard have started or stopped to differ.
 func (v *verifications) announce(ctx context.Context, system catalog.Catalog, result *adminv1.Verification) {
 	event := &adminv1.Event{Kind: catalog.EventConsistent, Shard: result.GetShard()}
@@ -173,7 +197,7 @@ func (v *verifications) announce(ctx context.Context, system catalog.Catalog, re
 
 // RecordVerification implements adminv1.AdminServer.
 func (s adminService) RecordVerification(ctx context.Context, req *adminv1.RecordVerificationRequest) (*adminv1.RecordVerificationResponse, error) {
-	if err := s.n.verifications.Record(ctx, req.GetVerifications()...); err != nil {
+	if err := s.n.verifications.Record(ctx, req.GetVerifications(), nil); err != nil {
 		return nil, err
 	}
 	return &adminv1.RecordVerificationResponse{}, nil

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -54,6 +55,7 @@ type verifyKey struct {
 type Verification struct {
 	owner  *verifier
 	key    verifyKey
+	slots  state.Range
 	ctx    context.Context // ends with Close and with the store
 	cancel context.CancelFunc
 
@@ -72,6 +74,8 @@ type Verified struct {
 	Replica shardmap.ReplicaID
 	Index   uint64
 	state.Digest
+	// Next is the slot after those that were hashed, and End the slot after the shard's last.
+	Next, End shardmap.Slot
 	// IndexDamage is what was wrong with the key index, which is being rebuilt. The digest is valid.
 	IndexDamage error
 
@@ -89,11 +93,17 @@ func newVerifier(s *Store) *verifier {
 // of the shard. Errors: Invalid without a replica here, Overloaded when too many
 // wait, Conflict when somebody waits for the same, Closed.
 func (s *Store) ExpectVerify(shard shardmap.ShardID, id state.VerifyID) (*Verification, error) {
+	return s.ExpectVerifyRange(shard, id, state.Range{})
+}
+
+// ExpectVerifyRange is ExpectVerify for some of the shard's slots. The entry does not name them, so
+// the caller must ask all replicas for the same range.
+func (s *Store) ExpectVerifyRange(shard shardmap.ShardID, id state.VerifyID, slots state.Range) (*Verification, error) {
 	if _, ok := s.Group(shard); !ok {
 		return nil, kverr.New(kverr.Invalid, "this node holds no replica of shard %d", shard)
 	}
 	v := s.verifier
-	w := &Verification{owner: v, key: verifyKey{shard, id}, taken: make(chan uint64, 1), done: make(chan Verified, 1)}
+	w := &Verification{owner: v, key: verifyKey{shard, id}, slots: slots, taken: make(chan uint64, 1), done: make(chan Verified, 1)}
 	w.ctx, w.cancel = context.WithCancel(context.Background())
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -202,16 +212,16 @@ func (w *Verification) hash() Verified {
 	return out
 }
 
-// sum hashes an arc of the view, and checks the key index in the same pass.
+// sum hashes the wanted slots of the shard's arc, and checks the key index in the same pass.
 func (w *Verification) sum(arc shardmap.Arc, out *Verified) error {
 	check := keyindex.NewCheck(w.view)
-	digest, err := state.Sum(pacedReader{statedb.Read(w.view), w, check}, arc)
+	digest, next, err := state.SumRange(pacedReader{statedb.Read(w.view), w, check}, arc, w.slots)
 	indexErr := check.Close()
 	if damaged(indexErr) {
 		w.owner.store.index.Rebuild(indexErr)
 		out.IndexDamage, indexErr = indexErr, nil
 	}
-	out.Digest = digest
+	out.Digest, out.Next, out.End = digest, next, arc.To
 	return errors.Join(err, indexErr)
 }
 
@@ -235,20 +245,21 @@ func (r pacedReader) Scan(from, to []byte, fn func(k, v []byte) error) error {
 		}
 		if read += len(k) + len(v); read >= paceBytes {
 			// A background verification must not hold up one that an operator waits for.
-			if rate := r.of.rate.Load(); rate > 0 && !r.of.owner.hasQueue() {
+			if rate := r.of.rate.Load(); rate > 0 && !r.of.owner.hasUrgent() {
 				_ = clock.Sleep(r.of.ctx, time.Duration(uint64(read)*uint64(time.Second)/rate)) // the next key checks the context
 			}
 			read = 0
 		}
-		r.index.Key(k)
+		r.index.Key(k, len(v))
 		return fn(k, v)
 	})
 }
 
-func (v *verifier) hasQueue() bool {
+// hasUrgent reports whether a verification without a rate limit is waiting.
+func (v *verifier) hasUrgent() bool {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	return len(v.mu.queue) > 0
+	return slices.ContainsFunc(v.mu.queue, func(w *Verification) bool { return w.rate.Load() == 0 })
 }
 
 // close ends all that wait. No apply loop runs any more; the state database is

@@ -31,11 +31,10 @@ func (t *replicaTry) come(timeout time.Duration) error {
 	return err
 }
 
-// attempt compares the replicas of one shard once. mayImprove says that what is
-// missing might be had by another attempt.
-func attempt(ctx context.Context, c Replicas, shard Shard, timeout time.Duration) (result Result, mayImprove bool) {
+// attempt has the replicas hash one range, and fills in their tries. It skips those that have an
+// error already. An error of its own means that no entry is known to have been written.
+func attempt(ctx context.Context, c Replicas, shard Shard, from uint32, tries []replicaTry, timeout time.Duration) error {
 	id := c.NewID()
-	tries := make([]replicaTry, len(shard.Replicas))
 	for i := range tries {
 		tries[i].life, tries[i].end = context.WithCancel(ctx)
 		defer tries[i].end() // nobody hashes for us any longer
@@ -50,26 +49,25 @@ func attempt(ctx context.Context, c Replicas, shard Shard, timeout time.Duration
 		wait.Wait()
 	}
 	each(func(r Replica, t *replicaTry) (err error) {
-		t.watch, err = c.Watch(t.life, shard.ID, r, id)
+		t.watch, err = c.Watch(t.life, shard, from, r, id)
 		return err
 	})
 	if shard.Leader == "" {
-		return shard.result(tries, errors.New("the shard has no serving leader")), true
+		return errors.New("the shard has no serving leader")
 	}
 	if err := c.Propose(ctx, shard.ID, shard.Leader, id); err != nil {
 		// The entry may come all the same; another attempt has another id.
-		return shard.result(tries, err), true
+		return err
 	}
 	each(func(_ Replica, t *replicaTry) error { return t.come(timeout) })
 	// Hashing takes as long as it takes.
 	each(func(_ Replica, t *replicaTry) (err error) {
-		t.taken, err = t.watch.Hashed()
+		if t.taken, err = t.watch.Hashed(); err == nil && shard.Ranged() && t.taken.End == 0 {
+			return fmt.Errorf("%w: the node cannot verify slot ranges", ErrNothing)
+		}
 		return err
 	})
-	for i := range tries {
-		mayImprove = mayImprove || tries[i].err != nil && !errors.Is(tries[i].err, ErrNothing)
-	}
-	return shard.result(tries, nil), mayImprove
+	return nil
 }
 
 // result compares what there is; with a problem nothing was taken.

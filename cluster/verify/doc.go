@@ -6,14 +6,17 @@
 // of their states right after it. They are equal on sound replicas, since what an
 // entry does follows from the entries alone.
 //
+// From cluster version 4 on, it does so for one slot range at a time, so that no
+// replica keeps a view for long (ADR 0036). A [Pass] chains the ranges of a shard.
+//
 // It does not say which replica is right, only which are alike, and not which
 // keys differ. It changes no data.
 //
 // An attempt fails without saying anything about the replicas when the leader
 // changes, or a replica is too far behind, or gets its state by snapshot instead
-// of by that entry. Such shards are tried again, with more time, until the
-// caller's time is over; one with a node that cannot be reached is not, unless its replica
-// has moved to another.
+// of by that entry. That range is tried again, with more time, until the
+// caller's time is over; a node that cannot be reached is not asked again, unless
+// its replica has moved to another.
 //
 // # Goroutines
 //

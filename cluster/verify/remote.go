@@ -1,6 +1,7 @@
 package verify
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"fmt"
@@ -14,12 +15,28 @@ import (
 // answerTimeout bounds a call that a healthy node answers from memory.
 const answerTimeout = 2 * time.Second
 
+// A range has maxRangeBytes, unless the rate limit would keep its view open for longer than rangeSeconds.
+const (
+	maxRangeBytes = 1 << 30
+	rangeSeconds  = 64
+)
+
 // Remote implements Replicas over the admin service of each node.
 type Remote struct {
 	// Dial connects to a node by id. The connection is used until release is called.
 	Dial func(ctx context.Context, node string) (admin adminv1.AdminClient, release func(), err error)
 	// BytesPerSecond limits how fast each replica is read; 0 means no limit.
 	BytesPerSecond uint64
+	// RangeBytes overrides the size of a range, for tests.
+	RangeBytes uint64
+}
+
+func (c Remote) request(shard Shard, from uint32, id [16]byte) *adminv1.VerifyReplicaRequest {
+	req := &adminv1.VerifyReplicaRequest{Shard: shard.ID, Id: id[:], BytesPerSecond: c.BytesPerSecond}
+	if shard.Ranged() {
+		req.FromSlot, req.RangeBytes = from, cmp.Or(c.RangeBytes, min(c.BytesPerSecond*rangeSeconds, maxRangeBytes), maxRangeBytes)
+	}
+	return req
 }
 
 // NewID implements Replicas.
@@ -42,7 +59,7 @@ func (c Remote) Propose(ctx context.Context, shard uint64, leader string, id [16
 }
 
 // Watch implements Replicas. The connection lasts as long as ctx.
-func (c Remote) Watch(ctx context.Context, shard uint64, r Replica, id [16]byte) (Watch, error) {
+func (c Remote) Watch(ctx context.Context, shard Shard, from uint32, r Replica, id [16]byte) (Watch, error) {
 	admin, closeConn, err := c.Dial(ctx, r.NodeID)
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrNothing, err)
@@ -51,7 +68,7 @@ func (c Remote) Watch(ctx context.Context, shard uint64, r Replica, id [16]byte)
 	ctx, cancel := context.WithCancel(ctx) // given up with the connection, by the caller's context
 	silent := time.AfterFunc(answerTimeout, cancel)
 	w := &replicaWatch{}
-	w.stream, err = admin.VerifyReplica(ctx, &adminv1.VerifyReplicaRequest{Shard: shard, Id: id[:], BytesPerSecond: c.BytesPerSecond})
+	w.stream, err = admin.VerifyReplica(ctx, c.request(shard, from, id))
 	if err = wire.ErrorFromStatus(err, wire.Unsent); err == nil {
 		err = w.next()
 	}
@@ -91,6 +108,6 @@ func (w *replicaWatch) Hashed() (Taken, error) {
 	}
 	return Taken{
 		Index: w.said.GetIndex(), Hash: w.said.GetHash(), Keys: w.said.GetKeys(), Bytes: w.said.GetBytes(),
-		IndexDamaged: w.said.GetIndexDamaged(),
+		IndexDamaged: w.said.GetIndexDamaged(), Next: w.said.GetNextSlot(), End: w.said.GetEndSlot(),
 	}, nil
 }

@@ -11,6 +11,7 @@ func (r Result) Verification() *adminv1.Verification {
 	v := &adminv1.Verification{Shard: r.Shard, Index: r.Index, Different: r.Result == Different}
 	votes, majority := make(map[string]int), ""
 	for _, replica := range r.Replicas {
+		v.Bytes = max(v.Bytes, replica.Bytes)
 		if votes[replica.Hash]++; votes[replica.Hash] > len(r.Replicas)/2 {
 			majority = replica.Hash
 		}

@@ -3,9 +3,6 @@ package verify
 import (
 	"context"
 	"slices"
-	"time"
-
-	"github.com/ringfort/ringfort/internal/clock"
 )
 
 // Replica is one of those to be compared.
@@ -20,13 +17,24 @@ type Shard struct {
 	ID       uint64
 	Leader   string // node id; empty while none is known
 	Replicas []Replica
+	// From and To are the shard's slots. They are zero before cluster version 4, where a shard can
+	// only be compared as a whole.
+	From, To uint32
 }
+
+// Ranged reports whether the shard is compared in slot ranges.
+func (s Shard) Ranged() bool { return s.To > 0 }
+
+// Has reports whether a slot is known to belong to the shard.
+func (s Shard) Has(slot uint32) bool { return s.From <= slot && slot < s.To }
 
 // Taken is a replica's answer.
 type Taken struct {
 	Index             uint64
 	Hash, Keys, Bytes uint64
 	IndexDamaged      bool // says nothing about the data
+	// Next is the slot after those that were hashed, and End the slot after the shard's last.
+	Next, End uint32
 }
 
 // sameData reports whether two replicas that were taken at one index are equal.
@@ -43,9 +51,10 @@ type Cluster interface {
 
 // Replicas is the part of a Cluster that is needed to compare one shard.
 type Replicas interface {
-	// Watch has a replica wait for an id. When it returns, the replica waits;
-	// ErrNothing among its errors means that no more can be had from the node.
-	Watch(ctx context.Context, shard uint64, r Replica, id [16]byte) (Watch, error)
+	// Watch has a replica wait for an id, and then hash the range that begins at a slot, or
+	// all of a shard that is not Ranged. When it returns, the replica waits. ErrNothing among its
+	// errors means that no more can be had from the node.
+	Watch(ctx context.Context, shard Shard, from uint32, r Replica, id [16]byte) (Watch, error)
 	// Propose has a node that leads the shard write the entry.
 	Propose(ctx context.Context, shard uint64, leader string, id [16]byte) error
 	// NewID draws an id.
@@ -78,7 +87,7 @@ type Report struct {
 type Result struct {
 	Shard    uint64          `json:"shard"`
 	Result   string          `json:"result"`
-	Index    uint64          `json:"index"` // of the entry at which the replicas were taken
+	Index    uint64          `json:"index"` // of the entry at which the last range was taken
 	Attempts int             `json:"attempts"`
 	Problem  string          `json:"problem,omitempty"` // why it is incomplete
 	Replicas []ReplicaResult `json:"replicas"`
@@ -95,87 +104,6 @@ type ReplicaResult struct {
 	Problem string `json:"problem,omitempty"`
 	// IndexDamaged says that the node's key index was damaged and is being rebuilt.
 	IndexDamaged bool `json:"index_damaged,omitempty"`
-}
-
-// Replicas have firstTimeout to come to the entry once it is written. The timeout doubles
-// from round to round, up to maxTimeout, and so does the pause between them: each round
-// writes an entry to the shards that are left.
-const (
-	firstTimeout = 5 * time.Second
-	maxTimeout   = 5 * time.Minute
-	firstPause   = 250 * time.Millisecond
-	longestPause = 5 * time.Second
-)
-
-// Run verifies the shards that c names, one after the other, and those that could
-// not be completed again, until ctx ends. done hears of each shard that is settled.
-// The error says that the cluster could not be asked at all.
-func Run(ctx context.Context, c Cluster, done func(Result)) (*Report, error) {
-	shards, err := c.Shards(ctx)
-	if err != nil {
-		return nil, err
-	}
-	results := map[uint64]Result{}
-	open := shards
-	for timeout, pause := firstTimeout, firstPause; len(open) > 0; {
-		var again []Shard
-		stuck := map[uint64][]Replica{} // what only other members can improve
-		for _, shard := range open {
-			result, mayImprove := attempt(ctx, c, shard, timeout)
-			before, tried := results[shard.ID]
-			if tried && result.Result == Incomplete && ctx.Err() != nil {
-				result, result.Attempts = before, 1 // it knew more than that the time is over
-			}
-			result.Attempts += before.Attempts
-			results[shard.ID] = result
-			if result.Result == Incomplete && ctx.Err() == nil {
-				if !mayImprove {
-					stuck[shard.ID] = shard.Replicas
-				}
-				again = append(again, shard)
-				continue
-			}
-			done(result)
-		}
-		if open = again; len(open) == 0 {
-			break
-		}
-		_ = clock.Sleep(ctx, pause)
-		timeout, pause = min(2*timeout, maxTimeout), min(2*pause, longestPause)
-		open = slices.DeleteFunc(refresh(ctx, c, open), func(s Shard) bool {
-			members, is := stuck[s.ID]
-			settled := is && slices.Equal(members, s.Replicas)
-			if settled {
-				done(results[s.ID])
-			}
-			return settled
-		})
-	}
-	report := &Report{Agree: true, Complete: true, Shards: []Result{}}
-	for _, shard := range shards {
-		result := results[shard.ID]
-		report.Agree = report.Agree && result.Result != Different
-		report.Complete = report.Complete && result.complete()
-		report.Shards = append(report.Shards, result)
-	}
-	return report, nil
-}
-
-// Once makes a single attempt to compare the replicas of a shard.
-func Once(ctx context.Context, c Replicas, shard Shard) Result {
-	result, _ := attempt(ctx, c, shard, firstTimeout)
-	return result
-}
-
-// refresh looks at the shards again: leaders and members may have changed.
-func refresh(ctx context.Context, c Cluster, open []Shard) []Shard {
-	now, err := c.Shards(ctx)
-	if err != nil {
-		return open // the next attempt says what is wrong
-	}
-	return slices.DeleteFunc(now, func(s Shard) bool {
-		return !slices.ContainsFunc(open, func(o Shard) bool { return o.ID == s.ID })
-	})
 }
 
 func (r Result) complete() bool {

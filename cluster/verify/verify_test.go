@@ -60,7 +60,7 @@ func (f *fakeCluster) NewID() [16]byte {
 	return [16]byte{byte(f.ids), byte(f.ids >> 8)}
 }
 
-func (f *fakeCluster) Watch(ctx context.Context, shard uint64, r Replica, id [16]byte) (Watch, error) {
+func (f *fakeCluster) Watch(ctx context.Context, _ Shard, _ uint32, r Replica, id [16]byte) (Watch, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if r.NodeID == f.down {

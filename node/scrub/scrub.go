@@ -13,14 +13,20 @@ import (
 	"github.com/ringfort/ringfort/internal/clock"
 )
 
-// retryAfter is the longest pause between two passes. It is also how soon a shard is compared
-// again after a mismatch or an incomplete attempt.
-const retryAfter = 10 * time.Minute
+const (
+	// retryAfter is the longest pause between two sweeps. It is also how soon a shard is compared
+	// again after a mismatch or an incomplete attempt.
+	retryAfter = 10 * time.Minute
+	// rangesPerNode is how many ranges a round may queue on one node. The node still reads one at a
+	// time. With a single one, nodes would often idle because a peer of each of their shards is busy.
+	rangesPerNode = 4
+)
 
 // Candidate is a shard that can be compared now.
 type Candidate struct {
 	verify.Shard
-	Last *adminv1.Verification // nil if it has never been compared
+	Last *adminv1.Verification     // nil if it has never been compared
+	Pass *adminv1.VerificationPass // nil if none is under way
 }
 
 // Catalog lists shards and stores their results.
@@ -28,8 +34,9 @@ type Catalog interface {
 	// Candidates lists the shards that have a leader and several replicas or a key index, and whose
 	// replicas all run. It returns none unless this node leads the system shard.
 	Candidates(context.Context) []Candidate
-	// Record stores results.
-	Record(context.Context, ...*adminv1.Verification) error
+	// Record stores results and the progress of unfinished passes. A result ends the pass of its
+	// shard, unless that is among them.
+	Record(context.Context, []*adminv1.Verification, []*adminv1.VerificationPass) error
 }
 
 // Scrubber runs the comparisons. All fields are required.
@@ -37,6 +44,7 @@ type Scrubber struct {
 	Catalog  Catalog
 	Replicas verify.Replicas
 	Interval time.Duration // between two comparisons of a shard; 0 disables them
+	Rate     uint64        // the bytes per second that Replicas reads on a node; 0 means no limit
 	Now      func() time.Time
 	Logger   *slog.Logger
 }
@@ -44,58 +52,125 @@ type Scrubber struct {
 // Run compares the shards that are due until ctx ends.
 func (s Scrubber) Run(ctx context.Context) {
 	for s.Interval > 0 && clock.Sleep(ctx, min(s.Interval, retryAfter)) == nil {
-		s.pass(ctx)
+		s.sweep(ctx)
 	}
 }
 
-// pass attempts each shard that is due once.
-func (s Scrubber) pass(ctx context.Context) {
-	attempted := make(map[uint64]bool)
+// sweep runs rounds until no shard is due, except for those that have just ended or failed.
+func (s Scrubber) sweep(ctx context.Context) {
+	stopped := make(map[uint64]time.Time)
+	var warned time.Time
 	for ctx.Err() == nil {
-		due := slices.DeleteFunc(s.Catalog.Candidates(ctx), func(c Candidate) bool { return attempted[c.ID] || !s.due(c) })
+		all := s.Catalog.Candidates(ctx)
+		due := slices.DeleteFunc(slices.Clone(all), func(c Candidate) bool {
+			return s.Now().Sub(stopped[c.ID]).Abs() < retryAfter || !s.due(c)
+		})
 		if len(due) == 0 {
 			return
 		}
-		var running sync.WaitGroup
-		for _, shard := range nextBatch(due) {
-			attempted[shard.ID] = true
-			running.Go(func() { s.compare(ctx, shard) })
+		if s.Now().Sub(warned).Abs() >= time.Hour {
+			s.warnIfTooSlow(all)
+			warned = s.Now()
 		}
-		running.Wait()
+		for _, shard := range s.round(ctx, nextBatch(due)) {
+			stopped[shard] = s.Now()
+		}
 	}
 }
 
 func (s Scrubber) due(c Candidate) bool {
 	// Abs keeps a result that a wrong clock dated far ahead from postponing the shard forever.
-	age := s.Now().Sub(time.UnixMicro(int64(c.Last.GetUnixUs()))).Abs()
-	return c.Last == nil || c.Last.GetDifferent() || age >= s.Interval
+	age := s.Now().Sub(time.UnixMicro(int64(began(c.Last)))).Abs()
+	return c.Last == nil || c.Pass != nil || c.Last.GetDifferent() || age >= s.Interval
 }
 
-// nextBatch picks the shards with the oldest results such that no two share a node.
-func nextBatch(due []Candidate) (batch []verify.Shard) {
-	slices.SortStableFunc(due, func(a, b Candidate) int { return cmp.Compare(a.Last.GetUnixUs(), b.Last.GetUnixUs()) })
-	busy := make(map[string]bool)
+// began dates a result by its first range, so that the hours of a pass do not add to the interval.
+func began(v *adminv1.Verification) uint64 { return cmp.Or(v.GetBeganUnixUs(), v.GetUnixUs()) }
+
+// warnIfTooSlow reports the fullest node if it cannot read its replicas within the interval.
+func (s Scrubber) warnIfTooSlow(all []Candidate) {
+	bytes, fullest := make(map[string]uint64), ""
+	for _, c := range all {
+		for _, r := range c.Replicas {
+			if bytes[r.NodeID] += c.Last.GetBytes(); bytes[r.NodeID] > bytes[fullest] {
+				fullest = r.NodeID
+			}
+		}
+	}
+	if needed := uint64(float64(bytes[fullest]) / s.Interval.Seconds()); s.Rate > 0 && needed > s.Rate {
+		s.Logger.Warn("background verification cannot finish within --verify-interval; raise --verify-rate or the interval",
+			"node", fullest, "bytes", bytes[fullest], "bytes_per_second", s.Rate, "needed_bytes_per_second", needed)
+	}
+}
+
+// nextBatch picks the shards with the oldest results such that no node has too many of them.
+func nextBatch(due []Candidate) (batch []Candidate) {
+	slices.SortStableFunc(due, func(a, b Candidate) int { return cmp.Compare(began(a.Last), began(b.Last)) })
+	queued := make(map[string]int)
 	for _, c := range due {
-		if slices.ContainsFunc(c.Replicas, func(r verify.Replica) bool { return busy[r.NodeID] }) {
+		weight := 1
+		if !c.Ranged() { // its view lasts long, and earlier releases ignore the rate while others wait
+			weight = rangesPerNode
+		}
+		if slices.ContainsFunc(c.Replicas, func(r verify.Replica) bool { return queued[r.NodeID]+weight > rangesPerNode }) {
 			continue
 		}
 		for _, r := range c.Replicas {
-			busy[r.NodeID] = true
+			queued[r.NodeID] += weight
 		}
-		batch = append(batch, c.Shard)
+		batch = append(batch, c)
 	}
 	return batch
 }
 
-func (s Scrubber) compare(ctx context.Context, shard verify.Shard) {
-	result := verify.Once(ctx, s.Replicas, shard)
-	switch v := result.Verification(); {
-	case ctx.Err() != nil:
-	case v == nil:
-		s.Logger.Warn("the replicas of a shard could not be compared; retrying later", "shard", shard.ID, "problem", result.Problem, "replicas", result.Replicas)
-	default:
-		if err := s.Catalog.Record(ctx, v); err != nil {
-			s.Logger.Warn("the result of a comparison was not recorded; retrying later", "shard", shard.ID, "result", result.Result, "error", err)
+// round compares one range of each shard and records all outcomes in one write. It returns the
+// shards that must not continue at once.
+func (s Scrubber) round(ctx context.Context, batch []Candidate) (stopped []uint64) {
+	results, passes := make([]*adminv1.Verification, len(batch)), make([]*adminv1.VerificationPass, len(batch))
+	var running sync.WaitGroup
+	for i, c := range batch {
+		running.Go(func() { results[i], passes[i] = s.compare(ctx, c) })
+	}
+	running.Wait()
+	if ctx.Err() != nil {
+		return nil
+	}
+	err := s.Catalog.Record(ctx, present(results), present(passes))
+	if err != nil {
+		s.Logger.Warn("the results of comparisons were not recorded; retrying later", "error", err)
+	}
+	for i, c := range batch {
+		if err != nil || passes[i] == nil {
+			stopped = append(stopped, c.ID)
 		}
 	}
+	return stopped
+}
+
+func present[T any](all []*T) []*T {
+	return slices.DeleteFunc(slices.Clone(all), func(v *T) bool { return v == nil })
+}
+
+// compare takes a shard's pass one range further. There is a result after the last range, or as
+// soon as replicas differ.
+func (s Scrubber) compare(ctx context.Context, c Candidate) (v *adminv1.Verification, progress *adminv1.VerificationPass) {
+	since := uint64(s.Now().UnixMicro())
+	pass, resumed := verify.Resume(c.Shard, c.Pass)
+	if resumed {
+		since = c.Pass.GetBeganUnixUs()
+	}
+	result, advanced := pass.Step(ctx, s.Replicas, c.Shard)
+	if v = result.Verification(); v != nil {
+		v.BeganUnixUs = since
+	}
+	if advanced {
+		progress = pass.Progress()
+	}
+	switch {
+	case progress != nil:
+		progress.Shard, progress.BeganUnixUs = c.ID, since
+	case v == nil && ctx.Err() == nil:
+		s.Logger.Warn("the replicas of a shard could not be compared; retrying later", "shard", c.ID, "problem", result.Problem, "replicas", result.Replicas)
+	}
+	return v, progress
 }

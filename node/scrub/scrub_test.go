@@ -30,6 +30,14 @@ func TestABatchReadsOneReplicaPerNodeOldestFirst(t *testing.T) {
 	}
 }
 
+func TestABatchQueuesABoundedNumberOfRangesPerNode(t *testing.T) {
+	c := candidate(2, "abc", time.Time{})
+	c.To = 1
+	if batch := nextBatch(slices.Repeat([]Candidate{c}, 2*rangesPerNode)); len(batch) != rangesPerNode {
+		t.Errorf("got %d ranges, want %d", len(batch), rangesPerNode)
+	}
+}
+
 func TestWhichShardsAreDue(t *testing.T) {
 	now := time.Unix(1e9, 0)
 	s := Scrubber{Interval: time.Hour, Now: func() time.Time { return now }}

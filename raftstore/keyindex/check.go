@@ -7,17 +7,28 @@ import (
 	"github.com/ringfort/ringfort/raftstore/statedb"
 )
 
+// The keys of a slot are spread over the whole index, so each lookup costs a random read once the
+// index exceeds the cache. A check may therefore read only freeBytes from disk, and one more byte
+// for every dataPerByte bytes that its caller reads.
+const (
+	freeBytes   = 16 << 20
+	dataPerByte = 8
+)
+
 // Check tests IX1 in one snapshot of the database, for the keys that its caller reads there anyway.
+// It tests all of them while the index is cached or small, and an evenly spread sample otherwise.
 type Check struct {
 	it      *pebble.Iterator // one view of the record and the entries, even if they are excised
 	covered Slots
 	entry   []byte
 	err     error
+
+	allowed, spent uint64 // bytes from disk
 }
 
 // NewCheck begins a check. The caller closes it before the snapshot.
 func NewCheck(view *pebble.Snapshot) *Check {
-	c := new(Check)
+	c := &Check{allowed: freeBytes}
 	from, to := Bounds()
 	if c.it, c.err = view.NewIter(&pebble.IterOptions{LowerBound: from, UpperBound: to}); c.err == nil {
 		c.covered, c.err = Covered(statedb.ReadIter(c.it))
@@ -26,13 +37,16 @@ func NewCheck(view *pebble.Snapshot) *Check {
 }
 
 // Key looks up the entry of a database key, if the key must have one.
-func (c *Check) Key(k []byte) {
+func (c *Check) Key(k []byte, valueBytes int) {
+	c.allowed += uint64(len(k)+valueBytes) / dataPerByte
 	slot, userKey, ok := indexed(k)
-	if !ok || c.err != nil || !c.covered.Has(slot) {
+	if !ok || c.err != nil || !c.covered.Has(slot) || c.spent > c.allowed {
 		return
 	}
 	c.entry = Key(c.entry[:0], userKey)
-	if c.it.SeekPrefixGE(c.entry) {
+	found := c.it.SeekPrefixGE(c.entry)
+	stats := c.it.Stats().InternalStats
+	if c.spent = stats.BlockBytes - stats.BlockBytesInCache; found {
 		return
 	}
 	if c.err = c.it.Error(); c.err == nil { // the message leaves out the key, which is user data

@@ -319,7 +319,7 @@ func TestACheckFindsAMissingEntryAndARebuildRestoresIt(t *testing.T) {
 			defer view.Close()
 			c := NewCheck(view)
 			for _, key := range keys {
-				c.Key(dataKey(key))
+				c.Key(dataKey(key), 0)
 			}
 			return c.Close()
 		}
@@ -337,6 +337,30 @@ func TestACheckFindsAMissingEntryAndARebuildRestoresIt(t *testing.T) {
 		n.settle()
 		if damage := check(); damage != nil || !n.Covers(low) || n.Rebuilds() != 1 {
 			t.Errorf("after %d rebuilds, the slots are covered: %t, with the damage %v", n.Rebuilds(), n.Covers(low), damage)
+		}
+	})
+}
+
+func TestACheckBeyondTheCacheSamplesKeysWithinItsBudget(t *testing.T) {
+	onNode(t, func(t *testing.T, n *node) {
+		n.Enable()
+		keys := keysIn(low, "k", 10)
+		n.put(keys...)
+		n.settle()
+		n.must(n.db.Delete(Key(nil, []byte(keys[3])), pebble.NoSync))
+		n.must(n.db.Flush())
+		view := n.db.NewSnapshot()
+		defer view.Close()
+		c := NewCheck(view)
+		if c.Key(dataKey(keys[0]), 0); c.spent == 0 {
+			t.Error("the check did not count the blocks that it read from disk")
+		}
+		c.allowed = 0
+		if c.Key(dataKey(keys[3]), 0); c.err != nil {
+			t.Error("a key was looked up although the budget was spent")
+		}
+		if c.Key(dataKey(keys[3]), int(c.spent*dataPerByte)); c.Close() == nil {
+			t.Error("reading more data did not resume the lookups")
 		}
 	})
 }

@@ -14,6 +14,7 @@ import (
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/cluster/verify"
 	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/shardmap"
 )
 
 // verifyTimeout is how long a verification may take unless --timeout says
@@ -184,6 +185,8 @@ type verifiedCluster struct {
 	only []uint // shards; all if empty
 	id   string // of the cluster, once asked
 
+	chosen []verify.Shard // the shards that only named when the cluster was first asked
+
 	addresses map[string]string // by node id, as last shown; read-only between calls of Shards
 }
 
@@ -207,10 +210,13 @@ func (c *verifiedCluster) Shards(ctx context.Context) ([]verify.Shard, error) {
 	}
 	var shards []verify.Shard
 	for _, s := range status.Shards {
-		if len(c.only) > 0 && !slices.Contains(c.only, uint(s.ID)) {
+		shard := verify.Shard{ID: s.ID}
+		if status.Level >= shardmap.RangeLevel {
+			shard.From, shard.To = s.From, s.To
+		}
+		if !c.wants(shard) {
 			continue
 		}
-		shard := verify.Shard{ID: s.ID}
 		if s.Leader != nil && s.Ready {
 			shard.Leader = s.Leader.ID
 		}
@@ -220,7 +226,7 @@ func (c *verifiedCluster) Shards(ctx context.Context) ([]verify.Shard, error) {
 		shards = append(shards, shard)
 	}
 	for _, id := range c.only {
-		if !slices.ContainsFunc(shards, func(s verify.Shard) bool { return s.ID == uint64(id) }) {
+		if c.chosen == nil && !slices.ContainsFunc(shards, func(s verify.Shard) bool { return s.ID == uint64(id) }) {
 			return nil, &commandError{code: exitNotFound, err: fmt.Errorf("the cluster has no shard %d", id),
 				hint: "kvctl cluster shards lists the shards"}
 		}
@@ -228,5 +234,14 @@ func (c *verifiedCluster) Shards(ctx context.Context) ([]verify.Shard, error) {
 	if len(shards) == 0 {
 		return nil, kverr.New(kverr.NotInitialized, "the cluster has no shards yet")
 	}
+	if c.chosen == nil {
+		c.chosen = shards
+	}
 	return shards, nil
+}
+
+// wants reports whether a shard was asked for, or has received slots from one that was.
+func (c *verifiedCluster) wants(shard verify.Shard) bool {
+	return len(c.only) == 0 || slices.Contains(c.only, uint(shard.ID)) ||
+		slices.ContainsFunc(c.chosen, func(s verify.Shard) bool { return s.From < shard.To && shard.From < s.To })
 }
