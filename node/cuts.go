@@ -72,7 +72,7 @@ func (n *Node) createCut(ctx context.Context, limit time.Duration) (cut *adminv1
 	if err == nil {
 		system, err = n.confirmAll(ctx, id, parts)
 	}
-	cut = &adminv1.CreateCutResponse{Cut: id[:], ClusterId: n.clusterID(), UnixUs: moment}
+	cut = &adminv1.CreateCutResponse{Cut: id[:], ClusterId: n.clusterID(), UnixUs: moment, SlotRanges: n.maps.Map().Level() >= shardmap.RangeLevel}
 	if table := system.GetAccess(); table != nil {
 		cut.Access, err = proto.Marshal(table)
 	}
@@ -290,7 +290,15 @@ func (s adminService) ReadCut(ctx context.Context, req *adminv1.ReadCutRequest) 
 	case shardmap.SystemShard: // CreateCut returns the part of it that a backup needs
 		return nil, kverr.New(kverr.Invalid, "the system shard is not included in backups")
 	}
-	page, err := store.ReadCut(ctx, id, shardmap.ShardID(req.GetShard()), req.GetAfter(), cutPage)
+	if req.GetRelease() {
+		store.ReleaseCut(id, shardmap.ShardID(req.GetShard()))
+		return &adminv1.ReadCutResponse{}, nil
+	}
+	if max(req.GetFrom(), req.GetTo()) > shardmap.Slots {
+		return nil, kverr.New(kverr.Invalid, "invalid slot range [%d,%d)", req.GetFrom(), req.GetTo())
+	}
+	slots := shardmap.Arc{From: shardmap.Slot(req.GetFrom()), To: shardmap.Slot(req.GetTo())}
+	page, err := store.ReadCut(ctx, id, shardmap.ShardID(req.GetShard()), slots, req.GetAfter(), cutPage)
 	if err != nil {
 		return nil, err
 	}
@@ -369,9 +377,10 @@ func (s peerService) ConfirmCut(ctx context.Context, req *peerv1.ConfirmCutReque
 
 // readSystemCut returns the access table and the restore in progress, as of a cut.
 func readSystemCut(ctx context.Context, store *raftstore.Store, id raftstore.CutID) (*peerv1.ConfirmCutResponse, error) {
+	defer store.ReleaseCut(id, shardmap.SystemShard)
 	resp := &peerv1.ConfirmCutResponse{Access: &adminv1.AccessTable{}}
 	for after := []byte(nil); ; {
-		page, err := store.ReadCut(ctx, id, shardmap.SystemShard, after, cutPage)
+		page, err := store.ReadCut(ctx, id, shardmap.SystemShard, shardmap.SystemArc, after, cutPage)
 		if err != nil {
 			return nil, err
 		}

@@ -1,6 +1,7 @@
 package raftstore
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -47,9 +48,10 @@ type cut struct {
 	// dropping is full while holds are dropped. That may wait for the disk, so mu is not held meanwhile.
 	dropping chan struct{}
 
-	mu    sync.RWMutex // held by readers
-	holds []*hold      // nil once it is over
-	idle  *time.Timer  // ends it
+	mu       sync.RWMutex       // held by readers
+	holds    []*hold            // nil once it is over
+	released []shardmap.ShardID // among the holds, but without a view
+	idle     *time.Timer        // ends it
 }
 
 // cuts has the one cut that a node may have.
@@ -137,7 +139,8 @@ func (cs *cuts) find(id CutID) (*cut, error) {
 	return c, nil
 }
 
-var errCutOver = kverr.New(kverr.Unavailable, "the backup snapshot was released: it was not read for %s, or the node restarted or ran low on disk space; start a new backup", cutIdle)
+var errCutOver = kverr.New(kverr.Unavailable, "the backup snapshot was released: it was not read for %s, it reached the age limit of %d hours, "+
+	"or the node restarted or ran low on disk space; start a new backup", cutIdle, cutAge/time.Hour)
 
 // ConfirmCut lets the writes go on, and gives up all shards but those named. Without an error these are
 // as they were at the moment of the call: all that had been acknowledged is there. With one the cut is
@@ -209,8 +212,41 @@ func (s *Store) KeepCut(id CutID) error {
 	return err
 }
 
-// ReadCut returns the next part of a shard of a confirmed cut.
-func (s *Store) ReadCut(ctx context.Context, id CutID, shard shardmap.ShardID, after []byte, b scan.Bounds) (p scan.Page, err error) {
+// ReleaseCut closes the view of a shard that has been read. The cut lasts on without any views, so
+// that it still excludes other backups.
+func (s *Store) ReleaseCut(id CutID, shard shardmap.ShardID) {
+	c, err := s.cuts.find(id)
+	if err != nil {
+		return
+	}
+	c.dropping <- struct{}{}
+	defer func() { <-c.dropping }()
+	if h := c.markReleased(shard); h != nil {
+		h.drop()
+	}
+}
+
+func (c *cut) markReleased(shard shardmap.ShardID) *hold {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	h := c.holdOf(shard)
+	if h != nil {
+		c.released = append(c.released, shard)
+	}
+	return h
+}
+
+// holdOf returns nil unless the cut has a view of the shard. The caller holds mu.
+func (c *cut) holdOf(shard shardmap.ShardID) *hold {
+	i := slices.IndexFunc(c.holds, func(h *hold) bool { return h.group.shard == shard })
+	if i < 0 || slices.Contains(c.released, shard) {
+		return nil
+	}
+	return c.holds[i]
+}
+
+// ReadCut returns the next part of some slots of a shard of a confirmed cut. The zero Arc selects all.
+func (s *Store) ReadCut(ctx context.Context, id CutID, shard shardmap.ShardID, slots shardmap.Arc, after []byte, b scan.Bounds) (p scan.Page, err error) {
 	c, err := s.cuts.find(id)
 	if err != nil {
 		return p, err
@@ -230,15 +266,18 @@ func (s *Store) ReadCut(ctx context.Context, id CutID, shard shardmap.ShardID, a
 	}
 	c.mu.RLock()
 	defer c.mu.RUnlock()
-	i := slices.IndexFunc(c.holds, func(h *hold) bool { return h.group.shard == shard })
+	h := c.holdOf(shard)
 	switch {
 	case c.holds == nil:
 		return p, errCutOver
-	case i < 0:
+	case h == nil:
 		return p, kverr.New(kverr.Invalid, "shard %d is not in this node's part of the backup", shard)
 	}
-	view := c.holds[i].view
-	spec := scan.Spec{Shard: shard, Slots: view.Arc(), After: after}
+	view := h.view
+	spec := scan.Spec{Shard: shard, Slots: cmp.Or(slots, view.Arc()), After: after}
+	if spec.Slots.From < view.Arc().From || spec.Slots.To > view.Arc().To {
+		return p, kverr.New(kverr.Invalid, "shard %d has slots %s in the backup, which do not include %s", shard, view.Arc(), slots)
+	}
 	if err := spec.Validate(); err != nil {
 		return p, err
 	}

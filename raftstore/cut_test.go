@@ -28,7 +28,7 @@ func readCut(t *testing.T, n *testNode, id CutID, shard shardmap.ShardID) (map[s
 	keys := make(map[string]string)
 	var after []byte
 	for {
-		p, err := n.store.ReadCut(t.Context(), id, shard, after, scan.Bounds{Items: 3, Bytes: 1 << 20, Steps: 1000})
+		p, err := n.store.ReadCut(t.Context(), id, shard, shardmap.Arc{}, after, scan.Bounds{Items: 3, Bytes: 1 << 20, Steps: 1000})
 		if err != nil {
 			return nil, err
 		}
@@ -40,6 +40,38 @@ func readCut(t *testing.T, n *testNode, id CutID, shard shardmap.ShardID) (map[s
 		}
 		after = p.Last
 	}
+}
+
+func TestACutIsReadBySlotRangeUntilItsShardIsReleased(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newTestCluster(t, 1)
+		c.create(record(2, wholeRing, 1))
+		g, n, id := c.leader(2), c.nodes[nodeID(1)], CutID{1}
+		mustPut(t, g, keyIn(lowerHalf), "lower")
+		mustPut(t, g, keyIn(upperHalf), "upper")
+		holdAll(t, n, id, time.Second)
+		if err := n.store.ConfirmCut(t.Context(), id, []shardmap.ShardID{2}); err != nil {
+			t.Fatal(err)
+		}
+		read := func(slots shardmap.Arc) (scan.Page, error) {
+			return n.store.ReadCut(t.Context(), id, 2, slots, nil, scan.Bounds{Items: 3, Bytes: 1 << 20, Steps: 1000})
+		}
+		for _, slots := range []shardmap.Arc{lowerHalf, upperHalf} {
+			if p, err := read(slots); err != nil || !p.Done || len(p.Items) != 1 || string(p.Items[0].Key) != keyIn(slots) {
+				t.Errorf("slots %s: %+v, %v", slots, p, err)
+			}
+		}
+		if _, err := read(shardmap.SystemArc); !errors.Is(err, kverr.Invalid) {
+			t.Errorf("slots of another shard: %v", err)
+		}
+		n.store.ReleaseCut(id, 2)
+		if _, err := read(lowerHalf); !errors.Is(err, kverr.Invalid) {
+			t.Errorf("after the release: %v", err)
+		}
+		if _, err := n.store.HoldCut(t.Context(), CutID{2}, time.Second); !errors.Is(err, kverr.Conflict) || n.store.KeepCut(id) != nil {
+			t.Errorf("the cut did not outlast its last view: %v", err)
+		}
+	})
 }
 
 // Writes rest until the cut is confirmed, and it has those from before only, whatever becomes of

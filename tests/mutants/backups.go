@@ -1,6 +1,7 @@
 package mutants
 
-// backups: what makes a backup one moment of all shards (ADR 0010).
+// backups: what makes a backup one moment of all shards (ADR 0010), and what makes the slot
+// ranges of a backup or a verification add up to a shard (ADR 0036).
 var backups = []Mutant{
 	{
 		Name: "cut-not-confirmed",
@@ -21,5 +22,47 @@ var backups = []Mutant{
 			New:  "if committed < h.view.Applied().Index {",
 		}},
 		Suite: []string{"cuts"},
+	},
+	{
+		Name:  "backup-loses-a-range",
+		Bug:   "A backup lists the packs of only the last range of each shard (BK1).",
+		Edits: []Edit{{File: "cmd/kvctl/internal/backup/ranges.go", Old: "append(whole.Packs, part.Packs...)", New: "part.Packs"}},
+		Suite: []string{"backup-ranges"},
+	},
+	{
+		Name:  "prune-guesses-at-a-lost-index",
+		Bug:   "Prune removes the packs of an index that is only temporarily unreadable (BK2).",
+		Edits: []Edit{{File: "cmd/kvctl/internal/backup/prune.go", Old: "if isDamage(err) {\n\t\t\t\treturn nil", New: "if isDamage(err) {\n\t\t\t\tcontinue"}},
+		Suite: []string{"backup-ranges"},
+	},
+	{
+		Name:  "prune-trusts-indexes",
+		Bug:   "Prune keeps a large backup that lacks packs instead of an intact one (BK2).",
+		Edits: []Edit{{File: "cmd/kvctl/internal/backup/prune.go", Old: "c.Inspect(ctx, c.indexesExcept(nil))", New: "c.Inspect(ctx, nil)"}},
+		Suite: []string{"backup-ranges"},
+	},
+	{
+		Name:  "verification-skips-a-slot",
+		Bug:   "Each range of a verification begins one slot after the end of the previous one (VR1).",
+		Edits: []Edit{{File: "raftstore/state/digest.go", Old: "return d, next, nil", New: "return d, min(next+1, arc.To), nil"}},
+		Suite: []string{"verify-ranges"},
+	},
+	{
+		Name:  "verification-forgets-a-range",
+		Bug:   "A later range replaces the digest of the earlier ones, and hides their difference (VR1).",
+		Edits: []Edit{{File: "cluster/verify/pass.go", Old: "AppendUint64(nil, t.Hash)", New: "AppendUint64(nil, 0)"}},
+		Suite: []string{"verify-passes"},
+	},
+	{
+		Name:  "verification-ends-early",
+		Bug:   "A shard is reported as equal although its last ranges were not compared (VR1).",
+		Edits: []Edit{{File: "cluster/verify/pass.go", Old: "return r.lacking(p.next)", New: "return r"}},
+		Suite: []string{"verify-passes"},
+	},
+	{
+		Name:  "verification-misses-a-split",
+		Bug:   "The slots that a split moves away during a verification are never compared (VR1).",
+		Edits: []Edit{{File: "cluster/verify/run.go", Old: "slots = append(slots, slot)", New: "_ = slots"}},
+		Suite: []string{"verify-passes"},
 	},
 }

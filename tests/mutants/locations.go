@@ -23,7 +23,7 @@ var locations = []Mutant{
 	{
 		Name:  "archived-pack-reused",
 		Bug:   "A new backup refers to packs in cold storage.",
-		Edits: []Edit{{File: "cmd/kvctl/internal/backup/create.go", Old: "!o.Archived && ", New: ""}},
+		Edits: []Edit{{File: "cmd/kvctl/internal/backup/shelf.go", Old: "!o.Archived && ", New: ""}},
 		Suite: []string{"backup-model"},
 	},
 	{

@@ -157,18 +157,24 @@ func (c *cutter) cut() (found map[string]string, after progress, err error) {
 	}
 	found = make(map[string]string)
 	for _, shard := range made.GetShards() {
-		if err := c.read(ctx, made.GetCut(), shard, found); err != nil {
-			return nil, after, err
+		bounds := []uint32{shard.GetFrom(), (shard.GetFrom() + shard.GetTo()) / 2, shard.GetTo()}
+		if !made.GetSlotRanges() || bounds[0] == bounds[1] {
+			bounds = []uint32{0, 0} // the whole shard
+		}
+		for i := range bounds[1:] {
+			req := &adminv1.ReadCutRequest{Cut: made.GetCut(), Shard: shard.GetShard(), From: bounds[i], To: bounds[i+1]}
+			if err := c.read(ctx, shard.GetNodeId(), req, found); err != nil {
+				return nil, after, err
+			}
 		}
 	}
 	_, err = adminv1.NewAdminClient(conn).EndCut(ctx, &adminv1.EndCutRequest{Cut: made.GetCut()})
 	return found, after, err
 }
 
-func (c *cutter) read(ctx context.Context, cut []byte, shard *adminv1.CutShard, into map[string]string) (err error) {
-	conn := c.s.cluster.Conn(slices.Index(c.s.ids, shardmap.NodeID(shard.GetNodeId())))
+func (c *cutter) read(ctx context.Context, node string, req *adminv1.ReadCutRequest, into map[string]string) (err error) {
+	conn := c.s.cluster.Conn(slices.Index(c.s.ids, shardmap.NodeID(node)))
 	defer func() { err = errors.Join(err, conn.Close()) }()
-	req := &adminv1.ReadCutRequest{Cut: cut, Shard: shard.GetShard()}
 	for {
 		page, err := adminv1.NewAdminClient(conn).ReadCut(ctx, req)
 		if err != nil {

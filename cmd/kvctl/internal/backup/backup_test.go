@@ -107,6 +107,8 @@ func (m *memory) Read(_ context.Context, _ []byte, of *adminv1.CutShard, after [
 	return resp, nil
 }
 
+func (*memory) Release(context.Context, []byte, *adminv1.CutShard) {}
+
 func (m *memory) End([]byte) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -167,5 +167,14 @@ func (c *Catalog) Packs(of []Entry) []Pack {
 
 // Read compares packs with their checksums. Later calls of Entry and Entries report the corrupt ones.
 func (c *Catalog) Read(ctx context.Context, packs []Pack, progress func(int)) error {
-	return c.packs.compare(ctx, c.from, packs, progress)
+	if err := c.packs.compare(ctx, c.from, packs, progress); err != nil {
+		return err
+	}
+	return c.packs.inspect(ctx, c.from, packs, true, progress)
+}
+
+// Inspect lists the slot directories that some packs lead to. Until then, Entry and Entries judge a
+// backup of indexedFormat by its indexes alone.
+func (c *Catalog) Inspect(ctx context.Context, packs []Pack) error {
+	return c.packs.inspect(ctx, c.from, packs, false, nil)
 }

@@ -5,13 +5,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
-	"github.com/klauspost/compress/zstd"
-	"golang.org/x/sync/errgroup"
 	"golang.org/x/time/rate"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
@@ -21,22 +20,24 @@ import (
 type Cluster interface {
 	// Cut keeps the cluster as it is at one moment.
 	Cut(context.Context) (*adminv1.CreateCutResponse, error)
-	// Read returns the next records of a shard. Without a shard's id its node only goes on keeping it.
+	// Read returns the next records of a shard, whose slots may be narrowed if the cut has SlotRanges.
+	// Without a shard's id its node only goes on keeping it.
 	Read(ctx context.Context, cut []byte, of *adminv1.CutShard, after []byte) (*adminv1.ReadCutResponse, error)
+	// Release tries to free one shard of a cut that has SlotRanges.
+	Release(ctx context.Context, cut []byte, of *adminv1.CutShard)
 	// End gives the cut up.
 	End(cut []byte)
 }
 
 const (
-	// shardsAtOnce are read at a time; each may have two packs in memory.
-	shardsAtOnce = 4
-	// keepEvery is how often nodes hear that their part is still needed, which they give up after a minute.
-	keepEvery = 15 * time.Second
-	// reusable is how young a pack must be that no backup names, to become part of one. Prune leaves
-	// those alone that are younger than orphanAge: longer than that and the longest backup.
-	reusable  = 12 * time.Hour
-	orphanAge = 48 * time.Hour
+	// flatBytes is the size of a cluster above which its backups have indexes.
+	flatBytes = 1 << 40
+	// cutAge is how long nodes keep a cut.
+	cutAge = 24 * time.Hour
 )
+
+// errNeedsIndexes means that the data is far larger than the nodes estimated, because it compresses well.
+var errNeedsIndexes = errors.New("the backup has too many packs for one manifest")
 
 // Options of Create.
 type Options struct {
@@ -52,8 +53,14 @@ type Options struct {
 	// Progress hears of bytes that were read.
 	Progress func(int)
 
-	packBytes int      // another size of packs, for tests
-	keyring   *keyring // set by Follow, whose backups and changes share their key
+	packBytes             int      // another size of packs, for tests
+	rangeBytes, flatBytes uint64   // likewise
+	keyring               *keyring // set by Follow, whose backups and changes share their key
+}
+
+// maxFlatPacks is how many packs a manifest may name itself. They fit in maxManifestBytes.
+func (o Options) maxFlatPacks() int64 {
+	return 3 * int64(cmp.Or(o.flatBytes, flatBytes)) / int64(cmp.Or(o.packBytes, packBytes))
 }
 
 func (o Options) note(format string, args ...any) {
@@ -70,63 +77,76 @@ type Created struct {
 
 // Create backs a cluster up.
 func Create(ctx context.Context, cluster Cluster, to Storage, o Options) (*Created, error) {
-	c := &creation{cluster: cluster, to: to, options: o, limit: rate.NewLimiter(rate.Inf, 0)}
-	if o.Rate > 0 {
-		c.limit = rate.NewLimiter(rate.Limit(o.Rate), int(min(o.Rate, 1<<20)))
+	made, err := (&creation{cluster: cluster, to: to, options: o}).run(ctx)
+	if errors.Is(err, errNeedsIndexes) {
+		o.note("%v; starting again in the format for large backups", err)
+		return (&creation{cluster: cluster, to: to, options: o, indexed: true}).run(ctx)
 	}
-	var err error
-	if c.stored, err = to.List(ctx, packPrefix); err != nil {
-		return nil, err
-	}
-	cut, err := cluster.Cut(ctx)
-	if err != nil {
-		return nil, err
-	}
-	defer cluster.End(cut.GetCut())
-	m := &Manifest{
-		Format: manifestFormat, Time: time.UnixMicro(int64(cut.GetUnixUs())).UTC(), ClusterID: cut.GetClusterId(),
-		Ranges: make([]Range, len(cut.GetShards())),
-	}
-	if err := c.readAll(ctx, cut, m); err != nil {
-		return nil, err
-	}
-	m.ToKey = c.key.toKey
-	if m.Access, err = storeAccess(cut, c.key); err != nil {
-		return nil, err
-	}
-	if err := errors.Join(m.covers(), m.Verify(ctx, to, false, func(int) {})); err != nil {
-		return nil, fmt.Errorf("the new backup failed verification: %w", err)
-	}
-	if err := m.write(ctx, to); err != nil {
-		return nil, err
-	}
-	if c.key.encrypts() {
-		c.dropReceipts(ctx)
-	}
-	return &Created{m, c.written.Load()}, nil
+	return made, err
 }
 
 // creation is a backup under way.
 type creation struct {
-	cluster  Cluster
-	to       Storage
-	options  Options
-	limit    *rate.Limiter
-	key      recipients
-	stored   []Object
-	before   *Manifest            // the cluster's newest; nil if there is none, or it is for another key
-	there    map[string]int64     // packs that need not be written, and their lengths
-	old      map[string]time.Time // the others, and when they were written
-	same     map[string]Pack      // of the backup before and of receipts, by Pack.Of
-	receipts string               // how their names begin
-	written  atomic.Int64
+	cluster Cluster
+	to      Storage
+	options Options
+	limit   *rate.Limiter
+	cut     *adminv1.CreateCutResponse
+
+	// Set by lookBack.
+	key     recipients
+	indexed bool              // the backup has indexedFormat
+	before  *Manifest         // the cluster's newest; nil if there is none, or it is for another key
+	indexes map[uint32][]Pack // of before
+	root    *shelf
+
+	packs, written atomic.Int64
+}
+
+// run takes a cut and stores it, while the nodes are told to keep their parts.
+func (c *creation) run(ctx context.Context) (*Created, error) {
+	c.limit = rate.NewLimiter(rate.Inf, 0)
+	if perSecond := c.options.Rate; perSecond > 0 {
+		c.limit = rate.NewLimiter(rate.Limit(perSecond), int(min(perSecond, 1<<20)))
+	}
+	listed, err := c.to.List(ctx, packPrefix)
+	if err != nil {
+		return nil, err
+	}
+	if c.cut, err = c.cluster.Cut(ctx); err != nil {
+		return nil, err
+	}
+	defer c.cluster.End(c.cut.GetCut())
+	ctx, cancel := context.WithCancelCause(ctx)
+	var keeping sync.WaitGroup
+	defer keeping.Wait()
+	defer cancel(nil)
+	nodes := sourcesOf(c.cut)
+	for _, node := range nodes {
+		keeping.Go(func() {
+			if err := c.keep(ctx, node); err != nil {
+				cancel(err)
+			}
+		})
+	}
+	m := &Manifest{Time: time.UnixMicro(int64(c.cut.GetUnixUs())).UTC(), ClusterID: c.cut.GetClusterId()}
+	if err = c.lookBack(ctx, listed); err == nil {
+		m.Ranges, err = c.readAll(ctx, nodes)
+	}
+	if err != nil {
+		return nil, cmp.Or(context.Cause(ctx), err)
+	}
+	if err := c.finish(ctx, m); err != nil {
+		return nil, err
+	}
+	return &Created{m, c.written.Load()}, nil
 }
 
 // lookBack finds what the storage has already of a cluster. One backup that is damaged keeps nobody from
 // making another. Those of other clusters are of no use: an encrypted pack is known by keys and versions,
 // which may be the same there, with other values.
-func (c *creation) lookBack(ctx context.Context, cluster string) error {
-	earlier, err := findPrecedent(ctx, c.to, cluster)
+func (c *creation) lookBack(ctx context.Context, listed []Object) error {
+	earlier, err := findPrecedent(ctx, c.to, c.cut.GetClusterId())
 	if err != nil {
 		return err
 	}
@@ -140,177 +160,73 @@ func (c *creation) lookBack(ctx context.Context, cluster string) error {
 	if c.key, err = keys.update(earlier.newest); err != nil {
 		return err
 	}
-	c.same, c.receipts = make(map[string]Pack), receiptsOf(cluster, c.key.toKey)
-	named := make(map[string]bool)
+	var before []Pack
 	if m := earlier.newest; m != nil && m.ToKey == c.key.toKey {
-		c.before = m
-		for _, p := range m.packs() {
-			named[p.name()], c.same[p.Of] = true, p
-		}
+		c.before, before = m, m.packs()
 	}
-	c.there, c.old = make(map[string]int64), make(map[string]time.Time)
-	for _, o := range c.stored {
-		if !o.Archived && !o.Retrieved && (named[o.Name] || time.Since(o.Modified) < reusable) {
-			c.there[o.Name] = o.Bytes
-		} else {
-			c.old[o.Name] = o.Modified
-		}
-	}
-	c.readReceipts()
-	return nil
+	c.root, c.indexes = newShelf(c.to, listed, before, receiptsOf(c.cut.GetClusterId(), c.key.toKey)), indexesBySlot(before)
+	return c.chooseFormat(ctx, earlier.newest)
 }
 
-// readAll fills in the ranges, while somebody tells the nodes to keep their parts.
-func (c *creation) readAll(ctx context.Context, cut *adminv1.CreateCutResponse, m *Manifest) error {
-	ctx, cancel := context.WithCancelCause(ctx)
-	var keeping sync.WaitGroup
-	defer keeping.Wait()
-	defer cancel(nil)
-	keeping.Go(func() {
-		if err := c.keep(ctx, cut); err != nil {
-			cancel(err)
-		}
-	})
-	if err := c.lookBack(ctx, cut.GetClusterId()); err != nil {
-		return cmp.Or(context.Cause(ctx), err)
+// chooseFormat keeps the format that earlier releases read as long as the cluster is small enough.
+// The formats share no packs, so a cluster must shrink by half before it changes back.
+func (c *creation) chooseFormat(ctx context.Context, last *Manifest) error {
+	size, limit := uint64(0), cmp.Or(c.options.flatBytes, flatBytes)
+	for _, shard := range c.cut.GetShards() {
+		size += shard.GetBytes()
 	}
-	all, reading := errgroup.WithContext(ctx)
-	all.SetLimit(shardsAtOnce)
-	for i, shard := range cut.GetShards() {
-		all.Go(func() (err error) {
-			m.Ranges[i], err = c.readShard(reading, cut, shard)
-			return err
-		})
-	}
-	if err := all.Wait(); err != nil {
-		return cmp.Or(context.Cause(ctx), err)
-	}
-	return nil
-}
-
-func (c *creation) keep(ctx context.Context, cut *adminv1.CreateCutResponse) error {
-	nodes := slices.Clone(cut.GetShards())
-	slices.SortFunc(nodes, func(a, b *adminv1.CutShard) int { return cmp.Compare(a.GetNodeId(), b.GetNodeId()) })
-	nodes = slices.CompactFunc(nodes, func(a, b *adminv1.CutShard) bool { return a.GetNodeId() == b.GetNodeId() })
-	tick := time.NewTicker(keepEvery)
-	defer tick.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-tick.C:
-		}
-		for _, n := range nodes {
-			if _, err := c.cluster.Read(ctx, cut.GetCut(), &adminv1.CutShard{NodeId: n.GetNodeId(), Address: n.GetAddress()}, nil); err != nil && ctx.Err() == nil {
-				return err
-			}
+	if last != nil {
+		_, data, _ := last.Totals()
+		if size = max(size, uint64(data)); last.Format == indexedFormat {
+			limit /= 2
 		}
 	}
-}
-
-// readShard packs a shard, unless nothing was written to it since the last backup.
-func (c *creation) readShard(ctx context.Context, cut *adminv1.CreateCutResponse, shard *adminv1.CutShard) (Range, error) {
-	r := Range{From: shard.GetFrom(), To: shard.GetTo(), Version: shard.GetVersion()}
-	if c.before != nil {
-		i := slices.IndexFunc(c.before.Ranges, func(b Range) bool { return b.From == r.From && b.To == r.To && b.Version == r.Version })
-		if i >= 0 && c.hasAll(c.before.Ranges[i].Packs) {
-			return c.before.Ranges[i], nil
-		}
+	if seconds := uint64(cutAge / time.Second); c.options.Rate > 0 && size/seconds > uint64(c.options.Rate) {
+		c.options.note("warning: the nodes keep a backup snapshot for %d hours, and reading all data in that time needs a --rate above %d MiB",
+			cutAge/time.Hour, size/seconds>>20+1)
 	}
-	z, err := newEncoder()
-	if err != nil {
-		return r, err
-	}
-	defer z.Close()
-	p := newPacker(cmp.Or(c.options.packBytes, packBytes), c.key)
-	for after := []byte(nil); ; {
-		page, err := c.cluster.Read(ctx, cut.GetCut(), shard, after)
-		if err != nil {
-			return r, err
-		}
-		r.EphemeralKeys += int64(page.GetEphemeralKeys())
-		size := 0
-		for _, record := range page.GetRecords() {
-			size += len(record.GetKey()) + len(record.GetValue())
-			ends, err := p.add(record)
-			if err == nil && ends {
-				err = c.store(ctx, &r, p, z)
-			}
-			if err != nil {
-				return r, err
-			}
-		}
-		if c.options.Progress != nil {
-			c.options.Progress(size)
-		}
-		if page.GetDone() {
-			break
-		}
-		after = page.GetLast()
-		if err := c.slowDown(ctx, size); err != nil {
-			return r, err
-		}
-	}
-	if p.pack.Records > 0 {
-		return r, c.store(ctx, &r, p, z)
-	}
-	return r, nil
-}
-
-// slowDown waits until so many bytes may have been read.
-func (c *creation) slowDown(ctx context.Context, size int) error {
-	for size > 0 && c.limit.Limit() != rate.Inf {
-		n := min(size, c.limit.Burst())
-		if err := c.limit.WaitN(ctx, n); err != nil {
-			return err
-		}
-		size -= n
-	}
-	return nil
-}
-
-func (c *creation) hasAll(packs []Pack) bool {
-	return !slices.ContainsFunc(packs, func(p Pack) bool { return !c.has(&p) })
-}
-
-func (c *creation) has(p *Pack) bool {
-	bytes, found := c.there[p.name()]
-	return found && bytes == p.Bytes
-}
-
-// skippedFrame is an empty frame that zstd passes over. It gives a pack another name.
-const skippedFrame = "\x50\x2a\x4d\x18\x00\x00\x00\x00"
-
-// doomed reports whether a Prune may have decided to remove the object of this name, also one whose clock
-// is hours ahead. It would do so though the object is written again.
-func (c *creation) doomed(p *Pack) bool {
-	modified, found := c.old[p.name()]
-	return found && time.Since(modified) > orphanAge-reusable
-}
-
-// store writes a pack unless it is there.
-func (c *creation) store(ctx context.Context, r *Range, p *packer, z *zstd.Encoder) error {
-	pack, data, err := p.end(z, func(of string) (Pack, bool) {
-		same, found := c.same[of]
-		return same, found && c.has(&same)
-	})
-	if err != nil {
-		return fmt.Errorf("pack records: %w", err)
-	}
-	for c.doomed(&pack) { // never an encrypted one: its name is new
-		data = append(data, skippedFrame...)
-		pack.SHA256, pack.Bytes = sum(data), int64(len(data))
-	}
-	r.Packs = append(r.Packs, pack)
-	if c.has(&pack) {
+	if c.indexed = c.indexed || size > limit; !c.indexed {
 		return nil
 	}
-	c.written.Add(pack.Bytes)
-	if err := c.to.Put(ctx, pack.name(), data); err != nil {
-		return fmt.Errorf("write %s: %w", pack.name(), err)
+	return c.to.Put(ctx, slotsMarker, []byte(slotsReadme))
+}
+
+// shelfOf returns the shelf for the packs of a slot.
+func (c *creation) shelfOf(ctx context.Context, slot uint32) (*shelf, error) {
+	if !c.indexed {
+		return c.root, nil
 	}
-	if c.key.encrypts() {
-		return c.to.Put(ctx, c.receipt(&pack), nil)
+	var before []Pack
+	for _, index := range c.indexes[slot] {
+		packs, err := index.listed(ctx, c.to)
+		if err != nil && !isDamage(err) { // with damage, the packs are written again
+			return nil, err
+		}
+		before = append(before, packs...)
 	}
+	dir := dirOf(c.to, slot)
+	listed, err := dir.List(ctx, packPrefix)
+	return newShelf(dir, listed, before, c.root.receipts), err
+}
+
+// finish checks a backup whose ranges are stored, and writes its manifest.
+func (c *creation) finish(ctx context.Context, m *Manifest) (err error) {
+	if m.Format, m.ToKey = flatFormat, c.key.toKey; c.indexed {
+		m.Format = indexedFormat
+	}
+	if m.Access, err = storeAccess(c.cut, c.key); err != nil {
+		return err
+	}
+	if err := errors.Join(m.covers(), m.Verify(ctx, c.to, false, func(int) {})); err != nil {
+		return fmt.Errorf("the new backup failed verification: %w", err)
+	}
+	if err := m.write(ctx, c.to); err != nil || !c.key.encrypts() {
+		return err
+	}
+	// The backup is good whatever fails from here on.
+	_ = dropReceipts(ctx, c.to, c.root.receipts)
+	_ = eachSlot(ctx, slices.Collect(maps.Keys(indexesBySlot(m.packs()))), func(ctx context.Context, slot uint32) error {
+		return dropReceipts(ctx, dirOf(c.to, slot), c.root.receipts)
+	})
 	return nil
 }

@@ -9,6 +9,13 @@
 // the same packs, which are there already: each backup is whole by itself, and costs the storage only what
 // is new. The same goes for a backup that is repeated after it was cut short.
 //
+// # Large backups
+//
+// A cluster of more than a tebibyte has too many packs for one manifest, and for one listing. Its
+// packs lie in one directory per slot, and the manifest names one index per slot, which lists them.
+// Every command handles a few such directories at a time. Indexes are stored like packs, so
+// retention and the history of changes do not tell the two formats apart (ADR 0036).
+//
 // # Changes
 //
 // Follow writes what a watch of all keys brings, as segments: each is a pack of messages of type kv.v1.ChangeSet, and an object that
@@ -42,6 +49,7 @@
 //
 // # Goroutines
 //
-// Create has one for each of the shards that it reads at a time and one that keeps the cut, Restore one
-// for each write under way, Follow one for the watch, one for a mark and one for its auditor. All wait for theirs.
+// Create has one for each slot range that it reads at a time and up to two for each node, Restore one
+// for each write under way, Follow one for the watch, one for a mark and one for its auditor. Checking
+// and pruning have one for each slot directory in hand. All wait for theirs.
 package backup

@@ -152,6 +152,8 @@ func (l *live) Read(ctx context.Context, cut []byte, of *adminv1.CutShard, after
 }
 
 // End implements Cluster.
+func (*live) Release(context.Context, []byte, *adminv1.CutShard) {}
+
 func (l *live) End([]byte) { <-l.cutting }
 
 // follow runs until the returned function is called, which says how it ended.

@@ -35,7 +35,7 @@ func idOf(name string) string {
 // inventory records which packs of a location are usable.
 type inventory struct {
 	listed map[string]Object
-	read   map[string]error // the result of comparing a pack with its checksum
+	read   map[string]error // the result of comparing a pack with its checksum, or of inspecting an index
 }
 
 func takeInventory(ctx context.Context, from Storage) (*inventory, error) {
@@ -85,6 +85,9 @@ func verify(ctx context.Context, from Storage, packs []Pack, read bool, progress
 	v, err := takeInventory(ctx, from)
 	if err == nil && read {
 		err = v.compare(ctx, from, packs, progress)
+	}
+	if err == nil {
+		err = v.inspect(ctx, from, packs, read, progress)
 	}
 	if err != nil {
 		return err

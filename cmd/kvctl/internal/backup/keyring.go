@@ -3,6 +3,7 @@ package backup
 import (
 	"bytes"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -101,8 +102,9 @@ func checkUnencrypted(ctx context.Context, in Storage) error {
 		return err
 	}
 	data, err := in.Get(ctx, slices.MaxFunc(packs, func(a, b Object) int { return a.Modified.Compare(b.Modified) }).Name)
+	var index slotIndex
 	switch {
-	case bytes.HasPrefix(data, []byte("age-encryption.org/")):
+	case bytes.HasPrefix(data, []byte("age-encryption.org/")), json.Unmarshal(data, &index) == nil && index.Encrypted:
 		return fmt.Errorf("%w: the manifest that would name the key is missing or damaged", ErrKeyNeeded)
 	case isDamage(err), errors.Is(err, fs.ErrNotExist):
 		return nil

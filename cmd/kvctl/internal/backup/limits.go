@@ -9,9 +9,9 @@ import (
 
 // Size limits of the objects in a backup location. Each is well above what kvctl writes.
 const (
-	maxManifestBytes = 256 << 20 // about a million packs, or 4 TiB of keys and values
+	maxManifestBytes = 256 << 20 // about a million packs; larger backups have indexes
 	maxSegmentBytes  = 4 << 20   // two positions, with a version for every slot at worst
-	maxPackBytes     = 128 << 20 // compressed or not
+	maxPackBytes     = 128 << 20 // compressed or not; also for an index
 	maxWindowBytes   = 32 << 20  // the memory that a zstd frame may ask for
 )
 

@@ -52,7 +52,7 @@ func TestDecompressionIsLimited(t *testing.T) {
 	} {
 		storage, p := newObjects(), Pack{SHA256: sum(c.data), Records: c.records}
 		storage.all[p.name()] = c.data
-		err := readPack(t.Context(), &restoring{from: storage}, &p, "", func(*adminv1.CutRecord) error { return nil })
+		err := readPack(t.Context(), storage, nil, &p, "", func(*adminv1.CutRecord) error { return nil })
 		if bad, is := errors.AsType[*DamagedError](err); !is || !strings.Contains(bad.What, want) {
 			t.Errorf("got %v, want %q", err, want)
 		}

@@ -17,7 +17,11 @@ import (
 )
 
 const (
-	manifestFormat = 1
+	// A manifest of flatFormat names packs. One of indexedFormat names one index per slot instead,
+	// and earlier releases refuse it.
+	flatFormat    = 1
+	indexedFormat = 2
+
 	manifestPrefix = "backups/"
 	manifestSuffix = ".json"
 	packPrefix     = "packs/"
@@ -50,7 +54,8 @@ type Range struct {
 	EphemeralKeys int64 `json:"ephemeral_keys,omitempty"`
 }
 
-// Pack is an object with records.
+// Pack is an object with records, or the index of a slot, whose Records and Data are those of the packs
+// that it lists.
 type Pack struct {
 	SHA256  string `json:"sha256"` // of the object, and its name
 	Bytes   int64  `json:"bytes"`  // of the object
@@ -59,14 +64,20 @@ type Pack struct {
 	// Of is a sum of the keys and their versions, of an encrypted pack: the next backup finds by it that it
 	// has the same. Values do not go into it, for short ones could be guessed.
 	Of string `json:"of,omitempty"`
+	// Only an index has a slot, and Listed, which is the bytes of its packs.
+	Slot   uint32 `json:"slot,omitempty"`
+	Listed int64  `json:"listed_bytes,omitempty"`
 }
+
+// Stored returns the bytes of the object and of those that it lists.
+func (p *Pack) Stored() int64 { return p.Bytes + p.Listed }
 
 func (p *Pack) name() string { return packPrefix + p.SHA256 }
 
 // Totals are those of all packs: the records, the bytes of their keys and values, and those of the objects.
 func (m *Manifest) Totals() (records, data, stored int64) {
 	for _, p := range m.packs() {
-		records, data, stored = records+p.Records, data+p.Data, stored+p.Bytes
+		records, data, stored = records+p.Records, data+p.Data, stored+p.Stored()
 	}
 	return records, data, stored
 }
@@ -93,7 +104,7 @@ type DamagedError struct{ Object, What string }
 func (e *DamagedError) Error() string { return e.Object + " " + e.What }
 
 // InPack reports whether the object is a pack, as opposed to a manifest or a segment.
-func (e *DamagedError) InPack() bool { return strings.HasPrefix(e.Object, packPrefix) }
+func (e *DamagedError) InPack() bool { return strings.Contains(e.Object, packPrefix) }
 
 func isDamage(err error) bool {
 	_, is := errors.AsType[*DamagedError](err)
@@ -142,8 +153,8 @@ func Load(ctx context.Context, from Storage, id string) (*Manifest, error) {
 	if err := json.Unmarshal(data, m); err != nil {
 		return nil, &DamagedError{name, "is not a valid manifest: " + err.Error()}
 	}
-	if m.Format != manifestFormat {
-		return nil, fmt.Errorf("%s has format %d, but this kvctl supports only format %d: use a newer kvctl", name, m.Format, manifestFormat)
+	if m.Format != flatFormat && m.Format != indexedFormat {
+		return nil, fmt.Errorf("%s has format %d, but this kvctl supports only formats up to %d: use a newer kvctl", name, m.Format, indexedFormat)
 	}
 	if err := m.covers(); err != nil {
 		return nil, &DamagedError{name, err.Error()}

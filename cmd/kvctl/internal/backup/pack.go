@@ -93,14 +93,14 @@ const mostRecord = 64 << 20
 func readPack[T any, M interface {
 	*T
 	proto.Message
-}](ctx context.Context, r *restoring, p *Pack, toKey string, fn func(M) error) error {
-	data, err := p.load(ctx, r.from)
+}](ctx context.Context, from Storage, keys Keys, p *Pack, toKey string, fn func(M) error) error {
+	data, err := p.load(ctx, from)
 	if err != nil {
 		return err
 	}
 	packed := io.Reader(bytes.NewReader(data))
 	if toKey != "" {
-		if packed, err = age.Decrypt(packed, r.keys...); err != nil {
+		if packed, err = age.Decrypt(packed, keys...); err != nil {
 			return fmt.Errorf("%s: %w", p.name(), err)
 		}
 	}

@@ -64,6 +64,11 @@ func FindPast(ctx context.Context, from Storage, of *Manifest, at time.Time) (*P
 	}
 	gap := &GapError{At: at}
 	for _, m := range h.backups {
+		if !m.Time.After(at) {
+			if err := h.packs.inspect(ctx, from, m.packs(), false, nil); err != nil {
+				return nil, err
+			}
+		}
 		problem := h.problem(m)
 		switch {
 		case m.Time.After(at):
@@ -116,7 +121,7 @@ func (p *Past) packs() []Pack { return append(p.Manifest.packs(), packsOf(p.step
 // Stored is how many bytes the objects have, and Data how many keys and values.
 func (p *Past) Stored() (stored, data int64) {
 	for _, pack := range p.packs() {
-		stored, data = stored+pack.Bytes, data+pack.Data
+		stored, data = stored+pack.Stored(), data+pack.Data
 	}
 	return stored, data
 }

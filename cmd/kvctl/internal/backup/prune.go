@@ -8,6 +8,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 )
 
@@ -15,26 +16,29 @@ import (
 type Pruned struct {
 	Backups  []*Manifest // newest first
 	Segments []*Segment
-	Packs    []string // object names
-	Bytes    int64    // of packs
+	Packs    []string // object names, except those in slot directories, which can be too many
+	Bytes    int64    // of all packs
 	// Lost has, by cluster, the ranges of time that were restorable and no longer are.
 	Lost map[string][]Interval
 	// Unrestorable are the remaining backups that cannot be restored.
 	Unrestorable []Entry
+
+	indexes map[uint32][]Pack // of the remaining backups; nil if there are no slot directories
 }
 
 // Prune removes the backups that keep does not select, their changes, and unreferenced packs. With
 // dry it only reports them. It removes nothing from a location without a restorable backup; if
 // there is no backup at all, the error is ErrNone.
 func Prune(ctx context.Context, in Storage, keep Keep, dry bool) (*Pruned, error) {
-	plan, err := planPrune(ctx, in, keep, time.Now())
+	now := time.Now()
+	plan, err := planPrune(ctx, in, keep, now)
 	if err != nil {
 		return nil, fmt.Errorf("nothing was removed: %w", err)
 	}
-	if dry {
-		return plan, nil
-	}
 	remove := func(name string) error {
+		if dry {
+			return nil
+		}
 		if err := in.Delete(ctx, name); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return fmt.Errorf("remove %s: %w", name, err)
 		}
@@ -56,7 +60,45 @@ func Prune(ctx context.Context, in Storage, keep Keep, dry bool) (*Pruned, error
 			break
 		}
 	}
-	return plan, err
+	return plan, errors.Join(err, plan.sweepSlots(ctx, in, now, remove))
+}
+
+// sweepSlots removes the packs in slot directories that no remaining index lists. It skips a slot
+// with an unreadable index, whose packs are unknown.
+func (p *Pruned) sweepSlots(ctx context.Context, in Storage, now time.Time, remove func(name string) error) error {
+	if p.indexes == nil {
+		return nil
+	}
+	var bytes atomic.Int64
+	defer func() { p.Bytes += bytes.Load() }()
+	return eachSlot(ctx, allSlots(), func(ctx context.Context, slot uint32) error {
+		dir := dirOf(in, slot)
+		orphans, err := takeInventory(ctx, dir)
+		if err != nil {
+			return err
+		}
+		for _, index := range p.indexes[slot] {
+			packs, err := index.listed(ctx, in)
+			if isDamage(err) {
+				return nil
+			} else if err != nil {
+				return err
+			}
+			for _, pack := range packs {
+				delete(orphans.listed, pack.name())
+			}
+		}
+		for _, o := range orphans.listed {
+			if now.Sub(o.Modified) < orphanAge {
+				continue
+			}
+			if err := remove(dir.prefix + o.Name); err != nil {
+				return err
+			}
+			bytes.Add(o.Bytes)
+		}
+		return nil
+	})
 }
 
 // planPrune decides what to remove. now must be from before the location is read.
@@ -72,6 +114,13 @@ func planPrune(ctx context.Context, in Storage, keep Keep, now time.Time) (*Prun
 		if m.damage != nil { // the packs that it needs are unknown
 			return nil, m.damage
 		}
+	}
+	slots, err := c.usesSlots(ctx)
+	if err == nil {
+		err = c.Inspect(ctx, c.indexesExcept(nil))
+	}
+	if err != nil {
+		return nil, err
 	}
 	plan := &Pruned{Lost: make(map[string][]Interval)}
 	for _, cluster := range c.clusters() {
@@ -93,7 +142,20 @@ func planPrune(ctx context.Context, in Storage, keep Keep, now time.Time) (*Prun
 	}
 	slices.SortFunc(plan.Backups, func(a, b *Manifest) int { return strings.Compare(b.ID, a.ID) })
 	plan.addOrphans(c, now)
+	if slots {
+		plan.indexes = indexesBySlot(c.indexesExcept(plan.Backups))
+	}
 	return plan, nil
+}
+
+// indexesExcept returns the indexes of all backups but some. No manifest may be damaged.
+func (c *Catalog) indexesExcept(some []*Manifest) (indexes []Pack) {
+	for _, m := range c.manifests {
+		if m.value.Format == indexedFormat && !slices.Contains(some, m.value) {
+			indexes = append(indexes, m.value.packs()...)
+		}
+	}
+	return indexes
 }
 
 // checkedSurplus returns the backups to remove. A listing does not reveal corruption, so it first

@@ -54,7 +54,7 @@ func TestPruneLeavesTheOtherClustersBackups(t *testing.T) {
 	night := time.Date(2026, 12, 23, 1, 0, 0, 0, time.UTC)
 	storage := newObjects()
 	for i := range 14 {
-		m := &Manifest{Format: manifestFormat, ClusterID: []string{"a", "b"}[i%2], Time: night.AddDate(0, 0, -i/2), Ranges: []Range{{To: shardmap.Slots}}}
+		m := &Manifest{Format: flatFormat, ClusterID: []string{"a", "b"}[i%2], Time: night.AddDate(0, 0, -i/2), Ranges: []Range{{To: shardmap.Slots}}}
 		if err := m.write(t.Context(), storage); err != nil {
 			t.Fatal(err)
 		}

@@ -15,30 +15,31 @@ func receiptsOf(cluster, toKey string) string {
 	return packPrefix + sum([]byte(cluster + " " + toKey))[:2*sumInName] + "-"
 }
 
-func (c *creation) receipt(p *Pack) string {
-	return fmt.Sprintf("%s%s-%s-%d", c.receipts, p.Of, p.SHA256, p.Bytes)
+func (s *shelf) receipt(p *Pack) string {
+	return fmt.Sprintf("%s%s-%s-%d", s.receipts, p.Of, p.SHA256, p.Bytes)
 }
 
 // readReceipts finds the packs that they name, and that can be used.
-func (c *creation) readReceipts() {
-	for _, o := range c.stored {
-		rest, ours := strings.CutPrefix(o.Name, c.receipts)
+func (s *shelf) readReceipts(listed []Object) {
+	for _, o := range listed {
+		rest, ours := strings.CutPrefix(o.Name, s.receipts)
 		parts := strings.Split(rest, "-")
 		if !ours || len(parts) != 3 {
 			continue
 		}
-		if p := (Pack{Of: parts[0], SHA256: parts[1], Bytes: c.there[packPrefix+parts[1]]}); c.receipt(&p) == o.Name {
-			c.same[p.Of] = p
+		if p := (Pack{Of: parts[0], SHA256: parts[1], Bytes: s.there[packPrefix+parts[1]]}); s.receipt(&p) == o.Name {
+			s.same[p.Of] = p
 		}
 	}
 }
 
-// dropReceipts removes them once there is a manifest. That one is good whatever fails here.
-func (c *creation) dropReceipts(ctx context.Context) {
-	objects, _ := c.to.List(ctx, packPrefix)
+// dropReceipts removes those whose names begin with a prefix, once there is a manifest.
+func dropReceipts(ctx context.Context, in Storage, prefix string) error {
+	objects, err := in.List(ctx, packPrefix)
 	for _, o := range objects {
-		if strings.HasPrefix(o.Name, c.receipts) && c.to.Delete(ctx, o.Name) != nil {
-			return
+		if err == nil && strings.HasPrefix(o.Name, prefix) {
+			err = in.Delete(ctx, o.Name)
 		}
 	}
+	return err
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -100,7 +101,7 @@ func (m *Manifest) packsIn(slots shardmap.Arc) (packs []Pack) {
 			packs = append(packs, r.Packs...)
 		}
 	}
-	return packs
+	return slices.DeleteFunc(packs, func(p Pack) bool { return p.isIndex() && !slots.Contains(shardmap.Slot(p.Slot)) })
 }
 
 // restoring is a restore under way.
@@ -150,7 +151,7 @@ func (r *restoring) write(ctx context.Context, writes *errgroup.Group, p *Past, 
 		}
 	}
 	for _, pack := range p.packsIn(index.Slots) {
-		err := readPack(ctx, r, &pack, p.ToKey, func(c *adminv1.CutRecord) error {
+		err := r.eachRecord(ctx, pack, p.ToKey, func(c *adminv1.CutRecord) error {
 			offer(inBackup, c.GetKey(), c.GetValue(), c.GetExpires())
 			return ctx.Err()
 		})
@@ -180,6 +181,19 @@ func (r *restoring) write(ctx context.Context, writes *errgroup.Group, p *Past, 
 	return ctx.Err()
 }
 
+// eachRecord calls fn for the records of a pack, or of all packs that an index lists.
+func (r *restoring) eachRecord(ctx context.Context, pack Pack, toKey string, fn func(*adminv1.CutRecord) error) error {
+	if !pack.isIndex() {
+		return readPack(ctx, r.from, r.keys, &pack, toKey, fn)
+	}
+	dir := dirOf(r.from, pack.Slot)
+	listed, err := pack.listed(ctx, r.from)
+	for i := 0; err == nil && i < len(listed); i++ {
+		err = dir.locate(readPack(ctx, dir, r.keys, &listed[i], toKey, fn))
+	}
+	return err
+}
+
 // eachChange visits the changes between the backup and p.At in order. It passes those within the
 // limits to restore, numbered from 1, and the others to omit.
 func (r *restoring) eachChange(ctx context.Context, p *Past, restore func(n int64, c *kvv1.Change), omit func(version uint64, key []byte)) error {
@@ -207,7 +221,7 @@ func (r *restoring) eachSet(ctx context.Context, p *Past, wanted func(*Segment) 
 			if !wanted(s) {
 				break
 			}
-			err := readPack(ctx, r, &pack, s.ToKey, func(set *kvv1.ChangeSet) error {
+			err := readPack(ctx, r.from, r.keys, &pack, s.ToKey, func(set *kvv1.ChangeSet) error {
 				fn(set, seen)
 				return ctx.Err()
 			})

@@ -62,6 +62,8 @@ func (j *journal) Read(ctx context.Context, cut []byte, of *adminv1.CutShard, af
 	return j.cut.Read(ctx, cut, of, after)
 }
 
+func (*journal) Release(context.Context, []byte, *adminv1.CutShard) {}
+
 func (j *journal) End([]byte) { <-j.cutting }
 
 func (j *journal) head(context.Context) (client.Token, error) {

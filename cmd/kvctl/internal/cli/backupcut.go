@@ -96,9 +96,10 @@ func (c *cutCluster) Read(ctx context.Context, cut []byte, of *adminv1.CutShard,
 	if err != nil {
 		return nil, err
 	}
+	req := &adminv1.ReadCutRequest{Cut: cut, Shard: of.GetShard(), From: of.GetFrom(), To: of.GetTo(), After: after}
 	for try := 1; ; try++ {
 		once, cancel := context.WithTimeout(ctx, pageTimeout)
-		page, err := admin.ReadCut(once, &adminv1.ReadCutRequest{Cut: cut, Shard: of.GetShard(), After: after}, grpc.MaxCallRecvMsgSize(mostPage))
+		page, err := admin.ReadCut(once, req, grpc.MaxCallRecvMsgSize(mostPage))
 		cancel()
 		if err = wire.ErrorFromStatus(err, wire.Unsent); errors.Is(err, context.DeadlineExceeded) && ctx.Err() == nil {
 			return nil, &commandError{code: exitUnavailable, hint: "kvctl cluster status shows which nodes are missing; then retry the command",
@@ -111,6 +112,15 @@ func (c *cutCluster) Read(ctx context.Context, cut []byte, of *adminv1.CutShard,
 		case <-ctx.Done():
 		case <-time.After(time.Duration(try) * settlePause):
 		}
+	}
+}
+
+// Release implements backup.Cluster. After a failure, the shard is released with the whole cut.
+func (c *cutCluster) Release(ctx context.Context, cut []byte, of *adminv1.CutShard) {
+	ctx, cancel := context.WithTimeout(ctx, 2*probeTimeout)
+	defer cancel()
+	if admin, err := c.node(of.GetAddress()); err == nil {
+		_, _ = admin.ReadCut(ctx, &adminv1.ReadCutRequest{Cut: cut, Shard: of.GetShard(), Release: true})
 	}
 }
 

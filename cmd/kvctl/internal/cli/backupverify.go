@@ -63,10 +63,13 @@ func (a *app) verifyBackups(ctx context.Context, f verifyBackupFlags) (err error
 	if !f.all {
 		chosen = func() []backup.Entry { return []backup.Entry{catalog.Entry(only)} }
 	}
-	if f.read {
-		if err := a.readPacks(ctx, catalog, catalog.Packs(chosen())); err != nil {
-			return err
-		}
+	if packs := catalog.Packs(chosen()); f.read {
+		err = a.readPacks(ctx, catalog, packs)
+	} else {
+		err = catalog.Inspect(ctx, packs)
+	}
+	if err != nil {
+		return err
 	}
 	entries := chosen()
 	if len(entries) == 0 {
@@ -81,7 +84,7 @@ func (a *app) verifyBackups(ctx context.Context, f verifyBackupFlags) (err error
 func (a *app) readPacks(ctx context.Context, catalog *backup.Catalog, packs []backup.Pack) error {
 	var total int64
 	for _, p := range packs {
-		total += p.Bytes
+		total += p.Stored()
 	}
 	bar := a.newBar("comparing", total, true)
 	defer bar.finish()

@@ -1,0 +1,194 @@
+package backup
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/ringfort/ringfort/shardmap"
+)
+
+const (
+	slotPrefix = "slots/"
+	// slotsMarker exists once a backup has begun to use slot directories. It saves Prune from listing
+	// them all in other locations.
+	slotsMarker = slotPrefix + "README"
+	slotsReadme = "These directories hold the packs of large Ringfort backups. Use kvctl backup prune to remove old ones.\n"
+	// slotsAtOnce are checked or pruned at a time, each with its listing and one pack in memory.
+	slotsAtOnce = 16
+	// damageNamed is how many damaged packs of one index are reported.
+	damageNamed = 16
+)
+
+// slotDir is the part of a location that holds the packs of one slot. It looks like a location of
+// its own, so packs are written, listed and checked there as they are at the top.
+type slotDir struct {
+	in     Storage
+	prefix string
+}
+
+func dirOf(in Storage, slot uint32) slotDir {
+	return slotDir{in, fmt.Sprintf("%s%05d/", slotPrefix, slot)}
+}
+
+func (d slotDir) Put(ctx context.Context, name string, data []byte) error {
+	return d.in.Put(ctx, d.prefix+name, data)
+}
+
+func (d slotDir) Get(ctx context.Context, name string) ([]byte, error) {
+	return d.in.Get(ctx, d.prefix+name)
+}
+
+func (d slotDir) Delete(ctx context.Context, name string) error {
+	return d.in.Delete(ctx, d.prefix+name)
+}
+
+func (d slotDir) List(ctx context.Context, prefix string) ([]Object, error) {
+	objects, err := d.in.List(ctx, d.prefix+prefix)
+	for i := range objects {
+		objects[i].Name = strings.TrimPrefix(objects[i].Name, d.prefix)
+	}
+	return objects, err
+}
+
+// locate makes an error about a pack of the directory name the whole path.
+func (d slotDir) locate(err error) error {
+	if bad, is := errors.AsType[*DamagedError](err); is && strings.HasPrefix(bad.Object, packPrefix) {
+		return &DamagedError{d.prefix + bad.Object, bad.What}
+	}
+	return err
+}
+
+// slotIndex lists the packs that a backup has in the directory of a slot. It is stored in packs/ as
+// JSON, and the manifest names it like a pack.
+type slotIndex struct {
+	Slot      uint32 `json:"slot"`
+	Encrypted bool   `json:"encrypted"` // the packs are
+	Packs     []Pack `json:"packs"`     // by key
+}
+
+func (p *Pack) isIndex() bool { return p.Listed > 0 }
+
+// encode returns the index's entry for the manifest, and its object.
+func (x slotIndex) encode() (Pack, []byte, error) {
+	data, err := json.Marshal(x)
+	if len(data) > maxPackBytes {
+		err = fmt.Errorf("the index of slot %d would exceed the limit of %d MiB and could not be read back", x.Slot, maxPackBytes>>20)
+	}
+	entry := Pack{SHA256: sum(data), Bytes: int64(len(data)), Slot: x.Slot}
+	for _, p := range x.Packs {
+		entry.Records, entry.Data, entry.Listed = entry.Records+p.Records, entry.Data+p.Data, entry.Listed+p.Bytes
+	}
+	return entry, data, err
+}
+
+// listed returns the packs that an index lists.
+func (p *Pack) listed(ctx context.Context, from Storage) ([]Pack, error) {
+	data, err := p.load(ctx, from)
+	if err != nil {
+		return nil, err
+	}
+	var x slotIndex
+	if json.Unmarshal(data, &x) != nil || x.Slot != p.Slot || len(x.Packs) == 0 {
+		return nil, &DamagedError{p.name(), fmt.Sprintf("is not an index of slot %d", p.Slot)}
+	}
+	return x.Packs, nil
+}
+
+// indexesBySlot returns the distinct indexes among some packs.
+func indexesBySlot(packs []Pack) map[uint32][]Pack {
+	bySlot := make(map[uint32][]Pack)
+	for _, p := range packs {
+		if p.isIndex() && !slices.Contains(bySlot[p.Slot], p) {
+			bySlot[p.Slot] = append(bySlot[p.Slot], p)
+		}
+	}
+	return bySlot
+}
+
+func allSlots() []uint32 {
+	slots := make([]uint32, shardmap.Slots)
+	for i := range slots {
+		slots[i] = uint32(i)
+	}
+	return slots
+}
+
+// eachSlot calls fn for a few slots at a time, until it fails.
+func eachSlot(ctx context.Context, slots []uint32, fn func(ctx context.Context, slot uint32) error) error {
+	all, running := errgroup.WithContext(ctx)
+	all.SetLimit(slotsAtOnce)
+	for _, slot := range slots {
+		if running.Err() != nil {
+			break
+		}
+		all.Go(func() error { return fn(running, slot) })
+	}
+	if err := all.Wait(); err != nil {
+		return err
+	}
+	return context.Cause(ctx)
+}
+
+// inspect looks at what the indexes among some packs list, one slot directory at a time, so that
+// check reports an index whose packs are unusable. With read it also compares their checksums. It
+// only returns errors of the storage.
+func (v *inventory) inspect(ctx context.Context, from Storage, packs []Pack, read bool, progress func(int)) error {
+	bySlot := indexesBySlot(slices.DeleteFunc(slices.Clone(packs), func(p Pack) bool { return !p.isIndex() || v.check(p) != nil }))
+	var mu sync.Mutex
+	return eachSlot(ctx, slices.Collect(maps.Keys(bySlot)), func(ctx context.Context, slot uint32) error {
+		dir := dirOf(from, slot)
+		inside, err := takeInventory(ctx, dir)
+		if err != nil {
+			return err
+		}
+		for _, index := range bySlot[slot] {
+			listed, err := index.listed(ctx, from)
+			if err == nil && read {
+				err = inside.compare(ctx, dir, listed, progress)
+			}
+			if err == nil {
+				err = dir.damageAmong(listed, inside)
+			}
+			if err != nil && !isDamage(err) {
+				return err
+			}
+			mu.Lock()
+			v.read[index.name()] = err
+			mu.Unlock()
+		}
+		return nil
+	})
+}
+
+func (d slotDir) damageAmong(packs []Pack, inside *inventory) error {
+	var damaged []error
+	for _, p := range packs {
+		if err := inside.check(p); err != nil && len(damaged) < damageNamed {
+			damaged = append(damaged, d.locate(err))
+		}
+	}
+	return errors.Join(damaged...)
+}
+
+// usesSlots reports whether a location may have slot directories.
+func (c *Catalog) usesSlots(ctx context.Context) (bool, error) {
+	if slices.ContainsFunc(c.manifests, func(m loaded[Manifest]) bool { return m.value.Format == indexedFormat }) {
+		return true, nil
+	}
+	switch _, err := c.from.Get(ctx, slotsMarker); {
+	case errors.Is(err, fs.ErrNotExist):
+		return false, nil
+	case err != nil && !isDamage(err): // it may be archived
+		return false, err
+	}
+	return true, nil
+}
