@@ -101,6 +101,7 @@ func TestCertificatesDecideWhoIsServed(t *testing.T) {
 			t.Fatal(err)
 		}
 
+		peerCalls := append(methods(peerv1.Peer_ServiceDesc), methods(peerv1.Snapshots_ServiceDesc)...)
 		everything := append(methods(kvv1.KV_ServiceDesc), methods(adminv1.Admin_ServiceDesc)...)
 		for _, tc := range []struct {
 			name   string
@@ -109,9 +110,9 @@ func TestCertificatesDecideWhoIsServed(t *testing.T) {
 			calls  []string
 			why    string // part of the refusal; empty: none
 		}{
-			{"nobody as a node", nobody, true, methods(peerv1.Peer_ServiceDesc), "a node certificate is required, but none was presented"},
-			{"a user as a node", user, true, methods(peerv1.Peer_ServiceDesc), "belongs to user root, but a node certificate is required: create one with kvctl cert node NAME and start the node with kvnode --certs"},
-			{"a node as a node", node, true, methods(peerv1.Peer_ServiceDesc), ""},
+			{"nobody as a node", nobody, true, peerCalls, "a node certificate is required, but none was presented"},
+			{"a user as a node", user, true, peerCalls, "belongs to user root, but a node certificate is required: create one with kvctl cert node NAME and start the node with kvnode --certs"},
+			{"a node as a node", node, true, peerCalls, ""},
 			{"nobody as a user", nobody, false, everything, "a user certificate is required, but none was presented"},
 			{"a node as a user", node, false, everything, "belongs to node n2.test, but a user certificate is required: pass one with kvctl --certs"},
 		} {

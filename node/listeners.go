@@ -87,6 +87,7 @@ func (n *Node) openServers(l net.Listener) {
 	}
 	healthv1.RegisterHealthServer(s.refused, s.health) // load balancers have no certificate
 	peerv1.RegisterPeerServer(s.peers, peerService{n: n})
+	peerv1.RegisterSnapshotsServer(s.peers, n.network.SnapshotService())
 	s.health.SetServingStatus("", healthv1.HealthCheckResponse_SERVING)
 	s.health.SetServingStatus(kvv1.KV_ServiceDesc.ServiceName, healthv1.HealthCheckResponse_NOT_SERVING)
 	n.servers = s

@@ -151,7 +151,7 @@ func (s peerService) changeMembers(ctx context.Context, req *peerv1.ChangeMember
 		return rec, kverr.New(kverr.NotLeader, "shard %d: node %s is not the leader", req.GetShard(), s.n.self.Name)
 	}
 	c := raftstore.MemberChange{Epoch: req.GetMemberEpoch(), Promote: shardmap.ReplicaID(req.GetPromote()), Remove: shardmap.ReplicaID(req.GetRemove()),
-		After: shardmap.ReplicaID(req.GetAfter())}
+		After: shardmap.ReplicaID(req.GetAfter()), Source: shardmap.NodeID(req.GetSnapshotSource())}
 	if l := req.GetLearn(); l != nil {
 		c.Learn = shardmap.Replica{ID: shardmap.ReplicaID(l.GetId()), Node: shardmap.NodeID(l.GetNodeId())}
 	}

@@ -130,7 +130,7 @@ func (n *Node) connect() {
 	n.network = transport.New(transport.Options{
 		Self: n.self.ID, ClusterID: n.wireClusterID, NewestLevel: n.newestLevel(), Level: func() int { return n.maps.Map().Level() },
 		Dial: n.pool.Conn, Failure: n.pool.Failure, Generations: n.generations, Logger: n.log,
-		MayCampaign: n.mayCampaign, Accepts: recreator{n}.accepts,
+		MayCampaign: n.mayCampaign, Accepts: recreator{n}.accepts, MaxSnapshotsOut: raftstore.MaxSnapshots,
 		HeartbeatTimeout: n.cfg.ElectionTimeout, Intercept: n.deps.Intercept,
 	})
 	n.seeds = &seeds{

@@ -56,6 +56,7 @@ type testNode struct {
 	conns       map[shardmap.NodeID]*grpc.ClientConn
 	lis         *bufconn.Listener
 	nonce       uint64
+	level       int // of the cluster, for the transport
 	fail        *failpoint.Set
 	opts        func(*Options)
 	lastOptions Options
@@ -217,7 +218,8 @@ func (n *testNode) tryStart() error {
 	}
 	n.network = transport.New(transport.Options{
 		Self: n.id, ClusterID: func() string { return "test" }, Logger: logger, HeartbeatTimeout: time.Second,
-		Dial: func(_ context.Context, to shardmap.NodeID) (*grpc.ClientConn, error) { return n.conns[to], nil },
+		Level: func() int { return max(n.level, shardmap.FirstLevel) },
+		Dial:  func(_ context.Context, to shardmap.NodeID) (*grpc.ClientConn, error) { return n.conns[to], nil },
 		Intercept: func(to shardmap.NodeID, m *peerv1.Message, send func(*peerv1.Message)) {
 			if c.lost(n.id, to, m) {
 				return
@@ -264,10 +266,15 @@ func (n *testNode) tryStart() error {
 		return err
 	}
 	n.store = store
+	n.serve()
+	return nil
+}
+
+func (n *testNode) serve() {
 	n.server = grpc.NewServer(transport.ServerOptions()...)
 	peerv1.RegisterPeerServer(n.server, peerService{network: n.network, node: n})
+	peerv1.RegisterSnapshotsServer(n.server, n.network.SnapshotService())
 	go n.server.Serve(n.listener())
-	return nil
 }
 
 func (n *testNode) stop() {

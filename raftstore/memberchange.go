@@ -29,6 +29,8 @@ type MemberChange struct {
 	// After is a learner that takes the place of a removed replica, which stays until it has
 	// what is committed; 0 for none.
 	After shardmap.ReplicaID
+	// Source suggests the node that sends the learner its snapshot. It may be empty.
+	Source shardmap.NodeID
 }
 
 // ChangeMembers changes the shard's members through its log, if this replica leads, and
@@ -49,6 +51,9 @@ func (g *Group) ChangeMembers(ctx context.Context, c MemberChange) (shardmap.Rec
 		return shardmap.Record{}, kverr.New(kverr.Conflict, "shard %d: another membership change is in progress", g.shard)
 	}
 	defer g.changing.Store(false)
+	if c.Source != "" { // before the change, with which Raft begins to send
+		g.trans.SuggestSource(max(c.Learn.ID, c.Promote, c.After), c.Source)
+	}
 	now := g.applied.Load()
 	if err := g.frozen(); err != nil {
 		return now.record, err
@@ -157,7 +162,7 @@ func silentFor(p transport.Progress) time.Duration {
 	return time.Since(p.LastContact)
 }
 
-// SentTo is how much of the shard's data this leader has sent to a member, and how much that is
+// SentTo is how much of the shard's data a member has received under this leader, and how much that is
 // in all, as it was estimated.
 func (g *Group) SentTo(member shardmap.Replica) (sent, total uint64) {
 	p, _ := g.trans.FollowerProgress(transport.ServerID(member.Node, member.ID))

@@ -128,6 +128,8 @@ type Options struct {
 	// SnapshotBytesPerSecond limits what is sent to followers that need a snapshot,
 	// each. Default 64 MiB/s; negative is no limit.
 	SnapshotBytesPerSecond int64
+	// SnapshotFileBytes is about how much of a snapshot an interruption can cost. Default 32 MiB.
+	SnapshotFileBytes int
 	// unwatched leaves the watchdogs out, to see in tests what they are good for.
 	unwatched bool
 	// DiskStallTimeout and DiskExitTimeout are rule D1: for how long a log sync, or the

@@ -75,6 +75,7 @@ func (s *Store) quarantineReplica(m Quarantined) error {
 		return fmt.Errorf("raftstore: shard %d: record the quarantine: %w", m.Shard, err)
 	}
 	s.quarantined.add(m)
+	(*snapshotHost)(s).dropUntrustedViews()
 	s.opts.Failpoints.Hit(failpoint.QuarantineNoted)
 	return nil
 }

@@ -26,14 +26,11 @@ func (s *Store) snapshots(g *Group, from shardmap.Slot) *snapshot.Store {
 	return snapshot.NewStore(snapshot.StoreOptions{
 		Group:   uint64(g.shard),
 		Durable: func() (state.AppliedState, bool, error) { return g.durableApplied(from) },
-		Open:    func() (*snapshot.ShardSnapshot, error) { return s.source.Open(uint64(g.shard), g.Record().Arc.From) },
-		Pin: func(index uint64, follower raft.ServerID) func(bool) {
-			unpin := s.pins.add(g, index, follower)
-			if !g.votes(follower) {
-				return unpin
-			}
-			done := s.throttle.Hurry() // a majority may need it
-			return func(sent bool) { unpin(sent); done() }
+		Open:    (*snapshotHost)(s).OpenView,
+		Pin:     func(index uint64, follower raft.ServerID) func(bool) { return s.pins.add(g, index, follower) },
+		HasEntry: func(index, term uint64) bool {
+			var entry raft.Log
+			return g.log.GetLog(index, &entry) == nil && entry.Term == term
 		},
 		OpenFailed: func(err error) {
 			s.opts.Logger.Error("cannot send a snapshot to a follower", "shard", g.shard, "err", err)
@@ -55,28 +52,43 @@ func (s *Store) admitSnapshot(o transport.SnapshotOffer) (transport.SnapshotRece
 	if !ok {
 		return nil, kverr.New(kverr.Conflict, "shard %d: no replica is running on this node", o.Group)
 	}
-	if err := g.admits(o.To, o.Index, o.IndexTerm); err != nil {
-		return nil, err
+	if o.View != "" && o.Term < g.raft.CurrentTerm() { // it must not replace what a later leader has staged
+		return nil, kverr.New(kverr.Conflict, "shard %d: the snapshot is offered by the leader of the past term %d", o.Group, o.Term)
 	}
-	// The sender may not have applied yet that this replica is a member.
-	if !slices.ContainsFunc(o.Configuration.Servers, func(srv raft.Server) bool { return srv.ID == g.self }) {
-		return nil, kverr.New(kverr.Conflict, "shard %d: the snapshot predates the addition of replica %d", o.Group, o.To)
-	}
-	if err := s.makeRoom(g, o); err != nil {
-		return nil, err
-	}
-	if g.conflictsAt(o.Index, o.IndexTerm) && !g.membersApplied(g.Record()) {
-		s.spawn(func() { s.dropConflict(g, o.Index, o.IndexTerm) })
-		return nil, kverr.New(kverr.Overloaded, "shard %d: the log of replica %d ends with a conflicting membership change and is being truncated", o.Group, o.To)
-	}
-	in, err := s.staging.Begin(snapshot.Offer{
+	offer := snapshot.Offer{
 		Group: o.Group, Replica: o.To, Index: o.Index, Term: o.IndexTerm, Arc: o.Arc,
-		Bytes: o.Bytes, TableFormat: o.TableFormat,
-	})
+		Bytes: o.Bytes, TableFormat: o.TableFormat, Source: o.Source, View: o.View,
+	}
+	if err := s.checkOffer(g, o); err != nil {
+		if kverr.KindOf(err) != kverr.Overloaded && !g.isClosing() { // or the leader would offer this view forever
+			s.staging.Discard(offer)
+		}
+		return nil, err
+	}
+	in, err := s.staging.Begin(offer)
 	if err != nil {
 		return nil, err
 	}
 	return snapshotReceiver{in, g}, nil
+}
+
+// checkOffer is asked again whenever a transfer is resumed, since the replica may have changed.
+func (s *Store) checkOffer(g *Group, o transport.SnapshotOffer) error {
+	if err := g.admits(o.To, o.Index, o.IndexTerm); err != nil {
+		return err
+	}
+	// The sender may not have applied yet that this replica is a member.
+	if !slices.ContainsFunc(o.Configuration.Servers, func(srv raft.Server) bool { return srv.ID == g.self }) {
+		return kverr.New(kverr.Conflict, "shard %d: the snapshot predates the addition of replica %d", o.Group, o.To)
+	}
+	if err := s.makeRoom(g, o); err != nil {
+		return err
+	}
+	if g.conflictsAt(o.Index, o.IndexTerm) && !g.membersApplied(g.Record()) {
+		s.spawn(func() { s.dropConflict(g, o.Index, o.IndexTerm) })
+		return kverr.New(kverr.Overloaded, "shard %d: the log of replica %d ends with a conflicting membership change and is being truncated", o.Group, o.To)
+	}
+	return nil
 }
 
 // conflictsAt reports whether the log has another entry at an index than the one that is
@@ -180,8 +192,9 @@ func (g *Group) ingest(d snapshot.Descriptor) error {
 	if err != nil {
 		return fmt.Errorf("shard %d: %w", g.shard, err)
 	}
-	// Taken and not given back, it would keep every later snapshot of the shard out.
-	defer g.unstage(d)
+	// Taken and not given back, it would keep every later snapshot of the shard out. If a step
+	// before the ingest fails, the next attempt can still use the files.
+	defer s.staging.Return(d)
 	group := uint64(g.shard)
 	if err := s.log.MarkIngest(group, d.Index, d.Term); err != nil {
 		return fmt.Errorf("shard %d: mark the ingest: %w", g.shard, err)
@@ -202,6 +215,7 @@ func (g *Group) ingest(d snapshot.Descriptor) error {
 		arc = d.Arc
 	}
 	if err := g.replaceState(arc, paths); err != nil {
+		g.unstage(d) // the files may be the cause
 		return errors.Join(fmt.Errorf("shard %d: ingest: %w", g.shard, err), s.log.DropIngest(group))
 	}
 	s.opts.Failpoints.Hit(failpoint.IngestDone)

@@ -64,6 +64,7 @@ type Store struct {
 	inspector     *inspector
 	expirer       *expirer
 	source        *snapshot.Source  // of what is sent to peers
+	sending       *snapshot.Views   // what is or was being sent
 	staging       *snapshot.Staging // of what peers send
 	sampler       *sampler
 	sampled       activity // at the latest sample; the sampler's alone
@@ -162,6 +163,7 @@ func Open(o Options) (*Store, error) {
 	if !o.unwatched {
 		s.loops.Go(s.watchdog.run)
 	}
+	s.loops.Go((*snapshotHost)(s).run)
 	s.yields.Go(s.yieldWhenLow)
 	s.stalls.Go(newStallDetector(s).run)
 	s.space.Start()
@@ -171,6 +173,7 @@ func Open(o Options) (*Store, error) {
 	o.Network.OnEntries(s.takesEntries)
 	o.Network.OnWriteStall(s.declinesInStall)
 	o.Network.OnSnapshot(s.admitSnapshot)
+	o.Network.OnSnapshotViews((*snapshotHost)(s))
 	if err := s.boot(histories); err != nil {
 		return nil, errors.Join(err, s.Stop(context.Background()))
 	}
@@ -233,14 +236,14 @@ const failedOpenWait = 100 * time.Millisecond
 func (s *Store) openSnapshots() (err error) {
 	source := snapshot.SourceOptions{
 		DB: s.state.DB, Options: s.state.Options(), Limiter: snapshot.NewLimiter(max(s.opts.SnapshotBytesPerSecond, 0)),
-		Failpoints: s.opts.Failpoints,
+		FileBytes: s.opts.SnapshotFileBytes, Failpoints: s.opts.Failpoints,
 	}
 	if rate := s.opts.SnapshotBytesPerSecond; rate > 0 && rate <= snapshot.DefaultRate { // who asks for more is in a hurry
 		source.Throttle = s.throttle
 	}
-	s.source = snapshot.NewSource(source)
+	s.source, s.sending = snapshot.NewSource(source), snapshot.NewViews(s.opts.Nonce)
 	s.staging, err = snapshot.OpenStaging(snapshot.StagingOptions{
-		FS: s.space.FS(), Dir: s.opts.FS.PathJoin(s.opts.Dir, "staging"), Nonce: s.opts.Nonce,
+		FS: s.space.FS(), Dir: s.opts.FS.PathJoin(s.opts.Dir, "staging"), Nonce: s.opts.Nonce, MaxIncoming: MaxSnapshots,
 		TableFormat: uint32(s.state.TableFormat()), Room: s.space.Room, Logger: s.opts.Logger, Failpoints: s.opts.Failpoints,
 	})
 	return err
@@ -415,6 +418,7 @@ func (s *Store) Stop(ctx context.Context) error {
 	s.views.close()
 	s.verifier.close()
 	s.cuts.close()
+	s.sending.Close()
 	if !s.dead.Load() {
 		if err = errors.Join(err, s.lastFlush(ctx)); err == nil {
 			s.saveHistories(ctx, groups)

@@ -65,12 +65,13 @@ func OfMethod(fullName string) Right {
 
 // ofService has the services whose methods all need the same.
 var ofService = map[string]Right{
-	healthv1.Health_ServiceDesc.ServiceName: Anybody,
-	kvv1.KV_ServiceDesc.ServiceName:         Keys,
-	kvv1.Ranges_ServiceDesc.ServiceName:     Keys,
-	kvv1.Watches_ServiceDesc.ServiceName:    Keys,
-	kvv1.Ephemeral_ServiceDesc.ServiceName:  Keys,
-	peerv1.Peer_ServiceDesc.ServiceName:     Nodes,
+	healthv1.Health_ServiceDesc.ServiceName:  Anybody,
+	kvv1.KV_ServiceDesc.ServiceName:          Keys,
+	kvv1.Ranges_ServiceDesc.ServiceName:      Keys,
+	kvv1.Watches_ServiceDesc.ServiceName:     Keys,
+	kvv1.Ephemeral_ServiceDesc.ServiceName:   Keys,
+	peerv1.Snapshots_ServiceDesc.ServiceName: Nodes,
+	peerv1.Peer_ServiceDesc.ServiceName:      Nodes,
 }
 
 var ofMethod = map[string]Right{

@@ -10,9 +10,10 @@
 // # A snapshot on its way
 //
 // Raft's leader lists the one snapshot that the durable state amounts to and opens
-// it: Store.Open answers an Outgoing. The transport calls its Begin when the transfer
-// begins, which opens a ShardSnapshot, whose position and configuration are those that
-// it holds itself; and Stream, which builds tables as it goes and hands them over
+// it: Store.Open answers an Outgoing. For each attempt the transport chooses a View, on this
+// node or another, and has the Outgoing adopt it. Views keeps those of a node, so that they
+// outlive connections and leaderships (ADR 0035). A view is a ShardSnapshot, whose position and
+// configuration are those that it holds itself. Stream builds tables as it goes and hands them over
 // in small pieces. On the other node the pieces arrive at an Incoming, which writes them
 // into a directory of its own. When all of it is synced and verified the receiver's raft
 // is given a Descriptor instead of the data; it comes back in the state machine's
@@ -21,9 +22,10 @@
 // # What the owner does
 //
 // It gives Source the options that the state database was opened with; closes
-// snapshots before the database; calls Staging.Recover once at each start, before
+// snapshots and Views before the database; calls both Sweep methods regularly;
+// calls Staging.Recover once at each start, before
 // anything arrives, and tells it which stagings an ingest marker refers to; calls
-// Staging.Done after every Take, whether the staging was ingested or not: until
+// Staging.Done or Staging.Return after every Take: until
 // then no other snapshot of that shard is admitted. Its Restore must check
 // rule L4 once more, since entries may be applied after the last check here.
 //
@@ -38,11 +40,14 @@
 //   - SN4: one staging per replica is being received at a time, and few per node.
 //   - SN5: what is announced and has not come yet fits the disk, as its guard sees it.
 //     A failed write refuses the transfer and leaves nothing behind.
+//   - SN6: an interrupted staging is continued only with files of the same view.
+//   - SN7: a leader adopts only a view whose last entry is in its log.
+//   - SN9: unused views and interrupted stagings are bounded and expire.
 //
 // # Goroutines and locks
 //
 // The package starts none, but for the one that each table writer of Pebble has
-// while it writes, and that has ended when Stream returns. Source, Staging and
-// Store may be used from any goroutine; a ShardSnapshot and an Incoming belong to one at
-// a time. Staging and Store have one lock each, which is not held during I/O.
+// while it writes, and that has ended when Stream returns. Source, Views, Staging and
+// Store may be used from any goroutine; an Incoming belongs to one at
+// a time. Views, Staging and Store have one lock each, which is not held during I/O.
 package snapshot

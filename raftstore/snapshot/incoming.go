@@ -5,6 +5,7 @@ import (
 	"errors"
 	"hash/crc32"
 	"sync/atomic"
+	"time"
 
 	"github.com/cespare/xxhash/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -50,6 +51,41 @@ var _ Sink = (*Incoming)(nil)
 
 func newIncoming(s *Staging, o Offer, name string) *Incoming {
 	return &Incoming{staging: s, offer: o, name: name, sum: xxhash.New(), all: newTotals()}
+}
+
+// resume continues in the directory of an interrupted transfer.
+func (in *Incoming) resume(m manifest) {
+	in.name, in.files = m.descriptor.Name, m.files
+	for _, f := range m.files {
+		in.all.add(f.bytes, f.sum)
+	}
+	in.received.Store(in.all.bytes)
+	in.looked = in.all.bytes
+}
+
+// Kept returns the number and the size of the complete files.
+func (in *Incoming) Kept() (files, bytes uint64) { return in.all.files, in.all.bytes }
+
+// progress describes the complete files.
+func (in *Incoming) progress() *partial {
+	o := in.offer
+	return &partial{view: o.View, source: o.Source, since: time.Now(), manifest: manifest{Descriptor{
+		Group: o.Group, Replica: o.Replica, Index: o.Index, Term: o.Term, Arc: o.Arc,
+		Name: in.name, Files: in.all.files, Bytes: in.all.bytes, Sum: in.all.sums.Sum64(),
+	}, in.files}}
+}
+
+// saveProgress makes the complete files survive a restart. Their names are synced first, so that
+// the progress file never lists one that a power cut can take.
+func (in *Incoming) saveProgress() error {
+	if in.offer.View == "" {
+		return nil
+	}
+	fs, dir := in.staging.opts.FS, in.staging.opts.FS.PathJoin(in.staging.opts.Dir, in.name)
+	if err := durable.SyncDir(fs, dir); err != nil {
+		return err
+	}
+	return durable.ReplaceFile(fs, dir, progressName, in.progress().encode(), func() {})
 }
 
 // Offer is what was admitted.
@@ -123,6 +159,9 @@ func (in *Incoming) EndFile(bytes, sum uint64) error {
 		}
 		in.files = append(in.files, file{bytes, sum})
 		in.all.add(bytes, sum)
+		if err := in.saveProgress(); err != nil {
+			return errStaging(err)
+		}
 		in.staging.opts.Failpoints.Hit(failpoint.SnapshotFileKept)
 		return nil
 	})
@@ -143,18 +182,16 @@ func (in *Incoming) End(files, bytes, sum uint64) error {
 			return in.damaged("%d files of %d bytes with checksum %016x instead of %d of %d with %016x",
 				in.all.files, in.all.bytes, got, files, bytes, sum)
 		}
-		d := Descriptor{
-			Group: in.offer.Group, Replica: in.offer.Replica, Index: in.offer.Index, Term: in.offer.Term,
-			Arc: in.offer.Arc, Name: in.name, Files: files, Bytes: bytes, Sum: sum,
-		}
-		if err := in.seal(manifest{d, in.files}); err != nil {
+		m := in.progress().manifest
+		d := m.descriptor
+		if err := in.seal(m); err != nil {
 			return errStaging(err)
 		}
 		in.done = &d
 		s := in.staging
 		s.mu.Lock()
 		delete(s.mu.incoming, in.offer.Group)
-		s.mu.complete[d.Name] = &complete{Descriptor: d}
+		s.mu.complete[d.Name] = &complete{Descriptor: d, source: in.offer.Source}
 		s.mu.Unlock()
 		s.opts.Failpoints.Hit(failpoint.SnapshotStaged)
 		return nil
@@ -212,11 +249,16 @@ func (in *Incoming) Verify(ctx context.Context) error {
 	if in.done == nil {
 		return kverr.New(kverr.Internal, "snapshot of shard %d: verification started before the transfer finished", in.offer.Group)
 	}
-	return in.staging.Verify(ctx, *in.done)
+	err := in.staging.Verify(ctx, *in.done)
+	if err != nil && ctx.Err() == nil {
+		in.err = err // the files must not be resumed
+	}
+	return err
 }
 
-// Abort removes all of it, and gives the place to others. It may be called at any
-// time and more than once.
+// Abort ends the transfer and gives its place to others. The complete files are kept if it can be
+// resumed and nothing was wrong with them or the disk; otherwise all are removed. It may be called
+// at any time and more than once.
 func (in *Incoming) Abort() {
 	if in.aborted {
 		return
@@ -228,7 +270,11 @@ func (in *Incoming) Abort() {
 		err = in.file.Close()
 		in.file = nil
 	}
-	if err = errors.Join(err, s.remove(in.name)); err != nil { // Recover tries again
+	keep := in.resumable()
+	if !keep {
+		err = errors.Join(err, s.remove(in.name))
+	}
+	if err != nil { // Recover tries again
 		s.opts.Logger.Warn("could not clean up after a snapshot transfer", "staging", in.name, "err", err)
 	}
 	s.mu.Lock()
@@ -237,4 +283,15 @@ func (in *Incoming) Abort() {
 	if s.mu.incoming[in.offer.Group] == in {
 		delete(s.mu.incoming, in.offer.Group)
 	}
+	if keep {
+		s.mu.partial[in.offer.Group] = in.progress()
+	}
+}
+
+func (in *Incoming) resumable() bool {
+	s := in.staging
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	removed := in.done != nil && s.mu.complete[in.name] == nil
+	return in.offer.View != "" && in.err == nil && len(in.files) > 0 && !removed
 }

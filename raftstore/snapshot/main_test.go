@@ -201,7 +201,7 @@ func record(t testing.TB, files int) *recorded {
 	v, err := db.sourceOf(SourceOptions{FileBytes: 1024}).Open(testShard, testArc.From)
 	fatal(t, err)
 	r := recorded{pieces: 400}
-	fatal(t, v.Stream(context.Background(), &r))
+	fatal(t, v.Stream(context.Background(), 0, &r))
 	fatal(t, v.Close())
 	return &r
 }

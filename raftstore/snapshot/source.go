@@ -2,7 +2,6 @@ package snapshot
 
 import (
 	"context"
-	"math"
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/sstable"
@@ -76,8 +75,7 @@ type ShardSnapshot struct {
 	applied  state.AppliedState
 	conf     raft.Configuration
 	estimate uint64
-	release  func(sent bool) // of the log; may be nil
-	sent     bool            // Stream came to its end
+	built    builtFiles
 }
 
 // arcAttempts is how often Open follows an arc that changes while it looks.
@@ -159,14 +157,6 @@ func decodeConfiguration(b []byte) (c raft.Configuration, err error) {
 	return raft.DecodeConfiguration(b), nil
 }
 
-// Meta describes the snapshot to Raft, with the given id.
-func (v *ShardSnapshot) Meta(id string) *raft.SnapshotMeta {
-	return &raft.SnapshotMeta{
-		Version: raft.SnapshotVersionMax, ID: id, Index: v.applied.Index, Term: v.applied.Term,
-		Configuration: v.conf, ConfigurationIndex: v.applied.ConfigurationIndex, Size: int64(min(v.estimate, math.MaxInt64)),
-	}
-}
-
 // Applied is the position in the snapshot.
 func (v *ShardSnapshot) Applied() state.AppliedState { return v.applied }
 
@@ -196,9 +186,6 @@ func (v *ShardSnapshot) Close() error {
 	}
 	err := v.pinned.Close()
 	v.pinned = nil
-	if v.release != nil {
-		v.release(v.sent)
-	}
 	return err
 }
 

@@ -11,6 +11,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/google/go-cmp/cmp"
+	"github.com/hashicorp/raft"
 
 	"github.com/ringfort/ringfort/internal/failpoint"
 	"github.com/ringfort/ringfort/internal/kverr"
@@ -55,7 +56,7 @@ func TestSnapshot_FromViewToIngest(t *testing.T) {
 	offer.TableFormat = v.TableFormat()
 	in, err := s.Begin(offer)
 	fatal(t, err)
-	fatal(t, v.Stream(context.Background(), in))
+	fatal(t, v.Stream(context.Background(), 0, in))
 	d, err := ReadDescriptor(strings.NewReader(string(in.Descriptor())))
 	fatal(t, err)
 	if d.Files < 5 || d.Index != testIndex || d.Term != testTerm || d.Arc != testArc || d.Group != testShard || d.Replica != testReplica {
@@ -127,7 +128,7 @@ func TestSN2_ViewStaysWhatItWas(t *testing.T) {
 			fatal(t, err)
 			change(db)
 			var r recorded
-			fatal(t, v.Stream(context.Background(), &r))
+			fatal(t, v.Stream(context.Background(), 0, &r))
 			if v.Applied().Index != testIndex || v.Applied().Term != testTerm {
 				t.Errorf("%s: the snapshot is at %d", name, v.Applied().Index)
 			}
@@ -159,11 +160,11 @@ func TestSN2_MetaIsInsideTheView(t *testing.T) {
 	s := db.source()
 	v, err := s.Open(testShard, testArc.From)
 	fatal(t, err)
-	m := v.Meta("x")
-	if m.ID != "x" || m.Index != testIndex || m.Term != testTerm || m.ConfigurationIndex != testIndex || m.Version != 1 {
+	m := (&view{id: "x", snapshot: v}).Offer()
+	if m.View != "x" || m.LastIndex != testIndex || m.LastTerm != testTerm || m.ConfigurationIndex != testIndex || m.SnapshotVersion != 1 {
 		t.Errorf("got %+v", m)
 	}
-	if diff := cmp.Diff(testConfiguration(), m.Configuration); diff != "" {
+	if diff := cmp.Diff(testConfiguration(), raft.DecodeConfiguration(m.Configuration)); diff != "" {
 		t.Error(diff)
 	}
 	if v.Arc() != testArc || v.Record().Shard != testShard || v.TableFormat() == 0 || v.TableFormat() != TableFormat(db.DB) {
@@ -171,7 +172,7 @@ func TestSN2_MetaIsInsideTheView(t *testing.T) {
 	}
 	fatal(t, v.Close())
 	fatal(t, v.Close())
-	wantKind(t, "stream of a closed snapshot", v.Stream(context.Background(), &recorded{}), kverr.Closed)
+	wantKind(t, "stream of a closed snapshot", v.Stream(context.Background(), 0, &recorded{}), kverr.Closed)
 
 	// The database moves on between the snapshot and what is read of it.
 	var points failpoint.Set
@@ -184,7 +185,7 @@ func TestSN2_MetaIsInsideTheView(t *testing.T) {
 	})
 	v, err = db.sourceOf(SourceOptions{Failpoints: &points}).Open(testShard, testArc.From)
 	fatal(t, err)
-	if m := v.Meta("x"); m.Index != testIndex || m.Term != testTerm || m.ConfigurationIndex != testIndex {
+	if m := (&view{snapshot: v}).Offer(); m.LastIndex != testIndex || m.LastTerm != testTerm || m.ConfigurationIndex != testIndex {
 		t.Errorf("got %+v", m)
 	}
 	fatal(t, v.Close())
@@ -215,11 +216,11 @@ func TestStream_EndsWithItsSink(t *testing.T) {
 	fatal(t, err)
 	defer func() { fatal(t, v.Close()) }()
 	var whole recorded
-	fatal(t, v.Stream(context.Background(), &whole))
+	fatal(t, v.Stream(context.Background(), 0, &whole))
 	broken := errors.New("the line is cut")
 	for n := range whole.steps {
 		r := recorded{failAt: n + 1, failWith: broken}
-		if err := v.Stream(context.Background(), &r); !errors.Is(err, broken) {
+		if err := v.Stream(context.Background(), 0, &r); !errors.Is(err, broken) {
 			t.Errorf("step %d: %v", n, err)
 		}
 		if len(r.steps) != n {
@@ -228,7 +229,7 @@ func TestStream_EndsWithItsSink(t *testing.T) {
 	}
 	ctx, cancel := context.WithCancelCause(context.Background())
 	cancel(broken)
-	if err := v.Stream(ctx, &recorded{}); !errors.Is(err, broken) {
+	if err := v.Stream(ctx, 0, &recorded{}); !errors.Is(err, broken) {
 		t.Errorf("cancelled: %v", err)
 	}
 }
@@ -239,7 +240,7 @@ func TestStream_SinkMayChangeWhatItIsGiven(t *testing.T) {
 	v, err := db.source().Open(testShard, testArc.From)
 	fatal(t, err)
 	var r recorded
-	fatal(t, v.Stream(context.Background(), &overwriting{&r}))
+	fatal(t, v.Stream(context.Background(), 0, &overwriting{&r}))
 	fatal(t, v.Close())
 	to := openDatabase(t, vfs.NewMem(), "to")
 	to.ingest(&r)
@@ -263,7 +264,7 @@ func TestStream_PiecesAndRate(t *testing.T) {
 	stream := func(l *Limiter, r *recorded) {
 		v, err := db.sourceOf(SourceOptions{FileBytes: 1 << 20, Limiter: l}).Open(testShard, testArc.From)
 		fatal(t, err)
-		fatal(t, v.Stream(context.Background(), r))
+		fatal(t, v.Stream(context.Background(), 0, r))
 		fatal(t, v.Close())
 	}
 	stream(NewLimiter(0), &free)
@@ -288,7 +289,7 @@ func TestStream_PiecesAndRate(t *testing.T) {
 		v, err := db.sourceOf(SourceOptions{Limiter: l}).Open(testShard, testArc.From)
 		fatal(t, err)
 		start = time.Now()
-		if err := v.Stream(ctx, &recorded{}); err == nil || time.Since(start) > time.Second {
+		if err := v.Stream(ctx, 0, &recorded{}); err == nil || time.Since(start) > time.Second {
 			t.Errorf("ended after %s with %v", time.Since(start), err)
 		}
 		fatal(t, v.Close())

@@ -56,14 +56,16 @@ type Staging struct {
 		names     uint64               // how many were given out
 		incoming  map[uint64]*Incoming // by group: a node has one replica of each
 		complete  map[string]*complete // by name
+		partial   map[uint64]*partial  // by group
 	}
 }
 
 // complete is a staging with its manifest.
 type complete struct {
 	Descriptor
-	verified bool // every byte was read again
-	taken    bool // somebody ingests it: only Done removes it
+	source   shardmap.NodeID // empty after a restart
+	verified bool            // every byte was read again
+	taken    bool            // somebody ingests it: only Done removes it
 }
 
 // Offer describes what somebody wants to send to a replica of this node.
@@ -74,6 +76,8 @@ type Offer struct {
 	Arc         shardmap.Arc
 	Bytes       uint64 // about
 	TableFormat uint32
+	Source      shardmap.NodeID // the node that sends the files
+	View        string          // its ID there; empty if the transfer cannot be resumed
 }
 
 // OpenStaging makes the directory, durably, if it is not there. Recover must be
@@ -100,14 +104,14 @@ func OpenStaging(o StagingOptions) (*Staging, error) {
 	return s, nil
 }
 
-// Recover finds what an earlier life left. It removes every staging that is not
-// complete or that referred says no ingest marker refers to, and says how many.
+// Recover finds what an earlier life left. It keeps the complete stagings that referred says an
+// ingest marker refers to, and those that can be resumed. It removes the others and says how many.
 func (s *Staging) Recover(referred func(Descriptor) bool) (removed int, err error) {
 	names, err := s.opts.FS.List(s.opts.Dir)
 	if err != nil {
 		return 0, fmt.Errorf("snapshot: list %s: %w", s.opts.Dir, err)
 	}
-	kept := make(map[string]*complete)
+	kept, partials := make(map[string]*complete), make(map[uint64]*partial)
 	for _, name := range names {
 		m, why := readManifest(s.opts.FS, s.opts.Dir, name)
 		if why == nil {
@@ -117,6 +121,17 @@ func (s *Staging) Recover(referred func(Descriptor) bool) (removed int, err erro
 			kept[name] = &complete{Descriptor: m.descriptor}
 			continue
 		}
+		if p := s.recoverPartial(name); p != nil {
+			// A crash can bring back one that was removed. The later view is the one in use.
+			other := partials[p.descriptor.Group]
+			if other == nil || other.descriptor.Index < p.descriptor.Index {
+				partials[p.descriptor.Group], p = p, other
+			}
+			if p == nil {
+				continue
+			}
+			name = p.descriptor.Name
+		}
 		if err := s.remove(name); err != nil {
 			return removed, err
 		}
@@ -125,7 +140,7 @@ func (s *Staging) Recover(referred func(Descriptor) bool) (removed int, err erro
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.mu.complete, s.mu.recovered = kept, true
+	s.mu.complete, s.mu.partial, s.mu.recovered = kept, partials, true
 	return removed, nil
 }
 
@@ -156,8 +171,9 @@ func (s *Staging) remove(name string) error {
 	return nil
 }
 
-// Begin admits a transfer and makes its directory. What is complete of the same
-// group, and not taken, is removed first. Errors: Overloaded when one is being received or
+// Begin admits a transfer, and continues after the files that an interrupted one has left of the
+// same view. Whatever else the group has staged, and is not taken, is removed first.
+// Errors: Overloaded when one is being received or
 // ingested for this replica already, or too many are for the node; NoSpace
 // when there is no room on disk; Format when the tables are newer than this
 // build.
@@ -180,6 +196,7 @@ func (s *Staging) Begin(o Offer) (*Incoming, error) {
 		}
 	}
 	if err := s.room(); err != nil {
+		in.err = err // what it has must make room too
 		in.Abort()
 		return nil, err
 	}
@@ -206,7 +223,9 @@ func (s *Staging) reserve(o Offer) (in *Incoming, stale []string, err error) {
 	if s.mu.incoming[o.Group] != nil {
 		return busy("a snapshot of shard %d is already being received", o.Group)
 	}
-	if len(s.mu.incoming) >= s.opts.MaxIncoming {
+	earlier := s.mu.partial[o.Group]
+	resumes := earlier != nil && earlier.continues(o)
+	if len(s.mu.incoming) >= s.opts.MaxIncoming && !resumes { // its files could expire while it waits
 		return busy("%d snapshots are already being received", len(s.mu.incoming))
 	}
 	for name, c := range s.mu.complete {
@@ -223,6 +242,12 @@ func (s *Staging) reserve(o Offer) (in *Incoming, stale []string, err error) {
 	}
 	s.mu.names++
 	in = newIncoming(s, o, fmt.Sprintf("g%d-r%d-i%d-%x-%d", o.Group, o.Replica, o.Index, s.opts.Nonce, s.mu.names))
+	if resumes {
+		in.resume(earlier.manifest)
+	} else if earlier != nil {
+		stale = append(stale, earlier.descriptor.Name)
+	}
+	delete(s.mu.partial, o.Group)
 	s.mu.incoming[o.Group] = in
 	return in, stale, nil
 }
@@ -257,16 +282,20 @@ func errStaging(err error) error {
 
 // StagingStats are figures of a Staging.
 type StagingStats struct {
-	Incoming int    // being received
-	Complete int    // waiting to be ingested or removed
-	Bytes    uint64 // received of both
+	Incoming    int    // being received
+	Complete    int    // waiting to be ingested or removed
+	Interrupted int    // waiting to be resumed
+	Bytes       uint64 // received of all
 }
 
 // Stats are the figures now.
 func (s *Staging) Stats() StagingStats {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	st := StagingStats{Incoming: len(s.mu.incoming), Complete: len(s.mu.complete)}
+	st := StagingStats{Incoming: len(s.mu.incoming), Complete: len(s.mu.complete), Interrupted: len(s.mu.partial)}
+	for _, p := range s.mu.partial {
+		st.Bytes += p.descriptor.Bytes
+	}
 	for _, in := range s.mu.incoming {
 		st.Bytes += in.received.Load()
 	}
@@ -359,6 +388,15 @@ func sumFile(fs vfs.FS, name string, buf []byte) (got file, err error) {
 
 // onlyReader hides other methods, so that the given buffer is used.
 type onlyReader struct{ io.Reader }
+
+// Return undoes Take, if nothing was done with the files.
+func (s *Staging) Return(d Descriptor) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if c := s.mu.complete[d.Name]; c != nil {
+		c.taken = false
+	}
+}
 
 // Done removes a staging that was ingested or will not be. It is no error when
 // it is gone already.
@@ -457,19 +495,25 @@ func decodeManifest(b []byte) (manifest, error) {
 
 func errManifest() error { return kverr.New(kverr.Internal, "malformed staging manifest") }
 
-// readManifest reads that of a directory and checks that it is its own.
-func readManifest(fs vfs.FS, dir, name string) (m manifest, err error) {
-	f, err := fs.Open(fs.PathJoin(dir, name, manifestName))
+// readList reads a manifest or a progress file.
+func readList(fs vfs.FS, path string) (b []byte, err error) {
+	f, err := fs.Open(path)
 	if err != nil {
-		return manifest{}, err
+		return nil, err
 	}
 	defer func() { err = errors.Join(err, f.Close()) }()
-	b, err := io.ReadAll(io.LimitReader(f, maxManifestBytes+1))
+	b, err = io.ReadAll(io.LimitReader(f, maxManifestBytes+1))
+	if err == nil && len(b) > maxManifestBytes {
+		err = errManifest()
+	}
+	return b, err
+}
+
+// readManifest reads that of a directory and checks that it is its own.
+func readManifest(fs vfs.FS, dir, name string) (m manifest, err error) {
+	b, err := readList(fs, fs.PathJoin(dir, name, manifestName))
 	if err != nil {
 		return manifest{}, err
-	}
-	if len(b) > maxManifestBytes {
-		return manifest{}, errManifest()
 	}
 	if m, err = decodeManifest(b); err == nil && m.descriptor.Name != name {
 		err = kverr.New(kverr.Internal, "staging %s holds the manifest of %s", name, m.descriptor.Name)

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"encoding/binary"
-	"errors"
 	"fmt"
 	"hash/crc32"
 	"io"
@@ -14,6 +13,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/raftstore/state"
 	"github.com/ringfort/ringfort/shardmap"
@@ -26,12 +26,13 @@ type StoreOptions struct {
 	// Durable reads the group's applied state from durable data only; false means there
 	// is none. Required.
 	Durable func() (state.AppliedState, bool, error)
-	// Open opens the group's live state, to be sent. Nil: nothing is.
-	Open func() (*ShardSnapshot, error)
-	// Pin keeps the log from index on, for a follower, until release is called; it is
-	// called before the snapshot is opened, with an index that is at most one above the
-	// snapshot's, and release when that is closed: sent if all of it was. Nil: no pin.
+	// Open opens or finds a view of the group's live state, to be sent. Nil: nothing is sent.
+	Open func(context.Context, *peerv1.ViewRequest) (View, error)
+	// Pin keeps the log from index on, for a follower, until release is called: with sent if the
+	// follower has installed the snapshot. Release must not block. Required with Open.
 	Pin func(index uint64, follower raft.ServerID) (release func(sent bool))
+	// HasEntry reports whether the log has an entry, if only as its boundary. Required with Open.
+	HasEntry func(index, term uint64) bool
 	// OpenFailed is called when a snapshot could not be opened to be sent. Raft only
 	// logs it, and its leader goes on leading with a follower that gets nothing.
 	// It must not block.
@@ -46,8 +47,9 @@ type Store struct {
 
 	mu struct {
 		sync.Mutex
-		sinks    uint64
-		received *received // the latest, until the next
+		sinks     uint64
+		received  *received                // the latest, until the next
+		lingering map[raft.ServerID]func() // ends the pins of interrupted transfers
 	}
 }
 
@@ -64,7 +66,9 @@ func NewStore(o StoreOptions) *Store {
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)
 	}
-	return &Store{opts: o}
+	s := &Store{opts: o}
+	s.mu.lingering = make(map[raft.ServerID]func())
+	return s
 }
 
 // List answers the one snapshot that the durable state amounts to (SN1).
@@ -162,7 +166,7 @@ func (s *Store) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 	if err != nil {
 		return nil, nil, s.failed(id, err)
 	}
-	return meta, &Outgoing{store: s, meta: meta}, nil
+	return meta, &Outgoing{store: s, meta: meta, durable: meta.Index}, nil
 }
 
 // failed tells of a snapshot that cannot be sent, and returns why.
@@ -203,95 +207,6 @@ func (s *Store) listed(id string) (*raft.SnapshotMeta, error) {
 	}
 	metas[0].ID = id
 	return metas[0], nil
-}
-
-// Outgoing is a snapshot that raft has asked for. Its state is that of Begin: after raft
-// has asked, the follower may have to be waited for, and an older state needs more of
-// the log behind it. It belongs to one goroutine, that of the call in which raft sends it.
-type Outgoing struct {
-	store    *Store
-	meta     *raft.SnapshotMeta // raft has it too
-	snapshot *ShardSnapshot     // nil while there is none
-}
-
-var _ io.ReadCloser = (*Outgoing)(nil)
-
-// Begin opens the snapshot, for a follower, and says what is in it. Raft gets the same:
-// it reads the position again after the transfer, to go on from there. What was begun
-// before is closed.
-func (o *Outgoing) Begin(follower raft.ServerID) (raft.SnapshotMeta, error) {
-	if err := o.Close(); err != nil {
-		return raft.SnapshotMeta{}, err
-	}
-	v, err := o.store.openShard(follower)
-	if err != nil {
-		return raft.SnapshotMeta{}, o.store.failed(o.meta.ID, err)
-	}
-	o.snapshot = v
-	*o.meta = *v.Meta(o.meta.ID)
-	return *o.meta, nil
-}
-
-// Arc is the shard's arc in the snapshot.
-func (o *Outgoing) Arc() shardmap.Arc { return o.snapshot.Arc() }
-
-// ArcEpoch is the shard's arc epoch in the snapshot.
-func (o *Outgoing) ArcEpoch() uint64 { return o.snapshot.record.ArcEpoch }
-
-// Split is the entry by which the shard gave slots away or got some last, zero if there is none.
-func (o *Outgoing) Split() (index, term uint64) {
-	return o.snapshot.lineage.SplitIndex, o.snapshot.lineage.SplitTerm
-}
-
-// EstimatedBytes is about how much Stream will send.
-func (o *Outgoing) EstimatedBytes() uint64 { return o.snapshot.EstimatedBytes() }
-
-// TableFormat is the version of the format of the tables that Stream builds.
-func (o *Outgoing) TableFormat() uint32 { return o.snapshot.TableFormat() }
-
-// Stream sends what Begin opened; see ShardSnapshot.
-func (o *Outgoing) Stream(ctx context.Context, to Sink) error { return o.snapshot.Stream(ctx, to) }
-
-// Read implements io.Reader by failing: a snapshot is streamed as files, and whoever
-// reads it as bytes would send something that nobody can install.
-func (o *Outgoing) Read([]byte) (int, error) {
-	return 0, kverr.New(kverr.Internal, "shard %d: a snapshot was read as bytes: it can only be streamed", o.store.opts.Group)
-}
-
-// Close releases what Begin has opened. It may be called more than once.
-func (o *Outgoing) Close() (err error) {
-	if o.snapshot != nil {
-		err = o.snapshot.Close()
-		o.snapshot = nil
-	}
-	return err
-}
-
-// openShard opens the shard's snapshot, and pins the log after it.
-func (s *Store) openShard(follower raft.ServerID) (*ShardSnapshot, error) {
-	durable, found, err := s.opts.Durable()
-	if err == nil && !found {
-		err = kverr.New(kverr.Internal, "shard %d: no durable state remains", s.opts.Group)
-	}
-	if err != nil {
-		return nil, err
-	}
-	release := func(bool) {}
-	if s.opts.Pin != nil {
-		// Before the snapshot: afterwards the log could be truncated past it already.
-		release = s.opts.Pin(durable.Index+1, follower)
-	}
-	v, err := s.opts.Open()
-	if err != nil {
-		release(false)
-		return nil, err
-	}
-	v.release = release
-	if v.applied.Index < durable.Index {
-		return nil, errors.Join(v.Close(), kverr.New(kverr.Internal,
-			"shard %d: the state is at index %d, below its own durable %d", s.opts.Group, v.applied.Index, durable.Index))
-	}
-	return v, nil
 }
 
 // descriptorFormat numbers the encoding of a Descriptor.

@@ -1,6 +1,7 @@
 package snapshot
 
 import (
+	"context"
 	"errors"
 	"io"
 	"testing"
@@ -8,6 +9,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/hashicorp/raft"
 
+	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/raftstore/state"
 )
@@ -28,11 +30,19 @@ type storeRig struct {
 func newStoreRig(t *testing.T) *storeRig {
 	r := &storeRig{db: threeShards(t, vfs.NewMem(), "db", 1), found: true, durable: state.AppliedState{
 		Index: testIndex - 10, Term: testTerm, ConfigurationIndex: 10, Configuration: raft.EncodeConfiguration(testConfiguration())}}
-	source := r.db.source()
+	source, views := r.db.source(), NewViews(1)
 	r.Store = NewStore(StoreOptions{
 		Group:   testShard,
 		Durable: func() (state.AppliedState, bool, error) { return r.durable, r.found, r.err },
-		Open:    func() (*ShardSnapshot, error) { return source.Open(testShard, testArc.From) },
+		Open: func(context.Context, *peerv1.ViewRequest) (View, error) {
+			return views.Open(testRoute, func() (*ShardSnapshot, error) { return source.Open(testShard, testArc.From) })
+		},
+		HasEntry: func(index, term uint64) bool {
+			if r.pinned == 0 {
+				t.Error("the log was checked before it was pinned")
+			}
+			return index == testIndex && term == testTerm
+		},
 		Pin: func(i uint64, follower raft.ServerID) func(bool) {
 			if follower != "f" {
 				t.Errorf("pinned for %q", follower)
@@ -58,31 +68,29 @@ func TestSN1_ListIsWhatIsDurable(t *testing.T) {
 	if !ok || meta.Index != testIndex-10 || meta.ID != metas[0].ID || len(r.pins) != 0 {
 		t.Fatalf("got %T of %+v, pinned %v", body, meta, r.pins)
 	}
-	for range 2 { // an attempt after another
-		now, err := out.Begin("f")
+	view, err := out.OpenView(t.Context(), nil)
+	fatal(t, err)
+	defer view.Release(false)
+	for _, c := range []struct {
+		installed, resumable bool
+		pinned               int
+	}{{false, false, 0}, {false, true, 1}, {false, true, 1}, {true, true, 0}} { // an attempt after another
+		end, err := out.Adopt("f", view.Offer())
 		fatal(t, err)
-		if now.Index != testIndex || now.ID != metas[0].ID || now.ConfigurationIndex != testIndex || meta.Index != testIndex {
-			t.Errorf("got %+v; raft has %+v", now, meta)
+		if meta.Index != testIndex || meta.ID != metas[0].ID || meta.ConfigurationIndex != testIndex {
+			t.Errorf("raft has %+v", meta)
 		}
-		if r.pins[len(r.pins)-1] != testIndex-9 || r.pinned != 1 {
+		if r.pins[len(r.pins)-1] != testIndex+1 || r.pinned != 1 {
 			t.Errorf("pinned %v, held %d", r.pins, r.pinned)
 		}
+		if end(c.installed, c.resumable); r.pinned != c.pinned || r.sent != c.installed {
+			t.Errorf("%+v: %d pins afterwards, sent %t", c, r.pinned, r.sent)
+		}
 	}
-	fatal(t, out.Close())
-	fatal(t, out.Close())
-	if r.pinned != 0 || r.sent {
-		t.Errorf("%d pins after close, sent %t", r.pinned, r.sent)
-	}
-	_, err = out.Begin("f")
-	fatal(t, err)
-	fatal(t, out.Stream(t.Context(), new(recorded)))
 	if n, err := out.Read(make([]byte, 8)); n != 0 || kverr.KindOf(err) != kverr.Internal {
 		t.Errorf("read %d bytes of what can only be streamed: %v", n, err)
 	}
 	fatal(t, out.Close())
-	if r.pinned != 0 || !r.sent {
-		t.Errorf("%d pins after all was sent, sent %t", r.pinned, r.sent)
-	}
 	r.found = false
 	if metas, err := r.List(); err != nil || len(metas) != 0 {
 		t.Error(metas, err)
@@ -107,14 +115,14 @@ func TestStore_FailingToOpenIsNeverSilent(t *testing.T) {
 		"older than durable": {"6-701", func(r *storeRig) { r.durable.Index = testIndex + 1 }, kverr.Internal},
 		"not sent here":      {"6-690", func(r *storeRig) { r.opts.Open = nil }, kverr.Unavailable},
 		"not opened": {"6-690", func(r *storeRig) {
-			r.opts.Open = func() (*ShardSnapshot, error) { return nil, kverr.New(kverr.Conflict, "no") }
+			r.opts.Open = func(context.Context, *peerv1.ViewRequest) (View, error) { return nil, kverr.New(kverr.Conflict, "no") }
 		}, kverr.Conflict},
 	} {
 		r := newStoreRig(t)
 		c.harm(r)
 		_, body, err := r.Open(c.id)
 		if err == nil {
-			_, err = body.(*Outgoing).Begin("f")
+			_, err = body.(*Outgoing).OpenView(t.Context(), nil)
 		}
 		wantKind(t, name, err, c.kind)
 		if len(r.failed) != 1 || !errors.Is(r.failed[0], err) || r.pinned != 0 {

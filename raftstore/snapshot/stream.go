@@ -6,6 +6,8 @@ import (
 	"encoding/binary"
 	"errors"
 	"hash/crc32"
+	"slices"
+	"sync"
 	"sync/atomic"
 
 	"github.com/cespare/xxhash/v2"
@@ -58,19 +60,67 @@ func (t *totals) add(bytes, sum uint64) {
 	_, _ = t.sums.Write(b[:]) // never fails
 }
 
-// Stream builds the tables and gives them to the sink, at no more than the
-// source's rate. It returns when all was taken, or with the first error. Nothing
+// builtFiles remembers the files of a snapshot, so that a stream can begin after any of them.
+type builtFiles struct {
+	mu      sync.Mutex
+	files   []builtFile
+	streams int // only the newest may add: an older one may still wait for a receiver that is gone
+}
+
+type builtFile struct {
+	file
+	next []byte // the first key of the next file; nil after the last
+}
+
+// rewind begins a stream after the first n files, and returns them.
+func (b *builtFiles) rewind(n uint64) (kept []builtFile, stream int, err error) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if n > uint64(len(b.files)) {
+		return nil, 0, kverr.New(kverr.Conflict, "the receiver has %d files, but only %d were sent", n, len(b.files))
+	}
+	b.streams++
+	return slices.Clone(b.files[:n]), b.streams, nil
+}
+
+// add notes the file with number i.
+func (b *builtFiles) add(stream int, i uint64, f builtFile) error {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if stream != b.streams {
+		return kverr.New(kverr.Closed, "the transfer was resumed on another stream")
+	}
+	b.files = append(b.files[:i], f)
+	return nil
+}
+
+func (b *builtFiles) empty() bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return len(b.files) == 0
+}
+
+// Stream builds the tables after the first skip, which an earlier call has sent, and gives them to
+// the sink, at no more than the source's rate. The totals at the end include the skipped ones (SN6).
+// It returns when all was taken, or with the first error. Nothing
 // is kept but the piece being filled, what Pebble's writer keeps of one table
 // (index and filter), and its reader's blocks.
-func (v *ShardSnapshot) Stream(ctx context.Context, to Sink) error {
+func (v *ShardSnapshot) Stream(ctx context.Context, skip uint64, to Sink) error {
 	if v.pinned == nil {
 		return kverr.New(kverr.Closed, "shard %d: its snapshot is closed", v.record.Shard)
 	}
+	kept, stream, err := v.built.rewind(skip)
+	if err != nil {
+		return errStream(uint64(v.record.Shard), err)
+	}
 	t := newTotals()
 	lower, upper := state.Span(v.record.Arc)
+	for _, f := range kept {
+		t.add(f.bytes, f.sum)
+		lower = f.next
+	}
 	for lower != nil {
 		p := newPipe(ctx, v.source.opts.Limiter, v.source.opts.Throttle.NewJob(), to)
-		var err error
 		if lower, err = v.writeTable(p, lower, upper); err != nil {
 			return errStream(uint64(v.record.Shard), err)
 		}
@@ -78,6 +128,9 @@ func (v *ShardSnapshot) Stream(ctx context.Context, to Sink) error {
 			break // nothing was left
 		}
 		sum := p.sum.Sum64()
+		if err := v.built.add(stream, t.files, builtFile{file{p.bytes, sum}, lower}); err != nil {
+			return errStream(uint64(v.record.Shard), err)
+		}
 		if err := to.EndFile(p.bytes, sum); err != nil {
 			return errStream(uint64(v.record.Shard), err)
 		}
@@ -90,7 +143,6 @@ func (v *ShardSnapshot) Stream(ctx context.Context, to Sink) error {
 	if err := to.End(t.files, t.bytes, t.sums.Sum64()); err != nil {
 		return errStream(uint64(v.record.Shard), err)
 	}
-	v.sent = true
 	v.source.opts.Failpoints.Hit(failpoint.SnapshotSent)
 	return nil
 }

@@ -43,6 +43,8 @@ type Group struct {
 
 	catchUp *catchup.Tracker
 
+	suggested atomic.Pointer[suggestion] // see SuggestSource
+
 	ballot atomic.Pointer[ballot]
 	guard  LogGuard
 	sender sender

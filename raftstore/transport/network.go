@@ -27,6 +27,7 @@ type Network struct {
 	entries       atomic.Pointer[EntriesFunc]
 	writeStall    atomic.Pointer[WriteStallFunc]
 	admit         atomic.Pointer[AdmitSnapshot]
+	host          atomic.Pointer[SnapshotHost]
 	snapshotSlots chan struct{} // one token for each snapshot being sent
 	counts        snapshotCounts
 	lowSpace      atomic.Bool
@@ -189,6 +190,7 @@ type Stats struct {
 	SnapshotsSending, SnapshotsReceiving     int64  // now; those that wait for their turn included
 	SnapshotsSent, SnapshotsReceived         uint64 // installed by the receiver's raft, or of no use to it any more
 	SnapshotBytesSent, SnapshotBytesReceived uint64 // of failed transfers too
+	SnapshotBytesResumed                     uint64 // that this node had already when a transfer was resumed
 	SnapshotSendsFailed                      uint64 // refused and superseded ones included
 	SnapshotReceivesFailed                   uint64 // admitted, and then not known to be installed
 	SnapshotOffersRefused                    uint64 // by this node
@@ -198,6 +200,7 @@ type snapshotCounts struct {
 	sending, receiving          atomic.Int64
 	sent, received              atomic.Uint64
 	bytesSent, bytesReceived    atomic.Uint64
+	bytesResumed                atomic.Uint64
 	sendsFailed, receivesFailed atomic.Uint64
 	refused                     atomic.Uint64
 }
@@ -210,6 +213,6 @@ func (n *Network) Stats() Stats {
 		SnapshotsSent: c.sent.Load(), SnapshotsReceived: c.received.Load(),
 		SnapshotBytesSent: c.bytesSent.Load(), SnapshotBytesReceived: c.bytesReceived.Load(),
 		SnapshotSendsFailed: c.sendsFailed.Load(), SnapshotReceivesFailed: c.receivesFailed.Load(),
-		SnapshotOffersRefused: c.refused.Load(),
+		SnapshotOffersRefused: c.refused.Load(), SnapshotBytesResumed: c.bytesResumed.Load(),
 	}
 }

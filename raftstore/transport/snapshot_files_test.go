@@ -21,6 +21,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 	"github.com/hashicorp/raft"
 
+	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/raftstore/snapshot"
 	"github.com/ringfort/ringfort/raftstore/state"
@@ -153,7 +154,12 @@ func ingesting(t testing.TB, g *Group, db *pebble.DB, staging *snapshot.Staging)
 // sendSnapshot sends in a new leadership (see shipment.request), as raft does.
 func sendSnapshot(g *Group, source *snapshot.Source, term uint64) (bytes uint64, err error) {
 	open := func() (*snapshot.ShardSnapshot, error) { return source.Open(testGroup, filesArc.From) }
-	store := snapshot.NewStore(snapshot.StoreOptions{Group: testGroup, Open: open,
+	store := snapshot.NewStore(snapshot.StoreOptions{Group: testGroup,
+		Open: func(context.Context, *peerv1.ViewRequest) (snapshot.View, error) {
+			return snapshot.NewViews(1).Open(snapshot.Route{}, open)
+		},
+		Pin:      func(uint64, raft.ServerID) func(bool) { return func(bool) {} },
+		HasEntry: func(uint64, uint64) bool { return true },
 		Durable: func() (state.AppliedState, bool, error) {
 			v, err := open()
 			if err != nil {

@@ -31,11 +31,15 @@ type SnapshotOffer struct {
 	ArcEpoch           uint64
 	Bytes              uint64 // about
 	TableFormat        uint32
+	Source             shardmap.NodeID // who sends the files
+	View               string          // their ID there; empty if the transfer cannot be resumed
 }
 
 // SnapshotReceiver takes one admitted transfer. Calls come one after the other.
 type SnapshotReceiver interface {
 	SnapshotSink
+	// Kept returns the number and the size of the complete files, those of earlier attempts included.
+	Kept() (files, bytes uint64)
 	// Prepare does, after End, what takes long: raft's main loop stands still while it
 	// installs, and its leader may have no other follower. It ends soon after ctx does.
 	Prepare(ctx context.Context) error
@@ -47,7 +51,8 @@ type SnapshotReceiver interface {
 	// to the state machine then, so the state machine must check for the last time.
 	Check() error
 	// Abort is called, once, when the transfer failed, unless raft may still be
-	// using what was received: when its group closed while raft was at it.
+	// using what was received: when its group closed while raft was at it. The receiver may
+	// keep files for another offer of the same view.
 	Abort()
 }
 
@@ -85,6 +90,10 @@ type incoming struct {
 	receiver  SnapshotReceiver
 	offer     *peerv1.SnapshotOffer
 	installed chan installResult // capacity 1
+
+	// These are nil unless the files are fetched from another node than the leader's.
+	fetched chan step
+	alive   <-chan time.Time // when the leader needs a sign of life
 }
 
 // step is what came, or the end of the stream.
@@ -141,18 +150,28 @@ func (in *incoming) next(limit time.Duration) (*peerv1.SnapshotChunk, error) {
 	if in.group != nil {
 		closed = in.group.closed
 	}
-	select {
-	case s := <-in.steps:
-		if s.err == io.EOF {
-			return nil, kverr.New(kverr.Invalid, "the snapshot transfer ended prematurely")
+	for {
+		select {
+		case s := <-in.steps:
+			if s.err == io.EOF {
+				return nil, kverr.New(kverr.Invalid, "the snapshot transfer ended prematurely")
+			}
+			return s.m, s.err
+		case s := <-in.fetched:
+			return s.m, s.err
+		case <-in.alive:
+			_, bytes := in.receiver.Kept()
+			_ = in.stream.Send(&peerv1.SnapshotAnswer{Bytes: bytes}) // without these the leader gives up
+		case <-timer.C:
+			if in.fetched != nil {
+				return nil, in.sourceFailed(errStalled(in.source(), limit))
+			}
+			return nil, errStalled(in.node, limit)
+		case <-closed:
+			return nil, errGroupClosed(in.group.id)
+		case <-in.net.ctx.Done():
+			return nil, errNetworkClosed()
 		}
-		return s.m, s.err
-	case <-timer.C:
-		return nil, errStalled(in.node, limit)
-	case <-closed:
-		return nil, errGroupClosed(in.group.id)
-	case <-in.net.ctx.Done():
-		return nil, errNetworkClosed()
 	}
 }
 
@@ -177,7 +196,7 @@ func (in *incoming) serve() *peerv1.SnapshotAnswer {
 	}
 	if !g.beginReceiving() {
 		counts.refused.Add(1)
-		return in.refuseFor(kverr.New(kverr.Overloaded, "a snapshot for this replica is already being transferred"))
+		return in.refuseFor(errReceiving)
 	}
 	defer g.endReceiving()
 	in.group = g
@@ -197,6 +216,8 @@ func (in *incoming) serve() *peerv1.SnapshotAnswer {
 	}
 	return answer
 }
+
+var errReceiving = kverr.New(kverr.Overloaded, "a snapshot for this replica is already being transferred")
 
 // beginReceiving reserves the replica for one snapshot, until raft has done with
 // it: the state machine must never be given files that the next one removes.
@@ -236,19 +257,14 @@ func (in *incoming) admit() error {
 		Configuration: conf, ConfigurationIndex: o.GetConfigurationIndex(),
 		Arc:      shardmap.Arc{From: shardmap.Slot(o.GetArcFrom()), To: shardmap.Slot(o.GetArcTo())},
 		ArcEpoch: o.GetArcEpoch(), Bytes: o.GetEstimatedBytes(), TableFormat: o.GetTableFormat(),
+		Source: in.source(), View: o.GetView(),
 	})
 	return err
 }
 
 // receiveAll receives the files and gives the descriptor to raft.
 func (in *incoming) receiveAll() *peerv1.SnapshotAnswer {
-	err := in.stream.Send(&peerv1.SnapshotAnswer{}) // admitted
-	for over := false; !over && err == nil; {
-		var m *peerv1.SnapshotChunk
-		if m, err = in.next(in.net.opts.SnapshotStall); err == nil {
-			over, err = in.keep(m)
-		}
-	}
+	err := in.receiveFiles()
 	if err == nil {
 		err = in.prepare()
 	}
@@ -260,6 +276,32 @@ func (in *incoming) receiveAll() *peerv1.SnapshotAnswer {
 		return in.refuseFor(err)
 	}
 	return in.install()
+}
+
+// receiveFiles announces the admission, and takes the files that the receiver does not have yet.
+func (in *incoming) receiveFiles() error {
+	files, bytes := in.receiver.Kept()
+	in.net.counts.bytesResumed.Add(bytes)
+	err := in.stream.Send(&peerv1.SnapshotAnswer{Files: files, Bytes: bytes})
+	if in.source() != in.node {
+		ctx, cancel := context.WithCancel(in.net.ctx)
+		defer cancel()
+		alive := time.NewTicker(in.net.opts.SnapshotStall / 10)
+		defer alive.Stop()
+		in.fetched, in.alive = make(chan step), alive.C
+		in.net.workers.Go(func() { in.fetch(ctx, files) })
+	}
+	for over := false; !over && err == nil; {
+		var m *peerv1.SnapshotChunk
+		if m, err = in.next(in.net.opts.SnapshotStall); err == nil {
+			over, err = in.keep(m)
+		}
+	}
+	if err == nil && in.fetched != nil {
+		_, bytes := in.receiver.Kept()
+		_ = in.stream.Send(&peerv1.SnapshotAnswer{Bytes: bytes}) // the leader reports the total
+	}
+	return err
 }
 
 // prepare has the receiver prepare, and sends signs of life meanwhile.
@@ -311,7 +353,7 @@ func (in *incoming) refuseFor(err error) *peerv1.SnapshotAnswer {
 			Protocol: in.offer.GetProtocol(), Term: has.Term, Success: has.Term <= in.offer.GetTerm(),
 		}}
 	}
-	a := &peerv1.SnapshotAnswer{Refusal: peerv1.Refusal_REFUSAL_FAILED, Detail: err.Error()}
+	a := &peerv1.SnapshotAnswer{Refusal: peerv1.Refusal_REFUSAL_FAILED, Detail: err.Error(), SourceFailed: errors.Is(err, errSourceFailed)}
 	switch kverr.KindOf(err) {
 	case kverr.NoSpace:
 		a.Refusal = peerv1.Refusal_REFUSAL_NO_SPACE

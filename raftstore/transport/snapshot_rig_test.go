@@ -11,8 +11,8 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
 	"github.com/ringfort/ringfort/internal/kverr"
-	"github.com/ringfort/ringfort/shardmap"
 )
 
 // fakeSource streams files of numbered pieces.
@@ -25,26 +25,34 @@ type fakeSource struct {
 	open                int // begun and not closed
 }
 
-func (f *fakeSource) Read([]byte) (int, error)    { panic("a source is streamed, not read") }
-func (f *fakeSource) ArcEpoch() uint64            { return 3 }
-func (f *fakeSource) Arc() shardmap.Arc           { return shardmap.Arc{From: 5, To: 50} }
-func (f *fakeSource) EstimatedBytes() uint64      { return uint64(f.files * f.pieces * f.size) }
-func (f *fakeSource) Split() (index, term uint64) { return 0, 0 }
-func (f *fakeSource) TableFormat() uint32         { return 7 }
+func (f *fakeSource) Read([]byte) (int, error) { panic("a source is streamed, not read") }
+func (f *fakeSource) Close() error             { return nil }
+func (f *fakeSource) Dropped() <-chan struct{} { return nil }
+func (f *fakeSource) EstimatedBytes() uint64   { return uint64(f.files * f.pieces * f.size) }
 
-// Begin finds newer state than raft was told of, see testRequest.
-func (f *fakeSource) Begin(raft.ServerID) (raft.SnapshotMeta, error) {
+func (f *fakeSource) Adopt(raft.ServerID, *peerv1.SnapshotOffer) (func(bool, bool), error) {
+	return func(bool, bool) {}, nil
+}
+
+// Offer has newer state than raft was told of, see testRequest.
+func (f *fakeSource) Offer() *peerv1.SnapshotOffer {
+	m := testMeta()
+	return &peerv1.SnapshotOffer{View: "v", SnapshotVersion: uint32(m.Version), LastIndex: m.Index, LastTerm: m.Term,
+		Configuration: raft.EncodeConfiguration(m.Configuration), ConfigurationIndex: m.ConfigurationIndex,
+		ArcFrom: 5, ArcTo: 50, ArcEpoch: 3, EstimatedBytes: f.EstimatedBytes(), TableFormat: 7}
+}
+
+func (f *fakeSource) OpenView(context.Context, *peerv1.ViewRequest) (SnapshotView, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.open++
-	return testMeta(), nil
+	return f, nil
 }
 
-func (f *fakeSource) Close() error {
+func (f *fakeSource) Release(bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.open--
-	return nil
 }
 
 // opened is how many times it is open.
@@ -57,7 +65,7 @@ func (f *fakeSource) opened() int {
 // steps is how many a stream has.
 func (f *fakeSource) steps() int { return f.files*(f.pieces+1) + 1 }
 
-func (f *fakeSource) Stream(ctx context.Context, to SnapshotSink) error {
+func (f *fakeSource) Stream(ctx context.Context, _ uint64, to SnapshotSink) error {
 	f.mu.Lock()
 	f.streams++
 	f.sent.Reset()
@@ -165,6 +173,8 @@ func (r *fakeReceiver) Prepare(ctx context.Context) error {
 	}
 	return nil
 }
+
+func (r *fakeReceiver) Kept() (files, bytes uint64) { return 0, 0 }
 
 func (r *fakeReceiver) Descriptor() []byte { return []byte("descriptor") }
 

@@ -1,8 +1,10 @@
 package transport
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"time"
 
@@ -24,35 +26,32 @@ type SnapshotSink = interface {
 	End(files, bytes, sum uint64) error
 }
 
-// SnapshotSource is what raft's snapshot store must give to InstallSnapshot. Begin
-// opens what the other methods are about, until Close; both are called for each attempt.
+// SnapshotView is one use of a replica's state at one position; see package snapshot, whose View is
+// the same type.
+type SnapshotView = interface {
+	Offer() *peerv1.SnapshotOffer
+	Stream(ctx context.Context, skip uint64, to SnapshotSink) error
+	Dropped() <-chan struct{}
+	Release(keep bool)
+}
+
+// SnapshotSource is what raft's snapshot store must give to InstallSnapshot. What raft got when it
+// opened the source may be much older than the view that an attempt sends.
 type SnapshotSource interface {
 	io.ReadCloser
-	// Begin opens the shard's state as it is now, for a follower, and says what is in
-	// it. What raft got when it opened the source may be much older.
-	Begin(follower raft.ServerID) (raft.SnapshotMeta, error)
-	Arc() shardmap.Arc
-	ArcEpoch() uint64
-	EstimatedBytes() uint64
-	TableFormat() uint32
-	// Split is the entry by which the shard gave slots away or got some last, zero if there is
-	// none.
-	//
-	// A follower that has that entry counted for its majority, and so does its copy of the
-	// slots for what was acknowledged. But it may not have applied it, and the snapshot, which
-	// has these slots no more, would delete them. So it is made to apply it first, where it
-	// has it. One that has not did not count.
-	Split() (index, term uint64)
-	// Stream gives all of it to the sink. It ends soon after ctx does, or after the
-	// sink failed, with that error.
-	Stream(ctx context.Context, to SnapshotSink) error
+	// OpenView opens a view of the local replica, or finds the one that the request names. The error
+	// is Conflict if that is gone.
+	OpenView(context.Context, *peerv1.ViewRequest) (SnapshotView, error)
+	// Adopt makes a view of any replica the one that raft believes it sends, until end is called.
+	// The error is Conflict if the leader's log does not continue it.
+	Adopt(follower raft.ServerID, view *peerv1.SnapshotOffer) (end func(installed, resumable bool), err error)
 }
 
 // InstallSnapshot implements raft.Transport: it streams the shard's state, and answers what
 // the raft at the other end said. It waits for its turn as long as it takes, and
 // up to 10 s for a peer that is down or busy: raft would sleep twice as long after
-// each failure. One without disk space is offered it until it has some. The state is that of the moment when it begins to send, whatever
-// position raft names. It ends soon after its group is closed, when the connection
+// each failure. One without disk space is offered it until it has some. The state is that of the view
+// that chooseView finds, whatever position raft names. It ends soon after its group is closed, when the connection
 // breaks, or after SnapshotStall without progress.
 func (g *Group) InstallSnapshot(_ raft.ServerID, target raft.ServerAddress,
 	args *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader) error {
@@ -71,7 +70,8 @@ func (g *Group) InstallSnapshot(_ raft.ServerID, target raft.ServerAddress,
 	if err != nil {
 		return err
 	}
-	o := &outgoing{g: g, follower: f, node: node, replica: replica, target: target, source: source, request: args}
+	o := &outgoing{g: g, follower: f, node: node, replica: replica, target: target, source: source, request: args,
+		resumable: g.net.opts.Level() >= shardmap.SnapshotLevel}
 	g.net.counts.sending.Add(1)
 	defer g.net.counts.sending.Add(-1)
 	stop, err := g.awaitReachable(f, func() {})
@@ -113,6 +113,11 @@ type outgoing struct {
 	offer    *peerv1.SnapshotOffer // of the latest attempt
 	ctx      context.Context
 	cancel   context.CancelCauseFunc
+	until    time.Time // when a receiver that is down or busy is given up
+
+	resumable    bool
+	staged       *peerv1.StagedResponse // the receiver's latest answer
+	failingSince time.Time              // since when the source has added nothing to that; zero if it has not failed
 }
 
 // send offers the snapshot until it is admitted, and streams it once, unless stop
@@ -140,26 +145,21 @@ func (o *outgoing) send(stop <-chan struct{}) (*peerv1.InstallSnapshotResult, er
 	}()
 	o.enter()
 	defer o.leave()
-	until := time.Now().Add(offerTimeout)
+	o.until = time.Now().Add(offerTimeout)
 	for pause := firstOfferPause; ; pause = min(2*pause, maxBackoff) {
-		conn, err := o.connect(time.Until(until))
+		conn, err := o.connect(time.Until(o.until))
 		if err != nil {
 			return nil, err
 		}
-		queued := time.Now()
-		select {
-		case o.g.net.snapshotSlots <- struct{}{}:
-		case <-o.ctx.Done():
-			return nil, context.Cause(o.ctx)
-		}
-		until = until.Add(time.Since(queued)) // waiting for a turn ends without anybody's help
 		result, admitted, err := o.attempt(conn)
-		<-o.g.net.snapshotSlots
 		full := kverr.KindOf(err) == kverr.NoSpace
 		o.follower.setNoSpace(full)
-		if full && !admitted { // to raft it would be a failure, as in appendWhenRoom
-			until, pause = time.Now().Add(offerTimeout), noSpacePause
-		} else if err == nil || admitted || !worthRepeating(err) || time.Now().After(until) {
+		switch {
+		case errors.Is(err, errSourceFailed): // chooseView decides when to give the source up
+			o.until, o.failingSince = time.Now().Add(offerTimeout), cmp.Or(o.failingSince, time.Now())
+		case full && !admitted: // to raft it would be a failure, as in appendWhenRoom
+			o.until, pause = time.Now().Add(offerTimeout), noSpacePause
+		case err == nil || admitted || !worthRepeating(err) || time.Now().After(o.until):
 			return result, err
 		}
 		if !o.sleep(pause) {
@@ -168,34 +168,36 @@ func (o *outgoing) send(stop <-chan struct{}) (*peerv1.InstallSnapshotResult, er
 	}
 }
 
-// attempt opens the state, offers it, and streams it if it is admitted.
+// attempt chooses a view and offers it. If it is admitted, the files that the receiver lacks follow.
 func (o *outgoing) attempt(conn *grpc.ClientConn) (result *peerv1.InstallSnapshotResult, admitted bool, err error) {
-	meta, err := o.source.Begin(raft.ServerID(o.target))
+	view, err := o.chooseView(conn)
 	if err != nil {
 		return nil, false, err
 	}
-	defer o.source.Close()
+	defer func() {
+		view.release(o.resumable && !result.GetSuccess())
+		view.unpin(result.GetSuccess(), o.resumable && (admitted || view.resumed))
+	}()
+	o.offer = view.offer
+	o.offer.Group, o.offer.From, o.offer.To = o.g.id, uint64(o.g.replica), uint64(o.replica)
+	o.offer.Protocol, o.offer.Term = uint32(o.request.ProtocolVersion), o.request.Term
 	if err := o.commitSplit(); err != nil {
 		return nil, false, err
 	}
-	o.offer = &peerv1.SnapshotOffer{
-		Group: o.g.id, From: uint64(o.g.replica), To: uint64(o.replica),
-		Protocol: uint32(o.request.ProtocolVersion), SnapshotVersion: uint32(meta.Version), Term: o.request.Term,
-		LastIndex: meta.Index, LastTerm: meta.Term,
-		Configuration: raft.EncodeConfiguration(meta.Configuration), ConfigurationIndex: meta.ConfigurationIndex,
-		ArcFrom: uint32(o.source.Arc().From), ArcTo: uint32(o.source.Arc().To),
-		EstimatedBytes: o.source.EstimatedBytes(), TableFormat: o.source.TableFormat(), ArcEpoch: o.source.ArcEpoch(),
-	}
 	o.follower.snapshotBegins(o.offer.GetEstimatedBytes())
 	t := newTransfer(o, conn)
-	result, err = t.run()
+	result, err = t.run(view.local)
 	return result, t.wasAdmitted(), err
 }
 
-// commitSplit tells the follower that the shard's last split is committed, if it has the
-// entry; see SnapshotSource. Its raft applies that before it installs anything.
+// commitSplit tells the follower that the view's last split or merge is committed, if it has the
+// entry. Its raft applies that before it installs anything (F5).
+//
+// A follower that has the entry counted for its majority, and so does its copy of the slots for what
+// was acknowledged. But it may not have applied it, and the snapshot, which has these slots no more,
+// would delete them. One that does not have the entry did not count.
 func (o *outgoing) commitSplit() error {
-	index, term := o.source.Split()
+	index, term := o.offer.GetSplitIndex(), o.offer.GetSplitTerm()
 	if index == 0 {
 		return nil
 	}
@@ -287,6 +289,7 @@ type transfer struct {
 	stream   grpc.BidiStreamingClient[peerv1.SnapshotChunk, peerv1.SnapshotAnswer]
 	stall    *time.Timer   // cancels; started again by every progress
 	admitted chan struct{} // closed by receive
+	kept     uint64        // the files that the receiver had by then
 	answered chan struct{} // capacity 1: an answer came
 	ended    chan struct{} // closed by receive when result and err are final
 	result   *peerv1.InstallSnapshotResult
@@ -306,7 +309,8 @@ func (t *transfer) wasAdmitted() bool {
 	}
 }
 
-func (t *transfer) run() (*peerv1.InstallSnapshotResult, error) {
+// run sends the files of a local view. Without one the receiver fetches them.
+func (t *transfer) run(view SnapshotView) (*peerv1.InstallSnapshotResult, error) {
 	t.ctx, t.cancel = context.WithCancelCause(t.o.ctx)
 	defer t.cancel(nil)
 	limit := t.o.g.net.opts.SnapshotStall
@@ -323,7 +327,11 @@ func (t *transfer) run() (*peerv1.InstallSnapshotResult, error) {
 	if !t.await(t.admitted) {
 		return t.outcome()
 	}
-	if err := t.o.source.Stream(t.ctx, t); err != nil {
+	if view == nil {
+		t.await(nil)
+		return t.outcome()
+	}
+	if err := view.Stream(t.ctx, t.kept, chunkSink{t.o.g.net, t.push}); err != nil {
 		select {
 		case <-t.ended: // the receiver knew it first, and why
 		default:
@@ -361,10 +369,15 @@ func (t *transfer) receive() {
 			t.err = wire.ErrorFromStatus(err, wire.Unsent)
 		case a.GetRefusal() != peerv1.Refusal_REFUSAL_NONE:
 			t.err = errSnapshotRefused(t.o.node, t.o.g.id, a)
+			if a.GetSourceFailed() {
+				t.err = fmt.Errorf("%w: %w", errSourceFailed, t.err)
+			}
 		case a.GetResult() != nil:
 			t.result = a.GetResult()
 		default:
+			t.o.follower.snapshotKept(a.GetBytes())
 			if !t.wasAdmitted() {
+				t.kept = a.GetFiles()
 				close(t.admitted)
 			}
 			signal(t.answered)
@@ -409,21 +422,26 @@ func (t *transfer) cause(err error) error {
 	return err
 }
 
+// chunkSink turns a view's files into the steps of a stream.
+type chunkSink struct {
+	net  *Network
+	send func(*peerv1.SnapshotChunk) error
+}
+
 // Chunk implements SnapshotSink.
-func (t *transfer) Chunk(data []byte, crc uint32) error {
-	t.o.g.net.counts.bytesSent.Add(uint64(len(data)))
-	t.o.follower.snapshotSent(len(data))
-	return t.push(&peerv1.SnapshotChunk{Data: data, Crc: crc})
+func (s chunkSink) Chunk(data []byte, crc uint32) error {
+	s.net.counts.bytesSent.Add(uint64(len(data)))
+	return s.send(&peerv1.SnapshotChunk{Data: data, Crc: crc})
 }
 
 // EndFile implements SnapshotSink.
-func (t *transfer) EndFile(bytes, sum uint64) error {
-	return t.push(&peerv1.SnapshotChunk{FileEnd: &peerv1.SnapshotFileEnd{Bytes: bytes, Sum: sum}})
+func (s chunkSink) EndFile(bytes, sum uint64) error {
+	return s.send(&peerv1.SnapshotChunk{FileEnd: &peerv1.SnapshotFileEnd{Bytes: bytes, Sum: sum}})
 }
 
 // End implements SnapshotSink.
-func (t *transfer) End(files, bytes, sum uint64) error {
-	return t.push(&peerv1.SnapshotChunk{End: &peerv1.SnapshotEnd{Files: files, Bytes: bytes, Sum: sum}})
+func (s chunkSink) End(files, bytes, sum uint64) error {
+	return s.send(&peerv1.SnapshotChunk{End: &peerv1.SnapshotEnd{Files: files, Bytes: bytes, Sum: sum}})
 }
 
 // push sends a step. gRPC takes it when the receiver has taken enough of what was
@@ -431,10 +449,18 @@ func (t *transfer) End(files, bytes, sum uint64) error {
 func (t *transfer) push(m *peerv1.SnapshotChunk) error {
 	t.stall.Reset(t.o.g.net.opts.SnapshotStall)
 	defer t.stall.Stop()
+	t.o.follower.snapshotSent(len(m.GetData()))
 	err := t.stream.Send(m)
 	if err == nil {
 		return nil
 	}
 	<-t.ended // io.EOF says nothing: receive gets the reason
 	return t.cause(t.err)
+}
+
+// snapshotKept notes that the receiver has at least so much of the snapshot.
+func (f *follower) snapshotKept(bytes uint64) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.progress.SnapshotSent = max(f.progress.SnapshotSent, bytes)
 }
