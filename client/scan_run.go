@@ -107,9 +107,9 @@ func (s *scan) run(yield func(Item, error) bool) error {
 	return s.eachSource(func(src *scanSource) error { return s.drain(src, yield) })
 }
 
-// countAhead is how many sources count at the same time as the one whose turn it is. Nodes
-// bound how many scans they serve.
-const countAhead = 4
+// countAhead is how many sources count at the same time as the one whose turn it is. Two for each node
+// keep all nodes busy, far below their limit of scans.
+func (s *scan) countAhead() int { return max(4, 2*len(*s.client.topology.all.Load())) }
 
 // countAll adds up the counts of all sources. The error is errStop if they reach the limit.
 func (s *scan) countAll() error {
@@ -118,7 +118,7 @@ func (s *scan) countAll() error {
 			return err
 		}
 		// Start some sources ahead, so that they count at the same time.
-		for i := 0; i < min(countAhead, len(s.pending)); i++ {
+		for i := 0; i < min(s.countAhead(), len(s.pending)); i++ {
 			if err := s.pending[i].open(s.insertAfter(i)); err != nil {
 				return err
 			}

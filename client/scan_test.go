@@ -258,6 +258,31 @@ func TestCountThroughTrouble(t *testing.T) {
 	})
 }
 
+func TestCountKeepsAllNodesBusy(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		const nodes = 12
+		m := newModel(t, nodes, 2*nodes)
+		c := m.w.open("n1:7400")
+		m.fill(t, c, numbered("k%03d", 80)...)
+		var counting atomic.Int32
+		all := make(chan struct{})
+		m.streams.onPage = func(_ *fakeNode, _ *kvv1.ScanRequest, count int) error {
+			if count == 0 && counting.Add(1) == 2*nodes {
+				close(all)
+			}
+			select {
+			case <-all:
+			case <-time.After(time.Second):
+				t.Errorf("only %d shards count at the same time", counting.Load())
+			}
+			return nil
+		}
+		if n, err := c.Count(within(t, time.Minute), All()); err != nil || n != 80 {
+			t.Fatal(n, err)
+		}
+	})
+}
+
 func TestScanFailures(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		m := newModel(t, 1, 1)

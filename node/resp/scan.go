@@ -1,15 +1,14 @@
 package resp
 
 import (
-	"cmp"
 	"slices"
 	"strconv"
-
-	"github.com/cespare/xxhash/v2"
+	"time"
 
 	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/node/resp/command"
 	"github.com/ringfort/ringfort/node/resp/protocol"
+	"github.com/ringfort/ringfort/node/resp/slotorder"
 	"github.com/ringfort/ringfort/raftstore/state"
 	"github.com/ringfort/ringfort/shardmap"
 )
@@ -19,19 +18,16 @@ const (
 	// maxScanPage bounds the keys of one reply, so that one DEL can take them all.
 	maxScanPage = state.MaxTxnOps
 	// A cursor has 53 bits, so that JavaScript can hold it in a number.
-	slotBits = 14
-	rankBits = 53 - slotBits
+	slotBits = 53 - slotorder.RankBits
 )
 
-// cursor is a position in the order of slots. It refers to no shard and no state on a node, so it
+// cursor is a position in the order of slots. It needs no shard and no state on a node, so it
 // survives splits, failovers and a change of node. A page usually ends between two slots. Within a slot
 // that is too large for one page, keys are ordered by a hash, their rank.
 type cursor struct {
 	slot shardmap.Slot
 	rank uint64 // the lowest that has not been returned
 }
-
-func rankOf(key string) uint64 { return xxhash.Sum64String(key) >> (64 - rankBits) }
 
 func parseCursor(text []byte) (cursor, bool) {
 	n, err := strconv.ParseUint(string(text), 10, 64)
@@ -125,28 +121,28 @@ func (c *conn) scanPage(keys client.Keys, at cursor, count int) (page []string, 
 	return page, next, nil
 }
 
-// scanSlot returns the rest of one slot, or as much of it as fits a page. It reads the whole slot.
-func (c *conn) scanSlot(keys client.Keys, at cursor) (page []string, next cursor, err error) {
-	end := uint64(1) << rankBits // of the ranks on the page
-	trim := func() {
-		if len(page) > maxScanPage {
-			slices.SortFunc(page, func(a, b string) int { return cmp.Compare(rankOf(a), rankOf(b)) })
-			end = max(rankOf(page[maxScanPage]), at.rank+1)
-			page = slices.DeleteFunc(page, func(key string) bool { return rankOf(key) >= end })
-		}
+// scanSlot returns the rest of one slot, or as much of it as fits a page.
+func (c *conn) scanSlot(keys client.Keys, at cursor) ([]string, cursor, error) {
+	position := slotorder.Position{Slot: at.slot, Rank: at.rank}
+	position.From, position.To = keys.Bounds()
+	window, err := c.slotWindow(keys, position)
+	if err != nil {
+		return nil, cursor{}, err
 	}
-	for item, err := range c.opts.Executor.Scan(c.ctx, keys.InSlots(shardmap.Arc{From: at.slot, To: at.slot + 1}), client.KeysOnly()) {
-		if err != nil {
-			return nil, next, err
-		}
-		if rank := rankOf(item.Key); at.rank <= rank && rank < end {
-			if page = append(page, item.Key); len(page) == 2*maxScanPage {
-				trim()
-			}
-		}
+	page := window.NextPage(c.random)
+	if page.Next == slotorder.End {
+		return page.Keys, cursor{slot: at.slot + 1}, nil
 	}
-	if trim(); end < 1<<rankBits {
-		return page, cursor{at.slot, end}, nil
+	if position.Rank = page.Next; page.Continues {
+		c.slotWindows.Put(position, window, time.Now())
 	}
-	return page, cursor{slot: at.slot + 1}, nil
+	return page.Keys, cursor{at.slot, page.Next}, nil
+}
+
+// slotWindow returns the keys that the previous page has left, or else reads the whole slot.
+func (c *conn) slotWindow(keys client.Keys, at slotorder.Position) (slotorder.Window, error) {
+	if window, cached := c.slotWindows.Take(at, time.Now()); cached {
+		return window, c.opts.Executor.AuthorizeScan(c.ctx, keys)
+	}
+	return slotorder.Read(c.opts.Executor.ScanKeys(c.ctx, keys, []shardmap.Arc{{From: at.Slot, To: at.Slot + 1}}), at.Rank, maxScanPage)
 }

@@ -72,6 +72,30 @@ func TestACursorPagesThroughOneSlotWhileKeysAreDeleted(t *testing.T) {
 	})
 }
 
+// A node keeps the order of a large slot between pages. That must not hide a key from a later iteration.
+func TestAnAbandonedIterationDoesNotServeALaterOne(t *testing.T) {
+	withCluster(t, nodetest.Options{Shards: 1}, func(t *testing.T, c *cluster) {
+		s, other := c.connect(plainPort, 0), c.connect(plainPort, 1)
+		keys := s.fill(low, 2*resp.MaxScanPage)
+		abandoned := s.do("SCAN 0")
+		firstPage := texts(abandoned.Items[1])
+		// The new keys leave the end of the first page where it is.
+		keys = append(keys, s.fill(low+"new", 20)...)
+		for _, key := range texts(other.do("SCAN 0").Items[1]) {
+			if !slices.Contains(firstPage, key) {
+				s.want("DEL "+key, "1")
+				keys = slices.DeleteFunc(keys, func(k string) bool { return k == key })
+			}
+		}
+		wantKeys(t, scanAll(t, "COUNT 1000", func(last []string) *session {
+			if last == nil {
+				return other
+			}
+			return s
+		}), keys)
+	})
+}
+
 func TestThePlainPortCoversAllKeysAndTheClusterPortThoseOfItsNode(t *testing.T) {
 	withCluster(t, nodetest.Options{}, func(t *testing.T, c *cluster) {
 		c.lead(low, 0)

@@ -13,11 +13,14 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/cespare/xxhash/v2"
+
 	"github.com/ringfort/ringfort/internal/clock"
 	"github.com/ringfort/ringfort/node/executor"
 	"github.com/ringfort/ringfort/node/resp/command"
 	"github.com/ringfort/ringfort/node/resp/keycount"
 	"github.com/ringfort/ringfort/node/resp/script"
+	"github.com/ringfort/ringfort/node/resp/slotorder"
 	"github.com/ringfort/ringfort/node/resp/topology"
 	"github.com/ringfort/ringfort/shardmap"
 )
@@ -44,7 +47,7 @@ type Options struct {
 	Directory *topology.Directory
 	Self      shardmap.NodeID
 	Version   string
-	Seed      uint64 // of RANDOMKEY
+	Seed      uint64 // of RANDOMKEY and of the cursors of SCAN
 	Logger    *slog.Logger
 }
 
@@ -62,6 +65,8 @@ type Server struct {
 	// The two ports cover different slots.
 	plainKeys, clusterKeys keycount.Estimator
 
+	slotWindows slotorder.Cache
+
 	accepted atomic.Int64 // connections so far
 
 	life     context.Context // ends when Shutdown waits no longer
@@ -75,6 +80,7 @@ type Server struct {
 
 // Start serves the listeners, which belong to the server from now on.
 func Start(opts Options) *Server {
+	opts.Seed ^= xxhash.Sum64String(string(opts.Self)) // nodes must not draw the same cursors
 	s := &Server{
 		opts: opts, scripts: script.NewEngine(), started: time.Now(), conns: make(map[int64]*conn),
 		env: command.Env{Now: opts.Executor.Now, ShardTime: opts.ShardTime, MaxValueBytes: opts.Executor.Limits().MaxValueBytes},
