@@ -73,10 +73,13 @@ func initialised(cluster, hint string) error {
 }
 
 // NodeStatus implements adminv1.AdminServer. It answers from memory.
-func (s adminService) NodeStatus(ctx context.Context, _ *adminv1.NodeStatusRequest) (*adminv1.NodeStatusResponse, error) {
+func (s adminService) NodeStatus(ctx context.Context, req *adminv1.NodeStatusRequest) (*adminv1.NodeStatusResponse, error) {
 	status := s.n.status()
 	if !access.From(ctx).IsNode() {
 		status.Refusals = nil // they name keys
+	}
+	if req.GetBrief() {
+		abridge(status)
 	}
 	return status, nil
 }

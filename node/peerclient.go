@@ -112,7 +112,7 @@ func (r rpc) join(ctx context.Context, id shardmap.NodeID, req *peerv1.JoinReque
 
 func (r rpc) nodeStatus(ctx context.Context, id shardmap.NodeID) (resp *adminv1.NodeStatusResponse, err error) {
 	err = r.call(ctx, id, statusTimeout, wire.Unsent, func(ctx context.Context, conn *grpc.ClientConn) error {
-		resp, err = adminv1.NewAdminClient(conn).NodeStatus(ctx, &adminv1.NodeStatusRequest{})
+		resp, err = adminv1.NewAdminClient(conn).NodeStatus(ctx, &adminv1.NodeStatusRequest{Brief: true})
 		return err
 	})
 	return resp, err

@@ -189,7 +189,7 @@ func (n *Node) clusterStatus(ctx context.Context) *adminv1.ClusterStatusResponse
 	nodes := slices.Clone(m.Nodes())
 	for _, member := range n.gossip.Members() {
 		alive[member.ID] = true
-		if !slices.ContainsFunc(nodes, func(k shardmap.Node) bool { return k.ID == member.ID }) {
+		if _, registered := m.Node(member.ID); !registered {
 			nodes = append(nodes, member.Node)
 		}
 	}
@@ -198,23 +198,32 @@ func (n *Node) clusterStatus(ctx context.Context) *adminv1.ClusterStatusResponse
 	}
 	slices.SortFunc(nodes, func(a, b shardmap.Node) int { return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.ID, b.ID)) })
 	answers := n.askAll(ctx, nodes)
-
-	resp := &adminv1.ClusterStatusResponse{
-		ClusterId: n.clusterID(), MapEpoch: m.Epoch(), ReplicationFactor: uint32(m.ReplicationFactor()),
-		Level: uint32(m.Level()), Restoring: m.Restoring(),
-	}
 	var own *adminv1.Certificate
 	if n.security != nil {
 		own = n.certificate()
 	}
-	canRegister := false
-	for _, rec := range m.Records() {
-		s := summariseShard(rec, answers)
-		resp.Shards = append(resp.Shards, s)
-		canRegister = canRegister || rec.Shard == shardmap.SystemShard && s.GetReady()
+	resp := combineAnswers(m, nodes, alive, answers, own)
+	resp.ClusterId = n.clusterID()
+	return resp
+}
+
+// combineAnswers builds the status of a cluster from one answer per node, in time that is linear in
+// the nodes and replicas. own is the certificate of the node that has asked.
+func combineAnswers(m *shardmap.Map, nodes []shardmap.Node, alive map[shardmap.NodeID]bool, answers []nodeAnswer,
+	own *adminv1.Certificate) *adminv1.ClusterStatusResponse {
+	resp := &adminv1.ClusterStatusResponse{
+		MapEpoch: m.Epoch(), ReplicationFactor: uint32(m.ReplicationFactor()), Level: uint32(m.Level()), Restoring: m.Restoring(),
+		Shards: summariseShards(m.Records(), answers),
+	}
+	canRegister, named := false, make(map[shardmap.NodeID]bool)
+	for i, rec := range m.Records() {
+		canRegister = canRegister || rec.Shard == shardmap.SystemShard && resp.Shards[i].GetReady()
+		for _, r := range rec.Replicas {
+			named[r.Node] = true
+		}
 	}
 	for i, node := range nodes {
-		s := summarise(m, node, alive[node.ID], answers[i])
+		s := summarise(m, node, alive[node.ID], named[node.ID], answers[i])
 		if _, member := m.Node(node.ID); !member && s.GetUnreachableReason() == adminv1.LinkReason_LINK_REASON_OTHER_NODE {
 			continue // it was removed, and gossip has not noticed yet that it is gone
 		}
@@ -249,7 +258,7 @@ func (n *Node) askAll(ctx context.Context, nodes []shardmap.Node) []nodeAnswer {
 	return answers
 }
 
-func summarise(m *shardmap.Map, node shardmap.Node, alive bool, answer nodeAnswer) *adminv1.NodeSummary {
+func summarise(m *shardmap.Map, node shardmap.Node, alive, named bool, answer nodeAnswer) *adminv1.NodeSummary {
 	answered := answer.NodeStatusResponse != nil
 	s := &adminv1.NodeSummary{
 		Node: wire.NodeToProto(node), Reachable: answered, Alive: alive || answered,
@@ -273,6 +282,7 @@ func summarise(m *shardmap.Map, node shardmap.Node, alive bool, answer nodeAnswe
 			}
 		}
 	}
+	s.LinksUp = answer.GetOmittedLinks()
 	for _, l := range answer.GetLinks() {
 		if l.GetUp() {
 			s.LinksUp++
@@ -281,10 +291,6 @@ func summarise(m *shardmap.Map, node shardmap.Node, alive bool, answer nodeAnswe
 		}
 	}
 	entry, registered := m.Node(node.ID)
-	named := slices.ContainsFunc(m.Records(), func(rec shardmap.Record) bool {
-		_, on := rec.On(node.ID)
-		return on
-	})
 	switch {
 	case m == nil && answer.GetPhase() == phaseUninitialized:
 		s.Note = "has not joined a cluster yet: create one with kvctl cluster init"
@@ -309,24 +315,36 @@ func summarise(m *shardmap.Map, node shardmap.Node, alive bool, answer nodeAnswe
 	return s
 }
 
-// summariseShard collects what the nodes say about a shard.
-func summariseShard(rec shardmap.Record, answers []nodeAnswer) *adminv1.ShardSummary {
-	s := &adminv1.ShardSummary{Record: wire.RecordToProto(rec)}
+// summariseShards collects what the nodes say about each shard.
+func summariseShards(records []shardmap.Record, answers []nodeAnswer) (shards []*adminv1.ShardSummary) {
+	byID := make(map[uint64]*adminv1.ShardSummary, len(records))
+	for _, rec := range records {
+		s := &adminv1.ShardSummary{Record: wire.RecordToProto(rec)}
+		shards, byID[uint64(rec.Shard)] = append(shards, s), s
+	}
 	for _, answer := range answers {
 		for _, v := range answer.GetDivergences() {
-			if v.GetShard() == uint64(rec.Shard) {
+			if s := byID[v.GetShard()]; s != nil {
 				s.Divergence = v
 			}
 		}
 		for _, r := range answer.GetReplicas() {
-			if r.GetShard() != uint64(rec.Shard) {
-				continue
+			if s := byID[r.GetShard()]; s != nil {
+				s.Replicas = append(s.Replicas, r)
 			}
-			s.Replicas = append(s.Replicas, r)
 		}
 	}
-	views.Summarize(s)
-	return s
+	for _, s := range shards {
+		views.Summarize(s)
+	}
+	return shards
+}
+
+// abridge removes the parts of a node's status that grow with the cluster.
+func abridge(status *adminv1.NodeStatusResponse) {
+	links := len(status.Links)
+	status.Members, status.Links = nil, slices.DeleteFunc(status.Links, (*adminv1.PeerLink).GetUp)
+	status.OmittedLinks = uint32(links - len(status.Links))
 }
 
 func (n *Node) links() []*adminv1.PeerLink {

@@ -3518,7 +3518,9 @@ func (x *ShardLoad) GetFromLeader() bool {
 }
 
 type NodeStatusRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Leave out the gossip members and the links that are up, which grow with the cluster.
+	Brief         bool `protobuf:"varint,1,opt,name=brief,proto3" json:"brief,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3553,6 +3555,13 @@ func (*NodeStatusRequest) Descriptor() ([]byte, []int) {
 	return file_admin_v1_admin_proto_rawDescGZIP(), []int{46}
 }
 
+func (x *NodeStatusRequest) GetBrief() bool {
+	if x != nil {
+		return x.Brief
+	}
+	return false
+}
+
 type NodeStatusResponse struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Node      *v1.NodeInfo           `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
@@ -3585,8 +3594,10 @@ type NodeStatusResponse struct {
 	// Why a limit has refused a scan or a watch in the last minute; empty if none has.
 	RefusedScans   string `protobuf:"bytes,19,opt,name=refused_scans,json=refusedScans,proto3" json:"refused_scans,omitempty"`
 	RefusedWatches string `protobuf:"bytes,20,opt,name=refused_watches,json=refusedWatches,proto3" json:"refused_watches,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// The links that are up but not listed, because the request was brief.
+	OmittedLinks  uint32 `protobuf:"varint,21,opt,name=omitted_links,json=omittedLinks,proto3" json:"omitted_links,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *NodeStatusResponse) Reset() {
@@ -3757,6 +3768,13 @@ func (x *NodeStatusResponse) GetRefusedWatches() string {
 		return x.RefusedWatches
 	}
 	return ""
+}
+
+func (x *NodeStatusResponse) GetOmittedLinks() uint32 {
+	if x != nil {
+		return x.OmittedLinks
+	}
+	return 0
 }
 
 // Certificate is what a node shows others.
@@ -5441,8 +5459,9 @@ const file_admin_v1_admin_proto_rawDesc = "" +
 	"\fbusiest_slot\x18\x04 \x01(\rR\vbusiestSlot\x12#\n" +
 	"\rbusiest_share\x18\x05 \x01(\x01R\fbusiestShare\x12\x1f\n" +
 	"\vfrom_leader\x18\x06 \x01(\bR\n" +
-	"fromLeader\"\x13\n" +
-	"\x11NodeStatusRequest\"\x9b\a\n" +
+	"fromLeader\")\n" +
+	"\x11NodeStatusRequest\x12\x14\n" +
+	"\x05brief\x18\x01 \x01(\bR\x05brief\"\xc0\a\n" +
 	"\x12NodeStatusResponse\x12#\n" +
 	"\x04node\x18\x01 \x01(\v2\x0f.kv.v1.NodeInfoR\x04node\x12\x1d\n" +
 	"\n" +
@@ -5467,7 +5486,8 @@ const file_admin_v1_admin_proto_rawDesc = "" +
 	"\vdivergences\x18\x12 \x03(\v2\x16.admin.v1.VerificationR\vdivergences\x12Y\n" +
 	"\x0fshared_settings\x18\x11 \x03(\v20.admin.v1.NodeStatusResponse.SharedSettingsEntryR\x0esharedSettings\x12#\n" +
 	"\rrefused_scans\x18\x13 \x01(\tR\frefusedScans\x12'\n" +
-	"\x0frefused_watches\x18\x14 \x01(\tR\x0erefusedWatches\x1aA\n" +
+	"\x0frefused_watches\x18\x14 \x01(\tR\x0erefusedWatches\x12#\n" +
+	"\romitted_links\x18\x15 \x01(\rR\fomittedLinks\x1aA\n" +
 	"\x13SharedSettingsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xd9\x01\n" +
