@@ -175,8 +175,15 @@ func ownLimit(files uint64) uint64 {
 	return min(ownFiles, files/2)
 }
 
-// openTables is how many tables the store may keep open.
-func openTables(files uint64) int { return int(ownLimit(files) / 2) }
+// maxOpenTables covers several TiB of data.
+const maxOpenTables = 32768
+
+// openTables is how many tables the store may keep open: half of the node's own files, and those that
+// connections cannot use.
+func openTables(files uint64) int {
+	unused := files - min(files, ownFiles+maxClientConns+maxPeerConns+maxUndecided)
+	return int(min(maxOpenTables, ownLimit(files)/2+unused))
+}
 
 // connectionLimits divides what the process may have open: a client that leaks
 // connections must not take the descriptors that the databases need, or it would end

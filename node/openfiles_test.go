@@ -21,6 +21,15 @@ func TestConnectionsLeaveFilesForTheStore(t *testing.T) {
 	}
 }
 
+func TestOpenTablesGrowWithTheFileLimit(t *testing.T) {
+	for files, want := range map[uint64]int{0: 1024, 1024: 256, 20_000: 1024, 40_000: 13_376, 1 << 20: maxOpenTables} {
+		l, tables := connectionLimits(files), openTables(files)
+		if all := l.MaxClients + l.MaxPeers + l.MaxUnidentified + tables + int(ownLimit(files)/2); tables != want || files > 0 && all > int(files) {
+			t.Errorf("%d files allow %d tables, want %d; the node may open %d files in all", files, tables, want, all)
+		}
+	}
+}
+
 func TestConnectionsSuitTheMemory(t *testing.T) {
 	for memory, want := range map[uint64]int{0: maxClientConns, 1 << 30: 2048, 4 << 30: 8192, 1 << 40: maxClientConns} {
 		if got := affordableConns(memory); got != want {

@@ -150,6 +150,9 @@ func (g *Group) applyLog(batch state.Batch, l *raft.Log, e *batchEffects) (err e
 		e.merge, err = g.machine.ApplyMerge(batch, statedb.Read(g.store.state), l.Index, l.Term, l.Data)
 		return err
 	}
+	if g.store.state.Cold() {
+		g.store.state.Prefetch(state.KeysRead(g.shard, l.Data))
+	}
 	entry, results, err := g.machine.ApplyEntry(batch, l.Index, l.Term, l.Data)
 	if err != nil {
 		return err

@@ -73,6 +73,7 @@ func (f *flusher) run() {
 			return
 		case <-f.flushed:
 			f.truncateLogs()
+			f.store.state.CheckSize(f.store.opts.CacheBytes)
 		case <-f.lowSpace:
 			f.check()
 		case <-reclaim.C:

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"runtime"
 	"strings"
 	"sync"
 	"time"
@@ -95,7 +96,8 @@ type Options struct {
 	MaxOpenTables int
 	// MemTableBytes is the size of one state memtable. Default 64 MiB.
 	MemTableBytes uint64
-	// ReadWorkers execute confirmed reads. Default 4.
+	// ReadWorkers execute confirmed reads, and mostly wait for the disk. Default 32, or four
+	// per processor if that is more.
 	ReadWorkers int
 	// WatchBytesPerShard is what a replica remembers of its newest changes, for those who
 	// watch, beside the newest log entry; MaxWatchBytes bounds all of a node, which share
@@ -179,7 +181,7 @@ func (o Options) withDefaults() Options {
 	setDefault(&o.CacheBytes, 128<<20)
 	setDefault(&o.MemTableBytes, 64<<20)
 	setDefault(&o.MaxOpenTables, 1024)
-	setDefault(&o.ReadWorkers, 4)
+	setDefault(&o.ReadWorkers, max(32, 4*runtime.GOMAXPROCS(0)))
 	setDefault(&o.MaxViews, 64)
 	setDefault(&o.WatchBytesPerShard, 4<<20)
 	setDefault(&o.MaxWatchBytes, 256<<20)

@@ -200,11 +200,18 @@ func (g *Group) reached() []*readCall {
 	return g.reads.reached(v.index, v.version)
 }
 
+// coldReadsPerTask is how many reads one worker takes while they are expected to reach the disk.
+const coldReadsPerTask = 8
+
 // run has reads answered by what is applied now, or later. It does not block.
 func (g *Group) run(calls []*readCall) {
 	calls = slices.DeleteFunc(calls, func(c *readCall) bool { return g.awaitsWriters(c) || g.answerCached(c) })
-	if len(calls) > 0 {
-		g.store.readers.submit(readTask{g, calls})
+	size := len(calls)
+	if g.store.state.Cold() {
+		size = min(size, coldReadsPerTask)
+	}
+	for task := range slices.Chunk(calls, max(size, 1)) {
+		g.store.readers.submit(readTask{g, task})
 	}
 }
 

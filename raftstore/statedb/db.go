@@ -71,6 +71,7 @@ type DB struct {
 
 	flushes    flushes
 	reclaiming atomic.Bool
+	cold       atomic.Bool
 	excising   chan struct{} // holds one while tables are cut
 
 	closing sync.RWMutex // guards closed

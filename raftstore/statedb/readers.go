@@ -84,13 +84,18 @@ type PointReader struct{ it *pebble.Iterator }
 
 var _ state.Reader = PointReader{}
 
-// pointReads look at all levels, where a Get stops at the first that has the key: the
-// filters of the last one save its blocks.
-var pointReads = &pebble.IterOptions{UseL6Filters: true}
+// Point reads look at all levels, where a Get stops at the first that has the key: the
+// filters of the last one save its blocks. In a cold database, those filters would not stay in the
+// cache, and each is many times larger than a block.
+var pointReads, coldPointReads = &pebble.IterOptions{UseL6Filters: true}, &pebble.IterOptions{}
 
 // NewPointReader opens a view of this moment.
 func (db *DB) NewPointReader() (PointReader, error) {
-	it, err := db.NewIter(pointReads)
+	options := pointReads
+	if db.Cold() {
+		options = coldPointReads
+	}
+	it, err := db.NewIter(options)
 	return PointReader{it}, err
 }
 
