@@ -91,7 +91,7 @@ func (n *Node) status() *adminv1.NodeStatusResponse {
 				State: stateQuarantined, Problem: q.Reason, Diverged: q.Diverged(),
 			})
 		}
-		resp.StoredLevel = uint32(store.Level())
+		resp.StoredLevel, resp.Flow = uint32(store.Level()), flowStatus(store.Flow())
 		resp.Disk = diskUsage(store.Disk(), n.dir.StoreDir())
 		resp.Disk.LogBytes, resp.Disk.StateBytes, resp.Disk.IndexBytes = db.LogBytes(), db.StateBytes(), db.IndexBytes
 	}
@@ -271,6 +271,7 @@ func summarise(m *shardmap.Map, node shardmap.Node, alive, named bool, answer no
 		s.NewestLevel, s.StoredLevel = answer.GetNewestLevel(), answer.GetStoredLevel()
 		s.Certificate, s.SharedSettings = answer.GetCertificate(), answer.GetSharedSettings()
 		s.RefusedScans, s.RefusedWatches = answer.GetRefusedScans(), answer.GetRefusedWatches()
+		s.Flow = answer.GetFlow()
 		for _, r := range answer.GetReplicas() {
 			if r.GetState() == stateQuarantined {
 				s.Note = fmt.Sprintf("its replica of shard %d is quarantined: %s", r.GetShard(), r.GetProblem())
@@ -394,4 +395,17 @@ func (n *Node) askNode(ctx context.Context, id shardmap.NodeID) nodeAnswer {
 	}
 	return nodeAnswer{reason: adminv1.LinkReason_LINK_REASON_OTHER_NODE,
 		problem: fmt.Sprintf("its address is now used by node %s", other.Short())}
+}
+
+func flowStatus(f raftstore.Flow) *adminv1.FlowStatus {
+	if len(f.SlowedBy)+len(f.Exempt) == 0 {
+		return nil
+	}
+	ids := func(nodes []shardmap.NodeID) (all []string) {
+		for _, id := range nodes {
+			all = append(all, string(id))
+		}
+		return all
+	}
+	return &adminv1.FlowStatus{SlowedBy: ids(f.SlowedBy), Exempt: ids(f.Exempt)}
 }

@@ -21,7 +21,8 @@
 // entries in flight cost a sync each and are slower than one larger entry. When
 // Raft has committed the entry, the apply loop applies it together with the
 // applied index in one Pebble batch and completes the Write by its proposal id.
-// Raft's future is never waited for, since it may never resolve.
+// Raft's future is never waited for, since it may never resolve. When a replica cannot absorb
+// the writes, the proposer paces its entries (flowcontrol.go and package flow).
 //
 // # The way of a read: read, readqueue, readindex, followerread
 //

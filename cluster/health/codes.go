@@ -56,12 +56,14 @@ const (
 	CertificateExpiring  Code = "certificate_expiring"
 	CertificateNotLoaded Code = "certificate_not_loaded"
 	LimitReached         Code = "limit_reached"
+	WritesSlowed         Code = "writes_slowed"
+	SlowFollower         Code = "slow_follower"
 )
 
 // Severity returns the severity of problems with this code.
 func (c Code) Severity() Severity {
 	switch c {
-	case MinorityView, SingleCopy, ZoneQuorum, SettingsDiffer, CertificateExpiring, CertificateNotLoaded, LimitReached:
+	case MinorityView, SingleCopy, ZoneQuorum, SettingsDiffer, CertificateExpiring, CertificateNotLoaded, LimitReached, WritesSlowed, SlowFollower:
 		return Warning
 	}
 	return Error

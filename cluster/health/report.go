@@ -104,6 +104,7 @@ type Node struct {
 	certificate *adminv1.Certificate
 
 	refusedScans, refusedWatches string // why, if a limit has done so recently
+	slowsShards, exemptShards    int    // by flow control
 }
 
 // Serving reports whether the node answers as a member of the cluster.

@@ -35,7 +35,7 @@ func addDatabases(b *catalog, from Sources) {
 	gauge("tables", "SSTables on disk.", "",
 		func(m *pebble.Metrics) float64 { return float64(m.Total().TablesCount) })
 	gauge("l0_sublevels", "Sublevels of level 0. A read may have to check each of them.",
-		"Above 10, compactions are not keeping up.",
+		"Flow control holds the state database near 11 when writes are as fast as compactions allow.",
 		func(m *pebble.Metrics) float64 { return float64(m.Levels[0].Sublevels) })
 	gauge("l0_tables", "SSTables in level 0.", "",
 		func(m *pebble.Metrics) float64 { return float64(m.Levels[0].TablesCount) })
@@ -129,7 +129,7 @@ func addDisk(b *catalog, from Sources) {
 	s.counter("ringfort_disk_tables_refused_total", "SSTable writes rejected to protect the last reserve of disk space.",
 		"If it rises, flushes and compactions have stopped.",
 		func(d raftstore.Disk) float64 { return float64(d.Space.TablesRefused) })
-	s.counter("ringfort_disk_declined_appends_total", "Appends from leaders on other nodes that were declined for lack of disk space or near a write stall.",
+	s.counter("ringfort_disk_declined_appends_total", "Appends from leaders on other nodes that were declined for lack of disk space, beyond the write budget or near a write stall.",
 		"If it rises, the replicas on this node are falling behind.",
 		func(d raftstore.Disk) float64 { return float64(d.DeclinedAppends) })
 }

@@ -68,6 +68,7 @@ func newCatalog(from Sources) *catalog {
 	addTransactions(b, from)
 	addShards(b, from)
 	addReplication(b, from)
+	addFlow(b, from)
 	addReads(b, from)
 	addWatchdog(b, from)
 	addSnapshots(b, from)

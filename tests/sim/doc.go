@@ -40,6 +40,9 @@
 // coordinators lose power after each step. In all plans, coordinators stall between their steps, and no
 // replica may have an intent or a transaction record in the end.
 //
+// Scenarios with a slow follower (slowfollower_test.go) hold up its compactions under steady writes, and
+// check that flow control either exempts it or slows the clients, without a failed write.
+//
 // What is checked: linearizability of every key (porcupine), the order of versions
 // of every key and of views of every shard (linear checks over all operations),
 // equal state hashes of replicas at one log index in the middle of it (compare.go)

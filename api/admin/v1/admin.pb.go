@@ -2556,8 +2556,10 @@ type NodeSummary struct {
 	// As in NodeStatusResponse.
 	RefusedScans   string `protobuf:"bytes,22,opt,name=refused_scans,json=refusedScans,proto3" json:"refused_scans,omitempty"`
 	RefusedWatches string `protobuf:"bytes,23,opt,name=refused_watches,json=refusedWatches,proto3" json:"refused_watches,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// As in NodeStatusResponse.
+	Flow          *FlowStatus `protobuf:"bytes,24,opt,name=flow,proto3" json:"flow,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *NodeSummary) Reset() {
@@ -2749,6 +2751,13 @@ func (x *NodeSummary) GetRefusedWatches() string {
 		return x.RefusedWatches
 	}
 	return ""
+}
+
+func (x *NodeSummary) GetFlow() *FlowStatus {
+	if x != nil {
+		return x.Flow
+	}
+	return nil
 }
 
 // PeerLink is how a node's own connection to another node is. The connection of the
@@ -3595,7 +3604,9 @@ type NodeStatusResponse struct {
 	RefusedScans   string `protobuf:"bytes,19,opt,name=refused_scans,json=refusedScans,proto3" json:"refused_scans,omitempty"`
 	RefusedWatches string `protobuf:"bytes,20,opt,name=refused_watches,json=refusedWatches,proto3" json:"refused_watches,omitempty"`
 	// The links that are up but not listed, because the request was brief.
-	OmittedLinks  uint32 `protobuf:"varint,21,opt,name=omitted_links,json=omittedLinks,proto3" json:"omitted_links,omitempty"`
+	OmittedLinks uint32 `protobuf:"varint,21,opt,name=omitted_links,json=omittedLinks,proto3" json:"omitted_links,omitempty"`
+	// Absent if flow control affects none of the shards that the node leads.
+	Flow          *FlowStatus `protobuf:"bytes,22,opt,name=flow,proto3" json:"flow,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3777,6 +3788,69 @@ func (x *NodeStatusResponse) GetOmittedLinks() uint32 {
 	return 0
 }
 
+func (x *NodeStatusResponse) GetFlow() *FlowStatus {
+	if x != nil {
+		return x.Flow
+	}
+	return nil
+}
+
+// FlowStatus says which nodes limit the shards that a node leads. Each list has a node ID for each shard
+// concerned.
+type FlowStatus struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Writes have waited for that node's write budget in the last 10 seconds.
+	SlowedBy []string `protobuf:"bytes,1,rep,name=slowed_by,json=slowedBy,proto3" json:"slowed_by,omitempty"`
+	// That node's follower is so slow that its budget is ignored.
+	Exempt        []string `protobuf:"bytes,2,rep,name=exempt,proto3" json:"exempt,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FlowStatus) Reset() {
+	*x = FlowStatus{}
+	mi := &file_admin_v1_admin_proto_msgTypes[48]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FlowStatus) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FlowStatus) ProtoMessage() {}
+
+func (x *FlowStatus) ProtoReflect() protoreflect.Message {
+	mi := &file_admin_v1_admin_proto_msgTypes[48]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FlowStatus.ProtoReflect.Descriptor instead.
+func (*FlowStatus) Descriptor() ([]byte, []int) {
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{48}
+}
+
+func (x *FlowStatus) GetSlowedBy() []string {
+	if x != nil {
+		return x.SlowedBy
+	}
+	return nil
+}
+
+func (x *FlowStatus) GetExempt() []string {
+	if x != nil {
+		return x.Exempt
+	}
+	return nil
+}
+
 // Certificate is what a node shows others.
 type Certificate struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -3801,7 +3875,7 @@ type Certificate struct {
 
 func (x *Certificate) Reset() {
 	*x = Certificate{}
-	mi := &file_admin_v1_admin_proto_msgTypes[48]
+	mi := &file_admin_v1_admin_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3813,7 +3887,7 @@ func (x *Certificate) String() string {
 func (*Certificate) ProtoMessage() {}
 
 func (x *Certificate) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[48]
+	mi := &file_admin_v1_admin_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3826,7 +3900,7 @@ func (x *Certificate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Certificate.ProtoReflect.Descriptor instead.
 func (*Certificate) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{48}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *Certificate) GetHolder() string {
@@ -3912,7 +3986,7 @@ type DiskUsage struct {
 
 func (x *DiskUsage) Reset() {
 	*x = DiskUsage{}
-	mi := &file_admin_v1_admin_proto_msgTypes[49]
+	mi := &file_admin_v1_admin_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3924,7 +3998,7 @@ func (x *DiskUsage) String() string {
 func (*DiskUsage) ProtoMessage() {}
 
 func (x *DiskUsage) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[49]
+	mi := &file_admin_v1_admin_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3937,7 +4011,7 @@ func (x *DiskUsage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiskUsage.ProtoReflect.Descriptor instead.
 func (*DiskUsage) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{49}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *DiskUsage) GetLogBytes() uint64 {
@@ -4029,7 +4103,7 @@ type GossipMember struct {
 
 func (x *GossipMember) Reset() {
 	*x = GossipMember{}
-	mi := &file_admin_v1_admin_proto_msgTypes[50]
+	mi := &file_admin_v1_admin_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4041,7 +4115,7 @@ func (x *GossipMember) String() string {
 func (*GossipMember) ProtoMessage() {}
 
 func (x *GossipMember) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[50]
+	mi := &file_admin_v1_admin_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4054,7 +4128,7 @@ func (x *GossipMember) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GossipMember.ProtoReflect.Descriptor instead.
 func (*GossipMember) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{50}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *GossipMember) GetNodeId() string {
@@ -4093,7 +4167,7 @@ type CountersRequest struct {
 
 func (x *CountersRequest) Reset() {
 	*x = CountersRequest{}
-	mi := &file_admin_v1_admin_proto_msgTypes[51]
+	mi := &file_admin_v1_admin_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4105,7 +4179,7 @@ func (x *CountersRequest) String() string {
 func (*CountersRequest) ProtoMessage() {}
 
 func (x *CountersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[51]
+	mi := &file_admin_v1_admin_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4118,7 +4192,7 @@ func (x *CountersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CountersRequest.ProtoReflect.Descriptor instead.
 func (*CountersRequest) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{51}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{52}
 }
 
 type CountersResponse struct {
@@ -4150,7 +4224,7 @@ type CountersResponse struct {
 
 func (x *CountersResponse) Reset() {
 	*x = CountersResponse{}
-	mi := &file_admin_v1_admin_proto_msgTypes[52]
+	mi := &file_admin_v1_admin_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4162,7 +4236,7 @@ func (x *CountersResponse) String() string {
 func (*CountersResponse) ProtoMessage() {}
 
 func (x *CountersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[52]
+	mi := &file_admin_v1_admin_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4175,7 +4249,7 @@ func (x *CountersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CountersResponse.ProtoReflect.Descriptor instead.
 func (*CountersResponse) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{52}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *CountersResponse) GetFramesIn() uint64 {
@@ -4300,7 +4374,7 @@ type LogLevelRequest struct {
 
 func (x *LogLevelRequest) Reset() {
 	*x = LogLevelRequest{}
-	mi := &file_admin_v1_admin_proto_msgTypes[53]
+	mi := &file_admin_v1_admin_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4312,7 +4386,7 @@ func (x *LogLevelRequest) String() string {
 func (*LogLevelRequest) ProtoMessage() {}
 
 func (x *LogLevelRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[53]
+	mi := &file_admin_v1_admin_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4325,7 +4399,7 @@ func (x *LogLevelRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogLevelRequest.ProtoReflect.Descriptor instead.
 func (*LogLevelRequest) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{53}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *LogLevelRequest) GetLevel() string {
@@ -4346,7 +4420,7 @@ type LogLevelResponse struct {
 
 func (x *LogLevelResponse) Reset() {
 	*x = LogLevelResponse{}
-	mi := &file_admin_v1_admin_proto_msgTypes[54]
+	mi := &file_admin_v1_admin_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4358,7 +4432,7 @@ func (x *LogLevelResponse) String() string {
 func (*LogLevelResponse) ProtoMessage() {}
 
 func (x *LogLevelResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[54]
+	mi := &file_admin_v1_admin_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4371,7 +4445,7 @@ func (x *LogLevelResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogLevelResponse.ProtoReflect.Descriptor instead.
 func (*LogLevelResponse) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{54}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *LogLevelResponse) GetLevel() string {
@@ -4399,7 +4473,7 @@ type TransferLeaderRequest struct {
 
 func (x *TransferLeaderRequest) Reset() {
 	*x = TransferLeaderRequest{}
-	mi := &file_admin_v1_admin_proto_msgTypes[55]
+	mi := &file_admin_v1_admin_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4411,7 +4485,7 @@ func (x *TransferLeaderRequest) String() string {
 func (*TransferLeaderRequest) ProtoMessage() {}
 
 func (x *TransferLeaderRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[55]
+	mi := &file_admin_v1_admin_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4424,7 +4498,7 @@ func (x *TransferLeaderRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeaderRequest.ProtoReflect.Descriptor instead.
 func (*TransferLeaderRequest) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{55}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *TransferLeaderRequest) GetShard() uint64 {
@@ -4449,7 +4523,7 @@ type TransferLeaderResponse struct {
 
 func (x *TransferLeaderResponse) Reset() {
 	*x = TransferLeaderResponse{}
-	mi := &file_admin_v1_admin_proto_msgTypes[56]
+	mi := &file_admin_v1_admin_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4461,7 +4535,7 @@ func (x *TransferLeaderResponse) String() string {
 func (*TransferLeaderResponse) ProtoMessage() {}
 
 func (x *TransferLeaderResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[56]
+	mi := &file_admin_v1_admin_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4474,7 +4548,7 @@ func (x *TransferLeaderResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeaderResponse.ProtoReflect.Descriptor instead.
 func (*TransferLeaderResponse) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{56}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{57}
 }
 
 type VerifyReplicaRequest struct {
@@ -4494,7 +4568,7 @@ type VerifyReplicaRequest struct {
 
 func (x *VerifyReplicaRequest) Reset() {
 	*x = VerifyReplicaRequest{}
-	mi := &file_admin_v1_admin_proto_msgTypes[57]
+	mi := &file_admin_v1_admin_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4506,7 +4580,7 @@ func (x *VerifyReplicaRequest) String() string {
 func (*VerifyReplicaRequest) ProtoMessage() {}
 
 func (x *VerifyReplicaRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[57]
+	mi := &file_admin_v1_admin_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4519,7 +4593,7 @@ func (x *VerifyReplicaRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VerifyReplicaRequest.ProtoReflect.Descriptor instead.
 func (*VerifyReplicaRequest) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{57}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *VerifyReplicaRequest) GetShard() uint64 {
@@ -4579,7 +4653,7 @@ type VerifyReplicaResponse struct {
 
 func (x *VerifyReplicaResponse) Reset() {
 	*x = VerifyReplicaResponse{}
-	mi := &file_admin_v1_admin_proto_msgTypes[58]
+	mi := &file_admin_v1_admin_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4591,7 +4665,7 @@ func (x *VerifyReplicaResponse) String() string {
 func (*VerifyReplicaResponse) ProtoMessage() {}
 
 func (x *VerifyReplicaResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[58]
+	mi := &file_admin_v1_admin_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4604,7 +4678,7 @@ func (x *VerifyReplicaResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VerifyReplicaResponse.ProtoReflect.Descriptor instead.
 func (*VerifyReplicaResponse) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{58}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *VerifyReplicaResponse) GetStage() VerifyStage {
@@ -4687,7 +4761,7 @@ type ProposeVerifyRequest struct {
 
 func (x *ProposeVerifyRequest) Reset() {
 	*x = ProposeVerifyRequest{}
-	mi := &file_admin_v1_admin_proto_msgTypes[59]
+	mi := &file_admin_v1_admin_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4699,7 +4773,7 @@ func (x *ProposeVerifyRequest) String() string {
 func (*ProposeVerifyRequest) ProtoMessage() {}
 
 func (x *ProposeVerifyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[59]
+	mi := &file_admin_v1_admin_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4712,7 +4786,7 @@ func (x *ProposeVerifyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProposeVerifyRequest.ProtoReflect.Descriptor instead.
 func (*ProposeVerifyRequest) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{59}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *ProposeVerifyRequest) GetShard() uint64 {
@@ -4737,7 +4811,7 @@ type ProposeVerifyResponse struct {
 
 func (x *ProposeVerifyResponse) Reset() {
 	*x = ProposeVerifyResponse{}
-	mi := &file_admin_v1_admin_proto_msgTypes[60]
+	mi := &file_admin_v1_admin_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4749,7 +4823,7 @@ func (x *ProposeVerifyResponse) String() string {
 func (*ProposeVerifyResponse) ProtoMessage() {}
 
 func (x *ProposeVerifyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[60]
+	mi := &file_admin_v1_admin_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4762,7 +4836,7 @@ func (x *ProposeVerifyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProposeVerifyResponse.ProtoReflect.Descriptor instead.
 func (*ProposeVerifyResponse) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{60}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{61}
 }
 
 // Verification is the result of comparing the replicas of a shard at one log index.
@@ -4785,7 +4859,7 @@ type Verification struct {
 
 func (x *Verification) Reset() {
 	*x = Verification{}
-	mi := &file_admin_v1_admin_proto_msgTypes[61]
+	mi := &file_admin_v1_admin_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4797,7 +4871,7 @@ func (x *Verification) String() string {
 func (*Verification) ProtoMessage() {}
 
 func (x *Verification) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[61]
+	mi := &file_admin_v1_admin_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4810,7 +4884,7 @@ func (x *Verification) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Verification.ProtoReflect.Descriptor instead.
 func (*Verification) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{61}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *Verification) GetShard() uint64 {
@@ -4876,7 +4950,7 @@ type VerificationPass struct {
 
 func (x *VerificationPass) Reset() {
 	*x = VerificationPass{}
-	mi := &file_admin_v1_admin_proto_msgTypes[62]
+	mi := &file_admin_v1_admin_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4888,7 +4962,7 @@ func (x *VerificationPass) String() string {
 func (*VerificationPass) ProtoMessage() {}
 
 func (x *VerificationPass) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[62]
+	mi := &file_admin_v1_admin_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4901,7 +4975,7 @@ func (x *VerificationPass) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VerificationPass.ProtoReflect.Descriptor instead.
 func (*VerificationPass) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{62}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *VerificationPass) GetShard() uint64 {
@@ -4941,7 +5015,7 @@ type RecordVerificationRequest struct {
 
 func (x *RecordVerificationRequest) Reset() {
 	*x = RecordVerificationRequest{}
-	mi := &file_admin_v1_admin_proto_msgTypes[63]
+	mi := &file_admin_v1_admin_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4953,7 +5027,7 @@ func (x *RecordVerificationRequest) String() string {
 func (*RecordVerificationRequest) ProtoMessage() {}
 
 func (x *RecordVerificationRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[63]
+	mi := &file_admin_v1_admin_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4966,7 +5040,7 @@ func (x *RecordVerificationRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordVerificationRequest.ProtoReflect.Descriptor instead.
 func (*RecordVerificationRequest) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{63}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *RecordVerificationRequest) GetVerifications() []*Verification {
@@ -4984,7 +5058,7 @@ type RecordVerificationResponse struct {
 
 func (x *RecordVerificationResponse) Reset() {
 	*x = RecordVerificationResponse{}
-	mi := &file_admin_v1_admin_proto_msgTypes[64]
+	mi := &file_admin_v1_admin_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4996,7 +5070,7 @@ func (x *RecordVerificationResponse) String() string {
 func (*RecordVerificationResponse) ProtoMessage() {}
 
 func (x *RecordVerificationResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[64]
+	mi := &file_admin_v1_admin_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5009,7 +5083,7 @@ func (x *RecordVerificationResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordVerificationResponse.ProtoReflect.Descriptor instead.
 func (*RecordVerificationResponse) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{64}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{65}
 }
 
 type RebuildReplicaRequest struct {
@@ -5024,7 +5098,7 @@ type RebuildReplicaRequest struct {
 
 func (x *RebuildReplicaRequest) Reset() {
 	*x = RebuildReplicaRequest{}
-	mi := &file_admin_v1_admin_proto_msgTypes[65]
+	mi := &file_admin_v1_admin_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5036,7 +5110,7 @@ func (x *RebuildReplicaRequest) String() string {
 func (*RebuildReplicaRequest) ProtoMessage() {}
 
 func (x *RebuildReplicaRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[65]
+	mi := &file_admin_v1_admin_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5049,7 +5123,7 @@ func (x *RebuildReplicaRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RebuildReplicaRequest.ProtoReflect.Descriptor instead.
 func (*RebuildReplicaRequest) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{65}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *RebuildReplicaRequest) GetShard() uint64 {
@@ -5082,7 +5156,7 @@ type RebuildReplicaResponse struct {
 
 func (x *RebuildReplicaResponse) Reset() {
 	*x = RebuildReplicaResponse{}
-	mi := &file_admin_v1_admin_proto_msgTypes[66]
+	mi := &file_admin_v1_admin_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5094,7 +5168,7 @@ func (x *RebuildReplicaResponse) String() string {
 func (*RebuildReplicaResponse) ProtoMessage() {}
 
 func (x *RebuildReplicaResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[66]
+	mi := &file_admin_v1_admin_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5107,7 +5181,7 @@ func (x *RebuildReplicaResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RebuildReplicaResponse.ProtoReflect.Descriptor instead.
 func (*RebuildReplicaResponse) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{66}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *RebuildReplicaResponse) GetRecord() *v1.ShardRecord {
@@ -5130,7 +5204,7 @@ type VerificationPass_Replica struct {
 
 func (x *VerificationPass_Replica) Reset() {
 	*x = VerificationPass_Replica{}
-	mi := &file_admin_v1_admin_proto_msgTypes[69]
+	mi := &file_admin_v1_admin_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5142,7 +5216,7 @@ func (x *VerificationPass_Replica) String() string {
 func (*VerificationPass_Replica) ProtoMessage() {}
 
 func (x *VerificationPass_Replica) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[69]
+	mi := &file_admin_v1_admin_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5155,7 +5229,7 @@ func (x *VerificationPass_Replica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VerificationPass_Replica.ProtoReflect.Descriptor instead.
 func (*VerificationPass_Replica) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{62, 0}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{63, 0}
 }
 
 func (x *VerificationPass_Replica) GetId() uint64 {
@@ -5346,7 +5420,7 @@ const file_admin_v1_admin_proto_rawDesc = "" +
 	"\x05nodes\x18\x04 \x03(\v2\x15.admin.v1.NodeSummaryR\x05nodes\x12.\n" +
 	"\x06shards\x18\x05 \x03(\v2\x16.admin.v1.ShardSummaryR\x06shards\x12\x14\n" +
 	"\x05level\x18\x06 \x01(\rR\x05level\x12\x1c\n" +
-	"\trestoring\x18\a \x01(\tR\trestoring\"\x9b\a\n" +
+	"\trestoring\x18\a \x01(\tR\trestoring\"\xc5\a\n" +
 	"\vNodeSummary\x12#\n" +
 	"\x04node\x18\x01 \x01(\v2\x0f.kv.v1.NodeInfoR\x04node\x12\x1c\n" +
 	"\treachable\x18\x02 \x01(\bR\treachable\x12\x14\n" +
@@ -5372,7 +5446,8 @@ const file_admin_v1_admin_proto_rawDesc = "" +
 	"\x0fshared_settings\x18\x14 \x03(\v2).admin.v1.NodeSummary.SharedSettingsEntryR\x0esharedSettings\x12\x18\n" +
 	"\arefused\x18\x15 \x01(\bR\arefused\x12#\n" +
 	"\rrefused_scans\x18\x16 \x01(\tR\frefusedScans\x12'\n" +
-	"\x0frefused_watches\x18\x17 \x01(\tR\x0erefusedWatches\x1aA\n" +
+	"\x0frefused_watches\x18\x17 \x01(\tR\x0erefusedWatches\x12(\n" +
+	"\x04flow\x18\x18 \x01(\v2\x14.admin.v1.FlowStatusR\x04flow\x1aA\n" +
 	"\x13SharedSettingsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xb7\x01\n" +
@@ -5461,7 +5536,7 @@ const file_admin_v1_admin_proto_rawDesc = "" +
 	"\vfrom_leader\x18\x06 \x01(\bR\n" +
 	"fromLeader\")\n" +
 	"\x11NodeStatusRequest\x12\x14\n" +
-	"\x05brief\x18\x01 \x01(\bR\x05brief\"\xc0\a\n" +
+	"\x05brief\x18\x01 \x01(\bR\x05brief\"\xea\a\n" +
 	"\x12NodeStatusResponse\x12#\n" +
 	"\x04node\x18\x01 \x01(\v2\x0f.kv.v1.NodeInfoR\x04node\x12\x1d\n" +
 	"\n" +
@@ -5487,10 +5562,15 @@ const file_admin_v1_admin_proto_rawDesc = "" +
 	"\x0fshared_settings\x18\x11 \x03(\v20.admin.v1.NodeStatusResponse.SharedSettingsEntryR\x0esharedSettings\x12#\n" +
 	"\rrefused_scans\x18\x13 \x01(\tR\frefusedScans\x12'\n" +
 	"\x0frefused_watches\x18\x14 \x01(\tR\x0erefusedWatches\x12#\n" +
-	"\romitted_links\x18\x15 \x01(\rR\fomittedLinks\x1aA\n" +
+	"\romitted_links\x18\x15 \x01(\rR\fomittedLinks\x12(\n" +
+	"\x04flow\x18\x16 \x01(\v2\x14.admin.v1.FlowStatusR\x04flow\x1aA\n" +
 	"\x13SharedSettingsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xd9\x01\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"A\n" +
+	"\n" +
+	"FlowStatus\x12\x1b\n" +
+	"\tslowed_by\x18\x01 \x03(\tR\bslowedBy\x12\x16\n" +
+	"\x06exempt\x18\x02 \x03(\tR\x06exempt\"\xd9\x01\n" +
 	"\vCertificate\x12\x16\n" +
 	"\x06holder\x18\x01 \x01(\tR\x06holder\x12\x1d\n" +
 	"\n" +
@@ -5690,7 +5770,7 @@ func file_admin_v1_admin_proto_rawDescGZIP() []byte {
 }
 
 var file_admin_v1_admin_proto_enumTypes = make([]protoimpl.EnumInfo, 4)
-var file_admin_v1_admin_proto_msgTypes = make([]protoimpl.MessageInfo, 70)
+var file_admin_v1_admin_proto_msgTypes = make([]protoimpl.MessageInfo, 71)
 var file_admin_v1_admin_proto_goTypes = []any{
 	(AccessMode)(0),                      // 0: admin.v1.AccessMode
 	(AccessRight)(0),                     // 1: admin.v1.AccessRight
@@ -5744,50 +5824,51 @@ var file_admin_v1_admin_proto_goTypes = []any{
 	(*ShardLoad)(nil),                    // 49: admin.v1.ShardLoad
 	(*NodeStatusRequest)(nil),            // 50: admin.v1.NodeStatusRequest
 	(*NodeStatusResponse)(nil),           // 51: admin.v1.NodeStatusResponse
-	(*Certificate)(nil),                  // 52: admin.v1.Certificate
-	(*DiskUsage)(nil),                    // 53: admin.v1.DiskUsage
-	(*GossipMember)(nil),                 // 54: admin.v1.GossipMember
-	(*CountersRequest)(nil),              // 55: admin.v1.CountersRequest
-	(*CountersResponse)(nil),             // 56: admin.v1.CountersResponse
-	(*LogLevelRequest)(nil),              // 57: admin.v1.LogLevelRequest
-	(*LogLevelResponse)(nil),             // 58: admin.v1.LogLevelResponse
-	(*TransferLeaderRequest)(nil),        // 59: admin.v1.TransferLeaderRequest
-	(*TransferLeaderResponse)(nil),       // 60: admin.v1.TransferLeaderResponse
-	(*VerifyReplicaRequest)(nil),         // 61: admin.v1.VerifyReplicaRequest
-	(*VerifyReplicaResponse)(nil),        // 62: admin.v1.VerifyReplicaResponse
-	(*ProposeVerifyRequest)(nil),         // 63: admin.v1.ProposeVerifyRequest
-	(*ProposeVerifyResponse)(nil),        // 64: admin.v1.ProposeVerifyResponse
-	(*Verification)(nil),                 // 65: admin.v1.Verification
-	(*VerificationPass)(nil),             // 66: admin.v1.VerificationPass
-	(*RecordVerificationRequest)(nil),    // 67: admin.v1.RecordVerificationRequest
-	(*RecordVerificationResponse)(nil),   // 68: admin.v1.RecordVerificationResponse
-	(*RebuildReplicaRequest)(nil),        // 69: admin.v1.RebuildReplicaRequest
-	(*RebuildReplicaResponse)(nil),       // 70: admin.v1.RebuildReplicaResponse
-	nil,                                  // 71: admin.v1.NodeSummary.SharedSettingsEntry
-	nil,                                  // 72: admin.v1.NodeStatusResponse.SharedSettingsEntry
-	(*VerificationPass_Replica)(nil),     // 73: admin.v1.VerificationPass.Replica
-	(*v1.ShardRecord)(nil),               // 74: kv.v1.ShardRecord
-	(*v1.NodeInfo)(nil),                  // 75: kv.v1.NodeInfo
-	(*TrafficRequest)(nil),               // 76: admin.v1.TrafficRequest
-	(*HistoryRequest)(nil),               // 77: admin.v1.HistoryRequest
-	(*SlowRequestsRequest)(nil),          // 78: admin.v1.SlowRequestsRequest
-	(*CacheLeasesRequest)(nil),           // 79: admin.v1.CacheLeasesRequest
-	(*RecreateShardRequest)(nil),         // 80: admin.v1.RecreateShardRequest
-	(*SetReplicationFactorRequest)(nil),  // 81: admin.v1.SetReplicationFactorRequest
-	(*CreateCutRequest)(nil),             // 82: admin.v1.CreateCutRequest
-	(*ReadCutRequest)(nil),               // 83: admin.v1.ReadCutRequest
-	(*EndCutRequest)(nil),                // 84: admin.v1.EndCutRequest
-	(*MarkRestoreRequest)(nil),           // 85: admin.v1.MarkRestoreRequest
-	(*TrafficResponse)(nil),              // 86: admin.v1.TrafficResponse
-	(*HistoryResponse)(nil),              // 87: admin.v1.HistoryResponse
-	(*SlowRequestsResponse)(nil),         // 88: admin.v1.SlowRequestsResponse
-	(*CacheLeasesResponse)(nil),          // 89: admin.v1.CacheLeasesResponse
-	(*RecreateShardResponse)(nil),        // 90: admin.v1.RecreateShardResponse
-	(*SetReplicationFactorResponse)(nil), // 91: admin.v1.SetReplicationFactorResponse
-	(*CreateCutResponse)(nil),            // 92: admin.v1.CreateCutResponse
-	(*ReadCutResponse)(nil),              // 93: admin.v1.ReadCutResponse
-	(*EndCutResponse)(nil),               // 94: admin.v1.EndCutResponse
-	(*MarkRestoreResponse)(nil),          // 95: admin.v1.MarkRestoreResponse
+	(*FlowStatus)(nil),                   // 52: admin.v1.FlowStatus
+	(*Certificate)(nil),                  // 53: admin.v1.Certificate
+	(*DiskUsage)(nil),                    // 54: admin.v1.DiskUsage
+	(*GossipMember)(nil),                 // 55: admin.v1.GossipMember
+	(*CountersRequest)(nil),              // 56: admin.v1.CountersRequest
+	(*CountersResponse)(nil),             // 57: admin.v1.CountersResponse
+	(*LogLevelRequest)(nil),              // 58: admin.v1.LogLevelRequest
+	(*LogLevelResponse)(nil),             // 59: admin.v1.LogLevelResponse
+	(*TransferLeaderRequest)(nil),        // 60: admin.v1.TransferLeaderRequest
+	(*TransferLeaderResponse)(nil),       // 61: admin.v1.TransferLeaderResponse
+	(*VerifyReplicaRequest)(nil),         // 62: admin.v1.VerifyReplicaRequest
+	(*VerifyReplicaResponse)(nil),        // 63: admin.v1.VerifyReplicaResponse
+	(*ProposeVerifyRequest)(nil),         // 64: admin.v1.ProposeVerifyRequest
+	(*ProposeVerifyResponse)(nil),        // 65: admin.v1.ProposeVerifyResponse
+	(*Verification)(nil),                 // 66: admin.v1.Verification
+	(*VerificationPass)(nil),             // 67: admin.v1.VerificationPass
+	(*RecordVerificationRequest)(nil),    // 68: admin.v1.RecordVerificationRequest
+	(*RecordVerificationResponse)(nil),   // 69: admin.v1.RecordVerificationResponse
+	(*RebuildReplicaRequest)(nil),        // 70: admin.v1.RebuildReplicaRequest
+	(*RebuildReplicaResponse)(nil),       // 71: admin.v1.RebuildReplicaResponse
+	nil,                                  // 72: admin.v1.NodeSummary.SharedSettingsEntry
+	nil,                                  // 73: admin.v1.NodeStatusResponse.SharedSettingsEntry
+	(*VerificationPass_Replica)(nil),     // 74: admin.v1.VerificationPass.Replica
+	(*v1.ShardRecord)(nil),               // 75: kv.v1.ShardRecord
+	(*v1.NodeInfo)(nil),                  // 76: kv.v1.NodeInfo
+	(*TrafficRequest)(nil),               // 77: admin.v1.TrafficRequest
+	(*HistoryRequest)(nil),               // 78: admin.v1.HistoryRequest
+	(*SlowRequestsRequest)(nil),          // 79: admin.v1.SlowRequestsRequest
+	(*CacheLeasesRequest)(nil),           // 80: admin.v1.CacheLeasesRequest
+	(*RecreateShardRequest)(nil),         // 81: admin.v1.RecreateShardRequest
+	(*SetReplicationFactorRequest)(nil),  // 82: admin.v1.SetReplicationFactorRequest
+	(*CreateCutRequest)(nil),             // 83: admin.v1.CreateCutRequest
+	(*ReadCutRequest)(nil),               // 84: admin.v1.ReadCutRequest
+	(*EndCutRequest)(nil),                // 85: admin.v1.EndCutRequest
+	(*MarkRestoreRequest)(nil),           // 86: admin.v1.MarkRestoreRequest
+	(*TrafficResponse)(nil),              // 87: admin.v1.TrafficResponse
+	(*HistoryResponse)(nil),              // 88: admin.v1.HistoryResponse
+	(*SlowRequestsResponse)(nil),         // 89: admin.v1.SlowRequestsResponse
+	(*CacheLeasesResponse)(nil),          // 90: admin.v1.CacheLeasesResponse
+	(*RecreateShardResponse)(nil),        // 91: admin.v1.RecreateShardResponse
+	(*SetReplicationFactorResponse)(nil), // 92: admin.v1.SetReplicationFactorResponse
+	(*CreateCutResponse)(nil),            // 93: admin.v1.CreateCutResponse
+	(*ReadCutResponse)(nil),              // 94: admin.v1.ReadCutResponse
+	(*EndCutResponse)(nil),               // 95: admin.v1.EndCutResponse
+	(*MarkRestoreResponse)(nil),          // 96: admin.v1.MarkRestoreResponse
 }
 var file_admin_v1_admin_proto_depIdxs = []int32{
 	0,  // 0: admin.v1.AccessTable.mode:type_name -> admin.v1.AccessMode
@@ -5807,108 +5888,110 @@ var file_admin_v1_admin_proto_depIdxs = []int32{
 	25, // 14: admin.v1.PlacementPlanResponse.moving:type_name -> admin.v1.PlacementStep
 	24, // 15: admin.v1.PlacementPlanResponse.shard_changes:type_name -> admin.v1.ShardChange
 	28, // 16: admin.v1.EventsResponse.events:type_name -> admin.v1.Event
-	74, // 17: admin.v1.MoveReplicaResponse.record:type_name -> kv.v1.ShardRecord
-	74, // 18: admin.v1.SplitShardResponse.record:type_name -> kv.v1.ShardRecord
-	74, // 19: admin.v1.SplitShardResponse.child:type_name -> kv.v1.ShardRecord
-	74, // 20: admin.v1.MergeShardResponse.record:type_name -> kv.v1.ShardRecord
-	75, // 21: admin.v1.InitResponse.nodes:type_name -> kv.v1.NodeInfo
+	75, // 17: admin.v1.MoveReplicaResponse.record:type_name -> kv.v1.ShardRecord
+	75, // 18: admin.v1.SplitShardResponse.record:type_name -> kv.v1.ShardRecord
+	75, // 19: admin.v1.SplitShardResponse.child:type_name -> kv.v1.ShardRecord
+	75, // 20: admin.v1.MergeShardResponse.record:type_name -> kv.v1.ShardRecord
+	76, // 21: admin.v1.InitResponse.nodes:type_name -> kv.v1.NodeInfo
 	41, // 22: admin.v1.ClusterStatusResponse.nodes:type_name -> admin.v1.NodeSummary
 	43, // 23: admin.v1.ClusterStatusResponse.shards:type_name -> admin.v1.ShardSummary
-	75, // 24: admin.v1.NodeSummary.node:type_name -> kv.v1.NodeInfo
-	53, // 25: admin.v1.NodeSummary.disk:type_name -> admin.v1.DiskUsage
+	76, // 24: admin.v1.NodeSummary.node:type_name -> kv.v1.NodeInfo
+	54, // 25: admin.v1.NodeSummary.disk:type_name -> admin.v1.DiskUsage
 	2,  // 26: admin.v1.NodeSummary.unreachable_reason:type_name -> admin.v1.LinkReason
 	42, // 27: admin.v1.NodeSummary.links_down:type_name -> admin.v1.PeerLink
-	52, // 28: admin.v1.NodeSummary.certificate:type_name -> admin.v1.Certificate
-	71, // 29: admin.v1.NodeSummary.shared_settings:type_name -> admin.v1.NodeSummary.SharedSettingsEntry
-	2,  // 30: admin.v1.PeerLink.reason:type_name -> admin.v1.LinkReason
-	74, // 31: admin.v1.ShardSummary.record:type_name -> kv.v1.ShardRecord
-	44, // 32: admin.v1.ShardSummary.replicas:type_name -> admin.v1.ReplicaStatus
-	65, // 33: admin.v1.ShardSummary.divergence:type_name -> admin.v1.Verification
-	45, // 34: admin.v1.ReplicaStatus.locks:type_name -> admin.v1.LockStatus
-	46, // 35: admin.v1.LockStatus.oldest:type_name -> admin.v1.OldestLock
-	49, // 36: admin.v1.ShardLoadsResponse.shards:type_name -> admin.v1.ShardLoad
-	75, // 37: admin.v1.NodeStatusResponse.node:type_name -> kv.v1.NodeInfo
-	44, // 38: admin.v1.NodeStatusResponse.replicas:type_name -> admin.v1.ReplicaStatus
-	54, // 39: admin.v1.NodeStatusResponse.members:type_name -> admin.v1.GossipMember
-	53, // 40: admin.v1.NodeStatusResponse.disk:type_name -> admin.v1.DiskUsage
-	42, // 41: admin.v1.NodeStatusResponse.links:type_name -> admin.v1.PeerLink
-	52, // 42: admin.v1.NodeStatusResponse.certificate:type_name -> admin.v1.Certificate
-	11, // 43: admin.v1.NodeStatusResponse.refusals:type_name -> admin.v1.AccessRefusal
-	65, // 44: admin.v1.NodeStatusResponse.divergences:type_name -> admin.v1.Verification
-	72, // 45: admin.v1.NodeStatusResponse.shared_settings:type_name -> admin.v1.NodeStatusResponse.SharedSettingsEntry
-	3,  // 46: admin.v1.VerifyReplicaResponse.stage:type_name -> admin.v1.VerifyStage
-	73, // 47: admin.v1.VerificationPass.replicas:type_name -> admin.v1.VerificationPass.Replica
-	65, // 48: admin.v1.RecordVerificationRequest.verifications:type_name -> admin.v1.Verification
-	74, // 49: admin.v1.RebuildReplicaResponse.record:type_name -> kv.v1.ShardRecord
-	37, // 50: admin.v1.Admin.Init:input_type -> admin.v1.InitRequest
-	39, // 51: admin.v1.Admin.ClusterStatus:input_type -> admin.v1.ClusterStatusRequest
-	50, // 52: admin.v1.Admin.NodeStatus:input_type -> admin.v1.NodeStatusRequest
-	47, // 53: admin.v1.Admin.ShardLoads:input_type -> admin.v1.ShardLoadsRequest
-	76, // 54: admin.v1.Admin.Traffic:input_type -> admin.v1.TrafficRequest
-	77, // 55: admin.v1.Admin.History:input_type -> admin.v1.HistoryRequest
-	78, // 56: admin.v1.Admin.SlowRequests:input_type -> admin.v1.SlowRequestsRequest
-	79, // 57: admin.v1.Admin.CacheLeases:input_type -> admin.v1.CacheLeasesRequest
-	55, // 58: admin.v1.Admin.Counters:input_type -> admin.v1.CountersRequest
-	57, // 59: admin.v1.Admin.LogLevel:input_type -> admin.v1.LogLevelRequest
-	59, // 60: admin.v1.Admin.TransferLeader:input_type -> admin.v1.TransferLeaderRequest
-	61, // 61: admin.v1.Admin.VerifyReplica:input_type -> admin.v1.VerifyReplicaRequest
-	63, // 62: admin.v1.Admin.ProposeVerify:input_type -> admin.v1.ProposeVerifyRequest
-	67, // 63: admin.v1.Admin.RecordVerification:input_type -> admin.v1.RecordVerificationRequest
-	69, // 64: admin.v1.Admin.RebuildReplica:input_type -> admin.v1.RebuildReplicaRequest
-	31, // 65: admin.v1.Admin.MoveReplica:input_type -> admin.v1.MoveReplicaRequest
-	33, // 66: admin.v1.Admin.SplitShard:input_type -> admin.v1.SplitShardRequest
-	35, // 67: admin.v1.Admin.MergeShard:input_type -> admin.v1.MergeShardRequest
-	29, // 68: admin.v1.Admin.RemoveNode:input_type -> admin.v1.RemoveNodeRequest
-	18, // 69: admin.v1.Admin.FinishUpgrade:input_type -> admin.v1.FinishUpgradeRequest
-	20, // 70: admin.v1.Admin.DrainNode:input_type -> admin.v1.DrainNodeRequest
-	22, // 71: admin.v1.Admin.PlacementPlan:input_type -> admin.v1.PlacementPlanRequest
-	26, // 72: admin.v1.Admin.Events:input_type -> admin.v1.EventsRequest
-	15, // 73: admin.v1.Admin.RecoverShard:input_type -> admin.v1.RecoverShardRequest
-	80, // 74: admin.v1.Admin.RecreateShard:input_type -> admin.v1.RecreateShardRequest
-	81, // 75: admin.v1.Admin.SetReplicationFactor:input_type -> admin.v1.SetReplicationFactorRequest
-	9,  // 76: admin.v1.Admin.GetAccess:input_type -> admin.v1.GetAccessRequest
-	12, // 77: admin.v1.Admin.SetAccess:input_type -> admin.v1.SetAccessRequest
-	82, // 78: admin.v1.Admin.CreateCut:input_type -> admin.v1.CreateCutRequest
-	83, // 79: admin.v1.Admin.ReadCut:input_type -> admin.v1.ReadCutRequest
-	84, // 80: admin.v1.Admin.EndCut:input_type -> admin.v1.EndCutRequest
-	85, // 81: admin.v1.Admin.MarkRestore:input_type -> admin.v1.MarkRestoreRequest
-	38, // 82: admin.v1.Admin.Init:output_type -> admin.v1.InitResponse
-	40, // 83: admin.v1.Admin.ClusterStatus:output_type -> admin.v1.ClusterStatusResponse
-	51, // 84: admin.v1.Admin.NodeStatus:output_type -> admin.v1.NodeStatusResponse
-	48, // 85: admin.v1.Admin.ShardLoads:output_type -> admin.v1.ShardLoadsResponse
-	86, // 86: admin.v1.Admin.Traffic:output_type -> admin.v1.TrafficResponse
-	87, // 87: admin.v1.Admin.History:output_type -> admin.v1.HistoryResponse
-	88, // 88: admin.v1.Admin.SlowRequests:output_type -> admin.v1.SlowRequestsResponse
-	89, // 89: admin.v1.Admin.CacheLeases:output_type -> admin.v1.CacheLeasesResponse
-	56, // 90: admin.v1.Admin.Counters:output_type -> admin.v1.CountersResponse
-	58, // 91: admin.v1.Admin.LogLevel:output_type -> admin.v1.LogLevelResponse
-	60, // 92: admin.v1.Admin.TransferLeader:output_type -> admin.v1.TransferLeaderResponse
-	62, // 93: admin.v1.Admin.VerifyReplica:output_type -> admin.v1.VerifyReplicaResponse
-	64, // 94: admin.v1.Admin.ProposeVerify:output_type -> admin.v1.ProposeVerifyResponse
-	68, // 95: admin.v1.Admin.RecordVerification:output_type -> admin.v1.RecordVerificationResponse
-	70, // 96: admin.v1.Admin.RebuildReplica:output_type -> admin.v1.RebuildReplicaResponse
-	32, // 97: admin.v1.Admin.MoveReplica:output_type -> admin.v1.MoveReplicaResponse
-	34, // 98: admin.v1.Admin.SplitShard:output_type -> admin.v1.SplitShardResponse
-	36, // 99: admin.v1.Admin.MergeShard:output_type -> admin.v1.MergeShardResponse
-	30, // 100: admin.v1.Admin.RemoveNode:output_type -> admin.v1.RemoveNodeResponse
-	19, // 101: admin.v1.Admin.FinishUpgrade:output_type -> admin.v1.FinishUpgradeResponse
-	21, // 102: admin.v1.Admin.DrainNode:output_type -> admin.v1.DrainNodeResponse
-	23, // 103: admin.v1.Admin.PlacementPlan:output_type -> admin.v1.PlacementPlanResponse
-	27, // 104: admin.v1.Admin.Events:output_type -> admin.v1.EventsResponse
-	16, // 105: admin.v1.Admin.RecoverShard:output_type -> admin.v1.RecoverShardResponse
-	90, // 106: admin.v1.Admin.RecreateShard:output_type -> admin.v1.RecreateShardResponse
-	91, // 107: admin.v1.Admin.SetReplicationFactor:output_type -> admin.v1.SetReplicationFactorResponse
-	10, // 108: admin.v1.Admin.GetAccess:output_type -> admin.v1.GetAccessResponse
-	13, // 109: admin.v1.Admin.SetAccess:output_type -> admin.v1.SetAccessResponse
-	92, // 110: admin.v1.Admin.CreateCut:output_type -> admin.v1.CreateCutResponse
-	93, // 111: admin.v1.Admin.ReadCut:output_type -> admin.v1.ReadCutResponse
-	94, // 112: admin.v1.Admin.EndCut:output_type -> admin.v1.EndCutResponse
-	95, // 113: admin.v1.Admin.MarkRestore:output_type -> admin.v1.MarkRestoreResponse
-	82, // [82:114] is the sub-list for method output_type
-	50, // [50:82] is the sub-list for method input_type
-	50, // [50:50] is the sub-list for extension type_name
-	50, // [50:50] is the sub-list for extension extendee
-	0,  // [0:50] is the sub-list for field type_name
+	53, // 28: admin.v1.NodeSummary.certificate:type_name -> admin.v1.Certificate
+	72, // 29: admin.v1.NodeSummary.shared_settings:type_name -> admin.v1.NodeSummary.SharedSettingsEntry
+	52, // 30: admin.v1.NodeSummary.flow:type_name -> admin.v1.FlowStatus
+	2,  // 31: admin.v1.PeerLink.reason:type_name -> admin.v1.LinkReason
+	75, // 32: admin.v1.ShardSummary.record:type_name -> kv.v1.ShardRecord
+	44, // 33: admin.v1.ShardSummary.replicas:type_name -> admin.v1.ReplicaStatus
+	66, // 34: admin.v1.ShardSummary.divergence:type_name -> admin.v1.Verification
+	45, // 35: admin.v1.ReplicaStatus.locks:type_name -> admin.v1.LockStatus
+	46, // 36: admin.v1.LockStatus.oldest:type_name -> admin.v1.OldestLock
+	49, // 37: admin.v1.ShardLoadsResponse.shards:type_name -> admin.v1.ShardLoad
+	76, // 38: admin.v1.NodeStatusResponse.node:type_name -> kv.v1.NodeInfo
+	44, // 39: admin.v1.NodeStatusResponse.replicas:type_name -> admin.v1.ReplicaStatus
+	55, // 40: admin.v1.NodeStatusResponse.members:type_name -> admin.v1.GossipMember
+	54, // 41: admin.v1.NodeStatusResponse.disk:type_name -> admin.v1.DiskUsage
+	42, // 42: admin.v1.NodeStatusResponse.links:type_name -> admin.v1.PeerLink
+	53, // 43: admin.v1.NodeStatusResponse.certificate:type_name -> admin.v1.Certificate
+	11, // 44: admin.v1.NodeStatusResponse.refusals:type_name -> admin.v1.AccessRefusal
+	66, // 45: admin.v1.NodeStatusResponse.divergences:type_name -> admin.v1.Verification
+	73, // 46: admin.v1.NodeStatusResponse.shared_settings:type_name -> admin.v1.NodeStatusResponse.SharedSettingsEntry
+	52, // 47: admin.v1.NodeStatusResponse.flow:type_name -> admin.v1.FlowStatus
+	3,  // 48: admin.v1.VerifyReplicaResponse.stage:type_name -> admin.v1.VerifyStage
+	74, // 49: admin.v1.VerificationPass.replicas:type_name -> admin.v1.VerificationPass.Replica
+	66, // 50: admin.v1.RecordVerificationRequest.verifications:type_name -> admin.v1.Verification
+	75, // 51: admin.v1.RebuildReplicaResponse.record:type_name -> kv.v1.ShardRecord
+	37, // 52: admin.v1.Admin.Init:input_type -> admin.v1.InitRequest
+	39, // 53: admin.v1.Admin.ClusterStatus:input_type -> admin.v1.ClusterStatusRequest
+	50, // 54: admin.v1.Admin.NodeStatus:input_type -> admin.v1.NodeStatusRequest
+	47, // 55: admin.v1.Admin.ShardLoads:input_type -> admin.v1.ShardLoadsRequest
+	77, // 56: admin.v1.Admin.Traffic:input_type -> admin.v1.TrafficRequest
+	78, // 57: admin.v1.Admin.History:input_type -> admin.v1.HistoryRequest
+	79, // 58: admin.v1.Admin.SlowRequests:input_type -> admin.v1.SlowRequestsRequest
+	80, // 59: admin.v1.Admin.CacheLeases:input_type -> admin.v1.CacheLeasesRequest
+	56, // 60: admin.v1.Admin.Counters:input_type -> admin.v1.CountersRequest
+	58, // 61: admin.v1.Admin.LogLevel:input_type -> admin.v1.LogLevelRequest
+	60, // 62: admin.v1.Admin.TransferLeader:input_type -> admin.v1.TransferLeaderRequest
+	62, // 63: admin.v1.Admin.VerifyReplica:input_type -> admin.v1.VerifyReplicaRequest
+	64, // 64: admin.v1.Admin.ProposeVerify:input_type -> admin.v1.ProposeVerifyRequest
+	68, // 65: admin.v1.Admin.RecordVerification:input_type -> admin.v1.RecordVerificationRequest
+	70, // 66: admin.v1.Admin.RebuildReplica:input_type -> admin.v1.RebuildReplicaRequest
+	31, // 67: admin.v1.Admin.MoveReplica:input_type -> admin.v1.MoveReplicaRequest
+	33, // 68: admin.v1.Admin.SplitShard:input_type -> admin.v1.SplitShardRequest
+	35, // 69: admin.v1.Admin.MergeShard:input_type -> admin.v1.MergeShardRequest
+	29, // 70: admin.v1.Admin.RemoveNode:input_type -> admin.v1.RemoveNodeRequest
+	18, // 71: admin.v1.Admin.FinishUpgrade:input_type -> admin.v1.FinishUpgradeRequest
+	20, // 72: admin.v1.Admin.DrainNode:input_type -> admin.v1.DrainNodeRequest
+	22, // 73: admin.v1.Admin.PlacementPlan:input_type -> admin.v1.PlacementPlanRequest
+	26, // 74: admin.v1.Admin.Events:input_type -> admin.v1.EventsRequest
+	15, // 75: admin.v1.Admin.RecoverShard:input_type -> admin.v1.RecoverShardRequest
+	81, // 76: admin.v1.Admin.RecreateShard:input_type -> admin.v1.RecreateShardRequest
+	82, // 77: admin.v1.Admin.SetReplicationFactor:input_type -> admin.v1.SetReplicationFactorRequest
+	9,  // 78: admin.v1.Admin.GetAccess:input_type -> admin.v1.GetAccessRequest
+	12, // 79: admin.v1.Admin.SetAccess:input_type -> admin.v1.SetAccessRequest
+	83, // 80: admin.v1.Admin.CreateCut:input_type -> admin.v1.CreateCutRequest
+	84, // 81: admin.v1.Admin.ReadCut:input_type -> admin.v1.ReadCutRequest
+	85, // 82: admin.v1.Admin.EndCut:input_type -> admin.v1.EndCutRequest
+	86, // 83: admin.v1.Admin.MarkRestore:input_type -> admin.v1.MarkRestoreRequest
+	38, // 84: admin.v1.Admin.Init:output_type -> admin.v1.InitResponse
+	40, // 85: admin.v1.Admin.ClusterStatus:output_type -> admin.v1.ClusterStatusResponse
+	51, // 86: admin.v1.Admin.NodeStatus:output_type -> admin.v1.NodeStatusResponse
+	48, // 87: admin.v1.Admin.ShardLoads:output_type -> admin.v1.ShardLoadsResponse
+	87, // 88: admin.v1.Admin.Traffic:output_type -> admin.v1.TrafficResponse
+	88, // 89: admin.v1.Admin.History:output_type -> admin.v1.HistoryResponse
+	89, // 90: admin.v1.Admin.SlowRequests:output_type -> admin.v1.SlowRequestsResponse
+	90, // 91: admin.v1.Admin.CacheLeases:output_type -> admin.v1.CacheLeasesResponse
+	57, // 92: admin.v1.Admin.Counters:output_type -> admin.v1.CountersResponse
+	59, // 93: admin.v1.Admin.LogLevel:output_type -> admin.v1.LogLevelResponse
+	61, // 94: admin.v1.Admin.TransferLeader:output_type -> admin.v1.TransferLeaderResponse
+	63, // 95: admin.v1.Admin.VerifyReplica:output_type -> admin.v1.VerifyReplicaResponse
+	65, // 96: admin.v1.Admin.ProposeVerify:output_type -> admin.v1.ProposeVerifyResponse
+	69, // 97: admin.v1.Admin.RecordVerification:output_type -> admin.v1.RecordVerificationResponse
+	71, // 98: admin.v1.Admin.RebuildReplica:output_type -> admin.v1.RebuildReplicaResponse
+	32, // 99: admin.v1.Admin.MoveReplica:output_type -> admin.v1.MoveReplicaResponse
+	34, // 100: admin.v1.Admin.SplitShard:output_type -> admin.v1.SplitShardResponse
+	36, // 101: admin.v1.Admin.MergeShard:output_type -> admin.v1.MergeShardResponse
+	30, // 102: admin.v1.Admin.RemoveNode:output_type -> admin.v1.RemoveNodeResponse
+	19, // 103: admin.v1.Admin.FinishUpgrade:output_type -> admin.v1.FinishUpgradeResponse
+	21, // 104: admin.v1.Admin.DrainNode:output_type -> admin.v1.DrainNodeResponse
+	23, // 105: admin.v1.Admin.PlacementPlan:output_type -> admin.v1.PlacementPlanResponse
+	27, // 106: admin.v1.Admin.Events:output_type -> admin.v1.EventsResponse
+	16, // 107: admin.v1.Admin.RecoverShard:output_type -> admin.v1.RecoverShardResponse
+	91, // 108: admin.v1.Admin.RecreateShard:output_type -> admin.v1.RecreateShardResponse
+	92, // 109: admin.v1.Admin.SetReplicationFactor:output_type -> admin.v1.SetReplicationFactorResponse
+	10, // 110: admin.v1.Admin.GetAccess:output_type -> admin.v1.GetAccessResponse
+	13, // 111: admin.v1.Admin.SetAccess:output_type -> admin.v1.SetAccessResponse
+	93, // 112: admin.v1.Admin.CreateCut:output_type -> admin.v1.CreateCutResponse
+	94, // 113: admin.v1.Admin.ReadCut:output_type -> admin.v1.ReadCutResponse
+	95, // 114: admin.v1.Admin.EndCut:output_type -> admin.v1.EndCutResponse
+	96, // 115: admin.v1.Admin.MarkRestore:output_type -> admin.v1.MarkRestoreResponse
+	84, // [84:116] is the sub-list for method output_type
+	52, // [52:84] is the sub-list for method input_type
+	52, // [52:52] is the sub-list for extension type_name
+	52, // [52:52] is the sub-list for extension extendee
+	0,  // [0:52] is the sub-list for field type_name
 }
 
 func init() { file_admin_v1_admin_proto_init() }
@@ -5921,14 +6004,14 @@ func file_admin_v1_admin_proto_init() {
 	file_admin_v1_recovery_proto_init()
 	file_admin_v1_traffic_proto_init()
 	file_admin_v1_admin_proto_msgTypes[40].OneofWrappers = []any{}
-	file_admin_v1_admin_proto_msgTypes[49].OneofWrappers = []any{}
+	file_admin_v1_admin_proto_msgTypes[50].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_admin_v1_admin_proto_rawDesc), len(file_admin_v1_admin_proto_rawDesc)),
 			NumEnums:      4,
-			NumMessages:   70,
+			NumMessages:   71,
 			NumExtensions: 0,
 			NumServices:   1,
 		},
