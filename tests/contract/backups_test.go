@@ -51,8 +51,8 @@ func TestRestoresHaveWholeTransactions(t *testing.T) {
 		case 8:
 			source.whenAvailable("shard", "merge", "2")
 		}
-		goal := b.committed.Load() + transfersBetween
-		harness.Eventually(t, "the bank makes transfers", stepTimeout, func() bool { return b.committed.Load() >= goal })
+		goal := b.Writes() + transfersBetween
+		harness.Eventually(t, "the bank makes transfers", stepTimeout, func() bool { return b.Writes() >= goal })
 		switch {
 		case i%5 == 2:
 			times = append(times, "latest")
@@ -75,8 +75,8 @@ func TestRestoresHaveWholeTransactions(t *testing.T) {
 	if slices.Sort(wentBack); len(wentBack) == 0 {
 		t.Fatal("no restore went back, although a time within a transfer was chosen")
 	}
-	t.Logf("%d transfers committed; %d backups, of which %d were full and %d needed more than one attempt",
-		b.committed.Load(), *backupsWanted, full, repeated)
+	t.Logf("%d writes committed; %d backups, of which %d were full and %d needed more than one attempt",
+		b.Writes(), *backupsWanted, full, repeated)
 	t.Logf("%d points in time, of which %d left out up to %d changes and %d went back, by %s in the median and %s at most",
 		len(times), omitting, omitted, len(wentBack), wentBack[len(wentBack)/2], slices.Max(wentBack))
 }

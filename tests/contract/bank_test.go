@@ -3,85 +3,36 @@ package contract
 import (
 	"context"
 	"fmt"
-	"math/rand/v2"
 	"strconv"
-	"sync"
-	"sync/atomic"
 	"testing"
 
 	"github.com/ringfort/ringfort/client"
+	"github.com/ringfort/ringfort/tests/checker"
+	"github.com/ringfort/ringfort/tests/harness"
+	"github.com/ringfort/ringfort/tests/workload"
 )
 
-const (
-	accounts       = 200
-	openingBalance = 1000
-	tellers        = 8
-)
+const tellers = 8
 
-func accountKey(i int) string { return fmt.Sprint("account/", i) }
-
-// bank moves money between accounts in all shards, so that their total never changes.
-type bank struct {
-	client    *client.Client
-	committed atomic.Int64
-}
-
-// openBank creates the accounts and makes transfers until the test ends.
-func openBank(t *testing.T, cl *client.Client, seed uint64) *bank {
-	b := &bank{client: cl}
-	var running sync.WaitGroup
-	for i := range accounts {
-		running.Go(func() {
-			if _, err := cl.Put(t.Context(), accountKey(i), []byte(strconv.Itoa(openingBalance))); err != nil {
+// openBank makes transfers across shards, and returns when all accounts exist. When the test ends,
+// the history must show that no transfer was lost.
+func openBank(t *testing.T, cl *client.Client, seed uint64) *workload.Load {
+	bank, err := workload.New(workload.CrossBank, tellers)
+	harness.Check(t, err)
+	load := workload.Start(bank, cl, seed, workload.Span{}, client.DefaultTimeout)
+	t.Cleanup(func() {
+		load.Stop()
+		for _, c := range workload.Checkers(workload.CrossBank, workload.Run{}) {
+			if err := checker.Join(c.Check(load.Ops())); err != nil {
 				t.Error(err)
 			}
-		})
-	}
-	running.Wait()
-	t.Cleanup(running.Wait)
-	for teller := range uint64(tellers) {
-		running.Go(func() {
-			for r := random(seed, teller); t.Context().Err() == nil; {
-				// The total is the same whether or not a transfer that fails was applied.
-				if b.transfer(t.Context(), r) == nil {
-					b.committed.Add(1)
-				}
-			}
-		})
-	}
-	return b
-}
-
-// transfer pays from one account to one or two others, by a blind write or a read-modify-write.
-func (b *bank) transfer(ctx context.Context, r *rand.Rand) error {
-	chosen := r.Perm(accounts)[:2+r.IntN(2)]
-	amounts := make([]int64, len(chosen))
-	for i := 1; i < len(chosen); i++ {
-		amounts[i] = 1 + r.Int64N(1000)
-		amounts[0] -= amounts[i]
-	}
-	if r.IntN(2) == 0 {
-		var adds []client.Op
-		for i, account := range chosen {
-			adds = append(adds, client.OpAdd(accountKey(account), amounts[i]))
 		}
-		_, err := b.client.Txn().Then(adds...).Commit(ctx, client.CrossSlot())
-		return err
-	}
-	return b.client.Update(ctx, func(tx *client.Tx) error {
-		for i, account := range chosen {
-			item, err := tx.Get(accountKey(account))
-			if err != nil {
-				return err
-			}
-			balance, err := strconv.ParseInt(string(item.Value), 10, 64)
-			if err != nil {
-				return err
-			}
-			tx.Put(item.Key, strconv.AppendInt(nil, balance+amounts[i], 10))
-		}
-		return nil
 	})
+	harness.Eventually(t, "all accounts exist", stepTimeout, func() bool {
+		found, _ := cl.Count(t.Context(), client.All())
+		return int(found) == workload.CrossBankAccounts()
+	})
+	return load
 }
 
 // checkTotal checks the accounts of a cluster without writers.
@@ -97,8 +48,8 @@ func checkTotal(ctx context.Context, cl *client.Client) error {
 		}
 		found, total = found+1, total+balance
 	}
-	if found != accounts || total != accounts*openingBalance {
-		return fmt.Errorf("%d accounts hold %d, want %d with %d", found, total, accounts, accounts*openingBalance)
+	if want := workload.CrossBankAccounts(); found != want || total != 0 {
+		return fmt.Errorf("%d accounts hold %d, want %d with 0", found, total, want)
 	}
 	return nil
 }

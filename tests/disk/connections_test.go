@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/ringfort/ringfort/client"
+	"github.com/ringfort/ringfort/tests/workload"
 )
 
 // Clients that leak connections to a node that may open few files are refused, with the
@@ -21,7 +22,7 @@ func TestLeakedConnections(t *testing.T) {
 	n.Start()
 	c.Eventually("a healthy cluster", 30*time.Second, c.Healthy)
 	c.Must(0, "cluster", "balance-leaders")
-	l := startLoad(t, c, c.spread(), mix{gets: 3, deletes: 2}, 100)
+	l := startLoad(c, workload.Mix{Gets: 3, Deletes: 2, Padding: 100})
 	const refused = "refusing connections: too many connections are open"
 	for i := 0; n.Said(refused) == 0; i++ {
 		if i == 2*n.Files {
@@ -38,7 +39,6 @@ func TestLeakedConnections(t *testing.T) {
 	}
 	full := time.Now()
 	c.Eventually("the load goes on for seconds, in all shards", 20*time.Second, func() bool { return l.since("put", full.Add(5*time.Second)) })
-	l.stop()
 	l.check()
 	if n.Dead() || n.Said("the open file limit is low") == 0 {
 		t.Errorf("dead: %t; it has to warn at the start", n.Dead())

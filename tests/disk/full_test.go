@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/ringfort/ringfort/tests/harness"
+	"github.com/ringfort/ringfort/tests/workload"
 )
 
 const (
@@ -105,7 +106,7 @@ func fullDisks(t *testing.T, n int) {
 			disks = append(disks, mountSmallDisk(t, dir))
 		}
 	}, "--low-space", fmt.Sprint(lowSpace), "--ballast-size", fmt.Sprint(8*mib))
-	l := startLoad(t, c, c.spread(), mix{gets: 3, deletes: 2}, 1000)
+	l := startLoad(c, workload.Mix{Gets: 3, Deletes: 2, Padding: 1000})
 	began := time.Now()
 	c.Eventually("load on all shards", 20*time.Second, func() bool {
 		return l.since("put", began) && l.since("get", began) && l.since("delete", began)
@@ -117,7 +118,6 @@ func fullDisks(t *testing.T, n int) {
 		}
 		oneCycle(t, c, l, disks, cycle, leave)
 	}
-	l.stop()
 	l.check()
 	c.Eventually("a healthy cluster", 30*time.Second, c.Healthy)
 	c.Agree()

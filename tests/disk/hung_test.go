@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/ringfort/ringfort/tests/harness"
+	"github.com/ringfort/ringfort/tests/workload"
 )
 
 // Bounds of rule D1, with room for a machine that does other things.
@@ -77,9 +78,9 @@ func hungCluster(t *testing.T) (c *cluster, disk *hangFS, victim *harness.Node, 
 			t.Fatalf("%s lies on file system %#x: %v", dir, st.Type, err)
 		}
 	})
-	l = startLoad(t, c, c.spread(), mix{}, 100)
+	l = startLoad(c, workload.Mix{Padding: 100})
 	began := time.Now()
-	c.Eventually("load on all shards", 10*time.Second, func() bool { return l.since("put", began) && l.counts()["put"] > 500 })
+	c.Eventually("load on all shards", 10*time.Second, func() bool { return l.since("put", began) && l.Writes() > 500 })
 	return c, disk, c.Nodes[0], l
 }
 
@@ -112,9 +113,9 @@ func hang(t *testing.T, c *cluster, disk *hangFS, how string, victim *harness.No
 // goesOnWithout wants load on all shards for a while.
 func goesOnWithout(t *testing.T, c *cluster, l *load) {
 	t.Helper()
-	before := l.counts()["put"]
+	before := l.Writes()
 	c.Eventually("the load goes on", 20*time.Second, func() bool {
-		return l.since("put", time.Now().Add(-time.Second)) && l.counts()["put"] > before+2000
+		return l.since("put", time.Now().Add(-time.Second)) && l.Writes() > before+2000
 	})
 }
 
@@ -123,7 +124,6 @@ func recovered(t *testing.T, c *cluster, victim *harness.Node, l *load) {
 	t.Helper()
 	victim.Start()
 	c.Eventually("a healthy cluster", 30*time.Second, c.Healthy)
-	l.stop()
 	l.check()
 	c.Agree()
 	t.Logf("longest time without a put in a shard, all in all: %.1f s", l.longestGap().Seconds())

@@ -7,8 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"slices"
-	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -16,6 +14,7 @@ import (
 	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/shardmap"
 	"github.com/ringfort/ringfort/tests/harness"
+	"github.com/ringfort/ringfort/tests/workload"
 )
 
 const (
@@ -28,58 +27,34 @@ const (
 	timeout = 10 * time.Second
 )
 
-// mix is how many of ten operations are gets and deletes; the others are puts.
-type mix struct{ gets, deletes int }
-
-// load writes to all shards until it is stopped, and remembers what must be there.
+// load works on all shards until it is stopped. As its client's tracer, it notes when each shard last
+// served.
 type load struct {
-	t        *testing.T
-	kv       *client.Client
-	mix      mix
-	size     int // of values
-	stopping chan struct{}
-	once     sync.Once
-	wait     sync.WaitGroup
+	*workload.Load
+	t   *testing.T
+	kv  *client.Client
+	mix workload.Mix
 
 	mu       sync.Mutex
-	known    map[string]*record // by key
-	shards   map[uint64]*served
-	refused  map[string]int // for want of space, by kind of operation
-	failures []string
+	last     map[uint64]map[string]time.Time // by shard, the last success of each kind of operation
+	gap      time.Duration                   // the longest time between two puts of a shard
+	refused  map[string]int                  // for want of space, by kind of operation
+	failures []error
 }
 
-// record is what is known of a key. Only one worker writes to it.
-type record struct {
-	may    []string // what it may hold; "" for nothing. The first is acknowledged
-	closed bool     // a write is in doubt, which may be applied at any time
-}
-
-// served is what a shard did.
-type served struct {
-	last   map[string]time.Time // successful operation of a kind
-	counts map[string]int
-	gap    time.Duration // longest time between two puts
-}
-
-// startLoad begins; the cluster's shards are those of its status.
-func startLoad(t *testing.T, c *cluster, shards []harness.Shard, m mix, size int) *load {
-	t.Helper()
-	kv, err := client.Open(t.Context(), "kv://"+c.Endpoints(), client.WithTimeout(timeout), client.WithBlock())
-	if err != nil {
-		t.Fatal(err)
-	}
-	l := &load{t: t, kv: kv, mix: m, size: size, stopping: make(chan struct{}),
-		known: map[string]*record{}, shards: map[uint64]*served{}, refused: map[string]int{}}
-	t.Cleanup(func() { l.stop(); kv.Close() })
-	for _, s := range shards {
-		if s.System {
-			continue
-		}
-		l.shards[s.ID] = &served{last: map[string]time.Time{}, counts: map[string]int{}}
-		for w := range workersPerShard {
-			l.wait.Go(func() { l.work(t.Context(), s.ID, fmt.Sprintf("%d-%d", s.ID, w), tagOf(s)) })
+// startLoad spreads the leaders, and begins a mix with workers for each shard.
+func startLoad(c *cluster, mix workload.Mix) *load {
+	c.t.Helper()
+	l := &load{t: c.t, mix: mix, last: map[uint64]map[string]time.Time{}, refused: map[string]int{}}
+	l.mix.Prefix, l.mix.Workers, l.mix.Keys = "load/", workersPerShard, keysPerWorker
+	for _, s := range c.spread() {
+		if !s.System {
+			l.mix.Tags, l.last[s.ID] = append(l.mix.Tags, tagOf(s)), map[string]time.Time{}
 		}
 	}
+	l.kv = c.Client(client.WithTimeout(timeout), client.WithBlock(), client.WithTracer(l))
+	l.Load = workload.Start(l.mix, l.kv, 1, workload.Span{Most: 2 * pause}, timeout)
+	c.t.Cleanup(l.Stop)
 	return l
 }
 
@@ -93,115 +68,34 @@ func tagOf(s harness.Shard) string {
 	}
 }
 
-// stop ends the load and waits until each operation has its answer.
-func (l *load) stop() {
-	l.once.Do(func() { close(l.stopping) })
-	l.wait.Wait()
-}
+func (*load) TraceStart(ctx context.Context, _ client.CallInfo) context.Context { return ctx }
 
-func (l *load) work(ctx context.Context, shard uint64, name, tag string) {
-	tick := time.NewTicker(pause)
-	defer tick.Stop()
-	generation := make([]int, keysPerWorker) // of keys: one in doubt is followed by another
-	for i := 0; ; i++ {
-		select {
-		case <-l.stopping:
-			return
-		case <-tick.C:
-		}
-		slot := i % keysPerWorker
-		key := fmt.Sprintf("%s%s/%d.%d", tag, name, slot, generation[slot])
-		kind, value := "put", fmt.Sprintf("%s#%d#%s", name, i, strings.Repeat("x", l.size))
-		switch turn := (i/keysPerWorker + i) % 10; {
-		case turn < l.mix.gets:
-			kind = "get"
-		case turn < l.mix.gets+l.mix.deletes:
-			kind, value = "delete", ""
-		}
-		if !l.operate(ctx, shard, kind, key, value) {
-			generation[slot]++
-		}
-	}
-}
-
-// operate does one operation and notes what it led to. It reports whether the key may
-// be written to again.
-func (l *load) operate(ctx context.Context, shard uint64, kind, key, value string) bool {
-	var err error
-	var got string
-	switch kind {
-	case "get":
-		var item client.Item
-		item, err = l.kv.Get(ctx, key)
-		got = string(item.Value)
-		if errors.Is(err, client.ErrNotFound) {
-			got, err = "", nil
-		}
-	case "delete":
-		_, err = l.kv.Delete(ctx, key)
-	default:
-		_, err = l.kv.Put(ctx, key, []byte(value))
-	}
+func (l *load) TraceEnd(_ context.Context, call client.CallInfo) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	r := l.known[key]
-	if r == nil {
-		r = &record{may: []string{""}}
-		l.known[key] = r
-	}
-	switch {
-	case err == nil:
-		if kind == "get" {
-			if !slices.Contains(r.may, got) {
-				l.failures = append(l.failures, fmt.Sprintf("get %s: %.40q, but it may only be %.40q", key, got, r.may))
-			}
-		} else {
-			r.may = []string{value}
+	switch last := l.last[call.Shard]; {
+	case errors.Is(call.Err, client.ErrNoSpace) && !errors.Is(call.Err, client.ErrInDoubt):
+		l.refused[call.Op]++
+	case call.Err != nil && !errors.Is(call.Err, client.ErrNotFound):
+		l.failures = append(l.failures, call.Err)
+	case last != nil: // The scan of the check has no shard.
+		if before, ok := last["put"]; ok && call.Op == "put" {
+			l.gap = max(l.gap, time.Since(before))
 		}
-		l.shards[shard].note(kind)
-	case errors.Is(err, client.ErrInDoubt):
-		r.may, r.closed = append(r.may, value), true
-		l.failures = append(l.failures, err.Error())
-	case errors.Is(err, client.ErrNoSpace):
-		l.refused[kind]++
-	default:
-		l.failures = append(l.failures, err.Error())
+		last[call.Op] = time.Now()
 	}
-	return !r.closed
-}
-
-func (s *served) note(kind string) {
-	now := time.Now()
-	if last, ok := s.last[kind]; ok && kind == "put" {
-		s.gap = max(s.gap, now.Sub(last))
-	}
-	s.last[kind] = now
-	s.counts[kind]++
 }
 
 // since reports whether operations of a kind have succeeded in all shards since then.
 func (l *load) since(kind string, then time.Time) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	for _, s := range l.shards {
-		if !s.last[kind].After(then) {
+	for _, last := range l.last {
+		if !last[kind].After(then) {
 			return false
 		}
 	}
 	return true
-}
-
-// counts sums up successful operations by kind.
-func (l *load) counts() map[string]int {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	sum := map[string]int{}
-	for _, s := range l.shards {
-		for kind, n := range s.counts {
-			sum[kind] += n
-		}
-	}
-	return sum
 }
 
 // refusals copies how many operations were refused for want of space, by kind.
@@ -212,48 +106,18 @@ func (l *load) refusals() map[string]int {
 }
 
 // longestGap is the longest time between two puts of a shard.
-func (l *load) longestGap() (gap time.Duration) {
+func (l *load) longestGap() time.Duration {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	for _, s := range l.shards {
-		gap = max(gap, s.gap)
-	}
-	return gap
+	return l.gap
 }
 
-// check reads every key that was ever written. The load must have stopped.
+// check ends the load. Nothing may be lost, and calls may have failed only for want of space.
 func (l *load) check() {
 	l.t.Helper()
-	for _, f := range l.failures[:min(len(l.failures), 10)] {
-		l.t.Error("load: " + f)
+	err := l.mix.Check(l.t.Context(), l.Load, l.kv)
+	if err := errors.Join(err, errors.Join(l.failures[:min(len(l.failures), 10)]...)); err != nil {
+		l.t.Error(err)
 	}
-	keys := slices.Sorted(maps.Keys(l.known))
-	held, doubt := 0, 0
-	for batch := range slices.Chunk(keys, 200) {
-		results, err := l.kv.GetMany(l.t.Context(), batch)
-		if err != nil {
-			l.t.Fatal(err)
-		}
-		for i, result := range results {
-			value := string(result.Item.Value)
-			if result.Err != nil && !errors.Is(result.Err, client.ErrNotFound) {
-				l.t.Fatal(result.Err)
-			}
-			r := l.known[batch[i]]
-			if !slices.Contains(r.may, value) {
-				l.t.Errorf("%s holds %.40q, but it may only be %.40q", batch[i], value, r.may)
-			}
-			if r.may[0] != "" {
-				held++
-			}
-			if r.closed {
-				doubt++
-			}
-		}
-	}
-	if held == 0 {
-		l.t.Error("no put was ever acknowledged")
-	}
-	l.t.Logf("%d keys read back, %d of them with an acknowledged value, %d in doubt; acknowledged %v, refused for space %v",
-		len(keys), held, doubt, l.counts(), l.refused)
+	l.t.Logf("%d writes were acknowledged; refused for want of space: %v", l.Writes(), l.refused)
 }

@@ -1,12 +1,10 @@
 package drill
 
 import (
-	"context"
 	"flag"
 	"os"
 	"path/filepath"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
@@ -16,6 +14,7 @@ import (
 	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/cluster/local"
 	"github.com/ringfort/ringfort/tests/harness"
+	"github.com/ringfort/ringfort/tests/workload"
 )
 
 var (
@@ -99,18 +98,14 @@ func (d *drill) backUpUnderLoad(apps []*application) {
 	key, err := age.GenerateX25519Identity()
 	harness.Check(d.t, err)
 	harness.Check(d.t, os.WriteFile(d.path("restore.key"), []byte(key.String()), 0o600))
-	var writers sync.WaitGroup
-	ctx, cancel := context.WithCancel(d.t.Context())
-	stop := func() { cancel(); writers.Wait() }
-	defer stop()
 	for _, a := range apps {
-		c := d.Client(a.options...)
-		writers.Go(func() { a.write(ctx, d.t, c) })
+		a.load = workload.Start(a.records(), d.Client(a.options...), 1, workload.Span{}, client.DefaultTimeout)
+		defer a.load.Stop()
 	}
 	awaitWrites := func() {
 		for _, a := range apps {
-			goal := a.acknowledged.Load() + 500
-			harness.Eventually(d.t, a.name+" writes", 2*time.Minute, func() bool { return a.acknowledged.Load() >= goal })
+			goal := a.load.Writes() + 500
+			harness.Eventually(d.t, a.name+" writes", 2*time.Minute, func() bool { return a.load.Writes() >= goal })
 		}
 	}
 	backups := d.certificate("backups")
@@ -121,7 +116,9 @@ func (d *drill) backUpUnderLoad(apps []*application) {
 		return strings.Contains(d.run(nil, "backup", "list", "--from", location, "-o", "json"), `"until"`)
 	})
 	awaitWrites()
-	stop()
+	for _, a := range apps {
+		a.load.Stop()
+	}
 	harness.Check(d.t, follow.Cmd.Process.Signal(os.Interrupt))
 	if r := follow.Wait(); r.Code != 0 {
 		d.t.Fatal(r)

@@ -21,6 +21,9 @@ var crossAccounts = []string{
 	CrossBankPrefix + "4", CrossBankPrefix + "5", CrossBankPrefix + "6",
 }
 
+// CrossBankAccounts returns the number of accounts. Each exists from its first transfer on.
+func CrossBankAccounts() int { return len(crossAccounts) }
+
 // updatedAccounts is how many of them Update writes. It returns no versions, and the checker is
 // stricter with the other accounts.
 const updatedAccounts = 5
