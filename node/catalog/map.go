@@ -152,5 +152,6 @@ func (c Catalog) FormedShards(ctx context.Context) (int, error) {
 	if err != nil {
 		return 0, err
 	}
-	return registry.FormedShards(cluster.Data)
+	plan, err := registry.PlanOf(cluster.Data)
+	return int(plan.GetShards()), err
 }

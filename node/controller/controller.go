@@ -24,7 +24,7 @@ type Config struct {
 	// Balance enables the rebalancing of replicas and leaders.
 	Balance bool
 	// SplitBytes and SplitLoad, in keys per second, are the limits above which a shard is split. Zero
-	// disables a limit.
+	// disables a limit, and a zero SplitBytes also the splits for new nodes and all merges.
 	SplitBytes int64
 	SplitLoad  int
 	Clock      clock.Clock // for the timestamps of events
@@ -56,7 +56,9 @@ type Controller struct {
 	broken    map[placement.Link]time.Time     // since when each link between running nodes has been broken
 	uneven    time.Time                        // since when leaders have been unbalanced, or zero
 	overtaken time.Time                        // the last check for maps of lost system shard replicas
+	leading   int                              // the nodes that could lead in the last pass
 	loads     loads
+	timers    resizeTimers
 
 	mu        sync.Mutex
 	stayApart map[shardmap.ShardID]time.Time // when a shard last refused to merge with its neighbor
@@ -69,6 +71,7 @@ type Controller struct {
 	running     map[shardmap.ShardID]underWay
 	waits       string // what the plan is waiting for
 	next, stuck []placement.Step
+	changes     changes
 }
 
 // New returns a controller. Nothing happens automatically until Run is called.

@@ -2,6 +2,7 @@ package controller
 
 import (
 	"context"
+	"maps"
 	"slices"
 	"time"
 
@@ -19,66 +20,92 @@ const evenFor = 30 * time.Second
 // that loses the leadership again may be too slow to keep it.
 const givenFor = 10 * time.Minute
 
-// evenLeaders transfers leaderships when the number of leaders, or their load, is unbalanced across
-// nodes.
-func (c *Controller) evenLeaders(ctx context.Context, status *adminv1.ClusterStatusResponse) error {
-	due := c.unevenLeaders(status)
-	switch {
-	case !c.cfg.Balance || len(due) == 0 || divergenceWait(status) != "":
-		c.uneven = time.Time{}
-		return nil
-	case c.uneven.IsZero():
-		c.uneven = time.Now()
-		return nil
-	case time.Since(c.uneven) < evenFor:
-		return nil
+// evenLeaders starts the transfers that balance the load and the number of leaders across nodes.
+func (c *Controller) evenLeaders(ctx context.Context, m *shardmap.Map, status *adminv1.ClusterStatusResponse, view placement.View) {
+	if c.locks.count(kindTransfer) > 0 {
+		return
+	}
+	maps.DeleteFunc(c.given, func(_ placement.HandOver, at time.Time) bool { return time.Since(at) >= givenFor })
+	var due []placement.HandOver
+	// Rebalancing would move leaders back to a broken link.
+	if c.cfg.Balance && len(c.broken) == 0 && divergenceWait(status) == "" {
+		nodes, led, _ := c.leadership(m, status, view)
+		due = placement.Leaders(nodes, led)
+		if len(nodes) > c.leading { // one has just returned or joined
+			c.uneven = time.Time{}
+		}
+		c.leading = len(nodes)
+	}
+	if since(&c.uneven, len(due) > 0) < evenFor {
+		return
+	}
+	var shards []shardmap.ShardID
+	for _, h := range due {
+		shards = append(shards, h.Shard)
+	}
+	if !c.start(ctx, kindTransfer, func(ctx context.Context) error { c.transferLeaders(ctx, due); return nil }, shards...) {
+		return
 	}
 	for _, h := range due {
-		c.log.Info("transferring leadership to rebalance leaders", "shard", h.Shard, "from", h.From, "to", h.To)
 		c.given[placement.HandOver{Shard: h.Shard, To: h.To}] = time.Now()
-		if err := c.shards.TransferLeader(ctx, h.From, h.Shard, h.To); err != nil {
-			return err
-		}
+		delete(c.given, placement.HandOver{Shard: h.Shard, To: h.From}) // it did not lose the leadership
 	}
-	return nil
 }
 
-// unevenLeaders returns the next leadership transfers, or none while a member or a shard is
-// unhealthy. A node whose disk is full or stalled receives no leaderships, and gives up its own
-// without the controller.
-func (c *Controller) unevenLeaders(status *adminv1.ClusterStatusResponse) []placement.HandOver {
-	var fit []shardmap.NodeID
+// transferLeaders makes the transfers concurrently. That of the system shard comes last, because it
+// ends the others.
+func (c *Controller) transferLeaders(ctx context.Context, due []placement.HandOver) {
+	transfer := func(h placement.HandOver) {
+		c.log.Info("transferring leadership to rebalance leaders", "shard", h.Shard, "from", h.From, "to", h.To)
+		if err := c.shards.TransferLeader(ctx, h.From, h.Shard, h.To); err != nil && ctx.Err() == nil {
+			c.log.Warn("could not transfer a leadership", "shard", h.Shard, "to", h.To, "error", err)
+		}
+	}
+	isSystem := func(h placement.HandOver) bool { return h.Shard == shardmap.SystemShard }
+	concurrently(slices.DeleteFunc(slices.Clone(due), isSystem), transfer)
+	if i := slices.IndexFunc(due, isSystem); i >= 0 {
+		transfer(due[i])
+	}
+}
+
+// leadership returns the nodes that can lead, and their shards with the voters that could take them
+// over now. free reports that this is every voter of every shard. A node whose disk is full or stalled
+// receives no leaderships, and gives up its own without the controller.
+func (c *Controller) leadership(m *shardmap.Map, status *adminv1.ClusterStatusResponse, view placement.View) (nodes []shardmap.NodeID, shards []placement.Led, free bool) {
+	serving, fit := make(map[shardmap.NodeID]bool), make(map[shardmap.NodeID]bool)
 	for _, s := range status.GetNodes() {
 		id := shardmap.NodeID(s.GetNode().GetId())
-		member := slices.ContainsFunc(c.view.Nodes, func(n placement.Node) bool { return n.ID == id })
-		switch {
-		case !member: // known only from gossip
-		case !s.GetReachable() || s.GetPhase() != PhaseServing:
-			return nil
-		case !s.GetDisk().GetHangs() && s.GetDisk().GetSpaceLevel() == diskspace.OK.String():
-			fit = append(fit, id)
-		}
+		serving[id] = s.GetReachable() && s.GetPhase() == PhaseServing
+		fit[id] = serving[id] && !s.GetDisk().GetHangs() && s.GetDisk().GetSpaceLevel() == diskspace.OK.String()
 	}
-	var shards []placement.Led
-	weights := c.loads.leaders()
+	// A new controller would have to start its timers and estimates again.
+	keepSystem := time.Since(c.timers.merged) < excessFor ||
+		c.locks.count(kindMove)+c.locks.count(kindSplit)+c.locks.count(kindMerge) > 0
+	free = len(status.GetShards()) == len(m.Records())
 	for _, s := range status.GetShards() {
-		if !s.GetReady() {
-			return nil
+		rec, exists := m.Shard(shardmap.ShardID(s.GetRecord().GetShard()))
+		leader := shardmap.NodeID(s.GetLeaderNode())
+		if !exists || !s.GetReady() || !fit[leader] {
+			free = false
+			continue
 		}
-		led := placement.Led{Shard: shardmap.ShardID(s.GetRecord().GetShard()), Nodes: []shardmap.NodeID{shardmap.NodeID(s.GetLeaderNode())}}
-		led.Weight = weights[led.Shard]
-		for _, r := range s.GetRecord().GetReplicas() {
-			if id := shardmap.NodeID(r.GetNodeId()); id != led.Nodes[0] && slices.Contains(fit, id) && !lags(s, id) {
-				led.Nodes = append(led.Nodes, id)
+		stays := view.Later[rec.Shard] || c.locks.busy(rec.Shard) || rec.Shard == shardmap.SystemShard && keepSystem ||
+			slices.ContainsFunc(rec.Replicas, func(r shardmap.Replica) bool { return !serving[r.Node] })
+		led := placement.Led{Shard: rec.Shard, Nodes: []shardmap.NodeID{leader}, Weight: c.loads.leader(rec)}
+		for _, r := range rec.Replicas {
+			if fit[r.Node] {
+				nodes = append(nodes, r.Node)
+			}
+			_, tried := c.given[placement.HandOver{Shard: rec.Shard, To: r.Node}]
+			if r.Node != leader && r.Role == shardmap.Voter && fit[r.Node] && !stays && !tried && !lags(s, r.Node) {
+				led.Nodes = append(led.Nodes, r.Node)
 			}
 		}
-		if slices.Contains(fit, led.Nodes[0]) {
-			shards = append(shards, led)
-		}
+		free = free && len(led.Nodes) == len(rec.Replicas)
+		nodes, shards = append(nodes, leader), append(shards, led)
 	}
-	return placement.Leaders(fit, shards, func(h placement.HandOver) bool {
-		return time.Since(c.given[placement.HandOver{Shard: h.Shard, To: h.To}]) < givenFor
-	})
+	slices.Sort(nodes)
+	return slices.Compact(nodes), shards, free
 }
 
 // lags reports whether a node says that its replica has not caught up. Writes would pause while a

@@ -13,8 +13,8 @@ const (
 	// move for a burst that lasts only minutes.
 	steady = 10
 	// littleData, in bytes, and littleWork, in keys or entries per second, are the cluster totals
-	// below which weights are scaled down. So little is not worth balancing, however unevenly it is
-	// spread.
+	// below which shards are weighed more and more by their slots. So little says nothing about what is
+	// to come, however unevenly it is spread.
 	littleData = 4 << 30
 	littleWork = 2000
 	// lasting is the number of consecutive samples in which a shard must be busy to be split, or calm
@@ -26,18 +26,56 @@ const (
 	unfair = 1.25
 )
 
-// loads tracks the size and load of each shard from samples taken sizeInterval apart. It weighs
+// loads tracks the size of each shard, and its load from samples taken sizeInterval apart. It weighs
 // shards for rebalancing and finds those that are busy enough to split or calm enough to merge.
 type loads struct {
 	looked time.Time
 	bytes  map[shardmap.ShardID]uint64
-	seen   map[shardmap.ShardID]work // totals at the last sample
-	rates  map[shardmap.ShardID]work // per second, averaged
+	sized  map[shardmap.ShardID]uint64 // the arc epoch that bytes was measured for
+	seen   map[shardmap.ShardID]totals // at the last sample
 	recent map[shardmap.ShardID]recentWork
 	// partial is set if the recent load of some shard is unknown. No shard counts as busy then,
 	// because its share would seem too large. None counts as calm either, because each merge would
 	// leave the next sample incomplete as well.
 	partial bool
+
+	// Bytes, and the averaged entries and keys per second.
+	data, entries, keys bySlot
+}
+
+// bySlot spreads a quantity of each shard evenly over its slots. It stays valid through splits and
+// merges, so a new shard has a weight before it has been measured.
+type bySlot struct {
+	slots []float64 // nil until something is recorded
+	total float64
+}
+
+// approach moves the quantity in a slot range toward value, by a fraction of the difference.
+func (b *bySlot) approach(arc shardmap.Arc, value, fraction float64) {
+	if b.slots == nil {
+		b.slots = make([]float64, shardmap.Slots)
+	}
+	for slot := arc.From; slot < arc.To; slot++ {
+		change := (value/float64(arc.Len()) - b.slots[slot]) * fraction
+		b.slots[slot] += change
+		b.total += change
+	}
+}
+
+func (b *bySlot) sum(arc shardmap.Arc) (sum float64) {
+	if b.slots != nil {
+		for _, value := range b.slots[arc.From:arc.To] {
+			sum += value
+		}
+	}
+	return sum
+}
+
+// share returns the fraction of the total that is in a slot range. What the total lacks of little is
+// assumed to be spread evenly, so the shares of an empty or idle cluster follow the slots.
+func (b *bySlot) share(arc shardmap.Arc, little float64) float64 {
+	assumed := max(0, little-b.total)
+	return (b.sum(arc) + assumed*float64(arc.Len())/shardmap.Slots) / (b.total + assumed)
 }
 
 // recentWork holds the keys per second that a shard served in the latest sampling intervals in which
@@ -47,66 +85,104 @@ type recentWork struct {
 	rates    []float64 // at most lasting values, the newest last
 }
 
-// work counts the entries that every replica of a shard applies and the keys that its leader serves.
-type work struct{ entries, keys float64 }
+// totals counts the entries that every replica of a shard has applied and the keys that it has served.
+type totals struct {
+	entries, keys float64
+	// A replica that leaves or does not respond takes its count with it.
+	memberEpoch uint64
+	replicas    int
+}
 
-// look records a sample of the sizes and counters that the nodes report.
-func (l *loads) look(now time.Time, sizes []shardSize, status *adminv1.ClusterStatusResponse) {
+// setSize records the size that a shard has with the slot range in rec.
+func (l *loads) setSize(rec shardmap.Record, bytes uint64) {
+	if l.bytes == nil {
+		l.forgetSizes()
+	}
+	l.bytes[rec.Shard], l.sized[rec.Shard] = bytes, rec.ArcEpoch
+	l.data.approach(rec.Arc, float64(bytes), 1)
+}
+
+func (l *loads) forgetSizes() {
+	l.bytes, l.sized = make(map[shardmap.ShardID]uint64), make(map[shardmap.ShardID]uint64)
+}
+
+// size returns the size of a shard if it has been measured since its slot range changed.
+func (l *loads) size(rec shardmap.Record) (bytes uint64, known bool) {
+	return l.bytes[rec.Shard], l.sized[rec.Shard] == rec.ArcEpoch
+}
+
+// look records a sample of the counters that the nodes report.
+func (l *loads) look(now time.Time, status *adminv1.ClusterStatusResponse) {
 	passed := now.Sub(l.looked).Seconds()
-	before, rates, recent := l.seen, l.rates, l.recent
-	l.recent, l.partial = make(map[shardmap.ShardID]recentWork), false
-	l.looked, l.bytes = now, make(map[shardmap.ShardID]uint64)
-	l.seen, l.rates = make(map[shardmap.ShardID]work), make(map[shardmap.ShardID]work)
-	for _, s := range sizes {
-		l.bytes[s.record.Shard] = s.bytes
-	}
+	before, recent := l.seen, l.recent
+	l.looked, l.partial = now, false
+	l.seen, l.recent = make(map[shardmap.ShardID]totals), make(map[shardmap.ShardID]recentWork)
+	var unmeasured []shardmap.Arc
+	var slots, entries, keys float64 // of the measured shards
 	for _, s := range status.GetShards() {
-		shard := shardmap.ShardID(s.GetRecord().GetShard())
-		total := work{entries: float64(s.GetApplied())}
-		for _, r := range s.GetReplicas() {
-			total.keys += float64(r.GetServed())
+		rec := s.GetRecord()
+		shard, arc := shardmap.ShardID(rec.GetShard()), shardmap.Arc{From: shardmap.Slot(rec.GetArc().GetFrom()), To: shardmap.Slot(rec.GetArc().GetTo())}
+		is, was := totalsOf(s), before[shard]
+		entryRate, keyRate := (is.entries-was.entries)/passed, (is.keys-was.keys)/passed
+		lately := recentWork{arcEpoch: rec.GetArcEpoch()}
+		if r, known := recent[shard]; known && r.arcEpoch == lately.arcEpoch && entryRate >= 0 && keyRate >= 0 { // no replica was restarted
+			lately.rates = append(r.rates[max(0, len(r.rates)+1-lasting):], keyRate)
 		}
-		rate, was := rates[shard], before[shard]
-		lately := recentWork{arcEpoch: s.GetRecord().GetArcEpoch()}
-		if _, known := before[shard]; known && total.keys >= was.keys && total.entries >= was.entries { // no replica was restarted
-			rate.entries += ((total.entries-was.entries)/passed - rate.entries) / steady
-			rate.keys += ((total.keys-was.keys)/passed - rate.keys) / steady
-			if r := recent[shard]; r.arcEpoch == lately.arcEpoch {
-				lately.rates = append(r.rates[max(0, len(r.rates)+1-lasting):], (total.keys-was.keys)/passed)
-			}
-		}
-		l.seen[shard], l.rates[shard], l.recent[shard] = total, rate, lately
+		l.seen[shard], l.recent[shard] = is, lately
 		l.partial = l.partial || len(lately.rates) == 0
+		switch {
+		case shard == shardmap.SystemShard:
+		case len(lately.rates) == 0 || is.memberEpoch != was.memberEpoch || is.replicas != was.replicas:
+			unmeasured = append(unmeasured, arc)
+		default:
+			l.average(arc, entryRate, keyRate)
+			slots, entries, keys = slots+float64(arc.Len()), entries+entryRate, keys+keyRate
+		}
+	}
+	// While the load rises, a shard that missed samples would otherwise seem lighter than the others.
+	for _, arc := range unmeasured {
+		if slots > 0 {
+			l.average(arc, entries/slots*float64(arc.Len()), keys/slots*float64(arc.Len()))
+		}
 	}
 }
 
-// replicas returns the weight of one replica of each shard, for placement.View. Half of the weight
-// comes from its data and half from the entries that it applies.
-func (l *loads) replicas() map[shardmap.ShardID]float64 {
-	data, entries := float64(littleData), float64(littleWork)
-	sumData, sumEntries := 0.0, 0.0
-	for shard, rate := range l.rates {
-		sumData, sumEntries = sumData+float64(l.bytes[shard]), sumEntries+rate.entries
+func totalsOf(s *adminv1.ShardSummary) totals {
+	t := totals{entries: float64(s.GetApplied()), memberEpoch: s.GetRecord().GetMemberEpoch(), replicas: len(s.GetReplicas())}
+	for _, r := range s.GetReplicas() {
+		t.keys += float64(r.GetServed())
 	}
-	data, entries = max(data, sumData), max(entries, sumEntries)
+	return t
+}
+
+func (l *loads) average(arc shardmap.Arc, entries, keys float64) {
+	l.entries.approach(arc, entries, 1.0/steady)
+	l.keys.approach(arc, keys, 1.0/steady)
+}
+
+// replicas returns the weight of one replica of each data shard, for placement.View. Half of the
+// weight comes from its data and half from the entries that it applies.
+func (l *loads) replicas(m *shardmap.Map) map[shardmap.ShardID]float64 {
 	weights := make(map[shardmap.ShardID]float64)
-	for shard, rate := range l.rates {
-		weights[shard] = (float64(l.bytes[shard])/data + rate.entries/entries) / 2
+	for _, rec := range m.Records() {
+		if rec.Shard != shardmap.SystemShard {
+			weights[rec.Shard] = (l.data.share(rec.Arc, littleData) + l.entries.share(rec.Arc, littleWork)) / 2
+		}
 	}
 	return weights
 }
 
-// leaders returns each shard's share of the keys that all leaders serve.
-func (l *loads) leaders() map[shardmap.ShardID]float64 {
-	sum := 0.0
-	for _, rate := range l.rates {
-		sum += rate.keys
+// leader returns a shard's share of the keys that all leaders of data shards serve.
+func (l *loads) leader(rec shardmap.Record) float64 {
+	if rec.Shard == shardmap.SystemShard {
+		return 0
 	}
-	weights := make(map[shardmap.ShardID]float64)
-	for shard, rate := range l.rates {
-		weights[shard] = rate.keys / max(sum, littleWork)
-	}
-	return weights
+	return l.keys.share(rec.Arc, littleWork)
+}
+
+// rate returns a high estimate of the keys per second that a data shard serves.
+func (l *loads) rate(rec shardmap.Record) float64 {
+	return slices.Max(append([]float64{l.keys.sum(rec.Arc)}, l.recent[rec.Shard].rates...))
 }
 
 // tooBusy returns the data shards, with their rates, that consistently serve more keys per second

@@ -1,29 +1,42 @@
 package controller
 
 import (
+	"math"
 	"testing"
 	"time"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
-	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
+	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
-// A shard's data affects its weight immediately, and its load after some minutes. Weights are small
-// if the cluster has little of both.
+// A shard's data affects its weight immediately, and its load after some minutes. Weights follow the
+// slots if the cluster has little of both.
 func TestShardsWeighByDataAndWork(t *testing.T) {
 	var l loads
+	m, err := shardmap.NewMap(observe(3, 2, 0).spec)
+	if err != nil {
+		t.Fatal(err)
+	}
+	leaders := func() map[shardmap.ShardID]float64 {
+		weights := make(map[shardmap.ShardID]float64)
+		for _, rec := range m.Records() {
+			weights[rec.Shard] = l.leader(rec)
+		}
+		return weights
+	}
 	now, done := time.Unix(0, 0), [2]uint64{}
 	look := func(bytes [2]uint64, perSecond [2]uint64) {
-		status, sizes := &adminv1.ClusterStatusResponse{}, []shardSize(nil)
+		status := &adminv1.ClusterStatusResponse{}
 		for i := range 2 {
+			rec, _ := m.Shard(shardmap.ShardID(i + 2))
 			done[i] += perSecond[i] * 60
-			status.Shards = append(status.Shards, &adminv1.ShardSummary{Record: &kvv1.ShardRecord{Shard: uint64(i + 2)},
+			status.Shards = append(status.Shards, &adminv1.ShardSummary{Record: wire.RecordToProto(rec),
 				Applied: done[i], Replicas: []*adminv1.ReplicaStatus{{Served: done[i]}}})
-			sizes = append(sizes, shardSize{record: shardmap.Record{Shard: shardmap.ShardID(i + 2)}, bytes: bytes[i]})
+			l.setSize(rec, bytes[i])
 		}
 		now = now.Add(time.Minute)
-		l.look(now, sizes, status)
+		l.look(now, status)
 	}
 	want := func(what string, weights map[shardmap.ShardID]float64, a, b float64) {
 		t.Helper()
@@ -33,14 +46,14 @@ func TestShardsWeighByDataAndWork(t *testing.T) {
 	}
 	look([2]uint64{1 << 20, 9 << 20}, [2]uint64{1, 5})
 	look([2]uint64{1 << 20, 9 << 20}, [2]uint64{1, 5})
-	want("little", l.replicas(), 0, 0)
+	want("little", l.replicas(m), 0.5, 0.5)
 	look([2]uint64{10 << 30, 30 << 30}, [2]uint64{10_000, 0})
-	want("much data, and work since a minute", l.replicas(), 0.125+0.25, 0.375)
+	want("much data, and work since a minute", l.replicas(m), 0.125+0.375, 0.375+0.125)
 	for range 50 {
 		look([2]uint64{10 << 30, 30 << 30}, [2]uint64{30_000, 10_000})
 	}
-	want("much of both", l.replicas(), 0.5, 0.5)
-	want("leaders", l.leaders(), 0.75, 0.25)
+	want("much of both", l.replicas(m), 0.5, 0.5)
+	want("leaders", leaders(), 0.75, 0.25)
 	if busy := l.tooBusy(5000, 2); len(busy) != 1 || busy[2] != 30_000 || len(l.tooBusy(5000, 1)) != 0 || l.calm(3, 79_000) || !l.calm(3, 80_000) {
 		t.Errorf("busy on two nodes: %v, by %+v", busy, l.recent)
 	}
@@ -52,5 +65,8 @@ func TestShardsWeighByDataAndWork(t *testing.T) {
 	look([2]uint64{10 << 30, 30 << 30}, [2]uint64{30_000, 10_000})
 	done = [2]uint64{} // the replicas were restarted
 	look([2]uint64{10 << 30, 30 << 30}, [2]uint64{30_000, 10_000})
-	want("after a restart", l.leaders(), 0.75, 0.25)
+	want("after a restart", leaders(), 0.75, 0.25)
+	if half := (shardmap.Record{Shard: 9, Arc: shardmap.Arc{To: shardmap.Slots / 4}}); math.Abs(l.leader(half)-0.375) > 0.02 {
+		t.Errorf("half of shard 2 weighs %v before it is measured", l.leader(half))
+	}
 }

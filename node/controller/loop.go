@@ -24,8 +24,7 @@ const (
 	avoidFor = time.Minute
 	// laterFor is how long a shard is left alone after a step that failed or made no progress.
 	laterFor = 30 * time.Second
-	// sizeInterval is the time between two checks for shards that are too large or too busy. Each
-	// check splits at most one shard.
+	// sizeInterval is the time between two checks for shards that are too large or too busy.
 	sizeInterval = time.Minute
 	// predecessorGrace is how long a new controller leaves a surplus voter of the system shard to
 	// the previous one.
@@ -36,13 +35,13 @@ const (
 func (c *Controller) reset() {
 	c.silent, c.lost = make(map[shardmap.NodeID]time.Time), make(map[shardmap.NodeID]bool)
 	c.given = make(map[placement.HandOver]time.Time)
-	c.uneven, c.loads, c.broken = time.Time{}, loads{}, nil
+	c.uneven, c.loads, c.broken, c.timers = time.Time{}, loads{}, nil, resizeTimers{}
 	c.diverged = make(map[[2]uint64]bool)
 	c.show(placement.View{}, placement.Plan{}, "")
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.avoid, c.later = make(map[shardmap.NodeID]time.Time), make(map[shardmap.ShardID]time.Time)
-	c.looked = false
+	c.looked, c.changes.due = false, nil
 }
 
 // Run runs the control loop until ctx ends. Whenever this node leads the system shard, the loop
@@ -115,6 +114,7 @@ func (c *Controller) controlOnce(ctx context.Context, system catalog.Catalog) er
 		c.log.Warn("could not add a shard created by a split to the shard map", "error", err)
 	}
 	c.unlessMerging(func() error { return c.reopenMerge(ctx, system, m, status) })
+	points := c.measure(ctx, m, status)
 	view, lost, waits := c.survey(m, status, time.Now())
 	view.Running = running
 	if view.Recorded, err = recordedMoves(system); err != nil {
@@ -133,20 +133,11 @@ func (c *Controller) controlOnce(ctx context.Context, system catalog.Catalog) er
 	if c.avoidBrokenLinks(ctx, m, status); !system.Leads() {
 		return nil
 	}
+	err = c.resize(ctx, system, m, status, view, points, &plan)
 	c.follow(ctx, system, plan)
 	c.forget(ctx, m, lost)
-	if waits == "" && time.Since(c.loads.looked) >= sizeInterval { // a split needs every replica
-		sizes := c.shardSizes(ctx)
-		c.loads.look(time.Now(), sizes, status)
-		if changed, err := c.resize(ctx, system, sizes, status); changed || err != nil {
-			return err
-		}
-	}
-	if len(c.broken) > 0 { // rebalancing would move leaders back to the link
-		c.uneven = time.Time{}
-		return nil
-	}
-	return c.evenLeaders(ctx, status)
+	c.evenLeaders(ctx, m, status, view)
+	return err
 }
 
 // awaitsPredecessor reports whether the previous controller may be about to remove its own replica

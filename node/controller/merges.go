@@ -31,8 +31,9 @@ func (c *Controller) Merge(ctx context.Context, shard, right shardmap.ShardID, d
 	}
 	err = c.command(ctx, kindMerge, func(ctx context.Context, system catalog.Catalog) (err error) {
 		var merged bool
-		if rec, merged, err = c.mergeShard(ctx, system, shard, right, dryRun); merged {
+		if rec, merged, err = c.mergeShard(ctx, system, shard, right, dryRun, ""); merged {
 			c.wantShards(ctx, system, -1)
+			c.holdShards(ctx, system)
 		}
 		return err
 	}, shard, right)
@@ -50,13 +51,13 @@ func (c *Controller) rightOf(ctx context.Context, shard shardmap.ShardID) (id sh
 }
 
 // mergeShard merges a shard's right neighbor into it. It returns the shard's record and whether this
-// call merged them. wanted is the neighbor that the caller expects. The caller holds the locks of
-// both shards.
+// call merged them. wanted is the neighbor that the caller expects. reason is appended to the event.
+// The caller holds the locks of both shards.
 //
 // The merge is written to the catalog before the neighbor is frozen, so that the next leader of the
 // system shard can complete it or roll it back. Package raftstore explains why the steps are safe in
 // any order, and where they may be interrupted.
-func (c *Controller) mergeShard(ctx context.Context, system catalog.Catalog, shard, wanted shardmap.ShardID, dry bool) (rec shardmap.Record, merged bool, err error) {
+func (c *Controller) mergeShard(ctx context.Context, system catalog.Catalog, shard, wanted shardmap.ShardID, dry bool, reason string) (rec shardmap.Record, merged bool, err error) {
 	if err := c.settleMerge(ctx, system); err != nil {
 		return rec, false, fmt.Errorf("an earlier merge is not finished yet: %w", err)
 	}
@@ -106,7 +107,7 @@ func (c *Controller) mergeShard(ctx context.Context, system catalog.Catalog, sha
 	ending, cancel := context.WithTimeout(context.WithoutCancel(ctx), StepTimeout)
 	defer cancel()
 	defer context.AfterFunc(c.life, cancel)()
-	rec, err = c.endMerge(ending, system, left, right, step, err)
+	rec, err = c.endMerge(ending, system, left, right, step, err, reason)
 	return rec, err == nil, err
 }
 
@@ -115,6 +116,21 @@ func (c *Controller) mergeShard(ctx context.Context, system catalog.Catalog, sha
 func (c *Controller) wantShards(ctx context.Context, system catalog.Catalog, more int64) {
 	if err := system.Propose(ctx, []state.Op{{Kind: state.OpAdd, Key: registry.WantedShardsKey(), Delta: more}}); err != nil {
 		c.log.Warn("could not record the desired number of shards", "error", err)
+	}
+}
+
+// holdShards keeps the cluster from undoing an operator's merge until it has more nodes.
+func (c *Controller) holdShards(ctx context.Context, system catalog.Catalog) {
+	m := c.cluster.Map()
+	if m.Level() < shardmap.ShardCountLevel {
+		return
+	}
+	intent, err := system.ShardIntent(ctx)
+	if err == nil && intent.HeldUpTo < len(m.Nodes()) {
+		err = system.HoldShards(ctx, len(m.Nodes()))
+	}
+	if err != nil {
+		c.log.Warn("could not record that the number of shards is deliberate", "error", err)
 	}
 }
 
@@ -211,8 +227,8 @@ func (c *Controller) allReady(ctx context.Context, left, right shardmap.Record) 
 
 // endMerge proposes the commit or abort to the left shard, whose log decides the outcome, and then
 // acts on that outcome regardless of which step was requested. why is the reason for an abort, if it
-// is known.
-func (c *Controller) endMerge(ctx context.Context, system catalog.Catalog, left, right shardmap.Record, step peerv1.MergeStep, why error) (rec shardmap.Record, err error) {
+// is known, and reason is that for the merge.
+func (c *Controller) endMerge(ctx context.Context, system catalog.Catalog, left, right shardmap.Record, step peerv1.MergeStep, why error, reason string) (rec shardmap.Record, err error) {
 	plan := &peerv1.MergeShardRequest{Step: step, Left: wire.RecordToProto(left), Right: wire.RecordToProto(right)}
 	if step == peerv1.MergeStep_MERGE_STEP_COMMIT {
 		committing, cancel := context.WithTimeout(ctx, readyTimeout)
@@ -231,7 +247,7 @@ func (c *Controller) endMerge(ctx context.Context, system catalog.Catalog, left,
 		if err := c.forgetMerge(ctx, system, rec); err != nil {
 			return rec, err
 		}
-		c.RecordEvent(ctx, system, &adminv1.Event{Kind: catalog.EventMerged, Shard: uint64(left.Shard), Detail: fmt.Sprintf("took over the slots of shard %d, from %d to %d", right.Shard, right.Arc.From, right.Arc.To-1)})
+		c.RecordEvent(ctx, system, &adminv1.Event{Kind: catalog.EventMerged, Shard: uint64(left.Shard), Detail: fmt.Sprintf("took over the slots of shard %d, from %d to %d%s", right.Shard, right.Arc.From, right.Arc.To-1, reason)})
 		return rec, nil
 	}
 	plan.Step = peerv1.MergeStep_MERGE_STEP_THAW
@@ -305,7 +321,7 @@ func (c *Controller) endOpenMerge(ctx context.Context, system catalog.Catalog) e
 	}
 	ctx, cancel := context.WithTimeout(ctx, queryTimeout) // the control loop may be waiting
 	defer cancel()
-	if _, err = c.endMerge(ctx, system, left, right, peerv1.MergeStep_MERGE_STEP_ABORT, nil); err == nil {
+	if _, err = c.endMerge(ctx, system, left, right, peerv1.MergeStep_MERGE_STEP_ABORT, nil, ""); err == nil {
 		return nil
 	}
 	if still, e := system.Has(ctx, registry.MergeKey()); e != nil || still {

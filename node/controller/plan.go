@@ -32,6 +32,7 @@ func (c *Controller) Plan(ctx context.Context) (*adminv1.PlacementPlanResponse, 
 		return nil, kverr.New(kverr.NotLeader, "node %s has just become the leader of the system shard and has no plan yet", c.cfg.Self.Name)
 	}
 	resp := &adminv1.PlacementPlanResponse{Next: stepsToProto(next), Stuck: stepsToProto(stuck), Waits: waits, Moving: c.progress(ctx, running)}
+	resp.ShardChanges = c.plannedChanges()
 	if len(resp.Moving) > 0 {
 		resp.Running = resp.Moving[0]
 	}

@@ -2,139 +2,188 @@ package controller
 
 import (
 	"context"
-	"fmt"
+	"maps"
 	"slices"
 	"time"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/node/catalog"
-	"github.com/ringfort/ringfort/node/registry"
+	"github.com/ringfort/ringfort/node/placement"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
-// resize starts to split a shard that is too large or too busy, or to merge two small ones, and
-// reports whether it did.
-func (c *Controller) resize(ctx context.Context, system catalog.Catalog, sizes []shardSize, status *adminv1.ClusterStatusResponse) (started bool, err error) {
-	rec, at, why := c.nextSplit(ctx, sizes, status)
-	if why == "" {
-		return c.mergeSmall(ctx, system, sizes)
-	}
-	return c.start(ctx, kindSplit, func(ctx context.Context) error {
-		_, _, err := c.splitShard(ctx, system, rec.Shard, at, rec.ArcEpoch, "; the original shard "+why)
-		return err
-	}, rec.Shard), nil
+// This file starts the automatic splits and merges. policy.go decides which are due.
+
+const (
+	// splitsAtOnce bounds the splits in progress. Each one flushes the state databases of its nodes.
+	splitsAtOnce = 8
+	// restFor is how long a cluster must be at rest before an imbalance is blamed on its shards.
+	restFor = time.Minute
+	// excessFor is how long a cluster must have too many shards before they are merged, because
+	// removed nodes may be about to be replaced.
+	excessFor = 5 * time.Minute
+	// mergePause is the minimum time between two merges, each of which briefly rejects requests.
+	mergePause = 10 * time.Second
+	// apartFor is how long a shard is excluded from automatic merges after a merge with its neighbor
+	// was refused.
+	apartFor = time.Hour
+)
+
+// resizeTimers belongs to the passes of the control loop.
+type resizeTimers struct {
+	rest      time.Time // since when nothing has had to move, or zero
+	restEpoch uint64    // of the map at that time
+	excess    time.Time // since when the cluster has had too many shards, or zero
+	merged    time.Time // when the last merge was started
 }
 
-// nextSplit returns the shard to split, the slot to split it at, and the reason. why is empty if no
-// shard needs a split.
-func (c *Controller) nextSplit(ctx context.Context, sizes []shardSize, status *adminv1.ClusterStatusResponse) (rec shardmap.Record, at shardmap.Slot, why string) {
-	if large, found := tooLarge(sizes, uint64(c.cfg.SplitBytes)); found && c.cfg.SplitBytes > 0 {
-		return large.record, 0, fmt.Sprintf("had %d MiB", large.bytes>>20)
+// since returns for how long a condition has held, and keeps the time at which it began in began.
+func since(began *time.Time, holds bool) time.Duration {
+	if !holds {
+		*began = time.Time{}
+		return 0
 	}
-	m := c.cluster.Map()
-	busy := c.loads.tooBusy(c.cfg.SplitLoad, len(m.Nodes()))
-	for _, s := range status.GetShards() {
-		rec, _ := m.Shard(shardmap.ShardID(s.GetRecord().GetShard()))
-		rate, found := busy[rec.Shard]
-		if !found {
-			continue
-		}
-		// A leader that does not respond is asked again at the next check.
-		if resp, err := c.shards.PrepareSplit(ctx, shardmap.NodeID(s.GetLeaderNode()), rec.Shard, false); err == nil && resp.GetLoadMiddle() != 0 {
-			return rec, shardmap.Slot(resp.GetLoadMiddle()), fmt.Sprintf("served %.0f keys per second", rate)
-		}
+	if began.IsZero() {
+		*began = time.Now()
 	}
-	return rec, 0, ""
+	return time.Since(*began)
 }
 
-// shardSize is the size of a shard's data on one node's disk, and how much of it lies before the slot
-// at which the shard would be split.
-type shardSize struct {
-	record        shardmap.Record
-	bytes, before uint64
-}
-
-// tooLarge returns the largest shard above the limit that a split would make smaller. A split does
-// not help if nearly all of the data is in one slot.
-func tooLarge(sizes []shardSize, limit uint64) (largest shardSize, found bool) {
-	for _, s := range sizes {
-		if s.bytes > max(limit, largest.bytes) && s.record.Arc.Len() > 1 && min(s.before, s.bytes-s.before) >= s.bytes/8 {
-			largest, found = s, true
-		}
-	}
-	return largest, found
-}
-
-// shardSizes returns the size of every data shard for which a replica responds, in slot order.
-func (c *Controller) shardSizes(ctx context.Context) (sizes []shardSize) {
-	for _, rec := range c.cluster.Map().Records() {
-		if rec.Shard == shardmap.SystemShard {
-			continue
-		}
-		for _, r := range rec.Replicas {
-			resp, err := c.shards.PrepareSplit(ctx, r.Node, rec.Shard, false)
-			if err == nil {
-				sizes = append(sizes, shardSize{rec, resp.GetBytes(), resp.GetBefore()})
-				break
-			}
-		}
-	}
-	return sizes
-}
-
-// mergeShare is the factor by which two neighbors together must be below --split-bytes and
-// --split-load to be merged automatically. The merged shard must then grow severalfold before it is
-// split again.
-const mergeShare = 4
-
-// apartFor is how long a shard is excluded from automatic merges after a merge with its neighbor was
-// refused.
-const apartFor = time.Hour
-
-// tooSmall returns the smallest pair of neighbors that would still be small after a merge.
-func tooSmall(sizes []shardSize, limit uint64) (left, right shardSize, found bool) {
-	for i := range sizes[:max(0, len(sizes)-1)] {
-		a, b := sizes[i], sizes[i+1]
-		sum := a.bytes + b.bytes
-		if sum > limit/mergeShare || a.record.Arc.To != b.record.Arc.From || found && sum >= left.bytes+right.bytes {
-			continue
-		}
-		left, right, found = a, b, true
-	}
-	return left, right, found
-}
-
-// mergeSmall merges two small, calm neighbors if the cluster has more shards than it was formed with
-// plus those that operators have added by splitting.
-func (c *Controller) mergeSmall(ctx context.Context, system catalog.Catalog, sizes []shardSize) (merged bool, err error) {
-	if c.cfg.SplitBytes == 0 {
-		return false, nil
-	}
-	formed, err := system.FormedShards(ctx)
+// resize starts the splits and merges that are due. While shards are split for new nodes, it takes
+// the rebalancing out of plan: a node that received a whole shard would have to give half of it away.
+func (c *Controller) resize(ctx context.Context, system catalog.Catalog, m *shardmap.Map, status *adminv1.ClusterStatusResponse,
+	view placement.View, points splitPoints, plan *placement.Plan) error {
+	intent, err := system.ShardIntent(ctx)
 	if err != nil {
-		return false, err
-	}
-	wanted, err := system.Number(ctx, registry.WantedShardsKey())
-	if shards := len(c.cluster.Map().Records()) - 1; err != nil || shards <= formed+int(max(0, wanted)) {
-		return false, err
-	}
-	c.mu.Lock()
-	sizes = slices.DeleteFunc(sizes, func(s shardSize) bool {
-		return time.Since(c.stayApart[s.record.Shard]) < apartFor || !c.loads.calm(s.record.Shard, c.cfg.SplitLoad)
-	})
-	c.mu.Unlock()
-	left, right, found := tooSmall(sizes, uint64(c.cfg.SplitBytes))
-	if !found {
-		return false, nil
-	}
-	return c.start(ctx, kindMerge, func(ctx context.Context) error {
-		_, _, err := c.mergeShard(ctx, system, left.record.Shard, right.record.Shard, false)
-		if kverr.KindOf(err) == kverr.Conflict { // their shard times may differ, and each attempt delays clients
-			c.mu.Lock()
-			defer c.mu.Unlock()
-			c.stayApart[left.record.Shard] = time.Now()
-		}
 		return err
-	}, left.record.Shard, right.record.Shard), nil
+	}
+	p := newPolicy(c.cfg, &c.loads, intent, m, status, view)
+	if p.follows && intent.HeldUpTo > 0 { // from now on also if it shrinks again
+		if err := system.HoldShards(ctx, 0); err != nil {
+			return err
+		}
+	}
+	due := p.splitsForNodes()
+	if slices.ContainsFunc(due, func(ch change) bool { return p.whole[ch.left.Shard] && !c.postponed(ch.left.Shard) }) {
+		plan.Start = slices.DeleteFunc(slices.Clone(plan.Start), func(s placement.Step) bool { return s.Reason >= placement.Spread })
+	}
+	due = append(due, p.splitsForLimits(points)...)
+	if led, rests := c.atRest(m, status, view, *plan); rests && len(due) == 0 {
+		due = p.splitsForBalance(led)
+	}
+	if since(&c.timers.excess, p.excess() > 0) >= excessFor && len(due) == 0 {
+		due = p.mergeExcess(c.keptApart())
+	}
+	if points != nil && len(due) == 0 {
+		due = p.mergeBack(c.keptApart())
+	}
+	c.showChanges(due)
+	// A merge moves replicas too, and must not take bandwidth from a repair.
+	moving := len(plan.Start)+c.locks.count(kindMove) > 0
+	for _, ch := range due {
+		if p.changeable(ch.left.Shard) && (ch.kind == kindSplit || !moving) {
+			c.startChange(ctx, system, ch)
+		}
+	}
+	return nil
+}
+
+// atRest returns the leaders if no replica or leader has had to move for restFor.
+func (c *Controller) atRest(m *shardmap.Map, status *adminv1.ClusterStatusResponse, view placement.View, plan placement.Plan) (led []placement.Led, rests bool) {
+	unchanged := m.Epoch() == c.timers.restEpoch
+	c.timers.restEpoch = m.Epoch()
+	_, led, free := c.leadership(m, status, view)
+	rests = unchanged && free && view.Even && len(plan.Steps) == 0 && c.uneven.IsZero() && len(c.broken) == 0 &&
+		!slices.ContainsFunc(view.Nodes, func(n placement.Node) bool { return n.Condition != placement.Open })
+	return led, since(&c.timers.rest, rests) >= restFor
+}
+
+func (c *Controller) postponed(shard shardmap.ShardID) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return time.Now().Before(c.later[shard])
+}
+
+// keptApart returns the shards that recently refused to merge with their right neighbor.
+func (c *Controller) keptApart() map[shardmap.ShardID]time.Time {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	maps.DeleteFunc(c.stayApart, func(_ shardmap.ShardID, at time.Time) bool { return time.Since(at) >= apartFor })
+	return maps.Clone(c.stayApart)
+}
+
+// startChange starts a split or a merge, unless it has to wait. A later pass then finds it due again.
+func (c *Controller) startChange(ctx context.Context, system catalog.Catalog, ch change) {
+	switch {
+	case ch.kind == kindSplit && c.locks.count(kindSplit) < splitsAtOnce:
+		c.start(ctx, kindSplit, func(ctx context.Context) error {
+			defer c.trackChange(ch)()
+			_, _, err := c.splitShard(ctx, system, ch.left.Shard, ch.at, ch.left.ArcEpoch, "; "+ch.why)
+			return err
+		}, ch.left.Shard)
+	case ch.kind == kindMerge && c.locks.count(kindMerge) == 0 && time.Since(c.timers.merged) >= mergePause:
+		c.timers.merged = time.Now()
+		c.start(ctx, kindMerge, func(ctx context.Context) error {
+			defer c.trackChange(ch)()
+			return c.mergeAutomatically(ctx, system, ch)
+		}, ch.left.Shard, ch.right.Shard)
+	}
+}
+
+func (c *Controller) mergeAutomatically(ctx context.Context, system catalog.Catalog, ch change) error {
+	_, _, err := c.mergeShard(ctx, system, ch.left.Shard, ch.right.Shard, false, "; "+ch.why)
+	if kverr.KindOf(err) == kverr.Conflict && ctx.Err() == nil { // their shard times may differ, and each attempt delays clients
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		c.stayApart[ch.left.Shard] = time.Now()
+	}
+	return err
+}
+
+// changes holds the automatic splits and merges for Plan. Controller.mu guards it.
+type changes struct {
+	due     []change
+	running map[shardmap.ShardID]change
+}
+
+func (c *Controller) showChanges(due []change) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.changes.due = due
+}
+
+// trackChange shows a change as running until the returned function is called.
+func (c *Controller) trackChange(ch change) (done func()) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.changes.running == nil {
+		c.changes.running = make(map[shardmap.ShardID]change)
+	}
+	c.changes.running[ch.left.Shard] = ch
+	return func() {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		delete(c.changes.running, ch.left.Shard)
+	}
+}
+
+// plannedChanges returns the running splits and merges, and then those that are due.
+func (c *Controller) plannedChanges() (planned []*adminv1.ShardChange) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	add := func(ch change, running bool) {
+		planned = append(planned, &adminv1.ShardChange{
+			Shard: uint64(ch.left.Shard), Right: uint64(ch.right.Shard), Kind: string(ch.kind), Detail: ch.why, Running: running,
+		})
+	}
+	for _, shard := range slices.Sorted(maps.Keys(c.changes.running)) {
+		add(c.changes.running[shard], true)
+	}
+	for _, ch := range c.changes.due {
+		if _, running := c.changes.running[ch.left.Shard]; !running {
+			add(ch, false)
+		}
+	}
+	return planned
 }

@@ -19,7 +19,7 @@ import (
 // description of what the plan is waiting for.
 func (c *Controller) survey(m *shardmap.Map, status *adminv1.ClusterStatusResponse, now time.Time) (v placement.View, lost []shardmap.NodeID, waits string) {
 	v = placement.View{
-		Factor: m.ReplicationFactor(), Records: m.Records(), Even: c.cfg.Balance, Weight: c.loads.replicas(),
+		Factor: m.ReplicationFactor(), Records: m.Records(), Even: c.cfg.Balance, Weight: c.loads.replicas(m),
 		Lost: make(map[shardmap.ReplicaID]bool), Later: make(map[shardmap.ShardID]bool), Paused: make(map[shardmap.ShardID]bool),
 		Senders: make(map[shardmap.ShardID][]shardmap.NodeID),
 	}

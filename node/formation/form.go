@@ -1,6 +1,7 @@
 package formation
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -48,7 +49,7 @@ type Outcome struct {
 // belong to a cluster that was not formed here).
 func Form(ctx context.Context, r Request, peers Peers, newID func() (string, error)) (Outcome, error) {
 	r = r.withDefaults()
-	if err := r.validate(); err != nil {
+	if err := (Request{Shards: cmp.Or(r.Shards, DefaultShards), ReplicationFactor: r.ReplicationFactor}).validate(); err != nil {
 		return Outcome{}, err
 	}
 	for range attempts {

@@ -10,11 +10,13 @@ import (
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
 	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/node/placement"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
 // Bounds and defaults of what may be asked for.
 const (
+	// DefaultShards is the least that a cluster gets by default. Larger clusters get two per node.
 	DefaultShards            = 6
 	MaxShards                = 1024
 	DefaultReplicationFactor = 3
@@ -32,7 +34,6 @@ type Request struct {
 }
 
 func (r Request) withDefaults() Request {
-	r.Shards = cmp.Or(r.Shards, DefaultShards)
 	r.ReplicationFactor = cmp.Or(r.ReplicationFactor, DefaultReplicationFactor)
 	return r
 }
@@ -67,6 +68,12 @@ func newPlan(clusterID string, r Request, live []shardmap.Node, level int) *peer
 		System:            wire.RecordToProto(system),
 		NextReplica:       uint64(len(system.Replicas) + 1),
 		EnforceAccess:     r.EnforceAccess && level > shardmap.FirstLevel,
+	}
+	if r.Shards == 0 {
+		plan.Shards = DefaultShards
+		if level >= shardmap.ShardCountLevel {
+			plan.Shards, plan.DefaultShards = uint32(max(DefaultShards, placement.FewestPerNode*len(live))), true
+		}
 	}
 	for _, node := range live {
 		plan.Nodes = append(plan.Nodes, wire.NodeToProto(node))

@@ -1,6 +1,7 @@
 package placement
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/ringfort/ringfort/shardmap"
@@ -10,7 +11,7 @@ import (
 type Led struct {
 	Shard  shardmap.ShardID
 	Nodes  []shardmap.NodeID // its voters, the leader first
-	Weight float64           // its part of what all leaders have to do, which is 1, or less where that is little
+	Weight float64           // its share of the work of all leaders
 }
 
 // HandOver is a leadership that another node should have.
@@ -19,46 +20,176 @@ type HandOver struct {
 	From, To shardmap.NodeID
 }
 
-// Leaders returns what to hand over so that the nodes lead equally many shards, or two
-// hand-overs after which they lead as many and have more equally much to do by it. avoid names
-// those that were tried and did not last.
-func Leaders(nodes []shardmap.NodeID, shards []Led, avoid func(HandOver) bool) []HandOver {
-	if len(nodes) == 0 {
-		return nil
-	}
-	nodes = slices.Sorted(slices.Values(nodes))
-	voters := make([][]shardmap.NodeID, len(shards))
-	b := newBurden()
+// leaderMargin, as a fraction of the mean load, keeps noise in the weights from moving leaders. A
+// node is relieved if it is two margins above the mean, and only by nodes that stay one margin below
+// its load.
+const leaderMargin = 0.05
+
+// Leaders returns the transfers that balance the leaders' load and, as far as that allows, their
+// number. They only make sense together: one node may receive a shard because it passes on another.
+// All voters of the shards must be among nodes.
+func Leaders(nodes []shardmap.NodeID, shards []Led) (transfers []HandOver) {
+	l := newLeadership(nodes, shards)
+	l.balance()
 	for i, s := range shards {
-		voters[i] = s.Nodes
-		b.add(s.Nodes[0], 1, s.Weight)
-	}
-	even := true
-	for i, to := range shardmap.SpreadLeaders(nodes, voters) {
-		h := HandOver{shards[i].Shard, voters[i][0], to}
-		even = even && h.From == h.To
-		if h.From != h.To && !avoid(h) {
-			return []HandOver{h}
+		if to := l.nodes[l.leader[i]]; to != s.Nodes[0] {
+			transfers = append(transfers, HandOver{s.Shard, s.Nodes[0], to})
 		}
 	}
-	if !even {
-		return nil
+	return transfers
+}
+
+// leadership is an assignment of leaders. Nodes and shards are indices.
+type leadership struct {
+	nodes []shardmap.NodeID
+	mean  float64
+
+	// By shard.
+	weight []float64
+	voters [][]int
+	leader []int
+
+	// By node.
+	led  [][]int // the lightest shard first
+	load []float64
+	via  []int // the shard that the node receives in the chain under search, or none
+}
+
+const none = -1
+
+func newLeadership(nodes []shardmap.NodeID, shards []Led) *leadership {
+	l := &leadership{
+		nodes:  slices.Sorted(slices.Values(nodes)),
+		weight: make([]float64, len(shards)), voters: make([][]int, len(shards)), leader: make([]int, len(shards)),
+		led: make([][]int, len(nodes)), load: make([]float64, len(nodes)), via: make([]int, len(nodes)),
 	}
-	give, take, ok := b.byWeight(func(wanted func(from, to shardmap.NodeID) bool, yield func(transfer)) {
-		for _, s := range shards {
-			for _, to := range s.Nodes[1:] {
-				if from := s.Nodes[0]; wanted(from, to) && !avoid(HandOver{s.Shard, from, to}) {
-					yield(transfer{s.Shard, from, to, s.Weight})
+	for i, s := range shards {
+		for _, id := range s.Nodes {
+			node, _ := slices.BinarySearch(l.nodes, id)
+			l.voters[i] = append(l.voters[i], node)
+		}
+		l.weight[i] = s.Weight
+		l.mean += s.Weight / float64(len(nodes))
+		l.assign(i, l.voters[i][0])
+	}
+	return l
+}
+
+func (l *leadership) assign(shard, node int) {
+	at, _ := slices.BinarySearchFunc(l.led[node], l.weight[shard], func(s int, w float64) int { return cmp.Compare(l.weight[s], w) })
+	l.led[node] = slices.Insert(l.led[node], at, shard)
+	l.leader[shard] = node
+	l.load[node] += l.weight[shard]
+}
+
+func (l *leadership) transfer(shard, to int) {
+	from := l.leader[shard]
+	at := slices.Index(l.led[from], shard)
+	l.led[from] = slices.Delete(l.led[from], at, at+1)
+	l.load[from] -= l.weight[shard]
+	l.assign(shard, to)
+}
+
+// balance changes leaders until no node can be relieved. It ends because each change either lowers
+// an excessive load without creating one as high, or evens out the counts without creating any.
+func (l *leadership) balance() {
+	order := make([]int, len(l.nodes))
+	for i := range order {
+		order[i] = i
+	}
+	sweep := func(relieve func(node int) bool) (changed bool) {
+		slices.SortStableFunc(order, func(a, b int) int { return cmp.Compare(l.load[b], l.load[a]) })
+		for _, node := range order {
+			changed = relieve(node) || changed
+		}
+		return changed
+	}
+	for sweep(l.shedLoad) || sweep(l.shedCount) {
+	}
+}
+
+// shedLoad lowers the load of a node that is well above the mean.
+func (l *leadership) shedLoad(node int) bool {
+	margin := leaderMargin * l.mean
+	if l.load[node] <= l.mean+2*margin {
+		return false
+	}
+	limit := l.load[node] - margin
+	for _, shard := range slices.Backward(l.led[node]) {
+		if l.weight[shard] > 0 && l.passOn(shard, limit, func(int) bool { return true }) {
+			return true
+		}
+	}
+	return false
+}
+
+// shedCount makes a node lead one shard less, and a node that leads at least two fewer one more.
+func (l *leadership) shedCount(node int) bool {
+	fewer := func(shards []int) bool { return len(shards)+2 <= len(l.led[node]) }
+	if !slices.ContainsFunc(l.led, fewer) {
+		return false
+	}
+	for _, shard := range l.led[node] {
+		if l.passOn(shard, l.mean*(1+leaderMargin), func(to int) bool { return fewer(l.led[to]) }) {
+			return true
+		}
+	}
+	return false
+}
+
+// passOn gives a shard to another voter, which may make room by passing on one of its own, and so
+// on. It applies the shortest such chain that ends at a node that keeps what it receives, and that
+// raises no load above limit. The chain may end where it began, with a lighter shard.
+func (l *leadership) passOn(first int, limit float64, keeps func(node int) bool) bool {
+	origin := l.leader[first]
+	for node := range l.via {
+		l.via[node] = none
+	}
+	for offered := []int{first}; len(offered) > 0; offered = offered[1:] {
+		shard, end := offered[0], none
+		for _, to := range l.voters[shard] {
+			load := l.load[to] + l.weight[shard]
+			switch {
+			case to == origin:
+				if l.weight[shard] < l.weight[first] && load-l.weight[first] <= limit && keeps(to) {
+					end = to
 				}
+			case l.via[to] != none:
+			case load <= limit && keeps(to):
+				if end == none || l.load[to] < l.load[end] {
+					end = to
+				}
+			default:
+				offered = l.makeRoom(offered, to, shard, max(0, limit-l.load[to]))
 			}
 		}
-	}, worthwhile/float64(len(nodes)))
-	if !ok {
-		return nil
+		if end != none {
+			l.follow(first, shard, end)
+			return true
+		}
 	}
-	out := []HandOver{{give.shard, give.from, give.to}}
-	if take.shard != 0 {
-		out = append(out, HandOver{take.shard, take.from, take.to})
+	return false
+}
+
+// makeRoom adds to offered the shards that a node could pass on to receive shard, if its load may
+// grow by room.
+func (l *leadership) makeRoom(offered []int, node, shard int, room float64) []int {
+	for _, own := range l.led[node] {
+		if l.weight[shard]-l.weight[own] <= room {
+			l.via[node], offered = shard, append(offered, own)
+		}
 	}
-	return out
+	return offered
+}
+
+// follow applies a chain backward, from its last shard and that shard's receiver.
+func (l *leadership) follow(first, shard, to int) {
+	for {
+		from := l.leader[shard]
+		l.transfer(shard, to)
+		if shard == first {
+			return
+		}
+		shard, to = l.via[from], from
+	}
 }

@@ -1,7 +1,6 @@
 package placement
 
 import (
-	"math"
 	"slices"
 	"testing"
 
@@ -10,59 +9,70 @@ import (
 	"github.com/ringfort/ringfort/shardmap"
 )
 
-// Hand-overs come to an end, and then nodes lead as many shards each, and none has much more to do
-// than another one where an exchange would help.
-func TestLeadersAreSpreadByNumberAndWork(t *testing.T) {
+// spreadLeaders draws leaders on three nodes, makes the transfers, and checks that no more are due.
+func spreadLeaders(t *rapid.T, records []shardmap.Record, weights map[shardmap.ShardID]float64) (shards []Led) {
+	nodes := []shardmap.NodeID{id(0), id(1), id(2)}
+	for _, rec := range records {
+		first := rapid.IntRange(0, 2).Draw(t, "leader")
+		shards = append(shards, Led{rec.Shard, []shardmap.NodeID{id(first), id((first + 1) % 3), id((first + 2) % 3)}, weights[rec.Shard]})
+	}
+	for _, h := range Leaders(nodes, shards) {
+		s := shards[slices.IndexFunc(shards, func(s Led) bool { return s.Shard == h.Shard })]
+		if s.Nodes[0] != h.From {
+			t.Fatalf("%+v, and %s leads it", h, s.Nodes[0])
+		}
+		s.Nodes[slices.Index(s.Nodes, h.To)], s.Nodes[0] = h.From, h.To
+	}
+	if due := Leaders(nodes, shards); len(due) > 0 {
+		t.Fatalf("it does not come to rest: %+v", due)
+	}
+	return shards
+}
+
+func TestLeadersOfEqualShardsAreSpreadByNumber(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		v := formed(t, rapid.IntRange(1, 100).Draw(t, "shards"), 3, make([]string, 3))
+		weights := make(map[shardmap.ShardID]float64)
+		for _, rec := range v.Records {
+			weights[rec.Shard] = 1 / float64(len(v.Records))
+		}
+		counts := map[shardmap.NodeID]int{}
+		for _, s := range spreadLeaders(t, v.Records, weights) {
+			counts[s.Nodes[0]]++
+		}
+		if led := []int{counts[id(0)], counts[id(1)], counts[id(2)]}; slices.Max(led) > slices.Min(led)+1 {
+			t.Fatalf("the nodes lead %v shards", led)
+		}
+	})
+}
+
+// No node stays well above the mean if a transfer or an exchange would help.
+func TestLeadersAreSpreadByWork(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		v := formed(t, rapid.IntRange(1, 24).Draw(t, "shards"), 3, make([]string, 3))
-		weights, nodes := drawWeights(t, v.Records), []shardmap.NodeID{id(0), id(1), id(2)}
-		var shards []Led
-		for _, rec := range v.Records {
-			first := rapid.IntRange(0, 2).Draw(t, "leader")
-			shards = append(shards, Led{rec.Shard, []shardmap.NodeID{id(first), id((first + 1) % 3), id((first + 2) % 3)}, weights[rec.Shard]})
-		}
-		for steps := 0; ; steps++ {
-			due := Leaders(nodes, shards, func(HandOver) bool { return false })
-			if len(due) == 0 {
-				break
-			}
-			if steps > 3*len(shards) {
-				t.Fatalf("it does not come to rest: %+v", due)
-			}
-			for _, h := range due {
-				s := &shards[slices.IndexFunc(shards, func(s Led) bool { return s.Shard == h.Shard })]
-				if s.Nodes[0] != h.From {
-					t.Fatalf("%+v, and %s leads it", h, s.Nodes[0])
-				}
-				s.Nodes = append([]shardmap.NodeID{h.To}, slices.DeleteFunc(slices.Clone(s.Nodes), func(n shardmap.NodeID) bool { return n == h.To })...)
-			}
-		}
-		counts, work := map[shardmap.NodeID]int{}, map[shardmap.NodeID]float64{}
+		shards := spreadLeaders(t, v.Records, drawWeights(t, v.Records))
+		work, mean := map[shardmap.NodeID]float64{}, 0.0
 		for _, s := range shards {
-			counts[s.Nodes[0]]++
 			work[s.Nodes[0]] += s.Weight
+			mean += s.Weight / 3
 		}
+		nothing := []Led{{Nodes: []shardmap.NodeID{id(0)}}, {Nodes: []shardmap.NodeID{id(1)}}, {Nodes: []shardmap.NodeID{id(2)}}}
 		for _, a := range shards {
-			for _, b := range shards {
-				from, to := a.Nodes[0], b.Nodes[0]
-				gap := work[from] - work[to]
-				if counts[from] > counts[to]+1 || from != to && gap-math.Abs(gap-2*(a.Weight-b.Weight)) > 0.21/3 {
-					t.Fatalf("%v shards, %.2v of the work", counts, work)
+			for _, b := range slices.Concat(shards, nothing) {
+				from, to, shifted := work[a.Nodes[0]], work[b.Nodes[0]], a.Weight-b.Weight
+				if from > 1.11*mean && max(from-shifted, to+shifted) < from-0.06*mean {
+					t.Fatalf("%.2v of the work, although %+v and %+v could be exchanged", work, a, b)
 				}
 			}
 		}
 	})
 }
 
-// What did not last is not tried again.
-func TestLeadersAreNotForcedOnNodes(t *testing.T) {
-	shards := []Led{{Shard: 2, Nodes: []shardmap.NodeID{id(0), id(1)}}, {Shard: 3, Nodes: []shardmap.NodeID{id(0), id(1)}}}
-	nodes := []shardmap.NodeID{id(0), id(1)}
-	due := Leaders(nodes, shards, func(HandOver) bool { return false })
-	if len(due) != 1 || due[0].To != id(1) {
-		t.Fatalf("%+v", due)
-	}
-	if again := Leaders(nodes, shards, func(h HandOver) bool { return h == due[0] }); len(again) != 0 {
-		t.Errorf("%+v", again)
+// A node that shares no shard with the busiest one is reached through a third.
+func TestLeadersArePassedAlong(t *testing.T) {
+	a, b, c := id(0), id(1), id(2)
+	shards := []Led{{2, []shardmap.NodeID{a}, 0.33}, {3, []shardmap.NodeID{a, b}, 0.33}, {4, []shardmap.NodeID{b, c}, 0.33}}
+	if due, want := Leaders([]shardmap.NodeID{a, b, c}, shards), []HandOver{{3, a, b}, {4, b, c}}; !slices.Equal(due, want) {
+		t.Errorf("%+v, want %+v", due, want)
 	}
 }

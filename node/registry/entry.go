@@ -35,6 +35,8 @@ const (
 	shardNumberKey = "shard-number"
 	// wantedShardsKey counts how many more shards operators have made, by splits, than merged.
 	wantedShardsKey = "wanted-shards"
+	// shardsHeldKey is the number of nodes up to which no shard is split for the sake of the nodes.
+	shardsHeldKey = "shards-held"
 )
 
 // Entry is one key of the system shard.
@@ -168,11 +170,18 @@ func ShardNumberKey() []byte { return []byte(shardNumberKey) }
 // WantedShardsKey is the key that says how many shards operators want beside the first ones.
 func WantedShardsKey() []byte { return []byte(wantedShardsKey) }
 
-// FormedShards is how many data shards a cluster was formed with, by its entry.
-func FormedShards(cluster []byte) (int, error) {
+// ShardsHeldKey is the key of ShardsHeldEntry.
+func ShardsHeldKey() []byte { return []byte(shardsHeldKey) }
+
+// ShardsHeldEntry says that the cluster keeps its number of shards until it has more nodes than this.
+func ShardsHeldEntry(nodes int) Entry {
+	return Entry{Key: ShardsHeldKey(), Value: strconv.AppendInt(nil, int64(nodes), 10)}
+}
+
+// PlanOf returns the plan that a cluster was formed with, from the value of its entry.
+func PlanOf(cluster []byte) (*peerv1.Plan, error) {
 	var plan peerv1.Plan
-	err := decode(clusterKey, cluster, &plan)
-	return int(plan.GetShards()), err
+	return &plan, decode(clusterKey, cluster, &plan)
 }
 
 // WithReplicationFactor returns the cluster entry with another replication factor.

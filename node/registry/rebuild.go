@@ -26,6 +26,9 @@ func RebuiltEntries(m *shardmap.Map, lastShard shardmap.ShardID, lastReplica sha
 		{Key: ShardNumberKey(), Value: strconv.AppendUint(nil, uint64(lastShard-shardmap.SystemShard)-shards, 10)},
 		{Key: ReplicaNumberKey(), Value: strconv.AppendUint(nil, uint64(lastReplica), 10)},
 	}
+	if m.Level() >= shardmap.ShardCountLevel { // the number may have been deliberate
+		entries = append(entries, ShardsHeldEntry(len(m.Nodes())))
+	}
 	for _, node := range m.Nodes() {
 		entries = append(entries, NodeEntry(node))
 	}

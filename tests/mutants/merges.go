@@ -86,9 +86,9 @@ var merges = []Mutant{
 		Name: "split-merge-swing",
 		Bug:  "What was split for its size is merged again, and split again.",
 		Edits: []Edit{{
-			File: "node/controller/resize.go",
-			Old:  "sum > limit/mergeShare ||",
-			New:  "sum > 2*limit ||",
+			File: "node/controller/policy.go",
+			Old:  "<= limit/mergeShare &&",
+			New:  "<= 2*limit &&",
 		}},
 		Suite: []string{"sizes"},
 	},

@@ -5061,6 +5061,9 @@ type Plan struct {
 	NextReplica uint64 `protobuf:"varint,7,opt,name=next_replica,json=nextReplica,proto3" json:"next_replica,omitempty"`
 	// Users have only the rights that they are given, from the beginning.
 	EnforceAccess bool `protobuf:"varint,8,opt,name=enforce_access,json=enforceAccess,proto3" json:"enforce_access,omitempty"`
+	// The number of shards was derived from the nodes, and not chosen by an operator. Set only from
+	// cluster version 4.
+	DefaultShards bool `protobuf:"varint,9,opt,name=default_shards,json=defaultShards,proto3" json:"default_shards,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5147,6 +5150,13 @@ func (x *Plan) GetNextReplica() uint64 {
 func (x *Plan) GetEnforceAccess() bool {
 	if x != nil {
 		return x.EnforceAccess
+	}
+	return false
+}
+
+func (x *Plan) GetDefaultShards() bool {
+	if x != nil {
+		return x.DefaultShards
 	}
 	return false
 }
@@ -6204,7 +6214,7 @@ const file_peer_v1_peer_proto_rawDesc = "" +
 	"\n" +
 	"Leadership\x12\x14\n" +
 	"\x05shard\x18\x01 \x01(\x04R\x05shard\x12\x12\n" +
-	"\x04term\x18\x02 \x01(\x04R\x04term\"\xa1\x02\n" +
+	"\x04term\x18\x02 \x01(\x04R\x04term\"\xc8\x02\n" +
 	"\x04Plan\x12\x16\n" +
 	"\x06format\x18\x01 \x01(\rR\x06format\x12\x1d\n" +
 	"\n" +
@@ -6214,7 +6224,8 @@ const file_peer_v1_peer_proto_rawDesc = "" +
 	"\x06system\x18\x05 \x01(\v2\x12.kv.v1.ShardRecordR\x06system\x12%\n" +
 	"\x05nodes\x18\x06 \x03(\v2\x0f.kv.v1.NodeInfoR\x05nodes\x12!\n" +
 	"\fnext_replica\x18\a \x01(\x04R\vnextReplica\x12%\n" +
-	"\x0eenforce_access\x18\b \x01(\bR\renforceAccess\"6\n" +
+	"\x0eenforce_access\x18\b \x01(\bR\renforceAccess\x12%\n" +
+	"\x0edefault_shards\x18\t \x01(\bR\rdefaultShards\"6\n" +
 	"\x11AcceptPlanRequest\x12!\n" +
 	"\x04plan\x18\x01 \x01(\v2\r.peer.v1.PlanR\x04plan\"7\n" +
 	"\x12AcceptPlanResponse\x12!\n" +

@@ -1,0 +1,104 @@
+package controller
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
+	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
+	"github.com/ringfort/ringfort/shardmap"
+)
+
+// askAtOnce bounds the concurrent calls for sizes and for leadership transfers.
+const askAtOnce = 16
+
+// splitPoints holds the leaders' answers about the shards that may be too large or too busy.
+type splitPoints map[shardmap.ShardID]*peerv1.PrepareSplitResponse
+
+// measure takes the sizes of the shards from the status. Once per sizeInterval it also samples their
+// load, and only then is the result not nil.
+func (c *Controller) measure(ctx context.Context, m *shardmap.Map, status *adminv1.ClusterStatusResponse) splitPoints {
+	earlier := c.loads
+	c.loads.forgetSizes()
+	var unreported, large []*adminv1.ShardSummary
+	for _, s := range status.GetShards() {
+		rec, exists := m.Shard(shardmap.ShardID(s.GetRecord().GetShard()))
+		if !exists || rec.Shard == shardmap.SystemShard {
+			continue
+		}
+		bytes, known := reportedSize(s, rec)
+		if !known { // older nodes report none
+			unreported = append(unreported, s)
+			bytes, known = earlier.size(rec)
+		} else if c.cfg.SplitBytes > 0 && bytes > uint64(c.cfg.SplitBytes) {
+			large = append(large, s)
+		}
+		if known {
+			c.loads.setSize(rec, bytes)
+		}
+	}
+	if time.Since(c.loads.looked) < sizeInterval {
+		return nil
+	}
+	c.loads.look(time.Now(), status)
+	ask, busy := append(unreported, large...), c.loads.tooBusy(c.cfg.SplitLoad, len(m.Nodes()))
+	for _, s := range status.GetShards() {
+		if busy[shardmap.ShardID(s.GetRecord().GetShard())] > 0 {
+			ask = append(ask, s)
+		}
+	}
+	points := c.askLeaders(ctx, ask)
+	for shard, point := range points {
+		if rec, _ := m.Shard(shard); rec.ArcEpoch == point.GetRecord().GetArcEpoch() {
+			c.loads.setSize(rec, point.GetBytes())
+		} else {
+			delete(points, shard)
+		}
+	}
+	return points
+}
+
+// reportedSize returns the size of the largest replica that has the slot range of rec.
+func reportedSize(s *adminv1.ShardSummary, rec shardmap.Record) (bytes uint64, known bool) {
+	for _, r := range s.GetReplicas() {
+		if r.DataBytes != nil && r.GetArcEpoch() == rec.ArcEpoch {
+			bytes, known = max(bytes, r.GetDataBytes()), true
+		}
+	}
+	return bytes, known
+}
+
+// askLeaders leaves out the shards whose leader does not respond. The next sample asks again.
+func (c *Controller) askLeaders(ctx context.Context, shards []*adminv1.ShardSummary) splitPoints {
+	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
+	defer cancel()
+	var mu sync.Mutex
+	points := make(splitPoints)
+	concurrently(shards, func(s *adminv1.ShardSummary) {
+		if !s.GetReady() {
+			return
+		}
+		shard := shardmap.ShardID(s.GetRecord().GetShard())
+		if point, err := c.shards.PrepareSplit(ctx, shardmap.NodeID(s.GetLeaderNode()), shard, false); err == nil {
+			mu.Lock()
+			defer mu.Unlock()
+			points[shard] = point
+		}
+	})
+	return points
+}
+
+// concurrently calls do for each item, askAtOnce at a time, and waits for the calls.
+func concurrently[T any](items []T, do func(T)) {
+	var calls sync.WaitGroup
+	slots := make(chan struct{}, askAtOnce)
+	for _, item := range items {
+		slots <- struct{}{}
+		calls.Go(func() {
+			defer func() { <-slots }()
+			do(item)
+		})
+	}
+	calls.Wait()
+}
