@@ -51,7 +51,7 @@ prints the command that updates the context instead.`,
 			return a.clusterInit(cmd.Context(), &request, wait, cmd.Flags().Changed("replication-factor"))
 		},
 	}
-	cmd.Flags().Uint32Var(&request.Shards, "shards", 0, "number of shards, 0 for the default")
+	cmd.Flags().Uint32Var(&request.Shards, "shards", 0, "number of shards, 0 for two per node and at least six")
 	cmd.Flags().Uint32Var(&request.ReplicationFactor, "replication-factor", 3, "number of replicas of each shard")
 	cmd.Flags().BoolVar(&wait, "wait", false, "wait for enough nodes, and succeed if the cluster already exists")
 	return cmd

@@ -32,6 +32,34 @@ type planStep struct {
 	Left      float64 `json:"seconds_left,omitempty"`
 }
 
+// shardChange is an automatic split or merge in what kvctl cluster plan prints.
+type shardChange struct {
+	Shard  uint64 `json:"shard"`
+	Kind   string `json:"kind"`
+	Right  uint64 `json:"right,omitempty"`
+	State  string `json:"state"` // running or next
+	Detail string `json:"detail"`
+}
+
+func shardChanges(plan *adminv1.PlacementPlanResponse) []shardChange {
+	changes := []shardChange{}
+	for _, c := range plan.GetShardChanges() {
+		change := shardChange{Shard: c.GetShard(), Kind: c.GetKind(), Right: c.GetRight(), State: "next", Detail: c.GetDetail()}
+		if c.GetRunning() {
+			change.State = "running"
+		}
+		changes = append(changes, change)
+	}
+	return changes
+}
+
+func (c shardChange) String() string {
+	if c.Right != 0 {
+		return fmt.Sprintf("%s of shards %d and %d (%s): %s", c.Kind, c.Shard, c.Right, c.State, c.Detail)
+	}
+	return fmt.Sprintf("%s of shard %d (%s): %s", c.Kind, c.Shard, c.State, c.Detail)
+}
+
 // measure notes how far a step is that has been under way for so long.
 func (s *planStep) measure(sent, total uint64, elapsed time.Duration) {
 	if total == 0 || elapsed <= 0 {
@@ -66,13 +94,15 @@ come next if nothing changes, and those that are stuck because no node can take 
 shard without a quorum is also listed as stuck, because its replicas cannot move. The plan is not
 stored; it is computed from the current nodes and replicas. For a running move, the command shows
 the data sent so far, the transfer rate and the estimated time remaining. If no move is left and
-nodes are short of disk space, it warns and says how much space or how many nodes are needed.
+nodes are short of disk space, it warns and says how much space or how many nodes are needed. Automatic
+splits and merges are listed on standard error, with their reasons.
 
--o json prints steps, waits and space_needed. Each step has shard, from, to, reason (finish, missing,
-lost, leave, spread, even, no_quorum, no_replicas) and state (running, next, stuck). A running step may
-also have sent_bytes, total_bytes, bytes_per_second and seconds_left. The field waits explains why
-the replicas of an unreachable node are not being replaced yet. With --watch or -o ndjson, each
-plan is one line.`,
+-o json prints steps, waits, space_needed and shard_changes. Each step has shard, from, to, reason
+(finish, missing, lost, leave, spread, even, no_quorum, no_replicas) and state (running, next, stuck).
+A running step may also have sent_bytes, total_bytes, bytes_per_second and seconds_left. The field
+waits explains why the replicas of an unreachable node are not being replaced yet. Each shard change
+has shard, kind (split, merge), state (running, next) and detail, and a merge also has right. With
+--watch or -o ndjson, each plan is one line.`,
 		Example:     "  kvctl cluster plan --watch",
 		Args:        arguments(),
 		Annotations: map[string]string{needsTarget: ""},
@@ -97,9 +127,9 @@ func (a *app) clusterPlan(ctx context.Context, watch bool) error {
 	}
 }
 
-// showPlan prints the plan once, and returns how many steps it has.
+// showPlan prints the plan once, and returns how many steps and splits it has.
 func (a *app) showPlan(ctx context.Context) (int, error) {
-	steps, waits, err := a.askPlan(ctx)
+	steps, plan, err := a.askPlan(ctx)
 	if errors.Is(err, context.DeadlineExceeded) || errors.Is(err, kverr.Deadline) {
 		err = cmp.Or(a.needSystemQuorum(ctx), err)
 	}
@@ -111,12 +141,15 @@ func (a *app) showPlan(ctx context.Context) (int, error) {
 		return 0, err
 	}
 	steps = append(steps, lostSteps(status)...)
+	waits, changes := plan.GetWaits(), shardChanges(plan)
+	// Moves follow a split, so the plan is not finished before it.
+	splits := len(slices.DeleteFunc(slices.Clone(changes), func(c shardChange) bool { return c.Kind != "split" }))
 	var spaceNeeded string
 	if !slices.ContainsFunc(steps, func(s planStep) bool { return s.State != "stuck" }) { // moves may yet free the space
 		spaceNeeded = status.SpaceNeeded()
 	}
 	if a.wantsJSON() {
-		return len(steps), a.printJSON(object{{"steps", steps}, {"waits", waits}, {"space_needed", spaceNeeded}})
+		return len(steps) + splits, a.printJSON(object{{"steps", steps}, {"waits", waits}, {"space_needed", spaceNeeded}, {"shard_changes", changes}})
 	}
 	if spaceNeeded != "" {
 		a.note("warning: %s", spaceNeeded)
@@ -124,22 +157,27 @@ func (a *app) showPlan(ctx context.Context) (int, error) {
 	if waits != "" {
 		a.note("%s", waits)
 	}
+	for _, change := range changes {
+		a.note("%s", change)
+	}
+	if len(steps) == 0 && splits > 0 {
+		return splits, nil
+	}
 	if len(steps) == 0 {
 		return 0, a.println("nothing has to move")
 	}
 	return len(steps), a.printPlan(steps)
 }
 
-// askPlan returns the steps, the one under way first, and why a silent node's replicas stay.
-func (a *app) askPlan(ctx context.Context) (steps []planStep, waits string, err error) {
-	var plan *adminv1.PlacementPlanResponse
+// askPlan returns the steps, the one under way first, and the response that they came from.
+func (a *app) askPlan(ctx context.Context) (steps []planStep, plan *adminv1.PlacementPlanResponse, err error) {
 	err = a.askSystemLeader(ctx, a.settings.Timeout, asking(adminv1.AdminClient.PlacementPlan, &adminv1.PlacementPlanRequest{}, &plan))
 	if err != nil {
-		return nil, "", err
+		return nil, nil, err
 	}
 	called, err := a.nodeNames(ctx)
 	if err != nil {
-		return nil, "", err
+		return nil, nil, err
 	}
 	steps = []planStep{}
 	add := func(state string, told ...*adminv1.PlacementStep) {
@@ -155,7 +193,7 @@ func (a *app) askPlan(ctx context.Context) (steps []planStep, waits string, err 
 	add("running", plan.GetMoving()...)
 	add("next", plan.GetNext()...)
 	add("stuck", plan.GetStuck()...)
-	return steps, plan.GetWaits(), nil
+	return steps, plan, nil
 }
 
 func (a *app) printPlan(steps []planStep) error {
