@@ -5,6 +5,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/ringfort/ringfort/internal/clock"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/node/catalog"
 	"github.com/ringfort/ringfort/shardmap"
@@ -63,6 +64,9 @@ func (c *Controller) command(ctx context.Context, k kind, run func(context.Conte
 			return err
 		case !errors.Is(cause, errPaused):
 			return cause
+		}
+		if clock.Sleep(ctx, StepPause) != nil { // a shard's leader must first notice the interruption
+			return err
 		}
 	}
 }

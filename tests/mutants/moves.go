@@ -1,5 +1,7 @@
 package mutants
 
+var unrecordedMoves = Edit{File: "node/controller/moves.go", Old: `move.To != "" && !stray`, New: `move.To != "" && !stray && false`}
+
 // moves: replicas that come and go, and shards that are recovered.
 var moves = []Mutant{
 	{
@@ -79,8 +81,32 @@ var moves = []Mutant{
 			File: "node/controller/loop.go",
 			Old:  "now.Sub(c.began) < predecessorGrace",
 			New:  "now.Sub(c.began) < 0",
-		}},
+		}, unrecordedMoves},
 		Suite: []string{"moves"},
+	},
+	{
+		Name:  "move-changes-source",
+		Bug:   "The next controller finishes a long move by removing another replica than its source.",
+		Edits: []Edit{unrecordedMoves},
+		Suite: []string{"operations"},
+	},
+	{
+		Name:  "shard-moved-twice",
+		Bug:   "Two moves of one shard run at once, and each removes the other's learner.",
+		Edits: []Edit{{File: "node/controller/locks.go", Old: "holder == nil && l.pausing == 0", New: "l.pausing == 0"}},
+		Suite: []string{"operations"},
+	},
+	{
+		Name:  "moves-outlast-pause",
+		Bug:   "Moves continue while a node is removed or the replication factor is changed.",
+		Edits: []Edit{{File: "node/controller/locks.go", Old: "holder == nil && l.pausing == 0", New: "holder == nil"}},
+		Suite: []string{"operations"},
+	},
+	{
+		Name:  "running-merge-settled",
+		Bug:   "The control loop takes a running merge for an abandoned one and aborts it.",
+		Edits: []Edit{{File: "node/controller/controller.go", Old: "merging: make(chan struct{}, 1)", New: "merging: make(chan struct{}, 2)"}},
+		Suite: []string{"operations"},
 	},
 	{
 		Name: "recovered-from-two",

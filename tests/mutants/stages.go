@@ -35,6 +35,7 @@ var stages = []Stage{
 	{Name: "restore-txns", Package: "./cmd/kvctl/internal/backup", Args: []string{"-run=Transaction"}, Limit: time.Minute},
 	{Name: "sizes", Package: "./node", Args: []string{"-run=LargeShards|BusyShards|SmallShards"}, Limit: 3 * time.Minute},
 	{Name: "moves", Package: "./node", Args: []string{"-run=WhereOneIs|GivenUp|NewController"}, Limit: 3 * time.Minute},
+	{Name: "operations", Package: "./node/controller", Args: []string{"-run=TestPM"}, Limit: time.Minute},
 	{Name: "claims", Package: "./raftstore", Args: []string{"-run=ForeignLog|SlotsAreKept|BootChecks|AShardIsSplit"}, Limit: time.Minute},
 	{Name: "learners", Package: "./raftstore", Args: []string{"-run=TestALearner|ServesNobody|MembersAreRefused|ForTheAdmission"}, Limit: time.Minute},
 	{Name: "transfers", Package: "./raftstore", Args: []string{"-run=TestTransferTo"}, Limit: time.Minute},
