@@ -17,6 +17,8 @@ type Report struct {
 	AskedDeposed, AskedLagging             int // reads that only a guard kept from being stale, see asked
 	Compared                               int // replicas found equal to another in the middle of the faults
 	Moves                                  int // of replicas from node to node
+	MovesAtOnce                            int // the most that a crowd saw
+	Failovers                              int // of the controller, forced by a crowd
 	Transfers                              int // of leaderships
 	FactorChanges                          int
 	Splits                                 int
@@ -47,6 +49,7 @@ func (s *scenario) report(ops []history.Op) Report {
 	if s.mover != nil {
 		r.Moves = s.mover.done
 	}
+	s.crowd.report(&r)
 	r.Transfers, r.FactorChanges = s.transfers, s.factors.done
 	r.Splits, r.Backups, r.BankBackups = s.splitter.done, s.cutter.done, s.cutter.banks
 	r.Merges, r.MergesRefused = s.merger.done, s.merger.refused

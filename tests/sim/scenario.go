@@ -50,6 +50,7 @@ type scenario struct {
 	crashes       []atomic.Int32    // by server
 	ids           []shardmap.NodeID // by server
 	mover         *mover            // nil where every node has every shard
+	crowd         *crowd
 	splitter      *splitter
 	merger        *merger
 	cutter        *cutter
@@ -118,6 +119,7 @@ func run(t testing.TB, p Plan, logger *slog.Logger) (Report, []history.Op, error
 	})
 	s.work = newRegisters(p, piecesOf(s.cluster.Servers[0].Node().Map(), p.Cuts).of)
 	s.cutter = &cutter{s: s, rng: rand.New(rand.NewPCG(p.Seed, 0xc07))}
+	s.crowd = newCrowd(s)
 	s.factors = &factorChanger{s: s}
 	s.merger = &merger{s: s, rng: rand.New(rand.NewPCG(p.Seed, 0x3e19))}
 	s.splitter = &splitter{s: s, rng: rand.New(rand.NewPCG(p.Seed, 0x5b18)), left: slices.Clone(p.Cuts)}
@@ -192,6 +194,7 @@ func (s *scenario) startClients() (stop func(), err error) {
 	if s.mover != nil {
 		workers.Go(func() { s.mover.run(quit) })
 	}
+	s.crowd.start(&workers, quit)
 	workers.Go(func() { s.splitter.run(quit) })
 	workers.Go(func() { s.merger.run(quit) })
 	workers.Go(func() { s.factors.run(quit) })
