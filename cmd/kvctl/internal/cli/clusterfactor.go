@@ -48,7 +48,7 @@ cluster has too few nodes, or that an upgrade has not been finished.`,
 			if err != nil {
 				return usageErrorf("usual factors are 1, 3 and 5", "N: %q is not a replication factor", args[0])
 			}
-			return a.setFactor(cmd.Context(), uint32(factor), !noWait, a.longTimeoutOr(cmd, moveTimeout))
+			return a.setFactor(cmd, uint32(factor), !noWait)
 		},
 	}
 	cmd.Flags().BoolVar(&noWait, "no-wait", false, "return before the replicas have been added or removed")
@@ -63,8 +63,9 @@ func (a *app) showFactor(ctx context.Context) error {
 	return a.answer(object{{"replication_factor", status.Factor}}, fmt.Sprint(status.Factor))
 }
 
-func (a *app) setFactor(ctx context.Context, factor uint32, wait bool, limit time.Duration) error {
-	ctx, cancel := context.WithTimeout(ctx, limit)
+func (a *app) setFactor(cmd *cobra.Command, factor uint32, wait bool) error {
+	limit := a.longTimeoutOr(cmd, moveTimeout)
+	ctx, cancel := context.WithTimeout(cmd.Context(), limit)
 	defer cancel()
 	if err := a.needSystemQuorum(ctx); err != nil {
 		return err
@@ -82,7 +83,8 @@ func (a *app) setFactor(ctx context.Context, factor uint32, wait bool, limit tim
 	}
 	progress := "kvctl cluster plan shows the progress"
 	if wait {
-		if err := a.awaitFactor(ctx, factor, set.GetMapEpoch()); err != nil {
+		await := func(limit time.Duration) error { return a.awaitFactor(cmd.Context(), factor, set.GetMapEpoch(), limit) }
+		if err := a.whileMoving(cmd, await); err != nil {
 			return err
 		}
 		progress = "all shards have reached it"
@@ -92,7 +94,9 @@ func (a *app) setFactor(ctx context.Context, factor uint32, wait bool, limit tim
 }
 
 // awaitFactor waits until all shards have reached the factor that was set at a map epoch.
-func (a *app) awaitFactor(ctx context.Context, factor uint32, epoch uint64) error {
+func (a *app) awaitFactor(ctx context.Context, factor uint32, epoch uint64, limit time.Duration) error {
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
 	for told := ""; ; {
 		if status, err := a.askStatus(ctx); err == nil && status.MapEpoch >= epoch {
 			if status.Factor != factor {

@@ -21,7 +21,7 @@ func (a *app) drainNodeCommand() *cobra.Command {
 		Use:        "drain NODE",
 		SuggestFor: []string{"decommission", "evacuate", "cordon"},
 		Short:      "Move all replicas off a node",
-		Long: `Move all replicas off a node, one at a time, and place no new replicas on it. The cluster keeps
+		Long: `Move all replicas off a node, several at once, and place no new replicas on it. The cluster keeps
 serving. The command waits until the node is empty; if it is interrupted, the drain continues in
 the background. You can then stop the node and remove it with kvctl node remove.
 
@@ -45,7 +45,7 @@ Exit code 4 means that too few nodes would remain for the replication factor.`,
 			said, key := " holds no replicas", "drained"
 			if cancelled {
 				said, key = " can hold replicas again", "undrained"
-			} else if err := a.awaitEmpty(cmd.Context(), node, a.longTimeoutOr(cmd, moveTimeout)); err != nil {
+			} else if err := a.whileMoving(cmd, func(limit time.Duration) error { return a.awaitEmpty(cmd.Context(), node, limit) }); err != nil {
 				return err
 			}
 			return a.printNodeDone(key, node, said)
@@ -98,7 +98,7 @@ kvctl shard recreate first.`,
 			if err := a.needReplaceable(cmd.Context(), node); err != nil {
 				return err
 			}
-			if err := a.awaitEmpty(cmd.Context(), node, a.longTimeoutOr(cmd, moveTimeout)); err != nil {
+			if err := a.whileMoving(cmd, func(limit time.Duration) error { return a.awaitEmpty(cmd.Context(), node, limit) }); err != nil {
 				return err
 			}
 			return a.removeNode(cmd.Context(), node)

@@ -40,7 +40,7 @@ that it still holds replicas, or still runs some while it is cut off from the cl
 	}
 }
 
-// removeTimeout is how long a removal may wait for a move that is under way, unless --timeout
+// removeTimeout is how long a removal may wait for a split or merge to end, unless --timeout
 // says otherwise.
 const removeTimeout = 2 * time.Minute
 

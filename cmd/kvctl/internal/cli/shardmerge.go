@@ -56,9 +56,8 @@ func (a *app) mergeShard(cmd *cobra.Command, shard uint64, dryRun bool) error {
 			}
 		}
 	}
-	limit := a.longTimeoutOr(cmd, moveTimeout)
 	var resp *adminv1.MergeShardResponse
-	if err := a.askSystemLeader(cmd.Context(), limit, asking(adminv1.AdminClient.MergeShard, req, &resp)); err != nil {
+	if err := a.askWhileMoving(cmd, asking(adminv1.AdminClient.MergeShard, req, &resp)); err != nil {
 		return fmt.Errorf("shard %d: %w", shard, err)
 	}
 	if !dryRun {

@@ -18,10 +18,6 @@ import (
 	"github.com/ringfort/ringfort/shardmap"
 )
 
-// moveTimeout is how long one replica may take to be moved, unless --timeout says more: its
-// data has to travel.
-const moveTimeout = time.Hour
-
 func (a *app) moveReplicaCommand() *cobra.Command {
 	var from, to string
 	cmd := &cobra.Command{
@@ -54,7 +50,7 @@ and left, which describes any cleanup that remains on the old node.`,
 			if from == "" || to == "" {
 				return usageErrorf("kvctl cluster nodes lists the nodes", "--from and --to are required")
 			}
-			return a.moveReplicas(cmd.Context(), shards, from, to, a.longTimeoutOr(cmd, moveTimeout))
+			return a.moveReplicas(cmd, shards, from, to)
 		},
 	}
 	cmd.Flags().StringVar(&from, "from", "", "source node, by name, id or address")
@@ -72,8 +68,8 @@ type movedReplica struct {
 	Left  string `json:"left,omitempty"`
 }
 
-func (a *app) moveReplicas(ctx context.Context, shards []uint64, fromNamed, toNamed string, limit time.Duration) error {
-	status, err := a.askNewestStatus(ctx)
+func (a *app) moveReplicas(cmd *cobra.Command, shards []uint64, fromNamed, toNamed string) error {
+	status, err := a.askNewestStatus(cmd.Context())
 	if err != nil {
 		return err
 	}
@@ -87,7 +83,7 @@ func (a *app) moveReplicas(ctx context.Context, shards []uint64, fromNamed, toNa
 	}
 	moved := []movedReplica{}
 	for _, shard := range shards {
-		left, moveErr := a.moveOne(ctx, shard, from.ID, to.ID, limit)
+		left, moveErr := a.moveOne(cmd, shard, from.ID, to.ID)
 		if moveErr != nil {
 			err = fmt.Errorf("shard %d: %w", shard, moveErr)
 			break
@@ -111,9 +107,9 @@ func (a *app) moveReplicas(ctx context.Context, shards []uint64, fromNamed, toNa
 	return err
 }
 
-func (a *app) moveOne(ctx context.Context, shard uint64, from, to string, limit time.Duration) (left string, err error) {
+func (a *app) moveOne(cmd *cobra.Command, shard uint64, from, to string) (left string, err error) {
 	var done *adminv1.MoveReplicaResponse
-	err = a.askSystemLeader(ctx, limit, asking(adminv1.AdminClient.MoveReplica, &adminv1.MoveReplicaRequest{Shard: shard, FromNode: from, ToNode: to}, &done))
+	err = a.askWhileMoving(cmd, asking(adminv1.AdminClient.MoveReplica, &adminv1.MoveReplicaRequest{Shard: shard, FromNode: from, ToNode: to}, &done))
 	return done.GetLeft(), err
 }
 

@@ -1,10 +1,8 @@
 package cli
 
 import (
-	"context"
 	"fmt"
 	"strconv"
-	"time"
 
 	"github.com/spf13/cobra"
 
@@ -43,7 +41,7 @@ one still differs, ` + fmt.Sprint(exitUnverified) + ` it was rebuilt but not all
 			if node == "" {
 				return usageErrorf("kvctl cluster status names the replica that differs", "--node is required")
 			}
-			return a.rebuildReplica(cmd.Context(), shard, node, yes, a.longTimeoutOr(cmd, moveTimeout))
+			return a.rebuildReplica(cmd, shard, node, yes)
 		},
 	}
 	cmd.Flags().StringVar(&node, "node", "", "node whose replica is replaced, by name, id or address")
@@ -51,7 +49,8 @@ one still differs, ` + fmt.Sprint(exitUnverified) + ` it was rebuilt but not all
 	return cmd
 }
 
-func (a *app) rebuildReplica(ctx context.Context, shard uint64, named string, yes bool, limit time.Duration) error {
+func (a *app) rebuildReplica(cmd *cobra.Command, shard uint64, named string, yes bool) error {
+	ctx := cmd.Context()
 	// The unprocessed status also has replicas that their shard has removed already.
 	var status *adminv1.ClusterStatusResponse
 	premise := views.ReachesReplicas(shard)
@@ -73,7 +72,7 @@ func (a *app) rebuildReplica(ctx context.Context, shard uint64, named string, ye
 	}
 	var resp *adminv1.RebuildReplicaResponse
 	req := &adminv1.RebuildReplicaRequest{Shard: shard, Node: node.ID, Replica: old}
-	if err := a.askSystemLeader(ctx, limit, a.guarded(premise, asking(adminv1.AdminClient.RebuildReplica, req, &resp))); err != nil {
+	if err := a.askWhileMoving(cmd, a.guarded(premise, asking(adminv1.AdminClient.RebuildReplica, req, &resp))); err != nil {
 		return err
 	}
 	if _, err := a.awaitStatus(ctx, func(s *health.Report) bool {
@@ -81,7 +80,7 @@ func (a *app) rebuildReplica(ctx context.Context, shard uint64, named string, ye
 	}); err != nil {
 		return err
 	}
-	_, report, err := a.verifyShards(ctx, []uint{uint(shard)}, limit)
+	_, report, err := a.verifyShards(ctx, []uint{uint(shard)}, a.longTimeoutOr(cmd, moveTimeout))
 	if err != nil {
 		return fmt.Errorf("the replica was rebuilt, but not verified: %w", err)
 	}

@@ -1,0 +1,72 @@
+package cli
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
+	"github.com/ringfort/ringfort/internal/clock"
+)
+
+const (
+	// moveTimeout is how long a command waits for moves before it checks that they make progress.
+	moveTimeout = time.Hour
+	// stalledAfter is how long that check watches the moves. It covers the pause after a failed step.
+	stalledAfter = 2 * time.Minute
+)
+
+// whileMoving calls wait, which waits for moves and may be repeated. An explicit --timeout limits it.
+// Otherwise it is called again after each moveTimeout, for as long as the moves make progress.
+func (a *app) whileMoving(cmd *cobra.Command, wait func(limit time.Duration) error) error {
+	if cmd.Flags().Changed("timeout") {
+		return wait(a.settings.Timeout)
+	}
+	return whileAdvancing(cmd.Context(), wait, func() (plan *adminv1.PlacementPlanResponse, err error) {
+		err = a.askSystemLeader(cmd.Context(), a.settings.Timeout, asking(adminv1.AdminClient.PlacementPlan, &adminv1.PlacementPlanRequest{}, &plan))
+		return plan, err
+	})
+}
+
+// askWhileMoving is askSystemLeader for a call that waits for moves.
+func (a *app) askWhileMoving(cmd *cobra.Command, call adminCall) error {
+	return a.whileMoving(cmd, func(limit time.Duration) error { return a.askSystemLeader(cmd.Context(), limit, call) })
+}
+
+type planSource func() (*adminv1.PlacementPlanResponse, error)
+
+func whileAdvancing(ctx context.Context, wait func(limit time.Duration) error, ask planSource) error {
+	for {
+		began := time.Now()
+		if err := wait(moveTimeout); err == nil || time.Since(began) < moveTimeout || !advances(ctx, ask) {
+			return err
+		}
+	}
+}
+
+// advances reports whether a move sends data or ends within stalledAfter.
+func advances(ctx context.Context, ask planSource) bool {
+	var before *adminv1.PlacementPlanResponse
+	for began := time.Now(); time.Since(began) < stalledAfter; {
+		if plan, err := ask(); err == nil {
+			if before != nil && advanced(before, plan) {
+				return true
+			}
+			before = plan
+		}
+		if clock.Sleep(ctx, time.Second) != nil {
+			break
+		}
+	}
+	return false
+}
+
+func advanced(before, now *adminv1.PlacementPlanResponse) bool {
+	return len(now.GetNext()) < len(before.GetNext()) || slices.ContainsFunc(now.GetMoving(), func(s *adminv1.PlacementStep) bool {
+		return slices.ContainsFunc(before.GetMoving(), func(was *adminv1.PlacementStep) bool {
+			return was.GetShard() == s.GetShard() && was.GetSentBytes() < s.GetSentBytes()
+		})
+	})
+}
