@@ -2,8 +2,8 @@
 // as it should, in different zones, and the nodes hold about as many each, and about as much
 // data.
 //
-// It holds only pure functions. There is no stored plan: [Together] is asked again after each
-// move, with what is there then, so that whoever leads the system shard goes on where its
+// It holds only pure functions. There is no stored plan: [Make] is asked again whenever something
+// has changed, so that whoever leads the system shard goes on where its
 // predecessor stopped. What a move consists of is the node's business.
 //
 // # Invariants
@@ -15,4 +15,7 @@
 //   - PM3: balancing stops where nodes differ by one, and begins where they differ by two; by
 //     weight it begins where an exchange gains a fifth of what a node should hold. A cluster at
 //     rest stays so.
+//   - PM4: a node sends one snapshot at a time and receives one, or two for repairs, which go first.
+//   - PM5: a node that is away pauses only its own shards, and its return undoes no move.
+//   - PM6: a move keeps its source, unless its target is unfit or a repair needs the shard.
 package placement
