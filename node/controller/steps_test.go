@@ -23,7 +23,7 @@ import (
 // copyTime is how long a learner of a data shard needs in a slowCluster.
 const copyTime = 20 * time.Minute
 
-func nodeID(n int) shardmap.NodeID { return shardmap.NodeID(fmt.Sprintf("%040x", n)) }
+func fakeNode(n int) shardmap.NodeID { return shardmap.NodeID(fmt.Sprintf("%040x", n)) }
 
 // slowCluster is a fakeCluster with three more nodes, in which replicas can move.
 type slowCluster struct {
@@ -43,7 +43,7 @@ func newSlowCluster(t *testing.T) *slowCluster {
 		records:    map[shardmap.ShardID]shardmap.Record{}, filled: map[uint64]time.Time{},
 	}
 	for n := 4; n <= 6; n++ {
-		node := shardmap.Node{ID: nodeID(n), Name: fmt.Sprint("n", n), Address: fmt.Sprintf("n%d.test:7401", n)}
+		node := shardmap.Node{ID: fakeNode(n), Name: fmt.Sprint("n", n), Address: fmt.Sprintf("n%d.test:7401", n)}
 		c.cluster.must(catalog.New(c.fakeLeader).Write(t.Context(), []registry.Entry{registry.NodeEntry(node)}))
 	}
 	for _, rec := range c.Map().Records() {
@@ -123,7 +123,7 @@ func (c *slowCluster) Status(context.Context) *adminv1.ClusterStatusResponse {
 		})
 	}
 	for _, rec := range m.Records() {
-		s := &adminv1.ShardSummary{Record: wire.RecordToProto(rec), Ready: true, LeaderNode: string(nodeID(3))}
+		s := &adminv1.ShardSummary{Record: wire.RecordToProto(rec), Ready: true, LeaderNode: string(fakeNode(3))}
 		for _, r := range rec.Replicas {
 			if r.Node != c.dead {
 				s.Replicas = append(s.Replicas, &adminv1.ReplicaStatus{Replica: uint64(r.ID), NodeId: string(r.Node)})
@@ -137,7 +137,7 @@ func (c *slowCluster) Status(context.Context) *adminv1.ClusterStatusResponse {
 func (c *slowCluster) kill(node int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.dead = nodeID(node)
+	c.dead = fakeNode(node)
 }
 
 // copies returns how many learners are being waited for, and the senders of all learners so far.
@@ -151,7 +151,7 @@ func (c *slowCluster) wantVoters(t *testing.T, shard shardmap.ShardID, nodes ...
 	t.Helper()
 	rec, _ := c.Map().Shard(shard)
 	if len(rec.Replicas) != len(nodes) || slices.ContainsFunc(nodes, func(n int) bool {
-		r, found := rec.On(nodeID(n))
+		r, found := rec.On(fakeNode(n))
 		return !found || r.Role != shardmap.Voter
 	}) {
 		t.Errorf("shard %d has %v, want voters on the nodes %v", shard, rec.Replicas, nodes)
@@ -162,7 +162,7 @@ func (c *slowCluster) wantVoters(t *testing.T, shard shardmap.ShardID, nodes ...
 func beginMove(ctx context.Context, c *Controller, shard shardmap.ShardID, from, to int) <-chan error {
 	result := make(chan error, 1)
 	go func() {
-		_, _, err := c.Move(ctx, shard, nodeID(from), nodeID(to))
+		_, _, err := c.Move(ctx, shard, fakeNode(from), fakeNode(to))
 		result <- err
 	}()
 	synctest.Wait()
@@ -211,14 +211,14 @@ func TestPM4_RepairsRunAtOnceFromDifferentSenders(t *testing.T) {
 		cluster.kill(1)
 		time.Sleep(90 * time.Second)
 		waiting, sources := cluster.copies()
-		if slices.Sort(sources); waiting != 2 || !slices.Equal(sources, []string{string(nodeID(2)), string(nodeID(3))}) {
+		if slices.Sort(sources); waiting != 2 || !slices.Equal(sources, []string{string(fakeNode(2)), string(fakeNode(3))}) {
 			t.Errorf("%d repairs run, with the senders %v", waiting, sources)
 		}
 		if plan, err := c.Plan(t.Context()); err != nil || len(plan.GetMoving()) != 2 || len(plan.GetNext()) != 0 || c.Stats().MovesDue != 2 {
 			t.Errorf("the plan is %v (%v), and the metrics are %+v", plan, err, c.Stats())
 		}
 		time.Sleep(copyTime)
-		if _, member := cluster.Map().Node(nodeID(1)); member || c.Stats().MovesDue != 0 {
+		if _, member := cluster.Map().Node(fakeNode(1)); member || c.Stats().MovesDue != 0 {
 			t.Errorf("the dead node was not replaced and removed: %v", cluster.Map().Records())
 		}
 	})
@@ -261,10 +261,10 @@ func TestPM7_ThePlacementLockInterruptsMovesWhichThenResume(t *testing.T) {
 
 		brief, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
-		if err := c.Remove(brief, nodeID(4)); !errors.Is(err, kverr.Conflict) {
+		if err := c.Remove(brief, fakeNode(4)); !errors.Is(err, kverr.Conflict) {
 			t.Errorf("removing the target of a move: %v", err)
 		}
-		if err := c.Remove(brief, nodeID(6)); err != nil {
+		if err := c.Remove(brief, fakeNode(6)); err != nil {
 			t.Errorf("removing an empty node: %v", err)
 		}
 		_, unlock, err := c.Lock(brief)

@@ -196,7 +196,7 @@ var recreations = []Mutant{
 		Name: "surplus-ignores-health",
 		Bug:  "Lowering the replication factor keeps the replica on an unreachable node.",
 		Edits: []Edit{{
-			File: "node/placement/plan.go",
+			File: "node/placement/copies.go",
 			Old:  "bit(unwell), ",
 			New:  "bit(unwell && false), ",
 		}},
