@@ -12,9 +12,9 @@ import (
 	"github.com/ringfort/ringfort/shardmap"
 )
 
-// patience is how long an operator's command waits for a background operation on one of its shards
-// before it interrupts that operation.
-const patience = time.Minute
+// interruptAfter is how long an operator's command waits for a background operation on one of its
+// shards before it interrupts that operation.
+const interruptAfter = time.Minute
 
 // errPaused interrupts an operation that may resume as soon as it gets its locks again.
 var errPaused = errors.New("the operation was paused for another one")
@@ -91,7 +91,7 @@ func (l *locks) acquire(ctx context.Context, op *operation) error {
 	defer l.mu.Unlock()
 	l.want(op, 1)
 	defer l.want(op, -1)
-	impatient, cancel := context.WithTimeout(context.Background(), patience)
+	overdue, cancel := context.WithTimeout(context.Background(), interruptAfter)
 	defer cancel()
 	for {
 		shard, holder := l.obstacle(op)
@@ -99,8 +99,8 @@ func (l *locks) acquire(ctx context.Context, op *operation) error {
 			l.take(op)
 			return nil
 		}
-		alarm := impatient.Done()
-		if impatient.Err() != nil {
+		alarm := overdue.Done()
+		if overdue.Err() != nil {
 			if alarm = nil; holder != nil && holder.background {
 				holder.stop(errPaused)
 			}
