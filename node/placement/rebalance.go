@@ -67,14 +67,14 @@ func (p *planner) level(nodes []*node, order func(a, b *node) int, apart, reliev
 
 // relieveOne tries the targets in order, and reports whether one of them relieved a node.
 func relieveOne(from *node, targets []*node, apart, relieve func(from, to *node) bool) bool {
-	var barred []int // zones that none of its replicas may enter
+	var excluded []int // zones that none of its replicas may enter
 	for _, to := range targets {
 		switch {
 		case !apart(from, to):
 			return false
-		case to.Condition != Open && !to.Away, slices.Contains(barred, to.zone):
+		case to.Condition != Open && !to.Away, slices.Contains(excluded, to.zone):
 		case !slices.ContainsFunc(from.shards, func(s *shard) bool { return s.sparesZones(from, to) }):
-			barred = append(barred, to.zone)
+			excluded = append(excluded, to.zone)
 		case relieve(from, to):
 			return true
 		}
