@@ -84,12 +84,6 @@ func (h *snapshotHost) Staged(group uint64, replica shardmap.ReplicaID) *peerv1.
 	return &peerv1.StagedResponse{View: p.View, Source: string(p.Source), Bytes: p.Bytes}
 }
 
-// SnapshotProgress says which node sends the replica a snapshot, and how much of it is here. It is
-// zero unless a transfer is running or can be resumed.
-func (g *Group) SnapshotProgress() snapshot.Progress {
-	return g.store.staging.Progress(uint64(g.shard), g.replica)
-}
-
 // SnapshotViews is how many views the node keeps for transfers, whether they run or not.
 func (s *Store) SnapshotViews() int { return s.sending.Len() }
 

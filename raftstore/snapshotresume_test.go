@@ -94,9 +94,13 @@ func (m *move) begin() *move {
 	if _, err := g.ChangeMembers(m.t.Context(), MemberChange{Epoch: g.Record().MemberEpoch, Learn: m.learner, Source: m.source.id}); err != nil {
 		m.t.Fatal(err)
 	}
-	m.await("a third of the snapshot arrives", time.Minute, func() bool { return m.receiver.group(2).SnapshotProgress().Bytes > 4*moveFileBytes })
+	m.await("a third of the snapshot arrives", time.Minute, func() bool { return m.progress().Bytes > 4*moveFileBytes })
 	m.total()
 	return m
+}
+
+func (m *move) progress() snapshot.Progress {
+	return m.receiver.store.staging.Progress(2, m.learner.ID)
 }
 
 // total adds up the counters of all processes that were running when it was called.
@@ -183,8 +187,8 @@ func TestSN6_AnInterruptedTransferIsResumed(t *testing.T) {
 			t.Run(fmt.Sprintf("%s/delegated=%t", name, delegated), func(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
 					m := newMove(t, shardmap.SnapshotLevel, delegated).begin()
-					if got := m.receiver.group(2).SnapshotProgress().Source; got != m.source.id {
-						t.Errorf("the status names %q as the source", got)
+					if got := m.progress().Source; got != m.source.id {
+						t.Errorf("the source is %q", got)
 					}
 					mustPut(t, m.leader(2), "k0", "newer than the view")
 					interrupt(m)
@@ -319,7 +323,7 @@ func TestSN7_OnlyAFinalRefusalOfTheCurrentLeaderDiscardsTheFiles(t *testing.T) {
 		m.receiver.server.Stop()
 		synctest.Wait()
 		s, g := m.receiver.store, m.receiver.group(2)
-		offer := transport.SnapshotOffer{Group: 2, To: g.replica, Source: m.source.id, View: g.SnapshotProgress().View, Arc: wholeRing}
+		offer := transport.SnapshotOffer{Group: 2, To: g.replica, Source: m.source.id, View: m.progress().View, Arc: wholeRing}
 		s.staging.Sweep(time.Now(), func(d snapshot.Descriptor) bool {
 			offer.Index, offer.IndexTerm = d.Index, d.Term
 			return true

@@ -153,6 +153,8 @@ const (
 	ShardCountLevel = 4
 	// MoveLevel is needed to record moves, and to let any replica send their data.
 	MoveLevel = 4
+	// SnapshotLevel is needed to resume snapshots and to send them from followers.
+	SnapshotLevel = 4
 	// NewestLevel is the highest that this build knows.
 	NewestLevel = 4
 )

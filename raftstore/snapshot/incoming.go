@@ -191,7 +191,7 @@ func (in *Incoming) End(files, bytes, sum uint64) error {
 		s := in.staging
 		s.mu.Lock()
 		delete(s.mu.incoming, in.offer.Group)
-		s.mu.complete[d.Name] = &complete{Descriptor: d, source: in.offer.Source}
+		s.mu.complete[d.Name] = &complete{Descriptor: d}
 		s.mu.Unlock()
 		s.opts.Failpoints.Hit(failpoint.SnapshotStaged)
 		return nil

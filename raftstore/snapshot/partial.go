@@ -99,11 +99,6 @@ func (s *Staging) Progress(group uint64, replica shardmap.ReplicaID) Progress {
 	if p := s.mu.partial[group]; p != nil && p.descriptor.Replica == replica {
 		return Progress{p.view, p.source, p.descriptor.Bytes}
 	}
-	for _, c := range s.mu.complete {
-		if c.Group == group && c.Replica == replica {
-			return Progress{Source: c.source, Bytes: c.Bytes}
-		}
-	}
 	return Progress{}
 }
 

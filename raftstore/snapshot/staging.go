@@ -63,9 +63,8 @@ type Staging struct {
 // complete is a staging with its manifest.
 type complete struct {
 	Descriptor
-	source   shardmap.NodeID // empty after a restart
-	verified bool            // every byte was read again
-	taken    bool            // somebody ingests it: only Done removes it
+	verified bool // every byte was read again
+	taken    bool // somebody ingests it: only Done removes it
 }
 
 // Offer describes what somebody wants to send to a replica of this node.

@@ -282,6 +282,7 @@ func (in *incoming) receiveAll() *peerv1.SnapshotAnswer {
 func (in *incoming) receiveFiles() error {
 	files, bytes := in.receiver.Kept()
 	in.net.counts.bytesResumed.Add(bytes)
+	in.net.opts.Logger.Info("receiving a snapshot", "shard", in.group.id, "index", in.offer.GetLastIndex(), "source", in.source(), "resumed_bytes", bytes)
 	err := in.stream.Send(&peerv1.SnapshotAnswer{Files: files, Bytes: bytes})
 	if in.source() != in.node {
 		ctx, cancel := context.WithCancel(in.net.ctx)

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"math/rand/v2"
 	"slices"
 	"sync/atomic"
@@ -19,6 +20,8 @@ type storagePlan struct {
 	TinyLogs bool
 	// SlowSnapshots take a second or more, so that much is written meanwhile.
 	SlowSnapshots bool
+	// SnapshotRate, unless 0, replaces the rate of slow snapshots.
+	SnapshotRate int64
 	// Steps cut a node's power, or break its connections, at the next place of some kind
 	// in its code that it comes to, wherever in a creation, flush, truncation or install that is.
 	Steps []fault.Step
@@ -87,7 +90,8 @@ func (p storagePlan) tune(o *raftstore.Options) {
 		o.MaxRetainedLogBytes = 1 << 30
 	}
 	if p.SlowSnapshots {
-		o.SnapshotBytesPerSecond = 32 << 10
+		o.SnapshotBytesPerSecond = cmp.Or(p.SnapshotRate, 32<<10)
+		o.SnapshotFileBytes = 2 << 10 // so that an interrupted transfer has files to resume from
 	}
 }
 
