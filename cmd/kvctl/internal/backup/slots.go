@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io/fs"
 	"maps"
 	"slices"
 	"strings"
@@ -20,8 +19,9 @@ const (
 	slotPrefix = "slots/"
 	// slotsMarker exists once a backup has begun to use slot directories. It saves Prune from listing
 	// them all in other locations.
-	slotsMarker = slotPrefix + "README"
-	slotsReadme = "These directories hold the packs of large Ringfort backups. Use kvctl backup prune to remove old ones.\n"
+	markerPrefix = slotPrefix + "about/"
+	slotsMarker  = markerPrefix + "README"
+	slotsReadme  = "These directories hold the packs of large Ringfort backups. Use kvctl backup prune to remove old ones.\n"
 	// slotsAtOnce are checked or pruned at a time, each with its listing and one pack in memory.
 	slotsAtOnce = 16
 	// damageNamed is how many damaged packs of one index are reported.
@@ -184,11 +184,6 @@ func (c *Catalog) usesSlots(ctx context.Context) (bool, error) {
 	if slices.ContainsFunc(c.manifests, func(m loaded[Manifest]) bool { return m.value.Format == indexedFormat }) {
 		return true, nil
 	}
-	switch _, err := c.from.Get(ctx, slotsMarker); {
-	case errors.Is(err, fs.ErrNotExist):
-		return false, nil
-	case err != nil && !isDamage(err): // it may be archived
-		return false, err
-	}
-	return true, nil
+	markers, err := c.from.List(ctx, markerPrefix)
+	return len(markers) > 0, err
 }

@@ -66,7 +66,7 @@ func (d *directories) Delete(_ context.Context, name string) error {
 // inSlots returns the names of the objects in slot directories.
 func (d *directories) inSlots() (names []string) {
 	for dir, objects := range d.all {
-		if strings.HasPrefix(dir, slotPrefix) {
+		if strings.HasSuffix(dir, "/packs") {
 			names = slices.AppendSeq(names, maps.Keys(objects))
 		}
 	}

@@ -57,6 +57,8 @@ func (emptyCluster) Read(context.Context, []byte, *adminv1.CutShard, []byte) (*a
 	return &adminv1.ReadCutResponse{Done: true}, nil
 }
 
+func (emptyCluster) Release(context.Context, []byte, *adminv1.CutShard) {}
+
 func (emptyCluster) End([]byte) {}
 
 func TestTroubleOfAPlaceSaysWhatToDo(t *testing.T) {
