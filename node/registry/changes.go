@@ -16,7 +16,7 @@ const (
 
 // ConcernOf returns what a write or delete of a key may change.
 func ConcernOf(key []byte) Concern {
-	if bytes.HasPrefix(key, []byte(verificationPrefix)) {
+	if bytes.HasPrefix(key, []byte(verificationPrefix)) || bytes.HasPrefix(key, []byte(passPrefix)) {
 		return ConcernsVerifications
 	}
 	// Asking add keeps the list of the map's keys in one place. It ignores all others, and either
