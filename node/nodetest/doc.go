@@ -3,6 +3,10 @@
 // in-memory gossip. It is for tests, of this module only, inside a
 // testing/synctest bubble or outside.
 //
+// Start forms a cluster with small caches and without automatic placement, unless
+// Options.Production asks for the defaults of kvnode. StartSecure adds certificates,
+// users and an audit log.
+//
 // It checks nothing; tests do. It simulates no disk slowness: Pebble holds a
 // mutex over some file operations, and a goroutine that waits for a mutex stops a
 // bubble's time (rule M1).

@@ -49,19 +49,21 @@ func (c *Cluster) Join(ctx context.Context, through *Server, n int) ([]*Server, 
 	})
 }
 
-// AskController makes a call to the leader of the system shard, and retries it if that changes.
+// AskController makes a call to the leader of the system shard. It retries the call while that shard
+// has no leader or is transferring its leadership.
 func (c *Cluster) AskController(ctx context.Context, call func(adminv1.AdminClient) error) error {
 	for {
+		var err error
 		if leader := c.Leader(shardmap.SystemShard); leader != nil {
 			conn := c.Conn(leader.Index)
-			err := wire.ErrorFromStatus(call(adminv1.NewAdminClient(conn)), wire.MaybeSent)
+			err = wire.ErrorFromStatus(call(adminv1.NewAdminClient(conn)), wire.MaybeSent)
 			_ = conn.Close() // it fails only when closed already
-			if !errors.Is(err, kverr.NotLeader) {
+			if !errors.Is(err, kverr.NotLeader) && !errors.Is(err, kverr.Unavailable) {
 				return err
 			}
 		}
-		if err := clock.Sleep(ctx, pollEvery); err != nil {
-			return err
+		if clock.Sleep(ctx, pollEvery) != nil {
+			return errors.Join(err, ctx.Err())
 		}
 	}
 }

@@ -18,16 +18,13 @@ import (
 )
 
 var (
-	idleNodes  = flag.Int("growth.idle", 0, "nodes of the cluster whose replicas move past an idle client; 0 skips the test")
+	idleNodes  = flag.Int("growth.idle", 4, "nodes of the cluster whose replicas move past an idle client")
 	idleShards = flag.Int("growth.idle-shards", 0, "a second shard count for that cluster, besides the default")
 )
 
 const maxBytesPerMove = 2000
 
 func TestAnIdleClientReceivesLittlePerMove(t *testing.T) {
-	if *idleNodes == 0 {
-		t.Skip("needs -growth.idle")
-	}
 	for _, shards := range slices.Compact([]int{0, *idleShards}) {
 		t.Run(fmt.Sprint("shards=", shards), func(t *testing.T) {
 			// Without balancing and merges, only the moves of the test change the map.
