@@ -233,29 +233,45 @@ func addShards(b *catalog, from Sources) {
 // or later.
 func lag(ahead, behind uint64) float64 { return math.Max(0, float64(ahead)-float64(behind)) }
 
+type snapshots struct {
+	transport.Stats
+	views  int
+	staged uint64
+}
+
 func addSnapshots(b *catalog, from Sources) {
 	s := section(b, "Snapshots",
-		"A leader sends a snapshot of the whole replica when a follower needs entries that are no longer in the leader's log.",
-		one(from.Store, (*raftstore.Store).Snapshots))
+		"A replica receives a snapshot of its whole shard when it needs entries that are no longer in the leader's log. "+
+			"The leader counts the transfer, and the node that sends the data counts the bytes.",
+		one(from.Store, func(s *raftstore.Store) snapshots {
+			return snapshots{s.Snapshots(), s.SnapshotViews(), s.StagedBytes()}
+		}))
 	s.gauge("ringfort_snapshots_sending", "Snapshots being sent, including queued ones.",
 		"If it stays above 0, ringfort_snapshot_sent_bytes_total shows the progress.",
-		func(t transport.Stats) float64 { return float64(t.SnapshotsSending) })
+		func(t snapshots) float64 { return float64(t.SnapshotsSending) })
 	s.gauge("ringfort_snapshots_receiving", "Snapshots being received.", "",
-		func(t transport.Stats) float64 { return float64(t.SnapshotsReceiving) })
+		func(t snapshots) float64 { return float64(t.SnapshotsReceiving) })
 	s.counter("ringfort_snapshots_sent_total", "Snapshots sent and installed.",
 		"It rises while replicas catch up. If it keeps rising, see ringfort_log_pins_broken_total.",
-		func(t transport.Stats) float64 { return float64(t.SnapshotsSent) })
+		func(t snapshots) float64 { return float64(t.SnapshotsSent) })
 	s.counter("ringfort_snapshots_received_total", "Snapshots received and installed.", "",
-		func(t transport.Stats) float64 { return float64(t.SnapshotsReceived) })
+		func(t snapshots) float64 { return float64(t.SnapshotsReceived) })
 	s.counter("ringfort_snapshot_sends_failed_total", "Outgoing snapshots that were interrupted or not installed.",
 		"If it rises while none succeeds, a follower cannot catch up. The node's log gives the reason.",
-		func(t transport.Stats) float64 { return float64(t.SnapshotSendsFailed) })
+		func(t snapshots) float64 { return float64(t.SnapshotSendsFailed) })
 	s.counter("ringfort_snapshot_receives_failed_total", "Incoming snapshots that were accepted but not installed.", "",
-		func(t transport.Stats) float64 { return float64(t.SnapshotReceivesFailed) })
+		func(t snapshots) float64 { return float64(t.SnapshotReceivesFailed) })
 	s.counter("ringfort_snapshot_offers_refused_total", "Snapshots that this node declined because it was busy, lacked disk space or did not need them.", "",
-		func(t transport.Stats) float64 { return float64(t.SnapshotOffersRefused) })
+		func(t snapshots) float64 { return float64(t.SnapshotOffersRefused) })
 	s.counter("ringfort_snapshot_sent_bytes_total", "Snapshot bytes sent, including failed transfers.", "",
-		func(t transport.Stats) float64 { return float64(t.SnapshotBytesSent) })
+		func(t snapshots) float64 { return float64(t.SnapshotBytesSent) })
 	s.counter("ringfort_snapshot_received_bytes_total", "Snapshot bytes received, including failed transfers.", "",
-		func(t transport.Stats) float64 { return float64(t.SnapshotBytesReceived) })
+		func(t snapshots) float64 { return float64(t.SnapshotBytesReceived) })
+	s.counter("ringfort_snapshot_resumed_bytes_total", "Snapshot bytes that this node already had when a transfer was resumed.", "",
+		func(t snapshots) float64 { return float64(t.SnapshotBytesResumed) })
+	s.gauge("ringfort_snapshot_staged_bytes", "Received bytes of snapshots that are not installed yet, including interrupted transfers.", "",
+		func(t snapshots) float64 { return float64(t.staged) })
+	s.gauge("ringfort_snapshot_views", "Snapshots that this node sends, or keeps so that their transfer can be resumed.",
+		"While it is above 0, compactions free no disk space.",
+		func(t snapshots) float64 { return float64(t.views) })
 }
