@@ -16,6 +16,7 @@ var stages = []Stage{
 	{Name: "clocks", Package: "./raftstore/readindex", Limit: time.Minute},
 	{Name: "snapshots", Package: "./raftstore", Args: append([]string{"-run=AnOldSnapshot|BehindTheLog|SourceMayCrash|Ingest|Logs|ALog|PowerCut"}, rapid...), Limit: 3 * time.Minute},
 	{Name: "retention", Package: "./tests/sim", Args: []string{"-run=OutagesNeedNoSnapshot"}, Limit: 3 * time.Minute},
+	{Name: "slow-follower", Package: "./tests/sim", Args: []string{"-run=^TestFC", "-sim.slowfollowers=1"}, Limit: 3 * time.Minute},
 	{Name: "members", Package: "./raftstore", Args: []string{"-run=Member|Blank|Removed|Learner|ReplicaMoves|StaleEnd|IsInTheLog"}, Limit: 3 * time.Minute},
 	{Name: "splits", Package: "./raftstore", Args: []string{"-run=Split|Leftover"}, Limit: 3 * time.Minute},
 	{Name: "certificates", Package: "./node", Args: []string{"-run=CertificatesDecide|AuthoritiesAre"}, Limit: 3 * time.Minute},

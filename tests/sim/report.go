@@ -28,6 +28,7 @@ type Report struct {
 	Merges                                 int
 	MergesRefused                          int // at the end, since clocks had been wrong
 	OffersRefused                          int // snapshots that nodes did not take on, in their last lives
+	ResumedBytes                           int // of snapshots, in the receivers' last lives
 	Faults                                 map[fault.Kind]int
 	Messages                               map[string]int
 	Failpoints                             map[failpoint.Name]int // how often they were come to
@@ -56,6 +57,7 @@ func (s *scenario) report(ops []history.Op) Report {
 	for _, srv := range s.cluster.Servers {
 		if n := srv.Running(); n != nil {
 			r.OffersRefused += int(n.Store().Snapshots().SnapshotOffersRefused)
+			r.ResumedBytes += int(n.Store().Snapshots().SnapshotBytesResumed)
 		}
 	}
 	for _, op := range ops {
@@ -113,6 +115,7 @@ func (r *Report) add(o Report) {
 	r.SpanningWrites += o.SpanningWrites
 	r.MergesRefused += o.MergesRefused
 	r.OffersRefused += o.OffersRefused
+	r.ResumedBytes += o.ResumedBytes
 	r.Unknown += o.Unknown
 	r.NotApplied += o.NotApplied
 	r.Mirror.Add(o.Mirror)

@@ -110,7 +110,10 @@ func newSlowFollower(t *testing.T, seed uint64) *slowFollower {
 	s := &slowFollower{scenario: &scenario{t: t, plan: Plan{Seed: seed}}}
 	s.cluster = nodetest.Start(t, nodetest.Options{
 		Seed: seed, Shards: 1, Latency: 10 * time.Millisecond,
-		Tune:     func(_ int, o *raftstore.Options) { o.MemTableBytes = 1 << 20 },
+		Tune: func(_ int, o *raftstore.Options) {
+			// The shard is smaller than the log that the follower misses, which would not be retained.
+			o.MemTableBytes, o.LogBytesPerShard = 1<<20, 64<<20
+		},
 		WrapDisk: func(i int, disk vfs.FS) vfs.FS { return hangingCompactions{disk, &s.disks[i]} },
 	})
 	s.leader = slices.Index(s.cluster.Servers, s.cluster.Leader(s.store(0).Groups()[1].Record().Shard))
