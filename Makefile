@@ -120,6 +120,11 @@ skew: ## run N simulator scenarios through the HTTP and Redis ports with one wro
 freezes: ## run N simulator scenarios in which all disks freeze and then stay slow (N=100 SEED=1)
 	$(GO) test -count=1 -timeout 120m -run TestFreezes ./tests/sim -sim.freezes=$(or $(N),100) -sim.seed=$(or $(SEED),1)
 
+.PHONY: sim-scale
+sim-scale: ## run N simulator scenarios each of long outages, slow followers, growth and verification by slot range (N=5 SEED=1)
+	$(GO) test -count=1 -timeout 120m -run 'TestL5_|TestFC|TestPM8_|TestVR1_' ./tests/sim -sim.seed=$(or $(SEED),1) \
+		$(foreach kind,outages slowfollowers growths ranges,-sim.$(kind)=$(or $(N),5))
+
 .PHONY: ephemeral
 ephemeral: ## run N simulator scenarios with ephemeral keys, and one with so many owners (N=20 OWNERS=20 SEED=1)
 	$(GO) test -count=1 -timeout 120m -run TestEphemeralKeys ./tests/sim -sim.ephemeral=$(or $(N),20) -sim.owners=$(or $(OWNERS),20) -sim.seed=$(or $(SEED),1)

@@ -1,17 +1,23 @@
 package config
 
 import (
+	"cmp"
 	"fmt"
 	"testing"
 
 	"github.com/ringfort/ringfort/internal/released"
 )
 
+// releasedDefaults maps each default that has changed on purpose to the released one. The changelog
+// lists them under "Before you upgrade".
+var releasedDefaults = map[string]string{"split-bytes=64GiB": "1GiB"}
+
 // TestSettingsAreStillThere: command lines, files and variables rely on them.
 func TestSettingsAreStillThere(t *testing.T) {
 	var now []string
 	for _, s := range settings {
-		now = append(now, fmt.Sprintf("--%s = %q, %s, switch %t", s.name, s.def, s.envName(), s.isSwitch))
+		def := cmp.Or(releasedDefaults[s.name+"="+s.def], s.def)
+		now = append(now, fmt.Sprintf("--%s = %q, %s, switch %t", s.name, def, s.envName(), s.isSwitch))
 	}
 	released.Check(t, "released.txt", now)
 }

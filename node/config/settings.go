@@ -172,9 +172,9 @@ var settings = []setting{
 		help: "Maximum time between flushes of the state database while it has changes. It limits how much of the Raft log a restart " +
 			"replays.",
 		set: duration(func(c *Config) *time.Duration { return &c.FlushInterval })},
-	{name: "split-bytes", value: "SIZE", def: "1GiB",
-		help: "Split a shard that holds more data than this, and merge adjacent shards that hold far less. 0 disables splitting by " +
-			"size and merging.",
+	{name: "split-bytes", value: "SIZE", def: "64GiB",
+		help: "Split a shard that holds more data than this. It bounds how long one replica takes to copy. 0 disables splitting by " +
+			"size, splitting for new nodes, and merging.",
 		set: size(func(c *Config) *int64 { return &c.SplitBytes })},
 	{name: "split-load", value: "N", def: "10000",
 		help: "Split a shard whose sustained load exceeds both this many keys per second and one node's share of the cluster's load. " +

@@ -91,7 +91,7 @@ func (o *observed) controller(t *testing.T) (*Controller, *shardmap.Map) {
 	return c, m
 }
 
-func TestPM7_SettingsAndOperatorsBoundThePolicy(t *testing.T) {
+func TestPM9_SettingsAndOperatorsBoundThePolicy(t *testing.T) {
 	for name, tc := range map[string]struct {
 		nodes, shards int
 		bytes         uint64

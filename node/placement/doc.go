@@ -18,4 +18,7 @@
 //   - PM4: a node sends one snapshot at a time and receives one, or two for repairs, which go first.
 //   - PM5: a node that is away pauses only its own shards, and its return undoes no move.
 //   - PM6: a move keeps its source, unless its target is unfit or a repair needs the shard.
+//   - PM8: with uniform keys, splits, moves and leader transfers come to rest at two to four
+//     shards per node, and no node then leads or holds more than 1.25 times the mean.
+//   - PM9: a restart, a drain or the replacement of a node never causes a split and then a merge.
 package placement

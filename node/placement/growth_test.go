@@ -225,7 +225,7 @@ func leastMoved(before, after int) float64 {
 	return 3 * (1 - float64(min(before, after))/float64(max(before, after)))
 }
 
-func TestPM6_GrowingAtOnceSpreadsTheLoad(t *testing.T) {
+func TestPM8_GrowingAtOnceSpreadsTheLoad(t *testing.T) {
 	for seed, nodes := range []int{4, 5, 7, 9, 11, 13, 22, 23, 31, 46, 48} {
 		did := newModel(t, uint64(seed), 1).check(nodes)
 		if least := leastMoved(3, nodes); did.merges > 0 || did.moved > 1.5*least {
@@ -234,7 +234,7 @@ func TestPM6_GrowingAtOnceSpreadsTheLoad(t *testing.T) {
 	}
 }
 
-func TestPM6_GrowingAndShrinkingInSteps(t *testing.T) {
+func TestPM8_GrowingAndShrinkingInSteps(t *testing.T) {
 	for zones, sizes := range map[int][]int{
 		1: {4, 5, 6, 7, 8, 10, 13, 14, 20, 28, 48, 47, 31, 25, 15, 9, 7, 5, 4, 3},
 		3: {6, 9, 15, 21, 45, 30, 12, 6, 3},
@@ -250,7 +250,7 @@ func TestPM6_GrowingAndShrinkingInSteps(t *testing.T) {
 	}
 }
 
-func TestPM7_ReplacingANodeMergesNothing(t *testing.T) {
+func TestPM9_ReplacingANodeMergesNothing(t *testing.T) {
 	m := newModel(t, 1, 1)
 	for nodes := 3; nodes <= 16; nodes++ {
 		m.resize(nodes)
@@ -263,7 +263,7 @@ func TestPM7_ReplacingANodeMergesNothing(t *testing.T) {
 
 // A restart changes leaders. Balancing them again may end in a slightly worse assignment, and so in a
 // few more splits, but never in a merge.
-func TestPM7_RestartsMergeNothing(t *testing.T) {
+func TestPM9_RestartsMergeNothing(t *testing.T) {
 	for _, nodes := range []int{3, 4, 5, 9, 14, 23} {
 		m := newModel(t, 1, 1)
 		m.resize(nodes)
@@ -276,7 +276,7 @@ func TestPM7_RestartsMergeNothing(t *testing.T) {
 	}
 }
 
-func TestPM6_HundredsOfNodes(t *testing.T) {
+func TestPM8_HundredsOfNodes(t *testing.T) {
 	m := newModel(t, 1, 1)
 	for _, nodes := range []int{100, 190, 300, 150, 48} {
 		before := len(m.nodes)

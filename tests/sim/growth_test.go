@@ -23,9 +23,9 @@ import (
 
 var growths = flag.Int("sim.growths", 2, "scenarios of growth and shrinking to run")
 
-// TestPM6_PM7_GrowthUnderFaults grows a cluster from three to eight nodes and shrinks it again, while
+// TestPM8_PM9_GrowthUnderFaults grows a cluster from three to eight nodes and shrinks it again, while
 // nodes crash or are cut off in the middle of automatic splits and merges.
-func TestPM6_PM7_GrowthUnderFaults(t *testing.T) {
+func TestPM8_PM9_GrowthUnderFaults(t *testing.T) {
 	for i := range *growths {
 		seed := *firstSeed + uint64(i)
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
