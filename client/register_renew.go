@@ -116,8 +116,9 @@ func (k *keeper) keySlots() []shardmap.Slot {
 	return slots
 }
 
-// requests returns the keep-alives of one round. A slot without a route is taken to any node, whose
-// response supplies one.
+// requests returns the keep-alives of one round. A slot loses its route when the client hears of only
+// one half of a split, and the map may lack the other half for longer than a TTL. Such a slot is taken
+// to all connected nodes, which include its former voters, and their responses supply the route.
 func (k *keeper) requests() map[*conn]*kvv1.KeepAliveRequest {
 	t := &k.client.topology
 	requests, seen := make(map[*conn]*kvv1.KeepAliveRequest), make(map[*route]bool)
@@ -130,8 +131,9 @@ func (k *keeper) requests() map[*conn]*kvv1.KeepAliveRequest {
 		nodes, epoch := r.replicas(), uint32(0)
 		if len(nodes) > 0 {
 			epoch = uint32(r.record.MemberEpoch)
-		} else if n := t.pickAny(new(call), k.client.now()); n != nil {
-			nodes = []*conn{n}
+		} else {
+			first := t.pickAny(new(call), k.client.now())
+			nodes = t.where(func(n *conn) bool { return n == first || n.inPhase(phaseReady) })
 		}
 		for _, n := range nodes {
 			if requests[n] == nil {

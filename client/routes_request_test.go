@@ -6,6 +6,7 @@ import (
 	"time"
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
+	"github.com/ringfort/ringfort/api/wire"
 )
 
 // onDemand connects a client to all nodes of a world. They announce the layout unless they are released.
@@ -87,6 +88,29 @@ func TestTheFollowersOfASilentLeaderAreAskedForItsSuccessor(t *testing.T) {
 		}
 		if _, leaders := w.routeRequests(); leaders != 2 {
 			t.Errorf("%d of 2 followers were asked", leaders)
+		}
+	})
+}
+
+func TestEK7_KeepAlivesReachTheVotersOfAnUnknownHalfOfASplit(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		_, c := onDemand(t, 3, false)
+		slot := slotOf("k")
+		parent := c.topology.lookup(slot)
+		left := parent.record
+		left.Arc.To, left.ArcEpoch = slot, left.ArcEpoch+1
+		if c.topology.adoptRecord(wire.RecordToProto(left)); c.topology.knows(slot) {
+			t.Fatal("the slot still has a route")
+		}
+		if err := c.keeper.lock(t.Context(), &Registration{key: "k"}); err != nil {
+			t.Fatal(err)
+		}
+		defer c.keeper.unlock("k")
+		requests := c.keeper.requests()
+		for _, voter := range parent.replicas() {
+			if requests[voter] == nil {
+				t.Errorf("the voter at %s gets no keep-alive", voter.endpoint)
+			}
 		}
 	})
 }
