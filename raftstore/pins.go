@@ -24,7 +24,7 @@ const pinGrace = 30 * time.Second
 // A snapshot's pin lives as long as its transfer does, which ends where nothing moves; then as long
 // as the follower catches up. What pins keep does not count towards Options.MaxLogBytes.
 // Its bound is the disk: it may take half of the room above the space at which the disk
-// counts as low. Beyond that the shards with most of it let go.
+// counts as low. Beyond that the shards with most of it let go, of their oldest pins first.
 type pins struct {
 	store  *Store
 	broken atomic.Uint64
@@ -148,7 +148,7 @@ func (p *pins) fit() (less bool) {
 			break
 		}
 		over -= held
-		if p.dropShard(g.shard) {
+		if p.dropOldest(g.shard) {
 			p.broken.Add(1)
 			less = true
 			p.store.opts.Logger.Warn("not enough disk space to retain the log that a lagging replica needs; it will need a snapshot",
@@ -158,15 +158,18 @@ func (p *pins) fit() (less bool) {
 	return less
 }
 
-// dropShard drops the pins of a shard, and reports whether it had any.
-func (p *pins) dropShard(shard shardmap.ShardID) (found bool) {
-	for _, n := range p.list() {
-		if n.group.shard == shard {
+// dropOldest drops the pins of a shard that have the lowest index, and reports whether it had any.
+// The others may fit then: the log that a lost member lacks must not cost its replacement a second
+// snapshot.
+func (p *pins) dropOldest(shard shardmap.ShardID) (found bool) {
+	all := slices.DeleteFunc(p.list(), func(n *pin) bool { return n.group.shard != shard })
+	slices.SortFunc(all, func(a, b *pin) int { return cmp.Compare(a.index, b.index) })
+	for _, n := range all {
+		if n.index == all[0].index {
 			p.drop(n)
-			found = true
 		}
 	}
-	return found
+	return len(all) > 0
 }
 
 // roomForPins is how much pins may keep: as much as they leave free.

@@ -151,3 +151,35 @@ func TestL5_RetainedLogsYieldToTheDiskGuard(t *testing.T) {
 		}
 	})
 }
+
+// During a repair, a log is pinned both for the lost member and for the snapshot of its replacement.
+func TestL5_TheDiskGuardDropsTheOldestPinFirst(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newTestCluster(t, 1)
+		n := c.nodes[nodeID(1)]
+		n.stop()
+		disk, err := quotafs.New(n.fs, "data", testDisk)
+		if err != nil {
+			t.Fatal(err)
+		}
+		n.opts = func(o *Options) {
+			o.FS, o.LowSpaceBytes, o.BallastBytes = disk, 16<<20, -1
+			o.LogBytesPerShard, o.MaxLogBytes, o.FlushInterval = 32<<10, 1<<20, time.Second
+		}
+		n.listen()
+		n.start()
+		c.create(record(2, wholeRing, 1))
+		g := c.leader(2)
+		n.store.pins.retain(g, g.raft.LastIndex())
+		fill(t, g, "k", 3000)
+		next := g.raft.LastIndex() + 1
+		n.store.pins.add(g, next, "a learner")
+		fill(t, g, "later", 200)
+		time.Sleep(5 * time.Second) // for the last flush
+		disk.FillUp(18 << 20)
+		c.await("the log is truncated", 5*time.Second, func() bool { return g.log.Bytes() < 1<<20 })
+		if first, _ := g.log.FirstIndex(); first >= next {
+			t.Errorf("the log begins after %d, but the learner needs entry %d", first, next)
+		}
+	})
+}

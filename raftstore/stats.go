@@ -89,8 +89,8 @@ type Counters struct {
 	// OldestPendingSync is how long the oldest write has waited for the log's disk.
 	OldestPendingSync time.Duration
 	Overloaded        uint64 // writes and reads refused for a full queue
-	// PinnedBytes is the log that is kept for followers that were sent a snapshot and
-	// for nobody else; PinsBroken is how often it was cut for want of disk space.
+	// PinnedBytes is the log that is retained beyond the size limits for members that are down, lag
+	// or receive a snapshot. PinsBroken is how often a lack of disk space truncated it.
 	PinnedBytes int64
 	PinsBroken  uint64
 	// IndexRebuilds is how often the key index was found damaged.
