@@ -52,8 +52,8 @@ func (s *Store) admitSnapshot(o transport.SnapshotOffer) (transport.SnapshotRece
 	if !ok {
 		return nil, kverr.New(kverr.Conflict, "shard %d: no replica is running on this node", o.Group)
 	}
-	if o.View != "" && o.Term < g.raft.CurrentTerm() { // it must not replace what a later leader has staged
-		return nil, kverr.New(kverr.Conflict, "shard %d: the snapshot is offered by the leader of the past term %d", o.Group, o.Term)
+	if term := g.raft.CurrentTerm(); o.View != "" && o.Term < term { // it must not replace what a later leader has staged
+		return nil, kverr.New(kverr.Conflict, "shard %d: the snapshot is offered in term %d: %w", o.Group, o.Term, &transport.LaterTermError{Term: term})
 	}
 	offer := snapshot.Offer{
 		Group: o.Group, Replica: o.To, Index: o.Index, Term: o.IndexTerm, Arc: o.Arc,

@@ -338,6 +338,37 @@ func TestSN7_OnlyAFinalRefusalOfTheCurrentLeaderDiscardsTheFiles(t *testing.T) {
 	})
 }
 
+// Raft ignores the term in the answer to a heartbeat, and sends such a receiver nothing else.
+func TestSN7_ALeaderLearnsOfItsReceiversLaterTerm(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newMove(t, shardmap.SnapshotLevel, true).begin()
+		g := m.receiver.group(2)
+		if err := g.log.SetUint64([]byte("CurrentTerm"), g.raft.CurrentTerm()+5); err != nil {
+			t.Fatal(err)
+		}
+		m.receiver.crash()
+		m.receiver.start()
+		if resent := m.finish(); resent > 3*moveFileBytes {
+			t.Errorf("%d bytes were sent again", resent)
+		}
+	})
+}
+
+// A source that is short of space may drop every view before the end of its transfer.
+func TestSN9_TheLeaderSendsInsteadOfASourceThatDropsItsViews(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newMove(t, shardmap.SnapshotLevel, true).begin()
+		m.await("the leader becomes the source", time.Minute, func() bool {
+			p := m.progress()
+			if p.Source == m.source.id && p.Bytes > 4*moveFileBytes {
+				m.source.store.sending.Sweep(time.Now(), func(snapshot.Route, bool) error { return errors.New("no space") })
+			}
+			return p.Source == m.leading.id
+		})
+		m.finish()
+	})
+}
+
 func TestSN9_AnAbandonedTransferLeavesNothing(t *testing.T) {
 	for name, abandon := range map[string]func(*move){
 		"the receiver stays away": func(m *move) {

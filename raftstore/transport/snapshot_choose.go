@@ -91,7 +91,8 @@ func (o *outgoing) chooseView(conn *grpc.ClientConn) (*heldView, error) {
 		}
 		log.Info("cannot resume a snapshot transfer; starting a new one", "shard", o.g.id, "peer", o.node, "source", source, "err", err)
 	}
-	if s := o.g.suggested.Load(); patient && s != nil && s.to == o.replica && s.source != self {
+	// A source that has lost its view is not asked for another, since it might lose every one.
+	if s := o.g.suggested.Load(); patient && s != nil && s.to == o.replica && s.source != self && string(s.source) != staged.GetSource() {
 		h, err := o.hold(s.source, "")
 		if err == nil || o.ctx.Err() != nil {
 			return h, err

@@ -3,6 +3,7 @@ package transport
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"math"
 	"sync"
@@ -61,6 +62,15 @@ type SnapshotReceiver interface {
 // *UpToDateError makes it go on with the entries after the snapshot. It is called from
 // the goroutine of the transfer and may block for a moment.
 type AdmitSnapshot func(SnapshotOffer) (SnapshotReceiver, error)
+
+// LaterTermError refuses an offer from a past term, and makes its sender step down. The sender may
+// have no other way to learn the term, because Raft ignores it in the answers to heartbeats.
+type LaterTermError struct {
+	Term uint64 // the replica's current one
+}
+
+// Error names the term.
+func (e *LaterTermError) Error() string { return fmt.Sprintf("this replica is in term %d", e.Term) }
 
 // OnSnapshot sets who admits snapshots. Call it before there is traffic; until
 // then they are refused as busy.
@@ -353,6 +363,9 @@ func (in *incoming) refuseFor(err error) *peerv1.SnapshotAnswer {
 		return &peerv1.SnapshotAnswer{Result: &peerv1.InstallSnapshotResult{
 			Protocol: in.offer.GetProtocol(), Term: has.Term, Success: has.Term <= in.offer.GetTerm(),
 		}}
+	}
+	if later, ok := errors.AsType[*LaterTermError](err); ok {
+		return &peerv1.SnapshotAnswer{Result: &peerv1.InstallSnapshotResult{Protocol: in.offer.GetProtocol(), Term: later.Term}}
 	}
 	a := &peerv1.SnapshotAnswer{Refusal: peerv1.Refusal_REFUSAL_FAILED, Detail: err.Error(), SourceFailed: errors.Is(err, errSourceFailed)}
 	switch kverr.KindOf(err) {
