@@ -201,6 +201,10 @@ func (c *Controller) bringTogether(ctx context.Context, system catalog.Catalog, 
 			if right = done.record; err != nil {
 				return left, right, fmt.Errorf("could not move shard %d to the nodes of shard %d before merging: %w", right.Shard, left.Shard, err)
 			}
+			// The move may have taken long enough for a verification to find a difference.
+			if err := refuseDiverged(c.cluster.Status(ctx), "merge", left, right); err != nil {
+				return left, right, err
+			}
 			break
 		}
 	}

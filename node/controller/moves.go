@@ -134,6 +134,13 @@ func (c *Controller) carryOut(ctx context.Context, system catalog.Catalog, move 
 // nextChange returns the record that the shard's leader has and the move's next change, if any. It
 // also brings the map up to date.
 func (c *Controller) nextChange(ctx context.Context, system catalog.Catalog, known shardmap.Record, move placement.Step) (shardmap.Record, *peerv1.ChangeMembersRequest, error) {
+	// A planned move has no deadline, and catchUp cannot correct an outdated record while the move
+	// holds the shard's lock. The search for the leader must therefore end.
+	if move.Reason != placement.Requested {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, changeReview)
+		defer cancel()
+	}
 	rec, now, err := c.shards.ChangeMembers(ctx, known, &peerv1.ChangeMembersRequest{})
 	if err != nil {
 		return rec, nil, err

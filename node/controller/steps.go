@@ -18,15 +18,16 @@ import (
 
 // This file starts and stops the moves of a plan, and records moves for the next controller.
 
-// errRepair ends an operation whose move must replace a broken replica instead of its source.
-var errRepair = kverr.New(kverr.Conflict, "another replica of the shard was lost, and the new replica now replaces that one: "+
+// errRepair ends an operation that holds the lock of a shard that needs a repair.
+var errRepair = kverr.New(kverr.Conflict, "the operation was stopped because the shard has lost a replica, which must be replaced first: "+
 	"retry the command when kvctl cluster plan shows that the repair has finished")
 
 // follow stops the moves that a plan gives up and starts those that it allows. An operator's move is
 // not stopped for its target, which the operator has chosen.
 func (c *Controller) follow(ctx context.Context, system catalog.Catalog, plan placement.Plan) {
-	c.locks.interrupt(errRepair, func(shard shardmap.ShardID, _ *operation) bool {
-		return slices.Contains(plan.Repair, shard)
+	c.locks.interrupt(errRepair, func(shard shardmap.ShardID, op *operation) bool {
+		// A merge also holds the lock of its left shard while it moves the right one.
+		return slices.Contains(plan.Repair, shard) || op.kind == kindMerge && slices.Contains(plan.Delayed, shard)
 	})
 	c.locks.interrupt(errTarget, func(shard shardmap.ShardID, op *operation) bool {
 		return op.background && slices.Contains(plan.Unfit, shard)

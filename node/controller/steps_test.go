@@ -35,6 +35,8 @@ type slowCluster struct {
 	sources []string             // the senders that were named for learners of data shards
 	waiting int                  // calls that wait for a learner
 	dead    shardmap.NodeID
+
+	leaderless, diverged shardmap.ShardID
 }
 
 func newSlowCluster(t *testing.T) *slowCluster {
@@ -68,6 +70,11 @@ func (c *slowCluster) control(t *testing.T) (_ *Controller, stop func()) {
 func (c *slowCluster) ChangeMembers(ctx context.Context, known shardmap.Record, req *peerv1.ChangeMembersRequest) (shardmap.Record, *peerv1.ChangeMembersResponse, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	if known.Shard == c.leaderless {
+		c.mu.Unlock()
+		<-ctx.Done()
+		c.mu.Lock()
+	}
 	if left := time.Until(c.filled[max(req.GetPromote(), req.GetAfter())]); left > 0 {
 		c.waiting++
 		c.mu.Unlock()
@@ -123,10 +130,10 @@ func (c *slowCluster) Status(context.Context) *adminv1.ClusterStatusResponse {
 		})
 	}
 	for _, rec := range m.Records() {
-		s := &adminv1.ShardSummary{Record: wire.RecordToProto(rec), Ready: true, LeaderNode: string(fakeNode(3))}
+		s := &adminv1.ShardSummary{Record: wire.RecordToProto(rec), Ready: rec.Shard != c.leaderless, LeaderNode: string(fakeNode(3))}
 		for _, r := range rec.Replicas {
 			if r.Node != c.dead {
-				s.Replicas = append(s.Replicas, &adminv1.ReplicaStatus{Replica: uint64(r.ID), NodeId: string(r.Node)})
+				s.Replicas = append(s.Replicas, &adminv1.ReplicaStatus{Replica: uint64(r.ID), NodeId: string(r.Node), Diverged: rec.Shard == c.diverged})
 			}
 		}
 		status.Shards = append(status.Shards, s)
@@ -283,6 +290,67 @@ func TestPM7_ThePlacementLockInterruptsMovesWhichThenResume(t *testing.T) {
 		time.Sleep(time.Minute)
 		cluster.wantVoters(t, leftShard, 2, 3, 4)
 		cluster.wantVoters(t, rightShard, 1, 3, 5)
+	})
+}
+
+func TestPM7_APlannedMoveEndsIfItFindsNoLeader(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		cluster := newSlowCluster(t)
+		c, _ := cluster.control(t)
+		cluster.kill(1)
+		time.Sleep(90 * time.Second)
+		cluster.mu.Lock()
+		cluster.leaderless = leftShard
+		cluster.mu.Unlock()
+		if time.Sleep(3 * changeReview); c.locks.busy(leftShard) {
+			t.Error("the move still holds the shard's lock")
+		}
+	})
+}
+
+// beginLongMerge runs a merge that must move two replicas, until it waits for the learner on node 2.
+// Node 1 then has a replica of the left shard only.
+func beginLongMerge(t *testing.T, c *Controller) <-chan error {
+	if err := errors.Join(<-beginMove(t.Context(), c, rightShard, 1, 4), <-beginMove(t.Context(), c, rightShard, 2, 5)); err != nil {
+		t.Fatal(err)
+	}
+	result := make(chan error, 1)
+	go func() {
+		_, err := c.Merge(t.Context(), leftShard, rightShard, false)
+		result <- err
+	}()
+	synctest.Wait()
+	return result
+}
+
+func TestPM7_ARepairDoesNotWaitForAMerge(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		cluster := newSlowCluster(t)
+		c, _ := cluster.control(t)
+		merged := beginLongMerge(t, c)
+		cluster.kill(1)
+		time.Sleep(2 * time.Minute)
+		if rec, _ := cluster.Map().Shard(leftShard); len(rec.Replicas) != 4 {
+			t.Fatalf("the repair has not begun: %v", rec.Replicas)
+		}
+		if err := <-merged; !errors.Is(err, kverr.Conflict) {
+			t.Errorf("the merge ended with %v", err)
+		}
+	})
+}
+
+func TestAMergeStopsIfItsShardsDivergeDuringAMove(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		cluster := newSlowCluster(t)
+		c, _ := cluster.control(t)
+		merged := beginLongMerge(t, c)
+		cluster.mu.Lock()
+		cluster.diverged = leftShard
+		cluster.mu.Unlock()
+		if err := <-merged; !errors.Is(err, kverr.Conflict) {
+			t.Errorf("the merge ended with %v", err)
+		}
+		cluster.wantVoters(t, rightShard, 2, 3, 5)
 	})
 }
 

@@ -176,6 +176,17 @@ func TestPM6_AMoveToAnUnfitNodeIsAbandoned(t *testing.T) {
 	}
 }
 
+func TestPM6_ARepairStopsAMoveToAnUnfitNode(t *testing.T) {
+	v := formed(t, 1, 3, make([]string, 4))
+	v.Records[0].Replicas = append(v.Records[0].Replicas, shardmap.Replica{ID: 9, Node: id(3), Role: shardmap.Learner})
+	v.Nodes[3].Condition = Unfit
+	v.Nodes[1].Condition, v.Nodes[1].Away = Leaving, true
+	v.Running = running(Step{Shard: 1, From: id(0), To: id(3), Reason: Requested})
+	if plan := Make(v); !slices.Contains(plan.Repair, 1) {
+		t.Errorf("the plan is %+v", plan)
+	}
+}
+
 // BenchmarkPlan plans for 300 nodes and 1,200 shards whose weights differ fourfold.
 func BenchmarkPlan(b *testing.B) {
 	cluster := func(on int, zones ...string) View {

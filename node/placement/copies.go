@@ -17,11 +17,12 @@ func (p *planner) review() {
 		m := move{shard: s, from: p.node(step.From), to: p.node(step.To)}
 		target, _ := s.on(m.to)
 		source, moving := s.on(m.from)
-		switch {
-		case m.to == nil || target.node != nil && !target.learner: // no data is left to send
-		case (member{node: m.to, lost: target.lost}).unfit():
+		sends := m.to != nil && (target.node == nil || target.learner)
+		if sends && (member{node: m.to, lost: target.lost}).unfit() {
 			p.Unfit = append(p.Unfit, s.id)
-		case moving && target.learner && p.yields(s, source):
+		}
+		// This also applies if the target is unfit, which alone does not stop an operator's move.
+		if moving && target.learner && p.yields(s, source) {
 			p.Repair = append(p.Repair, s.id)
 		}
 		m.assume(s.senderOf(step))
@@ -98,6 +99,9 @@ func (p *planner) restore(m move) bool {
 		return p.finish(m)
 	}
 	if s.later && !s.moves {
+		if m.repair {
+			p.Delayed = append(p.Delayed, s.id)
+		}
 		return false
 	}
 	if m.to = p.place(m); m.to == nil && m.reason != Lost {

@@ -88,6 +88,8 @@ type Plan struct {
 	// Unfit and Repair are the shards whose running move must stop, because its target is unfit or
 	// because the shard needs a repair.
 	Unfit, Repair []shardmap.ShardID
+	// Delayed are the shards that need a repair but are left alone because of View.Later.
+	Delayed []shardmap.ShardID
 }
 
 // maxSteps bounds how far rebalancing looks ahead.
