@@ -32,6 +32,8 @@ type Cluster interface {
 const (
 	// flatBytes is the size of a cluster above which its backups have indexes.
 	flatBytes = 1 << 40
+	// flatHeadroom is how many times that much a manifest without indexes can still describe.
+	flatHeadroom = 3
 	// cutAge is how long nodes keep a cut.
 	cutAge = 24 * time.Hour
 )
@@ -60,7 +62,7 @@ type Options struct {
 
 // maxFlatPacks is how many packs a manifest may name itself. They fit in maxManifestBytes.
 func (o Options) maxFlatPacks() int64 {
-	return 3 * int64(cmp.Or(o.flatBytes, flatBytes)) / int64(cmp.Or(o.packBytes, packBytes))
+	return flatHeadroom * int64(cmp.Or(o.flatBytes, flatBytes)) / int64(cmp.Or(o.packBytes, packBytes))
 }
 
 func (o Options) note(format string, args ...any) {
@@ -172,6 +174,9 @@ func (c *creation) lookBack(ctx context.Context, listed []Object) error {
 // The formats share no packs, so a cluster must shrink by half before it changes back.
 func (c *creation) chooseFormat(ctx context.Context, last *Manifest) error {
 	size, limit := uint64(0), cmp.Or(c.options.flatBytes, flatBytes)
+	if !c.cut.GetSlotRanges() { // the cluster can still return to a release whose kvctl refuses indexes
+		limit *= flatHeadroom
+	}
 	for _, shard := range c.cut.GetShards() {
 		size += shard.GetBytes()
 	}

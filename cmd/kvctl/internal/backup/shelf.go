@@ -69,7 +69,13 @@ func (s *shelf) store(ctx context.Context, pack *Pack, data []byte, padding stri
 		pack.SHA256, pack.Bytes = sum(data), int64(len(data))
 	}
 	if s.has(*pack) {
-		return 0, nil
+		if !pack.isIndex() {
+			return 0, nil
+		}
+		// A backup reads its indexes before it ends, so a corrupt one would fail every backup that reuses it.
+		if _, err := pack.load(ctx, s.to); !isDamage(err) {
+			return 0, err
+		}
 	}
 	if err := s.to.Put(ctx, pack.name(), data); err != nil {
 		return 0, fmt.Errorf("write %s: %w", pack.name(), err)
