@@ -135,10 +135,10 @@ func (v *verifications) Record(ctx context.Context, results []*adminv1.Verificat
 	var changed []*adminv1.Verification
 	for _, result := range results {
 		shard := shardmap.ShardID(result.GetShard())
-		if _, known := m.Shard(shard); !known {
+		result.UnixUs = v.n.deps.Clock.WallMicros()
+		if _, known := m.Shard(shard); !known || overtaken(result, before[shard]) {
 			continue
 		}
-		result.UnixUs = v.n.deps.Clock.WallMicros()
 		entry := registry.VerificationEntry(result)
 		ops = append(ops, state.Op{Kind: state.OpPut, Key: entry.Key, Value: entry.Value})
 		if result.GetDifferent() != before[shard].GetDifferent() {
@@ -160,6 +160,13 @@ func (v *verifications) Record(ctx context.Context, results []*adminv1.Verificat
 		v.announce(ctx, system, result)
 	}
 	return v.load(system)
+}
+
+// overtaken reports whether a difference was recorded while a pass that found none was under way.
+// The pass may have compared those slots before they differed, so only a later one can clear it.
+func overtaken(result, last *adminv1.Verification) bool {
+	began, found := result.GetBeganUnixUs(), last.GetUnixUs()
+	return !result.GetDifferent() && last.GetDifferent() && began > 0 && began < found && found <= result.GetUnixUs()
 }
 
 // passOps stores passes, and deletes those that a result ends or whose shard no longer exists.
