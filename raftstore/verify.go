@@ -238,7 +238,7 @@ const paceBytes = 64 << 10
 
 // Scan implements state.Reader.
 func (r pacedReader) Scan(from, to []byte, fn func(k, v []byte) error) error {
-	read := 0
+	read, since := 0, time.Now()
 	return r.Reader.Scan(from, to, func(k, v []byte) error {
 		if read == 0 && r.of.ctx.Err() != nil {
 			return kverr.New(kverr.Closed, "the verification was cancelled")
@@ -246,9 +246,11 @@ func (r pacedReader) Scan(from, to []byte, fn func(k, v []byte) error) error {
 		if read += len(k) + len(v); read >= paceBytes {
 			// A background verification must not hold up one that an operator waits for.
 			if rate := r.of.rate.Load(); rate > 0 && !r.of.owner.hasUrgent() {
-				_ = clock.Sleep(r.of.ctx, time.Duration(uint64(read)*uint64(time.Second)/rate)) // the next key checks the context
+				// The time spent reading counts, or the scan would stay well below the rate.
+				pause := time.Duration(uint64(read)*uint64(time.Second)/rate) - time.Since(since)
+				_ = clock.Sleep(r.of.ctx, pause) // the next key checks the context
 			}
-			read = 0
+			read, since = 0, time.Now()
 		}
 		r.index.Key(k, len(v))
 		return fn(k, v)
