@@ -124,6 +124,16 @@ func TestVR1_ADifferenceInAnySlotIsFoundWhateverHappensToItsShard(t *testing.T) 
 	}
 }
 
+func TestSlotsThatMergeIntoAShardWithADifferenceAreCompared(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newRing()
+		c.odd, c.after[2] = 0, c.merge // the shard is settled before its last range
+		if r := c.verify(t); r.Agree || slices.Min(c.reads[1]) != 1 {
+			t.Errorf("got %+v after the slots were read %v times", r, c.reads[1])
+		}
+	})
+}
+
 func TestAPassResumesAfterALeaderChangeAndCountsEveryKeyOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newRing()

@@ -122,7 +122,7 @@ func (r *verification) refresh(now []Shard) {
 		}
 		if i := slices.IndexFunc(r.jobs, func(j *job) bool { return j.ID == shard.ID }); i < 0 {
 			r.jobs = append(r.jobs, &job{Shard: shard})
-		} else if j := r.jobs[i]; j.pass.ended {
+		} else if j := r.jobs[i]; j.pass.ended || j.settled {
 			j.update(shard)
 			j.pass.ended, j.settled = false, false
 		}
