@@ -20,8 +20,9 @@ import (
 // This file connects a store to package flow, which has the rules (ADR 0033).
 
 const (
-	// maxPacedWait is the longest expected wait with which a write is still queued.
-	maxPacedWait = 2 * time.Second
+	// maxPacedWait is the longest expected wait with which a write is still queued. It is below the
+	// 1.5 s that a forwarded write has, or writes with more time would keep those out of the queue.
+	maxPacedWait = time.Second
 	// pacePoll is how soon a proposer that waits notices a new limit or a leadership transfer.
 	pacePoll = 100 * time.Millisecond
 	// slowedFor is how long a shard is reported as slowed after a write has waited.
@@ -153,7 +154,7 @@ func (g *Group) followerBudgets(t *leadership) (limited []flow.Follower) {
 	for i := range limited {
 		others := slices.DeleteFunc(slices.Clone(set.others), func(v voter) bool {
 			p, known := g.trans.FollowerProgress(transport.ServerID(v.node, v.replica))
-			return v.node == limited[i].Node || !known || !answers(p) || p.NoSpace
+			return v.node == limited[i].Node || !known || !answers(p) || p.NoSpace || p.Snapshot
 		})
 		limited[i].Spare = len(others)+1 > set.voters/2
 	}
@@ -220,8 +221,8 @@ func (g *Group) admitsPaced(c *writeCall) error {
 }
 
 // errLate is the answer to a write whose deadline has passed in the queue.
-func (g *Group) errLate() error {
-	if node, _ := g.flowStatus(); node != "" {
+func (g *Group) errLate(c *writeCall) error {
+	if node, _ := g.flowStatus(); node != "" && !c.urgent {
 		return g.errPaced(node)
 	}
 	return kverr.New(kverr.Deadline, "the write waited in the shard's queue past its deadline")

@@ -69,12 +69,12 @@ func TestFC1_ALeaderPacesWritesToItsFollowersAndRejectsTheExcess(t *testing.T) {
 		_, g, budget := pacedShard(t, 2)
 		calls := submitPuts(g, 50, time.Minute)
 		waiting := unanswered(calls)
-		if most := 2 * testBudget / pacedValue; waiting < most/2 || waiting > most+1 {
-			t.Fatalf("%d writes wait; want about the %d that the budget allows in two seconds", waiting, most)
+		if most := testBudget / pacedValue; waiting < most/2 || waiting > most+1 {
+			t.Fatalf("%d writes wait; want about the %d that the budget allows in a second", waiting, most)
 		}
-		time.Sleep(time.Second)
-		if done, want := waiting-unanswered(calls), testBudget/pacedValue; done < want-1 || done > want+1 {
-			t.Errorf("%d writes were applied in a second; want %d", done, want)
+		time.Sleep(time.Second / 2)
+		if done, want := waiting-unanswered(calls), testBudget/pacedValue/2; done < want-1 || done > want+1 {
+			t.Errorf("%d writes were applied in half a second; want %d", done, want)
 		}
 		by := g.store.Flow().SlowedBy
 		if len(by) != 1 || by[0] == g.store.opts.Self {
@@ -104,19 +104,46 @@ func TestFC1_ALeaderPacesWritesToItsFollowersAndRejectsTheExcess(t *testing.T) {
 func TestFC1_AWriteThatAFallingBudgetHoldsUpIsRejectedAtItsDeadline(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		_, g, budget := pacedShard(t, 2)
-		calls := submitPuts(g, 12, 3*time.Second)
+		calls := submitPuts(g, 7, 3*time.Second)
+		if unanswered(calls[6:]) == 0 {
+			t.Fatal("the last put was not queued")
+		}
 		budget.Store(100)
 		time.Sleep(3*time.Second + 2*sweepEvery)
 		if n := unanswered(calls); n > 0 {
 			t.Fatalf("%d writes wait past their deadline", n)
 		}
-		if err := <-calls[11]; !errors.Is(err, kverr.Overloaded) {
+		if err := <-calls[6]; !errors.Is(err, kverr.Overloaded) {
 			t.Errorf("the last put: %v; want overloaded", err)
 		}
 		budget.Store(0)
 		time.Sleep(time.Second)
-		if v, err := get(g, "k11"); err != nil || v.Found {
+		if v, err := get(g, "k6"); err != nil || v.Found {
 			t.Errorf("the rejected put: found=%t, %v", v.Found, err)
+		}
+	})
+}
+
+// A node gives a write that it forwards from its HTTP or Redis port about 1.4 s.
+func TestFC1_WritesWithMoreTimeDoNotKeepForwardedOnesOut(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		_, g, _ := pacedShard(t, 2)
+		submitPuts(g, 50, time.Minute)
+		time.Sleep(300 * time.Millisecond) // the queue has room for a few again
+		if err := <-submitPuts(g, 1, 1400*time.Millisecond)[0]; err != nil {
+			t.Error(err)
+		}
+	})
+}
+
+// A read that waits for an expiration tries again after a deadline error, but fails as overloaded.
+func TestFC2_ALateUrgentWriteIsNotBlamedOnTheBudget(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		_, g, _ := pacedShard(t, 2)
+		submitPuts(g, 50, time.Minute)
+		time.Sleep(time.Second / 2)
+		if paced, urgent := g.errLate(&writeCall{}), g.errLate(&writeCall{urgent: true}); !errors.Is(paced, kverr.Overloaded) || !errors.Is(urgent, kverr.Deadline) {
+			t.Errorf("a late put gets %v, and a late urgent write %v", paced, urgent)
 		}
 	})
 }

@@ -313,7 +313,7 @@ func (q *writeQueue) closeIdle(err error, still func() bool) bool {
 
 // expire answers the waiting calls whose deadline has passed, and takes them off
 // the account: a shard that stands still must not hold what nobody waits for.
-func (q *writeQueue) expire(now time.Time, why func() error) {
+func (q *writeQueue) expire(now time.Time, why func(*writeCall) error) {
 	q.mu.Lock()
 	var late []*writeCall
 	q.mu.waiting = slices.DeleteFunc(q.mu.waiting, func(c *writeCall) bool {
@@ -326,7 +326,7 @@ func (q *writeQueue) expire(now time.Time, why func() error) {
 	})
 	q.mu.Unlock()
 	for _, c := range late {
-		c.refuse(phaseBusy, why())
+		c.refuse(phaseBusy, why(c))
 	}
 }
 
