@@ -90,6 +90,7 @@ func (c *Controller) carryOut(ctx context.Context, system catalog.Catalog, move 
 	done.record, _ = c.cluster.Map().Shard(move.Shard)
 	note := sync.OnceFunc(func() { c.noteMoved(ctx, system, move.From, move.To, done) })
 	record := sync.OnceValue(func() error { return c.recordMove(ctx, system, move) })
+	trusted := len(c.cluster.Suspects(move.Shard)) == 0
 	for {
 		rec, step, err := c.nextChange(ctx, system, done.record, move)
 		if done.record = rec; err != nil {
@@ -97,6 +98,12 @@ func (c *Controller) carryOut(ctx context.Context, system catalog.Catalog, move 
 		}
 		if step == nil {
 			break
+		}
+		// The learner may have been filled from a replica that has since been found to differ.
+		if learner, _ := rec.On(move.To); learner.Role != shardmap.Learner {
+			trusted = len(c.cluster.Suspects(move.Shard)) == 0
+		} else if trusted && len(c.cluster.Suspects(move.Shard)) > 0 {
+			step = &peerv1.ChangeMembersRequest{MemberEpoch: rec.MemberEpoch, Remove: uint64(learner.ID)}
 		}
 		if _, stray := learnerBeside(rec, move.To); move.To != "" && !stray {
 			if err := record(); err != nil {

@@ -35,6 +35,7 @@ type slowCluster struct {
 	sources []string             // the senders that were named for learners of data shards
 	waiting int                  // calls that wait for a learner
 	dead    shardmap.NodeID
+	suspect []string
 
 	leaderless, diverged shardmap.ShardID
 }
@@ -117,8 +118,13 @@ func (c *slowCluster) Place(_ context.Context, _ shardmap.NodeID, _ shardmap.Rec
 	return wanted, nil
 }
 
-func (c *slowCluster) Suspects(shardmap.ShardID) []string { return nil }
-func (c *slowCluster) Alive() []shardmap.NodeID           { return nil }
+func (c *slowCluster) Suspects(shardmap.ShardID) []string {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.suspect
+}
+
+func (c *slowCluster) Alive() []shardmap.NodeID { return nil }
 
 func (c *slowCluster) Status(context.Context) *adminv1.ClusterStatusResponse {
 	m, status := c.Map(), new(adminv1.ClusterStatusResponse)
@@ -208,6 +214,24 @@ func TestPM6_ARepairTakesOverAMoveAndKeepsItsLearner(t *testing.T) {
 		}
 		time.Sleep(copyTime / 2)
 		cluster.wantVoters(t, leftShard, 1, 3, 4)
+	})
+}
+
+func TestAMoveCopiesAgainIfAReplicaIsFoundToDifferMeanwhile(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		cluster := newSlowCluster(t)
+		c, _ := cluster.control(t)
+		moved := beginMove(t.Context(), c, leftShard, 1, 4)
+		cluster.mu.Lock()
+		cluster.suspect = []string{string(fakeNode(2))}
+		cluster.mu.Unlock()
+		if err := <-moved; err != nil {
+			t.Fatal(err)
+		}
+		cluster.wantVoters(t, leftShard, 2, 3, 4)
+		if _, sources := cluster.copies(); len(sources) != 2 || sources[1] != "" {
+			t.Errorf("the senders were %q, want a second copy from the leader", sources)
+		}
 	})
 }
 
