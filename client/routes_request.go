@@ -18,7 +18,7 @@ const refreshMapEvery = 250 * time.Millisecond
 
 // routeRequests is what one stream asks its node about routes. The connection's mutex guards it.
 type routeRequests struct {
-	served   bool   // false for a node of an earlier release, which sends everything unasked
+	served   bool   // false for a node of an earlier release, which sends all routes without a request
 	mapAfter uint64 // not sent yet
 	followed map[shardmap.ShardID]bool
 	toFollow []shardmap.ShardID // not sent yet

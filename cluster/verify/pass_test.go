@@ -148,7 +148,7 @@ func TestAPassResumesAfterALeaderChangeAndCountsEveryKeyOnce(t *testing.T) {
 	})
 }
 
-func TestVR1_ANewReplicaIsComparedFromTheFirstSlot(t *testing.T) {
+func TestVR1_AnAddedReplicaIsComparedFromTheFirstSlot(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newRing()
 		c.after[4] = func() { c.shards[0].Replicas = []Replica{{ID: 1}, {ID: 2}, {ID: 4}} }

@@ -35,7 +35,7 @@ var directions = map[string][]string{
 	"tests/torture":   {"tests", "client", "cluster/local", "shardmap", "api", "api/wire", "internal"},
 	"tests/damage":    {"tests", "node", "raftstore", "client", "shardmap", "internal"},
 	"tests/growth":    {"node", "raftstore", "client", "shardmap", "api", "internal"},
-	"tests/sim":       {"raftstore/lease", "raftstore/locks", "tests", "node", "raftstore", "raftstore/replica", "raftstore/state", "cluster", "client", "shardmap", "api", "api/wire", "internal"},
+	"tests/sim":       {"raftstore/lease", "raftstore/locks", "tests", "node", "raftstore", "raftstore/replica", "raftstore/state", "cluster", "cluster/health", "cluster/verify", "client", "shardmap", "api", "api/wire", "internal"},
 
 	"node/watchhub":        {"raftstore/state", "shardmap", "api", "internal"},
 	"node/kvserver":        {"node/watchhub", "raftstore/lease", "raftstore/locks", "raftstore/txn", "raftstore/replica", "raftstore/state", "raftstore/kvop", "shardmap", "api", "api/wire", "internal"},

@@ -20,9 +20,9 @@ import (
 // errSourceFailed marks the failure of another replica to send its view. The leader tries again.
 var errSourceFailed = errors.New("the source of the snapshot failed")
 
-// sourcePatience is how long a source may fail before its files are given up: about as long as it
+// sourceTimeout is how long a source may fail before its files are given up: about as long as it
 // takes to send them again at the default rate.
-func sourcePatience(staged uint64) time.Duration {
+func sourceTimeout(staged uint64) time.Duration {
 	return max(5*time.Second, time.Duration(staged>>26)*time.Second)
 }
 
@@ -80,7 +80,7 @@ func (o *outgoing) chooseView(conn *grpc.ClientConn) (*heldView, error) {
 	if staged.GetView() != o.staged.GetView() || staged.GetBytes() != o.staged.GetBytes() {
 		o.staged, o.failingSince = staged, time.Time{}
 	}
-	patient := o.failingSince.IsZero() || time.Since(o.failingSince) < sourcePatience(staged.GetBytes())
+	patient := o.failingSince.IsZero() || time.Since(o.failingSince) < sourceTimeout(staged.GetBytes())
 	if source := shardmap.NodeID(staged.GetSource()); staged.GetView() != "" && (patient || source == self) {
 		h, err := o.hold(source, staged.GetView())
 		switch {

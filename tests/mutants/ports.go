@@ -177,8 +177,8 @@ var ports = []Mutant{
 		Bug:  "SCAN moves on after the first page of a large slot.",
 		Edits: []Edit{{
 			File: "node/resp/scan.go",
-			Old:  "if trim(); end < 1<<rankBits {",
-			New:  "if trim(); false {",
+			Old:  "if page.Next == slotorder.End {",
+			New:  "if true {",
 		}},
 		Suite: []string{"redis"},
 	},

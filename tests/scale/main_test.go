@@ -36,8 +36,8 @@ const (
 	callTimeout = 30 * time.Second
 	// askEvery keeps the processes that ask for the status from being a load of their own.
 	askEvery = time.Second
-	// patience bounds the wait for work that depends on the size of the dataset.
-	patience = 30 * time.Minute
+	// workTimeout bounds the wait for work that depends on the size of the dataset.
+	workTimeout = 30 * time.Minute
 )
 
 func TestMain(m *testing.M) { os.Exit(harness.Main(m)) }
@@ -113,5 +113,5 @@ func startLight(t *testing.T, c *client.Client) (l *workload.Load, check func())
 // verify compares the replicas of all shards, however large they are.
 func verify(c *harness.Cluster) {
 	c.T.Helper()
-	c.Must(0, "cluster", "verify", "--timeout", fmt.Sprint(patience))
+	c.Must(0, "cluster", "verify", "--timeout", fmt.Sprint(workTimeout))
 }

@@ -28,7 +28,7 @@ func TestInterruptedMove(t *testing.T) {
 	c := harness.New(t, directory(t), cfg)
 	kv := c.Client()
 	data := loadDataset(t, kv, size)
-	await(t, "the cluster is healthy", patience, c.Healthy)
+	await(t, "the cluster is healthy", workTimeout, c.Healthy)
 	_, checkLoad := startLight(t, kv)
 
 	m := startMove(c, float64(size)/8)
@@ -43,12 +43,12 @@ func TestInterruptedMove(t *testing.T) {
 		}
 	}
 	m.stretch("the loss of the sender", func() { m.crash(m.sender) })
-	harness.Eventually(t, "the move ends", patience, m.ended)
+	harness.Eventually(t, "the move ends", workTimeout, m.ended)
 
 	if names, _ := holders(c.DataShards()[0]); len(names) != 3 || !slices.Contains(names, m.to) || slices.Contains(names, m.from) {
 		t.Errorf("the shard is on %v after its move from %s to %s", names, m.from, m.to)
 	}
-	await(t, "the cluster is healthy", patience, c.Healthy)
+	await(t, "the cluster is healthy", workTimeout, c.Healthy)
 	checkLoad()
 	data.check(t, kv)
 	verify(c)
@@ -105,7 +105,7 @@ func (m *move) ended() bool {
 // returns how much was sent beyond that progress.
 func (m *move) stretch(what string, interrupt func()) (resent float64) {
 	await := func(goal string, is func() bool) {
-		harness.Eventually(m.T, goal, patience, func() bool {
+		harness.Eventually(m.T, goal, workTimeout, func() bool {
 			if m.ended() {
 				m.T.Fatalf("the move ended before %s was measured; lower -scale.rate", what)
 			}

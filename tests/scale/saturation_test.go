@@ -57,7 +57,7 @@ func TestSaturation(t *testing.T) {
 			t.Errorf("%s needed a snapshot: %s is %.0f", absentee, name, n)
 		}
 	}
-	s.judge()
+	s.checkSteadiness()
 	awaitIdle(c)
 	t.Logf("the first gets read %.0f bytes each", s.bytesPerGet(kv, 1)) // They open the tables.
 	read := s.bytesPerGet(kv, 2)
@@ -146,7 +146,7 @@ func (s *saturation) outage() {
 	harness.Check(s.T, s.Kill(s.T.Context(), absentee))
 	harness.Pause(s.T.Context(), *minute)
 	harness.Check(s.T, s.Restart(s.T.Context(), local.Config{}, absentee))
-	await(s.T, absentee+" catches up and leads again", patience, func() bool {
+	await(s.T, absentee+" catches up and leads again", workTimeout, func() bool {
 		return s.CaughtUp(absentee) && s.Kvctl("cluster", "balance-leaders").Code == 0
 	})
 }
@@ -229,8 +229,8 @@ func (g *sampler) take() (taken tally) {
 	return taken
 }
 
-// judge compares the undisturbed minutes with their median.
-func (s *saturation) judge() {
+// checkSteadiness compares the undisturbed minutes with their median.
+func (s *saturation) checkSteadiness() {
 	puts := map[int]float64{}
 	for i, m := range s.minutes {
 		from, to := time.Duration(i)**minute, time.Duration(i+1)**minute
@@ -284,7 +284,7 @@ func bytesRead(c *harness.Cluster) (sum int64) {
 
 // awaitIdle waits until compactions and other background work have stopped reading.
 func awaitIdle(c *harness.Cluster) {
-	harness.Eventually(c.T, "the nodes are idle", patience, func() bool {
+	harness.Eventually(c.T, "the nodes are idle", workTimeout, func() bool {
 		before := bytesRead(c)
 		return harness.Pause(c.T.Context(), *minute/6) && bytesRead(c)-before < 1<<20
 	})

@@ -173,7 +173,7 @@ func (c *Catalog) Read(ctx context.Context, packs []Pack, progress func(int)) er
 	return c.packs.inspect(ctx, c.from, packs, true, progress)
 }
 
-// Inspect lists the slot directories that some packs lead to. Until then, Entry and Entries judge a
+// Inspect lists the slot directories that some packs lead to. Until then, Entry and Entries assess a
 // backup of indexedFormat by its indexes alone.
 func (c *Catalog) Inspect(ctx context.Context, packs []Pack) error {
 	return c.packs.inspect(ctx, c.from, packs, false, nil)
