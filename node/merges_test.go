@@ -285,6 +285,11 @@ func TestAMergeIsOverForANodeThatWasReplaced(t *testing.T) {
 // beginMerge does what a controller does before the decision.
 func beginMerge(t *testing.T, c *nodetest.Cluster, left, right shardmap.ShardID) state.Merge {
 	t.Helper()
+	// The real controller would roll this merge back. Let it finish the passes that earlier changes
+	// have caused, after which it waits for several seconds.
+	time.Sleep(time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
 	l, _ := leaderOf(c, left).Node().Store().Group(left)
 	r, _ := leaderOf(c, right).Node().Store().Group(right)
 	system, _ := leaderOf(c, shardmap.SystemShard).Node().Store().Group(shardmap.SystemShard)
@@ -298,11 +303,11 @@ func beginMerge(t *testing.T, c *nodetest.Cluster, left, right shardmap.ShardID)
 	if err := <-done; err != nil {
 		t.Fatal(err)
 	}
-	if _, err := r.Merge(t.Context(), plan); err != nil {
+	if _, err := r.Merge(ctx, plan); err != nil {
 		t.Fatal(err)
 	}
 	for _, s := range c.Servers {
-		if err := s.Node().Store().MergeReady(t.Context(), plan); err != nil {
+		if err := s.Node().Store().MergeReady(ctx, plan); err != nil {
 			t.Fatal(err)
 		}
 	}
