@@ -72,15 +72,15 @@ func (c *Controller) command(ctx context.Context, k kind, run func(context.Conte
 }
 
 func (c *Controller) attempt(ctx context.Context, op *operation, run func(context.Context, catalog.Catalog) error) error {
-	system, err := c.leadPlacement()
-	if err != nil {
+	if _, err := c.leadPlacement(); err != nil {
 		return err
 	}
 	if err := c.locks.acquire(ctx, op); err != nil {
 		return err
 	}
 	defer c.locks.release(op)
-	if system, err = c.Lead(); err != nil { // the wait may have been long
+	system, err := c.Lead() // the wait may have been long
+	if err != nil {
 		return err
 	}
 	c.settleAbandonedMerge(ctx, system)
