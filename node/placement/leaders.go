@@ -2,6 +2,7 @@ package placement
 
 import (
 	"cmp"
+	"math"
 	"slices"
 
 	"github.com/ringfort/ringfort/shardmap"
@@ -57,6 +58,10 @@ type leadership struct {
 
 const none = -1
 
+// weightUnit is a power of two, so sums of its multiples are exact. A load at a threshold would
+// otherwise fall on either side of it, depending on the transfers that led to it.
+const weightUnit = 1.0 / (1 << 30)
+
 func newLeadership(nodes []shardmap.NodeID, shards []Led) *leadership {
 	l := &leadership{
 		nodes:  slices.Sorted(slices.Values(nodes)),
@@ -68,7 +73,7 @@ func newLeadership(nodes []shardmap.NodeID, shards []Led) *leadership {
 			node, _ := slices.BinarySearch(l.nodes, id)
 			l.voters[i] = append(l.voters[i], node)
 		}
-		l.weight[i] = s.Weight
+		l.weight[i] = math.Round(s.Weight/weightUnit) * weightUnit
 		l.mean += s.Weight / float64(len(nodes))
 		l.assign(i, l.voters[i][0])
 	}
@@ -90,8 +95,9 @@ func (l *leadership) transfer(shard, to int) {
 	l.assign(shard, to)
 }
 
-// balance changes leaders until no node can be relieved. It ends because each change either lowers
-// an excessive load without creating one as high, or evens out the counts without creating any.
+// balance changes leaders until no node can be relieved. It ends because each change lowers an
+// excessive load without creating one as high, evens out the counts without creating any, or gives a
+// node its first shard, after which it always leads one.
 func (l *leadership) balance() {
 	order := make([]int, len(l.nodes))
 	for i := range order {
@@ -115,8 +121,9 @@ func (l *leadership) shedLoad(node int) bool {
 		return false
 	}
 	limit := l.load[node] - margin
+	keeps := func(_ int, load float64) bool { return load <= limit }
 	for _, shard := range slices.Backward(l.led[node]) {
-		if l.weight[shard] > 0 && l.passOn(shard, limit, func(int) bool { return true }) {
+		if l.weight[shard] > 0 && l.passOn(shard, limit, keeps) {
 			return true
 		}
 	}
@@ -129,8 +136,11 @@ func (l *leadership) shedCount(node int) bool {
 	if !slices.ContainsFunc(l.led, fewer) {
 		return false
 	}
+	limit := l.mean * (1 + leaderMargin)
+	// A shard that is above the limit by itself is no heavier on a node that leads nothing else.
+	keeps := func(to int, load float64) bool { return fewer(l.led[to]) && (load <= limit || len(l.led[to]) == 0) }
 	for _, shard := range l.led[node] {
-		if l.passOn(shard, l.mean*(1+leaderMargin), func(to int) bool { return fewer(l.led[to]) }) {
+		if l.passOn(shard, limit, keeps) {
 			return true
 		}
 	}
@@ -138,9 +148,9 @@ func (l *leadership) shedCount(node int) bool {
 }
 
 // passOn gives a shard to another voter, which may make room by passing on one of its own, and so
-// on. It applies the shortest such chain that ends at a node that keeps what it receives, and that
-// raises no load above limit. The chain may end where it began, with a lighter shard.
-func (l *leadership) passOn(first int, limit float64, keeps func(node int) bool) bool {
+// on. It applies the shortest such chain that raises no load on its way above limit, and that ends at
+// a node that keeps what it receives. The chain may end where it began, with a lighter shard.
+func (l *leadership) passOn(first int, limit float64, keeps func(node int, load float64) bool) bool {
 	origin := l.leader[first]
 	for node := range l.via {
 		l.via[node] = none
@@ -151,11 +161,11 @@ func (l *leadership) passOn(first int, limit float64, keeps func(node int) bool)
 			load := l.load[to] + l.weight[shard]
 			switch {
 			case to == origin:
-				if l.weight[shard] < l.weight[first] && load-l.weight[first] <= limit && keeps(to) {
+				if l.weight[shard] < l.weight[first] && keeps(to, load-l.weight[first]) {
 					end = to
 				}
 			case l.via[to] != none:
-			case load <= limit && keeps(to):
+			case keeps(to, load):
 				if end == none || l.load[to] < l.load[end] {
 					end = to
 				}

@@ -76,3 +76,12 @@ func TestLeadersArePassedAlong(t *testing.T) {
 		t.Errorf("%+v, want %+v", due, want)
 	}
 }
+
+// With more nodes than data shards, each shard is above the mean. The system shard has no weight.
+func TestANodeThatLeadsNothingTakesAShardAboveTheMean(t *testing.T) {
+	a, b, c := id(0), id(1), id(2)
+	shards := []Led{{1, []shardmap.NodeID{a}, 0}, {2, []shardmap.NodeID{a, c}, 0.5}, {3, []shardmap.NodeID{b, c}, 0.5}}
+	if due, want := Leaders([]shardmap.NodeID{a, b, c}, shards), []HandOver{{2, a, c}}; !slices.Equal(due, want) {
+		t.Errorf("%+v, want %+v", due, want)
+	}
+}
