@@ -58,7 +58,7 @@ func newGrowth(t *testing.T, seed uint64) *growth {
 		client.WithDialer(g.cluster.Dial), client.WithClock(clock.NewVirtual()))
 	g.must(err)
 	t.Cleanup(func() { g.must(cl.Close()) })
-	g.work.Clients = []*client.Client{cl}
+	g.work.Clients, g.work.Cached = []*client.Client{cl}, cl
 	return g
 }
 
