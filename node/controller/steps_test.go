@@ -36,6 +36,9 @@ type slowCluster struct {
 	waiting int                  // calls that wait for a learner
 	dead    shardmap.NodeID
 	suspect []string
+	// Each shard has the size shardBytes. The nodes in free have disks that are low below 100 bytes.
+	shardBytes uint64
+	free       map[shardmap.NodeID]uint64
 
 	leaderless, diverged shardmap.ShardID
 }
@@ -131,15 +134,19 @@ func (c *slowCluster) Status(context.Context) *adminv1.ClusterStatusResponse {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, node := range m.Nodes() {
-		status.Nodes = append(status.Nodes, &adminv1.NodeSummary{
-			Node: wire.NodeToProto(node), Reachable: node.ID != c.dead, Phase: PhaseServing, Disk: &adminv1.DiskUsage{SpaceLevel: diskspace.OK.String()},
-		})
+		disk := &adminv1.DiskUsage{SpaceLevel: diskspace.OK.String()}
+		if free, known := c.free[node.ID]; known {
+			disk.FreeBytes, disk.LowBytes, disk.TotalBytes = &free, 100, 1000
+		}
+		status.Nodes = append(status.Nodes, &adminv1.NodeSummary{Node: wire.NodeToProto(node), Reachable: node.ID != c.dead, Phase: PhaseServing, Disk: disk})
 	}
 	for _, rec := range m.Records() {
 		s := &adminv1.ShardSummary{Record: wire.RecordToProto(rec), Ready: rec.Shard != c.leaderless, LeaderNode: string(fakeNode(3))}
 		for _, r := range rec.Replicas {
 			if r.Node != c.dead {
-				s.Replicas = append(s.Replicas, &adminv1.ReplicaStatus{Replica: uint64(r.ID), NodeId: string(r.Node), Diverged: rec.Shard == c.diverged})
+				s.Replicas = append(s.Replicas, &adminv1.ReplicaStatus{
+					Replica: uint64(r.ID), NodeId: string(r.Node), Diverged: rec.Shard == c.diverged, ArcEpoch: rec.ArcEpoch, DataBytes: new(c.shardBytes),
+				})
 			}
 		}
 		status.Shards = append(status.Shards, s)
@@ -252,6 +259,18 @@ func TestPM4_RepairsRunAtOnceFromDifferentSenders(t *testing.T) {
 		if _, member := cluster.Map().Node(fakeNode(1)); member || c.Stats().MovesDue != 0 {
 			t.Errorf("the dead node was not replaced and removed: %v", cluster.Map().Records())
 		}
+	})
+}
+
+func TestRepairsAvoidNodesThatWouldBecomeLowOnSpace(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		cluster := newSlowCluster(t)
+		cluster.shardBytes, cluster.free = 200, map[shardmap.NodeID]uint64{fakeNode(4): 250, fakeNode(5): 250, fakeNode(6): 600}
+		cluster.control(t)
+		cluster.kill(1)
+		time.Sleep(90*time.Second + copyTime)
+		cluster.wantVoters(t, 2, 2, 3, 6)
+		cluster.wantVoters(t, 3, 2, 3, 6)
 	})
 }
 

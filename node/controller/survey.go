@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"math"
 	"slices"
 	"strings"
 	"time"
@@ -19,7 +20,7 @@ import (
 // description of what the plan is waiting for.
 func (c *Controller) survey(m *shardmap.Map, status *adminv1.ClusterStatusResponse, now time.Time) (v placement.View, lost []shardmap.NodeID, waits string) {
 	v = placement.View{
-		Factor: m.ReplicationFactor(), Records: m.Records(), Even: c.cfg.Balance, Weight: c.loads.replicas(m),
+		Factor: m.ReplicationFactor(), Records: m.Records(), Even: c.cfg.Balance, Weight: c.loads.replicas(m), Bytes: c.loads.bytes,
 		Lost: make(map[shardmap.ReplicaID]bool), Later: make(map[shardmap.ShardID]bool), Paused: make(map[shardmap.ShardID]bool),
 		Senders: make(map[shardmap.ShardID][]shardmap.NodeID),
 	}
@@ -49,7 +50,9 @@ func (c *Controller) surveyNodes(v *placement.View, m *shardmap.Map, status *adm
 		} else if c.silent[node.ID].IsZero() {
 			c.silent[node.ID] = now
 		}
-		v.Nodes = append(v.Nodes, placement.Node{ID: node.ID, Zone: node.Zone, Condition: c.condition(node, s, now), Away: !s.GetReachable()})
+		v.Nodes = append(v.Nodes, placement.Node{
+			ID: node.ID, Zone: node.Zone, Condition: c.condition(node, s, now), Away: !s.GetReachable(), Room: room(s),
+		})
 		limit, repairs := c.silenceLimit(s)
 		switch since, silent := c.silent[node.ID]; {
 		case s.GetReachable():
@@ -126,6 +129,15 @@ func (c *Controller) condition(node shardmap.Node, s *adminv1.NodeSummary, now t
 		return placement.Closed
 	}
 	return placement.Open
+}
+
+// room returns the free space above a node's threshold for low space, or no limit if it is unknown.
+func room(s *adminv1.NodeSummary) uint64 {
+	disk := s.GetDisk()
+	if disk.GetTotalBytes() == 0 {
+		return math.MaxUint64
+	}
+	return disk.GetFreeBytes() - min(disk.GetFreeBytes(), disk.GetLowBytes())
 }
 
 // silenceLimit returns how long a node may be unreachable before its replicas are replaced, and

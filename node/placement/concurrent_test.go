@@ -217,3 +217,19 @@ func BenchmarkPlan(b *testing.B) {
 		})
 	}
 }
+
+func TestANodeReceivesOnlyWhatFitsOnItsDisk(t *testing.T) {
+	grown := formed(t, 6, 3, make([]string, 4))
+	grown.Bytes = map[shardmap.ShardID]uint64{2: 40, 3: 40, 4: 40, 5: 40, 6: 40}
+	grown.Nodes[3].Room = 100
+	for name, v := range map[string]View{"rebalancing": grown, "repair": away(grown, 0, Leaving)} {
+		received := uint64(0)
+		plan := Make(v)
+		for _, s := range plan.Steps {
+			received += v.Bytes[s.Shard]
+		}
+		if received != 80 || name == "repair" && len(plan.Stuck) != 3 {
+			t.Errorf("%s: the node receives %d bytes: %+v", name, received, plan)
+		}
+	}
+}

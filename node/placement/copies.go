@@ -161,7 +161,7 @@ func (p *planner) worst(s *shard) (worst member) {
 func (p *planner) place(m move) (best *node) {
 	lowest := 0
 	for _, n := range p.nodes {
-		if n.Condition != Open || best != nil && lowest == 0 && emptier(n, best) >= 0 || m.shard.holds(n) {
+		if n.Condition != Open || best != nil && lowest == 0 && emptier(n, best) >= 0 || !n.canTake(m.shard) {
 			continue
 		}
 		rank := 2*m.shard.inZone(n.zone, m.from) + bit(m.repair && n.receives >= repairsPerNode)

@@ -20,6 +20,8 @@ type Node struct {
 	Condition Condition
 	// Away is set while the node is unreachable. Unless it is Leaving, rebalancing expects it back.
 	Away bool
+	// Room is how many bytes the node can receive before it is low on disk space.
+	Room uint64
 }
 
 // View is the cluster as a plan sees it.
@@ -47,6 +49,8 @@ type View struct {
 	// Weight is each shard's part of the cluster's data and writes, all of which are 1, or
 	// less where there is little of either. Nodes with as many replicas each exchange some by it.
 	Weight map[shardmap.ShardID]float64
+	// Bytes is the size of one replica of each shard, where it is known.
+	Bytes map[shardmap.ShardID]uint64
 }
 
 // Reason says what a step is good for.

@@ -41,6 +41,7 @@ type node struct {
 type shard struct {
 	id      shardmap.ShardID
 	weight  float64
+	bytes   uint64
 	members []member
 	senders []*node
 	later   bool // see View.Later
@@ -79,7 +80,7 @@ func newPlanner(v View) *planner {
 }
 
 func (p *planner) newShard(rec shardmap.Record) *shard {
-	s := &shard{id: rec.Shard, weight: p.Weight[rec.Shard], later: p.Later[rec.Shard], paused: p.Paused[rec.Shard]}
+	s := &shard{id: rec.Shard, weight: p.Weight[rec.Shard], bytes: p.Bytes[rec.Shard], later: p.Later[rec.Shard], paused: p.Paused[rec.Shard]}
 	for _, r := range rec.Replicas {
 		m := member{node: p.node(r.Node), learner: r.Role == shardmap.Learner, lost: p.Lost[r.ID]}
 		s.add(m)
@@ -109,6 +110,10 @@ func (n *node) id() shardmap.NodeID {
 }
 
 func (n *node) count() int { return len(n.shards) }
+
+// canTake reports whether a node lacks a shard and has the disk space for it. A copy that does not fit
+// would make the node reject puts until it is given up.
+func (n *node) canTake(s *shard) bool { return s.bytes <= n.Room && !s.holds(n) }
 
 func (m member) healthy() bool { return !m.learner && !m.lost && !m.Away }
 
@@ -159,6 +164,9 @@ func (s *shard) remove(n *node) {
 func (m move) apply() {
 	s := m.shard
 	s.moves = true
+	if target, _ := s.on(m.to); m.to != nil && (target.node == nil || target.learner) {
+		m.to.Room -= min(m.to.Room, s.bytes)
+	}
 	if m.from != nil {
 		s.remove(m.from)
 	}

@@ -160,7 +160,7 @@ func (p *planner) mayRebalance(m move) bool {
 }
 
 func (p *planner) movable(m move) bool {
-	return !m.shard.holds(m.to) && m.shard.sparesZones(m.from, m.to) && p.sound(m.shard)
+	return m.to.canTake(m.shard) && m.shard.sparesZones(m.from, m.to) && p.sound(m.shard)
 }
 
 // sparesZones reports whether a shard is spread as well over zones after a replica has moved.
