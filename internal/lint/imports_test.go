@@ -18,6 +18,7 @@ var directions = map[string][]string{
 	"raftstore/state": {"shardmap", "internal"},
 	"raftstore":       {"raftstore/ephemeral", "raftstore/lease", "raftstore/locks", "raftstore/replica", "raftstore/changes", "raftstore/state", "shardmap", "api", "api/wire", "internal"},
 	"cluster":         {"shardmap", "api", "api/wire", "internal"},
+	"cluster/backup":  {"client", "shardmap", "api", "internal"},
 	"cluster/events":  {"shardmap", "api"},
 	"cluster/health":  {"shardmap", "api"},
 	"cluster/views":   {"shardmap", "api", "internal"},
@@ -30,7 +31,7 @@ var directions = map[string][]string{
 	"client/kvotel":   {"client"},
 	"client/kvtest":   {"node/keepalive", "raftstore/ephemeral", "raftstore/lease", "raftstore/locks", "client", "node/kvserver", "raftstore/replica", "raftstore/changes", "raftstore/state", "raftstore/kvop", "api", "api/wire", "shardmap", "internal"},
 	"cmd/kvnode":      {"node", "cluster", "shardmap", "api", "api/wire", "internal"},
-	"cmd/kvctl":       {"client", "cluster/events", "cluster/health", "cluster/local", "cluster/verify", "cluster/views", "tests/torture", "shardmap", "api", "api/wire", "internal"},
+	"cmd/kvctl":       {"client", "cluster/backup", "cluster/events", "cluster/health", "cluster/local", "cluster/verify", "cluster/views", "tests/torture", "shardmap", "api", "api/wire", "internal"},
 	"tests":           {"client", "cluster/local", "shardmap", "api", "api/wire", "internal"},
 	"tests/torture":   {"tests", "client", "cluster/local", "shardmap", "api", "api/wire", "internal"},
 	"tests/damage":    {"tests", "node", "raftstore", "client", "shardmap", "internal"},
@@ -66,6 +67,7 @@ var testsMay = map[string][]string{
 	"tests":         {"client/kvtest"},
 
 	"client/examples": {"client/kvtest", "internal"},
+	"cluster/backup":  {"client/kvtest"},
 }
 
 // unwanted lists, by area, packages of others that it must not import itself, and

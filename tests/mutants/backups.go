@@ -26,19 +26,19 @@ var backups = []Mutant{
 	{
 		Name:  "backup-loses-a-range",
 		Bug:   "A backup lists the packs of only the last range of each shard (BK1).",
-		Edits: []Edit{{File: "cmd/kvctl/internal/backup/ranges.go", Old: "append(whole.Packs, part.Packs...)", New: "part.Packs"}},
+		Edits: []Edit{{File: "cluster/backup/ranges.go", Old: "append(whole.Packs, part.Packs...)", New: "part.Packs"}},
 		Suite: []string{"backup-ranges"},
 	},
 	{
 		Name:  "prune-guesses-at-a-lost-index",
 		Bug:   "Prune removes the packs of an index that is only temporarily unreadable (BK2).",
-		Edits: []Edit{{File: "cmd/kvctl/internal/backup/prune.go", Old: "if isDamage(err) {\n\t\t\t\treturn nil", New: "if isDamage(err) {\n\t\t\t\tcontinue"}},
+		Edits: []Edit{{File: "cluster/backup/prune.go", Old: "if isDamage(err) {\n\t\t\t\treturn nil", New: "if isDamage(err) {\n\t\t\t\tcontinue"}},
 		Suite: []string{"backup-ranges"},
 	},
 	{
 		Name:  "prune-trusts-indexes",
 		Bug:   "Prune keeps a large backup that lacks packs instead of an intact one (BK2).",
-		Edits: []Edit{{File: "cmd/kvctl/internal/backup/prune.go", Old: "c.Inspect(ctx, c.indexesExcept(nil))", New: "c.Inspect(ctx, nil)"}},
+		Edits: []Edit{{File: "cluster/backup/prune.go", Old: "c.Inspect(ctx, c.indexesExcept(nil))", New: "c.Inspect(ctx, nil)"}},
 		Suite: []string{"backup-ranges"},
 	},
 	{

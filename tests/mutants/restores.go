@@ -7,7 +7,7 @@ var restores = []Mutant{
 		Name: "restore-replays-old-values",
 		Bug:  "A restore writes every past value of a key, so applications see them and --if-absent keeps the oldest.",
 		Edits: []Edit{{
-			File: "cmd/kvctl/internal/backup/restore.go",
+			File: "cluster/backup/restore.go",
 			Old:  "last.source == source",
 			New:  "last.source >= source",
 		}},
@@ -17,7 +17,7 @@ var restores = []Mutant{
 		Name: "restore-ignores-slots",
 		Bug:  "Restoring the slots of one shard overwrites newer keys of its neighbours.",
 		Edits: []Edit{{
-			File: "cmd/kvctl/internal/backup/restore.go",
+			File: "cluster/backup/restore.go",
 			Old:  " && s.Slots.Contains(shardmap.SlotOf(key))",
 			New:  "",
 		}},
@@ -27,7 +27,7 @@ var restores = []Mutant{
 		Name: "restore-divides-transactions",
 		Bug:  "A point-in-time restore cuts by version alone, so it has the debit without the credit.",
 		Edits: []Edit{{
-			File: "cmd/kvctl/internal/backup/restore.go",
+			File: "cluster/backup/restore.go",
 			Old:  "v > r.limits[slot]",
 			New:  "v > upTo",
 		}},
@@ -37,7 +37,7 @@ var restores = []Mutant{
 		Name: "restore-counts-a-part-twice",
 		Bug:  "A part that two segments contain is counted twice, so an incomplete transaction passes for whole.",
 		Edits: []Edit{{
-			File: "cmd/kvctl/internal/backup/txntable.go",
+			File: "cluster/backup/txntable.go",
 			Old:  "version > seen.at(uint32(slot))",
 			New:  "version > t.backup.at(uint32(slot))",
 		}},
@@ -47,7 +47,7 @@ var restores = []Mutant{
 		Name: "restore-forgets-whole-transactions",
 		Bug:  "A lower limit divides a transaction that the restore no longer remembers.",
 		Edits: []Edit{{
-			File: "cmd/kvctl/internal/backup/wholetxns.go",
+			File: "cluster/backup/wholetxns.go",
 			Old:  "if needed.within(limits) {",
 			New:  "if true {",
 		}},

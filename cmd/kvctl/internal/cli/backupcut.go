@@ -11,7 +11,7 @@ import (
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/api/wire"
-	"github.com/ringfort/ringfort/cmd/kvctl/internal/backup"
+	"github.com/ringfort/ringfort/cluster/backup"
 	"github.com/ringfort/ringfort/internal/kverr"
 )
 

@@ -6,7 +6,7 @@ import (
 	"regexp"
 	"strings"
 
-	"github.com/ringfort/ringfort/cmd/kvctl/internal/backup"
+	"github.com/ringfort/ringfort/cluster/backup"
 )
 
 // inS3 starts the backup locations that are in an S3 bucket.

@@ -3,7 +3,7 @@ package cli
 import (
 	"context"
 
-	"github.com/ringfort/ringfort/cmd/kvctl/internal/backup"
+	"github.com/ringfort/ringfort/cluster/backup"
 	"github.com/ringfort/ringfort/internal/platform"
 )
 

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/ringfort/ringfort/client/kvtest"
-	"github.com/ringfort/ringfort/cmd/kvctl/internal/backup"
+	"github.com/ringfort/ringfort/cluster/backup"
 )
 
 func TestARestoreResumesOnlyTheSamePointInTime(t *testing.T) {

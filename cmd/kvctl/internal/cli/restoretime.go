@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/ringfort/ringfort/cmd/kvctl/internal/backup"
+	"github.com/ringfort/ringfort/cluster/backup"
 )
 
 var (

@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/ringfort/ringfort/cmd/kvctl/internal/backup"
+	"github.com/ringfort/ringfort/cluster/backup"
 )
 
 // Scheduled jobs log their errors, so a secret in the wrong flag must not be repeated.
