@@ -54,7 +54,7 @@ spec:
               topologyKey: kubernetes.io/hostname
       containers:
         - name: kvnode
-          image: ringfort:0.1.0-dev
+          image: ringfort:0.4.0-dev
           args:
             - --name=$(POD_NAME)
             - --data-dir=/data
@@ -128,7 +128,7 @@ spec:
       securityContext: {runAsNonRoot: true, runAsUser: 65532, runAsGroup: 65532, fsGroup: 65532}
       containers:
         - name: kvctl
-          image: ringfort:0.1.0-dev
+          image: ringfort:0.4.0-dev
           command: [/bin/kvctl]
           args: [cluster, init, --wait, --timeout=10m, "--endpoints=ringfort-0.ringfort:7401", --certs=/certs]
           env:

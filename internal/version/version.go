@@ -2,10 +2,14 @@
 package version
 
 import (
+	"cmp"
 	"fmt"
 	"runtime"
 	"runtime/debug"
 )
+
+// Next is the release that this source leads to. A build without a Version reports it with "-dev".
+const Next = "0.4.0"
 
 // Set by the build with -ldflags -X; empty in a plain `go build`.
 var (
@@ -23,15 +27,12 @@ type Info struct {
 	Platform string `json:"platform"`
 }
 
-// Get returns the build's facts; what the build did not stamp comes from the
+// Get returns the build's facts; a commit or date that the build did not stamp comes from the
 // module information that Go embeds, or says "unknown".
 func Get() Info {
-	i := Info{Version: Version, Commit: Commit, Date: Date, Go: runtime.Version(),
+	i := Info{Version: cmp.Or(Version, Next+"-dev"), Commit: Commit, Date: Date, Go: runtime.Version(),
 		Platform: runtime.GOOS + "/" + runtime.GOARCH}
 	if build, ok := debug.ReadBuildInfo(); ok {
-		if i.Version == "" {
-			i.Version = build.Main.Version
-		}
 		for _, s := range build.Settings {
 			switch {
 			case s.Key == "vcs.revision" && i.Commit == "":
@@ -41,7 +42,7 @@ func Get() Info {
 			}
 		}
 	}
-	for _, field := range []*string{&i.Version, &i.Commit, &i.Date} {
+	for _, field := range []*string{&i.Commit, &i.Date} {
 		if *field == "" {
 			*field = "unknown"
 		}

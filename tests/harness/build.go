@@ -64,12 +64,13 @@ func Build(dir string, commands ...string) error {
 
 // Release is a released build.
 type Release struct {
-	Commit string
-	Level  int // the highest cluster level that it supports
+	Version string
+	Commit  string
+	Level   int // the highest cluster level that it supports
 }
 
-// Releases lists all releases, oldest first.
-var Releases = []Release{{"29ead54", 1}, {"5cb3364", 2}, {"c907879", 3}}
+// Releases lists all releases, oldest first, like the table in docs/upgrade.md.
+var Releases = []Release{{"0.1.0", "29ead54", 1}, {"0.2.0", "5cb3364", 2}, {"0.3.0", "c907879", 3}}
 
 // Build builds the release's kvnode from the Git history and returns its path.
 func (r Release) Build(t testing.TB) string {
@@ -78,7 +79,7 @@ func (r Release) Build(t testing.TB) string {
 		git --git-dir "$git" archive "$0" | tar -x && go build -o ../ ./cmd/kvnode`
 	dir := t.TempDir()
 	if out, err := exec.Command("sh", "-c", script, r.Commit, dir).CombinedOutput(); err != nil {
-		t.Fatalf("build release %s (a shallow clone needs git fetch --unshallow): %v\n%s", r.Commit, err, out)
+		t.Fatalf("build release %s (a shallow clone needs git fetch --unshallow): %v\n%s", r.Version, err, out)
 	}
 	return filepath.Join(dir, "kvnode")
 }

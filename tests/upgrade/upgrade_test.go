@@ -39,12 +39,12 @@ type upgrade struct {
 }
 
 func TestEachReleaseIsUpgraded(t *testing.T) {
-	releases := slices.DeleteFunc(slices.Clone(harness.Releases), func(r harness.Release) bool { return *from != "all" && *from != r.Commit })
+	releases := slices.DeleteFunc(slices.Clone(harness.Releases), func(r harness.Release) bool { return *from != "all" && *from != r.Version })
 	if len(releases) == 0 {
 		t.Fatalf("-upgrade.from: %s is not a release; the releases are %v", *from, harness.Releases)
 	}
 	for _, release := range releases {
-		t.Run(release.Commit, func(t *testing.T) {
+		t.Run(release.Version, func(t *testing.T) {
 			older := release.Build(t)
 			if *rounds == 0 {
 				start(t, older, false).run(release.Level, rand.New(rand.NewPCG(*seedWanted, 0)))
