@@ -60,10 +60,19 @@ const (
 	SlowFollower         Code = "slow_follower"
 )
 
+// Codes of warnings about the backup schedule.
+const (
+	BackupOverdue          Code = "backup_overdue"
+	BackupFailing          Code = "backup_failing"
+	BackupLocationUnusable Code = "backup_location_unusable"
+)
+
 // Severity returns the severity of problems with this code.
 func (c Code) Severity() Severity {
 	switch c {
 	case MinorityView, SingleCopy, ZoneQuorum, SettingsDiffer, CertificateExpiring, CertificateNotLoaded, LimitReached, WritesSlowed, SlowFollower:
+		return Warning
+	case BackupOverdue, BackupFailing, BackupLocationUnusable:
 		return Warning
 	}
 	return Error

@@ -47,6 +47,7 @@ func Diagnose(answer *adminv1.ClusterStatusResponse, now time.Time) *Report {
 	})
 	slices.SortFunc(status.Shards, func(x, y Shard) int { return cmp.Compare(x.From, y.From) })
 	slices.SortFunc(status.Leaders, func(x, y Leader) int { return cmp.Compare(x.Shard, y.Shard) })
+	status.Backups = status.backupsOf(answer.GetBackups())
 	status.markLagging()
 	for _, p := range status.findProblems() {
 		if p.Severity = p.Code.Severity(); p.Severity == Warning {

@@ -33,6 +33,8 @@ type Report struct {
 	Restoring string    `json:"restoring,omitempty"` // the backup of which it has a part only
 	Upgrading bool      `json:"-"`                   // some nodes know a higher level than the cluster has
 	Level     uint32    `json:"-"`                   // the cluster version; 0 from older nodes
+
+	Backups *Backups `json:"backups,omitempty"` // nil without a schedule
 }
 
 // Shard returns the shard with the given ID, or nil.

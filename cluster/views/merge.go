@@ -46,6 +46,7 @@ func merge(views []View) *adminv1.ClusterStatusResponse {
 	for _, v := range views[1:] {
 		addNodes(merged, v.Status)
 		addReplicas(merged, v.Status)
+		merged.Backups = MergeBackups(merged, v.Status)
 	}
 	for _, v := range views {
 		addFailedRequests(merged, v)

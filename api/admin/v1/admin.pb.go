@@ -2435,7 +2435,9 @@ type ClusterStatusResponse struct {
 	// What the cluster speaks; 0 of a node that knows the first level only.
 	Level uint32 `protobuf:"varint,6,opt,name=level,proto3" json:"level,omitempty"`
 	// The backup that is being written into it; empty for none.
-	Restoring     string `protobuf:"bytes,7,opt,name=restoring,proto3" json:"restoring,omitempty"`
+	Restoring string `protobuf:"bytes,7,opt,name=restoring,proto3" json:"restoring,omitempty"`
+	// Absent if there has never been a backup schedule.
+	Backups       *BackupStatus `protobuf:"bytes,40,opt,name=backups,proto3" json:"backups,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2517,6 +2519,13 @@ func (x *ClusterStatusResponse) GetRestoring() string {
 		return x.Restoring
 	}
 	return ""
+}
+
+func (x *ClusterStatusResponse) GetBackups() *BackupStatus {
+	if x != nil {
+		return x.Backups
+	}
+	return nil
 }
 
 type NodeSummary struct {
@@ -3606,7 +3615,9 @@ type NodeStatusResponse struct {
 	// The links that are up but not listed, because the request was brief.
 	OmittedLinks uint32 `protobuf:"varint,21,opt,name=omitted_links,json=omittedLinks,proto3" json:"omitted_links,omitempty"`
 	// Absent if flow control affects none of the shards that the node leads.
-	Flow          *FlowStatus `protobuf:"bytes,22,opt,name=flow,proto3" json:"flow,omitempty"`
+	Flow *FlowStatus `protobuf:"bytes,22,opt,name=flow,proto3" json:"flow,omitempty"`
+	// Absent if there has never been a backup schedule.
+	Backups       *BackupStatus `protobuf:"bytes,40,opt,name=backups,proto3" json:"backups,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3791,6 +3802,13 @@ func (x *NodeStatusResponse) GetOmittedLinks() uint32 {
 func (x *NodeStatusResponse) GetFlow() *FlowStatus {
 	if x != nil {
 		return x.Flow
+	}
+	return nil
+}
+
+func (x *NodeStatusResponse) GetBackups() *BackupStatus {
+	if x != nil {
+		return x.Backups
 	}
 	return nil
 }
@@ -5264,7 +5282,7 @@ var File_admin_v1_admin_proto protoreflect.FileDescriptor
 
 const file_admin_v1_admin_proto_rawDesc = "" +
 	"\n" +
-	"\x14admin/v1/admin.proto\x12\badmin.v1\x1a\x12admin/v1/cut.proto\x1a\x14admin/v1/lease.proto\x1a\x17admin/v1/recovery.proto\x1a\x16admin/v1/traffic.proto\x1a\x0ekv/v1/kv.proto\"\x8f\x01\n" +
+	"\x14admin/v1/admin.proto\x12\badmin.v1\x1a\x15admin/v1/backup.proto\x1a\x12admin/v1/cut.proto\x1a\x14admin/v1/lease.proto\x1a\x17admin/v1/recovery.proto\x1a\x16admin/v1/traffic.proto\x1a\x0ekv/v1/kv.proto\"\x8f\x01\n" +
 	"\vAccessTable\x12(\n" +
 	"\x04mode\x18\x01 \x01(\x0e2\x14.admin.v1.AccessModeR\x04mode\x12*\n" +
 	"\x05users\x18\x02 \x03(\v2\x14.admin.v1.AccessUserR\x05users\x12*\n" +
@@ -5411,7 +5429,7 @@ const file_admin_v1_admin_proto_rawDesc = "" +
 	"\x12replication_factor\x18\x03 \x01(\rR\x11replicationFactor\x12%\n" +
 	"\x05nodes\x18\x04 \x03(\v2\x0f.kv.v1.NodeInfoR\x05nodes\x12\x18\n" +
 	"\aresumed\x18\x05 \x01(\bR\aresumed\"\x16\n" +
-	"\x14ClusterStatusRequest\"\x93\x02\n" +
+	"\x14ClusterStatusRequest\"\xc5\x02\n" +
 	"\x15ClusterStatusResponse\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x1b\n" +
@@ -5420,7 +5438,8 @@ const file_admin_v1_admin_proto_rawDesc = "" +
 	"\x05nodes\x18\x04 \x03(\v2\x15.admin.v1.NodeSummaryR\x05nodes\x12.\n" +
 	"\x06shards\x18\x05 \x03(\v2\x16.admin.v1.ShardSummaryR\x06shards\x12\x14\n" +
 	"\x05level\x18\x06 \x01(\rR\x05level\x12\x1c\n" +
-	"\trestoring\x18\a \x01(\tR\trestoring\"\xc5\a\n" +
+	"\trestoring\x18\a \x01(\tR\trestoring\x120\n" +
+	"\abackups\x18( \x01(\v2\x16.admin.v1.BackupStatusR\abackups\"\xc5\a\n" +
 	"\vNodeSummary\x12#\n" +
 	"\x04node\x18\x01 \x01(\v2\x0f.kv.v1.NodeInfoR\x04node\x12\x1c\n" +
 	"\treachable\x18\x02 \x01(\bR\treachable\x12\x14\n" +
@@ -5536,7 +5555,7 @@ const file_admin_v1_admin_proto_rawDesc = "" +
 	"\vfrom_leader\x18\x06 \x01(\bR\n" +
 	"fromLeader\")\n" +
 	"\x11NodeStatusRequest\x12\x14\n" +
-	"\x05brief\x18\x01 \x01(\bR\x05brief\"\xea\a\n" +
+	"\x05brief\x18\x01 \x01(\bR\x05brief\"\x9c\b\n" +
 	"\x12NodeStatusResponse\x12#\n" +
 	"\x04node\x18\x01 \x01(\v2\x0f.kv.v1.NodeInfoR\x04node\x12\x1d\n" +
 	"\n" +
@@ -5563,7 +5582,8 @@ const file_admin_v1_admin_proto_rawDesc = "" +
 	"\rrefused_scans\x18\x13 \x01(\tR\frefusedScans\x12'\n" +
 	"\x0frefused_watches\x18\x14 \x01(\tR\x0erefusedWatches\x12#\n" +
 	"\romitted_links\x18\x15 \x01(\rR\fomittedLinks\x12(\n" +
-	"\x04flow\x18\x16 \x01(\v2\x14.admin.v1.FlowStatusR\x04flow\x1aA\n" +
+	"\x04flow\x18\x16 \x01(\v2\x14.admin.v1.FlowStatusR\x04flow\x120\n" +
+	"\abackups\x18( \x01(\v2\x16.admin.v1.BackupStatusR\abackups\x1aA\n" +
 	"\x13SharedSettingsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"A\n" +
@@ -5849,26 +5869,27 @@ var file_admin_v1_admin_proto_goTypes = []any{
 	(*VerificationPass_Replica)(nil),     // 74: admin.v1.VerificationPass.Replica
 	(*v1.ShardRecord)(nil),               // 75: kv.v1.ShardRecord
 	(*v1.NodeInfo)(nil),                  // 76: kv.v1.NodeInfo
-	(*TrafficRequest)(nil),               // 77: admin.v1.TrafficRequest
-	(*HistoryRequest)(nil),               // 78: admin.v1.HistoryRequest
-	(*SlowRequestsRequest)(nil),          // 79: admin.v1.SlowRequestsRequest
-	(*CacheLeasesRequest)(nil),           // 80: admin.v1.CacheLeasesRequest
-	(*RecreateShardRequest)(nil),         // 81: admin.v1.RecreateShardRequest
-	(*SetReplicationFactorRequest)(nil),  // 82: admin.v1.SetReplicationFactorRequest
-	(*CreateCutRequest)(nil),             // 83: admin.v1.CreateCutRequest
-	(*ReadCutRequest)(nil),               // 84: admin.v1.ReadCutRequest
-	(*EndCutRequest)(nil),                // 85: admin.v1.EndCutRequest
-	(*MarkRestoreRequest)(nil),           // 86: admin.v1.MarkRestoreRequest
-	(*TrafficResponse)(nil),              // 87: admin.v1.TrafficResponse
-	(*HistoryResponse)(nil),              // 88: admin.v1.HistoryResponse
-	(*SlowRequestsResponse)(nil),         // 89: admin.v1.SlowRequestsResponse
-	(*CacheLeasesResponse)(nil),          // 90: admin.v1.CacheLeasesResponse
-	(*RecreateShardResponse)(nil),        // 91: admin.v1.RecreateShardResponse
-	(*SetReplicationFactorResponse)(nil), // 92: admin.v1.SetReplicationFactorResponse
-	(*CreateCutResponse)(nil),            // 93: admin.v1.CreateCutResponse
-	(*ReadCutResponse)(nil),              // 94: admin.v1.ReadCutResponse
-	(*EndCutResponse)(nil),               // 95: admin.v1.EndCutResponse
-	(*MarkRestoreResponse)(nil),          // 96: admin.v1.MarkRestoreResponse
+	(*BackupStatus)(nil),                 // 77: admin.v1.BackupStatus
+	(*TrafficRequest)(nil),               // 78: admin.v1.TrafficRequest
+	(*HistoryRequest)(nil),               // 79: admin.v1.HistoryRequest
+	(*SlowRequestsRequest)(nil),          // 80: admin.v1.SlowRequestsRequest
+	(*CacheLeasesRequest)(nil),           // 81: admin.v1.CacheLeasesRequest
+	(*RecreateShardRequest)(nil),         // 82: admin.v1.RecreateShardRequest
+	(*SetReplicationFactorRequest)(nil),  // 83: admin.v1.SetReplicationFactorRequest
+	(*CreateCutRequest)(nil),             // 84: admin.v1.CreateCutRequest
+	(*ReadCutRequest)(nil),               // 85: admin.v1.ReadCutRequest
+	(*EndCutRequest)(nil),                // 86: admin.v1.EndCutRequest
+	(*MarkRestoreRequest)(nil),           // 87: admin.v1.MarkRestoreRequest
+	(*TrafficResponse)(nil),              // 88: admin.v1.TrafficResponse
+	(*HistoryResponse)(nil),              // 89: admin.v1.HistoryResponse
+	(*SlowRequestsResponse)(nil),         // 90: admin.v1.SlowRequestsResponse
+	(*CacheLeasesResponse)(nil),          // 91: admin.v1.CacheLeasesResponse
+	(*RecreateShardResponse)(nil),        // 92: admin.v1.RecreateShardResponse
+	(*SetReplicationFactorResponse)(nil), // 93: admin.v1.SetReplicationFactorResponse
+	(*CreateCutResponse)(nil),            // 94: admin.v1.CreateCutResponse
+	(*ReadCutResponse)(nil),              // 95: admin.v1.ReadCutResponse
+	(*EndCutResponse)(nil),               // 96: admin.v1.EndCutResponse
+	(*MarkRestoreResponse)(nil),          // 97: admin.v1.MarkRestoreResponse
 }
 var file_admin_v1_admin_proto_depIdxs = []int32{
 	0,  // 0: admin.v1.AccessTable.mode:type_name -> admin.v1.AccessMode
@@ -5895,103 +5916,105 @@ var file_admin_v1_admin_proto_depIdxs = []int32{
 	76, // 21: admin.v1.InitResponse.nodes:type_name -> kv.v1.NodeInfo
 	41, // 22: admin.v1.ClusterStatusResponse.nodes:type_name -> admin.v1.NodeSummary
 	43, // 23: admin.v1.ClusterStatusResponse.shards:type_name -> admin.v1.ShardSummary
-	76, // 24: admin.v1.NodeSummary.node:type_name -> kv.v1.NodeInfo
-	54, // 25: admin.v1.NodeSummary.disk:type_name -> admin.v1.DiskUsage
-	2,  // 26: admin.v1.NodeSummary.unreachable_reason:type_name -> admin.v1.LinkReason
-	42, // 27: admin.v1.NodeSummary.links_down:type_name -> admin.v1.PeerLink
-	53, // 28: admin.v1.NodeSummary.certificate:type_name -> admin.v1.Certificate
-	72, // 29: admin.v1.NodeSummary.shared_settings:type_name -> admin.v1.NodeSummary.SharedSettingsEntry
-	52, // 30: admin.v1.NodeSummary.flow:type_name -> admin.v1.FlowStatus
-	2,  // 31: admin.v1.PeerLink.reason:type_name -> admin.v1.LinkReason
-	75, // 32: admin.v1.ShardSummary.record:type_name -> kv.v1.ShardRecord
-	44, // 33: admin.v1.ShardSummary.replicas:type_name -> admin.v1.ReplicaStatus
-	66, // 34: admin.v1.ShardSummary.divergence:type_name -> admin.v1.Verification
-	45, // 35: admin.v1.ReplicaStatus.locks:type_name -> admin.v1.LockStatus
-	46, // 36: admin.v1.LockStatus.oldest:type_name -> admin.v1.OldestLock
-	49, // 37: admin.v1.ShardLoadsResponse.shards:type_name -> admin.v1.ShardLoad
-	76, // 38: admin.v1.NodeStatusResponse.node:type_name -> kv.v1.NodeInfo
-	44, // 39: admin.v1.NodeStatusResponse.replicas:type_name -> admin.v1.ReplicaStatus
-	55, // 40: admin.v1.NodeStatusResponse.members:type_name -> admin.v1.GossipMember
-	54, // 41: admin.v1.NodeStatusResponse.disk:type_name -> admin.v1.DiskUsage
-	42, // 42: admin.v1.NodeStatusResponse.links:type_name -> admin.v1.PeerLink
-	53, // 43: admin.v1.NodeStatusResponse.certificate:type_name -> admin.v1.Certificate
-	11, // 44: admin.v1.NodeStatusResponse.refusals:type_name -> admin.v1.AccessRefusal
-	66, // 45: admin.v1.NodeStatusResponse.divergences:type_name -> admin.v1.Verification
-	73, // 46: admin.v1.NodeStatusResponse.shared_settings:type_name -> admin.v1.NodeStatusResponse.SharedSettingsEntry
-	52, // 47: admin.v1.NodeStatusResponse.flow:type_name -> admin.v1.FlowStatus
-	3,  // 48: admin.v1.VerifyReplicaResponse.stage:type_name -> admin.v1.VerifyStage
-	74, // 49: admin.v1.VerificationPass.replicas:type_name -> admin.v1.VerificationPass.Replica
-	66, // 50: admin.v1.RecordVerificationRequest.verifications:type_name -> admin.v1.Verification
-	75, // 51: admin.v1.RebuildReplicaResponse.record:type_name -> kv.v1.ShardRecord
-	37, // 52: admin.v1.Admin.Init:input_type -> admin.v1.InitRequest
-	39, // 53: admin.v1.Admin.ClusterStatus:input_type -> admin.v1.ClusterStatusRequest
-	50, // 54: admin.v1.Admin.NodeStatus:input_type -> admin.v1.NodeStatusRequest
-	47, // 55: admin.v1.Admin.ShardLoads:input_type -> admin.v1.ShardLoadsRequest
-	77, // 56: admin.v1.Admin.Traffic:input_type -> admin.v1.TrafficRequest
-	78, // 57: admin.v1.Admin.History:input_type -> admin.v1.HistoryRequest
-	79, // 58: admin.v1.Admin.SlowRequests:input_type -> admin.v1.SlowRequestsRequest
-	80, // 59: admin.v1.Admin.CacheLeases:input_type -> admin.v1.CacheLeasesRequest
-	56, // 60: admin.v1.Admin.Counters:input_type -> admin.v1.CountersRequest
-	58, // 61: admin.v1.Admin.LogLevel:input_type -> admin.v1.LogLevelRequest
-	60, // 62: admin.v1.Admin.TransferLeader:input_type -> admin.v1.TransferLeaderRequest
-	62, // 63: admin.v1.Admin.VerifyReplica:input_type -> admin.v1.VerifyReplicaRequest
-	64, // 64: admin.v1.Admin.ProposeVerify:input_type -> admin.v1.ProposeVerifyRequest
-	68, // 65: admin.v1.Admin.RecordVerification:input_type -> admin.v1.RecordVerificationRequest
-	70, // 66: admin.v1.Admin.RebuildReplica:input_type -> admin.v1.RebuildReplicaRequest
-	31, // 67: admin.v1.Admin.MoveReplica:input_type -> admin.v1.MoveReplicaRequest
-	33, // 68: admin.v1.Admin.SplitShard:input_type -> admin.v1.SplitShardRequest
-	35, // 69: admin.v1.Admin.MergeShard:input_type -> admin.v1.MergeShardRequest
-	29, // 70: admin.v1.Admin.RemoveNode:input_type -> admin.v1.RemoveNodeRequest
-	18, // 71: admin.v1.Admin.FinishUpgrade:input_type -> admin.v1.FinishUpgradeRequest
-	20, // 72: admin.v1.Admin.DrainNode:input_type -> admin.v1.DrainNodeRequest
-	22, // 73: admin.v1.Admin.PlacementPlan:input_type -> admin.v1.PlacementPlanRequest
-	26, // 74: admin.v1.Admin.Events:input_type -> admin.v1.EventsRequest
-	15, // 75: admin.v1.Admin.RecoverShard:input_type -> admin.v1.RecoverShardRequest
-	81, // 76: admin.v1.Admin.RecreateShard:input_type -> admin.v1.RecreateShardRequest
-	82, // 77: admin.v1.Admin.SetReplicationFactor:input_type -> admin.v1.SetReplicationFactorRequest
-	9,  // 78: admin.v1.Admin.GetAccess:input_type -> admin.v1.GetAccessRequest
-	12, // 79: admin.v1.Admin.SetAccess:input_type -> admin.v1.SetAccessRequest
-	83, // 80: admin.v1.Admin.CreateCut:input_type -> admin.v1.CreateCutRequest
-	84, // 81: admin.v1.Admin.ReadCut:input_type -> admin.v1.ReadCutRequest
-	85, // 82: admin.v1.Admin.EndCut:input_type -> admin.v1.EndCutRequest
-	86, // 83: admin.v1.Admin.MarkRestore:input_type -> admin.v1.MarkRestoreRequest
-	38, // 84: admin.v1.Admin.Init:output_type -> admin.v1.InitResponse
-	40, // 85: admin.v1.Admin.ClusterStatus:output_type -> admin.v1.ClusterStatusResponse
-	51, // 86: admin.v1.Admin.NodeStatus:output_type -> admin.v1.NodeStatusResponse
-	48, // 87: admin.v1.Admin.ShardLoads:output_type -> admin.v1.ShardLoadsResponse
-	87, // 88: admin.v1.Admin.Traffic:output_type -> admin.v1.TrafficResponse
-	88, // 89: admin.v1.Admin.History:output_type -> admin.v1.HistoryResponse
-	89, // 90: admin.v1.Admin.SlowRequests:output_type -> admin.v1.SlowRequestsResponse
-	90, // 91: admin.v1.Admin.CacheLeases:output_type -> admin.v1.CacheLeasesResponse
-	57, // 92: admin.v1.Admin.Counters:output_type -> admin.v1.CountersResponse
-	59, // 93: admin.v1.Admin.LogLevel:output_type -> admin.v1.LogLevelResponse
-	61, // 94: admin.v1.Admin.TransferLeader:output_type -> admin.v1.TransferLeaderResponse
-	63, // 95: admin.v1.Admin.VerifyReplica:output_type -> admin.v1.VerifyReplicaResponse
-	65, // 96: admin.v1.Admin.ProposeVerify:output_type -> admin.v1.ProposeVerifyResponse
-	69, // 97: admin.v1.Admin.RecordVerification:output_type -> admin.v1.RecordVerificationResponse
-	71, // 98: admin.v1.Admin.RebuildReplica:output_type -> admin.v1.RebuildReplicaResponse
-	32, // 99: admin.v1.Admin.MoveReplica:output_type -> admin.v1.MoveReplicaResponse
-	34, // 100: admin.v1.Admin.SplitShard:output_type -> admin.v1.SplitShardResponse
-	36, // 101: admin.v1.Admin.MergeShard:output_type -> admin.v1.MergeShardResponse
-	30, // 102: admin.v1.Admin.RemoveNode:output_type -> admin.v1.RemoveNodeResponse
-	19, // 103: admin.v1.Admin.FinishUpgrade:output_type -> admin.v1.FinishUpgradeResponse
-	21, // 104: admin.v1.Admin.DrainNode:output_type -> admin.v1.DrainNodeResponse
-	23, // 105: admin.v1.Admin.PlacementPlan:output_type -> admin.v1.PlacementPlanResponse
-	27, // 106: admin.v1.Admin.Events:output_type -> admin.v1.EventsResponse
-	16, // 107: admin.v1.Admin.RecoverShard:output_type -> admin.v1.RecoverShardResponse
-	91, // 108: admin.v1.Admin.RecreateShard:output_type -> admin.v1.RecreateShardResponse
-	92, // 109: admin.v1.Admin.SetReplicationFactor:output_type -> admin.v1.SetReplicationFactorResponse
-	10, // 110: admin.v1.Admin.GetAccess:output_type -> admin.v1.GetAccessResponse
-	13, // 111: admin.v1.Admin.SetAccess:output_type -> admin.v1.SetAccessResponse
-	93, // 112: admin.v1.Admin.CreateCut:output_type -> admin.v1.CreateCutResponse
-	94, // 113: admin.v1.Admin.ReadCut:output_type -> admin.v1.ReadCutResponse
-	95, // 114: admin.v1.Admin.EndCut:output_type -> admin.v1.EndCutResponse
-	96, // 115: admin.v1.Admin.MarkRestore:output_type -> admin.v1.MarkRestoreResponse
-	84, // [84:116] is the sub-list for method output_type
-	52, // [52:84] is the sub-list for method input_type
-	52, // [52:52] is the sub-list for extension type_name
-	52, // [52:52] is the sub-list for extension extendee
-	0,  // [0:52] is the sub-list for field type_name
+	77, // 24: admin.v1.ClusterStatusResponse.backups:type_name -> admin.v1.BackupStatus
+	76, // 25: admin.v1.NodeSummary.node:type_name -> kv.v1.NodeInfo
+	54, // 26: admin.v1.NodeSummary.disk:type_name -> admin.v1.DiskUsage
+	2,  // 27: admin.v1.NodeSummary.unreachable_reason:type_name -> admin.v1.LinkReason
+	42, // 28: admin.v1.NodeSummary.links_down:type_name -> admin.v1.PeerLink
+	53, // 29: admin.v1.NodeSummary.certificate:type_name -> admin.v1.Certificate
+	72, // 30: admin.v1.NodeSummary.shared_settings:type_name -> admin.v1.NodeSummary.SharedSettingsEntry
+	52, // 31: admin.v1.NodeSummary.flow:type_name -> admin.v1.FlowStatus
+	2,  // 32: admin.v1.PeerLink.reason:type_name -> admin.v1.LinkReason
+	75, // 33: admin.v1.ShardSummary.record:type_name -> kv.v1.ShardRecord
+	44, // 34: admin.v1.ShardSummary.replicas:type_name -> admin.v1.ReplicaStatus
+	66, // 35: admin.v1.ShardSummary.divergence:type_name -> admin.v1.Verification
+	45, // 36: admin.v1.ReplicaStatus.locks:type_name -> admin.v1.LockStatus
+	46, // 37: admin.v1.LockStatus.oldest:type_name -> admin.v1.OldestLock
+	49, // 38: admin.v1.ShardLoadsResponse.shards:type_name -> admin.v1.ShardLoad
+	76, // 39: admin.v1.NodeStatusResponse.node:type_name -> kv.v1.NodeInfo
+	44, // 40: admin.v1.NodeStatusResponse.replicas:type_name -> admin.v1.ReplicaStatus
+	55, // 41: admin.v1.NodeStatusResponse.members:type_name -> admin.v1.GossipMember
+	54, // 42: admin.v1.NodeStatusResponse.disk:type_name -> admin.v1.DiskUsage
+	42, // 43: admin.v1.NodeStatusResponse.links:type_name -> admin.v1.PeerLink
+	53, // 44: admin.v1.NodeStatusResponse.certificate:type_name -> admin.v1.Certificate
+	11, // 45: admin.v1.NodeStatusResponse.refusals:type_name -> admin.v1.AccessRefusal
+	66, // 46: admin.v1.NodeStatusResponse.divergences:type_name -> admin.v1.Verification
+	73, // 47: admin.v1.NodeStatusResponse.shared_settings:type_name -> admin.v1.NodeStatusResponse.SharedSettingsEntry
+	52, // 48: admin.v1.NodeStatusResponse.flow:type_name -> admin.v1.FlowStatus
+	77, // 49: admin.v1.NodeStatusResponse.backups:type_name -> admin.v1.BackupStatus
+	3,  // 50: admin.v1.VerifyReplicaResponse.stage:type_name -> admin.v1.VerifyStage
+	74, // 51: admin.v1.VerificationPass.replicas:type_name -> admin.v1.VerificationPass.Replica
+	66, // 52: admin.v1.RecordVerificationRequest.verifications:type_name -> admin.v1.Verification
+	75, // 53: admin.v1.RebuildReplicaResponse.record:type_name -> kv.v1.ShardRecord
+	37, // 54: admin.v1.Admin.Init:input_type -> admin.v1.InitRequest
+	39, // 55: admin.v1.Admin.ClusterStatus:input_type -> admin.v1.ClusterStatusRequest
+	50, // 56: admin.v1.Admin.NodeStatus:input_type -> admin.v1.NodeStatusRequest
+	47, // 57: admin.v1.Admin.ShardLoads:input_type -> admin.v1.ShardLoadsRequest
+	78, // 58: admin.v1.Admin.Traffic:input_type -> admin.v1.TrafficRequest
+	79, // 59: admin.v1.Admin.History:input_type -> admin.v1.HistoryRequest
+	80, // 60: admin.v1.Admin.SlowRequests:input_type -> admin.v1.SlowRequestsRequest
+	81, // 61: admin.v1.Admin.CacheLeases:input_type -> admin.v1.CacheLeasesRequest
+	56, // 62: admin.v1.Admin.Counters:input_type -> admin.v1.CountersRequest
+	58, // 63: admin.v1.Admin.LogLevel:input_type -> admin.v1.LogLevelRequest
+	60, // 64: admin.v1.Admin.TransferLeader:input_type -> admin.v1.TransferLeaderRequest
+	62, // 65: admin.v1.Admin.VerifyReplica:input_type -> admin.v1.VerifyReplicaRequest
+	64, // 66: admin.v1.Admin.ProposeVerify:input_type -> admin.v1.ProposeVerifyRequest
+	68, // 67: admin.v1.Admin.RecordVerification:input_type -> admin.v1.RecordVerificationRequest
+	70, // 68: admin.v1.Admin.RebuildReplica:input_type -> admin.v1.RebuildReplicaRequest
+	31, // 69: admin.v1.Admin.MoveReplica:input_type -> admin.v1.MoveReplicaRequest
+	33, // 70: admin.v1.Admin.SplitShard:input_type -> admin.v1.SplitShardRequest
+	35, // 71: admin.v1.Admin.MergeShard:input_type -> admin.v1.MergeShardRequest
+	29, // 72: admin.v1.Admin.RemoveNode:input_type -> admin.v1.RemoveNodeRequest
+	18, // 73: admin.v1.Admin.FinishUpgrade:input_type -> admin.v1.FinishUpgradeRequest
+	20, // 74: admin.v1.Admin.DrainNode:input_type -> admin.v1.DrainNodeRequest
+	22, // 75: admin.v1.Admin.PlacementPlan:input_type -> admin.v1.PlacementPlanRequest
+	26, // 76: admin.v1.Admin.Events:input_type -> admin.v1.EventsRequest
+	15, // 77: admin.v1.Admin.RecoverShard:input_type -> admin.v1.RecoverShardRequest
+	82, // 78: admin.v1.Admin.RecreateShard:input_type -> admin.v1.RecreateShardRequest
+	83, // 79: admin.v1.Admin.SetReplicationFactor:input_type -> admin.v1.SetReplicationFactorRequest
+	9,  // 80: admin.v1.Admin.GetAccess:input_type -> admin.v1.GetAccessRequest
+	12, // 81: admin.v1.Admin.SetAccess:input_type -> admin.v1.SetAccessRequest
+	84, // 82: admin.v1.Admin.CreateCut:input_type -> admin.v1.CreateCutRequest
+	85, // 83: admin.v1.Admin.ReadCut:input_type -> admin.v1.ReadCutRequest
+	86, // 84: admin.v1.Admin.EndCut:input_type -> admin.v1.EndCutRequest
+	87, // 85: admin.v1.Admin.MarkRestore:input_type -> admin.v1.MarkRestoreRequest
+	38, // 86: admin.v1.Admin.Init:output_type -> admin.v1.InitResponse
+	40, // 87: admin.v1.Admin.ClusterStatus:output_type -> admin.v1.ClusterStatusResponse
+	51, // 88: admin.v1.Admin.NodeStatus:output_type -> admin.v1.NodeStatusResponse
+	48, // 89: admin.v1.Admin.ShardLoads:output_type -> admin.v1.ShardLoadsResponse
+	88, // 90: admin.v1.Admin.Traffic:output_type -> admin.v1.TrafficResponse
+	89, // 91: admin.v1.Admin.History:output_type -> admin.v1.HistoryResponse
+	90, // 92: admin.v1.Admin.SlowRequests:output_type -> admin.v1.SlowRequestsResponse
+	91, // 93: admin.v1.Admin.CacheLeases:output_type -> admin.v1.CacheLeasesResponse
+	57, // 94: admin.v1.Admin.Counters:output_type -> admin.v1.CountersResponse
+	59, // 95: admin.v1.Admin.LogLevel:output_type -> admin.v1.LogLevelResponse
+	61, // 96: admin.v1.Admin.TransferLeader:output_type -> admin.v1.TransferLeaderResponse
+	63, // 97: admin.v1.Admin.VerifyReplica:output_type -> admin.v1.VerifyReplicaResponse
+	65, // 98: admin.v1.Admin.ProposeVerify:output_type -> admin.v1.ProposeVerifyResponse
+	69, // 99: admin.v1.Admin.RecordVerification:output_type -> admin.v1.RecordVerificationResponse
+	71, // 100: admin.v1.Admin.RebuildReplica:output_type -> admin.v1.RebuildReplicaResponse
+	32, // 101: admin.v1.Admin.MoveReplica:output_type -> admin.v1.MoveReplicaResponse
+	34, // 102: admin.v1.Admin.SplitShard:output_type -> admin.v1.SplitShardResponse
+	36, // 103: admin.v1.Admin.MergeShard:output_type -> admin.v1.MergeShardResponse
+	30, // 104: admin.v1.Admin.RemoveNode:output_type -> admin.v1.RemoveNodeResponse
+	19, // 105: admin.v1.Admin.FinishUpgrade:output_type -> admin.v1.FinishUpgradeResponse
+	21, // 106: admin.v1.Admin.DrainNode:output_type -> admin.v1.DrainNodeResponse
+	23, // 107: admin.v1.Admin.PlacementPlan:output_type -> admin.v1.PlacementPlanResponse
+	27, // 108: admin.v1.Admin.Events:output_type -> admin.v1.EventsResponse
+	16, // 109: admin.v1.Admin.RecoverShard:output_type -> admin.v1.RecoverShardResponse
+	92, // 110: admin.v1.Admin.RecreateShard:output_type -> admin.v1.RecreateShardResponse
+	93, // 111: admin.v1.Admin.SetReplicationFactor:output_type -> admin.v1.SetReplicationFactorResponse
+	10, // 112: admin.v1.Admin.GetAccess:output_type -> admin.v1.GetAccessResponse
+	13, // 113: admin.v1.Admin.SetAccess:output_type -> admin.v1.SetAccessResponse
+	94, // 114: admin.v1.Admin.CreateCut:output_type -> admin.v1.CreateCutResponse
+	95, // 115: admin.v1.Admin.ReadCut:output_type -> admin.v1.ReadCutResponse
+	96, // 116: admin.v1.Admin.EndCut:output_type -> admin.v1.EndCutResponse
+	97, // 117: admin.v1.Admin.MarkRestore:output_type -> admin.v1.MarkRestoreResponse
+	86, // [86:118] is the sub-list for method output_type
+	54, // [54:86] is the sub-list for method input_type
+	54, // [54:54] is the sub-list for extension type_name
+	54, // [54:54] is the sub-list for extension extendee
+	0,  // [0:54] is the sub-list for field type_name
 }
 
 func init() { file_admin_v1_admin_proto_init() }
@@ -5999,6 +6022,7 @@ func file_admin_v1_admin_proto_init() {
 	if File_admin_v1_admin_proto != nil {
 		return
 	}
+	file_admin_v1_backup_proto_init()
 	file_admin_v1_cut_proto_init()
 	file_admin_v1_lease_proto_init()
 	file_admin_v1_recovery_proto_init()

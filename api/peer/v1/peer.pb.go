@@ -1304,9 +1304,11 @@ type InventoryResponse struct {
 	// The node requires a certificate or token of every caller.
 	Authenticates bool `protobuf:"varint,4,opt,name=authenticates,proto3" json:"authenticates,omitempty"`
 	// As in Hello.
-	NewestLevel   uint32           `protobuf:"varint,5,opt,name=newest_level,json=newestLevel,proto3" json:"newest_level,omitempty"`
-	WallUs        uint64           `protobuf:"varint,6,opt,name=wall_us,json=wallUs,proto3" json:"wall_us,omitempty"`
-	Replicas      []*StoredReplica `protobuf:"bytes,7,rep,name=replicas,proto3" json:"replicas,omitempty"`
+	NewestLevel uint32           `protobuf:"varint,5,opt,name=newest_level,json=newestLevel,proto3" json:"newest_level,omitempty"`
+	WallUs      uint64           `protobuf:"varint,6,opt,name=wall_us,json=wallUs,proto3" json:"wall_us,omitempty"`
+	Replicas    []*StoredReplica `protobuf:"bytes,7,rep,name=replicas,proto3" json:"replicas,omitempty"`
+	// Absent if the node has no copy.
+	BackupJob     *BackupJob `protobuf:"bytes,40,opt,name=backup_job,json=backupJob,proto3" json:"backup_job,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1386,6 +1388,13 @@ func (x *InventoryResponse) GetWallUs() uint64 {
 func (x *InventoryResponse) GetReplicas() []*StoredReplica {
 	if x != nil {
 		return x.Replicas
+	}
+	return nil
+}
+
+func (x *InventoryResponse) GetBackupJob() *BackupJob {
+	if x != nil {
+		return x.BackupJob
 	}
 	return nil
 }
@@ -5827,7 +5836,7 @@ var File_peer_v1_peer_proto protoreflect.FileDescriptor
 
 const file_peer_v1_peer_proto_rawDesc = "" +
 	"\n" +
-	"\x12peer/v1/peer.proto\x12\apeer.v1\x1a\x14admin/v1/admin.proto\x1a\x0ekv/v1/kv.proto\"d\n" +
+	"\x12peer/v1/peer.proto\x12\apeer.v1\x1a\x14admin/v1/admin.proto\x1a\x0ekv/v1/kv.proto\x1a\x14peer/v1/backup.proto\"d\n" +
 	"\x11ApplyStepsRequest\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x120\n" +
@@ -5907,7 +5916,7 @@ const file_peer_v1_peer_proto_rawDesc = "" +
 	"has_leader\x18\b \x01(\bR\thasLeader\"1\n" +
 	"\x10InventoryRequest\x12\x1d\n" +
 	"\n" +
-	"cluster_id\x18\x01 \x01(\tR\tclusterId\"\xa3\x02\n" +
+	"cluster_id\x18\x01 \x01(\tR\tclusterId\"\xd6\x02\n" +
 	"\x11InventoryResponse\x12#\n" +
 	"\x04node\x18\x01 \x01(\v2\x0f.kv.v1.NodeInfoR\x04node\x12!\n" +
 	"\x03map\x18\x02 \x01(\v2\x0f.kv.v1.ShardMapR\x03map\x120\n" +
@@ -5915,7 +5924,9 @@ const file_peer_v1_peer_proto_rawDesc = "" +
 	"\rauthenticates\x18\x04 \x01(\bR\rauthenticates\x12!\n" +
 	"\fnewest_level\x18\x05 \x01(\rR\vnewestLevel\x12\x17\n" +
 	"\awall_us\x18\x06 \x01(\x04R\x06wallUs\x122\n" +
-	"\breplicas\x18\a \x03(\v2\x16.peer.v1.StoredReplicaR\breplicas\"\x88\x02\n" +
+	"\breplicas\x18\a \x03(\v2\x16.peer.v1.StoredReplicaR\breplicas\x121\n" +
+	"\n" +
+	"backup_job\x18( \x01(\v2\x12.peer.v1.BackupJobR\tbackupJob\"\x88\x02\n" +
 	"\rStoredReplica\x12\x18\n" +
 	"\areplica\x18\x01 \x01(\x04R\areplica\x12*\n" +
 	"\x06record\x18\x02 \x01(\v2\x12.kv.v1.ShardRecordR\x06record\x12\x18\n" +
@@ -6437,9 +6448,10 @@ var file_peer_v1_peer_proto_goTypes = []any{
 	(*v11.AccessTable)(nil),             // 93: admin.v1.AccessTable
 	(*v1.NodeInfo)(nil),                 // 94: kv.v1.NodeInfo
 	(*v1.ShardMap)(nil),                 // 95: kv.v1.ShardMap
-	(*v1.Replica)(nil),                  // 96: kv.v1.Replica
-	(*v1.Operation)(nil),                // 97: kv.v1.Operation
-	(*v1.Answer)(nil),                   // 98: kv.v1.Answer
+	(*BackupJob)(nil),                   // 96: peer.v1.BackupJob
+	(*v1.Replica)(nil),                  // 97: kv.v1.Replica
+	(*v1.Operation)(nil),                // 98: kv.v1.Operation
+	(*v1.Answer)(nil),                   // 99: kv.v1.Answer
 }
 var file_peer_v1_peer_proto_depIdxs = []int32{
 	5,   // 0: peer.v1.ApplyStepsRequest.requests:type_name -> peer.v1.StepRequest
@@ -6458,130 +6470,131 @@ var file_peer_v1_peer_proto_depIdxs = []int32{
 	95,  // 13: peer.v1.InventoryResponse.map:type_name -> kv.v1.ShardMap
 	86,  // 14: peer.v1.InventoryResponse.access:type_name -> peer.v1.VersionedAccess
 	22,  // 15: peer.v1.InventoryResponse.replicas:type_name -> peer.v1.StoredReplica
-	91,  // 16: peer.v1.StoredReplica.record:type_name -> kv.v1.ShardRecord
-	91,  // 17: peer.v1.StoredReplica.child:type_name -> kv.v1.ShardRecord
-	16,  // 18: peer.v1.StoredReplica.frozen:type_name -> peer.v1.MergeShardRequest
-	95,  // 19: peer.v1.OfferMapRequest.map:type_name -> kv.v1.ShardMap
-	91,  // 20: peer.v1.PrepareSplitResponse.record:type_name -> kv.v1.ShardRecord
-	91,  // 21: peer.v1.SplitShardRequest.record:type_name -> kv.v1.ShardRecord
-	91,  // 22: peer.v1.SplitShardRequest.child:type_name -> kv.v1.ShardRecord
-	91,  // 23: peer.v1.SplitShardResponse.record:type_name -> kv.v1.ShardRecord
-	91,  // 24: peer.v1.SplitShardResponse.child:type_name -> kv.v1.ShardRecord
-	96,  // 25: peer.v1.ChangeMembersRequest.learn:type_name -> kv.v1.Replica
-	91,  // 26: peer.v1.ChangeMembersResponse.record:type_name -> kv.v1.ShardRecord
-	91,  // 27: peer.v1.PlaceReplicaRequest.record:type_name -> kv.v1.ShardRecord
-	37,  // 28: peer.v1.Envelope.hello:type_name -> peer.v1.Hello
-	43,  // 29: peer.v1.Envelope.messages:type_name -> peer.v1.Message
-	1,   // 30: peer.v1.Hello.lane:type_name -> peer.v1.Lane
-	39,  // 31: peer.v1.Hello.generations:type_name -> peer.v1.Generations
-	38,  // 32: peer.v1.Generations.own:type_name -> peer.v1.Generation
-	38,  // 33: peer.v1.Generations.seen:type_name -> peer.v1.Generation
-	38,  // 34: peer.v1.GenerationFile.runs:type_name -> peer.v1.Generation
-	89,  // 35: peer.v1.GenerationFile.peers:type_name -> peer.v1.GenerationFile.PeersEntry
-	39,  // 36: peer.v1.ExchangeGenerationsRequest.generations:type_name -> peer.v1.Generations
-	39,  // 37: peer.v1.ExchangeGenerationsResponse.generations:type_name -> peer.v1.Generations
-	2,   // 38: peer.v1.Message.refusal:type_name -> peer.v1.Refusal
-	47,  // 39: peer.v1.Message.append:type_name -> peer.v1.AppendEntries
-	50,  // 40: peer.v1.Message.append_result:type_name -> peer.v1.AppendEntriesResult
-	51,  // 41: peer.v1.Message.vote:type_name -> peer.v1.Vote
-	52,  // 42: peer.v1.Message.vote_result:type_name -> peer.v1.VoteResult
-	51,  // 43: peer.v1.Message.pre_vote:type_name -> peer.v1.Vote
-	52,  // 44: peer.v1.Message.pre_vote_result:type_name -> peer.v1.VoteResult
-	53,  // 45: peer.v1.Message.timeout_now:type_name -> peer.v1.TimeoutNow
-	54,  // 46: peer.v1.Message.timeout_now_result:type_name -> peer.v1.TimeoutNowResult
-	55,  // 47: peer.v1.Message.confirm:type_name -> peer.v1.Confirm
-	57,  // 48: peer.v1.Message.confirm_result:type_name -> peer.v1.ConfirmResult
-	58,  // 49: peer.v1.Message.read_index:type_name -> peer.v1.ReadIndex
-	59,  // 50: peer.v1.Message.read_index_result:type_name -> peer.v1.ReadIndexResult
-	44,  // 51: peer.v1.Message.disk_query:type_name -> peer.v1.DiskQuery
-	45,  // 52: peer.v1.Message.disk_report:type_name -> peer.v1.DiskReport
-	60,  // 53: peer.v1.Message.poll:type_name -> peer.v1.Poll
-	61,  // 54: peer.v1.Message.poll_result:type_name -> peer.v1.PollResult
-	46,  // 55: peer.v1.AppendEntries.entries:type_name -> peer.v1.Entry
-	48,  // 56: peer.v1.AppendEntries.probe:type_name -> peer.v1.Probe
-	49,  // 57: peer.v1.Probe.entries:type_name -> peer.v1.EntryChecksum
-	56,  // 58: peer.v1.Confirm.questions:type_name -> peer.v1.TermQuestion
-	63,  // 59: peer.v1.SnapshotChunk.offer:type_name -> peer.v1.SnapshotOffer
-	64,  // 60: peer.v1.SnapshotChunk.file_end:type_name -> peer.v1.SnapshotFileEnd
-	65,  // 61: peer.v1.SnapshotChunk.end:type_name -> peer.v1.SnapshotEnd
-	37,  // 62: peer.v1.SnapshotOffer.hello:type_name -> peer.v1.Hello
-	2,   // 63: peer.v1.SnapshotAnswer.refusal:type_name -> peer.v1.Refusal
-	67,  // 64: peer.v1.SnapshotAnswer.result:type_name -> peer.v1.InstallSnapshotResult
-	97,  // 65: peer.v1.ForwardRequest.operation:type_name -> kv.v1.Operation
-	98,  // 66: peer.v1.ForwardResponse.answer:type_name -> kv.v1.Answer
-	97,  // 67: peer.v1.ForwardBatchRequest.operations:type_name -> kv.v1.Operation
-	98,  // 68: peer.v1.ForwardBatchResponse.answers:type_name -> kv.v1.Answer
-	92,  // 69: peer.v1.ForwardBatchResponse.leader:type_name -> kv.v1.LeaderHint
-	74,  // 70: peer.v1.LeadershipsResponse.leaderships:type_name -> peer.v1.Leadership
-	91,  // 71: peer.v1.Plan.system:type_name -> kv.v1.ShardRecord
-	94,  // 72: peer.v1.Plan.nodes:type_name -> kv.v1.NodeInfo
-	75,  // 73: peer.v1.AcceptPlanRequest.plan:type_name -> peer.v1.Plan
-	75,  // 74: peer.v1.AcceptPlanResponse.held:type_name -> peer.v1.Plan
-	75,  // 75: peer.v1.StoredPlanResponse.plan:type_name -> peer.v1.Plan
-	94,  // 76: peer.v1.JoinRequest.node:type_name -> kv.v1.NodeInfo
-	95,  // 77: peer.v1.JoinResponse.map:type_name -> kv.v1.ShardMap
-	95,  // 78: peer.v1.FetchMapResponse.map:type_name -> kv.v1.ShardMap
-	86,  // 79: peer.v1.FetchMapResponse.access:type_name -> peer.v1.VersionedAccess
-	93,  // 80: peer.v1.VersionedAccess.table:type_name -> admin.v1.AccessTable
-	86,  // 81: peer.v1.OfferAccessRequest.access:type_name -> peer.v1.VersionedAccess
-	38,  // 82: peer.v1.GenerationFile.PeersEntry.value:type_name -> peer.v1.Generation
-	36,  // 83: peer.v1.Peer.Exchange:input_type -> peer.v1.Envelope
-	62,  // 84: peer.v1.Peer.SendSnapshot:input_type -> peer.v1.SnapshotChunk
-	68,  // 85: peer.v1.Peer.Forward:input_type -> peer.v1.ForwardRequest
-	70,  // 86: peer.v1.Peer.ForwardBatch:input_type -> peer.v1.ForwardBatchRequest
-	3,   // 87: peer.v1.Peer.ApplySteps:input_type -> peer.v1.ApplyStepsRequest
-	72,  // 88: peer.v1.Peer.Leaderships:input_type -> peer.v1.LeadershipsRequest
-	76,  // 89: peer.v1.Peer.AcceptPlan:input_type -> peer.v1.AcceptPlanRequest
-	78,  // 90: peer.v1.Peer.StoredPlan:input_type -> peer.v1.StoredPlanRequest
-	80,  // 91: peer.v1.Peer.StartPlan:input_type -> peer.v1.StartPlanRequest
-	82,  // 92: peer.v1.Peer.Join:input_type -> peer.v1.JoinRequest
-	84,  // 93: peer.v1.Peer.FetchMap:input_type -> peer.v1.FetchMapRequest
-	87,  // 94: peer.v1.Peer.OfferAccess:input_type -> peer.v1.OfferAccessRequest
-	41,  // 95: peer.v1.Peer.ExchangeGenerations:input_type -> peer.v1.ExchangeGenerationsRequest
-	31,  // 96: peer.v1.Peer.ChangeMembers:input_type -> peer.v1.ChangeMembersRequest
-	34,  // 97: peer.v1.Peer.PlaceReplica:input_type -> peer.v1.PlaceReplicaRequest
-	18,  // 98: peer.v1.Peer.RecoverReplica:input_type -> peer.v1.RecoverReplicaRequest
-	20,  // 99: peer.v1.Peer.Inventory:input_type -> peer.v1.InventoryRequest
-	23,  // 100: peer.v1.Peer.OfferMap:input_type -> peer.v1.OfferMapRequest
-	25,  // 101: peer.v1.Peer.SeedReplica:input_type -> peer.v1.SeedReplicaRequest
-	27,  // 102: peer.v1.Peer.PrepareSplit:input_type -> peer.v1.PrepareSplitRequest
-	29,  // 103: peer.v1.Peer.SplitShard:input_type -> peer.v1.SplitShardRequest
-	16,  // 104: peer.v1.Peer.MergeShard:input_type -> peer.v1.MergeShardRequest
-	7,   // 105: peer.v1.Peer.PauseCommits:input_type -> peer.v1.PauseCommitsRequest
-	9,   // 106: peer.v1.Peer.HoldCut:input_type -> peer.v1.HoldCutRequest
-	12,  // 107: peer.v1.Peer.ConfirmCut:input_type -> peer.v1.ConfirmCutRequest
-	14,  // 108: peer.v1.Peer.EndCut:input_type -> peer.v1.EndCutRequest
-	36,  // 109: peer.v1.Peer.Exchange:output_type -> peer.v1.Envelope
-	66,  // 110: peer.v1.Peer.SendSnapshot:output_type -> peer.v1.SnapshotAnswer
-	69,  // 111: peer.v1.Peer.Forward:output_type -> peer.v1.ForwardResponse
-	71,  // 112: peer.v1.Peer.ForwardBatch:output_type -> peer.v1.ForwardBatchResponse
-	4,   // 113: peer.v1.Peer.ApplySteps:output_type -> peer.v1.ApplyStepsResponse
-	73,  // 114: peer.v1.Peer.Leaderships:output_type -> peer.v1.LeadershipsResponse
-	77,  // 115: peer.v1.Peer.AcceptPlan:output_type -> peer.v1.AcceptPlanResponse
-	79,  // 116: peer.v1.Peer.StoredPlan:output_type -> peer.v1.StoredPlanResponse
-	81,  // 117: peer.v1.Peer.StartPlan:output_type -> peer.v1.StartPlanResponse
-	83,  // 118: peer.v1.Peer.Join:output_type -> peer.v1.JoinResponse
-	85,  // 119: peer.v1.Peer.FetchMap:output_type -> peer.v1.FetchMapResponse
-	88,  // 120: peer.v1.Peer.OfferAccess:output_type -> peer.v1.OfferAccessResponse
-	42,  // 121: peer.v1.Peer.ExchangeGenerations:output_type -> peer.v1.ExchangeGenerationsResponse
-	33,  // 122: peer.v1.Peer.ChangeMembers:output_type -> peer.v1.ChangeMembersResponse
-	35,  // 123: peer.v1.Peer.PlaceReplica:output_type -> peer.v1.PlaceReplicaResponse
-	19,  // 124: peer.v1.Peer.RecoverReplica:output_type -> peer.v1.RecoverReplicaResponse
-	21,  // 125: peer.v1.Peer.Inventory:output_type -> peer.v1.InventoryResponse
-	24,  // 126: peer.v1.Peer.OfferMap:output_type -> peer.v1.OfferMapResponse
-	26,  // 127: peer.v1.Peer.SeedReplica:output_type -> peer.v1.SeedReplicaResponse
-	28,  // 128: peer.v1.Peer.PrepareSplit:output_type -> peer.v1.PrepareSplitResponse
-	30,  // 129: peer.v1.Peer.SplitShard:output_type -> peer.v1.SplitShardResponse
-	17,  // 130: peer.v1.Peer.MergeShard:output_type -> peer.v1.MergeShardResponse
-	8,   // 131: peer.v1.Peer.PauseCommits:output_type -> peer.v1.PauseCommitsResponse
-	10,  // 132: peer.v1.Peer.HoldCut:output_type -> peer.v1.HoldCutResponse
-	13,  // 133: peer.v1.Peer.ConfirmCut:output_type -> peer.v1.ConfirmCutResponse
-	15,  // 134: peer.v1.Peer.EndCut:output_type -> peer.v1.EndCutResponse
-	109, // [109:135] is the sub-list for method output_type
-	83,  // [83:109] is the sub-list for method input_type
-	83,  // [83:83] is the sub-list for extension type_name
-	83,  // [83:83] is the sub-list for extension extendee
-	0,   // [0:83] is the sub-list for field type_name
+	96,  // 16: peer.v1.InventoryResponse.backup_job:type_name -> peer.v1.BackupJob
+	91,  // 17: peer.v1.StoredReplica.record:type_name -> kv.v1.ShardRecord
+	91,  // 18: peer.v1.StoredReplica.child:type_name -> kv.v1.ShardRecord
+	16,  // 19: peer.v1.StoredReplica.frozen:type_name -> peer.v1.MergeShardRequest
+	95,  // 20: peer.v1.OfferMapRequest.map:type_name -> kv.v1.ShardMap
+	91,  // 21: peer.v1.PrepareSplitResponse.record:type_name -> kv.v1.ShardRecord
+	91,  // 22: peer.v1.SplitShardRequest.record:type_name -> kv.v1.ShardRecord
+	91,  // 23: peer.v1.SplitShardRequest.child:type_name -> kv.v1.ShardRecord
+	91,  // 24: peer.v1.SplitShardResponse.record:type_name -> kv.v1.ShardRecord
+	91,  // 25: peer.v1.SplitShardResponse.child:type_name -> kv.v1.ShardRecord
+	97,  // 26: peer.v1.ChangeMembersRequest.learn:type_name -> kv.v1.Replica
+	91,  // 27: peer.v1.ChangeMembersResponse.record:type_name -> kv.v1.ShardRecord
+	91,  // 28: peer.v1.PlaceReplicaRequest.record:type_name -> kv.v1.ShardRecord
+	37,  // 29: peer.v1.Envelope.hello:type_name -> peer.v1.Hello
+	43,  // 30: peer.v1.Envelope.messages:type_name -> peer.v1.Message
+	1,   // 31: peer.v1.Hello.lane:type_name -> peer.v1.Lane
+	39,  // 32: peer.v1.Hello.generations:type_name -> peer.v1.Generations
+	38,  // 33: peer.v1.Generations.own:type_name -> peer.v1.Generation
+	38,  // 34: peer.v1.Generations.seen:type_name -> peer.v1.Generation
+	38,  // 35: peer.v1.GenerationFile.runs:type_name -> peer.v1.Generation
+	89,  // 36: peer.v1.GenerationFile.peers:type_name -> peer.v1.GenerationFile.PeersEntry
+	39,  // 37: peer.v1.ExchangeGenerationsRequest.generations:type_name -> peer.v1.Generations
+	39,  // 38: peer.v1.ExchangeGenerationsResponse.generations:type_name -> peer.v1.Generations
+	2,   // 39: peer.v1.Message.refusal:type_name -> peer.v1.Refusal
+	47,  // 40: peer.v1.Message.append:type_name -> peer.v1.AppendEntries
+	50,  // 41: peer.v1.Message.append_result:type_name -> peer.v1.AppendEntriesResult
+	51,  // 42: peer.v1.Message.vote:type_name -> peer.v1.Vote
+	52,  // 43: peer.v1.Message.vote_result:type_name -> peer.v1.VoteResult
+	51,  // 44: peer.v1.Message.pre_vote:type_name -> peer.v1.Vote
+	52,  // 45: peer.v1.Message.pre_vote_result:type_name -> peer.v1.VoteResult
+	53,  // 46: peer.v1.Message.timeout_now:type_name -> peer.v1.TimeoutNow
+	54,  // 47: peer.v1.Message.timeout_now_result:type_name -> peer.v1.TimeoutNowResult
+	55,  // 48: peer.v1.Message.confirm:type_name -> peer.v1.Confirm
+	57,  // 49: peer.v1.Message.confirm_result:type_name -> peer.v1.ConfirmResult
+	58,  // 50: peer.v1.Message.read_index:type_name -> peer.v1.ReadIndex
+	59,  // 51: peer.v1.Message.read_index_result:type_name -> peer.v1.ReadIndexResult
+	44,  // 52: peer.v1.Message.disk_query:type_name -> peer.v1.DiskQuery
+	45,  // 53: peer.v1.Message.disk_report:type_name -> peer.v1.DiskReport
+	60,  // 54: peer.v1.Message.poll:type_name -> peer.v1.Poll
+	61,  // 55: peer.v1.Message.poll_result:type_name -> peer.v1.PollResult
+	46,  // 56: peer.v1.AppendEntries.entries:type_name -> peer.v1.Entry
+	48,  // 57: peer.v1.AppendEntries.probe:type_name -> peer.v1.Probe
+	49,  // 58: peer.v1.Probe.entries:type_name -> peer.v1.EntryChecksum
+	56,  // 59: peer.v1.Confirm.questions:type_name -> peer.v1.TermQuestion
+	63,  // 60: peer.v1.SnapshotChunk.offer:type_name -> peer.v1.SnapshotOffer
+	64,  // 61: peer.v1.SnapshotChunk.file_end:type_name -> peer.v1.SnapshotFileEnd
+	65,  // 62: peer.v1.SnapshotChunk.end:type_name -> peer.v1.SnapshotEnd
+	37,  // 63: peer.v1.SnapshotOffer.hello:type_name -> peer.v1.Hello
+	2,   // 64: peer.v1.SnapshotAnswer.refusal:type_name -> peer.v1.Refusal
+	67,  // 65: peer.v1.SnapshotAnswer.result:type_name -> peer.v1.InstallSnapshotResult
+	98,  // 66: peer.v1.ForwardRequest.operation:type_name -> kv.v1.Operation
+	99,  // 67: peer.v1.ForwardResponse.answer:type_name -> kv.v1.Answer
+	98,  // 68: peer.v1.ForwardBatchRequest.operations:type_name -> kv.v1.Operation
+	99,  // 69: peer.v1.ForwardBatchResponse.answers:type_name -> kv.v1.Answer
+	92,  // 70: peer.v1.ForwardBatchResponse.leader:type_name -> kv.v1.LeaderHint
+	74,  // 71: peer.v1.LeadershipsResponse.leaderships:type_name -> peer.v1.Leadership
+	91,  // 72: peer.v1.Plan.system:type_name -> kv.v1.ShardRecord
+	94,  // 73: peer.v1.Plan.nodes:type_name -> kv.v1.NodeInfo
+	75,  // 74: peer.v1.AcceptPlanRequest.plan:type_name -> peer.v1.Plan
+	75,  // 75: peer.v1.AcceptPlanResponse.held:type_name -> peer.v1.Plan
+	75,  // 76: peer.v1.StoredPlanResponse.plan:type_name -> peer.v1.Plan
+	94,  // 77: peer.v1.JoinRequest.node:type_name -> kv.v1.NodeInfo
+	95,  // 78: peer.v1.JoinResponse.map:type_name -> kv.v1.ShardMap
+	95,  // 79: peer.v1.FetchMapResponse.map:type_name -> kv.v1.ShardMap
+	86,  // 80: peer.v1.FetchMapResponse.access:type_name -> peer.v1.VersionedAccess
+	93,  // 81: peer.v1.VersionedAccess.table:type_name -> admin.v1.AccessTable
+	86,  // 82: peer.v1.OfferAccessRequest.access:type_name -> peer.v1.VersionedAccess
+	38,  // 83: peer.v1.GenerationFile.PeersEntry.value:type_name -> peer.v1.Generation
+	36,  // 84: peer.v1.Peer.Exchange:input_type -> peer.v1.Envelope
+	62,  // 85: peer.v1.Peer.SendSnapshot:input_type -> peer.v1.SnapshotChunk
+	68,  // 86: peer.v1.Peer.Forward:input_type -> peer.v1.ForwardRequest
+	70,  // 87: peer.v1.Peer.ForwardBatch:input_type -> peer.v1.ForwardBatchRequest
+	3,   // 88: peer.v1.Peer.ApplySteps:input_type -> peer.v1.ApplyStepsRequest
+	72,  // 89: peer.v1.Peer.Leaderships:input_type -> peer.v1.LeadershipsRequest
+	76,  // 90: peer.v1.Peer.AcceptPlan:input_type -> peer.v1.AcceptPlanRequest
+	78,  // 91: peer.v1.Peer.StoredPlan:input_type -> peer.v1.StoredPlanRequest
+	80,  // 92: peer.v1.Peer.StartPlan:input_type -> peer.v1.StartPlanRequest
+	82,  // 93: peer.v1.Peer.Join:input_type -> peer.v1.JoinRequest
+	84,  // 94: peer.v1.Peer.FetchMap:input_type -> peer.v1.FetchMapRequest
+	87,  // 95: peer.v1.Peer.OfferAccess:input_type -> peer.v1.OfferAccessRequest
+	41,  // 96: peer.v1.Peer.ExchangeGenerations:input_type -> peer.v1.ExchangeGenerationsRequest
+	31,  // 97: peer.v1.Peer.ChangeMembers:input_type -> peer.v1.ChangeMembersRequest
+	34,  // 98: peer.v1.Peer.PlaceReplica:input_type -> peer.v1.PlaceReplicaRequest
+	18,  // 99: peer.v1.Peer.RecoverReplica:input_type -> peer.v1.RecoverReplicaRequest
+	20,  // 100: peer.v1.Peer.Inventory:input_type -> peer.v1.InventoryRequest
+	23,  // 101: peer.v1.Peer.OfferMap:input_type -> peer.v1.OfferMapRequest
+	25,  // 102: peer.v1.Peer.SeedReplica:input_type -> peer.v1.SeedReplicaRequest
+	27,  // 103: peer.v1.Peer.PrepareSplit:input_type -> peer.v1.PrepareSplitRequest
+	29,  // 104: peer.v1.Peer.SplitShard:input_type -> peer.v1.SplitShardRequest
+	16,  // 105: peer.v1.Peer.MergeShard:input_type -> peer.v1.MergeShardRequest
+	7,   // 106: peer.v1.Peer.PauseCommits:input_type -> peer.v1.PauseCommitsRequest
+	9,   // 107: peer.v1.Peer.HoldCut:input_type -> peer.v1.HoldCutRequest
+	12,  // 108: peer.v1.Peer.ConfirmCut:input_type -> peer.v1.ConfirmCutRequest
+	14,  // 109: peer.v1.Peer.EndCut:input_type -> peer.v1.EndCutRequest
+	36,  // 110: peer.v1.Peer.Exchange:output_type -> peer.v1.Envelope
+	66,  // 111: peer.v1.Peer.SendSnapshot:output_type -> peer.v1.SnapshotAnswer
+	69,  // 112: peer.v1.Peer.Forward:output_type -> peer.v1.ForwardResponse
+	71,  // 113: peer.v1.Peer.ForwardBatch:output_type -> peer.v1.ForwardBatchResponse
+	4,   // 114: peer.v1.Peer.ApplySteps:output_type -> peer.v1.ApplyStepsResponse
+	73,  // 115: peer.v1.Peer.Leaderships:output_type -> peer.v1.LeadershipsResponse
+	77,  // 116: peer.v1.Peer.AcceptPlan:output_type -> peer.v1.AcceptPlanResponse
+	79,  // 117: peer.v1.Peer.StoredPlan:output_type -> peer.v1.StoredPlanResponse
+	81,  // 118: peer.v1.Peer.StartPlan:output_type -> peer.v1.StartPlanResponse
+	83,  // 119: peer.v1.Peer.Join:output_type -> peer.v1.JoinResponse
+	85,  // 120: peer.v1.Peer.FetchMap:output_type -> peer.v1.FetchMapResponse
+	88,  // 121: peer.v1.Peer.OfferAccess:output_type -> peer.v1.OfferAccessResponse
+	42,  // 122: peer.v1.Peer.ExchangeGenerations:output_type -> peer.v1.ExchangeGenerationsResponse
+	33,  // 123: peer.v1.Peer.ChangeMembers:output_type -> peer.v1.ChangeMembersResponse
+	35,  // 124: peer.v1.Peer.PlaceReplica:output_type -> peer.v1.PlaceReplicaResponse
+	19,  // 125: peer.v1.Peer.RecoverReplica:output_type -> peer.v1.RecoverReplicaResponse
+	21,  // 126: peer.v1.Peer.Inventory:output_type -> peer.v1.InventoryResponse
+	24,  // 127: peer.v1.Peer.OfferMap:output_type -> peer.v1.OfferMapResponse
+	26,  // 128: peer.v1.Peer.SeedReplica:output_type -> peer.v1.SeedReplicaResponse
+	28,  // 129: peer.v1.Peer.PrepareSplit:output_type -> peer.v1.PrepareSplitResponse
+	30,  // 130: peer.v1.Peer.SplitShard:output_type -> peer.v1.SplitShardResponse
+	17,  // 131: peer.v1.Peer.MergeShard:output_type -> peer.v1.MergeShardResponse
+	8,   // 132: peer.v1.Peer.PauseCommits:output_type -> peer.v1.PauseCommitsResponse
+	10,  // 133: peer.v1.Peer.HoldCut:output_type -> peer.v1.HoldCutResponse
+	13,  // 134: peer.v1.Peer.ConfirmCut:output_type -> peer.v1.ConfirmCutResponse
+	15,  // 135: peer.v1.Peer.EndCut:output_type -> peer.v1.EndCutResponse
+	110, // [110:136] is the sub-list for method output_type
+	84,  // [84:110] is the sub-list for method input_type
+	84,  // [84:84] is the sub-list for extension type_name
+	84,  // [84:84] is the sub-list for extension extendee
+	0,   // [0:84] is the sub-list for field type_name
 }
 
 func init() { file_peer_v1_peer_proto_init() }
@@ -6589,6 +6602,7 @@ func file_peer_v1_peer_proto_init() {
 	if File_peer_v1_peer_proto != nil {
 		return
 	}
+	file_peer_v1_backup_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

@@ -1,0 +1,109 @@
+package health
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
+)
+
+// Backups is the backup schedule and its state. Its JSON form is the output of kvctl backup
+// schedule show.
+type Backups struct {
+	Location   string  `json:"location"`
+	Every      float64 `json:"every_s"`
+	Keep       float64 `json:"keep_s"` // 0 if nothing is pruned
+	Continuous bool    `json:"continuous"`
+	Rate       int64   `json:"rate"` // in bytes per second; 0 is unlimited
+
+	Runner       *NodeRef    `json:"runner"` // null if no node runs the schedule
+	Last         *LastBackup `json:"last"`   // null if no restorable backup is known
+	RunningSince time.Time   `json:"running_since,omitzero"`
+	ChangesUntil time.Time   `json:"changes_until,omitzero"`
+	// Age is that of Last, or without it the time since the location was chosen.
+	Age      float64   `json:"age_s"`
+	MaxAge   float64   `json:"max_age_s"`
+	Warnings []Problem `json:"warnings"`
+}
+
+// LastBackup is the last restorable backup of a schedule.
+type LastBackup struct {
+	ID        string    `json:"id"`
+	Time      time.Time `json:"time"`
+	Duration  float64   `json:"duration_s"`
+	Records   int64     `json:"records"`
+	Bytes     int64     `json:"bytes"`
+	Encrypted bool      `json:"encrypted"`
+}
+
+// backupsOf returns nil if there is no schedule.
+func (s *Report) backupsOf(status *adminv1.BackupStatus) *Backups {
+	schedule, progress := status.GetSchedule(), status.GetProgress()
+	if schedule == nil {
+		return nil
+	}
+	b := &Backups{
+		Location: schedule.GetLocation(), Every: seconds(uint64(schedule.GetEveryUs())), Keep: seconds(uint64(schedule.GetKeepUs())),
+		Continuous: schedule.GetContinuous(), Rate: schedule.GetRate(),
+		RunningSince: timeOrZero(progress.GetRunningSinceUs()), ChangesUntil: timeOrZero(progress.GetChangesUntilUs()),
+		Age: seconds(uint64(status.GetAgeUs())), MaxAge: seconds(uint64(status.GetMaxAgeUs())), Warnings: s.backupWarnings(status),
+	}
+	if id := status.GetRunner(); id != "" {
+		b.Runner = new(s.node(id).NodeRef)
+	}
+	if last := progress.GetLast(); last != nil {
+		b.Last = &LastBackup{
+			ID: last.GetId(), Time: timeOrZero(last.GetUnixUs()), Duration: seconds(uint64(last.GetDurationUs())),
+			Records: last.GetRecords(), Bytes: last.GetBytes(), Encrypted: last.GetEncrypted(),
+		}
+	}
+	return b
+}
+
+func timeOrZero(unixMicros int64) time.Time {
+	if unixMicros == 0 {
+		return time.Time{}
+	}
+	return time.UnixMicro(unixMicros).UTC()
+}
+
+func (s *Report) backupWarnings(status *adminv1.BackupStatus) []Problem {
+	all := []Problem{}
+	warn := func(code Code, nodes []string, what, hint string) {
+		all = append(all, Problem{Code: code, Severity: code.Severity(), Nodes: nodes, What: oneLine(what), Hint: hint})
+	}
+	if status.GetAgeUs() > status.GetMaxAgeUs() {
+		what := "the last restorable backup is %s old"
+		if status.GetProgress().GetLast() == nil {
+			what = "the backup schedule has no restorable backup after %s"
+		}
+		warn(BackupOverdue, nil, fmt.Sprintf(what, (time.Duration(status.GetAgeUs())*time.Microsecond).Round(time.Second)),
+			"resolve the other warnings and errors; meanwhile, kvctl backup create can back up to another location")
+	}
+	failures := status.GetProgress().GetFailures()
+	for _, task := range slices.Sorted(maps.Keys(failures)) {
+		warn(BackupFailing, nil, fmt.Sprintf("the schedule's %s task has failed: %s", task, failures[task]),
+			"remove the cause; the cluster retries automatically")
+	}
+	var ids, labels []string
+	for _, n := range s.Nodes {
+		if status.GetUnusable()[n.ID] != "" {
+			ids, labels = append(ids, n.ID), append(labels, n.Label())
+		}
+	}
+	if len(ids) > 0 {
+		warn(BackupLocationUnusable, ids, fmt.Sprintf("%s cannot use the backup location: %s", strings.Join(labels, ", "), status.GetUnusable()[ids[0]]),
+			"check the store, and the mounts and environment of these nodes; if the location was emptied, run kvctl backup schedule set again")
+	}
+	return all
+}
+
+func (s *Report) backupProblems() []Problem {
+	if s.Backups == nil {
+		return nil
+	}
+	return s.Backups.Warnings
+}
