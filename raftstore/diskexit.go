@@ -67,7 +67,7 @@ func (d *stallDetector) exitIsUseless(hang time.Duration) bool {
 		if d.peers.Irreplaceable(g.Record(), slow) {
 			return true
 		}
-		takenOver = takenOver || time.Since(g.trans.KnownCommit().At) < 2*s.opts.ElectionTimeout
+		takenOver = takenOver || time.Since(g.trans.KnownCommit().At) < 2*s.election.Timeout()
 	}
 	return !takenOver && hang >= s.opts.DiskExitTimeout/2
 }

@@ -105,6 +105,9 @@ func (d *stallDetector) look(passed time.Duration) {
 	step := stallStep(passed)
 	d.runtime += step
 	s := d.store
+	if s.election.Advance(time.Now()) {
+		s.opts.Network.SetTiming(s.election.Timing())
+	}
 	s.health.Check()
 	d.pressure.poll(s)
 	s.flow.distribute()

@@ -1,9 +1,13 @@
 package raftstore
 
-import "time"
+import (
+	"time"
+
+	"github.com/hashicorp/raft"
+)
 
 // Raft has two timeouts for elections. The heartbeat timeout is how long a follower waits for its
-// leader. It never changes, so slow disks do not delay the detection of a failure. The election
+// leader. It is the setting, so slow disks do not delay the detection of a failure. The election
 // timeout is how long a candidate waits for votes, and a leader for a transfer. It grows with the
 // time that votes take, or no election could succeed on slow disks.
 
@@ -51,12 +55,15 @@ func (g *Group) adjustElectionTimeout(now time.Time) {
 		g.lateVotes = lateVotes{}
 	}
 	needed := max(s.electionTime(), min(g.lateVotes.timeoutAt(now), electionSyncs*s.opts.DiskStallTimeout))
-	timeout := max(s.opts.ElectionTimeout, needed.Round(stallPoll))
-	if timeout == config.ElectionTimeout {
+	timers := s.election.Timing().Timers(g.raft.State() == raft.Leader, needed.Round(stallPoll))
+	if timers == g.timers {
 		return
 	}
-	config.ElectionTimeout = timeout
-	if err := g.raft.ReloadConfig(config); err != nil {
-		s.opts.Logger.Error("could not change the election timeout", "shard", g.shard, "timeout", timeout, "err", err)
+	g.timers = timers
+	if err := timers.Apply(g.raft); err != nil {
+		s.opts.Logger.Error("could not change the election timeout", "shard", g.shard, "timeout", timers.Election, "err", err)
 	}
 }
+
+// SetElectionTimeout replaces Options.ElectionTimeout. See package electiontimer for the transition.
+func (s *Store) SetElectionTimeout(timeout time.Duration) { s.election.Set(timeout) }

@@ -134,7 +134,7 @@ func (f *flowControl) declines(shard shardmap.ShardID, bytes int) bool {
 // followerBudgets lists the followers that answer and have a budget.
 func (g *Group) followerBudgets(t *leadership) (limited []flow.Follower) {
 	answers := func(p transport.Progress) bool {
-		return p.Term == t.term && time.Since(p.LastContact) <= 2*g.store.opts.ElectionTimeout
+		return p.Term == t.term && time.Since(p.LastContact) <= 2*g.store.election.Timeout()
 	}
 	g.trans.Followers(func(id raft.ServerID, p transport.Progress) {
 		if p.WriteBudget == 0 || !answers(p) {

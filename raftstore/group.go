@@ -11,6 +11,7 @@ import (
 
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/raftstore/changes"
+	"github.com/ringfort/ringfort/raftstore/electiontimer"
 	"github.com/ringfort/ringfort/raftstore/ephemeral"
 	"github.com/ringfort/ringfort/raftstore/locks"
 	"github.com/ringfort/ringfort/raftstore/logstore"
@@ -82,6 +83,7 @@ type Group struct {
 	waitsAlone hangTimer
 	holdsUp    stallState
 	lateVotes  lateVotes
+	timers     electiontimer.Timers // as the stall detector last applied them
 
 	// noSpaceMajority tells a leader that so many followers have no disk space that
 	// nothing can be committed.
@@ -218,10 +220,11 @@ func (s *Store) raftConfig(g *Group) *raft.Config {
 	c := raft.DefaultConfig()
 	c.ProtocolVersion = raft.ProtocolVersionMax
 	c.LocalID = g.self
-	c.HeartbeatTimeout = s.opts.ElectionTimeout
-	c.ElectionTimeout = max(s.opts.ElectionTimeout, s.electionTime()) // see adjustElectionTimeout
-	c.LeaderLeaseTimeout = s.opts.ElectionTimeout                     // S1: see doc.go
-	c.CommitTimeout = min(100*time.Millisecond, s.opts.ElectionTimeout/4)
+	timeout := s.election.Timeout()
+	c.HeartbeatTimeout = timeout
+	c.ElectionTimeout = max(timeout, s.electionTime()) // see adjustElectionTimeout
+	c.LeaderLeaseTimeout = timeout                     // S1: see doc.go
+	c.CommitTimeout = min(100*time.Millisecond, timeout/4)
 	c.MaxAppendEntries = 64
 	c.ShutdownOnRemove = false
 	c.NoSnapshotRestoreOnStart = true

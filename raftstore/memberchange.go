@@ -129,7 +129,7 @@ func (g *Group) keepsQuorum(t *leadership, c MemberChange, rec shardmap.Record) 
 		}
 		voters++
 		p, known := g.trans.FollowerProgress(transport.ServerID(r.Node, r.ID))
-		if r.ID == g.replica || known && p.Term == t.term && time.Since(p.LastContact) <= g.store.opts.ElectionTimeout {
+		if r.ID == g.replica || known && p.Term == t.term && time.Since(p.LastContact) <= g.store.election.Timeout() {
 			answer++
 		}
 	}
@@ -211,7 +211,7 @@ func (g *Group) awaitLearner(ctx context.Context, t *leadership, rec shardmap.Re
 
 // askForChange has raft append the change. Whether it does is seen in the record only.
 func (g *Group) askForChange(c MemberChange, on *appliedState) {
-	rec, index, limit := on.record, on.configuration, g.store.opts.ElectionTimeout
+	rec, index, limit := on.record, on.configuration, g.store.election.Timeout()
 	server := func(id shardmap.ReplicaID) (raft.ServerID, raft.ServerAddress) {
 		i := slices.IndexFunc(rec.Replicas, func(r shardmap.Replica) bool { return r.ID == id })
 		name := transport.ServerID(rec.Replicas[i].Node, id)

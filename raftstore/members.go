@@ -70,7 +70,7 @@ func (g *Group) hasQuorum(t *leadership) bool {
 	}
 	for _, v := range set.others {
 		p, known := g.trans.FollowerProgress(transport.ServerID(v.node, v.replica))
-		if known && p.Term == t.term && !p.Declines() && time.Since(p.LastContact) <= g.store.opts.ElectionTimeout {
+		if known && p.Term == t.term && !p.Declines() && time.Since(p.LastContact) <= g.store.election.Timeout() {
 			answer++
 		}
 	}

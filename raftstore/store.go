@@ -20,6 +20,7 @@ import (
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/raftstore/diskhealth"
 	"github.com/ringfort/ringfort/raftstore/diskspace"
+	"github.com/ringfort/ringfort/raftstore/electiontimer"
 	"github.com/ringfort/ringfort/raftstore/flow"
 	"github.com/ringfort/ringfort/raftstore/keyindex"
 	"github.com/ringfort/ringfort/raftstore/logstore"
@@ -70,6 +71,8 @@ type Store struct {
 	sampled       activity // at the latest sample; the sampler's alone
 	sizes         Sizes    // likewise
 	throttle      *throttle.Throttle
+	election      *electiontimer.Setting
+	snapshotRate  *snapshot.Limiter
 	flow          flowControl
 	verifier      *verifier
 	loops         sync.WaitGroup // sweep, flusher, inspector, expirer, watchdog
@@ -131,6 +134,7 @@ func Open(o Options) (*Store, error) {
 	}
 	s := &Store{opts: o, lifecycle: make(chan struct{}, 1), stopSweep: make(chan struct{}), died: make(chan struct{}),
 		stopStalls: make(chan struct{}), stopping: make(chan struct{}), ended: make(chan shardmap.NodeID, 1)}
+	s.election = electiontimer.New(o.ElectionTimeout)
 	s.splitOffs = make(map[shardmap.ShardID]splitOff)
 	s.mu.groups = make(map[shardmap.ShardID]*Group)
 	s.writes.maxOps, s.writes.maxBytes = int64(o.MaxNodeQueuedOps), o.MaxNodeQueuedBytes
@@ -232,14 +236,16 @@ func (s *Store) openDatabases() (err error) {
 // failedOpenWait is how long goroutines of a failed Open have to end.
 const failedOpenWait = 100 * time.Millisecond
 
+// SetSnapshotRate replaces Options.SnapshotBytesPerSecond, also for transfers in progress. Zero
+// means no limit.
+func (s *Store) SetSnapshotRate(bytesPerSecond int64) { s.snapshotRate.SetRate(bytesPerSecond) }
+
 // openSnapshots prepares what sends and receives snapshots.
 func (s *Store) openSnapshots() (err error) {
+	s.snapshotRate = snapshot.NewLimiter(s.opts.SnapshotBytesPerSecond)
 	source := snapshot.SourceOptions{
-		DB: s.state.DB, Options: s.state.Options(), Limiter: snapshot.NewLimiter(max(s.opts.SnapshotBytesPerSecond, 0)),
+		DB: s.state.DB, Options: s.state.Options(), Limiter: s.snapshotRate, Throttle: s.throttle,
 		FileBytes: s.opts.SnapshotFileBytes, Failpoints: s.opts.Failpoints,
-	}
-	if rate := s.opts.SnapshotBytesPerSecond; rate > 0 && rate <= snapshot.DefaultRate { // who asks for more is in a hurry
-		source.Throttle = s.throttle
 	}
 	s.source, s.sending = snapshot.NewSource(source), snapshot.NewViews(s.opts.Nonce)
 	s.staging, err = snapshot.OpenStaging(snapshot.StagingOptions{

@@ -40,7 +40,7 @@ func (s *Store) runSuccession() {
 			if s.opts.Network.Hears(node) {
 				continue // its streams may be about to end: the next refusal tells
 			}
-			if time.Since(done[node]) > 2*s.opts.ElectionTimeout {
+			if time.Since(done[node]) > 2*s.election.Timeout() {
 				s.succeed(node)
 			}
 			done[node] = time.Now()
@@ -73,7 +73,7 @@ func (s *Store) succeed(node shardmap.NodeID) {
 func (g *Group) orphaned(by shardmap.NodeID) bool {
 	last, since := g.followed.Load(), g.leaderless.Load()
 	return last != nil && *last == by &&
-		(since == 0 || g.store.opts.Clock.Mono()-time.Duration(since-1) < g.store.opts.ElectionTimeout)
+		(since == 0 || g.store.opts.Clock.Mono()-time.Duration(since-1) < g.store.election.Timeout())
 }
 
 // inLine is the place of this replica among those that may follow a leader, and the last place;

@@ -80,7 +80,7 @@ func (g *Group) handOver(ctx context.Context, t *leadership, who successor) erro
 		resume()
 		// A target that had just gone away may come back, or another one be fit.
 		if !errors.Is(err, errNobodyFit) && !errors.Is(err, errFailedTransfer) ||
-			time.Since(start) > handOverTries*g.store.opts.ElectionTimeout || ctx.Err() != nil {
+			time.Since(start) > handOverTries*g.store.election.Timeout() || ctx.Err() != nil {
 			return err
 		}
 	}
@@ -190,7 +190,7 @@ func (g *Group) unfit(t *leadership, v voter, whole bool) error {
 	switch {
 	case !known || p.Term != t.term || p.LastContact.IsZero():
 		return kverr.New(kverr.Unavailable, "shard %d: node %s has not responded to this leader yet", g.shard, v.node.Short())
-	case time.Since(p.LastContact) > g.store.opts.ElectionTimeout:
+	case time.Since(p.LastContact) > g.store.election.Timeout():
 		return kverr.New(kverr.Unavailable, "shard %d: node %s has not responded for %s",
 			g.shard, v.node.Short(), time.Since(p.LastContact).Round(time.Millisecond))
 	case p.Snapshot:
@@ -211,7 +211,7 @@ func (g *Group) askRaft(t *leadership, v voter) error {
 	g.store.opts.Failpoints.Hit(failpoint.TransferAsked)
 	late := time.NewTimer(2*g.electionTimeout() + transferSlack)
 	defer late.Stop()
-	look := time.NewTicker(g.store.opts.ElectionTimeout / 4)
+	look := time.NewTicker(g.store.election.Timeout() / 4)
 	defer look.Stop()
 	for {
 		select {
@@ -301,7 +301,7 @@ func (g *Group) forceTransfer(t *leadership) error {
 	var most transport.Progress
 	for _, v := range set.others {
 		p, known := g.trans.FollowerProgress(transport.ServerID(v.node, v.replica))
-		if known && p.Term == t.term && time.Since(p.LastContact) <= g.store.opts.ElectionTimeout && p.Acked >= most.Acked {
+		if known && p.Term == t.term && time.Since(p.LastContact) <= g.store.election.Timeout() && p.Acked >= most.Acked {
 			best, most = v, p
 		}
 	}

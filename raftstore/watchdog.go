@@ -99,19 +99,20 @@ func newWatchdog(s *Store) *watchdog {
 
 // every is the time between two ticks.
 func (w *watchdog) every() time.Duration {
-	return max(w.store.opts.ElectionTimeout/2, 50*time.Millisecond)
+	return max(w.store.election.Timeout()/2, 50*time.Millisecond)
 }
 
 // transferTimeout and stallTimeout are how long a leader may go without a commit
 // although it has something to commit.
-func (w *watchdog) transferTimeout() time.Duration { return 3 * w.store.opts.ElectionTimeout }
+func (w *watchdog) transferTimeout() time.Duration { return 3 * w.store.election.Timeout() }
 
 func (w *watchdog) stallTimeout() time.Duration {
-	return max(10*w.store.opts.ElectionTimeout, minStallTimeout)
+	return max(10*w.store.election.Timeout(), minStallTimeout)
 }
 
 func (w *watchdog) run() {
-	tick := time.NewTicker(w.every())
+	period := w.every()
+	tick := time.NewTicker(period)
 	defer tick.Stop()
 	for {
 		select {
@@ -121,6 +122,10 @@ func (w *watchdog) run() {
 			return
 		case <-tick.C:
 			w.tick(time.Now())
+		}
+		if now := w.every(); now != period {
+			period = now
+			tick.Reset(period)
 		}
 	}
 }
@@ -222,7 +227,7 @@ func (w *watchdog) examineFollowers(c *replicaCheck, now time.Time) {
 	g, term := c.group, c.leadership.term
 	last := g.raft.LastIndex()
 	g.trans.Followers(func(id raft.ServerID, f transport.Progress) {
-		alive := f.Term == term && time.Since(f.LastContact) <= g.store.opts.ElectionTimeout
+		alive := f.Term == term && time.Since(f.LastContact) <= g.store.election.Timeout()
 		if !alive || f.Snapshot || f.Declines() || f.Acked >= last && f.Committed >= c.commit {
 			delete(c.followers, id)
 			return
@@ -252,7 +257,7 @@ func (w *watchdog) examineFollowers(c *replicaCheck, now time.Time) {
 func (w *watchdog) examineSelf(c *replicaCheck, now time.Time) {
 	g := c.group
 	heard := g.trans.KnownCommit()
-	if heard.Term != g.raft.CurrentTerm() || time.Since(heard.At) > g.store.opts.ElectionTimeout ||
+	if heard.Term != g.raft.CurrentTerm() || time.Since(heard.At) > g.store.election.Timeout() ||
 		heard.Index <= c.commit || g.trans.Receiving() || g.trans.Declining() {
 		c.moved = now
 		return
@@ -335,7 +340,7 @@ func (w *watchdog) apply(c *replicaCheck, what remedy, now time.Time, stood time
 func (g *Group) restartFor(why string, wasLeader bool) {
 	pause := time.Duration(0)
 	if wasLeader {
-		pause = 4 * g.store.opts.ElectionTimeout
+		pause = 4 * g.store.election.Timeout()
 	}
 	if err := g.store.restartAfter(g, why, func() error { return g.store.pause(pause) }); err != nil {
 		g.store.opts.Logger.Warn("watchdog could not restart a group in place", "shard", g.shard, "reason", why, "err", err)

@@ -16,7 +16,7 @@ const (
 // Tracker follows the progress of one replica. A new one reports that the replica is behind. It is
 // safe for concurrent use.
 type Tracker struct {
-	timeout time.Duration
+	electionTimeout func() time.Duration
 
 	mu       sync.Mutex
 	progress progress
@@ -31,8 +31,8 @@ type progress struct {
 }
 
 // NewTracker returns a tracker for a replica with the given election timeout.
-func NewTracker(electionTimeout time.Duration) *Tracker {
-	return &Tracker{timeout: max(electionTimeout, minTimeout)}
+func NewTracker(electionTimeout func() time.Duration) *Tracker {
+	return &Tracker{electionTimeout: electionTimeout}
 }
 
 // Observe records the leader's commit index and the replica's applied index.
@@ -67,12 +67,12 @@ func (t *Tracker) Assume(now time.Time) {
 
 func (t *Tracker) updateLocked(now time.Time, applied uint64) {
 	p := &t.progress
-	age := now.Sub(p.learned)
-	if age > fallBehindAfter*t.timeout {
+	age, timeout := now.Sub(p.learned), max(t.electionTimeout(), minTimeout)
+	if age > fallBehindAfter*timeout {
 		p.timely, p.caughtUp = false, false
 	}
 	if p.pending && applied >= p.goal {
 		p.pending = false
-		p.timely = p.timely || age <= catchUpWithin*t.timeout
+		p.timely = p.timely || age <= catchUpWithin*timeout
 	}
 }

@@ -36,7 +36,7 @@ func (s *shard) run(duration, lag time.Duration) (caughtUp bool, changes int) {
 }
 
 func TestLagIsMeasuredInTime(t *testing.T) {
-	s := &shard{Tracker: NewTracker(timeout), elapsed: time.Hour}
+	s := &shard{Tracker: NewTracker(func() time.Duration { return timeout }), elapsed: time.Hour}
 	for _, step := range []struct {
 		lag      time.Duration
 		caughtUp bool
@@ -58,7 +58,7 @@ func TestLagIsMeasuredInTime(t *testing.T) {
 }
 
 func TestAReplicaWithoutHeartbeatsIsBehind(t *testing.T) {
-	s := &shard{Tracker: NewTracker(timeout), applied: 7}
+	s := &shard{Tracker: NewTracker(func() time.Duration { return timeout }), applied: 7}
 	want := func(when string, caughtUp bool) {
 		t.Helper()
 		if s.CaughtUp(s.now(), s.applied, true) != caughtUp {
@@ -79,7 +79,7 @@ func TestAReplicaWithoutHeartbeatsIsBehind(t *testing.T) {
 }
 
 func TestAReplicaThatNeedsItsLeadersLogIsBehind(t *testing.T) {
-	tracker, now := NewTracker(timeout), time.Unix(0, 0)
+	tracker, now := NewTracker(func() time.Duration { return timeout }), time.Unix(0, 0)
 	tracker.Observe(now, 7, 7)
 	for i, step := range []struct{ retained, caughtUp bool }{{false, false}, {true, true}, {false, true}} {
 		if tracker.CaughtUp(now, 7, step.retained) != step.caughtUp {

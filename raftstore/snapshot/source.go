@@ -1,12 +1,9 @@
 package snapshot
 
 import (
-	"context"
-
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/sstable"
 	"github.com/hashicorp/raft"
-	"golang.org/x/time/rate"
 
 	"github.com/ringfort/ringfort/internal/failpoint"
 	"github.com/ringfort/ringfort/internal/kverr"
@@ -25,7 +22,8 @@ type SourceOptions struct {
 	Options *pebble.Options
 	// Limiter bounds what all snapshots together stream. Nil: no limit.
 	Limiter *Limiter
-	// Throttle has the building of tables give way to clients. Nil: it does not.
+	// Throttle has the building of tables give way to clients, unless the rate is above
+	// DefaultRate. Nil: it does not.
 	Throttle *throttle.Throttle
 	// FileBytes is about how much of keys and values goes into one table. Default
 	// 32 MiB.
@@ -192,36 +190,3 @@ func (v *ShardSnapshot) Close() error {
 // DefaultRate is what a node sends of snapshots, in bytes per second: enough to
 // fill a small shard's replica in seconds, and half of a gigabit line.
 const DefaultRate = 64 << 20
-
-// Limiter bounds the bytes per second of all transfers that share it. Nil does
-// not limit. Safe for concurrent use.
-type Limiter struct {
-	tokens *rate.Limiter
-	piece  int
-}
-
-// NewLimiter returns a limiter, or nil when bytesPerSecond is 0.
-func NewLimiter(bytesPerSecond int64) *Limiter {
-	if bytesPerSecond <= 0 {
-		return nil
-	}
-	// Slow transfers go in smaller pieces, so that some arrive several times a second.
-	piece := int(min(max(bytesPerSecond/8, 1<<10), maxPiece))
-	return &Limiter{rate.NewLimiter(rate.Limit(bytesPerSecond), piece), piece}
-}
-
-// pieceBytes is the largest piece that wait takes.
-func (l *Limiter) pieceBytes() int {
-	if l == nil {
-		return maxPiece
-	}
-	return l.piece
-}
-
-// wait lets n bytes pass.
-func (l *Limiter) wait(ctx context.Context, n int) error {
-	if l == nil {
-		return ctx.Err()
-	}
-	return l.tokens.WaitN(ctx, n)
-}

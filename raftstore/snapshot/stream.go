@@ -223,7 +223,9 @@ func newPipe(ctx context.Context, limiter *Limiter, job *throttle.Job, to Sink) 
 
 // Write implements objstorage.Writable.
 func (p *pipe) Write(b []byte) error {
-	p.job.Step()
+	if !p.limiter.urgent() {
+		p.job.Step()
+	}
 	for len(b) > 0 {
 		if p.failed.Load() {
 			return p.err
@@ -265,4 +267,7 @@ func (p *pipe) flush() {
 	}
 	p.bytes += uint64(len(p.buf))
 	p.buf = p.buf[:0]
+	if piece := p.limiter.pieceBytes(); piece != cap(p.buf) { // the rate has changed
+		p.buf = make([]byte, 0, piece)
+	}
 }

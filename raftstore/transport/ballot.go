@@ -17,7 +17,7 @@ type ballot struct {
 // request it is still handling. On a slow disk that takes several syncs.
 func (g *Group) Backs() (candidate shardmap.NodeID, ok bool) {
 	b := g.ballot.Load()
-	if b == nil || time.Since(b.received) > g.net.opts.HeartbeatTimeout {
+	if b == nil || time.Since(b.received) > g.net.heartbeatTimeout() {
 		return "", false
 	}
 	return b.candidate, true

@@ -411,8 +411,8 @@ func (g *Group) appendWhenRoom(f *follower, target raft.ServerAddress,
 		return err
 	}
 	r := route{lane: peerv1.Lane_LANE_LOG, connectTimeout: appendConnectTimeout, stop: stop,
-		limit: g.net.opts.HeartbeatTimeout + transferTime(trimEntries(args))}
-	r.extend = func() bool { return f.isStoring(g.net.opts.HeartbeatTimeout) }
+		limit: g.net.heartbeatTimeout() + transferTime(trimEntries(args))}
+	r.extend = func() bool { return f.isStoring(g.net.heartbeatTimeout()) }
 	for {
 		err := g.guardedAppend(f, target, r, args, resp)
 		if !f.noteDeclined(err) {

@@ -79,7 +79,7 @@ func newGroup(n *Network, id uint64, replica shardmap.ReplicaID) *Group {
 		pending:   make(chan pendingRPC, 2*consumerDepth),
 		closed:    make(chan struct{}),
 		responded: make(chan struct{}),
-		catchUp:   catchup.NewTracker(n.opts.HeartbeatTimeout),
+		catchUp:   catchup.NewTracker(n.heartbeatTimeout),
 	}
 	g.probes.SetLimit(maxProbes)
 	g.mu.muted = make(chan struct{})
@@ -314,7 +314,7 @@ type route struct {
 }
 
 func (g *Group) controlRoute() route {
-	return route{lane: peerv1.Lane_LANE_CONTROL, limit: g.net.opts.HeartbeatTimeout}
+	return route{lane: peerv1.Lane_LANE_CONTROL, limit: g.net.heartbeatTimeout()}
 }
 
 // transferTime allows for a slow line: 1 MiB in a second.

@@ -5,13 +5,21 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/ringfort/ringfort/raftstore/electiontimer"
 )
 
 // What a shard costs in which nothing happens.
 
 // beat is the time between two heartbeats to a follower: short enough for one to be lost
 // before the follower looks for another leader.
-func (n *Network) beat() time.Duration { return n.opts.HeartbeatTimeout / 3 }
+func (n *Network) beat() time.Duration { return n.timing.Load().Pace / 3 }
+
+// SetTiming replaces Options.HeartbeatTimeout.
+func (n *Network) SetTiming(t electiontimer.Timing) { n.timing.Store(&t) }
+
+// heartbeatTimeout is how long this node currently waits for other replicas.
+func (n *Network) heartbeatTimeout() time.Duration { return n.timing.Load().Wait }
 
 // awaitBeat delays a heartbeat until the node's next beat, which is the same for all groups:
 // theirs then travel together, and the processor sleeps in between. One that is late already

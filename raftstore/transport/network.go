@@ -10,6 +10,7 @@ import (
 
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
 	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/raftstore/electiontimer"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -17,6 +18,7 @@ import (
 // use.
 type Network struct {
 	opts          Options
+	timing        atomic.Pointer[electiontimer.Timing]
 	started       time.Time       // beats count from here
 	ctx           context.Context // background; ends with Close
 	cancel        context.CancelFunc
@@ -67,6 +69,7 @@ type member struct {
 // something to send, or KeepConnected names the peers.
 func New(opts Options) *Network {
 	n := &Network{opts: opts.withDefaults(), started: time.Now()}
+	n.SetTiming(electiontimer.Timing{Wait: n.opts.HeartbeatTimeout, Pace: n.opts.HeartbeatTimeout})
 	n.snapshotSlots = make(chan struct{}, n.opts.MaxSnapshotsOut)
 	n.ctx, n.cancel = context.WithCancel(context.Background())
 	n.mu.links = make(map[linkKey]*link)

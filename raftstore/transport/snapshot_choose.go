@@ -44,7 +44,7 @@ func (g *Group) trusts(node shardmap.NodeID) bool {
 	g.leadership.Lock()
 	defer g.leadership.Unlock()
 	for id, f := range g.leadership.followers {
-		if g.nodeOf(raft.ServerAddress(id)) == node && f.matchesNow(g.net.opts.HeartbeatTimeout) {
+		if g.nodeOf(raft.ServerAddress(id)) == node && f.matchesNow(g.net.heartbeatTimeout()) {
 			return true
 		}
 	}
@@ -187,7 +187,7 @@ func (o *outgoing) holdRemote(source shardmap.NodeID, request *peerv1.ViewReques
 	return &heldView{offer: offer, release: func(keep bool) {
 		defer cancel()
 		if !keep && stream.Send(&peerv1.ViewRequest{}) == nil {
-			defer time.AfterFunc(n.opts.HeartbeatTimeout, cancel).Stop()
+			defer time.AfterFunc(n.heartbeatTimeout(), cancel).Stop()
 			_, _ = stream.Recv() // cancelling earlier could lose the request, and the view would only expire
 		}
 	}}, nil

@@ -150,7 +150,7 @@ func (in *inbound) dispatch(m *peerv1.Message) {
 	}
 	leader, probe := leaderProcess{m.GetAppend().GetTerm(), ref.from, in.run}, m.GetAppend().GetProbe()
 	if args, is := command.(*raft.AppendEntriesRequest); is {
-		if refusal, detail := g.sender.admit(leader, args, probe != nil, in.net.opts.HeartbeatTimeout); refusal != peerv1.Refusal_REFUSAL_NONE {
+		if refusal, detail := g.sender.admit(leader, args, probe != nil, in.net.heartbeatTimeout()); refusal != peerv1.Refusal_REFUSAL_NONE {
 			in.refuse(ref, refusal, detail)
 			return
 		}
