@@ -95,7 +95,7 @@ fuzz: ## run each fuzz test for a time; a failing input is saved in its package'
 .PHONY: sim
 sim: ## run N random simulator scenarios from SEED (N=100 SEED=1); ends on a summary
 	@line=$$(mktemp) && \
-	$(GO) test -count=1 -timeout 120m -run 'TestRandomScenarios|TestStorms' ./tests/sim -sim.n=$(or $(N),100) -sim.seed=$(or $(SEED),1) -sim.summary=$$line; \
+	$(GO) test -count=1 -timeout 120m -run 'TestRandomScenarios|TestStorms|TestCS2_' ./tests/sim -sim.n=$(or $(N),100) -sim.seed=$(or $(SEED),1) -sim.summary=$$line; \
 	code=$$?; cat $$line; rm -f $$line; exit $$code
 
 .PHONY: transactions

@@ -327,7 +327,7 @@ const (
 	valueCeiling = 8 << 20
 )
 
-// limits are the sizes that the servers enforce, as the latest hello named them. Checking
+// limits are the sizes that the servers enforce, as a node last announced them. Checking
 // them here saves sending a megabyte to learn that it is too much.
 type limits struct{ key, value, frame atomic.Int64 }
 
@@ -338,7 +338,14 @@ func (l *limits) init() {
 	l.frame.Store(valueCeiling + defaultMaxKey + operationOverhead)
 }
 
-func (l *limits) hello(h *kvv1.ServerHello) {
+// announcedLimits is a node's hello, or its later notice that the limits have changed.
+type announcedLimits interface {
+	GetMaxKeyBytes() uint32
+	GetMaxValueBytes() uint32
+	GetMaxFrameBytes() uint32
+}
+
+func (l *limits) adopt(h announcedLimits) {
 	l.key.Store(cmp.Or(int64(h.GetMaxKeyBytes()), defaultMaxKey))
 	l.value.Store(cmp.Or(int64(h.GetMaxValueBytes()), defaultMaxValue))
 	l.frame.Store(cmp.Or(int64(h.GetMaxFrameBytes()), defaultMaxFrame))

@@ -321,7 +321,7 @@ func (n *conn) checkHello(address string, f *kvv1.ServerFrame) error {
 		return kverr.New(kverr.Unavailable, "node at %s has id %s, expected %s", address, node.Short(), n.expect.Short())
 	}
 	n.client.shardTime.hello(node, h.GetNowUs())
-	n.client.limits.hello(h)
+	n.client.limits.adopt(h)
 	if err := n.client.topology.acceptHello(n, f); err != nil {
 		return err
 	}
@@ -351,6 +351,9 @@ func (n *conn) handleFrame(f *kvv1.ServerFrame) {
 // whose leaders have changed.
 func (n *conn) updateTopology(f *kvv1.ServerFrame) (moved []leaderMove) {
 	t := &n.client.topology
+	if changed := f.GetSizeLimits(); changed != nil {
+		n.client.limits.adopt(changed)
+	}
 	t.adoptMap(f.GetMap())
 	n.layoutAnnounced(f.GetLayoutEpoch())
 	for _, hint := range f.GetLeaders() {

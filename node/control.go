@@ -17,10 +17,11 @@ import (
 // calls that it serves.
 
 func (n *Node) newController() *controller.Controller {
-	return controller.New(controller.Config{
-		Self: n.self, RepairAfter: n.cfg.RepairAfter, Balance: n.cfg.Balance,
-		SplitBytes: n.cfg.SplitBytes, SplitLoad: n.cfg.SplitLoad, Clock: n.deps.Clock, Logger: n.log,
-	}, n.shards(), observer{n})
+	live := func() controller.Settings {
+		c := n.settings.Current()
+		return controller.Settings{RepairAfter: c.RepairAfter, Balance: c.Balance, SplitBytes: c.SplitBytes, SplitLoad: c.SplitLoad}
+	}
+	return controller.New(controller.Config{Self: n.self, Settings: live, Clock: n.deps.Clock, Logger: n.log}, n.shards(), observer{n})
 }
 
 // systemShard returns the catalog in the local replica of the system shard, if there is one.

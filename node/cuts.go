@@ -73,6 +73,7 @@ func (n *Node) createCut(ctx context.Context, limit time.Duration) (cut *adminv1
 		system, err = n.confirmAll(ctx, id, parts)
 	}
 	cut = &adminv1.CreateCutResponse{Cut: id[:], ClusterId: n.clusterID(), UnixUs: moment, SlotRanges: n.maps.Map().Level() >= shardmap.RangeLevel}
+	cut.Settings = system.GetSettings()
 	if table := system.GetAccess(); table != nil {
 		cut.Access, err = proto.Marshal(table)
 	}
@@ -375,7 +376,7 @@ func (s peerService) ConfirmCut(ctx context.Context, req *peerv1.ConfirmCutReque
 	return resp, err
 }
 
-// readSystemCut returns the access table and the restore in progress, as of a cut.
+// readSystemCut returns the access table, the settings and the restore in progress, as of a cut.
 func readSystemCut(ctx context.Context, store *raftstore.Store, id raftstore.CutID) (*peerv1.ConfirmCutResponse, error) {
 	defer store.ReleaseCut(id, shardmap.SystemShard)
 	resp := &peerv1.ConfirmCutResponse{Access: &adminv1.AccessTable{}}
@@ -385,6 +386,7 @@ func readSystemCut(ctx context.Context, store *raftstore.Store, id raftstore.Cut
 			return nil, err
 		}
 		for _, item := range page.Items {
+			resp.Settings = registry.AddSetting(resp.Settings, item.Key, item.Value)
 			switch string(item.Key) {
 			case string(registry.RestoringKey()):
 				resp.Restoring = string(item.Value)

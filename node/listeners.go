@@ -81,6 +81,7 @@ func (n *Node) openServers(l net.Listener) {
 	}
 	for _, server := range []*grpc.Server{s.clients, s.peers} {
 		n.kv.Register(server) // peers scan and watch for their HTTP and Redis clients
+		adminv1.RegisterSettingsServer(grpcmem.Registrar(server), settingsService(n))
 		kvv1.RegisterEphemeralServer(grpcmem.Registrar(server), n.keepAliveService())
 		adminv1.RegisterAdminServer(grpcmem.Registrar(server), adminService{n: n})
 		healthv1.RegisterHealthServer(server, s.health)

@@ -28,6 +28,7 @@ import (
 	"github.com/ringfort/ringfort/node/peers"
 	"github.com/ringfort/ringfort/node/recovery"
 	"github.com/ringfort/ringfort/node/security"
+	"github.com/ringfort/ringfort/node/settings"
 	"github.com/ringfort/ringfort/node/slowlog"
 	"github.com/ringfort/ringfort/node/stepstream"
 	"github.com/ringfort/ringfort/node/traffic"
@@ -38,7 +39,8 @@ import (
 
 // Node is one server. Its methods may be called once Started is closed.
 type Node struct {
-	cfg      config.Config
+	cfg      config.Config // as at the start; settings has the live ones
+	settings *settings.Live
 	deps     Deps
 	log      *slog.Logger
 	security *security.Guard // nil without TLS
@@ -60,7 +62,7 @@ type Node struct {
 	network   *transport.Network
 	store     atomic.Pointer[raftstore.Store] // nil until it is open
 	kv        *kvserver.Server
-	slow      *slowlog.Log // nil if it is disabled
+	slow      *slowlog.Log
 	traffic   *traffic.Recorder
 	gossip    Gossip
 	servers   *servers
@@ -108,7 +110,6 @@ func New(cfg config.Config, deps Deps) (*Node, error) {
 		accessChanged: make(chan struct{}, 1),
 	}
 	n.access = n.newGate()
-	n.slow = slowlog.New(cfg.SlowRequestThreshold)
 	n.verifications.n = n
 	var err error
 	n.security, err = newGuard(&cfg, &deps, n.access.Tokens)

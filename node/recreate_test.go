@@ -269,6 +269,9 @@ func TestLostSystemShardIsRebuiltFromTheSurvivors(t *testing.T) {
 		for k := range 20 {
 			raw.put(fmt.Sprint("k", k), "v")
 		}
+		if _, err := c.SetSetting(t.Context(), "split-load", "123456"); err != nil {
+			t.Fatal(err)
+		}
 		time.Sleep(time.Second) // the surviving replica of shard 2 gets the last write
 		loseNodes(lost...)
 		rebuildSystem(t, c, func(i int) adminv1.AdminClient { return dial(t, c, i) })
@@ -291,6 +294,9 @@ func TestLostSystemShardIsRebuiltFromTheSurvivors(t *testing.T) {
 		for _, s := range c.Servers {
 			if len(s.Node().Map().Fences()) != 1 {
 				t.Errorf("%s uses the map of the old system shard", s.Name)
+			}
+			if got, err := s.Setting(t.Context(), "split-load"); got.GetValue() != "123456" {
+				t.Errorf("%s lost the cluster setting: %v, %v", s.Name, got, err)
 			}
 		}
 		for _, s := range lost { // their last known leader of shard 2 is one of themselves

@@ -18,6 +18,8 @@ import (
 	"github.com/ringfort/ringfort/node/identity"
 	"github.com/ringfort/ringfort/node/kvserver"
 	"github.com/ringfort/ringfort/node/peers"
+	"github.com/ringfort/ringfort/node/settings"
+	"github.com/ringfort/ringfort/node/slowlog"
 	"github.com/ringfort/ringfort/node/stepstream"
 	"github.com/ringfort/ringfort/raftstore"
 	"github.com/ringfort/ringfort/raftstore/transport"
@@ -46,6 +48,8 @@ func (n *Node) start(ctx context.Context) (err error) {
 		return errors.Join(fmt.Errorf("listen on %s: %w", n.cfg.Listen, cannotListen(err, "--listen")), n.dir.Close())
 	}
 	n.identify(listener)
+	n.settings = settings.NewLive(&n.cfg, n.maps.Map, n.log)
+	n.slow = slowlog.New(n.settings.Current().SlowRequestThreshold)
 	n.controller = n.newController()
 	if err := n.openAdmin(); err != nil {
 		return errors.Join(err, listener.Close(), n.dir.Close())
@@ -131,7 +135,7 @@ func (n *Node) connect() {
 		Self: n.self.ID, ClusterID: n.wireClusterID, NewestLevel: n.newestLevel(), Level: func() int { return n.maps.Map().Level() },
 		Dial: n.pool.Conn, Failure: n.pool.Failure, Generations: n.generations, Logger: n.log,
 		MayCampaign: n.mayCampaign, Accepts: recreator{n}.accepts, MaxSnapshotsOut: raftstore.MaxSnapshots,
-		HeartbeatTimeout: n.cfg.ElectionTimeout, Intercept: n.deps.Intercept,
+		HeartbeatTimeout: n.settings.Current().ElectionTimeout, Intercept: n.deps.Intercept,
 	})
 	n.seeds = &seeds{
 		addresses: n.cfg.Join, self: n.self.ID, pool: n.pool, logger: n.log,
@@ -209,7 +213,7 @@ func (n *Node) openStore(ctx context.Context) error {
 	}
 	options := raftstore.Options{
 		Dir: n.dir.StoreDir(), FS: n.deps.FS, Self: n.self.ID, Name: n.self.Name, Clock: n.deps.Clock, Nonce: id, Logger: n.log,
-		Network: n.network, ElectionTimeout: n.cfg.ElectionTimeout, SyncPacing: n.cfg.SyncPacing,
+		Network: n.network, ElectionTimeout: n.settings.Current().ElectionTimeout, SyncPacing: n.cfg.SyncPacing,
 		EntriesInFlight: n.cfg.EntriesInFlight,
 		MaxLogBytes:     n.cfg.MaxLogBytes, LogBytesPerShard: n.cfg.LogBytesPerShard, FlushInterval: n.cfg.FlushInterval,
 		Fatal: n.deps.Fatal, Failpoints: n.deps.Failpoints, Locks: n.kv.LockMonitor(),
@@ -226,7 +230,7 @@ func (n *Node) openStore(ctx context.Context) error {
 	options.DiskStallTimeout, options.DiskExitTimeout = n.cfg.DiskStallTimeout, n.cfg.DiskExitTimeout
 	options.FullDiskTimeout = n.cfg.DiskExitTimeout * 2 / 3 // a full disk must not be taken for a hung one
 	options.MaxOpenTables = openTables(n.deps.OpenFiles)
-	if options.SnapshotBytesPerSecond = n.cfg.SnapshotRate; n.cfg.SnapshotRate == 0 {
+	if options.SnapshotBytesPerSecond = n.settings.Current().SnapshotRate; options.SnapshotBytesPerSecond == 0 {
 		options.SnapshotBytesPerSecond = -1
 	}
 	if n.deps.TuneStore != nil {
@@ -237,6 +241,7 @@ func (n *Node) openStore(ctx context.Context) error {
 		return err
 	}
 	n.store.Store(store)
+	subscribeToSettings(n)
 	return nil
 }
 
@@ -267,6 +272,7 @@ func (n *Node) openWhenSpace(ctx context.Context, options raftstore.Options) (*r
 }
 
 func (n *Node) kvOptions() kvserver.Options {
+	live := n.settings.Current()
 	return kvserver.Options{
 		ClusterID: n.clusterID, Self: n.self.ID, Shards: dataShards{n}, Peers: forwarder{n}, Clock: n.deps.Clock,
 		Random: n.deps.Random, Failpoints: n.deps.Failpoints,
@@ -274,7 +280,7 @@ func (n *Node) kvOptions() kvserver.Options {
 		Authorize: n.authorize, AuthorizeRange: n.authorizeRange, PermissionsVersion: func() uint64 { return n.access.Version() },
 		LeasesEnabled: func() bool { return n.maps.Map().Level() >= shardmap.LeaseLevel },
 		User:          func(ctx context.Context) string { return access.From(ctx).Name() },
-		Limits: kvserver.Limits{MaxKeyBytes: n.cfg.MaxKeyBytes, MaxValueBytes: n.cfg.MaxValueBytes, MaxClientMemory: n.cfg.MaxClientMemory,
+		Limits: kvserver.Limits{MaxKeyBytes: live.MaxKeyBytes, MaxValueBytes: live.MaxValueBytes, MaxClientMemory: n.cfg.MaxClientMemory,
 			MaxStreams: max(fewStreams, affordableConns(n.deps.Memory))},
 		SlowLog: n.slow,
 		Logger:  n.log,
@@ -339,6 +345,7 @@ func (n *Node) startLoops(ctx context.Context) {
 	for _, loop := range []func(context.Context){n.followSystemShard, n.followGossip, n.compareMaps, n.fetchMaps, n.publishMaps, n.createReplicas, n.retireUnnamed, recreator{n}.enforceFences, n.writeFirstEntries, n.join, n.controller.Run, n.checkAdvertised, n.followCertificates, n.keepAccess, staleGuard{n}.run, n.verifications.run, n.traffic.Run, n.kv.Coordinator().Recover} {
 		n.loops.Go(func() { loop(ctx) })
 	}
+	n.loops.Go(func() { n.settings.Run(ctx, n.maps.changed.next) })
 	n.resumeFormation(ctx)
 }
 

@@ -64,7 +64,7 @@ func (n *Node) status() *adminv1.NodeStatusResponse {
 		Node: wire.NodeToProto(n.self), ClusterId: n.clusterID(), Version: n.deps.Version,
 		MapEpoch: n.maps.Map().Epoch(), Phase: n.phase(), AdminAddress: n.admin.addr(), UptimeUs: n.uptimeMicros(),
 		Links: n.links(), NewestLevel: uint32(n.newestLevel()),
-		Identifies: n.identifies(), Refusals: n.access.Refusals(), Divergences: n.verifications.divergences(), SharedSettings: n.cfg.Shared(),
+		Identifies: n.identifies(), Refusals: n.access.Refusals(), Divergences: n.verifications.divergences(), SharedSettings: n.settings.Current().Shared(),
 	}
 	resp.RefusedScans, resp.RefusedWatches = n.kv.Refusals()
 	if n.security != nil {

@@ -13,6 +13,7 @@ import (
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/cluster/verify"
 	"github.com/ringfort/ringfort/node/catalog"
+	"github.com/ringfort/ringfort/node/config"
 	"github.com/ringfort/ringfort/node/controller"
 	"github.com/ringfort/ringfort/node/registry"
 	"github.com/ringfort/ringfort/node/scrub"
@@ -37,10 +38,28 @@ func (v *verifications) run(ctx context.Context) {
 		conn, release, err := n.pool.Fresh(ctx, shardmap.NodeID(node))
 		return adminv1.NewAdminClient(conn), release, err
 	}
-	scrub.Scrubber{
-		Catalog: v, Replicas: verify.Remote{Dial: dial, BytesPerSecond: uint64(n.cfg.VerifyRate)},
-		Interval: n.cfg.VerifyInterval, Rate: uint64(n.cfg.VerifyRate), Now: n.now, Logger: n.log,
-	}.Run(ctx)
+	changed := make(chan struct{}, 1)
+	n.settings.Subscribe(func(before, now *config.Config) {
+		if now.VerifyInterval != before.VerifyInterval || now.VerifyRate != before.VerifyRate {
+			notify(changed)
+		}
+	})
+	for ctx.Err() == nil { // a new scrubber continues from the progress that the last one recorded
+		cfg := n.settings.Current()
+		scrubber := scrub.Scrubber{
+			Catalog: v, Replicas: verify.Remote{Dial: dial, BytesPerSecond: uint64(cfg.VerifyRate)},
+			Interval: cfg.VerifyInterval, Rate: uint64(cfg.VerifyRate), Now: n.now, Logger: n.log,
+		}
+		current, stop := context.WithCancel(ctx)
+		var running sync.WaitGroup
+		running.Go(func() { scrubber.Run(current) })
+		select {
+		case <-changed:
+		case <-ctx.Done():
+		}
+		stop()
+		running.Wait()
+	}
 }
 
 // load refreshes the copy in memory.

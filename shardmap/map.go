@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 )
 
@@ -153,6 +154,8 @@ const (
 	ShardCountLevel = 4
 	// MoveLevel is needed to record moves, and to let any replica send their data.
 	MoveLevel = 4
+	// SettingsLevel is needed for cluster settings.
+	SettingsLevel = 4
 	// SnapshotLevel is needed to resume snapshots and to send them from followers.
 	SnapshotLevel = 4
 	// NewestLevel is the highest that this build knows.
@@ -169,6 +172,7 @@ type MapSpec struct {
 	Records           []Record
 	Nodes             []Node
 	Fences            []Fence
+	Settings          map[string]string // the cluster settings by name
 }
 
 // owner is an index into the records, plus one: zero means nobody.
@@ -213,6 +217,7 @@ func (s MapSpec) clone() MapSpec {
 	}
 	s.Nodes = slices.Clone(s.Nodes)
 	s.Fences = slices.Clone(s.Fences)
+	s.Settings = maps.Clone(s.Settings)
 	return s
 }
 
@@ -230,6 +235,14 @@ func (m *Map) Restoring() string {
 		return ""
 	}
 	return m.spec.Restoring
+}
+
+// Settings returns the cluster settings by name. The result is shared and must not be modified.
+func (m *Map) Settings() map[string]string {
+	if m == nil {
+		return nil
+	}
+	return m.spec.Settings
 }
 
 // ClusterID is the cluster's identity; empty for an empty map.

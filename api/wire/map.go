@@ -4,6 +4,7 @@ import (
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/shardmap"
+	"maps"
 )
 
 // maxText bounds each piece of text in a node's entry, in bytes: a host name has
@@ -24,6 +25,7 @@ func MapToProto(m *shardmap.Map) *kvv1.ShardMap {
 		ReplicationFactor: uint32(m.ReplicationFactor()),
 		Level:             uint32(m.Level()),
 		Restoring:         m.Restoring(),
+		Settings:          maps.Clone(m.Settings()),
 	}
 	for _, rec := range m.Records() {
 		pb.Shards = append(pb.Shards, RecordToProto(rec))
@@ -60,6 +62,7 @@ func MapFromProto(pb *kvv1.ShardMap) (*shardmap.Map, error) {
 		ReplicationFactor: int(pb.GetReplicationFactor()),
 		Level:             int(pb.GetLevel()),
 		Restoring:         pb.GetRestoring(),
+		Settings:          pb.GetSettings(),
 	}
 	for _, r := range pb.GetShards() {
 		rec, err := RecordFromProto(r)

@@ -219,6 +219,7 @@ func (c *creation) finish(ctx context.Context, m *Manifest) (err error) {
 	if m.Format, m.ToKey = flatFormat, c.key.toKey; c.indexed {
 		m.Format = indexedFormat
 	}
+	m.Settings = c.cut.GetSettings()
 	if m.Access, err = storeAccess(c.cut, c.key); err != nil {
 		return err
 	}

@@ -42,6 +42,8 @@ type Manifest struct {
 	Ranges []Range `json:"ranges"`
 	// Access is nil if the backup does not contain users and roles.
 	Access *StoredAccess `json:"access,omitempty"`
+	// Settings are the cluster settings by name. They hold no secrets and are not encrypted.
+	Settings map[string]string `json:"settings,omitempty"`
 }
 
 // Range is what was one shard.

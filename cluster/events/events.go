@@ -66,6 +66,8 @@ func (e Event) String() string {
 		text = fmt.Sprintf("shard %d: the replica on %s was rebuilt", e.Shard, e.Node)
 	case "recreated":
 		text = fmt.Sprintf("shard %d was recreated on %s", e.Shard, e.Node)
+	case "setting":
+		text = "a cluster setting was changed"
 	case "factor":
 		text = "the replication factor was changed"
 	case "removed":

@@ -82,7 +82,7 @@ func (s *Report) differentSettings() (all []Problem) {
 		all = append(all, Problem{
 			Code: SettingsDiffer, Nodes: ids,
 			What: fmt.Sprintf("--%s differs between nodes (%s)", name, strings.Join(parts, "; ")),
-			Hint: "restart the nodes one at a time with equal settings",
+			Hint: "give all nodes one value with kvctl settings set " + name + " VALUE, or restart them one at a time with equal flags",
 		})
 	}
 	return all

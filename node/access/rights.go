@@ -98,6 +98,9 @@ var ofMethod = map[string]Right{
 	adminv1.Admin_DrainNode_FullMethodName:      Operate,
 	adminv1.Admin_RecoverShard_FullMethodName:   Operate,
 
+	adminv1.Settings_ListSettings_FullMethodName: View,
+	adminv1.Settings_SetSetting_FullMethodName:   Operate,
+
 	adminv1.Admin_RecreateShard_FullMethodName:        Operate,
 	adminv1.Admin_SetReplicationFactor_FullMethodName: Operate,
 

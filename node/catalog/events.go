@@ -22,6 +22,7 @@ const (
 
 	EventRecreated = "recreated" // a shard that had lost all replicas was replaced
 	EventFactor    = "factor"    // the replication factor was changed
+	EventSetting   = "setting"   // a cluster setting was changed or reset
 
 	EventDiverged     = "diverged"     // a replica was quarantined because its log conflicts with its leader's
 	EventInconsistent = "inconsistent" // a verification found that replicas differ

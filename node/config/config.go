@@ -118,6 +118,8 @@ type Config struct {
 	// SlowRequestThreshold is the time from which a request is kept in the log of slow requests; 0
 	// disables that log.
 	SlowRequestThreshold time.Duration
+	// IgnoreClusterSettings names the live settings for which the cluster's value does not apply.
+	IgnoreClusterSettings []string
 	// AllowStaleData starts the node even if its data directory was rolled back.
 	AllowStaleData bool
 	// StopTimeout bounds a graceful stop; then the node goes without grace.
@@ -127,6 +129,8 @@ type Config struct {
 	FaultInjection bool
 	// Ignored says what of the file was not read; empty: nothing.
 	Ignored string
+	// LiveSources says where the live settings come from. It omits defaults.
+	LiveSources map[string]Source
 }
 
 // TLS reports whether the gRPC listener uses TLS.
@@ -235,6 +239,11 @@ func (c *Config) problems() []string {
 	f.duration("--stop-timeout", c.StopTimeout, time.Second, 10*time.Minute)
 	f.size("--max-key-bytes", c.MaxKeyBytes, state.MaxKeyBytes)
 	f.size("--max-value-bytes", c.MaxValueBytes, state.MaxValueBytes)
+	for _, name := range c.IgnoreClusterSettings {
+		if err := CheckLiveName(name); err != nil {
+			f.add("--ignore-cluster-settings is invalid: %v", err)
+		}
+	}
 	return f
 }
 

@@ -18,7 +18,7 @@ const referencePath = "../../docs/configuration.md"
 
 // topics are the sections of the reference. Every setting must be in exactly one.
 var topics = []struct{ title, intro, names string }{
-	{"Node", "", "name data-dir zone stop-timeout"},
+	{"Node", "", "name data-dir zone stop-timeout ignore-cluster-settings"},
 	{
 		"Network", "A listener on a non-loopback address requires `--certs` or `--insecure`. For `--listen` alone, `--tls-cert` is " +
 			"sufficient. See [Security](security.md).",
@@ -133,12 +133,12 @@ func referenceEntry(t *testing.T, s setting) string {
 	}
 	entry := fmt.Sprintf("\n### %s\n\n%s\n- Flag: `%s`\n- Environment variable: `%s`\n- YAML key: `%s`\n- Default: %s\n",
 		s.name, wrap(text, ""), s.usage(), s.envName(), s.name, def)
-	// The error for a value that is too small states the range.
-	if tooSmall, ok := map[string]string{"SIZE": "1", "DURATION": "-1s", "N": "-1"}[s.value]; ok {
-		_, err := parse(nil, "--"+s.name+"="+tooSmall)
+	// The error for a value that is out of range states the range.
+	if outOfRange, ok := map[string]string{"SIZE": "1", "DURATION": "-1s", "N": "9999999999"}[s.value]; ok {
+		_, err := parse(nil, "--"+s.name+"="+outOfRange)
 		bounds := validRange.FindStringSubmatch(fmt.Sprint(err))
 		if bounds == nil {
-			t.Fatalf("--%s=%s reports no range: %v", s.name, tooSmall, err)
+			t.Fatalf("--%s=%s reports no range: %v", s.name, outOfRange, err)
 		}
 		entry += fmt.Sprintf("- Range: `%s` to `%s`\n", shortest(s.value, bounds[1]), shortest(s.value, bounds[2]))
 	}

@@ -89,6 +89,7 @@ func Explain(args []string, from Sources) (*Config, []Origin, error) {
 			value = fmt.Sprintf("%dMiB", defaultClientMemory(from.Memory)>>20)
 		}
 		origins = append(origins, Origin{Name: s.name, Value: value, Source: source})
+		c.noteSource(s, s.kindOf(source))
 		if v, ok := file[s.name]; ok && v.source == source {
 			lines[s.name] = v
 		}

@@ -18,6 +18,10 @@ type setting struct {
 	absent            string // where there is no default: what holds when it is not set
 	isSwitch          bool
 	set               func(*Config, string) error
+	// live returns the value of a setting that is also a cluster setting. It is nil for all others.
+	live func(*Config) any
+	// shared marks a live setting that should be equal on all nodes.
+	shared bool
 }
 
 // envPrefix is what every variable starts with.
@@ -128,13 +132,16 @@ var settings = []setting{
 		help: "Raft election timeout. A follower starts an election after it has not heard from its leader for one to three times " +
 			"this duration. A shorter timeout fails over faster, but may mistake a busy node for a failed one. " +
 			"On slow disks, candidates wait longer for votes automatically.",
-		set: duration(func(c *Config) *time.Duration { return &c.ElectionTimeout })},
+		set:  duration(func(c *Config) *time.Duration { return &c.ElectionTimeout }),
+		live: func(c *Config) any { return c.ElectionTimeout }, shared: true},
 	{name: "max-key-bytes", value: "N", def: "4096",
 		help: "Maximum size of a key that can be written, in bytes (at most 4096).",
-		set:  number(func(c *Config) *int { return &c.MaxKeyBytes })},
+		set:  number(func(c *Config) *int { return &c.MaxKeyBytes }),
+		live: func(c *Config) any { return c.MaxKeyBytes }, shared: true},
 	{name: "max-value-bytes", value: "N", def: "1048576",
-		help: "Maximum size of a value, in bytes (at most 8388608).",
-		set:  number(func(c *Config) *int { return &c.MaxValueBytes })},
+		help: "Maximum size of a value, in bytes or with a unit such as 4MiB (at most 8MiB).",
+		set:  size(func(c *Config) *int { return &c.MaxValueBytes }),
+		live: func(c *Config) any { return c.MaxValueBytes }, shared: true},
 	{name: "max-client-memory", value: "SIZE", def: "512MiB",
 		help: "Memory limit for the requests and unread responses of all clients (at least 32MiB). Writes that are queued in shards " +
 			"may use half of it. If the process may use less than 2GiB of memory, the default is half of what exceeds 1GiB, and at least 64MiB.",
@@ -146,7 +153,8 @@ var settings = []setting{
 	{name: "slow-request-threshold", value: "DURATION", def: "100ms",
 		help: "Requests that spend at least this long on the node are kept in its log of slow requests, which kvctl slowlog shows. " +
 			"0s disables the log. See docs/diagnostics.md.",
-		set: duration(func(c *Config) *time.Duration { return &c.SlowRequestThreshold })},
+		set:  duration(func(c *Config) *time.Duration { return &c.SlowRequestThreshold }),
+		live: func(c *Config) any { return c.SlowRequestThreshold }},
 	{name: "sync-pacing", value: "DURATION", def: "0s",
 		help: "Delay before each sync of the Raft log, so that several shards can share the sync. A delay reduces the number of syncs " +
 			"and adds to write latency.",
@@ -175,14 +183,17 @@ var settings = []setting{
 	{name: "split-bytes", value: "SIZE", def: "64GiB",
 		help: "Split a shard that holds more data than this. It bounds how long one replica takes to copy. 0 disables splitting by " +
 			"size, splitting for new nodes, and merging.",
-		set: size(func(c *Config) *int64 { return &c.SplitBytes })},
+		set:  size(func(c *Config) *int64 { return &c.SplitBytes }),
+		live: func(c *Config) any { return c.SplitBytes }, shared: true},
 	{name: "split-load", value: "N", def: "10000",
 		help: "Split a shard whose sustained load exceeds both this many keys per second and 1.25 times one node's share of the " +
 			"cluster's load. 0 disables splitting by load.",
-		set: number(func(c *Config) *int { return &c.SplitLoad })},
+		set:  number(func(c *Config) *int { return &c.SplitLoad }),
+		live: func(c *Config) any { return c.SplitLoad }, shared: true},
 	{name: "snapshot-rate", value: "SIZE", def: "64MiB",
 		help: "Maximum bytes per second at which this node sends snapshots. 0 means no limit.",
-		set:  size(func(c *Config) *int64 { return &c.SnapshotRate })},
+		set:  size(func(c *Config) *int64 { return &c.SnapshotRate }),
+		live: func(c *Config) any { return c.SnapshotRate }},
 	{name: "low-space", value: "SIZE", def: "auto",
 		help: "Free disk space below which the node rejects puts. Below half of it, the node also throttles deletes. auto is 5% of " +
 			"the disk, between 64MiB and 4GiB; off disables the check.",
@@ -201,16 +212,24 @@ var settings = []setting{
 		set: duration(func(c *Config) *time.Duration { return &c.DiskExitTimeout })},
 	{name: "repair-after", value: "DURATION", def: "5m",
 		help: "How long a node may be unreachable before its replicas are rebuilt on other nodes. 0s disables automatic repair.",
-		set:  duration(func(c *Config) *time.Duration { return &c.RepairAfter })},
+		set:  duration(func(c *Config) *time.Duration { return &c.RepairAfter }),
+		live: func(c *Config) any { return c.RepairAfter }, shared: true},
 	{name: "balance", value: "on|off", def: "on",
 		help: "Rebalance replicas and leaders across the nodes automatically.",
-		set:  onOff(func(c *Config) *bool { return &c.Balance })},
+		set:  onOff(func(c *Config) *bool { return &c.Balance }),
+		live: func(c *Config) any { return c.Balance }, shared: true},
 	{name: "verify-interval", value: "DURATION", def: "24h",
 		help: "How often the replicas of each shard are compared in the background. 0s disables background verification.",
-		set:  duration(func(c *Config) *time.Duration { return &c.VerifyInterval })},
+		set:  duration(func(c *Config) *time.Duration { return &c.VerifyInterval }),
+		live: func(c *Config) any { return c.VerifyInterval }, shared: true},
 	{name: "verify-rate", value: "SIZE", def: "16MiB",
 		help: "Maximum bytes per second that a node reads for background verification. 0 means no limit.",
-		set:  size(func(c *Config) *int64 { return &c.VerifyRate })},
+		set:  size(func(c *Config) *int64 { return &c.VerifyRate }),
+		live: func(c *Config) any { return c.VerifyRate }, shared: true},
+	{name: "ignore-cluster-settings", value: "NAME,…", absent: "not set: none",
+		help: "Comma-separated settings for which this node keeps its own value, even if kvctl settings set has stored one for the " +
+			"cluster. See docs/settings.md.",
+		set: list(func(c *Config) *[]string { return &c.IgnoreClusterSettings })},
 	{name: "allow-stale-data", isSwitch: true, absent: "not set: false",
 		help: "Start even if the data directory was restored from an older image. Acknowledged writes may be lost. See " +
 			"docs/divergence.md.",
@@ -269,7 +288,7 @@ var sizeUnits = []struct {
 	{"KiB", 1 << 10}, {"MiB", 1 << 20}, {"GiB", 1 << 30}, {"TiB", 1 << 40}, {"B", 1}, {"", 1},
 }
 
-func size(field func(*Config) *int64) func(*Config, string) error {
+func size[T int | int64](field func(*Config) *T) func(*Config, string) error {
 	return func(c *Config, v string) error {
 		for _, unit := range sizeUnits {
 			digits, ok := strings.CutSuffix(v, unit.name)
@@ -280,7 +299,7 @@ func size(field func(*Config) *int64) func(*Config, string) error {
 			if err != nil || n < 0 || n > math.MaxInt64/unit.factor {
 				break
 			}
-			*field(c) = n * unit.factor
+			*field(c) = T(n * unit.factor)
 			return nil
 		}
 		return fmt.Errorf("%q is not a size such as 64MiB or 1GiB", v)
@@ -350,12 +369,16 @@ func setLogLevel(c *Config, v string) error {
 	return err
 }
 
-// description is the help text, with a note if the nodes of a cluster should agree on the value.
+// description is the help text, with notes on whether the nodes should agree and whether it is live.
 func (s setting) description() string {
-	if _, shared := new(Config).Shared()[s.name]; shared {
-		return s.help + " Use the same value on all nodes."
+	text := s.help
+	if s.shared {
+		text += " Use the same value on all nodes."
 	}
-	return s.help
+	if s.live != nil {
+		text += " kvctl settings set overrides it without a restart."
+	}
+	return text
 }
 
 // defaultText is the default value, or describes what applies if the setting has none.

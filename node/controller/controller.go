@@ -15,9 +15,16 @@ import (
 	"github.com/ringfort/ringfort/shardmap"
 )
 
-// Config holds the settings of a controller.
+// Config is what a controller is built from.
 type Config struct {
-	Self shardmap.Node
+	Self     shardmap.Node
+	Settings func() Settings // called at the start of each pass of the control loop
+	Clock    clock.Clock     // for the timestamps of events
+	Logger   *slog.Logger
+}
+
+// Settings are the cluster settings that the controller follows.
+type Settings struct {
 	// RepairAfter is how long a node may be unreachable before its replicas are replaced. Zero
 	// disables the repair.
 	RepairAfter time.Duration
@@ -27,8 +34,6 @@ type Config struct {
 	// disables a limit, and a zero SplitBytes also the splits for new nodes and all merges.
 	SplitBytes int64
 	SplitLoad  int
-	Clock      clock.Clock // for the timestamps of events
-	Logger     *slog.Logger
 }
 
 // Controller is the control plane on one node. Its methods are safe for concurrent use.
@@ -48,6 +53,7 @@ type Controller struct {
 	end        context.CancelFunc
 
 	// These belong to Run.
+	settings  Settings
 	began     time.Time                        // when this node became the leader of the system shard
 	silent    map[shardmap.NodeID]time.Time    // since when each node has been unreachable
 	lost      map[shardmap.NodeID]bool         // nodes that were reported as dead

@@ -76,7 +76,7 @@ func (c *fakeCluster) create(rec shardmap.Record) {
 // newController returns the controller of a new leader of the system shard.
 func (c *fakeCluster) newController(leader *fakeLeader) *Controller {
 	leader.cluster = c
-	return New(Config{Clock: clock.NewVirtual(), Logger: slog.New(slog.DiscardHandler)}, leader, leader)
+	return New(Config{Settings: func() Settings { return Settings{} }, Clock: clock.NewVirtual(), Logger: slog.New(slog.DiscardHandler)}, leader, leader)
 }
 
 // fakeLeader connects one controller to a fakeCluster. It can crash at any call that reads or changes

@@ -63,6 +63,7 @@ func (c *Controller) Run(ctx context.Context) {
 			c.began = time.Now()
 		}
 		if leads = err == nil && c.cluster.Map() != nil; leads {
+			c.settings = c.cfg.Settings()
 			if err := c.controlOnce(ctx, system); err != nil && ctx.Err() == nil {
 				c.log.Warn("a placement operation failed", "error", err)
 				mapChanged = nil // back off, even if the map has changed

@@ -37,7 +37,7 @@ type change struct {
 // policy applies the settings, the operators' decisions and the rules of package placement to what
 // one pass has observed (ADR 0031). It changes nothing.
 type policy struct {
-	cfg    Config
+	cfg    Settings
 	loads  *loads
 	intent catalog.ShardIntent
 	view   placement.View
@@ -54,7 +54,7 @@ type policy struct {
 	condition map[shardmap.NodeID]placement.Condition
 }
 
-func newPolicy(cfg Config, l *loads, intent catalog.ShardIntent, m *shardmap.Map, status *adminv1.ClusterStatusResponse, view placement.View) *policy {
+func newPolicy(cfg Settings, l *loads, intent catalog.ShardIntent, m *shardmap.Map, status *adminv1.ClusterStatusResponse, view placement.View) *policy {
 	p := &policy{
 		cfg: cfg, loads: l, intent: intent, view: view, level: m.Level(), members: len(m.Nodes()),
 		whole: make(map[shardmap.ShardID]bool), condition: make(map[shardmap.NodeID]placement.Condition),

@@ -58,7 +58,7 @@ func (c *Controller) resize(ctx context.Context, system catalog.Catalog, m *shar
 	if err != nil {
 		return err
 	}
-	p := newPolicy(c.cfg, &c.loads, intent, m, status, view)
+	p := newPolicy(c.settings, &c.loads, intent, m, status, view)
 	if p.follows && intent.HeldUpTo > 0 { // from now on also if it shrinks again
 		if err := system.HoldShards(ctx, 0); err != nil {
 			return err

@@ -43,7 +43,7 @@ func TestWhichShardIsTooLarge(t *testing.T) {
 // observed is what a pass sees of a healthy cluster whose shards are all on the first three nodes and
 // led by the first.
 type observed struct {
-	cfg    Config
+	cfg    Settings
 	intent catalog.ShardIntent
 	spec   shardmap.MapSpec
 	status *adminv1.ClusterStatusResponse
@@ -54,7 +54,7 @@ func nodeID(i int) shardmap.NodeID { return shardmap.NodeID(fmt.Sprintf("%040x",
 
 func observe(nodes, shards int, bytes uint64) *observed {
 	o := &observed{
-		cfg: Config{Balance: true, SplitBytes: 64 << 30}, intent: catalog.ShardIntent{Formed: 6},
+		cfg: Settings{Balance: true, SplitBytes: 64 << 30}, intent: catalog.ShardIntent{Formed: 6},
 		spec:   shardmap.MapSpec{ClusterID: "test", Epoch: 1, ReplicationFactor: 3, Level: shardmap.NewestLevel},
 		status: &adminv1.ClusterStatusResponse{}, view: placement.View{Factor: 3, Even: true},
 	}
@@ -85,7 +85,8 @@ func (o *observed) controller(t *testing.T) (*Controller, *shardmap.Map) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	c := New(o.cfg, nil, nil) // sizes in the status need no call
+	c := New(Config{}, nil, nil) // sizes in the status need no call
+	c.settings = o.cfg
 	c.loads.looked = time.Now()
 	c.measure(t.Context(), m, o.status)
 	return c, m

@@ -31,7 +31,7 @@ func (c *Controller) measure(ctx context.Context, m *shardmap.Map, status *admin
 		if !known { // older nodes report none
 			unreported = append(unreported, s)
 			bytes, known = earlier.size(rec)
-		} else if c.cfg.SplitBytes > 0 && bytes > uint64(c.cfg.SplitBytes) {
+		} else if c.settings.SplitBytes > 0 && bytes > uint64(c.settings.SplitBytes) {
 			large = append(large, s)
 		}
 		if known {
@@ -42,7 +42,7 @@ func (c *Controller) measure(ctx context.Context, m *shardmap.Map, status *admin
 		return nil
 	}
 	c.loads.look(time.Now(), status)
-	ask, busy := append(unreported, large...), c.loads.tooBusy(c.cfg.SplitLoad, len(m.Nodes()))
+	ask, busy := append(unreported, large...), c.loads.tooBusy(c.settings.SplitLoad, len(m.Nodes()))
 	for _, s := range status.GetShards() {
 		if busy[shardmap.ShardID(s.GetRecord().GetShard())] > 0 {
 			ask = append(ask, s)

@@ -61,7 +61,8 @@ func newSlowCluster(t *testing.T) *slowCluster {
 // control runs a new controller until stop is called or the test ends.
 func (c *slowCluster) control(t *testing.T) (_ *Controller, stop func()) {
 	controller := c.cluster.newController(new(fakeLeader))
-	controller.shards, controller.cluster, controller.cfg.RepairAfter = c, c, time.Minute
+	controller.shards, controller.cluster = c, c
+	controller.cfg.Settings = func() Settings { return Settings{RepairAfter: time.Minute} }
 	ctx, cancel := context.WithCancel(t.Context())
 	var runs sync.WaitGroup
 	runs.Go(func() { controller.Run(ctx) })

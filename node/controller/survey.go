@@ -20,7 +20,7 @@ import (
 // description of what the plan is waiting for.
 func (c *Controller) survey(m *shardmap.Map, status *adminv1.ClusterStatusResponse, now time.Time) (v placement.View, lost []shardmap.NodeID, waits string) {
 	v = placement.View{
-		Factor: m.ReplicationFactor(), Records: m.Records(), Even: c.cfg.Balance, Weight: c.loads.replicas(m), Bytes: c.loads.bytes,
+		Factor: m.ReplicationFactor(), Records: m.Records(), Even: c.settings.Balance, Weight: c.loads.replicas(m), Bytes: c.loads.bytes,
 		Lost: make(map[shardmap.ReplicaID]bool), Later: make(map[shardmap.ShardID]bool), Paused: make(map[shardmap.ShardID]bool),
 		Senders: make(map[shardmap.ShardID][]shardmap.NodeID),
 	}
@@ -91,7 +91,7 @@ func (c *Controller) surveyShards(v *placement.View, m *shardmap.Map, status *ad
 		}
 		surplus := len(rec.Replicas) > v.Factor // one must go even if repair is disabled
 		for _, r := range s.GetReplicas() {
-			if r.GetState() == StateQuarantined && !r.GetDiverged() && (c.cfg.RepairAfter > 0 || surplus) {
+			if r.GetState() == StateQuarantined && !r.GetDiverged() && (c.settings.RepairAfter > 0 || surplus) {
 				v.Lost[shardmap.ReplicaID(r.GetReplica())] = true
 			}
 		}
@@ -143,7 +143,7 @@ func room(s *adminv1.NodeSummary) uint64 {
 // silenceLimit returns how long a node may be unreachable before its replicas are replaced, and
 // whether automatic repair is enabled.
 func (c *Controller) silenceLimit(s *adminv1.NodeSummary) (limit time.Duration, repairs bool) {
-	limit = c.cfg.RepairAfter
+	limit = c.settings.RepairAfter
 	if s.GetUnreachableReason() == adminv1.LinkReason_LINK_REASON_OTHER_NODE {
 		limit = min(limit, replacedAfter)
 	}

@@ -207,7 +207,7 @@ type Limits struct {
 	MaxKeyBytes int
 	// MaxValueBytes bounds a value. Default 1 MiB, at most MaxValueCeiling.
 	MaxValueBytes int
-	// MaxFrameBytes bounds a client's frame; gRPC enforces it (see the package
+	// MaxFrameBytes bounds a client's frame; a larger one ends its call (see the package
 	// comment). Default 4 MiB, or what one operation of the largest size needs.
 	MaxFrameBytes int
 	// MaxOpsPerFrame is how many operations of a frame are served as one batch;
@@ -247,8 +247,8 @@ type Limits struct {
 
 func (l Limits) withDefaults() Limits {
 	l.MaxKeyBytes = cmp.Or(l.MaxKeyBytes, 4096)
-	l.MaxValueBytes = cmp.Or(l.MaxValueBytes, 1<<20)
-	l.MaxFrameBytes = cmp.Or(l.MaxFrameBytes, max(4<<20, l.largestOp()))
+	l.MaxValueBytes = cmp.Or(l.MaxValueBytes, defaultValueBytes)
+	l.MaxFrameBytes = cmp.Or(l.MaxFrameBytes, max(defaultFrameBytes, l.largestOp()))
 	l.MaxOpsPerFrame = cmp.Or(l.MaxOpsPerFrame, 1024)
 	l.MaxInFlightOps = cmp.Or(l.MaxInFlightOps, max(8192, 2*l.MaxOpsPerFrame))
 	l.MaxInFlightBytes = cmp.Or(l.MaxInFlightBytes, max(16<<20, 2*l.MaxFrameBytes))

@@ -24,15 +24,24 @@ var (
 // BatchLen returns how many of the leading operations one call of ServeBatch takes, which is at least
 // one. A batch has only reads or only writes, and both it and its answers are bounded. A transaction
 // over several slots is a batch of its own.
+//
+// Nodes disagree on max-value-bytes while it changes. A batch is therefore built within the default
+// limits too, and every node accepts such a batch.
 func (s *Server) BatchLen(ops []*kvv1.Operation) int {
+	sizes := s.sizes.Load()
+	return s.batchLen(ops, min(sizes.frame, defaultFrameBytes), max(sizes.MaxValueBytes, defaultValueBytes))
+}
+
+// batchLen is BatchLen for a limit on the bytes of the batch, and a size that stored values may have.
+func (s *Server) batchLen(ops []*kvv1.Operation, maxBytes, valueBytes int) int {
 	var bytes, growing, returned int
 	for i, op := range ops {
 		bytes += requestBytes(op, 0)
-		returned += s.mayReturn(op)
+		returned += min(ReturnedValues(op)*valueBytes, state.MaxTxnRead)
 		if grows(op) {
 			growing++
 		}
-		full := i == s.limits.MaxOpsPerFrame || bytes > s.limits.MaxFrameBytes ||
+		full := i == s.limits.MaxOpsPerFrame || bytes > maxBytes ||
 			growing > replica.MaxGrowingOps || returned > s.limits.MaxInFlightBytes
 		if i > 0 && (full || isRead(op) != isRead(ops[0]) || kvop.SpansSlots(op) || kvop.SpansSlots(ops[i-1])) {
 			return i
@@ -42,11 +51,6 @@ func (s *Server) BatchLen(ops []*kvv1.Operation) int {
 }
 
 func isRead(op *kvv1.Operation) bool { return op.Kind == kvv1.OperationKind_OPERATION_KIND_GET }
-
-// mayReturn is how many bytes of values the answer to a write may have.
-func (s *Server) mayReturn(op *kvv1.Operation) int {
-	return min(ReturnedValues(op)*s.limits.MaxValueBytes, state.MaxTxnRead)
-}
 
 // ReturnedValues is how many stored values the answer to a write may contain.
 func ReturnedValues(op *kvv1.Operation) (n int) {
@@ -113,11 +117,11 @@ func (s *Server) enterBatch(ops []*kvv1.Operation) (charge int, err error) {
 	for _, op := range ops {
 		charge += requestBytes(op, 0)
 	}
-	switch {
-	case s.BatchLen(ops) < len(ops):
+	switch sizes := s.sizes.Load(); {
+	case s.batchLen(ops, sizes.frame, min(sizes.MaxValueBytes, defaultValueBytes)) < len(ops):
 		return 0, kverr.New(kverr.TooLarge, "the batch exceeds this node's limits; give all nodes the same --max-value-bytes")
-	case charge > s.limits.MaxFrameBytes:
-		return 0, kverr.New(kverr.TooLarge, "the transaction has about %d bytes; at most %d are allowed", charge, s.limits.MaxFrameBytes)
+	case charge > sizes.frame:
+		return 0, kverr.New(kverr.TooLarge, "the transaction has about %d bytes; at most %d are allowed", charge, sizes.frame)
 	}
 	if err := s.enterUnary(); err != nil {
 		return 0, err

@@ -60,11 +60,12 @@ type notices struct {
 	layoutEpoch uint64
 	leaders     map[shardmap.ShardID]shardmap.LeaderHint
 	goAway      bool
+	sizeLimits  *kvv1.SizeLimits
 	leases      []*kvv1.LeaseNotice // all of them, in order; the holder's callbacks bound them
 }
 
 func (u *notices) empty() bool {
-	return u.hello == nil && u.shardMap == nil && u.layoutEpoch == 0 && len(u.leaders) == 0 && !u.goAway && len(u.leases) == 0
+	return u.hello == nil && u.sizeLimits == nil && u.shardMap == nil && u.layoutEpoch == 0 && len(u.leaders) == 0 && !u.goAway && len(u.leases) == 0
 }
 
 // delivery is the answers of one batch.
@@ -190,6 +191,13 @@ func (b *outbox) pushMap(shardMap *kvv1.ShardMap) {
 		b.mu.notices.epoch, b.mu.notices.shardMap = epoch, shardMap
 		wake.Up(b.wake)
 	}
+}
+
+func (b *outbox) pushSizeLimits(limits *kvv1.SizeLimits) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.mu.notices.sizeLimits = limits
+	wake.Up(b.wake)
 }
 
 func (b *outbox) pushLayout(epoch uint64) {

@@ -23,8 +23,8 @@ const Format = 1
 type Server struct {
 	kvv1.UnimplementedKVServer
 	opts             Options
-	limits           Limits
-	writeLimits      kvop.Limits // the same, for writes
+	limits           Limits // as at the start; sizes has those that change
+	sizes            atomic.Pointer[sizeLimits]
 	hints            *hintTable
 	audience         *audience
 	counters         counters
@@ -66,15 +66,18 @@ func New(opts Options) (*Server, error) {
 		return nil, err
 	}
 	s := &Server{
-		opts:        opts,
-		limits:      opts.Limits,
-		writeLimits: kvop.Limits{MaxKeyBytes: opts.Limits.MaxKeyBytes, MaxValueBytes: opts.Limits.MaxValueBytes},
-		hints:       newHintTable(),
-		audience:    newAudience(),
-		holders:     lease.NewRegistry(opts.Limits.MaxLeaseBytes),
-		draining:    make(chan struct{}),
-		idle:        make(chan struct{}),
+		opts:     opts,
+		limits:   opts.Limits,
+		hints:    newHintTable(),
+		audience: newAudience(),
+		holders:  lease.NewRegistry(opts.Limits.MaxLeaseBytes),
+		draining: make(chan struct{}),
+		idle:     make(chan struct{}),
 	}
+	s.sizes.Store(&sizeLimits{
+		Limits: kvop.Limits{MaxKeyBytes: s.limits.MaxKeyBytes, MaxValueBytes: s.limits.MaxValueBytes},
+		frame:  s.limits.MaxFrameBytes, acceptedFrame: s.limits.MaxFrameBytes,
+	})
 	s.lockMonitor = locks.NewMonitor(opts.Clock.Mono, func(slot shardmap.Slot) shardmap.ShardID {
 		rec, _ := opts.Shards.Map().Lookup(slot)
 		return rec.Shard
@@ -92,9 +95,6 @@ func New(opts Options) (*Server, error) {
 	s.mu.streams = make(map[*stream]struct{})
 	return s, nil
 }
-
-// Limits are the limits in force, defaults filled in.
-func (s *Server) Limits() Limits { return s.limits }
 
 // GoingAway refuses new streams and tells the clients of open ones to send
 // nothing more. What is sent nevertheless is served until Close.

@@ -110,7 +110,7 @@ func (st *stream) read(helloTimer *time.Timer) {
 		st.outbox.finish() // what is in flight is still answered
 		return
 	}
-	st.end(err) // a frame over the limit, too: gRPC has told the client already
+	st.end(err) // a frame over the limit, too
 }
 
 // acceptHello answers the hello, or returns the status that refuses the stream.
@@ -143,14 +143,15 @@ func (st *stream) acceptHello(hello *kvv1.ClientHello) error {
 		return err
 	}
 	st.subscribe(hello)
+	limits := s.Limits()
 	st.outbox.sendHello(&kvv1.ServerHello{
 		Format:        Format,
 		ClusterId:     cluster,
 		NodeId:        string(s.opts.Self),
 		NowUs:         s.opts.Clock.WallMicros(),
-		MaxKeyBytes:   uint32(s.limits.MaxKeyBytes),
-		MaxValueBytes: uint32(s.limits.MaxValueBytes),
-		MaxFrameBytes: uint32(s.limits.MaxFrameBytes),
+		MaxKeyBytes:   uint32(limits.MaxKeyBytes),
+		MaxValueBytes: uint32(limits.MaxValueBytes),
+		MaxFrameBytes: uint32(limits.MaxFrameBytes),
 	})
 	return nil
 }
@@ -292,6 +293,7 @@ func (u *notices) moveTo(frame *kvv1.ServerFrame) {
 	for _, h := range u.leaders {
 		frame.Leaders = append(frame.Leaders, wire.HintToProto(h))
 	}
+	frame.SizeLimits = u.sizeLimits
 	*u = notices{}
 }
 

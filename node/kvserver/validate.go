@@ -137,14 +137,15 @@ func (s *Server) check(ctx context.Context, op *kvv1.Operation, c *caller) error
 	default:
 		return kverr.New(kverr.Invalid, "operation kind %d is not known to this node", op.Kind)
 	}
-	key, maxKey := kvop.Key(op), s.writeLimits.KeyLimit(op.Kind)
+	sizes := s.sizes.Load()
+	key, maxKey := kvop.Key(op), sizes.KeyLimit(op.Kind)
 	switch {
 	case len(key) == 0:
 		return kverr.New(kverr.Invalid, "the key is empty")
 	case len(key) > maxKey:
 		return kverr.New(kverr.TooLarge, "the key has %d bytes; at most %d are allowed", len(key), maxKey)
-	case len(op.Value) > s.limits.MaxValueBytes:
-		return kverr.New(kverr.TooLarge, "the value has %d bytes; at most %d are allowed (--max-value-bytes)", len(op.Value), s.limits.MaxValueBytes)
+	case len(op.Value) > sizes.MaxValueBytes:
+		return kverr.New(kverr.TooLarge, "the value has %d bytes; at most %d are allowed (--max-value-bytes)", len(op.Value), sizes.MaxValueBytes)
 	case len(op.Value) > 0 && verb != VerbPut:
 		return kverr.New(kverr.Invalid, "%s operations must not have a value", verb)
 	case op.Txn != nil && verb != VerbTxn: // what it touches would not be what is authorized
@@ -154,7 +155,7 @@ func (s *Server) check(ctx context.Context, op *kvv1.Operation, c *caller) error
 		if err := checkRequest(op, c); err != nil {
 			return err
 		}
-		if err := s.writeLimits.Check(op); err != nil {
+		if err := sizes.Check(op); err != nil {
 			return err
 		}
 		if kvop.HasAbsoluteExpiry(op) && s.opts.Shards.Map().Level() < shardmap.PortsLevel { // older replicas could not apply it

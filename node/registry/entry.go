@@ -263,6 +263,8 @@ func (c *contents) add(k, value []byte, version uint64) error {
 			return kverr.New(kverr.Format, "system shard: %s: %w", key, err)
 		}
 		c.spec.Fences = append(c.spec.Fences, fence)
+	case strings.HasPrefix(key, settingPrefix):
+		c.spec.Settings = AddSetting(c.spec.Settings, k, value)
 	case key == levelKey:
 		level, err := strconv.Atoi(string(value))
 		if err != nil {

@@ -1,6 +1,8 @@
 package registry
 
 import (
+	"maps"
+	"slices"
 	"strconv"
 
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
@@ -31,6 +33,9 @@ func RebuiltEntries(m *shardmap.Map, lastShard shardmap.ShardID, lastReplica sha
 	}
 	for _, node := range m.Nodes() {
 		entries = append(entries, NodeEntry(node))
+	}
+	for _, name := range slices.Sorted(maps.Keys(m.Settings())) {
+		entries = append(entries, SettingEntry(name, m.Settings()[name]))
 	}
 	for _, rec := range m.Records() {
 		entries = append(entries, ShardEntry(rec))

@@ -36,7 +36,7 @@ func (c *conn) logIn(credentials executor.Credentials) error {
 		return err
 	}
 	c.ctx = ctx
-	c.socket.in.Limits = protocol.Limits{Args: maxArgs, Bytes: c.opts.Executor.Limits().MaxFrameBytes}
+	c.socket.in.Limits = protocol.Limits{Args: maxArgs, Bytes: func() int { return c.opts.Executor.Limits().MaxFrameBytes }}
 	c.setIdentity(&c.identity.user, access.From(ctx).Name())
 	return nil
 }

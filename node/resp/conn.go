@@ -31,7 +31,7 @@ const (
 var errAuthTimeout = kverr.New(kverr.Unauthenticated, "the connection did not authenticate within %v", authTimeout)
 
 // anonymousLimits apply until a client is authenticated. They leave room for HELLO with a token.
-var anonymousLimits = protocol.Limits{Args: 16, Bytes: 4 << 10}
+var anonymousLimits = protocol.Limits{Args: 16, Bytes: func() int { return 4 << 10 }}
 
 // conn is one client's connection. Its goroutine owns all fields but identity.
 type conn struct {

@@ -93,7 +93,7 @@ func (c *conn) settings() map[string]string {
 	return map[string]string{
 		"appendonly": "yes", "appendfsync": "always", "save": "", "databases": "1", "timeout": "0",
 		"maxmemory": "0", "maxmemory-policy": "noeviction", "notify-keyspace-events": "",
-		"proto-max-bulk-len": strconv.Itoa(c.env.MaxValueBytes),
+		"proto-max-bulk-len": strconv.Itoa(c.env.MaxValueBytes()),
 	}
 }
 

@@ -83,7 +83,7 @@ func Start(opts Options) *Server {
 	opts.Seed ^= xxhash.Sum64String(string(opts.Self)) // nodes must not draw the same cursors
 	s := &Server{
 		opts: opts, scripts: script.NewEngine(), started: time.Now(), conns: make(map[int64]*conn),
-		env: command.Env{Now: opts.Executor.Now, ShardTime: opts.ShardTime, MaxValueBytes: opts.Executor.Limits().MaxValueBytes},
+		env: command.Env{Now: opts.Executor.Now, ShardTime: opts.ShardTime, MaxValueBytes: func() int { return opts.Executor.Limits().MaxValueBytes }},
 	}
 	s.commands = s.commandTable()
 	s.life, s.cut = context.WithCancel(context.Background())

@@ -125,7 +125,7 @@ func (s *socket) readAhead() {
 	s.limitWrite()
 	_ = s.raw.SetReadDeadline(time.Time{}) // before the check, after which Write ends the read
 	// The wait begins only once there is memory at stake, which may be the input itself.
-	for s.wait.Begin(); s.writing.Load() && s.in.Buffered() < readAheadFactor*s.in.Limits.Bytes; s.wait.Begin() {
+	for s.wait.Begin(); s.writing.Load() && s.in.Buffered() < readAheadFactor*s.in.Limits.Bytes(); s.wait.Begin() {
 		if s.in.Fill() != nil {
 			return // fill meets the same error, if it lasts
 		}

@@ -3,6 +3,7 @@ package slowlog
 import (
 	"bytes"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
@@ -16,9 +17,9 @@ import (
 // also fits into one response.
 const Capacity = 512
 
-// Log holds the newest slow requests. It is safe for concurrent use. A nil Log is disabled.
+// Log holds the newest slow requests. It is safe for concurrent use.
 type Log struct {
-	threshold time.Duration
+	threshold atomic.Int64
 
 	mu struct {
 		sync.Mutex
@@ -29,24 +30,24 @@ type Log struct {
 
 var _ kvserver.SlowLog = (*Log)(nil)
 
-// New returns a log of the requests that take at least threshold, or nil if threshold is zero.
+// New returns a log of the requests that take at least threshold. Zero disables it.
 func New(threshold time.Duration) *Log {
-	if threshold <= 0 {
-		return nil
-	}
-	return &Log{threshold: threshold}
+	l := new(Log)
+	l.SetThreshold(threshold)
+	return l
 }
+
+// SetThreshold changes the threshold and keeps the requests that are already in the log.
+func (l *Log) SetThreshold(threshold time.Duration) { l.threshold.Store(int64(threshold)) }
 
 // Threshold returns the time from which a request is slow, or zero if the log is disabled.
-func (l *Log) Threshold() time.Duration {
-	if l == nil {
-		return 0
-	}
-	return l.threshold
-}
+func (l *Log) Threshold() time.Duration { return time.Duration(l.threshold.Load()) }
 
 // IsSlow reports whether a request that took so long belongs in the log.
-func (l *Log) IsSlow(took time.Duration) bool { return l != nil && took >= l.threshold }
+func (l *Log) IsSlow(took time.Duration) bool {
+	threshold := l.Threshold()
+	return threshold > 0 && took >= threshold
+}
 
 // Add copies a request for which IsSlow was true into the log, replacing the oldest one.
 func (l *Log) Add(r kvserver.SlowRequest) {
@@ -84,9 +85,6 @@ func (l *Log) Newest(node shardmap.Node, limit uint32) []*adminv1.SlowRequest {
 }
 
 func (l *Log) copyNewest(limit int) []kvserver.SlowRequest {
-	if l == nil {
-		return nil
-	}
 	requests := make([]kvserver.SlowRequest, 0, limit)
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -32,6 +32,7 @@ var stages = []Stage{
 	{Name: "verify-passes", Package: "./cluster/verify", Limit: time.Minute},
 	{Name: "verify-ranges", Package: "./raftstore/state", Args: []string{"-run=^TestVR1"}, Limit: time.Minute},
 	{Name: "cuts", Package: "./raftstore", Args: []string{"-run=TestACut"}, Limit: time.Minute},
+	{Name: "settings", Package: "./node/settings", Limit: 2 * time.Minute},
 	{Name: "restores", Package: "./cluster/backup", Args: []string{"-run=TestSelectedKeys"}, Limit: time.Minute},
 	{Name: "restore-txns", Package: "./cluster/backup", Args: []string{"-run=Transaction"}, Limit: time.Minute},
 	{Name: "sizes", Package: "./node", Args: []string{"-run=LargeShards|BusyShards|SmallShards"}, Limit: 3 * time.Minute},

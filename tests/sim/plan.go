@@ -36,6 +36,7 @@ type Plan struct {
 	Suspect    int      // the node whose clock is wrong, in a plan with workload.Clocks
 	Backups    bool     // the cluster is kept at one moment now and then, see cutter
 	Factors    []int    // replication factors that are set in turn, see factorChanger
+	Settings   bool     // cluster settings change, see settingChanger
 	Movers     int      // further operators who move replicas at the same time, see crowd
 	NoMirrors  bool     // saves their time where their keys are of no interest
 	Holder     bool     // one client holds leases although there is no cache workload

@@ -20,7 +20,7 @@ type Report struct {
 	MovesAtOnce                            int // the most that a crowd saw
 	Failovers                              int // of the controller, forced by a crowd
 	Transfers                              int // of leaderships
-	FactorChanges                          int
+	FactorChanges, SettingChanges          int
 	Splits                                 int
 	Backups                                int // moments of the whole cluster
 	BankBackups                            int // those that had accounts of the cross-shard bank
@@ -51,7 +51,7 @@ func (s *scenario) report(ops []history.Op) Report {
 		r.Moves = s.mover.done
 	}
 	s.crowd.report(&r)
-	r.Transfers, r.FactorChanges = s.transfers, s.factors.done
+	r.Transfers, r.FactorChanges, r.SettingChanges = s.transfers, s.factors.done, s.settings.done
 	r.Splits, r.Backups, r.BankBackups = s.splitter.done, s.cutter.done, s.cutter.banks
 	r.Merges, r.MergesRefused = s.merger.done, s.merger.refused
 	for _, srv := range s.cluster.Servers {

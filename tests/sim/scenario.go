@@ -55,6 +55,7 @@ type scenario struct {
 	merger        *merger
 	cutter        *cutter
 	factors       *factorChanger
+	settings      *settingChanger
 	mirrors       mirrors
 	loads         loads
 	owners        owners
@@ -121,6 +122,7 @@ func run(t testing.TB, p Plan, logger *slog.Logger) (Report, []history.Op, error
 	s.cutter = &cutter{s: s, rng: rand.New(rand.NewPCG(p.Seed, 0xc07))}
 	s.crowd = newCrowd(s)
 	s.factors = &factorChanger{s: s}
+	s.settings = &settingChanger{s: s}
 	s.merger = &merger{s: s, rng: rand.New(rand.NewPCG(p.Seed, 0x3e19))}
 	s.splitter = &splitter{s: s, rng: rand.New(rand.NewPCG(p.Seed, 0x5b18)), left: slices.Clone(p.Cuts)}
 	for _, srv := range s.cluster.Servers {
@@ -198,6 +200,7 @@ func (s *scenario) startClients() (stop func(), err error) {
 	workers.Go(func() { s.splitter.run(quit) })
 	workers.Go(func() { s.merger.run(quit) })
 	workers.Go(func() { s.factors.run(quit) })
+	workers.Go(func() { s.settings.run(quit) })
 	if s.plan.Backups {
 		cl := s.work.Clients[0]
 		workers.Go(func() { s.cutter.count(cl, quit) })
@@ -438,6 +441,9 @@ func (s *scenario) recover() error {
 		if err := s.restart(i); err != nil {
 			return err
 		}
+	}
+	if err := s.settings.finish(); err != nil {
+		return err
 	}
 	if err := s.factors.finish(); err != nil {
 		return fmt.Errorf("returning to replication factor %d: %w", factor, err)

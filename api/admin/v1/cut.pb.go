@@ -72,7 +72,9 @@ type CreateCutResponse struct {
 	// is too old to supply it.
 	Access []byte `protobuf:"bytes,5,opt,name=access,proto3,oneof" json:"access,omitempty"`
 	// All nodes support the fields from, to and release of ReadCutRequest.
-	SlotRanges    bool `protobuf:"varint,6,opt,name=slot_ranges,json=slotRanges,proto3" json:"slot_ranges,omitempty"`
+	SlotRanges bool `protobuf:"varint,6,opt,name=slot_ranges,json=slotRanges,proto3" json:"slot_ranges,omitempty"`
+	// The cluster settings as of the cut.
+	Settings      map[string]string `protobuf:"bytes,30,rep,name=settings,proto3" json:"settings,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -147,6 +149,13 @@ func (x *CreateCutResponse) GetSlotRanges() bool {
 		return x.SlotRanges
 	}
 	return false
+}
+
+func (x *CreateCutResponse) GetSettings() map[string]string {
+	if x != nil {
+		return x.Settings
+	}
+	return nil
 }
 
 type CutShard struct {
@@ -650,7 +659,7 @@ var File_admin_v1_cut_proto protoreflect.FileDescriptor
 const file_admin_v1_cut_proto_rawDesc = "" +
 	"\n" +
 	"\x12admin/v1/cut.proto\x12\badmin.v1\"\x12\n" +
-	"\x10CreateCutRequest\"\xd2\x01\n" +
+	"\x10CreateCutRequest\"\xd6\x02\n" +
 	"\x11CreateCutResponse\x12\x10\n" +
 	"\x03cut\x18\x01 \x01(\fR\x03cut\x12\x1d\n" +
 	"\n" +
@@ -659,7 +668,11 @@ const file_admin_v1_cut_proto_rawDesc = "" +
 	"\x06shards\x18\x04 \x03(\v2\x12.admin.v1.CutShardR\x06shards\x12\x1b\n" +
 	"\x06access\x18\x05 \x01(\fH\x00R\x06access\x88\x01\x01\x12\x1f\n" +
 	"\vslot_ranges\x18\x06 \x01(\bR\n" +
-	"slotRangesB\t\n" +
+	"slotRanges\x12E\n" +
+	"\bsettings\x18\x1e \x03(\v2).admin.v1.CreateCutResponse.SettingsEntryR\bsettings\x1a;\n" +
+	"\rSettingsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\t\n" +
 	"\a_access\"\xa7\x01\n" +
 	"\bCutShard\x12\x14\n" +
 	"\x05shard\x18\x01 \x01(\x04R\x05shard\x12\x12\n" +
@@ -706,7 +719,7 @@ func file_admin_v1_cut_proto_rawDescGZIP() []byte {
 	return file_admin_v1_cut_proto_rawDescData
 }
 
-var file_admin_v1_cut_proto_msgTypes = make([]protoimpl.MessageInfo, 10)
+var file_admin_v1_cut_proto_msgTypes = make([]protoimpl.MessageInfo, 11)
 var file_admin_v1_cut_proto_goTypes = []any{
 	(*CreateCutRequest)(nil),    // 0: admin.v1.CreateCutRequest
 	(*CreateCutResponse)(nil),   // 1: admin.v1.CreateCutResponse
@@ -718,15 +731,17 @@ var file_admin_v1_cut_proto_goTypes = []any{
 	(*EndCutResponse)(nil),      // 7: admin.v1.EndCutResponse
 	(*MarkRestoreRequest)(nil),  // 8: admin.v1.MarkRestoreRequest
 	(*MarkRestoreResponse)(nil), // 9: admin.v1.MarkRestoreResponse
+	nil,                         // 10: admin.v1.CreateCutResponse.SettingsEntry
 }
 var file_admin_v1_cut_proto_depIdxs = []int32{
-	2, // 0: admin.v1.CreateCutResponse.shards:type_name -> admin.v1.CutShard
-	5, // 1: admin.v1.ReadCutResponse.records:type_name -> admin.v1.CutRecord
-	2, // [2:2] is the sub-list for method output_type
-	2, // [2:2] is the sub-list for method input_type
-	2, // [2:2] is the sub-list for extension type_name
-	2, // [2:2] is the sub-list for extension extendee
-	0, // [0:2] is the sub-list for field type_name
+	2,  // 0: admin.v1.CreateCutResponse.shards:type_name -> admin.v1.CutShard
+	10, // 1: admin.v1.CreateCutResponse.settings:type_name -> admin.v1.CreateCutResponse.SettingsEntry
+	5,  // 2: admin.v1.ReadCutResponse.records:type_name -> admin.v1.CutRecord
+	3,  // [3:3] is the sub-list for method output_type
+	3,  // [3:3] is the sub-list for method input_type
+	3,  // [3:3] is the sub-list for extension type_name
+	3,  // [3:3] is the sub-list for extension extendee
+	0,  // [0:3] is the sub-list for field type_name
 }
 
 func init() { file_admin_v1_cut_proto_init() }
@@ -741,7 +756,7 @@ func file_admin_v1_cut_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_admin_v1_cut_proto_rawDesc), len(file_admin_v1_cut_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   10,
+			NumMessages:   11,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -1166,7 +1166,9 @@ type ServerFrame struct {
 	// With routes_on_demand: the epoch since which the map's nodes, slot ranges and cluster version
 	// are unchanged, as far as this node knows. It is sent with the hello and whenever it rises. A
 	// client with an older map should ask one node for the new one, unless this frame includes it.
-	LayoutEpoch   uint64 `protobuf:"varint,7,opt,name=layout_epoch,json=layoutEpoch,proto3" json:"layout_epoch,omitempty"`
+	LayoutEpoch uint64 `protobuf:"varint,7,opt,name=layout_epoch,json=layoutEpoch,proto3" json:"layout_epoch,omitempty"`
+	// Sent when a cluster setting changes the limits that the hello announced.
+	SizeLimits    *SizeLimits `protobuf:"bytes,30,opt,name=size_limits,json=sizeLimits,proto3" json:"size_limits,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1250,6 +1252,74 @@ func (x *ServerFrame) GetLayoutEpoch() uint64 {
 	return 0
 }
 
+func (x *ServerFrame) GetSizeLimits() *SizeLimits {
+	if x != nil {
+		return x.SizeLimits
+	}
+	return nil
+}
+
+// SizeLimits replace the fields of the same names in ServerHello.
+type SizeLimits struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	MaxKeyBytes   uint32                 `protobuf:"varint,1,opt,name=max_key_bytes,json=maxKeyBytes,proto3" json:"max_key_bytes,omitempty"`
+	MaxValueBytes uint32                 `protobuf:"varint,2,opt,name=max_value_bytes,json=maxValueBytes,proto3" json:"max_value_bytes,omitempty"`
+	MaxFrameBytes uint32                 `protobuf:"varint,3,opt,name=max_frame_bytes,json=maxFrameBytes,proto3" json:"max_frame_bytes,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SizeLimits) Reset() {
+	*x = SizeLimits{}
+	mi := &file_kv_v1_kv_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SizeLimits) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SizeLimits) ProtoMessage() {}
+
+func (x *SizeLimits) ProtoReflect() protoreflect.Message {
+	mi := &file_kv_v1_kv_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SizeLimits.ProtoReflect.Descriptor instead.
+func (*SizeLimits) Descriptor() ([]byte, []int) {
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *SizeLimits) GetMaxKeyBytes() uint32 {
+	if x != nil {
+		return x.MaxKeyBytes
+	}
+	return 0
+}
+
+func (x *SizeLimits) GetMaxValueBytes() uint32 {
+	if x != nil {
+		return x.MaxValueBytes
+	}
+	return 0
+}
+
+func (x *SizeLimits) GetMaxFrameBytes() uint32 {
+	if x != nil {
+		return x.MaxFrameBytes
+	}
+	return 0
+}
+
 type ServerHello struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Format    uint32                 `protobuf:"varint,1,opt,name=format,proto3" json:"format,omitempty"`
@@ -1268,7 +1338,7 @@ type ServerHello struct {
 
 func (x *ServerHello) Reset() {
 	*x = ServerHello{}
-	mi := &file_kv_v1_kv_proto_msgTypes[5]
+	mi := &file_kv_v1_kv_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1280,7 +1350,7 @@ func (x *ServerHello) String() string {
 func (*ServerHello) ProtoMessage() {}
 
 func (x *ServerHello) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[5]
+	mi := &file_kv_v1_kv_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1293,7 +1363,7 @@ func (x *ServerHello) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ServerHello.ProtoReflect.Descriptor instead.
 func (*ServerHello) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{5}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *ServerHello) GetFormat() uint32 {
@@ -1403,7 +1473,7 @@ type Operation struct {
 
 func (x *Operation) Reset() {
 	*x = Operation{}
-	mi := &file_kv_v1_kv_proto_msgTypes[6]
+	mi := &file_kv_v1_kv_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1415,7 +1485,7 @@ func (x *Operation) String() string {
 func (*Operation) ProtoMessage() {}
 
 func (x *Operation) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[6]
+	mi := &file_kv_v1_kv_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1428,7 +1498,7 @@ func (x *Operation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Operation.ProtoReflect.Descriptor instead.
 func (*Operation) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{6}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Operation) GetId() uint64 {
@@ -1636,7 +1706,7 @@ type Txn struct {
 
 func (x *Txn) Reset() {
 	*x = Txn{}
-	mi := &file_kv_v1_kv_proto_msgTypes[7]
+	mi := &file_kv_v1_kv_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1648,7 +1718,7 @@ func (x *Txn) String() string {
 func (*Txn) ProtoMessage() {}
 
 func (x *Txn) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[7]
+	mi := &file_kv_v1_kv_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1661,7 +1731,7 @@ func (x *Txn) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Txn.ProtoReflect.Descriptor instead.
 func (*Txn) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{7}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Txn) GetCompares() []*Compare {
@@ -1703,7 +1773,7 @@ type ArcVersion struct {
 
 func (x *ArcVersion) Reset() {
 	*x = ArcVersion{}
-	mi := &file_kv_v1_kv_proto_msgTypes[8]
+	mi := &file_kv_v1_kv_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1715,7 +1785,7 @@ func (x *ArcVersion) String() string {
 func (*ArcVersion) ProtoMessage() {}
 
 func (x *ArcVersion) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[8]
+	mi := &file_kv_v1_kv_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1728,7 +1798,7 @@ func (x *ArcVersion) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ArcVersion.ProtoReflect.Descriptor instead.
 func (*ArcVersion) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{8}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *ArcVersion) GetArc() *Arc {
@@ -1757,7 +1827,7 @@ type Compare struct {
 
 func (x *Compare) Reset() {
 	*x = Compare{}
-	mi := &file_kv_v1_kv_proto_msgTypes[9]
+	mi := &file_kv_v1_kv_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1769,7 +1839,7 @@ func (x *Compare) String() string {
 func (*Compare) ProtoMessage() {}
 
 func (x *Compare) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[9]
+	mi := &file_kv_v1_kv_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1782,7 +1852,7 @@ func (x *Compare) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Compare.ProtoReflect.Descriptor instead.
 func (*Compare) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{9}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Compare) GetKind() CompareKind {
@@ -1833,7 +1903,7 @@ type Leaf struct {
 
 func (x *Leaf) Reset() {
 	*x = Leaf{}
-	mi := &file_kv_v1_kv_proto_msgTypes[10]
+	mi := &file_kv_v1_kv_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1845,7 +1915,7 @@ func (x *Leaf) String() string {
 func (*Leaf) ProtoMessage() {}
 
 func (x *Leaf) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[10]
+	mi := &file_kv_v1_kv_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1858,7 +1928,7 @@ func (x *Leaf) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Leaf.ProtoReflect.Descriptor instead.
 func (*Leaf) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{10}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Leaf) GetKind() OperationKind {
@@ -1930,7 +2000,7 @@ type Error struct {
 
 func (x *Error) Reset() {
 	*x = Error{}
-	mi := &file_kv_v1_kv_proto_msgTypes[11]
+	mi := &file_kv_v1_kv_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1942,7 +2012,7 @@ func (x *Error) String() string {
 func (*Error) ProtoMessage() {}
 
 func (x *Error) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[11]
+	mi := &file_kv_v1_kv_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1955,7 +2025,7 @@ func (x *Error) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Error.ProtoReflect.Descriptor instead.
 func (*Error) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{11}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *Error) GetKind() ErrorKind {
@@ -2056,7 +2126,7 @@ type Answer struct {
 
 func (x *Answer) Reset() {
 	*x = Answer{}
-	mi := &file_kv_v1_kv_proto_msgTypes[12]
+	mi := &file_kv_v1_kv_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2068,7 +2138,7 @@ func (x *Answer) String() string {
 func (*Answer) ProtoMessage() {}
 
 func (x *Answer) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[12]
+	mi := &file_kv_v1_kv_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2081,7 +2151,7 @@ func (x *Answer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Answer.ProtoReflect.Descriptor instead.
 func (*Answer) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{12}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *Answer) GetId() uint64 {
@@ -2294,7 +2364,7 @@ type Timing struct {
 
 func (x *Timing) Reset() {
 	*x = Timing{}
-	mi := &file_kv_v1_kv_proto_msgTypes[13]
+	mi := &file_kv_v1_kv_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2306,7 +2376,7 @@ func (x *Timing) String() string {
 func (*Timing) ProtoMessage() {}
 
 func (x *Timing) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[13]
+	mi := &file_kv_v1_kv_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2319,7 +2389,7 @@ func (x *Timing) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Timing.ProtoReflect.Descriptor instead.
 func (*Timing) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{13}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Timing) GetTotalUs() uint64 {
@@ -2378,7 +2448,7 @@ type Previous struct {
 
 func (x *Previous) Reset() {
 	*x = Previous{}
-	mi := &file_kv_v1_kv_proto_msgTypes[14]
+	mi := &file_kv_v1_kv_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2390,7 +2460,7 @@ func (x *Previous) String() string {
 func (*Previous) ProtoMessage() {}
 
 func (x *Previous) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[14]
+	mi := &file_kv_v1_kv_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2403,7 +2473,7 @@ func (x *Previous) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Previous.ProtoReflect.Descriptor instead.
 func (*Previous) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{14}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Previous) GetFound() bool {
@@ -2456,7 +2526,7 @@ type LeafAnswer struct {
 
 func (x *LeafAnswer) Reset() {
 	*x = LeafAnswer{}
-	mi := &file_kv_v1_kv_proto_msgTypes[15]
+	mi := &file_kv_v1_kv_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2468,7 +2538,7 @@ func (x *LeafAnswer) String() string {
 func (*LeafAnswer) ProtoMessage() {}
 
 func (x *LeafAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[15]
+	mi := &file_kv_v1_kv_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2481,7 +2551,7 @@ func (x *LeafAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeafAnswer.ProtoReflect.Descriptor instead.
 func (*LeafAnswer) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{15}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *LeafAnswer) GetFound() bool {
@@ -2548,7 +2618,7 @@ type GetRequest struct {
 
 func (x *GetRequest) Reset() {
 	*x = GetRequest{}
-	mi := &file_kv_v1_kv_proto_msgTypes[16]
+	mi := &file_kv_v1_kv_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2560,7 +2630,7 @@ func (x *GetRequest) String() string {
 func (*GetRequest) ProtoMessage() {}
 
 func (x *GetRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[16]
+	mi := &file_kv_v1_kv_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2573,7 +2643,7 @@ func (x *GetRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetRequest.ProtoReflect.Descriptor instead.
 func (*GetRequest) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{16}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *GetRequest) GetKey() []byte {
@@ -2643,7 +2713,7 @@ type GetResponse struct {
 
 func (x *GetResponse) Reset() {
 	*x = GetResponse{}
-	mi := &file_kv_v1_kv_proto_msgTypes[17]
+	mi := &file_kv_v1_kv_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2655,7 +2725,7 @@ func (x *GetResponse) String() string {
 func (*GetResponse) ProtoMessage() {}
 
 func (x *GetResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[17]
+	mi := &file_kv_v1_kv_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2668,7 +2738,7 @@ func (x *GetResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetResponse.ProtoReflect.Descriptor instead.
 func (*GetResponse) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{17}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *GetResponse) GetFound() bool {
@@ -2752,7 +2822,7 @@ type PutRequest struct {
 
 func (x *PutRequest) Reset() {
 	*x = PutRequest{}
-	mi := &file_kv_v1_kv_proto_msgTypes[18]
+	mi := &file_kv_v1_kv_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2764,7 +2834,7 @@ func (x *PutRequest) String() string {
 func (*PutRequest) ProtoMessage() {}
 
 func (x *PutRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[18]
+	mi := &file_kv_v1_kv_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2777,7 +2847,7 @@ func (x *PutRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutRequest.ProtoReflect.Descriptor instead.
 func (*PutRequest) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{18}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *PutRequest) GetKey() []byte {
@@ -2857,7 +2927,7 @@ type PutResponse struct {
 
 func (x *PutResponse) Reset() {
 	*x = PutResponse{}
-	mi := &file_kv_v1_kv_proto_msgTypes[19]
+	mi := &file_kv_v1_kv_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2869,7 +2939,7 @@ func (x *PutResponse) String() string {
 func (*PutResponse) ProtoMessage() {}
 
 func (x *PutResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[19]
+	mi := &file_kv_v1_kv_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2882,7 +2952,7 @@ func (x *PutResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutResponse.ProtoReflect.Descriptor instead.
 func (*PutResponse) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{19}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *PutResponse) GetVersion() uint64 {
@@ -2942,7 +3012,7 @@ type DeleteRequest struct {
 
 func (x *DeleteRequest) Reset() {
 	*x = DeleteRequest{}
-	mi := &file_kv_v1_kv_proto_msgTypes[20]
+	mi := &file_kv_v1_kv_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2954,7 +3024,7 @@ func (x *DeleteRequest) String() string {
 func (*DeleteRequest) ProtoMessage() {}
 
 func (x *DeleteRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[20]
+	mi := &file_kv_v1_kv_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2967,7 +3037,7 @@ func (x *DeleteRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteRequest.ProtoReflect.Descriptor instead.
 func (*DeleteRequest) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{20}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *DeleteRequest) GetKey() []byte {
@@ -3026,7 +3096,7 @@ type DeleteResponse struct {
 
 func (x *DeleteResponse) Reset() {
 	*x = DeleteResponse{}
-	mi := &file_kv_v1_kv_proto_msgTypes[21]
+	mi := &file_kv_v1_kv_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3038,7 +3108,7 @@ func (x *DeleteResponse) String() string {
 func (*DeleteResponse) ProtoMessage() {}
 
 func (x *DeleteResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[21]
+	mi := &file_kv_v1_kv_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3051,7 +3121,7 @@ func (x *DeleteResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteResponse.ProtoReflect.Descriptor instead.
 func (*DeleteResponse) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{21}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *DeleteResponse) GetVersion() uint64 {
@@ -3107,7 +3177,7 @@ type AddRequest struct {
 
 func (x *AddRequest) Reset() {
 	*x = AddRequest{}
-	mi := &file_kv_v1_kv_proto_msgTypes[22]
+	mi := &file_kv_v1_kv_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3119,7 +3189,7 @@ func (x *AddRequest) String() string {
 func (*AddRequest) ProtoMessage() {}
 
 func (x *AddRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[22]
+	mi := &file_kv_v1_kv_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3132,7 +3202,7 @@ func (x *AddRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddRequest.ProtoReflect.Descriptor instead.
 func (*AddRequest) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{22}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *AddRequest) GetKey() []byte {
@@ -3169,7 +3239,7 @@ type AddResponse struct {
 
 func (x *AddResponse) Reset() {
 	*x = AddResponse{}
-	mi := &file_kv_v1_kv_proto_msgTypes[23]
+	mi := &file_kv_v1_kv_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3181,7 +3251,7 @@ func (x *AddResponse) String() string {
 func (*AddResponse) ProtoMessage() {}
 
 func (x *AddResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[23]
+	mi := &file_kv_v1_kv_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3194,7 +3264,7 @@ func (x *AddResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddResponse.ProtoReflect.Descriptor instead.
 func (*AddResponse) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{23}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *AddResponse) GetCounter() int64 {
@@ -3245,7 +3315,7 @@ type ExpireRequest struct {
 
 func (x *ExpireRequest) Reset() {
 	*x = ExpireRequest{}
-	mi := &file_kv_v1_kv_proto_msgTypes[24]
+	mi := &file_kv_v1_kv_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3257,7 +3327,7 @@ func (x *ExpireRequest) String() string {
 func (*ExpireRequest) ProtoMessage() {}
 
 func (x *ExpireRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[24]
+	mi := &file_kv_v1_kv_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3270,7 +3340,7 @@ func (x *ExpireRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExpireRequest.ProtoReflect.Descriptor instead.
 func (*ExpireRequest) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{24}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *ExpireRequest) GetKey() []byte {
@@ -3314,7 +3384,7 @@ type ExpireResponse struct {
 
 func (x *ExpireResponse) Reset() {
 	*x = ExpireResponse{}
-	mi := &file_kv_v1_kv_proto_msgTypes[25]
+	mi := &file_kv_v1_kv_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3326,7 +3396,7 @@ func (x *ExpireResponse) String() string {
 func (*ExpireResponse) ProtoMessage() {}
 
 func (x *ExpireResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[25]
+	mi := &file_kv_v1_kv_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3339,7 +3409,7 @@ func (x *ExpireResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExpireResponse.ProtoReflect.Descriptor instead.
 func (*ExpireResponse) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{25}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *ExpireResponse) GetFound() bool {
@@ -3387,7 +3457,7 @@ type TxnRequest struct {
 
 func (x *TxnRequest) Reset() {
 	*x = TxnRequest{}
-	mi := &file_kv_v1_kv_proto_msgTypes[26]
+	mi := &file_kv_v1_kv_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3399,7 +3469,7 @@ func (x *TxnRequest) String() string {
 func (*TxnRequest) ProtoMessage() {}
 
 func (x *TxnRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[26]
+	mi := &file_kv_v1_kv_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3412,7 +3482,7 @@ func (x *TxnRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TxnRequest.ProtoReflect.Descriptor instead.
 func (*TxnRequest) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{26}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *TxnRequest) GetTxn() *Txn {
@@ -3449,7 +3519,7 @@ type TxnResponse struct {
 
 func (x *TxnResponse) Reset() {
 	*x = TxnResponse{}
-	mi := &file_kv_v1_kv_proto_msgTypes[27]
+	mi := &file_kv_v1_kv_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3461,7 +3531,7 @@ func (x *TxnResponse) String() string {
 func (*TxnResponse) ProtoMessage() {}
 
 func (x *TxnResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[27]
+	mi := &file_kv_v1_kv_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3474,7 +3544,7 @@ func (x *TxnResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TxnResponse.ProtoReflect.Descriptor instead.
 func (*TxnResponse) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{27}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *TxnResponse) GetOtherwise() bool {
@@ -3579,7 +3649,7 @@ type ScanRequest struct {
 
 func (x *ScanRequest) Reset() {
 	*x = ScanRequest{}
-	mi := &file_kv_v1_kv_proto_msgTypes[28]
+	mi := &file_kv_v1_kv_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3591,7 +3661,7 @@ func (x *ScanRequest) String() string {
 func (*ScanRequest) ProtoMessage() {}
 
 func (x *ScanRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[28]
+	mi := &file_kv_v1_kv_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3604,7 +3674,7 @@ func (x *ScanRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScanRequest.ProtoReflect.Descriptor instead.
 func (*ScanRequest) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{28}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *ScanRequest) GetShard() uint64 {
@@ -3734,7 +3804,7 @@ type ScanItem struct {
 
 func (x *ScanItem) Reset() {
 	*x = ScanItem{}
-	mi := &file_kv_v1_kv_proto_msgTypes[29]
+	mi := &file_kv_v1_kv_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3746,7 +3816,7 @@ func (x *ScanItem) String() string {
 func (*ScanItem) ProtoMessage() {}
 
 func (x *ScanItem) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[29]
+	mi := &file_kv_v1_kv_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3759,7 +3829,7 @@ func (x *ScanItem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScanItem.ProtoReflect.Descriptor instead.
 func (*ScanItem) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{29}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *ScanItem) GetKey() []byte {
@@ -3832,7 +3902,7 @@ type ScanPage struct {
 
 func (x *ScanPage) Reset() {
 	*x = ScanPage{}
-	mi := &file_kv_v1_kv_proto_msgTypes[30]
+	mi := &file_kv_v1_kv_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3844,7 +3914,7 @@ func (x *ScanPage) String() string {
 func (*ScanPage) ProtoMessage() {}
 
 func (x *ScanPage) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[30]
+	mi := &file_kv_v1_kv_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3857,7 +3927,7 @@ func (x *ScanPage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScanPage.ProtoReflect.Descriptor instead.
 func (*ScanPage) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{30}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *ScanPage) GetError() *Error {
@@ -3958,7 +4028,7 @@ type WatchRequest struct {
 
 func (x *WatchRequest) Reset() {
 	*x = WatchRequest{}
-	mi := &file_kv_v1_kv_proto_msgTypes[31]
+	mi := &file_kv_v1_kv_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3970,7 +4040,7 @@ func (x *WatchRequest) String() string {
 func (*WatchRequest) ProtoMessage() {}
 
 func (x *WatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[31]
+	mi := &file_kv_v1_kv_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3983,7 +4053,7 @@ func (x *WatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchRequest.ProtoReflect.Descriptor instead.
 func (*WatchRequest) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{31}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *WatchRequest) GetShard() uint64 {
@@ -4056,7 +4126,7 @@ type Change struct {
 
 func (x *Change) Reset() {
 	*x = Change{}
-	mi := &file_kv_v1_kv_proto_msgTypes[32]
+	mi := &file_kv_v1_kv_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4068,7 +4138,7 @@ func (x *Change) String() string {
 func (*Change) ProtoMessage() {}
 
 func (x *Change) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[32]
+	mi := &file_kv_v1_kv_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4081,7 +4151,7 @@ func (x *Change) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Change.ProtoReflect.Descriptor instead.
 func (*Change) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{32}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *Change) GetKind() ChangeKind {
@@ -4135,7 +4205,7 @@ type ChangeSet struct {
 
 func (x *ChangeSet) Reset() {
 	*x = ChangeSet{}
-	mi := &file_kv_v1_kv_proto_msgTypes[33]
+	mi := &file_kv_v1_kv_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4147,7 +4217,7 @@ func (x *ChangeSet) String() string {
 func (*ChangeSet) ProtoMessage() {}
 
 func (x *ChangeSet) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[33]
+	mi := &file_kv_v1_kv_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4160,7 +4230,7 @@ func (x *ChangeSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeSet.ProtoReflect.Descriptor instead.
 func (*ChangeSet) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{33}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *ChangeSet) GetVersion() uint64 {
@@ -4207,7 +4277,7 @@ type WatchFrame struct {
 
 func (x *WatchFrame) Reset() {
 	*x = WatchFrame{}
-	mi := &file_kv_v1_kv_proto_msgTypes[34]
+	mi := &file_kv_v1_kv_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4219,7 +4289,7 @@ func (x *WatchFrame) String() string {
 func (*WatchFrame) ProtoMessage() {}
 
 func (x *WatchFrame) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[34]
+	mi := &file_kv_v1_kv_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4232,7 +4302,7 @@ func (x *WatchFrame) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchFrame.ProtoReflect.Descriptor instead.
 func (*WatchFrame) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{34}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *WatchFrame) GetError() *Error {
@@ -4283,7 +4353,7 @@ type RequestId struct {
 
 func (x *RequestId) Reset() {
 	*x = RequestId{}
-	mi := &file_kv_v1_kv_proto_msgTypes[35]
+	mi := &file_kv_v1_kv_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4295,7 +4365,7 @@ func (x *RequestId) String() string {
 func (*RequestId) ProtoMessage() {}
 
 func (x *RequestId) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[35]
+	mi := &file_kv_v1_kv_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4308,7 +4378,7 @@ func (x *RequestId) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequestId.ProtoReflect.Descriptor instead.
 func (*RequestId) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{35}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *RequestId) GetClientId() []byte {
@@ -4350,7 +4420,7 @@ type Arc struct {
 
 func (x *Arc) Reset() {
 	*x = Arc{}
-	mi := &file_kv_v1_kv_proto_msgTypes[36]
+	mi := &file_kv_v1_kv_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4362,7 +4432,7 @@ func (x *Arc) String() string {
 func (*Arc) ProtoMessage() {}
 
 func (x *Arc) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[36]
+	mi := &file_kv_v1_kv_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4375,7 +4445,7 @@ func (x *Arc) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Arc.ProtoReflect.Descriptor instead.
 func (*Arc) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{36}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *Arc) GetFrom() uint32 {
@@ -4403,7 +4473,7 @@ type Replica struct {
 
 func (x *Replica) Reset() {
 	*x = Replica{}
-	mi := &file_kv_v1_kv_proto_msgTypes[37]
+	mi := &file_kv_v1_kv_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4415,7 +4485,7 @@ func (x *Replica) String() string {
 func (*Replica) ProtoMessage() {}
 
 func (x *Replica) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[37]
+	mi := &file_kv_v1_kv_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4428,7 +4498,7 @@ func (x *Replica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Replica.ProtoReflect.Descriptor instead.
 func (*Replica) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{37}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *Replica) GetId() uint64 {
@@ -4466,7 +4536,7 @@ type ShardRecord struct {
 
 func (x *ShardRecord) Reset() {
 	*x = ShardRecord{}
-	mi := &file_kv_v1_kv_proto_msgTypes[38]
+	mi := &file_kv_v1_kv_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4478,7 +4548,7 @@ func (x *ShardRecord) String() string {
 func (*ShardRecord) ProtoMessage() {}
 
 func (x *ShardRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[38]
+	mi := &file_kv_v1_kv_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4491,7 +4561,7 @@ func (x *ShardRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShardRecord.ProtoReflect.Descriptor instead.
 func (*ShardRecord) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{38}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *ShardRecord) GetShard() uint64 {
@@ -4540,7 +4610,7 @@ type LeaderHint struct {
 
 func (x *LeaderHint) Reset() {
 	*x = LeaderHint{}
-	mi := &file_kv_v1_kv_proto_msgTypes[39]
+	mi := &file_kv_v1_kv_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4552,7 +4622,7 @@ func (x *LeaderHint) String() string {
 func (*LeaderHint) ProtoMessage() {}
 
 func (x *LeaderHint) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[39]
+	mi := &file_kv_v1_kv_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4565,7 +4635,7 @@ func (x *LeaderHint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaderHint.ProtoReflect.Descriptor instead.
 func (*LeaderHint) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{39}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *LeaderHint) GetShard() uint64 {
@@ -4608,7 +4678,7 @@ type NodeInfo struct {
 
 func (x *NodeInfo) Reset() {
 	*x = NodeInfo{}
-	mi := &file_kv_v1_kv_proto_msgTypes[40]
+	mi := &file_kv_v1_kv_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4620,7 +4690,7 @@ func (x *NodeInfo) String() string {
 func (*NodeInfo) ProtoMessage() {}
 
 func (x *NodeInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[40]
+	mi := &file_kv_v1_kv_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4633,7 +4703,7 @@ func (x *NodeInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeInfo.ProtoReflect.Descriptor instead.
 func (*NodeInfo) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{40}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *NodeInfo) GetId() string {
@@ -4705,14 +4775,16 @@ type ShardMap struct {
 	// The backup that is being written into the cluster; empty for none.
 	Restoring string `protobuf:"bytes,7,opt,name=restoring,proto3" json:"restoring,omitempty"`
 	// For nodes only; clients can ignore them.
-	Fences        []*Fence `protobuf:"bytes,16,rep,name=fences,proto3" json:"fences,omitempty"`
+	Fences []*Fence `protobuf:"bytes,16,rep,name=fences,proto3" json:"fences,omitempty"`
+	// The cluster settings by name, also for nodes only.
+	Settings      map[string]string `protobuf:"bytes,30,rep,name=settings,proto3" json:"settings,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ShardMap) Reset() {
 	*x = ShardMap{}
-	mi := &file_kv_v1_kv_proto_msgTypes[41]
+	mi := &file_kv_v1_kv_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4724,7 +4796,7 @@ func (x *ShardMap) String() string {
 func (*ShardMap) ProtoMessage() {}
 
 func (x *ShardMap) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[41]
+	mi := &file_kv_v1_kv_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4737,7 +4809,7 @@ func (x *ShardMap) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShardMap.ProtoReflect.Descriptor instead.
 func (*ShardMap) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{41}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *ShardMap) GetEpoch() uint64 {
@@ -4796,6 +4868,13 @@ func (x *ShardMap) GetFences() []*Fence {
 	return nil
 }
 
+func (x *ShardMap) GetSettings() map[string]string {
+	if x != nil {
+		return x.Settings
+	}
+	return nil
+}
+
 // Fence records that a lost shard was recreated. Replicas of its slots with a lower arc epoch must
 // not run.
 type Fence struct {
@@ -4809,7 +4888,7 @@ type Fence struct {
 
 func (x *Fence) Reset() {
 	*x = Fence{}
-	mi := &file_kv_v1_kv_proto_msgTypes[42]
+	mi := &file_kv_v1_kv_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4821,7 +4900,7 @@ func (x *Fence) String() string {
 func (*Fence) ProtoMessage() {}
 
 func (x *Fence) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[42]
+	mi := &file_kv_v1_kv_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4834,7 +4913,7 @@ func (x *Fence) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Fence.ProtoReflect.Descriptor instead.
 func (*Fence) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{42}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *Fence) GetShard() uint64 {
@@ -4894,7 +4973,7 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\tmap_epoch\x18\x04 \x01(\x04R\bmapEpoch\x12*\n" +
 	"\x11newest_error_kind\x18\x05 \x01(\rR\x0fnewestErrorKind\x12%\n" +
 	"\x0elease_prefixes\x18\x06 \x03(\fR\rleasePrefixes\x12(\n" +
-	"\x10routes_on_demand\x18\a \x01(\bR\x0eroutesOnDemandJ\x04\b\b\x10\x10\"\xa4\x02\n" +
+	"\x10routes_on_demand\x18\a \x01(\bR\x0eroutesOnDemandJ\x04\b\b\x10\x10\"\xd8\x02\n" +
 	"\vServerFrame\x12(\n" +
 	"\x05hello\x18\x01 \x01(\v2\x12.kv.v1.ServerHelloR\x05hello\x12'\n" +
 	"\aanswers\x18\x02 \x03(\v2\r.kv.v1.AnswerR\aanswers\x12!\n" +
@@ -4903,7 +4982,14 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\n" +
 	"going_away\x18\x05 \x01(\bR\tgoingAway\x12*\n" +
 	"\x06leases\x18\x06 \x03(\v2\x12.kv.v1.LeaseNoticeR\x06leases\x12!\n" +
-	"\flayout_epoch\x18\a \x01(\x04R\vlayoutEpochJ\x04\b\b\x10\x10\"\xee\x01\n" +
+	"\flayout_epoch\x18\a \x01(\x04R\vlayoutEpoch\x122\n" +
+	"\vsize_limits\x18\x1e \x01(\v2\x11.kv.v1.SizeLimitsR\n" +
+	"sizeLimitsJ\x04\b\b\x10\x10\"\x80\x01\n" +
+	"\n" +
+	"SizeLimits\x12\"\n" +
+	"\rmax_key_bytes\x18\x01 \x01(\rR\vmaxKeyBytes\x12&\n" +
+	"\x0fmax_value_bytes\x18\x02 \x01(\rR\rmaxValueBytes\x12&\n" +
+	"\x0fmax_frame_bytes\x18\x03 \x01(\rR\rmaxFrameBytes\"\xee\x01\n" +
 	"\vServerHello\x12\x16\n" +
 	"\x06format\x18\x01 \x01(\rR\x06format\x12\x1d\n" +
 	"\n" +
@@ -5250,7 +5336,7 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\aremoved\x18\x06 \x01(\bR\aremoved\x12\x1d\n" +
 	"\n" +
 	"may_return\x18\a \x01(\bR\tmayReturn\x12\x1a\n" +
-	"\bdraining\x18\b \x01(\bR\bdrainingJ\x04\b\t\x10\x10\"\xa1\x02\n" +
+	"\bdraining\x18\b \x01(\bR\bdrainingJ\x04\b\t\x10\x10\"\x99\x03\n" +
 	"\bShardMap\x12\x14\n" +
 	"\x05epoch\x18\x01 \x01(\x04R\x05epoch\x12\x1d\n" +
 	"\n" +
@@ -5260,7 +5346,11 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\x12replication_factor\x18\x05 \x01(\rR\x11replicationFactor\x12\x14\n" +
 	"\x05level\x18\x06 \x01(\rR\x05level\x12\x1c\n" +
 	"\trestoring\x18\a \x01(\tR\trestoring\x12$\n" +
-	"\x06fences\x18\x10 \x03(\v2\f.kv.v1.FenceR\x06fencesJ\x04\b\b\x10\x10\"X\n" +
+	"\x06fences\x18\x10 \x03(\v2\f.kv.v1.FenceR\x06fences\x129\n" +
+	"\bsettings\x18\x1e \x03(\v2\x1d.kv.v1.ShardMap.SettingsEntryR\bsettings\x1a;\n" +
+	"\rSettingsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01J\x04\b\b\x10\x10\"X\n" +
 	"\x05Fence\x12\x14\n" +
 	"\x05shard\x18\x01 \x01(\x04R\x05shard\x12\x1c\n" +
 	"\x03arc\x18\x02 \x01(\v2\n" +
@@ -5391,7 +5481,7 @@ func file_kv_v1_kv_proto_rawDescGZIP() []byte {
 }
 
 var file_kv_v1_kv_proto_enumTypes = make([]protoimpl.EnumInfo, 11)
-var file_kv_v1_kv_proto_msgTypes = make([]protoimpl.MessageInfo, 43)
+var file_kv_v1_kv_proto_msgTypes = make([]protoimpl.MessageInfo, 45)
 var file_kv_v1_kv_proto_goTypes = []any{
 	(LeaseResult)(0),       // 0: kv.v1.LeaseResult
 	(OperationKind)(0),     // 1: kv.v1.OperationKind
@@ -5409,143 +5499,147 @@ var file_kv_v1_kv_proto_goTypes = []any{
 	(*LeaseNotice)(nil),    // 13: kv.v1.LeaseNotice
 	(*ClientHello)(nil),    // 14: kv.v1.ClientHello
 	(*ServerFrame)(nil),    // 15: kv.v1.ServerFrame
-	(*ServerHello)(nil),    // 16: kv.v1.ServerHello
-	(*Operation)(nil),      // 17: kv.v1.Operation
-	(*Txn)(nil),            // 18: kv.v1.Txn
-	(*ArcVersion)(nil),     // 19: kv.v1.ArcVersion
-	(*Compare)(nil),        // 20: kv.v1.Compare
-	(*Leaf)(nil),           // 21: kv.v1.Leaf
-	(*Error)(nil),          // 22: kv.v1.Error
-	(*Answer)(nil),         // 23: kv.v1.Answer
-	(*Timing)(nil),         // 24: kv.v1.Timing
-	(*Previous)(nil),       // 25: kv.v1.Previous
-	(*LeafAnswer)(nil),     // 26: kv.v1.LeafAnswer
-	(*GetRequest)(nil),     // 27: kv.v1.GetRequest
-	(*GetResponse)(nil),    // 28: kv.v1.GetResponse
-	(*PutRequest)(nil),     // 29: kv.v1.PutRequest
-	(*PutResponse)(nil),    // 30: kv.v1.PutResponse
-	(*DeleteRequest)(nil),  // 31: kv.v1.DeleteRequest
-	(*DeleteResponse)(nil), // 32: kv.v1.DeleteResponse
-	(*AddRequest)(nil),     // 33: kv.v1.AddRequest
-	(*AddResponse)(nil),    // 34: kv.v1.AddResponse
-	(*ExpireRequest)(nil),  // 35: kv.v1.ExpireRequest
-	(*ExpireResponse)(nil), // 36: kv.v1.ExpireResponse
-	(*TxnRequest)(nil),     // 37: kv.v1.TxnRequest
-	(*TxnResponse)(nil),    // 38: kv.v1.TxnResponse
-	(*ScanRequest)(nil),    // 39: kv.v1.ScanRequest
-	(*ScanItem)(nil),       // 40: kv.v1.ScanItem
-	(*ScanPage)(nil),       // 41: kv.v1.ScanPage
-	(*WatchRequest)(nil),   // 42: kv.v1.WatchRequest
-	(*Change)(nil),         // 43: kv.v1.Change
-	(*ChangeSet)(nil),      // 44: kv.v1.ChangeSet
-	(*WatchFrame)(nil),     // 45: kv.v1.WatchFrame
-	(*RequestId)(nil),      // 46: kv.v1.RequestId
-	(*Arc)(nil),            // 47: kv.v1.Arc
-	(*Replica)(nil),        // 48: kv.v1.Replica
-	(*ShardRecord)(nil),    // 49: kv.v1.ShardRecord
-	(*LeaderHint)(nil),     // 50: kv.v1.LeaderHint
-	(*NodeInfo)(nil),       // 51: kv.v1.NodeInfo
-	(*ShardMap)(nil),       // 52: kv.v1.ShardMap
-	(*Fence)(nil),          // 53: kv.v1.Fence
+	(*SizeLimits)(nil),     // 16: kv.v1.SizeLimits
+	(*ServerHello)(nil),    // 17: kv.v1.ServerHello
+	(*Operation)(nil),      // 18: kv.v1.Operation
+	(*Txn)(nil),            // 19: kv.v1.Txn
+	(*ArcVersion)(nil),     // 20: kv.v1.ArcVersion
+	(*Compare)(nil),        // 21: kv.v1.Compare
+	(*Leaf)(nil),           // 22: kv.v1.Leaf
+	(*Error)(nil),          // 23: kv.v1.Error
+	(*Answer)(nil),         // 24: kv.v1.Answer
+	(*Timing)(nil),         // 25: kv.v1.Timing
+	(*Previous)(nil),       // 26: kv.v1.Previous
+	(*LeafAnswer)(nil),     // 27: kv.v1.LeafAnswer
+	(*GetRequest)(nil),     // 28: kv.v1.GetRequest
+	(*GetResponse)(nil),    // 29: kv.v1.GetResponse
+	(*PutRequest)(nil),     // 30: kv.v1.PutRequest
+	(*PutResponse)(nil),    // 31: kv.v1.PutResponse
+	(*DeleteRequest)(nil),  // 32: kv.v1.DeleteRequest
+	(*DeleteResponse)(nil), // 33: kv.v1.DeleteResponse
+	(*AddRequest)(nil),     // 34: kv.v1.AddRequest
+	(*AddResponse)(nil),    // 35: kv.v1.AddResponse
+	(*ExpireRequest)(nil),  // 36: kv.v1.ExpireRequest
+	(*ExpireResponse)(nil), // 37: kv.v1.ExpireResponse
+	(*TxnRequest)(nil),     // 38: kv.v1.TxnRequest
+	(*TxnResponse)(nil),    // 39: kv.v1.TxnResponse
+	(*ScanRequest)(nil),    // 40: kv.v1.ScanRequest
+	(*ScanItem)(nil),       // 41: kv.v1.ScanItem
+	(*ScanPage)(nil),       // 42: kv.v1.ScanPage
+	(*WatchRequest)(nil),   // 43: kv.v1.WatchRequest
+	(*Change)(nil),         // 44: kv.v1.Change
+	(*ChangeSet)(nil),      // 45: kv.v1.ChangeSet
+	(*WatchFrame)(nil),     // 46: kv.v1.WatchFrame
+	(*RequestId)(nil),      // 47: kv.v1.RequestId
+	(*Arc)(nil),            // 48: kv.v1.Arc
+	(*Replica)(nil),        // 49: kv.v1.Replica
+	(*ShardRecord)(nil),    // 50: kv.v1.ShardRecord
+	(*LeaderHint)(nil),     // 51: kv.v1.LeaderHint
+	(*NodeInfo)(nil),       // 52: kv.v1.NodeInfo
+	(*ShardMap)(nil),       // 53: kv.v1.ShardMap
+	(*Fence)(nil),          // 54: kv.v1.Fence
+	nil,                    // 55: kv.v1.ShardMap.SettingsEntry
 }
 var file_kv_v1_kv_proto_depIdxs = []int32{
 	14, // 0: kv.v1.ClientFrame.hello:type_name -> kv.v1.ClientHello
-	17, // 1: kv.v1.ClientFrame.operations:type_name -> kv.v1.Operation
+	18, // 1: kv.v1.ClientFrame.operations:type_name -> kv.v1.Operation
 	12, // 2: kv.v1.ClientFrame.leases:type_name -> kv.v1.LeaseUpdate
-	16, // 3: kv.v1.ServerFrame.hello:type_name -> kv.v1.ServerHello
-	23, // 4: kv.v1.ServerFrame.answers:type_name -> kv.v1.Answer
-	52, // 5: kv.v1.ServerFrame.map:type_name -> kv.v1.ShardMap
-	50, // 6: kv.v1.ServerFrame.leaders:type_name -> kv.v1.LeaderHint
+	17, // 3: kv.v1.ServerFrame.hello:type_name -> kv.v1.ServerHello
+	24, // 4: kv.v1.ServerFrame.answers:type_name -> kv.v1.Answer
+	53, // 5: kv.v1.ServerFrame.map:type_name -> kv.v1.ShardMap
+	51, // 6: kv.v1.ServerFrame.leaders:type_name -> kv.v1.LeaderHint
 	13, // 7: kv.v1.ServerFrame.leases:type_name -> kv.v1.LeaseNotice
-	1,  // 8: kv.v1.Operation.kind:type_name -> kv.v1.OperationKind
-	4,  // 9: kv.v1.Operation.level:type_name -> kv.v1.ReadLevel
-	2,  // 10: kv.v1.Operation.condition:type_name -> kv.v1.Condition
-	3,  // 11: kv.v1.Operation.expiry:type_name -> kv.v1.Expiry
-	18, // 12: kv.v1.Operation.txn:type_name -> kv.v1.Txn
-	20, // 13: kv.v1.Txn.compares:type_name -> kv.v1.Compare
-	21, // 14: kv.v1.Txn.then:type_name -> kv.v1.Leaf
-	21, // 15: kv.v1.Txn.otherwise:type_name -> kv.v1.Leaf
-	47, // 16: kv.v1.ArcVersion.arc:type_name -> kv.v1.Arc
-	5,  // 17: kv.v1.Compare.kind:type_name -> kv.v1.CompareKind
-	1,  // 18: kv.v1.Leaf.kind:type_name -> kv.v1.OperationKind
-	3,  // 19: kv.v1.Leaf.expiry:type_name -> kv.v1.Expiry
-	6,  // 20: kv.v1.Error.kind:type_name -> kv.v1.ErrorKind
-	22, // 21: kv.v1.Answer.error:type_name -> kv.v1.Error
-	7,  // 22: kv.v1.Answer.served_by:type_name -> kv.v1.ServedBy
-	49, // 23: kv.v1.Answer.record:type_name -> kv.v1.ShardRecord
-	50, // 24: kv.v1.Answer.leader:type_name -> kv.v1.LeaderHint
-	25, // 25: kv.v1.Answer.previous:type_name -> kv.v1.Previous
-	26, // 26: kv.v1.Answer.leaves:type_name -> kv.v1.LeafAnswer
-	0,  // 27: kv.v1.Answer.lease_result:type_name -> kv.v1.LeaseResult
-	24, // 28: kv.v1.Answer.timing:type_name -> kv.v1.Timing
-	19, // 29: kv.v1.Answer.versions:type_name -> kv.v1.ArcVersion
-	25, // 30: kv.v1.LeafAnswer.previous:type_name -> kv.v1.Previous
-	4,  // 31: kv.v1.GetRequest.level:type_name -> kv.v1.ReadLevel
-	7,  // 32: kv.v1.GetResponse.served_by:type_name -> kv.v1.ServedBy
-	46, // 33: kv.v1.PutRequest.request_id:type_name -> kv.v1.RequestId
-	2,  // 34: kv.v1.PutRequest.condition:type_name -> kv.v1.Condition
-	3,  // 35: kv.v1.PutRequest.expiry:type_name -> kv.v1.Expiry
-	7,  // 36: kv.v1.PutResponse.served_by:type_name -> kv.v1.ServedBy
-	25, // 37: kv.v1.PutResponse.previous:type_name -> kv.v1.Previous
-	46, // 38: kv.v1.DeleteRequest.request_id:type_name -> kv.v1.RequestId
-	2,  // 39: kv.v1.DeleteRequest.condition:type_name -> kv.v1.Condition
-	7,  // 40: kv.v1.DeleteResponse.served_by:type_name -> kv.v1.ServedBy
-	25, // 41: kv.v1.DeleteResponse.previous:type_name -> kv.v1.Previous
-	46, // 42: kv.v1.AddRequest.request_id:type_name -> kv.v1.RequestId
-	7,  // 43: kv.v1.AddResponse.served_by:type_name -> kv.v1.ServedBy
-	3,  // 44: kv.v1.ExpireRequest.expiry:type_name -> kv.v1.Expiry
-	46, // 45: kv.v1.ExpireRequest.request_id:type_name -> kv.v1.RequestId
-	7,  // 46: kv.v1.ExpireResponse.served_by:type_name -> kv.v1.ServedBy
-	18, // 47: kv.v1.TxnRequest.txn:type_name -> kv.v1.Txn
-	46, // 48: kv.v1.TxnRequest.request_id:type_name -> kv.v1.RequestId
-	26, // 49: kv.v1.TxnResponse.leaves:type_name -> kv.v1.LeafAnswer
-	7,  // 50: kv.v1.TxnResponse.served_by:type_name -> kv.v1.ServedBy
-	19, // 51: kv.v1.TxnResponse.versions:type_name -> kv.v1.ArcVersion
-	47, // 52: kv.v1.ScanRequest.slots:type_name -> kv.v1.Arc
-	8,  // 53: kv.v1.ScanRequest.order:type_name -> kv.v1.ScanOrder
-	4,  // 54: kv.v1.ScanRequest.level:type_name -> kv.v1.ReadLevel
-	22, // 55: kv.v1.ScanPage.error:type_name -> kv.v1.Error
-	49, // 56: kv.v1.ScanPage.record:type_name -> kv.v1.ShardRecord
-	50, // 57: kv.v1.ScanPage.leader:type_name -> kv.v1.LeaderHint
-	40, // 58: kv.v1.ScanPage.items:type_name -> kv.v1.ScanItem
-	7,  // 59: kv.v1.ScanPage.served_by:type_name -> kv.v1.ServedBy
-	47, // 60: kv.v1.WatchRequest.slots:type_name -> kv.v1.Arc
-	9,  // 61: kv.v1.Change.kind:type_name -> kv.v1.ChangeKind
-	43, // 62: kv.v1.ChangeSet.changes:type_name -> kv.v1.Change
-	22, // 63: kv.v1.WatchFrame.error:type_name -> kv.v1.Error
-	49, // 64: kv.v1.WatchFrame.record:type_name -> kv.v1.ShardRecord
-	50, // 65: kv.v1.WatchFrame.leader:type_name -> kv.v1.LeaderHint
-	44, // 66: kv.v1.WatchFrame.sets:type_name -> kv.v1.ChangeSet
-	10, // 67: kv.v1.Replica.role:type_name -> kv.v1.Role
-	47, // 68: kv.v1.ShardRecord.arc:type_name -> kv.v1.Arc
-	48, // 69: kv.v1.ShardRecord.replicas:type_name -> kv.v1.Replica
-	49, // 70: kv.v1.ShardMap.shards:type_name -> kv.v1.ShardRecord
-	51, // 71: kv.v1.ShardMap.nodes:type_name -> kv.v1.NodeInfo
-	53, // 72: kv.v1.ShardMap.fences:type_name -> kv.v1.Fence
-	47, // 73: kv.v1.Fence.arc:type_name -> kv.v1.Arc
-	11, // 74: kv.v1.KV.Stream:input_type -> kv.v1.ClientFrame
-	27, // 75: kv.v1.KV.Get:input_type -> kv.v1.GetRequest
-	29, // 76: kv.v1.KV.Put:input_type -> kv.v1.PutRequest
-	31, // 77: kv.v1.KV.Delete:input_type -> kv.v1.DeleteRequest
-	33, // 78: kv.v1.KV.Add:input_type -> kv.v1.AddRequest
-	35, // 79: kv.v1.KV.Expire:input_type -> kv.v1.ExpireRequest
-	37, // 80: kv.v1.KV.Txn:input_type -> kv.v1.TxnRequest
-	39, // 81: kv.v1.KV.Scan:input_type -> kv.v1.ScanRequest
-	42, // 82: kv.v1.KV.Watch:input_type -> kv.v1.WatchRequest
-	15, // 83: kv.v1.KV.Stream:output_type -> kv.v1.ServerFrame
-	28, // 84: kv.v1.KV.Get:output_type -> kv.v1.GetResponse
-	30, // 85: kv.v1.KV.Put:output_type -> kv.v1.PutResponse
-	32, // 86: kv.v1.KV.Delete:output_type -> kv.v1.DeleteResponse
-	34, // 87: kv.v1.KV.Add:output_type -> kv.v1.AddResponse
-	36, // 88: kv.v1.KV.Expire:output_type -> kv.v1.ExpireResponse
-	38, // 89: kv.v1.KV.Txn:output_type -> kv.v1.TxnResponse
-	41, // 90: kv.v1.KV.Scan:output_type -> kv.v1.ScanPage
-	45, // 91: kv.v1.KV.Watch:output_type -> kv.v1.WatchFrame
-	83, // [83:92] is the sub-list for method output_type
-	74, // [74:83] is the sub-list for method input_type
-	74, // [74:74] is the sub-list for extension type_name
-	74, // [74:74] is the sub-list for extension extendee
-	0,  // [0:74] is the sub-list for field type_name
+	16, // 8: kv.v1.ServerFrame.size_limits:type_name -> kv.v1.SizeLimits
+	1,  // 9: kv.v1.Operation.kind:type_name -> kv.v1.OperationKind
+	4,  // 10: kv.v1.Operation.level:type_name -> kv.v1.ReadLevel
+	2,  // 11: kv.v1.Operation.condition:type_name -> kv.v1.Condition
+	3,  // 12: kv.v1.Operation.expiry:type_name -> kv.v1.Expiry
+	19, // 13: kv.v1.Operation.txn:type_name -> kv.v1.Txn
+	21, // 14: kv.v1.Txn.compares:type_name -> kv.v1.Compare
+	22, // 15: kv.v1.Txn.then:type_name -> kv.v1.Leaf
+	22, // 16: kv.v1.Txn.otherwise:type_name -> kv.v1.Leaf
+	48, // 17: kv.v1.ArcVersion.arc:type_name -> kv.v1.Arc
+	5,  // 18: kv.v1.Compare.kind:type_name -> kv.v1.CompareKind
+	1,  // 19: kv.v1.Leaf.kind:type_name -> kv.v1.OperationKind
+	3,  // 20: kv.v1.Leaf.expiry:type_name -> kv.v1.Expiry
+	6,  // 21: kv.v1.Error.kind:type_name -> kv.v1.ErrorKind
+	23, // 22: kv.v1.Answer.error:type_name -> kv.v1.Error
+	7,  // 23: kv.v1.Answer.served_by:type_name -> kv.v1.ServedBy
+	50, // 24: kv.v1.Answer.record:type_name -> kv.v1.ShardRecord
+	51, // 25: kv.v1.Answer.leader:type_name -> kv.v1.LeaderHint
+	26, // 26: kv.v1.Answer.previous:type_name -> kv.v1.Previous
+	27, // 27: kv.v1.Answer.leaves:type_name -> kv.v1.LeafAnswer
+	0,  // 28: kv.v1.Answer.lease_result:type_name -> kv.v1.LeaseResult
+	25, // 29: kv.v1.Answer.timing:type_name -> kv.v1.Timing
+	20, // 30: kv.v1.Answer.versions:type_name -> kv.v1.ArcVersion
+	26, // 31: kv.v1.LeafAnswer.previous:type_name -> kv.v1.Previous
+	4,  // 32: kv.v1.GetRequest.level:type_name -> kv.v1.ReadLevel
+	7,  // 33: kv.v1.GetResponse.served_by:type_name -> kv.v1.ServedBy
+	47, // 34: kv.v1.PutRequest.request_id:type_name -> kv.v1.RequestId
+	2,  // 35: kv.v1.PutRequest.condition:type_name -> kv.v1.Condition
+	3,  // 36: kv.v1.PutRequest.expiry:type_name -> kv.v1.Expiry
+	7,  // 37: kv.v1.PutResponse.served_by:type_name -> kv.v1.ServedBy
+	26, // 38: kv.v1.PutResponse.previous:type_name -> kv.v1.Previous
+	47, // 39: kv.v1.DeleteRequest.request_id:type_name -> kv.v1.RequestId
+	2,  // 40: kv.v1.DeleteRequest.condition:type_name -> kv.v1.Condition
+	7,  // 41: kv.v1.DeleteResponse.served_by:type_name -> kv.v1.ServedBy
+	26, // 42: kv.v1.DeleteResponse.previous:type_name -> kv.v1.Previous
+	47, // 43: kv.v1.AddRequest.request_id:type_name -> kv.v1.RequestId
+	7,  // 44: kv.v1.AddResponse.served_by:type_name -> kv.v1.ServedBy
+	3,  // 45: kv.v1.ExpireRequest.expiry:type_name -> kv.v1.Expiry
+	47, // 46: kv.v1.ExpireRequest.request_id:type_name -> kv.v1.RequestId
+	7,  // 47: kv.v1.ExpireResponse.served_by:type_name -> kv.v1.ServedBy
+	19, // 48: kv.v1.TxnRequest.txn:type_name -> kv.v1.Txn
+	47, // 49: kv.v1.TxnRequest.request_id:type_name -> kv.v1.RequestId
+	27, // 50: kv.v1.TxnResponse.leaves:type_name -> kv.v1.LeafAnswer
+	7,  // 51: kv.v1.TxnResponse.served_by:type_name -> kv.v1.ServedBy
+	20, // 52: kv.v1.TxnResponse.versions:type_name -> kv.v1.ArcVersion
+	48, // 53: kv.v1.ScanRequest.slots:type_name -> kv.v1.Arc
+	8,  // 54: kv.v1.ScanRequest.order:type_name -> kv.v1.ScanOrder
+	4,  // 55: kv.v1.ScanRequest.level:type_name -> kv.v1.ReadLevel
+	23, // 56: kv.v1.ScanPage.error:type_name -> kv.v1.Error
+	50, // 57: kv.v1.ScanPage.record:type_name -> kv.v1.ShardRecord
+	51, // 58: kv.v1.ScanPage.leader:type_name -> kv.v1.LeaderHint
+	41, // 59: kv.v1.ScanPage.items:type_name -> kv.v1.ScanItem
+	7,  // 60: kv.v1.ScanPage.served_by:type_name -> kv.v1.ServedBy
+	48, // 61: kv.v1.WatchRequest.slots:type_name -> kv.v1.Arc
+	9,  // 62: kv.v1.Change.kind:type_name -> kv.v1.ChangeKind
+	44, // 63: kv.v1.ChangeSet.changes:type_name -> kv.v1.Change
+	23, // 64: kv.v1.WatchFrame.error:type_name -> kv.v1.Error
+	50, // 65: kv.v1.WatchFrame.record:type_name -> kv.v1.ShardRecord
+	51, // 66: kv.v1.WatchFrame.leader:type_name -> kv.v1.LeaderHint
+	45, // 67: kv.v1.WatchFrame.sets:type_name -> kv.v1.ChangeSet
+	10, // 68: kv.v1.Replica.role:type_name -> kv.v1.Role
+	48, // 69: kv.v1.ShardRecord.arc:type_name -> kv.v1.Arc
+	49, // 70: kv.v1.ShardRecord.replicas:type_name -> kv.v1.Replica
+	50, // 71: kv.v1.ShardMap.shards:type_name -> kv.v1.ShardRecord
+	52, // 72: kv.v1.ShardMap.nodes:type_name -> kv.v1.NodeInfo
+	54, // 73: kv.v1.ShardMap.fences:type_name -> kv.v1.Fence
+	55, // 74: kv.v1.ShardMap.settings:type_name -> kv.v1.ShardMap.SettingsEntry
+	48, // 75: kv.v1.Fence.arc:type_name -> kv.v1.Arc
+	11, // 76: kv.v1.KV.Stream:input_type -> kv.v1.ClientFrame
+	28, // 77: kv.v1.KV.Get:input_type -> kv.v1.GetRequest
+	30, // 78: kv.v1.KV.Put:input_type -> kv.v1.PutRequest
+	32, // 79: kv.v1.KV.Delete:input_type -> kv.v1.DeleteRequest
+	34, // 80: kv.v1.KV.Add:input_type -> kv.v1.AddRequest
+	36, // 81: kv.v1.KV.Expire:input_type -> kv.v1.ExpireRequest
+	38, // 82: kv.v1.KV.Txn:input_type -> kv.v1.TxnRequest
+	40, // 83: kv.v1.KV.Scan:input_type -> kv.v1.ScanRequest
+	43, // 84: kv.v1.KV.Watch:input_type -> kv.v1.WatchRequest
+	15, // 85: kv.v1.KV.Stream:output_type -> kv.v1.ServerFrame
+	29, // 86: kv.v1.KV.Get:output_type -> kv.v1.GetResponse
+	31, // 87: kv.v1.KV.Put:output_type -> kv.v1.PutResponse
+	33, // 88: kv.v1.KV.Delete:output_type -> kv.v1.DeleteResponse
+	35, // 89: kv.v1.KV.Add:output_type -> kv.v1.AddResponse
+	37, // 90: kv.v1.KV.Expire:output_type -> kv.v1.ExpireResponse
+	39, // 91: kv.v1.KV.Txn:output_type -> kv.v1.TxnResponse
+	42, // 92: kv.v1.KV.Scan:output_type -> kv.v1.ScanPage
+	46, // 93: kv.v1.KV.Watch:output_type -> kv.v1.WatchFrame
+	85, // [85:94] is the sub-list for method output_type
+	76, // [76:85] is the sub-list for method input_type
+	76, // [76:76] is the sub-list for extension type_name
+	76, // [76:76] is the sub-list for extension extendee
+	0,  // [0:76] is the sub-list for field type_name
 }
 
 func init() { file_kv_v1_kv_proto_init() }
@@ -5559,7 +5653,7 @@ func file_kv_v1_kv_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_kv_v1_kv_proto_rawDesc), len(file_kv_v1_kv_proto_rawDesc)),
 			NumEnums:      11,
-			NumMessages:   43,
+			NumMessages:   45,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

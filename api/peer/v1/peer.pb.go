@@ -819,7 +819,9 @@ type ConfirmCutResponse struct {
 	// The backup that was being restored at the moment of the cut, if the system shard is among the shards.
 	Restoring string `protobuf:"bytes,1,opt,name=restoring,proto3" json:"restoring,omitempty"`
 	// The access table as of the cut, if the system shard is among the shards.
-	Access        *v11.AccessTable `protobuf:"bytes,2,opt,name=access,proto3" json:"access,omitempty"`
+	Access *v11.AccessTable `protobuf:"bytes,2,opt,name=access,proto3" json:"access,omitempty"`
+	// The cluster settings, likewise.
+	Settings      map[string]string `protobuf:"bytes,30,rep,name=settings,proto3" json:"settings,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -864,6 +866,13 @@ func (x *ConfirmCutResponse) GetRestoring() string {
 func (x *ConfirmCutResponse) GetAccess() *v11.AccessTable {
 	if x != nil {
 		return x.Access
+	}
+	return nil
+}
+
+func (x *ConfirmCutResponse) GetSettings() map[string]string {
+	if x != nil {
+		return x.Settings
 	}
 	return nil
 }
@@ -5879,10 +5888,14 @@ const file_peer_v1_peer_proto_rawDesc = "" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x10\n" +
 	"\x03cut\x18\x02 \x01(\fR\x03cut\x12\x16\n" +
-	"\x06shards\x18\x03 \x03(\x04R\x06shards\"a\n" +
+	"\x06shards\x18\x03 \x03(\x04R\x06shards\"\xe5\x01\n" +
 	"\x12ConfirmCutResponse\x12\x1c\n" +
 	"\trestoring\x18\x01 \x01(\tR\trestoring\x12-\n" +
-	"\x06access\x18\x02 \x01(\v2\x15.admin.v1.AccessTableR\x06access\"@\n" +
+	"\x06access\x18\x02 \x01(\v2\x15.admin.v1.AccessTableR\x06access\x12E\n" +
+	"\bsettings\x18\x1e \x03(\v2).peer.v1.ConfirmCutResponse.SettingsEntryR\bsettings\x1a;\n" +
+	"\rSettingsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"@\n" +
 	"\rEndCutRequest\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x10\n" +
@@ -6350,7 +6363,7 @@ func file_peer_v1_peer_proto_rawDescGZIP() []byte {
 }
 
 var file_peer_v1_peer_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_peer_v1_peer_proto_msgTypes = make([]protoimpl.MessageInfo, 87)
+var file_peer_v1_peer_proto_msgTypes = make([]protoimpl.MessageInfo, 88)
 var file_peer_v1_peer_proto_goTypes = []any{
 	(MergeStep)(0),                      // 0: peer.v1.MergeStep
 	(Lane)(0),                           // 1: peer.v1.Lane
@@ -6441,160 +6454,162 @@ var file_peer_v1_peer_proto_goTypes = []any{
 	(*VersionedAccess)(nil),             // 86: peer.v1.VersionedAccess
 	(*OfferAccessRequest)(nil),          // 87: peer.v1.OfferAccessRequest
 	(*OfferAccessResponse)(nil),         // 88: peer.v1.OfferAccessResponse
-	nil,                                 // 89: peer.v1.GenerationFile.PeersEntry
-	(*v1.Error)(nil),                    // 90: kv.v1.Error
-	(*v1.ShardRecord)(nil),              // 91: kv.v1.ShardRecord
-	(*v1.LeaderHint)(nil),               // 92: kv.v1.LeaderHint
-	(*v11.AccessTable)(nil),             // 93: admin.v1.AccessTable
-	(*v1.NodeInfo)(nil),                 // 94: kv.v1.NodeInfo
-	(*v1.ShardMap)(nil),                 // 95: kv.v1.ShardMap
-	(*BackupJob)(nil),                   // 96: peer.v1.BackupJob
-	(*v1.Replica)(nil),                  // 97: kv.v1.Replica
-	(*v1.Operation)(nil),                // 98: kv.v1.Operation
-	(*v1.Answer)(nil),                   // 99: kv.v1.Answer
+	nil,                                 // 89: peer.v1.ConfirmCutResponse.SettingsEntry
+	nil,                                 // 90: peer.v1.GenerationFile.PeersEntry
+	(*v1.Error)(nil),                    // 91: kv.v1.Error
+	(*v1.ShardRecord)(nil),              // 92: kv.v1.ShardRecord
+	(*v1.LeaderHint)(nil),               // 93: kv.v1.LeaderHint
+	(*v11.AccessTable)(nil),             // 94: admin.v1.AccessTable
+	(*v1.NodeInfo)(nil),                 // 95: kv.v1.NodeInfo
+	(*v1.ShardMap)(nil),                 // 96: kv.v1.ShardMap
+	(*BackupJob)(nil),                   // 97: peer.v1.BackupJob
+	(*v1.Replica)(nil),                  // 98: kv.v1.Replica
+	(*v1.Operation)(nil),                // 99: kv.v1.Operation
+	(*v1.Answer)(nil),                   // 100: kv.v1.Answer
 }
 var file_peer_v1_peer_proto_depIdxs = []int32{
 	5,   // 0: peer.v1.ApplyStepsRequest.requests:type_name -> peer.v1.StepRequest
 	6,   // 1: peer.v1.ApplyStepsResponse.responses:type_name -> peer.v1.StepResponse
-	90,  // 2: peer.v1.StepResponse.error:type_name -> kv.v1.Error
-	91,  // 3: peer.v1.StepResponse.record:type_name -> kv.v1.ShardRecord
-	92,  // 4: peer.v1.StepResponse.leader:type_name -> kv.v1.LeaderHint
+	91,  // 2: peer.v1.StepResponse.error:type_name -> kv.v1.Error
+	92,  // 3: peer.v1.StepResponse.record:type_name -> kv.v1.ShardRecord
+	93,  // 4: peer.v1.StepResponse.leader:type_name -> kv.v1.LeaderHint
 	11,  // 5: peer.v1.HoldCutResponse.shards:type_name -> peer.v1.HeldShard
-	93,  // 6: peer.v1.ConfirmCutResponse.access:type_name -> admin.v1.AccessTable
-	0,   // 7: peer.v1.MergeShardRequest.step:type_name -> peer.v1.MergeStep
-	91,  // 8: peer.v1.MergeShardRequest.left:type_name -> kv.v1.ShardRecord
-	91,  // 9: peer.v1.MergeShardRequest.right:type_name -> kv.v1.ShardRecord
-	91,  // 10: peer.v1.MergeShardResponse.record:type_name -> kv.v1.ShardRecord
-	91,  // 11: peer.v1.RecoverReplicaResponse.record:type_name -> kv.v1.ShardRecord
-	94,  // 12: peer.v1.InventoryResponse.node:type_name -> kv.v1.NodeInfo
-	95,  // 13: peer.v1.InventoryResponse.map:type_name -> kv.v1.ShardMap
-	86,  // 14: peer.v1.InventoryResponse.access:type_name -> peer.v1.VersionedAccess
-	22,  // 15: peer.v1.InventoryResponse.replicas:type_name -> peer.v1.StoredReplica
-	96,  // 16: peer.v1.InventoryResponse.backup_job:type_name -> peer.v1.BackupJob
-	91,  // 17: peer.v1.StoredReplica.record:type_name -> kv.v1.ShardRecord
-	91,  // 18: peer.v1.StoredReplica.child:type_name -> kv.v1.ShardRecord
-	16,  // 19: peer.v1.StoredReplica.frozen:type_name -> peer.v1.MergeShardRequest
-	95,  // 20: peer.v1.OfferMapRequest.map:type_name -> kv.v1.ShardMap
-	91,  // 21: peer.v1.PrepareSplitResponse.record:type_name -> kv.v1.ShardRecord
-	91,  // 22: peer.v1.SplitShardRequest.record:type_name -> kv.v1.ShardRecord
-	91,  // 23: peer.v1.SplitShardRequest.child:type_name -> kv.v1.ShardRecord
-	91,  // 24: peer.v1.SplitShardResponse.record:type_name -> kv.v1.ShardRecord
-	91,  // 25: peer.v1.SplitShardResponse.child:type_name -> kv.v1.ShardRecord
-	97,  // 26: peer.v1.ChangeMembersRequest.learn:type_name -> kv.v1.Replica
-	91,  // 27: peer.v1.ChangeMembersResponse.record:type_name -> kv.v1.ShardRecord
-	91,  // 28: peer.v1.PlaceReplicaRequest.record:type_name -> kv.v1.ShardRecord
-	37,  // 29: peer.v1.Envelope.hello:type_name -> peer.v1.Hello
-	43,  // 30: peer.v1.Envelope.messages:type_name -> peer.v1.Message
-	1,   // 31: peer.v1.Hello.lane:type_name -> peer.v1.Lane
-	39,  // 32: peer.v1.Hello.generations:type_name -> peer.v1.Generations
-	38,  // 33: peer.v1.Generations.own:type_name -> peer.v1.Generation
-	38,  // 34: peer.v1.Generations.seen:type_name -> peer.v1.Generation
-	38,  // 35: peer.v1.GenerationFile.runs:type_name -> peer.v1.Generation
-	89,  // 36: peer.v1.GenerationFile.peers:type_name -> peer.v1.GenerationFile.PeersEntry
-	39,  // 37: peer.v1.ExchangeGenerationsRequest.generations:type_name -> peer.v1.Generations
-	39,  // 38: peer.v1.ExchangeGenerationsResponse.generations:type_name -> peer.v1.Generations
-	2,   // 39: peer.v1.Message.refusal:type_name -> peer.v1.Refusal
-	47,  // 40: peer.v1.Message.append:type_name -> peer.v1.AppendEntries
-	50,  // 41: peer.v1.Message.append_result:type_name -> peer.v1.AppendEntriesResult
-	51,  // 42: peer.v1.Message.vote:type_name -> peer.v1.Vote
-	52,  // 43: peer.v1.Message.vote_result:type_name -> peer.v1.VoteResult
-	51,  // 44: peer.v1.Message.pre_vote:type_name -> peer.v1.Vote
-	52,  // 45: peer.v1.Message.pre_vote_result:type_name -> peer.v1.VoteResult
-	53,  // 46: peer.v1.Message.timeout_now:type_name -> peer.v1.TimeoutNow
-	54,  // 47: peer.v1.Message.timeout_now_result:type_name -> peer.v1.TimeoutNowResult
-	55,  // 48: peer.v1.Message.confirm:type_name -> peer.v1.Confirm
-	57,  // 49: peer.v1.Message.confirm_result:type_name -> peer.v1.ConfirmResult
-	58,  // 50: peer.v1.Message.read_index:type_name -> peer.v1.ReadIndex
-	59,  // 51: peer.v1.Message.read_index_result:type_name -> peer.v1.ReadIndexResult
-	44,  // 52: peer.v1.Message.disk_query:type_name -> peer.v1.DiskQuery
-	45,  // 53: peer.v1.Message.disk_report:type_name -> peer.v1.DiskReport
-	60,  // 54: peer.v1.Message.poll:type_name -> peer.v1.Poll
-	61,  // 55: peer.v1.Message.poll_result:type_name -> peer.v1.PollResult
-	46,  // 56: peer.v1.AppendEntries.entries:type_name -> peer.v1.Entry
-	48,  // 57: peer.v1.AppendEntries.probe:type_name -> peer.v1.Probe
-	49,  // 58: peer.v1.Probe.entries:type_name -> peer.v1.EntryChecksum
-	56,  // 59: peer.v1.Confirm.questions:type_name -> peer.v1.TermQuestion
-	63,  // 60: peer.v1.SnapshotChunk.offer:type_name -> peer.v1.SnapshotOffer
-	64,  // 61: peer.v1.SnapshotChunk.file_end:type_name -> peer.v1.SnapshotFileEnd
-	65,  // 62: peer.v1.SnapshotChunk.end:type_name -> peer.v1.SnapshotEnd
-	37,  // 63: peer.v1.SnapshotOffer.hello:type_name -> peer.v1.Hello
-	2,   // 64: peer.v1.SnapshotAnswer.refusal:type_name -> peer.v1.Refusal
-	67,  // 65: peer.v1.SnapshotAnswer.result:type_name -> peer.v1.InstallSnapshotResult
-	98,  // 66: peer.v1.ForwardRequest.operation:type_name -> kv.v1.Operation
-	99,  // 67: peer.v1.ForwardResponse.answer:type_name -> kv.v1.Answer
-	98,  // 68: peer.v1.ForwardBatchRequest.operations:type_name -> kv.v1.Operation
-	99,  // 69: peer.v1.ForwardBatchResponse.answers:type_name -> kv.v1.Answer
-	92,  // 70: peer.v1.ForwardBatchResponse.leader:type_name -> kv.v1.LeaderHint
-	74,  // 71: peer.v1.LeadershipsResponse.leaderships:type_name -> peer.v1.Leadership
-	91,  // 72: peer.v1.Plan.system:type_name -> kv.v1.ShardRecord
-	94,  // 73: peer.v1.Plan.nodes:type_name -> kv.v1.NodeInfo
-	75,  // 74: peer.v1.AcceptPlanRequest.plan:type_name -> peer.v1.Plan
-	75,  // 75: peer.v1.AcceptPlanResponse.held:type_name -> peer.v1.Plan
-	75,  // 76: peer.v1.StoredPlanResponse.plan:type_name -> peer.v1.Plan
-	94,  // 77: peer.v1.JoinRequest.node:type_name -> kv.v1.NodeInfo
-	95,  // 78: peer.v1.JoinResponse.map:type_name -> kv.v1.ShardMap
-	95,  // 79: peer.v1.FetchMapResponse.map:type_name -> kv.v1.ShardMap
-	86,  // 80: peer.v1.FetchMapResponse.access:type_name -> peer.v1.VersionedAccess
-	93,  // 81: peer.v1.VersionedAccess.table:type_name -> admin.v1.AccessTable
-	86,  // 82: peer.v1.OfferAccessRequest.access:type_name -> peer.v1.VersionedAccess
-	38,  // 83: peer.v1.GenerationFile.PeersEntry.value:type_name -> peer.v1.Generation
-	36,  // 84: peer.v1.Peer.Exchange:input_type -> peer.v1.Envelope
-	62,  // 85: peer.v1.Peer.SendSnapshot:input_type -> peer.v1.SnapshotChunk
-	68,  // 86: peer.v1.Peer.Forward:input_type -> peer.v1.ForwardRequest
-	70,  // 87: peer.v1.Peer.ForwardBatch:input_type -> peer.v1.ForwardBatchRequest
-	3,   // 88: peer.v1.Peer.ApplySteps:input_type -> peer.v1.ApplyStepsRequest
-	72,  // 89: peer.v1.Peer.Leaderships:input_type -> peer.v1.LeadershipsRequest
-	76,  // 90: peer.v1.Peer.AcceptPlan:input_type -> peer.v1.AcceptPlanRequest
-	78,  // 91: peer.v1.Peer.StoredPlan:input_type -> peer.v1.StoredPlanRequest
-	80,  // 92: peer.v1.Peer.StartPlan:input_type -> peer.v1.StartPlanRequest
-	82,  // 93: peer.v1.Peer.Join:input_type -> peer.v1.JoinRequest
-	84,  // 94: peer.v1.Peer.FetchMap:input_type -> peer.v1.FetchMapRequest
-	87,  // 95: peer.v1.Peer.OfferAccess:input_type -> peer.v1.OfferAccessRequest
-	41,  // 96: peer.v1.Peer.ExchangeGenerations:input_type -> peer.v1.ExchangeGenerationsRequest
-	31,  // 97: peer.v1.Peer.ChangeMembers:input_type -> peer.v1.ChangeMembersRequest
-	34,  // 98: peer.v1.Peer.PlaceReplica:input_type -> peer.v1.PlaceReplicaRequest
-	18,  // 99: peer.v1.Peer.RecoverReplica:input_type -> peer.v1.RecoverReplicaRequest
-	20,  // 100: peer.v1.Peer.Inventory:input_type -> peer.v1.InventoryRequest
-	23,  // 101: peer.v1.Peer.OfferMap:input_type -> peer.v1.OfferMapRequest
-	25,  // 102: peer.v1.Peer.SeedReplica:input_type -> peer.v1.SeedReplicaRequest
-	27,  // 103: peer.v1.Peer.PrepareSplit:input_type -> peer.v1.PrepareSplitRequest
-	29,  // 104: peer.v1.Peer.SplitShard:input_type -> peer.v1.SplitShardRequest
-	16,  // 105: peer.v1.Peer.MergeShard:input_type -> peer.v1.MergeShardRequest
-	7,   // 106: peer.v1.Peer.PauseCommits:input_type -> peer.v1.PauseCommitsRequest
-	9,   // 107: peer.v1.Peer.HoldCut:input_type -> peer.v1.HoldCutRequest
-	12,  // 108: peer.v1.Peer.ConfirmCut:input_type -> peer.v1.ConfirmCutRequest
-	14,  // 109: peer.v1.Peer.EndCut:input_type -> peer.v1.EndCutRequest
-	36,  // 110: peer.v1.Peer.Exchange:output_type -> peer.v1.Envelope
-	66,  // 111: peer.v1.Peer.SendSnapshot:output_type -> peer.v1.SnapshotAnswer
-	69,  // 112: peer.v1.Peer.Forward:output_type -> peer.v1.ForwardResponse
-	71,  // 113: peer.v1.Peer.ForwardBatch:output_type -> peer.v1.ForwardBatchResponse
-	4,   // 114: peer.v1.Peer.ApplySteps:output_type -> peer.v1.ApplyStepsResponse
-	73,  // 115: peer.v1.Peer.Leaderships:output_type -> peer.v1.LeadershipsResponse
-	77,  // 116: peer.v1.Peer.AcceptPlan:output_type -> peer.v1.AcceptPlanResponse
-	79,  // 117: peer.v1.Peer.StoredPlan:output_type -> peer.v1.StoredPlanResponse
-	81,  // 118: peer.v1.Peer.StartPlan:output_type -> peer.v1.StartPlanResponse
-	83,  // 119: peer.v1.Peer.Join:output_type -> peer.v1.JoinResponse
-	85,  // 120: peer.v1.Peer.FetchMap:output_type -> peer.v1.FetchMapResponse
-	88,  // 121: peer.v1.Peer.OfferAccess:output_type -> peer.v1.OfferAccessResponse
-	42,  // 122: peer.v1.Peer.ExchangeGenerations:output_type -> peer.v1.ExchangeGenerationsResponse
-	33,  // 123: peer.v1.Peer.ChangeMembers:output_type -> peer.v1.ChangeMembersResponse
-	35,  // 124: peer.v1.Peer.PlaceReplica:output_type -> peer.v1.PlaceReplicaResponse
-	19,  // 125: peer.v1.Peer.RecoverReplica:output_type -> peer.v1.RecoverReplicaResponse
-	21,  // 126: peer.v1.Peer.Inventory:output_type -> peer.v1.InventoryResponse
-	24,  // 127: peer.v1.Peer.OfferMap:output_type -> peer.v1.OfferMapResponse
-	26,  // 128: peer.v1.Peer.SeedReplica:output_type -> peer.v1.SeedReplicaResponse
-	28,  // 129: peer.v1.Peer.PrepareSplit:output_type -> peer.v1.PrepareSplitResponse
-	30,  // 130: peer.v1.Peer.SplitShard:output_type -> peer.v1.SplitShardResponse
-	17,  // 131: peer.v1.Peer.MergeShard:output_type -> peer.v1.MergeShardResponse
-	8,   // 132: peer.v1.Peer.PauseCommits:output_type -> peer.v1.PauseCommitsResponse
-	10,  // 133: peer.v1.Peer.HoldCut:output_type -> peer.v1.HoldCutResponse
-	13,  // 134: peer.v1.Peer.ConfirmCut:output_type -> peer.v1.ConfirmCutResponse
-	15,  // 135: peer.v1.Peer.EndCut:output_type -> peer.v1.EndCutResponse
-	110, // [110:136] is the sub-list for method output_type
-	84,  // [84:110] is the sub-list for method input_type
-	84,  // [84:84] is the sub-list for extension type_name
-	84,  // [84:84] is the sub-list for extension extendee
-	0,   // [0:84] is the sub-list for field type_name
+	94,  // 6: peer.v1.ConfirmCutResponse.access:type_name -> admin.v1.AccessTable
+	89,  // 7: peer.v1.ConfirmCutResponse.settings:type_name -> peer.v1.ConfirmCutResponse.SettingsEntry
+	0,   // 8: peer.v1.MergeShardRequest.step:type_name -> peer.v1.MergeStep
+	92,  // 9: peer.v1.MergeShardRequest.left:type_name -> kv.v1.ShardRecord
+	92,  // 10: peer.v1.MergeShardRequest.right:type_name -> kv.v1.ShardRecord
+	92,  // 11: peer.v1.MergeShardResponse.record:type_name -> kv.v1.ShardRecord
+	92,  // 12: peer.v1.RecoverReplicaResponse.record:type_name -> kv.v1.ShardRecord
+	95,  // 13: peer.v1.InventoryResponse.node:type_name -> kv.v1.NodeInfo
+	96,  // 14: peer.v1.InventoryResponse.map:type_name -> kv.v1.ShardMap
+	86,  // 15: peer.v1.InventoryResponse.access:type_name -> peer.v1.VersionedAccess
+	22,  // 16: peer.v1.InventoryResponse.replicas:type_name -> peer.v1.StoredReplica
+	97,  // 17: peer.v1.InventoryResponse.backup_job:type_name -> peer.v1.BackupJob
+	92,  // 18: peer.v1.StoredReplica.record:type_name -> kv.v1.ShardRecord
+	92,  // 19: peer.v1.StoredReplica.child:type_name -> kv.v1.ShardRecord
+	16,  // 20: peer.v1.StoredReplica.frozen:type_name -> peer.v1.MergeShardRequest
+	96,  // 21: peer.v1.OfferMapRequest.map:type_name -> kv.v1.ShardMap
+	92,  // 22: peer.v1.PrepareSplitResponse.record:type_name -> kv.v1.ShardRecord
+	92,  // 23: peer.v1.SplitShardRequest.record:type_name -> kv.v1.ShardRecord
+	92,  // 24: peer.v1.SplitShardRequest.child:type_name -> kv.v1.ShardRecord
+	92,  // 25: peer.v1.SplitShardResponse.record:type_name -> kv.v1.ShardRecord
+	92,  // 26: peer.v1.SplitShardResponse.child:type_name -> kv.v1.ShardRecord
+	98,  // 27: peer.v1.ChangeMembersRequest.learn:type_name -> kv.v1.Replica
+	92,  // 28: peer.v1.ChangeMembersResponse.record:type_name -> kv.v1.ShardRecord
+	92,  // 29: peer.v1.PlaceReplicaRequest.record:type_name -> kv.v1.ShardRecord
+	37,  // 30: peer.v1.Envelope.hello:type_name -> peer.v1.Hello
+	43,  // 31: peer.v1.Envelope.messages:type_name -> peer.v1.Message
+	1,   // 32: peer.v1.Hello.lane:type_name -> peer.v1.Lane
+	39,  // 33: peer.v1.Hello.generations:type_name -> peer.v1.Generations
+	38,  // 34: peer.v1.Generations.own:type_name -> peer.v1.Generation
+	38,  // 35: peer.v1.Generations.seen:type_name -> peer.v1.Generation
+	38,  // 36: peer.v1.GenerationFile.runs:type_name -> peer.v1.Generation
+	90,  // 37: peer.v1.GenerationFile.peers:type_name -> peer.v1.GenerationFile.PeersEntry
+	39,  // 38: peer.v1.ExchangeGenerationsRequest.generations:type_name -> peer.v1.Generations
+	39,  // 39: peer.v1.ExchangeGenerationsResponse.generations:type_name -> peer.v1.Generations
+	2,   // 40: peer.v1.Message.refusal:type_name -> peer.v1.Refusal
+	47,  // 41: peer.v1.Message.append:type_name -> peer.v1.AppendEntries
+	50,  // 42: peer.v1.Message.append_result:type_name -> peer.v1.AppendEntriesResult
+	51,  // 43: peer.v1.Message.vote:type_name -> peer.v1.Vote
+	52,  // 44: peer.v1.Message.vote_result:type_name -> peer.v1.VoteResult
+	51,  // 45: peer.v1.Message.pre_vote:type_name -> peer.v1.Vote
+	52,  // 46: peer.v1.Message.pre_vote_result:type_name -> peer.v1.VoteResult
+	53,  // 47: peer.v1.Message.timeout_now:type_name -> peer.v1.TimeoutNow
+	54,  // 48: peer.v1.Message.timeout_now_result:type_name -> peer.v1.TimeoutNowResult
+	55,  // 49: peer.v1.Message.confirm:type_name -> peer.v1.Confirm
+	57,  // 50: peer.v1.Message.confirm_result:type_name -> peer.v1.ConfirmResult
+	58,  // 51: peer.v1.Message.read_index:type_name -> peer.v1.ReadIndex
+	59,  // 52: peer.v1.Message.read_index_result:type_name -> peer.v1.ReadIndexResult
+	44,  // 53: peer.v1.Message.disk_query:type_name -> peer.v1.DiskQuery
+	45,  // 54: peer.v1.Message.disk_report:type_name -> peer.v1.DiskReport
+	60,  // 55: peer.v1.Message.poll:type_name -> peer.v1.Poll
+	61,  // 56: peer.v1.Message.poll_result:type_name -> peer.v1.PollResult
+	46,  // 57: peer.v1.AppendEntries.entries:type_name -> peer.v1.Entry
+	48,  // 58: peer.v1.AppendEntries.probe:type_name -> peer.v1.Probe
+	49,  // 59: peer.v1.Probe.entries:type_name -> peer.v1.EntryChecksum
+	56,  // 60: peer.v1.Confirm.questions:type_name -> peer.v1.TermQuestion
+	63,  // 61: peer.v1.SnapshotChunk.offer:type_name -> peer.v1.SnapshotOffer
+	64,  // 62: peer.v1.SnapshotChunk.file_end:type_name -> peer.v1.SnapshotFileEnd
+	65,  // 63: peer.v1.SnapshotChunk.end:type_name -> peer.v1.SnapshotEnd
+	37,  // 64: peer.v1.SnapshotOffer.hello:type_name -> peer.v1.Hello
+	2,   // 65: peer.v1.SnapshotAnswer.refusal:type_name -> peer.v1.Refusal
+	67,  // 66: peer.v1.SnapshotAnswer.result:type_name -> peer.v1.InstallSnapshotResult
+	99,  // 67: peer.v1.ForwardRequest.operation:type_name -> kv.v1.Operation
+	100, // 68: peer.v1.ForwardResponse.answer:type_name -> kv.v1.Answer
+	99,  // 69: peer.v1.ForwardBatchRequest.operations:type_name -> kv.v1.Operation
+	100, // 70: peer.v1.ForwardBatchResponse.answers:type_name -> kv.v1.Answer
+	93,  // 71: peer.v1.ForwardBatchResponse.leader:type_name -> kv.v1.LeaderHint
+	74,  // 72: peer.v1.LeadershipsResponse.leaderships:type_name -> peer.v1.Leadership
+	92,  // 73: peer.v1.Plan.system:type_name -> kv.v1.ShardRecord
+	95,  // 74: peer.v1.Plan.nodes:type_name -> kv.v1.NodeInfo
+	75,  // 75: peer.v1.AcceptPlanRequest.plan:type_name -> peer.v1.Plan
+	75,  // 76: peer.v1.AcceptPlanResponse.held:type_name -> peer.v1.Plan
+	75,  // 77: peer.v1.StoredPlanResponse.plan:type_name -> peer.v1.Plan
+	95,  // 78: peer.v1.JoinRequest.node:type_name -> kv.v1.NodeInfo
+	96,  // 79: peer.v1.JoinResponse.map:type_name -> kv.v1.ShardMap
+	96,  // 80: peer.v1.FetchMapResponse.map:type_name -> kv.v1.ShardMap
+	86,  // 81: peer.v1.FetchMapResponse.access:type_name -> peer.v1.VersionedAccess
+	94,  // 82: peer.v1.VersionedAccess.table:type_name -> admin.v1.AccessTable
+	86,  // 83: peer.v1.OfferAccessRequest.access:type_name -> peer.v1.VersionedAccess
+	38,  // 84: peer.v1.GenerationFile.PeersEntry.value:type_name -> peer.v1.Generation
+	36,  // 85: peer.v1.Peer.Exchange:input_type -> peer.v1.Envelope
+	62,  // 86: peer.v1.Peer.SendSnapshot:input_type -> peer.v1.SnapshotChunk
+	68,  // 87: peer.v1.Peer.Forward:input_type -> peer.v1.ForwardRequest
+	70,  // 88: peer.v1.Peer.ForwardBatch:input_type -> peer.v1.ForwardBatchRequest
+	3,   // 89: peer.v1.Peer.ApplySteps:input_type -> peer.v1.ApplyStepsRequest
+	72,  // 90: peer.v1.Peer.Leaderships:input_type -> peer.v1.LeadershipsRequest
+	76,  // 91: peer.v1.Peer.AcceptPlan:input_type -> peer.v1.AcceptPlanRequest
+	78,  // 92: peer.v1.Peer.StoredPlan:input_type -> peer.v1.StoredPlanRequest
+	80,  // 93: peer.v1.Peer.StartPlan:input_type -> peer.v1.StartPlanRequest
+	82,  // 94: peer.v1.Peer.Join:input_type -> peer.v1.JoinRequest
+	84,  // 95: peer.v1.Peer.FetchMap:input_type -> peer.v1.FetchMapRequest
+	87,  // 96: peer.v1.Peer.OfferAccess:input_type -> peer.v1.OfferAccessRequest
+	41,  // 97: peer.v1.Peer.ExchangeGenerations:input_type -> peer.v1.ExchangeGenerationsRequest
+	31,  // 98: peer.v1.Peer.ChangeMembers:input_type -> peer.v1.ChangeMembersRequest
+	34,  // 99: peer.v1.Peer.PlaceReplica:input_type -> peer.v1.PlaceReplicaRequest
+	18,  // 100: peer.v1.Peer.RecoverReplica:input_type -> peer.v1.RecoverReplicaRequest
+	20,  // 101: peer.v1.Peer.Inventory:input_type -> peer.v1.InventoryRequest
+	23,  // 102: peer.v1.Peer.OfferMap:input_type -> peer.v1.OfferMapRequest
+	25,  // 103: peer.v1.Peer.SeedReplica:input_type -> peer.v1.SeedReplicaRequest
+	27,  // 104: peer.v1.Peer.PrepareSplit:input_type -> peer.v1.PrepareSplitRequest
+	29,  // 105: peer.v1.Peer.SplitShard:input_type -> peer.v1.SplitShardRequest
+	16,  // 106: peer.v1.Peer.MergeShard:input_type -> peer.v1.MergeShardRequest
+	7,   // 107: peer.v1.Peer.PauseCommits:input_type -> peer.v1.PauseCommitsRequest
+	9,   // 108: peer.v1.Peer.HoldCut:input_type -> peer.v1.HoldCutRequest
+	12,  // 109: peer.v1.Peer.ConfirmCut:input_type -> peer.v1.ConfirmCutRequest
+	14,  // 110: peer.v1.Peer.EndCut:input_type -> peer.v1.EndCutRequest
+	36,  // 111: peer.v1.Peer.Exchange:output_type -> peer.v1.Envelope
+	66,  // 112: peer.v1.Peer.SendSnapshot:output_type -> peer.v1.SnapshotAnswer
+	69,  // 113: peer.v1.Peer.Forward:output_type -> peer.v1.ForwardResponse
+	71,  // 114: peer.v1.Peer.ForwardBatch:output_type -> peer.v1.ForwardBatchResponse
+	4,   // 115: peer.v1.Peer.ApplySteps:output_type -> peer.v1.ApplyStepsResponse
+	73,  // 116: peer.v1.Peer.Leaderships:output_type -> peer.v1.LeadershipsResponse
+	77,  // 117: peer.v1.Peer.AcceptPlan:output_type -> peer.v1.AcceptPlanResponse
+	79,  // 118: peer.v1.Peer.StoredPlan:output_type -> peer.v1.StoredPlanResponse
+	81,  // 119: peer.v1.Peer.StartPlan:output_type -> peer.v1.StartPlanResponse
+	83,  // 120: peer.v1.Peer.Join:output_type -> peer.v1.JoinResponse
+	85,  // 121: peer.v1.Peer.FetchMap:output_type -> peer.v1.FetchMapResponse
+	88,  // 122: peer.v1.Peer.OfferAccess:output_type -> peer.v1.OfferAccessResponse
+	42,  // 123: peer.v1.Peer.ExchangeGenerations:output_type -> peer.v1.ExchangeGenerationsResponse
+	33,  // 124: peer.v1.Peer.ChangeMembers:output_type -> peer.v1.ChangeMembersResponse
+	35,  // 125: peer.v1.Peer.PlaceReplica:output_type -> peer.v1.PlaceReplicaResponse
+	19,  // 126: peer.v1.Peer.RecoverReplica:output_type -> peer.v1.RecoverReplicaResponse
+	21,  // 127: peer.v1.Peer.Inventory:output_type -> peer.v1.InventoryResponse
+	24,  // 128: peer.v1.Peer.OfferMap:output_type -> peer.v1.OfferMapResponse
+	26,  // 129: peer.v1.Peer.SeedReplica:output_type -> peer.v1.SeedReplicaResponse
+	28,  // 130: peer.v1.Peer.PrepareSplit:output_type -> peer.v1.PrepareSplitResponse
+	30,  // 131: peer.v1.Peer.SplitShard:output_type -> peer.v1.SplitShardResponse
+	17,  // 132: peer.v1.Peer.MergeShard:output_type -> peer.v1.MergeShardResponse
+	8,   // 133: peer.v1.Peer.PauseCommits:output_type -> peer.v1.PauseCommitsResponse
+	10,  // 134: peer.v1.Peer.HoldCut:output_type -> peer.v1.HoldCutResponse
+	13,  // 135: peer.v1.Peer.ConfirmCut:output_type -> peer.v1.ConfirmCutResponse
+	15,  // 136: peer.v1.Peer.EndCut:output_type -> peer.v1.EndCutResponse
+	111, // [111:137] is the sub-list for method output_type
+	85,  // [85:111] is the sub-list for method input_type
+	85,  // [85:85] is the sub-list for extension type_name
+	85,  // [85:85] is the sub-list for extension extendee
+	0,   // [0:85] is the sub-list for field type_name
 }
 
 func init() { file_peer_v1_peer_proto_init() }
@@ -6609,7 +6624,7 @@ func file_peer_v1_peer_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_peer_v1_peer_proto_rawDesc), len(file_peer_v1_peer_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   87,
+			NumMessages:   88,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -34,7 +34,7 @@ func bitField(readOnly bool) compiler {
 			return reading(key, func(value []byte) protocol.Value { return runFields(fields, value) })
 		case readOnly:
 			return result(protocol.Errorf("ERR BITFIELD_RO only supports the GET subcommand"))
-		case length > int64(env.MaxValueBytes):
+		case length > int64(env.MaxValueBytes()):
 			return result(env.errTooLong())
 		}
 		return apply(func(v *View) protocol.Value {

@@ -46,7 +46,7 @@ func setBit(env *Env, args [][]byte) Plan {
 		return result(errBitOffset)
 	case !validBit || bit&^1 != 0:
 		return result(protocol.Errorf("ERR bit is not an integer or out of range"))
-	case offset/8 >= int64(env.MaxValueBytes):
+	case offset/8 >= int64(env.MaxValueBytes()):
 		return result(env.errTooLong())
 	}
 	return apply(func(v *View) protocol.Value {

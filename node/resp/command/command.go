@@ -69,7 +69,7 @@ type Env struct {
 	Now func() time.Time
 	// ShardTime estimates shard time where no answer of a shard tells it.
 	ShardTime     func() time.Time
-	MaxValueBytes int
+	MaxValueBytes func() int
 }
 
 // Plan says how to run a command. It has either Ops, or Apply, or only a Result.

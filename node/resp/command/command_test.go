@@ -16,7 +16,7 @@ import (
 
 func testTime() time.Time { return time.Unix(1000, 0) }
 
-var testEnv = &Env{Now: testTime, ShardTime: testTime, MaxValueBytes: 1 << 20}
+var testEnv = &Env{Now: testTime, ShardTime: testTime, MaxValueBytes: func() int { return 1 << 20 }}
 
 // compile returns false for a request that the server would refuse before it reaches this package.
 func compile(request string) (p Plan, keys [][]byte, valid bool) {

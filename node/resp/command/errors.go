@@ -31,7 +31,7 @@ func Quotable(arg []byte) []byte {
 }
 
 func (env *Env) errTooLong() protocol.Value {
-	return protocol.Errorf("ERR string exceeds maximum allowed size of %d bytes (--max-value-bytes)", env.MaxValueBytes)
+	return protocol.Errorf("ERR string exceeds maximum allowed size of %d bytes (--max-value-bytes)", env.MaxValueBytes())
 }
 
 // Failure is the reply for an error of the executor.

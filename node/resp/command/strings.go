@@ -214,7 +214,7 @@ func mset(onlyNew bool) compiler {
 func appendValue(env *Env, args [][]byte) Plan {
 	return apply(func(v *View) protocol.Value {
 		old := v.read(args[1]).value
-		if len(old)+len(args[2]) > env.MaxValueBytes {
+		if len(old)+len(args[2]) > env.MaxValueBytes() {
 			return env.errTooLong()
 		}
 		v.update(args[1], slices.Concat(old, args[2]))
@@ -232,7 +232,7 @@ func setRange(env *Env, args [][]byte) Plan {
 		return result(protocol.Errorf("ERR offset is out of range"))
 	case len(patch) == 0:
 		return strlen(env, args)
-	case offset > int64(env.MaxValueBytes-len(patch)):
+	case offset > int64(env.MaxValueBytes()-len(patch)):
 		return result(env.errTooLong())
 	}
 	return apply(func(v *View) protocol.Value {

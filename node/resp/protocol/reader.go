@@ -24,7 +24,10 @@ func (e *Error) Error() string { return "Protocol error: " + e.Reason }
 func violation(format string, args ...any) error { return &Error{fmt.Sprintf(format, args...)} }
 
 // Limits bound one request.
-type Limits struct{ Args, Bytes int }
+type Limits struct {
+	Args  int
+	Bytes func() int // a setting may change it while the reader waits for a request
+}
 
 // Memory accounts for a buffer that has outgrown its usual size.
 type Memory interface {
@@ -144,8 +147,8 @@ func (r *Reader) bulk(rest []byte) (int, error) {
 		return 0, violation("invalid bulk length")
 	case size == 0:
 		return 0, nil
-	case length > int64(r.Limits.Bytes-r.parsed):
-		return 0, violation("invalid bulk length; a request may have at most %d bytes", r.Limits.Bytes)
+	case length > int64(r.Limits.Bytes()-r.parsed):
+		return 0, violation("invalid bulk length; a request may have at most %d bytes", r.Limits.Bytes())
 	}
 	end := size + int(length)
 	switch {
@@ -183,7 +186,7 @@ func split(request []byte, count int) [][]byte {
 }
 
 func (r *Reader) inline(request []byte) (args [][]byte, complete bool, err error) {
-	limit := min(maxInlineBytes, r.Limits.Bytes)
+	limit := min(maxInlineBytes, r.Limits.Bytes())
 	request = request[:min(len(request), limit)]
 	end := bytes.IndexByte(request[r.parsed:], '\n')
 	if end < 0 {

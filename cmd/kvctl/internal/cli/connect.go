@@ -191,7 +191,7 @@ func (a *app) dialAdmin(address string) (admin adminv1.AdminClient, closeConn fu
 	if err != nil {
 		return nil, nil, fmt.Errorf("dial %s: %w", address, err)
 	}
-	return adminv1.NewAdminClient(conn), func() { conn.Close() }, nil
+	return adminConn{adminv1.NewAdminClient(conn), conn}, func() { conn.Close() }, nil
 }
 
 // adminCall is something asked of one node.
@@ -205,6 +205,21 @@ func asking[Request, Answer any](method func(adminv1.AdminClient, context.Contex
 		if answer != nil {
 			*answer = got
 		}
+		return err
+	}
+}
+
+// adminConn is the client that dialAdmin returns. Its connection leads to the node's other services.
+type adminConn struct {
+	adminv1.AdminClient
+	grpc.ClientConnInterface
+}
+
+// askingService is like asking, for another administrative service.
+func askingService[Client, Request, Answer any](newClient func(grpc.ClientConnInterface) Client,
+	method func(Client, context.Context, *Request, ...grpc.CallOption) (*Answer, error), request *Request, answer **Answer) adminCall {
+	return func(ctx context.Context, admin adminv1.AdminClient) (err error) {
+		*answer, err = method(newClient(admin.(adminConn)), ctx, request)
 		return err
 	}
 }

@@ -23,13 +23,14 @@ type restoreFlags struct {
 	coding
 	prefix, slots                  string
 	ifAbsent, noAccess, accessOnly bool
-	partialTxns                    bool
+	partialTxns, noSettings        bool
 }
 
 // restoreResult is what a restore did.
 type restoreResult struct {
 	backup.Restored
-	access *restoredAccess // nil if users and roles were not restored
+	access   *restoredAccess // nil if users and roles were not restored
+	settings map[string]string
 }
 
 func (a *app) restoreCommand() *cobra.Command {
@@ -45,7 +46,8 @@ complete, kvctl cluster status reports the cluster as unhealthy. Repeat an inter
 complete it, or abandon it with kvctl backup abandon-restore.
 
 A full restore also adds the backup's users, roles and token hashes, so that applications keep their
-credentials. It never replaces an existing user or role and never weakens the access mode.
+credentials. It never replaces an existing user or role and never weakens the access mode. It
+likewise adds the cluster settings that the cluster has no value for.
 
 With --prefix, --slots or --if-absent the cluster may be in use. The selected keys are written and
 no key is deleted. Existing keys are overwritten unless --if-absent is given. The exit code is 3 if
@@ -58,8 +60,9 @@ transaction, the slots that it wrote go back to before it, and kvctl reports by 
 
 --timeout applies to each key; the default is ` + importTimeout.String() + `. -o json prints id, time (of the restored
 state), records (keys written), due (expired keys), existing (keys kept by --if-absent), access
-(users, roles, mode and conflicts; null if they were not restored) and, with --at latest, until. If
-changes were left out to keep transactions whole, it adds omitted (their number) and went_back_us.`,
+(users, roles, mode and conflicts; null if they were not restored), settings (if any were restored)
+and, with --at latest, until. If changes were left out to keep transactions whole, it adds omitted
+(their number) and went_back_us.`,
 		Example: `  kvctl backup restore --from /mnt/backups --at latest
   kvctl backup restore --from /mnt/backups --id 20261223
   kvctl backup restore --from /mnt/backups --at 2026-12-23T09:30:00Z
@@ -89,6 +92,7 @@ changes were left out to keep transactions whole, it adds omitted (their number)
 	refuseEmpty(flags, "slots", "omit --slots to restore all keys")
 	flags.BoolVar(&f.ifAbsent, "if-absent", false, "restore only keys that do not exist, into a live cluster")
 	flags.BoolVar(&f.noAccess, "no-access", false, "do not restore users, roles, tokens and the access mode")
+	flags.BoolVar(&f.noSettings, "no-settings", false, "do not restore the cluster settings")
 	flags.BoolVar(&f.accessOnly, "access-only", false, "restore only users, roles, tokens and the access mode, into a live cluster")
 	flags.BoolVar(&f.partialTxns, "partial-txns", false, "restore every change up to --at, even if the rest of its transaction is missing")
 	return cmd
@@ -134,7 +138,7 @@ func (a *app) restore(ctx context.Context, f restoreFlags) error {
 	case len(only.Prefix) > 0 || f.slots != "" || f.ifAbsent:
 		done.Restored, err = a.restoreLive(ctx, source, only, f.ifAbsent)
 	default:
-		done, err = a.restoreFull(ctx, source, !f.noAccess)
+		done, err = a.restoreFull(ctx, source, f)
 	}
 	if err != nil {
 		return err
@@ -157,16 +161,17 @@ func (a *app) printRestored(source *restoreSource, done restoreResult) error {
 		return nil
 	}
 	return a.printJSON(struct {
-		ID       string          `json:"id"`
-		Time     time.Time       `json:"time"`
-		Records  int64           `json:"records"`
-		Due      int64           `json:"due"`
-		Existing int64           `json:"existing"`
-		Access   *restoredAccess `json:"access"`
-		Until    time.Time       `json:"until,omitzero"`
-		Omitted  int64           `json:"omitted,omitzero"`
-		WentBack int64           `json:"went_back_us,omitzero"`
-	}{source.past.ID, source.time(), done.Records, done.Due, done.Existing, done.access, until, done.Txns.Omitted, back.Microseconds()})
+		ID       string            `json:"id"`
+		Time     time.Time         `json:"time"`
+		Records  int64             `json:"records"`
+		Due      int64             `json:"due"`
+		Existing int64             `json:"existing"`
+		Access   *restoredAccess   `json:"access"`
+		Settings map[string]string `json:"settings,omitempty"`
+		Until    time.Time         `json:"until,omitzero"`
+		Omitted  int64             `json:"omitted,omitzero"`
+		WentBack int64             `json:"went_back_us,omitzero"`
+	}{source.past.ID, source.time(), done.Records, done.Due, done.Existing, done.access, done.settings, until, done.Txns.Omitted, back.Microseconds()})
 }
 
 // restoreLive writes the selected keys into a cluster that may be in use. It deletes nothing and
@@ -196,6 +201,9 @@ func (a *app) writeKeys(ctx context.Context, source *restoreSource, only backup.
 	a.note("%s records in %.1f s; %s had expired and were skipped", humanize.Comma(done.Records), time.Since(began).Seconds(), humanize.Comma(done.Due))
 	if to.ifAbsent {
 		a.note("%s keys already existed and were not changed", humanize.Comma(done.Existing))
+	}
+	if errors.Is(err, client.ErrTooLarge) {
+		return done, &commandError{code: exitUsage, err: err, hint: "raise the limit, for example with kvctl settings set max-value-bytes 8MiB, and retry"}
 	}
 	if err == nil {
 		a.noteTxns(source, done.Txns)

@@ -15,7 +15,7 @@ import (
 const abandonHint = "run kvctl backup abandon-restore --delete-keys and restore another backup"
 
 // restoreFull restores everything into an empty cluster, which is marked until that is complete.
-func (a *app) restoreFull(ctx context.Context, source *restoreSource, withAccess bool) (done restoreResult, err error) {
+func (a *app) restoreFull(ctx context.Context, source *restoreSource, f restoreFlags) (done restoreResult, err error) {
 	to, err := a.openRestoreTarget(ctx)
 	if err != nil {
 		return done, err
@@ -25,11 +25,21 @@ func (a *app) restoreFull(ctx context.Context, source *restoreSource, withAccess
 	if err != nil {
 		return done, err
 	}
+	settings := source.past.Settings
+	if f.noSettings {
+		settings = nil
+	}
+	if err := a.prepareSizeLimits(ctx, settings, &to); err != nil {
+		return done, fmt.Errorf("the restore is incomplete; retry with %s: %w", source.pinned(), err)
+	}
 	_, bytes := source.past.Stored()
 	if done.Restored, err = a.writeKeys(ctx, source, backup.Selection{}, to, bytes); err == nil {
 		err = checkKeyCount(ctx, to.client, done.Restored)
 	}
-	if err == nil && withAccess { // last, so that applications are refused until their data is complete
+	if err == nil {
+		done.settings, err = a.restoreSettings(ctx, settings)
+	}
+	if err == nil && !f.noAccess { // last, so that applications are refused until their data is complete
 		done.access, err = a.restoreAccessIfPossible(ctx, source)
 	}
 	if _, damaged := errors.AsType[*backup.DamagedError](err); damaged {
@@ -40,6 +50,20 @@ func (a *app) restoreFull(ctx context.Context, source *restoreSource, withAccess
 		return done, fmt.Errorf("the backup was only partially restored; retry with %s: %w", source.pinned(), err)
 	}
 	return done, a.markRestore(ctx, mark, true)
+}
+
+// prepareSizeLimits raises the limits and then reconnects, since the client may not have heard yet.
+func (a *app) prepareSizeLimits(ctx context.Context, settings map[string]string, to *restoreTarget) error {
+	if raised, err := a.raiseSizeLimits(ctx, settings); err != nil || !raised {
+		return err
+	}
+	fresh, err := a.openRestoreTarget(ctx)
+	if err != nil {
+		return err
+	}
+	previous := to.client
+	to.client = fresh.client
+	return previous.Close()
 }
 
 // beginRestore marks the cluster, which must be empty unless it has a part of this source already.

@@ -1,0 +1,76 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+
+	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
+)
+
+// raiseSizeLimits restores the size limits that the backup's keys may need, and reports whether there
+// were any. All other settings wait for the keys: a lower limit could reject older values, and
+// disabled splits would slow the restore down.
+func (a *app) raiseSizeLimits(ctx context.Context, saved map[string]string) (raised bool, err error) {
+	for _, name := range []string{"max-key-bytes", "max-value-bytes"} {
+		wanted, err := strconv.Atoi(saved[name])
+		if err != nil {
+			continue // the backup does not set it
+		}
+		tooLow := func(n *adminv1.NodeSetting) bool {
+			limit, err := strconv.Atoi(n.GetValue())
+			return err == nil && limit < wanted
+		}
+		stored, err := a.addSetting(ctx, name, saved[name], tooLow)
+		if err != nil && !settingRefused(ctx, err) { // restoreSettings reports a refusal
+			return raised, err
+		}
+		raised = raised || stored != ""
+	}
+	return raised, nil
+}
+
+// restoreSettings adds the saved settings that the cluster has no value for (ADR 0017), and returns
+// those that now equal the backup's.
+func (a *app) restoreSettings(ctx context.Context, saved map[string]string) (map[string]string, error) {
+	restored := make(map[string]string)
+	for _, name := range slices.Sorted(maps.Keys(saved)) {
+		value := saved[name]
+		switch stored, err := a.addSetting(ctx, name, value, func(*adminv1.NodeSetting) bool { return true }); {
+		case settingRefused(ctx, err):
+			a.note("warning: the backup sets %q to %q; use kvctl settings set, because this failed: %v", name, value, err)
+		case err != nil:
+			return restored, err
+		case stored != value:
+			a.note("warning: kept the cluster's own value of %s, %s; the backup has %q", name, stored, value)
+		default:
+			restored[name] = value
+			a.note("restored the setting %s %s", name, value)
+		}
+	}
+	return restored, nil
+}
+
+// addSetting stores a value if the cluster has none and some node needs it. It returns the cluster's
+// value, which may be empty.
+func (a *app) addSetting(ctx context.Context, name, value string, needs func(*adminv1.NodeSetting) bool) (string, error) {
+	report, err := a.listSettings(ctx, name)
+	if err == nil {
+		if s := report.GetSettings()[0]; s.GetClusterValue() != "" || !slices.ContainsFunc(s.GetNodes(), needs) {
+			return s.GetClusterValue(), nil
+		}
+		_, err = a.storeSetting(ctx, &adminv1.SetSettingRequest{Name: name, Value: value})
+	}
+	if err != nil {
+		return "", fmt.Errorf("restore a setting: %w", err)
+	}
+	return value, nil
+}
+
+// settingRefused reports whether a retry cannot help: the caller lacks the permission, or the cluster
+// is too old for the setting. Neither keeps the keys from being restored.
+func settingRefused(ctx context.Context, err error) bool {
+	return err != nil && slices.Contains([]int{exitUnauthenticated, exitConflict, exitUsage}, exitCode(ctx, err))
+}

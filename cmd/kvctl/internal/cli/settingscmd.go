@@ -1,0 +1,223 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
+	"github.com/ringfort/ringfort/internal/kverr"
+)
+
+const settingJSONHelp = `name, description, default, cluster_value (null if it is not set), nodes (id, name, value and source)`
+
+func (a *app) settingsCommand() *cobra.Command {
+	list := &cobra.Command{
+		Use:   "list",
+		Short: "Show the value and the source of each setting on every node",
+		Long: `Show the value that each node uses for every cluster setting, and the source that wins: cluster
+(kvctl settings set), flag, environment, file or default. It works without a quorum.
+
+-o json prints settings and missing (the nodes that did not answer). Each setting has
+` + settingJSONHelp + `.
+Exit code 5 means that a node did not answer; the others are still shown.`,
+		Example: "  kvctl settings list",
+		Args:    arguments(),
+		RunE:    func(cmd *cobra.Command, _ []string) error { return a.showSettings(cmd.Context()) },
+	}
+	get := &cobra.Command{
+		Use:   "get NAME",
+		Short: "Print the value of a setting",
+		Long: `Print the value that the nodes use. If they differ, print a table instead and exit with 4.
+Nodes that do not answer are named in a warning.
+
+-o json prints missing (the nodes that did not answer) and
+` + settingJSONHelp + `.`,
+		Example: "  kvctl settings get repair-after",
+		Args:    arguments("NAME"),
+		RunE:    func(cmd *cobra.Command, args []string) error { return a.showSetting(cmd.Context(), args[0]) },
+	}
+	set := &cobra.Command{
+		Use:   "set NAME VALUE",
+		Short: "Change a setting on all nodes, without a restart",
+		Long: `Store a value for the whole cluster. It overrides the kvnode flag of the same name, and has the same
+syntax and bounds. The command returns when the running nodes have applied it. A node that is down is
+named in a warning and applies it when it returns. It needs the operate permission.
+
+-o json prints previous and the fields of kvctl settings get. Exit code 2 means that the name or the
+value is invalid, and 4 that an upgrade has not been finished. In both cases nothing has changed.`,
+		Example: "  kvctl settings set repair-after 30m\n  kvctl settings set max-value-bytes 4MiB\n  kvctl settings set balance off",
+		Args:    arguments("NAME", "VALUE"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			return a.changeSetting(cmd.Context(), &adminv1.SetSettingRequest{Name: args[0], Value: args[1]})
+		},
+	}
+	reset := &cobra.Command{
+		Use:        "reset NAME",
+		SuggestFor: []string{"unset", "delete", "remove"},
+		Short:      "Return each node to its own value of a setting",
+		Long: `Remove the cluster's value, so that each node uses its own flag, environment variable, configuration
+file or default again. The output and the exit codes are those of kvctl settings set.`,
+		Example: "  kvctl settings reset balance",
+		Args:    arguments("NAME"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			return a.changeSetting(cmd.Context(), &adminv1.SetSettingRequest{Name: args[0], Remove: true})
+		},
+	}
+	commands := []*cobra.Command{list, get, set, reset}
+	for _, cmd := range commands {
+		cmd.Annotations, cmd.ValidArgsFunction = map[string]string{needsTarget: ""}, cobra.NoFileCompletions
+	}
+	return parent(&cobra.Command{Use: "settings", SuggestFor: []string{"config"}, Short: "Show and change cluster settings without a restart"}, commands...)
+}
+
+// listSettings asks for one setting, or for all if name is empty.
+func (a *app) listSettings(ctx context.Context, name string) (report *adminv1.ListSettingsResponse, err error) {
+	ctx, cancel := context.WithTimeout(ctx, a.settings.Timeout)
+	defer cancel()
+	err = a.askMember(ctx, askingService(adminv1.NewSettingsClient, adminv1.SettingsClient.ListSettings, &adminv1.ListSettingsRequest{Name: name}, &report))
+	if kverr.KindOf(err) == kverr.Format {
+		return nil, &commandError{
+			code: exitConflict, err: errors.New("the queried node runs a release without cluster settings"),
+			hint: "kvctl cluster upgrade shows which nodes need to be upgraded",
+		}
+	}
+	return report, err
+}
+
+// storeSetting changes a setting, and warns about the nodes that do not use it.
+func (a *app) storeSetting(ctx context.Context, req *adminv1.SetSettingRequest) (set *adminv1.SetSettingResponse, err error) {
+	err = a.askSystemLeader(ctx, a.timeoutOr(importTimeout), askingService(adminv1.NewSettingsClient, adminv1.SettingsClient.SetSetting, req, &set))
+	if err != nil {
+		return nil, err
+	}
+	for _, n := range set.GetMissing() {
+		a.note("warning: %s will apply the change when it reaches the cluster again: %s", nodeLabel(n.GetName(), n.GetNodeId()), n.GetReason())
+	}
+	for _, n := range set.GetSetting().GetNodes() {
+		if set.GetSetting().GetClusterValue() != "" && n.GetSource() != "cluster" {
+			a.note("warning: %s keeps the value %s; restart it without --ignore-cluster-settings %s", n.GetNodeName(), n.GetValue(), req.GetName())
+		}
+	}
+	return set, nil
+}
+
+func (a *app) showSettings(ctx context.Context) error {
+	report, err := a.listSettings(ctx, "")
+	if err != nil {
+		return err
+	}
+	missing := report.GetMissing()
+	if a.wantsJSON() {
+		var settings []object
+		for _, s := range report.GetSettings() {
+			settings = append(settings, settingJSON(s))
+		}
+		err = a.printJSON(object{{"settings", settings}, missingNodesJSON(missing)})
+	} else {
+		err = a.printSettings(len(missing) == 0, report.GetSettings()...)
+	}
+	if err != nil || len(missing) == 0 {
+		return err
+	}
+	return &commandError{
+		code: exitUnavailable, err: errors.New(strings.Join(inWords(missing, settingsUnknown), "\n")),
+		hint: "kvctl cluster status shows which nodes are reachable",
+	}
+}
+
+func (a *app) showSetting(ctx context.Context, name string) error {
+	if name == "" {
+		return usageErrorf("kvctl settings list shows all settings", "NAME is empty")
+	}
+	report, err := a.listSettings(ctx, name)
+	if err != nil {
+		return err
+	}
+	for _, n := range report.GetMissing() {
+		a.note("warning: %s", settingsUnknown(n))
+	}
+	s := report.GetSettings()[0]
+	values := slices.Compact(inWords(s.GetNodes(), (*adminv1.NodeSetting).GetValue))
+	if a.wantsJSON() || len(values) == 1 {
+		err = a.answer(append(settingJSON(s), missingNodesJSON(report.GetMissing())), values[0])
+	} else {
+		err = a.printSettings(false, s)
+	}
+	if err != nil || len(values) == 1 {
+		return err
+	}
+	hint := "kvctl settings set " + name + " VALUE gives them all one value"
+	if s.GetClusterValue() != "" {
+		hint = "the cluster's value is " + s.GetClusterValue() + "; a node with another one is cut off or runs with --ignore-cluster-settings"
+	}
+	return &commandError{code: exitConflict, err: fmt.Errorf("the nodes use different values for %s", name), hint: hint}
+}
+
+func (a *app) changeSetting(ctx context.Context, req *adminv1.SetSettingRequest) error {
+	set, err := a.storeSetting(ctx, req)
+	if err != nil {
+		return err
+	}
+	if a.wantsJSON() {
+		return applied(a.printJSON(append(settingJSON(set.GetSetting()), member{"previous", nullIfEmpty(set.GetPrevious())}, missingNodesJSON(set.GetMissing()))))
+	}
+	return applied(a.printSettings(len(set.GetMissing()) == 0, set.GetSetting()))
+}
+
+// printSettings prints one row for each group of nodes that agree. complete says that all answered.
+func (a *app) printSettings(complete bool, settings ...*adminv1.Setting) error {
+	var rows []string
+	for _, s := range settings {
+		var groups []string
+		nodes := make(map[string][]string)
+		for _, n := range s.GetNodes() {
+			group := fields(s.GetName(), n.GetValue(), n.GetSource())
+			if nodes[group] == nil {
+				groups = append(groups, group)
+			}
+			nodes[group] = append(nodes[group], nodeLabel(n.GetNodeName(), n.GetNodeId()))
+		}
+		for _, group := range groups {
+			if complete && len(groups) == 1 {
+				nodes[group] = []string{"all"}
+			}
+			rows = append(rows, group+"\t"+strings.Join(nodes[group], ", "))
+		}
+	}
+	return a.table("NAME\tVALUE\tSOURCE\tNODES", rows)
+}
+
+func settingsUnknown(n *adminv1.MissingNode) string {
+	return fmt.Sprintf("the settings of %s are not included: %s", nodeLabel(n.GetName(), n.GetNodeId()), n.GetReason())
+}
+
+func settingJSON(s *adminv1.Setting) object {
+	var nodes []object
+	for _, n := range s.GetNodes() {
+		nodes = append(nodes, object{{"id", n.GetNodeId()}, {"name", n.GetNodeName()}, {"value", n.GetValue()}, {"source", n.GetSource()}})
+	}
+	return object{
+		{"name", s.GetName()}, {"description", s.GetDescription()}, {"default", s.GetDefaultValue()},
+		{"cluster_value", nullIfEmpty(s.GetClusterValue())}, {"nodes", nodes},
+	}
+}
+
+func missingNodesJSON(missing []*adminv1.MissingNode) member {
+	nodes := []object{}
+	for _, n := range missing {
+		nodes = append(nodes, object{{"id", n.GetNodeId()}, {"name", n.GetName()}, {"reason", n.GetReason()}})
+	}
+	return member{"missing", nodes}
+}
+
+func nullIfEmpty(text string) any {
+	if text == "" {
+		return nil
+	}
+	return text
+}

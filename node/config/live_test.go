@@ -1,0 +1,69 @@
+package config
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+)
+
+func TestNormalize(t *testing.T) {
+	for _, tc := range []struct{ name, value, want, problem string }{
+		{"repair-after", "3600s", "1h", ""},
+		{"repair-after", "70m", "1h10m", ""},
+		{"repair-after", "70s", "1m10s", ""},
+		{"repair-after", "0", "0s", ""},
+		{"split-bytes", "2048MiB", "2GiB", ""},
+		{"split-bytes", "0", "0", ""},
+		{"max-value-bytes", "4MiB", "4194304", ""},
+		{"balance", "off", "off", ""},
+		{"balance", "", "", "neither on nor off"},
+		{"max-value-bytes", "9MiB", "", "between 1 and 8388608"},
+		{"election-timeout", "1ms", "", "between 100ms and 1m"},
+		{"repair-afer", "1h", "", "did you mean repair-after?"},
+		{"data-dir", "x", "", "restart each node with --data-dir"},
+		{"nothing like it", "1", "", "are balance, election-timeout"},
+	} {
+		got, err := Normalize(tc.name, tc.value)
+		if got != tc.want || (err == nil) != (tc.problem == "") || !strings.Contains(fmt.Sprint(err), tc.problem) {
+			t.Errorf("%s %q: got %q and %v", tc.name, tc.value, got, err)
+		}
+	}
+	for _, s := range new(Config).Live() {
+		if got, err := Normalize(s.Name, s.Default); got != s.Default {
+			t.Errorf("the default of %s, %s, is shown as %q: %v", s.Name, s.Default, got, err)
+		}
+	}
+}
+
+func TestOverrideSaysWhichSourceWins(t *testing.T) {
+	own, _, err := Explain(
+		[]string{"--config=f", "--repair-after=1h", "--election-timeout=2s", "--ignore-cluster-settings=election-timeout"},
+		Sources{
+			Hostname: "n1",
+			Env:      func(name string) (string, bool) { return "7", name == "RINGFORT_NODE_SPLIT_LOAD" },
+			ReadFile: func(string) ([]byte, error) { return []byte("snapshot-rate: 1MiB\n"), nil },
+		})
+	if err != nil {
+		t.Fatal(err)
+	}
+	before := own.Live()
+	c, err := own.Override(map[string]string{"repair-after": "2h", "election-timeout": "100ms", "split-bytes": "1", "of-a-later-release": "x"})
+	if text := fmt.Sprint(err); !strings.Contains(text, "of-a-later-release") || !strings.Contains(text, "value of split-bytes") {
+		t.Errorf("the unusable settings are reported as: %v", err)
+	}
+	got := make(map[string]string)
+	for _, s := range c.Live() {
+		got[s.Name] = s.Value + " " + string(s.Source)
+	}
+	for name, want := range map[string]string{
+		"repair-after": "2h cluster", "election-timeout": "2s flag", "split-load": "7 environment", "snapshot-rate": "1MiB file", "split-bytes": "64GiB default",
+	} {
+		if got[name] != want {
+			t.Errorf("%s is %q, want %q", name, got[name], want)
+		}
+	}
+	if !slices.Equal(before, own.Live()) {
+		t.Error("Override changed the node's own configuration, which a reset returns to")
+	}
+}

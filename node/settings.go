@@ -1,0 +1,42 @@
+package node
+
+import (
+	"context"
+
+	"google.golang.org/grpc"
+
+	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
+	"github.com/ringfort/ringfort/api/wire"
+	"github.com/ringfort/ringfort/node/config"
+	"github.com/ringfort/ringfort/node/settings"
+	"github.com/ringfort/ringfort/shardmap"
+)
+
+// This file connects package settings to the node.
+
+// subscribeToSettings passes changed settings to the components that keep a copy. The controller reads
+// its own for each pass, and the background verification has a subscription of its own.
+func subscribeToSettings(n *Node) {
+	store := n.store.Load()
+	n.settings.Subscribe(func(before, now *config.Config) {
+		n.slow.SetThreshold(now.SlowRequestThreshold)
+		n.kv.SetSizeLimits(now.MaxKeyBytes, now.MaxValueBytes)
+		if now.ElectionTimeout != before.ElectionTimeout {
+			store.SetElectionTimeout(now.ElectionTimeout)
+		}
+		if now.SnapshotRate != before.SnapshotRate {
+			store.SetSnapshotRate(now.SnapshotRate)
+		}
+	})
+}
+
+func settingsService(n *Node) settings.Service {
+	ask := func(ctx context.Context, id shardmap.NodeID, req *adminv1.ListSettingsRequest) (resp *adminv1.ListSettingsResponse, err error) {
+		err = n.rpc.call(ctx, id, statusTimeout, wire.Unsent, func(ctx context.Context, conn *grpc.ClientConn) (err error) {
+			resp, err = adminv1.NewSettingsClient(conn).ListSettings(ctx, req)
+			return err
+		})
+		return resp, err
+	}
+	return settings.Service{Self: n.self, Live: n.settings, Controller: n.controller, Ask: ask}
+}

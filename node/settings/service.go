@@ -1,0 +1,158 @@
+package settings
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"golang.org/x/sync/errgroup"
+
+	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
+	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/node/access"
+	"github.com/ringfort/ringfort/node/catalog"
+	"github.com/ringfort/ringfort/node/config"
+	"github.com/ringfort/ringfort/node/controller"
+	"github.com/ringfort/ringfort/shardmap"
+)
+
+// concurrentCalls bounds the nodes that one request queries at a time.
+const concurrentCalls = 32
+
+// Service implements adminv1.SettingsServer. All fields are required.
+type Service struct {
+	adminv1.UnimplementedSettingsServer
+	Self       shardmap.Node
+	Live       *Live
+	Controller *controller.Controller
+	// Ask calls ListSettings on another node, with a timeout.
+	Ask func(context.Context, shardmap.NodeID, *adminv1.ListSettingsRequest) (*adminv1.ListSettingsResponse, error)
+}
+
+// ListSettings implements adminv1.SettingsServer.
+func (s Service) ListSettings(ctx context.Context, req *adminv1.ListSettingsRequest) (*adminv1.ListSettingsResponse, error) {
+	if name := req.GetName(); name != "" {
+		if err := config.CheckLiveName(name); err != nil {
+			return nil, kverr.New(kverr.Invalid, "%w", err)
+		}
+	}
+	own, m := s.local(req.GetName())
+	switch {
+	case req.GetLocal():
+		return own, nil
+	case m == nil:
+		return nil, kverr.New(kverr.NotInitialized, "node %s has not joined a cluster yet", s.Self.Name)
+	}
+	return s.collect(ctx, req.GetName(), 0), nil
+}
+
+// SetSetting implements adminv1.SettingsServer.
+func (s Service) SetSetting(ctx context.Context, req *adminv1.SetSettingRequest) (*adminv1.SetSettingResponse, error) {
+	value, err := validate(req) // CS1
+	if err != nil {
+		return nil, kverr.New(kverr.Invalid, "%w", err)
+	}
+	system, err := s.Controller.Lead()
+	if err != nil {
+		return nil, err
+	}
+	m, err := system.Map(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if err := controller.RequireLevel(m, shardmap.SettingsLevel, "changing a cluster setting"); err != nil {
+		return nil, err
+	}
+	m, previous, err := system.SetSetting(ctx, req.GetName(), value)
+	if err != nil {
+		return nil, err
+	}
+	if previous != value {
+		detail := fmt.Sprintf("%s from %s to %s", req.GetName(), cmp.Or(previous, "not set"), cmp.Or(value, "not set"))
+		if user := access.From(ctx).Name(); user != "" {
+			detail += ", by " + user
+		}
+		s.Controller.RecordEvent(context.WithoutCancel(ctx), system, &adminv1.Event{Kind: catalog.EventSetting, Detail: detail})
+	}
+	after := s.collect(ctx, req.GetName(), m.Epoch())
+	return &adminv1.SetSettingResponse{Previous: previous, Setting: after.Settings[0], Missing: after.Missing}, nil
+}
+
+// validate returns the value to store, which is empty for a reset.
+func validate(req *adminv1.SetSettingRequest) (string, error) {
+	switch {
+	case !req.GetRemove():
+		return config.Normalize(req.GetName(), req.GetValue())
+	case req.GetValue() != "":
+		return "", errors.New("a request that removes a setting must not have a value")
+	}
+	return "", config.CheckLiveName(req.GetName())
+}
+
+// local reports one setting of this node, or all if name is empty, and the map that they come from.
+func (s Service) local(name string) (*adminv1.ListSettingsResponse, *shardmap.Map) {
+	cfg, m := s.Live.Refresh()
+	report := &adminv1.ListSettingsResponse{MapEpoch: m.Epoch()}
+	for _, live := range cfg.Live() {
+		if name == "" || name == live.Name {
+			report.Settings = append(report.Settings, &adminv1.Setting{
+				Name: live.Name, Description: live.Help, DefaultValue: live.Default, ClusterValue: m.Settings()[live.Name],
+				Nodes: []*adminv1.NodeSetting{{NodeId: string(s.Self.ID), NodeName: s.Self.Name, Value: live.Value, Source: string(live.Source)}},
+			})
+		}
+	}
+	return report, m
+}
+
+// collect combines the reports of all nodes. One whose map is older than minEpoch counts as missing.
+func (s Service) collect(ctx context.Context, name string, minEpoch uint64) *adminv1.ListSettingsResponse {
+	all, m := s.local(name)
+	others := slices.DeleteFunc(slices.Clone(m.Nodes()), func(n shardmap.Node) bool { return n.ID == s.Self.ID })
+	reports, errs := make([]*adminv1.ListSettingsResponse, len(others)), make([]error, len(others))
+	var calls errgroup.Group
+	calls.SetLimit(concurrentCalls)
+	for i, node := range others {
+		calls.Go(func() error {
+			reports[i], errs[i] = s.Ask(ctx, node.ID, &adminv1.ListSettingsRequest{Local: true, Name: name})
+			return nil
+		})
+	}
+	_ = calls.Wait() // the failures are in errs
+	for i, node := range others {
+		missing := &adminv1.MissingNode{NodeId: string(node.ID), Name: node.Name}
+		switch {
+		case kverr.KindOf(errs[i]) == kverr.Format:
+			missing.Reason = "it runs a release without cluster settings"
+		case errs[i] != nil:
+			missing.Reason = errs[i].Error()
+		case reports[i].GetMapEpoch() < minEpoch:
+			missing.Reason = "it has not received the change yet"
+		default:
+			merge(all, reports[i])
+			continue
+		}
+		all.Missing = append(all.Missing, missing)
+	}
+	for _, setting := range all.Settings {
+		slices.SortFunc(setting.Nodes, func(a, b *adminv1.NodeSetting) int { return strings.Compare(a.NodeName, b.NodeName) })
+	}
+	return all
+}
+
+// merge adds a node's report. The cluster values are those of the newest map.
+func merge(all, report *adminv1.ListSettingsResponse) {
+	for _, theirs := range report.GetSettings() {
+		i := slices.IndexFunc(all.Settings, func(s *adminv1.Setting) bool { return s.Name == theirs.GetName() })
+		if i < 0 {
+			continue // a setting of a later release
+		}
+		all.Settings[i].Nodes = append(all.Settings[i].Nodes, theirs.GetNodes()...)
+		if report.GetMapEpoch() > all.MapEpoch {
+			all.Settings[i].ClusterValue = theirs.GetClusterValue()
+		}
+	}
+	all.MapEpoch = max(all.MapEpoch, report.GetMapEpoch())
+}
