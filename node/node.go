@@ -47,6 +47,7 @@ type Node struct {
 
 	self      shardmap.Node // complete once started
 	startedAt time.Duration // by Clock.Mono
+	restarted bool          // it was a member of a cluster when it started
 	started   chan struct{}
 	stopping  atomic.Bool
 	failed    chan error // capacity 1: why the node must stop by itself
@@ -64,6 +65,8 @@ type Node struct {
 	kv        *kvserver.Server
 	slow      *slowlog.Log
 	traffic   *traffic.Recorder
+	history   *traffic.Replicator
+	cpu       cpuMeter
 	gossip    Gossip
 	servers   *servers
 	admin     *admin // nil when there is no admin listener
@@ -263,6 +266,8 @@ type Deps struct {
 	OpenFiles uint64
 	// Memory is how many bytes the process may use; 0 is no limit.
 	Memory uint64
+	// Usage returns the CPU time and the resident memory of the process; nil if they are unknown.
+	Usage func() (cpu time.Duration, memory uint64)
 	// Intercept injects faults between nodes; nil in production.
 	Intercept transport.Intercept
 	// Faults answers /faults on the admin listener; nil: nothing is there.

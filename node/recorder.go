@@ -12,11 +12,7 @@ func (n *Node) newRecorder() *traffic.Recorder {
 		Self: n.self.ID, Clock: n.deps.Clock, Random: rand.NewPCG(n.deps.Clock.WallMicros(), 0),
 		Totals: func() traffic.Totals { return traffic.TotalsOf(n.kv.Latencies(), n.kv.Results()) },
 		Disk: func() traffic.Disk {
-			store := n.store.Load()
-			if store == nil {
-				return traffic.Disk{}
-			}
-			db := store.Databases(usageTimeout)
+			db := n.store.Load().Databases(usageTimeout)
 			return traffic.Disk{DataBytes: db.StateBytes(), LogBytes: db.LogBytes()}
 		},
 	})

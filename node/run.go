@@ -21,6 +21,7 @@ import (
 	"github.com/ringfort/ringfort/node/settings"
 	"github.com/ringfort/ringfort/node/slowlog"
 	"github.com/ringfort/ringfort/node/stepstream"
+	"github.com/ringfort/ringfort/node/traffic"
 	"github.com/ringfort/ringfort/raftstore"
 	"github.com/ringfort/ringfort/raftstore/transport"
 	"github.com/ringfort/ringfort/shardmap"
@@ -50,6 +51,7 @@ func (n *Node) start(ctx context.Context) (err error) {
 	n.identify(listener)
 	n.settings = settings.NewLive(&n.cfg, n.maps.Map, n.log)
 	n.slow = slowlog.New(n.settings.Current().SlowRequestThreshold)
+	n.restarted = n.clusterID() != ""
 	n.controller = n.newController()
 	if err := n.openAdmin(); err != nil {
 		return errors.Join(err, listener.Close(), n.dir.Close())
@@ -202,8 +204,6 @@ func (n *Node) openStore(ctx context.Context) error {
 	if n.kv, err = kvserver.New(n.kvOptions()); err != nil {
 		return err
 	}
-	n.traffic = n.newRecorder()
-	n.kv.Observe(n.traffic)
 	if err := n.ports.prepare(); err != nil {
 		return err
 	}
@@ -242,6 +242,9 @@ func (n *Node) openStore(ctx context.Context) error {
 	}
 	n.store.Store(store)
 	subscribeToSettings(n)
+	n.traffic = n.newRecorder() // only now, so that the time spent opening the store is a gap in the history
+	n.history = traffic.NewReplicator(n.traffic, n.self.Name, historyPeers{n})
+	n.kv.Observe(n.traffic)
 	return nil
 }
 
@@ -342,7 +345,7 @@ func (n *Node) gossipSeeds() []string {
 func (n *Node) startLoops(ctx context.Context) {
 	ctx, n.stopLoops = context.WithCancel(context.WithoutCancel(ctx))
 	notify(n.applied)
-	for _, loop := range []func(context.Context){n.followSystemShard, n.followGossip, n.compareMaps, n.fetchMaps, n.publishMaps, n.createReplicas, n.retireUnnamed, recreator{n}.enforceFences, n.writeFirstEntries, n.join, n.controller.Run, n.checkAdvertised, n.followCertificates, n.keepAccess, staleGuard{n}.run, n.verifications.run, n.traffic.Run, n.kv.Coordinator().Recover} {
+	for _, loop := range []func(context.Context){n.followSystemShard, n.followGossip, n.compareMaps, n.fetchMaps, n.publishMaps, n.createReplicas, n.retireUnnamed, recreator{n}.enforceFences, n.writeFirstEntries, n.join, n.controller.Run, n.checkAdvertised, n.followCertificates, n.keepAccess, staleGuard{n}.run, n.verifications.run, n.traffic.Run, n.history.Run, n.kv.Coordinator().Recover} {
 		n.loops.Go(func() { loop(ctx) })
 	}
 	n.loops.Go(func() { n.settings.Run(ctx, n.maps.changed.next) })

@@ -67,6 +67,7 @@ func (n *Node) status() *adminv1.NodeStatusResponse {
 		Identifies: n.identifies(), Refusals: n.access.Refusals(), Divergences: n.verifications.divergences(), SharedSettings: n.settings.Current().Shared(),
 	}
 	resp.RefusedScans, resp.RefusedWatches = n.kv.Refusals()
+	resp.Usage, resp.Restarted = n.usage(), n.restarted
 	if n.security != nil {
 		resp.Certificate = n.certificate()
 	}
@@ -272,6 +273,7 @@ func summarise(m *shardmap.Map, node shardmap.Node, alive, named bool, answer no
 		s.Certificate, s.SharedSettings = answer.GetCertificate(), answer.GetSharedSettings()
 		s.RefusedScans, s.RefusedWatches = answer.GetRefusedScans(), answer.GetRefusedWatches()
 		s.Flow = answer.GetFlow()
+		s.Usage, s.Restarted = answer.GetUsage(), answer.GetRestarted()
 		for _, r := range answer.GetReplicas() {
 			if r.GetState() == stateQuarantined {
 				s.Note = fmt.Sprintf("its replica of shard %d is quarantined: %s", r.GetShard(), r.GetProblem())

@@ -11,6 +11,7 @@ import (
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/node/access"
 	"github.com/ringfort/ringfort/node/traffic"
+	"github.com/ringfort/ringfort/shardmap"
 )
 
 // Traffic implements adminv1.AdminServer.
@@ -34,14 +35,26 @@ func (s adminService) Traffic(ctx context.Context, req *adminv1.TrafficRequest) 
 
 // History implements adminv1.AdminServer.
 func (s adminService) History(ctx context.Context, req *adminv1.HistoryRequest) (*adminv1.HistoryResponse, error) {
-	own := s.n.traffic.History(req.GetSpanUs())
 	if req.GetLocal() {
-		return own, nil
+		return s.n.history.Local(req), nil
 	}
-	others, missing := askOthers(ctx, s.n, adminv1.AdminClient.History, &adminv1.HistoryRequest{Local: true, SpanUs: req.GetSpanUs()})
-	resp := traffic.MergeHistory(append([]*adminv1.HistoryResponse{own}, others...))
-	resp.Missing = missing
-	return resp, nil
+	local := &adminv1.HistoryRequest{Local: true, SpanUs: req.GetSpanUs()}
+	own := s.n.history.Local(local)
+	others, missing := askOthers(ctx, s.n, adminv1.AdminClient.History, local)
+	return s.n.history.Merge(ctx, append([]*adminv1.HistoryResponse{own}, others...), missing, req.GetSpanUs()), nil
+}
+
+// historyPeers implements traffic.Cluster.
+type historyPeers struct{ n *Node }
+
+func (p historyPeers) Nodes() []shardmap.Node { return p.n.maps.Map().Nodes() }
+
+func (p historyPeers) History(ctx context.Context, id shardmap.NodeID, req *adminv1.HistoryRequest) (resp *adminv1.HistoryResponse, err error) {
+	err = p.n.rpc.call(ctx, id, statusTimeout, wire.Unsent, func(ctx context.Context, conn *grpc.ClientConn) (err error) {
+		resp, err = adminv1.NewAdminClient(conn).History(ctx, req)
+		return err
+	})
+	return resp, err
 }
 
 // askOthers calls an admin method on all other nodes of the cluster at once, so that it takes at most

@@ -22,6 +22,7 @@ import (
 	"github.com/ringfort/ringfort/internal/clock"
 	"github.com/ringfort/ringfort/internal/faults"
 	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/internal/platform"
 	"github.com/ringfort/ringfort/internal/rawconn"
 	"github.com/ringfort/ringfort/internal/version"
 	"github.com/ringfort/ringfort/node"
@@ -259,6 +260,7 @@ func machine(l *log) node.Deps {
 		Logger:    l.Logger,
 		OpenFiles: openFiles(),
 		Memory:    availableMemory(memlimit.FromCgroup, memlimit.FromSystem),
+		Usage:     func() (time.Duration, uint64) { return platform.CPUTime(), platform.ResidentMemory() },
 		LogLevel:  l.level,
 		Version:   version.Get().Version,
 	}

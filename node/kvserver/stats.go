@@ -212,3 +212,6 @@ func (s *Server) Counters() Counters {
 		WatchChanges: c.watchChanges.Load(), WatchBytes: c.watchBytes.Load(),
 	}
 }
+
+// OpenWatches is InFlight().Watches, without the cost of visiting every stream.
+func (s *Server) OpenWatches() int { return s.hub.Stats().Pieces }

@@ -97,6 +97,13 @@ func Start(l net.Listener, limits Limits, secure Secure, logger *slog.Logger) *M
 // Clients is the listener for clients' connections.
 func (m *Mux) Clients() net.Listener { return m.clients }
 
+// OpenClients returns the number of open client connections.
+func (m *Mux) OpenClients() int {
+	m.clients.mu.Lock()
+	defer m.clients.mu.Unlock()
+	return m.clients.mu.open
+}
+
 // Peers is the listener for nodes' connections.
 func (m *Mux) Peers() net.Listener { return m.peers }
 

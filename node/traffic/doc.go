@@ -7,5 +7,10 @@
 // adds it to the history. After a second without traffic it stops its timer until the next request, and
 // the intervals in between are filled in when somebody reads them.
 //
+// A [Replicator] makes the history outlive its process. The nodes form a ring, and after each interval
+// every node fetches the new points of its two neighbors, so its cost does not depend on the size of the
+// cluster. A history belongs to a run, which is one process of a node. The cluster's history counts each
+// run once: from the node itself if it answers, and otherwise from the newest copy.
+//
 // Everything is kept in memory, and the amount does not depend on the number or the length of the keys.
 package traffic

@@ -88,6 +88,11 @@ func (h *history) trim(now int64) {
 	h.disk = h.disk.between(h.disk.latest(oldest).start, now) // A reading holds until the next one.
 }
 
+// keptSpan limits the span of a request to what is kept.
+func keptSpan(spanMicros uint64) uint64 {
+	return min(cmp.Or(spanMicros, micros(keptSeconds)), micros(keptSeconds))
+}
+
 // History reports the completed intervals of this node within a span; 0 means all that are kept.
 func (r *Recorder) History(spanMicros uint64) *adminv1.HistoryResponse {
 	now := r.advance()
@@ -97,7 +102,7 @@ func (r *Recorder) History(spanMicros uint64) *adminv1.HistoryResponse {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	h := &r.history
-	span := min(cmp.Or(spanMicros, micros(keptSeconds)), micros(keptSeconds))
+	span := keptSpan(spanMicros)
 	from := floor(max(h.started, end-int64((span-1)/micros(1)+1)), pointSeconds)
 	resp := &adminv1.HistoryResponse{IntervalUs: micros(pointSeconds), HeatIntervalUs: micros(heatSeconds)}
 	for start := from; start < end; start += pointSeconds {

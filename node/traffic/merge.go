@@ -54,28 +54,39 @@ func sum(a, b *adminv1.Rate) *adminv1.Rate {
 	return &adminv1.Rate{Reads: a.GetReads() + b.GetReads(), Writes: a.GetWrites() + b.GetWrites()}
 }
 
-// MergeHistory adds up the histories of several nodes. The first is that of the node that was asked,
-// whose clock decides where the result ends.
-func MergeHistory(reports []*adminv1.HistoryResponse) *adminv1.HistoryResponse {
-	resp := &adminv1.HistoryResponse{IntervalUs: micros(pointSeconds), HeatIntervalUs: micros(heatSeconds), Heat: mergeHeat(reports)}
+// mergeHistory adds up the reports of running nodes and the copies of other runs. The first report is
+// that of the node that was asked, whose clock decides where the result ends.
+func mergeHistory(reports, copies []*adminv1.HistoryResponse, missing []*adminv1.MissingNode, spanMicros uint64) *adminv1.HistoryResponse {
+	step := micros(pointSeconds)
+	resp := &adminv1.HistoryResponse{IntervalUs: step, HeatIntervalUs: micros(heatSeconds), Missing: missing}
 	first, last := commonSpan(reports)
-	for at := first; at <= last; at += resp.IntervalUs {
+	if resp.Heat = mergeHeat(reports, copies, last); first > last {
+		return resp
+	}
+	oldest := last - (keptSpan(spanMicros)-1)/step*step
+	for _, h := range copies {
+		first, resp.Copied = min(first, max(oldest, h.Points[0].UnixUs)), append(resp.Copied, h.Run)
+	}
+	nodes := timelines(reports, copies, missing)
+	for at := first; at <= last; at += step {
 		point := &adminv1.HistoryPoint{UnixUs: at, Rate: &adminv1.Rate{}}
 		var reads, writes latencies
-		for _, report := range reports {
-			points := report.Points
-			if len(points) == 0 || at < points[0].UnixUs {
-				continue
-			}
-			// A node whose clock is behind has no such point, but its disk is still in use.
-			p := points[min((at-points[0].UnixUs)/resp.IntervalUs, uint64(len(points)-1))]
-			point.DataBytes += p.DataBytes
-			point.LogBytes += p.LogBytes
-			if p.UnixUs == at {
+		for _, node := range nodes {
+			// A node that is down or whose clock is behind has no such point, but its disk is still in use.
+			p, absent := node.at(at)
+			point.DataBytes += p.GetDataBytes()
+			point.LogBytes += p.GetLogBytes()
+			switch {
+			case p.GetUnixUs() == at:
 				point.Rate = sum(point.Rate, p.Rate)
 				point.Errors += p.Errors
 				reads.merge(p.ReadLatency)
 				writes.merge(p.WriteLatency)
+			case absent && node.gap.GetToUs() == at-step:
+				node.gap.ToUs = at
+			case absent:
+				node.gap = &adminv1.HistoryGap{NodeId: node.id, NodeName: node.name, FromUs: at - step, ToUs: at}
+				resp.Gaps = append(resp.Gaps, node.gap)
 			}
 		}
 		point.ReadLatency, point.WriteLatency = reads.summary(), writes.summary()
@@ -106,16 +117,26 @@ func commonSpan(reports []*adminv1.HistoryResponse) (first, last uint64) {
 	return last - uint64(most-1)*step, last
 }
 
-func mergeHeat(reports []*adminv1.HistoryResponse) []*adminv1.HeatColumn {
+func mergeHeat(reports, copies []*adminv1.HistoryResponse, last uint64) []*adminv1.HeatColumn {
 	columns := map[uint64]*adminv1.HeatColumn{}
+	add := func(c *adminv1.HeatColumn, weight float32) {
+		if columns[c.UnixUs] == nil {
+			columns[c.UnixUs] = &adminv1.HeatColumn{UnixUs: c.UnixUs, Rates: make([]float32, heatRanges)}
+		}
+		for i, rate := range c.Rates[:min(len(c.Rates), heatRanges)] {
+			columns[c.UnixUs].Rates[i] += weight * rate
+		}
+	}
 	for _, report := range reports {
 		for _, c := range report.Heat {
-			if columns[c.UnixUs] == nil {
-				columns[c.UnixUs] = &adminv1.HeatColumn{UnixUs: c.UnixUs, Rates: make([]float32, heatRanges)}
-			}
-			for i, rate := range c.Rates[:min(len(c.Rates), heatRanges)] {
-				columns[c.UnixUs].Rates[i] += rate
-			}
+			add(c, 1)
+		}
+	}
+	for _, h := range copies {
+		for _, c := range h.Heat {
+			// The last column of a run is an average over only the part of the interval that it saw.
+			elapsed := func(now uint64) float32 { return float32(min(max(now, c.UnixUs+1)-c.UnixUs, micros(heatSeconds))) }
+			add(c, min(1, elapsed(h.Run.EndUs)/elapsed(last)))
 		}
 	}
 	return slices.SortedFunc(maps.Values(columns), func(a, b *adminv1.HeatColumn) int { return cmp.Compare(a.UnixUs, b.UnixUs) })

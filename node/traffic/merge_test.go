@@ -46,7 +46,7 @@ func TestMergeHistoryMergesHistograms(t *testing.T) {
 		old.write(980, 100*time.Microsecond)
 		young.write(20, 100*time.Millisecond)
 		sleep(5 * time.Second)
-		h := MergeHistory([]*adminv1.HistoryResponse{young.History(0), old.History(0)})
+		h := mergeHistory([]*adminv1.HistoryResponse{young.History(0), old.History(0)}, nil, nil, 0)
 		if len(h.Points) != 13 {
 			t.Fatalf("%d points, want the 13 of the older node", len(h.Points))
 		}
@@ -80,13 +80,13 @@ func TestMergeHistoryToleratesDifferentClocks(t *testing.T) {
 		{"far behind", endingAt(10), 100, 1, 2},
 		{"just started", new(adminv1.HistoryResponse), 100, 1, 1},
 	} {
-		points := MergeHistory([]*adminv1.HistoryResponse{endingAt(100), tc.other}).Points
+		points := mergeHistory([]*adminv1.HistoryResponse{endingAt(100), tc.other}, nil, nil, 0).Points
 		p := points[len(points)-1]
 		if got := []uint64{p.UnixUs / step, uint64(p.Rate.Reads), p.DataBytes}; !slices.Equal(got, []uint64{tc.last, tc.reads, tc.data}) {
 			t.Errorf("%s: the last point is %v", tc.name, p)
 		}
 	}
-	if h := MergeHistory([]*adminv1.HistoryResponse{{}}); len(h.Points) != 0 {
+	if h := mergeHistory([]*adminv1.HistoryResponse{{}}, nil, nil, 0); len(h.Points) != 0 {
 		t.Errorf("a node that has just started has the points %v", h.Points)
 	}
 }

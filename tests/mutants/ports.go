@@ -202,4 +202,24 @@ var ports = []Mutant{
 		}},
 		Suite: []string{"redis"},
 	},
+	{
+		Name: "history-not-taken-back",
+		Bug:  "A rolling restart erases the console's charts (UI6).",
+		Edits: []Edit{{
+			File: "node/traffic/replicator.go",
+			Old:  "return responsible && id",
+			New:  "return false && responsible && id",
+		}},
+		Suite: []string{"history"},
+	},
+	{
+		Name: "history-copied-within-a-zone",
+		Bug:  "The loss of a zone rewrites the console's charts (UI6).",
+		Edits: []Edit{{
+			File: "node/traffic/replicator.go",
+			Old:  "rank[a.ID]-rank[b.ID], ",
+			New:  "",
+		}},
+		Suite: []string{"history"},
+	},
 }

@@ -64,6 +64,7 @@ var stages = []Stage{
 	{Name: "ephemeral", Package: "./raftstore/ephemeral", Limit: time.Minute},
 	{Name: "state", Package: "./raftstore/state", Args: rapid, Limit: 3 * time.Minute},
 	{Name: "scan", Package: "./raftstore/state/scan", Args: rapid, Limit: 3 * time.Minute},
+	{Name: "history", Package: "./node/traffic", Args: []string{"-run=^TestUI6"}, Limit: time.Minute},
 	{Name: "watchhub", Package: "./node/watchhub", Limit: time.Minute},
 	{Name: "kvserver", Package: "./node/kvserver", Limit: 3 * time.Minute},
 	{Name: "client", Package: "./client", Args: rapid, Limit: 3 * time.Minute},

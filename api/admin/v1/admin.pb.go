@@ -2566,7 +2566,10 @@ type NodeSummary struct {
 	RefusedScans   string `protobuf:"bytes,22,opt,name=refused_scans,json=refusedScans,proto3" json:"refused_scans,omitempty"`
 	RefusedWatches string `protobuf:"bytes,23,opt,name=refused_watches,json=refusedWatches,proto3" json:"refused_watches,omitempty"`
 	// As in NodeStatusResponse.
-	Flow          *FlowStatus `protobuf:"bytes,24,opt,name=flow,proto3" json:"flow,omitempty"`
+	Flow *FlowStatus `protobuf:"bytes,24,opt,name=flow,proto3" json:"flow,omitempty"`
+	// As in NodeStatusResponse.
+	Usage         *NodeUsage `protobuf:"bytes,50,opt,name=usage,proto3" json:"usage,omitempty"`
+	Restarted     bool       `protobuf:"varint,51,opt,name=restarted,proto3" json:"restarted,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2767,6 +2770,20 @@ func (x *NodeSummary) GetFlow() *FlowStatus {
 		return x.Flow
 	}
 	return nil
+}
+
+func (x *NodeSummary) GetUsage() *NodeUsage {
+	if x != nil {
+		return x.Usage
+	}
+	return nil
+}
+
+func (x *NodeSummary) GetRestarted() bool {
+	if x != nil {
+		return x.Restarted
+	}
+	return false
 }
 
 // PeerLink is how a node's own connection to another node is. The connection of the
@@ -3617,7 +3634,11 @@ type NodeStatusResponse struct {
 	// Absent if flow control affects none of the shards that the node leads.
 	Flow *FlowStatus `protobuf:"bytes,22,opt,name=flow,proto3" json:"flow,omitempty"`
 	// Absent if there has never been a backup schedule.
-	Backups       *BackupStatus `protobuf:"bytes,40,opt,name=backups,proto3" json:"backups,omitempty"`
+	Backups *BackupStatus `protobuf:"bytes,40,opt,name=backups,proto3" json:"backups,omitempty"`
+	// Absent before release 0.4.0.
+	Usage *NodeUsage `protobuf:"bytes,50,opt,name=usage,proto3" json:"usage,omitempty"`
+	// The node was already a member of the cluster when its process started.
+	Restarted     bool `protobuf:"varint,51,opt,name=restarted,proto3" json:"restarted,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3813,6 +3834,109 @@ func (x *NodeStatusResponse) GetBackups() *BackupStatus {
 	return nil
 }
 
+func (x *NodeStatusResponse) GetUsage() *NodeUsage {
+	if x != nil {
+		return x.Usage
+	}
+	return nil
+}
+
+func (x *NodeStatusResponse) GetRestarted() bool {
+	if x != nil {
+		return x.Restarted
+	}
+	return false
+}
+
+// NodeUsage is what a node's process uses.
+type NodeUsage struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The cores that were busy, on average since an earlier status, and how many the process may use.
+	CpuCores float64 `protobuf:"fixed64,1,opt,name=cpu_cores,json=cpuCores,proto3" json:"cpu_cores,omitempty"`
+	CpuLimit uint32  `protobuf:"varint,2,opt,name=cpu_limit,json=cpuLimit,proto3" json:"cpu_limit,omitempty"`
+	// Resident memory, and the limit of the container or the machine; 0 if it is unknown.
+	MemoryBytes      uint64 `protobuf:"varint,3,opt,name=memory_bytes,json=memoryBytes,proto3" json:"memory_bytes,omitempty"`
+	MemoryLimitBytes uint64 `protobuf:"varint,4,opt,name=memory_limit_bytes,json=memoryLimitBytes,proto3" json:"memory_limit_bytes,omitempty"`
+	// Client connections on the gRPC, HTTP and Redis ports.
+	Connections uint32 `protobuf:"varint,5,opt,name=connections,proto3" json:"connections,omitempty"`
+	// Watches of the node's replicas. Each counts once per shard.
+	Watches       uint32 `protobuf:"varint,6,opt,name=watches,proto3" json:"watches,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *NodeUsage) Reset() {
+	*x = NodeUsage{}
+	mi := &file_admin_v1_admin_proto_msgTypes[48]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *NodeUsage) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*NodeUsage) ProtoMessage() {}
+
+func (x *NodeUsage) ProtoReflect() protoreflect.Message {
+	mi := &file_admin_v1_admin_proto_msgTypes[48]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use NodeUsage.ProtoReflect.Descriptor instead.
+func (*NodeUsage) Descriptor() ([]byte, []int) {
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{48}
+}
+
+func (x *NodeUsage) GetCpuCores() float64 {
+	if x != nil {
+		return x.CpuCores
+	}
+	return 0
+}
+
+func (x *NodeUsage) GetCpuLimit() uint32 {
+	if x != nil {
+		return x.CpuLimit
+	}
+	return 0
+}
+
+func (x *NodeUsage) GetMemoryBytes() uint64 {
+	if x != nil {
+		return x.MemoryBytes
+	}
+	return 0
+}
+
+func (x *NodeUsage) GetMemoryLimitBytes() uint64 {
+	if x != nil {
+		return x.MemoryLimitBytes
+	}
+	return 0
+}
+
+func (x *NodeUsage) GetConnections() uint32 {
+	if x != nil {
+		return x.Connections
+	}
+	return 0
+}
+
+func (x *NodeUsage) GetWatches() uint32 {
+	if x != nil {
+		return x.Watches
+	}
+	return 0
+}
+
 // FlowStatus says which nodes limit the shards that a node leads. Each list has a node ID for each shard
 // concerned.
 type FlowStatus struct {
@@ -3827,7 +3951,7 @@ type FlowStatus struct {
 
 func (x *FlowStatus) Reset() {
 	*x = FlowStatus{}
-	mi := &file_admin_v1_admin_proto_msgTypes[48]
+	mi := &file_admin_v1_admin_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3839,7 +3963,7 @@ func (x *FlowStatus) String() string {
 func (*FlowStatus) ProtoMessage() {}
 
 func (x *FlowStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[48]
+	mi := &file_admin_v1_admin_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3852,7 +3976,7 @@ func (x *FlowStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FlowStatus.ProtoReflect.Descriptor instead.
 func (*FlowStatus) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{48}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *FlowStatus) GetSlowedBy() []string {
@@ -3893,7 +4017,7 @@ type Certificate struct {
 
 func (x *Certificate) Reset() {
 	*x = Certificate{}
-	mi := &file_admin_v1_admin_proto_msgTypes[49]
+	mi := &file_admin_v1_admin_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3905,7 +4029,7 @@ func (x *Certificate) String() string {
 func (*Certificate) ProtoMessage() {}
 
 func (x *Certificate) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[49]
+	mi := &file_admin_v1_admin_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3918,7 +4042,7 @@ func (x *Certificate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Certificate.ProtoReflect.Descriptor instead.
 func (*Certificate) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{49}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *Certificate) GetHolder() string {
@@ -4004,7 +4128,7 @@ type DiskUsage struct {
 
 func (x *DiskUsage) Reset() {
 	*x = DiskUsage{}
-	mi := &file_admin_v1_admin_proto_msgTypes[50]
+	mi := &file_admin_v1_admin_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4016,7 +4140,7 @@ func (x *DiskUsage) String() string {
 func (*DiskUsage) ProtoMessage() {}
 
 func (x *DiskUsage) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[50]
+	mi := &file_admin_v1_admin_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4029,7 +4153,7 @@ func (x *DiskUsage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiskUsage.ProtoReflect.Descriptor instead.
 func (*DiskUsage) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{50}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *DiskUsage) GetLogBytes() uint64 {
@@ -4121,7 +4245,7 @@ type GossipMember struct {
 
 func (x *GossipMember) Reset() {
 	*x = GossipMember{}
-	mi := &file_admin_v1_admin_proto_msgTypes[51]
+	mi := &file_admin_v1_admin_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4133,7 +4257,7 @@ func (x *GossipMember) String() string {
 func (*GossipMember) ProtoMessage() {}
 
 func (x *GossipMember) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[51]
+	mi := &file_admin_v1_admin_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4146,7 +4270,7 @@ func (x *GossipMember) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GossipMember.ProtoReflect.Descriptor instead.
 func (*GossipMember) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{51}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *GossipMember) GetNodeId() string {
@@ -4185,7 +4309,7 @@ type CountersRequest struct {
 
 func (x *CountersRequest) Reset() {
 	*x = CountersRequest{}
-	mi := &file_admin_v1_admin_proto_msgTypes[52]
+	mi := &file_admin_v1_admin_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4197,7 +4321,7 @@ func (x *CountersRequest) String() string {
 func (*CountersRequest) ProtoMessage() {}
 
 func (x *CountersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[52]
+	mi := &file_admin_v1_admin_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4210,7 +4334,7 @@ func (x *CountersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CountersRequest.ProtoReflect.Descriptor instead.
 func (*CountersRequest) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{52}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{53}
 }
 
 type CountersResponse struct {
@@ -4242,7 +4366,7 @@ type CountersResponse struct {
 
 func (x *CountersResponse) Reset() {
 	*x = CountersResponse{}
-	mi := &file_admin_v1_admin_proto_msgTypes[53]
+	mi := &file_admin_v1_admin_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4254,7 +4378,7 @@ func (x *CountersResponse) String() string {
 func (*CountersResponse) ProtoMessage() {}
 
 func (x *CountersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[53]
+	mi := &file_admin_v1_admin_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4267,7 +4391,7 @@ func (x *CountersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CountersResponse.ProtoReflect.Descriptor instead.
 func (*CountersResponse) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{53}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *CountersResponse) GetFramesIn() uint64 {
@@ -4392,7 +4516,7 @@ type LogLevelRequest struct {
 
 func (x *LogLevelRequest) Reset() {
 	*x = LogLevelRequest{}
-	mi := &file_admin_v1_admin_proto_msgTypes[54]
+	mi := &file_admin_v1_admin_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4404,7 +4528,7 @@ func (x *LogLevelRequest) String() string {
 func (*LogLevelRequest) ProtoMessage() {}
 
 func (x *LogLevelRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[54]
+	mi := &file_admin_v1_admin_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4417,7 +4541,7 @@ func (x *LogLevelRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogLevelRequest.ProtoReflect.Descriptor instead.
 func (*LogLevelRequest) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{54}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *LogLevelRequest) GetLevel() string {
@@ -4438,7 +4562,7 @@ type LogLevelResponse struct {
 
 func (x *LogLevelResponse) Reset() {
 	*x = LogLevelResponse{}
-	mi := &file_admin_v1_admin_proto_msgTypes[55]
+	mi := &file_admin_v1_admin_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4450,7 +4574,7 @@ func (x *LogLevelResponse) String() string {
 func (*LogLevelResponse) ProtoMessage() {}
 
 func (x *LogLevelResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[55]
+	mi := &file_admin_v1_admin_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4463,7 +4587,7 @@ func (x *LogLevelResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogLevelResponse.ProtoReflect.Descriptor instead.
 func (*LogLevelResponse) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{55}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *LogLevelResponse) GetLevel() string {
@@ -4491,7 +4615,7 @@ type TransferLeaderRequest struct {
 
 func (x *TransferLeaderRequest) Reset() {
 	*x = TransferLeaderRequest{}
-	mi := &file_admin_v1_admin_proto_msgTypes[56]
+	mi := &file_admin_v1_admin_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4503,7 +4627,7 @@ func (x *TransferLeaderRequest) String() string {
 func (*TransferLeaderRequest) ProtoMessage() {}
 
 func (x *TransferLeaderRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[56]
+	mi := &file_admin_v1_admin_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4516,7 +4640,7 @@ func (x *TransferLeaderRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeaderRequest.ProtoReflect.Descriptor instead.
 func (*TransferLeaderRequest) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{56}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *TransferLeaderRequest) GetShard() uint64 {
@@ -4541,7 +4665,7 @@ type TransferLeaderResponse struct {
 
 func (x *TransferLeaderResponse) Reset() {
 	*x = TransferLeaderResponse{}
-	mi := &file_admin_v1_admin_proto_msgTypes[57]
+	mi := &file_admin_v1_admin_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4553,7 +4677,7 @@ func (x *TransferLeaderResponse) String() string {
 func (*TransferLeaderResponse) ProtoMessage() {}
 
 func (x *TransferLeaderResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[57]
+	mi := &file_admin_v1_admin_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4566,7 +4690,7 @@ func (x *TransferLeaderResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeaderResponse.ProtoReflect.Descriptor instead.
 func (*TransferLeaderResponse) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{57}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{58}
 }
 
 type VerifyReplicaRequest struct {
@@ -4586,7 +4710,7 @@ type VerifyReplicaRequest struct {
 
 func (x *VerifyReplicaRequest) Reset() {
 	*x = VerifyReplicaRequest{}
-	mi := &file_admin_v1_admin_proto_msgTypes[58]
+	mi := &file_admin_v1_admin_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4598,7 +4722,7 @@ func (x *VerifyReplicaRequest) String() string {
 func (*VerifyReplicaRequest) ProtoMessage() {}
 
 func (x *VerifyReplicaRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[58]
+	mi := &file_admin_v1_admin_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4611,7 +4735,7 @@ func (x *VerifyReplicaRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VerifyReplicaRequest.ProtoReflect.Descriptor instead.
 func (*VerifyReplicaRequest) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{58}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *VerifyReplicaRequest) GetShard() uint64 {
@@ -4671,7 +4795,7 @@ type VerifyReplicaResponse struct {
 
 func (x *VerifyReplicaResponse) Reset() {
 	*x = VerifyReplicaResponse{}
-	mi := &file_admin_v1_admin_proto_msgTypes[59]
+	mi := &file_admin_v1_admin_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4683,7 +4807,7 @@ func (x *VerifyReplicaResponse) String() string {
 func (*VerifyReplicaResponse) ProtoMessage() {}
 
 func (x *VerifyReplicaResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[59]
+	mi := &file_admin_v1_admin_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4696,7 +4820,7 @@ func (x *VerifyReplicaResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VerifyReplicaResponse.ProtoReflect.Descriptor instead.
 func (*VerifyReplicaResponse) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{59}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *VerifyReplicaResponse) GetStage() VerifyStage {
@@ -4779,7 +4903,7 @@ type ProposeVerifyRequest struct {
 
 func (x *ProposeVerifyRequest) Reset() {
 	*x = ProposeVerifyRequest{}
-	mi := &file_admin_v1_admin_proto_msgTypes[60]
+	mi := &file_admin_v1_admin_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4791,7 +4915,7 @@ func (x *ProposeVerifyRequest) String() string {
 func (*ProposeVerifyRequest) ProtoMessage() {}
 
 func (x *ProposeVerifyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[60]
+	mi := &file_admin_v1_admin_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4804,7 +4928,7 @@ func (x *ProposeVerifyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProposeVerifyRequest.ProtoReflect.Descriptor instead.
 func (*ProposeVerifyRequest) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{60}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *ProposeVerifyRequest) GetShard() uint64 {
@@ -4829,7 +4953,7 @@ type ProposeVerifyResponse struct {
 
 func (x *ProposeVerifyResponse) Reset() {
 	*x = ProposeVerifyResponse{}
-	mi := &file_admin_v1_admin_proto_msgTypes[61]
+	mi := &file_admin_v1_admin_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4841,7 +4965,7 @@ func (x *ProposeVerifyResponse) String() string {
 func (*ProposeVerifyResponse) ProtoMessage() {}
 
 func (x *ProposeVerifyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[61]
+	mi := &file_admin_v1_admin_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4854,7 +4978,7 @@ func (x *ProposeVerifyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProposeVerifyResponse.ProtoReflect.Descriptor instead.
 func (*ProposeVerifyResponse) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{61}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{62}
 }
 
 // Verification is the result of comparing the replicas of a shard at one log index.
@@ -4877,7 +5001,7 @@ type Verification struct {
 
 func (x *Verification) Reset() {
 	*x = Verification{}
-	mi := &file_admin_v1_admin_proto_msgTypes[62]
+	mi := &file_admin_v1_admin_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4889,7 +5013,7 @@ func (x *Verification) String() string {
 func (*Verification) ProtoMessage() {}
 
 func (x *Verification) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[62]
+	mi := &file_admin_v1_admin_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4902,7 +5026,7 @@ func (x *Verification) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Verification.ProtoReflect.Descriptor instead.
 func (*Verification) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{62}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *Verification) GetShard() uint64 {
@@ -4968,7 +5092,7 @@ type VerificationPass struct {
 
 func (x *VerificationPass) Reset() {
 	*x = VerificationPass{}
-	mi := &file_admin_v1_admin_proto_msgTypes[63]
+	mi := &file_admin_v1_admin_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4980,7 +5104,7 @@ func (x *VerificationPass) String() string {
 func (*VerificationPass) ProtoMessage() {}
 
 func (x *VerificationPass) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[63]
+	mi := &file_admin_v1_admin_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4993,7 +5117,7 @@ func (x *VerificationPass) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VerificationPass.ProtoReflect.Descriptor instead.
 func (*VerificationPass) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{63}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *VerificationPass) GetShard() uint64 {
@@ -5033,7 +5157,7 @@ type RecordVerificationRequest struct {
 
 func (x *RecordVerificationRequest) Reset() {
 	*x = RecordVerificationRequest{}
-	mi := &file_admin_v1_admin_proto_msgTypes[64]
+	mi := &file_admin_v1_admin_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5045,7 +5169,7 @@ func (x *RecordVerificationRequest) String() string {
 func (*RecordVerificationRequest) ProtoMessage() {}
 
 func (x *RecordVerificationRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[64]
+	mi := &file_admin_v1_admin_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5058,7 +5182,7 @@ func (x *RecordVerificationRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordVerificationRequest.ProtoReflect.Descriptor instead.
 func (*RecordVerificationRequest) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{64}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *RecordVerificationRequest) GetVerifications() []*Verification {
@@ -5076,7 +5200,7 @@ type RecordVerificationResponse struct {
 
 func (x *RecordVerificationResponse) Reset() {
 	*x = RecordVerificationResponse{}
-	mi := &file_admin_v1_admin_proto_msgTypes[65]
+	mi := &file_admin_v1_admin_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5088,7 +5212,7 @@ func (x *RecordVerificationResponse) String() string {
 func (*RecordVerificationResponse) ProtoMessage() {}
 
 func (x *RecordVerificationResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[65]
+	mi := &file_admin_v1_admin_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5101,7 +5225,7 @@ func (x *RecordVerificationResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordVerificationResponse.ProtoReflect.Descriptor instead.
 func (*RecordVerificationResponse) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{65}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{66}
 }
 
 type RebuildReplicaRequest struct {
@@ -5116,7 +5240,7 @@ type RebuildReplicaRequest struct {
 
 func (x *RebuildReplicaRequest) Reset() {
 	*x = RebuildReplicaRequest{}
-	mi := &file_admin_v1_admin_proto_msgTypes[66]
+	mi := &file_admin_v1_admin_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5128,7 +5252,7 @@ func (x *RebuildReplicaRequest) String() string {
 func (*RebuildReplicaRequest) ProtoMessage() {}
 
 func (x *RebuildReplicaRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[66]
+	mi := &file_admin_v1_admin_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5141,7 +5265,7 @@ func (x *RebuildReplicaRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RebuildReplicaRequest.ProtoReflect.Descriptor instead.
 func (*RebuildReplicaRequest) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{66}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *RebuildReplicaRequest) GetShard() uint64 {
@@ -5174,7 +5298,7 @@ type RebuildReplicaResponse struct {
 
 func (x *RebuildReplicaResponse) Reset() {
 	*x = RebuildReplicaResponse{}
-	mi := &file_admin_v1_admin_proto_msgTypes[67]
+	mi := &file_admin_v1_admin_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5186,7 +5310,7 @@ func (x *RebuildReplicaResponse) String() string {
 func (*RebuildReplicaResponse) ProtoMessage() {}
 
 func (x *RebuildReplicaResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[67]
+	mi := &file_admin_v1_admin_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5199,7 +5323,7 @@ func (x *RebuildReplicaResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RebuildReplicaResponse.ProtoReflect.Descriptor instead.
 func (*RebuildReplicaResponse) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{67}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *RebuildReplicaResponse) GetRecord() *v1.ShardRecord {
@@ -5222,7 +5346,7 @@ type VerificationPass_Replica struct {
 
 func (x *VerificationPass_Replica) Reset() {
 	*x = VerificationPass_Replica{}
-	mi := &file_admin_v1_admin_proto_msgTypes[70]
+	mi := &file_admin_v1_admin_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5234,7 +5358,7 @@ func (x *VerificationPass_Replica) String() string {
 func (*VerificationPass_Replica) ProtoMessage() {}
 
 func (x *VerificationPass_Replica) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[70]
+	mi := &file_admin_v1_admin_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5247,7 +5371,7 @@ func (x *VerificationPass_Replica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VerificationPass_Replica.ProtoReflect.Descriptor instead.
 func (*VerificationPass_Replica) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{63, 0}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{64, 0}
 }
 
 func (x *VerificationPass_Replica) GetId() uint64 {
@@ -5439,7 +5563,7 @@ const file_admin_v1_admin_proto_rawDesc = "" +
 	"\x06shards\x18\x05 \x03(\v2\x16.admin.v1.ShardSummaryR\x06shards\x12\x14\n" +
 	"\x05level\x18\x06 \x01(\rR\x05level\x12\x1c\n" +
 	"\trestoring\x18\a \x01(\tR\trestoring\x120\n" +
-	"\abackups\x18( \x01(\v2\x16.admin.v1.BackupStatusR\abackups\"\xc5\a\n" +
+	"\abackups\x18( \x01(\v2\x16.admin.v1.BackupStatusR\abackups\"\x8e\b\n" +
 	"\vNodeSummary\x12#\n" +
 	"\x04node\x18\x01 \x01(\v2\x0f.kv.v1.NodeInfoR\x04node\x12\x1c\n" +
 	"\treachable\x18\x02 \x01(\bR\treachable\x12\x14\n" +
@@ -5466,7 +5590,9 @@ const file_admin_v1_admin_proto_rawDesc = "" +
 	"\arefused\x18\x15 \x01(\bR\arefused\x12#\n" +
 	"\rrefused_scans\x18\x16 \x01(\tR\frefusedScans\x12'\n" +
 	"\x0frefused_watches\x18\x17 \x01(\tR\x0erefusedWatches\x12(\n" +
-	"\x04flow\x18\x18 \x01(\v2\x14.admin.v1.FlowStatusR\x04flow\x1aA\n" +
+	"\x04flow\x18\x18 \x01(\v2\x14.admin.v1.FlowStatusR\x04flow\x12)\n" +
+	"\x05usage\x182 \x01(\v2\x13.admin.v1.NodeUsageR\x05usage\x12\x1c\n" +
+	"\trestarted\x183 \x01(\bR\trestarted\x1aA\n" +
 	"\x13SharedSettingsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xb7\x01\n" +
@@ -5555,7 +5681,7 @@ const file_admin_v1_admin_proto_rawDesc = "" +
 	"\vfrom_leader\x18\x06 \x01(\bR\n" +
 	"fromLeader\")\n" +
 	"\x11NodeStatusRequest\x12\x14\n" +
-	"\x05brief\x18\x01 \x01(\bR\x05brief\"\x9c\b\n" +
+	"\x05brief\x18\x01 \x01(\bR\x05brief\"\xe5\b\n" +
 	"\x12NodeStatusResponse\x12#\n" +
 	"\x04node\x18\x01 \x01(\v2\x0f.kv.v1.NodeInfoR\x04node\x12\x1d\n" +
 	"\n" +
@@ -5583,10 +5709,19 @@ const file_admin_v1_admin_proto_rawDesc = "" +
 	"\x0frefused_watches\x18\x14 \x01(\tR\x0erefusedWatches\x12#\n" +
 	"\romitted_links\x18\x15 \x01(\rR\fomittedLinks\x12(\n" +
 	"\x04flow\x18\x16 \x01(\v2\x14.admin.v1.FlowStatusR\x04flow\x120\n" +
-	"\abackups\x18( \x01(\v2\x16.admin.v1.BackupStatusR\abackups\x1aA\n" +
+	"\abackups\x18( \x01(\v2\x16.admin.v1.BackupStatusR\abackups\x12)\n" +
+	"\x05usage\x182 \x01(\v2\x13.admin.v1.NodeUsageR\x05usage\x12\x1c\n" +
+	"\trestarted\x183 \x01(\bR\trestarted\x1aA\n" +
 	"\x13SharedSettingsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"A\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xd2\x01\n" +
+	"\tNodeUsage\x12\x1b\n" +
+	"\tcpu_cores\x18\x01 \x01(\x01R\bcpuCores\x12\x1b\n" +
+	"\tcpu_limit\x18\x02 \x01(\rR\bcpuLimit\x12!\n" +
+	"\fmemory_bytes\x18\x03 \x01(\x04R\vmemoryBytes\x12,\n" +
+	"\x12memory_limit_bytes\x18\x04 \x01(\x04R\x10memoryLimitBytes\x12 \n" +
+	"\vconnections\x18\x05 \x01(\rR\vconnections\x12\x18\n" +
+	"\awatches\x18\x06 \x01(\rR\awatches\"A\n" +
 	"\n" +
 	"FlowStatus\x12\x1b\n" +
 	"\tslowed_by\x18\x01 \x03(\tR\bslowedBy\x12\x16\n" +
@@ -5790,7 +5925,7 @@ func file_admin_v1_admin_proto_rawDescGZIP() []byte {
 }
 
 var file_admin_v1_admin_proto_enumTypes = make([]protoimpl.EnumInfo, 4)
-var file_admin_v1_admin_proto_msgTypes = make([]protoimpl.MessageInfo, 71)
+var file_admin_v1_admin_proto_msgTypes = make([]protoimpl.MessageInfo, 72)
 var file_admin_v1_admin_proto_goTypes = []any{
 	(AccessMode)(0),                      // 0: admin.v1.AccessMode
 	(AccessRight)(0),                     // 1: admin.v1.AccessRight
@@ -5844,52 +5979,53 @@ var file_admin_v1_admin_proto_goTypes = []any{
 	(*ShardLoad)(nil),                    // 49: admin.v1.ShardLoad
 	(*NodeStatusRequest)(nil),            // 50: admin.v1.NodeStatusRequest
 	(*NodeStatusResponse)(nil),           // 51: admin.v1.NodeStatusResponse
-	(*FlowStatus)(nil),                   // 52: admin.v1.FlowStatus
-	(*Certificate)(nil),                  // 53: admin.v1.Certificate
-	(*DiskUsage)(nil),                    // 54: admin.v1.DiskUsage
-	(*GossipMember)(nil),                 // 55: admin.v1.GossipMember
-	(*CountersRequest)(nil),              // 56: admin.v1.CountersRequest
-	(*CountersResponse)(nil),             // 57: admin.v1.CountersResponse
-	(*LogLevelRequest)(nil),              // 58: admin.v1.LogLevelRequest
-	(*LogLevelResponse)(nil),             // 59: admin.v1.LogLevelResponse
-	(*TransferLeaderRequest)(nil),        // 60: admin.v1.TransferLeaderRequest
-	(*TransferLeaderResponse)(nil),       // 61: admin.v1.TransferLeaderResponse
-	(*VerifyReplicaRequest)(nil),         // 62: admin.v1.VerifyReplicaRequest
-	(*VerifyReplicaResponse)(nil),        // 63: admin.v1.VerifyReplicaResponse
-	(*ProposeVerifyRequest)(nil),         // 64: admin.v1.ProposeVerifyRequest
-	(*ProposeVerifyResponse)(nil),        // 65: admin.v1.ProposeVerifyResponse
-	(*Verification)(nil),                 // 66: admin.v1.Verification
-	(*VerificationPass)(nil),             // 67: admin.v1.VerificationPass
-	(*RecordVerificationRequest)(nil),    // 68: admin.v1.RecordVerificationRequest
-	(*RecordVerificationResponse)(nil),   // 69: admin.v1.RecordVerificationResponse
-	(*RebuildReplicaRequest)(nil),        // 70: admin.v1.RebuildReplicaRequest
-	(*RebuildReplicaResponse)(nil),       // 71: admin.v1.RebuildReplicaResponse
-	nil,                                  // 72: admin.v1.NodeSummary.SharedSettingsEntry
-	nil,                                  // 73: admin.v1.NodeStatusResponse.SharedSettingsEntry
-	(*VerificationPass_Replica)(nil),     // 74: admin.v1.VerificationPass.Replica
-	(*v1.ShardRecord)(nil),               // 75: kv.v1.ShardRecord
-	(*v1.NodeInfo)(nil),                  // 76: kv.v1.NodeInfo
-	(*BackupStatus)(nil),                 // 77: admin.v1.BackupStatus
-	(*TrafficRequest)(nil),               // 78: admin.v1.TrafficRequest
-	(*HistoryRequest)(nil),               // 79: admin.v1.HistoryRequest
-	(*SlowRequestsRequest)(nil),          // 80: admin.v1.SlowRequestsRequest
-	(*CacheLeasesRequest)(nil),           // 81: admin.v1.CacheLeasesRequest
-	(*RecreateShardRequest)(nil),         // 82: admin.v1.RecreateShardRequest
-	(*SetReplicationFactorRequest)(nil),  // 83: admin.v1.SetReplicationFactorRequest
-	(*CreateCutRequest)(nil),             // 84: admin.v1.CreateCutRequest
-	(*ReadCutRequest)(nil),               // 85: admin.v1.ReadCutRequest
-	(*EndCutRequest)(nil),                // 86: admin.v1.EndCutRequest
-	(*MarkRestoreRequest)(nil),           // 87: admin.v1.MarkRestoreRequest
-	(*TrafficResponse)(nil),              // 88: admin.v1.TrafficResponse
-	(*HistoryResponse)(nil),              // 89: admin.v1.HistoryResponse
-	(*SlowRequestsResponse)(nil),         // 90: admin.v1.SlowRequestsResponse
-	(*CacheLeasesResponse)(nil),          // 91: admin.v1.CacheLeasesResponse
-	(*RecreateShardResponse)(nil),        // 92: admin.v1.RecreateShardResponse
-	(*SetReplicationFactorResponse)(nil), // 93: admin.v1.SetReplicationFactorResponse
-	(*CreateCutResponse)(nil),            // 94: admin.v1.CreateCutResponse
-	(*ReadCutResponse)(nil),              // 95: admin.v1.ReadCutResponse
-	(*EndCutResponse)(nil),               // 96: admin.v1.EndCutResponse
-	(*MarkRestoreResponse)(nil),          // 97: admin.v1.MarkRestoreResponse
+	(*NodeUsage)(nil),                    // 52: admin.v1.NodeUsage
+	(*FlowStatus)(nil),                   // 53: admin.v1.FlowStatus
+	(*Certificate)(nil),                  // 54: admin.v1.Certificate
+	(*DiskUsage)(nil),                    // 55: admin.v1.DiskUsage
+	(*GossipMember)(nil),                 // 56: admin.v1.GossipMember
+	(*CountersRequest)(nil),              // 57: admin.v1.CountersRequest
+	(*CountersResponse)(nil),             // 58: admin.v1.CountersResponse
+	(*LogLevelRequest)(nil),              // 59: admin.v1.LogLevelRequest
+	(*LogLevelResponse)(nil),             // 60: admin.v1.LogLevelResponse
+	(*TransferLeaderRequest)(nil),        // 61: admin.v1.TransferLeaderRequest
+	(*TransferLeaderResponse)(nil),       // 62: admin.v1.TransferLeaderResponse
+	(*VerifyReplicaRequest)(nil),         // 63: admin.v1.VerifyReplicaRequest
+	(*VerifyReplicaResponse)(nil),        // 64: admin.v1.VerifyReplicaResponse
+	(*ProposeVerifyRequest)(nil),         // 65: admin.v1.ProposeVerifyRequest
+	(*ProposeVerifyResponse)(nil),        // 66: admin.v1.ProposeVerifyResponse
+	(*Verification)(nil),                 // 67: admin.v1.Verification
+	(*VerificationPass)(nil),             // 68: admin.v1.VerificationPass
+	(*RecordVerificationRequest)(nil),    // 69: admin.v1.RecordVerificationRequest
+	(*RecordVerificationResponse)(nil),   // 70: admin.v1.RecordVerificationResponse
+	(*RebuildReplicaRequest)(nil),        // 71: admin.v1.RebuildReplicaRequest
+	(*RebuildReplicaResponse)(nil),       // 72: admin.v1.RebuildReplicaResponse
+	nil,                                  // 73: admin.v1.NodeSummary.SharedSettingsEntry
+	nil,                                  // 74: admin.v1.NodeStatusResponse.SharedSettingsEntry
+	(*VerificationPass_Replica)(nil),     // 75: admin.v1.VerificationPass.Replica
+	(*v1.ShardRecord)(nil),               // 76: kv.v1.ShardRecord
+	(*v1.NodeInfo)(nil),                  // 77: kv.v1.NodeInfo
+	(*BackupStatus)(nil),                 // 78: admin.v1.BackupStatus
+	(*TrafficRequest)(nil),               // 79: admin.v1.TrafficRequest
+	(*HistoryRequest)(nil),               // 80: admin.v1.HistoryRequest
+	(*SlowRequestsRequest)(nil),          // 81: admin.v1.SlowRequestsRequest
+	(*CacheLeasesRequest)(nil),           // 82: admin.v1.CacheLeasesRequest
+	(*RecreateShardRequest)(nil),         // 83: admin.v1.RecreateShardRequest
+	(*SetReplicationFactorRequest)(nil),  // 84: admin.v1.SetReplicationFactorRequest
+	(*CreateCutRequest)(nil),             // 85: admin.v1.CreateCutRequest
+	(*ReadCutRequest)(nil),               // 86: admin.v1.ReadCutRequest
+	(*EndCutRequest)(nil),                // 87: admin.v1.EndCutRequest
+	(*MarkRestoreRequest)(nil),           // 88: admin.v1.MarkRestoreRequest
+	(*TrafficResponse)(nil),              // 89: admin.v1.TrafficResponse
+	(*HistoryResponse)(nil),              // 90: admin.v1.HistoryResponse
+	(*SlowRequestsResponse)(nil),         // 91: admin.v1.SlowRequestsResponse
+	(*CacheLeasesResponse)(nil),          // 92: admin.v1.CacheLeasesResponse
+	(*RecreateShardResponse)(nil),        // 93: admin.v1.RecreateShardResponse
+	(*SetReplicationFactorResponse)(nil), // 94: admin.v1.SetReplicationFactorResponse
+	(*CreateCutResponse)(nil),            // 95: admin.v1.CreateCutResponse
+	(*ReadCutResponse)(nil),              // 96: admin.v1.ReadCutResponse
+	(*EndCutResponse)(nil),               // 97: admin.v1.EndCutResponse
+	(*MarkRestoreResponse)(nil),          // 98: admin.v1.MarkRestoreResponse
 }
 var file_admin_v1_admin_proto_depIdxs = []int32{
 	0,  // 0: admin.v1.AccessTable.mode:type_name -> admin.v1.AccessMode
@@ -5909,112 +6045,114 @@ var file_admin_v1_admin_proto_depIdxs = []int32{
 	25, // 14: admin.v1.PlacementPlanResponse.moving:type_name -> admin.v1.PlacementStep
 	24, // 15: admin.v1.PlacementPlanResponse.shard_changes:type_name -> admin.v1.ShardChange
 	28, // 16: admin.v1.EventsResponse.events:type_name -> admin.v1.Event
-	75, // 17: admin.v1.MoveReplicaResponse.record:type_name -> kv.v1.ShardRecord
-	75, // 18: admin.v1.SplitShardResponse.record:type_name -> kv.v1.ShardRecord
-	75, // 19: admin.v1.SplitShardResponse.child:type_name -> kv.v1.ShardRecord
-	75, // 20: admin.v1.MergeShardResponse.record:type_name -> kv.v1.ShardRecord
-	76, // 21: admin.v1.InitResponse.nodes:type_name -> kv.v1.NodeInfo
+	76, // 17: admin.v1.MoveReplicaResponse.record:type_name -> kv.v1.ShardRecord
+	76, // 18: admin.v1.SplitShardResponse.record:type_name -> kv.v1.ShardRecord
+	76, // 19: admin.v1.SplitShardResponse.child:type_name -> kv.v1.ShardRecord
+	76, // 20: admin.v1.MergeShardResponse.record:type_name -> kv.v1.ShardRecord
+	77, // 21: admin.v1.InitResponse.nodes:type_name -> kv.v1.NodeInfo
 	41, // 22: admin.v1.ClusterStatusResponse.nodes:type_name -> admin.v1.NodeSummary
 	43, // 23: admin.v1.ClusterStatusResponse.shards:type_name -> admin.v1.ShardSummary
-	77, // 24: admin.v1.ClusterStatusResponse.backups:type_name -> admin.v1.BackupStatus
-	76, // 25: admin.v1.NodeSummary.node:type_name -> kv.v1.NodeInfo
-	54, // 26: admin.v1.NodeSummary.disk:type_name -> admin.v1.DiskUsage
+	78, // 24: admin.v1.ClusterStatusResponse.backups:type_name -> admin.v1.BackupStatus
+	77, // 25: admin.v1.NodeSummary.node:type_name -> kv.v1.NodeInfo
+	55, // 26: admin.v1.NodeSummary.disk:type_name -> admin.v1.DiskUsage
 	2,  // 27: admin.v1.NodeSummary.unreachable_reason:type_name -> admin.v1.LinkReason
 	42, // 28: admin.v1.NodeSummary.links_down:type_name -> admin.v1.PeerLink
-	53, // 29: admin.v1.NodeSummary.certificate:type_name -> admin.v1.Certificate
-	72, // 30: admin.v1.NodeSummary.shared_settings:type_name -> admin.v1.NodeSummary.SharedSettingsEntry
-	52, // 31: admin.v1.NodeSummary.flow:type_name -> admin.v1.FlowStatus
-	2,  // 32: admin.v1.PeerLink.reason:type_name -> admin.v1.LinkReason
-	75, // 33: admin.v1.ShardSummary.record:type_name -> kv.v1.ShardRecord
-	44, // 34: admin.v1.ShardSummary.replicas:type_name -> admin.v1.ReplicaStatus
-	66, // 35: admin.v1.ShardSummary.divergence:type_name -> admin.v1.Verification
-	45, // 36: admin.v1.ReplicaStatus.locks:type_name -> admin.v1.LockStatus
-	46, // 37: admin.v1.LockStatus.oldest:type_name -> admin.v1.OldestLock
-	49, // 38: admin.v1.ShardLoadsResponse.shards:type_name -> admin.v1.ShardLoad
-	76, // 39: admin.v1.NodeStatusResponse.node:type_name -> kv.v1.NodeInfo
-	44, // 40: admin.v1.NodeStatusResponse.replicas:type_name -> admin.v1.ReplicaStatus
-	55, // 41: admin.v1.NodeStatusResponse.members:type_name -> admin.v1.GossipMember
-	54, // 42: admin.v1.NodeStatusResponse.disk:type_name -> admin.v1.DiskUsage
-	42, // 43: admin.v1.NodeStatusResponse.links:type_name -> admin.v1.PeerLink
-	53, // 44: admin.v1.NodeStatusResponse.certificate:type_name -> admin.v1.Certificate
-	11, // 45: admin.v1.NodeStatusResponse.refusals:type_name -> admin.v1.AccessRefusal
-	66, // 46: admin.v1.NodeStatusResponse.divergences:type_name -> admin.v1.Verification
-	73, // 47: admin.v1.NodeStatusResponse.shared_settings:type_name -> admin.v1.NodeStatusResponse.SharedSettingsEntry
-	52, // 48: admin.v1.NodeStatusResponse.flow:type_name -> admin.v1.FlowStatus
-	77, // 49: admin.v1.NodeStatusResponse.backups:type_name -> admin.v1.BackupStatus
-	3,  // 50: admin.v1.VerifyReplicaResponse.stage:type_name -> admin.v1.VerifyStage
-	74, // 51: admin.v1.VerificationPass.replicas:type_name -> admin.v1.VerificationPass.Replica
-	66, // 52: admin.v1.RecordVerificationRequest.verifications:type_name -> admin.v1.Verification
-	75, // 53: admin.v1.RebuildReplicaResponse.record:type_name -> kv.v1.ShardRecord
-	37, // 54: admin.v1.Admin.Init:input_type -> admin.v1.InitRequest
-	39, // 55: admin.v1.Admin.ClusterStatus:input_type -> admin.v1.ClusterStatusRequest
-	50, // 56: admin.v1.Admin.NodeStatus:input_type -> admin.v1.NodeStatusRequest
-	47, // 57: admin.v1.Admin.ShardLoads:input_type -> admin.v1.ShardLoadsRequest
-	78, // 58: admin.v1.Admin.Traffic:input_type -> admin.v1.TrafficRequest
-	79, // 59: admin.v1.Admin.History:input_type -> admin.v1.HistoryRequest
-	80, // 60: admin.v1.Admin.SlowRequests:input_type -> admin.v1.SlowRequestsRequest
-	81, // 61: admin.v1.Admin.CacheLeases:input_type -> admin.v1.CacheLeasesRequest
-	56, // 62: admin.v1.Admin.Counters:input_type -> admin.v1.CountersRequest
-	58, // 63: admin.v1.Admin.LogLevel:input_type -> admin.v1.LogLevelRequest
-	60, // 64: admin.v1.Admin.TransferLeader:input_type -> admin.v1.TransferLeaderRequest
-	62, // 65: admin.v1.Admin.VerifyReplica:input_type -> admin.v1.VerifyReplicaRequest
-	64, // 66: admin.v1.Admin.ProposeVerify:input_type -> admin.v1.ProposeVerifyRequest
-	68, // 67: admin.v1.Admin.RecordVerification:input_type -> admin.v1.RecordVerificationRequest
-	70, // 68: admin.v1.Admin.RebuildReplica:input_type -> admin.v1.RebuildReplicaRequest
-	31, // 69: admin.v1.Admin.MoveReplica:input_type -> admin.v1.MoveReplicaRequest
-	33, // 70: admin.v1.Admin.SplitShard:input_type -> admin.v1.SplitShardRequest
-	35, // 71: admin.v1.Admin.MergeShard:input_type -> admin.v1.MergeShardRequest
-	29, // 72: admin.v1.Admin.RemoveNode:input_type -> admin.v1.RemoveNodeRequest
-	18, // 73: admin.v1.Admin.FinishUpgrade:input_type -> admin.v1.FinishUpgradeRequest
-	20, // 74: admin.v1.Admin.DrainNode:input_type -> admin.v1.DrainNodeRequest
-	22, // 75: admin.v1.Admin.PlacementPlan:input_type -> admin.v1.PlacementPlanRequest
-	26, // 76: admin.v1.Admin.Events:input_type -> admin.v1.EventsRequest
-	15, // 77: admin.v1.Admin.RecoverShard:input_type -> admin.v1.RecoverShardRequest
-	82, // 78: admin.v1.Admin.RecreateShard:input_type -> admin.v1.RecreateShardRequest
-	83, // 79: admin.v1.Admin.SetReplicationFactor:input_type -> admin.v1.SetReplicationFactorRequest
-	9,  // 80: admin.v1.Admin.GetAccess:input_type -> admin.v1.GetAccessRequest
-	12, // 81: admin.v1.Admin.SetAccess:input_type -> admin.v1.SetAccessRequest
-	84, // 82: admin.v1.Admin.CreateCut:input_type -> admin.v1.CreateCutRequest
-	85, // 83: admin.v1.Admin.ReadCut:input_type -> admin.v1.ReadCutRequest
-	86, // 84: admin.v1.Admin.EndCut:input_type -> admin.v1.EndCutRequest
-	87, // 85: admin.v1.Admin.MarkRestore:input_type -> admin.v1.MarkRestoreRequest
-	38, // 86: admin.v1.Admin.Init:output_type -> admin.v1.InitResponse
-	40, // 87: admin.v1.Admin.ClusterStatus:output_type -> admin.v1.ClusterStatusResponse
-	51, // 88: admin.v1.Admin.NodeStatus:output_type -> admin.v1.NodeStatusResponse
-	48, // 89: admin.v1.Admin.ShardLoads:output_type -> admin.v1.ShardLoadsResponse
-	88, // 90: admin.v1.Admin.Traffic:output_type -> admin.v1.TrafficResponse
-	89, // 91: admin.v1.Admin.History:output_type -> admin.v1.HistoryResponse
-	90, // 92: admin.v1.Admin.SlowRequests:output_type -> admin.v1.SlowRequestsResponse
-	91, // 93: admin.v1.Admin.CacheLeases:output_type -> admin.v1.CacheLeasesResponse
-	57, // 94: admin.v1.Admin.Counters:output_type -> admin.v1.CountersResponse
-	59, // 95: admin.v1.Admin.LogLevel:output_type -> admin.v1.LogLevelResponse
-	61, // 96: admin.v1.Admin.TransferLeader:output_type -> admin.v1.TransferLeaderResponse
-	63, // 97: admin.v1.Admin.VerifyReplica:output_type -> admin.v1.VerifyReplicaResponse
-	65, // 98: admin.v1.Admin.ProposeVerify:output_type -> admin.v1.ProposeVerifyResponse
-	69, // 99: admin.v1.Admin.RecordVerification:output_type -> admin.v1.RecordVerificationResponse
-	71, // 100: admin.v1.Admin.RebuildReplica:output_type -> admin.v1.RebuildReplicaResponse
-	32, // 101: admin.v1.Admin.MoveReplica:output_type -> admin.v1.MoveReplicaResponse
-	34, // 102: admin.v1.Admin.SplitShard:output_type -> admin.v1.SplitShardResponse
-	36, // 103: admin.v1.Admin.MergeShard:output_type -> admin.v1.MergeShardResponse
-	30, // 104: admin.v1.Admin.RemoveNode:output_type -> admin.v1.RemoveNodeResponse
-	19, // 105: admin.v1.Admin.FinishUpgrade:output_type -> admin.v1.FinishUpgradeResponse
-	21, // 106: admin.v1.Admin.DrainNode:output_type -> admin.v1.DrainNodeResponse
-	23, // 107: admin.v1.Admin.PlacementPlan:output_type -> admin.v1.PlacementPlanResponse
-	27, // 108: admin.v1.Admin.Events:output_type -> admin.v1.EventsResponse
-	16, // 109: admin.v1.Admin.RecoverShard:output_type -> admin.v1.RecoverShardResponse
-	92, // 110: admin.v1.Admin.RecreateShard:output_type -> admin.v1.RecreateShardResponse
-	93, // 111: admin.v1.Admin.SetReplicationFactor:output_type -> admin.v1.SetReplicationFactorResponse
-	10, // 112: admin.v1.Admin.GetAccess:output_type -> admin.v1.GetAccessResponse
-	13, // 113: admin.v1.Admin.SetAccess:output_type -> admin.v1.SetAccessResponse
-	94, // 114: admin.v1.Admin.CreateCut:output_type -> admin.v1.CreateCutResponse
-	95, // 115: admin.v1.Admin.ReadCut:output_type -> admin.v1.ReadCutResponse
-	96, // 116: admin.v1.Admin.EndCut:output_type -> admin.v1.EndCutResponse
-	97, // 117: admin.v1.Admin.MarkRestore:output_type -> admin.v1.MarkRestoreResponse
-	86, // [86:118] is the sub-list for method output_type
-	54, // [54:86] is the sub-list for method input_type
-	54, // [54:54] is the sub-list for extension type_name
-	54, // [54:54] is the sub-list for extension extendee
-	0,  // [0:54] is the sub-list for field type_name
+	54, // 29: admin.v1.NodeSummary.certificate:type_name -> admin.v1.Certificate
+	73, // 30: admin.v1.NodeSummary.shared_settings:type_name -> admin.v1.NodeSummary.SharedSettingsEntry
+	53, // 31: admin.v1.NodeSummary.flow:type_name -> admin.v1.FlowStatus
+	52, // 32: admin.v1.NodeSummary.usage:type_name -> admin.v1.NodeUsage
+	2,  // 33: admin.v1.PeerLink.reason:type_name -> admin.v1.LinkReason
+	76, // 34: admin.v1.ShardSummary.record:type_name -> kv.v1.ShardRecord
+	44, // 35: admin.v1.ShardSummary.replicas:type_name -> admin.v1.ReplicaStatus
+	67, // 36: admin.v1.ShardSummary.divergence:type_name -> admin.v1.Verification
+	45, // 37: admin.v1.ReplicaStatus.locks:type_name -> admin.v1.LockStatus
+	46, // 38: admin.v1.LockStatus.oldest:type_name -> admin.v1.OldestLock
+	49, // 39: admin.v1.ShardLoadsResponse.shards:type_name -> admin.v1.ShardLoad
+	77, // 40: admin.v1.NodeStatusResponse.node:type_name -> kv.v1.NodeInfo
+	44, // 41: admin.v1.NodeStatusResponse.replicas:type_name -> admin.v1.ReplicaStatus
+	56, // 42: admin.v1.NodeStatusResponse.members:type_name -> admin.v1.GossipMember
+	55, // 43: admin.v1.NodeStatusResponse.disk:type_name -> admin.v1.DiskUsage
+	42, // 44: admin.v1.NodeStatusResponse.links:type_name -> admin.v1.PeerLink
+	54, // 45: admin.v1.NodeStatusResponse.certificate:type_name -> admin.v1.Certificate
+	11, // 46: admin.v1.NodeStatusResponse.refusals:type_name -> admin.v1.AccessRefusal
+	67, // 47: admin.v1.NodeStatusResponse.divergences:type_name -> admin.v1.Verification
+	74, // 48: admin.v1.NodeStatusResponse.shared_settings:type_name -> admin.v1.NodeStatusResponse.SharedSettingsEntry
+	53, // 49: admin.v1.NodeStatusResponse.flow:type_name -> admin.v1.FlowStatus
+	78, // 50: admin.v1.NodeStatusResponse.backups:type_name -> admin.v1.BackupStatus
+	52, // 51: admin.v1.NodeStatusResponse.usage:type_name -> admin.v1.NodeUsage
+	3,  // 52: admin.v1.VerifyReplicaResponse.stage:type_name -> admin.v1.VerifyStage
+	75, // 53: admin.v1.VerificationPass.replicas:type_name -> admin.v1.VerificationPass.Replica
+	67, // 54: admin.v1.RecordVerificationRequest.verifications:type_name -> admin.v1.Verification
+	76, // 55: admin.v1.RebuildReplicaResponse.record:type_name -> kv.v1.ShardRecord
+	37, // 56: admin.v1.Admin.Init:input_type -> admin.v1.InitRequest
+	39, // 57: admin.v1.Admin.ClusterStatus:input_type -> admin.v1.ClusterStatusRequest
+	50, // 58: admin.v1.Admin.NodeStatus:input_type -> admin.v1.NodeStatusRequest
+	47, // 59: admin.v1.Admin.ShardLoads:input_type -> admin.v1.ShardLoadsRequest
+	79, // 60: admin.v1.Admin.Traffic:input_type -> admin.v1.TrafficRequest
+	80, // 61: admin.v1.Admin.History:input_type -> admin.v1.HistoryRequest
+	81, // 62: admin.v1.Admin.SlowRequests:input_type -> admin.v1.SlowRequestsRequest
+	82, // 63: admin.v1.Admin.CacheLeases:input_type -> admin.v1.CacheLeasesRequest
+	57, // 64: admin.v1.Admin.Counters:input_type -> admin.v1.CountersRequest
+	59, // 65: admin.v1.Admin.LogLevel:input_type -> admin.v1.LogLevelRequest
+	61, // 66: admin.v1.Admin.TransferLeader:input_type -> admin.v1.TransferLeaderRequest
+	63, // 67: admin.v1.Admin.VerifyReplica:input_type -> admin.v1.VerifyReplicaRequest
+	65, // 68: admin.v1.Admin.ProposeVerify:input_type -> admin.v1.ProposeVerifyRequest
+	69, // 69: admin.v1.Admin.RecordVerification:input_type -> admin.v1.RecordVerificationRequest
+	71, // 70: admin.v1.Admin.RebuildReplica:input_type -> admin.v1.RebuildReplicaRequest
+	31, // 71: admin.v1.Admin.MoveReplica:input_type -> admin.v1.MoveReplicaRequest
+	33, // 72: admin.v1.Admin.SplitShard:input_type -> admin.v1.SplitShardRequest
+	35, // 73: admin.v1.Admin.MergeShard:input_type -> admin.v1.MergeShardRequest
+	29, // 74: admin.v1.Admin.RemoveNode:input_type -> admin.v1.RemoveNodeRequest
+	18, // 75: admin.v1.Admin.FinishUpgrade:input_type -> admin.v1.FinishUpgradeRequest
+	20, // 76: admin.v1.Admin.DrainNode:input_type -> admin.v1.DrainNodeRequest
+	22, // 77: admin.v1.Admin.PlacementPlan:input_type -> admin.v1.PlacementPlanRequest
+	26, // 78: admin.v1.Admin.Events:input_type -> admin.v1.EventsRequest
+	15, // 79: admin.v1.Admin.RecoverShard:input_type -> admin.v1.RecoverShardRequest
+	83, // 80: admin.v1.Admin.RecreateShard:input_type -> admin.v1.RecreateShardRequest
+	84, // 81: admin.v1.Admin.SetReplicationFactor:input_type -> admin.v1.SetReplicationFactorRequest
+	9,  // 82: admin.v1.Admin.GetAccess:input_type -> admin.v1.GetAccessRequest
+	12, // 83: admin.v1.Admin.SetAccess:input_type -> admin.v1.SetAccessRequest
+	85, // 84: admin.v1.Admin.CreateCut:input_type -> admin.v1.CreateCutRequest
+	86, // 85: admin.v1.Admin.ReadCut:input_type -> admin.v1.ReadCutRequest
+	87, // 86: admin.v1.Admin.EndCut:input_type -> admin.v1.EndCutRequest
+	88, // 87: admin.v1.Admin.MarkRestore:input_type -> admin.v1.MarkRestoreRequest
+	38, // 88: admin.v1.Admin.Init:output_type -> admin.v1.InitResponse
+	40, // 89: admin.v1.Admin.ClusterStatus:output_type -> admin.v1.ClusterStatusResponse
+	51, // 90: admin.v1.Admin.NodeStatus:output_type -> admin.v1.NodeStatusResponse
+	48, // 91: admin.v1.Admin.ShardLoads:output_type -> admin.v1.ShardLoadsResponse
+	89, // 92: admin.v1.Admin.Traffic:output_type -> admin.v1.TrafficResponse
+	90, // 93: admin.v1.Admin.History:output_type -> admin.v1.HistoryResponse
+	91, // 94: admin.v1.Admin.SlowRequests:output_type -> admin.v1.SlowRequestsResponse
+	92, // 95: admin.v1.Admin.CacheLeases:output_type -> admin.v1.CacheLeasesResponse
+	58, // 96: admin.v1.Admin.Counters:output_type -> admin.v1.CountersResponse
+	60, // 97: admin.v1.Admin.LogLevel:output_type -> admin.v1.LogLevelResponse
+	62, // 98: admin.v1.Admin.TransferLeader:output_type -> admin.v1.TransferLeaderResponse
+	64, // 99: admin.v1.Admin.VerifyReplica:output_type -> admin.v1.VerifyReplicaResponse
+	66, // 100: admin.v1.Admin.ProposeVerify:output_type -> admin.v1.ProposeVerifyResponse
+	70, // 101: admin.v1.Admin.RecordVerification:output_type -> admin.v1.RecordVerificationResponse
+	72, // 102: admin.v1.Admin.RebuildReplica:output_type -> admin.v1.RebuildReplicaResponse
+	32, // 103: admin.v1.Admin.MoveReplica:output_type -> admin.v1.MoveReplicaResponse
+	34, // 104: admin.v1.Admin.SplitShard:output_type -> admin.v1.SplitShardResponse
+	36, // 105: admin.v1.Admin.MergeShard:output_type -> admin.v1.MergeShardResponse
+	30, // 106: admin.v1.Admin.RemoveNode:output_type -> admin.v1.RemoveNodeResponse
+	19, // 107: admin.v1.Admin.FinishUpgrade:output_type -> admin.v1.FinishUpgradeResponse
+	21, // 108: admin.v1.Admin.DrainNode:output_type -> admin.v1.DrainNodeResponse
+	23, // 109: admin.v1.Admin.PlacementPlan:output_type -> admin.v1.PlacementPlanResponse
+	27, // 110: admin.v1.Admin.Events:output_type -> admin.v1.EventsResponse
+	16, // 111: admin.v1.Admin.RecoverShard:output_type -> admin.v1.RecoverShardResponse
+	93, // 112: admin.v1.Admin.RecreateShard:output_type -> admin.v1.RecreateShardResponse
+	94, // 113: admin.v1.Admin.SetReplicationFactor:output_type -> admin.v1.SetReplicationFactorResponse
+	10, // 114: admin.v1.Admin.GetAccess:output_type -> admin.v1.GetAccessResponse
+	13, // 115: admin.v1.Admin.SetAccess:output_type -> admin.v1.SetAccessResponse
+	95, // 116: admin.v1.Admin.CreateCut:output_type -> admin.v1.CreateCutResponse
+	96, // 117: admin.v1.Admin.ReadCut:output_type -> admin.v1.ReadCutResponse
+	97, // 118: admin.v1.Admin.EndCut:output_type -> admin.v1.EndCutResponse
+	98, // 119: admin.v1.Admin.MarkRestore:output_type -> admin.v1.MarkRestoreResponse
+	88, // [88:120] is the sub-list for method output_type
+	56, // [56:88] is the sub-list for method input_type
+	56, // [56:56] is the sub-list for extension type_name
+	56, // [56:56] is the sub-list for extension extendee
+	0,  // [0:56] is the sub-list for field type_name
 }
 
 func init() { file_admin_v1_admin_proto_init() }
@@ -6028,14 +6166,14 @@ func file_admin_v1_admin_proto_init() {
 	file_admin_v1_recovery_proto_init()
 	file_admin_v1_traffic_proto_init()
 	file_admin_v1_admin_proto_msgTypes[40].OneofWrappers = []any{}
-	file_admin_v1_admin_proto_msgTypes[50].OneofWrappers = []any{}
+	file_admin_v1_admin_proto_msgTypes[51].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_admin_v1_admin_proto_rawDesc), len(file_admin_v1_admin_proto_rawDesc)),
 			NumEnums:      4,
-			NumMessages:   71,
+			NumMessages:   72,
 			NumExtensions: 0,
 			NumServices:   1,
 		},
