@@ -50,6 +50,12 @@ func (e Event) String() string {
 		text = e.Node + " can hold replicas again"
 	case "lost":
 		text = e.Node + " was declared dead: its replicas are being replaced on other nodes"
+	case "unreachable":
+		text = e.Node + " became unreachable"
+	case "returned":
+		text = e.Node + " is reachable again"
+	case "restarted":
+		text = e.Node + " has restarted"
 	case "split":
 		text = fmt.Sprintf("shard %d was split", e.Shard)
 	case "merged":

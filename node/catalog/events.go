@@ -20,6 +20,10 @@ const (
 	EventMerged    = "merged"    // a shard's right neighbor was merged into it
 	EventRecovery  = "recovery"  // a shard was recovered from one replica, losing writes that only the others had
 
+	EventUnreachable = "unreachable" // a node stopped answering
+	EventReturned    = "returned"    // it answers again
+	EventRestarted   = "restarted"   // a node answers after a restart
+
 	EventRecreated = "recreated" // a shard that had lost all replicas was replaced
 	EventFactor    = "factor"    // the replication factor was changed
 	EventSetting   = "setting"   // a cluster setting was changed or reset

@@ -57,6 +57,7 @@ type Controller struct {
 	began     time.Time                        // when this node became the leader of the system shard
 	silent    map[shardmap.NodeID]time.Time    // since when each node has been unreachable
 	lost      map[shardmap.NodeID]bool         // nodes that were reported as dead
+	outages   map[string]*adminv1.Event        // the latest event about each node's reachability; nil until read
 	diverged  map[[2]uint64]bool               // shards and replicas that were reported as diverged
 	given     map[placement.HandOver]time.Time // when each leadership was last transferred to a node
 	broken    map[placement.Link]time.Time     // since when each link between running nodes has been broken

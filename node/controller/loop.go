@@ -36,7 +36,7 @@ func (c *Controller) reset() {
 	c.silent, c.lost = make(map[shardmap.NodeID]time.Time), make(map[shardmap.NodeID]bool)
 	c.given = make(map[placement.HandOver]time.Time)
 	c.uneven, c.loads, c.broken, c.timers = time.Time{}, loads{}, nil, resizeTimers{}
-	c.diverged = make(map[[2]uint64]bool)
+	c.diverged, c.outages = make(map[[2]uint64]bool), nil
 	c.show(placement.View{}, placement.Plan{}, "")
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -99,6 +99,7 @@ func (c *Controller) controlOnce(ctx context.Context, system catalog.Catalog) er
 	c.locks.beginPass()
 	running := c.runningSteps() // before the map, so that a move that ends now is in one of the two
 	c.settleAbandonedMerge(ctx, system)
+	askedUs := c.cfg.Clock.WallMicros()
 	status := c.cluster.Status(ctx) // after the placement lock, which may have taken a long time
 	c.catchUp(ctx, system, status)
 	m, err := system.AppliedMap() // includes the changes of earlier holders of the lock
@@ -127,6 +128,7 @@ func (c *Controller) controlOnce(ctx context.Context, system catalog.Catalog) er
 		return nil
 	}
 	c.show(view, plan, waits)
+	c.noteOutages(ctx, system, m, status, askedUs)
 	c.noteLost(ctx, system, lost)
 	for _, event := range c.newlyDiverged(status) {
 		c.RecordEvent(ctx, system, event)

@@ -21,7 +21,7 @@ func (a *app) clusterEventsCommand() *cobra.Command {
 		SuggestFor: []string{"log", "history"},
 		Short:      "Show recent node and replica events",
 		Long: `Show the cluster's recent events, oldest first: replica moves, failed moves, and nodes that were
-drained, declared dead or removed. The cluster retains about 500 events.
+unreachable, restarted, drained, declared dead or removed. The cluster retains about 500 events.
 
 -o json prints a list with number, time, kind, shard, node, to, detail and bytes. With --watch or
 -o ndjson, each event is one line.`,
