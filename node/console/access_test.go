@@ -31,7 +31,8 @@ var matrix = []row{
 	{"GET /ui/traffic", "/ui/traffic", viewers},
 	{"GET /ui/events", "/ui/events", viewers},
 	{"GET /ui/", missingPage, allUsers},
-	{"GET /ui/data", "/ui/data", ""},
+	{"GET /ui/data", "/ui/data", readers + " other"},
+	{"GET /ui/data", "/ui/data?prefix=a", ""},
 	{"GET /ui/data", "/ui/data?prefix=a/", readers},
 	{"GET /ui/data", "/ui/data?prefix=a/&after=%00", readers},
 	{"GET /ui/data/key", "/ui/data/key?key=a/k", readers},
@@ -108,7 +109,12 @@ func TestThePermissionMatrix(t *testing.T) {
 			before := c.state(root)
 			c.Audit.Take()
 			for user, browsers := range browsers {
-				if !slices.Contains(strings.Fields(row.allowed), user) {
+				switch {
+				case slices.Contains(strings.Fields(row.allowed), user):
+				case target == "/ui/" && user != "": // they are sent to the Data page
+					send(browsers[0]).want(http.StatusSeeOther)
+					send(browsers[1]).want(http.StatusSeeOther)
+				default:
 					c.wantRefusal(user, send(browsers[0]))
 					c.wantRefusal(user, send(browsers[1]))
 				}
@@ -239,7 +245,7 @@ func TestAUserOfOnePrefixCanBrowseIt(t *testing.T) {
 		root, reader := c.withCertificate("root", 0), c.withToken("reader", 0)
 		root.put("a/k", "v")
 		root.put("b/k", "v")
-		if p := reader.get("/ui/data").wantText("#keys", "Enter a prefix"); len(p.all("#prefix")) != 1 {
+		if p := reader.get("/ui/data").wantText("#keys", "Prefixes that you may read a/"); len(p.all("#prefix")) != 1 {
 			p.failf("want the field for the prefix")
 		}
 		if p := reader.open("/ui/data?prefix=a/"); p.text("#keys tbody .key") != "k" {
@@ -247,5 +253,22 @@ func TestAUserOfOnePrefixCanBrowseIt(t *testing.T) {
 		}
 		refused := reader.open("/ui/data/edit?key=a/k").form().with("value", "mine").submit()
 		refused.want(http.StatusForbidden).wantText("#main", "Nothing was changed").wantText("#text", "mine")
+	})
+}
+
+func TestAUserWithOnlyKeyPermissionsStartsAtTheirPrefixes(t *testing.T) {
+	withSecureCluster(t, nodetest.Options{Nodes: 1}, func(t *testing.T, c cluster) {
+		root, reader := c.withCertificate("root", 0), c.withToken("reader", 0)
+		for _, key := range []string{"a/k", "a/l", "a/folder/k", "b/k"} {
+			root.put(key, "v")
+		}
+		start := reader.get("/ui/").follow()
+		if start.text("#readable") != "a/" || start.text("#header nav") != "Data" {
+			start.failf("want only the user's prefix, and only the Data section")
+		}
+		reader.open(start.link("a/")).wantText("#count", "1 folder and 2 keys")
+		reader.get("/ui/data?prefix=b/").want(http.StatusForbidden).wantText("#readable", "a/")
+		reader.open(attribute(reader.get("/ui/nodes").want(http.StatusForbidden).all("#main a")[0], "href"))
+		c.withToken("writer", 0).get("/ui/data").wantText("#keys", "None of your roles")
 	})
 }

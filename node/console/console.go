@@ -20,6 +20,8 @@ type Options struct {
 	// the leader of the system shard for the calls that need it.
 	Admin    adminv1.AdminClient
 	Executor *executor.Executor
+	// Gate says which links to offer a user. The executor and Admin check the requests themselves.
+	Gate *access.Gate
 	// ShardTime estimates the time by which keys expire.
 	ShardTime func() time.Time
 	// Node is this node's name.
@@ -58,8 +60,11 @@ type route struct {
 	handle  func(*request) (page, error)
 }
 
+// home is the section that users arrive at.
+const home = "Overview"
+
 var routes = []route{
-	{"GET /ui/{$}", "Overview", access.View, overviewPage},
+	{"GET /ui/{$}", home, access.View, overviewPage},
 	{"GET /ui/nodes", "Nodes", access.View, nodesPage},
 	{"GET /ui/shards", "Shards", access.View, shardsPage},
 	{"GET /ui/shards/{id}", "Shards", access.View, shardPage},
@@ -121,6 +126,11 @@ func (c *Console) serve(w http.ResponseWriter, req *http.Request, route route) {
 	if err == nil {
 		user := access.From(ctx)
 		frame.User, frame.HasToken = user.Name(), user.Via() == "token"
+		frame.KeysOnly = !c.opts.Gate.Permits(user, access.View)
+		if frame.KeysOnly && route.section == home {
+			http.Redirect(w, req, "/ui/data", http.StatusSeeOther)
+			return
+		}
 		err = c.opts.Executor.Authorize(ctx, req.Method+" "+req.URL.Path, route.right) // UI1
 	}
 	if err == nil {

@@ -10,6 +10,7 @@ import (
 	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/node/access"
 	"github.com/ringfort/ringfort/node/executor"
 	"github.com/ringfort/ringfort/shardmap"
 )
@@ -46,6 +47,7 @@ type keyList struct {
 	Flat         bool // it lists all keys with the prefix instead of folders
 	Trail, Views []link
 	Denied       bool
+	Readable     []link // the user's prefixes, if the page cannot list this one
 	Rows         []keyRow
 	Pages        []link
 	WatchURL     string
@@ -62,11 +64,45 @@ func dataPage(r *request) (page, error) {
 		list.Pages = append(list.Pages, link{Label: "First", URL: r.with("after", "")})
 	}
 	p := page{template: "data", Title: "Data", Data: list}
+	if list.Prefix == "" {
+		if list.Readable = r.readablePrefixes(); len(list.Readable) > 0 {
+			return p, nil
+		}
+	}
 	// The page stays usable after a refusal, because the user may be allowed to read another prefix.
 	if list.Err = list.scan(r); list.Err != nil {
 		list.Rows, list.Denied, p.status = nil, kverr.KindOf(list.Err) == kverr.Denied, readStatus(list.Err)
 	}
+	if list.Denied {
+		list.Readable = r.readablePrefixes()
+	}
 	return p, nil
+}
+
+// readablePrefixes returns nothing if the user may read all keys or none.
+func (r *request) readablePrefixes() (links []link) {
+	for _, prefix := range r.opts.Gate.ReadablePrefixes(access.From(r.ctx)) {
+		links = append(links, link{Label: formatKey(prefix), URL: folderURL(prefix)})
+	}
+	return links
+}
+
+// Count describes the rows. It covers only this page, because a total would have to visit every key.
+func (l *keyList) Count() string {
+	folders := 0
+	for _, row := range l.Rows {
+		if row.Folder {
+			folders++
+		}
+	}
+	switch keys := len(l.Rows) - folders; {
+	case folders == 0:
+		return plural(keys, "key")
+	case keys == 0:
+		return plural(folders, "folder")
+	default:
+		return plural(folders, "folder") + " and " + plural(keys, "key")
+	}
 }
 
 func (l *keyList) scan(r *request) error {

@@ -2,7 +2,7 @@
 //
 // Pages are rendered on the node from html/template and SVG. The script in static/ reloads the current
 // page in place, submits its forms, and adds the token on a secure cluster. Nothing is loaded from other
-// hosts, and nothing runs while no page is open.
+// hosts, and the console does no work while no page is open.
 //
 // # Invariants
 //
@@ -13,6 +13,7 @@
 //   - UI3 A GET changes nothing, and no other origin can send a POST.
 //   - UI4 A page loads without quorum. A figure that could not be refreshed says how old it is.
 //   - UI5 A form acts on what its page showed, or not at all, and submitting it again does not repeat it.
+//   - UI6 When a node dies or restarts, the charts keep its past and mark the time that they lack.
 //
 // # Goroutines and locks
 //

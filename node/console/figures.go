@@ -39,8 +39,9 @@ type clusterState struct {
 }
 
 type sighting struct {
-	node health.Node
-	at   time.Time
+	node  health.Node
+	usage *adminv1.NodeUsage
+	at    time.Time
 }
 
 func (f *figures) init(opts Options) {
@@ -77,9 +78,13 @@ func newClusterState(status *adminv1.ClusterStatusResponse, m *shardmap.Map, bef
 	for _, n := range m.Nodes() { // the status has each node's own description, which lacks the mark
 		s.draining[string(n.ID)] = n.Draining
 	}
+	usage := make(map[string]*adminv1.NodeUsage)
+	for _, n := range status.GetNodes() {
+		usage[n.GetNode().GetId()] = n.GetUsage()
+	}
 	for _, n := range s.Nodes {
 		if n.Reachable {
-			s.lastSeen[n.ID] = sighting{n, now}
+			s.lastSeen[n.ID] = sighting{n, usage[n.ID], now}
 		} else if before != nil {
 			s.lastSeen[n.ID] = before.lastSeen[n.ID]
 		}
@@ -184,7 +189,8 @@ func measured(rates figure[*adminv1.TrafficResponse], node string) bool {
 func (s *clusterState) startedSince(history *adminv1.HistoryResponse, span time.Duration) (names []string) {
 	const slack = time.Minute // nodes never start at quite the same time
 	for _, n := range s.Nodes {
-		if n.Reachable && n.Uptime < (min(span, recorded(history))-slack).Seconds() {
+		copied := slices.ContainsFunc(history.GetCopied(), func(run *adminv1.HistoryRun) bool { return run.NodeId == n.ID })
+		if n.Reachable && !copied && n.Uptime < (min(span, recorded(history))-slack).Seconds() {
 			names = append(names, n.Name)
 		}
 	}
@@ -203,16 +209,6 @@ func (s *clusterState) nameOf(id string) string {
 		}
 	}
 	return id[:min(len(id), 8)]
-}
-
-// dataShards returns the shards that own slots, in the order of their slots.
-func (s *clusterState) dataShards() (shards []health.Shard) {
-	for _, shard := range s.Shards {
-		if !shard.System {
-			shards = append(shards, shard)
-		}
-	}
-	return shards
 }
 
 func total(rate *adminv1.Rate) float64 { return rate.GetReads() + rate.GetWrites() }

@@ -37,6 +37,8 @@ type nodeRow struct {
 	// The bars compare nodes with each other, or the disk's contents with its size.
 	ReplicaShare, RateShare, DiskShare meter
 	Stored, Available                  uint64
+	Usage                              *adminv1.NodeUsage // nil for an older node
+	CPUShare, MemoryShare              meter
 }
 
 type nodes struct {
@@ -75,6 +77,9 @@ func newNodeRow(n health.Node, state *clusterState) nodeRow {
 	row := nodeRow{Node: seen.node, State: nodeState(n, state), Draining: state.draining[n.ID], Known: !seen.at.IsZero(), LastSeen: seen.at}
 	row.NodeRef, row.Zone, row.Reachable, row.Note, row.Leaders = n.NodeRef, n.Zone, n.Reachable, cmp.Or(n.Unreachable, n.Note), n.Leaders
 	row.Up, row.Stored = time.Duration(row.Uptime*float64(time.Second)), row.LogBytes+row.StateBytes
+	if u := seen.usage; u != nil {
+		row.Usage, row.CPUShare, row.MemoryShare = u, newMeter(u.CpuCores, float64(u.CpuLimit)), newMeter(float64(u.MemoryBytes), float64(u.MemoryLimitBytes))
+	}
 	if row.Free != nil {
 		row.Available, row.DiskShare = *row.Free, newMeter(float64(row.Total)-float64(*row.Free), float64(row.Total))
 	}

@@ -23,7 +23,9 @@ type overview struct {
 	*health.Report
 	Findings, MoreFindings []health.Problem
 	NodesUp, ShardsUp      int
-	DataShards             int
+	UnderReplicated        int
+	Stored                 uint64
+	Gaps                   gaps
 	Latest                 *adminv1.HistoryPoint
 	Throughput             float64
 	History                figure[*adminv1.HistoryResponse]
@@ -46,10 +48,14 @@ func overviewPage(r *request) (page, error) {
 		if n.Serving() {
 			o.NodesUp++
 		}
+		o.Stored += n.LogBytes + n.StateBytes
 	}
-	for _, s := range state.dataShards() {
-		if o.DataShards++; s.Ready {
+	for _, s := range o.Shards { // with the system shard, as in the findings
+		if s.Ready {
 			o.ShardsUp++
+		}
+		if shardState(s, o.Factor) == underReplicated {
+			o.UnderReplicated++
 		}
 	}
 	o.Events.Value = newestFirst(o.Events.Value[max(len(o.Events.Value)-recentEvents, 0):])
@@ -60,6 +66,7 @@ func overviewPage(r *request) (page, error) {
 	var span time.Duration
 	span, o.Spans = chooseSpan(r, o.History.Value)
 	o.Started = state.startedSince(o.History.Value, span)
+	o.Gaps = gapsOf(o.History.Value, span, r.now())
 	o.Charts = historyCharts(o.History.Value, span, r.now())
 	return page{template: "overview", Title: "Overview", Refresh: liveRefresh, Data: o}, nil
 }

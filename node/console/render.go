@@ -39,6 +39,7 @@ type frame struct {
 	Node, Section string
 	User          string
 	HasToken      bool
+	KeysOnly      bool // the user may not view the cluster
 }
 
 type link struct {
@@ -46,8 +47,11 @@ type link struct {
 	Current    bool
 }
 
-// Navigation returns the links to the sections.
+// Navigation returns the links to the sections that the user may open.
 func (f frame) Navigation() (links []link) {
+	if f.KeysOnly {
+		return []link{{"Data", "/ui/data", f.Section == "Data"}}
+	}
 	for _, section := range []string{"Overview", "Nodes", "Shards", "Traffic", "Events", "Data", "Actions"} {
 		links = append(links, link{section, "/ui/" + strings.TrimPrefix(strings.ToLower(section), "overview"), section == f.Section})
 	}

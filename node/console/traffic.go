@@ -21,6 +21,7 @@ type traffic struct {
 	Spans       []link
 	Started     []string // nodes that the heat map lacks at first
 	Heat        chart.Heat
+	Gaps        gaps
 	Now         figure[*adminv1.TrafficResponse]
 	Window      time.Duration
 	Keys, Slots []hotRow
@@ -67,6 +68,7 @@ func trafficPage(r *request) (page, error) {
 	var span time.Duration
 	span, t.Spans = chooseSpan(r, t.History.Value)
 	t.Started = state.startedSince(t.History.Value, span)
+	t.Gaps = gapsOf(t.History.Value, span, r.now())
 	t.Heat = heatMap(t.History.Value, span, r.now())
 
 	var all float64

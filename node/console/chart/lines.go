@@ -20,6 +20,12 @@ type TimeAxis struct {
 
 func (a TimeAxis) x(t time.Time) float64 { return width * (1 - float64(a.End.Sub(t))/float64(a.Span)) }
 
+// Band returns the path of a rectangle that covers a period at the chart's full height.
+func (a TimeAxis) Band(from, to time.Time) string {
+	left := max(a.x(from), 0)
+	return fmt.Sprintf("M%.1f 0H%.1fV%dH%.1fz", left, min(a.x(to), width), height, left)
+}
+
 // ticks returns evenly spaced labels, which say how long ago.
 func (a TimeAxis) ticks() (labels []string) {
 	steps := 4

@@ -1,0 +1,27 @@
+package access
+
+import "slices"
+
+// Permits reports whether an identified caller may make calls that need an administrative right. It is
+// for deciding what to offer the caller, so a negative answer is neither counted nor logged as a refusal.
+func (g *Gate) Permits(c *Caller, right Right) bool {
+	t, free := g.free(c)
+	if free || t == nil {
+		return free
+	}
+	may := c.by(t).grants
+	return may != nil && may.rights.has(right) || !g.enforces(t, c)
+}
+
+// ReadablePrefixes returns, in order, the prefixes that confine a caller's reads. It returns nothing for
+// a caller who may read all keys or none.
+func (g *Gate) ReadablePrefixes(c *Caller) []string {
+	t := g.table.Load()
+	if t == nil || g.MayRead(c, nil) {
+		return nil
+	}
+	if may := c.by(t).grants; may != nil {
+		return slices.Clone(may.read)
+	}
+	return nil
+}
