@@ -112,7 +112,7 @@ func (s adminService) RemoveNode(ctx context.Context, req *adminv1.RemoveNodeReq
 	if err := s.confirm(ctx, views.Drained(req.GetNode())); err != nil {
 		return nil, err
 	}
-	return &adminv1.RemoveNodeResponse{}, s.n.controller.Remove(ctx, shardmap.NodeID(req.GetNode()))
+	return &adminv1.RemoveNodeResponse{}, s.n.controller.Remove(ctx, shardmap.NodeID(req.GetNode()), req.GetMayReturn())
 }
 
 // RecoverShard implements adminv1.AdminServer.

@@ -68,14 +68,14 @@ func memberOf(id shardmap.NodeID, entry replica.Value) (shardmap.Node, error) {
 	return node, err
 }
 
-// Remove permanently removes a node that has no replicas from the cluster.
-func (c *Controller) Remove(ctx context.Context, id shardmap.NodeID) error {
+// Remove removes a node that has no replicas from the cluster, permanently unless it may return.
+func (c *Controller) Remove(ctx context.Context, id shardmap.NodeID, mayReturn bool) error {
 	system, unlock, err := c.Lock(ctx) // a move might be about to give it a replica
 	if err != nil {
 		return err
 	}
 	defer unlock()
-	return c.removeNode(ctx, system, id, false)
+	return c.removeNode(ctx, system, id, mayReturn)
 }
 
 // forget starts to remove the dead nodes that have no replicas left from the cluster. A node that runs

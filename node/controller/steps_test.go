@@ -312,10 +312,10 @@ func TestPM7_ThePlacementLockInterruptsMovesWhichThenResume(t *testing.T) {
 
 		brief, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
-		if err := c.Remove(brief, fakeNode(4)); !errors.Is(err, kverr.Conflict) {
+		if err := c.Remove(brief, fakeNode(4), false); !errors.Is(err, kverr.Conflict) {
 			t.Errorf("removing the target of a move: %v", err)
 		}
-		if err := c.Remove(brief, fakeNode(6)); err != nil {
+		if err := c.Remove(brief, fakeNode(6), false); err != nil {
 			t.Errorf("removing an empty node: %v", err)
 		}
 		_, unlock, err := c.Lock(brief)

@@ -1844,8 +1844,11 @@ func (x *Event) GetBytes() uint64 {
 }
 
 type RemoveNodeRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Node          string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Node  string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
+	// The node rejoins when it runs again, and keeps its drain mark. Nodes that do not support
+	// cluster version 4 ignore this field and remove the node permanently.
+	MayReturn     bool `protobuf:"varint,2,opt,name=may_return,json=mayReturn,proto3" json:"may_return,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1885,6 +1888,13 @@ func (x *RemoveNodeRequest) GetNode() string {
 		return x.Node
 	}
 	return ""
+}
+
+func (x *RemoveNodeRequest) GetMayReturn() bool {
+	if x != nil {
+		return x.MayReturn
+	}
+	return false
 }
 
 type RemoveNodeResponse struct {
@@ -5519,9 +5529,11 @@ const file_admin_v1_admin_proto_rawDesc = "" +
 	"\tnode_name\x18\b \x01(\tR\bnodeName\x12\x17\n" +
 	"\ato_name\x18\t \x01(\tR\x06toName\x12\x14\n" +
 	"\x05bytes\x18\n" +
-	" \x01(\x04R\x05bytes\"'\n" +
+	" \x01(\x04R\x05bytes\"F\n" +
 	"\x11RemoveNodeRequest\x12\x12\n" +
-	"\x04node\x18\x01 \x01(\tR\x04node\"\x14\n" +
+	"\x04node\x18\x01 \x01(\tR\x04node\x12\x1d\n" +
+	"\n" +
+	"may_return\x18\x02 \x01(\bR\tmayReturn\"\x14\n" +
 	"\x12RemoveNodeResponse\"`\n" +
 	"\x12MoveReplicaRequest\x12\x14\n" +
 	"\x05shard\x18\x01 \x01(\x04R\x05shard\x12\x1b\n" +

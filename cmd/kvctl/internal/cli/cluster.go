@@ -24,7 +24,8 @@ func (a *app) clusterCommand() *cobra.Command {
 	return parent(&cobra.Command{Use: "cluster", Short: "Form, inspect, verify and upgrade a cluster"},
 		a.clusterInitCommand(), a.clusterStatusCommand(), a.clusterNodesCommand(), a.clusterShardsCommand(),
 		a.clusterVerifyCommand(), a.clusterContextCommand(), a.balanceLeadersCommand(), a.moveLeaderCommand(),
-		a.clusterUpgradeCommand(), a.clusterPlanCommand(), a.clusterEventsCommand(), a.replicationFactorCommand())
+		a.clusterUpgradeCommand(), a.clusterPlanCommand(), a.clusterEventsCommand(), a.replicationFactorCommand(),
+		a.clusterScaleCommand())
 }
 
 func (a *app) clusterInitCommand() *cobra.Command {

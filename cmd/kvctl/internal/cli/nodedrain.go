@@ -131,12 +131,7 @@ func (a *app) awaitEmpty(ctx context.Context, node health.Node, limit time.Durat
 	for told := 0; ; {
 		status, err := a.askStatus(ctx)
 		if err == nil {
-			left := 0
-			for _, s := range status.Shards {
-				if slices.ContainsFunc(s.Replicas, func(r health.Replica) bool { return r.NodeID == node.ID }) {
-					left++
-				}
-			}
+			left := replicasOn(status, node)
 			if left == 0 {
 				a.noteZoneRisks(status)
 				return nil
@@ -161,6 +156,16 @@ func (a *app) awaitEmpty(ctx context.Context, node health.Node, limit time.Durat
 			return kverr.New(kverr.Deadline, "%s still has replicas; the moves continue in the background, and kvctl cluster plan shows their progress: %w", node.Label(), context.Cause(ctx))
 		}
 	}
+}
+
+// replicasOn counts the shards that list a replica on a node, whether or not the node is running.
+func replicasOn(status *health.Report, node health.Node) (count int) {
+	for _, s := range status.Shards {
+		if slices.ContainsFunc(s.Replicas, func(r health.Replica) bool { return r.NodeID == node.ID }) {
+			count++
+		}
+	}
+	return count
 }
 
 func shardsOf(n int) string {
