@@ -360,6 +360,15 @@ dist: ## make what people install, in dist/: archives, Debian packages, containe
 dist-check: linux-only ## make a release and try it: unit, package, image, Kubernetes manifests (needs dpkg-deb and systemd-analyze)
 	cd deploy/dist && $(GO) test -count=1 -v .
 
+.PHONY: manifest
+manifest: ## generate deploy/kubernetes.yaml from the Helm chart (needs helm)
+	$(GO) test -count=1 ./tests/kubernetes -run TestManifestIsUpToDate -update
+
+.PHONY: kubernetes
+kubernetes: linux-only build ## install, upgrade and scale the Helm chart on a real control plane; needs root and the programs in docs/kubernetes.md (ONLY=pattern DNSTTL=30s)
+	helm lint --strict deploy/helm
+	$(GO) test -count=1 -v -timeout 60m ./tests/kubernetes -run '$(ONLY)' -kubernetes.run $(if $(DNSTTL),-kubernetes.dns-ttl $(DNSTTL))
+
 .PHONY: test-console
 test-console: build console-packages ## drive the web console in headless Chromium; installs Debian's if there is none (ONLY=pattern CHROMIUM=executable)
 	tests/console/install.sh

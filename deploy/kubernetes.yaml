@@ -1,5 +1,8 @@
-# Three nodes on Kubernetes. Set image to where you have pushed the image from make dist. Then
-# create certificates for the names of the service and the pods, which include the namespace:
+# Generated from deploy/helm by make manifest (checksum 5d90414cc979195a). Edit only a copy.
+#
+# Three nodes on Kubernetes, for those who do not use Helm; see docs/kubernetes.md. Set both image
+# fields to where you have pushed the image from make dist. Then create certificates for the names
+# of the service and the pods, which include the namespace:
 #
 #   NS=default
 #   kvctl cert create --hosts ringfort
@@ -8,21 +11,34 @@
 #   kubectl -n $NS create secret generic ringfort-root --from-file=certs/root
 #   kubectl -n $NS apply -f deploy/kubernetes.yaml
 #
-# Clients in any namespace use the endpoint ringfort.$NS.svc:7401 and a certificate from
-# kvctl cert user NAME. If a running cluster's certificate lacks these names, issue it again and
-# update the secret ringfort-node before you apply this file.
+# If a running cluster's certificate lacks these names, issue it again and update the secret
+# ringfort-node before you apply this file. If it has more than three nodes, set replicas too.
 #
 # The HTTP API and the Redis ports are off. To enable them, remove the marker from the lines
 # below that have one, or only from those of the ports that you need:
 #
 #   sed 's/#ports //' deploy/kubernetes.yaml | kubectl -n $NS apply -f -
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: ringfort
+  labels:
+    app.kubernetes.io/name: ringfort
+    app.kubernetes.io/instance: "ringfort"
+spec:
+  maxUnavailable: 1
+  selector: {matchLabels: {app: ringfort}}
+---
 apiVersion: v1
 kind: Service
 metadata:
   name: ringfort
+  labels:
+    app.kubernetes.io/name: ringfort
+    app.kubernetes.io/instance: "ringfort"
 spec:
   clusterIP: None
-  publishNotReadyAddresses: true # nodes must find each other before they are ready
+  publishNotReadyAddresses: true # Nodes must find each other before they are ready.
   selector: {app: ringfort}
   ports:
     - {name: grpc, port: 7401}
@@ -36,17 +52,33 @@ apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   name: ringfort
+  labels:
+    app.kubernetes.io/name: ringfort
+    app.kubernetes.io/instance: "ringfort"
 spec:
   serviceName: ringfort
   replicas: 3
-  podManagementPolicy: Parallel # all pods must be running to form the cluster
+  podManagementPolicy: Parallel # No pod becomes ready without a quorum, so all must start together.
+  persistentVolumeClaimRetentionPolicy: {whenDeleted: Retain, whenScaled: Retain}
   selector: {matchLabels: {app: ringfort}}
   template:
     metadata:
-      labels: {app: ringfort}
+      labels:
+        app: ringfort
+        app.kubernetes.io/instance: ringfort
+        app.kubernetes.io/name: ringfort
     spec:
-      terminationGracePeriodSeconds: 60 # must be longer than --stop-timeout
-      securityContext: {runAsNonRoot: true, runAsUser: 65532, runAsGroup: 65532, fsGroup: 65532}
+      terminationGracePeriodSeconds: 60
+      automountServiceAccountToken: false
+      enableServiceLinks: false
+      securityContext:
+        fsGroup: 65532
+        fsGroupChangePolicy: OnRootMismatch
+        runAsGroup: 65532
+        runAsNonRoot: true
+        runAsUser: 65532
+        seccompProfile:
+          type: RuntimeDefault
       affinity:
         podAntiAffinity:
           requiredDuringSchedulingIgnoredDuringExecution:
@@ -54,7 +86,15 @@ spec:
               topologyKey: kubernetes.io/hostname
       containers:
         - name: kvnode
-          image: ringfort:0.4.0-dev
+          image: ringfort:0.4.0
+          imagePullPolicy: IfNotPresent
+          terminationMessagePolicy: FallbackToLogsOnError
+          securityContext:
+            allowPrivilegeEscalation: false
+            capabilities:
+              drop:
+              - ALL
+            readOnlyRootFilesystem: true
           args:
             - --name=$(POD_NAME)
             - --data-dir=/data
@@ -68,16 +108,17 @@ spec:
             - --admin-listen=0.0.0.0:7481
             - --join=ringfort-0.ringfort:7401,ringfort-1.ringfort:7401,ringfort-2.ringfort:7401
             #ports - --http-listen=0.0.0.0:7601
-            # The HTTP API rejects requests for other names. Add those of an Ingress or a load balancer.
-            #ports - --http-allowed-hosts=ringfort,ringfort.$(POD_NAMESPACE),ringfort.$(POD_NAMESPACE).svc,ringfort.$(POD_NAMESPACE).svc.cluster.local,$(POD_NAME).ringfort
+            #ports - "--http-allowed-hosts=ringfort,ringfort.$(POD_NAMESPACE),ringfort.$(POD_NAMESPACE).svc,ringfort.$(POD_NAMESPACE).svc.cluster.local,$(POD_NAME).ringfort"
             #ports - --redis-listen=0.0.0.0:7701
             #ports - --redis-cluster-listen=0.0.0.0:7801
-            # Redirects name the pod, because its IP address is not in the certificate.
             #ports - --advertise-redis-cluster=$(POD_NAME).ringfort.$(POD_NAMESPACE).svc:7801
           env:
             - {name: POD_NAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
             - {name: POD_NAMESPACE, valueFrom: {fieldRef: {fieldPath: metadata.namespace}}}
             - {name: POD_IP, valueFrom: {fieldRef: {fieldPath: status.podIP}}}
+            - {name: RINGFORT_ENDPOINTS, value: "$(POD_NAME).ringfort.$(POD_NAMESPACE).svc:7401"}
+            - {name: RINGFORT_CERTS, value: /root-certs}
+            - {name: RINGFORT_NODE_ADMIN_LISTEN, value: "0.0.0.0:7481"} # for kvctl node ready --local
           ports:
             - {name: grpc, containerPort: 7401}
             - {name: gossip, containerPort: 7501}
@@ -89,51 +130,89 @@ spec:
           # The pod is not ready until its replicas have caught up, so a rolling update and the
           # disruption budget wait for that. It can take indefinitely long before the cluster is
           # initialized, or if a replica needs a snapshot; a lower threshold would restart the pod.
-          startupProbe: {httpGet: {path: /shards, port: admin, scheme: HTTPS}, periodSeconds: 2, failureThreshold: 1000000}
-          readinessProbe: {httpGet: {path: /readyz, port: admin, scheme: HTTPS}, periodSeconds: 5}
+          startupProbe: {httpGet: {path: /shards, port: admin, scheme: HTTPS}, periodSeconds: 2, timeoutSeconds: 2, failureThreshold: 1000000}
+          # From then on only the node itself counts, so that one failure cannot make all pods unready.
+          readinessProbe: {httpGet: {path: /readyz, port: admin, scheme: HTTPS}, periodSeconds: 5, timeoutSeconds: 5}
           livenessProbe: {httpGet: {path: /healthz, port: admin, scheme: HTTPS}, periodSeconds: 10, timeoutSeconds: 5, failureThreshold: 6}
-          securityContext: {allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, capabilities: {drop: [ALL]}}
           resources:
-            requests: {cpu: 500m, memory: 1Gi}
-            limits: {memory: 2Gi}
+            limits:
+              memory: 2Gi
+            requests:
+              cpu: 500m
+              memory: 1Gi
           volumeMounts:
             - {name: data, mountPath: /data}
+            - {name: tmp, mountPath: /tmp}
             - {name: certs, mountPath: /certs, readOnly: true}
+            - {name: root-certs, mountPath: /root-certs, readOnly: true}
       volumes:
+        - {name: tmp, emptyDir: {}}
         - {name: certs, secret: {secretName: ringfort-node, defaultMode: 0440}}
+        - {name: root-certs, secret: {secretName: ringfort-root, defaultMode: 0440}}
   volumeClaimTemplates:
     - metadata: {name: data}
       spec:
         accessModes: [ReadWriteOnce]
         resources: {requests: {storage: 20Gi}}
 ---
-apiVersion: policy/v1
-kind: PodDisruptionBudget
-metadata:
-  name: ringfort
-spec:
-  maxUnavailable: 1
-  selector: {matchLabels: {app: ringfort}}
----
-# Initializes the cluster. The job is idempotent: it does not change an existing cluster.
+# Forms the cluster, and does not change an existing one.
 apiVersion: batch/v1
 kind: Job
 metadata:
-  name: ringfort-init
+  name: ringfort-init-1
+  labels:
+    app.kubernetes.io/name: ringfort
+    app.kubernetes.io/instance: "ringfort"
 spec:
-  backoffLimit: 100
+  backoffLimit: 20
+  ttlSecondsAfterFinished: 0 # A Job that still exists cannot be applied with another image.
   template:
+    metadata:
+      labels:
+        app.kubernetes.io/name: ringfort
+        app.kubernetes.io/instance: "ringfort"
     spec:
-      restartPolicy: OnFailure
-      securityContext: {runAsNonRoot: true, runAsUser: 65532, runAsGroup: 65532, fsGroup: 65532}
+      restartPolicy: Never
+      automountServiceAccountToken: false
+      enableServiceLinks: false
+      securityContext:
+        fsGroup: 65532
+        fsGroupChangePolicy: OnRootMismatch
+        runAsGroup: 65532
+        runAsNonRoot: true
+        runAsUser: 65532
+        seccompProfile:
+          type: RuntimeDefault
       containers:
         - name: kvctl
-          image: ringfort:0.4.0-dev
+          image: ringfort:0.4.0
+          imagePullPolicy: IfNotPresent
+          terminationMessagePolicy: FallbackToLogsOnError
+          securityContext:
+            allowPrivilegeEscalation: false
+            capabilities:
+              drop:
+              - ALL
+            readOnlyRootFilesystem: true
           command: [/bin/kvctl]
-          args: [cluster, init, --wait, --timeout=10m, "--endpoints=ringfort-0.ringfort:7401", --certs=/certs]
+          args:
+            - cluster
+            - init
+            - --wait
+            - --timeout=10m
           env:
             - {name: HOME, value: /tmp}
+            - {name: RINGFORT_ENDPOINTS, value: "ringfort-0.ringfort:7401,ringfort-1.ringfort:7401,ringfort-2.ringfort:7401"}
+            - {name: RINGFORT_CERTS, value: /root-certs}
+          resources:
+            limits:
+              memory: 256Mi
+            requests:
+              cpu: 50m
+              memory: 64Mi
           volumeMounts:
-            - {name: certs, mountPath: /certs, readOnly: true}
+            - {name: tmp, mountPath: /tmp}
+            - {name: root-certs, mountPath: /root-certs, readOnly: true}
       volumes:
-        - {name: certs, secret: {secretName: ringfort-root, defaultMode: 0440}}
+        - {name: tmp, emptyDir: {}}
+        - {name: root-certs, secret: {secretName: ringfort-root, defaultMode: 0440}}

@@ -348,7 +348,9 @@ func checkManifests(t *testing.T, raw []byte, wantArgs ...string) {
 		fields := map[string]string{"metadata.name": "ringfort-0", "metadata.namespace": "storage", "status.podIP": ip}
 		pairs := []string{"=/certs", "=" + certs}
 		for _, variable := range container.Env {
-			pairs = append(pairs, "$("+variable.Name+")", fields[variable.ValueFrom.FieldRef.FieldPath])
+			if variable.ValueFrom != nil {
+				pairs = append(pairs, "$("+variable.Name+")", fields[variable.ValueFrom.FieldRef.FieldPath])
+			}
 		}
 		args := []string{"config", "check"}
 		for _, arg := range container.Args {

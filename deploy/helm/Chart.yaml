@@ -1,0 +1,7 @@
+apiVersion: v2
+name: ringfort
+description: A sharded, strongly consistent key-value store
+type: application
+version: 0.4.0
+appVersion: 0.4.0
+kubeVersion: ">=1.27.0-0"

@@ -1,0 +1,109 @@
+{{- define "ringfort.name" -}}
+{{ .Values.fullnameOverride | default (contains "ringfort" .Release.Name | ternary .Release.Name (printf "%s-ringfort" .Release.Name)) }}
+{{- end }}
+
+{{- define "ringfort.labels" -}}
+app.kubernetes.io/name: ringfort
+app.kubernetes.io/instance: {{ .Release.Name | quote }}
+{{- end }}
+
+{{- define "ringfort.rootSecret" -}}
+{{ .Values.tls.rootSecret | default (printf "%s-root" (include "ringfort.name" .)) }}
+{{- end }}
+
+{{/* The first three pods. The list does not depend on replicas, so that scaling restarts no pod. */}}
+{{- define "ringfort.seeds" -}}
+{{ printf "%[1]s-0.%[1]s:7401,%[1]s-1.%[1]s:7401,%[1]s-2.%[1]s:7401" (include "ringfort.name" .) }}
+{{- end }}
+
+{{/* The DNS names of the Services. It takes the root context and the namespace. */}}
+{{- define "ringfort.serviceHosts" -}}
+{{- $name := include "ringfort.name" .root }}
+{{- $format := "%[1]s,%[1]s.%[2]s,%[1]s.%[2]s.svc,%[1]s.%[2]s.svc.%[3]s" }}
+{{- printf $format $name .namespace .root.Values.clusterDomain }}
+{{- if .root.Values.clientService.enabled }},{{ printf $format (print $name "-client") .namespace .root.Values.clusterDomain }}{{ end }}
+{{- end }}
+
+{{/*
+"true" if no pod is ready and none is to be removed, as after an installation with a wrong image.
+Such an upgrade can only help, so it must not depend on an answer from the cluster.
+*/}}
+{{- define "ringfort.reviving" -}}
+{{- with lookup "apps/v1" "StatefulSet" .Release.Namespace (include "ringfort.name" .) }}
+{{- if and (not .status.readyReplicas) (le (int .spec.replicas) (int $.Values.replicas)) }}true{{ end }}
+{{- end }}
+{{- end }}
+
+{{/* The fields that all pods share. */}}
+{{- define "ringfort.pod" -}}
+automountServiceAccountToken: false
+enableServiceLinks: false
+securityContext: {{- toYaml .Values.podSecurityContext | nindent 2 }}
+{{- range $field := list "imagePullSecrets" "nodeSelector" "tolerations" "priorityClassName" }}
+{{- with get $.Values $field }}
+{{ dict $field . | toYaml }}
+{{- end }}
+{{- end }}
+{{- end }}
+
+{{/* The fields that all containers share. */}}
+{{- define "ringfort.container" -}}
+image: {{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}
+imagePullPolicy: {{ .Values.image.pullPolicy }}
+terminationMessagePolicy: FallbackToLogsOnError
+securityContext: {{- toYaml .Values.securityContext | nindent 2 }}
+{{- end }}
+
+{{/*
+The template of a pod that runs kvctl as the user root. It takes the root context and args. The pod
+lacks the label "app", so the Services and the disruption budget do not count it.
+*/}}
+{{- define "ringfort.kvctl" -}}
+{{- $args := .args }}
+{{- with .root -}}
+metadata:
+  labels: {{- include "ringfort.labels" . | nindent 4 }}
+spec:
+  restartPolicy: Never
+  {{- include "ringfort.pod" . | nindent 2 }}
+  containers:
+    - name: kvctl
+      {{- include "ringfort.container" . | nindent 6 }}
+      command: [/bin/kvctl]
+      args: {{- toYaml $args | nindent 8 }}
+      env:
+        - {name: HOME, value: /tmp}
+        - {name: RINGFORT_ENDPOINTS, value: {{ include "ringfort.seeds" . | quote }}}
+        {{- if .Values.tls.enabled }}
+        - {name: RINGFORT_CERTS, value: /root-certs}
+        {{- end }}
+      resources: {{- toYaml .Values.hooks.resources | nindent 8 }}
+      volumeMounts:
+        - {name: tmp, mountPath: /tmp}
+        {{- if .Values.tls.enabled }}
+        - {name: root-certs, mountPath: /root-certs, readOnly: true}
+        {{- end }}
+  volumes:
+    - {name: tmp, emptyDir: {}}
+    {{- if .Values.tls.enabled }}
+    - {name: root-certs, secret: {secretName: {{ include "ringfort.rootSecret" . }}, defaultMode: 0440}}
+    {{- end }}
+{{- end }}
+{{- end }}
+
+{{/* A hook that runs kvctl. A failed one stays until the next attempt, so that its log can be read. */}}
+{{- define "ringfort.hook" }}
+---
+apiVersion: batch/v1
+kind: Job
+metadata:
+  name: {{ include "ringfort.name" .root }}-{{ .name }}
+  labels: {{- include "ringfort.labels" .root | nindent 4 }}
+  annotations:
+    helm.sh/hook: {{ .events }}
+    helm.sh/hook-weight: {{ quote .weight }}
+    helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
+spec:
+  backoffLimit: {{ .retries }}
+  template: {{- include "ringfort.kvctl" . | nindent 4 }}
+{{- end }}

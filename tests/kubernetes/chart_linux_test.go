@@ -1,0 +1,211 @@
+package kubernetes
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/ringfort/ringfort/tests/harness"
+)
+
+func TestValues(t *testing.T) {
+	needKubernetes(t)
+	for values, reason := range map[string]string{
+		"replica=5":                        "'?replica'? .*not allowed",
+		"replicas=0":                       "replicas",
+		"replicas=2":                       "below init.replicationFactor",
+		"backup.every=hourly":              "backup.every",
+		"backup.to=/b,hooks.enabled=false": "no effect without hooks",
+		"config.data-dir=/tmp":             "managed by the chart",
+		"zones.enabled=true":               "set zones.podLabel",
+		"clientService.enabled=true":       "no port to serve",
+		"podLabels.app=other":              "selects the pods",
+		"fullnameOverride=a.b":             "must be a DNS label",
+	} {
+		refused(t, helmTemplate("--set="+values), reason)
+	}
+	helmTemplate("--values=testdata/values.yaml").Wants(t, `"--max-value-bytes=8388608"`, `"--balance=off"`, `"--audit-keys=false"`)
+}
+
+func TestUpgrades(t *testing.T) {
+	needKubernetes(t)
+	c := newCluster(t, map[string]string{})
+	app := &application{c: c}
+	c.step("install in three zones, under the restricted Pod Security Standard")
+	c.kubectl("label", "namespace", namespace, "pod-security.kubernetes.io/enforce=restricted")
+	c.kubectl("apply", "--dry-run=server", "--warnings-as-errors", "--filename",
+		c.write("all.yaml", succeeded(t, helmTemplate("--values=testdata/values.yaml"))))
+	c.helm("install", "--set=zones.enabled=true,zones.podLabel=topology.kubernetes.io/zone")
+	zones := map[string]bool{}
+	for _, node := range c.awaitHealthy(3) {
+		zones[node.Zone] = true
+	}
+	if len(zones) != 3 {
+		t.Errorf("the nodes are in the zones %v", zones)
+	}
+	succeeded(t, c.startHelm("test").Wait())
+	refused(t, c.startHelm("upgrade", "--set=fullnameOverride=other").Wait(), "set fullnameOverride to ringfort")
+
+	app.writeDuring(func() {
+		c.step("a rolling upgrade and evictions wait for a pod that serves, but cannot catch up")
+		before := c.pods()
+		c.isolateNext("ringfort-2")
+		upgrade := c.startHelm("upgrade", "--wait", "--set=image.tag=b,clientService.enabled=true", allPorts)
+		behind := c.awaitProbes(before[2])
+		c.await("the isolated node serves", func() bool { return behind.responds(t.Context(), *behind.ReadinessProbe) })
+		c.wantUntouched(before[:2])
+		if c.mayEvict("ringfort-0") {
+			t.Error("the disruption budget allows a second pod to stop")
+		}
+		c.isolateNext("")
+		harness.Check(t, behind.connect())
+		succeeded(t, upgrade.Wait())
+		c.await("a pod may be evicted", func() bool { return c.mayEvict("ringfort-0") })
+		app.usePorts("ringfort-client." + namespace + ".svc")
+
+		c.step("an upgrade with an invalid flag stops at the first pod, and is rolled back")
+		before = c.pods()
+		succeeded(t, c.startHelm("upgrade", "--set=config.cache-size=plenty").Wait())
+		c.await("the pod is replaced", func() bool { return c.sandbox("ringfort-2").Metadata.UID != before[2].Metadata.UID })
+		c.helm("rollback")
+		c.awaitHealthy(3)
+		c.wantUntouched(before[:2])
+	})
+
+	c.step("a cold start succeeds while one node is lost")
+	c.isolateNext("ringfort-0")
+	c.kubectl("delete", "pods", "--selector=app=ringfort")
+	c.awaitReady(2)
+	app.writeDuring(func() {
+		c.step("an upgrade that would stop a second node is refused")
+		before := c.pods()
+		refused(t, c.startHelm("upgrade", "--set=image.tag=a").Wait(), "ringfort-check")
+		c.wantUntouched(before[1:])
+
+		c.step("the lost node is replaced with an empty volume")
+		c.isolateNext("")
+		c.kubectl("delete", "pvc", "data-ringfort-0", "--wait=false")
+		c.kubectl("delete", "pod", "ringfort-0")
+		c.awaitReady(3)
+		c.awaitHealthy(3)
+	})
+
+	c.step("the data survives an uninstallation")
+	c.helm("uninstall")
+	c.await("the pods are gone", func() bool { return len(c.pods()) == 0 })
+	c.helm("install", "--wait-for-jobs")
+	app.verify()
+}
+
+func TestScaling(t *testing.T) {
+	needKubernetes(t)
+	c := newCluster(t, map[string]string{})
+	c.step("install")
+	c.helm("install", "--set=config.repair-after=0s") // Only the hooks may move replicas off a node.
+	first, app := c.pods(), &application{c: c}
+	app.writeDuring(func() {
+		c.step("scale up")
+		c.helm("upgrade", "--set=replicas=5")
+		was := c.awaitHealthy(5)
+
+		c.step("scale down by a rollback")
+		c.helm("rollback", "1")
+		c.awaitHealthy(3)
+
+		c.step("scale up with the old volumes")
+		c.helm("upgrade", "--set=replicas=5")
+		for i, node := range c.awaitHealthy(5) {
+			if node.ID != was[i].ID {
+				t.Errorf("%s has returned with another ID", node.Name)
+			}
+		}
+
+		c.step("scaling below the replication factor is refused")
+		all := c.pods()
+		refused(t, c.startHelm("upgrade", "--set=replicas=2,init.replicationFactor=1").Wait(), "ringfort-drain")
+		c.wantUntouched(all)
+
+		c.step("an upgrade with the previous number cancels a drain")
+		succeeded(t, c.kvctl("cluster", "scale", "prepare", "4", "--prefix=ringfort-"))
+		c.helm("upgrade", "--set=replicas=5")
+		c.awaitHealthy(5)
+	})
+
+	c.step("a scale-down without a drain is undone")
+	c.kubectl("scale", "statefulset/ringfort", "--replicas=3")
+	c.await("two pods are gone", func() bool { return len(c.pods()) == 3 })
+	refused(t, c.kvctl("cluster", "scale", "finish", "3", "--prefix=ringfort-"), "still holds replicas")
+	c.kubectl("scale", "statefulset/ringfort", "--replicas=5")
+	c.awaitHealthy(5)
+
+	app.writeDuring(func() {
+		c.step("scale down by an upgrade")
+		flags := []string{"--set=replicas=3"}
+		if !strings.HasPrefix(c.start("helm", "version", "--short").Wait().Stdout, "v3.") {
+			flags = append(flags, "--force-conflicts")
+		}
+		c.helm("upgrade", flags...)
+		c.awaitHealthy(3)
+		c.wantUntouched(first)
+	})
+}
+
+func TestRepairedInstallation(t *testing.T) {
+	needKubernetes(t)
+	for _, nodes := range []int{1, 3} {
+		t.Run(fmt.Sprint(nodes), func(t *testing.T) {
+			c := newCluster(t, map[string]string{})
+			values := fmt.Sprintf("--set=replicas=%d,init.replicationFactor=%[1]d,tls.enabled=false,image.tag=missing", nodes)
+			refused(t, c.startHelm("install", values, "--wait", "--timeout=5s").Wait(), "deadline|timed out")
+			upgrade := c.startHelm("upgrade", "--set=image.tag=a", "--wait")
+			c.await("the highest pod is replaced", func() bool {
+				s := c.sandbox(fmt.Sprint("ringfort-", nodes-1))
+				return s != nil && s.Image == "ringfort:a"
+			})
+			for i := range nodes - 1 {
+				c.kubectl("delete", "pod", fmt.Sprint("ringfort-", i))
+			}
+			succeeded(t, upgrade.Wait())
+			c.awaitHealthy(nodes)
+			succeeded(t, c.kvctl("put", "key", "value"))
+		})
+	}
+}
+
+func TestManifestOverTheReleasedOne(t *testing.T) {
+	needKubernetes(t)
+	release := harness.Releases[len(harness.Releases)-1]
+	released, err := exec.Command("git", "show", release.Commit+":deploy/kubernetes.yaml").Output()
+	harness.Check(t, err)
+	programs := filepath.Dir(release.Build(t))
+	harness.Check(t, os.Link(harness.Program(t, "kvctl"), filepath.Join(programs, "kvctl")))
+	c := newCluster(t, map[string]string{"ringfort:released": programs})
+	apply := func(manifest, tag string) {
+		manifest = regexp.MustCompile(`image: \S+`).ReplaceAllString(manifest, "image: ringfort:"+tag)
+		c.kubectl("apply", "--filename", c.write("manifest.yaml", manifest))
+		c.kubectl("rollout", "status", "statefulset/ringfort", "--timeout="+timeout.String())
+	}
+	c.step("apply the released manifest with the released kvnode")
+	apply(string(released), "released")
+	app := &application{c: c}
+	app.writeDuring(func() {
+		c.step("apply today's manifest")
+		manifest := readFile(t, manifestFile)
+		apply(manifest, "a")
+
+		c.step("apply it with another image and the optional ports")
+		c.await("no Job is running", func() bool { return c.kubectl("get", "jobs", "--output=jsonpath={..status.active}") == "" })
+		apply(strings.ReplaceAll(manifest, portsMarker, ""), "b")
+		app.usePorts(service)
+
+		c.step("hand the running cluster over to Helm")
+		c.kubectl("delete", "statefulset", "ringfort", "--cascade=orphan")
+		c.helm("install", "--take-ownership", allPorts)
+		c.awaitHealthy(3)
+		succeeded(t, c.kvctl("cluster", "upgrade", "finish"))
+	})
+}
