@@ -22,7 +22,7 @@ const (
 // auditor checks that the changes Follow has written are restorable with the current key, and
 // creates a backup whenever they are not. It has its own goroutine, so that the watch never waits.
 type auditor struct {
-	cluster Cluster
+	create  func(context.Context, Options) (*Created, error)
 	catalog *Catalog
 	o       FollowOptions
 
@@ -88,7 +88,7 @@ func (a *auditor) ensure(ctx, creating context.Context) error {
 			return err
 		}
 	}
-	made, err := Create(creating, a.cluster, a.catalog.from, a.o.Options)
+	made, err := a.create(creating, a.o.Options)
 	if err != nil {
 		a.needed.Store(true)
 		return err

@@ -54,6 +54,9 @@ type Options struct {
 	Note func(format string, args ...any)
 	// Progress hears of bytes that were read.
 	Progress func(int)
+	// Scheduled says that a node runs the backup. It reads fewer ranges at a time, salts its packs
+	// and allows Expire to remove it.
+	Scheduled bool
 
 	packBytes             int      // another size of packs, for tests
 	rangeBytes, flatBytes uint64   // likewise
@@ -97,6 +100,7 @@ type creation struct {
 
 	// Set by lookBack.
 	key     recipients
+	salt    string            // empty unless the backup is Salted
 	indexed bool              // the backup has indexedFormat
 	before  *Manifest         // the cluster's newest; nil if there is none, or it is for another key
 	indexes map[uint32][]Pack // of before
@@ -162,6 +166,9 @@ func (c *creation) lookBack(ctx context.Context, listed []Object) error {
 	if c.key, err = keys.update(earlier.newest); err != nil {
 		return err
 	}
+	if c.options.Scheduled || earlier.newest != nil && earlier.newest.Salted {
+		c.salt = fmt.Sprintf("%x-%d", c.cut.GetCut(), c.cut.GetUnixUs())
+	}
 	var before []Pack
 	if m := earlier.newest; m != nil && m.ToKey == c.key.toKey {
 		c.before, before = m, m.packs()
@@ -216,6 +223,7 @@ func (c *creation) shelfOf(ctx context.Context, slot uint32) (*shelf, error) {
 
 // finish checks a backup whose ranges are stored, and writes its manifest.
 func (c *creation) finish(ctx context.Context, m *Manifest) (err error) {
+	m.Scheduled, m.Salted = c.options.Scheduled, c.salt != ""
 	if m.Format, m.ToKey = flatFormat, c.key.toKey; c.indexed {
 		m.Format = indexedFormat
 	}
@@ -226,7 +234,7 @@ func (c *creation) finish(ctx context.Context, m *Manifest) (err error) {
 	if err := errors.Join(m.covers(), m.Verify(ctx, c.to, false, func(int) {})); err != nil {
 		return fmt.Errorf("the new backup failed verification: %w", err)
 	}
-	if err := m.write(ctx, c.to); err != nil || !c.key.encrypts() {
+	if err := m.write(ctx, c.to); err != nil || !c.key.encrypts() && !m.Salted {
 		return err
 	}
 	// The backup is good whatever fails from here on.

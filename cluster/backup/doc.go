@@ -27,6 +27,11 @@
 // Up to which time the changes are there is known by marks: a position that a second watch begins at, and so has all that was
 // acknowledged before it was asked for.
 //
+// # Schedules
+//
+// Nodes run Create, Follow and Expire for a schedule (package node/backupjob). Their packs are salted,
+// and are recognized by their keys and versions as encrypted ones are (ADR 0040).
+//
 // # Ephemeral keys
 //
 // Nothing restores an ephemeral key, because it would have no owner. The nodes leave such keys out of a

@@ -39,6 +39,18 @@ type FollowOptions struct {
 	Every time.Duration
 	// Now is the machine's clock.
 	Now func() time.Time
+	// Schedule is set if the changes accompany scheduled backups.
+	Schedule Schedule
+}
+
+// Schedule is what Follow needs from the job that creates a cluster's regular backups.
+type Schedule interface {
+	// Create takes the place of the function Create, so that the job runs one backup at a time.
+	Create(context.Context, Options) (*Created, error)
+	// Latest returns the time of the last backup. Follow does not load older ones or their changes.
+	Latest() time.Time
+	// Recorded reports that the changes up to a time are stored.
+	Recorded(until time.Time)
 }
 
 // Follow records every change of a cluster, for point-in-time recovery. It resumes where an earlier
@@ -114,7 +126,12 @@ type follower struct {
 
 // resume chooses the key and finds out where an earlier Follow has ended.
 func (f *follower) resume(ctx context.Context, cluster Cluster) error {
-	catalog, err := OpenCatalog(ctx, f.to)
+	audited := f.to
+	create := func(ctx context.Context, o Options) (*Created, error) { return Create(ctx, cluster, f.to, o) }
+	if s := f.o.Schedule; s != nil {
+		audited, create = recent{f.to, s.Latest}, s.Create
+	}
+	catalog, err := OpenCatalog(ctx, audited)
 	if err != nil {
 		return err
 	}
@@ -132,7 +149,7 @@ func (f *follower) resume(ctx context.Context, cluster Cluster) error {
 	}
 	f.at, f.from, f.until, f.previous, f.written = last.To, last.To, last.Until, last.ID, written(last.ID)
 	f.auditor = &auditor{
-		cluster: cluster, catalog: catalog, o: f.o,
+		create: create, catalog: catalog, o: f.o,
 		wake: make(chan struct{}, 1), stop: make(chan struct{}), done: make(chan error, 1),
 	}
 	return nil
@@ -305,7 +322,7 @@ func (f *follower) write(ctx context.Context) error {
 	}
 	s := &Segment{
 		Format: segmentFormat, ClusterID: f.o.ClusterID, ToKey: key.toKey, Previous: f.previous,
-		From: f.from, To: f.at, Until: f.until.UTC(), Deadlines: f.deadlines, TxnAware: true,
+		From: f.from, To: f.at, Until: f.until.UTC(), Deadlines: f.deadlines, TxnAware: true, Scheduled: f.o.Scheduled,
 	}
 	if f.txns {
 		s.Format = txnFormat
@@ -313,7 +330,11 @@ func (f *follower) write(ctx context.Context) error {
 	idle := f.idle
 	if f.raw.Len() > 0 {
 		idle = nil
-		data, err := key.seal(f.z.EncodeAll(f.raw.Bytes(), nil))
+		data := f.z.EncodeAll(f.raw.Bytes(), nil)
+		if f.o.Scheduled {
+			data = salted(data, f.o.Now().UTC().Format(segmentTime))
+		}
+		data, err := key.seal(data)
 		if err != nil {
 			return err
 		}
@@ -340,6 +361,9 @@ func (f *follower) write(ctx context.Context) error {
 	}
 	if idle != nil {
 		f.removeReplaced(ctx, idle)
+	}
+	if f.o.Schedule != nil {
+		f.o.Schedule.Recorded(s.Until)
 	}
 	if first := f.auditor.head.Swap(&s.To) == nil; first || audit {
 		f.auditor.request()

@@ -44,6 +44,10 @@ type Manifest struct {
 	Access *StoredAccess `json:"access,omitempty"`
 	// Settings are the cluster settings by name. They hold no secrets and are not encrypted.
 	Settings map[string]string `json:"settings,omitempty"`
+	// Scheduled is set if the cluster's schedule made the backup, and may therefore remove it.
+	Scheduled bool `json:"scheduled,omitempty"`
+	// Salted is set from a cluster's first scheduled backup in a location on; see salted.
+	Salted bool `json:"salted,omitempty"`
 }
 
 // Range is what was one shard.
@@ -63,7 +67,7 @@ type Pack struct {
 	Bytes   int64  `json:"bytes"`  // of the object
 	Records int64  `json:"records"`
 	Data    int64  `json:"data"` // bytes of keys and values
-	// Of is a sum of the keys and their versions, of an encrypted pack: the next backup finds by it that it
+	// Of is a sum of the keys and their versions, of an encrypted or salted pack: the next backup finds by it that it
 	// has the same. Values do not go into it, for short ones could be guessed.
 	Of string `json:"of,omitempty"`
 	// Only an index has a slot, and Listed, which is the bytes of its packs.

@@ -32,6 +32,7 @@ const (
 type packer struct {
 	size int // of a pack, about
 	key  recipients
+	salt string
 	raw  bytes.Buffer
 	of   hash.Hash // see Pack.Of
 	pack Pack      // without name and length
@@ -63,7 +64,7 @@ func (p *packer) add(r *adminv1.CutRecord) (ends bool, err error) {
 // already.
 func (p *packer) end(z *zstd.Encoder, known func(of string) (Pack, bool)) (done Pack, data []byte, err error) {
 	done = p.pack
-	if p.key.encrypts() {
+	if p.key.encrypts() || p.salt != "" {
 		done.Of = hex.EncodeToString(p.of.Sum(nil))
 		if same, found := known(done.Of); found {
 			p.reset()
@@ -71,10 +72,19 @@ func (p *packer) end(z *zstd.Encoder, known func(of string) (Pack, bool)) (done 
 			return done, nil, nil
 		}
 	}
-	data, err = p.key.seal(z.EncodeAll(p.raw.Bytes(), nil))
+	data, err = p.key.seal(salted(z.EncodeAll(p.raw.Bytes(), nil), p.salt))
 	done.SHA256, done.Bytes = sum(data), int64(len(data))
 	p.reset()
 	return done, data, err
+}
+
+// salted appends a frame that zstd skips, unless salt is empty. Each backup has its own salt, so the
+// name of a removed pack never returns, and a delete that arrives late cannot hit a new pack (BS2).
+func salted(compressed []byte, salt string) []byte {
+	if salt == "" {
+		return compressed
+	}
+	return append(binary.LittleEndian.AppendUint32(append(compressed, skippedFrame[:4]...), uint32(len(salt))), salt...)
 }
 
 func (p *packer) reset() {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
 	"maps"
 	"slices"
 	"strings"
@@ -39,10 +38,7 @@ func Prune(ctx context.Context, in Storage, keep Keep, dry bool) (*Pruned, error
 		if dry {
 			return nil
 		}
-		if err := in.Delete(ctx, name); err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return fmt.Errorf("remove %s: %w", name, err)
-		}
-		return ctx.Err()
+		return removeObject(ctx, in, name)
 	}
 	// Packs go last, so that an interruption leaves nothing that refers to a removed one.
 	for _, m := range plan.Backups {

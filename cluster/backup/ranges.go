@@ -28,6 +28,8 @@ const (
 	rangesPerNode = 2
 	fewestRanges  = 4
 	nodesAtOnce   = 32
+	// A node that runs a backup shares its memory with clients.
+	scheduledNodesAtOnce = fewestRanges / rangesPerNode
 	// A range is read rangeTries times before the backup fails, with a growing pause in between.
 	rangeTries = 3
 	rangePause = 2 * time.Second
@@ -72,7 +74,9 @@ func (c *creation) keep(ctx context.Context, node *source) error {
 func (c *creation) readAll(ctx context.Context, nodes []*source) ([]Range, error) {
 	ranges := make([]Range, len(c.cut.GetShards()))
 	all, ctx := errgroup.WithContext(ctx)
-	all.SetLimit(nodesAtOnce)
+	if all.SetLimit(nodesAtOnce); c.options.Scheduled {
+		all.SetLimit(scheduledNodesAtOnce)
+	}
 	for _, node := range nodes {
 		all.Go(func() error { return c.readNode(ctx, node, max(rangesPerNode, fewestRanges/len(nodes)), ranges) })
 	}
@@ -188,6 +192,7 @@ func (c *creation) readRange(ctx context.Context, part *adminv1.CutShard) (Range
 		creation: c, done: Range{From: part.GetFrom(), To: part.GetTo()},
 		packer: newPacker(cmp.Or(c.options.packBytes, packBytes), c.key), encoder: z,
 	}
+	w.packer.salt = c.salt
 	for after := []byte(nil); ; {
 		page, err := c.cluster.Read(ctx, c.cut.GetCut(), part, after)
 		if err != nil {
@@ -283,12 +288,25 @@ func (w *rangeWriter) leaveShelf(ctx context.Context) error {
 		w.done.Packs = append(w.done.Packs, packs...)
 		return nil
 	}
-	index, data, err := slotIndex{Slot: w.slot, Encrypted: w.key.encrypts(), Packs: packs}.encode()
+	index, err := w.storeIndex(ctx, slotIndex{Slot: w.slot, Encrypted: w.key.encrypts(), Packs: packs})
+	w.done.Packs = append(w.done.Packs, index)
+	return err
+}
+
+// storeIndex writes an index unless an intact one lists the same packs.
+func (w *rangeWriter) storeIndex(ctx context.Context, x slotIndex) (Pack, error) {
+	if x.Salt = w.salt; x.Salt != "" { // its name does not reveal that it is the same
+		for _, earlier := range w.indexes[x.Slot] {
+			if packs, err := earlier.listed(ctx, w.to); err == nil && w.root.has(earlier) && slices.Equal(packs, x.Packs) {
+				return earlier, nil
+			}
+		}
+	}
+	index, data, err := x.encode()
 	if err != nil {
-		return err
+		return index, err
 	}
 	written, err := w.root.store(ctx, &index, data, "\n")
 	w.written.Add(written)
-	w.done.Packs = append(w.done.Packs, index)
-	return err
+	return index, err
 }

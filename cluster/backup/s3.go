@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"math"
 	"slices"
 	"strings"
 	"time"
@@ -78,17 +79,22 @@ func (s *S3) get(ctx context.Context, name string) ([]byte, error) {
 
 // List implements Storage.
 func (s *S3) List(ctx context.Context, prefix string) ([]Object, error) {
-	found, err := s.list(ctx, prefix)
+	return s.ListAtMost(ctx, prefix, math.MaxInt)
+}
+
+// ListAtMost is like List, but fails with ErrTooManyObjects instead of exceeding a limit.
+func (s *S3) ListAtMost(ctx context.Context, prefix string, limit int) ([]Object, error) {
+	found, err := s.list(ctx, prefix, limit)
 	// A retrieved object keeps its storage class. Not every store can be asked about retrievals, so
 	// ask only when it matters.
 	if err == nil && slices.ContainsFunc(found, func(o Object) bool { return o.Archived }) {
-		found, err = s.list(ctx, prefix, types.OptionalObjectAttributesRestoreStatus)
+		found, err = s.list(ctx, prefix, limit, types.OptionalObjectAttributesRestoreStatus)
 	}
 	slices.SortFunc(found, func(a, b Object) int { return strings.Compare(a.Name, b.Name) }) // directory buckets do not
 	return found, err
 }
 
-func (s *S3) list(ctx context.Context, prefix string, with ...types.OptionalObjectAttributes) (found []Object, err error) {
+func (s *S3) list(ctx context.Context, prefix string, limit int, with ...types.OptionalObjectAttributes) (found []Object, err error) {
 	pages := s3.NewListObjectsV2Paginator(s.client, &s3.ListObjectsV2Input{
 		Bucket: &s.bucket, Prefix: aws.String(s.prefix + prefix), OptionalObjectAttributes: with,
 	})
@@ -98,6 +104,9 @@ func (s *S3) list(ctx context.Context, prefix string, with ...types.OptionalObje
 		cancel()
 		if err != nil {
 			return nil, s.explain(err)
+		}
+		if len(found)+len(page.Contents) > limit {
+			return nil, ErrTooManyObjects
 		}
 		for _, o := range page.Contents {
 			cold := o.StorageClass == types.ObjectStorageClassGlacier || o.StorageClass == types.ObjectStorageClassDeepArchive

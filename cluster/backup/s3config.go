@@ -32,7 +32,7 @@ const (
 // process environment, its files, and the container or instance metadata service. If dial is not
 // nil, it replaces the SDK's dialer and proxy.
 func OpenS3(place string, getenv func(string) string, dial DialFunc) (*S3, error) {
-	bucket, prefix, _ := strings.Cut(strings.TrimPrefix(place, "s3://"), "/")
+	bucket, prefix, _ := strings.Cut(strings.TrimPrefix(place, S3Scheme), "/")
 	if bucket == "" {
 		return nil, fmt.Errorf("%s has no bucket name: use s3://BUCKET/PATH", place)
 	}

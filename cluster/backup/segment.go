@@ -38,6 +38,8 @@ type Segment struct {
 	// TxnAware says that the writer records which changes belong to cross-slot transactions. Release
 	// 5cb3364 does not.
 	TxnAware bool `json:"txn_aware,omitempty"`
+	// Scheduled is as in a Manifest.
+	Scheduled bool `json:"scheduled,omitempty"`
 }
 
 // write gives the segment its id, which is behind that of the last one.

@@ -73,6 +73,7 @@ type slotIndex struct {
 	Slot      uint32 `json:"slot"`
 	Encrypted bool   `json:"encrypted"` // the packs are
 	Packs     []Pack `json:"packs"`     // by key
+	Salt      string `json:"salt,omitempty"`
 }
 
 func (p *Pack) isIndex() bool { return p.Listed > 0 }

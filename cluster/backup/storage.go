@@ -4,7 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
+	"math"
 	"os"
 	"path/filepath"
 	"time"
@@ -24,6 +26,9 @@ type Storage interface {
 	List(ctx context.Context, prefix string) ([]Object, error)
 	Delete(ctx context.Context, name string) error
 }
+
+// ErrTooManyObjects means that a listing has exceeded its limit.
+var ErrTooManyObjects = errors.New("too many objects")
 
 // Object is one of a storage.
 type Object struct {
@@ -73,10 +78,29 @@ func (d Dir) Get(_ context.Context, name string) ([]byte, error) {
 }
 
 // List implements Storage.
-func (d Dir) List(_ context.Context, prefix string) ([]Object, error) {
-	entries, err := os.ReadDir(filepath.Join(string(d), filepath.FromSlash(prefix)))
+func (d Dir) List(ctx context.Context, prefix string) ([]Object, error) {
+	return d.ListAtMost(ctx, prefix, math.MaxInt)
+}
+
+// ListAtMost is like List, but fails with ErrTooManyObjects instead of exceeding a limit.
+func (d Dir) ListAtMost(_ context.Context, prefix string, limit int) ([]Object, error) {
+	dir, err := os.Open(filepath.Join(string(d), filepath.FromSlash(prefix)))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
+	} else if err != nil {
+		return nil, err
+	}
+	defer dir.Close() // it was only read
+	var entries []fs.DirEntry
+	for err == nil {
+		var page []fs.DirEntry
+		page, err = dir.ReadDir(1024)
+		if entries = append(entries, page...); len(entries) > limit {
+			return nil, ErrTooManyObjects
+		}
+	}
+	if !errors.Is(err, io.EOF) {
+		return nil, err
 	}
 	var found []Object
 	for _, e := range entries {
@@ -89,7 +113,7 @@ func (d Dir) List(_ context.Context, prefix string) ([]Object, error) {
 		}
 		found = append(found, Object{Name: prefix + e.Name(), Bytes: info.Size(), Modified: info.ModTime()})
 	}
-	return found, err
+	return found, nil
 }
 
 // Delete implements Storage.

@@ -1,0 +1,175 @@
+package backup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"slices"
+	"sync"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+)
+
+// Expire removes the backups and changes of a cluster's schedule that are not needed to restore any
+// time in the last keep, and then the unreferenced packs. It returns the number of removed backups.
+//
+// Unlike Prune, it has only a few manifests in memory at a time, so a node can run it. It removes a
+// backup only after it has checked a later one (BS3), and never one that kvctl or another cluster
+// has made (BS4).
+func Expire(ctx context.Context, in Storage, cluster string, keep time.Duration, now time.Time) (removed int, err error) {
+	manifests, err := listOwn(ctx, in, manifestPrefix)
+	if err != nil || len(manifests) == 0 {
+		return 0, err
+	}
+	// Both clocks must agree that something is old, so one that is ahead removes nothing early.
+	if stored := slices.MaxFunc(manifests, func(a, b Object) int { return a.Modified.Compare(b.Modified) }).Modified; stored.Before(now) {
+		now = stored
+	}
+	e := &expiry{in: in, cluster: cluster, now: now, read: make(map[string]bool)}
+	if e.packs, err = takeInventory(ctx, in); err != nil {
+		return 0, err
+	}
+	if removed, err = e.removeBackups(ctx, upTo(manifests, manifestPrefix, now.Add(-keep))); err != nil {
+		return removed, err
+	}
+	return removed, e.sweep(ctx)
+}
+
+// upTo returns the manifests or segments of a sorted listing that are from before t.
+func upTo(objects []Object, prefix string, t time.Time) []Object {
+	first := prefix + t.UTC().Format("20060102T150405.000")
+	if i := slices.IndexFunc(objects, func(o Object) bool { return o.Name >= first }); i >= 0 {
+		return objects[:i]
+	}
+	return objects
+}
+
+// expiry is an Expire in progress.
+type expiry struct {
+	in      Storage
+	cluster string
+	now     time.Time
+	packs   *inventory
+	// base is the newest restorable backup from before the retention period. It stays, because the
+	// first times of the period are restored from it.
+	base *Manifest
+	read map[string]bool // its packs that were compared with their checksums
+}
+
+// removeBackups finds the base among the old backups, and removes those before it.
+func (e *expiry) removeBackups(ctx context.Context, old []Object) (removed int, _ error) {
+	for _, o := range slices.Backward(old) {
+		m, err := Load(ctx, e.in, idOf(o.Name))
+		switch {
+		case err != nil:
+		case m.ClusterID != e.cluster || !m.Scheduled:
+		case e.base == nil:
+			if err = e.packs.inspect(ctx, e.in, m.packs(), false, nil); e.packs.check(m.packs()...) == nil {
+				e.base = m
+			}
+		default:
+			if err = e.checkReplacement(ctx, m); err == nil {
+				err = removeObject(ctx, e.in, o.Name)
+				removed++
+			}
+		}
+		if err != nil {
+			return removed, err
+		}
+	}
+	return removed, nil
+}
+
+// checkReplacement reads the packs of the base that m lacks, since a listing does not reveal
+// corruption. If a shared pack is corrupt, keeping m would not help.
+func (e *expiry) checkReplacement(ctx context.Context, m *Manifest) error {
+	packs := slices.DeleteFunc(except(e.base.packs(), m.packs()), func(p Pack) bool { return e.read[p.SHA256] })
+	for _, p := range packs {
+		e.read[p.SHA256] = true
+	}
+	if err := (&Catalog{from: e.in, packs: e.packs}).Read(ctx, packs, func(int) {}); err != nil {
+		return err
+	}
+	if err := e.packs.check(packs...); err != nil {
+		return fmt.Errorf("backup %s cannot replace older ones: %w", e.base.ID, err)
+	}
+	return nil
+}
+
+// sweep removes the changes before the base, and the old packs that nothing refers to. It fails if a
+// manifest is unreadable or disappears, because a backup may then need packs that seem unreferenced.
+func (e *expiry) sweep(ctx context.Context) error {
+	orphans, indexes := e.packs.listed, make(map[uint32][]Pack)
+	ids, err := IDs(ctx, e.in)
+	if err != nil {
+		return err
+	}
+	for _, id := range ids {
+		m, err := Load(ctx, e.in, id)
+		if err != nil {
+			return err
+		}
+		for _, p := range m.packs() {
+			if delete(orphans, p.name()); p.isIndex() && !slices.Contains(indexes[p.Slot], p) {
+				indexes[p.Slot] = append(indexes[p.Slot], p)
+			}
+		}
+	}
+	if err := e.sweepSegments(ctx, orphans); err != nil {
+		return err
+	}
+	remove := func(name string) error { return removeObject(ctx, e.in, name) }
+	for _, o := range orphans {
+		if e.now.Sub(o.Modified) < orphanAge {
+			continue
+		}
+		if err := remove(o.Name); err != nil {
+			return err
+		}
+	}
+	if markers, err := e.in.List(ctx, markerPrefix); err != nil || len(markers)+len(indexes) == 0 {
+		return err
+	}
+	return (&Pruned{indexes: indexes}).sweepSlots(ctx, e.in, e.now, remove)
+}
+
+// sweepSegments removes the expired segments, and takes the packs of all others out of orphans.
+func (e *expiry) sweepSegments(ctx context.Context, orphans map[string]Object) error {
+	segments, err := listOwn(ctx, e.in, segmentPrefix)
+	if err != nil {
+		return err
+	}
+	var mu sync.Mutex
+	all, ctx := errgroup.WithContext(ctx)
+	all.SetLimit(segmentsAtOnce)
+	for _, o := range segments {
+		all.Go(func() error {
+			s, err := loadSegment(ctx, e.in, idOf(o.Name))
+			switch {
+			case errors.Is(err, fs.ErrNotExist): // Follow replaces segments that have no packs
+				return nil
+			case err != nil:
+				return err
+			case s.Scheduled && s.ClusterID == e.cluster && e.base != nil && s.before(e.base):
+				return removeObject(ctx, e.in, o.Name)
+			}
+			mu.Lock()
+			defer mu.Unlock()
+			for _, p := range s.Packs {
+				delete(orphans, p.name())
+			}
+			return nil
+		})
+	}
+	return all.Wait()
+}
+
+// removeObject deletes an object unless it is gone already.
+func removeObject(ctx context.Context, in Storage, name string) error {
+	if err := in.Delete(ctx, name); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return fmt.Errorf("remove %s: %w", name, err)
+	}
+	return ctx.Err()
+}
