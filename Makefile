@@ -153,6 +153,10 @@ damage: ## damage files of a stopped node; N=trials SEED=first
 contract: ## counters and watches through kill -9 and lost answers (ADDS=100000 EVENTS=1000000 SEED=drawn)
 	$(GO) test -count=1 -v -timeout 60m ./tests/contract -contract.adds $(or $(ADDS),100000) -contract.events $(or $(EVENTS),1000000) -contract.seed $(or $(SEED),0)
 
+.PHONY: sim-backups
+sim-backups: ## run N simulator scenarios with a backup schedule under kills and partitions (N=20 SEED=1)
+	$(GO) test -count=1 -timeout 60m -run TestBS1 ./tests/sim -sim.backups=$(or $(N),20) -sim.seed=$(or $(SEED),1)
+
 .PHONY: bank-backups
 bank-backups: ## restore N backups and N points in time of a bank under cross-shard transfers (N=50 SEED=drawn)
 	$(GO) test -count=1 -v -timeout 60m ./tests/contract -run TestRestores -contract.backups $(or $(N),50) -contract.seed $(or $(SEED),0)
@@ -220,7 +224,7 @@ growth: ## count the work of operations, growth, repairs and moves with up to 96
 		-growth.rate $(or $(RATE),10000) -growth.ops 1000 -growth.grow 48 -growth.repair 30 -growth.idle 12 -growth.idle-shards 256 -growth.seed $(or $(SEED),1)
 
 .PHONY: drill
-drill: ## back a secure cluster up to SeaweedFS under load, destroy it and restore it; needs weed on the PATH (FILE=records.ndjson)
+drill: ## back a secure cluster up to SeaweedFS under load, destroy it and restore it; needs weed and promtool on the PATH (FILE=records.ndjson)
 	CGO_ENABLED=0 $(GO) test -count=1 -v -timeout 30m ./tests/drill -drill.run $(if $(FILE),-drill.file $(abspath $(FILE)))
 
 .PHONY: fault-disk

@@ -411,3 +411,42 @@ groups:
           summary: "The nodes have run different versions for twelve hours."
           description: Finish the upgrade or roll it back.
           runbook_url: https://github.com/ringfort/ringfort/blob/main/docs/upgrade.md#upgrade-a-cluster
+
+  # These rules use the node with the best news, because a disconnected node has an outdated copy.
+  - name: ringfort-backups
+    rules:
+      - alert: RingfortBackupOverdue
+        expr: min by (job) (ringfort_backup_age_seconds - ringfort_backup_max_age_seconds) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "The last restorable backup is too old."
+          description: Run kvctl backup schedule show to see the cause.
+          runbook_url: https://github.com/ringfort/ringfort/blob/main/docs/troubleshooting.md#backup_overdue
+
+      - alert: RingfortBackupFailing
+        expr: min by (job) (ringfort_backup_failing_tasks) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "A task of the backup schedule keeps failing."
+          description: Run kvctl backup schedule show to see the error.
+          runbook_url: https://github.com/ringfort/ringfort/blob/main/docs/troubleshooting.md#backup_failing
+
+      - alert: RingfortBackupChangesBehind
+        expr: time() - max by (job) (ringfort_backup_changes_timestamp_seconds) > 300
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The continuous backup has stopped recording changes."
+          description: Run kvctl cluster status. Recording needs the location and every shard.
+          runbook_url: https://github.com/ringfort/ringfort/blob/main/docs/troubleshooting.md#backup_failing
+
+      - alert: RingfortBackupLocationUnusable
+        expr: sum by (job) (ringfort_backup_location_unusable) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value }} nodes cannot use the backup location."
+          description: Run kvctl backup schedule show to see which ones, and why.
+          runbook_url: https://github.com/ringfort/ringfort/blob/main/docs/troubleshooting.md#backup_location_unusable

@@ -804,6 +804,84 @@ tests:
         eval_time: 1h
         exp_samples: []
 
+  - name: RingfortBackupOverdue fires when backups stop
+    interval: 1m
+    input_series:
+      - {series: 'ringfort_backup_age_seconds{job="ringfort",instance="n1"}', values: '0+60x60'}
+      - {series: 'ringfort_backup_max_age_seconds{job="ringfort",instance="n1"}', values: '1260x60'}
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="RingfortBackupOverdue",alertstate="firing"})
+        eval_time: 1h
+        exp_samples: [{value: 1}]
+
+  - name: RingfortBackupOverdue is quiet when only a disconnected node has an old copy
+    interval: 1m
+    input_series:
+      - {series: 'ringfort_backup_age_seconds{job="ringfort",instance="n1"}', values: '0+60x60'}
+      - {series: 'ringfort_backup_max_age_seconds{job="ringfort",instance="n1"}', values: '1260x60'}
+      - {series: 'ringfort_backup_age_seconds{job="ringfort",instance="n2"}', values: '300x60'}
+      - {series: 'ringfort_backup_max_age_seconds{job="ringfort",instance="n2"}', values: '1260x60'}
+    promql_expr_test:
+      - expr: count_over_time(ALERTS{alertname="RingfortBackupOverdue",alertstate="firing"}[1d])
+        eval_time: 1h
+        exp_samples: []
+
+  - name: RingfortBackupFailing fires when retries fail
+    interval: 1m
+    input_series:
+      - {series: 'ringfort_backup_failing_tasks{job="ringfort",instance="n1"}', values: '0x30 1x30'}
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="RingfortBackupFailing",alertstate="firing"})
+        eval_time: 1h
+        exp_samples: [{value: 1}]
+
+  - name: RingfortBackupFailing is quiet when a retry succeeds
+    interval: 1m
+    input_series:
+      - {series: 'ringfort_backup_failing_tasks{job="ringfort",instance="n1"}', values: '0x10 1x5 0x45'}
+    promql_expr_test:
+      - expr: count_over_time(ALERTS{alertname="RingfortBackupFailing",alertstate="firing"}[1d])
+        eval_time: 1h
+        exp_samples: []
+
+  - name: RingfortBackupChangesBehind fires when recording stops
+    interval: 1m
+    input_series:
+      - {series: 'ringfort_backup_changes_timestamp_seconds{job="ringfort",instance="n1"}', values: '0+60x30 1800x30'}
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="RingfortBackupChangesBehind",alertstate="firing"})
+        eval_time: 1h
+        exp_samples: [{value: 1}]
+
+  - name: RingfortBackupChangesBehind is quiet when only a disconnected node has an old copy
+    interval: 1m
+    input_series:
+      - {series: 'ringfort_backup_changes_timestamp_seconds{job="ringfort",instance="n1"}', values: '0+60x60'}
+      - {series: 'ringfort_backup_changes_timestamp_seconds{job="ringfort",instance="n2"}', values: '0x60'}
+    promql_expr_test:
+      - expr: count_over_time(ALERTS{alertname="RingfortBackupChangesBehind",alertstate="firing"}[1d])
+        eval_time: 1h
+        exp_samples: []
+
+  - name: RingfortBackupLocationUnusable fires when one node lacks the mount
+    interval: 1m
+    input_series:
+      - {series: 'ringfort_backup_location_unusable{job="ringfort",instance="n1"}', values: '0x60'}
+      - {series: 'ringfort_backup_location_unusable{job="ringfort",instance="n2"}', values: '1x60'}
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="RingfortBackupLocationUnusable",alertstate="firing"})
+        eval_time: 1h
+        exp_samples: [{value: 1}]
+
+  - name: RingfortBackupLocationUnusable is quiet when the store restarts
+    interval: 1m
+    input_series:
+      - {series: 'ringfort_backup_location_unusable{job="ringfort",instance="n1"}', values: '0x10 1x3 0x47'}
+    promql_expr_test:
+      - expr: count_over_time(ALERTS{alertname="RingfortBackupLocationUnusable",alertstate="firing"}[1d])
+        eval_time: 1h
+        exp_samples: []
+
   - name: RingfortVersionsDiffer fires when an upgrade is left unfinished
     interval: 1m
     input_series:

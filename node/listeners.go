@@ -83,12 +83,14 @@ func (n *Node) openServers(l net.Listener) {
 		n.kv.Register(server) // peers scan and watch for their HTTP and Redis clients
 		adminv1.RegisterSettingsServer(grpcmem.Registrar(server), settingsService(n))
 		kvv1.RegisterEphemeralServer(grpcmem.Registrar(server), n.keepAliveService())
+		adminv1.RegisterBackupsServer(grpcmem.Registrar(server), n.backups.AdminService())
 		adminv1.RegisterAdminServer(grpcmem.Registrar(server), adminService{n: n})
 		healthv1.RegisterHealthServer(server, s.health)
 	}
 	healthv1.RegisterHealthServer(s.refused, s.health) // load balancers have no certificate
 	peerv1.RegisterPeerServer(s.peers, peerService{n: n})
 	peerv1.RegisterSnapshotsServer(s.peers, n.network.SnapshotService())
+	peerv1.RegisterBackupJobsServer(s.peers, n.backups.PeerService())
 	s.health.SetServingStatus("", healthv1.HealthCheckResponse_SERVING)
 	s.health.SetServingStatus(kvv1.KV_ServiceDesc.ServiceName, healthv1.HealthCheckResponse_NOT_SERVING)
 	n.servers = s

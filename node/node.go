@@ -19,6 +19,7 @@ import (
 	"github.com/ringfort/ringfort/internal/failpoint"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/node/access"
+	"github.com/ringfort/ringfort/node/backupjob"
 	"github.com/ringfort/ringfort/node/config"
 	"github.com/ringfort/ringfort/node/controller"
 	"github.com/ringfort/ringfort/node/formation"
@@ -78,6 +79,7 @@ type Node struct {
 	controller    *controller.Controller
 	generations   *generation.Tracker
 	verifications verifications
+	backups       *backupjob.Job
 
 	changed       broadcast     // membership or leadership of the system shard
 	applied       chan struct{} // capacity 1: the system shard has applied something
@@ -268,6 +270,8 @@ type Deps struct {
 	Memory uint64
 	// Usage returns the CPU time and the resident memory of the process; nil if they are unknown.
 	Usage func() (cpu time.Duration, memory uint64)
+	// Backups gives access to backup locations. Without it, the node cannot run a schedule.
+	Backups backupjob.Environment
 	// Intercept injects faults between nodes; nil in production.
 	Intercept transport.Intercept
 	// Faults answers /faults on the admin listener; nil: nothing is there.

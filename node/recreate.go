@@ -172,7 +172,7 @@ func (s peerService) Inventory(ctx context.Context, req *peerv1.InventoryRequest
 	}
 	return recovery.Inventory{
 		Node: n.self, Map: n.maps.Map(), Access: n.access.Held(), Authenticates: n.identifies(),
-		NewestLevel: n.newestLevel(), WallMicros: n.deps.Clock.WallMicros(), Replicas: replicas,
+		NewestLevel: n.newestLevel(), WallMicros: n.deps.Clock.WallMicros(), Replicas: replicas, BackupJob: n.backups.Held(),
 	}.ToProto(), nil
 }
 

@@ -60,6 +60,7 @@ func (n *Node) start(ctx context.Context) (err error) {
 		return errors.Join(err, n.admin.close(), listener.Close(), n.dir.Close())
 	}
 	n.connect()
+	n.backups = n.newBackupJob()
 	if err := n.openStore(ctx); err != nil {
 		n.network.Close()
 		n.pool.Close()
@@ -349,6 +350,7 @@ func (n *Node) startLoops(ctx context.Context) {
 		n.loops.Go(func() { loop(ctx) })
 	}
 	n.loops.Go(func() { n.settings.Run(ctx, n.maps.changed.next) })
+	n.loops.Go(func() { n.backups.Run(ctx) })
 	n.resumeFormation(ctx)
 }
 

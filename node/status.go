@@ -68,6 +68,7 @@ func (n *Node) status() *adminv1.NodeStatusResponse {
 	}
 	resp.RefusedScans, resp.RefusedWatches = n.kv.Refusals()
 	resp.Usage, resp.Restarted = n.usage(), n.restarted
+	resp.Backups = n.backups.Status()
 	if n.security != nil {
 		resp.Certificate = n.certificate()
 	}
@@ -214,7 +215,7 @@ func combineAnswers(m *shardmap.Map, nodes []shardmap.Node, alive map[shardmap.N
 	own *adminv1.Certificate) *adminv1.ClusterStatusResponse {
 	resp := &adminv1.ClusterStatusResponse{
 		MapEpoch: m.Epoch(), ReplicationFactor: uint32(m.ReplicationFactor()), Level: uint32(m.Level()), Restoring: m.Restoring(),
-		Shards: summariseShards(m.Records(), answers),
+		Shards: summariseShards(m.Records(), answers), Backups: views.MergeBackups(answers...),
 	}
 	canRegister, named := false, make(map[shardmap.NodeID]bool)
 	for i, rec := range m.Records() {

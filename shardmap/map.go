@@ -152,6 +152,8 @@ const (
 	RangeLevel = 4
 	// ShardCountLevel is needed to derive the number of shards from the number of nodes.
 	ShardCountLevel = 4
+	// BackupLevel adds the backup schedule.
+	BackupLevel = 4
 	// MoveLevel is needed to record moves, and to let any replica send their data.
 	MoveLevel = 4
 	// SettingsLevel is needed for cluster settings.

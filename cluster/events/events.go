@@ -70,6 +70,14 @@ func (e Event) String() string {
 		text = fmt.Sprintf("shard %d: the replicas are equal again", e.Shard)
 	case "rebuilt":
 		text = fmt.Sprintf("shard %d: the replica on %s was rebuilt", e.Shard, e.Node)
+	case "backup-scheduled":
+		text = "the backup schedule was set"
+	case "backup-unscheduled":
+		text = "the backup schedule was removed"
+	case "backup-failed":
+		text = "the backup schedule failed on " + e.Node + " and will be retried"
+	case "backup-recovered":
+		text = "the backup schedule works again"
 	case "recreated":
 		text = fmt.Sprintf("shard %d was recreated on %s", e.Shard, e.Node)
 	case "setting":

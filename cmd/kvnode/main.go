@@ -26,6 +26,7 @@ import (
 	"github.com/ringfort/ringfort/internal/rawconn"
 	"github.com/ringfort/ringfort/internal/version"
 	"github.com/ringfort/ringfort/node"
+	"github.com/ringfort/ringfort/node/backupjob"
 	"github.com/ringfort/ringfort/node/config"
 	"github.com/ringfort/ringfort/node/faultinject"
 	"github.com/ringfort/ringfort/node/generation"
@@ -261,6 +262,7 @@ func machine(l *log) node.Deps {
 		OpenFiles: openFiles(),
 		Memory:    availableMemory(memlimit.FromCgroup, memlimit.FromSystem),
 		Usage:     func() (time.Duration, uint64) { return platform.CPUTime(), platform.ResidentMemory() },
+		Backups:   backupjob.ProcessEnvironment(os.Getenv, availableMemory(memlimit.FromCgroup, memlimit.FromSystem)),
 		LogLevel:  l.level,
 		Version:   version.Get().Version,
 	}

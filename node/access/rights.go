@@ -72,6 +72,10 @@ var ofService = map[string]Right{
 	kvv1.Ephemeral_ServiceDesc.ServiceName:   Keys,
 	peerv1.Snapshots_ServiceDesc.ServiceName: Nodes,
 	peerv1.Peer_ServiceDesc.ServiceName:      Nodes,
+
+	// A schedule makes the nodes write all data to a place of the caller's choice, with their own credentials.
+	adminv1.Backups_ServiceDesc.ServiceName:   Grant,
+	peerv1.BackupJobs_ServiceDesc.ServiceName: Nodes,
 }
 
 var ofMethod = map[string]Right{

@@ -10,6 +10,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
+	"github.com/ringfort/ringfort/cluster/backup"
 )
 
 // Request returns the arguments of an admin call as JSON. It works by reflection, so that new
@@ -19,6 +20,9 @@ func Request(req proto.Message) (json.RawMessage, error) {
 	req = proto.Clone(req)
 	err := protorange.Range(req.ProtoReflect(), func(path protopath.Values) error {
 		if m, is := path.Index(-1).Value.Interface().(protoreflect.Message); is {
+			if s, is := m.Interface().(*adminv1.BackupSchedule); is && backup.CheckScheduleLocation(s.GetLocation()) != nil {
+				s.Location = "" // it will be refused, and may contain credentials
+			}
 			for field := range m.Range {
 				if redacted(field) {
 					m.Clear(field)

@@ -28,6 +28,11 @@ const (
 	EventFactor    = "factor"    // the replication factor was changed
 	EventSetting   = "setting"   // a cluster setting was changed or reset
 
+	EventBackupScheduled   = "backup-scheduled"   // the backup schedule was created or changed
+	EventBackupUnscheduled = "backup-unscheduled" // it was removed
+	EventBackupFailed      = "backup-failed"      // one of its tasks has started to fail
+	EventBackupRecovered   = "backup-recovered"   // that task has succeeded again
+
 	EventDiverged     = "diverged"     // a replica was quarantined because its log conflicts with its leader's
 	EventInconsistent = "inconsistent" // a verification found that replicas differ
 	EventConsistent   = "consistent"   // a later verification found them equal

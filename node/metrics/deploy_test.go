@@ -96,7 +96,7 @@ func scrapeCluster(t *testing.T) exported {
 	e := exported{}
 	synctest.Test(t, func(t *testing.T) {
 		c := nodetest.New(t, nodetest.Options{
-			Nodes: len(hosts),
+			Nodes: len(hosts), Certs: dir,
 			Configure: func(i int, cfg *config.Config) {
 				cfg.Certs, cfg.VerifyInterval = filepath.Join(dir, hosts[i]), time.Second
 				cfg.AdminListen, cfg.RedisListen = hosts[i]+":7481", hosts[i]+":7701"
@@ -124,6 +124,10 @@ func scrapeCluster(t *testing.T) exported {
 			t.Fatal(err)
 		}
 		time.Sleep(time.Minute) // for elections and the first verification
+		schedule := &adminv1.BackupSchedule{Location: "/backups", EveryUs: time.Hour.Microseconds(), Continuous: true}
+		if err := c.ScheduleBackups(t.Context(), schedule); err != nil {
+			t.Fatal(err)
+		}
 
 		web := &http.Client{Transport: &http.Transport{
 			DisableKeepAlives: true, TLSClientConfig: root.Client(""),

@@ -4,6 +4,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/collectors"
 
+	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/internal/version"
 	"github.com/ringfort/ringfort/node/kvserver"
 	"github.com/ringfort/ringfort/raftstore"
@@ -40,6 +41,8 @@ type NodeFacts struct {
 	ShardsInconsistent int     // whose replicas differ, if this node leads the system shard
 	VerifiedAge        float64 // seconds since the least recent verification; NaN if unknown here
 
+	Backups *adminv1.BackupStatus
+
 	Ports []PortConnections
 }
 
@@ -58,6 +61,7 @@ func Registry(from Sources) *prometheus.Registry {
 func newCatalog(from Sources) *catalog {
 	b := &catalog{}
 	addNode(b, from)
+	addBackups(b, from)
 	addOperations(b, from)
 	addServer(b, from)
 	addPorts(b, from)

@@ -21,9 +21,11 @@ import (
 	"google.golang.org/grpc/status"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
+	"github.com/ringfort/ringfort/cluster/backup"
 	"github.com/ringfort/ringfort/internal/clock"
 	"github.com/ringfort/ringfort/internal/failpoint"
 	"github.com/ringfort/ringfort/node"
+	"github.com/ringfort/ringfort/node/backupjob"
 	"github.com/ringfort/ringfort/node/config"
 	"github.com/ringfort/ringfort/raftstore"
 	"github.com/ringfort/ringfort/raftstore/transport"
@@ -59,6 +61,9 @@ type Options struct {
 	NewestLevel func(index int) int
 	// Audit is a node's audit log, in each of its lives.
 	Audit func(index int) *node.AuditLog
+	// Backups is a node's environment for backups, in each of its lives; default: every location is
+	// the cluster's Bucket.
+	Backups func(index int) backupjob.Environment
 	// Clock makes a node's clock; default: the bubble's time.
 	Clock  func(index int) clock.Clock
 	Logger *slog.Logger
@@ -75,6 +80,7 @@ const pollEvery = 20 * time.Millisecond
 type Cluster struct {
 	Network *Network
 	Servers []*Server
+	Bucket  Bucket
 
 	// These are set only by StartSecure. Tokens are by user.
 	Access *adminv1.AccessTable
@@ -100,6 +106,11 @@ func New(tb testing.TB, o Options) *Cluster {
 		o.Clock = func(int) clock.Clock { return clock.NewVirtual() }
 	}
 	c := &Cluster{Network: newNetwork(o.Latency), tb: tb, options: o}
+	if o.Backups == nil {
+		c.options.Backups = func(int) backupjob.Environment {
+			return backupjob.Environment{Open: func(string) (backup.Storage, error) { return &c.Bucket, nil }}
+		}
+	}
 	c.hub = newHub(c.Network)
 	for i := range o.Nodes {
 		c.add(i)

@@ -140,7 +140,7 @@ func (s *Server) deps(l *life) node.Deps {
 	return node.Deps{
 		FS: s.openDisk(), Clock: s.clock, Random: s.random, Logger: logger, Intercept: intercept, Version: "test", Failpoints: points,
 		LogLevel:    c.options.LogLevel,
-		NewestLevel: level, Audit: audit,
+		NewestLevel: level, Audit: audit, Backups: c.options.Backups(s.Index),
 		Listen:      func(address string) (net.Listener, error) { return c.Network.listen(s.Index, address), nil },
 		Dial:        c.Network.dialer(s.Index),
 		StartGossip: c.hub.start(s.Index),

@@ -20,13 +20,14 @@ type Inventory struct {
 	NewestLevel   int
 	WallMicros    uint64
 	Replicas      []raftstore.StoredReplica
+	BackupJob     *peerv1.BackupJob // nil if it has none
 }
 
 // ToProto returns the message of an inventory.
 func (inv Inventory) ToProto() *peerv1.InventoryResponse {
 	pb := &peerv1.InventoryResponse{
 		Node: wire.NodeToProto(inv.Node), Map: wire.MapToProto(inv.Map), Access: inv.Access,
-		Authenticates: inv.Authenticates, NewestLevel: uint32(inv.NewestLevel), WallUs: inv.WallMicros,
+		Authenticates: inv.Authenticates, NewestLevel: uint32(inv.NewestLevel), WallUs: inv.WallMicros, BackupJob: inv.BackupJob,
 	}
 	for _, r := range inv.Replicas {
 		stored := &peerv1.StoredReplica{
@@ -49,6 +50,7 @@ func InventoryFromProto(pb *peerv1.InventoryResponse) (inv Inventory, err error)
 	if inv.Node, err = wire.NodeFromProto(pb.GetNode()); err == nil && pb.GetMap() != nil {
 		inv.Map, err = wire.MapFromProto(pb.GetMap())
 	}
+	inv.BackupJob = pb.GetBackupJob()
 	record := func(pb *kvv1.ShardRecord) shardmap.Record {
 		rec, invalid := wire.RecordFromProto(pb)
 		err = errors.Join(err, invalid)

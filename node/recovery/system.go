@@ -84,6 +84,9 @@ func PlanSystem(s *Survey, req Request) (p SystemPlan, err error) {
 			entries = append(entries, registry.MergeEntry(r.Lineage.Merge.Left, r.Lineage.Merge.Right))
 		}
 	}
+	if job := s.backupJob(&p.Outcome); job != nil {
+		entries = append(entries, registry.BackupJobEntry(job))
+	}
 	p.Seed = state.Seed{Version: version, Data: make(map[string][]byte)}
 	for _, e := range entries {
 		p.Seed.Data[string(e.Key)] = e.Value

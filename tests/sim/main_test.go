@@ -7,7 +7,7 @@ import (
 )
 
 // quickCounts replace the defaults of these flags with -short.
-var quickCounts = map[string]string{"sim.n": "8", "sim.ranges": "1", "sim.rollbacks": "2", "sim.clones": "1", "sim.leases": "1", "sim.ports": "1", "sim.ephemeral": "0", "sim.restarts": "0", "sim.slowfollowers": "0", "sim.growths": "0", "sim.outages": "1"}
+var quickCounts = map[string]string{"sim.n": "8", "sim.ranges": "1", "sim.rollbacks": "2", "sim.backups": "1", "sim.clones": "1", "sim.leases": "1", "sim.ports": "1", "sim.ephemeral": "0", "sim.restarts": "0", "sim.slowfollowers": "0", "sim.growths": "0", "sim.outages": "1"}
 
 func TestMain(m *testing.M) {
 	flag.Parse()

@@ -58,6 +58,7 @@ func allStages(seed uint64, duration time.Duration, tests []test) []stage {
 		seeded("ports", 2, "ports N=#", 6),
 		seeded("skew", 1, "skew N=#", 6),
 		seeded("freezes", 1, "freezes N=#", 5),
+		seeded("schedules", 1, "sim-backups N=#", 5),
 		seeded("ephemeral", 1, "ephemeral N=#", 3),
 		seeded("scale", 2, "sim-scale N=#", 1),
 		seeded("operator", 2, "operator N=#", 30),

@@ -19,7 +19,7 @@ import (
 func (a *app) backupCommand() *cobra.Command {
 	cmd := &cobra.Command{Use: "backup", Short: "Back up and restore the cluster"}
 	cmd.AddCommand(a.createBackupCommand(), a.followCommand(), a.listBackupsCommand(), a.verifyBackupCommand(), a.restoreCommand(), a.pruneBackupsCommand())
-	cmd.AddCommand(a.abandonRestoreCommand())
+	cmd.AddCommand(a.abandonRestoreCommand(), a.scheduleCommand())
 	parent(cmd)
 	return cmd
 }
@@ -75,10 +75,25 @@ type backupFlags struct {
 
 func (f *backupFlags) define(cmd *cobra.Command) {
 	storageFlag(cmd, &f.to, "to")
-	cmd.Flags().StringVar(&f.rate, "rate", "64MiB", "maximum bytes per second to read from the cluster; 0 is unlimited")
+	rateFlag(cmd, &f.rate)
 	cmd.Flags().Var(&f.keys, "to-key", "age public key to encrypt for; may be repeated (default the keys of the newest backup)")
 	refuseEmpty(cmd.Flags(), "to-key", "pass a public key, or --no-encryption")
 	cmd.Flags().BoolVar(&f.noEncryption, "no-encryption", false, "write unencrypted data even if earlier backups are encrypted")
+}
+
+func rateFlag(cmd *cobra.Command, rate *string) {
+	cmd.Flags().StringVar(rate, "rate", "64MiB", "maximum bytes per second to read from the cluster; 0 is unlimited")
+}
+
+func parseBackupRate(rate string) (int64, error) {
+	if rate == "" {
+		return 0, nil
+	}
+	perSecond, err := humanize.ParseBytes(strings.TrimSuffix(rate, "/s"))
+	if err != nil || perSecond > math.MaxInt64 {
+		return 0, usageErrorf("", "--rate: %q is not a size such as 32MiB", rate)
+	}
+	return int64(perSecond), nil
 }
 
 // publicKeys collects repeated --to-key flags. Set validates nothing, because pflag would quote
@@ -92,12 +107,8 @@ func (*publicKeys) Type() string           { return "string" }
 // backupOptions validates the flags and opens the location.
 func (a *app) backupOptions(f backupFlags) (to backup.Storage, o backup.Options, err error) {
 	o = backup.Options{ToKey: f.keys.String(), NoEncryption: f.noEncryption, Note: a.note}
-	if rate := f.rate; rate != "" {
-		perSecond, err := humanize.ParseBytes(strings.TrimSuffix(rate, "/s"))
-		if err != nil || perSecond > math.MaxInt64 {
-			return nil, o, usageErrorf("", "--rate: %q is not a size such as 32MiB", rate)
-		}
-		o.Rate = int64(perSecond)
+	if o.Rate, err = parseBackupRate(f.rate); err != nil {
+		return nil, o, err
 	}
 	if o.ToKey != "" && o.NoEncryption {
 		return nil, o, usageErrorf("", "--to-key and --no-encryption cannot be combined")

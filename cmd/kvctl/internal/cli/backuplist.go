@@ -96,7 +96,7 @@ func (a *app) listBackups(ctx context.Context, place string) error {
 	if err != nil {
 		return err
 	}
-	if catalog.Empty() && strings.HasPrefix(place, inS3) { // the equivalent of a missing directory
+	if catalog.Empty() && strings.HasPrefix(place, backup.S3Scheme) { // the equivalent of a missing directory
 		return noBackups(place)
 	}
 	lines := linesOf(catalog.Entries())

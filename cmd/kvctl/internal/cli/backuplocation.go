@@ -9,9 +9,6 @@ import (
 	"github.com/ringfort/ringfort/cluster/backup"
 )
 
-// inS3 starts the backup locations that are in an S3 bucket.
-const inS3 = "s3://"
-
 var (
 	// remoteLocation matches what other tools would send to another machine: a colon in the
 	// first element (gs://b, s3:b, host:/dir), or an S3 URL without its colon.
@@ -40,7 +37,7 @@ func checkDirectory(place string) error {
 
 // createLocation opens a backup location for writing, and creates it if it is a directory.
 func (a *app) createLocation(place string) (backup.Storage, error) {
-	if !strings.HasPrefix(place, inS3) {
+	if !strings.HasPrefix(place, backup.S3Scheme) {
 		if err := checkDirectory(place); err != nil {
 			return nil, err
 		}
@@ -53,7 +50,7 @@ func (a *app) createLocation(place string) (backup.Storage, error) {
 
 // openBackups opens an existing backup location.
 func (a *app) openBackups(place string) (backup.Storage, error) {
-	if strings.HasPrefix(place, inS3) {
+	if strings.HasPrefix(place, backup.S3Scheme) {
 		s, err := backup.OpenS3(place, a.getenv, nil)
 		if err != nil {
 			return nil, usageErrorf("", "%w", err)

@@ -138,7 +138,9 @@ func (a *app) restore(ctx context.Context, f restoreFlags) error {
 	case len(only.Prefix) > 0 || f.slots != "" || f.ifAbsent:
 		done.Restored, err = a.restoreLive(ctx, source, only, f.ifAbsent)
 	default:
-		done, err = a.restoreFull(ctx, source, f)
+		if done, err = a.restoreFull(ctx, source, f); err == nil {
+			a.remindOfSchedule(ctx, source.past.Manifest)
+		}
 	}
 	if err != nil {
 		return err

@@ -1,0 +1,222 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/dustin/go-humanize"
+	"github.com/spf13/cobra"
+
+	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
+	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/cluster/health"
+)
+
+// scheduleTimeout allows all nodes to check a slow location.
+const scheduleTimeout = time.Minute
+
+func (a *app) scheduleCommand() *cobra.Command {
+	cmd := &cobra.Command{Use: "schedule", Short: "Let the cluster back itself up regularly"}
+	cmd.AddCommand(a.setScheduleCommand(), a.showScheduleCommand(), a.removeScheduleCommand())
+	parent(cmd)
+	return cmd
+}
+
+type scheduleFlags struct {
+	to, every, keep, rate string
+	continuous            bool
+}
+
+func (a *app) setScheduleCommand() *cobra.Command {
+	var f scheduleFlags
+	cmd := &cobra.Command{
+		Use:   "set --to LOCATION --every 1h --keep 30d",
+		Short: "Create or replace the backup schedule",
+		Long: `Create the cluster's backup schedule, or replace all of it. One node at a time runs it, and another
+takes over if that node fails. The first backup starts at once; kvctl backup schedule show reports it.
+
+LOCATION is s3://BUCKET/PATH, or the absolute path of a directory that all nodes share. The schedule
+is refused if a node cannot use it. The nodes take credentials from their own environment, using the
+same variables as kvctl backup create, and encrypt for the age public keys in RINGFORT_BACKUP_TO_KEY.
+
+--keep 30d keeps everything that is needed to restore any backup or time of the last 30 days. Older
+scheduled backups of this cluster are deleted, except for the last restorable one.
+
+It needs the grant permission.`,
+		Example:     `  kvctl backup schedule set --to s3://backups/shop --every 1h --keep 30d --continuous`,
+		Args:        arguments(),
+		Annotations: map[string]string{needsTarget: ""},
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			schedule, err := f.parse()
+			if err != nil {
+				return err
+			}
+			return a.setSchedule(cmd.Context(), schedule)
+		},
+	}
+	storageFlag(cmd, &f.to, "to")
+	rateFlag(cmd, &f.rate)
+	cmd.Flags().StringVar(&f.every, "every", "1h", "time between backups, such as 15m, 6h or 1d")
+	cmd.Flags().StringVar(&f.keep, "keep", "", "how long backups stay restorable, such as 36h, 30d or 8w (default forever)")
+	cmd.Flags().BoolVar(&f.continuous, "continuous", false, "also record every change, for point-in-time recovery")
+	return cmd
+}
+
+// parse validates the flags here too, so that a secret in the location never leaves this machine.
+func (f scheduleFlags) parse() (*adminv1.BackupSchedule, error) {
+	every, err := time.ParseDuration(f.every)
+	if err != nil {
+		if every, err = backup.ParseWithin(f.every); err != nil {
+			return nil, usageErrorf("", "--every: %q is not a duration such as 15m, 6h or 1d", f.every)
+		}
+	}
+	var keep time.Duration
+	if f.keep != "" {
+		if keep, err = backup.ParseWithin(f.keep); err != nil {
+			return nil, usageErrorf("", "--keep: %w", err)
+		}
+	}
+	s := &adminv1.BackupSchedule{Location: f.to, EveryUs: every.Microseconds(), KeepUs: keep.Microseconds(), Continuous: f.continuous}
+	if s.Rate, err = parseBackupRate(f.rate); err != nil {
+		return nil, err
+	}
+	if err := backup.CheckSchedule(s); err != nil {
+		return nil, usageErrorf("", "%w", err)
+	}
+	return s, nil
+}
+
+func (a *app) setSchedule(ctx context.Context, s *adminv1.BackupSchedule) error {
+	var done *adminv1.SetBackupScheduleResponse
+	err := a.askSystemLeader(ctx, a.timeoutOr(scheduleTimeout),
+		askingService(adminv1.NewBackupsClient, adminv1.BackupsClient.SetBackupSchedule, &adminv1.SetBackupScheduleRequest{Schedule: s}, &done))
+	if err != nil {
+		return err
+	}
+	for _, node := range done.GetUnchecked() {
+		a.note("warning: %s did not answer; it will check the location when it returns", node)
+	}
+	if !done.GetEncrypted() {
+		a.note("the nodes have no RINGFORT_BACKUP_TO_KEY, so they encrypt only if this cluster's newest backup in the location is encrypted")
+	}
+	if s.GetKeepUs() == 0 {
+		a.note("without --keep, no backup is ever removed")
+	}
+	return a.answer(object{{"location", s.GetLocation()}, {"unchecked", append([]string{}, done.GetUnchecked()...)}},
+		fmt.Sprintf("the cluster backs up to %s every %s; kvctl backup schedule show reports the progress", s.GetLocation(), period(float64(s.GetEveryUs())/1e6)))
+}
+
+func (a *app) removeScheduleCommand() *cobra.Command {
+	return &cobra.Command{
+		Use:   "remove",
+		Short: "Stop scheduled backups and their pruning",
+		Long: `Remove the backup schedule, and interrupt its backup if one is in progress. Finished backups stay
+in their location. It needs the grant permission.`,
+		Example:     `  kvctl backup schedule remove`,
+		Args:        arguments(),
+		Annotations: map[string]string{needsTarget: ""},
+		RunE:        func(cmd *cobra.Command, _ []string) error { return a.removeSchedule(cmd.Context()) },
+	}
+}
+
+func (a *app) removeSchedule(ctx context.Context) error {
+	var done *adminv1.RemoveBackupScheduleResponse
+	err := a.askSystemLeader(ctx, a.timeoutOr(scheduleTimeout),
+		askingService(adminv1.NewBackupsClient, adminv1.BackupsClient.RemoveBackupSchedule, &adminv1.RemoveBackupScheduleRequest{}, &done))
+	if err != nil {
+		return err
+	}
+	text := errNoSchedule.Error()
+	if s := done.GetRemoved(); s != nil {
+		text = "the backup schedule was removed; its backups remain in " + s.GetLocation()
+	}
+	return a.answer(object{{"removed", done.GetRemoved() != nil}}, text)
+}
+
+var errNoSchedule = errors.New("the cluster has no backup schedule")
+
+func (a *app) showScheduleCommand() *cobra.Command {
+	return &cobra.Command{
+		Use:   "show",
+		Short: "Show the backup schedule and its last backup",
+		Long: `Show the backup schedule, the node that runs it, its last restorable backup and any warnings.
+The exit code is 3 if there is no schedule.`,
+		Example:     `  kvctl backup schedule show`,
+		Args:        arguments(),
+		Annotations: map[string]string{needsTarget: ""},
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			status, err := a.askStatus(cmd.Context())
+			if err != nil {
+				return err
+			}
+			if status.Backups == nil {
+				return &commandError{code: exitNotFound, err: errNoSchedule, hint: "create one with kvctl backup schedule set"}
+			}
+			return a.answer(status.Backups, describeSchedule(status.Backups))
+		},
+	}
+}
+
+func describeSchedule(b *health.Backups) string {
+	keep, rate, runner, last, changes := "forever", "unlimited", "no node at present", "none", "not recorded"
+	if b.Keep > 0 {
+		keep = period(b.Keep)
+	}
+	if b.Rate > 0 {
+		rate = humanize.IBytes(uint64(b.Rate)) + "/s"
+	}
+	if b.Runner != nil {
+		if runner = b.Runner.Label(); !b.RunningSince.IsZero() {
+			runner += ", backing up since " + b.RunningSince.Format(time.RFC3339)
+		}
+	}
+	if l := b.Last; l != nil {
+		encryption := "not encrypted"
+		if l.Encrypted {
+			encryption = "encrypted"
+		}
+		last = fmt.Sprintf("%s (%s old, %s records, %s, %s)", l.ID, period(b.Age), humanize.Comma(l.Records), humanize.IBytes(uint64(l.Bytes)), encryption)
+	}
+	if b.Continuous {
+		if changes = "none recorded yet"; !b.ChangesUntil.IsZero() {
+			changes = "recorded until " + b.ChangesUntil.Format(time.RFC3339)
+		}
+	}
+	return strings.Join(append([]string{
+		"location     " + b.Location,
+		"every        " + period(b.Every),
+		"keep         " + keep,
+		"rate         " + rate,
+		"run by       " + runner,
+		"last backup  " + last,
+		"changes      " + changes,
+	}, warningLines(b.Warnings)...), "\n")
+}
+
+// period formats seconds in the largest unit that divides them, as the flags take them.
+func period(seconds float64) string {
+	switch d := time.Duration(seconds) * time.Second; {
+	case d == 0 || d%time.Minute != 0:
+		return d.String()
+	case d%time.Hour != 0:
+		return fmt.Sprintf("%dm", d/time.Minute)
+	case d%(24*time.Hour) != 0:
+		return fmt.Sprintf("%dh", d/time.Hour)
+	default:
+		return fmt.Sprintf("%dd", d/(24*time.Hour))
+	}
+}
+
+// remindOfSchedule follows a full restore. The schedule is not restored, because a rehearsal must
+// not start writing to the location of the original cluster.
+func (a *app) remindOfSchedule(ctx context.Context, restored *backup.Manifest) {
+	if !restored.Salted { // its cluster has had no schedule for this location
+		return
+	}
+	if status, err := a.askStatus(ctx); err != nil || status.Backups == nil {
+		a.note("warning: the backup schedule of the original cluster was not restored; to back up this cluster, run kvctl backup schedule set")
+	}
+}

@@ -1,0 +1,147 @@
+package backupjob
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"strings"
+
+	"google.golang.org/protobuf/proto"
+
+	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
+	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
+	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/node/controller"
+	"github.com/ringfort/ringfort/shardmap"
+)
+
+// AdminService returns the service for operators.
+func (j *Job) AdminService() adminv1.BackupsServer { return adminService{j: j} }
+
+type adminService struct {
+	adminv1.UnimplementedBackupsServer
+	j *Job
+}
+
+// SetBackupSchedule implements adminv1.BackupsServer.
+func (s adminService) SetBackupSchedule(ctx context.Context, req *adminv1.SetBackupScheduleRequest) (*adminv1.SetBackupScheduleResponse, error) {
+	if err := backup.CheckSchedule(req.GetSchedule()); err != nil {
+		return nil, err
+	}
+	current, err := s.current(ctx)
+	if err != nil {
+		return nil, err
+	}
+	next := &peerv1.BackupJob{Schedule: req.GetSchedule(), Encrypted: s.j.o.ToKey != ""}
+	if next.Marker, err = s.mark(ctx, next.Schedule.GetLocation(), current); err != nil {
+		self, _ := s.j.o.Map().Node(s.j.o.Self)
+		return nil, refusal(next, []string{self.Name}, summary(err))
+	}
+	unchecked, err := s.checkNodes(ctx, next)
+	if err != nil {
+		if next.Marker != current.GetMarker() {
+			s.unmark(ctx, next)
+		}
+		return nil, err
+	}
+	_, err = s.publish(ctx, next)
+	return &adminv1.SetBackupScheduleResponse{Unchecked: unchecked, Encrypted: next.Encrypted}, err
+}
+
+// RemoveBackupSchedule implements adminv1.BackupsServer. The entry stays, so that it outranks the
+// copy of a node that was down.
+func (s adminService) RemoveBackupSchedule(ctx context.Context, _ *adminv1.RemoveBackupScheduleRequest) (*adminv1.RemoveBackupScheduleResponse, error) {
+	if _, err := s.current(ctx); err != nil {
+		return nil, err
+	}
+	replaced, err := s.publish(ctx, &peerv1.BackupJob{})
+	return &adminv1.RemoveBackupScheduleResponse{Removed: replaced.GetSchedule()}, err
+}
+
+func (s adminService) current(ctx context.Context) (*peerv1.BackupJob, error) {
+	entry, err := s.j.read(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return entry, controller.RequireLevel(s.j.o.Map(), shardmap.BackupLevel, "a backup schedule")
+}
+
+// publish stores a schedule and tells all nodes. The lease stays with its holder, which may still be
+// working for the previous schedule (BS1).
+func (s adminService) publish(ctx context.Context, next *peerv1.BackupJob) (replaced *peerv1.BackupJob, err error) {
+	stored, err := s.j.change(ctx, func(was *peerv1.BackupJob) (*peerv1.BackupJob, error) {
+		replaced, next.Runner, next.Cut = was, was.GetRunner(), was.GetCut()
+		if next.Progress = proto.CloneOf(was.GetProgress()); next.Marker != was.GetMarker() || next.Progress == nil {
+			next.Progress = &adminv1.BackupProgress{SinceUs: s.j.now().UnixMicro()}
+		}
+		return next, nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	callAll(ctx, s.j, s.j.o.Map().Nodes(), callTimeout, peerv1.BackupJobsClient.OfferBackupJob, stored)
+	if replaced.GetSchedule() != nil && replaced.GetMarker() != next.Marker {
+		s.unmark(ctx, replaced)
+	}
+	return replaced, nil
+}
+
+// mark returns the name of a marker in the location. It keeps the current one if it is there, so that
+// repeating a command interrupts no backup.
+func (s adminService) mark(ctx context.Context, location string, current *peerv1.BackupJob) (string, error) {
+	ctx, cancel := context.WithTimeoutCause(ctx, checkTimeout, errNoResponse)
+	defer cancel()
+	to, err := s.j.o.open(location)
+	if err != nil {
+		return "", err
+	}
+	if current.GetSchedule() != nil {
+		if _, err := to.Get(ctx, current.GetMarker()); !errors.Is(err, fs.ErrNotExist) && location == current.GetSchedule().GetLocation() {
+			return current.GetMarker(), err
+		}
+	}
+	var id [16]byte
+	if _, err := io.ReadFull(s.j.o.Random, id[:]); err != nil {
+		return "", err
+	}
+	name := fmt.Sprintf("schedule-%x", id)
+	return name, to.Put(ctx, name, fmt.Appendf(nil, "Ringfort cluster %s backs up to this location only while this file exists.\n", s.j.o.Map().ClusterID()))
+}
+
+// unmark deletes a marker that is no longer needed. Leaving it does no harm.
+func (s adminService) unmark(ctx context.Context, entry *peerv1.BackupJob) {
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	if to, err := s.j.o.open(entry.GetSchedule().GetLocation()); err == nil {
+		_ = to.Delete(ctx, entry.GetMarker())
+	}
+}
+
+// checkNodes fails if a node could not run the schedule, and returns the nodes that did not answer.
+func (s adminService) checkNodes(ctx context.Context, entry *peerv1.BackupJob) (unchecked []string, _ error) {
+	nodes := s.j.o.Map().Nodes()
+	var refusing []string
+	var reason string
+	for i, answer := range callAll(ctx, s.j, nodes, checkTimeout+callTimeout, peerv1.BackupJobsClient.CheckBackupJob, entry) {
+		switch {
+		case answer == nil:
+			unchecked = append(unchecked, nodes[i].Name)
+		case answer.GetProblem() != "":
+			refusing, reason = append(refusing, nodes[i].Name), answer.GetProblem()
+		case answer.GetToKey() != s.j.o.ToKey:
+			refusing, reason = append(refusing, nodes[i].Name), EnvToKey+" differs between the nodes: restart them with the same value"
+		}
+	}
+	if len(refusing) > 0 {
+		return nil, refusal(entry, refusing, reason)
+	}
+	return unchecked, ctx.Err()
+}
+
+func refusal(entry *peerv1.BackupJob, nodes []string, reason string) error {
+	return kverr.New(kverr.Conflict, "the schedule was not changed, because %s cannot back up to %s: %s",
+		strings.Join(nodes, ", "), entry.GetSchedule().GetLocation(), reason)
+}

@@ -1,0 +1,63 @@
+package backupjob
+
+import (
+	"context"
+	"strings"
+	"time"
+
+	"github.com/ringfort/ringfort/client"
+	"github.com/ringfort/ringfort/cluster/backup"
+)
+
+const (
+	// segmentEvery is how often changes are saved, unless backups are more frequent.
+	segmentEvery = time.Minute
+	followRetry  = 5 * time.Second
+)
+
+// recordChanges runs the continuous part of a schedule until ctx ends.
+func (r *runner) recordChanges(ctx context.Context) {
+	for ctx.Err() == nil {
+		r.conclude(ctx, taskChanges, r.follow(ctx))
+		pause(ctx, followRetry, nil)
+	}
+}
+
+func (r *runner) follow(ctx context.Context) error {
+	to, err := r.open(ctx)
+	if err != nil {
+		return err
+	}
+	m := r.o.Map()
+	var addresses []string
+	for _, node := range m.Nodes() {
+		addresses = append(addresses, node.Address)
+	}
+	c, err := client.Open(ctx, strings.Join(addresses, ","), client.WithClusterID(m.ClusterID()), client.WithDialer(r.o.Dial), client.WithClock(r.o.Clock))
+	if err != nil {
+		return err
+	}
+	defer c.Close() // it has written nothing
+	// Follow would wait for unreachable shards much longer than a stopping node can.
+	defer context.AfterFunc(r.aborted, func() { _ = c.Close() })()
+	return backup.Follow(ctx, r.cluster(), c, to, backup.FollowOptions{
+		Options: r.options(), ClusterID: m.ClusterID(), Now: r.now, Schedule: r,
+		Every: min(segmentEvery, micros(r.entry.GetSchedule().GetEveryUs())),
+	})
+}
+
+// Latest implements backup.Schedule.
+func (r *runner) Latest() time.Time {
+	if p, _ := r.report(); p.GetLast() != nil {
+		return time.UnixMicro(p.GetLast().GetUnixUs())
+	}
+	return r.now()
+}
+
+// Recorded implements backup.Schedule.
+func (r *runner) Recorded(until time.Time) {
+	r.mu.Lock() // not update: a busy cluster fills many segments between two renewals
+	defer r.mu.Unlock()
+	r.progress.ChangesUntilUs = max(0, until.UnixMicro())
+	delete(r.progress.Failures, taskChanges)
+}

@@ -1,0 +1,99 @@
+package backupjob
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"time"
+
+	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
+	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/internal/wake"
+)
+
+const (
+	checkEvery   = time.Minute
+	recheckEvery = 10 * time.Second // after a failure
+	checkTimeout = 10 * time.Second
+)
+
+var errNoResponse = fmt.Errorf("the location did not respond within %s", checkTimeout)
+
+// verdict says whether this node could run the schedule of an entry.
+type verdict struct {
+	entry   *peerv1.BackupJob
+	problem error
+}
+
+// verdictOn returns nil until the entry's location has been checked.
+func (j *Job) verdictOn(entry *peerv1.BackupJob) *verdict {
+	if v := j.checked.Load(); v != nil && sameSchedule(v.entry, entry) {
+		return v
+	}
+	return nil
+}
+
+func (j *Job) canRun(entry *peerv1.BackupJob) bool {
+	v := j.verdictOn(entry)
+	return v != nil && v.problem == nil
+}
+
+// checkLocations keeps the verdict current on every node, so that a missing mount shows before the
+// node has to take over.
+func (j *Job) checkLocations(ctx context.Context) {
+	for ctx.Err() == nil {
+		wait := checkEvery
+		if entry := j.Held(); entry.GetSchedule() != nil {
+			could := j.canRun(entry)
+			err := j.checkLocation(ctx, entry, !could || entry.GetProgress().GetFailures()[taskBackup] != "")
+			if j.checked.Store(&verdict{entry, err}); could != (err == nil) {
+				wake.Up(j.poll)
+			}
+			if err != nil {
+				wait = recheckEvery
+			}
+		}
+		pause(ctx, wait, j.check)
+	}
+}
+
+// checkLocation returns why this node could not run a schedule. With write, it also tries listing
+// and writing.
+func (j *Job) checkLocation(ctx context.Context, entry *peerv1.BackupJob, write bool) error {
+	ctx, cancel := context.WithTimeoutCause(ctx, checkTimeout, errNoResponse)
+	defer cancel()
+	to, err := j.openMarked(ctx, entry)
+	if err != nil || !write {
+		return err
+	}
+	if _, err := backup.IDs(ctx, to); err != nil {
+		return err
+	}
+	name := entry.GetMarker() + "." + string(j.o.Self)
+	if err := to.Put(ctx, name, []byte("This file tests write access, and can be deleted.\n")); err != nil {
+		return err
+	}
+	_ = to.Delete(ctx, name) // backups need no permission to delete
+	return nil
+}
+
+// openMarked opens the location of a schedule, provided that it is the one that the other nodes see
+// (BS5) and that this node would encrypt as they do.
+func (j *Job) openMarked(ctx context.Context, entry *peerv1.BackupJob) (backup.Storage, error) {
+	if err := backup.CheckPublicKey(j.o.ToKey); err != nil {
+		return nil, fmt.Errorf("%s: %w", EnvToKey, err)
+	}
+	if entry.GetEncrypted() && j.o.ToKey == "" {
+		return nil, fmt.Errorf("the schedule is encrypted, but %s is not set", EnvToKey)
+	}
+	to, err := j.o.open(entry.GetSchedule().GetLocation())
+	if err != nil {
+		return nil, err
+	}
+	if _, err = to.Get(ctx, entry.GetMarker()); errors.Is(err, fs.ErrNotExist) {
+		err = fmt.Errorf("the location is not shared by all nodes, or was emptied: its marker %s is missing; "+
+			"mount the same file system on every node, or use one S3 bucket", entry.GetMarker())
+	}
+	return to, err
+}

@@ -1,0 +1,23 @@
+// Package backupjob runs a cluster's backup schedule.
+//
+// The schedule, its progress and the name of the node that runs it are one entry in the system shard.
+// Every node polls that entry and keeps a copy, from which it reports the age of the last backup and
+// from which a lost system shard is rebuilt.
+//
+// The runner holds a lease, which it renews by rewriting the entry. Another node takes over when the
+// entry has not changed for a while by its own clock. The lease does not depend on who leads any
+// shard, so a long backup outlasts elections. ADR 0040 has the reasons.
+//
+// Invariants:
+//
+//   - BS1: a node starts no operation on the location for a backup or a pruning after its lease has
+//     expired, and no other node takes over before that.
+//   - BS2: an operation that was started earlier may take effect at any later time, without damaging
+//     a backup that the pruning had to keep.
+//   - BS3: a backup is removed only if a later one is restorable.
+//   - BS4: only the scheduled backups of this cluster are removed.
+//   - BS5: a node backs up only to a location in which it finds the schedule's marker.
+//   - BS6: rebuilding the system shard keeps the schedule.
+//
+// Job.Run owns all goroutines, except for a bounded number that a hung file system may block.
+package backupjob

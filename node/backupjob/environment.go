@@ -1,0 +1,108 @@
+package backupjob
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"strings"
+	"sync"
+
+	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/node/identity"
+)
+
+// EnvToKey names the variable with the age public keys to encrypt for, separated by commas.
+const EnvToKey = "RINGFORT_BACKUP_TO_KEY"
+
+const (
+	// A listing may have one object for each memoryPerObject of the node's memory. A backup and an
+	// audit of the changes each keep some hundred bytes per object.
+	memoryPerObject = 8 << 10
+	minListed       = 100_000
+	// maxFileOperations bounds the threads that a hung file system can block.
+	maxFileOperations = 16
+)
+
+// Environment is what a node's operator provides for backups. None of it is stored.
+type Environment struct {
+	// Open returns a location without accessing it. If it is nil, the node cannot run backups.
+	Open func(location string) (backup.Storage, error)
+	// ToKey is the value of EnvToKey.
+	ToKey string
+}
+
+func (e Environment) open(location string) (backup.Storage, error) {
+	if e.Open == nil {
+		return nil, errors.New("this node has no access to backup locations")
+	}
+	return e.Open(location)
+}
+
+// ProcessEnvironment returns the environment of a real node, which may use memory bytes.
+func ProcessEnvironment(getenv func(string) string, memory uint64) Environment {
+	l := &locations{getenv: getenv, maxListed: max(minListed, int(memory/memoryPerObject))}
+	return Environment{Open: l.open, ToKey: strings.TrimSpace(getenv(EnvToKey))}
+}
+
+// locations remembers the last location, and with it connections, credentials and blocked threads.
+type locations struct {
+	getenv    func(string) string
+	maxListed int
+
+	mu   sync.Mutex
+	name string
+	last backup.Storage
+}
+
+func (l *locations) open(name string) (backup.Storage, error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	switch {
+	case l.last != nil && name == l.name:
+	case strings.HasPrefix(name, backup.S3Scheme):
+		bucket, err := backup.OpenS3(name, l.getenv, nil)
+		if err != nil {
+			return nil, fmt.Errorf("in the environment of kvnode: %w", err)
+		}
+		l.last = limited{bucket, l.maxListed}
+	case filepath.IsAbs(name):
+		dir := directory{name, make(chan struct{}, maxFileOperations)}
+		l.last = guarded{limited{backup.Dir(name), l.maxListed}, dir.guard}
+	default:
+		return nil, errors.New("the path is not absolute on this node's operating system")
+	}
+	l.name = name
+	return l.last, nil
+}
+
+// directory protects a node from a location in its file system.
+type directory struct {
+	path    string
+	running chan struct{} // a semaphore
+}
+
+// guard abandons an operation when ctx ends. A system call on a dead network file system cannot be
+// interrupted, and must not keep the node from stopping.
+func (d directory) guard(ctx context.Context, operation func(context.Context) error) error {
+	select {
+	case d.running <- struct{}{}:
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+	done := make(chan error, 1)
+	go func() {
+		defer func() { <-d.running }()
+		if dataDir, inside := identity.Enclosing(d.path); inside {
+			done <- fmt.Errorf("%s is the data directory of a node: choose a location outside it", dataDir)
+		} else if ctx.Err() == nil {
+			done <- operation(ctx)
+		}
+	}()
+	select {
+	case err := <-done:
+		return err
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+}

@@ -1,0 +1,68 @@
+package backupjob
+
+import (
+	"context"
+	"errors"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/ringfort/ringfort/cluster/backup"
+)
+
+func TestADataDirectoryIsRefused(t *testing.T) {
+	root := t.TempDir()
+	data := filepath.Join(root, "data")
+	if err := errors.Join(os.MkdirAll(filepath.Join(data, "store"), 0o700), os.WriteFile(filepath.Join(data, "identity"), nil, 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	refused := map[string]bool{"data": true, "data/new/backups": true, "data-backups": false}
+	if os.Symlink(filepath.Join(data, "store"), filepath.Join(root, "link")) == nil { // Windows may not allow it
+		refused["link/backups"] = true
+	}
+	for name, want := range refused {
+		to, err := new(locations).open(filepath.Join(root, name))
+		if err == nil {
+			err = to.Put(t.Context(), "object", nil)
+		}
+		if (err != nil) != want || want && !strings.Contains(err.Error(), "data directory") {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
+}
+
+func TestListingsAreBounded(t *testing.T) {
+	to, err := (&locations{maxListed: 2}).open(t.TempDir())
+	if err != nil {
+		t.Fatal(err)
+	}
+	for i, want := range []error{nil, nil, backup.ErrTooManyObjects} {
+		if err := to.Put(t.Context(), "packs/"+strings.Repeat("a", i+1), nil); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := to.List(t.Context(), "packs/"); !errors.Is(err, want) {
+			t.Errorf("%d objects: got %v, want %v", i+1, err, want)
+		}
+	}
+}
+
+func TestAHungDirectoryBlocksFewThreadsAndNoCaller(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d := directory{t.TempDir(), make(chan struct{}, 2)}
+		var blocked atomic.Int32
+		for range 5 {
+			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+			err := d.guard(ctx, func(context.Context) error { blocked.Add(1); <-t.Context().Done(); return nil })
+			if cancel(); !errors.Is(err, context.DeadlineExceeded) {
+				t.Error(err)
+			}
+		}
+		if blocked.Load() != 2 {
+			t.Errorf("%d operations are blocked", blocked.Load())
+		}
+	})
+}

@@ -1,0 +1,111 @@
+package backupjob
+
+import (
+	"context"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+	"google.golang.org/grpc"
+
+	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
+	"github.com/ringfort/ringfort/api/wire"
+	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/shardmap"
+)
+
+const (
+	callTimeout = 2 * time.Second
+	callsAtOnce = 32
+)
+
+// method is one of the peer service.
+type method[Response any] func(peerv1.BackupJobsClient, context.Context, *peerv1.BackupJobRequest, ...grpc.CallOption) (*Response, error)
+
+func call[Response any](ctx context.Context, j *Job, node shardmap.NodeID, timeout time.Duration, m method[Response], entry *peerv1.BackupJob) (*Response, error) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	conn, release, err := j.o.Pool.Fresh(ctx, node)
+	if err != nil {
+		return nil, err
+	}
+	defer release()
+	resp, err := m(peerv1.NewBackupJobsClient(conn), ctx, &peerv1.BackupJobRequest{ClusterId: j.o.Map().ClusterID(), Job: entry})
+	return resp, wire.ErrorFromStatus(err, wire.MaybeSent)
+}
+
+// callAll returns the responses of nodes in order, with nil for each that did not answer.
+func callAll[Response any](ctx context.Context, j *Job, nodes []shardmap.Node, timeout time.Duration, m method[Response], entry *peerv1.BackupJob) []*Response {
+	responses := make([]*Response, len(nodes))
+	var all errgroup.Group
+	all.SetLimit(callsAtOnce)
+	for i, node := range nodes {
+		all.Go(func() (err error) {
+			responses[i], err = call(ctx, j, node.ID, timeout, m, entry)
+			return err
+		})
+	}
+	if err := all.Wait(); err != nil {
+		j.o.Logger.Info("a node did not answer a request about the backup schedule", "error", err)
+	}
+	return responses
+}
+
+// PeerService returns the service for other nodes.
+func (j *Job) PeerService() peerv1.BackupJobsServer { return peerService{j: j} }
+
+type peerService struct {
+	peerv1.UnimplementedBackupJobsServer
+	j *Job
+}
+
+func (s peerService) admit(req *peerv1.BackupJobRequest) error {
+	if m := s.j.o.Map(); m == nil || m.ClusterID() != req.GetClusterId() {
+		return kverr.New(kverr.WrongCluster, "node %s does not serve cluster %s", s.j.o.Self.Short(), req.GetClusterId())
+	}
+	return nil
+}
+
+// ReadBackupJob implements peerv1.BackupJobsServer.
+func (s peerService) ReadBackupJob(ctx context.Context, req *peerv1.BackupJobRequest) (*peerv1.BackupJob, error) {
+	if err := s.admit(req); err != nil {
+		return nil, err
+	}
+	return s.j.read(ctx)
+}
+
+// SwapBackupJob implements peerv1.BackupJobsServer.
+func (s peerService) SwapBackupJob(ctx context.Context, req *peerv1.BackupJobRequest) (*peerv1.BackupJob, error) {
+	if err := s.admit(req); err != nil {
+		return nil, err
+	}
+	runner := shardmap.NodeID(req.GetJob().GetRunner())
+	if _, member := s.j.o.Map().Node(runner); runner != "" && !member {
+		return nil, kverr.New(kverr.Conflict, "node %s cannot run backups, because it is not a member of the cluster", runner.Short())
+	}
+	return s.j.change(ctx, func(was *peerv1.BackupJob) (*peerv1.BackupJob, error) {
+		if was.GetVersion() != req.GetJob().GetVersion() {
+			return nil, kverr.New(kverr.CondFailed, "the backup schedule was changed concurrently")
+		}
+		return req.GetJob(), nil
+	})
+}
+
+// OfferBackupJob implements peerv1.BackupJobsServer.
+func (s peerService) OfferBackupJob(_ context.Context, req *peerv1.BackupJobRequest) (*peerv1.OfferBackupJobResponse, error) {
+	if err := s.admit(req); err != nil {
+		return nil, err
+	}
+	s.j.offer(req.GetJob())
+	return &peerv1.OfferBackupJobResponse{}, nil
+}
+
+// CheckBackupJob implements peerv1.BackupJobsServer.
+func (s peerService) CheckBackupJob(ctx context.Context, req *peerv1.BackupJobRequest) (*peerv1.CheckBackupJobResponse, error) {
+	if err := s.admit(req); err != nil {
+		return nil, err
+	}
+	if err := s.j.checkLocation(ctx, req.GetJob(), true); err != nil {
+		return &peerv1.CheckBackupJobResponse{Problem: summary(err)}, nil
+	}
+	return &peerv1.CheckBackupJobResponse{ToKey: s.j.o.ToKey}, nil
+}

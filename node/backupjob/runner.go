@@ -1,0 +1,144 @@
+package backupjob
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
+	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
+	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/internal/wake"
+)
+
+// The tasks of a schedule, as BackupProgress.Failures names them.
+const (
+	taskBackup  = "backup"
+	taskChanges = "changes"
+	taskPrune   = "prune"
+)
+
+// flushTime is how long a runner that stops may take to save the last changes.
+const flushTime = 2 * time.Second
+
+var errLeaseExpired = errors.New("this node's lease on the backup schedule has expired")
+
+// runner works for one schedule while the node holds the lease.
+type runner struct {
+	*Job
+	entry    *peerv1.BackupJob // as of the start
+	expires  atomic.Int64      // of the lease, by Clock.Boot, which also counts a suspension
+	creating chan struct{}     // full during a backup
+	aborted  context.Context   // ends flushTime after the tasks were asked to stop
+	stop     func()            // returns when they have
+
+	// unavailable counts the backups in a row that have failed with an error of that kind.
+	unavailable atomic.Int32
+
+	mu       sync.Mutex
+	progress *adminv1.BackupProgress
+	cut      []byte
+}
+
+func startRunner(ctx context.Context, j *Job, entry *peerv1.BackupJob, expires time.Duration) *runner {
+	r := &runner{Job: j, entry: entry, creating: make(chan struct{}, 1), progress: proto.CloneOf(entry.GetProgress()), cut: entry.GetCut()}
+	r.expires.Store(int64(expires))
+	if entry.GetSchedule().GetKeepUs() == 0 {
+		delete(r.progress.Failures, taskPrune)
+	}
+	var tasks sync.WaitGroup
+	ctx, cancel := context.WithCancel(ctx)
+	aborted, abort := context.WithCancel(context.WithoutCancel(ctx))
+	r.aborted, r.stop = aborted, func() {
+		defer abort()
+		defer time.AfterFunc(flushTime, abort).Stop()
+		cancel()
+		tasks.Wait()
+	}
+	if entry.GetSchedule().GetContinuous() {
+		tasks.Go(func() { r.recordChanges(ctx) })
+	} else {
+		r.progress.ChangesUntilUs = 0
+		delete(r.progress.Failures, taskChanges)
+	}
+	tasks.Go(func() { r.backUp(ctx) })
+	return r
+}
+
+func (r *runner) checkLease() error {
+	if r.o.Clock.Boot() >= time.Duration(r.expires.Load()) {
+		return errLeaseExpired
+	}
+	return r.aborted.Err()
+}
+
+// open returns the location, which is usable only as long as the lease lasts (BS1).
+func (r *runner) open(ctx context.Context) (backup.Storage, error) {
+	ctx, cancel := context.WithTimeoutCause(ctx, checkTimeout, errNoResponse)
+	defer cancel()
+	to, err := r.openMarked(ctx, r.entry)
+	return guarded{to, r.fence}, err
+}
+
+// operationTimeout turns a hung file system into a failure, after which another node can take over.
+const operationTimeout = 30 * time.Minute
+
+func (r *runner) fence(ctx context.Context, operation func(context.Context) error) error {
+	if err := errors.Join(ctx.Err(), r.checkLease()); err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, operationTimeout)
+	defer cancel()
+	defer context.AfterFunc(r.aborted, cancel)()
+	return operation(ctx)
+}
+
+func (r *runner) options() backup.Options {
+	return backup.Options{
+		Scheduled: true, Rate: r.entry.GetSchedule().GetRate(), ToKey: r.o.ToKey,
+		Note: func(format string, args ...any) {
+			r.o.Logger.Info("backup schedule", "note", fmt.Sprintf(format, args...))
+		},
+	}
+}
+
+// update changes the progress or the cut, and has them stored soon.
+func (r *runner) update(change func(*adminv1.BackupProgress)) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	change(r.progress)
+	wake.Up(r.poll)
+}
+
+func (r *runner) report() (progress *adminv1.BackupProgress, cut []byte) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return proto.CloneOf(r.progress), r.cut
+}
+
+// conclude records the result of an attempt. An interruption is not a failure.
+func (r *runner) conclude(ctx context.Context, task string, err error) {
+	switch {
+	case err == nil:
+		r.update(func(p *adminv1.BackupProgress) { delete(p.Failures, task) })
+	case ctx.Err() == nil:
+		if errors.Is(err, backup.ErrKeyNeeded) {
+			err = fmt.Errorf("%w; set %s on all nodes, or choose another location", err, EnvToKey)
+		}
+		r.o.Logger.Warn("a task of the backup schedule has failed and will be retried", "task", task, "error", summary(err))
+		r.update(func(p *adminv1.BackupProgress) {
+			proto.Merge(p, &adminv1.BackupProgress{Failures: map[string]string{task: summary(err)}})
+		})
+	}
+}
+
+// failing reports whether a task has failed and no backup is in progress.
+func (r *runner) failing() bool {
+	p, _ := r.report()
+	return len(p.GetFailures()) > 0 && p.GetRunningSinceUs() == 0
+}

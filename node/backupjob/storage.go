@@ -1,0 +1,64 @@
+package backupjob
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/ringfort/ringfort/cluster/backup"
+)
+
+// guarded passes each operation on a location through a guard. If the guard returns an error, the
+// operation may still be running.
+type guarded struct {
+	inner backup.Storage
+	guard func(ctx context.Context, operation func(context.Context) error) error
+}
+
+func (g guarded) Put(ctx context.Context, name string, data []byte) error {
+	return g.guard(ctx, func(ctx context.Context) error { return g.inner.Put(ctx, name, data) })
+}
+
+func (g guarded) Delete(ctx context.Context, name string) error {
+	return g.guard(ctx, func(ctx context.Context) error { return g.inner.Delete(ctx, name) })
+}
+
+func (g guarded) Get(ctx context.Context, name string) ([]byte, error) {
+	return fetch(ctx, g, g.inner.Get, name)
+}
+
+func (g guarded) List(ctx context.Context, prefix string) ([]backup.Object, error) {
+	return fetch(ctx, g, g.inner.List, prefix)
+}
+
+func fetch[T any](ctx context.Context, g guarded, read func(context.Context, string) ([]T, error), name string) ([]T, error) {
+	var result []T
+	err := g.guard(ctx, func(ctx context.Context) (err error) {
+		result, err = read(ctx, name)
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	return result, nil
+}
+
+type lister interface {
+	backup.Storage
+	ListAtMost(ctx context.Context, prefix string, limit int) ([]backup.Object, error)
+}
+
+// limited fails a listing that would take too much of the node's memory.
+type limited struct {
+	lister
+	limit int
+}
+
+func (l limited) List(ctx context.Context, prefix string) ([]backup.Object, error) {
+	objects, err := l.ListAtMost(ctx, prefix, l.limit)
+	if errors.Is(err, backup.ErrTooManyObjects) {
+		err = fmt.Errorf("%s has %w for this node's memory, which allows %d: choose a new location or run kvctl backup prune, "+
+			"and raise --every or lower --keep", prefix, err, l.limit)
+	}
+	return objects, err
+}

@@ -1,0 +1,38 @@
+package metrics
+
+import (
+	"math"
+
+	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
+)
+
+func addBackups(b *catalog, from Sources) {
+	s := section(b, "Backups",
+		"Every node reports these while the cluster has a backup schedule. A disconnected node reports what it last knew.",
+		func() []row[*adminv1.BackupStatus] {
+			if f, started := from.Node(); started && f.Backups.GetSchedule() != nil {
+				return []row[*adminv1.BackupStatus]{{value: f.Backups}}
+			}
+			return nil
+		})
+	s.gauge("ringfort_backup_age_seconds", "Age of the schedule's last restorable backup, or without one the time since its location was set.",
+		"kvctl backup schedule show says why it rises.",
+		func(s *adminv1.BackupStatus) float64 { return float64(s.GetAgeUs()) / 1e6 })
+	s.gauge("ringfort_backup_max_age_seconds", "Age above which the last backup is overdue.",
+		"It is twice the sum of the interval and the last backup's duration, plus a minute.",
+		func(s *adminv1.BackupStatus) float64 { return float64(s.GetMaxAgeUs()) / 1e6 })
+	s.gauge("ringfort_backup_changes_timestamp_seconds", "Unix time up to which changes are recorded; absent unless the schedule is continuous.",
+		"It should advance every minute.",
+		func(s *adminv1.BackupStatus) float64 {
+			if !s.GetSchedule().GetContinuous() {
+				return math.NaN()
+			}
+			return float64(s.GetProgress().GetChangesUntilUs()) / 1e6
+		})
+	s.gauge("ringfort_backup_failing_tasks", "Tasks of the schedule whose last attempt failed: backing up, recording changes and pruning.",
+		"kvctl backup schedule show prints the errors.",
+		func(s *adminv1.BackupStatus) float64 { return float64(len(s.GetProgress().GetFailures())) })
+	s.gauge("ringfort_backup_location_unusable", "1 if this node cannot use the backup location.",
+		"The node cannot take over the schedule. Check its mounts and its environment.",
+		func(s *adminv1.BackupStatus) float64 { return truth(len(s.GetUnusable()) > 0) })
+}

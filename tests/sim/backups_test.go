@@ -1,0 +1,196 @@
+package sim
+
+import (
+	"context"
+	"flag"
+	"fmt"
+	"math/rand/v2"
+	"strconv"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
+	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/internal/clock"
+	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/node/backupjob"
+	"github.com/ringfort/ringfort/node/nodetest"
+	"github.com/ringfort/ringfort/shardmap"
+)
+
+var backupSeeds = flag.Int("sim.backups", 3, "scenarios of scheduled backups to simulate, starting at -sim.seed")
+
+// A continuous schedule runs under writes while its runner and the leader of the system shard are
+// killed, stopped and partitioned. No two nodes may upload at once, backups must resume during each
+// fault, and each must restore all writes that were acknowledged before it.
+func TestBS1_ScheduledBackupsUnderFaults(t *testing.T) {
+	for i := range uint64(*backupSeeds) {
+		seed := *firstSeed + i
+		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
+			inBubble(t, func(t *testing.T) {
+				b := &scheduledBackups{scenario: &scenario{t: t, plan: Plan{Seed: seed}}, rng: rand.New(rand.NewPCG(seed, 0))}
+				b.cluster = nodetest.Start(t, nodetest.Options{Seed: seed, Latency: time.Millisecond, Backups: b.environment})
+				b.run()
+			})
+		})
+	}
+}
+
+// scheduledBackups is one scenario. The nth write puts the key n.
+type scheduledBackups struct {
+	*scenario
+	rng          *rand.Rand
+	bucket       nodetest.Bucket
+	down         atomic.Bool
+	uploads      [3]atomic.Int32 // in progress, by node
+	acknowledged []time.Time
+}
+
+func (b *scheduledBackups) must(err error) {
+	if b.t.Helper(); err != nil {
+		b.t.Fatal(err)
+	}
+}
+
+// environment gives a node a slow store, which partitions do not affect.
+func (b *scheduledBackups) environment(node int) backupjob.Environment {
+	store := nodetest.Intercepted{Storage: &b.bucket, Before: func(ctx context.Context, name string, put bool) error {
+		if b.down.Load() {
+			return kverr.New(kverr.Unavailable, "the store is down")
+		}
+		if !put || strings.HasPrefix(name, "schedule-") {
+			return nil
+		}
+		b.uploads[node].Add(1)
+		defer b.uploads[node].Add(-1)
+		for other := range b.uploads {
+			if other != node && b.uploads[other].Load() > 0 {
+				b.t.Errorf("n%d writes %s while n%d uploads", node+1, name, other+1)
+			}
+		}
+		return clock.Sleep(ctx, time.Second)
+	}}
+	return backupjob.Environment{Open: func(string) (backup.Storage, error) { return store, nil }}
+}
+
+func (b *scheduledBackups) run() {
+	b.must(b.cluster.ScheduleBackups(b.t.Context(), &adminv1.BackupSchedule{Location: "/backups", EveryUs: 5e6, Continuous: true}))
+	stopWriting := b.startWriter()
+	defer stopWriting()
+	for _, fault := range b.rng.Perm(6) {
+		victim := b.awaitProgress()
+		time.Sleep(time.Duration(b.rng.Int64N(int64(5 * time.Second))))
+		if leader := b.cluster.Leader(shardmap.SystemShard); leader != nil && b.rng.IntN(4) == 0 {
+			victim = leader
+		}
+		b.strike(fault, victim)
+	}
+	stopWriting()
+	b.awaitProgress()
+	b.must(b.cluster.ScheduleBackups(b.t.Context(), nil))
+	b.checkRestores()
+}
+
+func (b *scheduledBackups) startWriter() (stop func()) {
+	kv, err := b.open(0)
+	b.must(err)
+	ctx, cancel := context.WithCancel(b.t.Context())
+	var writer sync.WaitGroup
+	writer.Go(func() {
+		defer kv.Close()
+		for clock.Sleep(ctx, 300*time.Millisecond) == nil {
+			if _, err := kv.Put(ctx, strconv.Itoa(len(b.acknowledged)), nil); err == nil {
+				b.acknowledged = append(b.acknowledged, time.Now())
+			}
+		}
+	})
+	return func() { cancel(); writer.Wait() }
+}
+
+func (b *scheduledBackups) strike(fault int, victim *nodetest.Server) {
+	b.t.Logf("%s: fault %d strikes %s", time.Now().Format(time.TimeOnly), fault, victim.Name)
+	switch fault {
+	case 0:
+		victim.Crash(50, b.rng)
+		b.awaitProgress()
+	case 1:
+		victim.Crash(50, b.rng) // and returns before its lease expires
+	case 2:
+		b.must(victim.Stop())
+		b.awaitProgress()
+	case 3, 4: // from both other nodes, or from one
+		for i := range 5 - fault {
+			b.cluster.Network.CutBoth(victim.Index, (victim.Index+1+i)%3)
+			defer b.cluster.Network.HealBoth(victim.Index, (victim.Index+1+i)%3)
+		}
+		b.awaitProgress()
+	case 5:
+		b.down.Store(true)
+		time.Sleep(20 * time.Second)
+		b.down.Store(false)
+	}
+	if !victim.Up() {
+		b.must(victim.Start())
+	}
+}
+
+// awaitProgress waits until a node knows of a backup and changes from after the call. It returns the runner.
+func (b *scheduledBackups) awaitProgress() *nodetest.Server {
+	b.t.Helper()
+	for began := time.Now(); ; time.Sleep(2 * time.Second) {
+		status, runner := b.cluster.Backups()
+		if p := status.GetProgress(); runner != nil && min(p.GetLast().GetUnixUs(), p.GetChangesUntilUs()) > began.UnixMicro() {
+			return runner
+		}
+		if time.Since(began) > 10*time.Minute {
+			b.t.Fatalf("the schedule makes no progress: %v", status)
+		}
+	}
+}
+
+// checkRestores restores each backup, and a time shortly after it if its changes are listed.
+func (b *scheduledBackups) checkRestores() {
+	catalog, err := backup.OpenCatalog(b.t.Context(), &b.bucket)
+	b.must(err)
+	followed := 0
+	for _, e := range catalog.Entries() {
+		b.must(e.Problem)
+		b.must(e.ChangesProblem)
+		b.checkRestore(&backup.Past{Manifest: e.Manifest}, e.Manifest.Time)
+		if at := e.Manifest.Time.Add(2 * time.Second); e.Until.After(at) {
+			past, err := backup.FindPast(b.t.Context(), &b.bucket, e.Manifest, at)
+			b.must(err)
+			b.checkRestore(past, at)
+			followed++
+		}
+	}
+	b.t.Logf("restored %d backups and %d times, of %d writes", len(catalog.Entries()), followed, len(b.acknowledged))
+	if followed == 0 || len(b.acknowledged) == 0 {
+		b.t.Error("the scenario has checked no changes")
+	}
+}
+
+func (b *scheduledBackups) checkRestore(past *backup.Past, at time.Time) {
+	var got restoredKeys
+	_, err := past.Restore(b.t.Context(), &b.bucket, nil, &got, func(int) {})
+	b.must(err)
+	for n, when := range b.acknowledged {
+		_, found := got.keys.Load(strconv.Itoa(n))
+		if !found && when.Before(at) || found && n > 0 && b.acknowledged[n-1].After(at) {
+			b.t.Fatalf("%s at %v: write %d of %v was restored: %v", past.ID, at, n, when, found)
+		}
+	}
+}
+
+// restoredKeys implements backup.Target.
+type restoredKeys struct{ keys sync.Map }
+
+func (r *restoredKeys) Put(_ context.Context, key string, _ []byte, _ time.Duration) error {
+	r.keys.Store(key, true)
+	return nil
+}
+
+func (*restoredKeys) Delete(context.Context, string) error { return nil }
