@@ -4,6 +4,10 @@
 // are then killed and their directories deleted. A new cluster with the same CA is restored from the
 // bucket, and the applications must find every record with their old token and certificate.
 //
-// Run it with make drill, which needs weed on the PATH. FILE names the records to load, as NDJSON.
+// A second drill lets the cluster back itself up. The node that does so is killed five times, and the
+// store is stopped until the status warns and the alert rule fires on the scraped metrics.
+//
+// Run them with make drill, which needs weed and promtool on the PATH. FILE names the records to
+// load, as NDJSON.
 // SeaweedFS listens on loopback only and has its telemetry off.
 package drill

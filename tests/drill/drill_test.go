@@ -18,7 +18,7 @@ import (
 )
 
 var (
-	wanted = flag.Bool("drill.run", false, "run the drill, which needs weed on the PATH")
+	wanted = flag.Bool("drill.run", false, "run the drill, which needs weed and promtool on the PATH")
 	file   = flag.String("drill.file", "../../deploy/sample.ndjson", "the records to load")
 )
 
@@ -37,7 +37,24 @@ type drill struct {
 	*harness.Cluster // the current one
 	t                *testing.T
 	safe             string // survives the disaster: certificates, tokens and the private key
-	s3               []string
+	s3               *seaweedFS
+}
+
+func newDrill(t *testing.T) *drill {
+	if !*wanted {
+		t.Skip("it needs SeaweedFS and promtool: make drill")
+	}
+	d := &drill{t: t, safe: t.TempDir(), s3: startSeaweedFS(t)}
+	harness.Check(t, os.Mkdir(d.path(certsDir), 0o700))
+	return d
+}
+
+// newKey puts a private key in the safe, and returns its public key.
+func (d *drill) newKey() string {
+	key, err := age.GenerateX25519Identity()
+	harness.Check(d.t, err)
+	harness.Check(d.t, os.WriteFile(d.path("restore.key"), []byte(key.String()), 0o600))
+	return key.Recipient().String()
 }
 
 func (d *drill) path(names ...string) string { return filepath.Join(d.safe, filepath.Join(names...)) }
@@ -55,7 +72,7 @@ func (d *drill) form(shards int) {
 	dir := d.t.TempDir()
 	harness.Check(d.t, os.Symlink(d.path(certsDir), filepath.Join(dir, certsDir)))
 	d.Cluster = harness.New(d.t, dir, local.Config{Nodes: 3, Shards: shards, Secure: true, FirstPort: firstPort})
-	d.Env = d.s3 // This drops root's certificate, so that each command names its own credentials.
+	d.Env = d.s3.env // This drops root's certificate, so that each command names its own credentials.
 }
 
 // destroy kills the cluster and deletes its data.
@@ -95,9 +112,6 @@ func (d *drill) createUsers() []*application {
 // backUpUnderLoad takes an encrypted backup and records changes while the applications write. They
 // stop before the recording does, so that every acknowledged write must be in the bucket.
 func (d *drill) backUpUnderLoad(apps []*application) {
-	key, err := age.GenerateX25519Identity()
-	harness.Check(d.t, err)
-	harness.Check(d.t, os.WriteFile(d.path("restore.key"), []byte(key.String()), 0o600))
 	for _, a := range apps {
 		a.load = workload.Start(a.records(), d.Client(a.options...), 1, workload.Span{}, client.DefaultTimeout)
 		defer a.load.Stop()
@@ -110,7 +124,7 @@ func (d *drill) backUpUnderLoad(apps []*application) {
 	}
 	backups := d.certificate("backups")
 	awaitWrites()
-	d.run(backups, "backup", "create", "--to", location, "--to-key", key.Recipient().String())
+	d.run(backups, "backup", "create", "--to", location, "--to-key", d.newKey())
 	follow := d.Begin(append([]string{"backup", "follow", "--to", location, "--every", "1s"}, backups...)...)
 	harness.Eventually(d.t, "changes reach the bucket", time.Minute, func() bool {
 		return strings.Contains(d.run(nil, "backup", "list", "--from", location, "-o", "json"), `"until"`)
@@ -126,11 +140,7 @@ func (d *drill) backUpUnderLoad(apps []*application) {
 }
 
 func TestDisasterDrill(t *testing.T) {
-	if !*wanted {
-		t.Skip("it needs SeaweedFS: make drill")
-	}
-	d := &drill{t: t, safe: t.TempDir(), s3: startSeaweedFS(t)}
-	harness.Check(t, os.Mkdir(d.path(certsDir), 0o700))
+	d := newDrill(t)
 	root := d.certificate("root")
 
 	d.form(6)

@@ -22,9 +22,14 @@ const (
 	s3Port = 26751
 )
 
-// startSeaweedFS runs an S3 server with one bucket until the test ends, and returns the variables
-// that lead kvctl to it.
-func startSeaweedFS(t *testing.T) (env []string) {
+// seaweedFS is an S3 server with one bucket. It keeps its data when it is stopped and started.
+type seaweedFS struct {
+	env         []string // leads kvctl and kvnode to it
+	start, stop func()
+}
+
+// startSeaweedFS runs the server until the test ends.
+func startSeaweedFS(t *testing.T) *seaweedFS {
 	weed, err := exec.LookPath("weed")
 	if err != nil {
 		t.Fatalf("%v: install SeaweedFS, for example from conda-forge", err)
@@ -40,9 +45,19 @@ func startSeaweedFS(t *testing.T) (env []string) {
 	for i, service := range []string{"s3", "master", "volume", "filer"} {
 		args = append(args, fmt.Sprintf("-%s.port=%d", service, s3Port+2*i), fmt.Sprintf("-%s.port.grpc=%d", service, s3Port+2*i+1))
 	}
-	cmd := exec.CommandContext(t.Context(), weed, args...)
-	cmd.Dir = dir
-	server := harness.Start(cmd, []string{"HOME=" + dir, "TMPDIR=" + dir})
+	var server *harness.Command
+	s := &seaweedFS{
+		start: func() {
+			cmd := exec.CommandContext(t.Context(), weed, args...)
+			cmd.Dir = dir
+			server = harness.Start(cmd, []string{"HOME=" + dir, "TMPDIR=" + dir})
+		},
+		stop: func() {
+			harness.Check(t, server.Cmd.Process.Signal(os.Interrupt))
+			server.Wait()
+		},
+	}
+	s.start()
 	t.Cleanup(func() {
 		if log := server.Wait().Stderr; t.Failed() {
 			t.Logf("the end of the log of SeaweedFS:\n%s", log[max(0, len(log)-4000):])
@@ -62,5 +77,9 @@ func startSeaweedFS(t *testing.T) (env []string) {
 		_, err := c.PutObject(t.Context(), &s3.PutObjectInput{Bucket: aws.String(bucket), Key: aws.String("probe"), Body: strings.NewReader("probe")})
 		return err == nil
 	})
-	return []string{"AWS_ENDPOINT_URL_S3=" + endpoint, "AWS_ACCESS_KEY_ID=" + id, "AWS_SECRET_ACCESS_KEY=" + secret}
+	s.env = []string{
+		"AWS_ENDPOINT_URL_S3=" + endpoint, "AWS_ACCESS_KEY_ID=" + id, "AWS_SECRET_ACCESS_KEY=" + secret,
+		"AWS_SESSION_TOKEN=", "AWS_EC2_METADATA_DISABLED=true", "RINGFORT_S3_CREDENTIALS=env",
+	}
+	return s
 }
