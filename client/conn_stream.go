@@ -36,6 +36,8 @@ const (
 	// The pauses between attempts to connect, which go on in the background.
 	reconnectFirst = 20 * time.Millisecond
 	reconnectLast  = 500 * time.Millisecond
+	// maxReconnectHint bounds what a node at a connection limit can add to them.
+	maxReconnectHint = 10 * time.Second
 	// stableAfter is how long a stream must last to count as a success: a node
 	// that says hello and hangs up must not be dialled in a tight loop.
 	stableAfter = time.Second
@@ -92,7 +94,7 @@ func (n *conn) run() {
 		n.failed.Add(1)
 		n.client.topology.noteFailedEndpoint(n)
 		n.moveTo(phaseDown, err, eventUnsent, true)
-		timer := time.NewTimer(n.client.random.backoff(failures, reconnectFirst, reconnectLast))
+		timer := time.NewTimer(min(retryAfter(err), maxReconnectHint) + n.client.random.backoff(failures, reconnectFirst, reconnectLast))
 		failures++
 		select {
 		case <-timer.C:
@@ -255,7 +257,9 @@ func streamEndError(ctx context.Context, address string, err error) error {
 	default:
 		err = wire.ErrorFromStatus(err, wire.Unsent)
 	}
-	return kverr.New(kverr.KindOf(err), "node at %s: %v", address, err)
+	placed := kverr.New(kverr.KindOf(err), "node at %s: %v", address, err)
+	placed.RetryAfter = retryAfter(err)
+	return placed
 }
 
 // dial prepares a connection; it is made by the first stream.

@@ -318,6 +318,7 @@ func (k *Client) checkUnreachable(c *call) error {
 func (t *topology) allUnreachable(waited time.Duration) error {
 	all := *t.all.Load()
 	var says []string
+	var full error  // of a node that is at a connection limit
 	formed := false // some node may belong to a cluster
 	for _, n := range all {
 		if !n.inPhase(phaseDown) || n.failed.Load() < unreachableFailures {
@@ -325,6 +326,9 @@ func (t *topology) allUnreachable(waited time.Duration) error {
 		}
 		cause := n.lastCause()
 		formed = formed || !errors.Is(cause, kverr.NotInitialized)
+		if errors.Is(cause, kverr.Overloaded) {
+			full = cause
+		}
 		if len(says) < maxNodesNamed {
 			says = append(says, fmt.Sprint(cause))
 		}
@@ -333,6 +337,7 @@ func (t *topology) allUnreachable(waited time.Duration) error {
 		says = append(says, fmt.Sprintf("and %d more", more))
 	}
 	err := kverr.New(kverr.Unavailable, "no node could be reached for %v: %s", waited, strings.Join(says, "; "))
+	err.Err, err.RetryAfter = full, retryAfter(full)
 	if !formed {
 		err.Err = kverr.NotInitialized
 	}

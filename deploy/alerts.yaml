@@ -139,8 +139,17 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} refuses connections on its {{ $labels.port }} port."
-          description: Look for clients that leak connections, or raise the node's open file limit.
+          description: Find clients that leak connections with kvctl clients, or raise the node's open file limit.
           runbook_url: https://github.com/ringfort/ringfort/blob/main/docs/overload.md#connection-limits
+
+      - alert: RingfortUserAtLimit
+        expr: increase(ringfort_user_refused_total[5m]) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "User {{ $labels.user }} keeps reaching its {{ $labels.limit }} limit on {{ $labels.instance }}."
+          description: Run kvctl clients, then fix the application or raise its limit with kvctl user set.
+          runbook_url: https://github.com/ringfort/ringfort/blob/main/docs/limits.md#see-who-uses-what
 
       - alert: RingfortLeaseHolderDelaysWrites
         expr: increase(ringfort_lease_revocations_overdue_total[5m]) > 0

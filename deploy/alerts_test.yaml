@@ -262,6 +262,24 @@ tests:
         eval_time: 1h
         exp_samples: []
 
+  - name: RingfortUserAtLimit fires when refusals continue
+    interval: 1m
+    input_series:
+      - {series: 'ringfort_user_refused_total{job="ringfort",instance="n1",user="app",limit="rate"}', values: '0+1x60'}
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="RingfortUserAtLimit",alertstate="firing"})
+        eval_time: 1h
+        exp_samples: [{value: 1}]
+
+  - name: RingfortUserAtLimit is quiet when there is one burst
+    interval: 1m
+    input_series:
+      - {series: 'ringfort_user_refused_total{job="ringfort",instance="n1",user="app",limit="rate"}', values: '0x10 600x50'}
+    promql_expr_test:
+      - expr: count_over_time(ALERTS{alertname="RingfortUserAtLimit",alertstate="firing"}[1d])
+        eval_time: 1h
+        exp_samples: []
+
   - name: RingfortLeaseHolderDelaysWrites fires when a client keeps answering late
     interval: 1m
     input_series:

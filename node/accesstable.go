@@ -36,6 +36,7 @@ func (n *Node) offerAccess(v *peerv1.VersionedAccess) {
 		return
 	}
 	if newer {
+		n.limits.users.Configure(v.GetTable(), v.GetVersion())
 		notify(n.accessChanged)
 	}
 }
@@ -151,6 +152,11 @@ func (n *Node) checkAccess(ctx context.Context, table *adminv1.AccessTable) erro
 			continue
 		}
 		if err := controller.RequireLevel(n.maps.Map(), shardmap.LeaseLevel, "the lease permission"); err != nil {
+			return err
+		}
+	}
+	if slices.ContainsFunc(table.GetUsers(), func(u *adminv1.AccessUser) bool { return u.GetLimits() != nil }) {
+		if err := controller.RequireLevel(n.maps.Map(), shardmap.UserLimitsLevel, "limiting a user"); err != nil {
 			return err
 		}
 	}

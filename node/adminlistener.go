@@ -184,7 +184,8 @@ func onceStarted[T any](n *Node, part func() T) func() (T, bool) {
 func (n *Node) facts() metrics.NodeFacts {
 	m := n.maps.Map()
 	f := metrics.NodeFacts{
-		Serving: n.phase() == phaseServing, MapEpoch: m.Epoch(), Ports: n.ports.connections(),
+		Serving: n.phase() == phaseServing, MapEpoch: m.Epoch(),
+		Ports: append(n.ports.connections(), n.limits.connections(n.servers.mux)), Users: n.limits.users.Limited(),
 		UptimeSeconds: (n.deps.Clock.Mono() - n.startedAt).Seconds(),
 	}
 	if f.CertExpires = math.NaN(); n.security != nil {

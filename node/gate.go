@@ -62,7 +62,8 @@ func (n *Node) gateOptions(creds credentials.TransportCredentials) []grpc.Server
 // admit lets a call in, and returns its context with who makes it. req is nil for a stream.
 func (n *Node) admit(ctx context.Context, method string, req any) (context.Context, error) {
 	caller, right := callerOf(ctx), access.OfMethod(method)
-	err := n.audited(ctx, caller, method, right, req, nil, n.access.Call(caller, right))
+	err := n.limits.admit(ctx, caller, method, right, req, n.access.Call(caller, right))
+	err = n.audited(ctx, caller, method, right, req, nil, err)
 	if method == kvv1.KV_Stream_FullMethodName && errors.Is(err, kverr.Denied) {
 		// This is a client's login. It would take any other refusal for an outage, and wait for its timeout.
 		err = kverr.New(kverr.Unauthenticated, "%v", err)
@@ -72,8 +73,8 @@ func (n *Node) admit(ctx context.Context, method string, req any) (context.Conte
 
 // callerOf is whom the certificate of the connection names, or else the token of the call.
 func callerOf(ctx context.Context) *access.Caller {
-	if from, ok := peer.FromContext(ctx); ok {
-		switch holder, _ := from.AuthInfo.(holderInfo); holder.Kind {
+	if info, ok := authInfo(ctx).(interface{ holder() certs.Identity }); ok {
+		switch holder := info.holder(); holder.Kind {
 		case certs.Node:
 			return access.Node()
 		case certs.User:
@@ -168,6 +169,8 @@ func (n *Node) authorizeRange(ctx context.Context, verb kvserver.Verb, from, to 
 
 // holderInfo is whom the certificate of a connection names.
 type holderInfo certs.Identity
+
+func (h holderInfo) holder() certs.Identity { return certs.Identity(h) }
 
 // AuthType implements credentials.AuthInfo.
 func (holderInfo) AuthType() string { return "certificate" }

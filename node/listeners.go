@@ -71,7 +71,8 @@ func serverOptions(maxMessage int) []grpc.ServerOption {
 func (n *Node) openServers(l net.Listener) {
 	warnOfFewFiles(n.log, n.deps.OpenFiles)
 	limits, _ := n.connectionBudget()
-	clientGate, peerGate := n.gateOptions(n.kv.ClientCredentials(gateCredentials)), n.gateOptions(n.kv.PeerCredentials(gateCredentials))
+	limits.MaxClients += limits.MaxUnidentified / 4 // for those on their way to n.limits, which enforces the budget
+	clientGate, peerGate := n.gateOptions(n.kv.ClientCredentials(clientCredentials{gateCredentials, n.limits})), n.gateOptions(n.kv.PeerCredentials(gateCredentials))
 	s := &servers{
 		mux:     portmux.Start(l, limits, n.security.Secure(), n.log),
 		clients: grpc.NewServer(slices.Concat(serverOptions(n.kv.Limits().MaxFrameBytes), clientGate, n.kv.ServerOptions())...),
@@ -82,6 +83,7 @@ func (n *Node) openServers(l net.Listener) {
 	for _, server := range []*grpc.Server{s.clients, s.peers} {
 		n.kv.Register(server) // peers scan and watch for their HTTP and Redis clients
 		adminv1.RegisterSettingsServer(grpcmem.Registrar(server), settingsService(n))
+		adminv1.RegisterClientsServer(grpcmem.Registrar(server), clientsService{n: n})
 		kvv1.RegisterEphemeralServer(grpcmem.Registrar(server), n.keepAliveService())
 		adminv1.RegisterBackupsServer(grpcmem.Registrar(server), n.backups.AdminService())
 		adminv1.RegisterAdminServer(grpcmem.Registrar(server), adminService{n: n})

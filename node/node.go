@@ -88,6 +88,7 @@ type Node struct {
 	compared      atomic.Bool   // see compareMaps
 	removed       atomic.Bool   // others have taken this node out of the cluster
 	access        *access.Gate
+	limits        *clientLimits
 	accessChanged chan struct{}                           // capacity 1: there is a newer table of who may do what
 	registering   chan struct{}                           // capacity 1: held while this node changes who is registered, or the level
 	lacking       atomic.Pointer[[]raftstore.Quarantined] // see noteLacking
@@ -115,6 +116,7 @@ func New(cfg config.Config, deps Deps) (*Node, error) {
 		accessChanged: make(chan struct{}, 1),
 	}
 	n.access = n.newGate()
+	n.limits = newClientLimits(n)
 	n.verifications.n = n
 	var err error
 	n.security, err = newGuard(&cfg, &deps, n.access.Tokens)

@@ -9,6 +9,7 @@ import (
 	"github.com/ringfort/ringfort/node/access"
 	"github.com/ringfort/ringfort/node/executor"
 	"github.com/ringfort/ringfort/node/kvserver"
+	"github.com/ringfort/ringfort/node/userlimit"
 )
 
 // portGuard gives the HTTP and Redis ports the gate and the audit log of gRPC. Unlike admitHTTP, it
@@ -23,6 +24,9 @@ func (g portGuard) Authenticate(ctx context.Context, c executor.Credentials) (co
 	ctx = access.With(peer.NewContext(ctx, &peer.Peer{Addr: httpAddress(c.Remote)}), caller)
 	if err == nil {
 		err = g.n.access.Call(caller, access.Keys)
+	}
+	if conn := userlimit.ConnOf(ctx); conn != nil {
+		err = g.n.limits.login(ctx, conn, caller, err)
 	}
 	return ctx, g.n.audited(ctx, caller, c.Port, access.Keys, nil, nil, err)
 }

@@ -21,6 +21,7 @@ import (
 	"github.com/ringfort/ringfort/node/resp"
 	"github.com/ringfort/ringfort/node/resp/topology"
 	"github.com/ringfort/ringfort/node/shardclock"
+	"github.com/ringfort/ringfort/node/userlimit"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -112,10 +113,19 @@ func (p *ports) prepare() (err error) {
 	return err
 }
 
+// tracked is listener with the connections counted for their users.
+func (p *ports) tracked(name string) net.Listener {
+	l := p.listener(name)
+	if l == nil {
+		return nil
+	}
+	return p.n.limits.users.Listen(l, limitedPort(name, userlimit.MaxConnDelay, p.listeners[name].Crowded))
+}
+
 func (p *ports) serve() {
 	n := p.n
 	shardClock := shardclock.New(n.deps.Clock, portPeers{n}.shardTime)
-	if l := p.listener(httpPort); l != nil {
+	if l := p.tracked(httpPort); l != nil {
 		advertised, _, _ := net.SplitHostPort(n.self.Address) // it was validated
 		bound, _, _ := net.SplitHostPort(n.cfg.HTTPListen)
 		p.console = console.New(console.Options{Admin: adminv1.NewAdminClient(consoleAdmin{n}), Gate: n.access, Executor: p.executor, ShardTime: shardClock.Now, Node: n.self.Name})
@@ -125,7 +135,7 @@ func (p *ports) serve() {
 			Owners: p.owners(),
 		})
 	}
-	if plain, cluster := p.listener(redisPort), p.listener(redisClusterPort); plain != nil || cluster != nil {
+	if plain, cluster := p.tracked(redisPort), p.tracked(redisClusterPort); plain != nil || cluster != nil {
 		peers := portPeers{n}
 		p.redis = resp.Start(resp.Options{
 			Plain: plain, Cluster: cluster, TLS: n.security.AdminTLS(), RequireAuth: n.identifies(), ParallelPipelines: n.cfg.RedisParallelPipelines,

@@ -22,6 +22,7 @@ import (
 	"github.com/ringfort/ringfort/node/slowlog"
 	"github.com/ringfort/ringfort/node/stepstream"
 	"github.com/ringfort/ringfort/node/traffic"
+	"github.com/ringfort/ringfort/node/userlimit"
 	"github.com/ringfort/ringfort/raftstore"
 	"github.com/ringfort/ringfort/raftstore/transport"
 	"github.com/ringfort/ringfort/shardmap"
@@ -282,6 +283,7 @@ func (n *Node) kvOptions() kvserver.Options {
 		Random: n.deps.Random, Failpoints: n.deps.Failpoints,
 		NodeView:  dataShards{n}.view,
 		Authorize: n.authorize, AuthorizeRange: n.authorizeRange, PermissionsVersion: func() uint64 { return n.access.Version() },
+		Usage:         func(ctx context.Context) *userlimit.User { return access.From(ctx).Usage },
 		LeasesEnabled: func() bool { return n.maps.Map().Level() >= shardmap.LeaseLevel },
 		User:          func(ctx context.Context) string { return access.From(ctx).Name() },
 		Limits: kvserver.Limits{MaxKeyBytes: live.MaxKeyBytes, MaxValueBytes: live.MaxValueBytes, MaxClientMemory: n.cfg.MaxClientMemory,
@@ -351,6 +353,7 @@ func (n *Node) startLoops(ctx context.Context) {
 	}
 	n.loops.Go(func() { n.settings.Run(ctx, n.maps.changed.next) })
 	n.loops.Go(func() { n.backups.Run(ctx) })
+	n.loops.Go(func() { n.limits.users.Run(ctx) })
 	n.resumeFormation(ctx)
 }
 
@@ -395,6 +398,7 @@ func (n *Node) stop(crash bool) error {
 	grace, cancel := context.WithTimeout(context.Background(), n.cfg.StopTimeout)
 	defer cancel()
 	n.stopping.Store(true)
+	n.limits.users.Drain()
 	n.log.Info("stopping", "grace", n.cfg.StopTimeout, "crash", crash)
 	if crash {
 		now, cancel := context.WithCancel(grace)

@@ -62,6 +62,13 @@ func (p historyPeers) History(ctx context.Context, id shardmap.NodeID, req *admi
 func askOthers[Request, Response any](ctx context.Context, n *Node,
 	method func(adminv1.AdminClient, context.Context, *Request, ...grpc.CallOption) (*Response, error), req *Request,
 ) (answers []*Response, missing []*adminv1.MissingNode) {
+	return askOthersOf(ctx, n, adminv1.NewAdminClient, method, req)
+}
+
+// askOthersOf is askOthers for any service.
+func askOthersOf[Client, Request, Response any](ctx context.Context, n *Node, newClient func(grpc.ClientConnInterface) Client,
+	method func(Client, context.Context, *Request, ...grpc.CallOption) (*Response, error), req *Request,
+) (answers []*Response, missing []*adminv1.MissingNode) {
 	nodes := n.maps.Map().Nodes()
 	responses, errs := make([]*Response, len(nodes)), make([]error, len(nodes))
 	var asked sync.WaitGroup
@@ -71,7 +78,7 @@ func askOthers[Request, Response any](ctx context.Context, n *Node,
 		}
 		asked.Go(func() {
 			errs[i] = n.rpc.call(ctx, node.ID, statusTimeout, wire.Unsent, func(ctx context.Context, conn *grpc.ClientConn) (err error) {
-				responses[i], err = method(adminv1.NewAdminClient(conn), ctx, req)
+				responses[i], err = method(newClient(conn), ctx, req)
 				return err
 			})
 		})

@@ -160,6 +160,8 @@ const (
 	SettingsLevel = 4
 	// SnapshotLevel is needed to resume snapshots and to send them from followers.
 	SnapshotLevel = 4
+	// UserLimitsLevel is the first level whose nodes all enforce the limits of users.
+	UserLimitsLevel = 4
 	// NewestLevel is the highest that this build knows.
 	NewestLevel = 4
 )

@@ -12,14 +12,18 @@ const chargeUnit = 4 << 10
 // Account is the memory of one request or buffer, which a client can keep by being slow. The pool is
 // charged with all of it while it exceeds the allowance. It is safe for concurrent use.
 type Account struct {
-	pool    *Pool
+	pool    atomic.Pointer[Pool] // written under mu
 	mu      sync.Mutex
 	held    int
 	charged atomic.Int64 // written under mu
 }
 
 // NewAccount returns an empty account.
-func (p *Pool) NewAccount() *Account { return &Account{pool: p} }
+func (p *Pool) NewAccount() *Account {
+	a := new(Account)
+	a.pool.Store(p)
+	return a
+}
 
 func chargeFor(held int) int {
 	if held <= Allowance {
@@ -45,8 +49,8 @@ func (a *Account) Cover(bytes int) error {
 
 func (a *Account) growLocked(held int) error {
 	if was, now := int(a.charged.Load()), chargeFor(held); now > was {
-		if !a.pool.Hold(now-was, max(was, 1)) { // an empty account is limited to its share too
-			return a.pool.refuse()
+		if p := a.pool.Load(); !p.Hold(now-was, max(was, 1)) { // an empty account is limited to its share too
+			return p.Refusal()
 		}
 		a.charged.Store(int64(now))
 	}
@@ -64,8 +68,8 @@ func (a *Account) Adjust(bytes int) {
 // Admit returns the pool's refusal if the headroom is in use. Work whose result is of unknown size and
 // cannot be refused asks first, so that one overdraft does not lead to the next.
 func (a *Account) Admit() error {
-	if p := a.pool; p.limit-p.used.Load() < p.headroom() {
-		return p.refuse()
+	if p := a.pool.Load(); p.ShareFull() || p.limit-p.used.Load() < p.headroom() {
+		return p.Refusal()
 	}
 	return nil
 }
@@ -80,7 +84,7 @@ func (a *Account) Release() {
 func (a *Account) setLocked(held int) {
 	a.held = held
 	if was, now := int(a.charged.Load()), chargeFor(held); now != was {
-		a.pool.Adjust(now - was)
+		a.pool.Load().Adjust(now - was)
 		a.charged.Store(int64(now))
 	}
 }

@@ -3,7 +3,7 @@
 //
 // A [Pool] counts the bytes against --max-client-memory. An [Account] is the part of one request or
 // buffer. A [Wait] limits how long a client may keep such memory by being slow. Package kvserver/grpcmem applies
-// all three to the buffers inside gRPC.
+// all three to the buffers inside gRPC. [Pool.NewShare] counts and limits the part of one user.
 //
 // # Invariants
 //

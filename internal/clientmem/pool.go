@@ -11,8 +11,14 @@ const (
 	headroomShare = 4
 )
 
-// Pool is the memory of all clients of a node. It is safe for concurrent use.
+// Pool is the memory of all clients of a node, or a share of it. It is safe for concurrent use.
 type Pool struct {
+	*whole
+	share *share // nil for the node's pool
+}
+
+// whole is what a pool has in common with its shares.
+type whole struct {
 	limit  int64
 	used   atomic.Int64
 	refuse func() error
@@ -21,13 +27,20 @@ type Pool struct {
 }
 
 // NewPool returns a pool of limit bytes. It calls refuse for the error of each refusal by an account.
-func NewPool(limit int64, refuse func() error) *Pool { return &Pool{limit: limit, refuse: refuse} }
+func NewPool(limit int64, refuse func() error) *Pool {
+	return &Pool{whole: &whole{limit: limit, refuse: refuse}}
+}
 
 // Limit returns the size of the pool.
 func (p *Pool) Limit() int64 { return p.limit }
 
 // InUse returns the bytes that are charged.
-func (p *Pool) InUse() int { return int(p.used.Load()) }
+func (p *Pool) InUse() int {
+	if p.share != nil {
+		return int(p.share.used.Load())
+	}
+	return int(p.used.Load())
+}
 
 // Evictions returns how often a client was found to be too slow.
 func (p *Pool) Evictions() uint64 { return p.evictions.Load() }
@@ -47,7 +60,10 @@ func (p *Pool) Hold(bytes, own int) bool {
 }
 
 func (p *Pool) take(bytes, own int, leave int64) bool {
-	free := p.limit - p.used.Add(int64(bytes))
+	if p.ShareFull() {
+		return false
+	}
+	free := p.limit - p.add(bytes)
 	if free < leave || own > 0 && int64(own+bytes) > free/freeShare {
 		p.Adjust(-bytes)
 		return false
@@ -56,6 +72,14 @@ func (p *Pool) take(bytes, own int, leave int64) bool {
 }
 
 // Adjust charges bytes that cannot be refused, or gives them back if they are negative.
-func (p *Pool) Adjust(bytes int) { p.used.Add(int64(bytes)) }
+func (p *Pool) Adjust(bytes int) { p.add(bytes) }
+
+// add returns how much of the whole pool is in use afterwards.
+func (p *Pool) add(bytes int) int64 {
+	if p.share != nil {
+		p.share.used.Add(int64(bytes))
+	}
+	return p.used.Add(int64(bytes))
+}
 
 func (p *Pool) headroom() int64 { return p.limit / headroomShare }

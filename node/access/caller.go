@@ -5,10 +5,14 @@ import (
 	"sync/atomic"
 
 	"github.com/ringfort/ringfort/internal/usertoken"
+	"github.com/ringfort/ringfort/node/userlimit"
 )
 
 // Caller is who makes a call. Safe for concurrent use.
 type Caller struct {
+	// Usage is set, before the caller is shared, by the node to which the client is connected (UL1).
+	Usage *userlimit.User
+
 	name      string // of a user; empty: nobody in particular
 	node      bool
 	forwarded bool // a node says who it is

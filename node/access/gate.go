@@ -87,6 +87,25 @@ func (g *Gate) Enforces() bool {
 	return t != nil && t.mode == adminv1.AccessMode_ACCESS_MODE_ENFORCE
 }
 
+// IsOperator reports whether a caller is root or has been given the operate permission, in any mode.
+func (g *Gate) IsOperator(c *Caller) bool {
+	t := g.table.Load()
+	if c.mayAll() || t == nil {
+		return c.mayAll()
+	}
+	may := c.by(t).grants
+	return may != nil && may.rights.has(Operate)
+}
+
+// VerifiedName is the caller's name, or empty if it rests on an invalid token, which a node that does not
+// require credentials lets pass.
+func (g *Gate) VerifiedName(c *Caller) string {
+	if t := g.table.Load(); c.withToken && (t == nil || c.by(t).lapsed) {
+		return ""
+	}
+	return c.name
+}
+
 // free returns the table, and whether the caller needs no right from it.
 func (g *Gate) free(c *Caller) (*table, bool) {
 	t := g.table.Load()

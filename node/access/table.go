@@ -9,6 +9,7 @@ import (
 	"github.com/ringfort/ringfort/internal/certs"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/internal/usertoken"
+	"github.com/ringfort/ringfort/node/userlimit"
 )
 
 const (
@@ -102,6 +103,9 @@ func Validate(t *adminv1.AccessTable) error {
 		}
 		if name == Root {
 			return invalid("user %s always has all permissions through its certificate and cannot be configured", Root)
+		}
+		if err := userlimit.Validate(user); err != nil {
+			return err
 		}
 		if len(user.GetTokens()) > maxTokens {
 			return invalid("user %s has %d tokens; the limit is %d", name, len(user.GetTokens()), maxTokens)

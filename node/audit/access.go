@@ -90,8 +90,9 @@ func describeUser(user *adminv1.AccessUser) any {
 		created = append(created, time.UnixMicro(int64(token.GetCreatedUs())).UTC().Format(time.RFC3339Nano))
 	}
 	return struct {
-		Roles    []string `json:"roles,omitempty"`
-		Disabled bool     `json:"disabled,omitempty"`
-		Tokens   []string `json:"tokens,omitempty"`
-	}{user.GetRoles(), user.GetDisabled(), created}
+		Roles    []string            `json:"roles,omitempty"`
+		Disabled bool                `json:"disabled,omitempty"`
+		Tokens   []string            `json:"tokens,omitempty"`
+		Limits   *adminv1.UserLimits `json:"limits,omitempty"`
+	}{user.GetRoles(), user.GetDisabled(), created, user.GetLimits()}
 }

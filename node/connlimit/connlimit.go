@@ -37,6 +37,9 @@ func (b *Budget) Listen(l net.Listener, refusal string) *Listener {
 // Counts returns how many connections are open, and how many have been refused.
 func (l *Listener) Counts() (open, refused int64) { return l.open.Load(), l.refused.Load() }
 
+// Crowded reports whether more than half of the budget is in use.
+func (l *Listener) Crowded() bool { return l.budget.open.Load() > l.budget.limit/2 }
+
 // Accept implements net.Listener.
 func (l *Listener) Accept() (net.Conn, error) {
 	for {

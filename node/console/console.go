@@ -134,6 +134,9 @@ func (c *Console) serve(w http.ResponseWriter, req *http.Request, route route) {
 		err = c.opts.Executor.Authorize(ctx, req.Method+" "+req.URL.Path, route.right) // UI1
 	}
 	if err == nil {
+		err = c.limit(ctx, route.right, memory)
+	}
+	if err == nil {
 		frame.page, err = route.handle(&request{Request: req, Console: c, ctx: ctx, w: w, memory: memory})
 	}
 	if err != nil {

@@ -8,6 +8,7 @@ import (
 	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/internal/clientmem"
 	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/node/access"
 	"github.com/ringfort/ringfort/node/kvserver"
 )
 
@@ -68,10 +69,15 @@ func (e *Executor) enterWatch(ctx context.Context, keys []client.Keys) (c *clien
 	if c, err = e.watches.get(ctx); err != nil {
 		return nil, nil, err
 	}
+	usage := access.From(ctx).Usage
+	if err := usage.AddWatch(); err != nil {
+		return nil, nil, err
+	}
 	select {
 	case e.watches.running <- struct{}{}:
-		return c, func() { <-e.watches.running }, nil
+		return c, func() { <-e.watches.running; usage.RemoveWatches(1) }, nil
 	default:
+		usage.RemoveWatches(1)
 		return nil, nil, e.NoteRefusedWatch(kverr.New(kverr.Overloaded,
 			"this node has reached its limit of %d watches over HTTP; use another node or raise --max-client-memory", cap(e.watches.running)))
 	}
@@ -86,7 +92,7 @@ func chargedWatch(ctx context.Context, pool *clientmem.Pool, c *client.Client, k
 	return func(yield func(client.Changes, error) bool) {
 		ctx, cancel := context.WithCancelCause(ctx)
 		defer cancel(nil)
-		buffer := pool.NewAccount()
+		buffer := access.From(ctx).Usage.Memory(pool).NewAccount()
 		wait := pool.NewWait(func() { cancel(errSlowWatch) }, buffer)
 		wait.Backlog = clientmem.Allowance // the buffer can begin to grow during a wait
 		defer wait.End()

@@ -15,6 +15,7 @@ import (
 
 	"github.com/ringfort/ringfort/internal/clientmem"
 	"github.com/ringfort/ringfort/node/executor"
+	"github.com/ringfort/ringfort/node/userlimit"
 )
 
 const (
@@ -37,6 +38,7 @@ type exchange struct {
 	executor *executor.Executor
 	memory   *clientmem.Account
 	ctx      context.Context // names the caller once it is authenticated
+	usage    *userlimit.User // nil until then
 
 	r           *http.Request
 	key         []byte
@@ -110,6 +112,7 @@ func (x *exchange) readBody(limit int) ([]byte, error) {
 			return nil, invalid.errorf("the body is incomplete or malformed: %v", err)
 		}
 	}
+	x.usage.Charge(userlimit.Cost{Bytes: len(body)})
 	return body, nil
 }
 
@@ -137,6 +140,9 @@ func (x *exchange) respond(status int, contentType string, body []byte) {
 	}
 	if x.bodyUnread { // otherwise net/http would wait for the body before it responds
 		h.Set("Connection", "close")
+	}
+	if status < http.StatusBadRequest && x.r.Method != http.MethodHead { // refusals must not keep a user in debt
+		x.usage.Charge(userlimit.Cost{Bytes: len(body)})
 	}
 	x.w.WriteHeader(status)
 	_ = x.send(body) // net/http closes the connection, and there is nobody to tell

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"math"
 	"net/http"
 	"strconv"
 	"time"
@@ -109,7 +110,7 @@ func (x *exchange) fail(err error) {
 		if e, ok := errors.AsType[*kverr.Error](err); ok {
 			wait = max(wait, e.RetryAfter)
 		}
-		x.w.Header().Set("Retry-After", strconv.Itoa(int(wait.Round(time.Second).Seconds())))
+		x.w.Header().Set("Retry-After", strconv.Itoa(int(math.Ceil(wait.Seconds()))))
 	}
 	x.memory.Release()
 	x.respond(p.Status, "application/problem+json", encode(p))

@@ -3,10 +3,12 @@ package httpapi
 import (
 	"cmp"
 	_ "embed"
+	"errors"
 	"net/http"
 	"slices"
 	"strings"
 
+	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/node/executor"
 )
 
@@ -22,6 +24,7 @@ type route struct {
 	conditions   []string              // the conditional headers that it accepts
 	body         bool
 	public       bool // it needs no credentials
+	keepAlive    bool // no rate limit refuses it (UL3)
 }
 
 // keyPattern ends the path of a route that takes the rest of the path as a key.
@@ -50,7 +53,7 @@ var routes = slices.Concat(
 		{method: http.MethodHead, path: "/v1/kv", serve: (*exchange).scan, params: scanParams},
 		{method: http.MethodDelete, path: "/v1/kv", serve: (*exchange).deleteRange, params: slices.Concat(rangeParams, []string{"all"})},
 		{method: http.MethodGet, path: "/v1/count", serve: (*exchange).count, params: slices.Concat(rangeParams, readParams)},
-		{method: http.MethodPost, path: "/v1/owners/{owner}", serve: (*exchange).renewOwner, params: []string{"expect"}},
+		{method: http.MethodPost, path: "/v1/owners/{owner}", serve: (*exchange).renewOwner, params: []string{"expect"}, keepAlive: true},
 		{method: http.MethodDelete, path: "/v1/owners/{owner}", serve: (*exchange).closeOwner},
 		{method: http.MethodPost, path: "/v1/txn", serve: (*exchange).txn, body: true},
 		{method: http.MethodGet, path: "/v1/watch", serve: (*exchange).watch,
@@ -91,6 +94,9 @@ func (x *exchange) dispatch() error {
 	}
 	if !route.public {
 		if err := x.authenticate(); err != nil {
+			return err
+		}
+		if err := x.limit(route); err != nil {
 			return err
 		}
 	}
@@ -145,6 +151,8 @@ func (x *exchange) authenticate() error {
 	ctx, err := x.executor.Authenticate(x.ctx, credentials)
 	if err == nil {
 		x.ctx = ctx
+	} else if errors.Is(err, kverr.Overloaded) { // the user has too many connections
+		x.w.Header().Set("Connection", "close")
 	}
 	return err
 }

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/ringfort/ringfort/node/executor"
+	"github.com/ringfort/ringfort/node/userlimit"
 )
 
 const (
@@ -67,6 +68,7 @@ func Start(opts Options) *Server {
 		WriteTimeout:      stepTimeout,
 		IdleTimeout:       idleTimeout,
 		BaseContext:       func(net.Listener) context.Context { return requests },
+		ConnContext:       userlimit.WithConn,
 		ConnState:         s.track,
 		ErrorLog:          slog.NewLogLogger(opts.Logger.Handler(), slog.LevelDebug),
 

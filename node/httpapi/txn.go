@@ -8,6 +8,7 @@ import (
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/internal/kvjson"
+	"github.com/ringfort/ringfort/node/userlimit"
 	"github.com/ringfort/ringfort/raftstore/state"
 )
 
@@ -16,6 +17,7 @@ func (x *exchange) txn() error {
 	if err != nil {
 		return err
 	}
+	x.usage.Charge(userlimit.Cost{Requests: max(len(t.Then), len(t.Else)) - 1}) // the first has been counted
 	a, err := x.write(txnOperation(&kvv1.Txn{Compares: compares(t.If), Then: leaves(t.Then), Otherwise: leaves(t.Else), CrossSlot: t.CrossSlot}))
 	if err != nil {
 		return err

@@ -255,6 +255,9 @@ func (s *eventStream) forward(n notice) error {
 	if err := s.memory.Cover(len(event)); err != nil {
 		return s.awaitMemory(n.Changes, err)
 	}
+	if err := s.usage.Pace(s.ctx, len(event)); err != nil {
+		return err
+	}
 	if n.Covers(s.refusedKey) { // other shards can deliver while that event still waits
 		s.refusedAt = time.Time{}
 	}

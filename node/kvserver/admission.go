@@ -138,9 +138,9 @@ func (b *outbox) reserveLocked(s *shardQuota, ops, charge int) quotaReason {
 // reserveMemoryLocked charges the node's memory. A stream whose answers pile up counts as a slow client.
 func (b *outbox) reserveMemoryLocked(charge, own int) bool {
 	if b.mu.queued > clientmem.Allowance {
-		return b.server.memory.Hold(charge, own)
+		return b.memory.Hold(charge, own)
 	}
-	return b.server.memory.Reserve(charge, own)
+	return b.memory.Reserve(charge, own)
 }
 
 // mayWaitLocked reports whether what does not fit may wait, and until when.
@@ -181,7 +181,12 @@ func (b *outbox) unreadLocked(why quotaReason) bool {
 
 // refuseLocked refuses the operations of a shard that were not admitted.
 func (b *outbox) refuseLocked(p *routing, t *shardBatch, in requestBatch, why quotaReason) {
-	err := b.server.quotaError(t.shard, why)
+	var err error
+	if b.memory.ShareFull() {
+		err = b.memory.Refusal()
+	} else {
+		err = b.server.quotaError(t.shard, why)
+	}
 	refuse := func(indexes []int32) {
 		for _, index := range indexes {
 			p.refuse(int(index), err, redirect{shard: t.shard, slot: shardmap.SlotOf(in.ops[index].Key)})
@@ -200,7 +205,7 @@ func (b *outbox) releaseRequestsLocked(d *delivery) {
 	n := len(d.answers)
 	b.mu.unanswered -= n
 	b.mu.bytes -= d.charge
-	b.server.memory.Adjust(-d.charge)
+	b.memory.Adjust(-d.charge)
 	d.quota.ops -= n
 	d.quota.bytes -= d.charge
 	if 2*d.quota.ops <= d.quota.slowOps {

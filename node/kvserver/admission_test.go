@@ -178,7 +178,7 @@ func TestP8_ManyDeafShardsLeaveRoom(t *testing.T) {
 	s := &Server{limits: Limits{}.withDefaults()}
 	s.memory = clientmem.NewPool(s.limits.MaxClientMemory, nil)
 	var b outbox
-	b.init(s)
+	b.init(s, nil)
 	for n := 1; n <= 12; n++ {
 		of := b.quotaLocked(0)
 		*of = shardQuota{}
@@ -421,7 +421,7 @@ func TestAClosedStreamGivesBackOnce(t *testing.T) {
 	s := &Server{limits: Limits{MaxInFlightOps: 10, MaxInFlightBytes: mib}}
 	s.memory = clientmem.NewPool(mib, nil)
 	var b outbox
-	b.init(s)
+	b.init(s, nil)
 	b.sendHello(&kvv1.ServerHello{})
 	in := requestBatch{ops: []*kvv1.Operation{put(1, "foo", string(make([]byte, 1000))), put(2, "foo", string(make([]byte, 2000)))}}
 	p := &routing{shards: []shardBatch{{shard: 3}}}

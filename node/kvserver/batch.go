@@ -313,6 +313,10 @@ func (s *Server) refuse(refused []refusal, in requestBatch) {
 	if len(refused) == 0 {
 		return
 	}
+	if in.overLimit != nil {
+		in.responder.deliver(overLimitAnswers(refused, in))
+		return
+	}
 	d := delivery{answers: make([]kvv1.Answer, len(refused))}
 	for i := range refused {
 		r, a := &refused[i], &d.answers[i]

@@ -222,7 +222,7 @@ func TestADroppedValueTakesItsLeaseAlong(t *testing.T) {
 	s := &Server{limits: Limits{MaxInFlightBytes: 1500}, valueDropped: &kvv1.Error{Message: "no room"}}
 	s.memory = clientmem.NewPool(mib, nil)
 	var b outbox
-	b.init(s)
+	b.init(s, nil)
 	answers := make([]kvv1.Answer, 2) // there is room for one
 	for i := range answers {
 		a := &answers[i]

@@ -14,6 +14,7 @@ import (
 	"github.com/ringfort/ringfort/internal/clock"
 	"github.com/ringfort/ringfort/internal/failpoint"
 	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/node/userlimit"
 	"github.com/ringfort/ringfort/node/watchhub"
 	"github.com/ringfort/ringfort/raftstore/lease"
 	"github.com/ringfort/ringfort/raftstore/locks"
@@ -149,6 +150,9 @@ type Options struct {
 	LeasesEnabled func() bool
 	// User names the caller, who owns the request ids that it sends. It may be nil.
 	User func(context.Context) string
+	// Usage returns what the caller's user uses of this node. The server admits the contents of streams
+	// against it, and expects that each other call has been admitted as one request. It may be nil.
+	Usage func(context.Context) *userlimit.User
 	// SlowLog receives the requests that it considers slow. It may be nil.
 	SlowLog SlowLog
 	// Logger defaults to none.

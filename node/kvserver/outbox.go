@@ -4,7 +4,9 @@ import (
 	"sync"
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
+	"github.com/ringfort/ringfort/internal/clientmem"
 	"github.com/ringfort/ringfort/internal/wake"
+	"github.com/ringfort/ringfort/node/userlimit"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -29,6 +31,8 @@ const firstReadEstimate = 4 << 10
 // happens at the bound of all clients' memory (see package clientmem).
 type outbox struct {
 	server           *Server // for refusals
+	usage            *userlimit.User
+	memory           *clientmem.Pool // the user's share
 	maxOps, maxBytes int
 	wake             chan struct{} // capacity 1: there is something to send
 	room             chan struct{} // capacity 1: admit may look again
@@ -77,7 +81,8 @@ type delivery struct {
 	reads     bool
 }
 
-func (b *outbox) init(s *Server) {
+func (b *outbox) init(s *Server, usage *userlimit.User) {
+	b.usage, b.memory = usage, usage.Memory(s.memory)
 	b.server, b.maxOps, b.maxBytes = s, s.limits.MaxInFlightOps, s.limits.MaxInFlightBytes
 	b.mu.quotas = make(map[shardmap.ShardID]*shardQuota)
 	b.wake = make(chan struct{}, 1)
@@ -108,18 +113,20 @@ func (b *outbox) deliver(d delivery) (dropped int) {
 	if b.mu.closed {
 		return 0
 	}
-	largest := 0
+	b.memory.Adjust(opOverhead * len(d.answers))
+	largest, returned := 0, 0
 	for i := range d.answers {
 		a := &d.answers[i]
 		largest = max(largest, len(a.Value))
-		if n := valueBytes(a); n > 0 && (b.mu.queued > 0 && b.mu.queued+answerBytes(a) > b.maxBytes || !b.server.memory.Hold(n, 0)) {
+		if n := valueBytes(a); n > 0 && (b.mu.queued > 0 && b.mu.queued+answerBytes(a) > b.maxBytes || !b.memory.Hold(n, 0)) {
 			b.dropValue(a)
 			dropped++
 		}
-		b.server.memory.Adjust(opOverhead)
+		returned += returnedBytes(a)
 		b.mu.queued += answerBytes(a)
 		b.mu.answers = append(b.mu.answers, a)
 	}
+	b.usage.Charge(userlimit.Cost{Bytes: returned})
 	b.mu.redirects = append(b.mu.redirects, d.redirects...)
 	if d.reads {
 		b.mu.estimate = max(largest, b.mu.estimate-b.mu.estimate/8)
@@ -136,6 +143,9 @@ func (b *outbox) dropValue(a *kvv1.Answer) {
 		return
 	}
 	a.Error, a.Found, a.Value, a.Version = b.server.valueDropped, false, nil, 0
+	if b.memory.ShareFull() {
+		a.Error = b.server.failure(0, b.memory.Refusal())
+	}
 	a.LeaseResult, a.LeaseShard, a.LeaseId = kvv1.LeaseResult_LEASE_RESULT_UNSPECIFIED, 0, 0
 }
 
@@ -158,7 +168,7 @@ func (b *outbox) release(ops, bytes int) {
 	if b.mu.closed {
 		return // close has taken all of it off
 	}
-	b.server.memory.Adjust(-bytes)
+	b.memory.Adjust(-bytes)
 	b.mu.ops -= ops
 	b.mu.queued -= bytes
 	if 2*b.mu.ops <= b.mu.slowOps {
@@ -251,7 +261,7 @@ func (b *outbox) close() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if !b.mu.closed {
-		b.server.memory.Adjust(-b.mu.queued)
+		b.memory.Adjust(-b.mu.queued)
 		b.mu.queued = 0
 	}
 	b.mu.closed = true

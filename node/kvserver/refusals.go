@@ -1,6 +1,11 @@
 package kvserver
 
-import "time"
+import (
+	"errors"
+	"time"
+
+	"github.com/ringfort/ringfort/node/userlimit"
+)
 
 // refusalMemory is how long a refusal at a limit stays in the node's status.
 const refusalMemory = time.Minute
@@ -23,6 +28,9 @@ func (s *Server) NoteRefusedScan(err error) error { return s.noteRefusal(scanStr
 func (s *Server) NoteRefusedWatch(err error) error { return s.noteRefusal(watchStream, err) }
 
 func (s *Server) noteRefusal(kind streamKind, err error) error {
+	if _, ofUser := errors.AsType[*userlimit.Refusal](err); ofUser { // the node itself has room
+		return err
+	}
 	last := &s.refusedWatch
 	if kind == scanStream {
 		last = &s.refusedScan

@@ -11,6 +11,7 @@ import (
 	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/internal/wake"
+	"github.com/ringfort/ringfort/node/userlimit"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -31,6 +32,7 @@ func (k streamKind) String() string { return [...]string{"scan", "watch", "Watch
 type serverStream struct {
 	server *Server
 	kind   streamKind
+	usage  *userlimit.User
 	ctx    context.Context // of the sending; ends with the call and with the server's draining
 	stall  *time.Timer
 	charge int // bytes of memory it is charged with; the sending goroutine's
@@ -44,7 +46,7 @@ func (s *Server) serveStream(rpc context.Context, kind streamKind, most int, sen
 		return wire.StatusFromError(err)
 	}
 	ctx, cancel := context.WithCancel(rpc)
-	call := &serverStream{server: s, kind: kind, ctx: ctx}
+	call := &serverStream{server: s, kind: kind, usage: s.usage(rpc), ctx: ctx}
 	stalled := make(chan struct{}, 1)
 	call.stall = time.AfterFunc(s.opts.StallTimeout, func() { wake.Up(stalled) })
 	call.stall.Stop()
@@ -95,9 +97,9 @@ func (call *serverStream) guardSend(send func() error) error {
 
 // setMemory sets what the stream is charged with. More may be refused as Overloaded.
 func (call *serverStream) setMemory(bytes int) error {
-	h := call.server.memory
+	h := call.usage.Memory(call.server.memory)
 	if more := bytes - call.charge; more > 0 && !h.Hold(more, call.charge) {
-		return call.server.noteRefusal(call.kind, call.server.refuseForMemory())
+		return call.server.noteRefusal(call.kind, h.Refusal())
 	} else if more < 0 {
 		h.Adjust(more)
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/ringfort/ringfort/internal/clientmem"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/node/kvserver/grpcmem"
+	"github.com/ringfort/ringfort/node/userlimit"
 	"github.com/ringfort/ringfort/raftstore/state"
 	"github.com/ringfort/ringfort/shardmap"
 )
@@ -41,7 +42,7 @@ type stream struct {
 // Stream implements kvv1.KVServer.
 func (s *Server) Stream(rpc kvv1.KV_StreamServer) error {
 	st := &stream{server: s, rpc: rpc, over: make(chan struct{})}
-	st.outbox.init(s)
+	st.outbox.init(s, s.usage(rpc.Context()))
 	st.blocked = s.memory.NewWait(func() { grpcmem.Evict(rpc.Context()) })
 	if err := s.enterStream(st); err != nil {
 		return wire.StatusFromError(err)
@@ -169,11 +170,16 @@ func (st *stream) serve(frame *kvv1.ClientFrame) bool {
 	for ops := frame.Operations; len(ops) > 0; {
 		n := min(len(ops), s.limits.MaxOpsPerFrame)
 		in := requestBatch{ops: ops[:n], caller: &st.caller, owner: st.owner, arrived: arrived, estimate: st.outbox.readEstimate(), responder: st, leases: st.leases, parked: &st.parked}
+		admitted, refusal := st.outbox.usage.AdmitBatch(n, func(i int) userlimit.Cost { return costOf(ops[i]) })
+		in.ops = ops[:admitted]
 		s.groupByShard(st.rpc.Context(), &st.routing, in)
 		for i := range st.routing.shards {
 			st.follow(st.routing.shards[i].shard)
 		}
 		if !st.submit(frame, in) {
+			return false
+		}
+		if in.ops = ops[admitted:n]; refusal != nil && !st.refuseOverLimit(frame, in, refusal) {
 			return false
 		}
 		ops = ops[n:]

@@ -7,6 +7,7 @@ import (
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/node/userlimit"
 	"github.com/ringfort/ringfort/raftstore/kvop"
 )
 
@@ -57,11 +58,15 @@ func (s *Server) call(ctx context.Context, op *kvv1.Operation) (*kvv1.Answer, er
 	}
 	defer s.leaveUnary()
 	s.countUnary()
+	usage, cost := s.usage(ctx), costOf(op)
+	cost.Requests-- // the call itself has been counted
+	usage.Charge(cost)
+	memory := usage.Memory(s.memory)
 	charge := requestBytes(op, firstReadEstimate)
-	if !s.memory.Reserve(charge, 0) {
-		return nil, wire.StatusFromError(s.refuseForMemory())
+	if !memory.Reserve(charge, 0) {
+		return nil, wire.StatusFromError(memory.Refusal())
 	}
-	defer s.memory.Adjust(-charge)
+	defer memory.Adjust(-charge)
 	left := DefaultTimeLeft
 	if at, ok := ctx.Deadline(); ok {
 		left = min(time.Until(at), MaxTimeLeft)
@@ -71,10 +76,10 @@ func (s *Server) call(ctx context.Context, op *kvv1.Operation) (*kvv1.Answer, er
 	a := s.serveOrForward(ctx, op)
 	if value := valueBytes(a); value > 0 { // until the handler returns; then package grpcmem charges it
 		switch {
-		case s.memory.Hold(value, 0):
-			defer s.memory.Adjust(-value)
+		case memory.Hold(value, 0):
+			defer memory.Adjust(-value)
 		case op.Kind == kvv1.OperationKind_OPERATION_KIND_GET:
-			return nil, wire.StatusFromError(s.refuseForMemory())
+			return nil, wire.StatusFromError(memory.Refusal())
 		default: // it was applied
 			s.countMemoryRefusal()
 			a.Previous, a.Leaves, a.DetailDropped = nil, nil, true
@@ -83,6 +88,7 @@ func (s *Server) call(ctx context.Context, op *kvv1.Operation) (*kvv1.Answer, er
 	if a.Error != nil {
 		return nil, wire.StatusFromError(wire.ErrorFromProto(a.Error))
 	}
+	usage.Charge(userlimit.Cost{Bytes: returnedBytes(a)})
 	return a, nil
 }
 

@@ -25,6 +25,7 @@ type requestBatch struct {
 	leases    *streamLeases // nil unless the operations may ask for cache leases
 	parked    *parkedWrites // nil for a unary call
 	ordered   bool          // the writes of a shard stay in one entry
+	overLimit *kvv1.Error   // if set, the user's limits have refused all of the operations
 }
 
 // responder takes the answers of a request batch, one delivery for each shard batch, in

@@ -39,7 +39,7 @@ type shardWatch struct {
 }
 
 func (w *shardWatch) run() error {
-	stream := w.call.server.hub.NewStream(watchhub.EveryConfirmation)
+	stream := w.call.server.hub.NewStream(watchhub.EveryConfirmation, w.call.usage)
 	defer stream.Close()
 	if err := w.create(stream); err != nil {
 		return err
@@ -48,6 +48,9 @@ func (w *shardWatch) run() error {
 		batch, err := stream.Next(w.call.ctx)
 		if err != nil {
 			return watchAbandoned(err)
+		}
+		if err := w.call.pace(batch); err != nil {
+			return err
 		}
 		if err := w.sendBatch(batch); err != nil {
 			return err

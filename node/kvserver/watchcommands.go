@@ -6,6 +6,7 @@ import (
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/node/userlimit"
 	"github.com/ringfort/ringfort/node/watchhub"
 	"github.com/ringfort/ringfort/raftstore/state"
 	"github.com/ringfort/ringfort/shardmap"
@@ -30,7 +31,7 @@ func (w *sharedWatches) receive(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		if err := w.create(commands.GetCreates()); err != nil {
+		if err := w.create(ctx, commands.GetCreates()); err != nil {
 			return err
 		}
 		for _, id := range commands.GetCancels() {
@@ -39,7 +40,11 @@ func (w *sharedWatches) receive(ctx context.Context) error {
 	}
 }
 
-func (w *sharedWatches) create(creates []*kvv1.WatchCreate) error {
+func (w *sharedWatches) create(ctx context.Context, creates []*kvv1.WatchCreate) error {
+	admitted, refusal := w.call.usage.AdmitBatch(len(creates), func(int) userlimit.Cost { return userlimit.Cost{Requests: 1} })
+	if refusal != nil {
+		defer refusal.Wait(ctx) // delays the next commands
+	}
 	w.permissions.creating.Lock()
 	defer w.permissions.creating.Unlock()
 	requests := make([]watchhub.Request, len(creates))
@@ -49,7 +54,11 @@ func (w *sharedWatches) create(creates []*kvv1.WatchCreate) error {
 			return err
 		}
 		requests[i] = watchhub.Request{ID: c.GetId(), Arcs: arcs}
-		requests[i].Filter, requests[i].Refusal = w.filter(c)
+		if i < admitted {
+			requests[i].Filter, requests[i].Refusal = w.filter(c)
+		} else {
+			requests[i].Refusal = refusal
+		}
 	}
 	return w.stream.Create(requests, w.server.locateForWatch)
 }

@@ -44,7 +44,7 @@ type watchesService struct {
 func (service watchesService) Stream(rpc kvv1.Watches_StreamServer) error {
 	s := service.server
 	return s.serveStream(rpc.Context(), sharedWatchStream, s.limits.MaxStreams, func(call *serverStream) error {
-		w := &sharedWatches{call: call, server: s, rpc: rpc, stream: s.hub.NewStream(watchhub.Heartbeat)}
+		w := &sharedWatches{call: call, server: s, rpc: rpc, stream: s.hub.NewStream(watchhub.Heartbeat, call.usage)}
 		w.permissions.version = s.permissionsVersion()
 		defer w.stream.Close()
 		ctx, end := context.WithCancelCause(call.ctx)
@@ -75,6 +75,9 @@ func (w *sharedWatches) sendAll(ctx context.Context) error {
 		batch, ended := w.stream.Next(ctx)
 		if ended != nil {
 			return context.Cause(ctx)
+		}
+		if err := w.call.pace(batch); err != nil {
+			return err
 		}
 		if err = w.reauthorize(); err == nil {
 			err = w.sendBatch(batch)

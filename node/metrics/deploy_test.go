@@ -85,10 +85,10 @@ func readDashboard(t *testing.T) dashboard {
 }
 
 // scrapeCluster returns what the nodes of a cluster export. Some metrics need TLS, a Redis port,
-// a disk of known size or a finished verification, so the cluster has all of these.
+// a disk of known size, a user with limits or a finished verification, so the cluster has all of these.
 func scrapeCluster(t *testing.T) exported {
 	hosts := []string{"n1.test", "n2.test"}
-	dir := testcert.Dir(t, hosts, []string{"root"})
+	dir := testcert.Dir(t, hosts, []string{"root", "app"})
 	root, err := certs.Load(filepath.Join(dir, "root"), certs.User)
 	if err != nil {
 		t.Fatal(err)
@@ -126,6 +126,11 @@ func scrapeCluster(t *testing.T) exported {
 		time.Sleep(time.Minute) // for elections and the first verification
 		schedule := &adminv1.BackupSchedule{Location: "/backups", EveryUs: time.Hour.Microseconds(), Continuous: true}
 		if err := c.ScheduleBackups(t.Context(), schedule); err != nil {
+			t.Fatal(err)
+		}
+		c.Access = &adminv1.AccessTable{Users: []*adminv1.AccessUser{{Name: "app", Limits: &adminv1.UserLimits{MaxRate: 1}}}}
+		c.StoreAccess()
+		if _, err := adminv1.NewAdminClient(c.ConnAs("app", 0)).NodeStatus(t.Context(), &adminv1.NodeStatusRequest{}); err != nil {
 			t.Fatal(err)
 		}
 

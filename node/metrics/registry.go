@@ -7,6 +7,7 @@ import (
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/internal/version"
 	"github.com/ringfort/ringfort/node/kvserver"
+	"github.com/ringfort/ringfort/node/userlimit"
 	"github.com/ringfort/ringfort/raftstore"
 )
 
@@ -44,6 +45,7 @@ type NodeFacts struct {
 	Backups *adminv1.BackupStatus
 
 	Ports []PortConnections
+	Users []userlimit.Totals
 }
 
 // Registry holds all metrics of one node, of the process and of the Go runtime.
@@ -65,6 +67,7 @@ func newCatalog(from Sources) *catalog {
 	addOperations(b, from)
 	addServer(b, from)
 	addPorts(b, from)
+	addUsers(b, from)
 	addScans(b, from)
 	addWatches(b, from)
 	addLeases(b, from)

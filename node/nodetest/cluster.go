@@ -40,6 +40,8 @@ type Options struct {
 	// Production gives the nodes the default settings of kvnode, which include balancing, splits and
 	// repairs, and makes the default of Shards that of kvctl cluster init.
 	Production bool
+	// OpenFiles is each node's limit of open files, which bounds its connections; 0 is none.
+	OpenFiles uint64
 	// Latency is how long bytes take in each direction of a connection.
 	Latency time.Duration
 	// Certs is a directory made by testcert.Dir for the hosts n1.test, n2.test and so on. With it the

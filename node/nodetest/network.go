@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"net"
+	"os"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -52,7 +53,19 @@ func (l *listener) Accept() (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	return withLatency(raw, l.latency), nil
+	return withLatency(accepted{raw}, l.latency), nil
+}
+
+// accepted reports a read timeout as a socket does. TLS takes that of bufconn for a permanent failure,
+// which would end an HTTPS connection after its first request.
+type accepted struct{ net.Conn }
+
+func (c accepted) Read(p []byte) (int, error) {
+	n, err := c.Conn.Read(p)
+	if os.IsTimeout(err) {
+		err = os.ErrDeadlineExceeded
+	}
+	return n, err
 }
 
 func newNetwork(latency time.Duration) *Network {

@@ -126,6 +126,18 @@ func Secured(conn net.Conn) net.Conn {
 	return conn
 }
 
+// Cut ends a connection of one of the listeners. Unlike Close, it does not wait for TLS to send anything.
+func Cut(conn net.Conn) {
+	if c, ok := conn.(*counted); ok {
+		c.release()
+		conn = c.raw
+	}
+	_ = conn.Close() // its server sees the next read fail
+}
+
+// Dropped counts the connections that were closed because of Limits.
+func (m *Mux) Dropped() int64 { return m.refusals.dropped.Load() }
+
 // Close closes the port, both listeners and the connections that nobody has accepted
 // yet. Accepted connections stay open. It may be called twice.
 func (m *Mux) Close() error {
@@ -204,7 +216,7 @@ func (m *Mux) route(conn net.Conn) {
 	if to == nil {
 		delivered = conn
 	}
-	if to == nil || !open || !to.offer(delivered, refusal) {
+	if to == nil || !open || !to.offer(conn, delivered, refusal) {
 		_ = delivered.Close() // the other side sees it; there is nobody else to tell
 	}
 }
@@ -303,8 +315,8 @@ func newListener(m *Mux, name string, limit int) *listener {
 }
 
 // offer hands a connection over, or reports that there is no room.
-func (l *listener) offer(conn net.Conn, refusal *Refusal) bool {
-	why := l.take(&counted{Conn: conn, listener: l, refusal: refusal})
+func (l *listener) offer(raw, conn net.Conn, refusal *Refusal) bool {
+	why := l.take(&counted{Conn: conn, raw: raw, listener: l, refusal: refusal})
 	if why != "" {
 		l.mux.refusals.note(why, "side", l.name, "from", conn.RemoteAddr(), "bound", l.limit)
 	}
@@ -363,16 +375,21 @@ func (l *listener) Addr() net.Addr { return l.mux.listener.Addr() }
 // counted is an open connection that counts towards the limit until it is closed.
 type counted struct {
 	net.Conn
+	raw      net.Conn // below TLS
 	listener *listener
 	refusal  *Refusal // nil for those who are served
 	once     sync.Once
 }
 
 func (c *counted) Close() error {
+	c.release()
+	return c.Conn.Close()
+}
+
+func (c *counted) release() {
 	c.once.Do(func() {
 		c.listener.mu.Lock()
 		c.listener.mu.open--
 		c.listener.mu.Unlock()
 	})
-	return c.Conn.Close()
 }

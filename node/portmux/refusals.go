@@ -3,6 +3,7 @@ package portmux
 import (
 	"log/slog"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -24,7 +25,8 @@ const logInterval = time.Minute
 // refusals logs why connections are refused: the other side sees only a closed
 // connection. It counts them, since a client that leaks connections would fill the log.
 type refusals struct {
-	logger *slog.Logger
+	logger  *slog.Logger
+	dropped atomic.Int64
 
 	mu     sync.Mutex
 	causes map[cause]*refusalCount
@@ -39,6 +41,9 @@ type refusalCount struct {
 func (r *refusals) note(why cause, args ...any) {
 	if why == closing {
 		return
+	}
+	if why != unidentified && why != outOfFiles {
+		r.dropped.Add(1)
 	}
 	r.mu.Lock()
 	t := r.causes[why]

@@ -9,6 +9,7 @@ import (
 	"github.com/ringfort/ringfort/node/executor"
 	"github.com/ringfort/ringfort/node/resp/command"
 	"github.com/ringfort/ringfort/node/resp/protocol"
+	"github.com/ringfort/ringfort/node/userlimit"
 )
 
 var (
@@ -28,15 +29,19 @@ func (c *conn) logOut() {
 	}
 }
 
-// logIn leaves the connection as it was if it fails.
+// logIn leaves the connection as it was if it fails, but closes a new one that its user has no room for.
 func (c *conn) logIn(credentials executor.Credentials) error {
 	credentials.Port, credentials.Remote = "redis", c.socket.raw.RemoteAddr().String()
-	ctx, err := c.opts.Executor.Authenticate(c.life, credentials)
+	ctx, err := c.opts.Executor.Authenticate(userlimit.WithConn(c.life, c.socket.raw), credentials)
 	if err != nil {
+		if c.ctx == nil && errors.Is(err, kverr.Overloaded) {
+			c.closing, c.overLimit = true, err
+		}
 		return err
 	}
-	c.ctx = ctx
 	c.socket.in.Limits = protocol.Limits{Args: maxArgs, Bytes: func() int { return c.opts.Executor.Limits().MaxFrameBytes }}
+	c.ctx, c.usage = ctx, access.From(ctx).Usage
+	c.accounts.moveTo(c.usage.Memory(c.opts.Executor.Memory()))
 	c.setIdentity(&c.identity.user, access.From(ctx).Name())
 	return nil
 }

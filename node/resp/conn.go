@@ -1,6 +1,7 @@
 package resp
 
 import (
+	"cmp"
 	"context"
 	"crypto/x509"
 	"errors"
@@ -14,6 +15,7 @@ import (
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/node/resp/command"
 	"github.com/ringfort/ringfort/node/resp/protocol"
+	"github.com/ringfort/ringfort/node/userlimit"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -47,6 +49,8 @@ type conn struct {
 	certificates []*x509.Certificate
 	ctx          context.Context // from executor.Authenticate; nil before
 	authDeadline time.Time
+	usage        *userlimit.User // of the last login
+	overLimit    error           // its user has too many connections
 
 	pipeline    []step
 	pipelineOps int
@@ -85,7 +89,7 @@ func (c *conn) serve() {
 			err = c.serveBuffered()
 		}
 	}
-	if reply, fatal := fatalReply(err); fatal {
+	if reply, fatal := fatalReply(cmp.Or(err, c.overLimit)); fatal {
 		c.out.Write(reply)
 		if c.out.Flush() == nil {
 			c.socket.linger()
@@ -189,7 +193,7 @@ func (c *conn) flushIfSlow() {
 
 // reply sends the result of a command that ran by itself.
 func (c *conn) reply(v protocol.Value) {
-	c.out.Write(v)
+	c.write(v)
 	c.replyMemory.Release()
 	c.flushIfSlow()
 }

@@ -16,6 +16,11 @@ const maxNameBytes = 32
 // dispatch serves a request, or adds it to the pipeline.
 func (c *conn) dispatch(args [][]byte) {
 	e, problem := c.admit(args)
+	if problem.IsError() {
+		c.usage.DelayDenial(c.life)
+	} else {
+		problem = c.limit(e, args)
+	}
 	if !problem.IsError() {
 		problem = c.chargeRequest(args)
 	}

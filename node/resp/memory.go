@@ -26,6 +26,13 @@ func (c *conn) openAccounts(pool *clientmem.Pool, interruptWrite func()) {
 	c.queueWait = pool.NewWait(c.evictTransaction, c.queueMemory)
 }
 
+func (a *accounts) moveTo(share *clientmem.Pool) {
+	a.inputMemory.MoveTo(share)
+	a.requestMemory.MoveTo(share)
+	a.replyMemory.MoveTo(share)
+	a.queueMemory.MoveTo(share)
+}
+
 func (a *accounts) release() {
 	a.inputMemory.Release()
 	a.requestMemory.Release()

@@ -181,7 +181,7 @@ func (c *conn) answer(s *step, reply protocol.Value, began time.Time) {
 	if s.reads() && !reply.IsError() {
 		c.stats.countReads(s.answers)
 	}
-	c.out.Write(reply)
+	c.write(reply)
 }
 
 func lacksRoom(a *kvv1.Answer) bool {

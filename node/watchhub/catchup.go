@@ -130,8 +130,8 @@ func (s *Stream) replaySet(m *matcher, c *cursor) (int, error) {
 	bytes := 0
 	if selections := m.selectFor(c, m.hits); len(selections) > 0 { // a cursor that is behind has one arc
 		if e, ok := m.event(&selections[0]); ok {
-			if bytes = e.Bytes(); !s.hub.opts.Memory.Hold(bytes, 0) {
-				return 0, s.hub.opts.NoMemory()
+			if bytes = e.Bytes(); !s.memory.Hold(bytes, 0) {
+				return 0, s.noMemory()
 			}
 			s.pushLocked(e)
 		}

@@ -153,20 +153,28 @@ func (s *Stream) admitLocked(r *Request, pieces int) (*watch, error) {
 	if len(s.watches) >= h.opts.MaxStreamWatches {
 		return nil, h.opts.AtLimit("this client has reached the limit of %d watches per stream", h.opts.MaxStreamWatches)
 	}
+	if err := s.usage.AddWatch(); err != nil {
+		return nil, err
+	}
 	if h.watches.Add(1) > int64(h.opts.MaxWatches) {
-		h.watches.Add(-1)
+		s.uncount(1)
 		return nil, h.opts.AtLimit("this node has reached its limit of %d watches", h.opts.MaxWatches)
 	}
 	w := &watch{id: [1]uint64{r.ID}, serial: h.serial.Add(1), stream: s, Filter: r.Filter, holders: 1}
 	w.Ranges = disjoint(w.Ranges)
 	if err := s.reserveLocked(bytes + w.bytes()); err != nil {
-		h.watches.Add(-1)
+		s.uncount(1)
 		return nil, err
 	}
 	s.watches[r.ID] = w
 	s.index.add(w)
 	h.index.add(w)
 	return w, nil
+}
+
+func (s *Stream) uncount(watches int) {
+	s.hub.watches.Add(-int64(watches))
+	s.usage.RemoveWatches(watches)
 }
 
 // Cancel removes a watch, if it exists. Events that are already queued still name it.

@@ -131,7 +131,7 @@ func (s *Stream) removePiecesLocked(w *watch, from, to int) {
 		delete(s.watches, w.id[0])
 		s.index.remove(w)
 		s.hub.index.remove(w)
-		s.hub.watches.Add(-1)
+		s.uncount(1)
 		s.releaseLocked(w)
 	}
 }

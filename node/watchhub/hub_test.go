@@ -32,7 +32,7 @@ func TestWH3_AChangeWakesOnlyTheStreamsThatWantIt(t *testing.T) {
 		defer n.hub.Close()
 		streams := make([]*Stream, 100)
 		for i := range streams {
-			streams[i] = n.hub.NewStream(Heartbeat)
+			streams[i] = n.hub.NewStream(Heartbeat, nil)
 			defer streams[i].Close()
 			n.create(t, streams[i], prefixRequest(1, fmt.Sprint(i)))
 			if _, err := streams[i].Next(t.Context()); err != nil {
@@ -55,7 +55,7 @@ func TestWatchesFromNowShareRounds(t *testing.T) {
 		n := newTestNode(3, 1<<20)
 		n.roundTime = time.Millisecond
 		defer n.hub.Close()
-		s := n.hub.NewStream(Heartbeat)
+		s := n.hub.NewStream(Heartbeat, nil)
 		defer s.Close()
 		for i := range 1000 {
 			r := prefixRequest(i, "a")
@@ -80,7 +80,7 @@ func TestLimitsRefuseAtOnceAndAreNamed(t *testing.T) {
 			n := newTestNode(1, 1<<20)
 			limit(&n.hub.opts)
 			defer n.hub.Close()
-			s := n.hub.NewStream(Heartbeat)
+			s := n.hub.NewStream(Heartbeat, nil)
 			defer s.Close()
 			n.create(t, s, prefixRequest(1, "a"), prefixRequest(2, "b"))
 			s.Cancel(1)
@@ -97,7 +97,7 @@ func TestRangesCoverTheQueuedChangesOfACanceledWatch(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newTestNode(1, 1<<20)
 		defer n.hub.Close()
-		s := n.hub.NewStream(Heartbeat)
+		s := n.hub.NewStream(Heartbeat, nil)
 		defer s.Close()
 		n.create(t, s, prefixRequest(1, "a"), prefixRequest(2, "b"))
 		n.write(state.ChangePut, "a/key")
@@ -124,7 +124,7 @@ func TestACanceledWatchIsChargedUntilItsCursorsAreDropped(t *testing.T) {
 				n := newTestNode(1, 1<<20)
 				n.roundTime = time.Millisecond
 				defer n.hub.Close()
-				s := n.hub.NewStream(Heartbeat)
+				s := n.hub.NewStream(Heartbeat, nil)
 				defer s.Close()
 				n.write(state.ChangePut, "unwatched")
 				r := prefixRequest(1, strings.Repeat("a", bound))
@@ -151,7 +151,7 @@ func TestARoundKeepsNoWatchOfAClosedStream(t *testing.T) {
 		n := newTestNode(1, 1<<20)
 		n.roundTime = time.Millisecond
 		defer n.hub.Close()
-		s := n.hub.NewStream(Heartbeat)
+		s := n.hub.NewStream(Heartbeat, nil)
 		r := prefixRequest(1, "a")
 		r.Arcs[0].FromNow = true
 		n.create(t, s, r)
@@ -170,7 +170,7 @@ func BenchmarkMatch(b *testing.B) {
 		b.Run(fmt.Sprint("prefixes=", prefixes), func(b *testing.B) {
 			n := newTestNode(1, 1<<20)
 			defer n.hub.Close()
-			s := n.hub.NewStream(Heartbeat)
+			s := n.hub.NewStream(Heartbeat, nil)
 			defer s.Close()
 			var requests []Request
 			for i := range 100_000 {
@@ -202,7 +202,7 @@ func BenchmarkDispatch(b *testing.B) {
 	var readers sync.WaitGroup
 	var batches atomic.Int64
 	for i := range 1000 {
-		s := n.hub.NewStream(Heartbeat)
+		s := n.hub.NewStream(Heartbeat, nil)
 		defer s.Close()
 		n.create(b, s, prefixRequest(0, "hot"))
 		for id := 1; id <= 10; id++ {

@@ -271,7 +271,7 @@ func runModel(t *testing.T, rng *rand.Rand) Stats {
 	defer n.hub.Close()
 	var clients []*modelClient
 	for _, count := range []int{1, 2 * fewWatches} {
-		c := &modelClient{t: t, node: n, stream: n.hub.NewStream(Heartbeat), pieces: make(map[modelKey]*modelPiece)}
+		c := &modelClient{t: t, node: n, stream: n.hub.NewStream(Heartbeat, nil), pieces: make(map[modelKey]*modelPiece)}
 		c.addWatches(rng, count)
 		clients = append(clients, c)
 	}

@@ -24,7 +24,7 @@ func withPausedStream(t *testing.T, streams int, test func(*testing.T, *pacedStr
 		p := &pacedStream{node: newTestNode(1, 4<<10), cancel: cancel, events: make(chan int, 100)}
 		defer p.node.hub.Close()
 		for range streams {
-			p.stream = p.node.hub.NewStream(Heartbeat)
+			p.stream = p.node.hub.NewStream(Heartbeat, nil)
 			defer p.stream.Close()
 			p.node.create(t, p.stream, prefixRequest(1, "hot"))
 		}

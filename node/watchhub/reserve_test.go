@@ -50,7 +50,7 @@ func withSlowWatch(t *testing.T, filter Filter, reserve int64, writes int, test 
 		defer n.hub.Close()
 		n.share.Store(4 << 10)
 		n.reserve.Store(reserve)
-		s := n.hub.NewStream(Heartbeat)
+		s := n.hub.NewStream(Heartbeat, nil)
 		defer s.Close()
 		n.create(t, s, Request{Filter: filter, Arcs: []Arc{{Slots: allSlots}}})
 		for range writes {

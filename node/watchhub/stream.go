@@ -6,7 +6,9 @@ import (
 	"time"
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
+	"github.com/ringfort/ringfort/internal/clientmem"
 	"github.com/ringfort/ringfort/internal/wake"
+	"github.com/ringfort/ringfort/node/userlimit"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -60,6 +62,8 @@ const spareEvents = 64
 // calls Next, Ranges and finally Close. Another one may call the other methods, also after Close.
 type Stream struct {
 	hub       *Hub
+	usage     *userlimit.User
+	memory    *clientmem.Pool // the user's share, for events
 	reporting Reporting
 	index     index         // of this stream's watches, for cursors that are behind
 	wake      chan struct{} // Next has something to do
@@ -83,11 +87,12 @@ type Stream struct {
 	due             []*subscription
 }
 
-// NewStream returns a stream without watches.
-func (h *Hub) NewStream(reporting Reporting) *Stream {
+// NewStream returns a stream without watches. They will count for a user, who may be nil.
+func (h *Hub) NewStream(reporting Reporting, usage *userlimit.User) *Stream {
 	s := &Stream{
 		hub: h, reporting: reporting, wake: make(chan struct{}, 1), drained: make(chan struct{}, 1),
 		watches: make(map[uint64]*watch), cursors: make(map[cursorID]*cursor), pacer: newPacer(),
+		usage: usage, memory: usage.Memory(h.opts.Memory),
 	}
 	if reporting == Heartbeat {
 		s.heartbeat = time.Tick(ProgressEvery)
@@ -142,7 +147,7 @@ func (s *Stream) releaseBatch() {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.hub.opts.Memory.Adjust(-s.sending)
+	s.memory.Adjust(-s.sending)
 	s.sending = 0
 }
 
@@ -215,7 +220,14 @@ func (s *Stream) deliver(m *matcher, g group, fanOut int) {
 // holdLocked charges an event if the queue has room. An empty queue has room for any size.
 func (s *Stream) holdLocked(bytes int) bool {
 	held := s.queued + s.sending
-	return (held == 0 || held+bytes <= s.hub.opts.QueueBytes) && s.hub.opts.Memory.Hold(bytes, held)
+	return (held == 0 || held+bytes <= s.hub.opts.QueueBytes) && s.memory.Hold(bytes, held)
+}
+
+func (s *Stream) noMemory() error {
+	if s.memory.ShareFull() {
+		return s.memory.Refusal()
+	}
+	return s.hub.opts.NoMemory()
 }
 
 // pushLocked queues an event that has been charged.
@@ -228,7 +240,7 @@ func (s *Stream) pushLocked(e Event) {
 // pushControlLocked queues a start or an end, which cannot be refused. There are at most two for each
 // piece, and AwaitRoom bounds how many pieces a client that does not read can ask for.
 func (s *Stream) pushControlLocked(e Event) {
-	s.hub.opts.Memory.Adjust(e.Bytes())
+	s.memory.Adjust(e.Bytes())
 	s.pushLocked(e)
 	s.pacer.interruptLocked()
 }
@@ -268,7 +280,7 @@ func (s *Stream) Close() {
 	s.mu.Lock()
 	watches, behind := s.watches, s.behind
 	s.chargeLocked(-s.charged)
-	s.hub.opts.Memory.Adjust(-s.queued - s.sending)
+	s.memory.Adjust(-s.queued - s.sending)
 	for _, c := range s.cursors { // a round may keep them, and through them the stream, a while longer
 		c.watches = nil
 	}
@@ -284,5 +296,5 @@ func (s *Stream) Close() {
 		s.hub.index.remove(w)
 		s.hub.pieces.Add(-int64(len(w.pieces)))
 	}
-	s.hub.watches.Add(-int64(len(watches)))
+	s.uncount(len(watches))
 }

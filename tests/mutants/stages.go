@@ -91,6 +91,7 @@ var stages = []Stage{
 	{Name: "request-ids", Package: "./node/httpapi", Args: []string{"-run=^TestP3_"}, Limit: 2 * time.Minute},
 	{Name: "skew-sim", Package: "./tests/sim", Args: []string{"-run=^TestClockSkew$"}, Limit: 3 * time.Minute},
 	{Name: "client-memory", Package: "./internal/clientmem", Limit: time.Minute},
+	{Name: "user-limits", Package: "./node/userlimit", Limit: time.Minute},
 	{Name: "grpc-memory", Package: "./node/kvserver", Args: []string{"-test.run", "TestP9_"}, Limit: time.Minute},
 	{Name: "http-memory", Package: "./node/httpapi", Args: []string{"-test.run", "TestH6SlowWatchers|TestH6AWatcher"}, Limit: time.Minute},
 	{Name: "executor", Package: "./node/executor", Limit: time.Minute},

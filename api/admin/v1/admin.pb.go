@@ -340,9 +340,11 @@ type AccessUser struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	// A user may do what any of the roles allows.
-	Roles         []string       `protobuf:"bytes,2,rep,name=roles,proto3" json:"roles,omitempty"`
-	Tokens        []*AccessToken `protobuf:"bytes,3,rep,name=tokens,proto3" json:"tokens,omitempty"`
-	Disabled      bool           `protobuf:"varint,4,opt,name=disabled,proto3" json:"disabled,omitempty"`
+	Roles    []string       `protobuf:"bytes,2,rep,name=roles,proto3" json:"roles,omitempty"`
+	Tokens   []*AccessToken `protobuf:"bytes,3,rep,name=tokens,proto3" json:"tokens,omitempty"`
+	Disabled bool           `protobuf:"varint,4,opt,name=disabled,proto3" json:"disabled,omitempty"`
+	// Absent if the user has none. Limits need cluster version 4.
+	Limits        *UserLimits `protobuf:"bytes,35,opt,name=limits,proto3" json:"limits,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -403,6 +405,13 @@ func (x *AccessUser) GetDisabled() bool {
 		return x.Disabled
 	}
 	return false
+}
+
+func (x *AccessUser) GetLimits() *UserLimits {
+	if x != nil {
+		return x.Limits
+	}
+	return nil
 }
 
 type AccessToken struct {
@@ -5416,17 +5425,18 @@ var File_admin_v1_admin_proto protoreflect.FileDescriptor
 
 const file_admin_v1_admin_proto_rawDesc = "" +
 	"\n" +
-	"\x14admin/v1/admin.proto\x12\badmin.v1\x1a\x15admin/v1/backup.proto\x1a\x12admin/v1/cut.proto\x1a\x14admin/v1/lease.proto\x1a\x17admin/v1/recovery.proto\x1a\x16admin/v1/traffic.proto\x1a\x0ekv/v1/kv.proto\"\x8f\x01\n" +
+	"\x14admin/v1/admin.proto\x12\badmin.v1\x1a\x15admin/v1/backup.proto\x1a\x16admin/v1/clients.proto\x1a\x12admin/v1/cut.proto\x1a\x14admin/v1/lease.proto\x1a\x17admin/v1/recovery.proto\x1a\x16admin/v1/traffic.proto\x1a\x0ekv/v1/kv.proto\"\x8f\x01\n" +
 	"\vAccessTable\x12(\n" +
 	"\x04mode\x18\x01 \x01(\x0e2\x14.admin.v1.AccessModeR\x04mode\x12*\n" +
 	"\x05users\x18\x02 \x03(\v2\x14.admin.v1.AccessUserR\x05users\x12*\n" +
-	"\x05roles\x18\x03 \x03(\v2\x14.admin.v1.AccessRoleR\x05roles\"\x81\x01\n" +
+	"\x05roles\x18\x03 \x03(\v2\x14.admin.v1.AccessRoleR\x05roles\"\xaf\x01\n" +
 	"\n" +
 	"AccessUser\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05roles\x18\x02 \x03(\tR\x05roles\x12-\n" +
 	"\x06tokens\x18\x03 \x03(\v2\x15.admin.v1.AccessTokenR\x06tokens\x12\x1a\n" +
-	"\bdisabled\x18\x04 \x01(\bR\bdisabled\"D\n" +
+	"\bdisabled\x18\x04 \x01(\bR\bdisabled\x12,\n" +
+	"\x06limits\x18# \x01(\v2\x14.admin.v1.UserLimitsR\x06limits\"D\n" +
 	"\vAccessToken\x12\x16\n" +
 	"\x06sha256\x18\x01 \x01(\fR\x06sha256\x12\x1d\n" +
 	"\n" +
@@ -6015,156 +6025,158 @@ var file_admin_v1_admin_proto_goTypes = []any{
 	nil,                                  // 73: admin.v1.NodeSummary.SharedSettingsEntry
 	nil,                                  // 74: admin.v1.NodeStatusResponse.SharedSettingsEntry
 	(*VerificationPass_Replica)(nil),     // 75: admin.v1.VerificationPass.Replica
-	(*v1.ShardRecord)(nil),               // 76: kv.v1.ShardRecord
-	(*v1.NodeInfo)(nil),                  // 77: kv.v1.NodeInfo
-	(*BackupStatus)(nil),                 // 78: admin.v1.BackupStatus
-	(*TrafficRequest)(nil),               // 79: admin.v1.TrafficRequest
-	(*HistoryRequest)(nil),               // 80: admin.v1.HistoryRequest
-	(*SlowRequestsRequest)(nil),          // 81: admin.v1.SlowRequestsRequest
-	(*CacheLeasesRequest)(nil),           // 82: admin.v1.CacheLeasesRequest
-	(*RecreateShardRequest)(nil),         // 83: admin.v1.RecreateShardRequest
-	(*SetReplicationFactorRequest)(nil),  // 84: admin.v1.SetReplicationFactorRequest
-	(*CreateCutRequest)(nil),             // 85: admin.v1.CreateCutRequest
-	(*ReadCutRequest)(nil),               // 86: admin.v1.ReadCutRequest
-	(*EndCutRequest)(nil),                // 87: admin.v1.EndCutRequest
-	(*MarkRestoreRequest)(nil),           // 88: admin.v1.MarkRestoreRequest
-	(*TrafficResponse)(nil),              // 89: admin.v1.TrafficResponse
-	(*HistoryResponse)(nil),              // 90: admin.v1.HistoryResponse
-	(*SlowRequestsResponse)(nil),         // 91: admin.v1.SlowRequestsResponse
-	(*CacheLeasesResponse)(nil),          // 92: admin.v1.CacheLeasesResponse
-	(*RecreateShardResponse)(nil),        // 93: admin.v1.RecreateShardResponse
-	(*SetReplicationFactorResponse)(nil), // 94: admin.v1.SetReplicationFactorResponse
-	(*CreateCutResponse)(nil),            // 95: admin.v1.CreateCutResponse
-	(*ReadCutResponse)(nil),              // 96: admin.v1.ReadCutResponse
-	(*EndCutResponse)(nil),               // 97: admin.v1.EndCutResponse
-	(*MarkRestoreResponse)(nil),          // 98: admin.v1.MarkRestoreResponse
+	(*UserLimits)(nil),                   // 76: admin.v1.UserLimits
+	(*v1.ShardRecord)(nil),               // 77: kv.v1.ShardRecord
+	(*v1.NodeInfo)(nil),                  // 78: kv.v1.NodeInfo
+	(*BackupStatus)(nil),                 // 79: admin.v1.BackupStatus
+	(*TrafficRequest)(nil),               // 80: admin.v1.TrafficRequest
+	(*HistoryRequest)(nil),               // 81: admin.v1.HistoryRequest
+	(*SlowRequestsRequest)(nil),          // 82: admin.v1.SlowRequestsRequest
+	(*CacheLeasesRequest)(nil),           // 83: admin.v1.CacheLeasesRequest
+	(*RecreateShardRequest)(nil),         // 84: admin.v1.RecreateShardRequest
+	(*SetReplicationFactorRequest)(nil),  // 85: admin.v1.SetReplicationFactorRequest
+	(*CreateCutRequest)(nil),             // 86: admin.v1.CreateCutRequest
+	(*ReadCutRequest)(nil),               // 87: admin.v1.ReadCutRequest
+	(*EndCutRequest)(nil),                // 88: admin.v1.EndCutRequest
+	(*MarkRestoreRequest)(nil),           // 89: admin.v1.MarkRestoreRequest
+	(*TrafficResponse)(nil),              // 90: admin.v1.TrafficResponse
+	(*HistoryResponse)(nil),              // 91: admin.v1.HistoryResponse
+	(*SlowRequestsResponse)(nil),         // 92: admin.v1.SlowRequestsResponse
+	(*CacheLeasesResponse)(nil),          // 93: admin.v1.CacheLeasesResponse
+	(*RecreateShardResponse)(nil),        // 94: admin.v1.RecreateShardResponse
+	(*SetReplicationFactorResponse)(nil), // 95: admin.v1.SetReplicationFactorResponse
+	(*CreateCutResponse)(nil),            // 96: admin.v1.CreateCutResponse
+	(*ReadCutResponse)(nil),              // 97: admin.v1.ReadCutResponse
+	(*EndCutResponse)(nil),               // 98: admin.v1.EndCutResponse
+	(*MarkRestoreResponse)(nil),          // 99: admin.v1.MarkRestoreResponse
 }
 var file_admin_v1_admin_proto_depIdxs = []int32{
 	0,  // 0: admin.v1.AccessTable.mode:type_name -> admin.v1.AccessMode
 	5,  // 1: admin.v1.AccessTable.users:type_name -> admin.v1.AccessUser
 	7,  // 2: admin.v1.AccessTable.roles:type_name -> admin.v1.AccessRole
 	6,  // 3: admin.v1.AccessUser.tokens:type_name -> admin.v1.AccessToken
-	8,  // 4: admin.v1.AccessRole.rules:type_name -> admin.v1.AccessRule
-	1,  // 5: admin.v1.AccessRole.rights:type_name -> admin.v1.AccessRight
-	4,  // 6: admin.v1.GetAccessResponse.table:type_name -> admin.v1.AccessTable
-	11, // 7: admin.v1.GetAccessResponse.refusals:type_name -> admin.v1.AccessRefusal
-	4,  // 8: admin.v1.SetAccessRequest.table:type_name -> admin.v1.AccessTable
-	14, // 9: admin.v1.SetAccessResponse.behind:type_name -> admin.v1.AccessBehind
-	17, // 10: admin.v1.RecoverShardResponse.replicas:type_name -> admin.v1.SurvivingReplica
-	25, // 11: admin.v1.PlacementPlanResponse.running:type_name -> admin.v1.PlacementStep
-	25, // 12: admin.v1.PlacementPlanResponse.next:type_name -> admin.v1.PlacementStep
-	25, // 13: admin.v1.PlacementPlanResponse.stuck:type_name -> admin.v1.PlacementStep
-	25, // 14: admin.v1.PlacementPlanResponse.moving:type_name -> admin.v1.PlacementStep
-	24, // 15: admin.v1.PlacementPlanResponse.shard_changes:type_name -> admin.v1.ShardChange
-	28, // 16: admin.v1.EventsResponse.events:type_name -> admin.v1.Event
-	76, // 17: admin.v1.MoveReplicaResponse.record:type_name -> kv.v1.ShardRecord
-	76, // 18: admin.v1.SplitShardResponse.record:type_name -> kv.v1.ShardRecord
-	76, // 19: admin.v1.SplitShardResponse.child:type_name -> kv.v1.ShardRecord
-	76, // 20: admin.v1.MergeShardResponse.record:type_name -> kv.v1.ShardRecord
-	77, // 21: admin.v1.InitResponse.nodes:type_name -> kv.v1.NodeInfo
-	41, // 22: admin.v1.ClusterStatusResponse.nodes:type_name -> admin.v1.NodeSummary
-	43, // 23: admin.v1.ClusterStatusResponse.shards:type_name -> admin.v1.ShardSummary
-	78, // 24: admin.v1.ClusterStatusResponse.backups:type_name -> admin.v1.BackupStatus
-	77, // 25: admin.v1.NodeSummary.node:type_name -> kv.v1.NodeInfo
-	55, // 26: admin.v1.NodeSummary.disk:type_name -> admin.v1.DiskUsage
-	2,  // 27: admin.v1.NodeSummary.unreachable_reason:type_name -> admin.v1.LinkReason
-	42, // 28: admin.v1.NodeSummary.links_down:type_name -> admin.v1.PeerLink
-	54, // 29: admin.v1.NodeSummary.certificate:type_name -> admin.v1.Certificate
-	73, // 30: admin.v1.NodeSummary.shared_settings:type_name -> admin.v1.NodeSummary.SharedSettingsEntry
-	53, // 31: admin.v1.NodeSummary.flow:type_name -> admin.v1.FlowStatus
-	52, // 32: admin.v1.NodeSummary.usage:type_name -> admin.v1.NodeUsage
-	2,  // 33: admin.v1.PeerLink.reason:type_name -> admin.v1.LinkReason
-	76, // 34: admin.v1.ShardSummary.record:type_name -> kv.v1.ShardRecord
-	44, // 35: admin.v1.ShardSummary.replicas:type_name -> admin.v1.ReplicaStatus
-	67, // 36: admin.v1.ShardSummary.divergence:type_name -> admin.v1.Verification
-	45, // 37: admin.v1.ReplicaStatus.locks:type_name -> admin.v1.LockStatus
-	46, // 38: admin.v1.LockStatus.oldest:type_name -> admin.v1.OldestLock
-	49, // 39: admin.v1.ShardLoadsResponse.shards:type_name -> admin.v1.ShardLoad
-	77, // 40: admin.v1.NodeStatusResponse.node:type_name -> kv.v1.NodeInfo
-	44, // 41: admin.v1.NodeStatusResponse.replicas:type_name -> admin.v1.ReplicaStatus
-	56, // 42: admin.v1.NodeStatusResponse.members:type_name -> admin.v1.GossipMember
-	55, // 43: admin.v1.NodeStatusResponse.disk:type_name -> admin.v1.DiskUsage
-	42, // 44: admin.v1.NodeStatusResponse.links:type_name -> admin.v1.PeerLink
-	54, // 45: admin.v1.NodeStatusResponse.certificate:type_name -> admin.v1.Certificate
-	11, // 46: admin.v1.NodeStatusResponse.refusals:type_name -> admin.v1.AccessRefusal
-	67, // 47: admin.v1.NodeStatusResponse.divergences:type_name -> admin.v1.Verification
-	74, // 48: admin.v1.NodeStatusResponse.shared_settings:type_name -> admin.v1.NodeStatusResponse.SharedSettingsEntry
-	53, // 49: admin.v1.NodeStatusResponse.flow:type_name -> admin.v1.FlowStatus
-	78, // 50: admin.v1.NodeStatusResponse.backups:type_name -> admin.v1.BackupStatus
-	52, // 51: admin.v1.NodeStatusResponse.usage:type_name -> admin.v1.NodeUsage
-	3,  // 52: admin.v1.VerifyReplicaResponse.stage:type_name -> admin.v1.VerifyStage
-	75, // 53: admin.v1.VerificationPass.replicas:type_name -> admin.v1.VerificationPass.Replica
-	67, // 54: admin.v1.RecordVerificationRequest.verifications:type_name -> admin.v1.Verification
-	76, // 55: admin.v1.RebuildReplicaResponse.record:type_name -> kv.v1.ShardRecord
-	37, // 56: admin.v1.Admin.Init:input_type -> admin.v1.InitRequest
-	39, // 57: admin.v1.Admin.ClusterStatus:input_type -> admin.v1.ClusterStatusRequest
-	50, // 58: admin.v1.Admin.NodeStatus:input_type -> admin.v1.NodeStatusRequest
-	47, // 59: admin.v1.Admin.ShardLoads:input_type -> admin.v1.ShardLoadsRequest
-	79, // 60: admin.v1.Admin.Traffic:input_type -> admin.v1.TrafficRequest
-	80, // 61: admin.v1.Admin.History:input_type -> admin.v1.HistoryRequest
-	81, // 62: admin.v1.Admin.SlowRequests:input_type -> admin.v1.SlowRequestsRequest
-	82, // 63: admin.v1.Admin.CacheLeases:input_type -> admin.v1.CacheLeasesRequest
-	57, // 64: admin.v1.Admin.Counters:input_type -> admin.v1.CountersRequest
-	59, // 65: admin.v1.Admin.LogLevel:input_type -> admin.v1.LogLevelRequest
-	61, // 66: admin.v1.Admin.TransferLeader:input_type -> admin.v1.TransferLeaderRequest
-	63, // 67: admin.v1.Admin.VerifyReplica:input_type -> admin.v1.VerifyReplicaRequest
-	65, // 68: admin.v1.Admin.ProposeVerify:input_type -> admin.v1.ProposeVerifyRequest
-	69, // 69: admin.v1.Admin.RecordVerification:input_type -> admin.v1.RecordVerificationRequest
-	71, // 70: admin.v1.Admin.RebuildReplica:input_type -> admin.v1.RebuildReplicaRequest
-	31, // 71: admin.v1.Admin.MoveReplica:input_type -> admin.v1.MoveReplicaRequest
-	33, // 72: admin.v1.Admin.SplitShard:input_type -> admin.v1.SplitShardRequest
-	35, // 73: admin.v1.Admin.MergeShard:input_type -> admin.v1.MergeShardRequest
-	29, // 74: admin.v1.Admin.RemoveNode:input_type -> admin.v1.RemoveNodeRequest
-	18, // 75: admin.v1.Admin.FinishUpgrade:input_type -> admin.v1.FinishUpgradeRequest
-	20, // 76: admin.v1.Admin.DrainNode:input_type -> admin.v1.DrainNodeRequest
-	22, // 77: admin.v1.Admin.PlacementPlan:input_type -> admin.v1.PlacementPlanRequest
-	26, // 78: admin.v1.Admin.Events:input_type -> admin.v1.EventsRequest
-	15, // 79: admin.v1.Admin.RecoverShard:input_type -> admin.v1.RecoverShardRequest
-	83, // 80: admin.v1.Admin.RecreateShard:input_type -> admin.v1.RecreateShardRequest
-	84, // 81: admin.v1.Admin.SetReplicationFactor:input_type -> admin.v1.SetReplicationFactorRequest
-	9,  // 82: admin.v1.Admin.GetAccess:input_type -> admin.v1.GetAccessRequest
-	12, // 83: admin.v1.Admin.SetAccess:input_type -> admin.v1.SetAccessRequest
-	85, // 84: admin.v1.Admin.CreateCut:input_type -> admin.v1.CreateCutRequest
-	86, // 85: admin.v1.Admin.ReadCut:input_type -> admin.v1.ReadCutRequest
-	87, // 86: admin.v1.Admin.EndCut:input_type -> admin.v1.EndCutRequest
-	88, // 87: admin.v1.Admin.MarkRestore:input_type -> admin.v1.MarkRestoreRequest
-	38, // 88: admin.v1.Admin.Init:output_type -> admin.v1.InitResponse
-	40, // 89: admin.v1.Admin.ClusterStatus:output_type -> admin.v1.ClusterStatusResponse
-	51, // 90: admin.v1.Admin.NodeStatus:output_type -> admin.v1.NodeStatusResponse
-	48, // 91: admin.v1.Admin.ShardLoads:output_type -> admin.v1.ShardLoadsResponse
-	89, // 92: admin.v1.Admin.Traffic:output_type -> admin.v1.TrafficResponse
-	90, // 93: admin.v1.Admin.History:output_type -> admin.v1.HistoryResponse
-	91, // 94: admin.v1.Admin.SlowRequests:output_type -> admin.v1.SlowRequestsResponse
-	92, // 95: admin.v1.Admin.CacheLeases:output_type -> admin.v1.CacheLeasesResponse
-	58, // 96: admin.v1.Admin.Counters:output_type -> admin.v1.CountersResponse
-	60, // 97: admin.v1.Admin.LogLevel:output_type -> admin.v1.LogLevelResponse
-	62, // 98: admin.v1.Admin.TransferLeader:output_type -> admin.v1.TransferLeaderResponse
-	64, // 99: admin.v1.Admin.VerifyReplica:output_type -> admin.v1.VerifyReplicaResponse
-	66, // 100: admin.v1.Admin.ProposeVerify:output_type -> admin.v1.ProposeVerifyResponse
-	70, // 101: admin.v1.Admin.RecordVerification:output_type -> admin.v1.RecordVerificationResponse
-	72, // 102: admin.v1.Admin.RebuildReplica:output_type -> admin.v1.RebuildReplicaResponse
-	32, // 103: admin.v1.Admin.MoveReplica:output_type -> admin.v1.MoveReplicaResponse
-	34, // 104: admin.v1.Admin.SplitShard:output_type -> admin.v1.SplitShardResponse
-	36, // 105: admin.v1.Admin.MergeShard:output_type -> admin.v1.MergeShardResponse
-	30, // 106: admin.v1.Admin.RemoveNode:output_type -> admin.v1.RemoveNodeResponse
-	19, // 107: admin.v1.Admin.FinishUpgrade:output_type -> admin.v1.FinishUpgradeResponse
-	21, // 108: admin.v1.Admin.DrainNode:output_type -> admin.v1.DrainNodeResponse
-	23, // 109: admin.v1.Admin.PlacementPlan:output_type -> admin.v1.PlacementPlanResponse
-	27, // 110: admin.v1.Admin.Events:output_type -> admin.v1.EventsResponse
-	16, // 111: admin.v1.Admin.RecoverShard:output_type -> admin.v1.RecoverShardResponse
-	93, // 112: admin.v1.Admin.RecreateShard:output_type -> admin.v1.RecreateShardResponse
-	94, // 113: admin.v1.Admin.SetReplicationFactor:output_type -> admin.v1.SetReplicationFactorResponse
-	10, // 114: admin.v1.Admin.GetAccess:output_type -> admin.v1.GetAccessResponse
-	13, // 115: admin.v1.Admin.SetAccess:output_type -> admin.v1.SetAccessResponse
-	95, // 116: admin.v1.Admin.CreateCut:output_type -> admin.v1.CreateCutResponse
-	96, // 117: admin.v1.Admin.ReadCut:output_type -> admin.v1.ReadCutResponse
-	97, // 118: admin.v1.Admin.EndCut:output_type -> admin.v1.EndCutResponse
-	98, // 119: admin.v1.Admin.MarkRestore:output_type -> admin.v1.MarkRestoreResponse
-	88, // [88:120] is the sub-list for method output_type
-	56, // [56:88] is the sub-list for method input_type
-	56, // [56:56] is the sub-list for extension type_name
-	56, // [56:56] is the sub-list for extension extendee
-	0,  // [0:56] is the sub-list for field type_name
+	76, // 4: admin.v1.AccessUser.limits:type_name -> admin.v1.UserLimits
+	8,  // 5: admin.v1.AccessRole.rules:type_name -> admin.v1.AccessRule
+	1,  // 6: admin.v1.AccessRole.rights:type_name -> admin.v1.AccessRight
+	4,  // 7: admin.v1.GetAccessResponse.table:type_name -> admin.v1.AccessTable
+	11, // 8: admin.v1.GetAccessResponse.refusals:type_name -> admin.v1.AccessRefusal
+	4,  // 9: admin.v1.SetAccessRequest.table:type_name -> admin.v1.AccessTable
+	14, // 10: admin.v1.SetAccessResponse.behind:type_name -> admin.v1.AccessBehind
+	17, // 11: admin.v1.RecoverShardResponse.replicas:type_name -> admin.v1.SurvivingReplica
+	25, // 12: admin.v1.PlacementPlanResponse.running:type_name -> admin.v1.PlacementStep
+	25, // 13: admin.v1.PlacementPlanResponse.next:type_name -> admin.v1.PlacementStep
+	25, // 14: admin.v1.PlacementPlanResponse.stuck:type_name -> admin.v1.PlacementStep
+	25, // 15: admin.v1.PlacementPlanResponse.moving:type_name -> admin.v1.PlacementStep
+	24, // 16: admin.v1.PlacementPlanResponse.shard_changes:type_name -> admin.v1.ShardChange
+	28, // 17: admin.v1.EventsResponse.events:type_name -> admin.v1.Event
+	77, // 18: admin.v1.MoveReplicaResponse.record:type_name -> kv.v1.ShardRecord
+	77, // 19: admin.v1.SplitShardResponse.record:type_name -> kv.v1.ShardRecord
+	77, // 20: admin.v1.SplitShardResponse.child:type_name -> kv.v1.ShardRecord
+	77, // 21: admin.v1.MergeShardResponse.record:type_name -> kv.v1.ShardRecord
+	78, // 22: admin.v1.InitResponse.nodes:type_name -> kv.v1.NodeInfo
+	41, // 23: admin.v1.ClusterStatusResponse.nodes:type_name -> admin.v1.NodeSummary
+	43, // 24: admin.v1.ClusterStatusResponse.shards:type_name -> admin.v1.ShardSummary
+	79, // 25: admin.v1.ClusterStatusResponse.backups:type_name -> admin.v1.BackupStatus
+	78, // 26: admin.v1.NodeSummary.node:type_name -> kv.v1.NodeInfo
+	55, // 27: admin.v1.NodeSummary.disk:type_name -> admin.v1.DiskUsage
+	2,  // 28: admin.v1.NodeSummary.unreachable_reason:type_name -> admin.v1.LinkReason
+	42, // 29: admin.v1.NodeSummary.links_down:type_name -> admin.v1.PeerLink
+	54, // 30: admin.v1.NodeSummary.certificate:type_name -> admin.v1.Certificate
+	73, // 31: admin.v1.NodeSummary.shared_settings:type_name -> admin.v1.NodeSummary.SharedSettingsEntry
+	53, // 32: admin.v1.NodeSummary.flow:type_name -> admin.v1.FlowStatus
+	52, // 33: admin.v1.NodeSummary.usage:type_name -> admin.v1.NodeUsage
+	2,  // 34: admin.v1.PeerLink.reason:type_name -> admin.v1.LinkReason
+	77, // 35: admin.v1.ShardSummary.record:type_name -> kv.v1.ShardRecord
+	44, // 36: admin.v1.ShardSummary.replicas:type_name -> admin.v1.ReplicaStatus
+	67, // 37: admin.v1.ShardSummary.divergence:type_name -> admin.v1.Verification
+	45, // 38: admin.v1.ReplicaStatus.locks:type_name -> admin.v1.LockStatus
+	46, // 39: admin.v1.LockStatus.oldest:type_name -> admin.v1.OldestLock
+	49, // 40: admin.v1.ShardLoadsResponse.shards:type_name -> admin.v1.ShardLoad
+	78, // 41: admin.v1.NodeStatusResponse.node:type_name -> kv.v1.NodeInfo
+	44, // 42: admin.v1.NodeStatusResponse.replicas:type_name -> admin.v1.ReplicaStatus
+	56, // 43: admin.v1.NodeStatusResponse.members:type_name -> admin.v1.GossipMember
+	55, // 44: admin.v1.NodeStatusResponse.disk:type_name -> admin.v1.DiskUsage
+	42, // 45: admin.v1.NodeStatusResponse.links:type_name -> admin.v1.PeerLink
+	54, // 46: admin.v1.NodeStatusResponse.certificate:type_name -> admin.v1.Certificate
+	11, // 47: admin.v1.NodeStatusResponse.refusals:type_name -> admin.v1.AccessRefusal
+	67, // 48: admin.v1.NodeStatusResponse.divergences:type_name -> admin.v1.Verification
+	74, // 49: admin.v1.NodeStatusResponse.shared_settings:type_name -> admin.v1.NodeStatusResponse.SharedSettingsEntry
+	53, // 50: admin.v1.NodeStatusResponse.flow:type_name -> admin.v1.FlowStatus
+	79, // 51: admin.v1.NodeStatusResponse.backups:type_name -> admin.v1.BackupStatus
+	52, // 52: admin.v1.NodeStatusResponse.usage:type_name -> admin.v1.NodeUsage
+	3,  // 53: admin.v1.VerifyReplicaResponse.stage:type_name -> admin.v1.VerifyStage
+	75, // 54: admin.v1.VerificationPass.replicas:type_name -> admin.v1.VerificationPass.Replica
+	67, // 55: admin.v1.RecordVerificationRequest.verifications:type_name -> admin.v1.Verification
+	77, // 56: admin.v1.RebuildReplicaResponse.record:type_name -> kv.v1.ShardRecord
+	37, // 57: admin.v1.Admin.Init:input_type -> admin.v1.InitRequest
+	39, // 58: admin.v1.Admin.ClusterStatus:input_type -> admin.v1.ClusterStatusRequest
+	50, // 59: admin.v1.Admin.NodeStatus:input_type -> admin.v1.NodeStatusRequest
+	47, // 60: admin.v1.Admin.ShardLoads:input_type -> admin.v1.ShardLoadsRequest
+	80, // 61: admin.v1.Admin.Traffic:input_type -> admin.v1.TrafficRequest
+	81, // 62: admin.v1.Admin.History:input_type -> admin.v1.HistoryRequest
+	82, // 63: admin.v1.Admin.SlowRequests:input_type -> admin.v1.SlowRequestsRequest
+	83, // 64: admin.v1.Admin.CacheLeases:input_type -> admin.v1.CacheLeasesRequest
+	57, // 65: admin.v1.Admin.Counters:input_type -> admin.v1.CountersRequest
+	59, // 66: admin.v1.Admin.LogLevel:input_type -> admin.v1.LogLevelRequest
+	61, // 67: admin.v1.Admin.TransferLeader:input_type -> admin.v1.TransferLeaderRequest
+	63, // 68: admin.v1.Admin.VerifyReplica:input_type -> admin.v1.VerifyReplicaRequest
+	65, // 69: admin.v1.Admin.ProposeVerify:input_type -> admin.v1.ProposeVerifyRequest
+	69, // 70: admin.v1.Admin.RecordVerification:input_type -> admin.v1.RecordVerificationRequest
+	71, // 71: admin.v1.Admin.RebuildReplica:input_type -> admin.v1.RebuildReplicaRequest
+	31, // 72: admin.v1.Admin.MoveReplica:input_type -> admin.v1.MoveReplicaRequest
+	33, // 73: admin.v1.Admin.SplitShard:input_type -> admin.v1.SplitShardRequest
+	35, // 74: admin.v1.Admin.MergeShard:input_type -> admin.v1.MergeShardRequest
+	29, // 75: admin.v1.Admin.RemoveNode:input_type -> admin.v1.RemoveNodeRequest
+	18, // 76: admin.v1.Admin.FinishUpgrade:input_type -> admin.v1.FinishUpgradeRequest
+	20, // 77: admin.v1.Admin.DrainNode:input_type -> admin.v1.DrainNodeRequest
+	22, // 78: admin.v1.Admin.PlacementPlan:input_type -> admin.v1.PlacementPlanRequest
+	26, // 79: admin.v1.Admin.Events:input_type -> admin.v1.EventsRequest
+	15, // 80: admin.v1.Admin.RecoverShard:input_type -> admin.v1.RecoverShardRequest
+	84, // 81: admin.v1.Admin.RecreateShard:input_type -> admin.v1.RecreateShardRequest
+	85, // 82: admin.v1.Admin.SetReplicationFactor:input_type -> admin.v1.SetReplicationFactorRequest
+	9,  // 83: admin.v1.Admin.GetAccess:input_type -> admin.v1.GetAccessRequest
+	12, // 84: admin.v1.Admin.SetAccess:input_type -> admin.v1.SetAccessRequest
+	86, // 85: admin.v1.Admin.CreateCut:input_type -> admin.v1.CreateCutRequest
+	87, // 86: admin.v1.Admin.ReadCut:input_type -> admin.v1.ReadCutRequest
+	88, // 87: admin.v1.Admin.EndCut:input_type -> admin.v1.EndCutRequest
+	89, // 88: admin.v1.Admin.MarkRestore:input_type -> admin.v1.MarkRestoreRequest
+	38, // 89: admin.v1.Admin.Init:output_type -> admin.v1.InitResponse
+	40, // 90: admin.v1.Admin.ClusterStatus:output_type -> admin.v1.ClusterStatusResponse
+	51, // 91: admin.v1.Admin.NodeStatus:output_type -> admin.v1.NodeStatusResponse
+	48, // 92: admin.v1.Admin.ShardLoads:output_type -> admin.v1.ShardLoadsResponse
+	90, // 93: admin.v1.Admin.Traffic:output_type -> admin.v1.TrafficResponse
+	91, // 94: admin.v1.Admin.History:output_type -> admin.v1.HistoryResponse
+	92, // 95: admin.v1.Admin.SlowRequests:output_type -> admin.v1.SlowRequestsResponse
+	93, // 96: admin.v1.Admin.CacheLeases:output_type -> admin.v1.CacheLeasesResponse
+	58, // 97: admin.v1.Admin.Counters:output_type -> admin.v1.CountersResponse
+	60, // 98: admin.v1.Admin.LogLevel:output_type -> admin.v1.LogLevelResponse
+	62, // 99: admin.v1.Admin.TransferLeader:output_type -> admin.v1.TransferLeaderResponse
+	64, // 100: admin.v1.Admin.VerifyReplica:output_type -> admin.v1.VerifyReplicaResponse
+	66, // 101: admin.v1.Admin.ProposeVerify:output_type -> admin.v1.ProposeVerifyResponse
+	70, // 102: admin.v1.Admin.RecordVerification:output_type -> admin.v1.RecordVerificationResponse
+	72, // 103: admin.v1.Admin.RebuildReplica:output_type -> admin.v1.RebuildReplicaResponse
+	32, // 104: admin.v1.Admin.MoveReplica:output_type -> admin.v1.MoveReplicaResponse
+	34, // 105: admin.v1.Admin.SplitShard:output_type -> admin.v1.SplitShardResponse
+	36, // 106: admin.v1.Admin.MergeShard:output_type -> admin.v1.MergeShardResponse
+	30, // 107: admin.v1.Admin.RemoveNode:output_type -> admin.v1.RemoveNodeResponse
+	19, // 108: admin.v1.Admin.FinishUpgrade:output_type -> admin.v1.FinishUpgradeResponse
+	21, // 109: admin.v1.Admin.DrainNode:output_type -> admin.v1.DrainNodeResponse
+	23, // 110: admin.v1.Admin.PlacementPlan:output_type -> admin.v1.PlacementPlanResponse
+	27, // 111: admin.v1.Admin.Events:output_type -> admin.v1.EventsResponse
+	16, // 112: admin.v1.Admin.RecoverShard:output_type -> admin.v1.RecoverShardResponse
+	94, // 113: admin.v1.Admin.RecreateShard:output_type -> admin.v1.RecreateShardResponse
+	95, // 114: admin.v1.Admin.SetReplicationFactor:output_type -> admin.v1.SetReplicationFactorResponse
+	10, // 115: admin.v1.Admin.GetAccess:output_type -> admin.v1.GetAccessResponse
+	13, // 116: admin.v1.Admin.SetAccess:output_type -> admin.v1.SetAccessResponse
+	96, // 117: admin.v1.Admin.CreateCut:output_type -> admin.v1.CreateCutResponse
+	97, // 118: admin.v1.Admin.ReadCut:output_type -> admin.v1.ReadCutResponse
+	98, // 119: admin.v1.Admin.EndCut:output_type -> admin.v1.EndCutResponse
+	99, // 120: admin.v1.Admin.MarkRestore:output_type -> admin.v1.MarkRestoreResponse
+	89, // [89:121] is the sub-list for method output_type
+	57, // [57:89] is the sub-list for method input_type
+	57, // [57:57] is the sub-list for extension type_name
+	57, // [57:57] is the sub-list for extension extendee
+	0,  // [0:57] is the sub-list for field type_name
 }
 
 func init() { file_admin_v1_admin_proto_init() }
@@ -6173,6 +6185,7 @@ func file_admin_v1_admin_proto_init() {
 		return
 	}
 	file_admin_v1_backup_proto_init()
+	file_admin_v1_clients_proto_init()
 	file_admin_v1_cut_proto_init()
 	file_admin_v1_lease_proto_init()
 	file_admin_v1_recovery_proto_init()

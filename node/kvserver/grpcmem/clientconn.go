@@ -31,6 +31,7 @@ func newClientConn(raw net.Conn, pool *clientmem.Pool, evicted func(net.Addr)) *
 	})
 	c.unsent.init(pool, c.evict)
 	c.uploads.init(pool, c.evict)
+	c.received = &c.uploads.messages
 	c.uploads.pool, c.uploads.streams = pool, make(map[uint32]upload)
 	return c
 }

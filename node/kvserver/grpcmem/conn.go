@@ -46,8 +46,9 @@ func (c charging) Clone() credentials.TransportCredentials {
 
 type conn struct {
 	net.Conn
-	evict  func() // nil if it is never closed
-	unsent messages
+	evict    func() // nil if it is never closed
+	unsent   messages
+	received *messages // nil if requests are not charged
 }
 
 // localAddr leads from a call to its connection, to which gRPC gives a handler no other access.
@@ -79,5 +80,13 @@ func (c *conn) Close() error {
 func Evict(ctx context.Context) {
 	if c := connOf(ctx); c != nil && c.evict != nil {
 		c.evict()
+	}
+}
+
+// ChargeTo moves what the connection of a client's call holds, now and later, to a share of the pool.
+func ChargeTo(ctx context.Context, share *clientmem.Pool) {
+	if c := connOf(ctx); c != nil && c.received != nil {
+		c.unsent.account.MoveTo(share)
+		c.received.account.MoveTo(share)
 	}
 }

@@ -27,7 +27,7 @@ var offBelow = map[uint32][]string{
 		"cross-shard transactions", "the HTTP and Redis ports",
 	},
 	shardmap.IsolationLevel: {
-		"separate request IDs for each user", "resetting watches and backups after a repair that loses writes",
+		"separate request IDs for each user", "limits for users", "resetting watches and backups after a repair that loses writes",
 		"detecting a disk rollback after the intact node has crashed", "HTTP scan cursors that keep the versions of the first page",
 	},
 }

@@ -91,6 +91,9 @@ func (a *app) restoreAccess(ctx context.Context, source *restoreSource) (done *r
 	if err != nil {
 		return nil, damageOf(err)
 	}
+	if err := a.dropUnsupportedLimits(ctx, saved); err != nil {
+		return nil, err
+	}
 	merge := func(mode adminv1.AccessMode) ([]*adminv1.AccessBehind, error) {
 		return a.changeAccess(ctx, func(table *adminv1.AccessTable) error {
 			done = mergeAccess(table, saved, mode)
@@ -121,6 +124,23 @@ func (a *app) restoreAccess(ctx context.Context, source *restoreSource) (done *r
 		a.note("warning: %s has not received the users and roles yet: %s", b.GetNodeName(), b.GetReason())
 	}
 	return done, nil
+}
+
+// dropUnsupportedLimits lets a cluster of an older version have the users of a backup without their limits.
+func (a *app) dropUnsupportedLimits(ctx context.Context, saved *adminv1.AccessTable) error {
+	if !slices.ContainsFunc(saved.GetUsers(), hasLimits) {
+		return nil
+	}
+	if err := a.checkLimitsLevel(ctx); !errors.Is(err, errLimitsLevel) {
+		return err
+	}
+	for _, user := range saved.GetUsers() {
+		if hasLimits(user) {
+			a.note("warning: the limits of user %s (%s) are not restored: %v", user.GetName(), limitsText(user.GetLimits()), errLimitsLevel)
+			user.Limits = nil
+		}
+	}
+	return nil
 }
 
 // restoreAccessIfPossible is the last step of a full restore. Backups without users and callers

@@ -1,6 +1,8 @@
 package cli
 
 import (
+	"cmp"
+	"context"
 	"crypto/rand"
 	"fmt"
 	"slices"
@@ -14,20 +16,20 @@ import (
 )
 
 func (a *app) userCommand() *cobra.Command {
-	return parent(&cobra.Command{Use: "user", Short: "Manage users, their roles and their access tokens",
-		Long: `Manage users, their roles and their access tokens. A user is a person or an application that
+	return parent(&cobra.Command{Use: "user", Short: "Manage users, their roles, limits and access tokens",
+		Long: `Manage users, their roles, limits and access tokens. A user is a person or an application that
 authenticates with a certificate (kvctl cert user NAME) or a token (kvctl user token NAME).
 
   kvctl role set invoices --read invoices/ --write invoices/
   kvctl user set billing --roles invoices
   kvctl user token billing > billing.token`},
-		a.userListCommand(), a.userSetCommand(), a.userTokenCommand(), a.userAbleCommand(true), a.userAbleCommand(false), a.userDeleteCommand())
+		a.userListCommand(), a.userShowCommand(), a.userSetCommand(), a.userTokenCommand(), a.userAbleCommand(true), a.userAbleCommand(false), a.userDeleteCommand())
 }
 
 func findUser(t *adminv1.AccessTable, name string) (*adminv1.AccessUser, error) {
 	i := slices.IndexFunc(t.GetUsers(), func(u *adminv1.AccessUser) bool { return u.GetName() == name })
 	if i < 0 {
-		return nil, &commandError{code: exitNotFound, err: fmt.Errorf("user %s does not exist", name), hint: "kvctl user list shows all users; kvctl user set NAME creates one"}
+		return nil, &commandError{code: exitNotFound, err: fmt.Errorf("user %s does not exist", name), hint: "kvctl user list shows all users; kvctl user set NAME --roles ROLE creates one"}
 	}
 	return t.GetUsers()[i], nil
 }
@@ -37,32 +39,70 @@ func (a *app) userListCommand() *cobra.Command {
 		Use: "list", Short: "List users and their roles",
 		Long: `List users and their roles. The user root is not listed: its certificate grants all permissions.
 
--o json prints a list with name, roles, disabled and tokens. Each token has only its creation
-time.`,
+-o json prints a list with name, roles, disabled, tokens and limits, as kvctl user show does. The
+table has a column for limits if any user has them.`,
 		Annotations: map[string]string{needsTarget: ""},
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			held, err := a.askAccess(cmd.Context())
 			if err != nil {
 				return err
 			}
-			users := []object{}
+			users, header := []object{}, "NAME\tROLES\tTOKENS\tSTATE"
+			limited := slices.ContainsFunc(held.GetTable().GetUsers(), hasLimits)
+			if limited {
+				header += "\tLIMITS"
+			}
 			var rows []string
 			for _, u := range held.GetTable().GetUsers() {
-				tokens := []object{}
-				for _, t := range u.GetTokens() {
-					tokens = append(tokens, object{{"created", instant(time.UnixMicro(int64(t.GetCreatedUs())))}})
+				row := fields(u.GetName(), strings.Join(u.GetRoles(), ","), len(u.GetTokens()), userState(u))
+				if limited {
+					row += "\t" + limitsText(u.GetLimits())
 				}
-				users = append(users, object{{"name", u.GetName()}, {"roles", append([]string{}, u.GetRoles()...)}, {"disabled", u.GetDisabled()}, {"tokens", tokens}})
-				state := "enabled"
-				if u.GetDisabled() {
-					state = "disabled"
-				}
-				rows = append(rows, fmt.Sprintf("%s\t%s\t%d\t%s", u.GetName(), strings.Join(u.GetRoles(), ","), len(tokens), state))
+				users, rows = append(users, userJSON(u)), append(rows, row)
 			}
 			if a.wantsJSON() {
 				return a.printJSON(users)
 			}
-			return a.table("NAME\tROLES\tTOKENS\tSTATE", rows)
+			return a.table(header, rows)
+		},
+	}
+}
+
+func userState(u *adminv1.AccessUser) string {
+	if u.GetDisabled() {
+		return "disabled"
+	}
+	return "enabled"
+}
+
+func userJSON(u *adminv1.AccessUser) object {
+	tokens := []object{}
+	for _, t := range u.GetTokens() {
+		tokens = append(tokens, object{{"created", instant(time.UnixMicro(int64(t.GetCreatedUs())))}})
+	}
+	return object{{"name", u.GetName()}, {"roles", append([]string{}, u.GetRoles()...)}, {"disabled", u.GetDisabled()}, {"tokens", tokens},
+		{"limits", limitsJSON(u.GetLimits())}}
+}
+
+func (a *app) userShowCommand() *cobra.Command {
+	return &cobra.Command{
+		Use: "show NAME", Short: "Show a user's roles and limits",
+		Long: `Show a user's roles and limits. kvctl clients shows how much of them it uses.
+
+-o json prints name, roles, disabled, tokens and limits. Each token has only its creation time. The
+limits are max_connections, max_watches, max_rate, max_bandwidth and max_memory, with 0 for none.`,
+		Args: arguments("NAME"), Annotations: map[string]string{needsTarget: ""},
+		RunE: func(cmd *cobra.Command, args []string) error {
+			held, err := a.askAccess(cmd.Context())
+			if err != nil {
+				return err
+			}
+			u, err := findUser(held.GetTable(), args[0])
+			if err != nil {
+				return err
+			}
+			return a.answer(userJSON(u), fmt.Sprintf("name    %s\nstate   %s\nroles   %s\ntokens  %d\nlimits  %s",
+				u.GetName(), userState(u), cmp.Or(strings.Join(u.GetRoles(), ","), "none"), len(u.GetTokens()), limitsText(u.GetLimits())))
 		},
 	}
 }
@@ -70,34 +110,74 @@ time.`,
 func (a *app) userSetCommand() *cobra.Command {
 	var roles []string
 	cmd := &cobra.Command{
-		Use: "set NAME --roles ROLE,…", Short: "Create a user or replace its roles",
-		Long: `Create a user or replace its roles. The user has the combined permissions of these roles, and
+		Use: "set NAME", Short: "Create a user, or change its roles or limits",
+		Long: `Create a user, or change its roles or limits. What you do not name stays as it is.
+
+--roles is required for a new user. The user has the combined permissions of these roles, and
 loses any role that is not listed.
+
+The --max flags limit what the user takes of each node, on all ports together. They apply at once,
+and a lower --max-connections closes the user's newest connections. They require cluster version 4.
+docs/limits.md explains what is counted, and kvctl clients shows the current usage.
 
 If roles were revoked, exit code 5 means that the change is saved but some nodes have not
 confirmed it; see kvctl user disable --help.`,
-		Example: "  kvctl user set billing --roles invoices,reports", Args: arguments("NAME"),
-		Annotations: map[string]string{needsTarget: ""},
+		Example: `  kvctl user set billing --roles invoices,reports
+  kvctl user set billing --max-connections 50 --max-rate 1000`,
+		Args: arguments("NAME"), Annotations: map[string]string{needsTarget: ""},
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if !cmd.Flags().Changed("roles") {
-				return usageErrorf("kvctl role list shows the roles; use --roles '' for a user without roles", "--roles is required")
+			limits, err := parseLimitFlags(cmd)
+			if err != nil {
+				return err
 			}
-			fewer := false
-			behind, err := a.changeAccess(cmd.Context(), func(t *adminv1.AccessTable) error {
-				user, err := findUser(t, args[0])
-				if err != nil {
-					user = &adminv1.AccessUser{Name: args[0]}
-					t.Users = append(t.Users, user)
-				}
-				fewer = slices.ContainsFunc(user.GetRoles(), func(role string) bool { return !slices.Contains(roles, role) })
-				user.Roles = roles
-				return nil
-			})
-			return a.userDone(behind, err, fewer, args[0], "set", "has the roles "+strings.Join(roles, ", "))
+			change := userChange{name: args[0], setRoles: cmd.Flags().Changed("roles"), roles: roles, limits: limits}
+			if !change.setRoles && len(limits) == 0 {
+				return usageErrorf("kvctl role list shows the roles; use --roles '' for a user without roles", "--roles is required unless you change a limit")
+			}
+			return a.setUser(cmd.Context(), change)
 		},
 	}
 	cmd.Flags().StringSliceVar(&roles, "roles", nil, "complete list of the user's roles")
+	addLimitFlags(cmd)
 	return cmd
+}
+
+// userChange is what kvctl user set was asked to do.
+type userChange struct {
+	name     string
+	setRoles bool
+	roles    []string
+	limits   limitChanges
+}
+
+func (a *app) setUser(ctx context.Context, c userChange) error {
+	var user *adminv1.AccessUser
+	fewer := false
+	behind, err := a.changeAccess(ctx, func(t *adminv1.AccessTable) (err error) {
+		if user, err = findUser(t, c.name); err != nil {
+			if !c.setRoles && c.name != "root" { // probably a misspelled name; the node explains why root is refused
+				return err
+			}
+			user = &adminv1.AccessUser{Name: c.name}
+			t.Users = append(t.Users, user)
+		}
+		if c.setRoles {
+			fewer = slices.ContainsFunc(user.GetRoles(), func(role string) bool { return !slices.Contains(c.roles, role) })
+			user.Roles = c.roles
+		}
+		if c.limits.apply(user); len(c.limits) > 0 && hasLimits(user) {
+			return a.checkLimitsLevel(ctx)
+		}
+		return nil
+	})
+	var has []string
+	if c.setRoles {
+		has = append(has, "the roles "+strings.Join(c.roles, ", "))
+	}
+	if len(c.limits) > 0 {
+		has = append(has, "these limits on each node: "+limitsText(user.GetLimits()))
+	}
+	return a.userDone(behind, err, fewer, c.name, "set", "has "+strings.Join(has, " and "))
 }
 
 // userDone ends a command that has changed a user; revoked: something was taken away.

@@ -1,0 +1,121 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
+	"github.com/ringfort/ringfort/internal/kverr"
+)
+
+func (a *app) clientsCommand() *cobra.Command {
+	var user string
+	var sources bool
+	cmd := &cobra.Command{
+		Use: "clients", SuggestFor: []string{"connections", "limits", "quota"}, Short: "Show who is connected and what they use",
+		Long: `Show what each user takes of each node, on all ports together. A figure such as 12/50 is the usage
+and its limit, which kvctl user set changes. Rates are averages over two seconds. REFUSED counts
+the refusals at each limit since the node started. Clients that need not authenticate are shown
+as (anonymous). The command needs the view permission, and its own connection is included.
+
+-o json prints complete and clients (user, node, node_name, connections, watches, memory_bytes,
+requests_per_second, bytes_per_second, refusals_per_second, limits, refused and sources).
+
+Exit code 5 means that the clients of a node are missing; those of the others are still printed.
+Exit code 4 means that the queried node runs a version that does not count its clients.`,
+		Example:     "  kvctl clients\n  kvctl clients --user billing --sources",
+		Annotations: map[string]string{needsTarget: ""},
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			report, err := a.askClients(cmd.Context())
+			if err != nil {
+				return err
+			}
+			report.Clients = slices.DeleteFunc(report.Clients, func(c *adminv1.ClientUsage) bool { return user != "" && c.GetUser() != user })
+			if err := a.printClients(report, sources); err != nil || len(report.GetMissing()) == 0 {
+				return err
+			}
+			var missing []error
+			for _, n := range report.GetMissing() {
+				missing = append(missing, fmt.Errorf("the clients of %s are not included: %s", nodeLabel(n.GetName(), n.GetNodeId()), n.GetReason()))
+			}
+			return &commandError{code: exitUnavailable, err: errors.Join(missing...), hint: "kvctl cluster status shows which nodes are reachable"}
+		},
+	}
+	cmd.Flags().StringVar(&user, "user", "", "show only the user with this `name`")
+	cmd.Flags().BoolVar(&sources, "sources", false, "show the hosts with the most connections, up to ten for each user and node")
+	return cmd
+}
+
+func (a *app) askClients(ctx context.Context) (report *adminv1.ListClientsResponse, err error) {
+	ctx, cancel := context.WithTimeout(ctx, a.settings.Timeout)
+	defer cancel()
+	err = a.askMember(ctx, askingService(adminv1.NewClientsClient, adminv1.ClientsClient.ListClients, &adminv1.ListClientsRequest{}, &report))
+	if kverr.KindOf(err) == kverr.Format {
+		return nil, &commandError{code: exitConflict, err: errors.New("the queried node runs a version that does not count its clients"),
+			hint: "upgrade it, or name an upgraded node with --endpoints"}
+	}
+	return report, err
+}
+
+func (a *app) printClients(report *adminv1.ListClientsResponse, sources bool) error {
+	switch {
+	case a.wantsJSON():
+		clients := []object{}
+		for _, c := range report.GetClients() {
+			clients = append(clients, clientJSON(c))
+		}
+		return a.printJSON(object{{"complete", len(report.GetMissing()) == 0}, {"clients", clients}})
+	case sources:
+		var rows []string
+		for _, c := range report.GetClients() {
+			for _, s := range c.GetSources() {
+				rows = append(rows, fields(userAndNode(c), s.GetHost(), s.GetPort(), s.GetConnections()))
+			}
+		}
+		return a.table("USER\tNODE\tFROM\tPORT\tCONNECTIONS", rows)
+	}
+	return a.table("USER\tNODE\tCONNECTIONS\tWATCHES\tREQUESTS/S\tBYTES/S\tMEMORY\tREFUSED", inWords(report.GetClients(), clientRow))
+}
+
+func userAndNode(c *adminv1.ClientUsage) string {
+	return fields(cmp.Or(c.GetUser(), "(anonymous)"), nodeLabel(c.GetNodeName(), c.GetNodeId()))
+}
+
+func clientRow(c *adminv1.ClientUsage) string {
+	used := &adminv1.UserLimits{
+		MaxConnections: c.GetConnections(), MaxWatches: c.GetWatches(), MaxMemory: c.GetMemoryBytes(),
+		MaxRate: uint64(math.Round(c.GetRequestsPerSecond())), MaxBandwidth: uint64(c.GetBytesPerSecond()),
+	}
+	row := userAndNode(c)
+	var refused []string
+	for _, l := range userLimits {
+		row += "\t" + l.format(l.of(used))
+		if most := l.of(c.GetLimits()); most != 0 {
+			row += "/" + l.format(most)
+		}
+		if n := c.GetRefused()[l.name]; n != 0 {
+			refused = append(refused, fmt.Sprintf("%s=%d", l.name, n))
+		}
+	}
+	return row + "\t" + cmp.Or(strings.Join(refused, ","), "-")
+}
+
+func clientJSON(c *adminv1.ClientUsage) object {
+	sources := []object{}
+	for _, s := range c.GetSources() {
+		sources = append(sources, object{{"host", s.GetHost()}, {"port", s.GetPort()}, {"connections", s.GetConnections()}})
+	}
+	return object{
+		{"user", c.GetUser()}, {"node", c.GetNodeId()}, {"node_name", c.GetNodeName()},
+		{"connections", c.GetConnections()}, {"watches", c.GetWatches()}, {"memory_bytes", c.GetMemoryBytes()},
+		{"requests_per_second", c.GetRequestsPerSecond()}, {"bytes_per_second", c.GetBytesPerSecond()}, {"refusals_per_second", c.GetRefusalsPerSecond()},
+		{"limits", limitsJSON(c.GetLimits())}, {"refused", c.GetRefused()}, {"sources", sources},
+	}
+}

@@ -1,0 +1,121 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"strconv"
+	"strings"
+
+	"github.com/dustin/go-humanize"
+	"github.com/spf13/cobra"
+	"google.golang.org/protobuf/proto"
+
+	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
+	"github.com/ringfort/ringfort/shardmap"
+)
+
+// userLimit is one of the --max flags of kvctl user set.
+type userLimit struct {
+	name, help string
+	size       bool   // it is a number of bytes
+	per        string // "/s" for a rate
+	field      func(*adminv1.UserLimits) *uint64
+}
+
+var userLimits = []userLimit{
+	{"connections", "`number` of open connections", false, "", func(l *adminv1.UserLimits) *uint64 { return &l.MaxConnections }},
+	{"watches", "`number` of open watches", false, "", func(l *adminv1.UserLimits) *uint64 { return &l.MaxWatches }},
+	{"rate", "`number` of requests per second", false, "/s", func(l *adminv1.UserLimits) *uint64 { return &l.MaxRate }},
+	{"bandwidth", "`size` sent and received per second, such as 10MiB,", true, "/s", func(l *adminv1.UserLimits) *uint64 { return &l.MaxBandwidth }},
+	{"memory", "`size` of client memory, such as 64MiB,", true, "", func(l *adminv1.UserLimits) *uint64 { return &l.MaxMemory }},
+}
+
+func (l userLimit) flag() string { return "max-" + l.name }
+
+func (l userLimit) of(limits *adminv1.UserLimits) uint64 {
+	return *l.field(cmp.Or(limits, new(adminv1.UserLimits)))
+}
+
+func (l userLimit) format(n uint64) string {
+	if l.size {
+		return strings.ReplaceAll(humanize.IBytes(n), " ", "")
+	}
+	return strconv.FormatUint(n, 10)
+}
+
+func (l userLimit) parse(text string) (uint64, error) {
+	if text = strings.TrimSuffix(text, l.per); l.size {
+		return humanize.ParseBytes(text)
+	}
+	return strconv.ParseUint(text, 10, 64)
+}
+
+func addLimitFlags(cmd *cobra.Command) {
+	for _, l := range userLimits {
+		cmd.Flags().String(l.flag(), "", "maximum "+l.help+" on each node; 0 removes the limit")
+	}
+}
+
+// limitChanges has the values of the flags that were given, by the names of their limits.
+type limitChanges map[string]uint64
+
+func parseLimitFlags(cmd *cobra.Command) (limitChanges, error) {
+	changes := make(limitChanges)
+	for _, l := range userLimits {
+		if flag := cmd.Flags().Lookup(l.flag()); flag.Changed {
+			n, err := l.parse(flag.Value.String())
+			if err != nil {
+				return nil, usageErrorf("a number looks like 1000 and a size like 10MiB; 0 removes the limit", "--%s: %q is not a valid limit", l.flag(), flag.Value)
+			}
+			changes[l.name] = n
+		}
+	}
+	return changes, nil
+}
+
+func (c limitChanges) apply(user *adminv1.AccessUser) {
+	user.Limits = cmp.Or(user.Limits, new(adminv1.UserLimits))
+	for _, l := range userLimits {
+		if n, given := c[l.name]; given {
+			*l.field(user.Limits) = n
+		}
+	}
+	if proto.Size(user.Limits) == 0 {
+		user.Limits = nil
+	}
+}
+
+var errLimitsLevel = &commandError{code: exitConflict, hint: "kvctl cluster upgrade shows how to finish the upgrade",
+	err: fmt.Errorf("limits for users require cluster version %d", shardmap.UserLimitsLevel)}
+
+// checkLimitsLevel is needed because a node of an older release would store limits without enforcing them.
+func (a *app) checkLimitsLevel(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, a.settings.Timeout)
+	defer cancel()
+	status, err := a.askStatusUnless(ctx, hasSystemLeader)
+	if err == nil && status.Level < shardmap.UserLimitsLevel {
+		return errLimitsLevel
+	}
+	return err
+}
+
+func hasLimits(user *adminv1.AccessUser) bool { return user.GetLimits() != nil }
+
+// limitsText is one word, so that it can be a column of a table.
+func limitsText(limits *adminv1.UserLimits) string {
+	var parts []string
+	for _, l := range userLimits {
+		if n := l.of(limits); n != 0 {
+			parts = append(parts, l.name+"="+l.format(n)+l.per)
+		}
+	}
+	return cmp.Or(strings.Join(parts, ","), "none")
+}
+
+func limitsJSON(limits *adminv1.UserLimits) (o object) {
+	for _, l := range userLimits {
+		o = append(o, member{"max_" + l.name, l.of(limits)})
+	}
+	return o
+}

@@ -1,0 +1,170 @@
+package node
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"net"
+	"time"
+
+	"google.golang.org/grpc/credentials"
+	"google.golang.org/grpc/peer"
+	"google.golang.org/protobuf/proto"
+
+	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
+	"github.com/ringfort/ringfort/internal/clientmem"
+	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/node/access"
+	"github.com/ringfort/ringfort/node/connlimit"
+	"github.com/ringfort/ringfort/node/kvserver/grpcmem"
+	"github.com/ringfort/ringfort/node/metrics"
+	"github.com/ringfort/ringfort/node/portmux"
+	"github.com/ringfort/ringfort/node/security"
+	"github.com/ringfort/ringfort/node/userlimit"
+)
+
+const (
+	grpcPort = "grpc"
+	// maxGRPCConnDelay is below the two seconds for which the Go client waits for a node's hello.
+	maxGRPCConnDelay = 1500 * time.Millisecond
+)
+
+// clientLimits applies the limits of users, and the operators' reserve, to callers who have been identified.
+type clientLimits struct {
+	gate    *access.Gate
+	users   *userlimit.Registry
+	reserve *connlimit.Reserve
+	port    userlimit.Port
+	memory  func() *clientmem.Pool
+}
+
+func newClientLimits(n *Node) *clientLimits {
+	budget, _ := n.connectionBudget()
+	l := &clientLimits{gate: n.access, reserve: connlimit.NewReserve(budget.MaxClients), memory: func() *clientmem.Pool { return n.kv.Memory() }}
+	l.users = userlimit.New(userlimit.Options{Node: n.cfg.Name, Now: n.deps.Clock.Mono, Memory: l.memory})
+	l.port = limitedPort(grpcPort, maxGRPCConnDelay, l.reserve.Crowded)
+	return l
+}
+
+// limitedPort keeps refused connections waiting only while other users do not need their places.
+func limitedPort(name string, maxDelay time.Duration, crowded func() bool) userlimit.Port {
+	return userlimit.Port{Name: name, MaxDelay: func() time.Duration {
+		if crowded() {
+			return 0
+		}
+		return maxDelay
+	}}
+}
+
+// login counts a connection of any port for its caller, and sets caller.Usage. verdict is the gate's
+// decision, which it returns unless the user has too many connections.
+func (l *clientLimits) login(ctx context.Context, conn *userlimit.Conn, caller *access.Caller, verdict error) error {
+	if verdict != nil && !errors.Is(verdict, kverr.Denied) { // the caller may not be who it claims to be
+		return verdict
+	}
+	var refusal *userlimit.Refusal
+	if caller.Usage, refusal = conn.Login(l.gate.VerifiedName(caller)); refusal != nil {
+		return cmp.Or(verdict, refusal.Wait(ctx))
+	}
+	if verdict != nil {
+		caller.Usage.DelayDenial(ctx)
+	}
+	return verdict
+}
+
+// clientCredentials track the connections of the gRPC server for clients.
+type clientCredentials struct {
+	credentials.TransportCredentials
+	limits *clientLimits
+}
+
+// clientInfo leads from a client's call to its connection.
+type clientInfo struct {
+	holderInfo
+	place *connlimit.Conn
+	conn  *userlimit.Conn
+}
+
+// ServerHandshake implements credentials.TransportCredentials.
+func (c clientCredentials) ServerHandshake(conn net.Conn) (net.Conn, credentials.AuthInfo, error) {
+	l, holder, cut := c.limits, security.HolderOf(conn), func() { portmux.Cut(conn) }
+	priority := connlimit.Unknown
+	if holder.Name != "" {
+		priority = l.priority(access.User(holder.Name), access.Keys)
+	}
+	info := &clientInfo{holderInfo: holderInfo(holder), place: l.reserve.Track(conn, priority, cut)}
+	if info.conn = l.users.Track(info.place, &l.port, cut); holder.Name != "" && info.place.Admitted() {
+		info.conn.Claim(holder.Name)
+	}
+	return info.conn, info, nil
+}
+
+// Clone implements credentials.TransportCredentials.
+func (c clientCredentials) Clone() credentials.TransportCredentials { return c }
+
+// priority ranks a call. While permissions are not enforced, anybody can act as an operator.
+func (l *clientLimits) priority(caller *access.Caller, right access.Right) connlimit.Priority {
+	switch operator := l.gate.IsOperator(caller); {
+	case right != access.Keys && (operator || !l.gate.Enforces()):
+		return connlimit.Admin
+	case operator:
+		return connlimit.Operator
+	}
+	return connlimit.Application
+}
+
+// admit decides on a gRPC call after the gate, whose decision is verdict. req is nil for a stream.
+func (l *clientLimits) admit(ctx context.Context, caller *access.Caller, method string, right access.Right, req any, verdict error) error {
+	info, isClient := authInfo(ctx).(*clientInfo)
+	if !isClient || right == access.Anybody {
+		return verdict
+	}
+	if !info.place.Admitted() {
+		if verdict != nil {
+			return verdict
+		}
+		if err := info.place.Admit(l.priority(caller, right)); err != nil {
+			return err
+		}
+	}
+	if err := l.login(ctx, info.conn, caller, verdict); err != nil {
+		return err
+	}
+	grpcmem.ChargeTo(ctx, caller.Usage.Memory(l.memory()))
+	switch {
+	case right.Administers(), right == access.View && l.gate.IsOperator(caller):
+		return nil // an operator must be able to undo a limit, and a backup has its own
+	case method == kvv1.Ephemeral_KeepAlive_FullMethodName, // UL3
+		method == kvv1.KV_Stream_FullMethodName, method == kvv1.Watches_Stream_FullMethodName: // their contents are counted
+		caller.Usage.Exempt(ctx)
+		return nil
+	}
+	return l.admitRequest(ctx, caller.Usage, req)
+}
+
+// admitRequest counts a call as one request. The data server adds what depends on its contents.
+func (l *clientLimits) admitRequest(ctx context.Context, user *userlimit.User, req any) error {
+	refusal := user.Admit(userlimit.Cost{Requests: 1})
+	if refusal == nil {
+		return nil
+	}
+	message, _ := req.(proto.Message)
+	memory, held := user.Memory(l.memory()), clientmem.Allowance+proto.Size(message)
+	if !memory.Hold(held, 1) { // the call stays in memory during the delay
+		return refusal
+	}
+	defer memory.Adjust(-held)
+	return refusal.Wait(ctx)
+}
+
+func authInfo(ctx context.Context) credentials.AuthInfo {
+	if from, ok := peer.FromContext(ctx); ok {
+		return from.AuthInfo
+	}
+	return nil
+}
+
+func (l *clientLimits) connections(mux *portmux.Mux) metrics.PortConnections {
+	open, refused := l.reserve.Counts()
+	return metrics.PortConnections{Port: grpcPort, Open: open, Refused: refused + mux.Dropped()}
+}

@@ -1,0 +1,80 @@
+package kvserver
+
+import (
+	"context"
+	"time"
+
+	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
+	"github.com/ringfort/ringfort/node/userlimit"
+	"github.com/ringfort/ringfort/node/watchhub"
+)
+
+// This file applies a user's rate limits to the contents of streams.
+
+// usage returns nil for a caller that is not limited here.
+func (s *Server) usage(ctx context.Context) *userlimit.User {
+	if s.opts.Usage == nil {
+		return nil
+	}
+	return s.opts.Usage(ctx)
+}
+
+// costOf counts a transaction as the operations of its longer branch.
+func costOf(op *kvv1.Operation) userlimit.Cost {
+	then, otherwise := len(op.Txn.GetThen()), len(op.Txn.GetOtherwise())
+	overhead := leafOverhead * (len(op.Txn.GetCompares()) + then + otherwise)
+	return userlimit.Cost{Requests: max(1, then, otherwise), Bytes: len(op.Key) + len(op.Value) + txnBytes(op.Txn) - overhead}
+}
+
+// returnedBytes is the size of the values in an answer.
+func returnedBytes(a *kvv1.Answer) int { return valueBytes(a) - leafOverhead*len(a.Leaves) }
+
+// refuseOverLimit answers operations with a refusal after its delay. They stay in flight until then, which
+// slows their client down, while the stream is still read for its cache lease messages (UL3).
+func (st *stream) refuseOverLimit(frame *kvv1.ClientFrame, in requestBatch, refusal *userlimit.Refusal) bool {
+	delay := refusal.Delay
+	for i, op := range in.ops {
+		st.routing.refuse(i, refusal, redirect{})
+		delay = min(delay, time.Until(in.deadline(op))/2) // after a timeout, the outcome would be unknown
+	}
+	if in.overLimit = st.server.failure(0, refusal); delay > 0 {
+		in.responder = delayedResponder{st, delay}
+	}
+	return st.submit(frame, in)
+}
+
+// overLimitAnswers share one error. They are not counted as failures, because the node is not overloaded.
+func overLimitAnswers(refused []refusal, in requestBatch) delivery {
+	d := delivery{answers: make([]kvv1.Answer, len(refused))}
+	for i := range refused {
+		d.answers[i].Id, d.answers[i].Error = in.ops[refused[i].index].Id, in.overLimit
+	}
+	return d
+}
+
+type delayedResponder struct {
+	stream *stream
+	delay  time.Duration
+}
+
+// deliver implements responder. A stream that has ended in the meantime drops the answers.
+func (r delayedResponder) deliver(d delivery) {
+	memory, held := r.stream.outbox.memory, opOverhead*len(d.answers)
+	if !memory.Hold(held, 1) {
+		r.stream.deliver(d)
+		return
+	}
+	time.AfterFunc(r.delay, func() {
+		memory.Adjust(-held)
+		r.stream.deliver(d)
+	})
+}
+
+// pace applies the bandwidth limit to the changes in a batch. Progress is free.
+func (call *serverStream) pace(batch *watchhub.Batch) error {
+	bytes := 0
+	for i := range batch.Events {
+		bytes += batch.Events[i].SetBytes
+	}
+	return call.usage.Pace(call.ctx, bytes)
+}

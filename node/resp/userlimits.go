@@ -1,0 +1,67 @@
+package resp
+
+import (
+	"github.com/ringfort/ringfort/node/access"
+	"github.com/ringfort/ringfort/node/resp/command"
+	"github.com/ringfort/ringfort/node/resp/protocol"
+	"github.com/ringfort/ringfort/node/userlimit"
+)
+
+// limit applies the user's rate limits to a command before any part of it runs (UL1).
+func (c *conn) limit(e *entry, args [][]byte) protocol.Value {
+	if e.changesSession() {
+		c.usage.Exempt(c.life)
+		return protocol.Null
+	}
+	cost := userlimit.Cost{Requests: e.keyCount(args)}
+	for _, arg := range args[1:] {
+		cost.Bytes += len(arg)
+	}
+	if t := &c.transaction; len(t.requests) > 0 && !t.rejected { // its first command has decided for all (UL2)
+		c.usage.Charge(cost)
+		return protocol.Null
+	}
+	refusal := c.usage.Admit(cost)
+	if refusal == nil {
+		return protocol.Null
+	}
+	if refusal.Delay > 0 { // the commands before this one do not wait with it
+		c.drain()
+		_ = c.out.Flush() // the error is kept, and ends the connection
+	}
+	return command.Failure(refusal.Wait(c.life))
+}
+
+// changesSession reports whether later commands depend on this one, so that it must not be refused. For
+// example, the pipelined commands after a refused MULTI would run outside of their transaction.
+func (e *entry) changesSession() bool {
+	switch e.Name {
+	case "unwatch", "select", "client|setname", "client|setinfo", "client|tracking", "client|caching", "readonly", "readwrite":
+		return true
+	}
+	return e.immediate || e.right == access.Anybody
+}
+
+// keyCount is the number of keys at fixed positions of a command, and at least one.
+func (e *entry) keyCount(args [][]byte) int {
+	if e.LastKey >= 0 || e.KeyStep == 0 {
+		return 1
+	}
+	return max(1, (len(args)+e.LastKey-e.FirstKey)/e.KeyStep+1)
+}
+
+// write sends a reply and charges its bytes. Errors are free, or refusals could keep a user in debt.
+func (c *conn) write(reply protocol.Value) {
+	if !reply.IsError() {
+		c.usage.Charge(userlimit.Cost{Bytes: textBytes(reply)})
+	}
+	c.out.Write(reply)
+}
+
+func textBytes(v protocol.Value) int {
+	n := len(v.Text)
+	for _, item := range v.Items {
+		n += textBytes(item)
+	}
+	return n
+}

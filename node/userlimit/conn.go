@@ -1,0 +1,155 @@
+package userlimit
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"net"
+	"sync/atomic"
+	"time"
+)
+
+const (
+	// promptConnRefusals is how many connections of a user are refused per second without a delay. Each
+	// has cost a TLS handshake, because the user is not known before that.
+	promptConnRefusals = 10
+	// MaxConnDelay is the longest delay of a connection's refusal.
+	MaxConnDelay = 5 * time.Second
+	// linger is how long a connection over the limit stays open, so that it can be told why.
+	linger = time.Second
+)
+
+// Port describes a listener.
+type Port struct {
+	Name string
+	// MaxDelay returns how long the port can afford to keep a refused connection waiting at the moment.
+	MaxDelay func() time.Duration
+}
+
+// Conn is a client's connection. It counts for the user who last logged in on it.
+type Conn struct {
+	net.Conn
+	registry *Registry
+	port     *Port
+	serial   uint64
+	cut      func()
+	user     atomic.Pointer[User] // written under Registry.mu
+
+	// Registry.mu guards these.
+	closed bool
+	expiry *time.Timer // runs while the connection is over the limit
+}
+
+// Track wraps a new connection. The function cut must end it without blocking.
+func (r *Registry) Track(conn net.Conn, port *Port, cut func()) *Conn {
+	return &Conn{Conn: conn, registry: r, port: port, serial: r.serial.Add(1), cut: cut}
+}
+
+// Login counts the connection for a user. If the user has too many, the connection is closed soon after
+// the delay of the refusal, unless it belongs to another user or a later Login succeeds.
+func (c *Conn) Login(name string) (*User, *Refusal) {
+	if u := c.user.Load(); u != nil && u.name == name {
+		return u, nil
+	}
+	c.registry.mu.Lock()
+	defer c.registry.mu.Unlock()
+	u := c.registry.userLocked(name)
+	if c.attachLocked(u) {
+		return u, nil
+	}
+	l := u.limits.Load()
+	backlog := max(l.refusedConns.take(1, u.now(l), MaxConnDelay), 0)
+	delay := min(backlog, c.port.MaxDelay())
+	c.expireLocked(delay + linger)
+	return nil, u.refuse(l, connections, 1, slotRetry+backlog-delay, delay)
+}
+
+// Claim is Login for a connection whose certificate is known before its first request, which may never come.
+func (c *Conn) Claim(name string) {
+	c.registry.mu.Lock()
+	defer c.registry.mu.Unlock()
+	if !c.attachLocked(c.registry.userLocked(name)) {
+		c.expireLocked(c.port.MaxDelay() + linger)
+	}
+}
+
+func (c *Conn) attachLocked(u *User) bool {
+	if c.user.Load() == u { // a concurrent call was first
+		return true
+	}
+	if most := u.limits.Load().GetMaxConnections(); most != 0 && uint64(len(u.conns)) >= most {
+		return false
+	}
+	c.detachLocked()
+	if c.user.Store(u); !c.closed {
+		u.conns[c] = struct{}{}
+	}
+	return true
+}
+
+func (c *Conn) detachLocked() {
+	if u := c.user.Load(); u != nil {
+		delete(u.conns, c)
+	}
+	if c.expiry != nil {
+		c.expiry.Stop()
+	}
+}
+
+// expireLocked never extends the time, so that a client cannot keep the connection by asking again.
+func (c *Conn) expireLocked(after time.Duration) {
+	if c.expiry == nil && c.user.Load() == nil && !c.closed {
+		c.expiry = time.AfterFunc(after, c.cut)
+	}
+}
+
+// Close implements net.Conn.
+func (c *Conn) Close() error {
+	c.registry.mu.Lock()
+	c.closed = true
+	c.detachLocked()
+	c.registry.mu.Unlock()
+	return c.Conn.Close()
+}
+
+// CloseWrite ends the sending direction, if the connection can do that.
+func (c *Conn) CloseWrite() error {
+	if half, ok := c.Conn.(interface{ CloseWrite() error }); ok {
+		return half.CloseWrite()
+	}
+	return errors.ErrUnsupported
+}
+
+// Listen tracks the connections of a listener, which must be below TLS.
+func (r *Registry) Listen(l net.Listener, port Port) net.Listener { return &listener{l, r, port} }
+
+type listener struct {
+	net.Listener
+	registry *Registry
+	port     Port
+}
+
+// Accept implements net.Listener.
+func (l *listener) Accept() (net.Conn, error) {
+	conn, err := l.Listener.Accept()
+	if err != nil {
+		return nil, err
+	}
+	return l.registry.Track(conn, &l.port, func() { _ = conn.Close() }), nil // its server sees the next read fail
+}
+
+type connKey struct{}
+
+// WithConn returns a context for the requests of a connection.
+func WithConn(ctx context.Context, conn net.Conn) context.Context {
+	if secured, ok := conn.(*tls.Conn); ok {
+		conn = secured.NetConn()
+	}
+	return context.WithValue(ctx, connKey{}, conn)
+}
+
+// ConnOf returns the connection that was given to WithConn, or nil if it is not tracked.
+func ConnOf(ctx context.Context) *Conn {
+	c, _ := ctx.Value(connKey{}).(*Conn)
+	return c
+}

@@ -1,0 +1,21 @@
+// Package userlimit measures and limits what each user takes of one node, on all ports together.
+// ADR 0039 has the reasons for its rules.
+//
+// A port wraps each connection in a [Conn], and logs it in once it knows who is calling. That yields
+// the [User], which the port asks before it serves a request. A [Refusal] says how long the port
+// should hold it back, which slows down a client that ignores the retry time.
+//
+// # Invariants
+//
+//   - UL1 A request is counted once, by the node to which its client is connected, and a rate limit
+//     refuses it only before any part of it has run.
+//   - UL2 No request is too large for a rate limit. It is admitted while the user has any credit, and
+//     later requests wait until the debt is paid.
+//   - UL3 A rate limit never refuses a keep-alive, and does not hold up cache lease messages.
+//   - UL4 New limits apply to connections that are already open.
+//
+// # Goroutines and locks
+//
+// [Registry.Run] samples the rates, and a refused connection has a timer. Registry.mu is a leaf, which
+// is taken when a connection logs in or closes. Requests use only atomic operations.
+package userlimit

@@ -1,0 +1,204 @@
+package userlimit
+
+import (
+	"context"
+	"sync/atomic"
+	"time"
+
+	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
+	"github.com/ringfort/ringfort/internal/clientmem"
+)
+
+const (
+	// maxDebt bounds how long a user can be refused for what it has used before.
+	maxDebt = time.Hour
+
+	// promptRefusals is how many requests of a user are refused per second without a delay.
+	promptRefusals = 50
+	// maxRefusalDelay is below the burst, so that a delayed client loses none of its rate.
+	maxRefusalDelay = burst / 2
+
+	// Requests that cannot be refused are delayed above exemptFactor times the rate limit, which covers
+	// MULTI and EXEC around every command, but never below minExemptRate.
+	exemptFactor  = 2
+	minExemptRate = 100
+	// maxExemptDelay is small beside the shortest TTL of an ephemeral key.
+	maxExemptDelay = 100 * time.Millisecond
+
+	// maxStreamDelay is well below the time after which clients give up on a silent scan or watch.
+	maxStreamDelay = 2 * time.Second
+
+	// The node cannot know when a connection, a watch or memory will be free. These are its suggestions.
+	slotRetry   = time.Second
+	memoryRetry = 100 * time.Millisecond
+)
+
+// User is what one user uses of this node. It is safe for concurrent use. A nil User, which stands for
+// another node, counts nothing and refuses nothing (UL1).
+type User struct {
+	registry *Registry
+	name     string
+	limits   atomic.Pointer[limits]
+	memory   *clientmem.Pool
+
+	watches         atomic.Int64
+	requests, bytes atomic.Uint64
+	refused         [numLimits]atomic.Uint64
+
+	// Registry.mu guards these.
+	conns              map[*Conn]struct{}
+	sampled, perSecond activity
+}
+
+// limits are the limits in force, with their buckets. The zero value has none.
+type limits struct {
+	*adminv1.UserLimits
+	requests, bytes                *bucket
+	exempt, refusals, refusedConns *bucket // their debt is a delay
+}
+
+// setLimits starts with full buckets, so that raising a limit helps at once.
+func (u *User) setLimits(to *adminv1.UserLimits) {
+	l, now := &limits{UserLimits: to}, u.registry.opts.Now()
+	if to != nil {
+		l.requests, l.bytes = newBucket(to.MaxRate, now), newBucket(to.MaxBandwidth, now)
+		l.refusals, l.refusedConns = newBucket(promptRefusals, now), newBucket(promptConnRefusals, now)
+	}
+	if l.requests != nil {
+		l.exempt = newBucket(max(exemptFactor*to.GetMaxRate(), minExemptRate), now)
+	}
+	u.limits.Store(l)
+	u.memory.SetLimit(int64(to.GetMaxMemory()))
+}
+
+// Cost is what a request takes of the two rate limits.
+type Cost struct{ Requests, Bytes int }
+
+// Admit charges a request, or refuses it.
+func (u *User) Admit(c Cost) *Refusal {
+	_, refusal := u.AdmitBatch(1, func(int) Cost { return c })
+	return refusal
+}
+
+// AdmitBatch charges as many of n requests as the user has credit for, in order. It returns their
+// number, and the refusal of the others if there are any.
+func (u *User) AdmitBatch(n int, cost func(i int) Cost) (admitted int, refusal *Refusal) {
+	if u == nil {
+		return n, nil
+	}
+	l, total := u.limits.Load(), Cost{}
+	now := u.now(l)
+	for ; admitted < n; admitted++ {
+		if which, debt := l.largestDebt(now); debt >= 0 {
+			refusal = u.refuse(l, which, n-admitted, debt, l.refusals.take(n-admitted, now, maxRefusalDelay))
+			break
+		}
+		c := cost(admitted)
+		l.take(c, now)
+		total.Requests, total.Bytes = total.Requests+c.Requests, total.Bytes+c.Bytes
+	}
+	u.count(total)
+	return admitted, refusal
+}
+
+// Charge adds to the cost of a request that has been admitted, for example the size of its response.
+func (u *User) Charge(c Cost) {
+	if u != nil && c != (Cost{}) {
+		l := u.limits.Load()
+		l.take(c, u.now(l))
+		u.count(c)
+	}
+}
+
+// now spares a user without limits the clock.
+func (u *User) now(l *limits) time.Duration {
+	if l.UserLimits == nil {
+		return 0
+	}
+	return u.registry.opts.Now()
+}
+
+func (u *User) count(c Cost) {
+	u.requests.Add(uint64(c.Requests))
+	u.bytes.Add(uint64(c.Bytes))
+}
+
+func (l *limits) take(c Cost, now time.Duration) {
+	l.requests.take(c.Requests, now, maxDebt)
+	l.bytes.take(c.Bytes, now, maxDebt)
+}
+
+func (l *limits) largestDebt(now time.Duration) (limit, time.Duration) {
+	requests, bytes := l.requests.debt(now), l.bytes.debt(now)
+	if bytes > requests {
+		return bandwidth, bytes
+	}
+	return rate, requests
+}
+
+// Exempt takes the place of Admit for a request that must not be refused (UL3). It waits briefly if the
+// user floods the node with such requests.
+func (u *User) Exempt(ctx context.Context) {
+	if u == nil {
+		return
+	}
+	if l := u.limits.Load(); l.exempt != nil {
+		u.registry.pause(ctx, l.exempt.take(1, u.now(l), maxExemptDelay))
+	}
+}
+
+// DelayDenial holds back the denial of a user's request like a refusal. Otherwise disabling a user who
+// floods the node would make the flood more expensive.
+func (u *User) DelayDenial(ctx context.Context) {
+	if u != nil {
+		l := u.limits.Load()
+		u.registry.pause(ctx, l.refusals.take(1, u.now(l), maxRefusalDelay))
+	}
+}
+
+// Pace waits until a scan or a watch may send more, and charges those bytes. It leaves half of the burst
+// to the user's requests. If the wait would be long, it returns a refusal, and the client resumes later.
+func (u *User) Pace(ctx context.Context, bytes int) error {
+	if u == nil || bytes == 0 {
+		return nil
+	}
+	l := u.limits.Load()
+	debt := l.bytes.debt(u.now(l))
+	wait := debt + burst/2
+	if wait > maxStreamDelay {
+		return u.refuse(l, bandwidth, 1, debt, 0)
+	}
+	u.registry.sleep(ctx, wait)
+	u.Charge(Cost{Bytes: bytes})
+	return nil
+}
+
+// AddWatch counts a watch until RemoveWatches, or refuses it.
+func (u *User) AddWatch() error {
+	if u == nil {
+		return nil
+	}
+	l := u.limits.Load()
+	if open, most := u.watches.Add(1), int64(l.GetMaxWatches()); most != 0 && open > most {
+		u.watches.Add(-1)
+		return u.refuse(l, watches, 1, slotRetry, 0)
+	}
+	return nil
+}
+
+// RemoveWatches notes the end of n watches.
+func (u *User) RemoveWatches(n int) {
+	if u != nil {
+		u.watches.Add(-int64(n))
+	}
+}
+
+// Memory returns the user's share of the node's pool, or that pool itself for a nil User.
+func (u *User) Memory(node *clientmem.Pool) *clientmem.Pool {
+	if u == nil {
+		return node
+	}
+	return u.memory
+}
+
+func (u *User) refuseMemory() error { return u.refuse(u.limits.Load(), memory, 1, memoryRetry, 0) }

@@ -1,0 +1,53 @@
+package mutants
+
+// userLimits: one user cannot take a node from the others (UL1 to UL5).
+var userLimits = []Mutant{
+	{
+		Name:  "refused-stream-operation-runs",
+		Bug:   "An operation of a stream is applied although it is refused (UL1).",
+		Edits: []Edit{{File: "node/kvserver/stream.go", Old: "in.ops = ops[:admitted]", New: "in.ops = ops[:n]"}},
+		Suite: []string{"user-limits"},
+	},
+	{
+		Name:  "limit-refuses-multi",
+		Bug:   "MULTI is refused, and the commands after it run outside of their transaction (UL1).",
+		Edits: []Edit{{File: "node/resp/userlimits.go", Old: "return e.immediate || e.right", New: "return e.right"}},
+		Suite: []string{"user-limits"},
+	},
+	{
+		Name:  "limit-forgives-large-requests",
+		Bug:   "What exceeds the burst is never paid for (UL2).",
+		Edits: []Edit{{File: "node/userlimit/user.go", Old: "l.bytes.take(c.Bytes, now, maxDebt)", New: "l.bytes.take(c.Bytes, now, 0)"}},
+		Suite: []string{"user-limits"},
+	},
+	{
+		Name:  "limit-refuses-keep-alives",
+		Bug:   "A user at its rate limit loses its ephemeral keys (UL3).",
+		Edits: []Edit{{File: "node/clientlimits.go", Old: "method == kvv1.Ephemeral_KeepAlive_FullMethodName,", New: "false,"}},
+		Suite: []string{"user-limits"},
+	},
+	{
+		Name:  "limit-stops-the-stream",
+		Bug:   "A delayed refusal holds up lease acknowledgments, and so other users' writes (UL3).",
+		Edits: []Edit{{File: "node/kvserver/userlimits.go", Old: "in.responder = delayedResponder{st, delay}", New: "time.Sleep(delay)"}},
+		Suite: []string{"user-limits"},
+	},
+	{
+		Name:  "limit-spares-open-connections",
+		Bug:   "A lower limit does not take connections back (UL4).",
+		Edits: []Edit{{File: "node/userlimit/registry.go", Old: "byAge[most:]...", New: "byAge[:0]..."}},
+		Suite: []string{"user-limits"},
+	},
+	{
+		Name:  "applications-take-the-reserve",
+		Bug:   "An application that runs as root locks the operators out (UL5).",
+		Edits: []Edit{{File: "node/connlimit/reserve.go", Old: "limit += r.reserved / 2", New: "limit += r.reserved"}},
+		Suite: []string{"user-limits"},
+	},
+	{
+		Name:  "refusals-are-not-delayed",
+		Bug:   "A client that retries in a tight loop is answered at full speed.",
+		Edits: []Edit{{File: "node/userlimit/refusal.go", Old: "Delay: max(delay, 0)", New: "Delay: 0"}},
+		Suite: []string{"user-limits"},
+	},
+}
