@@ -111,7 +111,13 @@ type Node struct {
 	Zone    string // failure domain; empty when there is only one
 	// Draining: it is to hold nothing, and its replicas go to other nodes.
 	Draining bool
+	// CordonedUntil is when the node's cordon expires, in microseconds of the system shard's time, or 0
+	// without one. The controller clears it at that time.
+	CordonedUntil uint64
 }
+
+// Cordoned reports whether leaders and new replicas are kept off the node for its maintenance.
+func (n Node) Cordoned() bool { return n.CordonedUntil != 0 }
 
 // Map is the shard map at one epoch: who owns which slots and where. It is
 // immutable and safe for concurrent use. A nil *Map answers as an empty one.
@@ -158,6 +164,8 @@ const (
 	MoveLevel = 4
 	// SettingsLevel is needed for cluster settings.
 	SettingsLevel = 4
+	// CordonLevel is needed to cordon nodes.
+	CordonLevel = 4
 	// SnapshotLevel is needed to resume snapshots and to send them from followers.
 	SnapshotLevel = 4
 	// UserLimitsLevel is the first level whose nodes all enforce the limits of users.
@@ -437,4 +445,10 @@ func (s *MapSpec) checkNodes() error {
 		}
 	}
 	return nil
+}
+
+// Cordoned reports whether a node is a member and is cordoned.
+func (m *Map) Cordoned(id NodeID) bool {
+	node, _ := m.Node(id)
+	return node.Cordoned()
 }

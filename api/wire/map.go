@@ -94,7 +94,10 @@ func MapFromProto(pb *kvv1.ShardMap) (*shardmap.Map, error) {
 
 // NodeToProto returns the message of a node's registry entry.
 func NodeToProto(n shardmap.Node) *kvv1.NodeInfo {
-	return &kvv1.NodeInfo{Id: string(n.ID), Name: n.Name, Address: n.Address, Zone: n.Zone, GossipAddress: n.Gossip, Draining: n.Draining}
+	return &kvv1.NodeInfo{
+		Id: string(n.ID), Name: n.Name, Address: n.Address, Zone: n.Zone, GossipAddress: n.Gossip,
+		Draining: n.Draining, CordonedUntilUs: n.CordonedUntil,
+	}
 }
 
 // NodeFromProto returns the registry entry of a message. Addresses are bounded
@@ -113,7 +116,7 @@ func NodeFromProto(pb *kvv1.NodeInfo) (shardmap.Node, error) {
 	}
 	return shardmap.Node{
 		ID: id, Name: pb.GetName(), Address: pb.GetAddress(), Gossip: pb.GetGossipAddress(), Zone: pb.GetZone(),
-		Draining: pb.GetDraining(),
+		Draining: pb.GetDraining(), CordonedUntil: pb.GetCordonedUntilUs(),
 	}, nil
 }
 

@@ -1642,7 +1642,9 @@ func (x *PlacementStep) GetTotalBytes() uint64 {
 type EventsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Only events after this one; 0 for all that are kept.
-	After         uint64 `protobuf:"varint,1,opt,name=after,proto3" json:"after,omitempty"`
+	After uint64 `protobuf:"varint,1,opt,name=after,proto3" json:"after,omitempty"`
+	// Let any replica of the system shard answer, also without a quorum. It may lack the newest events.
+	Local         bool `protobuf:"varint,45,opt,name=local,proto3" json:"local,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1682,6 +1684,13 @@ func (x *EventsRequest) GetAfter() uint64 {
 		return x.After
 	}
 	return 0
+}
+
+func (x *EventsRequest) GetLocal() bool {
+	if x != nil {
+		return x.Local
+	}
+	return false
 }
 
 type EventsResponse struct {
@@ -5523,9 +5532,10 @@ const file_admin_v1_admin_proto_rawDesc = "" +
 	"\n" +
 	"sent_bytes\x18\x06 \x01(\x04R\tsentBytes\x12\x1f\n" +
 	"\vtotal_bytes\x18\a \x01(\x04R\n" +
-	"totalBytes\"%\n" +
+	"totalBytes\";\n" +
 	"\rEventsRequest\x12\x14\n" +
-	"\x05after\x18\x01 \x01(\x04R\x05after\"9\n" +
+	"\x05after\x18\x01 \x01(\x04R\x05after\x12\x14\n" +
+	"\x05local\x18- \x01(\bR\x05local\"9\n" +
 	"\x0eEventsResponse\x12'\n" +
 	"\x06events\x18\x01 \x03(\v2\x0f.admin.v1.EventR\x06events\"\xf3\x01\n" +
 	"\x05Event\x12\x16\n" +

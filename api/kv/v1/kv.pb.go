@@ -4671,9 +4671,11 @@ type NodeInfo struct {
 	// With removed: it was gone for long and held nothing, and may come back under its id.
 	MayReturn bool `protobuf:"varint,7,opt,name=may_return,json=mayReturn,proto3" json:"may_return,omitempty"`
 	// It is to hold nothing: its replicas go to other nodes.
-	Draining      bool `protobuf:"varint,8,opt,name=draining,proto3" json:"draining,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Draining bool `protobuf:"varint,8,opt,name=draining,proto3" json:"draining,omitempty"`
+	// When its cordon expires, in the time of the system shard; 0 if it is not cordoned.
+	CordonedUntilUs uint64 `protobuf:"varint,45,opt,name=cordoned_until_us,json=cordonedUntilUs,proto3" json:"cordoned_until_us,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *NodeInfo) Reset() {
@@ -4760,6 +4762,13 @@ func (x *NodeInfo) GetDraining() bool {
 		return x.Draining
 	}
 	return false
+}
+
+func (x *NodeInfo) GetCordonedUntilUs() uint64 {
+	if x != nil {
+		return x.CordonedUntilUs
+	}
+	return 0
 }
 
 // ShardMap indexes all records; its epoch is the version of its last change.
@@ -5326,7 +5335,7 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"LeaderHint\x12\x14\n" +
 	"\x05shard\x18\x01 \x01(\x04R\x05shard\x12\x12\n" +
 	"\x04term\x18\x02 \x01(\x04R\x04term\x12\x17\n" +
-	"\anode_id\x18\x03 \x01(\tR\x06nodeId\"\xde\x01\n" +
+	"\anode_id\x18\x03 \x01(\tR\x06nodeId\"\x8a\x02\n" +
 	"\bNodeInfo\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x18\n" +
@@ -5336,7 +5345,8 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\aremoved\x18\x06 \x01(\bR\aremoved\x12\x1d\n" +
 	"\n" +
 	"may_return\x18\a \x01(\bR\tmayReturn\x12\x1a\n" +
-	"\bdraining\x18\b \x01(\bR\bdrainingJ\x04\b\t\x10\x10\"\x99\x03\n" +
+	"\bdraining\x18\b \x01(\bR\bdraining\x12*\n" +
+	"\x11cordoned_until_us\x18- \x01(\x04R\x0fcordonedUntilUsJ\x04\b\t\x10\x10\"\x99\x03\n" +
 	"\bShardMap\x12\x14\n" +
 	"\x05epoch\x18\x01 \x01(\x04R\x05epoch\x12\x1d\n" +
 	"\n" +
