@@ -160,6 +160,9 @@ type Options struct {
 	BeforeApply func(shardmap.ShardID)
 	// Failpoints let a test crash the node between steps. Nil in production.
 	Failpoints *failpoint.Set
+
+	// Cordoned reports whether a node is the last choice for a leader. It may be nil, and must not block.
+	Cordoned func(shardmap.NodeID) bool
 }
 
 func (o Options) withDefaults() Options {

@@ -77,7 +77,7 @@ func (g *Group) orphaned(by shardmap.NodeID) bool {
 }
 
 // inLine is the place of this replica among those that may follow a leader, and the last place;
-// -1 if it does not vote.
+// -1 if it does not vote. Cordoned nodes come last.
 func (g *Group) inLine(leader shardmap.NodeID) (place, last int) {
 	var voters []shardmap.NodeID
 	for _, r := range g.Record().Replicas {
@@ -85,10 +85,13 @@ func (g *Group) inLine(leader shardmap.NodeID) (place, last int) {
 			voters = append(voters, r.Node)
 		}
 	}
+	var line, cordoned []shardmap.NodeID
 	for i := range voters {
-		if voters[(i+int(g.shard))%len(voters)] == g.store.opts.Self {
-			return i, len(voters) - 1
+		if node := voters[(i+int(g.shard))%len(voters)]; g.store.cordoned(node) {
+			cordoned = append(cordoned, node)
+		} else {
+			line = append(line, node)
 		}
 	}
-	return -1, len(voters) - 1
+	return slices.Index(append(line, cordoned...), g.store.opts.Self), len(voters) - 1
 }

@@ -111,6 +111,10 @@ func (g *Group) handOverNow(ctx context.Context, t *leadership, who successor) e
 	return g.askRaft(t, target)
 }
 
+// cordonGrace is the fraction of awaitTarget's time for which a cordoned voter is passed over, since
+// another one may be only an acknowledgment behind it.
+const cordonGrace = 10
+
 // awaitTarget waits for a voter that is fit to take over: while writes go on, one
 // that answers, for a few election timeouts; later one that has the whole log too,
 // for one. Raft itself asks whoever it is told to: one that does not answer, or
@@ -125,8 +129,11 @@ func (g *Group) awaitTarget(ctx context.Context, t *leadership, who successor, w
 	defer late.Stop()
 	tick := time.NewTicker(drainPoll)
 	defer tick.Stop()
-	for {
+	for began := time.Now(); ; {
 		target, err := g.fitVoter(t, who, whole)
+		if err == nil && who.to == "" && g.store.cordoned(target.node) && time.Since(began) < limit/cordonGrace {
+			err = kverr.New(kverr.Unavailable, "shard %d: only a cordoned node is ready to become leader", g.shard)
+		}
 		if err == nil || kverr.KindOf(err) == kverr.Invalid {
 			return target, err
 		}
@@ -154,7 +161,7 @@ func (g *Group) fitVoter(t *leadership, who successor, whole bool) (voter, error
 		return voter{}, kverr.New(kverr.Invalid, "shard %d: there is no other voter to transfer leadership to", g.shard)
 	}
 	why, named := error(nil), false
-	var short voter
+	var short, cordoned voter
 	for _, v := range set.others {
 		if who.to != "" && v.node != who.to || v.node == who.not {
 			continue
@@ -168,9 +175,15 @@ func (g *Group) fitVoter(t *leadership, who successor, whole bool) (voter, error
 			short = v
 			continue
 		}
+		if who.to == "" && g.store.cordoned(v.node) {
+			cordoned = v
+			continue
+		}
 		return v, nil
 	}
 	switch {
+	case cordoned.node != "":
+		return cordoned, nil
 	case short.node != "" && !who.withSpace:
 		return short, nil
 	case short.node != "" && why == nil:
@@ -181,6 +194,11 @@ func (g *Group) fitVoter(t *leadership, who successor, whole bool) (voter, error
 		return voter{}, kverr.New(kverr.Unavailable, "shard %d: no other voter is eligible to become leader", g.shard)
 	}
 	return voter{}, why
+}
+
+// cordoned reports whether a node should lead only if no other can.
+func (s *Store) cordoned(node shardmap.NodeID) bool {
+	return s.opts.Cordoned != nil && s.opts.Cordoned(node)
 }
 
 // unfit says why a voter cannot take over now.
