@@ -209,6 +209,11 @@ func (f *flusher) checkLogBound() {
 // to replay: after a restart in place it begins at what was durable then, however new
 // the state is.
 func (g *Group) truncate(keep int64, entries uint64) error {
+	return g.truncateTo(g.log.TruncationPoint(keep), entries)
+}
+
+// truncateTo is like truncate, but up to an index at most.
+func (g *Group) truncateTo(index, entries uint64) error {
 	applied, found, err := g.store.durableApplied(g.shard, g.Record().Arc.From)
 	if err != nil {
 		return fmt.Errorf("shard %d: read the durable applied index: %w", g.shard, err)
@@ -226,7 +231,7 @@ func (g *Group) truncate(keep int64, entries uint64) error {
 	if last <= entries {
 		return nil
 	}
-	upTo := min(applied.Index, g.raft.AppliedIndex(), g.log.TruncationPoint(keep), last-entries)
+	upTo := min(applied.Index, g.raft.AppliedIndex(), index, last-entries)
 	return g.log.Truncate(upTo)
 }
 

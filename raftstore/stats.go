@@ -237,6 +237,9 @@ func (s *Store) sample() Databases {
 	s.checkNearStall(d)
 	s.flow.observe(d)
 	s.setThrottle(d)
+	if s.compactions.ended.Swap(false) {
+		s.sizes = nil
+	}
 	s.sizes = s.measureSizes(s.sizes)
 	d.Sizes = s.sizes
 	return d

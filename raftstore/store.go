@@ -106,6 +106,7 @@ type Store struct {
 	logNearStall  atomic.Bool   // or for the log database
 	appliedBytes  atomic.Uint64
 	quarantined   quarantine
+	compactions   compactions
 
 	lifecycle chan struct{} // capacity 1, full while a Create, restart or removal runs
 	// lateReads keeps the databases open for a peer's call, which may outlast the groups.
@@ -434,6 +435,7 @@ func (s *Store) Stop(ctx context.Context) error {
 	s.lateReads.Lock() // for good
 	s.state.Release()
 	s.sampler.close() // it may have waited for what was released
+	s.compactions.job.Wait()
 	err = errors.Join(err, s.state.Close(), s.log.Close())
 	close(s.stopStalls) // until here: a stop that meets a hung disk must end too
 	s.stalls.Wait()

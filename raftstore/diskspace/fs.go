@@ -72,7 +72,7 @@ func (fs guardedFS) GetDiskUsage(path string) (vfs.DiskUsage, error) {
 // ReuseForWrite implements vfs.FS. Pebble keeps write-ahead logs to write over them
 // again, which is faster. While space is low the old one is given back instead.
 func (fs guardedFS) ReuseForWrite(oldname, newname string, category vfs.DiskWriteCategory) (vfs.File, error) {
-	if fs.guard.Level() > OK {
+	if fs.guard.Level() > OK || fs.guard.discardLogs.Load() {
 		if err := fs.Remove(oldname); err != nil {
 			return nil, err
 		}
@@ -87,6 +87,13 @@ func (fs guardedFS) ReuseForWrite(oldname, newname string, category vfs.DiskWrit
 		return nil, err
 	}
 	return &guardedFile{File: f, guard: fs.guard, name: newname, ahead: ahead{zeroed: old.Size()}}, nil
+}
+
+// DiscardOldLogs makes the file system delete write-ahead logs instead of reusing them, as it does
+// while space is low, until the returned function is called.
+func (g *Guard) DiscardOldLogs() (end func()) {
+	g.discardLogs.Store(true)
+	return func() { g.discardLogs.Store(false) }
 }
 
 // OpenReadWrite implements vfs.FS.

@@ -25,17 +25,18 @@ type DB struct {
 
 	members *members
 
-	writer         *writer
-	queue          chan *request
-	truncated      chan struct{}  // 1: entries were truncated since the sweeper looked
-	shrinkRequests chan bool      // 1: see Shrink
-	flushed        chan struct{}  // 1: Pebble has flushed since the sweeper looked
-	stop           chan struct{}  // closed when the last caller has left
-	workers        sync.WaitGroup // writer, high-water mark and sweeper
-	users          sync.WaitGroup // callers inside
-	released       chan struct{}  // closed by Close: ends who waits on a dead database
-	closed         chan struct{}  // closed at Close's end
-	closeErr       error          // readable after closed
+	writer          *writer
+	queue           chan *request
+	truncated       chan struct{} // 1: entries were truncated since the sweeper looked
+	shrinkRequests  chan bool     // 1: see Shrink
+	compactRequests chan compactRequest
+	flushed         chan struct{}  // 1: Pebble has flushed since the sweeper looked
+	stop            chan struct{}  // closed when the last caller has left
+	workers         sync.WaitGroup // writer, high-water mark and sweeper
+	users           sync.WaitGroup // callers inside
+	released        chan struct{}  // closed by Close: ends who waits on a dead database
+	closed          chan struct{}  // closed at Close's end
+	closeErr        error          // readable after closed
 
 	retiredLogs map[uint64]bool // writer only: groups whose log may still be in tables
 

@@ -37,7 +37,8 @@ func Open(o Options) (*DB, error) {
 	d := &DB{
 		opts: o, start: time.Now(), cache: newCache(o.LogCacheBytes), members: newMembers(),
 		queue: make(chan *request, queueLen), truncated: make(chan struct{}, 1), shrinkRequests: make(chan bool, 1), flushed: make(chan struct{}, 1), stop: make(chan struct{}),
-		released: make(chan struct{}), closed: make(chan struct{}), dead: make(chan struct{}),
+		compactRequests: make(chan compactRequest),
+		released:        make(chan struct{}), closed: make(chan struct{}), dead: make(chan struct{}),
 	}
 	d.retiredLogs = make(map[uint64]bool)
 	d.mu.groups = make(map[uint64]*Group)

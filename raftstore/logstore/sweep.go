@@ -54,6 +54,8 @@ func (d *DB) sweep() {
 			}
 		case roomToFlush := <-d.shrinkRequests:
 			err = d.shrink(roomToFlush)
+		case req := <-d.compactRequests:
+			err = d.compact(req)
 		case <-idle:
 			if now := d.bytes.Load(); now != written && time.Since(since) < maxFlushDelay {
 				idle, written = time.After(flushDelay), now

@@ -1,0 +1,230 @@
+package raftstore
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2"
+
+	"github.com/ringfort/ringfort/internal/clock"
+	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/raftstore/diskspace"
+	"github.com/ringfort/ringfort/raftstore/replica"
+)
+
+const (
+	// smallLogBytes is the size up to which a log is not worth truncating.
+	smallLogBytes = 64 << 10
+	// settleTimeout is how long a compaction waits for a leader, for readers to release tables, and for
+	// members to report that they have the log.
+	settleTimeout = 5 * time.Second
+	settlePoll    = 20 * time.Millisecond
+	// progressInterval is the time between two reports of progress.
+	progressInterval = time.Second
+)
+
+// Compacted is the result of [Store.Compact].
+type Compacted struct {
+	Before, After Databases
+	Warnings      []string // why some space may not have been reclaimed
+}
+
+// compactions is a store's state for manual compactions.
+type compactions struct {
+	running atomic.Bool
+	ended   atomic.Bool // since the replicas were last measured
+	job     sync.WaitGroup
+}
+
+// compaction is one call of [Store.Compact].
+type compaction struct {
+	store       *Store
+	done, total atomic.Uint64
+	result      Compacted
+}
+
+// Compact reclaims the space of everything that was deleted or overwritten before the call, in the
+// state database and in the Raft logs (MT4). It calls progress every second, and returns at once when
+// ctx ends or the store stops. Errors: Conflict while another one runs, NoSpace without room to work.
+func (s *Store) Compact(ctx context.Context, progress func(done, total uint64)) (Compacted, error) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	c := &compaction{store: s}
+	ended, err := c.start(ctx)
+	if err != nil {
+		return Compacted{}, err
+	}
+	tick := time.NewTicker(progressInterval)
+	defer tick.Stop()
+	for {
+		select {
+		case <-tick.C:
+			progress(c.done.Load(), c.total.Load())
+		case err := <-ended:
+			if diskspace.OutOfResources(err) && !diskspace.OutOfFiles(err) {
+				err = c.errNoSpace()
+			}
+			return c.result, err
+		case <-ctx.Done():
+			return Compacted{}, ctx.Err()
+		case <-s.stopping:
+			return Compacted{}, errStoreStopped
+		case <-s.died:
+			return Compacted{}, errStoreStopped
+		}
+	}
+}
+
+// start runs the compaction on a goroutine of the store, because Pebble ignores a context while its
+// disk is full or hangs.
+func (c *compaction) start(ctx context.Context) (<-chan error, error) {
+	s := c.store
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.mu.stopped {
+		return nil, errStoreStopped
+	}
+	if !s.compactions.running.CompareAndSwap(false, true) {
+		return nil, kverr.New(kverr.Conflict, "node %s is already being compacted: wait for that command to finish", s.opts.Name)
+	}
+	ended := make(chan error, 1)
+	s.compactions.job.Go(func() {
+		err := c.run(ctx)
+		s.compactions.ended.Store(true)
+		s.compactions.running.Store(false)
+		s.sampler.refresh()
+		ended <- err
+	})
+	return ended, nil
+}
+
+func (c *compaction) run(ctx context.Context) error {
+	s := c.store
+	c.result.Before = c.measure()
+	if err := c.checkSpace(ctx); err != nil {
+		return err
+	}
+	c.catchUp(ctx)
+	if err := s.flushWithin(ctx); err != nil {
+		return err
+	}
+	// The logs come first, because they free much and need little.
+	if err := c.compactLogs(ctx); err != nil {
+		return fmt.Errorf("compact the Raft logs: %w", err)
+	}
+	err := s.state.Rewrite(ctx, func(done, total uint64) error {
+		c.done.Store(done)
+		c.total.Store(total)
+		return c.checkSpace(ctx)
+	})
+	if err != nil {
+		return fmt.Errorf("compact the state database: %w", err)
+	}
+	if !settles(ctx, func() bool {
+		now := c.measure()
+		c.result.After = now
+		return replacedBytes(now.State)+replacedBytes(now.Log) == 0 && now.State.Snapshots.Count == 0
+	}) {
+		c.warn("a backup, scan, verification or snapshot may still hold old data; compact again when it has finished")
+	}
+	return ctx.Err()
+}
+
+// catchUp waits until the replicas have applied all acknowledged writes. A follower may not have
+// learned yet that the latest deletes are committed.
+func (c *compaction) catchUp(ctx context.Context) {
+	groups := c.store.Groups()
+	errs := make([]error, len(groups))
+	var all sync.WaitGroup
+	for i, g := range groups {
+		all.Go(func() {
+			settles(ctx, func() bool { // an election may be in progress
+				_, errs[i] = g.await(ctx, replica.ReadSpec{Level: replica.Linearizable, AnyReplica: true})
+				return errs[i] == nil
+			})
+		})
+	}
+	all.Wait()
+	for i, err := range errs {
+		if err != nil {
+			c.warn("the replica of shard %d could not catch up, so it may lack recent deletes: %v", groups[i].shard, err)
+		}
+	}
+}
+
+// compactLogs truncates the logs that all members have, and frees their files. The other logs stay as
+// they are, so that a compaction never makes a replica need a snapshot.
+func (c *compaction) compactLogs(ctx context.Context) error {
+	s := c.store
+	points := make(map[*Group]uint64)
+	groups := slices.DeleteFunc(slices.Clone(s.Groups()), func(g *Group) bool { return g.log.Bytes() <= smallLogBytes })
+	for _, g := range groups {
+		points[g] = g.applied.Load().index
+	}
+	needed := func(g *Group) bool { return g.trans.RetainFrom() <= points[g] }
+	settles(ctx, func() bool { return !slices.ContainsFunc(groups, needed) })
+	for _, g := range groups {
+		if needed(g) {
+			c.warn("the Raft log of shard %d was kept, because another replica may still need it", g.shard)
+		} else if err := g.truncateTo(points[g], 1); err != nil && !g.isClosing() {
+			return err
+		}
+	}
+	defer s.space.DiscardOldLogs()()
+	return s.log.Compact(ctx)
+}
+
+// checkSpace stops a compaction that would fill the disk. Each step frees the tables that it has
+// read, unless a long reader such as a backup holds them.
+func (c *compaction) checkSpace(ctx context.Context) error {
+	s := c.store
+	fits := settles(ctx, func() bool {
+		space := s.space.Status()
+		spare := space.Free - min(space.Free, space.LowAt)
+		if space.Level > diskspace.OK {
+			spare = space.Free / 8
+		}
+		return !s.space.InReserve() && (!space.Known || replacedBytes(s.state.Metrics()) <= spare)
+	})
+	if err := ctx.Err(); err != nil || fits {
+		return err
+	}
+	return c.errNoSpace()
+}
+
+func (c *compaction) errNoSpace() error {
+	return kverr.New(kverr.NoSpace, "node %s has too little disk space to continue the compaction: "+
+		"wait for running backups and scans, which hold old tables, or free some space first (docs/disk.md)", c.store.opts.Name)
+}
+
+func (c *compaction) measure() Databases {
+	d := Databases{At: time.Now(), State: c.store.state.Metrics()}
+	d.Log, _ = c.store.log.Metrics() // nil once it is closed
+	return d
+}
+
+func (c *compaction) warn(format string, args ...any) {
+	c.result.Warnings = append(c.result.Warnings, fmt.Sprintf(format, args...))
+}
+
+// replacedBytes is the size of the tables that have been compacted but not deleted yet.
+func replacedBytes(m *pebble.Metrics) uint64 {
+	if m == nil {
+		return 0
+	}
+	return m.Table.Local.ObsoleteSize + m.Table.Local.ZombieSize
+}
+
+// settles reports whether a condition holds within settleTimeout.
+func settles(ctx context.Context, holds func() bool) bool {
+	for began := time.Now(); !holds(); {
+		if time.Since(began) >= settleTimeout || clock.Sleep(ctx, settlePoll) != nil {
+			return false
+		}
+	}
+	return true
+}
