@@ -8,8 +8,13 @@ groups:
     rules:
       # A node's own series disappear when it is down, and a rule without input never fires.
       # The first two rules cover that case.
+      # This alert and RingfortMemberUnreachable do not fire while only cordoned nodes are down.
       - alert: RingfortNodeDown
-        expr: up{job="ringfort"} == 0
+        expr: |
+          up{job="ringfort"} == 0 unless on (job) (
+            count by (job) (up{job="ringfort"} == 0) <= min by (job) (ringfort_gossip_members_in_maintenance)
+            and max by (job) (ringfort_gossip_members_known - ringfort_gossip_members_alive - ringfort_gossip_members_in_maintenance) == 0
+          )
         for: 2m
         labels: {severity: critical}
         annotations:
@@ -44,7 +49,11 @@ groups:
           runbook_url: https://github.com/ringfort/ringfort/blob/main/docs/operations.md#exit-codes-of-kvnode
 
       - alert: RingfortMemberUnreachable
-        expr: max by (job) (ringfort_gossip_members_known - ringfort_gossip_members_alive) > 0
+        expr: |
+          max by (job) (
+            ringfort_gossip_members_known - ringfort_gossip_members_alive
+            unless ringfort_gossip_members_known - ringfort_gossip_members_alive <= ringfort_gossip_members_in_maintenance
+          ) > 0
         for: 5m
         labels: {severity: warning}
         annotations:

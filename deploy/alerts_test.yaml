@@ -21,6 +21,45 @@ tests:
         eval_time: 1h
         exp_samples: []
 
+  - name: RingfortNodeDown is quiet when only a cordoned node is down
+    interval: 1m
+    input_series:
+      - {series: 'up{job="ringfort",instance="n1"}', values: '0x60'}
+      - {series: 'up{job="ringfort",instance="n2"}', values: '1x60'}
+      - {series: 'ringfort_gossip_members_known{job="ringfort",instance="n3"}', values: '3x60'}
+      - {series: 'ringfort_gossip_members_alive{job="ringfort",instance="n3"}', values: '2x60'}
+      - {series: 'ringfort_gossip_members_in_maintenance{job="ringfort",instance="n3"}', values: '1x60'}
+    promql_expr_test:
+      - expr: count(ALERTS{alertname=~"RingfortNodeDown|RingfortMemberUnreachable",alertstate="firing"})
+        eval_time: 1h
+        exp_samples: []
+
+  - name: RingfortNodeDown fires when the cordon expires
+    interval: 1m
+    input_series:
+      - {series: 'up{job="ringfort",instance="n1"}', values: '0x60'}
+      - {series: 'up{job="ringfort",instance="n2"}', values: '1x60'}
+      - {series: 'ringfort_gossip_members_known{job="ringfort",instance="n3"}', values: '3x60'}
+      - {series: 'ringfort_gossip_members_alive{job="ringfort",instance="n3"}', values: '2x60'}
+      - {series: 'ringfort_gossip_members_in_maintenance{job="ringfort",instance="n3"}', values: '1x30 0x29'}
+    promql_expr_test:
+      - expr: count(ALERTS{alertname=~"RingfortNodeDown|RingfortMemberUnreachable",alertstate="firing"})
+        eval_time: 1h
+        exp_samples: [{value: 2}]
+
+  - name: RingfortNodeDown fires when a second node fails during a cordon
+    interval: 1m
+    input_series:
+      - {series: 'up{job="ringfort",instance="n1"}', values: '0x60'}
+      - {series: 'up{job="ringfort",instance="n2"}', values: '0x60'}
+      - {series: 'ringfort_gossip_members_known{job="ringfort",instance="n3"}', values: '3x60'}
+      - {series: 'ringfort_gossip_members_alive{job="ringfort",instance="n3"}', values: '1x60'}
+      - {series: 'ringfort_gossip_members_in_maintenance{job="ringfort",instance="n3"}', values: '1x60'}
+    promql_expr_test:
+      - expr: count(ALERTS{alertname=~"RingfortNodeDown|RingfortMemberUnreachable",alertstate="firing"})
+        eval_time: 1h
+        exp_samples: [{value: 3}]
+
   - name: RingfortNoNodeServing fires when all nodes disappear
     interval: 1m
     input_series:

@@ -208,10 +208,16 @@ func (n *Node) facts() metrics.NodeFacts {
 	known := map[shardmap.NodeID]bool{n.self.ID: true}
 	for _, node := range m.Nodes() {
 		known[node.ID] = true
+		if node.Cordoned() {
+			f.CordonedDown++
+		}
 	}
 	for _, member := range n.gossip.Members() {
 		known[member.ID] = true
 		f.MembersAlive++
+		if m.Cordoned(member.ID) {
+			f.CordonedDown--
+		}
 	}
 	f.MembersKnown = len(known)
 	for _, rec := range m.Records() {

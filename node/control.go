@@ -139,6 +139,9 @@ func (s adminService) SetReplicationFactor(ctx context.Context, req *adminv1.Set
 // Events implements adminv1.AdminServer.
 func (s adminService) Events(_ context.Context, req *adminv1.EventsRequest) (*adminv1.EventsResponse, error) {
 	system, err := s.n.controller.Lead()
+	if local, held := s.n.systemShard(); held && req.GetLocal() {
+		system, err = local, nil
+	}
 	if err != nil {
 		return nil, err
 	}

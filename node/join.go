@@ -131,9 +131,9 @@ func (n *Node) register(ctx context.Context, last *time.Time) bool {
 }
 
 // isEntryOf reports whether the map has of a node what that says of itself. Whether it is
-// drained others decide.
+// drained or cordoned others decide.
 func isEntryOf(entry, node shardmap.Node) bool {
-	entry.Draining = node.Draining
+	entry.Draining, entry.CordonedUntil = node.Draining, node.CordonedUntil
 	return entry == node
 }
 

@@ -80,10 +80,12 @@ func (n *Node) openServers(l net.Listener) {
 		refused: grpc.NewServer(append(serverOptions(maxRefusedBytes), n.refusingOptions()...)...),
 		health:  health.NewServer(),
 	}
+	maintenance := newMaintenance(n)
 	for _, server := range []*grpc.Server{s.clients, s.peers} {
 		n.kv.Register(server) // peers scan and watch for their HTTP and Redis clients
 		adminv1.RegisterSettingsServer(grpcmem.Registrar(server), settingsService(n))
 		adminv1.RegisterClientsServer(grpcmem.Registrar(server), clientsService{n: n})
+		adminv1.RegisterMaintenanceServer(grpcmem.Registrar(server), maintenance)
 		kvv1.RegisterEphemeralServer(grpcmem.Registrar(server), n.keepAliveService())
 		adminv1.RegisterBackupsServer(grpcmem.Registrar(server), n.backups.AdminService())
 		adminv1.RegisterAdminServer(grpcmem.Registrar(server), adminService{n: n})

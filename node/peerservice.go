@@ -190,7 +190,7 @@ func (n *Node) writeEntry(ctx context.Context, node shardmap.Node, newest int) e
 		if removed {
 			err = kverr.New(kverr.Conflict, "node %s was removed from the cluster: empty its data directory to add it as a new node", node.ID.Short())
 		}
-		node.Draining = known.Draining
+		node.Draining, node.CordonedUntil = known.Draining, known.CordonedUntil
 		return registry.NodeEntry(node).Value, err
 	})
 }

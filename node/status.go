@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -315,6 +316,11 @@ func summarise(m *shardmap.Map, node shardmap.Node, alive, named bool, answer no
 			time.UnixMicro(s.GetCertificate().GetExpiresUs()).UTC().Format(time.DateOnly))
 	case !named && s.Note == "":
 		s.Note = "has no replicas yet: kvctl cluster plan shows any planned moves"
+	}
+	if entry.Cordoned() {
+		s.Node.CordonedUntilUs = entry.CordonedUntil
+		until := time.UnixMicro(int64(entry.CordonedUntil)).UTC().Format(time.RFC3339)
+		s.Note = strings.TrimSuffix("is cordoned until "+until+"; "+s.Note, "; ")
 	}
 	return s
 }

@@ -48,6 +48,10 @@ func (e Event) String() string {
 		text = e.Node + " is being drained"
 	case "undrained":
 		text = e.Node + " can hold replicas again"
+	case "cordoned":
+		text = e.Node + " was cordoned"
+	case "uncordoned":
+		text = e.Node + " is no longer cordoned"
 	case "lost":
 		text = e.Node + " was declared dead: its replicas are being replaced on other nodes"
 	case "unreachable":

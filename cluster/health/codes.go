@@ -51,6 +51,7 @@ const (
 const (
 	MinorityView         Code = "minority_view"
 	SingleCopy           Code = "single_copy"
+	NodeCordoned         Code = "node_cordoned"
 	ZoneQuorum           Code = "zone_quorum"
 	SettingsDiffer       Code = "settings_differ"
 	CertificateExpiring  Code = "certificate_expiring"
@@ -70,7 +71,7 @@ const (
 // Severity returns the severity of problems with this code.
 func (c Code) Severity() Severity {
 	switch c {
-	case MinorityView, SingleCopy, ZoneQuorum, SettingsDiffer, CertificateExpiring, CertificateNotLoaded, LimitReached, WritesSlowed, SlowFollower:
+	case MinorityView, SingleCopy, NodeCordoned, ZoneQuorum, SettingsDiffer, CertificateExpiring, CertificateNotLoaded, LimitReached, WritesSlowed, SlowFollower:
 		return Warning
 	case BackupOverdue, BackupFailing, BackupLocationUnusable:
 		return Warning

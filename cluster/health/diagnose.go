@@ -26,7 +26,7 @@ func Diagnose(answer *adminv1.ClusterStatusResponse, now time.Time) *Report {
 		status.Nodes = append(status.Nodes, Node{
 			NodeRef: byID[n.GetNode().GetId()], GossipAddress: n.GetNode().GetGossipAddress(), Zone: n.GetNode().GetZone(),
 			Reachable: n.GetReachable(), Alive: n.GetAlive(), Version: n.GetVersion(), MapEpoch: n.GetMapEpoch(),
-			Replicas: n.GetReplicas(), Leaders: n.GetLeaders(), Note: n.GetNote(),
+			Replicas: n.GetReplicas(), Leaders: n.GetLeaders(), Note: n.GetNote(), CordonedUntil: cordonOf(n.GetNode()),
 			Phase: n.GetPhase(), AdminAddress: n.GetAdminAddress(), Uptime: seconds(n.GetUptimeUs()),
 			LogBytes: n.GetDisk().GetLogBytes(), StateBytes: n.GetDisk().GetStateBytes(), Disk: DiskOf(n.GetDisk()),
 			Unreachable: n.GetUnreachable(), reason: n.GetUnreachableReason(), Links: n.GetLinksUp(), Broken: BrokenLinks(n.GetLinksDown(), byID),

@@ -68,6 +68,8 @@ func (s *Report) awayHint(n Node) string {
 			"otherwise restart it, or check its log and the network"
 	case hint != "":
 		return hint
+	case n.Cordoned():
+		return n.maintenanceHint()
 	case slices.ContainsFunc(s.Nodes, s.mayBeGivenUp): // kvctl local up would start those nodes too.
 		return "restart kvnode on " + n.Label() + ", or check its log and the network"
 	}

@@ -18,7 +18,7 @@ func (s *Report) findProblems() []Problem {
 
 func (s *Report) nodeProblems() (all []Problem) {
 	for _, n := range s.Nodes {
-		for _, p := range slices.Concat(s.connectivity(n), n.problems(n.Label()), n.certificateProblems(), n.limitProblems(), n.flowProblems()) {
+		for _, p := range slices.Concat(s.connectivity(n), n.cordonProblems(), n.problems(n.Label()), n.certificateProblems(), n.limitProblems(), n.flowProblems()) {
 			p.Nodes = []string{n.ID}
 			all = append(all, p)
 		}
@@ -32,7 +32,11 @@ func (s *Report) connectivity(n Node) []Problem {
 	}
 	what := n.Label() + " is not reachable"
 	if heir := s.heirOf(n); heir != "" {
-		return []Problem{{Code: NodeReplaced, What: what + ", and another node, " + heir + ", has its address", Hint: s.wayOut()}}
+		hint := s.wayOut()
+		if n.Cordoned() {
+			hint = n.maintenanceHint() + "; if that directory is lost, run kvctl node uncordon " + n.argument()
+		}
+		return []Problem{{Code: NodeReplaced, What: what + ", and another node, " + heir + ", has its address", Hint: hint}}
 	}
 	if n.reason == adminv1.LinkReason_LINK_REASON_OTHER_CLUSTER {
 		what += ", and a node from outside this cluster has its address"

@@ -4,8 +4,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-
-	"github.com/ringfort/ringfort/shardmap"
 )
 
 func (s *Report) replicaProblems() (all []Problem) {
@@ -56,10 +54,5 @@ func (s *Report) replicasDiffer(shard Shard) Problem {
 }
 
 func (s *Report) rebuildCommand(shard Shard, nodeID string) string {
-	node := s.node(nodeID)
-	name := node.Label()
-	if node.label != "" { // the name is ambiguous
-		name = shardmap.NodeID(nodeID).Short()
-	}
-	return fmt.Sprintf("kvctl shard rebuild %d --node %s", shard.ID, name)
+	return fmt.Sprintf("kvctl shard rebuild %d --node %s", shard.ID, s.node(nodeID).argument())
 }

@@ -75,6 +75,14 @@ type NodeRef struct {
 // Label names the node unambiguously in messages.
 func (n NodeRef) Label() string { return cmp.Or(n.label, n.Name, shardmap.NodeID(n.ID).Short()) }
 
+// argument names the node unambiguously in a command.
+func (n NodeRef) argument() string {
+	if n.label != "" {
+		return shardmap.NodeID(n.ID).Short()
+	}
+	return n.Label()
+}
+
 // Node is the state of one node.
 type Node struct {
 	NodeRef
@@ -87,6 +95,8 @@ type Node struct {
 	Replicas      uint32 `json:"replicas"`
 	Leaders       uint32 `json:"leaders"`
 	Note          string `json:"note,omitempty"`
+	// CordonedUntil is when the node's cordon expires, or zero without one.
+	CordonedUntil time.Time `json:"cordoned_until,omitzero"`
 	// Unreachable is why the asked node cannot reach it.
 	Unreachable string `json:"unreachable,omitempty"`
 	reason      adminv1.LinkReason

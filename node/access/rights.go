@@ -110,6 +110,12 @@ var ofMethod = map[string]Right{
 	adminv1.Admin_RecreateShard_FullMethodName:        Operate,
 	adminv1.Admin_SetReplicationFactor_FullMethodName: Operate,
 
+	adminv1.Maintenance_ReadMetrics_FullMethodName:  View,
+	adminv1.Maintenance_ReadProfile_FullMethodName:  Operate,
+	adminv1.Maintenance_CordonNode_FullMethodName:   Operate,
+	adminv1.Maintenance_UncordonNode_FullMethodName: Operate,
+	adminv1.Maintenance_Compact_FullMethodName:      Operate,
+
 	adminv1.Admin_RecordVerification_FullMethodName: Operate,
 	adminv1.Admin_RebuildReplica_FullMethodName:     Operate,
 

@@ -33,6 +33,9 @@ const (
 	EventBackupFailed      = "backup-failed"      // one of its tasks has started to fail
 	EventBackupRecovered   = "backup-recovered"   // that task has succeeded again
 
+	EventCordoned   = "cordoned"   // a node was cordoned, or the duration of its cordon was changed
+	EventUncordoned = "uncordoned" // a cordon was ended or has expired
+
 	EventDiverged     = "diverged"     // a replica was quarantined because its log conflicts with its leader's
 	EventInconsistent = "inconsistent" // a verification found that replicas differ
 	EventConsistent   = "consistent"   // a later verification found them equal

@@ -82,6 +82,15 @@ func (c Catalog) Update(ctx context.Context, base *shardmap.Map, put []registry.
 	return m, nil
 }
 
+// Publish offers the applied map to all nodes, without waiting for gossip.
+func (c Catalog) Publish(ctx context.Context) error {
+	m, err := c.AppliedMap()
+	if err == nil {
+		c.replica.Publish(ctx, m)
+	}
+	return err
+}
+
 // WriteRecords writes shard records to the map. It skips a record if the map has a newer one, because
 // the caller may have been delayed since it read the record.
 //

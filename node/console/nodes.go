@@ -102,6 +102,8 @@ func nodeState(n health.Node, state *clusterState) badge {
 		return badge{warning, "Links down"}
 	case state.draining[n.ID]:
 		return badge{neutral, "Draining"}
+	case n.Cordoned():
+		return badge{neutral, "Cordoned"}
 	}
 	return badge{good, "Serving"}
 }

@@ -45,6 +45,7 @@ type Controller struct {
 
 	locks      *locks
 	merging    chan struct{}  // held while the catalog's one entry for a merge is in use
+	cordoning  chan struct{}  // held while cordons are checked and changed
 	background sync.WaitGroup // the operations that Run has started
 	ended      chan struct{}  // tells Run that one of them has ended
 	forgetting atomic.Bool    // dead nodes are being removed
@@ -86,7 +87,7 @@ func New(cfg Config, shards Shards, cluster Observer) *Controller {
 	life, end := context.WithCancel(context.Background())
 	return &Controller{
 		cfg: cfg, log: cfg.Logger, shards: shards, cluster: cluster, life: life, end: end,
-		locks: newLocks(), merging: make(chan struct{}, 1), ended: make(chan struct{}, 1),
+		locks: newLocks(), merging: make(chan struct{}, 1), cordoning: make(chan struct{}, 1), ended: make(chan struct{}, 1),
 		stayApart: make(map[shardmap.ShardID]time.Time), running: make(map[shardmap.ShardID]underWay),
 	}
 }

@@ -1,5 +1,5 @@
 // Package controller is the control plane of a cluster. It moves, splits, merges and recovers shards,
-// rebalances replicas and leaders, and drains and removes nodes.
+// rebalances replicas and leaders, and cordons, drains and removes nodes.
 //
 // Every node has a [Controller], but only the one on the leader of the system shard acts. It reaches
 // the cluster through three seams, so it can be tested without a node: a [catalog.Catalog] for the

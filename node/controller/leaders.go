@@ -43,20 +43,25 @@ func (c *Controller) evenLeaders(ctx context.Context, m *shardmap.Map, status *a
 	for _, h := range due {
 		shards = append(shards, h.Shard)
 	}
-	if !c.start(ctx, kindTransfer, func(ctx context.Context) error { c.transferLeaders(ctx, due); return nil }, shards...) {
+	if !c.start(ctx, kindTransfer, func(ctx context.Context) error { c.transferLeaders(ctx, due, "to rebalance leaders"); return nil }, shards...) {
 		return
 	}
 	for _, h := range due {
-		c.given[placement.HandOver{Shard: h.Shard, To: h.To}] = time.Now()
-		delete(c.given, placement.HandOver{Shard: h.Shard, To: h.From}) // it did not lose the leadership
+		c.noteTransfer(h)
 	}
+}
+
+// noteTransfer keeps a transfer from being repeated soon.
+func (c *Controller) noteTransfer(h placement.HandOver) {
+	c.given[placement.HandOver{Shard: h.Shard, To: h.To}] = time.Now()
+	delete(c.given, placement.HandOver{Shard: h.Shard, To: h.From}) // it did not lose the leadership
 }
 
 // transferLeaders makes the transfers concurrently. That of the system shard comes last, because it
 // ends the others.
-func (c *Controller) transferLeaders(ctx context.Context, due []placement.HandOver) {
+func (c *Controller) transferLeaders(ctx context.Context, due []placement.HandOver, why string) {
 	transfer := func(h placement.HandOver) {
-		c.log.Info("transferring leadership to rebalance leaders", "shard", h.Shard, "from", h.From, "to", h.To)
+		c.log.Info("transferring leadership "+why, "shard", h.Shard, "from", h.From, "to", h.To)
 		if err := c.shards.TransferLeader(ctx, h.From, h.Shard, h.To); err != nil && ctx.Err() == nil {
 			c.log.Warn("could not transfer a leadership", "shard", h.Shard, "to", h.To, "error", err)
 		}
@@ -76,7 +81,7 @@ func (c *Controller) leadership(m *shardmap.Map, status *adminv1.ClusterStatusRe
 	for _, s := range status.GetNodes() {
 		id := shardmap.NodeID(s.GetNode().GetId())
 		serving[id] = s.GetReachable() && s.GetPhase() == PhaseServing
-		fit[id] = serving[id] && !s.GetDisk().GetHangs() && s.GetDisk().GetSpaceLevel() == diskspace.OK.String()
+		fit[id] = serving[id] && !m.Cordoned(id) && !s.GetDisk().GetHangs() && s.GetDisk().GetSpaceLevel() == diskspace.OK.String()
 	}
 	// A new controller would have to start its timers and estimates again.
 	keepSystem := time.Since(c.timers.merged) < excessFor ||

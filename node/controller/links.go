@@ -80,6 +80,11 @@ func (c *Controller) noteBrokenLinks(running map[shardmap.NodeID]*adminv1.NodeSu
 // successors returns the leader of a shard and the voters that could take over from it: they have
 // caught up, have disk space and links to the leader and to a quorum, and were not tried a moment ago.
 func (c *Controller) successors(s *adminv1.ShardSummary, running map[shardmap.NodeID]*adminv1.NodeSummary) placement.Led {
+	return c.successorsWith(diskspace.OK.String(), s, running)
+}
+
+// successorsWith is like successors, for the voters whose disks are in the given state.
+func (c *Controller) successorsWith(space string, s *adminv1.ShardSummary, running map[shardmap.NodeID]*adminv1.NodeSummary) placement.Led {
 	leader := shardmap.NodeID(s.GetLeaderNode())
 	led := placement.Led{Shard: shardmap.ShardID(s.GetRecord().GetShard()), Nodes: []shardmap.NodeID{leader}}
 	var voters []shardmap.NodeID // those that run
@@ -98,7 +103,7 @@ func (c *Controller) successors(s *adminv1.ShardSummary, running map[shardmap.No
 			return broken
 		})
 		disk := running[id].GetDisk()
-		if id != leader && slices.Contains(linked, leader) && len(linked) > all/2 && !disk.GetHangs() && disk.GetSpaceLevel() == diskspace.OK.String() &&
+		if id != leader && slices.Contains(linked, leader) && len(linked) > all/2 && !disk.GetHangs() && disk.GetSpaceLevel() == space &&
 			!lags(s, id) && time.Since(c.given[placement.HandOver{Shard: led.Shard, To: id}]) >= laterFor {
 			led.Nodes = append(led.Nodes, id)
 		}

@@ -136,6 +136,9 @@ func (c *Controller) controlOnce(ctx context.Context, system catalog.Catalog) er
 	if c.avoidBrokenLinks(ctx, m, status); !system.Leads() {
 		return nil
 	}
+	if c.enforceCordons(ctx, m, status); !system.Leads() {
+		return nil
+	}
 	err = c.resize(ctx, system, m, status, view, points, &plan)
 	c.follow(ctx, system, plan)
 	c.forget(ctx, m, lost)

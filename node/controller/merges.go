@@ -197,6 +197,9 @@ func (c *Controller) bringTogether(ctx context.Context, system catalog.Catalog, 
 			if holdsAny(right, to.Node) {
 				continue
 			}
+			if c.cluster.Map().Cordoned(to.Node) {
+				return left, right, errCordoned(c.NameOf(to.Node))
+			}
 			done, err := c.move(ctx, system, right.Shard, r.Node, to.Node)
 			if right = done.record; err != nil {
 				return left, right, fmt.Errorf("could not move shard %d to the nodes of shard %d before merging: %w", right.Shard, left.Shard, err)

@@ -47,6 +47,8 @@ func (c *Controller) checkMove(shard shardmap.ShardID, from, to shardmap.NodeID)
 		return kverr.New(kverr.Invalid, "node %s is not a member of the cluster: kvctl cluster nodes lists the members", to.Short())
 	case from == to:
 		return kverr.New(kverr.Invalid, "a replica cannot move from node %s to itself: specify two different nodes", target.Name)
+	case target.Cordoned() && !holdsAny(rec, to):
+		return errCordoned(target.Name)
 	case target.Draining && !holdsAny(rec, to):
 		return kverr.New(kverr.Conflict, "node %s is draining and cannot receive replicas: choose another node, or see kvctl node drain --help", target.Name)
 	}

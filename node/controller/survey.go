@@ -55,6 +55,8 @@ func (c *Controller) surveyNodes(v *placement.View, m *shardmap.Map, status *adm
 		})
 		limit, repairs := c.silenceLimit(s)
 		switch since, silent := c.silent[node.ID]; {
+		case node.Cordoned() && !node.Draining:
+			why = append(why, cordonWait(node, s.GetReachable()))
 		case s.GetReachable():
 		case !silent:
 			why = append(why, node.Name+" is unreachable, so its shards are not rebalanced")
@@ -121,6 +123,8 @@ func (c *Controller) condition(node shardmap.Node, s *adminv1.NodeSummary, now t
 	limit, repairs := c.silenceLimit(s)
 	since, silent := c.silent[node.ID]
 	switch {
+	case node.Cordoned() && !node.Draining:
+		return placement.Unfit
 	case node.Draining, silent && repairs && now.Sub(since) >= limit:
 		return placement.Leaving
 	case silent && now.Sub(since) >= unfitAfter, s.GetDisk().GetHangs(), s.GetReachable() && s.GetDisk().GetSpaceLevel() != diskspace.OK.String():

@@ -27,6 +27,7 @@ type NodeFacts struct {
 	MapEpoch        uint64
 	MembersAlive    int     // seen by gossip, this node too
 	MembersKnown    int     // of the registry and of gossip
+	CordonedDown    int     // cordoned members that gossip does not see
 	ReplicasWanted  int     // that the map names on this node
 	ReplicasMissing int     // those of them that are gone
 	MovesDue        int     // replicas that have to move, if this node decides
@@ -155,4 +156,6 @@ func addNode(b *catalog, from Sources) {
 		func(f NodeFacts) float64 { return float64(f.MembersAlive) })
 	s.gauge("ringfort_gossip_members_known", "Nodes that are registered in the cluster or known through gossip.", "",
 		func(f NodeFacts) float64 { return float64(f.MembersKnown) })
+	s.gauge("ringfort_gossip_members_in_maintenance", "Cordoned nodes that gossip does not report as alive.", "",
+		func(f NodeFacts) float64 { return float64(f.CordonedDown) })
 }

@@ -69,13 +69,14 @@ func (s *Survey) plan(lost shardmap.Record, discard bool) (out Outcome, err erro
 }
 
 // target chooses the member for the first replica. It avoids nodes that would have to delete old
-// data, then draining nodes, then full ones. The same survey gives the same choice on every node.
+// data, then draining and cordoned nodes, then full ones. The same survey gives the same choice on
+// every node.
 func (s *Survey) target(lost shardmap.Record) (best shardmap.Node, err error) {
 	var lowest []int
 	for _, inv := range s.Survivors {
 		node, usable := s.Map.Node(inv.Node.ID)
 		old, draining := 0, 0
-		if node.Draining {
+		if node.Draining || node.Cordoned() {
 			draining = 1
 		}
 		for _, r := range inv.Replicas {

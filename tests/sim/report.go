@@ -20,6 +20,7 @@ type Report struct {
 	MovesAtOnce                            int // the most that a crowd saw
 	Failovers                              int // of the controller, forced by a crowd
 	Transfers                              int // of leaderships
+	Cordons, Compactions                   int
 	FactorChanges, SettingChanges          int
 	Splits                                 int
 	Backups                                int // moments of the whole cluster
@@ -52,6 +53,7 @@ func (s *scenario) report(ops []history.Op) Report {
 	}
 	s.crowd.report(&r)
 	r.Transfers, r.FactorChanges, r.SettingChanges = s.transfers, s.factors.done, s.settings.done
+	r.Cordons, r.Compactions = s.maintainer.cordons, s.maintainer.compactions
 	r.Splits, r.Backups, r.BankBackups = s.splitter.done, s.cutter.done, s.cutter.banks
 	r.Merges, r.MergesRefused = s.merger.done, s.merger.refused
 	for _, srv := range s.cluster.Servers {

@@ -53,6 +53,7 @@ type scenario struct {
 	crowd         *crowd
 	splitter      *splitter
 	merger        *merger
+	maintainer    *maintainer
 	cutter        *cutter
 	factors       *factorChanger
 	settings      *settingChanger
@@ -120,6 +121,7 @@ func run(t testing.TB, p Plan, logger *slog.Logger) (Report, []history.Op, error
 	})
 	s.work = newRegisters(p, piecesOf(s.cluster.Servers[0].Node().Map(), p.Cuts).of)
 	s.cutter = &cutter{s: s, rng: rand.New(rand.NewPCG(p.Seed, 0xc07))}
+	s.maintainer = &maintainer{s: s, rng: rand.New(rand.NewPCG(p.Seed, 0xc02d))}
 	s.crowd = newCrowd(s)
 	s.factors = &factorChanger{s: s}
 	s.settings = &settingChanger{s: s}
@@ -198,6 +200,7 @@ func (s *scenario) startClients() (stop func(), err error) {
 	}
 	s.crowd.start(&workers, quit)
 	workers.Go(func() { s.splitter.run(quit) })
+	workers.Go(func() { s.maintainer.run(quit) })
 	workers.Go(func() { s.merger.run(quit) })
 	workers.Go(func() { s.factors.run(quit) })
 	workers.Go(func() { s.settings.run(quit) })
@@ -443,6 +446,9 @@ func (s *scenario) recover() error {
 		}
 	}
 	if err := s.settings.finish(); err != nil {
+		return err
+	}
+	if err := s.maintainer.finish(); err != nil {
 		return err
 	}
 	if err := s.factors.finish(); err != nil {
