@@ -268,6 +268,8 @@ func (a *app) moveLeader(ctx context.Context, id uint64, named string) error {
 	switch {
 	case shard == nil:
 		return &commandError{code: exitNotFound, err: fmt.Errorf("the cluster has no shard %d", id), hint: "kvctl cluster shards lists the shards"}
+	case to.Cordoned():
+		return kverr.New(kverr.Conflict, "%s is cordoned, so the leadership would move away again: choose another node, or run kvctl node uncordon", to.Label())
 	case shard.Leader == nil:
 		return kverr.New(kverr.Unavailable, "shard %d currently has no leader", id)
 	}

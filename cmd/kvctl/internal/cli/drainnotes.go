@@ -36,6 +36,11 @@ func (a *app) whyStuck(ctx context.Context, status *health.Report, node health.N
 	if !status.Healthy {
 		why += " (" + status.Summary() + ")"
 	}
+	for _, other := range status.Nodes {
+		if other.Cordoned() && other.ID != node.ID {
+			why += " (" + other.Label() + " receives none until kvctl node uncordon)"
+		}
+	}
 	return why + ": repair or add a node, or run kvctl node drain --cancel " + shardmap.NodeID(node.ID).Short()
 }
 

@@ -58,7 +58,8 @@ const exitCodesHelp = `Exit codes of kvctl:
    13  condition failed: --if-absent, --if-present or --if-version was not met and nothing was
        changed; for txn, a comparison failed and the "else" branch was applied
    14  compacted: the changes that a watch needs in order to resume are no longer retained
-   15  partial: export or scan with --partial wrote everything except the listed slots
+   15  partial: export or scan with --partial wrote everything except the listed slots, or
+       debug bundle everything except the listed files
    16  lost: the key of register was replaced by another writer, or has vanished under --no-restore
   130  interrupted; an interrupted watch, register or logs -f exits with 0 instead
 

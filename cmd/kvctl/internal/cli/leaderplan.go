@@ -95,11 +95,13 @@ func leadersNow(s *health.Report) []leaderCount {
 	return counts
 }
 
-func fitToLead(n *health.Node) bool { return n.Reachable && n.Replicas > 0 && diskFault(n) == "" }
+func fitToLead(n *health.Node) bool { return n.Reachable && n.Replicas > 0 && whyNotLead(n) == "" }
 
-// diskFault is why a node should not lead for the sake of its disk; empty if it may.
-func diskFault(n *health.Node) string {
+// whyNotLead is why a running node should not lead; empty if it may.
+func whyNotLead(n *health.Node) string {
 	switch {
+	case n.Cordoned():
+		return "it is cordoned"
 	case n.Hangs:
 		return "its disk is stalled"
 	case n.Level == "" || n.Level == "ok":
@@ -114,7 +116,7 @@ func leftOut(s *health.Report) []string {
 	disconnected := s.Disconnected()
 	for i := range s.Nodes {
 		if n := &s.Nodes[i]; n.Reachable && n.Replicas > 0 && !fitToLead(n) {
-			out = append(out, fmt.Sprintf("%s is skipped: %s", n.Label(), diskFault(n)))
+			out = append(out, fmt.Sprintf("%s is skipped: %s", n.Label(), whyNotLead(n)))
 		} else if disconnected[n.ID] {
 			out = append(out, n.Label()+" is skipped: it has a broken link")
 		}

@@ -19,8 +19,9 @@ import (
 )
 
 func (a *app) nodeGroupCommand() *cobra.Command {
-	return parent(&cobra.Command{Use: "node", Short: "Inspect, drain, remove or replace a node, or change its log level"},
-		a.nodeStatusCommand(), a.nodeReadyCommand(), a.nodeLogLevelCommand(), a.drainNodeCommand(), a.removeNodeCommand(), a.replaceNodeCommand())
+	return parent(&cobra.Command{Use: "node", Short: "Inspect, maintain, drain, remove or replace a node"},
+		a.nodeStatusCommand(), a.nodeReadyCommand(), a.nodeLogLevelCommand(), a.cordonNodeCommand(), a.uncordonNodeCommand(), a.compactNodeCommand(),
+		a.drainNodeCommand(), a.removeNodeCommand(), a.replaceNodeCommand())
 }
 
 // nodeDetail is what -o json prints.

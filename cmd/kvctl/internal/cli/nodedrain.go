@@ -19,11 +19,12 @@ func (a *app) drainNodeCommand() *cobra.Command {
 	var cancelled bool
 	cmd := &cobra.Command{
 		Use:        "drain NODE",
-		SuggestFor: []string{"decommission", "evacuate", "cordon"},
+		SuggestFor: []string{"decommission", "evacuate"},
 		Short:      "Move all replicas off a node",
 		Long: `Move all replicas off a node, several at once, and place no new replicas on it. The cluster keeps
 serving. The command waits until the node is empty; if it is interrupted, the drain continues in
-the background. You can then stop the node and remove it with kvctl node remove.
+the background. You can then stop the node and remove it with kvctl node remove. If the node will
+return with its data, use kvctl node cordon instead.
 
 The command prints the reason if no node can take a replica. It warns if, afterwards, the loss of
 one zone would leave shards without quorum.
@@ -64,9 +65,9 @@ func (a *app) replaceNodeCommand() *cobra.Command {
 kvnode's --repair-after. Its replicas are rebuilt on other nodes from the surviving copies, and
 the node is removed from the cluster. For a node that is still reachable, use kvctl node drain.
 
-Exit code 4 means that the node responds to kvctl or to any other node, or that too few nodes
-remain. Exit code 5 means that one of its shards has no quorum and needs kvctl shard recover or
-kvctl shard recreate first.`,
+Exit code 4 means that the node responds to kvctl or to any other node, that it is cordoned, or that
+too few nodes remain. Exit code 5 means that one of its shards has no quorum and needs kvctl shard
+recover or kvctl shard recreate first.`,
 		Example:           "  kvctl node replace n3",
 		Args:              arguments("NODE"),
 		ValidArgsFunction: a.completeClusterNodes,
@@ -87,6 +88,9 @@ kvctl shard recreate first.`,
 			const advice = "use kvctl node drain to move its replicas"
 			if node.Reachable {
 				return kverr.New(kverr.Conflict, "%s is still reachable: %s", node.Label(), advice)
+			}
+			if node.Cordoned() {
+				return kverr.New(kverr.Conflict, "%s is cordoned for maintenance and is expected to return: if it is permanently lost, run kvctl node uncordon first", node.Label())
 			}
 			if err := a.needSystemQuorum(cmd.Context()); err != nil {
 				return err

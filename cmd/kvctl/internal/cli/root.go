@@ -96,7 +96,7 @@ To get started:
 		a.scanCommand(), a.lsCommand(), a.countCommand(), a.watchCommand(), a.deleteRangeCommand(),
 		a.exportCommand(), a.importCommand())
 	group("clusters", a.clusterCommand(), a.nodeGroupCommand(), a.shardCommand(), a.settingsCommand(), a.topCommand(), a.cacheCommand(), a.slowlogCommand(), a.clientsCommand(), a.backupCommand(), a.certCommand(), a.userCommand(), a.roleCommand(), a.accessCommand(), a.localCommand())
-	group("other", a.benchCommand(), a.tortureCommand(), a.completionCommand(), a.versionCommand())
+	group("other", a.debugCommand(), a.benchCommand(), a.tortureCommand(), a.completionCommand(), a.versionCommand())
 	root.AddCommand( // without a Run a command is a help topic: kvctl help exit-codes
 		&cobra.Command{Use: "exit-codes", Short: "Exit codes and their meanings", Long: exitCodesHelp},
 		&cobra.Command{Use: "environment", Short: "Environment variables, contexts, credentials and timeouts", Long: environmentHelp},

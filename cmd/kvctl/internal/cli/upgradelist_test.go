@@ -17,6 +17,7 @@ func TestTheUpgradeListsWhatEachLevelEnables(t *testing.T) {
 	for feature, level := range map[string]uint32{
 		"cache leases": shardmap.LeaseLevel, "cross-shard transactions": shardmap.TxnLevel, "HTTP and Redis ports": shardmap.PortsLevel,
 		"request IDs": shardmap.IsolationLevel, "resetting watches": shardmap.HistoryLevel, "cursors": shardmap.CursorLevel,
+		"cordons": shardmap.CordonLevel, "ephemeral keys": shardmap.EphemeralLevel,
 	} {
 		if !slices.ContainsFunc(offBelow[level], func(text string) bool { return strings.Contains(text, feature) }) {
 			t.Errorf("level %d does not list %s", level, feature)

@@ -14,4 +14,6 @@
 // connections, the operator reaches all nodes, since the others would look stopped.
 //
 //	go test ./cmd/kvctl/internal/operator -operator.n 200 -operator.seed 1
+//
+// The maintenance commands are tested here too, because they also need kvctl and a cluster in virtual time.
 package operator

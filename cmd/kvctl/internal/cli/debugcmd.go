@@ -1,0 +1,109 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+	"google.golang.org/grpc"
+
+	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
+	"github.com/ringfort/ringfort/api/wire"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/bundle"
+	"github.com/ringfort/ringfort/internal/version"
+)
+
+func (a *app) debugCommand() *cobra.Command {
+	return parent(&cobra.Command{Use: "debug", Short: "Collect diagnostics for a bug report"}, a.debugBundleCommand())
+}
+
+func (a *app) debugBundleCommand() *cobra.Command {
+	var cpu time.Duration
+	cmd := &cobra.Command{
+		Use:        "bundle [FILE]",
+		SuggestFor: []string{"zip", "collect", "dump"},
+		Short:      "Write the status, metrics and profiles of all nodes to one archive",
+		Long: `Write a tar archive with the cluster's status, settings, events, plan, traffic and slow requests, and
+each node's status, metrics and CPU, heap and goroutine profiles. FILE must end in .tar.gz or
+.tar.zst. The default is ringfort-debug-TIME.tar.gz in the current directory.
+
+The archive has no keys, values, tokens, private keys or logs. It does have the names of nodes and
+users, network addresses and paths.
+
+The command uses only the gRPC port, and needs one responding node but no quorum. Profiles need the
+operate permission, and everything else needs view. --timeout limits each request.
+
+-o json prints file, complete and missing, a list of file and reason. The archive has the same list
+in manifest.json.
+
+Exit code 15 means that the archive was written, but that some of its files are missing.`,
+		Example:           "  kvctl debug bundle\n  kvctl debug bundle incident.tar.gz --cpu-profile 30s",
+		Args:              cobra.MaximumNArgs(1),
+		ValidArgsFunction: completeFiles,
+		Annotations:       map[string]string{needsTarget: ""},
+		RunE: func(cmd *cobra.Command, args []string) error {
+			now := time.Now().UTC()
+			path := bundle.Name(now) + ".tar.gz"
+			if len(args) > 0 {
+				path = args[0]
+			}
+			switch {
+			case !strings.HasSuffix(path, ".tar.gz") && !strings.HasSuffix(path, ".tar.zst"):
+				return usageErrorf("usage: "+cmd.UseLine(), "FILE must end in .tar.gz or .tar.zst, but is %q", path)
+			case cpu < 0 || cpu > time.Minute:
+				return usageErrorf("", "--cpu-profile must be between 0s and 1m, not %v", cpu)
+			}
+			missing, err := a.writeBundle(cmd.Context(), path, bundle.Options{
+				Call: a.callNode, Endpoints: a.target.Endpoints, Timeout: a.settings.Timeout, CPUProfile: cpu, Now: now, Version: version.String(),
+			})
+			if err != nil {
+				return err
+			}
+			return a.printBundle(path, missing)
+		},
+	}
+	cmd.Flags().DurationVar(&cpu, "cpu-profile", 5*time.Second, "how long to profile each node's CPU, at most 1m; 0s for no CPU profile")
+	return cmd
+}
+
+// callNode is bundle.Options.Call.
+func (a *app) callNode(ctx context.Context, address string, call func(context.Context, grpc.ClientConnInterface) error) (bool, error) {
+	if a.timedOut.recently(address) {
+		return false, fmt.Errorf("%s: no response within %v", address, probeTimeout)
+	}
+	return a.askOne(ctx, address, wire.Unsent, func(ctx context.Context, admin adminv1.AdminClient) error { return call(ctx, admin.(adminConn)) })
+}
+
+func (a *app) writeBundle(ctx context.Context, path string, o bundle.Options) ([]bundle.Missing, error) {
+	asking, cancel := context.WithTimeout(ctx, a.settings.Timeout)
+	defer cancel()
+	view, err := a.askView(asking)
+	if err != nil {
+		return nil, err
+	}
+	status := a.network().Combine(asking, view)
+	file, err := createWhole(path)
+	if err != nil {
+		return nil, err
+	}
+	a.note("collecting diagnostics from the nodes")
+	missing, err := bundle.Write(ctx, file, status, o)
+	if err != nil {
+		return nil, errors.Join(fmt.Errorf("write %s: %w", path, err), file.discard())
+	}
+	return missing, file.commit()
+}
+
+func (a *app) printBundle(path string, missing []bundle.Missing) error {
+	for _, m := range missing {
+		a.note("missing: %s: %s", m.File, oneLine("", m.Reason))
+	}
+	err := a.answer(object{{"file", path}, {"complete", len(missing) == 0}, {"missing", missing}}, "wrote "+path)
+	if err != nil || len(missing) == 0 {
+		return err
+	}
+	return &commandError{code: exitPartial, err: fmt.Errorf("%s is incomplete", path), hint: "the archive is still usable, and its manifest.json lists what is missing"}
+}

@@ -1,0 +1,110 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/dustin/go-humanize"
+	"github.com/spf13/cobra"
+
+	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
+	"github.com/ringfort/ringfort/api/wire"
+	"github.com/ringfort/ringfort/cluster/health"
+	"github.com/ringfort/ringfort/internal/kverr"
+)
+
+const (
+	// compactNoteInterval is the time between two lines about the progress of a compaction.
+	compactNoteInterval = 10 * time.Second
+	// compactSilence is how long kvctl waits for a node's next report, which is due every second.
+	compactSilence = time.Minute
+)
+
+func (a *app) compactNodeCommand() *cobra.Command {
+	return &cobra.Command{
+		Use:        "compact NODE",
+		SuggestFor: []string{"defrag", "vacuum", "reclaim", "gc"},
+		Short:      "Reclaim the disk space of deleted data on a node",
+		Long: `Reclaim the disk space of deleted and overwritten data on one node, and print its disk usage before
+and after. The node first applies all acknowledged deletes, and then compacts its Raft logs, its data
+and its key index. Every replica has its own copy, so run the command for each node in turn.
+
+The node keeps serving, but may rewrite all of its data. It works in small steps, so it needs little
+free space. The node must be reachable from this machine.
+
+There is no time limit unless you pass --timeout. An interrupt stops the compaction, and the space
+that was reclaimed until then stays free.
+
+-o json prints name, id, state_bytes_before, state_bytes_after, log_bytes_before, log_bytes_after,
+reclaimed_bytes and warnings, which say why some space may remain in use.
+
+Exit code 4 means that the node is already being compacted or runs an older version. Exit code 12
+means that its disk is too full to continue.`,
+		Example:           "  for node in n1 n2 n3; do kvctl node compact $node; done",
+		Args:              arguments("NODE"),
+		ValidArgsFunction: a.completeClusterNodes,
+		Annotations:       map[string]string{needsTarget: ""},
+		RunE: func(cmd *cobra.Command, args []string) error {
+			ctx := cmd.Context()
+			if limit := a.longTimeoutOr(cmd, 0); limit > 0 {
+				var cancel context.CancelFunc
+				ctx, cancel = context.WithTimeout(ctx, limit)
+				defer cancel()
+			}
+			var result *adminv1.CompactResult
+			node, err := a.askNamed(ctx, args[0], wire.Unsent, func(ctx context.Context, admin adminv1.AdminClient) (err error) {
+				result, err = a.compact(ctx, adminv1.NewMaintenanceClient(admin.(adminConn)))
+				return err
+			})
+			if kverr.KindOf(err) == kverr.Format {
+				return &commandError{code: exitConflict, hint: "kvctl cluster upgrade shows which nodes need to be upgraded",
+					err: &retold{args[0] + " runs an older version that does not support this command", err}}
+			}
+			if err != nil {
+				return err
+			}
+			return a.printCompaction(node, result)
+		},
+	}
+}
+
+// compact runs a compaction for as long as the node reports on it.
+func (a *app) compact(ctx context.Context, node adminv1.MaintenanceClient) (*adminv1.CompactResult, error) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	silence := time.AfterFunc(compactSilence, cancel)
+	defer silence.Stop()
+	stream, err := node.Compact(ctx, &adminv1.CompactRequest{})
+	if err != nil {
+		return nil, err
+	}
+	for told := time.Now(); ; {
+		resp, err := stream.Recv()
+		switch {
+		case !silence.Reset(compactSilence):
+			return nil, kverr.New(kverr.Unavailable, "the node has not responded for %v: check it, and run the command again", compactSilence)
+		case err != nil || resp.GetResult() != nil:
+			return resp.GetResult(), err
+		case time.Since(told) >= compactNoteInterval:
+			told = time.Now()
+			a.note("compacting: about %d%% done", min(99, 100*resp.GetDoneBytes()/max(1, resp.GetTotalBytes())))
+		}
+	}
+}
+
+func (a *app) printCompaction(node health.Node, r *adminv1.CompactResult) error {
+	for _, warning := range r.GetWarnings() {
+		a.note("warning: %s", warning)
+	}
+	before, after := r.GetStateBytesBefore()+r.GetLogBytesBefore(), r.GetStateBytesAfter()+r.GetLogBytesAfter()
+	reclaimed := before - min(before, after)
+	return a.answer(object{
+		{"name", node.Name}, {"id", node.ID},
+		{"state_bytes_before", r.GetStateBytesBefore()}, {"state_bytes_after", r.GetStateBytesAfter()},
+		{"log_bytes_before", r.GetLogBytesBefore()}, {"log_bytes_after", r.GetLogBytesAfter()},
+		{"reclaimed_bytes", reclaimed}, {"warnings", append([]string{}, r.GetWarnings()...)},
+	}, fmt.Sprintf("%s reclaimed %s: data from %s to %s, logs from %s to %s", node.Label(), humanize.IBytes(reclaimed),
+		humanize.IBytes(r.GetStateBytesBefore()), humanize.IBytes(r.GetStateBytesAfter()),
+		humanize.IBytes(r.GetLogBytesBefore()), humanize.IBytes(r.GetLogBytesAfter())))
+}
