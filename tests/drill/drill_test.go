@@ -14,6 +14,7 @@ import (
 	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/cluster/local"
 	"github.com/ringfort/ringfort/tests/harness"
+	"github.com/ringfort/ringfort/tests/seaweed"
 	"github.com/ringfort/ringfort/tests/workload"
 )
 
@@ -26,7 +27,7 @@ const (
 	// firstPort keeps the nodes away from those of other tests and of users.
 	firstPort = 26701
 	// location has a space and a colon, which must survive request signing.
-	location = "s3://" + bucket + "/shop eu:1"
+	location = "s3://" + seaweed.Bucket + "/shop eu:1"
 	// certsDir is where a local cluster has its CA and certificates.
 	certsDir = "cluster.certs"
 )
@@ -37,14 +38,14 @@ type drill struct {
 	*harness.Cluster // the current one
 	t                *testing.T
 	safe             string // survives the disaster: certificates, tokens and the private key
-	s3               *seaweedFS
+	s3               *seaweed.Server
 }
 
 func newDrill(t *testing.T) *drill {
 	if !*wanted {
 		t.Skip("it needs SeaweedFS and promtool: make drill")
 	}
-	d := &drill{t: t, safe: t.TempDir(), s3: startSeaweedFS(t)}
+	d := &drill{t: t, safe: t.TempDir(), s3: seaweed.Start(t, "127.0.0.1", 26751)}
 	harness.Check(t, os.Mkdir(d.path(certsDir), 0o700))
 	return d
 }
@@ -72,7 +73,7 @@ func (d *drill) form(shards int) {
 	dir := d.t.TempDir()
 	harness.Check(d.t, os.Symlink(d.path(certsDir), filepath.Join(dir, certsDir)))
 	d.Cluster = harness.New(d.t, dir, local.Config{Nodes: 3, Shards: shards, Secure: true, FirstPort: firstPort})
-	d.Env = d.s3.env // This drops root's certificate, so that each command names its own credentials.
+	d.Env = d.s3.Env // This drops root's certificate, so that each command names its own credentials.
 }
 
 // destroy kills the cluster and deletes its data.

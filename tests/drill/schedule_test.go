@@ -20,7 +20,7 @@ const scrapeEvery = 5 * time.Second
 
 func TestScheduleDrill(t *testing.T) {
 	d := newDrill(t)
-	for _, variable := range append(d.s3.env, "RINGFORT_BACKUP_TO_KEY="+d.newKey()) {
+	for _, variable := range append(d.s3.Env, "RINGFORT_BACKUP_TO_KEY="+d.newKey()) {
 		name, value, _ := strings.Cut(variable, "=")
 		t.Setenv(name, value) // the nodes inherit it
 	}
@@ -112,7 +112,7 @@ func (d *drill) interruptStore() {
 		}
 		return elapsed
 	}
-	d.s3.stop()
+	d.s3.Stop()
 	const pending, slack = time.Minute, 20 * time.Second
 	before := scrapeFor(pending + scrapeEvery)
 	during := scrapeFor(time.Duration(d.schedule().MaxAge)*time.Second + slack)
@@ -120,7 +120,7 @@ func (d *drill) interruptStore() {
 	if d.t.Log(status); !strings.Contains(status, "warning: the last restorable backup is") {
 		d.t.Error("the status does not warn")
 	}
-	d.s3.start()
+	d.s3.Start()
 	d.awaitBackup()
 	d.checkAlert(series, map[time.Duration]int{before: 0, during: 1, scrapeFor(2 * scrapeEvery): 0})
 }
