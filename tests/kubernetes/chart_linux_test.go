@@ -1,6 +1,7 @@
 package kubernetes
 
 import (
+	"encoding/json"
 	"fmt"
 	"os"
 	"os/exec"
@@ -8,8 +9,10 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/ringfort/ringfort/tests/harness"
+	"github.com/ringfort/ringfort/tests/seaweed"
 )
 
 func TestValues(t *testing.T) {
@@ -152,6 +155,43 @@ func TestScaling(t *testing.T) {
 		c.awaitHealthy(3)
 		c.wantUntouched(first)
 	})
+}
+
+func TestBackups(t *testing.T) {
+	needKubernetes(t)
+	const location = "s3://" + seaweed.Bucket + "/shop"
+	c := newCluster(t, map[string]string{})
+	app := &application{c: c}
+	s3 := seaweed.Start(t, gateway, 9341)
+	c.kubectl("create", "secret", "generic", "s3", "--from-env-file", c.write("s3.env", strings.Join(s3.Env, "\n")))
+	schedule := func() harness.Result { return c.kvctl("backup", "schedule", "show") }
+
+	c.step("add a schedule and its credentials to a running cluster")
+	c.helm("install")
+	app.writeDuring(func() {
+		c.helm("upgrade", "--set=backup.credentialsSecret=s3,backup.keep=2d,backup.continuous=true,backup.to="+location)
+		schedule().Wants(t, "^keep +2d$")
+
+		c.step("a rollback does not shorten the retention")
+		c.helm("upgrade", "--set=backup.keep=")
+		c.helm("rollback")
+		schedule().Wants(t, "^keep +forever$")
+	})
+	written := time.Now()
+	c.await("all writes are backed up", func() bool {
+		var state struct {
+			Until time.Time `json:"changes_until"`
+		}
+		harness.Check(t, json.Unmarshal([]byte(succeeded(t, c.kvctl("backup", "schedule", "show", "--output=json"))), &state))
+		return state.Until.After(written)
+	})
+
+	c.step("restore into a new cluster")
+	c.helm("uninstall")
+	c.kubectl("delete", "pvc", "--all")
+	c.helm("install", "--set=backup.credentialsSecret=s3")
+	succeeded(t, c.kvctl("backup", "restore", "--from="+location, "--at=latest"))
+	app.verify()
 }
 
 func TestRepairedInstallation(t *testing.T) {

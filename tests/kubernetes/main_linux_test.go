@@ -51,7 +51,7 @@ func runInNamespaces() error {
 	defer os.RemoveAll(dir) // The mounts below it end with their namespace.
 	args := []string{"--net", "--mount", "--pid", "--mount-proc", "--kill-child", "sh", "-ec", setUpNamespaces, "sh"}
 	cmd := exec.Command("unshare", append(args, os.Args...)...)
-	cmd.Env = append(os.Environ(), envInside+"=1", "TMPDIR="+dir)
+	cmd.Env = append(os.Environ(), envInside+"=1", "TMPDIR="+dir, "NO_PROXY=*")
 	cmd.Stdout, cmd.Stderr = os.Stdout, os.Stderr
 	harness.EndWithParent(cmd)
 	return cmd.Run()
