@@ -20,7 +20,7 @@ func StartAfter(key string) ScanOption {
 
 // checkStart returns why a scan cannot begin as asked, or "" if it can.
 func (s *scan) checkStart() string {
-	most := int(s.client.limits.key.Load())
+	const most = defaultMaxKey // stored keys may be longer than a lowered limit
 	if len(s.startAfter) > most {
 		return fmt.Sprintf("the key of StartAfter has %d bytes, the limit for keys is %d", len(s.startAfter), most)
 	}

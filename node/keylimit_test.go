@@ -33,6 +33,12 @@ func TestLowerLimitsLeaveExistingKeysAccessible(t *testing.T) {
 				{"compare and get", func(kv *client.Client) (any, error) {
 					return kv.Txn().If(client.KeyPresent(key)).Then(client.OpGet(key)).Else(client.OpDelete(key)).Commit(ctx)
 				}, nil},
+				{"scan", func(kv *client.Client) (any, error) {
+					for item, err := range kv.Scan(ctx, client.Prefix(key)) {
+						return item, err
+					}
+					return nil, client.ErrNotFound
+				}, nil},
 				{"put", func(kv *client.Client) (any, error) { return kv.Put(ctx, key, nil) }, client.ErrTooLarge},
 				{"add", func(kv *client.Client) (any, error) { return kv.Add(ctx, key, 1) }, client.ErrTooLarge},
 				{"put in a transaction", func(kv *client.Client) (any, error) {

@@ -288,7 +288,7 @@ func (n *Node) kvOptions() kvserver.Options {
 		LeasesEnabled: func() bool { return n.maps.Map().Level() >= shardmap.LeaseLevel },
 		User:          func(ctx context.Context) string { return access.From(ctx).Name() },
 		Limits: kvserver.Limits{MaxKeyBytes: live.MaxKeyBytes, MaxValueBytes: live.MaxValueBytes, MaxClientMemory: n.cfg.MaxClientMemory,
-			MaxStreams: max(fewStreams, affordableConns(n.deps.Memory))},
+			AcceptedFrameBytes: kvserver.FrameCeiling, MaxStreams: max(fewStreams, affordableConns(n.deps.Memory))},
 		SlowLog: n.slow,
 		Logger:  n.log,
 	}

@@ -5,6 +5,8 @@ import (
 	"maps"
 	"slices"
 	"strings"
+
+	"github.com/ringfort/ringfort/shardmap"
 )
 
 // faultTolerant is the lowest replication factor that survives the loss of a node.
@@ -79,10 +81,14 @@ func (s *Report) differentSettings() (all []Problem) {
 		for _, value := range slices.Sorted(maps.Keys(labels)) {
 			parts = append(parts, strings.Join(labels[value], ", ")+": "+value)
 		}
+		hint := "restart the nodes one at a time with equal settings"
+		if s.Level >= shardmap.SettingsLevel {
+			hint = "kvctl settings get " + name + " shows the source of each value, and kvctl settings set overrides the flags"
+		}
 		all = append(all, Problem{
 			Code: SettingsDiffer, Nodes: ids,
 			What: fmt.Sprintf("--%s differs between nodes (%s)", name, strings.Join(parts, "; ")),
-			Hint: "give all nodes one value with kvctl settings set " + name + " VALUE, or restart them one at a time with equal flags",
+			Hint: hint,
 		})
 	}
 	return all

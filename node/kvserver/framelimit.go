@@ -4,13 +4,10 @@ import (
 	"bytes"
 	"context"
 	"slices"
-	"sync/atomic"
 
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/encoding"
 	"google.golang.org/grpc/mem"
-	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
@@ -36,8 +33,8 @@ const minItemBytes = 2
 // ServerOptions are what the gRPC server needs on which Register is called.
 func (s *Server) ServerOptions() []grpc.ServerOption {
 	return []grpc.ServerOption{
-		grpc.MaxRecvMsgSize(max(s.limits.MaxFrameBytes, frameCeiling)), // the codec applies the current limit
-		grpc.ForceServerCodecV2(boundedCodec{grpcmem.Codec(), &s.sizes}),
+		grpc.MaxRecvMsgSize(max(s.limits.MaxFrameBytes, s.limits.AcceptedFrameBytes)),
+		grpc.ForceServerCodecV2(boundedCodec{grpcmem.Codec()}),
 	}
 }
 
@@ -105,7 +102,7 @@ func (b *boundedStream) RecvMsg(message any) error {
 func (s *Server) bound(in *inbound) error {
 	switch in.refused {
 	case kverr.None:
-		return in.oversized
+		return nil
 	case kverr.Overloaded:
 		return wire.StatusFromError(s.refuseForMemory())
 	}
@@ -115,19 +112,15 @@ func (s *Server) bound(in *inbound) error {
 // inbound is what a message is to be decoded into, for the codec. gRPC turns a codec's
 // error into one of its own, so a refusal takes this way.
 type inbound struct {
-	message   any
-	shape     *shape          // nil: it has no items
-	memory    *clientmem.Pool // charged for a call while it is decoded; then the call is. Nil for frames
-	refused   kverr.Kind      // None: it was not
-	oversized error           // the status of a message with too many bytes
+	message any
+	shape   *shape          // nil: it has no items
+	memory  *clientmem.Pool // charged for a call while it is decoded; then the call is. Nil for frames
+	refused kverr.Kind      // None: it was not
 }
 
 // boundedCodec is the codec of protobuf, but decodes no inbound message with too many
-// items or bytes, nor a call that there is no memory for.
-type boundedCodec struct {
-	encoding.CodecV2
-	sizes *atomic.Pointer[sizeLimits]
-}
+// items, nor a call that there is no memory for.
+type boundedCodec struct{ encoding.CodecV2 }
 
 // Unmarshal implements encoding.CodecV2. Most frames are too short to have too many
 // items, and are not looked at.
@@ -135,10 +128,6 @@ func (c boundedCodec) Unmarshal(data mem.BufferSlice, v any) error {
 	in, ok := v.(*inbound)
 	if !ok {
 		return c.CodecV2.Unmarshal(data, v)
-	}
-	if limit := c.sizes.Load().acceptedFrame; data.Len() > limit { // with the code that gRPC uses for its own limit
-		in.oversized = status.Errorf(codes.ResourceExhausted, "the message has %d bytes; at most %d are allowed", data.Len(), limit)
-		return nil
 	}
 	if bytes := data.Len(); in.memory != nil {
 		if !in.memory.Reserve(bytes, 0) {

@@ -211,9 +211,12 @@ type Limits struct {
 	MaxKeyBytes int
 	// MaxValueBytes bounds a value. Default 1 MiB, at most MaxValueCeiling.
 	MaxValueBytes int
-	// MaxFrameBytes bounds a client's frame; a larger one ends its call (see the package
+	// MaxFrameBytes bounds a client's frame; gRPC enforces it (see the package
 	// comment). Default 4 MiB, or what one operation of the largest size needs.
 	MaxFrameBytes int
+	// AcceptedFrameBytes, if it is larger, is what gRPC enforces instead. A server whose limits change
+	// needs FrameCeiling: gRPC's limit is fixed, and a client may hear of a change before this node does.
+	AcceptedFrameBytes int
 	// MaxOpsPerFrame is how many operations of a frame are served as one batch;
 	// a longer frame is served in several. Default 1024.
 	MaxOpsPerFrame int

@@ -29,7 +29,7 @@ var (
 // limits too, and every node accepts such a batch.
 func (s *Server) BatchLen(ops []*kvv1.Operation) int {
 	sizes := s.sizes.Load()
-	return s.batchLen(ops, min(sizes.frame, defaultFrameBytes), max(sizes.MaxValueBytes, defaultValueBytes))
+	return s.batchLen(ops, min(sizes.frame, defaultFrameBytes), max(sizes.storedValue, defaultValueBytes))
 }
 
 // batchLen is BatchLen for a limit on the bytes of the batch, and a size that stored values may have.

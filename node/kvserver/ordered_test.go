@@ -128,3 +128,21 @@ func TestAbsoluteExpiryAndIfPresentRequireTheirClusterVersion(t *testing.T) {
 		}
 	})
 }
+
+func TestABatchIsAcceptedByANodeWithAnotherValueLimit(t *testing.T) {
+	swap := put(0, "foo", "v")
+	swap.WantPrevious = true
+	for _, limits := range [][2]int{{8 << 20, 1 << 20}, {1 << 10, 8 << 20}} {
+		for _, op := range []*kvv1.Operation{swap, put(0, "foo", strings.Repeat("x", 1<<20))} {
+			inBubble(t, nil, func(e *env) {
+				ops := slices.Repeat([]*kvv1.Operation{op}, 100)
+				e.server.SetSizeLimits(4096, limits[0])
+				ops = ops[:e.server.BatchLen(ops)]
+				e.server.SetSizeLimits(4096, limits[1])
+				if err := e.serveBatch(time.Second, ops...)[0].GetError(); err != nil {
+					t.Errorf("built for values of %d bytes, served for %d: %v", limits[0], limits[1], err)
+				}
+			})
+		}
+	}
+}

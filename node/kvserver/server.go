@@ -76,7 +76,7 @@ func New(opts Options) (*Server, error) {
 	}
 	s.sizes.Store(&sizeLimits{
 		Limits: kvop.Limits{MaxKeyBytes: s.limits.MaxKeyBytes, MaxValueBytes: s.limits.MaxValueBytes},
-		frame:  s.limits.MaxFrameBytes, acceptedFrame: s.limits.MaxFrameBytes,
+		frame:  s.limits.MaxFrameBytes, storedValue: s.limits.MaxValueBytes,
 	})
 	s.lockMonitor = locks.NewMonitor(opts.Clock.Mono, func(slot shardmap.Slot) shardmap.ShardID {
 		rec, _ := opts.Shards.Map().Lookup(slot)

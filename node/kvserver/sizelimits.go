@@ -9,17 +9,16 @@ import (
 const (
 	defaultValueBytes = 1 << 20
 	defaultFrameBytes = 4 << 20
-	// frameCeiling is the frame of the largest operation that any setting allows.
-	frameCeiling = state.MaxKeyBytes + MaxValueCeiling + frameSlack
+	// FrameCeiling is the frame of the largest operation that any setting allows.
+	FrameCeiling = state.MaxKeyBytes + MaxValueCeiling + frameSlack
 )
 
 // sizeLimits are the limits that can change while the server runs. A value is never modified.
 type sizeLimits struct {
 	kvop.Limits
 	frame int
-	// acceptedFrame is the largest frame that was ever announced. Older clients learn the limits only
-	// when they connect, and keep filling their frames up to that size.
-	acceptedFrame int
+	// storedValue is the highest MaxValueBytes so far. Stored values outlive a lowered limit.
+	storedValue int
 }
 
 // SetSizeLimits changes the limits for keys and values, derives that for frames from them, and tells
@@ -32,7 +31,7 @@ func (s *Server) SetSizeLimits(maxKeyBytes, maxValueBytes int) {
 		return
 	}
 	frame := Limits{MaxKeyBytes: maxKeyBytes, MaxValueBytes: maxValueBytes}.withDefaults().MaxFrameBytes
-	s.sizes.Store(&sizeLimits{Limits: writes, frame: frame, acceptedFrame: max(frame, before.acceptedFrame)})
+	s.sizes.Store(&sizeLimits{Limits: writes, frame: frame, storedValue: max(maxValueBytes, before.storedValue)})
 	notice := &kvv1.SizeLimits{MaxKeyBytes: uint32(maxKeyBytes), MaxValueBytes: uint32(maxValueBytes), MaxFrameBytes: uint32(frame)}
 	for st := range s.mu.streams {
 		st.outbox.pushSizeLimits(notice)

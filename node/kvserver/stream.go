@@ -111,7 +111,7 @@ func (st *stream) read(helloTimer *time.Timer) {
 		st.outbox.finish() // what is in flight is still answered
 		return
 	}
-	st.end(err) // a frame over the limit, too
+	st.end(err) // a frame over the limit, too: gRPC has told the client already
 }
 
 // acceptHello answers the hello, or returns the status that refuses the stream.

@@ -98,7 +98,7 @@ func (s Scrubber) warnIfTooSlow(all []Candidate) {
 		}
 	}
 	if needed := uint64(float64(bytes[fullest]) / s.Interval.Seconds()); s.Rate > 0 && needed > s.Rate {
-		s.Logger.Warn("background verification cannot finish within --verify-interval; raise --verify-rate or the interval",
+		s.Logger.Warn("background verification cannot finish within --verify-interval; raise verify-rate or verify-interval with kvctl settings set",
 			"node", fullest, "bytes", bytes[fullest], "bytes_per_second", s.Rate, "needed_bytes_per_second", needed)
 	}
 }

@@ -66,7 +66,7 @@ func (s Service) SetSetting(ctx context.Context, req *adminv1.SetSettingRequest)
 	if err := controller.RequireLevel(m, shardmap.SettingsLevel, "changing a cluster setting"); err != nil {
 		return nil, err
 	}
-	m, previous, err := system.SetSetting(ctx, req.GetName(), value)
+	previous, err := system.SetSetting(ctx, req.GetName(), value)
 	if err != nil {
 		return nil, err
 	}
@@ -76,6 +76,12 @@ func (s Service) SetSetting(ctx context.Context, req *adminv1.SetSettingRequest)
 			detail += ", by " + user
 		}
 		s.Controller.RecordEvent(context.WithoutCancel(ctx), system, &adminv1.Event{Kind: catalog.EventSetting, Detail: detail})
+	}
+	if m, err = system.AppliedMap(); err == nil {
+		err = system.Publish(ctx)
+	}
+	if err != nil {
+		return nil, kverr.New(kverr.OutcomeUnknown, "the setting was stored, but this node could not send it to the others: %w", err)
 	}
 	after := s.collect(ctx, req.GetName(), m.Epoch())
 	return &adminv1.SetSettingResponse{Previous: previous, Setting: after.Settings[0], Missing: after.Missing}, nil

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
+	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/internal/kverr"
 	_ "github.com/ringfort/ringfort/internal/racebubble"
@@ -291,6 +292,25 @@ func TestTheSnapshotRateAppliesToARunningMove(t *testing.T) {
 		c.set("snapshot-rate", "0")
 		if time.Sleep(takesEffect); !copied() {
 			t.Error("the copy did not speed up")
+		}
+	})
+}
+
+func TestANodeThatLacksAHigherLimitRefusesOnlyTheLargeWrite(t *testing.T) {
+	withCluster(t, nodetest.Options{Nodes: 1}, func(t *testing.T, c cluster) {
+		conn := c.Conn(0)
+		defer conn.Close()
+		stream, err := kvv1.NewKVClient(conn).Stream(t.Context())
+		must(t, err)
+		large := &kvv1.Operation{Id: 1, Kind: kvv1.OperationKind_OPERATION_KIND_PUT, Key: []byte("k"), Value: make([]byte, 6<<20)}
+		must(t, stream.Send(&kvv1.ClientFrame{Hello: &kvv1.ClientHello{Format: 1}, Operations: []*kvv1.Operation{large}}))
+		var frame *kvv1.ServerFrame
+		for len(frame.GetAnswers()) == 0 {
+			frame, err = stream.Recv()
+			must(t, err)
+		}
+		if answer := frame.Answers[0]; kverr.Kind(answer.GetError().GetKind()) != kverr.TooLarge {
+			t.Errorf("the answer is %v", answer)
 		}
 	})
 }

@@ -1,10 +1,14 @@
 package sim
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"time"
+
+	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 )
 
 // settingPause is the time between two changes, so that transitions of the election timeout overlap.
@@ -13,7 +17,7 @@ const settingPause = 700 * time.Millisecond
 // settingValues are what a settingChanger draws from. An empty value is a reset.
 var settingValues = [][2]string{
 	{"election-timeout", "300ms"}, {"election-timeout", "700ms"}, {"election-timeout", "1200ms"}, {"election-timeout", ""},
-	{"max-value-bytes", "8MiB"}, {"max-value-bytes", ""}, {"snapshot-rate", "64KiB"}, {"snapshot-rate", "0"},
+	{"max-value-bytes", "8MiB"}, {"max-value-bytes", "2MiB"}, {"max-value-bytes", ""}, {"snapshot-rate", "64KiB"}, {"snapshot-rate", "0"},
 	{"slow-request-threshold", "1ms"}, {"slow-request-threshold", "0s"},
 }
 
@@ -40,23 +44,23 @@ func (c *settingChanger) run(quit <-chan struct{}) {
 	}
 }
 
-// finish checks after the faults that the nodes agree, whichever changes each of them missed (CS2).
+// finish checks after the faults that every node uses the stored value, whichever changes it missed
+// (CS2). It asks for the status, because listing the settings would make a node look at its map.
 func (c *settingChanger) finish() error {
 	if !c.s.plan.Settings {
 		return nil
 	}
 	time.Sleep(5 * time.Second)
-	for _, setting := range settingValues {
-		values := make(map[string][]string)
-		for _, srv := range c.s.cluster.Running() {
-			got, err := srv.Setting(context.Background(), setting[0])
-			if err != nil {
-				return err
-			}
-			values[got.GetValue()] = append(values[got.GetValue()], srv.Name)
+	nodes := c.s.cluster.Running()
+	want := cmp.Or(nodes[0].Node().Map().Settings()["max-value-bytes"], "1048576")
+	for _, srv := range nodes {
+		conn := c.s.cluster.Conn(srv.Index)
+		status, err := adminv1.NewAdminClient(conn).NodeStatus(context.Background(), &adminv1.NodeStatusRequest{})
+		if err := errors.Join(err, conn.Close()); err != nil {
+			return err
 		}
-		if len(values) != 1 {
-			return fmt.Errorf("the nodes disagree on %s: %v", setting[0], values)
+		if got := status.GetSharedSettings()["max-value-bytes"]; got != want {
+			return fmt.Errorf("%s uses max-value-bytes %s instead of %s", srv.Name, got, want)
 		}
 	}
 	return nil

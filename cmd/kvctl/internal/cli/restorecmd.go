@@ -205,7 +205,7 @@ func (a *app) writeKeys(ctx context.Context, source *restoreSource, only backup.
 		a.note("%s keys already existed and were not changed", humanize.Comma(done.Existing))
 	}
 	if errors.Is(err, client.ErrTooLarge) {
-		return done, &commandError{code: exitUsage, err: err, hint: "raise the limit, for example with kvctl settings set max-value-bytes 8MiB, and retry"}
+		return done, &commandError{code: exitUsage, err: err, hint: "run kvctl settings set max-value-bytes 8MiB (or max-key-bytes 4096), retry, and then lower the limit again"}
 	}
 	if err == nil {
 		a.noteTxns(source, done.Txns)

@@ -58,8 +58,12 @@ func (a *app) restoreSettings(ctx context.Context, saved map[string]string) (map
 func (a *app) addSetting(ctx context.Context, name, value string, needs func(*adminv1.NodeSetting) bool) (string, error) {
 	report, err := a.listSettings(ctx, name)
 	if err == nil {
-		if s := report.GetSettings()[0]; s.GetClusterValue() != "" || !slices.ContainsFunc(s.GetNodes(), needs) {
+		s := report.GetSettings()[0]
+		if s.GetClusterValue() != "" || !slices.ContainsFunc(s.GetNodes(), needs) {
 			return s.GetClusterValue(), nil
+		}
+		if slices.ContainsFunc(s.GetNodes(), func(n *adminv1.NodeSetting) bool { return n.GetSource() != "default" && n.GetValue() != value }) {
+			a.note("warning: the backup's %s overrides the nodes' own configuration; kvctl settings reset %[1]s undoes that", name)
 		}
 		_, err = a.storeSetting(ctx, &adminv1.SetSettingRequest{Name: name, Value: value})
 	}

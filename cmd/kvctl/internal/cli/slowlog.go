@@ -97,7 +97,7 @@ func (a *app) printSlowlog(c coding, report *adminv1.SlowRequestsResponse) error
 		rows := inWords(report.GetRequests(), func(r *adminv1.SlowRequest) string { return slowRow(c, r) })
 		return a.table("TIME\tNODE\tSHARD\tOP\tOPS\tTOTAL\tQUEUE\tLEASE\tSYNC\tQUORUM\tAPPLY\tRESULT\tKEY", rows)
 	case threshold == 0:
-		return a.println("No slow requests were recorded. The queried node's log is disabled by --slow-request-threshold 0s.")
+		return a.println("No slow requests were recorded. The queried node's log is disabled by --slow-request-threshold 0s; kvctl settings set changes that.")
 	}
 	return a.println(fmt.Sprintf("No requests of %v or more were recorded.", threshold))
 }
