@@ -37,7 +37,7 @@ const (
 	reconnectFirst = 20 * time.Millisecond
 	reconnectLast  = 500 * time.Millisecond
 	// maxReconnectHint bounds what a node at a connection limit can add to them.
-	maxReconnectHint = 10 * time.Second
+	maxReconnectHint = 20 * time.Second
 	// stableAfter is how long a stream must last to count as a success: a node
 	// that says hello and hangs up must not be dialled in a tight loop.
 	stableAfter = time.Second

@@ -23,11 +23,7 @@ import (
 	"github.com/ringfort/ringfort/node/userlimit"
 )
 
-const (
-	grpcPort = "grpc"
-	// maxGRPCConnDelay is below the two seconds for which the Go client waits for a node's hello.
-	maxGRPCConnDelay = 1500 * time.Millisecond
-)
+const grpcPort = "grpc"
 
 // clientLimits applies the limits of users, and the operators' reserve, to callers who have been identified.
 type clientLimits struct {
@@ -42,34 +38,37 @@ func newClientLimits(n *Node) *clientLimits {
 	budget, _ := n.connectionBudget()
 	l := &clientLimits{gate: n.access, reserve: connlimit.NewReserve(budget.MaxClients), memory: func() *clientmem.Pool { return n.kv.Memory() }}
 	l.users = userlimit.New(userlimit.Options{Node: n.cfg.Name, Now: n.deps.Clock.Mono, Memory: l.memory})
-	l.port = limitedPort(grpcPort, maxGRPCConnDelay, l.reserve.Crowded)
+	l.port = userlimit.Port{Name: grpcPort, Crowded: l.reserve.Crowded}
 	return l
 }
 
-// limitedPort keeps refused connections waiting only while other users do not need their places.
-func limitedPort(name string, maxDelay time.Duration, crowded func() bool) userlimit.Port {
-	return userlimit.Port{Name: name, MaxDelay: func() time.Duration {
-		if crowded() {
-			return 0
-		}
-		return maxDelay
-	}}
-}
-
 // login counts a connection of any port for its caller, and sets caller.Usage. verdict is the gate's
-// decision, which it returns unless the user has too many connections.
-func (l *clientLimits) login(ctx context.Context, conn *userlimit.Conn, caller *access.Caller, verdict error) error {
+// decision, which it returns unless the user has too many connections. req is as for delay.
+func (l *clientLimits) login(ctx context.Context, conn *userlimit.Conn, caller *access.Caller, req any, verdict error) error {
 	if verdict != nil && !errors.Is(verdict, kverr.Denied) { // the caller may not be who it claims to be
 		return verdict
 	}
 	var refusal *userlimit.Refusal
 	if caller.Usage, refusal = conn.Login(l.gate.VerifiedName(caller)); refusal != nil {
-		return cmp.Or(verdict, refusal.Wait(ctx))
+		l.delay(ctx, caller.Usage, req, refusal.Delay)
+		return cmp.Or[error](verdict, refusal)
 	}
 	if verdict != nil {
-		caller.Usage.DelayDenial(ctx)
+		l.delay(ctx, caller.Usage, req, caller.Usage.Denied())
 	}
 	return verdict
+}
+
+// delay holds back a refusal. A unary call keeps its message req meanwhile, so it waits only if that fits.
+func (l *clientLimits) delay(ctx context.Context, user *userlimit.User, req any, d time.Duration) {
+	held := 0
+	if message, unary := req.(proto.Message); unary {
+		held = clientmem.Allowance + proto.Size(message)
+	}
+	if memory := user.Memory(l.memory()); held == 0 || memory.Hold(held, 1) {
+		defer memory.Adjust(-held)
+		user.Wait(ctx, d)
+	}
 }
 
 // clientCredentials track the connections of the gRPC server for clients.
@@ -127,7 +126,7 @@ func (l *clientLimits) admit(ctx context.Context, caller *access.Caller, method 
 			return err
 		}
 	}
-	if err := l.login(ctx, info.conn, caller, verdict); err != nil {
+	if err := l.login(ctx, info.conn, caller, req, verdict); err != nil {
 		return err
 	}
 	grpcmem.ChargeTo(ctx, caller.Usage.Memory(l.memory()))
@@ -139,22 +138,12 @@ func (l *clientLimits) admit(ctx context.Context, caller *access.Caller, method 
 		caller.Usage.Exempt(ctx)
 		return nil
 	}
-	return l.admitRequest(ctx, caller.Usage, req)
-}
-
-// admitRequest counts a call as one request. The data server adds what depends on its contents.
-func (l *clientLimits) admitRequest(ctx context.Context, user *userlimit.User, req any) error {
-	refusal := user.Admit(userlimit.Cost{Requests: 1})
-	if refusal == nil {
-		return nil
-	}
-	message, _ := req.(proto.Message)
-	memory, held := user.Memory(l.memory()), clientmem.Allowance+proto.Size(message)
-	if !memory.Hold(held, 1) { // the call stays in memory during the delay
+	// The data server adds the cost that depends on the contents of the call.
+	if refusal := caller.Usage.Admit(userlimit.Cost{Requests: 1}); refusal != nil {
+		l.delay(ctx, caller.Usage, req, refusal.Delay)
 		return refusal
 	}
-	defer memory.Adjust(-held)
-	return refusal.Wait(ctx)
+	return nil
 }
 
 func authInfo(ctx context.Context) credentials.AuthInfo {

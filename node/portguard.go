@@ -26,7 +26,7 @@ func (g portGuard) Authenticate(ctx context.Context, c executor.Credentials) (co
 		err = g.n.access.Call(caller, access.Keys)
 	}
 	if conn := userlimit.ConnOf(ctx); conn != nil {
-		err = g.n.limits.login(ctx, conn, caller, err)
+		err = g.n.limits.login(ctx, conn, caller, nil, err)
 	}
 	return ctx, g.n.audited(ctx, caller, c.Port, access.Keys, nil, nil, err)
 }

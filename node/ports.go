@@ -119,7 +119,7 @@ func (p *ports) tracked(name string) net.Listener {
 	if l == nil {
 		return nil
 	}
-	return p.n.limits.users.Listen(l, limitedPort(name, userlimit.MaxConnDelay, p.listeners[name].Crowded))
+	return p.n.limits.users.Listen(l, userlimit.Port{Name: name, Crowded: p.listeners[name].Crowded})
 }
 
 func (p *ports) serve() {

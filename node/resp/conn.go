@@ -50,6 +50,7 @@ type conn struct {
 	ctx          context.Context // from executor.Authenticate; nil before
 	authDeadline time.Time
 	usage        *userlimit.User // of the last login
+	delay        time.Duration   // of the refusals among the current replies
 	overLimit    error           // its user has too many connections
 
 	pipeline    []step
@@ -169,6 +170,7 @@ func (c *conn) serveBuffered() (err error) {
 		default:
 			c.drain()
 			c.requestMemory.Release()
+			c.delayRefusals()
 			c.tracking.invalidate(c.out)
 			if failed := c.out.Flush(); failed != nil {
 				return failed

@@ -17,7 +17,7 @@ const maxNameBytes = 32
 func (c *conn) dispatch(args [][]byte) {
 	e, problem := c.admit(args)
 	if problem.IsError() {
-		c.usage.DelayDenial(c.life)
+		c.delay = max(c.delay, c.usage.Denied())
 	} else {
 		problem = c.limit(e, args)
 	}

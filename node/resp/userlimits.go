@@ -25,11 +25,15 @@ func (c *conn) limit(e *entry, args [][]byte) protocol.Value {
 	if refusal == nil {
 		return protocol.Null
 	}
-	if refusal.Delay > 0 { // the commands before this one do not wait with it
-		c.drain()
-		_ = c.out.Flush() // the error is kept, and ends the connection
-	}
-	return command.Failure(refusal.Wait(c.life))
+	c.delay = max(c.delay, refusal.Delay)
+	return command.Failure(refusal)
+}
+
+// delayRefusals waits once for all requests that were read together, so that the delays of a pipeline do
+// not add up.
+func (c *conn) delayRefusals() {
+	c.usage.Wait(c.life, c.delay)
+	c.delay = 0
 }
 
 // changesSession reports whether later commands depend on this one, so that it must not be refused. For

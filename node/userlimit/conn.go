@@ -10,20 +10,21 @@ import (
 )
 
 const (
-	// promptConnRefusals is how many connections of a user are refused per second without a delay. Each
-	// has cost a TLS handshake, because the user is not known before that.
-	promptConnRefusals = 10
-	// MaxConnDelay is the longest delay of a connection's refusal.
-	MaxConnDelay = 5 * time.Second
-	// linger is how long a connection over the limit stays open, so that it can be told why.
-	linger = time.Second
+	// reconnectRate is how many refused connections of a user are asked to come back per second. Each costs
+	// a TLS handshake, because the user is not known before that.
+	reconnectRate = 10
+	// maxBacklog bounds their retry time. Clients that ignore it soon reach this bound, and the node then
+	// makes them wait for as long before it answers.
+	maxBacklog = 20 * time.Second
+	// linger is how long a connection over the limit stays open for its first request, and after its refusal.
+	linger = 2 * time.Second
 )
 
 // Port describes a listener.
 type Port struct {
 	Name string
-	// MaxDelay returns how long the port can afford to keep a refused connection waiting at the moment.
-	MaxDelay func() time.Duration
+	// Crowded reports that the port cannot afford to keep refused connections waiting.
+	Crowded func() bool
 }
 
 // Conn is a client's connection. It counts for the user who last logged in on it.
@@ -36,8 +37,8 @@ type Conn struct {
 	user     atomic.Pointer[User] // written under Registry.mu
 
 	// Registry.mu guards these.
-	closed bool
-	expiry *time.Timer // runs while the connection is over the limit
+	closed, refused bool
+	expiry          *time.Timer // runs while the connection is over the limit
 }
 
 // Track wraps a new connection. The function cut must end it without blocking.
@@ -45,8 +46,8 @@ func (r *Registry) Track(conn net.Conn, port *Port, cut func()) *Conn {
 	return &Conn{Conn: conn, registry: r, port: port, serial: r.serial.Add(1), cut: cut}
 }
 
-// Login counts the connection for a user. If the user has too many, the connection is closed soon after
-// the delay of the refusal, unless it belongs to another user or a later Login succeeds.
+// Login counts the connection for a user, whom it returns. If the user has too many, the connection is closed
+// soon after the delay of the refusal, unless it belongs to another user or logs in successfully.
 func (c *Conn) Login(name string) (*User, *Refusal) {
 	if u := c.user.Load(); u != nil && u.name == name {
 		return u, nil
@@ -57,11 +58,21 @@ func (c *Conn) Login(name string) (*User, *Refusal) {
 	if c.attachLocked(u) {
 		return u, nil
 	}
+	return u, c.refuseLocked(u)
+}
+
+func (c *Conn) refuseLocked(u *User) *Refusal {
 	l := u.limits.Load()
-	backlog := max(l.refusedConns.take(1, u.now(l), MaxConnDelay), 0)
-	delay := min(backlog, c.port.MaxDelay())
+	if c.refused || c.user.Load() != nil { // this request has cost no handshake, and gains the connection no time
+		return u.refuse(l, connections, 1, slotRetry, u.Denied())
+	}
+	retry, delay := max(l.refusedConns.take(1, u.now(l), maxBacklog), slotRetry), time.Duration(0)
+	if retry == maxBacklog && !c.port.Crowded() {
+		retry, delay = slotRetry, maxBacklog
+	}
+	c.refused = true
 	c.expireLocked(delay + linger)
-	return nil, u.refuse(l, connections, 1, slotRetry+backlog-delay, delay)
+	return u.refuse(l, connections, 1, retry, delay)
 }
 
 // Claim is Login for a connection whose certificate is known before its first request, which may never come.
@@ -69,7 +80,7 @@ func (c *Conn) Claim(name string) {
 	c.registry.mu.Lock()
 	defer c.registry.mu.Unlock()
 	if !c.attachLocked(c.registry.userLocked(name)) {
-		c.expireLocked(c.port.MaxDelay() + linger)
+		c.expireLocked(linger)
 	}
 }
 
@@ -96,9 +107,8 @@ func (c *Conn) detachLocked() {
 	}
 }
 
-// expireLocked never extends the time, so that a client cannot keep the connection by asking again.
 func (c *Conn) expireLocked(after time.Duration) {
-	if c.expiry == nil && c.user.Load() == nil && !c.closed {
+	if c.detachLocked(); !c.closed {
 		c.expiry = time.AfterFunc(after, c.cut)
 	}
 }

@@ -16,6 +16,6 @@
 //
 // # Goroutines and locks
 //
-// [Registry.Run] samples the rates, and a refused connection has a timer. Registry.mu is a leaf, which
-// is taken when a connection logs in or closes. Requests use only atomic operations.
+// [Registry.Run] samples the rates, and a refused connection has a timer. Registry.mu is taken when a
+// connection logs in or closes, and is held while Port.Crowded runs. Requests use only atomic operations.
 package userlimit

@@ -145,6 +145,35 @@ func TestUL1_ARedisTransactionIsAdmittedOrRefusedAsAWhole(t *testing.T) {
 	})
 }
 
+func TestTheDelaysOfAPipelineDoNotAddUp(t *testing.T) {
+	withNode(t, func(t *testing.T, c *cluster) {
+		c.limit(&adminv1.UserLimits{MaxRate: 10})
+		replies, err := respclient.NewConn(c.dial(redisAddress)).Pipeline(t.Context(), slices.Repeat([][]string{{"INCR", "n"}}, 150)...)
+		c.must(err)
+		applied := len(slices.DeleteFunc(replies, func(r respclient.Reply) bool { return r.Code() == "TRYAGAIN" }))
+		item, err := c.client(nodetest.Root).Get(t.Context(), "n")
+		if c.must(err); string(item.Value) != fmt.Sprint(applied) || applied > 20 { // waiting would have earned more
+			t.Errorf("the counter is %s after %d increments", item.Value, applied)
+		}
+	})
+}
+
+func TestTheGoClientWaitsAsTold(t *testing.T) {
+	withNode(t, func(t *testing.T, c *cluster) {
+		c.limit(&adminv1.UserLimits{MaxConnections: 1, MaxBandwidth: 20 << 10})
+		app := c.client("app")
+		for range 2 {
+			_, err := app.Put(t.Context(), "k", []byte(large))
+			c.must(err)
+		}
+		_, err := c.client("app", client.WithTimeout(5*time.Second), client.WithUnreachableTimeout(time.Minute)).Get(t.Context(), "k")
+		c.wantRefusal(err, "--max-connections")
+		if refused := c.usage()[0].Refused; refused["bandwidth"] != 1 || refused["connections"] == 0 || refused["connections"] > 5 {
+			t.Errorf("the refusals are %v", refused)
+		}
+	})
+}
+
 func TestUL3_KeepAlivesPassARateLimit(t *testing.T) {
 	withNode(t, func(t *testing.T, c *cluster) {
 		c.limit(&adminv1.UserLimits{MaxRate: 5, MaxBandwidth: 1 << 10})

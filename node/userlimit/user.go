@@ -62,7 +62,7 @@ func (u *User) setLimits(to *adminv1.UserLimits) {
 	l, now := &limits{UserLimits: to}, u.registry.opts.Now()
 	if to != nil {
 		l.requests, l.bytes = newBucket(to.MaxRate, now), newBucket(to.MaxBandwidth, now)
-		l.refusals, l.refusedConns = newBucket(promptRefusals, now), newBucket(promptConnRefusals, now)
+		l.refusals, l.refusedConns = newBucket(promptRefusals, now), newBucket(reconnectRate, now)
 	}
 	if l.requests != nil {
 		l.exempt = newBucket(max(exemptFactor*to.GetMaxRate(), minExemptRate), now)
@@ -147,12 +147,20 @@ func (u *User) Exempt(ctx context.Context) {
 	}
 }
 
-// DelayDenial holds back the denial of a user's request like a refusal. Otherwise disabling a user who
-// floods the node would make the flood more expensive.
-func (u *User) DelayDenial(ctx context.Context) {
-	if u != nil {
-		l := u.limits.Load()
-		u.registry.pause(ctx, l.refusals.take(1, u.now(l), maxRefusalDelay))
+// Denied notes a request that was rejected for another reason than a limit, and returns a delay like that
+// of a refusal. Otherwise disabling a user who floods the node would make the flood more expensive.
+func (u *User) Denied() time.Duration {
+	if u == nil {
+		return 0
+	}
+	l := u.limits.Load()
+	return max(l.refusals.take(1, u.now(l), maxRefusalDelay), 0)
+}
+
+// Wait lets a delay of this user pass.
+func (u *User) Wait(ctx context.Context, delay time.Duration) {
+	if delay > 0 {
+		u.registry.pause(ctx, delay)
 	}
 }
 

@@ -2,6 +2,7 @@ package userlimit
 
 import (
 	"net"
+	"slices"
 	"testing"
 	"time"
 
@@ -72,6 +73,31 @@ func TestOnlyFrequentRefusalsAreDelayed(t *testing.T) {
 			t.Errorf("a flood waits for %v", refusal.Delay)
 		}
 		*now += maxRefusalDelay + burst
+	}
+}
+
+func TestOnlyConnectionsThatIgnoreTheRetryTimeAreDelayed(t *testing.T) {
+	u, _, now := logIn(&adminv1.UserLimits{MaxConnections: 1})
+	connect := func(crowded bool) *Refusal {
+		raw, _ := net.Pipe()
+		conn := u.registry.Track(raw, &Port{Crowded: func() bool { return crowded }}, func() {})
+		defer conn.Close()
+		_, refusal := conn.Login("app")
+		return refusal
+	}
+	due := make([]time.Duration, 150)
+	for range 2000 {
+		*now = slices.Min(due)
+		refusal := connect(false)
+		if due[slices.Index(due, *now)] += refusal.err.RetryAfter; refusal.Delay != 0 {
+			t.Fatalf("a client that waited as told is delayed at %v", *now)
+		}
+	}
+	for range 100 {
+		connect(false)
+	}
+	if roomy, crowded := connect(false).Delay, connect(true).Delay; roomy != maxBacklog || crowded != 0 {
+		t.Errorf("a tight loop is delayed by %v, and by %v on a crowded port", roomy, crowded)
 	}
 }
 
