@@ -141,6 +141,10 @@ restart: ## restart real nodes in turn under saturating writes, paced by the doc
 overload: linux-only ## open N stalled or greedy connections on each port of a node with 1 GiB of memory (N=500 SEED=drawn)
 	$(GO) test -count=1 -v -timeout 30m ./tests/overload -overload.conns $(or $(N),500) -overload.seed $(or $(SEED),0)
 
+.PHONY: flood
+flood: ## measure what a user keeps of its throughput while another floods every port (ROUNDS=5 RATE=1000 FACTOR=10)
+	$(GO) test -count=1 -v -timeout 30m ./tests/flood -flood.rounds $(or $(ROUNDS),5) -flood.rate $(or $(RATE),1000) -flood.factor $(or $(FACTOR),10)
+
 .PHONY: rollbacks
 rollbacks: ## simulate N disk rollbacks and check that no replicas that differ keep serving (N=100 SEED=1)
 	$(GO) test -count=1 -v -timeout 60m -run TestDiskRollbacks ./tests/sim -sim.rollbacks=$(or $(N),100) -sim.seed=$(or $(SEED),1)

@@ -1,0 +1,111 @@
+package flood
+
+import (
+	"flag"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/ringfort/ringfort/cluster/local"
+	"github.com/ringfort/ringfort/internal/certs"
+	"github.com/ringfort/ringfort/tests/harness"
+)
+
+var (
+	rounds    = flag.Int("flood.rounds", 0, "pairs of a quiet and a flooded round; 0 skips the test")
+	duration  = flag.Duration("flood.duration", 20*time.Second, "how long each round is measured; a shorter one misses some of the delayed reconnections")
+	maxRate   = flag.Int("flood.rate", 1000, "the flooding user's --max-rate")
+	maxConns  = flag.Int("flood.connections", 50, "the flooding user's --max-connections")
+	factor    = flag.Int("flood.factor", 10, "how many times its limits that user tries to take")
+	least     = flag.Float64("flood.least", 0.7, "the share of its throughput that the other user must keep")
+	firstPort = flag.Int("flood.port", 16701, "port of the first node")
+)
+
+const (
+	nodeCount, keyCount, writeEvery = 3, 1000, 10
+	// settle lets the first handshakes of a flood pass, and its last delayed refusals.
+	settle = 4 * time.Second
+)
+
+var value = strings.Repeat("v", 100)
+
+func TestMain(m *testing.M) { os.Exit(harness.Main(m)) }
+
+func TestAFloodLeavesOtherUsersTheirThroughput(t *testing.T) {
+	if *rounds == 0 {
+		t.Skip("it runs only with -flood.rounds")
+	}
+	c := harness.New(t, t.TempDir(), local.Config{Nodes: nodeCount, Secure: true, FirstPort: *firstPort})
+	greedy := &flooder{certs: addUser(c, "greedy"), token: strings.TrimSpace(c.Must(0, "user", "token", "greedy").Stdout)}
+	c.Must(0, "user", "set", "greedy", "--max-rate", fmt.Sprint(*maxRate), "--max-connections", fmt.Sprint(*maxConns))
+	addUser(c, "steady")
+	steady := c.With("RINGFORT_CERTS=" + filepath.Join(filepath.Dir(c.Certs()), "steady"))
+	nodes, err := c.Processes()
+	harness.Check(t, err)
+
+	var ratios []float64
+	for round := 1; round <= *rounds; round++ {
+		quiet := throughput(steady)
+		stop := greedy.start(t, nodes)
+		var flooded float64
+		flood := greedy.during(func() { flooded = throughput(steady, "--no-preload") })
+		ratios = append(ratios, flooded/quiet)
+		t.Logf("round %d: steady %.0f/s quiet, %.0f/s flooded (%.2f); greedy %.0f/s served, %.0f/s refused, %.0f/s connections",
+			round, quiet, flooded, flooded/quiet, flood.served, flood.refused, flood.dialed)
+		if allowed := float64(nodeCount**maxRate) * (1 + 2/duration.Seconds()); flood.served > allowed || *factor > 1 && flood.refused == 0 {
+			t.Error("the flood was not held at its limit")
+		}
+		if round == *rounds {
+			intervene(t, c, greedy)
+		}
+		stop()
+	}
+	slices.Sort(ratios)
+	median := (ratios[len(ratios)/2] + ratios[(len(ratios)-1)/2]) / 2
+	if t.Logf("steady kept a median of %.0f%% of its throughput", 100*median); median < *least {
+		t.Errorf("want at least %.0f%%", 100**least)
+	}
+}
+
+func addUser(c *harness.Cluster, name string) *certs.Set {
+	dir := filepath.Dir(c.Certs())
+	c.Must(0, "role", "set", name, "--read", name+"/", "--write", name+"/", "--may", "view")
+	c.Must(0, "user", "set", name, "--roles", name)
+	c.Must(0, "cert", "user", name, "--dir", dir)
+	set, err := certs.Load(filepath.Join(dir, name), certs.User)
+	harness.Check(c.T, err)
+	return set
+}
+
+// throughput runs the user without limits, in a process of its own. None of its requests may fail.
+func throughput(steady harness.Operator, flags ...string) float64 {
+	var report struct {
+		PerSecond float64 `json:"ops_per_second"`
+		Errors    map[string]int
+	}
+	steady.JSON(&report, append([]string{"bench", "--load", "90/10", "--key-prefix", "steady/", "--value-size", fmt.Sprint(len(value)),
+		"--warmup", settle.String(), "--duration", duration.String()}, flags...)...)
+	if len(report.Errors) > 0 {
+		steady.T.Errorf("requests of steady failed: %v", report.Errors)
+	}
+	return report.PerSecond
+}
+
+// intervene does what an operator would do about the flood.
+func intervene(t *testing.T, c *harness.Cluster, greedy *flooder) {
+	t.Logf("kvctl clients\n%s%s", c.Must(0, "clients").Stdout, c.Must(0, "clients", "--user", "greedy", "--sources").Stdout)
+	for _, command := range []string{"cluster status", "user disable greedy"} {
+		began := time.Now()
+		c.Must(0, strings.Fields(command)...)
+		t.Logf("kvctl %s took %v", command, time.Since(began).Round(time.Millisecond))
+	}
+	wait := func() { harness.Pause(t.Context(), settle) }
+	wait()
+	if served := greedy.during(wait).served; served != 0 {
+		t.Errorf("the disabled user is served %.1f times per second", served)
+	}
+}
