@@ -141,6 +141,10 @@ restart: ## restart real nodes in turn under saturating writes, paced by the doc
 overload: linux-only ## open N stalled or greedy connections on each port of a node with 1 GiB of memory (N=500 SEED=drawn)
 	$(GO) test -count=1 -v -timeout 30m ./tests/overload -overload.conns $(or $(N),500) -overload.seed $(or $(SEED),0)
 
+.PHONY: sim-limits
+sim-limits: ## simulate N floods of a limited user while nodes crash and connections break (N=20 SEED=1)
+	$(GO) test -count=1 -timeout 60m -run TestUL1_ ./tests/sim -sim.limits=$(or $(N),20) -sim.seed=$(or $(SEED),1)
+
 .PHONY: flood
 flood: ## measure what a user keeps of its throughput while another floods every port (ROUNDS=5 RATE=1000 FACTOR=10)
 	$(GO) test -count=1 -v -timeout 30m ./tests/flood -flood.rounds $(or $(ROUNDS),5) -flood.rate $(or $(RATE),1000) -flood.factor $(or $(FACTOR),10)

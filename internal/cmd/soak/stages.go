@@ -54,6 +54,7 @@ func allStages(seed uint64, duration time.Duration, tests []test) []stage {
 		seeded("overload", 1, "overload N=500", 1),
 		seeded("sim", 8, "sim N=#", 10),
 		seeded("transactions", 6, "transactions N=#", 5),
+		seeded("limits", 1, "sim-limits N=#", 10),
 		seeded("leases", 1, "sim-leases N=#", 3),
 		seeded("ports", 2, "ports N=#", 6),
 		seeded("skew", 1, "skew N=#", 6),
