@@ -3,8 +3,6 @@ package node
 import (
 	"context"
 	"errors"
-	"path"
-	"slices"
 	"time"
 
 	"google.golang.org/grpc"
@@ -20,11 +18,29 @@ import (
 // longestConsoleCall bounds a call that has no deadline. A move can take that long.
 const longestConsoleCall = time.Hour
 
-// consoleAdmin is a connection to the admin service for the user of a context. Its calls pass the gate and
+// consoleAdmin is a connection to the admin services for the user of a context. Its calls pass the gate and
 // the audit log like those of gRPC.
-type consoleAdmin struct{ n *Node }
+type consoleAdmin struct {
+	n       *Node
+	methods map[string]func(ctx context.Context, decode func(any) error) (any, error) // by full name
+}
 
-var _ grpc.ClientConnInterface = consoleAdmin{}
+func newConsoleAdmin(n *Node) consoleAdmin {
+	a := consoleAdmin{n, make(map[string]func(context.Context, func(any) error) (any, error))}
+	adminv1.RegisterAdminServer(a, consoleService{adminService{n: n}})
+	adminv1.RegisterSettingsServer(a, settingsService(n))
+	adminv1.RegisterClientsServer(a, clientsService{n: n})
+	return a
+}
+
+// RegisterService implements grpc.ServiceRegistrar.
+func (a consoleAdmin) RegisterService(service *grpc.ServiceDesc, server any) {
+	for _, m := range service.Methods {
+		a.methods["/"+service.ServiceName+"/"+m.MethodName] = func(ctx context.Context, decode func(any) error) (any, error) {
+			return m.Handler(server, ctx, decode, nil)
+		}
+	}
+}
 
 // Invoke implements grpc.ClientConnInterface. It serves a call on this node, unless that needs the leader
 // of the system shard.
@@ -33,10 +49,8 @@ func (a consoleAdmin) Invoke(ctx context.Context, method string, req, reply any,
 	if err := a.n.audited(ctx, caller, method, right, req, nil, a.n.access.Call(caller, right)); err != nil {
 		return err
 	}
-	methods := adminv1.Admin_ServiceDesc.Methods
-	i := slices.IndexFunc(methods, func(m grpc.MethodDesc) bool { return m.MethodName == path.Base(method) })
 	decode := func(into any) error { proto.Merge(into.(proto.Message), req.(proto.Message)); return nil }
-	response, err := methods[i].Handler(consoleService{adminService{n: a.n}}, ctx, decode, nil)
+	response, err := a.methods[method](ctx, decode)
 	switch {
 	case errors.Is(err, kverr.NotLeader):
 		return a.invokeOnSystemLeader(ctx, method, req, reply)

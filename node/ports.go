@@ -128,7 +128,11 @@ func (p *ports) serve() {
 	if l := p.tracked(httpPort); l != nil {
 		advertised, _, _ := net.SplitHostPort(n.self.Address) // it was validated
 		bound, _, _ := net.SplitHostPort(n.cfg.HTTPListen)
-		p.console = console.New(console.Options{Admin: adminv1.NewAdminClient(consoleAdmin{n}), Gate: n.access, Executor: p.executor, ShardTime: shardClock.Now, Node: n.self.Name})
+		admin := newConsoleAdmin(n)
+		p.console = console.New(console.Options{
+			Admin: adminv1.NewAdminClient(admin), Settings: adminv1.NewSettingsClient(admin), Clients: adminv1.NewClientsClient(admin),
+			Gate: n.access, Executor: p.executor, ShardTime: shardClock.Now, Node: n.self.Name,
+		})
 		p.http = httpapi.Start(httpapi.Options{
 			Listener: l, TLS: n.security.AdminTLS(), Executor: p.executor, Console: p.console, NotReady: p.notReady, Logger: n.log,
 			Hosts: slices.Concat([]string{advertised, cmp.Or(bound, advertised)}, n.cfg.HTTPAllowedHosts), Origins: n.cfg.HTTPAllowedOrigins,

@@ -18,7 +18,10 @@ import (
 type Options struct {
 	// Admin calls the admin service as the user of the context, with the audit log of gRPC. It finds
 	// the leader of the system shard for the calls that need it.
-	Admin    adminv1.AdminClient
+	Admin adminv1.AdminClient
+	// Settings and Clients work like Admin.
+	Settings adminv1.SettingsClient
+	Clients  adminv1.ClientsClient
 	Executor *executor.Executor
 	// Gate says which links to offer a user. The executor and Admin check the requests themselves.
 	Gate *access.Gate
@@ -70,6 +73,9 @@ var routes = []route{
 	{"GET /ui/shards/{id}", "Shards", access.View, shardPage},
 	{"GET /ui/traffic", "Traffic", access.View, trafficPage},
 	{"GET /ui/events", "Events", access.View, eventsPage},
+	{"GET /ui/clients", "Clients", access.OfMethod(adminv1.Clients_ListClients_FullMethodName), clientsPage},
+	{"GET /ui/backups", "Backups", access.OfMethod(adminv1.Admin_ClusterStatus_FullMethodName), backupsPage},
+	{"GET /ui/settings", "Settings", access.OfMethod(adminv1.Settings_ListSettings_FullMethodName), settingsPage},
 	{"GET /ui/data", "Data", access.Keys, dataPage},
 	{"GET /ui/data/key", "Data", access.Keys, keyPage},
 	{"GET /ui/data/new", "Data", access.Keys, newKeyPage},

@@ -23,12 +23,14 @@ const (
 
 // figures are what all viewers share, so that the cost of the console does not grow with their number.
 type figures struct {
-	status  cached[*clusterState]
-	loads   cached[*adminv1.ShardLoadsResponse]
-	history cached[*adminv1.HistoryResponse]
-	rates   cached[*adminv1.TrafficResponse] // without keys
-	plan    cached[*adminv1.PlacementPlanResponse]
-	events  cached[[]events.Event]
+	status   cached[*clusterState]
+	loads    cached[*adminv1.ShardLoadsResponse]
+	history  cached[*adminv1.HistoryResponse]
+	rates    cached[*adminv1.TrafficResponse] // without keys
+	plan     cached[*adminv1.PlacementPlanResponse]
+	events   cached[[]events.Event]
+	settings cached[*adminv1.ListSettingsResponse]
+	clients  cached[*adminv1.ListClientsResponse]
 }
 
 // clusterState is a diagnosis, with the last figures of the nodes that did not answer.
@@ -70,6 +72,12 @@ func (f *figures) init(opts Options) {
 	f.events.init(time.Second, now, func(ctx context.Context, _ []events.Event) ([]events.Event, error) {
 		response, err := admin.Events(ctx, &adminv1.EventsRequest{})
 		return events.FromProto(response.GetEvents()), err
+	})
+	f.settings.init(time.Second, now, func(ctx context.Context, _ *adminv1.ListSettingsResponse) (*adminv1.ListSettingsResponse, error) {
+		return opts.Settings.ListSettings(ctx, &adminv1.ListSettingsRequest{})
+	})
+	f.clients.init(time.Second, now, func(ctx context.Context, _ *adminv1.ListClientsResponse) (*adminv1.ListClientsResponse, error) {
+		return opts.Clients.ListClients(ctx, &adminv1.ListClientsRequest{})
 	})
 }
 

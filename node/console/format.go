@@ -97,7 +97,7 @@ type span struct {
 }
 
 // commandEnds are the words that follow a command in the advice of package health.
-var commandEnds = []string{" shows ", " lists ", " to ", " again", " and ", " or ", " if ", " for ", " on ", " (", ";", ",", ": "}
+var commandEnds = []string{" shows ", " lists ", " can ", " to ", " again", " and ", " or ", " if ", " for ", " on ", " (", ";", ",", ": "}
 
 // prose marks the kvctl commands in a message.
 func prose(text string) (spans []span) {

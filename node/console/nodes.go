@@ -76,7 +76,10 @@ func newNodeRow(n health.Node, state *clusterState) nodeRow {
 	seen := state.lastSeen[n.ID]
 	row := nodeRow{Node: seen.node, State: nodeState(n, state), Draining: state.draining[n.ID], Known: !seen.at.IsZero(), LastSeen: seen.at}
 	row.NodeRef, row.Zone, row.Reachable, row.Note, row.Leaders = n.NodeRef, n.Zone, n.Reachable, cmp.Or(n.Unreachable, n.Note), n.Leaders
-	row.Up, row.Stored = time.Duration(row.Uptime*float64(time.Second)), row.LogBytes+row.StateBytes
+	if row.CordonedUntil = n.CordonedUntil; n.Cordoned() && n.Unreachable == "" {
+		_, row.Note, _ = strings.Cut(n.Note, "; ") // The note begins with the cordon, which the page shows in local time.
+	}
+	row.Up, row.Stored = seconds(row.Uptime), row.LogBytes+row.StateBytes
 	if u := seen.usage; u != nil {
 		row.Usage, row.CPUShare, row.MemoryShare = u, newMeter(u.CpuCores, float64(u.CpuLimit)), newMeter(float64(u.MemoryBytes), float64(u.MemoryLimitBytes))
 	}

@@ -23,6 +23,7 @@ type overview struct {
 	*health.Report
 	Findings, MoreFindings []health.Problem
 	NodesUp, ShardsUp      int
+	Reachable              int
 	UnderReplicated        int
 	Stored                 uint64
 	Gaps                   gaps
@@ -48,7 +49,10 @@ func overviewPage(r *request) (page, error) {
 		if n.Serving() {
 			o.NodesUp++
 		}
-		o.Stored += n.LogBytes + n.StateBytes
+		if n.Reachable {
+			o.Reachable++
+			o.Stored += n.LogBytes + n.StateBytes
+		}
 	}
 	for _, s := range o.Shards { // with the system shard, as in the findings
 		if s.Ready {

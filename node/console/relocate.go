@@ -189,7 +189,7 @@ func (s survey) condition(n health.Node) placement.Condition {
 	switch draining, member := s.draining[n.ID]; {
 	case draining:
 		return placement.Leaving
-	case !member || !n.Serving() || n.Hangs || n.Level == "low" || n.Level == "critical":
+	case !member || !n.Serving() || n.Cordoned() || n.Hangs || n.Level == "low" || n.Level == "critical":
 		return placement.Closed
 	}
 	return placement.Open

@@ -52,7 +52,7 @@ func (f frame) Navigation() (links []link) {
 	if f.KeysOnly {
 		return []link{{"Data", "/ui/data", f.Section == "Data"}}
 	}
-	for _, section := range []string{"Overview", "Nodes", "Shards", "Traffic", "Events", "Data", "Actions"} {
+	for _, section := range []string{"Overview", "Nodes", "Shards", "Traffic", "Clients", "Events", "Data", "Backups", "Settings", "Actions"} {
 		links = append(links, link{section, "/ui/" + strings.TrimPrefix(strings.ToLower(section), "overview"), section == f.Section})
 	}
 	return links

@@ -97,6 +97,14 @@ export class Cluster {
     process.kill(this.#node(name).pid, "SIGKILL");
   }
 
+  /**
+   * Returns a path that is removed with the cluster.
+   * @param {string} name
+   */
+  path(name) {
+    return join(this.#dir, name);
+  }
+
   /** The address of the console on n1. */
   get console() {
     return `${this.#scheme}://${this.#node("n1").http_address}/ui/`;

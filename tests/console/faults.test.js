@@ -34,6 +34,14 @@ describe("a cluster that loses its nodes", () => {
     await shows(page.locator("#health.bad .findings"), "n3");
   });
 
+  test("the outage appears in the charts and the events", async (t) => {
+    const page = await open(t, "./");
+    await shows(page.locator("#available"), "under-replicated");
+    await shows(page.locator("#gaps"), /n3 since .*\d\d:\d\d:\d\d/);
+    await page.locator(".chart .bands path").first().waitFor();
+    await shows(page.locator(".timeline"), "n3 became unreachable");
+  });
+
   test("without quorum the pages load and mark stale figures", async (t) => {
     const [events, page] = await Promise.all([open(t, "events"), open(t, "nodes")]);
     await shows(events.locator(".timeline, .empty"), /./);

@@ -151,6 +151,39 @@ describe("a healthy cluster", { concurrency: 3 }, () => {
     assert.equal(await cluster.kvctl("get", "keyboard/a"), "new");
   });
 
+  test("a changed setting appears with its source", async (t) => {
+    const setting = (await open(t, "settings")).locator("#setting-snapshot-rate");
+    await shows(setting, "by default");
+    await cluster.kvctl("settings", "set", "snapshot-rate", "17MiB");
+    await shows(setting, "17MiB from the cluster");
+  });
+
+  test("a backup schedule appears with its first backup", async (t) => {
+    const page = await open(t, "backups");
+    await shows(page.locator("#schedule"), "No backups are scheduled");
+    const location = cluster.path("<i>backups");
+    await cluster.kvctl("backup", "schedule", "set", "--to", location, "--every", "90m", "--keep", "30d");
+    await shows(page.locator("#schedule"), location);
+    await shows(page.locator("#schedule"), /90 minutes.*30 days/s);
+    await shows(page.locator("#backup-state.good"), "The last restorable backup is");
+    await shows(page.locator("#last-backup"), /\d+ record/);
+  });
+
+  test("nodes show their CPU, memory and watches", async (t) => {
+    cluster.background(t, "watch", "resources");
+    const resources = (await open(t, "nodes")).locator("#resources");
+    await shows(resources, /\d\.\d\d of \d+ core.*\d+ MiB/s);
+    await shows(resources.locator(".watches"), /[1-9]/);
+  });
+
+  test("a phone shows values without scrolling", async (t) => {
+    await cluster.kvctl("put", "phone/greeting", "hello");
+    const page = await open(t, "data?prefix=phone/");
+    await page.setViewportSize({ width: 390, height: 844 });
+    const box = await page.locator("#keys .preview").boundingBox();
+    assert.ok(box && box.x + box.width <= 390, `the value is at ${JSON.stringify(box)}`);
+  });
+
   test("the focus survives a refresh", async (t) => {
     const page = await open(t, "nodes");
     await activate(page.getByRole("link", { name: "Skip to the content" }));
@@ -171,7 +204,7 @@ describe("a healthy cluster", { concurrency: 3 }, () => {
     const node = new URL(drain, page.url()).searchParams.get("node");
 
     const paths = [
-      ...["./", "nodes", "shards", "shards/1", "shards/2", "traffic", "events", "missing"],
+      ...["./", "nodes", "shards", "shards/1", "shards/2", "traffic", "events", "clients", "backups", "settings", "missing"],
       ...["data?prefix=wide/", "data/new", keyPath("key", key), keyPath("edit", key), keyPath("delete", key)],
       ...["actions", "actions/split?shard=2", "actions/merge?shard=2", `actions/move?shard=2&from=${node}`],
       ...[`actions/drain?node=${node}`, `actions/undrain?node=${node}`],

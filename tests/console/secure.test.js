@@ -69,6 +69,22 @@ describe("a secure cluster", { concurrency: true }, () => {
     assert.equal(await cluster.kvctl("get", "motto"), "edited");
   });
 
+  test("a user of one prefix starts at that prefix", async (t) => {
+    await cluster.kvctl("put", "shop/cart", "empty");
+    const page = await open(t, "./");
+    await signIn(page, await createUser("shop", "--read", "shop/"));
+    await page.getByRole("link", { name: "shop/" }).click();
+    await shows(page.locator("#keys .preview"), "empty");
+  });
+
+  test("a connected user appears with its limits", async (t) => {
+    const token = await createUser("limited", "--may", "view");
+    await cluster.kvctl("user", "set", "limited", "--max-connections", "50", "--max-rate", "1000");
+    const page = await open(t, "clients");
+    await signIn(page, token);
+    await shows(page.locator('[data-user="limited"]'), /of 50.*of 1k\/s/s);
+  });
+
   test("a read-only user sees a dry run but is refused the action", async (t) => {
     const page = await open(t, "actions/split?shard=2");
     await signIn(page, reader);
