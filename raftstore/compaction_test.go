@@ -51,13 +51,16 @@ func mustCompact(t *testing.T, s *Store) Compacted {
 // keepFull is like fillAll, but also takes the space that the nodes free in response.
 func keepFull(c *testCluster, disks []*quotafs.FS, left int64, level diskspace.Level) {
 	c.t.Helper()
-	for range 8 {
-		for _, d := range disks {
-			d.FillUp(left)
+	since := time.Now()
+	c.await(level.String(), time.Minute, func() bool {
+		for i, d := range disks {
+			if d.Free() > left || c.nodes[nodeID(i+1)].store.space.Level() != level {
+				d.FillUp(left)
+				since = time.Now()
+			}
 		}
-		time.Sleep(lowSpacePause / 4)
-	}
-	fillAll(c, disks, left, level)
+		return time.Since(since) > lowSpacePause
+	})
 }
 
 // followerNumber returns the number of a node that does not lead g's shard.
