@@ -24,6 +24,7 @@ func TestVersionsAgreeEverywhere(t *testing.T) {
 	}{
 		{"docs/upgrade.md", `\| (\d+\.\d+\.\d+ .*) \|`, rows},
 		{"CHANGELOG.md", `## ([^,\s]+)`, headings},
+		{"deploy/helm/Chart.yaml", `appVersion: (\S+)`, []string{version.Next}},
 		{"Makefile", `VERSION +\?= (\S+)`, []string{version.Get().Version}},
 	} {
 		text, err := os.ReadFile("../../" + place.file)
