@@ -155,8 +155,8 @@ func (k Keys) arc() shardmap.Arc {
 }
 
 // check returns why the choice makes no sense, "" if it does.
-func (k Keys) check(l *limits) string {
-	most := int(l.key.Load()) + 1
+func (k Keys) check() string {
+	const most = defaultMaxKey + 1 // stored keys may be longer than a lowered limit
 	if k.problem == "" && max(len(k.from), len(k.to)) > most {
 		return fmt.Sprintf("a range bound has %d bytes, the limit for keys is %d", max(len(k.from), len(k.to)), most-1)
 	}

@@ -41,7 +41,7 @@ func (c *Client) newScan(ctx context.Context, v verb, keys Keys, opts []ScanOpti
 	}
 	problem := s.params.check(v)
 	if problem == "" {
-		problem = keys.check(&c.limits)
+		problem = keys.check()
 	}
 	if problem == "" && v == verbList && s.bySlot {
 		problem = "BySlot cannot be used with list"

@@ -55,7 +55,7 @@ func (c *Client) newWatch(ctx context.Context, keys []Keys, opts []WatchOption) 
 	}
 	problem := w.watchConfig.check()
 	if problem == "" {
-		w.selection, problem = newSelection(keys, &c.limits)
+		w.selection, problem = newSelection(keys)
 	}
 	if problem != "" {
 		return nil, invalid(verbWatch.String(), "", "%s", problem)

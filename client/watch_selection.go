@@ -31,7 +31,7 @@ type keyRange struct{ from, to string }
 func (r keyRange) contains(key string) bool { return key >= r.from && (r.to == "" || key < r.to) }
 
 // newSelection returns the union of keys, or why it cannot be watched.
-func newSelection(keys []Keys, l *limits) (s selection, problem string) {
+func newSelection(keys []Keys) (s selection, problem string) {
 	if len(keys) == 0 || len(keys) > MaxWatchSelections {
 		return s, fmt.Sprintf("a watch takes 1 to %d selections of keys, not %d", MaxWatchSelections, len(keys))
 	}
@@ -40,7 +40,7 @@ func newSelection(keys []Keys, l *limits) (s selection, problem string) {
 		if size += len(k.from) + len(k.to); size > maxSelectionBytes && len(keys) > 1 {
 			return s, fmt.Sprintf("the bounds of the selections exceed the limit of %d bytes in total", maxSelectionBytes)
 		}
-		if problem := k.check(l); problem != "" {
+		if problem := k.check(); problem != "" {
 			return s, problem
 		}
 		if k.nothing {

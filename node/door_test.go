@@ -16,6 +16,7 @@ import (
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
 	"github.com/ringfort/ringfort/internal/testcert"
 	"github.com/ringfort/ringfort/node/config"
+	"github.com/ringfort/ringfort/node/kvserver"
 	"github.com/ringfort/ringfort/node/nodetest"
 	"github.com/ringfort/ringfort/node/registry"
 	"github.com/ringfort/ringfort/shardmap"
@@ -74,12 +75,12 @@ func TestOversizeFramesAreRefusedToClientsOnly(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := nodetest.Start(t, nodetest.Options{Logger: logger()})
 		client := dial(t, c, 0)
-		large := make([]byte, 5<<20)
+		large := make([]byte, kvserver.FrameCeiling)
 		_, err := exchange(t, client, &kvv1.Operation{
 			Id: 1, Kind: kvv1.OperationKind_OPERATION_KIND_PUT, Key: []byte("k"), Value: large,
 		})
 		if status.Code(err) != codes.ResourceExhausted {
-			t.Fatalf("a frame of 5 MiB: %v", err)
+			t.Fatalf("a frame above the ceiling: %v", err)
 		}
 		client.put("k", "still served")
 		// The peer service is not there for connections without a preface.

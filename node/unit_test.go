@@ -14,6 +14,7 @@ import (
 
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/node/config"
+	"github.com/ringfort/ringfort/node/settings"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -213,6 +214,7 @@ func TestOnlyTheDefaultAdminAddressMayGiveWay(t *testing.T) {
 // What a node is told of clients' bounds reaches the server of the data API.
 func TestFlagsReachTheServer(t *testing.T) {
 	n := &Node{cfg: config.Config{MaxKeyBytes: 17, MaxValueBytes: 1818, MaxClientMemory: 99 << 20}}
+	n.settings = settings.NewLive(&n.cfg, new(mapHolder).Map, nil)
 	if l := n.kvOptions().Limits; l.MaxKeyBytes != 17 || l.MaxValueBytes != 1818 || l.MaxClientMemory != 99<<20 {
 		t.Errorf("%+v", l)
 	}

@@ -7,7 +7,7 @@ import (
 
 func TestWhatExistsIsSuggested(t *testing.T) {
 	for typed, want := range map[string]string{
-		"set a b":                "did you mean put?",
+		"set a b":                "did you mean put or settings?",
 		"mget a":                 "did you mean get?",
 		"exists a":               "did you mean get?",
 		"delete a":               "did you mean del or delete-range?",
