@@ -234,7 +234,7 @@ func (a *app) hintFor(err error) string {
 		return "check " + a.localHint("status") + " and " + a.localHint("logs")
 	case errors.Is(err, client.ErrNoSpace), errors.Is(err, kverr.NoSpace):
 		return "kvctl cluster status shows which nodes need disk space; kvctl cluster nodes shows the free space of each"
-	case errors.Is(err, kverr.Overloaded):
+	case len(a.target.Endpoints) > 0 && errors.Is(err, kverr.Overloaded):
 		return "retry later; kvctl clients shows the usage and limits of each user, and kvctl cluster status the state of the nodes"
 	case len(a.target.Endpoints) > 0 && exitCode(context.Background(), err) == exitUnavailable:
 		return a.unavailableHint(err)
