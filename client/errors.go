@@ -46,8 +46,7 @@ var (
 	// ErrUnavailable means that no replica could serve the key, or that no node is
 	// reachable; see WithUnreachableTimeout.
 	ErrUnavailable = errors.New("unavailable")
-	// ErrOverloaded means that a bounded queue on the server remained full, or that the user
-	// remained at one of its limits.
+	// ErrOverloaded means that a bounded queue on the server remained full.
 	ErrOverloaded = errors.New("overloaded")
 	// ErrNoSpace means that the disk of the shard's leader is full. Reads and some deletes
 	// still succeed. Puts are accepted again after space has been freed.
