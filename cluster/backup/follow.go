@@ -51,6 +51,8 @@ type Schedule interface {
 	Latest() time.Time
 	// Recorded reports that the changes up to a time are stored.
 	Recorded(until time.Time)
+	// Context ends when Follow must return without finishing its work.
+	Context() context.Context
 }
 
 // Follow records every change of a cluster, for point-in-time recovery. It resumes where an earlier
@@ -70,7 +72,11 @@ func follow(ctx context.Context, cluster Cluster, changes feed, to Storage, o Fo
 	}
 	defer f.z.Close()
 	defer f.noteEphemeral()
-	work, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	work := context.WithoutCancel(ctx)
+	if o.Schedule != nil {
+		work = o.Schedule.Context()
+	}
+	work, cancel := context.WithCancel(work)
 	creating, cancelBackup := context.WithCancel(work)
 	var auditing sync.WaitGroup
 	defer auditing.Wait()

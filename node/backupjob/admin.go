@@ -98,8 +98,8 @@ func (s adminService) mark(ctx context.Context, location string, current *peerv1
 	if err != nil {
 		return "", err
 	}
-	if current.GetSchedule() != nil {
-		if _, err := to.Get(ctx, current.GetMarker()); !errors.Is(err, fs.ErrNotExist) && location == current.GetSchedule().GetLocation() {
+	if location == current.GetSchedule().GetLocation() {
+		if _, err := to.Get(ctx, current.GetMarker()); !errors.Is(err, fs.ErrNotExist) {
 			return current.GetMarker(), err
 		}
 	}

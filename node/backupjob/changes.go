@@ -38,13 +38,14 @@ func (r *runner) follow(ctx context.Context) error {
 		return err
 	}
 	defer c.Close() // it has written nothing
-	// Follow would wait for unreachable shards much longer than a stopping node can.
-	defer context.AfterFunc(r.aborted, func() { _ = c.Close() })()
 	return backup.Follow(ctx, r.cluster(), c, to, backup.FollowOptions{
 		Options: r.options(), ClusterID: m.ClusterID(), Now: r.now, Schedule: r,
 		Every: min(segmentEvery, micros(r.entry.GetSchedule().GetEveryUs())),
 	})
 }
+
+// Context implements backup.Schedule.
+func (r *runner) Context() context.Context { return r.aborted }
 
 // Latest implements backup.Schedule.
 func (r *runner) Latest() time.Time {

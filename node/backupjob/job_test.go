@@ -220,6 +220,23 @@ func TestASuccessorWaitsForNoSnapshotAndNoReleasedLease(t *testing.T) {
 	}
 }
 
+// The recording of changes would otherwise wait for the backup that it starts from.
+func TestAStopDuringAContinuousBackupIsNoFailure(t *testing.T) {
+	inSite(t, nodetest.Options{}, func(s *site) {
+		schedule := every(time.Hour)
+		s.set(schedule)
+		packs, _ := s.shared.List(s.Context(), "packs/")
+		s.must(s.shared.Delete(s.Context(), packs[0].Name))
+		s.delay.Store(int64(time.Hour))
+		schedule.Continuous = true
+		s.must(s.set(schedule).Stop())
+		time.Sleep(5 * time.Second)
+		if status, runner := s.Backups(); runner == nil || !runner.Up() || len(status.GetProgress().GetFailures()) > 0 {
+			s.Errorf("after the stop: %v", status)
+		}
+	})
+}
+
 func TestARunnerThatCannotReachALeaderYields(t *testing.T) {
 	inSite(t, nodetest.Options{}, func(s *site) {
 		runner := s.set(every(10 * time.Second)).Index

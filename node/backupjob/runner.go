@@ -74,7 +74,7 @@ func (r *runner) checkLease() error {
 	if r.o.Clock.Boot() >= time.Duration(r.expires.Load()) {
 		return errLeaseExpired
 	}
-	return r.aborted.Err()
+	return nil
 }
 
 // open returns the location, which is usable only as long as the lease lasts (BS1).
@@ -94,7 +94,6 @@ func (r *runner) fence(ctx context.Context, operation func(context.Context) erro
 	}
 	ctx, cancel := context.WithTimeout(ctx, operationTimeout)
 	defer cancel()
-	defer context.AfterFunc(r.aborted, cancel)()
 	return operation(ctx)
 }
 

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/dustin/go-humanize"
+	"github.com/dustin/go-humanize/english"
 	"github.com/spf13/cobra"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
@@ -178,7 +179,8 @@ func describeSchedule(b *health.Backups) string {
 		if l.Encrypted {
 			encryption = "encrypted"
 		}
-		last = fmt.Sprintf("%s (%s old, %s records, %s, %s)", l.ID, period(b.Age), humanize.Comma(l.Records), humanize.IBytes(uint64(l.Bytes)), encryption)
+		last = fmt.Sprintf("%s (%s old, %s %s, %s, %s)", l.ID, period(b.Age), humanize.Comma(l.Records),
+			english.PluralWord(int(l.Records), "record", ""), humanize.IBytes(uint64(l.Bytes)), encryption)
 	}
 	if b.Continuous {
 		if changes = "none recorded yet"; !b.ChangesUntil.IsZero() {
