@@ -133,7 +133,7 @@ func (d *drill) scrapeInto(series map[string]string) {
 	nodes, err := d.Processes()
 	harness.Check(d.t, err)
 	for _, node := range nodes {
-		metrics, err := harness.ScrapeWith(web, "https://"+node.AdminAddress)
+		metrics, err := harness.ScrapeWith(web, node.AdminAddress)
 		harness.Check(d.t, err)
 		for name, value := range metrics {
 			if strings.HasPrefix(name, "ringfort_backup_") {

@@ -14,12 +14,12 @@ type Metrics map[string]float64
 
 // Scrape reads the metrics from the admin listener of a node without certificates.
 func Scrape(address string) (Metrics, error) {
-	return ScrapeWith(&http.Client{Timeout: 10 * time.Second}, "http://"+address)
+	return ScrapeWith(&http.Client{Timeout: 10 * time.Second}, address)
 }
 
-// ScrapeWith is like Scrape, for an address with a scheme and a client that may have a certificate.
+// ScrapeWith is like Scrape, with a client whose dialer may add TLS.
 func ScrapeWith(web *http.Client, address string) (Metrics, error) {
-	resp, err := web.Get(address + "/metrics")
+	resp, err := web.Get("http://" + address + "/metrics")
 	if err != nil {
 		return nil, err
 	}
