@@ -145,7 +145,7 @@ func (b *scheduledBackups) awaitProgress() *nodetest.Server {
 		if p := status.GetProgress(); runner != nil && min(p.GetLast().GetUnixUs(), p.GetChangesUntilUs()) > began.UnixMicro() {
 			return runner
 		}
-		if time.Since(began) > 10*time.Minute {
+		if b.t.Failed() || time.Since(began) > 10*time.Minute {
 			b.t.Fatalf("the schedule makes no progress: %v", status)
 		}
 	}
