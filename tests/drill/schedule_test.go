@@ -46,8 +46,8 @@ func TestScheduleDrill(t *testing.T) {
 	d.interruptStore()
 	d.destroy()
 
-	d.run(nil, "backup", "verify", "--from", location, "--all", "--read")
 	d.form(4)
+	d.run(nil, "backup", "verify", "--from", location, "--all", "--read")
 	restore := d.Must(0, append(root, "backup", "restore", "--from", location, "--at", "latest", "--key-file", d.path("restore.key"))...)
 	if t.Log(restore.Stderr); !strings.Contains(restore.Stderr, "kvctl backup schedule set") {
 		t.Error("the restore does not mention the schedule")
@@ -160,5 +160,5 @@ func (d *drill) checkAlert(series map[string]string, firing map[time.Duration]in
 	if out, err := exec.CommandContext(d.t.Context(), "promtool", "test", "rules", d.path("alerts_test.yaml")).CombinedOutput(); err != nil {
 		d.t.Fatalf("promtool: %v\n%s\n%s", err, out, text)
 	}
-	d.t.Logf("RingfortBackupOverdue alerts, by time since the store stopped: %v", firing)
+	d.t.Logf("RingfortBackupOverdue alerts, by time in the scraped series: %v", firing)
 }
