@@ -90,7 +90,8 @@ that is listed for a setting.
 if there are any. 'kvnode config show' prints the value and the source of every setting. Both take
 the same flags as 'kvnode'.
 
-SIGHUP reloads the certificate files and 'log-level'. All other changes require a restart.
+SIGHUP reloads the certificate files and 'log-level'. [Cluster settings](settings.md) override some
+other values while the nodes run. All remaining changes require a restart.
 `
 
 var (

@@ -83,6 +83,8 @@ func findLive(name string) (setting, error) {
 	var names []string
 	for _, s := range settings {
 		switch {
+		case name == "log-level":
+			return setting{}, errors.New("log-level is not a cluster setting; kvctl node log-level changes it on a running node")
 		case s.name == name && s.live == nil:
 			return s, fmt.Errorf("%s is not a cluster setting; restart each node with --%[1]s to change it", name)
 		case s.name == name:

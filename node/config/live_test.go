@@ -21,6 +21,7 @@ func TestNormalize(t *testing.T) {
 		{"max-value-bytes", "9MiB", "", "between 1 and 8388608"},
 		{"election-timeout", "1ms", "", "between 100ms and 1m"},
 		{"repair-afer", "1h", "", "did you mean repair-after?"},
+		{"log-level", "debug", "", "kvctl node log-level"},
 		{"data-dir", "x", "", "restart each node with --data-dir"},
 		{"nothing like it", "1", "", "are balance, election-timeout"},
 	} {
