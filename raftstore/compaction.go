@@ -116,7 +116,11 @@ func (c *compaction) run(ctx context.Context) error {
 	if err := c.compactLogs(ctx); err != nil {
 		return fmt.Errorf("compact the Raft logs: %w", err)
 	}
-	err := s.state.Rewrite(ctx, func(done, total uint64) error {
+	// What a snapshot still sees is carried into the last level, which Rewrite does not revisit.
+	if !settles(ctx, func() bool { return s.state.Metrics().Snapshots.Count == 0 }) {
+		c.warn("a backup, scan, verification or snapshot was running, so old data that it reads may stay until nearby keys are written")
+	}
+	complete, err := s.state.Rewrite(ctx, func(done, total uint64) error {
 		c.done.Store(done)
 		c.total.Store(total)
 		return c.checkSpace(ctx)
@@ -124,12 +128,15 @@ func (c *compaction) run(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("compact the state database: %w", err)
 	}
+	if !complete {
+		c.warn("background compactions kept replacing tables, so some were skipped; compact again when the node is less busy")
+	}
 	if !settles(ctx, func() bool {
 		now := c.measure()
 		c.result.After = now
-		return replacedBytes(now.State)+replacedBytes(now.Log) == 0 && now.State.Snapshots.Count == 0
+		return replacedBytes(now.State)+replacedBytes(now.Log) == 0
 	}) {
-		c.warn("a backup, scan, verification or snapshot may still hold old data; compact again when it has finished")
+		c.warn("a backup, scan, verification or snapshot may still hold old data, which is freed when it has finished")
 	}
 	return ctx.Err()
 }
@@ -174,26 +181,37 @@ func (c *compaction) compactLogs(ctx context.Context) error {
 			return err
 		}
 	}
+	// The logs of all groups share their tables, so they can only be rewritten together.
+	var kept uint64
+	for _, g := range s.Groups() {
+		kept += uint64(g.log.Bytes())
+	}
+	rewrite := c.hasRoomFor(kept)
+	if !rewrite {
+		c.warn("the Raft logs were not rewritten, because the disk has no room for a copy of their remaining entries")
+	}
 	defer s.space.DiscardOldLogs()()
-	return s.log.Compact(ctx)
+	return s.log.Compact(ctx, rewrite)
 }
 
 // checkSpace stops a compaction that would fill the disk. Each step frees the tables that it has
 // read, unless a long reader such as a backup holds them.
 func (c *compaction) checkSpace(ctx context.Context) error {
-	s := c.store
-	fits := settles(ctx, func() bool {
-		space := s.space.Status()
-		spare := space.Free - min(space.Free, space.LowAt)
-		if space.Level > diskspace.OK {
-			spare = space.Free / 8
-		}
-		return !s.space.InReserve() && (!space.Known || replacedBytes(s.state.Metrics()) <= spare)
-	})
+	fits := settles(ctx, func() bool { return c.hasRoomFor(replacedBytes(c.store.state.Metrics())) })
 	if err := ctx.Err(); err != nil || fits {
 		return err
 	}
 	return c.errNoSpace()
+}
+
+// hasRoomFor reports whether the disk can spare so many bytes for a while.
+func (c *compaction) hasRoomFor(bytes uint64) bool {
+	space := c.store.space.Status()
+	spare := space.Free - min(space.Free, space.LowAt)
+	if space.Level > diskspace.OK {
+		spare = space.Free / 8
+	}
+	return !c.store.space.InReserve() && (!space.Known || bytes <= spare)
 }
 
 func (c *compaction) errNoSpace() error {

@@ -152,6 +152,24 @@ func TestMT4_ACompactionDoesNotFillTheDisk(t *testing.T) {
 	})
 }
 
+func TestMT4_KeptLogsAreNotCopiedWithoutRoom(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, disks := withSmallDisks(t)
+		c.create(record(2, wholeRing, 1, 2, 3))
+		g := c.leader(2)
+		c.agree(2)
+		c.isolate(nodeID(followerNumber(g)), true)
+		for range 8 {
+			mustPut(t, g, "k", strings.Repeat("v", bulkValueBytes))
+		}
+		keepFull(c, disks, 17<<20, diskspace.OK) // just above low, at which a node gives up retained logs
+		done := mustCompact(t, g.store)
+		if n := done.After.Log.Compact.Count - done.Before.Log.Compact.Count; n > 0 || !strings.Contains(fmt.Sprint(done.Warnings), "not rewritten") {
+			t.Errorf("the logs were compacted %d times; warnings: %q", n, done.Warnings)
+		}
+	})
+}
+
 func TestCompactionsRunOneAtATimeAndCanBeStopped(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newTestCluster(t, 3)

@@ -11,15 +11,17 @@ import (
 
 // compactRequest is a call of Compact. The sweeper serves it, because Close waits for the sweeper.
 type compactRequest struct {
-	ctx  context.Context
-	done chan error // capacity 1
+	ctx     context.Context
+	rewrite bool
+	done    chan error // capacity 1
 }
 
 var errCompactClosed = kverr.New(kverr.Closed, "logstore: the database was closed during a compaction")
 
 // Compact frees the space of all truncated entries, and replaces the write-ahead logs as Shrink does.
-// Unlike the sweeper, it rewrites tables, since one live entry keeps an excised table on the disk.
-func (d *DB) Compact(ctx context.Context) error {
+// One live entry keeps an excised table on the disk. With rewrite, such tables are freed too, which
+// needs room for a copy of all live entries.
+func (d *DB) Compact(ctx context.Context, rewrite bool) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	var watcher sync.WaitGroup
 	defer watcher.Wait()
@@ -32,10 +34,15 @@ func (d *DB) Compact(ctx context.Context) error {
 		}
 		cancel(errCompactClosed)
 	})
-	req := compactRequest{ctx, make(chan error, 1)}
+	req := compactRequest{ctx, rewrite, make(chan error, 1)}
 	select {
 	case d.compactRequests <- req:
-		return <-req.done
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+	select { // the sweeper may wait for a flush until there is space or the database is closed
+	case err := <-req.done:
+		return err
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}
@@ -47,9 +54,11 @@ func (d *DB) compact(req compactRequest) error {
 		req.done <- errCompactClosed
 		return nil
 	}
-	if err := d.pebble.Compact(req.ctx, recordKey(0, 0), groupEnd(math.MaxUint64), true); err != nil {
-		req.done <- err
-		return nil
+	if req.rewrite {
+		if err := d.pebble.Compact(req.ctx, recordKey(0, 0), groupEnd(math.MaxUint64), true); err != nil {
+			req.done <- err
+			return nil
+		}
 	}
 	err := d.shrink(true)
 	if errors.Is(err, errUnanswered) {

@@ -30,7 +30,9 @@ func TestRewriteDropsDeletedValuesFromAllLevelsInSteps(t *testing.T) {
 	steps := 0
 	rewrite := func() {
 		must(db.Flush())
-		must(db.Rewrite(t.Context(), func(_, _ uint64) error { steps++; return nil }))
+		if complete, err := db.Rewrite(t.Context(), func(_, _ uint64) error { steps++; return nil }); err != nil || !complete {
+			t.Fatalf("complete: %v; error: %v", complete, err)
+		}
 	}
 	for i := range keys {
 		_, _ = random.Read(value)
