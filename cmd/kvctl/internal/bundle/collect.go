@@ -117,22 +117,30 @@ var unsafeInPath = regexp.MustCompile(`[^A-Za-z0-9._-]`)
 
 func (c collector) node(ctx context.Context, node health.Node) {
 	dir := "nodes/" + unsafeInPath.ReplaceAllString(node.Name+"-"+shardmap.NodeID(node.ID).Short(), "_") + "/"
-	if !node.Reachable {
+	from := slices.Concat([]string{node.Address}, c.Endpoints)
+	// A node that is too busy or stuck to report its status may still deliver profiles.
+	goroutines, err := c.ask(ctx, from, c.Timeout, profile(node.ID, "goroutine", 0))
+	if err != nil && !node.Reachable {
 		c.archive.add(dir, nil, fmt.Errorf("the node is unreachable: %s", node.Unreachable))
 		return
 	}
-	from := slices.Concat([]string{node.Address}, c.Endpoints)
 	c.fetch(ctx, dir+"status.json", from[:1], c.Timeout, message(adminv1.NewAdminClient, adminv1.AdminClient.NodeStatus, &adminv1.NodeStatusRequest{}))
 	c.fetch(ctx, dir+"metrics.txt", from, c.Timeout, metrics(node.ID))
-	c.fetch(ctx, dir+"goroutine.pprof", from, c.Timeout, profile(node.ID, "goroutine", 0))
+	c.archive.add(dir+"goroutine.pprof", goroutines, err)
 	c.fetch(ctx, dir+"heap.pprof", from, c.Timeout, profile(node.ID, "heap", 0))
 	if c.CPUProfile > 0 {
 		c.fetch(ctx, dir+"cpu.pprof", from, c.Timeout+c.CPUProfile, profile(node.ID, "cpu", c.CPUProfile))
 	}
 }
 
-// fetch adds a file from the first of the addresses at which a node responds.
+// fetch adds a file to the archive, or the reason why it is missing.
 func (c collector) fetch(ctx context.Context, name string, addresses []string, timeout time.Duration, read source) {
+	data, err := c.ask(ctx, addresses, timeout, read)
+	c.archive.add(name, data, err)
+}
+
+// ask reads from the first of the addresses at which a node responds.
+func (c collector) ask(ctx context.Context, addresses []string, timeout time.Duration, read source) ([]byte, error) {
 	var failures error
 	for _, address := range addresses {
 		var data []byte
@@ -143,12 +151,11 @@ func (c collector) fetch(ctx context.Context, name string, addresses []string, t
 		})
 		cancel()
 		if responded {
-			c.archive.add(name, data, err)
-			return
+			return data, err
 		}
 		failures = errors.Join(failures, err)
 	}
-	c.archive.add(name, nil, failures)
+	return nil, failures
 }
 
 // message is the redacted response to a request, as JSON.
