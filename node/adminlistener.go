@@ -205,21 +205,20 @@ func (n *Node) facts() metrics.NodeFacts {
 	if lacking := n.lacking.Load(); lacking != nil {
 		f.ReplicasMissing = len(*lacking)
 	}
-	known := map[shardmap.NodeID]bool{n.self.ID: true}
+	known, excused := map[shardmap.NodeID]bool{n.self.ID: true}, make(map[shardmap.NodeID]bool)
 	for _, node := range m.Nodes() {
 		known[node.ID] = true
-		if node.Cordoned() {
-			f.CordonedDown++
+		// A cordon cannot expire without the system shard, and must not silence the alerts forever.
+		if node.CordonedUntil > uint64(n.now().UnixMicro()) {
+			excused[node.ID] = true
 		}
 	}
 	for _, member := range n.gossip.Members() {
 		known[member.ID] = true
 		f.MembersAlive++
-		if m.Cordoned(member.ID) {
-			f.CordonedDown--
-		}
+		delete(excused, member.ID)
 	}
-	f.MembersKnown = len(known)
+	f.MembersKnown, f.CordonedDown = len(known), len(excused)
 	for _, rec := range m.Records() {
 		if _, here := rec.On(n.self.ID); here {
 			f.ReplicasWanted++

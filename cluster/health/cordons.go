@@ -3,6 +3,7 @@ package health
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
@@ -40,6 +41,10 @@ func (s *Report) StopRisk(id string) string {
 		return "the queried node knows no shards"
 	}
 	for _, shard := range s.Shards {
+		// A learner may be promoted at any moment.
+		if slices.ContainsFunc(shard.Replicas, func(r Replica) bool { return r.NodeID == id && r.Role != roleVoter }) {
+			return fmt.Sprintf("its replica of shard %d is still moving", shard.ID)
+		}
 		voters := shard.voters()
 		if !slices.Contains(voters, id) {
 			continue
@@ -71,6 +76,9 @@ func (s *Report) StopRisk(id string) string {
 	return ""
 }
 
+// ephemeralFull begins the only problem of a replica that has no bearing on its quorum.
+const ephemeralFull = "rejecting new ephemeral keys"
+
 // unreliable says why a shard's quorum must not depend on a voter, or returns "".
 func (s *Report) unreliable(shard Shard, r Replica) string {
 	switch node := s.node(r.NodeID); {
@@ -86,7 +94,9 @@ func (s *Report) unreliable(shard Shard, r Replica) string {
 		return "has no link from the leader"
 	case r.Lagging:
 		return "has not caught up"
-	case !r.Ready, r.Problem != "":
+	case r.Problem != "" && !strings.HasPrefix(r.Problem, ephemeralFull):
+		return fmt.Sprintf("reports %q", r.Problem)
+	case !r.Ready:
 		return "has no working replica of it"
 	}
 	return ""

@@ -6,11 +6,17 @@ import (
 	"time"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
+	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 )
 
 func TestMT3_StopRisk(t *testing.T) {
 	for want, change := range map[string]func(*response){
-		"":                    func(r *response) { r.Nodes[3].Reachable = false }, // it holds nothing
+		"": func(r *response) {
+			r.Nodes[3].Reachable = false // it holds nothing
+			r.Shards[0].Replicas[0].Problem = "rejecting new ephemeral keys"
+		},
+		"is still moving":     func(r *response) { r.Shards[0].Record.Replicas[2].Role = kvv1.Role_ROLE_LEARNER },
+		`n2 reports "stuck"`:  func(r *response) { r.Shards[0].Replicas[1].Problem = "stuck" },
 		"still leads shard 2": func(r *response) { r.Shards[0].LeaderNode = "id3" },
 		"no serving leader":   func(r *response) { r.Shards[0].Ready = false },
 		"differ":              func(r *response) { r.Shards[0].Divergence = new(adminv1.Verification) },

@@ -18,7 +18,7 @@ import (
 )
 
 // A cordon is part of a node's entry in the shard map, and is in force for as long as it is there.
-// Only the controller compares its expiration time with a clock, which is the system shard's (MT2).
+// Only the controller expires it, by the system shard's clock (MT2).
 
 // maxCordon limits how long a mistyped duration can leave shards without a repair.
 const maxCordon = 7 * 24 * time.Hour

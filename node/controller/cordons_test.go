@@ -56,3 +56,21 @@ func TestMT1_ACordonedLeaderYieldsOnlyToAnEquallyGoodVoter(t *testing.T) {
 		}
 	}
 }
+
+func TestMT1_ACordonedNodeIsTheLastWayAroundABrokenLink(t *testing.T) {
+	id := func(i int) shardmap.NodeID { return shardmap.NodeID(fmt.Sprintf("%040x", i)) }
+	leader, cordoned, other := id(1), id(2), id(3)
+	m, err := shardmap.NewMap(shardmap.MapSpec{Nodes: []shardmap.Node{{ID: leader}, {ID: cordoned, CordonedUntil: 1}, {ID: other}}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for want, broken := range map[shardmap.NodeID][]placement.Link{
+		other:    {placement.LinkBetween(leader, id(4))},
+		cordoned: {placement.LinkBetween(leader, id(4)), placement.LinkBetween(other, id(5))},
+	} {
+		shard := withoutCordoned(m, placement.Led{Shard: 2, Nodes: []shardmap.NodeID{leader, cordoned, other}}, broken)
+		if got := placement.AwayFromLinks(broken, []placement.Led{shard}); len(got) != 1 || got[0].To != want {
+			t.Errorf("the transfers are %v, want one to %s", got, want)
+		}
+	}
+}

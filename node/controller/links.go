@@ -33,7 +33,7 @@ func (c *Controller) avoidBrokenLinks(ctx context.Context, m *shardmap.Map, own 
 	direct := runningMembers(m, own)
 	for _, s := range status.GetShards() {
 		if s.GetReady() && direct[shardmap.NodeID(s.GetLeaderNode())] != nil {
-			shards = append(shards, c.successors(s, running))
+			shards = append(shards, withoutCordoned(m, c.successors(s, running), lasting))
 		}
 	}
 	for _, h := range placement.AwayFromLinks(lasting, shards) {
@@ -43,6 +43,19 @@ func (c *Controller) avoidBrokenLinks(ctx context.Context, m *shardmap.Map, own 
 			c.log.Warn("could not transfer a leadership away from a broken link", "shard", h.Shard, "error", err)
 		}
 	}
+}
+
+// withoutCordoned drops a shard's cordoned successors if another one has no broken link (MT1).
+// They lead the fewest shards, so they would win every tie.
+func withoutCordoned(m *shardmap.Map, s placement.Led, broken []placement.Link) placement.Led {
+	others := slices.DeleteFunc(slices.Clone(s.Nodes[1:]), m.Cordoned)
+	intact := func(id shardmap.NodeID) bool {
+		return !slices.ContainsFunc(broken, func(l placement.Link) bool { return l[0] == id || l[1] == id })
+	}
+	if slices.ContainsFunc(others, intact) {
+		s.Nodes = slices.Concat(s.Nodes[:1], others)
+	}
+	return s
 }
 
 func runningMembers(m *shardmap.Map, status *adminv1.ClusterStatusResponse) map[shardmap.NodeID]*adminv1.NodeSummary {

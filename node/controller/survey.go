@@ -57,7 +57,7 @@ func (c *Controller) surveyNodes(v *placement.View, m *shardmap.Map, status *adm
 		switch since, silent := c.silent[node.ID]; {
 		case node.Cordoned() && !node.Draining:
 			why = append(why, cordonWait(node, s.GetReachable()))
-		case s.GetReachable():
+		case s.GetReachable(), node.Cordoned():
 		case !silent:
 			why = append(why, node.Name+" is unreachable, so its shards are not rebalanced")
 		case !repairs:
