@@ -41,7 +41,7 @@ func (s adminService) History(ctx context.Context, req *adminv1.HistoryRequest) 
 	local := &adminv1.HistoryRequest{Local: true, SpanUs: req.GetSpanUs()}
 	own := s.n.history.Local(local)
 	others, missing := askOthers(ctx, s.n, adminv1.AdminClient.History, local)
-	return s.n.history.Merge(ctx, append([]*adminv1.HistoryResponse{own}, others...), missing, req.GetSpanUs()), nil
+	return s.n.history.Merge(ctx, append([]*adminv1.HistoryResponse{own}, others...), missing, req.GetSpanUs())
 }
 
 // historyPeers implements traffic.Cluster.
@@ -97,7 +97,7 @@ func askOthersOf[Client, Request, Response any](ctx context.Context, n *Node, ne
 func whyMissing(err error) string {
 	switch kverr.KindOf(err) {
 	case kverr.Format:
-		return "it runs an older version that does not record these figures"
+		return "it runs an older version that does not support this request"
 	case kverr.Deadline:
 		return "no response within " + statusTimeout.String()
 	}

@@ -10,6 +10,7 @@ import (
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/internal/clock"
+	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -64,10 +65,15 @@ func (r *Replicator) Local(req *adminv1.HistoryRequest) *adminv1.HistoryResponse
 }
 
 // Merge returns the cluster's history from the local reports of the nodes that have answered, of which
-// the first is this node's. It fetches the runs that they have copies of and that did not report.
-func (r *Replicator) Merge(ctx context.Context, reports []*adminv1.HistoryResponse, missing []*adminv1.MissingNode, spanMicros uint64) *adminv1.HistoryResponse {
-	copies := r.askAll(ctx, requestCopies(reports, spanMicros, func(*adminv1.HistoryRun) bool { return true }))
-	return mergeHistory(reports, copiesIn(copies), missing, spanMicros)
+// the first is this node's. It fetches the runs that they have copies of and that did not report,
+// and fails rather than leave one out, which would change the past.
+func (r *Replicator) Merge(ctx context.Context, reports []*adminv1.HistoryResponse, missing []*adminv1.MissingNode, spanMicros uint64) (*adminv1.HistoryResponse, error) {
+	asked := requestCopies(reports, spanMicros, func(*adminv1.HistoryRun) bool { return true })
+	copies := r.askAll(ctx, asked)
+	if len(copies) < len(asked) {
+		return nil, kverr.New(kverr.Unavailable, "a node that holds part of the history did not answer: try again")
+	}
+	return mergeHistory(reports, copiesIn(copies), missing, spanMicros), nil
 }
 
 // Run updates the copies at once and then after each interval, until ctx ends.

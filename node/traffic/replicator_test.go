@@ -76,7 +76,11 @@ func (c *testCluster) merged() *adminv1.HistoryResponse {
 			missing = append(missing, &adminv1.MissingNode{NodeId: string(n.ID), Name: string(n.ID)})
 		}
 	}
-	return c.running[idOf(reports[0].Run).node].Merge(c.t.Context(), reports, missing, 0)
+	h, err := c.running[idOf(reports[0].Run).node].Merge(c.t.Context(), reports, missing, 0)
+	if err != nil {
+		c.t.Fatal(err)
+	}
+	return h
 }
 
 // wantExtension requires that the history still begins with earlier points, and returns it.
