@@ -3,13 +3,9 @@ package node
 import (
 	"context"
 
-	"google.golang.org/grpc"
-
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
-	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/node/config"
 	"github.com/ringfort/ringfort/node/settings"
-	"github.com/ringfort/ringfort/shardmap"
 )
 
 // This file connects package settings to the node.
@@ -31,12 +27,8 @@ func subscribeToSettings(n *Node) {
 }
 
 func settingsService(n *Node) settings.Service {
-	ask := func(ctx context.Context, id shardmap.NodeID, req *adminv1.ListSettingsRequest) (resp *adminv1.ListSettingsResponse, err error) {
-		err = n.rpc.call(ctx, id, statusTimeout, wire.Unsent, func(ctx context.Context, conn *grpc.ClientConn) (err error) {
-			resp, err = adminv1.NewSettingsClient(conn).ListSettings(ctx, req)
-			return err
-		})
-		return resp, err
+	ask := func(ctx context.Context, req *adminv1.ListSettingsRequest) ([]*adminv1.ListSettingsResponse, []*adminv1.MissingNode) {
+		return askOthersOf(ctx, n, adminv1.NewSettingsClient, adminv1.SettingsClient.ListSettings, req)
 	}
-	return settings.Service{Self: n.self, Live: n.settings, Controller: n.controller, Ask: ask}
+	return settings.Service{Self: n.self, Live: n.settings, Controller: n.controller, AskOthers: ask}
 }

@@ -8,8 +8,6 @@ import (
 	"slices"
 	"strings"
 
-	"golang.org/x/sync/errgroup"
-
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/node/access"
@@ -19,17 +17,14 @@ import (
 	"github.com/ringfort/ringfort/shardmap"
 )
 
-// concurrentCalls bounds the nodes that one request queries at a time.
-const concurrentCalls = 32
-
 // Service implements adminv1.SettingsServer. All fields are required.
 type Service struct {
 	adminv1.UnimplementedSettingsServer
 	Self       shardmap.Node
 	Live       *Live
 	Controller *controller.Controller
-	// Ask calls ListSettings on another node, with a timeout.
-	Ask func(context.Context, shardmap.NodeID, *adminv1.ListSettingsRequest) (*adminv1.ListSettingsResponse, error)
+	// AskOthers calls ListSettings on all other nodes, with a timeout.
+	AskOthers func(context.Context, *adminv1.ListSettingsRequest) ([]*adminv1.ListSettingsResponse, []*adminv1.MissingNode)
 }
 
 // ListSettings implements adminv1.SettingsServer.
@@ -115,33 +110,20 @@ func (s Service) local(name string) (*adminv1.ListSettingsResponse, *shardmap.Ma
 
 // collect combines the reports of all nodes. One whose map is older than minEpoch counts as missing.
 func (s Service) collect(ctx context.Context, name string, minEpoch uint64) *adminv1.ListSettingsResponse {
-	all, m := s.local(name)
-	others := slices.DeleteFunc(slices.Clone(m.Nodes()), func(n shardmap.Node) bool { return n.ID == s.Self.ID })
-	reports, errs := make([]*adminv1.ListSettingsResponse, len(others)), make([]error, len(others))
-	var calls errgroup.Group
-	calls.SetLimit(concurrentCalls)
-	for i, node := range others {
-		calls.Go(func() error {
-			reports[i], errs[i] = s.Ask(ctx, node.ID, &adminv1.ListSettingsRequest{Local: true, Name: name})
-			return nil
-		})
-	}
-	_ = calls.Wait() // the failures are in errs
-	for i, node := range others {
-		missing := &adminv1.MissingNode{NodeId: string(node.ID), Name: node.Name}
-		switch {
-		case kverr.KindOf(errs[i]) == kverr.Format:
-			missing.Reason = "it runs a release without cluster settings"
-		case errs[i] != nil:
-			missing.Reason = errs[i].Error()
-		case reports[i].GetMapEpoch() < minEpoch:
-			missing.Reason = "it has not received the change yet"
-		default:
-			merge(all, reports[i])
+	all, _ := s.local(name)
+	reports, missing := s.AskOthers(ctx, &adminv1.ListSettingsRequest{Local: true, Name: name})
+	for _, report := range reports {
+		if report.GetMapEpoch() >= minEpoch {
+			merge(all, report)
 			continue
 		}
-		all.Missing = append(all.Missing, missing)
+		for _, setting := range report.GetSettings() { // only the one that was changed
+			for _, n := range setting.GetNodes() {
+				missing = append(missing, &adminv1.MissingNode{NodeId: n.GetNodeId(), Name: n.GetNodeName(), Reason: "it has not received the change yet"})
+			}
+		}
 	}
+	all.Missing = missing
 	for _, setting := range all.Settings {
 		slices.SortFunc(setting.Nodes, func(a, b *adminv1.NodeSetting) int { return strings.Compare(a.NodeName, b.NodeName) })
 	}
