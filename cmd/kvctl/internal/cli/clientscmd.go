@@ -25,8 +25,9 @@ and its limit, which kvctl user set changes. Rates are averages over two seconds
 the refusals at each limit since the node started. Clients that need not authenticate are shown
 as (anonymous). The command needs the view permission, and its own connection is included.
 
--o json prints complete and clients (user, node, node_name, connections, watches, memory_bytes,
-requests_per_second, bytes_per_second, refusals_per_second, limits, refused and sources).
+-o json prints complete, missing and clients (user, node, node_name, connections, watches,
+memory_bytes, requests_per_second, bytes_per_second, refusals_per_second, limits, refused and
+sources).
 
 Exit code 5 means that the clients of a node are missing; those of the others are still printed.
 Exit code 4 means that the queried node runs a version that does not count its clients.`,
@@ -58,8 +59,7 @@ func (a *app) askClients(ctx context.Context) (report *adminv1.ListClientsRespon
 	defer cancel()
 	err = a.askMember(ctx, askingService(adminv1.NewClientsClient, adminv1.ClientsClient.ListClients, &adminv1.ListClientsRequest{}, &report))
 	if kverr.KindOf(err) == kverr.Format {
-		return nil, &commandError{code: exitConflict, err: errors.New("the queried node runs a version that does not count its clients"),
-			hint: "upgrade it, or name an upgraded node with --endpoints"}
+		return nil, errOlderVersion("the queried node", err)
 	}
 	return report, err
 }
@@ -71,7 +71,7 @@ func (a *app) printClients(report *adminv1.ListClientsResponse, sources bool) er
 		for _, c := range report.GetClients() {
 			clients = append(clients, clientJSON(c))
 		}
-		return a.printJSON(object{{"complete", len(report.GetMissing()) == 0}, {"clients", clients}})
+		return a.printJSON(object{{"complete", len(report.GetMissing()) == 0}, {"clients", clients}, missingNodesJSON(report.GetMissing())})
 	case sources:
 		var rows []string
 		for _, c := range report.GetClients() {

@@ -29,7 +29,7 @@ var offBelow = map[uint32][]string{
 	shardmap.IsolationLevel: {
 		"separate request IDs for each user", "limits for users", "resetting watches and backups after a repair that loses writes",
 		"detecting a disk rollback after the intact node has crashed", "HTTP scan cursors that keep the versions of the first page",
-		"ephemeral keys", "the ordered key index", "cluster settings", "user limits", "cordons", "backup schedules",
+		"ephemeral keys", "the ordered key index", "cluster settings", "cordons", "backup schedules",
 	},
 }
 

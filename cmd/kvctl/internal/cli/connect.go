@@ -224,6 +224,12 @@ func askingService[Client, Request, Answer any](newClient func(grpc.ClientConnIn
 	}
 }
 
+// errOlderVersion explains the error of a node that does not know a method.
+func errOlderVersion(node string, err error) error {
+	return &commandError{code: exitConflict, hint: "kvctl cluster upgrade shows which nodes need to be upgraded",
+		err: &retold{node + " runs an older version that does not support this command", err}}
+}
+
 // askAdmin calls the first endpoint that shows that it lives. sent says whether
 // the call changes something: then it goes to one node only.
 func (a *app) askAdmin(ctx context.Context, sent wire.Sent, call adminCall) error {

@@ -58,8 +58,7 @@ means that its disk is too full to continue.`,
 				return err
 			})
 			if kverr.KindOf(err) == kverr.Format {
-				return &commandError{code: exitConflict, hint: "kvctl cluster upgrade shows which nodes need to be upgraded",
-					err: &retold{args[0] + " runs an older version that does not support this command", err}}
+				return errOlderVersion(args[0], err)
 			}
 			if err != nil {
 				return err

@@ -81,10 +81,7 @@ func (a *app) listSettings(ctx context.Context, name string) (report *adminv1.Li
 	defer cancel()
 	err = a.askMember(ctx, askingService(adminv1.NewSettingsClient, adminv1.SettingsClient.ListSettings, &adminv1.ListSettingsRequest{Name: name}, &report))
 	if kverr.KindOf(err) == kverr.Format {
-		return nil, &commandError{
-			code: exitConflict, err: errors.New("the queried node runs a release without cluster settings"),
-			hint: "kvctl cluster upgrade shows which nodes need to be upgraded",
-		}
+		return nil, errOlderVersion("the queried node", err)
 	}
 	return report, err
 }
@@ -210,7 +207,7 @@ func settingJSON(s *adminv1.Setting) object {
 func missingNodesJSON(missing []*adminv1.MissingNode) member {
 	nodes := []object{}
 	for _, n := range missing {
-		nodes = append(nodes, object{{"id", n.GetNodeId()}, {"name", n.GetName()}, {"reason", n.GetReason()}})
+		nodes = append(nodes, object{{"name", n.GetName()}, {"id", n.GetNodeId()}, {"reason", n.GetReason()}})
 	}
 	return member{"missing", nodes}
 }

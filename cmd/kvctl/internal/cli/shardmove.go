@@ -143,8 +143,7 @@ func (a *app) askSystemLeader(ctx context.Context, limit time.Duration, call adm
 		if system = status.Shard(uint64(shardmap.SystemShard)); system != nil && system.Leader != nil {
 			_, err = a.askOne(ctx, system.Leader.Address, wire.MaybeSent, call)
 			if kverr.KindOf(err) == kverr.Format {
-				return &commandError{code: exitConflict, hint: "kvctl cluster upgrade shows which nodes need to be upgraded",
-					err: &retold{fmt.Sprintf("%s, which leads shard %d, runs an older version that does not support this command", system.Leader.Label(), system.ID), err}}
+				return errOlderVersion(fmt.Sprintf("%s, which leads shard %d,", system.Leader.Label(), system.ID), err)
 			}
 			if kind := kverr.KindOf(err); err == nil || kind != kverr.NotLeader && kind != kverr.OutcomeUnknown {
 				return err

@@ -149,7 +149,7 @@ func (r *topReport) json() object {
 		tenths := func(v float64) float64 { return math.Round(10*v) / 10 }
 		return append(o, member{"reads_per_second", tenths(rate.GetReads())}, member{"writes_per_second", tenths(rate.GetWrites())})
 	}
-	keys, slots, shards, nodes, missing := []object{}, []object{}, []object{}, []object{}, []object{}
+	keys, slots, shards, nodes := []object{}, []object{}, []object{}, []object{}
 	for _, k := range r.traffic.GetKeys() {
 		key := r.coding.field("key", string(k.GetKey()))
 		if len(k.GetKey()) == 0 {
@@ -166,11 +166,9 @@ func (r *topReport) json() object {
 	for _, n := range r.nodes {
 		nodes = append(nodes, withRate(object{{"name", n.of.Name}, {"id", n.of.ID}}, n.rate))
 	}
-	for _, n := range r.traffic.GetMissing() {
-		missing = append(missing, object{{"name", n.GetName()}, {"id", n.GetNodeId()}, {"reason", n.GetReason()}})
-	}
+	missing := r.traffic.GetMissing()
 	return object{
 		{"window_s", r.windowSeconds()}, {"complete", len(missing) == 0},
-		{"keys", keys}, {"slots", slots}, {"shards", shards}, {"nodes", nodes}, {"missing", missing},
+		{"keys", keys}, {"slots", slots}, {"shards", shards}, {"nodes", nodes}, missingNodesJSON(missing),
 	}
 }
