@@ -14,6 +14,7 @@ import (
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/cluster/backup"
 	"github.com/ringfort/ringfort/cluster/health"
+	"github.com/ringfort/ringfort/internal/kverr"
 )
 
 // scheduleTimeout allows all nodes to check a slow location.
@@ -152,6 +153,9 @@ The exit code is 3 if there is no schedule.`,
 			status, err := a.askStatus(cmd.Context())
 			if err != nil {
 				return err
+			}
+			if status.Backups == nil && len(status.Shards) == 0 {
+				return kverr.New(kverr.Unavailable, "no endpoint belongs to a formed cluster, so the schedule is unknown: see kvctl cluster status")
 			}
 			if status.Backups == nil {
 				return &commandError{code: exitNotFound, err: errNoSchedule, hint: "create one with kvctl backup schedule set"}

@@ -48,7 +48,9 @@ func (s nodeSet) divide(nodes []health.Node) (staying, leaving []health.Node) {
 }
 
 func (a *app) clusterScaleCommand() *cobra.Command {
-	prepare := scaleStep(a.prepareScale, &cobra.Command{
+	var allowFewerZones bool
+	drain := func(cmd *cobra.Command, set nodeSet) error { return a.prepareScale(cmd, set, allowFewerZones) }
+	prepare := scaleStep(drain, &cobra.Command{
 		Use:   "prepare COUNT --prefix PREFIX",
 		Short: "Drain the numbered nodes that are about to be stopped",
 		Long: `Prepare to run COUNT nodes whose names are PREFIX and a number from 0, like the pods of a Kubernetes
@@ -57,9 +59,10 @@ empty. If there are any, it first cancels the drains of the lower numbers. Nodes
 are not affected. Afterwards, stop or start the nodes and run kvctl cluster scale finish.
 
 -o json prints drained, a list of names. Exit code 3 means that no node has such a name, and 4 that
-too few nodes would remain for the replication factor.`,
+too few nodes or zones would remain for the replication factor.`,
 		Example: "  kvctl cluster scale prepare 3 --prefix ringfort-",
 	})
+	prepare.Flags().BoolVar(&allowFewerZones, "allow-fewer-zones", false, "drain even if each shard's replicas would then span fewer zones")
 	finish := scaleStep(a.finishScale, &cobra.Command{
 		Use:   "finish COUNT --prefix PREFIX",
 		Short: "Remove the stopped numbered nodes, and put the others into service",
@@ -92,7 +95,7 @@ func scaleStep(run func(*cobra.Command, nodeSet) error, cmd *cobra.Command) *cob
 	return cmd
 }
 
-func (a *app) prepareScale(cmd *cobra.Command, set nodeSet) error {
+func (a *app) prepareScale(cmd *cobra.Command, set nodeSet, allowFewerZones bool) error {
 	ctx := cmd.Context()
 	status, err := a.askStatus(ctx)
 	if err != nil {
@@ -111,6 +114,10 @@ func (a *app) prepareScale(cmd *cobra.Command, set nodeSet) error {
 		return kverr.New(kverr.Conflict, "the replication factor is %d, but the number of nodes would drop to %d, so nothing was changed: "+
 			"keep more nodes, or lower the factor with kvctl cluster replication-factor", status.Factor, remaining)
 	}
+	if left := zonesWithout(status.Nodes, leaving); !allowFewerZones && left < min(int(status.Factor), zonesWithout(status.Nodes, nil)) {
+		return kverr.New(kverr.Conflict, "the replication factor is %d, but the number of zones would drop to %d, so nothing was changed: "+
+			"keep more nodes, or pass --allow-fewer-zones to accept that the loss of one zone may stop shards", status.Factor, left)
+	}
 	if _, err := a.setDraining(ctx, staying, false); err != nil {
 		return err
 	}
@@ -124,6 +131,17 @@ func (a *app) prepareScale(cmd *cobra.Command, set nodeSet) error {
 		}
 	}
 	return a.printScaled("drained", leaving)
+}
+
+// zonesWithout counts the zones of the nodes that are not leaving.
+func zonesWithout(nodes, leaving []health.Node) int {
+	zones := map[string]bool{}
+	for _, node := range nodes {
+		if node.Zone != "" && !slices.ContainsFunc(leaving, func(n health.Node) bool { return n.ID == node.ID }) {
+			zones[node.Zone] = true
+		}
+	}
+	return len(zones)
 }
 
 // setDraining marks or unmarks those of the nodes that are members, and returns them. The status also

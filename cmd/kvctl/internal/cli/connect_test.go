@@ -66,6 +66,9 @@ func TestAnEmptyNodeDoesNotHideTheCluster(t *testing.T) {
 	if _, out := runAgainst(t, empty, "cluster", "status"); !strings.Contains(out, "not formed yet") {
 		t.Errorf("without one: %s", out)
 	}
+	if code, out := runAgainst(t, empty, "backup", "schedule", "show"); code != exitUnavailable {
+		t.Errorf("backup schedule show without a member: exit code %d: %s", code, out)
+	}
 	if code, out := runAgainst(t, empty, "shard", "recover"); code == exitOK || !strings.Contains(out, "use another endpoint") {
 		t.Errorf("shard recover without a shard map: exit code %d: %s", code, out)
 	}

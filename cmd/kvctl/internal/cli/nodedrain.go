@@ -134,7 +134,8 @@ func (a *app) awaitEmpty(ctx context.Context, node health.Node, limit time.Durat
 	stuck, checked := "", time.Now()
 	for told := 0; ; {
 		status, err := a.askStatus(ctx)
-		if err == nil {
+		// A node with an empty data directory lists no shards, which says nothing about the drain.
+		if err == nil && len(status.Shards) > 0 {
 			left := replicasOn(status, node)
 			if left == 0 {
 				a.noteZoneRisks(status)
