@@ -1,8 +1,8 @@
-# Generated from deploy/helm by make manifest (checksum 5d90414cc979195a). Edit only a copy.
+# Generated from deploy/helm by make manifest (checksum e7c51e35f8b82765). Edit only a copy.
 #
 # Three nodes on Kubernetes, for those who do not use Helm; see docs/kubernetes.md. Set both image
-# fields to where you have pushed the image from make dist. Then create certificates for the names
-# of the service and the pods, which include the namespace:
+# fields to where you have pushed the image from make dist VERSION=0.4.0. Then create certificates
+# for the names of the service and the pods, which include the namespace:
 #
 #   NS=default
 #   kvctl cert create --hosts ringfort
@@ -18,6 +18,9 @@
 # below that have one, or only from those of the ports that you need:
 #
 #   sed 's/#ports //' deploy/kubernetes.yaml | kubectl -n $NS apply -f -
+#
+# To run kvctl with kubectl exec, remove the marker "#root" and its space in the same way. Anyone who
+# may exec into a pod can then copy root's key, read all data and administer the cluster.
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
@@ -116,9 +119,9 @@ spec:
             - {name: POD_NAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
             - {name: POD_NAMESPACE, valueFrom: {fieldRef: {fieldPath: metadata.namespace}}}
             - {name: POD_IP, valueFrom: {fieldRef: {fieldPath: status.podIP}}}
-            - {name: RINGFORT_ENDPOINTS, value: "$(POD_NAME).ringfort.$(POD_NAMESPACE).svc:7401"}
-            - {name: RINGFORT_CERTS, value: /root-certs}
-            - {name: RINGFORT_NODE_ADMIN_LISTEN, value: "0.0.0.0:7481"} # for kvctl node ready --local
+            #root - {name: RINGFORT_ENDPOINTS, value: "$(POD_NAME).ringfort.$(POD_NAMESPACE).svc:7401"}
+            #root - {name: RINGFORT_CERTS, value: /root-certs}
+            #root - {name: RINGFORT_NODE_ADMIN_LISTEN, value: "0.0.0.0:7481"} # for kvctl node ready --local
           ports:
             - {name: grpc, containerPort: 7401}
             - {name: gossip, containerPort: 7501}
@@ -144,11 +147,11 @@ spec:
             - {name: data, mountPath: /data}
             - {name: tmp, mountPath: /tmp}
             - {name: certs, mountPath: /certs, readOnly: true}
-            - {name: root-certs, mountPath: /root-certs, readOnly: true}
+            #root - {name: root-certs, mountPath: /root-certs, readOnly: true}
       volumes:
         - {name: tmp, emptyDir: {}}
         - {name: certs, secret: {secretName: ringfort-node, defaultMode: 0440}}
-        - {name: root-certs, secret: {secretName: ringfort-root, defaultMode: 0440}}
+        #root - {name: root-certs, secret: {secretName: ringfort-root, defaultMode: 0440}}
   volumeClaimTemplates:
     - metadata: {name: data}
       spec:
@@ -169,8 +172,8 @@ spec:
   template:
     metadata:
       labels:
+        app.kubernetes.io/instance: ringfort
         app.kubernetes.io/name: ringfort
-        app.kubernetes.io/instance: "ringfort"
     spec:
       restartPolicy: Never
       automountServiceAccountToken: false

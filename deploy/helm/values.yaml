@@ -26,7 +26,8 @@ tls:
   nodeSecret: "" # The default is NAME-node. It holds node.crt, node.key, ca.crt and gossip.key.
   rootSecret: "" # The default is NAME-root. It holds user.crt, user.key and ca.crt.
   # Mount the root certificate in the nodes' pods, so that kubectl exec can run kvctl there.
-  rootInPods: true
+  # Anyone who may exec into a pod can then copy its key, read all data and administer the cluster.
+  rootInPods: false
 
 # These cannot change after the installation.
 persistence:
@@ -68,7 +69,7 @@ backup:
   # A location such as s3://bucket/prefix. If it is empty, the chart leaves the schedule as it is.
   to: ""
   every: 1h
-  keep: 30d # An empty value keeps all backups.
+  keep: 30d # Whole hours, days or weeks. An empty value keeps all backups.
   continuous: false
   # A Secret whose entries, such as AWS_ACCESS_KEY_ID, become variables of the nodes.
   credentialsSecret: ""
@@ -79,6 +80,11 @@ hooks:
   enabled: true
   # Refuse to upgrade an unhealthy cluster, in which stopping one more pod could cost a quorum.
   requireHealthy: true
+  # Scale down even if the remaining nodes cannot spread a shard over as many zones as before.
+  allowFewerZones: false
+  # These apply to the pods of all Jobs. Use them to turn off sidecars, which keep a Job running.
+  podLabels: {}
+  podAnnotations: {}
   resources:
     requests: {cpu: 50m, memory: 64Mi}
     limits: {memory: 256Mi}

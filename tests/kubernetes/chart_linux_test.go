@@ -21,6 +21,11 @@ func TestValues(t *testing.T) {
 		"replica=5":                        "'?replica'? .*not allowed",
 		"replicas=0":                       "replicas",
 		"replicas=2":                       "below init.replicationFactor",
+		"backup.keep=6m":                   "backup.keep",
+		"backup.keep=1.5d":                 "backup.keep",
+		"backup.keep=1d12h":                "backup.keep",
+		"backup.every=1d12h":               "backup.every",
+		"hooks.podLabels.app=ringfort":     "selects the pods",
 		"backup.every=hourly":              "backup.every",
 		"backup.to=/b,hooks.enabled=false": "no effect without hooks",
 		"config.data-dir=/tmp":             "managed by the chart",
@@ -31,7 +36,8 @@ func TestValues(t *testing.T) {
 	} {
 		refused(t, helmTemplate("--set="+values), reason)
 	}
-	helmTemplate("--values=testdata/values.yaml").Wants(t, `"--max-value-bytes=8388608"`, `"--balance=off"`, `"--audit-keys=false"`)
+	helmTemplate("--values=testdata/values.yaml").Wants(t, `"--max-value-bytes=8388608"`, `"--balance=off"`, `"--audit-keys=false"`,
+		"- --allow-fewer-zones", "sidecar: none", "inject: disabled")
 }
 
 func TestUpgrades(t *testing.T) {
@@ -74,7 +80,7 @@ func TestUpgrades(t *testing.T) {
 		before = c.pods()
 		succeeded(t, c.startHelm("upgrade", "--set=config.cache-size=plenty").Wait())
 		c.await("the pod is replaced", func() bool { return c.sandbox("ringfort-2").Metadata.UID != before[2].Metadata.UID })
-		c.helm("rollback")
+		c.helm("rollback", "2")
 		c.awaitHealthy(3)
 		c.wantUntouched(before[:2])
 	})
@@ -172,6 +178,14 @@ func TestBackups(t *testing.T) {
 		c.helm("upgrade", "--set=backup.credentialsSecret=s3,backup.keep=2d,backup.continuous=true,backup.to="+location)
 		schedule().Wants(t, "^keep +2d$")
 
+		c.step("an upgrade does not resume a paused schedule, unless its record is deleted")
+		succeeded(t, c.kvctl("backup", "schedule", "remove"))
+		c.helm("upgrade")
+		refused(t, schedule(), "no backup schedule")
+		c.kubectl("delete", "configmap", "ringfort-backup")
+		c.helm("upgrade")
+		schedule().Wants(t, "^keep +2d$")
+
 		c.step("a rollback does not shorten the retention")
 		c.helm("upgrade", "--set=backup.keep=")
 		c.helm("rollback")
@@ -237,9 +251,10 @@ func TestManifestOverTheReleasedOne(t *testing.T) {
 		manifest := readFile(t, manifestFile)
 		apply(manifest, "a")
 
-		c.step("apply it with another image and the optional ports")
+		c.step("apply it with another image and the optional lines")
 		c.await("no Job is running", func() bool { return c.kubectl("get", "jobs", "--output=jsonpath={..status.active}") == "" })
-		apply(strings.ReplaceAll(manifest, portsMarker, ""), "b")
+		apply(strings.NewReplacer(portsMarker, "", rootMarker, "").Replace(manifest), "b")
+		c.awaitHealthy(3)
 		app.usePorts(service)
 
 		c.step("hand the running cluster over to Helm")

@@ -66,7 +66,7 @@ func (c *cluster) startHelm(verb string, flags ...string) *harness.Command {
 	args := []string{verb, "ringfort", "--namespace=" + namespace, "--timeout=" + timeout.String()}
 	switch verb {
 	case "install":
-		args = append(args, c.chart, "--set=image.tag=a")
+		args = append(args, c.chart, "--set=image.tag=a", rootInPods)
 	case "upgrade":
 		args = append(args, c.chart, "--reuse-values")
 	}

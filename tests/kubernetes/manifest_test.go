@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"os"
 	"os/exec"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -19,13 +20,15 @@ const (
 	chart        = "../../deploy/helm"
 	manifestFile = "../../deploy/kubernetes.yaml"
 	portsMarker  = "#ports "
+	rootMarker   = "#root "
+	rootInPods   = "--set=tls.rootInPods=true"
 	allPorts     = "--set=http.enabled=true,redis.enabled=true,redisCluster.enabled=true"
 )
 
 const manifestHeader = `#
 # Three nodes on Kubernetes, for those who do not use Helm; see docs/kubernetes.md. Set both image
-# fields to where you have pushed the image from make dist. Then create certificates for the names
-# of the service and the pods, which include the namespace:
+# fields to where you have pushed the image from make dist VERSION=0.4.0. Then create certificates
+# for the names of the service and the pods, which include the namespace:
 #
 #   NS=default
 #   kvctl cert create --hosts ringfort
@@ -41,16 +44,39 @@ const manifestHeader = `#
 # below that have one, or only from those of the ports that you need:
 #
 #   sed 's/#ports //' deploy/kubernetes.yaml | kubectl -n $NS apply -f -
+#
+# To run kvctl with kubectl exec, remove the marker "#root" and its space in the same way. Anyone who
+# may exec into a pod can then copy root's key, read all data and administer the cluster.
 `
 
 func TestManifestIsUpToDate(t *testing.T) {
 	if *update {
-		body := manifestHeader + markAdded(t, renderManifest(t), renderManifest(t, allPorts))
+		lines := renderManifest(t, allPorts, rootInPods)
+		markAdded(t, renderManifest(t, allPorts), lines, rootMarker)
+		markAdded(t, renderManifest(t), lines, portsMarker)
+		body := manifestHeader + strings.Join(lines, "")
 		harness.Check(t, os.WriteFile(manifestFile, []byte(stamp(t, body)+"\n"+body), 0o644))
 	}
 	first, body, _ := strings.Cut(readFile(t, manifestFile), "\n")
 	if first != stamp(t, body) || !strings.HasPrefix(body, manifestHeader) {
 		t.Error("deploy/kubernetes.yaml does not match the chart: make your change in deploy/helm, and run make manifest")
+	}
+}
+
+func TestNodesLackRootCertificateByDefault(t *testing.T) {
+	for document := range strings.SplitSeq(readFile(t, manifestFile), "\n---\n") {
+		if strings.Contains(document, "kind: StatefulSet") && regexp.MustCompile(`(?m)^[^#\n]*ringfort-root`).MatchString(document) {
+			t.Error("the nodes' pods mount root's certificate")
+		}
+	}
+}
+
+func TestInstructionsBuildTheChartsImage(t *testing.T) {
+	command := "make dist VERSION=" + regexp.MustCompile(`appVersion: (\S+)`).FindStringSubmatch(readFile(t, chart+"/Chart.yaml"))[1]
+	for _, path := range []string{manifestFile, "../../docs/kubernetes.md"} {
+		if !strings.Contains(readFile(t, path), command) {
+			t.Errorf("%s does not say %s", path, command)
+		}
 	}
 }
 
@@ -78,22 +104,18 @@ func renderManifest(t *testing.T, flags ...string) (lines []string) {
 	return lines
 }
 
-// markAdded returns full, with the lines that plain lacks turned into comments.
-func markAdded(t *testing.T, plain, full []string) string {
-	var out strings.Builder
-	for _, line := range full {
+// markAdded turns the lines of full that plain lacks into comments.
+func markAdded(t *testing.T, plain, full []string, marker string) {
+	for i, line := range full {
 		if len(plain) > 0 && line == plain[0] {
 			plain = plain[1:]
-		} else {
-			text := strings.TrimLeft(line, " ")
-			line = strings.TrimSuffix(line, text) + portsMarker + text
+		} else if text := strings.TrimLeft(line, " "); !strings.HasPrefix(text, "#") {
+			full[i] = strings.TrimSuffix(line, text) + marker + text
 		}
-		out.WriteString(line)
 	}
 	if len(plain) > 0 {
-		t.Fatalf("the optional ports may only add lines, but they change %q", plain[0])
+		t.Fatalf("options may only add lines, but they change %q", plain[0])
 	}
-	return out.String()
 }
 
 func helmTemplate(flags ...string) harness.Result {

@@ -34,6 +34,23 @@ Such an upgrade can only help, so it must not depend on an answer from the clust
 {{- end }}
 {{- end }}
 
+{{/*
+"true" if the backup hook has already succeeded with these values. A record that is older than the
+StatefulSet belongs to an earlier installation, and a remaining Job means that an attempt has failed.
+*/}}
+{{- define "ringfort.scheduled" -}}
+{{- $name := include "ringfort.name" . }}
+{{- $nodes := lookup "apps/v1" "StatefulSet" .Release.Namespace $name }}
+{{- $record := lookup "v1" "ConfigMap" .Release.Namespace (print $name "-backup") }}
+{{- if and $nodes $record (not (lookup "batch/v1" "Job" .Release.Namespace (print $name "-backup"))) }}
+{{- if and (ge $record.metadata.creationTimestamp $nodes.metadata.creationTimestamp) (eq $record.data.schedule (include "ringfort.schedule" .)) }}true{{ end }}
+{{- end }}
+{{- end }}
+
+{{- define "ringfort.schedule" -}}
+{{ omit .Values.backup "credentialsSecret" | toJson }}
+{{- end }}
+
 {{/* The fields that all pods share. */}}
 {{- define "ringfort.pod" -}}
 automountServiceAccountToken: false
@@ -62,7 +79,10 @@ lacks the label "app", so the Services and the disruption budget do not count it
 {{- $args := .args }}
 {{- with .root -}}
 metadata:
-  labels: {{- include "ringfort.labels" . | nindent 4 }}
+  labels: {{- merge (include "ringfort.labels" . | fromYaml) .Values.hooks.podLabels | toYaml | nindent 4 }}
+  {{- with .Values.hooks.podAnnotations }}
+  annotations: {{- toYaml . | nindent 4 }}
+  {{- end }}
 spec:
   restartPolicy: Never
   {{- include "ringfort.pod" . | nindent 2 }}

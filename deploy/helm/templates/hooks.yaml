@@ -18,15 +18,36 @@ could start after Helm has given up and the drain has been cancelled.
 */}}
 {{- $events = empty $reviving | ternary "pre-upgrade,pre-rollback" "pre-rollback" }}
 {{- $args = list "cluster" "scale" "prepare" $count $prefix }}
+{{- if .Values.hooks.allowFewerZones }}
+{{- $args = append $args "--allow-fewer-zones" }}
+{{- end }}
 {{- include "ringfort.hook" (dict "root" . "name" "drain" "events" $events "weight" 1 "retries" 0 "args" $args) }}
 {{- $args = list "cluster" "scale" "finish" $count $prefix }}
 {{- include "ringfort.hook" (dict "root" . "name" "members" "events" "post-install,post-upgrade,post-rollback" "weight" 0 "retries" 2 "args" $args) }}
 
-{{- /* A rollback leaves the schedule alone, because an earlier, shorter retention would delete backups. */}}
+{{- /*
+A rollback leaves the schedule alone, because an earlier, shorter retention would delete backups. So
+does an upgrade with the same schedule, because an operator may have paused it for a repair.
+*/}}
+{{- if not (include "ringfort.scheduled" .) }}
 {{- with .Values.backup }}
 {{- if .to }}
 {{- $args = list "backup" "schedule" "set" (print "--to=" .to) (print "--every=" .every) (print "--keep=" .keep) (print "--continuous=" .continuous) }}
 {{- include "ringfort.hook" (dict "root" $ "name" "backup" "events" "post-install,post-upgrade" "weight" 1 "retries" 4 "args" (concat $args .extraArgs)) }}
 {{- end }}
+{{- end }}
+---
+# This is the last hook, so it records only a schedule that has been set.
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: {{ include "ringfort.name" . }}-backup
+  labels: {{- include "ringfort.labels" . | nindent 4 }}
+  annotations:
+    helm.sh/hook: post-install,post-upgrade
+    helm.sh/hook-weight: "2"
+    helm.sh/hook-delete-policy: before-hook-creation
+data:
+  schedule: {{ include "ringfort.schedule" . | quote }}
 {{- end }}
 {{- end }}

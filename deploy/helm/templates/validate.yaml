@@ -26,8 +26,8 @@
 {{- end }}
 {{- end }}
 
-{{- if hasKey .Values.podLabels "app" }}
-{{- fail "podLabels.app is the label that selects the pods: use another key" }}
+{{- if or (hasKey .Values.podLabels "app") (hasKey .Values.hooks.podLabels "app") }}
+{{- fail "app is the label that selects the pods: use another key in podLabels and hooks.podLabels" }}
 {{- end }}
 
 {{- if .Release.IsUpgrade }}

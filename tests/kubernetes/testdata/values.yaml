@@ -2,7 +2,8 @@
 fullnameOverride: store
 clusterDomain: cluster.test
 imagePullSecrets: [{name: registry}]
-tls: {nodeSecret: nodes, rootSecret: administrator, rootInPods: false}
+tls: {nodeSecret: nodes, rootSecret: administrator, rootInPods: true}
+hooks: {allowFewerZones: true, podLabels: {sidecar: none}, podAnnotations: {inject: disabled}}
 persistence: {size: 1Ti, storageClass: fast}
 antiAffinity: preferred
 nodeAffinity:
