@@ -23,7 +23,11 @@ import (
 	"github.com/ringfort/ringfort/node/userlimit"
 )
 
-const grpcPort = "grpc"
+const (
+	grpcPort = "grpc"
+	// helloTimeout is how long Go clients wait for a stream to open. They cannot send it as a deadline.
+	helloTimeout = 2 * time.Second
+)
 
 // clientLimits applies the limits of users, and the operators' reserve, to callers who have been identified.
 type clientLimits struct {
@@ -125,6 +129,11 @@ func (l *clientLimits) admit(ctx context.Context, caller *access.Caller, method 
 		if err := info.place.Admit(l.priority(caller, right)); err != nil {
 			return err
 		}
+	}
+	if method == kvv1.KV_Stream_FullMethodName { // a delayed refusal must still reach the client
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, helloTimeout)
+		defer cancel()
 	}
 	if err := l.login(ctx, info.conn, caller, req, verdict); err != nil {
 		return err

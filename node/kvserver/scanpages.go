@@ -70,7 +70,7 @@ func (p *pager) deliver(page *scan.Page) error {
 	if err := p.call.setMemory(held + page.Bytes); err != nil {
 		return err
 	}
-	if err := p.call.usage.Pace(p.call.ctx, page.Bytes); err != nil {
+	if err := p.call.usage.PaceScan(p.call.ctx, page.Bytes); err != nil {
 		return err
 	}
 	if err := s.authorizeRange(p.call.ctx, VerbScan, p.from, p.to); err != nil { // the right may be gone by now

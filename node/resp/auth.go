@@ -29,12 +29,13 @@ func (c *conn) logOut() {
 	}
 }
 
-// logIn leaves the connection as it was if it fails, but closes a new one that its user has no room for.
+// logIn leaves the connection as it was if it fails, but closes one that the user has no room for, so that
+// pipelined commands do not run under its earlier identity.
 func (c *conn) logIn(credentials executor.Credentials) error {
 	credentials.Port, credentials.Remote = "redis", c.socket.raw.RemoteAddr().String()
 	ctx, err := c.opts.Executor.Authenticate(userlimit.WithConn(c.life, c.socket.raw), credentials)
 	if err != nil {
-		if c.ctx == nil && errors.Is(err, kverr.Overloaded) {
+		if errors.Is(err, kverr.Overloaded) {
 			c.closing, c.overLimit = true, err
 		}
 		return err

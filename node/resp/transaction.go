@@ -28,6 +28,7 @@ var (
 // redirected, because a client would have to repeat all of it elsewhere.
 type transaction struct {
 	open     bool
+	admitted bool // by the user's rate limits
 	rejected bool // a command could not be queued
 	evicted  bool // its commands and watches were dropped
 	requests []queuedRequest

@@ -9,24 +9,28 @@ import (
 
 // limit applies the user's rate limits to a command before any part of it runs (UL1).
 func (c *conn) limit(e *entry, args [][]byte) protocol.Value {
-	if e.changesSession() {
-		c.usage.Exempt(c.life)
-		return protocol.Null
-	}
 	cost := userlimit.Cost{Requests: e.keyCount(args)}
 	for _, arg := range args[1:] {
 		cost.Bytes += len(arg)
 	}
-	if t := &c.transaction; len(t.requests) > 0 && !t.rejected { // its first command has decided for all (UL2)
+	switch t := &c.transaction; {
+	case e.Name == "watch": // it reads its keys, so each one waits
+		cost.Requests = len(args) - 1
+		c.usage.Wait(c.life, c.usage.ExemptDelay(cost))
+	case e.changesSession():
+		c.delay = max(c.delay, c.usage.ExemptDelay(userlimit.Cost{}))
+	case t.rejected: // it will never run
+		c.delay = max(c.delay, c.usage.Denied())
+	case t.admitted: // its first command has decided for all (UL2)
 		c.usage.Charge(cost)
-		return protocol.Null
+	default:
+		if refusal := c.usage.Admit(cost); refusal != nil {
+			c.delay = max(c.delay, refusal.Delay)
+			return command.Failure(refusal)
+		}
+		t.admitted = t.open
 	}
-	refusal := c.usage.Admit(cost)
-	if refusal == nil {
-		return protocol.Null
-	}
-	c.delay = max(c.delay, refusal.Delay)
-	return command.Failure(refusal)
+	return protocol.Null
 }
 
 // delayRefusals waits once for all requests that were read together, so that the delays of a pipeline do

@@ -68,7 +68,7 @@ func (c *Conn) refuseLocked(u *User) *Refusal {
 	}
 	retry, delay := max(l.refusedConns.take(1, u.now(l), maxBacklog), slotRetry), time.Duration(0)
 	if retry == maxBacklog && !c.port.Crowded() {
-		retry, delay = slotRetry, maxBacklog
+		delay = maxBacklog
 	}
 	c.refused = true
 	c.expireLocked(delay + linger)

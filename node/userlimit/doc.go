@@ -18,4 +18,5 @@
 //
 // [Registry.Run] samples the rates, and a refused connection has a timer. Registry.mu is taken when a
 // connection logs in or closes, and is held while Port.Crowded runs. Requests use only atomic operations.
+// Scans and watches under a bandwidth limit take User.pacing, with no other lock.
 package userlimit

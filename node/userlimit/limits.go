@@ -1,6 +1,11 @@
 package userlimit
 
 import (
+	"fmt"
+	"strings"
+
+	"github.com/dustin/go-humanize"
+
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/internal/kverr"
 )
@@ -42,10 +47,22 @@ var kinds = [numLimits]struct {
 // Validate reports a limit that is out of range.
 func Validate(user *adminv1.AccessUser) error {
 	for _, kind := range kinds {
-		if n := kind.of(user.GetLimits()); n != 0 && (n < kind.least || n > maxLimit) {
-			return kverr.New(kverr.Invalid, "user %s: --max-%s is %d, but it must be between %d and 2^50 %s, or 0 for no limit",
-				user.GetName(), kind.name, n, kind.least, kind.unit)
+		switch n := kind.of(user.GetLimits()); {
+		case n > maxLimit:
+			return kverr.New(kverr.Invalid, "user %s: --max-%s is too large; use 0 for no limit", user.GetName(), kind.name)
+		case n != 0 && n < kind.least: // only sizes have such a minimum
+			return kverr.New(kverr.Invalid, "user %s: --max-%s is %s, but the minimum is %s; give a unit, as in 64MiB, or 0 for no limit",
+				user.GetName(), kind.name, humanize.IBytes(n), humanize.IBytes(kind.least))
 		}
 	}
 	return nil
+}
+
+var singular = strings.NewReplacer("connections", "connection", "watches", "watch", "requests", "request")
+
+func quantity(n uint64, unit string) string {
+	if n == 1 {
+		unit = singular.Replace(unit)
+	}
+	return fmt.Sprint(n, " ", unit)
 }

@@ -33,8 +33,8 @@ func (r *Refusal) Wait(ctx context.Context) error {
 func (u *User) refuse(l *limits, which limit, n int, retry, delay time.Duration) *Refusal {
 	u.refused[which].Add(uint64(n))
 	kind, retry := kinds[which], (max(retry, 1) + time.Millisecond - 1).Truncate(time.Millisecond)
-	err := kverr.New(kverr.Overloaded, "user %s has reached its limit of %d %s on node %s (--max-%s); this attempt was not applied; retry in %v",
-		u.name, kind.of(l.UserLimits), kind.unit, u.registry.opts.Node, kind.name, retry)
+	err := kverr.New(kverr.Overloaded, "user %s has reached its limit of %s on node %s (--max-%s); this attempt was not applied; retry in %v",
+		u.name, quantity(kind.of(l.UserLimits), kind.unit), u.registry.opts.Node, kind.name, retry)
 	err.RetryAfter = retry
 	return &Refusal{Delay: max(delay, 0), err: err, registry: u.registry}
 }

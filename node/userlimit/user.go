@@ -2,6 +2,7 @@ package userlimit
 
 import (
 	"context"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -27,6 +28,11 @@ const (
 
 	// maxStreamDelay is well below the time after which clients give up on a silent scan or watch.
 	maxStreamDelay = 2 * time.Second
+	// maxStreamDebt is the debt up to which a stream that has waited may send. It is above zero, or requests
+	// that use all of the bandwidth would starve the user's streams.
+	maxStreamDebt = burst / 4
+	// maxWaitingScans is how many of the node's 64 scan slots a user may hold while it waits for bandwidth.
+	maxWaitingScans = 16
 
 	// The node cannot know when a connection, a watch or memory will be free. These are its suggestions.
 	slotRetry   = time.Second
@@ -44,6 +50,9 @@ type User struct {
 	watches         atomic.Int64
 	requests, bytes atomic.Uint64
 	refused         [numLimits]atomic.Uint64
+
+	waitingScans atomic.Int64
+	pacing       sync.Mutex // makes streams that wake together see each other's charges
 
 	// Registry.mu guards these.
 	conns              map[*Conn]struct{}
@@ -138,13 +147,17 @@ func (l *limits) largestDebt(now time.Duration) (limit, time.Duration) {
 
 // Exempt takes the place of Admit for a request that must not be refused (UL3). It waits briefly if the
 // user floods the node with such requests.
-func (u *User) Exempt(ctx context.Context) {
+func (u *User) Exempt(ctx context.Context) { u.Wait(ctx, u.ExemptDelay(Cost{})) }
+
+// ExemptDelay is Exempt for a caller that waits by itself. What the request reads appears in the usage and
+// adds to the delay, but causes no debt, which would refuse the requests that it prepares.
+func (u *User) ExemptDelay(reads Cost) time.Duration {
 	if u == nil {
-		return
+		return 0
 	}
-	if l := u.limits.Load(); l.exempt != nil {
-		u.registry.pause(ctx, l.exempt.take(1, u.now(l), maxExemptDelay))
-	}
+	u.count(reads)
+	l := u.limits.Load()
+	return max(l.exempt.take(max(reads.Requests, 1), u.now(l), maxExemptDelay), 0)
 }
 
 // Denied notes a request that was rejected for another reason than a limit, and returns a delay like that
@@ -164,21 +177,51 @@ func (u *User) Wait(ctx context.Context, delay time.Duration) {
 	}
 }
 
-// Pace waits until a scan or a watch may send more, and charges those bytes. It leaves half of the burst
-// to the user's requests. If the wait would be long, it returns a refusal, and the client resumes later.
+// Pace waits until a scan or a watch may send more, and charges those bytes. It lets half of the burst build
+// up first, so that the user's requests get their turn. If the wait would be long, it returns a refusal, and
+// the client resumes later.
 func (u *User) Pace(ctx context.Context, bytes int) error {
 	if u == nil || bytes == 0 {
 		return nil
 	}
-	l := u.limits.Load()
-	debt := l.bytes.debt(u.now(l))
-	wait := debt + burst/2
-	if wait > maxStreamDelay {
-		return u.refuse(l, bandwidth, 1, debt, 0)
+	for waited := time.Duration(0); ; {
+		l := u.limits.Load()
+		debt := l.bytes.debt(u.now(l))
+		wait := max(debt+burst/2, 0)
+		if waited += wait; waited > maxStreamDelay {
+			return u.refuse(l, bandwidth, 1, debt, 0)
+		}
+		if u.registry.sleep(ctx, wait); u.chargeStream(bytes) {
+			return nil
+		}
 	}
-	u.registry.sleep(ctx, wait)
+}
+
+// chargeStream fails if others have taken the credit that a stream waited for.
+func (u *User) chargeStream(bytes int) bool {
+	if l := u.limits.Load(); l.bytes != nil {
+		u.pacing.Lock()
+		defer u.pacing.Unlock()
+		if l.bytes.debt(u.now(l)) > maxStreamDebt {
+			return false
+		}
+	}
 	u.Charge(Cost{Bytes: bytes})
-	return nil
+	return true
+}
+
+// PaceScan is Pace for a scan, which holds a slot that other users need while it waits.
+func (u *User) PaceScan(ctx context.Context, bytes int) error {
+	if u == nil || bytes == 0 {
+		return nil
+	}
+	if l := u.limits.Load(); l.bytes != nil {
+		defer u.waitingScans.Add(-1)
+		if u.waitingScans.Add(1) > maxWaitingScans {
+			return u.refuse(l, bandwidth, 1, slotRetry, 0)
+		}
+	}
+	return u.Pace(ctx, bytes)
 }
 
 // AddWatch counts a watch until RemoveWatches, or refuses it.

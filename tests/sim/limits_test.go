@@ -93,6 +93,9 @@ func floodUnderFaults(t *testing.T, seed uint64) {
 	if len(stored) == 0 || len(stored) > allowed || refused == 0 {
 		t.Error("the user was not served at its limit")
 	}
+	if seed == 1 && appliedAndRefused == 0 { // other seeds may miss this case
+		t.Error("no retry of an applied write was refused")
+	}
 }
 
 func openAs(t *testing.T, c *nodetest.Cluster, user string) *client.Client {
