@@ -55,6 +55,8 @@ type Report struct {
 	// Incomplete names nodes that were restarted or did not answer: the figures
 	// from counters leave out what they did.
 	Incomplete []string `json:"incomplete_nodes"`
+	// NodesUnknown means that no node's counters could be read, so that their figures are 0.
+	NodesUnknown bool `json:"nodes_unknown,omitempty"`
 }
 
 func (r *run) report(measured time.Duration) *Report {
@@ -112,6 +114,7 @@ func (r *Report) addCounters(before, after counters) {
 		}
 		d.add(old, now)
 	}
+	r.NodesUnknown = len(r.Incomplete) == len(names)
 	ops := float64(r.Operations)
 	r.OpsPerFrame = ratio(
 		float64(after.client.Operations-before.client.Operations), float64(after.client.Frames-before.client.Frames))

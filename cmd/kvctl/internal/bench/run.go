@@ -2,12 +2,14 @@ package bench
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/ringfort/ringfort/internal/clock"
+	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/internal/workload"
 )
 
@@ -20,7 +22,10 @@ func Run(ctx context.Context, cfg Config, kvs []KV, probe Probe, note func(strin
 	}
 	arcs, err := probe.Shards(ctx)
 	if err != nil {
-		note(fmt.Sprintf("cannot report gaps per shard: %v", err))
+		if refusal, ok := errors.AsType[*kverr.Error](err); ok && refusal.Kind == kverr.Denied {
+			err = refusal // every node says the same
+		}
+		note(fmt.Sprintf("cannot report the nodes' figures or gaps per shard: %v", err))
 	}
 	mix, _ := cfg.mix() // Validate has checked it.
 	r := &run{

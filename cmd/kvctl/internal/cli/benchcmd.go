@@ -169,6 +169,14 @@ func (a *app) printBench(r *bench.Report) error {
 			humanize.Comma(int64(l.Granted)), humanize.Comma(int64(l.Revocations)))
 		row("leases refused", "%s", errorList(l.Refused))
 	}
+	if r.NodesUnknown {
+		row("longest gap", "%.1f ms on all keys", r.OverallGap.Milliseconds)
+		row("merged", "%.1f operations per frame", r.OpsPerFrame)
+		row("CPU per operation", "%.1f µs in kvctl", r.ClientCPUMicros)
+		row("unrest", "%s, %s", count(int(r.Retries), "retry", "retries"), count(int(r.Redirects), "redirect", ""))
+		row("not counted", "all nodes (no view permission, restarted or unreachable)")
+		return a.table(rows[0], rows[1:])
+	}
 	row("longest gap", "%.1f ms on shard %d at %.1f s; %.1f ms on all keys",
 		r.LongestGap.Milliseconds, r.LongestGap.Shard, r.LongestGap.AtSeconds, r.OverallGap.Milliseconds)
 	row("merged", "%.1f operations per frame, %.1f writes per entry, %.1f entries per log sync, %.1f reads per round",

@@ -39,6 +39,9 @@ Exit code 4 means that the queried node runs a version that does not count its c
 				return err
 			}
 			report.Clients = slices.DeleteFunc(report.Clients, func(c *adminv1.ClientUsage) bool { return user != "" && c.GetUser() != user })
+			if user != "" && len(report.Clients) == 0 {
+				a.note("no node reports a client of user %q; kvctl user list shows the names of the users", user)
+			}
 			if err := a.printClients(report, sources); err != nil || len(report.GetMissing()) == 0 {
 				return err
 			}
