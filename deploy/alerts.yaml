@@ -430,11 +430,11 @@ groups:
           description: Finish the upgrade or roll it back.
           runbook_url: https://github.com/ringfort/ringfort/blob/main/docs/upgrade.md#upgrade-a-cluster
 
-  # These rules use the node with the best news, because a disconnected node has an outdated copy.
+  # A disconnected node has an outdated copy, so these rules use the newest times and the median limit.
   - name: ringfort-backups
     rules:
       - alert: RingfortBackupOverdue
-        expr: min by (job) (ringfort_backup_age_seconds - ringfort_backup_max_age_seconds) > 0
+        expr: min by (job) (ringfort_backup_age_seconds) > quantile by (job) (0.5, ringfort_backup_max_age_seconds)
         for: 1m
         labels: {severity: critical}
         annotations:
@@ -443,7 +443,7 @@ groups:
           runbook_url: https://github.com/ringfort/ringfort/blob/main/docs/troubleshooting.md#backup_overdue
 
       - alert: RingfortBackupFailing
-        expr: min by (job) (ringfort_backup_failing_tasks) > 0
+        expr: max by (job) (ringfort_backup_failing_tasks) > 0
         for: 15m
         labels: {severity: warning}
         annotations:

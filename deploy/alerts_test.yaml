@@ -883,6 +883,26 @@ tests:
         eval_time: 1h
         exp_samples: []
 
+  - name: RingfortBackupOverdue fires although a disconnected node has an old schedule
+    interval: 1m
+    input_series:
+      - {series: 'ringfort_backup_age_seconds{job="ringfort",instance="n1"}', values: '0+60x60'}
+      - {series: 'ringfort_backup_age_seconds{job="ringfort",instance="n2"}', values: '0+60x60'}
+      - {series: 'ringfort_backup_age_seconds{job="ringfort",instance="n3"}', values: '0+60x60'}
+      - {series: 'ringfort_backup_max_age_seconds{job="ringfort",instance="n1"}', values: '172860x60'}
+      - {series: 'ringfort_backup_max_age_seconds{job="ringfort",instance="n2"}', values: '1260x60'}
+      - {series: 'ringfort_backup_max_age_seconds{job="ringfort",instance="n3"}', values: '1260x60'}
+      - {series: 'ringfort_backup_failing_tasks{job="ringfort",instance="n1"}', values: '0x60'}
+      - {series: 'ringfort_backup_failing_tasks{job="ringfort",instance="n2"}', values: '1x60'}
+      - {series: 'ringfort_backup_failing_tasks{job="ringfort",instance="n3"}', values: '1x60'}
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="RingfortBackupOverdue",alertstate="firing"})
+        eval_time: 1h
+        exp_samples: [{value: 1}]
+      - expr: count(ALERTS{alertname="RingfortBackupFailing",alertstate="firing"})
+        eval_time: 1h
+        exp_samples: [{value: 1}]
+
   - name: RingfortBackupFailing fires when retries fail
     interval: 1m
     input_series:

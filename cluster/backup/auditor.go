@@ -28,9 +28,15 @@ type auditor struct {
 
 	head   atomic.Pointer[client.Token] // how far changes are written; nil before the watch is set up
 	needed atomic.Bool                  // a backup is known to be needed
+	busy   atomic.Bool                  // that backup is being created
 	wake   chan struct{}
 	stop   chan struct{} // closed to request the final audit
 	done   chan error    // receives the result of run
+}
+
+// hasBackup reports false before the first audit is requested, and while the changes wait for a backup.
+func (a *auditor) hasBackup() bool {
+	return a.head.Load() != nil && !a.needed.Load() && !a.busy.Load()
 }
 
 // request schedules an audit.
@@ -83,11 +89,14 @@ func (a *auditor) ensure(ctx, creating context.Context) error {
 	if head == nil || ctx.Err() != nil {
 		return ctx.Err()
 	}
-	if !a.needed.Swap(false) {
+	if !a.needed.Load() {
 		if ok, err := a.restorable(ctx, positionOf(*head)); ok || err != nil {
 			return err
 		}
 	}
+	a.busy.Store(true)
+	defer a.busy.Store(false)
+	a.needed.Store(false)
 	made, err := a.create(creating, a.o.Options)
 	if err != nil {
 		a.needed.Store(true)
@@ -105,7 +114,8 @@ func (a *auditor) restorable(ctx context.Context, head position) (bool, error) {
 	h := a.catalog.history(a.o.ClusterID)
 	backups := h.restorable()
 	if !slices.ContainsFunc(backups, func(m *Manifest) bool { return head.within(h.after(m, time.Time{}).at) }) {
-		a.o.note("warning: the recorded changes cannot be restored, because their backup or earlier changes are missing or damaged; creating a new backup")
+		a.needed.Store(true)
+		a.o.gap("warning: the recorded changes cannot be restored, because their backup or earlier changes are missing or damaged; creating a new backup")
 		return false, nil
 	}
 	key, err := a.o.keyring.update(h.backups[0])

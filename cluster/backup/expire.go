@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -149,6 +150,12 @@ func (e *expiry) sweepSegments(ctx context.Context, orphans map[string]Object) e
 			s, err := loadSegment(ctx, e.in, idOf(o.Name))
 			switch {
 			case errors.Is(err, fs.ErrNotExist): // Follow replaces segments that have no packs
+				return nil
+			case isDamage(err):
+				mu.Lock()
+				defer mu.Unlock()
+				at := written(idOf(o.Name))
+				maps.DeleteFunc(orphans, func(_ string, pack Object) bool { return pack.mayBelongTo(at) })
 				return nil
 			case err != nil:
 				return err

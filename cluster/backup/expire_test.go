@@ -185,3 +185,38 @@ func TestARecentCatalogOmitsOlderObjects(t *testing.T) {
 		}
 	})
 }
+
+func TestARecentCatalogHasTheSegmentToResumeFrom(t *testing.T) {
+	inWorld(t, 1, func(w *world) {
+		w.follow(scheduled)
+		w.record()
+		w.must(w.stop())
+		w.pass(time.Hour)
+		c, err := OpenCatalog(w.Context(), recent{w.store, time.Now})
+		if w.must(err); len(c.segments) != 1 {
+			w.Errorf("got %d segments", len(c.segments))
+		}
+	})
+}
+
+func TestADamagedSegmentKeepsOnlyThePacksOfItsTime(t *testing.T) {
+	inWorld(t, 1, func(w *world) {
+		w.createOld(scheduled)
+		w.write(3)
+		w.follow(scheduled)
+		w.record()
+		w.must(w.stop())
+		c, err := OpenCatalog(w.Context(), w.store)
+		w.must(err)
+		w.store.each(segmentPrefix, corrupt)
+		for range 3 {
+			w.createOld(scheduled)
+		}
+		before := w.store.count(packPrefix)
+		if _, err := w.expire(); err != nil || w.store.count(packPrefix) >= before {
+			w.Errorf("no pack was removed: %v", err)
+		}
+		_, err = w.store.Get(w.Context(), packsOf(c.history("c").segments)[0].name())
+		w.must(err)
+	})
+}

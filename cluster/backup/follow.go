@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io/fs"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -49,10 +50,20 @@ type Schedule interface {
 	Create(context.Context, Options) (*Created, error)
 	// Latest returns the time of the last backup. Follow does not load older ones or their changes.
 	Latest() time.Time
-	// Recorded reports that the changes up to a time are stored.
+	// Recorded reports that the changes up to a time are stored. It is not called while they wait
+	// for a backup to be restored from.
 	Recorded(until time.Time)
+	// Gap reports that some times cannot be restored.
+	Gap(reason string)
 	// Context ends when Follow must return without finishing its work.
 	Context() context.Context
+}
+
+// gap reports that some times cannot be restored.
+func (o FollowOptions) gap(message string) {
+	if o.note("%s", message); o.Schedule != nil {
+		o.Schedule.Gap(strings.TrimPrefix(message, "warning: "))
+	}
 }
 
 // Follow records every change of a cluster, for point-in-time recovery. It resumes where an earlier
@@ -92,7 +103,7 @@ func follow(ctx context.Context, cluster Cluster, changes feed, to Storage, o Fo
 			close(f.auditor.stop)
 			return <-f.auditor.done
 		case errors.Is(err, client.ErrCompacted):
-			f.o.note("the recording has a gap because the nodes no longer have some changes; recording resumes from a new backup")
+			f.o.gap("the recording has a gap because the nodes no longer have some changes; recording resumes from a new backup")
 			f.at, f.from, f.previous, f.idle = client.Token{}, client.Token{}, "", nil
 		case ctx.Err() == nil && (errors.Is(err, client.ErrUnavailable) || errors.Is(err, client.ErrOverloaded)):
 			f.o.note("%v; retrying", err)
@@ -368,7 +379,7 @@ func (f *follower) write(ctx context.Context) error {
 	if idle != nil {
 		f.removeReplaced(ctx, idle)
 	}
-	if f.o.Schedule != nil {
+	if f.o.Schedule != nil && f.auditor.hasBackup() {
 		f.o.Schedule.Recorded(s.Until)
 	}
 	if first := f.auditor.head.Swap(&s.To) == nil; first || audit {

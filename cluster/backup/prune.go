@@ -224,13 +224,15 @@ func (p *Pruned) addOrphans(c *Catalog, now time.Time) {
 		}
 	}
 	for _, o := range orphans {
-		near := func(t time.Time) bool { return t.Sub(o.Modified).Abs() < time.Hour }
-		if now.Sub(o.Modified) >= orphanAge && !slices.ContainsFunc(unreadable, near) {
+		if now.Sub(o.Modified) >= orphanAge && !slices.ContainsFunc(unreadable, o.mayBelongTo) {
 			p.Packs, p.Bytes = append(p.Packs, o.Name), p.Bytes+o.Bytes
 		}
 	}
 	slices.Sort(p.Packs)
 }
+
+// mayBelongTo reports whether an unreadable segment from the given time may refer to a pack.
+func (o Object) mayBelongTo(segment time.Time) bool { return segment.Sub(o.Modified).Abs() < time.Hour }
 
 // subtract returns the parts of all that left does not cover. Both are in order, and each interval
 // of left lies within one of all.

@@ -86,7 +86,7 @@ func (s *Report) backupWarnings(status *adminv1.BackupStatus) []Problem {
 	failures := status.GetProgress().GetFailures()
 	for _, task := range slices.Sorted(maps.Keys(failures)) {
 		warn(BackupFailing, nil, fmt.Sprintf("the schedule's %s task has failed: %s", task, failures[task]),
-			"remove the cause; the cluster retries automatically")
+			"remove the cause; the cluster retries automatically, but a full location may need kvctl backup prune")
 	}
 	var ids, labels []string
 	for _, n := range s.Nodes {

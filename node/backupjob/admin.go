@@ -77,6 +77,7 @@ func (s adminService) publish(ctx context.Context, next *peerv1.BackupJob) (repl
 		if next.Progress = proto.CloneOf(was.GetProgress()); next.Marker != was.GetMarker() || next.Progress == nil {
 			next.Progress = &adminv1.BackupProgress{SinceUs: s.j.now().UnixMicro()}
 		}
+		pruneIfKeepChanged(was, next)
 		return next, nil
 	})
 	if err != nil {

@@ -2,6 +2,7 @@ package backupjob
 
 import (
 	"context"
+	"errors"
 	"strings"
 	"time"
 
@@ -18,7 +19,12 @@ const (
 // recordChanges runs the continuous part of a schedule until ctx ends.
 func (r *runner) recordChanges(ctx context.Context) {
 	for ctx.Err() == nil {
-		r.conclude(ctx, taskChanges, r.follow(ctx))
+		err := r.follow(ctx)
+		r.conclude(ctx, taskChanges, err)
+		if _, conflict := errors.AsType[*backup.KeyConflictError](err); conflict {
+			// Recording resumes once the newest backup has this node's key, as the next one would anyway.
+			_, _ = r.Create(ctx, r.options()) // it records its own failure
+		}
 		pause(ctx, followRetry, nil)
 	}
 }
@@ -53,6 +59,13 @@ func (r *runner) Latest() time.Time {
 		return time.UnixMicro(p.GetLast().GetUnixUs())
 	}
 	return r.now()
+}
+
+// Gap implements backup.Schedule. The failure lasts until the next call of Recorded.
+func (r *runner) Gap(reason string) {
+	if p, _ := r.report(); p.GetChangesUntilUs() != 0 { // otherwise the recording is only starting
+		r.conclude(r.aborted, taskChanges, errors.New(reason))
+	}
 }
 
 // Recorded implements backup.Schedule.

@@ -18,6 +18,8 @@ const (
 	checkTimeout = 10 * time.Second
 )
 
+var errNoMarker = errors.New("the location is not shared by all nodes, or was emptied")
+
 var errNoResponse = fmt.Errorf("the location did not respond within %s", checkTimeout)
 
 // verdict says whether this node could run the schedule of an entry.
@@ -37,6 +39,11 @@ func (j *Job) verdictOn(entry *peerv1.BackupJob) *verdict {
 func (j *Job) canRun(entry *peerv1.BackupJob) bool {
 	v := j.verdictOn(entry)
 	return v != nil && v.problem == nil
+}
+
+func (j *Job) missesMarker(entry *peerv1.BackupJob) bool {
+	v := j.verdictOn(entry)
+	return v != nil && errors.Is(v.problem, errNoMarker)
 }
 
 // checkLocations keeps the verdict current on every node, so that a missing mount shows before the
@@ -92,8 +99,8 @@ func (j *Job) openMarked(ctx context.Context, entry *peerv1.BackupJob) (backup.S
 		return nil, err
 	}
 	if _, err = to.Get(ctx, entry.GetMarker()); errors.Is(err, fs.ErrNotExist) {
-		err = fmt.Errorf("the location is not shared by all nodes, or was emptied: its marker %s is missing; "+
-			"mount the same file system on every node, or use one S3 bucket", entry.GetMarker())
+		err = fmt.Errorf("%w: its marker %s is missing; "+
+			"mount the same file system on every node, or use one S3 bucket", errNoMarker, entry.GetMarker())
 	}
 	return to, err
 }

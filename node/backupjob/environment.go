@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"path/filepath"
 	"strings"
 	"sync"
@@ -95,6 +96,8 @@ func (d directory) guard(ctx context.Context, operation func(context.Context) er
 		defer func() { <-d.running }()
 		if dataDir, inside := identity.Enclosing(d.path); inside {
 			done <- fmt.Errorf("%s is the data directory of a node: choose a location outside it", dataDir)
+		} else if _, err := os.Stat(filepath.Dir(filepath.Clean(d.path))); err != nil {
+			done <- fmt.Errorf("%w; check the path, or create or mount its parent directory", err)
 		} else if ctx.Err() == nil {
 			done <- operation(ctx)
 		}

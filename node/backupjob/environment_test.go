@@ -35,6 +35,16 @@ func TestADataDirectoryIsRefused(t *testing.T) {
 	}
 }
 
+func TestADirectoryNeedsItsParent(t *testing.T) {
+	to, err := new(locations).open(filepath.Join(t.TempDir(), "mistyped", "backups"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := to.Put(t.Context(), "object", nil); !errors.Is(err, os.ErrNotExist) {
+		t.Errorf("got %v, want a missing directory", err)
+	}
+}
+
 func TestListingsAreBounded(t *testing.T) {
 	to, err := (&locations{maxListed: 2}).open(t.TempDir())
 	if err != nil {

@@ -32,6 +32,7 @@ type site struct {
 	*nodetest.Cluster
 	shared nodetest.Bucket
 	down   atomic.Bool
+	full   atomic.Bool  // no backup can be finished
 	delay  atomic.Int64 // of each pack
 	nodes  [4]struct {
 		key       string
@@ -67,6 +68,9 @@ func (s *site) environment(i int) backupjob.Environment {
 	before := func(ctx context.Context, name string, put bool) error {
 		if s.down.Load() {
 			return kverr.New(kverr.Unavailable, "the store is down")
+		}
+		if put && s.full.Load() && strings.HasPrefix(name, "backups/") {
+			return errors.New("the store is full")
 		}
 		if !put || !strings.HasPrefix(name, "packs/") {
 			return nil

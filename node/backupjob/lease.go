@@ -92,18 +92,30 @@ func (c *candidate) step(ctx context.Context, leaving bool) error {
 		}
 		if mine && r.entry.GetMarker() == entry.GetMarker() {
 			next.Progress, next.Cut = r.report()
+			pruneIfKeepChanged(r.entry, next)
 		}
 	}
 	if c.runner == nil && next.Progress != nil {
 		next.Progress.RunningSinceUs = 0
 	}
-	switch {
-	case c.runner != nil || able:
+	if c.runner != nil || able {
 		return c.hold(ctx, next)
-	case entry.GetRunner() != "":
-		next.Runner = ""
-		_, err = c.askLeader(ctx, peerv1.BackupJobsClient.SwapBackupJob, next)
 	}
+	return c.vacate(ctx, next)
+}
+
+// vacate stores that no node runs the schedule. If the marker is missing and no other node has taken
+// the free lease either, the location was emptied, so its backups no longer count as restorable.
+func (c *candidate) vacate(ctx context.Context, next *peerv1.BackupJob) error {
+	switch {
+	case next.GetRunner() != "":
+		next.Runner = ""
+	case next.GetProgress().GetLast() != nil && c.missesMarker(next) && c.o.Clock.Boot()-c.seen >= takeoverAfter:
+		next.Progress.Last, next.Progress.ChangesUntilUs = nil, 0
+	default:
+		return nil
+	}
+	_, err := c.askLeader(ctx, peerv1.BackupJobsClient.SwapBackupJob, next)
 	return err
 }
 

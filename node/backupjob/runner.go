@@ -39,6 +39,8 @@ type runner struct {
 
 	// unavailable counts the backups in a row that have failed with an error of that kind.
 	unavailable atomic.Int32
+	// pruneAfter is the end of the pause after a failed pruning, by Clock.Mono. Only backUp uses it.
+	pruneAfter time.Duration
 
 	mu       sync.Mutex
 	progress *adminv1.BackupProgress
@@ -136,8 +138,8 @@ func (r *runner) conclude(ctx context.Context, task string, err error) {
 	}
 }
 
-// failing reports whether a task has failed and no backup is in progress.
+// failing reports whether a task has failed or the marker is missing, and no backup is in progress.
 func (r *runner) failing() bool {
 	p, _ := r.report()
-	return len(p.GetFailures()) > 0 && p.GetRunningSinceUs() == 0
+	return (len(p.GetFailures()) > 0 || r.missesMarker(r.entry)) && p.GetRunningSinceUs() == 0
 }

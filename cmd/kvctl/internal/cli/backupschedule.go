@@ -38,7 +38,8 @@ func (a *app) setScheduleCommand() *cobra.Command {
 		Use:   "set --to LOCATION --every 1h --keep 30d",
 		Short: "Create or replace the backup schedule",
 		Long: `Create the cluster's backup schedule, or replace all of it. One node at a time runs it, and another
-takes over if that node fails. The first backup starts at once; kvctl backup schedule show reports it.
+takes over if that node fails. In a new location, the first backup starts at once. Otherwise the next
+one starts when it is due; kvctl backup schedule show reports it.
 
 LOCATION is s3://BUCKET/PATH, or the absolute path of a directory that all nodes share. The schedule
 is refused if a node cannot use it. The nodes take credentials from their own environment, using the
@@ -92,6 +93,10 @@ func (f scheduleFlags) parse() (*adminv1.BackupSchedule, error) {
 }
 
 func (a *app) setSchedule(ctx context.Context, s *adminv1.BackupSchedule) error {
+	var previous health.Backups // only for warnings, which must not prevent the change
+	if status, err := a.askStatusUnless(ctx, func(*health.Report) bool { return true }); err == nil && status.Backups != nil {
+		previous = *status.Backups
+	}
 	var done *adminv1.SetBackupScheduleResponse
 	err := a.askSystemLeader(ctx, a.timeoutOr(scheduleTimeout),
 		askingService(adminv1.NewBackupsClient, adminv1.BackupsClient.SetBackupSchedule, &adminv1.SetBackupScheduleRequest{Schedule: s}, &done))
@@ -101,8 +106,12 @@ func (a *app) setSchedule(ctx context.Context, s *adminv1.BackupSchedule) error 
 	for _, node := range done.GetUnchecked() {
 		a.note("warning: %s did not answer; it will check the location when it returns", node)
 	}
-	if !done.GetEncrypted() {
-		a.note("the nodes have no RINGFORT_BACKUP_TO_KEY, so they encrypt only if this cluster's newest backup in the location is encrypted")
+	if previous.Continuous && !s.GetContinuous() {
+		a.note("warning: changes are no longer recorded, so point-in-time recovery ends now; to keep it, repeat the command with --continuous")
+	}
+	inherited := previous.Location == s.GetLocation() && previous.Last != nil && previous.Last.Encrypted
+	if !done.GetEncrypted() && !inherited {
+		a.note("backups will not be encrypted, because the nodes have no RINGFORT_BACKUP_TO_KEY (a location that this cluster already encrypts keeps its key)")
 	}
 	if s.GetKeepUs() == 0 {
 		a.note("without --keep, no backup is ever removed")

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/dustin/go-humanize/english"
 	"google.golang.org/protobuf/proto"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
@@ -109,7 +110,8 @@ func (a *app) restoreAccess(ctx context.Context, source *restoreSource) (done *r
 		return nil, fmt.Errorf("restore users and roles: %w", err)
 	}
 	if done.Users+done.Roles > 0 {
-		a.note("restored %d users and %d roles as of the backup; revoke again any token or permission that was revoked after it", done.Users, done.Roles)
+		a.note("restored %s and %s as of the backup; revoke again any token or permission that was revoked after it",
+			english.Plural(done.Users, "user", ""), english.Plural(done.Roles, "role", ""))
 	}
 	if len(done.Conflicts) > 0 {
 		a.note("warning: kept the cluster's own definition of %s; to use the backup's, delete it and restore with --access-only", strings.Join(done.Conflicts, ", "))
