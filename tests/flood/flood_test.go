@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strings"
 	"testing"
@@ -17,9 +18,10 @@ import (
 
 var (
 	rounds    = flag.Int("flood.rounds", 0, "pairs of a quiet and a flooded round; 0 skips the test")
-	duration  = flag.Duration("flood.duration", 20*time.Second, "how long each round is measured; a shorter one misses some of the delayed reconnections")
-	maxRate   = flag.Int("flood.rate", 1000, "the flooding user's --max-rate")
-	maxConns  = flag.Int("flood.connections", 50, "the flooding user's --max-connections")
+	duration  = flag.Duration("flood.duration", 20*time.Second, "how long each round is measured")
+	timeout   = flag.Duration("flood.timeout", 3*time.Second, "after how much silence the flooding user replaces a connection")
+	maxRate   = flag.Int("flood.rate", 100, "the flooding user's --max-rate")
+	maxConns  = flag.Int("flood.connections", 10, "the flooding user's --max-connections")
 	factor    = flag.Int("flood.factor", 10, "how many times its limits that user tries to take")
 	least     = flag.Float64("flood.least", 0.7, "the share of its throughput that the other user must keep")
 	firstPort = flag.Int("flood.port", 16701, "port of the first node")
@@ -44,21 +46,17 @@ func TestAFloodLeavesOtherUsersTheirThroughput(t *testing.T) {
 	c.Must(0, "user", "set", "greedy", "--max-rate", fmt.Sprint(*maxRate), "--max-connections", fmt.Sprint(*maxConns))
 	addUser(c, "steady")
 	steady := c.With("RINGFORT_CERTS=" + filepath.Join(filepath.Dir(c.Certs()), "steady"))
-	nodes, err := c.Processes()
-	harness.Check(t, err)
 
 	var ratios []float64
 	for round := 1; round <= *rounds; round++ {
 		quiet := throughput(steady)
-		stop := greedy.start(t, nodes)
+		stop := greedy.start(c)
 		var flooded float64
 		flood := greedy.during(func() { flooded = throughput(steady, "--no-preload") })
 		ratios = append(ratios, flooded/quiet)
-		t.Logf("round %d: steady %.0f/s quiet, %.0f/s flooded (%.2f); greedy %.0f/s served, %.0f/s refused, %.0f/s connections",
-			round, quiet, flooded, flooded/quiet, flood.served, flood.refused, flood.dialed)
-		if allowed := float64(nodeCount**maxRate) * (1 + 2/duration.Seconds()); flood.served > allowed || *factor > 1 && flood.refused == 0 {
-			t.Error("the flood was not held at its limit")
-		}
+		t.Logf("round %d: steady %.0f/s quiet, %.0f/s flooded (%.2f); the flooder itself used %.2f of %d cores",
+			round, quiet, flooded, flooded/quiet, flood.cores, runtime.NumCPU())
+		checkFlood(t, flood)
 		if round == *rounds {
 			intervene(t, c, greedy)
 		}
@@ -68,6 +66,21 @@ func TestAFloodLeavesOtherUsersTheirThroughput(t *testing.T) {
 	median := (ratios[len(ratios)/2] + ratios[(len(ratios)-1)/2]) / 2
 	if t.Logf("steady kept a median of %.0f%% of its throughput", 100*median); median < *least {
 		t.Errorf("want at least %.0f%%", 100**least)
+	}
+}
+
+// checkFlood requires that the flood was as strong as intended, and that it was served at its limit.
+func checkFlood(t *testing.T, flood rates) {
+	limit := float64(*maxRate)
+	for p, r := range flood.byProtocol {
+		t.Logf("  %-13s offered %4.1f times the limit; per second and node: %4.0f served, %5.0f refused, %.0f redirected, %.0f connections",
+			protocols[p].name, r[offered]/limit, r[served], r[refused], r[redirected], r[dialed])
+		if r[offered] < 0.95*float64(*factor)*limit {
+			t.Errorf("%s: the flooder fell short of %d times the limit", protocols[p].name, *factor)
+		}
+	}
+	if got := flood.total[served]; got < 0.9*limit || got > limit*(1+2/duration.Seconds()) {
+		t.Errorf("each node served greedy %.0f times per second, want about %.0f", got, limit)
 	}
 }
 
@@ -105,7 +118,7 @@ func intervene(t *testing.T, c *harness.Cluster, greedy *flooder) {
 	}
 	wait := func() { harness.Pause(t.Context(), settle) }
 	wait()
-	if served := greedy.during(wait).served; served != 0 {
-		t.Errorf("the disabled user is served %.1f times per second", served)
+	if rate := greedy.during(wait).total[served]; rate != 0 {
+		t.Errorf("the disabled user is served %.1f times per second", rate)
 	}
 }

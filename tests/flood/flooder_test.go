@@ -1,243 +1,183 @@
 package flood
 
 import (
-	"bufio"
 	"context"
 	"crypto/tls"
 	"errors"
 	"fmt"
-	"io"
-	"net"
-	"net/http"
 	"strings"
 	"sync"
 	"sync/atomic"
-	"testing"
 	"time"
 
-	"google.golang.org/grpc"
-	"google.golang.org/grpc/credentials"
-	"google.golang.org/grpc/metadata"
-	"google.golang.org/grpc/status"
-
-	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/cluster/local"
 	"github.com/ringfort/ringfort/internal/certs"
+	"github.com/ringfort/ringfort/internal/platform"
+	"github.com/ringfort/ringfort/shardmap"
 	"github.com/ringfort/ringfort/tests/harness"
-	"github.com/ringfort/ringfort/tests/respclient"
+)
+
+// The events that the flooder counts for each protocol.
+const (
+	offered = iota
+	served
+	refused
+	redirected
+	dialed
+	numEvents
 )
 
 // flooder is the application that ignores its limits.
 type flooder struct {
-	certs                   *certs.Set
-	token                   string
-	served, refused, dialed atomic.Int64
+	certs  *certs.Set
+	token  string
+	counts [len(protocols)][numEvents]atomic.Int64
 }
 
-// protocols each flood one connection until it fails.
-var protocols = []func(*worker, context.Context) error{
-	(*worker).calls, (*worker).stream, (*worker).http,
-	func(w *worker, ctx context.Context) error { return w.redis(ctx, w.node.RedisAddress) },
-	func(w *worker, ctx context.Context) error { return w.redis(ctx, w.node.RedisClusterAddress) },
-}
-
-func (f *flooder) start(t *testing.T, nodes []local.NodeStatus) (stop func()) {
-	ctx, cancel := context.WithCancel(t.Context())
+func (f *flooder) start(c *harness.Cluster) (stop func()) {
+	nodes, err := c.Processes()
+	harness.Check(c.T, err)
+	keys := keysByLeader(c)
+	ctx, cancel := context.WithCancel(c.T.Context())
 	var running sync.WaitGroup
+	stop = func() { cancel(); running.Wait() }
+	c.T.Cleanup(stop)
 	for i := range *factor * *maxConns {
 		if i == *maxConns {
-			harness.Pause(ctx, 2*time.Second) // so that every port has its part of the allowed connections
+			harness.Pause(ctx, 2*time.Second) // so that every protocol has its part of the allowed connections
 		}
 		for _, node := range nodes {
-			w := &worker{flooder: f, node: node, tls: f.certs.Client("127.0.0.1"), sent: i}
+			p := i % len(protocols)
+			w := &worker{node: node, keys: keys[node.Name], tls: f.certs.Client("127.0.0.1"), token: f.token, counts: &f.counts[p], sent: i}
 			if i%2 == 0 {
 				w.tls.Certificates = nil // otherwise the node ignores the token
 			}
-			running.Go(func() { w.run(ctx, protocols[i%len(protocols)]) })
+			running.Go(func() { w.run(ctx, protocols[p].open) })
 		}
+		harness.Pause(ctx, *timeout/time.Duration(*factor**maxConns)) // or all would time out together
 	}
-	stop = func() { cancel(); running.Wait() }
-	t.Cleanup(stop)
 	return stop
 }
 
-type rates struct{ served, refused, dialed float64 }
+// keysByLeader gives each node keys that it leads, so that an admitted request is not merely redirected.
+func keysByLeader(c *harness.Cluster) map[string][]string {
+	keys := make(map[string][]string)
+	for _, shard := range c.DataShards() {
+		for i := range keyCount {
+			key := fmt.Sprint("greedy/", i)
+			if slot := shardmap.SlotOf([]byte(key)); shard.From <= slot && slot < shard.To {
+				keys[shard.Leader.Name] = append(keys[shard.Leader.Name], key)
+			}
+		}
+	}
+	if len(keys) != nodeCount || keys[""] != nil {
+		c.T.Fatal("every node must lead a shard, and every shard must have a leader")
+	}
+	return keys
+}
 
-// during returns what the flood achieves per second while work runs.
-func (f *flooder) during(work func()) rates {
-	served, refused, dialed, began := f.served.Load(), f.refused.Load(), f.dialed.Load(), time.Now()
+// rates are events per second and node.
+type rates struct {
+	byProtocol [len(protocols)][numEvents]float64
+	total      [numEvents]float64
+	cores      float64 // that the flooder itself used
+}
+
+// during returns what the flood achieves while work runs.
+func (f *flooder) during(work func()) (r rates) {
+	for p := range protocols {
+		for event := range numEvents {
+			f.counts[p][event].Store(0)
+		}
+	}
+	cpu, began := platform.CPUTime(), time.Now()
 	work()
-	rate := func(n int64) float64 { return float64(n) / time.Since(began).Seconds() }
-	return rates{rate(f.served.Load() - served), rate(f.refused.Load() - refused), rate(f.dialed.Load() - dialed)}
+	seconds := time.Since(began).Seconds()
+	r.cores = (platform.CPUTime() - cpu).Seconds() / seconds
+	for p := range protocols {
+		for event := range numEvents {
+			r.byProtocol[p][event] = float64(f.counts[p][event].Load()) / seconds / nodeCount
+			r.total[event] += r.byProtocol[p][event]
+		}
+	}
+	return r
 }
 
 // worker has one connection at a time.
 type worker struct {
-	*flooder
-	node local.NodeStatus
-	tls  *tls.Config
-	sent int
+	node   local.NodeStatus
+	keys   []string
+	tls    *tls.Config
+	token  string
+	counts *[numEvents]atomic.Int64
+	sent   int
 }
 
-func (w *worker) run(ctx context.Context, protocol func(*worker, context.Context) error) {
+func (w *worker) run(ctx context.Context, open opener) {
 	for ctx.Err() == nil {
-		w.dialed.Add(1)
-		connection, cancel := context.WithCancel(ctx)
-		_ = protocol(w, connection) // it reconnects whatever the reason is
-		cancel()
+		w.counts[dialed].Add(1)
+		w.flood(ctx, open)
 	}
 }
 
-// flood has send make the requests that are due, up to a batch at a time, until it fails.
-func (w *worker) flood(ctx context.Context, batch int, send func(n int) error) error {
-	interval := time.Second * time.Duration(*maxConns) / time.Duration(*factor**maxRate)
-	for due := time.Now(); harness.Pause(ctx, time.Until(due)); {
-		n := min(batch, 1+int(time.Since(due)/interval))
-		if err := send(n); err != nil {
-			return err
+// flood uses one connection until it fails or stays silent for the timeout. After the first answer, it
+// sends at a fixed rate however many requests are unanswered.
+func (w *worker) flood(ctx context.Context, open opener) {
+	var receiving sync.WaitGroup
+	defer receiving.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	silence := time.AfterFunc(*timeout, cancel)
+	defer silence.Stop()
+	conn, err := open(w, ctx)
+	if err != nil || conn.send(w.next(1)) != nil || conn.receive() != nil {
+		return
+	}
+	receiving.Go(func() {
+		defer cancel()
+		for silence.Reset(*timeout); conn.receive() == nil; {
+			silence.Reset(*timeout)
 		}
+	})
+	interval := time.Second * time.Duration(*maxConns) / time.Duration(len(protocols)**factor**maxRate)
+	for due := time.Now(); harness.Pause(ctx, time.Until(due)); {
+		n := min(maxBatch, 1+int(time.Since(due)/interval))
+		if conn.send(w.next(n)) != nil {
+			return
+		}
+		w.counts[offered].Add(int64(n))
 		due = due.Add(time.Duration(n) * interval)
 	}
-	return ctx.Err()
 }
 
-const pipelineDepth = 100
+// maxBatch bounds how many overdue requests are sent together.
+const maxBatch = 100
 
-func (w *worker) next() (key string, write bool) {
-	w.sent++
-	return fmt.Sprint("greedy/", w.sent/writeEvery%keyCount), w.sent%writeEvery == 0
+type request struct {
+	key   string
+	write bool
+}
+
+func (w *worker) next(n int) []request {
+	batch := make([]request, n)
+	for i := range batch {
+		w.sent++
+		batch[i] = request{w.keys[w.sent/writeEvery%len(w.keys)], w.sent%writeEvery == 0}
+	}
+	return batch
 }
 
 // count takes the text of a request's error, and returns an error if the connection should be replaced.
 func (w *worker) count(problem string) error {
 	switch {
 	case problem == "":
-		w.served.Add(1)
+		w.counts[served].Add(1)
 	case strings.Contains(problem, "--max-rate"):
-		w.refused.Add(1)
+		w.counts[refused].Add(1)
+	case strings.HasPrefix(problem, "MOVED"):
+		w.counts[redirected].Add(1)
 	default:
 		return errors.New(problem)
 	}
 	return nil
-}
-
-func (w *worker) withGRPC(ctx context.Context, use func(context.Context, kvv1.KVClient) error) error {
-	conn, err := grpc.NewClient("passthrough:///"+w.node.Address, grpc.WithTransportCredentials(credentials.NewTLS(w.tls)), grpc.WithNoProxy())
-	if err != nil {
-		return err
-	}
-	defer conn.Close()
-	return use(metadata.AppendToOutgoingContext(ctx, "authorization", "Bearer "+w.token), kvv1.NewKVClient(conn))
-}
-
-func (w *worker) calls(ctx context.Context) error {
-	return w.withGRPC(ctx, func(ctx context.Context, kv kvv1.KVClient) error {
-		return w.flood(ctx, 1, func(int) (err error) {
-			if key, write := w.next(); write {
-				_, err = kv.Put(ctx, &kvv1.PutRequest{Key: []byte(key), Value: []byte(value)})
-			} else {
-				_, err = kv.Get(ctx, &kvv1.GetRequest{Key: []byte(key)})
-			}
-			return w.count(status.Convert(err).Message())
-		})
-	})
-}
-
-func (w *worker) stream(ctx context.Context) error {
-	return w.withGRPC(ctx, func(ctx context.Context, kv kvv1.KVClient) error {
-		stream, err := kv.Stream(ctx)
-		if err != nil {
-			return err
-		}
-		_ = stream.Send(&kvv1.ClientFrame{Hello: &kvv1.ClientHello{Format: 1}}) // if it fails, so does the next
-		return w.flood(ctx, pipelineDepth, func(n int) error { return w.exchangeFrames(stream, n) })
-	})
-}
-
-func (w *worker) exchangeFrames(stream kvv1.KV_StreamClient, n int) error {
-	var frame kvv1.ClientFrame
-	for range n {
-		key, write := w.next()
-		op := &kvv1.Operation{Kind: kvv1.OperationKind_OPERATION_KIND_GET, Key: []byte(key)}
-		if write {
-			op.Kind, op.Value = kvv1.OperationKind_OPERATION_KIND_PUT, []byte(value)
-		}
-		frame.Operations = append(frame.Operations, op)
-	}
-	err := stream.Send(&frame)
-	for n > 0 && err == nil {
-		var reply *kvv1.ServerFrame
-		reply, err = stream.Recv()
-		for _, a := range reply.GetAnswers() {
-			if a.Error.GetKind() == kvv1.ErrorKind_ERROR_KIND_NOT_LEADER { // a redirect counts as served
-				a.Error = nil
-			}
-			n, err = n-1, errors.Join(err, w.count(a.Error.GetMessage()))
-		}
-	}
-	return err
-}
-
-// dial returns a connection that is closed when ctx ends.
-func (w *worker) dial(ctx context.Context, address string) (net.Conn, error) {
-	conn, err := (&tls.Dialer{Config: w.tls}).DialContext(ctx, "tcp", address)
-	if err == nil {
-		context.AfterFunc(ctx, func() { _ = conn.Close() })
-	}
-	return conn, err
-}
-
-func (w *worker) http(ctx context.Context) error {
-	conn, err := w.dial(ctx, w.node.HTTPAddress)
-	if err != nil {
-		return err
-	}
-	in := bufio.NewReader(conn)
-	return w.flood(ctx, 1, func(int) error {
-		method, body := http.MethodGet, ""
-		key, write := w.next()
-		if write {
-			method, body = http.MethodPut, value
-		}
-		_, _ = fmt.Fprintf(conn, "%s /v1/kv/%s HTTP/1.1\r\nHost: localhost\r\nAuthorization: Bearer %s\r\nContent-Length: %d\r\n\r\n%s",
-			method, key, w.token, len(body), body) // if it fails, so does the read
-		resp, err := http.ReadResponse(in, nil)
-		if err != nil {
-			return err
-		}
-		defer resp.Body.Close()
-		problem, err := io.ReadAll(resp.Body)
-		if resp.StatusCode < http.StatusBadRequest || resp.StatusCode == http.StatusNotFound {
-			problem = nil
-		}
-		return errors.Join(err, w.count(string(problem)))
-	})
-}
-
-func (w *worker) redis(ctx context.Context, address string) error {
-	raw, err := w.dial(ctx, address)
-	if err != nil {
-		return err
-	}
-	conn := respclient.NewConn(raw)
-	if reply, err := conn.Do(ctx, "AUTH", w.token); err != nil || reply.Code() != "" {
-		return errors.Join(err, errors.New(reply.Text))
-	}
-	return w.flood(ctx, pipelineDepth, func(n int) error {
-		commands := make([][]string, n)
-		for i := range commands {
-			key, write := w.next()
-			if commands[i] = []string{"GET", key}; write {
-				commands[i] = []string{"SET", key, value}
-			}
-		}
-		replies, err := conn.Pipeline(ctx, commands...)
-		for _, reply := range replies {
-			if code := reply.Code(); code == "" || code == "MOVED" {
-				reply.Text = ""
-			}
-			err = errors.Join(err, w.count(reply.Text))
-		}
-		return err
-	})
 }
