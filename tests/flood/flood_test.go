@@ -22,7 +22,8 @@ var (
 	timeout   = flag.Duration("flood.timeout", 3*time.Second, "after how much silence the flooding user replaces a connection")
 	maxRate   = flag.Int("flood.rate", 100, "the flooding user's --max-rate")
 	maxConns  = flag.Int("flood.connections", 10, "the flooding user's --max-connections")
-	factor    = flag.Int("flood.factor", 10, "how many times its limits that user tries to take")
+	factor    = flag.Int("flood.factor", 10, "how many times its connection limit that user tries to take")
+	each      = flag.Int("flood.each", 10, "how many times its rate limit it offers over each of the five protocols")
 	least     = flag.Float64("flood.least", 0.7, "the share of its throughput that the other user must keep")
 	firstPort = flag.Int("flood.port", 16701, "port of the first node")
 )
@@ -75,8 +76,8 @@ func checkFlood(t *testing.T, flood rates) {
 	for p, r := range flood.byProtocol {
 		t.Logf("  %-13s offered %4.1f times the limit; per second and node: %4.0f served, %5.0f refused, %.0f redirected, %.0f connections",
 			protocols[p].name, r[offered]/limit, r[served], r[refused], r[redirected], r[dialed])
-		if r[offered] < 0.95*float64(*factor)*limit {
-			t.Errorf("%s: the flooder fell short of %d times the limit", protocols[p].name, *factor)
+		if r[offered] < 0.95*float64(*each)*limit {
+			t.Errorf("%s: the flooder fell short of %d times the limit", protocols[p].name, *each)
 		}
 	}
 	if got := flood.total[served]; got < 0.9*limit || got > limit*(1+2/duration.Seconds()) {

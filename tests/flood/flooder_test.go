@@ -139,7 +139,7 @@ func (w *worker) flood(ctx context.Context, open opener) {
 			silence.Reset(*timeout)
 		}
 	})
-	interval := time.Second * time.Duration(*maxConns) / time.Duration(len(protocols)**factor**maxRate)
+	interval := time.Second * time.Duration(*maxConns) / time.Duration(len(protocols)**each**maxRate)
 	for due := time.Now(); harness.Pause(ctx, time.Until(due)); {
 		n := min(maxBatch, 1+int(time.Since(due)/interval))
 		if conn.send(w.next(n)) != nil {
