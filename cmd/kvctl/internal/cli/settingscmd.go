@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -159,6 +160,9 @@ func (a *app) changeSetting(ctx context.Context, req *adminv1.SetSettingRequest)
 	set, err := a.storeSetting(ctx, req)
 	if err != nil {
 		return err
+	}
+	if n, err := strconv.Atoi(req.GetValue()); err == nil && req.GetName() == "max-value-bytes" && n < 1024 {
+		a.note("warning: values above %d bytes are now rejected; for another unit, write for example 4MiB", n)
 	}
 	if a.wantsJSON() {
 		return applied(a.printJSON(append(settingJSON(set.GetSetting()), member{"previous", nullIfEmpty(set.GetPrevious())}, missingNodesJSON(set.GetMissing()))))
