@@ -349,7 +349,7 @@ func (g *Group) problem() string {
 	case g.noSpaceMajority.Load() && g.shard != shardmap.SystemShard:
 		return "rejecting writes: a majority of the shard's replicas are out of disk space"
 	case g.serves() && g.ephemeral.Full():
-		return "rejecting new ephemeral keys: " + state.EphemeralFull.String()
+		return "rejecting new ephemeral keys: " + state.EphemeralFull.String() // package health recognizes this beginning
 	}
 	return ""
 }
