@@ -80,8 +80,11 @@ func userJSON(u *adminv1.AccessUser) object {
 	for _, t := range u.GetTokens() {
 		tokens = append(tokens, object{{"created", instant(time.UnixMicro(int64(t.GetCreatedUs())))}})
 	}
-	return object{{"name", u.GetName()}, {"roles", append([]string{}, u.GetRoles()...)}, {"disabled", u.GetDisabled()}, {"tokens", tokens},
-		{"limits", limitsJSON(u.GetLimits())}}
+	user := object{{"name", u.GetName()}, {"roles", append([]string{}, u.GetRoles()...)}, {"disabled", u.GetDisabled()}, {"tokens", tokens}}
+	if hasLimits(u) {
+		user = append(user, member{"limits", limitsJSON(u.GetLimits())})
+	}
+	return user
 }
 
 func (a *app) userShowCommand() *cobra.Command {
@@ -90,7 +93,8 @@ func (a *app) userShowCommand() *cobra.Command {
 		Long: `Show a user's roles and limits. kvctl clients shows how much of them it uses.
 
 -o json prints name, roles, disabled, tokens and limits. Each token has only its creation time. The
-limits are max_connections, max_watches, max_rate, max_bandwidth and max_memory, with 0 for none.`,
+limits are max_connections, max_watches, max_rate, max_bandwidth and max_memory, with 0 for none.
+The field is omitted for a user without any limit.`,
 		Args: arguments("NAME"), Annotations: map[string]string{needsTarget: ""},
 		RunE: func(cmd *cobra.Command, args []string) error {
 			held, err := a.askAccess(cmd.Context())
