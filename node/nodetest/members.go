@@ -20,8 +20,12 @@ func (c *Cluster) Running() []*Server {
 
 // Leader returns the server that leads a shard and is ready to serve it, or nil if there is none.
 func (c *Cluster) Leader(shard shardmap.ShardID) *Server {
-	for _, s := range c.Running() {
-		if g, ok := s.Node().Store().Group(shard); ok && g.Status().Ready {
+	for _, s := range c.Servers {
+		n := s.Running()
+		if n == nil { // down, or still starting
+			continue
+		}
+		if g, ok := n.Store().Group(shard); ok && g.Status().Ready {
 			return s
 		}
 	}
