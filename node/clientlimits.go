@@ -4,9 +4,11 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"log/slog"
 	"net"
 	"time"
 
+	"golang.org/x/time/rate"
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/peer"
 	"google.golang.org/protobuf/proto"
@@ -36,6 +38,9 @@ type clientLimits struct {
 	reserve *connlimit.Reserve
 	port    userlimit.Port
 	memory  func() *clientmem.Pool
+
+	log     *slog.Logger
+	logFull rate.Sometimes // a client that leaks connections would fill the log
 }
 
 func newClientLimits(n *Node) *clientLimits {
@@ -43,6 +48,7 @@ func newClientLimits(n *Node) *clientLimits {
 	l := &clientLimits{gate: n.access, reserve: connlimit.NewReserve(budget.MaxClients), memory: func() *clientmem.Pool { return n.kv.Memory() }}
 	l.users = userlimit.New(userlimit.Options{Node: n.cfg.Name, Now: n.deps.Clock.Mono, Memory: l.memory})
 	l.port = userlimit.Port{Name: grpcPort, Crowded: l.reserve.Crowded}
+	l.log, l.logFull.Interval = n.log, time.Minute
 	return l
 }
 
@@ -127,6 +133,9 @@ func (l *clientLimits) admit(ctx context.Context, caller *access.Caller, method 
 			return verdict
 		}
 		if err := info.place.Admit(l.priority(caller, right)); err != nil {
+			l.logFull.Do(func() {
+				l.log.Warn("refusing connections: too many connections are open", "side", "clients", "from", info.conn.RemoteAddr(), "err", err)
+			})
 			return err
 		}
 	}
