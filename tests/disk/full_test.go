@@ -178,7 +178,7 @@ func oneCycle(t *testing.T, c *cluster, l *load, disks []*smallDisk, cycle int, 
 			level := c.spaceLevel()
 			return level == 1 || level == 2
 		})
-		c.refuses(shards, leave)
+		c.refuses(shards, disks[0], leave)
 	} else {
 		c.Eventually("the full node leads nothing", 15*time.Second, func() bool {
 			if leave > 0 { // as above
@@ -215,15 +215,21 @@ func oneCycle(t *testing.T, c *cluster, l *load, disks []*smallDisk, cycle int, 
 var saysWhatToFree = regexp.MustCompile("free disk space on (node|their nodes)")
 
 // refuses wants kvctl to say what it promises of a shard whose leader's disk is full.
-func (c *cluster) refuses(shards []harness.Shard, leave int64) {
+func (c *cluster) refuses(shards []harness.Shard, disk *smallDisk, leave int64) {
 	c.t.Helper()
 	for _, s := range shards {
 		if s.System || s.Leader.Name != c.Nodes[0].Name {
 			continue
 		}
 		key := tagOf(s) + "by hand"
-		if r := c.Must(12, "put", key, "no room"); !saysWhatToFree.MatchString(r.Stderr) {
-			c.t.Errorf("it does not say what to do: %v", r)
+		r := c.Kvctl("put", key, "no room")
+		for r.Code == 0 && disk.free(c.t) > lowSpace { // the node has made room by truncating its logs
+			c.Eventually("space is low again", 5*time.Second, func() bool { disk.fill(c.t, leaveLow); return c.spaceLevel() > 0 })
+			key += "+"
+			r = c.Kvctl("put", key, "no room")
+		}
+		if r.Code != 12 || !saysWhatToFree.MatchString(r.Stderr) {
+			c.t.Errorf("want exit code 12 and advice on what to free: %v", r)
 		}
 		c.Must(3, "get", key)
 		if leave > 0 {
