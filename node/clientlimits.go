@@ -105,7 +105,7 @@ func (c clientCredentials) ServerHandshake(conn net.Conn) (net.Conn, credentials
 	if info.conn = l.users.Track(info.place, &l.port, cut); holder.Name != "" && info.place.Admitted() {
 		info.conn.Claim(holder.Name)
 	}
-	return info.conn, info, nil
+	return info.conn.Coalescing(), info, nil
 }
 
 // Clone implements credentials.TransportCredentials.

@@ -11,7 +11,7 @@
 //     refuses it only before any part of it has run.
 //   - UL2 No request is too large for a rate limit. It is admitted while the user has any credit, and
 //     later requests wait until the debt is paid.
-//   - UL3 A rate limit never refuses a keep-alive, and does not hold up cache lease messages.
+//   - UL3 A rate limit never refuses a keep-alive, and cache lease messages never wait behind refusals.
 //   - UL4 New limits apply to connections that are already open.
 //
 // # Goroutines and locks

@@ -64,6 +64,7 @@ type limits struct {
 	*adminv1.UserLimits
 	requests, bytes                *bucket
 	exempt, refusals, refusedConns *bucket // their debt is a delay
+	flood                          *bucket // counts refused messages
 }
 
 // setLimits starts with full buckets, so that raising a limit helps at once.
@@ -72,6 +73,7 @@ func (u *User) setLimits(to *adminv1.UserLimits) {
 	if to != nil {
 		l.requests, l.bytes = newBucket(to.MaxRate, now), newBucket(to.MaxBandwidth, now)
 		l.refusals, l.refusedConns = newBucket(promptRefusals, now), newBucket(reconnectRate, now)
+		l.flood = newBucket(floodRate, now)
 	}
 	if l.requests != nil {
 		l.exempt = newBucket(max(exemptFactor*to.GetMaxRate(), minExemptRate), now)
@@ -100,6 +102,7 @@ func (u *User) AdmitBatch(n int, cost func(i int) Cost) (admitted int, refusal *
 	for ; admitted < n; admitted++ {
 		if which, debt := l.largestDebt(now); debt >= 0 {
 			refusal = u.refuse(l, which, n-admitted, debt, l.refusals.take(n-admitted, now, maxRefusalDelay))
+			l.flood.take(1, now, burst)
 			break
 		}
 		c := cost(admitted)

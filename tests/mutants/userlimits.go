@@ -9,6 +9,12 @@ var userLimits = []Mutant{
 		Suite: []string{"user-limits"},
 	},
 	{
+		Name:  "flood-builds-a-backlog",
+		Bug:   "Every read of a flood pauses, so keep-alives wait behind a growing backlog (UL3).",
+		Edits: []Edit{{File: "node/userlimit/coalesce.go", Old: "-began >= blockedRead", New: "-began >= 0"}},
+		Suite: []string{"user-limits"},
+	},
+	{
 		Name:  "limit-refuses-multi",
 		Bug:   "MULTI is refused, and the commands after it run outside of their transaction (UL1).",
 		Edits: []Edit{{File: "node/resp/userlimits.go", Old: "return e.immediate || e.right", New: "return e.right"}},
