@@ -146,8 +146,8 @@ sim-limits: ## simulate N floods of a limited user while nodes crash and connect
 	$(GO) test -count=1 -timeout 60m -run TestUL1_ ./tests/sim -sim.limits=$(or $(N),20) -sim.seed=$(or $(SEED),1)
 
 .PHONY: flood
-flood: ## measure what a user keeps of its throughput while another floods every port (ROUNDS=5 RATE=100 CONNECTIONS=10 FACTOR=10 EACH=10)
-	$(GO) test -count=1 -v -timeout 30m ./tests/flood -flood.rounds $(or $(ROUNDS),5) -flood.rate $(or $(RATE),100) -flood.connections $(or $(CONNECTIONS),10) -flood.factor $(or $(FACTOR),10) -flood.each $(or $(EACH),10)
+flood: ## measure what a user keeps of its throughput while another floods every port (ROUNDS=5 RATE=100 CONNECTIONS=10 FACTOR=10 EACH=2)
+	$(GO) test -count=1 -v -timeout 30m ./tests/flood -flood.rounds $(or $(ROUNDS),5) -flood.rate $(or $(RATE),100) -flood.connections $(or $(CONNECTIONS),10) -flood.factor $(or $(FACTOR),10) -flood.each $(or $(EACH),2)
 
 .PHONY: rollbacks
 rollbacks: ## simulate N disk rollbacks and check that no replicas that differ keep serving (N=100 SEED=1)

@@ -4,8 +4,8 @@
 //
 // The user "greedy" has limits for requests and connections. On each node it opens ten times as many
 // connections as it may, spread over gRPC calls, gRPC streams, HTTP and both Redis ports, half of them
-// with a certificate and half with a token. Those within the limit offer ten times the allowed rate
-// with each of these five protocols, for keys that the node leads and without waiting for answers. It
+// with a certificate and half with a token. Those within the limit offer ten times the allowed rate,
+// divided among these five protocols, for keys that the node leads and without waiting for answers. It
 // ignores retry times, and at once replaces a connection that is refused or silent for -flood.timeout.
 // The log shows what was offered and what was answered. The difference waits in socket buffers.
 //

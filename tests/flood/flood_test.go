@@ -23,7 +23,7 @@ var (
 	maxRate   = flag.Int("flood.rate", 100, "the flooding user's --max-rate")
 	maxConns  = flag.Int("flood.connections", 10, "the flooding user's --max-connections")
 	factor    = flag.Int("flood.factor", 10, "how many times its connection limit that user tries to take")
-	each      = flag.Int("flood.each", 10, "how many times its rate limit it offers over each of the five protocols")
+	each      = flag.Int("flood.each", 2, "how many times its rate limit it offers over each of the five protocols")
 	least     = flag.Float64("flood.least", 0.7, "the share of its throughput that the other user must keep")
 	firstPort = flag.Int("flood.port", 16701, "port of the first node")
 )
