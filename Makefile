@@ -311,51 +311,17 @@ bench: ## micro-benchmarks of the hot path
 	$(GO) test -run '^$$' -bench . -benchmem ./shardmap ./raftstore/... ./client ./node/kvserver
 
 .PHONY: bench-peers
-bench-peers: linux-only build peers-tool etcd-tool ## Ringfort beside etcd, NATS, Redis (where installed) and two floors; about 45 minutes; by default also bench-prefixes and bench-ephemeral (SHAPES=256/64 LOADS=put,A KEYS=1000000 RATE=half ROUNDS=3 CHART=peers.svg JSON=peers.json ARGS=-h)
-	cd tests/peers && CGO_ENABLED=0 $(GO) build -trimpath -o $(CURDIR)/bin/nats-server github.com/nats-io/nats-server/v2
-	bin/peers $(if $(SHAPES),-shapes $(SHAPES))$(if $(CLIENTS),$(error CLIENTS=256 is now SHAPES=256/1, callers and client objects)) $(if $(RATE),-rate $(RATE)) $(if $(CHART),-chart $(CHART)) $(PEERSFLAGS)
-	$(if $(SHAPES)$(LOADS)$(RATE)$(JSON)$(ARGS),,$(MAKE) --no-print-directory bench-prefixes bench-ephemeral)
-
-.PHONY: bench-connections
-bench-connections: linux-only build peers-tool ## a node's memory per client connection (N=5000 JSON=connections.json ARGS=-h)
-	bin/peers connections $(if $(N),-n $(N)) $(if $(JSON),-json $(JSON)) $(ARGS)
-
-.PHONY: bench-cache
-bench-cache: linux-only build peers-tool ## cache leases beside Redis client tracking (where installed); about 5 minutes (PARTS=hit,mix,silent,others KEYS=10000 ROUNDS=3 JSON=cache.json ARGS=-h)
-	bin/peers cache $(if $(PARTS),-parts $(PARTS)) $(PEERSFLAGS)
-
-.PHONY: bench-redis
-bench-redis: linux-only build peers-tool ## redis-benchmark on the Redis ports beside Redis Cluster; about 10 minutes (KEYS=10000 ROUNDS=3 JSON=redis.json ARGS=-h)
-	bin/peers redis $(PEERSFLAGS)
-
-.PHONY: bench-console
-bench-console: linux-only build peers-tool ## the CPU time that an open console costs, beside an earlier build if given; about 3 minutes (BEFORE=path/to/kvnode SHARDS=1024 ROUNDS=8 JSON=console.json ARGS=-h)
-	bin/peers console $(if $(BEFORE),-ringfort before=$(BEFORE)$(CONSOLESHARDS)) -ringfort now=$(CONSOLESHARDS) $(PEERSFLAGS)
-
-.PHONY: bench-txn
-bench-txn: linux-only build peers-tool etcd-tool ## cross-shard transactions beside etcd's STM, and gets and puts beside an earlier build if given; about 8 minutes (BEFORE=path/to/kvnode PARTS=single,commit,transfers,contention ROUNDS=5 JSON=txn.json ARGS=-h)
-	bin/peers txn $(if $(BEFORE),-ringfort before=$(BEFORE)) -ringfort Ringfort= $(if $(PARTS),-parts $(PARTS)) $(PEERSFLAGS)
-
-.PHONY: bench-prefixes
-bench-prefixes: linux-only build peers-tool etcd-tool ## listings and watches beside etcd, with 6 and 96 shards; about 20 minutes (PARTS=list,page,watches,fanout KEYS=1000000 ROUNDS=3 JSON=prefixes.json ARGS=-h)
-	bin/peers prefixes $(if $(PARTS),-parts $(PARTS)) $(PEERSFLAGS)
-
-.PHONY: bench-ephemeral
-bench-ephemeral: linux-only build peers-tool ## keep the ephemeral keys of N clients alive through faults, then kill the clients; about 4 minutes (N=1000 ARGS=-h)
-	bin/peers ephemeral $(if $(N),-clients $(N)) $(ARGS)
-
-CONSOLESHARDS = $(SHARDS:%=,shards=%)
-
-PEERSFLAGS = $(if $(LOADS),-loads $(LOADS)) $(if $(KEYS),-keys $(KEYS)) $(if $(ROUNDS),-rounds $(ROUNDS)) $(if $(JSON),-json $(JSON)) $(ARGS)
+bench-peers: linux-only build peers-tool ## benchmark Ringfort beside etcd, NATS and Redis (SUITE=compare|txn|prefixes|redis|cache|ephemeral|connections DELAY=10ms SHAPES=256/64 LOADS=put,A PARTS=commit KEYS=1000000 RATE=half ROUNDS=3 BEFORE=path/to/kvnode CHART=peers.svg JSON=peers.json ARGS=-h)
+	$(if $(CLIENTS),$(error CLIENTS=256 is now SHAPES=256/1, callers and client objects))
+	cd tests/peers && $(GO) build -o $(CURDIR)/bin/etcd go.etcd.io/etcd/server/v3
+	cd tests/peers && $(GO) build -o $(CURDIR)/bin/nats-server github.com/nats-io/nats-server/v2
+	bin/peers $(strip $(SUITE) $(DELAY:%=-delay %) $(SHAPES:%=-shapes %) $(LOADS:%=-loads %) $(PARTS:%=-parts %) $(KEYS:%=-keys %) \
+		$(RATE:%=-rate %) $(ROUNDS:%=-rounds %) $(BEFORE:%=-ringfort before=% -ringfort Ringfort=) $(CHART:%=-chart %) $(JSON:%=-json %)) $(ARGS)
 
 # Built without cgo like kvnode, so that Pebble alone allocates as it does in a node.
 .PHONY: peers-tool
 peers-tool:
 	cd tests/peers && CGO_ENABLED=0 $(GO) build -trimpath -o $(CURDIR)/bin/peers .
-
-.PHONY: etcd-tool
-etcd-tool:
-	cd tests/peers && CGO_ENABLED=0 $(GO) build -trimpath -o $(CURDIR)/bin/etcd go.etcd.io/etcd/server/v3
 
 .PHONY: generate-check
 generate-check: generate ## check that the committed protobuf code is up to date

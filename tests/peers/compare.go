@@ -122,7 +122,8 @@ func (c *comparison) chooseFleet() error {
 // bases are the positions in the fleet of the systems that ratios refer to.
 func (c *comparison) bases() (at []int) {
 	for i, each := range c.fleet {
-		if each.name == "etcd" || each.name == "NATS" || len(c.Variants) > 1 && each.name == c.Variants[0].Name {
+		otherBuild := slices.ContainsFunc(c.Variants, func(v variant) bool { return v.Name == each.name && v.Binary != "" })
+		if each.name == "etcd" || each.name == "NATS" || otherBuild || len(c.Variants) > 1 && each.name == c.Variants[0].Name {
 			at = append(at, i)
 		}
 	}
@@ -185,7 +186,7 @@ func (c *comparison) table(ctx context.Context, rate string) (err error) {
 func (c *comparison) printRow(r row, beside []row, compared figure) {
 	cells := []string{
 		fmt.Sprintf("%.0f", r.median(perSecond)),
-		fmt.Sprintf("%.3f ms", r.median(p50)/1e3), fmt.Sprintf("%.2f ms", r.median(p99)/1e3),
+		c.latency(r, p50), c.latency(r, p99),
 		fmt.Sprintf("%.1f µs", r.median(serverCPU)), fmt.Sprintf("%.1f µs", r.median(clientCPU)),
 	}
 	if r.Rate > 0 {

@@ -1,13 +1,14 @@
 // Command peers holds the benchmarks that start whole clusters on this machine:
 //
-//	peers [flags]              Ringfort beside etcd, NATS, Redis and two floors (make bench-peers)
+//	peers [flags]              Ringfort beside etcd, NATS, Redis and two floors
 //	peers connections [flags]  the memory that a client connection costs a node
-//	peers cache [flags]        cache leases beside Redis client tracking (make bench-cache)
-//	peers redis [flags]        redis-benchmark on the Redis ports beside Redis Cluster (make bench-redis)
-//	peers console [flags]      the CPU time that an open web console costs (make bench-console)
-//	peers txn [flags]          cross-shard transactions beside etcd's STM (make bench-txn)
-//	peers prefixes [flags]     listings and watches beside etcd (make bench-prefixes)
-//	peers ephemeral [flags]    ephemeral keys of many clients through faults (make bench-ephemeral)
+//	peers cache [flags]        cache leases beside Redis client tracking
+//	peers redis [flags]        redis-benchmark on the Redis ports beside Redis Cluster
+//	peers txn [flags]          cross-shard transactions beside etcd's STM
+//	peers prefixes [flags]     listings and watches beside etcd
+//	peers ephemeral [flags]    ephemeral keys of many clients through faults
+//
+// make bench-peers SUITE=NAME builds what they need and runs one of them.
 //
 // Each prints Markdown tables and lists its flags with -h. It is a module of its own, so that
 // nobody who uses Ringfort inherits the dependencies.
@@ -23,6 +24,9 @@
 // The load comes from internal/workload, like that of kvctl bench. At a fixed rate, latency counts
 // from the time an operation was due, and operations that no caller was free to send are shown
 // as unsent.
+//
+// With -delay, everything runs in a network namespace that delays each packet. Most latencies are then
+// given in round trips, as measured on an idle TCP connection before the servers start.
 //
 // # Systems
 //
@@ -64,19 +68,12 @@
 // node, so three shards get all the load, and it rounds the time of a run up to a quarter second.
 // A run in which a client was redirected is repeated.
 //
-// # Console
-//
-// The console command runs a cluster for each variant and a second one of the last variant, whose
-// console stays open: one of four pages is fetched every two seconds. An earlier build as the first
-// variant shows what the nodes' sampling costs. Under load, the noise can exceed the console's cost,
-// so the clusters are also measured while idle, all at once, where that cost is their difference.
-//
 // # Transactions
 //
 // The txn command measures the last variant. Earlier ones run only in the first part. The parts are:
 //   - single: CPU time per get and put. All variants are under load at once, so that they see the
 //     same speed of the machine; measured in turns, they differ by more than a few percent anyway.
-//   - commit: one caller's commits of two compares and two puts in two shards, beside its puts.
+//   - commit: one caller's commits of a comparison and a put in each of two shards, and of up to eight.
 //   - transfers: Client.Update beside etcd's STM. Both read two accounts in one call and then commit
 //     if neither has changed. The total of all accounts must be the same afterwards.
 //   - contention: the same on ten accounts. It fails if one of Ringfort's callers commits nothing.

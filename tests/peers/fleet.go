@@ -50,7 +50,16 @@ type contender struct {
 }
 
 // withFleet starts and preloads the contenders, calls run, and removes everything again.
+// With -delay, a copy of this program does that.
 func (o *options) withFleet(ctx context.Context, fleet []*contender, run func() error) error {
+	if o.Delay > 0 {
+		if os.Getenv(delayedVariable) == "" {
+			return o.rerunDelayed(ctx)
+		}
+		if err := o.measureRoundTrip(); err != nil {
+			return fmt.Errorf("measure the round trip: %w", err)
+		}
+	}
 	dir, err := os.MkdirTemp("", "peers-")
 	if err != nil {
 		return err

@@ -16,7 +16,6 @@ var commands = map[string]func(ctx context.Context, args []string) error{
 	"connections": runConnections,
 	"cache":       runCache,
 	"redis":       runRedisBenchmark,
-	"console":     runConsole,
 	"txn":         runTxn,
 	"prefixes":    runPrefixes,
 	"ephemeral":   runEphemeral,
@@ -30,7 +29,7 @@ func main() {
 	}
 	run, ok := commands[name]
 	if !ok {
-		note("peers: %q is not one of compare, connections, cache, redis, console, txn, prefixes, ephemeral", name)
+		note("peers: %q is not one of compare, connections, cache, redis, txn, prefixes, ephemeral", name)
 		os.Exit(2)
 	}
 	// No signal that can be handled may end the process before the servers are stopped.

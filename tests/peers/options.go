@@ -30,6 +30,8 @@ type options struct {
 	Duration     time.Duration         `json:"duration_ns"`
 	Warmup       time.Duration         `json:"warmup_ns"`
 	Settle       time.Duration         `json:"settle_ns"`
+	Delay        time.Duration         `json:"delay_ns,omitempty"`
+	RoundTrip    time.Duration         `json:"round_trip_ns,omitempty"` // as measured with Delay
 
 	firstPort int    // see setup
 	draws     uint64 // rounds so far; each has its own seed
@@ -57,6 +59,7 @@ func (o *options) register(f *flag.FlagSet, loads string) {
 	f.Uint64Var(&o.Seed, "seed", 1, "seed of keys, operations and values")
 	f.IntVar(&o.Rounds, "rounds", 3, "how often each measurement is made")
 	f.DurationVar(&o.Duration, "duration", 4*time.Second, "length of each measurement")
+	f.DurationVar(&o.Delay, "delay", 0, "round-trip time to add to every connection, of clients and between servers; needs root")
 	f.DurationVar(&o.Warmup, "warmup", 500*time.Millisecond, "unmeasured load before each measurement")
 	f.DurationVar(&o.Settle, "settle", 2*time.Minute, "longest wait for idle servers after the preload; before each measurement, a 40th of it")
 }
@@ -64,7 +67,7 @@ func (o *options) register(f *flag.FlagSet, loads string) {
 func (o *options) check() error {
 	return errors.Join(
 		require(o.Keys > 0 && o.Rounds > 0 && o.Duration > 0, "-keys, -rounds and -duration must be positive"),
-		require(o.ValueSize >= 0 && o.Warmup >= 0 && o.Settle >= 0, "-value-size, -warmup and -settle must not be negative"))
+		require(o.ValueSize >= 0 && o.Warmup >= 0 && o.Settle >= 0 && o.Delay >= 0, "-value-size, -warmup, -settle and -delay must not be negative"))
 }
 
 // variants are the Ringfort configurations to measure.

@@ -93,7 +93,7 @@ func (b *prefixBench) printRatesHeader(shape, unit string) {
 func (b *prefixBench) compareRates(ctx context.Context, name string, j job) error {
 	rows, err := b.inTurns(ctx, b.fleet, ownKeys(name), func(int) job { return j })
 	for _, r := range rows {
-		r.printAs([]string{name, r.System}, fmt.Sprintf("%.0f", r.median(perSecond)), millis(r, p50), millis(r, p99),
+		r.printAs([]string{name, r.System}, fmt.Sprintf("%.0f", r.median(perSecond)), b.latency(r, p50), b.latency(r, p99),
 			fmt.Sprintf("%.0f µs", r.median(serverCPU)), fmt.Sprintf("%.0f µs", r.median(clientCPU)),
 			spread(perRound(r, rows[0], perSecond, quotient)), spread(perRound(r, rows[1], perSecond, quotient)))
 	}

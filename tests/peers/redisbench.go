@@ -138,7 +138,7 @@ func (b *redisBenchmark) table(ctx context.Context, ports []*contender) (all []r
 			}
 			for i, r := range rows {
 				r.printAs([]string{command, strconv.Itoa(pipeline), r.System}, fmt.Sprintf("%.0f", r.median(perSecond)),
-					fmt.Sprintf("%.2f ms", r.median(func(r result) float64 { return r.P50 })/1e3), fmt.Sprintf("%.2f ms", r.median(p99)/1e3),
+					b.latency(r, p50), b.latency(r, p99),
 					fmt.Sprintf("%.1f µs", r.median(serverCPU)), r.ratio(rows[0], perSecond), r.ratio(first[i], perSecond))
 			}
 			all = append(all, rows...)

@@ -7,6 +7,7 @@ import (
 	"runtime"
 	"slices"
 	"strings"
+	"time"
 )
 
 // figure picks one number from a result.
@@ -83,6 +84,9 @@ func (r row) printAs(labels []string, figures ...string) {
 func (o *options) printConditions(fleet []*contender) {
 	fmt.Printf("%d processors, %s, values of %d bytes, TLS %v, medians of %d rounds of %s\n\n",
 		runtime.NumCPU(), runtime.Version(), o.ValueSize, o.TLS, o.Rounds, o.Duration)
+	if o.Delay > 0 {
+		fmt.Printf("A round trip (RTT) takes %v on an idle connection.\n\n", o.RoundTrip.Round(10*time.Microsecond))
+	}
 	for _, c := range fleet {
 		fmt.Printf("- %s: %s\n", c.name, strings.TrimSuffix(fmt.Sprintf("%d keys, %s", c.keys, c.version), ", "))
 	}
@@ -115,4 +119,32 @@ func writeJSON(path string, settings, results any) error {
 		return err
 	}
 	return os.WriteFile(path, append(text, '\n'), 0o644)
+}
+
+func printCosts(rows []row, load, unit string, of figure) {
+	for i, r := range rows {
+		cells := []string{fmt.Sprintf("%.1f %s", r.median(of), unit), "-", "-"}
+		if i > 0 {
+			cells[1], cells[2] = spread(perRound(r, rows[0], of, quotient)), spread(perRound(r, rows[i-1], of, quotient))
+		}
+		r.printAs([]string{load, r.System}, cells...)
+	}
+}
+
+// perRound compares a figure of r with that of base in each round that both completed.
+func perRound(r, base row, of figure, compare func(a, b float64) float64) (values []float64) {
+	for i := range min(len(r.Rounds), len(base.Rounds)) {
+		values = append(values, compare(of(r.Rounds[i]), of(base.Rounds[i])))
+	}
+	return values
+}
+
+func quotient(a, b float64) float64 { return a / b }
+
+// spread formats the median and the range of values, or a dash if there are none.
+func spread(values []float64) string {
+	if len(values) == 0 {
+		return "-"
+	}
+	return fmt.Sprintf("%.3f (%.2f to %.2f)", median(values), slices.Min(values), slices.Max(values))
 }

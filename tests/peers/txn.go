@@ -9,9 +9,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/internal/workload"
-	"github.com/ringfort/ringfort/shardmap"
 )
 
 // txnParts are in the order in which they run. The builds are compared first, while their
@@ -74,7 +72,7 @@ func (b *txnBench) chooseFleet() ([]*contender, error) {
 		version += fmt.Sprintf(", 3 nodes, %d shards", v.Shards)
 		b.builds = append(b.builds, &contender{name: v.Name, version: version, binary: binary, keys: b.Keys, start: v.starter(3)})
 	}
-	if !slices.Contains(b.Parts, "transfers") && !slices.Contains(b.Parts, "contention") {
+	if slices.Equal(b.Parts, []string{"single"}) {
 		return b.builds, nil
 	}
 	binary, version, err := find(b.Bin, "etcd")
@@ -150,39 +148,6 @@ func (o *options) atOnce(ctx context.Context, fleet []*contender, l load, j job)
 		}
 	}
 	return rows, nil
-}
-
-func (b *txnBench) commitTable(ctx context.Context) error {
-	shards, err := b.subject().system.(*ringfort).shards(ctx)
-	if err != nil {
-		return err
-	}
-	shardOf := func(key string) int {
-		slot := shardmap.SlotOf([]byte(key))
-		return slices.IndexFunc(shards, func(s dataShard) bool { return s.arc.Contains(slot) })
-	}
-	commit := func(ctx context.Context, c caller) error {
-		x, y := c.twoKeys(func(x, y string) bool { return shardOf(x) != shardOf(y) })
-		value := c.values.Fill(c.value)
-		r, err := c.store.(ringfortStore).c.Txn().If(client.KeyPresent(x), client.KeyPresent(y)).
-			Then(client.OpPut(x, value), client.OpPut(y, value)).Commit(ctx, client.CrossSlot())
-		return cmp.Or(err, require(r.Succeeded, "a key is missing"))
-	}
-	jobs := []job{{shape: shape{1, 1}}, {shape: shape{1, 1}, operation: commit}}
-	fleet := []*contender{b.subject().as("put"), b.subject().as("two-shard commit")}
-	puts := load{"commit", workload.Mix{Write: workload.Put, Distribution: workload.Uniform}}
-	rows, err := b.inTurns(ctx, fleet, puts, func(i int) job { return jobs[i] })
-	if err != nil {
-		return err
-	}
-	fmt.Print("\nLatency of one caller:\n\n")
-	printHeader("operation", "p50", "p99", "servers' CPU/op", "p50 in puts")
-	for _, r := range rows {
-		r.printAs([]string{r.System}, millis(r, p50), millis(r, p99), fmt.Sprintf("%.0f µs", r.median(serverCPU)),
-			spread(perRound(r, rows[0], p50, quotient)))
-	}
-	b.rows = append(b.rows, rows...)
-	return nil
 }
 
 // twoKeys draws pairs of keys until one is acceptable.

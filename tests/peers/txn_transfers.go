@@ -25,7 +25,7 @@ func (b *txnBench) transfersTable(ctx context.Context) error {
 			return err
 		}
 		for _, r := range rows {
-			r.printAs([]string{r.Shape, r.System}, fmt.Sprintf("%.0f", r.median(perSecond)), millis(r, p50), millis(r, p99),
+			r.printAs([]string{r.Shape, r.System}, fmt.Sprintf("%.0f", r.median(perSecond)), b.latency(r, p50), b.latency(r, p99),
 				fmt.Sprintf("%.0f µs", r.median(serverCPU)), fmt.Sprintf("%.2f", r.median(attempts)),
 				spread(perRound(r, rows[1], perSecond, quotient)))
 		}
@@ -43,7 +43,7 @@ func (b *txnBench) contentionTable(ctx context.Context) error {
 	printHeader("system", "commits/s", "p50", "p99", "attempts/commit", "fewest commits of a caller in a round", "most", "times etcd")
 	for _, r := range rows {
 		fewest, most := commitsPerCaller(r)
-		r.printAs([]string{r.System}, fmt.Sprintf("%.0f", r.median(perSecond)), millis(r, p50), millis(r, p99),
+		r.printAs([]string{r.System}, fmt.Sprintf("%.0f", r.median(perSecond)), b.latency(r, p50), b.latency(r, p99),
 			fmt.Sprintf("%.2f", r.median(attempts)), fmt.Sprint(fewest), fmt.Sprint(most), spread(perRound(r, rows[1], perSecond, quotient)))
 	}
 	if fewest, _ := commitsPerCaller(rows[0]); fewest == 0 && rows[0].Error == "" {

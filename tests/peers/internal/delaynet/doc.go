@@ -1,0 +1,6 @@
+// Package delaynet runs a program in a Linux network namespace whose loopback traffic is delayed.
+//
+// All packets for 127.0.0.0/8 are routed into a TUN device, and written back to it after half a round
+// trip. Every connection of every process is therefore delayed alike, and no server has to advertise
+// the address of a proxy. The kernel's netem does the same, but many virtual machines lack it.
+package delaynet
