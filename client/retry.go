@@ -37,7 +37,6 @@ type rule struct {
 	kind         error // the Kind of the caller's error, if the call ends with it
 	next         step
 	mayBeApplied bool // the attempt may have been applied
-	decided      bool // by the shard, under the request id: no attempt was or will be applied
 }
 
 // rules has every kind of kverr, and is the one place where they become sentinels. A kind
@@ -61,13 +60,13 @@ var rules = map[kverr.Kind]rule{
 	kverr.Internal:        {kind: ErrInternal, next: stepGiveUp},
 	kverr.Conflict:        {kind: ErrInternal, next: stepGiveUp},
 	kverr.NoSpace:         {kind: ErrNoSpace, next: stepReport},
-	kverr.CondFailed:      {kind: ErrConditionFailed, next: stepGiveUp, decided: true},
+	kverr.CondFailed:      {kind: ErrConditionFailed, next: stepGiveUp},
 	kverr.CrossSlot:       {kind: ErrCrossSlot, next: stepGiveUp},
 	kverr.Compacted:       {kind: ErrCompacted, next: stepGiveUp},
-	kverr.NotANumber:      {kind: ErrNotANumber, next: stepGiveUp, decided: true},
-	kverr.Overflow:        {kind: ErrOverflow, next: stepGiveUp, decided: true},
+	kverr.NotANumber:      {kind: ErrNotANumber, next: stepGiveUp},
+	kverr.Overflow:        {kind: ErrOverflow, next: stepGiveUp},
 	kverr.TooLarge:        {kind: ErrTooLarge, next: stepGiveUp},
-	kverr.TxnTooLarge:     {kind: ErrTooLarge, next: stepGiveUp, decided: true},
+	kverr.TxnTooLarge:     {kind: ErrTooLarge, next: stepGiveUp},
 	kverr.Unauthenticated: {kind: ErrUnauthenticated, next: stepAskAll},
 	kverr.Denied:          {kind: ErrDenied, next: stepGiveUp},
 }
@@ -107,7 +106,8 @@ func (d *driver) handleResult(c *call) {
 	if try.event != eventAnswered {
 		r = rule{kind: ErrUnavailable, next: stepOtherReplica, mayBeApplied: try.event == eventUnanswered}
 	}
-	c.inDoubt = (c.inDoubt || r.mayBeApplied && c.hasEffect()) && !r.decided
+	decided := try.event == eventAnswered && kverr.KindOf(c.lastErr).Decided()
+	c.inDoubt = (c.inDoubt || r.mayBeApplied && c.hasEffect()) && !decided
 	if c.inDoubt && c.identity == identityNone {
 		d.giveUp(c, ErrInDoubt)
 		return

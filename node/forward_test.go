@@ -3,6 +3,7 @@ package node_test
 import (
 	"context"
 	"strings"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -28,5 +29,34 @@ func TestLargeAnswersAreForwarded(t *testing.T) {
 				t.Errorf("by way of %s: %d bytes, %v", c.Servers[i].Name, len(got.GetValue()), err)
 			}
 		}
+	})
+}
+
+// A leader whose links are cut looks like a paused process: its connections stay open and silent.
+func TestAUnaryGetSurvivesAPausedLeader(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := nodetest.Start(t, nodetest.Options{Logger: logger(), Nodes: 4, Shards: 1}) // one node has no replica
+		for i := range c.Servers {
+			dial(t, c, i).put("key", "value")
+		}
+		paused := c.Leader(2).Index
+		var others []kvv1.KVClient
+		for i := range c.Servers {
+			if i != paused {
+				c.Network.CutBoth(i, paused)
+				others = append(others, dial(t, c, i))
+			}
+		}
+		ctx, cancel := context.WithTimeout(t.Context(), 8*time.Second)
+		defer cancel()
+		var gets sync.WaitGroup
+		for _, kv := range others {
+			gets.Go(func() {
+				if got, err := kv.Get(ctx, &kvv1.GetRequest{Key: []byte("key")}); string(got.GetValue()) != "value" {
+					t.Errorf("got %v, %v", got, err)
+				}
+			})
+		}
+		gets.Wait()
 	})
 }

@@ -84,6 +84,12 @@ func (k Kind) Error() string { return k.String() }
 // Applied reports whether the request may have taken effect.
 func (k Kind) Applied() bool { return k == OutcomeUnknown }
 
+// Decided reports whether the kind is a shard's decision about the operation itself. A shard decides
+// once per request ID, so such a result is final and also holds for all earlier attempts.
+func (k Kind) Decided() bool {
+	return k == None || k == CondFailed || k == NotANumber || k == Overflow || k == TxnTooLarge
+}
+
 // Error is an error with a kind. Fields that do not apply are zero.
 type Error struct {
 	Kind       Kind

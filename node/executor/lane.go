@@ -9,30 +9,22 @@ import (
 	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/node/kvserver"
+	"github.com/ringfort/ringfort/node/leadersearch"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
-const (
-	// forwardTimeout is how long a node may take before the others are asked whether it still leads.
-	// It exceeds the time for which cache leases delay a write.
-	forwardTimeout = 1500 * time.Millisecond
-	// A lane retries at once a few times, since a refusal usually says where to go. Then it pauses, for
-	// twice as long each time, unless a new leader becomes known.
-	quickRetries = 2
-	minPause     = 10 * time.Millisecond
-	maxPause     = 200 * time.Millisecond
-)
+// minAttemptTime is the least time before the deadline in which a retry is still worth sending.
+const minAttemptTime = 10 * time.Millisecond
 
 // lane runs the operations of one shard, one batch after another (X2).
 type lane struct {
 	*call
 	shard   shardmap.ShardID
-	ops     []*kvv1.Operation // not yet answered, in order
-	pending []pending         // parallel to ops
-	batch   int               // how many of them belong to the current batch
-	started bool              // an attempt may have had an effect, so it is too late for a redirect
-	suspect shardmap.NodeID   // the node that last failed to serve
-	turn    int               // counts the voters that were asked
+	ops     []*kvv1.Operation   // not yet answered, in order
+	pending []pending           // parallel to ops
+	batch   int                 // how many of them belong to the current batch
+	started bool                // an attempt may have had an effect, so it is too late for a redirect
+	search  leadersearch.Search // for the current batch
 }
 
 type pending struct {
@@ -63,11 +55,12 @@ func (l *lane) runBatch(ctx context.Context) error {
 			return err
 		}
 	}
-	for retries := 1; ; retries++ {
+	l.search = leadersearch.Search{Skip: l.opts.Self}
+	for {
 		if err := l.attempt(ctx); err != nil || l.batch == 0 {
 			return err
 		}
-		if !l.pause(ctx, retries) {
+		if !l.pause(ctx) {
 			return kverr.New(kverr.Deadline, "an earlier operation on the same shard did not complete in time")
 		}
 	}
@@ -108,11 +101,14 @@ func (l *lane) redirects(answers []*kvv1.Answer) bool {
 
 // forward sends the current batch to the node that most likely leads its shard.
 func (l *lane) forward(ctx context.Context, record *kvv1.ShardRecord) error {
-	node := l.choose(record)
+	node := l.search.Next(l.opts.Local.Leader(shardmap.ShardID(record.GetShard())).Node, func() []shardmap.Replica {
+		rec, _ := wire.RecordFromProto(record) // without a descriptor there is nobody to ask
+		return rec.Replicas
+	})
 	if node == "" {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, min(forwardTimeout, time.Until(l.deadline)))
+	ctx, cancel := context.WithTimeout(ctx, min(l.search.Timeout(time.Now()), time.Until(l.deadline)))
 	defer cancel()
 	answers, leader, err := l.opts.Peers.ForwardBatch(ctx, node, l.ops[:l.batch])
 	if hint, err := wire.HintFromProto(leader); err == nil {
@@ -125,28 +121,7 @@ func (l *lane) forward(ctx context.Context, record *kvv1.ShardRecord) error {
 		}
 		answers = slices.Repeat([]*kvv1.Answer{failure(kverr.New(kind, "node %s did not respond: %v", node.Short(), err))}, l.batch)
 	}
-	if err = l.settle(answers); l.batch > 0 {
-		l.suspect = node
-	}
-	return err
-}
-
-// choose returns the known leader, unless it has just failed. Then it returns the voters in turn,
-// because a node without a replica learns of an election only by asking.
-func (l *lane) choose(record *kvv1.ShardRecord) shardmap.NodeID {
-	usable := func(node shardmap.NodeID) bool { return node != "" && node != l.opts.Self && node != l.suspect }
-	if leader := l.opts.Local.Leader(shardmap.ShardID(record.GetShard())).Node; usable(leader) {
-		return leader
-	}
-	replicas := record.GetReplicas()
-	for range replicas {
-		l.turn++
-		if r := replicas[l.turn%len(replicas)]; r.Role == kvv1.Role_ROLE_VOTER && usable(shardmap.NodeID(r.NodeId)) {
-			return shardmap.NodeID(r.NodeId)
-		}
-	}
-	l.suspect = "" // there is no other
-	return ""
+	return l.settle(answers)
 }
 
 // settle takes the answers to the current batch. The operations that are to be tried again remain in it.
@@ -179,12 +154,12 @@ func (l *lane) settle(answers []*kvv1.Answer) error {
 
 // servedSlots returns the slots of the decided operations, if the batch has other operations too.
 func (l *lane) servedSlots(answers []*kvv1.Answer) map[shardmap.Slot]bool {
-	if !slices.ContainsFunc(answers, func(a *kvv1.Answer) bool { return !decided(kindOf(a)) }) {
+	if !slices.ContainsFunc(answers, func(a *kvv1.Answer) bool { return !kindOf(a).Decided() }) {
 		return nil
 	}
 	served := make(map[shardmap.Slot]bool)
 	for i, a := range answers {
-		if decided(kindOf(a)) {
+		if kindOf(a).Decided() {
 			served[slotOf(l.ops[i])] = true
 		}
 	}
@@ -220,7 +195,7 @@ func (l *lane) charge(answers []*kvv1.Answer) error {
 func (l *lane) finish(p pending) {
 	a := p.last
 	switch kind := kindOf(a); {
-	case decided(kind) || kind == kverr.OutcomeUnknown:
+	case kind.Decided() || kind == kverr.OutcomeUnknown:
 	case p.inDoubt:
 		a = failure(kverr.New(kverr.OutcomeUnknown, "an attempt was not acknowledged, and the last retry failed: %s", a.Error.Message))
 	case kind == kverr.NotLeader || kind == kverr.WrongShard: // the caller would take it for a redirect
@@ -241,13 +216,9 @@ func (l *lane) abandon(err error) {
 }
 
 // pause waits before a retry, and reports whether there is time for one.
-func (l *lane) pause(ctx context.Context, retries int) bool {
-	var pause time.Duration
-	if retries > quickRetries {
-		pause = min(minPause<<min(retries-quickRetries-1, 10), maxPause)
-	}
-	pause = max(pause, time.Duration(l.pending[0].last.Error.RetryAfterUs)*time.Microsecond)
-	if time.Until(l.deadline) < pause+minPause {
+func (l *lane) pause(ctx context.Context) bool {
+	pause := max(l.search.Pause(), time.Duration(l.pending[0].last.Error.RetryAfterUs)*time.Microsecond)
+	if time.Until(l.deadline) < pause+minAttemptTime {
 		return false
 	}
 	timer := time.NewTimer(pause)
@@ -258,15 +229,6 @@ func (l *lane) pause(ctx context.Context, retries int) bool {
 	case <-ctx.Done():
 	}
 	return ctx.Err() == nil
-}
-
-// decided reports whether a shard has decided about the operation itself, which it does once per request id.
-func decided(kind kverr.Kind) bool {
-	switch kind {
-	case kverr.None, kverr.CondFailed, kverr.NotANumber, kverr.Overflow, kverr.TxnTooLarge:
-		return true
-	}
-	return false
 }
 
 // transient reports whether another attempt may succeed.

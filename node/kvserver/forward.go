@@ -9,58 +9,48 @@ import (
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/node/leadersearch"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
 // This file says how a unary operation finds its leader on another node.
 
-const (
-	// maxLeaderWait bounds how long a unary call waits for a shard to get a leader;
-	// half of the caller's time left bounds it too, so that the call can still be
-	// served, or refused with the reason. An election takes one to two seconds.
-	maxLeaderWait = 4 * time.Second
-	// A waiting call looks again at once when a leader is pushed, and now and then
-	// without being told: that a leader got ready, or can be reached again, is not
-	// pushed. The pause doubles so that many waiting calls cost little.
-	minPause = 25 * time.Millisecond
-	maxPause = 400 * time.Millisecond
-)
+// maxLeaderWait bounds how long a unary call waits for a shard to get a leader;
+// half of the caller's time left bounds it too, so that the call can still be
+// served, or refused with the reason. An election takes one to two seconds.
+const maxLeaderWait = 4 * time.Second
 
 // attempt is one unary operation's search for its leader.
 type attempt struct {
 	op        *kvv1.Operation
+	search    leadersearch.Search
+	giveUp    time.Time
 	answer    *kvv1.Answer    // the last refusal
-	unreached shardmap.NodeID // a leader to which there was no connection
+	unreached shardmap.NodeID // a leader that did not respond
 }
 
-// serveOrForward serves op here or, K4, forwards it once to the leader. While
+// serveOrForward serves op here or on the leader, which is one hop away (K4). While
 // there is no leader to be reached it waits a while: an election may be going on.
-// Trying again is safe since every refusal it goes on from means "not applied".
+// A write is tried again only after a refusal that means "not applied" (K5).
 func (s *Server) serveOrForward(ctx context.Context, op *kvv1.Operation) *kvv1.Answer {
-	giveUp := time.NewTimer(leaderWait(ctx))
-	defer giveUp.Stop()
-	again := time.NewTimer(0)
-	defer again.Stop()
-	at := attempt{op: op}
-	for pause := minPause; ; pause = min(2*pause, maxPause) {
+	at := attempt{op: op, search: leadersearch.Search{Skip: s.opts.Self}, giveUp: time.Now().Add(leaderWait(ctx))}
+	for {
 		changed := s.hints.changed() // before looking, so that no change is missed
 		setTimeLeft(ctx, op)
-		at.answer = s.serveHere(ctx, op)
+		if at.answer = s.serveHere(ctx, op); at.answer.Error.GetKind() == kvv1.ErrorKind_ERROR_KIND_NOT_LEADER {
+			s.forward(ctx, &at)
+		}
 		if !mayBeElection(at.answer.Error) {
 			return at.answer
 		}
-		if a := s.forward(ctx, &at); a != nil {
-			return a
-		}
-		again.Reset(pause)
 		select {
 		case <-changed:
-		case <-again.C:
-		case <-giveUp.C:
-			return s.noLeader(&at)
+		case <-time.After(min(at.search.Pause(), time.Until(at.giveUp))):
 		case <-ctx.Done():
-			return s.noLeader(&at)
 		case <-s.draining:
+			return s.noLeader(&at)
+		}
+		if ctx.Err() != nil || !time.Now().Before(at.giveUp) {
 			return s.noLeader(&at)
 		}
 	}
@@ -79,33 +69,45 @@ func mayBeElection(e *kvv1.Error) bool {
 	return e.GetKind() == kvv1.ErrorKind_ERROR_KIND_NOT_LEADER || e.GetKind() == kvv1.ErrorKind_ERROR_KIND_UNAVAILABLE
 }
 
-// forward sends the operation to where its refusal points. It returns nil when
-// the operation has gone nowhere.
-func (s *Server) forward(ctx context.Context, at *attempt) *kvv1.Answer {
-	if s.opts.Peers == nil || at.answer.Error.Kind != kvv1.ErrorKind_ERROR_KIND_NOT_LEADER {
-		return nil
+// forward sends an operation that this node has refused to the next node of its search. That node's
+// answer replaces the refusal, unless it does not lead either.
+func (s *Server) forward(ctx context.Context, at *attempt) {
+	record, leader := at.answer.Record, shardmap.NodeID(at.answer.Leader.GetNodeId())
+	_, local := s.opts.Shards.Group(shardmap.ShardID(record.GetShard()))
+	if !local && !s.namesAnotherMember(at.answer) {
+		leader = ""
 	}
-	record := at.answer.Record
-	shard := shardmap.ShardID(record.GetShard())
-	_, local := s.opts.Shards.Group(shard)
-	if !local && (!s.namesAnotherMember(at.answer) || at.unreached != "") {
-		if a := s.askVoters(ctx, at, record); a != nil {
-			return a
+	node := at.search.Next(leader, func() []shardmap.Replica {
+		if local && !isRead(at.op) {
+			return nil // this replica will hear of an election, whereas a silent voter would leave the write in doubt
 		}
+		rec, _ := wire.RecordFromProto(record) // without a descriptor there is nobody to ask
+		return rec.Replicas
+	})
+	if node == "" || s.opts.Peers == nil {
+		return
 	}
-	leader := s.leader(shard).Node
-	if leader == "" || leader == s.opts.Self {
-		return nil
+	limited := ctx
+	if isRead(at.op) {
+		var cancel context.CancelFunc
+		limited, cancel = context.WithTimeout(ctx, at.search.Timeout(time.Now()))
+		defer cancel()
 	}
-	a := s.forwardTo(ctx, leader, at.op)
-	if a == nil || !local && a.Error.GetKind() == kvv1.ErrorKind_ERROR_KIND_UNAVAILABLE {
-		at.unreached = leader // or cut off from its quorum: next time the others are asked
-		if a != nil {
-			at.answer = a // it says why
+	a := s.forwardTo(limited, node, at.op)
+	kind := a.GetError().GetKind()
+	callEnds, _ := ctx.Deadline()
+	attemptEnds, _ := limited.Deadline()
+	switch {
+	case a == nil:
+		if node == leader {
+			at.unreached = node
 		}
-		return nil
+	case a.Error != nil && attemptEnds.Before(callEnds) && (kind == kvv1.ErrorKind_ERROR_KIND_DEADLINE || !time.Now().Before(attemptEnds)):
+		// Only the attempt has run out of time. The wait for another leader starts now.
+		at.unreached, at.giveUp = node, time.Now().Add(leaderWait(ctx))
+	case kind != kvv1.ErrorKind_ERROR_KIND_NOT_LEADER:
+		at.answer = a
 	}
-	return a
 }
 
 // namesAnotherMember reports whether the leader hint of a refusal is worth following. A leader that
@@ -114,33 +116,6 @@ func (s *Server) namesAnotherMember(a *kvv1.Answer) bool {
 	leader := a.GetLeader().GetNodeId()
 	return leader != string(s.opts.Self) &&
 		slices.ContainsFunc(a.GetRecord().GetReplicas(), func(r *kvv1.Replica) bool { return r.GetNodeId() == leader })
-}
-
-// askVoters sends the operation to the shard's voters, one after the other, until one
-// serves it or names a newer leader. It is for a node without a replica, which knows no
-// leader or only one that is gone: no election tells it another. A voter that does not
-// lead refuses, and the operation has gone nowhere yet; so this is the search for the
-// one hop of K4, not a second.
-func (s *Server) askVoters(ctx context.Context, at *attempt, record *kvv1.ShardRecord) *kvv1.Answer {
-	shard := shardmap.ShardID(record.GetShard())
-	known := s.leader(shard)
-	for _, m := range record.GetReplicas() {
-		if m.Role != kvv1.Role_ROLE_VOTER || m.NodeId == string(s.opts.Self) {
-			continue
-		}
-		a := s.forwardTo(ctx, shardmap.NodeID(m.NodeId), at.op)
-		switch {
-		case a == nil:
-			continue // not reached
-		case !mayBeElection(a.Error):
-			return a
-		}
-		at.answer = a
-		if newer(s.leader(shard), known) { // forwardTo has learned its hint
-			return nil
-		}
-	}
-	return nil
 }
 
 // forwardTo sends op to a node. It returns nil when op never left this node.

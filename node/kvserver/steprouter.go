@@ -1,18 +1,17 @@
 package kvserver
 
 import (
+	"cmp"
 	"context"
 	"time"
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/node/leadersearch"
 	"github.com/ringfort/ringfort/raftstore/state"
 	"github.com/ringfort/ringfort/shardmap"
 )
-
-// quickStepRetries is how often a step follows a refusal without a pause.
-const quickStepRetries = 3
 
 // stepRouter implements txn.Shards: it finds the leader for each step of a transaction.
 type stepRouter struct{ server *Server }
@@ -32,10 +31,11 @@ func (r stepRouter) Apply(ctx context.Context, slot shardmap.Slot, build func(sh
 	if !known {
 		return state.Result{}, kverr.New(kverr.Unavailable, "no shard is known for slot %d yet", slot)
 	}
-	var failed shardmap.NodeID
-	for try, pause := 0, minPause; ; try++ {
+	// A step has no timeout per attempt, because one that may have been applied is never sent again (TX2).
+	var search leadersearch.Search
+	for {
 		changed := s.hints.changed()
-		node := r.choose(rec, failed, try)
+		node := cmp.Or(search.Next(s.leader(rec.Shard).Node, func() []shardmap.Replica { return rec.Replicas }), s.opts.Self)
 		res, refusal := r.send(ctx, node, build(rec.Arc))
 		if refusal == nil {
 			return res, nil
@@ -45,29 +45,18 @@ func (r stepRouter) Apply(ctx context.Context, slot shardmap.Slot, build func(sh
 			return state.Result{}, err
 		}
 		if better, changed := r.learn(slot, rec, refusal); changed {
-			rec, node = better, ""
+			rec = better
+			search.Moved()
 		}
-		if failed = node; try >= quickStepRetries {
-			select {
-			case <-changed:
-			case <-time.After(pause):
-			case <-ctx.Done():
-			}
-			pause = min(2*pause, maxPause)
+		select {
+		case <-changed:
+		case <-time.After(search.Pause()):
+		case <-ctx.Done():
 		}
 		if ctx.Err() != nil {
 			return state.Result{}, &kverr.Error{Kind: kverr.Unavailable, Shard: uint64(rec.Shard), Message: err.Error()}
 		}
 	}
-}
-
-// choose returns the known leader, unless it has just failed. Then it returns the replicas in turn,
-// because a node without a replica learns of an election only by asking.
-func (r stepRouter) choose(rec shardmap.Record, failed shardmap.NodeID, try int) shardmap.NodeID {
-	if leader := r.server.leader(rec.Shard).Node; leader != "" && leader != failed {
-		return leader
-	}
-	return rec.Replicas[try/2%len(rec.Replicas)].Node // every other try goes to the leader
 }
 
 // learn returns the newest record of a slot that a refusal or the map has, and whether its arc is new.

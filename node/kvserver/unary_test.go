@@ -131,24 +131,60 @@ func TestK4_UnaryIsForwardedToTheLeader(t *testing.T) {
 	})
 }
 
-// TestK4_ForwardedAtMostOnce: a forwarded operation that meets another
-// not-leader is answered, and a hint that comes with it is only learned.
-func TestK4_ForwardedAtMostOnce(t *testing.T) {
+// A node that no longer leads does not pass an operation on. The first node follows its hint instead.
+func TestK4_TheFirstNodeFollowsARefusal(t *testing.T) {
 	var log []sent
-	to := peers(&log, notLeader(hintTo(9, 3)))
+	to := peers(&log, notLeader(hintTo(9, 3)), &kvv1.Answer{Version: 5})
 	inBubble(t, func(o *Options) { o.Peers = to }, func(e *env) {
 		e.followedBy(2)
-		if _, err := e.put("foo", 8*time.Second); !errors.Is(err, kverr.NotLeader) {
-			t.Errorf("put: %v", err)
+		for range 2 {
+			if _, err := e.put("foo", 8*time.Second); err != nil {
+				t.Errorf("put: %v", err)
+			}
 		}
-		if len(log) != 1 || log[0].node != nodeID(2) {
+		if len(log) != 3 || log[0].node != nodeID(2) || log[1].node != nodeID(3) || log[2].node != nodeID(3) {
 			t.Errorf("forwarded: %v", log)
 		}
-		e.put("foo", 8*time.Second)
-		if len(log) != 2 || log[1].node != nodeID(3) {
-			t.Errorf("the next one was forwarded: %v", log)
-		}
 	})
+}
+
+func TestK5_OnlyAGetAbandonsASilentLeader(t *testing.T) {
+	for name, tc := range map[string]struct {
+		op       *kvv1.Operation
+		delay    time.Duration // of node 2, the known leader
+		replaced bool          // node 3 leads by now
+		want     kverr.Kind
+	}{
+		"get, paused": {get(1, "foo"), time.Hour, true, kverr.None},
+		"get, slow":   {get(1, "foo"), 2 * time.Second, false, kverr.None},
+		"put, paused": {put(1, "foo", ""), time.Hour, true, kverr.OutcomeUnknown},
+		"put, slow":   {put(1, "foo", ""), 2 * time.Second, false, kverr.None},
+	} {
+		t.Run(name, func(t *testing.T) {
+			attempts := 0
+			to := func(ctx context.Context, node shardmap.NodeID, _ *kvv1.Operation) (*kvv1.Answer, error) {
+				if attempts++; node == nodeID(2) {
+					select {
+					case <-time.After(tc.delay):
+					case <-ctx.Done():
+						return nil, ctx.Err()
+					}
+				} else if !tc.replaced {
+					return notLeader(hintTo(8, 2)), nil
+				}
+				return &kvv1.Answer{Version: 5}, nil
+			}
+			inBubble(t, func(o *Options) { o.Peers = fakePeers(to) }, func(e *env) {
+				e.followedBy(2)
+				ctx, cancel := context.WithTimeout(e.t.Context(), 8*time.Second)
+				defer cancel()
+				wantKind(t, e.server.serveOrForward(ctx, tc.op), tc.want, "")
+				if !isRead(tc.op) && attempts != 1 {
+					t.Errorf("the write was sent %d times", attempts)
+				}
+			})
+		})
+	}
 }
 
 func TestK4_NeverForwarded(t *testing.T) {
@@ -271,7 +307,7 @@ func TestUnaryWithoutALeader(t *testing.T) {
 				if took := time.Since(start); took != tt.took {
 					t.Errorf("took %v", took)
 				}
-				if writes, _ := e.upper.calls(); len(writes) > 20 {
+				if writes, _ := e.upper.calls(); len(writes) > 30 {
 					t.Errorf("%d attempts", len(writes))
 				}
 			})
@@ -292,7 +328,7 @@ func TestK4_NodeWithoutReplicaAsks(t *testing.T) {
 	}{
 		{"the voter leads", []any{ok}, []int{2}, kverr.None},
 		{"the voter knows", []any{notLeader(hintTo(9, 3)), ok}, []int{2, 3}, kverr.None},
-		{"the voter is wrong", []any{notLeader(hintTo(9, 3)), notLeader(hintTo(10, 2)), ok}, []int{2, 3}, kverr.NotLeader},
+		{"the voter is wrong", []any{notLeader(hintTo(9, 3)), notLeader(hintTo(10, 2)), ok}, []int{2, 3, 2}, kverr.None},
 		{"the voter does not know yet", []any{notLeader(nil), ok}, []int{2, 3}, kverr.None},
 		{"the voter has no quorum yet", []any{noQuorum, ok}, []int{2, 3}, kverr.None},
 		{"the voter cannot be reached", []any{kverr.New(kverr.Unavailable, "dial"), ok}, []int{2, 3}, kverr.None},
@@ -332,7 +368,7 @@ func TestNodeWithoutReplicaForgetsADeadLeader(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			var log []sent
-			// The leader that is gone, asked as such and as a voter; then the others.
+			// The leader that is gone and the other voter take turns.
 			to := peers(&log, last, last, notLeader(hintTo(9, 3)), &kvv1.Answer{Version: 5})
 			inBubble(t, func(o *Options) { o.Peers = to }, func(e *env) {
 				e.drop(3)

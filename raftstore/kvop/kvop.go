@@ -290,29 +290,13 @@ func previousOf(v *state.Value) *kvv1.Previous {
 // Refusal is the error of a write that was decided against, or not decided. It names
 // the key: of a transaction that of the leaf that was refused.
 func Refusal(r *state.Result, op *state.Op) *kverr.Error {
-	e := &kverr.Error{Message: refusalText(r, op)}
-	switch r.Verdict {
-	case state.WrongShard:
-		e.Kind = kverr.WrongShard
-	case state.Expired, state.TooFar:
-		e.Kind = kverr.Expired
-	case state.TxnTooLarge:
-		e.Kind = kverr.TxnTooLarge
-	case state.StaleDuplicate:
-		e.Kind = kverr.StaleDuplicate
-	case state.TableFull, state.EphemeralFull:
-		e.Kind, e.RetryAfter = kverr.Overloaded, tableFullRetry
-	case state.Locked, state.LocksFull:
-		e.Kind, e.RetryAfter = kverr.Overloaded, lockedRetry
-	case state.Superseded:
-		e.Kind = kverr.NotLeader
-	case state.CondFailed:
-		e.Kind = kverr.CondFailed
-	case state.NotANumber:
-		e.Kind = kverr.NotANumber
-	case state.Overflow:
-		e.Kind = kverr.Overflow
-	default: // what this build cannot read it cannot vouch for
+	e := &kverr.Error{Kind: r.Verdict.Kind(), Message: refusalText(r, op)}
+	switch {
+	case r.Verdict == state.TableFull, r.Verdict == state.EphemeralFull:
+		e.RetryAfter = tableFullRetry
+	case e.Kind == kverr.Overloaded:
+		e.RetryAfter = lockedRetry
+	case e.Kind == kverr.None, e.Kind == kverr.OutcomeUnknown: // what this build cannot read it cannot vouch for
 		e.Kind, e.Message = kverr.OutcomeUnknown, r.Verdict.String()
 	}
 	return e

@@ -245,8 +245,33 @@ func (v Verdict) String() string {
 
 // Decided reports whether the verdict is a decision about the operation itself,
 // which every attempt is to be answered with.
-func (v Verdict) Decided() bool {
-	return v == Applied || v == CondFailed || v == NotANumber || v == Overflow || v == TxnTooLarge
+func (v Verdict) Decided() bool { return v.Kind().Decided() }
+
+// Kind returns the kind of error with which a client is told the verdict.
+func (v Verdict) Kind() kverr.Kind {
+	switch v {
+	case Applied:
+		return kverr.None
+	case WrongShard:
+		return kverr.WrongShard
+	case Expired, TooFar:
+		return kverr.Expired
+	case TxnTooLarge:
+		return kverr.TxnTooLarge
+	case StaleDuplicate:
+		return kverr.StaleDuplicate
+	case TableFull, EphemeralFull, Locked, LocksFull:
+		return kverr.Overloaded
+	case Superseded:
+		return kverr.NotLeader
+	case CondFailed:
+		return kverr.CondFailed
+	case NotANumber:
+		return kverr.NotANumber
+	case Overflow:
+		return kverr.Overflow
+	}
+	return kverr.OutcomeUnknown
 }
 
 // Result is the answer to one operation. The same operation has the same result

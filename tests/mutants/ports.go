@@ -33,6 +33,26 @@ var ports = []Mutant{
 		Suite: []string{"redis-access"},
 	},
 	{
+		Name: "unary-write-sent-twice",
+		Bug:  "A unary write is sent again when its leader is slow to respond, although it has no request ID (K5).",
+		Edits: []Edit{{
+			File: "node/kvserver/forward.go",
+			Old:  "if isRead(at.op) {",
+			New:  "if at.op != nil {",
+		}},
+		Suite: []string{"kvserver"},
+	},
+	{
+		Name: "search-waits-for-paused-leader",
+		Bug:  "A forwarded get waits for a paused leader until its deadline, although another node leads by then.",
+		Edits: []Edit{{
+			File: "node/leadersearch/search.go",
+			Old:  "max(attemptTimeout, now.Sub(s.began))",
+			New:  "time.Hour",
+		}},
+		Suite: []string{"kvserver"},
+	},
+	{
 		Name: "port-retry-overtaken",
 		Bug:  "A refused write is retried after a later write of its slot was applied (X2).",
 		Edits: []Edit{{

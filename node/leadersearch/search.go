@@ -1,0 +1,74 @@
+package leadersearch
+
+import (
+	"time"
+
+	"github.com/ringfort/ringfort/shardmap"
+)
+
+const (
+	// attemptTimeout is how long a node may take before the others are asked whether it still leads.
+	// It exceeds the time for which cache leases delay a write.
+	attemptTimeout = 1500 * time.Millisecond
+	// The first retries need no pause, because a refusal usually says where to go.
+	quickRetries = 3
+	minPause     = 10 * time.Millisecond
+	maxPause     = 200 * time.Millisecond
+)
+
+// Search is the state of one request's search. The zero value is ready to use.
+type Search struct {
+	// Skip is never chosen. A caller that tries its own node before each attempt names it here.
+	Skip shardmap.NodeID
+
+	last    shardmap.NodeID // chosen for the previous attempt, which has failed
+	turn    int             // position among the replicas
+	retries int
+	pause   time.Duration
+	began   time.Time
+}
+
+// Next returns the node for the next attempt, or "" if there is none. That is the known leader, unless
+// it has just failed. Then the other voters take turns, because a node without a replica learns of an
+// election only by asking. Next calls replicas only in that case.
+func (s *Search) Next(leader shardmap.NodeID, replicas func() []shardmap.Replica) shardmap.NodeID {
+	if leader == s.Skip {
+		leader = ""
+	}
+	if leader == "" || leader == s.last {
+		all := replicas()
+		for range all {
+			r := all[s.turn%len(all)]
+			s.turn++
+			if r.Role == shardmap.Voter && r.Node != s.Skip && r.Node != leader {
+				s.last = r.Node
+				return r.Node
+			}
+		}
+	}
+	s.last = leader
+	return leader
+}
+
+// Timeout returns how long to wait for an attempt that starts now. It grows with the age of the search,
+// so that a leader that is merely slow eventually gets enough time. A request that cannot be sent again
+// gains nothing from a timeout, and should wait until its deadline.
+func (s *Search) Timeout(now time.Time) time.Duration {
+	if s.began.IsZero() {
+		s.began = now
+	}
+	return max(attemptTimeout, now.Sub(s.began))
+}
+
+// Pause returns how long to wait after a failed attempt. The caller should stop waiting when it learns
+// of a new leader.
+func (s *Search) Pause() time.Duration {
+	if s.retries++; s.retries > quickRetries {
+		s.pause = min(max(2*s.pause, minPause), maxPause)
+	}
+	return s.pause
+}
+
+// Moved tells the search that the request now belongs to another shard, which the node that has just
+// refused it may well lead.
+func (s *Search) Moved() { s.last = "" }
