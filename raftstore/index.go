@@ -13,7 +13,7 @@ import (
 
 func (s *Store) openIndex() (err error) {
 	s.index, err = keyindex.Open(keyindex.Options{
-		DB: s.state, Wanted: s.slotsWithData, Flush: s.flushWithin, Logger: s.opts.Logger,
+		DB: s.state, KnownKeysBytes: s.opts.knownKeysBytes(), Wanted: s.slotsWithData, Flush: s.flushWithin, Logger: s.opts.Logger,
 		Paused: func() bool { return s.space.Level() > diskspace.OK || s.nearOrInStall(false) },
 	})
 	if err != nil {

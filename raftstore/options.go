@@ -214,10 +214,14 @@ func setDefault[T comparable](field *T, value T) {
 // rowCacheShare is how many times smaller than CacheBytes the row cache is, which comes on top.
 const rowCacheShare = 4
 
+// knownKeysBytes is the part of CacheBytes in which the key index remembers recently written keys.
+// The upper limit keeps the time to forget them all within milliseconds.
+func (o Options) knownKeysBytes() int64 { return min(o.CacheBytes/32, 128<<20) }
+
 // blockCacheBytes is the size of the state database's block cache. Pebble takes memtables
 // out of it, so it has room for those that there may be before puts are refused.
 func (o Options) blockCacheBytes() int64 {
-	return o.CacheBytes + (statedb.StopMemTables-1)*int64(o.MemTableBytes)
+	return o.CacheBytes - o.knownKeysBytes() + (statedb.StopMemTables-1)*int64(o.MemTableBytes)
 }
 
 func (o Options) validate() error {

@@ -15,6 +15,9 @@ type Batch struct {
 	indexes bool
 	open    *atomic.Int32 // counts this batch until Close
 
+	known       *knownKeys
+	uncommitted bool // known may have keys that only this batch has written
+
 	entry  []byte // scratch
 	exists []byte // the key that Get found last, unless it was deleted since
 	inline [2][inlineKey]byte
@@ -25,9 +28,10 @@ const inlineKey = 96
 
 var _ state.Batch = (*Batch)(nil)
 
-// NewBatch returns an empty batch. The caller closes it exactly once.
+// NewBatch returns an empty batch. The caller closes it exactly once. Until then, nothing else may
+// change the slots that it writes to.
 func (ix *Index) NewBatch() *Batch {
-	b := &Batch{Batch: ix.db.NewBatch()}
+	b := &Batch{Batch: ix.db.NewBatch(), known: ix.known}
 	b.entry, b.exists = b.inline[0][:0], b.inline[1][:0]
 	b.indexes, b.open = ix.batches.join()
 	return b
@@ -43,11 +47,11 @@ func (b *Batch) Get(key []byte) ([]byte, bool, error) {
 }
 
 // Set implements state.Writer. A key that is known to exist needs no new entry: it has one, or its
-// slot is not covered and the builder has yet to reach it. That spares counters and conditional
-// updates, whose keys are often hot, a version of the entry for every write.
+// slot is not covered and the builder has yet to reach it. A key is known if it was just read, or
+// written recently.
 func (b *Batch) Set(key, value []byte) error {
-	if _, userKey, ok := indexed(key); ok && b.indexes && !bytes.Equal(key, b.exists) {
-		b.entry = Key(b.entry[:0], userKey)
+	if _, userKey, ok := indexed(key); ok && b.indexes && !bytes.Equal(key, b.exists) && !b.known.add(userKey) {
+		b.entry, b.uncommitted = Key(b.entry[:0], userKey), true
 		if err := b.Batch.Set(b.entry, nil); err != nil {
 			return err
 		}
@@ -57,7 +61,11 @@ func (b *Batch) Set(key, value []byte) error {
 
 // Delete implements state.Writer.
 func (b *Batch) Delete(key []byte) error {
-	if _, userKey, ok := indexed(key); ok && b.indexes {
+	_, userKey, ok := indexed(key)
+	if ok { // also while the index is being discarded
+		b.known.forget(userKey)
+	}
+	if ok && b.indexes {
 		b.entry, b.exists = Key(b.entry[:0], userKey), b.exists[:0]
 		if err := b.Batch.Delete(b.entry); err != nil {
 			return err
@@ -66,9 +74,21 @@ func (b *Batch) Delete(key []byte) error {
 	return b.Batch.Delete(key)
 }
 
+// Commit applies the batch. It is durable after the next flush.
+func (b *Batch) Commit() error {
+	err := b.Batch.Commit()
+	if err == nil {
+		b.uncommitted = false
+	}
+	return err
+}
+
 // Close releases the batch.
 func (b *Batch) Close() error {
 	defer b.open.Add(-1)
+	if b.uncommitted {
+		b.known.forgetAll()
+	}
 	return b.Batch.Close()
 }
 

@@ -18,6 +18,11 @@
 //     has touched the slot since it began to read.
 //   - The sweep deletes entries only in stale slots, which nobody covers before it has finished.
 //
+// A put of a key that exists changes neither side of IX1, so a batch may leave its entry out. To
+// know that without a read, the index keeps recently written keys in memory. It forgets a key
+// whenever the key may cease to exist: at a delete, at a Replace or Remove, and when a batch is
+// closed without a commit. A crash forgets them all.
+//
 // # The life of a slot
 //
 //	            build, or CoverEmpty
@@ -28,6 +33,7 @@
 //
 // # Goroutines and locks
 //
-// [Index.Run] builds, sweeps and rebuilds, one job at a time. Batches and readers take no lock.
+// [Index.Run] builds, sweeps and rebuilds, one job at a time. Readers take no lock, and batches only
+// that of one bucket of known keys, under which nothing blocks.
 // Changes of the record take turns, and a turn may include a flush and an ingest or excise.
 package keyindex

@@ -18,6 +18,8 @@ import (
 // Options configure an Index. All are required.
 type Options struct {
 	DB *statedb.DB
+	// KnownKeysBytes bounds the memory for recently written keys, whose next put needs no entry.
+	KnownKeysBytes int64
 	// Wanted returns the slots that the builder should cover. IX1 does not depend on it.
 	Wanted func() Slots
 	// Paused reports whether the database has no room for background writes at present.
@@ -36,6 +38,7 @@ type Index struct {
 	damaged  atomic.Bool // the index has to be discarded
 	rebuilds atomic.Uint64
 	batches  batches
+	known    *knownKeys
 	record   atomic.Pointer[record] // as committed last; replaced during a turn, never changed
 	wake     chan struct{}          // capacity 1
 
@@ -49,6 +52,7 @@ type Index struct {
 // Enable is called.
 func Open(o Options) (*Index, error) {
 	ix := &Index{opts: o, db: o.DB, wake: make(chan struct{}, 1), turn: make(chan struct{}, 1)}
+	ix.known = newKnownKeys(o.KnownKeysBytes)
 	rec, found, err := readRecord(statedb.Read(o.DB))
 	ix.record.Store(&rec)
 	switch {
@@ -131,6 +135,7 @@ func (ix *Index) Replace(ctx context.Context, arc shardmap.Arc, change func() er
 		if err := ix.uncover(ctx, arc); err != nil {
 			return fmt.Errorf("withdraw slots %s from the key index: %w", arc, err)
 		}
+		ix.known.forgetAll()
 		return change()
 	})
 }
@@ -151,6 +156,7 @@ func (ix *Index) Remove(ctx context.Context, arc shardmap.Arc, excise func() err
 		if ix.enabled.Load() && ix.needsSweep(arc) {
 			ix.removed.Add(arc)
 		}
+		ix.known.forgetAll()
 		return excise()
 	})
 }

@@ -15,6 +15,30 @@ var indexes = []Mutant{
 		Suite: []string{"sim", "keyindex"},
 	},
 	{
+		Name:  "index-knows-a-deleted-key",
+		Bug:   "A key that is deleted while the index is discarded stays known, so its next put writes no entry.",
+		Edits: []Edit{{File: "raftstore/keyindex/batch.go", Old: "if ok { //", New: "if ok && b.indexes { //"}},
+		Suite: []string{"keyindex"},
+	},
+	{
+		Name:  "index-knows-a-replaced-key",
+		Bug:   "A key that a snapshot has removed stays known, so its next put writes no entry.",
+		Edits: []Edit{{File: "raftstore/keyindex/index.go", Old: "ix.known.forgetAll()\n\t\treturn change()", New: "return change()"}},
+		Suite: []string{"keyindex"},
+	},
+	{
+		Name:  "index-knows-a-removed-key",
+		Bug:   "The keys of a replica that was removed on a full disk stay known.",
+		Edits: []Edit{{File: "raftstore/keyindex/index.go", Old: "ix.known.forgetAll()\n\t\treturn excise()", New: "return excise()"}},
+		Suite: []string{"keyindex"},
+	},
+	{
+		Name:  "index-knows-an-uncommitted-key",
+		Bug:   "The keys of a batch that was never committed stay known.",
+		Edits: []Edit{{File: "raftstore/keyindex/batch.go", Old: "if b.uncommitted {", New: "if false {"}},
+		Suite: []string{"keyindex"},
+	},
+	{
 		Name:  "index-covers-a-snapshot",
 		Bug:   "Slots stay covered while a snapshot replaces their keys, so scans leave the new ones out.",
 		Edits: []Edit{{File: "raftstore/keyindex/index.go", Old: "if !ix.enabled.Load() {", New: "if true {"}},
