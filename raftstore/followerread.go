@@ -4,6 +4,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/ringfort/ringfort/raftstore/readindex"
 	"github.com/ringfort/ringfort/raftstore/replica"
 	"github.com/ringfort/ringfort/shardmap"
 )
@@ -26,7 +27,7 @@ const (
 // replica that does not lead must have applied before it serves a linearizable read.
 // One request per pair of nodes is outstanding at a time, for all groups and readers
 // that wait; those that come meanwhile go with the next, so a request's readers were
-// there before it was sent (R3).
+// there before it was sent (R3). Requests to a distant node overlap.
 type readIndexClient struct {
 	store *Store
 
@@ -41,6 +42,19 @@ type nodeRequests struct {
 	waiting     map[*Group]struct{} // for the next request
 	outstanding int
 	lastSent    time.Time
+	distance    readindex.Distance
+}
+
+// maySend reports whether the next request may leave, when a reader or an answer has arrived.
+func (n *nodeRequests) maySend(answered bool) bool {
+	if n.outstanding == 0 {
+		return true
+	}
+	due := answered
+	if interval, distant := n.distance.Interval(); distant {
+		due = time.Since(n.lastSent) >= interval
+	}
+	return due && n.outstanding < maxOutstanding
 }
 
 func newReadIndexClient(s *Store) *readIndexClient {
@@ -58,7 +72,7 @@ func (ic *readIndexClient) enqueue(node shardmap.NodeID, g *Group) {
 		ic.mu.nodes[node] = n
 	}
 	n.waiting[g] = struct{}{}
-	free := n.outstanding == 0
+	free := n.maySend(false)
 	ic.mu.Unlock()
 	if free {
 		ic.send(node)
@@ -91,7 +105,8 @@ func (ic *readIndexClient) send(node shardmap.NodeID) {
 	waiting := n.waiting
 	n.waiting = make(map[*Group]struct{})
 	n.outstanding++
-	n.lastSent = time.Now()
+	sent := time.Now()
+	n.lastSent = sent
 	ic.mu.Unlock()
 
 	at := ic.store.opts.Clock.Boot() // R4: before anything is asked
@@ -113,6 +128,10 @@ func (ic *readIndexClient) send(node shardmap.NodeID) {
 		if err != nil {
 			ic.store.counters.indexFailures.Add(1)
 			indexes = make([]uint64, len(groups))
+		} else {
+			ic.mu.Lock()
+			n.distance.Observe(sent, time.Since(sent))
+			ic.mu.Unlock()
 		}
 		for i, g := range members {
 			if indexes[i] == 0 {
@@ -130,7 +149,7 @@ func (ic *readIndexClient) finished(node shardmap.NodeID) {
 	ic.mu.Lock()
 	n := ic.mu.nodes[node]
 	n.outstanding--
-	more := len(n.waiting) > 0 && n.outstanding < maxOutstanding
+	more := len(n.waiting) > 0 && n.maySend(true)
 	ic.mu.Unlock()
 	if more {
 		ic.send(node)

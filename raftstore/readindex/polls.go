@@ -11,7 +11,8 @@ import (
 )
 
 const (
-	// pollOverlap is how long an unfinished poll keeps the next one from beginning.
+	// pollOverlap is how long an unfinished poll keeps the next one from beginning, unless it has
+	// asked a distant node.
 	pollOverlap = 10 * time.Millisecond
 	// maxUnanswered bounds the polls that wait for one node. Later ones go without its answer, so that
 	// they cannot fill the queue that Raft's messages to a slow node use too.
@@ -69,13 +70,15 @@ type Polls struct {
 	next       *poll           // that callers join; nil if there is none yet
 	latest     <-chan struct{} // closed when the poll that began last has finished
 	unanswered map[shardmap.NodeID]int
+	distances  distances
+	farthest   Distance // of the nodes that the latest poll has asked
 }
 
 // NewPolls returns the polls of a node.
 func NewPolls(self shardmap.NodeID, send SendPoll, clk clock.Clock) *Polls {
 	finished := make(chan struct{})
 	close(finished)
-	return &Polls{self: self, send: send, clock: clk, latest: finished, unanswered: make(map[shardmap.NodeID]int)}
+	return &Polls{self: self, send: send, clock: clk, latest: finished, unanswered: make(map[shardmap.NodeID]int), distances: make(distances)}
 }
 
 // Prove returns one proof per replica. It takes at most about Timeout, and does not wait for the
@@ -83,7 +86,7 @@ func NewPolls(self shardmap.NodeID, send SendPoll, clk clock.Clock) *Polls {
 func (ps *Polls) Prove(ctx context.Context, replicas []Replica) ([]Proof, error) {
 	p, w, previous := ps.join(replicas)
 	if previous != nil {
-		awaitTurn(previous)
+		ps.awaitTurn(previous)
 		ps.begin(p)
 	}
 	select {
@@ -104,13 +107,19 @@ func (ps *Polls) join(replicas []Replica) (p *poll, w *waiter, previous <-chan s
 	return ps.next, ps.next.add(replicas), previous
 }
 
-func awaitTurn(previous <-chan struct{}) {
+func (ps *Polls) awaitTurn(previous <-chan struct{}) {
 	select {
 	case <-previous:
 		return
 	default:
 	}
-	late := time.NewTimer(pollOverlap)
+	ps.mu.Lock()
+	interval, distant := ps.farthest.Interval()
+	ps.mu.Unlock()
+	if !distant {
+		interval = pollOverlap
+	}
+	late := time.NewTimer(interval)
 	defer late.Stop()
 	select {
 	case <-previous:
@@ -123,15 +132,26 @@ func (ps *Polls) begin(p *poll) {
 	ps.mu.Lock()
 	ps.next, ps.latest = nil, p.finished
 	ps.mu.Unlock()
-	for _, q := range p.prepare(ps.self, ps.clock.Boot()) {
+	all, sent := p.prepare(ps.self, ps.clock.Boot()), time.Now()
+	ps.noteFarthest(all)
+	for _, q := range all {
 		if !ps.reserve(q.node) {
 			p.count(q, nil)
 			continue
 		}
-		ps.send(q.node, q.poll, Timeout, func(result *peerv1.PollResult, _ error) { // an error is a missing answer
-			ps.release(q.node)
+		ps.send(q.node, q.poll, Timeout, func(result *peerv1.PollResult, err error) { // an error is a missing answer
+			ps.release(q.node, sent, err == nil)
 			p.count(q, result)
 		})
+	}
+}
+
+func (ps *Polls) noteFarthest(asked []*questions) {
+	ps.mu.Lock()
+	defer ps.mu.Unlock()
+	ps.farthest = Distance{}
+	for _, q := range asked {
+		ps.farthest = ps.distances.farther(ps.farthest, q.node)
 	}
 }
 
@@ -145,9 +165,12 @@ func (ps *Polls) reserve(node shardmap.NodeID) bool {
 	return true
 }
 
-func (ps *Polls) release(node shardmap.NodeID) {
+func (ps *Polls) release(node shardmap.NodeID, sent time.Time, answered bool) {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
+	if answered {
+		ps.distances.observe(node, sent, time.Since(sent))
+	}
 	if ps.unanswered[node]--; ps.unanswered[node] == 0 {
 		delete(ps.unanswered, node)
 	}

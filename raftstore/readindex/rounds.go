@@ -27,11 +27,15 @@ const (
 	// Timeout ends a round; its readers go into the next one.
 	Timeout = 500 * time.Millisecond
 	// secondWave is how long a round waits for the voters it asked first before
-	// it asks all others too.
+	// it asks all others too. Distant voters get the time of their round trip in addition.
 	secondWave = 2 * time.Millisecond
-	// maxOpenRounds bounds the rounds that wait for slow voters at a time. A group
-	// is in one open round at most, so a shard without a quorum takes one place.
-	maxOpenRounds = 64
+	// probeEvery is how often a round does not allow for that, so that it can find a nearer voter.
+	probeEvery = 16
+	// maxOverlapping is the number of open rounds from which a group that is in one joins no other.
+	maxOverlapping = 2 * overlap
+	// maxOpenRounds bounds the rounds that wait for slow voters at a time. A shard without a quorum
+	// takes at most one of the places beyond maxOverlapping (P8).
+	maxOpenRounds = maxOverlapping + 64
 )
 
 // Group is a shard's replica on this node, as rounds see it. Groups are compared.
@@ -78,14 +82,16 @@ type Rounds struct {
 	ended   chan struct{} // capacity 1: an open round ended
 	closed  chan struct{}
 	loops   sync.WaitGroup
+	distant bool // the latest round asked a distant voter; only loop uses it
 
 	mu struct {
 		sync.Mutex
-		groups  map[Group]struct{}        // with readers for the next round
-		clocks  map[Group][]chan<- Clocks // who wants clocks of the next round
-		inRound map[Group]struct{}        // those of open rounds
-		rtt     map[shardmap.NodeID]time.Duration
-		open    int
+		groups    map[Group]struct{}        // with readers for the next round
+		clocks    map[Group][]chan<- Clocks // who wants clocks of the next round
+		inRound   map[Group]int             // the number of open rounds that each is in
+		distances distances
+		rtt       map[shardmap.NodeID]time.Duration
+		open      int
 	}
 }
 
@@ -97,7 +103,8 @@ func New(confirm Confirm, clk clock.Clock) *Rounds {
 	r := &Rounds{confirm: confirm, clock: clk, wake: make(chan struct{}, 1), ended: make(chan struct{}, 1), closed: make(chan struct{})}
 	r.mu.groups = make(map[Group]struct{})
 	r.mu.clocks = make(map[Group][]chan<- Clocks)
-	r.mu.inRound = make(map[Group]struct{})
+	r.mu.inRound = make(map[Group]int)
+	r.mu.distances = make(distances)
 	r.mu.rtt = make(map[shardmap.NodeID]time.Duration)
 	r.loops.Go(r.loop)
 	return r
@@ -138,8 +145,8 @@ func signal(ch chan struct{}) {
 	}
 }
 
-// loop starts rounds. One round at a time gives the best batching; a round that
-// meets a slow voter is left to finish beside the next.
+// loop starts rounds. With near voters, one round at a time gives the best batching, and only a round
+// that meets a slow voter is left to finish beside the next. With distant voters, rounds overlap.
 func (r *Rounds) loop() {
 	for {
 		select {
@@ -151,20 +158,41 @@ func (r *Rounds) loop() {
 		if round == nil {
 			continue
 		}
-		r.ask(round, r.firstWave(round))
-		wave := time.NewTimer(secondWave)
-		select {
-		case <-round.finished:
-			wave.Stop()
-		case <-r.closed:
-			wave.Stop()
-			return
-		case <-wave.C:
-			r.ask(round, round.rest())
-			if !r.awaitSlot() {
-				return
+		questions, distance := r.firstWave(round)
+		r.ask(round, questions)
+		var interval time.Duration
+		if interval, r.distant = distance.Interval(); r.distant {
+			patience := secondWave
+			if r.Begun()%probeEvery != 0 {
+				patience += distance.roundTrip() * 5 / 4
 			}
+			r.loops.Go(func() { r.askRestAfter(round, patience) })
+			r.outlasts(round, interval)
+		} else {
+			r.askRestAfter(round, secondWave)
 		}
+		if !r.awaitSlot() {
+			return
+		}
+	}
+}
+
+// outlasts waits for a round, and reports whether it is still open after the limit.
+func (r *Rounds) outlasts(round *round, limit time.Duration) bool {
+	late := time.NewTimer(limit)
+	defer late.Stop()
+	select {
+	case <-late.C:
+		return true
+	case <-round.finished:
+	case <-r.closed:
+	}
+	return false
+}
+
+func (r *Rounds) askRestAfter(round *round, patience time.Duration) {
+	if r.outlasts(round, patience) {
+		r.ask(round, round.rest())
 	}
 }
 
@@ -205,7 +233,7 @@ func (r *Rounds) begin() *round {
 			continue
 		}
 		r.mu.Lock()
-		r.mu.inRound[g] = struct{}{}
+		r.mu.inRound[g]++
 		r.mu.Unlock()
 		part := &part{Member: m, group: g, clocks: clocks[g]}
 		part.countSelf(r.clock)
@@ -222,22 +250,24 @@ func (r *Rounds) begin() *round {
 	return round
 }
 
-// postpone reports whether a group is in an open round, and then keeps who wants clocks.
+// postpone reports whether a group must wait for one of its open rounds, and then keeps who wants clocks.
 func (r *Rounds) postpone(g Group, clocks []chan<- Clocks) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	_, busy := r.mu.inRound[g]
+	busy := r.mu.inRound[g] > 0 && (!r.distant || r.mu.open >= maxOverlapping)
 	if busy && len(clocks) > 0 {
 		r.mu.clocks[g] = append(r.mu.clocks[g], clocks...)
 	}
 	return busy
 }
 
-// left notes that a group is in no open round any more.
+// left notes that one of a group's rounds is decided.
 func (r *Rounds) left(g Group) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	delete(r.mu.inRound, g)
+	if r.mu.inRound[g]--; r.mu.inRound[g] == 0 {
+		delete(r.mu.inRound, g)
+	}
 }
 
 // more has what came while its group was in a round join the next one.
@@ -258,15 +288,24 @@ func (r *Rounds) roundEnded() {
 }
 
 // firstWave chooses voters by how fast their nodes answered lately. Nobody else has the round yet.
-func (r *Rounds) firstWave(round *round) map[shardmap.NodeID][]question {
+func (r *Rounds) firstWave(round *round) (questions map[shardmap.NodeID][]question, farthest Distance) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return round.firstWave(r.mu.rtt)
+	questions = round.firstWave(r.mu.rtt)
+	for node := range questions {
+		farthest = r.mu.distances.farther(farthest, node)
+	}
+	return questions, farthest
 }
 
-func (r *Rounds) observe(node shardmap.NodeID, took time.Duration) {
+func (r *Rounds) observe(node shardmap.NodeID, sent time.Time, answered bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	took := Timeout // a silent voter goes to the end of the order
+	if answered {
+		took = time.Since(sent)
+		r.mu.distances.observe(node, sent, took)
+	}
 	old, known := r.mu.rtt[node]
 	if !known {
 		old = took
@@ -289,12 +328,10 @@ func (r *Rounds) ask(round *round, questions map[shardmap.NodeID][]question) {
 		}
 		sent := time.Now()
 		r.confirm(node, wire, Timeout, func(a transport.Confirmation, err error) {
-			took := time.Since(sent)
 			if err != nil {
-				took = Timeout // a silent voter goes to the end of the order
 				a = transport.Confirmation{}
 			}
-			r.observe(node, took)
+			r.observe(node, sent, err == nil)
 			round.answered(qs, a)
 		})
 	}
