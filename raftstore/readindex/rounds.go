@@ -162,11 +162,11 @@ func (r *Rounds) loop() {
 		r.ask(round, questions)
 		var interval time.Duration
 		if interval, r.distant = distance.Interval(); r.distant {
-			patience := secondWave
+			timeout := secondWave
 			if r.Begun()%probeEvery != 0 {
-				patience += distance.roundTrip() * 5 / 4
+				timeout += distance.roundTrip() * 5 / 4
 			}
-			r.loops.Go(func() { r.askRestAfter(round, patience) })
+			r.loops.Go(func() { r.askRestAfter(round, timeout) })
 			r.outlasts(round, interval)
 		} else {
 			r.askRestAfter(round, secondWave)
@@ -190,8 +190,8 @@ func (r *Rounds) outlasts(round *round, limit time.Duration) bool {
 	return false
 }
 
-func (r *Rounds) askRestAfter(round *round, patience time.Duration) {
-	if r.outlasts(round, patience) {
+func (r *Rounds) askRestAfter(round *round, timeout time.Duration) {
+	if r.outlasts(round, timeout) {
 		r.ask(round, round.rest())
 	}
 }
