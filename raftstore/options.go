@@ -215,7 +215,7 @@ func setDefault[T comparable](field *T, value T) {
 const rowCacheShare = 4
 
 // knownKeysBytes is the part of CacheBytes in which the key index remembers recently written keys.
-// The upper limit keeps the time to forget them all within milliseconds.
+// The upper limit keeps the pauses in which that set grows short.
 func (o Options) knownKeysBytes() int64 { return min(o.CacheBytes/32, 128<<20) }
 
 // blockCacheBytes is the size of the state database's block cache. Pebble takes memtables

@@ -34,6 +34,6 @@
 // # Goroutines and locks
 //
 // [Index.Run] builds, sweeps and rebuilds, one job at a time. Readers take no lock, and batches only
-// that of one bucket of known keys, under which nothing blocks.
+// that of one stripe of known keys, under which nothing blocks.
 // Changes of the record take turns, and a turn may include a flush and an ingest or excise.
 package keyindex

@@ -4,36 +4,35 @@ import (
 	"bytes"
 	"hash/maphash"
 	"math"
-	"slices"
 	"sync"
-	"unsafe"
 )
 
 const (
-	bucketBytes = 512 // the most that the keys of a bucket take, with their lengths
-	growStep    = 128 // by how much a bucket's buffer grows
+	stripes     = 128
+	bucketBytes = 512
 	maxKnownKey = math.MaxUint8
 )
 
 // knownKeys is a bounded set of user keys that exist. It may forget a key at any time, which costs
 // only a redundant entry. It stores whole keys, because a false positive would break IX1.
 //
-// It takes memory only as it fills, and is safe for concurrent use.
+// The time of a lookup is that of its cache misses, so the keys lie directly in hash tables that
+// grow only as they fill. It is safe for concurrent use.
 type knownKeys struct {
-	seed    maphash.Seed
+	seed       maphash.Seed
+	maxBuckets int // of each stripe
+	stripes    [stripes]stripe
+}
+
+// stripe is one hash table. There are many, so that growing one is a short pause for few keys.
+type stripe struct {
+	sync.Mutex
 	buckets []bucket
 }
 
-// bucket holds the keys that hash to it, oldest first. Each follows one byte with its length.
-type bucket struct {
-	sync.Mutex
-	keys []byte
-}
-
-// newKnownKeys returns a set that takes at most so many bytes, or one bucket.
+// newKnownKeys returns a set whose buckets take at most so many bytes, or one for each stripe.
 func newKnownKeys(limit int64) *knownKeys {
-	count := max(1, limit/int64(bucketBytes+unsafe.Sizeof(bucket{})))
-	return &knownKeys{seed: maphash.MakeSeed(), buckets: make([]bucket, count)}
+	return &knownKeys{seed: maphash.MakeSeed(), maxBuckets: int(limit / stripes / bucketBytes)}
 }
 
 // add remembers a key, and reports whether it was known before.
@@ -41,58 +40,89 @@ func (k *knownKeys) add(key []byte) (known bool) {
 	if len(key) > maxKnownKey {
 		return false
 	}
-	b := k.lock(key)
-	defer b.Unlock()
-	if b.find(key) >= 0 {
+	s, hash := k.lock(key)
+	defer s.Unlock()
+	if s.bucket(hash).find(key) >= 0 {
 		return true
 	}
-	b.makeRoom(1 + len(key))
-	b.keys = append(append(b.keys, byte(len(key))), key...)
+	if !s.bucket(hash).hasRoom(key) && len(s.buckets) < k.maxBuckets {
+		k.grow(s)
+	}
+	s.bucket(hash).insert(key)
 	return false
 }
 
 func (k *knownKeys) forget(key []byte) {
-	b := k.lock(key)
-	defer b.Unlock()
+	s, hash := k.lock(key)
+	defer s.Unlock()
+	b := s.bucket(hash)
 	if at := b.find(key); at >= 0 {
-		b.keys = slices.Delete(b.keys, at, b.next(at))
+		b.remove(at)
 	}
 }
 
 func (k *knownKeys) forgetAll() {
-	for i := range k.buckets {
-		b := &k.buckets[i]
-		b.Lock()
-		b.keys = nil
-		b.Unlock()
+	for i := range k.stripes {
+		s := &k.stripes[i]
+		s.Lock()
+		s.buckets = nil
+		s.Unlock()
 	}
 }
 
-// lock returns a key's bucket, locked.
-func (k *knownKeys) lock(key []byte) *bucket {
-	b := &k.buckets[maphash.Bytes(k.seed, key)%uint64(len(k.buckets))]
-	b.Lock()
-	return b
+// lock returns a key's stripe, locked and with at least one bucket.
+func (k *knownKeys) lock(key []byte) (s *stripe, hash uint64) {
+	hash = maphash.Bytes(k.seed, key)
+	s = &k.stripes[hash%stripes]
+	s.Lock()
+	if s.buckets == nil {
+		s.buckets = make([]bucket, 1)
+	}
+	return s, hash
 }
 
-// find returns the offset of a key's length, or -1.
+func (k *knownKeys) grow(s *stripe) {
+	old := s.buckets
+	s.buckets = make([]bucket, min(2*len(old), k.maxBuckets))
+	for i := range old {
+		for b, at := &old[i], 0; at < int(b.used); at = b.next(at) {
+			s.bucket(maphash.Bytes(k.seed, b.key(at))).insert(b.key(at))
+		}
+	}
+}
+
+func (s *stripe) bucket(hash uint64) *bucket { return &s.buckets[hash/stripes%uint64(len(s.buckets))] }
+
+// bucket holds the keys that hash to it, oldest first. Each follows one byte with its length, and is
+// identified by the offset of that byte.
+type bucket struct {
+	used uint16
+	data [bucketBytes - 2]byte
+}
+
+func (b *bucket) next(at int) int { return at + 1 + int(b.data[at]) }
+
+func (b *bucket) key(at int) []byte { return b.data[at+1 : b.next(at)] }
+
+// find returns the offset of a key, or -1.
 func (b *bucket) find(key []byte) int {
-	for at := 0; at < len(b.keys); at = b.next(at) {
-		if bytes.Equal(b.keys[at+1:b.next(at)], key) {
+	for at := 0; at < int(b.used); at = b.next(at) {
+		if bytes.Equal(b.key(at), key) {
 			return at
 		}
 	}
 	return -1
 }
 
-func (b *bucket) next(at int) int { return at + 1 + int(b.keys[at]) }
+func (b *bucket) hasRoom(key []byte) bool { return int(b.used)+1+len(key) <= len(b.data) }
 
-// makeRoom evicts the oldest keys or grows the buffer, until so many more bytes fit.
-func (b *bucket) makeRoom(size int) {
-	for len(b.keys)+size > bucketBytes {
-		b.keys = slices.Delete(b.keys, 0, b.next(0))
+// insert appends a key, and evicts the oldest ones if it has to.
+func (b *bucket) insert(key []byte) {
+	for !b.hasRoom(key) {
+		b.remove(0)
 	}
-	if need := len(b.keys) + size; need > cap(b.keys) {
-		b.keys = append(make([]byte, 0, (need+growStep-1)/growStep*growStep), b.keys...)
-	}
+	b.data[b.used] = byte(len(key))
+	b.used += 1 + uint16(copy(b.data[b.used+1:], key))
 }
+
+func (b *bucket) remove(at int) { b.used = uint16(at + copy(b.data[at:], b.data[b.next(at):b.used])) }

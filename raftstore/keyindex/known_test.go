@@ -60,13 +60,26 @@ func TestIX1_AKeyThatCeasedToExistGetsANewEntry(t *testing.T) {
 	}
 }
 
+func TestKnownKeysSurviveGrowth(t *testing.T) {
+	const keys = 20_000
+	known, hits := newKnownKeys(4<<20), 0
+	for i := range 2 * keys {
+		if known.add([]byte("user/" + strconv.Itoa(i%keys))) {
+			hits++
+		}
+	}
+	if hits < keys*99/100 {
+		t.Errorf("only %d of %d keys were known at their second put", hits, keys)
+	}
+}
+
 func TestKnownKeysAreExactAndBounded(t *testing.T) {
-	const limit = 8 << 10
+	const limit = 3 * stripes * bucketBytes
 	rng := rand.New(rand.NewPCG(1, 2))
 	known, exists, hits := newKnownKeys(limit), make(map[string]bool), 0
 	for range 20_000 {
 		// The keys are prefixes of each other, and some are too long to be kept.
-		key := strings.Repeat(strconv.Itoa(rng.IntN(2)), 1+rng.IntN(maxKnownKey+20))
+		key := strings.Repeat(strconv.Itoa(rng.IntN(10)), 1+rng.IntN(maxKnownKey+20))
 		if rng.IntN(4) == 0 {
 			known.forget([]byte(key))
 			delete(exists, key)
@@ -80,8 +93,8 @@ func TestKnownKeysAreExactAndBounded(t *testing.T) {
 		exists[key] = true
 	}
 	size := 0
-	for i := range known.buckets {
-		size += cap(known.buckets[i].keys)
+	for i := range known.stripes {
+		size += len(known.stripes[i].buckets) * bucketBytes
 	}
 	if size > limit || hits < 500 {
 		t.Errorf("the set takes %d of %d bytes, and knew a key %d times", size, limit, hits)
