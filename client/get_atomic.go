@@ -6,6 +6,7 @@ import (
 	"errors"
 	"slices"
 
+	"github.com/ringfort/ringfort/internal/txnsize"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -14,8 +15,8 @@ import (
 // in order, whose Err is nil or [ErrNotFound]. If the call fails, there are no results.
 //
 // GetAtomic reads the keys twice and takes no locks if they did not change in between. If they
-// keep changing, it reads them in a transaction. The limits of a transaction always apply:
-// 1,024 keys in 128 shards, 8 MiB of values, and cluster version 3 for keys in several slots.
+// keep changing, it reads them in a transaction. The limits of [Txn.Commit] always apply, and
+// keys in several slots require cluster version 3.
 //
 // The read is linearizable and bypasses the cache. It accepts [WithSession], [FromFollower]
 // and [Nearest].
@@ -99,6 +100,9 @@ func unchanged(before, after Item) bool {
 // succeed on idle keys and be refused only under load.
 func (r *rounds) mayLock(items []Item) bool {
 	t := &r.client.topology
+	if len(items) > txnsize.SmallParts && (t.level() < shardmap.LargeTxnLevel || !r.fitsTxn(items)) {
+		return false
+	}
 	if t.level() < shardmap.TxnLevel {
 		return !slices.ContainsFunc(items, func(it Item) bool { return slotOf(it.Key) != slotOf(items[0].Key) })
 	}
@@ -112,11 +116,22 @@ func (r *rounds) mayLock(items []Item) bool {
 	return len(shards) <= maxTxnShards
 }
 
+// fitsTxn reports whether a transaction that reads or compares these keys is certainly small enough.
+func (r *rounds) fitsTxn(items []Item) bool {
+	const wireOverhead = 24 // of a get or a comparison of versions, at most
+	data, longest := 0, 0
+	for i := range items {
+		data, longest = data+len(items[i].Key), max(longest, len(items[i].Key))
+	}
+	frame := operationOverhead + longest + data + len(items)*wireOverhead
+	return txnsize.Of(len(items), data) <= txnsize.MaxBytes && frame <= int(r.client.limits.frame.Load())
+}
+
 // checkLimits applies the limits of a transaction to reads without one, for the same reason.
 func (r *rounds) checkLimits(keys, size int) error {
 	switch {
-	case keys > maxTxnParts:
-		return tooLarge(r.verb, "", "the call reads %d keys, the limit is %d", keys, maxTxnParts)
+	case keys > txnsize.MaxParts:
+		return tooLarge(r.verb, "", "the call reads %d keys, the limit is %d", keys, txnsize.MaxParts)
 	case size > maxTxnRead:
 		return tooLarge(r.verb, "", "the values that the call reads have %d bytes, the limit is %d", size, maxTxnRead)
 	}

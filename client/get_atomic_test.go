@@ -239,11 +239,11 @@ func TestGetAtomicReturnsAResultPerKey(t *testing.T) {
 func TestGetAtomicRefusesWhatATransactionCouldNotRead(t *testing.T) {
 	onStage(t, func(t *testing.T, s *stage) {
 		var keys []string
-		for i := range 1025 {
+		for i := range 32_500 {
 			keys = append(keys, fmt.Sprint("k", i))
 		}
 		if _, err := s.caller.GetAtomic(t.Context(), keys); !errors.Is(err, client.ErrTooLarge) {
-			t.Errorf("1,025 keys: %v", err)
+			t.Errorf("32,500 keys: %v", err)
 		}
 		wide := kvtest.NewServer(t, kvtest.WithShards(130)).Client()
 		if _, err := wide.GetAtomic(t.Context(), keys[:1024]); !errors.Is(err, client.ErrTooLarge) {

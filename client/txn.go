@@ -50,8 +50,9 @@ func (t *Txn) Else(ops ...Op) *Txn {
 // most once. A failed comparison is not an error; check [TxnResult.Succeeded].
 //
 // Before it sends anything, Commit returns [ErrCrossSlot] if the keys are in different
-// slots and [CrossSlot] was not given. It returns [ErrTooLarge] if the transaction has more
-// than 1,024 comparisons and operations or does not fit in one frame.
+// slots and [CrossSlot] was not given. It returns [ErrTooLarge] if the transaction does not fit
+// in one frame, or if its keys and values, plus 320 bytes for each comparison and operation,
+// exceed 10 MiB. Below cluster version 4, nodes refuse more than 1,024 comparisons and operations.
 //
 // The shard applies nothing if an [OpAdd] fails with [ErrNotANumber] or [ErrOverflow]. It
 // also applies nothing, and returns ErrTooLarge, if the values that the transaction reads

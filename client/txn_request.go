@@ -9,14 +9,13 @@ import (
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/internal/txnsize"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
 // This file makes the requests of transactions, and reads their answers.
 
 const (
-	// maxTxnParts bounds the compares and operations of one transaction together.
-	maxTxnParts = 1024
 	// maxTxnRead bounds the bytes of the values that one transaction reads.
 	maxTxnRead = 8 << 20
 	// maxTxnShards bounds the shards of one transaction. Only the nodes refuse more.
@@ -47,8 +46,8 @@ func (t *Txn) fill(c *call) {
 	if b.parts == 0 {
 		b.refuse(invalid(t.verb.String(), "", "the transaction has no operations"))
 	}
-	if b.parts > maxTxnParts {
-		b.refuse(tooLarge(t.verb, b.key, "the transaction has %d comparisons and operations, the limit is %d: divide it into smaller ones", b.parts, maxTxnParts))
+	if err := txnsize.Check(b.parts, b.data); err != nil {
+		b.refuse(tooLarge(t.verb, b.key, "%v", err))
 	}
 	if b.err == nil {
 		c.key = append(c.key[:0], b.key...)
@@ -69,6 +68,7 @@ type txnBuilder struct {
 	txn       *Txn
 	limits    *limits
 	parts     int
+	data      int    // bytes of their keys and values
 	key       string // the first of the lowest slot, by which the transaction is routed
 	slot      shardmap.Slot
 	anySlots  bool // the keys may be in several slots
@@ -85,6 +85,7 @@ func (b *txnBuilder) refuse(err *Error) {
 // take checks one compare or operation and returns its key.
 func (b *txnBuilder) take(op verb, key string, value []byte, problem string) []byte {
 	b.parts++
+	b.data += len(key) + len(value)
 	if err := b.limits.check(b.txn.verb, op, key, value); err != nil {
 		b.refuse(err)
 		return nil

@@ -139,12 +139,15 @@ func TestTxnsThatMakeNoSense(t *testing.T) {
 			kind error
 			says string
 		}{
-			"two slots":          {batch(OpPut("first", nil), OpPut("{first}", nil), OpPut("second", nil)), ErrCrossSlot, `"second"`},
-			"slot of a compare":  {func() error { _, err := c.Txn().If(KeyAbsent("x")).Then(OpGet("y")).Commit(ctx); return err }(), ErrCrossSlot, `"x"`},
-			"slot of else":       {func() error { _, err := c.Txn().If(KeyAbsent("x")).Else(OpGet("y")).Commit(ctx); return err }(), ErrCrossSlot, `"y"`},
-			"nothing":            {batch(), ErrInvalid, "no operations"},
-			"too many":           {batch(many(1025)...), ErrTooLarge, "1025"},
-			"too many compares":  {func() error { _, err := c.Txn().If(KeyAbsent("{t}")).Then(many(1024)...).Commit(ctx); return err }(), ErrTooLarge, "1025"},
+			"two slots":         {batch(OpPut("first", nil), OpPut("{first}", nil), OpPut("second", nil)), ErrCrossSlot, `"second"`},
+			"slot of a compare": {func() error { _, err := c.Txn().If(KeyAbsent("x")).Then(OpGet("y")).Commit(ctx); return err }(), ErrCrossSlot, `"x"`},
+			"slot of else":      {func() error { _, err := c.Txn().If(KeyAbsent("x")).Else(OpGet("y")).Commit(ctx); return err }(), ErrCrossSlot, `"y"`},
+			"nothing":           {batch(), ErrInvalid, "no operations"},
+			"too many":          {batch(many(32_100)...), ErrTooLarge, "32100"},
+			"too many compares": {func() error {
+				_, err := c.Txn().If(KeyAbsent("{t}")).Then(many(32_665)...).Commit(ctx)
+				return err
+			}(), ErrTooLarge, "32666"},
 			"too many bytes":     {batch(OpPut("a", huge), OpPut("{a}", huge)), ErrTooLarge, "bytes"},
 			"value too large":    {batch(OpPut("a", append(huge, 1))), ErrTooLarge, "value"},
 			"compare too large":  {func() error { _, err := c.Txn().If(ValueIs("a", append(huge, 1))).Commit(ctx); return err }(), ErrTooLarge, "value"},

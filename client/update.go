@@ -8,6 +8,8 @@ import (
 	"maps"
 	"slices"
 	"time"
+
+	"github.com/ringfort/ringfort/shardmap"
 )
 
 // The pause after a conflict is random, up to a multiple of the time that the failed run took. That
@@ -108,13 +110,19 @@ func (u *update) try(ctx context.Context, fn func(tx *Tx) error) (changed string
 // all comparisons hold at one moment, and the function would read the same at that moment.
 func (u *update) commitIfUnchanged(ctx context.Context, tx *Tx, writes []Op) (changed string, err error) {
 	t := u.client.Txn().Then(writes...)
-	for key, it := range tx.reads {
-		t.If(VersionIs(key, it.Version))
+	type read struct {
+		slot shardmap.Slot
+		key  string
+	}
+	reads := make([]read, 0, len(tx.reads))
+	for key := range tx.reads {
+		reads = append(reads, read{slotOf(key), key})
 	}
 	// In slot order, the coordinator can stop at the first shard with a conflict.
-	slices.SortFunc(t.compares, func(a, b Compare) int {
-		return cmp.Or(cmp.Compare(slotOf(a.key), slotOf(b.key)), cmp.Compare(a.key, b.key))
-	})
+	slices.SortFunc(reads, func(a, b read) int { return cmp.Or(cmp.Compare(a.slot, b.slot), cmp.Compare(a.key, b.key)) })
+	for _, r := range reads {
+		t.If(VersionIs(r.key, tx.reads[r.key].Version))
+	}
 	one, err := u.commit(ctx, t, u.identity)
 	if err != nil || !one.answer.GetOtherwise() {
 		return "", err

@@ -264,7 +264,7 @@ func TestUpdateDoesNotCommitAfterAnErrorThatTheFunctionIgnored(t *testing.T) {
 			"a bad TTL":     {func(tx *client.Tx) { tx.Put(y, nil, client.WithTTL(0)); tx.Delete(y) }, client.ErrInvalid},
 			"a large value": {func(tx *client.Tx) { tx.Put(y, make([]byte, 9<<20)) }, client.ErrTooLarge},
 			"too many writes": {func(tx *client.Tx) {
-				for i := range 1024 {
+				for i := range 32_500 {
 					tx.Delete(fmt.Sprint("k", i))
 				}
 			}, client.ErrTooLarge},

@@ -170,6 +170,8 @@ const (
 	SnapshotLevel = 4
 	// UserLimitsLevel is the first level whose nodes all enforce the limits of users.
 	UserLimitsLevel = 4
+	// LargeTxnLevel is needed for transactions of more than 1,024 comparisons and operations.
+	LargeTxnLevel = 4
 	// NewestLevel is the highest that this build knows.
 	NewestLevel = 4
 )

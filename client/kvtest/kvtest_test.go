@@ -612,7 +612,7 @@ func TestATransactionThatFindsTooMuch(t *testing.T) {
 		want(t, "nothing was applied", errors.Is(err, client.ErrNotFound), true)
 
 		long := &kvv1.Txn{}
-		for range 1025 {
+		for range 32_700 {
 			long.Then = append(long.Then, &kvv1.Leaf{Kind: kvv1.OperationKind_OPERATION_KIND_GET, Key: []byte("k")})
 		}
 		_, err = dial(t, s).Txn(ctx, &kvv1.TxnRequest{Txn: long})

@@ -84,3 +84,14 @@ func TestErrorsSayWhereTheyAre(t *testing.T) {
 		}
 	}
 }
+
+func TestCountElements(t *testing.T) {
+	for text, want := range map[string]int{
+		`{"if": [{"key": "a", "absent": true}], "then": [{}, null, 1], "cross_slot": true}`: 4,
+		`{"then": [{"value": "\"},{},{\\"}, {}]}`:                                           2,
+	} {
+		if got := CountElements([]byte(text)); got != want {
+			t.Errorf("%s: got %d, want %d", text, got, want)
+		}
+	}
+}

@@ -61,6 +61,31 @@ func ParseTxn(text []byte, maxLen int) (t Txn, err error) {
 	return t, err
 }
 
+// CountElements returns how many comparisons and operations ParseTxn would allocate for, without
+// allocating anything itself. An empty list counts as one. The text need not be valid.
+func CountElements(text []byte) (n int) {
+	const listDepth = 2 // the lists are fields of the outermost object
+	depth, quoted := 0, false
+	for i := 0; i < len(text); i++ {
+		switch c := text[i]; {
+		case c == '"':
+			quoted = !quoted
+		case c == '\\':
+			i++
+		case quoted:
+		case c == '{' || c == '[':
+			if depth++; depth == listDepth {
+				n++
+			}
+		case c == '}' || c == ']':
+			depth--
+		case c == ',' && depth == listDepth:
+			n++
+		}
+	}
+	return n
+}
+
 func convertAll[In, Out any](noun, list string, in []In, convert func(In) (Out, error)) (all []Out, err error) {
 	for i := range in {
 		out, err := convert(in[i])

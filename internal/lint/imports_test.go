@@ -45,7 +45,7 @@ var directions = map[string][]string{
 	"node/leadersearch":    {"shardmap"},
 	"node/kvserver":        {"node/leadersearch", "node/userlimit", "node/watchhub", "raftstore/lease", "raftstore/locks", "raftstore/txn", "raftstore/replica", "raftstore/state", "raftstore/kvop", "shardmap", "api", "api/wire", "internal"},
 	"node/executor":        {"node/leadersearch", "node", "node/kvserver", "client", "raftstore/state", "raftstore/kvop", "shardmap", "api", "api/wire", "internal"},
-	"node/resp":            {"node/userlimit", "node", "node/kvserver", "node/executor", "client", "raftstore/state", "shardmap", "api", "api/wire", "internal"},
+	"node/resp":            {"node/userlimit", "node", "node/kvserver", "node/executor", "client", "raftstore/state", "raftstore/kvop", "shardmap", "api", "api/wire", "internal"},
 	"node/console":         {"node/userlimit", "node", "node/executor", "client", "cluster/events", "cluster/health", "shardmap", "api", "api/wire", "internal"},
 	"node/keepalive":       {"raftstore/ephemeral", "raftstore/kvop", "raftstore/state", "shardmap", "api", "api/wire", "internal"},
 	"node/httpapi":         {"node/userlimit", "node/keepalive", "node", "node/executor", "client", "raftstore/state", "shardmap", "api", "api/wire", "internal"},

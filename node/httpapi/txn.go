@@ -8,8 +8,8 @@ import (
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/internal/kvjson"
+	"github.com/ringfort/ringfort/internal/txnsize"
 	"github.com/ringfort/ringfort/node/userlimit"
-	"github.com/ringfort/ringfort/raftstore/state"
 )
 
 func (x *exchange) txn() error {
@@ -62,12 +62,16 @@ func (x *exchange) readTxn() (t kvjson.Txn, err error) {
 	if err != nil {
 		return t, err
 	}
-	if err := x.memory.Reserve(2 * len(body)); err != nil { // for the parsed form and the operation
+	parts := kvjson.CountElements(body)
+	if parts > txnsize.MaxParts {
+		return t, tooLarge.errorf("the transaction has %d comparisons and operations, and at most %d fit its size limit; send fewer keys at a time", parts, txnsize.MaxParts)
+	}
+	if err := x.memory.Reserve(txnsize.Of(parts, 2*len(body))); err != nil { // for the parsed form and the operation
 		return t, err
 	}
-	switch t, err = kvjson.ParseTxn(body, state.MaxTxnOps); {
+	switch t, err = kvjson.ParseTxn(body, txnsize.MaxParts); {
 	case errors.Is(err, kvjson.ErrTooLong):
-		return t, tooLarge.errorf("a transaction may have at most %d comparisons and operations: %v", state.MaxTxnOps, err)
+		return t, tooLarge.errorf("a transaction may have at most %d comparisons and operations: %v", txnsize.MaxParts, err)
 	case err != nil:
 		return t, invalid.errorf("%v", err)
 	case len(t.Then)+len(t.Else) == 0:

@@ -142,12 +142,26 @@ func TestBadTransactions(t *testing.T) {
 			{`{"cross_slot": false, "then": [{"op": "get", "key": "a"}, {"op": "get", "key": "b"}]}`, 400, "cross-slot", "set cross_slot to true"},
 			{`{"cross_slot": 1, "then": [{"op": "get", "key": "a"}]}`, 400, "invalid", "true or false"},
 			{strings.Repeat("[", 1<<20), 400, "invalid", "nested"},
-			{`{"then": [` + strings.Repeat("{},", 1<<18) + `{}]}`, 413, "too-large", "1024"},
+			{`{"then": [` + strings.Repeat("{},", 1<<18) + `{}]}`, 413, "too-large", "32665"},
 			{`{"then": [{"op": "put", "key": "a", "value": "` + strings.Repeat("x", 1<<20+1) + `"}]}`, 413, "too-large", "limits"},
 		} {
 			if p := a.do("POST", "/v1/txn", tc.body).wantProblem(tc.status, tc.code); !strings.Contains(p.Detail, tc.detail) {
 				t.Errorf("%.80s: %s, want %q", tc.body, p.Detail, tc.detail)
 			}
+		}
+	})
+}
+
+func TestATransactionOfTenThousandKeys(t *testing.T) {
+	withNode(t, func(t *testing.T, a *caller) {
+		var compares, puts []string
+		for i := range 10_000 {
+			compares = append(compares, fmt.Sprintf(`{"key": "%050d", "absent": true}`, i))
+			puts = append(puts, fmt.Sprintf(`{"op": "put", "key": "%050d", "value": "%0256d"}`, i, i))
+		}
+		r := a.txn(`{"cross_slot": true, "if": [` + strings.Join(compares, ",") + `], "then": [` + strings.Join(puts, ",") + `]}`)
+		if !r.Succeeded || len(r.Results) != len(puts) {
+			t.Errorf("succeeded %t with %d results", r.Succeeded, len(r.Results))
 		}
 	})
 }

@@ -6,6 +6,7 @@ import (
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/internal/txnsize"
 	"github.com/ringfort/ringfort/raftstore/kvop"
 	"github.com/ringfort/ringfort/raftstore/replica"
 	"github.com/ringfort/ringfort/raftstore/state"
@@ -336,22 +337,9 @@ func (s *Server) refuse(refused []refusal, in requestBatch) {
 
 // leafOverhead is what a compare or an operation of a transaction costs in memory
 // beside its bytes: the decoded message, the shard's form of it, its answer.
-const leafOverhead = 320
+const leafOverhead = txnsize.PartBytes
 
-func txnBytes(t *kvv1.Txn) (n int) {
-	if t == nil {
-		return 0
-	}
-	for _, c := range t.Compares {
-		n += leafOverhead + len(c.GetKey()) + len(c.GetValue())
-	}
-	for _, leaves := range [][]*kvv1.Leaf{t.Then, t.Otherwise} {
-		for _, l := range leaves {
-			n += leafOverhead + len(l.GetKey()) + len(l.GetValue())
-		}
-	}
-	return n
-}
+func txnBytes(t *kvv1.Txn) int { return txnsize.Of(kvop.MeasureTxn(t)) }
 
 // writesInOneProposal is how many of these writes go into one replica.Write: all,
 // unless too many of them may grow when they are applied. A transaction over several slots is alone.

@@ -15,6 +15,7 @@ import (
 	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/internal/clientmem"
 	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/internal/txnsize"
 	"github.com/ringfort/ringfort/node/kvserver/grpcmem"
 )
 
@@ -26,6 +27,12 @@ import (
 // hundred in memory: without this bound a frame of 4 MiB would be decoded to most of a
 // gigabyte, before the memory of clients could be accounted for.
 const MaxFrameItems = 32 << 10
+
+// The largest transaction must fit in a frame, and the largest frame must be a valid small transaction.
+const (
+	_ = uint(MaxFrameItems - 1 - txnsize.MaxParts)
+	_ = uint(txnsize.MaxBytes - FrameCeiling - txnsize.SmallParts*txnsize.PartBytes)
+)
 
 // minItemBytes is the least that an item takes on the wire: a tag and a length.
 const minItemBytes = 2

@@ -117,11 +117,12 @@ func (s *Server) enterBatch(ops []*kvv1.Operation) (charge int, err error) {
 	for _, op := range ops {
 		charge += requestBytes(op, 0)
 	}
+	_, data := kvop.MeasureTxn(ops[0].Txn) // an operation that exceeds a frame is alone in its batch
 	switch sizes := s.sizes.Load(); {
 	case s.batchLen(ops, sizes.frame, min(sizes.MaxValueBytes, defaultValueBytes)) < len(ops):
 		return 0, kverr.New(kverr.TooLarge, "the batch exceeds this node's limits; give all nodes the same --max-value-bytes")
-	case charge > sizes.frame:
-		return 0, kverr.New(kverr.TooLarge, "the transaction has about %d bytes; at most %d are allowed", charge, sizes.frame)
+	case data > sizes.frame:
+		return 0, kverr.New(kverr.TooLarge, "the transaction has %d bytes of keys and values; at most %d are allowed", data, sizes.frame)
 	}
 	if err := s.enterUnary(); err != nil {
 		return 0, err

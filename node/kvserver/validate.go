@@ -7,6 +7,7 @@ import (
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/internal/txnsize"
 	"github.com/ringfort/ringfort/raftstore/kvop"
 	"github.com/ringfort/ringfort/raftstore/state"
 	"github.com/ringfort/ringfort/shardmap"
@@ -167,6 +168,10 @@ func (s *Server) check(ctx context.Context, op *kvv1.Operation, c *caller) error
 		}
 		if len(op.Owner) > 0 && s.opts.Shards.Map().Level() < shardmap.EphemeralLevel {
 			return kverr.New(kverr.Invalid, "ephemeral keys require cluster version %d: finish the upgrade first", shardmap.EphemeralLevel)
+		}
+		if parts, _ := kvop.MeasureTxn(op.Txn); parts > txnsize.SmallParts && s.opts.Shards.Map().Level() < shardmap.LargeTxnLevel {
+			return kverr.New(kverr.TooLarge, "the transaction has %d comparisons and operations, and more than %d require cluster version %d: "+
+				"finish the upgrade first, or send fewer keys at a time", parts, txnsize.SmallParts, shardmap.LargeTxnLevel)
 		}
 		if kvop.SpansSlots(op) && s.opts.Shards.Map().Level() < shardmap.TxnLevel {
 			return kverr.New(kverr.CrossSlot, "a transaction over several slots requires cluster version %d: finish the upgrade first", shardmap.TxnLevel)

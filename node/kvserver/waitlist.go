@@ -148,7 +148,8 @@ func (s *Server) reserveParked(b *writeBatch) bool {
 		return s.memory.Reserve(b.charge, 0)
 	}
 	ops, bytes := int(b.parked.ops.Add(1)), int(b.parked.bytes.Add(int64(b.charge)))
-	if ops > 1 && (ops > s.limits.MaxInFlightOps/parkedShare || bytes > s.limits.MaxInFlightBytes/parkedShare) {
+	// One write may exceed the bytes, or a steady flow of small transactions would starve a large one.
+	if ops > 1 && (ops > s.limits.MaxInFlightOps/parkedShare || bytes-b.charge > s.limits.MaxInFlightBytes/parkedShare) {
 		s.unpark(b)
 		return false
 	}

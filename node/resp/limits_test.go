@@ -119,8 +119,12 @@ func TestAClientThatNeverReadsIsBoundedAndDisconnected(t *testing.T) {
 func TestAQueuedTransactionIsBoundedAndCharged(t *testing.T) {
 	withNode(t, func(t *testing.T, c *cluster) {
 		s, set := c.connect(plainPort, 0), "SET k "+strings.Repeat("x", 1<<20)
-		s.want("MULTI", "OK", set, "QUEUED", set, "QUEUED", set, "QUEUED", set, "ERR the commands of a transaction")
-		if held := c.heldBytes(); held < 3<<20 {
+		s.want("MULTI", "OK")
+		for range 9 {
+			s.want(set, "QUEUED")
+		}
+		s.want(set, "ERR the commands of a transaction")
+		if held := c.heldBytes(); held < 9<<20 {
 			t.Errorf("%d bytes are charged", held)
 		}
 		s.raw.Close()

@@ -6,17 +6,17 @@ import (
 	"time"
 
 	"github.com/ringfort/ringfort/client"
+	"github.com/ringfort/ringfort/internal/txnsize"
 	"github.com/ringfort/ringfort/node/resp/command"
 	"github.com/ringfort/ringfort/node/resp/protocol"
 	"github.com/ringfort/ringfort/node/resp/slotorder"
-	"github.com/ringfort/ringfort/raftstore/state"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
 const (
 	defaultScanCount = 10
 	// maxScanPage bounds the keys of one reply, so that one DEL can take them all.
-	maxScanPage = state.MaxTxnOps
+	maxScanPage = txnsize.SmallParts
 	// A cursor has 53 bits, so that JavaScript can hold it in a number.
 	slotBits = 53 - slotorder.RankBits
 )

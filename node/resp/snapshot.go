@@ -24,7 +24,7 @@ const (
 )
 
 var errNoSnapshot = protocol.Errorf("TRYAGAIN the keys kept changing and could not be locked for an atomic read; "+
-	"read at most %d keys and %d MiB at a time, or send a pipeline of GETs", state.MaxTxnOps, state.MaxTxnRead>>20)
+	"read fewer keys and at most %d MiB at a time, or send a pipeline of GETs", state.MaxTxnRead>>20)
 
 // oneState reports whether the answers to reads certainly show one moment.
 func oneState(reads []*kvv1.Operation, answers []*kvv1.Answer) bool {

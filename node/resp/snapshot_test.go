@@ -178,18 +178,18 @@ func TestRP5_AWriteOverTheLimitIsRefusedAsAWhole(t *testing.T) {
 		const refusal = "ERR too many keys to change atomically"
 		for _, prefix := range []string{"k", low} {
 			var keys []string
-			for i := range 1025 {
+			for i := range 32_500 {
 				keys = append(keys, prefix+strconv.Itoa(i))
 			}
 			list := func(n int) string { return strings.Join(keys[:n], " ") }
 			pairs := func(n int) string { return strings.Join(keys[:n], " v ") + " v" }
 			c.connect(plainPort, 0).want(
-				"MSET "+pairs(1025), refusal, "MSETNX "+pairs(513), refusal, "DBSIZE", "0",
-				"MSETNX "+pairs(512), "1", "MSET "+pairs(1024), "OK",
-				"DEL "+list(1025), refusal,
-				"MULTI", "OK", "UNLINK "+list(513), "QUEUED", "EXEC", refusal,
-				"MULTI", "OK", "EXISTS "+list(1025), "QUEUED", "EXEC", "[1024]",
-				"DEL "+list(1024), "1024", "DBSIZE", "0",
+				"MSET "+pairs(32_500), refusal, "MSETNX "+pairs(16_250), refusal, "DBSIZE", "0",
+				"MSETNX "+pairs(10_000), "1", "MSET "+pairs(17_000), "OK",
+				"DEL "+list(32_500), refusal,
+				"MULTI", "OK", "UNLINK "+list(32_500), "QUEUED", "EXEC", refusal,
+				"MULTI", "OK", "EXISTS "+list(32_500), "QUEUED", "EXEC", "[17000]",
+				"DEL "+list(17_000), "17000", "DBSIZE", "0",
 			)
 		}
 		c.wantNoMemoryHeld()

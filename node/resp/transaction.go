@@ -9,6 +9,7 @@ import (
 	"time"
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
+	"github.com/ringfort/ringfort/internal/txnsize"
 	"github.com/ringfort/ringfort/node/executor"
 	"github.com/ringfort/ringfort/node/resp/command"
 	"github.com/ringfort/ringfort/node/resp/protocol"
@@ -105,7 +106,7 @@ func (c *conn) retain(args [][]byte) protocol.Value {
 	for _, arg := range args {
 		size += argOverhead + len(arg)
 	}
-	if limit := c.opts.Executor.Limits().MaxFrameBytes; c.transaction.bytes+size > limit {
+	if limit := txnsize.MaxBytes; c.transaction.bytes+size > limit {
 		return protocol.Errorf("ERR the commands of a transaction may have at most %d bytes", limit)
 	}
 	if err := c.queueMemory.Reserve(size); err != nil {
@@ -134,8 +135,9 @@ func (c *conn) watch(args [][]byte) protocol.Value {
 		return problem
 	}
 	for i, key := range keys {
-		if !slices.ContainsFunc(t.watched, func(w *kvv1.Compare) bool { return bytes.Equal(w.Key, key) }) {
-			t.watched = append(t.watched, command.Unchanged(key, answers[i].Version))
+		// The list is sorted, so that watching many keys does not compare all pairs.
+		if at, found := slices.BinarySearchFunc(t.watched, key, func(w *kvv1.Compare, key []byte) int { return bytes.Compare(w.Key, key) }); !found {
+			t.watched = slices.Insert(t.watched, at, command.Unchanged(key, answers[i].Version))
 		}
 	}
 	return protocol.OK

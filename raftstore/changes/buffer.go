@@ -11,6 +11,7 @@ import (
 	"unsafe"
 
 	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/internal/txnsize"
 	"github.com/ringfort/ringfort/raftstore/state"
 	"github.com/ringfort/ringfort/shardmap"
 )
@@ -43,6 +44,11 @@ type Buffer struct {
 		rest    error         // likewise, but what is here is still given out
 		wake    chan struct{} // closed when something does; nil while nobody waits
 
+		// The latest entry with very many changes does not count toward the share. It could otherwise
+		// displace all others, and be displaced by the next, before any watcher has seen them.
+		bulk      uint64 // its number
+		bulkBytes int64
+
 		preserved bool // see Preserve
 
 		// See Reader.Retain.
@@ -74,7 +80,7 @@ func NewEntry(changes []state.Change, data []byte) Entry {
 func (e *Entry) last() uint64 { return e.Changes[len(e.Changes)-1].Version }
 
 // New returns a buffer for what comes after version floor. It holds share bytes at most
-// beside its newest entry.
+// beside its newest entry and its latest large transaction.
 func New(share *atomic.Int64, floor uint64) *Buffer {
 	b := &Buffer{share: share}
 	b.mu.floor, b.mu.last = floor, floor
@@ -89,6 +95,9 @@ func (b *Buffer) Append(entries []Entry, last uint64) {
 		return
 	}
 	for _, e := range entries {
+		if len(e.Changes) > txnsize.SmallParts {
+			b.mu.bulk, b.mu.bulkBytes = b.mu.first+uint64(len(b.mu.entries)), e.bytes
+		}
 		b.mu.entries = append(b.mu.entries, e)
 		b.mu.bytes += e.bytes
 	}
@@ -108,12 +117,17 @@ func (b *Buffer) Trim() {
 // that a watcher could never get would cut all of them off.
 func (b *Buffer) trimLocked() {
 	n, bytes, excess := 0, b.mu.bytes, int64(0)
+	if b.mu.bulk >= b.mu.first {
+		bytes -= b.mu.bulkBytes
+	}
 	for share := b.share.Load(); bytes > share && n < len(b.mu.entries)-1; n++ {
 		if b.mu.waiting[b.mu.first+uint64(n)] > 0 && b.borrowLocked(bytes-share) {
 			excess = bytes - share
 			break
 		}
-		bytes -= b.mu.entries[n].bytes
+		if bytes -= b.mu.entries[n].bytes; b.mu.first+uint64(n) == b.mu.bulk {
+			bytes += b.mu.bulkBytes
+		}
 	}
 	b.borrowLocked(excess)
 	b.forgetLocked(n)

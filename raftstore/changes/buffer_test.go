@@ -386,3 +386,25 @@ func TestP6_AUnitedBufferGoesOnFromBoth(t *testing.T) {
 		}
 	})
 }
+
+func TestTheLatestLargeTransactionDoesNotUseUpTheShare(t *testing.T) {
+	const share = 10_000
+	b, version := New(newShare(share), 0), uint64(0)
+	write := func(sizes ...int) (bytes int64, floor uint64) {
+		for _, n := range sizes {
+			version++
+			b.Append([]Entry{NewEntry(slices.Repeat([]state.Change{{Version: version}}, n), nil)}, version)
+		}
+		bytes, floor, _ = b.Size()
+		return bytes, floor
+	}
+	if _, floor := write(1, 10_000, 1); floor != 0 {
+		t.Errorf("one large transaction has compacted the history up to %d", floor)
+	}
+	if _, floor := write(10_000, 1); floor != 2 {
+		t.Errorf("the floor is %d, want that of the first large transaction", floor)
+	}
+	if bytes, _ := write(slices.Repeat([]int{1}, 200)...); bytes > share || bytes < share/2 {
+		t.Errorf("%d bytes are held after many small writes, want about %d", bytes, share)
+	}
+}

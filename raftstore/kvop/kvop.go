@@ -2,11 +2,13 @@ package kvop
 
 import (
 	"fmt"
+	"iter"
 	"slices"
 	"time"
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/internal/txnsize"
 	"github.com/ringfort/ringfort/raftstore/state"
 	"github.com/ringfort/ringfort/shardmap"
 )
@@ -34,8 +36,7 @@ func Key(op *kvv1.Operation) []byte {
 	t := op.Txn
 	switch {
 	case t != nil && t.CrossSlot:
-		key, _ := homeKey(t)
-		return key
+		return homeKey(t)
 	case t == nil || len(op.Key) > 0:
 		return op.Key
 	case len(t.Compares) > 0:
@@ -54,28 +55,44 @@ func SpansSlots(op *kvv1.Operation) bool {
 	if !op.Txn.GetCrossSlot() {
 		return false
 	}
-	_, several := homeKey(op.Txn)
-	return several
+	previous := shardmap.SlotEnd
+	for key := range partsOf(op.Txn) {
+		slot := shardmap.SlotOf(key)
+		if previous != shardmap.SlotEnd && slot != previous {
+			return true
+		}
+		previous = slot
+	}
+	return false
 }
 
-// homeKey returns a key of the transaction's lowest slot, and whether it has other slots.
-func homeKey(t *kvv1.Txn) (home []byte, several bool) {
+// homeKey returns a key of the transaction's lowest slot.
+func homeKey(t *kvv1.Txn) (home []byte) {
 	lowest := shardmap.SlotEnd
-	consider := func(key []byte) {
-		slot := shardmap.SlotOf(key)
-		if several = several || lowest != shardmap.SlotEnd && slot != lowest; slot < lowest {
+	for key := range partsOf(t) {
+		if slot := shardmap.SlotOf(key); slot < lowest {
 			home, lowest = key, slot
 		}
 	}
-	for _, c := range t.Compares {
-		consider(c.GetKey())
-	}
-	for _, leaves := range [...][]*kvv1.Leaf{t.Then, t.Otherwise} {
-		for _, l := range leaves {
-			consider(l.GetKey())
+	return home
+}
+
+// partsOf yields the key and value of each comparison and operation.
+func partsOf(t *kvv1.Txn) iter.Seq2[[]byte, []byte] {
+	return func(yield func(key, value []byte) bool) {
+		for _, c := range t.Compares {
+			if !yield(c.GetKey(), c.GetValue()) {
+				return
+			}
+		}
+		for _, leaves := range [...][]*kvv1.Leaf{t.Then, t.Otherwise} {
+			for _, l := range leaves {
+				if !yield(l.GetKey(), l.GetValue()) {
+					return
+				}
+			}
 		}
 	}
-	return home, several
 }
 
 // Write is the shard's form of a write that passed Check. The caller fills in the user of its
@@ -213,11 +230,22 @@ func OnlyRemoves(op *kvv1.Operation) bool {
 		!slices.ContainsFunc(t.Then, func(l *kvv1.Leaf) bool { return !l.GetIfPresent() || l.GetWantPrevious() })
 }
 
+// MeasureTxn returns the number of parts of a transaction, which may be nil, and the bytes of their keys
+// and values.
+func MeasureTxn(t *kvv1.Txn) (parts, data int) {
+	if t == nil {
+		return 0, 0
+	}
+	for key, value := range partsOf(t) {
+		parts, data = parts+1, data+len(key)+len(value)
+	}
+	return parts, data
+}
+
 // checkTxn refuses what Write cannot convert, and what is over the limits.
 func (l Limits) checkTxn(t *kvv1.Txn) error {
-	n := len(t.Compares) + len(t.Then) + len(t.Otherwise)
-	if n > state.MaxTxnOps {
-		return kverr.New(kverr.TooLarge, "the transaction has %d comparisons and operations; at most %d are allowed", n, state.MaxTxnOps)
+	if err := txnsize.Check(MeasureTxn(t)); err != nil {
+		return err
 	}
 	bounded := func(key, value []byte, maxKey int) error {
 		if len(key) > maxKey || len(value) > l.MaxValueBytes {

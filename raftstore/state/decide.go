@@ -104,6 +104,9 @@ func (d *decision) note(op *Op) {
 		d.touch(op.Key, true)
 		return
 	}
+	if n := max(len(op.Txn.Compares), len(op.Txn.Then), len(op.Txn.Else)); n > linearSearch && d.keys == nil {
+		d.keys, d.index = make([]keyState, 0, n), make(map[string]int, n)
+	}
 	for i := range op.Txn.Compares {
 		d.touch(op.Txn.Compares[i].Key, true)
 	}

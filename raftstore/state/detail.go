@@ -2,6 +2,8 @@ package state
 
 import (
 	"encoding/binary"
+
+	"github.com/ringfort/ringfort/internal/txnsize"
 )
 
 // What the request table keeps of a result beyond its version: nothing for a
@@ -17,7 +19,7 @@ import (
 //	  flags     u8: 1 found, 8 previous, 16 number, 64 value
 //	  number, previous, value as above
 //
-// A detail over maxDetail is kept without previous value and leaves.
+// A detail over its limit is kept without previous value and leaves.
 const (
 	detailFound    = 1
 	detailElse     = 2
@@ -38,6 +40,15 @@ func (o *Op) mayDetail() bool {
 	return true
 }
 
+// limit is how many bytes of the detail are kept. A large transaction also gets the flags of each leaf,
+// so that a retried bulk write still has its results. A small one must be kept as earlier releases do.
+func (d *Detail) limit() int {
+	if d == nil || len(d.Leaves) <= txnsize.SmallParts {
+		return maxDetail
+	}
+	return maxDetail + len(d.Leaves)
+}
+
 // keep is the form in which the request table keeps a result: "" for a success
 // with nothing to add.
 func (r *Result) keep() string {
@@ -49,7 +60,7 @@ func (r *Result) keep() string {
 		d = new(Detail)
 	}
 	b := d.appendTo([]byte{byte(r.Verdict)})
-	if len(b) > maxDetail {
+	if len(b) > d.limit() {
 		short := *d
 		short.Previous, short.Leaves, short.Dropped = nil, nil, true
 		b = short.appendTo([]byte{byte(r.Verdict)})
@@ -70,7 +81,7 @@ func (r *Result) keptSize() int {
 			n += fields + 2*stored + d.Leaves[i].Bytes()
 		}
 	}
-	return min(n, maxDetail)
+	return min(n, r.Detail.limit())
 }
 
 // kept is the inverse of keep; ok is false for what keep does not write.
@@ -81,7 +92,7 @@ func kept(version uint64, s string) (r Result, ok bool) {
 	c := cursor{b: []byte(s)}
 	r = Result{Verdict: Verdict(c.byte()), Version: version, Detail: new(Detail)}
 	r.Detail.decode(&c)
-	if !r.Verdict.Decided() || len(s) > maxDetail || c.finish("kept answer") != nil {
+	if !r.Verdict.Decided() || len(s) > r.Detail.limit() || c.finish("kept answer") != nil {
 		return Result{}, false
 	}
 	return r, true

@@ -12,7 +12,7 @@ import (
 // This file keeps the intents and transaction records of a shard, in memory and among its own keys.
 
 // Bounds of what a shard holds for open transactions. Like those of the request table, they decide
-// what is applied. The bytes may be exceeded by one prepare, and all of them by a merge.
+// what is applied. The locks and bytes may be exceeded by one prepare, and all of them by a merge.
 const (
 	MaxLocks       = 16 << 10
 	MaxTxnRecords  = 1 << 10
@@ -86,6 +86,13 @@ func (o *openTxns) lock(i *Intent) {
 	for key := range i.Txn.Keys() {
 		o.locked[string(key)] = struct{}{}
 	}
+}
+
+// hasRoom reports whether a prepare may lock so many keys. A shard with few locks admits any prepare, or
+// the largest could never commit. That changes no decision about an entry of an earlier release, whose
+// prepares were small enough to fit then anyway.
+func (o *openTxns) hasRoom(keys int) bool {
+	return (len(o.locked)+keys <= MaxLocks || len(o.locked) <= MaxLocks/4) && o.bytes < MaxIntentBytes
 }
 
 // blocks reports whether a key of the operation is locked.

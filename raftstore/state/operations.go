@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/internal/txnsize"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -488,8 +489,9 @@ const (
 )
 
 // MaxTxnOps is how many compares and leaves a transaction may have, those of both
-// branches counted.
-const MaxTxnOps = 1024
+// branches counted. It bounds the format. Nodes admit a transaction by its size, and only
+// txnsize.SmallParts parts below cluster version 4.
+const MaxTxnOps = txnsize.MaxParts
 
 // MaxTxnRead bounds the values that a transaction may find under its keys, and those
 // that it may be answered with, in bytes: all are in memory at once. Values under keys
@@ -531,6 +533,8 @@ const (
 	// maxDetail is how much of one answer's detail is kept: values of 4 KiB and
 	// what stands around them.
 	maxDetail = 5 << 10
+	// maxKept is the highest limit of any answer; see Detail.limit.
+	maxKept = maxDetail + MaxTxnOps
 )
 
 // Bounds of small things on disk, so that a damaged length cannot allocate.

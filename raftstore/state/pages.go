@@ -363,7 +363,7 @@ func (t *table) loadMention(c *cursor, owners bool) {
 // loadAnswer reads one answer, which was open when its page was written.
 func (t *table) loadAnswer(c *cursor, before recorded, lastVersion uint64) recorded {
 	mention, number, delta := c.uvarint(), c.near(before.number), c.uvarint()
-	detail := string(c.bytes(c.limited(maxDetail)))
+	detail := string(c.bytes(c.limited(maxKept)))
 	if !c.ok() || mention >= uint64(len(t.touched)) || delta == 0 && (!t.current.merged || before.version == 0) || delta > lastVersion-before.version {
 		c.invalidate()
 		return before

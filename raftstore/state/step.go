@@ -219,7 +219,7 @@ func (o *Op) decodeStep(c *cursor) error {
 	switch {
 	case s.Kind == StepCommit:
 		var ok bool
-		if s.Answer, ok = kept(0, string(c.bytes(c.limited(maxDetail)))); !ok {
+		if s.Answer, ok = kept(0, string(c.bytes(c.limited(maxKept)))); !ok {
 			c.invalidate()
 		}
 	case s.prepares():

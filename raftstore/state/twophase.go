@@ -145,7 +145,7 @@ func (m *Machine) prepare(b Batch, op *Op, out *StepResult) (Verdict, error) {
 		return 0, err
 	case d.tooLarge():
 		return TxnTooLarge, nil
-	case len(m.open.locked)+len(d.keys) > MaxLocks || m.open.bytes >= MaxIntentBytes:
+	case !m.open.hasRoom(len(d.keys)):
 		return LocksFull, nil
 	}
 	for _, i := range intentsOf(op, version, d.now) {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/internal/txnsize"
 	"github.com/ringfort/ringfort/raftstore/state"
 	"github.com/ringfort/ringfort/shardmap"
 )
@@ -301,12 +302,12 @@ func TestLimits(t *testing.T) {
 	t.Run("locks in one shard", func(t *testing.T) {
 		inWorld(t, func(t *testing.T, w *world) {
 			w.failAll(state.StepCommit, state.StepAbort, state.StepResolve)
-			for n := 0; n <= state.MaxLocks/(state.MaxTxnOps-1); n++ {
+			for n := 0; n <= state.MaxLocks/(txnsize.SmallParts-1); n++ {
 				txn := &state.Txn{Then: []state.Op{put(fmt.Appendf(nil, "{%s}%d", spread[0], n), "v")}}
-				for i := 1; i < state.MaxTxnOps; i++ {
+				for i := 1; i < txnsize.SmallParts; i++ {
 					txn.Then = append(txn.Then, put(fmt.Appendf(nil, "{%s}%d/%d", spread[1], n, i), "v"))
 				}
-				if n < state.MaxLocks/(state.MaxTxnOps-1) {
+				if n < state.MaxLocks/(txnsize.SmallParts-1) {
 					w.wantError(txn, 0, kverr.Unavailable)
 				} else {
 					w.wantError(txn, 0, kverr.Overloaded)

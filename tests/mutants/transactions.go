@@ -84,6 +84,46 @@ var transactions = []Mutant{
 		Suite: []string{"txn"},
 	},
 	{
+		Name: "txn-large-before-upgrade",
+		Bug:  "A node proposes a transaction that replicas of the previous release cannot decode.",
+		Edits: []Edit{{
+			File: "node/kvserver/validate.go",
+			Old:  "< shardmap.LargeTxnLevel",
+			New:  "< shardmap.TxnLevel",
+		}},
+		Suite: []string{"large-txn"},
+	},
+	{
+		Name: "txn-large-result-unreadable",
+		Bug:  "A replica cannot load the stored result of a large transaction after a restart.",
+		Edits: []Edit{{
+			File: "raftstore/state/pages.go",
+			Old:  "c.limited(maxKept)",
+			New:  "c.limited(maxDetail)",
+		}},
+		Suite: []string{"large-txn"},
+	},
+	{
+		Name: "txn-large-starved",
+		Bug:  "A large transaction is refused for as long as its client has a small one in progress.",
+		Edits: []Edit{{
+			File: "node/kvserver/waitlist.go",
+			Old:  "bytes-b.charge >",
+			New:  "bytes >",
+		}},
+		Suite: []string{"large-txn"},
+	},
+	{
+		Name: "txn-old-result-kept-differently",
+		Bug:  "A new replica keeps a result that replicas of the previous release drop, so they diverge.",
+		Edits: []Edit{{
+			File: "raftstore/state/detail.go",
+			Old:  "<= txnsize.SmallParts",
+			New:  "<= txnsize.SmallParts/2",
+		}},
+		Suite: []string{"state"},
+	},
+	{
 		Name: "txn-step-sent-twice",
 		Bug:  "A commit whose connection broke is sent again, finds no record, and is reported as aborted (TX2).",
 		Edits: []Edit{{

@@ -4,8 +4,8 @@ import (
 	"slices"
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
+	"github.com/ringfort/ringfort/internal/txnsize"
 	"github.com/ringfort/ringfort/node/resp/protocol"
-	"github.com/ringfort/ringfort/raftstore/state"
 )
 
 // Combine returns the body of a MULTI as one transaction that needs no view, and so cannot lose a race
@@ -29,7 +29,7 @@ func Combine(plans []Plan, watched []*kvv1.Compare) (Plan, bool) {
 			return Plan{}, false
 		}
 	}
-	if !slices.ContainsFunc(plans, func(p Plan) bool { return p.Writes() }) || len(watched)+len(txn.Then) > state.MaxTxnOps {
+	if !slices.ContainsFunc(plans, func(p Plan) bool { return p.Writes() }) || len(watched)+len(txn.Then) > txnsize.SmallParts {
 		return Plan{}, false
 	}
 	return single(transaction(txn), func(a *kvv1.Answer) protocol.Value {

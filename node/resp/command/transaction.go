@@ -5,8 +5,9 @@ import (
 	"slices"
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
+	"github.com/ringfort/ringfort/internal/txnsize"
 	"github.com/ringfort/ringfort/node/resp/protocol"
-	"github.com/ringfort/ringfort/raftstore/state"
+	"github.com/ringfort/ringfort/raftstore/kvop"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -59,9 +60,8 @@ func parts(txn *kvv1.Txn) int {
 // CheckSize returns an error reply for a write with too many keys, and null otherwise. Such a write is
 // not divided, because its client would take it for atomic.
 func CheckSize(op *kvv1.Operation) protocol.Value {
-	if n := parts(op.Txn); n > state.MaxTxnOps {
-		return protocol.Errorf("ERR too many keys to change atomically: this takes %d reads and writes, and the limit is %d; "+
-			"nothing was written; send fewer keys at a time", n, state.MaxTxnOps)
+	if err := txnsize.Check(kvop.MeasureTxn(op.Txn)); err != nil {
+		return protocol.Errorf("ERR too many keys to change atomically; nothing was written: %v", err)
 	}
 	return protocol.Null
 }

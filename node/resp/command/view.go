@@ -6,6 +6,7 @@ import (
 	"math"
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
+	"github.com/ringfort/ringfort/internal/txnsize"
 	"github.com/ringfort/ringfort/node/resp/protocol"
 	"github.com/ringfort/ringfort/raftstore/state"
 )
@@ -122,7 +123,7 @@ func (v *View) Commit() *kvv1.Operation {
 	// not the leader would lose every race for a busy key. Across slots it would cost more than it saves,
 	// because every shard would be locked even after a comparison has failed. These reads count toward
 	// the shard's limits whichever branch it takes.
-	if len(txn.Compares) > 0 && parts(txn)+len(v.keys) <= state.MaxTxnOps && v.stored <= state.MaxTxnRead && OneSlot(v.keys) {
+	if len(txn.Compares) > 0 && parts(txn)+len(v.keys) <= txnsize.SmallParts && v.stored <= state.MaxTxnRead && OneSlot(v.keys) {
 		for _, e := range v.entries {
 			txn.Otherwise = append(txn.Otherwise, leafOf(Get(e.key)))
 		}

@@ -22,10 +22,11 @@ type rule struct {
 
 // Limits that Redis does not have.
 const (
-	maxKey   = 4096
-	maxValue = 1 << 20
-	maxKeys  = 1024
-	maxTTL   = 100 * 365 * 24 * time.Hour
+	maxKey      = 4096
+	maxValue    = 1 << 20
+	manyKeys    = 1100
+	tooManyKeys = 32_700
+	maxTTL      = 100 * 365 * 24 * time.Hour
 )
 
 var (

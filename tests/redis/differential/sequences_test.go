@@ -97,11 +97,11 @@ func (g *generator) limit() []command {
 		return []command{c("SETEX", k, ttl(maxTTL), "v"), c("EXPIRE", k, ttl(maxTTL+year)).under(longTTL), c("PERSIST", k)}
 	case 3:
 		mset, del := []string{"MSET"}, []string{"DEL"}
-		for i := range maxKeys {
+		for i := range tooManyKeys {
 			key := g.prefix() + strconv.Itoa(i)
 			mset, del = append(mset, key, "v"), append(del, key)
 		}
-		return []command{c(mset...), c(append(mset, k, "v")...).under(keyCount), c(append(del, k)...).under(keyCount), c(del...)}
+		return []command{c(mset[:1+2*manyKeys]...), c(mset...).under(keyCount), c(del...).under(keyCount), c(del[:1+manyKeys]...)}
 	case 4:
 		return []command{c("EVAL", "return redis.call('set', ARGV[1], 'v')", "1", k, k+"undeclared").under(declaredKeys)}
 	case 5:
