@@ -10,12 +10,16 @@
 //
 //	go test -v ./tests/txnmodel
 //
+// The two largest scenarios have only ordered attempts unless -txnmodel.full is added.
+//
 // # Abstractions
 //
 //   - A step is the application of one Raft entry. A follower that lags behaves like a read whose
 //     answer is delayed. Answers arrive at once, because a delay only allows more serial orders.
 //   - Prepares and resolves name one slot, and each slot has its own version counter. Both allow more
 //     behaviors than one message and one counter per shard.
+//   - Each attempt is ordered, parallel or delegated (ADR 0042), in any mix, as during an upgrade. A
+//     fallback is a second attempt. A fence affects one attempt, since any other may give up anyway.
 //   - There is no clock. Recovery may act at any time, even while the coordinator runs, and a
 //     coordinator may give up or die at any time.
 //   - Intents, records and the request table follow their slots through a split or merge.

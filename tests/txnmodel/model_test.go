@@ -1,6 +1,11 @@
 package txnmodel
 
-import "testing"
+import (
+	"flag"
+	"testing"
+)
+
+var full = flag.Bool("txnmodel.full", false, "mix all protocols in the two largest scenarios too")
 
 var (
 	apart    = only(x) | only(y) | only(z)
@@ -33,7 +38,7 @@ var scenarios = map[string]scenario{
 	"retry and rival": {starts: apart, calls: []call{
 		retried(addXY),
 		{compared: only(y), then: branch{x: add(4)}, otherwise: branch{y: add(8)}},
-	}},
+	}, orderedOnly: !*full},
 	"retry and session": {starts: apart, budget: budget{splits: 1, merges: 1, duplicates: 1}, calls: []call{
 		retried(addXY), next(call{kind: sessionGet, then: branch{y: get}}),
 	}},
@@ -45,7 +50,7 @@ var scenarios = map[string]scenario{
 	}},
 	"three slots": {starts: together, budget: budget{splits: 1, merges: 1}, calls: []call{
 		retried(addXYZ), putY,
-	}},
+	}, orderedOnly: !*full},
 	"moving reads": {starts: apart, budget: budget{splits: 1, merges: 2}, calls: []call{
 		addXY, getX, next(getY),
 	}},
@@ -56,6 +61,12 @@ var scenarios = map[string]scenario{
 	}},
 	"moving GetAtomic": {starts: apart, budget: budget{splits: 1, merges: 1}, calls: []call{
 		addXY, putY, getXY,
+	}},
+	"split home": {starts: together, budget: budget{splits: 1}, calls: []call{
+		retried(addXYZ), next(call{kind: sessionGet, then: branch{y: get}}),
+	}},
+	"retried read": {starts: apart, calls: []call{
+		retried(call{then: branch{x: get, y: get}}), putY,
 	}},
 	"backups": {starts: together, budget: budget{splits: 1, merges: 1}, calls: []call{
 		addXYZ, cut, next(cut),
@@ -79,6 +90,7 @@ func TestEveryRunIsStrictlySerializableAndLeavesNoLock(t *testing.T) {
 	for _, step := range []string{
 		"prepares, leaving a duplicate,", "has a late prepare applied to", "has its commit applied late", "dies after its commit",
 		"is aborted", "is released from", "is forgotten", "splits before", "merges before", "is sent to another shard for",
+		"prepares early", "falls back at", "decides", "has its decision applied late", "completes", "completes without writes",
 	} {
 		if !taken[step] {
 			t.Errorf("no search took the step %q", step)
@@ -116,6 +128,15 @@ func TestMutantsBreakAGuarantee(t *testing.T) {
 		{"a read trusts the check of a shard that did not own the key", checkIgnoresArc, "moving reads", notSerializable},
 		{"a split ends the wait of a read", splitEndsWait, "moving reads", notSerializable},
 		{"participants never inquire", noInquiry, "expiry", leftBehind},
+		{"parallel prepares wait for locks", parallelWaits, "two homes", leftBehind},
+		{"a fallback keeps the attempt's id", fallbackKeepsID, "two homes", notSerializable},
+		{"a begin ignores the fence", beginNotFenced, "expiry", notSerializable},
+		{"a decision ignores the fence", decideNotFenced, "expiry", notSerializable},
+		{"a decision ignores locks", decideIgnoresLocks, "two homes", notSerializable},
+		{"locks are released while the decision is unknown", unknownDecisionReleased, "expiry", notSerializable},
+		{"a completion does not record the request", completeNotRecorded, "retry and session", notSerializable},
+		{"an attempt without writes answers after it has lost its locks", completeWithoutLock, "retried read", answersDiffer},
+		{"the home slot is completed before the others", homeCompletedFirst, "split home", notSerializable},
 	} {
 		t.Run(row.name, func(t *testing.T) {
 			r := search(scenarios[row.scenario], row.mutant)

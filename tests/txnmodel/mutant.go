@@ -28,4 +28,13 @@ const (
 	checkIgnoresArc
 	splitEndsWait
 	noInquiry
+	parallelWaits
+	fallbackKeepsID
+	beginNotFenced
+	decideNotFenced
+	decideIgnoresLocks
+	unknownDecisionReleased
+	completeNotRecorded
+	completeWithoutLock
+	homeCompletedFirst
 )

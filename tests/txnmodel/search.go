@@ -12,6 +12,8 @@ type scenario struct {
 	starts slotSet // the first slot of each shard
 	calls  []call
 	budget budget
+
+	orderedOnly bool // no attempt is parallel or delegated
 }
 
 const (
@@ -96,8 +98,9 @@ func search(sc scenario, mu mutant) result {
 	states, parents, known := []state{start}, []int{0}, map[state]struct{}{start: {}}
 	at := 0
 	m.visit = func(what string, _ int) {
+		r.steps[what] = true
 		if _, ok := known[m.next]; !ok {
-			known[m.next], r.steps[what] = struct{}{}, true
+			known[m.next] = struct{}{}
 			states, parents = append(states, m.next), append(parents, at)
 		}
 	}

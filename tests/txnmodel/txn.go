@@ -4,7 +4,8 @@ package txnmodel
 type phase uint8
 
 const (
-	unsent phase = iota
+	unsent    phase = iota
+	gathering       // the votes of a parallel attempt
 	preparing
 	resolving
 	finished
@@ -24,12 +25,14 @@ const (
 // attempt is everything that has one attempt id.
 type attempt struct {
 	// In the coordinator, and in its commit and resolves.
-	phase    phase
-	voted    slotSet
-	votes    values
-	versions [slots]uint8
+	delegated bool // the second shard decides
+	phase     phase
+	voted     slotSet
+	votes     values
+	versions  [slots]uint8
 
-	// In the home shard.
+	// In the shard that decides.
+	fenced      bool // an inquiry has found no record
 	record      recordState
 	recordSlots slotSet
 
@@ -65,10 +68,20 @@ func (t txn) unprepared() slotSet {
 	return t.call.keys() &^ t.voted
 }
 
+// resolving reports whether the home shard has a committed record of the request.
+func (t txn) resolving() bool {
+	for _, a := range t.calls[t.index].attempts {
+		if a.record == committed && !a.delegated {
+			return true
+		}
+	}
+	return false
+}
+
 // mayBegin reports whether Begin would be applied or answered now, instead of waiting.
 func (t txn) mayBegin() bool {
 	p := &t.calls[t.index]
-	if (p.attempts[0].record == committed || p.attempts[1].record == committed) && t.mutant != retryAnsweredEarly {
+	if t.resolving() && t.mutant != retryAnsweredEarly {
 		return false
 	}
 	return p.recorded || t.locked()&t.call.keys()&t.home() == 0
@@ -158,12 +171,31 @@ func (m *model) txnSteps(i, n int) {
 	m.actor = actor{call: i, attempt: n + 1}
 	if now.phase == unsent {
 		retry := n > 0
-		if (!retry || now.call.retried && now.calls[i].started) && now.mayBegin() {
+		if retry && (!now.call.retried || !now.calls[i].started) {
+			return
+		}
+		if now.mayBegin() {
 			m.offer(!retry, "begins", noSlot, next.begin)
+		}
+		if m.orderedOnly {
+			return
+		}
+		if now.mayBegin() && now.mayDelegate() {
+			m.may("delegates", noSlot, next.delegate)
+		}
+		if now.call.keys()&^now.home() != 0 {
+			m.may("sends all its prepares", noSlot, next.sendAll)
 		}
 		return
 	}
-	m.coordinatorSteps(now, next)
+	switch {
+	case now.delegated:
+		m.delegatedSteps(now, next)
+	case now.phase == gathering:
+		m.gatherSteps(now, next)
+	default:
+		m.coordinatorSteps(now, next)
+	}
 	for slot := range now.call.keys().all {
 		m.participantSteps(now, next, slot)
 	}
@@ -227,7 +259,7 @@ func (m *model) participantSteps(now, next txn, slot int) {
 			next.prepare(slot)
 		})
 	}
-	if now.resolves && now.voted.has(slot) {
+	if now.resolves && now.voted.has(slot) && (!now.delegated || slot != now.call.keys().first()) {
 		// Only the slots of the record are resolved again until they acknowledge.
 		needed := now.recordSlots &^ now.resolved & only(slot)
 		m.offer(needed != 0, "resolves", slot, func() {
@@ -242,7 +274,10 @@ func (m *model) participantSteps(now, next txn, slot int) {
 		return
 	}
 	if now.record == noRecord && m.mutant != noInquiry || m.mutant == intentDroppedByTimeout {
-		m.must("has no record, as an inquiry finds for", slot, func() { next.releases = true })
+		m.must("has no record, as an inquiry finds for", slot, func() {
+			next.releases, next.fenced = true, now.phase == gathering && m.mutant != beginNotFenced ||
+				now.delegated && m.mutant != decideNotFenced
+		})
 	}
 	if now.releases || now.phase == refused {
 		m.offer(now.releases, "is released from", slot, func() { next.drop(slot) })
@@ -253,7 +288,7 @@ func (m *model) participantSteps(now, next txn, slot int) {
 // stopped. The abort and the forget of the coordinator itself are the same steps.
 func (m *model) recoverySteps(now, next txn) {
 	if now.record == pending || now.record == committed && m.mutant == abortAfterCommit {
-		m.offer(now.phase != preparing, "is aborted", noSlot, next.abort)
+		m.offer(now.phase != preparing && now.phase != gathering, "is aborted", noSlot, next.abort)
 	}
 	if now.record == committed && (now.recordSlots&^now.resolved == 0 || m.mutant == recordDeletedEarly) {
 		m.must("is forgotten", noSlot, next.forget)
