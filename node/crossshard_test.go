@@ -5,20 +5,22 @@ import (
 	"fmt"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/client"
+	"github.com/ringfort/ringfort/internal/failpoint"
 	"github.com/ringfort/ringfort/node/nodetest"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
 // putInBothHalves writes a value in each of two shards, in one transaction.
-func putInBothHalves(u *leaseUser, value string) error {
+func putInBothHalves(u *leaseUser, value string, orElse ...client.Op) error {
 	_, err := u.Txn().Then(client.OpPut(leasedKeyIn(false), []byte(value)), client.OpPut(leasedKeyIn(true), []byte(value))).
-		Commit(u.t.Context(), client.CrossSlot())
+		Else(orElse...).Commit(u.t.Context(), client.CrossSlot())
 	return err
 }
 
@@ -34,7 +36,7 @@ func commitLate(t *testing.T, c *nodetest.Cluster, value string, delay time.Dura
 	}
 	var running sync.WaitGroup
 	running.Go(func() {
-		if err := putInBothHalves(writer, value); err != nil {
+		if err := putInBothHalves(writer, value, client.OpDelete(leasedKeyIn(false))); err != nil { // so that both shards lock
 			t.Error(err)
 		}
 	})
@@ -106,6 +108,44 @@ func TestALockDelaysOnlyTheOperationsOnItsKey(t *testing.T) {
 		}
 		wait()
 		u.read(locked, "txn")
+	})
+}
+
+func TestTX6_APauseHoldsBackDecisionsAndDoesNotWaitForBlockedOnes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		points := new(failpoint.Set)
+		c := nodetest.Start(t, nodetest.Options{Logger: logger(), Shards: 2, Failpoints: func(int) *failpoint.Set { return points }})
+		u, resume := newLeaseUser(t, c), make(chan struct{})
+		u.write("warm", "up")
+		points.Hook(func(n failpoint.Name) {
+			if n == failpoint.TxnPrepared {
+				<-resume
+			}
+		})
+		var running sync.WaitGroup
+		var answered atomic.Int32
+		start := func(step failpoint.Name, x, y string) {
+			running.Go(func() {
+				if _, err := putBoth(u.Txn(), step, x, y, "v").Commit(t.Context(), client.CrossSlot()); err != nil {
+					t.Error(err)
+				}
+				answered.Add(1)
+			})
+			time.Sleep(20 * time.Millisecond)
+		}
+		start(failpoint.TxnPrepared, "{bar}1", "{foo}1")
+		start(failpoint.TxnDecided, "{bar}2", "{foo}1") // it waits for the first
+		for _, s := range c.Servers {
+			if err := s.Node().PauseCommits(t.Context(), 100*time.Millisecond); err != nil {
+				t.Error(err)
+			}
+		}
+		close(resume)
+		start(failpoint.TxnDecided, "{bar}3", "{foo}3")
+		if n := answered.Load(); n != 0 {
+			t.Errorf("%d transactions committed during the pause", n)
+		}
+		running.Wait()
 	})
 }
 

@@ -158,7 +158,9 @@ func TestALockedEphemeralKeyExpiresAfterItsTransaction(t *testing.T) {
 			}
 		})
 		go func() {
-			_, err := user.Txn().Then(client.OpPut("bar", nil), client.OpPut("{foo}locked", nil, client.KeepTTL())).Commit(t.Context(), client.CrossSlot())
+			_, err := user.Txn().Then(client.OpPut("bar", nil), client.OpPut("{foo}locked", nil, client.KeepTTL())).
+				Else(client.OpDelete("bar")). // makes both shards take locks
+				Commit(t.Context(), client.CrossSlot())
 			done <- err
 		}()
 		<-prepared

@@ -71,7 +71,7 @@ func testLockStatus(t *testing.T, step failpoint.Name, wantValue string) {
 			_, err := user.Put(ctx, keys[0], []byte(value))
 			return err
 		}
-		_, err := user.Txn().Then(client.OpPut(keys[0], []byte(value)), client.OpPut(keys[1], []byte(value))).Commit(ctx, client.CrossSlot())
+		_, err := putBoth(user.Txn(), step, keys[0], keys[1], value).Commit(ctx, client.CrossSlot())
 		return err
 	}
 	metric := func(name string) (sum float64) {

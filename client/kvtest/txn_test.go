@@ -127,7 +127,7 @@ func TestReadsAndWritesWaitForLocks(t *testing.T) {
 		}
 		short, cancel := context.WithTimeout(ctx, 400*time.Millisecond)
 		defer cancel()
-		if _, err := c.Get(short, third); !errors.Is(err, client.ErrTimeout) || !strings.Contains(err.Error(), "shard 2 coordinates") {
+		if _, err := c.Get(short, third); !errors.Is(err, client.ErrTimeout) || !strings.Contains(err.Error(), "shard 2 decides") {
 			t.Errorf("a read that outlasts the wait: %v", err)
 		}
 		finish()
@@ -146,7 +146,7 @@ func TestALockedKeyExpiresLate(t *testing.T) {
 			put(t, c, third, "1", client.WithTTL(time.Millisecond))
 			put(t, c, unread, "1", client.WithTTL(time.Millisecond))
 			finish := s.holdTxn(t, failpoint.TxnPrepared,
-				c.Txn().If(client.KeyPresent(third), client.KeyPresent(unread)).Then(client.OpPut(first, nil)))
+				c.Txn().If(client.KeyPresent(third), client.KeyPresent(unread)).Then(client.OpPut(first, nil), client.OpPut(second, nil)))
 			if s.virtual() {
 				s.Advance(10 * time.Millisecond)
 			}
@@ -166,7 +166,7 @@ func TestNoLockOutlivesAnAbortedTransaction(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := steppedServer(t)
 		c := s.Client()
-		finish := s.holdTxn(t, failpoint.TxnBegun, c.Txn().Then(client.OpAdd(second, 1), client.OpAdd(third, 1)))
+		finish := s.holdTxn(t, failpoint.TxnDelegated, c.Txn().Then(client.OpAdd(second, 1), client.OpAdd(third, 1)))
 		short, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		_, err := c.Txn().Then(client.OpAdd(first, 10), client.OpAdd(second, 10)).Commit(short, client.CrossSlot())

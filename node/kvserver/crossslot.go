@@ -43,7 +43,7 @@ func (s *Server) coordinate(b *writeBatch) {
 	line.Synced = line.Begun // all its Raft rounds are reported as the wait for a quorum
 	go func() {
 		defer s.leaveParked()
-		s.coordinator.Run(s.life, localShard{b.group}, b.write.Ops[0], b.write.Deadline, func(out txn.Outcome, err error) {
+		s.coordinator.Run(s.life, localShard{b.group, s.coordinator}, b.write.Ops[0], b.write.Deadline, func(out txn.Outcome, err error) {
 			s.unpark(b)
 			a := &b.answers[0]
 			a.VersionsLost = out.VersionsLost

@@ -83,7 +83,10 @@ func New(opts Options) (*Server, error) {
 		return rec.Shard
 	})
 	var err error
-	s.coordinator, err = txn.New(txn.Options{Shards: stepRouter{s}, Locks: s.lockMonitor, Random: opts.Random, Failpoints: opts.Failpoints})
+	s.coordinator, err = txn.New(txn.Options{
+		Shards: stepRouter{s}, Locks: s.lockMonitor, Random: opts.Random, Failpoints: opts.Failpoints,
+		Level: func() int { return opts.Shards.Map().Level() },
+	})
 	if err != nil {
 		return nil, err
 	}

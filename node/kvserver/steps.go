@@ -13,6 +13,7 @@ import (
 	"github.com/ringfort/ringfort/raftstore/locks"
 	"github.com/ringfort/ringfort/raftstore/replica"
 	"github.com/ringfort/ringfort/raftstore/state"
+	"github.com/ringfort/ringfort/raftstore/txn"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -45,7 +46,7 @@ func (s *Server) applyStep(ctx context.Context, op state.Op) (res state.Result, 
 	var err error = kverr.New(kverr.NotLeader, "slot %d has no replica on this node", to.slot)
 	if group, here := s.opts.Shards.LocalFor(to.slot); here {
 		to.shard = group.Record().Shard
-		if res, err = (localShard{group}).Apply(ctx, op); err == nil {
+		if res, err = (localShard{group, s.coordinator}).Apply(ctx, op); err == nil {
 			return res, nil
 		}
 	}
@@ -54,8 +55,13 @@ func (s *Server) applyStep(ctx context.Context, op state.Op) (res state.Result, 
 	return res, to.answer
 }
 
+var errPaused = kverr.New(kverr.Overloaded, "a backup has paused the commits of cross-shard transactions; retry")
+
 // localShard implements txn.Shard.
-type localShard struct{ group Group }
+type localShard struct {
+	group       Group
+	coordinator *txn.Coordinator
+}
 
 // Arc implements txn.Shard.
 func (l localShard) Arc() shardmap.Arc { return l.group.Record().Arc }
@@ -82,24 +88,35 @@ func (l localShard) Apply(ctx context.Context, op state.Op) (state.Result, error
 // releases the lock, which keeps waiters in the order of their arrival.
 func (l localShard) propose(ctx context.Context, op state.Op) (state.Result, error) {
 	type outcome struct {
-		res state.Result
-		err error
+		res     state.Result
+		err     error
+		resumed <-chan struct{} // it was not proposed, because commits are paused
 	}
 	done := make(chan outcome, 1)
 	deadline, _ := ctx.Deadline()
 	w := &replica.Write{Ops: []state.Op{op}, Deadline: workDeadline(time.Now(), deadline)}
 	w.Lazy = op.Step.Kind == state.StepForget // the client already has its answer
+	decides := op.Step.Kind == state.StepDecide
 	again := func(err error) {
 		switch {
 		case err != nil && !errors.Is(err, locks.ErrMoved):
 			done <- outcome{err: err}
 		case ctx.Err() != nil || time.Now().After(w.Deadline):
 			done <- outcome{err: errTimeOver}
+		case decides:
+			if resumed := l.coordinator.BeginDecision(); resumed != nil {
+				done <- outcome{err: errPaused, resumed: resumed}
+				return
+			}
+			fallthrough
 		default:
 			l.group.Propose(w)
 		}
 	}
 	w.Done = func(results []state.Result, _ uint64, err error) {
+		if decides {
+			l.coordinator.EndDecision()
+		}
 		switch {
 		case err != nil:
 			done <- outcome{err: err}
@@ -112,6 +129,14 @@ func (l localShard) propose(ctx context.Context, op state.Op) (state.Result, err
 	again(nil)
 	select {
 	case o := <-done:
+		if o.resumed != nil {
+			select {
+			case <-o.resumed:
+				return l.propose(ctx, op)
+			case <-time.After(time.Until(w.Deadline)):
+			case <-ctx.Done():
+			}
+		}
 		return o.res, o.err
 	case <-ctx.Done():
 	}

@@ -12,6 +12,9 @@ func addTransactions(b *catalog, from Sources) {
 		one(from.KV, (*kvserver.Server).TxnStats))
 	s.counter("ringfort_txn_commits_total", "Transactions that were decided, including those whose comparisons failed.", "",
 		func(t kvserver.TxnStats) float64 { return float64(t.Committed) })
+	s.counter("ringfort_txn_fallbacks_total", "Transactions that started again to lock their shards one after another.",
+		"A fallback is slower, but is not an error. Many mean that transactions over three or more shards compete for keys.",
+		func(t kvserver.TxnStats) float64 { return float64(t.Fallbacks) })
 	s.counter("ringfort_txn_in_doubt_total", "Attempts whose outcome the coordinator did not learn.",
 		"It rises during failovers. The client's retry finds out the outcome.",
 		func(t kvserver.TxnStats) float64 { return float64(t.InDoubt) })
@@ -38,7 +41,7 @@ func addTransactions(b *catalog, from Sources) {
 	held := section(b, "Locks",
 		"The unfinished cross-shard transactions in the shards that this node leads.",
 		one(from.Store, leadersLocks))
-	held.gauge("ringfort_txn_open", "Unfinished transactions whose home is one of these shards.", "",
+	held.gauge("ringfort_txn_open", "Unfinished transactions whose record is in one of these shards.", "",
 		func(l locks.Stats) float64 { return float64(l.Records) })
 	held.gauge("ringfort_txn_locked_keys", "Keys that are locked.", "",
 		func(l locks.Stats) float64 { return float64(l.Keys) })

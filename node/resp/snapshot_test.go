@@ -109,7 +109,7 @@ func TestReadsTakeLocksOnlyUnderContention(t *testing.T) {
 	withFailpoints(t, func(t *testing.T, c *cluster, points *failpoint.Set) {
 		var locked atomic.Bool
 		points.Hook(func(name failpoint.Name) {
-			if name == failpoint.TxnBegun {
+			if name == failpoint.TxnBegun || name == failpoint.TxnDelegated {
 				locked.Store(true)
 			}
 		})
@@ -217,7 +217,7 @@ func TestRP3_ACommittedTransactionIsNotToBeRetried(t *testing.T) {
 			{"MULTI", "OK", "APPEND " + low + " 0", "QUEUED", "APPEND " + high + " 0", "QUEUED", "EXEC", "OUTCOMEUNKNOWN"},
 		} {
 			points.Hook(func(name failpoint.Name) {
-				if name == failpoint.TxnCommitted {
+				if name == failpoint.TxnDecided {
 					c.Servers[1].HangLog()
 					c.Servers[2].HangLog()
 				}

@@ -93,6 +93,6 @@ func (t *Table) giveUp(w *waiter, locks []*Lock) {
 		home = fmt.Sprintf("the shard of slot %d", age.Home)
 	}
 	w.then(&kverr.Error{Kind: kverr.Overloaded, RetryAfter: retryAfter, Message: fmt.Sprintf(
-		"a key has been locked for %s by a transaction that %s coordinates; retry, and if this persists, check that shard with kvctl cluster status",
+		"a key has been locked for %s by a transaction that %s decides; retry, and if this persists, check that shard with kvctl cluster status",
 		age.Age.Round(time.Millisecond), home)})
 }

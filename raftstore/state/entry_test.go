@@ -149,7 +149,7 @@ func TestEntryRefused(t *testing.T) {
 		{"newer compare", rawEntry([]byte{byte(OpTxn), 1, 'k', 1, 11, 1, 'k', 0, 0}), kverr.Format},
 		{"operation 0", rawEntry([]byte{0, 1, 'k', 0}), kverr.Format},
 		{"chained leaf", rawEntry([]byte{byte(OpTxn), 1, 'k', 0, 1, byte(OpDelete) | headChained, 1, 'k', 0}), kverr.Internal},
-		{"newer step", rawEntry([]byte{byte(OpStep), 0, 8}), kverr.Format},
+		{"newer step", rawEntry([]byte{byte(OpStep), 0, byte(lastStep) + 1}), kverr.Format},
 		{"same client as nobody", rawEntry(client(same, 1)), kverr.Internal},
 		{"same client without request", rawEntry([]byte{put | headSameClient, 1, 'k', 0}), kverr.Internal},
 		{"client spelled out twice", rawEntry(client(numbered, 1), client(numbered, 1)), kverr.Internal},

@@ -26,13 +26,14 @@ type Intent struct {
 	Home    shardmap.Slot
 	Version uint64 // of the prepare
 	Time    uint64 // shard time of the prepare, from which TTLs count
+	Early   bool   // its record may be written later, so only a StepFence can show that it is abandoned
 	// Txn has the writes of both branches. Its compares only name the keys that were read.
 	Txn Txn
 
 	stored []byte // which Txn aliases
 }
 
-// TxnRecord is the home shard's record of a transaction. It exists before any intent does and, once
+// TxnRecord is the deciding shard's record of a transaction. It exists before all but early intents and, once
 // committed, until all that have something to apply are resolved. It is never modified.
 type TxnRecord struct {
 	Attempt   AttemptID
@@ -42,6 +43,8 @@ type TxnRecord struct {
 	Committed bool
 	Parts     []Part // all slots while it is pending, and then those that remain to be applied
 	Branch
+	// Completion is the encoded StepComplete of a delegated decision. It replaces request, parts and branch.
+	Completion []byte
 }
 
 // LockChanges lists intents and records that have appeared or gone. A record may replace an earlier one.
@@ -72,6 +75,7 @@ type openTxns struct {
 	locked  map[string]struct{}
 	bytes   int
 	records map[AttemptID]*TxnRecord
+	fence   uint64
 	changes LockChanges
 }
 
@@ -165,6 +169,9 @@ func (m *Machine) handOver(w Writer, to *Machine, slots shardmap.Arc) error {
 			return err
 		}
 	}
+	if err := m.handOverFence(w, to, slots == m.record.Arc); err != nil {
+		return err
+	}
 	return m.handOverRegistrations(w, to, slots)
 }
 
@@ -192,6 +199,9 @@ func loadOpenTxns(r Reader, arc shardmap.Arc) (openTxns, error) {
 		}
 		return err
 	})
+	if err == nil {
+		err = r.Scan(ownKey(arc.From, ownFence), ownKey(arc.From, ownFence+1), o.loadFence)
+	}
 	return o, err
 }
 
@@ -202,14 +212,22 @@ func appendTxnKey(dst []byte, from shardmap.Slot, what byte, slot shardmap.Slot,
 // A stored intent: format u8 = 1, home, version and time as uvarints, and a transaction as in the log.
 // A stored transaction record: format u8 = 1, committed u8, client 16 bytes, number uvarint, and parts
 // and branch as in a step.
+//
+// An early intent has format 2 and the same fields. The record of a delegated decision has format 2,
+// followed by its completion.
 const (
-	intentFormat    = 1
-	txnRecordFormat = 1
+	intentFormat      = 1
+	earlyIntentFormat = 2
+	txnRecordFormat   = 1
+	decisionFormat    = 2
 )
 
 // owned returns a copy of the intent that shares no memory with the log entry, which may be far larger.
 func (i *Intent) owned() (*Intent, error) {
 	b := append(make([]byte, 0, OpSize(&Op{Kind: OpTxn, Txn: &i.Txn})), intentFormat)
+	if i.Early {
+		b[0] = earlyIntentFormat
+	}
 	for _, v := range [...]uint64{uint64(i.Home), i.Version, i.Time} {
 		b = binary.AppendUvarint(b, v)
 	}
@@ -217,11 +235,15 @@ func (i *Intent) owned() (*Intent, error) {
 }
 
 func decodeIntent(id intentID, b []byte) (*Intent, error) {
-	c, err := open("stored intent", b, intentFormat)
+	format := byte(intentFormat)
+	if len(b) > 0 && b[0] == earlyIntentFormat {
+		format = earlyIntentFormat
+	}
+	c, err := open("stored intent", b, format)
 	if err != nil {
 		return nil, err
 	}
-	i := &Intent{Attempt: id.attempt, Slot: id.slot, Home: c.slot(), Version: c.limited(MaxVersion), Time: c.limited(MaxVersion), stored: b}
+	i := &Intent{Attempt: id.attempt, Slot: id.slot, Home: c.slot(), Version: c.limited(MaxVersion), Time: c.limited(MaxVersion), Early: format == earlyIntentFormat, stored: b}
 	if err := i.Txn.decode(&c); err != nil {
 		return nil, err
 	}
@@ -232,6 +254,9 @@ func decodeIntent(id intentID, b []byte) (*Intent, error) {
 }
 
 func (r *TxnRecord) appendTo(dst []byte) []byte {
+	if r.Completion != nil {
+		return append(append(dst, decisionFormat), r.Completion...)
+	}
 	var committed byte
 	setFlag(&committed, 1, r.Committed)
 	dst = binary.AppendUvarint(append(append(dst, txnRecordFormat, committed), r.Client[:]...), r.Number)
@@ -239,6 +264,10 @@ func (r *TxnRecord) appendTo(dst []byte) []byte {
 }
 
 func decodeTxnRecord(id intentID, b []byte) (*TxnRecord, error) {
+	if len(b) > 0 && b[0] == decisionFormat {
+		_, err := DecodeStep(b[1:])
+		return &TxnRecord{Attempt: id.attempt, Home: id.slot, Committed: true, Completion: bytes.Clone(b[1:])}, err
+	}
 	c, err := open("stored transaction record", b, txnRecordFormat)
 	if err != nil {
 		return nil, err

@@ -24,6 +24,7 @@ import (
 //	                    0x06 slot u16, attempt  an intent
 //	                    0x07 slot u16, attempt  a transaction record
 //	                    0x08 key        the registration of an ephemeral key
+//	                    0x09            the fence of transactions, if any
 //	           0x10   data: the user's key, to the end
 //	           0x20   index of deadlines: deadline u64 BE, the user's key
 //	           0x40   room for history
@@ -46,6 +47,7 @@ const (
 	ownIntents       = 0x06
 	ownTxnRecords    = 0x07
 	ownRegistrations = 0x08
+	ownFence         = 0x09
 )
 
 const keyHeader = 3 // slot and kind

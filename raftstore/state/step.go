@@ -37,14 +37,41 @@ const (
 	StepInquire StepKind = 7
 )
 
+// The steps of the shorter protocols (ADR 0042), which need shardmap.FastCommitLevel.
+const (
+	// StepTryBegin is a StepBegin that runs alongside the prepares. Its verdict is Aborted if a key is
+	// locked or the shard's fence is not Fence.
+	StepTryBegin StepKind = 8
+	// StepTryPrepare is a StepPrepare whose intents are early. Its verdict is Aborted if a key is locked
+	// or the vote exceeds Room.
+	StepTryPrepare StepKind = 9
+	// StepDelegate admits the request and prepares the home shard's part. It writes no record, and its
+	// intents are early.
+	StepDelegate StepKind = 10
+	// StepDecide votes in the second shard and, unless Else is set, commits the then branch if it can.
+	// Parts, Written and Answer come from the home shard's vote. Its verdict is Aborted if the shard's
+	// fence is not Fence, the vote exceeds Room or the request has expired.
+	StepDecide StepKind = 11
+	// StepComplete is a StepResolve that starts with the home slot and records Answer for the request.
+	StepComplete StepKind = 12
+	// StepFence is a StepInquire that raises the shard's fence if there is no record.
+	StepFence StepKind = 13
+
+	lastStep = StepFence
+)
+
 // Step is the content of an OpStep.
 type Step struct {
 	Kind    StepKind
 	Attempt AttemptID
-	Home    shardmap.Slot // the transaction's lowest slot, whose shard keeps the record
+	Home    shardmap.Slot // its shard keeps the record; the lowest slot, unless the decision is delegated
 	Parts   []Part        // in ascending order
 	Branch
 	Answer Result // of a commit
+
+	Fence  uint64 // as the coordinator knew it before it took any lock
+	Room   int    // the limit of Vote.Bytes
+	Places []int  // where the leaves of the step's then branch belong in Answer
 }
 
 // Part is one slot of a transaction.
@@ -63,8 +90,9 @@ type Branch struct {
 // StepResult is the part of a result that only steps have.
 type StepResult struct {
 	Arc     shardmap.Arc // the shard's slots when it applied the step
-	Vote    *Vote        // nil unless the step took locks
-	Applied int          // how many intents it applied, under Result.Version
+	Vote    *Vote        // nil unless the step voted
+	Applied int          // how many slots it wrote, under Result.Version
+	Fence   uint64       // the shard's, after the step
 }
 
 // Vote is what a shard found under the keys that it locked. The branch may depend on other shards, so
@@ -75,11 +103,43 @@ type Vote struct {
 	Then, Else Result
 }
 
+// Bytes is the most that the vote adds to what a transaction reads or returns.
+func (v *Vote) Bytes() int {
+	most := v.Read
+	for _, d := range [...]*Detail{v.Then.Detail, v.Else.Detail} {
+		n := 0
+		for i := 0; d != nil && i < len(d.Leaves); i++ {
+			n += d.Leaves[i].Bytes()
+		}
+		most = max(most, n)
+	}
+	return most
+}
+
 // Unresolved stands for the version of a write until its intent is applied.
 const Unresolved = MaxVersion
 
-// prepares reports whether the step has a Txn and takes locks.
-func (s *Step) prepares() bool { return s.Kind == StepBegin || s.Kind == StepPrepare }
+// prepares reports whether the step has a Txn and votes on it.
+func (s *Step) prepares() bool { return s.begins() || s.conditional() || s.Kind == StepPrepare }
+
+// begins reports whether the step is the first of its attempt in the home shard.
+func (s *Step) begins() bool {
+	return s.Kind == StepBegin || s.Kind == StepTryBegin || s.Kind == StepDelegate
+}
+
+// tries reports whether the step must not wait for a lock.
+func (s *Step) tries() bool { return s.Kind == StepTryBegin || s.Kind == StepTryPrepare }
+
+// conditional reports whether the step has Fence, Room and Places.
+func (s *Step) conditional() bool { return s.tries() || s.Kind == StepDecide }
+
+// answers reports whether the step has an Answer.
+func (s *Step) answers() bool {
+	return s.Kind == StepCommit || s.Kind == StepDecide || s.Kind == StepComplete
+}
+
+// resolves reports whether the step works on its Parts, which must all be in one shard.
+func (s *Step) resolves() bool { return s.Kind == StepResolve || s.Kind == StepComplete }
 
 // Releases reports whether the operation is a step that ends a transaction. It must be accepted even
 // when new work is refused, since locks stay until then.
@@ -88,9 +148,9 @@ func (o *Op) Releases() bool { return o.Step != nil && !o.Step.prepares() }
 // StepSlot returns the slot by which a step is routed.
 func (o *Op) StepSlot() shardmap.Slot {
 	switch o.Step.Kind {
-	case StepPrepare:
+	case StepPrepare, StepTryPrepare, StepDelegate:
 		return shardmap.SlotOf(o.Key)
-	case StepResolve:
+	case StepResolve, StepComplete:
 		return o.Step.Parts[0].Slot
 	}
 	return o.Step.Home
@@ -141,10 +201,10 @@ func (o *Op) Keys() iter.Seq[[]byte] {
 
 func (o *Op) validateStep() error {
 	s := o.Step
-	if s == nil || s.Kind == 0 || s.Kind > StepInquire || s.Home >= shardmap.Slots || !validParts(s.Parts) ||
-		s.Written < 0 || s.Written > MaxTxnOps || s.Kind == StepResolve && len(s.Parts) == 0 ||
-		s.Answer.Verdict.Decided() != (s.Kind == StepCommit) || s.prepares() != (len(o.Key) > 0) ||
-		o.Request.Number != 0 && s.Kind != StepBegin && s.Kind != StepCommit {
+	if s == nil || s.Kind == 0 || s.Kind > lastStep || s.Home >= shardmap.Slots || !validParts(s.Parts) ||
+		s.Written < 0 || s.Written > MaxTxnOps || (s.resolves() || s.Kind == StepDecide) && len(s.Parts) == 0 ||
+		s.Answer.Verdict.Decided() != s.answers() || s.prepares() != (len(o.Key) > 0) ||
+		o.Request.Number != 0 && !s.begins() && !s.answers() || s.Fence > MaxVersion || s.Room < 0 || s.Room > MaxTxnRead {
 		return kverr.New(kverr.Invalid, "the transaction step is malformed")
 	}
 	if !s.prepares() {
@@ -156,7 +216,10 @@ func (o *Op) validateStep() error {
 	if err := o.Txn.Validate(); err != nil {
 		return err
 	}
-	if s.Kind == StepBegin {
+	if s.Kind == StepDecide && (!s.validPlaces(len(o.Txn.Then)) || s.Written+len(o.Txn.Then) > MaxTxnOps) {
+		return kverr.New(kverr.Invalid, "the answer of the transaction does not fit its operations")
+	}
+	if s.Kind == StepBegin || s.Kind == StepTryBegin {
 		own := o.Txn.Slots()
 		if own[0] != s.Home || len(own)+len(s.Parts) > MaxTxnOps || len(s.Parts) > 0 && s.Parts[0].Slot <= own[len(own)-1] {
 			return kverr.New(kverr.Invalid, "a transaction must begin with its lowest slots")
@@ -181,8 +244,9 @@ func validParts(parts []Part) bool {
 //	home     uvarint
 //	parts    uvarint, then slot and version of each as uvarints
 //	branch   uvarint: twice the slots written, plus 1 for else
-//	answer   commits only: uvarint length, the form that the request table keeps
-//	txn      begins and prepares only
+//	answer   if it answers: uvarint length, the form that the request table keeps
+//	terms    if it is conditional: fence, room, the number of places and each place as uvarints
+//	txn      if it prepares
 const (
 	stepOverhead = 1 + len(AttemptID{}) + 4*binary.MaxVarintLen32
 	partOverhead = binary.MaxVarintLen16 + binary.MaxVarintLen64
@@ -190,7 +254,10 @@ const (
 
 func (s *Step) size() int {
 	n := stepOverhead + len(s.Parts)*partOverhead
-	if s.Kind == StepCommit {
+	if s.conditional() {
+		n += binary.MaxVarintLen64 + (2+len(s.Places))*binary.MaxVarintLen32
+	}
+	if s.answers() {
 		n += s.Answer.keptSize()
 	}
 	return n
@@ -201,10 +268,18 @@ func (o *Op) appendStep(dst []byte) []byte {
 	dst = append(append(dst, byte(s.Kind)), s.Attempt[:]...)
 	dst = appendParts(binary.AppendUvarint(dst, uint64(s.Home)), s.Parts)
 	dst = s.Branch.appendTo(dst)
-	switch {
-	case s.Kind == StepCommit:
-		return appendBytes(dst, []byte(s.Answer.keep()))
-	case s.prepares():
+	if s.answers() {
+		dst = appendBytes(dst, []byte(s.Answer.keep()))
+	}
+	if s.conditional() {
+		for _, n := range [...]uint64{s.Fence, uint64(s.Room), uint64(len(s.Places))} {
+			dst = binary.AppendUvarint(dst, n)
+		}
+		for _, place := range s.Places {
+			dst = binary.AppendUvarint(dst, uint64(place))
+		}
+	}
+	if s.prepares() {
 		return o.Txn.appendTo(dst)
 	}
 	return dst
@@ -212,17 +287,23 @@ func (o *Op) appendStep(dst []byte) []byte {
 
 func (o *Op) decodeStep(c *cursor) error {
 	s := &Step{Kind: StepKind(c.byte())}
-	if o.Step = s; s.Kind > StepInquire {
+	if o.Step = s; s.Kind > lastStep {
 		return kverr.New(kverr.Format, "log entry holds transaction step %d, which this version does not support", s.Kind)
 	}
 	s.Attempt, s.Home, s.Parts, s.Branch = c.attempt(), c.slot(), c.parts(), c.branch()
-	switch {
-	case s.Kind == StepCommit:
+	if s.answers() {
 		var ok bool
 		if s.Answer, ok = kept(0, string(c.bytes(c.limited(maxKept)))); !ok {
 			c.invalidate()
 		}
-	case s.prepares():
+	}
+	if s.conditional() {
+		s.Fence, s.Room = c.limited(MaxVersion), int(c.limited(MaxTxnRead))
+		for range c.count(MaxTxnOps, 1) {
+			s.Places = append(s.Places, int(c.limited(MaxTxnOps)))
+		}
+	}
+	if s.prepares() {
 		o.Txn = new(Txn)
 		return o.Txn.decode(c)
 	}

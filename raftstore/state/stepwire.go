@@ -25,12 +25,14 @@ func DecodeStep(b []byte) (Op, error) {
 //
 //	detail  as the request table keeps it, but of any size
 //	step    the arc's bounds and the count of applied intents as uvarints
+//	fence   uvarint, unless it is 0
 //	vote    failed compare and bytes read as uvarints, then the results of both branches
 const (
 	resultRepeated = 1 << iota
 	resultDetail
 	resultStep
 	resultVote
+	resultFence
 )
 
 // AppendTo appends the encoded result to dst.
@@ -41,6 +43,7 @@ func (r *Result) AppendTo(dst []byte) []byte {
 	setFlag(&flags, resultDetail, r.Detail != nil)
 	setFlag(&flags, resultStep, step != nil)
 	setFlag(&flags, resultVote, step != nil && step.Vote != nil)
+	setFlag(&flags, resultFence, step != nil && step.Fence != 0)
 	dst = append(binary.AppendUvarint(append(dst, byte(r.Verdict)), r.Version), flags)
 	if r.Detail != nil {
 		dst = r.Detail.appendTo(dst)
@@ -50,6 +53,9 @@ func (r *Result) AppendTo(dst []byte) []byte {
 	}
 	for _, n := range [...]int{int(step.Arc.From), int(step.Arc.To), step.Applied} {
 		dst = binary.AppendUvarint(dst, uint64(n))
+	}
+	if step.Fence != 0 {
+		dst = binary.AppendUvarint(dst, step.Fence)
 	}
 	if v := step.Vote; v != nil {
 		dst = binary.AppendUvarint(binary.AppendUvarint(dst, uint64(v.Failed)), uint64(v.Read))
@@ -61,7 +67,7 @@ func (r *Result) AppendTo(dst []byte) []byte {
 // DecodeResult is the inverse of Result.AppendTo. The result aliases b.
 func DecodeResult(b []byte) (Result, error) {
 	c := cursor{b: b}
-	r := c.result(resultRepeated | resultDetail | resultStep | resultVote)
+	r := c.result(resultRepeated | resultDetail | resultStep | resultVote | resultFence)
 	return r, c.finish("result of a transaction step")
 }
 
@@ -80,6 +86,9 @@ func (c *cursor) result(allowed byte) Result {
 	}
 	step := new(StepResult)
 	step.Arc.From, step.Arc.To, step.Applied = c.slot(), c.slot(), int(c.limited(MaxTxnOps))
+	if flags&resultFence != 0 {
+		step.Fence = c.limited(MaxVersion)
+	}
 	if r.Detail.Step = step; flags&resultVote != 0 {
 		step.Vote = &Vote{
 			Failed: int(c.limited(MaxTxnOps)), Read: int(c.limited(MaxTxnRead)), Then: c.result(resultDetail), Else: c.result(resultDetail),

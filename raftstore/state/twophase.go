@@ -15,7 +15,7 @@ type TxnMark struct {
 }
 
 // applyStep applies an OpStep. A decided result has the shard's last version. Except for a begin,
-// Detail.Found says whether the attempt had a record.
+// Detail.Found says whether the attempt had a record or, for a StepComplete, its lock on the home slot.
 func (m *Machine) applyStep(b Batch, op *Op) (res Result, err error) {
 	if !m.owns(op) {
 		return Result{Verdict: WrongShard}, nil
@@ -24,23 +24,34 @@ func (m *Machine) applyStep(b Batch, op *Op) (res Result, err error) {
 	record := m.open.records[s.Attempt]
 	res = Result{Verdict: Applied, Detail: &Detail{Found: record != nil}}
 	switch {
-	case s.Kind == StepPrepare:
+	case s.Kind == StepPrepare, s.Kind == StepTryPrepare:
 		res.Verdict, err = m.prepare(b, op, out)
 	case s.Kind == StepResolve:
 		out.Applied, err = m.resolve(b, s.Attempt, s.Parts, s.Branch)
-	case s.Kind == StepInquire:
+	case s.Kind == StepComplete:
+		res.Detail.Found, err = m.complete(b, op, out)
+	case s.Kind == StepFence && record == nil:
+		err = m.raiseFence(b)
+	case s.Kind == StepInquire, s.Kind == StepFence:
 	case record != nil && record.Committed && s.Kind == StepForget:
 		err = m.deleteTxnRecord(b, record)
 	case record != nil && record.Committed:
 		res.Verdict = Committed
-	case s.Kind == StepBegin:
+	case s.conditional() && s.Fence != m.open.fence: // TX7
+		res.Verdict = Aborted
+	case s.Kind == StepDecide:
+		res.Verdict, err = m.decideForBoth(b, op, out)
+	case s.begins():
 		res, err = m.begin(b, op, out)
 	case s.Kind == StepCommit:
 		res.Verdict, err = m.commit(b, op, record, out)
 	case s.Kind == StepAbort && record != nil:
 		err = m.abort(b, record)
 	}
-	if res.Detail == nil {
+	if s.tries() && (res.Verdict == Locked || res.Verdict == Committed) { // TX3
+		res.Verdict = Aborted
+	}
+	if out.Fence = m.open.fence; res.Detail == nil {
 		res.Detail = new(Detail)
 	}
 	if res.Detail.Step = out; res.Verdict.Decided() {
@@ -52,7 +63,7 @@ func (m *Machine) applyStep(b Batch, op *Op) (res Result, err error) {
 // owns reports whether all slots on which a step works are in the shard.
 func (m *Machine) owns(op *Op) bool {
 	arc, s := m.record.Arc, op.Step
-	if s.Kind == StepResolve {
+	if s.resolves() {
 		return arc.Contains(s.Parts[0].Slot) && arc.Contains(s.Parts[len(s.Parts)-1].Slot)
 	}
 	for key := range op.Keys() {
@@ -75,7 +86,7 @@ func (m *Machine) begin(b Batch, op *Op, out *StepResult) (res Result, err error
 		}
 	}
 	switch {
-	case len(s.Parts) == 0:
+	case len(s.Parts) == 0 && s.Kind != StepDelegate:
 		res, err = m.applyWhole(b, op)
 	case len(m.open.records) >= MaxTxnRecords || m.open.records[s.Attempt] != nil:
 		res.Verdict = LocksFull
@@ -84,7 +95,7 @@ func (m *Machine) begin(b Batch, op *Op, out *StepResult) (res Result, err error
 		res.Version = m.position.LastVersion
 	}
 	switch {
-	case err != nil:
+	case err != nil, out.Vote != nil && s.Kind == StepDelegate:
 	case out.Vote != nil:
 		record := &TxnRecord{Attempt: s.Attempt, Home: s.Home, Client: r.Client, Number: r.Number}
 		for _, slot := range op.Txn.Slots() {
@@ -148,6 +159,10 @@ func (m *Machine) prepare(b Batch, op *Op, out *StepResult) (Verdict, error) {
 	case !m.open.hasRoom(len(d.keys)):
 		return LocksFull, nil
 	}
+	vote := d.vote(op.Txn)
+	if op.Step.tries() && vote.Bytes() > op.Step.Room {
+		return Aborted, nil
+	}
 	for _, i := range intentsOf(op, version, d.now) {
 		if i, err = i.owned(); err != nil {
 			return 0, err
@@ -156,8 +171,12 @@ func (m *Machine) prepare(b Batch, op *Op, out *StepResult) (Verdict, error) {
 			return 0, err
 		}
 	}
-	out.Vote = &Vote{Failed: d.firstFailed(op.Txn), Read: d.read, Then: d.try(op.Txn.Then), Else: d.try(op.Txn.Else)}
+	out.Vote = vote
 	return Applied, nil
+}
+
+func (d *decision) vote(t *Txn) *Vote {
+	return &Vote{Failed: d.firstFailed(t), Read: d.read, Then: d.try(t.Then), Else: d.try(t.Else)}
 }
 
 // try returns what a branch would answer, and leaves the decision as it was.
@@ -172,9 +191,9 @@ func (d decision) try(leaves []Op) Result {
 
 // intentsOf divides a prepare by slot, so that a split can separate the parts.
 func intentsOf(op *Op, version, now uint64) (intents []*Intent) {
-	slots := op.Txn.Slots()
+	slots, early := op.Txn.Slots(), op.Step.Kind == StepTryPrepare || op.Step.Kind == StepDelegate
 	for _, slot := range slots {
-		intents = append(intents, &Intent{Attempt: op.Step.Attempt, Slot: slot, Home: op.Step.Home, Version: version, Time: now})
+		intents = append(intents, &Intent{Attempt: op.Step.Attempt, Slot: slot, Home: op.Step.Home, Version: version, Time: now, Early: early})
 	}
 	partOf := func(key []byte) *Txn {
 		i, _ := slices.BinarySearch(slots, shardmap.SlotOf(key))
@@ -274,9 +293,14 @@ func (m *Machine) applyIntent(b Batch, intent *Intent, otherwise bool, version u
 	} else if err := d.lookAll(&op); err != nil {
 		return err
 	}
+	return d.applyVoted(intent.Attempt, leaves, version)
+}
+
+// applyVoted writes a branch that a vote has found to succeed.
+func (d *decision) applyVoted(attempt AttemptID, leaves []Op, version uint64) error {
 	for i := range leaves {
 		if _, verdict := d.leaf(&leaves[i], version); verdict != Applied {
-			return corrupt("the committed transaction %x cannot be applied in slot %d: %v", intent.Attempt, intent.Slot, verdict)
+			return corrupt("the committed transaction %x cannot be applied in slot %d: %v", attempt, d.slotOf(leaves[i].Key), verdict)
 		}
 	}
 	return d.write(version)

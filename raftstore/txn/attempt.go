@@ -22,35 +22,48 @@ type attempt struct {
 	plan     *plan
 	versions versions
 
-	asked   int      // how many slots may have an intent
-	left    leftover // in the home shard, when the client is answered
-	entered bool     // it has passed the gate for commits
+	decider shardmap.Slot // its shard keeps the record
+	asked   []state.Part  // the slots that may have an intent
+	left    leftover      // when the client is answered
+	entered bool          // it has passed the gate for commits
 }
 
 type leftover uint8
 
 const (
 	nothing         leftover = iota // or nothing that this run may touch
+	intents                         // without a record, which will never be applied
 	pendingRecord                   // which will never be committed
 	committedRecord                 // whose intents are all resolved
 )
 
 func (a *attempt) home() shardmap.Slot { return a.plan.parts[0].Slot }
 
-func (a *attempt) run(ctx context.Context, home Shard) (Outcome, error) {
-	if shards := len(a.byShard(a.plan.parts)); shards > MaxShards {
+// errFallBack ends a parallel or delegated attempt that an ordered one has to replace.
+var errFallBack = errors.New("the shards must be locked in slot order")
+
+// run chooses the protocol. Unless fast is set, that is the ordered one, which never returns errFallBack.
+func (a *attempt) run(ctx context.Context, home Shard, fast bool) (Outcome, error) {
+	own := a.plan.next(home.Arc().To)
+	switch others := a.byShard(a.plan.parts[own.slots:]); {
+	case 1+len(others) > MaxShards:
 		return Outcome{}, kverr.New(kverr.TooLarge, "the keys of the transaction are in %d shards; at most %d are allowed: use fewer keys, or a common hash tag",
-			shards, MaxShards)
+			1+len(others), MaxShards)
+	case !fast || len(others) == 0:
+		return a.runInOrder(ctx, home, own)
+	case len(others) == 1 && !a.plan.elseWrites():
+		return a.runDelegated(ctx, home, own)
+	default:
+		return a.runInParallel(ctx, home, own, others)
 	}
-	res, err := a.begin(ctx, home)
-	switch {
-	case err != nil:
-		return Outcome{}, err
-	case res.Repeated && res.Verdict == state.Applied:
-		return a.repeat(ctx, res)
-	case a.left != pendingRecord: // the home shard has answered by itself
-		return a.outcome(res, func(shardmap.Slot) uint64 { return res.Version }), nil
+}
+
+// runInOrder locks one shard after another, and waits for the locks that it meets.
+func (a *attempt) runInOrder(ctx context.Context, home Shard, own *fragment) (Outcome, error) {
+	if res, err := a.begin(ctx, home, own, a.beginStep(own)); a.plan.prepared == 0 {
+		return a.notBegun(ctx, res, err)
 	}
+	a.left = pendingRecord
 	a.opts.Failpoints.Hit(failpoint.TxnBegun)
 	for !a.plan.settled() {
 		if err := a.prepare(ctx); err != nil {
@@ -61,13 +74,16 @@ func (a *attempt) run(ctx context.Context, home Shard) (Outcome, error) {
 	return a.commit(ctx)
 }
 
-func (a *attempt) begin(ctx context.Context, home Shard) (state.Result, error) {
+func (a *attempt) beginStep(own *fragment) *state.Step {
+	return &state.Step{Kind: state.StepBegin, Attempt: a.id, Home: a.home(), Parts: slices.Clone(a.plan.parts[own.slots:])}
+}
+
+// begin applies the first step in the home shard, and adds its vote to the plan if it has one.
+func (a *attempt) begin(ctx context.Context, home Shard, own *fragment, step *state.Step) (state.Result, error) {
 	ctx, cancel := context.WithDeadline(ctx, a.deadline)
 	defer cancel()
-	f := a.plan.next(home.Arc().To)
-	op := state.Op{Kind: state.OpStep, Key: f.key, Txn: &f.txn, Request: a.request, Step: &state.Step{
-		Kind: state.StepBegin, Attempt: a.id, Home: a.home(), Parts: slices.Clone(a.plan.parts[f.slots:]),
-	}}
+	op := own.op(step)
+	op.Request = a.request
 	res, err := home.Apply(ctx, op)
 	for pause := retryPause; err == nil && res.Verdict == state.Committed; pause = min(2*pause, recoverEvery) { // TX4
 		if err = clock.Sleep(ctx, pause); err == nil {
@@ -77,39 +93,61 @@ func (a *attempt) begin(ctx context.Context, home Shard) (state.Result, error) {
 			err = kverr.New(kverr.OutcomeUnknown, "an earlier attempt has committed, but not all shards have applied it yet; see kvctl cluster status")
 		}
 	}
-	if err != nil || res.Verdict != state.Applied {
+	if err != nil {
 		return res, err
 	}
-	step := res.Step()
-	a.versions.note(step.Arc, res.Version)
-	if step.Vote != nil {
-		a.plan.add(f, res.Version, step.Vote)
-		a.asked, a.left = a.plan.prepared, pendingRecord
+	if a.fences.learn(a.home(), res.Step()); res.Step().Vote != nil {
+		a.asked = append(a.asked, a.plan.parts[:own.slots]...)
+		a.addVote(own, res)
 	}
 	return res, nil
+}
+
+// notBegun ends an attempt whose first step has taken no locks.
+func (a *attempt) notBegun(ctx context.Context, res state.Result, err error) (Outcome, error) {
+	switch {
+	case err != nil:
+		return Outcome{}, err
+	case res.Verdict == state.Aborted:
+		return Outcome{}, errFallBack
+	case res.Verdict == state.Applied && res.Repeated:
+		return a.repeat(ctx, res)
+	case res.Verdict == state.Applied:
+		a.versions.note(res.Step().Arc, res.Version)
+	}
+	return a.outcome(res, func(shardmap.Slot) uint64 { return res.Version }), nil
+}
+
+func (a *attempt) addVote(f *fragment, res state.Result) {
+	a.versions.note(res.Step().Arc, res.Version)
+	a.plan.add(f, res.Version, res.Step().Vote)
+}
+
+// whileLocking bounds the wait for a vote.
+func (a *attempt) whileLocking(ctx context.Context) (context.Context, context.CancelFunc) {
+	return context.WithTimeout(ctx, min(prepareTimeout, time.Until(a.deadline)))
 }
 
 // prepare gets the vote of the next shard (TX3). After an error it is not tried again, so a commit
 // never relies on a shard that may hold two intents of the attempt, one after the other.
 func (a *attempt) prepare(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, min(prepareTimeout, time.Until(a.deadline)))
+	ctx, cancel := a.whileLocking(ctx)
 	defer cancel()
 	p := a.plan
 	var f *fragment
 	res, err := a.opts.Shards.Apply(ctx, p.parts[p.prepared].Slot, func(arc shardmap.Arc) state.Op {
 		f = p.next(arc.To)
-		return state.Op{Kind: state.OpStep, Key: f.key, Txn: &f.txn, Step: &state.Step{Kind: state.StepPrepare, Attempt: a.id, Home: a.home()}}
+		return f.op(&state.Step{Kind: state.StepPrepare, Attempt: a.id, Home: a.home()})
 	})
 	switch {
 	case kverr.KindOf(err) == kverr.OutcomeUnknown:
-		a.asked += f.slots
+		a.asked = p.parts[:p.prepared+f.slots]
 	case err != nil:
 	case res.Verdict == state.TxnTooLarge:
 		p.read = state.MaxTxnRead + 1
 	default:
-		a.asked += f.slots
-		a.versions.note(res.Step().Arc, res.Version)
-		p.add(f, res.Version, res.Step().Vote)
+		a.asked = p.parts[:p.prepared+f.slots]
+		a.addVote(f, res)
 	}
 	return err
 }
@@ -125,6 +163,10 @@ func aborted(cause error) error {
 		}
 	}
 	return e
+}
+
+func notAppliedEverywhere(cause error) error {
+	return kverr.New(kverr.OutcomeUnknown, "the transaction has committed, but not all shards have applied it yet: %v", cause)
 }
 
 func (a *attempt) commit(ctx context.Context) (Outcome, error) {
@@ -149,7 +191,7 @@ func (a *attempt) commit(ctx context.Context) (Outcome, error) {
 	a.opts.Failpoints.Hit(failpoint.TxnCommitted)
 	rest := a.versions.resolved(step.Parts, res)
 	if err := a.resolve(ctx, a.id, rest, step.Branch, &a.versions); err != nil { // TX4
-		return Outcome{}, kverr.New(kverr.OutcomeUnknown, "the transaction has committed, but not all shards have applied it yet: %v", err)
+		return Outcome{}, notAppliedEverywhere(err)
 	}
 	a.opts.Failpoints.Hit(failpoint.TxnResolved)
 	if slices.ContainsFunc(rest, applies) {
@@ -158,8 +200,8 @@ func (a *attempt) commit(ctx context.Context) (Outcome, error) {
 	return a.outcome(step.Answer, a.versions.ofWrite), nil
 }
 
-// repeat answers a request that an earlier attempt has applied. Resolving this attempt, which has no
-// intents, gets a version from each shard that is at least that of the earlier writes.
+// repeat answers a request that an earlier attempt has applied. Resolving this attempt, which applies
+// nothing, gets a version from each shard that is at least that of the earlier writes.
 func (a *attempt) repeat(ctx context.Context, res state.Result) (Outcome, error) {
 	rest := a.versions.resolved(a.plan.parts, res)
 	for i := range rest {
@@ -182,19 +224,21 @@ func (a *attempt) outcome(res state.Result, versionOf func(shardmap.Slot) uint64
 	return out
 }
 
-// cleanUp runs after the client has its answer. What it cannot do is left to recovery.
+// cleanUp runs after the client has its answer, or before a fallback. What it cannot do is left to recovery.
 func (a *attempt) cleanUp(ctx context.Context) {
 	switch a.left {
+	case intents:
+		a.unlock(ctx, a.id, a.asked, shardmap.Arc{})
 	case pendingRecord:
 		res, _ := a.applyAtHome(ctx, recordStep(state.StepAbort, a.id, a.home()))
 		var done shardmap.Arc
 		if res.Verdict == state.Applied && res.Detail.Found {
 			done = res.Step().Arc
 		}
-		a.unlock(ctx, a.id, a.plan.parts[:a.asked], done) // TX2: nobody else can commit it
+		a.unlock(ctx, a.id, a.asked, done) // TX2: nobody else can commit it
 	case committedRecord:
 		a.opts.Failpoints.Hit(failpoint.TxnAnswered)
-		_, _ = a.applyAtHome(ctx, recordStep(state.StepForget, a.id, a.home()))
+		_, _ = a.applyAtHome(ctx, recordStep(state.StepForget, a.id, a.decider))
 	}
 	if a.entered {
 		a.commits.leave()

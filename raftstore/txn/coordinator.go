@@ -2,6 +2,7 @@ package txn
 
 import (
 	"context"
+	"errors"
 	"io"
 	"math/rand/v2"
 	"sync"
@@ -15,8 +16,8 @@ import (
 	"github.com/ringfort/ringfort/shardmap"
 )
 
-// MaxShards is how many shards one transaction may touch. They are locked one after another, so the
-// first ones stay locked for that many Raft rounds.
+// MaxShards is how many shards one transaction may touch. After a conflict they are locked one after
+// another, so the first ones stay locked for that many Raft rounds.
 const MaxShards = 128
 
 const (
@@ -50,6 +51,7 @@ type Shard interface {
 // Options configure a Coordinator.
 type Options struct {
 	Shards     Shards
+	Level      func() int     // the cluster version
 	Locks      *locks.Monitor // of this node's replicas
 	Random     io.Reader      // seeds the attempt ids; only New reads it
 	Failpoints *failpoint.Set // may be nil
@@ -59,7 +61,8 @@ type Options struct {
 type Coordinator struct {
 	opts    Options
 	commits gate
-	counts  struct{ committed, conflicts, failed, inDoubt, recovered atomic.Uint64 }
+	fences  fences
+	counts  struct{ committed, conflicts, failed, inDoubt, recovered, fallbacks atomic.Uint64 }
 
 	mu      sync.Mutex
 	random  *rand.ChaCha8
@@ -82,12 +85,13 @@ type Stats struct {
 	Failed    uint64 // aborted for another reason, such as a shard without a leader
 	InDoubt   uint64 // left to recovery with an unknown outcome
 	Recovered uint64 // finished or released here after their coordinator had gone
+	Fallbacks uint64 // replaced by an attempt that locks in slot order
 }
 
 // Stats returns the current counts.
 func (c *Coordinator) Stats() Stats {
 	n := &c.counts
-	return Stats{n.committed.Load(), n.conflicts.Load(), n.failed.Load(), n.inDoubt.Load(), n.recovered.Load()}
+	return Stats{n.committed.Load(), n.conflicts.Load(), n.failed.Load(), n.inDoubt.Load(), n.recovered.Load(), n.fallbacks.Load()}
 }
 
 // Outcome is the answer to a transaction. Its Version is 0, except where that holds shard time.
@@ -103,18 +107,31 @@ type ArcVersion struct {
 	Version uint64
 }
 
-// Run makes one attempt at op, whose Txn must be valid. home is the replica of its lowest slot.
+// Run makes one attempt at op, and a second in slot order if the first has to fall back. The Txn of op
+// must be valid. home is the replica of its lowest slot.
 //
 // Run calls answer exactly once, and then returns when it has cleaned up. It takes no new locks after
 // the deadline, and gives up everything when ctx ends. An error of any kind but OutcomeUnknown means
 // that this attempt was not applied and will not be.
 func (c *Coordinator) Run(ctx context.Context, home Shard, op state.Op, deadline time.Time, answer func(Outcome, error)) {
-	a := &attempt{Coordinator: c, id: c.newAttempt(), request: op.Request, deadline: deadline, plan: newPlan(op.Txn)}
-	defer c.release(a.id)
-	out, err := a.run(ctx, home)
-	c.count(out, err)
-	answer(out, err)
-	a.cleanUp(ctx)
+	for fast := c.opts.Level() >= shardmap.FastCommitLevel; ; fast = false {
+		// A fallback has a new id, so that a late release of the first attempt's locks cannot end its own.
+		a := &attempt{Coordinator: c, id: c.newAttempt(), request: op.Request, deadline: deadline, plan: newPlan(op.Txn)}
+		a.decider = a.home()
+		out, err := a.run(ctx, home, fast)
+		fallBack := errors.Is(err, errFallBack)
+		if fallBack {
+			c.counts.fallbacks.Add(1)
+			c.opts.Failpoints.Hit(failpoint.TxnRefused)
+		} else {
+			c.count(out, err)
+			answer(out, err)
+		}
+		a.cleanUp(ctx)
+		if c.release(a.id); !fallBack {
+			return
+		}
+	}
 }
 
 func (c *Coordinator) count(out Outcome, err error) {

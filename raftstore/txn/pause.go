@@ -43,6 +43,14 @@ func (c *Coordinator) PauseCommits(ctx context.Context, id [16]byte, limit time.
 // ResumeCommits ends a pause. An id that is not paused is ignored.
 func (c *Coordinator) ResumeCommits(id [16]byte) { c.commits.resume(id) }
 
+// BeginDecision must precede each proposal of a StepDecide on this node. During a pause it returns a
+// channel that is closed when the pause ends. Otherwise it returns nil, and EndDecision must follow the
+// proposal's result, before any wait for a lock: the holder of the lock may itself be paused.
+func (c *Coordinator) BeginDecision() (resumed <-chan struct{}) { return c.commits.tryEnter() }
+
+// EndDecision follows a BeginDecision that has returned nil.
+func (c *Coordinator) EndDecision() { c.commits.leave() }
+
 func (g *gate) pause(id [16]byte, limit time.Duration) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -71,12 +79,7 @@ func (g *gate) resume(id [16]byte) {
 // enter reports whether the caller may commit, and must then call leave.
 func (g *gate) enter(ctx context.Context, deadline time.Time) bool {
 	for {
-		g.mu.Lock()
-		resumed := g.resumed
-		if resumed == nil {
-			g.inside++
-		}
-		g.mu.Unlock()
+		resumed := g.tryEnter()
 		if resumed == nil {
 			return true
 		}
@@ -88,6 +91,15 @@ func (g *gate) enter(ctx context.Context, deadline time.Time) bool {
 			return false
 		}
 	}
+}
+
+func (g *gate) tryEnter() (resumed <-chan struct{}) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.resumed == nil {
+		g.inside++
+	}
+	return g.resumed
 }
 
 func (g *gate) leave() {

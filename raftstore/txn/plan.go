@@ -59,9 +59,15 @@ type fragment struct {
 	compares, then, orElse []int
 }
 
+func (f *fragment) op(step *state.Step) state.Op {
+	return state.Op{Kind: state.OpStep, Key: f.key, Txn: &f.txn, Step: step}
+}
+
 // next returns the fragment with the unprepared slots below end. It has at least one.
-func (p *plan) next(end shardmap.Slot) *fragment {
-	open := p.parts[p.prepared:]
+func (p *plan) next(end shardmap.Slot) *fragment { return p.fragment(p.parts[p.prepared:], end) }
+
+// fragment is next for any slots. It may run while a vote on other slots is added.
+func (p *plan) fragment(open []state.Part, end shardmap.Slot) *fragment {
 	f := &fragment{slots: countBelow(open, end)}
 	span := shardmap.Arc{From: open[0].Slot, To: open[f.slots-1].Slot + 1}
 	f.txn.Compares, f.compares = within(span, p.txn.Compares, p.compareSlots)
@@ -137,21 +143,22 @@ func (p *plan) settled() bool {
 	return p.failed > 0 && !slices.ContainsFunc(p.compareSlots[:p.failed], unprepared) && !slices.ContainsFunc(p.orElse.slots, unprepared)
 }
 
-// decide returns the commit of a settled plan, without its attempt.
+// decide returns the commit of the slots that have voted, without its attempt.
 func (p *plan) decide() *state.Step {
 	step := &state.Step{Kind: state.StepCommit, Parts: slices.Clone(p.parts[:p.prepared]), Answer: p.answer()}
 	written := make(map[shardmap.Slot]bool)
 	if step.Else = p.failed > 0; step.Answer.Verdict == state.Applied {
 		branch := p.branch(step.Else)
 		for i := range branch.ops {
-			if writes(&branch.ops[i], &branch.leaves[i]) {
+			if branch.ops[i].Writes(&branch.leaves[i]) {
 				written[branch.slots[i]] = true
 			}
 		}
 	}
-	step.Written = len(written)
 	for i := range step.Parts {
-		if !written[step.Parts[i].Slot] {
+		if written[step.Parts[i].Slot] {
+			step.Written++
+		} else {
 			step.Parts[i].Version = 0
 		}
 	}
@@ -179,9 +186,9 @@ func (p *plan) answer() state.Result {
 	return state.Result{Verdict: state.Applied, Detail: &state.Detail{Else: otherwise, Part: p.failed, Leaves: branch.leaves}}
 }
 
-// writes reports whether a leaf with this answer changes its key.
-func writes(op *state.Op, leaf *state.Leaf) bool {
-	return op.Kind != state.OpGet && (op.Kind != state.OpExpire && op.Condition != state.IfPresent || leaf.Found)
+// elseWrites reports whether the transaction may write after a failed compare.
+func (p *plan) elseWrites() bool {
+	return slices.ContainsFunc(p.txn.Else, func(op state.Op) bool { return op.Kind != state.OpGet })
 }
 
 // stamp fills in the versions of the transaction's own writes, and reports whether all are known.
@@ -194,7 +201,7 @@ func (p *plan) stamp(d *state.Detail, versionOf func(shardmap.Slot) uint64) (kno
 	known = true
 	for i := range d.Leaves {
 		leaf, version := &d.Leaves[i], versionOf(branch.slots[i])
-		if writes(&branch.ops[i], leaf) || leaf.Value.Version == state.Unresolved {
+		if branch.ops[i].Writes(leaf) || leaf.Value.Version == state.Unresolved {
 			leaf.Value.Version, known = version, known && version != 0
 		}
 		if leaf.Previous != nil && leaf.Previous.Version == state.Unresolved {

@@ -80,9 +80,14 @@ func disturb(w *world, rng *rand.Rand) {
 			_, _ = deliver()
 			return state.Result{}, errLost
 		case 5:
-			if op.Step.Kind == state.StepPrepare || op.Step.Kind == state.StepResolve {
+			if k := op.Step.Kind; k == state.StepPrepare || k == state.StepTryPrepare || k == state.StepResolve || k == state.StepComplete {
 				delayed = append(delayed, deliver)
 				defer func() { delayed = append(delayed, deliver) }()
+			}
+		case 8:
+			if k := op.Step.Kind; k == state.StepDecide || k == state.StepTryBegin || k == state.StepDelegate {
+				delayed = append(delayed, deliver)
+				return state.Result{}, errLost
 			}
 		case 6, 7:
 			if n := len(delayed); n > 0 {
@@ -97,7 +102,7 @@ func disturb(w *world, rng *rand.Rand) {
 // Whatever happens to the steps and the shards, retrying under one request id gives the answer and the
 // state that one shard gives at once.
 func TestManyShardsBehaveLikeOne(t *testing.T) {
-	for seed := range uint64(40) {
+	for seed := range uint64(120) {
 		t.Run(strconv.FormatUint(seed, 10), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				rng := rand.New(rand.NewPCG(seed, 0))
@@ -107,6 +112,9 @@ func TestManyShardsBehaveLikeOne(t *testing.T) {
 					many.now += 1000
 					one.now += 1000
 					txn := randomTxn(rng)
+					if number > seed%3*12 { // the cluster is upgraded at once, half way or at the end
+						many.level = shardmap.FastCommitLevel
+					}
 					want, err := one.run(txn, number)
 					one.must(err)
 					got := runUntilAnswered(many, txn, number)
@@ -159,7 +167,7 @@ func compareKeys(many, one *world, txn *state.Txn, out Outcome) {
 	branch := newPlan(txn).branch(out.Detail.Else)
 	for i, op := range branch.ops {
 		stored, leaf := many.value(op.Key).Version, out.Detail.Leaves[i]
-		if !writes(&op, &leaf) || stored == 0 {
+		if !op.Writes(&leaf) || stored == 0 {
 			continue
 		}
 		if leaf.Value.Version != stored && (!out.VersionsLost || leaf.Value.Version != 0) {

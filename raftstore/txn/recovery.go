@@ -19,6 +19,9 @@ const (
 	recoverEvery = 100 * time.Millisecond
 	// inquireAfter is the age from which a shard asks the home of an intent whether it still counts.
 	inquireAfter = time.Second
+	// decisionPasses is for how many passes a delegated decision is left to its coordinator, which may run
+	// on another node and needs the versions of the writes.
+	decisionPasses = 10
 	// maxRecoveries bounds the records that a node finishes at the same time, and likewise its inquiries.
 	maxRecoveries = 256
 )
@@ -42,12 +45,17 @@ func (c *Coordinator) Recover(ctx context.Context) {
 			c.release(attempt)
 		}
 	}
+	var passes map[state.AttemptID]int // how many have found each record
 	for c.awaitPass(ctx) {
+		earlier := passes
+		passes = make(map[state.AttemptID]int)
 		led := slices.DeleteFunc(c.opts.Locks.Busy(), func(t *locks.Table) bool { return !t.Leads() })
 		// Records go first. An inquiry about an intent claims the same attempt, and cannot finish it.
 		for _, table := range led {
 			for _, r := range table.Records() {
-				start(&records, r.Attempt, func() bool { return c.finish(ctx, r) })
+				if passes[r.Attempt] = earlier[r.Attempt] + 1; r.Completion == nil || passes[r.Attempt] >= decisionPasses {
+					start(&records, r.Attempt, func() bool { return c.finish(ctx, r) })
+				}
 			}
 		}
 		for _, table := range led {
@@ -74,7 +82,7 @@ func (c *Coordinator) awaitPass(ctx context.Context) bool {
 func (c *Coordinator) finish(ctx context.Context, r *state.TxnRecord) (done bool) {
 	kind := state.StepAbort
 	if r.Committed {
-		if kind = state.StepForget; c.resolve(ctx, r.Attempt, r.Parts, r.Branch, new(versions)) != nil {
+		if kind = state.StepForget; c.applyRest(ctx, r) != nil {
 			return false // TX1
 		}
 	}
@@ -88,6 +96,29 @@ func (c *Coordinator) finish(ctx context.Context, r *state.TxnRecord) (done bool
 	return true
 }
 
+// applyRest applies the parts of a committed transaction that are outside the shard that decided it.
+func (c *Coordinator) applyRest(ctx context.Context, r *state.TxnRecord) error {
+	if r.Completion == nil {
+		return c.resolve(ctx, r.Attempt, r.Parts, r.Branch, new(versions))
+	}
+	op, err := state.DecodeStep(r.Completion)
+	if err == nil {
+		_, err = c.complete(ctx, op, new(versions))
+	}
+	return err
+}
+
+// neverCommits reports whether an inquiry finds no record, so that the attempt's remaining intents must
+// not be applied. It goes through the deciding shard's log, so a deposed leader cannot answer it.
+func (c *Coordinator) neverCommits(ctx context.Context, inquiry state.StepKind, attempt state.AttemptID, decider shardmap.Slot) bool {
+	res, err := c.applyAtHome(ctx, recordStep(inquiry, attempt, decider))
+	if err != nil || res.Detail.Found {
+		return false
+	}
+	c.fences.learn(decider, res.Step())
+	return true
+}
+
 func oldIntents(table *locks.Table) map[state.AttemptID][]*state.Intent {
 	byAttempt := make(map[state.AttemptID][]*state.Intent)
 	for _, intent := range table.OlderThan(inquireAfter) {
@@ -97,11 +128,13 @@ func oldIntents(table *locks.Table) map[state.AttemptID][]*state.Intent {
 }
 
 // releaseOrphans releases the intents of one attempt if it has no record (TX1). Their age alone proves
-// nothing. The question goes through the home's log, so a deposed leader cannot answer it.
+// nothing.
 func (c *Coordinator) releaseOrphans(ctx context.Context, intents []*state.Intent) (done bool) {
-	attempt := intents[0].Attempt
-	res, err := c.applyAtHome(ctx, recordStep(state.StepInquire, attempt, intents[0].Home))
-	if err != nil || res.Detail.Found {
+	attempt, inquiry := intents[0].Attempt, state.StepInquire
+	if intents[0].Early { // TX7; any other intent shows that the record has been written
+		inquiry = state.StepFence
+	}
+	if !c.neverCommits(ctx, inquiry, attempt, intents[0].Home) {
 		return false
 	}
 	parts := make([]state.Part, len(intents))

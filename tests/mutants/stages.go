@@ -81,6 +81,8 @@ var stages = []Stage{
 	{Name: "lease-client", Package: "./client/kvtest", Args: []string{"-run=^TestCL"}, Limit: time.Minute},
 	{Name: "leasing", Package: "./client/internal/leasing", Limit: time.Minute},
 	{Name: "txn", Package: "./raftstore/txn", Limit: time.Minute},
+	{Name: "txn-rules", Package: "./raftstore/txn", Args: []string{"-run=^Test(TX|TheSteps|LargeVotes)"}, Limit: time.Minute},
+	{Name: "txn-pause", Package: "./node", Args: []string{"-run=^TestTX6"}, Limit: time.Minute},
 	{Name: "txn-store", Package: "./raftstore", Args: []string{"-run=^TestTX"}, Limit: time.Minute},
 	{Name: "locks", Package: "./raftstore/locks", Limit: time.Minute},
 	{Name: "txn-server", Package: "./node/kvserver", Args: []string{"-run=^TestTX"}, Limit: time.Minute},

@@ -58,8 +58,8 @@ var transactions = []Mutant{
 		Bug:  "A coordinator commits after another leader has aborted its attempt and released some of its intents (TX2).",
 		Edits: []Edit{{
 			File: "raftstore/state/twophase.go",
-			Old:  "\t\treturn Aborted, nil\n",
-			New:  "\t\trecord = &TxnRecord{Attempt: op.Step.Attempt, Home: op.Step.Home}\n",
+			Old:  "record == nil {\n\t\treturn Aborted, nil\n",
+			New:  "record == nil {\n\t\trecord = &TxnRecord{Attempt: op.Step.Attempt, Home: op.Step.Home}\n",
 		}},
 		Suite: []string{"txn"},
 	},
@@ -280,8 +280,8 @@ var transactions = []Mutant{
 		Bug:  "A key that does not exist is not locked, so two transactions both find it absent (TX5).",
 		Edits: []Edit{{
 			File: "raftstore/state/twophase.go",
-			Old:  "\tout.Vote = &Vote{",
-			New:  "\tfor _, k := range d.keys {\n\t\tif !k.exists {\n\t\t\tdelete(m.open.locked, string(k.key))\n\t\t}\n\t}\n\tout.Vote = &Vote{",
+			Old:  "\tout.Vote = vote",
+			New:  "\tfor _, k := range d.keys {\n\t\tif !k.exists {\n\t\t\tdelete(m.open.locked, string(k.key))\n\t\t}\n\t}\n\tout.Vote = vote",
 		}},
 		Suite: []string{"txn"},
 	},

@@ -101,10 +101,14 @@ func (s *scenario) awaitUnlocked() error {
 	}
 }
 
+func (r Report) commits() int {
+	return r.Failpoints[failpoint.TxnCommitted] + r.Failpoints[failpoint.TxnDecided]
+}
+
 // committed is an error unless a transaction over several shards was committed, and one that wrote
 // several slots was acknowledged.
 func (r Report) committed() error {
-	if commits := r.Failpoints[failpoint.TxnCommitted]; commits == 0 || r.SpanningWrites == 0 {
+	if commits := r.commits(); commits == 0 || r.SpanningWrites == 0 {
 		return fmt.Errorf("a run without cross-shard transactions proves nothing: %d were committed, %d acknowledged", commits, r.SpanningWrites)
 	}
 	return nil

@@ -54,7 +54,7 @@ func TestTransactions(t *testing.T) {
 		"%d cross-shard commits; %d acknowledged transactions that wrote and spanned slots\ncoordinators killed at: %s\n"+
 		"%d splits, %d merges, %d moves, %d snapshots installed, %d backups with an exact total",
 		*transactionScenarios**repeat, *firstSeed, *firstSeed+uint64(*transactionScenarios)-1, ops,
-		total.Failpoints[failpoint.TxnCommitted], total.SpanningWrites, strings.Join(kills, ", "),
+		total.commits(), total.SpanningWrites, strings.Join(kills, ", "),
 		total.Splits, total.Merges, total.Moves, counts["snapshot"], total.BankBackups))
 }
 
