@@ -112,6 +112,14 @@ func (o *openTxns) blocks(op *Op) bool {
 	return false
 }
 
+// joinLeaves is append, but borrows the first leaves instead of copying them. Most intents have only one.
+func joinLeaves(leaves, more []Op) []Op {
+	if leaves == nil {
+		return slices.Clip(more)
+	}
+	return append(leaves, more...)
+}
+
 func (m *Machine) putIntent(w Writer, i *Intent) error {
 	m.open.lock(i)
 	m.open.changes.Locked = append(m.open.changes.Locked, i)

@@ -88,13 +88,13 @@ func BenchmarkLargeTxn(b *testing.B) {
 				run := func(entry []byte) uint64 {
 					batch := pebbleBatch{db.NewIndexedBatch()}
 					index++
-					_, results, err := m.ApplyEntry(batch, index, 1, entry)
+					_, results, err := m.ApplyEntry(batch, index, initialTerm, entry)
 					if err = errors.Join(err, m.Finish(batch), batch.Commit(pebble.NoSync), batch.Close()); err != nil || results[0].Verdict != Applied {
 						b.Fatal(err, results)
 					}
 					return results[0].Version
 				}
-				encode := func(op Op) []byte { return (&Entry{Term: 1, Ops: []Op{op}}).AppendTo(nil) }
+				encode := func(op Op) []byte { return (&Entry{Term: initialTerm, Ops: []Op{op}}).AppendTo(nil) }
 				op := prepareOf(1, manyPuts(fmt.Sprintf("%%0%dd", size.keyBytes), size.keys, size.valueBytes))
 				slots := op.Txn.Slots()
 				if phases == 1 {

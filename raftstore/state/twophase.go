@@ -200,18 +200,21 @@ func intentsOf(op *Op, version, now uint64) (intents []*Intent) {
 		return &intents[i].Txn
 	}
 	for key, writes := range op.Txn.Keys() {
-		if t := partOf(key); !writes {
+		if !writes {
+			t := partOf(key)
 			t.Compares = append(t.Compares, Compare{Kind: ComparePresent, Key: key})
 		}
 	}
-	for _, leaf := range op.Txn.Then {
-		if t := partOf(leaf.Key); leaf.Kind != OpGet {
-			t.Then = append(t.Then, leaf)
+	for i := range op.Txn.Then {
+		if leaf := op.Txn.Then[i : i+1]; leaf[0].Kind != OpGet {
+			t := partOf(leaf[0].Key)
+			t.Then = joinLeaves(t.Then, leaf)
 		}
 	}
-	for _, leaf := range op.Txn.Else {
-		if t := partOf(leaf.Key); leaf.Kind != OpGet {
-			t.Else = append(t.Else, leaf)
+	for i := range op.Txn.Else {
+		if leaf := op.Txn.Else[i : i+1]; leaf[0].Kind != OpGet {
+			t := partOf(leaf[0].Key)
+			t.Else = joinLeaves(t.Else, leaf)
 		}
 	}
 	return intents
