@@ -20,7 +20,7 @@ func TestRestoresHaveALargeTransactionWholeOrNotAtAll(t *testing.T) {
 	source := newOperator(newCluster(t))
 	target := newOperator(harness.New(t, t.TempDir(), local.Config{Nodes: 1, Shards: 2, FirstPort: firstPort + 50}))
 	source.follow(changes)
-	text := []byte("then\n")
+	var text []byte
 	for i := range keys {
 		text = fmt.Appendf(text, "put %050d %0256d\n", i, i)
 	}
