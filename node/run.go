@@ -216,6 +216,7 @@ func (n *Node) openStore(ctx context.Context) error {
 	options := raftstore.Options{
 		Dir: n.dir.StoreDir(), FS: n.deps.FS, Self: n.self.ID, Name: n.self.Name, Clock: n.deps.Clock, Nonce: id, Logger: n.log,
 		Network: n.network, ElectionTimeout: n.settings.Current().ElectionTimeout, SyncPacing: n.cfg.SyncPacing,
+		LeaderLeases:    n.settings.Current().LeaderLeases,
 		EntriesInFlight: n.cfg.EntriesInFlight,
 		MaxLogBytes:     n.cfg.MaxLogBytes, LogBytesPerShard: n.cfg.LogBytesPerShard, FlushInterval: n.cfg.FlushInterval,
 		Fatal: n.deps.Fatal, Failpoints: n.deps.Failpoints, Locks: n.kv.LockMonitor(),

@@ -20,6 +20,9 @@ func subscribeToSettings(n *Node) {
 		if now.ElectionTimeout != before.ElectionTimeout {
 			store.SetElectionTimeout(now.ElectionTimeout)
 		}
+		if now.LeaderLeases != before.LeaderLeases {
+			store.SetLeaderLeases(now.LeaderLeases)
+		}
 		if now.SnapshotRate != before.SnapshotRate {
 			store.SetSnapshotRate(now.SnapshotRate)
 		}

@@ -79,7 +79,8 @@ type batchEffects struct {
 	merge   bool   // it was a step of a merge
 	term    uint64 // of the last entry; 0 when nothing was new
 
-	discard *state.Discard // the last entry, if it is one
+	discard     *state.Discard    // the last entry, if it is one
+	leaseSwitch state.LeaseSwitch // the last one, if it took effect
 }
 
 // ends reports whether the batch must end here: the state is wanted as it is now.
@@ -143,6 +144,9 @@ func (g *Group) applyLog(batch state.Batch, l *raft.Log, e *batchEffects) (err e
 		d, err := g.machine.ApplyDiscard(l.Index, l.Term, l.Data)
 		e.discard = &d
 		return err
+	case state.IsLeaseSwitch(l.Data):
+		e.leaseSwitch, err = g.machine.ApplyLeaseSwitch(batch, l.Index, l.Term, l.Data)
+		return err
 	case state.IsMerge(l.Data):
 		if err := g.freezeNeighbour(l.Term, l.Data); err != nil {
 			return err
@@ -201,6 +205,7 @@ func (g *Group) tell(e *batchEffects) {
 	}
 	v := g.applied.Load()
 	g.store.verifier.take(g, v.index, e.marks)
+	g.tellLease(e)
 	for _, c := range e.done {
 		g.proposals.complete(c.id, c.results, v.version)
 	}
@@ -226,6 +231,7 @@ func (g *Group) publish() {
 	g.applied.Store(&appliedState{
 		index: g.appliedIndex(), version: g.machine.LastVersion(), shardTime: g.machine.ShardTime(), record: g.machine.Record(), lineage: g.machine.Lineage(),
 		requests: g.machine.Requests(), configuration: configuration, leasePrefixes: g.machine.LeasePrefixes(),
+		leaderLeases: g.machine.LeaderLeases(),
 	})
 	g.unpublished.Store(false)
 }

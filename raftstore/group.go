@@ -109,6 +109,7 @@ type appliedState struct {
 	// configuration is the index of the latest one, as raft wants it for the next change.
 	configuration uint64
 	leasePrefixes []string
+	leaderLeases  bool
 }
 
 // open starts the group on what is on disk. Its record, boundary and stable

@@ -9,6 +9,7 @@ import (
 
 	"github.com/ringfort/ringfort/internal/clock"
 	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/raftstore/leaderlease"
 	"github.com/ringfort/ringfort/raftstore/lease"
 	"github.com/ringfort/ringfort/raftstore/transport"
 	"github.com/ringfort/ringfort/shardmap"
@@ -22,13 +23,15 @@ const deposedGrace = 500 * time.Millisecond
 // voters for their clocks and the term's first entry is applied here.
 type leadership struct {
 	term  uint64
+	began time.Duration // on clock.Mono, after the election
 	ready atomic.Bool
 	done  chan struct{} // closed when it ends
 	clock shardClock    // the proposer goroutine's alone
 	// published is a copy of the clock as of its last round, for other goroutines than
 	// the proposer. What they derive from it is checked at apply.
 	published atomic.Pointer[shardClock]
-	leases    *lease.Table
+	leases    *lease.Table       // of clients
+	lease     *leaderlease.Lease // its own
 	flow      leaderFlow
 }
 
@@ -90,7 +93,9 @@ func (g *Group) reconcile() {
 	g.cancelOldCalls()
 	g.tellMembers()
 	if leads && current == nil && !g.isClosing() {
-		g.leadership.Store(&leadership{term: term, done: make(chan struct{}), leases: g.newLeaseTable()})
+		g.leadership.Store(&leadership{
+			term: term, began: g.store.opts.Clock.Mono(), done: make(chan struct{}), leases: g.newLeaseTable(), lease: leaderlease.New(),
+		})
 		g.store.counters.electionsWon.Add(1)
 		signal(g.elected)
 	}
@@ -134,6 +139,9 @@ func (g *Group) becomeReady(t *leadership) bool {
 			return false
 		}
 		late.Stop()
+	}
+	if !g.outwaitLeaderLease(t) {
+		return false
 	}
 	// After a restart the log is applied again only now, behind that first entry: until
 	// then this replica did not know how far shard time had been.

@@ -8,6 +8,7 @@ import (
 
 	"github.com/ringfort/ringfort/internal/clock"
 	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/raftstore/leaderlease"
 	"github.com/ringfort/ringfort/raftstore/lease"
 	"github.com/ringfort/ringfort/raftstore/replica"
 	"github.com/ringfort/ringfort/raftstore/state"
@@ -76,8 +77,8 @@ func (g *Group) gate(t *leadership, calls []*writeCall) (admitted []*writeCall, 
 	return admitted, ticket
 }
 
-// releaseLeases removes the shard's lease prefixes before slots leave it (CL8). The caller proposes
-// its entry and then calls resume, which may be called again.
+// releaseLeases removes the shard's lease prefixes before slots leave it (CL8), and gives up the
+// leader lease (LL4). The caller proposes its entry and then calls resume, which may be called again.
 func (g *Group) releaseLeases(ctx context.Context, t *leadership) (resume func(), err error) {
 	select {
 	case g.releasing <- struct{}{}:
@@ -85,8 +86,10 @@ func (g *Group) releaseLeases(ctx context.Context, t *leadership) (resume func()
 		return nil, g.notServing()
 	}
 	unsuspend := t.leases.Suspend()
+	resumeOwn := t.lease.Suspend()
 	resume = sync.OnceFunc(func() {
 		unsuspend()
+		resumeOwn()
 		<-g.releasing
 	})
 	if err = g.pollUntil(ctx, t, t.leases.Released); err == nil && !g.current(t) {
@@ -110,12 +113,13 @@ func (g *Group) offerLeasesBack(ctx context.Context, t *leadership) (resume func
 }
 
 // outwaitLeases waits until the leases of a shard that has lost its quorum have expired. The replica
-// that takes over may not know their prefixes, so its grace period would not cover them.
+// that takes over may not know their prefixes, so its grace period would not cover them. The same
+// holds for a leader lease and its switch (LL3).
 func outwaitLeases(ctx context.Context, shard shardmap.ShardID) error {
 	if shard == shardmap.SystemShard {
 		return nil
 	}
-	if err := clock.Sleep(ctx, lease.Hold); err != nil {
+	if err := clock.Sleep(ctx, max(lease.Hold, leaderlease.Hold)); err != nil {
 		return fmt.Errorf("shard %d: wait for cache leases to expire: %w", shard, err)
 	}
 	return nil

@@ -75,6 +75,8 @@ func (g *Group) awaitWrites(t *leadership) (onlyUrgent, ok bool) {
 			return false, false
 		case h := <-g.holds:
 			g.rest(t, h)
+		case <-t.lease.Due():
+			g.proposeLeaseSwitch(t)
 		case <-ready:
 			ok = true
 		case <-paced:
@@ -134,6 +136,7 @@ func (g *Group) propose(t *leadership, calls []*writeCall, bytes int, ticket lea
 		entry.Ops = c.appendProposed(entry.Ops)
 	}
 	entry.ProlongIdempotency()
+	t.lease.Writes.Proposed(entry.Proposal.Counter, entry.Ops)
 	data := encode(&entry, bytes)
 
 	p := &proposal{id: entry.Proposal, term: t.term, calls: calls, bytes: len(data), done: make(chan struct{}), leases: t.leases, ticket: ticket}

@@ -16,7 +16,7 @@ import (
 type readCall struct {
 	*replica.Read
 	phase atomic.Int32
-	// led: a ReadIndex round of this replica proves it. Guarded by the backlog's lock
+	// led: a ReadIndex round or the lease of this replica proves it. Guarded by the backlog's lock
 	// until the read runs.
 	led bool
 	// asked: the leader's index proves it. Guarded likewise.
@@ -104,12 +104,18 @@ func (g *Group) read(c *readCall) {
 		err = g.unavailable()
 	}
 	if err == nil {
+		c.Leased = g.leaseCovers(c.Read)
+		c.led = c.Leased
 		if err = g.reads.admit(c); kverr.KindOf(err) == kverr.Overloaded {
 			g.store.counters.overloaded.Add(uint64(c.weight()))
 		}
 	}
 	if err != nil {
 		c.refuse(phaseWaiting, err)
+		return
+	}
+	if c.Leased {
+		g.runLeased(c)
 		return
 	}
 	switch c.Level {
@@ -265,6 +271,9 @@ func (g *Group) answer(c *readCall, values []replica.Value, rec shardmap.Record,
 	c.Served, c.Record, c.Age = c.served(), rec, c.ageIn(g, index)
 	if c.WantTime && c.led {
 		c.ShardTime = g.reachedTime().base
+	}
+	if c.Leased {
+		g.store.counters.readsLeased.Add(uint64(len(c.Keys)))
 	}
 	g.store.counters.reads[c.Served].Add(uint64(len(c.Keys)))
 	g.served.add(g.shard, len(c.Keys), func(i int) []byte { return c.Keys[i] })

@@ -5,6 +5,7 @@ import (
 
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
 	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/raftstore/leaderlease"
 	"github.com/ringfort/ringfort/raftstore/readindex"
 	"github.com/ringfort/ringfort/raftstore/transport"
 	"github.com/ringfort/ringfort/shardmap"
@@ -23,7 +24,7 @@ func (r *roundGroup) BeginRound(clocks bool) (readindex.Member, bool) {
 	g := (*Group)(r)
 	readers := &roundReaders{group: g, began: g.store.opts.Clock.Boot()}
 	readers.calls = g.reads.takePending()
-	if len(readers.calls) == 0 && !clocks {
+	if renew := g.takeRenewal(); len(readers.calls) == 0 && !clocks && !renew {
 		return readindex.Member{}, false
 	}
 	noteAsked(readers.calls)
@@ -42,6 +43,7 @@ type roundReaders struct {
 	ready bool // the replica may serve as the leader: the index covers all that was acknowledged
 	term  uint64
 	index uint64
+	lease *leaderlease.Lease
 }
 
 // fix notes what the readers wait for. R1: the voters are those of the latest
@@ -57,7 +59,7 @@ func (r *roundReaders) fix() (m readindex.Member, ok bool) {
 	if len(r.calls) > 0 && !r.ready {
 		return m, false
 	}
-	r.term = t.term
+	r.term, r.lease = t.term, t.lease
 	r.index = g.raft.CommitIndex()
 	set, err := g.voterSet()
 	if err != nil {
@@ -87,6 +89,7 @@ func (r *roundReaders) Confirmed() bool {
 	}
 	if r.ready {
 		g.noteReadIndex(r.began, r.index)
+		r.lease.Extend(r.began)
 	}
 	if len(r.calls) > 0 {
 		g.store.counters.readsConfirmed.Add(uint64(len(r.calls)))

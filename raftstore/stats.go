@@ -70,6 +70,8 @@ type Counters struct {
 	LogBytes        uint64
 	ReadRounds      uint64 // ReadIndex rounds
 	ReadsConfirmed  uint64 // reads they released
+	ReadsLeased     uint64 // keys read under a leader lease
+	LeaseWaits      uint64 // leaderships that began by waiting for a leader lease
 	// ReadsBy* are the keys read, by how it was known that they are new enough.
 	ReadsByLeader, ReadsByFollower, ReadsByReplica uint64
 	Views                                          int // open now
@@ -108,6 +110,8 @@ func (s *Store) Counters() Counters {
 		LogBytes:        log.Bytes,
 		ReadRounds:      s.rounds.Begun(),
 		ReadsConfirmed:  s.counters.readsConfirmed.Load(),
+		ReadsLeased:     s.counters.readsLeased.Load(),
+		LeaseWaits:      s.counters.leaseWaits.Load(),
 		ReadsByLeader:   s.counters.reads[replica.ByLeader].Load(),
 		ReadsByFollower: s.counters.reads[replica.ByFollower].Load(),
 		ReadsByReplica:  s.counters.reads[replica.ByReplica].Load(),

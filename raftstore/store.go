@@ -72,6 +72,7 @@ type Store struct {
 	sizes         Sizes    // likewise
 	throttle      *throttle.Throttle
 	election      *electiontimer.Setting
+	leaderLeases  atomic.Bool
 	snapshotRate  *snapshot.Limiter
 	flow          flowControl
 	verifier      *verifier
@@ -91,6 +92,7 @@ type Store struct {
 		reads [replica.ByReplica + 1]atomic.Uint64 // keys
 
 		indexRequests, indexFailures atomic.Uint64
+		readsLeased, leaseWaits      atomic.Uint64
 	}
 	dead     atomic.Bool   // Fatal was called: nothing may be acknowledged any more
 	died     chan struct{} // closed then
@@ -136,6 +138,7 @@ func Open(o Options) (*Store, error) {
 	s := &Store{opts: o, lifecycle: make(chan struct{}, 1), stopSweep: make(chan struct{}), died: make(chan struct{}),
 		stopStalls: make(chan struct{}), stopping: make(chan struct{}), ended: make(chan shardmap.NodeID, 1)}
 	s.election = electiontimer.New(o.ElectionTimeout)
+	s.leaderLeases.Store(o.LeaderLeases)
 	s.splitOffs = make(map[shardmap.ShardID]splitOff)
 	s.mu.groups = make(map[shardmap.ShardID]*Group)
 	s.writes.maxOps, s.writes.maxBytes = int64(o.MaxNodeQueuedOps), o.MaxNodeQueuedBytes

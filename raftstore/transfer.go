@@ -75,9 +75,11 @@ func (g *Group) handOver(ctx context.Context, t *leadership, who successor) erro
 		if _, err := g.awaitTarget(ctx, t, who, false); err != nil {
 			return err
 		}
+		resumeOwn := g.giveUpLeaderLease(ctx, t)
 		resume := g.offerLeasesBack(ctx, t)
 		err := g.handOverNow(ctx, t, who)
 		resume()
+		resumeOwn()
 		// A target that had just gone away may come back, or another one be fit.
 		if !errors.Is(err, errNobodyFit) && !errors.Is(err, errFailedTransfer) ||
 			time.Since(start) > handOverTries*g.store.election.Timeout() || ctx.Err() != nil {

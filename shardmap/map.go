@@ -174,6 +174,8 @@ const (
 	LargeTxnLevel = 4
 	// FastCommitLevel is needed for parallel prepares, and to let the second of two shards decide.
 	FastCommitLevel = 4
+	// LeaderLeaseLevel is needed for leader leases.
+	LeaderLeaseLevel = 4
 	// NewestLevel is the highest that this build knows.
 	NewestLevel = 4
 )

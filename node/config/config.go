@@ -72,6 +72,8 @@ type Config struct {
 	// ElectionTimeout is how long followers wait for a leader that does not answer: 1 to 3
 	// times this. Shorter fails over faster and takes busy machines for dead ones.
 	ElectionTimeout time.Duration
+	// LeaderLeases lets leaders serve linearizable gets without asking a quorum each time.
+	LeaderLeases bool
 	// DiskStallTimeout and DiskExitTimeout are how long the disk may hang before the node's
 	// replicas step down and before it exits, if other nodes can take over.
 	DiskStallTimeout, DiskExitTimeout time.Duration

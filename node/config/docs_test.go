@@ -38,7 +38,7 @@ var topics = []struct{ title, intro, names string }{
 		"Memory and request limits", "See [Sizing](sizing.md) and [Overload](overload.md).",
 		"cache-size max-client-memory max-key-bytes max-value-bytes",
 	},
-	{"Raft", "", "election-timeout sync-pacing entries-in-flight snapshot-rate"},
+	{"Raft", "", "election-timeout leader-leases sync-pacing entries-in-flight snapshot-rate"},
 	{
 		"Disk", "See [Disk](disk.md).",
 		"max-log-bytes log-bytes-per-shard max-retained-log-bytes flush-interval low-space ballast-size disk-stall-timeout disk-exit-timeout",

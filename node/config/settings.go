@@ -134,6 +134,11 @@ var settings = []setting{
 			"On slow disks, candidates wait longer for votes automatically.",
 		set:  duration(func(c *Config) *time.Duration { return &c.ElectionTimeout }),
 		live: func(c *Config) any { return c.ElectionTimeout }, shared: true},
+	{name: "leader-leases", value: "on|off", def: "off",
+		help: "Let leaders serve linearizable gets under a lease, which saves a round trip. Reads then depend on the nodes' clocks " +
+			"running at nearly the same rate, and a failover takes up to 300 ms longer. It has no effect below cluster version 4.",
+		set:  onOff(func(c *Config) *bool { return &c.LeaderLeases }),
+		live: func(c *Config) any { return c.LeaderLeases }, shared: true},
 	{name: "max-key-bytes", value: "N", def: "4096",
 		help: "Maximum size of a key that can be written, in bytes (at most 4096).",
 		set:  number(func(c *Config) *int { return &c.MaxKeyBytes }),

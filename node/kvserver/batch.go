@@ -124,6 +124,7 @@ func (s *Server) read(t *shardBatch, class *readClass, in requestBatch) {
 			b.claims = append(b.claims, leaseClaim{in.leases.claim(t.group, class.spec, op.Key), i})
 		}
 	}
+	b.read.AllowLease = len(b.claims) == 0 // LL6: granting a cache lease needs a round
 	t.group.Get(&b.read)
 }
 

@@ -85,6 +85,12 @@ func addReplication(b *catalog, from Sources) {
 	s.counter("ringfort_read_batches_confirmed_total", "Read batches (the reads of one frame for one shard) confirmed by ReadIndex rounds.",
 		"The number of batches per round shows how well reads share rounds.",
 		func(s stores) float64 { return float64(s.ReadsConfirmed) })
+	s.counter("ringfort_leader_lease_reads_total", "Keys read under a leader lease, without a ReadIndex round.",
+		"It stays at zero unless leader-leases is on and the cluster version is at least 4.",
+		func(s stores) float64 { return float64(s.ReadsLeased) })
+	s.counter("ringfort_leader_lease_waits_total", "New leaders on this node that waited for the leader lease of a predecessor.",
+		"Each wait adds up to 300 ms to the failover of a shard.",
+		func(s stores) float64 { return float64(s.LeaseWaits) })
 	s.counter("ringfort_read_index_flights_total", "ReadIndex requests sent to leaders on other nodes for follower reads on this node.", "",
 		func(s stores) float64 { return float64(s.IndexRequests) })
 	s.counter("ringfort_read_index_failures_total", "ReadIndex requests to other nodes that got no response.",

@@ -41,8 +41,8 @@ const (
 // Group is a shard's replica on this node, as rounds see it. Groups are compared.
 type Group interface {
 	// BeginRound fixes the readers that wait now (rule R3) and after that notes what they
-	// wait for (R1, R2). It returns false when it needs no round: there are no readers and
-	// no clocks are wanted, or the replica does not lead and has refused them.
+	// wait for (R1, R2). It returns false when it needs no round: there are no readers, and
+	// neither clocks nor a lease are wanted, or the replica does not lead and has refused them.
 	BeginRound(clocks bool) (Member, bool)
 	// HasReaders reports whether readers wait for the next round.
 	HasReaders() bool

@@ -105,7 +105,7 @@ type ServedBy uint8
 
 // The ways.
 const (
-	ByLeader   ServedBy = 1 // by a ReadIndex round of this replica, which leads
+	ByLeader   ServedBy = 1 // by a ReadIndex round or the lease of this replica, which leads
 	ByFollower ServedBy = 2 // by the leader, which was asked for its index
 	ByReplica  ServedBy = 3 // by what was applied here already
 )
@@ -120,6 +120,11 @@ type Read struct {
 	MaxBytes int
 	// WantTime asks for ShardTime.
 	WantTime bool
+	// AllowLease lets the leader serve a Linearizable read under its lease. That proves that the values
+	// are current, but not that the replica still leads, so nothing else may be concluded from it (LL6).
+	AllowLease bool
+	// Leased is set before Done is called, and says that the lease was used.
+	Leased   bool
 	Deadline time.Time
 	// Done is called exactly once, with one value per key from a single view, or
 	// with an error as in Write (never OutcomeUnknown). It must not block. Data

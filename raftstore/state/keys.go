@@ -25,6 +25,7 @@ import (
 //	                    0x07 slot u16, attempt  a transaction record
 //	                    0x08 key        the registration of an ephemeral key
 //	                    0x09            the fence of transactions, if any
+//	                    0x0a            the switch of leader leases, if it is on
 //	           0x10   data: the user's key, to the end
 //	           0x20   index of deadlines: deadline u64 BE, the user's key
 //	           0x40   room for history
@@ -48,6 +49,7 @@ const (
 	ownTxnRecords    = 0x07
 	ownRegistrations = 0x08
 	ownFence         = 0x09
+	ownLeaseSwitch   = 0x0a
 )
 
 const keyHeader = 3 // slot and kind

@@ -16,6 +16,7 @@ type Machine struct {
 	written   AppliedState // as of the last Finish or Load
 	requests  *table
 	prefixes  []string
+	leased    bool // see LeaderLeases
 	open      openTxns
 	ephemeral registrations
 	sealed    bool  // the freeze is written: nothing else is, before the thaw
@@ -57,6 +58,10 @@ func load(r Reader, from shardmap.Slot, l limits) (*Machine, bool, error) {
 	if err != nil {
 		return nil, false, err
 	}
+	leased, err := loadLeaseSwitch(r, from)
+	if err != nil {
+		return nil, false, err
+	}
 	txns, err := loadOpenTxns(r, rec.Arc)
 	if err != nil {
 		return nil, false, err
@@ -67,7 +72,7 @@ func load(r Reader, from shardmap.Slot, l limits) (*Machine, bool, error) {
 	}
 	return &Machine{
 		record: rec, lineage: lineage, position: position, written: position, requests: requests, prefixes: prefixes, open: txns,
-		ephemeral: ephemeral, sealed: lineage.Frozen(),
+		ephemeral: ephemeral, leased: leased, sealed: lineage.Frozen(),
 	}, true, nil
 }
 

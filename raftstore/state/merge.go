@@ -146,6 +146,7 @@ func (m *Machine) ApplyMerge(w Writer, r Reader, index, term uint64, data []byte
 		done = !m.lineage.Frozen() && sameArc(own, &m.record) && own.MemberEpoch == m.record.MemberEpoch && s.Fits()
 		if done {
 			m.position.ShardTime = max(m.position.ShardTime, s.ShardTime)
+			err = m.setLeaseSwitch(w, false) // the proposer has given its lease up (LL4)
 		}
 	case MergeThaw:
 		return m.thaw(w, &s)
