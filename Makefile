@@ -108,6 +108,10 @@ transactions: ## run N simulator scenarios with cross-shard transactions, killin
 sim-leases: ## run N simulator scenarios with cache leases (N=20 SEED=1)
 	$(GO) test -count=1 -timeout 120m -run TestCacheLeases ./tests/sim -sim.leases=$(or $(N),20) -sim.seed=$(or $(SEED),1)
 
+.PHONY: leader-leases
+leader-leases: ## check reads under leader leases in at least N simulator scenarios (READS=1000000 N=1 SEED=1)
+	$(GO) test -count=1 -v -timeout 120m -run TestLeaderLeases ./tests/sim -sim.leaderleases=$(or $(N),1) -sim.leasedreads=$(or $(READS),1000000) -sim.seed=$(or $(SEED),1)
+
 .PHONY: ports
 ports: ## run N simulator scenarios through the HTTP and Redis ports (N=100 SEED=1)
 	$(GO) test -count=1 -timeout 120m -run TestPorts ./tests/sim -sim.ports=$(or $(N),100) -sim.seed=$(or $(SEED),1)

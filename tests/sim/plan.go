@@ -42,6 +42,8 @@ type Plan struct {
 	Holder     bool     // one client holds leases although there is no cache workload
 	// ApplyDelay is the longest that every replica waits before it applies entries, apart from faults.
 	ApplyDelay time.Duration
+	// LeaderLeases starts the nodes with leader leases, see leasedReads.
+	LeaderLeases bool
 	// Maintenance cordons and compacts nodes, see maintainer.
 	Maintenance bool
 	// Upgrade is when the cluster version is raised, or 0 if the cluster begins at the newest one.

@@ -149,7 +149,7 @@ func (p *probe) get(g *raftstore.Group, key string) {
 	}
 	op := history.Op{Client: p.id, Kind: history.Get, Shard: p.work.ShardOf(key), Key: key, Call: p.work.Now(), Outcome: history.NotApplied}
 	done := make(chan struct{})
-	g.Get(&replica.Read{Keys: [][]byte{[]byte(key)}, Deadline: time.Now().Add(time.Second),
+	g.Get(&replica.Read{Keys: [][]byte{[]byte(key)}, Deadline: time.Now().Add(time.Second), AllowLease: true,
 		Done: func(v []replica.Value, view uint64, err error) {
 			if err == nil && !v[0].WrongShard {
 				op.Outcome, op.Value, op.Version, op.View = history.Done, string(v[0].Data), v[0].Version, view

@@ -23,6 +23,7 @@ type Report struct {
 	Cordons, Compactions                   int
 	FactorChanges, SettingChanges          int
 	Splits                                 int
+	LeasedReads, DeposedLeasedReads        int // see leasedReads
 	Backups                                int // moments of the whole cluster
 	BankBackups                            int // those that had accounts of the cross-shard bank
 	SpanningWrites                         int // acknowledged transactions that wrote and had keys in several slots
@@ -52,6 +53,7 @@ func (s *scenario) report(ops []history.Op) Report {
 		r.Moves = s.mover.done
 	}
 	s.crowd.report(&r)
+	s.leased.report(&r)
 	r.Transfers, r.FactorChanges, r.SettingChanges = s.transfers, s.factors.done, s.settings.done
 	r.Cordons, r.Compactions = s.maintainer.cordons, s.maintainer.compactions
 	r.Splits, r.Backups, r.BankBackups = s.splitter.done, s.cutter.done, s.cutter.banks
@@ -110,6 +112,9 @@ func (r *Report) add(o Report) {
 	r.AskedLagging += o.AskedLagging
 	r.Compared += o.Compared
 	r.Moves += o.Moves
+	r.LeasedReads += o.LeasedReads
+	r.DeposedLeasedReads += o.DeposedLeasedReads
+	r.SettingChanges += o.SettingChanges
 	r.Transfers += o.Transfers
 	r.Splits += o.Splits
 	r.Merges += o.Merges

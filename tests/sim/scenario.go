@@ -57,6 +57,7 @@ type scenario struct {
 	cutter        *cutter
 	factors       *factorChanger
 	settings      *settingChanger
+	leased        *leasedReads
 	mirrors       mirrors
 	loads         loads
 	owners        owners
@@ -99,6 +100,7 @@ func run(t testing.TB, p Plan, logger *slog.Logger) (Report, []history.Op, error
 		WrapDisk:   func(i int, fs vfs.FS) vfs.FS { return s.disks[i].wrap(fs) },
 		Clock:      func(i int) clock.Clock { return s.clocks[i] },
 		Configure: func(i int, c *config.Config) {
+			c.LeaderLeases = p.leasesOn(i)
 			if p.Ports {
 				openPorts(c)
 			}
@@ -123,6 +125,7 @@ func run(t testing.TB, p Plan, logger *slog.Logger) (Report, []history.Op, error
 	s.cutter = &cutter{s: s, rng: rand.New(rand.NewPCG(p.Seed, 0xc07))}
 	s.maintainer = &maintainer{s: s, rng: rand.New(rand.NewPCG(p.Seed, 0xc02d))}
 	s.crowd = newCrowd(s)
+	s.leased = &leasedReads{s: s}
 	s.factors = &factorChanger{s: s}
 	s.settings = &settingChanger{s: s}
 	s.merger = &merger{s: s, rng: rand.New(rand.NewPCG(p.Seed, 0x3e19))}
@@ -153,8 +156,8 @@ func run(t testing.TB, p Plan, logger *slog.Logger) (Report, []history.Op, error
 	ops := s.work.history.Ops()
 	report := s.report(ops)
 	err = errors.Join(err, s.loads.finish(well, &s.plan, s.quiet, &report))
-	err = errors.Join(err, s.owners.finish(well))
-	return report, ops, errors.Join(err, s.comparer.differ, s.indexes.differ, errors.Join(s.cutter.errs...), checker.Join(checker.Register(ops), checker.Versions(ops), checker.Shards(ops)), report.loud())
+	err = errors.Join(err, s.owners.finish(well), s.leased.stale)
+	return report, ops, errors.Join(err, s.comparer.differ, s.indexes.differ, errors.Join(s.cutter.errs...), checker.Join(checker.Register(ops), checker.Versions(ops), checker.Shards(p.boundingViews(ops))), report.loud())
 }
 
 func (s *scenario) endpoints() string {
@@ -204,6 +207,7 @@ func (s *scenario) startClients() (stop func(), err error) {
 	workers.Go(func() { s.merger.run(quit) })
 	workers.Go(func() { s.factors.run(quit) })
 	workers.Go(func() { s.settings.run(quit) })
+	workers.Go(func() { s.leased.run(quit) })
 	if s.plan.Backups {
 		cl := s.work.Clients[0]
 		workers.Go(func() { s.cutter.count(cl, quit) })
@@ -314,6 +318,8 @@ func (s *scenario) inject(step fault.Step) error {
 		s.isolate(step, nodetest.Outside)
 	case fault.Isolate:
 		s.isolate(step)
+	case usurp:
+		s.usurp(step)
 	case fault.Depose, fault.Deafen:
 		if !s.depose(step) {
 			return nil

@@ -36,6 +36,9 @@ func (c *settingChanger) run(quit <-chan struct{}) {
 		case <-time.After(settingPause):
 		}
 		next := settingValues[rng.IntN(len(settingValues))]
+		if c.s.plan.LeaderLeases {
+			next = [2]string{"leader-leases", []string{"on", "off", ""}[rng.IntN(3)]}
+		}
 		ctx, cancel := context.WithTimeout(context.Background(), 2*settingPause)
 		if _, err := c.s.cluster.SetSetting(ctx, next[0], next[1]); err == nil {
 			c.done++

@@ -40,6 +40,8 @@ type Options struct {
 	// Leases adds clients that hold cache leases, and the cache workload. It changes the defaults of
 	// Faults and Workloads to LeaseFaultNames and LeaseWorkloadNames.
 	Leases bool
+	// LeaderLeases starts the nodes with leader leases.
+	LeaderLeases bool
 	// MinHits is how many reads must be served under a lease for a run with Leases to be complete;
 	// default 100 for each second of Duration.
 	MinHits int

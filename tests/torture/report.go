@@ -240,6 +240,9 @@ func (rep *Report) Injected() (struck, missed, kinds int) {
 // command repeats the run.
 func (r *run) command() string {
 	s := fmt.Sprintf("kvctl torture --nodes %d --shards %d --duration %s --seed %d", r.Nodes, r.Shards, r.Duration, r.Seed)
+	if r.LeaderLeases {
+		s += " --leader-leases"
+	}
 	if r.Leases {
 		s += " --leases"
 		if r.MinHits != r.defaultMinHits() {

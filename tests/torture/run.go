@@ -111,6 +111,9 @@ func (r *run) up(ctx context.Context) (err error) {
 	ctx, cancel := context.WithTimeout(ctx, clusterTimeout)
 	defer cancel()
 	cfg := local.Config{Nodes: r.Nodes, Shards: r.Shards, Secure: r.Secure, Binary: r.Binary, NodeFlags: nodeFlags(), FirstPort: r.firstPort(), Note: r.Note}
+	if r.LeaderLeases {
+		cfg.NodeFlags = append(cfg.NodeFlags, "--leader-leases", "on")
+	}
 	report, err := r.cluster.Up(ctx, cfg)
 	if err != nil {
 		return err

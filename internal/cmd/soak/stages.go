@@ -56,6 +56,7 @@ func allStages(seed uint64, duration time.Duration, tests []test) []stage {
 		seeded("transactions", 6, "transactions N=#", 5),
 		seeded("limits", 1, "sim-limits N=#", 10),
 		seeded("leases", 1, "sim-leases N=#", 3),
+		seeded("leader-leases", 1, "leader-leases READS=1 N=#", 3),
 		seeded("ports", 2, "ports N=#", 6),
 		seeded("skew", 1, "skew N=#", 6),
 		seeded("freezes", 1, "freezes N=#", 5),

@@ -88,6 +88,7 @@ completed or was inconclusive.`,
 	flags.StringVar(&f.workloads, "workloads", "", "comma-separated workloads to run (default all)")
 	flags.StringVar(&f.via, "via", "grpc", "comma-separated ports to use: "+strings.Join(torture.PortNames(), ", "))
 	flags.IntVar(&f.Workers, "workers", torture.DefaultWorkers, "number of workers per workload")
+	flags.BoolVar(&f.LeaderLeases, "leader-leases", false, "run the nodes with leader leases")
 	flags.BoolVar(&f.Leases, "leases", false, "test cache leases, with faults of clients and clock rates")
 	flags.IntVar(&f.MinHits, "min-hits", 0, "lease hits that a run with --leases needs; 0 means 100 per second of --duration")
 	flags.StringVar(&f.report, "report", "", "file for the HTML report (default report.html in the run directory)")

@@ -1,0 +1,85 @@
+package mutants
+
+// leaderLeases are bugs in leader leases.
+var leaderLeases = []Mutant{
+	{
+		Name: "leader-lease-from-the-answer",
+		Bug:  "A lease counts from the end of its round (LL1).",
+		Edits: []Edit{{
+			File: "raftstore/readindex.go",
+			Old:  "Extend(r.began)",
+			New:  "Extend(g.store.opts.Clock.Boot())",
+		}},
+		Suite: []string{"leader-lease-store"},
+	},
+	{
+		Name: "leader-lease-by-any-switch",
+		Bug:  "An outdated switch enables the lease (LL2).",
+		Edits: []Edit{{
+			File: "raftstore/leaderlease/lease.go",
+			Old:  "id == l.pending",
+			New:  "id <= l.pending",
+		}},
+		Suite: []string{"leader-lease"},
+	},
+	{
+		Name: "leader-lease-not-awaited",
+		Bug:  "A new leader writes during its predecessor's lease (LL3).",
+		Edits: []Edit{{
+			File: "raftstore/leaderleases.go",
+			Old:  "if left <= 0 {",
+			New:  "if left <= leaderlease.Hold {",
+		}},
+		Suite: []string{"leader-lease-sim"},
+	},
+	{
+		Name: "leader-lease-awaited-by-setting",
+		Bug:  "A new leader goes by its node's setting instead of the switch (LL3).",
+		Edits: []Edit{{
+			File: "raftstore/leaderleases.go",
+			Old:  "if !g.leaseRecorded() {",
+			New:  "if !g.mayLease() {",
+		}},
+		Suite: []string{"leader-lease-store"},
+	},
+	{
+		Name: "leader-lease-kept-when-off",
+		Bug:  "A leader keeps its lease while it turns the switch off (LL4).",
+		Edits: []Edit{{
+			File: "raftstore/leaderlease/lease.go",
+			Old:  "l.giveUp() // LL4",
+			New:  "// LL4",
+		}},
+		Suite: []string{"leader-lease-store"},
+	},
+	{
+		Name: "leader-lease-kept-in-a-split",
+		Bug:  "A leader keeps its lease while its keys move to another shard (LL4).",
+		Edits: []Edit{{
+			File: "raftstore/leases.go",
+			Old:  "t.lease.Suspend()",
+			New:  "func() {}",
+		}},
+		Suite: []string{"leader-lease-store"},
+	},
+	{
+		Name: "leader-lease-ignores-writes",
+		Bug:  "A deposed leader misses its own write, which its successor has committed (LL5).",
+		Edits: []Edit{{
+			File: "raftstore/leaderleases.go",
+			Old:  " && !t.lease.Writes.InFlight(r.Keys)",
+			New:  "",
+		}},
+		Suite: []string{"leader-lease-sim"},
+	},
+	{
+		Name: "leader-lease-grants-cache-leases",
+		Bug:  "A cache lease is granted without a round (LL6).",
+		Edits: []Edit{{
+			File: "node/kvserver/batch.go",
+			Old:  "AllowLease = len(b.claims) == 0",
+			New:  "AllowLease = true",
+		}},
+		Suite: []string{"leader-lease-node"},
+	},
+}
