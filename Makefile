@@ -104,6 +104,10 @@ transactions: ## run N simulator scenarios with cross-shard transactions, killin
 	$(GO) test -count=1 -timeout 240m -run 'TestTransactions' ./tests/sim -sim.transactions=$(or $(N),100) -sim.seed=$(or $(SEED),1) -sim.summary=$$line; \
 	code=$$?; cat $$line; rm -f $$line; exit $$code
 
+.PHONY: txn-model
+txn-model: ## search the model of cross-shard transactions, with all protocols in every scenario
+	$(GO) test -count=1 ./tests/txnmodel -txnmodel.full
+
 .PHONY: sim-leases
 sim-leases: ## run N simulator scenarios with cache leases (N=20 SEED=1)
 	$(GO) test -count=1 -timeout 120m -run TestCacheLeases ./tests/sim -sim.leases=$(or $(N),20) -sim.seed=$(or $(SEED),1)

@@ -37,6 +37,8 @@ func TestRepairingALostShardEndsItsTransactions(t *testing.T) {
 		"recreate the participant":                           {participantShard, failpoint.TxnCommitted, true, "new", ""},
 		"recover the home after the other shard's decision":  {homeShard, failpoint.TxnDecided, false, "new", "new"},
 		"recreate the home after the other shard's decision": {homeShard, failpoint.TxnDecided, true, "", "new"},
+		"recover the shard that is to decide":                {participantShard, failpoint.TxnDelegated, false, "new", "new"},
+		"recreate the shard that is to decide":               {participantShard, failpoint.TxnDelegated, true, "old", ""},
 	} {
 		t.Run(name, func(t *testing.T) { synctest.Test(t, c.run) })
 	}
@@ -76,6 +78,11 @@ func (l lostShard) run(t *testing.T) {
 		if n == l.after {
 			time.Sleep(100 * time.Millisecond) // virtual time, in which every replica receives the step
 			for _, s := range lost {
+				if n == failpoint.TxnDelegated { // the decision must arrive, or the coordinator would abort
+					s.HangLog()
+					time.AfterFunc(100*time.Millisecond, func() { s.CutPowerNow(0, nil); s.Unhang() })
+					continue
+				}
 				s.CutPowerNow(0, nil)
 			}
 		}
@@ -91,6 +98,10 @@ func (l lostShard) run(t *testing.T) {
 	}
 	if !unfinished() {
 		t.Fatalf("shard %d has ended the transaction on its own", intact)
+	}
+	g, _ := leaderOf(c, intact).Node().Store().Group(intact)
+	if st := g.Locks().Stats(); st.Keys > 0 && st.Oldest.HomeShard != l.shard {
+		t.Errorf("the status says that the lock waits for shard %d", st.Oldest.HomeShard)
 	}
 
 	if l.recreate {

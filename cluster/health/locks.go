@@ -17,7 +17,7 @@ type Locks struct {
 	Keys         uint64  `json:"locked_keys"`
 	Transactions uint64  `json:"open_transactions"` // whose home is this shard
 	OldestAge    float64 `json:"oldest_lock_s"`
-	WaitsFor     uint64  `json:"waits_for_shard"` // the home shard of the oldest lock; 0 if none is known
+	WaitsFor     uint64  `json:"waits_for_shard"` // the shard that decides the oldest lock; 0 if none is known
 }
 
 // locksOf takes the locks of the replica that has applied the most, because one that lags may
@@ -51,7 +51,7 @@ func (s *Report) stuckLocks() (all []Problem) {
 	for _, home := range slices.Sorted(maps.Keys(waiting)) {
 		name := fmt.Sprint("shard ", home)
 		if home == 0 {
-			name = "its home shard"
+			name = "its deciding shard"
 		}
 		p := Problem{
 			Code: LocksStuck, Shards: waiting[home],

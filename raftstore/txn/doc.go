@@ -1,5 +1,5 @@
 // Package txn runs transactions whose keys are in several shards: two-phase commit with presumed
-// abort, with locks taken in slot order. It needs no clock for safety and no old versions of keys.
+// abort. It needs no clock for safety and no old versions of keys.
 //
 // The lowest slot of a transaction is its home. The leader of that slot's shard is the [Coordinator],
 // and that shard's log decides. Each step is an operation of package state:
@@ -7,27 +7,41 @@
 //	home shard              other shards
 //	begin: lock, vote,
 //	  write a pending record
-//	                        prepare: lock and vote, one shard after another
+//	                        prepare: lock and vote
 //	commit: record the
 //	  answer, apply own part
 //	                        resolve: apply and unlock, in parallel
 //	(the client is answered)
 //	forget the record
 //
-// Steps are routed by slot through [Shards], so they follow splits, merges and elections. ADR 0020 has
-// the safety argument, and tests/txnmodel checks it.
+// A parallel attempt sends the begin and all prepares at once. After a conflict, an ordered attempt sends
+// them one after another. In a delegated attempt, the second of two shards decides and keeps the record:
+//
+//	delegate: lock and vote
+//	                        decide: vote, apply, write a committed record
+//	complete: record the
+//	  answer, apply own part
+//	(the client is answered)
+//	                        forget the record
+//
+// Steps are routed by slot through [Shards], so they follow splits, merges and elections. ADRs 0020 and
+// 0042 have the safety arguments, and tests/txnmodel checks them.
 //
 // # Invariants
 //
-//   - TX1: a record exists before any intent of its attempt and, once committed, until every intent
+//   - TX1: a record exists before all but early intents and, once committed, until every intent
 //     with something to apply is resolved. So an intent without a record is never applied.
 //   - TX2: only the run that began an attempt commits it, and only while the record is pending. Anybody
 //     may abort a pending record. The request id is admitted in the same step as the commit.
+//     A commit or decide is sent at most once.
 //   - TX3: a transaction waits only for slots above all that it holds, so there is no deadlock.
 //   - TX4: a client is answered, also on a retry, only when every shard shows the writes.
 //   - TX5: a write to a locked key is refused at apply, and a linearizable read waits for the
 //     transactions that may write its keys.
 //   - TX6: a backup's cut has no committed record, so each transaction is in it whole or not at all.
+//   - TX7: an inquiry about an early intent that finds no record raises the shard's fence, after which
+//     the attempt cannot write one.
+//   - TX8: a delegated attempt that has committed locks its home slot until its answer is recorded.
 //
 // # Goroutines and locks
 //

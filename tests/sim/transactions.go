@@ -38,6 +38,12 @@ func newTransactionPlan(seed uint64) Plan {
 	for len(p.Cuts) < 2*maxCuts {
 		p.Cuts = append(p.Cuts, shardmap.Slot(1+rng.IntN(shardmap.Slots-1)))
 	}
+	if seed%5 == 0 { // the other plans keep exact clocks, which the checks of TTLs need
+		p.Steps = append(p.Steps, fault.Sequence(rng, firstFault, pauses, p.Length-2*time.Second, func() fault.Step {
+			return drawLeaseStep(rng, fault.ClockRate, p.Nodes)
+		})...)
+		fault.Sort(p.Steps)
+	}
 	return withUpgrade(p)
 }
 

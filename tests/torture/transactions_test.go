@@ -59,7 +59,7 @@ func TestHalfOfTheFailpointsAreACoordinators(t *testing.T) {
 		chosen[failpoint.Name(chooseSite(hits, n))]++
 	}
 	for _, at := range failpoint.All() {
-		if chosen[at] == 0 || slices.Contains(failpoint.OfCoordinator(), at) && chosen[at] < 100 {
+		if chosen[at] == 0 || slices.Contains(failpoint.OfCoordinator(), at) && chosen[at] < 500/len(failpoint.OfCoordinator()) {
 			t.Errorf("%s was chosen %d times of 1000", at, chosen[at])
 		}
 	}

@@ -23,7 +23,7 @@ A second table shows each shard's size on disk, the keys that it reads and write
 kvctl locate shows the slot of a key.
 
 A third table appears while cross-shard transactions are unfinished. It shows how many of them each
-shard coordinates, its locked keys, the age of its oldest lock, and the shard that this lock waits
+shard decides, its locked keys, the age of its oldest lock, and the shard that this lock waits
 for.
 
 -o json prints cluster_id, map_epoch and shards. Each shard has id, system, from and to (the slot
