@@ -120,7 +120,7 @@ func (g *Group) becomeReady(t *leadership) bool {
 	g.queue.open(func() bool { return g.current(t) })
 	wait := max(firstEntryTimeout, g.store.electionTime())
 	for committed := false; !committed; {
-		p := g.propose(t, nil, 0, 0)
+		p := g.propose(t, nil, 0, 0, time.Now())
 		if p == nil {
 			return false
 		}

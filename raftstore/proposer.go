@@ -42,6 +42,10 @@ func (g *Group) proposeMerged(t *leadership) {
 		if !ok || !g.awaitRoom(t) {
 			return
 		}
+		begun := time.Now() // callers are told that the wait for the log is part of the sync
+		if !g.awaitLog(t) {
+			return
+		}
 		take, limit := g.queue.take, t.flow.pacer.EntryBytes(g.store.opts.MaxEntryBytes)
 		if onlyUrgent {
 			take, limit = g.queue.takeUrgent, g.store.opts.MaxEntryBytes
@@ -51,7 +55,7 @@ func (g *Group) proposeMerged(t *leadership) {
 		if len(calls) == 0 {
 			continue
 		}
-		p := g.propose(t, calls, bytes, ticket)
+		p := g.propose(t, calls, bytes, ticket, begun)
 		if p == nil {
 			return
 		}
@@ -109,9 +113,30 @@ func (g *Group) awaitRoom(t *leadership) bool {
 	}
 }
 
+// awaitLog waits while the node's log is syncing. An entry could be neither stored nor sent before
+// that ends, so the writes that arrive meanwhile join it without delaying the others. A large entry
+// is encoded during the sync instead.
+func (g *Group) awaitLog(t *leadership) bool {
+	if !g.queue.waitsWithin(largeEntry) {
+		return true
+	}
+	free := g.log.Reserve()
+	if free == nil {
+		return true
+	}
+	select {
+	case <-t.done:
+		return false
+	case <-g.closing:
+		return false
+	case <-free:
+		return true
+	}
+}
+
 // propose puts one entry into Raft's log. It returns nil, with the calls
 // refused as not applied, when the leadership ends before that.
-func (g *Group) propose(t *leadership, calls []*writeCall, bytes int, ticket lease.Ticket) *proposal {
+func (g *Group) propose(t *leadership, calls []*writeCall, bytes int, ticket lease.Ticket, begun time.Time) *proposal {
 	stamp, ok := g.stamp(t)
 	if !ok {
 		for _, c := range calls {
@@ -140,7 +165,7 @@ func (g *Group) propose(t *leadership, calls []*writeCall, bytes int, ticket lea
 	data := encode(&entry, bytes)
 
 	p := &proposal{id: entry.Proposal, term: t.term, calls: calls, bytes: len(data), done: make(chan struct{}), leases: t.leases, ticket: ticket}
-	p.progress.proposed, p.progress.data = time.Now(), &data[0]
+	p.progress.proposed, p.progress.data = begun, &data[0]
 	// Answerable first, then findable: a call that another term's entry drops from
 	// the table while it still counts as busy would never be answered.
 	for _, c := range calls {

@@ -26,7 +26,7 @@ func (m *milestone) reset() { m.offset.Store(0) }
 
 // entryProgress is how far a proposed entry has come. All calls in the entry share it.
 type entryProgress struct {
-	proposed time.Time
+	proposed time.Time // when it began to wait for the log, which may be before some of its calls arrived
 	// data identifies the entry when Raft stores it, which is the first time that its index is known.
 	data  *byte
 	index uint64 // 0 until then; guarded by the lock of the proposal table
@@ -42,10 +42,10 @@ func (e *entryProgress) copyTo(t *replica.Timeline) {
 	}
 	t.Begun = t.Offset(e.proposed)
 	if d := e.synced.get(); d != 0 {
-		t.Synced = t.Begun + d
+		t.Synced = t.Offset(e.proposed.Add(d))
 	}
 	if d := e.committed.get(); d != 0 {
-		t.Confirmed = t.Begun + d
+		t.Confirmed = t.Offset(e.proposed.Add(d))
 	}
 }
 

@@ -344,6 +344,14 @@ func (q *writeQueue) size() (ops, bytes int) {
 	return q.mu.ops, q.mu.bytes
 }
 
+// waitsWithin reports whether a write waits, and all that wait or are in flight have fewer bytes
+// than limit.
+func (q *writeQueue) waitsWithin(limit int) bool {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return len(q.mu.waiting) > 0 && q.mu.bytes < limit
+}
+
 // idle reports whether no write waits or is in flight.
 func (q *writeQueue) idle() bool {
 	q.mu.Lock()

@@ -82,15 +82,16 @@
 // what waits in a queue of 1024 requests (full: the caller waits; a group has at most two), at
 // most one request per group and about 4 MiB, and commits it as one batch with one fsync.
 // Leaders' entries in it are answered for before the fsync, which then has to end before the
-// next batch. Creations, retirements and quarantines have a batch of their own. A caller who
-// finds nobody committing and nothing waiting does it on its own goroutine instead. A second goroutine refreshes the
+// next batch. Creations, retirements and quarantines have a batch of their own. While
+// requests do not overlap, a caller commits on its own goroutine instead. A leader can reserve a
+// place in the next batch ([Group.Reserve]). A second goroutine refreshes the
 // high-water mark and Pebble's figures, at most once per second. The sweeper takes
 // truncated entries out of the tables after each flush, and flushes an idle database
 // for that. All three end with Close.
 //
 // DB.mu guards the set of groups and the count of callers; Group.mu guards what readers
-// of a group see; the cache, the high-water marks and the set of known replicas have
-// one each. None is held while another is taken, nor over I/O or a channel.
+// of a group see; the cache, the high-water marks, the reservations and the set of known replicas
+// have one each. None is held while another is taken, nor over I/O or a channel.
 //
 // # Fatal errors
 //

@@ -3,6 +3,7 @@ package logstore
 import (
 	"errors"
 	"fmt"
+	"runtime"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -24,6 +25,8 @@ const (
 	// restAfter is how long nothing must have been written for the cache to be emptied:
 	// followers have had what is in it, and memory that nobody needs is for others.
 	restAfter = 10 * time.Second
+	// busyBatches is for how many batches the log counts as busy after two requests have overlapped.
+	busyBatches = 8
 )
 
 // request is one op on its way through the writer. Without a group it runs in a
@@ -54,6 +57,11 @@ type writer struct {
 	served  time.Time // when the last request came
 	synced  time.Time // when the last sync ended
 	pacer   pacer
+
+	reservations reservations
+	called       []*Group // those that have reserved a place in the next batch
+	calledAt     time.Time
+	busy         int // for so many more batches
 }
 
 // run ends when the database is closed, with an empty queue, or dead.
@@ -104,6 +112,9 @@ func (w *writer) serveHere(r *request) bool {
 	select {
 	case w.turn <- struct{}{}:
 		defer func() { <-w.turn }()
+		if w.busy > 0 { // only the writer's own goroutine collects others for the same sync
+			return false
+		}
 		w.begin(r)
 		w.finish()
 		return true
@@ -131,8 +142,14 @@ func (w *writer) begin(first *request) {
 
 // finish commits what was taken and answers. It returns false when the database is dead.
 func (w *writer) finish() bool {
+	w.reservations.open()
 	if !w.commit() {
 		return false
+	}
+	w.called, w.calledAt = w.reservations.call(w.called), time.Now()
+	w.busy = max(w.busy-1, 0)
+	if len(w.taken)+len(w.called)+len(w.queue) > 1 {
+		w.busy = busyBatches
 	}
 	for i, r := range w.taken {
 		if !r.told {
@@ -146,6 +163,11 @@ func (w *writer) finish() bool {
 
 // collect takes what waits, and paces.
 func (w *writer) collect(first *request) {
+	w.awaitCalled()
+	if w.busy > 0 && w.open() {
+		// One message often brings appends for several groups, whose goroutines are ready to run.
+		runtime.Gosched()
+	}
 	w.takeWaiting()
 	missing := w.pacer.expected(first.at) - len(w.taken)
 	if w.db.opts.SyncPacing == 0 || missing <= 0 {
