@@ -298,16 +298,16 @@ func (t *proposalTable) forget(p *proposal) {
 // refuseBefore answers every proposal of an earlier term as not applied.
 func (t *proposalTable) refuseBefore(term uint64) {
 	t.refuse(func(p *proposal) bool { return p.term < term },
-		kverr.New(kverr.NotLeader, "the write was not applied: another leader's entry replaced it in the log"))
+		kverr.NotLeader, "the write was not applied: another leader's entry replaced it in the log")
 }
 
 // abandon answers everything as unknown: the group stops.
 func (t *proposalTable) abandon() {
 	t.refuse(func(*proposal) bool { return true },
-		kverr.New(kverr.OutcomeUnknown, "the replica stopped before the write's outcome was known"))
+		kverr.OutcomeUnknown, "the replica stopped before the write's outcome was known")
 }
 
-func (t *proposalTable) refuse(which func(*proposal) bool, err error) {
+func (t *proposalTable) refuse(which func(*proposal) bool, kind kverr.Kind, message string) {
 	t.mu.Lock()
 	var gone []*proposal
 	for n, p := range t.mu.open {
@@ -318,6 +318,7 @@ func (t *proposalTable) refuse(which func(*proposal) bool, err error) {
 	}
 	t.mu.Unlock()
 	for _, p := range gone {
+		err := kverr.New(kind, "%s", message)
 		for _, c := range p.calls {
 			c.refuse(phaseProposed, err)
 		}

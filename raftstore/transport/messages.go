@@ -246,10 +246,11 @@ var errUnknownReplica = errors.New("the node does not hold this replica")
 // refusalError is nil for an answer that carries no refusal. The text of a
 // failure is raft's own: it compares one (see Message.detail).
 func refusalError(node shardmap.NodeID, m *peerv1.Message) error {
+	if m.GetRefusal() == peerv1.Refusal_REFUSAL_NONE {
+		return nil
+	}
 	e := &kverr.Error{Kind: kverr.Unavailable, Shard: m.GetGroup(), Node: string(node)}
 	switch m.GetRefusal() {
-	case peerv1.Refusal_REFUSAL_NONE:
-		return nil
 	case peerv1.Refusal_REFUSAL_BUSY:
 		e.Kind, e.Message = kverr.Overloaded, "the replica's queue is full"
 	case peerv1.Refusal_REFUSAL_UNKNOWN_REPLICA:

@@ -37,8 +37,8 @@ var exactlyOnce = []Mutant{
 		Bug:  "Writes that are under way when a group stops are said not to be applied, although their entries may be committed (Aerospike 3.99).",
 		Edits: []Edit{{
 			File: "raftstore/proposer.go",
-			Old:  "kverr.New(kverr.OutcomeUnknown, \"the replica stopped",
-			New:  "kverr.New(kverr.NotLeader, \"the replica stopped",
+			Old:  "kverr.OutcomeUnknown, \"the replica stopped",
+			New:  "kverr.NotLeader, \"the replica stopped",
 		}},
 		Suite: []string{"rules"},
 	},
