@@ -56,7 +56,11 @@ func (c *testCluster) membersAgree(shard shardmap.ShardID) {
 	c.await("the members agree", time.Minute, func() bool {
 		seen := make(map[[2]uint64]bool)
 		for _, r := range c.leader(shard).Record().Replicas {
-			index, hash, err := c.nodes[r.Node].group(shard).Hash()
+			g, runs := c.nodes[r.Node].store.Group(shard)
+			if !runs { // a follower may have yet to apply the split that creates the shard
+				return false
+			}
+			index, hash, err := g.Hash()
 			if err != nil {
 				return false
 			}
