@@ -191,7 +191,7 @@ type RequestStats struct {
 
 // Estimated memory of one of each, with their part of maps and spare capacity.
 const (
-	clientBytes = 208
+	clientBytes = 232
 	recordBytes = 104
 	pageBytes   = 160
 )
@@ -220,6 +220,7 @@ type answer struct {
 // no more than one run and the list of runs.
 type answers struct {
 	runs   [][]answer // none empty; sorted, also from run to run
+	spare  [][]answer // only while there are no runs: the last one, with one unused answer
 	count  int
 	detail int // bytes of all details
 }
@@ -259,6 +260,11 @@ func (s *answers) find(number uint64) (answer, bool) {
 func (s *answers) insert(a answer) {
 	s.count++
 	s.detail += len(a.detail)
+	if s.spare != nil {
+		s.runs, s.spare = s.spare, nil
+		s.runs[0][0] = a
+		return
+	}
 	if s.above(a.number) {
 		n := len(s.runs)
 		if n == 0 || len(s.runs[n-1]) >= maxRun {
@@ -306,6 +312,11 @@ func (s *answers) popBelow(limit uint64) (a answer, ok bool) {
 	a = s.runs[0][0]
 	s.detail -= len(a.detail)
 	s.runs[0][0] = answer{} // the run may live on; page and detail should not with it
+	if s.count == 0 {
+		// A client with one request at a time closes its only answer just before it gets the next.
+		s.runs, s.spare = nil, s.runs
+		return a, true
+	}
 	if s.runs[0] = s.runs[0][1:]; len(s.runs[0]) == 0 {
 		s.runs[0] = nil
 		s.runs = s.runs[1:]
