@@ -1,0 +1,75 @@
+//go:build !race
+
+// Under the race detector, sync.Pool drops items at random and more values escape to the heap.
+
+package growth
+
+import (
+	"fmt"
+	"runtime"
+	"slices"
+	"testing"
+	"testing/synctest"
+
+	"github.com/ringfort/ringfort/client"
+	"github.com/ringfort/ringfort/node/nodetest"
+)
+
+// TestAllocationsPerOperation counts what a client and three nodes with the default settings allocate
+// together. A single operation shows the cost of a frame, a log entry and a ReadIndex round, and a
+// batch shows the cost of each key.
+//
+// The limits are a few percent above the counts. To find a new allocation, run the test with
+// -memprofile FILE -memprofilerate 1 before and after the change.
+func TestAllocationsPerOperation(t *testing.T) {
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1)) // so that a batch is not divided among frames
+	synctest.Test(t, func(t *testing.T) {
+		// Without latency no virtual time passes, so no periodic work is counted.
+		c := &cluster{t: t, Cluster: nodetest.Start(t, nodetest.Options{Shards: 1, Production: true})}
+		ctx, kv, value := t.Context(), c.client(), make([]byte, 256)
+		keys, pairs := make([]string, 100), make([]client.KV, 100)
+		for i := range keys {
+			keys[i] = fmt.Sprintf("user/%09d", i)
+			pairs[i] = client.KV{Key: keys[i], Value: value}
+		}
+		for _, op := range []struct {
+			name  string
+			limit allocations
+			run   func() error
+		}{
+			{"a put", allocations{330, 30_000}, func() error { return errorOf(kv.Put(ctx, keys[0], value)) }},
+			{"a get", allocations{120, 9_400}, func() error { return errorOf(kv.Get(ctx, keys[0])) }},
+			{"a batch of 100 puts", allocations{900, 1_250_000}, func() error { return errorOf(kv.PutMany(ctx, pairs)) }},
+			{"a batch of 100 gets", allocations{770, 285_000}, func() error { return errorOf(kv.GetMany(ctx, keys)) }},
+		} {
+			got := c.allocationsOf(op.run)
+			t.Logf("%s allocates %+v", op.name, got)
+			if got.objects > op.limit.objects || got.bytes > op.limit.bytes {
+				t.Errorf("%s exceeds its limit of %+v", op.name, op.limit)
+			}
+		}
+	})
+}
+
+type allocations struct{ objects, bytes uint64 }
+
+// allocationsOf returns the median of many runs, which leaves out new memtables, growing buffers and
+// pools that the garbage collector has emptied.
+func (c *cluster) allocationsOf(run func() error) allocations {
+	const runs = 101
+	var objects, bytes [runs]uint64
+	var before, after runtime.MemStats
+	for i := range runs {
+		runtime.ReadMemStats(&before)
+		err := run()
+		synctest.Wait() // for the follower that the quorum did not need
+		runtime.ReadMemStats(&after)
+		c.must(err)
+		objects[i], bytes[i] = after.Mallocs-before.Mallocs, after.TotalAlloc-before.TotalAlloc
+	}
+	slices.Sort(objects[:])
+	slices.Sort(bytes[:])
+	return allocations{objects[runs/2], bytes[runs/2]}
+}
+
+func errorOf[T any](_ T, err error) error { return err }
