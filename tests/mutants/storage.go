@@ -174,4 +174,10 @@ var storage = []Mutant{
 		}},
 		Suite: []string{"snapshots", "logstore", "sim"},
 	},
+	{
+		Name:  "reservation-holds-up-the-log",
+		Bug:   "All groups of a node wait for one that has reserved a place in a batch and does not come.",
+		Edits: []Edit{{File: "raftstore/logstore/reservation.go", Old: "time.After(reservationTimeout - ", New: "time.After(time.Hour - "}},
+		Suite: []string{"logstore"},
+	},
 }
