@@ -9,6 +9,7 @@ import (
 	"github.com/ringfort/ringfort/internal/clock"
 	"github.com/ringfort/ringfort/internal/failpoint"
 	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/internal/txnsize"
 	"github.com/ringfort/ringfort/raftstore/state"
 	"github.com/ringfort/ringfort/shardmap"
 )
@@ -125,7 +126,9 @@ func (a *attempt) addVote(f *fragment, res state.Result) {
 
 // whileLocking bounds the wait for a vote.
 func (a *attempt) whileLocking(ctx context.Context) (context.Context, context.CancelFunc) {
-	return context.WithTimeout(ctx, min(prepareTimeout, time.Until(a.deadline)))
+	t := a.plan.txn
+	extra := max(0, len(t.Compares)+len(t.Then)+len(t.Else)-txnsize.SmallParts)
+	return context.WithTimeout(ctx, min(prepareTimeout+time.Duration(extra)*prepareTimePerPart, time.Until(a.deadline)))
 }
 
 // prepare gets the vote of the next shard (TX3). After an error it is not tried again, so a commit
