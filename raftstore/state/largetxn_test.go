@@ -45,12 +45,16 @@ func TestARetriedBulkWriteKeepsItsResults(t *testing.T) {
 		"with a large value":          {MaxTxnOps - 1, maxDetail, true},
 		"small, as in older releases": {txnsize.SmallParts - 1, 4500, true},
 	} {
-		m, s := newMachine(t, fullRecord(), defaultLimits), make(store)
+		m, s := newMachine(t, fullRecord(), defaultLimits), createdStore(t, fullRecord())
 		leaves := manyPuts("{k}%d", tc.puts, 0)
 		leaves[0].Value = make([]byte, tc.value)
 		op := txnOf(append(leaves, Op{Kind: OpGet, Key: leaves[0].Key})...)
 		op.Request = RequestID{Client: ClientID{1}, Number: 1, NotAfter: 100}
 		apply(t, m, s, Entry{ShardTime: 10, Ops: []Op{op}})
+		m, found, err := Load(s, 0)
+		if err != nil || !found {
+			t.Fatalf("%s: after a restart: found %t, %v", name, found, err)
+		}
 		if got := apply(t, m, s, Entry{ShardTime: 20, Ops: []Op{op}})[0]; !got.Repeated || got.Detail.Dropped != tc.dropped {
 			t.Errorf("%s: repeated %t, dropped %t", name, got.Repeated, got.Detail.Dropped)
 		}

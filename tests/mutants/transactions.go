@@ -101,7 +101,7 @@ var transactions = []Mutant{
 			Old:  "c.limited(maxKept)",
 			New:  "c.limited(maxDetail)",
 		}},
-		Suite: []string{"large-txn"},
+		Suite: []string{"state"},
 	},
 	{
 		Name: "txn-large-starved",
