@@ -150,3 +150,17 @@ func TestCL5_ACancelledUnaryWriteStillCountsWhileItWaits(t *testing.T) {
 		}
 	})
 }
+
+func TestOneLargeWriteCanBeParkedBesideSmallOnes(t *testing.T) {
+	inBubble(t, nil, func(e *env) {
+		stream := new(parkedWrites)
+		park := func(bytes int) bool {
+			b := new(writeBatch)
+			b.parked, b.charge = stream, bytes
+			return e.server.reserveParked(b)
+		}
+		if small, large, another := park(1000), park(10*mib), park(10*mib); !small || !large || another {
+			t.Errorf("parked a small write: %t, a large one: %t, another: %t", small, large, another)
+		}
+	})
+}

@@ -111,7 +111,7 @@ var transactions = []Mutant{
 			Old:  "bytes-b.charge >",
 			New:  "bytes >",
 		}},
-		Suite: []string{"large-txn"},
+		Suite: []string{"kvserver"},
 	},
 	{
 		Name: "txn-old-result-kept-differently",
