@@ -61,7 +61,7 @@ func drawPlan(seed uint64, killCoordinators bool) Plan {
 	}
 	if seed%crossEvery == 4 { // these have backups
 		names := workload.CrossNames()
-		p.Loads[0], p.Shards = names[seed/crossEvery%uint64(len(names))], max(p.Shards, 2)
+		p.Loads[0], p.Shards = names[seed/crossEvery%uint64(len(names))], p.Shards+3 // parallel prepares need three
 	}
 	var depose []fault.Step
 	if rng.IntN(2) == 0 {

@@ -64,7 +64,7 @@ func TestACoordinatorIsKilledAfterEachStep(t *testing.T) {
 		t.Skip("the full suite runs it")
 	}
 	p := Plan{
-		Seed: directedSeed, Nodes: 3, Shards: 3, Clients: 1, Sluggish: -1, Length: 200 * time.Millisecond,
+		Seed: directedSeed, Nodes: 3, Shards: 8, Clients: 1, Sluggish: -1, Length: 200 * time.Millisecond,
 		Loads: workload.CrossNames(), NoMirrors: true, SplitPause: time.Hour,
 	}
 	for _, at := range coordinatorPlaces {
