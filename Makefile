@@ -117,8 +117,8 @@ leader-leases: ## check reads under leader leases in at least N simulator scenar
 	$(GO) test -count=1 -v -timeout 120m -run TestLeaderLeases ./tests/sim -sim.leaderleases=$(or $(N),1) -sim.leasedreads=$(or $(READS),1000000) -sim.seed=$(or $(SEED),1)
 
 .PHONY: ports
-ports: ## run N simulator scenarios through the HTTP and Redis ports (N=100 SEED=1)
-	$(GO) test -count=1 -timeout 120m -run TestPorts ./tests/sim -sim.ports=$(or $(N),100) -sim.seed=$(or $(SEED),1)
+ports: ## run N simulator scenarios through the HTTP and Redis ports, and N with long pipelines (N=100 SEED=1)
+	$(GO) test -count=1 -timeout 120m -run 'TestPorts|TestPipelines' ./tests/sim -sim.ports=$(or $(N),100) -sim.pipelines=$(or $(N),100) -sim.seed=$(or $(SEED),1)
 
 .PHONY: skew
 skew: ## run N simulator scenarios through the HTTP and Redis ports with one wrong clock (N=70 SEED=1)

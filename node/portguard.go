@@ -51,6 +51,11 @@ func (g portGuard) Authorize(ctx context.Context, call string, right access.Righ
 // ReadsAll implements executor.Guard.
 func (g portGuard) ReadsAll(ctx context.Context) bool { return g.n.access.ReadsAll(access.From(ctx)) }
 
+// Grants implements executor.Guard.
+func (g portGuard) Grants(ctx context.Context, right access.Right, key []byte) bool {
+	return g.n.access.Grants(access.From(ctx), right, key)
+}
+
 // AuthorizeKey implements executor.Guard.
 func (g portGuard) AuthorizeKey(ctx context.Context, verb kvserver.Verb, key []byte) error {
 	return g.n.authorize(ctx, verb, key)

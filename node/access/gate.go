@@ -151,6 +151,12 @@ func (g *Gate) ReadsAll(c *Caller) bool {
 	return allowed
 }
 
+// Grants reports whether a caller could use a key without a refusal being made or reported.
+func (g *Gate) Grants(c *Caller, right Right, key []byte) bool {
+	_, allowed := g.allows(c, right, key)
+	return allowed
+}
+
 // allows returns the table, and whether it gives the caller a right to a key.
 func (g *Gate) allows(c *Caller, right Right, key []byte) (t *table, allowed bool) {
 	t, allowed = g.free(c)

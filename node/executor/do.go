@@ -39,12 +39,16 @@ type Mode struct {
 	// refused. The results of writes are returned in any case, so the caller must bound their number, and
 	// writes that return values are refused while the node's memory is nearly full.
 	Memory *clientmem.Account
+	// RetryTimeout, if set, ends the retries of a batch after that time, unless one of its writes is in doubt.
+	// Unlike a deadline, it therefore causes no unknown outcomes.
+	RetryTimeout time.Duration
 }
 
 // call is one Do in progress.
 type call struct {
 	*Executor
 	mode     Mode
+	began    time.Time
 	deadline time.Time
 	answers  []*kvv1.Answer
 }
@@ -57,7 +61,8 @@ func (e *Executor) Do(ctx context.Context, ops []*kvv1.Operation, mode Mode) []*
 	if err != nil {
 		return slices.Repeat([]*kvv1.Answer{failure(err)}, len(ops))
 	}
-	c := &call{Executor: e, mode: mode, deadline: time.Now().Add(Timeout), answers: make([]*kvv1.Answer, len(ops))}
+	now := time.Now()
+	c := &call{Executor: e, mode: mode, began: now, deadline: now.Add(Timeout), answers: make([]*kvv1.Answer, len(ops))}
 	if at, ok := ctx.Deadline(); ok && at.Before(c.deadline) {
 		c.deadline = at
 	}
@@ -91,6 +96,7 @@ func (c *call) onlyLane(m *shardmap.Map, ops []*kvv1.Operation) (l lane, only bo
 // lanes groups operations by shard.
 func (c *call) lanes(m *shardmap.Map, ops []*kvv1.Operation) (lanes []*lane) {
 	byShard := make(map[shardmap.ShardID]*lane)
+	laneOf := make([]*lane, len(ops))
 	for i, op := range ops {
 		shard := ShardOf(m, op)
 		l := byShard[shard]
@@ -98,7 +104,14 @@ func (c *call) lanes(m *shardmap.Map, ops []*kvv1.Operation) (lanes []*lane) {
 			l = &lane{call: c, shard: shard}
 			byShard[shard], lanes = l, append(lanes, l)
 		}
-		l.ops, l.pending = append(l.ops, op), append(l.pending, pending{index: i})
+		laneOf[i] = l
+		l.batch++ // until the lane runs and divides them
+	}
+	for _, l := range lanes {
+		l.ops, l.pending = make([]*kvv1.Operation, 0, l.batch), make([]pending, 0, l.batch)
+	}
+	for i, l := range laneOf {
+		l.ops, l.pending = append(l.ops, ops[i]), append(l.pending, pending{index: i})
 	}
 	return lanes
 }

@@ -78,6 +78,12 @@ func (e *Executor) Limits() kvserver.Limits { return e.opts.Local.Limits() }
 // Map returns the node's shard map, or nil if it has none.
 func (e *Executor) Map() *shardmap.Map { return e.opts.Map() }
 
+// Leads reports whether this node was the last known leader of a key's shard.
+func (e *Executor) Leads(key []byte) bool {
+	record, _ := e.Map().Lookup(shardmap.SlotOf(key))
+	return e.opts.Local.Leader(record.Shard).Node == e.opts.Self
+}
+
 // Now returns the node's wall clock, which is close to the time by which keys expire.
 func (e *Executor) Now() time.Time { return time.UnixMicro(int64(e.opts.Clock.WallMicros())) }
 

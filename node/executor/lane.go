@@ -60,10 +60,15 @@ func (l *lane) runBatch(ctx context.Context) error {
 		if err := l.attempt(ctx); err != nil || l.batch == 0 {
 			return err
 		}
-		if !l.pause(ctx) {
+		if l.retriesTimedOut() || !l.pause(ctx) {
 			return kverr.New(kverr.Deadline, "an earlier operation on the same shard did not complete in time")
 		}
 	}
+}
+
+func (l *lane) retriesTimedOut() bool {
+	return l.mode.RetryTimeout > 0 && time.Since(l.began) >= l.mode.RetryTimeout &&
+		!slices.ContainsFunc(l.pending[:l.batch], func(p pending) bool { return p.inDoubt })
 }
 
 // attempt tries the current batch once: on this node, and then on the leader if that is another one.

@@ -31,6 +31,8 @@ type Guard interface {
 	Authorize(ctx context.Context, call string, right access.Right) error
 	// ReadsAll is access.Gate.ReadsAll.
 	ReadsAll(context.Context) bool
+	// Grants is access.Gate.Grants.
+	Grants(ctx context.Context, right access.Right, key []byte) bool
 	// AuthorizeKey is kvserver.Options.Authorize.
 	AuthorizeKey(ctx context.Context, verb kvserver.Verb, key []byte) error
 	// AuthorizeRange is kvserver.Options.AuthorizeRange.
@@ -69,6 +71,17 @@ func (e *Executor) Authorize(ctx context.Context, call string, right access.Righ
 // not audited.
 func (e *Executor) ReadsAll(ctx context.Context) bool {
 	return e.checkLogin(ctx) == nil && e.opts.Guard.ReadsAll(ctx)
+}
+
+// Permits reports whether the caller may read the keys, and write them too if write is set. Like ReadsAll,
+// it audits nothing.
+func (e *Executor) Permits(ctx context.Context, keys [][]byte, write bool) bool {
+	for _, key := range keys {
+		if !e.opts.Guard.Grants(ctx, access.Read, key) || write && !e.opts.Guard.Grants(ctx, access.Write, key) {
+			return false
+		}
+	}
+	return e.checkLogin(ctx) == nil
 }
 
 // checkLogin refuses a context without a valid login. The gate notices a revoked token by itself.

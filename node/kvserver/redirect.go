@@ -98,6 +98,16 @@ func (s *Server) fillRedirect(r *redirect) {
 	}
 }
 
+// copyFrom takes the record and leader of a filled redirect, if they apply to this one too.
+func (r *redirect) copyFrom(other *redirect) bool {
+	arc := other.answer.Record.GetArc()
+	applies := r.shard == other.shard && arc.GetFrom() <= uint32(r.slot) && uint32(r.slot) < arc.GetTo()
+	if applies {
+		r.answer.Record, r.answer.Leader = other.answer.Record, other.answer.Leader
+	}
+	return applies
+}
+
 // recordOf is the newest record of a shard: its own statement where there is a
 // replica here, otherwise the map's, or whichever has the later arc or members.
 func (s *Server) recordOf(shard shardmap.ShardID) (shardmap.Record, bool) {

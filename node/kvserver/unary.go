@@ -165,7 +165,9 @@ func timeOver(op *kvv1.Operation) error {
 
 func (s *Server) finish(d delivery) *kvv1.Answer {
 	for i := range d.redirects {
-		s.fillRedirect(&d.redirects[i])
+		if r := &d.redirects[i]; i == 0 || !r.copyFrom(&d.redirects[i-1]) {
+			s.fillRedirect(r)
+		}
 	}
 	return &d.answers[0]
 }

@@ -26,6 +26,11 @@ const (
 	authTimeout = 30 * time.Second
 	// maxReplyDelay is how long replies wait for those of later requests.
 	maxReplyDelay = 100 * time.Millisecond
+	// gatherWait is how long a pipeline waits for more of itself, while it is charged less than maxGatherBytes.
+	gatherWait     = time.Millisecond
+	maxGatherBytes = 2 << 20
+	// longPipeline is the number of steps from which a client may have divided its pipeline into several writes.
+	longPipeline = 24
 	// maxArgs bounds the arguments of one request.
 	maxArgs = 1 << 16
 )
@@ -53,14 +58,16 @@ type conn struct {
 	delay        time.Duration   // of the refusals among the current replies
 	overLimit    error           // its user has too many connections
 
-	pipeline    []step
-	pipelineOps int
-	flushed     time.Time                        // when the current replies began to gather
-	moved       map[shardmap.Slot]protocol.Value // the redirects among them
-	transaction transaction
-	tracking    tracking
-	noDatabase  bool // a SELECT was refused (RP6)
-	closing     bool // no further request is served
+	pipeline      []step
+	pipelineOps   int
+	pipelineBytes int
+	jobLimits     jobLimits
+	flushed       time.Time                        // when the current replies began to gather
+	moved         map[shardmap.Slot]protocol.Value // the redirects among them
+	transaction   transaction
+	tracking      tracking
+	noDatabase    bool // a SELECT was refused (RP6)
+	closing       bool // no further request is served
 
 	identity struct { // CLIENT LIST reads it from other connections
 		sync.Mutex
@@ -167,6 +174,7 @@ func (c *conn) serveBuffered() (err error) {
 			clear(c.moved)
 			c.writeWait.Reset()
 			return err
+		case err == nil && c.gather():
 		default:
 			c.drain()
 			c.requestMemory.Release()
@@ -182,6 +190,17 @@ func (c *conn) serveBuffered() (err error) {
 		}
 	}
 	return err
+}
+
+// gather reads more of a pipeline that seems to be incomplete, and reports whether there was more. Otherwise
+// the size of the input buffer would limit how many commands commit together.
+func (c *conn) gather() bool {
+	n := len(c.pipeline)
+	if n == 0 || c.ctx == nil || c.closing || c.pipelineBytes >= maxGatherBytes || time.Since(c.flushed) > maxReplyDelay {
+		return false
+	}
+	likely := c.socket.in.CutShort() || n >= longPipeline && c.pipeline[n-1].alone != nil
+	return likely && c.socket.fill(time.Now().Add(gatherWait)) == nil // await meets the same error, if it lasts
 }
 
 // flushIfSlow sends the replies of a long pipeline early. That is also how the server learns that the

@@ -7,6 +7,7 @@ import (
 
 	"github.com/ringfort/ringfort/node/access"
 	"github.com/ringfort/ringfort/node/resp/command"
+	"github.com/ringfort/ringfort/node/resp/groupcommit"
 	"github.com/ringfort/ringfort/node/resp/protocol"
 )
 
@@ -28,11 +29,15 @@ func (c *conn) dispatch(args [][]byte) {
 	case problem.IsError():
 		problem = c.reject(e, problem)
 		c.stats.rejected(e, problem)
-		c.enqueue(step{plan: command.Plan{Result: problem}})
+		c.enqueue(finished(nil, problem))
 	case c.transaction.open && !e.immediate:
-		c.serveAlone(e, func() protocol.Value { return c.queue(e, args) })
+		c.enqueue(finished(e, c.queue(e, args)))
 	case e.data != nil:
 		c.serveData(e, args)
+	case e.Name == "multi":
+		c.enqueue(finished(e, e.serve(c, args)))
+	case e.Name == "exec" && c.transaction.canBeStep():
+		c.enqueue(c.execStep(e))
 	case e.Name == "exec": // it has charged its reply before it commits
 		c.serveAlone(e, func() protocol.Value { return e.serve(c, args) })
 	default:
@@ -116,7 +121,7 @@ func (c *conn) serveData(e *entry, args [][]byte) {
 	keys := e.Keys(args)
 	crossSlot := !command.OneSlot(keys)
 	if crossSlot && c.cluster {
-		c.enqueue(step{entry: e, plan: command.Plan{Result: command.ErrCrossSlot}})
+		c.enqueue(finished(e, command.ErrCrossSlot))
 		return
 	}
 	plan := e.data.Plan(&c.env, args)
@@ -125,14 +130,23 @@ func (c *conn) serveData(e *entry, args [][]byte) {
 			plan = command.Plan{Result: problem}
 		}
 	}
-	if plan.Apply == nil {
-		c.enqueue(step{entry: e, plan: plan, keys: keys, crossSlot: crossSlot})
+	if plan.Ops == nil && plan.Apply == nil {
+		c.enqueue(finished(e, plan.Result))
 		return
 	}
-	c.serveAlone(e, func() protocol.Value {
-		if moved, is := c.alreadyMoved(keys); is {
-			return moved
-		}
-		return c.optimistic(keys, c.cluster, func(v *command.View) protocol.Value { return v.Run(&plan) })
-	})
+	s := step{entry: e, crossSlot: crossSlot}
+	s.Command = groupcommit.Command{Plan: plan, Keys: keys, Writes: plan.Writes(), Bytes: argBytes(args)}
+	if plan.Apply != nil {
+		s.Writes = e.Flags&command.Writes != 0
+		cmd := s.Command
+		s.alone = func() protocol.Value { return c.runInQueue(&cmd, c.cluster, true) }
+	}
+	c.enqueue(s)
+}
+
+func argBytes(args [][]byte) (n int) {
+	for _, arg := range args {
+		n += len(arg)
+	}
+	return n
 }

@@ -4,9 +4,10 @@
 // A connection does not reveal what kind of client it is, so there are two ports. On the plain port a
 // node forwards what it does not lead. On the cluster port it answers MOVED.
 //
-// Package protocol has the wire format, command the data commands, script the Lua sandbox, and topology
-// the cluster as its clients see it. This package has the connection and its state: pipelines,
-// transactions, authentication, and the commands about the server and the whole keyspace.
+// Package protocol has the wire format, command the data commands, script the Lua sandbox, groupcommit
+// the commits that commands share, and topology the cluster as its clients see it. This package has the
+// connection and its state: pipelines, transactions, authentication, and the commands about the server
+// and the whole keyspace.
 //
 // # Invariants
 //
@@ -23,6 +24,6 @@
 // # Goroutines and locks
 //
 // Each port has a goroutine that accepts, and each connection has one that serves it. While a client
-// does not read its replies, a second one reads its requests ahead. Shutdown waits for all of them. The
-// lock on a key is held across calls of the executor; all other locks are leaves.
+// does not read its replies, a second one reads its requests ahead. Shutdown waits for all of them. A
+// connection waits for the goroutines that run its jobs. Locks are leaves.
 package resp

@@ -42,10 +42,7 @@ func (a *accounts) release() {
 
 // chargeRequest returns an error reply if a request does not fit even without the rest of the pipeline.
 func (c *conn) chargeRequest(args [][]byte) protocol.Value {
-	size := 0
-	for _, arg := range args {
-		size += planOverhead + len(arg)
-	}
+	size := planOverhead*len(args) + argBytes(args)
 	err := c.requestMemory.Reserve(size)
 	if err != nil && len(c.pipeline) > 0 {
 		c.drain()
@@ -55,6 +52,7 @@ func (c *conn) chargeRequest(args [][]byte) protocol.Value {
 	if err != nil {
 		return command.Failure(err)
 	}
+	c.pipelineBytes += size
 	return protocol.Null
 }
 

@@ -3,7 +3,6 @@ package resp
 import (
 	"bytes"
 	"slices"
-	"sync"
 	"time"
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
@@ -11,26 +10,37 @@ import (
 	"github.com/ringfort/ringfort/node/executor"
 	"github.com/ringfort/ringfort/node/kvserver"
 	"github.com/ringfort/ringfort/node/resp/command"
+	"github.com/ringfort/ringfort/node/resp/groupcommit"
 	"github.com/ringfort/ringfort/node/resp/protocol"
 )
 
 var errContention = protocol.Errorf("TRYAGAIN other clients kept changing the keys for %v; the command was not applied", executor.Timeout)
+
+// runInQueue runs a command that needs a view after this node's earlier ones with the same first key. If
+// shared is set, it may commit together with those that wait there too.
+func (c *conn) runInQueue(cmd *groupcommit.Command, redirect, shared bool) protocol.Value {
+	deadline := time.Now().Add(executor.Timeout)
+	alone := func() protocol.Value { return c.optimistic(cmd.Keys, redirect, deadline, cmd.Plan.Apply) }
+	if len(cmd.Keys) == 0 {
+		return alone()
+	}
+	j := c.groups.NewJob(c.ctx, c.replyMemory)
+	if shared && !(redirect && c.mayRedirect(cmd.Keys)) {
+		j.Add(cmd)
+	}
+	if reply, served := j.RunOne(cmd.Keys[0], deadline, alone); served {
+		return reply
+	}
+	return errContention
+}
 
 // optimistic runs body on a view of keys, and commits its changes if the keys that it has read are
 // unchanged. Otherwise it runs body again on a newer view (RP4).
 //
 // A view of several slots may mix different moments. A commit proves that it did not, so only a reply
 // without a commit needs a snapshot.
-func (c *conn) optimistic(keys [][]byte, redirect bool, body func(*command.View) protocol.Value) protocol.Value {
-	deadline := time.Now().Add(executor.Timeout)
+func (c *conn) optimistic(keys [][]byte, redirect bool, deadline time.Time, body func(*command.View) protocol.Value) protocol.Value {
 	distinct := slices.CompactFunc(slices.SortedFunc(slices.Values(keys), bytes.Compare), bytes.Equal)
-	if len(keys) > 0 {
-		unlock, locked := c.locks.lock(string(keys[0]), deadline)
-		if !locked {
-			return errContention
-		}
-		defer unlock()
-	}
 	var (
 		reads      = readsOf(distinct, command.Get)
 		current    []*kvv1.Answer
@@ -42,7 +52,7 @@ func (c *conn) optimistic(keys [][]byte, redirect bool, body func(*command.View)
 			if current, problem = c.readAll(reads, r); problem.IsError() {
 				return problem
 			}
-			consistent = oneState(reads, current)
+			consistent = command.OneState(reads, current)
 		}
 		view := command.NewView(&c.env, distinct, current)
 		view.ChargeTo(c.replyMemory)
@@ -122,62 +132,4 @@ func firstRefusal(answers []*kvv1.Answer) protocol.Value {
 		return command.Failure(wire.ErrorFromProto(answers[i].Error))
 	}
 	return protocol.Null
-}
-
-// keyLocks queues this node's optimistic commands by their first key. Correctness does not depend on
-// it, but without it all but one of the commands on a busy key would fail in every round.
-type keyLocks struct {
-	mu    sync.Mutex
-	locks map[string]*keyLock
-}
-
-type keyLock struct {
-	held  chan struct{} // capacity 1
-	users int
-	turns int // belongs to the holder
-}
-
-// A node pauses on a busy key from time to time. The leader is closest to the log, and would
-// otherwise win every race against the other nodes.
-const (
-	turnsBeforePause = 8
-	maxPause         = 50 * time.Millisecond
-)
-
-func (l *keyLocks) lock(key string, deadline time.Time) (unlock func(), locked bool) {
-	k := l.use(key, 1)
-	timer := time.NewTimer(time.Until(deadline))
-	defer timer.Stop()
-	select {
-	case k.held <- struct{}{}:
-		began := time.Now()
-		return func() {
-			if k.turns++; k.turns%turnsBeforePause == 0 {
-				time.Sleep(min(max(2*time.Since(began), time.Millisecond), maxPause))
-			}
-			<-k.held
-			l.use(key, -1)
-		}, true
-	case <-timer.C:
-		l.use(key, -1)
-		return nil, false
-	}
-}
-
-// use counts the users of a key's lock, which exists only while there are some.
-func (l *keyLocks) use(key string, delta int) *keyLock {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	k := l.locks[key]
-	if k == nil {
-		if l.locks == nil {
-			l.locks = make(map[string]*keyLock)
-		}
-		k = &keyLock{held: make(chan struct{}, 1)}
-		l.locks[key] = k
-	}
-	if k.users += delta; k.users == 0 {
-		delete(l.locks, key)
-	}
-	return k
 }

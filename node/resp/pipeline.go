@@ -8,11 +8,12 @@ import (
 	"github.com/ringfort/ringfort/node/executor"
 	"github.com/ringfort/ringfort/node/kvserver"
 	"github.com/ringfort/ringfort/node/resp/command"
+	"github.com/ringfort/ringfort/node/resp/groupcommit"
 	"github.com/ringfort/ringfort/node/resp/protocol"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
-// This file divides a pipeline into groups of commands that can run at once without breaking RP2.
+// This file divides a pipeline into turns, whose commands can run at once without breaking RP2.
 
 const (
 	// maxPipelineOps is how many operations are collected before they are run.
@@ -22,23 +23,37 @@ const (
 	returnedValueWeight = maxPipelineOps / 16
 )
 
-// step is a pipelined command that needs no view.
+// step is a command in a pipeline. It is finished, or has operations, or needs a view.
 type step struct {
-	entry   *entry // nil if the request was rejected
-	plan    command.Plan
-	keys    [][]byte
+	groupcommit.Command
+	entry *entry // nil if the request has been counted
+	// alone runs a step that needs a view, if no job has served it.
+	alone   func() protocol.Value
 	answers []*kvv1.Answer
-	// crossSlot makes the step a group of its own, because the executor orders operations by one slot.
+	shard   shardmap.ShardID // of the first key
+	// crossSlot gives the step a turn of its own, because the executor orders operations by one slot.
 	crossSlot bool
 }
 
-func (s *step) reads() bool { return len(s.plan.Ops) > 0 && !s.plan.Writes() }
+// finished returns a step that only has to reply.
+func finished(e *entry, reply protocol.Value) step {
+	return step{entry: e, Command: groupcommit.Command{Plan: command.Plan{Result: reply}}}
+}
+
+func (s *step) reads() bool { return len(s.Plan.Ops) > 0 && !s.Plan.Writes() }
+
+func (s *step) needsOwnTurn() bool { return s.crossSlot || s.alone != nil }
+
+// batchesWith reports whether the executor keeps two steps with keys in order, and in one round.
+func (s *step) batchesWith(other *step) bool {
+	return !s.needsOwnTurn() && !other.needsOwnTurn() && s.shard == other.shard && s.Writes == other.Writes
+}
 
 func (c *conn) enqueue(s step) {
 	c.pipeline = append(c.pipeline, s)
-	c.pipelineOps += max(len(s.plan.Ops), 1)
-	if s.plan.Writes() {
-		c.pipelineOps += returnedValueWeight * kvserver.ReturnedValues(s.plan.Ops[0])
+	c.pipelineOps += max(len(s.Keys), 1)
+	if s.Plan.Writes() {
+		c.pipelineOps += returnedValueWeight * kvserver.ReturnedValues(s.Plan.Ops[0])
 	}
 	if c.pipelineOps >= maxPipelineOps {
 		c.drain()
@@ -47,108 +62,95 @@ func (c *conn) enqueue(s step) {
 
 // drain runs the collected commands and writes their replies.
 func (c *conn) drain() {
-	speculate := true
+	c.jobLimits.renew()
+	var located *shardmap.Map
 	for steps := c.pipeline; len(steps) > 0 && c.out.Err() == nil; {
-		n := 1
-		switch {
-		case len(steps) == 1:
-		case c.cluster || c.opts.ParallelPipelines && !steps[0].crossSlot:
-			n = independent(steps)
-		default:
-			n = c.onOneShard(steps)
-			if reads := leadingReads(steps); speculate && n < reads && n+c.onOneShard(steps[n:]) < reads {
-				n = c.readUnchanged(steps[:reads])
-				steps, speculate = steps[n:], n == reads
-				continue
-			}
+		if m := c.opts.Executor.Map(); len(steps) > 1 && m != located {
+			locate(steps, m)
+			located = m
 		}
-		c.runGroup(steps[:n])
+		steps = steps[c.advance(steps):]
 		c.flushIfSlow()
-		steps = steps[n:]
 	}
 	clear(c.pipeline)
-	c.pipeline, c.pipelineOps = c.pipeline[:0], 0
+	c.pipeline, c.pipelineOps, c.pipelineBytes = c.pipeline[:0], 0, 0
+}
+
+func locate(steps []step, m *shardmap.Map) {
+	for i := range steps {
+		if s := &steps[i]; len(s.Keys) > 0 {
+			record, _ := m.Lookup(shardmap.SlotOf(s.Keys[0]))
+			s.shard = record.Shard
+		}
+	}
+}
+
+// advance runs the next turn, and returns how many steps it has answered. If it runs jobs instead, these
+// finish some steps or lower the limits for further jobs.
+func (c *conn) advance(steps []step) int {
+	s, began := &steps[0], time.Now()
+	if s.Plan.Ops == nil && s.alone == nil {
+		c.answer(s, s.Plan.Result, began)
+		return 1
+	}
+	turn, tryJobs := onOneShard, (*conn).tryJob
+	if c.cluster || c.opts.ParallelPipelines {
+		turn, tryJobs = independent, (*conn).tryJobsByShard
+	}
+	n := max(turn(steps), 1)
+	switch {
+	case n < len(steps) && len(s.Keys) > 0 && tryJobs(c, steps):
+		return 0
+	case s.alone == nil:
+		c.runTurn(steps[:n])
+		return n
+	}
+	reply, moved := c.alreadyMoved(s.Keys)
+	if !moved {
+		reply = s.alone()
+	}
+	c.answer(s, reply, began)
+	c.replyMemory.Release()
+	return 1
 }
 
 // independent counts the leading steps of one slot each, among which no slot is both read and written.
 func independent(steps []step) int {
-	if !slices.ContainsFunc(steps, func(s step) bool { return s.crossSlot || s.reads() != steps[0].reads() }) {
+	if !slices.ContainsFunc(steps, func(s step) bool { return s.needsOwnTurn() || s.reads() != steps[0].reads() }) {
 		return len(steps)
 	}
 	written := make(map[shardmap.Slot]bool)
 	for i, s := range steps {
-		if s.crossSlot {
+		if s.needsOwnTurn() {
 			return i
 		}
-		for _, op := range s.plan.Ops {
+		for _, op := range s.Plan.Ops {
 			slot := shardmap.SlotOf(op.Key)
-			if was, seen := written[slot]; seen && was != s.plan.Writes() {
+			if was, seen := written[slot]; seen && was != s.Plan.Writes() {
 				return i
 			}
-			written[slot] = s.plan.Writes()
+			written[slot] = s.Plan.Writes()
 		}
 	}
 	return len(steps)
 }
 
-// onOneShard counts the leading steps that all read or all write on one shard. It is at least one.
-func (c *conn) onOneShard(steps []step) int {
-	m := c.opts.Executor.Map()
-	var first *step
+// onOneShard counts the leading steps that all read or all write on one shard.
+func onOneShard(steps []step) int {
 	for i := range steps {
-		if steps[i].crossSlot {
-			return max(i, 1)
-		}
-		for _, op := range steps[i].plan.Ops {
-			if first == nil {
-				first = &steps[i]
-			}
-			if steps[i].reads() != first.reads() || executor.ShardOf(m, op) != executor.ShardOf(m, first.plan.Ops[0]) {
-				return max(i, 1)
-			}
+		if s := &steps[i]; s.needsOwnTurn() || len(s.Keys) > 0 && !s.batchesWith(&steps[0]) {
+			return i
 		}
 	}
 	return len(steps)
 }
 
-func leadingReads(steps []step) int {
-	if n := slices.IndexFunc(steps, func(s step) bool { return s.plan.Writes() }); n >= 0 {
-		return n
-	}
-	return len(steps)
-}
-
-// readUnchanged serves reads on many shards in two rounds instead of one round per shard. It reads all
-// keys concurrently, and then their versions. Values that did not change were all current at the moment
-// between the rounds, so their order cannot be told. It replies to the leading steps for which that
-// holds, and returns their number.
-func (c *conn) readUnchanged(steps []step) (served int) {
-	defer c.replyMemory.Release()
-	began := time.Now()
-	c.submit(steps, executor.Mode{})
-	var probes []*kvv1.Operation
-	for _, s := range steps {
-		for _, op := range s.plan.Ops {
-			probes = append(probes, command.Probe(op.Key))
-		}
-	}
-	again := c.do(probes, executor.Mode{})
-	for _, s := range steps {
-		if !slices.EqualFunc(s.answers, again[:len(s.answers)], unchanged) {
-			break
-		}
-		c.answer(&s, s.result(), began)
-		again, served = again[len(s.answers):], served+1
-	}
-	return served
-}
-
-// runGroup runs steps at once and writes their replies.
-func (c *conn) runGroup(steps []step) {
+// runTurn runs steps at once and writes their replies.
+func (c *conn) runTurn(steps []step) {
 	r, began := c.newRedirector(c.cluster), time.Now()
 	for i := range steps {
-		if moved, is := c.alreadyMoved(steps[i].keys); is {
-			steps[i] = step{entry: steps[i].entry, plan: command.Plan{Result: moved}}
+		if moved, is := c.alreadyMoved(steps[i].Keys); is {
+			steps[i] = finished(steps[i].entry, moved)
 		}
 	}
 	c.submit(steps, r.mode())
@@ -158,9 +160,9 @@ func (c *conn) runGroup(steps []step) {
 	for i := 0; i < len(steps) && c.out.Err() == nil; i++ {
 		s := &steps[i]
 		if squeezed = squeezed || len(steps) > 1 && s.reads() && (slices.ContainsFunc(s.answers, lacksRoom) || s.mayBeTorn()); squeezed && s.reads() {
-			s.answers = c.do(s.plan.Ops, r.mode())
+			s.answers = c.do(s.Plan.Ops, r.mode())
 		}
-		if moved, is := r.moved(s.plan.Ops, s.answers); is {
+		if moved, is := r.moved(s.Plan.Ops, s.answers); is {
 			c.answer(s, moved, began)
 		} else {
 			c.answer(s, c.atomicResult(s), began)
@@ -190,13 +192,13 @@ func lacksRoom(a *kvv1.Answer) bool {
 
 // mayBeTorn reports whether a step has read its keys, but possibly at different moments.
 func (s *step) mayBeTorn() bool {
-	return !oneState(s.plan.Ops, s.answers) && !slices.ContainsFunc(s.answers, command.Refused)
+	return !command.OneState(s.Plan.Ops, s.answers) && !slices.ContainsFunc(s.answers, command.Refused)
 }
 
 // atomicResult is the result of a step that has run, from one moment (RP5).
 func (c *conn) atomicResult(s *step) (problem protocol.Value) {
 	if s.mayBeTorn() {
-		if s.answers, problem = c.snapshot(s.plan.Ops, s.answers); problem.IsError() {
+		if s.answers, problem = c.snapshot(s.Plan.Ops, s.answers); problem.IsError() {
 			return problem
 		}
 	}
@@ -204,16 +206,16 @@ func (c *conn) atomicResult(s *step) (problem protocol.Value) {
 }
 
 func (s *step) result() protocol.Value {
-	if s.plan.Ops == nil {
-		return s.plan.Result
+	if s.Plan.Ops == nil {
+		return s.Plan.Result
 	}
-	return s.plan.Finish(s.answers)
+	return s.Plan.Finish(s.answers)
 }
 
 // submit runs the operations of steps. The writes go first, so that each shard gets two batches at most.
 func (c *conn) submit(steps []step, mode executor.Mode) {
 	if len(steps) == 1 {
-		steps[0].answers = c.do(steps[0].plan.Ops, mode)
+		steps[0].answers = c.do(steps[0].Plan.Ops, mode)
 		return
 	}
 	inOrder := func(visit func(*step)) {
@@ -226,9 +228,9 @@ func (c *conn) submit(steps []step, mode executor.Mode) {
 		}
 	}
 	ops := make([]*kvv1.Operation, 0, len(steps))
-	inOrder(func(s *step) { ops = append(ops, s.plan.Ops...) })
+	inOrder(func(s *step) { ops = append(ops, s.Plan.Ops...) })
 	answers := c.do(ops, mode)
-	inOrder(func(s *step) { s.answers, answers = answers[:len(s.plan.Ops)], answers[len(s.plan.Ops):] })
+	inOrder(func(s *step) { s.answers, answers = answers[:len(s.Plan.Ops)], answers[len(s.Plan.Ops):] })
 }
 
 // do runs operations, and charges the values in their answers until the replies are written.

@@ -73,3 +73,9 @@ func (c *conn) alreadyMoved(keys [][]byte) (reply protocol.Value, moved bool) {
 	}
 	return reply, moved
 }
+
+// mayRedirect reports whether a command is likely to get MOVED, which a group never answers.
+func (c *conn) mayRedirect(keys [][]byte) bool {
+	_, moved := c.alreadyMoved(keys)
+	return moved || c.cluster && !c.opts.Executor.Leads(keys[0])
+}

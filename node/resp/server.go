@@ -18,6 +18,7 @@ import (
 	"github.com/ringfort/ringfort/internal/clock"
 	"github.com/ringfort/ringfort/node/executor"
 	"github.com/ringfort/ringfort/node/resp/command"
+	"github.com/ringfort/ringfort/node/resp/groupcommit"
 	"github.com/ringfort/ringfort/node/resp/keycount"
 	"github.com/ringfort/ringfort/node/resp/script"
 	"github.com/ringfort/ringfort/node/resp/slotorder"
@@ -57,7 +58,7 @@ type Server struct {
 	env      command.Env
 	commands map[string]*entry
 	scripts  *script.Engine
-	locks    keyLocks
+	groups   *groupcommit.Committer
 	warnings warnings
 	stats    serverStats
 	started  time.Time
@@ -85,7 +86,7 @@ func Start(opts Options) *Server {
 		opts: opts, scripts: script.NewEngine(), started: time.Now(), conns: make(map[int64]*conn),
 		env: command.Env{Now: opts.Executor.Now, ShardTime: opts.ShardTime, MaxValueBytes: func() int { return opts.Executor.Limits().MaxValueBytes }},
 	}
-	s.commands = s.commandTable()
+	s.commands, s.groups = s.commandTable(), groupcommit.New(opts.Executor, &s.env)
 	s.life, s.cut = context.WithCancel(context.Background())
 	for _, l := range s.listeners() {
 		s.running.Go(func() { s.accept(l) })

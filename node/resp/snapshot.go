@@ -1,7 +1,6 @@
 package resp
 
 import (
-	"slices"
 	"time"
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
@@ -10,7 +9,6 @@ import (
 	"github.com/ringfort/ringfort/node/resp/command"
 	"github.com/ringfort/ringfort/node/resp/protocol"
 	"github.com/ringfort/ringfort/raftstore/state"
-	"github.com/ringfort/ringfort/shardmap"
 )
 
 // This file reads many keys at one moment (RP5). Keys that are unchanged in two successive rounds all
@@ -26,23 +24,7 @@ const (
 var errNoSnapshot = protocol.Errorf("TRYAGAIN the keys kept changing and could not be locked for an atomic read; "+
 	"read fewer keys and at most %d MiB at a time, or send a pipeline of GETs", state.MaxTxnRead>>20)
 
-// oneState reports whether the answers to reads certainly show one moment.
-func oneState(reads []*kvv1.Operation, answers []*kvv1.Answer) bool {
-	return len(reads) < 2 || oneSlot(reads) &&
-		!slices.ContainsFunc(answers, func(a *kvv1.Answer) bool { return a.ShardVersion != answers[0].ShardVersion })
-}
-
-func oneSlot(ops []*kvv1.Operation) bool {
-	slot := shardmap.SlotOf(ops[0].Key)
-	return !slices.ContainsFunc(ops[1:], func(op *kvv1.Operation) bool { return shardmap.SlotOf(op.Key) != slot })
-}
-
 func sameVersion(a, b *kvv1.Answer) bool { return a.Version == b.Version }
-
-// unchanged compares two reads of a key. An absent key has no version, so its whole shard must be unchanged.
-func unchanged(a, b *kvv1.Answer) bool {
-	return a.Error == nil && b.Error == nil && sameVersion(a, b) && (a.Found || a.ShardVersion == b.ShardVersion)
-}
 
 // keyRead is the latest answer to a read.
 type keyRead struct {
@@ -96,7 +78,7 @@ func divide(all []*keyRead, mayLock bool, lockable int) (together, rest []*keyRe
 			rest = append(rest, r)
 		}
 	}
-	if len(together) == 0 || len(together) > lockable || !mayLock && !oneSlot(opsOf(together)) {
+	if len(together) == 0 || len(together) > lockable || !mayLock && !command.InOneSlot(opsOf(together)) {
 		return nil, all
 	}
 	return together, rest
@@ -117,9 +99,9 @@ func (c *conn) readTogether(reads []*keyRead) (atOnce bool, problem protocol.Val
 		return true, protocol.Null
 	}
 	var answers []*kvv1.Answer
-	if ops := opsOf(reads); oneSlot(ops) {
+	if ops := opsOf(reads); command.InOneSlot(ops) {
 		answers = c.do(ops, executor.Mode{})
-		if problem := firstRefusal(answers); problem.IsError() || !oneState(ops, answers) {
+		if problem := firstRefusal(answers); problem.IsError() || !command.OneState(ops, answers) {
 			return false, problem
 		}
 	} else {
@@ -154,7 +136,7 @@ func (c *conn) readAgain(reads []*keyRead) (same bool, problem protocol.Value) {
 	}
 	same = true
 	for i, r := range reads {
-		if !unchanged(r.answer, answers[i]) {
+		if !command.SameState(r.answer, answers[i]) {
 			r.answer, r.unstable, same = answers[i], true, false
 		}
 		r.unstable = r.unstable || !r.answer.Found

@@ -12,12 +12,16 @@ import (
 	"github.com/ringfort/ringfort/internal/txnsize"
 	"github.com/ringfort/ringfort/node/executor"
 	"github.com/ringfort/ringfort/node/resp/command"
+	"github.com/ringfort/ringfort/node/resp/groupcommit"
 	"github.com/ringfort/ringfort/node/resp/protocol"
 	"github.com/ringfort/ringfort/raftstore/state"
 )
 
 // argOverhead is what an argument costs in memory beside its bytes.
 const argOverhead = 48
+
+// maxStepBytes bounds a transaction that waits in a pipeline.
+const maxStepBytes = 64 << 10
 
 var (
 	queued     = protocol.Status("QUEUED")
@@ -86,7 +90,6 @@ func (c *conn) discard([][]byte) protocol.Value {
 }
 
 func (c *conn) queue(e *entry, args [][]byte) protocol.Value {
-	c.drain()
 	if e.data == nil && e.Name != "unwatch" {
 		return c.reject(e, protocol.Errorf("ERR Command not allowed inside a transaction"))
 	}
@@ -167,32 +170,63 @@ func (c *conn) exec([][]byte) protocol.Value {
 	return reply
 }
 
+// canBeStep reports whether EXEC can be a step of the pipeline. Watches compare stored versions, which do not
+// show the changes of earlier commands on a shared view.
+func (t *transaction) canBeStep() bool {
+	return t.open && !t.evicted && !t.rejected && len(t.watched) == 0 && t.bytes <= maxStepBytes
+}
+
+// execStep ends the transaction, and returns it as a step.
+func (c *conn) execStep(e *entry) step {
+	defer c.endTransaction()
+	c.requestMemory.Adjust(c.transaction.bytes)
+	s := c.stepOf(&c.transaction)
+	s.entry = e
+	return s
+}
+
 func (c *conn) commit(t *transaction) protocol.Value {
-	plans, keys, problem := c.compile(t)
-	if problem.IsError() {
-		return problem
+	s := c.stepOf(t)
+	if s.alone == nil {
+		return s.Plan.Result
 	}
-	if c.cluster && !command.OneSlot(keys) {
-		return command.ErrCrossSlot
-	}
-	if moved, is := c.alreadyMoved(keys); is {
+	if moved, is := c.alreadyMoved(s.Keys); is {
 		return moved
 	}
-	if plan, combined := command.Combine(plans, t.watched); combined {
+	return s.alone()
+}
+
+func (c *conn) stepOf(t *transaction) step {
+	plans, keys, problem := c.compile(t)
+	crossSlot, watched := !command.OneSlot(keys), t.watched
+	switch {
+	case problem.IsError():
+		return finished(nil, problem)
+	case c.cluster && crossSlot:
+		return finished(nil, command.ErrCrossSlot)
+	}
+	cmd := groupcommit.Command{Keys: keys, Bytes: t.bytes}
+	cmd.Writes = slices.ContainsFunc(plans, func(p command.Plan) bool { return p.Writes() || p.Apply != nil })
+	cmd.Plan.Apply = func(v *command.View) protocol.Value {
+		if slices.ContainsFunc(watched, func(w *kvv1.Compare) bool { return v.Version(w.Key) != w.Version }) {
+			return protocol.NullArray
+		}
+		ctx, cancel := context.WithTimeoutCause(v.Context(c.life), executor.Timeout, errTooSlow)
+		defer cancel()
+		return v.RunAll(ctx, plans)
+	}
+	return step{Command: cmd, crossSlot: crossSlot, alone: func() protocol.Value { return c.commitAlone(&cmd, plans, watched) }}
+}
+
+func (c *conn) commitAlone(cmd *groupcommit.Command, plans []command.Plan, watched []*kvv1.Compare) protocol.Value {
+	if plan, combined := command.Combine(plans, watched); combined {
 		answers := c.do(plan.Ops, executor.Mode{})
 		// A counter that fails aborts all of that transaction, but only its own command in Redis.
 		if kind := answers[0].Error.GetKind(); kind != kvv1.ErrorKind_ERROR_KIND_NOT_A_NUMBER && kind != kvv1.ErrorKind_ERROR_KIND_OVERFLOW {
 			return plan.Finish(answers)
 		}
 	}
-	return c.optimistic(keys, false, func(v *command.View) protocol.Value {
-		if slices.ContainsFunc(t.watched, func(w *kvv1.Compare) bool { return v.Version(w.Key) != w.Version }) {
-			return protocol.NullArray
-		}
-		ctx, cancel := context.WithTimeoutCause(c.life, executor.Timeout, errTooSlow)
-		defer cancel()
-		return v.RunAll(ctx, plans)
-	})
+	return c.runInQueue(cmd, false, len(watched) == 0)
 }
 
 // compile returns the plans of a transaction and all keys that it involves.

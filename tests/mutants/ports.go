@@ -117,8 +117,8 @@ var ports = []Mutant{
 		Bug:  "The plain port applies the writes of a pipeline on different shards in any order (RP2).",
 		Edits: []Edit{{
 			File: "node/resp/pipeline.go",
-			Old:  "case c.cluster || c.opts.ParallelPipelines && !steps[0].crossSlot:",
-			New:  "case !steps[0].crossSlot:",
+			Old:  "if c.cluster || c.opts.ParallelPipelines {",
+			New:  "if true {",
 		}},
 		Suite: []string{"redis"},
 	},
@@ -126,9 +126,9 @@ var ports = []Mutant{
 		Name: "redis-reads-not-confirmed",
 		Bug:  "Pipelined reads on several shards see an older state after a newer one (RP2).",
 		Edits: []Edit{{
-			File: "node/resp/pipeline.go",
-			Old:  "if !slices.EqualFunc(s.answers, again[:len(s.answers)], unchanged) {",
-			New:  "if false {",
+			File: "node/resp/groupcommit/reads.go",
+			Old:  "if command.OneState(probes, first) {",
+			New:  "if true {",
 		}},
 		Suite: []string{"redis"},
 	},
@@ -177,7 +177,7 @@ var ports = []Mutant{
 		Bug:  "A script or MULTI that writes nothing replies from a view that mixes two moments (RP5).",
 		Edits: []Edit{{
 			File: "node/resp/optimistic.go",
-			Old:  "consistent = oneState(reads, current)",
+			Old:  "consistent = command.OneState(reads, current)",
 			New:  "consistent = true",
 		}},
 		Suite: []string{"redis"},
@@ -186,7 +186,7 @@ var ports = []Mutant{
 		Name: "redis-absent-key-unconfirmed",
 		Bug:  "A read misses that an absent key was created and deleted between its two rounds (RP5).",
 		Edits: []Edit{{
-			File: "node/resp/snapshot.go",
+			File: "node/resp/command/reads.go",
 			Old:  "(a.Found || a.ShardVersion == b.ShardVersion)",
 			New:  "true",
 		}},

@@ -48,5 +48,8 @@ func (s *scenario) newWorkload(name string, workers int) (workload.Workload, err
 	if name == workload.Clocks {
 		return workload.NewClocks(network, s.plan.Suspect), nil
 	}
+	if name == workload.Pipelines {
+		return workload.NewPipelines(network, len(s.plan.Cuts) == 0), nil
+	}
 	return workload.NewThrough(name, workload.Ports(), network, workersPerPort)
 }

@@ -4,47 +4,91 @@ import (
 	"slices"
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
-	"github.com/ringfort/ringfort/internal/txnsize"
 	"github.com/ringfort/ringfort/node/resp/protocol"
 )
 
-// Combine returns the body of a MULTI as one transaction that needs no view, and so cannot lose a race
-// for a busy key. Its reply is that of EXEC. It returns false unless the plans write, and consist of
-// operations without conditions. Only a view can hide a key from later commands if an absolute expiration
-// time is already past.
+// Combine returns the body of a MULTI as one transaction that needs no view. It therefore cannot lose a race
+// for a busy key, and does not read the values that it replaces or deletes. Its reply is that of EXEC.
+//
+// It returns false unless the plans write, and all their operations can be leaves. Only a view can hide a key
+// from later commands if an absolute expiration time is already past.
 func Combine(plans []Plan, watched []*kvv1.Compare) (Plan, bool) {
 	txn := &kvv1.Txn{Compares: watched}
-	mayBeGone := make(map[string]bool)
 	for _, p := range plans {
 		for _, op := range p.Ops {
-			if op.Kind == kindTxn || op.Condition != kvv1.Condition_CONDITION_NONE || mayBeGone[string(op.Key)] {
+			leaves := leavesOf(op)
+			if leaves == nil {
 				return Plan{}, false
 			}
-			if op.Expiry == kvv1.Expiry_EXPIRY_AT {
-				mayBeGone[string(op.Key)] = true
-			}
-			txn.Then = append(txn.Then, leafOf(op))
+			txn.Then = append(txn.Then, leaves...)
 		}
 		if p.Apply != nil {
 			return Plan{}, false
 		}
 	}
-	if !slices.ContainsFunc(plans, func(p Plan) bool { return p.Writes() }) || len(watched)+len(txn.Then) > txnsize.SmallParts {
+	if !slices.ContainsFunc(plans, func(p Plan) bool { return p.Writes() }) || usesExpiringKey(txn.Then) {
 		return Plan{}, false
 	}
-	return single(transaction(txn), func(a *kvv1.Answer) protocol.Value {
-		switch {
-		case a.Otherwise:
-			return protocol.NullArray
-		case a.DetailDropped:
-			return errResultLost
+	op := transaction(txn)
+	return single(op, func(a *kvv1.Answer) protocol.Value { return combinedReply(plans, txn, a) }), !CheckSize(op).IsError()
+}
+
+// leavesOf returns nil for an operation with a condition that leaves cannot express.
+func leavesOf(op *kvv1.Operation) []*kvv1.Leaf {
+	switch {
+	case len(op.Txn.GetCompares()) > 0:
+		return nil
+	case op.Txn != nil:
+		return op.Txn.Then
+	case op.Condition == kvv1.Condition_CONDITION_NONE:
+		return []*kvv1.Leaf{leafOf(op)}
+	case op.Kind == kindDelete && op.Condition == ifPresent && !op.WantPrevious:
+		return []*kvv1.Leaf{{Kind: kindDelete, Key: op.Key, IfPresent: true}}
+	}
+	return nil
+}
+
+// usesExpiringKey reports whether a key is used after it was given an absolute expiration time.
+func usesExpiringKey(leaves []*kvv1.Leaf) bool {
+	mayBeGone := make(map[string]bool)
+	for _, l := range leaves {
+		if mayBeGone[string(l.Key)] {
+			return true
 		}
-		answers, replies := LeafAnswers(txn, a), make([]protocol.Value, len(plans))
-		for i, p := range plans {
-			if replies[i] = p.Result; p.Ops != nil {
-				replies[i], answers = p.Finish(answers[:len(p.Ops)]), answers[len(p.Ops):]
+		if l.Expiry == kvv1.Expiry_EXPIRY_AT {
+			mayBeGone[string(l.Key)] = true
+		}
+	}
+	return false
+}
+
+func combinedReply(plans []Plan, txn *kvv1.Txn, a *kvv1.Answer) protocol.Value {
+	switch {
+	case a.Otherwise:
+		return protocol.NullArray
+	case !a.DetailDropped:
+	case slices.ContainsFunc(plans, func(p Plan) bool { return p.Need() != NeedsNothing }):
+		return errResultLost
+	default: // no reply depends on what was lost
+		a = &kvv1.Answer{Leaves: slices.Repeat([]*kvv1.LeafAnswer{{}}, len(txn.Then))}
+	}
+	byLeaf, next := LeafAnswers(txn, a), 0
+	replies := make([]protocol.Value, len(plans))
+	for i, p := range plans {
+		answers := make([]*kvv1.Answer, len(p.Ops))
+		for j, op := range p.Ops {
+			n := max(len(op.Txn.GetThen()), 1)
+			switch answers[j] = byLeaf[next]; {
+			case op.Txn != nil:
+				answers[j].Leaves = a.Leaves[next : next+n]
+			case op.Condition == ifPresent && !answers[j].Found:
+				answers[j] = refusal(kvv1.ErrorKind_ERROR_KIND_CONDITION_FAILED)
 			}
+			next += n
 		}
-		return protocol.Array(replies...)
-	}), true
+		if replies[i] = p.Result; p.Ops != nil {
+			replies[i] = p.Finish(answers)
+		}
+	}
+	return protocol.Array(replies...)
 }

@@ -115,7 +115,8 @@ func TestOnlyUnconditionalWritesAreCombined(t *testing.T) {
 		"get a; get b":                     false,
 		"set a x nx":                       false,
 		"set a x; append a y":              false,
-		"mset a x":                         false,
+		"mset a x":                         true,
+		"msetnx a x":                       false,
 	} {
 		if _, combined := Combine(mustCompile(t, requests), nil); combined != want {
 			t.Errorf("%s: want %t", requests, want)

@@ -24,8 +24,11 @@ type View struct {
 	stored  int // bytes of the values as they were read
 	work    int
 	aborted protocol.Value
+	clock   *entry          // see time
+	steps   int             // counts the calls of Step
+	undo    []savedEntry    // see Try
 	moment  uint64          // see time
-	ctx     context.Context // set by RunAll
+	ctx     context.Context // set by RunAll and Try
 	charges
 }
 
@@ -44,6 +47,7 @@ type entry struct {
 	read, written bool
 	ephemeral     bool // the stored key has an owner, and no command has replaced or deleted it
 	ttlChanged    bool
+	step          int // the last one that named the key
 	charge
 }
 
@@ -59,11 +63,17 @@ func NewView(env *Env, keys [][]byte, answers []*kvv1.Answer) *View {
 		v.byKey[string(e.key)] = e
 		v.stored += len(a.Value)
 	}
+	if len(keys) > 0 {
+		v.clock = &v.entries[0]
+	}
 	return v
 }
 
-// Has reports whether a key is part of the view.
-func (v *View) Has(key []byte) bool { return v.byKey[string(key)] != nil }
+// Has reports whether a key is part of the view. During a Step, only the keys of that step are.
+func (v *View) Has(key []byte) bool {
+	e := v.byKey[string(key)]
+	return e != nil && e.step == v.steps
+}
 
 // Version returns the stored version of a key, which is 0 if it is absent, and makes Commit depend on it.
 func (v *View) Version(key []byte) uint64 {
@@ -149,8 +159,8 @@ func (v *View) now(key []byte) uint64 { return v.byKey[string(key)].now }
 
 // time returns the time of the first key's shard, or an estimate if there are no keys. It stands still.
 func (v *View) time() uint64 {
-	if len(v.entries) > 0 {
-		return v.entries[0].now
+	if v.clock != nil {
+		return v.clock.now
 	}
 	if v.moment == 0 {
 		v.moment = uint64(v.env.ShardTime().UnixMicro())

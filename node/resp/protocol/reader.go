@@ -59,6 +59,10 @@ func NewReader(source io.Reader, limits Limits, memory Memory) *Reader {
 // Buffered returns how many bytes have been read and do not belong to a returned request.
 func (r *Reader) Buffered() int { return len(r.buf) - r.start }
 
+// CutShort reports whether the last read filled the buffer or ended within a request, once Next has
+// returned nil. More input is then likely to have arrived.
+func (r *Reader) CutShort() bool { return r.Buffered() > 0 || len(r.buf) == cap(r.buf) }
+
 // Fill reads from the source once.
 func (r *Reader) Fill() error {
 	if err := r.makeRoom(); err != nil {

@@ -1,6 +1,9 @@
 package protocol
 
-import "fmt"
+import (
+	"fmt"
+	"slices"
+)
 
 // Kind is the type of a reply.
 type Kind uint8
@@ -83,4 +86,16 @@ func (v Value) Size() int {
 		size += item.Size()
 	}
 	return size
+}
+
+// Clone returns a copy that shares no bulk strings with v.
+func (v Value) Clone() Value {
+	if v.Kind == KindBulk {
+		v.Text = slices.Clone(v.Text)
+	}
+	v.Items = slices.Clone(v.Items)
+	for i, item := range v.Items {
+		v.Items[i] = item.Clone()
+	}
+	return v
 }

@@ -28,6 +28,22 @@ func (g *generator) sequence() []command {
 	return g.limit()
 }
 
+// longPipeline returns commands on keys with little between them that would keep a node from committing
+// them together.
+func (g *generator) longPipeline() (commands []command) {
+	for n := 40 + g.IntN(160); len(commands) < n; {
+		switch g.IntN(12) {
+		case 0:
+			commands = append(commands, g.transaction()...)
+		case 1, 2:
+			commands = append(commands, g.script())
+		default:
+			commands = append(commands, g.draw(grammar))
+		}
+	}
+	return commands
+}
+
 func (g *generator) transaction() []command {
 	commands := []command{newCommand("MULTI")}
 	for range g.IntN(6) {

@@ -29,7 +29,7 @@ func (s *session) close() {
 	}
 }
 
-// work sends at least n commands, about half of them singly.
+// work sends at least n commands, more than a third of them singly.
 func (s *session) work(n int) error {
 	for n > 0 {
 		commands, size := s.sequence(), 1
@@ -37,6 +37,10 @@ func (s *session) work(n int) error {
 			for size = 2 + s.IntN(32); len(commands) < size; {
 				commands = append(commands, s.sequence()...)
 			}
+		}
+		if s.oneIn(200) {
+			commands = s.longPipeline()
+			size = len(commands)
 		}
 		// A pipeline may end in the middle of a transaction.
 		for chunk := range slices.Chunk(commands, size) {

@@ -1,0 +1,100 @@
+package command
+
+import (
+	"context"
+	"slices"
+
+	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
+	"github.com/ringfort/ringfort/node/resp/protocol"
+)
+
+// This file lets commands that are not one transaction share a view.
+
+// Need is what a view must know about the keys of a plan. Each includes those before it.
+type Need uint8
+
+// The needs.
+const (
+	NeedsNothing  Need = iota // the keys are only overwritten
+	NeedsMetadata             // what Probe returns
+	NeedsValue
+)
+
+// Need returns what the plan depends on.
+func (p *Plan) Need() (need Need) {
+	if p.Apply != nil {
+		return NeedsValue
+	}
+	for _, op := range p.Ops {
+		if op.Condition != kvv1.Condition_CONDITION_NONE || op.KeysOnly || len(op.Txn.GetCompares()) > 0 {
+			need = max(need, NeedsMetadata)
+		}
+		for _, l := range op.Txn.GetThen() {
+			need = max(need, needOf(l))
+		}
+		if op.Txn == nil && !op.KeysOnly {
+			need = max(need, needOf(leafOf(op)))
+		}
+	}
+	return need
+}
+
+func needOf(l *kvv1.Leaf) Need {
+	switch {
+	case l.Kind != kindPut && l.Kind != kindDelete || l.WantPrevious:
+		return NeedsValue
+	case l.IfPresent || l.Expiry == kvv1.Expiry_EXPIRY_KEEP || l.Expiry == kvv1.Expiry_EXPIRY_AT: // the last needs shard time
+		return NeedsMetadata
+	}
+	return NeedsNothing
+}
+
+// savedEntry is an entry as it was before a step.
+type savedEntry struct {
+	at  *entry
+	was entry
+}
+
+// Try calls steps, which uses Step. If that aborts the view, Try restores the view and returns false. Scripts
+// and other commands that compute are aborted when ctx ends.
+func (v *View) Try(ctx context.Context, steps func()) bool {
+	v.ctx, v.undo = ctx, v.undo[:0]
+	if steps(); !v.aborted.IsError() {
+		return true
+	}
+	for _, saved := range slices.Backward(v.undo) {
+		*saved.at = saved.was
+	}
+	v.aborted = protocol.Null
+	return false
+}
+
+// Step runs a plan on its keys, and also returns how many of them existed before.
+func (v *View) Step(p *Plan, keys [][]byte) (reply protocol.Value, found int) {
+	if p.Apply != nil && v.ctx.Err() != nil {
+		v.Abort(Stopped(v.ctx.Err()))
+	}
+	first := len(v.undo)
+	v.clock = nil
+	v.steps++
+	v.kept++ // the saved entries refer to the values
+	for _, key := range keys {
+		e := v.byKey[string(key)]
+		e.step = v.steps
+		if v.undo = append(v.undo, savedEntry{e, *e}); e.exists {
+			found++
+		}
+		if v.clock == nil {
+			v.clock = e
+		}
+	}
+	ctx := v.ctx
+	reply = v.Run(p)
+	v.ctx = ctx                            // a transaction has set its own
+	for _, saved := range v.undo[first:] { // the shard never sees a value that a later step replaces
+		if e := saved.at; e.written && len(e.value) > v.env.MaxValueBytes() {
+			v.Abort(v.env.errTooLong())
+		}
+	}
+	return reply, found
+}

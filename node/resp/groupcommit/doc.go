@@ -1,0 +1,23 @@
+// Package groupcommit runs many Redis commands at one moment, so that they share their round trips and
+// log entries. ADR 0043 has the argument.
+//
+// A job is a series of commands of one connection. Jobs of one user that wait in the same queue form a
+// group. The group reads its keys, runs all commands in order on one view, and commits the changes as one
+// conditional transaction. If there are no changes, it reads the keys' versions again instead.
+//
+// A group never has to explain a failure. It declines the commands that it cannot serve, and their
+// connection runs them in smaller jobs or one by one, which gives each its own error.
+//
+// # Invariants
+//
+//   - GC1 The commands that a job answers take effect in order, at one moment during the call.
+//   - GC2 A declined command has had no effect, neither on the keys nor on the reply of another command.
+//   - GC3 A group has one user, and only commands that their own connections may run. Any other command is
+//     refused and audited by itself.
+//   - GC4 A group commits only on shards that have just served it a linearizable read, so a shard that had
+//     no quorum before cannot put the other commands in doubt.
+//
+// # Goroutines and locks
+//
+// The goroutine of a group's first job runs the group while the others wait. Locks are leaves.
+package groupcommit

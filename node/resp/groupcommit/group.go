@@ -1,0 +1,129 @@
+package groupcommit
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
+	"github.com/ringfort/ringfort/api/wire"
+	"github.com/ringfort/ringfort/internal/clientmem"
+	"github.com/ringfort/ringfort/node/access"
+	"github.com/ringfort/ringfort/node/executor"
+	"github.com/ringfort/ringfort/node/kvserver"
+	"github.com/ringfort/ringfort/node/resp/command"
+	"github.com/ringfort/ringfort/node/resp/protocol"
+)
+
+// maxRunTime is how long the commands of a group may compute. A slow script then runs by itself.
+const maxRunTime = 250 * time.Millisecond
+
+var errReadInDoubt = protocol.Errorf("TRYAGAIN the command was run together with writes whose outcome is unknown")
+
+// group is the jobs that share a view.
+type group struct {
+	*Committer
+	ctx    context.Context    // of one of the jobs
+	memory *clientmem.Account // for the view
+	jobs   []*Job             // those that have not been declined
+
+	keys    [][]byte       // distinct
+	answers []*kvv1.Answer // parallel to keys
+}
+
+// run gives each job its results, or declines it.
+func (c *Committer) run(jobs []*Job, id queueID) {
+	g := &group{Committer: c, jobs: slices.Clone(jobs)}
+	g.declineIf(func(j *Job) bool { // either may have changed while it waited
+		return c.stalled.hasAny(j.shards) || slices.ContainsFunc(j.commands, func(cmd *Command) bool { return !j.permits(cmd) })
+	})
+	if len(g.jobs) == 0 {
+		return
+	}
+	g.ctx = g.jobs[0].ctx
+	g.memory = access.From(g.ctx).Usage.Memory(c.executor.Memory()).NewAccount()
+	defer g.memory.Release()
+	for deadline := time.Now().Add(groupTimeout); len(g.jobs) > 0 && g.attempt(); {
+		// A smaller job is more likely to win a race, except on a single busy key.
+		persist := id.key != "" && time.Now().Before(deadline)
+		g.declineIf(func(j *Job) bool { return j.reads && !(persist && j.needsView) })
+	}
+}
+
+func (g *group) declineIf(unfit func(*Job) bool) {
+	g.jobs = slices.DeleteFunc(g.jobs, func(j *Job) bool {
+		declined := unfit(j)
+		if declined {
+			j.decline()
+		}
+		return declined
+	})
+}
+
+// attempt runs the jobs once, and reports whether another writer came first.
+func (g *group) attempt() (conflict bool) {
+	if len(g.answers) == 0 {
+		g.load()
+	}
+	commit := g.compute()
+	if commit == nil {
+		g.confirmReads()
+		return false
+	}
+	answer := g.executor.Do(g.ctx, []*kvv1.Operation{commit}, executor.Mode{Memory: g.memory, RetryTimeout: groupTimeout})[0]
+	switch {
+	case answer.Error.GetKind() == kvv1.ErrorKind_ERROR_KIND_OUTCOME_UNKNOWN:
+		g.reportDoubt(command.Failure(wire.ErrorFromProto(answer.Error)))
+	case answer.Error != nil: // X4
+		g.declineIf(func(*Job) bool { return true })
+	case answer.Otherwise:
+		g.answers = command.LeafAnswers(commit.Txn, answer)
+		g.memory.Release() // only the new values remain
+		g.memory.Adjust(kvserver.ValueBytes(answer))
+		return true
+	}
+	return false
+}
+
+// compute runs the jobs on a new view, and returns its transaction if it has one.
+func (g *group) compute() *kvv1.Operation {
+	ctx, cancel := context.WithTimeout(g.ctx, maxRunTime)
+	defer cancel()
+	view := command.NewView(g.env, g.keys, g.answers)
+	view.ChargeTo(g.memory)
+	g.declineIf(func(j *Job) bool { return !view.Try(ctx, func() { j.runOn(view) }) })
+	return view.Commit()
+}
+
+// runOn aborts the view unless each command gets a result.
+func (j *Job) runOn(view *command.View) {
+	j.decline()
+	j.results = make([]Result, len(j.commands))
+	for i, c := range j.commands {
+		reply, found := view.Step(&c.Plan, c.Keys)
+		if view.Aborted().IsError() {
+			return
+		}
+		size := reply.Size()
+		if err := j.memory.Reserve(size); err != nil {
+			view.Abort(command.Failure(err))
+			return
+		}
+		j.charged += size
+		j.results[i] = Result{reply.Clone(), found} // it must not keep the values of the view in memory
+	}
+}
+
+// reportDoubt replaces the replies that depend on a commit with an unknown outcome. A read is not declined,
+// because it could then see the writes that follow it.
+func (g *group) reportDoubt(unknown protocol.Value) {
+	for _, j := range g.jobs {
+		for i, c := range j.commands {
+			if c.Writes {
+				j.results[i].Reply = unknown
+			} else if len(c.Keys) > 0 {
+				j.results[i].Reply = errReadInDoubt
+			}
+		}
+	}
+}

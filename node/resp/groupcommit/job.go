@@ -1,0 +1,145 @@
+package groupcommit
+
+import (
+	"bytes"
+	"context"
+	"slices"
+
+	"github.com/ringfort/ringfort/internal/clientmem"
+	"github.com/ringfort/ringfort/internal/txnsize"
+	"github.com/ringfort/ringfort/node/access"
+	"github.com/ringfort/ringfort/node/resp/command"
+	"github.com/ringfort/ringfort/node/resp/protocol"
+	"github.com/ringfort/ringfort/shardmap"
+)
+
+// A group stays well within the limits of a transaction, so that it holds its locks briefly.
+const (
+	maxParts  = 4096
+	maxBytes  = 2 << 20
+	maxShards = 64
+)
+
+// Command is a compiled request. It may run several times, and on another connection's goroutine.
+type Command struct {
+	Plan   command.Plan
+	Keys   [][]byte // none if the plan has only a result
+	Writes bool     // it may change its keys
+	Bytes  int      // of the request
+}
+
+// Result is the outcome of a command.
+type Result struct {
+	Reply protocol.Value
+	Found int // how many of its keys existed before it
+}
+
+// Job is a series of commands of one connection. It is run once.
+type Job struct {
+	committer *Committer
+	ctx       context.Context
+	memory    *clientmem.Account
+	shardMap  *shardmap.Map
+
+	commands []*Command
+	size
+	firstKey  []byte
+	manyKeys  bool
+	writes    bool
+	reads     bool // it depends on stored keys, so it can lose a race
+	needsView bool // it would have to win that race even without a group
+	exclusive bool // it takes a turn, but joins no group
+
+	wake    chan []*Job // capacity 1: the group that it is to run, or nil when another job has run it
+	results []Result
+	charged int // to memory, for the results
+}
+
+// NewJob returns an empty job for an authenticated caller. Its replies will be charged to memory, which
+// the caller releases.
+func (c *Committer) NewJob(ctx context.Context, memory *clientmem.Account) *Job {
+	return &Job{committer: c, ctx: ctx, memory: memory, shardMap: c.executor.Map()}
+}
+
+// Add appends a command. It returns false if the job is full or the command must run by itself.
+func (j *Job) Add(c *Command) bool {
+	need := c.Plan.Need()
+	more := size{parts: len(c.Keys), bytes: c.Bytes, shards: make([]shardmap.ShardID, 0, 4)}
+	if c.Writes && need != command.NeedsNothing {
+		more.parts *= 2 // a comparison and a write
+	}
+	for _, key := range c.Keys {
+		more.shards = append(more.shards, j.shardOf(key))
+	}
+	if !j.permits(c) || j.committer.stalled.hasAny(more.shards) || !j.grow(more, j.shardMap) {
+		return false
+	}
+	for _, key := range c.Keys {
+		if j.firstKey == nil {
+			j.firstKey = key
+		}
+		j.manyKeys = j.manyKeys || !bytes.Equal(key, j.firstKey)
+	}
+	j.commands = append(j.commands, c)
+	j.writes = j.writes || c.Writes
+	j.reads = j.reads || need != command.NeedsNothing
+	j.needsView = j.needsView || c.Plan.Apply != nil
+	return true
+}
+
+// Shards returns how many shards the job uses.
+func (j *Job) Shards() int { return len(j.shards) }
+
+func (j *Job) permits(c *Command) bool {
+	return len(c.Keys) == 0 || j.committer.executor.Permits(j.ctx, c.Keys, c.Writes)
+}
+
+func (j *Job) user() string { return access.From(j.ctx).Name() }
+
+func (j *Job) shardOf(key []byte) shardmap.ShardID {
+	record, _ := j.shardMap.Lookup(shardmap.SlotOf(key))
+	return record.Shard
+}
+
+// queueID brings together the jobs that would conflict if they ran separately.
+func (j *Job) queueID() queueID {
+	switch {
+	case !j.writes:
+		return queueID{user: j.user(), readOnly: true}
+	case !j.manyKeys:
+		return queueID{key: string(j.firstKey)}
+	case len(j.shards) == 1:
+		return queueID{user: j.user(), shard: j.shards[0]}
+	}
+	return queueID{user: j.user()}
+}
+
+// decline discards the results.
+func (j *Job) decline() {
+	j.memory.Adjust(-j.charged)
+	j.results, j.charged = nil, 0
+}
+
+// size estimates the transaction of a job or group. What scripts write is not known in advance.
+type size struct {
+	parts, bytes int
+	shards       []shardmap.ShardID
+}
+
+// grow adds to the size, unless that exceeds a limit.
+func (s *size) grow(more size, m *shardmap.Map) bool {
+	sum := size{s.parts + more.parts, s.bytes + more.bytes, s.shards}
+	if sum.parts > maxParts || sum.bytes > maxBytes || sum.parts > txnsize.SmallParts && m.Level() < shardmap.LargeTxnLevel {
+		return false
+	}
+	for _, shard := range more.shards {
+		if !slices.Contains(sum.shards, shard) {
+			sum.shards = append(sum.shards, shard)
+		}
+	}
+	if len(sum.shards) > maxShards {
+		return false
+	}
+	*s = sum
+	return true
+}

@@ -1,0 +1,128 @@
+package groupcommit
+
+import (
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/ringfort/ringfort/shardmap"
+)
+
+const (
+	// concurrentReads is how many read-only groups of a user run at once. Groups that write take turns,
+	// because large ones would nearly always conflict.
+	concurrentReads = 4
+
+	// A node pauses on a busy key from time to time. The leader is closest to the log, and would
+	// otherwise win every race against the other nodes.
+	turnsBeforePause = 8
+	maxPause         = 50 * time.Millisecond
+)
+
+// queueID names a queue. That of a key is shared by all users.
+type queueID struct {
+	key      string
+	user     string
+	shard    shardmap.ShardID
+	readOnly bool
+}
+
+// queue exists only while a group of it runs. A connection has at most one job in it for each shard.
+type queue struct {
+	waiting []*Job
+	running int
+	turns   int // belongs to the running group; only for a key
+}
+
+type queues struct {
+	mu   sync.Mutex
+	byID map[queueID]*queue
+}
+
+// serve returns when a job has had its turn, or false if that has not begun by the deadline. If the job is
+// the first of its group, serve calls run. No job waits for a group to fill.
+func (qs *queues) serve(id queueID, j *Job, deadline time.Time, run func([]*Job)) bool {
+	q, group := qs.enter(id, j)
+	if group == nil {
+		timer := time.NewTimer(time.Until(deadline))
+		defer timer.Stop()
+		select {
+		case group = <-j.wake:
+		case <-timer.C:
+			if qs.withdraw(q, j) {
+				return false
+			}
+			group = <-j.wake
+		}
+	}
+	if group == nil {
+		return true
+	}
+	began := time.Now()
+	run(group)
+	for _, member := range group[1:] {
+		member.wake <- nil
+	}
+	if id.key != "" {
+		if q.turns++; q.turns%turnsBeforePause == 0 {
+			time.Sleep(min(max(2*time.Since(began), time.Millisecond), maxPause))
+		}
+	}
+	qs.leave(id, q)
+	return true
+}
+
+// enter returns no group if the job has to wait.
+func (qs *queues) enter(id queueID, j *Job) (*queue, []*Job) {
+	qs.mu.Lock()
+	defer qs.mu.Unlock()
+	q := qs.byID[id]
+	if q == nil {
+		q = new(queue)
+		qs.byID[id] = q
+	}
+	if q.running == 0 || id.readOnly && q.running < concurrentReads {
+		q.running++
+		return q, []*Job{j}
+	}
+	j.wake = make(chan []*Job, 1)
+	q.waiting = append(q.waiting, j)
+	return q, nil
+}
+
+// withdraw returns false if the job is already part of a group.
+func (qs *queues) withdraw(q *queue, j *Job) bool {
+	qs.mu.Lock()
+	defer qs.mu.Unlock()
+	i := slices.Index(q.waiting, j)
+	if i >= 0 {
+		q.waiting = slices.Delete(q.waiting, i, i+1)
+	}
+	return i >= 0
+}
+
+// leave passes a turn on to the next group.
+func (qs *queues) leave(id queueID, q *queue) {
+	qs.mu.Lock()
+	defer qs.mu.Unlock()
+	if len(q.waiting) > 0 {
+		group := q.takeGroup()
+		group[0].wake <- group
+	} else if q.running--; q.running == 0 {
+		delete(qs.byID, id)
+	}
+}
+
+// takeGroup removes the oldest job and those that can join it.
+func (q *queue) takeGroup() (group []*Job) {
+	first, user := q.waiting[0], q.waiting[0].user()
+	total := size{first.parts, first.bytes, slices.Clone(first.shards)}
+	q.waiting = slices.DeleteFunc(q.waiting, func(j *Job) bool {
+		joins := j == first || !first.exclusive && !j.exclusive && j.user() == user && total.grow(j.size, j.shardMap)
+		if joins {
+			group = append(group, j)
+		}
+		return joins
+	})
+	return group
+}

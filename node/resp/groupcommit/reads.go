@@ -1,0 +1,133 @@
+package groupcommit
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"slices"
+	"time"
+
+	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
+	"github.com/ringfort/ringfort/node/executor"
+	"github.com/ringfort/ringfort/node/resp/command"
+	"github.com/ringfort/ringfort/shardmap"
+)
+
+// notRead stands for a key that is only overwritten. No command uses its time, which merely spares the view
+// an estimate. It is never modified.
+var notRead = &kvv1.Answer{ShardTimeUs: 1}
+
+// load reads what the jobs need, and declines those that use a shard which has refused a read.
+func (g *group) load() {
+	var (
+		uses, shardOf = g.uses(), g.jobs[0].shardOf
+		ops           = make([]*kvv1.Operation, 0, len(uses))
+		positions     = make([]int, 0, len(uses))
+		shard         shardmap.Record
+	)
+	g.keys = make([][]byte, len(uses))
+	for i, u := range uses {
+		if g.keys[i] = u.key; !shard.Arc.Contains(u.slot) { // GC4
+			shard, _ = g.jobs[0].shardMap.Lookup(u.slot)
+			u.need = max(u.need, command.NeedsMetadata)
+		}
+		if u.need != command.NeedsNothing {
+			op := command.Get(u.key)
+			op.KeysOnly = u.need != command.NeedsValue
+			ops, positions = append(ops, op), append(positions, i)
+		}
+	}
+	g.answers = slices.Repeat([]*kvv1.Answer{notRead}, len(g.keys))
+	failed := make(map[shardmap.ShardID]bool)
+	for i, a := range g.read(ops) {
+		if g.answers[positions[i]] = a; a.Error != nil {
+			failed[shardOf(ops[i].Key)] = true
+		}
+	}
+	if len(failed) > 0 {
+		g.declineIf(func(j *Job) bool { return j.firstWith(func(key []byte) bool { return failed[shardOf(key)] }) >= 0 })
+	}
+}
+
+// use is what the commands of a group need of a key.
+type use struct {
+	key  []byte
+	slot shardmap.Slot
+	need command.Need
+}
+
+// uses lists each key once, in the order in which shards store them, since that makes them cheaper to apply.
+func (g *group) uses() []use {
+	parts := 0
+	for _, j := range g.jobs {
+		parts += j.parts
+	}
+	all := make([]use, 0, parts)
+	for _, j := range g.jobs {
+		for _, c := range j.commands {
+			need := c.Plan.Need()
+			for _, key := range c.Keys {
+				all = append(all, use{key, shardmap.SlotOf(key), need})
+			}
+		}
+	}
+	slices.SortFunc(all, func(a, b use) int {
+		if a.slot != b.slot {
+			return cmp.Compare(a.slot, b.slot)
+		}
+		return cmp.Or(bytes.Compare(a.key, b.key), cmp.Compare(b.need, a.need)) // the greatest need remains
+	})
+	return slices.CompactFunc(all, func(a, b use) bool { return bytes.Equal(a.key, b.key) })
+}
+
+// read notes the shards for which it has waited in vain.
+func (g *group) read(ops []*kvv1.Operation) []*kvv1.Answer {
+	ctx, cancel := context.WithTimeout(g.ctx, groupTimeout)
+	defer cancel()
+	began := time.Now()
+	answers := g.executor.Do(ctx, ops, executor.Mode{Memory: g.memory})
+	if time.Since(began) > groupTimeout/2 { // the executor gives up somewhat before its deadline
+		for i, a := range answers {
+			if a.Error != nil {
+				g.stalled.add(g.jobs[0].shardOf(ops[i].Key))
+			}
+		}
+	}
+	return answers
+}
+
+// confirmReads takes the place of the commit if nothing was written. Keys that are unchanged in a second
+// round all had their values between the rounds. A job keeps its results up to the first other key.
+func (g *group) confirmReads() {
+	if len(g.jobs) == 0 {
+		return
+	}
+	var (
+		probes = make([]*kvv1.Operation, 0, len(g.keys))
+		first  = make([]*kvv1.Answer, 0, len(g.keys))
+	)
+	for i, a := range g.answers {
+		if a != notRead && a.Error == nil { // no remaining job depends on the others
+			probes, first = append(probes, command.Probe(g.keys[i])), append(first, a)
+		}
+	}
+	if command.OneState(probes, first) {
+		return
+	}
+	changed := make(map[string]bool)
+	for i, again := range g.read(probes) {
+		if !command.SameState(first[i], again) {
+			changed[string(probes[i].Key)] = true
+		}
+	}
+	for _, j := range g.jobs {
+		if i := j.firstWith(func(key []byte) bool { return changed[string(key)] }); i >= 0 {
+			j.results = j.results[:i]
+		}
+	}
+}
+
+// firstWith returns the position of the first command that has such a key, or -1.
+func (j *Job) firstWith(matches func(key []byte) bool) int {
+	return slices.IndexFunc(j.commands, func(c *Command) bool { return slices.ContainsFunc(c.Keys, matches) })
+}

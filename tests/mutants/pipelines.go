@@ -1,0 +1,65 @@
+package mutants
+
+// pipelines: the groups in which Redis commands commit (GC1 to GC4).
+var pipelines = []Mutant{
+	{
+		Name: "redis-group-ignores-conflict",
+		Bug:  "A group replies although its comparisons have failed (GC1).",
+		Edits: []Edit{{
+			File: "node/resp/groupcommit/group.go",
+			Old:  "case answer.Otherwise:",
+			New:  "case false:",
+		}},
+		Suite: []string{"redis"},
+	},
+	{
+		Name: "redis-group-repeated-in-doubt",
+		Bug:  "The commands of a group with an unknown outcome are run again (GC2).",
+		Edits: []Edit{{
+			File: "node/resp/groupcommit/group.go",
+			Old:  "case answer.Error.GetKind() == kvv1.ErrorKind_ERROR_KIND_OUTCOME_UNKNOWN:",
+			New:  "case false:",
+		}},
+		Suite: []string{"redis"},
+	},
+	{
+		Name: "redis-group-keeps-declined-writes",
+		Bug:  "A declined job's writes are committed with its group (GC2).",
+		Edits: []Edit{{
+			File: "node/resp/command/sharedview.go",
+			Old:  "*saved.at = saved.was",
+			New:  "_ = saved",
+		}},
+		Suite: []string{"redis"},
+	},
+	{
+		Name: "redis-group-shows-undeclared-keys",
+		Bug:  "A script can use the keys of other commands in its group (GC3).",
+		Edits: []Edit{{
+			File: "node/resp/command/view.go",
+			Old:  "e != nil && e.step == v.steps",
+			New:  "e != nil",
+		}},
+		Suite: []string{"redis"},
+	},
+	{
+		Name: "redis-group-skips-permissions",
+		Bug:  "A group serves commands that their connection may not run (GC3).",
+		Edits: []Edit{{
+			File: "node/resp/groupcommit/job.go",
+			Old:  "return len(c.Keys) == 0 ||",
+			New:  "return true ||",
+		}},
+		Suite: []string{"redis"},
+	},
+	{
+		Name: "redis-group-ignores-lost-shard",
+		Bug:  "A group commits on a shard that has not answered its read (GC4).",
+		Edits: []Edit{{
+			File: "node/resp/groupcommit/reads.go",
+			Old:  "if len(failed) > 0 {",
+			New:  "if false {",
+		}},
+		Suite: []string{"redis"},
+	},
+}
