@@ -66,6 +66,9 @@ type localShard struct {
 // Arc implements txn.Shard.
 func (l localShard) Arc() shardmap.Arc { return l.group.Record().Arc }
 
+// Leads implements txn.Shard. Only a leader has a table of cache leases.
+func (l localShard) Leads() bool { return l.group.Leases() != nil }
+
 // Apply implements txn.Shard. ctx must have a deadline.
 func (l localShard) Apply(ctx context.Context, op state.Op) (state.Result, error) {
 	for {

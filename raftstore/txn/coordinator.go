@@ -44,6 +44,8 @@ type Shards interface {
 // Shard is a replica on this node.
 type Shard interface {
 	Arc() shardmap.Arc
+	// Leads reports whether the replica believes that it is the leader.
+	Leads() bool
 	// Apply proposes a step, and waits for the locks and cache leases that are in its way. The verdicts
 	// that say nothing about the step itself, such as WrongShard, become errors. An error of any kind
 	// but OutcomeUnknown means that the step was not applied and will not be.
@@ -116,7 +118,8 @@ type ArcVersion struct {
 // the deadline, and gives up everything when ctx ends. An error of any kind but OutcomeUnknown means
 // that this attempt was not applied and will not be.
 func (c *Coordinator) Run(ctx context.Context, home Shard, op state.Op, deadline time.Time, answer func(Outcome, error)) {
-	for fast := c.opts.Level() >= shardmap.FastCommitLevel; ; fast = false {
+	// A follower will refuse the begin, so it must not lock keys in other shards meanwhile.
+	for fast := c.opts.Level() >= shardmap.FastCommitLevel && home.Leads(); ; fast = false {
 		// A fallback has a new id, so that a late release of the first attempt's locks cannot end its own.
 		a := &attempt{Coordinator: c, id: c.newAttempt(), request: op.Request, deadline: deadline, plan: newPlan(op.Txn)}
 		a.decider = a.home()

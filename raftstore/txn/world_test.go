@@ -227,6 +227,8 @@ type home struct {
 
 func (h home) Arc() shardmap.Arc { return h.world.ArcOf(h.slot) }
 
+func (home) Leads() bool { return true }
+
 func (h home) Apply(_ context.Context, op state.Op) (state.Result, error) { return h.world.step(op) }
 
 var (
