@@ -57,7 +57,10 @@ func (c *cluster) keepWriting(node int, lines ...string) (stop func()) {
 }
 
 func TestRP5_ReadersSeeAllOrNoneOfAWrite(t *testing.T) {
-	withFailpoints(t, func(t *testing.T, c *cluster, _ *failpoint.Set) {
+	// Without latency, the writers would stop virtual time, and a pause on the busy key would never end.
+	withCluster(t, nodetest.Options{Latency: 100 * time.Microsecond}, func(t *testing.T, c *cluster) {
+		c.lead(low, 0)
+		c.lead(high, 1)
 		const both, setBoth = low + " " + high, "MSET " + low + " $n " + high + " $n"
 		defer c.keepWriting(0, setBoth, "DEL "+both)()
 		defer c.keepWriting(1, setBoth, "MULTI", "INCR "+high, "INCR "+low, "EXEC")()
