@@ -26,6 +26,7 @@ type attempt struct {
 	search    leadersearch.Search
 	giveUp    time.Time
 	answer    *kvv1.Answer    // the last refusal
+	reason    *kvv1.Answer    // the last refusal of another node that was not a redirect
 	unreached shardmap.NodeID // a leader that did not respond
 }
 
@@ -100,13 +101,13 @@ func (s *Server) forward(ctx context.Context, at *attempt) {
 	switch {
 	case a == nil:
 		if node == leader {
-			at.unreached = node
+			at.unreached, at.reason = node, nil
 		}
 	case a.Error != nil && attemptEnds.Before(callEnds) && (kind == kvv1.ErrorKind_ERROR_KIND_DEADLINE || !time.Now().Before(attemptEnds)):
 		// Only the attempt has run out of time. The wait for another leader starts now.
-		at.unreached, at.giveUp = node, time.Now().Add(leaderWait(ctx))
+		at.unreached, at.reason, at.giveUp = node, nil, time.Now().Add(leaderWait(ctx))
 	case kind != kvv1.ErrorKind_ERROR_KIND_NOT_LEADER:
-		at.answer = a
+		at.answer, at.reason = a, a
 	}
 }
 
@@ -165,6 +166,9 @@ func notAnswered(op *kvv1.Operation, node shardmap.NodeID, cause error) error {
 func (s *Server) noLeader(at *attempt) *kvv1.Answer {
 	if at.answer.Error.Kind == kvv1.ErrorKind_ERROR_KIND_UNAVAILABLE {
 		return at.answer
+	}
+	if at.reason != nil {
+		return at.reason
 	}
 	shard := shardmap.ShardID(at.answer.Error.Shard)
 	err := kverr.New(kverr.Unavailable, "shard %d has no known leader", shard)

@@ -187,6 +187,18 @@ func TestK5_OnlyAGetAbandonsASilentLeader(t *testing.T) {
 	}
 }
 
+func TestK4_ARedirectDoesNotReplaceTheLeadersReason(t *testing.T) {
+	next := &kvv1.Answer{Error: wire.ErrorToProto(kverr.New(kverr.Unavailable, "shard 5 has no quorum"))}
+	to := func(context.Context, shardmap.NodeID, *kvv1.Operation) (a *kvv1.Answer, _ error) {
+		a, next = next, notLeader(hintTo(8, 2))
+		return a, nil
+	}
+	inBubble(t, func(o *Options) { o.Peers = fakePeers(to) }, func(e *env) {
+		e.followedBy(2)
+		wantKind(t, e.server.serveOrForward(e.t.Context(), get(1, "foo")), kverr.Unavailable, "shard 5 has no quorum")
+	})
+}
+
 func TestK4_NeverForwarded(t *testing.T) {
 	var log []sent
 	to := peers(&log, &kvv1.Answer{})
