@@ -48,7 +48,7 @@ func (m *Machine) applyStep(b Batch, op *Op) (res Result, err error) {
 	case s.Kind == StepAbort && record != nil:
 		err = m.abort(b, record)
 	}
-	if s.tries() && (res.Verdict == Locked || res.Verdict == Committed) { // TX3
+	if s.tries() && (res.Verdict == Locked || res.Verdict == LocksFull || res.Verdict == Committed) { // TX3
 		res.Verdict = Aborted
 	}
 	if out.Fence = m.open.fence; res.Detail == nil {

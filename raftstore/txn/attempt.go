@@ -52,7 +52,7 @@ func (a *attempt) run(ctx context.Context, home Shard, fast bool) (Outcome, erro
 			1+len(others), MaxShards)
 	case !fast || len(others) == 0:
 		return a.runInOrder(ctx, home, own)
-	case len(others) == 1 && !a.plan.elseWrites():
+	case len(others) == 1 && !mayWrite(a.plan.txn.Else) && !a.silent.has(others[0][0].Slot):
 		return a.runDelegated(ctx, home, own)
 	default:
 		return a.runInParallel(ctx, home, own, others)
@@ -246,6 +246,15 @@ func (a *attempt) cleanUp(ctx context.Context) {
 	if a.entered {
 		a.commits.leave()
 	}
+}
+
+// cleanUpInTime cleans up before a fallback, while the client still waits. It reports false if the
+// deadline has passed, in which case cleanUp must finish the work.
+func (a *attempt) cleanUpInTime(ctx context.Context) bool {
+	ctx, cancel := context.WithDeadline(ctx, a.deadline)
+	defer cancel()
+	a.cleanUp(ctx)
+	return time.Now().Before(a.deadline)
 }
 
 func recordStep(kind state.StepKind, attempt state.AttemptID, home shardmap.Slot) state.Op {

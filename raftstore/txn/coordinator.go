@@ -66,6 +66,7 @@ type Coordinator struct {
 	opts    Options
 	commits gate
 	fences  fences
+	silent  silentSlots
 	counts  struct{ committed, conflicts, failed, inDoubt, recovered, fallbacks atomic.Uint64 }
 
 	mu      sync.Mutex
@@ -124,18 +125,20 @@ func (c *Coordinator) Run(ctx context.Context, home Shard, op state.Op, deadline
 		a := &attempt{Coordinator: c, id: c.newAttempt(), request: op.Request, deadline: deadline, plan: newPlan(op.Txn)}
 		a.decider = a.home()
 		out, err := a.run(ctx, home, fast)
-		fallBack := errors.Is(err, errFallBack)
-		if fallBack {
-			c.counts.fallbacks.Add(1)
+		if errors.Is(err, errFallBack) {
 			c.opts.Failpoints.Hit(failpoint.TxnRefused)
-		} else {
-			c.count(out, err)
-			answer(out, err)
+			if a.cleanUpInTime(ctx) {
+				c.counts.fallbacks.Add(1)
+				c.release(a.id)
+				continue
+			}
+			err = aborted(errors.New("its deadline expired before it could lock all its keys"))
 		}
+		c.count(out, err)
+		answer(out, err)
 		a.cleanUp(ctx)
-		if c.release(a.id); !fallBack {
-			return
-		}
+		c.release(a.id)
+		return
 	}
 }
 

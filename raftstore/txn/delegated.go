@@ -70,8 +70,13 @@ func (a *attempt) askToDecide(ctx context.Context, fence uint64, room int) (stat
 		}
 		return op
 	})
+	unanswered := kverr.KindOf(err) == kverr.OutcomeUnknown
+	if unanswered {
+		a.silent.set(a.opts.Shards.ArcOf(a.decider), true)
+	}
+	mayCommit := !step.Else && mayWrite(p.txn.Then)
 	switch {
-	case (kverr.KindOf(err) == kverr.OutcomeUnknown || res.Verdict == state.Committed) && !a.revoke(ctx):
+	case mayCommit && (unanswered || res.Verdict == state.Committed) && !a.revoke(ctx):
 		a.left = nothing // only the deciding shard knows, and recovery asks it
 		return res, kverr.New(kverr.OutcomeUnknown, "the commit of the transaction was not acknowledged: %v", err)
 	case err != nil:

@@ -3,6 +3,7 @@ package txn
 import (
 	"cmp"
 	"context"
+	"errors"
 	"sync"
 
 	"github.com/ringfort/ringfort/internal/failpoint"
@@ -34,7 +35,10 @@ func (a *attempt) runInParallel(ctx context.Context, home Shard, own *fragment, 
 
 	var refusal error
 	for _, b := range ballots {
-		a.asked, refusal = append(a.asked, b.asked...), cmp.Or(refusal, b.err)
+		a.asked = append(a.asked, b.asked...)
+		if refusal == nil || errors.Is(refusal, errFallBack) { // a fallback would meet a failed shard again
+			refusal = cmp.Or(b.err, refusal)
+		}
 	}
 	if a.plan.prepared == 0 {
 		a.left = intents
@@ -65,6 +69,9 @@ func (a *attempt) tryPrepare(ctx context.Context, parts []state.Part, room int) 
 			f = a.plan.fragment(open, arc.To)
 			return f.op(&state.Step{Kind: state.StepTryPrepare, Attempt: a.id, Home: a.home(), Room: room})
 		})
+		if err == nil && a.silent.has(open[0].Slot) {
+			a.silent.set(res.Step().Arc, false)
+		}
 		switch {
 		case kverr.KindOf(err) == kverr.OutcomeUnknown:
 			b.asked, b.err = append(b.asked, open[:f.slots]...), aborted(err)

@@ -186,9 +186,9 @@ func (p *plan) answer() state.Result {
 	return state.Result{Verdict: state.Applied, Detail: &state.Detail{Else: otherwise, Part: p.failed, Leaves: branch.leaves}}
 }
 
-// elseWrites reports whether the transaction may write after a failed compare.
-func (p *plan) elseWrites() bool {
-	return slices.ContainsFunc(p.txn.Else, func(op state.Op) bool { return op.Kind != state.OpGet })
+// mayWrite reports whether a branch has anything but gets.
+func mayWrite(branch []state.Op) bool {
+	return slices.ContainsFunc(branch, func(op state.Op) bool { return op.Kind != state.OpGet })
 }
 
 // stamp fills in the versions of the transaction's own writes, and reports whether all are known.

@@ -63,6 +63,12 @@ var commits = []Mutant{
 		Suite: []string{"txn-rules"},
 	},
 	{
+		Name:  "commit-silent-shard-decides",
+		Bug:   "Transactions keep delegating to a silent shard, and their locks stay until it returns.",
+		Edits: []Edit{{File: "raftstore/txn/delegated.go", Old: "if unanswered {", New: "if false {"}},
+		Suite: []string{"txn-rules"},
+	},
+	{
 		Name:  "commit-recovered-decision-revoked",
 		Bug:   "A transaction that recovery has completed is reported as not applied (TX2).",
 		Edits: []Edit{{File: "raftstore/txn/delegated.go", Old: "\treturn held\n", New: "\treturn held || true\n"}},

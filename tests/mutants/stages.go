@@ -85,7 +85,7 @@ var stages = []Stage{
 	{Name: "leader-lease-sim", Package: "./tests/sim", Args: []string{"-run=^TestLeaderLeases$", "-sim.leaderleases=6"}, Limit: 3 * time.Minute},
 	{Name: "leasing", Package: "./client/internal/leasing", Limit: time.Minute},
 	{Name: "txn", Package: "./raftstore/txn", Limit: time.Minute},
-	{Name: "txn-rules", Package: "./raftstore/txn", Args: []string{"-run=^Test(TX|TheSteps|LargeVotes)"}, Limit: time.Minute},
+	{Name: "txn-rules", Package: "./raftstore/txn", Args: []string{"-run=^Test(TX|TheSteps|LargeVotes|ASilentShard)"}, Limit: time.Minute},
 	{Name: "txn-pause", Package: "./node", Args: []string{"-run=^TestTX6"}, Limit: time.Minute},
 	{Name: "txn-store", Package: "./raftstore", Args: []string{"-run=^TestTX"}, Limit: time.Minute},
 	{Name: "locks", Package: "./raftstore/locks", Limit: time.Minute},
