@@ -227,9 +227,13 @@ func KeepTTL() WriteOption {
 // WithRequestID makes a write idempotent beyond the lifetime of this client. A write that
 // is retried with the same ID, even by another process, is applied at most once.
 //
+// An error without [ErrInDoubt] describes this call only. If an earlier call with the ID had an
+// unknown outcome, it stays unknown until a retry gets the write's result.
+//
 // Use an ID for one write only. Each shard tracks IDs separately, so a different write that
 // reuses an ID is skipped and gets the first write's result if it goes to the same shard,
-// but is applied if it goes to another shard.
+// but is applied if it goes to another shard. It may also be applied while the first write is a
+// cross-shard transaction that has not finished.
 func WithRequestID(id RequestID) WriteOption {
 	return writeOption(func(p *params) { p.used |= optIdentity; p.given, p.identity = id, identityGiven })
 }
