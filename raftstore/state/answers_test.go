@@ -85,3 +85,18 @@ func checkAnswers(t *rapid.T, s *answers, expected map[uint64]uint64) {
 		}
 	}
 }
+
+func TestOnlyARunOfOneAnswerIsKeptForReuse(t *testing.T) {
+	var s answers
+	for _, batch := range []uint64{1, maxRun, 1} {
+		for number := range batch {
+			s.insert(answer{number: number})
+		}
+		for range batch {
+			s.popBelow(batch)
+		}
+		if kept := s.spare != nil; kept != (batch == 1) {
+			t.Errorf("after a batch of %d: kept is %t", batch, kept)
+		}
+	}
+}

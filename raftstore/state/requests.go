@@ -221,6 +221,7 @@ type answer struct {
 type answers struct {
 	runs   [][]answer // none empty; sorted, also from run to run
 	spare  [][]answer // only while there are no runs: the last one, with one unused answer
+	grown  bool       // runs has held several answers, so its arrays may be too large to keep as the spare
 	count  int
 	detail int // bytes of all details
 }
@@ -259,6 +260,7 @@ func (s *answers) find(number uint64) (answer, bool) {
 // insert adds an answer whose number is not held.
 func (s *answers) insert(a answer) {
 	s.count++
+	s.grown = s.grown || s.count > 1
 	s.detail += len(a.detail)
 	if s.spare != nil {
 		s.runs, s.spare = s.spare, nil
@@ -312,6 +314,10 @@ func (s *answers) popBelow(limit uint64) (a answer, ok bool) {
 	a = s.runs[0][0]
 	s.detail -= len(a.detail)
 	s.runs[0][0] = answer{} // the run may live on; page and detail should not with it
+	if s.count == 0 && s.grown {
+		*s = answers{}
+		return a, true
+	}
 	if s.count == 0 {
 		// A client with one request at a time closes its only answer just before it gets the next.
 		s.runs, s.spare = nil, s.runs
