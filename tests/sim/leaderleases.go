@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/ringfort/ringfort/shardmap"
+	"github.com/ringfort/ringfort/tests/checker"
 	"github.com/ringfort/ringfort/tests/fault"
 	"github.com/ringfort/ringfort/tests/history"
 	"github.com/ringfort/ringfort/tests/workload"
@@ -49,16 +50,21 @@ func newLeaderLeasePlan(seed uint64) Plan {
 // leasesOn returns a node's own setting. In some plans, one node disagrees with the others.
 func (p *Plan) leasesOn(node int) bool { return p.LeaderLeases && uint64(node) != p.Seed%7 }
 
-// boundingViews returns the operations that no later linearizable read may be behind, whatever its key.
-// With leader leases, a write that was only applied somewhere binds just the reads of its own keys
-// (LL5), which leasedReads checks.
-func (p *Plan) boundingViews(ops []history.Op) []history.Op {
+// checkShards checks the order of versions in each shard. With leader leases, a write that was only
+// applied somewhere binds just the gets of its own keys (LL5), which leasedReads checks. It still binds
+// all other operations.
+func (p *Plan) checkShards(ops []history.Op) checker.Verdict {
 	if !p.LeaderLeases {
-		return ops
+		return checker.Shards(ops)
 	}
-	return slices.DeleteFunc(slices.Clone(ops), func(op history.Op) bool {
-		return op.Kind == history.Seen || op.Level != history.Linearizable
-	})
+	without := func(drop func(history.Op) bool) checker.Verdict {
+		return checker.Shards(slices.DeleteFunc(slices.Clone(ops), drop))
+	}
+	v := without(func(op history.Op) bool { return op.Kind == history.Seen || op.Level != history.Linearizable })
+	if len(v.Violations) > 0 {
+		return v
+	}
+	return without(func(op history.Op) bool { return op.Kind == history.Get && op.Level == history.Linearizable })
 }
 
 // usurp first lets the node replicate entries without learning that they have arrived. It then cuts

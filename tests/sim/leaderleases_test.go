@@ -12,7 +12,7 @@ var (
 	minLeasedReads       = flag.Int("sim.leasedreads", 1, "run further scenarios until so many reads were served under a leader lease")
 )
 
-// No read under a leader lease is stale while nodes are paused, cut off or replaced, clocks drift, the
+// No read under a leader lease is stale while nodes are delayed, cut off or replaced, clocks drift, the
 // setting changes, and shards are split, merged and moved.
 func TestLeaderLeases(t *testing.T) {
 	total, runs := newTotal(), 0

@@ -157,7 +157,7 @@ func run(t testing.TB, p Plan, logger *slog.Logger) (Report, []history.Op, error
 	report := s.report(ops)
 	err = errors.Join(err, s.loads.finish(well, &s.plan, s.quiet, &report))
 	err = errors.Join(err, s.owners.finish(well), s.leased.stale)
-	return report, ops, errors.Join(err, s.comparer.differ, s.indexes.differ, errors.Join(s.cutter.errs...), checker.Join(checker.Register(ops), checker.Versions(ops), checker.Shards(p.boundingViews(ops))), report.loud())
+	return report, ops, errors.Join(err, s.comparer.differ, s.indexes.differ, errors.Join(s.cutter.errs...), checker.Join(checker.Register(ops), checker.Versions(ops), p.checkShards(ops)), report.loud())
 }
 
 func (s *scenario) endpoints() string {
