@@ -42,6 +42,8 @@ func TestLL5_EveryWriteOfAKeyIsInFlightUntilItIsApplied(t *testing.T) {
 		for _, op := range []state.Op{
 			put[0], {Kind: state.OpSweep, Key: keys[1]}, {Kind: state.OpStep},
 			{Kind: state.OpTxn, Txn: &state.Txn{Then: put}}, {Kind: state.OpTxn, Txn: &state.Txn{Else: put}},
+			{Kind: state.OpTxn, Txn: &state.Txn{Compares: []state.Compare{{Key: keys[1]}}}},
+			{Kind: state.OpTxn, Txn: &state.Txn{Then: []state.Op{{Kind: state.OpGet, Key: keys[1]}}}},
 		} {
 			var w Writes
 			w.trackKeys(tracked)

@@ -31,7 +31,8 @@ func (w *Writes) trackKeys(on bool) {
 	}
 }
 
-// Proposed records an entry. The proposer calls it before it hands the entry to Raft.
+// Proposed records an entry. The proposer calls it before it hands the entry to Raft. Keys that the
+// entry only reads or compares count too, because it expires those that are due.
 func (w *Writes) Proposed(entry uint64, ops []state.Op) {
 	if !w.track {
 		w.anyKey.Store(entry)
@@ -40,10 +41,12 @@ func (w *Writes) Proposed(entry uint64, ops []state.Op) {
 	keys := w.keys.Load()
 	for i := range ops {
 		switch op := &ops[i]; op.Kind {
-		case state.OpGet:
-		case state.OpPut, state.OpDelete, state.OpAdd, state.OpExpire, state.OpSweep, state.OpEvict:
+		case state.OpGet, state.OpPut, state.OpDelete, state.OpAdd, state.OpExpire, state.OpSweep, state.OpEvict:
 			keys.of(op.Key).Store(entry)
 		case state.OpTxn:
+			for j := range op.Txn.Compares {
+				keys.of(op.Txn.Compares[j].Key).Store(entry)
+			}
 			w.Proposed(entry, op.Txn.Then)
 			w.Proposed(entry, op.Txn.Else)
 		default: // a step of a transaction need not name the keys that it writes
