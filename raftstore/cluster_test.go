@@ -8,6 +8,7 @@ import (
 	"net"
 	"os"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -50,6 +51,7 @@ type testNode struct {
 	fs          *vfs.MemFS
 	wall        time.Duration // added to the wall clock
 	fast        time.Duration // what its clocks gain in each second
+	boot        atomic.Int64  // nanoseconds added to the clock that runs during suspend
 	store       *Store
 	network     *transport.Network
 	server      *grpc.Server
@@ -143,6 +145,10 @@ func (s shiftedClock) WallMicros() uint64 {
 }
 
 func (s shiftedClock) Mono() time.Duration { return s.System.Mono() + s.gained() }
+
+func (s shiftedClock) Boot() time.Duration {
+	return s.System.Boot() + time.Duration(s.node.boot.Load())
+}
 
 func (s shiftedClock) gained() time.Duration {
 	return time.Duration(s.System.Mono().Seconds() * float64(s.node.fast))

@@ -71,6 +71,7 @@ func (g *Group) outwaitLeaderLease(t *leadership) bool {
 		return true
 	}
 	g.store.counters.leaseWaits.Add(1)
+	t.outwaits.Store(true)
 	t.lease.Review() // this node's setting may be off
 	for {
 		left := t.began + leaderlease.Hold - g.store.opts.Clock.Mono()
@@ -87,10 +88,22 @@ func (g *Group) outwaitLeaderLease(t *leadership) bool {
 	}
 }
 
+// holdsGets reports whether this replica will serve once it has waited for a predecessor's lease.
+// Clients' gets wait with it. If they were refused, their backoff would prolong the failover.
+func (g *Group) holdsGets() bool {
+	t := g.leadership.Load()
+	return t != nil && t.outwaits.Load() && !t.ready.Load()
+}
+
+// maySwitch reports whether the shard can take a switch now.
+func (g *Group) maySwitch() bool {
+	return g.frozen() == nil && !g.noSpaceMajority.Load() && g.store.space.Level() < diskspace.Critical
+}
+
 // proposeLeaseSwitch brings the switch in line with the setting. The proposer calls it, and only once
 // the leadership is ready: before that, turning it off would cut short a successor's wait (LL3).
 func (g *Group) proposeLeaseSwitch(t *leadership) {
-	if g.frozen() != nil || g.noSpaceMajority.Load() || g.store.space.Level() >= diskspace.Critical {
+	if !g.maySwitch() {
 		return // it is always safe to leave the switch unchanged
 	}
 	id := g.store.proposalCount.Add(1)
@@ -120,6 +133,6 @@ func (g *Group) giveUpLeaderLease(ctx context.Context, t *leadership) (resume fu
 	t.lease.Review()
 	ctx, cancel := context.WithTimeout(ctx, leaderlease.Hold)
 	defer cancel()
-	_ = g.pollUntil(ctx, t, func() bool { return t.lease.Settled() && !g.leaseRecorded() })
+	_ = g.pollUntil(ctx, t, func() bool { return !g.maySwitch() || t.lease.Settled() && !g.leaseRecorded() })
 	return resume
 }

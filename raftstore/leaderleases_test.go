@@ -6,6 +6,7 @@ import (
 	"time"
 
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
+	"github.com/ringfort/ringfort/raftstore/diskspace"
 	"github.com/ringfort/ringfort/raftstore/leaderlease"
 	"github.com/ringfort/ringfort/raftstore/replica"
 	"github.com/ringfort/ringfort/raftstore/state"
@@ -21,23 +22,25 @@ type leaseRig struct {
 }
 
 func withLeaderLease(t *testing.T, test func(*testing.T, leaseRig)) {
-	synctest.Test(t, func(t *testing.T) {
-		r := leaseRig{testCluster: newTestCluster(t, 3), key: keyIn(upper)}
-		r.createHalves()
-		r.must(r.leader(3).TransferLeadership(t.Context(), nodeID(1)))
-		r.holder = r.leader(3)
-		r.holder.store.SetLeaderLeases(true)
-		mustPut(t, r.holder, r.key, "old")
-		r.leased()
-		if time.Sleep(time.Second); r.holder.leaseRecorded() {
-			t.Fatal("the switch was written at an old cluster version")
-		}
-		for _, n := range r.nodes {
-			r.must(n.store.RaiseLevel(shardmap.LeaderLeaseLevel))
-		}
-		r.await("a leased read", time.Second, r.leased)
-		test(t, r)
-	})
+	synctest.Test(t, func(t *testing.T) { test(t, newLeaseRig(t, newTestCluster(t, 3))) })
+}
+
+func newLeaseRig(t *testing.T, c *testCluster) leaseRig {
+	r := leaseRig{testCluster: c, key: keyIn(upper)}
+	r.createHalves()
+	r.must(r.leader(3).TransferLeadership(t.Context(), nodeID(1)))
+	r.holder = r.leader(3)
+	r.holder.store.SetLeaderLeases(true)
+	mustPut(t, r.holder, r.key, "old")
+	r.leased()
+	if time.Sleep(time.Second); r.holder.leaseRecorded() {
+		t.Fatal("the switch was written at an old cluster version")
+	}
+	for _, n := range r.nodes {
+		r.must(n.store.RaiseLevel(shardmap.LeaderLeaseLevel))
+	}
+	r.await("a leased read", time.Second, r.leased)
+	return r
 }
 
 func (r leaseRig) must(err error) {
@@ -108,6 +111,50 @@ func TestLL1_ALeaseCountsFromTheBeginningOfItsRound(t *testing.T) {
 	})
 }
 
+func TestLL1_ALeaseExpiresWhileTheMachineSleeps(t *testing.T) {
+	withLeaderLease(t, func(t *testing.T, r leaseRig) {
+		if r.nodes[nodeID(1)].boot.Add(int64(leaderlease.Duration)); r.leased() {
+			t.Error("the lease outlasted its duration")
+		}
+	})
+}
+
+func TestLL3_TheWaitAllowsForASlowClock(t *testing.T) {
+	withLeaderLease(t, func(t *testing.T, r leaseRig) {
+		renewed := time.Now()
+		mustGet(t, r.holder, r.key, "old")
+		mustPut(t, r.usurp(2), r.key, "new")
+		lost := time.Since(renewed) / 6 // by a clock at the slowest rate that is allowed
+		if r.nodes[nodeID(1)].boot.Add(-int64(lost)); r.leased() {
+			t.Error("a write was acknowledged during the predecessor's lease")
+		}
+	})
+}
+
+func TestLL3_GetsWaitWithTheSuccessor(t *testing.T) {
+	for _, deposed := range []bool{false, true} {
+		withLeaderLease(t, func(t *testing.T, r leaseRig) {
+			successor, answer := r.usurp(2), make(chan error, 1)
+			successor.Get(&replica.Read{
+				Keys: [][]byte{[]byte(r.key)}, AllowLease: true, Deadline: time.Now().Add(time.Minute),
+				Done: func(_ []replica.Value, _ uint64, err error) { answer <- err },
+			})
+			if time.Sleep(leaderlease.Hold / 2); len(answer) > 0 {
+				t.Fatalf("the get ended during the wait: %v", <-answer)
+			}
+			if deposed {
+				r.usurp(3)
+			}
+			if time.Sleep(leaderlease.Hold / 2); len(answer) == 0 {
+				t.Fatal("the get outlasted the wait")
+			}
+			if err := <-answer; (err != nil) != deposed {
+				t.Errorf("deposed is %t, and the get returned %v", deposed, err)
+			}
+		})
+	}
+}
+
 func TestLL3_EverySuccessorWaitsForTheLease(t *testing.T) {
 	for _, chain := range [][]int{{2}, {2, 3}} {
 		withLeaderLease(t, func(t *testing.T, r leaseRig) {
@@ -133,6 +180,29 @@ func TestLL3_TheSwitchSurvivesARestart(t *testing.T) {
 		n.stop()
 		n.listen()
 		if n.start(); !n.group(3).leaseRecorded() {
+			t.Error("the switch is off")
+		}
+	})
+}
+
+func TestLL3_TheSwitchArrivesWithASnapshot(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := withTinyLogs(t)
+		r, behind := leaseRig{testCluster: c, holder: c.leader(2), key: "key"}, c.nodes[nodeID(3)]
+		for _, n := range c.nodes {
+			r.must(n.store.RaiseLevel(shardmap.LeaderLeaseLevel))
+		}
+		behind.crash()
+		r.holder.store.SetLeaderLeases(true)
+		r.await("a leased read", time.Second, r.leased)
+		fill(t, r.holder, "other", 400)
+		cutLogs(c, r.holder, 100)
+		behind.start()
+		c.agree(2)
+		if synctest.Wait(); r.holder.store.opts.Network.Stats().SnapshotsSent == 0 {
+			t.Fatal("the replica caught up without a snapshot")
+		}
+		if !behind.group(2).leaseRecorded() {
 			t.Error("the switch is off")
 		}
 	})
@@ -170,6 +240,20 @@ func TestLL4_PlannedChangesDoNotWait(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestLL4_OnlyTheSuccessorWaitsWhenTheDiskIsFull(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, disks := withSmallDisks(t)
+		r := newLeaseRig(t, c)
+		disks[0].FillUp(0)
+		r.await("a full disk", 5*time.Second, func() bool { return r.holder.store.space.Level() == diskspace.Critical })
+		go func() { _ = r.holder.TransferLeadership(t.Context(), nodeID(2)) }() // the store may begin one first
+		r.await("the transfer", leaderlease.Hold/2, func() bool { return !r.holder.Leads() })
+		if r.leader(3, nodeID(1)).store.Counters().LeaseWaits == 0 {
+			t.Error("the successor did not wait")
+		}
+	})
 }
 
 // A successor could commit each of these entries without the holder's knowledge.

@@ -32,6 +32,7 @@ type leadership struct {
 	published atomic.Pointer[shardClock]
 	leases    *lease.Table       // of clients
 	lease     *leaderlease.Lease // its own
+	outwaits  atomic.Bool        // it had to wait for a predecessor's lease, or still does
 	flow      leaderFlow
 }
 
@@ -152,6 +153,9 @@ func (g *Group) becomeReady(t *leadership) bool {
 		return false
 	}
 	t.ready.Store(true)
+	if g.reads.hasPending() { // see holdsGets
+		g.store.rounds.Enqueue((*roundGroup)(g))
+	}
 	g.ephemeral.LeadershipChanged()
 	return true
 }

@@ -100,7 +100,7 @@ func (g *Group) read(c *readCall) {
 	if err == nil {
 		err = g.servesNobody()
 	}
-	if err == nil && c.Level == replica.Linearizable && !c.AnyReplica && !g.serves() {
+	if err == nil && c.Level == replica.Linearizable && !c.AnyReplica && !g.takesAsLeader(c) {
 		err = g.unavailable()
 	}
 	if err == nil {
@@ -154,9 +154,14 @@ func (g *Group) serves() bool {
 	return t != nil && t.ready.Load()
 }
 
+// takesAsLeader reports whether a read may wait for a round of this replica.
+func (g *Group) takesAsLeader(c *readCall) bool {
+	return c.AllowLease && g.holdsGets() || g.serves()
+}
+
 // awaitReadIndex has an admitted read wait until it is known how far the shard is.
 func (g *Group) awaitReadIndex(c *readCall) {
-	if g.serves() {
+	if g.takesAsLeader(c) {
 		g.reads.awaitRound(c)
 		g.store.rounds.Enqueue((*roundGroup)(g))
 		return

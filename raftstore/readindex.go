@@ -23,7 +23,9 @@ func (r *roundGroup) HasReaders() bool { return r.reads.hasPending() }
 func (r *roundGroup) BeginRound(clocks bool) (readindex.Member, bool) {
 	g := (*Group)(r)
 	readers := &roundReaders{group: g, began: g.store.opts.Clock.Boot()}
-	readers.calls = g.reads.takePending()
+	if !g.holdsGets() {
+		readers.calls = g.reads.takePending()
+	}
 	if renew := g.takeRenewal(); len(readers.calls) == 0 && !clocks && !renew {
 		return readindex.Member{}, false
 	}

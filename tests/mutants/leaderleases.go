@@ -13,6 +13,30 @@ var leaderLeases = []Mutant{
 		Suite: []string{"leader-lease-store"},
 	},
 	{
+		Name: "leader-lease-ignores-suspend",
+		Bug:  "A lease does not expire while the machine sleeps (LL1).",
+		Edits: []Edit{{
+			File: "raftstore/leaderleases.go",
+			Old:  "Clock.Boot()",
+			New:  "Clock.Mono()",
+		}, {
+			File: "raftstore/readindex.go",
+			Old:  "Clock.Boot()",
+			New:  "Clock.Mono()",
+		}},
+		Suite: []string{"leader-lease-store"},
+	},
+	{
+		Name: "leader-lease-ignores-drift",
+		Bug:  "A new leader does not allow for its predecessor's slower clock (LL3).",
+		Edits: []Edit{{
+			File: "raftstore/leaderlease/lease.go",
+			Old:  "Duration * 6 / 5",
+			New:  "Duration",
+		}},
+		Suite: []string{"leader-lease-store"},
+	},
+	{
 		Name: "leader-lease-by-any-switch",
 		Bug:  "An outdated switch enables the lease (LL2).",
 		Edits: []Edit{{
