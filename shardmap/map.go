@@ -172,6 +172,8 @@ const (
 	UserLimitsLevel = 4
 	// LargeTxnLevel is needed for transactions of more than 1,024 comparisons and operations.
 	LargeTxnLevel = 4
+	// NewVersionLevel is needed for transactions whose operations have different versions.
+	NewVersionLevel = 4
 	// FastCommitLevel is needed for parallel prepares, and to let the second of two shards decide.
 	FastCommitLevel = 4
 	// LeaderLeaseLevel is needed for leader leases.

@@ -166,6 +166,9 @@ func (s *Server) check(ctx context.Context, op *kvv1.Operation, c *caller) error
 		if kvop.HasConditionalLeaf(op) && s.opts.Shards.Map().Level() < shardmap.TxnLevel {
 			return kverr.New(kverr.Invalid, "if_present requires cluster version %d: finish the upgrade first", shardmap.TxnLevel)
 		}
+		if kvop.HasNewVersion(op) && s.opts.Shards.Map().Level() < shardmap.NewVersionLevel {
+			return kverr.New(kverr.Invalid, "new_version requires cluster version %d: finish the upgrade first", shardmap.NewVersionLevel)
+		}
 		if len(op.Owner) > 0 && s.opts.Shards.Map().Level() < shardmap.EphemeralLevel {
 			return kverr.New(kverr.Invalid, "ephemeral keys require cluster version %d: finish the upgrade first", shardmap.EphemeralLevel)
 		}

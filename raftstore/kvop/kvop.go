@@ -141,7 +141,7 @@ func leavesOf(leaves []*kvv1.Leaf) []state.Op {
 	for i, l := range leaves {
 		ops[i] = state.Op{
 			Kind: stateKind[l.Kind], Key: l.Key, Value: l.Value, Expiry: state.Expiry(l.Expiry), TTL: l.TtlUs,
-			Delta: l.Delta, Previous: l.WantPrevious,
+			Delta: l.Delta, Previous: l.WantPrevious, NewVersion: l.NewVersion,
 		}
 		if l.IfPresent {
 			ops[i].Condition = state.IfPresent
@@ -190,6 +190,9 @@ func (l Limits) Check(op *kvv1.Operation) error {
 	}
 	o := Write(op, state.RequestID{})
 	if SpansSlots(op) {
+		if HasNewVersion(op) {
+			return kverr.New(kverr.Invalid, "new_version requires all keys of the transaction to be in one slot: give them the same hash tag")
+		}
 		if err := o.Txn.Validate(); err != nil {
 			return err
 		}
@@ -221,6 +224,12 @@ func HasAbsoluteExpiry(op *kvv1.Operation) bool {
 func HasConditionalLeaf(op *kvv1.Operation) bool {
 	conditional := (*kvv1.Leaf).GetIfPresent
 	return slices.ContainsFunc(op.Txn.GetThen(), conditional) || slices.ContainsFunc(op.Txn.GetOtherwise(), conditional)
+}
+
+// HasNewVersion reports whether any part of an operation's transaction uses new_version.
+func HasNewVersion(op *kvv1.Operation) bool {
+	marked := (*kvv1.Leaf).GetNewVersion
+	return slices.ContainsFunc(op.Txn.GetThen(), marked) || slices.ContainsFunc(op.Txn.GetOtherwise(), marked)
 }
 
 // OnlyRemoves is state.Txn.OnlyRemoves for the wire form.

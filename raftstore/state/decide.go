@@ -12,13 +12,14 @@ import (
 // what the operation does to them is held here until all of it is known to
 // succeed, so a transaction whose last leaf fails has written nothing.
 type decision struct {
-	m     *Machine
-	b     Batch
-	slot  shardmap.Slot // of all keys, or anySlot
-	now   uint64        // shard time from which TTLs count
-	keys  []keyState
-	read  int            // bytes of the values found that are needed
-	index map[string]int // into keys; nil while they are few
+	m       *Machine
+	b       Batch
+	slot    shardmap.Slot // of all keys, or anySlot
+	now     uint64        // shard time from which TTLs count
+	keys    []keyState
+	read    int            // bytes of the values found that are needed
+	index   map[string]int // into keys; nil while they are few
+	earlier []Change       // those of the versions before the last; see endVersion
 }
 
 // anySlot is the slot of a decision whose keys may be in several.
@@ -43,7 +44,8 @@ type keyState struct {
 	value   Value      // its Data is nobody else's, and empty unless needed
 	stored  uint64     // the deadline that the index has for it, 0 for none
 	version uint64     // before the operation, 0 if there was no key
-	changed ChangeKind // 0 while it is as it was
+	changed ChangeKind // 0 while the current version has left it as it was
+	dirty   bool       // an earlier version of the operation has changed it
 }
 
 // linearSearch is up to how many keys looking at all of them is faster than a map.
@@ -68,6 +70,11 @@ func (m *Machine) decide(b Batch, slot shardmap.Slot, op *Op) (Result, error) {
 		d.txn(op.Txn, &res)
 	default:
 		d.single(op, &res)
+	}
+	for version < res.Version { // leaves have started new versions
+		if version, err = m.nextVersion(); err != nil {
+			return Result{}, err
+		}
 	}
 	if res.Verdict != Applied {
 		return res, nil
@@ -298,8 +305,12 @@ func (d *decision) branch(leaves []Op, detail *Detail, res *Result) {
 	if len(leaves) > 0 {
 		detail.Leaves = make([]Leaf, len(leaves))
 	}
-	answered := 0
+	answered, first := 0, 0
 	for i := range leaves {
+		if leaves[i].NewVersion {
+			d.endVersion(leaves[first:i], res.Version)
+			first, res.Version = i, res.Version+1
+		}
 		var verdict Verdict
 		if detail.Leaves[i], verdict = d.leaf(&leaves[i], res.Version); verdict != Applied {
 			// Earlier leaves may have changed the key, in memory only.
@@ -446,9 +457,12 @@ func parseNumber(b []byte) (int64, error) {
 // write puts what the operation did into the batch, each key once.
 func (d *decision) write(version uint64) error {
 	m := d.m
+	m.changes = append(m.changes, d.earlier...)
 	for i := range d.keys {
 		t := &d.keys[i]
-		if t.changed == 0 {
+		if t.changed != 0 {
+			m.changed(t.change(version))
+		} else if !t.dirty {
 			continue
 		}
 		if t.stored != 0 && t.stored != t.value.Expires {
@@ -457,20 +471,34 @@ func (d *decision) write(version uint64) error {
 			}
 		}
 		if !t.exists {
-			m.changed(Change{Kind: ChangeDelete, Version: version, Key: t.key})
 			if err := m.remove(d.b, d.slotOf(t.key), t.key); err != nil {
 				return err
 			}
 			continue
 		}
-		c := Change{Kind: t.changed, Version: version, Expires: t.value.Expires, Ephemeral: t.value.Ephemeral, Key: t.key}
-		if t.changed == ChangePut {
-			c.Value = t.value.Data
-		}
-		m.changed(c)
 		if err := m.set(d.b, d.slotOf(t.key), t.key, &t.value); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// change describes what the current version has done to the key.
+func (t *keyState) change(version uint64) Change {
+	c := Change{Kind: t.changed, Version: version, Expires: t.value.Expires, Ephemeral: t.value.Ephemeral, Key: t.key}
+	if t.changed == ChangePut {
+		c.Value = t.value.Data
+	}
+	return c
+}
+
+// endVersion records the changes of the leaves that share a version. The store gets only the final state of
+// each key, since nothing can read it in the middle of an entry.
+func (d *decision) endVersion(leaves []Op, version uint64) {
+	for i := range leaves {
+		if t := d.at(leaves[i].Key); t.changed != 0 {
+			d.earlier = append(d.earlier, t.change(version))
+			t.changed, t.dirty = 0, true
+		}
+	}
 }

@@ -112,7 +112,7 @@ func DecodeEntry(b []byte) (Entry, error) {
 //	          request. Bit 5 alone: it has one with an owner. Both: it has one with the
 //	          client and owner of the last operation with a request
 //	options   u8, only if bit 6, not 0: bits 0-1 condition, 2-3 expiry, 4 previous,
-//	          5 and 6 the third bits of condition and expiry
+//	          5 and 6 the third bits of condition and expiry, 7 new version
 //	key       uvarint length, bytes; 16 of them for a verification
 //	value     uvarint length, bytes; puts only
 //	version   uvarint, if the condition is IfVersion
@@ -143,6 +143,7 @@ const (
 	optionPrevious   = 0x10
 	optionCondition4 = 0x20 // adds 4 to the condition
 	optionExpiry4    = 0x40 // and to the expiry
+	optionNewVersion = 0x80
 )
 
 const (
@@ -188,6 +189,7 @@ func (o *Op) options() byte {
 	b := byte(o.Condition)&optionCondition | byte(o.Expiry)<<2&optionExpiry
 	setFlag(&b, optionCondition4, o.Condition&4 != 0)
 	setFlag(&b, optionExpiry4, o.Expiry&4 != 0)
+	setFlag(&b, optionNewVersion, o.NewVersion)
 	if o.Previous {
 		b |= optionPrevious
 	}
@@ -308,12 +310,13 @@ func (o *Op) decodeBody(c *cursor, head byte) error {
 	}
 	if head&headOptions != 0 {
 		options := c.byte()
-		if options == 0 || options&^(optionCondition|optionExpiry|optionPrevious|optionCondition4|optionExpiry4) != 0 {
+		if options == 0 {
 			c.invalidate()
 		}
 		o.Condition = Condition(options&optionCondition | options&optionCondition4>>3)
 		o.Expiry = Expiry(options&optionExpiry>>2 | options&optionExpiry4>>4)
 		o.Previous = options&optionPrevious != 0
+		o.NewVersion = options&optionNewVersion != 0
 	}
 	o.Key = c.bytes(c.limited(MaxKeyBytes))
 	if o.Kind == OpPut {

@@ -95,21 +95,22 @@ type RequestID struct {
 // borrowed until the entry is encoded. Fields that the kind has no use for are
 // zero.
 type Op struct {
-	Kind      OpKind
-	Condition Condition
-	Expiry    Expiry
-	Previous  bool // of a put or delete: the result brings what it replaced
-	Chained   bool // if this or the operation before it meets a lock, both are Locked; from cluster version 3 on
-	Key       []byte
-	Value     []byte
-	IfVersion uint64
-	TTL       uint64 // µs
-	Deadline  uint64 // of a sweep: where the key stands in the index of deadlines
-	Delta     int64
-	Txn       *Txn // Key is one of its keys then
-	Step      *Step
-	KeyOwner  *KeyOwner
-	Request   RequestID
+	Kind       OpKind
+	Condition  Condition
+	Expiry     Expiry
+	Previous   bool // of a put or delete: the result brings what it replaced
+	Chained    bool // if this or the operation before it meets a lock, both are Locked; from cluster version 3 on
+	NewVersion bool // of a leaf: it and those after it get the next version; from cluster version 4 on
+	Key        []byte
+	Value      []byte
+	IfVersion  uint64
+	TTL        uint64 // µs
+	Deadline   uint64 // of a sweep: where the key stands in the index of deadlines
+	Delta      int64
+	Txn        *Txn // Key is one of its keys then
+	Step       *Step
+	KeyOwner   *KeyOwner
+	Request    RequestID
 }
 
 // reads reports whether deciding about the operation takes a look at the store.
@@ -132,6 +133,11 @@ func (o *Op) Grows() bool {
 func (t *Txn) OnlyRemoves() bool {
 	return t != nil && len(t.Compares)+len(t.Else) == 0 &&
 		!slices.ContainsFunc(t.Then, func(l Op) bool { return l.Condition != IfPresent || l.Previous })
+}
+
+func (t *Txn) hasNewVersion() bool {
+	marked := func(l Op) bool { return l.NewVersion }
+	return t != nil && (slices.ContainsFunc(t.Then, marked) || slices.ContainsFunc(t.Else, marked))
 }
 
 // Txn is a transaction: if all compares hold the leaves of Then are applied, and
@@ -327,6 +333,9 @@ type Leaf struct {
 // or CrossSlot: an unknown kind, a key or value out of bounds, a field that the kind
 // has no use for. The proposer asks before it encodes; see Entry.AppendTo.
 func (o *Op) Validate() error {
+	if o.NewVersion || o.Kind != OpTxn && o.Txn.hasNewVersion() {
+		return kverr.New(kverr.Invalid, "only an operation of a transaction in one slot can start a new version")
+	}
 	if o.Kind == OpStep {
 		return o.validateStep()
 	}

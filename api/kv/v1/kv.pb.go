@@ -1896,7 +1896,11 @@ type Leaf struct {
 	WantPrevious bool                   `protobuf:"varint,7,opt,name=want_previous,json=wantPrevious,proto3" json:"want_previous,omitempty"`
 	// Of a delete: it leaves an absent key alone, and its answer's found says whether there was a key.
 	// It requires permission to read the key, and cluster version 3.
-	IfPresent     bool `protobuf:"varint,8,opt,name=if_present,json=ifPresent,proto3" json:"if_present,omitempty"`
+	IfPresent bool `protobuf:"varint,8,opt,name=if_present,json=ifPresent,proto3" json:"if_present,omitempty"`
+	// This leaf and those after it get the next version, so watches and point-in-time restores treat
+	// them as a separate write. The transaction still commits as a whole, and its answer has the last
+	// version. It requires cluster version 4, and that all keys of the transaction are in one slot.
+	NewVersion    bool `protobuf:"varint,9,opt,name=new_version,json=newVersion,proto3" json:"new_version,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1983,6 +1987,13 @@ func (x *Leaf) GetWantPrevious() bool {
 func (x *Leaf) GetIfPresent() bool {
 	if x != nil {
 		return x.IfPresent
+	}
+	return false
+}
+
+func (x *Leaf) GetNewVersion() bool {
+	if x != nil {
+		return x.NewVersion
 	}
 	return false
 }
@@ -5061,7 +5072,7 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\x04kind\x18\x01 \x01(\x0e2\x12.kv.v1.CompareKindR\x04kind\x12\x10\n" +
 	"\x03key\x18\x02 \x01(\fR\x03key\x12\x18\n" +
 	"\aversion\x18\x03 \x01(\x04R\aversion\x12\x14\n" +
-	"\x05value\x18\x04 \x01(\fR\x05value\"\xf0\x01\n" +
+	"\x05value\x18\x04 \x01(\fR\x05value\"\x91\x02\n" +
 	"\x04Leaf\x12(\n" +
 	"\x04kind\x18\x01 \x01(\x0e2\x14.kv.v1.OperationKindR\x04kind\x12\x10\n" +
 	"\x03key\x18\x02 \x01(\fR\x03key\x12\x14\n" +
@@ -5071,7 +5082,9 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\x05delta\x18\x06 \x01(\x12R\x05delta\x12#\n" +
 	"\rwant_previous\x18\a \x01(\bR\fwantPrevious\x12\x1d\n" +
 	"\n" +
-	"if_present\x18\b \x01(\bR\tifPresent\"\x9c\x01\n" +
+	"if_present\x18\b \x01(\bR\tifPresent\x12\x1f\n" +
+	"\vnew_version\x18\t \x01(\bR\n" +
+	"newVersion\"\x9c\x01\n" +
 	"\x05Error\x12$\n" +
 	"\x04kind\x18\x01 \x01(\x0e2\x10.kv.v1.ErrorKindR\x04kind\x12\x18\n" +
 	"\amessage\x18\x02 \x01(\tR\amessage\x12$\n" +
