@@ -25,3 +25,18 @@ func TestBulkCallsTakeTenThousandKeys(t *testing.T) {
 		c.wantNoMemoryHeld()
 	})
 }
+
+func TestALongTransactionOnFewKeysFits(t *testing.T) {
+	atEachLevel(t, func(t *testing.T, c *cluster, _ int) {
+		s, keys := c.connect(plainPort, 0), slices.Repeat([]string{low, high}, 1000)
+		counts := "[" + strings.Join(forEach(keys, "$n"), " ") + "]"
+		s.want(slices.Concat([]string{"MULTI", "OK"}, forEach(keys, "INCR $key", "QUEUED"), []string{"EXEC", counts})...)
+
+		// Together, these replies exceed what a shard returns for a transaction.
+		s.want("SETRANGE k 1048575 x", "1048576", "MULTI", "OK", "SET {k}2 v", "QUEUED")
+		s.want(slices.Repeat([]string{"GET k", "QUEUED"}, 9)...)
+		if reply := s.do("EXEC"); len(reply.Items) != 10 {
+			t.Errorf("EXEC was answered with %.200s", reply)
+		}
+	})
+}

@@ -103,9 +103,15 @@ func TestGC1_APipelineTakesFewLogEntries(t *testing.T) {
 					different := c.entriesOf(func() { s.want(forEach(keys[1:], pairs...)...) })
 					same := c.entriesOf(func() { s.want(forEach(slices.Repeat(keys[:1], 500), pairs...)...) })
 					t.Logf("version %d, port %d: 500 %s take %d entries on different keys and %d on one", level, p, name, different, same)
-					if max(different, same) > most {
+					if different > most || same > most && level >= shardmap.NewVersionLevel {
 						t.Errorf("want at most %d", most)
 					}
+				}
+			}
+			for _, p := range []port{plainPort, clusterPort} {
+				pairs := forEach(numbered(500, low), "SET $key v", "OK", "GET $key", `"v"`)
+				if n := c.entriesOf(func() { c.connect(p, node).want(pairs...) }); n > 5 {
+					t.Errorf("version %d, port %d: 500 pairs with one hash tag take %d entries", level, p, n)
 				}
 			}
 			c.wantNoMemoryHeld()
@@ -118,7 +124,7 @@ func TestGC1_ConnectionsShareTheirCommits(t *testing.T) {
 		var scripts, writes [][]string
 		for i := range 40 {
 			scripts = append(scripts, forEach([]string{"hot"}, rateLimit, strconv.Itoa(i+1)))
-			writes = append(writes, forEach(numbered(16, low, high), fmt.Sprint("SET $key ", i), "OK"))
+			writes = append(writes, forEach(numbered(16, low, high), fmt.Sprint("SET $key-", i, " ", i), "OK"))
 		}
 		for _, pipelines := range [][][]string{scripts, writes} {
 			if n := c.entriesOf(func() { c.sendTogether(pipelines...) }); n > 12 {
@@ -126,7 +132,7 @@ func TestGC1_ConnectionsShareTheirCommits(t *testing.T) {
 			}
 		}
 		s := c.connect(plainPort, 0)
-		s.want(forEach(numbered(16, low, high), "GET $key", `"39"`, "EXISTS $key absent", "1")...)
+		s.want(forEach(numbered(16, low, high), "GET $key-39", `"39"`, "EXISTS $key-0 absent", "1")...)
 		info := s.do("INFO all").Text
 		for _, want := range []string{"cmdstat_eval:calls=40,", "cmdstat_set:calls=640,", "keyspace_hits:32\r", "keyspace_misses:16\r"} {
 			if !strings.Contains(info, want) {

@@ -221,8 +221,12 @@ func (c *conn) stepOf(t *transaction) step {
 func (c *conn) commitAlone(cmd *groupcommit.Command, plans []command.Plan, watched []*kvv1.Compare) protocol.Value {
 	if plan, combined := command.Combine(plans, watched); combined {
 		answers := c.do(plan.Ops, executor.Mode{})
-		// A counter that fails aborts all of that transaction, but only its own command in Redis.
-		if kind := answers[0].Error.GetKind(); kind != kvv1.ErrorKind_ERROR_KIND_NOT_A_NUMBER && kind != kvv1.ErrorKind_ERROR_KIND_OVERFLOW {
+		switch answers[0].Error.GetKind() {
+		case kvv1.ErrorKind_ERROR_KIND_NOT_A_NUMBER, kvv1.ErrorKind_ERROR_KIND_OVERFLOW:
+			// A counter that fails aborts all of that transaction, but only its own command in Redis.
+		case kvv1.ErrorKind_ERROR_KIND_TOO_LARGE, kvv1.ErrorKind_ERROR_KIND_TXN_TOO_LARGE:
+			// A view reads and writes each key only once, so its transaction may fit.
+		default:
 			return plan.Finish(answers)
 		}
 	}

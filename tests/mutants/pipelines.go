@@ -1,6 +1,6 @@
 package mutants
 
-// pipelines: the groups in which Redis commands commit (GC1 to GC4).
+// pipelines: the groups in which Redis commands commit (GC1 to GC5).
 var pipelines = []Mutant{
 	{
 		Name: "redis-group-ignores-conflict",
@@ -60,6 +60,25 @@ var pipelines = []Mutant{
 			Old:  "if len(failed) > 0 {",
 			New:  "if false {",
 		}},
+		Suite: []string{"redis"},
+	},
+	{
+		Name: "redis-group-merges-writes",
+		Bug:  "Watches see only the last value that a group gives a key (GC5).",
+		Edits: []Edit{{
+			File: "node/resp/command/journal.go",
+			Old:  "NewVersion = true",
+			New:  "NewVersion = false",
+		}},
+		Suite: []string{"redis"},
+	},
+	{
+		Name: "redis-group-rewrites-across-slots",
+		Bug:  "A group with one version writes a key twice, so watches miss the first write (GC5).",
+		Edits: []Edit{
+			{File: "node/resp/command/journal.go", Old: "!j.enabled || ", New: ""},
+			{File: "node/resp/groupcommit/writeset.go", Old: "return !s.rewrites ||", New: "return true ||"},
+		},
 		Suite: []string{"redis"},
 	},
 }

@@ -59,13 +59,14 @@ type savedEntry struct {
 // and other commands that compute are aborted when ctx ends.
 func (v *View) Try(ctx context.Context, steps func()) bool {
 	v.ctx, v.undo = ctx, v.undo[:0]
+	before := v.journal
 	if steps(); !v.aborted.IsError() {
 		return true
 	}
 	for _, saved := range slices.Backward(v.undo) {
 		*saved.at = saved.was
 	}
-	v.aborted = protocol.Null
+	v.aborted, v.journal = protocol.Null, before
 	return false
 }
 
@@ -90,11 +91,7 @@ func (v *View) Step(p *Plan, keys [][]byte) (reply protocol.Value, found int) {
 	}
 	ctx := v.ctx
 	reply = v.Run(p)
-	v.ctx = ctx                            // a transaction has set its own
-	for _, saved := range v.undo[first:] { // the shard never sees a value that a later step replaces
-		if e := saved.at; e.written && len(e.value) > v.env.MaxValueBytes() {
-			v.Abort(v.env.errTooLong())
-		}
-	}
+	v.ctx = ctx // a transaction has set its own
+	v.endStep(p, v.undo[first:])
 	return reply, found
 }

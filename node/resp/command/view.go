@@ -27,6 +27,7 @@ type View struct {
 	clock   *entry          // see time
 	steps   int             // counts the calls of Step
 	undo    []savedEntry    // see Try
+	journal journal         // see SeparateSteps
 	moment  uint64          // see time
 	ctx     context.Context // set by RunAll and Try
 	charges
@@ -47,7 +48,9 @@ type entry struct {
 	read, written bool
 	ephemeral     bool // the stored key has an owner, and no command has replaced or deleted it
 	ttlChanged    bool
-	step          int // the last one that named the key
+	onlyTTL       bool // the last write was a step that only set or removed the TTL
+	pending       bool // the current step has written it
+	step          int  // the last one that named the key
 	charge
 }
 
@@ -112,18 +115,13 @@ func (v *View) Run(p *Plan) protocol.Value {
 // Commit returns the transaction, or nil if nothing was written. If it takes its Otherwise branch,
 // another writer came first, and its LeafAnswers, if it has any, are good for a new view.
 func (v *View) Commit() *kvv1.Operation {
-	txn := &kvv1.Txn{}
+	txn := &kvv1.Txn{Then: v.journal.leaves}
 	for _, e := range v.entries {
 		if e.read {
 			txn.Compares = append(txn.Compares, Unchanged(e.key, e.version))
 		}
-		switch {
-		case e.written && e.ephemeral:
-			txn.Then = append(txn.Then, e.writeKeepingOwner()...)
-		case e.written && e.exists:
-			txn.Then = append(txn.Then, leafOf(e.expiry.put(e.key, e.value)))
-		case e.written:
-			txn.Then = append(txn.Then, &kvv1.Leaf{Kind: kindDelete, Key: e.key})
+		if e.written && !v.journal.enabled {
+			txn.Then = e.appendWrites(txn.Then)
 		}
 	}
 	if len(txn.Then) == 0 {
@@ -139,6 +137,19 @@ func (v *View) Commit() *kvv1.Operation {
 		}
 	}
 	return transaction(txn)
+}
+
+// appendWrites appends the leaves that give the key its state in the view.
+func (e *entry) appendWrites(leaves []*kvv1.Leaf) []*kvv1.Leaf {
+	switch {
+	case !e.exists:
+		return append(leaves, &kvv1.Leaf{Kind: kindDelete, Key: e.key})
+	case e.onlyTTL:
+		return append(leaves, leafOf(e.expiry.change(e.key)))
+	case e.ephemeral:
+		return append(leaves, e.writeKeepingOwner()...)
+	}
+	return append(leaves, leafOf(e.expiry.put(e.key, e.value)))
 }
 
 // writeKeepingOwner returns the writes for an ephemeral key, which any other put would make permanent.
@@ -177,6 +188,7 @@ func (v *View) read(key []byte) item {
 func (v *View) write(key []byte, it item) {
 	if e := v.byKey[string(key)]; v.spend(len(it.value)) && v.chargeValue(e, len(it.value)) {
 		e.item, e.written, e.ephemeral = it, true, false
+		e.pending = true
 	}
 }
 

@@ -13,6 +13,7 @@ import (
 	"github.com/ringfort/ringfort/node/kvserver"
 	"github.com/ringfort/ringfort/node/resp/command"
 	"github.com/ringfort/ringfort/node/resp/protocol"
+	"github.com/ringfort/ringfort/shardmap"
 )
 
 // maxRunTime is how long the commands of a group may compute. A slow script then runs by itself.
@@ -91,6 +92,9 @@ func (g *group) compute() *kvv1.Operation {
 	defer cancel()
 	view := command.NewView(g.env, g.keys, g.answers)
 	view.ChargeTo(g.memory)
+	if g.executor.Map().Level() >= shardmap.NewVersionLevel && command.OneSlot(g.keys) {
+		view.SeparateSteps()
+	}
 	g.declineIf(func(j *Job) bool { return !view.Try(ctx, func() { j.runOn(view) }) })
 	return view.Commit()
 }

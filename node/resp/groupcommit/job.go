@@ -43,6 +43,7 @@ type Job struct {
 
 	commands []*Command
 	size
+	written   writeSet
 	firstKey  []byte
 	manyKeys  bool
 	writes    bool
@@ -50,7 +51,7 @@ type Job struct {
 	needsView bool // it would have to win that race even without a group
 	exclusive bool // it takes a turn, but joins no group
 
-	wake    chan []*Job // capacity 1: the group that it is to run, or nil when another job has run it
+	wake    chan []*Job // capacity 1: the group that it is to run, or nil when another job has run or declined it
 	results []Result
 	charged int // to memory, for the results
 }
@@ -61,7 +62,7 @@ func (c *Committer) NewJob(ctx context.Context, memory *clientmem.Account) *Job 
 	return &Job{committer: c, ctx: ctx, memory: memory, shardMap: c.executor.Map()}
 }
 
-// Add appends a command. It returns false if the job is full or the command must run by itself.
+// Add appends a command. It returns false if the command does not fit the job or must run by itself.
 func (j *Job) Add(c *Command) bool {
 	need := c.Plan.Need()
 	more := size{parts: len(c.Keys), bytes: c.Bytes, shards: make([]shardmap.ShardID, 0, 4)}
@@ -71,7 +72,8 @@ func (j *Job) Add(c *Command) bool {
 	for _, key := range c.Keys {
 		more.shards = append(more.shards, j.shardOf(key))
 	}
-	if !j.permits(c) || j.committer.stalled.hasAny(more.shards) || !j.grow(more, j.shardMap) {
+	shape := j.written.with(c)
+	if !shape.canCommit(j.shardMap) || !j.permits(c) || j.committer.stalled.hasAny(more.shards) || !j.grow(more, j.shardMap) {
 		return false
 	}
 	for _, key := range c.Keys {
@@ -80,6 +82,7 @@ func (j *Job) Add(c *Command) bool {
 		}
 		j.manyKeys = j.manyKeys || !bytes.Equal(key, j.firstKey)
 	}
+	j.written.add(shape, c)
 	j.commands = append(j.commands, c)
 	j.writes = j.writes || c.Writes
 	j.reads = j.reads || need != command.NeedsNothing

@@ -13,6 +13,10 @@ const (
 	// because large ones would nearly always conflict.
 	concurrentReads = 4
 
+	// maxBacklog is how many jobs may stay behind for each member of a group because they write its keys.
+	// Keys that are busier than that are faster without groups, where their writes share log entries.
+	maxBacklog = 8
+
 	// A node pauses on a busy key from time to time. The leader is closest to the log, and would
 	// otherwise win every race against the other nodes.
 	turnsBeforePause = 8
@@ -106,23 +110,51 @@ func (qs *queues) leave(id queueID, q *queue) {
 	qs.mu.Lock()
 	defer qs.mu.Unlock()
 	if len(q.waiting) > 0 {
-		group := q.takeGroup()
+		group, overlapping := q.takeGroup()
+		if keep := maxBacklog * len(group); id.key == "" && len(overlapping) > keep {
+			q.decline(overlapping[keep:])
+		}
 		group[0].wake <- group
 	} else if q.running--; q.running == 0 {
 		delete(qs.byID, id)
 	}
 }
 
-// takeGroup removes the oldest job and those that can join it.
-func (q *queue) takeGroup() (group []*Job) {
+// takeGroup removes the oldest job and those that can join it. It also returns the jobs that stay because
+// a key would be written twice.
+func (q *queue) takeGroup() (group, overlapping []*Job) {
 	first, user := q.waiting[0], q.waiting[0].user()
 	total := size{first.parts, first.bytes, slices.Clone(first.shards)}
+	var written writeSet
 	q.waiting = slices.DeleteFunc(q.waiting, func(j *Job) bool {
-		joins := j == first || !first.exclusive && !j.exclusive && j.user() == user && total.grow(j.size, j.shardMap)
-		if joins {
-			group = append(group, j)
+		if j != first && (first.exclusive || j.exclusive || j.user() != user) {
+			return false
 		}
-		return joins
+		shape := written.with(j.commands...)
+		shape.rewrites = shape.rewrites || j.written.rewrites
+		switch {
+		case j == first:
+		case !shape.canCommit(j.shardMap):
+			overlapping = append(overlapping, j)
+			return false
+		case !total.grow(j.size, j.shardMap):
+			return false
+		}
+		written.add(shape, j.commands...)
+		group = append(group, j)
+		return true
 	})
-	return group
+	return group, overlapping
+}
+
+// decline ends the wait of some jobs, which are in the order of the queue.
+func (q *queue) decline(jobs []*Job) {
+	q.waiting = slices.DeleteFunc(q.waiting, func(j *Job) bool {
+		if len(jobs) == 0 || j != jobs[0] {
+			return false
+		}
+		jobs = jobs[1:]
+		j.wake <- nil
+		return true
+	})
 }
