@@ -102,6 +102,7 @@ func (s *Server) runJob(j *job) int {
 			s.stats.misses.Add(int64(len(done.Keys) - r.Found))
 		}
 		*done = finished(nil, r.Reply)
+		done.replyBytes = r.Bytes
 	}
 	return len(results)
 }

@@ -2,6 +2,7 @@ package resp_test
 
 import (
 	"fmt"
+	"io"
 	"slices"
 	"strconv"
 	"strings"
@@ -244,5 +245,18 @@ func TestRP2_PipelinedScriptsAreRedirectedOneByOne(t *testing.T) {
 		c.connect(clusterPort, 0).want(slices.Concat(
 			forEach(here, rateLimit, "1"), forEach(there, rateLimit, movedTo(high, 1)), forEach(here, rateLimit, "2"))...)
 		c.connect(clusterPort, 1).want(forEach(there, rateLimit, "1")...)
+	})
+}
+
+func TestRepliesOfJobsAreChargedOnlyUntilTheyAreSent(t *testing.T) {
+	withNode(t, func(t *testing.T, c *cluster) {
+		s := c.connect(plainPort, 0)
+		s.want("SETRANGE k 1048575 x", "1048576")
+		s.send(strings.Repeat(encoded("EVAL "+readScript+" 1 k"), 12))
+		_, err := io.CopyN(io.Discard, s.raw, 9*mib)
+		c.must(err)
+		if held := c.heldBytes(); held > 5*mib {
+			t.Errorf("%d bytes are charged for three unread replies", held)
+		}
 	})
 }

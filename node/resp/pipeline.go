@@ -33,6 +33,8 @@ type step struct {
 	shard   shardmap.ShardID // of the first key
 	// crossSlot gives the step a turn of its own, because the executor orders operations by one slot.
 	crossSlot bool
+	// replyBytes is what a job has charged to requestMemory for the reply.
+	replyBytes int
 }
 
 // finished returns a step that only has to reply.
@@ -184,6 +186,10 @@ func (c *conn) answer(s *step, reply protocol.Value, began time.Time) {
 		c.stats.countReads(s.answers)
 	}
 	c.write(reply)
+	if s.replyBytes > 0 {
+		c.requestMemory.Adjust(-s.replyBytes)
+		*s = step{}
+	}
 }
 
 func lacksRoom(a *kvv1.Answer) bool {

@@ -179,6 +179,13 @@ func (t *transaction) canBeStep() bool {
 // execStep ends the transaction, and returns it as a step.
 func (c *conn) execStep(e *entry) step {
 	defer c.endTransaction()
+	// Compiling must not fail for memory that the earlier steps hold.
+	if most := c.transaction.bytes + c.transaction.bytes/argOverhead*planOverhead; c.requestMemory.Reserve(most) == nil {
+		c.requestMemory.Adjust(-most)
+	} else {
+		c.drain()
+		c.requestMemory.Release()
+	}
 	c.requestMemory.Adjust(c.transaction.bytes)
 	s := c.stepOf(&c.transaction)
 	s.entry = e

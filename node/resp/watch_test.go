@@ -120,7 +120,7 @@ func TestGC5_IntermediateValuesMayExceedOneTransaction(t *testing.T) {
 	})
 }
 
-func TestGC5_ANewVersionNeedsOneSlotAndClusterVersion4(t *testing.T) {
+func TestGC5_NewVersionsNeedOneSlotAndClusterVersion4(t *testing.T) {
 	atEachLevel(t, func(t *testing.T, c *cluster, level int) {
 		conn := c.Conn(0)
 		defer conn.Close()

@@ -11,9 +11,11 @@ import (
 // for a busy key, and does not read the values that it replaces or deletes. Its reply is that of EXEC.
 //
 // It returns false unless the plans write, and all their operations can be leaves. Only a view can hide a key
-// from later commands if an absolute expiration time is already past.
+// from later commands if an absolute expiration time is already past. A leader change can lose the values that
+// leaves return, so a transaction such as GET and DEL, whose values cannot be read again, takes a view too.
 func Combine(plans []Plan, watched []*kvv1.Compare) (Plan, bool) {
 	txn := &kvv1.Txn{Compares: watched}
+	compound := false // it has a command such as DEL or MSET
 	for _, p := range plans {
 		for _, op := range p.Ops {
 			leaves := leavesOf(op)
@@ -21,12 +23,16 @@ func Combine(plans []Plan, watched []*kvv1.Compare) (Plan, bool) {
 				return Plan{}, false
 			}
 			txn.Then = append(txn.Then, leaves...)
+			compound = compound || op.Txn != nil || op.Condition == ifPresent
 		}
 		if p.Apply != nil {
 			return Plan{}, false
 		}
 	}
 	if !slices.ContainsFunc(plans, func(p Plan) bool { return p.Writes() }) || usesExpiringKey(txn.Then) {
+		return Plan{}, false
+	}
+	if compound && slices.ContainsFunc(txn.Then, func(l *kvv1.Leaf) bool { return l.Kind == kindGet || l.WantPrevious }) {
 		return Plan{}, false
 	}
 	op := transaction(txn)

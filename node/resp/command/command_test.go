@@ -117,6 +117,8 @@ func TestOnlyUnconditionalWritesAreCombined(t *testing.T) {
 		"set a x; append a y":              false,
 		"mset a x":                         true,
 		"msetnx a x":                       false,
+		"get a; del a":                     false,
+		"incr a; del b":                    true,
 	} {
 		if _, combined := Combine(mustCompile(t, requests), nil); combined != want {
 			t.Errorf("%s: want %t", requests, want)

@@ -1,6 +1,7 @@
 package command
 
 import (
+	"bytes"
 	"context"
 	"slices"
 
@@ -59,14 +60,14 @@ type savedEntry struct {
 // and other commands that compute are aborted when ctx ends.
 func (v *View) Try(ctx context.Context, steps func()) bool {
 	v.ctx, v.undo = ctx, v.undo[:0]
-	before := v.journal
+	journal, work := v.journal, v.work
 	if steps(); !v.aborted.IsError() {
 		return true
 	}
 	for _, saved := range slices.Backward(v.undo) {
 		*saved.at = saved.was
 	}
-	v.aborted, v.journal = protocol.Null, before
+	v.aborted, v.journal, v.work = protocol.Null, journal, work
 	return false
 }
 
@@ -85,7 +86,7 @@ func (v *View) Step(p *Plan, keys [][]byte) (reply protocol.Value, found int) {
 		if v.undo = append(v.undo, savedEntry{e, *e}); e.exists {
 			found++
 		}
-		if v.clock == nil {
+		if v.clock == nil || bytes.Compare(key, v.clock.key) < 0 { // as on a view of its own
 			v.clock = e
 		}
 	}

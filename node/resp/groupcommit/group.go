@@ -35,9 +35,7 @@ type group struct {
 // run gives each job its results, or declines it.
 func (c *Committer) run(jobs []*Job, id queueID) {
 	g := &group{Committer: c, jobs: slices.Clone(jobs)}
-	g.declineIf(func(j *Job) bool { // either may have changed while it waited
-		return c.stalled.hasAny(j.shards) || slices.ContainsFunc(j.commands, func(cmd *Command) bool { return !j.permits(cmd) })
-	})
+	g.declineIf(func(j *Job) bool { return c.stalled.hasAny(j.shards) || j.forbidden() }) // either may have changed while it waited
 	if len(g.jobs) == 0 {
 		return
 	}
@@ -66,6 +64,7 @@ func (g *group) attempt() (conflict bool) {
 	if len(g.answers) == 0 {
 		g.load()
 	}
+	g.declineIf((*Job).forbidden) // the shard checks only the credentials in g.ctx
 	commit := g.compute()
 	if commit == nil {
 		g.confirmReads()
@@ -113,8 +112,7 @@ func (j *Job) runOn(view *command.View) {
 			view.Abort(command.Failure(err))
 			return
 		}
-		j.charged += size
-		j.results[i] = Result{reply.Clone(), found} // it must not keep the values of the view in memory
+		j.results[i] = Result{reply.Clone(), found, size} // it must not keep the values of the view in memory
 	}
 }
 

@@ -32,6 +32,7 @@ type Command struct {
 type Result struct {
 	Reply protocol.Value
 	Found int // how many of its keys existed before it
+	Bytes int // charged to the job's memory for the reply
 }
 
 // Job is a series of commands of one connection. It is run once.
@@ -53,7 +54,6 @@ type Job struct {
 
 	wake    chan []*Job // capacity 1: the group that it is to run, or nil when another job has run or declined it
 	results []Result
-	charged int // to memory, for the results
 }
 
 // NewJob returns an empty job for an authenticated caller. Its replies will be charged to memory, which
@@ -97,6 +97,10 @@ func (j *Job) permits(c *Command) bool {
 	return len(c.Keys) == 0 || j.committer.executor.Permits(j.ctx, c.Keys, c.Writes)
 }
 
+func (j *Job) forbidden() bool {
+	return slices.ContainsFunc(j.commands, func(c *Command) bool { return !j.permits(c) })
+}
+
 func (j *Job) user() string { return access.From(j.ctx).Name() }
 
 func (j *Job) shardOf(key []byte) shardmap.ShardID {
@@ -109,8 +113,10 @@ func (j *Job) queueID() queueID {
 	switch {
 	case !j.writes:
 		return queueID{user: j.user(), readOnly: true}
-	case !j.manyKeys:
+	case !j.manyKeys && j.needsView: // other commands must not wait for the scripts of all users
 		return queueID{key: string(j.firstKey)}
+	case j.written.rewrites: // it cannot share a group with other slots
+		return queueID{user: j.user(), oneSlot: true, slot: j.written.slot}
 	case len(j.shards) == 1:
 		return queueID{user: j.user(), shard: j.shards[0]}
 	}
@@ -118,9 +124,14 @@ func (j *Job) queueID() queueID {
 }
 
 // decline discards the results.
-func (j *Job) decline() {
-	j.memory.Adjust(-j.charged)
-	j.results, j.charged = nil, 0
+func (j *Job) decline() { j.declineFrom(0) }
+
+// declineFrom discards the results from that of one command on.
+func (j *Job) declineFrom(first int) {
+	for _, r := range j.results[first:] {
+		j.memory.Adjust(-r.Bytes)
+	}
+	j.results = slices.Delete(j.results, first, len(j.results))
 }
 
 // size estimates the transaction of a job or group. What scripts write is not known in advance.

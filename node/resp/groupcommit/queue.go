@@ -28,6 +28,8 @@ type queueID struct {
 	key      string
 	user     string
 	shard    shardmap.ShardID
+	slot     shardmap.Slot
+	oneSlot  bool
 	readOnly bool
 }
 

@@ -88,7 +88,7 @@ func (g *group) read(ops []*kvv1.Operation) []*kvv1.Answer {
 	answers := g.executor.Do(ctx, ops, executor.Mode{Memory: g.memory})
 	if time.Since(began) > groupTimeout/2 { // the executor gives up somewhat before its deadline
 		for i, a := range answers {
-			if a.Error != nil {
+			if a.Error != nil && a.Error.Kind != kvv1.ErrorKind_ERROR_KIND_OVERLOADED { // such as a locked key
 				g.stalled.add(g.jobs[0].shardOf(ops[i].Key))
 			}
 		}
@@ -122,7 +122,7 @@ func (g *group) confirmReads() {
 	}
 	for _, j := range g.jobs {
 		if i := j.firstWith(func(key []byte) bool { return changed[string(key)] }); i >= 0 {
-			j.results = j.results[:i]
+			j.declineFrom(i)
 		}
 	}
 }
