@@ -388,7 +388,7 @@ func (d *driver) checkSizes(ctx context.Context) {
 			err = limits.check(c.verb, c.verb, string(c.key), c.largestValue())
 		}
 		if size, limit := frameCost(c), int(limits.frame.Load()); err == nil && size > limit {
-			err = tooLarge(c.verb, string(c.key), "the request has up to %d bytes, the limit is %d", size, limit)
+			err = tooLarge(c.verb, string(c.key), "the request has about %d bytes, the limit is %d; nothing was sent, so send less at a time", size, limit)
 		}
 		if err != nil {
 			err.Op, err.Key = c.verb.String(), string(c.key)
