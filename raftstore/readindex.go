@@ -74,6 +74,7 @@ func (r *roundReaders) fix() (m readindex.Member, ok bool) {
 // member is the part in a round of a group with these voters.
 func (set voterSet) member(shard shardmap.ShardID, term uint64, readers readindex.Readers) readindex.Member {
 	m := readindex.Member{Shard: shard, Term: term, Voters: set.voters, Self: set.self, Readers: readers}
+	m.Others = make([]readindex.Voter, 0, len(set.others))
 	for _, v := range set.others {
 		m.Others = append(m.Others, readindex.Voter{Node: v.node, Replica: v.replica})
 	}

@@ -82,7 +82,10 @@ type Rounds struct {
 	ended   chan struct{} // capacity 1: an open round ended
 	closed  chan struct{}
 	loops   sync.WaitGroup
-	distant bool // the latest round asked a distant voter; only loop uses it
+
+	// These belong to loop.
+	distant bool               // the latest round asked a distant voter
+	spare   map[Group]struct{} // empty; it takes turns with mu.groups
 
 	mu struct {
 		sync.Mutex
@@ -101,7 +104,7 @@ type Confirm func(node shardmap.NodeID, qs []*peerv1.TermQuestion, limit time.Du
 // New begins to run rounds.
 func New(confirm Confirm, clk clock.Clock) *Rounds {
 	r := &Rounds{confirm: confirm, clock: clk, wake: make(chan struct{}, 1), ended: make(chan struct{}, 1), closed: make(chan struct{})}
-	r.mu.groups = make(map[Group]struct{})
+	r.mu.groups, r.spare = make(map[Group]struct{}), make(map[Group]struct{})
 	r.mu.clocks = make(map[Group][]chan<- Clocks)
 	r.mu.inRound = make(map[Group]int)
 	r.mu.distances = make(distances)
@@ -148,6 +151,7 @@ func signal(ch chan struct{}) {
 // loop starts rounds. With near voters, one round at a time gives the best batching, and only a round
 // that meets a slow voter is left to finish beside the next. With distant voters, rounds overlap.
 func (r *Rounds) loop() {
+	late := time.NewTimer(secondWave)
 	for {
 		select {
 		case <-r.closed:
@@ -166,10 +170,12 @@ func (r *Rounds) loop() {
 			if r.Begun()%probeEvery != 0 {
 				timeout += distance.roundTrip() * 5 / 4
 			}
-			r.loops.Go(func() { r.askRestAfter(round, timeout) })
-			r.outlasts(round, interval)
+			r.loops.Go(func() { r.askRestAfter(round, time.NewTimer(timeout)) })
+			late.Reset(interval)
+			r.outlasts(round, late)
 		} else {
-			r.askRestAfter(round, secondWave)
+			late.Reset(secondWave)
+			r.askRestAfter(round, late)
 		}
 		if !r.awaitSlot() {
 			return
@@ -177,9 +183,8 @@ func (r *Rounds) loop() {
 	}
 }
 
-// outlasts waits for a round, and reports whether it is still open after the limit.
-func (r *Rounds) outlasts(round *round, limit time.Duration) bool {
-	late := time.NewTimer(limit)
+// outlasts waits for a round, and reports whether it is still open when the timer fires.
+func (r *Rounds) outlasts(round *round, late *time.Timer) bool {
 	defer late.Stop()
 	select {
 	case <-late.C:
@@ -190,8 +195,8 @@ func (r *Rounds) outlasts(round *round, limit time.Duration) bool {
 	return false
 }
 
-func (r *Rounds) askRestAfter(round *round, timeout time.Duration) {
-	if r.outlasts(round, timeout) {
+func (r *Rounds) askRestAfter(round *round, late *time.Timer) {
+	if r.outlasts(round, late) {
 		r.ask(round, round.rest())
 	}
 }
@@ -215,9 +220,13 @@ func (r *Rounds) awaitSlot() bool {
 // begin begins a round for all groups that have readers or want clocks.
 func (r *Rounds) begin() *round {
 	r.mu.Lock()
-	groups, clocks := r.mu.groups, r.mu.clocks
-	r.mu.groups = make(map[Group]struct{})
-	r.mu.clocks = make(map[Group][]chan<- Clocks)
+	groups := r.mu.groups
+	r.mu.groups, r.spare = r.spare, groups
+	defer clear(groups)
+	var clocks map[Group][]chan<- Clocks
+	if len(r.mu.clocks) > 0 {
+		clocks, r.mu.clocks = r.mu.clocks, make(map[Group][]chan<- Clocks)
+	}
 	r.mu.Unlock()
 
 	round := &round{owner: r, finished: make(chan struct{})}
