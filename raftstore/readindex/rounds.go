@@ -13,6 +13,7 @@
 package readindex
 
 import (
+	"runtime"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -158,6 +159,7 @@ func (r *Rounds) loop() {
 			return
 		case <-r.wake:
 		}
+		runtime.Gosched() // reads that have already arrived on other connections join this round
 		round := r.begin()
 		if round == nil {
 			continue
