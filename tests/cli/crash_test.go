@@ -113,7 +113,7 @@ func TestPausedLeader(t *testing.T) {
 
 // A leader is killed under load: service returns, and bench tells how long it
 // took. The bound here is generous, since tests share their machine; the figure
-// that counts is in docs/performance.md.
+// that counts comes from tests/peers.
 func TestGapAfterTheDeathOfALeader(t *testing.T) {
 	healthy(t)
 	victim := aLeader(t)
