@@ -30,6 +30,7 @@ type View struct {
 	journal journal         // see SeparateSteps
 	moment  uint64          // see time
 	ctx     context.Context // set by RunAll and Try
+	outbox  outbox          // see WithOutbox
 	charges
 }
 

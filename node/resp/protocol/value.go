@@ -21,7 +21,10 @@ const (
 	KindArray
 	KindSet
 	KindMap  // Items alternates between keys and values
-	KindPush // a message that answers no request; RESP3 only
+	KindPush // a message that answers no request
+
+	// KindEnvelope holds a reply and what the server must do before sending it. It is never written.
+	KindEnvelope
 )
 
 // Value is one reply. The zero value is null.

@@ -91,7 +91,7 @@ func (w *Writer) aggregate(v Value) {
 		w.number('%', n/2)
 	case w.RESP3 && v.Kind == KindSet:
 		w.number('~', n)
-	case v.Kind == KindPush:
+	case w.RESP3 && v.Kind == KindPush:
 		w.number('>', n)
 	default:
 		w.number('*', n)
