@@ -178,6 +178,8 @@ const (
 	FastCommitLevel = 4
 	// LeaderLeaseLevel is needed for leader leases.
 	LeaderLeaseLevel = 4
+	// CollectionLevel is needed for hashes, lists, sets, sorted sets and streams.
+	CollectionLevel = 4
 	// NewestLevel is the highest that this build knows.
 	NewestLevel = 4
 )

@@ -12,6 +12,7 @@ import (
 
 	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/node/resp/command"
+	"github.com/ringfort/ringfort/node/resp/glob"
 	"github.com/ringfort/ringfort/node/resp/protocol"
 	"github.com/ringfort/ringfort/shardmap"
 )
@@ -101,7 +102,7 @@ func (c *conn) configGet(args [][]byte) protocol.Value {
 	settings := c.settings()
 	var pairs []protocol.Value
 	for _, name := range slices.Sorted(maps.Keys(settings)) {
-		if slices.ContainsFunc(args[2:], func(arg []byte) bool { return pattern(strings.ToLower(string(arg))).matches(name) }) {
+		if slices.ContainsFunc(args[2:], func(arg []byte) bool { return glob.Pattern(strings.ToLower(string(arg))).Matches(name) }) {
 			pairs = append(pairs, protocol.Bulk(name), protocol.Bulk(settings[name]))
 		}
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/node/resp/command"
+	"github.com/ringfort/ringfort/node/resp/glob"
 	"github.com/ringfort/ringfort/node/resp/keycount"
 	"github.com/ringfort/ringfort/node/resp/protocol"
 	"github.com/ringfort/ringfort/shardmap"
@@ -32,9 +33,9 @@ func (c *conn) served() []shardmap.Arc {
 }
 
 // collect returns the keys in some slots that match a pattern.
-func (c *conn) collect(match pattern, slots []shardmap.Arc, opts ...client.ScanOption) (found []protocol.Value, _ error) {
-	for key, err := range c.opts.Executor.ScanKeys(c.ctx, match.keys(), slots, opts...) {
-		if err == nil && match.matches(key) {
+func (c *conn) collect(match glob.Pattern, slots []shardmap.Arc, opts ...client.ScanOption) (found []protocol.Value, _ error) {
+	for key, err := range c.opts.Executor.ScanKeys(c.ctx, client.Prefix(match.Prefix()), slots, opts...) {
+		if err == nil && match.Matches(key) {
 			found, err = append(found, protocol.Bulk(key)), c.replyMemory.Reserve(keyOverhead+len(key))
 		}
 		if err != nil {
@@ -45,7 +46,7 @@ func (c *conn) collect(match pattern, slots []shardmap.Arc, opts ...client.ScanO
 }
 
 func (c *conn) keys(args [][]byte) protocol.Value {
-	match, problem := parsePattern(args[1])
+	match, problem := glob.Parse(args[1])
 	if problem.IsError() {
 		return problem
 	}
@@ -103,7 +104,7 @@ func (s *Server) scanToCount(ctx context.Context, slots shardmap.Arc, after stri
 func (c *conn) randomKey([][]byte) protocol.Value {
 	arcs := c.served()
 	for _, arc := range append(from(arcs, shardmap.Slot(c.random.IntN(shardmap.Slots))), arcs...) {
-		found, err := c.collect(matchAll, []shardmap.Arc{arc}, client.Limit(1))
+		found, err := c.collect(glob.All, []shardmap.Arc{arc}, client.Limit(1))
 		if err != nil {
 			return command.Failure(err)
 		}
@@ -160,7 +161,7 @@ func (c *conn) getKeysInSlot(args [][]byte) protocol.Value {
 	case limit == 0:
 		return protocol.Array()
 	}
-	found, err := c.collect(matchAll, []shardmap.Arc{slot}, client.Limit(int(min(limit, math.MaxInt32))))
+	found, err := c.collect(glob.All, []shardmap.Arc{slot}, client.Limit(int(min(limit, math.MaxInt32))))
 	if err != nil {
 		return command.Failure(err)
 	}

@@ -8,6 +8,7 @@ import (
 	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/internal/txnsize"
 	"github.com/ringfort/ringfort/node/resp/command"
+	"github.com/ringfort/ringfort/node/resp/glob"
 	"github.com/ringfort/ringfort/node/resp/protocol"
 	"github.com/ringfort/ringfort/node/resp/slotorder"
 	"github.com/ringfort/ringfort/shardmap"
@@ -40,19 +41,19 @@ func (at cursor) String() string {
 }
 
 type scanOptions struct {
-	match     pattern
+	match     glob.Pattern
 	count     int
 	otherType bool // TYPE asks for something that is not a string
 }
 
 func parseScanOptions(args [][]byte) (o scanOptions, problem protocol.Value) {
-	o = scanOptions{match: matchAll, count: defaultScanCount}
+	o = scanOptions{match: glob.All, count: defaultScanCount}
 	for option := range slices.Chunk(args, 2) {
 		switch {
 		case len(option) < 2:
 			return o, command.ErrSyntax
 		case command.Is(option[0], "match"):
-			if o.match, problem = parsePattern(option[1]); problem.IsError() {
+			if o.match, problem = glob.Parse(option[1]); problem.IsError() {
 				return o, problem
 			}
 		case command.Is(option[0], "type"):
@@ -82,13 +83,13 @@ func (c *conn) scan(args [][]byte) protocol.Value {
 	if problem.IsError() {
 		return problem
 	}
-	page, next, err := c.scanPage(o.match.keys(), at, o.count)
+	page, next, err := c.scanPage(client.Prefix(o.match.Prefix()), at, o.count)
 	if err != nil {
 		return command.Failure(err)
 	}
 	var found []protocol.Value
 	for _, key := range page {
-		if !o.otherType && o.match.matches(key) {
+		if !o.otherType && o.match.Matches(key) {
 			found = append(found, protocol.Bulk(key))
 		}
 	}

@@ -1,4 +1,4 @@
-package resp
+package glob
 
 import (
 	"strings"
@@ -7,7 +7,7 @@ import (
 
 func TestPatterns(t *testing.T) {
 	for _, tc := range []struct {
-		pattern          pattern
+		pattern          Pattern
 		prefix           string
 		matches, differs []string
 	}{
@@ -21,14 +21,14 @@ func TestPatterns(t *testing.T) {
 		{"[ab", "", []string{"b"}, []string{"[ab"}},
 		{"", "", nil, []string{"a"}},
 		// A matcher that backtracks to every star would never finish this one.
-		{pattern(strings.Repeat("a*", 100) + "b"), "a", nil, []string{strings.Repeat("a", 1000)}},
+		{Pattern(strings.Repeat("a*", 100) + "b"), "a", nil, []string{strings.Repeat("a", 1000)}},
 	} {
-		if from, _ := tc.pattern.keys().Bounds(); from != tc.prefix {
+		if from := tc.pattern.Prefix(); from != tc.prefix {
 			t.Errorf("%q has the prefix %q, want %q", tc.pattern, from, tc.prefix)
 		}
 		for want, keys := range map[bool][]string{true: tc.matches, false: tc.differs} {
 			for _, key := range keys {
-				if tc.pattern.matches(key) != want {
+				if tc.pattern.Matches(key) != want {
 					t.Errorf("%q matches %q: want %t", tc.pattern, key, want)
 				}
 			}

@@ -1,33 +1,33 @@
-package resp
+package glob
 
 import (
 	"bytes"
 	"strings"
 
-	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/node/resp/protocol"
 	"github.com/ringfort/ringfort/raftstore/state"
 )
 
-// pattern is a glob of Redis: * matches any bytes, ? one byte, [a-z] and [^a-z] one of a class, and a
-// backslash escapes the next byte.
-type pattern string
+// Pattern is a glob.
+type Pattern string
 
-const matchAll pattern = "*"
+// All matches any text.
+const All Pattern = "*"
 
 // maxWildcardBytes bounds a pattern from its first wildcard on, and so the time to match one key.
 const maxWildcardBytes = 256
 
-func parsePattern(text []byte) (pattern, protocol.Value) {
+// Parse returns a pattern, or an error reply if matching it could take too long.
+func Parse(text []byte) (Pattern, protocol.Value) {
 	if wildcard := bytes.IndexAny(text, "*?["); wildcard >= 0 && len(text)-wildcard > maxWildcardBytes {
 		return "", protocol.Errorf("ERR a pattern may have at most %d bytes from its first wildcard on", maxWildcardBytes)
 	}
-	return pattern(text), protocol.Null
+	return Pattern(text), protocol.Null
 }
 
-// keys selects by the literal start of the pattern. That saves work, and is all that the user must be
-// allowed to read.
-func (p pattern) keys() client.Keys {
+// Prefix returns the literal start of the pattern. Selecting by it saves work, and is all that the user
+// must be allowed to read.
+func (p Pattern) Prefix() string {
 	var prefix []byte
 	for i := 0; i < len(p) && len(prefix) < state.MaxKeyBytes && !strings.ContainsRune("*?[", rune(p[i])); i++ {
 		if p[i] == '\\' && i+1 < len(p) {
@@ -35,11 +35,11 @@ func (p pattern) keys() client.Keys {
 		}
 		prefix = append(prefix, p[i])
 	}
-	return client.Prefix(string(prefix))
+	return string(prefix)
 }
 
-// matches backtracks only to the latest star, so no pattern takes exponential time.
-func (p pattern) matches(text string) bool {
+// Matches backtracks only to the latest star, so no pattern takes exponential time.
+func (p Pattern) Matches(text string) bool {
 	afterStar, retry := -1, 0
 	for i, j := 0, 0; i < len(p) || j < len(text); {
 		if i < len(p) && p[i] == '*' {
@@ -62,7 +62,7 @@ func (p pattern) matches(text string) bool {
 }
 
 // matchByte matches the first element of a pattern, and returns its size.
-func (p pattern) matchByte(b byte) (size int, matched bool) {
+func (p Pattern) matchByte(b byte) (size int, matched bool) {
 	switch {
 	case p[0] == '?':
 		return 1, true
