@@ -70,6 +70,7 @@ var testsMay = map[string][]string{
 	"client/kvotel": {"client/kvtest"},
 	"tests":         {"client/kvtest"},
 
+	"internal":        {"shardmap"},
 	"node/userlimit":  {"node", "client", "tests", "api/wire"},
 	"client/examples": {"client/kvtest", "internal"},
 	"cluster/backup":  {"client/kvtest"},
