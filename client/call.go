@@ -11,6 +11,7 @@ import (
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/client/internal/leasing"
 	"github.com/ringfort/ringfort/client/internal/readcache"
+	"github.com/ringfort/ringfort/internal/database"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -366,7 +367,7 @@ func (l *limits) check(v, op verb, key string, value []byte) *Error {
 	switch maxKey, maxValue := l.keyLimit(op), l.value.Load(); {
 	case key == "":
 		return invalid(v.String(), "", "the key is empty; a key has 1 to %d bytes", maxKey)
-	case int64(len(key)) > maxKey:
+	case int64(len(database.Key(key))) > maxKey: // a restore writes stored keys
 		return tooLarge(v, key, "the key has %d bytes, the limit is %d", len(key), maxKey)
 	case int64(len(value)) > maxValue:
 		return tooLarge(v, key, "the value has %d bytes, the limit is %d", len(value), maxValue)

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/ringfort/ringfort/internal/database"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -157,7 +158,7 @@ func (k Keys) arc() shardmap.Arc {
 // check returns why the choice makes no sense, "" if it does.
 func (k Keys) check() string {
 	const most = defaultMaxKey + 1 // stored keys may be longer than a lowered limit
-	if k.problem == "" && max(len(k.from), len(k.to)) > most {
+	if k.problem == "" && max(len(database.Key(k.from)), len(database.Key(k.to))) > most {
 		return fmt.Sprintf("a range bound has %d bytes, the limit for keys is %d", max(len(k.from), len(k.to)), most-1)
 	}
 	return k.problem

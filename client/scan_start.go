@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
+	"github.com/ringfort/ringfort/internal/database"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -21,7 +22,7 @@ func StartAfter(key string) ScanOption {
 // checkStart returns why a scan cannot begin as asked, or "" if it can.
 func (s *scan) checkStart() string {
 	const most = defaultMaxKey // stored keys may be longer than a lowered limit
-	if len(s.startAfter) > most {
+	if len(database.Key(s.startAfter)) > most {
 		return fmt.Sprintf("the key of StartAfter has %d bytes, the limit for keys is %d", len(s.startAfter), most)
 	}
 	if len(s.tree.separator) > most {

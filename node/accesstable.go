@@ -155,6 +155,11 @@ func (n *Node) checkAccess(ctx context.Context, table *adminv1.AccessTable) erro
 			return err
 		}
 	}
+	if slices.ContainsFunc(table.GetRoles(), func(r *adminv1.AccessRole) bool { return len(r.GetDatabases()) > 0 }) {
+		if err := controller.RequireLevel(n.maps.Map(), shardmap.DatabaseLevel, "a permission in another database"); err != nil {
+			return err
+		}
+	}
 	if slices.ContainsFunc(table.GetUsers(), func(u *adminv1.AccessUser) bool { return u.GetLimits() != nil }) {
 		if err := controller.RequireLevel(n.maps.Map(), shardmap.UserLimitsLevel, "limiting a user"); err != nil {
 			return err

@@ -12,6 +12,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
+	"github.com/ringfort/ringfort/internal/database"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/node/access"
 	"github.com/ringfort/ringfort/node/audit"
@@ -51,6 +52,14 @@ type auditLine struct {
 	AllKeys  *bool  `json:"all_keys,omitempty"`
 	To       string `json:"to,omitempty"`
 	ToBase64 []byte `json:"to_base64,omitempty"`
+
+	Database string `json:"database,omitempty"` // of the key or range, unless it is 0
+}
+
+func (l *auditLine) setDatabase(db database.Number) {
+	if db != 0 {
+		l.Database = db.String()
+	}
 }
 
 // audited writes down what the gate has decided, and returns that. What administrators do is on
@@ -62,6 +71,8 @@ func (n *Node) audited(ctx context.Context, caller *access.Caller, call string, 
 		return err
 	}
 	line := n.newAuditLine(ctx, caller, call, right)
+	db, key := database.Split(key)
+	line.setDatabase(db)
 	line.Key, line.KeyBase64 = n.auditedKey(key)
 	if refused {
 		line.OK, line.Why = false, err.Error()
@@ -104,6 +115,7 @@ func (n *Node) auditRangeDelete(ctx context.Context, from, to []byte) {
 		return
 	}
 	line := n.newAuditLine(ctx, access.From(ctx), string(kvserver.VerbDeleteRange), access.Write)
+	line.setDatabase(database.From(ctx))
 	line.AllKeys = new(len(from) == 0 && len(to) == 0)
 	line.Key, line.KeyBase64 = n.auditedKey(from)
 	line.To, line.ToBase64 = n.auditedKey(to)

@@ -14,6 +14,7 @@ import (
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/internal/certs"
+	"github.com/ringfort/ringfort/internal/database"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/node/access"
 	"github.com/ringfort/ringfort/node/kvserver"
@@ -157,14 +158,14 @@ func (n *Node) authorizeRange(ctx context.Context, verb kvserver.Verb, from, to 
 	}
 	if verb == kvserver.VerbLease {
 		if err := n.access.Call(access.From(ctx), access.Lease); err != nil {
-			return n.audited(ctx, access.From(ctx), string(verb), access.Lease, nil, from, err)
+			return n.audited(ctx, access.From(ctx), string(verb), access.Lease, nil, database.From(ctx).Bound(from), err)
 		}
 	}
-	err := n.access.Range(access.From(ctx), rightOf[verb], from, to)
+	err := n.access.Range(access.From(ctx), rightOf[verb], database.From(ctx), from, to)
 	if err == nil {
 		return nil
 	}
-	return n.audited(ctx, access.From(ctx), string(verb), rightOf[verb], nil, from, err)
+	return n.audited(ctx, access.From(ctx), string(verb), rightOf[verb], nil, database.From(ctx).Bound(from), err)
 }
 
 // holderInfo is whom the certificate of a connection names.

@@ -48,9 +48,6 @@ func (g portGuard) Authorize(ctx context.Context, call string, right access.Righ
 	return g.n.audited(ctx, caller, call, right, nil, nil, g.n.access.Call(caller, right))
 }
 
-// ReadsAll implements executor.Guard.
-func (g portGuard) ReadsAll(ctx context.Context) bool { return g.n.access.ReadsAll(access.From(ctx)) }
-
 // Grants implements executor.Guard.
 func (g portGuard) Grants(ctx context.Context, right access.Right, key []byte) bool {
 	return g.n.access.Grants(access.From(ctx), right, key)

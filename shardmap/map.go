@@ -150,6 +150,8 @@ const (
 	HistoryLevel = 4
 	// CursorLevel is needed for HTTP scan cursors that carry the versions of the first page.
 	CursorLevel = 4
+	// DatabaseLevel is needed for the databases 1 to 15.
+	DatabaseLevel = 4
 	// IndexLevel is needed for the ordered key index.
 	IndexLevel = 4
 	// EphemeralLevel is needed for ephemeral keys.

@@ -162,10 +162,10 @@ func (s *Server) start() (err error) {
 	if err != nil {
 		return err
 	}
-	s.grpc = grpc.NewServer(
+	s.grpc = grpc.NewServer(append(s.node.DatabaseOptions(),
 		grpc.MaxRecvMsgSize(MaxFrameBytes), grpc.WaitForHandlers(true),
 		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: time.Second, PermitWithoutStream: true}),
-	)
+	)...)
 	kvv1.RegisterKVServer(s.grpc, s)
 	kvv1.RegisterRangesServer(s.grpc, rangesService{server: s})
 	kvv1.RegisterWatchesServer(s.grpc, watchesService{server: s})

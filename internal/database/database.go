@@ -22,7 +22,7 @@ const (
 	// Separator ends every prefix, and occurs nowhere else in it.
 	Separator = ":"
 	// PrefixBytes is the length of every prefix.
-	PrefixBytes = len(Marker) + len("00abcd") + len(Separator)
+	PrefixBytes = 19
 )
 
 // prefixes are part of the storage format. The four characters after the number make the CRC16 of the
@@ -82,7 +82,7 @@ func (n Number) Load(stored []byte) (key []byte, ok bool) {
 		return stored, n == All || n == 0
 	}
 	of, key := Split(stored)
-	return key, of == n && (n != 0 || string(stored) < Gap.From)
+	return key, of == n && (n != 0 || !InGap(stored))
 }
 
 // Split returns the database and the key of a stored key. What has no prefix belongs to database 0.

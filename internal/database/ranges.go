@@ -6,6 +6,9 @@ type Range struct{ From, To string }
 // Gap has the stored keys of databases 1 to 15. Those of database 0 lie on both sides of it.
 var Gap = Range{From: endOf(prefixes[0]), To: endOf(Marker)}
 
+// InGap reports whether a stored key is in Gap.
+func InGap(stored []byte) bool { return Marked(stored) && string(stored) >= Gap.From }
+
 // endOf returns the first key after all that begin with a printable prefix.
 func endOf(prefix string) string {
 	last := len(prefix) - 1
@@ -19,6 +22,9 @@ func (n Number) End() string {
 	}
 	return endOf(prefixes[n])
 }
+
+// Bound returns the stored form of a lower bound. Unlike a key, that may be empty.
+func (n Number) Bound(from []byte) []byte { return append([]byte(n.Prefix(from)), from...) }
 
 // StoreRange returns the one or two ranges that have exactly the stored keys of r.
 func (n Number) StoreRange(r Range) []Range {

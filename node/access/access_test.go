@@ -67,10 +67,10 @@ func TestRulesMeanWhatTheySay(t *testing.T) {
 					}
 					all = all || bytes.HasPrefix(just, rule.GetPrefix()) || bytes.Compare(just, from) < 0
 				}
-				if _, got := may.keys(right).of(from); got != key {
+				if _, got := may.keys(right)[0].of(from); got != key {
 					t.Fatalf("%s %q: %v, want %v by %v", right, from, got, key, rules)
 				}
-				if got := may.keys(right).cover(from, to); bytes.Compare(from, to) < 0 && got != all || len(to) == 0 && got != all {
+				if got := may.keys(right)[0].cover(from, to); bytes.Compare(from, to) < 0 && got != all || len(to) == 0 && got != all {
 					t.Fatalf("%s [%q, %q): %v, want %v by %v", right, from, to, got, all, rules)
 				}
 			}
@@ -175,7 +175,7 @@ func TestATokenThatIsGoneServesNoOpenStream(t *testing.T) {
 	} {
 		caller, _ := Holder(text)
 		g := newGate(t, tc.identifies, table(tc.mode, &adminv1.AccessToken{Sha256: sum[:]}))
-		if err := errors.Join(g.Call(caller, Keys), g.Key(caller, Write, []byte("k")), g.Range(caller, Read, nil, nil)); err != nil {
+		if err := errors.Join(g.Call(caller, Keys), g.Key(caller, Write, []byte("k")), g.Range(caller, Read, 0, nil, nil)); err != nil {
 			t.Errorf("%s: %v", tc.mode, err)
 		}
 		if _, err := g.Offer(&peerv1.VersionedAccess{Table: table(tc.mode), Version: 2}); err != nil {
@@ -184,7 +184,7 @@ func TestATokenThatIsGoneServesNoOpenStream(t *testing.T) {
 		if err := g.Key(caller, Write, []byte("k")); !errors.Is(err, tc.after) {
 			t.Errorf("%s, identifies %v: a write afterwards: %v, want %v", tc.mode, tc.identifies, err, tc.after)
 		}
-		if err := g.Range(caller, Read, nil, nil); !errors.Is(err, tc.after) {
+		if err := g.Range(caller, Read, 0, nil, nil); !errors.Is(err, tc.after) {
 			t.Errorf("%s, identifies %v: a scan afterwards: %v, want %v", tc.mode, tc.identifies, err, tc.after)
 		}
 	}

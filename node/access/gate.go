@@ -8,6 +8,7 @@ import (
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
+	"github.com/ringfort/ringfort/internal/database"
 	"github.com/ringfort/ringfort/internal/kverr"
 )
 
@@ -129,7 +130,7 @@ func (g *Gate) enforces(t *table, c *Caller) bool {
 	return g.lapsed(t, c) || t.mode == adminv1.AccessMode_ACCESS_MODE_ENFORCE
 }
 
-// Key says why a caller may not read or write a key; nil: they may.
+// Key says why a caller may not read or write a stored key; nil: they may.
 func (g *Gate) Key(c *Caller, right Right, key []byte) error {
 	t, allowed := g.allows(c, right, key)
 	if allowed {
@@ -145,12 +146,6 @@ func (g *Gate) MayRead(c *Caller, key []byte) bool {
 	return allowed || t != nil && !g.enforces(t, c)
 }
 
-// ReadsAll reports whether a caller could read every key without a refusal being made or reported.
-func (g *Gate) ReadsAll(c *Caller) bool {
-	_, allowed := g.allows(c, Read, nil) // only the empty prefix covers the empty key
-	return allowed
-}
-
 // Grants reports whether a caller could use a key without a refusal being made or reported.
 func (g *Gate) Grants(c *Caller, right Right, key []byte) bool {
 	_, allowed := g.allows(c, right, key)
@@ -162,31 +157,35 @@ func (g *Gate) allows(c *Caller, right Right, key []byte) (t *table, allowed boo
 	t, allowed = g.free(c)
 	if !allowed && t != nil {
 		if may := c.by(t).grants; may != nil {
-			_, allowed = may.keys(right).of(key)
+			db, key := database.Split(key)
+			_, allowed = may.keys(right)[db].of(key)
 		}
 	}
 	return t, allowed
 }
 
-// Range is Key for all keys of [from, to); an empty to is no bound.
-func (g *Gate) Range(c *Caller, right Right, from, to []byte) error {
+// Range is Key for all keys of [from, to) in a database; an empty to is no bound.
+func (g *Gate) Range(c *Caller, right Right, db database.Number, from, to []byte) error {
 	t, free := g.free(c)
 	if free {
 		return nil
 	}
 	if t != nil {
-		if may := c.by(t).grants; may != nil && may.keys(right).cover(from, to) {
-			return nil
+		if may := c.by(t).grants; may != nil {
+			var lacks bool
+			if db, lacks = may.keys(right).uncovered(db, from, to); !lacks {
+				return nil
+			}
 		}
 	}
-	return g.refuse(t, c, right, from)
+	return g.refuse(t, c, right, db.Bound(from))
 }
 
-func (g *grants) keys(right Right) prefixes {
+func (g *grants) keys(right Right) *byDatabase {
 	if right == Read {
-		return g.read
+		return &g.read
 	}
-	return g.write
+	return &g.write
 }
 
 // Call says why a caller may not make a call that needs a right; nil: they may.

@@ -69,7 +69,9 @@ func (g *Gate) refuse(t *table, c *Caller, right Right, key []byte) error {
 	case right == RootOnly:
 		return kverr.New(kverr.Denied, "user %s is not permitted to do this: it requires user %s, whose certificate is in certs/%s", c.name, Root, Root)
 	case right == Read || right == Write:
-		return kverr.New(kverr.Denied, "user %s lacks %s permission for this key or range: grant it with kvctl role set ROLE --%s PREFIX; %s", c.name, right, right, roleSetReplaces)
+		where, flag := inDatabase(key)
+		return kverr.New(kverr.Denied, "user %s lacks %s permission for this key or range%s: grant it with kvctl role set ROLE%s --%s PREFIX; %s",
+			c.name, right, where, flag, right, roleSetReplaces)
 	}
 	return kverr.New(kverr.Denied, "user %s lacks the %s permission: grant it with kvctl role set ROLE --may %s; %s", c.name, right, right, roleSetReplaces)
 }

@@ -21,7 +21,7 @@ func (g *Gate) ReadablePrefixes(c *Caller) []string {
 		return nil
 	}
 	if may := c.by(t).grants; may != nil {
-		return slices.Clone(may.read)
+		return slices.Clone(may.read[0])
 	}
 	return nil
 }

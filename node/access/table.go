@@ -7,6 +7,7 @@ import (
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/internal/certs"
+	"github.com/ringfort/ringfort/internal/database"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/internal/usertoken"
 	"github.com/ringfort/ringfort/node/userlimit"
@@ -31,7 +32,7 @@ type table struct {
 
 // grants are what one user may do.
 type grants struct {
-	read, write prefixes
+	read, write byDatabase
 	rights      rightSet
 	disabled    bool
 	tokens      []usertoken.Sum
@@ -48,24 +49,17 @@ func newTable(source *adminv1.AccessTable, version uint64) (*table, error) {
 	t := &table{source: source, version: version, mode: source.GetMode(), users: make(map[string]*grants)}
 	for _, user := range source.GetUsers() {
 		g := &grants{disabled: user.GetDisabled()}
-		var read, write []string
 		for _, name := range user.GetRoles() {
-			for _, rule := range roles[name].GetRules() {
-				if rule.GetRead() {
-					read = append(read, string(rule.GetPrefix()))
-				}
-				if rule.GetWrite() {
-					write = append(write, string(rule.GetPrefix()))
-				}
+			g.addRules(0, roles[name].GetRules())
+			for _, other := range roles[name].GetDatabases() {
+				g.addRules(database.Number(other.GetDatabase()), other.GetRules())
 			}
 			for _, right := range roles[name].GetRights() {
 				g.rights |= rightsOf[right]
 			}
 		}
-		if g.rights.has(Grant) {
-			read, write = []string{""}, []string{""}
-		}
-		g.read, g.write = compile(read), compile(write)
+		g.read.compile(g.rights)
+		g.write.compile(g.rights)
 		for _, token := range user.GetTokens() {
 			g.tokens = append(g.tokens, usertoken.Sum(token.GetSha256()))
 			t.tokens = true
@@ -88,6 +82,11 @@ func Validate(t *adminv1.AccessTable) error {
 	for _, role := range t.GetRoles() {
 		if err := checkName("role", role.GetName(), roles); err != nil {
 			return err
+		}
+		for _, other := range role.GetDatabases() {
+			if n := other.GetDatabase(); n == 0 || n >= uint32(database.Count) {
+				return invalid("role %s: rules for other databases must name one from 1 to %d, not %d", role.GetName(), database.Count-1, n)
+			}
 		}
 		for _, right := range role.GetRights() {
 			if rightsOf[right] == 0 {

@@ -77,6 +77,9 @@ func describeRole(role *adminv1.AccessRole) any {
 			add("write"+suffix, prefix)
 		}
 	}
+	for _, other := range role.GetDatabases() {
+		add("databases", map[string]any{"database": other.GetDatabase(), "rules": describeRole(&adminv1.AccessRole{Rules: other.GetRules()})})
+	}
 	for _, right := range role.GetRights() {
 		add("may", strings.ToLower(strings.TrimPrefix(right.String(), "ACCESS_RIGHT_")))
 	}

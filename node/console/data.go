@@ -173,7 +173,7 @@ func (r *request) readKey(key string) (*storedKey, error) {
 	defer cancel()
 	op := &kvv1.Operation{Kind: kvv1.OperationKind_OPERATION_KIND_GET, Key: []byte(key), Level: kvv1.ReadLevel_READ_LEVEL_LINEARIZABLE}
 	k := &storedKey{Key: key, Slot: shardmap.SlotOf(op.Key), Shard: executor.ShardOf(r.opts.Executor.Map(), op)}
-	a := r.opts.Executor.Do(ctx, []*kvv1.Operation{op}, executor.Mode{Memory: r.memory})[0]
+	a := r.opts.Executor.DoOne(ctx, op, executor.Mode{Memory: r.memory})
 	if k.Err = wire.ErrorFromProto(a.Error); k.Err != nil && readStatus(k.Err) != http.StatusOK {
 		return nil, k.Err
 	}

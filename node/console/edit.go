@@ -153,7 +153,7 @@ func (d *draft) write(r *request, op *kvv1.Operation) error {
 	if d.Version == 0 {
 		op.Condition = kvv1.Condition_CONDITION_ABSENT
 	}
-	return wire.ErrorFromProto(r.opts.Executor.Do(r.ctx, []*kvv1.Operation{op}, executor.Mode{IdempotencyKey: "console " + d.FormID})[0].Error)
+	return wire.ErrorFromProto(r.opts.Executor.DoOne(r.ctx, op, executor.Mode{IdempotencyKey: "console " + d.FormID}).Error)
 }
 
 // showAgain returns the form with the user's text and the reason why it was not applied. The form moves on

@@ -7,6 +7,9 @@
 // [Executor.Do] serves operations through package kvserver, on this node or one hop away. Scans and
 // watches span shards, so they use the client library, which connects to the other nodes as a node.
 //
+// Do and Permits take stored keys (see package database). Scans, watches, range deletes and DoOne take
+// the keys of the database in their context.
+//
 // # Invariants
 //
 //   - X1 Every operation is authorized on this node, as its caller, before it goes anywhere. A scan or

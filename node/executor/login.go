@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/ringfort/ringfort/internal/database"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/node/access"
 	"github.com/ringfort/ringfort/node/kvserver"
@@ -29,8 +30,6 @@ type Guard interface {
 	Authenticate(context.Context, Credentials) (context.Context, error)
 	// Authorize checks a permission that does not concern keys.
 	Authorize(ctx context.Context, call string, right access.Right) error
-	// ReadsAll is access.Gate.ReadsAll.
-	ReadsAll(context.Context) bool
 	// Grants is access.Gate.Grants.
 	Grants(ctx context.Context, right access.Right, key []byte) bool
 	// AuthorizeKey is kvserver.Options.Authorize.
@@ -67,10 +66,10 @@ func (e *Executor) Authorize(ctx context.Context, call string, right access.Righ
 	return e.opts.Guard.Authorize(ctx, call, right)
 }
 
-// ReadsAll reports whether the caller may read every key. A negative answer is not a refusal, so it is
-// not audited.
-func (e *Executor) ReadsAll(ctx context.Context) bool {
-	return e.checkLogin(ctx) == nil && e.opts.Guard.ReadsAll(ctx)
+// ReadsAll reports whether the caller may read every key of a database. A negative answer is not a
+// refusal, so it is not audited.
+func (e *Executor) ReadsAll(ctx context.Context, db database.Number) bool {
+	return e.Permits(ctx, [][]byte{db.Bound(nil)}, false) // only the empty prefix covers the empty key
 }
 
 // Permits reports whether the caller may read the keys, and write them too if write is set. Like ReadsAll,

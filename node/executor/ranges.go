@@ -8,7 +8,10 @@ import (
 	"strings"
 	"sync"
 
+	"google.golang.org/grpc"
+
 	"github.com/ringfort/ringfort/client"
+	"github.com/ringfort/ringfort/internal/database"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/node/kvserver"
 )
@@ -69,19 +72,19 @@ func (e *Executor) enterScan(ctx context.Context) (c *client.Client, leave func(
 	}
 }
 
-// rangeClient is the client for scans or for watches. It is opened on first use.
+// rangeClient has the clients for scans or for watches. That of each database is opened on first use.
 type rangeClient struct {
 	opts    *Options
 	seed    [32]byte
 	running chan struct{} // a semaphore
 
-	mu     sync.Mutex
-	client *client.Client
-	closed bool
+	mu      sync.Mutex
+	clients map[database.Number]*client.Client
+	closed  bool
 }
 
 func newRangeClient(opts *Options, seed [32]byte, limit int) *rangeClient {
-	return &rangeClient{opts: opts, seed: seed, running: make(chan struct{}, limit)}
+	return &rangeClient{opts: opts, seed: seed, running: make(chan struct{}, limit), clients: make(map[database.Number]*client.Client)}
 }
 
 func (r *rangeClient) get(ctx context.Context) (*client.Client, error) {
@@ -90,29 +93,34 @@ func (r *rangeClient) get(ctx context.Context) (*client.Client, error) {
 	if r.closed {
 		return nil, kverr.New(kverr.Unavailable, "this node is stopping; use another node")
 	}
-	if r.client != nil {
-		return r.client, nil
+	db := database.From(ctx)
+	if c := r.clients[db]; c != nil {
+		return c, nil
 	}
 	m := r.opts.Map()
 	var addresses []string
 	for _, node := range m.Nodes() {
 		addresses = append(addresses, node.Address)
 	}
-	var err error
-	r.client, err = client.Open(ctx, strings.Join(addresses, ","), client.WithClusterID(m.ClusterID()), client.WithTimeout(Timeout),
-		client.WithDialer(r.opts.Peers.Dial), client.WithClock(r.opts.Clock), client.WithRand(rand.NewChaCha8(r.seed)))
-	return r.client, fromClient(err)
+	seed := r.seed
+	seed[0] ^= byte(db)
+	c, err := client.Open(ctx, strings.Join(addresses, ","), client.WithClusterID(m.ClusterID()), client.WithTimeout(Timeout),
+		client.WithDialer(r.opts.Peers.Dial), client.WithClock(r.opts.Clock), client.WithRand(rand.NewChaCha8(seed)),
+		client.WithDialOptions(grpc.WithPerRPCCredentials(database.Selection(db))))
+	if err == nil {
+		r.clients[db] = c
+	}
+	return c, fromClient(err)
 }
 
-func (r *rangeClient) close() error {
+func (r *rangeClient) close() (err error) {
 	r.mu.Lock()
-	c := r.client
 	r.closed = true
 	r.mu.Unlock()
-	if c == nil {
-		return nil
+	for _, c := range r.clients { // no more are added
+		err = errors.Join(err, c.Close())
 	}
-	return c.Close()
+	return err
 }
 
 // fromClient gives an error of the client library a kind. What the caller cannot change, including a

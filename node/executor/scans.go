@@ -9,6 +9,7 @@ import (
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/client"
+	"github.com/ringfort/ringfort/internal/database"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/node/kvserver"
 	"github.com/ringfort/ringfort/shardmap"
@@ -75,9 +76,13 @@ func (e *Executor) DeleteRange(ctx context.Context, keys client.Keys, slots []sh
 func (e *Executor) deleteKeys(ctx context.Context, keys iter.Seq2[string, error]) (deleted uint64, err error) {
 	d := &rangeDelete{Executor: e}
 	if err = d.run(ctx, keys); err != nil && (d.deleted > 0 || d.inDoubt) {
-		err = kverr.New(kverr.OutcomeUnknown, "some of the keys may remain; run the command again: %w", err)
+		err = partlyDeleted(err)
 	}
 	return d.deleted, err
+}
+
+func partlyDeleted(cause error) error {
+	return kverr.New(kverr.OutcomeUnknown, "some of the keys may remain; run the command again: %w", cause)
 }
 
 // rangeDelete is one DeleteRange in progress.
@@ -89,11 +94,12 @@ type rangeDelete struct {
 }
 
 func (d *rangeDelete) run(ctx context.Context, keys iter.Seq2[string, error]) error {
+	db := database.From(ctx)
 	for key, err := range keys {
 		if err != nil {
 			return cmp.Or(d.flush(ctx), asRangeDelete(err)) // the keys found so far may be in shards that work
 		}
-		d.batch = append(d.batch, &kvv1.Operation{Kind: kvv1.OperationKind_OPERATION_KIND_DELETE, Key: []byte(key)})
+		d.batch = append(d.batch, &kvv1.Operation{Kind: kvv1.OperationKind_OPERATION_KIND_DELETE, Key: db.Store([]byte(key))})
 		if len(d.batch) == deleteBatch {
 			if err := d.flush(ctx); err != nil {
 				return err

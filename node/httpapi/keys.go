@@ -199,7 +199,7 @@ func (x *exchange) write(op *kvv1.Operation) (*kvv1.Answer, error) {
 
 // do runs an operation and tells the client which version of the shard it has seen.
 func (x *exchange) do(op *kvv1.Operation, mode executor.Mode) (*kvv1.Answer, error) {
-	a := x.executor.Do(x.ctx, []*kvv1.Operation{op}, mode)[0]
+	a := x.executor.DoOne(x.ctx, op, mode)
 	seen := cmp.Or(a.ShardVersion, a.Version)
 	for _, v := range a.Versions {
 		seen = max(seen, v.Version)

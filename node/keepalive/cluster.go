@@ -7,9 +7,11 @@ import (
 	"time"
 
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/metadata"
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/api/wire"
+	"github.com/ringfort/ringfort/internal/database"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/shardmap"
 )
@@ -91,8 +93,9 @@ func (c *Cluster) Release(ctx context.Context, owner []byte) (deleted int, err e
 	return deleted, err
 }
 
-// list returns some or all of an owner's keys.
+// list returns some or all of an owner's stored keys, in all databases.
 func (c *Cluster) list(ctx context.Context, owner []byte, user string) (keys []string, more bool, err error) {
+	ctx = metadata.AppendToOutgoingContext(database.With(ctx, database.All), database.Header, database.All.String())
 	local, err := c.Local.ListOwned(ctx, &kvv1.ListOwnedRequest{Owner: owner})
 	if err != nil {
 		return nil, false, err

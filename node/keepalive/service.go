@@ -5,6 +5,7 @@ import (
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/api/wire"
+	"github.com/ringfort/ringfort/internal/database"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/raftstore/ephemeral"
 	"github.com/ringfort/ringfort/raftstore/kvop"
@@ -72,7 +73,13 @@ func (s *Service) ListOwned(ctx context.Context, r *kvv1.ListOwnedRequest) (*kvv
 		return nil, err
 	}
 	keys, more := s.Registry.Keys(owner, maxListBytes)
-	return &kvv1.ListOwnedResponse{Keys: keys, More: more}, nil
+	response, db := &kvv1.ListOwnedResponse{More: more}, database.From(ctx)
+	for _, stored := range keys {
+		if key, ok := db.Load(stored); ok {
+			response.Keys = append(response.Keys, key)
+		}
+	}
+	return response, nil
 }
 
 func (s *Service) owner(ctx context.Context, id []byte, onBehalfOf string) (state.KeyOwner, error) {

@@ -39,10 +39,10 @@ const minItemBytes = 2
 
 // ServerOptions are what the gRPC server needs on which Register is called.
 func (s *Server) ServerOptions() []grpc.ServerOption {
-	return []grpc.ServerOption{
+	return append(s.DatabaseOptions(),
 		grpc.MaxRecvMsgSize(max(s.limits.MaxFrameBytes, s.limits.AcceptedFrameBytes)),
 		grpc.ForceServerCodecV2(boundedCodec{grpcmem.Codec()}),
-	}
+	)
 }
 
 // Register adds the data API to a gRPC server that was built with ServerOptions.

@@ -12,6 +12,7 @@ import (
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/api/wire"
+	"github.com/ringfort/ringfort/internal/database"
 	"github.com/ringfort/ringfort/raftstore/lease"
 	"github.com/ringfort/ringfort/raftstore/replica"
 )
@@ -162,7 +163,8 @@ func prefixEnd(prefix string) []byte {
 func (l *streamLeases) claim(group Group, spec replica.ReadSpec, key []byte) lease.Claim {
 	at := slices.IndexFunc(l.prefixes, func(p leasePrefix) bool { return bytes.HasPrefix(key, []byte(p.prefix)) })
 	enabled := l.server.opts.LeasesEnabled
-	if at < 0 || spec.Level != replica.Linearizable || spec.AnyReplica || enabled == nil || !enabled() {
+	// A revocation names the stored key, by which the client would not find a translated one.
+	if at < 0 || database.Marked(key) || spec.Level != replica.Linearizable || spec.AnyReplica || enabled == nil || !enabled() {
 		return lease.Refused(kvv1.LeaseResult_LEASE_RESULT_UNSUPPORTED)
 	}
 	l.checkPermissions()

@@ -115,6 +115,9 @@ func (n *nodeScan) admit(r *kvv1.NodeScanRequest) (err error) {
 	if n.read, err = nodeReadSpec(r); err != nil {
 		return err
 	}
+	if n.read.Range, err = n.call.server.confineScan(n.call.ctx, &n.spec); err != nil {
+		return err
+	}
 	return n.call.server.authorizeNodeScan(n.call.ctx, r)
 }
 
@@ -181,7 +184,6 @@ func nodeReadSpec(r *kvv1.NodeScanRequest) (read replica.NodeReadSpec, err error
 		highest = max(highest, least.GetVersion())
 	}
 	read.ReadSpec = readSpec(r.GetLevel(), 0, r.GetMaxAgeUs(), false)
-	read.Range = &replica.KeyRange{From: r.GetFrom(), To: r.GetTo()}
 	return read, checkLevel(r.GetLevel(), r.GetMaxAgeUs(), highest)
 }
 

@@ -71,7 +71,11 @@ func (call *serverStream) scan(r *kvv1.ScanRequest, send func(*kvv1.ScanPage) er
 	if err != nil {
 		return err
 	}
-	view, err := call.view(group, r)
+	stored, err := s.confineScan(call.ctx, &spec)
+	if err != nil {
+		return err
+	}
+	view, err := call.view(group, r, stored)
 	if err != nil {
 		return err
 	}
@@ -106,11 +110,11 @@ func (call *serverStream) scan(r *kvv1.ScanRequest, send func(*kvv1.ScanPage) er
 }
 
 // view waits for a view no longer than an operation without a time of its own.
-func (call *serverStream) view(group Group, r *kvv1.ScanRequest) (View, error) {
+func (call *serverStream) view(group Group, r *kvv1.ScanRequest, stored *replica.KeyRange) (View, error) {
 	ctx, cancel := context.WithTimeout(call.ctx, DefaultTimeLeft)
 	defer cancel()
 	spec := readSpec(r.GetLevel(), r.GetMinVersion(), r.GetMaxAgeUs(), r.GetAnyReplica())
-	spec.Range = &replica.KeyRange{From: r.GetFrom(), To: r.GetTo()}
+	spec.Range = stored
 	return group.View(ctx, spec)
 }
 

@@ -13,9 +13,11 @@ import (
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/internal/clientmem"
+	"github.com/ringfort/ringfort/internal/database"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/node/kvserver/grpcmem"
 	"github.com/ringfort/ringfort/node/userlimit"
+	"github.com/ringfort/ringfort/raftstore/kvop"
 	"github.com/ringfort/ringfort/raftstore/state"
 	"github.com/ringfort/ringfort/shardmap"
 )
@@ -24,6 +26,7 @@ import (
 type stream struct {
 	server  *Server
 	rpc     kvv1.KV_StreamServer
+	db      database.Number
 	outbox  outbox
 	caller  caller        // the reader's alone
 	owner   state.Owner   // likewise
@@ -41,7 +44,7 @@ type stream struct {
 
 // Stream implements kvv1.KVServer.
 func (s *Server) Stream(rpc kvv1.KV_StreamServer) error {
-	st := &stream{server: s, rpc: rpc, over: make(chan struct{})}
+	st := &stream{server: s, rpc: rpc, db: database.From(rpc.Context()), over: make(chan struct{})}
 	st.outbox.init(s, s.usage(rpc.Context()))
 	st.blocked = s.memory.NewWait(func() { grpcmem.Evict(rpc.Context()) })
 	if err := s.enterStream(st); err != nil {
@@ -167,6 +170,9 @@ func (st *stream) serve(frame *kvv1.ClientFrame) bool {
 	st.caller.lowestOpen = frame.LowestOpen
 	st.leases.beginFrame(frame.Leases)
 	st.serveRouteRequests(frame)
+	for _, op := range frame.Operations {
+		kvop.StoreKeys(op, st.db)
+	}
 	for ops := frame.Operations; len(ops) > 0; {
 		n := min(len(ops), s.limits.MaxOpsPerFrame)
 		in := requestBatch{ops: ops[:n], caller: &st.caller, owner: st.owner, arrived: arrived, estimate: st.outbox.readEstimate(), responder: st, leases: st.leases, parked: &st.parked}

@@ -6,6 +6,7 @@ import (
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/api/wire"
+	"github.com/ringfort/ringfort/internal/database"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/node/userlimit"
 	"github.com/ringfort/ringfort/raftstore/kvop"
@@ -58,6 +59,7 @@ func (s *Server) call(ctx context.Context, op *kvv1.Operation) (*kvv1.Answer, er
 	}
 	defer s.leaveUnary()
 	s.countUnary()
+	kvop.StoreKeys(op, database.From(ctx))
 	usage, cost := s.usage(ctx), costOf(op)
 	cost.Requests-- // the call itself has been counted
 	usage.Charge(cost)

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
+	"github.com/ringfort/ringfort/internal/database"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/internal/txnsize"
 	"github.com/ringfort/ringfort/raftstore/kvop"
@@ -144,8 +145,8 @@ func (s *Server) check(ctx context.Context, op *kvv1.Operation, c *caller) error
 	switch {
 	case len(key) == 0:
 		return kverr.New(kverr.Invalid, "the key is empty")
-	case len(key) > maxKey:
-		return kverr.New(kverr.TooLarge, "the key has %d bytes; at most %d are allowed", len(key), maxKey)
+	case len(database.Key(key)) > maxKey:
+		return kverr.New(kverr.TooLarge, "the key has %d bytes; at most %d are allowed", len(database.Key(key)), maxKey)
 	case len(op.Value) > sizes.MaxValueBytes:
 		return kverr.New(kverr.TooLarge, "the value has %d bytes; at most %d are allowed (--max-value-bytes)", len(op.Value), sizes.MaxValueBytes)
 	case len(op.Value) > 0 && verb != VerbPut:
@@ -179,6 +180,9 @@ func (s *Server) check(ctx context.Context, op *kvv1.Operation, c *caller) error
 		if kvop.SpansSlots(op) && s.opts.Shards.Map().Level() < shardmap.TxnLevel {
 			return kverr.New(kverr.CrossSlot, "a transaction over several slots requires cluster version %d: finish the upgrade first", shardmap.TxnLevel)
 		}
+	}
+	if err := s.checkMarkedKeys(ctx, op); err != nil {
+		return err
 	}
 	if s.opts.Authorize == nil {
 		return nil

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
+	"github.com/ringfort/ringfort/internal/database"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/node/watchhub"
 	"github.com/ringfort/ringfort/raftstore/state/scan"
@@ -81,7 +82,7 @@ func (w *shardWatch) create(stream *watchhub.Stream) error {
 		return err
 	}
 	request := watchhub.Request{
-		Filter: watchhub.Filter{Ranges: []watchhub.Range{keys}, KeysOnly: r.GetKeysOnly()},
+		Filter: watchhub.Filter{Ranges: keys, KeysOnly: r.GetKeysOnly()},
 		Arcs:   []watchhub.Arc{{Slots: slots, After: r.GetAfterVersion(), FromNow: r.GetFromNow()}},
 	}
 	return stream.Create([]watchhub.Request{request}, func(shardmap.Slot) watchhub.Location {
@@ -89,13 +90,16 @@ func (w *shardWatch) create(stream *watchhub.Stream) error {
 	})
 }
 
-// watchedRange validates and authorizes the bounds of a watch.
-func (s *Server) watchedRange(ctx context.Context, from, to []byte) (watchhub.Range, error) {
+// watchedRange validates and authorizes the bounds of a watch, and returns the ranges of its stored keys.
+func (s *Server) watchedRange(ctx context.Context, from, to []byte) (stored []watchhub.Range, _ error) {
 	span := scan.Spec{Slots: shardmap.Arc{To: shardmap.SlotEnd}, From: from, To: to}
 	if err := span.Validate(); err != nil {
-		return watchhub.Range{}, err
+		return nil, err
 	}
-	return watchhub.Range{From: string(from), To: string(to)}, s.authorizeRange(ctx, VerbWatch, from, to)
+	for _, part := range database.From(ctx).StoreRange(database.Range{From: string(from), To: string(to)}) {
+		stored = append(stored, watchhub.Range(part))
+	}
+	return stored, s.authorizeRange(ctx, VerbWatch, from, to)
 }
 
 func (w *shardWatch) sendBatch(batch *watchhub.Batch) error {
@@ -121,9 +125,10 @@ func (w *shardWatch) sendBatch(batch *watchhub.Batch) error {
 // sendSets sends the first sets in one frame, and returns the other events.
 func (w *shardWatch) sendSets(events []watchhub.Event) ([]watchhub.Event, error) {
 	var sets []*kvv1.ChangeSet
+	db := database.From(w.call.ctx)
 	for size := 0; len(sets) < len(events) && events[len(sets)].Set != nil && size < watchBytes; {
 		size += events[len(sets)].SetBytes
-		sets = append(sets, events[len(sets)].Set)
+		sets = append(sets, loadSet(db, events[len(sets)].Set))
 	}
 	n := len(sets)
 	if err := w.sendFrame(sets, sets[n-1].Version); err != nil {

@@ -98,7 +98,7 @@ func (w *sharedWatches) filter(c *kvv1.WatchCreate) (watchhub.Filter, error) {
 		if err != nil {
 			return f, err
 		}
-		f.Ranges = append(f.Ranges, keys)
+		f.Ranges = append(f.Ranges, keys...)
 	}
 	return f, nil
 }

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
+	"github.com/ringfort/ringfort/internal/database"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/node/watchhub"
 )
@@ -44,7 +45,7 @@ type watchesService struct {
 func (service watchesService) Stream(rpc kvv1.Watches_StreamServer) error {
 	s := service.server
 	return s.serveStream(rpc.Context(), sharedWatchStream, s.limits.MaxStreams, func(call *serverStream) error {
-		w := &sharedWatches{call: call, server: s, rpc: rpc, stream: s.hub.NewStream(watchhub.Heartbeat, call.usage)}
+		w := &sharedWatches{call: call, server: s, rpc: rpc, db: database.From(call.ctx), stream: s.hub.NewStream(watchhub.Heartbeat, call.usage)}
 		w.permissions.version = s.permissionsVersion()
 		defer w.stream.Close()
 		ctx, end := context.WithCancelCause(call.ctx)
@@ -63,6 +64,7 @@ type sharedWatches struct {
 	server      *Server
 	rpc         kvv1.Watches_StreamServer
 	stream      *watchhub.Stream
+	db          database.Number
 	permissions watchPermissions
 }
 
@@ -121,7 +123,7 @@ func (w *sharedWatches) wireEvents(events []watchhub.Event) []*kvv1.WatchEvent {
 	}, len(events))
 	for i := range events {
 		e, m := &events[i], &memory[i].event
-		m.Ids, m.Slots, m.Set = e.IDs, &memory[i].slots, e.Set
+		m.Ids, m.Slots, m.Set = e.IDs, &memory[i].slots, loadSet(w.db, e.Set)
 		m.Slots.From, m.Slots.To = uint32(e.Slots.From), uint32(e.Slots.To)
 		switch {
 		case e.Err != nil:
@@ -159,7 +161,8 @@ func (w *sharedWatches) reauthorize() error {
 	return nil
 }
 
-func (w *sharedWatches) denied(r watchhub.Range) bool {
+func (w *sharedWatches) denied(stored watchhub.Range) bool {
+	r := w.db.LoadRange(database.Range(stored))
 	return w.server.authorizeRange(w.call.ctx, VerbWatch, []byte(r.From), []byte(r.To)) != nil
 }
 

@@ -49,6 +49,7 @@ type conn struct {
 	socket  *socket
 	out     *protocol.Writer
 	random  *rand.Rand
+	env     command.Env // the server's, with the connection's database
 	accounts
 
 	certificates []*x509.Certificate
@@ -77,6 +78,8 @@ type conn struct {
 
 func (s *Server) newConn(raw net.Conn, cluster bool) *conn {
 	c := &conn{Server: s, id: s.accepted.Add(1), cluster: cluster, opened: time.Now()}
+	c.env = s.env
+	c.env.CheckDatabases = c.checkDatabases
 	c.openAccounts(s.opts.Executor.Memory(), clientmem.Interrupt(raw.SetWriteDeadline))
 	c.socket = newSocket(raw, s.opts.TLS, anonymousLimits, c.inputMemory, c.writeWait)
 	c.out = protocol.NewWriter(c.socket)

@@ -4,6 +4,11 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
+
+	"github.com/ringfort/ringfort/internal/database"
+	"github.com/ringfort/ringfort/node/nodetest"
+	"github.com/ringfort/ringfort/raftstore/state"
 )
 
 func TestRP6_ARefusedSelectKeepsAConnectionFromAllKeys(t *testing.T) {
@@ -17,7 +22,7 @@ func TestRP6_ARefusedSelectKeepsAConnectionFromAllKeys(t *testing.T) {
 		// The permission matrix has every command. Its rows for administration and for all users concern no keys.
 		for _, p := range []port{plainPort, clusterPort} {
 			s := c.connect(p, 0)
-			s.want("SELECT 1", "NODB")
+			s.want("SELECT 16", "NODB")
 			for _, row := range matrix {
 				if strings.Contains(row.allowed, "operator") {
 					continue
@@ -39,14 +44,14 @@ func TestRP6_EveryRouteToAnotherDatabaseIsClosed(t *testing.T) {
 	const selectInScript = "redis.call('DEL',KEYS[1]);redis.pcall('SELECT',unpack(ARGV));return(redis.pcall('SET',KEYS[1],'8'))"
 	withNode(t, func(t *testing.T, c *cluster) {
 		for name, exchange := range map[string][]string{
-			"pipeline":      {"GET k", `"7"`, "SELECT 1", "NODB", "FLUSHDB", "NODB", "SELECT 0", "OK", "GET k", `"7"`},
-			"reset":         {"SELECT 15", "NODB", "DEL k", "NODB", "RESET", "RESET", "GET k", `"7"`},
+			"pipeline":      {"GET k", `"7"`, "SELECT 16", "NODB", "FLUSHDB", "NODB", "SELECT 0", "OK", "GET k", `"7"`},
+			"reset":         {"SELECT -1", "NODB", "DEL k", "NODB", "RESET", "RESET", "GET k", `"7"`},
 			"not a number":  {"SELECT cache", "ERR value is not an integer", "DEL k", "NODB"},
 			"arity":         {"SELECT 1 2", "ERR wrong number", "DEL k", "NODB", "SELECT 0 0", "ERR wrong number", "DEL k", "NODB"},
 			"in MULTI":      {"MULTI", "OK", "DEL k", "QUEUED", "SELECT 1", "NODB", "DEL k", "NODB", "EXEC", "EXECABORT", "DEL k", "NODB"},
 			"back in MULTI": {"MULTI", "OK", "SELECT 1", "NODB", "DEL k", "NODB", "SELECT 0", "NODB", "EXEC", "EXECABORT", "DEL k", "NODB"},
-			"discarded":     {"SELECT 1", "NODB", "MULTI", "OK", "SELECT 0", "NODB", "DISCARD", "OK", "DEL k", "NODB"},
-			"watched":       {"WATCH k", "OK", "SELECT 1", "NODB", "MULTI", "OK", "EXEC", "EXECABORT"},
+			"discarded":     {"SELECT 16", "NODB", "MULTI", "OK", "SELECT 0", "NODB", "DISCARD", "OK", "DEL k", "NODB"},
+			"watched":       {"WATCH k", "OK", "SELECT 16", "NODB", "MULTI", "OK", "EXEC", "EXECABORT"},
 			"database 0":    {"MULTI", "OK", "SELECT 0", "QUEUED", "GET k", "QUEUED", "EXEC", `[OK "7"]`},
 			// As in Redis, a script's SELECT ends with the script.
 			"script":          {"EVAL " + selectInScript + " 1 k 1", "NODB", "EVAL " + selectInScript + " 1 k", "NODB", "GET k", `"7"`},
@@ -71,5 +76,47 @@ func TestRP6_ASelectBeforeTheLoginCountsToo(t *testing.T) {
 		login := "AUTH " + c.Tokens["limited"]
 		c.anonymous(plainPort, 0).want("SELECT 1", "NOAUTH", "SET a/k 1", "NOAUTH", login, "OK", "SET a/k 1", "NODB")
 		c.anonymous(plainPort, 0).want("SELECT 0", "NOAUTH", login, "OK", "SET a/k 1", "OK")
+	})
+}
+
+func TestDB3_EachDatabaseHasItsOwnKeys(t *testing.T) {
+	withCluster(t, nodetest.Options{Nodes: 3}, func(t *testing.T, c *cluster) {
+		alias := string(database.Number(1).Store([]byte("k")))
+		longest := alias + strings.Repeat("x", state.MaxKeyBytes-len(alias))
+		s := c.connect(plainPort, 0)
+		for _, db := range []string{"0", "1", "15"} {
+			s.want("SELECT "+db, "OK", "DBSIZE", "0", "EXISTS k "+alias, "0", "MSET k "+db+" "+alias+" "+alias, "OK",
+				"SET "+longest+" v EX 100", "OK", "SET "+longest+"x v", "ERR a key must have 1 to 4096 bytes, not 4097", "SET  v", "ERR a key must",
+				"MULTI", "OK", "SELECT "+db, "QUEUED", "APPEND k !", "QUEUED", "EXEC", fmt.Sprintf("[OK %d]", len(db)+1),
+				"EVAL redis.call('SELECT',"+db+");redis.call('SET',KEYS[1],KEYS[1]);return(KEYS[1]) 1 s", `"s"`, "GETDEL s", `"s"`)
+		}
+		s = c.connect(plainPort, 1)
+		for _, db := range []string{"0", "1", "15"} {
+			s.want("SELECT "+db, "OK", "MGET k "+alias, fmt.Sprintf(`["%s!" %q]`, db, alias), "DBSIZE", "3",
+				"KEYS k*", `["k"]`, "KEYS ~*k", fmt.Sprintf("[%q]", alias), "SCAN 0 MATCH ?", `["0" ["k"]]`)
+			time.Sleep(time.Second)
+			if info := s.do("CLIENT INFO").Text + s.do("INFO").Text; !strings.Contains(info, " db="+db+" ") || !strings.Contains(info, "db"+db+":keys=3,expires=1,") {
+				t.Errorf("database %s is described as %s", db, info)
+			}
+		}
+		s.want("SELECT 1", "OK", "FLUSHDB", "OK", "DBSIZE", "0", "RESET", "RESET", "DBSIZE", "3", "FLUSHDB", "OK", "DBSIZE", "0")
+		for node := range c.Servers {
+			c.connect(clusterPort, node).want("FLUSHALL", "OK", "SELECT 15", "NODB the cluster port", "DBSIZE", "NODB")
+		}
+		s.want("SET k 0", "OK", "SELECT 16", "NODB", "SELECT 15", "OK", "DBSIZE", "3")
+		s.want("SELECT 2", "OK", "FLUSHALL", "OK", "SELECT 15", "OK", "DBSIZE", "0", "SELECT 0", "OK", "DBSIZE", "0")
+	})
+}
+
+func TestAWatchStaysInItsDatabase(t *testing.T) {
+	withNode(t, func(t *testing.T, c *cluster) {
+		for _, db := range []string{"0", "1", "2"} {
+			s := c.connect(plainPort, 0)
+			s.want("SELECT 1", "OK", "WATCH k", "OK", "SELECT 2", "OK")
+			c.connect(plainPort, 0).want("SELECT "+db, "OK", "SET k 1", "OK")
+			if reply := s.pipeline("MULTI", "SET k 2", "EXEC")[2]; (len(reply.Items) == 0) != (db == "1") {
+				t.Errorf("after a write in database %s, EXEC returned %s", db, reply)
+			}
+		}
 	})
 }

@@ -23,6 +23,7 @@ func (c *conn) dispatch(args [][]byte) {
 		problem = c.limit(e, args)
 	}
 	if !problem.IsError() {
+		e.StoreKeys(c.env.Database, args)
 		problem = c.chargeRequest(args)
 	}
 	switch {
@@ -32,6 +33,8 @@ func (c *conn) dispatch(args [][]byte) {
 		c.enqueue(finished(nil, problem))
 	case c.transaction.open && !e.immediate:
 		c.enqueue(finished(e, c.queue(e, args)))
+	case e.Name == "select":
+		c.serveAlone(e, func() protocol.Value { return c.selectDatabase(args) })
 	case e.data != nil:
 		c.serveData(e, args)
 	case e.Name == "multi":
@@ -63,7 +66,7 @@ func (c *conn) admit(args [][]byte) (*entry, protocol.Value) {
 	if e == nil {
 		return nil, c.unknownCommand(args)
 	}
-	if e.leavesDatabase(args) { // whichever check refuses it
+	if e.leavesDatabase(c.env.Database, args) { // whichever check refuses it
 		c.noDatabase = true
 	}
 	if e.subcommands != nil && len(args) > 1 {
@@ -84,7 +87,7 @@ func (c *conn) admit(args [][]byte) (*entry, protocol.Value) {
 		return e, protocol.Errorf("ERR This instance has cluster support disabled")
 	}
 	if c.noDatabase {
-		return e, c.checkDatabase(e, args)
+		return e, c.checkDatabase(e)
 	}
 	return e, protocol.Null
 }

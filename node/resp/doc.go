@@ -18,8 +18,8 @@
 //   - RP4 Scripts and transactions run on a private view, outside the apply loop. They take effect
 //     through one conditional transaction, or not at all.
 //   - RP5 A command that names its keys reads and writes all of them at one moment, or is refused.
-//   - RP6 After a refused SELECT, a connection uses no keys until SELECT 0 or RESET, and a script writes
-//     nothing.
+//   - RP6 After a refused SELECT, a connection uses no keys until RESET or a SELECT that succeeds,
+//     and a script writes nothing.
 //
 // # Goroutines and locks
 //

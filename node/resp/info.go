@@ -49,11 +49,11 @@ func (c *conn) info(args [][]byte) protocol.Value {
 		switch {
 		case title != "Keyspace":
 		case named:
-			if err := c.opts.Executor.AuthorizeScan(c.ctx, client.All()); err != nil {
+			if err := c.opts.Executor.AuthorizeScan(c.inDatabase(), client.All()); err != nil {
 				return command.Failure(err)
 			}
 			text = c.estimateKeys()
-		case c.opts.Executor.ReadsAll(c.ctx): // clients send a bare INFO when they connect, whatever they may read
+		case c.opts.Executor.ReadsAll(c.ctx, c.env.Database): // clients send a bare INFO when they connect, whatever they may read
 			text = c.estimateKeys()
 		}
 		sections = append(sections, "# "+title+"\r\n"+text)
@@ -92,7 +92,7 @@ func (c *conn) infoSection(title string) string {
 // settings are the configuration parameters that tools ask for, as they apply to Ringfort.
 func (c *conn) settings() map[string]string {
 	return map[string]string{
-		"appendonly": "yes", "appendfsync": "always", "save": "", "databases": "1", "timeout": "0",
+		"appendonly": "yes", "appendfsync": "always", "save": "", "databases": c.databases().String(), "timeout": "0",
 		"maxmemory": "0", "maxmemory-policy": "noeviction", "notify-keyspace-events": "",
 		"proto-max-bulk-len": strconv.Itoa(c.env.MaxValueBytes()),
 	}

@@ -34,7 +34,7 @@ func (c *conn) served() []shardmap.Arc {
 
 // collect returns the keys in some slots that match a pattern.
 func (c *conn) collect(match glob.Pattern, slots []shardmap.Arc, opts ...client.ScanOption) (found []protocol.Value, _ error) {
-	for key, err := range c.opts.Executor.ScanKeys(c.ctx, client.Prefix(match.Prefix()), slots, opts...) {
+	for key, err := range c.opts.Executor.ScanKeys(c.inDatabase(), client.Prefix(match.Prefix()), slots, opts...) {
 		if err == nil && match.Matches(key) {
 			found, err = append(found, protocol.Bulk(key)), c.replyMemory.Reserve(keyOverhead+len(key))
 		}
@@ -60,7 +60,7 @@ func (c *conn) keys(args [][]byte) protocol.Value {
 func (c *conn) countKeys(arcs []shardmap.Arc) protocol.Value {
 	var total uint64
 	for _, arc := range arcs {
-		n, err := c.opts.Executor.Count(c.ctx, client.All().InSlots(arc))
+		n, err := c.opts.Executor.Count(c.inDatabase(), client.All().InSlots(arc))
 		if err != nil {
 			return command.Failure(err)
 		}
@@ -71,24 +71,33 @@ func (c *conn) countKeys(arcs []shardmap.Arc) protocol.Value {
 
 func (c *conn) dbSize([][]byte) protocol.Value { return c.countKeys(c.served()) }
 
-// estimateKeys returns the section Keyspace of INFO. The caller must be allowed to read all keys.
-func (c *conn) estimateKeys() string {
+// estimateKeys returns the section Keyspace of INFO, with the databases whose keys the caller may all read.
+// That must include the current one.
+func (c *conn) estimateKeys() (text string) {
+	if c.opts.Executor.Map() == nil {
+		return ""
+	}
 	estimator := &c.plainKeys
 	if c.cluster {
 		estimator = &c.clusterKeys
 	}
-	e, known := estimator.Estimate(c.ctx, c.served(), c.Server.scanToCount)
+	all, known := estimator.Estimate(c.ctx, c.served(), c.Server.scanToCount)
 	if !known {
 		return ""
 	}
-	return lines("db0", fmt.Sprintf("keys=%d,expires=%d,avg_ttl=%d", e.Keys, e.Expiring, e.MeanTTL.Milliseconds()))
+	for db := range c.databases() {
+		if e := all[db]; (db == 0 || e.Keys > 0) && (db == c.env.Database || c.opts.Executor.ReadsAll(c.ctx, db)) {
+			text += lines("db"+db.String(), fmt.Sprintf("keys=%d,expires=%d,avg_ttl=%d", e.Keys, e.Expiring, e.MeanTTL.Milliseconds()))
+		}
+	}
+	return text
 }
 
 // scanToCount is a keycount.Scan. It needs no quorum, so one shard without a leader does not hold it up.
 func (s *Server) scanToCount(ctx context.Context, slots shardmap.Arc, after string, limit int) iter.Seq2[keycount.Key, error] {
 	return func(yield func(keycount.Key, error) bool) {
 		keys, now := client.All().InSlots(slots).After(after), s.opts.ShardTime()
-		for item, err := range s.opts.Executor.Scan(ctx, keys, client.BySlot(), client.KeysOnly(), client.Limit(limit), client.Any()) {
+		for item, err := range s.opts.Executor.ScanStored(ctx, keys, client.BySlot(), client.KeysOnly(), client.Limit(limit), client.Any()) {
 			key := keycount.Key{Name: item.Key}
 			if !item.Expires.IsZero() {
 				key.TTL = max(item.Expires.Sub(now), time.Millisecond)
@@ -133,7 +142,18 @@ func (c *conn) flush(args [][]byte) protocol.Value {
 	if !syncOrAsync(args[1:]) {
 		return command.ErrSyntax
 	}
-	if _, err := c.opts.Executor.DeleteRange(c.ctx, client.All(), c.served()); err != nil {
+	if _, err := c.opts.Executor.DeleteRange(c.inDatabase(), client.All(), c.served()); err != nil {
+		return command.Failure(err)
+	}
+	return protocol.OK
+}
+
+// flushAll deletes the keys of all databases that the port has.
+func (c *conn) flushAll(args [][]byte) protocol.Value {
+	if c.databases() == 1 || !syncOrAsync(args[1:]) {
+		return c.flush(args)
+	}
+	if err := c.opts.Executor.DeleteAll(c.ctx); err != nil {
 		return command.Failure(err)
 	}
 	return protocol.OK

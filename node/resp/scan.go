@@ -104,7 +104,7 @@ func (c *conn) scanPage(keys client.Keys, at cursor, count int) (page []string, 
 	}
 	for _, arc := range arcs {
 		// One key more than is wanted shows whether the last slot is complete.
-		for item, err := range c.opts.Executor.Scan(c.ctx, keys.InSlots(arc), client.BySlot(), client.KeysOnly(), client.Limit(count+1-len(page))) {
+		for item, err := range c.opts.Executor.Scan(c.inDatabase(), keys.InSlots(arc), client.BySlot(), client.KeysOnly(), client.Limit(count+1-len(page))) {
 			if err != nil {
 				return nil, next, err
 			}
@@ -124,7 +124,7 @@ func (c *conn) scanPage(keys client.Keys, at cursor, count int) (page []string, 
 
 // scanSlot returns the rest of one slot, or as much of it as fits a page.
 func (c *conn) scanSlot(keys client.Keys, at cursor) ([]string, cursor, error) {
-	position := slotorder.Position{Slot: at.slot, Rank: at.rank}
+	position := slotorder.Position{Database: c.env.Database, Slot: at.slot, Rank: at.rank}
 	position.From, position.To = keys.Bounds()
 	window, err := c.slotWindow(keys, position)
 	if err != nil {
@@ -143,7 +143,7 @@ func (c *conn) scanSlot(keys client.Keys, at cursor) ([]string, cursor, error) {
 // slotWindow returns the keys that the previous page has left, or else reads the whole slot.
 func (c *conn) slotWindow(keys client.Keys, at slotorder.Position) (slotorder.Window, error) {
 	if window, cached := c.slotWindows.Take(at, time.Now()); cached {
-		return window, c.opts.Executor.AuthorizeScan(c.ctx, keys)
+		return window, c.opts.Executor.AuthorizeScan(c.inDatabase(), keys)
 	}
-	return slotorder.Read(c.opts.Executor.ScanKeys(c.ctx, keys, []shardmap.Arc{{From: at.Slot, To: at.Slot + 1}}), at.Rank, maxScanPage)
+	return slotorder.Read(c.opts.Executor.ScanKeys(c.inDatabase(), keys, []shardmap.Arc{{From: at.Slot, To: at.Slot + 1}}), at.Rank, maxScanPage)
 }

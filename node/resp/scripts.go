@@ -16,11 +16,11 @@ var errNoScript = protocol.Errorf("NOSCRIPT No matching script. Please use EVAL.
 func (s *Server) scriptCommands() []*command.Command {
 	variant := func(name string, flags command.Flags, find func([]byte) (*script.Script, protocol.Value)) *command.Command {
 		signature := command.Signature{Name: name, Arity: -3, Flags: flags | command.Counted}
-		return &command.Command{Signature: signature, Compile: func(_ *command.Env, args [][]byte) command.Plan {
+		return &command.Command{Signature: signature, Compile: func(env *command.Env, args [][]byte) command.Plan {
 			if strings.HasPrefix(name, "evalsha") && len(args[1]) != 2*sha1.Size { // Redis checks this first
 				return command.Plan{Result: errNoScript}
 			}
-			return s.planScript(args, find, flags == command.Reads)
+			return s.planScript(*env, args, find, flags == command.Reads)
 		}}
 	}
 	return []*command.Command{
@@ -44,7 +44,7 @@ func (s *Server) findScript(sha []byte) (*script.Script, protocol.Value) {
 	return nil, errNoScript
 }
 
-func (s *Server) planScript(args [][]byte, find func([]byte) (*script.Script, protocol.Value), readOnly bool) command.Plan {
+func (s *Server) planScript(env command.Env, args [][]byte, find func([]byte) (*script.Script, protocol.Value), readOnly bool) command.Plan {
 	count, valid := protocol.ParseInt(args[2])
 	switch {
 	case !valid:
@@ -60,8 +60,10 @@ func (s *Server) planScript(args [][]byte, find func([]byte) (*script.Script, pr
 	}
 	return command.Plan{Apply: func(v *command.View) protocol.Value {
 		reply, err := s.scripts.Run(v.Context(s.life), found, script.Call{
-			Keys: args[3 : 3+count], Args: args[3+count:],
-			Command: func(args [][]byte) protocol.Value { return s.callFromScript(v, args, readOnly || found.ReadOnly()) },
+			Keys: loadKeys(args[3 : 3+count]), Args: args[3+count:],
+			Command: func(args [][]byte) protocol.Value {
+				return s.callFromScript(&env, v, args, readOnly || found.ReadOnly())
+			},
 		})
 		if err != nil {
 			v.Abort(protocol.Errorf("%v", err))
@@ -72,14 +74,14 @@ func (s *Server) planScript(args [][]byte, find func([]byte) (*script.Script, pr
 }
 
 // callFromScript is redis.call.
-func (s *Server) callFromScript(v *command.View, args [][]byte, readOnly bool) protocol.Value {
+func (s *Server) callFromScript(env *command.Env, v *command.View, args [][]byte, readOnly bool) protocol.Value {
 	e := lookup(s.commands, args[0])
 	switch {
 	case e == nil && unsupportedFeature(args[0]) != "":
 		return s.refuseUnsupported(args[0])
 	case e == nil:
 		return protocol.Errorf("ERR Unknown Redis command called from script")
-	case e.leavesDatabase(args): // the script could catch an ordinary error and continue (RP6)
+	case e.leavesDatabase(env.Database, args): // the script could catch an ordinary error and continue (RP6)
 		v.Abort(errScriptDatabase)
 		return errScriptDatabase
 	case !e.Accepts(len(args)):
@@ -91,11 +93,12 @@ func (s *Server) callFromScript(v *command.View, args [][]byte, readOnly bool) p
 	case readOnly && e.Flags&command.Writes != 0:
 		return protocol.Errorf("ERR Write commands are not allowed from read-only scripts.")
 	}
+	e.StoreKeys(env.Database, args)
 	keys := e.Keys(args)
 	if i := slices.IndexFunc(keys, func(key []byte) bool { return !v.Has(key) }); i >= 0 {
 		return protocol.Errorf("UNSUPPORTED Script attempted to access the key '%.128s', which is not declared in KEYS", keys[i])
 	}
-	plan := e.data.Plan(&s.env, args)
+	plan := e.data.Plan(env, args)
 	return v.Run(&plan)
 }
 

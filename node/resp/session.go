@@ -93,7 +93,8 @@ func (c *conn) refuseHTTP([][]byte) protocol.Value {
 
 func (c *conn) reset([][]byte) protocol.Value {
 	c.endTransaction()
-	c.out.RESP3, c.tracking, c.noDatabase = false, tracking{}, false
+	c.out.RESP3, c.tracking = false, tracking{}
+	c.setDatabase(0)
 	c.setIdentity(&c.identity.name, "")
 	c.setIdentity(&c.identity.protocol, "")
 	c.logOut()
@@ -149,7 +150,7 @@ func (c *conn) attributes() [][2]string {
 	return [][2]string{
 		{"id", strconv.FormatInt(c.id, 10)}, {"addr", c.socket.raw.RemoteAddr().String()}, {"laddr", c.socket.raw.LocalAddr().String()},
 		{"fd", "-1"}, {"name", c.identity.name}, {"age", strconv.Itoa(int(time.Since(c.opened).Seconds()))}, {"idle", "0"},
-		{"flags", "N"}, {"db", "0"}, {"sub", "0"}, {"psub", "0"}, {"ssub", "0"}, {"multi", "-1"}, {"qbuf", "0"}, {"qbuf-free", "0"},
+		{"flags", "N"}, {"db", c.env.Database.String()}, {"sub", "0"}, {"psub", "0"}, {"ssub", "0"}, {"multi", "-1"}, {"qbuf", "0"}, {"qbuf-free", "0"},
 		{"argv-mem", "0"}, {"multi-mem", "0"}, {"rbs", "0"}, {"rbp", "0"}, {"obl", "0"}, {"oll", "0"}, {"omem", "0"}, {"tot-mem", "0"},
 		{"events", "r"}, {"cmd", "NULL"}, {"user", cmp.Or(c.identity.user, "default")}, {"redir", "-1"}, {"resp", cmp.Or(c.identity.protocol, "2")},
 		{"lib-name", c.identity.libName}, {"lib-ver", c.identity.libVersion},

@@ -115,7 +115,7 @@ func (s *Server) commandTable() map[string]*entry {
 		define("dbsize", 1, (*conn).dbSize).flagged(command.Reads),
 		define("randomkey", 1, (*conn).randomKey).flagged(command.Reads),
 		define("flushdb", -1, (*conn).flush).flagged(command.Writes),
-		define("flushall", -1, (*conn).flush).flagged(command.Writes),
+		define("flushall", -1, (*conn).flushAll).flagged(command.Writes),
 
 		define("cluster", -2, nil).with(
 			define("slots", 2, (*conn).clusterSlots),

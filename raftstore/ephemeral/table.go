@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/ringfort/ringfort/api/wire"
+	"github.com/ringfort/ringfort/internal/database"
 	"github.com/ringfort/ringfort/internal/wake"
 	"github.com/ringfort/ringfort/raftstore/locks"
 	"github.com/ringfort/ringfort/raftstore/replica"
@@ -118,7 +119,7 @@ func (t *Table) Close() {
 func (t *Table) Full() bool {
 	t.registry.mu.Lock()
 	defer t.registry.mu.Unlock()
-	return t.keys >= state.MaxEphemeralKeys || t.bytes+state.MaxKeyBytes > state.MaxEphemeralKeyBytes
+	return t.keys >= state.MaxEphemeralKeys || t.bytes+state.MaxStoredKeyBytes > state.MaxEphemeralKeyBytes
 }
 
 // enlist puts the table into the registry's sets that it belongs in, and takes it out of the others.
@@ -143,7 +144,7 @@ func (t *Table) enlist() {
 func (t *Table) add(reg *state.Registration, now time.Duration) {
 	h := t.holdingOf(reg.Owner)
 	h.keys[reg.Key] = reg
-	h.digest += wire.KeyDigest(reg.Key)
+	h.digest += wire.KeyDigest(database.Key(reg.Key))
 	h.shortest = min(h.shortest, reg.TTL)
 	t.keys, t.bytes, t.next = t.keys+1, t.bytes+len(reg.Key), min(t.next, now+reg.TTL)
 }
@@ -165,7 +166,7 @@ func (t *Table) holdingOf(id state.KeyOwner) *holding {
 func (t *Table) remove(reg *state.Registration) {
 	h := t.holdings[reg.Owner]
 	delete(h.keys, reg.Key)
-	h.digest -= wire.KeyDigest(reg.Key)
+	h.digest -= wire.KeyDigest(database.Key(reg.Key))
 	t.keys, t.bytes = t.keys-1, t.bytes-len(reg.Key)
 	if len(h.keys) == 0 {
 		t.drop(reg.Owner, h.owner)

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
+	"github.com/ringfort/ringfort/internal/database"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/internal/txnsize"
 	"github.com/ringfort/ringfort/raftstore/state"
@@ -257,7 +258,7 @@ func (l Limits) checkTxn(t *kvv1.Txn) error {
 		return err
 	}
 	bounded := func(key, value []byte, maxKey int) error {
-		if len(key) > maxKey || len(value) > l.MaxValueBytes {
+		if key = database.Key(key); len(key) > maxKey || len(value) > l.MaxValueBytes {
 			return kverr.New(kverr.TooLarge, "the transaction has a key of %d bytes with a value of %d bytes; the limits are %d and %d",
 				len(key), len(value), maxKey, l.MaxValueBytes)
 		}

@@ -318,7 +318,7 @@ func (o *Op) decodeBody(c *cursor, head byte) error {
 		o.Previous = options&optionPrevious != 0
 		o.NewVersion = options&optionNewVersion != 0
 	}
-	o.Key = c.bytes(c.limited(MaxKeyBytes))
+	o.Key = c.bytes(c.limited(MaxStoredKeyBytes))
 	if o.Kind == OpPut {
 		o.Value = c.bytes(c.limited(MaxValueBytes))
 	}
@@ -355,7 +355,7 @@ func (t *Txn) decode(c *cursor) error {
 		if c.ok() && (p.Kind == 0 || p.Kind > CompareValueGreater) {
 			return kverr.New(kverr.Format, "log entry holds comparison type %d, which this version does not support", p.Kind)
 		}
-		p.Key = c.bytes(c.limited(MaxKeyBytes))
+		p.Key = c.bytes(c.limited(MaxStoredKeyBytes))
 		switch {
 		case p.Kind.ofVersion():
 			p.Version = c.uvarint()

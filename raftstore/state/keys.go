@@ -3,9 +3,13 @@ package state
 import (
 	"encoding/binary"
 
+	"github.com/ringfort/ringfort/internal/database"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/shardmap"
 )
+
+// MaxStoredKeyBytes is the longest key together with the prefix of its database.
+const MaxStoredKeyBytes = MaxKeyBytes + database.PrefixBytes
 
 // Every key of the state store begins with its slot, so a shard is one
 // contiguous span and a slot's data, indexes and history lie together:
@@ -72,7 +76,7 @@ func DataKey(dst []byte, slot shardmap.Slot, key []byte) []byte {
 // ParseDataKey takes a data key apart; ok is false for every other key. The
 // user's key aliases k.
 func ParseDataKey(k []byte) (slot shardmap.Slot, key []byte, ok bool) {
-	if len(k) <= keyHeader || len(k) > keyHeader+MaxKeyBytes || k[2] != kindData {
+	if len(k) <= keyHeader || len(k) > keyHeader+MaxStoredKeyBytes || k[2] != kindData {
 		return 0, nil, false
 	}
 	slot = shardmap.Slot(binary.BigEndian.Uint16(k))
@@ -93,7 +97,7 @@ func DeadlineKey(dst []byte, slot shardmap.Slot, deadline uint64, key []byte) []
 // ParseDeadlineKey takes a key of the index of deadlines apart; ok is false for
 // every other key. The user's key aliases k.
 func ParseDeadlineKey(k []byte) (slot shardmap.Slot, deadline uint64, key []byte, ok bool) {
-	if len(k) <= keyHeader+8 || len(k) > keyHeader+8+MaxKeyBytes || k[2] != kindDeadline {
+	if len(k) <= keyHeader+8 || len(k) > keyHeader+8+MaxStoredKeyBytes || k[2] != kindDeadline {
 		return 0, 0, nil, false
 	}
 	slot = shardmap.Slot(binary.BigEndian.Uint16(k))

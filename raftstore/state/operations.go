@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/ringfort/ringfort/internal/database"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/internal/txnsize"
 	"github.com/ringfort/ringfort/shardmap"
@@ -473,7 +474,7 @@ func checkKey(key []byte) error {
 	if len(key) == 0 {
 		return kverr.New(kverr.Invalid, "key is empty")
 	}
-	if len(key) > MaxKeyBytes {
+	if key = database.Key(key); len(key) > MaxKeyBytes {
 		return kverr.New(kverr.TooLarge, "key of %d bytes is over the limit of %d", len(key), MaxKeyBytes)
 	}
 	return nil

@@ -468,10 +468,14 @@ func (x *AccessToken) GetCreatedUs() uint64 {
 }
 
 type AccessRole struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	Rules         []*AccessRule          `protobuf:"bytes,2,rep,name=rules,proto3" json:"rules,omitempty"`
-	Rights        []AccessRight          `protobuf:"varint,3,rep,packed,name=rights,proto3,enum=admin.v1.AccessRight" json:"rights,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// The rules for database 0.
+	Rules  []*AccessRule `protobuf:"bytes,2,rep,name=rules,proto3" json:"rules,omitempty"`
+	Rights []AccessRight `protobuf:"varint,3,rep,packed,name=rights,proto3,enum=admin.v1.AccessRight" json:"rights,omitempty"`
+	// The rules for the other databases. They have their own field, so that no older program can take
+	// them for rules of database 0. They need cluster version 4.
+	Databases     []*DatabaseRules `protobuf:"bytes,50,rep,name=databases,proto3" json:"databases,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -527,6 +531,66 @@ func (x *AccessRole) GetRights() []AccessRight {
 	return nil
 }
 
+func (x *AccessRole) GetDatabases() []*DatabaseRules {
+	if x != nil {
+		return x.Databases
+	}
+	return nil
+}
+
+// DatabaseRules are the rules of a role for one of the databases 1 to 15.
+type DatabaseRules struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Database      uint32                 `protobuf:"varint,1,opt,name=database,proto3" json:"database,omitempty"`
+	Rules         []*AccessRule          `protobuf:"bytes,2,rep,name=rules,proto3" json:"rules,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DatabaseRules) Reset() {
+	*x = DatabaseRules{}
+	mi := &file_admin_v1_admin_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DatabaseRules) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DatabaseRules) ProtoMessage() {}
+
+func (x *DatabaseRules) ProtoReflect() protoreflect.Message {
+	mi := &file_admin_v1_admin_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DatabaseRules.ProtoReflect.Descriptor instead.
+func (*DatabaseRules) Descriptor() ([]byte, []int) {
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *DatabaseRules) GetDatabase() uint32 {
+	if x != nil {
+		return x.Database
+	}
+	return 0
+}
+
+func (x *DatabaseRules) GetRules() []*AccessRule {
+	if x != nil {
+		return x.Rules
+	}
+	return nil
+}
+
 // AccessRule allows to read or write all keys that begin with a prefix.
 type AccessRule struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -539,7 +603,7 @@ type AccessRule struct {
 
 func (x *AccessRule) Reset() {
 	*x = AccessRule{}
-	mi := &file_admin_v1_admin_proto_msgTypes[4]
+	mi := &file_admin_v1_admin_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -551,7 +615,7 @@ func (x *AccessRule) String() string {
 func (*AccessRule) ProtoMessage() {}
 
 func (x *AccessRule) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[4]
+	mi := &file_admin_v1_admin_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -564,7 +628,7 @@ func (x *AccessRule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AccessRule.ProtoReflect.Descriptor instead.
 func (*AccessRule) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{4}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *AccessRule) GetPrefix() []byte {
@@ -596,7 +660,7 @@ type GetAccessRequest struct {
 
 func (x *GetAccessRequest) Reset() {
 	*x = GetAccessRequest{}
-	mi := &file_admin_v1_admin_proto_msgTypes[5]
+	mi := &file_admin_v1_admin_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -608,7 +672,7 @@ func (x *GetAccessRequest) String() string {
 func (*GetAccessRequest) ProtoMessage() {}
 
 func (x *GetAccessRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[5]
+	mi := &file_admin_v1_admin_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -621,7 +685,7 @@ func (x *GetAccessRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetAccessRequest.ProtoReflect.Descriptor instead.
 func (*GetAccessRequest) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{5}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{6}
 }
 
 type GetAccessResponse struct {
@@ -638,7 +702,7 @@ type GetAccessResponse struct {
 
 func (x *GetAccessResponse) Reset() {
 	*x = GetAccessResponse{}
-	mi := &file_admin_v1_admin_proto_msgTypes[6]
+	mi := &file_admin_v1_admin_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -650,7 +714,7 @@ func (x *GetAccessResponse) String() string {
 func (*GetAccessResponse) ProtoMessage() {}
 
 func (x *GetAccessResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[6]
+	mi := &file_admin_v1_admin_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -663,7 +727,7 @@ func (x *GetAccessResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetAccessResponse.ProtoReflect.Descriptor instead.
 func (*GetAccessResponse) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{6}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *GetAccessResponse) GetTable() *AccessTable {
@@ -705,7 +769,7 @@ type AccessRefusal struct {
 
 func (x *AccessRefusal) Reset() {
 	*x = AccessRefusal{}
-	mi := &file_admin_v1_admin_proto_msgTypes[7]
+	mi := &file_admin_v1_admin_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -717,7 +781,7 @@ func (x *AccessRefusal) String() string {
 func (*AccessRefusal) ProtoMessage() {}
 
 func (x *AccessRefusal) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[7]
+	mi := &file_admin_v1_admin_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -730,7 +794,7 @@ func (x *AccessRefusal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AccessRefusal.ProtoReflect.Descriptor instead.
 func (*AccessRefusal) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{7}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *AccessRefusal) GetNodeId() string {
@@ -793,7 +857,7 @@ type SetAccessRequest struct {
 
 func (x *SetAccessRequest) Reset() {
 	*x = SetAccessRequest{}
-	mi := &file_admin_v1_admin_proto_msgTypes[8]
+	mi := &file_admin_v1_admin_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -805,7 +869,7 @@ func (x *SetAccessRequest) String() string {
 func (*SetAccessRequest) ProtoMessage() {}
 
 func (x *SetAccessRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[8]
+	mi := &file_admin_v1_admin_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -818,7 +882,7 @@ func (x *SetAccessRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetAccessRequest.ProtoReflect.Descriptor instead.
 func (*SetAccessRequest) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{8}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *SetAccessRequest) GetTable() *AccessTable {
@@ -846,7 +910,7 @@ type SetAccessResponse struct {
 
 func (x *SetAccessResponse) Reset() {
 	*x = SetAccessResponse{}
-	mi := &file_admin_v1_admin_proto_msgTypes[9]
+	mi := &file_admin_v1_admin_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -858,7 +922,7 @@ func (x *SetAccessResponse) String() string {
 func (*SetAccessResponse) ProtoMessage() {}
 
 func (x *SetAccessResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[9]
+	mi := &file_admin_v1_admin_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -871,7 +935,7 @@ func (x *SetAccessResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetAccessResponse.ProtoReflect.Descriptor instead.
 func (*SetAccessResponse) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{9}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *SetAccessResponse) GetVersion() uint64 {
@@ -899,7 +963,7 @@ type AccessBehind struct {
 
 func (x *AccessBehind) Reset() {
 	*x = AccessBehind{}
-	mi := &file_admin_v1_admin_proto_msgTypes[10]
+	mi := &file_admin_v1_admin_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -911,7 +975,7 @@ func (x *AccessBehind) String() string {
 func (*AccessBehind) ProtoMessage() {}
 
 func (x *AccessBehind) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[10]
+	mi := &file_admin_v1_admin_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -924,7 +988,7 @@ func (x *AccessBehind) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AccessBehind.ProtoReflect.Descriptor instead.
 func (*AccessBehind) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{10}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *AccessBehind) GetNodeId() string {
@@ -961,7 +1025,7 @@ type RecoverShardRequest struct {
 
 func (x *RecoverShardRequest) Reset() {
 	*x = RecoverShardRequest{}
-	mi := &file_admin_v1_admin_proto_msgTypes[11]
+	mi := &file_admin_v1_admin_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -973,7 +1037,7 @@ func (x *RecoverShardRequest) String() string {
 func (*RecoverShardRequest) ProtoMessage() {}
 
 func (x *RecoverShardRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[11]
+	mi := &file_admin_v1_admin_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -986,7 +1050,7 @@ func (x *RecoverShardRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecoverShardRequest.ProtoReflect.Descriptor instead.
 func (*RecoverShardRequest) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{11}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *RecoverShardRequest) GetShard() uint64 {
@@ -1022,7 +1086,7 @@ type RecoverShardResponse struct {
 
 func (x *RecoverShardResponse) Reset() {
 	*x = RecoverShardResponse{}
-	mi := &file_admin_v1_admin_proto_msgTypes[12]
+	mi := &file_admin_v1_admin_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1034,7 +1098,7 @@ func (x *RecoverShardResponse) String() string {
 func (*RecoverShardResponse) ProtoMessage() {}
 
 func (x *RecoverShardResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[12]
+	mi := &file_admin_v1_admin_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1047,7 +1111,7 @@ func (x *RecoverShardResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecoverShardResponse.ProtoReflect.Descriptor instead.
 func (*RecoverShardResponse) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{12}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *RecoverShardResponse) GetReplicas() []*SurvivingReplica {
@@ -1079,7 +1143,7 @@ type SurvivingReplica struct {
 
 func (x *SurvivingReplica) Reset() {
 	*x = SurvivingReplica{}
-	mi := &file_admin_v1_admin_proto_msgTypes[13]
+	mi := &file_admin_v1_admin_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1091,7 +1155,7 @@ func (x *SurvivingReplica) String() string {
 func (*SurvivingReplica) ProtoMessage() {}
 
 func (x *SurvivingReplica) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[13]
+	mi := &file_admin_v1_admin_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1104,7 +1168,7 @@ func (x *SurvivingReplica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SurvivingReplica.ProtoReflect.Descriptor instead.
 func (*SurvivingReplica) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{13}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *SurvivingReplica) GetReplica() uint64 {
@@ -1159,7 +1223,7 @@ type FinishUpgradeRequest struct {
 
 func (x *FinishUpgradeRequest) Reset() {
 	*x = FinishUpgradeRequest{}
-	mi := &file_admin_v1_admin_proto_msgTypes[14]
+	mi := &file_admin_v1_admin_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1171,7 +1235,7 @@ func (x *FinishUpgradeRequest) String() string {
 func (*FinishUpgradeRequest) ProtoMessage() {}
 
 func (x *FinishUpgradeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[14]
+	mi := &file_admin_v1_admin_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1184,7 +1248,7 @@ func (x *FinishUpgradeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishUpgradeRequest.ProtoReflect.Descriptor instead.
 func (*FinishUpgradeRequest) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{14}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *FinishUpgradeRequest) GetWithout() []string {
@@ -1205,7 +1269,7 @@ type FinishUpgradeResponse struct {
 
 func (x *FinishUpgradeResponse) Reset() {
 	*x = FinishUpgradeResponse{}
-	mi := &file_admin_v1_admin_proto_msgTypes[15]
+	mi := &file_admin_v1_admin_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1217,7 +1281,7 @@ func (x *FinishUpgradeResponse) String() string {
 func (*FinishUpgradeResponse) ProtoMessage() {}
 
 func (x *FinishUpgradeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[15]
+	mi := &file_admin_v1_admin_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1230,7 +1294,7 @@ func (x *FinishUpgradeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishUpgradeResponse.ProtoReflect.Descriptor instead.
 func (*FinishUpgradeResponse) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{15}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *FinishUpgradeResponse) GetLevel() uint32 {
@@ -1258,7 +1322,7 @@ type DrainNodeRequest struct {
 
 func (x *DrainNodeRequest) Reset() {
 	*x = DrainNodeRequest{}
-	mi := &file_admin_v1_admin_proto_msgTypes[16]
+	mi := &file_admin_v1_admin_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1270,7 +1334,7 @@ func (x *DrainNodeRequest) String() string {
 func (*DrainNodeRequest) ProtoMessage() {}
 
 func (x *DrainNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[16]
+	mi := &file_admin_v1_admin_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1283,7 +1347,7 @@ func (x *DrainNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainNodeRequest.ProtoReflect.Descriptor instead.
 func (*DrainNodeRequest) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{16}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *DrainNodeRequest) GetNode() string {
@@ -1308,7 +1372,7 @@ type DrainNodeResponse struct {
 
 func (x *DrainNodeResponse) Reset() {
 	*x = DrainNodeResponse{}
-	mi := &file_admin_v1_admin_proto_msgTypes[17]
+	mi := &file_admin_v1_admin_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1320,7 +1384,7 @@ func (x *DrainNodeResponse) String() string {
 func (*DrainNodeResponse) ProtoMessage() {}
 
 func (x *DrainNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[17]
+	mi := &file_admin_v1_admin_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1333,7 +1397,7 @@ func (x *DrainNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainNodeResponse.ProtoReflect.Descriptor instead.
 func (*DrainNodeResponse) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{17}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{18}
 }
 
 type PlacementPlanRequest struct {
@@ -1344,7 +1408,7 @@ type PlacementPlanRequest struct {
 
 func (x *PlacementPlanRequest) Reset() {
 	*x = PlacementPlanRequest{}
-	mi := &file_admin_v1_admin_proto_msgTypes[18]
+	mi := &file_admin_v1_admin_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1356,7 +1420,7 @@ func (x *PlacementPlanRequest) String() string {
 func (*PlacementPlanRequest) ProtoMessage() {}
 
 func (x *PlacementPlanRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[18]
+	mi := &file_admin_v1_admin_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1369,7 +1433,7 @@ func (x *PlacementPlanRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlacementPlanRequest.ProtoReflect.Descriptor instead.
 func (*PlacementPlanRequest) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{18}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{19}
 }
 
 type PlacementPlanResponse struct {
@@ -1392,7 +1456,7 @@ type PlacementPlanResponse struct {
 
 func (x *PlacementPlanResponse) Reset() {
 	*x = PlacementPlanResponse{}
-	mi := &file_admin_v1_admin_proto_msgTypes[19]
+	mi := &file_admin_v1_admin_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1404,7 +1468,7 @@ func (x *PlacementPlanResponse) String() string {
 func (*PlacementPlanResponse) ProtoMessage() {}
 
 func (x *PlacementPlanResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[19]
+	mi := &file_admin_v1_admin_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1417,7 +1481,7 @@ func (x *PlacementPlanResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlacementPlanResponse.ProtoReflect.Descriptor instead.
 func (*PlacementPlanResponse) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{19}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *PlacementPlanResponse) GetRunning() *PlacementStep {
@@ -1479,7 +1543,7 @@ type ShardChange struct {
 
 func (x *ShardChange) Reset() {
 	*x = ShardChange{}
-	mi := &file_admin_v1_admin_proto_msgTypes[20]
+	mi := &file_admin_v1_admin_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1491,7 +1555,7 @@ func (x *ShardChange) String() string {
 func (*ShardChange) ProtoMessage() {}
 
 func (x *ShardChange) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[20]
+	mi := &file_admin_v1_admin_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1504,7 +1568,7 @@ func (x *ShardChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShardChange.ProtoReflect.Descriptor instead.
 func (*ShardChange) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{20}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *ShardChange) GetShard() uint64 {
@@ -1562,7 +1626,7 @@ type PlacementStep struct {
 
 func (x *PlacementStep) Reset() {
 	*x = PlacementStep{}
-	mi := &file_admin_v1_admin_proto_msgTypes[21]
+	mi := &file_admin_v1_admin_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1574,7 +1638,7 @@ func (x *PlacementStep) String() string {
 func (*PlacementStep) ProtoMessage() {}
 
 func (x *PlacementStep) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[21]
+	mi := &file_admin_v1_admin_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1587,7 +1651,7 @@ func (x *PlacementStep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlacementStep.ProtoReflect.Descriptor instead.
 func (*PlacementStep) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{21}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *PlacementStep) GetShard() uint64 {
@@ -1651,7 +1715,7 @@ type EventsRequest struct {
 
 func (x *EventsRequest) Reset() {
 	*x = EventsRequest{}
-	mi := &file_admin_v1_admin_proto_msgTypes[22]
+	mi := &file_admin_v1_admin_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1663,7 +1727,7 @@ func (x *EventsRequest) String() string {
 func (*EventsRequest) ProtoMessage() {}
 
 func (x *EventsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[22]
+	mi := &file_admin_v1_admin_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1676,7 +1740,7 @@ func (x *EventsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EventsRequest.ProtoReflect.Descriptor instead.
 func (*EventsRequest) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{22}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *EventsRequest) GetAfter() uint64 {
@@ -1703,7 +1767,7 @@ type EventsResponse struct {
 
 func (x *EventsResponse) Reset() {
 	*x = EventsResponse{}
-	mi := &file_admin_v1_admin_proto_msgTypes[23]
+	mi := &file_admin_v1_admin_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1715,7 +1779,7 @@ func (x *EventsResponse) String() string {
 func (*EventsResponse) ProtoMessage() {}
 
 func (x *EventsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[23]
+	mi := &file_admin_v1_admin_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1728,7 +1792,7 @@ func (x *EventsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EventsResponse.ProtoReflect.Descriptor instead.
 func (*EventsResponse) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{23}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *EventsResponse) GetEvents() []*Event {
@@ -1763,7 +1827,7 @@ type Event struct {
 
 func (x *Event) Reset() {
 	*x = Event{}
-	mi := &file_admin_v1_admin_proto_msgTypes[24]
+	mi := &file_admin_v1_admin_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1775,7 +1839,7 @@ func (x *Event) String() string {
 func (*Event) ProtoMessage() {}
 
 func (x *Event) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[24]
+	mi := &file_admin_v1_admin_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1788,7 +1852,7 @@ func (x *Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Event.ProtoReflect.Descriptor instead.
 func (*Event) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{24}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *Event) GetNumber() uint64 {
@@ -1873,7 +1937,7 @@ type RemoveNodeRequest struct {
 
 func (x *RemoveNodeRequest) Reset() {
 	*x = RemoveNodeRequest{}
-	mi := &file_admin_v1_admin_proto_msgTypes[25]
+	mi := &file_admin_v1_admin_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1885,7 +1949,7 @@ func (x *RemoveNodeRequest) String() string {
 func (*RemoveNodeRequest) ProtoMessage() {}
 
 func (x *RemoveNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[25]
+	mi := &file_admin_v1_admin_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1898,7 +1962,7 @@ func (x *RemoveNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveNodeRequest.ProtoReflect.Descriptor instead.
 func (*RemoveNodeRequest) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{25}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *RemoveNodeRequest) GetNode() string {
@@ -1923,7 +1987,7 @@ type RemoveNodeResponse struct {
 
 func (x *RemoveNodeResponse) Reset() {
 	*x = RemoveNodeResponse{}
-	mi := &file_admin_v1_admin_proto_msgTypes[26]
+	mi := &file_admin_v1_admin_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1935,7 +1999,7 @@ func (x *RemoveNodeResponse) String() string {
 func (*RemoveNodeResponse) ProtoMessage() {}
 
 func (x *RemoveNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[26]
+	mi := &file_admin_v1_admin_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1948,7 +2012,7 @@ func (x *RemoveNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveNodeResponse.ProtoReflect.Descriptor instead.
 func (*RemoveNodeResponse) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{26}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{27}
 }
 
 type MoveReplicaRequest struct {
@@ -1962,7 +2026,7 @@ type MoveReplicaRequest struct {
 
 func (x *MoveReplicaRequest) Reset() {
 	*x = MoveReplicaRequest{}
-	mi := &file_admin_v1_admin_proto_msgTypes[27]
+	mi := &file_admin_v1_admin_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1974,7 +2038,7 @@ func (x *MoveReplicaRequest) String() string {
 func (*MoveReplicaRequest) ProtoMessage() {}
 
 func (x *MoveReplicaRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[27]
+	mi := &file_admin_v1_admin_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1987,7 +2051,7 @@ func (x *MoveReplicaRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveReplicaRequest.ProtoReflect.Descriptor instead.
 func (*MoveReplicaRequest) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{27}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *MoveReplicaRequest) GetShard() uint64 {
@@ -2022,7 +2086,7 @@ type MoveReplicaResponse struct {
 
 func (x *MoveReplicaResponse) Reset() {
 	*x = MoveReplicaResponse{}
-	mi := &file_admin_v1_admin_proto_msgTypes[28]
+	mi := &file_admin_v1_admin_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2034,7 +2098,7 @@ func (x *MoveReplicaResponse) String() string {
 func (*MoveReplicaResponse) ProtoMessage() {}
 
 func (x *MoveReplicaResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[28]
+	mi := &file_admin_v1_admin_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2047,7 +2111,7 @@ func (x *MoveReplicaResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveReplicaResponse.ProtoReflect.Descriptor instead.
 func (*MoveReplicaResponse) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{28}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *MoveReplicaResponse) GetRecord() *v1.ShardRecord {
@@ -2078,7 +2142,7 @@ type SplitShardRequest struct {
 
 func (x *SplitShardRequest) Reset() {
 	*x = SplitShardRequest{}
-	mi := &file_admin_v1_admin_proto_msgTypes[29]
+	mi := &file_admin_v1_admin_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2090,7 +2154,7 @@ func (x *SplitShardRequest) String() string {
 func (*SplitShardRequest) ProtoMessage() {}
 
 func (x *SplitShardRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[29]
+	mi := &file_admin_v1_admin_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2103,7 +2167,7 @@ func (x *SplitShardRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SplitShardRequest.ProtoReflect.Descriptor instead.
 func (*SplitShardRequest) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{29}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *SplitShardRequest) GetShard() uint64 {
@@ -2137,7 +2201,7 @@ type SplitShardResponse struct {
 
 func (x *SplitShardResponse) Reset() {
 	*x = SplitShardResponse{}
-	mi := &file_admin_v1_admin_proto_msgTypes[30]
+	mi := &file_admin_v1_admin_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2149,7 +2213,7 @@ func (x *SplitShardResponse) String() string {
 func (*SplitShardResponse) ProtoMessage() {}
 
 func (x *SplitShardResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[30]
+	mi := &file_admin_v1_admin_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2162,7 +2226,7 @@ func (x *SplitShardResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SplitShardResponse.ProtoReflect.Descriptor instead.
 func (*SplitShardResponse) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{30}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *SplitShardResponse) GetRecord() *v1.ShardRecord {
@@ -2193,7 +2257,7 @@ type MergeShardRequest struct {
 
 func (x *MergeShardRequest) Reset() {
 	*x = MergeShardRequest{}
-	mi := &file_admin_v1_admin_proto_msgTypes[31]
+	mi := &file_admin_v1_admin_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2205,7 +2269,7 @@ func (x *MergeShardRequest) String() string {
 func (*MergeShardRequest) ProtoMessage() {}
 
 func (x *MergeShardRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[31]
+	mi := &file_admin_v1_admin_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2218,7 +2282,7 @@ func (x *MergeShardRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MergeShardRequest.ProtoReflect.Descriptor instead.
 func (*MergeShardRequest) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{31}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *MergeShardRequest) GetShard() uint64 {
@@ -2252,7 +2316,7 @@ type MergeShardResponse struct {
 
 func (x *MergeShardResponse) Reset() {
 	*x = MergeShardResponse{}
-	mi := &file_admin_v1_admin_proto_msgTypes[32]
+	mi := &file_admin_v1_admin_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2264,7 +2328,7 @@ func (x *MergeShardResponse) String() string {
 func (*MergeShardResponse) ProtoMessage() {}
 
 func (x *MergeShardResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[32]
+	mi := &file_admin_v1_admin_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2277,7 +2341,7 @@ func (x *MergeShardResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MergeShardResponse.ProtoReflect.Descriptor instead.
 func (*MergeShardResponse) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{32}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *MergeShardResponse) GetRecord() *v1.ShardRecord {
@@ -2298,7 +2362,7 @@ type InitRequest struct {
 
 func (x *InitRequest) Reset() {
 	*x = InitRequest{}
-	mi := &file_admin_v1_admin_proto_msgTypes[33]
+	mi := &file_admin_v1_admin_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2310,7 +2374,7 @@ func (x *InitRequest) String() string {
 func (*InitRequest) ProtoMessage() {}
 
 func (x *InitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[33]
+	mi := &file_admin_v1_admin_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2323,7 +2387,7 @@ func (x *InitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InitRequest.ProtoReflect.Descriptor instead.
 func (*InitRequest) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{33}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *InitRequest) GetShards() uint32 {
@@ -2354,7 +2418,7 @@ type InitResponse struct {
 
 func (x *InitResponse) Reset() {
 	*x = InitResponse{}
-	mi := &file_admin_v1_admin_proto_msgTypes[34]
+	mi := &file_admin_v1_admin_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2366,7 +2430,7 @@ func (x *InitResponse) String() string {
 func (*InitResponse) ProtoMessage() {}
 
 func (x *InitResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[34]
+	mi := &file_admin_v1_admin_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2379,7 +2443,7 @@ func (x *InitResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InitResponse.ProtoReflect.Descriptor instead.
 func (*InitResponse) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{34}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *InitResponse) GetClusterId() string {
@@ -2425,7 +2489,7 @@ type ClusterStatusRequest struct {
 
 func (x *ClusterStatusRequest) Reset() {
 	*x = ClusterStatusRequest{}
-	mi := &file_admin_v1_admin_proto_msgTypes[35]
+	mi := &file_admin_v1_admin_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2437,7 +2501,7 @@ func (x *ClusterStatusRequest) String() string {
 func (*ClusterStatusRequest) ProtoMessage() {}
 
 func (x *ClusterStatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[35]
+	mi := &file_admin_v1_admin_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2450,7 +2514,7 @@ func (x *ClusterStatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClusterStatusRequest.ProtoReflect.Descriptor instead.
 func (*ClusterStatusRequest) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{35}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{36}
 }
 
 type ClusterStatusResponse struct {
@@ -2472,7 +2536,7 @@ type ClusterStatusResponse struct {
 
 func (x *ClusterStatusResponse) Reset() {
 	*x = ClusterStatusResponse{}
-	mi := &file_admin_v1_admin_proto_msgTypes[36]
+	mi := &file_admin_v1_admin_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2484,7 +2548,7 @@ func (x *ClusterStatusResponse) String() string {
 func (*ClusterStatusResponse) ProtoMessage() {}
 
 func (x *ClusterStatusResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[36]
+	mi := &file_admin_v1_admin_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2497,7 +2561,7 @@ func (x *ClusterStatusResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClusterStatusResponse.ProtoReflect.Descriptor instead.
 func (*ClusterStatusResponse) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{36}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *ClusterStatusResponse) GetClusterId() string {
@@ -2604,7 +2668,7 @@ type NodeSummary struct {
 
 func (x *NodeSummary) Reset() {
 	*x = NodeSummary{}
-	mi := &file_admin_v1_admin_proto_msgTypes[37]
+	mi := &file_admin_v1_admin_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2616,7 +2680,7 @@ func (x *NodeSummary) String() string {
 func (*NodeSummary) ProtoMessage() {}
 
 func (x *NodeSummary) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[37]
+	mi := &file_admin_v1_admin_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2629,7 +2693,7 @@ func (x *NodeSummary) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeSummary.ProtoReflect.Descriptor instead.
 func (*NodeSummary) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{37}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *NodeSummary) GetNode() *v1.NodeInfo {
@@ -2833,7 +2897,7 @@ type PeerLink struct {
 
 func (x *PeerLink) Reset() {
 	*x = PeerLink{}
-	mi := &file_admin_v1_admin_proto_msgTypes[38]
+	mi := &file_admin_v1_admin_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2845,7 +2909,7 @@ func (x *PeerLink) String() string {
 func (*PeerLink) ProtoMessage() {}
 
 func (x *PeerLink) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[38]
+	mi := &file_admin_v1_admin_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2858,7 +2922,7 @@ func (x *PeerLink) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PeerLink.ProtoReflect.Descriptor instead.
 func (*PeerLink) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{38}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *PeerLink) GetNodeId() string {
@@ -2923,7 +2987,7 @@ type ShardSummary struct {
 
 func (x *ShardSummary) Reset() {
 	*x = ShardSummary{}
-	mi := &file_admin_v1_admin_proto_msgTypes[39]
+	mi := &file_admin_v1_admin_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2935,7 +2999,7 @@ func (x *ShardSummary) String() string {
 func (*ShardSummary) ProtoMessage() {}
 
 func (x *ShardSummary) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[39]
+	mi := &file_admin_v1_admin_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2948,7 +3012,7 @@ func (x *ShardSummary) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShardSummary.ProtoReflect.Descriptor instead.
 func (*ShardSummary) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{39}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *ShardSummary) GetRecord() *v1.ShardRecord {
@@ -3059,7 +3123,7 @@ type ReplicaStatus struct {
 
 func (x *ReplicaStatus) Reset() {
 	*x = ReplicaStatus{}
-	mi := &file_admin_v1_admin_proto_msgTypes[40]
+	mi := &file_admin_v1_admin_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3071,7 +3135,7 @@ func (x *ReplicaStatus) String() string {
 func (*ReplicaStatus) ProtoMessage() {}
 
 func (x *ReplicaStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[40]
+	mi := &file_admin_v1_admin_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3084,7 +3148,7 @@ func (x *ReplicaStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplicaStatus.ProtoReflect.Descriptor instead.
 func (*ReplicaStatus) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{40}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *ReplicaStatus) GetShard() uint64 {
@@ -3290,7 +3354,7 @@ type LockStatus struct {
 
 func (x *LockStatus) Reset() {
 	*x = LockStatus{}
-	mi := &file_admin_v1_admin_proto_msgTypes[41]
+	mi := &file_admin_v1_admin_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3302,7 +3366,7 @@ func (x *LockStatus) String() string {
 func (*LockStatus) ProtoMessage() {}
 
 func (x *LockStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[41]
+	mi := &file_admin_v1_admin_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3315,7 +3379,7 @@ func (x *LockStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockStatus.ProtoReflect.Descriptor instead.
 func (*LockStatus) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{41}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *LockStatus) GetLockedKeys() uint64 {
@@ -3353,7 +3417,7 @@ type OldestLock struct {
 
 func (x *OldestLock) Reset() {
 	*x = OldestLock{}
-	mi := &file_admin_v1_admin_proto_msgTypes[42]
+	mi := &file_admin_v1_admin_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3365,7 +3429,7 @@ func (x *OldestLock) String() string {
 func (*OldestLock) ProtoMessage() {}
 
 func (x *OldestLock) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[42]
+	mi := &file_admin_v1_admin_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3378,7 +3442,7 @@ func (x *OldestLock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OldestLock.ProtoReflect.Descriptor instead.
 func (*OldestLock) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{42}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *OldestLock) GetAgeUs() uint64 {
@@ -3412,7 +3476,7 @@ type ShardLoadsRequest struct {
 
 func (x *ShardLoadsRequest) Reset() {
 	*x = ShardLoadsRequest{}
-	mi := &file_admin_v1_admin_proto_msgTypes[43]
+	mi := &file_admin_v1_admin_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3424,7 +3488,7 @@ func (x *ShardLoadsRequest) String() string {
 func (*ShardLoadsRequest) ProtoMessage() {}
 
 func (x *ShardLoadsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[43]
+	mi := &file_admin_v1_admin_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3437,7 +3501,7 @@ func (x *ShardLoadsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShardLoadsRequest.ProtoReflect.Descriptor instead.
 func (*ShardLoadsRequest) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{43}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *ShardLoadsRequest) GetLocal() bool {
@@ -3456,7 +3520,7 @@ type ShardLoadsResponse struct {
 
 func (x *ShardLoadsResponse) Reset() {
 	*x = ShardLoadsResponse{}
-	mi := &file_admin_v1_admin_proto_msgTypes[44]
+	mi := &file_admin_v1_admin_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3468,7 +3532,7 @@ func (x *ShardLoadsResponse) String() string {
 func (*ShardLoadsResponse) ProtoMessage() {}
 
 func (x *ShardLoadsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[44]
+	mi := &file_admin_v1_admin_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3481,7 +3545,7 @@ func (x *ShardLoadsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShardLoadsResponse.ProtoReflect.Descriptor instead.
 func (*ShardLoadsResponse) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{44}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *ShardLoadsResponse) GetShards() []*ShardLoad {
@@ -3510,7 +3574,7 @@ type ShardLoad struct {
 
 func (x *ShardLoad) Reset() {
 	*x = ShardLoad{}
-	mi := &file_admin_v1_admin_proto_msgTypes[45]
+	mi := &file_admin_v1_admin_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3522,7 +3586,7 @@ func (x *ShardLoad) String() string {
 func (*ShardLoad) ProtoMessage() {}
 
 func (x *ShardLoad) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[45]
+	mi := &file_admin_v1_admin_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3535,7 +3599,7 @@ func (x *ShardLoad) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShardLoad.ProtoReflect.Descriptor instead.
 func (*ShardLoad) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{45}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *ShardLoad) GetShard() uint64 {
@@ -3590,7 +3654,7 @@ type NodeStatusRequest struct {
 
 func (x *NodeStatusRequest) Reset() {
 	*x = NodeStatusRequest{}
-	mi := &file_admin_v1_admin_proto_msgTypes[46]
+	mi := &file_admin_v1_admin_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3602,7 +3666,7 @@ func (x *NodeStatusRequest) String() string {
 func (*NodeStatusRequest) ProtoMessage() {}
 
 func (x *NodeStatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[46]
+	mi := &file_admin_v1_admin_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3615,7 +3679,7 @@ func (x *NodeStatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeStatusRequest.ProtoReflect.Descriptor instead.
 func (*NodeStatusRequest) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{46}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *NodeStatusRequest) GetBrief() bool {
@@ -3673,7 +3737,7 @@ type NodeStatusResponse struct {
 
 func (x *NodeStatusResponse) Reset() {
 	*x = NodeStatusResponse{}
-	mi := &file_admin_v1_admin_proto_msgTypes[47]
+	mi := &file_admin_v1_admin_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3685,7 +3749,7 @@ func (x *NodeStatusResponse) String() string {
 func (*NodeStatusResponse) ProtoMessage() {}
 
 func (x *NodeStatusResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[47]
+	mi := &file_admin_v1_admin_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3698,7 +3762,7 @@ func (x *NodeStatusResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeStatusResponse.ProtoReflect.Descriptor instead.
 func (*NodeStatusResponse) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{47}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *NodeStatusResponse) GetNode() *v1.NodeInfo {
@@ -3895,7 +3959,7 @@ type NodeUsage struct {
 
 func (x *NodeUsage) Reset() {
 	*x = NodeUsage{}
-	mi := &file_admin_v1_admin_proto_msgTypes[48]
+	mi := &file_admin_v1_admin_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3907,7 +3971,7 @@ func (x *NodeUsage) String() string {
 func (*NodeUsage) ProtoMessage() {}
 
 func (x *NodeUsage) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[48]
+	mi := &file_admin_v1_admin_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3920,7 +3984,7 @@ func (x *NodeUsage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeUsage.ProtoReflect.Descriptor instead.
 func (*NodeUsage) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{48}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *NodeUsage) GetCpuCores() float64 {
@@ -3979,7 +4043,7 @@ type FlowStatus struct {
 
 func (x *FlowStatus) Reset() {
 	*x = FlowStatus{}
-	mi := &file_admin_v1_admin_proto_msgTypes[49]
+	mi := &file_admin_v1_admin_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3991,7 +4055,7 @@ func (x *FlowStatus) String() string {
 func (*FlowStatus) ProtoMessage() {}
 
 func (x *FlowStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[49]
+	mi := &file_admin_v1_admin_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4004,7 +4068,7 @@ func (x *FlowStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FlowStatus.ProtoReflect.Descriptor instead.
 func (*FlowStatus) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{49}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *FlowStatus) GetSlowedBy() []string {
@@ -4045,7 +4109,7 @@ type Certificate struct {
 
 func (x *Certificate) Reset() {
 	*x = Certificate{}
-	mi := &file_admin_v1_admin_proto_msgTypes[50]
+	mi := &file_admin_v1_admin_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4057,7 +4121,7 @@ func (x *Certificate) String() string {
 func (*Certificate) ProtoMessage() {}
 
 func (x *Certificate) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[50]
+	mi := &file_admin_v1_admin_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4070,7 +4134,7 @@ func (x *Certificate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Certificate.ProtoReflect.Descriptor instead.
 func (*Certificate) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{50}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *Certificate) GetHolder() string {
@@ -4156,7 +4220,7 @@ type DiskUsage struct {
 
 func (x *DiskUsage) Reset() {
 	*x = DiskUsage{}
-	mi := &file_admin_v1_admin_proto_msgTypes[51]
+	mi := &file_admin_v1_admin_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4168,7 +4232,7 @@ func (x *DiskUsage) String() string {
 func (*DiskUsage) ProtoMessage() {}
 
 func (x *DiskUsage) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[51]
+	mi := &file_admin_v1_admin_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4181,7 +4245,7 @@ func (x *DiskUsage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiskUsage.ProtoReflect.Descriptor instead.
 func (*DiskUsage) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{51}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *DiskUsage) GetLogBytes() uint64 {
@@ -4273,7 +4337,7 @@ type GossipMember struct {
 
 func (x *GossipMember) Reset() {
 	*x = GossipMember{}
-	mi := &file_admin_v1_admin_proto_msgTypes[52]
+	mi := &file_admin_v1_admin_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4285,7 +4349,7 @@ func (x *GossipMember) String() string {
 func (*GossipMember) ProtoMessage() {}
 
 func (x *GossipMember) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[52]
+	mi := &file_admin_v1_admin_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4298,7 +4362,7 @@ func (x *GossipMember) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GossipMember.ProtoReflect.Descriptor instead.
 func (*GossipMember) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{52}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *GossipMember) GetNodeId() string {
@@ -4337,7 +4401,7 @@ type CountersRequest struct {
 
 func (x *CountersRequest) Reset() {
 	*x = CountersRequest{}
-	mi := &file_admin_v1_admin_proto_msgTypes[53]
+	mi := &file_admin_v1_admin_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4349,7 +4413,7 @@ func (x *CountersRequest) String() string {
 func (*CountersRequest) ProtoMessage() {}
 
 func (x *CountersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[53]
+	mi := &file_admin_v1_admin_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4362,7 +4426,7 @@ func (x *CountersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CountersRequest.ProtoReflect.Descriptor instead.
 func (*CountersRequest) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{53}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{54}
 }
 
 type CountersResponse struct {
@@ -4394,7 +4458,7 @@ type CountersResponse struct {
 
 func (x *CountersResponse) Reset() {
 	*x = CountersResponse{}
-	mi := &file_admin_v1_admin_proto_msgTypes[54]
+	mi := &file_admin_v1_admin_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4406,7 +4470,7 @@ func (x *CountersResponse) String() string {
 func (*CountersResponse) ProtoMessage() {}
 
 func (x *CountersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[54]
+	mi := &file_admin_v1_admin_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4419,7 +4483,7 @@ func (x *CountersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CountersResponse.ProtoReflect.Descriptor instead.
 func (*CountersResponse) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{54}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *CountersResponse) GetFramesIn() uint64 {
@@ -4544,7 +4608,7 @@ type LogLevelRequest struct {
 
 func (x *LogLevelRequest) Reset() {
 	*x = LogLevelRequest{}
-	mi := &file_admin_v1_admin_proto_msgTypes[55]
+	mi := &file_admin_v1_admin_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4556,7 +4620,7 @@ func (x *LogLevelRequest) String() string {
 func (*LogLevelRequest) ProtoMessage() {}
 
 func (x *LogLevelRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[55]
+	mi := &file_admin_v1_admin_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4569,7 +4633,7 @@ func (x *LogLevelRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogLevelRequest.ProtoReflect.Descriptor instead.
 func (*LogLevelRequest) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{55}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *LogLevelRequest) GetLevel() string {
@@ -4590,7 +4654,7 @@ type LogLevelResponse struct {
 
 func (x *LogLevelResponse) Reset() {
 	*x = LogLevelResponse{}
-	mi := &file_admin_v1_admin_proto_msgTypes[56]
+	mi := &file_admin_v1_admin_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4602,7 +4666,7 @@ func (x *LogLevelResponse) String() string {
 func (*LogLevelResponse) ProtoMessage() {}
 
 func (x *LogLevelResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[56]
+	mi := &file_admin_v1_admin_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4615,7 +4679,7 @@ func (x *LogLevelResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogLevelResponse.ProtoReflect.Descriptor instead.
 func (*LogLevelResponse) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{56}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *LogLevelResponse) GetLevel() string {
@@ -4643,7 +4707,7 @@ type TransferLeaderRequest struct {
 
 func (x *TransferLeaderRequest) Reset() {
 	*x = TransferLeaderRequest{}
-	mi := &file_admin_v1_admin_proto_msgTypes[57]
+	mi := &file_admin_v1_admin_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4655,7 +4719,7 @@ func (x *TransferLeaderRequest) String() string {
 func (*TransferLeaderRequest) ProtoMessage() {}
 
 func (x *TransferLeaderRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[57]
+	mi := &file_admin_v1_admin_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4668,7 +4732,7 @@ func (x *TransferLeaderRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeaderRequest.ProtoReflect.Descriptor instead.
 func (*TransferLeaderRequest) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{57}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *TransferLeaderRequest) GetShard() uint64 {
@@ -4693,7 +4757,7 @@ type TransferLeaderResponse struct {
 
 func (x *TransferLeaderResponse) Reset() {
 	*x = TransferLeaderResponse{}
-	mi := &file_admin_v1_admin_proto_msgTypes[58]
+	mi := &file_admin_v1_admin_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4705,7 +4769,7 @@ func (x *TransferLeaderResponse) String() string {
 func (*TransferLeaderResponse) ProtoMessage() {}
 
 func (x *TransferLeaderResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[58]
+	mi := &file_admin_v1_admin_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4718,7 +4782,7 @@ func (x *TransferLeaderResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeaderResponse.ProtoReflect.Descriptor instead.
 func (*TransferLeaderResponse) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{58}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{59}
 }
 
 type VerifyReplicaRequest struct {
@@ -4738,7 +4802,7 @@ type VerifyReplicaRequest struct {
 
 func (x *VerifyReplicaRequest) Reset() {
 	*x = VerifyReplicaRequest{}
-	mi := &file_admin_v1_admin_proto_msgTypes[59]
+	mi := &file_admin_v1_admin_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4750,7 +4814,7 @@ func (x *VerifyReplicaRequest) String() string {
 func (*VerifyReplicaRequest) ProtoMessage() {}
 
 func (x *VerifyReplicaRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[59]
+	mi := &file_admin_v1_admin_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4763,7 +4827,7 @@ func (x *VerifyReplicaRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VerifyReplicaRequest.ProtoReflect.Descriptor instead.
 func (*VerifyReplicaRequest) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{59}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *VerifyReplicaRequest) GetShard() uint64 {
@@ -4823,7 +4887,7 @@ type VerifyReplicaResponse struct {
 
 func (x *VerifyReplicaResponse) Reset() {
 	*x = VerifyReplicaResponse{}
-	mi := &file_admin_v1_admin_proto_msgTypes[60]
+	mi := &file_admin_v1_admin_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4835,7 +4899,7 @@ func (x *VerifyReplicaResponse) String() string {
 func (*VerifyReplicaResponse) ProtoMessage() {}
 
 func (x *VerifyReplicaResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[60]
+	mi := &file_admin_v1_admin_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4848,7 +4912,7 @@ func (x *VerifyReplicaResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VerifyReplicaResponse.ProtoReflect.Descriptor instead.
 func (*VerifyReplicaResponse) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{60}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *VerifyReplicaResponse) GetStage() VerifyStage {
@@ -4931,7 +4995,7 @@ type ProposeVerifyRequest struct {
 
 func (x *ProposeVerifyRequest) Reset() {
 	*x = ProposeVerifyRequest{}
-	mi := &file_admin_v1_admin_proto_msgTypes[61]
+	mi := &file_admin_v1_admin_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4943,7 +5007,7 @@ func (x *ProposeVerifyRequest) String() string {
 func (*ProposeVerifyRequest) ProtoMessage() {}
 
 func (x *ProposeVerifyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[61]
+	mi := &file_admin_v1_admin_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4956,7 +5020,7 @@ func (x *ProposeVerifyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProposeVerifyRequest.ProtoReflect.Descriptor instead.
 func (*ProposeVerifyRequest) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{61}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *ProposeVerifyRequest) GetShard() uint64 {
@@ -4981,7 +5045,7 @@ type ProposeVerifyResponse struct {
 
 func (x *ProposeVerifyResponse) Reset() {
 	*x = ProposeVerifyResponse{}
-	mi := &file_admin_v1_admin_proto_msgTypes[62]
+	mi := &file_admin_v1_admin_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4993,7 +5057,7 @@ func (x *ProposeVerifyResponse) String() string {
 func (*ProposeVerifyResponse) ProtoMessage() {}
 
 func (x *ProposeVerifyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[62]
+	mi := &file_admin_v1_admin_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5006,7 +5070,7 @@ func (x *ProposeVerifyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProposeVerifyResponse.ProtoReflect.Descriptor instead.
 func (*ProposeVerifyResponse) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{62}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{63}
 }
 
 // Verification is the result of comparing the replicas of a shard at one log index.
@@ -5029,7 +5093,7 @@ type Verification struct {
 
 func (x *Verification) Reset() {
 	*x = Verification{}
-	mi := &file_admin_v1_admin_proto_msgTypes[63]
+	mi := &file_admin_v1_admin_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5041,7 +5105,7 @@ func (x *Verification) String() string {
 func (*Verification) ProtoMessage() {}
 
 func (x *Verification) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[63]
+	mi := &file_admin_v1_admin_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5054,7 +5118,7 @@ func (x *Verification) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Verification.ProtoReflect.Descriptor instead.
 func (*Verification) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{63}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *Verification) GetShard() uint64 {
@@ -5120,7 +5184,7 @@ type VerificationPass struct {
 
 func (x *VerificationPass) Reset() {
 	*x = VerificationPass{}
-	mi := &file_admin_v1_admin_proto_msgTypes[64]
+	mi := &file_admin_v1_admin_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5132,7 +5196,7 @@ func (x *VerificationPass) String() string {
 func (*VerificationPass) ProtoMessage() {}
 
 func (x *VerificationPass) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[64]
+	mi := &file_admin_v1_admin_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5145,7 +5209,7 @@ func (x *VerificationPass) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VerificationPass.ProtoReflect.Descriptor instead.
 func (*VerificationPass) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{64}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *VerificationPass) GetShard() uint64 {
@@ -5185,7 +5249,7 @@ type RecordVerificationRequest struct {
 
 func (x *RecordVerificationRequest) Reset() {
 	*x = RecordVerificationRequest{}
-	mi := &file_admin_v1_admin_proto_msgTypes[65]
+	mi := &file_admin_v1_admin_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5197,7 +5261,7 @@ func (x *RecordVerificationRequest) String() string {
 func (*RecordVerificationRequest) ProtoMessage() {}
 
 func (x *RecordVerificationRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[65]
+	mi := &file_admin_v1_admin_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5210,7 +5274,7 @@ func (x *RecordVerificationRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordVerificationRequest.ProtoReflect.Descriptor instead.
 func (*RecordVerificationRequest) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{65}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *RecordVerificationRequest) GetVerifications() []*Verification {
@@ -5228,7 +5292,7 @@ type RecordVerificationResponse struct {
 
 func (x *RecordVerificationResponse) Reset() {
 	*x = RecordVerificationResponse{}
-	mi := &file_admin_v1_admin_proto_msgTypes[66]
+	mi := &file_admin_v1_admin_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5240,7 +5304,7 @@ func (x *RecordVerificationResponse) String() string {
 func (*RecordVerificationResponse) ProtoMessage() {}
 
 func (x *RecordVerificationResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[66]
+	mi := &file_admin_v1_admin_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5253,7 +5317,7 @@ func (x *RecordVerificationResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordVerificationResponse.ProtoReflect.Descriptor instead.
 func (*RecordVerificationResponse) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{66}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{67}
 }
 
 type RebuildReplicaRequest struct {
@@ -5268,7 +5332,7 @@ type RebuildReplicaRequest struct {
 
 func (x *RebuildReplicaRequest) Reset() {
 	*x = RebuildReplicaRequest{}
-	mi := &file_admin_v1_admin_proto_msgTypes[67]
+	mi := &file_admin_v1_admin_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5280,7 +5344,7 @@ func (x *RebuildReplicaRequest) String() string {
 func (*RebuildReplicaRequest) ProtoMessage() {}
 
 func (x *RebuildReplicaRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[67]
+	mi := &file_admin_v1_admin_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5293,7 +5357,7 @@ func (x *RebuildReplicaRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RebuildReplicaRequest.ProtoReflect.Descriptor instead.
 func (*RebuildReplicaRequest) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{67}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *RebuildReplicaRequest) GetShard() uint64 {
@@ -5326,7 +5390,7 @@ type RebuildReplicaResponse struct {
 
 func (x *RebuildReplicaResponse) Reset() {
 	*x = RebuildReplicaResponse{}
-	mi := &file_admin_v1_admin_proto_msgTypes[68]
+	mi := &file_admin_v1_admin_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5338,7 +5402,7 @@ func (x *RebuildReplicaResponse) String() string {
 func (*RebuildReplicaResponse) ProtoMessage() {}
 
 func (x *RebuildReplicaResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[68]
+	mi := &file_admin_v1_admin_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5351,7 +5415,7 @@ func (x *RebuildReplicaResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RebuildReplicaResponse.ProtoReflect.Descriptor instead.
 func (*RebuildReplicaResponse) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{68}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *RebuildReplicaResponse) GetRecord() *v1.ShardRecord {
@@ -5374,7 +5438,7 @@ type VerificationPass_Replica struct {
 
 func (x *VerificationPass_Replica) Reset() {
 	*x = VerificationPass_Replica{}
-	mi := &file_admin_v1_admin_proto_msgTypes[71]
+	mi := &file_admin_v1_admin_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5386,7 +5450,7 @@ func (x *VerificationPass_Replica) String() string {
 func (*VerificationPass_Replica) ProtoMessage() {}
 
 func (x *VerificationPass_Replica) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[71]
+	mi := &file_admin_v1_admin_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5399,7 +5463,7 @@ func (x *VerificationPass_Replica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VerificationPass_Replica.ProtoReflect.Descriptor instead.
 func (*VerificationPass_Replica) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{64, 0}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{65, 0}
 }
 
 func (x *VerificationPass_Replica) GetId() uint64 {
@@ -5449,12 +5513,16 @@ const file_admin_v1_admin_proto_rawDesc = "" +
 	"\vAccessToken\x12\x16\n" +
 	"\x06sha256\x18\x01 \x01(\fR\x06sha256\x12\x1d\n" +
 	"\n" +
-	"created_us\x18\x02 \x01(\x04R\tcreatedUs\"{\n" +
+	"created_us\x18\x02 \x01(\x04R\tcreatedUs\"\xb2\x01\n" +
 	"\n" +
 	"AccessRole\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12*\n" +
 	"\x05rules\x18\x02 \x03(\v2\x14.admin.v1.AccessRuleR\x05rules\x12-\n" +
-	"\x06rights\x18\x03 \x03(\x0e2\x15.admin.v1.AccessRightR\x06rights\"N\n" +
+	"\x06rights\x18\x03 \x03(\x0e2\x15.admin.v1.AccessRightR\x06rights\x125\n" +
+	"\tdatabases\x182 \x03(\v2\x17.admin.v1.DatabaseRulesR\tdatabases\"W\n" +
+	"\rDatabaseRules\x12\x1a\n" +
+	"\bdatabase\x18\x01 \x01(\rR\bdatabase\x12*\n" +
+	"\x05rules\x18\x02 \x03(\v2\x14.admin.v1.AccessRuleR\x05rules\"N\n" +
 	"\n" +
 	"AccessRule\x12\x16\n" +
 	"\x06prefix\x18\x01 \x01(\fR\x06prefix\x12\x12\n" +
@@ -5957,7 +6025,7 @@ func file_admin_v1_admin_proto_rawDescGZIP() []byte {
 }
 
 var file_admin_v1_admin_proto_enumTypes = make([]protoimpl.EnumInfo, 4)
-var file_admin_v1_admin_proto_msgTypes = make([]protoimpl.MessageInfo, 72)
+var file_admin_v1_admin_proto_msgTypes = make([]protoimpl.MessageInfo, 73)
 var file_admin_v1_admin_proto_goTypes = []any{
 	(AccessMode)(0),                      // 0: admin.v1.AccessMode
 	(AccessRight)(0),                     // 1: admin.v1.AccessRight
@@ -5967,226 +6035,229 @@ var file_admin_v1_admin_proto_goTypes = []any{
 	(*AccessUser)(nil),                   // 5: admin.v1.AccessUser
 	(*AccessToken)(nil),                  // 6: admin.v1.AccessToken
 	(*AccessRole)(nil),                   // 7: admin.v1.AccessRole
-	(*AccessRule)(nil),                   // 8: admin.v1.AccessRule
-	(*GetAccessRequest)(nil),             // 9: admin.v1.GetAccessRequest
-	(*GetAccessResponse)(nil),            // 10: admin.v1.GetAccessResponse
-	(*AccessRefusal)(nil),                // 11: admin.v1.AccessRefusal
-	(*SetAccessRequest)(nil),             // 12: admin.v1.SetAccessRequest
-	(*SetAccessResponse)(nil),            // 13: admin.v1.SetAccessResponse
-	(*AccessBehind)(nil),                 // 14: admin.v1.AccessBehind
-	(*RecoverShardRequest)(nil),          // 15: admin.v1.RecoverShardRequest
-	(*RecoverShardResponse)(nil),         // 16: admin.v1.RecoverShardResponse
-	(*SurvivingReplica)(nil),             // 17: admin.v1.SurvivingReplica
-	(*FinishUpgradeRequest)(nil),         // 18: admin.v1.FinishUpgradeRequest
-	(*FinishUpgradeResponse)(nil),        // 19: admin.v1.FinishUpgradeResponse
-	(*DrainNodeRequest)(nil),             // 20: admin.v1.DrainNodeRequest
-	(*DrainNodeResponse)(nil),            // 21: admin.v1.DrainNodeResponse
-	(*PlacementPlanRequest)(nil),         // 22: admin.v1.PlacementPlanRequest
-	(*PlacementPlanResponse)(nil),        // 23: admin.v1.PlacementPlanResponse
-	(*ShardChange)(nil),                  // 24: admin.v1.ShardChange
-	(*PlacementStep)(nil),                // 25: admin.v1.PlacementStep
-	(*EventsRequest)(nil),                // 26: admin.v1.EventsRequest
-	(*EventsResponse)(nil),               // 27: admin.v1.EventsResponse
-	(*Event)(nil),                        // 28: admin.v1.Event
-	(*RemoveNodeRequest)(nil),            // 29: admin.v1.RemoveNodeRequest
-	(*RemoveNodeResponse)(nil),           // 30: admin.v1.RemoveNodeResponse
-	(*MoveReplicaRequest)(nil),           // 31: admin.v1.MoveReplicaRequest
-	(*MoveReplicaResponse)(nil),          // 32: admin.v1.MoveReplicaResponse
-	(*SplitShardRequest)(nil),            // 33: admin.v1.SplitShardRequest
-	(*SplitShardResponse)(nil),           // 34: admin.v1.SplitShardResponse
-	(*MergeShardRequest)(nil),            // 35: admin.v1.MergeShardRequest
-	(*MergeShardResponse)(nil),           // 36: admin.v1.MergeShardResponse
-	(*InitRequest)(nil),                  // 37: admin.v1.InitRequest
-	(*InitResponse)(nil),                 // 38: admin.v1.InitResponse
-	(*ClusterStatusRequest)(nil),         // 39: admin.v1.ClusterStatusRequest
-	(*ClusterStatusResponse)(nil),        // 40: admin.v1.ClusterStatusResponse
-	(*NodeSummary)(nil),                  // 41: admin.v1.NodeSummary
-	(*PeerLink)(nil),                     // 42: admin.v1.PeerLink
-	(*ShardSummary)(nil),                 // 43: admin.v1.ShardSummary
-	(*ReplicaStatus)(nil),                // 44: admin.v1.ReplicaStatus
-	(*LockStatus)(nil),                   // 45: admin.v1.LockStatus
-	(*OldestLock)(nil),                   // 46: admin.v1.OldestLock
-	(*ShardLoadsRequest)(nil),            // 47: admin.v1.ShardLoadsRequest
-	(*ShardLoadsResponse)(nil),           // 48: admin.v1.ShardLoadsResponse
-	(*ShardLoad)(nil),                    // 49: admin.v1.ShardLoad
-	(*NodeStatusRequest)(nil),            // 50: admin.v1.NodeStatusRequest
-	(*NodeStatusResponse)(nil),           // 51: admin.v1.NodeStatusResponse
-	(*NodeUsage)(nil),                    // 52: admin.v1.NodeUsage
-	(*FlowStatus)(nil),                   // 53: admin.v1.FlowStatus
-	(*Certificate)(nil),                  // 54: admin.v1.Certificate
-	(*DiskUsage)(nil),                    // 55: admin.v1.DiskUsage
-	(*GossipMember)(nil),                 // 56: admin.v1.GossipMember
-	(*CountersRequest)(nil),              // 57: admin.v1.CountersRequest
-	(*CountersResponse)(nil),             // 58: admin.v1.CountersResponse
-	(*LogLevelRequest)(nil),              // 59: admin.v1.LogLevelRequest
-	(*LogLevelResponse)(nil),             // 60: admin.v1.LogLevelResponse
-	(*TransferLeaderRequest)(nil),        // 61: admin.v1.TransferLeaderRequest
-	(*TransferLeaderResponse)(nil),       // 62: admin.v1.TransferLeaderResponse
-	(*VerifyReplicaRequest)(nil),         // 63: admin.v1.VerifyReplicaRequest
-	(*VerifyReplicaResponse)(nil),        // 64: admin.v1.VerifyReplicaResponse
-	(*ProposeVerifyRequest)(nil),         // 65: admin.v1.ProposeVerifyRequest
-	(*ProposeVerifyResponse)(nil),        // 66: admin.v1.ProposeVerifyResponse
-	(*Verification)(nil),                 // 67: admin.v1.Verification
-	(*VerificationPass)(nil),             // 68: admin.v1.VerificationPass
-	(*RecordVerificationRequest)(nil),    // 69: admin.v1.RecordVerificationRequest
-	(*RecordVerificationResponse)(nil),   // 70: admin.v1.RecordVerificationResponse
-	(*RebuildReplicaRequest)(nil),        // 71: admin.v1.RebuildReplicaRequest
-	(*RebuildReplicaResponse)(nil),       // 72: admin.v1.RebuildReplicaResponse
-	nil,                                  // 73: admin.v1.NodeSummary.SharedSettingsEntry
-	nil,                                  // 74: admin.v1.NodeStatusResponse.SharedSettingsEntry
-	(*VerificationPass_Replica)(nil),     // 75: admin.v1.VerificationPass.Replica
-	(*UserLimits)(nil),                   // 76: admin.v1.UserLimits
-	(*v1.ShardRecord)(nil),               // 77: kv.v1.ShardRecord
-	(*v1.NodeInfo)(nil),                  // 78: kv.v1.NodeInfo
-	(*BackupStatus)(nil),                 // 79: admin.v1.BackupStatus
-	(*TrafficRequest)(nil),               // 80: admin.v1.TrafficRequest
-	(*HistoryRequest)(nil),               // 81: admin.v1.HistoryRequest
-	(*SlowRequestsRequest)(nil),          // 82: admin.v1.SlowRequestsRequest
-	(*CacheLeasesRequest)(nil),           // 83: admin.v1.CacheLeasesRequest
-	(*RecreateShardRequest)(nil),         // 84: admin.v1.RecreateShardRequest
-	(*SetReplicationFactorRequest)(nil),  // 85: admin.v1.SetReplicationFactorRequest
-	(*CreateCutRequest)(nil),             // 86: admin.v1.CreateCutRequest
-	(*ReadCutRequest)(nil),               // 87: admin.v1.ReadCutRequest
-	(*EndCutRequest)(nil),                // 88: admin.v1.EndCutRequest
-	(*MarkRestoreRequest)(nil),           // 89: admin.v1.MarkRestoreRequest
-	(*TrafficResponse)(nil),              // 90: admin.v1.TrafficResponse
-	(*HistoryResponse)(nil),              // 91: admin.v1.HistoryResponse
-	(*SlowRequestsResponse)(nil),         // 92: admin.v1.SlowRequestsResponse
-	(*CacheLeasesResponse)(nil),          // 93: admin.v1.CacheLeasesResponse
-	(*RecreateShardResponse)(nil),        // 94: admin.v1.RecreateShardResponse
-	(*SetReplicationFactorResponse)(nil), // 95: admin.v1.SetReplicationFactorResponse
-	(*CreateCutResponse)(nil),            // 96: admin.v1.CreateCutResponse
-	(*ReadCutResponse)(nil),              // 97: admin.v1.ReadCutResponse
-	(*EndCutResponse)(nil),               // 98: admin.v1.EndCutResponse
-	(*MarkRestoreResponse)(nil),          // 99: admin.v1.MarkRestoreResponse
+	(*DatabaseRules)(nil),                // 8: admin.v1.DatabaseRules
+	(*AccessRule)(nil),                   // 9: admin.v1.AccessRule
+	(*GetAccessRequest)(nil),             // 10: admin.v1.GetAccessRequest
+	(*GetAccessResponse)(nil),            // 11: admin.v1.GetAccessResponse
+	(*AccessRefusal)(nil),                // 12: admin.v1.AccessRefusal
+	(*SetAccessRequest)(nil),             // 13: admin.v1.SetAccessRequest
+	(*SetAccessResponse)(nil),            // 14: admin.v1.SetAccessResponse
+	(*AccessBehind)(nil),                 // 15: admin.v1.AccessBehind
+	(*RecoverShardRequest)(nil),          // 16: admin.v1.RecoverShardRequest
+	(*RecoverShardResponse)(nil),         // 17: admin.v1.RecoverShardResponse
+	(*SurvivingReplica)(nil),             // 18: admin.v1.SurvivingReplica
+	(*FinishUpgradeRequest)(nil),         // 19: admin.v1.FinishUpgradeRequest
+	(*FinishUpgradeResponse)(nil),        // 20: admin.v1.FinishUpgradeResponse
+	(*DrainNodeRequest)(nil),             // 21: admin.v1.DrainNodeRequest
+	(*DrainNodeResponse)(nil),            // 22: admin.v1.DrainNodeResponse
+	(*PlacementPlanRequest)(nil),         // 23: admin.v1.PlacementPlanRequest
+	(*PlacementPlanResponse)(nil),        // 24: admin.v1.PlacementPlanResponse
+	(*ShardChange)(nil),                  // 25: admin.v1.ShardChange
+	(*PlacementStep)(nil),                // 26: admin.v1.PlacementStep
+	(*EventsRequest)(nil),                // 27: admin.v1.EventsRequest
+	(*EventsResponse)(nil),               // 28: admin.v1.EventsResponse
+	(*Event)(nil),                        // 29: admin.v1.Event
+	(*RemoveNodeRequest)(nil),            // 30: admin.v1.RemoveNodeRequest
+	(*RemoveNodeResponse)(nil),           // 31: admin.v1.RemoveNodeResponse
+	(*MoveReplicaRequest)(nil),           // 32: admin.v1.MoveReplicaRequest
+	(*MoveReplicaResponse)(nil),          // 33: admin.v1.MoveReplicaResponse
+	(*SplitShardRequest)(nil),            // 34: admin.v1.SplitShardRequest
+	(*SplitShardResponse)(nil),           // 35: admin.v1.SplitShardResponse
+	(*MergeShardRequest)(nil),            // 36: admin.v1.MergeShardRequest
+	(*MergeShardResponse)(nil),           // 37: admin.v1.MergeShardResponse
+	(*InitRequest)(nil),                  // 38: admin.v1.InitRequest
+	(*InitResponse)(nil),                 // 39: admin.v1.InitResponse
+	(*ClusterStatusRequest)(nil),         // 40: admin.v1.ClusterStatusRequest
+	(*ClusterStatusResponse)(nil),        // 41: admin.v1.ClusterStatusResponse
+	(*NodeSummary)(nil),                  // 42: admin.v1.NodeSummary
+	(*PeerLink)(nil),                     // 43: admin.v1.PeerLink
+	(*ShardSummary)(nil),                 // 44: admin.v1.ShardSummary
+	(*ReplicaStatus)(nil),                // 45: admin.v1.ReplicaStatus
+	(*LockStatus)(nil),                   // 46: admin.v1.LockStatus
+	(*OldestLock)(nil),                   // 47: admin.v1.OldestLock
+	(*ShardLoadsRequest)(nil),            // 48: admin.v1.ShardLoadsRequest
+	(*ShardLoadsResponse)(nil),           // 49: admin.v1.ShardLoadsResponse
+	(*ShardLoad)(nil),                    // 50: admin.v1.ShardLoad
+	(*NodeStatusRequest)(nil),            // 51: admin.v1.NodeStatusRequest
+	(*NodeStatusResponse)(nil),           // 52: admin.v1.NodeStatusResponse
+	(*NodeUsage)(nil),                    // 53: admin.v1.NodeUsage
+	(*FlowStatus)(nil),                   // 54: admin.v1.FlowStatus
+	(*Certificate)(nil),                  // 55: admin.v1.Certificate
+	(*DiskUsage)(nil),                    // 56: admin.v1.DiskUsage
+	(*GossipMember)(nil),                 // 57: admin.v1.GossipMember
+	(*CountersRequest)(nil),              // 58: admin.v1.CountersRequest
+	(*CountersResponse)(nil),             // 59: admin.v1.CountersResponse
+	(*LogLevelRequest)(nil),              // 60: admin.v1.LogLevelRequest
+	(*LogLevelResponse)(nil),             // 61: admin.v1.LogLevelResponse
+	(*TransferLeaderRequest)(nil),        // 62: admin.v1.TransferLeaderRequest
+	(*TransferLeaderResponse)(nil),       // 63: admin.v1.TransferLeaderResponse
+	(*VerifyReplicaRequest)(nil),         // 64: admin.v1.VerifyReplicaRequest
+	(*VerifyReplicaResponse)(nil),        // 65: admin.v1.VerifyReplicaResponse
+	(*ProposeVerifyRequest)(nil),         // 66: admin.v1.ProposeVerifyRequest
+	(*ProposeVerifyResponse)(nil),        // 67: admin.v1.ProposeVerifyResponse
+	(*Verification)(nil),                 // 68: admin.v1.Verification
+	(*VerificationPass)(nil),             // 69: admin.v1.VerificationPass
+	(*RecordVerificationRequest)(nil),    // 70: admin.v1.RecordVerificationRequest
+	(*RecordVerificationResponse)(nil),   // 71: admin.v1.RecordVerificationResponse
+	(*RebuildReplicaRequest)(nil),        // 72: admin.v1.RebuildReplicaRequest
+	(*RebuildReplicaResponse)(nil),       // 73: admin.v1.RebuildReplicaResponse
+	nil,                                  // 74: admin.v1.NodeSummary.SharedSettingsEntry
+	nil,                                  // 75: admin.v1.NodeStatusResponse.SharedSettingsEntry
+	(*VerificationPass_Replica)(nil),     // 76: admin.v1.VerificationPass.Replica
+	(*UserLimits)(nil),                   // 77: admin.v1.UserLimits
+	(*v1.ShardRecord)(nil),               // 78: kv.v1.ShardRecord
+	(*v1.NodeInfo)(nil),                  // 79: kv.v1.NodeInfo
+	(*BackupStatus)(nil),                 // 80: admin.v1.BackupStatus
+	(*TrafficRequest)(nil),               // 81: admin.v1.TrafficRequest
+	(*HistoryRequest)(nil),               // 82: admin.v1.HistoryRequest
+	(*SlowRequestsRequest)(nil),          // 83: admin.v1.SlowRequestsRequest
+	(*CacheLeasesRequest)(nil),           // 84: admin.v1.CacheLeasesRequest
+	(*RecreateShardRequest)(nil),         // 85: admin.v1.RecreateShardRequest
+	(*SetReplicationFactorRequest)(nil),  // 86: admin.v1.SetReplicationFactorRequest
+	(*CreateCutRequest)(nil),             // 87: admin.v1.CreateCutRequest
+	(*ReadCutRequest)(nil),               // 88: admin.v1.ReadCutRequest
+	(*EndCutRequest)(nil),                // 89: admin.v1.EndCutRequest
+	(*MarkRestoreRequest)(nil),           // 90: admin.v1.MarkRestoreRequest
+	(*TrafficResponse)(nil),              // 91: admin.v1.TrafficResponse
+	(*HistoryResponse)(nil),              // 92: admin.v1.HistoryResponse
+	(*SlowRequestsResponse)(nil),         // 93: admin.v1.SlowRequestsResponse
+	(*CacheLeasesResponse)(nil),          // 94: admin.v1.CacheLeasesResponse
+	(*RecreateShardResponse)(nil),        // 95: admin.v1.RecreateShardResponse
+	(*SetReplicationFactorResponse)(nil), // 96: admin.v1.SetReplicationFactorResponse
+	(*CreateCutResponse)(nil),            // 97: admin.v1.CreateCutResponse
+	(*ReadCutResponse)(nil),              // 98: admin.v1.ReadCutResponse
+	(*EndCutResponse)(nil),               // 99: admin.v1.EndCutResponse
+	(*MarkRestoreResponse)(nil),          // 100: admin.v1.MarkRestoreResponse
 }
 var file_admin_v1_admin_proto_depIdxs = []int32{
-	0,  // 0: admin.v1.AccessTable.mode:type_name -> admin.v1.AccessMode
-	5,  // 1: admin.v1.AccessTable.users:type_name -> admin.v1.AccessUser
-	7,  // 2: admin.v1.AccessTable.roles:type_name -> admin.v1.AccessRole
-	6,  // 3: admin.v1.AccessUser.tokens:type_name -> admin.v1.AccessToken
-	76, // 4: admin.v1.AccessUser.limits:type_name -> admin.v1.UserLimits
-	8,  // 5: admin.v1.AccessRole.rules:type_name -> admin.v1.AccessRule
-	1,  // 6: admin.v1.AccessRole.rights:type_name -> admin.v1.AccessRight
-	4,  // 7: admin.v1.GetAccessResponse.table:type_name -> admin.v1.AccessTable
-	11, // 8: admin.v1.GetAccessResponse.refusals:type_name -> admin.v1.AccessRefusal
-	4,  // 9: admin.v1.SetAccessRequest.table:type_name -> admin.v1.AccessTable
-	14, // 10: admin.v1.SetAccessResponse.behind:type_name -> admin.v1.AccessBehind
-	17, // 11: admin.v1.RecoverShardResponse.replicas:type_name -> admin.v1.SurvivingReplica
-	25, // 12: admin.v1.PlacementPlanResponse.running:type_name -> admin.v1.PlacementStep
-	25, // 13: admin.v1.PlacementPlanResponse.next:type_name -> admin.v1.PlacementStep
-	25, // 14: admin.v1.PlacementPlanResponse.stuck:type_name -> admin.v1.PlacementStep
-	25, // 15: admin.v1.PlacementPlanResponse.moving:type_name -> admin.v1.PlacementStep
-	24, // 16: admin.v1.PlacementPlanResponse.shard_changes:type_name -> admin.v1.ShardChange
-	28, // 17: admin.v1.EventsResponse.events:type_name -> admin.v1.Event
-	77, // 18: admin.v1.MoveReplicaResponse.record:type_name -> kv.v1.ShardRecord
-	77, // 19: admin.v1.SplitShardResponse.record:type_name -> kv.v1.ShardRecord
-	77, // 20: admin.v1.SplitShardResponse.child:type_name -> kv.v1.ShardRecord
-	77, // 21: admin.v1.MergeShardResponse.record:type_name -> kv.v1.ShardRecord
-	78, // 22: admin.v1.InitResponse.nodes:type_name -> kv.v1.NodeInfo
-	41, // 23: admin.v1.ClusterStatusResponse.nodes:type_name -> admin.v1.NodeSummary
-	43, // 24: admin.v1.ClusterStatusResponse.shards:type_name -> admin.v1.ShardSummary
-	79, // 25: admin.v1.ClusterStatusResponse.backups:type_name -> admin.v1.BackupStatus
-	78, // 26: admin.v1.NodeSummary.node:type_name -> kv.v1.NodeInfo
-	55, // 27: admin.v1.NodeSummary.disk:type_name -> admin.v1.DiskUsage
-	2,  // 28: admin.v1.NodeSummary.unreachable_reason:type_name -> admin.v1.LinkReason
-	42, // 29: admin.v1.NodeSummary.links_down:type_name -> admin.v1.PeerLink
-	54, // 30: admin.v1.NodeSummary.certificate:type_name -> admin.v1.Certificate
-	73, // 31: admin.v1.NodeSummary.shared_settings:type_name -> admin.v1.NodeSummary.SharedSettingsEntry
-	53, // 32: admin.v1.NodeSummary.flow:type_name -> admin.v1.FlowStatus
-	52, // 33: admin.v1.NodeSummary.usage:type_name -> admin.v1.NodeUsage
-	2,  // 34: admin.v1.PeerLink.reason:type_name -> admin.v1.LinkReason
-	77, // 35: admin.v1.ShardSummary.record:type_name -> kv.v1.ShardRecord
-	44, // 36: admin.v1.ShardSummary.replicas:type_name -> admin.v1.ReplicaStatus
-	67, // 37: admin.v1.ShardSummary.divergence:type_name -> admin.v1.Verification
-	45, // 38: admin.v1.ReplicaStatus.locks:type_name -> admin.v1.LockStatus
-	46, // 39: admin.v1.LockStatus.oldest:type_name -> admin.v1.OldestLock
-	49, // 40: admin.v1.ShardLoadsResponse.shards:type_name -> admin.v1.ShardLoad
-	78, // 41: admin.v1.NodeStatusResponse.node:type_name -> kv.v1.NodeInfo
-	44, // 42: admin.v1.NodeStatusResponse.replicas:type_name -> admin.v1.ReplicaStatus
-	56, // 43: admin.v1.NodeStatusResponse.members:type_name -> admin.v1.GossipMember
-	55, // 44: admin.v1.NodeStatusResponse.disk:type_name -> admin.v1.DiskUsage
-	42, // 45: admin.v1.NodeStatusResponse.links:type_name -> admin.v1.PeerLink
-	54, // 46: admin.v1.NodeStatusResponse.certificate:type_name -> admin.v1.Certificate
-	11, // 47: admin.v1.NodeStatusResponse.refusals:type_name -> admin.v1.AccessRefusal
-	67, // 48: admin.v1.NodeStatusResponse.divergences:type_name -> admin.v1.Verification
-	74, // 49: admin.v1.NodeStatusResponse.shared_settings:type_name -> admin.v1.NodeStatusResponse.SharedSettingsEntry
-	53, // 50: admin.v1.NodeStatusResponse.flow:type_name -> admin.v1.FlowStatus
-	79, // 51: admin.v1.NodeStatusResponse.backups:type_name -> admin.v1.BackupStatus
-	52, // 52: admin.v1.NodeStatusResponse.usage:type_name -> admin.v1.NodeUsage
-	3,  // 53: admin.v1.VerifyReplicaResponse.stage:type_name -> admin.v1.VerifyStage
-	75, // 54: admin.v1.VerificationPass.replicas:type_name -> admin.v1.VerificationPass.Replica
-	67, // 55: admin.v1.RecordVerificationRequest.verifications:type_name -> admin.v1.Verification
-	77, // 56: admin.v1.RebuildReplicaResponse.record:type_name -> kv.v1.ShardRecord
-	37, // 57: admin.v1.Admin.Init:input_type -> admin.v1.InitRequest
-	39, // 58: admin.v1.Admin.ClusterStatus:input_type -> admin.v1.ClusterStatusRequest
-	50, // 59: admin.v1.Admin.NodeStatus:input_type -> admin.v1.NodeStatusRequest
-	47, // 60: admin.v1.Admin.ShardLoads:input_type -> admin.v1.ShardLoadsRequest
-	80, // 61: admin.v1.Admin.Traffic:input_type -> admin.v1.TrafficRequest
-	81, // 62: admin.v1.Admin.History:input_type -> admin.v1.HistoryRequest
-	82, // 63: admin.v1.Admin.SlowRequests:input_type -> admin.v1.SlowRequestsRequest
-	83, // 64: admin.v1.Admin.CacheLeases:input_type -> admin.v1.CacheLeasesRequest
-	57, // 65: admin.v1.Admin.Counters:input_type -> admin.v1.CountersRequest
-	59, // 66: admin.v1.Admin.LogLevel:input_type -> admin.v1.LogLevelRequest
-	61, // 67: admin.v1.Admin.TransferLeader:input_type -> admin.v1.TransferLeaderRequest
-	63, // 68: admin.v1.Admin.VerifyReplica:input_type -> admin.v1.VerifyReplicaRequest
-	65, // 69: admin.v1.Admin.ProposeVerify:input_type -> admin.v1.ProposeVerifyRequest
-	69, // 70: admin.v1.Admin.RecordVerification:input_type -> admin.v1.RecordVerificationRequest
-	71, // 71: admin.v1.Admin.RebuildReplica:input_type -> admin.v1.RebuildReplicaRequest
-	31, // 72: admin.v1.Admin.MoveReplica:input_type -> admin.v1.MoveReplicaRequest
-	33, // 73: admin.v1.Admin.SplitShard:input_type -> admin.v1.SplitShardRequest
-	35, // 74: admin.v1.Admin.MergeShard:input_type -> admin.v1.MergeShardRequest
-	29, // 75: admin.v1.Admin.RemoveNode:input_type -> admin.v1.RemoveNodeRequest
-	18, // 76: admin.v1.Admin.FinishUpgrade:input_type -> admin.v1.FinishUpgradeRequest
-	20, // 77: admin.v1.Admin.DrainNode:input_type -> admin.v1.DrainNodeRequest
-	22, // 78: admin.v1.Admin.PlacementPlan:input_type -> admin.v1.PlacementPlanRequest
-	26, // 79: admin.v1.Admin.Events:input_type -> admin.v1.EventsRequest
-	15, // 80: admin.v1.Admin.RecoverShard:input_type -> admin.v1.RecoverShardRequest
-	84, // 81: admin.v1.Admin.RecreateShard:input_type -> admin.v1.RecreateShardRequest
-	85, // 82: admin.v1.Admin.SetReplicationFactor:input_type -> admin.v1.SetReplicationFactorRequest
-	9,  // 83: admin.v1.Admin.GetAccess:input_type -> admin.v1.GetAccessRequest
-	12, // 84: admin.v1.Admin.SetAccess:input_type -> admin.v1.SetAccessRequest
-	86, // 85: admin.v1.Admin.CreateCut:input_type -> admin.v1.CreateCutRequest
-	87, // 86: admin.v1.Admin.ReadCut:input_type -> admin.v1.ReadCutRequest
-	88, // 87: admin.v1.Admin.EndCut:input_type -> admin.v1.EndCutRequest
-	89, // 88: admin.v1.Admin.MarkRestore:input_type -> admin.v1.MarkRestoreRequest
-	38, // 89: admin.v1.Admin.Init:output_type -> admin.v1.InitResponse
-	40, // 90: admin.v1.Admin.ClusterStatus:output_type -> admin.v1.ClusterStatusResponse
-	51, // 91: admin.v1.Admin.NodeStatus:output_type -> admin.v1.NodeStatusResponse
-	48, // 92: admin.v1.Admin.ShardLoads:output_type -> admin.v1.ShardLoadsResponse
-	90, // 93: admin.v1.Admin.Traffic:output_type -> admin.v1.TrafficResponse
-	91, // 94: admin.v1.Admin.History:output_type -> admin.v1.HistoryResponse
-	92, // 95: admin.v1.Admin.SlowRequests:output_type -> admin.v1.SlowRequestsResponse
-	93, // 96: admin.v1.Admin.CacheLeases:output_type -> admin.v1.CacheLeasesResponse
-	58, // 97: admin.v1.Admin.Counters:output_type -> admin.v1.CountersResponse
-	60, // 98: admin.v1.Admin.LogLevel:output_type -> admin.v1.LogLevelResponse
-	62, // 99: admin.v1.Admin.TransferLeader:output_type -> admin.v1.TransferLeaderResponse
-	64, // 100: admin.v1.Admin.VerifyReplica:output_type -> admin.v1.VerifyReplicaResponse
-	66, // 101: admin.v1.Admin.ProposeVerify:output_type -> admin.v1.ProposeVerifyResponse
-	70, // 102: admin.v1.Admin.RecordVerification:output_type -> admin.v1.RecordVerificationResponse
-	72, // 103: admin.v1.Admin.RebuildReplica:output_type -> admin.v1.RebuildReplicaResponse
-	32, // 104: admin.v1.Admin.MoveReplica:output_type -> admin.v1.MoveReplicaResponse
-	34, // 105: admin.v1.Admin.SplitShard:output_type -> admin.v1.SplitShardResponse
-	36, // 106: admin.v1.Admin.MergeShard:output_type -> admin.v1.MergeShardResponse
-	30, // 107: admin.v1.Admin.RemoveNode:output_type -> admin.v1.RemoveNodeResponse
-	19, // 108: admin.v1.Admin.FinishUpgrade:output_type -> admin.v1.FinishUpgradeResponse
-	21, // 109: admin.v1.Admin.DrainNode:output_type -> admin.v1.DrainNodeResponse
-	23, // 110: admin.v1.Admin.PlacementPlan:output_type -> admin.v1.PlacementPlanResponse
-	27, // 111: admin.v1.Admin.Events:output_type -> admin.v1.EventsResponse
-	16, // 112: admin.v1.Admin.RecoverShard:output_type -> admin.v1.RecoverShardResponse
-	94, // 113: admin.v1.Admin.RecreateShard:output_type -> admin.v1.RecreateShardResponse
-	95, // 114: admin.v1.Admin.SetReplicationFactor:output_type -> admin.v1.SetReplicationFactorResponse
-	10, // 115: admin.v1.Admin.GetAccess:output_type -> admin.v1.GetAccessResponse
-	13, // 116: admin.v1.Admin.SetAccess:output_type -> admin.v1.SetAccessResponse
-	96, // 117: admin.v1.Admin.CreateCut:output_type -> admin.v1.CreateCutResponse
-	97, // 118: admin.v1.Admin.ReadCut:output_type -> admin.v1.ReadCutResponse
-	98, // 119: admin.v1.Admin.EndCut:output_type -> admin.v1.EndCutResponse
-	99, // 120: admin.v1.Admin.MarkRestore:output_type -> admin.v1.MarkRestoreResponse
-	89, // [89:121] is the sub-list for method output_type
-	57, // [57:89] is the sub-list for method input_type
-	57, // [57:57] is the sub-list for extension type_name
-	57, // [57:57] is the sub-list for extension extendee
-	0,  // [0:57] is the sub-list for field type_name
+	0,   // 0: admin.v1.AccessTable.mode:type_name -> admin.v1.AccessMode
+	5,   // 1: admin.v1.AccessTable.users:type_name -> admin.v1.AccessUser
+	7,   // 2: admin.v1.AccessTable.roles:type_name -> admin.v1.AccessRole
+	6,   // 3: admin.v1.AccessUser.tokens:type_name -> admin.v1.AccessToken
+	77,  // 4: admin.v1.AccessUser.limits:type_name -> admin.v1.UserLimits
+	9,   // 5: admin.v1.AccessRole.rules:type_name -> admin.v1.AccessRule
+	1,   // 6: admin.v1.AccessRole.rights:type_name -> admin.v1.AccessRight
+	8,   // 7: admin.v1.AccessRole.databases:type_name -> admin.v1.DatabaseRules
+	9,   // 8: admin.v1.DatabaseRules.rules:type_name -> admin.v1.AccessRule
+	4,   // 9: admin.v1.GetAccessResponse.table:type_name -> admin.v1.AccessTable
+	12,  // 10: admin.v1.GetAccessResponse.refusals:type_name -> admin.v1.AccessRefusal
+	4,   // 11: admin.v1.SetAccessRequest.table:type_name -> admin.v1.AccessTable
+	15,  // 12: admin.v1.SetAccessResponse.behind:type_name -> admin.v1.AccessBehind
+	18,  // 13: admin.v1.RecoverShardResponse.replicas:type_name -> admin.v1.SurvivingReplica
+	26,  // 14: admin.v1.PlacementPlanResponse.running:type_name -> admin.v1.PlacementStep
+	26,  // 15: admin.v1.PlacementPlanResponse.next:type_name -> admin.v1.PlacementStep
+	26,  // 16: admin.v1.PlacementPlanResponse.stuck:type_name -> admin.v1.PlacementStep
+	26,  // 17: admin.v1.PlacementPlanResponse.moving:type_name -> admin.v1.PlacementStep
+	25,  // 18: admin.v1.PlacementPlanResponse.shard_changes:type_name -> admin.v1.ShardChange
+	29,  // 19: admin.v1.EventsResponse.events:type_name -> admin.v1.Event
+	78,  // 20: admin.v1.MoveReplicaResponse.record:type_name -> kv.v1.ShardRecord
+	78,  // 21: admin.v1.SplitShardResponse.record:type_name -> kv.v1.ShardRecord
+	78,  // 22: admin.v1.SplitShardResponse.child:type_name -> kv.v1.ShardRecord
+	78,  // 23: admin.v1.MergeShardResponse.record:type_name -> kv.v1.ShardRecord
+	79,  // 24: admin.v1.InitResponse.nodes:type_name -> kv.v1.NodeInfo
+	42,  // 25: admin.v1.ClusterStatusResponse.nodes:type_name -> admin.v1.NodeSummary
+	44,  // 26: admin.v1.ClusterStatusResponse.shards:type_name -> admin.v1.ShardSummary
+	80,  // 27: admin.v1.ClusterStatusResponse.backups:type_name -> admin.v1.BackupStatus
+	79,  // 28: admin.v1.NodeSummary.node:type_name -> kv.v1.NodeInfo
+	56,  // 29: admin.v1.NodeSummary.disk:type_name -> admin.v1.DiskUsage
+	2,   // 30: admin.v1.NodeSummary.unreachable_reason:type_name -> admin.v1.LinkReason
+	43,  // 31: admin.v1.NodeSummary.links_down:type_name -> admin.v1.PeerLink
+	55,  // 32: admin.v1.NodeSummary.certificate:type_name -> admin.v1.Certificate
+	74,  // 33: admin.v1.NodeSummary.shared_settings:type_name -> admin.v1.NodeSummary.SharedSettingsEntry
+	54,  // 34: admin.v1.NodeSummary.flow:type_name -> admin.v1.FlowStatus
+	53,  // 35: admin.v1.NodeSummary.usage:type_name -> admin.v1.NodeUsage
+	2,   // 36: admin.v1.PeerLink.reason:type_name -> admin.v1.LinkReason
+	78,  // 37: admin.v1.ShardSummary.record:type_name -> kv.v1.ShardRecord
+	45,  // 38: admin.v1.ShardSummary.replicas:type_name -> admin.v1.ReplicaStatus
+	68,  // 39: admin.v1.ShardSummary.divergence:type_name -> admin.v1.Verification
+	46,  // 40: admin.v1.ReplicaStatus.locks:type_name -> admin.v1.LockStatus
+	47,  // 41: admin.v1.LockStatus.oldest:type_name -> admin.v1.OldestLock
+	50,  // 42: admin.v1.ShardLoadsResponse.shards:type_name -> admin.v1.ShardLoad
+	79,  // 43: admin.v1.NodeStatusResponse.node:type_name -> kv.v1.NodeInfo
+	45,  // 44: admin.v1.NodeStatusResponse.replicas:type_name -> admin.v1.ReplicaStatus
+	57,  // 45: admin.v1.NodeStatusResponse.members:type_name -> admin.v1.GossipMember
+	56,  // 46: admin.v1.NodeStatusResponse.disk:type_name -> admin.v1.DiskUsage
+	43,  // 47: admin.v1.NodeStatusResponse.links:type_name -> admin.v1.PeerLink
+	55,  // 48: admin.v1.NodeStatusResponse.certificate:type_name -> admin.v1.Certificate
+	12,  // 49: admin.v1.NodeStatusResponse.refusals:type_name -> admin.v1.AccessRefusal
+	68,  // 50: admin.v1.NodeStatusResponse.divergences:type_name -> admin.v1.Verification
+	75,  // 51: admin.v1.NodeStatusResponse.shared_settings:type_name -> admin.v1.NodeStatusResponse.SharedSettingsEntry
+	54,  // 52: admin.v1.NodeStatusResponse.flow:type_name -> admin.v1.FlowStatus
+	80,  // 53: admin.v1.NodeStatusResponse.backups:type_name -> admin.v1.BackupStatus
+	53,  // 54: admin.v1.NodeStatusResponse.usage:type_name -> admin.v1.NodeUsage
+	3,   // 55: admin.v1.VerifyReplicaResponse.stage:type_name -> admin.v1.VerifyStage
+	76,  // 56: admin.v1.VerificationPass.replicas:type_name -> admin.v1.VerificationPass.Replica
+	68,  // 57: admin.v1.RecordVerificationRequest.verifications:type_name -> admin.v1.Verification
+	78,  // 58: admin.v1.RebuildReplicaResponse.record:type_name -> kv.v1.ShardRecord
+	38,  // 59: admin.v1.Admin.Init:input_type -> admin.v1.InitRequest
+	40,  // 60: admin.v1.Admin.ClusterStatus:input_type -> admin.v1.ClusterStatusRequest
+	51,  // 61: admin.v1.Admin.NodeStatus:input_type -> admin.v1.NodeStatusRequest
+	48,  // 62: admin.v1.Admin.ShardLoads:input_type -> admin.v1.ShardLoadsRequest
+	81,  // 63: admin.v1.Admin.Traffic:input_type -> admin.v1.TrafficRequest
+	82,  // 64: admin.v1.Admin.History:input_type -> admin.v1.HistoryRequest
+	83,  // 65: admin.v1.Admin.SlowRequests:input_type -> admin.v1.SlowRequestsRequest
+	84,  // 66: admin.v1.Admin.CacheLeases:input_type -> admin.v1.CacheLeasesRequest
+	58,  // 67: admin.v1.Admin.Counters:input_type -> admin.v1.CountersRequest
+	60,  // 68: admin.v1.Admin.LogLevel:input_type -> admin.v1.LogLevelRequest
+	62,  // 69: admin.v1.Admin.TransferLeader:input_type -> admin.v1.TransferLeaderRequest
+	64,  // 70: admin.v1.Admin.VerifyReplica:input_type -> admin.v1.VerifyReplicaRequest
+	66,  // 71: admin.v1.Admin.ProposeVerify:input_type -> admin.v1.ProposeVerifyRequest
+	70,  // 72: admin.v1.Admin.RecordVerification:input_type -> admin.v1.RecordVerificationRequest
+	72,  // 73: admin.v1.Admin.RebuildReplica:input_type -> admin.v1.RebuildReplicaRequest
+	32,  // 74: admin.v1.Admin.MoveReplica:input_type -> admin.v1.MoveReplicaRequest
+	34,  // 75: admin.v1.Admin.SplitShard:input_type -> admin.v1.SplitShardRequest
+	36,  // 76: admin.v1.Admin.MergeShard:input_type -> admin.v1.MergeShardRequest
+	30,  // 77: admin.v1.Admin.RemoveNode:input_type -> admin.v1.RemoveNodeRequest
+	19,  // 78: admin.v1.Admin.FinishUpgrade:input_type -> admin.v1.FinishUpgradeRequest
+	21,  // 79: admin.v1.Admin.DrainNode:input_type -> admin.v1.DrainNodeRequest
+	23,  // 80: admin.v1.Admin.PlacementPlan:input_type -> admin.v1.PlacementPlanRequest
+	27,  // 81: admin.v1.Admin.Events:input_type -> admin.v1.EventsRequest
+	16,  // 82: admin.v1.Admin.RecoverShard:input_type -> admin.v1.RecoverShardRequest
+	85,  // 83: admin.v1.Admin.RecreateShard:input_type -> admin.v1.RecreateShardRequest
+	86,  // 84: admin.v1.Admin.SetReplicationFactor:input_type -> admin.v1.SetReplicationFactorRequest
+	10,  // 85: admin.v1.Admin.GetAccess:input_type -> admin.v1.GetAccessRequest
+	13,  // 86: admin.v1.Admin.SetAccess:input_type -> admin.v1.SetAccessRequest
+	87,  // 87: admin.v1.Admin.CreateCut:input_type -> admin.v1.CreateCutRequest
+	88,  // 88: admin.v1.Admin.ReadCut:input_type -> admin.v1.ReadCutRequest
+	89,  // 89: admin.v1.Admin.EndCut:input_type -> admin.v1.EndCutRequest
+	90,  // 90: admin.v1.Admin.MarkRestore:input_type -> admin.v1.MarkRestoreRequest
+	39,  // 91: admin.v1.Admin.Init:output_type -> admin.v1.InitResponse
+	41,  // 92: admin.v1.Admin.ClusterStatus:output_type -> admin.v1.ClusterStatusResponse
+	52,  // 93: admin.v1.Admin.NodeStatus:output_type -> admin.v1.NodeStatusResponse
+	49,  // 94: admin.v1.Admin.ShardLoads:output_type -> admin.v1.ShardLoadsResponse
+	91,  // 95: admin.v1.Admin.Traffic:output_type -> admin.v1.TrafficResponse
+	92,  // 96: admin.v1.Admin.History:output_type -> admin.v1.HistoryResponse
+	93,  // 97: admin.v1.Admin.SlowRequests:output_type -> admin.v1.SlowRequestsResponse
+	94,  // 98: admin.v1.Admin.CacheLeases:output_type -> admin.v1.CacheLeasesResponse
+	59,  // 99: admin.v1.Admin.Counters:output_type -> admin.v1.CountersResponse
+	61,  // 100: admin.v1.Admin.LogLevel:output_type -> admin.v1.LogLevelResponse
+	63,  // 101: admin.v1.Admin.TransferLeader:output_type -> admin.v1.TransferLeaderResponse
+	65,  // 102: admin.v1.Admin.VerifyReplica:output_type -> admin.v1.VerifyReplicaResponse
+	67,  // 103: admin.v1.Admin.ProposeVerify:output_type -> admin.v1.ProposeVerifyResponse
+	71,  // 104: admin.v1.Admin.RecordVerification:output_type -> admin.v1.RecordVerificationResponse
+	73,  // 105: admin.v1.Admin.RebuildReplica:output_type -> admin.v1.RebuildReplicaResponse
+	33,  // 106: admin.v1.Admin.MoveReplica:output_type -> admin.v1.MoveReplicaResponse
+	35,  // 107: admin.v1.Admin.SplitShard:output_type -> admin.v1.SplitShardResponse
+	37,  // 108: admin.v1.Admin.MergeShard:output_type -> admin.v1.MergeShardResponse
+	31,  // 109: admin.v1.Admin.RemoveNode:output_type -> admin.v1.RemoveNodeResponse
+	20,  // 110: admin.v1.Admin.FinishUpgrade:output_type -> admin.v1.FinishUpgradeResponse
+	22,  // 111: admin.v1.Admin.DrainNode:output_type -> admin.v1.DrainNodeResponse
+	24,  // 112: admin.v1.Admin.PlacementPlan:output_type -> admin.v1.PlacementPlanResponse
+	28,  // 113: admin.v1.Admin.Events:output_type -> admin.v1.EventsResponse
+	17,  // 114: admin.v1.Admin.RecoverShard:output_type -> admin.v1.RecoverShardResponse
+	95,  // 115: admin.v1.Admin.RecreateShard:output_type -> admin.v1.RecreateShardResponse
+	96,  // 116: admin.v1.Admin.SetReplicationFactor:output_type -> admin.v1.SetReplicationFactorResponse
+	11,  // 117: admin.v1.Admin.GetAccess:output_type -> admin.v1.GetAccessResponse
+	14,  // 118: admin.v1.Admin.SetAccess:output_type -> admin.v1.SetAccessResponse
+	97,  // 119: admin.v1.Admin.CreateCut:output_type -> admin.v1.CreateCutResponse
+	98,  // 120: admin.v1.Admin.ReadCut:output_type -> admin.v1.ReadCutResponse
+	99,  // 121: admin.v1.Admin.EndCut:output_type -> admin.v1.EndCutResponse
+	100, // 122: admin.v1.Admin.MarkRestore:output_type -> admin.v1.MarkRestoreResponse
+	91,  // [91:123] is the sub-list for method output_type
+	59,  // [59:91] is the sub-list for method input_type
+	59,  // [59:59] is the sub-list for extension type_name
+	59,  // [59:59] is the sub-list for extension extendee
+	0,   // [0:59] is the sub-list for field type_name
 }
 
 func init() { file_admin_v1_admin_proto_init() }
@@ -6200,15 +6271,15 @@ func file_admin_v1_admin_proto_init() {
 	file_admin_v1_lease_proto_init()
 	file_admin_v1_recovery_proto_init()
 	file_admin_v1_traffic_proto_init()
-	file_admin_v1_admin_proto_msgTypes[40].OneofWrappers = []any{}
-	file_admin_v1_admin_proto_msgTypes[51].OneofWrappers = []any{}
+	file_admin_v1_admin_proto_msgTypes[41].OneofWrappers = []any{}
+	file_admin_v1_admin_proto_msgTypes[52].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_admin_v1_admin_proto_rawDesc), len(file_admin_v1_admin_proto_rawDesc)),
 			NumEnums:      4,
-			NumMessages:   72,
+			NumMessages:   73,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

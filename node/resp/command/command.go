@@ -5,6 +5,7 @@ import (
 	"time"
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
+	"github.com/ringfort/ringfort/internal/database"
 	"github.com/ringfort/ringfort/node/resp/protocol"
 	"github.com/ringfort/ringfort/raftstore/state"
 	"github.com/ringfort/ringfort/shardmap"
@@ -70,6 +71,10 @@ type Env struct {
 	// ShardTime estimates shard time where no answer of a shard tells it.
 	ShardTime     func() time.Time
 	MaxValueBytes func() int
+	// Database is that of the connection. It can change after Compile has returned.
+	Database database.Number
+	// CheckDatabases, if set, returns an error reply if the connection can use only database 0.
+	CheckDatabases func() protocol.Value
 }
 
 // Plan says how to run a command. It has either Ops, or Apply, or only a Result.
@@ -94,7 +99,7 @@ func (c *Command) Plan(env *Env, args [][]byte) Plan {
 
 // CheckKey returns an error reply for a key that cannot be stored, and null otherwise.
 func CheckKey(key []byte) protocol.Value {
-	if len(key) == 0 || len(key) > state.MaxKeyBytes {
+	if key = database.Key(key); len(key) == 0 || len(key) > state.MaxKeyBytes {
 		return protocol.Errorf("ERR a key must have 1 to %d bytes, not %d", state.MaxKeyBytes, len(key))
 	}
 	return protocol.Null

@@ -61,7 +61,7 @@ func rename(onlyNew bool) compiler {
 	}
 }
 
-func copyKey(_ *Env, args [][]byte) Plan {
+func copyKey(env *Env, args [][]byte) Plan {
 	from, to, replace := args[1], args[2], false
 	for i := 3; i < len(args); i++ {
 		switch {
@@ -69,8 +69,10 @@ func copyKey(_ *Env, args [][]byte) Plan {
 			replace = true
 		case Is(args[i], "db") && i+1 < len(args):
 			i++
-			if problem := checkDatabase(args[i]); problem.IsError() {
+			if db, problem := env.ParseDatabase(args[i]); problem.IsError() {
 				return result(problem)
+			} else if db != env.Database {
+				return result(protocol.Errorf("NODB COPY cannot write to another database"))
 			}
 		default:
 			return result(ErrSyntax)

@@ -1,8 +1,6 @@
 package command
 
 import (
-	"math"
-
 	"github.com/ringfort/ringfort/node/resp/protocol"
 )
 
@@ -94,24 +92,4 @@ func serverTime(*Env, [][]byte) Plan {
 		now := int64(v.time())
 		return protocol.Array(protocol.Bulk(decimal(now/1e6)), protocol.Bulk(decimal(now%1e6)))
 	})
-}
-
-func selectDatabase(_ *Env, args [][]byte) Plan {
-	if problem := checkDatabase(args[1]); problem.IsError() {
-		return result(problem)
-	}
-	return result(protocol.OK)
-}
-
-// checkDatabase accepts database 0, which is the only one.
-func checkDatabase(arg []byte) protocol.Value {
-	switch index, valid := protocol.ParseInt(arg); {
-	case !valid:
-		return ErrNotInteger
-	case index < math.MinInt32 || index > math.MaxInt32:
-		return protocol.Errorf("ERR value is out of range, value must between %d and %d", math.MinInt32, math.MaxInt32)
-	case index != 0:
-		return protocol.Errorf("NODB DB index is out of range: Ringfort has only database 0; use that with a key prefix")
-	}
-	return protocol.Null
 }

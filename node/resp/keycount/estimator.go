@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/ringfort/ringfort/internal/database"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -39,7 +40,7 @@ type Estimate struct {
 // Estimator is safe for concurrent use. Its zero value is ready.
 type Estimator struct {
 	mu       sync.Mutex
-	counts   *counts // nil until a step has succeeded; never modified
+	counts   *[database.Count]*counts // nil until a step has succeeded; never modified
 	stepping bool
 	due      time.Time       // of the next step
 	fresh    context.Context // ends with the latest step, or after maxWait
@@ -48,17 +49,22 @@ type Estimator struct {
 	running sync.WaitGroup
 }
 
-// Estimate returns false if nothing has been counted yet. The slots must be in ascending order. If a
-// step is due, it starts one that uses ctx and scan, and that may outlast the call.
-func (e *Estimator) Estimate(ctx context.Context, slots []shardmap.Arc, scan Scan) (Estimate, bool) {
+// Estimate describes each database, or returns false if nothing has been counted yet. The slots must be
+// in ascending order. If a step is due, it starts one that uses ctx and scan, and that may outlast the call.
+func (e *Estimator) Estimate(ctx context.Context, slots []shardmap.Arc, scan Scan) (all [database.Count]Estimate, known bool) {
 	<-e.renew(ctx, slots, scan)
 	e.mu.Lock()
 	counts := e.counts
 	e.mu.Unlock()
 	if counts == nil {
-		return Estimate{}, false
+		return all, false
 	}
-	return counts.sum(slots), true
+	for db, c := range counts {
+		if c != nil {
+			all[db] = c.sum(slots)
+		}
+	}
+	return all, true
 }
 
 // Wait returns when no step is running. To end one early, cancel its context.
@@ -94,7 +100,7 @@ type tally struct {
 	complete       bool    // the slot has been counted to its end at least once
 }
 
-// counts are the result of a step.
+// counts are the result of a step for one database.
 type counts struct {
 	slots []tally
 	// typical stands in for the slots that have not been reached yet. It is the median of the others,

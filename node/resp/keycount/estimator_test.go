@@ -63,7 +63,8 @@ func (s *store) step(t *testing.T, e *Estimator, slots []shardmap.Arc) (latest E
 	time.Sleep(minPause)
 	s.read = 0
 	for range 20 {
-		latest, _ = e.Estimate(t.Context(), slots, s.scan)
+		all, _ := e.Estimate(t.Context(), slots, s.scan)
+		latest = all[0]
 		time.Sleep(minPause / 40)
 	}
 	if s.read > stepKeys {
@@ -133,7 +134,7 @@ func TestSlowOrFailingScansDelayNobody(t *testing.T) {
 		s.failure, s.latency = errors.New("timeout"), time.Second
 		began := time.Now()
 		for range 3 {
-			if got, _ := e.Estimate(t.Context(), everySlot, s.scan); got.Keys != 8 || time.Since(began) != maxWait {
+			if got, _ := e.Estimate(t.Context(), everySlot, s.scan); got[0].Keys != 8 || time.Since(began) != maxWait {
 				t.Errorf("got %+v after %v", got, time.Since(began))
 			}
 		}

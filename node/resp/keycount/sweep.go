@@ -4,26 +4,27 @@ import (
 	"context"
 	"slices"
 
+	"github.com/ringfort/ringfort/internal/database"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
 // sweep goes round the slots and counts their keys.
 type sweep struct {
-	slots []tally
+	slots [database.Count][]tally // nil for another database than 0 in which no key has been seen
 
-	slot    shardmap.Slot // the one that is being counted
-	partial tally         // of that slot so far
-	last    string        // its latest key, or empty
+	slot    shardmap.Slot         // the one that is being counted
+	partial [database.Count]tally // of that slot so far
+	last    string                // its latest key, or empty
 }
 
 // step continues for one round or stepKeys keys. An error ends it early, and the next step resumes
 // there. It returns nil if it failed before it had learned anything.
-func (s *sweep) step(ctx context.Context, slots []shardmap.Arc, scan Scan) *counts {
-	if s.slots == nil {
-		s.slots = make([]tally, shardmap.Slots)
+func (s *sweep) step(ctx context.Context, slots []shardmap.Arc, scan Scan) *[database.Count]*counts {
+	if s.slots[0] == nil {
+		s.slots[0] = make([]tally, shardmap.Slots)
 	}
 	if !slices.ContainsFunc(slots, func(arc shardmap.Arc) bool { return arc.Contains(s.slot) }) {
-		s.partial, s.last = tally{}, ""
+		s.partial, s.last = [database.Count]tally{}, ""
 	}
 	left := stepKeys
 	for i, arc := range s.round(slots) {
@@ -35,11 +36,34 @@ func (s *sweep) step(ctx context.Context, slots []shardmap.Arc, scan Scan) *coun
 			break
 		}
 	}
-	if old := &s.slots[s.slot%shardmap.Slots]; s.partial.keys > old.keys { // a crowded slot takes many steps
-		s.partial.complete = old.complete
-		*old = s.partial
+	var all [database.Count]*counts
+	for db, slots := range s.slots {
+		if slots == nil {
+			continue
+		}
+		if old, partial := &slots[s.slot%shardmap.Slots], s.partial[db]; partial.keys > old.keys { // a crowded slot takes many steps
+			partial.complete = old.complete
+			*old = partial
+		}
+		all[db] = newCounts(slots)
 	}
-	return newCounts(s.slots)
+	return &all
+}
+
+// add counts a key of the current slot.
+func (s *sweep) add(key Key) {
+	db, _ := database.Split(key.Name)
+	if s.slots[db] == nil {
+		s.slots[db] = make([]tally, shardmap.Slots)
+		for slot, t := range s.slots[0] {
+			s.slots[db][slot].complete = t.complete
+		}
+	}
+	t := &s.partial[db]
+	if t.keys++; key.TTL > 0 {
+		t.expiring++
+		t.ttls += float64(key.TTL)
+	}
 }
 
 // round returns the rest of a slot that was begun, and then all slots from the next one on.
@@ -67,11 +91,7 @@ func (s *sweep) count(ctx context.Context, arc shardmap.Arc, scan Scan, limit in
 		s.advance(shardmap.SlotOf([]byte(key.Name)))
 		counted++
 		s.last = key.Name
-		s.partial.keys++
-		if key.TTL > 0 {
-			s.partial.expiring++
-			s.partial.ttls += float64(key.TTL)
-		}
+		s.add(key)
 	}
 	if counted < limit {
 		s.advance(arc.To)
@@ -82,7 +102,12 @@ func (s *sweep) count(ctx context.Context, arc shardmap.Arc, scan Scan, limit in
 // advance completes the slots before next.
 func (s *sweep) advance(next shardmap.Slot) {
 	for ; s.slot < next; s.slot++ {
-		s.partial.complete = true
-		s.slots[s.slot], s.partial, s.last = s.partial, tally{}, ""
+		for db := range s.slots {
+			if s.slots[db] != nil {
+				s.partial[db].complete = true
+				s.slots[db][s.slot], s.partial[db] = s.partial[db], tally{}
+			}
+		}
+		s.last = ""
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/ringfort/ringfort/internal/database"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -17,6 +18,7 @@ const (
 
 // Position identifies the page that a window begins with.
 type Position struct {
+	Database database.Number
 	From, To string // the bounds of the keys that were read
 	Slot     shardmap.Slot
 	Rank     uint64

@@ -1,6 +1,7 @@
 package scan
 
 import (
+	"github.com/ringfort/ringfort/internal/database"
 	"github.com/ringfort/ringfort/raftstore/state"
 	"github.com/ringfort/ringfort/shardmap"
 )
@@ -33,18 +34,30 @@ func (w *indexWalk) item(i *Item, _ bool) error {
 // step looks at one entry.
 func (w *indexWalk) step() (found bool, err error) {
 	w.last = nil
-	if !w.move() || !w.spec.span().has(w.at.Index.Key()) {
+	key, ok := w.nextKey()
+	if !ok || !w.spec.span().has(key) {
 		w.over = true
 		return false, w.at.Index.Error()
 	}
 	w.probe.cost.Examined++
-	w.last = w.at.Index.Key()
+	w.last = key
 	slot := shardmap.SlotOf(w.last)
 	if part := w.probe.parts.find(slot); part == nil || !part.Indexed {
 		w.foreign++
 		return false, nil
 	}
 	return w.lookUp(slot)
+}
+
+// nextKey moves to the next entry of the scan's database.
+func (w *indexWalk) nextKey() (key []byte, ok bool) {
+	if ok = w.move(); ok && w.probe.db == 0 && database.InGap(w.at.Index.Key()) {
+		ok = w.seek(beyondGap(w.spec.Reverse), nil)
+	}
+	if !ok {
+		return nil, false
+	}
+	return w.probe.db.Load(w.at.Index.Key())
 }
 
 func (w *indexWalk) move() bool {
@@ -55,18 +68,31 @@ func (w *indexWalk) move() bool {
 		return w.at.Index.Next()
 	}
 	w.open = true
-	w.probe.cost.Seeks++
-	if w.spec.Reverse {
-		return w.at.Index.SeekLT(w.spec.To)
+	switch db := w.probe.db; {
+	case !w.spec.Reverse:
+		return w.seek(db.Prefix(w.spec.From), w.spec.From)
+	case len(w.spec.To) > 0:
+		return w.seek(db.Prefix(w.spec.To), w.spec.To)
+	default:
+		return w.seek(db.End(), nil)
 	}
-	return w.at.Index.SeekGE(w.spec.From)
+}
+
+// seek continues at the stored key that consists of prefix and key.
+func (w *indexWalk) seek(prefix string, key []byte) bool {
+	w.probe.cost.Seeks++
+	w.probe.buf = append(append(w.probe.buf[:0], prefix...), key...)
+	if w.spec.Reverse {
+		return w.at.Index.SeekLT(w.probe.buf)
+	}
+	return w.at.Index.SeekGE(w.probe.buf)
 }
 
 // lookUp reads the key of the current entry. The index may name keys that no longer exist.
 func (w *indexWalk) lookUp(slot shardmap.Slot) (found bool, err error) {
 	w.lookups++
 	w.probe.cost.Seeks++
-	w.probe.buf = state.DataKey(w.probe.buf[:0], slot, w.last)
+	w.probe.buf = state.DataKey(w.probe.buf[:0], slot, w.at.Index.Key())
 	if !w.at.Data.Find(w.probe.buf) {
 		return false, w.at.Data.Error()
 	}

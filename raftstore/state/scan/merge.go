@@ -84,7 +84,7 @@ func (m *merge) item(i *Item, withValue bool) error {
 	if err != nil {
 		return err
 	}
-	if slot, key, isData := state.ParseDataKey(m.probe.at.Key()); !at || !isData || slot != m.slot || !bytes.Equal(key, m.found.key) {
+	if slot, key, isData := m.probe.key(); !at || !isData || slot != m.slot || !bytes.Equal(key, m.found.key) {
 		return kverr.New(kverr.Internal, "a key disappeared from the read view")
 	}
 	raw, err := m.probe.at.ValueAndErr()
@@ -201,7 +201,7 @@ func (m *merge) refill(h *head) (err error) {
 
 // look is the user's key at the cursor, if it is one of the span.
 func (m *merge) look(slot shardmap.Slot, in span) (key []byte, inside bool, err error) {
-	of, key, isData := state.ParseDataKey(m.probe.at.Key())
+	of, key, isData := m.probe.key()
 	if !isData || of != slot || !in.has(key) {
 		return nil, false, nil
 	}

@@ -66,7 +66,7 @@ func (w *pass) step() (found bool, err error) {
 	if slot != w.slot {
 		return false, w.come(slot)
 	}
-	_, key, isData := state.ParseDataKey(w.probe.at.Key())
+	_, key, isData := w.probe.key()
 	if !isData || w.outside(key) {
 		w.leave()
 		return false, nil
@@ -133,7 +133,7 @@ func (w *pass) come(slot shardmap.Slot) error {
 		w.leave()
 		return nil
 	}
-	_, _, isData := state.ParseDataKey(w.probe.at.Key())
+	_, _, isData := w.probe.key()
 	if isData && (w.spec.Reverse && len(in.to) == 0 || !w.spec.Reverse && len(in.from) == 0) {
 		w.in, w.open, w.moved = in, true, true
 	}

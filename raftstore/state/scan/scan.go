@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/binary"
 
+	"github.com/ringfort/ringfort/internal/database"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/raftstore/state"
 	"github.com/ringfort/ringfort/shardmap"
@@ -37,6 +38,11 @@ const (
 type Spec struct {
 	Shard shardmap.ShardID
 	Slots shardmap.Arc // not empty
+	// Database, if set, limits the scan to one database. Bounds and items then have its keys instead of
+	// stored keys.
+	Database *database.Number
+	// OnMarked, if set, is the error of a scan that finds a key with database.Marker.
+	OnMarked error
 	// Keys in [From, To); an empty To has no bound.
 	From, To []byte
 	Reverse  bool
@@ -73,7 +79,7 @@ func (s *Spec) Validate() error {
 		return kverr.New(kverr.Invalid, "the separator or the prefix is longer than the key size limit of %d bytes", state.MaxKeyBytes)
 	}
 	for _, key := range [][]byte{s.From, s.To, s.After} {
-		if len(key) > state.MaxKeyBytes+1 { // the successor of the longest key is a good bound
+		if len(database.Key(key)) > state.MaxKeyBytes+1 { // the successor of the longest key is a good bound
 			return kverr.New(kverr.Invalid, "a range bound is %d bytes long; the key size limit is %d", len(key), state.MaxKeyBytes)
 		}
 	}
@@ -162,7 +168,10 @@ func New(spec Spec, at Cursor) *Scan {
 // newScan returns a scan that has no walker yet.
 func newScan(spec Spec, of parts, at Cursor) *Scan {
 	s := &Scan{spec: spec, left: spec.Limit, last: bytes.Clone(spec.After)}
-	s.probe = probe{at: at, cost: &s.cost, parts: of, locked: spec.Locked}
+	s.probe = probe{at: at, cost: &s.cost, parts: of, locked: spec.Locked, db: database.All}
+	if spec.Database != nil {
+		s.probe.db = *spec.Database
+	}
 	if spec.Order == ByKey {
 		s.spec.After = nil
 		s.done = !s.spec.skipPast(spec.After)
@@ -187,6 +196,9 @@ func (s *Scan) Page(b Bounds) (Page, error) {
 		}
 		name, isChild := s.spec.nameOf(s.walk.key())
 		if found {
+			if s.spec.OnMarked != nil && database.Marked(s.walk.key()) {
+				return Page{}, s.spec.OnMarked
+			}
 			p.Count++
 			if !s.spec.CountOnly {
 				if err := s.take(&p, name, isChild); err != nil {
@@ -262,6 +274,7 @@ type probe struct {
 	cost   *Cost
 	parts  parts
 	locked map[string]bool
+	db     database.Number
 	buf    []byte
 }
 
@@ -277,33 +290,62 @@ func (p *probe) expired(v *state.Value) bool {
 // seek goes to the first data key of a slot at or behind a user's key, or to the
 // last one before it.
 func (p *probe) seek(slot shardmap.Slot, key []byte, reverse bool) (bool, error) {
+	return p.moved(p.seekStored(slot, p.db.Prefix(key), key, reverse), reverse)
+}
+
+// seekStored is seek for the stored key that consists of prefix and key.
+func (p *probe) seekStored(slot shardmap.Slot, prefix string, key []byte, reverse bool) bool {
 	p.cost.Seeks++
-	p.buf = state.DataKey(p.buf[:0], slot, key)
+	p.buf = append(append(state.DataKey(p.buf[:0], slot, nil), prefix...), key...)
 	if reverse {
-		return p.moved(p.at.SeekLT(p.buf))
+		return p.at.SeekLT(p.buf)
 	}
-	return p.moved(p.at.SeekGE(p.buf))
+	return p.at.SeekGE(p.buf)
 }
 
 // seekEnd goes to the last data key of a slot, or to one before all of them.
 func (p *probe) seekEnd(slot shardmap.Slot) (bool, error) {
+	if end := p.db.End(); end != "" {
+		return p.moved(p.seekStored(slot, end, nil, true), true)
+	}
 	p.cost.Seeks++
 	_, end := state.SlotDataSpan(slot)
-	return p.moved(p.at.SeekLT(end))
+	return p.moved(p.at.SeekLT(end), true)
 }
 
 func (p *probe) move(reverse bool) (bool, error) {
 	if reverse {
-		return p.moved(p.at.Prev())
+		return p.moved(p.at.Prev(), reverse)
 	}
-	return p.moved(p.at.Next())
+	return p.moved(p.at.Next(), reverse)
 }
 
-func (p *probe) moved(ok bool) (bool, error) {
+// moved completes a move. In database 0, it skips the other databases of the slot that it has reached.
+func (p *probe) moved(ok, reverse bool) (bool, error) {
+	if ok && p.db == 0 {
+		if slot, stored, _ := state.ParseDataKey(p.at.Key()); database.InGap(stored) {
+			ok = p.seekStored(slot, beyondGap(reverse), nil, reverse)
+		}
+	}
 	if ok {
 		return true, nil
 	}
 	return false, p.at.Error()
+}
+
+// beyondGap is where a scan of database 0 continues when it has met another database.
+func beyondGap(reverse bool) string {
+	if reverse {
+		return database.Gap.From
+	}
+	return database.Gap.To
+}
+
+// key returns the key at the cursor. The keys of other databases do not count as data (DB3).
+func (p *probe) key() (slot shardmap.Slot, key []byte, isData bool) {
+	slot, stored, isData := state.ParseDataKey(p.at.Key())
+	key, selected := p.db.Load(stored)
+	return slot, key, isData && selected
 }
 
 // slot is that of the key at the cursor, whatever kind of key it is: all begin with

@@ -1,0 +1,117 @@
+package kvserver
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/metadata"
+	"google.golang.org/protobuf/proto"
+
+	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
+	"github.com/ringfort/ringfort/internal/database"
+	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/raftstore/kvop"
+	"github.com/ringfort/ringfort/raftstore/replica"
+	"github.com/ringfort/ringfort/raftstore/state/scan"
+	"github.com/ringfort/ringfort/shardmap"
+)
+
+// This file confines a gRPC call to its database. ServeBatch and ServeOperation take stored keys.
+
+// MarkedKeysAdvice tells an operator what to do about the keys of DB4.
+const MarkedKeysAdvice = "list them with kvctl scan --database all --prefix '" + database.Marker +
+	"', and move them to other names until the upgrade is finished"
+
+// These are Unavailable, because this node may only be late to learn the cluster version.
+var (
+	errNoDatabases = kverr.New(kverr.Unavailable, "databases other than 0, and keys that begin with %s, require cluster version %d: finish the upgrade first",
+		database.Marker, shardmap.DatabaseLevel)
+	errMarkedKeys = kverr.New(kverr.Unavailable, "the range has keys from an older release that begin with %s: %s", database.Marker, MarkedKeysAdvice)
+)
+
+// DatabaseOptions make a gRPC server honor database.Header. ServerOptions includes them.
+func (s *Server) DatabaseOptions() []grpc.ServerOption {
+	return []grpc.ServerOption{
+		grpc.ChainUnaryInterceptor(func(ctx context.Context, req any, _ *grpc.UnaryServerInfo, serve grpc.UnaryHandler) (any, error) {
+			ctx, err := s.selectDatabase(ctx)
+			if err != nil {
+				return nil, err
+			}
+			return serve(ctx, req)
+		}),
+		grpc.ChainStreamInterceptor(func(service any, stream grpc.ServerStream, _ *grpc.StreamServerInfo, serve grpc.StreamHandler) error {
+			ctx, err := s.selectDatabase(stream.Context())
+			if err != nil {
+				return err
+			}
+			return serve(service, databaseStream{stream, ctx})
+		}),
+	}
+}
+
+func (s *Server) selectDatabase(ctx context.Context) (context.Context, error) {
+	values := metadata.ValueFromIncomingContext(ctx, database.Header)
+	if len(values) == 0 {
+		return ctx, nil
+	}
+	db, err := database.Parse(strings.Join(values, ","))
+	if err != nil {
+		return nil, s.fault(kverr.Invalid, "header %s: %v", database.Header, err)
+	}
+	return database.With(ctx, db), nil
+}
+
+type databaseStream struct {
+	grpc.ServerStream
+	ctx context.Context
+}
+
+// Context implements grpc.ServerStream.
+func (s databaseStream) Context() context.Context { return s.ctx }
+
+func (s *Server) hasDatabases() bool { return s.opts.Shards.Map().Level() >= shardmap.DatabaseLevel }
+
+// checkMarkedKeys refuses the stored keys with the marker that no database has, or that older nodes would
+// take for keys of database 0. Those that exist already can be read and deleted untranslated (DB4).
+func (s *Server) checkMarkedKeys(ctx context.Context, op *kvv1.Operation) (err error) {
+	kvop.VisitKeys(op, func(key *[]byte) {
+		switch {
+		case !database.Marked(*key), s.hasDatabases() && database.Valid(*key):
+		case database.From(ctx) == database.All && (isRead(op) || op.Kind == kvv1.OperationKind_OPERATION_KIND_DELETE):
+		case !s.hasDatabases():
+			err = errNoDatabases
+		default:
+			err = kverr.New(kverr.Invalid, "a key begins with %s, but is not the stored key of any database; write it to database 0", database.Marker)
+		}
+	})
+	return err
+}
+
+// confineScan limits a scan to the database of its call, and returns a range that contains its stored keys.
+func (s *Server) confineScan(ctx context.Context, spec *scan.Spec) (*replica.KeyRange, error) {
+	db := database.From(ctx)
+	switch {
+	case s.hasDatabases() || db == database.All:
+		spec.Database = &db
+	case db == 0:
+		spec.OnMarked = errMarkedKeys // DB4
+	default:
+		return nil, errNoDatabases
+	}
+	parts := db.StoreRange(database.Range{From: string(spec.From), To: string(spec.To)})
+	return &replica.KeyRange{From: []byte(parts[0].From), To: []byte(parts[len(parts)-1].To)}, nil
+}
+
+// loadSet returns a set with the keys of a database. Streams share their sets, so it changes a copy.
+func loadSet(db database.Number, set *kvv1.ChangeSet) *kvv1.ChangeSet {
+	if db == database.All || !slices.ContainsFunc(set.GetChanges(), func(c *kvv1.Change) bool { return database.Marked(c.Key) }) {
+		return set
+	}
+	set = proto.CloneOf(set)
+	for _, c := range set.Changes {
+		c.Key = database.Key(c.Key)
+	}
+	return set
+}
