@@ -141,6 +141,7 @@ func (s calledStream) Context() context.Context { return s.ctx }
 var rightOf = map[kvserver.Verb]access.Right{
 	kvserver.VerbGet: access.Read, kvserver.VerbScan: access.Read, kvserver.VerbWatch: access.Read, kvserver.VerbLease: access.Read,
 	kvserver.VerbPut: access.Write, kvserver.VerbDelete: access.Write, kvserver.VerbAdd: access.Write, kvserver.VerbExpire: access.Write,
+	kvserver.VerbSubscribe: access.Read, kvserver.VerbPublish: access.Write,
 }
 
 func (n *Node) authorize(ctx context.Context, verb kvserver.Verb, key []byte) error {

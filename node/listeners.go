@@ -95,6 +95,9 @@ func (n *Node) openServers(l net.Listener) {
 	peerv1.RegisterPeerServer(s.peers, peerService{n: n})
 	peerv1.RegisterSnapshotsServer(s.peers, n.network.SnapshotService())
 	peerv1.RegisterBackupJobsServer(s.peers, n.backups.PeerService())
+	if n.ports.broker != nil {
+		peerv1.RegisterPubSubServer(s.peers, n.ports.broker)
+	}
 	s.health.SetServingStatus("", healthv1.HealthCheckResponse_SERVING)
 	s.health.SetServingStatus(kvv1.KV_ServiceDesc.ServiceName, healthv1.HealthCheckResponse_NOT_SERVING)
 	n.servers = s

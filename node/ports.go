@@ -19,6 +19,7 @@ import (
 	"github.com/ringfort/ringfort/node/metrics"
 	"github.com/ringfort/ringfort/node/portmux"
 	"github.com/ringfort/ringfort/node/resp"
+	"github.com/ringfort/ringfort/node/resp/pubsub"
 	"github.com/ringfort/ringfort/node/resp/topology"
 	"github.com/ringfort/ringfort/node/shardclock"
 	"github.com/ringfort/ringfort/node/userlimit"
@@ -45,6 +46,7 @@ type ports struct {
 	http     *httpapi.Server
 	console  *console.Console
 	redis    *resp.Server
+	broker   *pubsub.Broker
 }
 
 // listenPorts binds the configured ports, so that an address in use is found before the logs are replayed.
@@ -109,6 +111,9 @@ func (p *ports) prepare() (err error) {
 		p.executor, err = executor.New(executor.Options{
 			Self: n.self.ID, Map: n.maps.Map, Local: n.kv, Peers: portPeers{n}, Guard: portGuard{n}, Clock: n.deps.Clock, Random: n.deps.Random,
 		})
+		if err == nil && cmp.Or(n.cfg.RedisListen, n.cfg.RedisClusterListen) != "" {
+			p.broker = pubsub.New(pubsub.Options{Self: n.self.ID, Map: n.maps.Map, Dial: n.pool.Fresh, Memory: p.executor.Memory(), Logger: n.log})
+		}
 	}
 	return err
 }
@@ -144,6 +149,7 @@ func (p *ports) serve() {
 		p.redis = resp.Start(resp.Options{
 			Plain: plain, Cluster: cluster, TLS: n.security.AdminTLS(), RequireAuth: n.identifies(), ParallelPipelines: n.cfg.RedisParallelPipelines,
 			Executor: p.executor, ShardTime: shardClock.Now, Self: n.self.ID, Version: n.deps.Version, Seed: n.deps.Clock.WallMicros(), Logger: n.log,
+			Broker: p.broker,
 			Directory: topology.NewDirectory(topology.Options{
 				Self: n.self.ID, Map: n.maps.Map, Live: peers.live, Ask: peers.leaderships, Hint: n.kv.Leader, Learn: n.kv.PushLeader, Now: n.deps.Clock.Mono,
 			}),
@@ -180,7 +186,10 @@ func (p *ports) shutdown(ctx context.Context) error {
 		running.Go(func() error { p.console.Close(); return nil })
 	}
 	if p.redis != nil {
-		running.Go(func() error { return p.redis.Shutdown(ctx) })
+		running.Go(func() error {
+			defer p.broker.Close(ctx)
+			return p.redis.Shutdown(ctx)
+		})
 	}
 	return errors.Join(running.Wait(), p.executor.Close())
 }

@@ -172,6 +172,8 @@ const (
 	SnapshotLevel = 4
 	// UserLimitsLevel is the first level whose nodes all enforce the limits of users.
 	UserLimitsLevel = 4
+	// PubSubLevel is needed for pub/sub on the Redis ports.
+	PubSubLevel = 4
 	// LargeTxnLevel is needed for transactions of more than 1,024 comparisons and operations.
 	LargeTxnLevel = 4
 	// NewVersionLevel is needed for transactions whose operations have different versions.

@@ -101,6 +101,9 @@ const (
 	VerbDeleteRange Verb = "delete-range"
 	// VerbLease is asked for a whole prefix before a cache lease under it is granted or extended.
 	VerbLease Verb = "lease"
+	// VerbPublish and VerbSubscribe are asked for the name of a pub/sub channel.
+	VerbPublish   Verb = "publish"
+	VerbSubscribe Verb = "subscribe"
 )
 
 // Times of the server that need no knob.

@@ -40,6 +40,7 @@ const (
 var matrix = []struct {
 	allowed  string
 	audited  bool // success has an audit line too
+	channels bool // the names are those of channels, not of keys
 	requests []string
 }{
 	{allowed: everyone, requests: []string{"QUIT", "RESET", "POST /", "Host: localhost", "AUTH $token", "HELLO 2 AUTH default $token"}},
@@ -64,6 +65,11 @@ var matrix = []struct {
 	{allowed: "root writer limited", requests: []string{
 		"SET $a 8", "SETEX $a 100 8", "PSETEX $a 100000 8", "MSET $a 8 $a2 8", "MULTI ; SET $a 8 ; EXEC",
 	}},
+	{allowed: users, requests: []string{"UNSUBSCRIBE", "PUNSUBSCRIBE", "SUNSUBSCRIBE", "PUBSUB CHANNELS", "PUBSUB SHARDCHANNELS", "PUBSUB NUMPAT", "PUBSUB HELP"}},
+	{allowed: "root reader limited", channels: true, requests: []string{"SUBSCRIBE $a", "SSUBSCRIBE $a", "PSUBSCRIBE a/*", "PUBSUB NUMSUB $a", "PUBSUB SHARDNUMSUB $a"}},
+	{allowed: "root reader", channels: true, requests: []string{"SUBSCRIBE $b", "PSUBSCRIBE a*", "PUBSUB NUMSUB $b"}},
+	{allowed: "root writer limited", channels: true, requests: []string{"PUBLISH $a m", "SPUBLISH $a m", "MULTI ; PUBLISH $a m ; EXEC"}},
+	{allowed: "root writer", channels: true, requests: []string{"PUBLISH $b m", "EVAL redis.pcall('PUBLISH',ARGV[1],'m') 0 $b"}},
 	// These writes reveal something about the key.
 	{allowed: "root limited", requests: []string{
 		"SET $a 8 GET", "SET $a 8 XX", "SETNX $a 8", "MSETNX $a 8", "GETSET $a 8", "GETDEL $a", "GETEX $a EX 100", "APPEND $a 8", "SETRANGE $a 0 8",

@@ -15,6 +15,7 @@ import (
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/node/resp/command"
 	"github.com/ringfort/ringfort/node/resp/protocol"
+	"github.com/ringfort/ringfort/node/resp/pubsub"
 	"github.com/ringfort/ringfort/node/userlimit"
 	"github.com/ringfort/ringfort/shardmap"
 )
@@ -49,7 +50,8 @@ type conn struct {
 	socket  *socket
 	out     *protocol.Writer
 	random  *rand.Rand
-	env     command.Env // the server's, with the connection's database
+	env     command.Env     // the server's, with the connection's database
+	pubsub  *pubsub.Session // nil until it is used
 	accounts
 
 	certificates []*x509.Certificate
@@ -73,6 +75,8 @@ type conn struct {
 	identity struct { // CLIENT LIST reads it from other connections
 		sync.Mutex
 		user, name, protocol, libName, libVersion string
+
+		topics [len(kindPrefixes)]int // subscriptions by kind
 	}
 }
 
@@ -82,7 +86,7 @@ func (s *Server) newConn(raw net.Conn, cluster bool) *conn {
 	c.env.CheckDatabases = c.checkDatabases
 	c.openAccounts(s.opts.Executor.Memory(), clientmem.Interrupt(raw.SetWriteDeadline))
 	c.socket = newSocket(raw, s.opts.TLS, anonymousLimits, c.inputMemory, c.writeWait)
-	c.out = protocol.NewWriter(c.socket)
+	c.out = protocol.NewWriter(replyWriter{c})
 	c.random = rand.New(rand.NewPCG(s.opts.Seed, uint64(c.id)))
 	return c
 }
@@ -110,6 +114,7 @@ func (c *conn) serve() {
 
 func (c *conn) close() {
 	c.socket.close()
+	c.closePubSub()
 	c.accounts.release()
 }
 
@@ -137,9 +142,11 @@ func (c *conn) await() error {
 			}
 		}
 		c.queueWait.Begin()
-		err := c.socket.fill(deadline)
+		err := c.fillOrDeliver(deadline)
 		c.queueWait.End()
 		switch {
+		case c.out.Err() != nil:
+			return c.out.Err()
 		case timedOut(err) && begun:
 			return &protocol.Error{Reason: fmt.Sprintf("the request was not complete within %v", requestTimeout)}
 		case timedOut(err):

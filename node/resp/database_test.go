@@ -24,7 +24,7 @@ func TestRP6_ARefusedSelectKeepsAConnectionFromAllKeys(t *testing.T) {
 			s := c.connect(p, 0)
 			s.want("SELECT 16", "NODB")
 			for _, row := range matrix {
-				if strings.Contains(row.allowed, "operator") {
+				if strings.Contains(row.allowed, "operator") || row.channels {
 					continue
 				}
 				for _, request := range row.requests {

@@ -31,10 +31,14 @@ func (c *conn) dispatch(args [][]byte) {
 		problem = c.reject(e, problem)
 		c.stats.rejected(e, problem)
 		c.enqueue(finished(nil, problem))
+	case c.subscriberMode():
+		c.serveAlone(e, func() protocol.Value { return c.serveSubscriber(e, args) })
 	case c.transaction.open && !e.immediate:
 		c.enqueue(finished(e, c.queue(e, args)))
 	case e.Name == "select":
 		c.serveAlone(e, func() protocol.Value { return c.selectDatabase(args) })
+	case e.publishes():
+		c.enqueue(c.publishStep(e, args))
 	case e.data != nil:
 		c.serveData(e, args)
 	case e.Name == "multi":
@@ -141,6 +145,7 @@ func (c *conn) serveData(e *entry, args [][]byte) {
 	s.Command = groupcommit.Command{Plan: plan, Keys: keys, Writes: plan.Writes(), Bytes: argBytes(args)}
 	if plan.Apply != nil {
 		s.Writes = e.Flags&command.Writes != 0
+		s.Plan.Apply = command.WithOutbox(plan.Apply, c.audience)
 		cmd := s.Command
 		s.alone = func() protocol.Value { return c.runInQueue(&cmd, c.cluster, true) }
 	}

@@ -185,6 +185,11 @@ func TestEveryCommandAnswersAnyArguments(t *testing.T) {
 					lines = append(lines, line)
 				}
 				s.pipeline(lines...)
+				if strings.HasSuffix(name, "subscribe") { // these reply once for each argument
+					for reply := s.do("RESET"); reply.Text != "RESET"; {
+						reply = s.receive()
+					}
+				}
 				s.pipeline(slices.Concat([]string{"RESET", "MULTI"}, lines[1+random.IntN(4):][:1], []string{"EXEC", "RESET"})...)
 			}
 			if reply := s.do("PING"); reply.Kind != respclient.Status {

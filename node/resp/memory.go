@@ -15,6 +15,7 @@ type accounts struct {
 	requestMemory *clientmem.Account // the requests that are being served
 	replyMemory   *clientmem.Account // their values and replies, until these are written
 	queueMemory   *clientmem.Account // a transaction before EXEC
+	pubsubMemory  *clientmem.Account // subscriptions and messages
 
 	writeWait *clientmem.Wait // for a client that does not read, which is disconnected
 	queueWait *clientmem.Wait // for one that does not finish its transaction, which is discarded
@@ -22,7 +23,8 @@ type accounts struct {
 
 func (c *conn) openAccounts(pool *clientmem.Pool, interruptWrite func()) {
 	c.inputMemory, c.requestMemory, c.replyMemory, c.queueMemory = pool.NewAccount(), pool.NewAccount(), pool.NewAccount(), pool.NewAccount()
-	c.writeWait = pool.NewWait(interruptWrite, c.inputMemory, c.requestMemory, c.replyMemory, c.queueMemory)
+	c.pubsubMemory = pool.NewAccount()
+	c.writeWait = pool.NewWait(interruptWrite, c.inputMemory, c.requestMemory, c.replyMemory, c.queueMemory, c.pubsubMemory)
 	c.queueWait = pool.NewWait(c.evictTransaction, c.queueMemory)
 }
 
@@ -31,6 +33,7 @@ func (a *accounts) moveTo(share *clientmem.Pool) {
 	a.requestMemory.MoveTo(share)
 	a.replyMemory.MoveTo(share)
 	a.queueMemory.MoveTo(share)
+	a.pubsubMemory.MoveTo(share)
 }
 
 func (a *accounts) release() {

@@ -35,6 +35,8 @@ type step struct {
 	crossSlot bool
 	// replyBytes is what a job has charged to requestMemory for the reply.
 	replyBytes int
+	// atReply runs a step without keys when its reply is due.
+	atReply func() protocol.Value
 }
 
 // finished returns a step that only has to reply.
@@ -66,13 +68,17 @@ func (c *conn) enqueue(s step) {
 func (c *conn) drain() {
 	c.jobLimits.renew()
 	var located *shardmap.Map
-	for steps := c.pipeline; len(steps) > 0 && c.out.Err() == nil; {
+	steps := c.pipeline
+	for len(steps) > 0 && c.out.Err() == nil {
 		if m := c.opts.Executor.Map(); len(steps) > 1 && m != located {
 			locate(steps, m)
 			located = m
 		}
 		steps = steps[c.advance(steps):]
 		c.flushIfSlow()
+	}
+	for i := range steps { // the client has gone, but jobs may have committed some of these
+		c.publishCommitted(steps[i].Plan.Result)
 	}
 	clear(c.pipeline)
 	c.pipeline, c.pipelineOps, c.pipelineBytes = c.pipeline[:0], 0, 0
@@ -104,8 +110,7 @@ func (c *conn) advance(steps []step) int {
 	case n < len(steps) && len(s.Keys) > 0 && tryJobs(c, steps):
 		return 0
 	case s.alone == nil:
-		c.runTurn(steps[:n])
-		return n
+		return c.runTurn(steps[:n])
 	}
 	reply, moved := c.alreadyMoved(s.Keys)
 	if !moved {
@@ -147,8 +152,8 @@ func onOneShard(steps []step) int {
 	return len(steps)
 }
 
-// runTurn runs steps at once and writes their replies.
-func (c *conn) runTurn(steps []step) {
+// runTurn runs steps at once and writes their replies. It answers all unless the client has gone.
+func (c *conn) runTurn(steps []step) (answered int) {
 	r, began := c.newRedirector(c.cluster), time.Now()
 	for i := range steps {
 		if moved, is := c.alreadyMoved(steps[i].Keys); is {
@@ -159,8 +164,8 @@ func (c *conn) runTurn(steps []step) {
 	// Values can be too large to return together, and a batch can end in the middle of a command. Then the
 	// remaining reads are repeated one by one.
 	squeezed := false
-	for i := 0; i < len(steps) && c.out.Err() == nil; i++ {
-		s := &steps[i]
+	for ; answered < len(steps) && c.out.Err() == nil; answered++ {
+		s := &steps[answered]
 		if squeezed = squeezed || len(steps) > 1 && s.reads() && (slices.ContainsFunc(s.answers, lacksRoom) || s.mayBeTorn()); squeezed && s.reads() {
 			s.answers = c.do(s.Plan.Ops, r.mode())
 		}
@@ -175,10 +180,14 @@ func (c *conn) runTurn(steps []step) {
 		}
 	}
 	c.replyMemory.Release()
+	return answered
 }
 
 // answer writes the reply of a step, and counts it.
 func (c *conn) answer(s *step, reply protocol.Value, began time.Time) {
+	if s.atReply != nil {
+		reply = s.atReply()
+	}
 	if s.entry != nil {
 		c.stats.served(s.entry, reply, began)
 	}

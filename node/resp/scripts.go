@@ -90,7 +90,7 @@ func (s *Server) callFromScript(env *command.Env, v *command.View, args [][]byte
 		return protocol.Errorf("UNSUPPORTED %s is not allowed from script, because it does not name its keys", strings.ToUpper(e.Name))
 	case e.data == nil || e.Flags&command.Counted != 0:
 		return protocol.Errorf("ERR This Redis command is not allowed from script")
-	case readOnly && e.Flags&command.Writes != 0:
+	case readOnly && (e.Flags&command.Writes != 0 || e.publishes()):
 		return protocol.Errorf("ERR Write commands are not allowed from read-only scripts.")
 	}
 	e.StoreKeys(env.Database, args)

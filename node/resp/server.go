@@ -20,6 +20,7 @@ import (
 	"github.com/ringfort/ringfort/node/resp/command"
 	"github.com/ringfort/ringfort/node/resp/groupcommit"
 	"github.com/ringfort/ringfort/node/resp/keycount"
+	"github.com/ringfort/ringfort/node/resp/pubsub"
 	"github.com/ringfort/ringfort/node/resp/script"
 	"github.com/ringfort/ringfort/node/resp/slotorder"
 	"github.com/ringfort/ringfort/node/resp/topology"
@@ -45,6 +46,7 @@ type Options struct {
 
 	Executor  *executor.Executor
 	ShardTime func() time.Time // see command.Env
+	Broker    *pubsub.Broker
 	Directory *topology.Directory
 	Self      shardmap.NodeID
 	Version   string
@@ -67,6 +69,7 @@ type Server struct {
 	plainKeys, clusterKeys keycount.Estimator
 
 	slotWindows slotorder.Cache
+	brokerStart sync.Once // see countWait
 
 	accepted atomic.Int64 // connections so far
 

@@ -12,6 +12,7 @@ import (
 	"github.com/ringfort/ringfort/node/access"
 	"github.com/ringfort/ringfort/node/resp/command"
 	"github.com/ringfort/ringfort/node/resp/protocol"
+	"github.com/ringfort/ringfort/node/resp/pubsub"
 )
 
 // This file has the commands about connections.
@@ -92,6 +93,7 @@ func (c *conn) refuseHTTP([][]byte) protocol.Value {
 }
 
 func (c *conn) reset([][]byte) protocol.Value {
+	c.closePubSub()
 	c.endTransaction()
 	c.out.RESP3, c.tracking = false, tracking{}
 	c.setDatabase(0)
@@ -147,14 +149,28 @@ func (c *conn) clientSetInfo(args [][]byte) protocol.Value {
 func (c *conn) attributes() [][2]string {
 	c.identity.Lock()
 	defer c.identity.Unlock()
+	topics := func(kind pubsub.Kind) string { return strconv.Itoa(c.identity.topics[kind]) }
+	flags := "N"
+	if slices.Max(c.identity.topics[:]) > 0 {
+		flags = "P"
+	}
 	return [][2]string{
 		{"id", strconv.FormatInt(c.id, 10)}, {"addr", c.socket.raw.RemoteAddr().String()}, {"laddr", c.socket.raw.LocalAddr().String()},
 		{"fd", "-1"}, {"name", c.identity.name}, {"age", strconv.Itoa(int(time.Since(c.opened).Seconds()))}, {"idle", "0"},
-		{"flags", "N"}, {"db", c.env.Database.String()}, {"sub", "0"}, {"psub", "0"}, {"ssub", "0"}, {"multi", "-1"}, {"qbuf", "0"}, {"qbuf-free", "0"},
+		{"flags", flags}, {"db", c.env.Database.String()}, {"sub", topics(pubsub.Channel)}, {"psub", topics(pubsub.Pattern)}, {"ssub", topics(pubsub.ShardChannel)},
+		{"multi", "-1"}, {"qbuf", "0"}, {"qbuf-free", "0"},
 		{"argv-mem", "0"}, {"multi-mem", "0"}, {"rbs", "0"}, {"rbp", "0"}, {"obl", "0"}, {"oll", "0"}, {"omem", "0"}, {"tot-mem", "0"},
 		{"events", "r"}, {"cmd", "NULL"}, {"user", cmp.Or(c.identity.user, "default")}, {"redir", "-1"}, {"resp", cmp.Or(c.identity.protocol, "2")},
 		{"lib-name", c.identity.libName}, {"lib-ver", c.identity.libVersion},
 	}
+}
+
+// hasType is the TYPE filter of CLIENT LIST and CLIENT KILL.
+func (c *conn) hasType(name []byte) bool {
+	if slices.Contains(c.attributes(), [2]string{"flags", "P"}) {
+		return command.Is(name, "pubsub")
+	}
+	return command.Is(name, "normal")
 }
 
 func describe(conns ...*conn) protocol.Value {
@@ -176,9 +192,7 @@ func (c *conn) clientList(args [][]byte) protocol.Value {
 	switch filter := args[2:]; {
 	case len(filter) == 0:
 	case len(filter) == 2 && command.Is(filter[0], "type"):
-		if !command.Is(filter[1], "normal") {
-			conns = nil
-		}
+		conns = slices.DeleteFunc(conns, func(other *conn) bool { return !other.hasType(filter[1]) })
 	case len(filter) > 1 && command.Is(filter[0], "id"):
 		ids := make(map[string]bool)
 		for _, id := range filter[1:] {
@@ -205,7 +219,7 @@ func (c *conn) clientKill(args [][]byte) protocol.Value {
 		case "id", "addr", "laddr", "user":
 			victims = slices.DeleteFunc(victims, func(v *conn) bool { return !slices.Contains(v.attributes(), [2]string{name, string(value)}) })
 		case "type":
-			victims = slices.DeleteFunc(victims, func(*conn) bool { return !command.Is(value, "normal") })
+			victims = slices.DeleteFunc(victims, func(v *conn) bool { return !v.hasType(value) })
 		case "skipme":
 			skipSelf = !command.Is(value, "no")
 		default:

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"io"
 	"net"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -19,6 +20,8 @@ const (
 	handshakeTimeout = 10 * time.Second
 	// stallAfter is how long a write may block before the client's requests are read ahead.
 	stallAfter = 20 * time.Millisecond
+	// pollWait is how long a connection that has other work waits for input.
+	pollWait = 50 * time.Microsecond
 	// writeTimeout is how long a client may leave a reply unread.
 	writeTimeout = 30 * time.Second
 	// lastWriteTimeout replaces it when the node stops, which must not wait for such a client.
@@ -34,7 +37,7 @@ const (
 // longAgo is a deadline that ends a blocked call at once.
 var longAgo = time.Unix(1, 0)
 
-// socket is the transport of one connection. Apart from interrupt and cut, it belongs to the
+// socket is the transport of one connection. Apart from wake, interrupt and cut, it belongs to the
 // connection's goroutine.
 type socket struct {
 	raw  net.Conn
@@ -43,6 +46,9 @@ type socket struct {
 
 	interrupted atomic.Bool
 	deadline    time.Time // that was last set for reads
+
+	wakeMu          sync.Mutex
+	woken, wakeable bool // see fillUntilWoken
 
 	stall     *time.Timer
 	wait      *clientmem.Wait // runs while a write is stalled
@@ -92,6 +98,39 @@ func (s *socket) fill(deadline time.Time) error {
 		return net.ErrClosed
 	}
 	return err
+}
+
+// fillUntilWoken is fill, but may return nil without input if wake has been called since it last returned.
+func (s *socket) fillUntilWoken(deadline time.Time) error {
+	s.wakeMu.Lock()
+	until := deadline
+	if s.wakeable = !s.woken; s.woken { // a brief read keeps constant wake-ups from starving the input
+		until = time.Now().Add(pollWait)
+	}
+	s.setReadDeadline(until)
+	s.wakeMu.Unlock()
+
+	err := s.fill(until)
+
+	s.wakeMu.Lock()
+	defer s.wakeMu.Unlock()
+	if s.woken {
+		s.setReadDeadline(time.Time{})
+		if timedOut(err) && (deadline.IsZero() || time.Now().Before(deadline)) {
+			err = nil
+		}
+	}
+	s.woken, s.wakeable = false, false
+	return err
+}
+
+// wake ends the current or the next fillUntilWoken. It may be called from any goroutine.
+func (s *socket) wake() {
+	s.wakeMu.Lock()
+	defer s.wakeMu.Unlock()
+	if s.woken = true; s.wakeable {
+		_ = s.raw.SetReadDeadline(longAgo)
+	}
 }
 
 // Setting a deadline fails only on a closed connection, which the next read or write reports.

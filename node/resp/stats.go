@@ -9,7 +9,9 @@ import (
 	"time"
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
+	"github.com/ringfort/ringfort/node/resp/command"
 	"github.com/ringfort/ringfort/node/resp/protocol"
+	"github.com/ringfort/ringfort/node/resp/pubsub"
 )
 
 // This file has the counters that INFO shows.
@@ -22,8 +24,9 @@ var errorCodes = [...]string{
 }
 
 type serverStats struct {
-	hits, misses atomic.Int64
-	errors       [len(errorCodes)]atomic.Int64
+	droppedSubscribers atomic.Int64
+	hits, misses       atomic.Int64
+	errors             [len(errorCodes)]atomic.Int64
 }
 
 // commandStats count a request either as a call, which may have failed, or as rejected.
@@ -33,7 +36,7 @@ type commandStats struct{ calls, micros, rejected, failed atomic.Int64 }
 func (s *serverStats) served(e *entry, reply protocol.Value, began time.Time) {
 	e.stats.calls.Add(1)
 	e.stats.micros.Add(time.Since(began).Microseconds())
-	if reply.IsError() {
+	if reply, _ = command.Unwrap(reply); reply.IsError() {
 		e.stats.failed.Add(1)
 		s.countError(reply)
 	}
@@ -75,7 +78,9 @@ func (s *Server) totalStats() string {
 		errors += s.stats.errors[i].Load()
 	}
 	return lines("total_connections_received", s.accepted.Load(), "total_commands_processed", calls,
-		"keyspace_hits", s.stats.hits.Load(), "keyspace_misses", s.stats.misses.Load(), "total_error_replies", errors)
+		"keyspace_hits", s.stats.hits.Load(), "keyspace_misses", s.stats.misses.Load(), "total_error_replies", errors,
+		"pubsub_channels", s.opts.Broker.TopicCount(pubsub.Channel), "pubsub_patterns", s.opts.Broker.TopicCount(pubsub.Pattern),
+		"pubsub_dropped_subscribers", s.stats.droppedSubscribers.Load())
 }
 
 func (s *Server) commandStats() string {
@@ -100,7 +105,7 @@ func (s *Server) errorStats() string {
 }
 
 func (c *conn) configResetStat([][]byte) protocol.Value {
-	counters := []*atomic.Int64{&c.stats.hits, &c.stats.misses}
+	counters := []*atomic.Int64{&c.stats.hits, &c.stats.misses, &c.stats.droppedSubscribers}
 	for i := range c.stats.errors {
 		counters = append(counters, &c.stats.errors[i])
 	}

@@ -153,7 +153,7 @@ func (s *Server) commandTable() map[string]*entry {
 		entries = append(entries, &entry{Signature: cmd.Signature, right: access.Keys, data: cmd})
 	}
 	table := make(map[string]*entry)
-	for _, e := range entries {
+	for _, e := range slices.Concat(entries, publishCommands(), subscribeCommands()) {
 		table[e.Name] = e
 	}
 	return table

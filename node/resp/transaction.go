@@ -222,6 +222,7 @@ func (c *conn) stepOf(t *transaction) step {
 		defer cancel()
 		return v.RunAll(ctx, plans)
 	}
+	cmd.Plan.Apply = command.WithOutbox(cmd.Plan.Apply, c.audience)
 	return step{Command: cmd, crossSlot: crossSlot, alone: func() protocol.Value { return c.commitAlone(&cmd, plans, watched) }}
 }
 

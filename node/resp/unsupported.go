@@ -23,7 +23,6 @@ var unsupported = map[string]string{
 		"zrandmember zrange zrangebylex zrangebyscore zrangestore zrank zrem zremrangebylex zremrangebyrank zremrangebyscore zrevrange zrevrangebylex " +
 		"zrevrangebyscore zrevrank zscan zscore zunion zunionstore",
 	"streams":                     "xack xadd xautoclaim xclaim xdel xgroup xinfo xlen xpending xrange xread xreadgroup xrevrange xsetid xtrim",
-	"pub/sub":                     "psubscribe publish pubsub punsubscribe spublish ssubscribe subscribe sunsubscribe unsubscribe",
 	"geospatial indexes":          "geoadd geodist geohash geopos georadius georadius_ro georadiusbymember georadiusbymember_ro geosearch geosearchstore",
 	"HyperLogLogs":                "pfadd pfcount pfdebug pfmerge pfselftest",
 	"numbered databases":          "move swapdb",

@@ -44,7 +44,8 @@ func (c *conn) delayRefusals() {
 // example, the pipelined commands after a refused MULTI would run outside of their transaction.
 func (e *entry) changesSession() bool {
 	switch e.Name {
-	case "unwatch", "select", "client|setname", "client|setinfo", "client|tracking", "client|caching", "readonly", "readwrite":
+	case "unwatch", "select", "client|setname", "client|setinfo", "client|tracking", "client|caching", "readonly", "readwrite",
+		"unsubscribe", "punsubscribe", "sunsubscribe":
 		return true
 	}
 	return e.immediate || e.right == access.Anybody
@@ -60,6 +61,9 @@ func (e *entry) keyCount(args [][]byte) int {
 
 // write sends a reply and charges its bytes. Errors are free, or refusals could keep a user in debt.
 func (c *conn) write(reply protocol.Value) {
+	if reply.Kind == protocol.KindEnvelope {
+		reply = c.publishCommitted(reply)
+	}
 	if !reply.IsError() {
 		c.usage.Charge(userlimit.Cost{Bytes: textBytes(reply)})
 	}

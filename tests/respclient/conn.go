@@ -71,6 +71,9 @@ func (c *Conn) Pipeline(ctx context.Context, commands ...[]string) (replies []Re
 	return replies, nil
 }
 
+// Receive reads a reply that no command waits for, such as a pub/sub message. It has no timeout.
+func (c *Conn) Receive() (Reply, error) { return readReply(c.in, 0) }
+
 // Close closes the connection. It may be called more than once.
 func (c *Conn) Close() {
 	c.closed = true

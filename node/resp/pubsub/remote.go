@@ -1,0 +1,117 @@
+package pubsub
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
+	"github.com/ringfort/ringfort/internal/kverr"
+)
+
+// This file applies to the index what happens on the links.
+
+var (
+	errLeft     = errors.New("the peer has stopped")
+	errReplaced = errors.New("the peer has reconnected")
+)
+
+// serve uses a stream as the link to a peer until it fails. The caller then ends the stream.
+func (b *Broker) serve(p *peer, s stream) {
+	l := newLink(b.life, p)
+	defer l.fail(errClosed)
+	if !b.attach(l) {
+		return
+	}
+	b.running.Go(func() { l.fail(l.send(s)) })
+	b.running.Go(func() { l.fail(l.receive(s, b.apply)) })
+	<-l.ctx.Done()
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.links[p.id] == l {
+		b.detachLocked(l)
+	}
+}
+
+// attach announces this node's topics on a new link. It returns false if the broker is closed.
+func (b *Broker) attach(l *link) bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.closed {
+		return false
+	}
+	if old := b.links[l.peer.id]; old != nil {
+		old.fail(errReplaced)
+		b.detachLocked(old)
+	}
+	b.links[l.peer.id] = l
+	for a := range b.index.all {
+		if len(a.local) > 0 {
+			l.enqueue(interestIn(a))
+		}
+	}
+	l.enqueue(&peerv1.PubSubEvent{Type: peerv1.PubSubEvent_TYPE_SYNCED})
+	return true
+}
+
+func (b *Broker) detachLocked(l *link) {
+	delete(b.links, l.peer.id)
+	for a := range b.index.all {
+		b.setInterestLocked(l, a, 0)
+	}
+	if cause := context.Cause(l.ctx); !errors.Is(cause, errLeft) {
+		b.dropSubscribersLocked(fmt.Errorf("messages from node %s may have been lost: %w", l.peer.id.Short(), cause))
+	}
+}
+
+// apply processes one event of a peer. An error ends the link.
+func (b *Broker) apply(l *link, e *peerv1.PubSubEvent) error {
+	if e.Kind >= uint32(kinds) {
+		return kverr.New(kverr.Invalid, "unknown kind of topic %d", e.Kind)
+	}
+	topic := Topic{Kind(e.Kind), string(e.Name)}
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if err := l.ctx.Err(); err != nil { // it may have been detached
+		return err
+	}
+	switch e.Type {
+	case peerv1.PubSubEvent_TYPE_INTEREST:
+		b.setInterestLocked(l, b.index.findOrAdd(topic), int(e.Subscribers))
+	case peerv1.PubSubEvent_TYPE_MESSAGE:
+		for a := range b.index.matching(topic) {
+			a.deliver(e)
+		}
+	case peerv1.PubSubEvent_TYPE_SYNCED:
+		l.enqueue(&peerv1.PubSubEvent{Type: peerv1.PubSubEvent_TYPE_ESTABLISHED, Published: b.published})
+	case peerv1.PubSubEvent_TYPE_ESTABLISHED:
+		if e.Published {
+			b.dropSubscribersLocked(fmt.Errorf("node %s may have published while it was unreachable", l.peer.id.Short()))
+		}
+		l.peer.markTried()
+	case peerv1.PubSubEvent_TYPE_LEAVING:
+		return errLeft
+	}
+	return nil
+}
+
+// setInterestLocked cannot refuse a topic. The peer has kept to its part of topicShare.
+func (b *Broker) setInterestLocked(l *link, a *audience, subscribers int) {
+	before := len(a.remote)
+	if subscribers > 0 {
+		a.remote[l] = subscribers
+	} else {
+		delete(a.remote, l)
+	}
+	b.opts.Memory.Adjust((len(a.remote) - before) * a.topic.size())
+	b.index.removeIfEmpty(a)
+}
+
+// dropSubscribersLocked tells all subscribers that they may have missed a message (PS3).
+func (b *Broker) dropSubscribersLocked(reason error) {
+	for a := range b.index.all {
+		for s := range a.local {
+			s.Drop(reason)
+		}
+	}
+}
