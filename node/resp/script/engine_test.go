@@ -64,12 +64,13 @@ func TestReadOnlyFlag(t *testing.T) {
 func TestDifferencesFromRedis(t *testing.T) {
 	const at = " script: SHA, on @user_script:1."
 	checkExamples(t, []example{
-		{`return cmsgpack.pack(1)`, "-UNSUPPORTED user_script:1: 'cmsgpack' is not supported by Ringfort" + at},
+		{`return struct.pack(1)`, "-UNSUPPORTED user_script:1: 'struct' is not supported by Ringfort" + at},
 		{`return loadstring("")`, "-UNSUPPORTED user_script:1: 'loadstring' is not supported by Ringfort" + at},
 		{`redis.setresp(3)`, "-UNSUPPORTED RESP3 is not supported inside scripts by Ringfort." + at},
 		{`redis.set_repl(redis.REPL_NONE)`, "-UNSUPPORTED Ringfort replicates every write: only REPL_ALL is supported." + at},
 		{`local t = {} return {tostring(t), tostring(type), tostring(t)}`, `["table: 0x00000001", "function: 0x00000002", "table: 0x00000001"]`},
 		{`return #{[3] = 1}`, "3"},
+		{`return {cmsgpack.unpack("\129\192\1")}`, "-ERR user_script:1: table index is nil" + at}, // Redis omits the position
 		{`return cjson.encode({b = 1, a = 2, c = 3})`, `"{\"b\":1,\"a\":2,\"c\":3}"`},
 	})
 }
@@ -117,7 +118,7 @@ func TestSharedTablesAreReadOnly(t *testing.T) {
 			end
 		end
 		visit(_G)
-		return {count, modified}`, "[9, 0]"}})
+		return {count, modified}`, "[10, 0]"}})
 }
 
 func TestRunsAreIndependent(t *testing.T) {

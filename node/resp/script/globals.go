@@ -12,7 +12,7 @@ const readOnlyMessage = "Attempt to modify a readonly table"
 
 // unsupported lists the globals that Redis has and Ringfort does not.
 var unsupported = []string{
-	"cmsgpack", "collectgarbage", "coroutine", "gcinfo", "getfenv", "load", "loadstring", "setfenv", "struct",
+	"collectgarbage", "coroutine", "gcinfo", "getfenv", "load", "loadstring", "setfenv", "struct",
 }
 
 // library is a set of Go functions that scripts can call. Each returns the number of its results.
@@ -39,6 +39,7 @@ func (m *machine) openLibraries() {
 		"_VERSION": lua.LString(lua.LuaVersion),
 		"bit":      m.open(bitLibrary, nil),
 		"cjson":    m.open(jsonLibrary, constants{"null": m.null}),
+		"cmsgpack": m.open(msgpackLibrary, nil),
 		"math":     m.open(mathLibrary, constants{"pi": lua.LNumber(math.Pi), "huge": lua.LNumber(math.Inf(1))}),
 		"redis":    m.open(redisLibrary, redisConstants),
 		"string":   stringTable,

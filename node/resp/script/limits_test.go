@@ -69,6 +69,8 @@ func TestRunawayScripts(t *testing.T) {
 		{"error messages", big + `while true do pcall(function() error(s) end) end`, MemoryLimit},
 		{"shared result", shared + `return t`, MemoryLimit},
 		{"shared JSON", shared + `return cjson.encode(t)`, MemoryLimit},
+		{"shared MessagePack", big + `local t = {s} t[2], t[3] = t, t return cmsgpack.pack(t)`, MemoryLimit},
+		{"MessagePack maps", `return cmsgpack.unpack("\221\255\255\255\255" .. ("\129\161a\1"):rep(1e6))`, MemoryLimit},
 		{"JSON objects", `return cjson.decode("[" .. ('{"a":1},'):rep(1e6) .. "1]")`, MemoryLimit},
 
 		{"recursion", `local function f() return 1 + f() end return f()`, StackLimit},
@@ -78,6 +80,7 @@ func TestRunawayScripts(t *testing.T) {
 		{"nested pcall", `local function f() pcall(f) end f()`, StackLimit},
 		{"arguments", `local function f(...) f(1, ...) end f(unpack({}, 1, 7000))`, StackLimit},
 		{"deep pattern", big + `return s:find(("x?"):rep(1e5))`, StackLimit},
+		{"deep MessagePack", `return cmsgpack.unpack(("\145"):rep(1e6))`, StackLimit},
 		{"cyclic result", `local t = {} t[1] = t return t`, StackLimit},
 
 		{"pcall", `pcall(string.rep, "x", 1e12) return redis.call("set", "after", 1)`, MemoryLimit},

@@ -179,3 +179,4 @@ func checkExamples(t *testing.T, examples []example) {
 func TestLanguage(t *testing.T)     { checkExamples(t, readExamples(t, "language")) }
 func TestStrings(t *testing.T)      { checkExamples(t, readExamples(t, "strings")) }
 func TestRedisLibrary(t *testing.T) { checkExamples(t, readExamples(t, "redis")) }
+func TestMessagePack(t *testing.T)  { checkExamples(t, readExamples(t, "msgpack")) }
