@@ -46,3 +46,25 @@ func TestTheDelaysOfPipelinedTransactionsDoNotAddUp(t *testing.T) {
 		}
 	})
 }
+
+func TestDeliveredMessagesCountTowardTheBandwidth(t *testing.T) {
+	withNode(t, func(t *testing.T, c *cluster) {
+		subscribers := make([]*respclient.Conn, 20)
+		for i := range subscribers {
+			subscribers[i] = respclient.NewConn(c.dial(redisAddress))
+			_, err := subscribers[i].Do(t.Context(), "SUBSCRIBE", "c")
+			c.must(err)
+		}
+		c.limit(&adminv1.UserLimits{MaxBandwidth: 1 << 10})
+		c.pipeline([][]string{{"PUBLISH", "c", large[:1<<10]}})
+		received := 0
+		for _, s := range subscribers {
+			if _, err := s.Receive(); err == nil {
+				received++
+			}
+		}
+		if received == 0 || received == len(subscribers) {
+			t.Errorf("%d of %d subscribers got the message; want some to be disconnected", received, len(subscribers))
+		}
+	})
+}
