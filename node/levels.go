@@ -10,6 +10,7 @@ import (
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/cluster/views"
 	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/node/executor"
 	"github.com/ringfort/ringfort/node/registry"
 	"github.com/ringfort/ringfort/shardmap"
 )
@@ -68,6 +69,11 @@ func (n *Node) finishUpgrade(ctx context.Context, without []string) (was int, er
 	if len(behind) > 0 {
 		return 0, kverr.New(kverr.Conflict, "the cluster version remains %d because not all nodes have confirmed that they support cluster version %d: %s",
 			m.Level(), n.newestLevel(), strings.Join(behind, "; "))
+	}
+	if m.Level() < shardmap.DatabaseLevel && n.newestLevel() >= shardmap.DatabaseLevel {
+		if err := executor.RefuseMarkedKeys(ctx, m, portPeers{n}, n.deps.Clock, n.log); err != nil {
+			return 0, err
+		}
 	}
 	n.log.Info("the upgrade is finished", "level", n.newestLevel(), "was", m.Level(), "without", without)
 	return m.Level(), system.Write(ctx, []registry.Entry{registry.LevelEntry(n.newestLevel())})

@@ -115,6 +115,8 @@ func (e *Executor) admit(ctx context.Context) (*shardmap.Map, error) {
 	case m.Level() < shardmap.PortsLevel:
 		return nil, kverr.New(kverr.Unavailable,
 			"the HTTP and Redis ports require cluster version %d, but the cluster has version %d: finish the upgrade first", shardmap.PortsLevel, m.Level())
+	case m.Level() < shardmap.DatabaseLevel && database.From(ctx) != 0: // older nodes would scan database 0
+		return nil, kverr.New(kverr.Unavailable, "databases other than 0 require cluster version %d: finish the upgrade first", shardmap.DatabaseLevel)
 	default:
 		return m, nil
 	}

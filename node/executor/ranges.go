@@ -14,6 +14,7 @@ import (
 	"github.com/ringfort/ringfort/internal/database"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/node/kvserver"
+	"github.com/ringfort/ringfort/shardmap"
 )
 
 // maxScans bounds the scans in progress, each of which may buffer about 24 MiB. Others wait.
@@ -98,19 +99,23 @@ func (r *rangeClient) get(ctx context.Context) (*client.Client, error) {
 		return c, nil
 	}
 	m := r.opts.Map()
-	var addresses []string
-	for _, node := range m.Nodes() {
-		addresses = append(addresses, node.Address)
-	}
 	seed := r.seed
 	seed[0] ^= byte(db)
-	c, err := client.Open(ctx, strings.Join(addresses, ","), client.WithClusterID(m.ClusterID()), client.WithTimeout(Timeout),
+	c, err := client.Open(ctx, endpointsOf(m), client.WithClusterID(m.ClusterID()), client.WithTimeout(Timeout),
 		client.WithDialer(r.opts.Peers.Dial), client.WithClock(r.opts.Clock), client.WithRand(rand.NewChaCha8(seed)),
 		client.WithDialOptions(grpc.WithPerRPCCredentials(database.Selection(db))))
 	if err == nil {
 		r.clients[db] = c
 	}
 	return c, fromClient(err)
+}
+
+func endpointsOf(m *shardmap.Map) string {
+	var addresses []string
+	for _, node := range m.Nodes() {
+		addresses = append(addresses, node.Address)
+	}
+	return strings.Join(addresses, ",")
 }
 
 func (r *rangeClient) close() (err error) {

@@ -22,6 +22,7 @@ paths:
   /v1/kv/{key}:
     parameters:
       - $ref: "#/components/parameters/KeyInPath"
+      - $ref: "#/components/parameters/Database"
     get:
       operationId: get
       summary: Read a value
@@ -101,6 +102,7 @@ paths:
     description: The same as /v1/kv/{key}, for keys that a client or proxy would change in a path.
     parameters:
       - $ref: "#/components/parameters/KeyInQuery"
+      - $ref: "#/components/parameters/Database"
     get:
       operationId: getByQuery
       summary: Read a value
@@ -131,6 +133,7 @@ paths:
   /v1/counters/{key}:
     parameters:
       - $ref: "#/components/parameters/KeyInPath"
+      - $ref: "#/components/parameters/Database"
     post:
       operationId: add
       summary: Add to a decimal integer, which starts at 0
@@ -153,6 +156,7 @@ paths:
     description: The same as /v1/counters/{key}, with the key in the query.
     parameters:
       - $ref: "#/components/parameters/KeyInQuery"
+      - $ref: "#/components/parameters/Database"
     post:
       operationId: addByQuery
       summary: Add to a decimal integer, which starts at 0
@@ -160,6 +164,8 @@ paths:
       responses: *addResponses
 
   /v1/kv:
+    parameters:
+      - $ref: "#/components/parameters/Database"
     get:
       operationId: scan
       summary: List one page of keys in bytewise order
@@ -231,6 +237,8 @@ paths:
         default: {$ref: "#/components/responses/Problem"}
 
   /v1/count:
+    parameters:
+      - $ref: "#/components/parameters/Database"
     get:
       operationId: count
       summary: Count the selected keys
@@ -281,6 +289,8 @@ paths:
       responses: *deleteManyResponses
 
   /v1/txn:
+    parameters:
+      - $ref: "#/components/parameters/Database"
     post:
       operationId: txn
       summary: Run a conditional transaction
@@ -304,6 +314,8 @@ paths:
         default: {$ref: "#/components/responses/Problem"}
 
   /v1/watch:
+    parameters:
+      - $ref: "#/components/parameters/Database"
     get:
       operationId: watch
       summary: Stream changes as server-sent events
@@ -410,6 +422,11 @@ components:
     certificate: {type: mutualTLS, description: A certificate from kvctl cert user.}
 
   parameters:
+    Database:
+      name: database
+      in: query
+      description: The database of the keys, as with SELECT on the Redis port. The default is 0.
+      schema: {type: integer, minimum: 0, maximum: 15}
     KeyInPath:
       name: key
       in: path

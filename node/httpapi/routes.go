@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/ringfort/ringfort/internal/database"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/node/executor"
 )
@@ -32,7 +33,7 @@ const keyPattern = "{key}"
 
 var (
 	readParams     = []string{"consistency", "session", "max_age"}
-	rangeParams    = []string{"prefix", "from", "to"}
+	rangeParams    = []string{"database", "prefix", "from", "to"}
 	scanParams     = slices.Concat(rangeParams, []string{"separator", "reverse", "keys_only", "limit", "cursor"}, readParams)
 	bothConditions = []string{ifMatch, ifNoneMatch}
 )
@@ -55,9 +56,9 @@ var routes = slices.Concat(
 		{method: http.MethodGet, path: "/v1/count", serve: (*exchange).count, params: slices.Concat(rangeParams, readParams)},
 		{method: http.MethodPost, path: "/v1/owners/{owner}", serve: (*exchange).renewOwner, params: []string{"expect"}, keepAlive: true},
 		{method: http.MethodDelete, path: "/v1/owners/{owner}", serve: (*exchange).closeOwner},
-		{method: http.MethodPost, path: "/v1/txn", serve: (*exchange).txn, body: true},
+		{method: http.MethodPost, path: "/v1/txn", serve: (*exchange).txn, params: []string{"database"}, body: true},
 		{method: http.MethodGet, path: "/v1/watch", serve: (*exchange).watch,
-			params: []string{"key", "prefix", "from", "to", "keys_only", "events", "ids", "position"}, repeatable: []string{"key", "prefix"}},
+			params: []string{"key", "prefix", "from", "to", "keys_only", "events", "ids", "position", "database"}, repeatable: []string{"key", "prefix"}},
 		{method: http.MethodGet, path: "/v1/openapi.yaml", serve: (*exchange).describe, public: true},
 		{method: http.MethodHead, path: "/v1/openapi.yaml", serve: (*exchange).describe, public: true},
 		{method: http.MethodGet, path: "/healthz", serve: (*exchange).live, public: true},
@@ -71,6 +72,7 @@ var routes = slices.Concat(
 // the query, for the keys that clients and proxies would change in a path.
 func keyRoutes(prefix, queryPath string, templates ...route) (all []route) {
 	for _, inPath := range templates {
+		inPath.params = append([]string{"database"}, inPath.params...)
 		inQuery := inPath
 		inPath.path = prefix + keyPattern
 		inQuery.path, inQuery.params = queryPath, append([]string{"key"}, inQuery.params...)
@@ -105,6 +107,13 @@ func (x *exchange) dispatch() error {
 	}
 	if key, ok := x.query["key"]; ok {
 		x.key = []byte(key)
+	}
+	if x.query.has("database") {
+		db, err := x.query.integer("database", 0, 0, int64(database.Count-1))
+		if err != nil {
+			return err
+		}
+		x.ctx = database.With(x.ctx, database.Number(db))
 	}
 	if err := x.refuseUnused(route); err != nil {
 		return err

@@ -21,7 +21,7 @@ import (
 // This file confines a gRPC call to its database. ServeBatch and ServeOperation take stored keys.
 
 // MarkedKeysAdvice tells an operator what to do about the keys of DB4.
-const MarkedKeysAdvice = "list them with kvctl scan --database all --prefix '" + database.Marker +
+const MarkedKeysAdvice = "list them with kvctl scan --database all '" + database.Marker +
 	"', and move them to other names until the upgrade is finished"
 
 // These are Unavailable, because this node may only be late to learn the cluster version.

@@ -117,6 +117,7 @@ type Audit struct {
 // AuditLine is one line of an audit log.
 type AuditLine struct {
 	User, Via, From, Call, Right string
+	Database                     string
 	OK                           bool
 	Request                      json.RawMessage
 }

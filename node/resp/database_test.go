@@ -2,13 +2,16 @@ package resp_test
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/internal/database"
 	"github.com/ringfort/ringfort/node/nodetest"
 	"github.com/ringfort/ringfort/raftstore/state"
+	"github.com/ringfort/ringfort/shardmap"
 )
 
 func TestRP6_ARefusedSelectKeepsAConnectionFromAllKeys(t *testing.T) {
@@ -118,5 +121,39 @@ func TestAWatchStaysInItsDatabase(t *testing.T) {
 				t.Errorf("after a write in database %s, EXEC returned %s", db, reply)
 			}
 		}
+	})
+}
+
+func TestDB5_PermissionsApplyToTheDatabasesThatTheyName(t *testing.T) {
+	withSecureCluster(t, 3, func(t *testing.T, c *cluster) {
+		everything := []*adminv1.AccessRule{{Read: true, Write: true}}
+		c.Access.Roles[0].Rights = []adminv1.AccessRight{adminv1.AccessRight_ACCESS_RIGHT_BACKUP} // reader
+		c.Access.Roles[1].Rules = everything                                                      // writer
+		c.Access.Roles[2].Databases = []*adminv1.DatabaseRules{{Database: 1, Rules: everything}}  // limited
+		c.StoreAccess()
+		node := (c.leaderOf("k") + 1) % 3
+		reader, writer, limited := c.withCertificate("reader", plainPort, node), c.withCertificate("writer", plainPort, node), c.withCertificate("limited", plainPort, node)
+
+		writer.want("FLUSHALL", "OK", "SET "+string(database.Number(1).Store([]byte("k")))+" 0", "OK")
+		limited.want("SET k 1", "NOPERM", "SELECT 2", "OK", "SET a/k 1", "NOPERM", "KEYS a/*", "NOPERM", "SELECT 1", "OK", "SETNX k 1", "1", "FLUSHALL", "NOPERM")
+		reader.want("SELECT 1", "OK", "GET k", `"1"`, "DBSIZE", "1", "SET k 2", "NOPERM")
+		for s, want := range map[*session]string{writer: "db0:keys=1", limited: "db1:keys=1"} {
+			if info := s.do("INFO keyspace").Text; !strings.Contains(info, want) || strings.Count(info, "keys=") != 1 {
+				t.Errorf("want only %s in %q", want, info)
+			}
+		}
+		writer.want("FLUSHALL", "NOPERM", "DBSIZE", "1", "SELECT 1", "OK", "GET k", "NOPERM", "DBSIZE", "NOPERM", "FLUSHDB", "NOPERM")
+		c.Audit.Take()
+		limited.want("DBSIZE", "1", "FLUSHDB", "OK")
+		if lines := c.Audit.Take(); !slices.ContainsFunc(lines, func(l nodetest.AuditLine) bool { return l.OK && l.Database == "1" }) {
+			t.Errorf("the flush is audited as %+v", lines)
+		}
+	})
+}
+
+func TestRP6_SelectIsRefusedUntilTheUpgradeIsFinished(t *testing.T) {
+	withCluster(t, nodetest.Options{Nodes: 1, NewestLevel: func(int) int { return shardmap.DatabaseLevel - 1 }}, func(t *testing.T, c *cluster) {
+		c.connect(plainPort, 0).want("SET k 1", "OK", "SELECT 1", "NODB databases other than 0 require cluster version 4", "FLUSHDB", "NODB",
+			"SELECT 0", "OK", "DBSIZE", "1", "FLUSHALL", "OK", "DBSIZE", "0")
 	})
 }

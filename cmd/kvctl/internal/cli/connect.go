@@ -58,7 +58,7 @@ func (a *app) openClient(ctx context.Context, opts ...client.Option) (*client.Cl
 	if a.dial != nil {
 		own = append(own, client.WithDialer(a.dial))
 	}
-	return client.Open(ctx, "kv://"+strings.Join(a.target.Endpoints, ","), append(own, opts...)...)
+	return openDatabase(ctx, a.flags.database.Number, "kv://"+strings.Join(a.target.Endpoints, ","), append(own, opts...))
 }
 
 // someoneListens is false when all endpoints refuse connections for as long as

@@ -89,7 +89,7 @@ deleted keys is printed to standard error; run the command again to delete the r
 	f.rangeFlags.register(cmd)
 	refuseEmpty(cmd.Flags(), "from", "omit --from to start at the first key")
 	refuseEmpty(cmd.Flags(), "to", "omit --to to continue to the last key")
-	cmd.Flags().BoolVar(&f.all, "all", false, "select all keys in the cluster")
+	cmd.Flags().BoolVar(&f.all, "all", false, "select all keys of the database")
 	cmd.Flags().BoolVar(&f.yes, "yes", false, "confirm the deletion")
 	cmd.Flags().BoolVar(&f.dryRun, "dry-run", false, "only count the keys (the default at a terminal)")
 	return cmd

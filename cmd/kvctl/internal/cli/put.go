@@ -103,7 +103,7 @@ func (a *app) noteFile(key, value string) {
 		return
 	}
 	if info, err := os.Stat(name); err == nil && info.Mode().IsRegular() {
-		a.note("stored the literal text %q; to store the file's contents, run: kvctl put %s - < %s", value, key, name)
+		a.note("stored the literal text %q; to store the file's contents, run: kvctl put%s %s - < %s", value, a.databaseArgument(), key, name)
 	}
 }
 

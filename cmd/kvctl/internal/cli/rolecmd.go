@@ -8,6 +8,8 @@ import (
 	"github.com/spf13/cobra"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
+	"github.com/ringfort/ringfort/internal/database"
+	"github.com/ringfort/ringfort/shardmap"
 )
 
 func (a *app) roleCommand() *cobra.Command {
@@ -25,6 +27,7 @@ var rightsByName = map[string]adminv1.AccessRight{
 // roleFlags are what a role allows.
 type roleFlags struct {
 	read, write, may  []string
+	databases         []string
 	readAll, writeAll bool
 }
 
@@ -62,7 +65,34 @@ func (f *roleFlags) role(name string) (*adminv1.AccessRole, error) {
 		}
 		role.Rights = append(role.Rights, right)
 	}
-	return role, nil
+	return role, f.placeRules(role)
+}
+
+// placeRules moves the rules of a role from database 0 to those of --databases.
+func (f *roleFlags) placeRules(role *adminv1.AccessRole) error {
+	if len(f.databases) == 0 { // a variable that is not set
+		return usageErrorf("omit --databases for database 0", "--databases is empty")
+	}
+	named := make(map[database.Number]bool)
+	for _, text := range f.databases {
+		db, err := database.Parse(text)
+		if err != nil {
+			return usageErrorf("", "--databases: %v", err)
+		}
+		named[db] = true
+	}
+	rules := role.Rules
+	role.Rules = nil
+	for db := range database.Count {
+		switch {
+		case len(rules) == 0 || !named[db] && !named[database.All]:
+		case db == 0:
+			role.Rules = rules
+		default:
+			role.Databases = append(role.Databases, &adminv1.DatabaseRules{Database: uint32(db), Rules: rules})
+		}
+	}
+	return nil
 }
 
 func (a *app) roleSetCommand() *cobra.Command {
@@ -75,6 +105,7 @@ the change applies to every user who has the role.
   --read PREFIX    get, count, scan and watch keys with this prefix; a single prefix must cover
                    the whole range of a scan
   --write PREFIX   put and del; conditions, --prev, add and expire also require --read
+  --databases N,…  the databases in which the role may read and write, or all; the default is 0
   --may view       view the state of the cluster
   --may operate    view, and also transfer leadership, move replicas, upgrade and so on
   --may backup     read all data for a backup
@@ -86,10 +117,14 @@ If the role already existed, exit code 5 means that the change is saved but some
 confirmed it; see kvctl user disable --help.`,
 		Example: `  kvctl role set invoices --read invoices/ --write invoices/ --read customers/
   kvctl role set frontends --read config/ --may lease
+  kvctl role set cache --databases 1 --read-all --write-all
   kvctl role set admins --may operate`,
 		Args: arguments("NAME"), Annotations: map[string]string{needsTarget: ""},
 		RunE: func(cmd *cobra.Command, args []string) error {
 			role, err := f.role(args[0])
+			if err == nil && len(role.Databases) > 0 { // an older node would store the rules without applying them
+				err = a.requireLevel(cmd.Context(), shardmap.DatabaseLevel, errDatabaseLevel)
+			}
 			if err != nil {
 				return err
 			}
@@ -119,6 +154,7 @@ confirmed it; see kvctl user disable --help.`,
 	cmd.Flags().StringArrayVar(&f.write, "write", nil, "allow writing keys with this prefix; may be repeated")
 	cmd.Flags().BoolVar(&f.readAll, "read-all", false, "allow reading all keys")
 	cmd.Flags().BoolVar(&f.writeAll, "write-all", false, "allow writing all keys")
+	cmd.Flags().StringSliceVar(&f.databases, "databases", []string{"0"}, "databases to which the permissions on keys apply: numbers from 0 to 15, or all")
 	cmd.Flags().StringSliceVar(&f.may, "may", nil, "cluster permissions: any of view, operate, backup, grant and lease")
 	complete(cmd, "may", []string{"view", "operate", "backup", "grant", "lease"})
 	return cmd
@@ -126,8 +162,28 @@ confirmed it; see kvctl user disable --help.`,
 
 // allowed is what a role allows, in the words of role set.
 func allowed(role *adminv1.AccessRole) string {
-	var parts []string
-	for _, rule := range role.GetRules() {
+	parts := allowedKeys(role.GetRules())
+	var others []string
+	databases := make(map[string][]string)
+	for _, d := range role.GetDatabases() {
+		for _, part := range allowedKeys(d.GetRules()) {
+			if databases[part] == nil {
+				others = append(others, part)
+			}
+			databases[part] = append(databases[part], fmt.Sprint(d.GetDatabase()))
+		}
+	}
+	for _, part := range others {
+		parts = append(parts, part+" in database "+strings.Join(databases[part], ","))
+	}
+	if parts = append(parts, rightNames(role)...); len(parts) == 0 {
+		return "nothing"
+	}
+	return strings.Join(parts, ", ")
+}
+
+func allowedKeys(rules []*adminv1.AccessRule) (parts []string) {
+	for _, rule := range rules {
 		var verbs []string
 		if rule.GetRead() {
 			verbs = append(verbs, "read")
@@ -141,11 +197,27 @@ func allowed(role *adminv1.AccessRole) string {
 		}
 		parts = append(parts, strings.Join(verbs, "+")+" "+prefix)
 	}
-	parts = append(parts, rightNames(role)...)
-	if len(parts) == 0 {
-		return "nothing"
+	return parts
+}
+
+func rulesJSON(rules []*adminv1.AccessRule) []object {
+	list := []object{}
+	for _, r := range rules {
+		list = append(list, object{coding{}.field("prefix", string(r.GetPrefix())), {"read", r.GetRead()}, {"write", r.GetWrite()}})
 	}
-	return strings.Join(parts, ", ")
+	return list
+}
+
+func roleJSON(role *adminv1.AccessRole) object {
+	o := object{{"name", role.GetName()}, {"rules", rulesJSON(role.GetRules())}, {"may", rightNames(role)}}
+	var others []object
+	for _, d := range role.GetDatabases() {
+		others = append(others, object{{"database", d.GetDatabase()}, {"rules", rulesJSON(d.GetRules())}})
+	}
+	if len(others) > 0 {
+		o = append(o, member{"databases", others})
+	}
+	return o
 }
 
 func rightNames(role *adminv1.AccessRole) []string {
@@ -161,7 +233,8 @@ func (a *app) roleListCommand() *cobra.Command {
 		Use: "list", Short: "List roles and their permissions",
 		Long: `List roles and their permissions.
 
--o json prints a list with name, rules (prefix, read, write) and may.`,
+-o json prints a list with name, rules (prefix, read, write) and may. These rules are for
+database 0. A role with rules for others also has databases, a list with database and rules.`,
 		Annotations: map[string]string{needsTarget: ""},
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			held, err := a.askAccess(cmd.Context())
@@ -171,11 +244,7 @@ func (a *app) roleListCommand() *cobra.Command {
 			roles := []object{}
 			var rows []string
 			for _, role := range held.GetTable().GetRoles() {
-				rules := []object{}
-				for _, r := range role.GetRules() {
-					rules = append(rules, object{coding{}.field("prefix", string(r.GetPrefix())), {"read", r.GetRead()}, {"write", r.GetWrite()}})
-				}
-				roles = append(roles, object{{"name", role.GetName()}, {"rules", rules}, {"may", rightNames(role)}})
+				roles = append(roles, roleJSON(role))
 				rows = append(rows, role.GetName()+"\t"+allowed(role))
 			}
 			if a.wantsJSON() {

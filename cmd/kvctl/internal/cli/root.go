@@ -28,6 +28,7 @@ type flagValues struct {
 	certs     string
 	timeout   time.Duration
 	output    string
+	database  databaseFlag
 }
 
 // optional is the value of needsTarget for a verb that is of use without.
@@ -91,10 +92,10 @@ To get started:
 			root.AddCommand(cmd)
 		}
 	}
-	group("data", a.putCommand(), a.getCommand(), a.delCommand(), a.addCommand(),
+	group("data", a.inDatabase(a.putCommand(), a.getCommand(), a.delCommand(), a.addCommand(),
 		a.ttlCommand(), a.expireCommand(), a.persistCommand(), a.registerCommand(), a.txnCommand(), a.locateCommand(),
-		a.scanCommand(), a.lsCommand(), a.countCommand(), a.watchCommand(), a.deleteRangeCommand(),
-		a.exportCommand(), a.importCommand())
+		a.scanCommand(), a.lsCommand(), a.countCommand(), a.watchCommand(), a.deleteRangeCommand())...)
+	group("data", a.exportCommand(), a.importCommand())
 	group("clusters", a.clusterCommand(), a.nodeGroupCommand(), a.shardCommand(), a.settingsCommand(), a.topCommand(), a.cacheCommand(), a.slowlogCommand(), a.clientsCommand(), a.backupCommand(), a.certCommand(), a.userCommand(), a.roleCommand(), a.accessCommand(), a.localCommand())
 	group("other", a.debugCommand(), a.benchCommand(), a.tortureCommand(), a.completionCommand(), a.versionCommand())
 	root.AddCommand( // without a Run a command is a help topic: kvctl help exit-codes

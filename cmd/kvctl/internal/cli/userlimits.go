@@ -91,11 +91,16 @@ var errLimitsLevel = &commandError{code: exitConflict, hint: "kvctl cluster upgr
 
 // checkLimitsLevel is needed because a node of an older release would store limits without enforcing them.
 func (a *app) checkLimitsLevel(ctx context.Context) error {
+	return a.requireLevel(ctx, shardmap.UserLimitsLevel, errLimitsLevel)
+}
+
+// requireLevel returns refusal if the cluster version is lower than level.
+func (a *app) requireLevel(ctx context.Context, level int, refusal error) error {
 	ctx, cancel := context.WithTimeout(ctx, a.settings.Timeout)
 	defer cancel()
 	status, err := a.askStatusUnless(ctx, hasSystemLeader)
-	if err == nil && status.Level < shardmap.UserLimitsLevel {
-		return errLimitsLevel
+	if err == nil && int(status.Level) < level {
+		return refusal
 	}
 	return err
 }

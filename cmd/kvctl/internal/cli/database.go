@@ -1,0 +1,83 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+	"sync/atomic"
+
+	"github.com/spf13/cobra"
+	"google.golang.org/grpc"
+
+	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
+	"github.com/ringfort/ringfort/client"
+	"github.com/ringfort/ringfort/internal/database"
+	"github.com/ringfort/ringfort/shardmap"
+)
+
+var errDatabaseLevel = &commandError{code: exitConflict, hint: "kvctl cluster upgrade shows how to finish the upgrade",
+	err: fmt.Errorf("databases other than 0 require cluster version %d", shardmap.DatabaseLevel)}
+
+// databaseFlag is the value of --database.
+type databaseFlag struct{ database.Number }
+
+// Set implements pflag.Value.
+func (f *databaseFlag) Set(text string) (err error) {
+	f.Number, err = database.Parse(text)
+	return err
+}
+
+// Type implements pflag.Value.
+func (*databaseFlag) Type() string { return "N" }
+
+// inDatabase gives commands the flag --database, which openClient honors.
+func (a *app) inDatabase(cmds ...*cobra.Command) []*cobra.Command {
+	for _, cmd := range cmds {
+		cmd.Flags().Var(&a.flags.database, "database", "database from 0 to 15, or all for the stored keys of every database")
+	}
+	return cmds
+}
+
+// databaseArgument is what a suggested command needs in order to use the same database.
+func (a *app) databaseArgument() string {
+	if a.flags.database.Number == 0 {
+		return ""
+	}
+	return " --database " + a.flags.database.String()
+}
+
+// openDatabase is client.Open for a database. Older nodes would serve database 0 instead, so it first reads
+// the cluster version from the shard map, which needs no permission.
+func openDatabase(ctx context.Context, db database.Number, target string, opts []client.Option) (*client.Client, error) {
+	if db != 0 {
+		opts = append(opts, client.WithDialOptions(grpc.WithPerRPCCredentials(database.Selection(db))))
+	}
+	if db == 0 || db == database.All {
+		return client.Open(ctx, target, opts...)
+	}
+	var supported atomic.Bool
+	observe := func(ctx context.Context, desc *grpc.StreamDesc, conn *grpc.ClientConn, method string, open grpc.Streamer, opts ...grpc.CallOption) (grpc.ClientStream, error) {
+		stream, err := open(ctx, desc, conn, method, opts...)
+		return mapObserver{stream, &supported}, err
+	}
+	c, err := client.Open(ctx, target, append(opts, client.WithBlock(), client.WithDialOptions(grpc.WithChainStreamInterceptor(observe)))...)
+	if err == nil && !supported.Load() {
+		c.Close()
+		return nil, errDatabaseLevel
+	}
+	return c, err
+}
+
+// mapObserver notes whether a stream has delivered the map of a cluster that has databases.
+type mapObserver struct {
+	grpc.ClientStream
+	supported *atomic.Bool
+}
+
+// RecvMsg implements grpc.ClientStream.
+func (o mapObserver) RecvMsg(message any) error {
+	err := o.ClientStream.RecvMsg(message)
+	if frame, ok := message.(*kvv1.ServerFrame); ok && err == nil && frame.GetMap().GetLevel() >= shardmap.DatabaseLevel {
+		o.supported.Store(true)
+	}
+	return err
+}
