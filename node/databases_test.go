@@ -153,7 +153,7 @@ func TestDB4_AnUpgradeDoesNotReinterpretOlderKeys(t *testing.T) {
 		c, ctx := nodetest.Start(t, nodetest.Options{Logger: logger(), Nodes: 1, Shards: 1, NewestLevel: func(int) int { return newest }}), t.Context()
 		group, _ := c.Servers[0].Node().Store().Group(2)
 		written := make(chan error, 1)
-		group.Submit(&replica.Write{ // as an older release would
+		group.Propose(&replica.Write{ // as an older release would
 			Ops: []state.Op{{Kind: state.OpPut, Key: []byte(aliasKey), Value: []byte("old")}}, Deadline: time.Now().Add(time.Minute),
 			Done: func(_ []state.Result, _ uint64, err error) { written <- err },
 		})

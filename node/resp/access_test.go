@@ -70,6 +70,7 @@ var matrix = []struct {
 	{allowed: "root reader", channels: true, requests: []string{"SUBSCRIBE $b", "PSUBSCRIBE a*", "PUBSUB NUMSUB $b"}},
 	{allowed: "root writer limited", channels: true, requests: []string{"PUBLISH $a m", "SPUBLISH $a m", "MULTI ; PUBLISH $a m ; EXEC"}},
 	{allowed: "root writer", channels: true, requests: []string{"PUBLISH $b m", "EVAL redis.pcall('PUBLISH',ARGV[1],'m') 0 $b"}},
+	{allowed: users, requests: []string{"MOVE $a 16"}}, // see TestDB5_PermissionsApplyToTheDatabasesThatTheyName
 	// These writes reveal something about the key.
 	{allowed: "root limited", requests: []string{
 		"SET $a 8 GET", "SET $a 8 XX", "SETNX $a 8", "MSETNX $a 8", "GETSET $a 8", "GETDEL $a", "GETEX $a EX 100", "APPEND $a 8", "SETRANGE $a 0 8",

@@ -60,7 +60,7 @@ func TestRP6_EveryRouteToAnotherDatabaseIsClosed(t *testing.T) {
 			"script":          {"EVAL " + selectInScript + " 1 k 1", "NODB", "EVAL " + selectInScript + " 1 k", "NODB", "GET k", `"7"`},
 			"script in MULTI": {"MULTI", "OK", "DEL k", "QUEUED", "EVAL " + selectInScript + " 1 k 1", "QUEUED", "EXEC", "NODB"},
 			"script on 0":     {"EVAL redis.call('SELECT',0);" + readScript + " 1 k", `"7"`},
-			"other commands":  {"COPY k {k}2 DB 1", "NODB", "MOVE k 1", "UNSUPPORTED", "SWAPDB 0 1", "UNSUPPORTED", "DBSIZE", "1"},
+			"other commands":  {"COPY k {k}2 DB 16", "NODB", "MOVE k 16", "NODB", "SWAPDB 0 1", "UNSUPPORTED", "DBSIZE", "1"},
 		} {
 			for _, p := range []port{plainPort, clusterPort} {
 				t.Log(name, p)
@@ -142,6 +142,7 @@ func TestDB5_PermissionsApplyToTheDatabasesThatTheyName(t *testing.T) {
 				t.Errorf("want only %s in %q", want, info)
 			}
 		}
+		limited.want("MOVE k 0", "NOPERM", "COPY k k DB 2", "NOPERM")
 		writer.want("FLUSHALL", "NOPERM", "DBSIZE", "1", "SELECT 1", "OK", "GET k", "NOPERM", "DBSIZE", "NOPERM", "FLUSHDB", "NOPERM")
 		c.Audit.Take()
 		limited.want("DBSIZE", "1", "FLUSHDB", "OK")
@@ -155,5 +156,14 @@ func TestRP6_SelectIsRefusedUntilTheUpgradeIsFinished(t *testing.T) {
 	withCluster(t, nodetest.Options{Nodes: 1, NewestLevel: func(int) int { return shardmap.DatabaseLevel - 1 }}, func(t *testing.T, c *cluster) {
 		c.connect(plainPort, 0).want("SET k 1", "OK", "SELECT 1", "NODB databases other than 0 require cluster version 4", "FLUSHDB", "NODB",
 			"SELECT 0", "OK", "DBSIZE", "1", "FLUSHALL", "OK", "DBSIZE", "0")
+	})
+}
+
+func TestKeysAreMovedAndCopiedBetweenDatabases(t *testing.T) {
+	withNode(t, func(t *testing.T, c *cluster) {
+		c.connect(plainPort, 0).want("MOVE k 1", "0", "SET k 7 EX 100", "OK", "MOVE k 0", "ERR source and destination", "MOVE k 1", "1", "EXISTS k", "0",
+			"SET k 8", "OK", "MOVE k 1", "0", "SELECT 1", "OK", "TTL k", "100", "COPY k k DB 0", "0", "COPY k k DB 1", "ERR source and destination",
+			"MULTI", "OK", "COPY k other DB 2", "QUEUED", "MOVE k 2", "QUEUED", "EXEC", "[1 1]", "DBSIZE", "0", "SELECT 2", "OK", "MGET k other", `["7" "7"]`)
+		c.connect(clusterPort, 0).want("MOVE k 3", "NODB", "COPY k k DB 3", "NODB", "GET k", `"8"`)
 	})
 }

@@ -142,7 +142,7 @@ func (c *conn) serveData(e *entry, args [][]byte) {
 		return
 	}
 	s := step{entry: e, crossSlot: crossSlot}
-	s.Command = groupcommit.Command{Plan: plan, Keys: keys, Writes: plan.Writes(), Bytes: argBytes(args)}
+	s.Command = groupcommit.Command{Plan: plan, Keys: plan.Keys(keys), Writes: plan.Writes(), Bytes: argBytes(args)}
 	if plan.Apply != nil {
 		s.Writes = e.Flags&command.Writes != 0
 		s.Plan.Apply = command.WithOutbox(plan.Apply, c.audience)

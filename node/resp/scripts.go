@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/ringfort/ringfort/internal/database"
 	"github.com/ringfort/ringfort/node/resp/command"
 	"github.com/ringfort/ringfort/node/resp/protocol"
 	"github.com/ringfort/ringfort/node/resp/script"
@@ -94,11 +95,11 @@ func (s *Server) callFromScript(env *command.Env, v *command.View, args [][]byte
 		return protocol.Errorf("ERR Write commands are not allowed from read-only scripts.")
 	}
 	e.StoreKeys(env.Database, args)
-	keys := e.Keys(args)
-	if i := slices.IndexFunc(keys, func(key []byte) bool { return !v.Has(key) }); i >= 0 {
-		return protocol.Errorf("UNSUPPORTED Script attempted to access the key '%.128s', which is not declared in KEYS", keys[i])
-	}
 	plan := e.data.Plan(env, args)
+	keys := plan.Keys(e.Keys(args))
+	if i := slices.IndexFunc(keys, func(key []byte) bool { return !v.Has(key) }); i >= 0 {
+		return protocol.Errorf("UNSUPPORTED Script attempted to access the key '%.128s', which is not declared in KEYS", database.Key(keys[i]))
+	}
 	return v.Run(&plan)
 }
 

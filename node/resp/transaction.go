@@ -256,7 +256,7 @@ func (c *conn) compile(t *transaction) (plans []command.Plan, keys [][]byte, pro
 			plan = r.command.Plan(&c.env, r.args)
 		}
 		if plan.Ops != nil || plan.Apply != nil {
-			keys = append(keys, r.command.Keys(r.args)...)
+			keys = append(keys, plan.Keys(r.command.Keys(r.args))...)
 		}
 		plans = append(plans, plan)
 	}

@@ -25,7 +25,7 @@ var unsupported = map[string]string{
 	"streams":                     "xack xadd xautoclaim xclaim xdel xgroup xinfo xlen xpending xrange xread xreadgroup xrevrange xsetid xtrim",
 	"geospatial indexes":          "geoadd geodist geohash geopos georadius georadius_ro georadiusbymember georadiusbymember_ro geosearch geosearchstore",
 	"HyperLogLogs":                "pfadd pfcount pfdebug pfmerge pfselftest",
-	"numbered databases":          "move swapdb",
+	"database swaps":              "swapdb",
 	"functions":                   "fcall fcall_ro function",
 	"serialized values":           "dump migrate restore restore-asking",
 	"longest common subsequences": "lcs",

@@ -85,6 +85,15 @@ type Plan struct {
 	// Apply runs the command on a view of its keys. It may be called again with a newer view.
 	Apply  func(*View) protocol.Value
 	Result protocol.Value
+	keys   [][]byte // see Keys
+}
+
+// Keys returns the keys that the plan uses, given those of its request. They differ if it names a database.
+func (p *Plan) Keys(named [][]byte) [][]byte {
+	if p.keys != nil {
+		return p.keys
+	}
+	return named
 }
 
 // Plan compiles a request with a valid arity.

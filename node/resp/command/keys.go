@@ -4,6 +4,7 @@ import (
 	"bytes"
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
+	"github.com/ringfort/ringfort/internal/database"
 	"github.com/ringfort/ringfort/node/resp/protocol"
 )
 
@@ -69,19 +70,16 @@ func copyKey(env *Env, args [][]byte) Plan {
 			replace = true
 		case Is(args[i], "db") && i+1 < len(args):
 			i++
-			if db, problem := env.ParseDatabase(args[i]); problem.IsError() {
+			db, problem := env.ParseDatabase(args[i])
+			if problem.IsError() {
 				return result(problem)
-			} else if db != env.Database {
-				return result(protocol.Errorf("NODB COPY cannot write to another database"))
 			}
+			to = db.Store(database.Key(to))
 		default:
 			return result(ErrSyntax)
 		}
 	}
-	if bytes.Equal(from, to) {
-		return result(protocol.Errorf("ERR source and destination objects are the same"))
-	}
-	return apply(func(v *View) protocol.Value {
+	return transfer(from, to, func(v *View) protocol.Value {
 		source := v.read(from)
 		copies := source.exists && (replace || !v.read(to).exists)
 		if copies {
@@ -89,4 +87,27 @@ func copyKey(env *Env, args [][]byte) Plan {
 		}
 		return protocol.Bool(copies)
 	})
+}
+
+func move(env *Env, args [][]byte) Plan {
+	db, problem := env.ParseDatabase(args[2])
+	if problem.IsError() {
+		return result(problem)
+	}
+	from, to := args[1], db.Store(database.Key(args[1]))
+	renaming := rename(true)(env, [][]byte{args[0], from, to})
+	return transfer(from, to, func(v *View) protocol.Value {
+		if !v.read(from).exists {
+			return protocol.Int(0)
+		}
+		return v.Run(&renaming)
+	})
+}
+
+// transfer is the plan of a command whose destination may be in another database.
+func transfer(from, to []byte, body func(*View) protocol.Value) Plan {
+	if bytes.Equal(from, to) {
+		return result(protocol.Errorf("ERR source and destination objects are the same"))
+	}
+	return Plan{Apply: body, keys: [][]byte{from, to}}
 }

@@ -42,6 +42,7 @@ var All = []*Command{
 	{Signature{"rename", 3, Writes, 1, 2, 1}, rename(false)},
 	{Signature{"renamenx", 3, Writes, 1, 2, 1}, rename(true)},
 	{Signature{"copy", -3, Writes, 1, 2, 1}, copyKey},
+	oneKey("move", 3, Writes, move),
 
 	oneKey("expire", -3, Writes, expire(inSeconds)),
 	oneKey("pexpire", -3, Writes, expire(inMillis)),

@@ -73,7 +73,7 @@ var (
 
 	byteOffset = one(func(g *generator) string { return g.offset(40, "-1", "-9223372036854775808") })
 	bitOffset  = one(func(g *generator) string { return g.offset(200, "-1", "4294967296", "9223372036854775807") })
-	database   = one(func(g *generator) string { return g.pick("0", "0", "0", "1", "-1", "x", "4294967296") })
+	database   = one(func(g *generator) string { return g.pick("0", "0", "1", "1", "15", "16", "-1", "x", "4294967296") })
 
 	seconds      = one(func(g *generator) string { return g.ttl(time.Second) })
 	milliseconds = one(func(g *generator) string { return g.ttl(time.Millisecond) })
@@ -145,7 +145,8 @@ var grammar = []syntax{
 	{"TYPE", 1, key, nil},
 	{"RENAME", 1, all(key, key), nil},
 	{"RENAMENX", 1, all(key, key), nil},
-	{"COPY", 2, all(key, key, repeat(0, 2, either(word("REPLACE"), all(word("DB"), database)))), oneDatabase},
+	{"COPY", 2, all(key, key, repeat(0, 2, either(word("REPLACE"), all(word("DB"), database)))), unknownDatabase},
+	{"MOVE", 1, all(key, database), unknownDatabase},
 
 	{"EXPIRE", 2, all(key, seconds, conditions), nil},
 	{"PEXPIRE", 2, all(key, milliseconds, conditions), nil},

@@ -41,8 +41,8 @@ var (
 
 	// Redis would let the connection continue on database 0.
 	refusedSelect = &rule{name: "refused SELECT", refusal: "NODB"}
-	// Redis runs with one database here, and reports the others with the code ERR.
-	oneDatabase = &rule{name: "one database", tolerates: func(_ command, ringfort, redis reply, _ time.Duration) bool {
+	// Redis reports a database that it does not have with the code ERR.
+	unknownDatabase = &rule{name: "unknown database", tolerates: func(_ command, ringfort, redis reply, _ time.Duration) bool {
 		const reason = " DB index is out of range"
 		return ringfort.isError() && strings.HasPrefix(ringfort.text, "NODB"+reason) && strings.HasPrefix(redis.text, "ERR"+reason)
 	}}
@@ -93,7 +93,7 @@ var (
 )
 
 var rules = []*rule{
-	keySize, valueSize, longTTL, keyCount, declaredKeys, keyCommands, allKeys, refusedSelect, oneDatabase,
+	keySize, valueSize, longTTL, keyCount, declaredKeys, keyCommands, allKeys, refusedSelect, unknownDatabase,
 	elapsedTime, keyOrder, scriptCache, luaRemainder, fieldOverflow, absentWatch,
 }
 

@@ -139,7 +139,7 @@ func (g *generator) limit() []command {
 		}
 	case 10:
 		return []command{
-			c("SELECT", g.pick("1", "15", "-1")).under(refusedSelect), c("DEL", k).under(refusedSelect), c("FLUSHDB").under(refusedSelect),
+			c("SELECT", g.pick("16", "99", "-1")).under(refusedSelect), c("DEL", k).under(refusedSelect), c("FLUSHDB").under(refusedSelect),
 			c("SELECT", "0"), c("EVAL", "redis.pcall('select', 1) return redis.call('del', KEYS[1])", "1", k).under(refusedSelect), c("GET", k),
 		}
 	}

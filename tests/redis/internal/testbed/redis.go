@@ -9,13 +9,13 @@ import (
 	"github.com/ringfort/ringfort/tests/harness"
 )
 
-// StartRedis starts a redis-server that has one database and persists nothing. It listens on a Unix
+// StartRedis starts a redis-server that persists nothing. It listens on a Unix
 // socket, whose path is returned, so no other process can take its address or be mistaken for it.
 func StartRedis(t *testing.T) (socket string) {
 	t.Helper()
 	dir := t.TempDir()
 	socket = filepath.Join(dir, "socket")
-	cmd := exec.Command(Program(t, "redis-server"), "--port", "0", "--unixsocket", socket, "--dir", dir, "--save", "", "--databases", "1")
+	cmd := exec.Command(Program(t, "redis-server"), "--port", "0", "--unixsocket", socket, "--dir", dir, "--save", "")
 	harness.EndWithParent(cmd)
 	server := harness.Start(cmd, nil)
 	t.Cleanup(func() {
