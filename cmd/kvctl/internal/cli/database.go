@@ -27,12 +27,12 @@ func (f *databaseFlag) Set(text string) (err error) {
 }
 
 // Type implements pflag.Value.
-func (*databaseFlag) Type() string { return "N" }
+func (*databaseFlag) Type() string { return "database" }
 
 // inDatabase gives commands the flag --database, which openClient honors.
 func (a *app) inDatabase(cmds ...*cobra.Command) []*cobra.Command {
 	for _, cmd := range cmds {
-		cmd.Flags().Var(&a.flags.database, "database", "database from 0 to 15, or all for the stored keys of every database")
+		cmd.Flags().Var(&a.flags.database, "database", "database `number` from 0 to 15, or all for the stored keys of every database")
 	}
 	return cmds
 }

@@ -238,6 +238,8 @@ func flagKind(name string) string {
 		return "a whole number"
 	case "uint32", "uint64":
 		return "a non-negative whole number"
+	case "database":
+		return "a database from 0 to 15"
 	case "float64":
 		return "a number"
 	case "bool":
