@@ -11,6 +11,10 @@ import (
 // MaxStoredKeyBytes is the longest key together with the prefix of its database.
 const MaxStoredKeyBytes = MaxKeyBytes + database.PrefixBytes
 
+func keyTooLong(stored []byte) bool {
+	return len(stored) > MaxKeyBytes && len(database.Key(stored)) > MaxKeyBytes
+}
+
 // Every key of the state store begins with its slot, so a shard is one
 // contiguous span and a slot's data, indexes and history lie together:
 //
@@ -76,7 +80,7 @@ func DataKey(dst []byte, slot shardmap.Slot, key []byte) []byte {
 // ParseDataKey takes a data key apart; ok is false for every other key. The
 // user's key aliases k.
 func ParseDataKey(k []byte) (slot shardmap.Slot, key []byte, ok bool) {
-	if len(k) <= keyHeader || len(k) > keyHeader+MaxStoredKeyBytes || k[2] != kindData {
+	if len(k) <= keyHeader || keyTooLong(k[keyHeader:]) || k[2] != kindData {
 		return 0, nil, false
 	}
 	slot = shardmap.Slot(binary.BigEndian.Uint16(k))
@@ -97,7 +101,7 @@ func DeadlineKey(dst []byte, slot shardmap.Slot, deadline uint64, key []byte) []
 // ParseDeadlineKey takes a key of the index of deadlines apart; ok is false for
 // every other key. The user's key aliases k.
 func ParseDeadlineKey(k []byte) (slot shardmap.Slot, deadline uint64, key []byte, ok bool) {
-	if len(k) <= keyHeader+8 || len(k) > keyHeader+8+MaxStoredKeyBytes || k[2] != kindDeadline {
+	if len(k) <= keyHeader+8 || keyTooLong(k[keyHeader+8:]) || k[2] != kindDeadline {
 		return 0, 0, nil, false
 	}
 	slot = shardmap.Slot(binary.BigEndian.Uint16(k))
