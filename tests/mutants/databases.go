@@ -42,6 +42,6 @@ var databases = []Mutant{
 		Name:  "database-permissions-shared",
 		Bug:   "The permissions for database 0 apply to every database (DB5).",
 		Edits: []Edit{{File: "node/access/gate.go", Old: "[db].of(key)", New: "[0*db].of(key)"}},
-		Suite: []string{"redis"},
+		Suite: []string{"redis-databases"},
 	},
 }

@@ -73,7 +73,7 @@ var (
 
 	byteOffset = one(func(g *generator) string { return g.offset(40, "-1", "-9223372036854775808") })
 	bitOffset  = one(func(g *generator) string { return g.offset(200, "-1", "4294967296", "9223372036854775807") })
-	database   = one(func(g *generator) string { return g.pick("0", "0", "1", "1", "15", "16", "-1", "x", "4294967296") })
+	database   = one(func(g *generator) string { return g.pick("0", "0", "0", "16", "-1", "x", "4294967296") })
 
 	seconds      = one(func(g *generator) string { return g.ttl(time.Second) })
 	milliseconds = one(func(g *generator) string { return g.ttl(time.Millisecond) })
@@ -146,7 +146,6 @@ var grammar = []syntax{
 	{"RENAME", 1, all(key, key), nil},
 	{"RENAMENX", 1, all(key, key), nil},
 	{"COPY", 2, all(key, key, repeat(0, 2, either(word("REPLACE"), all(word("DB"), database)))), unknownDatabase},
-	{"MOVE", 1, all(key, database), unknownDatabase},
 
 	{"EXPIRE", 2, all(key, seconds, conditions), nil},
 	{"PEXPIRE", 2, all(key, milliseconds, conditions), nil},
@@ -169,6 +168,9 @@ var grammar = []syntax{
 
 // outsideTransactions describes the other commands that sessions can use while others are at work.
 var outsideTransactions = []syntax{
+	// A script cannot declare a key of another database.
+	{"MOVE", 2, all(key, either(database, word("1"), word("15"))), unknownDatabase},
+	{"COPY", 1, all(key, key, word("DB"), word("1")), unknownDatabase},
 	{"KEYS", 1, one(func(g *generator) string { return g.prefix() + g.pattern() }), keyOrder},
 	{"PING", 1, optional(value), nil},
 	{"ECHO", 1, value, nil},
