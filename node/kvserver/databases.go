@@ -76,6 +76,9 @@ func (s *Server) hasDatabases() bool { return s.opts.Shards.Map().Level() >= sha
 // checkMarkedKeys refuses the stored keys with the marker that no database has, or that older nodes would
 // take for keys of database 0. Those that exist already can be read and deleted untranslated (DB4).
 func (s *Server) checkMarkedKeys(ctx context.Context, op *kvv1.Operation) (err error) {
+	if !kvop.MayHaveMarkedKey(op) {
+		return nil
+	}
 	kvop.VisitKeys(op, func(key *[]byte) {
 		switch {
 		case !database.Marked(*key), s.hasDatabases() && database.Valid(*key):

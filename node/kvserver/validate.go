@@ -145,7 +145,7 @@ func (s *Server) check(ctx context.Context, op *kvv1.Operation, c *caller) error
 	switch {
 	case len(key) == 0:
 		return kverr.New(kverr.Invalid, "the key is empty")
-	case len(database.Key(key)) > maxKey:
+	case len(key) > maxKey && len(database.Key(key)) > maxKey:
 		return kverr.New(kverr.TooLarge, "the key has %d bytes; at most %d are allowed", len(database.Key(key)), maxKey)
 	case len(op.Value) > sizes.MaxValueBytes:
 		return kverr.New(kverr.TooLarge, "the value has %d bytes; at most %d are allowed (--max-value-bytes)", len(op.Value), sizes.MaxValueBytes)

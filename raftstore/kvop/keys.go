@@ -7,8 +7,13 @@ import (
 
 // StoreKeys replaces the keys of an operation on a database with their stored keys.
 func StoreKeys(op *kvv1.Operation, db database.Number) {
-	VisitKeys(op, func(key *[]byte) { *key = db.Store(*key) })
+	if db != 0 || MayHaveMarkedKey(op) {
+		VisitKeys(op, func(key *[]byte) { *key = db.Store(*key) })
+	}
 }
+
+// MayHaveMarkedKey spares ordinary operations the cost of VisitKeys.
+func MayHaveMarkedKey(op *kvv1.Operation) bool { return op.Txn != nil || database.Marked(op.Key) }
 
 // VisitKeys calls visit for every field of an operation that can hold a key.
 func VisitKeys(op *kvv1.Operation, visit func(key *[]byte)) {

@@ -474,8 +474,8 @@ func checkKey(key []byte) error {
 	if len(key) == 0 {
 		return kverr.New(kverr.Invalid, "key is empty")
 	}
-	if key = database.Key(key); len(key) > MaxKeyBytes {
-		return kverr.New(kverr.TooLarge, "key of %d bytes is over the limit of %d", len(key), MaxKeyBytes)
+	if keyTooLong(key) {
+		return kverr.New(kverr.TooLarge, "key of %d bytes is over the limit of %d", len(database.Key(key)), MaxKeyBytes)
 	}
 	return nil
 }
