@@ -1,12 +1,30 @@
 #!/usr/bin/env bash
 # Installs the Debian and npm packages that the Redis tests need, unless they are there already.
 # It needs Node.js 20 or later. On other systems, install the equivalents of the packages below.
+# With the argument "apps", it adds the applications, some of which come from conda-forge.
 set -euo pipefail
 cd "$(dirname "$0")"
 
+debian=(redis-tools python3-redis mypy python3-typeshed)
+javascript=drivers
+
+if [ "${1:-}" = apps ]; then
+	debian+=(ruby-sidekiq php-cli php-redis php-laravel-framework python3-channels-redis)
+	javascript=apps/programs
+	python=$PWD/apps/programs/.python
+	if ! cmp -s apps/programs/environment.yml "$python/environment.yml"; then
+		if ! command -v micromamba >/dev/null; then
+			echo "Celery, RQ and django-redis come from conda-forge. Install micromamba on the PATH, and try again." >&2
+			exit 1
+		fi
+		micromamba create --quiet --yes --prefix "$python" --file apps/programs/environment.yml
+		cp apps/programs/environment.yml "$python"
+	fi
+fi
+
 if command -v apt-get >/dev/null; then
 	missing=()
-	for package in redis-tools python3-redis mypy python3-typeshed; do
+	for package in "${debian[@]}"; do
 		[ "$(dpkg-query -W -f '${db:Status-Status}' "$package" 2>/dev/null)" = installed ] || missing+=("$package")
 	done
 	if [ ${#missing[@]} -gt 0 ]; then
@@ -20,5 +38,5 @@ if command -v apt-get >/dev/null; then
 	command -v redis-server >/dev/null || ln -sf /usr/bin/redis-check-rdb ../../bin/redis-server
 fi
 
-cd drivers
+cd "$javascript"
 [ node_modules/.package-lock.json -nt package-lock.json ] || npm ci

@@ -34,6 +34,14 @@ func StartRingfort(t *testing.T, secure bool) *Cluster {
 	return &Cluster{c, nodes}
 }
 
+// PlainPorts returns the address of each node's plain Redis port.
+func (c *Cluster) PlainPorts() (addresses []string) {
+	for _, n := range c.Nodes {
+		addresses = append(addresses, n.RedisAddress)
+	}
+	return addresses
+}
+
 // shardOf returns the shard that has a key, once that shard has a leader.
 func (c *Cluster) shardOf(key string) (found harness.Shard) {
 	c.T.Helper()
@@ -52,7 +60,13 @@ func (c *Cluster) shardOf(key string) (found harness.Shard) {
 // Split moves a key to a new shard.
 func (c *Cluster) Split(key string) {
 	c.T.Helper()
-	c.Must(0, "shard", "split", fmt.Sprint(c.shardOf(key).ID), "--at", strconv.Itoa(int(shardmap.SlotOf([]byte(key)))))
+	c.SplitBefore(key, 0)
+}
+
+// SplitBefore moves a key to a new shard that begins a number of slots before the key's own.
+func (c *Cluster) SplitBefore(key string, slots int) {
+	c.T.Helper()
+	c.Must(0, "shard", "split", fmt.Sprint(c.shardOf(key).ID), "--at", strconv.Itoa(int(shardmap.SlotOf([]byte(key)))-slots))
 }
 
 // MoveLeader has a node other than the first lead the shard of a key, and returns its name. If one

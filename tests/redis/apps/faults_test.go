@@ -1,0 +1,163 @@
+//go:build unix
+
+package apps
+
+import (
+	"bufio"
+	"cmp"
+	"errors"
+	"flag"
+	"fmt"
+	"io"
+	"regexp"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/ringfort/ringfort/tests/harness"
+	"github.com/ringfort/ringfort/tests/redis/internal/ledger"
+)
+
+var (
+	jobs   = flag.Int("apps.jobs", 10000, "the number of jobs in each run of TestFaults")
+	rounds = flag.Int("apps.rounds", 3, "how often TestFaults injects each kind of fault")
+
+	ranLine = regexp.MustCompile(`ran job#\d+\n`)
+)
+
+// idle is how long the queue must be empty and no job must run before missing jobs are counted.
+const idle = 3 * time.Second
+
+func TestFaults(t *testing.T) {
+	setups := []struct {
+		name    string
+		store   store
+		mayLose bool
+	}{
+		{"Ringfort-survivor", ringfort(1), false},
+		{"Ringfort-all-nodes", ringfort(3), false},
+		{"Redis-in-sync", replicatedRedis(0), true},
+		{"Redis-lagging", replicatedRedis(100 * time.Millisecond), true},
+	}
+	table := "| Application | Setup | Ran | Repeated | Dropped | In doubt | Lost by the store |\n|---|---|---|---|---|---|---|\n"
+	for _, app := range []application{sidekiq, celery, bullMQ} {
+		for _, setup := range setups {
+			t.Run(app.name+"/"+setup.name, func(t *testing.T) {
+				a := runThroughFaults(t, app, setup.store)
+				t.Logf("%+v", a)
+				table += fmt.Sprintf("| %s | %s | %d | %d | %d | %d | %d |\n", app.name, setup.name, a.Ran, a.Repeated, a.Dropped, a.InDoubt, a.Lost)
+				if a.Lost > 0 && !setup.mayLose {
+					t.Errorf("the store lost %d acknowledged jobs", a.Lost)
+				}
+			})
+		}
+	}
+	t.Logf("%d jobs in each run:\n%s", *jobs, table)
+}
+
+func runThroughFaults(t *testing.T, app application, start store) ledger.Account {
+	l := new(ledger.Ledger)
+	balancer := ledger.StartBalancer(t, l)
+	faults := start(t, balancer, app.queue)
+	var workers workers
+	for range 2 {
+		workers = append(workers, app.prepare(t.Context(), t, "work", balancer.Address).start())
+	}
+	p := startProducer(t, app, balancer.Address, l)
+	harness.Check(t, p.enqueueUpTo(1))
+	harness.Eventually(t, "the first job has run", timeout, func() bool { return len(workers.runs()) > 0 })
+
+	// Each fault gets an equal share of the jobs, and begins after a third of them.
+	var wg sync.WaitGroup
+	t.Cleanup(wg.Wait)
+	for i, f := range faults {
+		if f.prepare != nil {
+			f.prepare()
+		}
+		harness.Check(t, p.enqueueUpTo(*jobs*(3*i+1)/(3*len(faults))))
+		var err error
+		wg.Go(func() { err = p.enqueueUpTo(*jobs * (i + 1) / len(faults)) })
+		f.inject()
+		wg.Wait()
+		harness.Check(t, err)
+	}
+	workers.drain(t, p)
+	t.Logf("the producer retried %d errors; the last was %s", p.failures, cmp.Or(p.lastFailure, "none"))
+	for _, line := range workers.runs() {
+		l.Ran(line)
+	}
+	return l.Settle()
+}
+
+type workers []*process
+
+// runs returns a line for each execution of a job so far.
+func (ws workers) runs() (lines [][]byte) {
+	for _, w := range ws {
+		lines = append(lines, ranLine.FindAll(w.output(), -1)...)
+	}
+	return lines
+}
+
+// drain waits until the store has no jobs and the workers are idle.
+func (ws workers) drain(t *testing.T, p *producer) {
+	for progress := time.Now(); ; {
+		unfinished, err := p.request("unfinished")
+		harness.Check(t, err)
+		before := len(ws.runs())
+		harness.Pause(t.Context(), idle)
+		switch {
+		case len(ws.runs()) > before:
+			progress = time.Now()
+		case unfinished == "0":
+			return
+		case time.Since(progress) > timeout:
+			t.Fatalf("the workers have stopped with %s jobs unfinished", unfinished)
+		}
+	}
+}
+
+// producer operates an application in the role produce.
+type producer struct {
+	*process
+	requests           io.Writer
+	responses          *bufio.Scanner
+	ledger             *ledger.Ledger
+	enqueued, failures int
+	lastFailure        string
+}
+
+func startProducer(t *testing.T, app application, address string, l *ledger.Ledger) *producer {
+	p := app.prepare(t.Context(), t, "produce", address)
+	p.Stdout = nil
+	requests, errIn := p.StdinPipe()
+	responses, errOut := p.StdoutPipe()
+	harness.Check(t, errors.Join(errIn, errOut))
+	return &producer{process: p.start(), requests: requests, responses: bufio.NewScanner(responses), ledger: l}
+}
+
+// enqueueUpTo enqueues one job at a time until a total has been acknowledged.
+func (p *producer) enqueueUpTo(total int) error {
+	for ; p.enqueued < total; p.enqueued++ {
+		if _, err := p.request(p.ledger.Submit(time.Now())); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// request retries a request until it succeeds.
+func (p *producer) request(line string) (result string, err error) {
+	defer time.AfterFunc(timeout, func() { _ = p.Process.Kill() }).Stop()
+	for {
+		if _, err := fmt.Fprintln(p.requests, line); err != nil || !p.responses.Scan() {
+			return "", fmt.Errorf("the producer crashed or timed out on %q; its last failure was %q", line, p.lastFailure)
+		}
+		if result, ok := strings.CutPrefix(p.responses.Text(), "ok "); ok {
+			return result, nil
+		}
+		p.failures, p.lastFailure = p.failures+1, p.responses.Text()
+		harness.Pause(p.t.Context(), 100*time.Millisecond)
+	}
+}

@@ -1,0 +1,100 @@
+<?php
+// Laravel's queue on phpredis. ../doc.go describes the roles.
+
+declare(strict_types=1);
+
+require 'Illuminate/autoload.php';
+
+use Illuminate\Contracts\Debug\ExceptionHandler;
+use Illuminate\Contracts\Queue\ShouldQueue;
+use Illuminate\Queue\InteractsWithQueue;
+use Illuminate\Queue\WorkerOptions;
+
+final class FlakyJob implements ShouldQueue
+{
+    use InteractsWithQueue;
+
+    public int $tries = 3;
+    public int $backoff = 1;
+
+    public function __construct(private string $name, private int $failures = 0)
+    {
+    }
+
+    public function handle(): void
+    {
+        if ($this->attempts() <= $this->failures) {
+            throw new RuntimeException('planned failure');
+        }
+        app('redis')->hset('outcomes', $this->name, "attempt {$this->attempts()}");
+    }
+
+    public function failed(Throwable $error): void
+    {
+        app('redis')->hset('outcomes', $this->name, $error->getMessage());
+    }
+}
+
+function expect(mixed $actual, mixed $wanted): void
+{
+    if ($actual !== $wanted) {
+        throw new LogicException(sprintf('got %s, want %s', json_encode($actual), json_encode($wanted)));
+    }
+}
+
+function waitUntil(string $what, callable $condition): mixed
+{
+    echo "waiting until $what\n";
+    while (!($result = $condition())) {
+        usleep(100_000);
+    }
+    return $result;
+}
+
+function outcomeOf(string $name): string
+{
+    return waitUntil("job $name has ended", fn () => app('redis')->hget('outcomes', $name));
+}
+
+function check(): void
+{
+    $queue = app('queue')->connection();
+    $queue->push(new FlakyJob('single'));
+    $queue->bulk([new FlakyJob('first'), new FlakyJob('second')]);
+    $queue->later(1, new FlakyJob('scheduled'));
+    $queue->push(new FlakyJob('retried', 2));
+    $queue->push(new FlakyJob('failed', 3));
+    foreach (['single', 'first', 'second', 'scheduled'] as $name) {
+        expect(outcomeOf($name), 'attempt 1');
+    }
+    expect(outcomeOf('retried'), 'attempt 3');
+    expect(outcomeOf('failed'), 'planned failure');
+    waitUntil('the queue is empty', fn () => $queue->size() === 0);
+
+    $id = $queue->pushOn('idle', new FlakyJob('reserved'));
+    $queue->pushOn('idle', new FlakyJob('waiting'));
+    $queue->laterOn('idle', 3600, new FlakyJob('later'));
+    expect($queue->pop('idle')->getJobId(), $id);
+    expect($queue->size('idle'), 3);
+    expect($queue->clear('idle'), 3);
+    expect($queue->size('idle'), 0);
+}
+
+$app = new Illuminate\Foundation\Application(__DIR__);
+$app->instance('config', new Illuminate\Config\Repository([
+    'database' => ['redis' => ['client' => 'phpredis', 'default' => ['url' => getenv('REDIS_URL')]]],
+    'logging' => ['default' => 'stderr', 'channels' => ['stderr' => ['driver' => 'errorlog']]],
+    'queue' => [
+        'default' => 'redis',
+        'connections' => ['redis' => ['driver' => 'redis', 'queue' => 'default', 'block_for' => 1]],
+    ],
+]));
+$app->singleton(ExceptionHandler::class, Illuminate\Foundation\Exceptions\Handler::class);
+$app->register(Illuminate\Bus\BusServiceProvider::class);
+$app->register(Illuminate\Redis\RedisServiceProvider::class);
+$app->register(Illuminate\Queue\QueueServiceProvider::class);
+
+match ($argv[1]) {
+    'work' => $app['queue.worker']->daemon('redis', 'default', new WorkerOptions(sleep: 0)),
+    'check' => check(),
+};

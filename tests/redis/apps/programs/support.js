@@ -1,0 +1,22 @@
+// What the JavaScript programs share.
+
+import { setTimeout } from "node:timers/promises";
+
+export const url = required("REDIS_URL");
+
+/** @param {string} variable */
+export function required(variable) {
+  const value = process.env[variable];
+  if (!value) throw new Error(`${variable} is not set`);
+  return value;
+}
+
+/**
+ * Polls without a limit. If the test times out, the output shows what was missing.
+ * @param {string} what
+ * @param {() => Promise<boolean>} condition
+ */
+export async function waitUntil(what, condition) {
+  console.log("waiting until", what);
+  while (!(await condition())) await setTimeout(100);
+}
