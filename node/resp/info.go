@@ -65,14 +65,17 @@ func (c *conn) infoSection(title string) string {
 	switch title {
 	case "Server":
 		_, port := splitAddress(c.socket.raw.LocalAddr().String())
+		uptime := time.Since(c.started)
 		return lines("redis_version", redisVersion, "ringfort_version", c.opts.Version, "redis_mode", c.mode(), "process_id", os.Getpid(),
-			"run_id", c.opts.Self, "tcp_port", port, "uptime_in_seconds", int(time.Since(c.started).Seconds()))
+			"run_id", c.opts.Self, "tcp_port", port, "uptime_in_seconds", int(uptime.Seconds()), "uptime_in_days", int(uptime.Hours()/24))
 	case "Clients":
 		return lines("connected_clients", len(c.connections()), "blocked_clients", 0)
 	case "Memory":
 		heap := []metrics.Sample{{Name: "/memory/classes/heap/objects:bytes"}}
 		metrics.Read(heap)
-		return lines("used_memory", heap[0].Value.Uint64(), "maxmemory", 0, "maxmemory_policy", "noeviction", "number_of_cached_scripts", c.scripts.Cached())
+		used := heap[0].Value.Uint64()
+		return lines("used_memory", used, "used_memory_human", fmt.Sprintf("%.2fM", float64(used)/(1<<20)),
+			"maxmemory", 0, "maxmemory_policy", "noeviction", "number_of_cached_scripts", c.scripts.Cached())
 	case "Persistence":
 		return lines("loading", 0, "aof_enabled", 1)
 	case "Stats":

@@ -129,3 +129,9 @@ func TestMissingFeaturesHaveTheirOwnErrorCodeAndAreLogged(t *testing.T) {
 			"EVAL return(struct.pack(1)) 0", "UNSUPPORTED", "FCALL f 0", "UNSUPPORTED", "NOSUCH", "ERR unknown command")
 	})
 }
+
+func TestInfoHasTheFieldsOfDashboards(t *testing.T) {
+	withCluster(t, nodetest.Options{Shards: 1}, func(t *testing.T, c *cluster) {
+		c.connect(plainPort, 0).wantLines("INFO", "uptime_in_days:0", `used_memory_human:\d+\.\d\dM`)
+	})
+}
