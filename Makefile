@@ -190,6 +190,7 @@ test-redis: test-redis-go ## compare replies with redis-server and run the Go Re
 .PHONY: test-redis-go
 test-redis-go: ## run the Go Redis clients through faults
 	$(REDISTEST) ./clients -run '^TestGo'
+	$(REDISTEST) ./internal/ledger
 
 .PHONY: redis-clients
 redis-clients: lint-redis test-redis ## install what is missing, then run test-redis and the Python, JavaScript and command-line clients (PYTHON=/usr/bin/python3)
