@@ -25,7 +25,8 @@ func compile(request string) (p Plan, keys [][]byte, valid bool) {
 	if i < 0 || !All[i].Accepts(len(args)) {
 		return p, nil, false
 	}
-	return All[i].Plan(testEnv, args), All[i].Keys(args), true
+	p = All[i].Plan(testEnv, args)
+	return p, p.Keys(All[i].Keys(args)), true
 }
 
 func mustCompile(t *testing.T, requests string) (plans []Plan) {
