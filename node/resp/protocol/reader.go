@@ -4,7 +4,8 @@ import (
 	"bytes"
 	"fmt"
 	"io"
-	"strconv"
+
+	"github.com/ringfort/ringfort/internal/redisnum"
 )
 
 const (
@@ -207,11 +208,4 @@ func (r *Reader) inline(request []byte) (args [][]byte, complete bool, err error
 }
 
 // ParseInt parses an integer as Redis does: decimal, without a plus sign, spaces or leading zeros.
-func ParseInt(b []byte) (int64, bool) {
-	digits := bytes.TrimPrefix(b, []byte("-"))
-	if len(digits) == 0 || len(digits) > 19 || digits[0] == '+' || digits[0] == '0' && len(b) > 1 {
-		return 0, false
-	}
-	n, err := strconv.ParseInt(string(b), 10, 64)
-	return n, err == nil
-}
+func ParseInt(b []byte) (int64, bool) { return redisnum.ParseInt(b) }

@@ -1,0 +1,46 @@
+package collection
+
+// The budget of one command, or of all commands of a transaction in one shard. It counts work instead of
+// time, so that all replicas refuse the same commands (CO1).
+const (
+	// MaxSteps bounds the work. Passing a record in a walk is one step.
+	MaxSteps = 1 << 20
+	// MaxBytes bounds the elements that are returned, and separately those that are changed.
+	MaxBytes = 8 << 20
+	// MaxElementBytes bounds the name and value of one element, so that it can always be read and removed.
+	MaxElementBytes = MaxBytes / 2
+
+	accessSteps     = 8   // to look up, write or delete a record, or to begin a walk
+	bytesPerStep    = 256 // large records cost more
+	elementOverhead = 32  // added to the bytes of each element
+)
+
+// Cost is what commands have used of a budget.
+type Cost struct{ Steps, Returned, Changed int }
+
+// Add adds another cost.
+func (c *Cost) Add(other Cost) {
+	c.Steps, c.Returned, c.Changed = c.Steps+other.Steps, c.Returned+other.Returned, c.Changed+other.Changed
+}
+
+// Since returns what was added to an earlier cost.
+func (c *Cost) Since(earlier Cost) Cost {
+	return Cost{c.Steps - earlier.Steps, c.Returned - earlier.Returned, c.Changed - earlier.Changed}
+}
+
+// OverBudget reports whether the cost exceeds a limit.
+func (c *Cost) OverBudget() bool {
+	return c.Steps > MaxSteps || c.Returned > MaxBytes || c.Changed > MaxBytes
+}
+
+// spend reports whether the command may continue.
+func (r *run) spend(cost Cost) bool {
+	if r.cost.Add(cost); r.cost.OverBudget() {
+		r.fail(ErrOverBudget)
+	}
+	return r.err == nil
+}
+
+func (r *run) spendSteps(steps int, key, value []byte) bool {
+	return r.spend(Cost{Steps: steps + (len(key)+len(value))/bytesPerStep})
+}

@@ -1,0 +1,263 @@
+package collection
+
+import (
+	"bytes"
+	"crypto/sha256"
+	"slices"
+)
+
+// This file maps elements to records, whose keys begin with one of two spaces:
+//
+//	0 | digest of the name   name with its length, value   hashes, sets and sorted sets
+//	0 | name                 value                         lists and streams
+//	1 | score | member       the rest of a long member     the order of a sorted set
+//
+// Digests keep the keys short, give scans a numeric cursor, and let one seek find a random element.
+const (
+	elementSpace = 0
+	scoreSpace   = 1
+
+	digestBytes = 16
+	// maxOrderedBytes is how much of a member orders it. A longer one is followed by its digest.
+	maxOrderedBytes = 1024
+)
+
+// Element is the common form of the elements of all types.
+//
+//	type        Name                Value
+//	hash        field               value
+//	list        see ListName        value
+//	set         member              empty
+//	sorted set  member              see ScoreValue
+//	stream      see StreamID.Name   see FieldsValue
+type Element struct {
+	Name, Value []byte
+	Deleted     bool // only in a patch; the value is then empty
+}
+
+// Size is what the element counts against MaxBytes, which is more than it takes in a patch.
+func (e Element) Size() int { return elementOverhead + len(e.Name) + len(e.Value) }
+
+func digest(b []byte) []byte {
+	sum := sha256.Sum256(b)
+	return sum[:digestBytes]
+}
+
+func keyIn[T string | []byte](space byte, rest T) []byte {
+	return append(append(make([]byte, 0, 1+len(rest)), space), rest...)
+}
+
+func (t Type) elementKey(name []byte) []byte {
+	if t.named() {
+		name = digest(name)
+	}
+	return keyIn(elementSpace, name)
+}
+
+func scoreRecord(e Element) Record {
+	n := min(len(e.Name), maxOrderedBytes)
+	rec := Record{Key: slices.Concat([]byte{scoreSpace}, e.Value, e.Name[:n]), Value: e.Name[n:]}
+	if n < len(e.Name) {
+		rec.Key = append(rec.Key, digest(e.Name)...)
+	}
+	return rec
+}
+
+// decode returns the element of a record, which it may alias.
+func (r *run) decode(key, value []byte) (e Element, ok bool) {
+	d := decoder{rest: key[1:]}
+	switch {
+	case key[0] == scoreSpace:
+		e.Value = d.take(scoreBytes)
+		if e.Name = d.rest; len(value) > 0 {
+			e.Name = slices.Concat(d.take(maxOrderedBytes), value)
+		}
+	case r.head.Type.named():
+		d.rest = value
+		e.Name = d.field()
+		e.Value = d.rest
+	default:
+		e = Element{Name: d.rest, Value: value}
+	}
+	if d.failed || !r.head.Type.validName(len(e.Name)) || r.head.Type == SortedSet && len(e.Value) != scoreBytes {
+		r.fail(ErrInconsistent)
+	}
+	return e, r.err == nil
+}
+
+// get returns the value of an element, which is valid until the next read.
+func (r *run) get(name []byte) (value []byte, found bool) {
+	if r.err != nil || r.head.Count == 0 {
+		return nil, false
+	}
+	key := r.head.Type.elementKey(name)
+	value, found, err := r.records.get(key)
+	if r.fail(err); !r.spendSteps(accessSteps, name, value) || !found {
+		return nil, false
+	}
+	e, ok := r.decode(key, value)
+	return e.Value, ok
+}
+
+func (r *run) has(name []byte) bool {
+	_, found := r.get(name)
+	return found
+}
+
+// span is the record keys in [from, to).
+type span struct{ from, to []byte }
+
+var allElements = span{[]byte{elementSpace}, []byte{elementSpace + 1}}
+
+func (s span) empty() bool { return bytes.Compare(s.from, s.to) >= 0 }
+
+// walk visits elements until visit returns false. They are valid during that call, which must not use others.
+func (r *run) walk(s span, reverse bool, visit func(Element) bool) {
+	if s.empty() || r.head.Count == 0 || !r.spendSteps(accessSteps, nil, nil) {
+		return
+	}
+	r.fail(r.records.walk(s.from, s.to, reverse, func(rec Record) bool {
+		if !r.spendSteps(1, rec.Key, rec.Value) || rec.Deleted {
+			return r.err == nil
+		}
+		e, ok := r.decode(rec.Key, rec.Value)
+		return ok && visit(e) && r.err == nil
+	}))
+}
+
+// keep copies an element out of the store, and charges it as part of the reply.
+func (r *run) keep(e Element) Element {
+	r.spend(Cost{Returned: e.Size()})
+	both := slices.Concat(e.Name, e.Value)
+	return Element{Name: both[:len(e.Name):len(e.Name)], Value: both[len(e.Name):]}
+}
+
+// keepName is keep without the value.
+func (r *run) keepName(e Element) Element { return r.keep(Element{Name: e.Name}) }
+
+// collect skips some elements of a walk, and keeps at most limit of the others.
+func (r *run) collect(s span, reverse bool, skip, limit int64, keep func(Element) Element) (kept []Element) {
+	if limit = min(limit, r.head.Count-skip); limit <= 0 {
+		return nil
+	}
+	r.walk(s, reverse, func(e Element) bool {
+		if skip--; skip < 0 {
+			kept = append(kept, keep(e))
+		}
+		return int64(len(kept)) < limit
+	})
+	return kept
+}
+
+// put adds or replaces an element, and reports whether it is new.
+func (r *run) put(name, value []byte) bool {
+	old, found := r.get(name)
+	if found {
+		r.replace(Element{Name: name, Value: value}, old)
+	} else {
+		r.insert(Element{Name: name, Value: value})
+	}
+	return !found
+}
+
+// insert adds an element that is known to be new.
+func (r *run) insert(e Element) {
+	if r.write(e) {
+		r.head.Count++
+	}
+}
+
+// replace gives an existing element a new value. Only a sorted set needs the old one.
+func (r *run) replace(e Element, old []byte) {
+	if r.head.Type == SortedSet {
+		r.unorder(Element{Name: e.Name, Value: old})
+	}
+	r.write(e)
+}
+
+func (r *run) write(e Element) bool {
+	if len(e.Name)+len(e.Value) > MaxElementBytes {
+		r.fail(ErrOverBudget)
+	}
+	if !r.note(e) {
+		return false
+	}
+	t := r.head.Type
+	rec := Record{Key: t.elementKey(e.Name), Value: e.Value}
+	if t.named() {
+		rec.Value = append(appendField(make([]byte, 0, e.Size()), e.Name), e.Value...)
+	}
+	if r.store(rec); t == SortedSet {
+		rec = scoreRecord(e)
+		r.store(rec)
+	}
+	if t.ordered() {
+		r.widenBounds(rec.Key)
+	}
+	return true
+}
+
+// delete removes an element if it exists, and reports that.
+func (r *run) delete(name []byte) bool {
+	value, found := r.get(name)
+	if found {
+		r.remove(Element{Name: name, Value: value})
+	}
+	return found
+}
+
+// remove removes elements that are known to exist. Only a sorted set needs their values.
+func (r *run) remove(elements ...Element) {
+	for _, e := range elements {
+		if r.head.Count == 0 {
+			r.fail(ErrInconsistent)
+		}
+		if !r.note(Element{Name: e.Name, Deleted: true}) {
+			return
+		}
+		key := r.head.Type.elementKey(e.Name)
+		r.store(Record{Key: key, Deleted: true})
+		if r.head.Count--; r.head.Type == SortedSet {
+			r.unorder(e)
+		} else if r.head.Type.ordered() {
+			r.loosenBounds(key)
+		}
+	}
+}
+
+func (r *run) unorder(e Element) {
+	key := scoreRecord(e).Key
+	r.store(Record{Key: key, Deleted: true})
+	r.loosenBounds(key)
+}
+
+// note adds a change to the patch, and reports whether it may be made.
+func (r *run) note(e Element) bool {
+	if !r.spend(Cost{Changed: e.Size()}) {
+		return false
+	}
+	r.changed, r.changes.Elements = true, append(r.changes.Elements, e)
+	return true
+}
+
+func (r *run) store(rec Record) {
+	if r.spendSteps(accessSteps, rec.Key, rec.Value) {
+		r.records.put(rec)
+	}
+}
+
+// RemoveAll deletes the records of all elements, and returns the cost. It is meant for small collections.
+// Afterwards, only Written may be used.
+func (c *Collection) RemoveAll() (Cost, error) {
+	r := run{Collection: c}
+	r.remove(r.collect(r.whole(), false, 0, r.head.Count, r.keepToRemove)...)
+	return r.cost, r.err
+}
+
+// keepToRemove keeps what remove needs.
+func (r *run) keepToRemove(e Element) Element {
+	if r.head.Type == SortedSet {
+		return r.keep(e)
+	}
+	return r.keepName(e)
+}

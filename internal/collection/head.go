@@ -1,0 +1,81 @@
+package collection
+
+import (
+	"encoding/binary"
+	"math"
+)
+
+// Type is the type of a collection. The numbers are on disk, and are those of kv.v1.CollectionType.
+type Type uint8
+
+// The types. None is that of an absent key.
+const (
+	None Type = iota
+	Hash
+	List
+	Set
+	SortedSet
+	Stream
+)
+
+// String returns the name that the TYPE command uses.
+func (t Type) String() string {
+	if t > Stream {
+		return "unknown"
+	}
+	return [...]string{"none", "hash", "list", "set", "zset", "stream"}[t]
+}
+
+// ordered reports whether the elements of the type have an order.
+func (t Type) ordered() bool { return t == List || t == SortedSet || t == Stream }
+
+// named reports whether users choose the names of the elements, which can then have any length.
+func (t Type) named() bool { return t == Hash || t == Set || t == SortedSet }
+
+// ID tells the records of a collection from all others in its slot, including those of earlier collections
+// under the same key.
+type ID [10]byte
+
+// NewID returns the ID of a collection that a write with this version creates as its nth key.
+func NewID(version uint64, n uint16) (id ID) {
+	binary.BigEndian.PutUint64(id[:], version)
+	binary.BigEndian.PutUint16(id[8:], n)
+	return id
+}
+
+// Head describes a collection. The zero value stands for an absent key.
+type Head struct {
+	Type  Type
+	ID    ID // zero until the collection is stored
+	Count int64
+	// Every order key, cut to maxBoundBytes, is between low and high. Both are exact for a list. For a
+	// stream, high is the highest ID that it has ever had.
+	low, high string
+}
+
+// maxBoundBytes keeps a head small, since every change rewrites it.
+const maxBoundBytes = 32
+
+// Encode returns the stored form: type u8, ID, count as a uvarint, and both bounds with their lengths.
+func (h Head) Encode() []byte {
+	b := make([]byte, 0, 3+len(h.ID)+binary.MaxVarintLen64+len(h.low)+len(h.high))
+	b = binary.AppendUvarint(append(append(b, byte(h.Type)), h.ID[:]...), uint64(h.Count))
+	return appendField(appendField(b, h.low), h.high)
+}
+
+// DecodeHead is the inverse of Encode.
+func DecodeHead(b []byte) (Head, error) {
+	d := decoder{rest: b}
+	h := Head{Type: Type(d.byte())}
+	copy(h.ID[:], d.take(len(h.ID)))
+	h.Count, h.low, h.high = int64(d.uvarint(math.MaxInt64)), string(d.field()), string(d.field())
+	if !d.done() || h.Type == None || h.Type > Stream || !h.Type.validName(len(h.low)) || !h.Type.validName(len(h.high)) {
+		return Head{}, ErrMalformed
+	}
+	return h, nil
+}
+
+// validName reports whether an element's name may have this length.
+func (t Type) validName(length int) bool {
+	return t.named() || t == List && length == positionBytes || t == Stream && length == streamIDBytes
+}

@@ -1,0 +1,207 @@
+package collection
+
+import (
+	"bytes"
+	"iter"
+)
+
+// Patch is a change to a collection, or a part of its content, in terms of elements. It does not depend on
+// how records are stored.
+type Patch struct {
+	Type Type
+	// Replace discards whatever the key held before, and its TTL. Otherwise the key must be absent or have
+	// the same type.
+	Replace  bool
+	LastID   StreamID  // a stream's last ID is raised to this
+	Elements []Element // applied in order
+}
+
+// A page ends with the element that reaches one of these sizes. It is always within the budget.
+const (
+	pageElements = 1024
+	pageBytes    = 256 << 10
+)
+
+var (
+	patchSpec = &Spec{"patch", 3, Adds, None, applyPatch}
+	pageSpec  = &Spec{"page", 3, 0, None, readPage}
+)
+
+// The first byte of a patch is its type, plus this flag.
+const patchReplaces = 0x80
+
+// Encode returns the type, the last ID of a stream, and the elements. Each is a byte that is 1 for a
+// deletion, and the name and value with their lengths.
+func (p *Patch) Encode() []byte {
+	size := 1 + streamIDBytes
+	for _, e := range p.Elements {
+		size += 8 + len(e.Name) + len(e.Value)
+	}
+	b := append(make([]byte, 0, size), byte(p.Type))
+	if p.Replace {
+		b[0] |= patchReplaces
+	}
+	if p.Type == Stream {
+		b = append(b, p.LastID.Name()...)
+	}
+	for _, e := range p.Elements {
+		b = appendField(appendField(append(b, byte(boolean(e.Deleted).Int)), e.Name), e.Value)
+	}
+	return b
+}
+
+// TypeOfPatch returns the type in an encoded patch.
+func TypeOfPatch(b []byte) Type { return Type((&decoder{rest: b}).byte() &^ patchReplaces) }
+
+// DecodePatch is the inverse of Encode, and checks every element. The patch aliases b.
+func DecodePatch(b []byte) (Patch, error) {
+	d := decoder{rest: b}
+	p := Patch{Type: TypeOfPatch(b), Replace: d.byte()&patchReplaces != 0}
+	if p.Type == Stream {
+		p.LastID = StreamIDOf(d.take(streamIDBytes))
+	}
+	for d.more() {
+		e := Element{Deleted: d.uvarint(1) == 1, Name: d.field(), Value: d.field()}
+		if p.Elements = append(p.Elements, e); !p.Type.valid(e) || len(p.Elements) > MaxBytes/elementOverhead {
+			d.fail()
+		}
+	}
+	if !d.done() || p.Type == None || p.Type > Stream {
+		return Patch{}, ErrMalformed
+	}
+	return p, nil
+}
+
+func (t Type) valid(e Element) bool {
+	switch {
+	case !t.validName(len(e.Name)):
+		return false
+	case e.Deleted || t == Set:
+		return len(e.Value) == 0
+	case t == SortedSet:
+		return validScore(e.Value)
+	case t == Stream:
+		return FieldsOf(e.Value) != nil && StreamIDOf(e.Name) != StreamID{}
+	}
+	return true
+}
+
+// largest returns the size of the largest field, member or value.
+func (p *Patch) largest() (size int) {
+	for _, e := range p.Elements {
+		parts := [][]byte{e.Name, e.Value}
+		if p.Type == Stream {
+			parts = FieldsOf(e.Value)
+		}
+		for _, part := range parts {
+			size = max(size, len(part))
+		}
+	}
+	return size
+}
+
+// Command returns the command that applies the patch.
+func (p *Patch) Command() *Command { return &Command{Spec: patchSpec, Args: [][]byte{p.Encode()}} }
+
+// Replaces reports whether the command applies a patch with Replace.
+func (c *Command) Replaces() bool {
+	return c.Spec == patchSpec && (&decoder{rest: c.Args[0]}).byte()&patchReplaces != 0
+}
+
+// Pages divides the patch into at least one, each of which a single command can apply.
+func (p *Patch) Pages() iter.Seq[Patch] {
+	return func(yield func(Patch) bool) {
+		for page, rest := *p, p.Elements; ; page.Replace = false {
+			n, size := 0, 0
+			for ; n < len(rest) && n < pageElements && size < pageBytes; n++ {
+				size += rest[n].Size()
+			}
+			if page.Elements, rest = rest[:n], rest[n:]; !yield(page) || len(rest) == 0 {
+				return
+			}
+		}
+	}
+}
+
+func applyPatch(r *run, args [][]byte) Reply {
+	switch p, err := DecodePatch(args[0]); {
+	case err != nil:
+		r.fail(err)
+	case p.Replace || r.head.Type == None:
+		r.changed = r.head.Type != None
+		r.create(p.Type)
+		r.apply(&p)
+	case p.Type != r.head.Type:
+		r.fail(ErrWrongType)
+	default:
+		r.apply(&p)
+	}
+	return statusOK
+}
+
+func (r *run) apply(p *Patch) {
+	if last := string(p.LastID.Name()); p.Type == Stream && last > r.head.high {
+		r.head.high, r.changed = last, true
+	}
+	for _, e := range p.Elements {
+		if e.Deleted {
+			r.delete(e.Name)
+		} else {
+			r.put(e.Name, e.Value)
+		}
+	}
+}
+
+// Page returns some elements of an existing collection, in their order if they have one. The first cursor
+// is empty, and so is the one after the last page. Only the first page has Replace.
+func (c *Collection) Page(cursor []byte) (page Patch, next []byte, err error) {
+	r := run{Collection: c}
+	page, next = r.page(cursor)
+	return page, next, r.err
+}
+
+func (r *run) page(cursor []byte) (p Patch, next []byte) {
+	p = Patch{Type: r.head.Type, Replace: len(cursor) == 0, LastID: r.head.LastID()}
+	rest, size := r.whole(), 0
+	if bytes.Compare(cursor, rest.from) > 0 {
+		rest.from = cursor
+	}
+	r.walk(rest, false, func(e Element) bool {
+		switch {
+		case len(p.Elements) < pageElements && size < pageBytes:
+			p.Elements, size = append(p.Elements, r.keep(e)), size+e.Size()
+		case p.Type == SortedSet:
+			next = scoreRecord(e).Key
+		default:
+			next = p.Type.elementKey(e.Name)
+		}
+		return next == nil
+	})
+	return p, next
+}
+
+// PageCommand returns the command for Page. [PageOf] takes its reply apart.
+func PageCommand(cursor []byte) *Command { return &Command{Spec: pageSpec, Args: [][]byte{cursor}} }
+
+func readPage(r *run, args [][]byte) Reply {
+	switch {
+	case r.head.Type == None:
+		return null
+	case r.head.Type > Stream:
+		return r.fail(ErrWrongType)
+	}
+	page, next := r.page(args[0])
+	return array(bulk(page.Encode()), bulk(next))
+}
+
+// PageOf returns the results of Page from a reply. The page has the type None if the key is absent.
+func PageOf(v Reply) (page Patch, next []byte, err error) {
+	switch {
+	case v.Kind == KindNull:
+		return Patch{}, nil, nil
+	case len(v.Items) != 2:
+		return Patch{}, nil, ErrMalformed
+	}
+	page, err = DecodePatch(v.Items[0].Text)
+	return page, v.Items[1].Text, err
+}
