@@ -56,6 +56,9 @@ func (g *Group) admitsAll(ops []state.Op) error {
 		if txn := ops[i].Txn; txn.OnlyRemoves() {
 			kind, cost = state.OpDelete, cost+(len(txn.Then)-1)*deleteCost
 		}
+		if ops[i].OnlyRemovesElements() {
+			kind = state.OpDelete // workers can then drain a queue that has filled the disk
+		}
 		if ops[i].Releases() {
 			kind = state.OpDelete // it may use the reserve, or locks would stay while the disk is full
 		}
@@ -106,7 +109,7 @@ func (g *Group) Admits(kind state.OpKind) error {
 
 // frees reports whether operations of a kind make room in the end.
 func frees(kind state.OpKind) bool {
-	return kind == state.OpDelete || kind == state.OpSweep || kind == state.OpEvict
+	return kind == state.OpDelete || kind == state.OpSweep || kind == state.OpEvict || kind == state.OpReclaim
 }
 
 // takesSpace reports whether they may leave more behind than there was. A transaction

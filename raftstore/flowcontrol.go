@@ -189,7 +189,7 @@ func (g *Group) paceDelay(t *leadership) time.Duration {
 func (g *Group) urgent(ops []state.Op) bool {
 	for i := range ops {
 		op := &ops[i]
-		if op.Kind == state.OpDelete || op.Txn.OnlyRemoves() && op.Step == nil {
+		if op.Kind == state.OpDelete || op.Kind == state.OpReclaim || op.OnlyRemovesElements() || op.Txn.OnlyRemoves() && op.Step == nil {
 			if g.store.space.Level() == diskspace.OK {
 				return false
 			}

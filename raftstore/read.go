@@ -257,6 +257,9 @@ func (g *Group) putBack(c *readCall) bool {
 
 // cached is the values of a read at an index, or nil.
 func (g *Group) cached(index uint64, r *replica.Read) (values []replica.Value) {
+	if r.Commands != nil {
+		return nil
+	}
 	bytes := 0
 	for i, key := range r.Keys {
 		v, known := g.rows.Get(index, key)
@@ -331,6 +334,9 @@ func (g *Group) execute(calls []*readCall) {
 				l.slots = c.arc
 			}
 			values, err = l.read(c.Keys, c.MaxBytes)
+		}
+		if err == nil && c.Commands != nil && len(l.due) == 0 {
+			err = l.query(c.Read, values)
 		}
 		if err == nil && len(l.due) > 0 {
 			g.expireThenRead(c, l.due)
@@ -462,8 +468,8 @@ func (l *lookup) read(keys [][]byte, maxBytes int) ([]replica.Value, error) {
 		if l.now != 0 && val.Due(l.now) {
 			l.due = append(l.due, state.Op{Kind: state.OpSweep, Key: k, Deadline: val.Expires})
 		}
-		values[i] = replica.Value{Found: true, Version: val.Version, Expires: val.Expires, Ephemeral: val.Ephemeral, Data: val.Data}
-		if bytes > 0 && maxBytes > 0 && bytes+len(val.Data) > maxBytes {
+		values[i] = replica.Value{Found: true, Version: val.Version, Expires: val.Expires, Ephemeral: val.Ephemeral, Collection: val.Collection, Data: val.Data}
+		if bytes > 0 && maxBytes > 0 && bytes+len(val.Data) > maxBytes && !val.Collection {
 			values[i].Data, values[i].Omitted = nil, true
 		}
 		bytes += len(values[i].Data)

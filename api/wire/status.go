@@ -43,6 +43,7 @@ var codeOf = map[kverr.Kind]codes.Code{
 	kverr.TxnTooLarge:     codes.FailedPrecondition,
 	kverr.Unauthenticated: codes.Unauthenticated,
 	kverr.Denied:          codes.PermissionDenied,
+	kverr.WrongType:       codes.FailedPrecondition,
 }
 
 // StatusFromError returns the gRPC status error of an error, with the kv.v1.Error

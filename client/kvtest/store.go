@@ -34,6 +34,17 @@ func (s store) Scan(from, to []byte, fn func(key, value []byte) error) (err erro
 	return err
 }
 
+func (s store) Walk(from, to []byte, reverse bool, visit func(key, value []byte) bool) error {
+	if reverse {
+		s.tree.DescendLessOrEqual(pair{key: to}, func(p pair) bool {
+			return bytes.Equal(p.key, to) || bytes.Compare(p.key, from) >= 0 && visit(p.key, p.value)
+		})
+	} else {
+		s.tree.AscendRange(pair{key: from}, pair{key: to}, func(p pair) bool { return visit(p.key, p.value) })
+	}
+	return nil
+}
+
 func (s store) Set(key, value []byte) error {
 	s.tree.ReplaceOrInsert(pair{bytes.Clone(key), bytes.Clone(value)})
 	return nil

@@ -44,10 +44,11 @@ const (
 	TxnTooLarge     Kind = 23 // the values that a transaction finds, or would bring back, are too much at once
 	Unauthenticated Kind = 24 // the node accepts no certificate that was shown: other nodes may
 	Denied          Kind = 25 // final: the user has no right to do this
+	WrongType       Kind = 26 // the key holds another type of value than the operation needs
 )
 
 // Newest is the highest kind. Servers send no higher one to clients that say so.
-const Newest = Denied
+const Newest = WrongType
 
 var kindNames = [...]string{
 	None: "no error", Invalid: "invalid request", WrongShard: "wrong shard", NotLeader: "not leader",
@@ -58,7 +59,7 @@ var kindNames = [...]string{
 	NoSpace: "no space", CondFailed: "condition failed", CrossSlot: "keys in different slots",
 	Compacted: "changes no longer remembered", NotANumber: "not a number", Overflow: "number overflow",
 	TooLarge: "too large", TxnTooLarge: "transaction finds too much",
-	Unauthenticated: "not authenticated", Denied: "access denied",
+	Unauthenticated: "not authenticated", Denied: "access denied", WrongType: "wrong type",
 }
 
 // Kinds lists every kind but None, for tests that must cover all.
@@ -87,7 +88,7 @@ func (k Kind) Applied() bool { return k == OutcomeUnknown }
 // Decided reports whether the kind is a shard's decision about the operation itself. A shard decides
 // once per request ID, so such a result is final and also holds for all earlier attempts.
 func (k Kind) Decided() bool {
-	return k == None || k == CondFailed || k == NotANumber || k == Overflow || k == TxnTooLarge
+	return k == None || k == CondFailed || k == NotANumber || k == Overflow || k == TxnTooLarge || k == WrongType
 }
 
 // Error is an error with a kind. Fields that do not apply are zero.

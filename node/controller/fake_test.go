@@ -15,6 +15,7 @@ import (
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
 	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/internal/clock"
+	"github.com/ringfort/ringfort/internal/collection/collectiontest"
 	"github.com/ringfort/ringfort/internal/kverr"
 	_ "github.com/ringfort/ringfort/internal/racebubble"
 	"github.com/ringfort/ringfort/node/catalog"
@@ -231,6 +232,10 @@ func (l *fakeLeader) ScanLocal(fn func(key, value []byte, version uint64) error)
 
 // memoryStore implements state.Batch and state.Reader.
 type memoryStore map[string][]byte
+
+func (s memoryStore) Walk(from, to []byte, reverse bool, visit func(key, value []byte) bool) error {
+	return collectiontest.Store(s).Walk(from, to, reverse, visit)
+}
 
 func (s memoryStore) Get(key []byte) ([]byte, bool, error) {
 	value, found := s[string(key)]

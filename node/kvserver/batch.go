@@ -51,6 +51,7 @@ type readBatch struct {
 // readOptions are what a read asks for beside its class.
 type readOptions struct {
 	keysOnly bool
+	anyType  bool
 	known    uint64 // the version that the caller has; 0 for none
 }
 
@@ -114,11 +115,17 @@ func (s *Server) read(t *shardBatch, class *readClass, in requestBatch) {
 		b.read.Keys[i] = op.Key
 		b.prepare(i, op)
 		b.charge += requestBytes(op, in.estimate)
-		if b.options == nil && (op.KeysOnly || op.IfNotVersion != 0) {
+		if b.options == nil && (op.KeysOnly || op.AnyType || op.IfNotVersion != 0) {
 			b.options = make([]readOptions, n)
 		}
 		if b.options != nil {
-			b.options[i] = readOptions{keysOnly: op.KeysOnly, known: op.IfNotVersion}
+			b.options[i] = readOptions{keysOnly: op.KeysOnly, anyType: op.AnyType, known: op.IfNotVersion}
+		}
+		if len(op.Value) > 0 {
+			if b.read.Commands == nil {
+				b.read.Commands = make([][]byte, n)
+			}
+			b.read.Commands[i] = op.Value
 		}
 		if op.WantLease && in.leases != nil {
 			b.claims = append(b.claims, leaseClaim{in.leases.claim(t.group, class.spec, op.Key), i})
@@ -210,10 +217,13 @@ func (b *readBatch) done(values []replica.Value, shardVersion uint64, err error)
 			if b.options != nil {
 				w = b.options[i]
 			}
+			problem := b.typeProblem(a, keys[i], v, w.anyType || w.keysOnly)
 			known := v.Found && w.known == v.Version
 			switch bare := known || w.keysOnly; {
 			case v.WrongShard:
 				redirects = b.refuse(i, b.verdict(&state.Result{Verdict: state.WrongShard}, &state.Op{Key: keys[i]}), OpGet, keys[i], redirects)
+			case problem != nil:
+				redirects = b.refuse(i, problem, OpGet, keys[i], redirects)
 			case v.Omitted && !bare: // there is no room for it in the outbox either
 				redirects = b.refuse(i, b.server.valueDropped, OpGet, keys[i], redirects)
 			default:
@@ -230,6 +240,7 @@ func (b *readBatch) done(values []replica.Value, shardVersion uint64, err error)
 	b.report(&b.read.Timeline, b.measure(), OpGet, keys[0])
 	b.observe(b, false)
 	clear(keys)
+	clear(b.read.Commands)
 	// The group refers to this batch until it has answered all others of its round, which may be thousands.
 	answers := b.answers
 	b.answers = nil
@@ -284,6 +295,8 @@ func writeOp(kind state.OpKind) Op {
 		return OpExpire
 	case state.OpTxn:
 		return OpTxn
+	case state.OpCollection:
+		return OpCollection
 	}
 	return OpPut
 }
@@ -368,7 +381,7 @@ func grows(op *kvv1.Operation) bool {
 
 // spaceKind is the kind of operation that the disk has to have room for.
 func spaceKind(op *kvv1.Operation) state.OpKind {
-	if op.Kind == kvv1.OperationKind_OPERATION_KIND_DELETE || kvop.OnlyRemoves(op) {
+	if op.Kind == kvv1.OperationKind_OPERATION_KIND_DELETE || kvop.OnlyRemoves(op) || op.Kind == kindCollection && verbOfCommand(op.Value) != VerbPut {
 		return state.OpDelete
 	}
 	return state.OpPut

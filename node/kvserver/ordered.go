@@ -57,10 +57,15 @@ func ReturnedValues(op *kvv1.Operation) (n int) {
 	if op.WantPrevious {
 		return 1
 	}
+	if op.Kind == kindCollection {
+		return returnedElements(op.Value)
+	}
 	for _, leaves := range [][]*kvv1.Leaf{op.Txn.GetThen(), op.Txn.GetOtherwise()} {
 		for _, l := range leaves {
 			if l.GetWantPrevious() || l.GetKind() == kvv1.OperationKind_OPERATION_KIND_GET {
 				n++
+			} else if l.GetKind() == kindCollection {
+				n += returnedElements(l.Value)
 			}
 		}
 	}

@@ -24,12 +24,13 @@ const (
 	OpAdd
 	OpExpire
 	OpTxn
+	OpCollection
 	OpUnknown // of a newer client; always refused
 	numOps
 )
 
 func (op Op) String() string {
-	return [...]string{"get", "put", "delete", "add", "expire", "txn", "unknown"}[op]
+	return [...]string{"get", "put", "delete", "add", "expire", "txn", "collection", "unknown"}[op]
 }
 
 func opOf(kind kvv1.OperationKind) Op {
@@ -46,12 +47,14 @@ func opOf(kind kvv1.OperationKind) Op {
 		return OpExpire
 	case kvv1.OperationKind_OPERATION_KIND_TXN:
 		return OpTxn
+	case kindCollection:
+		return OpCollection
 	}
 	return OpUnknown
 }
 
 // numResults is one for each kverr.Kind; kverr.None is success.
-const numResults = 26
+const numResults = 27
 
 // measures count answers where they are made: once per batch for what went well,
 // once per operation for what did not.

@@ -137,6 +137,8 @@ func (s *Server) check(ctx context.Context, op *kvv1.Operation, c *caller) error
 		verb = VerbExpire
 	case kvv1.OperationKind_OPERATION_KIND_TXN:
 		verb = VerbTxn
+	case kindCollection:
+		verb = VerbPut
 	default:
 		return kverr.New(kverr.Invalid, "operation kind %d is not known to this node", op.Kind)
 	}
@@ -147,12 +149,18 @@ func (s *Server) check(ctx context.Context, op *kvv1.Operation, c *caller) error
 		return kverr.New(kverr.Invalid, "the key is empty")
 	case len(key) > maxKey && len(database.Key(key)) > maxKey:
 		return kverr.New(kverr.TooLarge, "the key has %d bytes; at most %d are allowed", len(database.Key(key)), maxKey)
+	case kvop.IsCommand(op) && op.Txn == nil: // see below
 	case len(op.Value) > sizes.MaxValueBytes:
 		return kverr.New(kverr.TooLarge, "the value has %d bytes; at most %d are allowed (--max-value-bytes)", len(op.Value), sizes.MaxValueBytes)
 	case len(op.Value) > 0 && verb != VerbPut:
 		return kverr.New(kverr.Invalid, "%s operations must not have a value", verb)
 	case op.Txn != nil && verb != VerbTxn: // what it touches would not be what is authorized
 		return kverr.New(kverr.Invalid, "%s operations must not have a transaction", verb)
+	}
+	if op.Txn != nil || kvop.IsCommand(op) {
+		if err := s.checkCollections(op, sizes.Limits); err != nil {
+			return err
+		}
 	}
 	if verb != VerbGet {
 		if err := checkRequest(op, c); err != nil {
@@ -190,6 +198,8 @@ func (s *Server) check(ctx context.Context, op *kvv1.Operation, c *caller) error
 	var err error
 	if verb == VerbTxn {
 		err = s.authorizeTxn(ctx, op.Txn)
+	} else if op.Kind == kindCollection {
+		err = s.authorizeCommand(ctx, key, op.Value)
 	} else {
 		// An owner needs conditions to delete its key, so it must be able to read from the start.
 		err = s.authorize(ctx, verb, key, op.WantPrevious || op.Condition != kvv1.Condition_CONDITION_NONE || len(op.Owner) > 0)
@@ -219,7 +229,11 @@ func (s *Server) authorizeTxn(ctx context.Context, t *kvv1.Txn) error {
 	}
 	for _, leaves := range [][]*kvv1.Leaf{t.Then, t.Otherwise} {
 		for _, l := range leaves {
-			if err := s.authorize(ctx, verbOf[l.GetKind()], l.GetKey(), l.GetIfPresent() || l.GetWantPrevious()); err != nil {
+			if l.GetKind() == kindCollection {
+				if err := s.authorizeCommand(ctx, l.Key, l.Value); err != nil {
+					return err
+				}
+			} else if err := s.authorize(ctx, verbOf[l.GetKind()], l.GetKey(), l.GetIfPresent() || l.GetWantPrevious()); err != nil {
 				return err
 			}
 		}

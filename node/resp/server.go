@@ -89,6 +89,9 @@ func Start(opts Options) *Server {
 		opts: opts, scripts: script.NewEngine(), started: time.Now(), conns: make(map[int64]*conn),
 		env: command.Env{Now: opts.Executor.Now, ShardTime: opts.ShardTime, MaxValueBytes: func() int { return opts.Executor.Limits().MaxValueBytes }},
 	}
+	var seeds atomic.Uint64
+	s.env.Random = func() uint64 { return opts.Seed + seeds.Add(1) }
+	s.env.ClusterVersion = func() int { return opts.Executor.Map().Level() }
 	s.commands, s.groups = s.commandTable(), groupcommit.New(opts.Executor, &s.env)
 	s.life, s.cut = context.WithCancel(context.Background())
 	for _, l := range s.listeners() {

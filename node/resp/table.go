@@ -149,7 +149,7 @@ func (s *Server) commandTable() map[string]*entry {
 		define("wait", 3, (*conn).wait),
 		define("lastsave", 1, (*conn).lastSave),
 	}
-	for _, cmd := range slices.Concat(command.All, s.scriptCommands()) {
+	for _, cmd := range slices.Concat(command.All, command.Collections(), s.scriptCommands()) {
 		entries = append(entries, &entry{Signature: cmd.Signature, right: access.Keys, data: cmd})
 	}
 	table := make(map[string]*entry)

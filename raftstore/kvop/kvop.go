@@ -29,6 +29,8 @@ var stateKind = map[kvv1.OperationKind]state.OpKind{
 	kvv1.OperationKind_OPERATION_KIND_ADD:    state.OpAdd,
 	kvv1.OperationKind_OPERATION_KIND_EXPIRE: state.OpExpire,
 	kvv1.OperationKind_OPERATION_KIND_TXN:    state.OpTxn,
+
+	kindCollection: state.OpCollection,
 }
 
 // Key is the key by which an operation is routed: its own, or one of its
@@ -143,6 +145,9 @@ func leavesOf(leaves []*kvv1.Leaf) []state.Op {
 		ops[i] = state.Op{
 			Kind: stateKind[l.Kind], Key: l.Key, Value: l.Value, Expiry: state.Expiry(l.Expiry), TTL: l.TtlUs,
 			Delta: l.Delta, Previous: l.WantPrevious, NewVersion: l.NewVersion,
+		}
+		if l.AnyType {
+			ops[i].Condition = state.AnyType
 		}
 		if l.IfPresent {
 			ops[i].Condition = state.IfPresent
@@ -277,7 +282,13 @@ func (l Limits) checkTxn(t *kvv1.Txn) error {
 			if stateKind[leaf.GetKind()] == 0 || !knownExpiry(leaf.GetExpiry()) {
 				return kverr.New(kverr.Invalid, "transaction operation %d with expiry mode %d is not supported by this node", leaf.GetKind(), leaf.GetExpiry())
 			}
-			if err := bounded(leaf.GetKey(), leaf.GetValue(), l.KeyLimit(leaf.GetKind())); err != nil {
+			var err error
+			if leaf.GetKind() == kindCollection {
+				err = l.CheckCommand(leaf.Key, leaf.Value)
+			} else {
+				err = bounded(leaf.GetKey(), leaf.GetValue(), l.KeyLimit(leaf.GetKind()))
+			}
+			if err != nil {
 				return err
 			}
 		}
@@ -304,7 +315,7 @@ func Answer(a *kvv1.Answer, r *state.Result) bool {
 		return true
 	}
 	a.Found, a.Counter, a.Otherwise, a.DetailDropped = d.Found, d.Number, d.Else, d.Dropped
-	a.Previous, a.Part = previousOf(d.Previous), uint32(d.Part)
+	a.Previous, a.Part, a.Value = previousOf(d.Previous), uint32(d.Part), d.Reply
 	if len(d.Leaves) > 0 {
 		a.Leaves = make([]*kvv1.LeafAnswer, len(d.Leaves))
 	}
@@ -313,6 +324,11 @@ func Answer(a *kvv1.Answer, r *state.Result) bool {
 		a.Leaves[i] = &kvv1.LeafAnswer{
 			Found: l.Found, Value: l.Value.Data, Version: l.Value.Version, ExpiresUs: l.Value.Expires,
 			Ephemeral: l.Value.Ephemeral, Counter: l.Number, Previous: previousOf(l.Previous),
+		}
+		if l.Value.Collection {
+			a.Leaves[i].Collection = Describe(l.Value.Data)
+		} else if l.Reply != nil {
+			a.Leaves[i].Value = l.Reply
 		}
 	}
 	return true

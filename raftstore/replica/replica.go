@@ -115,6 +115,8 @@ type Read struct {
 	ReadSpec
 	// Keys are borrowed until Done. A read without keys only confirms its level.
 	Keys [][]byte
+	// Commands is nil or parallel to Keys. Where it has a collection.Command, Data is the reply to that.
+	Commands [][]byte
 	// MaxBytes bounds the Data of all values together, but for the first one; 0 for no
 	// bound. What does not fit is Omitted.
 	MaxBytes int
@@ -152,6 +154,8 @@ type Value struct {
 	Found      bool
 	WrongShard bool // the key's slot is outside the shard's arc in this view
 	Ephemeral  bool
+	Collection bool          // Data is the head of a collection, unless there is a Verdict
+	Verdict    state.Verdict // of a command
 	Version    uint64
 	Expires    uint64 // shard time in µs from which the key is due; 0 for never
 	Data       []byte

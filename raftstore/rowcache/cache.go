@@ -128,7 +128,7 @@ func (s *Shard) lock(key []byte) (*set, rowID) {
 }
 
 // fits leaves out keys with a deadline: whoever reads one may have to see to its expiry.
-// It also leaves out ephemeral keys, because a row has no flags.
+// It also leaves out ephemeral keys and collections, because a row has no flags.
 func fits(key []byte, v state.Value) bool {
-	return v.Expires == 0 && !v.Ephemeral && len(key)+len(v.Data) <= maxRowBytes
+	return v.Expires == 0 && !v.Ephemeral && !v.Collection && len(key)+len(v.Data) <= maxRowBytes
 }

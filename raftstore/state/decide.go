@@ -5,6 +5,7 @@ import (
 	"math"
 	"strconv"
 
+	"github.com/ringfort/ringfort/internal/collection"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -20,6 +21,7 @@ type decision struct {
 	read    int            // bytes of the values found that are needed
 	index   map[string]int // into keys; nil while they are few
 	earlier []Change       // those of the versions before the last; see endVersion
+	cost    collection.Cost
 }
 
 // anySlot is the slot of a decision whose keys may be in several.
@@ -46,7 +48,14 @@ type keyState struct {
 	version uint64     // before the operation, 0 if there was no key
 	changed ChangeKind // 0 while the current version has left it as it was
 	dirty   bool       // an earlier version of the operation has changed it
+
+	head     *collection.Head       // of the collection that the store has under the key, if any
+	elements *collection.Collection // nil until a command needs them
 }
+
+func (t *keyState) isString() bool { return t.exists && !t.value.Collection }
+
+func (t *keyState) delete() { t.exists, t.value, t.changed = false, Value{}, ChangeDelete }
 
 // linearSearch is up to how many keys looking at all of them is faster than a map.
 const linearSearch = 8
@@ -126,7 +135,9 @@ func (d *decision) note(op *Op) {
 
 // needsValue reports whether what a leaf does or answers depends on the value that it
 // finds.
-func (o *Op) needsValue() bool { return o.Kind != OpPut && o.Kind != OpDelete || o.Previous }
+func (o *Op) needsValue() bool {
+	return o.Kind != OpPut && o.Kind != OpDelete && o.Kind != OpCollection || o.Previous
+}
 
 func (d *decision) touch(key []byte, value bool) {
 	if t := d.at(key); t != nil {
@@ -157,7 +168,13 @@ func (d *decision) look(t *keyState) error {
 	if err != nil {
 		return err
 	}
-	if !t.needed {
+	if v.Collection {
+		head, err := v.Head()
+		if err != nil {
+			return err
+		}
+		t.head = &head
+	} else if !t.needed {
 		v.Data = nil
 	}
 	if d.read += len(v.Data); d.read > MaxTxnRead {
@@ -202,7 +219,7 @@ func (d *decision) expireDue() error {
 				return err
 			}
 		}
-		if err := d.m.expire(d.b, d.slotOf(t.key), t.key, t.stored, version); err != nil {
+		if err := d.m.expire(d.b, d.slotOf(t.key), t, version); err != nil {
 			return err
 		}
 		*t = keyState{key: t.key, needed: t.needed}
@@ -211,12 +228,17 @@ func (d *decision) expireDue() error {
 }
 
 // expire removes a key whose deadline has come.
-func (m *Machine) expire(w Writer, slot shardmap.Slot, key []byte, deadline, version uint64) error {
-	if err := m.unindex(w, slot, deadline, key); err != nil {
+func (m *Machine) expire(b Batch, slot shardmap.Slot, t *keyState, version uint64) error {
+	if err := m.unindex(b, slot, t.stored, t.key); err != nil {
 		return err
 	}
-	m.changed(Change{Kind: ChangeExpire, Version: version, Key: key})
-	return m.remove(w, slot, key)
+	if t.head != nil {
+		if err := m.discardElements(b, slot, t.key, t.head); err != nil {
+			return err
+		}
+	}
+	m.changed(Change{Kind: ChangeExpire, Version: version, Key: t.key})
+	return m.remove(b, slot, t.key)
 }
 
 func (m *Machine) unindex(w Writer, slot shardmap.Slot, deadline uint64, key []byte) error {
@@ -242,7 +264,7 @@ func (m *Machine) sweep(b Batch, slot shardmap.Slot, op *Op) (Result, error) {
 	if err != nil {
 		return Result{}, err
 	}
-	return Result{Verdict: Applied, Version: version}, m.expire(b, slot, op.Key, op.Deadline, version)
+	return Result{Verdict: Applied, Version: version}, m.expire(b, slot, &t, version)
 }
 
 // single decides about an operation that is no transaction.
@@ -259,6 +281,8 @@ func (d *decision) single(op *Op, res *Result) {
 	switch {
 	case op.Kind == OpAdd || op.Kind == OpExpire:
 		res.Detail = &Detail{Found: found, KeyVersion: keyVersion, Number: leaf.Number}
+	case op.Kind == OpCollection:
+		res.Detail = &Detail{Reply: leaf.Reply}
 	case leaf.Previous != nil:
 		res.Detail = &Detail{Previous: leaf.Previous}
 	}
@@ -328,7 +352,7 @@ func (d *decision) branch(leaves []Op, detail *Detail, res *Result) {
 
 // Bytes is the size of the values in the answer.
 func (l *Leaf) Bytes() int {
-	n := len(l.Value.Data)
+	n := len(l.Value.Data) + len(l.Reply)
 	if l.Previous != nil {
 		n += len(l.Previous.Data)
 	}
@@ -354,9 +378,9 @@ func (c *Compare) holds(t *keyState) bool {
 	case CompareVersionGreater:
 		return version > c.Version
 	case CompareValueNotEqual:
-		return !t.exists || !bytes.Equal(t.value.Data, c.Value)
+		return !t.isString() || !bytes.Equal(t.value.Data, c.Value)
 	}
-	if !t.exists {
+	if !t.isString() {
 		return false
 	}
 	order := bytes.Compare(t.value.Data, c.Value)
@@ -367,6 +391,12 @@ func (c *Compare) holds(t *keyState) bool {
 // leaf does what an operation does to its key, in memory.
 func (d *decision) leaf(op *Op, version uint64) (Leaf, Verdict) {
 	t := d.at(op.Key)
+	switch {
+	case op.Kind == OpCollection:
+		return d.command(op, t, version)
+	case t.value.Collection && op.needsString():
+		return Leaf{}, WrongType
+	}
 	// A plain put or delete does not say whether there was a key: its caller may not
 	// have the right to read.
 	leaf := Leaf{Found: t.exists && (op.Kind != OpPut && op.Kind != OpDelete || op.Previous || op.Condition == IfPresent)}
@@ -382,7 +412,7 @@ func (d *decision) leaf(op *Op, version uint64) (Leaf, Verdict) {
 	case OpDelete:
 		leaf.keepPrevious(op, t)
 		if d.holds(op, t) {
-			t.exists, t.value, t.changed = false, Value{}, ChangeDelete
+			t.delete()
 		}
 	case OpExpire:
 		if t.exists {
@@ -407,8 +437,9 @@ func (l *Leaf) keepPrevious(op *Op, t *keyState) {
 }
 
 func (t *keyState) set(data []byte, expires, version uint64, kind ChangeKind) {
-	t.exists, t.value = true, Value{Version: version, Expires: expires, Ephemeral: t.value.Ephemeral, Data: data}
-	if kind == ChangePut || t.changed != ChangePut {
+	staysCollection := t.value.Collection && kind == ChangeDeadline
+	t.exists, t.value = true, Value{Version: version, Expires: expires, Ephemeral: t.value.Ephemeral, Collection: staysCollection, Data: data}
+	if kind == ChangePut || t.changed != ChangePut && t.changed != ChangeCollection {
 		t.changed = kind
 	}
 }
@@ -465,6 +496,11 @@ func (d *decision) write(version uint64) error {
 		} else if !t.dirty {
 			continue
 		}
+		if t.head != nil || t.elements != nil {
+			if err := d.writeElements(t, collection.NewID(version, uint16(i))); err != nil {
+				return err
+			}
+		}
 		if t.stored != 0 && t.stored != t.value.Expires {
 			if err := m.unindex(d.b, d.slotOf(t.key), t.stored, t.key); err != nil {
 				return err
@@ -486,8 +522,12 @@ func (d *decision) write(version uint64) error {
 // change describes what the current version has done to the key.
 func (t *keyState) change(version uint64) Change {
 	c := Change{Kind: t.changed, Version: version, Expires: t.value.Expires, Ephemeral: t.value.Ephemeral, Key: t.key}
-	if t.changed == ChangePut {
+	switch t.changed {
+	case ChangePut:
 		c.Value = t.value.Data
+	case ChangeCollection:
+		patch := t.elements.TakePatch()
+		c.Value = patch.Encode()
 	}
 	return c
 }

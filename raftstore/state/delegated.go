@@ -10,7 +10,7 @@ import (
 
 // Writes reports whether a leaf with this answer changes its key.
 func (o *Op) Writes(answer *Leaf) bool {
-	return o.Kind != OpGet && (o.Kind != OpExpire && o.Condition != IfPresent || answer.Found)
+	return o.Kind != OpGet && (o.Kind != OpExpire && o.Kind != OpCollection && o.Condition != IfPresent || answer.Found)
 }
 
 // decideForBoth votes without locking. If both votes select the then branch and that writes anything,

@@ -10,16 +10,17 @@ import (
 // plain success, and otherwise
 //
 //	verdict     u8
-//	flags       u8: 1 found, 2 else, 4 dropped, 8 previous, 16 number, 32 leaves, 128 part
+//	flags       u8: 1 found, 2 else, 4 dropped, 8 previous, 16 number, 32 leaves, 64 reply, 128 part
 //	key version uvarint, if found
 //	number      zigzag varint, if flagged
 //	part        uvarint, if flagged
 //	previous    uvarint length, a stored value, if flagged
+//	reply       uvarint length, bytes, if flagged
 //	leaves      uvarint and so many, if flagged:
-//	  flags     u8: 1 found, 8 previous, 16 number, 64 value
-//	  number, previous, value as above
+//	  flags     u8: 1 found, 2 reply, 8 previous, 16 number, 64 value
+//	  number, previous, reply, value as above
 //
-// A detail over its limit is kept without previous value and leaves.
+// A detail over its limit is kept without previous value, reply and leaves.
 const (
 	detailFound    = 1
 	detailElse     = 2
@@ -29,6 +30,9 @@ const (
 	detailLeaves   = 32
 	detailValue    = 64
 	detailPart     = 128
+
+	detailReply = 64
+	leafReply   = 2
 )
 
 // mayDetail reports whether an operation's result may have more than a version.
@@ -62,7 +66,7 @@ func (r *Result) keep() string {
 	b := d.appendTo([]byte{byte(r.Verdict)})
 	if len(b) > d.limit() {
 		short := *d
-		short.Previous, short.Leaves, short.Dropped = nil, nil, true
+		short.Previous, short.Reply, short.Leaves, short.Dropped = nil, nil, nil, true
 		b = short.appendTo([]byte{byte(r.Verdict)})
 	}
 	return string(b)
@@ -77,6 +81,7 @@ func (r *Result) keptSize() int {
 		if d.Previous != nil {
 			n += stored + len(d.Previous.Data)
 		}
+		n += len(d.Reply)
 		for i := range d.Leaves {
 			n += fields + 2*stored + d.Leaves[i].Bytes()
 		}
@@ -112,6 +117,7 @@ func (d *Detail) appendTo(dst []byte) []byte {
 	setFlag(&flags, detailPrevious, d.Previous != nil)
 	setFlag(&flags, detailNumber, d.Number != 0)
 	setFlag(&flags, detailLeaves, len(d.Leaves) > 0)
+	setFlag(&flags, detailReply, len(d.Reply) > 0)
 	setFlag(&flags, detailPart, d.Part != 0)
 	dst = append(dst, flags)
 	if d.Found {
@@ -125,6 +131,9 @@ func (d *Detail) appendTo(dst []byte) []byte {
 	}
 	if d.Previous != nil {
 		dst = appendStored(dst, d.Previous)
+	}
+	if len(d.Reply) > 0 {
+		dst = appendBytes(dst, d.Reply)
 	}
 	if len(d.Leaves) == 0 {
 		return dst
@@ -141,6 +150,7 @@ func (l *Leaf) appendTo(dst []byte) []byte {
 	setFlag(&flags, detailFound, l.Found)
 	setFlag(&flags, detailPrevious, l.Previous != nil)
 	setFlag(&flags, detailNumber, l.Number != 0)
+	setFlag(&flags, leafReply, len(l.Reply) > 0)
 	setFlag(&flags, detailValue, l.Value.Version != 0)
 	dst = append(dst, flags)
 	if l.Number != 0 {
@@ -148,6 +158,9 @@ func (l *Leaf) appendTo(dst []byte) []byte {
 	}
 	if l.Previous != nil {
 		dst = appendStored(dst, l.Previous)
+	}
+	if len(l.Reply) > 0 {
+		dst = appendBytes(dst, l.Reply)
 	}
 	if l.Value.Version != 0 {
 		dst = appendStored(dst, &l.Value)
@@ -165,9 +178,6 @@ func appendStored(dst []byte, v *Value) []byte {
 
 func (d *Detail) decode(c *cursor) {
 	flags := c.byte()
-	if flags&^(detailFound|detailElse|detailDropped|detailPrevious|detailNumber|detailLeaves|detailPart) != 0 {
-		c.invalidate()
-	}
 	d.Found, d.Else, d.Dropped = flags&detailFound != 0, flags&detailElse != 0, flags&detailDropped != 0
 	if d.Found {
 		d.KeyVersion = c.limited(MaxVersion)
@@ -179,6 +189,7 @@ func (d *Detail) decode(c *cursor) {
 		}
 	}
 	d.Previous = c.previous(flags)
+	d.Reply = c.reply(flags&detailReply != 0)
 	if flags&detailLeaves == 0 {
 		return
 	}
@@ -195,12 +206,13 @@ func (d *Detail) decode(c *cursor) {
 
 func (l *Leaf) decode(c *cursor) {
 	flags := c.byte()
-	if flags&^(detailFound|detailPrevious|detailNumber|detailValue) != 0 {
+	if flags&^(detailFound|detailPrevious|detailNumber|detailValue|leafReply) != 0 {
 		c.invalidate()
 	}
 	l.Found = flags&detailFound != 0
 	l.Number = c.number(flags)
 	l.Previous = c.previous(flags)
+	l.Reply = c.reply(flags&leafReply != 0)
 	if flags&detailValue != 0 {
 		if v := c.stored(); v != nil {
 			l.Value = *v
@@ -224,6 +236,17 @@ func (c *cursor) previous(flags byte) *Value {
 		return nil
 	}
 	return c.stored()
+}
+
+func (c *cursor) reply(flagged bool) []byte {
+	if !flagged {
+		return nil
+	}
+	b := c.bytes(c.uvarint())
+	if len(b) == 0 {
+		c.invalidate()
+	}
+	return b
 }
 
 func (c *cursor) stored() *Value {

@@ -47,6 +47,9 @@
 //     arrives while its caller may wait gets the first one's answer.
 //   - RS4: the request table in memory is a function of its keys on disk. How
 //     entries were batched and when a replica restarted shows in neither.
+//   - RS5: the records of a collection are reclaimed only after its key has stopped naming it.
+//   - RS6: every attempt of a command on a collection gets its whole reply, whatever the size, unless
+//     it is part of a transaction over several slots.
 //
 // Positions, versions and table pages are checked when written and again when
 // read: positions only rise, versions and shard time never fall, and no page is
@@ -68,6 +71,12 @@
 // like an intent (see below). The registration ends when the key is removed, or is replaced by a put
 // without [KeepExpiry]. Time plays no part here: a leader proposes an [OpEvict] when the owner has
 // gone silent.
+//
+// # Collections
+//
+// The value of a hash, list, set, sorted set or stream is its head, so versions, deadlines and locks
+// work as they do for a string. An [OpCollection] runs a command of package collection on the records
+// that the head names (collections.go), and garbage.go removes those that no head names.
 //
 // # Splits
 //

@@ -114,12 +114,12 @@ func DecodeEntry(b []byte) (Entry, error) {
 //	options   u8, only if bit 6, not 0: bits 0-1 condition, 2-3 expiry, 4 previous,
 //	          5 and 6 the third bits of condition and expiry, 7 new version
 //	key       uvarint length, bytes; 16 of them for a verification
-//	value     uvarint length, bytes; puts only
+//	value     uvarint length, bytes; puts, commands on collections and reclaims only
 //	version   uvarint, if the condition is IfVersion
 //	ttl       uvarint, µs, if the expiry has one
 //	key owner user u64 BE, ID 16 bytes, if the condition or expiry needs one
 //	delta     zigzag varint; adds only
-//	deadline  uvarint; sweeps only
+//	deadline  uvarint; sweeps and reclaims only
 //	txn       transactions only: compares, then, else, each uvarint and so many
 //	            compare  kind u8, key, version uvarint or value, by kind
 //	            leaf     an operation without request
@@ -210,7 +210,7 @@ func (o *Op) appendTo(dst []byte, shardTime uint64, last *RequestID) []byte {
 		dst = append(dst, options)
 	}
 	dst = appendBytes(dst, o.Key)
-	if o.Kind == OpPut {
+	if o.Kind.hasValue() {
 		dst = appendBytes(dst, o.Value)
 	}
 	if o.Condition == IfVersion {
@@ -225,7 +225,7 @@ func (o *Op) appendTo(dst []byte, shardTime uint64, last *RequestID) []byte {
 	switch o.Kind {
 	case OpAdd:
 		dst = binary.AppendVarint(dst, o.Delta)
-	case OpSweep:
+	case OpSweep, OpReclaim:
 		dst = binary.AppendUvarint(dst, o.Deadline)
 	case OpTxn:
 		dst = o.Txn.appendTo(dst)
@@ -305,7 +305,7 @@ func (o *Op) decodeBody(c *cursor, head byte) error {
 	switch {
 	case !c.ok():
 		return nil
-	case o.Kind == 0 || o.Kind > OpEvict:
+	case o.Kind == 0 || o.Kind > lastOp:
 		return kverr.New(kverr.Format, "log entry holds operation %d, which this version does not support", o.Kind)
 	}
 	if head&headOptions != 0 {
@@ -319,7 +319,7 @@ func (o *Op) decodeBody(c *cursor, head byte) error {
 		o.NewVersion = options&optionNewVersion != 0
 	}
 	o.Key = c.bytes(c.limited(MaxStoredKeyBytes))
-	if o.Kind == OpPut {
+	if o.Kind.hasValue() {
 		o.Value = c.bytes(c.limited(MaxValueBytes))
 	}
 	if o.Condition == IfVersion {
@@ -334,7 +334,7 @@ func (o *Op) decodeBody(c *cursor, head byte) error {
 	switch o.Kind {
 	case OpAdd:
 		o.Delta = int64(c.near(0))
-	case OpSweep:
+	case OpSweep, OpReclaim:
 		o.Deadline = c.uvarint()
 	case OpTxn:
 		o.Txn = new(Txn)

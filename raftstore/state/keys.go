@@ -36,6 +36,9 @@ func keyTooLong(stored []byte) bool {
 //	                    0x0a            the switch of leader leases, if it is on
 //	           0x10   data: the user's key, to the end
 //	           0x20   index of deadlines: deadline u64 BE, the user's key
+//	           0x30   the owner of a collection: its ID; the value is the user's key
+//	           0x31   a marker of garbage: due time u64 BE, the collection's ID
+//	           0x32   a record of a collection: its ID, then see package collection
 //	           0x40   room for history
 //
 // Kind 0x00 sorts first under a slot, so a shard's own keys are the first of its
@@ -44,6 +47,9 @@ const (
 	kindOwn      = 0x00
 	kindData     = 0x10
 	kindDeadline = 0x20
+	kindOwner    = 0x30
+	kindMarker   = 0x31
+	kindElement  = 0x32
 	// kindHistory = 0x40 is taken.
 )
 
@@ -281,11 +287,12 @@ func (c *cursor) slot() shardmap.Slot { return shardmap.Slot(c.limited(uint64(sh
 // A flag may add a field of its own between version and data; a flag this build
 // does not know makes the whole value unreadable, so it is refused as a format.
 const (
-	valueFormat   = 1
-	valueHeader   = 10
-	flagDeadline  = 0x01
-	flagEphemeral = 0x02 // only from cluster version 4 on
-	deadlineBytes = 8
+	valueFormat    = 1
+	valueHeader    = 10
+	flagDeadline   = 0x01
+	flagEphemeral  = 0x02 // only from cluster version 4 on
+	flagCollection = 0x04 // likewise
+	deadlineBytes  = 8
 )
 
 // Value is a decoded stored value. Data aliases what was decoded.
@@ -295,6 +302,8 @@ type Value struct {
 	Data    []byte
 	// Ephemeral says that the key has a [Registration].
 	Ephemeral bool
+	// Collection says that Data is not a string, but the head of a collection; see [Value.Head].
+	Collection bool
 }
 
 // Due reports whether the value's deadline has come at shard time now.
@@ -307,6 +316,7 @@ func (v *Value) AppendTo(dst []byte) []byte {
 		flags |= flagDeadline
 	}
 	setFlag(&flags, flagEphemeral, v.Ephemeral)
+	setFlag(&flags, flagCollection, v.Collection)
 	dst = append(dst, valueFormat, flags)
 	dst = binary.BigEndian.AppendUint64(dst, v.Version)
 	if v.Expires != 0 {
@@ -325,10 +335,10 @@ func DecodeValue(b []byte) (Value, error) {
 		return Value{}, corrupt("stored value is truncated at %d bytes", len(b))
 	}
 	flags := b[1]
-	if flags&^(flagDeadline|flagEphemeral) != 0 {
+	if flags&^(flagDeadline|flagEphemeral|flagCollection) != 0 {
 		return Value{}, kverr.New(kverr.Format, "stored value has flags %#x, which this version does not support", flags)
 	}
-	v := Value{Version: binary.BigEndian.Uint64(b[2:]), Data: b[valueHeader:], Ephemeral: flags&flagEphemeral != 0}
+	v := Value{Version: binary.BigEndian.Uint64(b[2:]), Data: b[valueHeader:], Ephemeral: flags&flagEphemeral != 0, Collection: flags&flagCollection != 0}
 	if v.Version == 0 || v.Version > MaxVersion {
 		return Value{}, corrupt("stored value has the invalid version %d", v.Version)
 	}

@@ -7,6 +7,8 @@ import (
 	"maps"
 	"slices"
 	"strings"
+
+	"github.com/ringfort/ringfort/internal/collection/collectiontest"
 )
 
 // store is a Reader over a plain map; a batch is its Writer.
@@ -93,6 +95,19 @@ func (b *batch) Get(key []byte) ([]byte, bool, error) {
 	}
 	b.buffer = append(b.buffer[:0], v...)
 	return b.buffer, ok, nil
+}
+
+func (b *batch) Walk(from, to []byte, reverse bool, visit func(key, value []byte) bool) error {
+	b.reads++
+	merged := make(collectiontest.Store)
+	for _, layer := range []map[string]string{b.base, b.sets} {
+		for key, value := range layer {
+			if !b.deletes[key] {
+				merged[key] = []byte(value)
+			}
+		}
+	}
+	return merged.Walk(from, to, reverse, visit)
 }
 
 func (b *batch) Set(key, value []byte) error {

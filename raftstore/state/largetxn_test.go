@@ -67,6 +67,10 @@ type pebbleBatch struct{ *pebble.Batch }
 func (b pebbleBatch) Set(key, value []byte) error { return b.Batch.Set(key, value, nil) }
 func (b pebbleBatch) Delete(key []byte) error     { return b.Batch.Delete(key, nil) }
 
+func (pebbleBatch) Walk(_, _ []byte, _ bool, _ func(key, value []byte) bool) error {
+	return errors.ErrUnsupported
+}
+
 func (b pebbleBatch) Get(key []byte) ([]byte, bool, error) {
 	value, closer, err := b.Batch.Get(key)
 	if errors.Is(err, pebble.ErrNotFound) {

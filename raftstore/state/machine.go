@@ -1,9 +1,11 @@
 package state
 
 import (
+	"cmp"
 	"encoding/binary"
 	"slices"
 
+	"github.com/ringfort/ringfort/internal/collection"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -22,9 +24,11 @@ type Machine struct {
 	sealed    bool  // the freeze is written: nothing else is, before the thaw
 	err       error // set once; memory and batch may disagree from then on
 
-	marks      []VerifyID // of the last entry applied
-	changes    []Change   // likewise
-	key, value []byte     // scratch
+	marks      []VerifyID      // of the last entry applied
+	changes    []Change        // likewise
+	garbage    []Garbage       // likewise
+	spent      collection.Cost // likewise
+	key, value []byte          // scratch
 }
 
 // Load reads the machine of the shard whose arc begins at from; found is false
@@ -224,6 +228,7 @@ const maxScratch = 64 << 10
 func (m *Machine) ApplyEntry(b Batch, index, term uint64, data []byte) (Entry, []Result, error) {
 	m.marks, m.changes, m.open.changes = m.marks[:0], m.changes[:0], LockChanges{}
 	m.ephemeral.changes = nil
+	m.garbage, m.spent = nil, collection.Cost{}
 	if err := m.advance(index, term); err != nil {
 		return Entry{}, nil, err
 	}
@@ -257,8 +262,8 @@ func (m *Machine) applyOps(b Batch, e *Entry, results []Result) error {
 			continue
 		}
 		res, err := m.applyOp(b, &e.Ops[i])
-		if err != nil {
-			return err
+		if err != nil || m.err != nil {
+			return cmp.Or(m.err, err)
 		}
 		results[i] = res
 	}
@@ -286,6 +291,9 @@ func (m *Machine) applyOp(b Batch, op *Op) (Result, error) {
 	numbered := op.Request.Number != 0
 	if numbered {
 		if known, admitted := m.requests.admit(&op.Request, op.mayDetail(), m.position.ShardTime); !admitted {
+			if known.Detail != nil && known.Detail.Dropped && op.usesCollections() {
+				return m.unspill(b, slot, known)
+			}
 			return known, nil
 		}
 	}
@@ -295,7 +303,14 @@ func (m *Machine) applyOp(b Batch, op *Op) (Result, error) {
 	if op.Expiry == WithOwner && !m.ephemeral.hasRoom(op.Key) {
 		return Result{Verdict: EphemeralFull}, nil // likewise
 	}
+	collections := op.usesCollections()
+	if collections && m.busy() {
+		return Result{Verdict: Busy}, nil // likewise
+	}
 	res, err := m.perform(b, slot, op)
+	if err == nil && collections && numbered {
+		err = m.spill(b, slot, op, &res)
+	}
 	if err == nil && op.Expiry == WithOwner && res.Verdict == Applied {
 		err = m.register(b, op, res.Version)
 	}
@@ -315,6 +330,9 @@ func (m *Machine) perform(b Batch, slot shardmap.Slot, op *Op) (Result, error) {
 	}
 	if op.Kind == OpEvict {
 		return m.evict(b, slot, op)
+	}
+	if op.Kind == OpReclaim {
+		return Result{Verdict: Applied}, m.reclaim(b, slot, op)
 	}
 	if op.reads() {
 		return m.decide(b, slot, op)
@@ -538,64 +556,4 @@ func create(w Writer, rec shardmap.Record, lineage *Lineage, position *AppliedSt
 		return err
 	}
 	return w.Set(ConfigurationKey(from), appendConfiguration(nil, position.ConfigurationIndex, position.Configuration))
-}
-
-// ChangeKind says what happened to a key.
-type ChangeKind uint8
-
-// The kinds of change; numbers are those of kv.v1.ChangeKind.
-const (
-	ChangePut ChangeKind = 1
-	// ChangeDelete is also that of a key which did not exist: a plain delete
-	// reads nothing.
-	ChangeDelete ChangeKind = 2
-	ChangeExpire ChangeKind = 3
-	// ChangeDeadline: the deadline was set or removed, the value is the same.
-	ChangeDeadline ChangeKind = 4
-)
-
-// Change is what one applied write did to one key. All changes of an atomic
-// group have the same version.
-type Change struct {
-	Kind ChangeKind
-	// Ephemeral, of a put or deadline, says that the key is ephemeral afterwards.
-	Ephemeral bool
-	Version   uint64
-	Expires   uint64 // of a put or deadline: shard time in µs, 0 for never
-	Key       []byte
-	Value     []byte   // of a put
-	Txn       *TxnMark // nil unless a transaction wrote several slots
-}
-
-// Changes are the changes of the last entry applied, in the order of their
-// versions. The slice is the caller's until the next entry is applied. Keys and
-// values alias the entry's data or memory that nobody else has: who keeps them
-// keeps the data.
-func (m *Machine) Changes() []Change { return m.changes }
-
-func (m *Machine) changed(c Change) { m.changes = append(m.changes, c) }
-
-// Reader reads one consistent view of the store: a snapshot, an iterator's view
-// or, before a group starts, the store itself.
-type Reader interface {
-	// Get returns the value of a key. The slice is valid until the next call.
-	Get(key []byte) (value []byte, found bool, err error)
-	// Scan calls fn for every key in [from, to) in rising order. The slices are
-	// valid until fn returns. An error of fn ends the scan and is returned.
-	Scan(from, to []byte, fn func(key, value []byte) error) error
-}
-
-// Batch is a Writer that also reads: the store as it will be when the batch is
-// committed.
-type Batch interface {
-	Writer
-	// Get returns the value of a key. The slice is valid until the next call.
-	Get(key []byte) (value []byte, found bool, err error)
-}
-
-// Writer collects the effects of a batch that is committed atomically or not at
-// all. It copies what it is given: the slices are reused after the call.
-type Writer interface {
-	Set(key, value []byte) error
-	Delete(key []byte) error
 }

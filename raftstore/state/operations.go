@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/ringfort/ringfort/internal/collection"
 	"github.com/ringfort/ringfort/internal/database"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/internal/txnsize"
@@ -42,7 +43,16 @@ const (
 	// OpEvict removes an ephemeral key whose owner has gone silent (see [Registration.Eviction]). It
 	// comes from leaders, and only from cluster version 4 on.
 	OpEvict OpKind = 11
+	// OpCollection runs the collection.Command in its value. It exists only from cluster version 4 on.
+	OpCollection OpKind = 12
+	// OpReclaim removes records of a collection that is gone (see [Garbage.Op]). It comes from leaders.
+	OpReclaim OpKind = 13
+
+	lastOp = OpReclaim
 )
+
+// hasValue reports whether operations of the kind have a value.
+func (k OpKind) hasValue() bool { return k == OpPut || k == OpCollection || k == OpReclaim }
 
 // Condition must hold for a put or delete to take effect.
 type Condition uint8
@@ -54,9 +64,10 @@ const (
 	IfPresent Condition = 2
 	IfVersion Condition = 3 // the key exists and its version is Op.IfVersion
 
-	// These two exist only from cluster version 4 on.
+	// These exist only from cluster version 4 on.
 	IfOwned         Condition = 4 // the key is ephemeral and belongs to Op.KeyOwner
 	IfAbsentOrOwned Condition = 5
+	AnyType         Condition = 6 // of a get, which otherwise requires that the key is no collection
 )
 
 // Expiry is what a put or expire does to the key's deadline.
@@ -106,7 +117,7 @@ type Op struct {
 	Value      []byte
 	IfVersion  uint64
 	TTL        uint64 // µs
-	Deadline   uint64 // of a sweep: where the key stands in the index of deadlines
+	Deadline   uint64 // of a sweep: where the key stands in the index of deadlines; of a reclaim: Garbage.Due
 	Delta      int64
 	Txn        *Txn // Key is one of its keys then
 	Step       *Step
@@ -134,6 +145,11 @@ func (o *Op) Grows() bool {
 func (t *Txn) OnlyRemoves() bool {
 	return t != nil && len(t.Compares)+len(t.Else) == 0 &&
 		!slices.ContainsFunc(t.Then, func(l Op) bool { return l.Condition != IfPresent || l.Previous })
+}
+
+// OnlyRemovesElements reports whether the operation is a command that needs no more space than a delete.
+func (o *Op) OnlyRemovesElements() bool {
+	return o.Kind == OpCollection && collection.FlagsOf(o.Value)&collection.Adds == 0
 }
 
 func (t *Txn) hasNewVersion() bool {
@@ -211,6 +227,9 @@ const (
 	Aborted        Verdict = 14 // a commit was not applied, and its attempt never will be
 	Committed      Verdict = 15 // a step was not applied: the transaction has committed and is being resolved
 	EphemeralFull  Verdict = 16 // not applied: the shard's ephemeral keys are at a bound
+	WrongType      Verdict = 17 // not applied: the key holds another type of value
+	OverBudget     Verdict = 18 // not applied: the commands on collections exceed their budget
+	Busy           Verdict = 19 // not applied now: earlier commands have used the budget of the entry
 )
 
 func (v Verdict) String() string {
@@ -245,6 +264,12 @@ func (v Verdict) String() string {
 		return "the transaction was aborted"
 	case Committed:
 		return "the transaction has committed and is still being applied"
+	case WrongType:
+		return collection.ErrWrongType.Error()
+	case OverBudget:
+		return collection.ErrOverBudget.Error()
+	case Busy:
+		return "the shard is busy with large commands on collections"
 	case EphemeralFull:
 		return fmt.Sprintf("the shard has reached its limit of %d ephemeral keys or %d MiB of their names", MaxEphemeralKeys, MaxEphemeralKeyBytes>>20)
 	}
@@ -264,11 +289,13 @@ func (v Verdict) Kind() kverr.Kind {
 		return kverr.WrongShard
 	case Expired, TooFar:
 		return kverr.Expired
-	case TxnTooLarge:
+	case WrongType:
+		return kverr.WrongType
+	case TxnTooLarge, OverBudget:
 		return kverr.TxnTooLarge
 	case StaleDuplicate:
 		return kverr.StaleDuplicate
-	case TableFull, EphemeralFull, Locked, LocksFull:
+	case TableFull, EphemeralFull, Locked, LocksFull, Busy:
 		return kverr.Overloaded
 	case Superseded:
 		return kverr.NotLeader
@@ -303,13 +330,14 @@ type Detail struct {
 	KeyVersion uint64
 	Number     int64  // of an add: the new number
 	Previous   *Value // what was replaced, if it was asked for and there was any
+	Reply      []byte // of a command on a collection; see Leaf
 	Else       bool   // of a transaction: a compare did not hold
 	// Part, of a transaction, counts from 1. If it was applied, the first compare that
 	// did not hold; if it was refused, the leaf, of Else or Then, that it was refused
 	// for, and Found and KeyVersion are of the leaf's key.
 	Part   int
 	Leaves []Leaf // of a transaction
-	// Dropped: Previous or Leaves of a repeated answer were too large to be kept.
+	// Dropped: Previous, Reply or Leaves of a repeated answer were too large to be kept.
 	Dropped bool
 	Step    *StepResult // never kept
 }
@@ -324,10 +352,11 @@ func (r *Result) Step() *StepResult {
 
 // Leaf is the answer to one leaf of a transaction.
 type Leaf struct {
-	Found    bool  // a get or expire found the key
+	Found    bool  // a get or expire found the key, or a command has changed its collection
 	Number   int64 // of an add
 	Value    Value // of a get
 	Previous *Value
+	Reply    []byte // of a command: an encoded collection.Reply
 }
 
 // Validate reports why an operation could never be applied, of kind Invalid, TooLarge
@@ -356,6 +385,10 @@ func (o *Op) Validate() error {
 		if o.Condition != IfVersion || o.Request.Number != 0 {
 			return kverr.New(kverr.Invalid, "an eviction must have a version and no request id")
 		}
+	case OpReclaim:
+		if len(o.Value) != len(collection.ID{}) || o.Deadline > MaxVersion || o.Request.Number != 0 {
+			return kverr.New(kverr.Invalid, "a reclaim must have the ID of a collection and no request id")
+		}
 	case OpLeasePrefixes:
 		if _, err := decodePrefixes(o.Key); err != nil || o.Request.Number != 0 {
 			return kverr.New(kverr.Invalid, "a change of lease prefixes must have a valid list and no request id")
@@ -374,13 +407,13 @@ func (o *Op) Validate() error {
 func (o *Op) validateFields() error {
 	put, del := o.Kind == OpPut, o.Kind == OpDelete
 	switch {
-	case o.Kind == 0 || o.Kind > OpEvict:
+	case o.Kind == 0 || o.Kind > lastOp:
 		return kverr.New(kverr.Invalid, "unknown operation %d", o.Kind)
-	case !put && len(o.Value) != 0:
+	case !o.Kind.hasValue() && len(o.Value) != 0:
 		return kverr.New(kverr.Invalid, "operation %d does not take a value", o.Kind)
 	case len(o.Value) > MaxValueBytes:
 		return kverr.New(kverr.TooLarge, "value of %d bytes is over the limit of %d", len(o.Value), MaxValueBytes)
-	case o.Condition > IfAbsentOrOwned || o.Condition != Always && !put && !del && o.Kind != OpEvict:
+	case (o.Condition > IfAbsentOrOwned || o.Condition != Always && !put && !del && o.Kind != OpEvict) && (o.Kind != OpGet || o.Condition != AnyType):
 		return kverr.New(kverr.Invalid, "operation %d does not support condition %d", o.Kind, o.Condition)
 	case o.Previous && !put && !del:
 		return kverr.New(kverr.Invalid, "operation %d cannot return the previous value", o.Kind)
@@ -391,9 +424,13 @@ func (o *Op) validateFields() error {
 		return kverr.New(kverr.Invalid, "operation %d does not support expiry mode %d", o.Kind, o.Expiry)
 	case o.Expiry.timed() != (o.TTL != 0) || o.TTL > MaxVersion || o.Expiry == ExpireAfter && o.TTL > maxTTLMicros:
 		return kverr.New(kverr.Invalid, "invalid TTL of %d µs with expiry mode %d; the maximum TTL is %v", o.TTL, o.Expiry, MaxTTL)
-	case o.Delta != 0 && o.Kind != OpAdd, o.Deadline != 0 && o.Kind != OpSweep, (o.Step != nil) != (o.Kind == OpStep),
+	case o.Delta != 0 && o.Kind != OpAdd, o.Deadline != 0 && o.Kind != OpSweep && o.Kind != OpReclaim, (o.Step != nil) != (o.Kind == OpStep),
 		(o.Txn != nil) != (o.Kind == OpTxn || o.Step != nil && o.Step.prepares()):
 		return kverr.New(kverr.Invalid, "operation %d has missing fields or fields of another operation type", o.Kind)
+	case o.Kind == OpCollection:
+		if _, err := collection.Check(o.Value); err != nil {
+			return kverr.New(kverr.Invalid, "the command on a collection is malformed, or is not supported by this node")
+		}
 	}
 	return o.validateOwner()
 }
@@ -440,9 +477,9 @@ func (t *Txn) Validate() error {
 
 func (o *Op) validateLeaf() error {
 	switch {
-	case o.Kind == OpVerify || o.Kind == OpSweep || o.Kind == OpLeasePrefixes || o.Kind == OpTxn || o.Kind == OpStep || o.Kind == OpEvict || o.Chained:
+	case o.Kind == OpVerify || o.Kind == OpSweep || o.Kind == OpLeasePrefixes || o.Kind == OpTxn || o.Kind == OpStep || o.Kind == OpEvict || o.Kind == OpReclaim || o.Chained:
 		return kverr.New(kverr.Invalid, "operation %d cannot be part of a transaction", o.Kind)
-	case o.Condition != Always && (o.Kind != OpDelete || o.Condition != IfPresent): // from cluster version 3 on
+	case o.Condition != Always && o.Condition != AnyType && (o.Kind != OpDelete || o.Condition != IfPresent): // from cluster version 3 on
 		return kverr.New(kverr.Invalid, "an operation in a transaction cannot have a condition: use a comparison")
 	case o.Expiry == WithOwner:
 		return kverr.New(kverr.Invalid, "a transaction cannot create an ephemeral key")

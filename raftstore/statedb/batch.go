@@ -31,16 +31,8 @@ func (b *Batch) Delete(k []byte) error { return b.batch.Delete(k, nil) }
 // Get implements state.Batch. The apply loop is the only writer of its shard's
 // keys, so what the database shows besides the batch does not change meanwhile.
 func (b *Batch) Get(key []byte) ([]byte, bool, error) {
-	if !b.indexed {
-		indexed := b.db.NewIndexedBatch()
-		if err := indexed.Apply(b.batch, nil); err != nil {
-			return nil, false, errors.Join(err, indexed.Close())
-		}
-		plain := b.batch
-		b.batch, b.indexed = indexed, true
-		if err := plain.Close(); err != nil {
-			return nil, false, err
-		}
+	if err := b.index(); err != nil {
+		return nil, false, err
 	}
 	v, closer, err := b.batch.Get(key)
 	if errors.Is(err, pebble.ErrNotFound) {
@@ -51,6 +43,27 @@ func (b *Batch) Get(key []byte) ([]byte, bool, error) {
 	}
 	b.value = append(b.value[:0], v...)
 	return b.value, true, closer.Close()
+}
+
+// Walk implements state.Batch.
+func (b *Batch) Walk(from, to []byte, reverse bool, visit func(key, value []byte) bool) error {
+	if err := b.index(); err != nil {
+		return err
+	}
+	return Read(b.batch).Walk(from, to, reverse, visit)
+}
+
+func (b *Batch) index() error {
+	if b.indexed {
+		return nil
+	}
+	indexed := b.db.NewIndexedBatch()
+	if err := indexed.Apply(b.batch, nil); err != nil {
+		return errors.Join(err, indexed.Close())
+	}
+	plain := b.batch
+	b.batch, b.indexed = indexed, true
+	return plain.Close()
 }
 
 // Len is the size of the batch in bytes.

@@ -2,6 +2,7 @@ package txn
 
 import (
 	"context"
+	"errors"
 	"maps"
 	"math/rand/v2"
 	"slices"
@@ -21,6 +22,10 @@ const term = 1
 
 // memory is the store of all shards.
 type memory map[string]string
+
+func (memory) Walk(_, _ []byte, _ bool, _ func(key, value []byte) bool) error {
+	return errors.ErrUnsupported
+}
 
 func (m memory) Get(key []byte) ([]byte, bool, error) {
 	v, ok := m[string(key)]

@@ -131,6 +131,10 @@ const (
 	OperationKind_OPERATION_KIND_EXPIRE OperationKind = 5
 	// Several leaves, decided and applied as one.
 	OperationKind_OPERATION_KIND_TXN OperationKind = 6
+	// Runs the command in value on a hash, list, set, sorted set or stream, and returns its reply as
+	// the answer's value. A get may have such a value too, if the command only reads. The encoding is
+	// private to Ringfort's own programs; applications use the Redis port. It requires cluster version 4.
+	OperationKind_OPERATION_KIND_COLLECTION OperationKind = 7
 )
 
 // Enum value maps for OperationKind.
@@ -143,6 +147,7 @@ var (
 		4: "OPERATION_KIND_ADD",
 		5: "OPERATION_KIND_EXPIRE",
 		6: "OPERATION_KIND_TXN",
+		7: "OPERATION_KIND_COLLECTION",
 	}
 	OperationKind_value = map[string]int32{
 		"OPERATION_KIND_UNSPECIFIED": 0,
@@ -152,6 +157,7 @@ var (
 		"OPERATION_KIND_ADD":         4,
 		"OPERATION_KIND_EXPIRE":      5,
 		"OPERATION_KIND_TXN":         6,
+		"OPERATION_KIND_COLLECTION":  7,
 	}
 )
 
@@ -180,6 +186,64 @@ func (x OperationKind) Number() protoreflect.EnumNumber {
 // Deprecated: Use OperationKind.Descriptor instead.
 func (OperationKind) EnumDescriptor() ([]byte, []int) {
 	return file_kv_v1_kv_proto_rawDescGZIP(), []int{1}
+}
+
+type CollectionType int32
+
+const (
+	CollectionType_COLLECTION_TYPE_UNSPECIFIED CollectionType = 0
+	CollectionType_COLLECTION_TYPE_HASH        CollectionType = 1
+	CollectionType_COLLECTION_TYPE_LIST        CollectionType = 2
+	CollectionType_COLLECTION_TYPE_SET         CollectionType = 3
+	CollectionType_COLLECTION_TYPE_SORTED_SET  CollectionType = 4
+	CollectionType_COLLECTION_TYPE_STREAM      CollectionType = 5
+)
+
+// Enum value maps for CollectionType.
+var (
+	CollectionType_name = map[int32]string{
+		0: "COLLECTION_TYPE_UNSPECIFIED",
+		1: "COLLECTION_TYPE_HASH",
+		2: "COLLECTION_TYPE_LIST",
+		3: "COLLECTION_TYPE_SET",
+		4: "COLLECTION_TYPE_SORTED_SET",
+		5: "COLLECTION_TYPE_STREAM",
+	}
+	CollectionType_value = map[string]int32{
+		"COLLECTION_TYPE_UNSPECIFIED": 0,
+		"COLLECTION_TYPE_HASH":        1,
+		"COLLECTION_TYPE_LIST":        2,
+		"COLLECTION_TYPE_SET":         3,
+		"COLLECTION_TYPE_SORTED_SET":  4,
+		"COLLECTION_TYPE_STREAM":      5,
+	}
+)
+
+func (x CollectionType) Enum() *CollectionType {
+	p := new(CollectionType)
+	*p = x
+	return p
+}
+
+func (x CollectionType) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (CollectionType) Descriptor() protoreflect.EnumDescriptor {
+	return file_kv_v1_kv_proto_enumTypes[2].Descriptor()
+}
+
+func (CollectionType) Type() protoreflect.EnumType {
+	return &file_kv_v1_kv_proto_enumTypes[2]
+}
+
+func (x CollectionType) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use CollectionType.Descriptor instead.
+func (CollectionType) EnumDescriptor() ([]byte, []int) {
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{2}
 }
 
 // Condition must hold for a put or delete to be applied. It is decided when the
@@ -229,11 +293,11 @@ func (x Condition) String() string {
 }
 
 func (Condition) Descriptor() protoreflect.EnumDescriptor {
-	return file_kv_v1_kv_proto_enumTypes[2].Descriptor()
+	return file_kv_v1_kv_proto_enumTypes[3].Descriptor()
 }
 
 func (Condition) Type() protoreflect.EnumType {
-	return &file_kv_v1_kv_proto_enumTypes[2]
+	return &file_kv_v1_kv_proto_enumTypes[3]
 }
 
 func (x Condition) Number() protoreflect.EnumNumber {
@@ -242,7 +306,7 @@ func (x Condition) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Condition.Descriptor instead.
 func (Condition) EnumDescriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{2}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{3}
 }
 
 // Expiry is what a write does to the key's deadline.
@@ -292,11 +356,11 @@ func (x Expiry) String() string {
 }
 
 func (Expiry) Descriptor() protoreflect.EnumDescriptor {
-	return file_kv_v1_kv_proto_enumTypes[3].Descriptor()
+	return file_kv_v1_kv_proto_enumTypes[4].Descriptor()
 }
 
 func (Expiry) Type() protoreflect.EnumType {
-	return &file_kv_v1_kv_proto_enumTypes[3]
+	return &file_kv_v1_kv_proto_enumTypes[4]
 }
 
 func (x Expiry) Number() protoreflect.EnumNumber {
@@ -305,7 +369,7 @@ func (x Expiry) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Expiry.Descriptor instead.
 func (Expiry) EnumDescriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{3}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{4}
 }
 
 type ReadLevel int32
@@ -348,11 +412,11 @@ func (x ReadLevel) String() string {
 }
 
 func (ReadLevel) Descriptor() protoreflect.EnumDescriptor {
-	return file_kv_v1_kv_proto_enumTypes[4].Descriptor()
+	return file_kv_v1_kv_proto_enumTypes[5].Descriptor()
 }
 
 func (ReadLevel) Type() protoreflect.EnumType {
-	return &file_kv_v1_kv_proto_enumTypes[4]
+	return &file_kv_v1_kv_proto_enumTypes[5]
 }
 
 func (x ReadLevel) Number() protoreflect.EnumNumber {
@@ -361,7 +425,7 @@ func (x ReadLevel) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use ReadLevel.Descriptor instead.
 func (ReadLevel) EnumDescriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{4}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{5}
 }
 
 type CompareKind int32
@@ -424,11 +488,11 @@ func (x CompareKind) String() string {
 }
 
 func (CompareKind) Descriptor() protoreflect.EnumDescriptor {
-	return file_kv_v1_kv_proto_enumTypes[5].Descriptor()
+	return file_kv_v1_kv_proto_enumTypes[6].Descriptor()
 }
 
 func (CompareKind) Type() protoreflect.EnumType {
-	return &file_kv_v1_kv_proto_enumTypes[5]
+	return &file_kv_v1_kv_proto_enumTypes[6]
 }
 
 func (x CompareKind) Number() protoreflect.EnumNumber {
@@ -437,7 +501,7 @@ func (x CompareKind) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use CompareKind.Descriptor instead.
 func (CompareKind) EnumDescriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{5}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{6}
 }
 
 type ErrorKind int32
@@ -495,6 +559,8 @@ const (
 	// Not applied: the user has no right to do this. Who does not know this kind gets INVALID in
 	// answers; calls that are refused end with the bare status PERMISSION_DENIED.
 	ErrorKind_ERROR_KIND_DENIED ErrorKind = 25
+	// Not applied: the key holds a collection where a string is needed, or the reverse.
+	ErrorKind_ERROR_KIND_WRONG_TYPE ErrorKind = 26
 )
 
 // Enum value maps for ErrorKind.
@@ -526,6 +592,7 @@ var (
 		23: "ERROR_KIND_TXN_TOO_LARGE",
 		24: "ERROR_KIND_UNAUTHENTICATED",
 		25: "ERROR_KIND_DENIED",
+		26: "ERROR_KIND_WRONG_TYPE",
 	}
 	ErrorKind_value = map[string]int32{
 		"ERROR_KIND_NONE":             0,
@@ -554,6 +621,7 @@ var (
 		"ERROR_KIND_TXN_TOO_LARGE":    23,
 		"ERROR_KIND_UNAUTHENTICATED":  24,
 		"ERROR_KIND_DENIED":           25,
+		"ERROR_KIND_WRONG_TYPE":       26,
 	}
 )
 
@@ -568,11 +636,11 @@ func (x ErrorKind) String() string {
 }
 
 func (ErrorKind) Descriptor() protoreflect.EnumDescriptor {
-	return file_kv_v1_kv_proto_enumTypes[6].Descriptor()
+	return file_kv_v1_kv_proto_enumTypes[7].Descriptor()
 }
 
 func (ErrorKind) Type() protoreflect.EnumType {
-	return &file_kv_v1_kv_proto_enumTypes[6]
+	return &file_kv_v1_kv_proto_enumTypes[7]
 }
 
 func (x ErrorKind) Number() protoreflect.EnumNumber {
@@ -581,7 +649,7 @@ func (x ErrorKind) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use ErrorKind.Descriptor instead.
 func (ErrorKind) EnumDescriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{6}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{7}
 }
 
 type ServedBy int32
@@ -625,11 +693,11 @@ func (x ServedBy) String() string {
 }
 
 func (ServedBy) Descriptor() protoreflect.EnumDescriptor {
-	return file_kv_v1_kv_proto_enumTypes[7].Descriptor()
+	return file_kv_v1_kv_proto_enumTypes[8].Descriptor()
 }
 
 func (ServedBy) Type() protoreflect.EnumType {
-	return &file_kv_v1_kv_proto_enumTypes[7]
+	return &file_kv_v1_kv_proto_enumTypes[8]
 }
 
 func (x ServedBy) Number() protoreflect.EnumNumber {
@@ -638,7 +706,7 @@ func (x ServedBy) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use ServedBy.Descriptor instead.
 func (ServedBy) EnumDescriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{7}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{8}
 }
 
 type ScanOrder int32
@@ -673,11 +741,11 @@ func (x ScanOrder) String() string {
 }
 
 func (ScanOrder) Descriptor() protoreflect.EnumDescriptor {
-	return file_kv_v1_kv_proto_enumTypes[8].Descriptor()
+	return file_kv_v1_kv_proto_enumTypes[9].Descriptor()
 }
 
 func (ScanOrder) Type() protoreflect.EnumType {
-	return &file_kv_v1_kv_proto_enumTypes[8]
+	return &file_kv_v1_kv_proto_enumTypes[9]
 }
 
 func (x ScanOrder) Number() protoreflect.EnumNumber {
@@ -686,7 +754,7 @@ func (x ScanOrder) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use ScanOrder.Descriptor instead.
 func (ScanOrder) EnumDescriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{8}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{9}
 }
 
 type ChangeKind int32
@@ -699,6 +767,8 @@ const (
 	ChangeKind_CHANGE_KIND_EXPIRE ChangeKind = 3
 	// The deadline changed, the value did not.
 	ChangeKind_CHANGE_KIND_DEADLINE ChangeKind = 4
+	// A collection was created, or its elements changed.
+	ChangeKind_CHANGE_KIND_COLLECTION ChangeKind = 5
 )
 
 // Enum value maps for ChangeKind.
@@ -709,6 +779,7 @@ var (
 		2: "CHANGE_KIND_DELETE",
 		3: "CHANGE_KIND_EXPIRE",
 		4: "CHANGE_KIND_DEADLINE",
+		5: "CHANGE_KIND_COLLECTION",
 	}
 	ChangeKind_value = map[string]int32{
 		"CHANGE_KIND_UNSPECIFIED": 0,
@@ -716,6 +787,7 @@ var (
 		"CHANGE_KIND_DELETE":      2,
 		"CHANGE_KIND_EXPIRE":      3,
 		"CHANGE_KIND_DEADLINE":    4,
+		"CHANGE_KIND_COLLECTION":  5,
 	}
 )
 
@@ -730,11 +802,11 @@ func (x ChangeKind) String() string {
 }
 
 func (ChangeKind) Descriptor() protoreflect.EnumDescriptor {
-	return file_kv_v1_kv_proto_enumTypes[9].Descriptor()
+	return file_kv_v1_kv_proto_enumTypes[10].Descriptor()
 }
 
 func (ChangeKind) Type() protoreflect.EnumType {
-	return &file_kv_v1_kv_proto_enumTypes[9]
+	return &file_kv_v1_kv_proto_enumTypes[10]
 }
 
 func (x ChangeKind) Number() protoreflect.EnumNumber {
@@ -743,7 +815,7 @@ func (x ChangeKind) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use ChangeKind.Descriptor instead.
 func (ChangeKind) EnumDescriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{9}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{10}
 }
 
 type Role int32
@@ -779,11 +851,11 @@ func (x Role) String() string {
 }
 
 func (Role) Descriptor() protoreflect.EnumDescriptor {
-	return file_kv_v1_kv_proto_enumTypes[10].Descriptor()
+	return file_kv_v1_kv_proto_enumTypes[11].Descriptor()
 }
 
 func (Role) Type() protoreflect.EnumType {
-	return &file_kv_v1_kv_proto_enumTypes[10]
+	return &file_kv_v1_kv_proto_enumTypes[11]
 }
 
 func (x Role) Number() protoreflect.EnumNumber {
@@ -792,7 +864,7 @@ func (x Role) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Role.Descriptor instead.
 func (Role) EnumDescriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{10}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{11}
 }
 
 // A node refuses, undecoded, a frame of more than 32,768 operations, compares and
@@ -1415,6 +1487,59 @@ func (x *ServerHello) GetMaxFrameBytes() uint32 {
 	return 0
 }
 
+// Collection describes a key that holds elements instead of a string.
+type Collection struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Type          CollectionType         `protobuf:"varint,1,opt,name=type,proto3,enum=kv.v1.CollectionType" json:"type,omitempty"`
+	Elements      uint64                 `protobuf:"varint,2,opt,name=elements,proto3" json:"elements,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Collection) Reset() {
+	*x = Collection{}
+	mi := &file_kv_v1_kv_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Collection) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Collection) ProtoMessage() {}
+
+func (x *Collection) ProtoReflect() protoreflect.Message {
+	mi := &file_kv_v1_kv_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Collection.ProtoReflect.Descriptor instead.
+func (*Collection) Descriptor() ([]byte, []int) {
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *Collection) GetType() CollectionType {
+	if x != nil {
+		return x.Type
+	}
+	return CollectionType_COLLECTION_TYPE_UNSPECIFIED
+}
+
+func (x *Collection) GetElements() uint64 {
+	if x != nil {
+		return x.Elements
+	}
+	return 0
+}
+
 // Operation is flat on purpose: one message shape, no oneof, cheap to decode.
 type Operation struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1466,14 +1591,17 @@ type Operation struct {
 	// The answer is to say where the time went.
 	Explain bool `protobuf:"varint,26,opt,name=explain,proto3" json:"explain,omitempty"`
 	// 16 random bytes, with EXPIRY_WITH_OWNER or a condition on the owner; see ephemeral.proto.
-	Owner         []byte `protobuf:"bytes,27,opt,name=owner,proto3" json:"owner,omitempty"`
+	Owner []byte `protobuf:"bytes,27,opt,name=owner,proto3" json:"owner,omitempty"`
+	// A get of a collection succeeds instead of failing with WRONG_TYPE, as it does with keys_only.
+	// The answer then has collection, and an opaque value.
+	AnyType       bool `protobuf:"varint,28,opt,name=any_type,json=anyType,proto3" json:"any_type,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Operation) Reset() {
 	*x = Operation{}
-	mi := &file_kv_v1_kv_proto_msgTypes[7]
+	mi := &file_kv_v1_kv_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1485,7 +1613,7 @@ func (x *Operation) String() string {
 func (*Operation) ProtoMessage() {}
 
 func (x *Operation) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[7]
+	mi := &file_kv_v1_kv_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1498,7 +1626,7 @@ func (x *Operation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Operation.ProtoReflect.Descriptor instead.
 func (*Operation) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{7}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Operation) GetId() uint64 {
@@ -1690,6 +1818,13 @@ func (x *Operation) GetOwner() []byte {
 	return nil
 }
 
+func (x *Operation) GetAnyType() bool {
+	if x != nil {
+		return x.AnyType
+	}
+	return false
+}
+
 // Txn: if all compares hold the leaves of then are applied, otherwise those of
 // otherwise; all of them or none, under one version.
 type Txn struct {
@@ -1706,7 +1841,7 @@ type Txn struct {
 
 func (x *Txn) Reset() {
 	*x = Txn{}
-	mi := &file_kv_v1_kv_proto_msgTypes[8]
+	mi := &file_kv_v1_kv_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1718,7 +1853,7 @@ func (x *Txn) String() string {
 func (*Txn) ProtoMessage() {}
 
 func (x *Txn) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[8]
+	mi := &file_kv_v1_kv_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1731,7 +1866,7 @@ func (x *Txn) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Txn.ProtoReflect.Descriptor instead.
 func (*Txn) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{8}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Txn) GetCompares() []*Compare {
@@ -1773,7 +1908,7 @@ type ArcVersion struct {
 
 func (x *ArcVersion) Reset() {
 	*x = ArcVersion{}
-	mi := &file_kv_v1_kv_proto_msgTypes[9]
+	mi := &file_kv_v1_kv_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1785,7 +1920,7 @@ func (x *ArcVersion) String() string {
 func (*ArcVersion) ProtoMessage() {}
 
 func (x *ArcVersion) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[9]
+	mi := &file_kv_v1_kv_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1798,7 +1933,7 @@ func (x *ArcVersion) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ArcVersion.ProtoReflect.Descriptor instead.
 func (*ArcVersion) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{9}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *ArcVersion) GetArc() *Arc {
@@ -1827,7 +1962,7 @@ type Compare struct {
 
 func (x *Compare) Reset() {
 	*x = Compare{}
-	mi := &file_kv_v1_kv_proto_msgTypes[10]
+	mi := &file_kv_v1_kv_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1839,7 +1974,7 @@ func (x *Compare) String() string {
 func (*Compare) ProtoMessage() {}
 
 func (x *Compare) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[10]
+	mi := &file_kv_v1_kv_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1852,7 +1987,7 @@ func (x *Compare) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Compare.ProtoReflect.Descriptor instead.
 func (*Compare) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{10}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Compare) GetKind() CompareKind {
@@ -1900,14 +2035,16 @@ type Leaf struct {
 	// This leaf and those after it get the next version, so watches and point-in-time restores treat
 	// them as a separate write. The transaction still commits as a whole, and its answer has the last
 	// version. It requires cluster version 4, and that all keys of the transaction are in one slot.
-	NewVersion    bool `protobuf:"varint,9,opt,name=new_version,json=newVersion,proto3" json:"new_version,omitempty"`
+	NewVersion bool `protobuf:"varint,9,opt,name=new_version,json=newVersion,proto3" json:"new_version,omitempty"`
+	// As in Operation.
+	AnyType       bool `protobuf:"varint,10,opt,name=any_type,json=anyType,proto3" json:"any_type,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Leaf) Reset() {
 	*x = Leaf{}
-	mi := &file_kv_v1_kv_proto_msgTypes[11]
+	mi := &file_kv_v1_kv_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1919,7 +2056,7 @@ func (x *Leaf) String() string {
 func (*Leaf) ProtoMessage() {}
 
 func (x *Leaf) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[11]
+	mi := &file_kv_v1_kv_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1932,7 +2069,7 @@ func (x *Leaf) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Leaf.ProtoReflect.Descriptor instead.
 func (*Leaf) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{11}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *Leaf) GetKind() OperationKind {
@@ -1998,6 +2135,13 @@ func (x *Leaf) GetNewVersion() bool {
 	return false
 }
 
+func (x *Leaf) GetAnyType() bool {
+	if x != nil {
+		return x.AnyType
+	}
+	return false
+}
+
 type Error struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Kind          ErrorKind              `protobuf:"varint,1,opt,name=kind,proto3,enum=kv.v1.ErrorKind" json:"kind,omitempty"`
@@ -2011,7 +2155,7 @@ type Error struct {
 
 func (x *Error) Reset() {
 	*x = Error{}
-	mi := &file_kv_v1_kv_proto_msgTypes[12]
+	mi := &file_kv_v1_kv_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2023,7 +2167,7 @@ func (x *Error) String() string {
 func (*Error) ProtoMessage() {}
 
 func (x *Error) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[12]
+	mi := &file_kv_v1_kv_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2036,7 +2180,7 @@ func (x *Error) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Error.ProtoReflect.Descriptor instead.
 func (*Error) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{12}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *Error) GetKind() ErrorKind {
@@ -2130,14 +2274,16 @@ type Answer struct {
 	// known and are 0 in the leaves. This happens after a retry.
 	VersionsLost bool `protobuf:"varint,26,opt,name=versions_lost,json=versionsLost,proto3" json:"versions_lost,omitempty"`
 	// Of a get: the key is ephemeral.
-	Ephemeral     bool `protobuf:"varint,27,opt,name=ephemeral,proto3" json:"ephemeral,omitempty"`
+	Ephemeral bool `protobuf:"varint,27,opt,name=ephemeral,proto3" json:"ephemeral,omitempty"`
+	// Of a get without a command: the key holds a collection.
+	Collection    *Collection `protobuf:"bytes,28,opt,name=collection,proto3" json:"collection,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Answer) Reset() {
 	*x = Answer{}
-	mi := &file_kv_v1_kv_proto_msgTypes[13]
+	mi := &file_kv_v1_kv_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2149,7 +2295,7 @@ func (x *Answer) String() string {
 func (*Answer) ProtoMessage() {}
 
 func (x *Answer) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[13]
+	mi := &file_kv_v1_kv_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2162,7 +2308,7 @@ func (x *Answer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Answer.ProtoReflect.Descriptor instead.
 func (*Answer) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{13}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Answer) GetId() uint64 {
@@ -2354,6 +2500,13 @@ func (x *Answer) GetEphemeral() bool {
 	return false
 }
 
+func (x *Answer) GetCollection() *Collection {
+	if x != nil {
+		return x.Collection
+	}
+	return nil
+}
+
 // Timing divides the time that an operation spent on the node that served it into consecutive stages,
 // in microseconds. They add up to total_us. A stage that did not occur is 0.
 type Timing struct {
@@ -2375,7 +2528,7 @@ type Timing struct {
 
 func (x *Timing) Reset() {
 	*x = Timing{}
-	mi := &file_kv_v1_kv_proto_msgTypes[14]
+	mi := &file_kv_v1_kv_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2387,7 +2540,7 @@ func (x *Timing) String() string {
 func (*Timing) ProtoMessage() {}
 
 func (x *Timing) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[14]
+	mi := &file_kv_v1_kv_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2400,7 +2553,7 @@ func (x *Timing) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Timing.ProtoReflect.Descriptor instead.
 func (*Timing) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{14}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Timing) GetTotalUs() uint64 {
@@ -2459,7 +2612,7 @@ type Previous struct {
 
 func (x *Previous) Reset() {
 	*x = Previous{}
-	mi := &file_kv_v1_kv_proto_msgTypes[15]
+	mi := &file_kv_v1_kv_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2471,7 +2624,7 @@ func (x *Previous) String() string {
 func (*Previous) ProtoMessage() {}
 
 func (x *Previous) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[15]
+	mi := &file_kv_v1_kv_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2484,7 +2637,7 @@ func (x *Previous) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Previous.ProtoReflect.Descriptor instead.
 func (*Previous) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{15}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Previous) GetFound() bool {
@@ -2523,21 +2676,23 @@ func (x *Previous) GetEphemeral() bool {
 }
 
 type LeafAnswer struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Found         bool                   `protobuf:"varint,1,opt,name=found,proto3" json:"found,omitempty"`
-	Value         []byte                 `protobuf:"bytes,2,opt,name=value,proto3" json:"value,omitempty"`
-	Version       uint64                 `protobuf:"varint,3,opt,name=version,proto3" json:"version,omitempty"`
-	ExpiresUs     uint64                 `protobuf:"varint,4,opt,name=expires_us,json=expiresUs,proto3" json:"expires_us,omitempty"`
-	Counter       int64                  `protobuf:"zigzag64,5,opt,name=counter,proto3" json:"counter,omitempty"`
-	Previous      *Previous              `protobuf:"bytes,6,opt,name=previous,proto3" json:"previous,omitempty"`
-	Ephemeral     bool                   `protobuf:"varint,7,opt,name=ephemeral,proto3" json:"ephemeral,omitempty"`
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Found     bool                   `protobuf:"varint,1,opt,name=found,proto3" json:"found,omitempty"`
+	Value     []byte                 `protobuf:"bytes,2,opt,name=value,proto3" json:"value,omitempty"`
+	Version   uint64                 `protobuf:"varint,3,opt,name=version,proto3" json:"version,omitempty"`
+	ExpiresUs uint64                 `protobuf:"varint,4,opt,name=expires_us,json=expiresUs,proto3" json:"expires_us,omitempty"`
+	Counter   int64                  `protobuf:"zigzag64,5,opt,name=counter,proto3" json:"counter,omitempty"`
+	Previous  *Previous              `protobuf:"bytes,6,opt,name=previous,proto3" json:"previous,omitempty"`
+	Ephemeral bool                   `protobuf:"varint,7,opt,name=ephemeral,proto3" json:"ephemeral,omitempty"`
+	// As in Answer.
+	Collection    *Collection `protobuf:"bytes,8,opt,name=collection,proto3" json:"collection,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *LeafAnswer) Reset() {
 	*x = LeafAnswer{}
-	mi := &file_kv_v1_kv_proto_msgTypes[16]
+	mi := &file_kv_v1_kv_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2549,7 +2704,7 @@ func (x *LeafAnswer) String() string {
 func (*LeafAnswer) ProtoMessage() {}
 
 func (x *LeafAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[16]
+	mi := &file_kv_v1_kv_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2562,7 +2717,7 @@ func (x *LeafAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeafAnswer.ProtoReflect.Descriptor instead.
 func (*LeafAnswer) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{16}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *LeafAnswer) GetFound() bool {
@@ -2614,6 +2769,13 @@ func (x *LeafAnswer) GetEphemeral() bool {
 	return false
 }
 
+func (x *LeafAnswer) GetCollection() *Collection {
+	if x != nil {
+		return x.Collection
+	}
+	return nil
+}
+
 type GetRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Key           []byte                 `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`
@@ -2629,7 +2791,7 @@ type GetRequest struct {
 
 func (x *GetRequest) Reset() {
 	*x = GetRequest{}
-	mi := &file_kv_v1_kv_proto_msgTypes[17]
+	mi := &file_kv_v1_kv_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2641,7 +2803,7 @@ func (x *GetRequest) String() string {
 func (*GetRequest) ProtoMessage() {}
 
 func (x *GetRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[17]
+	mi := &file_kv_v1_kv_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2654,7 +2816,7 @@ func (x *GetRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetRequest.ProtoReflect.Descriptor instead.
 func (*GetRequest) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{17}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *GetRequest) GetKey() []byte {
@@ -2716,15 +2878,17 @@ type GetResponse struct {
 	ExpiresUs    uint64                 `protobuf:"varint,6,opt,name=expires_us,json=expiresUs,proto3" json:"expires_us,omitempty"`
 	NotModified  bool                   `protobuf:"varint,7,opt,name=not_modified,json=notModified,proto3" json:"not_modified,omitempty"`
 	// As in Answer.
-	AgeUs         uint64 `protobuf:"varint,8,opt,name=age_us,json=ageUs,proto3" json:"age_us,omitempty"`
-	Ephemeral     bool   `protobuf:"varint,9,opt,name=ephemeral,proto3" json:"ephemeral,omitempty"`
+	AgeUs     uint64 `protobuf:"varint,8,opt,name=age_us,json=ageUs,proto3" json:"age_us,omitempty"`
+	Ephemeral bool   `protobuf:"varint,9,opt,name=ephemeral,proto3" json:"ephemeral,omitempty"`
+	// With keys_only: the key holds a collection.
+	Collection    *Collection `protobuf:"bytes,10,opt,name=collection,proto3" json:"collection,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *GetResponse) Reset() {
 	*x = GetResponse{}
-	mi := &file_kv_v1_kv_proto_msgTypes[18]
+	mi := &file_kv_v1_kv_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2736,7 +2900,7 @@ func (x *GetResponse) String() string {
 func (*GetResponse) ProtoMessage() {}
 
 func (x *GetResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[18]
+	mi := &file_kv_v1_kv_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2749,7 +2913,7 @@ func (x *GetResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetResponse.ProtoReflect.Descriptor instead.
 func (*GetResponse) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{18}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *GetResponse) GetFound() bool {
@@ -2815,6 +2979,13 @@ func (x *GetResponse) GetEphemeral() bool {
 	return false
 }
 
+func (x *GetResponse) GetCollection() *Collection {
+	if x != nil {
+		return x.Collection
+	}
+	return nil
+}
+
 type PutRequest struct {
 	state        protoimpl.MessageState `protogen:"open.v1"`
 	Key          []byte                 `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`
@@ -2833,7 +3004,7 @@ type PutRequest struct {
 
 func (x *PutRequest) Reset() {
 	*x = PutRequest{}
-	mi := &file_kv_v1_kv_proto_msgTypes[19]
+	mi := &file_kv_v1_kv_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2845,7 +3016,7 @@ func (x *PutRequest) String() string {
 func (*PutRequest) ProtoMessage() {}
 
 func (x *PutRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[19]
+	mi := &file_kv_v1_kv_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2858,7 +3029,7 @@ func (x *PutRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutRequest.ProtoReflect.Descriptor instead.
 func (*PutRequest) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{19}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *PutRequest) GetKey() []byte {
@@ -2938,7 +3109,7 @@ type PutResponse struct {
 
 func (x *PutResponse) Reset() {
 	*x = PutResponse{}
-	mi := &file_kv_v1_kv_proto_msgTypes[20]
+	mi := &file_kv_v1_kv_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2950,7 +3121,7 @@ func (x *PutResponse) String() string {
 func (*PutResponse) ProtoMessage() {}
 
 func (x *PutResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[20]
+	mi := &file_kv_v1_kv_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2963,7 +3134,7 @@ func (x *PutResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutResponse.ProtoReflect.Descriptor instead.
 func (*PutResponse) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{20}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *PutResponse) GetVersion() uint64 {
@@ -3023,7 +3194,7 @@ type DeleteRequest struct {
 
 func (x *DeleteRequest) Reset() {
 	*x = DeleteRequest{}
-	mi := &file_kv_v1_kv_proto_msgTypes[21]
+	mi := &file_kv_v1_kv_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3035,7 +3206,7 @@ func (x *DeleteRequest) String() string {
 func (*DeleteRequest) ProtoMessage() {}
 
 func (x *DeleteRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[21]
+	mi := &file_kv_v1_kv_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3048,7 +3219,7 @@ func (x *DeleteRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteRequest.ProtoReflect.Descriptor instead.
 func (*DeleteRequest) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{21}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *DeleteRequest) GetKey() []byte {
@@ -3107,7 +3278,7 @@ type DeleteResponse struct {
 
 func (x *DeleteResponse) Reset() {
 	*x = DeleteResponse{}
-	mi := &file_kv_v1_kv_proto_msgTypes[22]
+	mi := &file_kv_v1_kv_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3119,7 +3290,7 @@ func (x *DeleteResponse) String() string {
 func (*DeleteResponse) ProtoMessage() {}
 
 func (x *DeleteResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[22]
+	mi := &file_kv_v1_kv_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3132,7 +3303,7 @@ func (x *DeleteResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteResponse.ProtoReflect.Descriptor instead.
 func (*DeleteResponse) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{22}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *DeleteResponse) GetVersion() uint64 {
@@ -3188,7 +3359,7 @@ type AddRequest struct {
 
 func (x *AddRequest) Reset() {
 	*x = AddRequest{}
-	mi := &file_kv_v1_kv_proto_msgTypes[23]
+	mi := &file_kv_v1_kv_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3200,7 +3371,7 @@ func (x *AddRequest) String() string {
 func (*AddRequest) ProtoMessage() {}
 
 func (x *AddRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[23]
+	mi := &file_kv_v1_kv_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3213,7 +3384,7 @@ func (x *AddRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddRequest.ProtoReflect.Descriptor instead.
 func (*AddRequest) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{23}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *AddRequest) GetKey() []byte {
@@ -3250,7 +3421,7 @@ type AddResponse struct {
 
 func (x *AddResponse) Reset() {
 	*x = AddResponse{}
-	mi := &file_kv_v1_kv_proto_msgTypes[24]
+	mi := &file_kv_v1_kv_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3262,7 +3433,7 @@ func (x *AddResponse) String() string {
 func (*AddResponse) ProtoMessage() {}
 
 func (x *AddResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[24]
+	mi := &file_kv_v1_kv_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3275,7 +3446,7 @@ func (x *AddResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddResponse.ProtoReflect.Descriptor instead.
 func (*AddResponse) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{24}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *AddResponse) GetCounter() int64 {
@@ -3326,7 +3497,7 @@ type ExpireRequest struct {
 
 func (x *ExpireRequest) Reset() {
 	*x = ExpireRequest{}
-	mi := &file_kv_v1_kv_proto_msgTypes[25]
+	mi := &file_kv_v1_kv_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3338,7 +3509,7 @@ func (x *ExpireRequest) String() string {
 func (*ExpireRequest) ProtoMessage() {}
 
 func (x *ExpireRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[25]
+	mi := &file_kv_v1_kv_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3351,7 +3522,7 @@ func (x *ExpireRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExpireRequest.ProtoReflect.Descriptor instead.
 func (*ExpireRequest) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{25}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *ExpireRequest) GetKey() []byte {
@@ -3395,7 +3566,7 @@ type ExpireResponse struct {
 
 func (x *ExpireResponse) Reset() {
 	*x = ExpireResponse{}
-	mi := &file_kv_v1_kv_proto_msgTypes[26]
+	mi := &file_kv_v1_kv_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3407,7 +3578,7 @@ func (x *ExpireResponse) String() string {
 func (*ExpireResponse) ProtoMessage() {}
 
 func (x *ExpireResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[26]
+	mi := &file_kv_v1_kv_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3420,7 +3591,7 @@ func (x *ExpireResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExpireResponse.ProtoReflect.Descriptor instead.
 func (*ExpireResponse) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{26}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *ExpireResponse) GetFound() bool {
@@ -3468,7 +3639,7 @@ type TxnRequest struct {
 
 func (x *TxnRequest) Reset() {
 	*x = TxnRequest{}
-	mi := &file_kv_v1_kv_proto_msgTypes[27]
+	mi := &file_kv_v1_kv_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3480,7 +3651,7 @@ func (x *TxnRequest) String() string {
 func (*TxnRequest) ProtoMessage() {}
 
 func (x *TxnRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[27]
+	mi := &file_kv_v1_kv_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3493,7 +3664,7 @@ func (x *TxnRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TxnRequest.ProtoReflect.Descriptor instead.
 func (*TxnRequest) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{27}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *TxnRequest) GetTxn() *Txn {
@@ -3530,7 +3701,7 @@ type TxnResponse struct {
 
 func (x *TxnResponse) Reset() {
 	*x = TxnResponse{}
-	mi := &file_kv_v1_kv_proto_msgTypes[28]
+	mi := &file_kv_v1_kv_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3542,7 +3713,7 @@ func (x *TxnResponse) String() string {
 func (*TxnResponse) ProtoMessage() {}
 
 func (x *TxnResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[28]
+	mi := &file_kv_v1_kv_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3555,7 +3726,7 @@ func (x *TxnResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TxnResponse.ProtoReflect.Descriptor instead.
 func (*TxnResponse) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{28}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *TxnResponse) GetOtherwise() bool {
@@ -3660,7 +3831,7 @@ type ScanRequest struct {
 
 func (x *ScanRequest) Reset() {
 	*x = ScanRequest{}
-	mi := &file_kv_v1_kv_proto_msgTypes[29]
+	mi := &file_kv_v1_kv_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3672,7 +3843,7 @@ func (x *ScanRequest) String() string {
 func (*ScanRequest) ProtoMessage() {}
 
 func (x *ScanRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[29]
+	mi := &file_kv_v1_kv_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3685,7 +3856,7 @@ func (x *ScanRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScanRequest.ProtoReflect.Descriptor instead.
 func (*ScanRequest) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{29}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *ScanRequest) GetShard() uint64 {
@@ -3808,14 +3979,16 @@ type ScanItem struct {
 	ExpiresUs uint64                 `protobuf:"varint,4,opt,name=expires_us,json=expiresUs,proto3" json:"expires_us,omitempty"`
 	Ephemeral bool                   `protobuf:"varint,5,opt,name=ephemeral,proto3" json:"ephemeral,omitempty"`
 	// Of a scan with a separator: the key stands for all keys that begin with it, and only it is set.
-	IsPrefix      bool `protobuf:"varint,6,opt,name=is_prefix,json=isPrefix,proto3" json:"is_prefix,omitempty"`
+	IsPrefix bool `protobuf:"varint,6,opt,name=is_prefix,json=isPrefix,proto3" json:"is_prefix,omitempty"`
+	// The key holds a collection, and has no value.
+	Collection    *Collection `protobuf:"bytes,7,opt,name=collection,proto3" json:"collection,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ScanItem) Reset() {
 	*x = ScanItem{}
-	mi := &file_kv_v1_kv_proto_msgTypes[30]
+	mi := &file_kv_v1_kv_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3827,7 +4000,7 @@ func (x *ScanItem) String() string {
 func (*ScanItem) ProtoMessage() {}
 
 func (x *ScanItem) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[30]
+	mi := &file_kv_v1_kv_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3840,7 +4013,7 @@ func (x *ScanItem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScanItem.ProtoReflect.Descriptor instead.
 func (*ScanItem) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{30}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *ScanItem) GetKey() []byte {
@@ -3885,6 +4058,13 @@ func (x *ScanItem) GetIsPrefix() bool {
 	return false
 }
 
+func (x *ScanItem) GetCollection() *Collection {
+	if x != nil {
+		return x.Collection
+	}
+	return nil
+}
+
 type ScanPage struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// With WRONG_SHARD or NOT_LEADER the page brings what the node knows better,
@@ -3913,7 +4093,7 @@ type ScanPage struct {
 
 func (x *ScanPage) Reset() {
 	*x = ScanPage{}
-	mi := &file_kv_v1_kv_proto_msgTypes[31]
+	mi := &file_kv_v1_kv_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3925,7 +4105,7 @@ func (x *ScanPage) String() string {
 func (*ScanPage) ProtoMessage() {}
 
 func (x *ScanPage) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[31]
+	mi := &file_kv_v1_kv_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3938,7 +4118,7 @@ func (x *ScanPage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScanPage.ProtoReflect.Descriptor instead.
 func (*ScanPage) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{31}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *ScanPage) GetError() *Error {
@@ -4039,7 +4219,7 @@ type WatchRequest struct {
 
 func (x *WatchRequest) Reset() {
 	*x = WatchRequest{}
-	mi := &file_kv_v1_kv_proto_msgTypes[32]
+	mi := &file_kv_v1_kv_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4051,7 +4231,7 @@ func (x *WatchRequest) String() string {
 func (*WatchRequest) ProtoMessage() {}
 
 func (x *WatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[32]
+	mi := &file_kv_v1_kv_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4064,7 +4244,7 @@ func (x *WatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchRequest.ProtoReflect.Descriptor instead.
 func (*WatchRequest) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{32}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *WatchRequest) GetShard() uint64 {
@@ -4137,7 +4317,7 @@ type Change struct {
 
 func (x *Change) Reset() {
 	*x = Change{}
-	mi := &file_kv_v1_kv_proto_msgTypes[33]
+	mi := &file_kv_v1_kv_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4149,7 +4329,7 @@ func (x *Change) String() string {
 func (*Change) ProtoMessage() {}
 
 func (x *Change) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[33]
+	mi := &file_kv_v1_kv_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4162,7 +4342,7 @@ func (x *Change) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Change.ProtoReflect.Descriptor instead.
 func (*Change) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{33}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *Change) GetKind() ChangeKind {
@@ -4216,7 +4396,7 @@ type ChangeSet struct {
 
 func (x *ChangeSet) Reset() {
 	*x = ChangeSet{}
-	mi := &file_kv_v1_kv_proto_msgTypes[34]
+	mi := &file_kv_v1_kv_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4228,7 +4408,7 @@ func (x *ChangeSet) String() string {
 func (*ChangeSet) ProtoMessage() {}
 
 func (x *ChangeSet) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[34]
+	mi := &file_kv_v1_kv_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4241,7 +4421,7 @@ func (x *ChangeSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeSet.ProtoReflect.Descriptor instead.
 func (*ChangeSet) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{34}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *ChangeSet) GetVersion() uint64 {
@@ -4288,7 +4468,7 @@ type WatchFrame struct {
 
 func (x *WatchFrame) Reset() {
 	*x = WatchFrame{}
-	mi := &file_kv_v1_kv_proto_msgTypes[35]
+	mi := &file_kv_v1_kv_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4300,7 +4480,7 @@ func (x *WatchFrame) String() string {
 func (*WatchFrame) ProtoMessage() {}
 
 func (x *WatchFrame) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[35]
+	mi := &file_kv_v1_kv_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4313,7 +4493,7 @@ func (x *WatchFrame) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchFrame.ProtoReflect.Descriptor instead.
 func (*WatchFrame) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{35}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *WatchFrame) GetError() *Error {
@@ -4364,7 +4544,7 @@ type RequestId struct {
 
 func (x *RequestId) Reset() {
 	*x = RequestId{}
-	mi := &file_kv_v1_kv_proto_msgTypes[36]
+	mi := &file_kv_v1_kv_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4376,7 +4556,7 @@ func (x *RequestId) String() string {
 func (*RequestId) ProtoMessage() {}
 
 func (x *RequestId) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[36]
+	mi := &file_kv_v1_kv_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4389,7 +4569,7 @@ func (x *RequestId) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequestId.ProtoReflect.Descriptor instead.
 func (*RequestId) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{36}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *RequestId) GetClientId() []byte {
@@ -4431,7 +4611,7 @@ type Arc struct {
 
 func (x *Arc) Reset() {
 	*x = Arc{}
-	mi := &file_kv_v1_kv_proto_msgTypes[37]
+	mi := &file_kv_v1_kv_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4443,7 +4623,7 @@ func (x *Arc) String() string {
 func (*Arc) ProtoMessage() {}
 
 func (x *Arc) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[37]
+	mi := &file_kv_v1_kv_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4456,7 +4636,7 @@ func (x *Arc) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Arc.ProtoReflect.Descriptor instead.
 func (*Arc) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{37}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *Arc) GetFrom() uint32 {
@@ -4484,7 +4664,7 @@ type Replica struct {
 
 func (x *Replica) Reset() {
 	*x = Replica{}
-	mi := &file_kv_v1_kv_proto_msgTypes[38]
+	mi := &file_kv_v1_kv_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4496,7 +4676,7 @@ func (x *Replica) String() string {
 func (*Replica) ProtoMessage() {}
 
 func (x *Replica) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[38]
+	mi := &file_kv_v1_kv_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4509,7 +4689,7 @@ func (x *Replica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Replica.ProtoReflect.Descriptor instead.
 func (*Replica) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{38}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *Replica) GetId() uint64 {
@@ -4547,7 +4727,7 @@ type ShardRecord struct {
 
 func (x *ShardRecord) Reset() {
 	*x = ShardRecord{}
-	mi := &file_kv_v1_kv_proto_msgTypes[39]
+	mi := &file_kv_v1_kv_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4559,7 +4739,7 @@ func (x *ShardRecord) String() string {
 func (*ShardRecord) ProtoMessage() {}
 
 func (x *ShardRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[39]
+	mi := &file_kv_v1_kv_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4572,7 +4752,7 @@ func (x *ShardRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShardRecord.ProtoReflect.Descriptor instead.
 func (*ShardRecord) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{39}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *ShardRecord) GetShard() uint64 {
@@ -4621,7 +4801,7 @@ type LeaderHint struct {
 
 func (x *LeaderHint) Reset() {
 	*x = LeaderHint{}
-	mi := &file_kv_v1_kv_proto_msgTypes[40]
+	mi := &file_kv_v1_kv_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4633,7 +4813,7 @@ func (x *LeaderHint) String() string {
 func (*LeaderHint) ProtoMessage() {}
 
 func (x *LeaderHint) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[40]
+	mi := &file_kv_v1_kv_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4646,7 +4826,7 @@ func (x *LeaderHint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaderHint.ProtoReflect.Descriptor instead.
 func (*LeaderHint) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{40}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *LeaderHint) GetShard() uint64 {
@@ -4691,7 +4871,7 @@ type NodeInfo struct {
 
 func (x *NodeInfo) Reset() {
 	*x = NodeInfo{}
-	mi := &file_kv_v1_kv_proto_msgTypes[41]
+	mi := &file_kv_v1_kv_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4703,7 +4883,7 @@ func (x *NodeInfo) String() string {
 func (*NodeInfo) ProtoMessage() {}
 
 func (x *NodeInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[41]
+	mi := &file_kv_v1_kv_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4716,7 +4896,7 @@ func (x *NodeInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeInfo.ProtoReflect.Descriptor instead.
 func (*NodeInfo) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{41}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *NodeInfo) GetId() string {
@@ -4804,7 +4984,7 @@ type ShardMap struct {
 
 func (x *ShardMap) Reset() {
 	*x = ShardMap{}
-	mi := &file_kv_v1_kv_proto_msgTypes[42]
+	mi := &file_kv_v1_kv_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4816,7 +4996,7 @@ func (x *ShardMap) String() string {
 func (*ShardMap) ProtoMessage() {}
 
 func (x *ShardMap) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[42]
+	mi := &file_kv_v1_kv_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4829,7 +5009,7 @@ func (x *ShardMap) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShardMap.ProtoReflect.Descriptor instead.
 func (*ShardMap) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{42}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *ShardMap) GetEpoch() uint64 {
@@ -4908,7 +5088,7 @@ type Fence struct {
 
 func (x *Fence) Reset() {
 	*x = Fence{}
-	mi := &file_kv_v1_kv_proto_msgTypes[43]
+	mi := &file_kv_v1_kv_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4920,7 +5100,7 @@ func (x *Fence) String() string {
 func (*Fence) ProtoMessage() {}
 
 func (x *Fence) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[43]
+	mi := &file_kv_v1_kv_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4933,7 +5113,7 @@ func (x *Fence) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Fence.ProtoReflect.Descriptor instead.
 func (*Fence) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{43}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *Fence) GetShard() uint64 {
@@ -5018,7 +5198,11 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\x06now_us\x18\x04 \x01(\x04R\x05nowUs\x12\"\n" +
 	"\rmax_key_bytes\x18\x05 \x01(\rR\vmaxKeyBytes\x12&\n" +
 	"\x0fmax_value_bytes\x18\x06 \x01(\rR\rmaxValueBytes\x12&\n" +
-	"\x0fmax_frame_bytes\x18\a \x01(\rR\rmaxFrameBytesJ\x04\b\b\x10\x10\"\xc0\x06\n" +
+	"\x0fmax_frame_bytes\x18\a \x01(\rR\rmaxFrameBytesJ\x04\b\b\x10\x10\"S\n" +
+	"\n" +
+	"Collection\x12)\n" +
+	"\x04type\x18\x01 \x01(\x0e2\x15.kv.v1.CollectionTypeR\x04type\x12\x1a\n" +
+	"\belements\x18\x02 \x01(\x04R\belements\"\xdb\x06\n" +
 	"\tOperation\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12(\n" +
 	"\x04kind\x18\x02 \x01(\x0e2\x14.kv.v1.OperationKindR\x04kind\x12\x10\n" +
@@ -5056,7 +5240,8 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\n" +
 	"want_lease\x18\x19 \x01(\bR\twantLease\x12\x18\n" +
 	"\aexplain\x18\x1a \x01(\bR\aexplain\x12\x14\n" +
-	"\x05owner\x18\x1b \x01(\fR\x05ownerJ\x04\b\x1c\x10)\"\x9c\x01\n" +
+	"\x05owner\x18\x1b \x01(\fR\x05owner\x12\x19\n" +
+	"\bany_type\x18\x1c \x01(\bR\aanyTypeJ\x04\b\x1d\x10)\"\x9c\x01\n" +
 	"\x03Txn\x12*\n" +
 	"\bcompares\x18\x01 \x03(\v2\x0e.kv.v1.CompareR\bcompares\x12\x1f\n" +
 	"\x04then\x18\x02 \x03(\v2\v.kv.v1.LeafR\x04then\x12)\n" +
@@ -5072,7 +5257,7 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\x04kind\x18\x01 \x01(\x0e2\x12.kv.v1.CompareKindR\x04kind\x12\x10\n" +
 	"\x03key\x18\x02 \x01(\fR\x03key\x12\x18\n" +
 	"\aversion\x18\x03 \x01(\x04R\aversion\x12\x14\n" +
-	"\x05value\x18\x04 \x01(\fR\x05value\"\x91\x02\n" +
+	"\x05value\x18\x04 \x01(\fR\x05value\"\xac\x02\n" +
 	"\x04Leaf\x12(\n" +
 	"\x04kind\x18\x01 \x01(\x0e2\x14.kv.v1.OperationKindR\x04kind\x12\x10\n" +
 	"\x03key\x18\x02 \x01(\fR\x03key\x12\x14\n" +
@@ -5084,13 +5269,15 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\n" +
 	"if_present\x18\b \x01(\bR\tifPresent\x12\x1f\n" +
 	"\vnew_version\x18\t \x01(\bR\n" +
-	"newVersion\"\x9c\x01\n" +
+	"newVersion\x12\x19\n" +
+	"\bany_type\x18\n" +
+	" \x01(\bR\aanyType\"\x9c\x01\n" +
 	"\x05Error\x12$\n" +
 	"\x04kind\x18\x01 \x01(\x0e2\x10.kv.v1.ErrorKindR\x04kind\x12\x18\n" +
 	"\amessage\x18\x02 \x01(\tR\amessage\x12$\n" +
 	"\x0eretry_after_us\x18\x03 \x01(\x04R\fretryAfterUs\x12\x14\n" +
 	"\x05shard\x18\x04 \x01(\x04R\x05shard\x12\x17\n" +
-	"\anode_id\x18\x05 \x01(\tR\x06nodeId\"\xa2\a\n" +
+	"\anode_id\x18\x05 \x01(\tR\x06nodeId\"\xd5\a\n" +
 	"\x06Answer\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\"\n" +
 	"\x05error\x18\x02 \x01(\v2\f.kv.v1.ErrorR\x05error\x12\x14\n" +
@@ -5121,7 +5308,10 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\x06timing\x18\x18 \x01(\v2\r.kv.v1.TimingR\x06timing\x12-\n" +
 	"\bversions\x18\x19 \x03(\v2\x11.kv.v1.ArcVersionR\bversions\x12#\n" +
 	"\rversions_lost\x18\x1a \x01(\bR\fversionsLost\x12\x1c\n" +
-	"\tephemeral\x18\x1b \x01(\bR\tephemeralJ\x04\b\x1c\x10)\"\xaa\x01\n" +
+	"\tephemeral\x18\x1b \x01(\bR\tephemeral\x121\n" +
+	"\n" +
+	"collection\x18\x1c \x01(\v2\x11.kv.v1.CollectionR\n" +
+	"collectionJ\x04\b\x1d\x10)\"\xaa\x01\n" +
 	"\x06Timing\x12\x19\n" +
 	"\btotal_us\x18\x01 \x01(\x04R\atotalUs\x12\x19\n" +
 	"\bqueue_us\x18\x02 \x01(\x04R\aqueueUs\x12\x19\n" +
@@ -5135,7 +5325,7 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\aversion\x18\x03 \x01(\x04R\aversion\x12\x1d\n" +
 	"\n" +
 	"expires_us\x18\x04 \x01(\x04R\texpiresUs\x12\x1c\n" +
-	"\tephemeral\x18\x05 \x01(\bR\tephemeral\"\xd6\x01\n" +
+	"\tephemeral\x18\x05 \x01(\bR\tephemeral\"\x89\x02\n" +
 	"\n" +
 	"LeafAnswer\x12\x14\n" +
 	"\x05found\x18\x01 \x01(\bR\x05found\x12\x14\n" +
@@ -5145,7 +5335,10 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"expires_us\x18\x04 \x01(\x04R\texpiresUs\x12\x18\n" +
 	"\acounter\x18\x05 \x01(\x12R\acounter\x12+\n" +
 	"\bprevious\x18\x06 \x01(\v2\x0f.kv.v1.PreviousR\bprevious\x12\x1c\n" +
-	"\tephemeral\x18\a \x01(\bR\tephemeral\"\xef\x01\n" +
+	"\tephemeral\x18\a \x01(\bR\tephemeral\x121\n" +
+	"\n" +
+	"collection\x18\b \x01(\v2\x11.kv.v1.CollectionR\n" +
+	"collection\"\xef\x01\n" +
 	"\n" +
 	"GetRequest\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\fR\x03key\x12&\n" +
@@ -5157,7 +5350,7 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\vany_replica\x18\x05 \x01(\bR\n" +
 	"anyReplica\x12\x1b\n" +
 	"\tkeys_only\x18\x06 \x01(\bR\bkeysOnly\x12$\n" +
-	"\x0eif_not_version\x18\a \x01(\x04R\fifNotVersionJ\x04\b\b\x10\x10\"\xa3\x02\n" +
+	"\x0eif_not_version\x18\a \x01(\x04R\fifNotVersionJ\x04\b\b\x10\x10\"\xd6\x02\n" +
 	"\vGetResponse\x12\x14\n" +
 	"\x05found\x18\x01 \x01(\bR\x05found\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\fR\x05value\x12\x18\n" +
@@ -5168,8 +5361,11 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"expires_us\x18\x06 \x01(\x04R\texpiresUs\x12!\n" +
 	"\fnot_modified\x18\a \x01(\bR\vnotModified\x12\x15\n" +
 	"\x06age_us\x18\b \x01(\x04R\x05ageUs\x12\x1c\n" +
-	"\tephemeral\x18\t \x01(\bR\tephemeralJ\x04\b\n" +
-	"\x10\x10\"\xb3\x02\n" +
+	"\tephemeral\x18\t \x01(\bR\tephemeral\x121\n" +
+	"\n" +
+	"collection\x18\n" +
+	" \x01(\v2\x11.kv.v1.CollectionR\n" +
+	"collectionJ\x04\b\v\x10\x10\"\xb3\x02\n" +
 	"\n" +
 	"PutRequest\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\fR\x03key\x12\x14\n" +
@@ -5272,7 +5468,7 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\vany_replica\x18\x0f \x01(\bR\n" +
 	"anyReplica\x12\x1d\n" +
 	"\n" +
-	"for_delete\x18\x10 \x01(\bR\tforDeleteJ\x04\b\x11\x10 \"\xa6\x01\n" +
+	"for_delete\x18\x10 \x01(\bR\tforDeleteJ\x04\b\x11\x10 \"\xd9\x01\n" +
 	"\bScanItem\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\fR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\fR\x05value\x12\x18\n" +
@@ -5280,7 +5476,10 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\n" +
 	"expires_us\x18\x04 \x01(\x04R\texpiresUs\x12\x1c\n" +
 	"\tephemeral\x18\x05 \x01(\bR\tephemeral\x12\x1b\n" +
-	"\tis_prefix\x18\x06 \x01(\bR\bisPrefix\"\xea\x02\n" +
+	"\tis_prefix\x18\x06 \x01(\bR\bisPrefix\x121\n" +
+	"\n" +
+	"collection\x18\a \x01(\v2\x11.kv.v1.CollectionR\n" +
+	"collection\"\xea\x02\n" +
 	"\bScanPage\x12\"\n" +
 	"\x05error\x18\x01 \x01(\v2\f.kv.v1.ErrorR\x05error\x12*\n" +
 	"\x06record\x18\x02 \x01(\v2\x12.kv.v1.ShardRecordR\x06record\x12)\n" +
@@ -5391,7 +5590,7 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\x1eLEASE_RESULT_TOO_MANY_PREFIXES\x10\b\x12\x1c\n" +
 	"\x18LEASE_RESULT_SLOW_HOLDER\x10\t\x12\x1f\n" +
 	"\x1bLEASE_RESULT_SHARD_CHANGING\x10\n" +
-	"*\xcb\x01\n" +
+	"*\xea\x01\n" +
 	"\rOperationKind\x12\x1e\n" +
 	"\x1aOPERATION_KIND_UNSPECIFIED\x10\x00\x12\x16\n" +
 	"\x12OPERATION_KIND_GET\x10\x01\x12\x16\n" +
@@ -5399,7 +5598,15 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\x15OPERATION_KIND_DELETE\x10\x03\x12\x16\n" +
 	"\x12OPERATION_KIND_ADD\x10\x04\x12\x19\n" +
 	"\x15OPERATION_KIND_EXPIRE\x10\x05\x12\x16\n" +
-	"\x12OPERATION_KIND_TXN\x10\x06\"\x04\b\a\x10\x1f*\x97\x01\n" +
+	"\x12OPERATION_KIND_TXN\x10\x06\x12\x1d\n" +
+	"\x19OPERATION_KIND_COLLECTION\x10\a\"\x04\b\b\x10\x1f*\xba\x01\n" +
+	"\x0eCollectionType\x12\x1f\n" +
+	"\x1bCOLLECTION_TYPE_UNSPECIFIED\x10\x00\x12\x18\n" +
+	"\x14COLLECTION_TYPE_HASH\x10\x01\x12\x18\n" +
+	"\x14COLLECTION_TYPE_LIST\x10\x02\x12\x17\n" +
+	"\x13COLLECTION_TYPE_SET\x10\x03\x12\x1e\n" +
+	"\x1aCOLLECTION_TYPE_SORTED_SET\x10\x04\x12\x1a\n" +
+	"\x16COLLECTION_TYPE_STREAM\x10\x05*\x97\x01\n" +
 	"\tCondition\x12\x12\n" +
 	"\x0eCONDITION_NONE\x10\x00\x12\x14\n" +
 	"\x10CONDITION_ABSENT\x10\x01\x12\x15\n" +
@@ -5430,7 +5637,7 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\x1cCOMPARE_KIND_VALUE_NOT_EQUAL\x10\b\x12\x1b\n" +
 	"\x17COMPARE_KIND_VALUE_LESS\x10\t\x12\x1e\n" +
 	"\x1aCOMPARE_KIND_VALUE_GREATER\x10\n" +
-	"*\xcf\x05\n" +
+	"*\xea\x05\n" +
 	"\tErrorKind\x12\x13\n" +
 	"\x0fERROR_KIND_NONE\x10\x00\x12\x16\n" +
 	"\x12ERROR_KIND_INVALID\x10\x01\x12\x1a\n" +
@@ -5458,7 +5665,8 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\x14ERROR_KIND_TOO_LARGE\x10\x16\x12\x1c\n" +
 	"\x18ERROR_KIND_TXN_TOO_LARGE\x10\x17\x12\x1e\n" +
 	"\x1aERROR_KIND_UNAUTHENTICATED\x10\x18\x12\x15\n" +
-	"\x11ERROR_KIND_DENIED\x10\x19\"\x04\b\x1a\x10(*\x87\x01\n" +
+	"\x11ERROR_KIND_DENIED\x10\x19\x12\x19\n" +
+	"\x15ERROR_KIND_WRONG_TYPE\x10\x1a\"\x04\b\x1b\x10(*\x87\x01\n" +
 	"\bServedBy\x12\x19\n" +
 	"\x15SERVED_BY_UNSPECIFIED\x10\x00\x12\x14\n" +
 	"\x10SERVED_BY_LEADER\x10\x01\x12\x15\n" +
@@ -5467,14 +5675,15 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\x11SERVED_BY_REPLICA\x10\x04\"\x04\b\x05\x10\x0f*:\n" +
 	"\tScanOrder\x12\x13\n" +
 	"\x0fSCAN_ORDER_SLOT\x10\x00\x12\x12\n" +
-	"\x0eSCAN_ORDER_KEY\x10\x01\"\x04\b\x02\x10\a*\x88\x01\n" +
+	"\x0eSCAN_ORDER_KEY\x10\x01\"\x04\b\x02\x10\a*\xa4\x01\n" +
 	"\n" +
 	"ChangeKind\x12\x1b\n" +
 	"\x17CHANGE_KIND_UNSPECIFIED\x10\x00\x12\x13\n" +
 	"\x0fCHANGE_KIND_PUT\x10\x01\x12\x16\n" +
 	"\x12CHANGE_KIND_DELETE\x10\x02\x12\x16\n" +
 	"\x12CHANGE_KIND_EXPIRE\x10\x03\x12\x18\n" +
-	"\x14CHANGE_KIND_DEADLINE\x10\x04*>\n" +
+	"\x14CHANGE_KIND_DEADLINE\x10\x04\x12\x1a\n" +
+	"\x16CHANGE_KIND_COLLECTION\x10\x05*>\n" +
 	"\x04Role\x12\x14\n" +
 	"\x10ROLE_UNSPECIFIED\x10\x00\x12\x0e\n" +
 	"\n" +
@@ -5503,166 +5712,173 @@ func file_kv_v1_kv_proto_rawDescGZIP() []byte {
 	return file_kv_v1_kv_proto_rawDescData
 }
 
-var file_kv_v1_kv_proto_enumTypes = make([]protoimpl.EnumInfo, 11)
-var file_kv_v1_kv_proto_msgTypes = make([]protoimpl.MessageInfo, 45)
+var file_kv_v1_kv_proto_enumTypes = make([]protoimpl.EnumInfo, 12)
+var file_kv_v1_kv_proto_msgTypes = make([]protoimpl.MessageInfo, 46)
 var file_kv_v1_kv_proto_goTypes = []any{
 	(LeaseResult)(0),       // 0: kv.v1.LeaseResult
 	(OperationKind)(0),     // 1: kv.v1.OperationKind
-	(Condition)(0),         // 2: kv.v1.Condition
-	(Expiry)(0),            // 3: kv.v1.Expiry
-	(ReadLevel)(0),         // 4: kv.v1.ReadLevel
-	(CompareKind)(0),       // 5: kv.v1.CompareKind
-	(ErrorKind)(0),         // 6: kv.v1.ErrorKind
-	(ServedBy)(0),          // 7: kv.v1.ServedBy
-	(ScanOrder)(0),         // 8: kv.v1.ScanOrder
-	(ChangeKind)(0),        // 9: kv.v1.ChangeKind
-	(Role)(0),              // 10: kv.v1.Role
-	(*ClientFrame)(nil),    // 11: kv.v1.ClientFrame
-	(*LeaseUpdate)(nil),    // 12: kv.v1.LeaseUpdate
-	(*LeaseNotice)(nil),    // 13: kv.v1.LeaseNotice
-	(*ClientHello)(nil),    // 14: kv.v1.ClientHello
-	(*ServerFrame)(nil),    // 15: kv.v1.ServerFrame
-	(*SizeLimits)(nil),     // 16: kv.v1.SizeLimits
-	(*ServerHello)(nil),    // 17: kv.v1.ServerHello
-	(*Operation)(nil),      // 18: kv.v1.Operation
-	(*Txn)(nil),            // 19: kv.v1.Txn
-	(*ArcVersion)(nil),     // 20: kv.v1.ArcVersion
-	(*Compare)(nil),        // 21: kv.v1.Compare
-	(*Leaf)(nil),           // 22: kv.v1.Leaf
-	(*Error)(nil),          // 23: kv.v1.Error
-	(*Answer)(nil),         // 24: kv.v1.Answer
-	(*Timing)(nil),         // 25: kv.v1.Timing
-	(*Previous)(nil),       // 26: kv.v1.Previous
-	(*LeafAnswer)(nil),     // 27: kv.v1.LeafAnswer
-	(*GetRequest)(nil),     // 28: kv.v1.GetRequest
-	(*GetResponse)(nil),    // 29: kv.v1.GetResponse
-	(*PutRequest)(nil),     // 30: kv.v1.PutRequest
-	(*PutResponse)(nil),    // 31: kv.v1.PutResponse
-	(*DeleteRequest)(nil),  // 32: kv.v1.DeleteRequest
-	(*DeleteResponse)(nil), // 33: kv.v1.DeleteResponse
-	(*AddRequest)(nil),     // 34: kv.v1.AddRequest
-	(*AddResponse)(nil),    // 35: kv.v1.AddResponse
-	(*ExpireRequest)(nil),  // 36: kv.v1.ExpireRequest
-	(*ExpireResponse)(nil), // 37: kv.v1.ExpireResponse
-	(*TxnRequest)(nil),     // 38: kv.v1.TxnRequest
-	(*TxnResponse)(nil),    // 39: kv.v1.TxnResponse
-	(*ScanRequest)(nil),    // 40: kv.v1.ScanRequest
-	(*ScanItem)(nil),       // 41: kv.v1.ScanItem
-	(*ScanPage)(nil),       // 42: kv.v1.ScanPage
-	(*WatchRequest)(nil),   // 43: kv.v1.WatchRequest
-	(*Change)(nil),         // 44: kv.v1.Change
-	(*ChangeSet)(nil),      // 45: kv.v1.ChangeSet
-	(*WatchFrame)(nil),     // 46: kv.v1.WatchFrame
-	(*RequestId)(nil),      // 47: kv.v1.RequestId
-	(*Arc)(nil),            // 48: kv.v1.Arc
-	(*Replica)(nil),        // 49: kv.v1.Replica
-	(*ShardRecord)(nil),    // 50: kv.v1.ShardRecord
-	(*LeaderHint)(nil),     // 51: kv.v1.LeaderHint
-	(*NodeInfo)(nil),       // 52: kv.v1.NodeInfo
-	(*ShardMap)(nil),       // 53: kv.v1.ShardMap
-	(*Fence)(nil),          // 54: kv.v1.Fence
-	nil,                    // 55: kv.v1.ShardMap.SettingsEntry
+	(CollectionType)(0),    // 2: kv.v1.CollectionType
+	(Condition)(0),         // 3: kv.v1.Condition
+	(Expiry)(0),            // 4: kv.v1.Expiry
+	(ReadLevel)(0),         // 5: kv.v1.ReadLevel
+	(CompareKind)(0),       // 6: kv.v1.CompareKind
+	(ErrorKind)(0),         // 7: kv.v1.ErrorKind
+	(ServedBy)(0),          // 8: kv.v1.ServedBy
+	(ScanOrder)(0),         // 9: kv.v1.ScanOrder
+	(ChangeKind)(0),        // 10: kv.v1.ChangeKind
+	(Role)(0),              // 11: kv.v1.Role
+	(*ClientFrame)(nil),    // 12: kv.v1.ClientFrame
+	(*LeaseUpdate)(nil),    // 13: kv.v1.LeaseUpdate
+	(*LeaseNotice)(nil),    // 14: kv.v1.LeaseNotice
+	(*ClientHello)(nil),    // 15: kv.v1.ClientHello
+	(*ServerFrame)(nil),    // 16: kv.v1.ServerFrame
+	(*SizeLimits)(nil),     // 17: kv.v1.SizeLimits
+	(*ServerHello)(nil),    // 18: kv.v1.ServerHello
+	(*Collection)(nil),     // 19: kv.v1.Collection
+	(*Operation)(nil),      // 20: kv.v1.Operation
+	(*Txn)(nil),            // 21: kv.v1.Txn
+	(*ArcVersion)(nil),     // 22: kv.v1.ArcVersion
+	(*Compare)(nil),        // 23: kv.v1.Compare
+	(*Leaf)(nil),           // 24: kv.v1.Leaf
+	(*Error)(nil),          // 25: kv.v1.Error
+	(*Answer)(nil),         // 26: kv.v1.Answer
+	(*Timing)(nil),         // 27: kv.v1.Timing
+	(*Previous)(nil),       // 28: kv.v1.Previous
+	(*LeafAnswer)(nil),     // 29: kv.v1.LeafAnswer
+	(*GetRequest)(nil),     // 30: kv.v1.GetRequest
+	(*GetResponse)(nil),    // 31: kv.v1.GetResponse
+	(*PutRequest)(nil),     // 32: kv.v1.PutRequest
+	(*PutResponse)(nil),    // 33: kv.v1.PutResponse
+	(*DeleteRequest)(nil),  // 34: kv.v1.DeleteRequest
+	(*DeleteResponse)(nil), // 35: kv.v1.DeleteResponse
+	(*AddRequest)(nil),     // 36: kv.v1.AddRequest
+	(*AddResponse)(nil),    // 37: kv.v1.AddResponse
+	(*ExpireRequest)(nil),  // 38: kv.v1.ExpireRequest
+	(*ExpireResponse)(nil), // 39: kv.v1.ExpireResponse
+	(*TxnRequest)(nil),     // 40: kv.v1.TxnRequest
+	(*TxnResponse)(nil),    // 41: kv.v1.TxnResponse
+	(*ScanRequest)(nil),    // 42: kv.v1.ScanRequest
+	(*ScanItem)(nil),       // 43: kv.v1.ScanItem
+	(*ScanPage)(nil),       // 44: kv.v1.ScanPage
+	(*WatchRequest)(nil),   // 45: kv.v1.WatchRequest
+	(*Change)(nil),         // 46: kv.v1.Change
+	(*ChangeSet)(nil),      // 47: kv.v1.ChangeSet
+	(*WatchFrame)(nil),     // 48: kv.v1.WatchFrame
+	(*RequestId)(nil),      // 49: kv.v1.RequestId
+	(*Arc)(nil),            // 50: kv.v1.Arc
+	(*Replica)(nil),        // 51: kv.v1.Replica
+	(*ShardRecord)(nil),    // 52: kv.v1.ShardRecord
+	(*LeaderHint)(nil),     // 53: kv.v1.LeaderHint
+	(*NodeInfo)(nil),       // 54: kv.v1.NodeInfo
+	(*ShardMap)(nil),       // 55: kv.v1.ShardMap
+	(*Fence)(nil),          // 56: kv.v1.Fence
+	nil,                    // 57: kv.v1.ShardMap.SettingsEntry
 }
 var file_kv_v1_kv_proto_depIdxs = []int32{
-	14, // 0: kv.v1.ClientFrame.hello:type_name -> kv.v1.ClientHello
-	18, // 1: kv.v1.ClientFrame.operations:type_name -> kv.v1.Operation
-	12, // 2: kv.v1.ClientFrame.leases:type_name -> kv.v1.LeaseUpdate
-	17, // 3: kv.v1.ServerFrame.hello:type_name -> kv.v1.ServerHello
-	24, // 4: kv.v1.ServerFrame.answers:type_name -> kv.v1.Answer
-	53, // 5: kv.v1.ServerFrame.map:type_name -> kv.v1.ShardMap
-	51, // 6: kv.v1.ServerFrame.leaders:type_name -> kv.v1.LeaderHint
-	13, // 7: kv.v1.ServerFrame.leases:type_name -> kv.v1.LeaseNotice
-	16, // 8: kv.v1.ServerFrame.size_limits:type_name -> kv.v1.SizeLimits
-	1,  // 9: kv.v1.Operation.kind:type_name -> kv.v1.OperationKind
-	4,  // 10: kv.v1.Operation.level:type_name -> kv.v1.ReadLevel
-	2,  // 11: kv.v1.Operation.condition:type_name -> kv.v1.Condition
-	3,  // 12: kv.v1.Operation.expiry:type_name -> kv.v1.Expiry
-	19, // 13: kv.v1.Operation.txn:type_name -> kv.v1.Txn
-	21, // 14: kv.v1.Txn.compares:type_name -> kv.v1.Compare
-	22, // 15: kv.v1.Txn.then:type_name -> kv.v1.Leaf
-	22, // 16: kv.v1.Txn.otherwise:type_name -> kv.v1.Leaf
-	48, // 17: kv.v1.ArcVersion.arc:type_name -> kv.v1.Arc
-	5,  // 18: kv.v1.Compare.kind:type_name -> kv.v1.CompareKind
-	1,  // 19: kv.v1.Leaf.kind:type_name -> kv.v1.OperationKind
-	3,  // 20: kv.v1.Leaf.expiry:type_name -> kv.v1.Expiry
-	6,  // 21: kv.v1.Error.kind:type_name -> kv.v1.ErrorKind
-	23, // 22: kv.v1.Answer.error:type_name -> kv.v1.Error
-	7,  // 23: kv.v1.Answer.served_by:type_name -> kv.v1.ServedBy
-	50, // 24: kv.v1.Answer.record:type_name -> kv.v1.ShardRecord
-	51, // 25: kv.v1.Answer.leader:type_name -> kv.v1.LeaderHint
-	26, // 26: kv.v1.Answer.previous:type_name -> kv.v1.Previous
-	27, // 27: kv.v1.Answer.leaves:type_name -> kv.v1.LeafAnswer
-	0,  // 28: kv.v1.Answer.lease_result:type_name -> kv.v1.LeaseResult
-	25, // 29: kv.v1.Answer.timing:type_name -> kv.v1.Timing
-	20, // 30: kv.v1.Answer.versions:type_name -> kv.v1.ArcVersion
-	26, // 31: kv.v1.LeafAnswer.previous:type_name -> kv.v1.Previous
-	4,  // 32: kv.v1.GetRequest.level:type_name -> kv.v1.ReadLevel
-	7,  // 33: kv.v1.GetResponse.served_by:type_name -> kv.v1.ServedBy
-	47, // 34: kv.v1.PutRequest.request_id:type_name -> kv.v1.RequestId
-	2,  // 35: kv.v1.PutRequest.condition:type_name -> kv.v1.Condition
-	3,  // 36: kv.v1.PutRequest.expiry:type_name -> kv.v1.Expiry
-	7,  // 37: kv.v1.PutResponse.served_by:type_name -> kv.v1.ServedBy
-	26, // 38: kv.v1.PutResponse.previous:type_name -> kv.v1.Previous
-	47, // 39: kv.v1.DeleteRequest.request_id:type_name -> kv.v1.RequestId
-	2,  // 40: kv.v1.DeleteRequest.condition:type_name -> kv.v1.Condition
-	7,  // 41: kv.v1.DeleteResponse.served_by:type_name -> kv.v1.ServedBy
-	26, // 42: kv.v1.DeleteResponse.previous:type_name -> kv.v1.Previous
-	47, // 43: kv.v1.AddRequest.request_id:type_name -> kv.v1.RequestId
-	7,  // 44: kv.v1.AddResponse.served_by:type_name -> kv.v1.ServedBy
-	3,  // 45: kv.v1.ExpireRequest.expiry:type_name -> kv.v1.Expiry
-	47, // 46: kv.v1.ExpireRequest.request_id:type_name -> kv.v1.RequestId
-	7,  // 47: kv.v1.ExpireResponse.served_by:type_name -> kv.v1.ServedBy
-	19, // 48: kv.v1.TxnRequest.txn:type_name -> kv.v1.Txn
-	47, // 49: kv.v1.TxnRequest.request_id:type_name -> kv.v1.RequestId
-	27, // 50: kv.v1.TxnResponse.leaves:type_name -> kv.v1.LeafAnswer
-	7,  // 51: kv.v1.TxnResponse.served_by:type_name -> kv.v1.ServedBy
-	20, // 52: kv.v1.TxnResponse.versions:type_name -> kv.v1.ArcVersion
-	48, // 53: kv.v1.ScanRequest.slots:type_name -> kv.v1.Arc
-	8,  // 54: kv.v1.ScanRequest.order:type_name -> kv.v1.ScanOrder
-	4,  // 55: kv.v1.ScanRequest.level:type_name -> kv.v1.ReadLevel
-	23, // 56: kv.v1.ScanPage.error:type_name -> kv.v1.Error
-	50, // 57: kv.v1.ScanPage.record:type_name -> kv.v1.ShardRecord
-	51, // 58: kv.v1.ScanPage.leader:type_name -> kv.v1.LeaderHint
-	41, // 59: kv.v1.ScanPage.items:type_name -> kv.v1.ScanItem
-	7,  // 60: kv.v1.ScanPage.served_by:type_name -> kv.v1.ServedBy
-	48, // 61: kv.v1.WatchRequest.slots:type_name -> kv.v1.Arc
-	9,  // 62: kv.v1.Change.kind:type_name -> kv.v1.ChangeKind
-	44, // 63: kv.v1.ChangeSet.changes:type_name -> kv.v1.Change
-	23, // 64: kv.v1.WatchFrame.error:type_name -> kv.v1.Error
-	50, // 65: kv.v1.WatchFrame.record:type_name -> kv.v1.ShardRecord
-	51, // 66: kv.v1.WatchFrame.leader:type_name -> kv.v1.LeaderHint
-	45, // 67: kv.v1.WatchFrame.sets:type_name -> kv.v1.ChangeSet
-	10, // 68: kv.v1.Replica.role:type_name -> kv.v1.Role
-	48, // 69: kv.v1.ShardRecord.arc:type_name -> kv.v1.Arc
-	49, // 70: kv.v1.ShardRecord.replicas:type_name -> kv.v1.Replica
-	50, // 71: kv.v1.ShardMap.shards:type_name -> kv.v1.ShardRecord
-	52, // 72: kv.v1.ShardMap.nodes:type_name -> kv.v1.NodeInfo
-	54, // 73: kv.v1.ShardMap.fences:type_name -> kv.v1.Fence
-	55, // 74: kv.v1.ShardMap.settings:type_name -> kv.v1.ShardMap.SettingsEntry
-	48, // 75: kv.v1.Fence.arc:type_name -> kv.v1.Arc
-	11, // 76: kv.v1.KV.Stream:input_type -> kv.v1.ClientFrame
-	28, // 77: kv.v1.KV.Get:input_type -> kv.v1.GetRequest
-	30, // 78: kv.v1.KV.Put:input_type -> kv.v1.PutRequest
-	32, // 79: kv.v1.KV.Delete:input_type -> kv.v1.DeleteRequest
-	34, // 80: kv.v1.KV.Add:input_type -> kv.v1.AddRequest
-	36, // 81: kv.v1.KV.Expire:input_type -> kv.v1.ExpireRequest
-	38, // 82: kv.v1.KV.Txn:input_type -> kv.v1.TxnRequest
-	40, // 83: kv.v1.KV.Scan:input_type -> kv.v1.ScanRequest
-	43, // 84: kv.v1.KV.Watch:input_type -> kv.v1.WatchRequest
-	15, // 85: kv.v1.KV.Stream:output_type -> kv.v1.ServerFrame
-	29, // 86: kv.v1.KV.Get:output_type -> kv.v1.GetResponse
-	31, // 87: kv.v1.KV.Put:output_type -> kv.v1.PutResponse
-	33, // 88: kv.v1.KV.Delete:output_type -> kv.v1.DeleteResponse
-	35, // 89: kv.v1.KV.Add:output_type -> kv.v1.AddResponse
-	37, // 90: kv.v1.KV.Expire:output_type -> kv.v1.ExpireResponse
-	39, // 91: kv.v1.KV.Txn:output_type -> kv.v1.TxnResponse
-	42, // 92: kv.v1.KV.Scan:output_type -> kv.v1.ScanPage
-	46, // 93: kv.v1.KV.Watch:output_type -> kv.v1.WatchFrame
-	85, // [85:94] is the sub-list for method output_type
-	76, // [76:85] is the sub-list for method input_type
-	76, // [76:76] is the sub-list for extension type_name
-	76, // [76:76] is the sub-list for extension extendee
-	0,  // [0:76] is the sub-list for field type_name
+	15, // 0: kv.v1.ClientFrame.hello:type_name -> kv.v1.ClientHello
+	20, // 1: kv.v1.ClientFrame.operations:type_name -> kv.v1.Operation
+	13, // 2: kv.v1.ClientFrame.leases:type_name -> kv.v1.LeaseUpdate
+	18, // 3: kv.v1.ServerFrame.hello:type_name -> kv.v1.ServerHello
+	26, // 4: kv.v1.ServerFrame.answers:type_name -> kv.v1.Answer
+	55, // 5: kv.v1.ServerFrame.map:type_name -> kv.v1.ShardMap
+	53, // 6: kv.v1.ServerFrame.leaders:type_name -> kv.v1.LeaderHint
+	14, // 7: kv.v1.ServerFrame.leases:type_name -> kv.v1.LeaseNotice
+	17, // 8: kv.v1.ServerFrame.size_limits:type_name -> kv.v1.SizeLimits
+	2,  // 9: kv.v1.Collection.type:type_name -> kv.v1.CollectionType
+	1,  // 10: kv.v1.Operation.kind:type_name -> kv.v1.OperationKind
+	5,  // 11: kv.v1.Operation.level:type_name -> kv.v1.ReadLevel
+	3,  // 12: kv.v1.Operation.condition:type_name -> kv.v1.Condition
+	4,  // 13: kv.v1.Operation.expiry:type_name -> kv.v1.Expiry
+	21, // 14: kv.v1.Operation.txn:type_name -> kv.v1.Txn
+	23, // 15: kv.v1.Txn.compares:type_name -> kv.v1.Compare
+	24, // 16: kv.v1.Txn.then:type_name -> kv.v1.Leaf
+	24, // 17: kv.v1.Txn.otherwise:type_name -> kv.v1.Leaf
+	50, // 18: kv.v1.ArcVersion.arc:type_name -> kv.v1.Arc
+	6,  // 19: kv.v1.Compare.kind:type_name -> kv.v1.CompareKind
+	1,  // 20: kv.v1.Leaf.kind:type_name -> kv.v1.OperationKind
+	4,  // 21: kv.v1.Leaf.expiry:type_name -> kv.v1.Expiry
+	7,  // 22: kv.v1.Error.kind:type_name -> kv.v1.ErrorKind
+	25, // 23: kv.v1.Answer.error:type_name -> kv.v1.Error
+	8,  // 24: kv.v1.Answer.served_by:type_name -> kv.v1.ServedBy
+	52, // 25: kv.v1.Answer.record:type_name -> kv.v1.ShardRecord
+	53, // 26: kv.v1.Answer.leader:type_name -> kv.v1.LeaderHint
+	28, // 27: kv.v1.Answer.previous:type_name -> kv.v1.Previous
+	29, // 28: kv.v1.Answer.leaves:type_name -> kv.v1.LeafAnswer
+	0,  // 29: kv.v1.Answer.lease_result:type_name -> kv.v1.LeaseResult
+	27, // 30: kv.v1.Answer.timing:type_name -> kv.v1.Timing
+	22, // 31: kv.v1.Answer.versions:type_name -> kv.v1.ArcVersion
+	19, // 32: kv.v1.Answer.collection:type_name -> kv.v1.Collection
+	28, // 33: kv.v1.LeafAnswer.previous:type_name -> kv.v1.Previous
+	19, // 34: kv.v1.LeafAnswer.collection:type_name -> kv.v1.Collection
+	5,  // 35: kv.v1.GetRequest.level:type_name -> kv.v1.ReadLevel
+	8,  // 36: kv.v1.GetResponse.served_by:type_name -> kv.v1.ServedBy
+	19, // 37: kv.v1.GetResponse.collection:type_name -> kv.v1.Collection
+	49, // 38: kv.v1.PutRequest.request_id:type_name -> kv.v1.RequestId
+	3,  // 39: kv.v1.PutRequest.condition:type_name -> kv.v1.Condition
+	4,  // 40: kv.v1.PutRequest.expiry:type_name -> kv.v1.Expiry
+	8,  // 41: kv.v1.PutResponse.served_by:type_name -> kv.v1.ServedBy
+	28, // 42: kv.v1.PutResponse.previous:type_name -> kv.v1.Previous
+	49, // 43: kv.v1.DeleteRequest.request_id:type_name -> kv.v1.RequestId
+	3,  // 44: kv.v1.DeleteRequest.condition:type_name -> kv.v1.Condition
+	8,  // 45: kv.v1.DeleteResponse.served_by:type_name -> kv.v1.ServedBy
+	28, // 46: kv.v1.DeleteResponse.previous:type_name -> kv.v1.Previous
+	49, // 47: kv.v1.AddRequest.request_id:type_name -> kv.v1.RequestId
+	8,  // 48: kv.v1.AddResponse.served_by:type_name -> kv.v1.ServedBy
+	4,  // 49: kv.v1.ExpireRequest.expiry:type_name -> kv.v1.Expiry
+	49, // 50: kv.v1.ExpireRequest.request_id:type_name -> kv.v1.RequestId
+	8,  // 51: kv.v1.ExpireResponse.served_by:type_name -> kv.v1.ServedBy
+	21, // 52: kv.v1.TxnRequest.txn:type_name -> kv.v1.Txn
+	49, // 53: kv.v1.TxnRequest.request_id:type_name -> kv.v1.RequestId
+	29, // 54: kv.v1.TxnResponse.leaves:type_name -> kv.v1.LeafAnswer
+	8,  // 55: kv.v1.TxnResponse.served_by:type_name -> kv.v1.ServedBy
+	22, // 56: kv.v1.TxnResponse.versions:type_name -> kv.v1.ArcVersion
+	50, // 57: kv.v1.ScanRequest.slots:type_name -> kv.v1.Arc
+	9,  // 58: kv.v1.ScanRequest.order:type_name -> kv.v1.ScanOrder
+	5,  // 59: kv.v1.ScanRequest.level:type_name -> kv.v1.ReadLevel
+	19, // 60: kv.v1.ScanItem.collection:type_name -> kv.v1.Collection
+	25, // 61: kv.v1.ScanPage.error:type_name -> kv.v1.Error
+	52, // 62: kv.v1.ScanPage.record:type_name -> kv.v1.ShardRecord
+	53, // 63: kv.v1.ScanPage.leader:type_name -> kv.v1.LeaderHint
+	43, // 64: kv.v1.ScanPage.items:type_name -> kv.v1.ScanItem
+	8,  // 65: kv.v1.ScanPage.served_by:type_name -> kv.v1.ServedBy
+	50, // 66: kv.v1.WatchRequest.slots:type_name -> kv.v1.Arc
+	10, // 67: kv.v1.Change.kind:type_name -> kv.v1.ChangeKind
+	46, // 68: kv.v1.ChangeSet.changes:type_name -> kv.v1.Change
+	25, // 69: kv.v1.WatchFrame.error:type_name -> kv.v1.Error
+	52, // 70: kv.v1.WatchFrame.record:type_name -> kv.v1.ShardRecord
+	53, // 71: kv.v1.WatchFrame.leader:type_name -> kv.v1.LeaderHint
+	47, // 72: kv.v1.WatchFrame.sets:type_name -> kv.v1.ChangeSet
+	11, // 73: kv.v1.Replica.role:type_name -> kv.v1.Role
+	50, // 74: kv.v1.ShardRecord.arc:type_name -> kv.v1.Arc
+	51, // 75: kv.v1.ShardRecord.replicas:type_name -> kv.v1.Replica
+	52, // 76: kv.v1.ShardMap.shards:type_name -> kv.v1.ShardRecord
+	54, // 77: kv.v1.ShardMap.nodes:type_name -> kv.v1.NodeInfo
+	56, // 78: kv.v1.ShardMap.fences:type_name -> kv.v1.Fence
+	57, // 79: kv.v1.ShardMap.settings:type_name -> kv.v1.ShardMap.SettingsEntry
+	50, // 80: kv.v1.Fence.arc:type_name -> kv.v1.Arc
+	12, // 81: kv.v1.KV.Stream:input_type -> kv.v1.ClientFrame
+	30, // 82: kv.v1.KV.Get:input_type -> kv.v1.GetRequest
+	32, // 83: kv.v1.KV.Put:input_type -> kv.v1.PutRequest
+	34, // 84: kv.v1.KV.Delete:input_type -> kv.v1.DeleteRequest
+	36, // 85: kv.v1.KV.Add:input_type -> kv.v1.AddRequest
+	38, // 86: kv.v1.KV.Expire:input_type -> kv.v1.ExpireRequest
+	40, // 87: kv.v1.KV.Txn:input_type -> kv.v1.TxnRequest
+	42, // 88: kv.v1.KV.Scan:input_type -> kv.v1.ScanRequest
+	45, // 89: kv.v1.KV.Watch:input_type -> kv.v1.WatchRequest
+	16, // 90: kv.v1.KV.Stream:output_type -> kv.v1.ServerFrame
+	31, // 91: kv.v1.KV.Get:output_type -> kv.v1.GetResponse
+	33, // 92: kv.v1.KV.Put:output_type -> kv.v1.PutResponse
+	35, // 93: kv.v1.KV.Delete:output_type -> kv.v1.DeleteResponse
+	37, // 94: kv.v1.KV.Add:output_type -> kv.v1.AddResponse
+	39, // 95: kv.v1.KV.Expire:output_type -> kv.v1.ExpireResponse
+	41, // 96: kv.v1.KV.Txn:output_type -> kv.v1.TxnResponse
+	44, // 97: kv.v1.KV.Scan:output_type -> kv.v1.ScanPage
+	48, // 98: kv.v1.KV.Watch:output_type -> kv.v1.WatchFrame
+	90, // [90:99] is the sub-list for method output_type
+	81, // [81:90] is the sub-list for method input_type
+	81, // [81:81] is the sub-list for extension type_name
+	81, // [81:81] is the sub-list for extension extendee
+	0,  // [0:81] is the sub-list for field type_name
 }
 
 func init() { file_kv_v1_kv_proto_init() }
@@ -5675,8 +5891,8 @@ func file_kv_v1_kv_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_kv_v1_kv_proto_rawDesc), len(file_kv_v1_kv_proto_rawDesc)),
-			NumEnums:      11,
-			NumMessages:   45,
+			NumEnums:      12,
+			NumMessages:   46,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -14,6 +14,7 @@ var (
 	ErrSyntax     = protocol.Errorf("ERR syntax error")
 	ErrNotInteger = protocol.Errorf("ERR value is not an integer or out of range")
 	ErrCrossSlot  = protocol.Errorf("CROSSSLOT Keys in request don't hash to the same slot")
+	ErrWrongType  = protocol.Errorf("WRONGTYPE Operation against a key holding the wrong kind of value")
 
 	errOverflow   = protocol.Errorf("ERR increment or decrement would overflow")
 	errResultLost = protocol.Errorf("APPLIED the command was applied, but its result was too large to keep across a leader change")
@@ -46,10 +47,12 @@ func failure(e *kvv1.Error) protocol.Value {
 		return protocol.Errorf("OUTCOMEUNKNOWN the command may or may not have been applied: %s", e.Message)
 	case kverr.NotANumber:
 		return ErrNotInteger
+	case kverr.WrongType:
+		return ErrWrongType
 	case kverr.Overflow:
 		return errOverflow
 	case kverr.TxnTooLarge:
-		return protocol.Errorf("ERR %s; send fewer keys at a time", e.Message)
+		return protocol.Errorf("ERR %s; send fewer keys or elements at a time", e.Message)
 	case kverr.Unavailable, kverr.Overloaded, kverr.Deadline, kverr.Closed, kverr.NotLeader, kverr.WrongShard, kverr.NotInitialized, kverr.Expired:
 		code = "TRYAGAIN"
 	case kverr.NoSpace:

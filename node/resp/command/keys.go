@@ -4,6 +4,7 @@ import (
 	"bytes"
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
+	"github.com/ringfort/ringfort/internal/collection"
 	"github.com/ringfort/ringfort/internal/database"
 	"github.com/ringfort/ringfort/node/resp/protocol"
 )
@@ -37,7 +38,12 @@ func countFound[A interface{ GetFound() bool }](answers []A) protocol.Value {
 }
 
 func keyType(_ *Env, args [][]byte) Plan {
-	return ifExists(args[1], protocol.Status("string"), protocol.Status("none"))
+	return single(Probe(args[1]), func(a *kvv1.Answer) protocol.Value {
+		if a.Found && a.Collection == nil {
+			return protocol.Status("string")
+		}
+		return protocol.Status(collection.Type(a.Collection.GetType()).String())
+	})
 }
 
 func rename(onlyNew bool) compiler {

@@ -18,7 +18,9 @@ const (
 	KindInt
 	KindBulk
 	KindVerbatim
+	KindDouble // Text is the number; a bulk string in RESP2
 	KindArray
+	KindPairs // Items alternates as in a map; RESP3 has an array of pairs
 	KindSet
 	KindMap  // Items alternates between keys and values
 	KindPush // a message that answers no request

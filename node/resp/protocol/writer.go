@@ -3,6 +3,7 @@ package protocol
 import (
 	"bufio"
 	"io"
+	"slices"
 	"strconv"
 )
 
@@ -41,6 +42,8 @@ func (w *Writer) Write(v Value) {
 		w.number(':', v.Int)
 	case KindBulk, KindVerbatim:
 		w.bulk(v)
+	case KindDouble:
+		w.double(v)
 	default:
 		w.aggregate(v)
 	}
@@ -85,8 +88,22 @@ func (w *Writer) bulk(v Value) {
 	w.text("\r\n")
 }
 
+func (w *Writer) double(v Value) {
+	if w.RESP3 {
+		w.line(',', v.Text)
+	} else {
+		w.bulk(v)
+	}
+}
+
 func (w *Writer) aggregate(v Value) {
 	switch n := int64(len(v.Items)); {
+	case w.RESP3 && v.Kind == KindPairs:
+		w.number('*', n/2)
+		for pair := range slices.Chunk(v.Items, 2) {
+			w.aggregate(Array(pair...))
+		}
+		return
 	case w.RESP3 && v.Kind == KindMap:
 		w.number('%', n/2)
 	case w.RESP3 && v.Kind == KindSet:

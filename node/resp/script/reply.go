@@ -43,9 +43,9 @@ func (m *machine) fromReply(v protocol.Value) lua.LValue {
 		return m.tagged("err", m.newString(v.Text))
 	case protocol.KindInt:
 		return lua.LNumber(v.Int)
-	case protocol.KindBulk, protocol.KindVerbatim:
+	case protocol.KindBulk, protocol.KindVerbatim, protocol.KindDouble:
 		return m.newString(v.Text)
-	case protocol.KindArray, protocol.KindSet, protocol.KindMap:
+	case protocol.KindArray, protocol.KindSet, protocol.KindMap, protocol.KindPairs:
 		t := m.newTable(len(v.Items))
 		for i, item := range v.Items {
 			m.rawSet(t, lua.LNumber(i+1), m.fromReply(item))

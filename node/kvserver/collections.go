@@ -1,0 +1,73 @@
+package kvserver
+
+import (
+	"context"
+
+	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
+	"github.com/ringfort/ringfort/internal/collection"
+	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/raftstore/kvop"
+	"github.com/ringfort/ringfort/raftstore/replica"
+	"github.com/ringfort/ringfort/raftstore/state"
+	"github.com/ringfort/ringfort/shardmap"
+)
+
+// This file admits commands on collections, and answers the reads that meet one.
+
+const kindCollection = kvv1.OperationKind_OPERATION_KIND_COLLECTION
+
+// checkCollections refuses the commands in an operation that the cluster cannot run.
+func (s *Server) checkCollections(op *kvv1.Operation, limits kvop.Limits) error {
+	switch early := s.opts.Shards.Map().Level() < shardmap.CollectionLevel; {
+	case early && kvop.HasCommand(op):
+		return kverr.New(kverr.Invalid, "collections require cluster version %d: finish the upgrade first", shardmap.CollectionLevel)
+	case early: // older replicas could not apply any_type, and all keys are strings
+		for _, leaves := range [...][]*kvv1.Leaf{op.Txn.GetThen(), op.Txn.GetOtherwise()} {
+			for _, l := range leaves {
+				if l.GetAnyType() {
+					l.AnyType = false
+				}
+			}
+		}
+	case isRead(op) && (verbOfCommand(op.Value) != VerbGet || op.KeysOnly || op.WantLease):
+		return kverr.New(kverr.Invalid, "a get can only run a command that reads, and not with keys_only or want_lease")
+	case kvop.IsCommand(op):
+		return limits.CheckCommand(op.Key, op.Value)
+	}
+	return nil
+}
+
+func verbOfCommand(command []byte) Verb {
+	switch flags := collection.FlagsOf(command); {
+	case flags&collection.Adds != 0:
+		return VerbPut
+	case flags&collection.Removes != 0:
+		return VerbDelete
+	}
+	return VerbGet
+}
+
+// authorizeCommand always asks for permission to read, because replies reveal what the collection holds.
+func (s *Server) authorizeCommand(ctx context.Context, key, command []byte) error {
+	verb := verbOfCommand(command)
+	return s.authorize(ctx, verb, key, verb != VerbGet)
+}
+
+// returnedElements is ReturnedValues for a command. The budget bounds a reply with any number of elements.
+func returnedElements(command []byte) int {
+	return collection.MaxReturned(command, collection.MaxBytes/defaultValueBytes)
+}
+
+// typeProblem returns the refusal of a read that has run a command or found a collection, or nil.
+func (b *readBatch) typeProblem(a *kvv1.Answer, key []byte, v *replica.Value, anyType bool) *kvv1.Error {
+	switch {
+	case v.Omitted, v.Verdict == state.Applied:
+	case v.Verdict != 0:
+		return b.server.failure(b.shard, kverr.New(v.Verdict.Kind(), "%v", v.Verdict))
+	case v.Collection:
+		if a.Collection = kvop.Describe(v.Data); !anyType {
+			return b.server.failure(b.shard, kvop.NotAString(key, a.Collection))
+		}
+	}
+	return nil
+}

@@ -1,0 +1,109 @@
+package command
+
+import (
+	"slices"
+
+	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
+	"github.com/ringfort/ringfort/internal/collection"
+	"github.com/ringfort/ringfort/node/resp/glob"
+	"github.com/ringfort/ringfort/node/resp/protocol"
+	"github.com/ringfort/ringfort/shardmap"
+)
+
+// This file makes plans of the commands of package collection, which have one key each.
+
+const kindCollection = kvv1.OperationKind_OPERATION_KIND_COLLECTION
+
+var errNoCollections = protocol.Errorf("UNSUPPORTED hashes, lists, sets, sorted sets and streams require cluster version %d: "+
+	"finish the upgrade first", shardmap.CollectionLevel)
+
+// Collections returns the commands on one hash, list, set, sorted set or stream.
+func Collections() (all []*Command) {
+	for _, spec := range collection.Specs {
+		flags := Reads
+		if spec.Writes() {
+			flags = Writes
+		}
+		all = append(all, oneKey(spec.Name, spec.Arity, flags, func(env *Env, args [][]byte) Plan {
+			return planCollection(env, args[1], &collection.Command{Spec: spec, Args: args[2:]})
+		}))
+	}
+	return all
+}
+
+func planCollection(env *Env, key []byte, cmd *collection.Command) Plan {
+	switch {
+	case env.ClusterVersion() < shardmap.CollectionLevel:
+		return result(errNoCollections)
+	case cmd.Spec.Flags&collection.Random != 0:
+		cmd.Seed = env.Random()
+	case cmd.Spec.Flags&collection.Scans != 0:
+		return planScan(key, cmd)
+	}
+	return single(OnCollection(key, cmd), CollectionReply)
+}
+
+// planScan filters each page on this node, because the time that a pattern takes is not part of the budget.
+func planScan(key []byte, cmd *collection.Command) Plan {
+	match, problem, width := glob.All, protocol.Null, 2
+	for option := range slices.Chunk(cmd.Args[1:], 2) {
+		if len(option) == 2 && Is(option[0], "match") {
+			match, problem = glob.Parse(option[1])
+		}
+	}
+	if problem.IsError() {
+		return result(problem)
+	}
+	if cmd.Spec.Type == collection.Set {
+		width = 1
+	}
+	return single(OnCollection(key, cmd), func(a *kvv1.Answer) protocol.Value {
+		reply := CollectionReply(a)
+		if reply.IsError() || match == glob.All {
+			return reply
+		}
+		var matches []protocol.Value
+		for element := range slices.Chunk(reply.Items[1].Items, width) {
+			if match.Matches(string(element[0].Text)) {
+				matches = append(matches, element...)
+			}
+		}
+		return protocol.Array(reply.Items[0], protocol.Array(matches...))
+	})
+}
+
+// OnCollection returns the operation that runs a command. It is a get unless the command writes.
+func OnCollection(key []byte, cmd *collection.Command) *kvv1.Operation {
+	op := &kvv1.Operation{Kind: kindGet, Key: key, Value: cmd.Encode()}
+	if cmd.Spec.Writes() {
+		op.Kind = kindCollection
+	}
+	return op
+}
+
+// CollectionReply returns the reply in a successful answer to OnCollection.
+func CollectionReply(a *kvv1.Answer) protocol.Value {
+	if a.DetailDropped {
+		return errResultLost
+	}
+	reply, err := collection.DecodeReply(a.Value)
+	if err != nil {
+		return Failure(err)
+	}
+	return fromCollection(reply)
+}
+
+var replyKinds = [...]protocol.Kind{
+	collection.KindNull: protocol.KindNull, collection.KindNullArray: protocol.KindNullArray, collection.KindInt: protocol.KindInt,
+	collection.KindStatus: protocol.KindStatus, collection.KindError: protocol.KindError, collection.KindBulk: protocol.KindBulk,
+	collection.KindDouble: protocol.KindDouble, collection.KindArray: protocol.KindArray, collection.KindSet: protocol.KindSet,
+	collection.KindMap: protocol.KindMap, collection.KindPairs: protocol.KindPairs,
+}
+
+func fromCollection(reply collection.Reply) protocol.Value {
+	v := protocol.Value{Kind: replyKinds[reply.Kind], Int: reply.Int, Text: reply.Text, Items: make([]protocol.Value, len(reply.Items))}
+	for i, item := range reply.Items {
+		v.Items[i] = fromCollection(item)
+	}
+	return v
+}

@@ -1,0 +1,52 @@
+package kvop
+
+import (
+	"slices"
+
+	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
+	"github.com/ringfort/ringfort/internal/collection"
+	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/raftstore/state"
+)
+
+const kindCollection = kvv1.OperationKind_OPERATION_KIND_COLLECTION
+
+// IsCommand reports whether the value of an operation is a command on a collection.
+func IsCommand(op *kvv1.Operation) bool {
+	return op.Kind == kindCollection || op.Kind == kvv1.OperationKind_OPERATION_KIND_GET && len(op.Value) > 0
+}
+
+// HasCommand reports whether an operation, or any part of its transaction, is a command on a collection.
+func HasCommand(op *kvv1.Operation) bool {
+	isCommand := func(l *kvv1.Leaf) bool { return l.GetKind() == kindCollection }
+	return IsCommand(op) || slices.ContainsFunc(op.Txn.GetThen(), isCommand) || slices.ContainsFunc(op.Txn.GetOtherwise(), isCommand)
+}
+
+// CheckCommand refuses a command that is malformed or exceeds the limits. MaxValueBytes applies to each
+// field, member and value that it adds, so those written under a higher limit remain accessible.
+func (l Limits) CheckCommand(key, command []byte) error {
+	largest, err := collection.Check(command)
+	switch adds := collection.FlagsOf(command)&collection.Adds != 0; {
+	case err != nil:
+		return kverr.New(kverr.Invalid, "the value is not a command on a collection that this node supports")
+	case len(command) > state.MaxValueBytes:
+		return kverr.New(kverr.TooLarge, "the command has %d bytes; at most %d are allowed", len(command), state.MaxValueBytes)
+	case adds && largest > l.MaxValueBytes:
+		return kverr.New(kverr.TooLarge, "an element has %d bytes; at most %d are allowed (--max-value-bytes)", largest, l.MaxValueBytes)
+	case adds && len(key) > l.MaxKeyBytes:
+		return kverr.New(kverr.TooLarge, "the key has %d bytes; at most %d are allowed", len(key), l.MaxKeyBytes)
+	}
+	return nil
+}
+
+// Describe returns the public part of a collection's head. That of a damaged head is empty, so the key is
+// still not taken for a string.
+func Describe(head []byte) *kvv1.Collection {
+	h, _ := collection.DecodeHead(head)
+	return &kvv1.Collection{Type: kvv1.CollectionType(h.Type), Elements: uint64(h.Count)}
+}
+
+// NotAString is the error for a request that needs the value of a key which holds a collection.
+func NotAString(key []byte, c *kvv1.Collection) *kverr.Error {
+	return kverr.New(kverr.WrongType, "the key %.64q holds a Redis %v, not a string; read it through the Redis port", key, collection.Type(c.Type))
+}

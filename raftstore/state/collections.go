@@ -1,0 +1,187 @@
+package state
+
+import (
+	"errors"
+	"slices"
+
+	"github.com/ringfort/ringfort/internal/collection"
+	"github.com/ringfort/ringfort/shardmap"
+)
+
+// This file runs the commands of package collection on the store.
+
+// Records reads the store in both directions. The slices are valid until the next call.
+type Records = collection.Store
+
+// elements is the part of the store that belongs to one collection.
+type elements struct {
+	store  Records
+	prefix []byte
+}
+
+func elementsOf(store Records, slot shardmap.Slot, id collection.ID) *elements {
+	return &elements{store, collectionKey(slot, kindElement, id)}
+}
+
+func collectionKey(slot shardmap.Slot, kind byte, id collection.ID) []byte {
+	return append(appendHeader(make([]byte, 0, keyHeader+len(id)), slot, kind), id[:]...)
+}
+
+func (e *elements) key(record []byte) []byte { return slices.Concat(e.prefix, record) }
+
+func (e *elements) Get(key []byte) ([]byte, bool, error) { return e.store.Get(e.key(key)) }
+
+func (e *elements) Walk(from, to []byte, reverse bool, visit func(key, value []byte) bool) error {
+	return e.store.Walk(e.key(from), e.key(to), reverse, func(key, value []byte) bool { return visit(key[len(e.prefix):], value) })
+}
+
+// Head returns the head of a collection, and the zero head for a string.
+func (v *Value) Head() (head collection.Head, err error) {
+	if !v.Collection {
+		return head, nil
+	}
+	if head, err = collection.DecodeHead(v.Data); err != nil {
+		return head, corrupt("stored collection has the invalid head %x", v.Data)
+	}
+	return head, nil
+}
+
+// OpenCollection returns the collection with a head, which must be from the same view of the store.
+func OpenCollection(store Records, slot shardmap.Slot, head collection.Head) *collection.Collection {
+	return collection.Open(head, elementsOf(store, slot, head.ID))
+}
+
+// Query runs an encoded command that only reads, on a key whose value is zero if it is absent. It returns
+// the encoded reply if the verdict is Applied.
+func Query(store Records, slot shardmap.Slot, v *Value, command []byte, cost *collection.Cost) ([]byte, Verdict, error) {
+	cmd, err := collection.DecodeCommand(command)
+	if err != nil {
+		return nil, 0, err
+	}
+	if v.Version != 0 && !v.Collection {
+		return outcome(collection.RunOnString(cmd))
+	}
+	head, err := v.Head()
+	if err != nil {
+		return nil, 0, err
+	}
+	reply, _, err := OpenCollection(store, slot, head).Run(cmd, 0, cost)
+	return outcome(reply, err)
+}
+
+// outcome tells the refusals of a command from failures of the store.
+func outcome(reply collection.Reply, err error) ([]byte, Verdict, error) {
+	switch {
+	case err == nil:
+		return reply.Encode(), Applied, nil
+	case errors.Is(err, collection.ErrWrongType):
+		return nil, WrongType, nil
+	case errors.Is(err, collection.ErrOverBudget):
+		return nil, OverBudget, nil
+	case errors.Is(err, collection.ErrUnexpected):
+		return nil, CondFailed, nil
+	case errors.Is(err, collection.ErrInconsistent):
+		err = corrupt("%v", err)
+	}
+	return nil, 0, err
+}
+
+// entryBudgets is how many full budgets the commands of one entry may use before the others are Busy. That
+// bounds the time to apply it, and the memory of its results.
+const entryBudgets = 2
+
+func (m *Machine) busy() bool {
+	return m.spent.Steps > entryBudgets*collection.MaxSteps || m.spent.Returned+m.spent.Changed > entryBudgets*2*collection.MaxBytes
+}
+
+// usesCollections reports whether the operation or one of its leaves is a command on a collection.
+func (o *Op) usesCollections() bool {
+	isCommand := func(l Op) bool { return l.Kind == OpCollection }
+	return o.Kind == OpCollection || o.Txn != nil && (slices.ContainsFunc(o.Txn.Then, isCommand) || slices.ContainsFunc(o.Txn.Else, isCommand))
+}
+
+// needsString reports whether the operation is refused on a collection.
+func (o *Op) needsString() bool {
+	return o.Previous || o.Kind == OpAdd || o.Kind == OpGet && o.Condition != AnyType
+}
+
+// command is leaf for an OpCollection. An error of the store stops the machine, which applyOps notices.
+func (d *decision) command(op *Op, t *keyState, version uint64) (Leaf, Verdict) {
+	reply, changed, err := d.run(op, t)
+	encoded, verdict, err := outcome(reply, err)
+	if d.m.fail(err) != nil || verdict != Applied {
+		return Leaf{}, verdict
+	}
+	switch {
+	case !changed:
+	case t.elements.Head().Type == collection.None:
+		t.delete()
+	default:
+		t.exists, t.changed = true, ChangeCollection
+		t.value = Value{Version: version, Expires: t.value.Expires, Collection: true, Data: t.elements.Head().Encode()}
+	}
+	return Leaf{Found: changed, Reply: encoded}, Applied
+}
+
+func (d *decision) run(op *Op, t *keyState) (reply collection.Reply, changed bool, err error) {
+	cmd, err := collection.DecodeCommand(op.Value)
+	if err != nil {
+		return reply, false, err
+	}
+	replaces := t.exists && cmd.Replaces()
+	if replaces {
+		t.delete()
+	}
+	switch {
+	case t.isString():
+		reply, err = collection.RunOnString(cmd)
+		return reply, false, err
+	case !t.exists:
+		t.elements = collection.Open(collection.Head{}, nil)
+	case t.elements == nil:
+		t.elements = OpenCollection(d.b, d.slotOf(t.key), *t.head)
+	}
+	before := d.cost
+	reply, changed, err = t.elements.Run(cmd, d.now, &d.cost)
+	d.m.spent.Add(d.cost.Since(before))
+	return reply, changed || replaces, err
+}
+
+// writeElements stores what a decision has done to the collections under a key. A new one gets the ID.
+func (d *decision) writeElements(t *keyState, id collection.ID) error {
+	slot := d.slotOf(t.key)
+	head, err := t.value.Head()
+	if err != nil {
+		return err
+	}
+	if t.head != nil && t.head.ID != head.ID {
+		if err := d.m.discardElements(d.b, slot, t.key, t.head); err != nil {
+			return err
+		}
+	}
+	if !t.value.Collection || t.elements == nil {
+		return nil
+	}
+	if head.ID == (collection.ID{}) {
+		head.ID = id
+		t.value.Data = head.Encode()
+		if err := d.b.Set(collectionKey(slot, kindOwner, id), t.key); err != nil {
+			return err
+		}
+	}
+	return d.m.writeRecords(d.b, slot, head.ID, t.elements)
+}
+
+func (m *Machine) writeRecords(w Writer, slot shardmap.Slot, id collection.ID, c *collection.Collection) (err error) {
+	for rec := range c.Written() {
+		if m.key = append(append(appendHeader(m.key[:0], slot, kindElement), id[:]...), rec.Key...); rec.Deleted {
+			err = w.Delete(m.key)
+		} else {
+			err = w.Set(m.key, rec.Value)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
