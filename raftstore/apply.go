@@ -75,6 +75,7 @@ type batchEffects struct {
 	marks   []state.VerifyID
 	locks   state.LockChanges
 	owners  []state.RegistrationChange
+	garbage []state.Garbage
 	split   bool   // the last entry divided the shard
 	merge   bool   // it was a step of a merge
 	term    uint64 // of the last entry; 0 when nothing was new
@@ -166,6 +167,7 @@ func (g *Group) applyLog(batch state.Batch, l *raft.Log, e *batchEffects) (err e
 	}
 	e.marks = g.machine.Verifications()
 	e.locks.Append(g.machine.LockChanges())
+	e.garbage = append(e.garbage, g.machine.Garbage()...)
 	e.owners = append(e.owners, g.machine.RegistrationChanges()...)
 	if c := g.machine.Changes(); len(c) > 0 {
 		e.changed = append(e.changed, changes.NewEntry(c, l.Data))
@@ -179,6 +181,9 @@ func (g *Group) tell(e *batchEffects) {
 	// find there yet would be forgotten.
 	for i := range e.changed {
 		g.noteDeadlines(e.changed[i].Changes)
+	}
+	for i := range e.garbage {
+		g.reclaimer.Note(&e.garbage[i])
 	}
 	// Before anybody can know that it is applied: a watch that begins after what is
 	// applied begins after what it has.

@@ -74,6 +74,7 @@ type Group struct {
 	rows        *rowcache.Shard
 	locks       *locks.Table
 	ephemeral   *ephemeral.Table
+	reclaimer   reclaimer
 
 	flow replicaFlow
 

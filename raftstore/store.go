@@ -165,7 +165,7 @@ func Open(o Options) (*Store, error) {
 	s.rows = rowcache.New(o.CacheBytes / rowCacheShare)
 	s.readers = newReadPool(o.ReadWorkers)
 	s.views, s.indexClient = newViews(o.MaxViews, s.waitBegun), newReadIndexClient(s)
-	for _, loop := range []func(){s.sweep, s.flusher.run, s.inspector.run, s.expirer.run, s.runSuccession, s.maintainIndex} {
+	for _, loop := range []func(){s.sweep, s.flusher.run, s.inspector.run, s.expirer.run, s.runSuccession, s.maintainIndex, s.reclaimGarbage} {
 		s.loops.Go(loop)
 	}
 	if !o.unwatched {

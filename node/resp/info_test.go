@@ -77,7 +77,7 @@ func TestInfoHasCommandAndErrorStatistics(t *testing.T) {
 		time.Sleep(30 * time.Millisecond)
 		c.Servers[0].Unhang()
 		written()
-		s.want("GET k", `"v"`, "MGET {k}a k {k}b", `[(nil) "v" (nil)]`, "GET", "ERR", "INCR k", "ERR", "LPUSH l v", "UNSUPPORTED",
+		s.want("GET k", `"v"`, "MGET {k}a k {k}b", `[(nil) "v" (nil)]`, "GET", "ERR", "INCR k", "ERR", "PFADD l v", "UNSUPPORTED",
 			"EVAL return(redis.error_reply('SECRET\\32value')) 0", "SECRET")
 		s.wantLines("INFO all",
 			`cmdstat_set:calls=1,usec=3\d{4},usec_per_call=3\d{4}\.00,rejected_calls=0,failed_calls=0`,
@@ -119,8 +119,8 @@ func TestMissingFeaturesHaveTheirOwnErrorCodeAndAreLogged(t *testing.T) {
 	withCluster(t, nodetest.Options{Nodes: 1, Logger: slog.New(slog.NewTextHandler(&log, nil))}, func(t *testing.T, c *cluster) {
 		s := c.connect(plainPort, 0)
 		for minute := 1; minute <= 2; minute++ {
-			s.want("RPUSH jobs "+strconv.Itoa(minute), "UNSUPPORTED", "EVAL return(redis.call('LPOP',KEYS[1])) 1 jobs", "UNSUPPORTED")
-			if n := log.count("feature=lists"); n != minute {
+			s.want("PFADD jobs "+strconv.Itoa(minute), "UNSUPPORTED", "EVAL return(redis.call('PFCOUNT',KEYS[1])) 1 jobs", "UNSUPPORTED")
+			if n := log.count("feature=HyperLogLogs"); n != minute {
 				t.Errorf("after %d minutes the log has %d warnings", minute, n)
 			}
 			time.Sleep(time.Minute)
@@ -133,5 +133,20 @@ func TestMissingFeaturesHaveTheirOwnErrorCodeAndAreLogged(t *testing.T) {
 func TestInfoHasTheFieldsOfDashboards(t *testing.T) {
 	withCluster(t, nodetest.Options{Shards: 1}, func(t *testing.T, c *cluster) {
 		c.connect(plainPort, 0).wantLines("INFO", "uptime_in_days:0", `used_memory_human:\d+\.\d\dM`)
+	})
+}
+
+func TestMemoryUsageGrowsWithTheKey(t *testing.T) {
+	withCluster(t, nodetest.Options{Shards: 1}, func(t *testing.T, c *cluster) {
+		s := c.connect(plainPort, 0)
+		s.do("SET key value")
+		s.do("RPUSH short a")
+		s.do("RPUSH long a b c")
+		usage := func(args string) int {
+			return int(s.do("MEMORY USAGE " + args).Int)
+		}
+		if text, short, long := usage("key SAMPLES 0"), usage("short"), usage("long"); text != 8 || short <= 0 || long <= short {
+			t.Errorf("a string takes %d bytes, a short list %d, and a long one %d", text, short, long)
+		}
 	})
 }

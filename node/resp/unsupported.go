@@ -14,15 +14,10 @@ import (
 
 // unsupported lists the commands of Redis features that Ringfort does not have.
 var unsupported = map[string]string{
-	"hashes": "hdel hexists hget hgetall hincrby hincrbyfloat hkeys hlen hmget hmset hrandfield hscan hset hsetnx hstrlen hvals " +
-		"hexpire hexpireat hexpiretime hgetdel hgetex hpersist hpexpire hpexpireat hpexpiretime hpttl hsetex httl",
-	"lists": "blmove blmpop blpop brpop brpoplpush lindex linsert llen lmove lmpop lpop lpos lpush lpushx lrange lrem lset ltrim rpop rpoplpush " +
-		"rpush rpushx sort sort_ro",
-	"sets": "sadd scard sdiff sdiffstore sinter sintercard sinterstore sismember smembers smismember smove spop srandmember srem sscan sunion sunionstore",
-	"sorted sets": "bzmpop bzpopmax bzpopmin zadd zcard zcount zdiff zdiffstore zincrby zinter zintercard zinterstore zlexcount zmpop zmscore zpopmax zpopmin " +
-		"zrandmember zrange zrangebylex zrangebyscore zrangestore zrank zrem zremrangebylex zremrangebyrank zremrangebyscore zrevrange zrevrangebylex " +
-		"zrevrangebyscore zrevrank zscan zscore zunion zunionstore",
-	"streams":                     "xack xadd xautoclaim xclaim xdel xgroup xinfo xlen xpending xrange xread xreadgroup xrevrange xsetid xtrim",
+	"TTLs of hash fields":         "hexpire hexpireat hexpiretime hgetdel hgetex hpersist hpexpire hpexpireat hpexpiretime hpttl hsetex httl",
+	"sorting":                     "sort sort_ro",
+	"consumer groups":             "xack xautoclaim xclaim xgroup xpending xreadgroup",
+	"stream metadata":             "xinfo xsetid",
 	"geospatial indexes":          "geoadd geodist geohash geopos georadius georadius_ro georadiusbymember georadiusbymember_ro geosearch geosearchstore",
 	"HyperLogLogs":                "pfadd pfcount pfdebug pfmerge pfselftest",
 	"database swaps":              "swapdb",

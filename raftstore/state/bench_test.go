@@ -106,3 +106,5 @@ func BenchmarkAppendEntry(b *testing.B) {
 		dst = e.AppendTo(dst[:0])
 	}
 }
+
+func (discard) Walk(_, _ []byte, _ bool, _ func(key, value []byte) bool) error { return nil }

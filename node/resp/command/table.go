@@ -39,6 +39,7 @@ var All = []*Command{
 	{Signature{"exists", -2, Reads, 1, -1, 1}, exists},
 	{Signature{"touch", -2, Reads, 1, -1, 1}, exists},
 	oneKey("type", 2, Reads, keyType),
+	{Signature{"memory", -3, Reads, 2, 2, 1}, memoryUsage},
 	{Signature{"rename", 3, Writes, 1, 2, 1}, rename(false)},
 	{Signature{"renamenx", 3, Writes, 1, 2, 1}, rename(true)},
 	{Signature{"copy", -3, Writes, 1, 2, 1}, copyKey},

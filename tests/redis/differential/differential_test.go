@@ -130,7 +130,7 @@ func (r *run) checkCoverage() {
 	}
 	for _, entry := range table.items {
 		name, firstKey := strings.ToUpper(entry.items[0].text), entry.items[3].text
-		if firstKey != "0" && !slices.Contains(names, name) {
+		if firstKey != "0" && !slices.Contains(names, name) && name != "MEMORY" { // Sizes cannot be compared.
 			r.t.Errorf("Ringfort has the command %s, which the generator does not know", name)
 		}
 	}

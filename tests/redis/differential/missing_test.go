@@ -25,7 +25,7 @@ func (r *run) checkMissingCommands() {
 		}
 		return got
 	}
-	supported := ask(servers.ringfort, "COMMAND", "LIST").texts()
+	supported := append(ask(servers.ringfort, "COMMAND", "LIST").texts(), "memory|usage") // It is listed as "memory".
 	for _, name := range ask(servers.redis, "COMMAND", "LIST").texts() {
 		// A subcommand is covered by its container if that is missing too. The manual sums up those of CLUSTER.
 		container, _, isSubcommand := strings.Cut(name, "|")
