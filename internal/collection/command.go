@@ -132,10 +132,12 @@ func Check(b []byte) (largest int, err error) {
 	return largest, nil
 }
 
+// SpecOf returns the definition of an encoded command, or nil if it is unknown.
+func SpecOf(b []byte) *Spec { return specsByName[string((&decoder{rest: b}).field())] }
+
 // FlagsOf returns the flags of an encoded command, or none if it is unknown.
 func FlagsOf(b []byte) Flags {
-	d := decoder{rest: b}
-	if spec := specsByName[string(d.field())]; spec != nil {
+	if spec := SpecOf(b); spec != nil {
 		return spec.Flags
 	}
 	return 0

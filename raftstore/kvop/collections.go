@@ -13,7 +13,7 @@ const kindCollection = kvv1.OperationKind_OPERATION_KIND_COLLECTION
 
 // IsCommand reports whether the value of an operation is a command on a collection.
 func IsCommand(op *kvv1.Operation) bool {
-	return op.Kind == kindCollection || op.Kind == kvv1.OperationKind_OPERATION_KIND_GET && len(op.Value) > 0
+	return op.Kind == kindCollection || op.Kind == kvv1.OperationKind_OPERATION_KIND_GET && len(op.Value) > 0 && collection.SpecOf(op.Value) != nil
 }
 
 // HasCommand reports whether an operation, or any part of its transaction, is a command on a collection.

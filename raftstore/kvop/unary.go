@@ -20,7 +20,7 @@ func GetResponse(a *kvv1.Answer) *kvv1.GetResponse {
 	return &kvv1.GetResponse{
 		Found: a.GetFound(), Value: a.GetValue(), Version: a.GetVersion(), ShardVersion: a.GetShardVersion(),
 		ServedBy: a.GetServedBy(), ExpiresUs: a.GetExpiresUs(), NotModified: a.GetNotModified(), AgeUs: a.GetAgeUs(),
-		Ephemeral: a.GetEphemeral(),
+		Ephemeral: a.GetEphemeral(), Collection: a.GetCollection(),
 	}
 }
 

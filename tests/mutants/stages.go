@@ -52,6 +52,7 @@ var stages = []Stage{
 	{Name: "stale", Package: "./node", Args: []string{"-run=^TestL[78]_"}, Limit: 3 * time.Minute},
 	{Name: "database-keys", Package: "./internal/database", Args: rapid, Limit: time.Minute},
 	{Name: "databases", Package: "./node", Args: []string{"-run=^TestDB"}, Limit: 2 * time.Minute},
+	{Name: "stored-collections", Package: "./raftstore/state", Args: []string{"-run=^Test(RS5|RS6|CO2)"}, Limit: 2 * time.Minute},
 	{Name: "redis-databases", Package: "./node/resp", Args: []string{"-run=^TestDB"}, Limit: 2 * time.Minute},
 	{Name: "discards", Package: "./node", Args: []string{"-run=^TestV1_"}, Limit: 2 * time.Minute},
 	{Name: "rollbacks", Package: "./tests/sim", Args: []string{"-run=^TestDiskRollbacks$"}, Limit: 3 * time.Minute},
