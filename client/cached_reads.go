@@ -13,7 +13,7 @@ import (
 // useCache reports whether a call goes through the cache. One whose time is over, or whose
 // client is closed, ends like any other.
 func (c *Client) useCache(ctx context.Context, p *params) bool {
-	return c.cache != nil && p.problem == "" && p.used&(optWithoutCache|optKeysOnly|optIfNotVersion|optExplain) == 0 &&
+	return c.cache != nil && p.problem == "" && p.used&(optWithoutCache|optKeysOnly|optIfNotVersion|optExplain|optAnyType) == 0 &&
 		ctx.Err() == nil && !c.isClosed()
 }
 

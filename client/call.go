@@ -207,10 +207,12 @@ func (c *call) item(key string) (Item, error) {
 	if !a.GetFound() {
 		return Item{Key: key, Served: c.served()}, c.notFound(key)
 	}
-	return Item{
+	item := Item{
 		Key: key, Value: a.GetValue(), Version: a.GetVersion(), Expires: shardInstant(a.GetExpiresUs()),
 		Ephemeral: a.GetEphemeral(), NotModified: a.GetNotModified(), Served: c.served(),
-	}, nil
+	}
+	item.describe(a.GetCollection())
+	return item, nil
 }
 
 // written reads the answer of a put or delete.
@@ -287,6 +289,7 @@ const (
 	verbWatch
 	verbUpdate
 	verbGetAtomic
+	verbCommand
 )
 
 // verbs has each verb's name in errors, its kind on the wire, and the options that it
@@ -296,7 +299,7 @@ var verbs = [...]struct {
 	kind   kvv1.OperationKind
 	allows optionSet
 }{
-	verbGet:         {"get", kvv1.OperationKind_OPERATION_KIND_GET, optReads | optIfNotVersion | optWithoutCache | optExplain},
+	verbGet:         {"get", kvv1.OperationKind_OPERATION_KIND_GET, optReads | optIfNotVersion | optWithoutCache | optExplain | optAnyType},
 	verbTTL:         {"ttl", kvv1.OperationKind_OPERATION_KIND_GET, optReads&^optKeysOnly | optExplain},
 	verbPut:         {"put", kvv1.OperationKind_OPERATION_KIND_PUT, optWrites | optCondition | optExpiry | optPrevious},
 	verbDelete:      {"delete", kvv1.OperationKind_OPERATION_KIND_DELETE, optWrites | optCondition | optPrevious},
@@ -305,13 +308,14 @@ var verbs = [...]struct {
 	verbPersist:     {"persist", kvv1.OperationKind_OPERATION_KIND_EXPIRE, optWrites | optCondition},
 	verbTxn:         {"txn", kvv1.OperationKind_OPERATION_KIND_TXN, optWrites | optCrossSlot},
 	verbBatch:       {"batch", kvv1.OperationKind_OPERATION_KIND_TXN, optWrites},
-	verbScan:        {"scan", 0, optReads},
-	verbList:        {"list", 0, optReads},
+	verbScan:        {"scan", 0, optReads | optAnyType},
+	verbList:        {"list", 0, optReads | optAnyType},
 	verbCount:       {"count", 0, optReads &^ optKeysOnly},
 	verbDeleteRange: {"delete range", 0, 0},
-	verbWatch:       {"watch", 0, optKeysOnly | optReplica},
+	verbWatch:       {"watch", 0, optKeysOnly | optReplica | optAnyType},
 	verbUpdate:      {"update", 0, optIdentity | optSession | optCrossSlot},
 	verbGetAtomic:   {"get atomic", 0, optReads&^optKeysOnly | optWithoutCache},
+	verbCommand:     {"command", kvv1.OperationKind_OPERATION_KIND_COLLECTION, 0},
 }
 
 func (v verb) String() string { return verbs[v].name }
@@ -369,7 +373,7 @@ func (l *limits) check(v, op verb, key string, value []byte) *Error {
 		return invalid(v.String(), "", "the key is empty; a key has 1 to %d bytes", maxKey)
 	case int64(len(database.Key(key))) > maxKey: // a restore writes stored keys
 		return tooLarge(v, key, "the key has %d bytes, the limit is %d", len(key), maxKey)
-	case int64(len(value)) > maxValue:
+	case int64(len(value)) > maxValue && op != verbCommand: // the nodes apply the limit to each element
 		return tooLarge(v, key, "the value has %d bytes, the limit is %d", len(value), maxValue)
 	}
 	return nil
@@ -410,7 +414,9 @@ func (c *call) largestValue() []byte {
 		consider(compare.Value)
 	}
 	for _, leaf := range slices.Concat(c.txn.GetThen(), c.txn.GetOtherwise()) {
-		consider(leaf.Value)
+		if leaf.Kind != verbs[verbCommand].kind {
+			consider(leaf.Value)
+		}
 	}
 	return largest
 }

@@ -278,6 +278,7 @@ type params struct {
 	maxAge       uint64 // µs
 	ifNotVersion uint64
 	keysOnly     bool
+	command      []byte // to run on a collection
 
 	session     *Session     // collects
 	explanation *Explanation // nil unless Explain was given
@@ -302,6 +303,7 @@ const (
 	optWithoutCache
 	optExplain
 	optCrossSlot
+	optAnyType
 )
 
 const (
@@ -312,7 +314,7 @@ const (
 // optionNames is for errors, in the order of the bits.
 var optionNames = [...]string{
 	"a request id option", "a condition", "a TTL option", "WithPrevious", "a session", "a consistency level",
-	"FromFollower or Nearest", "KeysOnly", "IfNotVersion", "WithoutCache", "Explain", "CrossSlot",
+	"FromFollower or Nearest", "KeysOnly", "IfNotVersion", "WithoutCache", "Explain", "CrossSlot", "AnyType",
 }
 
 // reject notes what is wrong with the options. The first problem is reported.

@@ -309,6 +309,9 @@ func (b *frameBuilder) add(i int, c *call, own *clientSession) *kvv1.Operation {
 		op.KeysOnly = c.verb == verbTTL || c.keysOnly
 		op.Level, op.MinVersion, op.MaxAgeUs = c.level, c.minVersion, c.maxAge
 		op.AnyReplica, op.IfNotVersion = c.replicas != replicaLeader, c.knownVersion
+		if op.AnyType = c.anyType(); len(c.value) > 0 {
+			op.Value = b.copy(c.value)
+		}
 		op.WantLease = c.leasePrefix != nil
 		return op
 	}

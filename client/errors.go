@@ -38,6 +38,9 @@ var (
 	ErrNotANumber = errors.New("not a number")
 	// ErrOverflow means that the result of Add would not fit in an int64.
 	ErrOverflow = errors.New("number overflow")
+	// ErrWrongType means that the call needs the value of a key that holds a Collection.
+	// Nothing was changed.
+	ErrWrongType = errors.New("wrong type")
 	// ErrCompacted means that a watch needs changes that no replica retains any longer.
 	ErrCompacted = errors.New("change history compacted")
 	// ErrKeyLost means that a Registration has ended because its key no longer belongs to

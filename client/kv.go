@@ -18,6 +18,8 @@ type Item struct {
 	Expires time.Time
 	// Ephemeral reports that the key exists only as long as the client that registered it.
 	Ephemeral bool
+	// Collection is nil unless the key holds a collection; see AnyType.
+	Collection *Collection
 	// NotModified reports that the key still has the version passed to IfNotVersion. Value
 	// is then omitted.
 	NotModified bool
@@ -74,7 +76,7 @@ func (c *Client) Get(ctx context.Context, key string, opts ...ReadOption) (item 
 	for _, opt := range opts {
 		opt.read(one.params)
 	}
-	one.fill(c, verbGet, key, nil)
+	one.fill(c, verbGet, key, one.command)
 	if c.useCache(ctx, one.params) {
 		return c.getCached(ctx, d, one, key)
 	}

@@ -64,6 +64,7 @@ var rules = map[kverr.Kind]rule{
 	kverr.CrossSlot:       {kind: ErrCrossSlot, next: stepGiveUp},
 	kverr.Compacted:       {kind: ErrCompacted, next: stepGiveUp},
 	kverr.NotANumber:      {kind: ErrNotANumber, next: stepGiveUp},
+	kverr.WrongType:       {kind: ErrWrongType, next: stepGiveUp},
 	kverr.Overflow:        {kind: ErrOverflow, next: stepGiveUp},
 	kverr.TooLarge:        {kind: ErrTooLarge, next: stepGiveUp},
 	kverr.TxnTooLarge:     {kind: ErrTooLarge, next: stepGiveUp},

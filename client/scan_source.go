@@ -113,6 +113,7 @@ func (src *scanSource) take() Item {
 		Key: string(i.GetKey()), Value: i.GetValue(), Version: i.GetVersion(), Expires: shardInstant(i.GetExpiresUs()),
 		Ephemeral: i.GetEphemeral(), Served: src.served,
 	}
+	item.describe(i.GetCollection())
 	if m, ok := findRange(src.versions, shardmap.SlotOf(i.GetKey())); ok {
 		item.Served.ShardVersion = m.version
 	}

@@ -161,7 +161,7 @@ func (op *Op) apply(opts []WriteOption) {
 
 // wrote reports whether an operation that was applied gave its key a version.
 func (op *Op) wrote(found bool) bool {
-	return op.verb.isWrite() && (found || op.verb != verbExpire && op.verb != verbPersist)
+	return op.verb.isWrite() && (found || op.verb != verbExpire && op.verb != verbPersist && op.verb != verbCommand)
 }
 
 func (t *Txn) result(c *call) TxnResult {
@@ -242,7 +242,7 @@ func (c *call) deadlineIfVersion() {
 			{Kind: kvv1.CompareKind_COMPARE_KIND_VERSION_EQUAL, Key: key, Version: c.ifVersion},
 		},
 		Then:      []*kvv1.Leaf{{Kind: kvv1.OperationKind_OPERATION_KIND_EXPIRE, Key: key, Expiry: c.expiry, TtlUs: c.ttl}},
-		Otherwise: []*kvv1.Leaf{{Kind: kvv1.OperationKind_OPERATION_KIND_GET, Key: key}},
+		Otherwise: []*kvv1.Leaf{{Kind: kvv1.OperationKind_OPERATION_KIND_GET, Key: key, AnyType: true}},
 	})
 }
 

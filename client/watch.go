@@ -71,6 +71,7 @@ type watchConfig struct {
 	resync    bool
 	progress  bool
 	stalls    bool
+	patches   bool
 	types     []EventType   // nil: all
 	heartbeat time.Duration // of ProgressEvery
 }
@@ -80,6 +81,8 @@ func (c *watchConfig) check() string {
 	switch {
 	case c.started && c.now:
 		c.reject("From and FromNow are mutually exclusive")
+	case !c.anyType() && slices.Contains(c.types, EventCollection):
+		c.reject("events of collections require the any-type option")
 	case c.progress && c.heartbeat > 0:
 		c.reject("WithProgress and ProgressEvery are mutually exclusive")
 	}
@@ -155,7 +158,7 @@ func OnlyEvents(types ...EventType) WatchOption {
 			c.reject("OnlyEvents requires at least one type of event")
 		}
 		for _, t := range types {
-			if t < EventPut || t > EventDeadline {
+			if t < EventPut || t > EventCollection {
 				c.reject("OnlyEvents: %d is not a type of event", t)
 			} else if !slices.Contains(c.types, t) {
 				c.types = append(c.types, t)
@@ -234,15 +237,16 @@ type EventType uint8
 
 // These are the types of event.
 const (
-	EventPut      EventType = iota + 1 // the key was written
-	EventDelete                        // the key was deleted, whether or not it existed
-	EventExpire                        // the key expired
-	EventDeadline                      // the TTL was changed or removed; the value is unchanged
+	EventPut        EventType = iota + 1 // the key was written
+	EventDelete                          // the key was deleted, whether or not it existed
+	EventExpire                          // the key expired
+	EventDeadline                        // the TTL was changed or removed; the value is unchanged
+	EventCollection                      // a collection was created or changed; see AnyType
 )
 
-var eventNames = [...]string{"unknown", "put", "delete", "expire", "deadline"}
+var eventNames = [...]string{"unknown", "put", "delete", "expire", "deadline", "collection"}
 
-// String returns "put", "delete", "expire", "deadline" or "unknown".
+// String returns "put", "delete", "expire", "deadline", "collection" or "unknown".
 func (t EventType) String() string {
 	if int(t) < len(eventNames) {
 		return eventNames[t]
@@ -256,7 +260,7 @@ func ParseEventTypes(list string) (types []EventType, _ error) {
 	for name := range strings.SplitSeq(list, ",") {
 		i := slices.Index(eventNames[:], name)
 		if i < int(EventPut) {
-			return nil, invalid(verbWatch.String(), "", "%s is not one of put, delete, expire and deadline", quoteKey(name))
+			return nil, invalid(verbWatch.String(), "", "%s is not one of put, delete, expire, deadline and collection", quoteKey(name))
 		}
 		types = append(types, EventType(i))
 	}
@@ -268,7 +272,9 @@ type Event struct {
 	Type    EventType
 	Key     string
 	Value   []byte    // EventPut: the new value
-	Expires time.Time // EventPut, EventDeadline: expiration time in shard time, or zero
+	Expires time.Time // EventPut, EventDeadline, EventCollection: expiration time in shard time, or zero
 	// Ephemeral is set in an EventPut or EventDeadline if the key is ephemeral.
 	Ephemeral bool
+	// CollectionType is the Type of the Collection that was created or changed, if any.
+	CollectionType string
 }

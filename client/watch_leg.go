@@ -49,12 +49,15 @@ func (t *shardWatch) slots() *kvv1.Arc {
 }
 
 func (w *watch) filter() watchmux.Filter {
-	f := watchmux.Filter{KeysOnly: w.keysOnly}
+	f := watchmux.Filter{KeysOnly: w.keysOnly, Patches: w.patches}
 	for _, r := range w.ranges {
 		f.Ranges = append(f.Ranges, &kvv1.WatchRange{From: []byte(r.from), To: []byte(r.to)})
 	}
 	for _, t := range w.types {
 		f.Kinds = append(f.Kinds, changeKinds[t])
+		if t == EventPut && !w.anyType() {
+			f.Kinds = append(f.Kinds, changeKinds[EventCollection])
+		}
 	}
 	return f
 }
@@ -122,7 +125,9 @@ func (l *leg) Changed(arc shardmap.Arc, set *kvv1.ChangeSet, shared bool) {
 	if i == len(w.shards) || w.shards[i].leg != l || w.shards[i].feed == nil {
 		return
 	}
-	if refusal := w.shards[i].accept(set, shared); refusal != nil {
+	if err := w.checkTypes(set); err != nil {
+		w.shards[i].fail(l.node, err)
+	} else if refusal := w.shards[i].accept(set, shared); refusal != nil {
 		l.overflow(refusal)
 	}
 }

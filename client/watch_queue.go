@@ -6,6 +6,7 @@ import (
 	"time"
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
+	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/internal/clientmem"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/internal/wake"
@@ -192,10 +193,15 @@ func (w *watch) eventsOf(set *kvv1.ChangeSet, shared bool) []Event {
 	events := make([]Event, 0, len(set.Changes))
 	for _, c := range set.Changes {
 		e := Event{Type: eventTypeOf(c.Kind), Key: string(c.Key), Expires: shardInstant(c.ExpiresUs), Ephemeral: c.Ephemeral}
+		if e.Type == EventCollection {
+			if e.CollectionType = wire.CollectionName(c.CollectionType); !w.anyType() {
+				e.Type = EventPut
+			}
+		}
 		switch {
 		case !w.wants(e.Type) || !w.contains(e.Key):
 			continue
-		case w.keysOnly:
+		case w.keysOnly, e.Type == EventCollection && !w.patches:
 		case shared:
 			e.Value = bytes.Clone(c.Value)
 		default:
@@ -208,10 +214,11 @@ func (w *watch) eventsOf(set *kvv1.ChangeSet, shared bool) []Event {
 
 // changeKinds has the wire's name of each EventType.
 var changeKinds = [...]kvv1.ChangeKind{
-	EventPut:      kvv1.ChangeKind_CHANGE_KIND_PUT,
-	EventDelete:   kvv1.ChangeKind_CHANGE_KIND_DELETE,
-	EventExpire:   kvv1.ChangeKind_CHANGE_KIND_EXPIRE,
-	EventDeadline: kvv1.ChangeKind_CHANGE_KIND_DEADLINE,
+	EventPut:        kvv1.ChangeKind_CHANGE_KIND_PUT,
+	EventDelete:     kvv1.ChangeKind_CHANGE_KIND_DELETE,
+	EventExpire:     kvv1.ChangeKind_CHANGE_KIND_EXPIRE,
+	EventDeadline:   kvv1.ChangeKind_CHANGE_KIND_DEADLINE,
+	EventCollection: kvv1.ChangeKind_CHANGE_KIND_COLLECTION,
 }
 
 func eventTypeOf(kind kvv1.ChangeKind) EventType {

@@ -98,6 +98,7 @@ func (r *reset) newScan(ctx context.Context, keys keyRange) *scanSource {
 	w := r.watch
 	s := &scan{client: w.client, verb: verbWatch, ctx: ctx, keys: Keys{from: keys.from, to: keys.to}}
 	s.report, s.bySlot, s.keysOnly = new(ScanReport), true, w.keysOnly
+	s.used = w.used & optAnyType
 	st := s.newSource(r.arc)
 	st.retry.timeout = watchUnreachableTimeout
 	if w.stalls {

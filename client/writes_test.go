@@ -258,7 +258,7 @@ func TestEveryKindHasASentinel(t *testing.T) {
 		kverr.Deadline: ErrTimeout, kverr.NotInitialized: ErrNotInitialized, kverr.WrongCluster: ErrWrongCluster,
 		kverr.Format: ErrFormat, kverr.Internal: ErrInternal, kverr.Closed: ErrTimeout, kverr.Conflict: ErrInternal,
 		kverr.NoSpace: ErrNoSpace, kverr.CondFailed: ErrConditionFailed, kverr.CrossSlot: ErrCrossSlot,
-		kverr.Compacted: ErrCompacted, kverr.NotANumber: ErrNotANumber, kverr.Overflow: ErrOverflow,
+		kverr.Compacted: ErrCompacted, kverr.NotANumber: ErrNotANumber, kverr.Overflow: ErrOverflow, kverr.WrongType: ErrWrongType,
 		kverr.TooLarge: ErrTooLarge, kverr.TxnTooLarge: ErrTooLarge, kverr.Unauthenticated: ErrUnauthenticated, kverr.Denied: ErrDenied,
 	}
 	for _, kind := range kverr.Kinds() {

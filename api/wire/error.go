@@ -67,7 +67,9 @@ func ErrorFromProto(pb *kvv1.Error) error {
 		return nil
 	}
 	kind, message := kverr.Kind(pb.GetKind()), pb.GetMessage()
-	if !known(pb.GetKind()) {
+	if known(pb.GetExactKind()) {
+		kind = kverr.Kind(pb.GetExactKind())
+	} else if !known(pb.GetKind()) {
 		kind = kverr.OutcomeUnknown
 		message = fmt.Sprintf("error of unknown kind %d: %s", pb.GetKind(), message)
 	}

@@ -64,7 +64,7 @@ func StatusFromError(err error) error {
 		return status.Error(codeOf[kind], pb.GetMessage())
 	}
 	st := status.New(codeOf[kverr.Kind(pb.GetKind())], pb.GetMessage())
-	detailed, detailErr := st.WithDetails(pb)
+	detailed, detailErr := st.WithDetails(ForOlderClients(pb))
 	if detailErr != nil {
 		// Only a message that cannot be encoded gets here; clean prevents it.
 		return st.Err()

@@ -126,6 +126,7 @@ var errorTypes = map[error]string{
 	client.ErrCrossSlot:       "cross_slot",
 	client.ErrBadToken:        "bad_token",
 	client.ErrNotANumber:      "not_a_number",
+	client.ErrWrongType:       "wrong_type",
 	client.ErrOverflow:        "overflow",
 	client.ErrCompacted:       "compacted",
 	client.ErrUnavailable:     "unavailable",

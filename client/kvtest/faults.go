@@ -179,6 +179,7 @@ var kinds = []struct {
 	{client.ErrInvalid, kverr.Invalid},
 	{client.ErrConditionFailed, kverr.CondFailed},
 	{client.ErrNotANumber, kverr.NotANumber},
+	{client.ErrWrongType, kverr.WrongType},
 	{client.ErrOverflow, kverr.Overflow},
 	{client.ErrCompacted, kverr.Compacted},
 	{client.ErrUnavailable, kverr.Unavailable},

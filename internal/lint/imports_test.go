@@ -18,7 +18,7 @@ var directions = map[string][]string{
 	"raftstore/state": {"shardmap", "internal"},
 	"raftstore":       {"raftstore/ephemeral", "raftstore/lease", "raftstore/locks", "raftstore/replica", "raftstore/changes", "raftstore/state", "shardmap", "api", "api/wire", "internal"},
 	"cluster":         {"shardmap", "api", "api/wire", "internal"},
-	"cluster/backup":  {"client", "shardmap", "api", "api/wire", "internal"},
+	"cluster/backup":  {"internal/collectionclient", "client", "shardmap", "api", "api/wire", "internal"},
 	"cluster/events":  {"shardmap", "api"},
 	"cluster/health":  {"shardmap", "api"},
 	"cluster/views":   {"shardmap", "api", "internal"},
@@ -31,13 +31,15 @@ var directions = map[string][]string{
 	"client/kvotel":   {"client"},
 	"client/kvtest":   {"node/keepalive", "raftstore/ephemeral", "raftstore/lease", "raftstore/locks", "client", "node/kvserver", "raftstore/replica", "raftstore/changes", "raftstore/state", "raftstore/kvop", "api", "api/wire", "shardmap", "internal"},
 	"cmd/kvnode":      {"node/backupjob", "node", "cluster", "shardmap", "api", "api/wire", "internal"},
-	"cmd/kvctl":       {"client", "cluster/backup", "cluster/events", "cluster/health", "cluster/local", "cluster/verify", "cluster/views", "tests/torture", "shardmap", "api", "api/wire", "internal"},
-	"tests":           {"client", "cluster/local", "shardmap", "api", "api/wire", "internal"},
+	"cmd/kvctl":       {"internal/collectionclient", "client", "cluster/backup", "cluster/events", "cluster/health", "cluster/local", "cluster/verify", "cluster/views", "tests/torture", "shardmap", "api", "api/wire", "internal"},
+	"tests":           {"internal/collectionclient", "client", "cluster/local", "shardmap", "api", "api/wire", "internal"},
 	"tests/torture":   {"tests", "client", "cluster/local", "shardmap", "api", "api/wire", "internal"},
 	"tests/drill":     {"tests", "client", "cluster/health", "cluster/local"},
 	"tests/damage":    {"tests", "node", "raftstore", "client", "shardmap", "internal"},
 	"tests/growth":    {"node", "raftstore", "client", "shardmap", "api", "internal"},
 	"tests/sim":       {"node/backupjob", "cluster/backup", "raftstore/lease", "raftstore/locks", "tests", "node", "raftstore", "raftstore/replica", "raftstore/state", "cluster", "cluster/health", "cluster/verify", "client", "shardmap", "api", "api/wire", "internal"},
+
+	"internal/collectionclient": {"client", "internal"},
 
 	"node/backupjob":       {"node", "client", "cluster/backup", "raftstore/replica", "shardmap", "api", "api/wire", "internal"},
 	"node/userlimit":       {"api", "internal"},
@@ -61,7 +63,7 @@ var directions = map[string][]string{
 
 // testsMay adds to directions for the _test.go files of an area.
 var testsMay = map[string][]string{
-	"node":          {"client", "client/kvtest", "cluster/health"},
+	"node":          {"internal/collectionclient", "client", "client/kvtest", "cluster/health"},
 	"node/kvserver": {"client"},
 	"node/watchhub": {"raftstore/changes"},
 	"node/resp":     {"tests"},
@@ -118,6 +120,8 @@ var hidden = map[string][]string{
 	"internal":        {raft, memberlist, "google.golang.org/grpc"},
 	"raftstore/state": {raft, memberlist, "google.golang.org/grpc"},
 	"node/kvserver":   {raft, pebble, memberlist},
+
+	"internal/collectionclient": {raft, pebble, memberlist, prometheus, otel},
 }
 
 func TestImportsPointOneWay(t *testing.T) {

@@ -575,7 +575,7 @@ components:
         code:
           type: string
           enum: [invalid, cross-slot, unauthenticated, denied, host-not-allowed, cross-origin,
-            not-found, no-route, method-not-allowed, too-slow, not-a-number, overflow, compacted,
+            not-found, no-route, method-not-allowed, too-slow, not-a-number, overflow, wrong-type, compacted,
             condition-failed, too-large, unsupported-encoding, outcome-unknown, overloaded, internal,
             unavailable, no-space]
         outcome:

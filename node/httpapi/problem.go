@@ -46,6 +46,7 @@ var classOf = map[kverr.Kind]class{
 	kverr.Unauthenticated: unauthenticated,
 	kverr.Denied:          {http.StatusForbidden, "denied"},
 	kverr.NotANumber:      {http.StatusConflict, "not-a-number"},
+	kverr.WrongType:       {http.StatusConflict, "wrong-type"},
 	kverr.Overflow:        {http.StatusConflict, "overflow"},
 	kverr.Compacted:       {http.StatusGone, "compacted"},
 	kverr.CondFailed:      conditionFailed,

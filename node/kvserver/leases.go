@@ -190,7 +190,7 @@ func (b *readBatch) settleClaims(values []replica.Value) {
 	for _, c := range b.claims {
 		var v *replica.Value
 		a := &b.answers[c.op]
-		if a.Error == nil {
+		if a.Error == nil && a.Collection == nil {
 			v = &values[c.op]
 		}
 		a.LeaseResult, a.LeaseShard, a.LeaseId = c.Settle(v)

@@ -85,6 +85,7 @@ func (n *nodeScan) run() error {
 	if err != nil {
 		return err
 	}
+	pages.anyType = r.GetAnyType() || r.GetKeysOnly()
 	if err := pages.sendItems(r.GetPauseAfter()); err != nil || pages.done {
 		return err
 	}

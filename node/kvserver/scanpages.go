@@ -4,7 +4,9 @@ import (
 	"time"
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
+	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/raftstore/kvop"
 	"github.com/ringfort/ringfort/raftstore/state/scan"
 )
 
@@ -26,7 +28,8 @@ type pager struct {
 	scan     *scan.Scan
 	inView   func(func() error) error // runs a function that moves the scan's cursors
 	send     func(*scan.Page) error
-	held     int // bytes that the call holds beside the scan and its page
+	held     int  // bytes that the call holds beside the scan and its page
+	anyType  bool // the client will not take a collection for an empty string
 	done     bool
 }
 
@@ -76,6 +79,11 @@ func (p *pager) deliver(page *scan.Page) error {
 	if err := s.authorizeRange(p.call.ctx, VerbScan, p.from, p.to); err != nil { // the right may be gone by now
 		return err
 	}
+	for i := 0; i < len(page.Items) && !p.anyType; i++ {
+		if item := &page.Items[i]; item.Collection {
+			return wire.CollectionInRange(item.Key, kvop.Describe(item.Value).Type)
+		}
+	}
 	if err := p.call.guardSend(func() error { return p.send(page) }); err != nil {
 		return err
 	}
@@ -94,6 +102,9 @@ func scanItems(from []scan.Item) []*kvv1.ScanItem {
 		m := &items[i]
 		m.Key, m.Value, m.Version, m.ExpiresUs = item.Key, item.Value, item.Version, item.Expires
 		m.Ephemeral, m.IsPrefix = item.Ephemeral, item.IsPrefix
+		if item.Collection {
+			m.Collection, m.Value = kvop.Describe(item.Value), nil
+		}
 		pointers[i] = m
 	}
 	return pointers

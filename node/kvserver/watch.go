@@ -1,9 +1,14 @@
 package kvserver
 
 import (
+	"cmp"
 	"context"
+	"slices"
+
+	"google.golang.org/protobuf/proto"
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
+	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/internal/database"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/node/watchhub"
@@ -82,7 +87,7 @@ func (w *shardWatch) create(stream *watchhub.Stream) error {
 		return err
 	}
 	request := watchhub.Request{
-		Filter: watchhub.Filter{Ranges: keys, KeysOnly: r.GetKeysOnly()},
+		Filter: watchhub.Filter{Ranges: keys, KeysOnly: r.GetKeysOnly(), Patches: r.GetPatches()},
 		Arcs:   []watchhub.Arc{{Slots: slots, After: r.GetAfterVersion(), FromNow: r.GetFromNow()}},
 	}
 	return stream.Create([]watchhub.Request{request}, func(shardmap.Slot) watchhub.Location {
@@ -128,7 +133,14 @@ func (w *shardWatch) sendSets(events []watchhub.Event) ([]watchhub.Event, error)
 	db := database.From(w.call.ctx)
 	for size := 0; len(sets) < len(events) && events[len(sets)].Set != nil && size < watchBytes; {
 		size += events[len(sets)].SetBytes
-		sets = append(sets, loadSet(db, events[len(sets)].Set))
+		set, err := w.adapt(loadSet(db, events[len(sets)].Set))
+		if err != nil && len(sets) == 0 {
+			return nil, err
+		}
+		if err != nil {
+			break // the earlier sets are sent first
+		}
+		sets = append(sets, set)
 	}
 	n := len(sets)
 	if err := w.sendFrame(sets, sets[n-1].Version); err != nil {
@@ -136,6 +148,26 @@ func (w *shardWatch) sendSets(events []watchhub.Event) ([]watchhub.Event, error)
 	}
 	w.call.server.countSent(events[:n])
 	return events[n:], nil
+}
+
+// adapt returns a set in a form that the client cannot misread, or an error if there is none.
+func (w *shardWatch) adapt(set *kvv1.ChangeSet) (*kvv1.ChangeSet, error) {
+	isCollection := func(c *kvv1.Change) bool { return c.Kind == kvv1.ChangeKind_CHANGE_KIND_COLLECTION }
+	switch i := slices.IndexFunc(set.Changes, isCollection); {
+	case i < 0 || w.request.GetAnyType():
+		return set, nil
+	case !w.request.GetKeysOnly():
+		// The error names a key, so it needs the same permission as a frame.
+		denied := w.call.server.authorizeRange(w.call.ctx, VerbWatch, w.request.GetFrom(), w.request.GetTo())
+		return nil, cmp.Or(denied, wire.CollectionInRange(set.Changes[i].Key, set.Changes[i].CollectionType))
+	}
+	set = proto.CloneOf(set) // streams share their sets
+	for _, c := range set.Changes {
+		if isCollection(c) {
+			c.Kind = kvv1.ChangeKind_CHANGE_KIND_PUT
+		}
+	}
+	return set, nil
 }
 
 // sendControl handles the start or the end of the watch, and returns the reason for the end.

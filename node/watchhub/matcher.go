@@ -28,7 +28,7 @@ type selection struct {
 	slots      shardmap.Arc
 	watches    []*watch
 	wanted     bitset
-	keysOnly   bool
+	detail     detail
 	deliveries int // the sum of the changes that each watch wants
 }
 
@@ -99,14 +99,14 @@ func (m *matcher) selectionOf(slots shardmap.Arc) *selection {
 		}
 	}
 	s := extend(&m.selections)
-	*s = selection{slots: slots, watches: s.watches[:0], wanted: s.wanted.cleared(len(m.set.keys)), keysOnly: true}
+	*s = selection{slots: slots, watches: s.watches[:0], wanted: s.wanted.cleared(len(m.set.keys))}
 	return s
 }
 
 func (s *selection) add(h hit, mask bitset) {
 	if n := s.wanted.include(mask, h.from, h.to); n > 0 {
 		s.watches = append(s.watches, h.watch)
-		s.keysOnly = s.keysOnly && h.watch.KeysOnly
+		s.detail = max(s.detail, h.watch.detail())
 		s.deliveries += n
 	}
 }
@@ -122,7 +122,7 @@ func (m *matcher) event(s *selection) (Event, bool) {
 		return Event{}, false
 	}
 	e := Event{IDs: idsOf(s.watches), Slots: s.slots, Version: m.set.version(), Deliveries: s.deliveries}
-	e.Set, e.SetBytes = m.set.message(s.wanted, s.keysOnly)
+	e.Set, e.SetBytes = m.set.message(s.wanted, s.detail)
 	return e, true
 }
 

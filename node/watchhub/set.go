@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
+	"github.com/ringfort/ringfort/internal/collection"
 	"github.com/ringfort/ringfort/raftstore/state"
 	"github.com/ringfort/ringfort/shardmap"
 )
@@ -23,7 +24,7 @@ type set struct {
 
 	slotOf []shardmap.Slot // in that order; empty until it is needed
 	masks  map[maskKey]bitset
-	wire   [2]wireForm // with and without values
+	wire   [withPatches + 1]wireForm
 }
 
 type maskKey struct {
@@ -86,11 +87,8 @@ func (s *set) slot(rank int) shardmap.Slot {
 }
 
 // message returns the wanted changes in their original order, and their size in memory.
-func (s *set) message(wanted bitset, keysOnly bool) (*kvv1.ChangeSet, int) {
-	form := &s.wire[0]
-	if keysOnly {
-		form = &s.wire[1]
-	}
+func (s *set) message(wanted bitset, d detail) (*kvv1.ChangeSet, int) {
+	form := &s.wire[d]
 	count := wanted.count()
 	if count == len(s.changes) && form.whole != nil {
 		return form.whole, form.bytes
@@ -105,7 +103,7 @@ func (s *set) message(wanted bitset, keysOnly bool) (*kvv1.ChangeSet, int) {
 	}
 	for n, i := range picked {
 		if form.changes[i] == nil {
-			form.changes[i] = wireChange(&s.changes[i], keysOnly)
+			form.changes[i] = wireChange(&s.changes[i], d)
 		}
 		m.Changes[n] = form.changes[i]
 		size += changeOverhead + len(m.Changes[n].Key) + len(m.Changes[n].Value)
@@ -127,9 +125,13 @@ func (s *set) indexes(wanted bitset, picked []int) []int {
 	return picked
 }
 
-func wireChange(c *state.Change, keysOnly bool) *kvv1.Change {
+func wireChange(c *state.Change, d detail) *kvv1.Change {
 	m := &kvv1.Change{Kind: kvv1.ChangeKind(c.Kind), Key: c.Key, ExpiresUs: c.Expires, Ephemeral: c.Ephemeral}
-	if !keysOnly {
+	needed := withValues
+	if c.Kind == state.ChangeCollection {
+		needed, m.CollectionType = withPatches, kvv1.CollectionType(collection.TypeOfPatch(c.Value))
+	}
+	if d >= needed {
 		m.Value = c.Value
 	}
 	return m

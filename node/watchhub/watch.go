@@ -25,6 +25,26 @@ type Filter struct {
 	Ranges   []Range
 	Kinds    Kinds
 	KeysOnly bool
+	Patches  bool // changes of collections have values too
+}
+
+// detail is how much of a change is sent. Each level includes the ones before it.
+type detail uint8
+
+const (
+	withKeys detail = iota
+	withValues
+	withPatches
+)
+
+func (f *Filter) detail() detail {
+	switch {
+	case f.KeysOnly:
+		return withKeys
+	case f.Patches:
+		return withPatches
+	}
+	return withValues
 }
 
 // disjoint returns the same keys as sorted ranges that neither overlap nor are empty. Ranges that

@@ -116,7 +116,7 @@ func (d *decoder) position() Position {
 }
 
 func (d *decoder) change() state.Change {
-	kind, flags := state.ChangeKind(d.upTo(uint64(state.ChangeDeadline))), d.upTo(knownFlags)
+	kind, flags := state.ChangeKind(d.upTo(uint64(state.ChangeCollection))), d.upTo(knownFlags)
 	c := state.Change{Kind: kind, Version: d.number(), Expires: d.number(), Key: d.bytes(), Value: d.bytes()}
 	c.Ephemeral = flags&flagEphemeral != 0
 	d.require(kind != 0)

@@ -559,7 +559,8 @@ const (
 	// Not applied: the user has no right to do this. Who does not know this kind gets INVALID in
 	// answers; calls that are refused end with the bare status PERMISSION_DENIED.
 	ErrorKind_ERROR_KIND_DENIED ErrorKind = 25
-	// Not applied: the key holds a collection where a string is needed, or the reverse.
+	// Not applied: the key holds a collection where a string is needed, or the reverse. In a status,
+	// and for a stream that does not know this kind, it is the exact_kind of an INVALID error.
 	ErrorKind_ERROR_KIND_WRONG_TYPE ErrorKind = 26
 )
 
@@ -2143,12 +2144,14 @@ func (x *Leaf) GetAnyType() bool {
 }
 
 type Error struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Kind          ErrorKind              `protobuf:"varint,1,opt,name=kind,proto3,enum=kv.v1.ErrorKind" json:"kind,omitempty"`
-	Message       string                 `protobuf:"bytes,2,opt,name=message,proto3" json:"message,omitempty"`
-	RetryAfterUs  uint64                 `protobuf:"varint,3,opt,name=retry_after_us,json=retryAfterUs,proto3" json:"retry_after_us,omitempty"`
-	Shard         uint64                 `protobuf:"varint,4,opt,name=shard,proto3" json:"shard,omitempty"`
-	NodeId        string                 `protobuf:"bytes,5,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
+	state        protoimpl.MessageState `protogen:"open.v1"`
+	Kind         ErrorKind              `protobuf:"varint,1,opt,name=kind,proto3,enum=kv.v1.ErrorKind" json:"kind,omitempty"`
+	Message      string                 `protobuf:"bytes,2,opt,name=message,proto3" json:"message,omitempty"`
+	RetryAfterUs uint64                 `protobuf:"varint,3,opt,name=retry_after_us,json=retryAfterUs,proto3" json:"retry_after_us,omitempty"`
+	Shard        uint64                 `protobuf:"varint,4,opt,name=shard,proto3" json:"shard,omitempty"`
+	NodeId       string                 `protobuf:"bytes,5,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
+	// If it is set, kind only stands in for this one, which the client may not know.
+	ExactKind     ErrorKind `protobuf:"varint,75,opt,name=exact_kind,json=exactKind,proto3,enum=kv.v1.ErrorKind" json:"exact_kind,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2216,6 +2219,13 @@ func (x *Error) GetNodeId() string {
 		return x.NodeId
 	}
 	return ""
+}
+
+func (x *Error) GetExactKind() ErrorKind {
+	if x != nil {
+		return x.ExactKind
+	}
+	return ErrorKind_ERROR_KIND_NONE
 }
 
 type Answer struct {
@@ -3824,7 +3834,9 @@ type ScanRequest struct {
 	MaxAgeUs   uint64    `protobuf:"varint,14,opt,name=max_age_us,json=maxAgeUs,proto3" json:"max_age_us,omitempty"`
 	AnyReplica bool      `protobuf:"varint,15,opt,name=any_replica,json=anyReplica,proto3" json:"any_replica,omitempty"`
 	// The client will delete the keys that it finds. This only adds a line to the audit log.
-	ForDelete     bool `protobuf:"varint,16,opt,name=for_delete,json=forDelete,proto3" json:"for_delete,omitempty"`
+	ForDelete bool `protobuf:"varint,16,opt,name=for_delete,json=forDelete,proto3" json:"for_delete,omitempty"`
+	// Without this, keys_only or count_only, a scan that finds a collection fails with WRONG_TYPE.
+	AnyType       bool `protobuf:"varint,75,opt,name=any_type,json=anyType,proto3" json:"any_type,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3967,6 +3979,13 @@ func (x *ScanRequest) GetAnyReplica() bool {
 func (x *ScanRequest) GetForDelete() bool {
 	if x != nil {
 		return x.ForDelete
+	}
+	return false
+}
+
+func (x *ScanRequest) GetAnyType() bool {
+	if x != nil {
+		return x.AnyType
 	}
 	return false
 }
@@ -4212,7 +4231,12 @@ type WatchRequest struct {
 	AfterVersion uint64 `protobuf:"varint,6,opt,name=after_version,json=afterVersion,proto3" json:"after_version,omitempty"`
 	FromNow      bool   `protobuf:"varint,7,opt,name=from_now,json=fromNow,proto3" json:"from_now,omitempty"`
 	// Without values.
-	KeysOnly      bool `protobuf:"varint,8,opt,name=keys_only,json=keysOnly,proto3" json:"keys_only,omitempty"`
+	KeysOnly bool `protobuf:"varint,8,opt,name=keys_only,json=keysOnly,proto3" json:"keys_only,omitempty"`
+	// The client knows CHANGE_KIND_COLLECTION. Otherwise such a change arrives as a put under keys_only,
+	// and ends any other watch with WRONG_TYPE.
+	AnyType bool `protobuf:"varint,75,opt,name=any_type,json=anyType,proto3" json:"any_type,omitempty"`
+	// As in WatchCreate. It requires any_type.
+	Patches       bool `protobuf:"varint,76,opt,name=patches,proto3" json:"patches,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4303,6 +4327,20 @@ func (x *WatchRequest) GetKeysOnly() bool {
 	return false
 }
 
+func (x *WatchRequest) GetAnyType() bool {
+	if x != nil {
+		return x.AnyType
+	}
+	return false
+}
+
+func (x *WatchRequest) GetPatches() bool {
+	if x != nil {
+		return x.Patches
+	}
+	return false
+}
+
 type Change struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Kind      ChangeKind             `protobuf:"varint,1,opt,name=kind,proto3,enum=kv.v1.ChangeKind" json:"kind,omitempty"`
@@ -4310,9 +4348,11 @@ type Change struct {
 	Value     []byte                 `protobuf:"bytes,3,opt,name=value,proto3" json:"value,omitempty"`
 	ExpiresUs uint64                 `protobuf:"varint,4,opt,name=expires_us,json=expiresUs,proto3" json:"expires_us,omitempty"`
 	// Of a put or a change of the deadline: the key is ephemeral afterwards.
-	Ephemeral     bool `protobuf:"varint,5,opt,name=ephemeral,proto3" json:"ephemeral,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Ephemeral bool `protobuf:"varint,5,opt,name=ephemeral,proto3" json:"ephemeral,omitempty"`
+	// Of CHANGE_KIND_COLLECTION.
+	CollectionType CollectionType `protobuf:"varint,75,opt,name=collection_type,json=collectionType,proto3,enum=kv.v1.CollectionType" json:"collection_type,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *Change) Reset() {
@@ -4378,6 +4418,13 @@ func (x *Change) GetEphemeral() bool {
 		return x.Ephemeral
 	}
 	return false
+}
+
+func (x *Change) GetCollectionType() CollectionType {
+	if x != nil {
+		return x.CollectionType
+	}
+	return CollectionType_COLLECTION_TYPE_UNSPECIFIED
 }
 
 // ChangeSet is all changes of one version that the watch asked for: an atomic
@@ -5271,13 +5318,15 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\vnew_version\x18\t \x01(\bR\n" +
 	"newVersion\x12\x19\n" +
 	"\bany_type\x18\n" +
-	" \x01(\bR\aanyType\"\x9c\x01\n" +
+	" \x01(\bR\aanyType\"\xcd\x01\n" +
 	"\x05Error\x12$\n" +
 	"\x04kind\x18\x01 \x01(\x0e2\x10.kv.v1.ErrorKindR\x04kind\x12\x18\n" +
 	"\amessage\x18\x02 \x01(\tR\amessage\x12$\n" +
 	"\x0eretry_after_us\x18\x03 \x01(\x04R\fretryAfterUs\x12\x14\n" +
 	"\x05shard\x18\x04 \x01(\x04R\x05shard\x12\x17\n" +
-	"\anode_id\x18\x05 \x01(\tR\x06nodeId\"\xd5\a\n" +
+	"\anode_id\x18\x05 \x01(\tR\x06nodeId\x12/\n" +
+	"\n" +
+	"exact_kind\x18K \x01(\x0e2\x10.kv.v1.ErrorKindR\texactKind\"\xd5\a\n" +
 	"\x06Answer\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\"\n" +
 	"\x05error\x18\x02 \x01(\v2\f.kv.v1.ErrorR\x05error\x12\x14\n" +
@@ -5444,7 +5493,7 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\x04part\x18\b \x01(\rR\x04part\x12-\n" +
 	"\bversions\x18\t \x03(\v2\x11.kv.v1.ArcVersionR\bversions\x12#\n" +
 	"\rversions_lost\x18\n" +
-	" \x01(\bR\fversionsLostJ\x04\b\v\x10\x10\"\xdd\x03\n" +
+	" \x01(\bR\fversionsLostJ\x04\b\v\x10\x10\"\xf8\x03\n" +
 	"\vScanRequest\x12\x14\n" +
 	"\x05shard\x18\x01 \x01(\x04R\x05shard\x12\x1b\n" +
 	"\tarc_epoch\x18\x02 \x01(\x04R\barcEpoch\x12 \n" +
@@ -5468,7 +5517,8 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\vany_replica\x18\x0f \x01(\bR\n" +
 	"anyReplica\x12\x1d\n" +
 	"\n" +
-	"for_delete\x18\x10 \x01(\bR\tforDeleteJ\x04\b\x11\x10 \"\xd9\x01\n" +
+	"for_delete\x18\x10 \x01(\bR\tforDelete\x12\x19\n" +
+	"\bany_type\x18K \x01(\bR\aanyTypeJ\x04\b\x11\x10 \"\xd9\x01\n" +
 	"\bScanItem\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\fR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\fR\x05value\x12\x18\n" +
@@ -5492,7 +5542,7 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\tserved_by\x18\t \x01(\x0e2\x0f.kv.v1.ServedByR\bservedBy\x12\x14\n" +
 	"\x05seeks\x18\n" +
 	" \x01(\x04R\x05seeks\x12\x1a\n" +
-	"\bexamined\x18\v \x01(\x04R\bexaminedJ\x04\b\f\x10\x10\"\xea\x01\n" +
+	"\bexamined\x18\v \x01(\x04R\bexaminedJ\x04\b\f\x10\x10\"\x9f\x02\n" +
 	"\fWatchRequest\x12\x14\n" +
 	"\x05shard\x18\x01 \x01(\x04R\x05shard\x12\x1b\n" +
 	"\tarc_epoch\x18\x02 \x01(\x04R\barcEpoch\x12 \n" +
@@ -5502,14 +5552,17 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\x02to\x18\x05 \x01(\fR\x02to\x12#\n" +
 	"\rafter_version\x18\x06 \x01(\x04R\fafterVersion\x12\x19\n" +
 	"\bfrom_now\x18\a \x01(\bR\afromNow\x12\x1b\n" +
-	"\tkeys_only\x18\b \x01(\bR\bkeysOnlyJ\x04\b\t\x10\x10\"\x94\x01\n" +
+	"\tkeys_only\x18\b \x01(\bR\bkeysOnly\x12\x19\n" +
+	"\bany_type\x18K \x01(\bR\aanyType\x12\x18\n" +
+	"\apatches\x18L \x01(\bR\apatchesJ\x04\b\t\x10\x10\"\xd4\x01\n" +
 	"\x06Change\x12%\n" +
 	"\x04kind\x18\x01 \x01(\x0e2\x11.kv.v1.ChangeKindR\x04kind\x12\x10\n" +
 	"\x03key\x18\x02 \x01(\fR\x03key\x12\x14\n" +
 	"\x05value\x18\x03 \x01(\fR\x05value\x12\x1d\n" +
 	"\n" +
 	"expires_us\x18\x04 \x01(\x04R\texpiresUs\x12\x1c\n" +
-	"\tephemeral\x18\x05 \x01(\bR\tephemeral\"\x82\x01\n" +
+	"\tephemeral\x18\x05 \x01(\bR\tephemeral\x12>\n" +
+	"\x0fcollection_type\x18K \x01(\x0e2\x15.kv.v1.CollectionTypeR\x0ecollectionType\"\x82\x01\n" +
 	"\tChangeSet\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\x04R\aversion\x12'\n" +
 	"\achanges\x18\x02 \x03(\v2\r.kv.v1.ChangeR\achanges\x12\x15\n" +
@@ -5798,87 +5851,89 @@ var file_kv_v1_kv_proto_depIdxs = []int32{
 	1,  // 20: kv.v1.Leaf.kind:type_name -> kv.v1.OperationKind
 	4,  // 21: kv.v1.Leaf.expiry:type_name -> kv.v1.Expiry
 	7,  // 22: kv.v1.Error.kind:type_name -> kv.v1.ErrorKind
-	25, // 23: kv.v1.Answer.error:type_name -> kv.v1.Error
-	8,  // 24: kv.v1.Answer.served_by:type_name -> kv.v1.ServedBy
-	52, // 25: kv.v1.Answer.record:type_name -> kv.v1.ShardRecord
-	53, // 26: kv.v1.Answer.leader:type_name -> kv.v1.LeaderHint
-	28, // 27: kv.v1.Answer.previous:type_name -> kv.v1.Previous
-	29, // 28: kv.v1.Answer.leaves:type_name -> kv.v1.LeafAnswer
-	0,  // 29: kv.v1.Answer.lease_result:type_name -> kv.v1.LeaseResult
-	27, // 30: kv.v1.Answer.timing:type_name -> kv.v1.Timing
-	22, // 31: kv.v1.Answer.versions:type_name -> kv.v1.ArcVersion
-	19, // 32: kv.v1.Answer.collection:type_name -> kv.v1.Collection
-	28, // 33: kv.v1.LeafAnswer.previous:type_name -> kv.v1.Previous
-	19, // 34: kv.v1.LeafAnswer.collection:type_name -> kv.v1.Collection
-	5,  // 35: kv.v1.GetRequest.level:type_name -> kv.v1.ReadLevel
-	8,  // 36: kv.v1.GetResponse.served_by:type_name -> kv.v1.ServedBy
-	19, // 37: kv.v1.GetResponse.collection:type_name -> kv.v1.Collection
-	49, // 38: kv.v1.PutRequest.request_id:type_name -> kv.v1.RequestId
-	3,  // 39: kv.v1.PutRequest.condition:type_name -> kv.v1.Condition
-	4,  // 40: kv.v1.PutRequest.expiry:type_name -> kv.v1.Expiry
-	8,  // 41: kv.v1.PutResponse.served_by:type_name -> kv.v1.ServedBy
-	28, // 42: kv.v1.PutResponse.previous:type_name -> kv.v1.Previous
-	49, // 43: kv.v1.DeleteRequest.request_id:type_name -> kv.v1.RequestId
-	3,  // 44: kv.v1.DeleteRequest.condition:type_name -> kv.v1.Condition
-	8,  // 45: kv.v1.DeleteResponse.served_by:type_name -> kv.v1.ServedBy
-	28, // 46: kv.v1.DeleteResponse.previous:type_name -> kv.v1.Previous
-	49, // 47: kv.v1.AddRequest.request_id:type_name -> kv.v1.RequestId
-	8,  // 48: kv.v1.AddResponse.served_by:type_name -> kv.v1.ServedBy
-	4,  // 49: kv.v1.ExpireRequest.expiry:type_name -> kv.v1.Expiry
-	49, // 50: kv.v1.ExpireRequest.request_id:type_name -> kv.v1.RequestId
-	8,  // 51: kv.v1.ExpireResponse.served_by:type_name -> kv.v1.ServedBy
-	21, // 52: kv.v1.TxnRequest.txn:type_name -> kv.v1.Txn
-	49, // 53: kv.v1.TxnRequest.request_id:type_name -> kv.v1.RequestId
-	29, // 54: kv.v1.TxnResponse.leaves:type_name -> kv.v1.LeafAnswer
-	8,  // 55: kv.v1.TxnResponse.served_by:type_name -> kv.v1.ServedBy
-	22, // 56: kv.v1.TxnResponse.versions:type_name -> kv.v1.ArcVersion
-	50, // 57: kv.v1.ScanRequest.slots:type_name -> kv.v1.Arc
-	9,  // 58: kv.v1.ScanRequest.order:type_name -> kv.v1.ScanOrder
-	5,  // 59: kv.v1.ScanRequest.level:type_name -> kv.v1.ReadLevel
-	19, // 60: kv.v1.ScanItem.collection:type_name -> kv.v1.Collection
-	25, // 61: kv.v1.ScanPage.error:type_name -> kv.v1.Error
-	52, // 62: kv.v1.ScanPage.record:type_name -> kv.v1.ShardRecord
-	53, // 63: kv.v1.ScanPage.leader:type_name -> kv.v1.LeaderHint
-	43, // 64: kv.v1.ScanPage.items:type_name -> kv.v1.ScanItem
-	8,  // 65: kv.v1.ScanPage.served_by:type_name -> kv.v1.ServedBy
-	50, // 66: kv.v1.WatchRequest.slots:type_name -> kv.v1.Arc
-	10, // 67: kv.v1.Change.kind:type_name -> kv.v1.ChangeKind
-	46, // 68: kv.v1.ChangeSet.changes:type_name -> kv.v1.Change
-	25, // 69: kv.v1.WatchFrame.error:type_name -> kv.v1.Error
-	52, // 70: kv.v1.WatchFrame.record:type_name -> kv.v1.ShardRecord
-	53, // 71: kv.v1.WatchFrame.leader:type_name -> kv.v1.LeaderHint
-	47, // 72: kv.v1.WatchFrame.sets:type_name -> kv.v1.ChangeSet
-	11, // 73: kv.v1.Replica.role:type_name -> kv.v1.Role
-	50, // 74: kv.v1.ShardRecord.arc:type_name -> kv.v1.Arc
-	51, // 75: kv.v1.ShardRecord.replicas:type_name -> kv.v1.Replica
-	52, // 76: kv.v1.ShardMap.shards:type_name -> kv.v1.ShardRecord
-	54, // 77: kv.v1.ShardMap.nodes:type_name -> kv.v1.NodeInfo
-	56, // 78: kv.v1.ShardMap.fences:type_name -> kv.v1.Fence
-	57, // 79: kv.v1.ShardMap.settings:type_name -> kv.v1.ShardMap.SettingsEntry
-	50, // 80: kv.v1.Fence.arc:type_name -> kv.v1.Arc
-	12, // 81: kv.v1.KV.Stream:input_type -> kv.v1.ClientFrame
-	30, // 82: kv.v1.KV.Get:input_type -> kv.v1.GetRequest
-	32, // 83: kv.v1.KV.Put:input_type -> kv.v1.PutRequest
-	34, // 84: kv.v1.KV.Delete:input_type -> kv.v1.DeleteRequest
-	36, // 85: kv.v1.KV.Add:input_type -> kv.v1.AddRequest
-	38, // 86: kv.v1.KV.Expire:input_type -> kv.v1.ExpireRequest
-	40, // 87: kv.v1.KV.Txn:input_type -> kv.v1.TxnRequest
-	42, // 88: kv.v1.KV.Scan:input_type -> kv.v1.ScanRequest
-	45, // 89: kv.v1.KV.Watch:input_type -> kv.v1.WatchRequest
-	16, // 90: kv.v1.KV.Stream:output_type -> kv.v1.ServerFrame
-	31, // 91: kv.v1.KV.Get:output_type -> kv.v1.GetResponse
-	33, // 92: kv.v1.KV.Put:output_type -> kv.v1.PutResponse
-	35, // 93: kv.v1.KV.Delete:output_type -> kv.v1.DeleteResponse
-	37, // 94: kv.v1.KV.Add:output_type -> kv.v1.AddResponse
-	39, // 95: kv.v1.KV.Expire:output_type -> kv.v1.ExpireResponse
-	41, // 96: kv.v1.KV.Txn:output_type -> kv.v1.TxnResponse
-	44, // 97: kv.v1.KV.Scan:output_type -> kv.v1.ScanPage
-	48, // 98: kv.v1.KV.Watch:output_type -> kv.v1.WatchFrame
-	90, // [90:99] is the sub-list for method output_type
-	81, // [81:90] is the sub-list for method input_type
-	81, // [81:81] is the sub-list for extension type_name
-	81, // [81:81] is the sub-list for extension extendee
-	0,  // [0:81] is the sub-list for field type_name
+	7,  // 23: kv.v1.Error.exact_kind:type_name -> kv.v1.ErrorKind
+	25, // 24: kv.v1.Answer.error:type_name -> kv.v1.Error
+	8,  // 25: kv.v1.Answer.served_by:type_name -> kv.v1.ServedBy
+	52, // 26: kv.v1.Answer.record:type_name -> kv.v1.ShardRecord
+	53, // 27: kv.v1.Answer.leader:type_name -> kv.v1.LeaderHint
+	28, // 28: kv.v1.Answer.previous:type_name -> kv.v1.Previous
+	29, // 29: kv.v1.Answer.leaves:type_name -> kv.v1.LeafAnswer
+	0,  // 30: kv.v1.Answer.lease_result:type_name -> kv.v1.LeaseResult
+	27, // 31: kv.v1.Answer.timing:type_name -> kv.v1.Timing
+	22, // 32: kv.v1.Answer.versions:type_name -> kv.v1.ArcVersion
+	19, // 33: kv.v1.Answer.collection:type_name -> kv.v1.Collection
+	28, // 34: kv.v1.LeafAnswer.previous:type_name -> kv.v1.Previous
+	19, // 35: kv.v1.LeafAnswer.collection:type_name -> kv.v1.Collection
+	5,  // 36: kv.v1.GetRequest.level:type_name -> kv.v1.ReadLevel
+	8,  // 37: kv.v1.GetResponse.served_by:type_name -> kv.v1.ServedBy
+	19, // 38: kv.v1.GetResponse.collection:type_name -> kv.v1.Collection
+	49, // 39: kv.v1.PutRequest.request_id:type_name -> kv.v1.RequestId
+	3,  // 40: kv.v1.PutRequest.condition:type_name -> kv.v1.Condition
+	4,  // 41: kv.v1.PutRequest.expiry:type_name -> kv.v1.Expiry
+	8,  // 42: kv.v1.PutResponse.served_by:type_name -> kv.v1.ServedBy
+	28, // 43: kv.v1.PutResponse.previous:type_name -> kv.v1.Previous
+	49, // 44: kv.v1.DeleteRequest.request_id:type_name -> kv.v1.RequestId
+	3,  // 45: kv.v1.DeleteRequest.condition:type_name -> kv.v1.Condition
+	8,  // 46: kv.v1.DeleteResponse.served_by:type_name -> kv.v1.ServedBy
+	28, // 47: kv.v1.DeleteResponse.previous:type_name -> kv.v1.Previous
+	49, // 48: kv.v1.AddRequest.request_id:type_name -> kv.v1.RequestId
+	8,  // 49: kv.v1.AddResponse.served_by:type_name -> kv.v1.ServedBy
+	4,  // 50: kv.v1.ExpireRequest.expiry:type_name -> kv.v1.Expiry
+	49, // 51: kv.v1.ExpireRequest.request_id:type_name -> kv.v1.RequestId
+	8,  // 52: kv.v1.ExpireResponse.served_by:type_name -> kv.v1.ServedBy
+	21, // 53: kv.v1.TxnRequest.txn:type_name -> kv.v1.Txn
+	49, // 54: kv.v1.TxnRequest.request_id:type_name -> kv.v1.RequestId
+	29, // 55: kv.v1.TxnResponse.leaves:type_name -> kv.v1.LeafAnswer
+	8,  // 56: kv.v1.TxnResponse.served_by:type_name -> kv.v1.ServedBy
+	22, // 57: kv.v1.TxnResponse.versions:type_name -> kv.v1.ArcVersion
+	50, // 58: kv.v1.ScanRequest.slots:type_name -> kv.v1.Arc
+	9,  // 59: kv.v1.ScanRequest.order:type_name -> kv.v1.ScanOrder
+	5,  // 60: kv.v1.ScanRequest.level:type_name -> kv.v1.ReadLevel
+	19, // 61: kv.v1.ScanItem.collection:type_name -> kv.v1.Collection
+	25, // 62: kv.v1.ScanPage.error:type_name -> kv.v1.Error
+	52, // 63: kv.v1.ScanPage.record:type_name -> kv.v1.ShardRecord
+	53, // 64: kv.v1.ScanPage.leader:type_name -> kv.v1.LeaderHint
+	43, // 65: kv.v1.ScanPage.items:type_name -> kv.v1.ScanItem
+	8,  // 66: kv.v1.ScanPage.served_by:type_name -> kv.v1.ServedBy
+	50, // 67: kv.v1.WatchRequest.slots:type_name -> kv.v1.Arc
+	10, // 68: kv.v1.Change.kind:type_name -> kv.v1.ChangeKind
+	2,  // 69: kv.v1.Change.collection_type:type_name -> kv.v1.CollectionType
+	46, // 70: kv.v1.ChangeSet.changes:type_name -> kv.v1.Change
+	25, // 71: kv.v1.WatchFrame.error:type_name -> kv.v1.Error
+	52, // 72: kv.v1.WatchFrame.record:type_name -> kv.v1.ShardRecord
+	53, // 73: kv.v1.WatchFrame.leader:type_name -> kv.v1.LeaderHint
+	47, // 74: kv.v1.WatchFrame.sets:type_name -> kv.v1.ChangeSet
+	11, // 75: kv.v1.Replica.role:type_name -> kv.v1.Role
+	50, // 76: kv.v1.ShardRecord.arc:type_name -> kv.v1.Arc
+	51, // 77: kv.v1.ShardRecord.replicas:type_name -> kv.v1.Replica
+	52, // 78: kv.v1.ShardMap.shards:type_name -> kv.v1.ShardRecord
+	54, // 79: kv.v1.ShardMap.nodes:type_name -> kv.v1.NodeInfo
+	56, // 80: kv.v1.ShardMap.fences:type_name -> kv.v1.Fence
+	57, // 81: kv.v1.ShardMap.settings:type_name -> kv.v1.ShardMap.SettingsEntry
+	50, // 82: kv.v1.Fence.arc:type_name -> kv.v1.Arc
+	12, // 83: kv.v1.KV.Stream:input_type -> kv.v1.ClientFrame
+	30, // 84: kv.v1.KV.Get:input_type -> kv.v1.GetRequest
+	32, // 85: kv.v1.KV.Put:input_type -> kv.v1.PutRequest
+	34, // 86: kv.v1.KV.Delete:input_type -> kv.v1.DeleteRequest
+	36, // 87: kv.v1.KV.Add:input_type -> kv.v1.AddRequest
+	38, // 88: kv.v1.KV.Expire:input_type -> kv.v1.ExpireRequest
+	40, // 89: kv.v1.KV.Txn:input_type -> kv.v1.TxnRequest
+	42, // 90: kv.v1.KV.Scan:input_type -> kv.v1.ScanRequest
+	45, // 91: kv.v1.KV.Watch:input_type -> kv.v1.WatchRequest
+	16, // 92: kv.v1.KV.Stream:output_type -> kv.v1.ServerFrame
+	31, // 93: kv.v1.KV.Get:output_type -> kv.v1.GetResponse
+	33, // 94: kv.v1.KV.Put:output_type -> kv.v1.PutResponse
+	35, // 95: kv.v1.KV.Delete:output_type -> kv.v1.DeleteResponse
+	37, // 96: kv.v1.KV.Add:output_type -> kv.v1.AddResponse
+	39, // 97: kv.v1.KV.Expire:output_type -> kv.v1.ExpireResponse
+	41, // 98: kv.v1.KV.Txn:output_type -> kv.v1.TxnResponse
+	44, // 99: kv.v1.KV.Scan:output_type -> kv.v1.ScanPage
+	48, // 100: kv.v1.KV.Watch:output_type -> kv.v1.WatchFrame
+	92, // [92:101] is the sub-list for method output_type
+	83, // [83:92] is the sub-list for method input_type
+	83, // [83:83] is the sub-list for extension type_name
+	83, // [83:83] is the sub-list for extension extendee
+	0,  // [0:83] is the sub-list for field type_name
 }
 
 func init() { file_kv_v1_kv_proto_init() }

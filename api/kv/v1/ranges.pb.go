@@ -57,7 +57,9 @@ type NodeScanRequest struct {
 	// that merges several nodes thus fetches only what it needs. Ignored with count_only.
 	PauseAfter uint64 `protobuf:"varint,14,opt,name=pause_after,json=pauseAfter,proto3" json:"pause_after,omitempty"`
 	// The client will delete the keys that it finds. This only adds a line to the audit log.
-	ForDelete     bool `protobuf:"varint,15,opt,name=for_delete,json=forDelete,proto3" json:"for_delete,omitempty"`
+	ForDelete bool `protobuf:"varint,15,opt,name=for_delete,json=forDelete,proto3" json:"for_delete,omitempty"`
+	// As in ScanRequest.
+	AnyType       bool `protobuf:"varint,75,opt,name=any_type,json=anyType,proto3" json:"any_type,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -193,6 +195,13 @@ func (x *NodeScanRequest) GetPauseAfter() uint64 {
 func (x *NodeScanRequest) GetForDelete() bool {
 	if x != nil {
 		return x.ForDelete
+	}
+	return false
+}
+
+func (x *NodeScanRequest) GetAnyType() bool {
+	if x != nil {
+		return x.AnyType
 	}
 	return false
 }
@@ -450,7 +459,7 @@ var File_kv_v1_ranges_proto protoreflect.FileDescriptor
 
 const file_kv_v1_ranges_proto_rawDesc = "" +
 	"\n" +
-	"\x12kv/v1/ranges.proto\x12\x05kv.v1\x1a\x0ekv/v1/kv.proto\"\xd8\x03\n" +
+	"\x12kv/v1/ranges.proto\x12\x05kv.v1\x1a\x0ekv/v1/kv.proto\"\xf3\x03\n" +
 	"\x0fNodeScanRequest\x12 \n" +
 	"\x05slots\x18\x01 \x03(\v2\n" +
 	".kv.v1.ArcR\x05slots\x12\x12\n" +
@@ -472,7 +481,8 @@ const file_kv_v1_ranges_proto_rawDesc = "" +
 	"\vpause_after\x18\x0e \x01(\x04R\n" +
 	"pauseAfter\x12\x1d\n" +
 	"\n" +
-	"for_delete\x18\x0f \x01(\bR\tforDelete\"\x80\x02\n" +
+	"for_delete\x18\x0f \x01(\bR\tforDelete\x12\x19\n" +
+	"\bany_type\x18K \x01(\bR\aanyType\"\x80\x02\n" +
 	"\fNodeScanPage\x12*\n" +
 	"\x06served\x18\x01 \x01(\v2\x12.kv.v1.ServedSlotsR\x06served\x12-\n" +
 	"\arefused\x18\x02 \x03(\v2\x13.kv.v1.RefusedSlotsR\arefused\x12%\n" +

@@ -86,6 +86,7 @@ type Filter struct {
 	Ranges   []*kvv1.WatchRange
 	Kinds    []kvv1.ChangeKind
 	KeysOnly bool
+	Patches  bool
 }
 
 // Subscription is one watch on a stream.
@@ -126,7 +127,7 @@ func (s *Subscription) Add(arcs []*kvv1.WatchArc) {
 	st, f := s.stream, s.filter
 	st.mux.mu.Lock()
 	defer st.mux.mu.Unlock()
-	st.creates = append(st.creates, &kvv1.WatchCreate{Id: s.id, Ranges: f.Ranges, Kinds: f.Kinds, KeysOnly: f.KeysOnly, Arcs: arcs})
+	st.creates = append(st.creates, &kvv1.WatchCreate{Id: s.id, Ranges: f.Ranges, Kinds: f.Kinds, KeysOnly: f.KeysOnly, Patches: f.Patches, Arcs: arcs})
 	wake.Up(st.commands)
 }
 

@@ -105,8 +105,9 @@ func (w *indexWalk) lookUp(slot shardmap.Slot) (found bool, err error) {
 		return false, err
 	}
 	w.found.Version, w.found.Expires, w.found.Ephemeral = v.Version, v.Expires, v.Ephemeral
-	if w.spec.wantsValues() {
-		w.found.Value = append(w.found.Value[:0], v.Data...)
+	w.found.Collection, w.found.Value = v.Collection, w.found.Value[:0]
+	if w.spec.wantsValues() || v.Collection {
+		w.found.Value = append(w.found.Value, v.Data...)
 	}
 	return true, nil
 }

@@ -50,6 +50,7 @@ type entry struct {
 	from, to         int // in buf
 	version, expires uint64
 	ephemeral        bool
+	collection       bool
 	key              []byte // set when it is given out
 }
 
@@ -77,7 +78,7 @@ func (m *merge) narrowed()   {} // step passes over the keys that are no longer 
 
 func (m *merge) item(i *Item, withValue bool) error {
 	i.Version, i.Expires, i.Ephemeral = m.found.version, m.found.expires, m.found.ephemeral
-	if !withValue {
+	if i.Collection = m.found.collection; !withValue && !i.Collection {
 		return nil
 	}
 	at, err := m.probe.seek(m.slot, m.found.key, false)
@@ -218,7 +219,8 @@ func (m *merge) fill(h *head, in span, key []byte, value state.Value) error {
 	for {
 		n := len(h.buf)
 		h.buf = append(h.buf, key...)
-		h.entries = append(h.entries, entry{from: n, to: len(h.buf), version: value.Version, expires: value.Expires, ephemeral: value.Ephemeral})
+		h.entries = append(h.entries, entry{from: n, to: len(h.buf), version: value.Version, expires: value.Expires,
+			ephemeral: value.Ephemeral, collection: value.Collection})
 		if len(h.entries) == most || len(h.buf)+len(h.entries)*entryOverhead >= share {
 			break
 		}

@@ -91,6 +91,7 @@ type Item struct {
 	Key, Value       []byte
 	Version, Expires uint64
 	Ephemeral        bool
+	Collection       bool // Value is its head, even with KeysOnly
 	IsPrefix         bool // Key is the name of a child, and nothing else is set
 }
 

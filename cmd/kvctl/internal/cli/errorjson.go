@@ -22,6 +22,7 @@ var errorKinds = []struct {
 	{"bad_token", []error{client.ErrBadToken}},
 	{"condition_failed", []error{client.ErrConditionFailed, kverr.CondFailed}},
 	{"not_a_number", []error{client.ErrNotANumber, kverr.NotANumber}},
+	{"wrong_type", []error{client.ErrWrongType, kverr.WrongType}},
 	{"overflow", []error{client.ErrOverflow, kverr.Overflow}},
 	{"compacted", []error{client.ErrCompacted, kverr.Compacted}},
 	{"no_space", []error{client.ErrNoSpace, kverr.NoSpace}},

@@ -140,7 +140,7 @@ var exitTable = []struct {
 	{exitUsage, []error{client.ErrInvalid, kverr.Invalid, kverr.CrossSlot, kverr.TooLarge, kverr.TxnTooLarge}},
 	{exitNotFound, []error{client.ErrNotFound, local.ErrNoCluster, local.ErrUnknownNode}},
 	{exitConflict, []error{kverr.Conflict, local.ErrNotRunning}},
-	{exitConflict, []error{client.ErrNotANumber, client.ErrOverflow, kverr.NotANumber, kverr.Overflow}},
+	{exitConflict, []error{client.ErrNotANumber, client.ErrOverflow, client.ErrWrongType, kverr.NotANumber, kverr.Overflow, kverr.WrongType}},
 	{exitCondition, []error{client.ErrConditionFailed, kverr.CondFailed}},
 	{exitCompacted, []error{client.ErrCompacted, kverr.Compacted}},
 	{exitUnauthenticated, []error{client.ErrUnauthenticated, kverr.Unauthenticated, client.ErrDenied, kverr.Denied}},

@@ -81,7 +81,7 @@ func TestK2_ExitCodes(t *testing.T) {
 		kverr.NotInitialized: exitUnavailable, kverr.WrongCluster: exitOther, kverr.Format: exitOther,
 		kverr.Internal: exitOther, kverr.Closed: exitUnavailable, kverr.Conflict: exitConflict,
 		kverr.NoSpace: exitNoSpace, kverr.CondFailed: exitCondition, kverr.CrossSlot: exitUsage,
-		kverr.Compacted: exitCompacted, kverr.NotANumber: exitConflict, kverr.Overflow: exitConflict,
+		kverr.Compacted: exitCompacted, kverr.NotANumber: exitConflict, kverr.Overflow: exitConflict, kverr.WrongType: exitConflict,
 		kverr.TooLarge: exitUsage, kverr.TxnTooLarge: exitUsage, kverr.Unauthenticated: exitUnauthenticated, kverr.Denied: exitUnauthenticated,
 	}
 	for _, kind := range kverr.Kinds() {

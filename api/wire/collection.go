@@ -1,0 +1,30 @@
+package wire
+
+import (
+	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
+	"github.com/ringfort/ringfort/internal/kverr"
+)
+
+// CollectionName returns the name that the Redis command TYPE has for a type.
+func CollectionName(t kvv1.CollectionType) string {
+	names := [...]string{"collection", "hash", "list", "set", "zset", "stream"}
+	if t < 0 || int(t) >= len(names) {
+		return names[0]
+	}
+	return names[t]
+}
+
+// CollectionInRange is the error of a scan or watch that needs values and finds a collection.
+func CollectionInRange(key []byte, t kvv1.CollectionType) error {
+	return kverr.New(kverr.WrongType, "the key %.64q holds a Redis %s, not a string; select other keys, ask for keys only, "+
+		"or use a current kvctl or the any-type option of your client", key, CollectionName(t))
+}
+
+// ForOlderClients returns an error in a form that earlier releases do not take for an unknown outcome.
+// It does not modify pb.
+func ForOlderClients(pb *kvv1.Error) *kvv1.Error {
+	if pb.GetKind() != kvv1.ErrorKind_ERROR_KIND_WRONG_TYPE {
+		return pb
+	}
+	return &kvv1.Error{Kind: kvv1.ErrorKind_ERROR_KIND_INVALID, ExactKind: pb.Kind, Message: pb.Message, Shard: pb.Shard, NodeId: pb.NodeId}
+}

@@ -1,0 +1,55 @@
+package client
+
+import (
+	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
+	"github.com/ringfort/ringfort/api/wire"
+	"github.com/ringfort/ringfort/internal/clienthooks"
+)
+
+// Collection describes a key that holds elements instead of a value. Applications create and read
+// collections through the Redis port. This client can list, watch, expire, overwrite and delete them.
+type Collection struct {
+	Type     string // "hash", "list", "set", "zset" or "stream"
+	Elements uint64
+}
+
+// AnyType makes a read or scan return a collection as an item with [Item.Collection] and no value, and
+// makes a watch report its changes as [EventCollection].
+//
+// Without it, a call that needs values fails with [ErrWrongType] when it finds a collection. With
+// [KeysOnly] it succeeds, and a watch reports the changes as [EventPut].
+func AnyType() PlaceOption {
+	return paramOption(func(p *params) { p.used |= optAnyType })
+}
+
+func (p *params) anyType() bool { return p.used&optAnyType != 0 }
+
+// describe marks the item as a collection, unless c is nil.
+func (i *Item) describe(c *kvv1.Collection) {
+	if c != nil {
+		i.Value, i.Collection = nil, &Collection{Type: wire.CollectionName(c.Type), Elements: c.Elements}
+	}
+}
+
+// checkTypes returns an error if the watch would have to report a collection as a put with a value.
+func (w *watch) checkTypes(set *kvv1.ChangeSet) error {
+	if w.anyType() || w.keysOnly || !w.wants(EventPut) {
+		return nil
+	}
+	for _, c := range set.Changes {
+		if c.Kind == changeKinds[EventCollection] && w.contains(string(c.Key)) {
+			return wire.CollectionInRange(c.Key, c.CollectionType)
+		}
+	}
+	return nil
+}
+
+func init() {
+	clienthooks.CommandOp = func(key string, command []byte) any { return Op{verb: verbCommand, key: key, value: command} }
+	clienthooks.WithCommand = func(command []byte) any {
+		return paramOption(func(p *params) { p.used |= optAnyType; p.command = command })
+	}
+	clienthooks.WithPatches = func() any {
+		return watchOption(func(c *watchConfig) { c.used |= optAnyType; c.patches = true })
+	}
+}

@@ -1,0 +1,13 @@
+// Package clienthooks gives Ringfort's own programs those features of package client that are not part
+// of its API. The client sets the variables when it is initialized. Their results are untyped, because
+// this package cannot import it; package collectionclient adds the types.
+package clienthooks
+
+var (
+	// CommandOp returns a client.Op that runs an encoded command on a collection.
+	CommandOp func(key string, command []byte) any
+	// WithCommand returns a client.ReadOption with which a Get runs one.
+	WithCommand func(command []byte) any
+	// WithPatches returns a client.WatchOption that asks for the changed elements of collections.
+	WithPatches func() any
+)

@@ -1,0 +1,44 @@
+package collectionclient
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"github.com/ringfort/ringfort/client"
+	"github.com/ringfort/ringfort/internal/clienthooks"
+	"github.com/ringfort/ringfort/internal/collection"
+)
+
+// Op runs a command in a transaction. The Value of its result is the encoded reply.
+func Op(key string, cmd *collection.Command) client.Op {
+	return clienthooks.CommandOp(key, cmd.Encode()).(client.Op)
+}
+
+// Run runs one command as a write.
+func Run(ctx context.Context, c *client.Client, key string, cmd *collection.Command, opts ...client.WriteOption) (collection.Reply, error) {
+	r, err := c.Txn().Then(Op(key, cmd)).Commit(ctx, opts...)
+	if err != nil {
+		return collection.Reply{}, err
+	}
+	if r.ResultsLost {
+		return collection.Reply{}, errors.New("the command was applied, but its reply was lost")
+	}
+	return collection.DecodeReply(r.Results[0].Value)
+}
+
+// Read runs a command that only reads, and also returns the key's version and TTL at that moment. It fails
+// with client.ErrNotFound if the key does not exist.
+func Read(ctx context.Context, c *client.Client, key string, cmd *collection.Command, opts ...client.ReadOption) (collection.Reply, client.Item, error) {
+	item, err := c.Get(ctx, key, append(slices.Clip(opts), clienthooks.WithCommand(cmd.Encode()).(client.ReadOption))...)
+	if err != nil {
+		return collection.Reply{}, item, err
+	}
+	reply, err := collection.DecodeReply(item.Value)
+	item.Value = nil
+	return reply, item, err
+}
+
+// WithPatches is like client.AnyType, and gives each client.EventCollection an encoded collection.Patch as
+// its Value. The items of a Reset still have no elements.
+func WithPatches() client.WatchOption { return clienthooks.WithPatches().(client.WatchOption) }
