@@ -1,6 +1,8 @@
 package wire
 
 import (
+	"google.golang.org/protobuf/proto"
+
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/internal/kverr"
 )
@@ -26,5 +28,7 @@ func ForOlderClients(pb *kvv1.Error) *kvv1.Error {
 	if pb.GetKind() != kvv1.ErrorKind_ERROR_KIND_WRONG_TYPE {
 		return pb
 	}
-	return &kvv1.Error{Kind: kvv1.ErrorKind_ERROR_KIND_INVALID, ExactKind: pb.Kind, Message: pb.Message, Shard: pb.Shard, NodeId: pb.NodeId}
+	pb = proto.CloneOf(pb)
+	pb.Kind, pb.ExactKind = kvv1.ErrorKind_ERROR_KIND_INVALID, pb.Kind
+	return pb
 }
