@@ -119,7 +119,7 @@ func (b *outbox) deliver(d delivery) (dropped int) {
 		a := &d.answers[i]
 		largest = max(largest, len(a.Value))
 		if n := valueBytes(a); n > 0 && (b.mu.queued > 0 && b.mu.queued+answerBytes(a) > b.maxBytes || !b.memory.Hold(n, 0)) {
-			b.dropValue(a)
+			b.dropValue(a, d.reads)
 			dropped++
 		}
 		returned += returnedBytes(a)
@@ -137,9 +137,13 @@ func (b *outbox) deliver(d delivery) (dropped int) {
 }
 
 // dropValue takes the values out of an answer for which there is no room.
-func (b *outbox) dropValue(a *kvv1.Answer) {
+func (b *outbox) dropValue(a *kvv1.Answer, read bool) {
 	if a.Previous != nil || len(a.Leaves) > 0 { // of a write: it was applied
 		a.Previous, a.Leaves, a.DetailDropped = nil, nil, true
+		return
+	}
+	if !read { // a command on a collection was applied
+		a.Value, a.DetailDropped = nil, true
 		return
 	}
 	a.Error, a.Found, a.Value, a.Version = b.server.valueDropped, false, nil, 0

@@ -5,6 +5,7 @@ import (
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/internal/collection"
+	"github.com/ringfort/ringfort/internal/database"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/raftstore/state"
 )
@@ -33,8 +34,8 @@ func (l Limits) CheckCommand(key, command []byte) error {
 		return kverr.New(kverr.TooLarge, "the command has %d bytes; at most %d are allowed", len(command), state.MaxValueBytes)
 	case adds && largest > l.MaxValueBytes:
 		return kverr.New(kverr.TooLarge, "an element has %d bytes; at most %d are allowed (--max-value-bytes)", largest, l.MaxValueBytes)
-	case adds && len(key) > l.MaxKeyBytes:
-		return kverr.New(kverr.TooLarge, "the key has %d bytes; at most %d are allowed", len(key), l.MaxKeyBytes)
+	case adds && len(database.Key(key)) > l.MaxKeyBytes:
+		return kverr.New(kverr.TooLarge, "the key has %d bytes; at most %d are allowed", len(database.Key(key)), l.MaxKeyBytes)
 	}
 	return nil
 }

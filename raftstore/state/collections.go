@@ -87,7 +87,8 @@ func outcome(reply collection.Reply, err error) ([]byte, Verdict, error) {
 }
 
 // entryBudgets is how many full budgets the commands of one entry may use before the others are Busy. That
-// bounds the time to apply it, and the memory of its results.
+// bounds the time to apply it, and the memory of its results. Steps that vote get LocksFull instead,
+// which their coordinator knows.
 const entryBudgets = 2
 
 func (m *Machine) busy() bool {

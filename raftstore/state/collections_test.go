@@ -83,7 +83,7 @@ func TestCO2_ACommandOverItsBudgetChangesNothing(t *testing.T) {
 	}
 	before := l.records()
 	txn := Op{Kind: OpTxn, Key: listKey, Txn: &Txn{Then: []Op{onList("rpush", nil), onList("lpop", []byte("3"))}}}
-	results := l.at(1, slices.Repeat([]Op{txn}, 6)...)
+	results := l.at(1, append(slices.Repeat([]Op{txn}, 5), Op{Kind: OpDelete, Key: listKey, Chained: true})...)
 	if first, last := results[0].Verdict, results[5].Verdict; first != OverBudget || last != Busy || !maps.Equal(l.records(), before) {
 		t.Errorf("the first is %q and the last %q; %d of %d records remain", first, last, len(l.records()), len(before))
 	}

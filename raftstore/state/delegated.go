@@ -22,7 +22,7 @@ func (m *Machine) decideForBoth(b Batch, op *Op, out *StepResult) (Verdict, erro
 		return Aborted, nil
 	case m.open.blocks(op):
 		return Locked, nil
-	case len(m.open.records) >= MaxTxnRecords:
+	case len(m.open.records) >= MaxTxnRecords, m.busy() && op.usesCollections():
 		return LocksFull, nil
 	}
 	d := m.newDecision(b, anySlot)

@@ -261,6 +261,10 @@ func (m *Machine) applyOps(b Batch, e *Entry, results []Result) error {
 			results[i].Verdict = Locked
 			continue
 		}
+		if i > 0 && e.Ops[i].Chained && results[i-1].Verdict == Busy { // it must not overtake
+			results[i].Verdict = Busy
+			continue
+		}
 		res, err := m.applyOp(b, &e.Ops[i])
 		if err != nil || m.err != nil {
 			return cmp.Or(m.err, err)

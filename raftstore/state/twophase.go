@@ -127,6 +127,9 @@ func (m *Machine) applyWhole(b Batch, op *Op) (Result, error) {
 	if m.open.blocks(op) {
 		return Result{Verdict: Locked}, nil
 	}
+	if m.busy() && op.usesCollections() {
+		return Result{Verdict: LocksFull}, nil
+	}
 	res, err := m.decide(b, anySlot, op)
 	first := len(m.changes)
 	written := make(map[shardmap.Slot]bool)
@@ -148,6 +151,9 @@ func (m *Machine) mark(first int, mark TxnMark) {
 func (m *Machine) prepare(b Batch, op *Op, out *StepResult) (Verdict, error) {
 	if m.open.blocks(op) {
 		return Locked, nil
+	}
+	if m.busy() && op.usesCollections() {
+		return LocksFull, nil
 	}
 	d := m.newDecision(b, anySlot)
 	version, err := d.start(op)
