@@ -1,7 +1,6 @@
 package collection
 
 import (
-	"bytes"
 	"cmp"
 	"errors"
 	"fmt"
@@ -74,7 +73,7 @@ func (c *Collection) Run(cmd *Command, now uint64, cost *Cost) (reply Reply, cha
 		reply, r.err = Reply{Kind: KindError, Text: []byte(text)}, nil
 	}
 	if cmd.Expect != nil && r.err == nil {
-		if !bytes.Equal(reply.Digest(), cmd.Expect) {
+		if !reply.meets(cmd.Expect) {
 			r.fail(ErrUnexpected)
 		}
 		reply = null

@@ -38,7 +38,7 @@ var Specs = slices.Concat(hashCommands, listCommands, setCommands, sortedSetComm
 
 var specsByName = func() map[string]*Spec {
 	byName := make(map[string]*Spec)
-	for _, s := range slices.Concat(Specs, []*Spec{patchSpec, pageSpec}) {
+	for _, s := range slices.Concat(Specs, []*Spec{patchSpec, pageSpec, recordsSpec, typeSpec}) {
 		byName[s.Name] = s
 	}
 	return byName

@@ -227,7 +227,7 @@ func TestLogins(t *testing.T) {
 		)
 		c.withCertificate("limited", plainPort, 0).want(
 			"GET a/k", `"3"`, "GET b/k", "NOPERM",
-			"EVAL return(redis.call('GET','b/{t}')) 1 a/{t}", "UNSUPPORTED",
+			"EVAL return(redis.call('GET','b/{t}')) 1 a/{t}", "NOPERM",
 			// One refusal does not affect the other commands of a batch.
 			"SET a/{t} 1", "OK", "SET b/{t} 1", "NOPERM", "INCR a/{t}", "2",
 		)

@@ -84,6 +84,7 @@ func (s *Server) newConn(raw net.Conn, cluster bool) *conn {
 	c := &conn{Server: s, id: s.accepted.Add(1), cluster: cluster, opened: time.Now()}
 	c.env = s.env
 	c.env.CheckDatabases = c.checkDatabases
+	c.env.OneSlot = c.cluster
 	c.openAccounts(s.opts.Executor.Memory(), clientmem.Interrupt(raw.SetWriteDeadline))
 	c.socket = newSocket(raw, s.opts.TLS, anonymousLimits, c.inputMemory, c.writeWait)
 	c.out = protocol.NewWriter(replyWriter{c})

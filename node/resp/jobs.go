@@ -143,10 +143,10 @@ func (c *conn) tryJobsByShard(steps []step) bool {
 	byShard := make(map[shardmap.ShardID]*job)
 	for i := 0; i < len(steps) && !steps[i].crossSlot; i++ {
 		s := &steps[i]
-		if len(s.Keys) == 0 {
+		if len(s.Keys) == 0 && s.alone == nil {
 			continue
 		}
-		if c.mayRedirect(s.Keys) {
+		if len(s.Keys) == 0 || c.mayRedirect(s.Keys) { // a script that declares no keys may use any slot
 			break
 		}
 		j := byShard[s.shard]

@@ -1,7 +1,6 @@
 package resp
 
 import (
-	"bytes"
 	"slices"
 	"time"
 
@@ -40,48 +39,63 @@ func (c *conn) runInQueue(cmd *groupcommit.Command, redirect, shared bool) proto
 // A view of several slots may mix different moments. A commit proves that it did not, so only a reply
 // without a commit needs a snapshot.
 func (c *conn) optimistic(keys [][]byte, redirect bool, deadline time.Time, body func(*command.View) protocol.Value) protocol.Value {
-	distinct := slices.CompactFunc(slices.SortedFunc(slices.Values(keys), bytes.Compare), bytes.Equal)
 	var (
-		reads      = readsOf(distinct, command.Get)
-		current    []*kvv1.Answer
-		consistent bool
-		problem    protocol.Value
+		declared                = command.Distinct(keys)
+		current                 []*kvv1.Answer // parallel to keys
+		consistent, snapshotted bool
+		problem                 protocol.Value
 	)
 	for r := c.newRedirector(redirect); time.Now().Before(deadline); r = nil {
 		if len(current) == 0 {
+			reads := readsOf(declared, command.Load)
 			if current, problem = c.readAll(reads, r); problem.IsError() {
 				return problem
 			}
+			keys = declared
 			consistent = command.OneState(reads, current)
 		}
-		view := command.NewView(&c.env, distinct, current)
-		view.ChargeTo(c.replyMemory)
-		reply, commit := runOnView(view, body)
-		if commit != nil {
-			switch answer := c.commitView(commit); {
-			case answer.Error != nil:
-				return command.Failure(wire.ErrorFromProto(answer.Error))
-			case !answer.Otherwise:
+		view := c.newView(keys, current)
+		reply, commit := runOnView(view, body, snapshotted)
+		switch {
+		case view.Stale():
+			current = nil
+		case commit != nil:
+			answer := c.commitView(commit)
+			if !command.Conflict(answer) {
+				if answer.Error != nil {
+					return command.Failure(wire.ErrorFromProto(answer.Error))
+				}
 				return reply
-			default:
-				current = command.LeafAnswers(commit.Txn, answer)
-				c.replyMemory.Release() // only the new values remain
-				c.replyMemory.Adjust(kvserver.ValueBytes(answer))
-				continue
 			}
-		}
-		if consistent {
+			current = command.LeafAnswers(commit.Txn, answer)
+			c.replyMemory.Release() // only the new values remain
+			c.replyMemory.Adjust(kvserver.ValueBytes(answer))
+		case consistent && !view.Undeclared(), view.Aborted().IsError() && (view.Torn() || view.Undeclared()):
 			return reply
-		}
-		seen := current
-		if current, problem = c.snapshot(reads, seen); problem.IsError() {
-			return problem
-		}
-		if consistent = true; slices.EqualFunc(seen, current, sameVersion) {
-			return reply
+		default:
+			var seen []*kvv1.Answer
+			keys, seen = view.Loaded()
+			reads := readsOf(keys, command.Load)
+			if command.OneState(reads, seen) {
+				return reply
+			}
+			if current, problem = c.snapshot(reads, seen); problem.IsError() {
+				return problem
+			}
+			if consistent, snapshotted = true, true; slices.EqualFunc(seen, current, sameVersion) {
+				return reply
+			}
+			continue
 		}
 	}
 	return errContention
+}
+
+func (c *conn) newView(keys [][]byte, answers []*kvv1.Answer) *command.View {
+	view := command.NewView(&c.env, keys, answers)
+	view.ChargeTo(c.replyMemory)
+	view.ReadFrom(command.Source{Read: func(ops []*kvv1.Operation) []*kvv1.Answer { return c.do(ops, executor.Mode{}) }})
+	return view
 }
 
 // commitView runs the transaction of a view. Its second branch only saves a round trip, so it is left out
@@ -94,13 +108,17 @@ func (c *conn) commitView(commit *kvv1.Operation) *kvv1.Answer {
 	return answer
 }
 
-// runOnView returns the reply of body, and the transaction that must commit first if there is one.
-func runOnView(view *command.View, body func(*command.View) protocol.Value) (reply protocol.Value, commit *kvv1.Operation) {
+// runOnView returns the reply of body, and the transaction that must commit first if there is one. Reads
+// need one where a snapshot cannot help: for torn elements, and if a script keeps finding other keys.
+func runOnView(view *command.View, body func(*command.View) protocol.Value, snapshotted bool) (reply protocol.Value, commit *kvv1.Operation) {
 	reply = body(view)
 	if reason := view.Aborted(); reason.IsError() {
 		return reason, nil
 	}
-	if commit = view.Commit(); commit != nil {
+	if commit = view.Commit(); commit == nil && (view.Torn() || snapshotted && view.Undeclared()) {
+		commit = view.Verify()
+	}
+	if commit != nil {
 		if problem := command.CheckSize(commit); problem.IsError() {
 			return problem, nil
 		}

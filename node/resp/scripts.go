@@ -5,10 +5,10 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/ringfort/ringfort/internal/database"
 	"github.com/ringfort/ringfort/node/resp/command"
 	"github.com/ringfort/ringfort/node/resp/protocol"
 	"github.com/ringfort/ringfort/node/resp/script"
+	"github.com/ringfort/ringfort/shardmap"
 )
 
 var errNoScript = protocol.Errorf("NOSCRIPT No matching script. Please use EVAL.")
@@ -60,11 +60,14 @@ func (s *Server) planScript(env command.Env, args [][]byte, find func([]byte) (*
 		return command.Plan{Result: problem}
 	}
 	return command.Plan{Apply: func(v *command.View) protocol.Value {
+		run := &scriptRun{Server: s, env: &env, view: v, readOnly: readOnly || found.ReadOnly()}
+		if count > 0 {
+			run.firstKey = args[3]
+		}
+		v.WaitWith(run.handle.Wait)
+		defer v.WaitWith(nil)
 		reply, err := s.scripts.Run(v.Context(s.life), found, script.Call{
-			Keys: loadKeys(args[3 : 3+count]), Args: args[3+count:],
-			Command: func(args [][]byte) protocol.Value {
-				return s.callFromScript(&env, v, args, readOnly || found.ReadOnly())
-			},
+			Keys: loadKeys(args[3 : 3+count]), Args: args[3+count:], Command: run.call, Handle: &run.handle,
 		})
 		if err != nil {
 			v.Abort(protocol.Errorf("%v", err))
@@ -74,8 +77,27 @@ func (s *Server) planScript(env command.Env, args [][]byte, find func([]byte) (*
 	}}
 }
 
-// callFromScript is redis.call.
-func (s *Server) callFromScript(env *command.Env, v *command.View, args [][]byte, readOnly bool) protocol.Value {
+// scriptRun is one run of a script on a view.
+type scriptRun struct {
+	*Server
+	env      *command.Env
+	view     *command.View
+	handle   script.Handle
+	readOnly bool
+	firstKey []byte // that it has declared or used
+}
+
+// inSlot reports whether keys are in the slot of the script's first key.
+func (s *scriptRun) inSlot(keys [][]byte) bool {
+	if s.firstKey == nil && len(keys) > 0 {
+		s.firstKey = keys[0]
+	}
+	return !slices.ContainsFunc(keys, func(key []byte) bool { return shardmap.SlotOf(key) != shardmap.SlotOf(s.firstKey) })
+}
+
+// call is redis.call.
+func (s *scriptRun) call(args [][]byte) protocol.Value {
+	env, v := s.env, s.view
 	e := lookup(s.commands, args[0])
 	switch {
 	case e == nil && unsupportedFeature(args[0]) != "":
@@ -89,16 +111,22 @@ func (s *Server) callFromScript(env *command.Env, v *command.View, args [][]byte
 		return protocol.Errorf("ERR Wrong number of args calling Redis command from script")
 	case e.data == nil && e.Flags&(command.Reads|command.Writes) != 0:
 		return protocol.Errorf("UNSUPPORTED %s is not allowed from script, because it does not name its keys", strings.ToUpper(e.Name))
-	case e.data == nil || e.Flags&command.Counted != 0:
+	case e.data == nil || strings.HasPrefix(e.Name, "eval"):
 		return protocol.Errorf("ERR This Redis command is not allowed from script")
-	case readOnly && (e.Flags&command.Writes != 0 || e.publishes()):
+	case s.readOnly && (e.Flags&command.Writes != 0 || e.publishes()):
 		return protocol.Errorf("ERR Write commands are not allowed from read-only scripts.")
 	}
 	e.StoreKeys(env.Database, args)
 	plan := e.data.Plan(env, args)
 	keys := plan.Keys(e.Keys(args))
-	if i := slices.IndexFunc(keys, func(key []byte) bool { return !v.Has(key) }); i >= 0 {
-		return protocol.Errorf("UNSUPPORTED Script attempted to access the key '%.128s', which is not declared in KEYS", database.Key(keys[i]))
+	if env.OneSlot && !s.inSlot(keys) {
+		return protocol.Errorf("CROSSSLOT Script attempted to access keys that do not hash to the same slot")
+	}
+	if plan.Ops != nil || plan.Apply != nil {
+		v.Use(keys)
+	}
+	if plan.OnCollection() && s.handle.Discards() {
+		return v.RunUnchecked(&plan)
 	}
 	return v.Run(&plan)
 }

@@ -128,7 +128,7 @@ func (c *conn) readAgain(reads []*keyRead) (same bool, problem protocol.Value) {
 	ops := make([]*kvv1.Operation, len(reads))
 	for i, r := range reads {
 		ops[i] = command.Get(r.op.Key)
-		ops[i].KeysOnly, ops[i].IfNotVersion = r.op.KeysOnly, r.answer.Version
+		ops[i].KeysOnly, ops[i].AnyType, ops[i].IfNotVersion = r.op.KeysOnly, r.op.AnyType, r.answer.Version
 	}
 	answers := c.do(ops, executor.Mode{})
 	if problem := firstRefusal(answers); problem.IsError() {

@@ -230,12 +230,14 @@ func (c *conn) commitAlone(cmd *groupcommit.Command, plans []command.Plan, watch
 	if plan, combined := command.Combine(plans, watched); combined {
 		answers := c.do(plan.Ops, executor.Mode{})
 		switch answers[0].Error.GetKind() {
-		case kvv1.ErrorKind_ERROR_KIND_NOT_A_NUMBER, kvv1.ErrorKind_ERROR_KIND_OVERFLOW:
-			// A counter that fails aborts all of that transaction, but only its own command in Redis.
+		case kvv1.ErrorKind_ERROR_KIND_NOT_A_NUMBER, kvv1.ErrorKind_ERROR_KIND_OVERFLOW, kvv1.ErrorKind_ERROR_KIND_WRONG_TYPE:
+			// Such a failure aborts all of that transaction, but only its own command in Redis.
 		case kvv1.ErrorKind_ERROR_KIND_TOO_LARGE, kvv1.ErrorKind_ERROR_KIND_TXN_TOO_LARGE:
 			// A view reads and writes each key only once, so its transaction may fit.
 		default:
-			return plan.Finish(answers)
+			if cmd.Writes || answers[0].Error == nil && !answers[0].DetailDropped { // reads can be repeated
+				return plan.Finish(answers)
+			}
 		}
 	}
 	return c.runInQueue(cmd, false, len(watched) == 0)

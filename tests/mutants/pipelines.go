@@ -7,7 +7,7 @@ var pipelines = []Mutant{
 		Bug:  "A group replies although its comparisons have failed (GC1).",
 		Edits: []Edit{{
 			File: "node/resp/groupcommit/group.go",
-			Old:  "case answer.Otherwise:",
+			Old:  "case command.Conflict(answer):",
 			New:  "case false:",
 		}},
 		Suite: []string{"redis"},

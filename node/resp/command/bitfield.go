@@ -37,7 +37,7 @@ func bitField(readOnly bool) compiler {
 		case length > int64(env.MaxValueBytes()):
 			return result(env.errTooLong())
 		}
-		return apply(func(v *View) protocol.Value {
+		return onStrings(args[1:2], func(v *View) protocol.Value {
 			value := extended(v.read(key).value, int(length))
 			reply := runFields(fields, value)
 			v.modify(key, value)

@@ -49,7 +49,7 @@ func setBit(env *Env, args [][]byte) Plan {
 	case offset/8 >= int64(env.MaxValueBytes()):
 		return result(env.errTooLong())
 	}
-	return apply(func(v *View) protocol.Value {
+	return onStrings(args[1:2], func(v *View) protocol.Value {
 		old := v.read(args[1]).value
 		value := extended(old, int(offset/8)+1)
 		putBit(value, offset, bit)
@@ -171,7 +171,7 @@ func bitOp(_ *Env, args [][]byte) Plan {
 	case Is(args[1], "not"):
 		others = args[3:]
 	}
-	return apply(func(v *View) protocol.Value {
+	return onStrings(args[3:], func(v *View) protocol.Value {
 		value := v.read(first).value
 		for _, key := range others {
 			operand := v.read(key).value

@@ -17,7 +17,7 @@ const kindCollection = kvv1.OperationKind_OPERATION_KIND_COLLECTION
 var errNoCollections = protocol.Errorf("UNSUPPORTED hashes, lists, sets, sorted sets and streams require cluster version %d: "+
 	"finish the upgrade first", shardmap.CollectionLevel)
 
-// Collections returns the commands on one hash, list, set, sorted set or stream.
+// Collections returns the commands on hashes, lists, sets, sorted sets and streams.
 func Collections() (all []*Command) {
 	for _, spec := range collection.Specs {
 		flags := Reads
@@ -28,7 +28,7 @@ func Collections() (all []*Command) {
 			return planCollection(env, args[1], &collection.Command{Spec: spec, Args: args[2:]})
 		}))
 	}
-	return all
+	return append(all, multiKeyCommands()...)
 }
 
 func planCollection(env *Env, key []byte, cmd *collection.Command) Plan {

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
+	"github.com/ringfort/ringfort/internal/collection"
 	"github.com/ringfort/ringfort/node/resp/protocol"
 )
 
@@ -13,6 +14,8 @@ import (
 // It returns false unless the plans write, and all their operations can be leaves. Only a view can hide a key
 // from later commands if an absolute expiration time is already past. A leader change can lose the values that
 // leaves return, so a transaction such as GET and DEL, whose values cannot be read again, takes a view too.
+// So does one that returns elements and writes in several slots. Reads of collections are combined even without
+// writes, because a view could keep losing the race for a busy one.
 func Combine(plans []Plan, watched []*kvv1.Compare) (Plan, bool) {
 	txn := &kvv1.Txn{Compares: watched}
 	compound := false // it has a command such as DEL or MSET
@@ -29,14 +32,26 @@ func Combine(plans []Plan, watched []*kvv1.Compare) (Plan, bool) {
 			return Plan{}, false
 		}
 	}
-	if !slices.ContainsFunc(plans, func(p Plan) bool { return p.Writes() }) || usesExpiringKey(txn.Then) {
+	writes := slices.ContainsFunc(plans, func(p Plan) bool { return p.Writes() })
+	if !writes && !slices.ContainsFunc(plans, func(p Plan) bool { return p.OnCollection() }) || usesExpiringKey(txn.Then) {
 		return Plan{}, false
 	}
 	if compound && slices.ContainsFunc(txn.Then, func(l *kvv1.Leaf) bool { return l.Kind == kindGet || l.WantPrevious }) {
 		return Plan{}, false
 	}
 	op := transaction(txn)
+	if writes && txn.CrossSlot && slices.ContainsFunc(txn.Then, returnsElements) {
+		return Plan{}, false
+	}
 	return single(op, func(a *kvv1.Answer) protocol.Value { return combinedReply(plans, txn, a) }), !CheckSize(op).IsError()
+}
+
+func returnsElements(l *kvv1.Leaf) bool {
+	if l.Kind != kindCollection || collection.MaxReturned(l.Value, 1) == 0 {
+		return false
+	}
+	cmd, err := collection.DecodeCommand(l.Value)
+	return err != nil || !cmd.Spec.Counts()
 }
 
 // leavesOf returns nil for an operation with a condition that leaves cannot express.

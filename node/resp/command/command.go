@@ -16,9 +16,10 @@ type Flags uint8
 
 // The flags.
 const (
-	Reads   Flags = 1 << iota // it reads keys and writes none
-	Writes                    // it may write keys
-	Counted                   // its third argument is the number of keys, which follow
+	Reads        Flags = 1 << iota // it reads keys and writes none
+	Writes                         // it may write keys
+	Counted                        // its third argument is the number of keys, which follow
+	CountedFirst                   // likewise, but its second argument
 )
 
 // Signature is what COMMAND reports, and what clients route by.
@@ -36,12 +37,8 @@ func (s *Signature) Accepts(n int) bool { return n == s.Arity || s.Arity < 0 && 
 
 // Keys returns the keys of a request with a valid arity.
 func (s *Signature) Keys(args [][]byte) [][]byte {
-	if s.Flags&Counted != 0 {
-		n, valid := protocol.ParseInt(args[2])
-		if !valid || n < 0 || n > int64(len(args)-3) {
-			return nil
-		}
-		return args[3 : 3+n]
+	if s.Flags&(Counted|CountedFirst) != 0 {
+		return s.countedKeys(args)
 	}
 	switch {
 	case s.FirstKey == 0:
@@ -56,6 +53,21 @@ func (s *Signature) Keys(args [][]byte) [][]byte {
 		keys = append(keys, args[i])
 	}
 	return keys
+}
+
+func (s *Signature) countedKeys(args [][]byte) [][]byte {
+	rest := args[2:]
+	if s.Flags&CountedFirst != 0 {
+		rest = args[1:]
+	}
+	switch n, valid := protocol.ParseInt(rest[0]); {
+	case !valid || n < 0 || n >= int64(len(rest)):
+		return nil
+	case s.FirstKey != 0: // a destination
+		return slices.Concat(args[1:2], rest[1:1+n])
+	default:
+		return rest[1 : 1+n]
+	}
 }
 
 // Command is a command that can run in a transaction.
@@ -76,6 +88,8 @@ type Env struct {
 	Random func() uint64
 	// Database is that of the connection. It can change after Compile has returned.
 	Database database.Number
+	// OneSlot confines each script to one slot.
+	OneSlot bool
 	// CheckDatabases, if set, returns an error reply if the connection can use only database 0.
 	CheckDatabases func() protocol.Value
 }
@@ -86,9 +100,10 @@ type Plan struct {
 	Ops   []*kvv1.Operation
 	reply func([]*kvv1.Answer) protocol.Value
 	// Apply runs the command on a view of its keys. It may be called again with a newer view.
-	Apply  func(*View) protocol.Value
-	Result protocol.Value
-	keys   [][]byte // see Keys
+	Apply    func(*View) protocol.Value
+	Result   protocol.Value
+	keys     [][]byte // see Keys
+	readsTTL bool     // its read depends on more than the type of a collection
 }
 
 // Keys returns the keys that the plan uses, given those of its request. They differ if it names a database.

@@ -28,7 +28,7 @@ func incrBy(sign int64) compiler {
 func counterReply(a *kvv1.Answer) protocol.Value { return protocol.Int(a.Counter) }
 
 func incrByFloat(_ *Env, args [][]byte) Plan {
-	return apply(func(v *View) protocol.Value {
+	return onStrings(args[1:2], func(v *View) protocol.Value {
 		text := []byte("0")
 		if e := v.read(args[1]); e.exists {
 			text = e.value

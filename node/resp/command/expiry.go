@@ -164,7 +164,7 @@ func (v *View) persist(key []byte) bool {
 
 func ttl(unit timeUnit) compiler {
 	return func(env *Env, args [][]byte) Plan {
-		return single(Probe(args[1]), func(a *kvv1.Answer) protocol.Value {
+		plan := single(Probe(args[1]), func(a *kvv1.Answer) protocol.Value {
 			switch {
 			case !a.Found:
 				return protocol.Int(-2)
@@ -177,6 +177,8 @@ func ttl(unit timeUnit) compiler {
 			}
 			return protocol.Int((millis + unit.millis/2) / unit.millis)
 		})
+		plan.readsTTL = true
+		return plan
 	}
 }
 

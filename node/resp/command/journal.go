@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
+	"github.com/ringfort/ringfort/internal/collection"
 	"github.com/ringfort/ringfort/node/resp/protocol"
 )
 
@@ -13,39 +14,63 @@ import (
 // commands such as APPEND could otherwise fill a transaction with copies of one large value.
 const maxRewrittenBytes = 2 << 20
 
-// errRewrite only makes Try fail. No client gets it.
-var errRewrite = protocol.Errorf("ERR the key cannot be written again in the same commit")
+// errNotShared only makes Try fail. No client gets it.
+var errNotShared = protocol.Errorf("ERR the command cannot share a commit")
 
-// journal holds the writes of each step in order.
+// journal holds the commands on collections in order, and if it is enabled, the writes of each step.
 type journal struct {
 	enabled   bool
 	leaves    []*kvv1.Leaf
-	rewritten int // bytes
+	rewritten int  // bytes
+	rewrites  bool // two steps have written one string
+	changed   bool // the view has something to commit
+	cost      collection.Cost
+}
+
+// flush adds the last write of a key, unless the journal has it.
+func (j *journal) flush(e *entry) {
+	if e.dirty {
+		j.leaves, e.dirty = e.appendWrites(j.leaves), false
+	}
+}
+
+// admit reports whether the commit can have these keys. With several slots, its steps share one version.
+func (j *journal) admit(keys [][]byte) bool {
+	j.enabled = OneSlot(keys)
+	return j.enabled || !j.rewrites
+}
+
+func (j *journal) finish() []*kvv1.Leaf {
+	for _, l := range j.leaves {
+		l.NewVersion = l.NewVersion && j.enabled
+	}
+	return j.leaves
 }
 
 // SeparateSteps gives the writes of each step their own version, which requires keys in one slot and
 // cluster version 4. Without it, a step aborts the view if it writes a key that an earlier one has written.
 func (v *View) SeparateSteps() { v.journal.enabled = true }
 
-// endStep checks and records what a plan has written to its keys.
-func (v *View) endStep(p *Plan, keys []savedEntry) {
-	j, first := &v.journal, len(v.journal.leaves)
+// endStep checks and records what a plan has written to its keys. Its leaves begin at first.
+func (v *View) endStep(p *Plan, keys []savedEntry, first int) {
+	j := &v.journal
 	for _, saved := range keys {
 		e := saved.at
 		if !e.pending {
 			continue
 		}
 		e.pending, e.onlyTTL = false, slices.ContainsFunc(p.Ops, changesTTL)
-		if len(e.value) > v.env.MaxValueBytes() { // the shard would refuse all other steps too
+		if e.isString() && len(e.value) > v.env.MaxValueBytes() { // the shard would refuse all other steps too
 			v.Abort(v.env.errTooLong())
 		}
 		if saved.was.written {
+			j.rewrites = true
 			if j.rewritten += len(e.value); !j.enabled || j.rewritten > maxRewrittenBytes {
-				v.Abort(errRewrite)
+				v.Abort(errNotShared)
 			}
 		}
 		if j.enabled {
-			j.leaves = e.appendWrites(j.leaves)
+			j.flush(e)
 		}
 	}
 	if 0 < first && first < len(j.leaves) {

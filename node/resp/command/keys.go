@@ -57,7 +57,7 @@ func rename(onlyNew bool) compiler {
 			case onlyNew && v.read(to).exists:
 				return protocol.Int(0)
 			case !bytes.Equal(from, to):
-				v.write(to, source)
+				v.copyTo(to, from)
 				v.write(from, item{})
 			}
 			if onlyNew {
@@ -89,7 +89,7 @@ func copyKey(env *Env, args [][]byte) Plan {
 		source := v.read(from)
 		copies := source.exists && (replace || !v.read(to).exists)
 		if copies {
-			v.write(to, source)
+			v.copyTo(to, from)
 		}
 		return protocol.Bool(copies)
 	})

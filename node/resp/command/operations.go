@@ -20,12 +20,19 @@ const (
 
 	ifAbsent  = kvv1.Condition_CONDITION_ABSENT
 	ifPresent = kvv1.Condition_CONDITION_PRESENT
+
+	wrongType = kvv1.ErrorKind_ERROR_KIND_WRONG_TYPE
 )
 
 // Get returns a linearizable read of a key.
 func Get(key []byte) *kvv1.Operation { return &kvv1.Operation{Kind: kindGet, Key: key} }
 
-// Probe is Get without the value.
+// Load is Get for a key of any type. The value of a collection is its head.
+func Load(key []byte) *kvv1.Operation {
+	return &kvv1.Operation{Kind: kindGet, Key: key, AnyType: true}
+}
+
+// Probe is Load without the value.
 func Probe(key []byte) *kvv1.Operation {
 	return &kvv1.Operation{Kind: kindGet, Key: key, KeysOnly: true}
 }

@@ -76,14 +76,13 @@ func (v *View) Step(p *Plan, keys [][]byte) (reply protocol.Value, found int) {
 	if p.Apply != nil && v.ctx.Err() != nil {
 		v.Abort(Stopped(v.ctx.Err()))
 	}
-	first := len(v.undo)
+	first, firstLeaf := len(v.undo), len(v.journal.leaves)
 	v.clock = nil
 	v.steps++
 	v.kept++ // the saved entries refer to the values
 	for _, key := range keys {
-		e := v.byKey[string(key)]
-		e.step = v.steps
-		if v.undo = append(v.undo, savedEntry{e, *e}); e.exists {
+		e := v.enter(key)
+		if e.exists {
 			found++
 		}
 		if v.clock == nil || bytes.Compare(key, v.clock.key) < 0 { // as on a view of its own
@@ -93,6 +92,16 @@ func (v *View) Step(p *Plan, keys [][]byte) (reply protocol.Value, found int) {
 	ctx := v.ctx
 	reply = v.Run(p)
 	v.ctx = ctx // a transaction has set its own
-	v.endStep(p, v.undo[first:])
+	v.endStep(p, v.undo[first:], firstLeaf)
 	return reply, found
+}
+
+// enter makes a key part of the current step.
+func (v *View) enter(key []byte) *entry {
+	e := v.byKey[string(key)]
+	e.step = v.steps
+	if v.undo = append(v.undo, savedEntry{e, *e}); e.elements != nil {
+		e.elements = e.elements.Clone()
+	}
+	return e
 }

@@ -10,10 +10,10 @@ import (
 func get(_ *Env, args [][]byte) Plan { return single(Get(args[1]), valueReply) }
 
 func mget(_ *Env, args [][]byte) Plan {
-	return perKey(args[1:], Get, func(answers []*kvv1.Answer) protocol.Value {
+	return perKey(args[1:], Load, func(answers []*kvv1.Answer) protocol.Value {
 		values := make([]protocol.Value, len(answers))
 		for i, a := range answers {
-			values[i] = valueReply(a)
+			values[i] = bulkOrNull(a.Found && a.Collection == nil, a.Value)
 		}
 		return protocol.Array(values...)
 	})
@@ -112,7 +112,7 @@ func set(env *Env, args [][]byte) Plan {
 	op.Condition = o.condition
 	switch {
 	case o.get && o.condition == ifAbsent: // a condition that fails does not return the value
-		return apply(func(v *View) protocol.Value {
+		return onStrings(args[1:2], func(v *View) protocol.Value {
 			old := v.do(Get(op.Key))
 			v.do(op)
 			return valueReply(old)
@@ -164,7 +164,7 @@ func getEx(env *Env, args [][]byte) Plan {
 	case o.expiry == "":
 		return single(Get(key), valueReply)
 	case o.expiry == "persist":
-		return apply(func(v *View) protocol.Value {
+		return onStrings(args[1:2], func(v *View) protocol.Value {
 			v.persist(key)
 			return valueReply(v.do(Get(key)))
 		})
@@ -185,6 +185,9 @@ func getEx(env *Env, args [][]byte) Plan {
 // ifExists is a plan for the commands that check their arguments only if the key exists.
 func ifExists(key []byte, then, otherwise protocol.Value) Plan {
 	return single(Probe(key), func(a *kvv1.Answer) protocol.Value {
+		if a.Collection != nil {
+			return ErrWrongType
+		}
 		if a.Found {
 			return then
 		}
@@ -212,7 +215,7 @@ func mset(onlyNew bool) compiler {
 }
 
 func appendValue(env *Env, args [][]byte) Plan {
-	return apply(func(v *View) protocol.Value {
+	return onStrings(args[1:2], func(v *View) protocol.Value {
 		old := v.read(args[1]).value
 		if len(old)+len(args[2]) > env.MaxValueBytes() {
 			return env.errTooLong()
@@ -235,7 +238,7 @@ func setRange(env *Env, args [][]byte) Plan {
 	case offset > int64(env.MaxValueBytes()-len(patch)):
 		return result(env.errTooLong())
 	}
-	return apply(func(v *View) protocol.Value {
+	return onStrings(args[1:2], func(v *View) protocol.Value {
 		value := extended(v.read(key).value, int(offset)+len(patch))
 		copy(value[offset:], patch)
 		v.update(key, value)

@@ -68,7 +68,13 @@ func CheckSize(op *kvv1.Operation) protocol.Value {
 
 // leafOf returns an operation without a condition as part of a transaction.
 func leafOf(op *kvv1.Operation) *kvv1.Leaf {
-	return &kvv1.Leaf{Kind: op.Kind, Key: op.Key, Value: op.Value, Expiry: op.Expiry, TtlUs: op.TtlUs, Delta: op.Delta, WantPrevious: op.WantPrevious}
+	if kvop.IsCommand(op) {
+		return &kvv1.Leaf{Kind: kindCollection, Key: op.Key, Value: op.Value}
+	}
+	return &kvv1.Leaf{
+		Kind: op.Kind, Key: op.Key, Value: op.Value, Expiry: op.Expiry, TtlUs: op.TtlUs, Delta: op.Delta, WantPrevious: op.WantPrevious,
+		AnyType: op.AnyType || op.KeysOnly,
+	}
 }
 
 // LeafAnswers returns the results of a transaction as if its operations had been sent alone.
@@ -81,7 +87,7 @@ func LeafAnswers(txn *kvv1.Txn, a *kvv1.Answer) (answers []*kvv1.Answer) {
 		version := shardVersion(a, branch[i].Key) // a transaction takes its version from shard time
 		answers = append(answers, &kvv1.Answer{
 			Found: l.Found, Value: l.Value, Version: l.Version, ExpiresUs: l.ExpiresUs, Counter: l.Counter, Previous: l.Previous,
-			Ephemeral: l.Ephemeral, ShardVersion: version, ShardTimeUs: version,
+			Ephemeral: l.Ephemeral, Collection: l.Collection, ShardVersion: version, ShardTimeUs: version,
 		})
 	}
 	return answers

@@ -4,10 +4,13 @@ import (
 	"bytes"
 	"context"
 	"math"
+	"slices"
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
+	"github.com/ringfort/ringfort/internal/collection"
 	"github.com/ringfort/ringfort/internal/txnsize"
 	"github.com/ringfort/ringfort/node/resp/protocol"
+	"github.com/ringfort/ringfort/raftstore/kvop"
 	"github.com/ringfort/ringfort/raftstore/state"
 )
 
@@ -19,7 +22,7 @@ const maxViewWork = 64 << 20
 type View struct {
 	env     *Env
 	keys    [][]byte
-	entries []entry // parallel to keys
+	entries []*entry // parallel to keys
 	byKey   map[string]*entry
 	stored  int // bytes of the values as they were read
 	work    int
@@ -32,49 +35,63 @@ type View struct {
 	ctx     context.Context // set by RunAll and Try
 	outbox  outbox          // see WithOutbox
 	charges
+	lazyReads
+	unchecked bool // see RunUnchecked
 }
 
 // item is the state of a key. Its value is never modified in place.
 type item struct {
 	exists bool
-	value  []byte
+	value  []byte // of a collection, its head as it was read
 	expiry expiry
+	kind   collection.Type // None for a string
 }
 
 type entry struct {
 	item
-	key           []byte
-	version       uint64 // as read; 0 if the key was absent
-	now           uint64 // the time of the key's shard
-	read, written bool
-	ephemeral     bool // the stored key has an owner, and no command has replaced or deleted it
-	ttlChanged    bool
-	onlyTTL       bool // the last write was a step that only set or removed the TTL
-	pending       bool // the current step has written it
-	step          int  // the last one that named the key
+	key        []byte
+	version    uint64                 // as read; 0 if the key was absent
+	now        uint64                 // the time of the key's shard
+	answer     *kvv1.Answer           // to its read
+	read       bool                   // the commit compares its version
+	written    bool                   // it was replaced or deleted, so it no longer depends on what is stored
+	dirty      bool                   // that write is not in the journal yet
+	elements   *collection.Collection // nil until a command on a collection uses the key
+	cache      *collection.Cache      // of the stored collection
+	ephemeral  bool                   // the stored key has an owner, and no command has replaced or deleted it
+	ttlChanged bool
+	onlyTTL    bool // the last write was a step that only set or removed the TTL
+	pending    bool // the current step has written it
+	step       int  // the last one that named the key
 	charge
 }
 
 // NewView returns a view of distinct keys, given the answers to their reads.
 func NewView(env *Env, keys [][]byte, answers []*kvv1.Answer) *View {
-	v := &View{env: env, keys: keys, entries: make([]entry, len(keys)), byKey: make(map[string]*entry, len(keys))}
-	for i, a := range answers {
-		e := &v.entries[i]
-		*e = entry{item: item{exists: a.Found, value: a.Value}, key: keys[i], version: a.Version, now: env.shardTime(a), ephemeral: a.Ephemeral}
-		if a.ExpiresUs != 0 {
-			e.expiry = expiry{mode: kvv1.Expiry_EXPIRY_AT, micros: a.ExpiresUs}
-		}
-		v.byKey[string(e.key)] = e
-		v.stored += len(a.Value)
-	}
+	v := &View{env: env, keys: slices.Clip(keys), entries: make([]*entry, 0, len(keys)), byKey: make(map[string]*entry, len(keys))}
+	v.addEntries(keys, answers)
 	if len(keys) > 0 {
-		v.clock = &v.entries[0]
+		v.clock = v.entries[0]
 	}
 	return v
 }
 
-// Has reports whether a key is part of the view. During a Step, only the keys of that step are.
-func (v *View) Has(key []byte) bool {
+func (v *View) addEntries(keys [][]byte, answers []*kvv1.Answer) {
+	entries := make([]entry, len(keys))
+	for i, a := range answers {
+		e := &entries[i]
+		*e = entry{key: keys[i], answer: a, version: a.Version, now: v.env.shardTime(a), ephemeral: a.Ephemeral}
+		e.item = item{exists: a.Found, value: a.Value, kind: collection.Type(a.Collection.GetType())}
+		if a.ExpiresUs != 0 {
+			e.expiry = expiry{mode: kvv1.Expiry_EXPIRY_AT, micros: a.ExpiresUs}
+		}
+		v.entries, v.byKey[string(e.key)] = append(v.entries, e), e
+		v.stored += len(a.Value)
+	}
+}
+
+// has reports whether a key is part of the view. During a Step, only the keys of that step are.
+func (v *View) has(key []byte) bool {
 	e := v.byKey[string(key)]
 	return e != nil && e.step == v.steps
 }
@@ -105,36 +122,55 @@ func (v *View) Run(p *Plan) protocol.Value {
 		return p.Apply(v)
 	case p.Ops == nil:
 		return p.Result
+	case p.readsTTL:
+		v.read(p.Ops[0].Key)
 	}
 	answers := make([]*kvv1.Answer, len(p.Ops))
 	for i, op := range p.Ops {
 		answers[i] = v.do(op)
 	}
+	if v.aborted.IsError() {
+		return v.aborted
+	}
 	return p.Finish(answers)
 }
 
-// Commit returns the transaction, or nil if nothing was written. If it takes its Otherwise branch,
-// another writer came first, and its LeafAnswers, if it has any, are good for a new view.
+// Commit returns the transaction, or nil if nothing was written. If its answer is a Conflict, another writer
+// came first, and its LeafAnswers, if it has any, are good for a new view.
 func (v *View) Commit() *kvv1.Operation {
-	txn := &kvv1.Txn{Then: v.journal.leaves}
+	if !v.journal.changed {
+		return nil
+	}
+	return v.Verify()
+}
+
+// Conflict reports whether the transaction of a view had no effect because its keys have changed.
+func Conflict(a *kvv1.Answer) bool {
+	kind := a.Error.GetKind()
+	return a.Error == nil && a.Otherwise || kind == kvv1.ErrorKind_ERROR_KIND_CONDITION_FAILED || kind == wrongType
+}
+
+// Verify is Commit for a view that may have only read. It returns nil if the replies depend on no key.
+func (v *View) Verify() *kvv1.Operation {
+	txn := &kvv1.Txn{Then: v.journal.finish()}
 	for _, e := range v.entries {
 		if e.read {
 			txn.Compares = append(txn.Compares, Unchanged(e.key, e.version))
 		}
-		if e.written && !v.journal.enabled {
+		if e.dirty {
 			txn.Then = e.appendWrites(txn.Then)
 		}
 	}
-	if len(txn.Then) == 0 {
+	if parts(txn) == 0 {
 		return nil
 	}
 	// Reading again in the same log entry spares a retry one round trip. Without that, a node that is
 	// not the leader would lose every race for a busy key. Across slots it would cost more than it saves,
 	// because every shard would be locked even after a comparison has failed. These reads count toward
 	// the shard's limits whichever branch it takes.
-	if len(txn.Compares) > 0 && parts(txn)+len(v.keys) <= txnsize.SmallParts && v.stored <= state.MaxTxnRead && OneSlot(v.keys) {
+	if len(txn.Compares) > 0 && !v.undeclared && parts(txn)+len(v.keys) <= txnsize.SmallParts && v.stored <= state.MaxTxnRead && OneSlot(v.keys) {
 		for _, e := range v.entries {
-			txn.Otherwise = append(txn.Otherwise, leafOf(Get(e.key)))
+			txn.Otherwise = append(txn.Otherwise, leafOf(Load(e.key)))
 		}
 	}
 	return transaction(txn)
@@ -189,7 +225,7 @@ func (v *View) read(key []byte) item {
 func (v *View) write(key []byte, it item) {
 	if e := v.byKey[string(key)]; v.spend(len(it.value)) && v.chargeValue(e, len(it.value)) {
 		e.item, e.written, e.ephemeral = it, true, false
-		e.pending = true
+		e.pending, e.dirty, e.elements, v.journal.changed = true, true, nil, true
 	}
 }
 
@@ -203,7 +239,9 @@ func (v *View) amend(key []byte, it item) {
 }
 
 // update writes a value and keeps the TTL.
-func (v *View) update(key, value []byte) { v.amend(key, item{true, value, v.read(key).expiry}) }
+func (v *View) update(key, value []byte) {
+	v.amend(key, item{exists: true, value: value, expiry: v.read(key).expiry})
+}
 
 // modify is update for the commands that leave a key alone, and its watchers too, if its value stays
 // the same. The value must not be empty.
@@ -228,7 +266,9 @@ func (v *View) do(op *kvv1.Operation) *kvv1.Answer {
 	switch {
 	case op.Kind == kindTxn:
 		return v.doTxn(op.Txn)
-	case op.Condition != kvv1.Condition_CONDITION_NONE && v.read(op.Key).exists != (op.Condition == ifPresent):
+	case kvop.IsCommand(op):
+		return v.doCommand(op)
+	case op.Condition != kvv1.Condition_CONDITION_NONE && v.peek(op.Key).exists != (op.Condition == ifPresent):
 		return refusal(kvv1.ErrorKind_ERROR_KIND_CONDITION_FAILED)
 	}
 	return v.doLeaf(leafOf(op))
@@ -237,24 +277,41 @@ func (v *View) do(op *kvv1.Operation) *kvv1.Answer {
 // doTxn knows the transactions of this package, whose only comparison is that a key is absent.
 func (v *View) doTxn(txn *kvv1.Txn) *kvv1.Answer {
 	for _, c := range txn.Compares {
-		if v.read(c.Key).exists {
+		if v.peek(c.Key).exists {
 			return &kvv1.Answer{Otherwise: true}
 		}
 	}
 	answer := &kvv1.Answer{}
 	for _, l := range txn.Then {
 		a := v.doLeaf(l)
+		if a.Error != nil { // only the first leaf of such a transaction can fail
+			return a
+		}
 		answer.Leaves = append(answer.Leaves, &kvv1.LeafAnswer{Found: a.Found, Value: a.Value})
 	}
 	return answer
 }
 
-func (v *View) doLeaf(l *kvv1.Leaf) *kvv1.Answer {
-	var old item // a plain put or delete does not depend on it
-	if l.Kind != kindPut && l.Kind != kindDelete || l.WantPrevious || l.IfPresent || l.Expiry == kvv1.Expiry_EXPIRY_KEEP {
-		old = v.read(l.Key)
+// before returns the state that a leaf finds. A plain put or delete does not depend on it.
+func (v *View) before(l *kvv1.Leaf) item {
+	switch {
+	case l.Expiry == kvv1.Expiry_EXPIRY_KEEP:
+		return v.read(l.Key)
+	case l.Kind != kindPut && l.Kind != kindDelete || l.WantPrevious || l.IfPresent:
+		return v.peek(l.Key)
 	}
+	return item{}
+}
+
+func (v *View) doLeaf(l *kvv1.Leaf) *kvv1.Answer {
+	old := v.before(l)
 	a := &kvv1.Answer{Found: old.exists, ShardTimeUs: v.now(l.Key)}
+	if old.kind != collection.None {
+		if l.WantPrevious || l.Kind == kindAdd || l.Kind == kindGet && !l.AnyType {
+			return refusal(wrongType)
+		}
+		a.Collection = v.byKey[string(l.Key)].describe()
+	}
 	if l.WantPrevious && old.exists {
 		a.Previous = &kvv1.Previous{Found: true, Value: old.value}
 	}
@@ -266,7 +323,7 @@ func (v *View) doLeaf(l *kvv1.Leaf) *kvv1.Answer {
 		if l.Expiry == kvv1.Expiry_EXPIRY_AT && l.TtlUs <= a.ShardTimeUs { // shard time never goes back
 			return item{}
 		}
-		return item{true, value, e}
+		return item{exists: true, value: value, expiry: e}
 	}
 	switch l.Kind {
 	case kindGet:
@@ -282,8 +339,10 @@ func (v *View) doLeaf(l *kvv1.Leaf) *kvv1.Answer {
 			v.write(l.Key, item{})
 		}
 	case kindExpire:
-		if old.exists {
-			v.amend(l.Key, stored(old.value))
+		if it := stored(old.value); it.exists && old.kind != collection.None {
+			v.expireCollection(l.Key, e)
+		} else if old.exists {
+			v.amend(l.Key, it)
 		}
 	case kindAdd:
 		return v.add(l.Key, old, l.Delta)

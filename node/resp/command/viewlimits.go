@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 
+	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/node/resp/protocol"
 )
 
@@ -49,6 +50,13 @@ func (v *View) chargeValue(e *entry, size int) bool {
 // RunAll runs the plans of a transaction and returns their replies. It aborts the view when ctx ends.
 func (v *View) RunAll(ctx context.Context, plans []Plan) protocol.Value {
 	v.ctx = ctx
+	var commands []*kvv1.Operation
+	for i := range plans {
+		if plans[i].OnCollection() {
+			commands = append(commands, plans[i].Ops...)
+		}
+	}
+	v.Prefetch(commands)
 	replies := make([]protocol.Value, len(plans))
 	for i := 0; i < len(plans) && ctx.Err() == nil; i++ {
 		if replies[i] = v.Run(&plans[i]); hasString(replies[i]) {

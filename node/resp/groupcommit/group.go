@@ -30,6 +30,7 @@ type group struct {
 
 	keys    [][]byte       // distinct
 	answers []*kvv1.Answer // parallel to keys
+	uses    []use          // likewise
 }
 
 // run gives each job its results, or declines it.
@@ -65,7 +66,16 @@ func (g *group) attempt() (conflict bool) {
 		g.load()
 	}
 	g.declineIf((*Job).forbidden) // the shard checks only the credentials in g.ctx
-	commit := g.compute()
+	view := g.compute()
+	if view.Stale() {
+		g.answers = nil
+		g.memory.Release()
+		return true
+	}
+	commit := view.Commit()
+	if commit == nil && (view.Torn() || view.Undeclared()) {
+		commit = view.Verify()
+	}
 	if commit == nil {
 		g.confirmReads()
 		return false
@@ -74,19 +84,19 @@ func (g *group) attempt() (conflict bool) {
 	switch {
 	case answer.Error.GetKind() == kvv1.ErrorKind_ERROR_KIND_OUTCOME_UNKNOWN:
 		g.reportDoubt(command.Failure(wire.ErrorFromProto(answer.Error)))
-	case answer.Error != nil: // X4
-		g.declineIf(func(*Job) bool { return true })
-	case answer.Otherwise:
+	case command.Conflict(answer):
 		g.answers = command.LeafAnswers(commit.Txn, answer)
 		g.memory.Release() // only the new values remain
 		g.memory.Adjust(kvserver.ValueBytes(answer))
 		return true
+	case answer.Error != nil: // X4
+		g.declineIf(func(*Job) bool { return true })
 	}
 	return false
 }
 
-// compute runs the jobs on a new view, and returns its transaction if it has one.
-func (g *group) compute() *kvv1.Operation {
+// compute runs the jobs on a new view.
+func (g *group) compute() *command.View {
 	ctx, cancel := context.WithTimeout(g.ctx, maxRunTime)
 	defer cancel()
 	view := command.NewView(g.env, g.keys, g.answers)
@@ -94,8 +104,14 @@ func (g *group) compute() *kvv1.Operation {
 	if g.executor.Map().Level() >= shardmap.NewVersionLevel && command.OneSlot(g.keys) {
 		view.SeparateSteps()
 	}
-	g.declineIf(func(j *Job) bool { return !view.Try(ctx, func() { j.runOn(view) }) })
-	return view.Commit()
+	var running *Job
+	view.ReadFrom(command.Source{Read: g.read, Admits: func(keys [][]byte) bool { return g.admits(running, keys) }})
+	g.prefetch(view)
+	g.declineIf(func(j *Job) bool {
+		running = j
+		return !view.Stale() && !view.Try(ctx, func() { j.runOn(view) }) && !view.Stale()
+	})
+	return view
 }
 
 // runOn aborts the view unless each command gets a result.

@@ -20,19 +20,19 @@ var notRead = &kvv1.Answer{ShardTimeUs: 1}
 // load reads what the jobs need, and declines those that use a shard which has refused a read.
 func (g *group) load() {
 	var (
-		uses, shardOf = g.uses(), g.jobs[0].shardOf
+		uses, shardOf = g.listUses(), g.jobs[0].shardOf
 		ops           = make([]*kvv1.Operation, 0, len(uses))
 		positions     = make([]int, 0, len(uses))
 		shard         shardmap.Record
 	)
-	g.keys = make([][]byte, len(uses))
+	g.uses, g.keys = uses, make([][]byte, len(uses))
 	for i, u := range uses {
 		if g.keys[i] = u.key; !shard.Arc.Contains(u.slot) { // GC4
 			shard, _ = g.jobs[0].shardMap.Lookup(u.slot)
 			u.need = max(u.need, command.NeedsMetadata)
 		}
 		if u.need != command.NeedsNothing {
-			op := command.Get(u.key)
+			op := command.Load(u.key)
 			op.KeysOnly = u.need != command.NeedsValue
 			ops, positions = append(ops, op), append(positions, i)
 		}
@@ -49,6 +49,32 @@ func (g *group) load() {
 	}
 }
 
+// admits reports whether a script of a job may use keys that it has not declared (GC3). If the view has one
+// already, it must have its value.
+func (g *group) admits(j *Job, keys [][]byte) bool {
+	for _, key := range keys {
+		i, found := slices.BinarySearchFunc(g.uses, shardmap.SlotOf(key), func(u use, slot shardmap.Slot) int {
+			return cmp.Or(cmp.Compare(u.slot, slot), bytes.Compare(u.key, key))
+		})
+		if found && (g.uses[i].need != command.NeedsValue || g.answers[i].Error != nil) || g.stalled.hasAny([]shardmap.ShardID{j.shardOf(key)}) {
+			return false
+		}
+	}
+	return g.executor.Permits(j.ctx, keys, j.writes)
+}
+
+func (g *group) prefetch(view *command.View) {
+	var ops []*kvv1.Operation
+	for _, j := range g.jobs {
+		for _, c := range j.commands {
+			if c.Plan.OnCollection() {
+				ops = append(ops, c.Plan.Ops...)
+			}
+		}
+	}
+	view.Prefetch(ops)
+}
+
 // use is what the commands of a group need of a key.
 type use struct {
 	key  []byte
@@ -56,8 +82,8 @@ type use struct {
 	need command.Need
 }
 
-// uses lists each key once, in the order in which shards store them, since that makes them cheaper to apply.
-func (g *group) uses() []use {
+// listUses lists each key once, in the order in which shards store them, since that makes them cheaper to apply.
+func (g *group) listUses() []use {
 	parts := 0
 	for _, j := range g.jobs {
 		parts += j.parts

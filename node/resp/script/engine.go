@@ -31,9 +31,11 @@ func (s *Script) ReadOnly() bool { return s.readOnly }
 // Call is the input of one run.
 type Call struct {
 	Keys, Args [][]byte
-	// Command executes a redis.call. It must not block, and it owns args, which is never empty. The
+	// Command executes a redis.call. It may block only in Handle.Wait. It owns args, which is never empty. The
 	// arguments and the reply count as the script's memory; whatever else Command keeps does not.
 	Command func(args [][]byte) protocol.Value
+	// Handle, if set, is bound to the run.
+	Handle *Handle
 }
 
 // Engine compiles, caches and runs scripts. It is safe for concurrent use.
@@ -101,6 +103,9 @@ func (e *Engine) Run(ctx context.Context, s *Script, c Call) (protocol.Value, er
 	defer t.leave()
 
 	m := e.machines.Get().(*machine)
+	if c.Handle != nil {
+		c.Handle.machine = m
+	}
 	reply, err := m.execute(ctx, t, s, c)
 	// A stopped machine may be inconsistent, and the old stack frames of a heavy run may refer to
 	// much memory.

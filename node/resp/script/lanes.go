@@ -43,13 +43,16 @@ func (s semaphore) release() { <-s }
 
 // lanes bounds the number of runs. Every run starts in the light lane, which it holds only briefly:
 // it either finishes, or uses up its allowance and moves through the queue to the heavy lane.
-type lanes struct{ light, queue, heavy semaphore }
+type lanes struct{ light, queue, heavy, parkedLight, parkedHeavy semaphore }
 
 func newLanes(heavyRuns int) *lanes {
 	return &lanes{
 		light: make(semaphore, maxLightRuns),
 		queue: make(semaphore, maxQueuedRuns),
 		heavy: make(semaphore, heavyRuns),
+
+		parkedLight: make(semaphore, maxParkedRuns),
+		parkedHeavy: make(semaphore, maxHeavyRuns),
 	}
 }
 
@@ -80,6 +83,23 @@ func (t *ticket) promote(ctx context.Context) error {
 	}
 	t.moveTo(t.lanes.heavy)
 	return nil
+}
+
+// park leaves the lane during a call, unless too many runs have done so. If ctx ends, the run stays parked
+// until its next instruction stops it.
+func (t *ticket) park(ctx context.Context, blocking func()) {
+	lane, parked := t.held, t.lanes.parkedLight
+	if t.heavy() {
+		parked = t.lanes.parkedHeavy
+	}
+	if !parked.tryAcquire() {
+		blocking()
+		return
+	}
+	t.moveTo(parked)
+	if blocking(); lane.acquire(ctx) == nil {
+		t.moveTo(lane)
+	}
 }
 
 func (t *ticket) moveTo(acquired semaphore) {

@@ -35,11 +35,12 @@ const (
 )
 
 // Limits on concurrent runs. Together, runs hold at most
-// (maxLightRuns+maxQueuedRuns)*lightMemory + maxHeavyRuns*maxMemory = 208 MiB.
+// (maxLightRuns+maxQueuedRuns+maxParkedRuns)*lightMemory + 2*maxHeavyRuns*maxMemory = 464 MiB.
 const (
 	maxLightRuns  = 16
 	maxQueuedRuns = 64
-	maxHeavyRuns  = 2
+	maxHeavyRuns  = 2   // and as many that wait for a read
+	maxParkedRuns = 128 // light runs that wait for a read
 )
 
 // Reason says why a script was stopped.

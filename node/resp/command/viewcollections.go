@@ -1,0 +1,182 @@
+package command
+
+import (
+	"errors"
+
+	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
+	"github.com/ringfort/ringfort/internal/collection"
+	"github.com/ringfort/ringfort/internal/txnsize"
+	"github.com/ringfort/ringfort/node/resp/protocol"
+	"github.com/ringfort/ringfort/raftstore/kvop"
+)
+
+// This file runs commands on the collections of a view. The commit repeats each command and requires the
+// same reply, so changes to other parts of a collection are no conflict (ADR 0048).
+
+var errOverBudget = protocol.Errorf("ERR %v; nothing was written", collection.ErrOverBudget)
+
+// OnCollection reports whether the plan is a single command on one collection.
+func (p *Plan) OnCollection() bool { return len(p.Ops) == 1 && kvop.IsCommand(p.Ops[0]) }
+
+// RunUnchecked is Run for a caller that only looks at whether the reply is an error. A push then does not
+// depend on the length of its list, for example.
+func (v *View) RunUnchecked(p *Plan) protocol.Value {
+	v.unchecked = p.OnCollection()
+	defer func() { v.unchecked = false }()
+	return v.Run(p)
+}
+
+// CollectionKeys returns the keys on which commands on collections have run.
+func (v *View) CollectionKeys() (keys [][]byte) {
+	for _, e := range v.entries {
+		if e.elements != nil {
+			keys = append(keys, e.key)
+		}
+	}
+	return keys
+}
+
+func (it item) isString() bool { return it.exists && it.kind == collection.None }
+
+func (e *entry) describe() *kvv1.Collection {
+	if !e.exists {
+		return nil
+	}
+	if e.elements == nil {
+		return e.answer.Collection
+	}
+	return &kvv1.Collection{Type: kvv1.CollectionType(e.kind), Elements: uint64(e.elements.Head().Count)}
+}
+
+// peek is read for a caller that uses only the type of a collection, and not its TTL.
+func (v *View) peek(key []byte) item {
+	e := v.byKey[string(key)]
+	if e.read || e.written || e.kind == collection.None && e.elements == nil {
+		return v.read(key)
+	}
+	v.record(e, leafOf(OnCollection(key, collection.RequireType(e.kind))), false)
+	return e.item
+}
+
+// record adds a leaf to the commit, after the earlier writes of its key.
+func (v *View) record(e *entry, l *kvv1.Leaf, changes bool) {
+	if size := txnsize.Of(1, len(l.Value)); v.spend(size) && v.Reserve(size) {
+		v.journal.flush(e)
+		v.journal.leaves = append(v.journal.leaves, l)
+		v.journal.changed, e.pending = v.journal.changed || changes, e.pending || changes
+	}
+}
+
+func (v *View) expireCollection(key []byte, to expiry) {
+	e := v.byKey[string(key)]
+	v.record(e, leafOf(to.change(key)), true)
+	e.expiry = to
+}
+
+func (v *View) doCommand(op *kvv1.Operation) *kvv1.Answer {
+	cmd, err := collection.DecodeCommand(op.Value)
+	if err != nil {
+		v.Abort(protocol.Errorf("ERR the command has too many arguments; nothing was written"))
+	}
+	return &kvv1.Answer{Value: v.command(op.Key, cmd, !v.unchecked).Encode()}
+}
+
+// call runs a command of package collection, and makes the commit depend on its reply.
+func (v *View) call(name string, key []byte, args ...[]byte) protocol.Value {
+	return fromCollection(v.command(key, collection.NewCommand(name, args...), true))
+}
+
+// send is call for a command whose reply matters only if it is an error.
+func (v *View) send(name string, key []byte, args ...[]byte) protocol.Value {
+	return fromCollection(v.command(key, collection.NewCommand(name, args...), false))
+}
+
+// command returns an error reply for every failure. Those that Redis does not have also abort the view.
+func (v *View) command(key []byte, cmd *collection.Command, checked bool) collection.Reply {
+	if !v.aborted.IsError() {
+		switch reply, err := v.runCommand(v.byKey[string(key)], cmd, checked); {
+		case err == nil:
+			return reply
+		case errors.Is(err, collection.ErrWrongType):
+			v.peek(key)
+			return collection.Reply{Kind: collection.KindError, Text: ErrWrongType.Text}
+		case errors.Is(err, collection.ErrInconsistent) && v.torn:
+			v.stale = true
+			v.Abort(errStale)
+		case errors.Is(err, collection.ErrOverBudget):
+			v.Abort(errOverBudget)
+		default:
+			v.Abort(Failure(err))
+		}
+	}
+	return collection.Reply{Kind: collection.KindError, Text: v.aborted.Text}
+}
+
+func (v *View) runCommand(e *entry, cmd *collection.Command, checked bool) (collection.Reply, error) {
+	if e.isString() {
+		v.read(e.key)
+		return collection.RunOnString(cmd)
+	}
+	if err := v.open(e); err != nil {
+		return collection.Reply{}, err
+	}
+	if e.cache != nil {
+		e.cache.Prepare(cmd)
+	}
+	if cmd.Spec.Type == collection.Stream {
+		cmd.Time = e.now
+	}
+	before := v.journal.cost
+	reply, changed, err := e.elements.Run(cmd, e.now, &v.journal.cost)
+	if err != nil {
+		return reply, err
+	}
+	e.elements.TakePatch() // the shard makes its own
+	cost := v.journal.cost.Since(before)
+	v.Reserve(elementCopies * (cost.Returned + cost.Changed))
+	if cmd.Expect = collection.AnySuccess; checked || reply.Kind == collection.KindError {
+		cmd.Expect = reply.Digest()
+	}
+	v.record(e, leafOf(OnCollection(e.key, cmd)), changed)
+	if e.exists, e.kind = true, e.elements.Head().Type; e.kind == collection.None {
+		e.item = item{}
+	}
+	return reply, nil
+}
+
+// elementCopies converts the bytes that a budget counts to memory.
+const elementCopies = 2
+
+// copyTo gives a key the content and TTL of another. A collection that exceeds the budget aborts the view.
+func (v *View) copyTo(to, from []byte) {
+	source := v.read(from)
+	if source.kind == collection.None {
+		v.write(to, source)
+		return
+	}
+	v.write(to, item{})
+	for cursor, more := []byte(nil), true; more; more = len(cursor) > 0 {
+		page, next, err := collection.PageOf(v.command(from, collection.PageCommand(cursor), false))
+		if err != nil {
+			v.Abort(Failure(err))
+			return
+		}
+		v.command(to, page.Command(), false)
+		cursor = next
+	}
+	if source.expiry != (expiry{}) {
+		v.expireCollection(to, source.expiry)
+	}
+}
+
+// onStrings is apply for a command that refuses collections in some of its keys.
+func onStrings(keys [][]byte, body func(*View) protocol.Value) Plan {
+	return apply(func(v *View) protocol.Value {
+		for _, key := range keys {
+			if v.peek(key).kind != collection.None {
+				return ErrWrongType
+			}
+		}
+		return body(v)
+	})
+}

@@ -1,0 +1,167 @@
+package command
+
+import (
+	"bytes"
+	"slices"
+
+	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
+	"github.com/ringfort/ringfort/api/wire"
+	"github.com/ringfort/ringfort/internal/collection"
+	"github.com/ringfort/ringfort/node/resp/protocol"
+)
+
+// This file has the reads that a view makes while its commands run.
+
+// errStale only ends a run that will be repeated. No client gets it.
+var errStale = protocol.Errorf("TRYAGAIN a collection changed while it was read")
+
+// Source gives a view the elements of collections, and the keys that scripts have not declared.
+type Source struct {
+	// Read runs linearizable reads with the caller's permissions, and charges their memory.
+	Read func([]*kvv1.Operation) []*kvv1.Answer
+	// Admits, if set, decides whether the current step of a shared view may use more keys.
+	Admits func(keys [][]byte) bool
+}
+
+type lazyReads struct {
+	source                  Source
+	wait                    func(read func())
+	undeclared, torn, stale bool
+}
+
+// ReadFrom must be called before the view runs a script or meets a collection.
+func (v *View) ReadFrom(s Source) { v.source = s }
+
+// WaitWith makes the view's reads run inside a function, or directly again if that is nil.
+func (v *View) WaitWith(wait func(read func())) { v.wait = wait }
+
+// Undeclared reports whether a script has used a key that it did not declare.
+func (v *View) Undeclared() bool { return v.undeclared }
+
+// Torn reports whether elements were read from another version than their head. Only Commit or Verify can
+// then show that the replies are right.
+func (v *View) Torn() bool { return v.torn }
+
+// Stale reports whether the view is so torn that a command could not run. All must run again on a new one.
+func (v *View) Stale() bool { return v.stale }
+
+// Loaded returns all keys of the view, and the answers to their reads.
+func (v *View) Loaded() ([][]byte, []*kvv1.Answer) {
+	answers := make([]*kvv1.Answer, len(v.entries))
+	for i, e := range v.entries {
+		answers[i] = e.answer
+	}
+	return v.keys, answers
+}
+
+func (v *View) fetch(ops ...*kvv1.Operation) (answers []*kvv1.Answer) {
+	if v.wait == nil {
+		return v.source.Read(ops)
+	}
+	v.wait(func() { answers = v.source.Read(ops) })
+	return answers
+}
+
+// entryBytes is about the memory of an entry with its answer.
+const entryBytes = 640
+
+// Use makes keys part of the view, or aborts it.
+func (v *View) Use(keys [][]byte) {
+	if v.aborted.IsError() || !slices.ContainsFunc(keys, func(key []byte) bool { return !v.has(key) }) {
+		return
+	}
+	keys = slices.DeleteFunc(Distinct(keys), v.has)
+	if v.source.Admits != nil && !v.source.Admits(keys) || v.journal.enabled && !v.journal.admit(append(v.keys[:1:1], keys...)) {
+		v.Abort(errNotShared)
+		return
+	}
+	v.undeclared = true
+	if v.load(slices.DeleteFunc(slices.Clone(keys), func(key []byte) bool { return v.byKey[string(key)] != nil })); v.aborted.IsError() {
+		return
+	}
+	for _, key := range keys {
+		if v.steps > 0 {
+			v.enter(key)
+		}
+	}
+}
+
+func (v *View) load(keys [][]byte) {
+	ops, size := make([]*kvv1.Operation, len(keys)), 0
+	for i, key := range keys {
+		ops[i], size = Load(key), size+entryBytes+len(key)
+	}
+	if len(keys) == 0 || !v.spend(size) || !v.Reserve(size) {
+		return
+	}
+	answers := v.fetch(ops...)
+	if i := slices.IndexFunc(answers, Refused); i >= 0 {
+		v.Abort(failure(answers[i].Error))
+		return
+	}
+	v.keys = append(v.keys, keys...)
+	v.addEntries(keys, answers)
+}
+
+// Distinct returns a sorted copy of keys without repetitions.
+func Distinct(keys [][]byte) [][]byte {
+	return slices.CompactFunc(slices.SortedFunc(slices.Values(keys), bytes.Compare), bytes.Equal)
+}
+
+// open prepares an entry that is not a string for commands on collections.
+func (v *View) open(e *entry) error {
+	switch {
+	case e.elements != nil:
+	case !e.exists:
+		e.elements, e.cache = collection.Open(collection.Head{}, nil), nil
+	default:
+		head, err := collection.DecodeHead(e.value)
+		if err != nil {
+			return err
+		}
+		e.cache = collection.NewCache(head, func(cmd *collection.Command) (collection.Reply, error) {
+			return v.recordsIn(v.fetch(OnCollection(e.key, cmd))[0], e)
+		})
+		e.elements = collection.Open(head, e.cache)
+	}
+	return nil
+}
+
+func (v *View) recordsIn(a *kvv1.Answer, e *entry) (collection.Reply, error) {
+	if a.Error != nil {
+		return collection.Reply{}, wire.ErrorFromProto(a.Error)
+	}
+	v.torn = v.torn || a.Version != e.version
+	return collection.DecodeReply(a.Value)
+}
+
+// Prefetch reads the elements that operations on collections are likely to need in one round.
+func (v *View) Prefetch(ops []*kvv1.Operation) {
+	if len(ops) < 2 {
+		return
+	}
+	for _, op := range ops {
+		if e := v.byKey[string(op.Key)]; e.kind != collection.None && v.open(e) == nil && e.cache != nil {
+			if cmd, err := collection.DecodeCommand(op.Value); err == nil {
+				e.cache.Prepare(cmd)
+			}
+		}
+	}
+	var reads []*kvv1.Operation
+	for _, e := range v.entries {
+		if e.cache != nil {
+			if cmd := e.cache.Request(); cmd != nil {
+				reads = append(reads, OnCollection(e.key, cmd))
+			}
+		}
+	}
+	if len(reads) == 0 {
+		return
+	}
+	for i, a := range v.fetch(reads...) {
+		e := v.byKey[string(reads[i].Key)]
+		if reply, err := v.recordsIn(a, e); err == nil {
+			_ = e.cache.Fill(reply) // a command that needs the records asks again, and reports the error
+		}
+	}
+}
