@@ -95,6 +95,7 @@ func (n *Node) openServers(l net.Listener) {
 	peerv1.RegisterPeerServer(s.peers, peerService{n: n})
 	peerv1.RegisterSnapshotsServer(s.peers, n.network.SnapshotService())
 	peerv1.RegisterBackupJobsServer(s.peers, n.backups.PeerService())
+	peerv1.RegisterBlockingServer(s.peers, n.ports.queues)
 	if n.ports.broker != nil {
 		peerv1.RegisterPubSubServer(s.peers, n.ports.broker)
 	}

@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
+	"github.com/ringfort/ringfort/node/blocking"
 	"github.com/ringfort/ringfort/node/connlimit"
 	"github.com/ringfort/ringfort/node/console"
 	"github.com/ringfort/ringfort/node/executor"
@@ -23,6 +24,7 @@ import (
 	"github.com/ringfort/ringfort/node/resp/topology"
 	"github.com/ringfort/ringfort/node/shardclock"
 	"github.com/ringfort/ringfort/node/userlimit"
+	"github.com/ringfort/ringfort/raftstore"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -47,6 +49,8 @@ type ports struct {
 	console  *console.Console
 	redis    *resp.Server
 	broker   *pubsub.Broker
+	queues   *blocking.Server
+	waits    *blocking.Client
 }
 
 // listenPorts binds the configured ports, so that an address in use is found before the logs are replayed.
@@ -107,7 +111,9 @@ func (p *ports) listener(name string) net.Listener {
 
 // prepare does what can fail before serving.
 func (p *ports) prepare() (err error) {
-	if n := p.n; len(p.listeners) > 0 {
+	n := p.n
+	p.queues = blocking.NewServer(blocking.ServerOptions{Self: n.self.ID, Map: n.maps.Map, Group: p.localGroup, Memory: n.kv.Memory()})
+	if len(p.listeners) > 0 {
 		p.executor, err = executor.New(executor.Options{
 			Self: n.self.ID, Map: n.maps.Map, Local: n.kv, Peers: portPeers{n}, Guard: portGuard{n}, Clock: n.deps.Clock, Random: n.deps.Random,
 		})
@@ -116,6 +122,15 @@ func (p *ports) prepare() (err error) {
 		}
 	}
 	return err
+}
+
+// localGroup returns this node's replica for a slot, even if the shard map lags behind a split.
+func (p *ports) localGroup(slot shardmap.Slot) (*raftstore.Group, bool) {
+	g, here := dataShards{n: p.n}.LocalFor(slot)
+	if !here {
+		return nil, false
+	}
+	return p.n.store.Load().Group(g.Record().Shard)
 }
 
 // tracked is listener with the connections counted for their users.
@@ -146,10 +161,11 @@ func (p *ports) serve() {
 	}
 	if plain, cluster := p.tracked(redisPort), p.tracked(redisClusterPort); plain != nil || cluster != nil {
 		peers := portPeers{n}
+		p.waits = blocking.NewClient(blocking.ClientOptions{Local: p.queues, Dial: n.pool.Ready, Hint: n.kv.Leader, Learn: n.kv.PushLeader})
 		p.redis = resp.Start(resp.Options{
 			Plain: plain, Cluster: cluster, TLS: n.security.AdminTLS(), RequireAuth: n.identifies(), ParallelPipelines: n.cfg.RedisParallelPipelines,
 			Executor: p.executor, ShardTime: shardClock.Now, Self: n.self.ID, Version: n.deps.Version, Seed: n.deps.Clock.WallMicros(), Logger: n.log,
-			Broker: p.broker,
+			Broker: p.broker, Waits: p.waits,
 			Directory: topology.NewDirectory(topology.Options{
 				Self: n.self.ID, Map: n.maps.Map, Live: peers.live, Ask: peers.leaderships, Hint: n.kv.Leader, Learn: n.kv.PushLeader, Now: n.deps.Clock.Mono,
 			}),
@@ -177,6 +193,7 @@ func (p *ports) notReady() string {
 
 // shutdown lets requests finish until ctx ends.
 func (p *ports) shutdown(ctx context.Context) error {
+	defer p.queues.Close()
 	if p.executor == nil {
 		return nil
 	}
@@ -188,6 +205,7 @@ func (p *ports) shutdown(ctx context.Context) error {
 	if p.redis != nil {
 		running.Go(func() error {
 			defer p.broker.Close(ctx)
+			defer p.waits.Close()
 			return p.redis.Shutdown(ctx)
 		})
 	}

@@ -18,7 +18,7 @@ import (
 )
 
 const (
-	// Timeout is how long Do keeps trying. It covers an election.
+	// Timeout is how long Do keeps trying, except for X5. It covers an election.
 	Timeout = 5 * time.Second
 
 	// clockMargin extends the lifetime of request ids, since clocks differ.
@@ -42,6 +42,9 @@ type Mode struct {
 	// RetryTimeout, if set, ends the retries of a batch after that time, unless one of its writes is in doubt.
 	// Unlike a deadline, it therefore causes no unknown outcomes.
 	RetryTimeout time.Duration
+	// Abandoned, if set, is asked before each retry, and ends the retries by returning true. If all operations
+	// belong to one shard, it runs on the caller's goroutine.
+	Abandoned func() bool
 }
 
 // call is one Do in progress.

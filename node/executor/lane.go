@@ -16,6 +16,8 @@ import (
 // minAttemptTime is the least time before the deadline in which a retry is still worth sending.
 const minAttemptTime = 10 * time.Millisecond
 
+var errTooLate = kverr.New(kverr.Deadline, "an earlier operation on the same shard did not complete in time")
+
 // lane runs the operations of one shard, one batch after another (X2).
 type lane struct {
 	*call
@@ -25,6 +27,7 @@ type lane struct {
 	batch   int                 // how many of them belong to the current batch
 	started bool                // an attempt may have had an effect, so it is too late for a redirect
 	search  leadersearch.Search // for the current batch
+	until   time.Time           // the deadline of the current batch
 }
 
 type pending struct {
@@ -44,7 +47,10 @@ func (l *lane) run(ctx context.Context) {
 
 // runBatch returns an error if the remaining operations must not be tried.
 func (l *lane) runBatch(ctx context.Context) error {
-	l.batch = l.opts.Local.BatchLen(l.ops)
+	if l.until.After(l.deadline) && time.Now().After(l.deadline) { // only the previous batch had more time
+		return errTooLate
+	}
+	l.batch, l.until = l.opts.Local.BatchLen(l.ops), l.deadline
 	if isWrite(l.ops[0]) {
 		if err := l.admitResults(); err != nil {
 			return err
@@ -56,12 +62,13 @@ func (l *lane) runBatch(ctx context.Context) error {
 		}
 	}
 	l.search = leadersearch.Search{Skip: l.opts.Self}
-	for {
+	for identified := time.Now(); ; {
 		if err := l.attempt(ctx); err != nil || l.batch == 0 {
 			return err
 		}
-		if l.retriesTimedOut() || !l.pause(ctx) {
-			return kverr.New(kverr.Deadline, "an earlier operation on the same shard did not complete in time")
+		l.extendForPops(identified)
+		if l.retriesTimedOut() || !l.pause(ctx) || l.mode.Abandoned != nil && l.mode.Abandoned() {
+			return errTooLate
 		}
 	}
 }
@@ -73,7 +80,7 @@ func (l *lane) retriesTimedOut() bool {
 
 // attempt tries the current batch once: on this node, and then on the leader if that is another one.
 func (l *lane) attempt(ctx context.Context) error {
-	answers := l.opts.Local.ServeBatch(ctx, l.ops[:l.batch], l.deadline) // X1
+	answers := l.opts.Local.ServeBatch(ctx, l.ops[:l.batch], l.until) // X1
 	if l.redirects(answers) {
 		for _, p := range l.pending { // later batches must not overtake this one
 			l.answers[p.index] = answers[0]
@@ -113,7 +120,7 @@ func (l *lane) forward(ctx context.Context, record *kvv1.ShardRecord) error {
 	if node == "" {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, min(l.search.Timeout(time.Now()), time.Until(l.deadline)))
+	ctx, cancel := context.WithTimeout(ctx, min(l.search.Timeout(time.Now()), time.Until(l.until)))
 	defer cancel()
 	answers, leader, err := l.opts.Peers.ForwardBatch(ctx, node, l.ops[:l.batch])
 	if hint, err := wire.HintFromProto(leader); err == nil {
@@ -146,7 +153,7 @@ func (l *lane) settle(answers []*kvv1.Answer) error {
 		switch {
 		case kind == kverr.Overloaded && !isWrite(op) && len(served) > 0:
 			p.last = failure(kverr.New(kverr.TooLarge, "the values on one shard exceed %d bytes; read fewer keys at a time", l.Limits().MaxInFlightBytes))
-		case retry && !served[slotOf(op)]: // otherwise the retry would change the order within the slot
+		case retry && i >= served[slotOf(op)]: // otherwise the retry would change the order within the slot
 			l.ops[l.batch], l.pending[l.batch] = op, p
 			l.batch++
 			continue
@@ -157,15 +164,20 @@ func (l *lane) settle(answers []*kvv1.Answer) error {
 	return nil
 }
 
-// servedSlots returns the slots of the decided operations, if the batch has other operations too.
-func (l *lane) servedSlots(answers []*kvv1.Answer) map[shardmap.Slot]bool {
+// servedSlots returns the slots of the decided operations, if the batch has other operations too. For each,
+// it has the position from which operations can be retried. The reads of a slot must see one state.
+func (l *lane) servedSlots(answers []*kvv1.Answer) map[shardmap.Slot]int {
 	if !slices.ContainsFunc(answers, func(a *kvv1.Answer) bool { return !kindOf(a).Decided() }) {
 		return nil
 	}
-	served := make(map[shardmap.Slot]bool)
+	served := make(map[shardmap.Slot]int)
 	for i, a := range answers {
-		if kindOf(a).Decided() {
-			served[slotOf(l.ops[i])] = true
+		switch op := l.ops[i]; {
+		case !kindOf(a).Decided():
+		case isWrite(op):
+			served[slotOf(op)] = i + 1
+		default:
+			served[slotOf(op)] = len(answers)
 		}
 	}
 	return served
@@ -223,7 +235,7 @@ func (l *lane) abandon(err error) {
 // pause waits before a retry, and reports whether there is time for one.
 func (l *lane) pause(ctx context.Context) bool {
 	pause := max(l.search.Pause(), time.Duration(l.pending[0].last.Error.RetryAfterUs)*time.Microsecond)
-	if time.Until(l.deadline) < pause+minAttemptTime {
+	if time.Until(l.until) < pause+minAttemptTime {
 		return false
 	}
 	timer := time.NewTimer(pause)

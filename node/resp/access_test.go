@@ -65,6 +65,10 @@ var matrix = []struct {
 	{allowed: "root writer limited", requests: []string{
 		"SET $a 8", "SETEX $a 100 8", "PSETEX $a 100000 8", "MSET $a 8 $a2 8", "MULTI ; SET $a 8 ; EXEC",
 	}},
+	{allowed: "root limited", requests: []string{"BLPOP $a2 0.01", "BRPOP $a2 0.01", "BZPOPMIN $a2 0.01", "BZPOPMAX $a2 0.01"}},
+	{allowed: "root reader limited", requests: []string{"XREAD STREAMS $a2 0", "XREAD BLOCK 10 STREAMS $a2 0"}},
+	{allowed: "root limited", requests: []string{"BLMOVE $a2 $a LEFT LEFT 0.01", "BRPOPLPUSH $a2 $a 0.01", "BLMPOP 0.01 1 $a2 LEFT", "BZMPOP 0.01 1 $a2 MIN"}},
+	{allowed: "root", requests: []string{"BRPOPLPUSH $a2 $b 0.01", "BLPOP $a2 $b 0.01"}},
 	{allowed: users, requests: []string{"UNSUBSCRIBE", "PUNSUBSCRIBE", "SUNSUBSCRIBE", "PUBSUB CHANNELS", "PUBSUB SHARDCHANNELS", "PUBSUB NUMPAT", "PUBSUB HELP"}},
 	{allowed: "root reader limited", channels: true, requests: []string{"SUBSCRIBE $a", "SSUBSCRIBE $a", "PSUBSCRIBE a/*", "PUBSUB NUMSUB $a", "PUBSUB SHARDNUMSUB $a"}},
 	{allowed: "root reader", channels: true, requests: []string{"SUBSCRIBE $b", "PSUBSCRIBE a*", "PUBSUB NUMSUB $b"}},
@@ -189,7 +193,7 @@ func checkRefused(user, replies string, lines []nodetest.AuditLine) (problem str
 // logIn returns a connection of a caller in its initial state. It reuses s if that is still open.
 func (c *cluster) logIn(s *session, user string, p port, node int) *session {
 	if s != nil {
-		if _, err := s.try("RESET"); err != nil {
+		if replies, err := s.try("RESET"); err != nil || replies[0].Code() == "NOAUTH" { // it was anonymous for too long
 			s = nil
 		}
 	}
@@ -253,8 +257,11 @@ func TestRevocationReachesOpenConnections(t *testing.T) {
 			s, queued := tc.connect(), tc.connect()
 			s.want("SET a/k 1", "OK")
 			queued.want("MULTI", "OK", "SET a/k 2", "QUEUED")
+			blocked := tc.connect().start("BLPOP a/q 0", tc.want)
+			s.wantBlocked(1)
 			tc.revoke(c.Access.Users[2])
 			c.StoreAccess()
+			blocked()
 			s.want("GET a/k", tc.want, "SET a/k 2", tc.want, "KEYS a/*", tc.want, "EVAL "+readScript+" 1 a/k", tc.want)
 			if reply := queued.do("EXEC"); !strings.Contains(reply.Text, tc.want) {
 				t.Errorf("%s: EXEC was answered with %s", tc.name, reply)

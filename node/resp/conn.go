@@ -59,7 +59,7 @@ type conn struct {
 	authDeadline time.Time
 	usage        *userlimit.User // of the last login
 	delay        time.Duration   // of the refusals among the current replies
-	overLimit    error           // its user has too many connections
+	overLimit    error           // its user has too many connections, or its input has ended a wait
 
 	pipeline      []step
 	pipelineOps   int

@@ -39,6 +39,8 @@ func (c *conn) dispatch(args [][]byte) {
 		c.serveAlone(e, func() protocol.Value { return c.selectDatabase(args) })
 	case e.publishes():
 		c.enqueue(c.publishStep(e, args))
+	case e.waits != nil:
+		c.serveBlocking(e, args)
 	case e.data != nil:
 		c.serveData(e, args)
 	case e.Name == "multi":

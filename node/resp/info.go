@@ -69,7 +69,7 @@ func (c *conn) infoSection(title string) string {
 		return lines("redis_version", redisVersion, "ringfort_version", c.opts.Version, "redis_mode", c.mode(), "process_id", os.Getpid(),
 			"run_id", c.opts.Self, "tcp_port", port, "uptime_in_seconds", int(uptime.Seconds()), "uptime_in_days", int(uptime.Hours()/24))
 	case "Clients":
-		return lines("connected_clients", len(c.connections()), "blocked_clients", 0)
+		return lines("connected_clients", len(c.connections()), "blocked_clients", c.blocked.Load())
 	case "Memory":
 		heap := []metrics.Sample{{Name: "/memory/classes/heap/objects:bytes"}}
 		metrics.Read(heap)

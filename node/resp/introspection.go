@@ -35,7 +35,7 @@ func (e *entry) describe() protocol.Value {
 	case e.Flags&command.Writes != 0:
 		flags = append(flags, protocol.Status("write"))
 	}
-	if e.Flags&(command.Counted|command.CountedFirst) != 0 {
+	if e.Flags&(command.Counted|command.CountedFirst|command.Streams) != 0 {
 		flags = append(flags, protocol.Status("movablekeys"))
 	}
 	for _, sub := range byName(e.subcommands) {
@@ -86,7 +86,7 @@ func (c *conn) commandGetKeys(args [][]byte) protocol.Value {
 	switch {
 	case e == nil:
 		return protocol.Errorf("ERR Invalid command specified")
-	case e.FirstKey == 0 && e.Flags&(command.Counted|command.CountedFirst) == 0:
+	case e.FirstKey == 0 && e.Flags&(command.Counted|command.CountedFirst|command.Streams) == 0:
 		return protocol.Errorf("ERR The command has no key arguments")
 	case !e.Accepts(len(request)):
 		return protocol.Errorf("ERR Invalid number of arguments specified for command")

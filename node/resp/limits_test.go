@@ -12,6 +12,7 @@ import (
 	"github.com/ringfort/ringfort/node/config"
 	"github.com/ringfort/ringfort/node/nodetest"
 	"github.com/ringfort/ringfort/node/resp"
+	"github.com/ringfort/ringfort/node/resp/command"
 	"github.com/ringfort/ringfort/tests/respclient"
 )
 
@@ -183,6 +184,12 @@ func TestEveryCommandAnswersAnyArguments(t *testing.T) {
 						line += " " + words[random.IntN(len(words))]
 					}
 					lines = append(lines, line)
+				}
+				if slices.ContainsFunc(command.BlockingCommands, func(b *command.Blocking) bool { return b.Name == name }) {
+					for _, line := range lines { // outside a transaction, it could wait forever
+						s.pipeline("MULTI", line, "EXEC")
+					}
+					continue
 				}
 				s.pipeline(lines...)
 				if strings.HasSuffix(name, "subscribe") { // these reply once for each argument

@@ -16,6 +16,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/ringfort/ringfort/internal/clock"
+	"github.com/ringfort/ringfort/node/blocking"
 	"github.com/ringfort/ringfort/node/executor"
 	"github.com/ringfort/ringfort/node/resp/command"
 	"github.com/ringfort/ringfort/node/resp/groupcommit"
@@ -47,6 +48,7 @@ type Options struct {
 	Executor  *executor.Executor
 	ShardTime func() time.Time // see command.Env
 	Broker    *pubsub.Broker
+	Waits     *blocking.Client
 	Directory *topology.Directory
 	Self      shardmap.NodeID
 	Version   string
@@ -72,6 +74,7 @@ type Server struct {
 	brokerStart sync.Once // see countWait
 
 	accepted atomic.Int64 // connections so far
+	blocked  atomic.Int64 // connections in a blocking command
 
 	life     context.Context // ends when Shutdown waits no longer
 	cut      context.CancelFunc

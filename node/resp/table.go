@@ -16,6 +16,7 @@ type entry struct {
 	// right is what the caller needs. With access.Keys, the executor checks each key as it is used.
 	right       access.Right
 	data        *command.Command
+	waits       *command.Blocking // in addition to data
 	serve       handler
 	subcommands map[string]*entry
 	immediate   bool // MULTI does not queue it
@@ -153,7 +154,7 @@ func (s *Server) commandTable() map[string]*entry {
 		entries = append(entries, &entry{Signature: cmd.Signature, right: access.Keys, data: cmd})
 	}
 	table := make(map[string]*entry)
-	for _, e := range slices.Concat(entries, publishCommands(), subscribeCommands()) {
+	for _, e := range slices.Concat(entries, publishCommands(), subscribeCommands(), blockingCommands()) {
 		table[e.Name] = e
 	}
 	return table

@@ -57,7 +57,7 @@ var ports = []Mutant{
 		Bug:  "A refused write is retried after a later write of its slot was applied (X2).",
 		Edits: []Edit{{
 			File: "node/executor/lane.go",
-			Old:  "case retry && !served[slotOf(op)]:",
+			Old:  "case retry && i >= served[slotOf(op)]:",
 			New:  "case retry:",
 		}},
 		Suite: []string{"executor"},

@@ -20,6 +20,7 @@ const (
 	Writes                         // it may write keys
 	Counted                        // its third argument is the number of keys, which follow
 	CountedFirst                   // likewise, but its second argument
+	Streams                        // its keys are the first half of the arguments after STREAMS
 )
 
 // Signature is what COMMAND reports, and what clients route by.
@@ -41,12 +42,14 @@ func (s *Signature) Keys(args [][]byte) [][]byte {
 		return s.countedKeys(args)
 	}
 	switch {
+	case s.Flags&Streams != 0:
+		return streamKeys(args)
 	case s.FirstKey == 0:
 		return nil
 	case s.LastKey > 0:
 		return args[s.FirstKey : s.LastKey+1]
 	case s.KeyStep == 1:
-		return args[s.FirstKey:]
+		return args[s.FirstKey : len(args)+s.LastKey+1]
 	}
 	var keys [][]byte
 	for i := s.FirstKey; i < len(args); i += s.KeyStep {

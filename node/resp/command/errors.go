@@ -69,3 +69,8 @@ func failure(e *kvv1.Error) protocol.Value {
 func Refused(a *kvv1.Answer) bool {
 	return a.Error != nil && a.Error.Kind != kvv1.ErrorKind_ERROR_KIND_CONDITION_FAILED
 }
+
+// IsTransient reports whether a reply says that its command was not applied and may succeed later.
+func IsTransient(reply protocol.Value) bool {
+	return reply.IsError() && bytes.HasPrefix(reply.Text, []byte("TRYAGAIN "))
+}

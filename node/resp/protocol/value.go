@@ -22,8 +22,9 @@ const (
 	KindArray
 	KindPairs // Items alternates as in a map; RESP3 has an array of pairs
 	KindSet
-	KindMap  // Items alternates between keys and values
-	KindPush // a message that answers no request
+	KindMap       // Items alternates between keys and values
+	KindNestedMap // a map that RESP2 has as an array of pairs
+	KindPush      // a message that answers no request
 
 	// KindEnvelope holds a reply and what the server must do before sending it. It is never written.
 	KindEnvelope

@@ -98,13 +98,13 @@ func (w *Writer) double(v Value) {
 
 func (w *Writer) aggregate(v Value) {
 	switch n := int64(len(v.Items)); {
-	case w.RESP3 && v.Kind == KindPairs:
+	case w.RESP3 && v.Kind == KindPairs, !w.RESP3 && v.Kind == KindNestedMap:
 		w.number('*', n/2)
 		for pair := range slices.Chunk(v.Items, 2) {
 			w.aggregate(Array(pair...))
 		}
 		return
-	case w.RESP3 && v.Kind == KindMap:
+	case w.RESP3 && v.Kind == KindMap, v.Kind == KindNestedMap:
 		w.number('%', n/2)
 	case w.RESP3 && v.Kind == KindSet:
 		w.number('~', n)

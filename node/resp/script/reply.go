@@ -2,6 +2,7 @@ package script
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	lua "github.com/yuin/gopher-lua"
@@ -51,6 +52,12 @@ func (m *machine) fromReply(v protocol.Value) lua.LValue {
 			m.rawSet(t, lua.LNumber(i+1), m.fromReply(item))
 		}
 		return t
+	case protocol.KindNestedMap:
+		pairs := protocol.Array()
+		for pair := range slices.Chunk(v.Items, 2) {
+			pairs.Items = append(pairs.Items, protocol.Array(pair...))
+		}
+		return m.fromReply(pairs)
 	}
 	return lua.LFalse
 }

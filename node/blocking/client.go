@@ -1,0 +1,124 @@
+package blocking
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"google.golang.org/grpc"
+
+	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
+	"github.com/ringfort/ringfort/shardmap"
+)
+
+// ClientOptions configure a Client. All are required.
+type ClientOptions struct {
+	Local *Server
+	Dial  func(context.Context, shardmap.NodeID) (*grpc.ClientConn, error)
+	// Hint returns the last known leader of a shard, and Learn reports one.
+	Hint  func(shardmap.ShardID) shardmap.LeaderHint
+	Learn func(shardmap.LeaderHint)
+}
+
+// Client carries the tickets of a node's waits, over one link for each node that they go to.
+type Client struct {
+	opts    ClientOptions
+	life    context.Context
+	stop    context.CancelFunc
+	running sync.WaitGroup
+
+	mu     sync.Mutex // also guards all links and tickets
+	links  map[shardmap.NodeID]*link
+	lastID uint64
+}
+
+// NewClient returns a client, which connects to nothing until it is used.
+func NewClient(opts ClientOptions) *Client {
+	c := &Client{opts: opts, links: make(map[shardmap.NodeID]*link)}
+	c.life, c.stop = context.WithCancel(context.Background())
+	return c
+}
+
+// Close ends the links. All waits must have ended.
+func (c *Client) Close() {
+	c.stop()
+	c.running.Wait()
+}
+
+// link is the client's end of a stream. It is not used again after a failure.
+type link struct {
+	*Client
+	node    shardmap.NodeID
+	out     *outbox[*peerv1.WaitTicket]
+	tickets map[uint64]*ticket
+}
+
+func (c *Client) linkLocked(node shardmap.NodeID) *link {
+	l := c.links[node]
+	if l == nil {
+		l = &link{Client: c, node: node, out: newOutbox[*peerv1.WaitTicket](), tickets: make(map[uint64]*ticket)}
+		if c.links[node] = l; node == c.opts.Local.opts.Self {
+			c.running.Go(l.runLocal)
+		} else {
+			c.running.Go(l.runRemote)
+		}
+	}
+	return l
+}
+
+func (l *link) runLocal() {
+	s := l.opts.Local.newSession()
+	defer s.close()
+	l.running.Go(func() { s.out.run(l.life, l.apply) })
+	l.out.run(l.life, s.apply)
+}
+
+// runRemote treats all failures alike, because the tickets have to look for their leader in any case.
+func (l *link) runRemote() {
+	defer l.dropTickets()
+	ctx, end := context.WithCancel(l.life)
+	defer end()
+	timeout := time.AfterFunc(linkTimeout, end)
+	stream, err := l.open(ctx)
+	if timeout.Stop(); err != nil {
+		return
+	}
+	l.running.Go(func() { receive(stream.Recv, func(r *peerv1.WaitResponse) bool { return l.apply(r.Notices) }, end) })
+	cluster := l.opts.Local.opts.Map().ClusterID()
+	l.out.run(ctx, func(batch []*peerv1.WaitTicket) bool {
+		return stream.Send(&peerv1.WaitRequest{ClusterId: cluster, Tickets: batch}) == nil
+	})
+}
+
+func (l *link) open(ctx context.Context) (peerv1.Blocking_WaitClient, error) {
+	conn, err := l.opts.Dial(ctx, l.node)
+	if err != nil {
+		return nil, err
+	}
+	return peerv1.NewBlockingClient(conn).Wait(ctx)
+}
+
+func (l *link) apply(notices []*peerv1.WaitNotice) bool {
+	for _, n := range notices { // a node without a replica has no other way to learn of an election
+		if shard := shardmap.ShardID(n.Shard); n.Status != dropped && n.Term > l.opts.Hint(shard).Term {
+			l.opts.Learn(shardmap.LeaderHint{Shard: shard, Term: n.Term, Node: l.node})
+		}
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, n := range notices {
+		if t := l.tickets[n.Id]; t != nil {
+			t.noteLocked(n.Status, n.Version)
+		}
+	}
+	return true
+}
+
+func (l *link) dropTickets() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	delete(l.links, l.node)
+	for _, t := range l.tickets {
+		t.noteLocked(dropped, 0)
+	}
+}

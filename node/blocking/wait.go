@@ -1,0 +1,176 @@
+package blocking
+
+import (
+	"math"
+	"slices"
+	"time"
+
+	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
+	"github.com/ringfort/ringfort/internal/collection"
+	"github.com/ringfort/ringfort/node/leadersearch"
+	"github.com/ringfort/ringfort/shardmap"
+)
+
+// answerTimeout is how long a new wait insists on an answer for each key, before it takes a later key or times out.
+const answerTimeout = time.Second
+
+// Request says what a client waits for.
+type Request struct {
+	Keys [][]byte // stored keys, by priority; they must never be modified
+	Type collection.Type
+	// Count is how many elements the client will pop. With 0, it is a reader, which every change wakes.
+	Count int64
+	// Deadline is zero for a wait without a timeout.
+	Deadline time.Time
+	// Wake is called when Next may have a new result. It must not block.
+	Wake func()
+}
+
+// Action is what the owner of a wait has to do.
+type Action uint8
+
+// The actions.
+const (
+	Sleep     Action = iota // until Step.Until, or until it is woken
+	Try                     // pop or read Step.Key, and then call Close or Requeue
+	TimedOut                // reply that there is nothing
+	WrongType               // reply that a key has another type
+)
+
+// Step is the result of Next.
+type Step struct {
+	Action Action
+	Key    int // an index of Request.Keys
+	Until  time.Time
+}
+
+// Wait is one blocking command. One goroutine drives it by calling Next.
+type Wait struct {
+	client  *Client
+	request Request
+	began   time.Time
+	tickets []*ticket
+}
+
+// ticket is the part of a wait for one key.
+type ticket struct {
+	wait     *Wait
+	key      []byte
+	status   status
+	wasEmpty bool   // at some moment of the wait
+	offered  uint64 // the version with which it became ready
+	seen     uint64 // the version in which a reader has found nothing
+
+	link    *link // nil while it is dropped
+	id      uint64
+	search  leadersearch.Search
+	retryAt time.Time
+}
+
+// Begin returns a wait, which must be closed.
+func (c *Client) Begin(r Request) *Wait {
+	w := &Wait{client: c, request: r, began: time.Now()}
+	for _, key := range r.Keys {
+		w.tickets = append(w.tickets, &ticket{wait: w, key: key, status: dropped})
+	}
+	return w
+}
+
+// Next queues the tickets that are in no queue, and says what to do. A sleep lasts for at most limit.
+func (w *Wait) Next(limit time.Duration) Step {
+	w.client.mu.Lock()
+	defer w.client.mu.Unlock()
+	now := time.Now()
+	insists := now.Sub(w.began) < answerTimeout
+	if deadline := w.request.Deadline; !deadline.IsZero() && !now.Before(deadline) &&
+		!(insists && slices.ContainsFunc(w.tickets, func(t *ticket) bool { return !t.wasEmpty })) {
+		return Step{Action: TimedOut}
+	}
+	sleep := Step{Until: now.Add(limit)}
+	wakeAt := func(at time.Time) {
+		if at.After(now) && at.Before(sleep.Until) {
+			sleep.Until = at
+		}
+	}
+	wakeAt(w.request.Deadline)
+	wakeAt(w.began.Add(answerTimeout))
+	for _, t := range w.tickets {
+		if t.status == dropped && !now.Before(t.retryAt) {
+			t.findLeaderLocked()
+		}
+		wakeAt(t.retryAt)
+	}
+	for i, t := range w.tickets {
+		switch {
+		case t.status == ready:
+			return Step{Action: Try, Key: i}
+		case t.wasEmpty, t.status == behind: // as in Redis, a type that appears during the wait is ignored
+		case t.status == wrongType:
+			return Step{Action: WrongType}
+		case insists:
+			return sleep
+		}
+	}
+	return sleep
+}
+
+// Requeue returns a key to its old place in the queue. The attempt has either found nothing or failed.
+func (w *Wait) Requeue(key int, foundNothing bool) {
+	w.client.mu.Lock()
+	defer w.client.mu.Unlock()
+	t := w.tickets[key]
+	if foundNothing {
+		t.wasEmpty, t.seen = true, t.offered
+	}
+	if t.link != nil {
+		t.sendLocked()
+	}
+}
+
+// Close withdraws the tickets, which passes their reservations on.
+func (w *Wait) Close() {
+	w.client.mu.Lock()
+	defer w.client.mu.Unlock()
+	for _, t := range w.tickets {
+		if t.link != nil {
+			delete(t.link.tickets, t.id)
+			t.link.out.add(&peerv1.WaitTicket{Id: t.id})
+		}
+	}
+}
+
+func (t *ticket) findLeaderLocked() {
+	c := t.wait.client
+	record, _ := c.opts.Local.opts.Map().Lookup(shardmap.SlotOf(t.key))
+	node := t.search.Next(c.opts.Hint(record.Shard).Node, func() []shardmap.Replica { return record.Replicas })
+	if node == "" {
+		t.noteLocked(dropped, 0)
+		return
+	}
+	c.lastID++
+	t.link, t.id = c.linkLocked(node), c.lastID
+	t.link.tickets[t.id] = t
+	t.sendLocked()
+}
+
+func (t *ticket) sendLocked() {
+	r := &t.wait.request
+	t.status = unanswered
+	t.link.out.add(&peerv1.WaitTicket{
+		Id: t.id, Key: t.key, Type: uint32(r.Type), Count: uint32(min(r.Count, math.MaxUint32)),
+		SeenVersion: t.seen, AgeUs: time.Since(t.wait.began).Microseconds(),
+	})
+}
+
+func (t *ticket) noteLocked(s status, version uint64) {
+	defer t.wait.request.Wake()
+	t.status, t.offered, t.wasEmpty = s, version, t.wasEmpty || s == empty
+	if s != dropped {
+		t.search = leadersearch.Search{}
+		return
+	}
+	if t.link != nil {
+		delete(t.link.tickets, t.id)
+	}
+	t.link, t.retryAt = nil, time.Now().Add(t.search.Pause())
+}

@@ -1,0 +1,50 @@
+package executor
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
+	"github.com/ringfort/ringfort/internal/collection"
+	"github.com/ringfort/ringfort/node/access"
+	"github.com/ringfort/ringfort/node/kvserver"
+)
+
+// extendForPops gives the batch time for another attempt while a pop is in doubt (X5). A client can find out
+// what became of other writes, but a popped element exists only in the reply that the shard has kept.
+func (l *lane) extendForPops(identified time.Time) {
+	for i, p := range l.pending[:l.batch] {
+		if p.inDoubt && pops(l.ops[i]) {
+			l.until = time.Now().Add(min(Timeout, Timeout+clockMargin-time.Since(identified)))
+			return
+		}
+	}
+}
+
+// pops counts every removal in a transaction, because scripts also pop by reading and then removing.
+func pops(op *kvv1.Operation) bool {
+	const command = kvv1.OperationKind_OPERATION_KIND_COLLECTION
+	if op.Kind == command {
+		return collection.FlagsOf(op.Value)&collection.Pops != 0
+	}
+	removes := func(l *kvv1.Leaf) bool {
+		return l.GetKind() == command && collection.FlagsOf(l.Value)&collection.Removes != 0
+	}
+	return slices.ContainsFunc(op.Txn.GetThen(), removes) || slices.ContainsFunc(op.Txn.GetOtherwise(), removes)
+}
+
+// AuthorizeWait checks that the caller may read the keys of a blocking command, and change them if it pops.
+// Only a refusal is audited, since the operation that ends the wait is authorized as usual.
+func (e *Executor) AuthorizeWait(ctx context.Context, keys [][]byte, pops bool) error {
+	err := e.Authorize(ctx, "wait", access.Keys)
+	for _, key := range keys {
+		if err == nil && !e.opts.Guard.Grants(ctx, access.Read, key) {
+			err = e.opts.Guard.AuthorizeKey(ctx, kvserver.VerbGet, key)
+		}
+		if err == nil && pops && !e.opts.Guard.Grants(ctx, access.Write, key) {
+			err = e.opts.Guard.AuthorizeKey(ctx, kvserver.VerbDelete, key)
+		}
+	}
+	return err
+}

@@ -1,0 +1,197 @@
+package resp
+
+import (
+	"bytes"
+	"errors"
+	"net"
+	"time"
+
+	"github.com/ringfort/ringfort/internal/clock"
+	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/node/blocking"
+	"github.com/ringfort/ringfort/node/executor"
+	"github.com/ringfort/ringfort/node/resp/command"
+	"github.com/ringfort/ringfort/node/resp/groupcommit"
+	"github.com/ringfort/ringfort/node/resp/protocol"
+)
+
+// This file runs blocking commands outside transactions and scripts. Package blocking decides when.
+
+const (
+	// maxWaitKeys bounds the keys of one blocking command.
+	maxWaitKeys = 4096
+	// reauthorizeInterval is how often a waiting client's permissions are checked.
+	reauthorizeInterval = time.Second
+	// attemptRetries is how long the executor retries refusals, and attemptPause follows when it has given up.
+	attemptRetries = 200 * time.Millisecond
+	attemptPause   = 50 * time.Millisecond
+)
+
+var errInputWhileBlocked = kverr.New(kverr.Overloaded, "the client sent too many requests behind a blocking command; use another connection for them")
+
+func blockingCommands() (entries []*entry) {
+	for _, b := range command.BlockingCommands {
+		e := define(b.Name, b.Arity, nil)
+		e.Signature, e.data, e.waits = b.Signature, &b.Command, b
+		entries = append(entries, e)
+	}
+	return entries
+}
+
+// waiter is a connection during a blocking command.
+type waiter struct {
+	*conn
+	*command.Wait
+	named    [][]byte      // all keys of the request
+	deadline time.Time     // zero without a timeout
+	slept    time.Duration // which is not latency
+	ended    error         // why the connection has to close
+}
+
+func (c *conn) serveBlocking(e *entry, request [][]byte) {
+	args := make([][]byte, len(request)) // the input buffer is reused during the wait
+	for i, arg := range request {
+		args[i] = bytes.Clone(arg)
+	}
+	wait, problem := e.waits.Parse(&c.env, args)
+	w := &waiter{conn: c, Wait: wait, named: e.Keys(args)}
+	if problem.IsError() || wait.Timeout == command.NoWait || c.cluster && !command.OneSlot(w.named) {
+		c.serveData(e, args)
+		return
+	}
+	c.drain()
+	c.requestMemory.Release()
+	began := time.Now()
+	if wait.Timeout > 0 {
+		w.deadline = began.Add(wait.Timeout)
+	}
+	reply := w.check(argBytes(args))
+	if !reply.IsError() {
+		reply = w.block()
+	}
+	if w.ended != nil {
+		c.closing, c.overLimit = true, w.ended
+		if command.FoundNothing(reply) {
+			return
+		}
+	}
+	c.stats.served(e, reply, began.Add(w.slept))
+	c.reply(reply)
+	if c.stopping.Load() && !command.FoundNothing(reply) && c.out.Flush() == nil {
+		// Closing a socket with unread input resets it, which would discard an element that is on its way.
+		_ = clock.Sleep(c.life, lingerTimeout)
+	}
+}
+
+// check returns an error reply if the command cannot wait on this node.
+func (w *waiter) check(size int) protocol.Value {
+	if len(w.Keys) > maxWaitKeys {
+		return protocol.Errorf("ERR a command can wait for at most %d keys", maxWaitKeys)
+	}
+	if err := w.requestMemory.Reserve(size + len(w.Keys)*blocking.TicketBytes); err != nil {
+		return command.Failure(err)
+	}
+	moved, is := w.alreadyMoved(w.Keys)
+	if !is && w.mayRedirect(w.Keys) {
+		r, probe := w.newRedirector(true), readsOf(w.Keys[:1], command.Probe)
+		mode := r.mode()
+		mode.RetryTimeout = attemptRetries
+		moved, _ = r.moved(probe, w.do(probe, mode))
+	}
+	return moved
+}
+
+func (w *waiter) block() protocol.Value {
+	w.tracking.invalidate(w.out)
+	w.ended = w.out.Flush()
+	for w.Prepare != nil && w.ended == nil {
+		reply, refused := w.attempt(w.Prepare(), w.Keys)
+		if reply.IsError() {
+			return reply
+		} else if !refused {
+			break
+		} else if !w.deadline.IsZero() && time.Now().After(w.deadline) {
+			return protocol.NullArray
+		}
+	}
+	w.blocked.Add(1)
+	defer w.blocked.Add(-1)
+	place := w.opts.Waits.Begin(blocking.Request{Keys: w.Keys, Type: w.Type, Count: w.Count, Deadline: w.deadline, Wake: w.socket.wake})
+	defer place.Close()
+	for w.ended == nil {
+		if err := w.opts.Executor.AuthorizeWait(w.ctx, w.named, w.Count > 0); err != nil {
+			return command.Failure(err)
+		}
+		switch step := place.Next(reauthorizeInterval); step.Action {
+		case blocking.TimedOut:
+			return protocol.NullArray
+		case blocking.WrongType:
+			return command.ErrWrongType
+		case blocking.Sleep:
+			w.sleep(step.Until)
+		case blocking.Try:
+			reply, refused := w.attempt(w.Try(w.Keys[step.Key]))
+			if !command.FoundNothing(reply) {
+				return reply
+			}
+			place.Requeue(step.Key, !refused)
+		}
+	}
+	return protocol.NullArray
+}
+
+// attempt runs a plan. If that is refused, it has had no effect and may succeed later, and the reply is null.
+func (w *waiter) attempt(plan command.Plan, keys [][]byte) (reply protocol.Value, refused bool) {
+	if w.poll(); w.ended != nil { // BL4
+		return protocol.Null, true
+	}
+	if plan.Apply != nil {
+		reply = w.runInQueue(&groupcommit.Command{Plan: plan, Keys: keys, Writes: w.Count > 0}, false, true)
+	} else {
+		reply = plan.Finish(w.do(plan.Ops, executor.Mode{RetryTimeout: attemptRetries, Abandoned: w.gone}))
+	}
+	if !command.IsTransient(reply) {
+		return reply, false
+	}
+	for until := time.Now().Add(attemptPause); w.ended == nil && time.Now().Before(until); {
+		w.sleep(until)
+	}
+	return protocol.Null, true
+}
+
+// sleep keeps reading, because that is the only way to notice that the client has closed the connection.
+func (w *waiter) sleep(until time.Time) {
+	w.replyMemory.Release()
+	began := time.Now()
+	if w.pubsub.Subscribed() {
+		w.noteInput(w.fillOrDeliver(until))
+	} else {
+		w.noteInput(w.socket.fillUntilWoken(until))
+	}
+	w.slept += time.Since(began)
+}
+
+// poll reads all input that has arrived, since the end of the connection may be behind it.
+func (w *waiter) poll() {
+	for err := w.ended; err == nil && w.ended == nil; {
+		err = w.socket.fill(time.Now().Add(pollWait))
+		w.noteInput(err)
+	}
+}
+
+func (w *waiter) noteInput(err error) {
+	switch in := w.socket.in; {
+	case w.out.Err() != nil:
+		w.ended = w.out.Err()
+	case err != nil && !timedOut(err):
+		w.ended = err
+	case in.Buffered() >= readAheadFactor*in.Limits.Bytes():
+		w.ended = errInputWhileBlocked
+	}
+}
+
+// gone reports whether a reply would reach nobody. A node that stops gracefully still sends it.
+func (w *waiter) gone() bool {
+	w.poll()
+	return w.ended != nil && !errors.Is(w.ended, kverr.Overloaded) && !(w.stopping.Load() && errors.Is(w.ended, net.ErrClosed))
+}

@@ -1,0 +1,35 @@
+package mutants
+
+// blocking: the waits of Redis clients (BL1 to BL4), and pops in doubt (X5).
+var blocking = []Mutant{
+	{
+		Name:  "blocking-forgets-order",
+		Bug:   "A new leader queues tickets in the order of their arrival (BL1).",
+		Edits: []Edit{{File: "node/blocking/queue.go", Old: "older.Value.(*entry).since.After(e.since)", New: "false"}},
+		Suite: []string{"blocking"},
+	},
+	{
+		Name:  "blocking-keeps-dead-queues",
+		Bug:   "Tickets stay on a replica whose changes are no longer followed (BL3).",
+		Edits: []Edit{{File: "node/blocking/feed.go", Old: "q.dropLocked() // BL3", New: "_ = q"}},
+		Suite: []string{"blocking"},
+	},
+	{
+		Name:  "blocking-keeps-reservation",
+		Bug:   "The element of a waiter that has died wakes nobody else (BL3).",
+		Edits: []Edit{{File: "node/blocking/queue.go", Old: "q.invalidateLocked() // it may not have popped (BL3)", New: ""}},
+		Suite: []string{"blocking"},
+	},
+	{
+		Name:  "blocking-retries-for-nobody",
+		Bug:   "A pop is retried after its connection has closed (BL4).",
+		Edits: []Edit{{File: "node/resp/blocking.go", Old: "Abandoned: w.gone", New: "Abandoned: nil"}},
+		Suite: []string{"blocking"},
+	},
+	{
+		Name:  "pop-in-doubt-given-up",
+		Bug:   "A pop in doubt is given up like any other write (X5).",
+		Edits: []Edit{{File: "node/executor/pops.go", Old: "p.inDoubt && pops", New: "false && p.inDoubt && pops"}},
+		Suite: []string{"blocking"},
+	},
+}
