@@ -49,6 +49,9 @@ func init() {
 	clienthooks.WithCommand = func(command []byte) any {
 		return paramOption(func(p *params) { p.used |= optAnyType; p.command = command })
 	}
+	clienthooks.WithElements = func() any {
+		return scanOption(func(c *scanConfig) { c.setOrder(true); c.used |= optAnyType; c.elements = true })
+	}
 	clienthooks.WithPatches = func() any {
 		return watchOption(func(c *watchConfig) { c.used |= optAnyType; c.patches = true })
 	}

@@ -13,14 +13,15 @@ type ScanOption interface{ scan(c *scanConfig) }
 
 type scanConfig struct {
 	params
-	reverse bool
-	bySlot  bool
-	ordered bool // the order was chosen
-	limit   uint64
-	count   bool
-	tree    hierarchy // of a List
-	report  *ScanReport
-	missing func(shardmap.Arc, error) // of SkipUnavailable
+	reverse  bool
+	bySlot   bool
+	ordered  bool // the order was chosen
+	limit    uint64
+	count    bool
+	elements bool      // collections arrive as pages
+	tree     hierarchy // of a List
+	report   *ScanReport
+	missing  func(shardmap.Arc, error) // of SkipUnavailable
 
 	startAfter string
 	paged      bool // StartAfter was given, possibly with an empty key

@@ -40,7 +40,7 @@ func (src *scanSource) request(r *route) *kvv1.ScanRequest {
 		Shard: uint64(r.record.Shard), ArcEpoch: r.record.ArcEpoch,
 		Slots: &kvv1.Arc{From: uint32(src.arc.From), To: uint32(src.arc.To)},
 		From:  []byte(keys.from), To: []byte(keys.to), After: src.lastKey,
-		Reverse: s.reverse, Order: s.order, Limit: src.limitStream(wanted),
+		Elements: s.elements, Reverse: s.reverse, Order: s.order, Limit: src.limitStream(wanted),
 		KeysOnly: s.keysOnly || src.withoutValues, CountOnly: s.count, ForDelete: s.verb == verbDeleteRange, AnyType: s.anyType(),
 		Level: s.level, MinVersion: s.floor().most(src.arc), MaxAgeUs: s.maxAge, AnyReplica: s.replicas != replicaLeader,
 	}

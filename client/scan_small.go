@@ -58,7 +58,7 @@ func (s *scan) collectSmall() ([]Item, error) {
 		return trial.merge(func(item Item, _ error) bool {
 			items = append(items, item)
 			size += len(item.Key) + len(item.Value)
-			return size <= smallScanBytes
+			return size <= smallScanBytes && (item.Collection == nil || !s.elements) // only slot order has pages
 		})
 	})
 	if !small {

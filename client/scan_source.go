@@ -113,7 +113,9 @@ func (src *scanSource) take() Item {
 		Key: string(i.GetKey()), Value: i.GetValue(), Version: i.GetVersion(), Expires: shardInstant(i.GetExpiresUs()),
 		Ephemeral: i.GetEphemeral(), Served: src.served,
 	}
-	item.describe(i.GetCollection())
+	if item.describe(i.GetCollection()); src.scan.elements {
+		item.Value = i.GetValue()
+	}
 	if m, ok := findRange(src.versions, shardmap.SlotOf(i.GetKey())); ok {
 		item.Served.ShardVersion = m.version
 	}
@@ -328,6 +330,7 @@ func (src *scanSource) accept(p page) {
 	switch {
 	case len(last) > 0:
 		src.lastKey = last
+	case s.elements: // the items are the beginning of a collection, which another stream must repeat
 	case len(src.items) > 0:
 		src.lastKey = src.items[len(src.items)-1].GetKey()
 	}

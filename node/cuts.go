@@ -299,19 +299,15 @@ func (s adminService) ReadCut(ctx context.Context, req *adminv1.ReadCutRequest) 
 		return nil, kverr.New(kverr.Invalid, "invalid slot range [%d,%d)", req.GetFrom(), req.GetTo())
 	}
 	slots := shardmap.Arc{From: shardmap.Slot(req.GetFrom()), To: shardmap.Slot(req.GetTo())}
-	page, err := store.ReadCut(ctx, id, shardmap.ShardID(req.GetShard()), slots, req.GetAfter(), cutPage)
+	after, within, err := cutPosition(req)
 	if err != nil {
 		return nil, err
 	}
-	resp := &adminv1.ReadCutResponse{Last: page.Last, Done: page.Done, Records: make([]*adminv1.CutRecord, 0, len(page.Items))}
-	for _, item := range page.Items {
-		if item.Ephemeral { // restored, it would have no owner; omitting it here also covers an older kvctl
-			resp.EphemeralKeys++
-			continue
-		}
-		resp.Records = append(resp.Records, &adminv1.CutRecord{Key: item.Key, Value: item.Value, Version: item.Version, Expires: item.Expires})
+	page, err := store.ReadCut(ctx, id, shardmap.ShardID(req.GetShard()), slots, after, within, cutPage)
+	if err != nil {
+		return nil, err
 	}
-	return resp, nil
+	return cutRecords(&page, req.GetExtended())
 }
 
 // partOfCut is what every call between nodes about a cut begins with.
@@ -381,7 +377,7 @@ func readSystemCut(ctx context.Context, store *raftstore.Store, id raftstore.Cut
 	defer store.ReleaseCut(id, shardmap.SystemShard)
 	resp := &peerv1.ConfirmCutResponse{Access: &adminv1.AccessTable{}}
 	for after := []byte(nil); ; {
-		page, err := store.ReadCut(ctx, id, shardmap.SystemShard, shardmap.SystemArc, after, cutPage)
+		page, err := store.ReadCut(ctx, id, shardmap.SystemShard, shardmap.SystemArc, after, nil, cutPage)
 		if err != nil {
 			return nil, err
 		}

@@ -246,7 +246,8 @@ func (c *cut) holdOf(shard shardmap.ShardID) *hold {
 }
 
 // ReadCut returns the next part of some slots of a shard of a confirmed cut. The zero Arc selects all.
-func (s *Store) ReadCut(ctx context.Context, id CutID, shard shardmap.ShardID, slots shardmap.Arc, after []byte, b scan.Bounds) (p scan.Page, err error) {
+// It continues from the Last and Within of the previous page.
+func (s *Store) ReadCut(ctx context.Context, id CutID, shard shardmap.ShardID, slots shardmap.Arc, after, within []byte, b scan.Bounds) (p scan.Page, err error) {
 	c, err := s.cuts.find(id)
 	if err != nil {
 		return p, err
@@ -274,7 +275,7 @@ func (s *Store) ReadCut(ctx context.Context, id CutID, shard shardmap.ShardID, s
 		return p, kverr.New(kverr.Invalid, "shard %d is not in this node's part of the backup", shard)
 	}
 	view := h.view
-	spec := scan.Spec{Shard: shard, Slots: cmp.Or(slots, view.Arc()), After: after}
+	spec := scan.Spec{Shard: shard, Slots: cmp.Or(slots, view.Arc()), After: after, Elements: true, Within: within}
 	if spec.Slots.From < view.Arc().From || spec.Slots.To > view.Arc().To {
 		return p, kverr.New(kverr.Invalid, "shard %d has slots %s in the backup, which do not include %s", shard, view.Arc(), slots)
 	}

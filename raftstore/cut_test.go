@@ -28,7 +28,7 @@ func readCut(t *testing.T, n *testNode, id CutID, shard shardmap.ShardID) (map[s
 	keys := make(map[string]string)
 	var after []byte
 	for {
-		p, err := n.store.ReadCut(t.Context(), id, shard, shardmap.Arc{}, after, scan.Bounds{Items: 3, Bytes: 1 << 20, Steps: 1000})
+		p, err := n.store.ReadCut(t.Context(), id, shard, shardmap.Arc{}, after, nil, scan.Bounds{Items: 3, Bytes: 1 << 20, Steps: 1000})
 		if err != nil {
 			return nil, err
 		}
@@ -54,7 +54,7 @@ func TestACutIsReadBySlotRangeUntilItsShardIsReleased(t *testing.T) {
 			t.Fatal(err)
 		}
 		read := func(slots shardmap.Arc) (scan.Page, error) {
-			return n.store.ReadCut(t.Context(), id, 2, slots, nil, scan.Bounds{Items: 3, Bytes: 1 << 20, Steps: 1000})
+			return n.store.ReadCut(t.Context(), id, 2, slots, nil, nil, scan.Bounds{Items: 3, Bytes: 1 << 20, Steps: 1000})
 		}
 		for _, slots := range []shardmap.Arc{lowerHalf, upperHalf} {
 			if p, err := read(slots); err != nil || !p.Done || len(p.Items) != 1 || string(p.Items[0].Key) != keyIn(slots) {

@@ -2,6 +2,7 @@ package backup
 
 import (
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
+	"github.com/ringfort/ringfort/internal/collection"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -9,7 +10,9 @@ const (
 	// maxIndexBytes bounds a changeIndex: about two million changed keys.
 	maxIndexBytes = 256 << 20
 	// indexEntryBytes estimates what an entry takes in addition to its key.
-	indexEntryBytes = 80
+	indexEntryBytes = 88
+	// draftBytes is added for a collection, whose draft stays in memory until its last patch.
+	draftBytes = 320
 )
 
 // Sources of a key's final value, other than the number of a change.
@@ -22,6 +25,8 @@ const (
 type finalState struct {
 	source  int64 // the number of the change that has the value, inBackup or nowhere
 	expires uint64
+	// lastPatch is the number of the last change to a collection's elements, or inBackup.
+	lastPatch int64
 }
 
 // changeIndex has the final state of each selected key that changed after a backup, without the
@@ -50,6 +55,13 @@ func (x *changeIndex) add(n int64, c *kvv1.Change) {
 	switch c.GetKind() {
 	case kvv1.ChangeKind_CHANGE_KIND_PUT:
 		state.source = n
+	case kvv1.ChangeKind_CHANGE_KIND_COLLECTION:
+		if state.lastPatch == inBackup {
+			x.bytes += draftBytes
+		}
+		if state.lastPatch = n; collection.PatchReplaces(c.GetValue()) {
+			state.source = n
+		}
 	case kvv1.ChangeKind_CHANGE_KIND_DEADLINE: // the value stays where it is
 	default:
 		state.source = nowhere
@@ -63,10 +75,13 @@ func (x *changeIndex) add(n int64, c *kvv1.Change) {
 
 func (x *changeIndex) halve() {
 	x.Slots.To -= shardmap.Slot(x.Slots.Len() / 2)
-	for key := range x.keys {
+	for key, state := range x.keys {
 		if !x.has([]byte(key)) {
 			delete(x.keys, key)
 			x.bytes -= len(key) + indexEntryBytes
+			if state.lastPatch != inBackup {
+				x.bytes -= draftBytes
+			}
 		}
 	}
 }

@@ -189,7 +189,7 @@ func (c *creation) chooseFormat(ctx context.Context, last *Manifest) error {
 	}
 	if last != nil {
 		_, data, _ := last.Totals()
-		if size = max(size, uint64(data)); last.Format == indexedFormat {
+		if size = max(size, uint64(data)); last.indexed() {
 			limit /= 2
 		}
 	}
@@ -226,6 +226,9 @@ func (c *creation) finish(ctx context.Context, m *Manifest) (err error) {
 	m.Scheduled, m.Salted = c.options.Scheduled, c.salt != ""
 	if m.Format, m.ToKey = flatFormat, c.key.toKey; c.indexed {
 		m.Format = indexedFormat
+	}
+	if slices.ContainsFunc(m.Ranges, func(r Range) bool { return r.Extended }) {
+		m.Format += extension
 	}
 	m.Settings = c.cut.GetSettings()
 	if m.Access, err = storeAccess(c.cut, c.key); err != nil {

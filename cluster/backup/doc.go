@@ -38,6 +38,12 @@
 // backup, and Follow records each write of one as a delete, which also hides the value that it replaced.
 // Neither needs a new format.
 //
+// # Collections and databases
+//
+// Records and changes have stored keys, so they cover all databases. A collection is a run of records with
+// its pages, and a change to it is a patch. A restore applies them in order, starting at the last one that
+// replaced the key (assembler). Only the manifests and segments that have either get a newer format.
+//
 // # Transactions
 //
 // Each shard applies its part of a cross-slot transaction under a version of its own, so a time, or the end of

@@ -7,9 +7,10 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"github.com/ringfort/ringfort/client"
+	"github.com/ringfort/ringfort/internal/collectionclient"
 )
 
-// Watcher is the cluster's changes. A *client.Client is one.
+// Watcher is the cluster's changes. A *client.Client is one, if it selects database.All.
 type Watcher interface {
 	Watch(ctx context.Context, keys client.Keys, opts ...client.WatchOption) iter.Seq2[client.Changes, error]
 }
@@ -25,7 +26,7 @@ type feed interface {
 type watchFeed struct{ Watcher }
 
 func (w watchFeed) changes(ctx context.Context, after client.Token) iter.Seq2[client.Changes, error] {
-	opts := []client.WatchOption{client.WithProgress(), client.WithStalls()}
+	opts := []client.WatchOption{client.WithProgress(), client.WithStalls(), collectionclient.WithPatches()}
 	if !after.IsZero() {
 		opts = append(opts, client.From(after))
 	}
@@ -34,7 +35,7 @@ func (w watchFeed) changes(ctx context.Context, after client.Token) iter.Seq2[cl
 
 // head starts a watch of a nearly empty key range, only to learn where it begins.
 func (w watchFeed) head(ctx context.Context) (client.Token, error) {
-	for ch, err := range w.Watch(ctx, client.Range("\x00", "\x00\x00"), client.FromNow()) {
+	for ch, err := range w.Watch(ctx, client.Range("\x00", "\x00\x00"), client.FromNow(), client.AnyType()) {
 		if err != nil || !ch.Token.IsZero() {
 			return ch.Token, err
 		}

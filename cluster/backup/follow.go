@@ -18,6 +18,7 @@ import (
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/client"
+	"github.com/ringfort/ringfort/internal/database"
 )
 
 const (
@@ -139,6 +140,7 @@ type follower struct {
 	pack      Pack // what raw will be, without name and length
 	deadlines bool // some change a deadline only
 	txns      bool // some belong to cross-slot transactions
+	extended  bool // some are to collections or other databases
 }
 
 // resume chooses the key and finds out where an earlier Follow has ended.
@@ -266,6 +268,7 @@ func (f *follower) look(ctx context.Context, to chan<- mark) {
 var kinds = map[client.EventType]kvv1.ChangeKind{
 	client.EventPut: kvv1.ChangeKind_CHANGE_KIND_PUT, client.EventDelete: kvv1.ChangeKind_CHANGE_KIND_DELETE,
 	client.EventExpire: kvv1.ChangeKind_CHANGE_KIND_EXPIRE, client.EventDeadline: kvv1.ChangeKind_CHANGE_KIND_DEADLINE,
+	client.EventCollection: kvv1.ChangeKind_CHANGE_KIND_COLLECTION,
 }
 
 // take keeps changes in memory, until there are enough for a segment.
@@ -304,6 +307,7 @@ func (f *follower) take(ctx context.Context, ch client.Changes) error {
 			c.ExpiresUs = uint64(e.Expires.UnixMicro())
 		}
 		f.deadlines = f.deadlines || e.Type == client.EventDeadline
+		f.extended = f.extended || c.Kind == kvv1.ChangeKind_CHANGE_KIND_COLLECTION || database.Prefixed(c.Key)
 		f.pack.Data += int64(len(e.Key) + len(e.Value))
 		set.Changes = append(set.Changes, c)
 	}
@@ -344,6 +348,9 @@ func (f *follower) write(ctx context.Context) error {
 	if f.txns {
 		s.Format = txnFormat
 	}
+	if f.extended {
+		s.Format += extension
+	}
 	idle := f.idle
 	if f.raw.Len() > 0 {
 		idle = nil
@@ -372,6 +379,7 @@ func (f *follower) write(ctx context.Context) error {
 		return fmt.Errorf("write a change segment: %w", err)
 	}
 	f.from, f.previous, f.pack, f.deadlines, f.txns, f.idle = f.at, s.ID, Pack{}, false, false, nil
+	f.extended = false
 	f.raw.Reset()
 	if len(s.Packs) == 0 {
 		f.idle = s

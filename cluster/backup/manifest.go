@@ -21,6 +21,9 @@ const (
 	// and earlier releases refuse it.
 	flatFormat    = 1
 	indexedFormat = 2
+	// extension is added to the format of a manifest or segment that has collections or other databases,
+	// so that earlier releases neither restore nor prune it (BK4).
+	extension = 2
 
 	manifestPrefix = "backups/"
 	manifestSuffix = ".json"
@@ -58,6 +61,14 @@ type Range struct {
 	Packs   []Pack `json:"packs"`   // by slot and key
 	// EphemeralKeys is the number of keys that the packs leave out because they were ephemeral.
 	EphemeralKeys int64 `json:"ephemeral_keys,omitempty"`
+	// Extended says that the packs have collections or keys of other databases.
+	Extended bool `json:"extended,omitempty"`
+	// LaterPages is the number of records that continue a collection.
+	LaterPages int64 `json:"later_pages,omitempty"`
+}
+
+func (m *Manifest) indexed() bool {
+	return m.Format == indexedFormat || m.Format == indexedFormat+extension
 }
 
 // Pack is an object with records, or the index of a slot, whose Records and Data are those of the packs
@@ -84,6 +95,9 @@ func (p *Pack) name() string { return packPrefix + p.SHA256 }
 func (m *Manifest) Totals() (records, data, stored int64) {
 	for _, p := range m.packs() {
 		records, data, stored = records+p.Records, data+p.Data, stored+p.Stored()
+	}
+	for _, r := range m.Ranges {
+		records -= r.LaterPages // a collection counts once
 	}
 	return records, data, stored
 }
@@ -159,8 +173,8 @@ func Load(ctx context.Context, from Storage, id string) (*Manifest, error) {
 	if err := json.Unmarshal(data, m); err != nil {
 		return nil, &DamagedError{name, "is not a valid manifest: " + err.Error()}
 	}
-	if m.Format != flatFormat && m.Format != indexedFormat {
-		return nil, fmt.Errorf("%s has format %d, but this kvctl supports only formats up to %d: use a newer kvctl", name, m.Format, indexedFormat)
+	if m.Format < flatFormat || m.Format > indexedFormat+extension {
+		return nil, fmt.Errorf("%s has format %d, but this kvctl supports only formats up to %d: use a newer kvctl", name, m.Format, indexedFormat+extension)
 	}
 	if err := m.covers(); err != nil {
 		return nil, &DamagedError{name, err.Error()}

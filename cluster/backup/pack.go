@@ -19,6 +19,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
+	"github.com/ringfort/ringfort/internal/collection"
 )
 
 const (
@@ -36,6 +37,7 @@ type packer struct {
 	raw  bytes.Buffer
 	of   hash.Hash // see Pack.Of
 	pack Pack      // without name and length
+	page uint64    // the last record's number within its collection
 }
 
 func newPacker(size int, key recipients) *packer {
@@ -55,9 +57,21 @@ func (p *packer) add(r *adminv1.CutRecord) (ends bool, err error) {
 	p.of.Write(head[:]) // a hash's Write does not fail
 	p.of.Write(r.GetKey())
 	size := len(r.GetKey()) + len(r.GetValue())
+	if p.page++; !isLaterPage(r) {
+		p.page = 0
+	}
+	identity := r.GetKey()
+	if r.GetPage() { // all pages have the same key and version, and one must not be reused for another
+		identity = fmt.Appendf(nil, "%s %d %d", identity, p.page, size)
+		p.of.Write(identity)
+	}
 	p.pack.Records++
 	p.pack.Data += int64(size)
-	return p.raw.Len() >= largestPack*p.size || xxhash.Sum64(r.GetKey())%uint64(max(1, p.size/max(1, size))) == 0, nil
+	return p.raw.Len() >= largestPack*p.size || xxhash.Sum64(identity)%uint64(max(1, p.size/max(1, size))) == 0, nil
+}
+
+func isLaterPage(r *adminv1.CutRecord) bool {
+	return r.GetPage() && !collection.PatchReplaces(r.GetValue())
 }
 
 // end returns the pack, and begins another one. known says whether there is one with the same records

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"math"
+	"slices"
 	"strings"
 	"time"
 )
@@ -114,6 +115,11 @@ func (p *Past) Lead() (lead time.Duration) {
 		return 0
 	}
 	return lead
+}
+
+// Extended reports whether the backup or its changes have collections or other databases.
+func (p *Past) Extended() bool {
+	return p.Format > indexedFormat || slices.ContainsFunc(p.steps, func(s *Segment) bool { return s.Format > txnFormat })
 }
 
 func (p *Past) packs() []Pack { return append(p.Manifest.packs(), packsOf(p.steps)...) }

@@ -147,7 +147,7 @@ func planPrune(ctx context.Context, in Storage, keep Keep, now time.Time) (*Prun
 // indexesExcept returns the indexes of all backups but some. No manifest may be damaged.
 func (c *Catalog) indexesExcept(some []*Manifest) (indexes []Pack) {
 	for _, m := range c.manifests {
-		if m.value.Format == indexedFormat && !slices.Contains(some, m.value) {
+		if m.value.indexed() && !slices.Contains(some, m.value) {
 			indexes = append(indexes, m.value.packs()...)
 		}
 	}

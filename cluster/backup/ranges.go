@@ -16,6 +16,7 @@ import (
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/internal/clock"
+	"github.com/ringfort/ringfort/internal/database"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/shardmap"
 )
@@ -122,7 +123,7 @@ func (c *creation) release(ctx context.Context, shard *adminv1.CutShard) {
 // unchanged returns a shard's range of the last backup if nothing was written to it since. That is
 // not attempted with indexes, whose presence does not show that their packs are usable.
 func (c *creation) unchanged(shard *adminv1.CutShard) (Range, bool) {
-	if c.before == nil || c.before.Format != flatFormat || c.indexed {
+	if c.before == nil || c.before.indexed() || c.indexed {
 		return Range{}, false
 	}
 	for _, r := range c.before.Ranges {
@@ -159,6 +160,7 @@ func join(shard *adminv1.CutShard, parts []Range) (Range, error) {
 		}
 		whole.To, whole.Packs = part.To, append(whole.Packs, part.Packs...)
 		whole.EphemeralKeys += part.EphemeralKeys
+		whole.Extended, whole.LaterPages = whole.Extended || part.Extended, whole.LaterPages+part.LaterPages
 	}
 	if whole.To != shard.GetTo() {
 		return whole, kverr.New(kverr.Internal, "slot %d of shard %d was not read", whole.To, shard.GetShard())
@@ -258,6 +260,10 @@ func (w *rangeWriter) add(ctx context.Context, record *adminv1.CutRecord) (err e
 		}
 	}
 	w.slot = slot
+	w.done.Extended = w.done.Extended || record.GetPage() || database.Prefixed(record.GetKey())
+	if isLaterPage(record) {
+		w.done.LaterPages++
+	}
 	if ends, err := w.packer.add(record); err != nil || !ends {
 		return err
 	}

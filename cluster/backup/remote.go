@@ -35,7 +35,7 @@ func (connect Remote) Read(ctx context.Context, cut []byte, of *adminv1.CutShard
 	if err != nil {
 		return nil, err
 	}
-	req := &adminv1.ReadCutRequest{Cut: cut, Shard: of.GetShard(), From: of.GetFrom(), To: of.GetTo(), After: after}
+	req := &adminv1.ReadCutRequest{Cut: cut, Shard: of.GetShard(), From: of.GetFrom(), To: of.GetTo(), After: after, Extended: true}
 	for try := 1; ; try++ {
 		once, cancel := context.WithTimeout(ctx, pageTimeout)
 		page, err := admin.ReadCut(once, req, grpc.MaxCallRecvMsgSize(maxPageBytes))

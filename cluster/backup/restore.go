@@ -13,6 +13,7 @@ import (
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
+	"github.com/ringfort/ringfort/internal/database"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -33,12 +34,14 @@ var ErrExists = errors.New("the key exists")
 
 // Selection chooses the keys to restore. The zero value chooses all.
 type Selection struct {
-	Prefix []byte
-	Slots  shardmap.Arc // zero for all slots
+	Database *database.Number // nil for all
+	Prefix   []byte           // of the key within its database
+	Slots    shardmap.Arc     // zero for all slots
 }
 
 func (s Selection) has(key []byte) bool {
-	return bytes.HasPrefix(key, s.Prefix) && s.Slots.Contains(shardmap.SlotOf(key))
+	db, name := database.Split(key)
+	return (s.Database == nil || *s.Database == db) && bytes.HasPrefix(name, s.Prefix) && s.Slots.Contains(shardmap.SlotOf(key))
 }
 
 // Restored counts the keys of a restore.
@@ -47,7 +50,9 @@ type Restored struct {
 	Expiring int64 // the part of Records that has a TTL
 	Due      int64 // skipped because they have expired
 	Existing int64 // skipped by the target with ErrExists
-	Txns     TxnReport
+	// Incomplete is the part of Records that a restore or an import had not finished in the source.
+	Incomplete int64
+	Txns       TxnReport
 	// EphemeralWrites counts the recorded changes that left a key absent because it was ephemeral.
 	EphemeralWrites int64
 }
@@ -139,12 +144,15 @@ func (r *restoring) run(ctx context.Context, p *Past, left Selection, indexBytes
 
 // write starts one write for each key of the index's selection.
 func (r *restoring) write(ctx context.Context, writes *errgroup.Group, p *Past, index *changeIndex) error {
-	offer := func(source int64, key, value []byte, expires uint64) {
+	collections := &assembler{restoring: r, writes: writes, index: index, open: make(map[string]*draft)}
+	offer := func(source int64, key, value []byte, expires uint64, isPatch bool) {
 		if !index.has(key) || ctx.Err() != nil {
 			return
 		}
 		r.progress(len(key) + len(value))
-		if last, changed := index.keys[string(key)]; !changed {
+		if last, changed := index.keys[string(key)]; isPatch {
+			collections.offer(ctx, source, string(key), value, expires)
+		} else if !changed {
 			writes.Go(func() error { return r.put(ctx, string(key), value, expires, false) })
 		} else if last.source == source {
 			writes.Go(func() error { return r.put(ctx, string(key), value, last.expires, true) })
@@ -152,7 +160,7 @@ func (r *restoring) write(ctx context.Context, writes *errgroup.Group, p *Past, 
 	}
 	for _, pack := range p.packsIn(index.Slots) {
 		err := r.eachRecord(ctx, pack, p.ToKey, func(c *adminv1.CutRecord) error {
-			offer(inBackup, c.GetKey(), c.GetValue(), c.GetExpires())
+			offer(inBackup, c.GetKey(), c.GetValue(), c.GetExpires(), c.GetPage())
 			return ctx.Err()
 		})
 		if err != nil {
@@ -163,7 +171,7 @@ func (r *restoring) write(ctx context.Context, writes *errgroup.Group, p *Past, 
 		if c.GetEphemeral() && index.has(c.GetKey()) {
 			r.count(&r.done.EphemeralWrites)
 		}
-		offer(n, c.GetKey(), c.GetValue(), c.GetExpiresUs())
+		offer(n, c.GetKey(), c.GetValue(), c.GetExpiresUs(), c.GetKind() == kvv1.ChangeKind_CHANGE_KIND_COLLECTION)
 	}
 	omit := func(version uint64, key []byte) {
 		if index.has(key) {
@@ -173,6 +181,7 @@ func (r *restoring) write(ctx context.Context, writes *errgroup.Group, p *Past, 
 	if err := r.eachChange(ctx, p, restore, omit); err != nil {
 		return err
 	}
+	collections.finish(ctx)
 	for key, last := range index.keys {
 		if last.source == nowhere && ctx.Err() == nil {
 			writes.Go(func() error { return r.delete(ctx, key) })
@@ -246,7 +255,12 @@ func (r *restoring) put(ctx context.Context, key string, value []byte, expires u
 			return nil
 		}
 	}
-	switch err := r.to.Put(ctx, key, value, ttl); {
+	return r.conclude(key, ttl, r.to.Put(ctx, key, value, ttl))
+}
+
+// conclude counts a key by the outcome of its write.
+func (r *restoring) conclude(key string, ttl time.Duration, err error) error {
+	switch {
 	case errors.Is(err, ErrExists):
 		r.count(&r.done.Existing)
 	case err != nil:

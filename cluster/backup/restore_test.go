@@ -67,7 +67,7 @@ func TestSelectedKeysAreWrittenOnceWithTheirFinalValue(t *testing.T) {
 			})
 			got := &writeOnce{memory: newMemory(1)}
 			r := &restoring{from: storage, to: got, progress: func(int) {}}
-			l.must(r.run(t.Context(), p, Selection{[]byte(prefix), slots}, l.rng.IntN(40*indexEntryBytes)))
+			l.must(r.run(t.Context(), p, Selection{Prefix: []byte(prefix), Slots: slots}, l.rng.IntN(40*indexEntryBytes)))
 			if len(got.records) != len(want) || int(r.done.Records) != len(want) {
 				t.Fatalf("%q in %v: %d keys, reported as %d; want %d", prefix, slots, len(got.records), r.done.Records, len(want))
 			}

@@ -182,7 +182,7 @@ func (d slotDir) damageAmong(packs []Pack, inside *inventory) error {
 
 // usesSlots reports whether a location may have slot directories.
 func (c *Catalog) usesSlots(ctx context.Context) (bool, error) {
-	if slices.ContainsFunc(c.manifests, func(m loaded[Manifest]) bool { return m.value.Format == indexedFormat }) {
+	if slices.ContainsFunc(c.manifests, func(m loaded[Manifest]) bool { return m.value.indexed() }) {
 		return true, nil
 	}
 	markers, err := c.from.List(ctx, markerPrefix)

@@ -8,6 +8,8 @@ var (
 	CommandOp func(key string, command []byte) any
 	// WithCommand returns a client.ReadOption with which a Get runs one.
 	WithCommand func(command []byte) any
+	// WithElements returns a client.ScanOption that asks for the pages of collections.
+	WithElements func() any
 	// WithPatches returns a client.WatchOption that asks for the changed elements of collections.
 	WithPatches func() any
 )

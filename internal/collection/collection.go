@@ -59,7 +59,7 @@ func (c *Collection) Written() iter.Seq[Record] { return c.records.all }
 // TakePatch returns the changes to an existing collection since the last call.
 func (c *Collection) TakePatch() Patch {
 	p := c.changes
-	p.Type, p.LastID, c.changes = c.head.Type, c.head.LastID(), Patch{}
+	p.Type, p.Incomplete, p.LastID, c.changes = c.head.Type, c.head.Incomplete, c.head.LastID(), Patch{}
 	return p
 }
 
@@ -117,7 +117,7 @@ func (r *run) fail(err error) Reply {
 
 // exists checks the type, and reports whether the command can go on with an existing collection.
 func (r *run) exists() bool {
-	if t := r.head.Type; t != None && t != r.cmd.Spec.Type {
+	if t := r.head.Type; t != None && t != r.cmd.Spec.Type || r.head.Incomplete {
 		r.fail(ErrWrongType)
 	}
 	return r.err == nil && r.head.Type != None
@@ -142,12 +142,12 @@ func (r *run) create(t Type) {
 // clear removes all elements of a list or sorted set in constant time.
 func (r *run) clear() { *r.Collection, r.changed = Collection{}, true }
 
-// settle ends a command. Only a stream exists without elements.
+// settle ends a command. Only a stream or an incomplete collection exists without elements.
 func (r *run) settle() {
 	switch {
 	case r.head.Count > 0:
 		r.tightenBounds()
-	case r.head.Type != Stream:
+	case r.head.Type != Stream && !r.head.Incomplete:
 		*r.Collection = Collection{}
 	}
 }

@@ -48,6 +48,9 @@ type Head struct {
 	Type  Type
 	ID    ID // zero until the collection is stored
 	Count int64
+	// Incomplete is set until a restore or an import has written the last page. Meanwhile, the collection
+	// may be empty, and has the wrong type for every Redis command (BK3).
+	Incomplete bool
 	// Every order key, cut to maxBoundBytes, is between low and high. Both are exact for a list. For a
 	// stream, high is the highest ID that it has ever had.
 	low, high string
@@ -60,13 +63,17 @@ const maxBoundBytes = 32
 func (h Head) Encode() []byte {
 	b := make([]byte, 0, 3+len(h.ID)+binary.MaxVarintLen64+len(h.low)+len(h.high))
 	b = binary.AppendUvarint(append(append(b, byte(h.Type)), h.ID[:]...), uint64(h.Count))
+	if h.Incomplete {
+		b[0] |= flagIncomplete
+	}
 	return appendField(appendField(b, h.low), h.high)
 }
 
 // DecodeHead is the inverse of Encode.
 func DecodeHead(b []byte) (Head, error) {
 	d := decoder{rest: b}
-	h := Head{Type: Type(d.byte())}
+	first := d.byte()
+	h := Head{Type: Type(first &^ flagIncomplete), Incomplete: first&flagIncomplete != 0}
 	copy(h.ID[:], d.take(len(h.ID)))
 	h.Count, h.low, h.high = int64(d.uvarint(math.MaxInt64)), string(d.field()), string(d.field())
 	if !d.done() || h.Type == None || h.Type > Stream || !h.Type.validName(len(h.low)) || !h.Type.validName(len(h.high)) {

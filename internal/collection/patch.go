@@ -11,9 +11,11 @@ type Patch struct {
 	Type Type
 	// Replace discards whatever the key held before, and its TTL. Otherwise the key must be absent or have
 	// the same type.
-	Replace  bool
-	LastID   StreamID  // a stream's last ID is raised to this
-	Elements []Element // applied in order
+	Replace bool
+	// Incomplete says that more pages follow. It becomes Head.Incomplete.
+	Incomplete bool
+	LastID     StreamID  // a stream's last ID is raised to this
+	Elements   []Element // applied in order
 }
 
 // A page ends with the element that reaches one of these sizes. It is always within the budget.
@@ -27,8 +29,11 @@ var (
 	pageSpec  = &Spec{"page", 3, 0, None, readPage}
 )
 
-// The first byte of a patch is its type, plus this flag.
-const patchReplaces = 0x80
+// The first byte of a patch is its type, plus these flags. That of a head may have the second.
+const (
+	patchReplaces  = 0x80
+	flagIncomplete = 0x40
+)
 
 // Encode returns the type, the last ID of a stream, and the elements. Each is a byte that is 1 for a
 // deletion, and the name and value with their lengths.
@@ -41,6 +46,9 @@ func (p *Patch) Encode() []byte {
 	if p.Replace {
 		b[0] |= patchReplaces
 	}
+	if p.Incomplete {
+		b[0] |= flagIncomplete
+	}
 	if p.Type == Stream {
 		b = append(b, p.LastID.Name()...)
 	}
@@ -51,12 +59,17 @@ func (p *Patch) Encode() []byte {
 }
 
 // TypeOfPatch returns the type in an encoded patch.
-func TypeOfPatch(b []byte) Type { return Type((&decoder{rest: b}).byte() &^ patchReplaces) }
+func TypeOfPatch(b []byte) Type {
+	return Type((&decoder{rest: b}).byte() &^ (patchReplaces | flagIncomplete))
+}
+
+// PatchReplaces returns Replace of an encoded patch.
+func PatchReplaces(b []byte) bool { return len(b) > 0 && b[0]&patchReplaces != 0 }
 
 // DecodePatch is the inverse of Encode, and checks every element. The patch aliases b.
 func DecodePatch(b []byte) (Patch, error) {
 	d := decoder{rest: b}
-	p := Patch{Type: TypeOfPatch(b), Replace: d.byte()&patchReplaces != 0}
+	p := Patch{Type: TypeOfPatch(b), Replace: PatchReplaces(b), Incomplete: d.byte()&flagIncomplete != 0}
 	if p.Type == Stream {
 		p.LastID = StreamIDOf(d.take(streamIDBytes))
 	}
@@ -105,7 +118,7 @@ func (p *Patch) Command() *Command { return &Command{Spec: patchSpec, Args: [][]
 
 // Replaces reports whether the command applies a patch with Replace.
 func (c *Command) Replaces() bool {
-	return c.Spec == patchSpec && (&decoder{rest: c.Args[0]}).byte()&patchReplaces != 0
+	return c.Spec == patchSpec && PatchReplaces(c.Args[0])
 }
 
 // Pages divides the patch into at least one, each of which a single command can apply.
@@ -140,6 +153,12 @@ func applyPatch(r *run, args [][]byte) Reply {
 }
 
 func (r *run) apply(p *Patch) {
+	if p.Incomplete || r.head.Incomplete { // each page gets a new version, which the next one requires
+		r.head.Incomplete, r.changed = p.Incomplete, true
+	}
+	if p.Type == List && r.head.Count == 0 { // an incomplete list is stored even without elements
+		r.head.low, r.head.high = string(ListName(0)), string(ListName(0))
+	}
 	if last := string(p.LastID.Name()); p.Type == Stream && last > r.head.high {
 		r.head.high, r.changed = last, true
 	}
@@ -161,7 +180,7 @@ func (c *Collection) Page(cursor []byte) (page Patch, next []byte, err error) {
 }
 
 func (r *run) page(cursor []byte) (p Patch, next []byte) {
-	p = Patch{Type: r.head.Type, Replace: len(cursor) == 0, LastID: r.head.LastID()}
+	p = Patch{Type: r.head.Type, Replace: len(cursor) == 0, Incomplete: r.head.Incomplete, LastID: r.head.LastID()}
 	rest, size := r.whole(), 0
 	if bytes.Compare(cursor, rest.from) > 0 {
 		rest.from = cursor

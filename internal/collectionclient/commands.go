@@ -42,3 +42,8 @@ func Read(ctx context.Context, c *client.Client, key string, cmd *collection.Com
 // WithPatches is like client.AnyType, and gives each client.EventCollection an encoded collection.Patch as
 // its Value. The items of a Reset still have no elements.
 func WithPatches() client.WatchOption { return clienthooks.WithPatches().(client.WatchOption) }
+
+// WithElements implies client.BySlot, and makes a scan return a collection as consecutive items. Each has
+// an encoded collection.Patch as its Value, which is Incomplete in all but the last. The pages are from one
+// snapshot: if the scan loses it, the collection starts again with a page that has Replace.
+func WithElements() client.ScanOption { return clienthooks.WithElements().(client.ScanOption) }

@@ -107,3 +107,7 @@ func Valid(stored []byte) bool {
 	n, key := Split(stored)
 	return len(key) > 0 && len(n.Prefix(key))+len(key) == len(stored)
 }
+
+// Prefixed reports whether a stored key has the prefix of a database, which older programs would take for
+// a part of the key.
+func Prefixed(stored []byte) bool { return Marked(stored) && Valid(stored) }

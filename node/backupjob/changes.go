@@ -6,8 +6,11 @@ import (
 	"strings"
 	"time"
 
+	"google.golang.org/grpc"
+
 	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/internal/database"
 )
 
 const (
@@ -39,7 +42,8 @@ func (r *runner) follow(ctx context.Context) error {
 	for _, node := range m.Nodes() {
 		addresses = append(addresses, node.Address)
 	}
-	c, err := client.Open(ctx, strings.Join(addresses, ","), client.WithClusterID(m.ClusterID()), client.WithDialer(r.o.Dial), client.WithClock(r.o.Clock))
+	c, err := client.Open(ctx, strings.Join(addresses, ","), client.WithClusterID(m.ClusterID()), client.WithDialer(r.o.Dial), client.WithClock(r.o.Clock),
+		client.WithDialOptions(grpc.WithPerRPCCredentials(database.Selection(database.All))))
 	if err != nil {
 		return err
 	}

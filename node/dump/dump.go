@@ -2,16 +2,16 @@ package dump
 
 import (
 	"bufio"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"time"
-	"unicode/utf8"
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/ringfort/ringfort/internal/collection"
+	"github.com/ringfort/ringfort/internal/exportline"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/raftstore/state"
 	"github.com/ringfort/ringfort/raftstore/statedb"
@@ -47,11 +47,9 @@ func Shard(out io.Writer, fs vfs.FS, dataDir string, shard shardmap.ShardID, now
 	s.Applied = applied.Index
 
 	buffered, micros := bufio.NewWriter(out), uint64(now.UnixMicro())
-	lines := json.NewEncoder(buffered)
-	lines.SetEscapeHTML(false)
 	from, to := state.Span(arc)
 	err = data.Scan(from, to, func(k, v []byte) error {
-		_, key, isData := state.ParseDataKey(k)
+		slot, key, isData := state.ParseDataKey(k)
 		if !isData {
 			return nil
 		}
@@ -63,7 +61,19 @@ func Shard(out io.Writer, fs vfs.FS, dataDir string, shard shardmap.ShardID, now
 			return nil
 		}
 		s.Keys++
-		return lines.Encode(recordOf(key, value, micros))
+		var ttl time.Duration
+		if value.Expires != 0 {
+			ttl = time.Duration(max(1, (value.Expires-micros)/1000)) * time.Millisecond
+		}
+		if !value.Collection {
+			_, err := buffered.Write(exportline.AppendString(buffered.AvailableBuffer(), string(key), value.Data, ttl))
+			return err
+		}
+		head, err := value.Head()
+		if err != nil {
+			return fmt.Errorf("key %q: %w", key, err)
+		}
+		return writePages(buffered, string(key), state.OpenCollection(data, slot, head), ttl)
 	})
 	return s, errors.Join(err, buffered.Flush())
 }
@@ -84,29 +94,19 @@ func findShard(data state.Reader, shard shardmap.ShardID) (shardmap.Arc, error) 
 	return shardmap.Arc{}, kverr.New(kverr.Invalid, "this node has no data shard %d; it has %v", shard, others)
 }
 
-type record struct {
-	Key         *string `json:"key,omitempty"`
-	KeyBase64   []byte  `json:"key_base64,omitempty"`
-	Value       *string `json:"value,omitempty"`
-	ValueBase64 []byte  `json:"value_base64,omitempty"`
-	TTLMillis   uint64  `json:"ttl_ms,omitempty"`
-}
-
-func recordOf(key []byte, value state.Value, nowMicros uint64) (r record) {
-	r.Key, r.KeyBase64 = textOrBinary(key)
-	r.Value, r.ValueBase64 = textOrBinary(value.Data)
-	if value.Expires != 0 {
-		r.TTLMillis = max(1, (value.Expires-nowMicros)/1000)
+// writePages writes the lines of a collection.
+func writePages(out io.Writer, key string, c *collection.Collection, ttl time.Duration) error {
+	for cursor, offset := []byte(nil), 0; ; {
+		page, next, err := c.Page(cursor)
+		if err != nil {
+			return fmt.Errorf("key %q: %w", key, err)
+		}
+		page.Incomplete = page.Incomplete || next != nil
+		if _, err := out.Write(exportline.AppendPage(nil, key, &page, offset, ttl)); err != nil || next == nil {
+			return err
+		}
+		cursor, offset = next, offset+len(page.Elements)
 	}
-	return r
-}
-
-func textOrBinary(b []byte) (*string, []byte) {
-	if !utf8.Valid(b) {
-		return nil, b
-	}
-	text := string(b)
-	return &text, nil
 }
 
 type errorsOnly struct{ pebble.Logger }

@@ -32,7 +32,7 @@ func (s *Server) Scan(r *kvv1.ScanRequest, rpc kvv1.KV_ScanServer) error {
 func (s *Server) scanSpec(ctx context.Context, r *kvv1.ScanRequest) (spec scan.Spec, err error) {
 	spec = scan.Spec{
 		Shard: shardmap.ShardID(r.GetShard()), From: r.GetFrom(), To: r.GetTo(), Reverse: r.GetReverse(), After: r.GetAfter(),
-		Limit: r.GetLimit(), KeysOnly: r.GetKeysOnly(), CountOnly: r.GetCountOnly(),
+		Limit: r.GetLimit(), KeysOnly: r.GetKeysOnly(), CountOnly: r.GetCountOnly(), Elements: r.GetElements(),
 	}
 	if spec.Slots, err = slotsOf(r.GetSlots()); err != nil {
 		return spec, err

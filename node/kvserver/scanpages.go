@@ -62,7 +62,7 @@ func (p *pager) next(items int) (page scan.Page, err error) {
 			page, err = p.scan.Page(scan.Bounds{Items: items, Bytes: pageBytes, Steps: pageSteps})
 			return err
 		})
-		if err != nil || page.Done || page.Count > 0 || time.Since(began) >= pageEvery {
+		if err != nil || page.Done || page.Count > 0 || len(page.Items) > 0 || time.Since(began) >= pageEvery {
 			return page, err
 		}
 	}
@@ -103,7 +103,7 @@ func scanItems(from []scan.Item) []*kvv1.ScanItem {
 		m.Key, m.Value, m.Version, m.ExpiresUs = item.Key, item.Value, item.Version, item.Expires
 		m.Ephemeral, m.IsPrefix = item.Ephemeral, item.IsPrefix
 		if item.Collection {
-			m.Collection, m.Value = kvop.Describe(item.Value), nil
+			m.Collection, m.Value = kvop.Describe(item.Value), item.Page
 		}
 		pointers[i] = m
 	}

@@ -78,6 +78,9 @@ func (w *shardWatch) create(stream *watchhub.Stream) error {
 	if err != nil {
 		return err
 	}
+	if w.mayBeOldFollower() {
+		keys = []watchhub.Range{{}}
+	}
 	shard := shardmap.ShardID(r.GetShard())
 	group, err := s.localGroup(shard, slots.From)
 	if err != nil {
@@ -134,6 +137,7 @@ func (w *shardWatch) sendSets(events []watchhub.Event) ([]watchhub.Event, error)
 	for size := 0; len(sets) < len(events) && events[len(sets)].Set != nil && size < watchBytes; {
 		size += events[len(sets)].SetBytes
 		set, err := w.adapt(loadSet(db, events[len(sets)].Set))
+		err = cmp.Or(checkOldFollower(db, events[len(sets)].Set), err)
 		if err != nil && len(sets) == 0 {
 			return nil, err
 		}

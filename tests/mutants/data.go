@@ -87,8 +87,8 @@ var data = []Mutant{
 		Bug:  "A scan's page that is full counts its last key as given without giving it (cockroachdb#153357: a limit drops what it cuts off).",
 		Edits: []Edit{{
 			File: "raftstore/state/scan/scan.go",
-			Old:  "\t\t\tif !s.spec.CountOnly {\n",
-			New:  "\t\t\tif !s.spec.CountOnly && (len(p.Items) == 0 || len(p.Items)+1 < b.Items) {\n",
+			Old:  "\tp.Last, p.Done =",
+			New:  "\tp.Items = p.Items[:min(len(p.Items), max(1, b.Items-1))]\n\tp.Last, p.Done =",
 		}},
 		Suite: []string{"scan", "kvserver"},
 	},

@@ -162,7 +162,7 @@ func (c *cutter) cut() (found map[string]string, after progress, err error) {
 			bounds = []uint32{0, 0} // the whole shard
 		}
 		for i := range bounds[1:] {
-			req := &adminv1.ReadCutRequest{Cut: made.GetCut(), Shard: shard.GetShard(), From: bounds[i], To: bounds[i+1]}
+			req := &adminv1.ReadCutRequest{Cut: made.GetCut(), Shard: shard.GetShard(), From: bounds[i], To: bounds[i+1], Extended: true}
 			if err := c.read(ctx, shard.GetNodeId(), req, found); err != nil {
 				return nil, after, err
 			}

@@ -266,7 +266,10 @@ type ReadCutRequest struct {
 	To   uint32 `protobuf:"varint,5,opt,name=to,proto3" json:"to,omitempty"`
 	// Reads nothing, and frees the disk space that the shard's snapshot retains. The shard cannot be
 	// read afterwards.
-	Release       bool `protobuf:"varint,6,opt,name=release,proto3" json:"release,omitempty"`
+	Release bool `protobuf:"varint,6,opt,name=release,proto3" json:"release,omitempty"`
+	// The caller understands collections and the stored keys of all databases, and treats after and last
+	// as opaque. Without it, a page that would have either fails.
+	Extended      bool `protobuf:"varint,70,opt,name=extended,proto3" json:"extended,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -339,6 +342,13 @@ func (x *ReadCutRequest) GetTo() uint32 {
 func (x *ReadCutRequest) GetRelease() bool {
 	if x != nil {
 		return x.Release
+	}
+	return false
+}
+
+func (x *ReadCutRequest) GetExtended() bool {
+	if x != nil {
+		return x.Extended
 	}
 	return false
 }
@@ -421,7 +431,9 @@ type CutRecord struct {
 	Value   []byte                 `protobuf:"bytes,2,opt,name=value,proto3" json:"value,omitempty"`
 	Version uint64                 `protobuf:"varint,3,opt,name=version,proto3" json:"version,omitempty"`
 	// Shard time in µs from which the key is gone; 0 for never.
-	Expires       uint64 `protobuf:"varint,4,opt,name=expires,proto3" json:"expires,omitempty"`
+	Expires uint64 `protobuf:"varint,4,opt,name=expires,proto3" json:"expires,omitempty"`
+	// The value is a page of a collection, in a private encoding. Its pages are consecutive records.
+	Page          bool `protobuf:"varint,70,opt,name=page,proto3" json:"page,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -482,6 +494,13 @@ func (x *CutRecord) GetExpires() uint64 {
 		return x.Expires
 	}
 	return 0
+}
+
+func (x *CutRecord) GetPage() bool {
+	if x != nil {
+		return x.Page
+	}
+	return false
 }
 
 type EndCutRequest struct {
@@ -681,24 +700,26 @@ const file_admin_v1_cut_proto_rawDesc = "" +
 	"\aversion\x18\x04 \x01(\x04R\aversion\x12\x14\n" +
 	"\x05bytes\x18\x05 \x01(\x04R\x05bytes\x12\x17\n" +
 	"\anode_id\x18\x06 \x01(\tR\x06nodeId\x12\x18\n" +
-	"\aaddress\x18\a \x01(\tR\aaddress\"\x8c\x01\n" +
+	"\aaddress\x18\a \x01(\tR\aaddress\"\xa8\x01\n" +
 	"\x0eReadCutRequest\x12\x10\n" +
 	"\x03cut\x18\x01 \x01(\fR\x03cut\x12\x14\n" +
 	"\x05shard\x18\x02 \x01(\x04R\x05shard\x12\x14\n" +
 	"\x05after\x18\x03 \x01(\fR\x05after\x12\x12\n" +
 	"\x04from\x18\x04 \x01(\rR\x04from\x12\x0e\n" +
 	"\x02to\x18\x05 \x01(\rR\x02to\x12\x18\n" +
-	"\arelease\x18\x06 \x01(\bR\arelease\"\x8f\x01\n" +
+	"\arelease\x18\x06 \x01(\bR\arelease\x12\x1a\n" +
+	"\bextended\x18F \x01(\bR\bextended\"\x8f\x01\n" +
 	"\x0fReadCutResponse\x12-\n" +
 	"\arecords\x18\x01 \x03(\v2\x13.admin.v1.CutRecordR\arecords\x12\x12\n" +
 	"\x04last\x18\x02 \x01(\fR\x04last\x12\x12\n" +
 	"\x04done\x18\x03 \x01(\bR\x04done\x12%\n" +
-	"\x0eephemeral_keys\x18\x04 \x01(\x04R\rephemeralKeys\"g\n" +
+	"\x0eephemeral_keys\x18\x04 \x01(\x04R\rephemeralKeys\"{\n" +
 	"\tCutRecord\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\fR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\fR\x05value\x12\x18\n" +
 	"\aversion\x18\x03 \x01(\x04R\aversion\x12\x18\n" +
-	"\aexpires\x18\x04 \x01(\x04R\aexpires\"!\n" +
+	"\aexpires\x18\x04 \x01(\x04R\aexpires\x12\x12\n" +
+	"\x04page\x18F \x01(\bR\x04page\"!\n" +
 	"\rEndCutRequest\x12\x10\n" +
 	"\x03cut\x18\x01 \x01(\fR\x03cut\"\x10\n" +
 	"\x0eEndCutResponse\"@\n" +

@@ -3835,6 +3835,9 @@ type ScanRequest struct {
 	AnyReplica bool      `protobuf:"varint,15,opt,name=any_replica,json=anyReplica,proto3" json:"any_replica,omitempty"`
 	// The client will delete the keys that it finds. This only adds a line to the audit log.
 	ForDelete bool `protobuf:"varint,16,opt,name=for_delete,json=forDelete,proto3" json:"for_delete,omitempty"`
+	// Returns a collection as consecutive items with its pages as values, in a private encoding. It
+	// requires any_type, slot order and no limit. Only the final page advances ScanPage.last.
+	Elements bool `protobuf:"varint,70,opt,name=elements,proto3" json:"elements,omitempty"`
 	// Without this, keys_only or count_only, a scan that finds a collection fails with WRONG_TYPE.
 	AnyType       bool `protobuf:"varint,75,opt,name=any_type,json=anyType,proto3" json:"any_type,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -3979,6 +3982,13 @@ func (x *ScanRequest) GetAnyReplica() bool {
 func (x *ScanRequest) GetForDelete() bool {
 	if x != nil {
 		return x.ForDelete
+	}
+	return false
+}
+
+func (x *ScanRequest) GetElements() bool {
+	if x != nil {
+		return x.Elements
 	}
 	return false
 }
@@ -5493,7 +5503,7 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\x04part\x18\b \x01(\rR\x04part\x12-\n" +
 	"\bversions\x18\t \x03(\v2\x11.kv.v1.ArcVersionR\bversions\x12#\n" +
 	"\rversions_lost\x18\n" +
-	" \x01(\bR\fversionsLostJ\x04\b\v\x10\x10\"\xf8\x03\n" +
+	" \x01(\bR\fversionsLostJ\x04\b\v\x10\x10\"\x94\x04\n" +
 	"\vScanRequest\x12\x14\n" +
 	"\x05shard\x18\x01 \x01(\x04R\x05shard\x12\x1b\n" +
 	"\tarc_epoch\x18\x02 \x01(\x04R\barcEpoch\x12 \n" +
@@ -5517,7 +5527,8 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\vany_replica\x18\x0f \x01(\bR\n" +
 	"anyReplica\x12\x1d\n" +
 	"\n" +
-	"for_delete\x18\x10 \x01(\bR\tforDelete\x12\x19\n" +
+	"for_delete\x18\x10 \x01(\bR\tforDelete\x12\x1a\n" +
+	"\belements\x18F \x01(\bR\belements\x12\x19\n" +
 	"\bany_type\x18K \x01(\bR\aanyTypeJ\x04\b\x11\x10 \"\xd9\x01\n" +
 	"\bScanItem\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\fR\x03key\x12\x14\n" +

@@ -53,6 +53,10 @@ type Spec struct {
 	Limit uint64
 	// KeysOnly leaves values out, CountOnly the items.
 	KeysOnly, CountOnly bool
+	// Elements returns each collection as consecutive items, one for each page. All but the last page are
+	// Incomplete. Within continues from Page.Within, in the same view.
+	Elements bool
+	Within   []byte
 	// Now is the shard time by which keys are due and passed over.
 	Now uint64
 	// Locked are keys that a transaction holds. They expire late, so they are never passed over.
@@ -73,6 +77,8 @@ func (s *Spec) Validate() error {
 		return kverr.New(kverr.Invalid, "scan order %d is not supported by this node", s.Order)
 	case len(s.To) > 0 && bytes.Compare(s.From, s.To) > 0:
 		return kverr.New(kverr.Invalid, "the start of the range is after its end")
+	case s.Elements && (s.Order != BySlot || s.Limit != 0 || !s.wantsValues()):
+		return kverr.New(kverr.Invalid, "a scan with elements requires slot order, values and no limit")
 	case len(s.Separator) > 0 && s.Order != ByKey:
 		return kverr.New(kverr.Invalid, "a separator requires key order")
 	case len(s.Separator) > state.MaxKeyBytes || s.PrefixLength < 0 || s.PrefixLength > state.MaxKeyBytes:
@@ -91,12 +97,13 @@ type Item struct {
 	Key, Value       []byte
 	Version, Expires uint64
 	Ephemeral        bool
-	Collection       bool // Value is its head, even with KeysOnly
-	IsPrefix         bool // Key is the name of a child, and nothing else is set
+	Collection       bool   // Value is its head, even with KeysOnly
+	IsPrefix         bool   // Key is the name of a child, and nothing else is set
+	Page             []byte // with Spec.Elements: an encoded collection.Patch
 }
 
 // bytes is about what an item takes, in memory and on the wire.
-func (i *Item) bytes() int { return itemOverhead + len(i.Key) + len(i.Value) }
+func (i *Item) bytes() int { return itemOverhead + len(i.Key) + len(i.Value) + len(i.Page) }
 
 const itemOverhead = 64
 
@@ -108,6 +115,8 @@ type Page struct {
 	// Last is the last key that this and all earlier pages cover; Spec.After while
 	// there is none.
 	Last []byte
+	// Within is set if the page ends inside the collection that follows Last.
+	Within []byte
 	// Done: nothing more will come.
 	Done bool
 }
@@ -132,6 +141,7 @@ type Scan struct {
 	probe probe
 	walk  walker
 	index *indexWalk // nil unless the walk uses the index
+	open  *expansion // nil between keys
 	cost  Cost
 	left  uint64 // of the limit
 	last  []byte // the last key covered; of its own memory once there is one
@@ -191,41 +201,62 @@ func (s *Scan) Page(b Bounds) (Page, error) {
 	var p Page
 	end := s.cost.Seeks + s.cost.Examined + uint64(max(b.Steps, 1))
 	for !s.done {
-		found, err := s.walk.step()
-		if err != nil {
+		if err := s.step(&p); err != nil {
 			return Page{}, err
-		}
-		name, isChild := s.spec.nameOf(s.walk.key())
-		if found {
-			if s.spec.OnMarked != nil && database.Marked(s.walk.key()) {
-				return Page{}, s.spec.OnMarked
-			}
-			p.Count++
-			if !s.spec.CountOnly {
-				if err := s.take(&p, name, isChild); err != nil {
-					return Page{}, err
-				}
-			}
-			if s.left--; s.left == 0 { // without a limit it never comes to 0
-				s.done = true
-			}
-		}
-		s.done = s.done || s.walk.done()
-		if name != nil && (found || !isChild) { // a dead key says nothing about the rest of its child
-			s.last = append(s.last[:0], name...)
-		}
-		if found && isChild {
-			s.skipChild()
-		}
-		if s.index != nil && !s.done && s.mergeIsCheaper() {
-			s.leaveIndex()
 		}
 		if len(p.Items) >= max(b.Items, 1) || p.Bytes >= b.Bytes && len(p.Items) > 0 || s.cost.Seeks+s.cost.Examined >= end {
 			break
 		}
 	}
+	if len(s.spec.Within) > 0 { // the collection has not been reached yet
+		p.Within = s.spec.Within
+	}
 	p.Last, p.Done = bytes.Clone(s.last), s.done
 	return p, nil
+}
+
+// step adds at most one item to the page.
+func (s *Scan) step(p *Page) error {
+	if s.open != nil {
+		return s.takeElements(p)
+	}
+	found, err := s.walk.step()
+	if err != nil {
+		return err
+	}
+	name, isChild := s.spec.nameOf(s.walk.key())
+	if found {
+		if s.spec.OnMarked != nil && database.Marked(s.walk.key()) {
+			return s.spec.OnMarked
+		}
+		if s.spec.Elements {
+			if opened, err := s.expand(); err != nil {
+				return err
+			} else if opened {
+				return s.takeElements(p)
+			}
+		}
+		p.Count++
+		if !s.spec.CountOnly {
+			if err := s.take(p, name, isChild); err != nil {
+				return err
+			}
+		}
+		if s.left--; s.left == 0 { // without a limit it never comes to 0
+			s.done = true
+		}
+	}
+	s.done = s.done || s.walk.done()
+	if name != nil && (found || !isChild) { // a dead key says nothing about the rest of its child
+		s.last = append(s.last[:0], name...)
+	}
+	if found && isChild {
+		s.skipChild()
+	}
+	if s.index != nil && !s.done && s.mergeIsCheaper() {
+		s.leaveIndex()
+	}
+	return nil
 }
 
 // take adds what was found to the page.

@@ -8,6 +8,7 @@ import (
 
 	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/internal/database"
 )
 
 // leastEvery bounds how many objects a follower makes.
@@ -56,7 +57,7 @@ func (a *app) followBackup(ctx context.Context, flags backupFlags, every time.Du
 	if err != nil {
 		return err
 	}
-	return a.withStream(ctx, func(c *client.Client) error {
+	return a.withDatabase(ctx, database.All, func(c *client.Client) error {
 		a.note("recording the changes of cluster %s", status.ClusterID)
 		return damageOf(encryptionError(backup.Follow(ctx, &cutCluster{app: a}, c, to, backup.FollowOptions{
 			Options: options, ClusterID: status.ClusterID, Every: every, Now: time.Now,

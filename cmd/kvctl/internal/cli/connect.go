@@ -19,6 +19,7 @@ import (
 	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/internal/clock"
+	"github.com/ringfort/ringfort/internal/database"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/internal/platform"
 )
@@ -36,6 +37,11 @@ const refusedTimeout = 2 * time.Second
 // should wait for a cluster that does not run. It does so at once when nobody
 // named a cluster and none is where the default says.
 func (a *app) openClient(ctx context.Context, opts ...client.Option) (*client.Client, error) {
+	return a.openClientIn(ctx, a.flags.database.Number, opts...)
+}
+
+// openClientIn is openClient for a database other than that of --database.
+func (a *app) openClientIn(ctx context.Context, db database.Number, opts ...client.Option) (*client.Client, error) {
 	timeout := a.timeoutOr(refusedTimeout)
 	if a.target.Default {
 		timeout = 0
@@ -58,7 +64,7 @@ func (a *app) openClient(ctx context.Context, opts ...client.Option) (*client.Cl
 	if a.dial != nil {
 		own = append(own, client.WithDialer(a.dial))
 	}
-	return openDatabase(ctx, a.flags.database.Number, "kv://"+strings.Join(a.target.Endpoints, ","), append(own, opts...))
+	return openDatabase(ctx, db, "kv://"+strings.Join(a.target.Endpoints, ","), append(own, opts...))
 }
 
 // someoneListens is false when all endpoints refuse connections for as long as
@@ -141,22 +147,6 @@ func (a *app) withClient(ctx context.Context, do func(context.Context, *client.C
 		return err
 	}
 	return errors.Join(do(ctx, c), c.Close())
-}
-
-// records is a client as import sees it.
-type records struct{ client *client.Client }
-
-func (r records) Put(ctx context.Context, key string, value []byte, ttl time.Duration) error {
-	var opts []client.WriteOption
-	if ttl != 0 {
-		opts = append(opts, client.WithTTL(ttl))
-	}
-	_, err := r.client.Put(ctx, key, value, opts...)
-	return err
-}
-
-func (r records) Get(ctx context.Context, key string) ([]byte, error) {
-	return store(r).Get(ctx, key)
 }
 
 // store is a client as the loads of bench see it.

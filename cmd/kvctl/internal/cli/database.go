@@ -2,6 +2,7 @@ package cli
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"sync/atomic"
 
@@ -78,6 +79,25 @@ func (o mapObserver) RecvMsg(message any) error {
 	err := o.ClientStream.RecvMsg(message)
 	if frame, ok := message.(*kvv1.ServerFrame); ok && err == nil && frame.GetMap().GetLevel() >= shardmap.DatabaseLevel {
 		o.supported.Store(true)
+	}
+	return err
+}
+
+// withDatabase is withStream for a given database.
+func (a *app) withDatabase(ctx context.Context, db database.Number, do func(*client.Client) error) error {
+	c, err := a.openClientIn(ctx, db)
+	if err != nil {
+		return err
+	}
+	return errors.Join(do(c), c.Close())
+}
+
+// requireExtended refuses a cluster without collections and databases. Its nodes might store the keys of
+// other databases in database 0.
+func (a *app) requireExtended(ctx context.Context) error {
+	err := a.withDatabase(ctx, 1, func(*client.Client) error { return nil })
+	if errors.Is(err, errDatabaseLevel) {
+		return &commandError{code: exitConflict, hint: errDatabaseLevel.hint, err: fmt.Errorf("collections and %w", errDatabaseLevel.err)}
 	}
 	return err
 }

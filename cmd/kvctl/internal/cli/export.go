@@ -2,6 +2,7 @@ package cli
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"iter"
 	"os"
@@ -11,12 +12,17 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ringfort/ringfort/client"
+	"github.com/ringfort/ringfort/internal/collectionclient"
+	"github.com/ringfort/ringfort/internal/database"
 )
 
 type exportFlags struct {
 	coding
 	readFlags
 	rangeFlags
+	database databaseFlag
+	// implied says that all databases are selected only because nothing else is.
+	implied         bool
 	report, partial bool
 	file            string
 }
@@ -31,6 +37,9 @@ func (a *app) exportCommand() *cobra.Command {
 output is NDJSON that kvctl import reads back byte for byte, with one {"key": …, "value": …} line
 per key. Binary data is written as "key_base64" and "value_base64", and "ttl_ms" holds the remaining
 TTL in milliseconds. Ephemeral keys are left out, because an import would make them permanent.
+
+Without PREFIX, --from, --to or --database, all databases are exported. Keys outside database 0 have
+the field "db". A collection takes one line for each page of its elements; see docs/import.md.
 
 --file writes a file atomically: the file appears, or replaces an existing one, only when it is
 complete and synced to disk. Names that end in .gz or .zst are compressed. The first line records
@@ -68,6 +77,12 @@ warns about each shard that has no leader and whose replicas have not applied al
 			if err != nil {
 				return err
 			}
+			bounded := len(f.described(args)) > 0
+			if f.implied = !bounded && !cmd.Flags().Changed("database"); f.implied {
+				f.database.Number = database.All
+			} else if bounded && f.database.Number == database.All {
+				return usageErrorf("export each database separately", "--database all cannot be combined with PREFIX, --from or --to")
+			}
 			return a.suggestPartial(cmd.Context(), a.export(cmd.Context(), f, args, keys, how))
 		},
 	}
@@ -76,6 +91,7 @@ warns about each shard that has no leader and whose replicas have not applied al
 	cmd.Flags().BoolVar(&f.hex, "hex", false, "PREFIX, --from and --to are hexadecimal")
 	cmd.Flags().BoolVar(&f.base64, "base64", false, "PREFIX, --from and --to are base64")
 	cmd.Flags().BoolVar(&f.partial, "partial", false, partialUsage)
+	cmd.Flags().Var(&f.database, "database", "export only this database `number`; the default is all, or 0 with PREFIX, --from or --to")
 	f.rangeFlags.register(cmd)
 	f.readFlags.register(cmd)
 	cmd.Flags().BoolVar(&f.report, "report", false, "print scan statistics and a token to standard error")
@@ -99,17 +115,33 @@ func (a *app) export(ctx context.Context, f exportFlags, args []string, keys cli
 	var report client.ScanReport
 	var records int
 	var size, ephemeral int64
-	err := a.withStream(ctx, func(c *client.Client) error {
+	torn := func(err error) error {
+		if f.partial {
+			a.note("warning: %v", err)
+			return nil
+		}
+		return &commandError{code: exitConflict, err: err,
+			hint: "retry; if a restore or import of the key was interrupted, first repeat that or delete the key, or use --partial"}
+	}
+	read := func(c *client.Client) error {
 		bar := &bar{}
 		if f.file != "" || !isTerminal(a.stdout) { // where the records are seen to go by
 			bar = a.newBar("reading", -1, true)
 		}
 		defer bar.finish()
 		var err error
-		items := a.scanItems(ctx, c, keys, f.partial, append(how.scan(), client.BySlot(), client.WithReport(&report))...)
-		records, size, err = exportTo(to, withoutEphemeral(items, &ephemeral), &lifetimes{ctx: ctx, client: c}, bar.add)
+		items := a.scanItems(ctx, c, keys, f.partial, append(how.scan(), collectionclient.WithElements(), client.WithReport(&report))...)
+		lines := exportLines{db: f.database.Number, left: &lifetimes{ctx: ctx, client: c}, progress: bar.add, torn: torn}
+		records, size, err = lines.write(to, withoutEphemeral(items, &ephemeral))
 		return err
-	})
+	}
+	err := a.withDatabase(ctx, f.database.Number, read)
+	if f.implied && records == 0 && errors.Is(err, client.ErrDenied) {
+		f.database.Number = 0
+		if err = a.withDatabase(ctx, 0, read); !errors.Is(err, client.ErrDenied) {
+			a.note("warning: the export has only database 0, because you may not read all databases; --database selects one")
+		}
+	}
 	err = to.end(records, err)
 	if err == nil && records == 0 && ephemeral == 0 && len(args) > 0 {
 		a.noteNoExport(f, args[0])

@@ -8,9 +8,6 @@ import (
 	"fmt"
 	"io"
 	"time"
-
-	"github.com/ringfort/ringfort/client"
-	"github.com/ringfort/ringfort/cmd/kvctl/internal/ndjson"
 )
 
 // exportFormat is the number in the first line of an export's file.
@@ -102,25 +99,4 @@ func (f *exportFile) end(records int, reading error) error {
 		return errors.Join(fmt.Errorf("nothing was written to %s: %w", f.path, err), f.discard())
 	}
 	return scanOutcome(reading, f.commit())
-}
-
-// exportTo writes a line for each record that is found.
-func exportTo(out io.Writer, found func(func(client.Item, error) bool), left *lifetimes, progress func(int)) (records int, size int64, err error) {
-	var line []byte
-	for item, err := range found {
-		if err != nil {
-			return records, size, err
-		}
-		record := ndjson.Record{Key: item.Key, Value: item.Value}
-		if !item.Expires.IsZero() {
-			record.TTL = left.of(item)
-		}
-		line = ndjson.AppendLine(line[:0], &record)
-		if _, err := out.Write(line); err != nil {
-			return records, size, err
-		}
-		records, size = records+1, size+int64(len(line))
-		progress(len(line))
-	}
-	return records, size, nil
 }

@@ -6,13 +6,16 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"sync"
 	"time"
 
 	"github.com/dustin/go-humanize"
 	"github.com/spf13/cobra"
 
 	"github.com/ringfort/ringfort/client"
+	"github.com/ringfort/ringfort/cluster/backup"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/ndjson"
+	"github.com/ringfort/ringfort/internal/database"
 )
 
 // importTimeout is how long one record may take, repetitions included, unless
@@ -23,6 +26,7 @@ const importTimeout = 30 * time.Second
 const notedFirst = 20
 
 type importFlags struct {
+	database                                   databaseFlag
 	verifyOnly, skipBad, keepGoing, allowEmpty bool
 	ifAbsent, allowPartial, allowEmptyValues   bool
 	concurrency                                int
@@ -42,8 +46,8 @@ func (a *app) importCommand() *cobra.Command {
 The output of kvctl export is read back byte for byte. Each record is a JSON object with "key" and
 "value" ("key_base64" and "value_base64" for binary data) and an optional TTL in milliseconds,
 "ttl_ms". Records may span several lines, be elements of a JSON array, or be rows of a CSV or TSV
-file whose header names these fields. Consul and etcd dumps are also supported; see docs/import.md
-for these and other sources.
+file whose header names these fields. JSON records may also have a database, "db", and the elements
+of a collection. See docs/import.md for these, and for dumps of Consul, etcd and Redis.
 
 The input may be compressed with gzip or zstd and encoded in UTF-8 or UTF-16. Use --encoding for
 other encodings, such as windows-1252. A truncated file from kvctl export --file is rejected before
@@ -103,6 +107,7 @@ later record for the same key, which may have been written without being acknowl
 	flags.BoolVar(&f.ifAbsent, "if-absent", false, "leave existing keys unchanged")
 	flags.BoolVar(&f.allowPartial, "allow-partial", false, "accept a partial export, or an etcd dump made with --limit")
 	flags.BoolVar(&f.allowEmptyValues, "allow-empty-values", false, "accept an etcd dump in which every value is empty")
+	flags.Var(&f.database, "database", "database `number` for the records that have no \"db\"")
 	registerEncoding(cmd, &f.encoding)
 	flags.StringVar(&f.acks, "acks", "", "file to append acknowledged records to; with --verify-only, check only those records")
 	return cmd
@@ -115,6 +120,9 @@ func (f importFlags) validate() error {
 	}
 	if f.inFlight < 1 {
 		problems = append(problems, fmt.Errorf("--in-flight-bytes: %d is not positive", f.inFlight))
+	}
+	if f.database.Number == database.All {
+		problems = append(problems, errors.New("--database: records that name their database need no flag, and the others need a number"))
 	}
 	if f.rate < 0 {
 		problems = append(problems, fmt.Errorf("--rate: %v is negative", f.rate))
@@ -132,7 +140,7 @@ func (a *app) runImport(ctx context.Context, f importFlags, name string) error {
 	}
 	defer input.Close()
 	opts := ndjson.Options{
-		Concurrency: f.concurrency, MaxBytes: f.inFlight, Rate: f.rate,
+		Database: f.database.Number, Concurrency: f.concurrency, MaxBytes: f.inFlight, Rate: f.rate,
 		SkipBad: f.skipBad, KeepGoing: f.keepGoing, Timeout: a.timeoutOr(importTimeout),
 		AllowPartial: f.allowPartial, AllowEmptyValues: f.allowEmptyValues,
 		Notice: func(text string) { a.note("%s: %s", input.name, text) },
@@ -154,7 +162,7 @@ func (a *app) runImport(ctx context.Context, f importFlags, name string) error {
 			return err
 		}
 	}
-	c, err := a.openClient(ctx, client.WithUnreachableTimeout(opts.Timeout))
+	c, err := a.openClientIn(ctx, database.All, client.WithUnreachableTimeout(opts.Timeout))
 	if err != nil {
 		return err
 	}
@@ -165,25 +173,14 @@ func (a *app) runImport(ctx context.Context, f importFlags, name string) error {
 	}
 	bar := a.newBar(what, input.size, true)
 	opts.Progress = bar.add
+	to := records{
+		target:   backup.ClusterTarget{Client: c, Timeout: opts.Timeout, IfAbsent: f.ifAbsent},
+		extended: sync.OnceValue(func() error { return a.requireExtended(ctx) }),
+	}
 	if f.verifyOnly {
-		return a.verify(ctx, f, input, records{c}, opts, bar)
+		return a.verify(ctx, f, input, to, opts, bar)
 	}
-	if f.ifAbsent {
-		return a.load(ctx, f, input, absentRecords{records{c}}, opts, bar)
-	}
-	return a.load(ctx, f, input, records{c}, opts, bar)
-}
-
-// absentRecords writes only keys that do not exist.
-type absentRecords struct{ records }
-
-func (r absentRecords) Put(ctx context.Context, key string, value []byte, ttl time.Duration) error {
-	opts := []client.WriteOption{client.IfAbsent()}
-	if ttl != 0 {
-		opts = append(opts, client.WithTTL(ttl))
-	}
-	_, err := r.client.Put(ctx, key, value, opts...)
-	return err
+	return a.load(ctx, f, input, to, opts, bar)
 }
 
 // checkWhole reads a file once before anything of it is written or compared.
@@ -281,7 +278,7 @@ func (a *app) verify(ctx context.Context, f importFlags, input *textInput, from 
 		}
 	}
 	for _, p := range found.Examples {
-		a.note("line %d: %q: %s", p.Line, p.Key, p.Problem)
+		a.note("line %d: %q: %s", p.Line, database.Key(p.Key), p.Problem)
 	}
 	a.note("%s keys: %s equal, %d missing, %d different, %d unreadable, %d bad lines; %.1f s, %s keys/s",
 		humanize.Comma(int64(found.Keys)), humanize.Comma(int64(found.Equal)), found.Missing, found.Different, found.Unreadable,

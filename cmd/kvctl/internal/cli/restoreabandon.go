@@ -9,6 +9,7 @@ import (
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/client"
+	"github.com/ringfort/ringfort/internal/database"
 )
 
 func (a *app) abandonRestoreCommand() *cobra.Command {
@@ -53,7 +54,7 @@ func (a *app) abandonRestore(ctx context.Context, deleteKeys bool) error {
 	}
 	var deleted uint64
 	if deleteKeys { // before the mark goes, so that an interruption leaves the cluster marked
-		err := a.withStream(ctx, func(c *client.Client) (err error) {
+		err := a.withDatabase(ctx, database.All, func(c *client.Client) (err error) {
 			deleted, err = a.deleteRange(ctx, c, client.All())
 			return err
 		})

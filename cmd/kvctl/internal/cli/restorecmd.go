@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -14,6 +15,7 @@ import (
 
 	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/internal/database"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -21,7 +23,7 @@ import (
 type restoreFlags struct {
 	sourceFlags
 	coding
-	prefix, slots                  string
+	prefix, slots, database        string
 	ifAbsent, noAccess, accessOnly bool
 	partialTxns, noSettings        bool
 }
@@ -49,9 +51,10 @@ A full restore also adds the backup's users, roles and token hashes, so that app
 credentials. It never replaces an existing user or role and never weakens the access mode. It
 likewise adds the cluster settings that the cluster has no value for.
 
-With --prefix, --slots or --if-absent the cluster may be in use. The selected keys are written and
-no key is deleted. Existing keys are overwritten unless --if-absent is given. The exit code is 3 if
-the backup has no key with the prefix.
+With --database, --prefix, --slots or --if-absent the cluster may be in use. The selected keys are
+written and no key is deleted. Existing keys are overwritten unless --if-absent is given. The exit
+code is 3 if the backup has no key in the database or with the prefix. A large collection refuses
+commands until all of its elements are written.
 
 --at restores a point in time, from the last backup before it and the changes that kvctl backup
 follow has recorded. If changes are missing, the error names the nearest restorable times. Across
@@ -70,7 +73,7 @@ and, with --at latest, until. If changes were left out to keep transactions whol
 		Args:        arguments(),
 		Annotations: map[string]string{needsTarget: ""},
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			for _, other := range []string{"no-access", "prefix", "slots", "if-absent"} {
+			for _, other := range []string{"no-access", "database", "prefix", "slots", "if-absent"} {
 				if err := exclusive(cmd, "access-only", other); err != nil {
 					return err
 				}
@@ -86,6 +89,8 @@ and, with --at latest, until. If changes were left out to keep transactions whol
 	flags := cmd.Flags()
 	flags.StringVar(&f.prefix, "prefix", "", "restore only the keys with this prefix, into a live cluster")
 	refuseEmpty(flags, "prefix", "omit --prefix to restore all keys")
+	flags.StringVar(&f.database, "database", "", "restore only this database `number`, into a live cluster; the default is all, or 0 with --prefix")
+	refuseEmpty(flags, "database", "omit --database to restore all keys")
 	flags.BoolVar(&f.hex, "hex", false, "--prefix is hexadecimal")
 	flags.BoolVar(&f.base64, "base64", false, "--prefix is base64")
 	flags.StringVar(&f.slots, "slots", "", "restore only the slots `FROM-TO`, both included, into a live cluster")
@@ -99,6 +104,13 @@ and, with --at latest, until. If changes were left out to keep transactions whol
 }
 
 func (f restoreFlags) selection() (only backup.Selection, err error) {
+	if f.database != "" || f.prefix != "" {
+		if db, err := database.Parse(cmp.Or(f.database, "0")); err != nil {
+			return only, usageErrorf("", "--database: %w", err)
+		} else if db != database.All {
+			only.Database = &db
+		}
+	}
 	prefix, err := f.decode("--prefix", f.prefix)
 	if only.Prefix = []byte(prefix); err != nil || f.slots == "" {
 		return only, err
@@ -126,6 +138,11 @@ func (a *app) restore(ctx context.Context, f restoreFlags) error {
 		return err
 	}
 	source.past.PartialTxns = f.partialTxns
+	if source.past.Extended() && !f.accessOnly {
+		if err := a.requireExtended(ctx); err != nil {
+			return err
+		}
+	}
 	var done restoreResult
 	switch {
 	case f.accessOnly:
@@ -135,7 +152,7 @@ func (a *app) restore(ctx context.Context, f restoreFlags) error {
 			err = &commandError{code: exitConflict, err: errors.New("users and roles were restored, but their permissions are not enforced"),
 				hint: "retry as root, once all nodes require certificates"}
 		}
-	case len(only.Prefix) > 0 || f.slots != "" || f.ifAbsent:
+	case only.Database != nil || len(only.Prefix) > 0 || f.slots != "" || f.ifAbsent:
 		done.Restored, err = a.restoreLive(ctx, source, only, f.ifAbsent)
 	default:
 		if done, err = a.restoreFull(ctx, source, f); err == nil {
@@ -148,6 +165,10 @@ func (a *app) restore(ctx context.Context, f restoreFlags) error {
 	if len(only.Prefix) > 0 && done.Records+done.Due+done.Existing == 0 {
 		return &commandError{code: exitNotFound, err: fmt.Errorf("%s has no selected key with the prefix %q", source, only.Prefix),
 			hint: "choose a state from before the keys were deleted with --at or --id; a prefix is not a pattern"}
+	}
+	if only.Database != nil && done.Records+done.Due+done.Existing == 0 {
+		return &commandError{code: exitNotFound, err: fmt.Errorf("%s has no selected key in database %s", source, only.Database),
+			hint: "choose a state from before the keys were deleted with --at or --id"}
 	}
 	return a.printRestored(source, done)
 }
@@ -186,8 +207,8 @@ func (a *app) restoreLive(ctx context.Context, source *restoreSource, only backu
 	if err != nil {
 		return done, err
 	}
-	defer func() { err = errors.Join(err, to.client.Close()) }()
-	to.ifAbsent = ifAbsent
+	defer func() { err = errors.Join(err, to.Client.Close()) }()
+	to.IfAbsent = ifAbsent
 	if done, err = a.writeKeys(ctx, source, only, to, -1); err != nil {
 		return done, fmt.Errorf("the restore is incomplete; retry it with %s: %w", source.pinned(), damageOf(err))
 	}
@@ -195,19 +216,23 @@ func (a *app) restoreLive(ctx context.Context, source *restoreSource, only backu
 }
 
 // writeKeys restores keys and reports what it did. bytes is the progress bar's total, or -1.
-func (a *app) writeKeys(ctx context.Context, source *restoreSource, only backup.Selection, to restoreTarget, bytes int64) (backup.Restored, error) {
+func (a *app) writeKeys(ctx context.Context, source *restoreSource, only backup.Selection, to backup.ClusterTarget, bytes int64) (backup.Restored, error) {
 	a.noteSource(ctx, source)
 	bar, began := a.newBar("writing", bytes, true), time.Now()
 	done, err := source.past.RestoreSelected(ctx, source.storage, source.keys, only, to, bar.add)
 	bar.finish()
 	a.note("%s records in %.1f s; %s had expired and were skipped", humanize.Comma(done.Records), time.Since(began).Seconds(), humanize.Comma(done.Due))
-	if to.ifAbsent {
+	if to.IfAbsent {
 		a.note("%s keys already existed and were not changed", humanize.Comma(done.Existing))
 	}
 	if errors.Is(err, client.ErrTooLarge) {
 		return done, &commandError{code: exitUsage, err: err, hint: "run kvctl settings set max-value-bytes 8MiB (or max-key-bytes 4096), retry, and then lower the limit again"}
 	}
 	if err == nil {
+		if done.Incomplete > 0 {
+			a.note("warning: a restore or import had not finished %s at that time; such keys refuse commands until they are replaced or deleted",
+				english.Plural(int(done.Incomplete), "collection", ""))
+		}
 		a.noteTxns(source, done.Txns)
 		a.noteEphemeral("the backup", source.past.EphemeralKeys())
 		if n := done.EphemeralWrites; n > 0 {
@@ -217,45 +242,8 @@ func (a *app) writeKeys(ctx context.Context, source *restoreSource, only backup.
 	return done, err
 }
 
-// restoreTarget is the cluster as a backup.Target, with a timeout for each key.
-type restoreTarget struct {
-	client   *client.Client
-	timeout  time.Duration
-	ifAbsent bool
-	resumed  bool // the cluster's keys come from an interrupted full restore, so they may be deleted
-}
-
-func (a *app) openRestoreTarget(ctx context.Context) (to restoreTarget, err error) {
-	to.timeout = a.timeoutOr(importTimeout)
-	to.client, err = a.openClient(ctx, client.WithUnreachableTimeout(to.timeout))
+func (a *app) openRestoreTarget(ctx context.Context) (to backup.ClusterTarget, err error) {
+	to.Timeout = a.timeoutOr(importTimeout)
+	to.Client, err = a.openClientIn(ctx, database.All, client.WithUnreachableTimeout(to.Timeout))
 	return to, err
-}
-
-// Put implements backup.Target.
-func (r restoreTarget) Put(ctx context.Context, key string, value []byte, ttl time.Duration) error {
-	ctx, cancel := context.WithTimeout(ctx, r.timeout)
-	defer cancel()
-	var opts []client.WriteOption
-	if ttl != 0 {
-		opts = append(opts, client.WithTTL(ttl))
-	}
-	if r.ifAbsent {
-		opts = append(opts, client.IfAbsent())
-	}
-	_, err := r.client.Put(ctx, key, value, opts...)
-	if errors.Is(err, client.ErrConditionFailed) {
-		return backup.ErrExists
-	}
-	return err
-}
-
-// Delete implements backup.Target.
-func (r restoreTarget) Delete(ctx context.Context, key string) error {
-	if !r.resumed {
-		return nil
-	}
-	ctx, cancel := context.WithTimeout(ctx, r.timeout)
-	defer cancel()
-	_, err := r.client.Delete(ctx, key)
-	return err
 }

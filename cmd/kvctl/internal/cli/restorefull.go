@@ -20,7 +20,7 @@ func (a *app) restoreFull(ctx context.Context, source *restoreSource, f restoreF
 	if err != nil {
 		return done, err
 	}
-	defer func() { err = errors.Join(err, to.client.Close()) }()
+	defer func() { err = errors.Join(err, to.Client.Close()) }()
 	mark, err := a.beginRestore(ctx, source, &to)
 	if err != nil {
 		return done, err
@@ -34,7 +34,7 @@ func (a *app) restoreFull(ctx context.Context, source *restoreSource, f restoreF
 	}
 	_, bytes := source.past.Stored()
 	if done.Restored, err = a.writeKeys(ctx, source, backup.Selection{}, to, bytes); err == nil {
-		err = checkKeyCount(ctx, to.client, done.Restored)
+		err = checkKeyCount(ctx, to.Client, done.Restored)
 	}
 	if err == nil {
 		done.settings, err = a.restoreSettings(ctx, settings)
@@ -53,7 +53,7 @@ func (a *app) restoreFull(ctx context.Context, source *restoreSource, f restoreF
 }
 
 // prepareSizeLimits raises the limits and then reconnects, since the client may not have heard yet.
-func (a *app) prepareSizeLimits(ctx context.Context, settings map[string]string, to *restoreTarget) error {
+func (a *app) prepareSizeLimits(ctx context.Context, settings map[string]string, to *backup.ClusterTarget) error {
 	if raised, err := a.raiseSizeLimits(ctx, settings); err != nil || !raised {
 		return err
 	}
@@ -61,17 +61,17 @@ func (a *app) prepareSizeLimits(ctx context.Context, settings map[string]string,
 	if err != nil {
 		return err
 	}
-	previous := to.client
-	to.client = fresh.client
+	previous := to.Client
+	to.Client = fresh.Client
 	return previous.Close()
 }
 
 // beginRestore marks the cluster, which must be empty unless it has a part of this source already.
-func (a *app) beginRestore(ctx context.Context, source *restoreSource, to *restoreTarget) (mark string, err error) {
+func (a *app) beginRestore(ctx context.Context, source *restoreSource, to *backup.ClusterTarget) (mark string, err error) {
 	if mark, err = a.unfinishedRestore(ctx); err != nil {
 		return "", err
 	}
-	if to.resumed = mark != ""; to.resumed {
+	if to.Resumed = mark != ""; to.Resumed {
 		if err := a.resumeRestore(ctx, source, mark); err != nil {
 			return "", err
 		}
@@ -79,9 +79,9 @@ func (a *app) beginRestore(ctx context.Context, source *restoreSource, to *resto
 	if err := source.verify(ctx, backup.Selection{}, false); err != nil {
 		return "", err
 	}
-	if !to.resumed {
+	if !to.Resumed {
 		mark = source.mark()
-		for item, err := range to.client.Scan(ctx, client.All(), client.KeysOnly(), client.Limit(1)) {
+		for item, err := range to.Client.Scan(ctx, client.All(), client.KeysOnly(), client.Limit(1)) {
 			if code := exitCode(ctx, err); code == exitUnavailable {
 				return "", &commandError{code: code, err: err,
 					hint: a.hintFor(err) + "; to restore a lost shard of this cluster, run kvctl shard recreate SHARD --from LOCATION"}

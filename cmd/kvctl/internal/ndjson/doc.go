@@ -1,5 +1,5 @@
 // Package ndjson has the records that kvctl exports and imports, {"key","value"}
-// objects. It writes them as lines, reads them in the forms that people and other stores
+// objects. It reads them in the forms that people and other stores
 // write, writes them into a store with many writes in flight, and reads them back to
 // compare.
 //
@@ -16,7 +16,7 @@
 // never as failed.
 //
 // I3: a record is taken as it was meant or refused with its line; text that is
-// not Unicode is refused, not repaired. What AppendLine has written is read back to
+// not Unicode is refused, not repaired. What package exportline has written is read back to
 // the same bytes.
 //
 // I4: an export that says where it ends is whole or refused. One that declares itself partial

@@ -13,7 +13,7 @@ var (
 		{"Consul", "flags", []string{"key", "value", "flags", "namespace", "partition"}, consulRecord},
 		{"redis-dump", "type", []string{"key", "value", "db", "type", "ttl", "size"}, redisRecord},
 	}
-	ours = source{"", "", names, ownRecord}
+	ours = source{"", "", ownNames, ownRecord}
 )
 
 func sourceOf(m members) source {

@@ -41,8 +41,8 @@ func TestDumpsWithWhatHasNoPlace(t *testing.T) {
 		etcdHeader + `,"kvs":[` + etcdKey:                                                            "the file ends inside the JSON array",
 		`{"key":"a","flags":0,"value":"plain text"}`:                                                 `"flags" marks a Consul record, but "value" is not base64`,
 		`{"key":"a","flags":0,"value":"","ttl_ms":5}`:                                                `"flags" marks a Consul record, which cannot have the field "ttl_ms"`,
-		`{"db":0,"key":"a","ttl":-1,"type":"hash","value":{"f":"v"},"size":2}`:                       `"value" is not a string`,
-		`{"db":3,"key":"a","ttl":-1,"type":"string","value":"b","size":1}`:                           "Redis database 3",
+		`{"db":0,"key":"a","ttl":-1,"type":"ReJSON-RL","value":{"f":"v"},"size":2}`:                  `"value" is not a string`,
+		`{"db":16,"key":"a","ttl":-1,"type":"string","value":"b","size":1}`:                          "is not a database",
 		`{"db":0,"key":"a","ttl":-2,"type":"none","value":"","size":0}`:                              "expired or was deleted",
 		`{"key":"a","value":"b","ttl":60}`:                                                           `unknown field "ttl"`,
 		`{"key":"a","value":"b","size":1}`:                                                           `unknown field "size"`,
@@ -51,8 +51,8 @@ func TestDumpsWithWhatHasNoPlace(t *testing.T) {
 			t.Errorf("%s: %q", text, got)
 		}
 	}
-	// A hash of Redis goes in as JSON, as the way out says.
-	_, err := parseRecord([]byte(`{"db":0,"key":"a","ttl":-1,"type":"hash","value":{"f":"v"},"size":2}`))
+	// An unknown type of Redis goes in as JSON, as the way out says.
+	_, err := parseRecord([]byte(`{"db":0,"key":"a","ttl":-1,"type":"ReJSON-RL","value":{"f":"v"},"size":2}`))
 	if told := (*textfile.Error)(nil); !errors.As(err, &told) || !strings.Contains(told.Fix, "jq -c '.value |= tostring'") {
 		t.Error(err)
 	}

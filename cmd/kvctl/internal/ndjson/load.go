@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/ringfort/ringfort/client"
+	"github.com/ringfort/ringfort/internal/collection"
+	"github.com/ringfort/ringfort/internal/database"
 )
 
 // Store is what records are written to and read from. Errors are those of
@@ -17,10 +19,16 @@ type Store interface {
 	// keys returns client.ErrConditionFailed for them.
 	Put(ctx context.Context, key string, value []byte, ttl time.Duration) error
 	Get(ctx context.Context, key string) (value []byte, err error)
+	// Patch writes a part of a collection, as backup.CollectionTarget does.
+	Patch(ctx context.Context, key string, patch collection.Patch, ttl time.Duration, version uint64) (uint64, error)
+	// Page reads a part of a collection, as collection.PageOf returns it.
+	Page(ctx context.Context, key string, cursor []byte) (page collection.Patch, next []byte, err error)
 }
 
 // Options of Load and Verify.
 type Options struct {
+	// Database is that of the records that name none.
+	Database database.Number
 	// Concurrency is the number of operations in flight, at least 1.
 	Concurrency int
 	// MaxBytes bounds the keys and values in flight, at least 1.
@@ -101,12 +109,23 @@ type loader struct {
 	result Result // under mu
 }
 
+func (l *loader) put(ctx context.Context, r *Record) error {
+	if r.Page != nil {
+		whole := r.Page.whole
+		if whole.err == nil { // otherwise the last page would complete a collection that lacks another
+			whole.version, whole.err = l.store.Patch(ctx, r.Key, r.Page.Patch, r.TTL, whole.version)
+		}
+		return whole.err
+	}
+	ctx, cancel := context.WithTimeout(ctx, l.opts.Timeout)
+	defer cancel()
+	return l.store.Put(ctx, r.Key, r.Value, r.TTL)
+}
+
 func (l *loader) write(ctx context.Context, r *Record) {
-	opCtx, cancel := context.WithTimeout(ctx, l.opts.Timeout)
-	err := l.store.Put(opCtx, r.Key, r.Value, r.TTL)
-	cancel()
+	err := l.put(ctx, r)
 	var ackErr error
-	if err == nil && l.opts.Acks != nil {
+	if err == nil && l.opts.Acks != nil && r.endsKey() {
 		ackErr = l.opts.Acks.Append(r)
 	}
 	l.mu.Lock()
@@ -115,7 +134,7 @@ func (l *loader) write(ctx context.Context, r *Record) {
 	switch {
 	case err == nil:
 		l.result.Acknowledged++
-		l.result.Bytes += int64(len(r.Key) + len(r.Value))
+		l.result.Bytes += int64(r.bytes())
 		l.opts.progress(r.Size)
 	case errors.Is(err, client.ErrInDoubt):
 		l.result.InDoubt++

@@ -82,7 +82,7 @@ func TestDistinctKeysNeedNotBeRemembered(t *testing.T) {
 	export := func(keys []string) string {
 		var text []byte
 		for _, key := range keys {
-			text = AppendLine(text, &Record{Key: key, Value: []byte("1")})
+			text = appendLine(text, &Record{Key: key, Value: []byte("1")})
 		}
 		return fmt.Sprintf("%s%s{\"end\":{\"records\":%d}}\n", first, text, len(keys))
 	}
@@ -138,7 +138,7 @@ func TestI4_AnExportCutAnywhereIsRefused(t *testing.T) {
 	var plain, packed bytes.Buffer
 	plain.WriteString(first)
 	for i := range records {
-		plain.Write(AppendLine(nil, &Record{Key: fmt.Sprintf("user/%05d", i), Value: fmt.Appendf(nil, "%d", random.Uint32())}))
+		plain.Write(appendLine(nil, &Record{Key: fmt.Sprintf("user/%05d", i), Value: fmt.Appendf(nil, "%d", random.Uint32())}))
 	}
 	fmt.Fprintf(&plain, `{"end":{"records":%d}}`+"\n", records)
 	w := gzip.NewWriter(&packed)

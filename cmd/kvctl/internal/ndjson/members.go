@@ -11,14 +11,18 @@ import (
 	"strings"
 
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/textfile"
+	"github.com/ringfort/ringfort/internal/collection"
 )
 
 // names are the members of a record. Behind them are those of Consul's and redis-dump's.
 var (
 	names       = []string{"key", "key_base64", "value", "value_base64", "ttl_ms"}
-	recordNames = append(slices.Clip(names), "flags", "namespace", "partition", "db", "type", "ttl", "size")
+	typeNames   = []string{"hash", "list", "set", "zset", "stream"} // in the order of collection.Type
+	pageNames   = append(slices.Clip(typeNames), "last_id", "offset", "more")
+	ownNames    = slices.Concat(names, []string{"db"}, pageNames)
+	recordNames = append(slices.Clip(ownNames), "flags", "namespace", "partition", "type", "ttl", "size")
 	etcdNames   = []string{"key", "value", "create_revision", "mod_revision", "version", "lease"}
-	numbers     = []string{"ttl_ms", "flags", "db", "ttl", "size", "create_revision", "mod_revision", "version", "lease"}
+	numbers     = []string{"ttl_ms", "offset", "flags", "db", "ttl", "size", "create_revision", "mod_revision", "version", "lease"}
 )
 
 // members are those of an object, by name, as text.
@@ -26,6 +30,8 @@ type members struct {
 	names []string // all, in their order
 	text  map[string]string
 	null  map[string]bool // they are as if they were not there
+	// nested says that the text of "value" is a JSON array or object.
+	nested bool
 }
 
 // bytes are those of a member, or of its form in base64.
@@ -109,6 +115,16 @@ func parseMembers(text []byte, allowed []string) (found members, err error) {
 			return found, fmt.Errorf("not a record: duplicate field %q", name)
 		}
 		found.names = append(found.names, name)
+		rest := bytes.TrimLeft(text[decoder.InputOffset():], ": \t\r\n")
+		nested := name == "value" && len(rest) > 0 && (rest[0] == '[' || rest[0] == '{')
+		if nested || name == "more" || slices.Contains(typeNames, name) {
+			var raw json.RawMessage
+			if err := decoder.Decode(&raw); err != nil {
+				return found, fmt.Errorf("not a record: %w", err)
+			}
+			found.text[name], found.nested = string(raw), found.nested || nested
+			continue
+		}
 		if token, err = next(); err != nil {
 			return found, err
 		}
@@ -123,7 +139,10 @@ func parseMembers(text []byte, allowed []string) (found members, err error) {
 	if _, err := decoder.Token(); err != io.EOF {
 		return found, errors.New("more than one JSON value")
 	}
-	return found, nil
+	if found.nested && typeNamed(found.text["type"]) == collection.None {
+		_, err = textOf("value", nil)
+	}
+	return found, err
 }
 
 // unknownName knows what kvctl scan prints.

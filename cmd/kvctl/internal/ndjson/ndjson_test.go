@@ -18,6 +18,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/ringfort/ringfort/client"
+	"github.com/ringfort/ringfort/internal/exportline"
 	_ "github.com/ringfort/ringfort/internal/racebubble"
 )
 
@@ -95,7 +96,7 @@ func TestLinesAreReadBackByteForByte(t *testing.T) {
 			Key: string(raw.Draw(t, "key")), Value: rapid.OneOf(raw, rapid.Just([]byte{})).Draw(t, "value"),
 			TTL: time.Duration(rapid.Int64Range(0, maxTTL*int64(time.Millisecond)).Draw(t, "ttl")),
 		}
-		line := AppendLine([]byte("before"), want)[len("before"):]
+		line := appendLine([]byte("before"), want)[len("before"):]
 		if n := bytes.IndexByte(line, '\n'); n != len(line)-1 {
 			t.Fatalf("%q is not one line", line)
 		}
@@ -217,7 +218,7 @@ func FuzzParseLine(f *testing.F) {
 		if err != nil {
 			return
 		}
-		again, err := parseRecord(bytes.TrimSuffix(AppendLine(nil, r), []byte("\n")))
+		again, err := parseRecord(bytes.TrimSuffix(appendLine(nil, r), []byte("\n")))
 		if err != nil || again.Key != r.Key || !bytes.Equal(again.Value, r.Value) || again.TTL != r.TTL {
 			t.Fatalf("%q became %+v, %v", text, again, err)
 		}
@@ -226,6 +227,7 @@ func FuzzParseLine(f *testing.F) {
 
 // store is a map that takes its time and counts what is in flight.
 type store struct {
+	Store  // for collections, which are tested against a cluster
 	mu     sync.Mutex
 	values map[string]string
 	open   map[string]bool
@@ -526,4 +528,11 @@ func FuzzReadAcks(f *testing.F) {
 			}
 		}
 	})
+}
+
+func appendLine(line []byte, r *Record) []byte {
+	if r.Page != nil {
+		return exportline.AppendPage(line, r.Key, &r.Page.Patch, r.Page.offset, r.TTL)
+	}
+	return exportline.AppendString(line, r.Key, r.Value, r.TTL)
 }

@@ -3,6 +3,7 @@ package ndjson
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -19,9 +20,10 @@ type Reader struct {
 	// Notice, if set, is told what a person should know of the input.
 	Notice func(string)
 
-	opts Options
-	in   *input
-	form interface{ next() (*Record, error) } // nil until the first line has come
+	opts  Options
+	in    *input
+	pages pageOrder
+	form  interface{ next() (*Record, error) } // nil until the first line has come
 }
 
 // NewReader returns a reader of r's records. The text is in UTF-8, as textfile gives it.
@@ -47,10 +49,20 @@ func (r *Reader) Next() (*Record, error) {
 		r.notice(err.Error())
 		record, err = r.form.next()
 	}
+	if err == io.EOF {
+		if err = r.pages.end(); r.allows(err) {
+			r.notice(err.Error())
+			err = io.EOF
+		}
+	}
 	if err != nil {
 		return nil, err
 	}
 	record.Size = r.in.size
+	record.Key = cmp.Or(record.db, &r.opts.Database).Prefix([]byte(record.Key)) + record.Key
+	if err := r.pages.add(record); err != nil {
+		return nil, err
+	}
 	return record, nil
 }
 
@@ -100,7 +112,7 @@ func CheckWhole(ctx context.Context, r io.Reader, opts Options) (distinct bool, 
 			return false, err
 		}
 		next := shardmap.SlotOf([]byte(record.Key))
-		distinct = distinct && (next > slot || next == slot && record.Key > key)
+		distinct = distinct && (next > slot || next == slot && record.Key > key || record.Page != nil && !record.Page.Replace)
 		slot, key = next, record.Key
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/textfile"
+	"github.com/ringfort/ringfort/internal/database"
 	"github.com/ringfort/ringfort/internal/kvjson"
 )
 
@@ -19,6 +20,21 @@ type Record struct {
 	Value []byte
 	TTL   time.Duration // what the key is to live; 0: for ever
 	Size  int           // of its text, in bytes
+	// Page replaces Value in a line of a collection.
+	Page *Page
+
+	db *database.Number // nil unless the line names one; Reader.Next returns stored keys
+}
+
+// bytes is the size of the key and its data.
+func (r *Record) bytes() int {
+	size := len(r.Key) + len(r.Value)
+	if r.Page != nil {
+		for _, e := range r.Page.Elements {
+			size += len(e.Name) + len(e.Value)
+		}
+	}
+	return size
 }
 
 // LineError says which line cannot be used, and why.
@@ -57,6 +73,10 @@ func parseRecord(text []byte) (*Record, error) {
 		}
 	}
 	record, err := from.read(m)
+	if text, given := m.text["db"]; given && err == nil {
+		record.db = new(database.Number)
+		*record.db, err = database.Parse(text)
+	}
 	if err != nil && from.store != "" {
 		return nil, fmt.Errorf("key %q: %w", m.text["key"], err)
 	}
@@ -64,9 +84,13 @@ func parseRecord(text []byte) (*Record, error) {
 }
 
 // ownRecord has exactly the members "key" and "value", or "key_base64" and "value_base64"
-// for what is not text, and "ttl_ms".
+// for what is not text, and "ttl_ms". A collection has its elements in place of the value.
 func ownRecord(m members) (*Record, error) {
-	record, err := m.record()
+	read := members.record
+	if slices.ContainsFunc(m.names, func(name string) bool { return slices.Contains(pageNames, name) }) {
+		read = members.page
+	}
+	record, err := read(m)
 	if left, given := m.text["ttl_ms"]; given && err == nil {
 		record.TTL, err = lifetime(left)
 	}

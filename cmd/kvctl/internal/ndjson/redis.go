@@ -19,12 +19,11 @@ func redisRecord(m members) (*Record, error) {
 	if m.text["type"] == "none" || m.text["ttl"] == "-2" {
 		return nil, textfile.Errorf("--skip-bad skips such keys", "the key expired or was deleted before redis-dump read it")
 	}
-	if db := m.text["db"]; db != "0" && db != "" {
-		// Keys of two databases may be the same, and one would be lost.
-		return nil, textfile.Errorf("to merge the databases, run: jq -c '.db = 0' FILE | kvctl import -",
-			"the key is in Redis database %s, but Ringfort has a single keyspace", db)
-	}
 	record, err := m.record()
+	if err == nil && m.nested {
+		record.Value = nil
+		record.Page, err = newPage(typeNamed(m.text["type"]), m.text["value"], 0, false)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -35,7 +34,7 @@ func redisRecord(m members) (*Record, error) {
 		}
 		record.TTL = max(time.Duration(seconds)*time.Second, redisMinTTL)
 	}
-	if size, notNumber := strconv.Atoi(m.text["size"]); notNumber == nil {
+	if size, notNumber := strconv.Atoi(m.text["size"]); notNumber == nil && !m.nested {
 		record.Value, err = redisValue(string(record.Value), size)
 	}
 	return record, err

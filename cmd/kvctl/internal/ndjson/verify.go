@@ -106,21 +106,26 @@ func (f difference) String() string {
 		return "missing"
 	case f.err != nil:
 		return f.err.Error()
+	case f.size == otherContent:
+		return "another type or other elements"
 	}
 	return fmt.Sprintf("another value (%d bytes)", f.size)
 }
 
 func (v *verifier) compare(ctx context.Context, r *Record) {
 	key := digestOf(r.Key)
-	if v.isSettled(r, key) {
+	if r.Page != nil {
+		r.Page.whole.sum.add(&r.Page.Patch)
+	}
+	if v.isSettled(r, key) || !r.endsKey() {
 		return
 	}
-	opCtx, cancel := context.WithTimeout(ctx, v.opts.Timeout)
-	value, err := v.store.Get(opCtx, r.Key)
-	cancel()
+	isEqual, size, err := v.matches(ctx, r)
+	if errors.Is(err, client.ErrWrongType) {
+		size, err = otherContent, nil
+	}
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	isEqual := err == nil && bytes.Equal(value, r.Value)
 	if v.opts.Distinct {
 		v.distinct++
 	} else {
@@ -135,7 +140,22 @@ func (v *verifier) compare(ctx context.Context, r *Record) {
 	case err != nil:
 		v.failLocked(&RecordError{Line: r.Line, Key: r.Key, Err: err}, !v.opts.KeepGoing)
 	}
-	v.differences[r.Key] = difference{line: r.Line, err: err, size: len(value)}
+	v.differences[r.Key] = difference{line: r.Line, err: err, size: size}
+}
+
+// otherContent is the size in a difference that is not between two strings.
+const otherContent = -1
+
+// matches compares a key with its record, or with all lines of the collection that the record ends.
+func (v *verifier) matches(ctx context.Context, r *Record) (equal bool, size int, err error) {
+	if r.Page != nil {
+		stored, err := sumStored(ctx, v.store, r.Key)
+		return err == nil && stored == r.Page.whole.sum, otherContent, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, v.opts.Timeout)
+	defer cancel()
+	value, err := v.store.Get(ctx, r.Key)
+	return err == nil && bytes.Equal(value, r.Value), len(value), err
 }
 
 // isSettled counts a record, and reports whether nothing depends on it: of a key that

@@ -32,7 +32,7 @@ func newWindow(concurrency int, maxBytes int64) *window {
 }
 
 // weight of a record; one larger than the whole window takes all of it.
-func (w *window) weight(r *Record) int64 { return min(int64(len(r.Key)+len(r.Value)), w.maxBytes) }
+func (w *window) weight(r *Record) int64 { return min(int64(r.bytes()), w.maxBytes) }
 
 // add waits for room and hands the record to a worker, now or when the record
 // of the same key before it is done.

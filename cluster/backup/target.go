@@ -1,0 +1,122 @@
+package backup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/ringfort/ringfort/client"
+	"github.com/ringfort/ringfort/internal/collection"
+	"github.com/ringfort/ringfort/internal/collectionclient"
+	"github.com/ringfort/ringfort/internal/database"
+)
+
+// ClusterTarget is a cluster as a CollectionTarget.
+type ClusterTarget struct {
+	Client   *client.Client // it selects database.All
+	Timeout  time.Duration  // of each request
+	IfAbsent bool           // existing keys are kept, except that a collection replaces an incomplete one
+	Resumed  bool           // the cluster's keys come from an interrupted full restore, so they may be deleted
+}
+
+// stored translates a key that began with the marker of the databases before they existed.
+func stored(key string) string {
+	if !database.Marked(key) || database.Valid([]byte(key)) {
+		return key
+	}
+	return string(database.Number(0).Store([]byte(key)))
+}
+
+// Put implements Target.
+func (t ClusterTarget) Put(ctx context.Context, key string, value []byte, ttl time.Duration) error {
+	ctx, cancel := context.WithTimeout(ctx, t.Timeout)
+	defer cancel()
+	var opts []client.WriteOption
+	if ttl != 0 {
+		opts = append(opts, client.WithTTL(ttl))
+	}
+	if t.IfAbsent {
+		opts = append(opts, client.IfAbsent())
+	}
+	_, err := t.Client.Put(ctx, stored(key), value, opts...)
+	if errors.Is(err, client.ErrConditionFailed) {
+		return ErrExists
+	}
+	return err
+}
+
+// Delete implements Target.
+func (t ClusterTarget) Delete(ctx context.Context, key string) error {
+	if !t.Resumed {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, t.Timeout)
+	defer cancel()
+	_, err := t.Client.Delete(ctx, stored(key))
+	return err
+}
+
+// Patch implements CollectionTarget.
+func (t ClusterTarget) Patch(ctx context.Context, key string, patch collection.Patch, ttl time.Duration, version uint64) (_ uint64, err error) {
+	if patch.Replace && t.IfAbsent {
+		if version, err = t.vacancy(ctx, key); err != nil {
+			return 0, err
+		}
+	}
+	for pages := slices.Collect(patch.Pages()); len(pages) > 0; {
+		page := pages[0]
+		page.Incomplete = patch.Incomplete || len(pages) > 1
+		switch r, err := t.commit(ctx, key, &page, ttl, version); {
+		case errors.Is(err, client.ErrTooLarge) && len(page.Elements) > 1: // the elements that it deletes count too
+			half := len(page.Elements) / 2
+			pages[0].Elements, page.Elements, page.Replace = page.Elements[:half], page.Elements[half:], false
+			pages = slices.Insert(pages, 1, page)
+		case err != nil && !page.Replace:
+			return 0, fmt.Errorf("the %s refuses commands until it is written again or deleted: %w", page.Type, err)
+		case err != nil:
+			return 0, err
+		case r.Succeeded:
+			version, pages = r.Version, pages[1:]
+		case page.Replace:
+			return 0, ErrExists
+		default:
+			return 0, fmt.Errorf("another client changed the key while its %s was being written", page.Type)
+		}
+	}
+	return version, nil
+}
+
+// vacancy returns 0 for an absent key, the version of an incomplete collection, and otherwise ErrExists.
+func (t ClusterTarget) vacancy(ctx context.Context, key string) (uint64, error) {
+	ctx, cancel := context.WithTimeout(ctx, t.Timeout)
+	defer cancel()
+	reply, item, err := collectionclient.Read(ctx, t.Client, key, collection.PageCommand(nil))
+	switch {
+	case errors.Is(err, client.ErrNotFound):
+		return 0, nil
+	case errors.Is(err, client.ErrWrongType):
+		return 0, ErrExists
+	case err != nil:
+		return 0, err
+	}
+	page, _, err := collection.PageOf(reply)
+	if err == nil && !page.Incomplete {
+		err = ErrExists
+	}
+	return item.Version, err
+}
+
+func (t ClusterTarget) commit(ctx context.Context, key string, page *collection.Patch, ttl time.Duration, version uint64) (client.TxnResult, error) {
+	ctx, cancel := context.WithTimeout(ctx, t.Timeout)
+	defer cancel()
+	txn := t.Client.Txn().Then(collectionclient.Op(key, page.Command()))
+	if !page.Replace || t.IfAbsent {
+		txn.If(client.VersionIs(key, version))
+	}
+	if ttl != 0 && !page.Incomplete {
+		txn.Then(client.OpExpire(key, ttl))
+	}
+	return txn.Commit(ctx)
+}

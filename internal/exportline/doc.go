@@ -1,0 +1,10 @@
+// Package exportline writes the JSON lines of kvctl export and kvnode dump, and parses their elements.
+//
+// A string is one line. A collection has one line for each page:
+//
+//	{"key":"name","value":"Ada","ttl_ms":5000}
+//	{"db":1,"key":"jobs","list":["a",{"base64":"/w=="}],"more":true}
+//	{"db":1,"key":"jobs","list":["c"],"offset":2}
+//
+// Earlier releases reject the lines of collections and other databases, whose fields they do not know.
+package exportline

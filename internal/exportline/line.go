@@ -1,0 +1,91 @@
+package exportline
+
+import (
+	"bytes"
+	"encoding/base64"
+	"encoding/json"
+	"fmt"
+	"strconv"
+	"time"
+	"unicode/utf8"
+
+	"github.com/ringfort/ringfort/internal/collection"
+	"github.com/ringfort/ringfort/internal/database"
+)
+
+// AppendString appends the line of a string under a stored key. The TTL is rounded up to a millisecond.
+func AppendString(line []byte, key string, value []byte, ttl time.Duration) []byte {
+	return appendEnd(appendBytes(appendKey(line, key), "value", value), ttl)
+}
+
+// AppendPage appends the line of a page, which follows offset earlier elements of its collection.
+func AppendPage(line []byte, key string, page *collection.Patch, offset int, ttl time.Duration) []byte {
+	line = fmt.Appendf(appendKey(line, key), `"%s":[`, page.Type)
+	for i, e := range page.Elements {
+		if i > 0 {
+			line = append(line, ',')
+		}
+		line = appendElement(line, page.Type, e)
+	}
+	if line = append(line, ']'); page.Type == collection.Stream {
+		line = fmt.Appendf(line, `,"last_id":"%s"`, page.LastID)
+	}
+	if offset > 0 {
+		line = fmt.Appendf(line, `,"offset":%d`, offset)
+	}
+	if page.Incomplete {
+		line = append(line, `,"more":true`...)
+	}
+	return appendEnd(line, ttl)
+}
+
+func appendKey(line []byte, stored string) []byte {
+	db, key := database.Split(stored)
+	if line = append(line, '{'); db != 0 {
+		line = fmt.Appendf(line, `"db":%d,`, db)
+	}
+	return append(appendBytes(line, "key", []byte(key)), ',')
+}
+
+func appendEnd(line []byte, ttl time.Duration) []byte {
+	if ttl > 0 {
+		line = strconv.AppendInt(append(line, `,"ttl_ms":`...), int64((ttl+time.Millisecond-1)/time.Millisecond), 10)
+	}
+	return append(line, '}', '\n')
+}
+
+// appendBytes appends a member: text as it is, and base64 under another name if the
+// bytes are no text.
+func appendBytes(line []byte, name string, raw []byte) []byte {
+	line = append(append(line, '"'), name...)
+	if !utf8.Valid(raw) {
+		line = append(line, `_base64":"`...)
+		line = base64.StdEncoding.AppendEncode(line, raw)
+		return append(line, '"')
+	}
+	return appendText(append(line, `":`...), raw)
+}
+
+func appendText(line, raw []byte) []byte {
+	if isPlain(raw) {
+		line = append(append(line, '"'), raw...)
+		return append(line, '"')
+	}
+	var b bytes.Buffer
+	encoder := json.NewEncoder(&b)
+	encoder.SetEscapeHTML(false)
+	if err := encoder.Encode(string(raw)); err != nil {
+		panic(err) // a string that is text can be encoded
+	}
+	return append(line, bytes.TrimSuffix(b.Bytes(), []byte("\n"))...)
+}
+
+// isPlain: nothing has to be escaped. U+2028 and U+2029 need not be.
+func isPlain(raw []byte) bool {
+	for _, c := range raw {
+		if c < ' ' || c == '"' || c == '\\' {
+			return false
+		}
+	}
+	return true
+}

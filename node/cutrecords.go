@@ -1,0 +1,46 @@
+package node
+
+import (
+	"google.golang.org/protobuf/encoding/protowire"
+
+	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
+	"github.com/ringfort/ringfort/internal/database"
+	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/raftstore/state/scan"
+)
+
+var errOldBackup = kverr.New(kverr.Invalid, "the cluster has collections or keys in databases other than 0, which this kvctl cannot back up: use a newer kvctl")
+
+// cutRecords returns a page of a cut, unless its reader would misunderstand it (BK4).
+func cutRecords(page *scan.Page, extended bool) (*adminv1.ReadCutResponse, error) {
+	resp := &adminv1.ReadCutResponse{Last: page.Last, Done: page.Done, Records: make([]*adminv1.CutRecord, 0, len(page.Items))}
+	if extended {
+		resp.Last = append(protowire.AppendBytes(nil, page.Last), page.Within...)
+	}
+	for _, item := range page.Items {
+		if item.Ephemeral { // restored, it would have no owner; omitting it here also covers an older kvctl
+			resp.EphemeralKeys++
+			continue
+		}
+		if !extended && (item.Collection || database.Prefixed(item.Key)) {
+			return nil, errOldBackup
+		}
+		if item.Collection {
+			item.Value = item.Page
+		}
+		resp.Records = append(resp.Records, &adminv1.CutRecord{Key: item.Key, Value: item.Value, Version: item.Version, Expires: item.Expires, Page: item.Collection})
+	}
+	return resp, nil
+}
+
+// cutPosition takes apart what cutRecords has returned as the last position.
+func cutPosition(req *adminv1.ReadCutRequest) (after, within []byte, _ error) {
+	if !req.GetExtended() || len(req.GetAfter()) == 0 {
+		return req.GetAfter(), nil, nil
+	}
+	after, n := protowire.ConsumeBytes(req.GetAfter())
+	if n < 0 {
+		return nil, nil, kverr.New(kverr.Invalid, "after must be the last position of the previous page")
+	}
+	return after, req.GetAfter()[n:], nil
+}
