@@ -61,7 +61,7 @@
 //   - If the error matches [ErrInDoubt], the write may have been applied, or may still be
 //     applied later, even if a read does not show it yet. Retry with the same [WithRequestID].
 //
-// The shard decides [ErrConditionFailed], [ErrNotANumber], [ErrOverflow] and a
+// The shard decides [ErrConditionFailed], [ErrNotANumber], [ErrOverflow], [ErrWrongType] and a
 // transaction's [ErrTooLarge] at the moment when it would apply the write. After one of
 // these errors no attempt was or will be applied, even if the responses to earlier attempts
 // were lost.

@@ -82,7 +82,7 @@ func (c *watchConfig) check() string {
 	case c.started && c.now:
 		c.reject("From and FromNow are mutually exclusive")
 	case !c.anyType() && slices.Contains(c.types, EventCollection):
-		c.reject("events of collections require the any-type option")
+		c.reject("events of collections require the option AnyType (any_type in HTTP)")
 	case c.progress && c.heartbeat > 0:
 		c.reject("WithProgress and ProgressEvery are mutually exclusive")
 	}

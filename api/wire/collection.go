@@ -19,7 +19,7 @@ func CollectionName(t kvv1.CollectionType) string {
 // CollectionInRange is the error of a scan or watch that needs values and finds a collection.
 func CollectionInRange(key []byte, t kvv1.CollectionType) error {
 	return kverr.New(kverr.WrongType, "the key %.64q holds a Redis %s, not a string; select other keys, ask for keys only, "+
-		"or use a current kvctl or the any-type option of your client", key, CollectionName(t))
+		"or use a current kvctl or the option any_type (AnyType in Go)", key, CollectionName(t))
 }
 
 // ForOlderClients returns an error in a form that earlier releases do not take for an unknown outcome.

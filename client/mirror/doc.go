@@ -11,6 +11,8 @@
 // its history was compacted or an outage has lasted too long, the mirror lists the keys again. Reads
 // are local, never block, and keep working during an outage.
 //
+// A [client.Collection] appears as an item with its type, but without a value or a count of elements.
+//
 // # Guarantees
 //
 // The copy lags behind the cluster, so it may not show a write that has just been acknowledged. Every

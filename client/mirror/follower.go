@@ -88,7 +88,7 @@ func (f *follower) list(ctx context.Context) error {
 func (f *follower) scan(ctx context.Context, order client.ScanOption) error {
 	var next Snapshot
 	var report client.ScanReport
-	for item, err := range f.client.Scan(ctx, f.keys, order, client.WithReport(&report)) {
+	for item, err := range f.client.Scan(ctx, f.keys, order, client.AnyType(), client.WithReport(&report)) {
 		if err != nil {
 			return err
 		}
@@ -108,7 +108,7 @@ func (f *follower) scan(ctx context.Context, order client.ScanOption) error {
 // follow applies changes until the watch fails. A copy that was stale at the start stays so, because
 // a watch does not report that it has reached all shards.
 func (f *follower) follow(ctx context.Context) error {
-	opts := []client.WatchOption{client.From(f.position)}
+	opts := []client.WatchOption{client.From(f.position), client.AnyType()}
 	if f.state.err == nil {
 		opts = append(opts, client.WithStalls())
 	}

@@ -68,6 +68,9 @@ func sizeOf(item *client.Item) int64 { return int64(len(item.Key)+len(item.Value
 func (s *Snapshot) put(item client.Item) {
 	// The copies keep one item from holding on to the whole response that it arrived in.
 	item.Key, item.Value, item.Served = strings.Clone(item.Key), bytes.Clone(item.Value), client.Served{}
+	if c := item.Collection; c != nil {
+		item.Collection = &client.Collection{Type: c.Type} // events have no count
+	}
 	if old := s.root.get(item.Key); old != nil {
 		s.len, s.bytes = s.len-1, s.bytes-sizeOf(old)
 	}
@@ -86,9 +89,12 @@ func (s *Snapshot) apply(e client.Event, version uint64) {
 	switch e.Type {
 	case client.EventPut:
 		s.put(item)
+	case client.EventCollection:
+		item.Collection = &client.Collection{Type: e.CollectionType}
+		s.put(item)
 	case client.EventDeadline:
 		if old := s.root.get(e.Key); old != nil {
-			item.Value = old.Value
+			item.Value, item.Collection = old.Value, old.Collection
 			s.put(item)
 		}
 	case client.EventDelete, client.EventExpire:

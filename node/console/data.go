@@ -31,6 +31,7 @@ type entry struct {
 	Expires       time.Time // zero without a TTL
 	TTL           time.Duration
 	Ephemeral     bool
+	Collection    *client.Collection // nil for a string
 }
 
 type keyRow struct {
@@ -59,7 +60,7 @@ func dataPage(r *request) (page, error) {
 	if !list.Flat {
 		list.Trail = trail(list.Prefix)
 	}
-	list.WatchURL = "/v1/watch?prefix=" + url.QueryEscape(list.Prefix)
+	list.WatchURL = "/v1/watch?any_type&prefix=" + url.QueryEscape(list.Prefix)
 	if r.param("after") != "" {
 		list.Pages = append(list.Pages, link{Label: "First", URL: r.with("after", "")})
 	}
@@ -112,7 +113,7 @@ func (l *keyList) scan(r *request) error {
 	if l.Flat {
 		separator = ""
 	}
-	for item, err := range r.opts.Executor.List(ctx, l.Prefix, separator, client.StartAfter(r.param("after")), client.Limit(keysPerPage+1)) {
+	for item, err := range r.opts.Executor.List(ctx, l.Prefix, separator, client.AnyType(), client.StartAfter(r.param("after")), client.Limit(keysPerPage+1)) {
 		if err != nil {
 			return err
 		}
@@ -137,7 +138,7 @@ func (l *keyList) row(r *request, item client.Entry) keyRow {
 		row.URL = folderURL(item.Key)
 		return row
 	}
-	row.URL, row.entry = keyURL(item.Key), entry{uint64(len(item.Value)), item.Version, item.Expires, r.remaining(item.Expires), item.Ephemeral}
+	row.URL, row.entry = keyURL(item.Key), entry{uint64(len(item.Value)), item.Version, item.Expires, r.remaining(item.Expires), item.Ephemeral, item.Collection}
 	row.Preview, row.Binary = preview(item.Value)
 	return row
 }
@@ -171,7 +172,7 @@ type storedKey struct {
 func (r *request) readKey(key string) (*storedKey, error) {
 	ctx, cancel := context.WithTimeout(r.ctx, readTimeout)
 	defer cancel()
-	op := &kvv1.Operation{Kind: kvv1.OperationKind_OPERATION_KIND_GET, Key: []byte(key), Level: kvv1.ReadLevel_READ_LEVEL_LINEARIZABLE}
+	op := &kvv1.Operation{Kind: kvv1.OperationKind_OPERATION_KIND_GET, Key: []byte(key), Level: kvv1.ReadLevel_READ_LEVEL_LINEARIZABLE, AnyType: true}
 	k := &storedKey{Key: key, Slot: shardmap.SlotOf(op.Key), Shard: executor.ShardOf(r.opts.Executor.Map(), op)}
 	a := r.opts.Executor.DoOne(ctx, op, executor.Mode{Memory: r.memory})
 	if k.Err = wire.ErrorFromProto(a.Error); k.Err != nil && readStatus(k.Err) != http.StatusOK {
@@ -179,6 +180,9 @@ func (r *request) readKey(key string) (*storedKey, error) {
 	}
 	k.Found, k.value, k.Size, k.Version = a.Found, a.Value, uint64(len(a.Value)), a.Version
 	k.Ephemeral = a.Ephemeral
+	if c := a.Collection; c != nil {
+		k.value, k.Size, k.Collection = nil, 0, &client.Collection{Type: wire.CollectionName(c.Type), Elements: c.Elements}
+	}
 	if a.ExpiresUs != 0 {
 		k.Expires = instant(a.ExpiresUs)
 		k.TTL = r.remaining(k.Expires)
@@ -202,15 +206,16 @@ func (k *storedKey) render(r *request) error {
 	return r.chargeText(len(text))
 }
 
-// Editable reports whether the value is small enough for the editor.
-func (k *storedKey) Editable() bool { return k.Size <= maxEditBytes }
+// Editable reports whether the value is a string that is small enough for the editor.
+func (k *storedKey) Editable() bool { return k.Collection == nil && k.Size <= maxEditBytes }
 
 // WatchURL returns the stream of the key's changes.
-func (k *storedKey) WatchURL() string { return "/v1/watch?key=" + url.QueryEscape(k.Key) }
+func (k *storedKey) WatchURL() string { return "/v1/watch?any_type&key=" + url.QueryEscape(k.Key) }
 
 type keyDetails struct {
 	*storedKey
-	Saved, Deleted bool // by the form that led here
+	Saved, Deleted bool         // by the form that led here
+	Elements       *elementPage // nil for a string
 }
 
 func keyPage(r *request) (page, error) {
@@ -218,7 +223,12 @@ func keyPage(r *request) (page, error) {
 	if err != nil {
 		return page{}, err
 	}
-	details := keyDetails{k, r.param("saved") != "", r.param("deleted") != ""}
+	details := keyDetails{k, r.param("saved") != "", r.param("deleted") != "", nil}
+	if k.Collection != nil {
+		if details.Elements, k.Err = r.readElements(k.Key); k.Err != nil && readStatus(k.Err) != http.StatusOK {
+			return page{}, k.Err
+		}
+	}
 	p := page{template: "key", Title: "Key " + formatKey(k.Key), Data: details}
 	if k.Err == nil && !k.Found && !details.Deleted {
 		p.status = http.StatusNotFound

@@ -199,3 +199,22 @@ func TestFormsAndPagesAreCharged(t *testing.T) {
 		}
 	})
 }
+
+func TestCollectionsAreShownButNotEdited(t *testing.T) {
+	withCluster(t, nodetest.Options{Nodes: 1}, func(t *testing.T, c cluster, b *browser) {
+		for _, tc := range []struct{ key, command, want string }{
+			{"hash", "hset f <b>", "f <b>"}, {"set", "sadd m", "Member m"}, {"zset", "zadd 1.5 m", "m 1.5"}, {"stream", "xadd 7-1 f v", "7-1 f v"},
+			{"list", "rpush" + strings.Repeat(" job", 1024) + " last", "job job"},
+		} {
+			c.RunCommand(t, tc.key, tc.command)
+			p := b.open("/ui/data/key?key=" + tc.key)
+			if p.wantText("#elements", tc.want); p.link("Edit…") != "" {
+				t.Errorf("the console offers to edit a %s", tc.key)
+			}
+			b.get("/ui/data/edit?key="+tc.key).want(http.StatusBadRequest).wantText("#main", "Redis "+tc.key)
+			b.open("/ui/data/delete?key="+tc.key).wantText("#current", "Redis "+tc.key)
+		}
+		b.open(b.open("/ui/data/key?key=list").link("Next")).wantText("#elements", "Value last")
+		b.open("/ui/data").wantText("#keys", "list 1025 elements")
+	})
+}

@@ -48,6 +48,9 @@ func editPage(r *request) (page, error) {
 	if k.Err != nil {
 		return unreadableKeyPage(k), nil
 	}
+	if k.Collection != nil {
+		return page{}, k.notAString()
+	}
 	if !k.Editable() {
 		return page{}, kverr.New(kverr.TooLarge, "the console edits values of up to %s; use kvctl put for this one", humanize.IBytes(maxEditBytes))
 	}
@@ -165,7 +168,11 @@ func (d *draft) showAgain(r *request, p page, cause error) (page, error) {
 		d.Unknown, p.status = true, http.StatusFailedDependency // as in the HTTP API, since proxies retry a 503
 	case kverr.CondFailed:
 		d.FormID, d.Conflict, d.Unknown, p.status = r.newFormID(), true, false, http.StatusConflict
-		if k, err := r.readKey(d.Key); err == nil && k.Err == nil && k.render(r) == nil {
+		switch k, err := r.readKey(d.Key); {
+		case err != nil || k.Err != nil:
+		case k.Collection != nil && p.template == "edit": // the form keeps its version, so it cannot replace it
+			d.Conflict, d.Refusal = false, k.notAString()
+		case k.render(r) == nil:
 			k.Formats = nil // following a link would discard the text
 			d.Current, d.Version, d.NewKey = k, k.Version, false
 		}

@@ -137,6 +137,8 @@ func fromClient(err error) error {
 		return nil
 	case errors.Is(err, client.ErrInvalid):
 		kind = kverr.Invalid
+	case errors.Is(err, client.ErrWrongType):
+		kind = kverr.WrongType
 	case errors.Is(err, client.ErrCompacted):
 		kind = kverr.Compacted
 	case errors.Is(err, client.ErrOverloaded) || err == errSlowWatch:

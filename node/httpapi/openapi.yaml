@@ -184,6 +184,7 @@ paths:
           description: Lists in descending order.
           schema: {type: boolean, default: false}
         - $ref: "#/components/parameters/KeysOnly"
+        - $ref: "#/components/parameters/AnyType"
         - name: limit
           in: query
           description: The most items and prefixes in the page. A page also ends at 1 MiB.
@@ -333,9 +334,10 @@ paths:
         - $ref: "#/components/parameters/From"
         - $ref: "#/components/parameters/To"
         - $ref: "#/components/parameters/KeysOnly"
+        - $ref: "#/components/parameters/AnyType"
         - name: events
           in: query
-          description: Selects types of change, separated by commas, among put, delete, expire and deadline.
+          description: Selects types of change, separated by commas, among put, delete, expire, deadline and collection.
           schema: {type: string}
         - name: ids
           in: query
@@ -458,6 +460,11 @@ components:
       in: query
       description: Omits the values.
       schema: {type: boolean, default: false}
+    AnyType:
+      name: any_type
+      in: query
+      description: Reports Redis collections without a value. Without this or keys_only, one causes wrong-type.
+      schema: {type: boolean, default: false}
     Consistency:
       name: consistency
       in: query
@@ -548,7 +555,7 @@ components:
       description: A condition does not hold (condition-failed).
       content: *problem
     BadNumber:
-      description: The value is not a 64-bit integer (not-a-number), or the sum is not (overflow).
+      description: The value is not a 64-bit integer (not-a-number, wrong-type), or the sum is not (overflow).
       content: *problem
     OutcomeUnknown:
       description: The write may or may not have been applied (outcome-unknown).
@@ -556,7 +563,7 @@ components:
     Problem:
       description: |
         The request was not applied: 400 (invalid, cross-slot), 401 (unauthenticated), 403 (denied,
-        host-not-allowed, cross-origin), 408 (too-slow), 413 (too-large), 415 (unsupported-encoding),
+        host-not-allowed, cross-origin), 408 (too-slow), 409 (wrong-type), 413 (too-large), 415 (unsupported-encoding),
         429 (overloaded), 500 (internal), 503 (unavailable) or 507 (no-space).
       content: *problem
 
@@ -637,6 +644,8 @@ components:
         version: {$ref: "#/components/schemas/Version"}
         expires: {type: string, format: date-time}
         ephemeral: {type: boolean, description: Present if the key is ephemeral.}
+        collection: {type: string, description: The type of a Redis collection.}
+        elements: {type: integer, format: int64, description: The size of the collection.}
     Event:
       oneOf:
         - $ref: "#/components/schemas/ChangeEvent"
@@ -679,7 +688,8 @@ components:
       type: object
       required: [type]
       properties:
-        type: {type: string, enum: [put, delete, expire, deadline]}
+        type: {type: string, enum: [put, delete, expire, deadline, collection]}
+        collection: {type: string, description: The type of a Redis collection.}
         key: {type: string}
         key_base64: {type: string, contentEncoding: base64}
         value: {type: string}

@@ -34,7 +34,7 @@ const keyPattern = "{key}"
 var (
 	readParams     = []string{"consistency", "session", "max_age"}
 	rangeParams    = []string{"database", "prefix", "from", "to"}
-	scanParams     = slices.Concat(rangeParams, []string{"separator", "reverse", "keys_only", "limit", "cursor"}, readParams)
+	scanParams     = slices.Concat(rangeParams, []string{"separator", "reverse", "keys_only", "any_type", "limit", "cursor"}, readParams)
 	bothConditions = []string{ifMatch, ifNoneMatch}
 )
 
@@ -58,7 +58,7 @@ var routes = slices.Concat(
 		{method: http.MethodDelete, path: "/v1/owners/{owner}", serve: (*exchange).closeOwner},
 		{method: http.MethodPost, path: "/v1/txn", serve: (*exchange).txn, params: []string{"database"}, body: true},
 		{method: http.MethodGet, path: "/v1/watch", serve: (*exchange).watch,
-			params: []string{"key", "prefix", "from", "to", "keys_only", "events", "ids", "position", "database"}, repeatable: []string{"key", "prefix"}},
+			params: []string{"key", "prefix", "from", "to", "keys_only", "any_type", "events", "ids", "position", "database"}, repeatable: []string{"key", "prefix"}},
 		{method: http.MethodGet, path: "/v1/openapi.yaml", serve: (*exchange).describe, public: true},
 		{method: http.MethodHead, path: "/v1/openapi.yaml", serve: (*exchange).describe, public: true},
 		{method: http.MethodGet, path: "/healthz", serve: (*exchange).live, public: true},

@@ -30,9 +30,11 @@ type page struct {
 type item struct {
 	kvjson.Key
 	kvjson.Value
-	Version   uint64    `json:"version"`
-	Expires   time.Time `json:"expires,omitzero"`
-	Ephemeral bool      `json:"ephemeral,omitzero"`
+	Version    uint64    `json:"version"`
+	Expires    time.Time `json:"expires,omitzero"`
+	Ephemeral  bool      `json:"ephemeral,omitzero"`
+	Collection string    `json:"collection,omitempty"` // its type
+	Elements   *uint64   `json:"elements,omitempty"`
 }
 
 type scanRequest struct {
@@ -41,7 +43,7 @@ type scanRequest struct {
 	reverse           bool
 	cursor            cursor
 	limit             int
-	keysOnly          bool
+	keysOnly, anyType bool
 	consistency
 }
 
@@ -96,6 +98,9 @@ func parseScan(q query) (r scanRequest, err error) {
 	if r.keysOnly, err = q.flag("keys_only"); err != nil {
 		return r, err
 	}
+	if r.anyType, err = q.flag("any_type"); err != nil {
+		return r, err
+	}
 	if r.consistency, err = q.consistency(); err != nil {
 		return r, err
 	}
@@ -116,6 +121,9 @@ func (r scanRequest) options() []client.ScanOption {
 	opts := append(r.scanOptions(r.cursor.first), client.Limit(r.limit+1), client.StartAfter(r.cursor.after))
 	if r.keysOnly {
 		opts = append(opts, client.KeysOnly())
+	}
+	if r.anyType {
+		opts = append(opts, client.AnyType())
 	}
 	if r.reverse {
 		opts = append(opts, client.Reverse())
@@ -190,7 +198,9 @@ func encodeEntry(found client.Entry, keyOnly bool) []byte {
 		return encode(key)
 	}
 	i := item{Key: key, Version: found.Version, Expires: found.Expires.UTC(), Ephemeral: found.Ephemeral}
-	if !keyOnly {
+	if c := found.Collection; c != nil {
+		i.Collection, i.Elements = c.Type, &c.Elements
+	} else if !keyOnly {
 		i.Value = kvjson.Text.Value(found.Value)
 	}
 	return encode(i)

@@ -35,6 +35,7 @@ type watchRequest struct {
 	keys        []client.Keys
 	types       []client.EventType // nil selects all
 	keysOnly    bool
+	anyType     bool
 	periodicIDs bool         // changes have no id (ADR 0030)
 	from        client.Token // zero starts now
 }
@@ -64,13 +65,16 @@ func (x *exchange) parseWatch() (r watchRequest, err error) {
 	}
 	if x.query.has("events") {
 		if r.types, err = client.ParseEventTypes(x.query["events"]); err != nil {
-			return r, invalid.errorf("events: %.64q is not a list of put, delete, expire and deadline", x.query["events"])
+			return r, invalid.errorf("events: %.64q is not a list of put, delete, expire, deadline and collection", x.query["events"])
 		}
 	}
 	if r.periodicIDs = x.query["ids"] == "periodic"; x.query.has("ids") && !r.periodicIDs && x.query["ids"] != "all" {
 		return r, invalid.errorf("ids: %.64q is neither all nor periodic", x.query["ids"])
 	}
 	if r.keysOnly, err = x.query.flag("keys_only"); err != nil {
+		return r, err
+	}
+	if r.anyType, err = x.query.flag("any_type"); err != nil {
 		return r, err
 	}
 	token, _, err := x.header("Last-Event-ID")
@@ -131,6 +135,9 @@ func (s *eventStream) subscribe() {
 	opts := []client.WatchOption{client.ProgressEvery(heartbeatEvery), client.WithStalls()}
 	if s.types != nil {
 		opts = append(opts, client.OnlyEvents(s.types...))
+	}
+	if s.anyType {
+		opts = append(opts, client.AnyType())
 	}
 	if s.keysOnly {
 		opts = append(opts, client.KeysOnly())
@@ -305,14 +312,15 @@ type change struct {
 	Type string `json:"type"`
 	kvjson.Key
 	kvjson.Value
-	Expires   time.Time `json:"expires,omitzero"`
-	Ephemeral bool      `json:"ephemeral,omitempty"`
+	Expires    time.Time `json:"expires,omitzero"`
+	Ephemeral  bool      `json:"ephemeral,omitempty"`
+	Collection string    `json:"collection,omitempty"` // its type
 }
 
 func changeSetOf(changes client.Changes, keysOnly bool) changeSet {
 	set := changeSet{Version: changes.Version}
 	for _, e := range changes.Events {
-		c := change{Type: e.Type.String(), Key: kvjson.Text.Key(e.Key), Expires: e.Expires.UTC(), Ephemeral: e.Ephemeral}
+		c := change{Type: e.Type.String(), Key: kvjson.Text.Key(e.Key), Expires: e.Expires.UTC(), Ephemeral: e.Ephemeral, Collection: e.CollectionType}
 		if e.Type == client.EventPut && !keysOnly {
 			c.Value = kvjson.Text.Value(e.Value)
 		}

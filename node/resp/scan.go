@@ -5,8 +5,11 @@ import (
 	"strconv"
 	"time"
 
+	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
+	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/internal/txnsize"
+	"github.com/ringfort/ringfort/node/executor"
 	"github.com/ringfort/ringfort/node/resp/command"
 	"github.com/ringfort/ringfort/node/resp/glob"
 	"github.com/ringfort/ringfort/node/resp/protocol"
@@ -41,10 +44,13 @@ func (at cursor) String() string {
 }
 
 type scanOptions struct {
-	match     glob.Pattern
-	count     int
-	otherType bool // TYPE asks for something that is not a string
+	match glob.Pattern
+	count int
+	only  typeFilter
 }
+
+// typeFilter selects keys by the name of their type. If it is nil, all are selected.
+type typeFilter func(name string) bool
 
 func parseScanOptions(args [][]byte) (o scanOptions, problem protocol.Value) {
 	o = scanOptions{match: glob.All, count: defaultScanCount}
@@ -57,7 +63,7 @@ func parseScanOptions(args [][]byte) (o scanOptions, problem protocol.Value) {
 				return o, problem
 			}
 		case command.Is(option[0], "type"):
-			o.otherType = !command.Is(option[1], "string")
+			o.only = func(name string) bool { return command.Is(option[1], name) }
 		case command.Is(option[0], "count"):
 			count, valid := protocol.ParseInt(option[1])
 			if !valid {
@@ -87,13 +93,39 @@ func (c *conn) scan(args [][]byte) protocol.Value {
 	if err != nil {
 		return command.Failure(err)
 	}
+	page = slices.DeleteFunc(slices.Clone(page), func(key string) bool { return !o.match.Matches(key) })
+	if page, err = c.keysOfType(page, o.only); err != nil {
+		return command.Failure(err)
+	}
 	var found []protocol.Value
 	for _, key := range page {
-		if !o.otherType && o.match.Matches(key) {
-			found = append(found, protocol.Bulk(key))
-		}
+		found = append(found, protocol.Bulk(key))
 	}
 	return protocol.Array(protocol.Bulk(next.String()), protocol.Array(found...))
+}
+
+// keysOfType reads the types afresh, because the keys of a page may be left from an earlier one.
+func (c *conn) keysOfType(keys []string, wanted typeFilter) (found []string, _ error) {
+	if wanted == nil || len(keys) == 0 {
+		return keys, nil
+	}
+	ops := make([]*kvv1.Operation, len(keys))
+	for i, key := range keys {
+		ops[i] = &kvv1.Operation{Kind: kvv1.OperationKind_OPERATION_KIND_GET, Key: c.env.Database.Store([]byte(key)), KeysOnly: true}
+	}
+	for i, a := range c.opts.Executor.Do(c.inDatabase(), ops, executor.Mode{}) {
+		if a.Error != nil {
+			return nil, wire.ErrorFromProto(a.Error)
+		}
+		name := "string"
+		if a.Collection != nil {
+			name = wire.CollectionName(a.Collection.Type)
+		}
+		if a.Found && wanted(name) {
+			found = append(found, keys[i])
+		}
+	}
+	return found, nil
 }
 
 // scanPage returns about count keys from a position on, and the position after them.

@@ -122,3 +122,20 @@ func TestThePlainPortCoversAllKeysAndTheClusterPortThoseOfItsNode(t *testing.T) 
 		check(plain, nil)
 	})
 }
+
+func TestKeyspaceCommandsSeeCollections(t *testing.T) {
+	withCluster(t, nodetest.Options{}, func(t *testing.T, c *cluster) {
+		s := c.connect(plainPort, 0)
+		same := func([]string) *session { return s }
+		for _, db := range []string{"0", "3"} {
+			for _, line := range []string{"SELECT " + db, "SET string v", "HSET hash f v", "RPUSH list a b", "SADD set a", "ZADD zset 1 a", "XADD stream 1 f v"} {
+				s.do(line)
+			}
+			for _, name := range []string{"string", "hash", "list", "set", "zset", "stream"} {
+				wantKeys(t, scanAll(t, "COUNT 2 TYPE "+strings.ToUpper(name), same), []string{name})
+			}
+			s.do("FLUSHDB")
+			wantKeys(t, scanAll(t, "COUNT 2", same), nil)
+		}
+	})
+}

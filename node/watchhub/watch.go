@@ -5,6 +5,7 @@ import (
 	"slices"
 	"sort"
 
+	"github.com/ringfort/ringfort/internal/database"
 	"github.com/ringfort/ringfort/raftstore/state"
 	"github.com/ringfort/ringfort/shardmap"
 )
@@ -101,7 +102,8 @@ func (w *watch) bytes() int {
 // a backup or a mirror, for which a gap means copying everything again. Narrower watches must not use
 // up the reserve.
 func (w *watch) retains() bool {
-	return len(w.Ranges) == 1 && w.Ranges[0] == Range{} && !w.KeysOnly
+	all, databaseZero := []Range{{}}, []Range{{To: database.Gap.From}, {From: database.Gap.To}}
+	return !w.KeysOnly && (slices.Equal(w.Ranges, all) || slices.Equal(w.Ranges, databaseZero))
 }
 
 // overlapping returns the bounds of the pieces that have any of the slots.

@@ -1,6 +1,7 @@
 package kvop
 
 import (
+	"fmt"
 	"slices"
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
@@ -49,5 +50,15 @@ func Describe(head []byte) *kvv1.Collection {
 
 // NotAString is the error for a request that needs the value of a key which holds a collection.
 func NotAString(key []byte, c *kvv1.Collection) *kverr.Error {
-	return kverr.New(kverr.WrongType, "the key %.64q holds a Redis %v, not a string; read it through the Redis port", key, collection.Type(c.Type))
+	return kverr.New(kverr.WrongType, "the key %.64q "+notAString, key, collection.Type(c.Type))
+}
+
+const notAString = "holds a Redis %v, not a string; read it through the Redis port"
+
+// reason describes the verdict of a refused write.
+func reason(r *state.Result) string {
+	if d := r.Detail; r.Verdict == state.WrongType && d != nil && d.Number != 0 {
+		return fmt.Sprintf("the key "+notAString, collection.Type(d.Number))
+	}
+	return r.Verdict.String()
 }

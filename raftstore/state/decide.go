@@ -55,6 +55,14 @@ type keyState struct {
 
 func (t *keyState) isString() bool { return t.exists && !t.value.Collection }
 
+// collectionType is the Number in the result of an operation that needs a string and finds a collection.
+func (t *keyState) collectionType() collection.Type {
+	if t.elements != nil {
+		return t.elements.Head().Type
+	}
+	return t.head.Type
+}
+
 func (t *keyState) delete() { t.exists, t.value, t.changed = false, Value{}, ChangeDelete }
 
 // linearSearch is up to how many keys looking at all of them is faster than a map.
@@ -283,6 +291,8 @@ func (d *decision) single(op *Op, res *Result) {
 		res.Detail = &Detail{Found: found, KeyVersion: keyVersion, Number: leaf.Number}
 	case op.Kind == OpCollection:
 		res.Detail = &Detail{Reply: leaf.Reply}
+	case verdict == WrongType:
+		res.Detail = &Detail{Number: leaf.Number}
 	case leaf.Previous != nil:
 		res.Detail = &Detail{Previous: leaf.Previous}
 	}
@@ -340,7 +350,7 @@ func (d *decision) branch(leaves []Op, detail *Detail, res *Result) {
 			// Earlier leaves may have changed the key, in memory only.
 			was := d.at(leaves[i].Key).version
 			res.Verdict = verdict
-			res.Detail = &Detail{Found: was != 0, KeyVersion: was, Else: detail.Else, Part: i + 1}
+			res.Detail = &Detail{Found: was != 0, KeyVersion: was, Else: detail.Else, Part: i + 1, Number: detail.Leaves[i].Number}
 			return
 		}
 		if answered += detail.Leaves[i].Bytes(); answered > MaxTxnRead {
@@ -395,7 +405,7 @@ func (d *decision) leaf(op *Op, version uint64) (Leaf, Verdict) {
 	case op.Kind == OpCollection:
 		return d.command(op, t, version)
 	case t.value.Collection && op.needsString():
-		return Leaf{}, WrongType
+		return Leaf{Number: int64(t.collectionType())}, WrongType
 	}
 	// A plain put or delete does not say whether there was a key: its caller may not
 	// have the right to read.

@@ -100,7 +100,9 @@ func readObject(c coding, item client.Item, seen client.Token) object {
 
 func itemObject(c coding, item client.Item, keyOnly bool) object {
 	o := object{c.field("key", item.Key)}
-	if !keyOnly {
+	if item.Collection != nil {
+		o = append(o, collectionMembers(item.Collection)...)
+	} else if !keyOnly {
 		o = append(o, c.field("value", string(item.Value)))
 	}
 	o = append(o, member{"version", item.Version})

@@ -46,6 +46,9 @@ one line. The other output formats are:
              if the key has a TTL, expires
   -o json    one array of those objects, which is left unclosed if the scan fails
 
+A Redis collection has its type and number of elements in place of a value; in JSON, these are
+collection and elements. With -o raw or -o csv, it ends the scan unless --keys-only is given.
+
 CSV is byte-exact, and a spreadsheet evaluates cells that start with =, +, - or @. kvctl warns about
 such cells; --spreadsheet prefixes them with ' to make them text.
 
@@ -113,7 +116,7 @@ func (a *app) scan(ctx context.Context, f scanFlags, keys client.Keys, opts []cl
 	}
 	out.spreadsheet = f.spreadsheet
 	err = a.withStream(ctx, func(c *client.Client) error {
-		for item, err := range a.scanItems(ctx, c, keys, f.partial, append(opts, client.WithReport(&report))...) {
+		for item, err := range a.scanItems(ctx, c, keys, f.partial, append(opts, client.AnyType(), client.WithReport(&report))...) {
 			if err == nil {
 				err = out.item(item)
 			}

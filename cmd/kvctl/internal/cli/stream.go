@@ -142,6 +142,9 @@ func (i *items) columns(key, value, version, expires string) []string {
 }
 
 func (i *items) item(item client.Item) error {
+	if item.Collection != nil && !i.keysOnly && (i.output == "csv" || i.output == "raw") {
+		return noValueToPrint(item)
+	}
 	switch i.output {
 	case "json", "ndjson":
 		return i.object(itemObject(i.coding, item, i.keysOnly))
@@ -150,6 +153,9 @@ func (i *items) item(item client.Item) error {
 	}
 	if i.keysOnly {
 		return i.line(i.cell(item.Key))
+	}
+	if item.Collection != nil {
+		return i.line(i.cell(item.Key), collectionCells(item.Collection))
 	}
 	return i.line(i.cell(item.Key), i.cell(string(item.Value)))
 }

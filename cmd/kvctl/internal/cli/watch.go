@@ -38,6 +38,9 @@ expiration time. The type is put, delete, expire (the key expired) or deadline (
 removed). -o ndjson and -o json both print one object per line, with type, key, value, expires,
 ephemeral, version and token. --events selects some of the types.
 
+A change of a Redis collection has the type collection, and names its Redis type instead of a value.
+With --keys-only it is a put, unless --events names collection.
+
 Changes within a shard arrive in order, without gaps or duplicates. Changes that were written
 together arrive as a group, and only the last change of a group has a token.
 
@@ -152,7 +155,7 @@ func (f *watchFlags) parse(cmd *cobra.Command, args []string) (keys []client.Key
 	if given(cmd, "events") {
 		types, err := client.ParseEventTypes(f.events)
 		if err != nil {
-			return keys, nil, usageErrorf("", "--events: %q is not a list of put, delete, expire and deadline", f.events)
+			return keys, nil, usageErrorf("", "--events: %q is not a list of put, delete, expire, deadline and collection", f.events)
 		}
 		opts = append(opts, client.OnlyEvents(types...))
 	}
@@ -169,6 +172,9 @@ func (f *watchFlags) parse(cmd *cobra.Command, args []string) (keys []client.Key
 	}
 	if err := exclusive(cmd, "initial", "token"); err != nil {
 		return keys, nil, err
+	}
+	if !f.keysOnly || strings.Contains(f.events, client.EventCollection.String()) {
+		opts = append(opts, client.AnyType())
 	}
 	if f.marks {
 		opts = append(opts, client.WithProgress())
@@ -299,7 +305,7 @@ func (w *watching) reset(ctx context.Context) error {
 	var from client.Token
 	if len(w.keys) > 1 {
 		// The scans have no common position, so the watch continues from one that precedes them all.
-		for ch, err := range w.client.WatchMany(ctx, w.keys) {
+		for ch, err := range w.client.WatchMany(ctx, w.keys, client.KeysOnly()) {
 			if err != nil {
 				return err
 			}
@@ -323,7 +329,7 @@ func (w *watching) reset(ctx context.Context) error {
 // items prints the existing keys of one selection, and returns the position of its scan.
 func (w *watching) items(ctx context.Context, keys client.Keys) (client.Token, error) {
 	var report client.ScanReport
-	opts := []client.ScanOption{client.BySlot(), client.WithReport(&report)}
+	opts := []client.ScanOption{client.BySlot(), client.AnyType(), client.WithReport(&report)}
 	if w.keysOnly {
 		opts = append(opts, client.KeysOnly())
 	}
@@ -370,6 +376,9 @@ func (c *changes) event(e client.Event, version uint64, token string) error {
 		if !e.Expires.IsZero() || e.Type == client.EventDeadline {
 			o = append(o, member{"expires", instant(e.Expires)})
 		}
+		if e.CollectionType != "" {
+			o = append(o, member{"collection", e.CollectionType})
+		}
 		if e.Ephemeral {
 			o = append(o, member{"ephemeral", true})
 		}
@@ -383,6 +392,8 @@ func (c *changes) event(e client.Event, version uint64, token string) error {
 	switch {
 	case e.Type == client.EventPut && !c.keysOnly:
 		cells = append(cells, c.cell(string(e.Value)))
+	case e.Type == client.EventCollection:
+		cells = append(cells, e.CollectionType)
 	case e.Type == client.EventDeadline && e.Expires.IsZero():
 		cells = append(cells, "none")
 	case e.Type == client.EventDeadline:
@@ -396,7 +407,9 @@ func (c *changes) item(item client.Item) error {
 	switch c.output {
 	case "json", "ndjson":
 		o := object{{"type", "item"}, c.field("key", item.Key)}
-		if !c.keysOnly {
+		if item.Collection != nil {
+			o = append(o, collectionMembers(item.Collection)...)
+		} else if !c.keysOnly {
 			o = append(o, c.field("value", string(item.Value)))
 		}
 		if !item.Expires.IsZero() {
@@ -408,7 +421,13 @@ func (c *changes) item(item client.Item) error {
 		return c.ndjson(append(o, member{"version", item.Version}))
 	}
 	cells := []string{"item", c.cell(item.Key)}
-	if !c.keysOnly {
+	switch {
+	case c.keysOnly:
+	case item.Collection != nil && c.output == "raw":
+		return noValueToPrint(item)
+	case item.Collection != nil:
+		cells = append(cells, collectionCells(item.Collection))
+	default:
 		cells = append(cells, c.cell(string(item.Value)))
 	}
 	return c.line(cells...)
