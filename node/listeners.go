@@ -96,6 +96,7 @@ func (n *Node) openServers(l net.Listener) {
 	peerv1.RegisterSnapshotsServer(s.peers, n.network.SnapshotService())
 	peerv1.RegisterBackupJobsServer(s.peers, n.backups.PeerService())
 	peerv1.RegisterBlockingServer(s.peers, n.ports.queues)
+	peerv1.RegisterAdvisoryLocksServer(s.peers, n.ports.locks)
 	if n.ports.broker != nil {
 		peerv1.RegisterPubSubServer(s.peers, n.ports.broker)
 	}

@@ -20,6 +20,7 @@ import (
 	"github.com/ringfort/ringfort/node/metrics"
 	"github.com/ringfort/ringfort/node/portmux"
 	"github.com/ringfort/ringfort/node/resp"
+	"github.com/ringfort/ringfort/node/resp/advisorylock"
 	"github.com/ringfort/ringfort/node/resp/pubsub"
 	"github.com/ringfort/ringfort/node/resp/topology"
 	"github.com/ringfort/ringfort/node/shardclock"
@@ -51,6 +52,7 @@ type ports struct {
 	broker   *pubsub.Broker
 	queues   *blocking.Server
 	waits    *blocking.Client
+	locks    *advisorylock.Locks // a node without ports hosts them too
 }
 
 // listenPorts binds the configured ports, so that an address in use is found before the logs are replayed.
@@ -113,6 +115,7 @@ func (p *ports) listener(name string) net.Listener {
 func (p *ports) prepare() (err error) {
 	n := p.n
 	p.queues = blocking.NewServer(blocking.ServerOptions{Self: n.self.ID, Map: n.maps.Map, Group: p.localGroup, Memory: n.kv.Memory()})
+	p.locks = advisorylock.New(advisorylock.Options{Self: n.self.ID, Host: p.leaderOf, Dial: n.pool.Ready})
 	if len(p.listeners) > 0 {
 		p.executor, err = executor.New(executor.Options{
 			Self: n.self.ID, Map: n.maps.Map, Local: n.kv, Peers: portPeers{n}, Guard: portGuard{n}, Clock: n.deps.Clock, Random: n.deps.Random,
@@ -131,6 +134,11 @@ func (p *ports) localGroup(slot shardmap.Slot) (*raftstore.Group, bool) {
 		return nil, false
 	}
 	return p.n.store.Load().Group(g.Record().Shard)
+}
+
+func (p *ports) leaderOf(key []byte) shardmap.NodeID {
+	record, _ := p.n.maps.Map().Lookup(shardmap.SlotOf(key))
+	return p.n.kv.Leader(record.Shard).Node
 }
 
 // tracked is listener with the connections counted for their users.
@@ -165,7 +173,7 @@ func (p *ports) serve() {
 		p.redis = resp.Start(resp.Options{
 			Plain: plain, Cluster: cluster, TLS: n.security.AdminTLS(), RequireAuth: n.identifies(), ParallelPipelines: n.cfg.RedisParallelPipelines,
 			Executor: p.executor, ShardTime: shardClock.Now, Self: n.self.ID, Version: n.deps.Version, Seed: n.deps.Clock.WallMicros(), Logger: n.log,
-			Broker: p.broker, Waits: p.waits,
+			Broker: p.broker, Waits: p.waits, Locks: p.locks,
 			Directory: topology.NewDirectory(topology.Options{
 				Self: n.self.ID, Map: n.maps.Map, Live: peers.live, Ask: peers.leaderships, Hint: n.kv.Leader, Learn: n.kv.PushLeader, Now: n.deps.Clock.Mono,
 			}),

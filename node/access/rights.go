@@ -65,15 +65,16 @@ func OfMethod(fullName string) Right {
 
 // ofService has the services whose methods all need the same.
 var ofService = map[string]Right{
-	healthv1.Health_ServiceDesc.ServiceName:  Anybody,
-	kvv1.KV_ServiceDesc.ServiceName:          Keys,
-	kvv1.Ranges_ServiceDesc.ServiceName:      Keys,
-	kvv1.Watches_ServiceDesc.ServiceName:     Keys,
-	kvv1.Ephemeral_ServiceDesc.ServiceName:   Keys,
-	peerv1.Snapshots_ServiceDesc.ServiceName: Nodes,
-	peerv1.Blocking_ServiceDesc.ServiceName:  Nodes,
-	peerv1.PubSub_ServiceDesc.ServiceName:    Nodes,
-	peerv1.Peer_ServiceDesc.ServiceName:      Nodes,
+	healthv1.Health_ServiceDesc.ServiceName:      Anybody,
+	kvv1.KV_ServiceDesc.ServiceName:              Keys,
+	kvv1.Ranges_ServiceDesc.ServiceName:          Keys,
+	kvv1.Watches_ServiceDesc.ServiceName:         Keys,
+	kvv1.Ephemeral_ServiceDesc.ServiceName:       Keys,
+	peerv1.Snapshots_ServiceDesc.ServiceName:     Nodes,
+	peerv1.Blocking_ServiceDesc.ServiceName:      Nodes,
+	peerv1.PubSub_ServiceDesc.ServiceName:        Nodes,
+	peerv1.Peer_ServiceDesc.ServiceName:          Nodes,
+	peerv1.AdvisoryLocks_ServiceDesc.ServiceName: Nodes,
 
 	// A schedule makes the nodes write all data to a place of the caller's choice, with their own credentials.
 	adminv1.Backups_ServiceDesc.ServiceName:   Grant,

@@ -82,6 +82,8 @@ func (j *job) add(s *step) bool {
 
 func (j *job) worthwhile() bool {
 	switch {
+	case j.Hot():
+		return len(j.steps) > 1
 	case j.syncs == 0:
 		return j.rounds >= minReadRounds
 	case j.Shards() == 1:
@@ -128,6 +130,8 @@ func (c *conn) tryJob(steps []step) bool {
 		return false
 	}
 	switch served := c.runJob(j); {
+	case j.Hot():
+		return served > 0
 	case j.syncs > 0:
 		c.jobLimits.adapt(len(j.steps) - served)
 	case served < len(j.steps):

@@ -18,16 +18,14 @@ var errContention = protocol.Errorf("TRYAGAIN other clients kept changing the ke
 // runInQueue runs a command that needs a view after this node's earlier ones with the same first key. If
 // shared is set, it may commit together with those that wait there too.
 func (c *conn) runInQueue(cmd *groupcommit.Command, redirect, shared bool) protocol.Value {
-	deadline := time.Now().Add(executor.Timeout)
-	alone := func() protocol.Value { return c.optimistic(cmd.Keys, redirect, deadline, cmd.Plan.Apply) }
-	if len(cmd.Keys) == 0 {
-		return alone()
-	}
 	j := c.groups.NewJob(c.ctx, c.replyMemory)
-	if shared && !(redirect && c.mayRedirect(cmd.Keys)) {
+	alone := func(deadline time.Time) protocol.Value {
+		return c.optimistic(j, cmd.Keys, redirect, deadline, cmd.Plan.Apply)
+	}
+	if shared && len(cmd.Keys) > 0 && !(redirect && c.mayRedirect(cmd.Keys)) {
 		j.Add(cmd)
 	}
-	if reply, served := j.RunOne(cmd.Keys[0], deadline, alone); served {
+	if reply, served := j.RunOne(cmd.Keys, alone); served {
 		return reply
 	}
 	return errContention
@@ -38,7 +36,7 @@ func (c *conn) runInQueue(cmd *groupcommit.Command, redirect, shared bool) proto
 //
 // A view of several slots may mix different moments. A commit proves that it did not, so only a reply
 // without a commit needs a snapshot.
-func (c *conn) optimistic(keys [][]byte, redirect bool, deadline time.Time, body func(*command.View) protocol.Value) protocol.Value {
+func (c *conn) optimistic(j *groupcommit.Job, keys [][]byte, redirect bool, deadline time.Time, body func(*command.View) protocol.Value) protocol.Value {
 	var (
 		declared                = command.Distinct(keys)
 		current                 []*kvv1.Answer // parallel to keys
@@ -65,6 +63,7 @@ func (c *conn) optimistic(keys [][]byte, redirect bool, deadline time.Time, body
 				if answer.Error != nil {
 					return command.Failure(wire.ErrorFromProto(answer.Error))
 				}
+				j.Committed(view)
 				return reply
 			}
 			current = command.LeafAnswers(commit.Txn, answer)
@@ -86,6 +85,9 @@ func (c *conn) optimistic(keys [][]byte, redirect bool, deadline time.Time, body
 				return reply
 			}
 			continue
+		}
+		if j.Lost(view) {
+			break
 		}
 	}
 	return errContention

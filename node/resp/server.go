@@ -18,6 +18,7 @@ import (
 	"github.com/ringfort/ringfort/internal/clock"
 	"github.com/ringfort/ringfort/node/blocking"
 	"github.com/ringfort/ringfort/node/executor"
+	"github.com/ringfort/ringfort/node/resp/advisorylock"
 	"github.com/ringfort/ringfort/node/resp/command"
 	"github.com/ringfort/ringfort/node/resp/groupcommit"
 	"github.com/ringfort/ringfort/node/resp/keycount"
@@ -49,6 +50,7 @@ type Options struct {
 	ShardTime func() time.Time // see command.Env
 	Broker    *pubsub.Broker
 	Waits     *blocking.Client
+	Locks     *advisorylock.Locks
 	Directory *topology.Directory
 	Self      shardmap.NodeID
 	Version   string
@@ -95,7 +97,7 @@ func Start(opts Options) *Server {
 	var seeds atomic.Uint64
 	s.env.Random = func() uint64 { return opts.Seed + seeds.Add(1) }
 	s.env.ClusterVersion = func() int { return opts.Executor.Map().Level() }
-	s.commands, s.groups = s.commandTable(), groupcommit.New(opts.Executor, &s.env)
+	s.commands, s.groups = s.commandTable(), groupcommit.New(opts.Executor, &s.env, opts.Locks)
 	s.life, s.cut = context.WithCancel(context.Background())
 	for _, l := range s.listeners() {
 		s.running.Go(func() { s.accept(l) })

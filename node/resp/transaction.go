@@ -214,6 +214,7 @@ func (c *conn) stepOf(t *transaction) step {
 	}
 	cmd := groupcommit.Command{Keys: keys, Bytes: t.bytes}
 	cmd.Writes = slices.ContainsFunc(plans, func(p command.Plan) bool { return p.Writes() || p.Apply != nil })
+	cmd.Combinable = !slices.ContainsFunc(plans, func(p command.Plan) bool { return p.Apply != nil })
 	cmd.Plan.Apply = func(v *command.View) protocol.Value {
 		if slices.ContainsFunc(watched, func(w *kvv1.Compare) bool { return v.Version(w.Key) != w.Version }) {
 			return protocol.NullArray
@@ -240,6 +241,7 @@ func (c *conn) commitAlone(cmd *groupcommit.Command, plans []command.Plan, watch
 			}
 		}
 	}
+	cmd.Combinable = false
 	return c.runInQueue(cmd, false, len(watched) == 0)
 }
 

@@ -34,11 +34,21 @@ var pipelines = []Mutant{
 	},
 	{
 		Name: "redis-group-shows-undeclared-keys",
-		Bug:  "A script can use the keys of other commands in its group (GC3).",
+		Bug:  "A script uses the keys of other commands in its group unchecked (GC3).",
 		Edits: []Edit{{
 			File: "node/resp/command/view.go",
 			Old:  "e != nil && e.step == v.steps",
 			New:  "e != nil",
+		}},
+		Suite: []string{"redis"},
+	},
+	{
+		Name: "redis-view-ignores-replies",
+		Bug:  "A script commits although its commands on collections now have other replies (RP4).",
+		Edits: []Edit{{
+			File: "node/resp/command/viewcollections.go",
+			Old:  "checked || reply.Kind",
+			New:  "reply.Kind",
 		}},
 		Suite: []string{"redis"},
 	},

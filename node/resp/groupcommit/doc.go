@@ -16,8 +16,8 @@
 //     refused and audited by itself.
 //   - GC4 A group commits only on shards that have just served it a linearizable read, so a shard that had
 //     no quorum before cannot put the other commands in doubt.
-//   - GC5 Watches see the writes of every command. Two commands of a group write the same key only if each
-//     has its own version.
+//   - GC5 Watches see the writes of every command. Two commands of a group write the same string only if each
+//     has its own version. Changes to a collection may share one, because their events have no value.
 //
 // # Goroutines and locks
 //

@@ -45,7 +45,7 @@ func (c *Committer) run(jobs []*Job, id queueID) {
 	defer g.memory.Release()
 	for deadline := time.Now().Add(groupTimeout); len(g.jobs) > 0 && g.attempt(); {
 		// A smaller job is more likely to win a race, except on a single busy key.
-		persist := id.key != "" && time.Now().Before(deadline)
+		persist := (id.key != "" && c.hot.familyOf(g.keys) == "" || id.family != "") && time.Now().Before(deadline)
 		g.declineIf(func(j *Job) bool { return j.reads && !(persist && j.needsView) })
 	}
 }
@@ -68,12 +68,13 @@ func (g *group) attempt() (conflict bool) {
 	g.declineIf((*Job).forbidden) // the shard checks only the credentials in g.ctx
 	view := g.compute()
 	if view.Stale() {
+		g.noteHeat(view, true)
 		g.answers = nil
 		g.memory.Release()
 		return true
 	}
 	commit := view.Commit()
-	if commit == nil && (view.Torn() || view.Undeclared()) {
+	if commit == nil && (view.Torn() || view.Undeclared() || slices.ContainsFunc(g.jobs, (*Job).Hot) && !command.OneSlot(g.keys)) {
 		commit = view.Verify()
 	}
 	if commit == nil {
@@ -81,6 +82,7 @@ func (g *group) attempt() (conflict bool) {
 		return false
 	}
 	answer := g.executor.Do(g.ctx, []*kvv1.Operation{commit}, executor.Mode{Memory: g.memory, RetryTimeout: groupTimeout})[0]
+	g.noteHeat(view, command.Conflict(answer))
 	switch {
 	case answer.Error.GetKind() == kvv1.ErrorKind_ERROR_KIND_OUTCOME_UNKNOWN:
 		g.reportDoubt(command.Failure(wire.ErrorFromProto(answer.Error)))
@@ -93,6 +95,12 @@ func (g *group) attempt() (conflict bool) {
 		g.declineIf(func(*Job) bool { return true })
 	}
 	return false
+}
+
+func (g *group) noteHeat(view *command.View, conflict bool) {
+	if slices.ContainsFunc(g.jobs, func(j *Job) bool { return j.needsView }) {
+		g.hot.note(view.CollectionKeys(), conflict || len(g.jobs) > 1 && g.jobs[0].Hot()) // a backlog keeps them hot
+	}
 }
 
 // compute runs the jobs on a new view.
@@ -109,16 +117,30 @@ func (g *group) compute() *command.View {
 	g.prefetch(view)
 	g.declineIf(func(j *Job) bool {
 		running = j
-		return !view.Stale() && !view.Try(ctx, func() { j.runOn(view) }) && !view.Stale()
+		return !view.Stale() && !j.runOn(ctx, view) && !view.Stale()
 	})
 	return view
 }
 
-// runOn aborts the view unless each command gets a result.
-func (j *Job) runOn(view *command.View) {
+// runOn reports whether the job has results. A hot job keeps those before the first command that cannot share
+// the commit, since only the view knows which strings its scripts write.
+func (j *Job) runOn(ctx context.Context, view *command.View) bool {
 	j.decline()
-	j.results = make([]Result, len(j.commands))
-	for i, c := range j.commands {
+	j.results = make([]Result, 0, len(j.commands))
+	if !j.Hot() {
+		return view.Try(ctx, func() { j.runSteps(view, j.commands) })
+	}
+	for one := range slices.Chunk(j.commands, 1) {
+		if !view.Try(ctx, func() { j.runSteps(view, one) }) {
+			break
+		}
+	}
+	return len(j.results) > 0
+}
+
+// runSteps aborts the view unless each command gets a result.
+func (j *Job) runSteps(view *command.View, commands []*Command) {
+	for _, c := range commands {
 		reply, found := view.Step(&c.Plan, c.Keys)
 		if view.Aborted().IsError() {
 			return
@@ -128,7 +150,7 @@ func (j *Job) runOn(view *command.View) {
 			view.Abort(command.Failure(err))
 			return
 		}
-		j.results[i] = Result{reply.Clone(), found, size} // it must not keep the values of the view in memory
+		j.results = append(j.results, Result{reply.Clone(), found, size}) // it must not keep the values of the view in memory
 	}
 }
 
@@ -136,7 +158,7 @@ func (j *Job) runOn(view *command.View) {
 // because it could then see the writes that follow it.
 func (g *group) reportDoubt(unknown protocol.Value) {
 	for _, j := range g.jobs {
-		for i, c := range j.commands {
+		for i, c := range j.commands[:len(j.results)] {
 			if c.Writes {
 				j.results[i].Reply = unknown
 			} else if len(c.Keys) > 0 {

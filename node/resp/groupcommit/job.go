@@ -2,6 +2,7 @@ package groupcommit
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"slices"
 
@@ -18,6 +19,8 @@ const (
 	maxParts  = 4096
 	maxBytes  = 2 << 20
 	maxShards = 64
+	// The scripts of a family wait for their reads in sequence, while other nodes wait for them.
+	maxFamilyCommands = 64
 )
 
 // Command is a compiled request. It may run several times, and on another connection's goroutine.
@@ -26,6 +29,10 @@ type Command struct {
 	Keys   [][]byte // none if the plan has only a result
 	Writes bool     // it may change its keys
 	Bytes  int      // of the request
+	// Combinable marks a transaction that needs no view when it runs by itself.
+	Combinable bool
+
+	family string // as of the last Add
 }
 
 // Result is the outcome of a command.
@@ -45,12 +52,14 @@ type Job struct {
 	commands []*Command
 	size
 	written   writeSet
+	family    string // see hotKeys
 	firstKey  []byte
 	manyKeys  bool
 	writes    bool
 	reads     bool // it depends on stored keys, so it can lose a race
 	needsView bool // it would have to win that race even without a group
 	exclusive bool // it takes a turn, but joins no group
+	requeued  bool // see Lost
 
 	wake    chan []*Job // capacity 1: the group that it is to run, or nil when another job has run or declined it
 	results []Result
@@ -64,10 +73,16 @@ func (c *Committer) NewJob(ctx context.Context, memory *clientmem.Account) *Job 
 
 // Add appends a command. It returns false if the command does not fit the job or must run by itself.
 func (j *Job) Add(c *Command) bool {
+	if c.Plan.Apply != nil && !c.Combinable {
+		c.family = j.committer.hot.familyOf(c.Keys)
+	}
 	need := c.Plan.Need()
 	more := size{parts: len(c.Keys), bytes: c.Bytes, shards: make([]shardmap.ShardID, 0, 4)}
 	if c.Writes && need != command.NeedsNothing {
 		more.parts *= 2 // a comparison and a write
+	}
+	if c.family != "" {
+		more.parts = max(more.parts, maxParts/maxFamilyCommands)
 	}
 	for _, key := range c.Keys {
 		more.shards = append(more.shards, j.shardOf(key))
@@ -82,6 +97,7 @@ func (j *Job) Add(c *Command) bool {
 		}
 		j.manyKeys = j.manyKeys || !bytes.Equal(key, j.firstKey)
 	}
+	j.family = cmp.Or(j.family, c.family)
 	j.written.add(shape, c)
 	j.commands = append(j.commands, c)
 	j.writes = j.writes || c.Writes
@@ -89,6 +105,9 @@ func (j *Job) Add(c *Command) bool {
 	j.needsView = j.needsView || c.Plan.Apply != nil
 	return true
 }
+
+// Hot reports whether the job has scripts on hot collections. It may then be served in part.
+func (j *Job) Hot() bool { return j.family != "" }
 
 // Shards returns how many shards the job uses.
 func (j *Job) Shards() int { return len(j.shards) }
@@ -111,6 +130,8 @@ func (j *Job) shardOf(key []byte) shardmap.ShardID {
 // queueID brings together the jobs that would conflict if they ran separately.
 func (j *Job) queueID() queueID {
 	switch {
+	case j.family != "":
+		return queueID{user: j.user(), family: j.family}
 	case !j.writes:
 		return queueID{user: j.user(), readOnly: true}
 	case !j.manyKeys && j.needsView: // other commands must not wait for the scripts of all users

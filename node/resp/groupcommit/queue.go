@@ -26,6 +26,7 @@ const (
 // queueID names a queue. That of a key is shared by all users.
 type queueID struct {
 	key      string
+	family   string
 	user     string
 	shard    shardmap.ShardID
 	slot     shardmap.Slot
@@ -46,8 +47,8 @@ type queues struct {
 }
 
 // serve returns when a job has had its turn, or false if that has not begun by the deadline. If the job is
-// the first of its group, serve calls run. No job waits for a group to fill.
-func (qs *queues) serve(id queueID, j *Job, deadline time.Time, run func([]*Job)) bool {
+// the first of its group, serve calls run, under the lock if there is one. No job waits for a group to fill.
+func (qs *queues) serve(id queueID, j *Job, deadline time.Time, lock func() (release func()), run func([]*Job)) bool {
 	q, group := qs.enter(id, j)
 	if group == nil {
 		timer := time.NewTimer(time.Until(deadline))
@@ -65,7 +66,14 @@ func (qs *queues) serve(id queueID, j *Job, deadline time.Time, run func([]*Job)
 		return true
 	}
 	began := time.Now()
-	run(group)
+	if lock == nil {
+		run(group)
+	} else {
+		release := lock()
+		group = qs.regroup(q, group)
+		run(group)
+		release()
+	}
 	for _, member := range group[1:] {
 		member.wake <- nil
 	}
@@ -94,6 +102,15 @@ func (qs *queues) enter(id queueID, j *Job) (*queue, []*Job) {
 	j.wake = make(chan []*Job, 1)
 	q.waiting = append(q.waiting, j)
 	return q, nil
+}
+
+// regroup adds the jobs that have arrived since a group was formed.
+func (qs *queues) regroup(q *queue, group []*Job) []*Job {
+	qs.mu.Lock()
+	defer qs.mu.Unlock()
+	q.waiting = slices.Concat(group, q.waiting)
+	group, _ = q.takeGroup()
+	return group
 }
 
 // withdraw returns false if the job is already part of a group.

@@ -148,7 +148,7 @@ func (g *group) confirmReads() {
 	}
 	for _, j := range g.jobs {
 		if i := j.firstWith(func(key []byte) bool { return changed[string(key)] }); i >= 0 {
-			j.declineFrom(i)
+			j.declineFrom(min(i, len(j.results)))
 		}
 	}
 }

@@ -36,7 +36,7 @@ func (w *writeSet) with(commands ...*Command) shape {
 func (w *writeSet) add(s shape, commands ...*Command) {
 	w.shape = s
 	for _, c := range commands {
-		if !c.Writes {
+		if !c.Writes || c.family != "" || c.Plan.OnCollection() { // changes to a collection can share a version
 			continue
 		}
 		if w.keys == nil {

@@ -1,0 +1,35 @@
+package script
+
+import (
+	"testing"
+
+	"github.com/ringfort/ringfort/node/resp/protocol"
+)
+
+func TestOnlyAStatementDiscardsItsReply(t *testing.T) {
+	for source, want := range map[string]bool{
+		"redis.call('x')": true, "local call = redis.pcall call('x') return 1": true,
+		"return redis.call('x')": false, "local n = redis.call('x')": false, "if redis.call('x') then end": false,
+		"local t = {redis.call('x')}": false, "local ok, n = pcall(redis.call, 'x')": false,
+		"local function f() return redis.call('x') end local n = f()": false,
+		"pcall(function() local n = redis.call('x') end)":             false, "string.gsub('x', 'x', redis.call)": false,
+	} {
+		e, h, got := NewEngine(), new(Handle), !want
+		s, err := e.Load([]byte(source))
+		if err != nil {
+			t.Fatal(err)
+		}
+		_, err = e.Run(t.Context(), s, Call{Handle: h, Command: func([][]byte) protocol.Value {
+			h.Wait(func() {
+				if len(e.lanes.light) > 0 {
+					t.Error("a waiting script holds its lane")
+				}
+			})
+			got = h.Discards()
+			return protocol.Int(1)
+		}})
+		if err != nil || got != want {
+			t.Errorf("%s: Discards is %v, and the error %v", source, got, err)
+		}
+	}
+}
