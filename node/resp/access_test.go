@@ -75,6 +75,19 @@ var matrix = []struct {
 	{allowed: "root writer limited", channels: true, requests: []string{"PUBLISH $a m", "SPUBLISH $a m", "MULTI ; PUBLISH $a m ; EXEC"}},
 	{allowed: "root writer", channels: true, requests: []string{"PUBLISH $b m", "EVAL redis.pcall('PUBLISH',ARGV[1],'m') 0 $b"}},
 	{allowed: users, requests: []string{"MOVE $a 16"}}, // see TestDB5_PermissionsApplyToTheDatabasesThatTheyName
+	{allowed: "root reader limited", requests: []string{
+		"HGET $a f", "HMGET $a f", "HEXISTS $a f", "HSTRLEN $a f", "HLEN $a", "HGETALL $a", "HKEYS $a", "HVALS $a", "HRANDFIELD $a", "HSCAN $a 0",
+		"LLEN $a", "LINDEX $a 0", "LRANGE $a 0 1", "LPOS $a v", "XLEN $a", "XRANGE $a - +", "XREVRANGE $a + -", "MEMORY USAGE $a",
+		"SISMEMBER $a m", "SMISMEMBER $a m", "SCARD $a", "SMEMBERS $a", "SRANDMEMBER $a", "SSCAN $a 0",
+		"ZCARD $a", "ZSCORE $a m", "ZMSCORE $a m", "ZRANK $a m", "ZREVRANK $a m", "ZCOUNT $a 0 1", "ZLEXCOUNT $a - +", "ZRANDMEMBER $a", "ZSCAN $a 0",
+		"ZRANGE $a 0 1", "ZREVRANGE $a 0 1", "ZRANGEBYSCORE $a 0 1", "ZREVRANGEBYSCORE $a 1 0", "ZRANGEBYLEX $a - +", "ZREVRANGEBYLEX $a + -",
+	}},
+	{allowed: "root limited", requests: []string{
+		"HSET $a f v", "HMSET $a f v", "HSETNX $a f v", "HINCRBY $a f 1", "HINCRBYFLOAT $a f 1", "HDEL $a f", "SADD $a m", "SREM $a m", "SPOP $a",
+		"LPUSH $a v", "RPUSH $a v", "LPUSHX $a v", "RPUSHX $a v", "LSET $a 0 v", "LINSERT $a AFTER v w", "LPOP $a", "RPOP $a", "LREM $a 0 v", "LTRIM $a 0 1",
+		"ZADD $a 1 m", "ZINCRBY $a 1 m", "ZREM $a m", "ZPOPMIN $a", "ZPOPMAX $a", "ZREMRANGEBYRANK $a 0 1", "ZREMRANGEBYSCORE $a 0 1", "ZREMRANGEBYLEX $a - +",
+		"XADD $a * f v", "XTRIM $a MAXLEN 1", "XDEL $a 1",
+	}},
 	// These writes reveal something about the key.
 	{allowed: "root limited", requests: []string{
 		"SET $a 8 GET", "SET $a 8 XX", "SETNX $a 8", "MSETNX $a 8", "GETSET $a 8", "GETDEL $a", "GETEX $a EX 100", "APPEND $a 8", "SETRANGE $a 0 8",

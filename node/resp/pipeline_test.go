@@ -58,7 +58,7 @@ func TestRP1_APipelineActsLikeItsCommandsOneByOne(t *testing.T) {
 					model[key]++
 					pairs = append(pairs, "MULTI", "OK", "INCR "+key, "QUEUED", "EXEC", fmt.Sprintf("[%d]", model[key]))
 				case 6:
-					pairs = append(pairs, "PING", "PONG", "HGET h f", "UNSUPPORTED")
+					pairs = append(pairs, "PING", "PONG", "PFCOUNT h", "UNSUPPORTED")
 				case 7, 8:
 					model[key], model[other] = i, i
 					pairs = append(pairs, fmt.Sprintf("MSET %s %d %s %d", key, i, other, i), "OK")
