@@ -73,7 +73,9 @@ var (
 
 	byteOffset = one(func(g *generator) string { return g.offset(40, "-1", "-9223372036854775808") })
 	bitOffset  = one(func(g *generator) string { return g.offset(200, "-1", "4294967296", "9223372036854775807") })
-	database   = one(func(g *generator) string { return g.pick("0", "0", "0", "16", "-1", "x", "4294967296") })
+	database   = one(func(g *generator) string {
+		return g.pick(g.database, g.database, g.database, "16", "-1", "x", "4294967296")
+	})
 
 	seconds      = one(func(g *generator) string { return g.ttl(time.Second) })
 	milliseconds = one(func(g *generator) string { return g.ttl(time.Millisecond) })
@@ -169,12 +171,12 @@ var grammar = []syntax{
 // outsideTransactions describes the other commands that sessions can use while others are at work.
 var outsideTransactions = []syntax{
 	// A script cannot declare a key of another database.
-	{"MOVE", 2, all(key, either(database, word("1"), word("15"))), unknownDatabase},
-	{"COPY", 1, all(key, key, word("DB"), word("1")), unknownDatabase},
+	{"MOVE", 2, all(either(key, collection), either(database, word("1"), word("15"))), unknownDatabase},
+	{"COPY", 1, all(either(key, collection), key, word("DB"), word("1")), unknownDatabase},
 	{"KEYS", 1, one(func(g *generator) string { return g.prefix() + g.pattern() }), keyOrder},
 	{"PING", 1, optional(value), nil},
 	{"ECHO", 1, value, nil},
-	{"SELECT", 1, one(func(*generator) string { return "0" }), nil}, // any other is in limit
+	{"SELECT", 1, one(func(g *generator) string { return g.database }), nil}, // any other is in limit
 	{"UNWATCH", 1, all(), nil},
 }
 
@@ -190,7 +192,7 @@ func (g *generator) draw(table []syntax) command {
 		return n < 0
 	})]
 	c := command{args: append([]string{s.name}, s.args(g)...), subject: s.name, rule: s.rule}
-	if s.name == "SELECT" { // a mistake would fall under refusedSelect
+	if s.name == "SELECT" || s.name == "SPOP" { // a mistake would fall under refusedSelect or randomElements
 		return c
 	}
 	switch g.IntN(40) {

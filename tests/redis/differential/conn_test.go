@@ -147,11 +147,15 @@ func (c *conn) do(args ...string) (reply, error) {
 	return replies[0], nil
 }
 
-// scan follows the cursors of a SCAN command to the end, and returns the first reply that is not a
-// page, or else an array of the distinct keys.
+// scan follows the cursors of any scan command to the end, and returns the first reply that is not a
+// page, or else the distinct keys or elements in sorted order.
 func (c *conn) scan(args []string) (reply, error) {
 	args = slices.Clone(args)
-	var keys []reply
+	cursorAt := 2
+	if args[0] == "SCAN" {
+		cursorAt = 1
+	}
+	var items []reply
 	for {
 		page, err := c.do(args...)
 		if err != nil || len(page.items) != 2 {
@@ -161,16 +165,11 @@ func (c *conn) scan(args []string) (reply, error) {
 		if _, err := strconv.ParseUint(cursor.text, 10, 64); err != nil || cursor.raw[0] != '$' || !page.items[1].isArray() {
 			return reply{}, fmt.Errorf("malformed page %v", page)
 		}
-		keys = append(keys, page.items[1].items...)
-		if args[1] = cursor.text; cursor.text == "0" {
+		items = append(items, page.items[1].items...)
+		if args[cursorAt] = cursor.text; cursor.text == "0" {
 			break
 		}
 	}
-	slices.SortFunc(keys, func(a, b reply) int { return strings.Compare(a.raw, b.raw) })
-	keys = slices.CompactFunc(keys, func(a, b reply) bool { return a.raw == b.raw })
-	all := reply{raw: fmt.Sprintf("*%d\r\n", len(keys)), items: keys}
-	for _, key := range keys {
-		all.raw += key.raw
-	}
-	return all, nil
+	distinct := slices.Compact(elements(args[0], items))
+	return reply{raw: fmt.Sprintf("*%d\r\n%s", len(distinct), strings.Join(distinct, ""))}, nil
 }

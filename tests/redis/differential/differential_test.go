@@ -16,7 +16,7 @@ import (
 )
 
 var (
-	commandsWanted = flag.Int("redis.commands", 100_000, "how many random commands to send; with fewer than 30000, some may never succeed")
+	commandsWanted = flag.Int("redis.commands", 100_000, "how many random commands to send; with fewer than 50000, some may never succeed")
 	seedWanted     = flag.Uint64("redis.seed", 1, "what the commands are drawn from; 0 draws it")
 )
 
@@ -59,6 +59,7 @@ func (r *run) open(protocol int) *session {
 		generator: &generator{Rand: rand.New(rand.NewPCG(r.seed, uint64(r.sessions))), name: fmt.Sprintf("s%d", r.sessions)},
 		record:    r.record, protocol: protocol,
 	}
+	s.database, s.focus = "0", dataTypes[s.IntN(len(dataTypes))]
 	r.t.Cleanup(s.close)
 	for i, p := range []*pair{&s.first, &s.second} {
 		node := r.ringfort.Nodes[(r.sessions+i)%len(r.ringfort.Nodes)]
@@ -79,7 +80,9 @@ func (r *run) round(round int) error {
 		s := r.open(2 + i%2)
 		wg.Go(func() {
 			defer s.close()
-			errs[i] = s.work(*commandsWanted/(rounds*sessionsPerRound) + 1)
+			if errs[i] = s.use(s.pick("0", "0", "15")); errs[i] == nil {
+				errs[i] = s.work(*commandsWanted/(rounds*sessionsPerRound) + 1)
+			}
 		})
 	}
 	wg.Wait()
@@ -89,8 +92,10 @@ func (r *run) round(round int) error {
 
 	s := r.open(2 + round%2)
 	defer s.close()
-	if err := errors.Join(s.compareKeyspace(), s.searchKeyspace()); err != nil {
-		return err
+	for _, database := range []string{"15", "1", "0"} {
+		if err := errors.Join(s.use(database), s.compareKeyspace(), s.searchKeyspace()); err != nil {
+			return err
+		}
 	}
 	// The first rounds try both commands in both protocols. The others let the keys accumulate.
 	if round < 4 {
@@ -107,7 +112,11 @@ func (r *run) checkCoverage() {
 		}
 	}
 	names := []string{"MULTI", "EXEC", "DISCARD", "WATCH", "EVAL", "EVALSHA", "EVAL_RO", "EVALSHA_RO", "SCRIPT"}
-	for _, s := range slices.Concat(grammar, outsideTransactions) {
+	known := slices.Concat(grammar, outsideTransactions)
+	for _, t := range dataTypes {
+		known = append(known, t.grammar...)
+	}
+	for _, s := range known {
 		names = append(names, s.name)
 	}
 	for _, protocol := range []int{2, 3} {

@@ -12,8 +12,10 @@
 //
 //	go test ./differential -redis.seed 7 -redis.commands 100000
 //
-// Every tolerated difference is a named rule in rules_test.go, and docs/redis.md lists the same
-// rules. A run also fails if it never saw some command succeed in each protocol, both singly and in
+// Every tolerated difference is a named rule in rules_test.go or collectionrules_test.go, which
+// docs/redis.md or docs/collections.md must mention.
+//
+// A run also fails if it never saw some command succeed in each protocol, both singly and in
 // a pipeline, or if Ringfort has a command on keys that the generator does not know.
 //
 // The test does not wait for keys to expire, and it does not cover the cluster port, which the

@@ -11,13 +11,13 @@ import (
 var scanOptions = repeat(0, 3, either(
 	all(word("MATCH"), one(func(g *generator) string { return g.pick("*", "*:", "*1:", "@{*[0-4]}?") + g.pattern() })),
 	all(word("COUNT"), one(func(g *generator) string { return g.pick("30", "100", "1000", "100000", "0", "-1", "x") })),
-	all(word("TYPE"), word("STRING", "STRING", "HASH")),
+	all(word("TYPE"), word("STRING", "STRING", "HASH", "LIST", "SET", "ZSET", "STREAM")),
 ))
 
 // compareKeyspace compares all keys with their values and deadlines.
 func (s *session) compareKeyspace() error {
 	// SCAN also makes Redis drop expired keys, which its DBSIZE would count.
-	if err := s.scan(newCommand("SCAN", "0").under(keyOrder)); err != nil {
+	if err := s.scan(newCommand("SCAN", "0")); err != nil {
 		return err
 	}
 	replies, err := s.send(newCommand("KEYS", "*").under(keyOrder), newCommand("DBSIZE"))
@@ -25,11 +25,7 @@ func (s *session) compareKeyspace() error {
 		return err
 	}
 	keys := replies[0].texts()
-	var reads []command
-	for _, key := range keys {
-		reads = append(reads, newCommand("GET", key), newCommand("PEXPIRETIME", key).under(elapsedTime))
-	}
-	if _, err := s.send(reads...); err != nil {
+	if err := s.compareValues(keys); err != nil {
 		return err
 	}
 	c := newCommand("RANDOMKEY")
@@ -45,6 +41,33 @@ func (s *session) compareKeyspace() error {
 	return nil
 }
 
+// compareValues reads each key as its type requires, and scans it too if it can be scanned.
+func (s *session) compareValues(keys []string) error {
+	var asks, reads []command
+	for _, key := range keys {
+		asks = append(asks, newCommand("TYPE", key))
+	}
+	types, err := s.send(asks...)
+	if err != nil {
+		return err
+	}
+	for i, key := range keys {
+		reads = append(reads, newCommand("GET", key), newCommand("PEXPIRETIME", key).under(elapsedTime))
+		at := slices.IndexFunc(dataTypes, func(t *dataType) bool { return t.name == types[i].text })
+		if at < 0 {
+			continue
+		}
+		t := dataTypes[at]
+		if reads = append(reads, t.readAll(key)); t.scan != "" {
+			if err := s.scan(newCommand(t.scan, key, "0", "COUNT", s.between(5, 100), "MATCH", s.pick("*", "*", "*1*"))); err != nil {
+				return err
+			}
+		}
+	}
+	_, err = s.send(reads...)
+	return err
+}
+
 // searchKeyspace compares searches with patterns and options, good and bad.
 func (s *session) searchKeyspace() error {
 	for range 10 {
@@ -53,7 +76,7 @@ func (s *session) searchKeyspace() error {
 		if s.oneIn(10) {
 			args = args[:len(args)-1]
 		}
-		if err := s.scan(newCommand(args...).under(keyOrder)); err != nil {
+		if err := s.scan(newCommand(args...)); err != nil {
 			return err
 		}
 		wrong := s.pick("DBSIZE x", "RANDOMKEY x", "KEYS", "FLUSHALL x", "FLUSHDB SYNC ASYNC", "SCRIPT FLUSH x", "SCRIPT")

@@ -35,9 +35,8 @@ var (
 	longTTL   = &rule{name: "longest TTL", refusal: "ERR invalid expire time"}
 	keyCount  = &rule{name: "keys per command", refusal: "ERR too many keys"}
 
-	declaredKeys = &rule{name: "declared keys", refusal: "UNSUPPORTED Script attempted to access"}
-	keyCommands  = &rule{name: "commands in transactions and scripts", refusal: "ERR"}
-	allKeys      = &rule{name: "commands in transactions and scripts", refusal: "UNSUPPORTED"}
+	keyCommands = &rule{name: "commands in transactions and scripts", refusal: "ERR"}
+	allKeys     = &rule{name: "commands in transactions and scripts", refusal: "UNSUPPORTED"}
 
 	// Redis would let the connection continue on database 0.
 	refusedSelect = &rule{name: "refused SELECT", refusal: "NODB"}
@@ -93,21 +92,29 @@ var (
 )
 
 var rules = []*rule{
-	keySize, valueSize, longTTL, keyCount, declaredKeys, keyCommands, allKeys, refusedSelect, unknownDatabase,
+	keySize, valueSize, longTTL, keyCount, keyCommands, allKeys, refusedSelect, unknownDatabase,
 	elapsedTime, keyOrder, scriptCache, luaRemainder, fieldOverflow, absentWatch,
+	elementOrder, randomElements, approximateTrim, generatedID, negativeZero, longMembers, lowestRank, idleTrim,
+	blockingInScript, invalidID, budget,
 }
 
-const manual = "../../../docs/redis.md"
+const (
+	manual            = "../../../docs/redis.md"
+	collectionsManual = "../../../docs/collections.md"
+)
 
 func TestRulesAreDocumented(t *testing.T) {
-	page, err := os.ReadFile(manual)
-	if err != nil {
-		t.Fatal(err)
+	var text string
+	for _, path := range []string{manual, collectionsManual} {
+		page, err := os.ReadFile(path)
+		if err != nil {
+			t.Fatal(err)
+		}
+		text += strings.ToLower(strings.ReplaceAll(string(page), "`", ""))
 	}
-	text := strings.ToLower(strings.ReplaceAll(string(page), "`", ""))
 	for _, r := range rules {
 		if !strings.Contains(text, strings.ToLower(r.name)) {
-			t.Errorf("%s does not mention %q", manual, r.name)
+			t.Errorf("neither %s nor %s mentions %q", manual, collectionsManual, r.name)
 		}
 	}
 }

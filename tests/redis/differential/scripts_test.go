@@ -62,11 +62,14 @@ func (g *generator) script() command {
 	if g.oneIn(2) {
 		return g.eval(g.pick(scripts...), []string{g.key(), g.key()}, []string{g.value(), g.value()})
 	}
-	var keys []string
-	for _, suffix := range keySuffixes {
-		keys = append(keys, g.prefix()+suffix)
+	called := g.onKeys()
+	for called.blocks() {
+		called = g.onKeys()
 	}
-	called := g.draw(grammar)
+	keys := append(called.keys(), g.key())
+	if g.oneIn(3) {
+		keys = keys[g.IntN(len(keys)+1):] // the others are undeclared
+	}
 	c := g.eval("return redis."+g.pick("call", "pcall")+"(unpack(ARGV))", keys, called.args)
 	c.subject, c.rule = called.subject, called.rule
 	return c

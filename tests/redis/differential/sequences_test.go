@@ -8,10 +8,16 @@ import (
 
 // sequence returns a few commands that leave the connection outside a transaction, watching nothing.
 func (g *generator) sequence() []command {
-	g.oneSlot = g.oneIn(3)
+	if g.oneIn(20) {
+		g.oneSlot = g.oneIn(3)
+	}
 	switch n := g.IntN(1000); {
+	case n < 15:
+		return g.refocus()
+	case n < 20:
+		return g.divergence()
 	case n < 745:
-		return []command{g.draw(grammar)}
+		return []command{g.onKeys()}
 	case n < 780:
 		return []command{g.draw(outsideTransactions)}
 	case n < 900:
@@ -20,12 +26,13 @@ func (g *generator) sequence() []command {
 		return []command{g.manageScripts()}
 	case n < 950:
 		return g.transaction()
-	case n < 985:
+	case n < 991:
 		return g.watchedTransaction()
-	case n < 990:
+	case n < 996:
 		return []command{g.misplaced()}
 	}
-	return g.limit()
+	k := g.key()
+	return append([]command{newCommand("DEL", k)}, g.limit(k)...)
 }
 
 // longPipeline returns commands on keys with little between them that would keep a node from committing
@@ -38,7 +45,7 @@ func (g *generator) longPipeline() (commands []command) {
 		case 1, 2:
 			commands = append(commands, g.script())
 		default:
-			commands = append(commands, g.draw(grammar))
+			commands = append(commands, g.onKeys())
 		}
 	}
 	return commands
@@ -59,7 +66,7 @@ func (g *generator) transaction() []command {
 		case 4, 5, 6, 7:
 			commands = append(commands, g.script())
 		default:
-			commands = append(commands, g.draw(grammar))
+			commands = append(commands, g.onKeys())
 		}
 	}
 	return append(commands, newCommand(g.pick("EXEC", "EXEC", "EXEC", "EXEC", "EXEC", "DISCARD")))
@@ -70,9 +77,12 @@ func (g *generator) transaction() []command {
 func (g *generator) watchedTransaction() []command {
 	g.watching = true
 	defer func() { g.watching = false }()
-	intruder := g.draw(grammar)
+	intruder := g.onKeys()
+	for intruder.subject == "LTRIM" { // it could fall under idleTrim
+		intruder = g.onKeys()
+	}
 	intruder.second = g.oneIn(2)
-	commands := []command{newCommand("WATCH", g.key(), g.key()), newCommand("WATCH", g.key()), intruder}
+	commands := []command{newCommand("WATCH", g.key(), g.key()), newCommand("WATCH", g.collectionKey()), intruder}
 	if g.oneIn(8) {
 		commands = append(commands, newCommand("UNWATCH"))
 	}
@@ -92,8 +102,8 @@ func (g *generator) misplaced() command {
 }
 
 // limit goes up to one of Ringfort's limits, where the servers must agree, and then beyond it.
-func (g *generator) limit() []command {
-	c, k := newCommand, g.key()
+func (g *generator) limit(k string) []command {
+	c := newCommand
 	switch g.IntN(12) {
 	case 0:
 		longest := k + strings.Repeat("k", maxKey-len(k))
@@ -119,7 +129,7 @@ func (g *generator) limit() []command {
 		}
 		return []command{c(mset[:1+2*manyKeys]...), c(mset...).under(keyCount), c(del...).under(keyCount), c(del[:1+manyKeys]...)}
 	case 4:
-		return []command{c("EVAL", "return redis.call('set', ARGV[1], 'v')", "1", k, k+"undeclared").under(declaredKeys)}
+		return []command{c("EVAL", "return redis.call('set', ARGV[1], 'v')", "1", k, k+"undeclared")}
 	case 5:
 		return []command{c("EVAL", "return redis.call(unpack(ARGV))", "1", k, g.pick("DBSIZE", "RANDOMKEY", "FLUSHALL")).under(allKeys)}
 	case 6:
@@ -140,7 +150,7 @@ func (g *generator) limit() []command {
 	case 10:
 		return []command{
 			c("SELECT", g.pick("16", "99", "-1")).under(refusedSelect), c("DEL", k).under(refusedSelect), c("FLUSHDB").under(refusedSelect),
-			c("SELECT", "0"), c("EVAL", "redis.pcall('select', 1) return redis.call('del', KEYS[1])", "1", k).under(refusedSelect), c("GET", k),
+			c("SELECT", g.database), c("EVAL", "redis.pcall('select', 1) return redis.call('del', KEYS[1])", "1", k).under(refusedSelect), c("GET", k),
 		}
 	}
 	// A key that existed counts as changed even if it gets its value back.

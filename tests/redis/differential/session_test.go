@@ -29,6 +29,16 @@ func (s *session) close() {
 	}
 }
 
+// use selects a database on both connections.
+func (s *session) use(database string) error {
+	s.database = database
+	first := newCommand("SELECT", database)
+	second := first
+	second.second = true
+	_, err := s.send(first, second)
+	return err
+}
+
 // work sends at least n commands, more than a third of them singly.
 func (s *session) work(n int) error {
 	for n > 0 {

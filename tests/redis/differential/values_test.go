@@ -31,8 +31,11 @@ var (
 // generator draws the commands of one session. It never sees a reply, so a seed fixes all of them.
 type generator struct {
 	*rand.Rand
-	name string // unique in the run
-	ttls int    // drawn so far
+	name     string    // unique in the run
+	ttls     int       // drawn so far
+	database string    // that the session has selected
+	focus    *dataType // what commands on collections are drawn for
+	entries  int       // the first part of the latest stream ID
 	// oneSlot is set while the keys of a sequence have a hash tag, since those take another path.
 	oneSlot bool
 	// watching is set while commands are drawn that run under a WATCH.
@@ -75,7 +78,12 @@ func (g *generator) prefix() string {
 	return "@" + g.name + ":"
 }
 
-func (g *generator) key() string { return g.prefix() + g.pick(keySuffixes...) }
+func (g *generator) key() string {
+	if g.oneIn(20) {
+		return g.prefix() + g.focus.name + g.pick("1", "2", "2")
+	}
+	return g.prefix() + g.pick(keySuffixes...)
+}
 
 func (g *generator) value() string {
 	switch g.IntN(8) {
