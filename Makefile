@@ -120,6 +120,10 @@ leader-leases: ## check reads under leader leases in at least N simulator scenar
 ports: ## run N simulator scenarios through the HTTP and Redis ports, and N with long pipelines (N=100 SEED=1)
 	$(GO) test -count=1 -timeout 120m -run 'TestPorts|TestPipelines' ./tests/sim -sim.ports=$(or $(N),100) -sim.pipelines=$(or $(N),100) -sim.seed=$(or $(SEED),1)
 
+.PHONY: sim-queues
+sim-queues: ## run N simulator scenarios with job queues, and N that restore backups of them (N=50 SEED=1)
+	$(GO) test -count=1 -timeout 120m -run TestQueues ./tests/sim -sim.queues=$(or $(N),50) -sim.seed=$(or $(SEED),1)
+
 .PHONY: skew
 skew: ## run N simulator scenarios through the HTTP and Redis ports with one wrong clock (N=70 SEED=1)
 	$(GO) test -count=1 -timeout 120m -run TestClockSkew ./tests/sim -sim.skew=$(or $(N),70) -sim.seed=$(or $(SEED),1)
@@ -225,8 +229,8 @@ secure: ## run the command-line tests against a cluster with certificates
 	$(GO) test -count=1 -timeout 30m ./tests/cli -cli.secure
 
 .PHONY: fault
-fault: build ## run real processes under faults and judge what clients saw (DURATION=5m SEED=drawn NODES=5 REPORT=torture.html)
-	bin/kvctl torture --nodes $(or $(NODES),5) --duration $(or $(DURATION),5m) --seed $(or $(SEED),0) --report $(or $(REPORT),torture.html)
+fault: build ## run real processes under faults and judge what clients saw (DURATION=5m SEED=drawn NODES=5 WORKLOADS= REPORT=torture.html)
+	bin/kvctl torture --nodes $(or $(NODES),5) --duration $(or $(DURATION),5m) --seed $(or $(SEED),0) --report $(or $(REPORT),torture.html) $(WORKLOADS:%=--workloads %)
 
 .PHONY: leases
 leases: build ## check cache lease hits under faults, in the simulator and on real processes (HITS=1000000 each, N=20 DURATION=4m SEED=1 REPORT=torture.html ARGS=--secure)

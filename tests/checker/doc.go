@@ -18,6 +18,7 @@
 //	Counter    additions                                 counter.go
 //	Sums       additions, by their versions              sums.go
 //	Pipelines  the order within a pipeline               pipelines.go
+//	Queue      pushes, pops and moves between lists      queue.go
 //	Levels     reads at all levels                       levels.go
 //	Cache      lease hits and other reads, by versions   cache.go
 //	Sessions   reads in sessions                         sessions.go

@@ -23,6 +23,13 @@ const (
 	Scan    Kind = "scan"    // of the keys in [From,To); Items is the answer
 	Append  Kind = "append"  // leaf of a Txn: Value is put at the end of the list
 
+	// Operations on the queue Key. It has waiting elements, and claimed ones that a worker has not finished.
+	Push    Kind = "push"    // adds Value after the waiting elements
+	Pop     Kind = "pop"     // removes the first of them, Value; that is empty if there was none
+	Claim   Kind = "claim"   // like Pop, but the element becomes a claimed one
+	Finish  Kind = "finish"  // removes the claimed element Value; Sum is how often it was there
+	Inspect Kind = "inspect" // its two Leaves list the waiting and the claimed elements
+
 	Acquire Kind = "acquire" // of the lock Key; Token is the fencing token
 	Release Kind = "release" // by the holder of Token
 	Use     Kind = "use"     // of what the lock Key guards, under Token; Refused when the resource says that it is old
@@ -184,7 +191,7 @@ type Event struct {
 // Writes reports whether the operation changes something if it is applied.
 func (op *Op) Writes() bool {
 	switch op.Kind {
-	case Put, Delete, Add, Expire, Persist:
+	case Put, Delete, Add, Expire, Persist, Push, Pop, Claim, Finish:
 		return true
 	case Txn:
 		for i := range op.Leaves {

@@ -10,6 +10,9 @@ import (
 // workersPerPort is how many workers each workload has on each port.
 const workersPerPort = 2
 
+// queueWorkers is how many workers the queue workload has.
+const queueWorkers = 16
+
 // portNumbers are where every node of a plan with Ports listens.
 var portNumbers = map[workload.Port]string{workload.HTTP: "7601", workload.Redis: "7701", workload.RedisCluster: "7801"}
 
@@ -38,13 +41,10 @@ func (s *scenario) newWorkload(name string, workers int) (workload.Workload, err
 	if !s.plan.Ports {
 		return workload.New(name, workers)
 	}
-	addresses := make(map[workload.Port][]string)
-	for port := range portNumbers {
-		for _, srv := range s.cluster.Servers {
-			addresses[port] = append(addresses[port], portAddress(srv.Address(), port))
-		}
+	network := s.portNetwork()
+	if name == workload.Queues {
+		return workload.NewQueues(network, queueWorkers), nil
 	}
-	network := workload.Network{Addresses: func(port workload.Port) []string { return addresses[port] }, Dial: s.cluster.Dial}
 	if name == workload.Clocks {
 		return workload.NewClocks(network, s.plan.Suspect), nil
 	}
@@ -52,4 +52,14 @@ func (s *scenario) newWorkload(name string, workers int) (workload.Workload, err
 		return workload.NewPipelines(network, len(s.plan.Cuts) == 0), nil
 	}
 	return workload.NewThrough(name, workload.Ports(), network, workersPerPort)
+}
+
+func (s *scenario) portNetwork() workload.Network {
+	addresses := make(map[workload.Port][]string)
+	for port := range portNumbers {
+		for _, srv := range s.cluster.Servers {
+			addresses[port] = append(addresses[port], portAddress(srv.Address(), port))
+		}
+	}
+	return workload.Network{Addresses: func(port workload.Port) []string { return addresses[port] }, Dial: s.cluster.Dial}
 }

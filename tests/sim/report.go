@@ -38,6 +38,7 @@ type Report struct {
 	Mirror                                 model.Report
 	Index                                  IndexReport
 	Cache                                  workload.CacheActivity
+	Queues                                 workload.QueueActivity
 	Ports                                  map[workload.Port]workload.PortActivity // of one plan with Ports
 	Traffic                                map[string]int                          // operations of each workload of package workload
 }

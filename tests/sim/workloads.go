@@ -126,6 +126,9 @@ func (l *loads) finish(well bool, p *Plan, quiet time.Duration, report *Report) 
 		ops := one.history.Ops()
 		report.Traffic[one.name] += len(ops)
 		report.SpanningWrites += workload.SpanningWrites(ops, slotOf, p.Length)
+		if one.name == workload.Queues {
+			report.Queues = workload.QueueActivityOf(ops, quiet)
+		}
 		if one.name == workload.Cache {
 			report.Cache = workload.CacheActivityOf(ops, l.holders)
 		}

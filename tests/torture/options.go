@@ -118,8 +118,8 @@ func (o *Options) Validate() error {
 	for _, name := range o.Workloads {
 		if name == workload.Cache {
 			refuse(!o.Leases, "--workloads: %q requires --leases", name)
-		} else if !slices.Contains(workload.Names(), name) {
-			wrong = append(wrong, fmt.Errorf("--workloads: unknown workload %q; choose from: %s", name, strings.Join(workload.Names(), ", ")))
+		} else if known := append(workload.Names(), workload.Queues); !slices.Contains(known, name) {
+			wrong = append(wrong, fmt.Errorf("--workloads: unknown workload %q; choose from: %s", name, strings.Join(known, ", ")))
 		}
 	}
 	return errors.Join(append(wrong, o.viaProblems()...)...)

@@ -63,12 +63,15 @@ func (o *Options) viaProblems() (wrong []error) {
 
 // newWorkload makes a workload, which goes through the ports of Via if it can.
 func (r *run) newWorkload(name string) (workload.Workload, error) {
-	if !r.usesVia(name) {
+	ports, flag := r.ports(), "--via"
+	if name == workload.Queues {
+		ports, flag = []workload.Port{workload.Redis}, "--workloads"
+	} else if !r.usesVia(name) {
 		return workload.New(name, r.Workers)
 	}
-	for _, port := range r.ports() {
+	for _, port := range ports {
 		if slices.Contains(r.nodes.addresses(port), "") {
-			return nil, fmt.Errorf("--via: this kvnode has no %s port; pass a newer one with --node-binary", port)
+			return nil, fmt.Errorf("%s: this kvnode has no %s port; pass a newer one with --node-binary", flag, port)
 		}
 	}
 	network := workload.Network{Addresses: r.nodes.addresses, Dial: r.lines.Dial}
@@ -79,7 +82,10 @@ func (r *run) newWorkload(name string) (workload.Workload, error) {
 		}
 		network.Dial = func(ctx context.Context, address string) (net.Conn, error) { return r.dialTLS(ctx, address, set) }
 	}
-	return workload.NewThrough(name, r.ports(), network, r.Workers)
+	if name == workload.Queues {
+		return workload.NewQueues(network, r.Workers), nil
+	}
+	return workload.NewThrough(name, ports, network, r.Workers)
 }
 
 func (r *run) dialTLS(ctx context.Context, address string, set *certs.Set) (net.Conn, error) {
@@ -133,6 +139,11 @@ func addressOf(node local.NodeStatus, port workload.Port) string {
 
 // countPorts puts the activity of each port into the report. Too little makes a run incomplete.
 func (r *run) countPorts(rep *Report) {
+	if ops, ran := rep.histories[workload.Queues]; ran {
+		if err := workload.QueueActivityOf(ops, r.Duration).Enough(); err != nil {
+			rep.Trouble = append(rep.Trouble, err.Error())
+		}
+	}
 	if !r.throughPorts() {
 		return
 	}

@@ -93,6 +93,8 @@ func checkers(workload string, r Run) []Checker {
 		return []Checker{{"lock", func(ops []history.Op) checker.Verdict { return checker.Lock(ops, r.Honest) }}}
 	case "scans":
 		return []Checker{{"scan", checker.Scan}, {"versions", checker.Versions}, kept}
+	case Queues:
+		return []Checker{{"queue", checker.Queue}}
 	case Cache:
 		return []Checker{{"cache", checker.Cache}, {"versions", checker.Versions}, {"levels", checker.Levels}}
 	}

@@ -41,6 +41,7 @@
 // workers use conditions and idempotency keys. Redis workers use pipelines, WATCH, MULTI and scripts.
 // A write is recorded as not applied whenever a port says so, so that a false claim is a violation.
 // NewClocks sends the requests to those ports in whose answers one node's wrong clock would show.
+// NewQueues uses lists on the plain Redis port as job queues do.
 //
 // # Goroutines
 //

@@ -225,7 +225,7 @@ func redisResult(op *history.Op, reply respclient.Reply) error {
 		return errRefused
 	case op.Kind == history.Put && kind == respclient.Status && reply.Text == "OK":
 	default:
-		return fmt.Errorf("%w: the reply is %v", errContract, reply)
+		return queueResult(op, reply)
 	}
 	return nil
 }

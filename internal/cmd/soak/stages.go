@@ -59,6 +59,7 @@ func allStages(seed uint64, duration time.Duration, tests []test) []stage {
 		seeded("leases", 1, "sim-leases N=#", 3),
 		seeded("leader-leases", 1, "leader-leases READS=1 N=#", 3),
 		seeded("ports", 2, "ports N=#", 6),
+		seeded("queues", 2, "sim-queues N=#", 4),
 		seeded("skew", 1, "skew N=#", 6),
 		seeded("freezes", 1, "freezes N=#", 5),
 		seeded("schedules", 1, "sim-backups N=#", 5),
@@ -68,6 +69,7 @@ func allStages(seed uint64, duration time.Duration, tests []test) []stage {
 		seeded("rollbacks", 1, "rollbacks N=#", 10),
 		seeded("damage", 1, "damage N=20", 1),
 		seeded("torture", 2, "fault DURATION=30s NODES=3 REPORT=bin/torture.html", 1),
+		seeded("torture-queues", 1, "fault DURATION=30s NODES=3 WORKLOADS=queues REPORT=bin/queues.html", 1),
 		drawn("race", 3, func(r *rand.Rand) string { return raceTarget(r, tests) }),
 		drawn("mutants", 2, func(r *rand.Rand) string {
 			all := mutants.All()

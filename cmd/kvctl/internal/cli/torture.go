@@ -47,6 +47,9 @@ The workloads cross-bank, cross-lists and cross-counters mix transactions over s
 operations on single keys. A run in which no such transaction was acknowledged is inconclusive. A
 lock that remains a minute after the faults is a violation.
 
+The workload queues runs only if --workloads names it. It uses lists on the Redis port as job queues
+do, and checks that no element is lost, duplicated or reordered.
+
 --via runs the workloads registers and counters through other ports, on shared keys and with
 --workers for each port. These two are then the default workloads; any others still use gRPC. HTTP
 clients use conditions and idempotency keys, and Redis clients use pipelines, WATCH, MULTI and EVAL.

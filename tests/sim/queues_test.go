@@ -1,0 +1,45 @@
+package sim
+
+import (
+	"flag"
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/ringfort/ringfort/tests/workload"
+)
+
+var queueScenarios = flag.Int("sim.queues", 1, "scenarios to run with job queues, and with backups of them")
+
+// newQueuePlan slows down all replicas, so that faults often strike between a commit and its reply.
+func newQueuePlan(seed uint64) Plan {
+	p := drawPlan(seed, seed%2 == 0)
+	p.Ports, p.Shards, p.Loads = true, p.Shards+2, []string{workload.Queues}
+	p.NoMirrors, p.ApplyDelay = true, 20*time.Millisecond
+	p.Backups = false // see TestQueuesAreRestored
+	p.Length += breath
+	return p
+}
+
+// No element of a queue is lost, duplicated or reordered by faults, splits and merges.
+func TestQueues(t *testing.T) {
+	delivered, total := make(workload.QueueActivity), newTotal()
+	for i := range *queueScenarios {
+		seed := *firstSeed + uint64(i)
+		for range *repeat {
+			t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
+				inBubble(t, func(t *testing.T) {
+					report := runPlan(t, newQueuePlan(seed), fmt.Sprintf("-run 'TestQueues$' -sim.seed %d -sim.repeat 20", seed))
+					total.add(report)
+					for way, n := range report.Queues {
+						delivered[way] += n
+					}
+				})
+			})
+		}
+	}
+	t.Logf("%d operations, %d splits, %d merges; delivered %v", total.Traffic[workload.Queues], total.Splits, total.Merges, delivered)
+	if err := delivered.Enough(); err != nil {
+		t.Error(err)
+	}
+}
