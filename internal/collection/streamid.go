@@ -17,11 +17,19 @@ var maxStreamID = StreamID{math.MaxUint64, math.MaxUint64}
 // ParseStreamID parses "millis-sequence", or "millis" with the given sequence number.
 func ParseStreamID(text []byte, sequence uint64) (id StreamID, valid bool) {
 	first, second, both := bytes.Cut(text, []byte("-"))
-	millis, err := strconv.ParseUint(string(first), 10, 64)
+	millis, err := parseUnsigned(first)
 	if both && err == nil {
-		sequence, err = strconv.ParseUint(string(second), 10, 64)
+		sequence, err = parseUnsigned(second)
 	}
 	return StreamID{millis, sequence}, err == nil
+}
+
+// parseUnsigned accepts leading spaces and a sign, as Redis does in IDs.
+func parseUnsigned(text []byte) (uint64, error) {
+	if text = bytes.TrimLeft(text, " \t\n\v\f\r"); string(text) == "-0" {
+		return 0, nil
+	}
+	return strconv.ParseUint(string(bytes.TrimPrefix(text, []byte("+"))), 10, 64)
 }
 
 func (id StreamID) String() string {
