@@ -104,7 +104,7 @@ func bitCount(_ *Env, args [][]byte) Plan {
 	case len(args) == 3:
 		problem = ErrSyntax
 	case reversedFromEnd(r.first, r.last):
-		return result(protocol.Int(0))
+		return ifExists(args[1], protocol.Int(0), protocol.Int(0)) // checks the type
 	}
 	if problem.IsError() {
 		return ifExists(args[1], problem, protocol.Int(0))
