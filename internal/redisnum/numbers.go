@@ -31,8 +31,9 @@ func ParseDouble(b []byte) (float64, bool) {
 // ParseLimit parses the limit of a range of scores. Unlike a score, it may be empty, begin with spaces or
 // be out of range.
 func ParseLimit(b []byte) (float64, bool) {
-	f, err := strtod(strings.TrimLeft(string(b), " \t\n\v\f\r"))
-	return f, err == nil || len(b) == 0 || errors.Is(err, strconv.ErrRange)
+	text, _, _ := strings.Cut(string(b), "\x00") // Redis reads it as a C string
+	f, err := strtod(strings.TrimLeft(text, " \t\n\v\f\r"))
+	return f, err == nil || text == "" || errors.Is(err, strconv.ErrRange)
 }
 
 // strtod bridges the differences between the syntax of Go and that of C.
