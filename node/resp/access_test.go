@@ -78,6 +78,7 @@ var matrix = []struct {
 	{allowed: "root reader limited", requests: []string{
 		"HGET $a f", "HMGET $a f", "HEXISTS $a f", "HSTRLEN $a f", "HLEN $a", "HGETALL $a", "HKEYS $a", "HVALS $a", "HRANDFIELD $a", "HSCAN $a 0",
 		"LLEN $a", "LINDEX $a 0", "LRANGE $a 0 1", "LPOS $a v", "XLEN $a", "XRANGE $a - +", "XREVRANGE $a + -", "MEMORY USAGE $a",
+		"SUNION $a $a2", "SINTER $a $a2", "SDIFF $a $a2", "SINTERCARD 1 $a", "ZUNION 1 $a", "ZINTER 1 $a", "ZDIFF 1 $a", "ZINTERCARD 1 $a",
 		"SISMEMBER $a m", "SMISMEMBER $a m", "SCARD $a", "SMEMBERS $a", "SRANDMEMBER $a", "SSCAN $a 0",
 		"ZCARD $a", "ZSCORE $a m", "ZMSCORE $a m", "ZRANK $a m", "ZREVRANK $a m", "ZCOUNT $a 0 1", "ZLEXCOUNT $a - +", "ZRANDMEMBER $a", "ZSCAN $a 0",
 		"ZRANGE $a 0 1", "ZREVRANGE $a 0 1", "ZRANGEBYSCORE $a 0 1", "ZREVRANGEBYSCORE $a 1 0", "ZRANGEBYLEX $a - +", "ZREVRANGEBYLEX $a + -",
@@ -86,8 +87,12 @@ var matrix = []struct {
 		"HSET $a f v", "HMSET $a f v", "HSETNX $a f v", "HINCRBY $a f 1", "HINCRBYFLOAT $a f 1", "HDEL $a f", "SADD $a m", "SREM $a m", "SPOP $a",
 		"LPUSH $a v", "RPUSH $a v", "LPUSHX $a v", "RPUSHX $a v", "LSET $a 0 v", "LINSERT $a AFTER v w", "LPOP $a", "RPOP $a", "LREM $a 0 v", "LTRIM $a 0 1",
 		"ZADD $a 1 m", "ZINCRBY $a 1 m", "ZREM $a m", "ZPOPMIN $a", "ZPOPMAX $a", "ZREMRANGEBYRANK $a 0 1", "ZREMRANGEBYSCORE $a 0 1", "ZREMRANGEBYLEX $a - +",
+		"SUNIONSTORE $a $a2", "SINTERSTORE $a $a2", "SDIFFSTORE $a $a2", "ZUNIONSTORE $a 1 $a2", "ZINTERSTORE $a 1 $a2", "ZDIFFSTORE $a 1 $a2",
+		"ZRANGESTORE $a $a2 0 1", "MULTI ; DEL $a ; RPUSH $a v ; LMOVE $a $a2 LEFT LEFT ; EXEC",
 		"XADD $a * f v", "XTRIM $a MAXLEN 1", "XDEL $a 1",
 	}},
+	// These find nothing to move, so they only read.
+	{allowed: "root reader limited", requests: []string{"LMOVE $a2 $a LEFT LEFT", "RPOPLPUSH $a2 $a", "SMOVE $a2 $a m", "LMPOP 1 $a2 LEFT", "ZMPOP 1 $a2 MIN"}},
 	// These writes reveal something about the key.
 	{allowed: "root limited", requests: []string{
 		"SET $a 8 GET", "SET $a 8 XX", "SETNX $a 8", "MSETNX $a 8", "GETSET $a 8", "GETDEL $a", "GETEX $a EX 100", "APPEND $a 8", "SETRANGE $a 0 8",
