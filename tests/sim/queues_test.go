@@ -16,7 +16,6 @@ func newQueuePlan(seed uint64) Plan {
 	p := drawPlan(seed, seed%2 == 0)
 	p.Ports, p.Shards, p.Loads = true, p.Shards+2, []string{workload.Queues}
 	p.NoMirrors, p.ApplyDelay = true, 20*time.Millisecond
-	p.Backups = false // see TestQueuesAreRestored
 	p.Length += breath
 	return p
 }

@@ -148,7 +148,7 @@ func (r Run) of(workload string) (items []history.Item) {
 // Final reads every key that there is. It comes after every workload has settled.
 func Final(ctx context.Context, w *World) ([]history.Item, error) {
 	var items []history.Item
-	for item, err := range w.Clients[0].Scan(ctx, client.All(), client.BySlot()) {
+	for item, err := range w.Clients[0].Scan(ctx, client.All(), client.BySlot(), client.AnyType()) {
 		if err != nil {
 			return nil, err
 		}
