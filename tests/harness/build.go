@@ -73,12 +73,13 @@ type Release struct {
 var Releases = []Release{{"0.1.0", "29ead54", 1}, {"0.2.0", "5cb3364", 2}, {"0.3.0", "c907879", 3}}
 
 // Build builds the release's kvnode from the Git history and returns its path.
-func (r Release) Build(t testing.TB) string {
+// It builds the packages in others, such as ./cmd/kvctl, into the same directory.
+func (r Release) Build(t testing.TB, others ...string) string {
 	t.Helper()
 	const script = `git=$(git rev-parse --absolute-git-dir) && mkdir "$1/source" && cd "$1/source" &&
-		git --git-dir "$git" archive "$0" | tar -x && go build -o ../ ./cmd/kvnode`
+		git --git-dir "$git" archive "$0" | tar -x && go build -o ../ ./cmd/kvnode $2`
 	dir := t.TempDir()
-	if out, err := exec.Command("sh", "-c", script, r.Commit, dir).CombinedOutput(); err != nil {
+	if out, err := exec.Command("sh", "-c", script, r.Commit, dir, strings.Join(others, " ")).CombinedOutput(); err != nil {
 		t.Fatalf("build release %s (a shallow clone needs git fetch --unshallow): %v\n%s", r.Version, err, out)
 	}
 	return filepath.Join(dir, "kvnode")

@@ -45,7 +45,7 @@ func TestEachReleaseIsUpgraded(t *testing.T) {
 	}
 	for _, release := range releases {
 		t.Run(release.Version, func(t *testing.T) {
-			older := release.Build(t)
+			older := release.Build(t, "./cmd/kvctl")
 			if *rounds == 0 {
 				start(t, older, false).run(release.Level, rand.New(rand.NewPCG(*seedWanted, 0)))
 			}
@@ -86,6 +86,7 @@ func (u *upgrade) run(level int, r *rand.Rand) {
 	u.replace(names[0], today)
 	u.replace(names[2], today)
 	u.wantNoIndex(names)
+	u.wantNoCollections()
 	u.Must(0, "cluster", "upgrade", "finish")
 	u.Kvctl("cluster", "upgrade").Wants(t, fmt.Sprintf("has level %d, the highest", shardmap.NewestLevel))
 	u.wantIndexed(names)
@@ -101,6 +102,7 @@ func (u *upgrade) run(level int, r *rand.Rand) {
 	finishLoad()
 	u.wantIndexed(names)
 	u.wantFilled()
+	u.olderKvctlMeetsCollection(level)
 	u.refusesOlder(names[1])
 	u.olderMayNotJoin()
 }
