@@ -230,7 +230,7 @@ secure: ## run the command-line tests against a cluster with certificates
 
 .PHONY: fault
 fault: build ## run real processes under faults and judge what clients saw (DURATION=5m SEED=drawn NODES=5 WORKLOADS= REPORT=torture.html)
-	bin/kvctl torture --nodes $(or $(NODES),5) --duration $(or $(DURATION),5m) --seed $(or $(SEED),0) --report $(or $(REPORT),torture.html) $(WORKLOADS:%=--workloads %)
+	bin/kvctl torture --nodes $(or $(NODES),5) --duration $(or $(DURATION),5m) --seed $(or $(SEED),0) --report $(or $(REPORT),torture.html) $(if $(WORKLOADS),--workloads $(WORKLOADS))
 
 .PHONY: leases
 leases: build ## check cache lease hits under faults, in the simulator and on real processes (HITS=1000000 each, N=20 DURATION=4m SEED=1 REPORT=torture.html ARGS=--secure)
