@@ -89,10 +89,10 @@ var matrix = []struct {
 		"ZADD $a 1 m", "ZINCRBY $a 1 m", "ZREM $a m", "ZPOPMIN $a", "ZPOPMAX $a", "ZREMRANGEBYRANK $a 0 1", "ZREMRANGEBYSCORE $a 0 1", "ZREMRANGEBYLEX $a - +",
 		"SUNIONSTORE $a $a2", "SINTERSTORE $a $a2", "SDIFFSTORE $a $a2", "ZUNIONSTORE $a 1 $a2", "ZINTERSTORE $a 1 $a2", "ZDIFFSTORE $a 1 $a2",
 		"ZRANGESTORE $a $a2 0 1", "MULTI ; DEL $a ; RPUSH $a v ; LMOVE $a $a2 LEFT LEFT ; EXEC",
-		"XADD $a * f v", "XTRIM $a MAXLEN 1", "XDEL $a 1",
+		"XADD $a * f v", "XTRIM $a MAXLEN 1", "XDEL $a 1", "LMPOP 1 $a2 LEFT", "ZMPOP 1 $a2 MIN",
 	}},
 	// These find nothing to move, so they only read.
-	{allowed: "root reader limited", requests: []string{"LMOVE $a2 $a LEFT LEFT", "RPOPLPUSH $a2 $a", "SMOVE $a2 $a m", "LMPOP 1 $a2 LEFT", "ZMPOP 1 $a2 MIN"}},
+	{allowed: "root reader limited", requests: []string{"LMOVE $a2 $a LEFT LEFT", "RPOPLPUSH $a2 $a", "SMOVE $a2 $a m"}},
 	// These writes reveal something about the key.
 	{allowed: "root limited", requests: []string{
 		"SET $a 8 GET", "SET $a 8 XX", "SETNX $a 8", "MSETNX $a 8", "GETSET $a 8", "GETDEL $a", "GETEX $a EX 100", "APPEND $a 8", "SETRANGE $a 0 8",
