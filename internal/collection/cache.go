@@ -192,7 +192,7 @@ func (c *Cache) pointQuery(key []byte) query {
 		r := run{Collection: &Collection{head: c.head}}
 		if at := positionOf(key[1:]); r.first() <= at && at <= r.last() {
 			side := at-r.first() < r.last()-at
-			return c.walkQuery(r.onward(side, at), side == left)
+			return c.walkQuery(r.onward(side, at), !side)
 		}
 	}
 	return query{span: span{from: key}}

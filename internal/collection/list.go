@@ -50,17 +50,17 @@ func (r *run) dense() bool {
 }
 
 // toward returns the next position on one side.
-func toward(side bool, position uint64) uint64 {
-	if side == right {
+func toward(rightward bool, position uint64) uint64 {
+	if rightward {
 		return position + 1
 	}
 	return position - 1
 }
 
 // onward returns the span from a position to one end of the list.
-func (r *run) onward(side bool, position uint64) span {
+func (r *run) onward(rightward bool, position uint64) span {
 	s, key := r.whole(), List.elementKey(positionName(position))
-	if side == right {
+	if rightward {
 		return span{key, s.to}
 	}
 	return span{s.from, successor(key)}
@@ -88,7 +88,7 @@ func (r *run) hasRoom(n int) bool {
 	return r.err == nil
 }
 
-func push(side bool, open func(*run) bool) func(*run, [][]byte) Reply {
+func push(rightward bool, open func(*run) bool) func(*run, [][]byte) Reply {
 	return func(r *run, values [][]byte) Reply {
 		if !open(r) || !r.hasRoom(len(values)) {
 			return integer(0)
@@ -96,27 +96,27 @@ func push(side bool, open func(*run) bool) func(*run, [][]byte) Reply {
 		position := uint64(firstPosition)
 		switch {
 		case r.head.Count == 0:
-		case side == right:
+		case rightward:
 			position = r.last()
 		default:
 			position = r.first()
 		}
 		for _, value := range values {
-			position = toward(side, position)
+			position = toward(rightward, position)
 			r.insert(Element{Name: positionName(position), Value: value})
 		}
 		return integer(r.head.Count)
 	}
 }
 
-func pop(side bool) func(*run, [][]byte) Reply {
+func pop(rightward bool) func(*run, [][]byte) Reply {
 	return func(r *run, args [][]byte) Reply {
 		r.requireArity(len(args) <= 1)
 		switch n, exists := r.popCount(args), r.exists(); {
 		case exists && len(args) == 0:
-			return firstOf(r.popEnd(1, side), valueOf)
+			return firstOf(r.popEnd(1, rightward), valueOf)
 		case exists:
-			return aggregate(KindArray, r.popEnd(n, side), valueOf)
+			return aggregate(KindArray, r.popEnd(n, rightward), valueOf)
 		case len(args) == 0:
 			return null
 		}
@@ -186,8 +186,8 @@ func lrem(r *run, args [][]byte) Reply {
 }
 
 func linsert(r *run, args [][]byte) Reply {
-	side := is(args[0], "after")
-	if r.require(side || is(args[0], "before"), errSyntax); !r.exists() || !r.hasRoom(1) {
+	rightward := is(args[0], "after")
+	if r.require(rightward || is(args[0], "before"), errSyntax); !r.exists() || !r.hasRoom(1) {
 		return integer(0)
 	}
 	var pivot uint64
@@ -200,21 +200,21 @@ func linsert(r *run, args [][]byte) Reply {
 		return integer(-1)
 	}
 	shorter := passed > r.head.Count/2
-	if shorter == side { // otherwise the new element takes the pivot's position
-		pivot = toward(side, pivot)
+	if shorter == rightward { // otherwise the new element takes the pivot's position
+		pivot = toward(rightward, pivot)
 	}
 	r.shift(pivot, shorter, args[2])
 	return integer(r.head.Count)
 }
 
 // shift puts a value at a position, and moves the elements from there to the next gap aside.
-func (r *run) shift(position uint64, side bool, value []byte) {
+func (r *run) shift(position uint64, rightward bool, value []byte) {
 	var moved []Element
-	r.walk(r.onward(side, position), side == left, func(e Element) bool {
+	r.walk(r.onward(rightward, position), !rightward, func(e Element) bool {
 		if positionOf(e.Name) != position {
 			return false
 		}
-		moved, position = append(moved, r.keep(e)), toward(side, position)
+		moved, position = append(moved, r.keep(e)), toward(rightward, position)
 		return true
 	})
 	for _, e := range moved {
