@@ -11,8 +11,13 @@ import (
 	"github.com/ringfort/ringfort/shardmap"
 )
 
-// answerTimeout is how long a new wait insists on an answer for each key, before it takes a later key or times out.
-const answerTimeout = time.Second
+const (
+	// answerTimeout is how long a new wait insists on an answer for each key, before it takes a later key or times out.
+	answerTimeout = time.Second
+	// behindTimeout is how long it insists on a key whose elements are all reserved, perhaps for waits that have
+	// just ended. It is short, because two waits can each hold the key that the other prefers.
+	behindTimeout = 50 * time.Millisecond
+)
 
 // Request says what a client waits for.
 type Request struct {
@@ -40,7 +45,7 @@ const (
 // Step is the result of Next.
 type Step struct {
 	Action Action
-	Key    int // an index of Request.Keys
+	Key    []byte
 	Until  time.Time
 }
 
@@ -50,6 +55,7 @@ type Wait struct {
 	request Request
 	began   time.Time
 	tickets []*ticket
+	trying  *ticket // of the last step that said Try
 }
 
 // ticket is the part of a wait for one key.
@@ -57,9 +63,10 @@ type ticket struct {
 	wait     *Wait
 	key      []byte
 	status   status
-	wasEmpty bool   // at some moment of the wait
-	offered  uint64 // the version with which it became ready
-	seen     uint64 // the version in which a reader has found nothing
+	noted    time.Time // when the status arrived
+	wasEmpty bool      // at some moment of the wait
+	offered  uint64    // the version with which it became ready
+	seen     uint64    // the version in which a reader has found nothing
 
 	link    *link // nil while it is dropped
 	id      uint64
@@ -70,8 +77,12 @@ type ticket struct {
 // Begin returns a wait, which must be closed.
 func (c *Client) Begin(r Request) *Wait {
 	w := &Wait{client: c, request: r, began: time.Now()}
+	named := make(map[string]bool)
 	for _, key := range r.Keys {
-		w.tickets = append(w.tickets, &ticket{wait: w, key: key, status: dropped})
+		if !named[string(key)] { // a second ticket would compete with the first
+			named[string(key)] = true
+			w.tickets = append(w.tickets, &ticket{wait: w, key: key, status: dropped})
+		}
 	}
 	return w
 }
@@ -100,10 +111,14 @@ func (w *Wait) Next(limit time.Duration) Step {
 		}
 		wakeAt(t.retryAt)
 	}
-	for i, t := range w.tickets {
+	for _, t := range w.tickets {
 		switch {
 		case t.status == ready:
-			return Step{Action: Try, Key: i}
+			w.trying = t
+			return Step{Action: Try, Key: t.key}
+		case t.status == behind && !t.wasEmpty && now.Sub(t.noted) < behindTimeout:
+			wakeAt(t.noted.Add(behindTimeout))
+			return sleep
 		case t.wasEmpty, t.status == behind: // as in Redis, a type that appears during the wait is ignored
 		case t.status == wrongType:
 			return Step{Action: WrongType}
@@ -114,11 +129,11 @@ func (w *Wait) Next(limit time.Duration) Step {
 	return sleep
 }
 
-// Requeue returns a key to its old place in the queue. The attempt has either found nothing or failed.
-func (w *Wait) Requeue(key int, foundNothing bool) {
+// Requeue returns the tried key to its place in the queue. The attempt has either found nothing or failed.
+func (w *Wait) Requeue(foundNothing bool) {
 	w.client.mu.Lock()
 	defer w.client.mu.Unlock()
-	t := w.tickets[key]
+	t := w.trying
 	if foundNothing {
 		t.wasEmpty, t.seen = true, t.offered
 	}
@@ -164,7 +179,7 @@ func (t *ticket) sendLocked() {
 
 func (t *ticket) noteLocked(s status, version uint64) {
 	defer t.wait.request.Wake()
-	t.status, t.offered, t.wasEmpty = s, version, t.wasEmpty || s == empty
+	t.status, t.noted, t.offered, t.wasEmpty = s, time.Now(), version, t.wasEmpty || s == empty
 	if s != dropped {
 		t.search = leadersearch.Search{}
 		return
@@ -172,5 +187,5 @@ func (t *ticket) noteLocked(s status, version uint64) {
 	if t.link != nil {
 		delete(t.link.tickets, t.id)
 	}
-	t.link, t.retryAt = nil, time.Now().Add(t.search.Pause())
+	t.link, t.retryAt = nil, t.noted.Add(t.search.Pause())
 }

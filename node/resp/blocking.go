@@ -130,11 +130,11 @@ func (w *waiter) block() protocol.Value {
 		case blocking.Sleep:
 			w.sleep(step.Until)
 		case blocking.Try:
-			reply, refused := w.attempt(w.Try(w.Keys[step.Key]))
+			reply, refused := w.attempt(w.Try(step.Key))
 			if !command.FoundNothing(reply) {
 				return reply
 			}
-			place.Requeue(step.Key, !refused)
+			place.Requeue(!refused)
 		}
 	}
 	return protocol.NullArray

@@ -58,6 +58,7 @@ func TestBlockingCommands(t *testing.T) {
 			s.pipeline("DEL foo", "DEL bar")
 		}
 		s.want("BLPOP foo text 0", "WRONGTYPE", "BLPOP foo -1", "ERR timeout is negative", "BLPOP foo x", "ERR timeout is not",
+			"BLPOP foo ", "ERR timeout is not",
 			"XREAD STREAMS old $", "(nil)", "XREAD STREAMS old foo 0", "ERR Unbalanced", "XREAD BLOCK 0 STREAMS text 0", "WRONGTYPE",
 			"RPUSH foo a", "1", "RPUSH bar b", "1", "BLPOP bar foo 0.001", `["bar" "b"]`, "BLPOP bar foo text 0.001", `["foo" "a"]`)
 
@@ -72,6 +73,18 @@ func TestBlockingCommands(t *testing.T) {
 		s.send("HELLO 3\r\nXREAD COUNT 1 STREAMS old 0\r\nQUIT\r\n")
 		if got := s.rest(); !strings.Contains(got, "%1\r\n$3\r\nold\r\n*1\r\n*2\r\n") {
 			t.Errorf("XREAD does not return a map in RESP3: %q", got)
+		}
+	})
+}
+
+func TestKeysArePreferredInTheGivenOrder(t *testing.T) {
+	withCluster(t, nodetest.Options{Shards: 1, Latency: time.Millisecond}, func(t *testing.T, c *cluster) {
+		near, far := c.connect(plainPort, c.leaderOf("high")), c.connect(plainPort, (c.leaderOf("high")+1)%3)
+		near.want("RPUSH low"+strings.Repeat(" x", 50), "50")
+		for range 20 {
+			near.want("RPUSH high a", "1", "BLPOP high low high 1", `["high" "a"]`, "RPUSH high b c", "2")
+			far.want("BLPOP high low 1", `["high" "b"]`)
+			near.want("BLPOP high low 1", `["high" "c"]`) // the leader still has the reservation for b
 		}
 	})
 }

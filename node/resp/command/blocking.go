@@ -3,12 +3,12 @@ package command
 import (
 	"math"
 	"slices"
-	"strconv"
 	"time"
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/internal/collection"
 	"github.com/ringfort/ringfort/internal/database"
+	"github.com/ringfort/ringfort/internal/redisnum"
 	"github.com/ringfort/ringfort/node/resp/protocol"
 	"github.com/ringfort/ringfort/shardmap"
 )
@@ -81,8 +81,8 @@ func FoundNothing(reply protocol.Value) bool {
 }
 
 func parseTimeout(seconds []byte) (time.Duration, protocol.Value) {
-	n, err := strconv.ParseFloat(string(seconds), 64)
-	if err != nil || math.IsNaN(n) {
+	n, valid := redisnum.ParseDouble(seconds)
+	if !valid {
 		return 0, protocol.Errorf("ERR timeout is not a float or out of range")
 	}
 	return timeoutOf(math.Ceil(n * 1000))
