@@ -8,6 +8,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
+	"github.com/ringfort/ringfort/internal/clock"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/shardmap"
 )
@@ -25,6 +26,9 @@ const (
 	// for yieldFor, because the cause may be one of its own links.
 	yieldAfter = 5
 	yieldFor   = 5 * pollEvery
+	// A stopping node retries the release of its lease after pauses that double within these bounds.
+	minReleaseRetry = 25 * time.Millisecond
+	maxReleaseRetry = 200 * time.Millisecond
 )
 
 // candidate acquires, renews and releases the lease. It belongs to one goroutine.
@@ -55,7 +59,12 @@ func (c *candidate) run(ctx context.Context) {
 	c.runner.stop()
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), callTimeout)
 	defer cancel()
-	if err := c.step(ctx, true); err != nil {
+	err := c.step(ctx, true)
+	// The node may just have handed the system shard over to a leader that is not ready yet.
+	for wait := minReleaseRetry; err != nil && wait <= maxReleaseRetry && clock.Sleep(ctx, wait) == nil; wait *= 2 {
+		err = c.step(ctx, true)
+	}
+	if err != nil {
 		c.o.Logger.Info("could not hand over the backup schedule; another node will take it when the lease expires", "error", err)
 	}
 }
