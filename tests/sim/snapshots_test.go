@@ -15,7 +15,7 @@ func TestInterruptedSnapshotsAreResumed(t *testing.T) {
 	kept := slices.Index(failpoint.All(), failpoint.SnapshotFileKept)
 	direct(t, func() Plan {
 		p := Plan{Nodes: 3, Shards: 2, Clients: 2, Sluggish: -1, Length: 16 * time.Second,
-			Storage: storagePlan{TinyLogs: true, SlowSnapshots: true, SnapshotRate: 4 << 10},
+			Storage: storagePlan{TinyLogs: true, SlowSnapshots: true, SnapshotRate: 2 << 10, SnapshotFileBytes: 128},
 			Steps:   []fault.Step{{At: 500 * time.Millisecond, Kind: fault.Isolate, Nodes: []int{1}, For: 5 * time.Second}}}
 		for i, kind := range []fault.Kind{fault.Reset, fault.Failpoint, fault.Reset} {
 			at := 5600*time.Millisecond + time.Duration(i)*3*time.Second

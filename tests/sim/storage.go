@@ -22,6 +22,8 @@ type storagePlan struct {
 	SlowSnapshots bool
 	// SnapshotRate, unless 0, replaces the rate of slow snapshots.
 	SnapshotRate int64
+	// SnapshotFileBytes, unless 0, replaces the size of their files.
+	SnapshotFileBytes int
 	// Steps cut a node's power, or break its connections, at the next place of some kind
 	// in its code that it comes to, wherever in a creation, flush, truncation or install that is.
 	Steps []fault.Step
@@ -91,7 +93,7 @@ func (p storagePlan) tune(o *raftstore.Options) {
 	}
 	if p.SlowSnapshots {
 		o.SnapshotBytesPerSecond = cmp.Or(p.SnapshotRate, 32<<10)
-		o.SnapshotFileBytes = 2 << 10 // so that an interrupted transfer has files to resume from
+		o.SnapshotFileBytes = cmp.Or(p.SnapshotFileBytes, 2<<10) // so that an interrupted transfer has files to resume from
 	}
 }
 
