@@ -42,9 +42,9 @@ type Mode struct {
 	// RetryTimeout, if set, ends the retries of a batch after that time, unless one of its writes is in doubt.
 	// Unlike a deadline, it therefore causes no unknown outcomes.
 	RetryTimeout time.Duration
-	// Abandoned, if set, is asked before each retry, and ends the retries by returning true. If all operations
-	// belong to one shard, it runs on the caller's goroutine.
-	Abandoned func() bool
+	// Abandoned, if set, is asked before each attempt at a batch with pops, and ends the attempts by returning
+	// true (X6). It is told whether an earlier one may have been applied. It may be called concurrently.
+	Abandoned func(inDoubt bool) bool
 }
 
 // call is one Do in progress.
@@ -119,19 +119,21 @@ func (c *call) lanes(m *shardmap.Map, ops []*kvv1.Operation) (lanes []*lane) {
 	return lanes
 }
 
-// idLifetime is how long a shard accepts the request ids of the call.
-func (c *call) idLifetime() uint64 {
+// idLifetime is how long a shard accepts the request ids of a batch.
+func (c *call) idLifetime(ops []*kvv1.Operation) uint64 {
 	lifetime := Timeout + clockMargin
 	if c.mode.IdempotencyKey != "" {
 		lifetime += state.IdempotencyWindow
+	} else if slices.ContainsFunc(ops, Pops) {
+		lifetime += popTimeout
 	}
 	return uint64(lifetime.Microseconds())
 }
 
 // identify gives each write of a batch its request id. This node's clock only proposes a lifetime: the
 // leader prolongs that of an idempotency key, and a shard that refuses one tells its time.
-func (c *call) identify(ctx context.Context, ops []*kvv1.Operation, numbers block) (err error) {
-	notAfter := c.opts.Clock.WallMicros() + c.idLifetime()
+func (c *call) identify(ctx context.Context, ops []*kvv1.Operation, numbers block, lifetime uint64) (err error) {
+	notAfter := c.opts.Clock.WallMicros() + lifetime
 	for i, op := range ops {
 		if c.mode.IdempotencyKey == "" {
 			op.ClientId, op.Number, op.LowestOpen = numbers.client.id, numbers.first+uint64(i), numbers.lowestOpen

@@ -18,8 +18,8 @@
 //     unless it splits during the call.
 //   - X3 A write is applied at most once: all attempts carry the same request id.
 //   - X4 An error of any kind but OutcomeUnknown means that no attempt was applied or will be.
-//   - X5 A pop that may have been applied is retried for as long as its request id is valid, unless its
-//     caller has gone.
+//   - X5 A pop that may have been applied is retried for popTimeout, and its request id stays valid that long.
+//   - X6 No attempt at a pop starts for a caller that is known to have gone.
 //
 // # Goroutines and locks
 //

@@ -28,6 +28,7 @@ type lane struct {
 	started bool                // an attempt may have had an effect, so it is too late for a redirect
 	search  leadersearch.Search // for the current batch
 	until   time.Time           // the deadline of the current batch
+	idLife  uint64              // the lifetime of its request ids
 }
 
 type pending struct {
@@ -51,31 +52,36 @@ func (l *lane) runBatch(ctx context.Context) error {
 		return errTooLate
 	}
 	l.batch, l.until = l.opts.Local.BatchLen(l.ops), l.deadline
+	var numbers block
 	if isWrite(l.ops[0]) {
 		if err := l.admitResults(); err != nil {
 			return err
 		}
-		numbers := l.numbers.open(l.shard, l.batch)
+		numbers, l.idLife = l.numbers.open(l.shard, l.batch), l.idLifetime(l.ops[:l.batch])
 		defer l.numbers.close(numbers)
-		if err := l.identify(ctx, l.ops[:l.batch], numbers); err != nil {
+		if err := l.identify(ctx, l.ops[:l.batch], numbers, l.idLife); err != nil {
 			return err
 		}
 	}
 	l.search = leadersearch.Search{Skip: l.opts.Self}
-	for identified := time.Now(); ; {
+	for !l.popsForNobody() {
 		if err := l.attempt(ctx); err != nil || l.batch == 0 {
 			return err
 		}
-		l.extendForPops(identified)
-		if l.retriesTimedOut() || !l.pause(ctx) || l.mode.Abandoned != nil && l.mode.Abandoned() {
+		l.extendForPops(numbers)
+		if l.retriesTimedOut() || !l.pause(ctx) {
 			return errTooLate
 		}
 	}
+	return errAbandoned
 }
 
 func (l *lane) retriesTimedOut() bool {
-	return l.mode.RetryTimeout > 0 && time.Since(l.began) >= l.mode.RetryTimeout &&
-		!slices.ContainsFunc(l.pending[:l.batch], func(p pending) bool { return p.inDoubt })
+	return l.mode.RetryTimeout > 0 && time.Since(l.began) >= l.mode.RetryTimeout && !l.inDoubt()
+}
+
+func (l *lane) inDoubt() bool {
+	return slices.ContainsFunc(l.pending[:l.batch], func(p pending) bool { return p.inDoubt })
 }
 
 // attempt tries the current batch once: on this node, and then on the leader if that is another one.
@@ -148,7 +154,7 @@ func (l *lane) settle(answers []*kvv1.Answer) error {
 		p.last, p.inDoubt = a, p.inDoubt || kind == kverr.OutcomeUnknown
 		retry := transient(kind)
 		if kind == kverr.Expired && !p.inDoubt && a.ShardTimeUs != 0 { // the shard's time differs from this node's
-			op.NotAfterUs, retry = a.ShardTimeUs+l.idLifetime(), true
+			op.NotAfterUs, retry = a.ShardTimeUs+l.idLife, true
 		}
 		switch {
 		case kind == kverr.Overloaded && !isWrite(op) && len(served) > 0:

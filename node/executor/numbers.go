@@ -28,9 +28,10 @@ type numbers struct {
 }
 
 type clientID struct {
-	id   []byte
-	next uint64
-	open list.List // the first number of each open block, in ascending order
+	id    []byte
+	next  uint64
+	open  list.List // the first number of each open block, in ascending order
+	aside bool      // see setAside
 }
 
 // block is the consecutive numbers of one batch.
@@ -50,7 +51,7 @@ func (n *numbers) open(shard shardmap.ShardID, count int) block {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	clients := n.clients[shard]
-	i := slices.IndexFunc(clients, func(c *clientID) bool { return c.next-c.lowestOpen() < maxSpan })
+	i := slices.IndexFunc(clients, func(c *clientID) bool { return !c.aside && c.next-c.lowestOpen() < maxSpan })
 	if i < 0 {
 		id := make([]byte, len(state.ClientID{}))
 		_, _ = n.random.Read(id) // it cannot fail
@@ -67,6 +68,15 @@ func (n *numbers) close(b block) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	b.client.open.Remove(b.element)
+	b.client.aside = b.client.aside && b.client.open.Len() > 0
+}
+
+// setAside gives out no numbers after a block that may stay open for minutes. Their results could fill the
+// shard's request table long before maxSpan is reached.
+func (n *numbers) setAside(b block) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	b.client.aside = true
 }
 
 func (c *clientID) lowestOpen() uint64 {

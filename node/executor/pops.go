@@ -7,23 +7,39 @@ import (
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/internal/collection"
+	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/node/access"
 	"github.com/ringfort/ringfort/node/kvserver"
 )
 
+// popTimeout is how long a pop in doubt is retried. It covers the restart of a machine. A longer one would cost
+// disk space, because shards keep every large reply until its request ID expires.
+const popTimeout = 5 * time.Minute
+
+var errAbandoned = kverr.New(kverr.Unavailable, "the client closed the connection before its elements were removed; keep it open until the reply arrives")
+
 // extendForPops gives the batch time for another attempt while a pop is in doubt (X5). A client can find out
 // what became of other writes, but a popped element exists only in the reply that the shard has kept.
-func (l *lane) extendForPops(identified time.Time) {
+func (l *lane) extendForPops(numbers block) {
 	for i, p := range l.pending[:l.batch] {
-		if p.inDoubt && pops(l.ops[i]) {
-			l.until = time.Now().Add(min(Timeout, Timeout+clockMargin-time.Since(identified)))
+		if p.inDoubt && Pops(l.ops[i]) {
+			l.until = time.Now().Add(min(Timeout, popTimeout-time.Since(l.began)))
+			if time.Now().After(l.deadline) {
+				l.numbers.setAside(numbers)
+			}
 			return
 		}
 	}
 }
 
-// pops counts every removal in a transaction, because scripts also pop by reading and then removing.
-func pops(op *kvv1.Operation) bool {
+// popsForNobody reports whether another attempt could remove elements that no client receives (X6).
+func (l *lane) popsForNobody() bool {
+	return l.mode.Abandoned != nil && slices.ContainsFunc(l.ops[:l.batch], Pops) && l.mode.Abandoned(l.inDoubt())
+}
+
+// Pops reports whether an operation may remove elements for its caller.
+// It counts every removal in a transaction, because scripts also pop by reading and then removing.
+func Pops(op *kvv1.Operation) bool {
 	const command = kvv1.OperationKind_OPERATION_KIND_COLLECTION
 	if op.Kind == command {
 		return collection.FlagsOf(op.Value)&collection.Pops != 0

@@ -24,17 +24,42 @@ func TestX5_APopInDoubtIsRetriedWhileItsIDIsValid(t *testing.T) {
 		txn := &kvv1.Operation{Kind: kvv1.OperationKind_OPERATION_KIND_TXN, Txn: &kvv1.Txn{Then: []*kvv1.Leaf{{Kind: pop.Kind, Key: pop.Key, Value: pop.Value}}}}
 		w.batchLen = 1
 		for _, ops := range [][]*kvv1.Operation{{pop}, {txn}} {
-			outage(30*time.Second, kverr.OutcomeUnknown)
+			outage(popTimeout-time.Second, kverr.OutcomeUnknown)
 			w.want(append(ops, puts(a)...), Mode{}, applied, kverr.Deadline)
-			outage(40*time.Second, kverr.OutcomeUnknown)
+			outage(popTimeout+time.Second, kverr.OutcomeUnknown)
 			w.want(ops, Mode{}, kverr.OutcomeUnknown)
 			outage(10*time.Second, kverr.Unavailable)
 			w.want(ops, Mode{}, kverr.Unavailable)
 			outage(time.Second, kverr.OutcomeUnknown)
-			w.want(ops, Mode{Abandoned: func() bool { return true }}, kverr.OutcomeUnknown)
+			w.want(ops, Mode{Abandoned: func(inDoubt bool) bool { return inDoubt }}, kverr.OutcomeUnknown)
+			outage(0, applied)
+			w.want(append(puts(a), ops...), Mode{Abandoned: func(bool) bool { return true }}, applied, kverr.Unavailable)
 		}
 		outage(10*time.Second, kverr.OutcomeUnknown)
 		w.want(puts(a), Mode{}, kverr.OutcomeUnknown)
+	})
+}
+
+func TestALongDoubtDoesNotFillTheRequestTable(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		pop := &kvv1.Operation{Kind: kvv1.OperationKind_OPERATION_KIND_COLLECTION, Key: []byte(a), Value: collection.NewCommand("lpop").Encode()}
+		began, during, after := time.Now(), puts(b), puts(b)
+		w.serve = func(at attempt) ([]*kvv1.Answer, error) {
+			if time.Since(began) < 2*Timeout {
+				return at.answer(kverr.OutcomeUnknown), nil
+			}
+			if Pops(at.ops[0]) {
+				w.want(during, Mode{}, applied)
+			}
+			return at.answer(applied), nil
+		}
+		w.want([]*kvv1.Operation{pop}, Mode{}, applied)
+		if during[0].LowestOpen != during[0].Number {
+			t.Error("the shard must keep the results of later writes")
+		}
+		if w.want(after, Mode{}, applied); string(after[0].ClientId) != string(pop.ClientId) {
+			t.Error("the client ID is not used again")
+		}
 	})
 }
 

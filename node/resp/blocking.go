@@ -1,9 +1,6 @@
 package resp
 
 import (
-	"bytes"
-	"errors"
-	"net"
 	"time"
 
 	"github.com/ringfort/ringfort/internal/clock"
@@ -48,11 +45,7 @@ type waiter struct {
 	ended    error         // why the connection has to close
 }
 
-func (c *conn) serveBlocking(e *entry, request [][]byte) {
-	args := make([][]byte, len(request)) // the input buffer is reused during the wait
-	for i, arg := range request {
-		args[i] = bytes.Clone(arg)
-	}
+func (c *conn) serveBlocking(e *entry, args [][]byte) {
 	wait, problem := e.waits.Parse(&c.env, args)
 	w := &waiter{conn: c, Wait: wait, named: e.Keys(args)}
 	if problem.IsError() || wait.Timeout == command.NoWait || c.cluster && !command.OneSlot(w.named) {
@@ -148,7 +141,7 @@ func (w *waiter) attempt(plan command.Plan, keys [][]byte) (reply protocol.Value
 	if plan.Apply != nil {
 		reply = w.runInQueue(&groupcommit.Command{Plan: plan, Keys: keys, Writes: w.Count > 0}, false, true)
 	} else {
-		reply = plan.Finish(w.do(plan.Ops, executor.Mode{RetryTimeout: attemptRetries, Abandoned: w.gone}))
+		reply = plan.Finish(w.do(plan.Ops, executor.Mode{RetryTimeout: attemptRetries}))
 	}
 	if !command.IsTransient(reply) {
 		return reply, false
@@ -188,10 +181,4 @@ func (w *waiter) noteInput(err error) {
 	case in.Buffered() >= readAheadFactor*in.Limits.Bytes():
 		w.ended = errInputWhileBlocked
 	}
-}
-
-// gone reports whether a reply would reach nobody. A node that stops gracefully still sends it.
-func (w *waiter) gone() bool {
-	w.poll()
-	return w.ended != nil && !errors.Is(w.ended, kverr.Overloaded) && !(w.stopping.Load() && errors.Is(w.ended, net.ErrClosed))
 }

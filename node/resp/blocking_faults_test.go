@@ -98,15 +98,54 @@ func TestBL4_APopIsNotRetriedForAClosedConnection(t *testing.T) {
 	})
 }
 
+func TestX6_NothingIsPoppedAfterTheClientHasClosed(t *testing.T) {
+	const script = "EVAL return(redis.call(ARGV[1],KEYS[1])) 1 q LPOP\r\n"
+	for name, request := range map[string]string{
+		"a pop":          "LPOP q\r\n",
+		"a later pop":    "GET k\r\nLPOP q\r\n",
+		"a move":         "LMOVE q other LEFT LEFT\r\n",
+		"a script":       script,
+		"a transaction":  "MULTI\r\nLRANGE q 0 0\r\nLTRIM q 1 -1\r\nEXEC\r\n",
+		"a group commit": strings.Repeat(script, 4),
+	} {
+		t.Run(name, func(t *testing.T) {
+			withOutsider(t, func(c *cluster, outsider, leader int) {
+				s, other := c.connect(plainPort, outsider), c.connect(plainPort, outsider)
+				s.want("RPUSH q a", "1")
+				c.Network.Cut(outsider, leader)
+				s.send(request)
+				time.Sleep(200 * time.Millisecond)
+				s.raw.Close()
+				c.Servers[leader].Crash(0, rand.New(rand.NewPCG(1, 1)))
+				time.Sleep(10 * time.Second)
+				other.want("LLEN q", "1")
+			})
+		})
+	}
+}
+
+func TestRequestsThatArriveDuringASlowPopAreServed(t *testing.T) {
+	withOutsider(t, func(c *cluster, outsider, leader int) {
+		s := c.connect(plainPort, outsider)
+		s.want("RPUSH q a", "1")
+		c.withEachPeer(leader, c.Network.CutBoth)
+		s.send("LPOP q\r\n")
+		time.Sleep(500 * time.Millisecond)
+		s.send("PING\r\n")
+		s.wantBytes("$1\r\na\r\n+PONG\r\n")
+	})
+}
+
 func TestX5_ALargeElementSurvivesALostReply(t *testing.T) {
 	element := strings.Repeat("x", 1<<20)
 	for _, row := range []struct {
 		request, reply string
 		stop           bool
+		longer         time.Duration // than the usual outage
 	}{
 		{request: "BLMOVE q {q}2 LEFT LEFT 1", reply: `"E"`},
 		{request: "EVAL return(redis.call('LPOP',KEYS[1])) 1 q", reply: `"E"`},
-		{request: "LPOP q", reply: `"E"`},
+		{request: "LPOP q", reply: `"E"`, longer: time.Minute},
 		{request: "BLPOP q 1", reply: `["q" "E"]`},
 		{request: "BLPOP q 1", reply: `["q" "E"]`, stop: true},
 	} {
@@ -123,13 +162,41 @@ func TestX5_ALargeElementSurvivesALostReply(t *testing.T) {
 			time.Sleep(10 * hop)
 			c.connect(plainPort, leader).want("LLEN q", "1")
 			c.Servers[leader].Crash(0, rand.New(rand.NewPCG(1, 1)))
-			time.AfterFunc(12*time.Second, func() { c.withEachPeer(outsider, c.Network.HealBoth) })
+			time.AfterFunc(12*time.Second+row.longer, func() { c.withEachPeer(outsider, c.Network.HealBoth) })
 			if row.stop {
 				time.Sleep(11 * time.Second)
 				c.must(c.Servers[outsider].Stop())
 			}
 			wait()
 			c.connect(plainPort, c.leaderOf("q")).want("LRANGE q 0 -1", `["next"]`)
+		})
+	}
+}
+
+func TestX5_AReplyAcrossShardsSurvives(t *testing.T) {
+	element := strings.Repeat("x", 64<<10)
+	for _, pairs := range [][]string{
+		{"BLMOVE foo bar LEFT LEFT 1", `"` + element + `"`},
+		{"MULTI", "OK", "LPOP foo", "QUEUED", "RPUSH bar a", "QUEUED", "EXEC", `["` + element + `" 1]`},
+	} {
+		withCluster(t, nodetest.Options{Shards: 2, Latency: hop}, func(_ *testing.T, c *cluster) {
+			c.lead("foo", 1)
+			c.lead("bar", 2)
+			s := c.connect(plainPort, 0)
+			s.want("RPUSH foo "+element+" next", "2")
+			proposed := func() uint64 { return c.Servers[2].Node().Store().Counters().EntriesProposed }
+			before := proposed()
+			wait := s.start(pairs...)
+			for proposed() == before {
+				time.Sleep(hop / 5)
+			}
+			c.withEachPeer(0, c.Network.CutBoth)
+			time.Sleep(10 * time.Second)
+			c.connect(plainPort, 1).want("LLEN foo", "1")
+			c.Servers[2].Crash(0, rand.New(rand.NewPCG(1, 1)))
+			c.withEachPeer(0, c.Network.HealBoth)
+			wait()
+			s.want("LLEN foo", "1", "LLEN bar", "1")
 		})
 	}
 }

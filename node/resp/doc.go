@@ -24,6 +24,6 @@
 // # Goroutines and locks
 //
 // Each port has a goroutine that accepts, and each connection has one that serves it. While a client
-// does not read its replies, a second one reads its requests ahead. Shutdown waits for all of them. A
+// does not read its replies or a command is slow, a second one reads ahead. Shutdown waits for all. A
 // connection waits for the goroutines that run its jobs. Locks are leaves.
 package resp

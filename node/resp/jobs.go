@@ -62,7 +62,9 @@ type job struct {
 	rounds, syncs int
 }
 
-func (c *conn) newJob() *job { return &job{Job: c.groups.NewJob(c.ctx, c.requestMemory)} }
+func (c *conn) newJob() *job {
+	return &job{Job: c.groups.NewJob(c.ctx, c.requestMemory, &c.socket.watch.closed)}
+}
 
 func (j *job) add(s *step) bool {
 	if len(s.Keys) == 0 { // a finished step can be left out
@@ -129,6 +131,8 @@ func (c *conn) tryJob(steps []step) bool {
 	if !j.worthwhile() {
 		return false
 	}
+	c.socket.watch.begin()
+	defer c.socket.watch.end()
 	switch served := c.runJob(j); {
 	case j.Hot():
 		return served > 0
@@ -165,6 +169,8 @@ func (c *conn) tryJobsByShard(steps []step) bool {
 	if !slices.ContainsFunc(jobs, (*job).beatsTurnsBySlot) && !needViews(jobs) {
 		return false
 	}
+	c.socket.watch.begin()
+	defer c.socket.watch.end()
 	var running errgroup.Group
 	running.SetLimit(maxConcurrentJobs)
 	declined := make([]int, len(jobs))

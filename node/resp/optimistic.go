@@ -18,7 +18,9 @@ var errContention = protocol.Errorf("TRYAGAIN other clients kept changing the ke
 // runInQueue runs a command that needs a view after this node's earlier ones with the same first key. If
 // shared is set, it may commit together with those that wait there too.
 func (c *conn) runInQueue(cmd *groupcommit.Command, redirect, shared bool) protocol.Value {
-	j := c.groups.NewJob(c.ctx, c.replyMemory)
+	c.socket.watch.begin()
+	defer c.socket.watch.end()
+	j := c.groups.NewJob(c.ctx, c.replyMemory, &c.socket.watch.closed)
 	alone := func(deadline time.Time) protocol.Value {
 		return c.optimistic(j, cmd.Keys, redirect, deadline, cmd.Plan.Apply)
 	}

@@ -254,5 +254,13 @@ func (c *conn) do(ops []*kvv1.Operation, mode executor.Mode) []*kvv1.Answer {
 		return nil
 	}
 	mode.Memory = c.replyMemory
+	pops := slices.ContainsFunc(ops, executor.Pops)
+	if pops {
+		mode.Abandoned = func(bool) bool { return c.socket.watch.closed.Load() }
+	}
+	if pops || len(c.pipeline) > 1 { // a pop may follow
+		c.socket.watch.begin()
+		defer c.socket.watch.end()
+	}
 	return c.opts.Executor.Do(c.ctx, ops, mode)
 }

@@ -40,9 +40,10 @@ var longAgo = time.Unix(1, 0)
 // socket is the transport of one connection. Apart from wake, interrupt and cut, it belongs to the
 // connection's goroutine.
 type socket struct {
-	raw  net.Conn
-	conn net.Conn // raw, or TLS on top of it
-	in   *protocol.Reader
+	raw   net.Conn
+	conn  net.Conn // raw, or TLS on top of it
+	in    *protocol.Reader
+	watch *closeWatch
 
 	interrupted atomic.Bool
 	deadline    time.Time // that was last set for reads
@@ -65,6 +66,7 @@ func newSocket(raw net.Conn, config *tls.Config, limits protocol.Limits, memory 
 	s.in = protocol.NewReader(s.conn, limits, memory)
 	s.stall = time.AfterFunc(time.Hour, s.readAhead)
 	s.stall.Stop()
+	s.watch = newCloseWatch(s)
 	return s
 }
 
@@ -201,6 +203,7 @@ func (s *socket) interrupt() {
 // cut closes the connection at once. It may be called from any goroutine.
 func (s *socket) cut() {
 	s.interrupted.Store(true)
+	s.watch.closed.Store(true)
 	_ = s.raw.Close() // it may be closed already
 }
 

@@ -22,14 +22,26 @@ var blocking = []Mutant{
 	},
 	{
 		Name:  "blocking-retries-for-nobody",
-		Bug:   "A pop is retried after its connection has closed (BL4).",
-		Edits: []Edit{{File: "node/resp/blocking.go", Old: "Abandoned: w.gone", New: "Abandoned: nil"}},
+		Bug:   "A pop is retried after its connection has closed (BL4, X6).",
+		Edits: []Edit{{File: "node/resp/closewatch.go", Old: "w.closed.Store(true)", New: ""}},
+		Suite: []string{"blocking"},
+	},
+	{
+		Name:  "group-pops-for-nobody",
+		Bug:   "A group commits the pops of a connection that has closed (X6).",
+		Edits: []Edit{{File: "node/resp/groupcommit/group.go", Old: "Abandoned: g.abandoned", New: "Abandoned: nil"}},
+		Suite: []string{"blocking"},
+	},
+	{
+		Name:  "pop-id-expires-early",
+		Bug:   "A shard forgets the reply to a pop that is still being retried (X5).",
+		Edits: []Edit{{File: "node/executor/do.go", Old: "lifetime += popTimeout", New: ""}},
 		Suite: []string{"blocking"},
 	},
 	{
 		Name:  "pop-in-doubt-given-up",
 		Bug:   "A pop in doubt is given up like any other write (X5).",
-		Edits: []Edit{{File: "node/executor/pops.go", Old: "p.inDoubt && pops", New: "false && p.inDoubt && pops"}},
+		Edits: []Edit{{File: "node/executor/pops.go", Old: "p.inDoubt && Pops", New: "false && p.inDoubt && Pops"}},
 		Suite: []string{"blocking"},
 	},
 }

@@ -107,7 +107,7 @@ var stages = []Stage{
 	{Name: "http-memory", Package: "./node/httpapi", Args: []string{"-test.run", "TestH6SlowWatchers|TestH6AWatcher"}, Limit: time.Minute},
 	{Name: "executor", Package: "./node/executor", Limit: time.Minute},
 	{Name: "redis-access", Package: "./node/resp", Args: []string{"-run=PermissionMatrix|OpenConnections|OnEveryPort"}, Limit: 2 * time.Minute},
-	{Name: "blocking", Package: "./node/resp", Args: []string{"-run=^TestBL|^TestX5"}, Limit: 2 * time.Minute},
+	{Name: "blocking", Package: "./node/resp", Args: []string{"-run=^TestBL|^TestX[56]"}, Limit: 2 * time.Minute},
 	{Name: "pubsub", Package: "./node/resp", Args: []string{"-run=^TestPS|^TestPubSub|^TestChannels"}, Limit: 2 * time.Minute},
 	{Name: "redis", Package: "./node/resp", Args: []string{"-run=^TestRP|^TestGC|AppliedOnce|ACursor"}, Limit: 2 * time.Minute},
 	{Name: "lock", Package: "./client/lock", Limit: 3 * time.Minute},

@@ -81,7 +81,7 @@ func (g *group) attempt() (conflict bool) {
 		g.confirmReads()
 		return false
 	}
-	answer := g.executor.Do(g.ctx, []*kvv1.Operation{commit}, executor.Mode{Memory: g.memory, RetryTimeout: groupTimeout})[0]
+	answer := g.executor.Do(g.ctx, []*kvv1.Operation{commit}, executor.Mode{Memory: g.memory, RetryTimeout: groupTimeout, Abandoned: g.abandoned})[0]
 	g.noteHeat(view, command.Conflict(answer))
 	switch {
 	case answer.Error.GetKind() == kvv1.ErrorKind_ERROR_KIND_OUTCOME_UNKNOWN:
@@ -95,6 +95,15 @@ func (g *group) attempt() (conflict bool) {
 		g.declineIf(func(*Job) bool { return true })
 	}
 	return false
+}
+
+// abandoned gives up a commit with pops when any client has gone, so that the others run by themselves. A commit
+// in doubt is retried while any client remains.
+func (g *group) abandoned(inDoubt bool) bool {
+	if inDoubt {
+		return !slices.ContainsFunc(g.jobs, func(j *Job) bool { return !j.gone.Load() })
+	}
+	return slices.ContainsFunc(g.jobs, func(j *Job) bool { return j.gone.Load() })
 }
 
 func (g *group) noteHeat(view *command.View, conflict bool) {

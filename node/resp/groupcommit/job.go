@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"context"
 	"slices"
+	"sync/atomic"
 
 	"github.com/ringfort/ringfort/internal/clientmem"
 	"github.com/ringfort/ringfort/internal/txnsize"
@@ -47,6 +48,7 @@ type Job struct {
 	committer *Committer
 	ctx       context.Context
 	memory    *clientmem.Account
+	gone      *atomic.Bool
 	shardMap  *shardmap.Map
 
 	commands []*Command
@@ -66,9 +68,9 @@ type Job struct {
 }
 
 // NewJob returns an empty job for an authenticated caller. Its replies will be charged to memory, which
-// the caller releases.
-func (c *Committer) NewJob(ctx context.Context, memory *clientmem.Account) *Job {
-	return &Job{committer: c, ctx: ctx, memory: memory, shardMap: c.executor.Map()}
+// the caller releases. It sets gone when its client has closed the connection.
+func (c *Committer) NewJob(ctx context.Context, memory *clientmem.Account, gone *atomic.Bool) *Job {
+	return &Job{committer: c, ctx: ctx, memory: memory, gone: gone, shardMap: c.executor.Map()}
 }
 
 // Add appends a command. It returns false if the command does not fit the job or must run by itself.
