@@ -53,7 +53,7 @@ func (s *Server) feedLocked(key []byte) *feed {
 func (f *feed) queueLocked(key []byte) *queue {
 	q := f.queues[string(key)]
 	if q == nil {
-		q = &queue{feed: f, key: key, entries: make(entrySet), fresh: make(entrySet), behind: make(entrySet)}
+		q = &queue{feed: f, key: key, entries: make(entrySet), readers: make(entrySet), fresh: make(entrySet), behind: make(entrySet)}
 		f.queues[string(key)] = q
 	}
 	return q

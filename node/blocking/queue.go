@@ -1,7 +1,7 @@
 package blocking
 
 import (
-	"container/list"
+	"container/heap"
 	"time"
 
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
@@ -22,13 +22,14 @@ const (
 	dropped    = peerv1.WaitNotice_STATUS_DROPPED
 )
 
-// entry is a ticket on the server. It has either a place or a reservation.
+// entry is a ticket on the server. It waits until it has a reservation or is removed.
 type entry struct {
 	*peerv1.WaitTicket
 	session     *session
 	queue       *queue
 	since       time.Time
-	place       *list.Element
+	waits       bool
+	place       int // in its ageHeap, unless it is a reader
 	reservation *time.Timer
 }
 
@@ -46,34 +47,33 @@ type queue struct {
 	feed     *feed
 	key      []byte
 	entries  entrySet
-	waiting  [collection.Stream + 1]list.List // by type, oldest first
-	fresh    entrySet                         // added since the last read began
-	behind   entrySet                         // yet to be told that the key is empty
-	reserved int64                            // elements
+	poppers  [collection.Stream + 1]ageHeap // the waiting entries that pop, by type
+	readers  entrySet                       // those that do not
+	version  uint64                         // of the key in the last read
+	fresh    entrySet                       // added since the last read began
+	behind   entrySet                       // yet to be told that the key is empty
+	reserved int64                          // elements
 
 	stale, reading bool
 }
 
 func (q *queue) addLocked(e *entry) {
-	waiting := &q.waiting[e.Type]
-	older := waiting.Back()
-	for older != nil && older.Value.(*entry).since.After(e.since) { // BL1
-		older = older.Prev()
-	}
-	if older == nil {
-		e.place = waiting.PushFront(e)
+	if e.Count == 0 {
+		q.readers[e] = true
 	} else {
-		e.place = waiting.InsertAfter(e, older)
+		heap.Push(&q.poppers[e.Type], e)
 	}
-	e.queue, q.entries[e], q.fresh[e] = q, true, true
+	e.queue, e.waits, q.entries[e], q.fresh[e] = q, true, true, true
 	q.invalidateLocked()
 }
 
 // leavePlaceLocked ends the notices for an entry.
 func (e *entry) leavePlaceLocked() {
 	q := e.queue
-	q.waiting[e.Type].Remove(e.place)
-	e.place = nil
+	if e.waits = false; e.Count > 0 {
+		heap.Remove(&q.poppers[e.Type], e.place)
+	}
+	delete(q.readers, e)
 	delete(q.fresh, e)
 	delete(q.behind, e)
 }
@@ -88,7 +88,7 @@ func (e *entry) removeLocked() {
 		delete(q.feed.queues, string(q.key))
 	}
 	q.feed.server.opts.Memory.Adjust(-e.size())
-	if e.place != nil {
+	if e.waits {
 		e.leavePlaceLocked()
 		return
 	}
@@ -99,7 +99,7 @@ func (e *entry) removeLocked() {
 
 func (q *queue) dropLocked() {
 	for e := range q.entries {
-		if e.place != nil {
+		if e.waits {
 			e.notify(dropped, 0)
 		}
 		e.removeLocked()
@@ -108,8 +108,9 @@ func (q *queue) dropLocked() {
 
 // invalidateLocked has the key read again if any ticket is waiting.
 func (q *queue) invalidateLocked() {
-	for i := range q.waiting {
-		q.stale = q.stale || q.waiting[i].Len() > 0
+	q.stale = q.stale || len(q.readers) > 0
+	for _, poppers := range q.poppers {
+		q.stale = q.stale || len(poppers) > 0
 	}
 	if q.stale && !q.reading {
 		q.reading = true
@@ -133,27 +134,44 @@ func (q *queue) refresh() {
 			break
 		}
 		q.offerLocked(c, c.Count-reserved)
+		q.wakeReadersLocked(c, fresh)
 		q.explainLocked(c, fresh)
 	}
 	q.reading = false
 }
 
-// offerLocked wakes the oldest tickets until the free elements are reserved (BL1). Readers reserve none.
+// offerLocked wakes the oldest tickets until the free elements are reserved (BL1).
 func (q *queue) offerLocked(c *contents, free int64) {
-	for next := q.waiting[c.Type].Front(); next != nil && free > 0; {
-		e := next.Value.(*entry)
-		if next = next.Next(); e.Count == 0 && e.SeenVersion == c.version {
-			continue
-		}
-		e.leavePlaceLocked()
-		free, q.reserved = free-int64(e.Count), q.reserved+int64(e.Count)
-		e.reservation = time.AfterFunc(reservationTimeout, func() {
-			q.feed.server.mu.Lock()
-			defer q.feed.server.mu.Unlock()
-			e.removeLocked()
-		})
-		e.notify(ready, c.version)
+	for poppers := &q.poppers[c.Type]; len(*poppers) > 0 && free > 0; {
+		oldest := (*poppers)[0]
+		free -= int64(oldest.Count)
+		oldest.wakeLocked(c.version)
 	}
+}
+
+// wakeReadersLocked wakes the readers that have not seen this version. Unless it is new, only fresh ones can be.
+func (q *queue) wakeReadersLocked(c *contents, fresh entrySet) {
+	candidates := fresh
+	if c.version != q.version {
+		candidates, q.version = q.readers, c.version
+	}
+	for e := range candidates {
+		if q.readers[e] && c.Count > 0 && c.Type == collection.Type(e.Type) && e.SeenVersion != c.version {
+			e.wakeLocked(c.version)
+		}
+	}
+}
+
+func (e *entry) wakeLocked(version uint64) {
+	q := e.queue
+	e.leavePlaceLocked()
+	q.reserved += int64(e.Count)
+	e.reservation = time.AfterFunc(reservationTimeout, func() {
+		q.feed.server.mu.Lock()
+		defer q.feed.server.mu.Unlock()
+		e.removeLocked()
+	})
+	e.notify(ready, version)
 }
 
 // explainLocked tells the tickets that were added before the read why they have to wait.
@@ -166,7 +184,7 @@ func (q *queue) explainLocked(c *contents, fresh entrySet) {
 	}
 	for e := range fresh {
 		switch {
-		case e.place == nil:
+		case !e.waits:
 		case c.version != 0 && c.Type != collection.Type(e.Type):
 			e.notify(wrongType, 0)
 		case c.Count > 0 && e.Count > 0:

@@ -37,7 +37,7 @@ type Action uint8
 // The actions.
 const (
 	Sleep     Action = iota // until Step.Until, or until it is woken
-	Try                     // pop or read Step.Key, and then call Close or Requeue
+	Try                     // pop from Step.Key or read all keys, and then call Close or Requeue
 	TimedOut                // reply that there is nothing
 	WrongType               // reply that a key has another type
 )
@@ -55,7 +55,7 @@ type Wait struct {
 	request Request
 	began   time.Time
 	tickets []*ticket
-	trying  *ticket // of the last step that said Try
+	trying  []*ticket // of the last step that said Try
 }
 
 // ticket is the part of a wait for one key.
@@ -114,7 +114,10 @@ func (w *Wait) Next(limit time.Duration) Step {
 	for _, t := range w.tickets {
 		switch {
 		case t.status == ready:
-			w.trying = t
+			w.trying = []*ticket{t}
+			if w.request.Count == 0 {
+				w.trying = slices.DeleteFunc(slices.Clone(w.tickets), func(t *ticket) bool { return t.status != ready })
+			}
 			return Step{Action: Try, Key: t.key}
 		case t.status == behind && !t.wasEmpty && now.Sub(t.noted) < behindTimeout:
 			wakeAt(t.noted.Add(behindTimeout))
@@ -129,16 +132,17 @@ func (w *Wait) Next(limit time.Duration) Step {
 	return sleep
 }
 
-// Requeue returns the tried key to its place in the queue. The attempt has either found nothing or failed.
+// Requeue returns the tried keys to their places. The attempt has either found nothing or failed.
 func (w *Wait) Requeue(foundNothing bool) {
 	w.client.mu.Lock()
 	defer w.client.mu.Unlock()
-	t := w.trying
-	if foundNothing {
-		t.wasEmpty, t.seen = true, t.offered
-	}
-	if t.link != nil {
-		t.sendLocked()
+	for _, t := range w.trying {
+		if foundNothing {
+			t.wasEmpty, t.seen = true, t.offered
+		}
+		if t.link != nil {
+			t.sendLocked()
+		}
 	}
 }
 

@@ -119,6 +119,25 @@ func TestBL1_WaitersPopConcurrently(t *testing.T) {
 	})
 }
 
+func TestAReaderOfManyStreamsReadsThemTogether(t *testing.T) {
+	withOutsider(t, func(c *cluster, outsider, leader int) {
+		s, keys := c.connect(plainPort, leader), ""
+		const streams = 30
+		for i := range streams {
+			keys += fmt.Sprint(" {q}", i)
+			s.do(fmt.Sprint("XADD {q}", i, " 1-1 f v"))
+		}
+		before := c.Servers[leader].Node().Store().Counters().ReadsByLeader
+		wait := c.park(outsider, "XREAD BLOCK 0 STREAMS"+keys+strings.Repeat(" 1-1", streams), `[["{q}7" [["2-1" ["f" "v"]]]]]`)
+		time.Sleep(30 * time.Second)
+		if n := c.Servers[leader].Node().Store().Counters().ReadsByLeader - before; n > 15*streams {
+			c.t.Errorf("waiting for %d streams took %d reads", streams, n)
+		}
+		s.do("XADD {q}7 2-1 f v")
+		wait()
+	})
+}
+
 func TestBL2_WaitingWritesNothing(t *testing.T) {
 	withCluster(t, nodetest.Options{Shards: 4}, func(t *testing.T, c *cluster) {
 		s := c.connect(plainPort, 0)

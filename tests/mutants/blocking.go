@@ -5,7 +5,7 @@ var blocking = []Mutant{
 	{
 		Name:  "blocking-forgets-order",
 		Bug:   "A new leader queues tickets in the order of their arrival (BL1).",
-		Edits: []Edit{{File: "node/blocking/queue.go", Old: "older.Value.(*entry).since.After(e.since)", New: "false"}},
+		Edits: []Edit{{File: "node/blocking/server.go", Old: "now.Add(-time.Duration(t.AgeUs) * time.Microsecond)", New: "now"}},
 		Suite: []string{"blocking"},
 	},
 	{
