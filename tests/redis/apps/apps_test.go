@@ -25,7 +25,7 @@ func onBothStores(t *testing.T, test func(t *testing.T, addresses []string)) {
 		address := testbed.StartDurableRedis(t).Address
 		test(t, []string{address, address, address})
 	})
-	t.Run("Ringfort", func(t *testing.T) { test(t, testbed.StartRingfort(t, false).PlainPorts()) })
+	t.Run("Ringfort", func(t *testing.T) { test(t, startRingfort(t).PlainPorts()) })
 }
 
 func TestApplications(t *testing.T) {

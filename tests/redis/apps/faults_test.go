@@ -12,6 +12,7 @@ import (
 	"regexp"
 	"strings"
 	"sync"
+	"syscall"
 	"testing"
 	"time"
 
@@ -31,29 +32,36 @@ const idle = 3 * time.Second
 
 func TestFaults(t *testing.T) {
 	setups := []struct {
-		name    string
-		store   store
-		mayLose bool
+		name  string
+		store store
+		want  string
+		ok    func(ledger.Account) bool
 	}{
-		{"Ringfort-survivor", ringfort(1), false},
-		{"Ringfort-all-nodes", ringfort(3), false},
-		{"Redis-in-sync", replicatedRedis(0), true},
-		{"Redis-lagging", replicatedRedis(100 * time.Millisecond), true},
+		// No connection breaks here, so no fetch mode excuses a missing job.
+		{"Ringfort-survivor", ringfort(1), "every job to run", func(a ledger.Account) bool { return a.Ran == *jobs }},
+		{"Ringfort-all-nodes", ringfort(3), "no loss by the store", func(a ledger.Account) bool { return a.Lost == 0 }},
+		{"Redis-in-sync", replicatedRedis(0), "any result", func(ledger.Account) bool { return true }},
+		// This is the control, which shows that the test notices lost writes.
+		{"Redis-lagging", replicatedRedis(100 * time.Millisecond), "a loss by the store", func(a ledger.Account) bool { return a.Lost > 0 }},
 	}
-	table := "| Application | Setup | Ran | Repeated | Dropped | In doubt | Lost by the store |\n|---|---|---|---|---|---|---|\n"
-	for _, app := range []application{sidekiq, celery, bullMQ} {
-		for _, setup := range setups {
-			t.Run(app.name+"/"+setup.name, func(t *testing.T) {
-				a := runThroughFaults(t, app, setup.store)
-				t.Logf("%+v", a)
-				table += fmt.Sprintf("| %s | %s | %d | %d | %d | %d | %d |\n", app.name, setup.name, a.Ran, a.Repeated, a.Dropped, a.InDoubt, a.Lost)
-				if a.Lost > 0 && !setup.mayLose {
-					t.Errorf("the store lost %d acknowledged jobs", a.Lost)
-				}
-			})
-		}
+	apps := []application{bullMQ, celery, sidekiq}
+	rows := make([]string, len(apps)*len(setups))
+	t.Cleanup(func() {
+		fmt.Printf("\n| Application | Setup | Jobs | Ran | Repeated | Dropped | In doubt | Lost by the store |\n"+
+			"|---|---|---|---|---|---|---|---|\n%s\n", strings.Join(rows, ""))
+	})
+	for i := range rows {
+		app, setup := apps[i/len(setups)], setups[i%len(setups)]
+		t.Run(app.name+"/"+setup.name, func(t *testing.T) {
+			t.Parallel() // A run mostly waits for jobs and outages to end.
+			a := runThroughFaults(t, app, setup.store)
+			t.Logf("%+v", a)
+			rows[i] = fmt.Sprintf("| %s | %s | %d | %d | %d | %d | %d | %d |\n", app.name, setup.name, *jobs, a.Ran, a.Repeated, a.Dropped, a.InDoubt, a.Lost)
+			if !setup.ok(a) {
+				t.Errorf("expected %s", setup.want)
+			}
+		})
 	}
-	t.Logf("%d jobs in each run:\n%s", *jobs, table)
 }
 
 func runThroughFaults(t *testing.T, app application, start store) ledger.Account {
@@ -68,16 +76,24 @@ func runThroughFaults(t *testing.T, app application, start store) ledger.Account
 	harness.Check(t, p.enqueueUpTo(1))
 	harness.Eventually(t, "the first job has run", timeout, func() bool { return len(workers.runs()) > 0 })
 
-	// Each fault gets an equal share of the jobs, and begins after a third of them.
 	var wg sync.WaitGroup
 	t.Cleanup(wg.Wait)
 	for i, f := range faults {
-		if f.prepare != nil {
-			f.prepare()
+		// Each fault gets an equal share of the jobs.
+		enqueue := func(percent int) error { return p.enqueueUpTo(*jobs * (100*i + percent) / (100 * len(faults))) }
+
+		// Only a job that has not run can be lost, so the workers must be behind when the fault begins.
+		workers.signal(t, syscall.SIGSTOP)
+		harness.Check(t, enqueue(50))
+		if f.aim != nil {
+			f.aim()
 		}
-		harness.Check(t, p.enqueueUpTo(*jobs*(3*i+1)/(3*len(faults))))
+		workers.signal(t, syscall.SIGCONT)
+		harness.Check(t, enqueue(60))
+
+		t.Logf("%s: %s with about %d jobs unfinished", time.Now().Format(time.StampMilli), f.name, p.enqueued-len(workers.runs()))
 		var err error
-		wg.Go(func() { err = p.enqueueUpTo(*jobs * (i + 1) / len(faults)) })
+		wg.Go(func() { err = enqueue(100) })
 		f.inject()
 		wg.Wait()
 		harness.Check(t, err)
@@ -87,10 +103,16 @@ func runThroughFaults(t *testing.T, app application, start store) ledger.Account
 	for _, line := range workers.runs() {
 		l.Ran(line)
 	}
-	return l.Settle()
+	return l.Settle(t.Logf)
 }
 
 type workers []*process
+
+func (ws workers) signal(t *testing.T, s syscall.Signal) {
+	for _, w := range ws {
+		harness.Check(t, w.signal(s))
+	}
+}
 
 // runs returns a line for each execution of a job so far.
 func (ws workers) runs() (lines [][]byte) {

@@ -58,7 +58,7 @@ func (a application) prepare(ctx context.Context, t *testing.T, role, address st
 	p.SysProcAttr = new(syscall.SysProcAttr)
 	harness.EndWithParent(p.Cmd)
 	p.SysProcAttr.Setpgid = true
-	p.Cancel = func() error { return syscall.Kill(-p.Process.Pid, syscall.SIGKILL) }
+	p.Cancel = func() error { return p.signal(syscall.SIGKILL) }
 
 	t.Cleanup(func() {
 		_ = p.Wait()
@@ -76,6 +76,9 @@ func (p *process) start() *process {
 	}
 	return p
 }
+
+// signal sends a signal to the process and its children.
+func (p *process) signal(s syscall.Signal) error { return syscall.Kill(-p.Process.Pid, s) }
 
 func (p *process) output() []byte {
 	output, err := os.ReadFile(p.log)

@@ -3,6 +3,7 @@
 package apps
 
 import (
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -20,10 +21,19 @@ const (
 	detection = time.Second
 )
 
+var clusters atomic.Int32
+
+// startRingfort gives each cluster its own ports, since they run beside each other and, in the soak,
+// beside the other Redis tests.
+func startRingfort(t *testing.T) *testbed.Cluster {
+	return testbed.StartRingfortAt(t, 22000+4*int(clusters.Add(1)%25), false)
+}
+
 // fault is a failure and the recovery from it.
 type fault struct {
-	prepare func() // optional; runs while nothing is being enqueued
-	inject  func()
+	name   string
+	aim    func() // optional; finds the server shortly before the fault, while no jobs are moving
+	inject func()
 }
 
 // store starts servers behind a balancer, and returns the faults to inject. queue is the key of the jobs.
@@ -33,26 +43,29 @@ type store func(t *testing.T, b *ledger.Balancer, queue string) []fault
 // the given number of nodes, of which the first never fails.
 func ringfort(connected int) store {
 	return func(t *testing.T, b *ledger.Balancer, queue string) (faults []fault) {
-		c, ctx := testbed.StartRingfort(t, false), t.Context()
+		c, ctx := startRingfort(t), t.Context()
 		b.Route(c.PlainPorts()[:connected]...)
 		var leader string
-		findLeader := func() {
-			harness.Eventually(t, "the cluster is healthy", timeout, c.Healthy)
-			leader = c.MoveLeader(queue)
-		}
+		findLeader := func() { leader = c.MoveLeader(queue) }
+		awaitHealth := func() { harness.Eventually(t, "the cluster is healthy", timeout, c.Healthy) }
 		pause := func() {
 			harness.Check(t, c.Pause(ctx, leader))
 			harness.Pause(ctx, outage)
 			harness.Check(t, c.Resume(ctx, leader))
+			awaitHealth()
 		}
 		kill := func() {
 			harness.Check(t, c.Kill(ctx, leader))
 			harness.Pause(ctx, outage)
 			c.Apply(local.Config{})
+			awaitHealth()
 		}
 		for round := range *rounds {
-			split := func() { c.SplitBefore(queue, *rounds-round) }
-			faults = append(faults, fault{inject: split}, fault{findLeader, pause}, fault{findLeader, kill})
+			split := func() {
+				c.SplitBefore(queue, *rounds-round)
+				awaitHealth()
+			}
+			faults = append(faults, fault{"split", nil, split}, fault{"pause", findLeader, pause}, fault{"kill", findLeader, kill})
 		}
 		return faults
 	}
@@ -65,8 +78,8 @@ func replicatedRedis(gap time.Duration) store {
 		primary, replica := testbed.StartDurableRedis(t), testbed.StartDurableRedis(t)
 		replica.Follow(primary)
 		b.Route(primary.Address)
-		failover := func(signal syscall.Signal) fault {
-			return fault{inject: func() {
+		failover := func(name string, signal syscall.Signal) fault {
+			return fault{name: name, inject: func() {
 				if gap > 0 {
 					replica.Promote()
 					harness.Pause(t.Context(), gap)
@@ -82,7 +95,7 @@ func replicatedRedis(gap time.Duration) store {
 			}}
 		}
 		for range *rounds {
-			faults = append(faults, failover(syscall.SIGSTOP), failover(syscall.SIGKILL))
+			faults = append(faults, failover("pause", syscall.SIGSTOP), failover("kill", syscall.SIGKILL))
 		}
 		return faults
 	}

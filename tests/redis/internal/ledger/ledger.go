@@ -23,6 +23,10 @@ func Name(job int) string { return fmt.Sprint("job#", job) }
 // span is the time from a request to its reply or failure.
 type span struct{ from, to time.Time }
 
+func (s span) String() string {
+	return fmt.Sprintf("from %s to %s", s.from.Format(time.StampMilli), s.to.Format(time.StampMilli))
+}
+
 type job struct {
 	submitted  time.Time
 	popped     *span     // by the first pop that returned it
@@ -94,11 +98,13 @@ type Account struct {
 	UnknownPops int
 }
 
-// Settle returns the account. The queue must be empty and the workers idle.
-func (l *Ledger) Settle() Account {
+// Settle returns the account, and logs the evidence for each missing job that it does not blame on the
+// store. The queue must be empty and the workers idle.
+func (l *Ledger) Settle(logf func(string, ...any)) Account {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	a, unknown := Account{UnknownPops: len(l.unknown)}, slices.Clone(l.unknown)
+	var lost []int
 	for n, j := range l.jobs {
 		if j.runs > 1 {
 			a.Repeated++
@@ -106,13 +112,18 @@ func (l *Ledger) Settle() Account {
 		if j.runs > 0 {
 			a.Ran++
 		} else if j.withWorker {
+			logf("%s was dropped after the pop %v returned it", Name(n), j.popped)
 			a.Dropped++
 		} else if i := slices.IndexFunc(unknown, func(pop span) bool { return l.couldTake(pop, n) }); i >= 0 {
+			logf("%s is in doubt because of the pop %v", Name(n), unknown[i])
 			unknown = slices.Delete(unknown, i, i+1)
 			a.InDoubt++
 		} else {
-			a.Lost++
+			lost = append(lost, n)
 		}
+	}
+	if a.Lost = len(lost); a.Lost > 0 {
+		logf("the first jobs that the store lost are %v", lost[:min(a.Lost, 20)])
 	}
 	return a
 }

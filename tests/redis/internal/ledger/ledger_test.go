@@ -33,7 +33,7 @@ func TestOnlyATimelyUnknownPopExcusesAJob(t *testing.T) {
 		}
 		l.popped(at(c.second), []byte(c.reply))
 		c.want.Ran = 2
-		if got := l.Settle(); got != c.want {
+		if got := l.Settle(t.Logf); got != c.want {
 			t.Errorf("%s: got %+v, want %+v", c.name, got, c.want)
 		}
 	}
@@ -48,7 +48,7 @@ func TestTheStoreAnswersForASavedJob(t *testing.T) {
 		r.request(now, []byte("*4\r\n$4\r\nHSET\r\n"+name))
 		r.reply(now, []byte("+QUEUED\r\n"))
 		r.reply(now, []byte(execReply))
-		if got := r.ledger.Settle(); got != want {
+		if got := r.ledger.Settle(t.Logf); got != want {
 			t.Errorf("after %q: got %+v, want %+v", execReply, got, want)
 		}
 	}

@@ -27,7 +27,13 @@ type Cluster struct {
 // StartRingfort starts a cluster, with certificates and access control if it is to be secure.
 func StartRingfort(t *testing.T, secure bool) *Cluster {
 	t.Helper()
-	c := harness.New(t, t.TempDir(), local.Config{Nodes: 3, FirstPort: firstPort, Secure: secure})
+	return StartRingfortAt(t, firstPort, secure)
+}
+
+// StartRingfortAt starts a cluster whose ports begin at another one, so that several can run at once.
+func StartRingfortAt(t *testing.T, port int, secure bool) *Cluster {
+	t.Helper()
+	c := harness.New(t, t.TempDir(), local.Config{Nodes: 3, FirstPort: port, Secure: secure})
 	nodes, err := c.Status(t.Context())
 	harness.Check(t, err)
 	c.Env = append(c.Env, "RINGFORT_ENDPOINTS="+nodes[0].Address, "RINGFORT_TIMEOUT="+timeout.String())
