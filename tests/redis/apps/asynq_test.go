@@ -27,8 +27,13 @@ func handleAsynqTask(ctx context.Context, task *asynq.Task) error {
 	return err
 }
 
+// asynqOptions raises the timeout of 3 seconds, after which go-redis would repeat a slow write.
+func asynqOptions(address string) asynq.RedisClientOpt {
+	return asynq.RedisClientOpt{Addr: address, ReadTimeout: timeout}
+}
+
 func startAsynqWorker(t *testing.T, address string) {
-	worker := asynq.NewServer(asynq.RedisClientOpt{Addr: address}, asynq.Config{
+	worker := asynq.NewServer(asynqOptions(address), asynq.Config{
 		Concurrency:              4,
 		LogLevel:                 asynq.WarnLevel,
 		TaskCheckInterval:        100 * time.Millisecond,
@@ -44,7 +49,7 @@ func checkAsynq(t *testing.T, addresses []string) {
 	for _, address := range addresses[1:] {
 		startAsynqWorker(t, address)
 	}
-	options := asynq.RedisClientOpt{Addr: addresses[0]}
+	options := asynqOptions(addresses[0])
 	client, inspector := asynq.NewClient(options), asynq.NewInspector(options)
 	defer client.Close()
 	defer inspector.Close()
@@ -64,6 +69,7 @@ func checkAsynq(t *testing.T, addresses []string) {
 		})
 	}
 
+	later := enqueue("unique", asynq.ProcessIn(time.Hour), asynq.Unique(time.Hour))
 	endless := enqueue("endless", asynq.MaxRetry(0))
 	await(enqueue("plain"), asynq.TaskStateCompleted, "attempt 1")
 	await(enqueue("plain", asynq.ProcessIn(time.Second)), asynq.TaskStateCompleted, "attempt 1")
@@ -71,10 +77,14 @@ func checkAsynq(t *testing.T, addresses []string) {
 	await(enqueue("flaky", asynq.MaxRetry(1)), asynq.TaskStateArchived, "")
 
 	await(endless, asynq.TaskStateActive, "")
-	harness.Check(t, inspector.CancelProcessing(endless)) // This reaches the worker through pub/sub.
-	await(endless, asynq.TaskStateArchived, "")
+	// A cancellation is published, so it is missed until the worker has subscribed and begun the task.
+	harness.Eventually(t, "the task is canceled", timeout, func() bool {
+		harness.Check(t, inspector.CancelProcessing(endless))
+		task, err := inspector.GetTaskInfo(queue, endless)
+		harness.Check(t, err)
+		return task.State == asynq.TaskStateArchived
+	})
 
-	later := enqueue("unique", asynq.ProcessIn(time.Hour), asynq.Unique(time.Hour))
 	if _, err := client.Enqueue(asynq.NewTask("unique", nil), asynq.Unique(time.Hour)); !errors.Is(err, asynq.ErrDuplicateTask) {
 		t.Errorf("enqueuing a unique task again: %v", err)
 	}
@@ -85,9 +95,11 @@ func checkAsynq(t *testing.T, addresses []string) {
 	harness.Check(t, inspector.RunTask(queue, later))
 	await(later, asynq.TaskStateCompleted, "attempt 1")
 
-	if servers, err := inspector.Servers(); err != nil || len(servers) != 2 {
-		t.Errorf("found %d of 2 workers: %v", len(servers), err)
-	}
+	harness.Eventually(t, "both workers have sent a heartbeat", timeout, func() bool {
+		servers, err := inspector.Servers()
+		harness.Check(t, err)
+		return len(servers) == 2
+	})
 	if n, err := inspector.DeleteAllArchivedTasks(queue); err != nil || n != 2 {
 		t.Errorf("deleted %d of 2 archived tasks: %v", n, err)
 	}

@@ -39,6 +39,7 @@ async function check() {
   /** @param {import("bullmq").Job} job */
   const resultOf = (job) => job.waitUntilFinished(events);
 
+  const later = await queue.add("double", 7, { delay: 3_600_000 });
   const jobs = await queue.addBulk([1, 2, 3, 4].map((n) => ({ name: "double", data: n, opts: { priority: n % 2 } })));
   assert.deepEqual(await Promise.all(jobs.map(resultOf)), [2, 4, 6, 8]);
   assert.equal(await resultOf(await queue.add("double", 5, { delay: 500 })), 10);
@@ -55,7 +56,6 @@ async function check() {
 
   await queue.pause();
   const held = await queue.add("double", 6);
-  const later = await queue.add("double", 7, { delay: 3_600_000 });
   assert.equal(await held.getState(), "waiting");
   assert.deepEqual(await queue.getJobCounts("completed", "delayed", "failed"), { completed: 10, delayed: 1, failed: 0 });
   await later.promote();

@@ -6,6 +6,7 @@ from typing import Any
 
 from channels_redis.core import RedisChannelLayer
 from channels_redis.pubsub import RedisPubSubChannelLayer
+from redis import Redis
 
 from support import URL, expect
 
@@ -41,6 +42,7 @@ async def check(layer_class: Any) -> None:
 
     for layer in [sender, *layers]:
         await layer.flush()
+    expect(Redis.from_url(URL).keys(), [])
 
 
 asyncio.run(check(RedisChannelLayer))

@@ -59,6 +59,7 @@ function outcomeOf(string $name): string
 function check(): void
 {
     $queue = app('queue')->connection();
+    $queue->later(3600, new FlakyJob('not due'));
     $queue->push(new FlakyJob('single'));
     $queue->bulk([new FlakyJob('first'), new FlakyJob('second')]);
     $queue->later(1, new FlakyJob('scheduled'));
@@ -69,7 +70,8 @@ function check(): void
     }
     expect(outcomeOf('retried'), 'attempt 3');
     expect(outcomeOf('failed'), 'planned failure');
-    waitUntil('the queue is empty', fn () => $queue->size() === 0);
+    waitUntil('one job is left', fn () => $queue->size() === 1);
+    expect(app('redis')->hexists('outcomes', 'not due'), false);
 
     $id = $queue->pushOn('idle', new FlakyJob('reserved'));
     $queue->pushOn('idle', new FlakyJob('waiting'));

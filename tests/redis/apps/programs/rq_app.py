@@ -38,9 +38,11 @@ def check() -> None:
     expect([result_of(job) for job in jobs], list(range(0, 20, 2)))
     expect(queue.finished_job_registry.count, 10)
 
+    later = queue.enqueue_in(timedelta(hours=1), "operator.neg", 1)
     scheduled = queue.enqueue_in(timedelta(seconds=1), "operator.add", 1, 2)
     expect(result_of(queue.enqueue("operator.add", 3, 4, depends_on=scheduled)), 7)
     expect(scheduled.return_value(), 3)
+    expect(queue.scheduled_job_registry.get_job_ids(), [later.id])
 
     expect(result_of(queue.enqueue("rq_app.flaky", "retried", 2, retry=Retry(max=2))), 3)
     failed = queue.enqueue("rq_app.flaky", "requeued", 1)

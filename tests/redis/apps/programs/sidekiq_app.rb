@@ -46,6 +46,7 @@ end
 
 def check
   wait_until("both workers are registered") { Sidekiq::ProcessSet.new.size == 2 }
+  later = FlakyJob.perform_in(3600, "later", 0)
   10.times { |n| FlakyJob.perform_async(n, 0) }
   FlakyJob.perform_in(1, "scheduled", 0)
   FlakyJob.perform_async("retried", 1)
@@ -56,7 +57,6 @@ def check
   [*0..9, "scheduled"].each { |name| expect(attempts_of(name), 1) }
   %w[retried revived].each { |name| expect(attempts_of(name), 2) }
 
-  later = FlakyJob.perform_in(3600, "later", 0)
   expect(Sidekiq::ScheduledSet.new.map(&:jid), [later])
   first, second, third = Array.new(3) { FlakyJob.set(queue: "idle").perform_async("idle", 0) }
   idle = Sidekiq::Queue.new("idle")
