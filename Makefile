@@ -192,29 +192,31 @@ test-redis: test-redis-go ## compare replies with redis-server and run the Go Re
 	$(REDISTEST) ./differential -redis.commands $(or $(COMMANDS),100000) -redis.seed $(or $(SEED),1)
 
 .PHONY: test-redis-go
-test-redis-go: ## run the Go Redis clients through faults
+test-redis-go: ## run the Go Redis clients through faults, and the job queue asynq
 	$(REDISTEST) ./clients -run '^TestGo'
 	$(REDISTEST) ./internal/ledger
+	$(REDISTEST) ./apps -run TestApplications/asynq/Ringfort
 
 .PHONY: redis-clients
 redis-clients: lint-redis test-redis ## install what is missing, then run test-redis and the Python, JavaScript and command-line clients (PYTHON=/usr/bin/python3)
 	$(REDISTEST) ./clients -skip '^TestGo' $(if $(PYTHON),-redis.python $(PYTHON))
 
 .PHONY: redis-apps
-redis-apps: lint-redis-apps ## run nine job queues and other applications on Ringfort and on Redis; needs micromamba (ONLY=Celery)
+redis-apps: redis-apps-packages ## run nine job queues and other applications on Ringfort and on Redis; needs micromamba (ONLY=Celery)
 	$(REDISTEST) ./apps -run 'TestApplications/$(ONLY)'
 
 .PHONY: redis-apps-faults
 redis-apps-faults: redis-apps-packages ## account for the jobs of Sidekiq, Celery and BullMQ under faults, also on Redis (JOBS=10000 ROUNDS=3 ONLY=Celery/Ringfort)
-	$(REDISTEST) -timeout 90m ./apps -run 'TestFaults/$(ONLY)' $(JOBS:%=-apps.jobs %) $(ROUNDS:%=-apps.rounds %)
+	$(REDISTEST) -parallel 4 ./apps -run 'TestFaults/$(ONLY)' $(JOBS:%=-apps.jobs %) $(ROUNDS:%=-apps.rounds %)
 
 .PHONY: redis-apps-packages
 redis-apps-packages: ## install the applications from Debian, conda-forge and npm; starts no service
 	tests/redis/install.sh apps
 
 .PHONY: lint-redis-apps
-lint-redis-apps: redis-apps-packages ## check the programs that run the applications
-	cd tests/redis/apps/programs && node_modules/.bin/tsc && .python/bin/mypy *.py && ruby -wc sidekiq_app.rb && php -l laravel_app.php
+lint-redis-apps: ## check the programs that run the applications
+	tests/redis/install.sh lint-apps
+	cd tests/redis/apps/programs && node_modules/.bin/tsc && mypy *.py && ruby -wc sidekiq_app.rb && php -l laravel_app.php
 
 .PHONY: redis-packages
 redis-packages: ## install the Debian and npm packages that the Redis tests need; starts no service

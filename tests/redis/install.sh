@@ -2,15 +2,19 @@
 # Installs the Debian and npm packages that the Redis tests need, unless they are there already.
 # It needs Node.js 20 or later. On other systems, install the equivalents of the packages below.
 # With the argument "apps", it adds the applications, some of which come from conda-forge.
+# With "lint-apps", it adds only the tools that check the programs in apps/programs.
 set -euo pipefail
 cd "$(dirname "$0")"
 
 debian=(redis-tools python3-redis mypy python3-typeshed)
 javascript=drivers
 
-if [ "${1:-}" = apps ]; then
-	debian+=(ruby-sidekiq php-cli php-redis php-laravel-framework python3-channels-redis)
+if [[ ${1:-} = *apps ]]; then
+	debian+=(ruby php-cli)
 	javascript=apps/programs
+fi
+if [ "${1:-}" = apps ]; then
+	debian+=(ruby-sidekiq php-redis php-laravel-framework python3-channels-redis)
 	python=$PWD/apps/programs/.python
 	if ! cmp -s apps/programs/environment.yml "$python/environment.yml"; then
 		if ! command -v micromamba >/dev/null; then
@@ -31,7 +35,7 @@ if command -v apt-get >/dev/null; then
 		root=(env DEBIAN_FRONTEND=noninteractive)
 		[ "$(id -u)" = 0 ] || root=(sudo "${root[@]}")
 		"${root[@]}" apt-get update -qq
-		"${root[@]}" apt-get install -y -qq --no-install-recommends "${missing[@]}"
+		"${root[@]}" apt-get -o DPkg::Lock::Timeout=300 install -y -qq --no-install-recommends "${missing[@]}"
 	fi
 	# The package redis-server would start a service. Its program is only this link into redis-tools.
 	mkdir -p ../../bin

@@ -50,6 +50,7 @@ func allStages(seed uint64, duration time.Duration, tests []test) []stage {
 		once("txn-model", "txn-model"),
 		once("console", "test-console"),
 		seeded("redis", 1, "redis-clients COMMANDS=50000", 1),
+		once("redis-apps", "redis-apps redis-apps-faults ONLY=./Ringfort JOBS=1000 ROUNDS=1"),
 		once("secure", "secure"),
 		seeded("restart", 1, "restart ROUNDS=#", 1),
 		seeded("overload", 1, "overload N=500", 1),

@@ -6,6 +6,5 @@ dependencies:
   - django=6.0.3
   - django-redis=6.0.0
   - kombu=5.6.2
-  - mypy=1
   - redis-py=7.4.0
   - rq=2.4.1
