@@ -207,7 +207,7 @@ redis-apps: redis-apps-packages ## run nine job queues and other applications on
 
 .PHONY: redis-apps-faults
 redis-apps-faults: redis-apps-packages ## account for the jobs of Sidekiq, Celery and BullMQ under faults, also on Redis (JOBS=10000 ROUNDS=3 ONLY=Celery/Ringfort)
-	$(REDISTEST) -parallel 4 ./apps -run 'TestFaults/$(ONLY)' $(JOBS:%=-apps.jobs %) $(ROUNDS:%=-apps.rounds %)
+	$(REDISTEST) -timeout 90m -parallel 4 ./apps -run 'TestFaults/$(ONLY)' $(JOBS:%=-apps.jobs %) $(ROUNDS:%=-apps.rounds %)
 
 .PHONY: redis-apps-packages
 redis-apps-packages: ## install the applications from Debian, conda-forge and npm; starts no service

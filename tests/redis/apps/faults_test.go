@@ -37,7 +37,7 @@ func TestFaults(t *testing.T) {
 		want  string
 		ok    func(ledger.Account) bool
 	}{
-		// No connection breaks here, so no fetch mode excuses a missing job.
+		// No pop loses its connection here, so no fetch mode excuses a missing job.
 		{"Ringfort-survivor", ringfort(1), "every job to run", func(a ledger.Account) bool { return a.Ran == *jobs }},
 		{"Ringfort-all-nodes", ringfort(3), "no loss by the store", func(a ledger.Account) bool { return a.Lost == 0 }},
 		{"Redis-in-sync", replicatedRedis(0), "any result", func(ledger.Account) bool { return true }},
@@ -73,27 +73,33 @@ func runThroughFaults(t *testing.T, app application, start store) ledger.Account
 		workers = append(workers, app.prepare(t.Context(), t, "work", balancer.Address).start())
 	}
 	p := startProducer(t, app, balancer.Address, l)
-	harness.Check(t, p.enqueueUpTo(1))
-	harness.Eventually(t, "the first job has run", timeout, func() bool { return len(workers.runs()) > 0 })
+	harness.Check(t, p.enqueue(1))
+	workers.awaitMoreThan(t, 0)
 
 	var wg sync.WaitGroup
 	t.Cleanup(wg.Wait)
 	for i, f := range faults {
-		// Each fault gets an equal share of the jobs.
-		enqueue := func(percent int) error { return p.enqueueUpTo(*jobs * (100*i + percent) / (100 * len(faults))) }
+		// Each fault gets an equal share of the jobs. The backlog is small enough that no job's lock
+		// expires while it builds up.
+		end := *jobs * (i + 1) / len(faults)
+		half := (end - p.enqueued) / 2
+		backlog := min(half, 150)
+		harness.Check(t, p.enqueue(half-backlog))
 
 		// Only a job that has not run can be lost, so the workers must be behind when the fault begins.
 		workers.signal(t, syscall.SIGSTOP)
-		harness.Check(t, enqueue(50))
+		harness.Check(t, p.enqueue(backlog))
 		if f.aim != nil {
 			f.aim()
 		}
+		ran := len(workers.runs())
 		workers.signal(t, syscall.SIGCONT)
-		harness.Check(t, enqueue(60))
+		harness.Check(t, p.enqueue(backlog/10))
+		workers.awaitMoreThan(t, ran)
 
 		t.Logf("%s: %s with about %d jobs unfinished", time.Now().Format(time.StampMilli), f.name, p.enqueued-len(workers.runs()))
 		var err error
-		wg.Go(func() { err = enqueue(100) })
+		wg.Go(func() { err = p.enqueue(end - p.enqueued) })
 		f.inject()
 		wg.Wait()
 		harness.Check(t, err)
@@ -120,6 +126,10 @@ func (ws workers) runs() (lines [][]byte) {
 		lines = append(lines, ranLine.FindAll(w.output(), -1)...)
 	}
 	return lines
+}
+
+func (ws workers) awaitMoreThan(t *testing.T, runs int) {
+	harness.Eventually(t, "the workers run jobs", timeout, func() bool { return len(ws.runs()) > runs })
 }
 
 // drain waits until the store has no jobs and the workers are idle.
@@ -159,9 +169,9 @@ func startProducer(t *testing.T, app application, address string, l *ledger.Ledg
 	return &producer{process: p.start(), requests: requests, responses: bufio.NewScanner(responses), ledger: l}
 }
 
-// enqueueUpTo enqueues one job at a time until a total has been acknowledged.
-func (p *producer) enqueueUpTo(total int) error {
-	for ; p.enqueued < total; p.enqueued++ {
+// enqueue enqueues n jobs, each after the previous one was acknowledged.
+func (p *producer) enqueue(n int) error {
+	for total := p.enqueued + n; p.enqueued < total; p.enqueued++ {
 		if _, err := p.request(p.ledger.Submit(time.Now())); err != nil {
 			return err
 		}

@@ -65,7 +65,7 @@ def check() -> None:
 def unfinished() -> int:
     with app.connection() as connection:
         channel = connection.default_channel
-        channel.qos.restore_visible(interval=1)  # Workers do this only every 100 seconds.
+        channel.qos.restore_visible(num=100, interval=1)  # Workers do this only every 100 seconds.
         return sum(channel.client.pipeline().llen("celery").hlen("unacked").execute())
 
 
