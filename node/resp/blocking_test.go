@@ -79,13 +79,20 @@ func TestBlockingCommands(t *testing.T) {
 
 func TestKeysArePreferredInTheGivenOrder(t *testing.T) {
 	withCluster(t, nodetest.Options{Shards: 1, Latency: time.Millisecond}, func(t *testing.T, c *cluster) {
-		near, far := c.connect(plainPort, c.leaderOf("high")), c.connect(plainPort, (c.leaderOf("high")+1)%3)
-		near.want("RPUSH low"+strings.Repeat(" x", 50), "50")
-		for range 20 {
-			near.want("RPUSH high a", "1", "BLPOP high low high 1", `["high" "a"]`, "RPUSH high b c", "2")
-			far.want("BLPOP high low 1", `["high" "b"]`)
-			near.want("BLPOP high low 1", `["high" "c"]`) // the leader still has the reservation for b
-		}
+		leader := c.leaderOf("high")
+		s, far := c.connect(plainPort, leader), (leader+1)%3
+		s.want("RPUSH low x", "1")
+
+		// The earlier client reserves an element of both keys, but takes only one.
+		wait := c.park(far, "BLPOP {high}er high 0", `["{high}er" "a"]`)
+		s.want("RPUSH {high}er a", "1", "RPUSH high b", "1", "BLPOP high low high 1", `["high" "b"]`)
+		wait()
+
+		// A repeated key reserves one element.
+		c.connect(plainPort, far).send("BLPOP high high 0\r\n")
+		time.Sleep(time.Second)
+		c.withEachPeer(far, c.Network.CutBoth)
+		s.want("RPUSH high c d", "2", "BLPOP high low 1", `["high" "c"]`)
 	})
 }
 
