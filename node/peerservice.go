@@ -59,7 +59,7 @@ func (s peerService) Forward(ctx context.Context, req *peerv1.ForwardRequest) (*
 
 // ApplySteps implements peerv1.PeerServer.
 func (s peerService) ApplySteps(stream peerv1.Peer_ApplyStepsServer) error {
-	return stepstream.Serve(stream, s.n.sameCluster, s.n.kv.ServeStep)
+	return stepstream.Serve(stream, s.n.sameCluster, stepstream.WithBatches(s.n.kv.ServeStep, s.serveBatch))
 }
 
 // AcceptPlan implements peerv1.PeerServer.

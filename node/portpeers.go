@@ -14,6 +14,7 @@ import (
 	"github.com/ringfort/ringfort/node/access"
 	"github.com/ringfort/ringfort/node/executor"
 	"github.com/ringfort/ringfort/node/kvserver"
+	"github.com/ringfort/ringfort/node/stepstream"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -37,13 +38,16 @@ func (p portPeers) Dial(ctx context.Context, address string) (net.Conn, error) {
 
 // ForwardBatch implements executor.Peers.
 func (p portPeers) ForwardBatch(ctx context.Context, node shardmap.NodeID, ops []*kvv1.Operation) ([]*kvv1.Answer, *kvv1.LeaderHint, error) {
+	req := &peerv1.ForwardBatchRequest{Operations: ops, ClusterId: p.n.clusterID(), Caller: access.From(ctx).Name()}
+	if p.n.maps.Map().Level() >= shardmap.StreamedBatchLevel && stepstream.Fits(req) {
+		response, err := p.n.batches.ForwardBatch(ctx, node, req)
+		return response.GetAnswers(), response.GetLeader(), err
+	}
 	conn, err := p.n.pool.Ready(ctx, node)
 	if err != nil {
 		return nil, nil, kverr.New(kverr.Unavailable, "%w", err)
 	}
-	response, err := peerv1.NewPeerClient(conn).ForwardBatch(ctx,
-		&peerv1.ForwardBatchRequest{Operations: ops, ClusterId: p.n.clusterID(), Caller: access.From(ctx).Name()},
-		grpc.MaxCallRecvMsgSize(maxForwardedAnswerBytes))
+	response, err := peerv1.NewPeerClient(conn).ForwardBatch(ctx, req, grpc.MaxCallRecvMsgSize(maxForwardedAnswerBytes))
 	if err != nil {
 		return nil, nil, kverr.New(kverr.OutcomeUnknown, "%w", wire.ErrorFromStatus(err, wire.MaybeSent))
 	}
@@ -52,16 +56,20 @@ func (p portPeers) ForwardBatch(ctx context.Context, node shardmap.NodeID, ops [
 
 // ForwardBatch implements peerv1.PeerServer.
 func (s peerService) ForwardBatch(ctx context.Context, req *peerv1.ForwardBatchRequest) (*peerv1.ForwardBatchResponse, error) {
+	deadline, limited := ctx.Deadline()
+	if !limited {
+		deadline = time.Now().Add(kvserver.DefaultTimeLeft)
+	}
+	return s.serveBatch(ctx, req, deadline)
+}
+
+func (s peerService) serveBatch(ctx context.Context, req *peerv1.ForwardBatchRequest, deadline time.Time) (*peerv1.ForwardBatchResponse, error) {
 	if err := s.n.sameCluster(req.GetClusterId()); err != nil {
 		return nil, err
 	}
 	ops := req.GetOperations()
 	if len(ops) == 0 {
 		return nil, kverr.New(kverr.Invalid, "no operations to forward")
-	}
-	deadline, limited := ctx.Deadline()
-	if !limited {
-		deadline = time.Now().Add(kvserver.DefaultTimeLeft)
 	}
 	response := &peerv1.ForwardBatchResponse{Answers: s.n.kv.ServeBatch(access.With(ctx, access.Forwarded(req.GetCaller())), ops, deadline)}
 	if leader := s.n.kv.Leader(executor.ShardOf(s.n.maps.Map(), ops[0])); leader.Node != "" {

@@ -134,7 +134,7 @@ func (n *Node) connect() {
 		n.deps.AddressLookup(n.addressOf)
 	}
 	n.rpc = rpc{pool: n.pool, self: n.self.ID}
-	n.steps = stepstream.NewClient(n.pool, n.clusterID)
+	n.steps, n.batches = stepstream.NewClient(n.pool, n.clusterID), stepstream.NewClient(n.pool, n.clusterID)
 	n.network = transport.New(transport.Options{
 		Self: n.self.ID, ClusterID: n.wireClusterID, NewestLevel: n.newestLevel(), Level: func() int { return n.maps.Map().Level() },
 		Dial: n.pool.Conn, Failure: n.pool.Failure, Generations: n.generations, Logger: n.log,
@@ -460,6 +460,7 @@ func (n *Node) shutdown(grace context.Context, crash bool) error {
 	note("listener", n.servers.mux.Close())
 	n.servers.serving.Wait()
 	n.steps.Close()
+	n.batches.Close()
 	n.pool.Close()
 	note("admin", n.admin.close())
 	note("generation", n.generations.Close())

@@ -184,6 +184,8 @@ const (
 	LeaderLeaseLevel = 4
 	// CollectionLevel is needed for hashes, lists, sets, sorted sets and streams.
 	CollectionLevel = 4
+	// StreamedBatchLevel is needed to forward the requests of the HTTP and Redis ports on a stream.
+	StreamedBatchLevel = 4
 	// NewestLevel is the highest that this build knows.
 	NewestLevel = 4
 )

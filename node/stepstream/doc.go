@@ -4,6 +4,9 @@
 // responses that are waiting, and nothing is delayed to fill it. Steps are numbered and answered in any
 // order, so one that waits for a lock does not delay the others.
 //
+// A second Client carries the batches that the HTTP and Redis ports forward, for which a unary call each
+// would cost more than serving them. What follows applies to them as well.
+//
 // # Invariants
 //
 //   - A step is sent at most once. The error kind Unavailable means that it never left this node, and

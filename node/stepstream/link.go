@@ -26,7 +26,7 @@ type link struct {
 }
 
 type call struct {
-	request  peerv1.StepRequest
+	request  *peerv1.StepRequest
 	deadline time.Time
 	response chan *peerv1.StepResponse // closed if the stream ends first
 }
@@ -35,8 +35,8 @@ func newLink() *link {
 	return &link{out: newOutbox(func(c *call) int { return itemOverhead + len(c.request.Step) }), calls: make(map[uint64]*call)}
 }
 
-func (l *link) call(ctx context.Context, step []byte) (*peerv1.StepResponse, error) {
-	c := &call{request: peerv1.StepRequest{Step: step}, response: make(chan *peerv1.StepResponse, 1)}
+func (l *link) call(ctx context.Context, request *peerv1.StepRequest) (*peerv1.StepResponse, error) {
+	c := &call{request: request, response: make(chan *peerv1.StepResponse, 1)}
 	c.deadline, _ = ctx.Deadline()
 	if err := l.enqueue(c); err != nil {
 		return nil, kverr.New(kverr.Unavailable, "%v", err)
@@ -110,7 +110,7 @@ func pack(clusterID string, calls []*call) *peerv1.ApplyStepsRequest {
 	now := time.Now()
 	for i, c := range calls {
 		c.request.TimeLeftUs = uint64(max(c.deadline.Sub(now), 0).Microseconds())
-		message.Requests[i] = &c.request
+		message.Requests[i] = c.request
 	}
 	return message
 }
