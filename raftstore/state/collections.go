@@ -46,6 +46,15 @@ func (v *Value) Head() (head collection.Head, err error) {
 	return head, nil
 }
 
+// IsHead reports whether a record of the store is the head of a collection.
+func IsHead(key, value []byte) bool {
+	if len(value) < valueHeader || value[1]&flagCollection == 0 {
+		return false
+	}
+	_, _, ok := ParseDataKey(key)
+	return ok
+}
+
 // OpenCollection returns the collection with a head, which must be from the same view of the store.
 func OpenCollection(store Records, slot shardmap.Slot, head collection.Head) *collection.Collection {
 	return collection.Open(head, elementsOf(store, slot, head.ID))

@@ -15,6 +15,10 @@ type Batch struct {
 	batch   *pebble.Batch
 	indexed bool
 	value   []byte // what Get returned last
+	// heads has the heads of collections until the commit. Every command rewrites its head, and a busy
+	// queue would otherwise fill the memtable with versions that nobody can read.
+	heads     map[string][]byte
+	headBytes int // of all that were set, which is at least their size
 }
 
 var _ state.Batch = (*Batch)(nil)
@@ -23,14 +27,42 @@ var _ state.Batch = (*Batch)(nil)
 func (db *DB) NewBatch() *Batch { return &Batch{db: db.DB, batch: db.DB.NewBatch()} }
 
 // Set implements state.Writer.
-func (b *Batch) Set(k, v []byte) error { return b.batch.Set(k, v, nil) }
+func (b *Batch) Set(k, v []byte) error {
+	if !state.IsHead(k, v) {
+		delete(b.heads, string(k))
+		return b.batch.Set(k, v, nil)
+	}
+	if b.heads == nil {
+		b.heads = make(map[string][]byte)
+	}
+	b.heads[string(k)] = append(b.heads[string(k)][:0], v...)
+	b.headBytes += len(k) + len(v)
+	return nil
+}
 
 // Delete implements state.Writer.
-func (b *Batch) Delete(k []byte) error { return b.batch.Delete(k, nil) }
+func (b *Batch) Delete(k []byte) error {
+	delete(b.heads, string(k))
+	return b.batch.Delete(k, nil)
+}
+
+func (b *Batch) writeHeads() error {
+	for key, head := range b.heads {
+		if err := b.batch.Set([]byte(key), head, nil); err != nil {
+			return err
+		}
+	}
+	b.heads, b.headBytes = nil, 0
+	return nil
+}
 
 // Get implements state.Batch. The apply loop is the only writer of its shard's
 // keys, so what the database shows besides the batch does not change meanwhile.
 func (b *Batch) Get(key []byte) ([]byte, bool, error) {
+	if head, held := b.heads[string(key)]; held {
+		b.value = append(b.value[:0], head...)
+		return b.value, true, nil
+	}
 	if err := b.index(); err != nil {
 		return nil, false, err
 	}
@@ -47,7 +79,7 @@ func (b *Batch) Get(key []byte) ([]byte, bool, error) {
 
 // Walk implements state.Batch.
 func (b *Batch) Walk(from, to []byte, reverse bool, visit func(key, value []byte) bool) error {
-	if err := b.index(); err != nil {
+	if err := errors.Join(b.index(), b.writeHeads()); err != nil {
 		return err
 	}
 	return Read(b.batch).Walk(from, to, reverse, visit)
@@ -67,10 +99,15 @@ func (b *Batch) index() error {
 }
 
 // Len is the size of the batch in bytes.
-func (b *Batch) Len() int { return b.batch.Len() }
+func (b *Batch) Len() int { return b.batch.Len() + b.headBytes }
 
 // Commit applies the batch. It is durable after the next flush.
-func (b *Batch) Commit() error { return b.batch.Commit(pebble.NoSync) }
+func (b *Batch) Commit() error {
+	if err := b.writeHeads(); err != nil {
+		return err
+	}
+	return b.batch.Commit(pebble.NoSync)
+}
 
 // Close gives up what the batch holds.
 func (b *Batch) Close() error { return b.batch.Close() }
