@@ -62,13 +62,18 @@ func (f *Finder) Refused() {
 	f.refused = true
 }
 
+type markedSlot struct {
+	slot shardmap.Slot
+	due  uint64 // of its first known marker
+}
+
 // takeDue removes and returns as many slots with a due marker as one proposal can serve.
-func (f *Finder) takeDue(now uint64) (slots []shardmap.Slot) {
+func (f *Finder) takeDue(now uint64) (slots []markedSlot) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for slot, due := range f.marked {
 		if due <= now && len(slots) < maxWeight {
-			slots = append(slots, slot)
+			slots = append(slots, markedSlot{slot, due})
 			delete(f.marked, slot)
 		}
 	}
@@ -95,17 +100,18 @@ func (p *proposal) add(g *state.Garbage) {
 func (f *Finder) Next(s Shard) ([]state.Op, error) {
 	var p proposal
 	err := f.audit(s, &p)
-	for _, slot := range f.takeDue(s.Time) {
-		if s.Slots.Contains(slot) {
-			err = cmp.Or(err, f.readMarkers(s, slot, &p))
+	for _, m := range f.takeDue(s.Time) {
+		if s.Slots.Contains(m.slot) {
+			err = cmp.Or(err, f.readMarkers(s, m.slot, m.due, &p))
 		}
 	}
 	return p.ops, err
 }
 
-func (f *Finder) readMarkers(s Shard, slot shardmap.Slot, p *proposal) error {
+// readMarkers starts at a time, because a queue of large jobs leaves a tombstone before it for each pop.
+func (f *Finder) readMarkers(s Shard, slot shardmap.Slot, since uint64, p *proposal) error {
 	var damage error
-	from, to := state.MarkerSpan(slot)
+	from, to := state.MarkerSpan(slot, since)
 	err := s.Store.Walk(from, to, false, func(key, value []byte) bool {
 		var g state.Garbage
 		if g, _, damage = state.ParseGarbage(key, value); damage != nil {

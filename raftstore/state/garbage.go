@@ -36,9 +36,9 @@ func (g *Garbage) Op() Op {
 // Garbage returns the markers that the last entry has written, until the next one is applied.
 func (m *Machine) Garbage() []Garbage { return m.garbage }
 
-// MarkerSpan is the markers of one slot in the order of their times, [from, to).
-func MarkerSpan(slot shardmap.Slot) (from, to []byte) {
-	return appendHeader(nil, slot, kindMarker), appendHeader(nil, slot, kindMarker+1)
+// MarkerSpan is the markers of one slot from a time on, in the order of their times, [from, to).
+func MarkerSpan(slot shardmap.Slot, since uint64) (from, to []byte) {
+	return binary.BigEndian.AppendUint64(appendHeader(nil, slot, kindMarker), since), appendHeader(nil, slot, kindMarker+1)
 }
 
 // OwnerSpan is the owner records and the markers of one slot, [from, to).
