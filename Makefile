@@ -342,7 +342,7 @@ bench: ## micro-benchmarks of the hot path
 	$(GO) test -run '^$$' -bench . -benchmem ./shardmap ./raftstore/... ./client ./node/kvserver
 
 .PHONY: bench-peers
-bench-peers: linux-only build peers-tool ## benchmark Ringfort beside etcd, NATS and Redis (SUITE=compare|txn|prefixes|redis|cache|ephemeral|connections DELAY=10ms SHAPES=256/64 LOADS=put,A PARTS=commit KEYS=1000000 RATE=half ROUNDS=3 BEFORE=path/to/kvnode CHART=peers.svg JSON=peers.json ARGS=-h)
+bench-peers: linux-only build peers-tool ## benchmark Ringfort beside etcd, NATS and Redis (SUITE=compare|txn|prefixes|redis|collections|cache|ephemeral|connections DELAY=10ms SHAPES=256/64 LOADS=put,A PARTS=commit KEYS=1000000 RATE=half ROUNDS=3 BEFORE=path/to/kvnode CHART=peers.svg JSON=peers.json ARGS=-h)
 	$(if $(CLIENTS),$(error CLIENTS=256 is now SHAPES=256/1, callers and client objects))
 	cd tests/peers && $(GO) build -o $(CURDIR)/bin/etcd go.etcd.io/etcd/server/v3
 	cd tests/peers && $(GO) build -o $(CURDIR)/bin/nats-server github.com/nats-io/nats-server/v2

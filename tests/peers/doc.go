@@ -4,6 +4,7 @@
 //	peers connections [flags]  the memory that a client connection costs a node
 //	peers cache [flags]        cache leases beside Redis client tracking
 //	peers redis [flags]        redis-benchmark on the Redis ports beside Redis Cluster
+//	peers collections [flags]  one list beside Redis, and old and large collections
 //	peers txn [flags]          cross-shard transactions beside etcd's STM
 //	peers prefixes [flags]     listings and watches beside etcd
 //	peers ephemeral [flags]    ephemeral keys of many clients through faults
@@ -67,6 +68,14 @@
 // redis-benchmark 7.0 in cluster mode apply to both systems: it uses only the first slot of each
 // node, so three shards get all the load, and it rounds the time of a run up to a quarter second.
 // A run in which a client was redirected is repeated.
+//
+// # Collections
+//
+// The collections command runs redis-benchmark without pipelines on keys of one slot. The parts are:
+//   - queue: LPUSH and LPOP on one list, beside one Redis server without a replica. Clients connect to
+//     the plain port of the shard's leader, or to that of another node. Every pop gets an element.
+//   - aged: the same on a new list, and on one that has passed many elements and was never empty.
+//   - sizes: commands on a thousand elements and on many.
 //
 // # Transactions
 //

@@ -16,6 +16,7 @@ var commands = map[string]func(ctx context.Context, args []string) error{
 	"connections": runConnections,
 	"cache":       runCache,
 	"redis":       runRedisBenchmark,
+	"collections": runCollections,
 	"txn":         runTxn,
 	"prefixes":    runPrefixes,
 	"ephemeral":   runEphemeral,
@@ -29,7 +30,7 @@ func main() {
 	}
 	run, ok := commands[name]
 	if !ok {
-		note("peers: %q is not one of compare, connections, cache, redis, txn, prefixes, ephemeral", name)
+		note("peers: %q is not one of compare, connections, cache, redis, collections, txn, prefixes, ephemeral", name)
 		os.Exit(2)
 	}
 	// No signal that can be handled may end the process before the servers are stopped.

@@ -100,7 +100,11 @@ func (r *redisCluster) form(ctx context.Context, buses []string) error {
 }
 
 func (r *redisCluster) connect(ctx context.Context) (store, error) {
-	s := redisStore{redis.NewClusterClient(&redis.ClusterOptions{Addrs: r.addresses, PoolSize: 1024, TLSConfig: r.tls.client()})}
+	return awaitRedis(ctx, redis.NewClusterClient(&redis.ClusterOptions{Addrs: r.addresses, PoolSize: 1024, TLSConfig: r.tls.client()}))
+}
+
+func awaitRedis(ctx context.Context, c redis.UniversalClient) (store, error) {
+	s := redisStore{c}
 	if err := until(ctx, func(ctx context.Context) error { return s.put(ctx, "ready", nil) }); err != nil {
 		s.close()
 		return nil, err
@@ -108,7 +112,27 @@ func (r *redisCluster) connect(ctx context.Context) (store, error) {
 	return s, nil
 }
 
-type redisStore struct{ c *redis.ClusterClient }
+// redisServer is one server without replicas, which syncs each write.
+type redisServer struct {
+	servers
+	address string
+}
+
+func startRedisServer(_ context.Context, s setup) (system, error) {
+	addresses, err := freeAddressesFrom(s.firstPort, 1)
+	if err := cmp.Or(err, os.MkdirAll(s.dir, 0o700)); err != nil {
+		return nil, err
+	}
+	r := &redisServer{address: addresses[0]}
+	return r, r.start(s.binary, "--bind", "127.0.0.1", "--port", portOf(r.address), "--dir", s.dir,
+		"--logfile", "log", "--appendonly", "yes", "--appendfsync", "always", "--save", "")
+}
+
+func (r *redisServer) connect(ctx context.Context) (store, error) {
+	return awaitRedis(ctx, redis.NewClient(&redis.Options{Addr: r.address}))
+}
+
+type redisStore struct{ c redis.UniversalClient }
 
 func (s redisStore) put(ctx context.Context, key string, value []byte) error {
 	return s.c.Set(ctx, key, value, 0).Err()

@@ -49,7 +49,7 @@ func runRedisBenchmark(ctx context.Context, args []string) (err error) {
 			require(!b.TLS && b.Distribution == "", "-tls and -distribution are not supported here"),
 			require(!slices.ContainsFunc(b.Loads, func(l load) bool { return redisCommands[l.name] == "" }), "-loads must be get or put"))
 	})
-	fleet, err := b.fleet()
+	fleet, err := b.fleet("three primaries with one asynchronous replica each", startRedis)
 	if err := errors.Join(err, writeJSON(b.JSON, b, nil)); err != nil {
 		return err
 	}
@@ -68,15 +68,15 @@ func runRedisBenchmark(ctx context.Context, args []string) (err error) {
 // redisCommands are the commands of the loads.
 var redisCommands = map[string]string{"get": "GET", "put": "SET"}
 
-func (b *redisBenchmark) fleet() ([]*contender, error) {
+func (b *redisBenchmark) fleet(layout string, start func(context.Context, setup) (system, error)) ([]*contender, error) {
 	server, version, errServer := find(b.Bin, "redis-server")
 	program, _, errProgram := find(b.Bin, "redis-benchmark")
 	if err := errors.Join(errServer, errProgram); err != nil {
 		return nil, fmt.Errorf("%w; make redis-packages installs Redis", err)
 	}
 	b.program = program
-	version = versionNumber.FindString(version) + ", three primaries with one asynchronous replica each, appendfsync always"
-	fleet := []*contender{{name: "Redis", version: version, binary: server, keys: b.Keys, start: startRedis}}
+	version = versionNumber.FindString(version) + ", " + layout + ", appendfsync always"
+	fleet := []*contender{{name: "Redis", version: version, binary: server, keys: b.Keys, start: start}}
 	for _, v := range b.variants() {
 		binary, version, err := v.find(b.Bin)
 		if err != nil {
@@ -147,7 +147,6 @@ func (b *redisBenchmark) table(ctx context.Context, ports []*contender) (all []r
 	return all, nil
 }
 
-// measure raises the number of requests until a run takes about -duration.
 func (b *redisBenchmark) measure(ctx context.Context, c *contender, command string, pipeline int) (result, error) {
 	// The keys depend on which node leads which slots, so they are written just before they are read.
 	// Five random writes for each key reach 99% of them.
@@ -156,11 +155,16 @@ func (b *redisBenchmark) measure(ctx context.Context, c *contender, command stri
 			return result{}, fmt.Errorf("write the keys: %w", err)
 		}
 	}
-	// The runs that turn out too short are the warm-up.
-	began, requests := time.Now(), b.Connections*pipeline
+	return b.calibrate(b.Connections*pipeline, func(requests int) (result, error) { return b.run(ctx, c, command, pipeline, requests) })
+}
+
+// calibrate raises the number of requests until a run takes about -duration. The runs that turn out
+// too short are the warm-up.
+func (b *redisBenchmark) calibrate(requests int, run func(requests int) (result, error)) (result, error) {
+	began := time.Now()
 	for {
 		warm := time.Since(began) >= b.Warmup
-		r, err := b.run(ctx, c, command, pipeline, requests)
+		r, err := run(requests)
 		if errors.Is(err, errRedirected) && time.Since(began) < startTimeout {
 			continue
 		}
@@ -173,12 +177,16 @@ func (b *redisBenchmark) measure(ctx context.Context, c *contender, command stri
 }
 
 func (b *redisBenchmark) run(ctx context.Context, c *contender, command string, pipeline, requests int) (result, error) {
+	return b.execute(ctx, c, command, requests, fmt.Sprintf("-t %s -P %d -r %d -d %d", command, pipeline, b.Keys, b.ValueSize))
+}
+
+// execute runs redis-benchmark, and returns the result that it prints under a title.
+func (b *redisBenchmark) execute(ctx context.Context, c *contender, title string, requests int, arguments string) (result, error) {
 	host, port, err := net.SplitHostPort(b.ports[c].address)
 	if err != nil {
 		return result{}, err
 	}
-	args := strings.Fields(fmt.Sprintf("-h %s -p %s --csv -t %s -n %d -c %d -P %d -r %d -d %d",
-		host, port, command, requests, b.Connections, pipeline, b.Keys, b.ValueSize))
+	args := strings.Fields(fmt.Sprintf("-h %s -p %s --csv -n %d -c %d %s", host, port, requests, b.Connections, arguments))
 	if b.ports[c].cluster {
 		args = append(args, "--cluster")
 	}
@@ -192,7 +200,7 @@ func (b *redisBenchmark) run(ctx context.Context, c *contender, command string, 
 	if err = errors.Join(err, errBefore, errAfter); err != nil {
 		return result{}, fmt.Errorf("%w: %s", err, out[max(0, len(out)-200):])
 	}
-	r, err := parseRedisBenchmark(out, command)
+	r, err := parseRedisBenchmark(out, title)
 	r.Operations, r.ServerCPU = requests, micros(after-before)/float64(requests)
 	return r, err
 }
