@@ -253,8 +253,10 @@ func (v *View) storeMembers(key []byte, members []member, sorted bool) protocol.
 }
 
 func zrangestore(_ *Env, args [][]byte) Plan {
-	if slices.ContainsFunc(args[5:], func(arg []byte) bool { return Is(arg, "withscores") }) {
-		return result(ErrSyntax)
+	// ZRANGE refuses an empty option in place of WITHSCORES, unless an earlier option is wrong too.
+	if i := slices.IndexFunc(args[5:], func(arg []byte) bool { return Is(arg, "withscores") }); i >= 0 {
+		args = slices.Clone(args)
+		args[5+i] = nil
 	}
 	return apply(func(v *View) protocol.Value {
 		names := v.call("zrange", args[2], args[3:]...) // BYLEX cannot return the scores
