@@ -171,8 +171,8 @@ var grammar = []syntax{
 // outsideTransactions describes the other commands that sessions can use while others are at work.
 var outsideTransactions = []syntax{
 	// A script cannot declare a key of another database.
-	{"MOVE", 2, all(either(key, collection), either(database, word("1"), word("15"))), unknownDatabase},
-	{"COPY", 1, all(either(key, collection), key, word("DB"), word("1")), unknownDatabase},
+	{"MOVE", 2, all(either(key, collection), either(database, word(databases...), word(databases...))), unknownDatabase},
+	{"COPY", 1, all(either(key, collection), key, word("DB"), word(databases...), optional(word("REPLACE"))), unknownDatabase},
 	{"KEYS", 1, one(func(g *generator) string { return g.prefix() + g.pattern() }), keyOrder},
 	{"PING", 1, optional(value), nil},
 	{"ECHO", 1, value, nil},

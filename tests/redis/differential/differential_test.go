@@ -92,7 +92,7 @@ func (r *run) round(round int) error {
 
 	s := r.open(2 + round%2)
 	defer s.close()
-	for _, database := range []string{"15", "1", "0"} {
+	for _, database := range databases {
 		if err := errors.Join(s.use(database), s.compareKeyspace(), s.searchKeyspace()); err != nil {
 			return err
 		}

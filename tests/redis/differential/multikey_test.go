@@ -14,7 +14,7 @@ var (
 	end         = word("MIN", "MAX")
 	popCount    = optional(word("COUNT"), count)
 	// Nothing arrives while a session waits, so no timeout is 0.
-	timeout = literal("0.002", "0.002", "0.002", "0.002", "2e-3", ".003", "-1", "x")
+	timeout = literal("0.002", "0.002", "0.002", "0.002", "2e-3", ".003", "-1", "x", "")
 
 	operand = either(collection, collection, collection, one(func(g *generator) string { return g.prefix() + "set1" }))
 	// Other weights could make a negativeZero.

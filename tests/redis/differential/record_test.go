@@ -57,6 +57,9 @@ func (r *record) add(c command, got reply, m mode) {
 	} else if got.raw != queued {
 		r.succeeded[success{strings.ToUpper(c.args[0]), m}] = true
 	}
+	if c.rule == keyCount { // a history for each of its keys would take gigabytes in a long run
+		return
+	}
 	for _, key := range c.keys() {
 		if r.recent[key] == nil {
 			r.recent[key] = map[int]event{}

@@ -17,6 +17,8 @@ var scripts = []string{
 	// A write stays when the script fails after it.
 	`redis.call('set', KEYS[1], ARGV[1]) return redis.call('incr', KEYS[2])`,
 	`redis.call('set', KEYS[1], ARGV[1]) return redis.error_reply('LIMIT reached')`,
+	// What job queues do with their arguments.
+	`local packed = cmsgpack.pack({ARGV[1], #ARGV[2] * -1000, #ARGV[1] / 8, {n = true}}) return {packed, cmsgpack.unpack(packed)}`,
 	// Conversions between Lua and RESP.
 	`return {1, -2.9, 'three', true, false, {4, {ARGV[1]}}, {ok = 'FINE'}, {err = 'BAD thing'}, nil, 'unreachable'}`,
 	`return {#KEYS, #ARGV, KEYS[2], ARGV[2], #ARGV[1], redis.sha1hex(ARGV[1])}`,
@@ -57,8 +59,11 @@ func (g *generator) eval(script string, keys, args []string) command {
 	return newCommand(append(append([]string{name, script, count}, keys...), args...)...)
 }
 
-// script returns a command that runs one of the scripts, or has a script call any command.
+// script returns a command that runs one of the scripts, or has a script call any commands.
 func (g *generator) script() command {
+	if g.oneIn(5) {
+		return g.severalCalls()
+	}
 	if g.oneIn(2) {
 		return g.eval(g.pick(scripts...), []string{g.key(), g.key()}, []string{g.value(), g.value()})
 	}
@@ -73,6 +78,25 @@ func (g *generator) script() command {
 	c := g.eval("return redis."+g.pick("call", "pcall")+"(unpack(ARGV))", keys, called.args)
 	c.subject, c.rule = called.subject, called.rule
 	return c
+}
+
+// callEach takes commands, each after the number of its words.
+const callEach = `local replies, i = {}, 1
+while i <= #ARGV do
+  replies[#replies + 1] = redis.pcall(unpack(ARGV, i + 1, i + ARGV[i]))
+  i = i + ARGV[i] + 1
+end
+return replies`
+
+// severalCalls returns a script whose commands see each other's writes. Most of its keys are undeclared.
+func (g *generator) severalCalls() command {
+	var args []string
+	for n := 2 + g.IntN(6); n > 0; {
+		if called := g.onKeys(); called.rule == nil && !called.blocks() {
+			args, n = append(append(args, strconv.Itoa(len(called.args))), called.args...), n-1
+		}
+	}
+	return g.eval(callEach, []string{g.collectionKey()}, args)
 }
 
 // manageScripts returns a SCRIPT command that affects no other session.

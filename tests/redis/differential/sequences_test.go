@@ -16,6 +16,8 @@ func (g *generator) sequence() []command {
 		return g.refocus()
 	case n < 20:
 		return g.divergence()
+	case n < 23:
+		return g.selectDatabase(g.pick(databases...))
 	case n < 745:
 		return []command{g.onKeys()}
 	case n < 780:
@@ -33,6 +35,18 @@ func (g *generator) sequence() []command {
 	}
 	k := g.key()
 	return append([]command{newCommand("DEL", k)}, g.limit(k)...)
+}
+
+// databases are those in use. A session has the same names for its keys in each.
+var databases = []string{"15", "1", "0"}
+
+// selectDatabase switches both connections.
+func (g *generator) selectDatabase(database string) []command {
+	g.database = database
+	first := newCommand("SELECT", database)
+	second := first
+	second.second = true
+	return []command{second, first}
 }
 
 // longPipeline returns commands on keys with little between them that would keep a node from committing

@@ -31,11 +31,7 @@ func (s *session) close() {
 
 // use selects a database on both connections.
 func (s *session) use(database string) error {
-	s.database = database
-	first := newCommand("SELECT", database)
-	second := first
-	second.second = true
-	_, err := s.send(first, second)
+	_, err := s.send(s.selectDatabase(database)...)
 	return err
 }
 
