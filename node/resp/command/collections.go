@@ -46,9 +46,11 @@ func planCollection(env *Env, key []byte, cmd *collection.Command) Plan {
 // planScan filters each page on this node, because the time that a pattern takes is not part of the budget.
 func planScan(key []byte, cmd *collection.Command) Plan {
 	match, problem, width := glob.All, protocol.Null, 2
+	skipsEmpty := false // in Redis, * matches an empty name, but ** does not
 	for option := range slices.Chunk(cmd.Args[1:], 2) {
 		if len(option) == 2 && Is(option[0], "match") {
 			match, problem = glob.Parse(option[1])
+			skipsEmpty = len(option[1]) > 1
 		}
 	}
 	if problem.IsError() {
@@ -59,12 +61,12 @@ func planScan(key []byte, cmd *collection.Command) Plan {
 	}
 	return single(OnCollection(key, cmd), func(a *kvv1.Answer) protocol.Value {
 		reply := CollectionReply(a)
-		if reply.IsError() || match == glob.All {
+		if reply.IsError() || match == glob.All && !skipsEmpty {
 			return reply
 		}
 		var matches []protocol.Value
 		for element := range slices.Chunk(reply.Items[1].Items, width) {
-			if match.Matches(string(element[0].Text)) {
+			if name := string(element[0].Text); match.Matches(name) && (name != "" || !skipsEmpty) {
 				matches = append(matches, element...)
 			}
 		}
