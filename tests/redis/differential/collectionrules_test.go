@@ -1,6 +1,7 @@
 package differential
 
 import (
+	"fmt"
 	"slices"
 	"strconv"
 	"strings"
@@ -38,6 +39,9 @@ var (
 		return sameShape(ringfort, redis) && ringfort.text == "0" && redis.text == "-0"
 	}}
 
+	// In Redis, the notation of a score with 18 or 19 digits in ZSCAN depends on how the set is stored.
+	scannedScore = &rule{name: "with an exponent", tolerates: elementOrder.tolerates}
+
 	// Members with the same score and the same first orderedBytes are in an arbitrary order.
 	longMembers = &rule{name: "first 1,024 bytes", tolerates: elementOrder.tolerates}
 
@@ -70,6 +74,10 @@ func elements(name string, items []reply) (raws []string) {
 	paired := slices.Contains([]string{"HGETALL", "HSCAN", "ZSCAN"}, name)
 	for i, item := range items {
 		if paired && i%2 == 1 {
+			if n, err := strconv.ParseInt(item.text, 10, 64); name == "ZSCAN" && err == nil && max(n, -n) >= 1e17 { // see scannedScore
+				text := strconv.FormatFloat(float64(n), 'g', 17, 64)
+				item.raw = fmt.Sprintf("$%d\r\n%s\r\n", len(text), text)
+			}
 			raws[len(raws)-1] += item.raw
 		} else {
 			raws = append(raws, item.raw)

@@ -229,11 +229,16 @@ func (g *generator) divergence() []command {
 			c("XTRIM", k, "MINID", "~", "2").under(approximateTrim), c("XADD", k, "9999999999999", "f", "v"), c("XADD", k, "*", "f", "v"),
 		}
 	case 4:
-		commands = []command{c("ZINCRBY", k, "-0", "a").under(negativeZero), c("ZCOUNT", k, "0", "0")}
+		commands = []command{
+			c("ZINCRBY", k, "-0", "a").under(negativeZero), c("ZCOUNT", k, "0", "0"),
+			c("ZADD", k, "1e17", "a"), c("ZSCAN", k, "0").under(scannedScore),
+			// These must be equal, but are too rare to be left to chance.
+			c("ZADD", k, "1", "a", "1", ""), c("ZSCAN", k, "0", "MATCH", "**"), c("ZRANGESTORE", k, k, "0", "1", "LIMIT", "x", "1", "WITHSCORES"),
+		}
 	case 5:
 		shared := strings.Repeat("x", orderedBytes-1)
 		add := func(prefix string) command {
-			return c("ZADD", k, "1", prefix+"a", "1", prefix+"b", "1", prefix+"c", "1", prefix+"d")
+			return c("ZADD", k, "1", prefix+"a", "1", prefix+"b", "1", prefix+"c", "1", prefix+"d", "1", prefix+"e", "1", prefix+"f")
 		}
 		commands = []command{add(shared), c("ZRANGE", k, "0", "-1"), add(shared + "x"), c("ZRANGE", k, "0", "-1").under(longMembers)}
 	case 6:

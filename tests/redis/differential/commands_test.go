@@ -199,6 +199,9 @@ func (g *generator) draw(table []syntax) command {
 	case 0:
 		c.args = c.args[:1+g.IntN(len(c.args))]
 	case 1:
+		if c.blocks() && c.args[len(c.args)-1] == "" { // The timeout would become a key under keySize.
+			break
+		}
 		c.args = append(c.args, g.key()) // Anything else could be taken for a key that sessions share.
 	case 2, 3, 4:
 		c.args[0] = strings.ToLower(s.name)

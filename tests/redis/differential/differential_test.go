@@ -21,8 +21,9 @@ var (
 )
 
 const (
-	rounds           = 8
-	sessionsPerRound = 12
+	rounds = 8
+	// A long run has more sessions in a round, which is faster because they share commits.
+	minSessions, maxSessions, commandsPerSession = 12, 48, 2500
 )
 
 func TestMain(m *testing.M) { os.Exit(harness.Main(m)) }
@@ -75,13 +76,14 @@ func (r *run) open(protocol int) *session {
 
 func (r *run) round(round int) error {
 	var wg sync.WaitGroup
-	errs := make([]error, sessionsPerRound)
+	sessions := min(max(*commandsWanted/(rounds*commandsPerSession), minSessions), maxSessions)
+	errs := make([]error, sessions)
 	for i := range errs {
 		s := r.open(2 + i%2)
 		wg.Go(func() {
 			defer s.close()
 			if errs[i] = s.use(s.pick("0", "0", "15")); errs[i] == nil {
-				errs[i] = s.work(*commandsWanted/(rounds*sessionsPerRound) + 1)
+				errs[i] = s.work(*commandsWanted/(rounds*sessions) + 1)
 			}
 		})
 	}

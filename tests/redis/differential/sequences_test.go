@@ -164,7 +164,7 @@ func (g *generator) limit(k string) []command {
 	case 10:
 		return []command{
 			c("SELECT", g.pick("16", "99", "-1")).under(refusedSelect), c("DEL", k).under(refusedSelect), c("FLUSHDB").under(refusedSelect),
-			c("SELECT", g.database), c("EVAL", "redis.pcall('select', 1) return redis.call('del', KEYS[1])", "1", k).under(refusedSelect), c("GET", k),
+			c("SELECT", g.database), c("EVAL", "redis.pcall('select', 2) return redis.call('del', KEYS[1])", "1", k).under(refusedSelect), c("GET", k),
 		}
 	}
 	// A key that existed counts as changed even if it gets its value back.
