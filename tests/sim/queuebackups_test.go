@@ -3,7 +3,9 @@ package sim
 import (
 	"context"
 	"fmt"
+	"log/slog"
 	"math/rand/v2"
+	"sync"
 	"testing"
 	"time"
 
@@ -12,21 +14,23 @@ import (
 	"github.com/ringfort/ringfort/cluster/backup"
 	"github.com/ringfort/ringfort/node/config"
 	"github.com/ringfort/ringfort/node/nodetest"
+	"github.com/ringfort/ringfort/shardmap"
 	"github.com/ringfort/ringfort/tests/checker"
 	"github.com/ringfort/ringfort/tests/history"
 	"github.com/ringfort/ringfort/tests/respclient"
 	"github.com/ringfort/ringfort/tests/workload"
 )
 
-// A continuous schedule runs under the queue workload and faults. Each backup, and times between them,
-// must restore the queues as they were then. Only the operations in flight leave any choice.
+// A continuous schedule runs under the queue workload, a fault, splits and merges. Each backup, and times
+// between them, must restore the queues as they were then. Only the operations in flight leave any choice.
 func TestQueuesAreRestored(t *testing.T) {
 	for i := range uint64(*queueScenarios) {
 		seed := *firstSeed + i
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
 			inBubble(t, func(t *testing.T) {
 				b := &queueBackups{}
-				b.scenario, b.rng = &scenario{t: t, plan: Plan{Seed: seed}}, rand.New(rand.NewPCG(seed, 0))
+				b.scenario = &scenario{t: t, plan: Plan{Seed: seed, SplitPause: 4 * time.Second}, logger: slog.New(slog.DiscardHandler)}
+				b.rng = rand.New(rand.NewPCG(seed, 0))
 				b.cluster = nodetest.Start(t, nodetest.Options{
 					Seed: seed, Shards: 3, Latency: time.Millisecond, Backups: b.environment,
 					Configure: func(_ int, c *config.Config) { openPorts(c) },
@@ -54,11 +58,34 @@ func (b *queueBackups) backUp() {
 	b.load = workload.Start(b.queues, b.kv, b.plan.Seed, workload.Span{Most: 300 * time.Millisecond}, callTimeout)
 	defer b.load.Stop()
 	b.must(b.cluster.ScheduleBackups(b.t.Context(), &adminv1.BackupSchedule{Location: "/backups", EveryUs: 10e6, Continuous: true}))
-	b.strike(b.rng.IntN(5), b.awaitProgress())
-	b.awaitProgress()
+	b.whileResharding(func() {
+		b.strike(b.rng.IntN(5), b.awaitProgress())
+		b.awaitProgress()
+	})
 	b.load.Stop()
 	b.awaitProgress()
 	b.must(b.cluster.ScheduleBackups(b.t.Context(), nil))
+}
+
+// whileResharding splits and merges shards until work returns.
+func (b *queueBackups) whileResharding(work func()) {
+	splits := splitter{s: b.scenario, rng: rand.New(rand.NewPCG(b.plan.Seed, 1))}
+	merges := merger{s: b.scenario, rng: rand.New(rand.NewPCG(b.plan.Seed, 2))}
+	for range 2 * maxCuts {
+		splits.left = append(splits.left, shardmap.Slot(1+b.rng.IntN(shardmap.Slots-1)))
+	}
+	var both sync.WaitGroup
+	quit := make(chan struct{})
+	both.Go(func() { splits.run(quit) })
+	both.Go(func() { merges.run(quit) })
+	defer func() {
+		close(quit)
+		both.Wait()
+		if b.t.Logf("%d splits, %d merges", splits.done, merges.done); splits.done == 0 {
+			b.t.Error("no shard was split")
+		}
+	}()
+	work()
 }
 
 func (b *queueBackups) restoreAll() {
