@@ -96,6 +96,7 @@ var stages = []Stage{
 	{Name: "txn-server", Package: "./node/kvserver", Args: []string{"-run=^TestTX"}, Limit: time.Minute},
 	{Name: "large-txn", Package: "./node", Args: []string{"-run=^TestALarge(Transaction|Update)"}, Limit: 2 * time.Minute},
 	{Name: "txn-stream", Package: "./node/stepstream", Limit: time.Minute},
+	{Name: "queue-sim", Package: "./tests/sim", Args: []string{"-run=^TestQueues$", "-sim.queues=20"}, Limit: 5 * time.Minute},
 	{Name: "txn-sim", Package: "./tests/sim", Args: []string{"-run=^TestTransactions$", "-sim.transactions=10"}, Limit: 5 * time.Minute},
 	{Name: "txn-level", Package: "./node", Args: []string{"-run=^TestACrossSlotTransactionNeeds"}, Limit: time.Minute},
 	{Name: "http-cursor", Package: "./node/httpapi", Args: []string{"-run=TestALaterPage"}, Limit: time.Minute},
