@@ -5,6 +5,7 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/ringfort/ringfort/internal/database"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/raftstore/state"
 )
@@ -13,12 +14,17 @@ import (
 func TestOnlyAWatchOfAllDataUsesTheReserve(t *testing.T) {
 	const writes, ample, scarce = 500, 1 << 20, 1 << 10
 	everything := []Range{{}}
+	var databaseZero []Range
+	for _, r := range database.Number(0).StoreRange(database.Range{}) {
+		databaseZero = append(databaseZero, Range(r))
+	}
 	for name, row := range map[string]struct {
 		filter  Filter
 		reserve int64
 		want    error
 	}{
 		"all data":           {Filter{Ranges: everything}, ample, nil},
+		"database 0":         {Filter{Ranges: databaseZero}, ample, nil},
 		"beyond the reserve": {Filter{Ranges: everything}, scarce, kverr.Compacted},
 		"keys only":          {Filter{Ranges: everything, KeysOnly: true}, ample, kverr.Compacted},
 		"a prefix":           {prefixRequest(1, "a").Filter, ample, kverr.Compacted},
