@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/cockroachdb/pebble/v2"
 	"google.golang.org/grpc"
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
@@ -183,5 +184,32 @@ func TestDB4_AnUpgradeDoesNotReinterpretOlderKeys(t *testing.T) {
 		zero.must(zero.Put(ctx, aliasKey, []byte("old")))
 		zero.wantKeys("old", aliasKey)
 		one.wantKeys("")
+	})
+}
+
+func TestDB4_AnUpgradeWaitsForASilentShardButNotForALostOne(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		newest := shardmap.DatabaseLevel - 1
+		c := nodetest.Start(t, nodetest.Options{Logger: logger(), Nodes: 1, Shards: 1, NewestLevel: func(int) int { return newest }})
+		s := c.Servers[0]
+		leads := func() bool { g, ok := s.Node().Store().Group(shardmap.SystemShard); return ok && g.Status().Ready }
+		newest = 0
+		restart(t, s)
+		await(t, "the system shard has a leader", leads)
+
+		c.Network.Cut(0, 0) // the check reads through the network
+		if _, err := finishUpgrade(t, c); !errors.Is(err, kverr.Conflict) || !strings.Contains(err.Error(), "shard 2 could not be checked") {
+			t.Fatalf("with a silent shard: %v", err)
+		}
+		c.Network.Heal(0, 0)
+
+		damage := func(db *pebble.DB) error { return db.Delete(state.RecordKey(0), pebble.NoSync) }
+		if err := errors.Join(s.Stop(), s.EditState(damage), s.Start()); err != nil {
+			t.Fatal(err)
+		}
+		await(t, "the system shard has a leader", leads)
+		if _, err := finishUpgrade(t, c); err != nil || len(s.Node().Store().Quarantined()) != 1 {
+			t.Fatalf("with the quarantined replicas %v: %v", s.Node().Store().Quarantined(), err)
+		}
 	})
 }

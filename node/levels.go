@@ -58,7 +58,8 @@ func (n *Node) finishUpgrade(ctx context.Context, without []string) (was int, er
 	}
 	nodes := slices.DeleteFunc(slices.Clone(m.Nodes()), func(node shardmap.Node) bool { return slices.Contains(without, string(node.ID)) })
 	var behind []string
-	for i, answer := range n.askAll(ctx, nodes) {
+	answers := n.askAll(ctx, nodes)
+	for i, answer := range answers {
 		switch {
 		case answer.NodeStatusResponse == nil:
 			behind = append(behind, fmt.Sprintf("%s is unreachable (%s)", nodes[i].Name, answer.problem))
@@ -71,10 +72,40 @@ func (n *Node) finishUpgrade(ctx context.Context, without []string) (was int, er
 			m.Level(), n.newestLevel(), strings.Join(behind, "; "))
 	}
 	if m.Level() < shardmap.DatabaseLevel && n.newestLevel() >= shardmap.DatabaseLevel {
-		if err := executor.RefuseMarkedKeys(ctx, m, portPeers{n}, n.deps.Clock, n.log); err != nil {
+		shards, lost := shardsToCheck(m, answers, without)
+		if err := executor.RefuseMarkedKeys(ctx, m, shards, portPeers{n}, n.deps.Clock); err != nil {
 			return 0, err
+		}
+		if len(lost) > 0 {
+			n.log.Warn("shards without a usable replica were not checked for keys with the prefix of other databases", "shards", lost)
 		}
 	}
 	n.log.Info("the upgrade is finished", "level", n.newestLevel(), "was", m.Level(), "without", without)
 	return m.Level(), system.Write(ctx, []registry.Entry{registry.LevelEntry(n.newestLevel())})
+}
+
+// shardsToCheck returns the data shards, and separately those whose replicas are all quarantined or on nodes
+// that the operator has declared lost. Nobody can read these, and recreating them may require the upgrade.
+func shardsToCheck(m *shardmap.Map, answers []nodeAnswer, without []string) (shards []executor.ShardToCheck, lost []shardmap.ShardID) {
+	led, quarantined := make(map[shardmap.ShardID]bool), make(map[shardmap.ShardID][]string)
+	for _, answer := range answers {
+		for _, r := range answer.GetReplicas() {
+			shard := shardmap.ShardID(r.GetShard())
+			led[shard] = led[shard] || r.GetLeaderNode() == r.GetNodeId()
+			if r.GetState() == stateQuarantined {
+				quarantined[shard] = append(quarantined[shard], r.GetNodeId())
+			}
+		}
+	}
+	for _, record := range m.Records() {
+		unusable := slices.Concat(without, quarantined[record.Shard])
+		switch {
+		case record.Shard == shardmap.SystemShard:
+		case slices.ContainsFunc(record.Replicas, func(r shardmap.Replica) bool { return !slices.Contains(unusable, string(r.Node)) }):
+			shards = append(shards, executor.ShardToCheck{Record: record, Leaderless: !led[record.Shard]})
+		default:
+			lost = append(lost, record.Shard)
+		}
+	}
+	return shards, lost
 }

@@ -39,6 +39,12 @@ var databases = []Mutant{
 		Suite: []string{"databases"},
 	},
 	{
+		Name:  "database-upgrade-skips-shard",
+		Bug:   "An upgrade is finished although a shard could not be checked (DB4).",
+		Edits: []Edit{{File: "node/executor/markedkeys.go", Old: "\t\t\tif err != nil {", New: "if false {"}},
+		Suite: []string{"databases"},
+	},
+	{
 		Name:  "database-permissions-shared",
 		Bug:   "The permissions for database 0 apply to every database (DB5).",
 		Edits: []Edit{{File: "node/access/gate.go", Old: "[db].of(key)", New: "[0*db].of(key)"}},
