@@ -188,6 +188,9 @@ func (n *Node) facts() metrics.NodeFacts {
 		Ports: append(n.ports.connections(), n.limits.connections(n.servers.mux)), Users: n.limits.users.Limited(),
 		UptimeSeconds: (n.deps.Clock.Mono() - n.startedAt).Seconds(),
 	}
+	if broker := n.ports.broker; broker != nil {
+		f.PubSub = metrics.PubSub(broker.Stats())
+	}
 	if f.CertExpires = math.NaN(); n.security != nil {
 		f.CertExpires = n.security.Set().Ends().NotAfter.Sub(n.now()).Seconds()
 		f.CertFailures = n.security.ReloadFailures()

@@ -10,14 +10,16 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/prometheus/client_golang/prometheus/testutil/promlint"
 
+	"github.com/ringfort/ringfort/node/config"
 	"github.com/ringfort/ringfort/node/nodetest"
 	"github.com/ringfort/ringfort/raftstore/state"
 )
 
-// Bounds of what one node exports: label values must come from bounded sets.
+// Bounds of what one node exports: label values must come from bounded sets. The manual allows
+// 20 more per node, for the series that need a real disk, certificates, a verification or a backup schedule.
 const (
 	seriesPerReplica = 25
-	seriesPerNode    = 370
+	seriesPerNode    = 380
 )
 
 // scrape reads a node's metrics by series, such as ringfort_raft_leaders or
@@ -185,7 +187,10 @@ func TestMetricsBudget(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		count := map[int]int{}
 		for _, shards := range []int{2, 12} {
-			c := nodetest.Start(t, nodetest.Options{Logger: logger(), Shards: shards, Configure: withAdmin})
+			c := nodetest.Start(t, nodetest.Options{Logger: logger(), Shards: shards, Configure: func(i int, c *config.Config) {
+				withAdmin(i, c)
+				c.HTTPListen, c.RedisListen, c.RedisClusterListen = c.Name+".test:7601", c.Name+".test:7701", c.Name+".test:7801"
+			}})
 			client := dial(t, c, 0)
 			for _, key := range []string{"a", "b", "c", "{x}d", "e\"\\\n"} {
 				client.put(key, key)

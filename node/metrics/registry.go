@@ -45,8 +45,9 @@ type NodeFacts struct {
 
 	Backups *adminv1.BackupStatus
 
-	Ports []PortConnections
-	Users []userlimit.Totals
+	Ports  []PortConnections
+	PubSub PubSub
+	Users  []userlimit.Totals
 }
 
 // Registry holds all metrics of one node, of the process and of the Go runtime.
@@ -68,6 +69,7 @@ func newCatalog(from Sources) *catalog {
 	addOperations(b, from)
 	addServer(b, from)
 	addPorts(b, from)
+	addPubSub(b, from)
 	addUsers(b, from)
 	addScans(b, from)
 	addWatches(b, from)

@@ -1,8 +1,10 @@
 package resp_test
 
 import (
+	"flag"
 	"fmt"
 	"math/rand/v2"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -17,17 +19,58 @@ func TestPS3_SubscribersLearnOfAPartition(t *testing.T) {
 		before, bystander, p := c.subscriber(0, "c"), c.subscriber(2, "c"), c.connect(plainPort, 1)
 		c.Network.CutBoth(0, 1)
 		p.want("PUBLISH c 1", "2")
-		before.rest()
 		during := c.subscriber(0, "c")
 		p.want("PUBLISH c 2", "1")
 		c.Network.HealBoth(0, 1)
-		if got := during.rest(); got != "" {
+		if got := before.rest() + during.rest(); got != "" {
 			t.Errorf("received %q", got)
 		}
 		after := c.subscriber(0, "c")
 		p.do("PUBLISH c 3")
 		after.wantPushed(message("c", "3"))
 		bystander.wantPushed(message("c", "1"), message("c", "2"), message("c", "3"))
+	})
+}
+
+func TestPS3_AnIsolatedNodeDisconnectsOnlyItsOwnSubscribers(t *testing.T) {
+	withCluster(t, nodetest.Options{}, func(t *testing.T, c *cluster) {
+		isolated, bystander := c.subscriber(0, "c"), c.subscriber(1, "c")
+		c.Network.CutBoth(0, 1)
+		c.Network.CutBoth(0, 2)
+		isolated.rest()
+		c.connect(plainPort, 2).do("PUBLISH c m")
+		bystander.wantPushed(message("c", "m"))
+		c.wantPubSubMetrics(0, "subscriptions 0", "dropped_subscribers_total 1", "lost_peers 2")
+		c.wantPubSubMetrics(1, "subscriptions 1", "dropped_subscribers_total 0", "lost_peers 1")
+		c.wantPubSubMetrics(2, "published_total 1")
+	})
+}
+
+func (c *cluster) wantPubSubMetrics(node int, series ...string) {
+	c.t.Helper()
+	for _, want := range series {
+		c.eventually("the metrics have "+want, func() bool {
+			s := c.connect(adminPort, node)
+			s.send("GET /metrics HTTP/1.0\r\n\r\n")
+			return strings.Contains(s.rest(), "\nringfort_pubsub_"+want+"\n")
+		})
+	}
+}
+
+func TestPubSubSurvivesTheCrashOfAnotherNode(t *testing.T) {
+	withCluster(t, nodetest.Options{Latency: time.Millisecond}, func(t *testing.T, c *cluster) {
+		for node := range 3 {
+			channel := fmt.Sprint("c", node)
+			s := c.subscriber((node+1)%3, channel)
+			c.connect(plainPort, node).want("PUBLISH "+channel+" before", "1")
+			c.Servers[node].Crash(0, nil)
+			time.Sleep(5 * time.Second)
+			c.connect(plainPort, (node+2)%3).want("PUBLISH "+channel+" during", "1")
+			c.must(c.Servers[node].Start())
+			c.must(c.AwaitLeaders(t.Context()))
+			c.connect(plainPort, node).want("PUBLISH "+channel+" after", "1")
+			s.wantPushed(message(channel, "before"), message(channel, "during"), message(channel, "after"))
+		}
 	})
 }
 
@@ -51,8 +94,16 @@ func TestSubscribersSurviveRestartsAndJoinsOfOtherNodes(t *testing.T) {
 	})
 }
 
-// Each node has a publisher that numbers its messages, and a subscriber that reconnects.
+var pubSubSeeds = flag.Uint64("pubsub.seeds", 2, "number of fault schedules for pub/sub")
+
 func TestPS2_AConnectionSeesNoGapOrDuplicateUnderFaults(t *testing.T) {
+	for seed := range *pubSubSeeds {
+		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) { publishUnderFaults(t, seed) })
+	}
+}
+
+// Each node has a publisher that numbers its messages, and a subscriber that reconnects.
+func publishUnderFaults(t *testing.T, seed uint64) {
 	withCluster(t, nodetest.Options{Latency: time.Millisecond}, func(t *testing.T, c *cluster) {
 		var (
 			clients  sync.WaitGroup
@@ -96,7 +147,7 @@ func TestPS2_AConnectionSeesNoGapOrDuplicateUnderFaults(t *testing.T) {
 		defer c.Close()
 		defer stopped.Store(true)
 
-		random := rand.New(rand.NewPCG(1, 2))
+		random := rand.New(rand.NewPCG(seed, 2))
 		for round := range 9 {
 			a := random.IntN(3)
 			b, outage := (a+1+random.IntN(2))%3, time.Duration(random.IntN(6000))*time.Millisecond

@@ -16,8 +16,14 @@ var pubSub = []Mutant{
 	},
 	{
 		Name:  "pubsub-hides-broken-link",
-		Bug:   "Subscribers stay connected although a link has lost messages (PS3).",
+		Bug:   "Subscribers stay connected to a node that has lost most others (PS3).",
 		Edits: []Edit{{File: "node/resp/pubsub/remote.go", Old: "!errors.Is(cause, errLeft)", New: "false"}},
+		Suite: []string{"pubsub"},
+	},
+	{
+		Name:  "pubsub-drops-bystanders",
+		Bug:   "One crash disconnects the subscribers of all nodes.",
+		Edits: []Edit{{File: "node/resp/pubsub/remote.go", Old: " && b.lostPeersLocked() > len(b.links)", New: ""}},
 		Suite: []string{"pubsub"},
 	},
 	{

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"google.golang.org/grpc"
 
@@ -43,10 +44,12 @@ type Broker struct {
 	end     context.CancelFunc
 	running sync.WaitGroup
 	ready   chan struct{} // closed when each peer has been linked or found unreachable
+	dropped atomic.Uint64 // sessions
 
 	mu              sync.Mutex
 	started, closed bool
-	published       bool // since the node started
+	published       uint64 // messages since the node started
+	subscriptions   int    // of local sessions
 	index           index
 	localBytes      int // of the topics with local subscribers
 	peers           map[shardmap.NodeID]*peer
@@ -101,6 +104,19 @@ func (b *Broker) Close(ctx context.Context) {
 	b.running.Wait()
 }
 
+// Stats describe one node, for its metrics.
+type Stats struct {
+	Subscriptions, LostPeers int
+	Published, Dropped       uint64
+}
+
+// Stats returns the current values.
+func (b *Broker) Stats() Stats {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return Stats{Subscriptions: b.subscriptions, LostPeers: b.lostPeersLocked(), Published: b.published, Dropped: b.dropped.Load()}
+}
+
 // Subscribers counts the subscriptions to exactly this topic.
 func (b *Broker) Subscribers(t Topic) int {
 	b.mu.Lock()
@@ -147,6 +163,7 @@ func (b *Broker) subscribe(s *Session, t Topic) error {
 	}
 	a = b.index.findOrAdd(t)
 	a.local[s] = struct{}{}
+	b.subscriptions++
 	b.announceLocked(s, a)
 	return nil
 }
@@ -155,6 +172,7 @@ func (b *Broker) unsubscribe(s *Session, t Topic) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	a := b.index.find(t)
+	b.subscriptions--
 	if delete(a.local, s); len(a.local) == 0 {
 		b.localBytes -= t.size()
 	}
@@ -178,7 +196,7 @@ func (b *Broker) publish(s *Session, channel Topic, payload []byte) (receivers i
 	sent := make(map[*link]bool)
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.published = true
+	b.published++
 	for a := range b.index.matching(channel) {
 		receivers += a.count()
 		a.deliver(event)

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"testing"
 
+	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
 	"github.com/ringfort/ringfort/internal/clientmem"
 )
 
@@ -59,5 +60,18 @@ func TestNoMessageFollowsOneThatDidNotFit(t *testing.T) {
 	s.Receive(func(d Delivery) error { t.Errorf("received %.10q", d.Payload); return nil })
 	if !errors.Is(reason, errNoMemory) {
 		t.Errorf("the reason for the disconnection is %v", reason)
+	}
+}
+
+// A peer sends messages as soon as it knows of a topic, which may be before it reports those that were missed.
+func TestPS3_ALinkDeliversNothingBeforeItIsEstablished(t *testing.T) {
+	b := newBroker(1 << 20)
+	s := b.NewSession(t.Context(), Client{Memory: b.opts.Memory.NewAccount(), Wake: func() { t.Error("the message was delivered") }})
+	if err := s.Subscribe(Topic{Channel, "c"}); err != nil {
+		t.Fatal(err)
+	}
+	message := &peerv1.PubSubEvent{Type: peerv1.PubSubEvent_TYPE_MESSAGE, Name: []byte("c")}
+	if err := b.apply(newLink(t.Context(), &peer{}), message); err != nil {
+		t.Fatal(err)
 	}
 }

@@ -11,8 +11,9 @@
 //   - PS1 When [Session.Flush] returns, every linked node knows the session's subscriptions, and has
 //     queued the session's messages for its subscribers.
 //   - PS2 A subscription receives the messages of a publisher in order and at most once.
-//   - PS3 A subscriber that may have missed a message is dropped: when its queue is full, when a link
-//     breaks, and when a link is established with a node that has published before.
+//   - PS3 A subscriber that may have missed a message is dropped before it gets a later one from the same
+//     node: when its queue is full, when its node has lost most peers, and when a link is established with
+//     a node that has published before.
 //   - PS4 Transactions and scripts publish once, and only after they have committed. Package command
 //     provides this.
 //

@@ -42,6 +42,8 @@ type link struct {
 	fail context.CancelCauseFunc
 	work chan struct{} // capacity 1: there is something to send
 
+	established bool // the peer has said whether messages were missed; guarded by the broker's mutex
+
 	mu           sync.Mutex
 	queue        []*peerv1.PubSubEvent
 	enqueued     uint64

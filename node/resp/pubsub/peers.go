@@ -25,6 +25,7 @@ type peer struct {
 	called    chan struct{} // capacity 1: it has asked for a link
 	tried     chan struct{} // closed when a link was established or a call has failed
 	markTried func()
+	lost      bool // its link has failed; guarded by the broker's mutex
 }
 
 func (b *Broker) followMembers() {

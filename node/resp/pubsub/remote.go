@@ -44,7 +44,7 @@ func (b *Broker) attach(l *link) bool {
 		old.fail(errReplaced)
 		b.detachLocked(old)
 	}
-	b.links[l.peer.id] = l
+	b.links[l.peer.id], l.peer.lost = l, false
 	for a := range b.index.all {
 		if len(a.local) > 0 {
 			l.enqueue(interestIn(a))
@@ -59,9 +59,21 @@ func (b *Broker) detachLocked(l *link) {
 	for a := range b.index.all {
 		b.setInterestLocked(l, a, 0)
 	}
-	if cause := context.Cause(l.ctx); !errors.Is(cause, errLeft) {
-		b.dropSubscribersLocked(fmt.Errorf("messages from node %s may have been lost: %w", l.peer.id.Short(), cause))
+	// A peer that has crashed has confirmed no message that is missing here, and one that is still running
+	// will say so on the next link. Only a node that is cut off itself sends its subscribers elsewhere.
+	cause := context.Cause(l.ctx)
+	if l.peer.lost = !errors.Is(cause, errLeft); l.peer.lost && b.lostPeersLocked() > len(b.links) {
+		b.dropSubscribersLocked(fmt.Errorf("this node has lost most other nodes, most recently %s: %w", l.peer.id.Short(), cause))
 	}
+}
+
+func (b *Broker) lostPeersLocked() (n int) {
+	for _, p := range b.peers {
+		if p.lost {
+			n++
+		}
+	}
+	return n
 }
 
 // apply processes one event of a peer. An error ends the link.
@@ -79,15 +91,19 @@ func (b *Broker) apply(l *link, e *peerv1.PubSubEvent) error {
 	case peerv1.PubSubEvent_TYPE_INTEREST:
 		b.setInterestLocked(l, b.index.findOrAdd(topic), int(e.Subscribers))
 	case peerv1.PubSubEvent_TYPE_MESSAGE:
+		if !l.established { // it could follow a gap, and the subscribers are about to be dropped
+			return nil
+		}
 		for a := range b.index.matching(topic) {
 			a.deliver(e)
 		}
 	case peerv1.PubSubEvent_TYPE_SYNCED:
-		l.enqueue(&peerv1.PubSubEvent{Type: peerv1.PubSubEvent_TYPE_ESTABLISHED, Published: b.published})
+		l.enqueue(&peerv1.PubSubEvent{Type: peerv1.PubSubEvent_TYPE_ESTABLISHED, Published: b.published > 0})
 	case peerv1.PubSubEvent_TYPE_ESTABLISHED:
 		if e.Published {
 			b.dropSubscribersLocked(fmt.Errorf("node %s may have published while it was unreachable", l.peer.id.Short()))
 		}
+		l.established = true
 		l.peer.markTried()
 	case peerv1.PubSubEvent_TYPE_LEAVING:
 		return errLeft

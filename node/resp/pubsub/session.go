@@ -179,6 +179,7 @@ func (s *Session) Drop(reason error) {
 func (s *Session) dropLocked(reason error) {
 	if !s.dropped {
 		s.dropped = true
+		s.broker.dropped.Add(1)
 		s.client.Disconnect(reason)
 	}
 }
