@@ -1,6 +1,10 @@
 package access
 
-import "slices"
+import (
+	"slices"
+
+	"github.com/ringfort/ringfort/internal/database"
+)
 
 // Permits reports whether an identified caller may make calls that need an administrative right. It is
 // for deciding what to offer the caller, so a negative answer is neither counted nor logged as a refusal.
@@ -15,13 +19,13 @@ func (g *Gate) Permits(c *Caller, right Right) bool {
 
 // ReadablePrefixes returns, in order, the prefixes that confine a caller's reads. It returns nothing for
 // a caller who may read all keys or none.
-func (g *Gate) ReadablePrefixes(c *Caller) []string {
+func (g *Gate) ReadablePrefixes(c *Caller, db database.Number) []string {
 	t := g.table.Load()
-	if t == nil || g.MayRead(c, nil) {
+	if t == nil || g.MayRead(c, db.Bound(nil)) {
 		return nil
 	}
 	if may := c.by(t).grants; may != nil {
-		return slices.Clone(may.read[0])
+		return slices.Clone(may.read[db])
 	}
 	return nil
 }

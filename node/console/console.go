@@ -9,6 +9,7 @@ import (
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/internal/clientmem"
+	"github.com/ringfort/ringfort/internal/database"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/node/access"
 	"github.com/ringfort/ringfort/node/executor"
@@ -102,7 +103,8 @@ var routes = []route{
 type request struct {
 	*http.Request
 	*Console
-	ctx    context.Context // names the user
+	ctx    context.Context // names the user and the database
+	db     keySpace
 	w      http.ResponseWriter
 	memory *clientmem.Account // charged until the page has been sent
 }
@@ -143,7 +145,11 @@ func (c *Console) serve(w http.ResponseWriter, req *http.Request, route route) {
 		err = c.limit(ctx, route.right, memory)
 	}
 	if err == nil {
-		frame.page, err = route.handle(&request{Request: req, Console: c, ctx: ctx, w: w, memory: memory})
+		frame.Database, err = keySpaceOf(req.URL.Query())
+	}
+	if err == nil {
+		ctx = database.With(ctx, database.Number(frame.Database))
+		frame.page, err = route.handle(&request{Request: req, Console: c, ctx: ctx, db: frame.Database, w: w, memory: memory})
 	}
 	if err != nil {
 		frame.page = errorPage(err, req.Header.Get("Authorization") != "" || req.TLS != nil && len(req.TLS.PeerCertificates) > 0)

@@ -3,12 +3,12 @@ package console
 import (
 	"context"
 	"net/http"
-	"net/url"
 	"time"
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/client"
+	"github.com/ringfort/ringfort/internal/database"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/node/access"
 	"github.com/ringfort/ringfort/node/executor"
@@ -58,9 +58,9 @@ func dataPage(r *request) (page, error) {
 	list := &keyList{Prefix: parseKey(r.param("prefix")), Flat: r.param("view") == "flat"}
 	list.Views = []link{{"Folders", r.with("view", "", "after", ""), !list.Flat}, {"Flat", r.with("view", "flat", "after", ""), list.Flat}}
 	if !list.Flat {
-		list.Trail = trail(list.Prefix)
+		list.Trail = r.db.trail(list.Prefix)
 	}
-	list.WatchURL = "/v1/watch?any_type&prefix=" + url.QueryEscape(list.Prefix)
+	list.WatchURL = r.db.watchURL("prefix", list.Prefix)
 	if r.param("after") != "" {
 		list.Pages = append(list.Pages, link{Label: "First", URL: r.with("after", "")})
 	}
@@ -82,8 +82,8 @@ func dataPage(r *request) (page, error) {
 
 // readablePrefixes returns nothing if the user may read all keys or none.
 func (r *request) readablePrefixes() (links []link) {
-	for _, prefix := range r.opts.Gate.ReadablePrefixes(access.From(r.ctx)) {
-		links = append(links, link{Label: formatKey(prefix), URL: folderURL(prefix)})
+	for _, prefix := range r.opts.Gate.ReadablePrefixes(access.From(r.ctx), database.Number(r.db)) {
+		links = append(links, link{Label: formatKey(prefix), URL: r.db.folderURL(prefix)})
 	}
 	return links
 }
@@ -135,10 +135,10 @@ func (l *keyList) row(r *request, item client.Entry) keyRow {
 		row.Name = name
 	}
 	if row.Folder {
-		row.URL = folderURL(item.Key)
+		row.URL = r.db.folderURL(item.Key)
 		return row
 	}
-	row.URL, row.entry = keyURL(item.Key), entry{uint64(len(item.Value)), item.Version, item.Expires, r.remaining(item.Expires), item.Ephemeral, item.Collection}
+	row.URL, row.entry = r.db.KeyURL(item.Key), entry{uint64(len(item.Value)), item.Version, item.Expires, r.remaining(item.Expires), item.Ephemeral, item.Collection}
 	row.Preview, row.Binary = preview(item.Value)
 	return row
 }
@@ -155,11 +155,12 @@ func readStatus(err error) int {
 type storedKey struct {
 	freshness
 	entry
-	Key   string
-	Found bool
-	Slot  shardmap.Slot
-	Shard shardmap.ShardID // 0 while the node has no shard map
-	value []byte
+	Key      string
+	Found    bool
+	Slot     shardmap.Slot
+	Shard    shardmap.ShardID // 0 while the node has no shard map
+	WatchURL string
+	value    []byte
 
 	// These are set by render.
 	Format  format
@@ -173,7 +174,7 @@ func (r *request) readKey(key string) (*storedKey, error) {
 	ctx, cancel := context.WithTimeout(r.ctx, readTimeout)
 	defer cancel()
 	op := &kvv1.Operation{Kind: kvv1.OperationKind_OPERATION_KIND_GET, Key: []byte(key), Level: kvv1.ReadLevel_READ_LEVEL_LINEARIZABLE, AnyType: true}
-	k := &storedKey{Key: key, Slot: shardmap.SlotOf(op.Key), Shard: executor.ShardOf(r.opts.Executor.Map(), op)}
+	k := &storedKey{Key: key, Slot: shardmap.SlotOf(op.Key), Shard: executor.ShardOf(r.opts.Executor.Map(), op), WatchURL: r.db.watchURL("key", key)}
 	a := r.opts.Executor.DoOne(ctx, op, executor.Mode{Memory: r.memory})
 	if k.Err = wire.ErrorFromProto(a.Error); k.Err != nil && readStatus(k.Err) != http.StatusOK {
 		return nil, k.Err
@@ -208,9 +209,6 @@ func (k *storedKey) render(r *request) error {
 
 // Editable reports whether the value is a string that is small enough for the editor.
 func (k *storedKey) Editable() bool { return k.Collection == nil && k.Size <= maxEditBytes }
-
-// WatchURL returns the stream of the key's changes.
-func (k *storedKey) WatchURL() string { return "/v1/watch?any_type&key=" + url.QueryEscape(k.Key) }
 
 type keyDetails struct {
 	*storedKey

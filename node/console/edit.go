@@ -68,7 +68,7 @@ func deletePage(r *request) (page, error) {
 	case k.Err != nil:
 		return unreadableKeyPage(k), nil
 	case !k.Found:
-		return page{redirect: keyURL(k.Key)}, nil
+		return page{redirect: r.db.KeyURL(k.Key)}, nil
 	}
 	d := &draft{FormID: r.newFormID(), Key: k.Key, Version: k.Version, Current: k}
 	return page{template: "delete", Title: "Delete " + formatKey(k.Key), Data: d}, k.render(r)
@@ -118,7 +118,7 @@ func (d *draft) save(r *request, title string) (page, error) {
 	if err != nil {
 		return d.showAgain(r, page{template: "edit", Title: title}, err)
 	}
-	return page{redirect: keyURL(d.Key) + "&saved=1"}, nil
+	return page{redirect: r.db.KeyURL(d.Key) + "&saved=1"}, nil
 }
 
 // put keeps the TTL of an existing key.
@@ -146,7 +146,7 @@ func deleteKey(r *request) (page, error) {
 	if err := d.write(r, &kvv1.Operation{Kind: kvv1.OperationKind_OPERATION_KIND_DELETE}); err != nil {
 		return d.showAgain(r, page{template: "delete", Title: "Delete " + formatKey(d.Key)}, err)
 	}
-	return page{redirect: keyURL(d.Key) + "&deleted=1"}, nil
+	return page{redirect: r.db.KeyURL(d.Key) + "&deleted=1"}, nil
 }
 
 // write applies an operation under the draft's condition. A repeated submit gets the first result, instead

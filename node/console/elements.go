@@ -17,6 +17,8 @@ type elementPage struct {
 	Columns []string
 	Rows    [][]elementCell
 	Pages   []link
+	// Incomplete says that a restore or an import has not written all elements.
+	Incomplete bool
 }
 
 type elementCell struct {
@@ -53,7 +55,7 @@ func (r *request) readElements(key string) (*elementPage, error) {
 	if err != nil {
 		return nil, err
 	}
-	p, size := &elementPage{Columns: elementColumns[part.Type]}, 0
+	p, size := &elementPage{Columns: elementColumns[part.Type], Incomplete: part.Incomplete}, 0
 	for _, e := range part.Elements {
 		var row []elementCell
 		for _, content := range partsOf(part.Type, e) {

@@ -1,7 +1,6 @@
 package console
 
 import (
-	"net/url"
 	"slices"
 	"strings"
 )
@@ -17,24 +16,17 @@ const (
 // folderOf returns a key or a prefix up to and including its last separator.
 func folderOf(key string) string { return key[:strings.LastIndex(key, folderSeparator)+1] }
 
-func folderURL(prefix string) string {
-	if prefix == "" {
-		return "/ui/data"
-	}
-	return "/ui/data?prefix=" + url.QueryEscape(formatKey(prefix))
-}
-
 // trail returns links to the top and to the innermost folders that contain a prefix.
-func trail(prefix string) (links []link) {
+func (s keySpace) trail(prefix string) (links []link) {
 	for folder := folderOf(prefix); folder != ""; {
 		parent := folderOf(strings.TrimSuffix(folder, folderSeparator))
 		if len(links) == maxCrumbs-1 {
 			parent = "" // the last link stands for all that remain
 		}
-		links = append(links, link{formatKey(folder[len(parent):]), folderURL(folder), folder == prefix})
+		links = append(links, link{formatKey(folder[len(parent):]), s.folderURL(folder), folder == prefix})
 		folder = parent
 	}
-	links = append(links, link{"All keys", folderURL(""), prefix == ""})
+	links = append(links, link{"All keys", s.folderURL(""), prefix == ""})
 	slices.Reverse(links)
 	return links
 }

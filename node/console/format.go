@@ -3,7 +3,6 @@ package console
 import (
 	"fmt"
 	"html/template"
-	"net/url"
 	"strconv"
 	"strings"
 	"time"
@@ -16,7 +15,7 @@ import (
 // formats are the functions of the templates.
 var formats = template.FuncMap{
 	"bytes": humanize.IBytes, "rate": formatRate, "micros": formatMicros, "span": formatSpan, "count": formatCount,
-	"key": formatKey, "keyURL": keyURL, "sentence": sentence, "prose": prose, "plural": plural, "meter": newMeter,
+	"key": formatKey, "storedKeyURL": storedKeyURL, "sentence": sentence, "prose": prose, "plural": plural, "meter": newMeter,
 	"iso": func(t time.Time) string { return t.UTC().Format(time.RFC3339) },
 }
 
@@ -78,8 +77,6 @@ func formatKey(key string) string {
 	}
 	return key
 }
-
-func keyURL(key string) string { return "/ui/data/key?key=" + url.QueryEscape(key) }
 
 // sentence capitalizes a message, unless it starts with what may be a name.
 func sentence(text string) string {

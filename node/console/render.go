@@ -37,6 +37,7 @@ type page struct {
 type frame struct {
 	page
 	Node, Section string
+	Database      keySpace
 	User          string
 	HasToken      bool
 	KeysOnly      bool // the user may not view the cluster
