@@ -44,6 +44,20 @@ func (w *watch) checkTypes(set *kvv1.ChangeSet) error {
 	return nil
 }
 
+// checkTypes returns an error if the scan would have to return a collection as a value. The client checks
+// this itself, because nodes may take a request without any_type for the export of an older kvctl.
+func (src *scanSource) checkTypes(items []*kvv1.ScanItem) error {
+	if src.scan.anyType() || src.scan.keysOnly || src.withoutValues {
+		return nil
+	}
+	for _, item := range items {
+		if item.Collection != nil {
+			return wire.CollectionInRange(item.Key, item.Collection.Type)
+		}
+	}
+	return nil
+}
+
 func init() {
 	clienthooks.CommandOp = func(key string, command []byte) any { return Op{verb: verbCommand, key: key, value: command} }
 	clienthooks.WithCommand = func(command []byte) any {

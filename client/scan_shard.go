@@ -41,8 +41,9 @@ func (src *scanSource) request(r *route) *kvv1.ScanRequest {
 		Slots: &kvv1.Arc{From: uint32(src.arc.From), To: uint32(src.arc.To)},
 		From:  []byte(keys.from), To: []byte(keys.to), After: src.lastKey,
 		Elements: s.elements, Reverse: s.reverse, Order: s.order, Limit: src.limitStream(wanted),
-		KeysOnly: s.keysOnly || src.withoutValues, CountOnly: s.count, ForDelete: s.verb == verbDeleteRange, AnyType: s.anyType(),
+		KeysOnly: s.keysOnly || src.withoutValues, CountOnly: s.count, ForDelete: s.verb == verbDeleteRange,
 		Level: s.level, MinVersion: s.floor().most(src.arc), MaxAgeUs: s.maxAge, AnyReplica: s.replicas != replicaLeader,
+		AnyType: true, // see checkTypes
 	}
 	if src.keepsPosition() {
 		req.Level, req.MinVersion, req.MaxAgeUs = kvv1.ReadLevel_READ_LEVEL_SESSION, max(req.MinVersion, src.version), 0
@@ -59,6 +60,9 @@ func (src *scanSource) receiveFromShard() (uint64, error) {
 	if p.GetError() != nil {
 		src.retry.updateRoutes(p.GetRecord(), p.GetLeader())
 		return 0, wire.ErrorFromProto(p.GetError())
+	}
+	if err := src.checkTypes(p.GetItems()); err != nil {
+		return 0, err
 	}
 	if !src.started {
 		src.version = p.GetVersion()

@@ -146,6 +146,16 @@ func (g *Gate) MayRead(c *Caller, key []byte) bool {
 	return allowed || t != nil && !g.enforces(t, c)
 }
 
+// MayReadAll is MayRead for every key of every database.
+func (g *Gate) MayReadAll(c *Caller) bool {
+	for db := range database.Count {
+		if !g.MayRead(c, db.Bound(nil)) { // only the empty prefix covers the empty key
+			return false
+		}
+	}
+	return true
+}
+
 // Grants reports whether a caller could use a key without a refusal being made or reported.
 func (g *Gate) Grants(c *Caller, right Right, key []byte) bool {
 	_, allowed := g.allows(c, right, key)

@@ -146,6 +146,9 @@ type Options struct {
 	// has no bound. It is asked for each page of a scan and each frame of a KV.Watch. Nil allows
 	// everything.
 	AuthorizeRange func(ctx context.Context, verb Verb, from, to []byte) error
+	// ReadsAllDatabases reports whether the caller may read every key of every database. A negative answer
+	// is not a refusal, so it is neither counted nor audited. Nil means yes.
+	ReadsAllDatabases func(ctx context.Context) bool
 	// PermissionsVersion changes whenever AuthorizeRange may answer differently. Watches that share a
 	// stream are checked again only then. Nil means that permissions never change.
 	PermissionsVersion func() uint64

@@ -75,6 +75,9 @@ func (call *serverStream) scan(r *kvv1.ScanRequest, send func(*kvv1.ScanPage) er
 	if err != nil {
 		return err
 	}
+	if call.mayBeOldExport(r) {
+		spec.Database, spec.OnMarked = nil, errOldExport
+	}
 	view, err := call.view(group, r, stored)
 	if err != nil {
 		return err

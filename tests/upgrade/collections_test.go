@@ -91,3 +91,34 @@ func (u *upgrade) olderKvctlMeetsCollection(level int) {
 	}
 	u.olderKvctl("count jobs").Wants(t, "0")
 }
+
+// olderKvctlMeetsDatabase checks that whatever copies the cluster fails, and that the rest sees database 0.
+func (u *upgrade) olderKvctlMeetsDatabase(level int) {
+	t, dir := u.t, u.t.TempDir()
+	refused := []string{"export"}
+	if level > 1 {
+		if r := u.olderKvctl("backup create --to " + dir); r.Code != 0 {
+			t.Fatal(r)
+		}
+		refused = append(refused, "backup create --to "+t.TempDir(), "backup verify --from "+dir,
+			"backup restore --from "+dir, "backup prune --keep 1d --from "+dir)
+	}
+	u.Must(0, "put", "elsewhere", "v", "--database", "1")
+	u.Must(0, "backup", "create", "--to", dir)
+	before := u.Must(0, "backup", "list", "--from", dir).Stdout
+	for _, line := range refused {
+		if r := u.olderKvctl(line); r.Code <= 0 || !strings.Contains(r.Stderr, "use a newer") {
+			t.Errorf("%s: exit code %d: %s", line, r.Code, r.Stderr)
+		}
+	}
+	if after := u.Must(0, "backup", "list", "--from", dir).Stdout; after != before {
+		t.Errorf("the location had\n%sand now has\n%s", before, after)
+	}
+	if r := u.olderKvctl("scan"); r.Code != 0 || strings.Contains(r.Stdout, "elsewhere") {
+		t.Errorf("a scan failed or left database 0: %s", r.Stderr)
+	}
+	u.Must(0, "del", "elsewhere", "--database", "1")
+	if r := u.olderKvctl("export"); r.Code != 0 {
+		t.Errorf("an export with only database 0: %s", r.Stderr)
+	}
+}

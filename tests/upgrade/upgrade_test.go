@@ -103,6 +103,7 @@ func (u *upgrade) run(level int, r *rand.Rand) {
 	u.wantIndexed(names)
 	u.wantFilled()
 	u.olderKvctlMeetsCollection(level)
+	u.olderKvctlMeetsDatabase(level)
 	u.refusesOlder(names[1])
 	u.olderMayNotJoin()
 }
