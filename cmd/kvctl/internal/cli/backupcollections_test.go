@@ -19,11 +19,13 @@ import (
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
+	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/cluster/backup"
 	"github.com/ringfort/ringfort/internal/collection"
 	"github.com/ringfort/ringfort/internal/collectionclient"
 	"github.com/ringfort/ringfort/internal/database"
+	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/node/dump"
 	"github.com/ringfort/ringfort/node/nodetest"
 	"github.com/ringfort/ringfort/shardmap"
@@ -206,6 +208,13 @@ func TestBK3_CollectionsAreRestoredToEveryPointInTime(t *testing.T) {
 		interrupt(errInterrupted)
 		follower.Wait()
 		from.kvctl("backup", "verify", "--from", dir, "--read")
+		segments, _ := filepath.Glob(filepath.Join(dir, "changes", "*"))
+		if !slices.ContainsFunc(segments, func(name string) bool {
+			text, _ := os.ReadFile(name)
+			return regexp.MustCompile(`"format": ?4`).Match(text)
+		}) {
+			t.Error("earlier releases would accept the segment with transactions on collections (BK4)")
+		}
 
 		to, restore := newSite(t, 3), []string{"backup", "restore", "--from", dir, "--key-file", keyFile}
 		for i, at := range times {
@@ -262,4 +271,78 @@ func TestBK4_OlderToolsFailOnlyWithCollectionsOrDatabases(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestBK4_AnOlderExportOmitsNothing(t *testing.T) {
+	for _, tc := range []struct {
+		line           string
+		older, current error // of a scan of all values
+	}{
+		{`{"key":"k","value":""}`, nil, nil},
+		{`{"key":"k","set":[""]}`, kverr.WrongType, client.ErrWrongType},
+		{`{"db":1,"key":"k","set":[""]}`, kverr.Invalid, nil},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			s, ctx := newSite(t, 1), t.Context()
+			s.load(exitOK, tc.line)
+			conn := s.cluster.Conn(0)
+			defer conn.Close()
+			scan, err := kvv1.NewKVClient(conn).Scan(ctx, &kvv1.ScanRequest{Shard: 2, Slots: &kvv1.Arc{To: shardmap.Slots}, Order: kvv1.ScanOrder_SCAN_ORDER_SLOT})
+			s.must(nil, err)
+			if _, err := scan.Recv(); !errors.Is(wire.ErrorFromStatus(err, wire.Unsent), tc.older) {
+				t.Errorf("an older export of %s: %v", tc.line, err)
+			}
+
+			kv, err := client.Open(ctx, s.cluster.Servers[0].Address(), client.WithDialer(s.cluster.Dial))
+			s.must(nil, err)
+			defer kv.Close()
+			for _, failure := range kv.Scan(ctx, client.All(), client.BySlot()) {
+				err = failure
+			}
+			if !errors.Is(err, tc.current) {
+				t.Errorf("a current client's scan of %s: %v", tc.line, err)
+			}
+		})
+	}
+}
+
+func TestAnImportStaysInTheChosenDatabase(t *testing.T) {
+	const live = `{"key":"k","value":"live"}` + "\n"
+	synctest.Test(t, func(t *testing.T) {
+		s := newSite(t, 1)
+		s.load(exitOK, live)
+		s.load(exitUsage, `{"db":0,"key":"k","ttl":-1,"type":"set","value":["a"],"size":1}`, "--database", "2")
+		s.load(exitUsage, `{"db":1,"key":"k","value":"v"}`, "--database", "0")
+		s.load(exitOK, `{"db":2,"key":"k","value":"v"}`, "--database", "2")
+		s.wantLines(live + `{"db":2,"key":"k","value":"v"}` + "\n")
+	})
+}
+
+// interrupted is a target that accepts only the first patch of a collection.
+type interrupted struct{ backup.ClusterTarget }
+
+func (i interrupted) Patch(ctx context.Context, key string, patch collection.Patch, ttl time.Duration, version uint64) (uint64, error) {
+	if !patch.Replace {
+		return 0, errInterrupted
+	}
+	return i.ClusterTarget.Patch(ctx, key, patch, ttl, version)
+}
+
+func TestBK3_AnInterruptedRestoreIsCompletedByAnother(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, ctx, dir := newSite(t, 1), t.Context(), t.TempDir()
+		s.load(exitOK, longList("q", 300))
+		want, id := s.kvctl("export"), strings.TrimSpace(s.kvctl("backup", "create", "--to", dir))
+		manifest, err := backup.Load(ctx, backup.Dir(dir), id)
+		s.must(nil, err)
+		to := interrupted{backup.ClusterTarget{Client: s.kv, Timeout: time.Minute}}
+		if _, err := manifest.Restore(ctx, backup.Dir(dir), nil, to, func(int) {}); !errors.Is(err, errInterrupted) {
+			t.Fatalf("the restore returns %v", err)
+		}
+		if _, err := s.redis("rpush q new"); !errors.Is(err, client.ErrWrongType) {
+			t.Errorf("a push that the next restore would discard: %v", err)
+		}
+		s.kvctl("backup", "restore", "--from", dir, "--if-absent")
+		s.wantLines(want)
+	})
 }

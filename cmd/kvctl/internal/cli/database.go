@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strconv"
 	"sync/atomic"
 
 	"github.com/spf13/cobra"
@@ -19,16 +20,37 @@ var errDatabaseLevel = &commandError{code: exitConflict, hint: "kvctl cluster up
 	err: fmt.Errorf("databases other than 0 require cluster version %d", shardmap.DatabaseLevel)}
 
 // databaseFlag is the value of --database.
-type databaseFlag struct{ database.Number }
+type databaseFlag struct {
+	database.Number
+	given bool
+}
 
 // Set implements pflag.Value.
 func (f *databaseFlag) Set(text string) (err error) {
+	f.given = true
 	f.Number, err = database.Parse(text)
 	return err
 }
 
 // Type implements pflag.Value.
 func (*databaseFlag) Type() string { return "database" }
+
+// chosen returns nil if the flag was not given.
+func (f *databaseFlag) chosen() *database.Number {
+	if !f.given {
+		return nil
+	}
+	return &f.Number
+}
+
+// describeKey returns the quoted name of a stored key, and its database unless that is 0.
+func describeKey(stored string) string {
+	db, key := database.Split(stored)
+	if db == 0 {
+		return strconv.Quote(key)
+	}
+	return fmt.Sprintf("%q in database %s", key, db)
+}
 
 // inDatabase gives commands the flag --database, which openClient honors.
 func (a *app) inDatabase(cmds ...*cobra.Command) []*cobra.Command {

@@ -78,7 +78,7 @@ warns about each shard that has no leader and whose replicas have not applied al
 				return err
 			}
 			bounded := len(f.described(args)) > 0
-			if f.implied = !bounded && !cmd.Flags().Changed("database"); f.implied {
+			if f.implied = !bounded && !f.database.given; f.implied {
 				f.database.Number = database.All
 			} else if bounded && f.database.Number == database.All {
 				return usageErrorf("export each database separately", "--database all cannot be combined with PREFIX, --from or --to")

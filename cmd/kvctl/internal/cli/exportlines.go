@@ -75,6 +75,5 @@ func (x *exportLines) turnTo(key string) error {
 	if x.open = ""; open == "" || open == key {
 		return nil
 	}
-	db, name := database.Split(open)
-	return x.torn(fmt.Errorf("only a part of the collection %q in database %s could be read", name, db))
+	return x.torn(fmt.Errorf("only a part of the collection %s could be read", describeKey(open)))
 }

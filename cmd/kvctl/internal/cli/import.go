@@ -107,7 +107,7 @@ later record for the same key, which may have been written without being acknowl
 	flags.BoolVar(&f.ifAbsent, "if-absent", false, "leave existing keys unchanged")
 	flags.BoolVar(&f.allowPartial, "allow-partial", false, "accept a partial export, or an etcd dump made with --limit")
 	flags.BoolVar(&f.allowEmptyValues, "allow-empty-values", false, "accept an etcd dump in which every value is empty")
-	flags.Var(&f.database, "database", "database `number` for the records that have no \"db\"")
+	flags.Var(&f.database, "database", "database `number` to import into; a record whose \"db\" differs is invalid")
 	registerEncoding(cmd, &f.encoding)
 	flags.StringVar(&f.acks, "acks", "", "file to append acknowledged records to; with --verify-only, check only those records")
 	return cmd
@@ -140,7 +140,7 @@ func (a *app) runImport(ctx context.Context, f importFlags, name string) error {
 	}
 	defer input.Close()
 	opts := ndjson.Options{
-		Database: f.database.Number, Concurrency: f.concurrency, MaxBytes: f.inFlight, Rate: f.rate,
+		Database: f.database.chosen(), Concurrency: f.concurrency, MaxBytes: f.inFlight, Rate: f.rate,
 		SkipBad: f.skipBad, KeepGoing: f.keepGoing, Timeout: a.timeoutOr(importTimeout),
 		AllowPartial: f.allowPartial, AllowEmptyValues: f.allowEmptyValues,
 		Notice: func(text string) { a.note("%s: %s", input.name, text) },
@@ -278,7 +278,7 @@ func (a *app) verify(ctx context.Context, f importFlags, input *textInput, from 
 		}
 	}
 	for _, p := range found.Examples {
-		a.note("line %d: %q: %s", p.Line, database.Key(p.Key), p.Problem)
+		a.note("line %d: %s: %s", p.Line, describeKey(p.Key), p.Problem)
 	}
 	a.note("%s keys: %s equal, %d missing, %d different, %d unreadable, %d bad lines; %.1f s, %s keys/s",
 		humanize.Comma(int64(found.Keys)), humanize.Comma(int64(found.Equal)), found.Missing, found.Different, found.Unreadable,

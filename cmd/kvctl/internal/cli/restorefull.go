@@ -89,7 +89,7 @@ func (a *app) beginRestore(ctx context.Context, source *restoreSource, to *backu
 			if err != nil {
 				return "", err
 			}
-			return "", &commandError{code: exitConflict, err: fmt.Errorf("the cluster is not empty: it has the key %q, for example", item.Key),
+			return "", &commandError{code: exitConflict, err: fmt.Errorf("the cluster is not empty: it has the key %s, for example", describeKey(item.Key)),
 				hint: "restore into a new cluster, or use --prefix or --if-absent to restore into a live one"}
 		}
 	}

@@ -27,8 +27,8 @@ type Store interface {
 
 // Options of Load and Verify.
 type Options struct {
-	// Database is that of the records that name none.
-	Database database.Number
+	// Database is that of all records, if it is set. Otherwise each may name its own.
+	Database *database.Number
 	// Concurrency is the number of operations in flight, at least 1.
 	Concurrency int
 	// MaxBytes bounds the keys and values in flight, at least 1.

@@ -3,7 +3,6 @@ package ndjson
 import (
 	"bufio"
 	"bytes"
-	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -59,7 +58,9 @@ func (r *Reader) Next() (*Record, error) {
 		return nil, err
 	}
 	record.Size = r.in.size
-	record.Key = cmp.Or(record.db, &r.opts.Database).Prefix([]byte(record.Key)) + record.Key
+	if err := record.place(r.opts.Database); err != nil {
+		return nil, err
+	}
 	if err := r.pages.add(record); err != nil {
 		return nil, err
 	}

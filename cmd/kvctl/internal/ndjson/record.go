@@ -1,6 +1,7 @@
 package ndjson
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"math"
@@ -24,6 +25,18 @@ type Record struct {
 	Page *Page
 
 	db *database.Number // nil unless the line names one; Reader.Next returns stored keys
+}
+
+// place turns the key into a stored key. If the user has chosen a database, the record must not name
+// another, because either choice could overwrite keys that the user meant to keep.
+func (r *Record) place(chosen *database.Number) error {
+	if chosen != nil && r.db != nil && *chosen != *r.db {
+		hint := fmt.Sprintf("omit --database to keep the databases, or move all records with: jq -c 'del(.db)' FILE | kvctl import --database %s -", chosen)
+		return &LineError{Line: r.Line, Err: textfile.Errorf(hint, "key %q belongs to database %s, but --database is %s", r.Key, r.db, chosen)}
+	}
+	var db database.Number
+	r.Key = cmp.Or(r.db, chosen, &db).Prefix([]byte(r.Key)) + r.Key
+	return nil
 }
 
 // bytes is the size of the key and its data.
