@@ -69,8 +69,14 @@ func TestCopiesNoticeANewCollection(t *testing.T) {
 			}
 			time.Sleep(time.Second)
 		}
-		if item, _ := m.Get("k"); item.Collection == nil || item.Collection.Type != "set" || item.Value != nil {
-			t.Errorf("the mirror has %+v", item)
+		kv.must(kv.Expire(ctx, "k", time.Hour))
+		later := mirror.New(kv.Client, client.All())
+		defer later.Close()
+		time.Sleep(time.Second)
+		for _, m := range []*mirror.Mirror{m, later} {
+			if item, _ := m.Get("k"); item.Collection == nil || item.Collection.Type != "set" || item.Value != nil || item.Expires.IsZero() {
+				t.Errorf("the mirror has %+v", item)
+			}
 		}
 		if reply, _, err := collectionclient.Read(ctx, kv.Client, "k", collection.NewCommand("scard")); reply.Int != 2 {
 			t.Errorf("the set has %+v members: %v", reply, err)

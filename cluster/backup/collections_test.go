@@ -1,7 +1,10 @@
 package backup
 
 import (
+	"context"
+	"slices"
 	"testing"
+	"time"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/internal/collection"
@@ -27,4 +30,60 @@ func TestBK3_OnePageIsNotReusedForAnother(t *testing.T) {
 			}
 		}
 	}
+}
+
+// withList is a cluster whose key listKey holds a list with one element in each page.
+type withList struct{ *spread }
+
+const listKey, listElements = "{0}0", "abcde"
+
+func (c withList) Read(ctx context.Context, cut []byte, of *adminv1.CutShard, after []byte) (*adminv1.ReadCutResponse, error) {
+	resp, err := c.spread.Read(ctx, cut, of, after)
+	at := slices.IndexFunc(resp.GetRecords(), func(r *adminv1.CutRecord) bool { return string(r.Key) == listKey })
+	if at < 0 {
+		return resp, err
+	}
+	var pages []*adminv1.CutRecord
+	for i, value := range []byte(listElements) {
+		page := collection.Patch{Type: collection.List, Replace: i == 0, Incomplete: i < len(listElements)-1,
+			Elements: []collection.Element{{Name: collection.ListName(int64(i)), Value: []byte{value}}}}
+		pages = append(pages, &adminv1.CutRecord{Key: []byte(listKey), Version: 1, Page: true, Value: page.Encode()})
+	}
+	resp.Records = slices.Replace(resp.Records, at, at+1, pages...)
+	return resp, err
+}
+
+// joining is a target that stores the elements of a patch as one string.
+type joining struct{ *memory }
+
+func (j joining) Patch(ctx context.Context, key string, patch collection.Patch, ttl time.Duration, _ uint64) (uint64, error) {
+	var joined []byte
+	for _, e := range patch.Elements {
+		joined = append(joined, e.Value...)
+	}
+	return 1, j.Put(ctx, key, joined, ttl)
+}
+
+func TestBK3_AnIndexedBackupKeepsItsCollectionsThroughAPrune(t *testing.T) {
+	withLarge(t, func(l large) {
+		l.put(0, listElements)
+		l.backUp()
+		l.put(1, "second")
+		made, err := Create(l.Context(), withList{l.spread}, l.storage, l.options)
+		if err != nil {
+			l.Fatal(err)
+		}
+		if keys, _, _ := made.Totals(); made.Format != indexedFormat+extension || keys != largeSlots*keysPerSlot {
+			l.Errorf("the backup has format %d and %d keys", made.Format, keys)
+		}
+		time.Sleep(2 * orphanAge)
+		if pruned := l.prune(Keep{Last: 1}); len(pruned.Backups) != 1 {
+			l.Errorf("%d backups were pruned", len(pruned.Backups))
+		}
+		got := joining{newMemory(1)}
+		if _, err := made.Restore(l.Context(), l.storage, nil, got, func(int) {}); err != nil {
+			l.Fatal(err)
+		}
+		same(l.T, got.memory, l.memory)
+	})
 }

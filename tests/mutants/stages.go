@@ -38,6 +38,7 @@ var stages = []Stage{
 	{Name: "cuts", Package: "./raftstore", Args: []string{"-run=TestACut"}, Limit: time.Minute},
 	{Name: "settings", Package: "./node/settings", Limit: 2 * time.Minute},
 	{Name: "restores", Package: "./cluster/backup", Args: []string{"-run=TestSelectedKeys"}, Limit: time.Minute},
+	{Name: "collection-copies", Package: "./cmd/kvctl/internal/cli", Args: []string{"-run=^TestBK|ChosenDatabase"}, Limit: 2 * time.Minute},
 	{Name: "restore-txns", Package: "./cluster/backup", Args: []string{"-run=Transaction"}, Limit: time.Minute},
 	{Name: "sizes", Package: "./node", Args: []string{"-run=LargeShards|BusyShards|SmallShards"}, Limit: 3 * time.Minute},
 	{Name: "moves", Package: "./node", Args: []string{"-run=WhereOneIs|GivenUp|NewController"}, Limit: 3 * time.Minute},
