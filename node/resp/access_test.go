@@ -59,7 +59,7 @@ var matrix = []struct {
 	{allowed: "root reader limited", requests: []string{
 		"GET $a", "STRLEN $a", "GETRANGE $a 0 1", "SUBSTR $a 0 1", "MGET $a $a2", "EXISTS $a", "TOUCH $a", "TYPE $a", "GETEX $a",
 		"TTL $a", "PTTL $a", "EXPIRETIME $a", "PEXPIRETIME $a", "GETBIT $a 0", "BITCOUNT $a", "BITPOS $a 1", "BITFIELD_RO $a GET u8 0",
-		"WATCH $a", "MULTI ; GET $a ; EXEC", "SCAN 0 MATCH a/*", "KEYS a/*",
+		"WATCH $a", "MULTI ; GET $a ; EXEC", "SCAN 0 MATCH a/*", "KEYS a/*", "EVAL return(redis.call('KEYS','a/*')) 0",
 		"EVAL $read 1 $a", "EVAL_RO $read 1 $a", "SCRIPT LOAD $read ; EVALSHA $sha 1 $a", "SCRIPT LOAD $read ; EVALSHA_RO $sha 1 $a",
 	}},
 	{allowed: "root writer limited", requests: []string{
@@ -105,7 +105,7 @@ var matrix = []struct {
 	// The remaining requests reach beyond the prefix a/.
 	{allowed: "root reader", requests: []string{
 		"GET $b", "MGET $a $b", "EXISTS $a $b", "WATCH $a $b", "MULTI ; GET $a ; GET $b ; EXEC", "EVAL $read 1 $b", "EVAL $read 2 $a $b",
-		"SCAN 0", "SCAN 0 MATCH a*", "SCAN 0 MATCH [a]/*", "SCAN 16384", "KEYS *", "DBSIZE", "RANDOMKEY", "INFO keyspace",
+		"SCAN 0", "SCAN 0 MATCH a*", "SCAN 0 MATCH [a]/*", "SCAN 16384", "KEYS *", "EVAL return(redis.call('KEYS','*')) 0", "DBSIZE", "RANDOMKEY", "INFO keyspace",
 		"CLUSTER COUNTKEYSINSLOT $slot", "CLUSTER GETKEYSINSLOT $slot 9",
 	}},
 	{allowed: "root writer", requests: []string{"SET $b 8", "MSET $a 8 $b 8", "MULTI ; SET $a 8 ; SET $b 8 ; EXEC"}},

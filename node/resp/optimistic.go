@@ -9,6 +9,7 @@ import (
 	"github.com/ringfort/ringfort/node/executor"
 	"github.com/ringfort/ringfort/node/kvserver"
 	"github.com/ringfort/ringfort/node/resp/command"
+	"github.com/ringfort/ringfort/node/resp/glob"
 	"github.com/ringfort/ringfort/node/resp/groupcommit"
 	"github.com/ringfort/ringfort/node/resp/protocol"
 )
@@ -98,7 +99,10 @@ func (c *conn) optimistic(j *groupcommit.Job, keys [][]byte, redirect bool, dead
 func (c *conn) newView(keys [][]byte, answers []*kvv1.Answer) *command.View {
 	view := command.NewView(&c.env, keys, answers)
 	view.ChargeTo(c.replyMemory)
-	view.ReadFrom(command.Source{Read: func(ops []*kvv1.Operation) []*kvv1.Answer { return c.do(ops, executor.Mode{}) }})
+	view.ReadFrom(command.Source{
+		Read: func(ops []*kvv1.Operation) []*kvv1.Answer { return c.do(ops, executor.Mode{}) },
+		Scan: func(match glob.Pattern) ([]protocol.Value, error) { return c.collect(match, c.served()) },
+	})
 	return view
 }
 

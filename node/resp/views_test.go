@@ -171,3 +171,16 @@ func TestGC3_AnUndeclaredKeyIsPartOfItsStep(t *testing.T) {
 		s.want(slices.Concat(forEach(numbered(4, "{t}"), evalOf("return redis.call('GET', '{t}other')", "1 $key"), `"v"`), []string{"SET {t}other w", "OK"})...)
 	})
 }
+
+func TestAScriptListsKeysWithItsOwnChanges(t *testing.T) {
+	withCluster(t, nodetest.Options{Shards: 2}, func(t *testing.T, c *cluster) {
+		const list = "local keys = redis.call('KEYS', 'a*') table.sort(keys) return keys"
+		s := c.connect(plainPort, 0)
+		s.want("SET a0 v", "OK", "SELECT 2", "OK", "MSET a1 v a2 v b v", "OK", "RPUSH a3 x", "1")
+		s.want(evalOf("redis.call('MOVE', 'a1', 0) redis.call('LPOP', 'a3') redis.call('SADD', 'a4', 1) "+list, "2 a2 b"), `["a2" "a4"]`)
+		// These would otherwise share a commit.
+		s.want(forEach(numbered(8, "a5"), "SET $key v", "OK", evalOf("return #redis.call('KEYS', KEYS[1])", "1 $key"), "1")...)
+		s.want(evalOf("return redis.call('DEL', unpack(redis.call('KEYS', 'a*')))", "0"), "10", "KEYS *", `["b"]`)
+		c.wantNoMemoryHeld()
+	})
+}

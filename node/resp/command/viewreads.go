@@ -7,6 +7,7 @@ import (
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/internal/collection"
+	"github.com/ringfort/ringfort/node/resp/glob"
 	"github.com/ringfort/ringfort/node/resp/protocol"
 )
 
@@ -21,6 +22,8 @@ type Source struct {
 	Read func([]*kvv1.Operation) []*kvv1.Answer
 	// Admits, if set, decides whether the current step of a shared view may use more keys.
 	Admits func(keys [][]byte) bool
+	// Scan lists the matching keys of the caller's database. A shared view has none.
+	Scan func(glob.Pattern) ([]protocol.Value, error)
 }
 
 type lazyReads struct {
@@ -55,11 +58,45 @@ func (v *View) Loaded() ([][]byte, []*kvv1.Answer) {
 }
 
 func (v *View) fetch(ops ...*kvv1.Operation) (answers []*kvv1.Answer) {
-	if v.wait == nil {
-		return v.source.Read(ops)
-	}
-	v.wait(func() { answers = v.source.Read(ops) })
+	v.waitFor(func() { answers = v.source.Read(ops) })
 	return answers
+}
+
+func (v *View) waitFor(read func()) {
+	if v.wait == nil {
+		read()
+	} else {
+		v.wait(read)
+	}
+}
+
+// Matching is KEYS. It agrees with what the view has read and written, but the commit does not depend on
+// the other keys, because transactions cannot lock a range.
+func (v *View) Matching(pattern []byte) protocol.Value {
+	match, problem := glob.Parse(pattern)
+	if problem.IsError() {
+		return problem
+	}
+	if v.source.Scan == nil {
+		v.Abort(errNotShared)
+	}
+	if v.aborted.IsError() {
+		return v.aborted
+	}
+	var found []protocol.Value
+	var err error
+	if v.waitFor(func() { found, err = v.source.Scan(match) }); err != nil {
+		v.Abort(Failure(err))
+		return v.aborted
+	}
+	db := v.env.Database
+	found = slices.DeleteFunc(found, func(key protocol.Value) bool { return v.has(db.Store(key.Text)) })
+	for _, e := range v.entries {
+		if key, here := db.Load(e.key); here && match.Matches(string(key)) && v.peek(e.key).exists {
+			found = append(found, protocol.Bulk(key))
+		}
+	}
+	return protocol.Array(found...)
 }
 
 // entryBytes is about the memory of an entry with its answer.
