@@ -40,14 +40,32 @@ func (l *lane) popsForNobody() bool {
 // Pops reports whether an operation may remove elements for its caller.
 // It counts every removal in a transaction, because scripts also pop by reading and then removing.
 func Pops(op *kvv1.Operation) bool {
-	const command = kvv1.OperationKind_OPERATION_KIND_COLLECTION
-	if op.Kind == command {
+	if op.Kind == kvv1.OperationKind_OPERATION_KIND_COLLECTION {
 		return collection.FlagsOf(op.Value)&collection.Pops != 0
 	}
-	removes := func(l *kvv1.Leaf) bool {
-		return l.GetKind() == command && collection.FlagsOf(l.Value)&collection.Removes != 0
+	return op.Txn != nil && (removesElements(op.Txn.Then) || removesElements(op.Txn.Otherwise))
+}
+
+// removesElements includes draining a collection by reading it and then deleting its key.
+func removesElements(leaves []*kvv1.Leaf) bool {
+	read := make(map[string]bool)
+	for _, l := range leaves {
+		switch l.GetKind() {
+		case kvv1.OperationKind_OPERATION_KIND_DELETE:
+			if read[string(l.Key)] {
+				return true
+			}
+		case kvv1.OperationKind_OPERATION_KIND_COLLECTION:
+			switch spec := collection.SpecOf(l.Value); {
+			case spec == nil:
+			case spec.Flags&collection.Removes != 0:
+				return true
+			case spec.Type != collection.None && !spec.Writes():
+				read[string(l.Key)] = true
+			}
+		}
 	}
-	return slices.ContainsFunc(op.Txn.GetThen(), removes) || slices.ContainsFunc(op.Txn.GetOtherwise(), removes)
+	return false
 }
 
 // AuthorizeWait checks that the caller may read the keys of a blocking command, and change them if it pops.

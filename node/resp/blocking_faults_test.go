@@ -145,6 +145,7 @@ func TestX5_ALargeElementSurvivesALostReply(t *testing.T) {
 	}{
 		{request: "BLMOVE q {q}2 LEFT LEFT 1", reply: `"E"`},
 		{request: "EVAL return(redis.call('LPOP',KEYS[1])) 1 q", reply: `"E"`},
+		{request: evalOf("local all = redis.call('LRANGE', 'q', 0, -1) redis.call('DEL', 'q') redis.call('RPUSH', 'q', all[2]) return all[1]", "1 q"), reply: `"E"`},
 		{request: "LPOP q", reply: `"E"`, longer: time.Minute},
 		{request: "BLPOP q 1", reply: `["q" "E"]`},
 		{request: "BLPOP q 1", reply: `["q" "E"]`, stop: true},

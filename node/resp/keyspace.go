@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/ringfort/ringfort/client"
+	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/node/resp/command"
 	"github.com/ringfort/ringfort/node/resp/glob"
 	"github.com/ringfort/ringfort/node/resp/keycount"
@@ -33,8 +34,8 @@ func (c *conn) served() []shardmap.Arc {
 }
 
 // collect returns the keys in some slots that match a pattern.
-func (c *conn) collect(match glob.Pattern, slots []shardmap.Arc, opts ...client.ScanOption) (found []protocol.Value, _ error) {
-	for key, err := range c.opts.Executor.ScanKeys(c.inDatabase(), client.Prefix(match.Prefix()), slots, opts...) {
+func (c *conn) collect(ctx context.Context, match glob.Pattern, slots []shardmap.Arc, opts ...client.ScanOption) (found []protocol.Value, _ error) {
+	for key, err := range c.opts.Executor.ScanKeys(ctx, client.Prefix(match.Prefix()), slots, opts...) {
 		if err == nil && match.Matches(key) {
 			found, err = append(found, protocol.Bulk(key)), c.replyMemory.Reserve(keyOverhead+len(key))
 		}
@@ -50,11 +51,23 @@ func (c *conn) keys(args [][]byte) protocol.Value {
 	if problem.IsError() {
 		return problem
 	}
-	found, err := c.collect(match, c.served())
+	found, err := c.collect(c.inDatabase(), match, c.served())
 	if err != nil {
 		return command.Failure(err)
 	}
 	return protocol.Array(found...)
+}
+
+// keysUntil is KEYS for a script, whose context has its time limit but no credentials.
+func (c *conn) keysUntil(script context.Context, match glob.Pattern) ([]protocol.Value, error) {
+	ctx, cancel := context.WithCancel(c.inDatabase())
+	defer cancel()
+	defer context.AfterFunc(script, cancel)()
+	found, err := c.collect(ctx, match, c.served())
+	if script.Err() != nil {
+		return nil, kverr.New(kverr.Invalid, "script exceeded its time limit in KEYS; nothing was written. Use SCAN outside the script")
+	}
+	return found, err
 }
 
 func (c *conn) countKeys(arcs []shardmap.Arc) protocol.Value {
@@ -113,7 +126,7 @@ func (s *Server) scanToCount(ctx context.Context, slots shardmap.Arc, after stri
 func (c *conn) randomKey([][]byte) protocol.Value {
 	arcs := c.served()
 	for _, arc := range append(from(arcs, shardmap.Slot(c.random.IntN(shardmap.Slots))), arcs...) {
-		found, err := c.collect(glob.All, []shardmap.Arc{arc}, client.Limit(1))
+		found, err := c.collect(c.inDatabase(), glob.All, []shardmap.Arc{arc}, client.Limit(1))
 		if err != nil {
 			return command.Failure(err)
 		}
@@ -181,7 +194,7 @@ func (c *conn) getKeysInSlot(args [][]byte) protocol.Value {
 	case limit == 0:
 		return protocol.Array()
 	}
-	found, err := c.collect(glob.All, []shardmap.Arc{slot}, client.Limit(int(min(limit, math.MaxInt32))))
+	found, err := c.collect(c.inDatabase(), glob.All, []shardmap.Arc{slot}, client.Limit(int(min(limit, math.MaxInt32))))
 	if err != nil {
 		return command.Failure(err)
 	}

@@ -9,7 +9,6 @@ import (
 	"github.com/ringfort/ringfort/node/executor"
 	"github.com/ringfort/ringfort/node/kvserver"
 	"github.com/ringfort/ringfort/node/resp/command"
-	"github.com/ringfort/ringfort/node/resp/glob"
 	"github.com/ringfort/ringfort/node/resp/groupcommit"
 	"github.com/ringfort/ringfort/node/resp/protocol"
 )
@@ -101,7 +100,7 @@ func (c *conn) newView(keys [][]byte, answers []*kvv1.Answer) *command.View {
 	view.ChargeTo(c.replyMemory)
 	view.ReadFrom(command.Source{
 		Read: func(ops []*kvv1.Operation) []*kvv1.Answer { return c.do(ops, executor.Mode{}) },
-		Scan: func(match glob.Pattern) ([]protocol.Value, error) { return c.collect(match, c.served()) },
+		Scan: c.keysUntil,
 	})
 	return view
 }

@@ -2,6 +2,7 @@ package command
 
 import (
 	"bytes"
+	"context"
 	"slices"
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
@@ -23,7 +24,7 @@ type Source struct {
 	// Admits, if set, decides whether the current step of a shared view may use more keys.
 	Admits func(keys [][]byte) bool
 	// Scan lists the matching keys of the caller's database. A shared view has none.
-	Scan func(glob.Pattern) ([]protocol.Value, error)
+	Scan func(context.Context, glob.Pattern) ([]protocol.Value, error)
 }
 
 type lazyReads struct {
@@ -72,7 +73,7 @@ func (v *View) waitFor(read func()) {
 
 // Matching is KEYS. It agrees with what the view has read and written, but the commit does not depend on
 // the other keys, because transactions cannot lock a range.
-func (v *View) Matching(pattern []byte) protocol.Value {
+func (v *View) Matching(ctx context.Context, pattern []byte) protocol.Value {
 	match, problem := glob.Parse(pattern)
 	if problem.IsError() {
 		return problem
@@ -85,7 +86,7 @@ func (v *View) Matching(pattern []byte) protocol.Value {
 	}
 	var found []protocol.Value
 	var err error
-	if v.waitFor(func() { found, err = v.source.Scan(match) }); err != nil {
+	if v.waitFor(func() { found, err = v.source.Scan(ctx, match) }); err != nil {
 		v.Abort(Failure(err))
 		return v.aborted
 	}

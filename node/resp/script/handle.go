@@ -1,6 +1,7 @@
 package script
 
 import (
+	"context"
 	"reflect"
 	"time"
 
@@ -17,6 +18,9 @@ func (h *Handle) Wait(blocking func()) {
 	m.ticket.park(m.ctx, blocking)
 	m.start = m.start.Add(time.Since(began))
 }
+
+// Context ends when the run has to stop.
+func (h *Handle) Context() context.Context { return h.machine.meter.ctx }
 
 // wantedResults locates the number of results that the current call keeps, which gopher-lua does not export.
 var wantedResults = func() []int {
