@@ -16,7 +16,7 @@ import (
 const dumpHelp = `Usage: kvnode dump --data-dir DIR --shard N > FILE
 
 Print the keys of one replica of a stopped node, in the format of kvctl import. Use it to save the
-data of a quarantined replica. After a crash, the most recent writes may be missing.
+data of a quarantined replica. The most recent writes may be missing, even after a graceful stop.
 `
 
 func runDump(args []string) int {

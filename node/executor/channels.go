@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/ringfort/ringfort/internal/database"
+	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/node/access"
 	"github.com/ringfort/ringfort/node/kvserver"
 )
@@ -17,7 +18,11 @@ func (e *Executor) AuthorizeChannel(ctx context.Context, verb kvserver.Verb, cha
 	if err := e.checkLogin(ctx); err != nil {
 		return err
 	}
-	return e.opts.Guard.AuthorizeKey(ctx, verb, channelDatabase.Store(channel))
+	err := e.opts.Guard.AuthorizeKey(ctx, verb, channelDatabase.Store(channel))
+	if kverr.KindOf(err) == kverr.Denied {
+		return kverr.New(kverr.Denied, "%v (a channel counts as the key of the same name in database %s)", err, channelDatabase)
+	}
+	return err
 }
 
 // ShowsChannel reports whether the caller may subscribe to a channel. It audits nothing.

@@ -314,6 +314,9 @@ func TestAnImportStaysInTheChosenDatabase(t *testing.T) {
 		s.load(exitUsage, `{"db":0,"key":"k","ttl":-1,"type":"set","value":["a"],"size":1}`, "--database", "2")
 		s.load(exitUsage, `{"db":1,"key":"k","value":"v"}`, "--database", "0")
 		s.load(exitOK, `{"db":2,"key":"k","value":"v"}`, "--database", "2")
+		both := filepath.Join(t.TempDir(), "both.ndjson")
+		s.kvctl("export", "--file", both)
+		s.run(t.Context(), exitUsage, "", "import", both, "--database", "2")
 		s.wantLines(live + `{"db":2,"key":"k","value":"v"}` + "\n")
 	})
 }

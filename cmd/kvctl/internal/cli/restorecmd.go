@@ -164,7 +164,7 @@ func (a *app) restore(ctx context.Context, f restoreFlags) error {
 	}
 	if len(only.Prefix) > 0 && done.Records+done.Due+done.Existing == 0 {
 		return &commandError{code: exitNotFound, err: fmt.Errorf("%s has no selected key with the prefix %q", source, only.Prefix),
-			hint: "choose a state from before the keys were deleted with --at or --id; a prefix is not a pattern"}
+			hint: "choose a state from before the keys were deleted with --at or --id; a prefix is not a pattern, and is in database 0 without --database"}
 	}
 	if only.Database != nil && done.Records+done.Due+done.Existing == 0 {
 		return &commandError{code: exitNotFound, err: fmt.Errorf("%s has no selected key in database %s", source, only.Database),

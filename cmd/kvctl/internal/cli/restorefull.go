@@ -90,7 +90,7 @@ func (a *app) beginRestore(ctx context.Context, source *restoreSource, to *backu
 				return "", err
 			}
 			return "", &commandError{code: exitConflict, err: fmt.Errorf("the cluster is not empty: it has the key %s, for example", describeKey(item.Key)),
-				hint: "restore into a new cluster, or use --prefix or --if-absent to restore into a live one"}
+				hint: "restore into a new cluster, or use --database, --prefix or --if-absent to restore into a live one"}
 		}
 	}
 	return mark, a.markRestore(ctx, mark, false)

@@ -108,7 +108,7 @@ func (o *pageOrder) add(r *Record) error {
 func (o *pageOrder) abandon() {
 	if r := o.open; r != nil && o.torn == nil {
 		o.torn = &IncompleteError{Line: r.Line, Partial: true, Err: textfile.Errorf(partialFix,
-			"the rest of the %s %q is missing; once imported, the key refuses commands until it is replaced or deleted", r.Page.Type, database.Key(r.Key))}
+			"the rest of the %s %q is missing; if its beginning is or was imported, the key refuses commands until it is replaced or deleted", r.Page.Type, database.Key(r.Key))}
 	}
 	o.open = nil
 }

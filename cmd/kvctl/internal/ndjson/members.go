@@ -152,7 +152,7 @@ func unknownName(name string, before members) error {
 	if name == "version" && (hasValue || hasBytes) {
 		return textfile.Errorf("use kvctl export to create input for kvctl import", "not a record: unknown field %q; this looks like the output of kvctl scan", name)
 	}
-	return fmt.Errorf("not a record: unknown field %q; valid fields are %s", name, strings.Join(names, ", "))
+	return fmt.Errorf("not a record: unknown field %q; valid fields are %s", name, strings.Join(ownNames, ", "))
 }
 
 // textOf is the content of a member. A number is not taken for text: which digits its

@@ -22,7 +22,8 @@ type Reader struct {
 	opts  Options
 	in    *input
 	pages pageOrder
-	form  interface{ next() (*Record, error) } // nil until the first line has come
+	placement
+	form interface{ next() (*Record, error) } // nil until the first line has come
 }
 
 // NewReader returns a reader of r's records. The text is in UTF-8, as textfile gives it.
@@ -58,7 +59,7 @@ func (r *Reader) Next() (*Record, error) {
 		return nil, err
 	}
 	record.Size = r.in.size
-	if err := record.place(r.opts.Database); err != nil {
+	if err := r.place(record, r.opts.Database); err != nil {
 		return nil, err
 	}
 	if err := r.pages.add(record); err != nil {

@@ -27,12 +27,25 @@ type Record struct {
 	db *database.Number // nil unless the line names one; Reader.Next returns stored keys
 }
 
-// place turns the key into a stored key. If the user has chosen a database, the record must not name
-// another, because either choice could overwrite keys that the user meant to keep.
-func (r *Record) place(chosen *database.Number) error {
-	if chosen != nil && r.db != nil && *chosen != *r.db {
-		hint := fmt.Sprintf("omit --database to keep the databases, or move all records with: jq -c 'del(.db)' FILE | kvctl import --database %s -", chosen)
+// placement turns keys into stored keys. If the user has chosen a database, the records must not come from
+// any other or from several, because they could overwrite each other or keys that the user meant to keep.
+type placement struct {
+	begun bool
+	named bool // the first record had a database; an export leaves it out for database 0
+}
+
+func (p *placement) place(r *Record, chosen *database.Number) error {
+	if !p.begun {
+		p.begun, p.named = true, r.db != nil
+	}
+	const hint = "omit --database to keep the databases, or take the records of database N with: " +
+		"jq -c 'select((.key or .key_base64) and (.db // 0) == N) | del(.db)' FILE"
+	switch {
+	case chosen == nil:
+	case r.db != nil && *chosen != *r.db:
 		return &LineError{Line: r.Line, Err: textfile.Errorf(hint, "key %q belongs to database %s, but --database is %s", r.Key, r.db, chosen)}
+	case *chosen != 0 && p.named != (r.db != nil):
+		return &LineError{Line: r.Line, Err: textfile.Errorf(hint, `key %q: only some records have "db", so --database would merge two databases`, r.Key)}
 	}
 	var db database.Number
 	r.Key = cmp.Or(r.db, chosen, &db).Prefix([]byte(r.Key)) + r.Key
