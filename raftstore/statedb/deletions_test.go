@@ -3,6 +3,7 @@ package statedb
 import (
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -24,12 +25,13 @@ func (fs hugeTables) Stat(name string) (vfs.FileInfo, error) {
 
 func TestDeletionsArePacedUnlessSomethingWaitsForThem(t *testing.T) {
 	const tables = 10
+	var low atomic.Bool
 	for name, c := range map[string]struct {
 		then  func(*testing.T, *DB)
 		paced bool
 	}{
 		"nothing waits": {func(*testing.T, *DB) {}, true},
-		"space is low":  {func(_ *testing.T, db *DB) { db.opts.LowSpace = func() bool { return true } }, false},
+		"space is low":  {func(*testing.T, *DB) { low.Store(true) }, false},
 		"a stop":        {func(_ *testing.T, db *DB) { db.Release() }, false},
 		"a long queue": {func(t *testing.T, db *DB) {
 			for range maxDeletionJobs {
@@ -40,6 +42,9 @@ func TestDeletionsArePacedUnlessSomethingWaitsForThem(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				db := openOn(t, hugeTables{vfs.NewMem()}, nil)
+				synctest.Wait()
+				low.Store(false)
+				db.opts.LowSpace = low.Load
 				for i := range byte(tables) {
 					flushOverlapping(t, db, i)
 				}
