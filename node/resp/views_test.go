@@ -184,3 +184,19 @@ func TestAScriptListsKeysWithItsOwnChanges(t *testing.T) {
 		c.wantNoMemoryHeld()
 	})
 }
+
+func TestGC2_AnAbortedScriptLeavesNoTraceInItsGroup(t *testing.T) {
+	count := evalOf("return redis.call('INCR', KEYS[2])", "2 k {k}n")
+	for _, declared := range []string{"2 k {k}n", "1 k"} {
+		withNode(t, func(t *testing.T, c *cluster) {
+			aborted := evalOf("redis.call('SET', '{k}n', 100) redis.call('SELECT', 1)", declared)
+			requests := [][]string{{count, "1"}, {count, "2"}, {aborted, "NODB"}, {count, "3"}}
+			var sessions []*session
+			for range requests {
+				sessions = append(sessions, c.connect(plainPort, 0))
+			}
+			c.queueUp(sessions, requests)
+			sessions[0].want("GET {k}n", `"3"`)
+		})
+	}
+}
