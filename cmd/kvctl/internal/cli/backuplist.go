@@ -71,6 +71,17 @@ func linesOf(entries []backup.Entry) []backupLine {
 	return lines
 }
 
+// until formats the end of the restorable range. It rounds down to a second if that is within the range.
+func (l *backupLine) until() string {
+	switch second := l.Until.Truncate(time.Second); {
+	case second.After(l.Time):
+		return second.Format(time.RFC3339)
+	case l.Until.After(l.Time):
+		return l.Until.Format(time.RFC3339Nano)
+	}
+	return "-"
+}
+
 // firstDamage shortens an error that names one object per line.
 func firstDamage(err error) string {
 	if err == nil {
@@ -127,10 +138,7 @@ func (a *app) printBackups(lines []backupLine) error {
 	}
 	var rows []string
 	for _, l := range lines {
-		records, size, until, key, problem := fmt.Sprint(l.Records), humanize.IBytes(uint64(l.Bytes)), "-", "-", ""
-		if second := l.Until.Truncate(time.Second); second.After(l.Time) { // rounding must not leave the range
-			until = second.Format(time.RFC3339)
-		}
+		records, size, key, problem := fmt.Sprint(l.Records), humanize.IBytes(uint64(l.Bytes)), "-", ""
 		if !l.Time.IsZero() {
 			key = cmp.Or(backup.AbbreviateKeys(strings.Join(l.ToKeys, ","), 16), "unencrypted")
 		}
@@ -139,7 +147,7 @@ func (a *app) printBackups(lines []backupLine) error {
 		} else if l.ChangesProblem != "" {
 			problem = oneLine("", "later changes: "+l.ChangesProblem)
 		}
-		rows = append(rows, row(l.ID, cmp.Or(l.Cluster, "-"), records, size, until, key, problem))
+		rows = append(rows, row(l.ID, cmp.Or(l.Cluster, "-"), records, size, l.until(), key, problem))
 	}
 	return a.table(row("ID", "CLUSTER", "RECORDS", "BYTES", "UNTIL", "KEY", "PROBLEM"), rows)
 }
