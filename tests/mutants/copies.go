@@ -106,7 +106,7 @@ var copies = []Mutant{
 		Name: "import-leaves-its-database",
 		Bug:  "An import with --database overwrites the keys of the database that its records name.",
 		Edits: []Edit{{
-			File: "cmd/kvctl/internal/ndjson/record.go",
+			File: "cmd/kvctl/internal/ndjson/placement.go",
 			Old:  "*chosen != *r.db",
 			New:  "false",
 		}},

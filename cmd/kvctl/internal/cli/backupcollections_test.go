@@ -316,7 +316,14 @@ func TestAnImportStaysInTheChosenDatabase(t *testing.T) {
 		s.load(exitOK, `{"db":2,"key":"k","value":"v"}`, "--database", "2")
 		both := filepath.Join(t.TempDir(), "both.ndjson")
 		s.kvctl("export", "--file", both)
-		s.run(t.Context(), exitUsage, "", "import", both, "--database", "2")
+		plain := filepath.Join(t.TempDir(), "plain.ndjson")
+		if err := os.WriteFile(plain, []byte(live+`{"db":2,"key":"other","value":"v"}`), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		for _, file := range []string{both, plain} {
+			s.run(t.Context(), exitUsage, "", "import", file, "--database", "2")
+			s.run(t.Context(), exitUsage, "", "import", file, "--database", "2", "--skip-bad")
+		}
 		s.wantLines(live + `{"db":2,"key":"k","value":"v"}` + "\n")
 	})
 }

@@ -158,9 +158,16 @@ func (a *app) runImport(ctx context.Context, f importFlags, name string) error {
 		opts.Failed = func(bad *ndjson.RecordError) { failed("%s: %v", input.name, bad) }
 	}
 	if input.again && !f.skipBad {
-		if opts.Distinct, err = a.checkWhole(ctx, f, name, opts); err != nil {
+		err = a.checkFirst(ctx, f, name, func(r io.Reader) (err error) {
+			opts.Distinct, err = ndjson.CheckWhole(ctx, r, opts)
 			return err
-		}
+		})
+	}
+	if input.again && opts.Database != nil && err == nil {
+		err = a.checkFirst(ctx, f, name, func(r io.Reader) error { return ndjson.CheckDatabase(ctx, r, opts) })
+	}
+	if err != nil {
+		return err
 	}
 	c, err := a.openClientIn(ctx, database.All, client.WithUnreachableTimeout(opts.Timeout))
 	if err != nil {
@@ -183,24 +190,23 @@ func (a *app) runImport(ctx context.Context, f importFlags, name string) error {
 	return a.load(ctx, f, input, to, opts, bar)
 }
 
-// checkWhole reads a file once before anything of it is written or compared.
-func (a *app) checkWhole(ctx context.Context, f importFlags, name string, opts ndjson.Options) (distinct bool, err error) {
+// checkFirst reads a file once before anything of it is written or compared.
+func (a *app) checkFirst(ctx context.Context, f importFlags, name string, check func(io.Reader) error) error {
 	input, err := a.openText(ctx, name, f.encoding)
 	if err != nil {
-		return false, err
+		return err
 	}
 	defer input.Close()
 	bar := a.newBar("checking", input.size, true)
 	defer bar.finish()
-	distinct, err = ndjson.CheckWhole(ctx, shownReader{input, bar}, opts)
-	if err != nil {
+	if err := check(shownReader{input, bar}); err != nil {
 		done := "written"
 		if f.verifyOnly {
 			done = "compared"
 		}
-		return false, inputError(fmt.Errorf("%s: nothing was %s: %w", input.name, done, err), "")
+		return inputError(fmt.Errorf("%s: nothing was %s: %w", input.name, done, err), "")
 	}
-	return distinct, nil
+	return nil
 }
 
 // shownReader moves a progress bar.

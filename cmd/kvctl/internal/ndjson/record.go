@@ -1,7 +1,6 @@
 package ndjson
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"math"
@@ -25,31 +24,6 @@ type Record struct {
 	Page *Page
 
 	db *database.Number // nil unless the line names one; Reader.Next returns stored keys
-}
-
-// placement turns keys into stored keys. If the user has chosen a database, the records must not come from
-// any other or from several, because they could overwrite each other or keys that the user meant to keep.
-type placement struct {
-	begun bool
-	named bool // the first record had a database; an export leaves it out for database 0
-}
-
-func (p *placement) place(r *Record, chosen *database.Number) error {
-	if !p.begun {
-		p.begun, p.named = true, r.db != nil
-	}
-	const hint = "omit --database to keep the databases, or take the records of database N with: " +
-		"jq -c 'select((.key or .key_base64) and (.db // 0) == N) | del(.db)' FILE"
-	switch {
-	case chosen == nil:
-	case r.db != nil && *chosen != *r.db:
-		return &LineError{Line: r.Line, Err: textfile.Errorf(hint, "key %q belongs to database %s, but --database is %s", r.Key, r.db, chosen)}
-	case *chosen != 0 && p.named != (r.db != nil):
-		return &LineError{Line: r.Line, Err: textfile.Errorf(hint, `key %q: only some records have "db", so --database would merge two databases`, r.Key)}
-	}
-	var db database.Number
-	r.Key = cmp.Or(r.db, chosen, &db).Prefix([]byte(r.Key)) + r.Key
-	return nil
 }
 
 // bytes is the size of the key and its data.
