@@ -23,8 +23,10 @@ const (
 // collectionBenchmark measures single collections.
 type collectionBenchmark struct {
 	redisBenchmark
-	Passed int `json:"passed"`
-	Large  int `json:"large"`
+	Passed       int `json:"passed"`
+	Large        int `json:"large"`
+	Nodes        int `json:"nodes"`
+	RedisServers int `json:"redis_servers"`
 
 	contenders []*contender // Redis, and then the variants
 	values     workload.Values
@@ -47,6 +49,8 @@ func runCollections(ctx context.Context, args []string) (err error) {
 	f := flag.NewFlagSet("peers collections", flag.ExitOnError)
 	b.register(f, "put")
 	f.IntVar(&b.Connections, "connections", 50, "connections in all")
+	f.IntVar(&b.Nodes, "nodes", 3, "nodes of Ringfort; up to three hold a replica")
+	f.IntVar(&b.RedisServers, "redis-servers", 1, "servers of Redis: a primary and its replicas")
 	f.IntVar(&b.Passed, "passed", 10_000_000, "elements that pass through the old list")
 	f.IntVar(&b.Large, "large", 1_000_000, "elements of a large collection")
 	listFlag(f, &parts, "parts", "queue,sizes,aged", "what to measure", func(name string) (string, error) {
@@ -54,11 +58,12 @@ func runCollections(ctx context.Context, args []string) (err error) {
 	})
 	parse(f, args, func() error {
 		return errors.Join(b.check(), require(b.Connections > 0 && b.ValueSize > 0, "-connections and -value-size must be positive"),
+			require(min(b.Nodes, b.RedisServers) > 0, "-nodes and -redis-servers must be positive"),
 			require(min(b.Passed, b.Large) > smallCollection, "-passed and -large must be above 1000"),
 			require(!b.TLS && b.Distribution == "", "-tls and -distribution are not supported here"))
 	})
 	b.values = workload.NewValues(b.Seed, 0)
-	b.contenders, err = b.fleet("one server without a replica", startRedisServer)
+	b.contenders, err = b.fleet(b.Nodes, fmt.Sprintf("a primary with %d replicas", b.RedisServers-1), redisStarter(b.RedisServers))
 	if err := errors.Join(err, writeJSON(b.JSON, b, nil)); err != nil {
 		return err
 	}
@@ -67,7 +72,7 @@ func runCollections(ctx context.Context, args []string) (err error) {
 		for _, c := range b.contenders {
 			err = errors.Join(err, c.err)
 		}
-		fmt.Println()
+		fmt.Printf("\nNodes of Ringfort: %d.\n\n", b.Nodes)
 		printHeader("command", "case", "op/s", "p50", "p99", "servers' CPU/op", "op/s vs first case", "CPU/op vs first case")
 		for i := 0; i < len(parts) && err == nil; i++ {
 			err = known[parts[i]](ctx)

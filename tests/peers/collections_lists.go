@@ -13,8 +13,10 @@ func (b *collectionBenchmark) queue(ctx context.Context) error {
 	const key = collectionTag + "queue"
 	cases := []collectionCase{{name: "Redis", on: b.contenders[0], key: key}}
 	for _, c := range b.contenders[1:] {
-		cases = append(cases, collectionCase{name: c.name + ", leader", on: c, key: key},
-			collectionCase{name: c.name + ", another node", on: c, key: key, forwarded: true})
+		cases = append(cases, collectionCase{name: c.name + ", leader", on: c, key: key})
+		if b.Nodes > 1 {
+			cases = append(cases, collectionCase{name: c.name + ", another node", on: c, key: key, forwarded: true})
+		}
 	}
 	return b.compareLists(ctx, cases)
 }

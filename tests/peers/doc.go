@@ -72,7 +72,7 @@
 // # Collections
 //
 // The collections command runs redis-benchmark without pipelines on keys of one slot. The parts are:
-//   - queue: LPUSH and LPOP on one list, beside one Redis server without a replica. Clients connect to
+//   - queue: LPUSH and LPOP on one list, beside Redis, by default without a replica. Clients connect to
 //     the plain port of the shard's leader, or to that of another node. Every pop gets an element.
 //   - aged: the same on a new list, and on one that has passed many elements and was never empty.
 //   - sizes: commands on a thousand elements and on many.

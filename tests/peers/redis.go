@@ -112,20 +112,50 @@ func awaitRedis(ctx context.Context, c redis.UniversalClient) (store, error) {
 	return s, nil
 }
 
-// redisServer is one server without replicas, which syncs each write.
+// redisServer is a primary and any replicas. All sync each write, but the primary does not wait for the others.
 type redisServer struct {
 	servers
 	address string
 }
 
-func startRedisServer(_ context.Context, s setup) (system, error) {
-	addresses, err := freeAddressesFrom(s.firstPort, 1)
-	if err := cmp.Or(err, os.MkdirAll(s.dir, 0o700)); err != nil {
-		return nil, err
+// redisStarter returns the function that starts so many servers with the same data.
+func redisStarter(copies int) func(context.Context, setup) (system, error) {
+	return func(ctx context.Context, s setup) (system, error) {
+		r := new(redisServer)
+		if err := r.up(ctx, s, copies); err != nil {
+			r.stop()
+			return nil, err
+		}
+		return r, nil
 	}
-	r := &redisServer{address: addresses[0]}
-	return r, r.start(s.binary, "--bind", "127.0.0.1", "--port", portOf(r.address), "--dir", s.dir,
-		"--logfile", "log", "--appendonly", "yes", "--appendfsync", "always", "--save", "")
+}
+
+func (r *redisServer) up(ctx context.Context, s setup, copies int) error {
+	addresses, err := freeAddressesFrom(s.firstPort, copies)
+	if err != nil {
+		return err
+	}
+	r.address = addresses[0]
+	for i, address := range addresses {
+		home := filepath.Join(s.dir, fmt.Sprintf("s%d", i))
+		args := []string{"--bind", "127.0.0.1", "--port", portOf(address), "--dir", home,
+			"--logfile", "log", "--appendonly", "yes", "--appendfsync", "always", "--save", ""}
+		if i > 0 {
+			args = append(args, "--replicaof", "127.0.0.1", portOf(r.address))
+		}
+		if err := os.MkdirAll(home, 0o700); err != nil {
+			return err
+		}
+		if err := r.start(s.binary, args...); err != nil {
+			return err
+		}
+	}
+	primary := redis.NewClient(&redis.Options{Addr: r.address})
+	defer primary.Close()
+	return until(ctx, func(ctx context.Context) error {
+		info, err := primary.Info(ctx, "replication").Result()
+		return cmp.Or(err, require(strings.Count(info, "state=online") == copies-1, "not all replicas are online"))
+	})
 }
 
 func (r *redisServer) connect(ctx context.Context) (store, error) {

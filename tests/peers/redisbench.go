@@ -49,7 +49,7 @@ func runRedisBenchmark(ctx context.Context, args []string) (err error) {
 			require(!b.TLS && b.Distribution == "", "-tls and -distribution are not supported here"),
 			require(!slices.ContainsFunc(b.Loads, func(l load) bool { return redisCommands[l.name] == "" }), "-loads must be get or put"))
 	})
-	fleet, err := b.fleet("three primaries with one asynchronous replica each", startRedis)
+	fleet, err := b.fleet(redisMasters, "three primaries with one asynchronous replica each", startRedis)
 	if err := errors.Join(err, writeJSON(b.JSON, b, nil)); err != nil {
 		return err
 	}
@@ -68,7 +68,7 @@ func runRedisBenchmark(ctx context.Context, args []string) (err error) {
 // redisCommands are the commands of the loads.
 var redisCommands = map[string]string{"get": "GET", "put": "SET"}
 
-func (b *redisBenchmark) fleet(layout string, start func(context.Context, setup) (system, error)) ([]*contender, error) {
+func (b *redisBenchmark) fleet(nodes int, layout string, start func(context.Context, setup) (system, error)) ([]*contender, error) {
 	server, version, errServer := find(b.Bin, "redis-server")
 	program, _, errProgram := find(b.Bin, "redis-benchmark")
 	if err := errors.Join(errServer, errProgram); err != nil {
@@ -82,7 +82,7 @@ func (b *redisBenchmark) fleet(layout string, start func(context.Context, setup)
 		if err != nil {
 			return nil, err
 		}
-		fleet = append(fleet, &contender{name: v.Name, version: version, binary: binary, keys: b.Keys, start: v.starter(redisMasters)})
+		fleet = append(fleet, &contender{name: v.Name, version: version, binary: binary, keys: b.Keys, start: v.starter(nodes)})
 	}
 	return fleet, nil
 }
