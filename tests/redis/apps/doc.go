@@ -9,6 +9,7 @@
 //     without workers connects to the other nodes itself, through OTHER_REDIS_URLS.
 //   - produce reads one request per line and answers "ok RESULT" or "error REASON". A request is the
 //     name of a job to enqueue, or "unfinished" for the number of jobs that the store still holds.
+//   - measure, which only BullMQ has, prints how fast empty jobs are added and then completed.
 //
 // TestApplications runs the checks. TestFaults sends jobs through a recording load
 // balancer while servers fail, and accounts for each of them; docs/queues.md explains the results.

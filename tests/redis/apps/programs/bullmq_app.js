@@ -1,6 +1,7 @@
 // BullMQ with its default prefix, which has no hash tag. ../doc.go describes the roles.
 
 import assert from "node:assert/strict";
+import { randomUUID } from "node:crypto";
 import { createInterface } from "node:readline";
 import { setTimeout } from "node:timers/promises";
 
@@ -78,7 +79,32 @@ async function produce() {
   }
 }
 
+async function measure() {
+  const [jobs, concurrency] = [1600, 16];
+  /** @param {() => Promise<unknown>} run */
+  const rateOf = async (run) => {
+    const began = performance.now();
+    await run();
+    return Math.round((1000 * jobs) / (performance.now() - began));
+  };
+  for (const prefix of ["bull", "{bull}"]) {
+    const queue = new Queue(`measured-${randomUUID()}`, { ...options, prefix });
+    const producer = async () => {
+      for (let i = 0; i < jobs / concurrency; i++) await queue.add("double", i);
+    };
+    const added = await rateOf(() => Promise.all(Array.from({ length: concurrency }, producer)));
+    const worker = new Worker(queue.name, handlers.double, { ...options, prefix, concurrency });
+    let left = jobs;
+    const completed = await rateOf(
+      () => new Promise((resolve, reject) => worker.on("error", reject).on("completed", () => --left || resolve(null))),
+    );
+    console.log(`prefix ${prefix}: ${added} jobs added and ${completed} completed per second`);
+    await worker.close();
+    await queue.obliterate();
+  }
+}
+
 /** @type {Record<string, () => Promise<void>>} */
-const roles = { work, check, produce };
+const roles = { work, check, produce, measure };
 await roles[process.argv[2]]();
 process.exit();
