@@ -185,6 +185,21 @@ func TestAScriptListsKeysWithItsOwnChanges(t *testing.T) {
 	})
 }
 
+func TestKeysInAScriptEndsAtTheScriptsTimeLimit(t *testing.T) {
+	withCluster(t, nodetest.Options{Nodes: 2, ReplicationFactor: 1}, func(t *testing.T, c *cluster) {
+		s := c.connect(plainPort, c.leaderOf(low))
+		s.want("SET "+low+" old", "OK", "SET "+high+" old", "OK")
+		c.Network.CutBoth(0, 1)
+		defer c.Network.HealBoth(0, 1)
+		began := time.Now()
+		reply := s.do(evalOf("redis.call('SET', KEYS[1], 'new') redis.pcall('KEYS', '*')", "1 "+low))
+		if !strings.Contains(reply.Text, "time limit in KEYS") || time.Since(began) > 6*time.Second {
+			t.Errorf("got %v after %v of virtual time", reply, time.Since(began))
+		}
+		s.want("GET "+low, `"old"`)
+	})
+}
+
 func TestGC2_AnAbortedScriptLeavesNoTraceInItsGroup(t *testing.T) {
 	count := evalOf("return redis.call('INCR', KEYS[2])", "2 k {k}n")
 	for _, declared := range []string{"2 k {k}n", "1 k"} {

@@ -76,6 +76,12 @@ func (u *upgrade) run(level int, r *rand.Rand) {
 		if r := u.Kvctl("cluster", "upgrade", "finish"); r.Code != 4 || !strings.Contains(r.Stderr, names[2]) {
 			t.Fatalf("finished while %s runs the release: %v", names[2], r)
 		}
+		if level >= shardmap.PortsLevel {
+			harness.Eventually(t, leader+" leads a data shard", stepTimeout, func() bool {
+				return u.Kvctl("cluster", "move-leader", "2", "--to", leader).Code == 0
+			})
+			u.countThroughRedis(leader, names)
+		}
 	}
 	if level >= shardmap.MembersLevel {
 		u.Must(0, "shard", "split", "3", "--timeout", "1m")
