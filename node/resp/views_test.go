@@ -186,13 +186,14 @@ func TestAScriptListsKeysWithItsOwnChanges(t *testing.T) {
 }
 
 func TestKeysInAScriptEndsAtTheScriptsTimeLimit(t *testing.T) {
-	withCluster(t, nodetest.Options{Nodes: 2, ReplicationFactor: 1}, func(t *testing.T, c *cluster) {
+	withCluster(t, nodetest.Options{Nodes: 2, ReplicationFactor: 1, Latency: 50 * time.Millisecond}, func(t *testing.T, c *cluster) {
 		s := c.connect(plainPort, c.leaderOf(low))
 		s.want("SET "+low+" old", "OK", "SET "+high+" old", "OK")
-		c.Network.CutBoth(0, 1)
+		// The last scan begins late, so its own timeout would come after that of the script.
+		time.AfterFunc(4*time.Second, func() { c.Network.CutBoth(0, 1) })
 		defer c.Network.HealBoth(0, 1)
 		began := time.Now()
-		reply := s.do(evalOf("redis.call('SET', KEYS[1], 'new') redis.pcall('KEYS', '*')", "1 "+low))
+		reply := s.do(evalOf("redis.call('SET', KEYS[1], 'new') while true do redis.pcall('KEYS', '*') end", "1 "+low))
 		if !strings.Contains(reply.Text, "time limit in KEYS") || time.Since(began) > 6*time.Second {
 			t.Errorf("got %v after %v of virtual time", reply, time.Since(began))
 		}
