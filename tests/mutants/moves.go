@@ -72,7 +72,7 @@ var moves = []Mutant{
 			Old:  "if _, holds := rec.On(id); !holds {",
 			New:  "if _, holds := rec.On(id); !holds && ctx == nil {",
 		}},
-		Suite: []string{"moves"},
+		Suite: []string{"operations"},
 	},
 	{
 		Name: "successor-undoes-move",
