@@ -40,7 +40,7 @@ var memory = []Mutant{
 			Old:  "clientmem.WithWatchAccount(ctx, buffer)",
 			New:  "ctx",
 		}},
-		Suite: []string{"http-memory"},
+		Suite: []string{"executor"},
 	},
 	{
 		Name:  "http-watch-ends-without-memory",
