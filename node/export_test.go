@@ -19,3 +19,8 @@ func (n *Node) SplitOff(slot shardmap.Slot) (shardmap.Record, bool) {
 func (n *Node) PauseCommits(ctx context.Context, limit time.Duration) error {
 	return n.kv.Coordinator().PauseCommits(ctx, [16]byte{}, limit)
 }
+
+// Place creates or retires a replica as a controller's request would.
+func (n *Node) Place(ctx context.Context, rec shardmap.Record, wanted shardmap.ReplicaID) (shardmap.ReplicaID, error) {
+	return n.place(ctx, rec, wanted)
+}

@@ -227,7 +227,8 @@ func (n *Node) place(ctx context.Context, rec shardmap.Record, wanted shardmap.R
 	switch {
 	case left != 0 && known > rec.MemberEpoch:
 		return 0, kverr.New(kverr.Conflict, "shard %d: the request has member epoch %d, but this node already has epoch %d", rec.Shard, rec.MemberEpoch, known)
-	case blank && wanted != 0: // an earlier call has made it, or begun to
+	case blank && wanted != 0 && known == rec.MemberEpoch: // an earlier call has made it, or begun to
+		// One from an earlier epoch is replaced instead, because retireRemoved may retire it at any time.
 		return left, store.CreateBlank(ctx, rec, left)
 	case blank && known == rec.MemberEpoch: // made for a step that is still to come
 		return left, nil

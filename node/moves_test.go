@@ -430,6 +430,31 @@ func TestABlankReplicaThatNobodyWantsGoes(t *testing.T) {
 	})
 }
 
+// A node may retire a blank replica of an earlier member epoch at any time, so no move may adopt it.
+func TestTheCleanupOfAMoveThatWasGivenUpSparesTheNextLearner(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := nodetest.Start(t, nodetest.Options{Logger: logger(), Nodes: 4, Configure: func(_ int, c *config.Config) { c.Balance = false }})
+		_, without := holders(c, 2)
+		target := without[0].Node()
+		rec, _ := target.Map().Shard(2)
+		place := func(wanted shardmap.ReplicaID) shardmap.ReplicaID {
+			t.Helper()
+			placed, err := target.Place(t.Context(), rec, wanted)
+			if err != nil {
+				t.Fatal(err)
+			}
+			return placed
+		}
+		place(999_998)
+		rec.MemberEpoch++
+		learner := place(999_999)
+		place(0) // the cleanup
+		if g, here := target.Store().Group(2); !here || g.Replica() != learner {
+			t.Errorf("replica %d was retired, although a move is about to add it", learner)
+		}
+	})
+}
+
 // Where the members never change it goes too, and not while a step could name it.
 func TestABlankReplicaThatIsNeverNamedGoes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
