@@ -67,6 +67,7 @@ var testsMay = map[string][]string{
 	"node":          {"internal/collectionclient", "client", "client/kvtest", "cluster/health"},
 	"node/kvserver": {"client"},
 	"node/watchhub": {"raftstore/changes"},
+	"node/executor": {"client/kvtest"},
 	"node/resp":     {"tests"},
 	"cmd/kvctl":     {"node", "client/kvtest"},
 	"client":        {"client/kvtest"},
