@@ -1,0 +1,63 @@
+package shardmap
+
+// A cluster's level says what its nodes may write to each other and to their disks. A build
+// reads all levels up to NewestLevel and writes what the cluster's level allows.
+const (
+	// FirstLevel is that of the first release, 29ead54.
+	FirstLevel = 1
+	// MembersLevel is needed to change the members of a shard, to split one, and to remove nodes.
+	MembersLevel = 2
+	// RecoveryLevel is needed to change the replication factor, to recreate lost shards, and to
+	// verify and rebuild replicas.
+	RecoveryLevel = 3
+	// LeaseLevel is needed for cache leases.
+	LeaseLevel = 3
+	// PortsLevel is needed for the HTTP and Redis ports, and for absolute expiration times.
+	PortsLevel = 3
+	// TxnLevel is needed for transactions over several slots.
+	TxnLevel = 3
+	// IsolationLevel is needed to keep the request IDs of different users apart in the log.
+	IsolationLevel = 4
+	// HistoryLevel is needed to record the history that a repair discards.
+	HistoryLevel = 4
+	// CursorLevel is needed for HTTP scan cursors that carry the versions of the first page.
+	CursorLevel = 4
+	// DatabaseLevel is needed for the databases 1 to 15.
+	DatabaseLevel = 4
+	// IndexLevel is needed for the ordered key index.
+	IndexLevel = 4
+	// EphemeralLevel is needed for ephemeral keys.
+	EphemeralLevel = 4
+	// RangeLevel verifies and backs up a shard in slot ranges.
+	RangeLevel = 4
+	// ShardCountLevel is needed to derive the number of shards from the number of nodes.
+	ShardCountLevel = 4
+	// BackupLevel adds the backup schedule.
+	BackupLevel = 4
+	// MoveLevel is needed to record moves, and to let any replica send their data.
+	MoveLevel = 4
+	// SettingsLevel is needed for cluster settings.
+	SettingsLevel = 4
+	// CordonLevel is needed to cordon nodes.
+	CordonLevel = 4
+	// SnapshotLevel is needed to resume snapshots and to send them from followers.
+	SnapshotLevel = 4
+	// UserLimitsLevel is the first level whose nodes all enforce the limits of users.
+	UserLimitsLevel = 4
+	// PubSubLevel is needed for pub/sub on the Redis ports.
+	PubSubLevel = 4
+	// LargeTxnLevel is needed for transactions of more than 1,024 comparisons and operations.
+	LargeTxnLevel = 4
+	// NewVersionLevel is needed for transactions whose operations have different versions.
+	NewVersionLevel = 4
+	// FastCommitLevel is needed for parallel prepares, and to let the second of two shards decide.
+	FastCommitLevel = 4
+	// LeaderLeaseLevel is needed for leader leases.
+	LeaderLeaseLevel = 4
+	// CollectionLevel is needed for hashes, lists, sets, sorted sets and streams.
+	CollectionLevel = 4
+	// StreamedBatchLevel is needed to forward the requests of the HTTP and Redis ports on a stream.
+	StreamedBatchLevel = 4
+	// NewestLevel is the highest that this build knows.
+	NewestLevel = 4
+)
