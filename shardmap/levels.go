@@ -2,6 +2,7 @@ package shardmap
 
 // A cluster's level says what its nodes may write to each other and to their disks. A build
 // reads all levels up to NewestLevel and writes what the cluster's level allows.
+// Each constant that enables something has a row in internal/feature.
 const (
 	// FirstLevel is that of the first release, 29ead54.
 	FirstLevel = 1
@@ -59,5 +60,5 @@ const (
 	// StreamedBatchLevel is needed to forward the requests of the HTTP and Redis ports on a stream.
 	StreamedBatchLevel = 4
 	// NewestLevel is the highest that this build knows.
-	NewestLevel = 4
+	NewestLevel = 5
 )

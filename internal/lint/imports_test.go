@@ -12,7 +12,7 @@ import (
 // on both sides. Packages within one area may import each other.
 var directions = map[string][]string{
 	"shardmap":        {},
-	"internal":        {},
+	"internal":        {"shardmap"},
 	"api":             {},
 	"api/wire":        {"api", "shardmap", "internal"},
 	"raftstore/state": {"shardmap", "internal"},
@@ -74,7 +74,6 @@ var testsMay = map[string][]string{
 	"client/kvotel": {"client/kvtest"},
 	"tests":         {"client/kvtest"},
 
-	"internal":        {"shardmap"},
 	"node/userlimit":  {"node", "client", "tests", "api/wire"},
 	"client/examples": {"client/kvtest", "internal"},
 	"cluster/backup":  {"client/kvtest"},
@@ -246,7 +245,7 @@ func TestImportRulesThemselves(t *testing.T) {
 		{"state imports its parent", pkg{ImportPath: module + "/raftstore/state", Imports: ours("raftstore")}, 1},
 		{"wire may import shardmap", pkg{ImportPath: module + "/api/wire", Imports: ours("shardmap", "api/kv/v1", "internal/kverr")}, 0},
 		{"contracts import nothing", pkg{ImportPath: module + "/api/kv/v1", Imports: ours("shardmap")}, 1},
-		{"leaves import nothing", pkg{ImportPath: module + "/internal/kverr", Imports: ours("shardmap")}, 1},
+		{"leaves import only shardmap", pkg{ImportPath: module + "/internal/kverr", Imports: ours("shardmap", "api/wire")}, 1},
 		{"tests may import the client", pkg{ImportPath: module + "/tests/cli", TestImports: ours("client")}, 0},
 		{"tests import node", pkg{ImportPath: module + "/tests/cli", TestImports: ours("node")}, 1},
 		{"the simulator may import node", pkg{ImportPath: module + "/tests/sim", Imports: ours("node", "node/nodetest")}, 0},

@@ -15,23 +15,10 @@ import (
 	"github.com/ringfort/ringfort/cluster/health"
 	"github.com/ringfort/ringfort/cluster/views"
 	"github.com/ringfort/ringfort/internal/clock"
+	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/shardmap"
 )
-
-// offBelow is what a cluster does not do before it has a level.
-var offBelow = map[uint32][]string{
-	shardmap.MembersLevel: {"moving replicas, and so replacing lost ones", "splitting shards", "draining and removing nodes"},
-	shardmap.RecoveryLevel: {
-		"changing the replication factor", "recreating lost shards", "background verification", "rebuilding replicas", "cache leases",
-		"cross-shard transactions", "the HTTP and Redis ports",
-	},
-	shardmap.IsolationLevel: {
-		"separate request IDs for each user", "limits for users", "resetting watches and backups after a repair that loses writes",
-		"detecting a disk rollback after the intact node has crashed", "HTTP scan cursors that keep the versions of the first page",
-		"ephemeral keys", "the ordered key index", "cluster settings", "cordons", "backup schedules",
-	},
-}
 
 // upgradeStatus is what -o json prints.
 type upgradeStatus struct {
@@ -218,7 +205,9 @@ func upgradeOf(answer *adminv1.ClusterStatusResponse) *upgradeStatus {
 		s.Nodes = append(s.Nodes, node)
 	}
 	for level := s.Level + 1; level <= s.Newest; level++ {
-		s.Off = append(s.Off, offBelow[level]...)
+		for _, f := range feature.AddedAt(int(level)) {
+			s.Off = append(s.Off, f.Name)
+		}
 	}
 	s.Finished = s.Level == s.Newest
 	return s
