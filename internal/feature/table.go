@@ -4,8 +4,9 @@ import "github.com/ringfort/ringfort/shardmap"
 
 // The features of cluster version 2.
 var (
-	Placement     = row(shardmap.MembersLevel, "moving and replacing replicas", "nodes.md")
-	Resharding    = row(shardmap.MembersLevel, "splitting and merging shards", "shards.md")
+	Placement     = row(shardmap.MembersLevel, "moving replicas, and so replacing lost ones", "nodes.md")
+	Splitting     = row(shardmap.MembersLevel, "splitting shards", "shards.md")
+	Merging       = row(shardmap.MembersLevel, "merging shards", "shards.md")
 	Draining      = row(shardmap.MembersLevel, "draining and removing nodes", "nodes.md")
 	Recovery      = row(shardmap.MembersLevel, "recovering a shard from quorum loss", "repair.md")
 	Restore       = row(shardmap.MembersLevel, "restoring backups", "restore.md")
