@@ -72,7 +72,7 @@ race-quick: ## run the most concurrent packages under the race detector, as CI d
 	@$(MAKE) --no-print-directory race PACKAGES='$(CONCURRENT)' SKIP='$(RACESKIP)'
 
 .PHONY: soak
-soak: build ## divide a time among new seeds, the fuzz tests and the suites that CI leaves out (DURATION=30m SEED=drawn ONLY=sim,fuzz JOBS=2)
+soak: build ## divide a time among new seeds, the fuzz tests and the suites that CI leaves out (DURATION=30m SEED=drawn ONLY=random,fuzz JOBS=2)
 	@$(GO) build -o bin/ ./internal/cmd/soak
 	@bin/soak -duration $(or $(DURATION),30m) -seed $(or $(SEED),0) -only '$(ONLY)' -jobs $(or $(JOBS),2)
 
@@ -93,53 +93,12 @@ fuzz: ## run each fuzz test for a time; a failing input is saved in its package'
 	done
 
 .PHONY: sim
-sim: ## run N random simulator scenarios from SEED (N=100 SEED=1); ends on a summary
-	@line=$$(mktemp) && \
-	$(GO) test -count=1 -timeout 120m -run 'TestRandomScenarios|TestStorms|TestCS2_' ./tests/sim -sim.n=$(or $(N),100) -sim.seed=$(or $(SEED),1) -sim.summary=$$line; \
-	code=$$?; cat $$line; rm -f $$line; exit $$code
-
-.PHONY: transactions
-transactions: ## run N simulator scenarios with cross-shard transactions, killing their coordinators (N=100 SEED=1); ends on a summary
-	@line=$$(mktemp) && \
-	$(GO) test -count=1 -timeout 240m -run 'TestTransactions' ./tests/sim -sim.transactions=$(or $(N),100) -sim.seed=$(or $(SEED),1) -sim.summary=$$line; \
-	code=$$?; cat $$line; rm -f $$line; exit $$code
+sim: ## run N simulator scenarios of a kind from tests/simkinds, and print a summary (KIND=random N=100 SEED=1 REPEAT=1 ARGS=-v)
+	cd tests/sim && $(GO) test -vet=off -timeout 240m -sim.kind=$(or $(KIND),random) -sim.n=$(or $(N),100) -sim.seed=$(or $(SEED),1) -sim.repeat=$(or $(REPEAT),1) $(ARGS)
 
 .PHONY: txn-model
 txn-model: ## search the model of cross-shard transactions, with all protocols in every scenario
 	$(GO) test -count=1 ./tests/txnmodel -txnmodel.full
-
-.PHONY: sim-leases
-sim-leases: ## run N simulator scenarios with cache leases (N=20 SEED=1)
-	$(GO) test -count=1 -timeout 120m -run TestCacheLeases ./tests/sim -sim.leases=$(or $(N),20) -sim.seed=$(or $(SEED),1)
-
-.PHONY: leader-leases
-leader-leases: ## check reads under leader leases in at least N simulator scenarios (READS=1000000 N=1 SEED=1)
-	$(GO) test -count=1 -v -timeout 120m -run TestLeaderLeases ./tests/sim -sim.leaderleases=$(or $(N),1) -sim.leasedreads=$(or $(READS),1000000) -sim.seed=$(or $(SEED),1)
-
-.PHONY: ports
-ports: ## run N simulator scenarios through the HTTP and Redis ports, and N with long pipelines (N=100 SEED=1)
-	$(GO) test -count=1 -timeout 120m -run 'TestPorts|TestPipelines' ./tests/sim -sim.ports=$(or $(N),100) -sim.pipelines=$(or $(N),100) -sim.seed=$(or $(SEED),1)
-
-.PHONY: sim-queues
-sim-queues: ## run N simulator scenarios with job queues, and N that restore backups of them (N=50 SEED=1)
-	$(GO) test -count=1 -timeout 120m -run TestQueues ./tests/sim -sim.queues=$(or $(N),50) -sim.seed=$(or $(SEED),1)
-
-.PHONY: skew
-skew: ## run N simulator scenarios through the HTTP and Redis ports with one wrong clock (N=70 SEED=1)
-	$(GO) test -count=1 -timeout 120m -run TestClockSkew ./tests/sim -sim.skew=$(or $(N),70) -sim.seed=$(or $(SEED),1)
-
-.PHONY: freezes
-freezes: ## run N simulator scenarios in which all disks freeze and then stay slow (N=100 SEED=1)
-	$(GO) test -count=1 -timeout 120m -run TestFreezes ./tests/sim -sim.freezes=$(or $(N),100) -sim.seed=$(or $(SEED),1)
-
-.PHONY: sim-scale
-sim-scale: ## run N simulator scenarios each of long outages, slow followers, growth and verification by slot range (N=5 SEED=1)
-	$(GO) test -count=1 -timeout 120m -run 'TestL5_|TestFC|TestPM8_|TestVR1_' ./tests/sim -sim.seed=$(or $(SEED),1) \
-		$(foreach kind,outages slowfollowers growths ranges,-sim.$(kind)=$(or $(N),5))
-
-.PHONY: ephemeral
-ephemeral: ## run N simulator scenarios with ephemeral keys, and one with so many owners (N=20 OWNERS=20 SEED=1)
-	$(GO) test -count=1 -timeout 120m -run TestEphemeralKeys ./tests/sim -sim.ephemeral=$(or $(N),20) -sim.owners=$(or $(OWNERS),20) -sim.seed=$(or $(SEED),1)
 
 .PHONY: operator
 operator: ## let a simulated operator follow every hint of the status through N partitions (N=200 SEED=0)
@@ -153,17 +112,9 @@ restart: ## restart real nodes in turn under saturating writes, paced by the doc
 overload: linux-only ## open N stalled or greedy connections on each port of a node with 1 GiB of memory (N=500 SEED=drawn)
 	$(GO) test -count=1 -v -timeout 30m ./tests/overload -overload.conns $(or $(N),500) -overload.seed $(or $(SEED),0)
 
-.PHONY: sim-limits
-sim-limits: ## simulate N floods of a limited user while nodes crash and connections break (N=20 SEED=1)
-	$(GO) test -count=1 -timeout 60m -run TestUL1_ ./tests/sim -sim.limits=$(or $(N),20) -sim.seed=$(or $(SEED),1)
-
 .PHONY: flood
 flood: ## measure what a user keeps of its throughput while another floods every port (ROUNDS=5 RATE=100 CONNECTIONS=10 FACTOR=10 EACH=2)
 	$(GO) test -count=1 -v -timeout 30m ./tests/flood -flood.rounds $(or $(ROUNDS),5) -flood.rate $(or $(RATE),100) -flood.connections $(or $(CONNECTIONS),10) -flood.factor $(or $(FACTOR),10) -flood.each $(or $(EACH),2)
-
-.PHONY: rollbacks
-rollbacks: ## simulate N disk rollbacks and check that no replicas that differ keep serving (N=100 SEED=1)
-	$(GO) test -count=1 -v -timeout 60m -run TestDiskRollbacks ./tests/sim -sim.rollbacks=$(or $(N),100) -sim.seed=$(or $(SEED),1)
 
 .PHONY: damage
 damage: ## damage files of a stopped node; N=trials SEED=first
@@ -172,10 +123,6 @@ damage: ## damage files of a stopped node; N=trials SEED=first
 .PHONY: contract
 contract: ## counters and watches through kill -9 and lost answers (ADDS=100000 EVENTS=1000000 SEED=drawn)
 	$(GO) test -count=1 -v -timeout 60m ./tests/contract -contract.adds $(or $(ADDS),100000) -contract.events $(or $(EVENTS),1000000) -contract.seed $(or $(SEED),0)
-
-.PHONY: sim-backups
-sim-backups: ## run N simulator scenarios with a backup schedule under kills and partitions (N=20 SEED=1)
-	$(GO) test -count=1 -timeout 60m -run TestBS1 ./tests/sim -sim.backups=$(or $(N),20) -sim.seed=$(or $(SEED),1)
 
 .PHONY: bank-backups
 bank-backups: ## restore N backups and N points in time of a bank under cross-shard transfers (N=50 SEED=drawn)
@@ -235,8 +182,7 @@ fault: build ## run real processes under faults and judge what clients saw (DURA
 	bin/kvctl torture --nodes $(or $(NODES),5) --duration $(or $(DURATION),5m) --seed $(or $(SEED),0) --report $(or $(REPORT),torture.html) $(if $(WORKLOADS),--workloads $(WORKLOADS))
 
 .PHONY: leases
-leases: build ## check cache lease hits under faults, in the simulator and on real processes (HITS=1000000 each, N=20 DURATION=4m SEED=1 REPORT=torture.html ARGS=--secure)
-	$(GO) test -count=1 -v -timeout 60m -run TestCacheLeases ./tests/sim -sim.leases=$(or $(N),20) -sim.hits=$(or $(HITS),1000000) -sim.seed=$(or $(SEED),1)
+leases: build ## check cache lease hits under faults on real processes (HITS=1000000 DURATION=4m SEED=1 REPORT=torture.html ARGS=--secure)
 	bin/kvctl torture --leases --min-hits $(or $(HITS),1000000) --duration $(or $(DURATION),4m) --seed $(or $(SEED),1) --report $(or $(REPORT),torture.html) $(ARGS)
 
 SCALETEST = $(GO) test -count=1 -v -timeout 4h ./tests/scale -scale.run $(if $(SIZE),-scale.size $(SIZE)) $(if $(RATE),-scale.rate $(RATE)) $(if $(KEEP),-scale.keep $(abspath $(KEEP))) $(ARGS)

@@ -2,8 +2,6 @@ package sim
 
 import (
 	"context"
-	"flag"
-	"fmt"
 	"math/rand/v2"
 	"strconv"
 	"strings"
@@ -21,22 +19,15 @@ import (
 	"github.com/ringfort/ringfort/shardmap"
 )
 
-var backupSeeds = flag.Int("sim.backups", 3, "scenarios of scheduled backups to simulate, starting at -sim.seed")
-
 // A continuous schedule runs under writes while its runner and the leader of the system shard are
 // killed, stopped and partitioned. No two nodes may upload at once, backups must resume during each
 // fault, and each must restore all writes that were acknowledged before it.
 func TestBS1_ScheduledBackupsUnderFaults(t *testing.T) {
-	for i := range uint64(*backupSeeds) {
-		seed := *firstSeed + i
-		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
-			inBubble(t, func(t *testing.T) {
-				b := &scheduledBackups{scenario: &scenario{t: t, plan: Plan{Seed: seed}}, rng: rand.New(rand.NewPCG(seed, 0))}
-				b.cluster = nodetest.Start(t, nodetest.Options{Seed: seed, Latency: time.Millisecond, Backups: b.environment})
-				b.run()
-			})
-		})
-	}
+	eachSeed(t, func(t *testing.T, seed uint64) {
+		b := &scheduledBackups{scenario: &scenario{t: t, plan: Plan{Seed: seed}}, rng: rand.New(rand.NewPCG(seed, 0))}
+		b.cluster = nodetest.Start(t, nodetest.Options{Seed: seed, Latency: time.Millisecond, Backups: b.environment})
+		b.run()
+	})
 }
 
 // scheduledBackups is one scenario. The nth write puts the key n.

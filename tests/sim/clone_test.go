@@ -1,8 +1,6 @@
 package sim
 
 import (
-	"flag"
-	"fmt"
 	"slices"
 	"testing"
 	"time"
@@ -11,28 +9,21 @@ import (
 	"github.com/ringfort/ringfort/node/nodetest"
 )
 
-var clones = flag.Int("sim.clones", 12, "cloned data directories to simulate, starting at -sim.seed")
-
 // A copy of a running node's disk starts on another machine, often behind a partition that hides the
 // original from it. Once all nodes can reach each other, the two must not both run, and no two
 // replicas of a shard with a leader may differ.
 func TestClonedDirectories(t *testing.T) {
-	for i := range uint64(*clones) {
-		seed := *firstSeed + i
-		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
-			inBubble(t, func(t *testing.T) {
-				r := newRollback(t, seed)
-				hidden := r.runClone()
-				r.check()
-				switch {
-				case r.victim.Up() && r.clone.Up():
-					t.Error("two processes run with one node id")
-				case !hidden && !r.victim.Up():
-					t.Error("a copy that could reach the original has displaced it")
-				}
-			})
-		})
-	}
+	eachSeed(t, func(t *testing.T, seed uint64) {
+		r := newRollback(t, seed)
+		hidden := r.runClone()
+		r.check()
+		switch {
+		case r.victim.Up() && r.clone.Up():
+			t.Error("two processes run with one node id")
+		case !hidden && !r.victim.Up():
+			t.Error("a copy that could reach the original has displaced it")
+		}
+	})
 }
 
 // runClone reports whether a partition separated the copy from the original.

@@ -20,7 +20,7 @@ func direct(t *testing.T, plan func() Plan, check func(*testing.T, Report)) {
 			inBubble(t, func(t *testing.T) {
 				p := plan()
 				p.Seed = directedSeed + seed
-				check(t, runPlan(t, p, "-run '"+t.Name()+"' -count 20"))
+				check(t, runPlan(t, p))
 			})
 		})
 	}

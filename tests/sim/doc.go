@@ -5,7 +5,7 @@
 //
 // A seed fixes the plan (which fault when, which operations in which order), not
 // the schedule: goroutines still race. A failure therefore saves its history, and
-// -sim.repeat runs one seed many times.
+// -sim.repeat runs one seed many times. Package tests/simkinds lists the kinds of scenario.
 //
 // The parts are apart from each other: plan.go draws what shall happen,
 // scenario.go and faults.go make it happen, registers.go is the clients. probe.go

@@ -3,7 +3,6 @@ package sim
 import (
 	"context"
 	"errors"
-	"flag"
 	"fmt"
 	"math/rand/v2"
 	"net"
@@ -19,25 +18,13 @@ import (
 	"github.com/ringfort/ringfort/shardmap"
 )
 
-var (
-	ephemeralScenarios = flag.Int("sim.ephemeral", 2, "random scenarios with ephemeral keys to run")
-	ownerCount         = flag.Int("sim.owners", 20, "clients, with ten ephemeral keys each, in TestEphemeralKeysOfManyClients")
-)
-
 // Under random faults, no key of a live client expires, and that of a dead one does.
 func TestEphemeralKeysUnderFaults(t *testing.T) {
-	for i := range *ephemeralScenarios {
-		seed := *firstSeed + uint64(i)
-		for range *repeat {
-			t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
-				inBubble(t, func(t *testing.T) {
-					plan := newPlan(seed)
-					plan.Owners = 2
-					runPlan(t, plan, fmt.Sprintf("-run TestEphemeralKeysUnderFaults -sim.ephemeral 1 -sim.seed %d -sim.repeat 20", seed))
-				})
-			})
-		}
-	}
+	eachSeed(t, func(t *testing.T, seed uint64) {
+		plan := newPlan(seed)
+		plan.Owners = 2
+		runPlan(t, plan)
+	})
 }
 
 // Idle keys add no log entries. They survive a failover, a split, a merge and a minute without quorum,
@@ -46,7 +33,7 @@ func TestEphemeralKeysOfManyClients(t *testing.T) {
 	if testing.Short() {
 		t.Skip("for the soak; package node has a quick test of the same guarantees")
 	}
-	const ttl = 10 * time.Second
+	const clients, ttl = 20, 10 * time.Second
 	inBubble(t, func(t *testing.T) {
 		c := nodetest.Start(t, nodetest.Options{})
 		var all owners
@@ -67,7 +54,7 @@ func TestEphemeralKeysOfManyClients(t *testing.T) {
 			}
 		}
 		var err error
-		for range *ownerCount {
+		for range clients {
 			err = errors.Join(err, all.register(open(c.Dial), ttl))
 		}
 		after("the registration", err)

@@ -3,8 +3,6 @@ package sim
 import (
 	"context"
 	"errors"
-	"flag"
-	"fmt"
 	"math/rand/v2"
 	"slices"
 	"sync"
@@ -21,17 +19,10 @@ import (
 	"github.com/ringfort/ringfort/tests/workload"
 )
 
-var growths = flag.Int("sim.growths", 2, "scenarios of growth and shrinking to run")
-
 // TestPM8_PM9_GrowthUnderFaults grows a cluster from three to eight nodes and shrinks it again, while
 // nodes crash or are cut off in the middle of automatic splits and merges.
 func TestPM8_PM9_GrowthUnderFaults(t *testing.T) {
-	for i := range *growths {
-		seed := *firstSeed + uint64(i)
-		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
-			inBubble(t, func(t *testing.T) { newGrowth(t, seed).run() })
-		})
-	}
+	eachSeed(t, func(t *testing.T, seed uint64) { newGrowth(t, seed).run() })
 }
 
 // strikesPerPhase is how many splits, and later merges, a fault interrupts.

@@ -3,7 +3,6 @@ package sim
 import (
 	"context"
 	"errors"
-	"flag"
 	"fmt"
 	"math/rand/v2"
 	"sync"
@@ -19,15 +18,10 @@ import (
 	"github.com/ringfort/ringfort/node/nodetest"
 )
 
-var limitScenarios = flag.Int("sim.limits", 1, "random scenarios with a user at its limits to run")
-
 // A user floods the cluster while nodes crash and connections break, so that retries of writes with
 // unknown outcomes meet its limit. Every outcome that it is told must be true, and the limit must hold.
 func TestUL1_RefusalsAreTruthfulUnderFaults(t *testing.T) {
-	for i := range *limitScenarios {
-		seed := *firstSeed + uint64(i)
-		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) { inBubble(t, func(t *testing.T) { floodUnderFaults(t, seed) }) })
-	}
+	eachSeed(t, floodUnderFaults)
 }
 
 func floodUnderFaults(t *testing.T, seed uint64) {

@@ -2,22 +2,99 @@ package sim
 
 import (
 	"flag"
+	"fmt"
 	"os"
+	"path/filepath"
+	"strings"
 	"testing"
+
+	"github.com/ringfort/ringfort/tests/simkinds"
 )
 
-// quickCounts replace the defaults of these flags with -short.
-var quickCounts = map[string]string{"sim.n": "8", "sim.ranges": "1", "sim.rollbacks": "2", "sim.backups": "1", "sim.clones": "1", "sim.leases": "1", "sim.ports": "1", "sim.ephemeral": "0", "sim.restarts": "0", "sim.slowfollowers": "0", "sim.growths": "0", "sim.outages": "1"}
+var (
+	onlyKind  = flag.String("sim.kind", "", "run only this kind of scenario, and print a summary; see tests/simkinds")
+	scenarios = flag.Int("sim.n", 0, "seeds of each kind; 0 takes the number from tests/simkinds")
+	firstSeed = flag.Uint64("sim.seed", 1, "seed of the first scenario; the others follow")
+	repeat    = flag.Int("sim.repeat", 1, "runs of each seed: a seed fixes the plan, not the schedule")
+	wanted    = flag.String("sim.workload", "", "a workload that every random scenario has, in place of one that its seed drew")
+	keep      = flag.String("sim.dir", filepath.Join(os.TempDir(), "ringfort-sim"), "where histories and logs of failures go")
+)
 
 func TestMain(m *testing.M) {
 	flag.Parse()
-	if testing.Short() {
-		flag.Visit(func(given *flag.Flag) { delete(quickCounts, given.Name) })
-		for name, count := range quickCounts {
-			if err := flag.Set(name, count); err != nil {
-				panic(err)
+	if err := selectKind(*onlyKind); err != nil {
+		fmt.Fprintln(os.Stderr, err)
+		os.Exit(2)
+	}
+	os.Exit(m.Run())
+}
+
+func selectKind(name string) error {
+	if name == "" {
+		return nil
+	}
+	kind, err := simkinds.Named(name)
+	if err != nil {
+		return err
+	}
+	return flag.Set("test.run", kind.Pattern())
+}
+
+// eachSeed runs a scenario in virtual time for each seed of the test's kind, and returns the number
+// of seeds. It fails a test that has no kind, because the soak would never give it new seeds.
+func eachSeed(t *testing.T, scenario func(t *testing.T, seed uint64)) int {
+	test, _, _ := strings.Cut(t.Name(), "/")
+	kind, err := simkinds.OfTest(test)
+	if err != nil {
+		t.Fatal(err)
+	}
+	n := seedCount(kind)
+	if n == 0 {
+		t.Skip("the full suite runs this kind")
+	}
+	failed := 0
+	for i := range uint64(n) {
+		seed := *firstSeed + i
+		for range *repeat {
+			passed := t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
+				inBubble(t, func(t *testing.T) { scenario(t, seed) })
+			})
+			if !passed {
+				failed++
+				t.Log("repeat:", repeatCommand(kind, seed))
 			}
 		}
 	}
-	os.Exit(m.Run())
+	summarize(t, "%s: %d scenarios, seeds %d to %d, %d failed", kind.Name, n**repeat, *firstSeed, *firstSeed+uint64(n)-1, failed)
+	return n
+}
+
+func seedCount(kind simkinds.Kind) int {
+	switch {
+	case *scenarios > 0:
+		return *scenarios
+	case testing.Short():
+		return kind.Quick
+	case raceDetector: // it makes a scenario about ten times slower
+		return (kind.Full + 1) / 2
+	}
+	return kind.Full
+}
+
+func repeatCommand(kind simkinds.Kind, seed uint64) string {
+	command := fmt.Sprintf("make sim KIND=%s N=1 SEED=%d REPEAT=20", kind.Name, seed)
+	if *wanted != "" {
+		command += " ARGS=-sim.workload=" + *wanted
+	}
+	return command
+}
+
+// summarize reports what a kind's scenarios covered. make sim shows it even if the test passes.
+func summarize(t *testing.T, format string, args ...any) {
+	t.Helper()
+	if *onlyKind == "" {
+		t.Logf(format, args...)
+		return
+	}
+	fmt.Printf(format+"\n", args...)
 }

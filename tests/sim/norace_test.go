@@ -2,4 +2,4 @@
 
 package sim
 
-const defaultScenarios, defaultLeaseScenarios, defaultPortScenarios = 50, 8, 6
+const raceDetector = false

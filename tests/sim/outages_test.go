@@ -3,7 +3,6 @@ package sim
 import (
 	"bytes"
 	"context"
-	"flag"
 	"fmt"
 	"math/rand/v2"
 	"testing"
@@ -15,17 +14,10 @@ import (
 	"github.com/ringfort/ringfort/shardmap"
 )
 
-var outageSeeds = flag.Int("sim.outages", 5, "scenarios of long outages to simulate, starting at -sim.seed")
-
 // A node misses far more writes than the logs hold by their limits. Meanwhile, the other nodes lose
 // power and shards split. The node must catch up without a snapshot, and the logs must shrink again.
 func TestL5_OutagesNeedNoSnapshot(t *testing.T) {
-	for i := range uint64(*outageSeeds) {
-		seed := *firstSeed + i
-		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
-			inBubble(t, func(t *testing.T) { newOutages(t, seed).run() })
-		})
-	}
+	eachSeed(t, func(t *testing.T, seed uint64) { newOutages(t, seed).run() })
 }
 
 const (

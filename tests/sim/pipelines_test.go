@@ -1,8 +1,6 @@
 package sim
 
 import (
-	"flag"
-	"fmt"
 	"math/rand/v2"
 	"testing"
 	"time"
@@ -10,8 +8,6 @@ import (
 	"github.com/ringfort/ringfort/tests/fault"
 	"github.com/ringfort/ringfort/tests/workload"
 )
-
-var pipelineScenarios = flag.Int("sim.pipelines", 1, "scenarios to run with long Redis pipelines")
 
 // newPipelinePlan adds pauses, drifting clocks and crashes of coordinators to the seed's faults. Only every
 // third plan keeps its splits, during which a pipeline may lose its order.
@@ -32,19 +28,12 @@ func newPipelinePlan(seed uint64) Plan {
 // Long pipelines keep their order across shards, and their replies are true (RP2, RP3, GC1).
 func TestPipelines(t *testing.T) {
 	activity := workload.PortActivity{Port: workload.Redis}
-	for i := range *pipelineScenarios {
-		seed := *firstSeed + uint64(i)
-		for range *repeat {
-			t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
-				inBubble(t, func(t *testing.T) {
-					report := runPlan(t, newPipelinePlan(seed), fmt.Sprintf("-run TestPipelines -sim.pipelines 1 -sim.seed %d -sim.repeat 20", seed))
-					activity.Add(report.Ports[workload.Redis])
-				})
-			})
-		}
-	}
-	t.Logf("%+v", activity)
-	if err := activity.Enough(*pipelineScenarios * portOpsPerScenario); err != nil {
+	runs := eachSeed(t, func(t *testing.T, seed uint64) {
+		report := runPlan(t, newPipelinePlan(seed))
+		activity.Add(report.Ports[workload.Redis])
+	})
+	summarize(t, "%+v", activity)
+	if err := activity.Enough(runs * portOpsPerScenario); err != nil {
 		t.Error(err)
 	}
 }

@@ -24,26 +24,21 @@ import (
 // A continuous schedule runs under the queue workload, a fault, splits and merges. Each backup, and times
 // between them, must restore the queues as they were then. Only the operations in flight leave any choice.
 func TestQueuesAreRestored(t *testing.T) {
-	for i := range uint64(*queueScenarios) {
-		seed := *firstSeed + i
-		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
-			inBubble(t, func(t *testing.T) {
-				b := &queueBackups{}
-				b.scenario = &scenario{t: t, plan: Plan{Seed: seed, SplitPause: 4 * time.Second}, logger: slog.New(slog.DiscardHandler)}
-				b.rng = rand.New(rand.NewPCG(seed, 0))
-				b.cluster = nodetest.Start(t, nodetest.Options{
-					Seed: seed, Shards: 3, Latency: time.Millisecond, Backups: b.environment,
-					Configure: func(_ int, c *config.Config) { openPorts(c) },
-				})
-				var err error
-				b.kv, err = b.open(0)
-				b.must(err)
-				defer b.kv.Close()
-				b.backUp()
-				b.restoreAll()
-			})
+	eachSeed(t, func(t *testing.T, seed uint64) {
+		b := &queueBackups{}
+		b.scenario = &scenario{t: t, plan: Plan{Seed: seed, SplitPause: 4 * time.Second}, logger: slog.New(slog.DiscardHandler)}
+		b.rng = rand.New(rand.NewPCG(seed, 0))
+		b.cluster = nodetest.Start(t, nodetest.Options{
+			Seed: seed, Shards: 3, Latency: time.Millisecond, Backups: b.environment,
+			Configure: func(_ int, c *config.Config) { openPorts(c) },
 		})
-	}
+		var err error
+		b.kv, err = b.open(0)
+		b.must(err)
+		defer b.kv.Close()
+		b.backUp()
+		b.restoreAll()
+	})
 }
 
 type queueBackups struct {

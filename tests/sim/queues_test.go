@@ -1,15 +1,11 @@
 package sim
 
 import (
-	"flag"
-	"fmt"
 	"testing"
 	"time"
 
 	"github.com/ringfort/ringfort/tests/workload"
 )
-
-var queueScenarios = flag.Int("sim.queues", 1, "scenarios to run with job queues, and with backups of them")
 
 // newQueuePlan slows down all replicas, so that faults often strike between a commit and its reply.
 func newQueuePlan(seed uint64) Plan {
@@ -23,21 +19,14 @@ func newQueuePlan(seed uint64) Plan {
 // No element of a queue is lost, duplicated or reordered by faults, splits and merges.
 func TestQueues(t *testing.T) {
 	delivered, total := make(workload.QueueActivity), newTotal()
-	for i := range *queueScenarios {
-		seed := *firstSeed + uint64(i)
-		for range *repeat {
-			t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
-				inBubble(t, func(t *testing.T) {
-					report := runPlan(t, newQueuePlan(seed), fmt.Sprintf("-run 'TestQueues$' -sim.seed %d -sim.repeat 20", seed))
-					total.add(report)
-					for way, n := range report.Queues {
-						delivered[way] += n
-					}
-				})
-			})
+	eachSeed(t, func(t *testing.T, seed uint64) {
+		report := runPlan(t, newQueuePlan(seed))
+		total.add(report)
+		for way, n := range report.Queues {
+			delivered[way] += n
 		}
-	}
-	t.Logf("%d operations, %d splits, %d merges; delivered %v", total.Traffic[workload.Queues], total.Splits, total.Merges, delivered)
+	})
+	summarize(t, "%d operations, %d splits, %d merges; delivered %v", total.Traffic[workload.Queues], total.Splits, total.Merges, delivered)
 	if err := delivered.Enough(); err != nil {
 		t.Error(err)
 	}

@@ -2,8 +2,6 @@ package sim
 
 import (
 	"context"
-	"flag"
-	"fmt"
 	"math/rand/v2"
 	"slices"
 	"testing"
@@ -20,30 +18,23 @@ import (
 	"github.com/ringfort/ringfort/shardmap"
 )
 
-var rangedRuns = flag.Int("sim.ranges", 12, "verifications by slot range to simulate, starting at -sim.seed")
-
 // One replica has a wrong value in a random slot, or none has. While the verification runs, its
 // shard changes its leader, splits or merges.
 func TestVR1_RangedVerificationFindsAPlantedDifference(t *testing.T) {
-	for i := range uint64(*rangedRuns) {
-		seed := *firstSeed + i
-		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
-			inBubble(t, func(t *testing.T) {
-				c := newRangedCluster(t, seed, 100, nil)
-				planted := seed%4 != 0
-				if planted {
-					c.plant(c.rng.IntN(rangedKeys))
-				}
-				c.disturbAt, c.disturb = 2+c.rng.IntN(12), []func(){c.changeLeader, c.split, c.merge}[seed%3]
-				ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
-				defer cancel()
-				report, err := verify.Run(ctx, c, func(verify.Result) {})
-				if err != nil || report.Agree == planted || !planted && !report.Complete || c.entries < c.disturbAt {
-					t.Fatalf("planted: %t; after %d entries: %+v, %v", planted, c.entries, report, err)
-				}
-			})
-		})
-	}
+	eachSeed(t, func(t *testing.T, seed uint64) {
+		c := newRangedCluster(t, seed, 100, nil)
+		planted := seed%4 != 0
+		if planted {
+			c.plant(c.rng.IntN(rangedKeys))
+		}
+		c.disturbAt, c.disturb = 2+c.rng.IntN(12), []func(){c.changeLeader, c.split, c.merge}[seed%3]
+		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
+		defer cancel()
+		report, err := verify.Run(ctx, c, func(verify.Result) {})
+		if err != nil || report.Agree == planted || !planted && !report.Complete || c.entries < c.disturbAt {
+			t.Fatalf("planted: %t; after %d entries: %+v, %v", planted, c.entries, report, err)
+		}
+	})
 }
 
 func TestBackgroundVerificationResumesUnderAnotherSystemLeader(t *testing.T) {

@@ -3,7 +3,6 @@ package sim
 import (
 	"context"
 	"errors"
-	"flag"
 	"fmt"
 	"maps"
 	"math/rand/v2"
@@ -18,25 +17,18 @@ import (
 	"github.com/ringfort/ringfort/shardmap"
 )
 
-var restartSeeds = flag.Int("sim.restarts", 10, "scenarios of restarts under watches to simulate, starting at -sim.seed")
-
 // Nodes restart under writes, gracefully or not, while shards split and merge. A watch from an old
 // position gets exactly the writes since then. It may instead be compacted only after a node has
 // crashed. A mirror that runs throughout ends with the cluster's keys.
 func TestV2_WatchesAcrossRestarts(t *testing.T) {
 	var resumed, compacted int
-	for i := range uint64(*restartSeeds) {
-		seed := *firstSeed + i
-		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
-			inBubble(t, func(t *testing.T) {
-				r := newRestarts(t, seed)
-				r.run()
-				resumed, compacted = resumed+r.resumed, compacted+r.compacted
-			})
-		})
-	}
-	t.Logf("%d watches resumed across a restart, and %d were compacted", resumed, compacted)
-	if *restartSeeds >= 10 && min(resumed, compacted) == 0 {
+	runs := eachSeed(t, func(t *testing.T, seed uint64) {
+		r := newRestarts(t, seed)
+		r.run()
+		resumed, compacted = resumed+r.resumed, compacted+r.compacted
+	})
+	summarize(t, "%d watches resumed across a restart, and %d were compacted", resumed, compacted)
+	if runs >= 10 && min(resumed, compacted) == 0 {
 		t.Error("the scenarios no longer have both outcomes")
 	}
 }

@@ -3,7 +3,6 @@ package sim
 import (
 	"context"
 	"errors"
-	"flag"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -19,25 +18,18 @@ import (
 	"github.com/ringfort/ringfort/shardmap"
 )
 
-var rollbacks = flag.Int("sim.rollbacks", 25, "disk rollbacks to simulate, starting at -sim.seed")
-
 // A rollback may lose acknowledged writes, so these scenarios cannot use the history checkers. They
 // check what still holds: once all nodes can reach each other, no two replicas that run differ.
 func TestDiskRollbacks(t *testing.T) {
 	var refused, diverged, compared int
-	for i := range uint64(*rollbacks) {
-		seed := *firstSeed + i
-		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
-			inBubble(t, func(t *testing.T) {
-				r := newRollback(t, seed)
-				r.run()
-				pairs, quarantined := r.check()
-				refused, diverged, compared = refused+min(r.refused, 1), diverged+min(quarantined, 1), compared+pairs
-			})
-		})
-	}
-	t.Logf("%d rollbacks: the stale node was refused in %d, replicas were quarantined in %d, %d pairs of replicas were equal", *rollbacks, refused, diverged, compared)
-	if *rollbacks >= 25 && min(refused, diverged, compared) == 0 {
+	runs := eachSeed(t, func(t *testing.T, seed uint64) {
+		r := newRollback(t, seed)
+		r.run()
+		pairs, quarantined := r.check()
+		refused, diverged, compared = refused+min(r.refused, 1), diverged+min(quarantined, 1), compared+pairs
+	})
+	summarize(t, "%d rollbacks: the stale node was refused in %d, replicas were quarantined in %d, %d pairs of replicas were equal", runs, refused, diverged, compared)
+	if runs >= 25 && min(refused, diverged, compared) == 0 {
 		t.Error("the scenarios no longer exercise every guard")
 	}
 }

@@ -2,11 +2,9 @@ package sim
 
 import (
 	"errors"
-	"flag"
 	"fmt"
 	"log/slog"
 	"os"
-	"path/filepath"
 	"runtime/debug"
 	"slices"
 	"testing"
@@ -16,15 +14,6 @@ import (
 	"github.com/ringfort/ringfort/internal/failpoint"
 	_ "github.com/ringfort/ringfort/internal/racebubble"
 	"github.com/ringfort/ringfort/tests/fault"
-)
-
-var (
-	scenarios = flag.Int("sim.n", defaultScenarios, "random scenarios to run")
-	firstSeed = flag.Uint64("sim.seed", 1, "seed of the first scenario; the others follow")
-	repeat    = flag.Int("sim.repeat", 1, "runs of each seed: a seed fixes the plan, not the schedule")
-	wanted    = flag.String("sim.workload", "", "a workload that every scenario has, in place of one that its seed drew")
-	summary   = flag.String("sim.summary", "", "file for a summary of the run")
-	keep      = flag.String("sim.dir", filepath.Join(os.TempDir(), "ringfort-sim"), "where histories and logs of failures go")
 )
 
 const (
@@ -43,69 +32,54 @@ func newTotal() Report {
 
 func TestRandomScenarios(t *testing.T) {
 	total := newTotal()
-	for i := range *scenarios {
-		seed := *firstSeed + uint64(i)
-		for range *repeat {
-			t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
-				inBubble(t, func(t *testing.T) { total.add(runSeed(t, seed)) })
-			})
-		}
-	}
+	runs := eachSeed(t, func(t *testing.T, seed uint64) { total.add(runSeed(t, seed)) })
 	t.Logf("%d scenarios: %d operations, %d acknowledged (%d writes), %d unknown, %d not applied\n"+
 		"replicas compared meanwhile %d, moved %d, shards split %d, merged %d (%d refused); reads asked of deposed leaders %d, of lagging ones %d\nfaults %v\nmessages %v\nfailpoints %v\npower cut at %v\nmirrors %+v\ntraffic %v",
-		*scenarios**repeat, total.Ops, total.Acknowledged, total.Writes, total.Unknown, total.NotApplied,
+		runs**repeat, total.Ops, total.Acknowledged, total.Writes, total.Unknown, total.NotApplied,
 		total.Compared, total.Moves, total.Splits, total.Merges, total.MergesRefused, total.AskedDeposed, total.AskedLagging, total.Faults, total.Messages, total.Failpoints, total.CutAt, total.Mirror, total.Traffic)
-	defer func() { summarize(t, total) }()
-	if *scenarios >= manyScenarios {
+	summarizeTotal(t, total)
+	if runs >= manyScenarios {
 		if err := total.committed(); err != nil {
 			t.Error(err)
 		}
 		for _, at := range failpoint.All() {
-			if *scenarios >= allTraps && slices.Contains(busyPlaces, at) && total.CutAt[at] == 0 {
-				t.Errorf("%d scenarios cut no power at %s: the traps are not set", *scenarios, at)
+			if runs >= allTraps && slices.Contains(busyPlaces, at) && total.CutAt[at] == 0 {
+				t.Errorf("%d scenarios cut no power at %s: the traps are not set", runs, at)
 			}
 			if total.Failpoints[at] == 0 && !slices.Contains(failpoint.OnOrder(), at) {
-				t.Errorf("%d scenarios never came to %s", *scenarios, at)
+				t.Errorf("%d scenarios never came to %s", runs, at)
 			}
 		}
 	}
-	if *scenarios >= manyScenarios && total.Moves < *scenarios/4 {
-		t.Errorf("%d scenarios moved %d replicas", *scenarios, total.Moves)
+	if runs >= manyScenarios && total.Moves < runs/4 {
+		t.Errorf("%d scenarios moved %d replicas", runs, total.Moves)
 	}
-	if *scenarios >= manyScenarios && total.Splits < *scenarios/2 {
-		t.Errorf("%d scenarios split %d shards", *scenarios, total.Splits)
+	if runs >= manyScenarios && total.Splits < runs/2 {
+		t.Errorf("%d scenarios split %d shards", runs, total.Splits)
 	}
-	if *scenarios >= manyScenarios && total.Merges < *scenarios/2 {
-		t.Errorf("%d scenarios merged %d shards", *scenarios, total.Merges)
+	if runs >= manyScenarios && total.Merges < runs/2 {
+		t.Errorf("%d scenarios merged %d shards", runs, total.Merges)
 	}
-	if *scenarios >= manyScenarios && total.Compared < *scenarios {
-		t.Errorf("%d scenarios compared %d replicas in the middle of the faults", *scenarios, total.Compared)
+	if runs >= manyScenarios && total.Compared < runs {
+		t.Errorf("%d scenarios compared %d replicas in the middle of the faults", runs, total.Compared)
 	}
-	if index := total.Index; *scenarios >= manyScenarios && (index[indexedKeys] < 100**scenarios || !index.complete()) {
-		t.Errorf("%d scenarios compared too few indexed scans: %v", *scenarios, index)
+	if index := total.Index; runs >= manyScenarios && (index[indexedKeys] < 100*runs || !index.complete()) {
+		t.Errorf("%d scenarios compared too few indexed scans: %v", runs, index)
 	}
-	if *scenarios >= manyScenarios && (total.AskedDeposed == 0 || total.AskedLagging == 0) {
+	if runs >= manyScenarios && (total.AskedDeposed == 0 || total.AskedLagging == 0) {
 		t.Errorf("%d scenarios asked %d reads of deposed leaders and %d of lagging ones: "+
-			"the plans no longer reach what the read path is guarded against", *scenarios, total.AskedDeposed, total.AskedLagging)
+			"the plans no longer reach what the read path is guarded against", runs, total.AskedDeposed, total.AskedLagging)
 	}
 }
 
-// TestStorms looks for whoever waits for ever: one for twenty random scenarios.
+// TestStorms looks for whoever waits for ever.
 func TestStorms(t *testing.T) {
-	for i := range (*scenarios + 19) / 20 {
-		seed := *firstSeed + uint64(i)
-		for range *repeat {
-			t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
-				inBubble(t, func(t *testing.T) {
-					runPlan(t, newStorm(seed), fmt.Sprintf("-run TestStorms -sim.n 1 -sim.seed %d -sim.repeat 20", seed))
-				})
-			})
-		}
-	}
+	eachSeed(t, func(t *testing.T, seed uint64) {
+		runPlan(t, newStorm(seed))
+	})
 }
 
-// summarize writes the lines with which make sim ends.
-func summarize(t *testing.T, total Report) {
+func summarizeTotal(t *testing.T, total Report) {
 	ops, faults := total.Ops+total.Mirror.Ops, 0
 	for _, n := range total.Traffic {
 		ops += n
@@ -113,34 +87,15 @@ func summarize(t *testing.T, total Report) {
 	for _, n := range total.Faults {
 		faults += n
 	}
-	writeSummary(t, fmt.Sprintf("index compared with the slot merge: %v\nsim: %d scenarios, seeds %d to %d: %d operations checked, %d faults of %d kinds",
-		total.Index, *scenarios**repeat, *firstSeed, *firstSeed+uint64(*scenarios)-1, ops, faults, len(total.Faults)))
-}
-
-// writeSummary adds the test's verdict to a summary, and writes it to the file of -sim.summary.
-func writeSummary(t *testing.T, text string) {
-	verdict := "clean"
-	if t.Failed() {
-		verdict = "VIOLATIONS, see above"
-	}
-	t.Log(text)
-	if *summary == "" {
-		return
-	}
-	if err := os.WriteFile(*summary, []byte(text+": "+verdict+"\n"), 0o644); err != nil {
-		t.Error(err)
-	}
+	summarize(t, "index compared with the slot merge: %v\n%d operations checked, %d faults of %d kinds", total.Index, ops, faults, len(total.Faults))
 }
 
 func runSeed(t *testing.T, seed uint64) Report {
-	plan, again := withUpgrade(newPlan(seed)), fmt.Sprintf("-run TestRandomScenarios -sim.n 1 -sim.seed %d -sim.repeat 20", seed)
-	if *wanted != "" {
-		again += " -sim.workload " + *wanted
-		if !slices.Contains(plan.Loads, *wanted) {
-			plan.Loads[0] = *wanted
-		}
+	plan := withUpgrade(newPlan(seed))
+	if *wanted != "" && !slices.Contains(plan.Loads, *wanted) {
+		plan.Loads[0] = *wanted
 	}
-	return runPlan(t, plan, again)
+	return runPlan(t, plan)
 }
 
 // stuck is when a scenario, which takes seconds, is taken for one that never ends. Virtual time
@@ -157,7 +112,7 @@ func inBubble(t *testing.T, scenario func(t *testing.T)) {
 	synctest.Test(t, scenario)
 }
 
-func runPlan(t *testing.T, plan Plan, again string) Report {
+func runPlan(t *testing.T, plan Plan) Report {
 	t.Helper()
 	if err := os.MkdirAll(*keep, 0o755); err != nil {
 		t.Fatal(err)
@@ -181,8 +136,7 @@ func runPlan(t *testing.T, plan Plan, again string) Report {
 		return report
 	}
 	path, saveErr := save(*keep, plan, ops)
-	t.Errorf("%v\n%s%+v\nhistory: %s (saving: %v)\nlog: %s\nrepeat: go test ./tests/sim %s",
-		err, plan, report, path, saveErr, log.Name(), again)
+	t.Errorf("%v\n%s%+v\nhistory: %s (saving: %v)\nlog: %s", err, plan, report, path, saveErr, log.Name())
 	return report
 }
 

@@ -2,7 +2,6 @@ package sim
 
 import (
 	"context"
-	"flag"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -22,18 +21,12 @@ import (
 	"github.com/ringfort/ringfort/raftstore"
 )
 
-var slowFollowerSeeds = flag.Int("sim.slowfollowers", 2, "scenarios with a follower whose compactions stand still, starting at -sim.seed")
-
 func eachSlowFollower(t *testing.T, scenario func(*slowFollower)) {
-	for i := range uint64(*slowFollowerSeeds) {
-		t.Run(fmt.Sprintf("seed=%d", *firstSeed+i), func(t *testing.T) {
-			inBubble(t, func(t *testing.T) {
-				s := newSlowFollower(t, *firstSeed+i)
-				scenario(s)
-				s.checkValues()
-			})
-		})
-	}
+	eachSeed(t, func(t *testing.T, seed uint64) {
+		s := newSlowFollower(t, seed)
+		scenario(s)
+		s.checkValues()
+	})
 }
 
 // The other replicas keep their speed, and the follower stays away from a write stall. Once its disk

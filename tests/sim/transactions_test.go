@@ -1,7 +1,6 @@
 package sim
 
 import (
-	"flag"
 	"fmt"
 	"slices"
 	"strings"
@@ -13,24 +12,12 @@ import (
 	"github.com/ringfort/ringfort/tests/workload"
 )
 
-var transactionScenarios = flag.Int("sim.transactions", 5, "scenarios with all cross-shard workloads to run")
-
 // Cross-shard transactions stay strictly serializable under all faults, and leave no locks.
 func TestTransactions(t *testing.T) {
-	if testing.Short() {
-		t.Skip("the quick suite has cross-shard workloads in a random scenario and in one with leases")
-	}
 	total := newTotal()
-	for i := range *transactionScenarios {
-		seed := *firstSeed + uint64(i)
-		for range *repeat {
-			t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
-				inBubble(t, func(t *testing.T) {
-					total.add(runPlan(t, newTransactionPlan(seed), fmt.Sprintf("-run TestTransactions -sim.transactions 1 -sim.seed %d -sim.repeat 20", seed)))
-				})
-			})
-		}
-	}
+	runs := eachSeed(t, func(t *testing.T, seed uint64) {
+		total.add(runPlan(t, newTransactionPlan(seed)))
+	})
 	if err := total.committed(); err != nil {
 		t.Error(err)
 	}
@@ -42,20 +29,19 @@ func TestTransactions(t *testing.T) {
 		kills = append(kills, fmt.Sprintf("%s %d", at, total.CutAt[at]))
 	}
 	for what, n := range counts {
-		if n == 0 && *transactionScenarios >= manyScenarios {
-			t.Errorf("%d scenarios had no %s", *transactionScenarios, what)
+		if n == 0 && runs >= manyScenarios {
+			t.Errorf("%d scenarios had no %s", runs, what)
 		}
 	}
 	ops := 0
 	for _, n := range total.Traffic {
 		ops += n
 	}
-	writeSummary(t, fmt.Sprintf("transactions: %d scenarios, seeds %d to %d: %d operations checked\n"+
+	summarize(t, "%d operations checked\n"+
 		"%d cross-shard commits; %d acknowledged transactions that wrote and spanned slots\ncoordinators killed at: %s\n"+
 		"%d splits, %d merges, %d moves, %d snapshots installed, %d backups with an exact total",
-		*transactionScenarios**repeat, *firstSeed, *firstSeed+uint64(*transactionScenarios)-1, ops,
-		total.commits(), total.SpanningWrites, strings.Join(kills, ", "),
-		total.Splits, total.Merges, total.Moves, counts["snapshot"], total.BankBackups))
+		ops, total.commits(), total.SpanningWrites, strings.Join(kills, ", "),
+		total.Splits, total.Merges, total.Moves, counts["snapshot"], total.BankBackups)
 }
 
 // A coordinator's node loses power after each step in turn, and stays down until others have taken over.
@@ -72,7 +58,7 @@ func TestACoordinatorIsKilledAfterEachStep(t *testing.T) {
 		p.Steps, p.Length = append(p.Steps, trap), trap.End()+500*time.Millisecond
 	}
 	inBubble(t, func(t *testing.T) {
-		r := runPlan(t, p, "-run '"+t.Name()+"' -count 20")
+		r := runPlan(t, p)
 		for _, at := range coordinatorPlaces {
 			if r.CutAt[at] != 1 {
 				t.Errorf("%d coordinators were killed at %s", r.CutAt[at], at)

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/ringfort/ringfort/tests/mutants"
+	"github.com/ringfort/ringfort/tests/simkinds"
 )
 
 // stage is one kind of test.
@@ -42,7 +43,7 @@ func allStages(seed uint64, duration time.Duration, tests []test) []stage {
 	drawn := func(name string, share int, target func(*rand.Rand) string) stage {
 		return stage{name, share, func(round int) string { return target(rand.New(rand.NewPCG(seed, uint64(round)))) }}
 	}
-	return []stage{
+	stages := []stage{
 		once("fuzz", fmt.Sprint("fuzz FUZZTIME=", max(duration/fuzzDivisor, time.Second).Round(time.Second))),
 		seeded("upgrade", 2, "upgrade ROUNDS=#", 1),
 		once("cross", "cross generate-check"),
@@ -54,20 +55,7 @@ func allStages(seed uint64, duration time.Duration, tests []test) []stage {
 		once("secure", "secure"),
 		seeded("restart", 1, "restart ROUNDS=#", 1),
 		seeded("overload", 1, "overload N=500", 1),
-		seeded("sim", 8, "sim N=#", 10),
-		seeded("transactions", 6, "transactions N=#", 5),
-		seeded("limits", 1, "sim-limits N=#", 10),
-		seeded("leases", 1, "sim-leases N=#", 3),
-		seeded("leader-leases", 1, "leader-leases READS=1 N=#", 3),
-		seeded("ports", 2, "ports N=#", 6),
-		seeded("queues", 2, "sim-queues N=#", 4),
-		seeded("skew", 1, "skew N=#", 6),
-		seeded("freezes", 1, "freezes N=#", 5),
-		seeded("schedules", 1, "sim-backups N=#", 5),
-		seeded("ephemeral", 1, "ephemeral N=#", 3),
-		seeded("scale", 2, "sim-scale N=#", 1),
 		seeded("operator", 2, "operator N=#", 30),
-		seeded("rollbacks", 1, "rollbacks N=#", 10),
 		seeded("damage", 1, "damage N=20", 1),
 		seeded("torture", 2, "fault DURATION=30s NODES=3 REPORT=bin/torture.html", 1),
 		seeded("torture-queues", 1, "fault DURATION=30s NODES=3 WORKLOADS=queues REPORT=bin/queues.html", 1),
@@ -77,6 +65,10 @@ func allStages(seed uint64, duration time.Duration, tests []test) []stage {
 			return "mutants ONLY=" + all[r.IntN(len(all))].Name
 		}),
 	}
+	for _, kind := range simkinds.All() {
+		stages = append(stages, seeded(kind.Name, kind.Share, "sim KIND="+kind.Name+" N=#", kind.Round))
+	}
+	return stages
 }
 
 // test is a test function and the directory of its package.

@@ -1,0 +1,75 @@
+package simkinds
+
+import (
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+)
+
+// Kind is a family of scenarios that are drawn from seeds.
+type Kind struct {
+	Name  string // as in make sim KIND=name
+	Tests string // a regular expression for the whole names of its tests
+	Quick int    // seeds in the gate
+	Full  int    // seeds in the full suite
+	Round int    // seeds in one round of the soak
+	Share int    // its weight when the soak divides its time
+}
+
+var kinds = []Kind{
+	{Name: "random", Tests: "TestRandomScenarios", Quick: 8, Full: 50, Round: 10, Share: 8},
+	{Name: "transactions", Tests: "TestTransactions", Full: 5, Round: 5, Share: 6},
+
+	{Name: "backups", Tests: "TestBS1_ScheduledBackupsUnderFaults", Quick: 1, Full: 3, Round: 5, Share: 1},
+	{Name: "clones", Tests: "TestClonedDirectories", Quick: 1, Full: 12, Round: 10, Share: 1},
+	{Name: "ephemeral", Tests: "TestEphemeralKeysUnderFaults", Full: 2, Round: 3, Share: 1},
+	{Name: "factors", Tests: "TestFactorChanges", Quick: 1, Full: 1, Round: 3, Share: 1},
+	{Name: "freezes", Tests: "TestFreezes", Quick: 2, Full: 2, Round: 5, Share: 1},
+	{Name: "growth", Tests: "TestPM8_PM9_GrowthUnderFaults", Full: 2, Round: 1, Share: 1},
+	{Name: "leader-leases", Tests: "TestLeaderLeases", Quick: 1, Full: 1, Round: 3, Share: 1},
+	{Name: "leases", Tests: "TestCacheLeases", Quick: 1, Full: 8, Round: 3, Share: 1},
+	{Name: "limits", Tests: "TestUL1_RefusalsAreTruthfulUnderFaults", Quick: 1, Full: 1, Round: 10, Share: 1},
+	{Name: "maintenance", Tests: "TestMaintenance", Quick: 1, Full: 1, Round: 3, Share: 1},
+	{Name: "moves", Tests: "TestConcurrentMoves", Full: 1, Round: 3, Share: 1},
+	{Name: "outages", Tests: "TestL5_OutagesNeedNoSnapshot", Quick: 1, Full: 5, Round: 2, Share: 1},
+	{Name: "pipelines", Tests: "TestPipelines", Quick: 1, Full: 1, Round: 6, Share: 1},
+	{Name: "ports", Tests: "TestPorts", Quick: 1, Full: 6, Round: 6, Share: 1},
+	{Name: "queue-backups", Tests: "TestQueuesAreRestored", Quick: 1, Full: 1, Round: 4, Share: 1},
+	{Name: "queues", Tests: "TestQueues", Quick: 1, Full: 1, Round: 4, Share: 1},
+	{Name: "ranges", Tests: "TestVR1_RangedVerificationFindsAPlantedDifference", Quick: 1, Full: 12, Round: 4, Share: 1},
+	{Name: "rollbacks", Tests: "TestDiskRollbacks", Quick: 2, Full: 25, Round: 10, Share: 1},
+	{Name: "settings", Tests: "TestCS2_SettingChanges", Quick: 1, Full: 2, Round: 3, Share: 1},
+	{Name: "skew", Tests: "TestClockSkew", Quick: 2, Full: 2, Round: 6, Share: 1},
+	{Name: "slow-followers", Tests: "TestFC.*", Full: 2, Round: 1, Share: 1},
+	{Name: "storms", Tests: "TestStorms", Quick: 1, Full: 3, Round: 2, Share: 1},
+	{Name: "watches", Tests: "TestV2_WatchesAcrossRestarts", Full: 10, Round: 5, Share: 1},
+}
+
+// All returns every kind.
+func All() []Kind { return slices.Clone(kinds) }
+
+// Pattern selects the kind's tests in go test -run.
+func (k Kind) Pattern() string { return "^(" + k.Tests + ")$" }
+
+// Named returns the kind with the given name.
+func Named(name string) (Kind, error) {
+	var names []string
+	for _, k := range kinds {
+		if k.Name == name {
+			return k, nil
+		}
+		names = append(names, k.Name)
+	}
+	return Kind{}, fmt.Errorf("the simulator has no kind %q; the kinds are %s", name, strings.Join(names, ", "))
+}
+
+// OfTest returns the kind that a test function belongs to.
+func OfTest(test string) (Kind, error) {
+	for _, k := range kinds {
+		if regexp.MustCompile(k.Pattern()).MatchString(test) {
+			return k, nil
+		}
+	}
+	return Kind{}, fmt.Errorf("%s belongs to no kind of scenario; add a row to tests/simkinds", test)
+}
