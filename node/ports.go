@@ -8,6 +8,7 @@ import (
 	"maps"
 	"net"
 	"slices"
+	"time"
 
 	"golang.org/x/sync/errgroup"
 
@@ -119,12 +120,20 @@ func (p *ports) prepare() (err error) {
 	if len(p.listeners) > 0 {
 		p.executor, err = executor.New(executor.Options{
 			Self: n.self.ID, Map: n.maps.Map, Local: n.kv, Peers: portPeers{n}, Guard: portGuard{n}, Clock: n.deps.Clock, Random: n.deps.Random,
+			SyncTime: p.syncTime,
 		})
 		if err == nil && cmp.Or(n.cfg.RedisListen, n.cfg.RedisClusterListen) != "" {
 			p.broker = pubsub.New(pubsub.Options{Self: n.self.ID, Map: n.maps.Map, Dial: n.pool.Fresh, Memory: p.executor.Memory(), Logger: n.log})
 		}
 	}
 	return err
+}
+
+func (p *ports) syncTime() time.Duration {
+	if store := p.n.Store(); store != nil {
+		return store.SyncTime()
+	}
+	return 0
 }
 
 // localGroup returns this node's replica for a slot, even if the shard map lags behind a split.

@@ -21,6 +21,9 @@ func (s *Store) electionTime() time.Duration {
 	return electionSyncs * min(s.log.SyncTime(), s.opts.DiskStallTimeout)
 }
 
+// SyncTime returns how long a sync of the Raft log currently takes.
+func (s *Store) SyncTime() time.Duration { return s.log.SyncTime() }
+
 // lateVotes stretches the election timeout of a replica whose voters are slower than it is.
 type lateVotes struct {
 	timeout time.Duration

@@ -18,7 +18,7 @@ import (
 )
 
 const (
-	// Timeout is how long Do keeps trying, except for X5. It covers an election.
+	// Timeout is how long Do keeps trying, except for X5 and on slow disks. It covers an election.
 	Timeout = 5 * time.Second
 
 	// clockMargin extends the lifetime of request ids, since clocks differ.
@@ -54,6 +54,8 @@ type call struct {
 	began    time.Time
 	deadline time.Time
 	answers  []*kvv1.Answer
+
+	syncAllowance time.Duration // added to the deadline and to each forwarded attempt
 }
 
 // Do runs operations and returns their answers in the same order. Different shards are served
@@ -65,7 +67,8 @@ func (e *Executor) Do(ctx context.Context, ops []*kvv1.Operation, mode Mode) []*
 		return slices.Repeat([]*kvv1.Answer{failure(err)}, len(ops))
 	}
 	now := time.Now()
-	c := &call{Executor: e, mode: mode, began: now, deadline: now.Add(Timeout), answers: make([]*kvv1.Answer, len(ops))}
+	c := &call{Executor: e, mode: mode, began: now, answers: make([]*kvv1.Answer, len(ops)), syncAllowance: e.allowanceFor(ops)}
+	c.deadline = now.Add(Timeout + c.syncAllowance)
 	if at, ok := ctx.Deadline(); ok && at.Before(c.deadline) {
 		c.deadline = at
 	}
@@ -121,7 +124,7 @@ func (c *call) lanes(m *shardmap.Map, ops []*kvv1.Operation) (lanes []*lane) {
 
 // idLifetime is how long a shard accepts the request ids of a batch.
 func (c *call) idLifetime(ops []*kvv1.Operation) uint64 {
-	lifetime := Timeout + clockMargin
+	lifetime := Timeout + c.syncAllowance + clockMargin
 	if c.mode.IdempotencyKey != "" {
 		lifetime += state.IdempotencyWindow
 	} else if slices.ContainsFunc(ops, Pops) {

@@ -36,7 +36,7 @@ type Peers interface {
 	Dial(ctx context.Context, address string) (net.Conn, error)
 }
 
-// Options configure an Executor. All are required.
+// Options configure an Executor. All but SyncTime are required.
 type Options struct {
 	Self  shardmap.NodeID
 	Map   func() *shardmap.Map // nil while the node has none
@@ -46,6 +46,8 @@ type Options struct {
 	Clock clock.Clock
 	// Random seeds the request ids. It is read only by New.
 	Random io.Reader
+	// SyncTime returns how long a sync of this node's Raft log currently takes.
+	SyncTime func() time.Duration
 }
 
 // Executor runs requests. It is safe for concurrent use.

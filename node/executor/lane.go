@@ -126,7 +126,7 @@ func (l *lane) forward(ctx context.Context, record *kvv1.ShardRecord) error {
 	if node == "" {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, min(l.search.Timeout(time.Now()), time.Until(l.until)))
+	ctx, cancel := context.WithTimeout(ctx, min(l.search.Timeout(time.Now())+l.syncAllowance, time.Until(l.until)))
 	defer cancel()
 	answers, leader, err := l.opts.Peers.ForwardBatch(ctx, node, l.ops[:l.batch])
 	if hint, err := wire.HintFromProto(leader); err == nil {
@@ -138,8 +138,15 @@ func (l *lane) forward(ctx context.Context, record *kvv1.ShardRecord) error {
 			kind = kverr.Unavailable
 		}
 		answers = slices.Repeat([]*kvv1.Answer{failure(kverr.New(kind, "node %s did not respond: %v", node.Short(), err))}, l.batch)
+	} else if !slices.ContainsFunc(answers, suggestsAnotherLeader) {
+		l.search.Found()
 	}
 	return l.settle(answers)
+}
+
+func suggestsAnotherLeader(a *kvv1.Answer) bool {
+	kind := kindOf(a)
+	return kind == kverr.NotLeader || kind == kverr.WrongShard || kind == kverr.Unavailable || kind == kverr.Closed
 }
 
 // settle takes the answers to the current batch. The operations that are to be tried again remain in it.

@@ -72,3 +72,7 @@ func (s *Search) Pause() time.Duration {
 // Moved tells the search that the request now belongs to another shard, which the node that has just
 // refused it may well lead.
 func (s *Search) Moved() { s.last = "" }
+
+// Found tells the search that the last node answered as the leader, although the request must be
+// retried. The retry goes to the known leader, because a follower could only delay it.
+func (s *Search) Found() { s.last = "" }
