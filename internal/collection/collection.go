@@ -67,8 +67,10 @@ func (c *Collection) TakePatch() Patch {
 // replies. After any error but ErrWrongType, the collection must be discarded (CO2).
 func (c *Collection) Run(cmd *Command, now uint64, cost *Cost) (reply Reply, changed bool, err error) {
 	r := run{Collection: c, cmd: cmd, now: cmp.Or(cmd.Time, now), cost: *cost}
-	reply = cmd.Spec.run(&r, cmd.Args)
-	r.settle()
+	r.confine(func() {
+		reply = cmd.Spec.run(&r, cmd.Args)
+		r.settle()
+	})
 	if text, refused := errors.AsType[refusal](r.err); refused {
 		reply, r.err = Reply{Kind: KindError, Text: []byte(text)}, nil
 	}
@@ -98,6 +100,7 @@ type run struct {
 	cost    Cost
 	err     error
 	changed bool
+	inStore bool // a panic now would be the store's
 	// The first or last element was removed, so that the bound in the head may be loose.
 	lowRemoved, highRemoved bool
 }

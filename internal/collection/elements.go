@@ -91,7 +91,7 @@ func (r *run) get(name []byte) (value []byte, found bool) {
 		return nil, false
 	}
 	key := r.head.Type.elementKey(name)
-	value, found, err := r.records.get(key)
+	value, found, err := r.getRecord(key)
 	if r.fail(err); !r.spendSteps(accessSteps, name, value) || !found {
 		return nil, false
 	}
@@ -116,7 +116,7 @@ func (r *run) walk(s span, reverse bool, visit func(Element) bool) {
 	if s.empty() || r.head.Count == 0 || !r.spendSteps(accessSteps, nil, nil) {
 		return
 	}
-	r.fail(r.records.walk(s.from, s.to, reverse, func(rec Record) bool {
+	r.fail(r.walkRecords(s.from, s.to, reverse, func(rec Record) bool {
 		if !r.spendSteps(1, rec.Key, rec.Value) || rec.Deleted {
 			return r.err == nil
 		}
@@ -250,7 +250,7 @@ func (r *run) store(rec Record) {
 // Afterwards, only Written may be used.
 func (c *Collection) RemoveAll() (Cost, error) {
 	r := run{Collection: c}
-	r.remove(r.collect(r.whole(), false, 0, r.head.Count, r.keepToRemove)...)
+	r.confine(func() { r.remove(r.collect(r.whole(), false, 0, r.head.Count, r.keepToRemove)...) })
 	return r.cost, r.err
 }
 

@@ -175,7 +175,7 @@ func (r *run) apply(p *Patch) {
 // is empty, and so is the one after the last page. Only the first page has Replace.
 func (c *Collection) Page(cursor []byte) (page Patch, next []byte, err error) {
 	r := run{Collection: c}
-	page, next = r.page(cursor)
+	r.confine(func() { page, next = r.page(cursor) })
 	return page, next, r.err
 }
 

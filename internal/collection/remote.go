@@ -40,12 +40,12 @@ func readRecords(r *run, args [][]byte) Reply {
 			items, size = append(items, nameOf(e), valueOf(e)), size+e.Size()
 		}
 		if limit == 0 {
-			value, found, err := r.records.get(s.from)
+			value, found, err := r.getRecord(s.from)
 			if r.fail(err); found {
 				add(s.from, value)
 			}
 		} else if !s.empty() {
-			r.fail(r.records.walk(s.from, s.to, limit < 0, func(rec Record) bool {
+			r.fail(r.walkRecords(s.from, s.to, limit < 0, func(rec Record) bool {
 				if !rec.Deleted {
 					add(rec.Key, rec.Value)
 				}
