@@ -148,6 +148,7 @@ func (g *Group) propose(t *leadership, calls []*writeCall, bytes int, ticket lea
 	entry := state.Entry{
 		ShardTime: stamp,
 		Term:      t.term,
+		Rules:     state.RulesAt(g.store.Level()),
 		Proposal: state.ProposalID{
 			Replica: uint64(g.replica), Nonce: g.store.opts.Nonce, Counter: g.store.proposalCount.Add(1),
 		},

@@ -59,6 +59,8 @@ const (
 	CollectionLevel = 4
 	// StreamedBatchLevel is needed to forward the requests of the HTTP and Redis ports on a stream.
 	StreamedBatchLevel = 4
+	// FullDiskLevel is needed to free stored replies early, and to admit a transaction by its effect.
+	FullDiskLevel = 5
 	// NewestLevel is the highest that this build knows.
 	NewestLevel = 5
 )

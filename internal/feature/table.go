@@ -52,3 +52,8 @@ var (
 	DiscardedHistory   = row(shardmap.HistoryLevel, "resetting watches and backups after a repair that loses writes", "repair.md#what-applications-see")
 	RollbackDetection  = row(shardmap.HistoryLevel, "detecting a disk rollback after the intact node has crashed", "divergence.md")
 )
+
+// The features of cluster version 5.
+var (
+	FullDisks = row(shardmap.FullDiskLevel, "moving jobs while disk space is low", "disk.md#what-happens-as-a-disk-fills-up")
+)

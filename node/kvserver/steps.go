@@ -76,7 +76,8 @@ func (l localShard) Apply(ctx context.Context, op state.Op) (state.Result, error
 		switch {
 		case err != nil:
 			return state.Result{}, err
-		case res.Verdict == state.WrongShard, res.Verdict == state.Superseded, res.Verdict == state.LocksFull:
+		case res.Verdict == state.WrongShard, res.Verdict == state.Superseded, res.Verdict == state.LocksFull,
+			res.Verdict == state.NoSpace, res.Verdict == state.Faulted:
 			return state.Result{}, kvop.Refusal(&res, &op)
 		case res.Verdict != replica.Blocked:
 			return res, nil

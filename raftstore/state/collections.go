@@ -2,6 +2,7 @@ package state
 
 import (
 	"errors"
+	"fmt"
 	"slices"
 
 	"github.com/ringfort/ringfort/internal/collection"
@@ -75,6 +76,9 @@ func Query(store Records, slot shardmap.Slot, v *Value, command []byte, cost *co
 		return nil, 0, err
 	}
 	reply, _, err := OpenCollection(store, slot, head).Run(cmd, 0, cost)
+	if collection.IsFault(err) {
+		return nil, 0, corrupt("%s in slot %d: %v", cmd.Spec.Name, slot, err)
+	}
 	return outcome(reply, err)
 }
 
@@ -89,8 +93,8 @@ func outcome(reply collection.Reply, err error) ([]byte, Verdict, error) {
 		return nil, OverBudget, nil
 	case errors.Is(err, collection.ErrUnexpected):
 		return nil, CondFailed, nil
-	case errors.Is(err, collection.ErrInconsistent):
-		err = corrupt("%v", err)
+	case collection.IsFault(err):
+		return nil, Faulted, nil
 	}
 	return nil, 0, err
 }
@@ -103,6 +107,9 @@ const entryBudgets = 2
 func (m *Machine) busy() bool {
 	return m.spent.Steps > entryBudgets*collection.MaxSteps || m.spent.Returned+m.spent.Changed > entryBudgets*2*collection.MaxBytes
 }
+
+// Faults returns why operations of the last entry were Faulted.
+func (m *Machine) Faults() []error { return m.faults }
 
 // usesCollections reports whether the operation or one of its leaves is a command on a collection.
 func (o *Op) usesCollections() bool {
@@ -118,6 +125,9 @@ func (o *Op) needsString() bool {
 // command is leaf for an OpCollection. An error of the store stops the machine, which applyOps notices.
 func (d *decision) command(op *Op, t *keyState, version uint64) (Leaf, Verdict) {
 	reply, changed, err := d.run(op, t)
+	if collection.IsFault(err) {
+		d.m.faults = append(d.m.faults, fmt.Errorf("%s in slot %d: %w", collection.SpecOf(op.Value).Name, d.slotOf(op.Key), err))
+	}
 	encoded, verdict, err := outcome(reply, err)
 	if d.m.fail(err) != nil || verdict != Applied {
 		return Leaf{}, verdict
@@ -154,6 +164,7 @@ func (d *decision) run(op *Op, t *keyState) (reply collection.Reply, changed boo
 	before := d.cost
 	reply, changed, err = t.elements.Run(cmd, d.now, &d.cost)
 	d.m.spent.Add(d.cost.Since(before))
+	d.takes = d.takes || changed && cmd.Spec.Takes()
 	return reply, changed || replaces, err
 }
 

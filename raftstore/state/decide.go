@@ -22,6 +22,7 @@ type decision struct {
 	index   map[string]int // into keys; nil while they are few
 	earlier []Change       // those of the versions before the last; see endVersion
 	cost    collection.Cost
+	takes   bool // see Growth.Takes
 }
 
 // anySlot is the slot of a decision whose keys may be in several.
@@ -46,6 +47,7 @@ type keyState struct {
 	value   Value      // its Data is nobody else's, and empty unless needed
 	stored  uint64     // the deadline that the index has for it, 0 for none
 	version uint64     // before the operation, 0 if there was no key
+	size    int        // before the operation; see dataSize
 	changed ChangeKind // 0 while the current version has left it as it was
 	dirty   bool       // an earlier version of the operation has changed it
 
@@ -95,6 +97,9 @@ func (m *Machine) decide(b Batch, slot shardmap.Slot, op *Op) (Result, error) {
 	}
 	if res.Verdict != Applied {
 		return res, nil
+	}
+	if op.Measured && !d.growth().Fits() {
+		return Result{Verdict: NoSpace}, nil
 	}
 	return res, d.write(version)
 }
@@ -190,6 +195,7 @@ func (d *decision) look(t *keyState) error {
 	}
 	v.Data = bytes.Clone(v.Data)
 	t.exists, t.value, t.stored, t.version = true, v, v.Expires, v.Version
+	t.size = t.dataSize()
 	return nil
 }
 
@@ -422,6 +428,7 @@ func (d *decision) leaf(op *Op, version uint64) (Leaf, Verdict) {
 	case OpDelete:
 		leaf.keepPrevious(op, t)
 		if d.holds(op, t) {
+			d.takes = d.takes || t.exists
 			t.delete()
 		}
 	case OpExpire:

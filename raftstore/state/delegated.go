@@ -30,7 +30,10 @@ func (m *Machine) decideForBoth(b Batch, op *Op, out *StepResult) (Verdict, erro
 	if err != nil || d.tooLarge() {
 		return Aborted, err
 	}
-	vote := d.vote(op.Txn)
+	vote := d.vote(op)
+	if vote.faulted() {
+		return Faulted, nil
+	}
 	if vote.Bytes() > s.Room {
 		return Aborted, nil
 	}

@@ -9,7 +9,7 @@ import (
 
 // An encoded entry, the payload of one Raft log entry:
 //
-//	format     u8 = 3, plus formatOwners if a request has an owner
+//	format     u8 = 3, plus 16 times the Rules, plus formatOwners if a request has an owner
 //	shard time uvarint, µs
 //	term       uvarint
 //	proposal   replica uvarint, nonce u64 BE, counter uvarint
@@ -35,7 +35,7 @@ func (e *Entry) AppendTo(dst []byte) []byte {
 		panic(fmt.Sprintf("state: entry with %d operations at shard time %d", len(e.Ops), e.ShardTime))
 	}
 	start := len(dst)
-	dst = append(dst, entryFormat)
+	dst = append(dst, e.Rules.format())
 	dst = binary.AppendUvarint(dst, e.ShardTime)
 	dst = binary.AppendUvarint(dst, e.Term)
 	dst = binary.AppendUvarint(dst, e.Proposal.Replica)
@@ -68,13 +68,14 @@ func DecodeEntry(b []byte) (Entry, error) {
 	if len(b) > MaxEntryBytes {
 		return Entry{}, corrupt("log entry of %d bytes", len(b))
 	}
-	format := byte(entryFormat)
+	rules := rulesOf(b)
+	format := rules.format()
 	setFlag(&format, formatOwners, len(b) > 0 && b[0]&formatOwners != 0)
 	c, err := open("log entry", b, format)
 	if err != nil {
 		return Entry{}, err
 	}
-	var e Entry
+	e := Entry{Rules: rules}
 	e.ShardTime = c.limited(MaxVersion)
 	e.Term = c.uvarint()
 	e.Proposal.Replica = c.uvarint()
@@ -86,7 +87,7 @@ func DecodeEntry(b []byte) (Entry, error) {
 		e.Ops = make([]Op, n)
 	}
 	var last *RequestID
-	due := byte(entryFormat)
+	due := rules.format()
 	for i := range e.Ops {
 		op := &e.Ops[i]
 		if err := op.decode(&c, e.ShardTime, last); err != nil {
@@ -108,6 +109,7 @@ func DecodeEntry(b []byte) (Entry, error) {
 
 // An encoded operation:
 //
+//	measured  u8 = 16, only if Measured is set
 //	head      u8: bits 0-3 kind, bit 6 has options, bit 7 chained. Bit 4 alone: it has a
 //	          request. Bit 5 alone: it has one with an owner. Both: it has one with the
 //	          client and owner of the last operation with a request
@@ -138,6 +140,8 @@ const (
 	headOptions    = 0x40
 	headChained    = 0x80
 
+	prefixMeasured = 0x10 // a head without a kind
+
 	optionCondition  = 0x03
 	optionExpiry     = 0x0c
 	optionPrevious   = 0x10
@@ -148,7 +152,7 @@ const (
 
 const (
 	opOverhead      = 1 + 2*binary.MaxVarintLen32 + len(ClientID{}) + ownerBytes + 3*binary.MaxVarintLen64
-	detailOverhead  = 1 + 3*binary.MaxVarintLen64 // of options and what they bring
+	detailOverhead  = 2 + 3*binary.MaxVarintLen64 // of the prefix, the options and what they bring
 	compareOverhead = 1 + binary.MaxVarintLen32 + binary.MaxVarintLen64
 	minOpBytes      = 3 // head, length, one byte of key
 )
@@ -203,6 +207,9 @@ func (o *Op) appendTo(dst []byte, shardTime uint64, last *RequestID) []byte {
 	options := o.options()
 	if options != 0 {
 		head |= headOptions
+	}
+	if o.Measured {
+		dst = append(dst, prefixMeasured)
 	}
 	form := r.form(last)
 	dst = append(dst, head|form)
@@ -287,6 +294,9 @@ func appendBytes(dst, b []byte) []byte {
 // build is an error of its own.
 func (o *Op) decode(c *cursor, shardTime uint64, last *RequestID) error {
 	head := c.byte()
+	if head == prefixMeasured {
+		o.Measured, head = true, c.byte()
+	}
 	if err := o.decodeBody(c, head); err != nil || !c.ok() {
 		return err
 	}

@@ -102,7 +102,7 @@ func (m *Machine) discardElements(b Batch, slot shardmap.Slot, key []byte, head 
 		cost, err := c.RemoveAll()
 		if m.spent.Add(cost); err == nil {
 			return m.writeRecords(b, slot, head.ID, c)
-		} else if !errors.Is(err, collection.ErrOverBudget) {
+		} else if !errors.Is(err, collection.ErrOverBudget) && !collection.IsFault(err) { // a marker works for any records
 			return err
 		}
 	}

@@ -3,6 +3,7 @@ package state
 import (
 	"cmp"
 	"encoding/binary"
+	"errors"
 	"slices"
 
 	"github.com/ringfort/ringfort/internal/collection"
@@ -28,6 +29,9 @@ type Machine struct {
 	changes    []Change        // likewise
 	garbage    []Garbage       // likewise
 	spent      collection.Cost // likewise
+	rules      Rules           // likewise
+	faults     []error         // likewise
+	replyBytes int             // likewise
 	key, value []byte          // scratch
 }
 
@@ -228,7 +232,7 @@ const maxScratch = 64 << 10
 func (m *Machine) ApplyEntry(b Batch, index, term uint64, data []byte) (Entry, []Result, error) {
 	m.marks, m.changes, m.open.changes = m.marks[:0], m.changes[:0], LockChanges{}
 	m.ephemeral.changes = nil
-	m.garbage, m.spent = nil, collection.Cost{}
+	m.garbage, m.spent, m.faults, m.replyBytes = nil, collection.Cost{}, nil, 0
 	if err := m.advance(index, term); err != nil {
 		return Entry{}, nil, err
 	}
@@ -253,6 +257,7 @@ func (m *Machine) ApplyEntry(b Batch, index, term uint64, data []byte) (Entry, [
 }
 
 func (m *Machine) applyOps(b Batch, e *Entry, results []Result) error {
+	m.rules = e.Rules
 	m.position.ShardTime = max(m.position.ShardTime, e.ShardTime)
 	m.requests.begin(m.position.Index, m.position.ShardTime, len(e.Ops))
 	blocked := 0
@@ -272,7 +277,7 @@ func (m *Machine) applyOps(b Batch, e *Entry, results []Result) error {
 		results[i] = res
 	}
 	m.requests.commit()
-	err := m.writeRequests(b)
+	err := errors.Join(m.releaseReplies(b), m.writeRequests(b))
 	m.trimScratch()
 	return err
 }
@@ -296,7 +301,7 @@ func (m *Machine) applyOp(b Batch, op *Op) (Result, error) {
 	if numbered {
 		if known, admitted := m.requests.admit(&op.Request, op.mayDetail(), m.position.ShardTime); !admitted {
 			if known.Detail != nil && known.Detail.Dropped && op.usesCollections() {
-				return m.unspill(b, slot, known)
+				return m.unspill(b, slot, op, known)
 			}
 			return known, nil
 		}
@@ -312,8 +317,12 @@ func (m *Machine) applyOp(b Batch, op *Op) (Result, error) {
 		return Result{Verdict: Busy}, nil // likewise
 	}
 	res, err := m.perform(b, slot, op)
+	if err == nil && !res.Verdict.Decided() {
+		return res, nil // likewise
+	}
+	var place replyPlace
 	if err == nil && collections && numbered {
-		err = m.spill(b, slot, op, &res)
+		place, err = m.spill(b, slot, op, &res)
 	}
 	if err == nil && op.Expiry == WithOwner && res.Verdict == Applied {
 		err = m.register(b, op, res.Version)
@@ -322,7 +331,7 @@ func (m *Machine) applyOp(b Batch, op *Op) (Result, error) {
 		return Result{}, err
 	}
 	if numbered {
-		m.requests.record(&op.Request, &res)
+		m.requests.recordAt(&op.Request, &res, place)
 	}
 	return res, nil
 }

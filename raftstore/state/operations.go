@@ -113,6 +113,7 @@ type Op struct {
 	Previous   bool // of a put or delete: the result brings what it replaced
 	Chained    bool // if this or the operation before it meets a lock, both are Locked; from cluster version 3 on
 	NewVersion bool // of a leaf: it and those after it get the next version; from cluster version 4 on
+	Measured   bool // it is applied only if its Growth fits; from cluster version 5 on
 	Key        []byte
 	Value      []byte
 	IfVersion  uint64
@@ -203,6 +204,7 @@ type Entry struct {
 	ShardTime uint64     // the leader's shard time in µs (rule T1)
 	Term      uint64     // the term the proposer led in; applied in no other
 	Proposal  ProposalID // completes the proposer's waiter
+	Rules     Rules
 	Ops       []Op
 }
 
@@ -230,6 +232,8 @@ const (
 	WrongType      Verdict = 17 // not applied: the key holds another type of value
 	OverBudget     Verdict = 18 // not applied: the commands on collections exceed their budget
 	Busy           Verdict = 19 // not applied now: earlier commands have used the budget of the entry
+	NoSpace        Verdict = 20 // not applied now: it is Measured, and would grow the data
+	Faulted        Verdict = 21 // not applied here: a command has met a bug or an inconsistent collection
 )
 
 func (v Verdict) String() string {
@@ -270,6 +274,10 @@ func (v Verdict) String() string {
 		return collection.ErrOverBudget.Error()
 	case Busy:
 		return "the shard is busy with large commands on collections"
+	case NoSpace:
+		return "no space left: the write would add more data than it removes; kvctl cluster nodes shows the disks that need space"
+	case Faulted:
+		return "the command failed because of a bug or an inconsistent collection; see the node's log and docs/collections.md"
 	case EphemeralFull:
 		return fmt.Sprintf("the shard has reached its limit of %d ephemeral keys or %d MiB of their names", MaxEphemeralKeys, MaxEphemeralKeyBytes>>20)
 	}
@@ -299,6 +307,10 @@ func (v Verdict) Kind() kverr.Kind {
 		return kverr.Overloaded
 	case Superseded:
 		return kverr.NotLeader
+	case NoSpace:
+		return kverr.NoSpace
+	case Faulted:
+		return kverr.Internal
 	case CondFailed:
 		return kverr.CondFailed
 	case NotANumber:
@@ -415,6 +427,8 @@ func (o *Op) validateFields() error {
 		return kverr.New(kverr.TooLarge, "value of %d bytes is over the limit of %d", len(o.Value), MaxValueBytes)
 	case (o.Condition > IfAbsentOrOwned || o.Condition != Always && !put && !del && o.Kind != OpEvict) && (o.Kind != OpGet || o.Condition != AnyType):
 		return kverr.New(kverr.Invalid, "operation %d does not support condition %d", o.Kind, o.Condition)
+	case o.Measured && !o.reads():
+		return kverr.New(kverr.Invalid, "operation %d reads nothing, so its growth cannot be measured", o.Kind)
 	case o.Previous && !put && !del:
 		return kverr.New(kverr.Invalid, "operation %d cannot return the previous value", o.Kind)
 	case (o.Condition == IfVersion) != (o.IfVersion != 0) || o.IfVersion > MaxVersion:
@@ -477,7 +491,7 @@ func (t *Txn) Validate() error {
 
 func (o *Op) validateLeaf() error {
 	switch {
-	case o.Kind == OpVerify || o.Kind == OpSweep || o.Kind == OpLeasePrefixes || o.Kind == OpTxn || o.Kind == OpStep || o.Kind == OpEvict || o.Kind == OpReclaim || o.Chained:
+	case o.Kind == OpVerify || o.Kind == OpSweep || o.Kind == OpLeasePrefixes || o.Kind == OpTxn || o.Kind == OpStep || o.Kind == OpEvict || o.Kind == OpReclaim || o.Chained || o.Measured:
 		return kverr.New(kverr.Invalid, "operation %d cannot be part of a transaction", o.Kind)
 	case o.Condition != Always && o.Condition != AnyType && (o.Kind != OpDelete || o.Condition != IfPresent): // from cluster version 3 on
 		return kverr.New(kverr.Invalid, "an operation in a transaction cannot have a condition: use a comparison")

@@ -216,7 +216,7 @@ func (l *pageList) remove(p *page) {
 //	  mention     uvarint, position in the list above
 //	  number      as distance from the answer before (see appendNear)
 //	  version     uvarint, as distance above the answer before
-//	  detail      uvarint length, bytes as in detail.go
+//	  detail      uvarint length, bytes as in detail.go, after a replyPlace if it has one
 //
 // Format 1 had no details, format 2 no parts in them. With it logstore's storeFormat is
 // raised, and transport.Format.
@@ -370,7 +370,7 @@ func (t *table) loadAnswer(c *cursor, before recorded, lastVersion uint64) recor
 	}
 	r := recorded{client: t.touched[mention], number: number, version: before.version + delta, detail: detail}
 	_, twice := r.client.answers.find(number)
-	if _, sound := kept(r.version, detail); !sound || twice || number == 0 || !r.isOpen() {
+	if _, sound := keptAnswer(r.version, detail); !sound || twice || number == 0 || !r.isOpen() {
 		c.invalidate()
 		return before
 	}

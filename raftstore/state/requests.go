@@ -23,6 +23,7 @@ type table struct {
 	thinning []*page    // older pages that it may have left nearly empty
 	written  []*page    // result: pages whose keys are to be written
 	released []uint64   // result: pages whose keys are to be deleted
+	closed   []answer   // result: answers whose stored replies are to be deleted
 }
 
 // client is one client id of one owner, with something to remember.
@@ -67,7 +68,7 @@ func newTable(l limits) *table {
 // so that a shard that wakes up does not pay for everything at once, and enough
 // for a backlog to shrink under any load.
 func (t *table) begin(index, shardTime uint64, ops int) {
-	t.index, t.current = index, nil
+	t.index, t.current, t.closed = index, nil, nil
 	t.written, t.released = t.written[:0], t.released[:0]
 	for budget := t.limits.sweep + 2*ops; budget > 0; {
 		p := t.pages.oldest
@@ -109,7 +110,7 @@ func (t *table) admit(r *RequestID, detailed bool, shardTime uint64) (known Resu
 		}
 		lowestOpen = max(lowestOpen, c.lowestOpen)
 		if a, ok := c.answers.find(r.Number); ok {
-			known, _ = kept(a.version, a.detail) // what was kept is sound
+			known, _ = keptAnswer(a.version, a.detail) // what was kept is sound
 			known.Repeated = true
 		}
 	}
@@ -146,7 +147,10 @@ func (t *table) full(r *RequestID, own *client, detailed bool) bool {
 }
 
 // record remembers how an admitted operation was answered.
-func (t *table) record(r *RequestID, res *Result) {
+func (t *table) record(r *RequestID, res *Result) { t.recordAt(r, res, "") }
+
+// recordAt is record for a result whose reply may be stored outside the table.
+func (t *table) recordAt(r *RequestID, res *Result, place replyPlace) {
 	c := t.clients.find(r.Client, r.Owner)
 	if c == nil {
 		c = t.clients.add(r.Client, r.Owner)
@@ -154,7 +158,7 @@ func (t *table) record(r *RequestID, res *Result) {
 	}
 	t.touch(c)
 	c.notAfter = max(c.notAfter, r.NotAfter)
-	t.remember(recorded{client: c, number: r.Number, version: res.Version, detail: res.keep()})
+	t.remember(recorded{client: c, number: r.Number, version: res.Version, detail: string(place) + res.keep()})
 }
 
 func (t *table) remember(r recorded) {
@@ -176,6 +180,9 @@ func (t *table) closeBelow(c *client, lowestOpen uint64) {
 	for a, ok := c.answers.popBelow(lowestOpen); ok; a, ok = c.answers.popBelow(lowestOpen) {
 		t.records--
 		t.detail -= len(a.detail)
+		if placeIn(a.detail) != "" {
+			t.closed = append(t.closed, a)
+		}
 		a.page.open--
 		t.shrunk(a.page)
 	}

@@ -2,6 +2,7 @@ package state
 
 import (
 	"bytes"
+	"encoding/binary"
 	"math"
 
 	"github.com/ringfort/ringfort/internal/collection"
@@ -10,33 +11,92 @@ import (
 
 // This file keeps the replies of collections that are too large for the request table, because a popped
 // element exists nowhere else (RS6). Such a result is stored like the only element of a deleted collection,
-// which is reclaimed when the request has expired. It takes no memory, and stays with its slot in a split.
+// so it takes no memory, and stays with its slot in a split. It is deleted when its client closes the
+// request (RS7), and otherwise reclaimed when the request has expired.
 
 // spillID differs from the ID of every collection, since no transaction has that many keys.
 func spillID(version uint64) collection.ID { return collection.NewID(version, math.MaxUint16) }
 
 const _ = uint(math.MaxUint16 - 1 - MaxTxnOps)
 
+// replyPlace precedes the detail of an answer in the request table, and says where its reply is stored:
+// placeMark, which is no verdict, the slot as u16 BE, and Garbage.Due as u64 BE. It is empty if there is
+// no such reply, and under Rules4.
+type replyPlace string
+
+const (
+	placeMark  = 0xff
+	placeBytes = 1 + 2 + 8
+)
+
+func newReplyPlace(slot shardmap.Slot, due uint64) replyPlace {
+	return replyPlace(binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint16([]byte{placeMark}, uint16(slot)), due))
+}
+
+func (p replyPlace) parse() (slot shardmap.Slot, due uint64) {
+	b := []byte(p)
+	return shardmap.Slot(binary.BigEndian.Uint16(b[1:])), binary.BigEndian.Uint64(b[3:])
+}
+
+func placeIn(detail string) replyPlace {
+	if len(detail) <= placeBytes || detail[0] != placeMark {
+		return ""
+	}
+	return replyPlace(detail[:placeBytes])
+}
+
+// keptAnswer is kept for a detail that may begin with a replyPlace.
+func keptAnswer(version uint64, detail string) (Result, bool) {
+	return kept(version, detail[len(placeIn(detail)):])
+}
+
+// StoredReplyBytes returns the size of the replies that the last entry has stored.
+func (m *Machine) StoredReplyBytes() int { return m.replyBytes }
+
 // spill stores the result of a numbered operation if the request table drops part of it.
-func (m *Machine) spill(w Writer, slot shardmap.Slot, op *Op, res *Result) error {
-	if res.keptSize() < res.Detail.limit() {
-		return nil
+func (m *Machine) spill(w Writer, slot shardmap.Slot, op *Op, res *Result) (replyPlace, error) {
+	if res.keptSize() < res.Detail.limit() || m.rereads(op) {
+		return "", nil
 	}
 	whole := res.AppendTo(nil)
 	if len(whole) <= res.Detail.limit() {
-		return nil
+		return "", nil
 	}
 	g := Garbage{Key: op.Key, ID: spillID(res.Version), Due: min(op.Request.NotAfter+1, MaxVersion)}
 	if err := w.Set(collectionKey(slot, kindElement, g.ID), whole); err != nil {
-		return err
+		return "", err
 	}
-	return m.markGarbage(w, slot, g, nil)
+	m.replyBytes += len(whole)
+	var place replyPlace
+	if m.rules >= Rules5 {
+		place = newReplyPlace(slot, g.Due)
+	}
+	return place, m.markGarbage(w, slot, g, nil)
+}
+
+// rereads reports whether a retry of the operation runs again instead of getting a stored reply.
+func (m *Machine) rereads(op *Op) bool {
+	if m.rules < Rules5 {
+		return false
+	}
+	for leaf := range op.Leaves() {
+		if !leaf.OnlyReads() {
+			return false
+		}
+	}
+	return true
 }
 
 // unspill completes a repeated result from which the request table has dropped a part.
-func (m *Machine) unspill(b Batch, slot shardmap.Slot, known Result) (Result, error) {
+func (m *Machine) unspill(b Batch, slot shardmap.Slot, op *Op, known Result) (Result, error) {
 	if m.busy() {
 		return Result{Verdict: Busy}, nil
+	}
+	if m.rereads(op) {
+		if m.open.blocks(op) {
+			return Result{Verdict: Locked}, nil
+		}
+		return m.decide(b, slot, op)
 	}
 	whole, found, err := b.Get(collectionKey(slot, kindElement, spillID(known.Version)))
 	if err != nil || !found {
@@ -46,4 +106,22 @@ func (m *Machine) unspill(b Batch, slot shardmap.Slot, known Result) (Result, er
 	res, err := DecodeResult(bytes.Clone(whole))
 	res.Repeated = true
 	return res, err
+}
+
+// releaseReplies deletes the stored replies of the requests that the entry has closed.
+func (m *Machine) releaseReplies(w Writer) error {
+	for _, a := range m.requests.closed {
+		slot, due := placeIn(a.detail).parse()
+		if !m.record.Arc.Contains(slot) {
+			continue // after a split, both shards have the answer
+		}
+		g := Garbage{ID: spillID(a.version), Due: due}
+		if err := w.Delete(collectionKey(slot, kindElement, g.ID)); err != nil {
+			return err
+		}
+		if err := w.Delete(g.markerKey(slot)); err != nil {
+			return err
+		}
+	}
+	return nil
 }

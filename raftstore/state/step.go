@@ -101,7 +101,11 @@ type Vote struct {
 	Failed     int // the first compare that did not hold, counted from 1, or 0
 	Read       int // bytes of the values found
 	Then, Else Result
+
+	ThenGrowth, ElseGrowth Growth // zero unless the step is Measured
 }
+
+func (v *Vote) faulted() bool { return v.Then.Verdict == Faulted || v.Else.Verdict == Faulted }
 
 // Bytes is the most that the vote adds to what a transaction reads or returns.
 func (v *Vote) Bytes() int {

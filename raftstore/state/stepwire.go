@@ -27,12 +27,14 @@ func DecodeStep(b []byte) (Op, error) {
 //	step    the arc's bounds and the count of applied intents as uvarints
 //	fence   uvarint, unless it is 0
 //	vote    failed compare and bytes read as uvarints, then the results of both branches
+//	growth  of both branches, unless both are zero
 const (
 	resultRepeated = 1 << iota
 	resultDetail
 	resultStep
 	resultVote
 	resultFence
+	resultGrowth
 )
 
 // AppendTo appends the encoded result to dst.
@@ -44,6 +46,7 @@ func (r *Result) AppendTo(dst []byte) []byte {
 	setFlag(&flags, resultStep, step != nil)
 	setFlag(&flags, resultVote, step != nil && step.Vote != nil)
 	setFlag(&flags, resultFence, step != nil && step.Fence != 0)
+	setFlag(&flags, resultGrowth, flags&resultVote != 0 && (step.Vote.ThenGrowth != Growth{} || step.Vote.ElseGrowth != Growth{}))
 	dst = append(binary.AppendUvarint(append(dst, byte(r.Verdict)), r.Version), flags)
 	if r.Detail != nil {
 		dst = r.Detail.appendTo(dst)
@@ -60,6 +63,9 @@ func (r *Result) AppendTo(dst []byte) []byte {
 	if v := step.Vote; v != nil {
 		dst = binary.AppendUvarint(binary.AppendUvarint(dst, uint64(v.Failed)), uint64(v.Read))
 		dst = v.Else.AppendTo(v.Then.AppendTo(dst))
+		if flags&resultGrowth != 0 {
+			dst = v.ElseGrowth.appendTo(v.ThenGrowth.appendTo(dst))
+		}
 	}
 	return dst
 }
@@ -67,7 +73,7 @@ func (r *Result) AppendTo(dst []byte) []byte {
 // DecodeResult is the inverse of Result.AppendTo. The result aliases b.
 func DecodeResult(b []byte) (Result, error) {
 	c := cursor{b: b}
-	r := c.result(resultRepeated | resultDetail | resultStep | resultVote | resultFence)
+	r := c.result(resultRepeated | resultDetail | resultStep | resultVote | resultFence | resultGrowth)
 	return r, c.finish("result of a transaction step")
 }
 
@@ -92,6 +98,9 @@ func (c *cursor) result(allowed byte) Result {
 	if r.Detail.Step = step; flags&resultVote != 0 {
 		step.Vote = &Vote{
 			Failed: int(c.limited(MaxTxnOps)), Read: int(c.limited(MaxTxnRead)), Then: c.result(resultDetail), Else: c.result(resultDetail),
+		}
+		if flags&resultGrowth != 0 {
+			step.Vote.ThenGrowth, step.Vote.ElseGrowth = c.growth(), c.growth()
 		}
 	}
 	return r

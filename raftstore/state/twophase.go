@@ -165,7 +165,10 @@ func (m *Machine) prepare(b Batch, op *Op, out *StepResult) (Verdict, error) {
 	case !m.open.hasRoom(len(d.keys)):
 		return LocksFull, nil
 	}
-	vote := d.vote(op.Txn)
+	vote := d.vote(op)
+	if vote.faulted() {
+		return Faulted, nil
+	}
 	if op.Step.tries() && vote.Bytes() > op.Step.Room {
 		return Aborted, nil
 	}
@@ -181,18 +184,24 @@ func (m *Machine) prepare(b Batch, op *Op, out *StepResult) (Verdict, error) {
 	return Applied, nil
 }
 
-func (d *decision) vote(t *Txn) *Vote {
-	return &Vote{Failed: d.firstFailed(t), Read: d.read, Then: d.try(t.Then), Else: d.try(t.Else)}
+func (d *decision) vote(op *Op) *Vote {
+	v := &Vote{Failed: d.firstFailed(op.Txn), Read: d.read}
+	v.Then, v.ThenGrowth = d.try(op.Txn.Then, op.Measured)
+	v.Else, v.ElseGrowth = d.try(op.Txn.Else, op.Measured)
+	return v
 }
 
 // try returns what a branch would answer, and leaves the decision as it was.
-func (d decision) try(leaves []Op) Result {
+func (d decision) try(leaves []Op, measured bool) (Result, Growth) {
 	res := Result{Verdict: Applied, Version: Unresolved}
 	if len(leaves) > 0 {
 		d.keys = slices.Clone(d.keys)
 	}
 	d.branch(leaves, new(Detail), &res)
-	return res
+	if measured && res.Verdict == Applied {
+		return res, d.growth()
+	}
+	return res, Growth{}
 }
 
 // intentsOf divides a prepare by slot, so that a split can separate the parts.
