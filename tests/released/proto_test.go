@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"google.golang.org/protobuf/reflect/protoreflect"
+	"google.golang.org/protobuf/reflect/protoregistry"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
@@ -15,7 +16,7 @@ import (
 // TestProtobufContractsAreStillThere: no field, number, type, value or method has gone.
 func TestProtobufContractsAreStillThere(t *testing.T) {
 	var now []string
-	for _, file := range []protoreflect.FileDescriptor{kvv1.File_kv_v1_kv_proto, adminv1.File_admin_v1_admin_proto, peerv1.File_peer_v1_peer_proto} {
+	for _, file := range protoFiles() {
 		now = append(now, enumLines(file.Enums())...)
 		now = append(now, messageLines(file.Messages())...)
 		for s := range each(file.Services()) {
@@ -26,6 +27,17 @@ func TestProtobufContractsAreStillThere(t *testing.T) {
 		}
 	}
 	released.Check(t, "proto.txt", now)
+}
+
+// protoFiles returns all files of the three protobuf packages.
+func protoFiles() (files []protoreflect.FileDescriptor) {
+	for _, first := range []protoreflect.FileDescriptor{kvv1.File_kv_v1_kv_proto, adminv1.File_admin_v1_admin_proto, peerv1.File_peer_v1_peer_proto} {
+		protoregistry.GlobalFiles.RangeFilesByPackage(first.Package(), func(file protoreflect.FileDescriptor) bool {
+			files = append(files, file)
+			return true
+		})
+	}
+	return files
 }
 
 func messageLines(messages protoreflect.MessageDescriptors) (lines []string) {
