@@ -5,6 +5,7 @@ import (
 	"math/rand/v2"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -73,6 +74,8 @@ type disk struct {
 	life *quotafs.FS
 	full bool
 	left int64 // when it was filled
+
+	tableTime atomic.Int64 // see slowTables
 }
 
 // wrap is called at the start of a life.
@@ -87,7 +90,25 @@ func (d *disk) wrap(base vfs.FS) vfs.FS {
 	if d.full {
 		d.life.FillUp(d.left)
 	}
-	return life
+	return slowCompactions{life, d}
+}
+
+// slowTables makes each table of the state database's compactions take so long; 0 ends that.
+func (d *disk) slowTables(each time.Duration) { d.tableTime.Store(int64(each)) }
+
+// slowCompactions waits before it creates such a table. Pebble holds no lock then (M1).
+type slowCompactions struct {
+	vfs.FS
+	disk *disk
+}
+
+func (fs slowCompactions) Create(name string, category vfs.DiskWriteCategory) (vfs.File, error) {
+	if category == "pebble-compaction" && strings.Contains(name, "state") {
+		for began := time.Now(); time.Since(began) < time.Duration(fs.disk.tableTime.Load()); {
+			time.Sleep(progressPoll)
+		}
+	}
+	return fs.FS.Create(name, category)
 }
 
 func (d *disk) fill(left int64) {

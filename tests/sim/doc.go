@@ -43,6 +43,10 @@
 // Scenarios with a slow follower (slowfollower_test.go) hold up its compactions under steady writes, and
 // check that flow control either exempts it or slows the clients, without a failed write.
 //
+// A liveness plan (livenessplan.go) has a second phase, in which one node stays faulty and the others
+// must meet every demand within its bound (liveness.go, progress.go). They do so with full disks
+// (fulldisks.go), a slow follower (backlog.go) or a hot key (hotkeys.go).
+//
 // What is checked: linearizability of every key (porcupine), the order of versions
 // of every key and of views of every shard (linear checks over all operations),
 // equal state hashes of replicas at one log index in the middle of it (compare.go)

@@ -11,6 +11,7 @@ import (
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/node/nodetest"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -142,7 +143,7 @@ func (m *mover) finish(ctx context.Context) error {
 // no node has one that its shard does not name.
 func (s *scenario) awaitPlaced(ctx context.Context) error {
 	for {
-		wrong := s.misplaced()
+		wrong := s.misplaced(s.cluster.Servers)
 		if wrong == nil {
 			wrong = s.checkSlots() // what was removed last may still be there for a moment
 		}
@@ -157,13 +158,14 @@ func (s *scenario) awaitPlaced(ctx context.Context) error {
 	}
 }
 
-func (s *scenario) misplaced() error {
+// misplaced returns an error unless every shard has exactly its voters running on the servers.
+func (s *scenario) misplaced(servers []*nodetest.Server) error {
 	for _, rec := range s.newestMap().Records() {
 		var newest shardmap.Record
 		running := map[shardmap.NodeID]shardmap.ReplicaID{}
-		for i, srv := range s.cluster.Servers {
+		for _, srv := range servers {
 			if g, ok := srv.Node().Store().Group(rec.Shard); ok {
-				running[s.ids[i]] = g.Replica()
+				running[s.ids[srv.Index]] = g.Replica()
 				if g.Record().MemberEpoch >= newest.MemberEpoch {
 					newest = g.Record()
 				}

@@ -48,6 +48,8 @@ type Plan struct {
 	Maintenance bool
 	// Upgrade is when the cluster version is raised, or 0 if the cluster begins at the newest one.
 	Upgrade time.Duration
+	// Liveness, unless nil, is a further phase in which progress is demanded.
+	Liveness *livenessPlan
 }
 
 // newPlan draws a plan. Two plans of one seed are equal.
@@ -178,5 +180,8 @@ func (p Plan) String() string {
 		fmt.Fprintf(&b, "cluster version %d until %s\n", oldLevel, p.Upgrade)
 	}
 	b.WriteString(fault.Describe(p.Steps))
+	if p.Liveness != nil {
+		fmt.Fprintln(&b, p.Liveness)
+	}
 	return b.String()
 }

@@ -36,6 +36,7 @@ type Report struct {
 	Failpoints                             map[failpoint.Name]int // how often they were come to
 	CutAt                                  map[failpoint.Name]int // where they cut a node's power
 	Mirror                                 model.Report
+	Waits                                  Waits // of one plan with Liveness
 	Index                                  IndexReport
 	Cache                                  workload.CacheActivity
 	Queues                                 workload.QueueActivity
@@ -47,7 +48,7 @@ func (s *scenario) report(ops []history.Op) Report {
 	r := Report{
 		AskedDeposed: int(s.asked.deposed.Load()), AskedLagging: int(s.asked.lagging.Load()),
 		Compared: s.comparer.pairs, Faults: s.injected, Messages: s.messageFaults.tally(), Mirror: s.mirrors.report, Index: s.indexes.report,
-		Traffic: make(map[string]int), Ports: make(map[workload.Port]workload.PortActivity),
+		Traffic: make(map[string]int), Ports: make(map[workload.Port]workload.PortActivity), Waits: s.waits,
 	}
 	s.visits(&r)
 	if s.mover != nil {

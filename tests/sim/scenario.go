@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"math"
 	"math/rand/v2"
 	"slices"
 	"sync"
@@ -61,6 +62,7 @@ type scenario struct {
 	mirrors       mirrors
 	loads         loads
 	owners        owners
+	waits         Waits
 	quiet         time.Duration // when the faults were over and all shards led
 	rng           *rand.Rand
 	injected      map[fault.Kind]int
@@ -101,7 +103,7 @@ func run(t testing.TB, p Plan, logger *slog.Logger) (Report, []history.Op, error
 		Clock:      func(i int) clock.Clock { return s.clocks[i] },
 		Configure: func(i int, c *config.Config) {
 			c.LeaderLeases = p.leasesOn(i)
-			if p.Ports {
+			if p.Ports || p.Liveness != nil {
 				openPorts(c)
 			}
 			if i == p.Sluggish {
@@ -148,6 +150,9 @@ func run(t testing.TB, p Plan, logger *slog.Logger) (Report, []history.Op, error
 	err = s.runFaults()
 	stopWork()
 	s.sequences.Wait()
+	if err == nil && p.Liveness != nil {
+		err = s.runLiveness()
+	}
 	if err == nil {
 		err = s.recover()
 	}
@@ -432,24 +437,37 @@ func (s *scenario) transfer(to *node.Node) {
 	}
 }
 
-// recover ends all faults, and checks what must be true when they are over:
-// every shard takes writes, every key is served, and all replicas of a shard hold the same.
-func (s *scenario) recover() error {
+// endFaults ends now the faults that were to end before a time, and restarts those of the servers
+// that are down.
+func (s *scenario) endFaults(before time.Duration, servers []*nodetest.Server) error {
 	s.messageFaults.set(0)
+	var later []timed
 	for len(s.pending) > 0 { // the end of one may have another
-		do := s.pending[0].do
+		end := s.pending[0]
 		s.pending = s.pending[1:]
-		if err := do(); err != nil {
+		if end.at >= before {
+			later = append(later, end)
+		} else if err := end.do(); err != nil {
 			return err
 		}
 	}
-	for i, srv := range s.cluster.Servers {
+	s.pending = later
+	for _, srv := range servers {
 		if srv.Fatal() != nil {
 			srv.Crash(0, s.rng)
 		}
-		if err := s.restart(i); err != nil {
+		if err := s.restart(srv.Index); err != nil {
 			return err
 		}
+	}
+	return nil
+}
+
+// recover ends all faults, and checks what must be true when they are over:
+// every shard takes writes, every key is served, and all replicas of a shard hold the same.
+func (s *scenario) recover() error {
+	if err := s.endFaults(math.MaxInt64, s.cluster.Servers); err != nil {
+		return err
 	}
 	if err := s.settings.finish(); err != nil {
 		return err
@@ -508,10 +526,7 @@ func (s *scenario) awaitWrites(ctx context.Context, cl *client.Client) error {
 		if rec.Shard == shardmap.SystemShard {
 			continue
 		}
-		key := "well" // of nobody's history
-		for i := 0; !rec.Arc.Contains(shardmap.SlotOf([]byte(key))); i++ {
-			key = fmt.Sprint("well", i)
-		}
+		key := keyInArc("well", rec.Arc) // of nobody's history
 		for {
 			once, cancel := context.WithTimeout(ctx, callTimeout)
 			_, err := cl.Put(once, key, nil)
@@ -526,6 +541,15 @@ func (s *scenario) awaitWrites(ctx context.Context, cl *client.Client) error {
 		}
 	}
 	return nil
+}
+
+// keyInArc returns a key with the prefix whose slot is in the range.
+func keyInArc(prefix string, arc shardmap.Arc) string {
+	key := prefix
+	for i := 0; !arc.Contains(shardmap.SlotOf([]byte(key))); i++ {
+		key = fmt.Sprint(prefix, i)
+	}
+	return key
 }
 
 // compareReplicas waits until all replicas of every shard are at one index and

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/ringfort/ringfort/internal/failpoint"
+	"github.com/ringfort/ringfort/node/nodetest"
 	"github.com/ringfort/ringfort/shardmap"
 	"github.com/ringfort/ringfort/tests/fault"
 	"github.com/ringfort/ringfort/tests/workload"
@@ -93,18 +94,25 @@ func (s *scenario) awaitUnlocked() error {
 	ctx, cancel := context.WithTimeout(context.Background(), unlockTimeout)
 	defer cancel()
 	for ; ; time.Sleep(100 * time.Millisecond) {
-		var left error
-		for _, srv := range s.cluster.Servers {
-			for _, g := range srv.Node().Store().Groups() {
-				if st := g.Locks().Stats(); st.Intents+st.Keys+st.Records > 0 {
-					left = errors.Join(left, fmt.Errorf("%s: shard %d has unfinished transactions after %v: %+v", srv.Name, g.Shard(), unlockTimeout, st))
-				}
-			}
+		left := unfinishedTransactions(s.cluster.Servers)
+		if left == nil {
+			return nil
 		}
-		if left == nil || ctx.Err() != nil {
-			return left
+		if ctx.Err() != nil {
+			return fmt.Errorf("after %v: %w", unlockTimeout, left)
 		}
 	}
+}
+
+func unfinishedTransactions(servers []*nodetest.Server) (left error) {
+	for _, srv := range servers {
+		for _, g := range srv.Node().Store().Groups() {
+			if st := g.Locks().Stats(); st.Intents+st.Keys+st.Records > 0 {
+				left = errors.Join(left, fmt.Errorf("%s: shard %d has unfinished transactions: %+v", srv.Name, g.Shard(), st))
+			}
+		}
+	}
+	return left
 }
 
 func (r Report) commits() int {

@@ -1,0 +1,201 @@
+package sim
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"sync"
+	"time"
+
+	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
+	"github.com/ringfort/ringfort/client"
+	"github.com/ringfort/ringfort/internal/failpoint"
+	"github.com/ringfort/ringfort/node/nodetest"
+	"github.com/ringfort/ringfort/shardmap"
+	"github.com/ringfort/ringfort/tests/fault"
+	"github.com/ringfort/ringfort/tests/history"
+	"github.com/ringfort/ringfort/tests/workload"
+)
+
+const (
+	// pressureTime is how long a pressure lasts at least. A starved request reaches its bound before that.
+	pressureTime = requestBound + time.Second
+	// shortTTL is that of the keys that must expire.
+	shortTTL = 3 * time.Second
+)
+
+// liveness is the phase of a scenario in which one node stays faulty, and the others must make
+// progress without it (P11, ADR 0053).
+type liveness struct {
+	*progressChecker
+	s        *scenario
+	plan     *livenessPlan
+	rng      *rand.Rand
+	kv       *client.Client // it has lived through the ordinary faults, and knows all nodes
+	majority []*nodetest.Server
+}
+
+// runLiveness leaves the ends of the permanent faults pending, for the final safety checks.
+func (s *scenario) runLiveness() error {
+	l := &liveness{progressChecker: newProgressChecker(), s: s, plan: s.plan.Liveness, rng: rand.New(rand.NewPCG(s.plan.Seed, 0x11ff)), kv: s.loads.clients[0]}
+	l.majority = slices.Delete(slices.Clone(s.cluster.Servers), l.plan.Faulty, l.plan.Faulty+1)
+	s.waits = l.waits
+	if err := l.healMajority(); err != nil {
+		return err
+	}
+	if l.plan.Pressure == backlog {
+		l.buildBacklog()
+	}
+	for _, step := range l.plan.Faults { // the end of an ordinary fault may have undone them
+		if err := s.inject(step); err != nil {
+			return err
+		}
+	}
+	if l.rest(failoverBound) {
+		l.demandProgress()
+	}
+	for _, srv := range l.majority {
+		srv.SlowLog(0)
+		s.disks[srv.Index].slowTables(0)
+		if err := srv.Fatal(); err != nil {
+			return errors.Join(l.violation(), fmt.Errorf("%s of the majority has exited: %w", srv.Name, err))
+		}
+	}
+	return l.violation()
+}
+
+func (l *liveness) healMajority() error {
+	healed := l.majority
+	if l.plan.Pressure == backlog {
+		healed = l.s.cluster.Servers
+	}
+	if err := l.s.endFaults(forever, healed); err != nil {
+		return err
+	}
+	for _, srv := range l.majority {
+		l.s.fails[srv.Index].Hook(func(failpoint.Name) {}) // coordinators no longer stall
+		srv.SlowLog(l.plan.SyncTime)
+	}
+	return nil
+}
+
+func (l *liveness) demandProgress() {
+	defer l.start(1, func(running context.Context, _ int) { l.useRegisters(running) })()
+	var demands sync.WaitGroup
+	demands.Go(func() { l.demandExpiry("the expiry of a TTL", "expiring", l.putExpiring) })
+	demands.Go(func() { l.demandExpiry("the expiry of an ephemeral key", "abandoned", l.putAbandoned) })
+	demands.Go(l.demandRepair)
+	switch l.plan.Pressure {
+	case fullDisks:
+		l.fillAndDrain()
+	case fencedWriters:
+		l.fenceWriters()
+	case deadOwner:
+		l.checkDeadOwner()
+	case busyKey:
+		l.updateBusyKey()
+	case backlog, resharding:
+		l.writeEverywhere()
+	}
+	demands.Wait()
+	l.await("the release of locks", unlockTimeout, func(context.Context) error { return unfinishedTransactions(l.majority) })
+}
+
+// useRegisters continues the history that the safety checkers read. Now every call must be answered.
+func (l *liveness) useRegisters(running context.Context) {
+	w := l.s.work
+	w.Clients, w.Cached = l.s.loads.clients[:2], l.s.loads.clients[2]
+	w.Timeout, w.Think = requestBound, workload.Span{Most: 600 * time.Millisecond}
+	w.Record = func(op history.Op) {
+		w.history.Add(op)
+		l.note("a "+string(op.Kind), op.Return-op.Call, l.unanswered(&op))
+	}
+	w.Work(w.World, running.Done())
+	w.Record = w.history.Add
+}
+
+func (l *liveness) unanswered(op *history.Op) error {
+	answered := op.Outcome == history.Done || op.Outcome == history.Refused
+	// Full disks may refuse new data, but must say so in time.
+	refusedPut := op.Kind == history.Put && op.Outcome == history.NotApplied && op.Return-op.Call < requestBound
+	if answered || refusedPut && l.plan.Pressure == fullDisks {
+		return nil
+	}
+	return errors.New(op.Error)
+}
+
+// writeEverywhere demands transactions and scans that need every shard.
+func (l *liveness) writeEverywhere() {
+	var puts []client.Op
+	for _, key := range l.keyPerShard("everywhere/") {
+		puts = append(puts, client.OpPut(key, make([]byte, kib)))
+	}
+	running, cancel := context.WithTimeout(l.ctx, pressureTime)
+	defer cancel()
+	l.repeat(running, "a transaction and a scan of all shards", time.Second, func(ctx context.Context) error {
+		if _, err := l.kv.Txn().Then(puts...).Commit(ctx, client.CrossSlot()); err != nil {
+			return err
+		}
+		_, err := l.kv.Count(ctx, client.Prefix("everywhere/"))
+		return err
+	})
+}
+
+// keyPerShard returns a key with the prefix for each data shard, in the order of their slots.
+func (l *liveness) keyPerShard(prefix string) (keys []string) {
+	known := l.s.newestMap()
+	for slot := shardmap.Slot(0); slot < shardmap.Slots; {
+		rec, ok := known.Lookup(slot)
+		if !ok {
+			l.s.t.Fatalf("the newest map has no shard for slot %d", slot)
+		}
+		keys, slot = append(keys, keyInArc(prefix, rec.Arc)), rec.Arc.To
+	}
+	return keys
+}
+
+// demandExpiry puts a key with shortTTL and waits for its removal. It watches the key, because a
+// read would make the leader remove it.
+func (l *liveness) demandExpiry(what, key string, put func(ctx context.Context, key string) error) {
+	l.demand(what, shortTTL+expiryBound, func(ctx context.Context) error {
+		written := false
+		for changes, err := range l.kv.Watch(ctx, client.Key(key), client.FromNow(), client.WithProgress()) {
+			if err == nil && !written {
+				written, err = true, put(ctx, key)
+			}
+			if err != nil {
+				return err
+			}
+			if slices.ContainsFunc(changes.Events, func(e client.Event) bool { return e.Type == client.EventExpire }) {
+				return nil
+			}
+		}
+		return fmt.Errorf("%s has not expired", key)
+	})
+}
+
+func (l *liveness) putExpiring(ctx context.Context, key string) error {
+	_, err := l.kv.Put(ctx, key, nil, client.WithTTL(shortTTL))
+	return err
+}
+
+// putAbandoned puts an ephemeral key whose owner never renews it.
+func (l *liveness) putAbandoned(ctx context.Context, key string) error {
+	conn := l.s.cluster.Conn(l.majority[0].Index)
+	defer conn.Close()
+	_, err := kvv1.NewKVClient(conn).Put(ctx, &kvv1.PutRequest{
+		Key: []byte(key), Expiry: kvv1.Expiry_EXPIRY_WITH_OWNER, TtlUs: uint64(shortTTL.Microseconds()), Owner: fmt.Appendf(nil, "%16.16s", key),
+	})
+	return err
+}
+
+// demandRepair wants the replicas of an unreachable node replaced, if there is a node to take them.
+func (l *liveness) demandRepair() {
+	unreachable := slices.Contains([]fault.Kind{fault.Crash, fault.Hold, fault.Isolate, fault.OneWay}, l.plan.Faults[0].Kind)
+	if !unreachable || len(l.majority) < factor {
+		return
+	}
+	l.await("the repair", repairBound, func(context.Context) error { return l.s.misplaced(l.majority) })
+}

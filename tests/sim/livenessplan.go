@@ -1,0 +1,97 @@
+package sim
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	"github.com/ringfort/ringfort/tests/fault"
+	"github.com/ringfort/ringfort/tests/workload"
+)
+
+// pressure is the load that a liveness scenario puts on the majority.
+type pressure string
+
+const (
+	fullDisks     pressure = "full disks"
+	backlog       pressure = "slow follower"
+	fencedWriters pressure = "fenced writers"
+	deadOwner     pressure = "dead owner"
+	busyKey       pressure = "busy key"
+	resharding    pressure = "resharding" // the node fails amid splits and merges
+)
+
+// pressures are dealt by seed, so that any six consecutive seeds have them all.
+var pressures = []pressure{resharding, fullDisks, backlog, fencedWriters, deadOwner, busyKey}
+
+// forever outlasts every scenario.
+const forever = 24 * time.Hour
+
+// livenessPlan is what a seed decides about the phase that follows the ordinary faults.
+type livenessPlan struct {
+	Pressure pressure
+	// Variant counts the earlier seeds with the same pressure, which deals its forms by it.
+	Variant uint64
+	// Faulty is the node outside the majority, and Faults are its permanent faults.
+	Faulty int
+	Faults []fault.Step
+	// SyncTime is what a log sync takes on the other nodes. Without it, locks would be held for no time.
+	SyncTime time.Duration
+}
+
+func newLivenessPlan(seed uint64) Plan {
+	rng := rand.New(rand.NewPCG(seed, 0x11fe))
+	count := uint64(len(pressures))
+	l := &livenessPlan{Pressure: pressures[seed%count], Variant: seed / count, SyncTime: between(rng, 10*time.Millisecond, 25*time.Millisecond)}
+	loads := workload.CrossNames()
+	p := Plan{
+		Seed: seed, Nodes: 3 + rng.IntN(2), Shards: 3, Clients: 1, Sluggish: -1, Length: 5 * time.Second,
+		Loads: []string{loads[rng.IntN(len(loads))]}, NoMirrors: true, SplitPause: forever, Liveness: l,
+	}
+	switch l.Pressure {
+	case resharding:
+		p.Nodes, p.Cuts, p.SplitPause = 3+rng.IntN(3), drawCuts(seed), 2*stormPause
+		p.Storage.TinyLogs, p.ApplyDelay = rng.IntN(2) == 0, 20*time.Millisecond
+	case fullDisks:
+		p.Nodes, p.Shards = factor, 2 // no spare node relieves the majority
+	case backlog:
+		p.Nodes, p.Shards = factor, 1
+	}
+	for range 2 {
+		p.Steps = append(p.Steps, fault.Sequence(rng, firstFault, pauses, p.Length, func() fault.Step { return drawStep(rng, p.Nodes) })...)
+	}
+	l.Faulty = rng.IntN(p.Nodes)
+	l.Faults = drawPermanent(rng, l.Faulty, &p)
+	if l.Pressure != backlog { // which needs all nodes to build up
+		p.Steps = append(p.Steps, l.Faults...)
+	}
+	fault.Sort(p.Steps)
+	return p
+}
+
+// permanentFaults are the ways in which a node stays outside the majority.
+var permanentFaults = []fault.Kind{fault.Crash, fault.Hold, fault.Isolate, fault.OneWay, fault.DiskHangs, fault.DiskFull, fault.DiskFails}
+
+// drawPermanent strikes among the ordinary faults, so that the node leaves work unfinished.
+func drawPermanent(rng *rand.Rand, node int, p *Plan) []fault.Step {
+	step := drawStepOf(rng, permanentFaults[rng.IntN(len(permanentFaults))], p.Nodes)
+	step.At, step.For, step.Nodes = between(rng, p.Length/2, p.Length), forever, []int{node}
+	if step.Kind != fault.OneWay {
+		return []fault.Step{step}
+	}
+	var steps []fault.Step
+	inbound := rng.IntN(2) == 0
+	for i := 1; i < p.Nodes; i++ {
+		step.Nodes = []int{node, (node + i) % p.Nodes}
+		if inbound {
+			slices.Reverse(step.Nodes)
+		}
+		steps = append(steps, step)
+	}
+	return steps
+}
+
+func (l *livenessPlan) String() string {
+	return fmt.Sprintf("then %s (variant %d) with syncs of %v, and permanently: %v", l.Pressure, l.Variant, l.SyncTime.Round(time.Millisecond), l.Faults)
+}
