@@ -8,6 +8,8 @@ import (
 	"time"
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
+	"github.com/ringfort/ringfort/internal/feature"
+	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -102,8 +104,7 @@ func (r *Registration) check(ctx context.Context) *Error {
 		return r.failure(err.Kind, err.Err)
 	}
 	if level := c.topology.level(); level != 0 && level < shardmap.EphemeralLevel {
-		return r.failure(ErrInvalid, fmt.Errorf("ephemeral keys require cluster version %d, but the cluster has version %d: finish the upgrade first",
-			shardmap.EphemeralLevel, level))
+		return r.failure(ErrInvalid, feature.EphemeralKeys.Refusal(kverr.Invalid))
 	}
 	return nil
 }

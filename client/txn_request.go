@@ -8,6 +8,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
+	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/internal/txnsize"
 	"github.com/ringfort/ringfort/shardmap"
@@ -23,8 +24,7 @@ const (
 )
 
 // errTxnLevel is the only reason for which nodes refuse the keys of a transaction that opts in.
-var errTxnLevel = kverr.New(kverr.CrossSlot, "transactions over several slots require cluster version %d: "+
-	"finish the upgrade of the cluster, or give the keys a common {hash tag}", shardmap.TxnLevel)
+var errTxnLevel = kverr.New(kverr.CrossSlot, "%s, or give the keys a common {hash tag}", feature.CrossSlotTxns.Requirement())
 
 // fill makes the call of the transaction. Everything is copied: the message is
 // shared by all attempts.

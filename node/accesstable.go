@@ -12,11 +12,11 @@ import (
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
 	"github.com/ringfort/ringfort/api/wire"
+	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/node/access"
 	"github.com/ringfort/ringfort/node/audit"
 	"github.com/ringfort/ringfort/node/catalog"
-	"github.com/ringfort/ringfort/node/controller"
 	"github.com/ringfort/ringfort/node/registry"
 	"github.com/ringfort/ringfort/raftstore/replica"
 	"github.com/ringfort/ringfort/shardmap"
@@ -24,9 +24,6 @@ import (
 
 // This file says how the table of who may do what is changed, and how nodes get it: from their
 // replicas of the system shard, from whoever changes it, and beside the map.
-
-// accessLevel is the first level whose nodes all go by the table.
-const accessLevel = 2
 
 // offerAccess takes a newer table.
 func (n *Node) offerAccess(v *peerv1.VersionedAccess) {
@@ -144,24 +141,24 @@ func (s adminService) SetAccess(ctx context.Context, req *adminv1.SetAccessReque
 
 // checkAccess refuses a table that would not do what it says, or would lock out who writes it.
 func (n *Node) checkAccess(ctx context.Context, table *adminv1.AccessTable) error {
-	if err := controller.RequireLevel(n.maps.Map(), accessLevel, "access control"); err != nil {
+	if err := feature.AccessControl.Require(n.maps.Map().Level()); err != nil {
 		return err
 	}
 	for _, role := range table.GetRoles() {
 		if !slices.Contains(role.GetRights(), adminv1.AccessRight_ACCESS_RIGHT_LEASE) {
 			continue
 		}
-		if err := controller.RequireLevel(n.maps.Map(), shardmap.LeaseLevel, "the lease permission"); err != nil {
+		if err := feature.CacheLeases.Require(n.maps.Map().Level()); err != nil {
 			return err
 		}
 	}
 	if slices.ContainsFunc(table.GetRoles(), func(r *adminv1.AccessRole) bool { return len(r.GetDatabases()) > 0 }) {
-		if err := controller.RequireLevel(n.maps.Map(), shardmap.DatabaseLevel, "a permission in another database"); err != nil {
+		if err := feature.Databases.Require(n.maps.Map().Level()); err != nil {
 			return err
 		}
 	}
 	if slices.ContainsFunc(table.GetUsers(), func(u *adminv1.AccessUser) bool { return u.GetLimits() != nil }) {
-		if err := controller.RequireLevel(n.maps.Map(), shardmap.UserLimitsLevel, "limiting a user"); err != nil {
+		if err := feature.UserLimits.Require(n.maps.Map().Level()); err != nil {
 			return err
 		}
 	}

@@ -15,6 +15,7 @@ import (
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/internal/certs"
 	"github.com/ringfort/ringfort/internal/database"
+	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/node/access"
 	"github.com/ringfort/ringfort/node/kvserver"
@@ -29,7 +30,9 @@ func (n *Node) newGate() *access.Gate {
 	return access.New(access.Options{
 		Identifies: identifies, Now: n.now, Logger: n.log,
 		// The first level knows no table, and without certificates nobody can be told apart.
-		OpenWithout: func() bool { return !identifies || n.maps.Map() != nil && n.maps.Map().Level() < accessLevel },
+		OpenWithout: func() bool {
+			return !identifies || n.maps.Map() != nil && n.maps.Map().Level() < feature.AccessControl.Level
+		},
 	})
 }
 

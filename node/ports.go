@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
+	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/node/blocking"
 	"github.com/ringfort/ringfort/node/connlimit"
 	"github.com/ringfort/ringfort/node/console"
@@ -203,7 +204,7 @@ func (p *ports) notReady() string {
 	case phase != phaseServing:
 		return "its phase is " + phase
 	case n.maps.Map().Level() < shardmap.PortsLevel:
-		return fmt.Sprintf("this port requires cluster version %d; finish the upgrade first", shardmap.PortsLevel)
+		return feature.Ports.Requirement()
 	}
 	return ""
 }

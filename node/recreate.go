@@ -9,6 +9,7 @@ import (
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
 	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/cluster/views"
+	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/node/catalog"
 	"github.com/ringfort/ringfort/node/controller"
@@ -52,7 +53,7 @@ func (s adminService) RecreateShard(ctx context.Context, pb *adminv1.RecreateSha
 type recreator struct{ n *Node }
 
 func (r recreator) dataShard(ctx context.Context, req recovery.Request) (out recovery.Outcome, err error) {
-	if err := controller.RequireLevel(r.n.maps.Map(), shardmap.RecoveryLevel, "recreating a shard"); err != nil {
+	if err := feature.Recreation.Require(r.n.maps.Map().Level()); err != nil {
 		return out, err
 	}
 	system, unlock, err := r.n.controller.Lock(ctx)

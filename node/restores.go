@@ -4,11 +4,10 @@ import (
 	"context"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
+	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/kverr"
-	"github.com/ringfort/ringfort/node/controller"
 	"github.com/ringfort/ringfort/node/registry"
 	"github.com/ringfort/ringfort/raftstore/replica"
-	"github.com/ringfort/ringfort/shardmap"
 )
 
 // MarkRestore implements adminv1.AdminServer. Everybody sees the mark in the cluster's status, so that a
@@ -18,7 +17,7 @@ func (s adminService) MarkRestore(ctx context.Context, req *adminv1.MarkRestoreR
 	if err != nil {
 		return nil, err
 	}
-	if err := controller.RequireLevel(s.n.maps.Map(), shardmap.MembersLevel, "restoring a backup"); err != nil {
+	if err := feature.Restore.Require(s.n.maps.Map().Level()); err != nil {
 		return nil, err
 	}
 	backup := req.GetBackup()

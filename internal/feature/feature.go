@@ -35,7 +35,7 @@ func AddedAt(level int) []Feature {
 
 // Requirement says which cluster version the feature needs, and how to get there.
 func (f Feature) Requirement() string {
-	return fmt.Sprintf("cluster version %d is required for %s: upgrade all nodes, then run: kvctl cluster upgrade finish",
+	return fmt.Sprintf("cluster version %d is required for %s: finish the upgrade first with kvctl cluster upgrade finish",
 		f.Level, f.Name)
 }
 

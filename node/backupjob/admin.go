@@ -13,9 +13,8 @@ import (
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
 	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/kverr"
-	"github.com/ringfort/ringfort/node/controller"
-	"github.com/ringfort/ringfort/shardmap"
 )
 
 // AdminService returns the service for operators.
@@ -66,7 +65,7 @@ func (s adminService) current(ctx context.Context) (*peerv1.BackupJob, error) {
 	if err != nil {
 		return nil, err
 	}
-	return entry, controller.RequireLevel(s.j.o.Map(), shardmap.BackupLevel, "a backup schedule")
+	return entry, feature.BackupSchedules.Require(s.j.o.Map().Level())
 }
 
 // publish stores a schedule and tells all nodes. The lease stays with its holder, which may still be

@@ -12,6 +12,7 @@ import (
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/cluster/health"
+	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/node/access"
 	"github.com/ringfort/ringfort/shardmap"
 )
@@ -109,7 +110,7 @@ func (a action) propose(r *request) (*proposal, error) {
 		return nil, err
 	}
 	if status.Value.GetLevel() < shardmap.MembersLevel {
-		p.refuse("this requires cluster version %d; upgrade all nodes, then run kvctl cluster upgrade finish", shardmap.MembersLevel)
+		p.refuse("%s", feature.Placement.Requirement())
 	}
 	if !system.Ready {
 		p.refuse("the system shard, which records every change of placement, has no leader; the overview shows why")

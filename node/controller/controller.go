@@ -119,13 +119,3 @@ func (c *Controller) RecordEvent(ctx context.Context, system catalog.Catalog, e 
 		c.log.Warn("could not record a cluster event", "kind", e.Kind, "error", err)
 	}
 }
-
-// RequireLevel refuses an operation that needs a higher cluster version than m has, because nodes
-// that run an older version could not follow it.
-func RequireLevel(m *shardmap.Map, level int, what string) error {
-	if have := m.Level(); have < level {
-		return kverr.New(kverr.Conflict, "%s requires cluster version %d, but the cluster version is still %d for compatibility with older nodes: "+
-			"upgrade all nodes, then run: kvctl cluster upgrade finish", what, level, have)
-	}
-	return nil
-}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
+	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/node/catalog"
 	"github.com/ringfort/ringfort/node/placement"
@@ -84,7 +85,7 @@ func (c *Controller) changeCordons(ctx context.Context, change func(system catal
 	if err != nil {
 		return err
 	}
-	if err := RequireLevel(m, shardmap.CordonLevel, "cordoning nodes"); err != nil {
+	if err := feature.Cordons.Require(m.Level()); err != nil {
 		return err
 	}
 	return change(system, m, now)

@@ -5,11 +5,11 @@ import (
 	"fmt"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
+	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/node/catalog"
 	"github.com/ringfort/ringfort/node/formation"
 	"github.com/ringfort/ringfort/node/registry"
-	"github.com/ringfort/ringfort/shardmap"
 )
 
 // SetReplicationFactor changes the replication factor in the shard map. [Controller.Run] then adds or
@@ -18,7 +18,7 @@ func (c *Controller) SetReplicationFactor(ctx context.Context, factor int) (*adm
 	if factor < 1 || factor > formation.MaxReplicationFactor {
 		return nil, kverr.New(kverr.Invalid, "invalid replication factor %d: it must be between 1 and %d", factor, formation.MaxReplicationFactor)
 	}
-	if err := RequireLevel(c.cluster.Map(), shardmap.RecoveryLevel, "changing the replication factor"); err != nil {
+	if err := feature.ReplicationFactor.Require(c.cluster.Map().Level()); err != nil {
 		return nil, err
 	}
 	system, unlock, err := c.Lock(ctx) // a running move derives its steps from the factor

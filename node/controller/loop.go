@@ -6,6 +6,7 @@ import (
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
+	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/node/catalog"
 	"github.com/ringfort/ringfort/node/placement"
 	"github.com/ringfort/ringfort/shardmap"
@@ -87,7 +88,7 @@ func (c *Controller) Run(ctx context.Context) {
 
 // controlOnce makes one pass of the control loop and starts the most urgent operations.
 func (c *Controller) controlOnce(ctx context.Context, system catalog.Catalog) error {
-	if err := RequireLevel(c.cluster.Map(), shardmap.MembersLevel, "changing replica placement"); err != nil {
+	if err := feature.Placement.Require(c.cluster.Map().Level()); err != nil {
 		c.show(placement.View{}, placement.Plan{}, err.Error())
 		return nil
 	}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/ringfort/ringfort/internal/clock"
+	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/node/catalog"
 	"github.com/ringfort/ringfort/shardmap"
@@ -93,7 +94,7 @@ func (c *Controller) leadPlacement() (catalog.Catalog, error) {
 	if err != nil {
 		return system, err
 	}
-	return system, RequireLevel(c.cluster.Map(), shardmap.MembersLevel, "changing replica placement")
+	return system, feature.Placement.Require(c.cluster.Map().Level())
 }
 
 // Lock takes the placement lock on the leader of the system shard. It interrupts the operations on

@@ -7,6 +7,7 @@ import (
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
 	"github.com/ringfort/ringfort/api/wire"
+	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/node/catalog"
 	"github.com/ringfort/ringfort/shardmap"
@@ -16,7 +17,7 @@ import (
 // node. A retry skips the completed steps. A replica whose data differs from the others' is reported
 // and kept until an operator rebuilds it.
 func (c *Controller) Rebuild(ctx context.Context, req *adminv1.RebuildReplicaRequest) (resp *adminv1.RebuildReplicaResponse, err error) {
-	if err := RequireLevel(c.cluster.Map(), shardmap.RecoveryLevel, "rebuilding a replica"); err != nil {
+	if err := feature.Rebuilding.Require(c.cluster.Map().Level()); err != nil {
 		return nil, err
 	}
 	err = c.command(ctx, kindRebuild, func(ctx context.Context, system catalog.Catalog) (err error) {

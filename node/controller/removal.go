@@ -6,6 +6,7 @@ import (
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
+	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/node/catalog"
 	"github.com/ringfort/ringfort/node/registry"
@@ -20,7 +21,7 @@ func (c *Controller) Drain(ctx context.Context, id shardmap.NodeID, draining boo
 	if err != nil {
 		return err
 	}
-	if err := RequireLevel(c.cluster.Map(), shardmap.MembersLevel, "draining nodes"); err != nil {
+	if err := feature.Draining.Require(c.cluster.Map().Level()); err != nil {
 		return err
 	}
 	m, err := system.AppliedMap()

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/ringfort/ringfort/internal/database"
+	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/node/access"
 	"github.com/ringfort/ringfort/node/kvserver"
@@ -113,10 +114,9 @@ func (e *Executor) admit(ctx context.Context) (*shardmap.Map, error) {
 		return nil, kverr.New(kverr.NotInitialized,
 			"this node does not belong to a cluster yet: wait until it has joined one, or form a new cluster with kvctl cluster init")
 	case m.Level() < shardmap.PortsLevel:
-		return nil, kverr.New(kverr.Unavailable,
-			"the HTTP and Redis ports require cluster version %d, but the cluster has version %d: finish the upgrade first", shardmap.PortsLevel, m.Level())
+		return nil, feature.Ports.Refusal(kverr.Unavailable)
 	case m.Level() < shardmap.DatabaseLevel && database.From(ctx) != 0: // older nodes would scan database 0
-		return nil, kverr.New(kverr.Unavailable, "databases other than 0 require cluster version %d: finish the upgrade first", shardmap.DatabaseLevel)
+		return nil, feature.Databases.Refusal(kverr.Unavailable)
 	default:
 		return m, nil
 	}

@@ -12,6 +12,7 @@ import (
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/internal/database"
+	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/shardmap"
 )
@@ -131,7 +132,7 @@ func (c *Cluster) delete(ctx context.Context, owner []byte, keys []string) (dele
 // admit returns the caller's user, or why the call is refused.
 func (c *Cluster) admit(ctx context.Context, owner []byte) (user string, err error) {
 	if m := c.Map(); m == nil || m.Level() < shardmap.EphemeralLevel {
-		return "", kverr.New(kverr.Invalid, "ephemeral keys require cluster version %d: finish the upgrade first", shardmap.EphemeralLevel)
+		return "", feature.EphemeralKeys.Refusal(kverr.Invalid)
 	}
 	return c.Local.user(ctx, owner, "")
 }

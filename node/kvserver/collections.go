@@ -5,6 +5,7 @@ import (
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/internal/collection"
+	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/raftstore/kvop"
 	"github.com/ringfort/ringfort/raftstore/replica"
@@ -20,7 +21,7 @@ const kindCollection = kvv1.OperationKind_OPERATION_KIND_COLLECTION
 func (s *Server) checkCollections(op *kvv1.Operation, limits kvop.Limits) error {
 	switch early := s.opts.Shards.Map().Level() < shardmap.CollectionLevel; {
 	case early && kvop.HasCommand(op):
-		return kverr.New(kverr.Invalid, "collections require cluster version %d: finish the upgrade first", shardmap.CollectionLevel)
+		return feature.Collections.Refusal(kverr.Invalid)
 	case early: // older replicas could not apply any_type, and all keys are strings
 		for _, leaves := range [...][]*kvv1.Leaf{op.Txn.GetThen(), op.Txn.GetOtherwise()} {
 			for _, l := range leaves {

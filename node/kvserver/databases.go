@@ -11,6 +11,7 @@ import (
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/internal/database"
+	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/raftstore/kvop"
 	"github.com/ringfort/ringfort/raftstore/replica"
@@ -26,8 +27,8 @@ const MarkedKeysAdvice = "list them with kvctl scan --database all '" + database
 
 // These are Unavailable, because this node may only be late to learn the cluster version.
 var (
-	errNoDatabases = kverr.New(kverr.Unavailable, "databases other than 0, and keys that begin with %s, require cluster version %d: finish the upgrade first",
-		database.Marker, shardmap.DatabaseLevel)
+	errNoDatabases = kverr.New(kverr.Unavailable, "keys that begin with %s belong to other databases, and %s",
+		database.Marker, feature.Databases.Requirement())
 	errMarkedKeys = kverr.New(kverr.Unavailable, "the range has keys from an older release that begin with %s: %s", database.Marker, MarkedKeysAdvice)
 )
 

@@ -7,6 +7,7 @@ import (
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/internal/database"
+	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/internal/txnsize"
 	"github.com/ringfort/ringfort/raftstore/kvop"
@@ -170,23 +171,23 @@ func (s *Server) check(ctx context.Context, op *kvv1.Operation, c *caller) error
 			return err
 		}
 		if kvop.HasAbsoluteExpiry(op) && s.opts.Shards.Map().Level() < shardmap.PortsLevel { // older replicas could not apply it
-			return kverr.New(kverr.Invalid, "an absolute expiration time requires cluster version %d: finish the upgrade first", shardmap.PortsLevel)
+			return feature.AbsoluteExpiry.Refusal(kverr.Invalid)
 		}
 		if kvop.HasConditionalLeaf(op) && s.opts.Shards.Map().Level() < shardmap.TxnLevel {
-			return kverr.New(kverr.Invalid, "if_present requires cluster version %d: finish the upgrade first", shardmap.TxnLevel)
+			return feature.IfPresent.Refusal(kverr.Invalid)
 		}
 		if kvop.HasNewVersion(op) && s.opts.Shards.Map().Level() < shardmap.NewVersionLevel {
-			return kverr.New(kverr.Invalid, "new_version requires cluster version %d: finish the upgrade first", shardmap.NewVersionLevel)
+			return feature.NewVersions.Refusal(kverr.Invalid)
 		}
 		if len(op.Owner) > 0 && s.opts.Shards.Map().Level() < shardmap.EphemeralLevel {
-			return kverr.New(kverr.Invalid, "ephemeral keys require cluster version %d: finish the upgrade first", shardmap.EphemeralLevel)
+			return feature.EphemeralKeys.Refusal(kverr.Invalid)
 		}
 		if parts, _ := kvop.MeasureTxn(op.Txn); parts > txnsize.SmallParts && s.opts.Shards.Map().Level() < shardmap.LargeTxnLevel {
-			return kverr.New(kverr.TooLarge, "the transaction has %d comparisons and operations, and more than %d require cluster version %d: "+
-				"finish the upgrade first, or send fewer keys at a time", parts, txnsize.SmallParts, shardmap.LargeTxnLevel)
+			return kverr.New(kverr.TooLarge, "the transaction has %d comparisons and operations; %s, or send fewer keys at a time",
+				parts, feature.LargeTxns.Requirement())
 		}
 		if kvop.SpansSlots(op) && s.opts.Shards.Map().Level() < shardmap.TxnLevel {
-			return kverr.New(kverr.CrossSlot, "a transaction over several slots requires cluster version %d: finish the upgrade first", shardmap.TxnLevel)
+			return feature.CrossSlotTxns.Refusal(kverr.CrossSlot)
 		}
 	}
 	if err := s.checkMarkedKeys(ctx, op); err != nil {

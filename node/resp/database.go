@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/ringfort/ringfort/internal/database"
+	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/node/resp/command"
 	"github.com/ringfort/ringfort/node/resp/protocol"
 	"github.com/ringfort/ringfort/shardmap"
@@ -17,7 +18,7 @@ var (
 		"Send SELECT outside MULTI, with a database from 0 to 15 on the plain port, or with 0 on the cluster port.")
 	errScriptDatabase  = protocol.Errorf("NODB a script cannot SELECT another database than that of its connection; nothing was written")
 	errClusterDatabase = protocol.Errorf("NODB the cluster port has only database 0; use the plain port for the others")
-	errEarlyDatabase   = protocol.Errorf("NODB databases other than 0 require cluster version %d: finish the upgrade first", shardmap.DatabaseLevel)
+	errEarlyDatabase   = protocol.Errorf("NODB %s", feature.Databases.Requirement())
 )
 
 // leavesDatabase reports whether a request is a SELECT of anything but the current database, valid or not.

@@ -163,7 +163,7 @@ func TestAPipelineEndsSoonAfterItsClientHasGone(t *testing.T) {
 
 func TestThePortsRequireTheirClusterVersion(t *testing.T) {
 	withCluster(t, nodetest.Options{Nodes: 1, NewestLevel: func(int) int { return shardmap.PortsLevel - 1 }}, func(t *testing.T, c *cluster) {
-		const refusal = "TRYAGAIN the HTTP and Redis ports require cluster version 3"
+		const refusal = "TRYAGAIN cluster version 3 is required for the HTTP and Redis ports"
 		for _, p := range []port{plainPort, clusterPort} {
 			c.connect(p, 0).want("PING", "PONG", "SET k v", refusal, "GET k", refusal, "APPEND k v", refusal, "SCAN 0", refusal, "FLUSHALL", refusal)
 		}

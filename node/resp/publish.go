@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/node/access"
 	"github.com/ringfort/ringfort/node/kvserver"
@@ -49,7 +50,7 @@ func onTopics(kind pubsub.Kind, serve func(*conn, pubsub.Kind, [][]byte) protoco
 
 func (s *Server) requirePubSub() error {
 	if s.opts.Executor.Map().Level() < shardmap.PubSubLevel {
-		return kverr.New(kverr.Unavailable, "pub/sub requires cluster version %d; finish the upgrade with kvctl cluster upgrade", shardmap.PubSubLevel)
+		return feature.PubSub.Refusal(kverr.Unavailable)
 	}
 	return nil
 }

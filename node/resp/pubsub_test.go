@@ -85,7 +85,7 @@ func TestARESP3SubscriberGetsPushesAndMayUseKeys(t *testing.T) {
 
 func TestPubSubNeedsItsClusterVersion(t *testing.T) {
 	withCluster(t, nodetest.Options{Nodes: 1, NewestLevel: func(int) int { return shardmap.PubSubLevel - 1 }}, func(t *testing.T, c *cluster) {
-		const refusal = "TRYAGAIN pub/sub requires cluster version 4"
+		const refusal = "TRYAGAIN cluster version 4 is required for pub/sub"
 		c.connect(plainPort, 0).want("SUBSCRIBE c", refusal, "PUBLISH c m", refusal,
 			"MULTI", "OK", "SET k v", "QUEUED", "PUBLISH c m", "QUEUED", "EXEC", refusal, "GET k", "(nil)")
 	})

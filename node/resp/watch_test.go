@@ -131,7 +131,7 @@ func TestGC5_NewVersionsNeedOneSlotAndClusterVersion4(t *testing.T) {
 			}}})
 			if second == low && level >= shardmap.NewVersionLevel {
 				c.must(err)
-			} else if !strings.Contains(fmt.Sprint(err), "new_version requires") {
+			} else if !strings.Contains(fmt.Sprint(err), "required for several versions in one transaction") {
 				t.Errorf("with %s, the error is %v", second, err)
 			}
 		}

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
+	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/node/access"
 	"github.com/ringfort/ringfort/node/catalog"
@@ -58,7 +59,7 @@ func (s Service) SetSetting(ctx context.Context, req *adminv1.SetSettingRequest)
 	if err != nil {
 		return nil, err
 	}
-	if err := controller.RequireLevel(m, shardmap.SettingsLevel, "changing a cluster setting"); err != nil {
+	if err := feature.Settings.Require(m.Level()); err != nil {
 		return nil, err
 	}
 	previous, err := system.SetSetting(ctx, req.GetName(), value)

@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
+	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/kverr"
 )
 
@@ -62,7 +63,7 @@ func (a *app) showCache(ctx context.Context, limit uint32) error {
 	if kverr.KindOf(err) == kverr.Format {
 		return &commandError{
 			code: exitConflict, err: errors.New("the queried node runs a version without cache leases, so no client holds any"),
-			hint: "leases need cluster version 3; kvctl cluster upgrade shows what is left to do",
+			hint: feature.CacheLeases.Requirement(),
 		}
 	}
 	if err != nil {

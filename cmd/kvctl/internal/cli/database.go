@@ -13,11 +13,11 @@ import (
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/internal/database"
+	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
-var errDatabaseLevel = &commandError{code: exitConflict, hint: "kvctl cluster upgrade shows how to finish the upgrade",
-	err: fmt.Errorf("databases other than 0 require cluster version %d", shardmap.DatabaseLevel)}
+var errDatabaseLevel = &commandError{code: exitConflict, err: errors.New(feature.Databases.Requirement())}
 
 // databaseFlag is the value of --database.
 type databaseFlag struct {
@@ -119,7 +119,7 @@ func (a *app) withDatabase(ctx context.Context, db database.Number, do func(*cli
 func (a *app) requireExtended(ctx context.Context) error {
 	err := a.withDatabase(ctx, 1, func(*client.Client) error { return nil })
 	if errors.Is(err, errDatabaseLevel) {
-		return &commandError{code: exitConflict, hint: errDatabaseLevel.hint, err: fmt.Errorf("collections and %w", errDatabaseLevel.err)}
+		return &commandError{code: exitConflict, err: fmt.Errorf("the data has collections or other databases; %s", feature.Collections.Requirement())}
 	}
 	return err
 }

@@ -3,7 +3,7 @@ package cli
 import (
 	"cmp"
 	"context"
-	"fmt"
+	"errors"
 	"strconv"
 	"strings"
 
@@ -12,6 +12,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
+	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -86,8 +87,7 @@ func (c limitChanges) apply(user *adminv1.AccessUser) {
 	}
 }
 
-var errLimitsLevel = &commandError{code: exitConflict, hint: "kvctl cluster upgrade shows how to finish the upgrade",
-	err: fmt.Errorf("limits for users require cluster version %d", shardmap.UserLimitsLevel)}
+var errLimitsLevel = &commandError{code: exitConflict, err: errors.New(feature.UserLimits.Requirement())}
 
 // checkLimitsLevel is needed because a node of an older release would store limits without enforcing them.
 func (a *app) checkLimitsLevel(ctx context.Context) error {

@@ -190,6 +190,6 @@ func TestACordonIsValidated(t *testing.T) {
 		o := operate(t, nodetest.Start(t, nodetest.Options{Nodes: 1, Shards: 1, NewestLevel: func(int) int { return shardmap.CordonLevel - 1 }}))
 		o.expect(exitUsage, "node cordon n1 --for 0s", "positive")
 		o.expect(exitUsage, "node cordon n1 --for 169h", "between 1s and 168h")
-		o.expect(exitConflict, "node cordon n1", "requires cluster version 4")
+		o.expect(exitConflict, "node cordon n1", "cluster version 4 is required for cordons")
 	})
 }
