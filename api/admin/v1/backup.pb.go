@@ -475,7 +475,9 @@ type BackupStatus struct {
 	// The age above which the backup is overdue.
 	MaxAgeUs int64 `protobuf:"varint,6,opt,name=max_age_us,json=maxAgeUs,proto3" json:"max_age_us,omitempty"`
 	// Why nodes cannot use the location, by node ID.
-	Unusable      map[string]string `protobuf:"bytes,7,rep,name=unusable,proto3" json:"unusable,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	Unusable map[string]string `protobuf:"bytes,7,rep,name=unusable,proto3" json:"unusable,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	// A repair of the system shard has lost the schedule. This is a node's copy, which nobody runs.
+	Lost          bool `protobuf:"varint,8,opt,name=lost,proto3" json:"lost,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -559,6 +561,13 @@ func (x *BackupStatus) GetUnusable() map[string]string {
 	return nil
 }
 
+func (x *BackupStatus) GetLost() bool {
+	if x != nil {
+		return x.Lost
+	}
+	return false
+}
+
 var File_admin_v1_backup_proto protoreflect.FileDescriptor
 
 const file_admin_v1_backup_proto_rawDesc = "" +
@@ -597,7 +606,7 @@ const file_admin_v1_backup_proto_rawDesc = "" +
 	"durationUs\x12\x18\n" +
 	"\arecords\x18\x04 \x01(\x03R\arecords\x12\x14\n" +
 	"\x05bytes\x18\x05 \x01(\x03R\x05bytes\x12\x1c\n" +
-	"\tencrypted\x18\x06 \x01(\bR\tencrypted\"\xe0\x02\n" +
+	"\tencrypted\x18\x06 \x01(\bR\tencrypted\"\xf4\x02\n" +
 	"\fBackupStatus\x124\n" +
 	"\bschedule\x18\x01 \x01(\v2\x18.admin.v1.BackupScheduleR\bschedule\x124\n" +
 	"\bprogress\x18\x02 \x01(\v2\x18.admin.v1.BackupProgressR\bprogress\x12\x18\n" +
@@ -606,7 +615,8 @@ const file_admin_v1_backup_proto_rawDesc = "" +
 	"\x06age_us\x18\x05 \x01(\x03R\x05ageUs\x12\x1c\n" +
 	"\n" +
 	"max_age_us\x18\x06 \x01(\x03R\bmaxAgeUs\x12@\n" +
-	"\bunusable\x18\a \x03(\v2$.admin.v1.BackupStatus.UnusableEntryR\bunusable\x1a;\n" +
+	"\bunusable\x18\a \x03(\v2$.admin.v1.BackupStatus.UnusableEntryR\bunusable\x12\x12\n" +
+	"\x04lost\x18\b \x01(\bR\x04lost\x1a;\n" +
 	"\rUnusableEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x012\xce\x01\n" +
