@@ -4036,7 +4036,9 @@ type FlowStatus struct {
 	// Writes have waited for that node's write budget in the last 10 seconds.
 	SlowedBy []string `protobuf:"bytes,1,rep,name=slowed_by,json=slowedBy,proto3" json:"slowed_by,omitempty"`
 	// That node's follower is so slow that its budget is ignored.
-	Exempt        []string `protobuf:"bytes,2,rep,name=exempt,proto3" json:"exempt,omitempty"`
+	Exempt []string `protobuf:"bytes,2,rep,name=exempt,proto3" json:"exempt,omitempty"`
+	// The followers that are behind although their shards cannot commit without them.
+	Backlogs      []*FollowerBacklog `protobuf:"bytes,3,rep,name=backlogs,proto3" json:"backlogs,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4085,6 +4087,76 @@ func (x *FlowStatus) GetExempt() []string {
 	return nil
 }
 
+func (x *FlowStatus) GetBacklogs() []*FollowerBacklog {
+	if x != nil {
+		return x.Backlogs
+	}
+	return nil
+}
+
+// FollowerBacklog estimates how far one follower is behind its leader.
+type FollowerBacklog struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	NodeId string                 `protobuf:"bytes,1,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
+	// What it has yet to receive, as log entries or as a snapshot. Writes wait for this.
+	MissingBytes uint64 `protobuf:"varint,2,opt,name=missing_bytes,json=missingBytes,proto3" json:"missing_bytes,omitempty"`
+	// What it has stored in its log but not applied.
+	UnappliedBytes uint64 `protobuf:"varint,3,opt,name=unapplied_bytes,json=unappliedBytes,proto3" json:"unapplied_bytes,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
+}
+
+func (x *FollowerBacklog) Reset() {
+	*x = FollowerBacklog{}
+	mi := &file_admin_v1_admin_proto_msgTypes[51]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FollowerBacklog) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FollowerBacklog) ProtoMessage() {}
+
+func (x *FollowerBacklog) ProtoReflect() protoreflect.Message {
+	mi := &file_admin_v1_admin_proto_msgTypes[51]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FollowerBacklog.ProtoReflect.Descriptor instead.
+func (*FollowerBacklog) Descriptor() ([]byte, []int) {
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{51}
+}
+
+func (x *FollowerBacklog) GetNodeId() string {
+	if x != nil {
+		return x.NodeId
+	}
+	return ""
+}
+
+func (x *FollowerBacklog) GetMissingBytes() uint64 {
+	if x != nil {
+		return x.MissingBytes
+	}
+	return 0
+}
+
+func (x *FollowerBacklog) GetUnappliedBytes() uint64 {
+	if x != nil {
+		return x.UnappliedBytes
+	}
+	return 0
+}
+
 // Certificate is what a node shows others.
 type Certificate struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -4109,7 +4181,7 @@ type Certificate struct {
 
 func (x *Certificate) Reset() {
 	*x = Certificate{}
-	mi := &file_admin_v1_admin_proto_msgTypes[51]
+	mi := &file_admin_v1_admin_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4121,7 +4193,7 @@ func (x *Certificate) String() string {
 func (*Certificate) ProtoMessage() {}
 
 func (x *Certificate) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[51]
+	mi := &file_admin_v1_admin_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4134,7 +4206,7 @@ func (x *Certificate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Certificate.ProtoReflect.Descriptor instead.
 func (*Certificate) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{51}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *Certificate) GetHolder() string {
@@ -4213,14 +4285,16 @@ type DiskUsage struct {
 	// The node does not exit for its stalled disk, because no other nodes can take over.
 	WaitsOutStall bool `protobuf:"varint,10,opt,name=waits_out_stall,json=waitsOutStall,proto3" json:"waits_out_stall,omitempty"`
 	// The part of state_bytes that the key index takes.
-	IndexBytes    uint64 `protobuf:"varint,11,opt,name=index_bytes,json=indexBytes,proto3" json:"index_bytes,omitempty"`
+	IndexBytes uint64 `protobuf:"varint,11,opt,name=index_bytes,json=indexBytes,proto3" json:"index_bytes,omitempty"`
+	// Syncs of the log hang, but no replica has stepped down, because no others could do better.
+	KeepsServing  bool `protobuf:"varint,12,opt,name=keeps_serving,json=keepsServing,proto3" json:"keeps_serving,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *DiskUsage) Reset() {
 	*x = DiskUsage{}
-	mi := &file_admin_v1_admin_proto_msgTypes[52]
+	mi := &file_admin_v1_admin_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4232,7 +4306,7 @@ func (x *DiskUsage) String() string {
 func (*DiskUsage) ProtoMessage() {}
 
 func (x *DiskUsage) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[52]
+	mi := &file_admin_v1_admin_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4245,7 +4319,7 @@ func (x *DiskUsage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiskUsage.ProtoReflect.Descriptor instead.
 func (*DiskUsage) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{52}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *DiskUsage) GetLogBytes() uint64 {
@@ -4325,6 +4399,13 @@ func (x *DiskUsage) GetIndexBytes() uint64 {
 	return 0
 }
 
+func (x *DiskUsage) GetKeepsServing() bool {
+	if x != nil {
+		return x.KeepsServing
+	}
+	return false
+}
+
 type GossipMember struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	NodeId        string                 `protobuf:"bytes,1,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
@@ -4337,7 +4418,7 @@ type GossipMember struct {
 
 func (x *GossipMember) Reset() {
 	*x = GossipMember{}
-	mi := &file_admin_v1_admin_proto_msgTypes[53]
+	mi := &file_admin_v1_admin_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4349,7 +4430,7 @@ func (x *GossipMember) String() string {
 func (*GossipMember) ProtoMessage() {}
 
 func (x *GossipMember) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[53]
+	mi := &file_admin_v1_admin_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4362,7 +4443,7 @@ func (x *GossipMember) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GossipMember.ProtoReflect.Descriptor instead.
 func (*GossipMember) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{53}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *GossipMember) GetNodeId() string {
@@ -4401,7 +4482,7 @@ type CountersRequest struct {
 
 func (x *CountersRequest) Reset() {
 	*x = CountersRequest{}
-	mi := &file_admin_v1_admin_proto_msgTypes[54]
+	mi := &file_admin_v1_admin_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4413,7 +4494,7 @@ func (x *CountersRequest) String() string {
 func (*CountersRequest) ProtoMessage() {}
 
 func (x *CountersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[54]
+	mi := &file_admin_v1_admin_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4426,7 +4507,7 @@ func (x *CountersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CountersRequest.ProtoReflect.Descriptor instead.
 func (*CountersRequest) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{54}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{55}
 }
 
 type CountersResponse struct {
@@ -4458,7 +4539,7 @@ type CountersResponse struct {
 
 func (x *CountersResponse) Reset() {
 	*x = CountersResponse{}
-	mi := &file_admin_v1_admin_proto_msgTypes[55]
+	mi := &file_admin_v1_admin_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4470,7 +4551,7 @@ func (x *CountersResponse) String() string {
 func (*CountersResponse) ProtoMessage() {}
 
 func (x *CountersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[55]
+	mi := &file_admin_v1_admin_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4483,7 +4564,7 @@ func (x *CountersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CountersResponse.ProtoReflect.Descriptor instead.
 func (*CountersResponse) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{55}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *CountersResponse) GetFramesIn() uint64 {
@@ -4608,7 +4689,7 @@ type LogLevelRequest struct {
 
 func (x *LogLevelRequest) Reset() {
 	*x = LogLevelRequest{}
-	mi := &file_admin_v1_admin_proto_msgTypes[56]
+	mi := &file_admin_v1_admin_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4620,7 +4701,7 @@ func (x *LogLevelRequest) String() string {
 func (*LogLevelRequest) ProtoMessage() {}
 
 func (x *LogLevelRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[56]
+	mi := &file_admin_v1_admin_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4633,7 +4714,7 @@ func (x *LogLevelRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogLevelRequest.ProtoReflect.Descriptor instead.
 func (*LogLevelRequest) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{56}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *LogLevelRequest) GetLevel() string {
@@ -4654,7 +4735,7 @@ type LogLevelResponse struct {
 
 func (x *LogLevelResponse) Reset() {
 	*x = LogLevelResponse{}
-	mi := &file_admin_v1_admin_proto_msgTypes[57]
+	mi := &file_admin_v1_admin_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4666,7 +4747,7 @@ func (x *LogLevelResponse) String() string {
 func (*LogLevelResponse) ProtoMessage() {}
 
 func (x *LogLevelResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[57]
+	mi := &file_admin_v1_admin_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4679,7 +4760,7 @@ func (x *LogLevelResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogLevelResponse.ProtoReflect.Descriptor instead.
 func (*LogLevelResponse) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{57}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *LogLevelResponse) GetLevel() string {
@@ -4707,7 +4788,7 @@ type TransferLeaderRequest struct {
 
 func (x *TransferLeaderRequest) Reset() {
 	*x = TransferLeaderRequest{}
-	mi := &file_admin_v1_admin_proto_msgTypes[58]
+	mi := &file_admin_v1_admin_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4719,7 +4800,7 @@ func (x *TransferLeaderRequest) String() string {
 func (*TransferLeaderRequest) ProtoMessage() {}
 
 func (x *TransferLeaderRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[58]
+	mi := &file_admin_v1_admin_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4732,7 +4813,7 @@ func (x *TransferLeaderRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeaderRequest.ProtoReflect.Descriptor instead.
 func (*TransferLeaderRequest) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{58}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *TransferLeaderRequest) GetShard() uint64 {
@@ -4757,7 +4838,7 @@ type TransferLeaderResponse struct {
 
 func (x *TransferLeaderResponse) Reset() {
 	*x = TransferLeaderResponse{}
-	mi := &file_admin_v1_admin_proto_msgTypes[59]
+	mi := &file_admin_v1_admin_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4769,7 +4850,7 @@ func (x *TransferLeaderResponse) String() string {
 func (*TransferLeaderResponse) ProtoMessage() {}
 
 func (x *TransferLeaderResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[59]
+	mi := &file_admin_v1_admin_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4782,7 +4863,7 @@ func (x *TransferLeaderResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeaderResponse.ProtoReflect.Descriptor instead.
 func (*TransferLeaderResponse) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{59}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{60}
 }
 
 type VerifyReplicaRequest struct {
@@ -4802,7 +4883,7 @@ type VerifyReplicaRequest struct {
 
 func (x *VerifyReplicaRequest) Reset() {
 	*x = VerifyReplicaRequest{}
-	mi := &file_admin_v1_admin_proto_msgTypes[60]
+	mi := &file_admin_v1_admin_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4814,7 +4895,7 @@ func (x *VerifyReplicaRequest) String() string {
 func (*VerifyReplicaRequest) ProtoMessage() {}
 
 func (x *VerifyReplicaRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[60]
+	mi := &file_admin_v1_admin_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4827,7 +4908,7 @@ func (x *VerifyReplicaRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VerifyReplicaRequest.ProtoReflect.Descriptor instead.
 func (*VerifyReplicaRequest) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{60}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *VerifyReplicaRequest) GetShard() uint64 {
@@ -4887,7 +4968,7 @@ type VerifyReplicaResponse struct {
 
 func (x *VerifyReplicaResponse) Reset() {
 	*x = VerifyReplicaResponse{}
-	mi := &file_admin_v1_admin_proto_msgTypes[61]
+	mi := &file_admin_v1_admin_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4899,7 +4980,7 @@ func (x *VerifyReplicaResponse) String() string {
 func (*VerifyReplicaResponse) ProtoMessage() {}
 
 func (x *VerifyReplicaResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[61]
+	mi := &file_admin_v1_admin_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4912,7 +4993,7 @@ func (x *VerifyReplicaResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VerifyReplicaResponse.ProtoReflect.Descriptor instead.
 func (*VerifyReplicaResponse) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{61}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *VerifyReplicaResponse) GetStage() VerifyStage {
@@ -4995,7 +5076,7 @@ type ProposeVerifyRequest struct {
 
 func (x *ProposeVerifyRequest) Reset() {
 	*x = ProposeVerifyRequest{}
-	mi := &file_admin_v1_admin_proto_msgTypes[62]
+	mi := &file_admin_v1_admin_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5007,7 +5088,7 @@ func (x *ProposeVerifyRequest) String() string {
 func (*ProposeVerifyRequest) ProtoMessage() {}
 
 func (x *ProposeVerifyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[62]
+	mi := &file_admin_v1_admin_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5020,7 +5101,7 @@ func (x *ProposeVerifyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProposeVerifyRequest.ProtoReflect.Descriptor instead.
 func (*ProposeVerifyRequest) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{62}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *ProposeVerifyRequest) GetShard() uint64 {
@@ -5045,7 +5126,7 @@ type ProposeVerifyResponse struct {
 
 func (x *ProposeVerifyResponse) Reset() {
 	*x = ProposeVerifyResponse{}
-	mi := &file_admin_v1_admin_proto_msgTypes[63]
+	mi := &file_admin_v1_admin_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5057,7 +5138,7 @@ func (x *ProposeVerifyResponse) String() string {
 func (*ProposeVerifyResponse) ProtoMessage() {}
 
 func (x *ProposeVerifyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[63]
+	mi := &file_admin_v1_admin_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5070,7 +5151,7 @@ func (x *ProposeVerifyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProposeVerifyResponse.ProtoReflect.Descriptor instead.
 func (*ProposeVerifyResponse) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{63}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{64}
 }
 
 // Verification is the result of comparing the replicas of a shard at one log index.
@@ -5093,7 +5174,7 @@ type Verification struct {
 
 func (x *Verification) Reset() {
 	*x = Verification{}
-	mi := &file_admin_v1_admin_proto_msgTypes[64]
+	mi := &file_admin_v1_admin_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5105,7 +5186,7 @@ func (x *Verification) String() string {
 func (*Verification) ProtoMessage() {}
 
 func (x *Verification) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[64]
+	mi := &file_admin_v1_admin_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5118,7 +5199,7 @@ func (x *Verification) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Verification.ProtoReflect.Descriptor instead.
 func (*Verification) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{64}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *Verification) GetShard() uint64 {
@@ -5184,7 +5265,7 @@ type VerificationPass struct {
 
 func (x *VerificationPass) Reset() {
 	*x = VerificationPass{}
-	mi := &file_admin_v1_admin_proto_msgTypes[65]
+	mi := &file_admin_v1_admin_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5196,7 +5277,7 @@ func (x *VerificationPass) String() string {
 func (*VerificationPass) ProtoMessage() {}
 
 func (x *VerificationPass) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[65]
+	mi := &file_admin_v1_admin_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5209,7 +5290,7 @@ func (x *VerificationPass) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VerificationPass.ProtoReflect.Descriptor instead.
 func (*VerificationPass) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{65}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *VerificationPass) GetShard() uint64 {
@@ -5249,7 +5330,7 @@ type RecordVerificationRequest struct {
 
 func (x *RecordVerificationRequest) Reset() {
 	*x = RecordVerificationRequest{}
-	mi := &file_admin_v1_admin_proto_msgTypes[66]
+	mi := &file_admin_v1_admin_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5261,7 +5342,7 @@ func (x *RecordVerificationRequest) String() string {
 func (*RecordVerificationRequest) ProtoMessage() {}
 
 func (x *RecordVerificationRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[66]
+	mi := &file_admin_v1_admin_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5274,7 +5355,7 @@ func (x *RecordVerificationRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordVerificationRequest.ProtoReflect.Descriptor instead.
 func (*RecordVerificationRequest) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{66}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *RecordVerificationRequest) GetVerifications() []*Verification {
@@ -5292,7 +5373,7 @@ type RecordVerificationResponse struct {
 
 func (x *RecordVerificationResponse) Reset() {
 	*x = RecordVerificationResponse{}
-	mi := &file_admin_v1_admin_proto_msgTypes[67]
+	mi := &file_admin_v1_admin_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5304,7 +5385,7 @@ func (x *RecordVerificationResponse) String() string {
 func (*RecordVerificationResponse) ProtoMessage() {}
 
 func (x *RecordVerificationResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[67]
+	mi := &file_admin_v1_admin_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5317,7 +5398,7 @@ func (x *RecordVerificationResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordVerificationResponse.ProtoReflect.Descriptor instead.
 func (*RecordVerificationResponse) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{67}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{68}
 }
 
 type RebuildReplicaRequest struct {
@@ -5332,7 +5413,7 @@ type RebuildReplicaRequest struct {
 
 func (x *RebuildReplicaRequest) Reset() {
 	*x = RebuildReplicaRequest{}
-	mi := &file_admin_v1_admin_proto_msgTypes[68]
+	mi := &file_admin_v1_admin_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5344,7 +5425,7 @@ func (x *RebuildReplicaRequest) String() string {
 func (*RebuildReplicaRequest) ProtoMessage() {}
 
 func (x *RebuildReplicaRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[68]
+	mi := &file_admin_v1_admin_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5357,7 +5438,7 @@ func (x *RebuildReplicaRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RebuildReplicaRequest.ProtoReflect.Descriptor instead.
 func (*RebuildReplicaRequest) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{68}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *RebuildReplicaRequest) GetShard() uint64 {
@@ -5390,7 +5471,7 @@ type RebuildReplicaResponse struct {
 
 func (x *RebuildReplicaResponse) Reset() {
 	*x = RebuildReplicaResponse{}
-	mi := &file_admin_v1_admin_proto_msgTypes[69]
+	mi := &file_admin_v1_admin_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5402,7 +5483,7 @@ func (x *RebuildReplicaResponse) String() string {
 func (*RebuildReplicaResponse) ProtoMessage() {}
 
 func (x *RebuildReplicaResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[69]
+	mi := &file_admin_v1_admin_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5415,7 +5496,7 @@ func (x *RebuildReplicaResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RebuildReplicaResponse.ProtoReflect.Descriptor instead.
 func (*RebuildReplicaResponse) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{69}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *RebuildReplicaResponse) GetRecord() *v1.ShardRecord {
@@ -5438,7 +5519,7 @@ type VerificationPass_Replica struct {
 
 func (x *VerificationPass_Replica) Reset() {
 	*x = VerificationPass_Replica{}
-	mi := &file_admin_v1_admin_proto_msgTypes[72]
+	mi := &file_admin_v1_admin_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5450,7 +5531,7 @@ func (x *VerificationPass_Replica) String() string {
 func (*VerificationPass_Replica) ProtoMessage() {}
 
 func (x *VerificationPass_Replica) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[72]
+	mi := &file_admin_v1_admin_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5463,7 +5544,7 @@ func (x *VerificationPass_Replica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VerificationPass_Replica.ProtoReflect.Descriptor instead.
 func (*VerificationPass_Replica) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{65, 0}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{66, 0}
 }
 
 func (x *VerificationPass_Replica) GetId() uint64 {
@@ -5821,11 +5902,16 @@ const file_admin_v1_admin_proto_rawDesc = "" +
 	"\fmemory_bytes\x18\x03 \x01(\x04R\vmemoryBytes\x12,\n" +
 	"\x12memory_limit_bytes\x18\x04 \x01(\x04R\x10memoryLimitBytes\x12 \n" +
 	"\vconnections\x18\x05 \x01(\rR\vconnections\x12\x18\n" +
-	"\awatches\x18\x06 \x01(\rR\awatches\"A\n" +
+	"\awatches\x18\x06 \x01(\rR\awatches\"x\n" +
 	"\n" +
 	"FlowStatus\x12\x1b\n" +
 	"\tslowed_by\x18\x01 \x03(\tR\bslowedBy\x12\x16\n" +
-	"\x06exempt\x18\x02 \x03(\tR\x06exempt\"\xd9\x01\n" +
+	"\x06exempt\x18\x02 \x03(\tR\x06exempt\x125\n" +
+	"\bbacklogs\x18\x03 \x03(\v2\x19.admin.v1.FollowerBacklogR\bbacklogs\"x\n" +
+	"\x0fFollowerBacklog\x12\x17\n" +
+	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x12#\n" +
+	"\rmissing_bytes\x18\x02 \x01(\x04R\fmissingBytes\x12'\n" +
+	"\x0funapplied_bytes\x18\x03 \x01(\x04R\x0eunappliedBytes\"\xd9\x01\n" +
 	"\vCertificate\x12\x16\n" +
 	"\x06holder\x18\x01 \x01(\tR\x06holder\x12\x1d\n" +
 	"\n" +
@@ -5836,7 +5922,7 @@ const file_admin_v1_admin_proto_rawDesc = "" +
 	"\vexpiring_ca\x18\x05 \x01(\tR\n" +
 	"expiringCa\x12\x18\n" +
 	"\aproblem\x18\x06 \x01(\tR\aproblem\x12!\n" +
-	"\freload_error\x18\a \x01(\tR\vreloadError\"\xe5\x02\n" +
+	"\freload_error\x18\a \x01(\tR\vreloadError\"\x8a\x03\n" +
 	"\tDiskUsage\x12\x1b\n" +
 	"\tlog_bytes\x18\x01 \x01(\x04R\blogBytes\x12\x1f\n" +
 	"\vstate_bytes\x18\x02 \x01(\x04R\n" +
@@ -5854,7 +5940,8 @@ const file_admin_v1_admin_proto_rawDesc = "" +
 	"\x0fwaits_out_stall\x18\n" +
 	" \x01(\bR\rwaitsOutStall\x12\x1f\n" +
 	"\vindex_bytes\x18\v \x01(\x04R\n" +
-	"indexBytesB\r\n" +
+	"indexBytes\x12#\n" +
+	"\rkeeps_serving\x18\f \x01(\bR\fkeepsServingB\r\n" +
 	"\v_free_bytes\"k\n" +
 	"\fGossipMember\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x12\x12\n" +
@@ -6025,7 +6112,7 @@ func file_admin_v1_admin_proto_rawDescGZIP() []byte {
 }
 
 var file_admin_v1_admin_proto_enumTypes = make([]protoimpl.EnumInfo, 4)
-var file_admin_v1_admin_proto_msgTypes = make([]protoimpl.MessageInfo, 73)
+var file_admin_v1_admin_proto_msgTypes = make([]protoimpl.MessageInfo, 74)
 var file_admin_v1_admin_proto_goTypes = []any{
 	(AccessMode)(0),                      // 0: admin.v1.AccessMode
 	(AccessRight)(0),                     // 1: admin.v1.AccessRight
@@ -6082,59 +6169,60 @@ var file_admin_v1_admin_proto_goTypes = []any{
 	(*NodeStatusResponse)(nil),           // 52: admin.v1.NodeStatusResponse
 	(*NodeUsage)(nil),                    // 53: admin.v1.NodeUsage
 	(*FlowStatus)(nil),                   // 54: admin.v1.FlowStatus
-	(*Certificate)(nil),                  // 55: admin.v1.Certificate
-	(*DiskUsage)(nil),                    // 56: admin.v1.DiskUsage
-	(*GossipMember)(nil),                 // 57: admin.v1.GossipMember
-	(*CountersRequest)(nil),              // 58: admin.v1.CountersRequest
-	(*CountersResponse)(nil),             // 59: admin.v1.CountersResponse
-	(*LogLevelRequest)(nil),              // 60: admin.v1.LogLevelRequest
-	(*LogLevelResponse)(nil),             // 61: admin.v1.LogLevelResponse
-	(*TransferLeaderRequest)(nil),        // 62: admin.v1.TransferLeaderRequest
-	(*TransferLeaderResponse)(nil),       // 63: admin.v1.TransferLeaderResponse
-	(*VerifyReplicaRequest)(nil),         // 64: admin.v1.VerifyReplicaRequest
-	(*VerifyReplicaResponse)(nil),        // 65: admin.v1.VerifyReplicaResponse
-	(*ProposeVerifyRequest)(nil),         // 66: admin.v1.ProposeVerifyRequest
-	(*ProposeVerifyResponse)(nil),        // 67: admin.v1.ProposeVerifyResponse
-	(*Verification)(nil),                 // 68: admin.v1.Verification
-	(*VerificationPass)(nil),             // 69: admin.v1.VerificationPass
-	(*RecordVerificationRequest)(nil),    // 70: admin.v1.RecordVerificationRequest
-	(*RecordVerificationResponse)(nil),   // 71: admin.v1.RecordVerificationResponse
-	(*RebuildReplicaRequest)(nil),        // 72: admin.v1.RebuildReplicaRequest
-	(*RebuildReplicaResponse)(nil),       // 73: admin.v1.RebuildReplicaResponse
-	nil,                                  // 74: admin.v1.NodeSummary.SharedSettingsEntry
-	nil,                                  // 75: admin.v1.NodeStatusResponse.SharedSettingsEntry
-	(*VerificationPass_Replica)(nil),     // 76: admin.v1.VerificationPass.Replica
-	(*UserLimits)(nil),                   // 77: admin.v1.UserLimits
-	(*v1.ShardRecord)(nil),               // 78: kv.v1.ShardRecord
-	(*v1.NodeInfo)(nil),                  // 79: kv.v1.NodeInfo
-	(*BackupStatus)(nil),                 // 80: admin.v1.BackupStatus
-	(*TrafficRequest)(nil),               // 81: admin.v1.TrafficRequest
-	(*HistoryRequest)(nil),               // 82: admin.v1.HistoryRequest
-	(*SlowRequestsRequest)(nil),          // 83: admin.v1.SlowRequestsRequest
-	(*CacheLeasesRequest)(nil),           // 84: admin.v1.CacheLeasesRequest
-	(*RecreateShardRequest)(nil),         // 85: admin.v1.RecreateShardRequest
-	(*SetReplicationFactorRequest)(nil),  // 86: admin.v1.SetReplicationFactorRequest
-	(*CreateCutRequest)(nil),             // 87: admin.v1.CreateCutRequest
-	(*ReadCutRequest)(nil),               // 88: admin.v1.ReadCutRequest
-	(*EndCutRequest)(nil),                // 89: admin.v1.EndCutRequest
-	(*MarkRestoreRequest)(nil),           // 90: admin.v1.MarkRestoreRequest
-	(*TrafficResponse)(nil),              // 91: admin.v1.TrafficResponse
-	(*HistoryResponse)(nil),              // 92: admin.v1.HistoryResponse
-	(*SlowRequestsResponse)(nil),         // 93: admin.v1.SlowRequestsResponse
-	(*CacheLeasesResponse)(nil),          // 94: admin.v1.CacheLeasesResponse
-	(*RecreateShardResponse)(nil),        // 95: admin.v1.RecreateShardResponse
-	(*SetReplicationFactorResponse)(nil), // 96: admin.v1.SetReplicationFactorResponse
-	(*CreateCutResponse)(nil),            // 97: admin.v1.CreateCutResponse
-	(*ReadCutResponse)(nil),              // 98: admin.v1.ReadCutResponse
-	(*EndCutResponse)(nil),               // 99: admin.v1.EndCutResponse
-	(*MarkRestoreResponse)(nil),          // 100: admin.v1.MarkRestoreResponse
+	(*FollowerBacklog)(nil),              // 55: admin.v1.FollowerBacklog
+	(*Certificate)(nil),                  // 56: admin.v1.Certificate
+	(*DiskUsage)(nil),                    // 57: admin.v1.DiskUsage
+	(*GossipMember)(nil),                 // 58: admin.v1.GossipMember
+	(*CountersRequest)(nil),              // 59: admin.v1.CountersRequest
+	(*CountersResponse)(nil),             // 60: admin.v1.CountersResponse
+	(*LogLevelRequest)(nil),              // 61: admin.v1.LogLevelRequest
+	(*LogLevelResponse)(nil),             // 62: admin.v1.LogLevelResponse
+	(*TransferLeaderRequest)(nil),        // 63: admin.v1.TransferLeaderRequest
+	(*TransferLeaderResponse)(nil),       // 64: admin.v1.TransferLeaderResponse
+	(*VerifyReplicaRequest)(nil),         // 65: admin.v1.VerifyReplicaRequest
+	(*VerifyReplicaResponse)(nil),        // 66: admin.v1.VerifyReplicaResponse
+	(*ProposeVerifyRequest)(nil),         // 67: admin.v1.ProposeVerifyRequest
+	(*ProposeVerifyResponse)(nil),        // 68: admin.v1.ProposeVerifyResponse
+	(*Verification)(nil),                 // 69: admin.v1.Verification
+	(*VerificationPass)(nil),             // 70: admin.v1.VerificationPass
+	(*RecordVerificationRequest)(nil),    // 71: admin.v1.RecordVerificationRequest
+	(*RecordVerificationResponse)(nil),   // 72: admin.v1.RecordVerificationResponse
+	(*RebuildReplicaRequest)(nil),        // 73: admin.v1.RebuildReplicaRequest
+	(*RebuildReplicaResponse)(nil),       // 74: admin.v1.RebuildReplicaResponse
+	nil,                                  // 75: admin.v1.NodeSummary.SharedSettingsEntry
+	nil,                                  // 76: admin.v1.NodeStatusResponse.SharedSettingsEntry
+	(*VerificationPass_Replica)(nil),     // 77: admin.v1.VerificationPass.Replica
+	(*UserLimits)(nil),                   // 78: admin.v1.UserLimits
+	(*v1.ShardRecord)(nil),               // 79: kv.v1.ShardRecord
+	(*v1.NodeInfo)(nil),                  // 80: kv.v1.NodeInfo
+	(*BackupStatus)(nil),                 // 81: admin.v1.BackupStatus
+	(*TrafficRequest)(nil),               // 82: admin.v1.TrafficRequest
+	(*HistoryRequest)(nil),               // 83: admin.v1.HistoryRequest
+	(*SlowRequestsRequest)(nil),          // 84: admin.v1.SlowRequestsRequest
+	(*CacheLeasesRequest)(nil),           // 85: admin.v1.CacheLeasesRequest
+	(*RecreateShardRequest)(nil),         // 86: admin.v1.RecreateShardRequest
+	(*SetReplicationFactorRequest)(nil),  // 87: admin.v1.SetReplicationFactorRequest
+	(*CreateCutRequest)(nil),             // 88: admin.v1.CreateCutRequest
+	(*ReadCutRequest)(nil),               // 89: admin.v1.ReadCutRequest
+	(*EndCutRequest)(nil),                // 90: admin.v1.EndCutRequest
+	(*MarkRestoreRequest)(nil),           // 91: admin.v1.MarkRestoreRequest
+	(*TrafficResponse)(nil),              // 92: admin.v1.TrafficResponse
+	(*HistoryResponse)(nil),              // 93: admin.v1.HistoryResponse
+	(*SlowRequestsResponse)(nil),         // 94: admin.v1.SlowRequestsResponse
+	(*CacheLeasesResponse)(nil),          // 95: admin.v1.CacheLeasesResponse
+	(*RecreateShardResponse)(nil),        // 96: admin.v1.RecreateShardResponse
+	(*SetReplicationFactorResponse)(nil), // 97: admin.v1.SetReplicationFactorResponse
+	(*CreateCutResponse)(nil),            // 98: admin.v1.CreateCutResponse
+	(*ReadCutResponse)(nil),              // 99: admin.v1.ReadCutResponse
+	(*EndCutResponse)(nil),               // 100: admin.v1.EndCutResponse
+	(*MarkRestoreResponse)(nil),          // 101: admin.v1.MarkRestoreResponse
 }
 var file_admin_v1_admin_proto_depIdxs = []int32{
 	0,   // 0: admin.v1.AccessTable.mode:type_name -> admin.v1.AccessMode
 	5,   // 1: admin.v1.AccessTable.users:type_name -> admin.v1.AccessUser
 	7,   // 2: admin.v1.AccessTable.roles:type_name -> admin.v1.AccessRole
 	6,   // 3: admin.v1.AccessUser.tokens:type_name -> admin.v1.AccessToken
-	77,  // 4: admin.v1.AccessUser.limits:type_name -> admin.v1.UserLimits
+	78,  // 4: admin.v1.AccessUser.limits:type_name -> admin.v1.UserLimits
 	9,   // 5: admin.v1.AccessRole.rules:type_name -> admin.v1.AccessRule
 	1,   // 6: admin.v1.AccessRole.rights:type_name -> admin.v1.AccessRight
 	8,   // 7: admin.v1.AccessRole.databases:type_name -> admin.v1.DatabaseRules
@@ -6150,114 +6238,115 @@ var file_admin_v1_admin_proto_depIdxs = []int32{
 	26,  // 17: admin.v1.PlacementPlanResponse.moving:type_name -> admin.v1.PlacementStep
 	25,  // 18: admin.v1.PlacementPlanResponse.shard_changes:type_name -> admin.v1.ShardChange
 	29,  // 19: admin.v1.EventsResponse.events:type_name -> admin.v1.Event
-	78,  // 20: admin.v1.MoveReplicaResponse.record:type_name -> kv.v1.ShardRecord
-	78,  // 21: admin.v1.SplitShardResponse.record:type_name -> kv.v1.ShardRecord
-	78,  // 22: admin.v1.SplitShardResponse.child:type_name -> kv.v1.ShardRecord
-	78,  // 23: admin.v1.MergeShardResponse.record:type_name -> kv.v1.ShardRecord
-	79,  // 24: admin.v1.InitResponse.nodes:type_name -> kv.v1.NodeInfo
+	79,  // 20: admin.v1.MoveReplicaResponse.record:type_name -> kv.v1.ShardRecord
+	79,  // 21: admin.v1.SplitShardResponse.record:type_name -> kv.v1.ShardRecord
+	79,  // 22: admin.v1.SplitShardResponse.child:type_name -> kv.v1.ShardRecord
+	79,  // 23: admin.v1.MergeShardResponse.record:type_name -> kv.v1.ShardRecord
+	80,  // 24: admin.v1.InitResponse.nodes:type_name -> kv.v1.NodeInfo
 	42,  // 25: admin.v1.ClusterStatusResponse.nodes:type_name -> admin.v1.NodeSummary
 	44,  // 26: admin.v1.ClusterStatusResponse.shards:type_name -> admin.v1.ShardSummary
-	80,  // 27: admin.v1.ClusterStatusResponse.backups:type_name -> admin.v1.BackupStatus
-	79,  // 28: admin.v1.NodeSummary.node:type_name -> kv.v1.NodeInfo
-	56,  // 29: admin.v1.NodeSummary.disk:type_name -> admin.v1.DiskUsage
+	81,  // 27: admin.v1.ClusterStatusResponse.backups:type_name -> admin.v1.BackupStatus
+	80,  // 28: admin.v1.NodeSummary.node:type_name -> kv.v1.NodeInfo
+	57,  // 29: admin.v1.NodeSummary.disk:type_name -> admin.v1.DiskUsage
 	2,   // 30: admin.v1.NodeSummary.unreachable_reason:type_name -> admin.v1.LinkReason
 	43,  // 31: admin.v1.NodeSummary.links_down:type_name -> admin.v1.PeerLink
-	55,  // 32: admin.v1.NodeSummary.certificate:type_name -> admin.v1.Certificate
-	74,  // 33: admin.v1.NodeSummary.shared_settings:type_name -> admin.v1.NodeSummary.SharedSettingsEntry
+	56,  // 32: admin.v1.NodeSummary.certificate:type_name -> admin.v1.Certificate
+	75,  // 33: admin.v1.NodeSummary.shared_settings:type_name -> admin.v1.NodeSummary.SharedSettingsEntry
 	54,  // 34: admin.v1.NodeSummary.flow:type_name -> admin.v1.FlowStatus
 	53,  // 35: admin.v1.NodeSummary.usage:type_name -> admin.v1.NodeUsage
 	2,   // 36: admin.v1.PeerLink.reason:type_name -> admin.v1.LinkReason
-	78,  // 37: admin.v1.ShardSummary.record:type_name -> kv.v1.ShardRecord
+	79,  // 37: admin.v1.ShardSummary.record:type_name -> kv.v1.ShardRecord
 	45,  // 38: admin.v1.ShardSummary.replicas:type_name -> admin.v1.ReplicaStatus
-	68,  // 39: admin.v1.ShardSummary.divergence:type_name -> admin.v1.Verification
+	69,  // 39: admin.v1.ShardSummary.divergence:type_name -> admin.v1.Verification
 	46,  // 40: admin.v1.ReplicaStatus.locks:type_name -> admin.v1.LockStatus
 	47,  // 41: admin.v1.LockStatus.oldest:type_name -> admin.v1.OldestLock
 	50,  // 42: admin.v1.ShardLoadsResponse.shards:type_name -> admin.v1.ShardLoad
-	79,  // 43: admin.v1.NodeStatusResponse.node:type_name -> kv.v1.NodeInfo
+	80,  // 43: admin.v1.NodeStatusResponse.node:type_name -> kv.v1.NodeInfo
 	45,  // 44: admin.v1.NodeStatusResponse.replicas:type_name -> admin.v1.ReplicaStatus
-	57,  // 45: admin.v1.NodeStatusResponse.members:type_name -> admin.v1.GossipMember
-	56,  // 46: admin.v1.NodeStatusResponse.disk:type_name -> admin.v1.DiskUsage
+	58,  // 45: admin.v1.NodeStatusResponse.members:type_name -> admin.v1.GossipMember
+	57,  // 46: admin.v1.NodeStatusResponse.disk:type_name -> admin.v1.DiskUsage
 	43,  // 47: admin.v1.NodeStatusResponse.links:type_name -> admin.v1.PeerLink
-	55,  // 48: admin.v1.NodeStatusResponse.certificate:type_name -> admin.v1.Certificate
+	56,  // 48: admin.v1.NodeStatusResponse.certificate:type_name -> admin.v1.Certificate
 	12,  // 49: admin.v1.NodeStatusResponse.refusals:type_name -> admin.v1.AccessRefusal
-	68,  // 50: admin.v1.NodeStatusResponse.divergences:type_name -> admin.v1.Verification
-	75,  // 51: admin.v1.NodeStatusResponse.shared_settings:type_name -> admin.v1.NodeStatusResponse.SharedSettingsEntry
+	69,  // 50: admin.v1.NodeStatusResponse.divergences:type_name -> admin.v1.Verification
+	76,  // 51: admin.v1.NodeStatusResponse.shared_settings:type_name -> admin.v1.NodeStatusResponse.SharedSettingsEntry
 	54,  // 52: admin.v1.NodeStatusResponse.flow:type_name -> admin.v1.FlowStatus
-	80,  // 53: admin.v1.NodeStatusResponse.backups:type_name -> admin.v1.BackupStatus
+	81,  // 53: admin.v1.NodeStatusResponse.backups:type_name -> admin.v1.BackupStatus
 	53,  // 54: admin.v1.NodeStatusResponse.usage:type_name -> admin.v1.NodeUsage
-	3,   // 55: admin.v1.VerifyReplicaResponse.stage:type_name -> admin.v1.VerifyStage
-	76,  // 56: admin.v1.VerificationPass.replicas:type_name -> admin.v1.VerificationPass.Replica
-	68,  // 57: admin.v1.RecordVerificationRequest.verifications:type_name -> admin.v1.Verification
-	78,  // 58: admin.v1.RebuildReplicaResponse.record:type_name -> kv.v1.ShardRecord
-	38,  // 59: admin.v1.Admin.Init:input_type -> admin.v1.InitRequest
-	40,  // 60: admin.v1.Admin.ClusterStatus:input_type -> admin.v1.ClusterStatusRequest
-	51,  // 61: admin.v1.Admin.NodeStatus:input_type -> admin.v1.NodeStatusRequest
-	48,  // 62: admin.v1.Admin.ShardLoads:input_type -> admin.v1.ShardLoadsRequest
-	81,  // 63: admin.v1.Admin.Traffic:input_type -> admin.v1.TrafficRequest
-	82,  // 64: admin.v1.Admin.History:input_type -> admin.v1.HistoryRequest
-	83,  // 65: admin.v1.Admin.SlowRequests:input_type -> admin.v1.SlowRequestsRequest
-	84,  // 66: admin.v1.Admin.CacheLeases:input_type -> admin.v1.CacheLeasesRequest
-	58,  // 67: admin.v1.Admin.Counters:input_type -> admin.v1.CountersRequest
-	60,  // 68: admin.v1.Admin.LogLevel:input_type -> admin.v1.LogLevelRequest
-	62,  // 69: admin.v1.Admin.TransferLeader:input_type -> admin.v1.TransferLeaderRequest
-	64,  // 70: admin.v1.Admin.VerifyReplica:input_type -> admin.v1.VerifyReplicaRequest
-	66,  // 71: admin.v1.Admin.ProposeVerify:input_type -> admin.v1.ProposeVerifyRequest
-	70,  // 72: admin.v1.Admin.RecordVerification:input_type -> admin.v1.RecordVerificationRequest
-	72,  // 73: admin.v1.Admin.RebuildReplica:input_type -> admin.v1.RebuildReplicaRequest
-	32,  // 74: admin.v1.Admin.MoveReplica:input_type -> admin.v1.MoveReplicaRequest
-	34,  // 75: admin.v1.Admin.SplitShard:input_type -> admin.v1.SplitShardRequest
-	36,  // 76: admin.v1.Admin.MergeShard:input_type -> admin.v1.MergeShardRequest
-	30,  // 77: admin.v1.Admin.RemoveNode:input_type -> admin.v1.RemoveNodeRequest
-	19,  // 78: admin.v1.Admin.FinishUpgrade:input_type -> admin.v1.FinishUpgradeRequest
-	21,  // 79: admin.v1.Admin.DrainNode:input_type -> admin.v1.DrainNodeRequest
-	23,  // 80: admin.v1.Admin.PlacementPlan:input_type -> admin.v1.PlacementPlanRequest
-	27,  // 81: admin.v1.Admin.Events:input_type -> admin.v1.EventsRequest
-	16,  // 82: admin.v1.Admin.RecoverShard:input_type -> admin.v1.RecoverShardRequest
-	85,  // 83: admin.v1.Admin.RecreateShard:input_type -> admin.v1.RecreateShardRequest
-	86,  // 84: admin.v1.Admin.SetReplicationFactor:input_type -> admin.v1.SetReplicationFactorRequest
-	10,  // 85: admin.v1.Admin.GetAccess:input_type -> admin.v1.GetAccessRequest
-	13,  // 86: admin.v1.Admin.SetAccess:input_type -> admin.v1.SetAccessRequest
-	87,  // 87: admin.v1.Admin.CreateCut:input_type -> admin.v1.CreateCutRequest
-	88,  // 88: admin.v1.Admin.ReadCut:input_type -> admin.v1.ReadCutRequest
-	89,  // 89: admin.v1.Admin.EndCut:input_type -> admin.v1.EndCutRequest
-	90,  // 90: admin.v1.Admin.MarkRestore:input_type -> admin.v1.MarkRestoreRequest
-	39,  // 91: admin.v1.Admin.Init:output_type -> admin.v1.InitResponse
-	41,  // 92: admin.v1.Admin.ClusterStatus:output_type -> admin.v1.ClusterStatusResponse
-	52,  // 93: admin.v1.Admin.NodeStatus:output_type -> admin.v1.NodeStatusResponse
-	49,  // 94: admin.v1.Admin.ShardLoads:output_type -> admin.v1.ShardLoadsResponse
-	91,  // 95: admin.v1.Admin.Traffic:output_type -> admin.v1.TrafficResponse
-	92,  // 96: admin.v1.Admin.History:output_type -> admin.v1.HistoryResponse
-	93,  // 97: admin.v1.Admin.SlowRequests:output_type -> admin.v1.SlowRequestsResponse
-	94,  // 98: admin.v1.Admin.CacheLeases:output_type -> admin.v1.CacheLeasesResponse
-	59,  // 99: admin.v1.Admin.Counters:output_type -> admin.v1.CountersResponse
-	61,  // 100: admin.v1.Admin.LogLevel:output_type -> admin.v1.LogLevelResponse
-	63,  // 101: admin.v1.Admin.TransferLeader:output_type -> admin.v1.TransferLeaderResponse
-	65,  // 102: admin.v1.Admin.VerifyReplica:output_type -> admin.v1.VerifyReplicaResponse
-	67,  // 103: admin.v1.Admin.ProposeVerify:output_type -> admin.v1.ProposeVerifyResponse
-	71,  // 104: admin.v1.Admin.RecordVerification:output_type -> admin.v1.RecordVerificationResponse
-	73,  // 105: admin.v1.Admin.RebuildReplica:output_type -> admin.v1.RebuildReplicaResponse
-	33,  // 106: admin.v1.Admin.MoveReplica:output_type -> admin.v1.MoveReplicaResponse
-	35,  // 107: admin.v1.Admin.SplitShard:output_type -> admin.v1.SplitShardResponse
-	37,  // 108: admin.v1.Admin.MergeShard:output_type -> admin.v1.MergeShardResponse
-	31,  // 109: admin.v1.Admin.RemoveNode:output_type -> admin.v1.RemoveNodeResponse
-	20,  // 110: admin.v1.Admin.FinishUpgrade:output_type -> admin.v1.FinishUpgradeResponse
-	22,  // 111: admin.v1.Admin.DrainNode:output_type -> admin.v1.DrainNodeResponse
-	24,  // 112: admin.v1.Admin.PlacementPlan:output_type -> admin.v1.PlacementPlanResponse
-	28,  // 113: admin.v1.Admin.Events:output_type -> admin.v1.EventsResponse
-	17,  // 114: admin.v1.Admin.RecoverShard:output_type -> admin.v1.RecoverShardResponse
-	95,  // 115: admin.v1.Admin.RecreateShard:output_type -> admin.v1.RecreateShardResponse
-	96,  // 116: admin.v1.Admin.SetReplicationFactor:output_type -> admin.v1.SetReplicationFactorResponse
-	11,  // 117: admin.v1.Admin.GetAccess:output_type -> admin.v1.GetAccessResponse
-	14,  // 118: admin.v1.Admin.SetAccess:output_type -> admin.v1.SetAccessResponse
-	97,  // 119: admin.v1.Admin.CreateCut:output_type -> admin.v1.CreateCutResponse
-	98,  // 120: admin.v1.Admin.ReadCut:output_type -> admin.v1.ReadCutResponse
-	99,  // 121: admin.v1.Admin.EndCut:output_type -> admin.v1.EndCutResponse
-	100, // 122: admin.v1.Admin.MarkRestore:output_type -> admin.v1.MarkRestoreResponse
-	91,  // [91:123] is the sub-list for method output_type
-	59,  // [59:91] is the sub-list for method input_type
-	59,  // [59:59] is the sub-list for extension type_name
-	59,  // [59:59] is the sub-list for extension extendee
-	0,   // [0:59] is the sub-list for field type_name
+	55,  // 55: admin.v1.FlowStatus.backlogs:type_name -> admin.v1.FollowerBacklog
+	3,   // 56: admin.v1.VerifyReplicaResponse.stage:type_name -> admin.v1.VerifyStage
+	77,  // 57: admin.v1.VerificationPass.replicas:type_name -> admin.v1.VerificationPass.Replica
+	69,  // 58: admin.v1.RecordVerificationRequest.verifications:type_name -> admin.v1.Verification
+	79,  // 59: admin.v1.RebuildReplicaResponse.record:type_name -> kv.v1.ShardRecord
+	38,  // 60: admin.v1.Admin.Init:input_type -> admin.v1.InitRequest
+	40,  // 61: admin.v1.Admin.ClusterStatus:input_type -> admin.v1.ClusterStatusRequest
+	51,  // 62: admin.v1.Admin.NodeStatus:input_type -> admin.v1.NodeStatusRequest
+	48,  // 63: admin.v1.Admin.ShardLoads:input_type -> admin.v1.ShardLoadsRequest
+	82,  // 64: admin.v1.Admin.Traffic:input_type -> admin.v1.TrafficRequest
+	83,  // 65: admin.v1.Admin.History:input_type -> admin.v1.HistoryRequest
+	84,  // 66: admin.v1.Admin.SlowRequests:input_type -> admin.v1.SlowRequestsRequest
+	85,  // 67: admin.v1.Admin.CacheLeases:input_type -> admin.v1.CacheLeasesRequest
+	59,  // 68: admin.v1.Admin.Counters:input_type -> admin.v1.CountersRequest
+	61,  // 69: admin.v1.Admin.LogLevel:input_type -> admin.v1.LogLevelRequest
+	63,  // 70: admin.v1.Admin.TransferLeader:input_type -> admin.v1.TransferLeaderRequest
+	65,  // 71: admin.v1.Admin.VerifyReplica:input_type -> admin.v1.VerifyReplicaRequest
+	67,  // 72: admin.v1.Admin.ProposeVerify:input_type -> admin.v1.ProposeVerifyRequest
+	71,  // 73: admin.v1.Admin.RecordVerification:input_type -> admin.v1.RecordVerificationRequest
+	73,  // 74: admin.v1.Admin.RebuildReplica:input_type -> admin.v1.RebuildReplicaRequest
+	32,  // 75: admin.v1.Admin.MoveReplica:input_type -> admin.v1.MoveReplicaRequest
+	34,  // 76: admin.v1.Admin.SplitShard:input_type -> admin.v1.SplitShardRequest
+	36,  // 77: admin.v1.Admin.MergeShard:input_type -> admin.v1.MergeShardRequest
+	30,  // 78: admin.v1.Admin.RemoveNode:input_type -> admin.v1.RemoveNodeRequest
+	19,  // 79: admin.v1.Admin.FinishUpgrade:input_type -> admin.v1.FinishUpgradeRequest
+	21,  // 80: admin.v1.Admin.DrainNode:input_type -> admin.v1.DrainNodeRequest
+	23,  // 81: admin.v1.Admin.PlacementPlan:input_type -> admin.v1.PlacementPlanRequest
+	27,  // 82: admin.v1.Admin.Events:input_type -> admin.v1.EventsRequest
+	16,  // 83: admin.v1.Admin.RecoverShard:input_type -> admin.v1.RecoverShardRequest
+	86,  // 84: admin.v1.Admin.RecreateShard:input_type -> admin.v1.RecreateShardRequest
+	87,  // 85: admin.v1.Admin.SetReplicationFactor:input_type -> admin.v1.SetReplicationFactorRequest
+	10,  // 86: admin.v1.Admin.GetAccess:input_type -> admin.v1.GetAccessRequest
+	13,  // 87: admin.v1.Admin.SetAccess:input_type -> admin.v1.SetAccessRequest
+	88,  // 88: admin.v1.Admin.CreateCut:input_type -> admin.v1.CreateCutRequest
+	89,  // 89: admin.v1.Admin.ReadCut:input_type -> admin.v1.ReadCutRequest
+	90,  // 90: admin.v1.Admin.EndCut:input_type -> admin.v1.EndCutRequest
+	91,  // 91: admin.v1.Admin.MarkRestore:input_type -> admin.v1.MarkRestoreRequest
+	39,  // 92: admin.v1.Admin.Init:output_type -> admin.v1.InitResponse
+	41,  // 93: admin.v1.Admin.ClusterStatus:output_type -> admin.v1.ClusterStatusResponse
+	52,  // 94: admin.v1.Admin.NodeStatus:output_type -> admin.v1.NodeStatusResponse
+	49,  // 95: admin.v1.Admin.ShardLoads:output_type -> admin.v1.ShardLoadsResponse
+	92,  // 96: admin.v1.Admin.Traffic:output_type -> admin.v1.TrafficResponse
+	93,  // 97: admin.v1.Admin.History:output_type -> admin.v1.HistoryResponse
+	94,  // 98: admin.v1.Admin.SlowRequests:output_type -> admin.v1.SlowRequestsResponse
+	95,  // 99: admin.v1.Admin.CacheLeases:output_type -> admin.v1.CacheLeasesResponse
+	60,  // 100: admin.v1.Admin.Counters:output_type -> admin.v1.CountersResponse
+	62,  // 101: admin.v1.Admin.LogLevel:output_type -> admin.v1.LogLevelResponse
+	64,  // 102: admin.v1.Admin.TransferLeader:output_type -> admin.v1.TransferLeaderResponse
+	66,  // 103: admin.v1.Admin.VerifyReplica:output_type -> admin.v1.VerifyReplicaResponse
+	68,  // 104: admin.v1.Admin.ProposeVerify:output_type -> admin.v1.ProposeVerifyResponse
+	72,  // 105: admin.v1.Admin.RecordVerification:output_type -> admin.v1.RecordVerificationResponse
+	74,  // 106: admin.v1.Admin.RebuildReplica:output_type -> admin.v1.RebuildReplicaResponse
+	33,  // 107: admin.v1.Admin.MoveReplica:output_type -> admin.v1.MoveReplicaResponse
+	35,  // 108: admin.v1.Admin.SplitShard:output_type -> admin.v1.SplitShardResponse
+	37,  // 109: admin.v1.Admin.MergeShard:output_type -> admin.v1.MergeShardResponse
+	31,  // 110: admin.v1.Admin.RemoveNode:output_type -> admin.v1.RemoveNodeResponse
+	20,  // 111: admin.v1.Admin.FinishUpgrade:output_type -> admin.v1.FinishUpgradeResponse
+	22,  // 112: admin.v1.Admin.DrainNode:output_type -> admin.v1.DrainNodeResponse
+	24,  // 113: admin.v1.Admin.PlacementPlan:output_type -> admin.v1.PlacementPlanResponse
+	28,  // 114: admin.v1.Admin.Events:output_type -> admin.v1.EventsResponse
+	17,  // 115: admin.v1.Admin.RecoverShard:output_type -> admin.v1.RecoverShardResponse
+	96,  // 116: admin.v1.Admin.RecreateShard:output_type -> admin.v1.RecreateShardResponse
+	97,  // 117: admin.v1.Admin.SetReplicationFactor:output_type -> admin.v1.SetReplicationFactorResponse
+	11,  // 118: admin.v1.Admin.GetAccess:output_type -> admin.v1.GetAccessResponse
+	14,  // 119: admin.v1.Admin.SetAccess:output_type -> admin.v1.SetAccessResponse
+	98,  // 120: admin.v1.Admin.CreateCut:output_type -> admin.v1.CreateCutResponse
+	99,  // 121: admin.v1.Admin.ReadCut:output_type -> admin.v1.ReadCutResponse
+	100, // 122: admin.v1.Admin.EndCut:output_type -> admin.v1.EndCutResponse
+	101, // 123: admin.v1.Admin.MarkRestore:output_type -> admin.v1.MarkRestoreResponse
+	92,  // [92:124] is the sub-list for method output_type
+	60,  // [60:92] is the sub-list for method input_type
+	60,  // [60:60] is the sub-list for extension type_name
+	60,  // [60:60] is the sub-list for extension extendee
+	0,   // [0:60] is the sub-list for field type_name
 }
 
 func init() { file_admin_v1_admin_proto_init() }
@@ -6272,14 +6361,14 @@ func file_admin_v1_admin_proto_init() {
 	file_admin_v1_recovery_proto_init()
 	file_admin_v1_traffic_proto_init()
 	file_admin_v1_admin_proto_msgTypes[41].OneofWrappers = []any{}
-	file_admin_v1_admin_proto_msgTypes[52].OneofWrappers = []any{}
+	file_admin_v1_admin_proto_msgTypes[53].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_admin_v1_admin_proto_rawDesc), len(file_admin_v1_admin_proto_rawDesc)),
 			NumEnums:      4,
-			NumMessages:   73,
+			NumMessages:   74,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

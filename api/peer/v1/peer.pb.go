@@ -3158,7 +3158,10 @@ type AppendEntries struct {
 	Probe *Probe `protobuf:"bytes,9,opt,name=probe,proto3" json:"probe,omitempty"`
 	// On a heartbeat, the lowest index that a member still needs. Every replica retains its log from
 	// there, so that a later leader can serve that member too. 0 if the sender does not say.
-	RetainFrom    uint64 `protobuf:"varint,10,opt,name=retain_from,json=retainFrom,proto3" json:"retain_from,omitempty"`
+	RetainFrom uint64 `protobuf:"varint,10,opt,name=retain_from,json=retainFrom,proto3" json:"retain_from,omitempty"`
+	// The shard cannot commit without the receiver, which should therefore store the entries even if
+	// it cannot apply them yet (ADR 0054). This is a hint, and earlier releases ignore it.
+	Needed        bool `protobuf:"varint,11,opt,name=needed,proto3" json:"needed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3261,6 +3264,13 @@ func (x *AppendEntries) GetRetainFrom() uint64 {
 		return x.RetainFrom
 	}
 	return 0
+}
+
+func (x *AppendEntries) GetNeeded() bool {
+	if x != nil {
+		return x.Needed
+	}
+	return false
 }
 
 // Probe describes entries of the leader's log.
@@ -3391,7 +3401,11 @@ type AppendEntriesResult struct {
 	Storing bool `protobuf:"varint,10,opt,name=storing,proto3" json:"storing,omitempty"`
 	// How many bytes of entries per second the answering replica can absorb. The leader paces its
 	// proposals to that (ADR 0033). 0 means no limit, which is also what earlier releases send.
-	WriteBudget   uint64 `protobuf:"varint,11,opt,name=write_budget,json=writeBudget,proto3" json:"write_budget,omitempty"`
+	WriteBudget uint64 `protobuf:"varint,11,opt,name=write_budget,json=writeBudget,proto3" json:"write_budget,omitempty"`
+	// The answering replica has stored committed entries that it will apply later, at its own pace.
+	Deferring bool `protobuf:"varint,12,opt,name=deferring,proto3" json:"deferring,omitempty"`
+	// About how many bytes those are. Its leader may have truncated them already.
+	BacklogBytes  uint64 `protobuf:"varint,13,opt,name=backlog_bytes,json=backlogBytes,proto3" json:"backlog_bytes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3499,6 +3513,20 @@ func (x *AppendEntriesResult) GetStoring() bool {
 func (x *AppendEntriesResult) GetWriteBudget() uint64 {
 	if x != nil {
 		return x.WriteBudget
+	}
+	return 0
+}
+
+func (x *AppendEntriesResult) GetDeferring() bool {
+	if x != nil {
+		return x.Deferring
+	}
+	return false
+}
+
+func (x *AppendEntriesResult) GetBacklogBytes() uint64 {
+	if x != nil {
+		return x.BacklogBytes
 	}
 	return 0
 }
@@ -6096,7 +6124,7 @@ const file_peer_v1_peer_proto_rawDesc = "" +
 	"\x04data\x18\x04 \x01(\fR\x04data\x12\x1e\n" +
 	"\n" +
 	"extensions\x18\x05 \x01(\fR\n" +
-	"extensions\"\xd8\x02\n" +
+	"extensions\"\xf0\x02\n" +
 	"\rAppendEntries\x12\x1a\n" +
 	"\bprotocol\x18\x01 \x01(\rR\bprotocol\x12\x12\n" +
 	"\x04term\x18\x02 \x01(\x04R\x04term\x12\x1d\n" +
@@ -6110,13 +6138,14 @@ const file_peer_v1_peer_proto_rawDesc = "" +
 	"\x05probe\x18\t \x01(\v2\x0e.peer.v1.ProbeR\x05probe\x12\x1f\n" +
 	"\vretain_from\x18\n" +
 	" \x01(\x04R\n" +
-	"retainFrom\"9\n" +
+	"retainFrom\x12\x16\n" +
+	"\x06needed\x18\v \x01(\bR\x06needed\"9\n" +
 	"\x05Probe\x120\n" +
 	"\aentries\x18\x01 \x03(\v2\x16.peer.v1.EntryChecksumR\aentries\"U\n" +
 	"\rEntryChecksum\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x12\n" +
 	"\x04term\x18\x02 \x01(\x04R\x04term\x12\x1a\n" +
-	"\bchecksum\x18\x03 \x01(\x06R\bchecksum\"\xd7\x02\n" +
+	"\bchecksum\x18\x03 \x01(\x06R\bchecksum\"\x9a\x03\n" +
 	"\x13AppendEntriesResult\x12\x1a\n" +
 	"\bprotocol\x18\x01 \x01(\rR\bprotocol\x12\x12\n" +
 	"\x04term\x18\x02 \x01(\x04R\x04term\x12\x19\n" +
@@ -6130,7 +6159,9 @@ const file_peer_v1_peer_proto_rawDesc = "" +
 	"needsProbe\x12\x18\n" +
 	"\astoring\x18\n" +
 	" \x01(\bR\astoring\x12!\n" +
-	"\fwrite_budget\x18\v \x01(\x04R\vwriteBudget\"\xb1\x01\n" +
+	"\fwrite_budget\x18\v \x01(\x04R\vwriteBudget\x12\x1c\n" +
+	"\tdeferring\x18\f \x01(\bR\tdeferring\x12#\n" +
+	"\rbacklog_bytes\x18\r \x01(\x04R\fbacklogBytes\"\xb1\x01\n" +
 	"\x04Vote\x12\x1a\n" +
 	"\bprotocol\x18\x01 \x01(\rR\bprotocol\x12\x12\n" +
 	"\x04term\x18\x02 \x01(\x04R\x04term\x12$\n" +
