@@ -45,6 +45,10 @@ func TestBackupsRestoreWhole(t *testing.T) {
 					if !slices.EqualFunc(parseItems(t, got), parseItems(t, want), item.restores) {
 						t.Errorf("restored:\n%.40v\nwant:\n%.40v", parseItems(t, got), parseItems(t, want))
 					}
+					if hasVersion4(archive) {
+						checkExport(t, c, filepath.Join(dir, point))
+						checkSettings(t, c)
+					}
 				})
 			}
 		}

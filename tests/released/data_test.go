@@ -3,10 +3,13 @@ package released
 import (
 	"archive/tar"
 	"compress/gzip"
+	"encoding/json"
 	"errors"
 	"io"
 	"os"
 	"path/filepath"
+	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -44,12 +47,19 @@ func TestDataOpensWhole(t *testing.T) {
 			if then, now := without(want, "user/60"), without(got, "user/60"); then != now {
 				t.Errorf("the keys have changed. Then:\n%.4000s\nnow:\n%.4000s", then, now)
 			}
+			if hasVersion4(archive) {
+				checkExport(t, c, name)
+			}
 			if got := kvctl("add", "counter", "1"); got != "43\n" {
 				t.Errorf("the counter was 42, and one more is %q", got)
 			}
 			kvctl("cluster", "verify")
 			if secure {
 				checkAccess(t, c, name)
+			}
+			if secure && hasVersion4(archive) {
+				checkSettings(t, c)
+				checkSchedule(t, c, name)
 			}
 		})
 	}
@@ -66,7 +76,44 @@ func without(lines, key string) string {
 	return b.String()
 }
 
-// checkAccess checks that the recorded users and roles are present and enforced.
+// hasVersion4 reports whether a path in testdata is from a release with collections, databases, settings
+// and schedules.
+func hasVersion4(path string) bool { return !regexp.MustCompile(`\blevel[123]\b`).MatchString(path) }
+
+// checkExport compares all databases, including the elements of their collections.
+func checkExport(t *testing.T, c *harness.Cluster, name string) {
+	remaining := regexp.MustCompile(`("ttl_ms":)\d+`)
+	stable := func(export string) []string {
+		return strings.Split(remaining.ReplaceAllString(without(export, "user/60"), "$1"), "\n")
+	}
+	got, want := stable(c.Must(0, "export").Stdout), stable(readFile(t, name+".export"))
+	if !slices.Equal(got, want) {
+		t.Errorf("the export is:\n%.120q\nwant:\n%.120q", got, want)
+	}
+}
+
+func checkSettings(t *testing.T, c *harness.Cluster) {
+	c.Kvctl("settings", "get", "max-value-bytes").Wants(t, "2097152")
+	c.Kvctl("settings", "get", "repair-after").Wants(t, "45m")
+}
+
+// checkSchedule compares the schedule and its last backup. Its location is gone, so it does not run.
+func checkSchedule(t *testing.T, c *harness.Cluster, name string) {
+	var got, want struct {
+		Location   string
+		Every      float64 `json:"every_s"`
+		Keep       float64 `json:"keep_s"`
+		Continuous bool
+		Last       struct{ ID string }
+	}
+	harness.Check(t, json.Unmarshal([]byte(readFile(t, name+".schedule.json")), &want))
+	c.JSON(&got, "backup", "schedule", "show")
+	if got != want {
+		t.Errorf("the schedule is %+v, want %+v", got, want)
+	}
+}
+
+// checkAccess checks that the recorded users, limits and roles are present and enforced.
 func checkAccess(t *testing.T, c *harness.Cluster, name string) {
 	for _, kind := range []string{"user", "role"} {
 		if got, want := c.Must(0, kind, "list", "-o", "json").Stdout, readFile(t, name+"."+kind+".json"); got != want {

@@ -1,10 +1,11 @@
 #!/usr/bin/env bash
 # Records the data directories and backups of a release: leave-data.sh BINDIR NAME
 #
-# BINDIR holds the release's kvnode and kvctl. testdata/NAME receives:
+# It needs openssl. BINDIR holds the release's kvnode and kvctl. testdata/NAME receives:
 #   one       one node, stopped cleanly after its memtables were flushed
 #   three     three nodes, killed right after an acknowledged write, user/60 = last
-#   reshaped  a secure cluster with users, killed after a split, a merge and a replica move
+#   reshaped  a secure cluster with users, limits, settings and a backup schedule, killed
+#             after a split, a merge and a replica move
 #   backups   backups and the change segments around them, plain and encrypted
 set -euo pipefail
 bin=$(cd "$1" && pwd) out=$(cd "$(dirname "$0")" && pwd)/testdata/$2
@@ -13,6 +14,23 @@ export HOME=$work XDG_CONFIG_HOME=$work/config
 kvctl() { "$bin/kvctl" "$@" >/dev/null; }
 trap 'jobs -p | xargs -r kill || true; kvctl local down --dir "$work/$cluster" || true; rm -rf "$work"' EXIT
 mkdir -p "$out"
+
+redis() { # COMMAND... for the first node's Redis port, none of which may fail
+  local address replies certs=$work/$cluster/cluster.certs/root
+  address=$("$bin/kvctl" local status --dir "$work/$cluster" -o json | grep '"redis_address"' | sed -n 1p | cut -d'"' -f4)
+  if [[ -d $certs ]]; then
+    replies=$(printf '%s\r\n' "$@" 'ECHO done' QUIT | openssl s_client -quiet -verify_quiet -servername localhost -ignore_unexpected_eof \
+      -connect "$address" -CAfile "$certs/ca.crt" -cert "$certs/user.crt" -key "$certs/user.key")
+  else
+    replies=$({ printf '%s\r\n' "$@" 'ECHO done' QUIT >&3 && cat <&3; } 3<>"/dev/tcp/${address/://}")
+  fi
+  [[ $replies == *done* ]] && ! grep '^-' <<<"$replies" >&2
+}
+
+contents() { # PATH, without the suffixes. Only a scan has versions, and only an export has elements.
+  "$bin/kvctl" scan -o ndjson >"$1.ndjson"
+  "$bin/kvctl" export >"$1.export"
+}
 
 fill() { # MIB of values that are deleted again
   head -c 1000000 /dev/zero | tr '\0' v >"$work/mb"
@@ -29,6 +47,12 @@ fill() { # MIB of values that are deleted again
   kvctl put gone x
   kvctl del gone
   printf 'if:\n absent {t}/a\nthen:\n put {t}/a 1\n put {t}/b 2\n' | kvctl txn
+  for db in 0 15; do
+    redis "SELECT $db" "SET database $db" 'HSET hash a 1 b "\xff\x00" c 3' 'HDEL hash c' 'EXPIRE hash 2880000000' \
+      "RPUSH list $(head -c 6000 "$work/mb") $(seq -s ' ' 1500)" 'LPOP list' 'LINSERT list BEFORE 3 inserted' \
+      'SADD set a b c' 'ZADD sorted -inf a 1.5 b 2 c' 'XADD stream 1-1 a 1' 'XADD stream 2-1 a 2 b 3' \
+      'XADD stream 3-1 a 4' 'XDEL stream 3-1' "SADD deleted $(seq -s ' ' 100)" 'DEL deleted'
+  done
 }
 
 archive() { tar --owner 0 --group 0 --numeric-owner --anchored --no-wildcards-match-slash "$@" -cz .; }
@@ -41,13 +65,16 @@ left() { # Logs name this machine, and the tests issue their own certificates.
 cluster=one
 kvctl local up --dir "$work/one" --nodes 1 --shards 4
 fill 60
-"$bin/kvctl" scan -o ndjson >"$out/one.ndjson"
+"$bin/kvctl" register ephemeral x --ttl 24h >/dev/null &
+until kvctl get ephemeral 2>/dev/null; do kill -0 $!; sleep 0.2; done
+kill -KILL $! # so that the key stays
+contents "$out/one"
 left one
 
 cluster=three
 kvctl local up --dir "$work/three" --nodes 3 --shards 4
 fill 0
-"$bin/kvctl" scan -o ndjson >"$out/three.ndjson"
+contents "$out/three"
 kvctl put user/60 last
 kvctl local kill --dir "$work/three" --all
 left three
@@ -57,15 +84,19 @@ kvctl local up --dir "$work/reshaped" --nodes 3 --shards 3 --secure -- --balance
 fill 0
 kvctl role set readers --read user/ --may view
 kvctl role set caches --read user/ --may lease
-kvctl user set reader --roles readers,caches
+kvctl role set elsewhere --databases 15 --read-all
+kvctl user set reader --roles readers,caches,elsewhere \
+  --max-connections 50 --max-rate 1000 --max-watches 5 --max-memory 64MiB --max-bandwidth 10MiB
 kvctl user token reader
 kvctl user set former --roles readers
 kvctl user disable former
+kvctl settings set max-value-bytes 2MiB
+kvctl settings set repair-after 45m
 
 public_key=age13cuh6ld6cdylxzdm9e5kh8messngf3h00qryweavcf0yppmdx92q7drhns # of agekey_test.go
 mkdir -p "$work/backups"
 point() { # NAME of a state that the tests restore
-  "$bin/kvctl" scan -o ndjson >"$work/backups/$1.ndjson"
+  contents "$work/backups/$1"
   date -u +%Y-%m-%dT%H:%M:%S.%6NZ >"$work/backups/$1.time"
 }
 across() { # VALUE of a cross-shard transaction, which makes its change segment one of format 2
@@ -84,6 +115,7 @@ for location in plain encrypted; do
 done
 kvctl put user/02 'before the split'
 across 'before the split'
+redis 'HSET hash d 4' 'LPOP list 2' 'SREM set a' 'ZINCRBY sorted 1 b' 'XADD stream 4-1 a 5' 'SELECT 1' 'RPUSH new a'
 kvctl shard split 2
 kvctl delete-range user/1 --yes
 kvctl shard merge 3
@@ -97,6 +129,7 @@ point backup
 kvctl persist user/03
 kvctl del user/04
 across 'after the backup'
+redis 'LMOVE list moved LEFT RIGHT' 'ZPOPMAX sorted' 'XTRIM stream MAXLEN 1' 'SELECT 15' 'DEL set' 'SET hash replaced'
 printf '\xfe\x00' | kvctl put bytes -
 point latest
 kill -TERM "${followers[@]}"
@@ -104,7 +137,10 @@ for pid in "${followers[@]}"; do wait "$pid"; done
 mkdir -p "$out/backups"
 archive -C "$work/backups" >"$out/backups/locations.tar.gz"
 
-"$bin/kvctl" scan -o ndjson >"$out/reshaped.ndjson"
+kvctl backup schedule set --to "$work/scheduled" --every 1h --keep 30d --continuous
+until "$bin/kvctl" backup schedule show -o json >"$out/reshaped.schedule.json" &&
+  grep -q '"last": {' "$out/reshaped.schedule.json"; do sleep 0.2; done
+contents "$out/reshaped"
 "$bin/kvctl" user list -o json >"$out/reshaped.user.json"
 "$bin/kvctl" role list -o json >"$out/reshaped.role.json"
 kvctl local kill --dir "$work/reshaped" --all
