@@ -1,7 +1,7 @@
 # Ringfort. `make help` lists what there is.
 
 GO         ?= go
-VERSION    ?= 0.4.0-dev
+VERSION    ?= 0.5.0-dev
 COMMIT     ?= $(shell git rev-parse --short=12 HEAD 2>/dev/null || echo unknown)
 DATE       ?= $(shell git log -1 --format=%cI 2>/dev/null || echo unknown)
 VERSIONPKG := github.com/ringfort/ringfort/internal/version
@@ -308,7 +308,7 @@ generate-check: generate ## check that the committed protobuf code is up to date
 verify: lint generate-check test race ## lint, generate-check, the quick suite and a full race run
 
 .PHONY: dist
-dist: ## make what people install, in dist/: archives, Debian packages, container images (VERSION=0.4.0)
+dist: ## make what people install, in dist/: archives, Debian packages, container images (VERSION=0.5.0)
 	cd deploy/dist && $(GO) run . -out $(CURDIR)/dist -platforms '$(PLATFORMS)' -version $(VERSION) -date $(DATE) -ldflags '$(LDFLAGS)'
 
 .PHONY: dist-check

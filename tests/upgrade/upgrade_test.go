@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/ringfort/ringfort/cluster/local"
+	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/shardmap"
 	"github.com/ringfort/ringfort/tests/harness"
 	"github.com/ringfort/ringfort/tests/model"
@@ -61,14 +62,15 @@ func TestEachReleaseIsUpgraded(t *testing.T) {
 // run upgrades the cluster from a level to the newest one.
 func (u *upgrade) run(level int, r *rand.Rand) {
 	t, today := u.t, harness.Program(u.t, "kvnode")
+	hasCollections := level >= shardmap.CollectionLevel
 	u.fill()
-	finishLoad := u.load(r)
+	finishLoad := u.load(r, hasCollections)
 	names := []string{"n1", "n2", "n3"}
 	r.Shuffle(len(names), func(i, j int) { names[i], names[j] = names[j], names[i] })
 	u.replace(names[0], today)
 	u.replace(names[1], today)
 	u.Kvctl("cluster", "upgrade").Wants(t, fmt.Sprintf("%s .* %d .* runs an older build", names[2], level),
-		fmt.Sprintf("has level %d. Disabled until level %d: .*request IDs", level, shardmap.NewestLevel))
+		fmt.Sprintf("has level %d. Disabled until level %d: .*%s", level, shardmap.NewestLevel, regexp.QuoteMeta(feature.AddedAt(level + 1)[0].Name)))
 	for _, leader := range names[1:] { // of today's build, then of the release
 		harness.Eventually(t, leader+" leads the system shard", stepTimeout, func() bool {
 			return u.Kvctl("cluster", "move-leader", "1", "--to", leader).Code == 0
@@ -91,8 +93,12 @@ func (u *upgrade) run(level int, r *rand.Rand) {
 	u.replace(names[0], u.older) // the way back is open
 	u.replace(names[0], today)
 	u.replace(names[2], today)
-	u.wantNoIndex(names)
-	u.wantNoCollections()
+	if level < shardmap.IndexLevel {
+		u.wantNoIndex(names)
+	}
+	if !hasCollections {
+		u.wantNoCollections()
+	}
 	u.Must(0, "cluster", "upgrade", "finish")
 	u.Kvctl("cluster", "upgrade").Wants(t, fmt.Sprintf("has level %d, the highest", shardmap.NewestLevel))
 	u.wantIndexed(names)
@@ -108,8 +114,12 @@ func (u *upgrade) run(level int, r *rand.Rand) {
 	finishLoad()
 	u.wantIndexed(names)
 	u.wantFilled()
-	u.olderKvctlMeetsCollection(level)
-	u.olderKvctlMeetsDatabase(level)
+	if hasCollections {
+		u.olderKvctlCopiesEverything()
+	} else {
+		u.olderKvctlMeetsCollection(level)
+		u.olderKvctlMeetsDatabase(level)
+	}
 	u.refusesOlder(names[1])
 	u.olderMayNotJoin()
 }
@@ -196,9 +206,17 @@ func (u *upgrade) wantFilled() {
 }
 
 // load writes, reads and watches, and knows each answer beforehand, until finish is called.
-func (u *upgrade) load(r *rand.Rand) (finish func()) {
+func (u *upgrade) load(r *rand.Rand, withQueue bool) (finish func()) {
 	began, stop := time.Now(), make(chan struct{})
 	var running sync.WaitGroup
+	if withQueue {
+		c := u.Client()
+		running.Go(func() {
+			if err := workOnQueue(u.t.Context(), c, stop); err != nil {
+				u.t.Error(err)
+			}
+		})
+	}
 	var all []*model.Worker
 	for i := range workers {
 		w := model.New(model.Options{
@@ -262,7 +280,7 @@ func (u *upgrade) refusesOlder(name string) {
 	}
 	r := harness.Start(exec.CommandContext(u.t.Context(), u.older, "--name", name, "--data-dir", u.DataDir(name),
 		"--listen", "127.0.0.1:0", "--gossip-listen", "127.0.0.1:0"), nil).Wait()
-	if r.Code != 5 || !strings.Contains(r.Stderr, "format 6") {
+	if r.Code != 5 || !strings.Contains(r.Stderr, "format 7") {
 		u.t.Errorf("the release on a finished upgrade's data: %v", r)
 	}
 	u.Apply(local.Config{})
