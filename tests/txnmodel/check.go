@@ -12,6 +12,7 @@ const (
 	none            violation = ""
 	leftBehind      violation = "an intent or a record is left"
 	neverAnswered   violation = "a write or a get is never answered"
+	overtaken       violation = "a later transaction locks a key for which a write is waiting"
 	answersDiffer   violation = "two answers to one request differ"
 	notSerializable violation = "no serial order explains the answers and the stored values"
 )
@@ -30,6 +31,8 @@ func (m *model) check(s *state) violation {
 		}
 	}
 	switch {
+	case s.overtaken:
+		return overtaken
 	case s.contradicted:
 		return answersDiffer
 	case !m.explains(s, state{stored: m.stored}, 0):

@@ -6,7 +6,16 @@ package txnmodel
 func (t txn) mayDelegate() bool {
 	rest := t.call.keys() &^ t.home()
 	_, written := t.call.otherwise.keys()
-	return !t.calls[t.index].recorded && written == 0 && rest != 0 && rest&^t.arc(rest.first()) == 0
+	free := t.locked()&t.call.keys()&t.home() == 0
+	return free && !t.calls[t.index].recorded && written == 0 && rest != 0 && rest&^t.arc(rest.first()) == 0
+}
+
+// decider returns a slot of the shard that keeps the record.
+func (t txn) decider() int {
+	if rest := t.call.keys() &^ t.home(); t.delegated && rest != 0 {
+		return rest.first()
+	}
+	return t.call.keys().first()
 }
 
 func (t txn) delegate() {
@@ -46,7 +55,7 @@ func (t txn) complete() (held bool) {
 
 func (m *model) delegatedSteps(now, next txn) {
 	rest := now.unprepared()
-	free := now.locked()&rest == 0 || m.mutant == decideIgnoresLocks
+	free := (now.locked()|m.silent)&rest == 0 || m.mutant == decideIgnoresLocks
 	switch {
 	case now.phase == preparing && rest == 0: // nothing is written, so there is no record
 		m.must("completes without writes", noSlot, func() {

@@ -25,5 +25,7 @@
 //   - Intents, records and the request table follow their slots through a split or merge.
 //   - A backup sees all shards at one moment (ADR 0010). The pause of commits only helps it to succeed.
 //
-// Limits, fairness, permissions, cache leases, scans and point-in-time restores are not modeled.
+// A finite search cannot show starvation, so the check is that no later transaction overtakes a waiting
+// write. A deadlock shows as locks that are left. Limits, reservations, permissions, cache leases, scans
+// and point-in-time restores are not modeled.
 package txnmodel

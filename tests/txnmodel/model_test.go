@@ -17,6 +17,7 @@ var (
 	getY   = call{kind: linearizableGet, then: branch{y: get}}
 	getXY  = call{kind: getAtomic, then: branch{x: get, y: get}}
 	putY   = call{kind: write, then: branch{y: put(16)}}
+	fenced = call{compared: only(y), then: branch{x: add(1)}}
 	cut    = call{kind: backup, then: branch{get, get, get}}
 )
 
@@ -71,6 +72,23 @@ var scenarios = map[string]scenario{
 	"backups": {starts: together, budget: budget{splits: 1, merges: 1}, calls: []call{
 		addXYZ, cut, next(cut),
 	}},
+	"shared write skew": {starts: apart, sharing: true, queued: true, calls: []call{
+		fenced, {compared: only(x), equals: values{x: 1}, otherwise: branch{y: put(2)}},
+	}},
+	"shared home": {starts: apart, sharing: true, budget: budget{duplicates: 1}, calls: []call{
+		retried(call{compared: only(x), then: branch{y: add(1)}}),
+	}},
+	"shared expiry": {stored: values{x: 5}, starts: apart, sharing: true, calls: []call{
+		{compared: only(x), equals: values{x: 5}, then: branch{y: add(1)}}, {kind: expiry, then: branch{x: remove}}, next(cut),
+	}},
+	"sharers and an eviction": {starts: apart, sharing: true, queued: true, calls: []call{
+		fenced, {compared: only(y), then: branch{z: add(1)}}, {kind: expiry, then: branch{y: put(1)}},
+	}},
+	"moving queue": {starts: apart, sharing: true, queued: true, budget: budget{splits: 1, merges: 1}, calls: []call{
+		fenced, addXY,
+	}},
+	"silent home":        {starts: apart, silent: only(x), calls: []call{addXYZ}},
+	"silent participant": {starts: apart, silent: only(y), calls: []call{addXY, addXYZ}},
 }
 
 func TestEveryRunIsStrictlySerializableAndLeavesNoLock(t *testing.T) {
@@ -80,7 +98,7 @@ func TestEveryRunIsStrictlySerializableAndLeavesNoLock(t *testing.T) {
 		t.Logf("%s: %d states", name, r.states)
 		if r.violation != none {
 			t.Errorf("%s: %s:\n%s", name, r.violation, r.trace)
-		} else if !r.answered {
+		} else if !r.answered && sc.silent == 0 {
 			t.Errorf("%s: no run answers every call", name)
 		}
 		for step := range r.steps {
@@ -91,6 +109,7 @@ func TestEveryRunIsStrictlySerializableAndLeavesNoLock(t *testing.T) {
 		"prepares, leaving a duplicate,", "has a late prepare applied to", "has its commit applied late", "dies after its commit",
 		"is aborted", "is released from", "is forgotten", "splits before", "merges before", "is sent to another shard for",
 		"prepares early", "falls back at", "decides", "has its decision applied late", "completes", "completes without writes",
+		"queues for", "begins and then sends all its prepares",
 	} {
 		if !taken[step] {
 			t.Errorf("no search took the step %q", step)
@@ -137,6 +156,16 @@ func TestMutantsBreakAGuarantee(t *testing.T) {
 		{"a completion does not record the request", completeNotRecorded, "retry and session", notSerializable},
 		{"an attempt without writes answers after it has lost its locks", completeWithoutLock, "retried read", answersDiffer},
 		{"the home slot is completed before the others", homeCompletedFirst, "split home", notSerializable},
+		{"a key that the else branch writes is shared", elseWritesShared, "shared write skew", notSerializable},
+		{"a key with a shared lock expires", sharedKeyExpires, "shared expiry", notSerializable},
+		{"a retry shares the locks of a delegated attempt", delegatedLocksShared, "shared home", notSerializable},
+		{"two attempts that share their home slot both commit", commitIgnoresRetries, "shared home", notSerializable},
+		{"sharers overtake a waiting write", sharersOvertake, "sharers and an eviction", overtaken},
+		{"an eviction does not queue", expiryDoesNotQueue, "sharers and an eviction", overtaken},
+		{"an attempt queues in a shard where it has locks", holderQueues, "moving queue", leftBehind},
+		{"a waiter stays although a split has separated its keys", queueOutlastsSplit, "moving queue", leftBehind},
+		{"the second shard decides", secondShardDecides, "silent participant", leftBehind},
+		{"prepares do not wait for the begin", preparesPrecedeBegin, "silent home", leftBehind},
 	} {
 		t.Run(row.name, func(t *testing.T) {
 			r := search(scenarios[row.scenario], row.mutant)

@@ -37,4 +37,14 @@ const (
 	completeNotRecorded
 	completeWithoutLock
 	homeCompletedFirst
+	elseWritesShared
+	sharedKeyExpires
+	delegatedLocksShared
+	commitIgnoresRetries
+	sharersOvertake
+	expiryDoesNotQueue
+	holderQueues
+	queueOutlastsSplit
+	secondShardDecides
+	preparesPrecedeBegin
 )

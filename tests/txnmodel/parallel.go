@@ -2,7 +2,16 @@ package txnmodel
 
 // This file has the first phase of a parallel attempt. The rest is that of an ordered one.
 
+func (t txn) beginParallel() {
+	t.begin()
+	if t.phase == preparing {
+		t.phase = gathering
+	}
+}
+
+// sendAll does not wait for the begin.
 func (t txn) sendAll() {
+	t.leave(t.index)
 	t.start(t.index)
 	t.phase = gathering
 }
@@ -16,15 +25,15 @@ func (m *model) gatherSteps(now, next txn) {
 	}
 	home := now.call.keys().first()
 	giveUp := func() { next.phase, next.fenced, next.latePrepares = refused, false, rest&^only(home) }
-	m.may("gives up on its votes", noSlot, giveUp)
-	for slot := range rest.all {
+	m.offer(rest&m.silent != 0, "gives up on its votes", noSlot, giveUp)
+	for slot := range (rest &^ m.silent).all {
 		switch {
-		case now.locked().has(slot) && m.mutant == parallelWaits:
-		case now.locked().has(slot) && m.mutant == fallbackKeepsID && now.record == pending:
+		case now.mustWait(only(slot)) && m.mutant == parallelWaits:
+		case now.mustWait(only(slot)) && m.mutant == fallbackKeepsID && now.record == pending:
 			m.must("continues in order after a conflict on", slot, func() {
 				next.phase, next.voted, next.releases = preparing, only(home), true
 			})
-		case now.locked().has(slot), slot == home && (now.fenced || now.resolving()):
+		case now.mustWait(only(slot)), slot == home && (now.fenced || now.resolving()):
 			m.must("falls back at", slot, giveUp)
 		case slot != home:
 			m.must("prepares early", slot, func() { next.vote(slot) })

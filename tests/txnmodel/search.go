@@ -13,7 +13,10 @@ type scenario struct {
 	calls  []call
 	budget budget
 
-	orderedOnly bool // no attempt is parallel or delegated
+	orderedOnly bool    // no attempt is parallel or delegated
+	sharing     bool    // keys that are only read have shared locks
+	queued      bool    // waiters are served in order; no call may be retried
+	silent      slotSet // shards that never have a quorum; all coordinators are of this release
 }
 
 const (

@@ -5,12 +5,25 @@ func (m *model) writeSteps(i int) {
 	c, s := &m.calls[i], &m.next
 	slot := c.keys().first()
 	ignoresLocks := c.kind == write && m.mutant == putIgnoresLocks || c.kind == expiry && m.mutant == sweepIgnoresLocks
+	if c.kind == expiry && m.mutant == sharedKeyExpires {
+		ignoresLocks = !m.from.exclusivelyLocked().has(slot)
+	}
 	switch {
 	case m.from.calls[i].recorded: // Every retry gets the recorded refusal.
 	case !m.from.locked().has(slot) || ignoresLocks:
 		m.must("writes", slot, func() {
 			s.start(i)
+			s.leave(i)
+			s.calls[i].awaits = 0
 			s.reply(i, s.execute(c))
+		})
+	case m.queued:
+		m.must("queues for", slot, func() {
+			s.start(i)
+			s.calls[i].awaits = only(slot)
+			if c.kind != expiry || m.mutant != expiryDoesNotQueue {
+				s.join(waiter{call: uint8(i + 1), keys: only(slot), exclusive: only(slot)})
+			}
 		})
 	case m.mutant == lockedRecorded:
 		m.may("is refused by the lock on", slot, func() { s.calls[i].recorded = true })
@@ -57,6 +70,9 @@ func (m *model) shardSteps() {
 			m.may("splits before", slot, func() {
 				s.left.splits--
 				s.starts |= only(slot)
+				if m.mutant != queueOutlastsSplit {
+					s.dismiss(s.arc(slot-1), s.arc(slot))
+				}
 				if m.mutant != splitEndsWait {
 					s.recheckReads(s.arc(slot))
 					return

@@ -11,6 +11,7 @@ type state struct {
 
 	calls [maxCalls]progress
 	left  budget
+	queue [maxCalls]waiter
 
 	lastBackup struct {
 		taken   bool
@@ -18,6 +19,7 @@ type state struct {
 		version [slots]uint8
 	}
 	contradicted bool // two attempts of one request gave different answers
+	overtaken    bool // see noteOvertaking
 }
 
 // budget bounds the events that could otherwise repeat forever.
@@ -31,6 +33,9 @@ type progress struct {
 	answered bool
 	inDoubt  bool // an attempt ended with an unknown outcome
 	answer   answer
+
+	awaits slotSet // the key whose lock a write has met
+	behind uint8   // one bit for each write that was waiting when this call started
 
 	// The entry in the request table.
 	recorded bool
@@ -88,6 +93,9 @@ func (s *state) start(i int) {
 	for j := range s.calls {
 		if s.calls[j].answered {
 			p.after |= 1 << j
+		}
+		if s.calls[j].awaits != 0 {
+			p.behind |= 1 << j
 		}
 	}
 }

@@ -39,6 +39,7 @@ type attempt struct {
 	// In the participants.
 	intents [slots]uint8 // the prepare version, or 0
 	locks   slotSet      // the lock table, which is derived from the intents
+	shared  slotSet      // those of the locks that are not exclusive
 
 	// In the network. A resolve or release may arrive at any time, and any number of times.
 	latePrepares slotSet
@@ -51,9 +52,10 @@ type attempt struct {
 type txn struct {
 	*state
 	*attempt
-	call   *call
-	index  int
-	mutant mutant
+	call    *call
+	index   int
+	mutant  mutant
+	sharing bool
 }
 
 func (t txn) home() slotSet    { return t.arc(t.call.keys().first()) }
@@ -84,11 +86,12 @@ func (t txn) mayBegin() bool {
 	if t.resolving() && t.mutant != retryAnsweredEarly {
 		return false
 	}
-	return p.recorded || t.locked()&t.call.keys()&t.home() == 0
+	return p.recorded || !t.mustWait(t.call.keys()&t.home())
 }
 
 func (t txn) begin() {
 	t.start(t.index)
+	t.leave(t.index)
 	p := &t.calls[t.index]
 	if !p.recorded && t.call.keys()&^t.home() == 0 {
 		p.recorded, p.record = true, t.execute(t.call)
@@ -112,11 +115,14 @@ func (t txn) prepare(slot int) {
 	case t.mutant == absentKeysNotLocked && t.stored[slot] == 0:
 	default:
 		t.locks |= only(slot)
+		t.shared |= only(slot) & t.sharable()
+		t.noteOvertaking(slot)
 	}
 }
 
 // vote is a prepare whose answer reaches the coordinator.
 func (t txn) vote(slot int) {
+	t.leave(t.index)
 	t.prepare(slot)
 	t.voted |= only(slot)
 	t.votes[slot], t.versions[slot] = t.stored[slot], t.intents[slot]
@@ -125,7 +131,7 @@ func (t txn) vote(slot int) {
 // commit reports whether the home shard has accepted the decision.
 func (t txn) commit() bool {
 	p := &t.calls[t.index]
-	if t.record != pending && t.mutant != commitWithoutRecord || p.recorded {
+	if t.record != pending && t.mutant != commitWithoutRecord || p.recorded && t.mutant != commitIgnoresRetries {
 		return false
 	}
 	p.recorded, p.record = t.mutant != commitNotRecorded, t.decision()
@@ -153,6 +159,7 @@ func (t txn) drop(slot int) {
 	}
 	t.intents[slot] = 0
 	t.locks &^= only(slot)
+	t.shared &^= only(slot)
 }
 
 func (t txn) forget() { t.record, t.recordSlots = noRecord, 0 }
@@ -166,7 +173,7 @@ func (t txn) abort() {
 
 // txnSteps offers the steps of attempt n of call i.
 func (m *model) txnSteps(i, n int) {
-	view := func(s *state) txn { return txn{s, &s.calls[i].attempts[n], &m.calls[i], i, m.mutant} }
+	view := func(s *state) txn { return txn{s, &s.calls[i].attempts[n], &m.calls[i], i, m.mutant, m.sharing} }
 	now, next := view(&m.from), view(&m.next)
 	m.actor = actor{call: i, attempt: n + 1}
 	if now.phase == unsent {
@@ -174,18 +181,7 @@ func (m *model) txnSteps(i, n int) {
 		if retry && (!now.call.retried || !now.calls[i].started) {
 			return
 		}
-		if now.mayBegin() {
-			m.offer(!retry, "begins", noSlot, next.begin)
-		}
-		if m.orderedOnly {
-			return
-		}
-		if now.mayBegin() && now.mayDelegate() {
-			m.may("delegates", noSlot, next.delegate)
-		}
-		if now.call.keys()&^now.home() != 0 {
-			m.may("sends all its prepares", noSlot, next.sendAll)
-		}
+		m.firstSteps(now, next, retry)
 		return
 	}
 	switch {
@@ -202,12 +198,41 @@ func (m *model) txnSteps(i, n int) {
 	m.recoverySteps(now, next)
 }
 
+// firstSteps offers the ways in which an attempt can start.
+func (m *model) firstSteps(now, next txn, retry bool) {
+	own := now.call.keys() & now.home()
+	spansShards := own != now.call.keys()
+	mayBegin := now.mayBegin() && m.silent&own == 0
+	if mayBegin {
+		m.offer(!retry, "begins", noSlot, next.begin)
+	} else {
+		m.offerToQueue(next, own)
+	}
+	if m.orderedOnly {
+		return
+	}
+	if mayBegin && spansShards {
+		m.may("begins and then sends all its prepares", noSlot, next.beginParallel)
+	}
+
+	// Only a coordinator of 0.4.0 starts in the remaining ways.
+	mixed := m.silent == 0
+	if (mixed || m.mutant == secondShardDecides) && mayBegin && now.mayDelegate() {
+		m.may("delegates", noSlot, next.delegate)
+	}
+	if (mixed || m.mutant == preparesPrecedeBegin) && spansShards {
+		m.may("sends all its prepares", noSlot, next.sendAll)
+	}
+}
+
 func (m *model) coordinatorSteps(now, next txn) {
 	abandon := func() { next.phase, next.calls[now.index].inDoubt = abandoned, true }
 	switch rest := now.unprepared(); {
 	case now.phase == preparing && rest != 0:
 		slot := rest.first()
-		if !now.locked().has(slot) {
+		if now.mustWait(only(slot)) {
+			m.offerToQueue(next, only(slot))
+		} else if !m.silent.has(slot) {
 			m.must("prepares", slot, func() { next.vote(slot) })
 			if now.left.duplicates > 0 {
 				m.may("prepares, leaving a duplicate,", slot, func() {
@@ -217,7 +242,8 @@ func (m *model) coordinatorSteps(now, next txn) {
 				})
 			}
 		}
-		m.may("gives up on the prepare of", slot, func() {
+		m.offer(m.silent.has(slot), "gives up on the prepare of", slot, func() {
+			next.leave(now.index)
 			next.phase = refused
 			next.latePrepares |= only(slot)
 		})
@@ -253,7 +279,7 @@ func (m *model) coordinatorSteps(now, next txn) {
 }
 
 func (m *model) participantSteps(now, next txn, slot int) {
-	if now.latePrepares.has(slot) && !now.locked().has(slot) {
+	if now.latePrepares.has(slot) && !now.mustWait(only(slot)) && !m.silent.has(slot) {
 		m.may("has a late prepare applied to", slot, func() {
 			next.latePrepares &^= only(slot)
 			next.prepare(slot)
@@ -273,7 +299,7 @@ func (m *model) participantSteps(now, next txn, slot int) {
 	if now.intents[slot] == 0 {
 		return
 	}
-	if now.record == noRecord && m.mutant != noInquiry || m.mutant == intentDroppedByTimeout {
+	if now.record == noRecord && !m.silent.has(now.decider()) && m.mutant != noInquiry || m.mutant == intentDroppedByTimeout {
 		m.must("has no record, as an inquiry finds for", slot, func() {
 			next.releases, next.fenced = true, now.phase == gathering && m.mutant != beginNotFenced ||
 				now.delegated && m.mutant != decideNotFenced
