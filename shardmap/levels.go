@@ -61,6 +61,8 @@ const (
 	StreamedBatchLevel = 4
 	// FullDiskLevel is needed to free stored replies early, and to admit a transaction by its effect.
 	FullDiskLevel = 5
+	// SharedLocksLevel is needed for transactions to share locks and to reserve keys.
+	SharedLocksLevel = 5
 	// NewestLevel is the highest that this build knows.
 	NewestLevel = 5
 )

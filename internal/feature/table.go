@@ -55,5 +55,6 @@ var (
 
 // The features of cluster version 5.
 var (
-	FullDisks = row(shardmap.FullDiskLevel, "moving jobs while disk space is low", "disk.md#what-happens-as-a-disk-fills-up")
+	SharedLocks = row(shardmap.SharedLocksLevel, "shared locks and reservations in transactions", "transactions.md#cost")
+	FullDisks   = row(shardmap.FullDiskLevel, "moving jobs while disk space is low", "disk.md#what-happens-as-a-disk-fills-up")
 )

@@ -126,6 +126,8 @@ func (l localShard) propose(ctx context.Context, op state.Op) (state.Result, err
 			done <- outcome{err: err}
 		case results[0].Verdict == state.Locked:
 			l.group.Locks().Await(l.group.Locks().Holders(w.Ops), w.Deadline, again)
+		case results[0].Verdict == state.Busy: // its entry had no budget left
+			again(nil)
 		default:
 			done <- outcome{res: results[0]}
 		}

@@ -104,8 +104,10 @@ func outcome(reply collection.Reply, err error) ([]byte, Verdict, error) {
 // which their coordinator knows.
 const entryBudgets = 2
 
-func (m *Machine) busy() bool {
-	return m.spent.Steps > entryBudgets*collection.MaxSteps || m.spent.Returned+m.spent.Changed > entryBudgets*2*collection.MaxBytes
+func (m *Machine) busy() bool { return exceedsEntry(m.spent) }
+
+func exceedsEntry(c collection.Cost) bool {
+	return c.Steps > entryBudgets*collection.MaxSteps || c.Returned+c.Changed > entryBudgets*2*collection.MaxBytes
 }
 
 // Faults returns why operations of the last entry were Faulted.

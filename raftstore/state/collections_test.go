@@ -88,3 +88,47 @@ func TestCO2_ACommandOverItsBudgetChangesNothing(t *testing.T) {
 		t.Errorf("the first is %q and the last %q; %d of %d records remain", first, last, len(l.records()), len(before))
 	}
 }
+
+func TestCO2_TheResolvesOfOneEntryHaveABudget(t *testing.T) {
+	for rules, wantLast := range map[Rules]Verdict{0: Applied, Rules5: Busy} {
+		l := newListShard(t)
+		var resolves []Op
+		for i := range byte(12) {
+			push, pop := onList("rpush", make([]byte, 3<<20)), onList("lpop")
+			push.Key, pop.Key = []byte{'a' + i}, []byte{'a' + i}
+			l.at(1, push)
+			txn, attempt := &Txn{Then: []Op{pop}}, AttemptID{i}
+			vote := l.at(1, Op{Kind: OpStep, Key: push.Key, Txn: txn, Step: &Step{Kind: StepPrepare, Attempt: attempt}})[0]
+			parts := []Part{{Slot: txn.Slots()[0], Version: vote.Version}}
+			resolves = append(resolves, Op{Kind: OpStep, Step: &Step{Kind: StepResolve, Attempt: attempt, Parts: parts}})
+		}
+		_, term := l.m.Applied()
+		applied := 0
+		for _, want := range []Verdict{wantLast, Applied} {
+			results := apply(t, l.m, l.s, Entry{Term: term, Rules: rules, Ops: resolves})
+			if got := results[len(results)-1].Verdict; got != want {
+				t.Errorf("rules %d: the last resolve is %q, want %q", rules, got, want)
+			}
+			for i := range results {
+				applied += results[i].Step().Applied
+			}
+		}
+		if applied != len(resolves) {
+			t.Errorf("rules %d: %d of %d intents were applied", rules, applied, len(resolves))
+		}
+	}
+}
+
+func TestTX5_CommandsThatOnlyReadShareTheirLock(t *testing.T) {
+	l := newListShard(t)
+	for i, row := range []struct {
+		command string
+		want    Verdict
+	}{{"llen", Applied}, {"llen", Applied}, {"lpop", Locked}} {
+		txn := &Txn{Then: []Op{onList(row.command)}, Locking: Locking{Shared: true}}
+		prepare := Op{Kind: OpStep, Key: listKey, Txn: txn, Step: &Step{Kind: StepPrepare, Attempt: AttemptID{byte(i)}}}
+		if got := l.at(1, prepare)[0].Verdict; got != row.want {
+			t.Errorf("%s is %q, want %q", row.command, got, row.want)
+		}
+	}
+}

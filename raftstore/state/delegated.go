@@ -20,7 +20,7 @@ func (m *Machine) decideForBoth(b Batch, op *Op, out *StepResult) (Verdict, erro
 	switch {
 	case op.Request.Number != 0 && m.position.ShardTime > op.Request.NotAfter:
 		return Aborted, nil
-	case m.open.blocks(op):
+	case m.blocks(b, op):
 		return Locked, nil
 	case len(m.open.records) >= MaxTxnRecords, m.busy() && op.usesCollections():
 		return LocksFull, nil

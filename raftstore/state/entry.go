@@ -122,7 +122,8 @@ func DecodeEntry(b []byte) (Entry, error) {
 //	key owner user u64 BE, ID 16 bytes, if the condition or expiry needs one
 //	delta     zigzag varint; adds only
 //	deadline  uvarint; sweeps and reclaims only
-//	txn       transactions only: compares, then, else, each uvarint and so many
+//	txn       transactions only: locking (see locking.go), and then
+//	          compares, then, else, each uvarint and so many
 //	            compare  kind u8, key, version uvarint or value, by kind
 //	            leaf     an operation without request
 //	step      steps only; see step.go
@@ -175,7 +176,7 @@ func OpSize(op *Op) int {
 	if op.Txn == nil {
 		return n
 	}
-	n += 3 * binary.MaxVarintLen32
+	n += 3*binary.MaxVarintLen32 + op.Txn.Locking.size()
 	for i := range op.Txn.Compares {
 		c := &op.Txn.Compares[i]
 		n += compareOverhead + len(c.Key) + len(c.Value)
@@ -266,7 +267,7 @@ func (r *RequestID) form(last *RequestID) byte {
 }
 
 func (t *Txn) appendTo(dst []byte) []byte {
-	dst = binary.AppendUvarint(dst, uint64(len(t.Compares)))
+	dst = binary.AppendUvarint(t.Locking.appendTo(dst), uint64(len(t.Compares)))
 	for i := range t.Compares {
 		c := &t.Compares[i]
 		dst = appendBytes(append(dst, byte(c.Kind)), c.Key)
@@ -356,6 +357,7 @@ func (o *Op) decodeBody(c *cursor, head byte) error {
 }
 
 func (t *Txn) decode(c *cursor) error {
+	t.Locking = c.locking()
 	if n := c.count(MaxTxnOps, minOpBytes-1); n > 0 {
 		t.Compares = make([]Compare, n)
 	}

@@ -72,7 +72,8 @@ func (m *Machine) OpenTxns() ([]*Intent, []*TxnRecord) {
 // neither stored bytes nor answers.
 type openTxns struct {
 	intents map[intentID]*Intent
-	locked  map[string]struct{}
+	locked  map[string]keyLock
+	held    int // locks; a shared one counts once for each holder
 	bytes   int
 	records map[AttemptID]*TxnRecord
 	fence   uint64
@@ -84,32 +85,11 @@ type intentID struct {
 	slot    shardmap.Slot
 }
 
-func (o *openTxns) lock(i *Intent) {
-	o.intents[intentID{i.Attempt, i.Slot}] = i
-	o.bytes += len(i.stored)
-	for key := range i.Txn.Keys() {
-		o.locked[string(key)] = struct{}{}
-	}
-}
-
 // hasRoom reports whether a prepare may lock so many keys. A shard with few locks admits any prepare, or
 // the largest could never commit. That changes no decision about an entry of an earlier release, whose
 // prepares were small enough to fit then anyway.
 func (o *openTxns) hasRoom(keys int) bool {
-	return (len(o.locked)+keys <= MaxLocks || len(o.locked) <= MaxLocks/4) && o.bytes < MaxIntentBytes
-}
-
-// blocks reports whether a key of the operation is locked.
-func (o *openTxns) blocks(op *Op) bool {
-	if len(o.locked) == 0 {
-		return false
-	}
-	for key := range op.Keys() {
-		if _, locked := o.locked[string(key)]; locked {
-			return true
-		}
-	}
-	return false
+	return (o.held+keys <= MaxLocks || o.held <= MaxLocks/4) && o.bytes < MaxIntentBytes
 }
 
 // joinLeaves is append, but borrows the first leaves instead of copying them. Most intents have only one.
@@ -128,11 +108,7 @@ func (m *Machine) putIntent(w Writer, i *Intent) error {
 }
 
 func (m *Machine) deleteIntent(w Writer, i *Intent) error {
-	delete(m.open.intents, intentID{i.Attempt, i.Slot})
-	m.open.bytes -= len(i.stored)
-	for key := range i.Txn.Keys() {
-		delete(m.open.locked, string(key))
-	}
+	m.open.unlock(i)
 	m.open.changes.Unlocked = append(m.open.changes.Unlocked, i)
 	m.key = appendTxnKey(m.key[:0], m.record.Arc.From, ownIntents, i.Slot, i.Attempt)
 	return w.Delete(m.key)
@@ -184,7 +160,7 @@ func (m *Machine) handOver(w Writer, to *Machine, slots shardmap.Arc) error {
 }
 
 func newOpenTxns() openTxns {
-	return openTxns{intents: make(map[intentID]*Intent), locked: make(map[string]struct{}), records: make(map[AttemptID]*TxnRecord)}
+	return openTxns{intents: make(map[intentID]*Intent), locked: make(map[string]keyLock), records: make(map[AttemptID]*TxnRecord)}
 }
 
 func loadOpenTxns(r Reader, arc shardmap.Arc) (openTxns, error) {

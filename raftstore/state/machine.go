@@ -32,6 +32,7 @@ type Machine struct {
 	rules      Rules           // likewise
 	faults     []error         // likewise
 	replyBytes int             // likewise
+	resolved   collection.Cost // the part of spent that went into applying intents
 	key, value []byte          // scratch
 }
 
@@ -231,7 +232,7 @@ const maxScratch = 64 << 10
 // machine refuses all further work with the same error.
 func (m *Machine) ApplyEntry(b Batch, index, term uint64, data []byte) (Entry, []Result, error) {
 	m.marks, m.changes, m.open.changes = m.marks[:0], m.changes[:0], LockChanges{}
-	m.ephemeral.changes = nil
+	m.ephemeral.changes, m.resolved = nil, collection.Cost{}
 	m.garbage, m.spent, m.faults, m.replyBytes = nil, collection.Cost{}, nil, 0
 	if err := m.advance(index, term); err != nil {
 		return Entry{}, nil, err
@@ -262,7 +263,7 @@ func (m *Machine) applyOps(b Batch, e *Entry, results []Result) error {
 	m.requests.begin(m.position.Index, m.position.ShardTime, len(e.Ops))
 	blocked := 0
 	for i := range e.Ops {
-		if blocked = max(blocked-1, m.blockedChain(e.Ops[i:])); blocked > 0 {
+		if blocked = max(blocked-1, m.blockedChain(b, e.Ops[i:])); blocked > 0 {
 			results[i].Verdict = Locked
 			continue
 		}
@@ -306,7 +307,7 @@ func (m *Machine) applyOp(b Batch, op *Op) (Result, error) {
 			return known, nil
 		}
 	}
-	if m.open.blocks(op) {
+	if m.blocks(b, op) {
 		return Result{Verdict: Locked}, nil // not recorded, so that a retry can succeed
 	}
 	if op.Expiry == WithOwner && !m.ephemeral.hasRoom(op.Key) {

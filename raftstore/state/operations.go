@@ -163,6 +163,7 @@ func (t *Txn) hasNewVersion() bool {
 type Txn struct {
 	Compares   []Compare
 	Then, Else []Op // without request identities, and without conditions but IfPresent on a delete
+	Locking    Locking
 }
 
 // CompareKind says what is compared, and how.

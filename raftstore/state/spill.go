@@ -93,7 +93,7 @@ func (m *Machine) unspill(b Batch, slot shardmap.Slot, op *Op, known Result) (Re
 		return Result{Verdict: Busy}, nil
 	}
 	if m.rereads(op) {
-		if m.open.blocks(op) {
+		if m.blocks(b, op) {
 			return Result{Verdict: Locked}, nil
 		}
 		return m.decide(b, slot, op)

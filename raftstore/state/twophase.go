@@ -24,6 +24,8 @@ func (m *Machine) applyStep(b Batch, op *Op) (res Result, err error) {
 	record := m.open.records[s.Attempt]
 	res = Result{Verdict: Applied, Detail: &Detail{Found: record != nil}}
 	switch {
+	case m.postpones(s):
+		res.Verdict = Busy
 	case s.Kind == StepPrepare, s.Kind == StepTryPrepare:
 		res.Verdict, err = m.prepare(b, op, out)
 	case s.Kind == StepResolve:
@@ -124,7 +126,7 @@ func (m *Machine) resolving(r *RequestID) bool {
 
 // applyWhole applies a transaction whose slots are all in this shard, which needs no locks.
 func (m *Machine) applyWhole(b Batch, op *Op) (Result, error) {
-	if m.open.blocks(op) {
+	if m.blocks(b, op) {
 		return Result{Verdict: Locked}, nil
 	}
 	if m.busy() && op.usesCollections() {
@@ -149,7 +151,7 @@ func (m *Machine) mark(first int, mark TxnMark) {
 
 // prepare locks all keys of the operation or none, and votes.
 func (m *Machine) prepare(b Batch, op *Op, out *StepResult) (Verdict, error) {
-	if m.open.blocks(op) {
+	if m.blocks(b, op) {
 		return Locked, nil
 	}
 	if m.busy() && op.usesCollections() {
@@ -311,7 +313,22 @@ func (m *Machine) applyIntent(b Batch, intent *Intent, otherwise bool, version u
 	} else if err := d.lookAll(&op); err != nil {
 		return err
 	}
-	return d.applyVoted(intent.Attempt, leaves, version)
+	err := d.applyVoted(intent.Attempt, leaves, version)
+	m.resolved.Add(d.cost)
+	return err
+}
+
+// postpones reports whether a step has to wait for another entry, because it would run commands on
+// collections. Intents have a budget of their own, so that other commands cannot keep their keys locked.
+func (m *Machine) postpones(s *Step) bool {
+	appliesIntents := s.resolves() || s.Kind == StepCommit
+	if m.rules < Rules5 || !appliesIntents || !exceedsEntry(m.resolved) {
+		return false
+	}
+	return slices.ContainsFunc(s.Parts, func(p Part) bool {
+		intent := m.open.intents[intentID{s.Attempt, p.Slot}]
+		return intent != nil && intent.Version == p.Version && (&Op{Txn: &intent.Txn}).usesCollections()
+	})
 }
 
 // applyVoted writes a branch that a vote has found to succeed.
@@ -326,7 +343,7 @@ func (d *decision) applyVoted(attempt AttemptID, leaves []Op, version uint64) er
 
 // blockedChain returns how many operations are chained to the first of ops, itself included, if a key
 // of any of them is locked. Otherwise it returns 0.
-func (m *Machine) blockedChain(ops []Op) int {
+func (m *Machine) blockedChain(b Batch, ops []Op) int {
 	if len(m.open.locked) == 0 || ops[0].Chained {
 		return 0
 	}
@@ -335,7 +352,7 @@ func (m *Machine) blockedChain(ops []Op) int {
 		n++
 	}
 	for i := 0; i < n && n > 1; i++ {
-		if m.open.blocks(&ops[i]) {
+		if m.blocks(b, &ops[i]) {
 			return n
 		}
 	}

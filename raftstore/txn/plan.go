@@ -70,6 +70,7 @@ func (p *plan) next(end shardmap.Slot) *fragment { return p.fragment(p.parts[p.p
 func (p *plan) fragment(open []state.Part, end shardmap.Slot) *fragment {
 	f := &fragment{slots: countBelow(open, end)}
 	span := shardmap.Arc{From: open[0].Slot, To: open[f.slots-1].Slot + 1}
+	f.txn.Locking = p.txn.Locking
 	f.txn.Compares, f.compares = within(span, p.txn.Compares, p.compareSlots)
 	f.txn.Then, f.then = within(span, p.txn.Then, p.then.slots)
 	f.txn.Else, f.orElse = within(span, p.txn.Else, p.orElse.slots)

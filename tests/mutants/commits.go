@@ -53,7 +53,7 @@ var commits = []Mutant{
 	{
 		Name:  "commit-decision-ignores-locks",
 		Bug:   "A decision writes a key that another transaction has locked (TX5).",
-		Edits: []Edit{{File: "raftstore/state/delegated.go", Old: "case m.open.blocks(op):", New: "case false:"}},
+		Edits: []Edit{{File: "raftstore/state/delegated.go", Old: "case m.blocks(b, op):", New: "case false:"}},
 		Suite: []string{"txn-rules"},
 	},
 	{

@@ -269,9 +269,9 @@ var transactions = []Mutant{
 		Name: "txn-compared-keys-not-locked",
 		Bug:  "Keys that are only compared or read are not locked, which allows write skew (TX5).",
 		Edits: []Edit{{
-			File: "raftstore/state/intents.go",
-			Old:  "\tfor key := range i.Txn.Keys() {\n\t\to.locked[string(key)] = struct{}{}\n",
-			New:  "\tfor key, writes := range i.Txn.Keys() {\n\t\tif writes {\n\t\t\to.locked[string(key)] = struct{}{}\n\t\t}\n",
+			File: "raftstore/state/locking.go",
+			Old:  "range i.Claims() {\n",
+			New:  "range i.Claims() {\n\t\tif !exclusive {\n\t\t\tcontinue\n\t\t}\n",
 		}},
 		Suite: []string{"txn"},
 	},
@@ -290,8 +290,8 @@ var transactions = []Mutant{
 		Bug:  "A put lands between a transaction's vote and its resolve (TX5).",
 		Edits: []Edit{{
 			File: "raftstore/state/machine.go",
-			Old:  "if m.open.blocks(op) {",
-			New:  "if op.Kind != OpPut && m.open.blocks(op) {",
+			Old:  "if m.blocks(b, op) {",
+			New:  "if op.Kind != OpPut && m.blocks(b, op) {",
 		}},
 		Suite: []string{"txn"},
 	},
@@ -300,8 +300,8 @@ var transactions = []Mutant{
 		Bug:  "A key expires between the vote of an add and its resolve, so another sum is stored than was answered (TX5).",
 		Edits: []Edit{{
 			File: "raftstore/state/machine.go",
-			Old:  "if m.open.blocks(op) {",
-			New:  "if op.Kind != OpSweep && m.open.blocks(op) {",
+			Old:  "if m.blocks(b, op) {",
+			New:  "if op.Kind != OpSweep && m.blocks(b, op) {",
 		}},
 		Suite: []string{"txn"},
 	},
@@ -310,7 +310,7 @@ var transactions = []Mutant{
 		Bug:  "A transaction whose slots are in one shard writes keys that another has locked (TX5).",
 		Edits: []Edit{{
 			File: "raftstore/state/twophase.go",
-			Old:  "if m.open.blocks(op) {\n\t\treturn Result{",
+			Old:  "if m.blocks(b, op) {\n\t\treturn Result{",
 			New:  "if false {\n\t\treturn Result{",
 		}},
 		Suite: []string{"txn"},
