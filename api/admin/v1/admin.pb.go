@@ -2660,8 +2660,9 @@ type NodeSummary struct {
 	// As in NodeStatusResponse.
 	Flow *FlowStatus `protobuf:"bytes,24,opt,name=flow,proto3" json:"flow,omitempty"`
 	// As in NodeStatusResponse.
-	Usage         *NodeUsage `protobuf:"bytes,50,opt,name=usage,proto3" json:"usage,omitempty"`
-	Restarted     bool       `protobuf:"varint,51,opt,name=restarted,proto3" json:"restarted,omitempty"`
+	Usage         *NodeUsage         `protobuf:"bytes,50,opt,name=usage,proto3" json:"usage,omitempty"`
+	Restarted     bool               `protobuf:"varint,51,opt,name=restarted,proto3" json:"restarted,omitempty"`
+	SetAside      []*SetAsideReplica `protobuf:"bytes,60,rep,name=set_aside,json=setAside,proto3" json:"set_aside,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2876,6 +2877,13 @@ func (x *NodeSummary) GetRestarted() bool {
 		return x.Restarted
 	}
 	return false
+}
+
+func (x *NodeSummary) GetSetAside() []*SetAsideReplica {
+	if x != nil {
+		return x.SetAside
+	}
+	return nil
 }
 
 // PeerLink is how a node's own connection to another node is. The connection of the
@@ -3730,7 +3738,9 @@ type NodeStatusResponse struct {
 	// Absent before release 0.4.0.
 	Usage *NodeUsage `protobuf:"bytes,50,opt,name=usage,proto3" json:"usage,omitempty"`
 	// The node was already a member of the cluster when its process started.
-	Restarted     bool `protobuf:"varint,51,opt,name=restarted,proto3" json:"restarted,omitempty"`
+	Restarted bool `protobuf:"varint,51,opt,name=restarted,proto3" json:"restarted,omitempty"`
+	// Replicas that a repair gave up, and that the node keeps for the operator.
+	SetAside      []*SetAsideReplica `protobuf:"bytes,60,rep,name=set_aside,json=setAside,proto3" json:"set_aside,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3938,6 +3948,13 @@ func (x *NodeStatusResponse) GetRestarted() bool {
 		return x.Restarted
 	}
 	return false
+}
+
+func (x *NodeStatusResponse) GetSetAside() []*SetAsideReplica {
+	if x != nil {
+		return x.SetAside
+	}
+	return nil
 }
 
 // NodeUsage is what a node's process uses.
@@ -5579,7 +5596,7 @@ var File_admin_v1_admin_proto protoreflect.FileDescriptor
 
 const file_admin_v1_admin_proto_rawDesc = "" +
 	"\n" +
-	"\x14admin/v1/admin.proto\x12\badmin.v1\x1a\x15admin/v1/backup.proto\x1a\x16admin/v1/clients.proto\x1a\x12admin/v1/cut.proto\x1a\x14admin/v1/lease.proto\x1a\x17admin/v1/recovery.proto\x1a\x16admin/v1/traffic.proto\x1a\x0ekv/v1/kv.proto\"\x8f\x01\n" +
+	"\x14admin/v1/admin.proto\x12\badmin.v1\x1a\x15admin/v1/backup.proto\x1a\x16admin/v1/clients.proto\x1a\x12admin/v1/cut.proto\x1a\x14admin/v1/lease.proto\x1a\x17admin/v1/recovery.proto\x1a\x17admin/v1/setaside.proto\x1a\x16admin/v1/traffic.proto\x1a\x0ekv/v1/kv.proto\"\x8f\x01\n" +
 	"\vAccessTable\x12(\n" +
 	"\x04mode\x18\x01 \x01(\x0e2\x14.admin.v1.AccessModeR\x04mode\x12*\n" +
 	"\x05users\x18\x02 \x03(\v2\x14.admin.v1.AccessUserR\x05users\x12*\n" +
@@ -5744,7 +5761,7 @@ const file_admin_v1_admin_proto_rawDesc = "" +
 	"\x06shards\x18\x05 \x03(\v2\x16.admin.v1.ShardSummaryR\x06shards\x12\x14\n" +
 	"\x05level\x18\x06 \x01(\rR\x05level\x12\x1c\n" +
 	"\trestoring\x18\a \x01(\tR\trestoring\x120\n" +
-	"\abackups\x18( \x01(\v2\x16.admin.v1.BackupStatusR\abackups\"\x8e\b\n" +
+	"\abackups\x18( \x01(\v2\x16.admin.v1.BackupStatusR\abackups\"\xc6\b\n" +
 	"\vNodeSummary\x12#\n" +
 	"\x04node\x18\x01 \x01(\v2\x0f.kv.v1.NodeInfoR\x04node\x12\x1c\n" +
 	"\treachable\x18\x02 \x01(\bR\treachable\x12\x14\n" +
@@ -5773,7 +5790,8 @@ const file_admin_v1_admin_proto_rawDesc = "" +
 	"\x0frefused_watches\x18\x17 \x01(\tR\x0erefusedWatches\x12(\n" +
 	"\x04flow\x18\x18 \x01(\v2\x14.admin.v1.FlowStatusR\x04flow\x12)\n" +
 	"\x05usage\x182 \x01(\v2\x13.admin.v1.NodeUsageR\x05usage\x12\x1c\n" +
-	"\trestarted\x183 \x01(\bR\trestarted\x1aA\n" +
+	"\trestarted\x183 \x01(\bR\trestarted\x126\n" +
+	"\tset_aside\x18< \x03(\v2\x19.admin.v1.SetAsideReplicaR\bsetAside\x1aA\n" +
 	"\x13SharedSettingsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xb7\x01\n" +
@@ -5862,7 +5880,7 @@ const file_admin_v1_admin_proto_rawDesc = "" +
 	"\vfrom_leader\x18\x06 \x01(\bR\n" +
 	"fromLeader\")\n" +
 	"\x11NodeStatusRequest\x12\x14\n" +
-	"\x05brief\x18\x01 \x01(\bR\x05brief\"\xe5\b\n" +
+	"\x05brief\x18\x01 \x01(\bR\x05brief\"\x9d\t\n" +
 	"\x12NodeStatusResponse\x12#\n" +
 	"\x04node\x18\x01 \x01(\v2\x0f.kv.v1.NodeInfoR\x04node\x12\x1d\n" +
 	"\n" +
@@ -5892,7 +5910,8 @@ const file_admin_v1_admin_proto_rawDesc = "" +
 	"\x04flow\x18\x16 \x01(\v2\x14.admin.v1.FlowStatusR\x04flow\x120\n" +
 	"\abackups\x18( \x01(\v2\x16.admin.v1.BackupStatusR\abackups\x12)\n" +
 	"\x05usage\x182 \x01(\v2\x13.admin.v1.NodeUsageR\x05usage\x12\x1c\n" +
-	"\trestarted\x183 \x01(\bR\trestarted\x1aA\n" +
+	"\trestarted\x183 \x01(\bR\trestarted\x126\n" +
+	"\tset_aside\x18< \x03(\v2\x19.admin.v1.SetAsideReplicaR\bsetAside\x1aA\n" +
 	"\x13SharedSettingsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xd2\x01\n" +
@@ -6196,26 +6215,27 @@ var file_admin_v1_admin_proto_goTypes = []any{
 	(*v1.ShardRecord)(nil),               // 79: kv.v1.ShardRecord
 	(*v1.NodeInfo)(nil),                  // 80: kv.v1.NodeInfo
 	(*BackupStatus)(nil),                 // 81: admin.v1.BackupStatus
-	(*TrafficRequest)(nil),               // 82: admin.v1.TrafficRequest
-	(*HistoryRequest)(nil),               // 83: admin.v1.HistoryRequest
-	(*SlowRequestsRequest)(nil),          // 84: admin.v1.SlowRequestsRequest
-	(*CacheLeasesRequest)(nil),           // 85: admin.v1.CacheLeasesRequest
-	(*RecreateShardRequest)(nil),         // 86: admin.v1.RecreateShardRequest
-	(*SetReplicationFactorRequest)(nil),  // 87: admin.v1.SetReplicationFactorRequest
-	(*CreateCutRequest)(nil),             // 88: admin.v1.CreateCutRequest
-	(*ReadCutRequest)(nil),               // 89: admin.v1.ReadCutRequest
-	(*EndCutRequest)(nil),                // 90: admin.v1.EndCutRequest
-	(*MarkRestoreRequest)(nil),           // 91: admin.v1.MarkRestoreRequest
-	(*TrafficResponse)(nil),              // 92: admin.v1.TrafficResponse
-	(*HistoryResponse)(nil),              // 93: admin.v1.HistoryResponse
-	(*SlowRequestsResponse)(nil),         // 94: admin.v1.SlowRequestsResponse
-	(*CacheLeasesResponse)(nil),          // 95: admin.v1.CacheLeasesResponse
-	(*RecreateShardResponse)(nil),        // 96: admin.v1.RecreateShardResponse
-	(*SetReplicationFactorResponse)(nil), // 97: admin.v1.SetReplicationFactorResponse
-	(*CreateCutResponse)(nil),            // 98: admin.v1.CreateCutResponse
-	(*ReadCutResponse)(nil),              // 99: admin.v1.ReadCutResponse
-	(*EndCutResponse)(nil),               // 100: admin.v1.EndCutResponse
-	(*MarkRestoreResponse)(nil),          // 101: admin.v1.MarkRestoreResponse
+	(*SetAsideReplica)(nil),              // 82: admin.v1.SetAsideReplica
+	(*TrafficRequest)(nil),               // 83: admin.v1.TrafficRequest
+	(*HistoryRequest)(nil),               // 84: admin.v1.HistoryRequest
+	(*SlowRequestsRequest)(nil),          // 85: admin.v1.SlowRequestsRequest
+	(*CacheLeasesRequest)(nil),           // 86: admin.v1.CacheLeasesRequest
+	(*RecreateShardRequest)(nil),         // 87: admin.v1.RecreateShardRequest
+	(*SetReplicationFactorRequest)(nil),  // 88: admin.v1.SetReplicationFactorRequest
+	(*CreateCutRequest)(nil),             // 89: admin.v1.CreateCutRequest
+	(*ReadCutRequest)(nil),               // 90: admin.v1.ReadCutRequest
+	(*EndCutRequest)(nil),                // 91: admin.v1.EndCutRequest
+	(*MarkRestoreRequest)(nil),           // 92: admin.v1.MarkRestoreRequest
+	(*TrafficResponse)(nil),              // 93: admin.v1.TrafficResponse
+	(*HistoryResponse)(nil),              // 94: admin.v1.HistoryResponse
+	(*SlowRequestsResponse)(nil),         // 95: admin.v1.SlowRequestsResponse
+	(*CacheLeasesResponse)(nil),          // 96: admin.v1.CacheLeasesResponse
+	(*RecreateShardResponse)(nil),        // 97: admin.v1.RecreateShardResponse
+	(*SetReplicationFactorResponse)(nil), // 98: admin.v1.SetReplicationFactorResponse
+	(*CreateCutResponse)(nil),            // 99: admin.v1.CreateCutResponse
+	(*ReadCutResponse)(nil),              // 100: admin.v1.ReadCutResponse
+	(*EndCutResponse)(nil),               // 101: admin.v1.EndCutResponse
+	(*MarkRestoreResponse)(nil),          // 102: admin.v1.MarkRestoreResponse
 }
 var file_admin_v1_admin_proto_depIdxs = []int32{
 	0,   // 0: admin.v1.AccessTable.mode:type_name -> admin.v1.AccessMode
@@ -6254,99 +6274,101 @@ var file_admin_v1_admin_proto_depIdxs = []int32{
 	75,  // 33: admin.v1.NodeSummary.shared_settings:type_name -> admin.v1.NodeSummary.SharedSettingsEntry
 	54,  // 34: admin.v1.NodeSummary.flow:type_name -> admin.v1.FlowStatus
 	53,  // 35: admin.v1.NodeSummary.usage:type_name -> admin.v1.NodeUsage
-	2,   // 36: admin.v1.PeerLink.reason:type_name -> admin.v1.LinkReason
-	79,  // 37: admin.v1.ShardSummary.record:type_name -> kv.v1.ShardRecord
-	45,  // 38: admin.v1.ShardSummary.replicas:type_name -> admin.v1.ReplicaStatus
-	69,  // 39: admin.v1.ShardSummary.divergence:type_name -> admin.v1.Verification
-	46,  // 40: admin.v1.ReplicaStatus.locks:type_name -> admin.v1.LockStatus
-	47,  // 41: admin.v1.LockStatus.oldest:type_name -> admin.v1.OldestLock
-	50,  // 42: admin.v1.ShardLoadsResponse.shards:type_name -> admin.v1.ShardLoad
-	80,  // 43: admin.v1.NodeStatusResponse.node:type_name -> kv.v1.NodeInfo
-	45,  // 44: admin.v1.NodeStatusResponse.replicas:type_name -> admin.v1.ReplicaStatus
-	58,  // 45: admin.v1.NodeStatusResponse.members:type_name -> admin.v1.GossipMember
-	57,  // 46: admin.v1.NodeStatusResponse.disk:type_name -> admin.v1.DiskUsage
-	43,  // 47: admin.v1.NodeStatusResponse.links:type_name -> admin.v1.PeerLink
-	56,  // 48: admin.v1.NodeStatusResponse.certificate:type_name -> admin.v1.Certificate
-	12,  // 49: admin.v1.NodeStatusResponse.refusals:type_name -> admin.v1.AccessRefusal
-	69,  // 50: admin.v1.NodeStatusResponse.divergences:type_name -> admin.v1.Verification
-	76,  // 51: admin.v1.NodeStatusResponse.shared_settings:type_name -> admin.v1.NodeStatusResponse.SharedSettingsEntry
-	54,  // 52: admin.v1.NodeStatusResponse.flow:type_name -> admin.v1.FlowStatus
-	81,  // 53: admin.v1.NodeStatusResponse.backups:type_name -> admin.v1.BackupStatus
-	53,  // 54: admin.v1.NodeStatusResponse.usage:type_name -> admin.v1.NodeUsage
-	55,  // 55: admin.v1.FlowStatus.backlogs:type_name -> admin.v1.FollowerBacklog
-	3,   // 56: admin.v1.VerifyReplicaResponse.stage:type_name -> admin.v1.VerifyStage
-	77,  // 57: admin.v1.VerificationPass.replicas:type_name -> admin.v1.VerificationPass.Replica
-	69,  // 58: admin.v1.RecordVerificationRequest.verifications:type_name -> admin.v1.Verification
-	79,  // 59: admin.v1.RebuildReplicaResponse.record:type_name -> kv.v1.ShardRecord
-	38,  // 60: admin.v1.Admin.Init:input_type -> admin.v1.InitRequest
-	40,  // 61: admin.v1.Admin.ClusterStatus:input_type -> admin.v1.ClusterStatusRequest
-	51,  // 62: admin.v1.Admin.NodeStatus:input_type -> admin.v1.NodeStatusRequest
-	48,  // 63: admin.v1.Admin.ShardLoads:input_type -> admin.v1.ShardLoadsRequest
-	82,  // 64: admin.v1.Admin.Traffic:input_type -> admin.v1.TrafficRequest
-	83,  // 65: admin.v1.Admin.History:input_type -> admin.v1.HistoryRequest
-	84,  // 66: admin.v1.Admin.SlowRequests:input_type -> admin.v1.SlowRequestsRequest
-	85,  // 67: admin.v1.Admin.CacheLeases:input_type -> admin.v1.CacheLeasesRequest
-	59,  // 68: admin.v1.Admin.Counters:input_type -> admin.v1.CountersRequest
-	61,  // 69: admin.v1.Admin.LogLevel:input_type -> admin.v1.LogLevelRequest
-	63,  // 70: admin.v1.Admin.TransferLeader:input_type -> admin.v1.TransferLeaderRequest
-	65,  // 71: admin.v1.Admin.VerifyReplica:input_type -> admin.v1.VerifyReplicaRequest
-	67,  // 72: admin.v1.Admin.ProposeVerify:input_type -> admin.v1.ProposeVerifyRequest
-	71,  // 73: admin.v1.Admin.RecordVerification:input_type -> admin.v1.RecordVerificationRequest
-	73,  // 74: admin.v1.Admin.RebuildReplica:input_type -> admin.v1.RebuildReplicaRequest
-	32,  // 75: admin.v1.Admin.MoveReplica:input_type -> admin.v1.MoveReplicaRequest
-	34,  // 76: admin.v1.Admin.SplitShard:input_type -> admin.v1.SplitShardRequest
-	36,  // 77: admin.v1.Admin.MergeShard:input_type -> admin.v1.MergeShardRequest
-	30,  // 78: admin.v1.Admin.RemoveNode:input_type -> admin.v1.RemoveNodeRequest
-	19,  // 79: admin.v1.Admin.FinishUpgrade:input_type -> admin.v1.FinishUpgradeRequest
-	21,  // 80: admin.v1.Admin.DrainNode:input_type -> admin.v1.DrainNodeRequest
-	23,  // 81: admin.v1.Admin.PlacementPlan:input_type -> admin.v1.PlacementPlanRequest
-	27,  // 82: admin.v1.Admin.Events:input_type -> admin.v1.EventsRequest
-	16,  // 83: admin.v1.Admin.RecoverShard:input_type -> admin.v1.RecoverShardRequest
-	86,  // 84: admin.v1.Admin.RecreateShard:input_type -> admin.v1.RecreateShardRequest
-	87,  // 85: admin.v1.Admin.SetReplicationFactor:input_type -> admin.v1.SetReplicationFactorRequest
-	10,  // 86: admin.v1.Admin.GetAccess:input_type -> admin.v1.GetAccessRequest
-	13,  // 87: admin.v1.Admin.SetAccess:input_type -> admin.v1.SetAccessRequest
-	88,  // 88: admin.v1.Admin.CreateCut:input_type -> admin.v1.CreateCutRequest
-	89,  // 89: admin.v1.Admin.ReadCut:input_type -> admin.v1.ReadCutRequest
-	90,  // 90: admin.v1.Admin.EndCut:input_type -> admin.v1.EndCutRequest
-	91,  // 91: admin.v1.Admin.MarkRestore:input_type -> admin.v1.MarkRestoreRequest
-	39,  // 92: admin.v1.Admin.Init:output_type -> admin.v1.InitResponse
-	41,  // 93: admin.v1.Admin.ClusterStatus:output_type -> admin.v1.ClusterStatusResponse
-	52,  // 94: admin.v1.Admin.NodeStatus:output_type -> admin.v1.NodeStatusResponse
-	49,  // 95: admin.v1.Admin.ShardLoads:output_type -> admin.v1.ShardLoadsResponse
-	92,  // 96: admin.v1.Admin.Traffic:output_type -> admin.v1.TrafficResponse
-	93,  // 97: admin.v1.Admin.History:output_type -> admin.v1.HistoryResponse
-	94,  // 98: admin.v1.Admin.SlowRequests:output_type -> admin.v1.SlowRequestsResponse
-	95,  // 99: admin.v1.Admin.CacheLeases:output_type -> admin.v1.CacheLeasesResponse
-	60,  // 100: admin.v1.Admin.Counters:output_type -> admin.v1.CountersResponse
-	62,  // 101: admin.v1.Admin.LogLevel:output_type -> admin.v1.LogLevelResponse
-	64,  // 102: admin.v1.Admin.TransferLeader:output_type -> admin.v1.TransferLeaderResponse
-	66,  // 103: admin.v1.Admin.VerifyReplica:output_type -> admin.v1.VerifyReplicaResponse
-	68,  // 104: admin.v1.Admin.ProposeVerify:output_type -> admin.v1.ProposeVerifyResponse
-	72,  // 105: admin.v1.Admin.RecordVerification:output_type -> admin.v1.RecordVerificationResponse
-	74,  // 106: admin.v1.Admin.RebuildReplica:output_type -> admin.v1.RebuildReplicaResponse
-	33,  // 107: admin.v1.Admin.MoveReplica:output_type -> admin.v1.MoveReplicaResponse
-	35,  // 108: admin.v1.Admin.SplitShard:output_type -> admin.v1.SplitShardResponse
-	37,  // 109: admin.v1.Admin.MergeShard:output_type -> admin.v1.MergeShardResponse
-	31,  // 110: admin.v1.Admin.RemoveNode:output_type -> admin.v1.RemoveNodeResponse
-	20,  // 111: admin.v1.Admin.FinishUpgrade:output_type -> admin.v1.FinishUpgradeResponse
-	22,  // 112: admin.v1.Admin.DrainNode:output_type -> admin.v1.DrainNodeResponse
-	24,  // 113: admin.v1.Admin.PlacementPlan:output_type -> admin.v1.PlacementPlanResponse
-	28,  // 114: admin.v1.Admin.Events:output_type -> admin.v1.EventsResponse
-	17,  // 115: admin.v1.Admin.RecoverShard:output_type -> admin.v1.RecoverShardResponse
-	96,  // 116: admin.v1.Admin.RecreateShard:output_type -> admin.v1.RecreateShardResponse
-	97,  // 117: admin.v1.Admin.SetReplicationFactor:output_type -> admin.v1.SetReplicationFactorResponse
-	11,  // 118: admin.v1.Admin.GetAccess:output_type -> admin.v1.GetAccessResponse
-	14,  // 119: admin.v1.Admin.SetAccess:output_type -> admin.v1.SetAccessResponse
-	98,  // 120: admin.v1.Admin.CreateCut:output_type -> admin.v1.CreateCutResponse
-	99,  // 121: admin.v1.Admin.ReadCut:output_type -> admin.v1.ReadCutResponse
-	100, // 122: admin.v1.Admin.EndCut:output_type -> admin.v1.EndCutResponse
-	101, // 123: admin.v1.Admin.MarkRestore:output_type -> admin.v1.MarkRestoreResponse
-	92,  // [92:124] is the sub-list for method output_type
-	60,  // [60:92] is the sub-list for method input_type
-	60,  // [60:60] is the sub-list for extension type_name
-	60,  // [60:60] is the sub-list for extension extendee
-	0,   // [0:60] is the sub-list for field type_name
+	82,  // 36: admin.v1.NodeSummary.set_aside:type_name -> admin.v1.SetAsideReplica
+	2,   // 37: admin.v1.PeerLink.reason:type_name -> admin.v1.LinkReason
+	79,  // 38: admin.v1.ShardSummary.record:type_name -> kv.v1.ShardRecord
+	45,  // 39: admin.v1.ShardSummary.replicas:type_name -> admin.v1.ReplicaStatus
+	69,  // 40: admin.v1.ShardSummary.divergence:type_name -> admin.v1.Verification
+	46,  // 41: admin.v1.ReplicaStatus.locks:type_name -> admin.v1.LockStatus
+	47,  // 42: admin.v1.LockStatus.oldest:type_name -> admin.v1.OldestLock
+	50,  // 43: admin.v1.ShardLoadsResponse.shards:type_name -> admin.v1.ShardLoad
+	80,  // 44: admin.v1.NodeStatusResponse.node:type_name -> kv.v1.NodeInfo
+	45,  // 45: admin.v1.NodeStatusResponse.replicas:type_name -> admin.v1.ReplicaStatus
+	58,  // 46: admin.v1.NodeStatusResponse.members:type_name -> admin.v1.GossipMember
+	57,  // 47: admin.v1.NodeStatusResponse.disk:type_name -> admin.v1.DiskUsage
+	43,  // 48: admin.v1.NodeStatusResponse.links:type_name -> admin.v1.PeerLink
+	56,  // 49: admin.v1.NodeStatusResponse.certificate:type_name -> admin.v1.Certificate
+	12,  // 50: admin.v1.NodeStatusResponse.refusals:type_name -> admin.v1.AccessRefusal
+	69,  // 51: admin.v1.NodeStatusResponse.divergences:type_name -> admin.v1.Verification
+	76,  // 52: admin.v1.NodeStatusResponse.shared_settings:type_name -> admin.v1.NodeStatusResponse.SharedSettingsEntry
+	54,  // 53: admin.v1.NodeStatusResponse.flow:type_name -> admin.v1.FlowStatus
+	81,  // 54: admin.v1.NodeStatusResponse.backups:type_name -> admin.v1.BackupStatus
+	53,  // 55: admin.v1.NodeStatusResponse.usage:type_name -> admin.v1.NodeUsage
+	82,  // 56: admin.v1.NodeStatusResponse.set_aside:type_name -> admin.v1.SetAsideReplica
+	55,  // 57: admin.v1.FlowStatus.backlogs:type_name -> admin.v1.FollowerBacklog
+	3,   // 58: admin.v1.VerifyReplicaResponse.stage:type_name -> admin.v1.VerifyStage
+	77,  // 59: admin.v1.VerificationPass.replicas:type_name -> admin.v1.VerificationPass.Replica
+	69,  // 60: admin.v1.RecordVerificationRequest.verifications:type_name -> admin.v1.Verification
+	79,  // 61: admin.v1.RebuildReplicaResponse.record:type_name -> kv.v1.ShardRecord
+	38,  // 62: admin.v1.Admin.Init:input_type -> admin.v1.InitRequest
+	40,  // 63: admin.v1.Admin.ClusterStatus:input_type -> admin.v1.ClusterStatusRequest
+	51,  // 64: admin.v1.Admin.NodeStatus:input_type -> admin.v1.NodeStatusRequest
+	48,  // 65: admin.v1.Admin.ShardLoads:input_type -> admin.v1.ShardLoadsRequest
+	83,  // 66: admin.v1.Admin.Traffic:input_type -> admin.v1.TrafficRequest
+	84,  // 67: admin.v1.Admin.History:input_type -> admin.v1.HistoryRequest
+	85,  // 68: admin.v1.Admin.SlowRequests:input_type -> admin.v1.SlowRequestsRequest
+	86,  // 69: admin.v1.Admin.CacheLeases:input_type -> admin.v1.CacheLeasesRequest
+	59,  // 70: admin.v1.Admin.Counters:input_type -> admin.v1.CountersRequest
+	61,  // 71: admin.v1.Admin.LogLevel:input_type -> admin.v1.LogLevelRequest
+	63,  // 72: admin.v1.Admin.TransferLeader:input_type -> admin.v1.TransferLeaderRequest
+	65,  // 73: admin.v1.Admin.VerifyReplica:input_type -> admin.v1.VerifyReplicaRequest
+	67,  // 74: admin.v1.Admin.ProposeVerify:input_type -> admin.v1.ProposeVerifyRequest
+	71,  // 75: admin.v1.Admin.RecordVerification:input_type -> admin.v1.RecordVerificationRequest
+	73,  // 76: admin.v1.Admin.RebuildReplica:input_type -> admin.v1.RebuildReplicaRequest
+	32,  // 77: admin.v1.Admin.MoveReplica:input_type -> admin.v1.MoveReplicaRequest
+	34,  // 78: admin.v1.Admin.SplitShard:input_type -> admin.v1.SplitShardRequest
+	36,  // 79: admin.v1.Admin.MergeShard:input_type -> admin.v1.MergeShardRequest
+	30,  // 80: admin.v1.Admin.RemoveNode:input_type -> admin.v1.RemoveNodeRequest
+	19,  // 81: admin.v1.Admin.FinishUpgrade:input_type -> admin.v1.FinishUpgradeRequest
+	21,  // 82: admin.v1.Admin.DrainNode:input_type -> admin.v1.DrainNodeRequest
+	23,  // 83: admin.v1.Admin.PlacementPlan:input_type -> admin.v1.PlacementPlanRequest
+	27,  // 84: admin.v1.Admin.Events:input_type -> admin.v1.EventsRequest
+	16,  // 85: admin.v1.Admin.RecoverShard:input_type -> admin.v1.RecoverShardRequest
+	87,  // 86: admin.v1.Admin.RecreateShard:input_type -> admin.v1.RecreateShardRequest
+	88,  // 87: admin.v1.Admin.SetReplicationFactor:input_type -> admin.v1.SetReplicationFactorRequest
+	10,  // 88: admin.v1.Admin.GetAccess:input_type -> admin.v1.GetAccessRequest
+	13,  // 89: admin.v1.Admin.SetAccess:input_type -> admin.v1.SetAccessRequest
+	89,  // 90: admin.v1.Admin.CreateCut:input_type -> admin.v1.CreateCutRequest
+	90,  // 91: admin.v1.Admin.ReadCut:input_type -> admin.v1.ReadCutRequest
+	91,  // 92: admin.v1.Admin.EndCut:input_type -> admin.v1.EndCutRequest
+	92,  // 93: admin.v1.Admin.MarkRestore:input_type -> admin.v1.MarkRestoreRequest
+	39,  // 94: admin.v1.Admin.Init:output_type -> admin.v1.InitResponse
+	41,  // 95: admin.v1.Admin.ClusterStatus:output_type -> admin.v1.ClusterStatusResponse
+	52,  // 96: admin.v1.Admin.NodeStatus:output_type -> admin.v1.NodeStatusResponse
+	49,  // 97: admin.v1.Admin.ShardLoads:output_type -> admin.v1.ShardLoadsResponse
+	93,  // 98: admin.v1.Admin.Traffic:output_type -> admin.v1.TrafficResponse
+	94,  // 99: admin.v1.Admin.History:output_type -> admin.v1.HistoryResponse
+	95,  // 100: admin.v1.Admin.SlowRequests:output_type -> admin.v1.SlowRequestsResponse
+	96,  // 101: admin.v1.Admin.CacheLeases:output_type -> admin.v1.CacheLeasesResponse
+	60,  // 102: admin.v1.Admin.Counters:output_type -> admin.v1.CountersResponse
+	62,  // 103: admin.v1.Admin.LogLevel:output_type -> admin.v1.LogLevelResponse
+	64,  // 104: admin.v1.Admin.TransferLeader:output_type -> admin.v1.TransferLeaderResponse
+	66,  // 105: admin.v1.Admin.VerifyReplica:output_type -> admin.v1.VerifyReplicaResponse
+	68,  // 106: admin.v1.Admin.ProposeVerify:output_type -> admin.v1.ProposeVerifyResponse
+	72,  // 107: admin.v1.Admin.RecordVerification:output_type -> admin.v1.RecordVerificationResponse
+	74,  // 108: admin.v1.Admin.RebuildReplica:output_type -> admin.v1.RebuildReplicaResponse
+	33,  // 109: admin.v1.Admin.MoveReplica:output_type -> admin.v1.MoveReplicaResponse
+	35,  // 110: admin.v1.Admin.SplitShard:output_type -> admin.v1.SplitShardResponse
+	37,  // 111: admin.v1.Admin.MergeShard:output_type -> admin.v1.MergeShardResponse
+	31,  // 112: admin.v1.Admin.RemoveNode:output_type -> admin.v1.RemoveNodeResponse
+	20,  // 113: admin.v1.Admin.FinishUpgrade:output_type -> admin.v1.FinishUpgradeResponse
+	22,  // 114: admin.v1.Admin.DrainNode:output_type -> admin.v1.DrainNodeResponse
+	24,  // 115: admin.v1.Admin.PlacementPlan:output_type -> admin.v1.PlacementPlanResponse
+	28,  // 116: admin.v1.Admin.Events:output_type -> admin.v1.EventsResponse
+	17,  // 117: admin.v1.Admin.RecoverShard:output_type -> admin.v1.RecoverShardResponse
+	97,  // 118: admin.v1.Admin.RecreateShard:output_type -> admin.v1.RecreateShardResponse
+	98,  // 119: admin.v1.Admin.SetReplicationFactor:output_type -> admin.v1.SetReplicationFactorResponse
+	11,  // 120: admin.v1.Admin.GetAccess:output_type -> admin.v1.GetAccessResponse
+	14,  // 121: admin.v1.Admin.SetAccess:output_type -> admin.v1.SetAccessResponse
+	99,  // 122: admin.v1.Admin.CreateCut:output_type -> admin.v1.CreateCutResponse
+	100, // 123: admin.v1.Admin.ReadCut:output_type -> admin.v1.ReadCutResponse
+	101, // 124: admin.v1.Admin.EndCut:output_type -> admin.v1.EndCutResponse
+	102, // 125: admin.v1.Admin.MarkRestore:output_type -> admin.v1.MarkRestoreResponse
+	94,  // [94:126] is the sub-list for method output_type
+	62,  // [62:94] is the sub-list for method input_type
+	62,  // [62:62] is the sub-list for extension type_name
+	62,  // [62:62] is the sub-list for extension extendee
+	0,   // [0:62] is the sub-list for field type_name
 }
 
 func init() { file_admin_v1_admin_proto_init() }
@@ -6359,6 +6381,7 @@ func file_admin_v1_admin_proto_init() {
 	file_admin_v1_cut_proto_init()
 	file_admin_v1_lease_proto_init()
 	file_admin_v1_recovery_proto_init()
+	file_admin_v1_setaside_proto_init()
 	file_admin_v1_traffic_proto_init()
 	file_admin_v1_admin_proto_msgTypes[41].OneofWrappers = []any{}
 	file_admin_v1_admin_proto_msgTypes[53].OneofWrappers = []any{}
