@@ -407,7 +407,7 @@ func (n *Node) askNode(ctx context.Context, id shardmap.NodeID) nodeAnswer {
 }
 
 func flowStatus(f raftstore.Flow) *adminv1.FlowStatus {
-	if len(f.SlowedBy)+len(f.Exempt) == 0 {
+	if len(f.SlowedBy)+len(f.Exempt)+len(f.Backlogs) == 0 {
 		return nil
 	}
 	ids := func(nodes []shardmap.NodeID) (all []string) {
@@ -416,5 +416,9 @@ func flowStatus(f raftstore.Flow) *adminv1.FlowStatus {
 		}
 		return all
 	}
-	return &adminv1.FlowStatus{SlowedBy: ids(f.SlowedBy), Exempt: ids(f.Exempt)}
+	status := &adminv1.FlowStatus{SlowedBy: ids(f.SlowedBy), Exempt: ids(f.Exempt)}
+	for _, b := range f.Backlogs {
+		status.Backlogs = append(status.Backlogs, &adminv1.FollowerBacklog{NodeId: string(b.Node), MissingBytes: b.Missing, UnappliedBytes: b.Unapplied})
+	}
+	return status
 }

@@ -245,26 +245,6 @@ func (g *Group) checkFollowers() {
 	g.stalledMajority.Store(stalled > 0 && set.voters-full-stalled <= set.voters/2)
 }
 
-// stallBacklog is how many entries may wait for a state database that is in a write stall. Raft's
-// main loop would block at 128 batches, and could then not even vote.
-const stallBacklog = 32
-
-// declinesInStall decides for the transport whether a follower declines entries because the state
-// database is near a write stall, or the replica is over its write budget. It still takes a few small
-// ones, and those of the system shard, so that a new leader can become ready. It may be called by
-// several goroutines.
-func (s *Store) declinesInStall(group uint64, bytes int) bool {
-	if !s.nearStall.Load() && !s.events.state.Stalling() && !s.flow.declines(shardmap.ShardID(group), bytes) {
-		return false
-	}
-	if g, ok := s.Group(shardmap.ShardID(group)); ok && (bytes <= smallEntries || g.shard == shardmap.SystemShard) &&
-		g.raft.CommitIndex() < g.applied.Load().index+stallBacklog {
-		return false
-	}
-	s.disk.declined.Add(1)
-	return true
-}
-
 // takesDeletes reports whether the disk, which is critical, has room for so many deletes.
 func (s *Store) takesDeletes(deletes int) bool {
 	return !s.space.ReserveSpent() && s.deleteLimiter.Tokens() >= float64(deletes*deleteCost)

@@ -29,6 +29,10 @@ const (
 	slowedFor = 10 * time.Second
 	// burstShare is the part of a memtable by which a follower may exceed its budget.
 	burstShare = 8
+	// portionShare is the part of a memtable that a follower applies of its backlog at once.
+	portionShare = 4
+	// reportedBacklog is how much log a needed follower must lack to appear in the status.
+	reportedBacklog = 1 << 20
 )
 
 // flowControl is a node's part in flow control.
@@ -43,6 +47,7 @@ type flowControl struct {
 type replicaFlow struct {
 	applied atomic.Uint64 // bytes of entries
 	intake  flow.Intake
+	gate    *flow.Gate
 	rate    float64 // at which it applies entries; the stall detector's alone
 }
 
@@ -51,6 +56,7 @@ type leaderFlow struct {
 	pacer    flow.Pacer
 	delayed  atomic.Bool // a write has waited since the limit was last chosen
 	selector flow.Selector
+	horizon  flow.Horizon
 	slowed   atomic.Pointer[slowdown]
 	exempt   atomic.Pointer[shardmap.NodeID]
 }
@@ -106,59 +112,130 @@ func (f *flowControl) distribute() {
 	for _, g := range groups {
 		g.flow.rate = g.flow.intake.Observe(flow.Progress{
 			At: now, Bytes: g.flow.applied.Load(), Applied: g.applied.Load().index, Committed: g.trans.KnownCommit().Index,
+			Deferring: g.trans.Deferring(),
 		})
 		total, highest = total+g.flow.rate, max(highest, g.flow.rate)
 	}
 	share := flow.Share(decodeBudget(f.rate.Load()), total, highest)
+	snapshotNeeded := false
 	for _, g := range groups {
-		if g.shard == shardmap.SystemShard {
+		g.trans.SetBacklogBytes(uint64(g.deferredBytes()))
+		paced := g.shard != shardmap.SystemShard
+		if paced {
+			g.trans.SetWriteBudget(encodeBudget(g.flow.intake.Budget(share, float64(f.store.opts.MemTableBytes/burstShare))))
+		}
+		t := g.leadership.Load()
+		if t == nil {
 			continue
 		}
-		g.trans.SetWriteBudget(encodeBudget(g.flow.intake.Budget(share, float64(f.store.opts.MemTableBytes/burstShare))))
-		if t := g.leadership.Load(); t != nil {
-			load := flow.Load{At: now, Rate: g.flow.rate}
-			t.flow.choose(load, flow.Limit{Rate: share, Node: f.store.opts.Self}, g.followerBudgets(t))
+		budgets, awaitsSnapshot := g.reviewFollowers(t, now)
+		snapshotNeeded = snapshotNeeded || awaitsSnapshot
+		if paced {
+			t.flow.choose(flow.Load{At: now, Rate: g.flow.rate}, flow.Limit{Rate: share, Node: f.store.opts.Self}, budgets)
 		}
 	}
+	// The limit is lifted for all transfers, because the needed one may be waiting for their turns.
+	f.store.snapshotRate.SetSuspended(snapshotNeeded)
 }
 
-// declines reports whether a follower here has had more than its share of entries.
-func (f *flowControl) declines(shard shardmap.ShardID, bytes int) bool {
-	if !f.limited() || bytes <= smallEntries {
-		return false
+func (g *Group) newGate() *flow.Gate {
+	o := &g.store.opts
+	return flow.NewGate(flow.GateOptions{
+		Log: g.log, Intake: &g.flow.intake, Vital: g.shard == shardmap.SystemShard,
+		PortionBytes:    int64(o.MemTableBytes / portionShare),
+		MaxBacklogBytes: max(o.MaxRetainedLogBytes, 0) + 2*o.MaxLogBytes, // more than a leader's log holds
+	})
+}
+
+// admitAppend implements transport.PaceFunc.
+func (f *flowControl) admitAppend(group uint64, bytes int, commit uint64, needed bool) (limit uint64, accepted bool) {
+	s := f.store
+	nearStall := s.nearStall.Load() || s.events.state.Stalling()
+	limit, accepted = commit, bytes == 0 || !nearStall // for a replica that is still starting
+	if g, ok := s.Group(shardmap.ShardID(group)); ok {
+		limit, accepted = g.flow.gate.Admit(flow.Append{
+			At: s.opts.Clock.Mono(), Bytes: bytes, Commit: commit, Needed: needed,
+			Applied: g.applied.Load().index, Released: g.raft.AppliedIndex(), Stored: g.raft.LastIndex(),
+			Applying: g.applying.Load(), NearStall: nearStall,
+		})
 	}
-	g, ok := f.store.Group(shard)
-	return ok && !g.flow.intake.Takes(f.store.opts.Clock.Mono(), bytes)
+	if !accepted {
+		s.disk.declined.Add(1)
+	}
+	return limit, accepted
 }
 
-// followerBudgets lists the followers that answer and have a budget.
-func (g *Group) followerBudgets(t *leadership) (limited []flow.Follower) {
-	answers := func(p transport.Progress) bool {
-		return p.Term == t.term && time.Since(p.LastContact) <= 2*g.store.election.Timeout()
+// deferredBytes is the size of a follower's backlog. It has its own bound, so that it does not stop the
+// shards that the node leads.
+func (g *Group) deferredBytes() int64 {
+	if !g.trans.Deferring() {
+		return 0
+	}
+	return g.log.BytesAfter(g.raft.AppliedIndex())
+}
+
+// reviewFollowers tells the followers whether the quorum needs them (FC4). It returns the budgets of those
+// that answer, and whether the quorum waits for a snapshot.
+func (g *Group) reviewFollowers(t *leadership, now time.Duration) (budgets []flow.Follower, awaitsSnapshot bool) {
+	due := t.flow.horizon.Advance(now, g.raft.LastIndex())
+	standing := func(p transport.Progress) flow.Voter {
+		return flow.Voter{Current: g.answers(t, p) && !p.NoSpace && !p.Snapshot && p.Acked >= due, Strained: p.WriteStall || p.Deferring}
+	}
+	healthy := true
+	g.trans.Followers(func(_ raft.ServerID, p transport.Progress) {
+		healthy = healthy && standing(p) == flow.Voter{Current: true} && p.WriteBudget == 0 && !p.Needed
+	})
+	if healthy {
+		return nil, false
+	}
+	if set, err := g.voterSet(); err == nil {
+		others := make([]flow.Voter, len(set.others))
+		for i, v := range set.others {
+			p, _ := g.trans.FollowerProgress(transport.ServerID(v.node, v.replica))
+			others[i] = standing(p)
+		}
+		for i, v := range set.others {
+			g.trans.SetNeeded(transport.ServerID(v.node, v.replica), flow.Needed(others, i, set.voters))
+		}
 	}
 	g.trans.Followers(func(id raft.ServerID, p transport.Progress) {
-		if p.WriteBudget == 0 || !answers(p) {
+		awaitsSnapshot = awaitsSnapshot || p.Needed && p.Snapshot && g.answers(t, p)
+		if p.WriteBudget == 0 || !g.answers(t, p) {
 			return
 		}
 		if node, _, err := transport.ParseServerID(string(id)); err == nil {
-			limited = append(limited, flow.Follower{Limit: flow.Limit{Rate: float64(p.WriteBudget), Node: node}})
+			budgets = append(budgets, flow.Follower{Limit: flow.Limit{Rate: float64(p.WriteBudget), Node: node}, Spare: !p.Needed})
 		}
 	})
-	if len(limited) == 0 {
+	return budgets, awaitsSnapshot
+}
+
+// backlogs lists the followers that are behind although this leader needs them.
+func (g *Group) backlogs() (all []Backlog) {
+	t := g.leadership.Load()
+	if t == nil {
 		return nil
 	}
-	set, err := g.voterSet()
-	if err != nil {
-		return limited
-	}
-	for i := range limited {
-		others := slices.DeleteFunc(slices.Clone(set.others), func(v voter) bool {
-			p, known := g.trans.FollowerProgress(transport.ServerID(v.node, v.replica))
-			return v.node == limited[i].Node || !known || !answers(p) || p.NoSpace || p.Snapshot
-		})
-		limited[i].Spare = len(others)+1 > set.voters/2
-	}
-	return limited
+	uncommitted := g.log.BytesAfter(g.raft.CommitIndex())
+	g.trans.Followers(func(id raft.ServerID, p transport.Progress) {
+		node, _, err := transport.ParseServerID(string(id))
+		if err != nil || !p.Needed || !g.answers(t, p) {
+			return
+		}
+		missing := g.log.BytesAfter(max(p.Acked, p.Applied))
+		switch {
+		case p.Snapshot:
+			all = append(all, Backlog{Node: node, Missing: max(p.SnapshotBytes, p.SnapshotSent) - p.SnapshotSent})
+		case p.Deferring || missing-uncommitted >= reportedBacklog:
+			all = append(all, Backlog{Node: node, Missing: uint64(missing), Unapplied: p.BacklogBytes})
+		}
+	})
+	return all
+}
+
+// answers reports whether a follower has recently answered a leadership.
+func (g *Group) answers(t *leadership, p transport.Progress) bool {
+	return p.Term == t.term && time.Since(p.LastContact) <= 2*g.store.election.Timeout()
 }
 
 // choose sets the leadership's limit. Only the stall detector calls it.
@@ -256,6 +333,14 @@ type Flow struct {
 	// SlowedBy has an element for each shard led here whose writes have recently waited: the node
 	// whose budget they waited for. Exempt has one for each whose slow follower is ignored.
 	SlowedBy, Exempt []shardmap.NodeID
+	// Backlogs lists the followers that are behind although a shard led here needs them.
+	Backlogs []Backlog
+}
+
+// Backlog estimates the bytes that a follower has yet to receive, and those that it has only stored.
+type Backlog struct {
+	Node               shardmap.NodeID
+	Missing, Unapplied uint64
 }
 
 // Flow returns what is known now.
@@ -266,7 +351,9 @@ func (s *Store) Flow() Flow {
 		if slowedBy != "" {
 			f.SlowedBy = append(f.SlowedBy, slowedBy)
 		}
-		if exempt != "" {
+		backlogs := g.backlogs()
+		f.Backlogs = append(f.Backlogs, backlogs...)
+		if exempt != "" && !slices.ContainsFunc(backlogs, func(b Backlog) bool { return b.Node == exempt }) {
 			f.Exempt = append(f.Exempt, exempt)
 		}
 	}

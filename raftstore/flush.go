@@ -149,7 +149,7 @@ func (f *flusher) flush() {
 // logBytes is what counts towards MaxLogBytes.
 func (f *flusher) logBytes() (sum int64) {
 	for _, g := range f.store.Groups() {
-		sum += g.log.Bytes() - g.log.PinnedBytes()
+		sum += g.log.Bytes() - g.log.PinnedBytes() - g.deferredBytes()
 	}
 	return sum
 }

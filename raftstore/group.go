@@ -149,6 +149,7 @@ func (s *Store) openWith(rec shardmap.Record, replica shardmap.ReplicaID, known 
 	}
 	g.changes.Store(known)
 	g.timeFloor.Store(reached)
+	g.flow.gate = g.newGate()
 	g.queue.node, g.reads.node = &s.writes, &s.reads
 	g.proposals = newProposalTable(g.releaseProposal)
 	g.lag.stall, g.holdsUp = newStallState(s.opts.DiskStallTimeout), newStallState(s.opts.DiskStallTimeout)

@@ -179,7 +179,7 @@ func Open(o Options) (*Store, error) {
 	o.Network.OnReadIndex(s.serveReadIndex)
 	o.Network.OnPoll(s.answerPoll)
 	o.Network.OnEntries(s.takesEntries)
-	o.Network.OnWriteStall(s.declinesInStall)
+	o.Network.OnAppend(s.flow.admitAppend)
 	o.Network.OnSnapshot(s.admitSnapshot)
 	o.Network.OnSnapshotViews((*snapshotHost)(s))
 	if err := s.boot(histories); err != nil {

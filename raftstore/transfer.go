@@ -215,6 +215,9 @@ func (g *Group) unfit(t *leadership, v voter, whole bool) error {
 			g.shard, v.node.Short(), time.Since(p.LastContact).Round(time.Millisecond))
 	case p.Snapshot:
 		return kverr.New(kverr.Unavailable, "shard %d: node %s is behind: it needs a snapshot", g.shard, v.node.Short())
+	case p.Deferring:
+		return kverr.New(kverr.Unavailable, "shard %d: node %s is behind: it has applied the log up to index %d of %d",
+			g.shard, v.node.Short(), p.Applied, last)
 	case whole && p.Acked < last:
 		return kverr.New(kverr.Unavailable, "shard %d: node %s is behind: it has replicated the log up to index %d of %d",
 			g.shard, v.node.Short(), p.Acked, last)

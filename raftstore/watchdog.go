@@ -202,7 +202,7 @@ func (c *replicaCheck) reset(now time.Time) {
 // being applied the stall detector decides whether that takes too long.
 func (w *watchdog) examineLeader(c *replicaCheck, now time.Time) {
 	entries, bytes := c.group.proposals.inFlight(c.leadership.term)
-	if entries == 0 || c.group.applying.Load() {
+	if entries == 0 || c.group.applying.Load() || c.group.quorumCatchesUp(c.moved) {
 		c.moved = now
 		return
 	}
@@ -216,6 +216,15 @@ func (w *watchdog) examineLeader(c *replicaCheck, now time.Time) {
 	case now.Sub(c.asked) >= w.transferTimeout():
 		w.apply(c, remedyStuckTransfer, now, stood, c.group.restartStuckTransfer)
 	}
+}
+
+// quorumCatchesUp reports whether a follower that the quorum needs has come closer to this leader's log
+// since some time, or has a reason not to. Another leader would have to wait for it just the same.
+func (g *Group) quorumCatchesUp(since time.Time) (catchesUp bool) {
+	g.trans.Followers(func(_ raft.ServerID, f transport.Progress) {
+		catchesUp = catchesUp || f.Needed && (f.Moved.After(since) || f.Snapshot || f.Declines())
+	})
+	return catchesUp
 }
 
 // timeToSend allows for a slow line to each follower, half a MiB in a second.
@@ -258,7 +267,7 @@ func (w *watchdog) examineSelf(c *replicaCheck, now time.Time) {
 	g := c.group
 	heard := g.trans.KnownCommit()
 	if heard.Term != g.raft.CurrentTerm() || time.Since(heard.At) > g.store.election.Timeout() ||
-		heard.Index <= c.commit || g.trans.Receiving() || g.trans.Declining() {
+		heard.Index <= c.commit || g.trans.Receiving() || g.trans.Declining() || g.trans.Deferring() {
 		c.moved = now
 		return
 	}

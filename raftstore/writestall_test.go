@@ -11,8 +11,10 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
+	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
 	"github.com/ringfort/ringfort/internal/hang"
 	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/shardmap"
 )
 
 // slowTables is a state database whose tables take long to sync, or hang. Pebble holds no lock
@@ -135,10 +137,17 @@ func TestD1_AHungFlushEndsTheNode(t *testing.T) {
 	})
 }
 
-// Writes that no quorum would take are rejected as not applied, and reads continue.
+// Writes that no quorum would take are rejected as not applied, and reads continue. These followers
+// ignore that they are needed, as those of earlier releases do.
 func TestALeaderRejectsWritesWhileItsQuorumIsNearAWriteStall(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		g, _, tables := slowFollowers(t, 2, 12*time.Second)
+		g, nodes, tables := slowFollowers(t, 2, 12*time.Second)
+		nodes[0].cluster.lose(func(_, _ shardmap.NodeID, m *peerv1.Message) bool {
+			if a := m.GetAppend(); a != nil {
+				a.Needed = false
+			}
+			return false
+		})
 		mustPut(t, g, "a", "1")
 		var err error
 		for i := 0; err == nil && i < 200; i++ {

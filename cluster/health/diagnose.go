@@ -20,7 +20,7 @@ func Diagnose(answer *adminv1.ClusterStatusResponse, now time.Time) *Report {
 		Nodes: []Node{}, Shards: []Shard{}, Leaders: []Leader{}, Problems: []Problem{}, Warnings: []Problem{},
 	}
 	byID := RefsByID(answer.GetNodes())
-	slows, exempt := flowCounts(answer.GetNodes())
+	flows := flowsByNode(answer.GetNodes())
 	for _, n := range answer.GetNodes() {
 		status.Upgrading = status.Upgrading || n.GetNewestLevel() > max(answer.GetLevel(), shardmap.FirstLevel)
 		status.Nodes = append(status.Nodes, Node{
@@ -32,7 +32,7 @@ func Diagnose(answer *adminv1.ClusterStatusResponse, now time.Time) *Report {
 			Unreachable: n.GetUnreachable(), reason: n.GetUnreachableReason(), Links: n.GetLinksUp(), Broken: BrokenLinks(n.GetLinksDown(), byID),
 			refused: n.GetRefused(), Settings: n.GetSharedSettings(), certificate: n.GetCertificate(),
 			refusedScans: n.GetRefusedScans(), refusedWatches: n.GetRefusedWatches(),
-			slowsShards: slows[n.GetNode().GetId()], exemptShards: exempt[n.GetNode().GetId()],
+			flow: flows[n.GetNode().GetId()],
 		})
 	}
 	for _, s := range answer.GetShards() {

@@ -116,7 +116,7 @@ type Node struct {
 	certificate *adminv1.Certificate
 
 	refusedScans, refusedWatches string // why, if a limit has done so recently
-	slowsShards, exemptShards    int    // by flow control
+	flow                         nodeFlow
 }
 
 // Serving reports whether the node answers as a member of the cluster.

@@ -1,6 +1,7 @@
 package flow
 
 import (
+	"cmp"
 	"sync"
 	"time"
 )
@@ -27,6 +28,8 @@ type Progress struct {
 	Bytes, Applied uint64
 	// Committed is the commit index that it last heard from another replica as the leader.
 	Committed uint64
+	// Deferring says that it stores entries which it cannot apply yet.
+	Deferring bool
 }
 
 // Intake follows what one replica applies. Takes may be called concurrently, but the other methods
@@ -76,6 +79,9 @@ func (in *Intake) Budget(share, burst float64) float64 {
 	if len(in.commits) == 0 {
 		return share
 	}
+	if in.standsStill() && in.last.Deferring { // every write adds to its backlog
+		return min(share, minCatchUpRate)
+	}
 	if in.standsStill() { // it hangs or waits for a snapshot, and fewer writes would not help
 		return Unlimited
 	}
@@ -95,6 +101,12 @@ func (in *Intake) allow(share, burst float64) {
 		return
 	}
 	in.allowed.set(in.last.At, share*declineMargin, share+burst)
+}
+
+func (in *Intake) allowedRate() float64 {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	return cmp.Or(in.allowed.rate, Unlimited)
 }
 
 func (in *Intake) inDebt() bool {

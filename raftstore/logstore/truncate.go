@@ -16,6 +16,13 @@ func (g *Group) Bytes() int64 {
 	return g.sizes.bytes()
 }
 
+// BytesAfter estimates the part of Bytes that follows an index.
+func (g *Group) BytesAfter(index uint64) int64 {
+	g.mu.RLock()
+	defer g.mu.RUnlock()
+	return g.sizes.after(index)
+}
+
 // TruncationPoint is the highest index such that at least keep bytes of log lie after
 // it, to within about 1/256 of the log: truncate up to it to keep that much. It is the
 // boundary when the log is shorter, 0 without a log.

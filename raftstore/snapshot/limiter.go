@@ -9,7 +9,8 @@ import (
 
 // Limiter bounds the bytes per second of all transfers that share it. A nil Limiter has no limit.
 type Limiter struct {
-	tokens atomic.Pointer[rate.Limiter] // nil while there is no limit
+	tokens    atomic.Pointer[rate.Limiter] // nil while there is no limit
+	suspended atomic.Bool
 }
 
 // NewLimiter returns a limiter with a rate as for SetRate.
@@ -30,8 +31,11 @@ func (l *Limiter) SetRate(bytesPerSecond int64) {
 	l.tokens.Store(rate.NewLimiter(rate.Limit(bytesPerSecond), piece))
 }
 
+// SetSuspended lifts the limit or restores it, also for transfers in progress.
+func (l *Limiter) SetSuspended(suspended bool) { l.suspended.Store(suspended) }
+
 func (l *Limiter) bucket() *rate.Limiter {
-	if l == nil {
+	if l == nil || l.suspended.Load() {
 		return nil
 	}
 	return l.tokens.Load()

@@ -42,7 +42,6 @@ type follower struct {
 	committed uint64        // how far it has committed, by its latest answer in the term
 	beaten    time.Time     // when the latest heartbeat was sent
 	storing   time.Time     // when it last answered one in place of its raft, see acceptHeartbeat
-	applied   uint64        // its applied index, by its latest answer
 	matches   bool          // its log is known to match, so requests need no probe
 }
 
@@ -74,6 +73,11 @@ type Progress struct {
 	LowSpace bool
 	// WriteBudget is the bytes per second that it can absorb, by its latest answer; 0 is no limit.
 	WriteBudget uint64
+	// Deferring says that it has a backlog of committed entries, of about BacklogBytes after Applied.
+	Deferring             bool
+	Applied, BacklogBytes uint64
+	// Needed is what SetNeeded has set.
+	Needed bool
 	// Failures counts what had no answer, snapshots too.
 	Failures uint64
 }
@@ -257,8 +261,9 @@ func (f *follower) noteDeclined(err error) bool {
 func (f *follower) noteAnswer(a *peerv1.AppendEntriesResult) (needsAppend bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.progress.LowSpace, f.applied = a.GetLowSpace(), a.GetApplied()
+	f.progress.LowSpace, f.progress.Applied = a.GetLowSpace(), a.GetApplied()
 	f.progress.WriteBudget = a.GetWriteBudget()
+	f.progress.Deferring, f.progress.BacklogBytes = a.GetDeferring(), a.GetBacklogBytes()
 	switch {
 	case a.GetTerm() > f.progress.Term:
 		f.committed = 0 // nothing is known of it
@@ -373,24 +378,6 @@ func (g *Group) SetWriteBudget(bytesPerSecond uint64) { g.writeBudget.Store(byte
 
 // errWriteStall says that a follower has declined entries because its database cannot keep up.
 var errWriteStall = errors.New("the replica's database cannot keep up with the writes")
-
-// declines says why an append, which may be nil, is declined, if it is.
-func (n *Network) declines(group uint64, m *peerv1.AppendEntries) (why peerv1.Refusal, detail string) {
-	if len(m.GetEntries()) == 0 {
-		return peerv1.Refusal_REFUSAL_NONE, ""
-	}
-	bytes := 0
-	for _, e := range m.GetEntries() {
-		bytes += len(e.GetData())
-	}
-	if takes := n.entries.Load(); takes != nil && !(*takes)(bytes) {
-		return peerv1.Refusal_REFUSAL_NO_SPACE, ""
-	}
-	if stalls := n.writeStall.Load(); stalls != nil && (*stalls)(group, bytes) {
-		return peerv1.Refusal_REFUSAL_WRITE_STALL, errWriteStall.Error() // earlier releases log the detail
-	}
-	return peerv1.Refusal_REFUSAL_NONE, ""
-}
 
 // Declining reports whether this replica refuses entries or snapshots for lack of disk
 // space or in a write stall: it did so when they last came.

@@ -41,7 +41,8 @@ type Group struct {
 	writeBudget atomic.Uint64                 // see SetWriteBudget
 	retainFrom  atomic.Uint64                 // see RetainFrom
 
-	catchUp *catchup.Tracker
+	catchUp  *catchup.Tracker
+	deferral deferral
 
 	suggested atomic.Pointer[suggestion] // see SuggestSource
 
@@ -272,8 +273,9 @@ func (g *Group) RequestPreVote(_ raft.ServerID, target raft.ServerAddress,
 	if v == nil {
 		return errMismatch(g.nodeOf(target))
 	}
+	granted := v.GetGranted() && !g.yieldElection()
 	*resp = raft.RequestPreVoteResponse{
-		RPCHeader: headerOf(target, v.GetProtocol()), Term: v.GetTerm(), Granted: v.GetGranted(),
+		RPCHeader: headerOf(target, v.GetProtocol()), Term: v.GetTerm(), Granted: granted,
 	}
 	return nil
 }

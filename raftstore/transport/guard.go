@@ -69,13 +69,14 @@ func (g *Group) guardedAppend(f *follower, target raft.ServerAddress, r route, a
 func (f *follower) appliedIndex() uint64 {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return f.applied
+	return f.progress.Applied
 }
 
 func (g *Group) withProbe(f *follower, args *raft.AppendEntriesRequest) *peerv1.AppendEntries {
 	m := appendToProto(args)
 	f.mu.Lock()
-	matches, applied := f.matches, f.applied
+	matches, applied := f.matches, f.progress.Applied
+	m.Needed = f.progress.Needed
 	// Only committed entries count: a newer leader may legitimately remove the others.
 	m.Acknowledged = min(f.progress.Acked, args.LeaderCommitIndex)
 	f.mu.Unlock()

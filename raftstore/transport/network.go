@@ -27,7 +27,7 @@ type Network struct {
 	readIndex     atomic.Pointer[ReadIndexFunc]
 	poll          atomic.Pointer[PollFunc]
 	entries       atomic.Pointer[EntriesFunc]
-	writeStall    atomic.Pointer[WriteStallFunc]
+	pace          atomic.Pointer[PaceFunc]
 	admit         atomic.Pointer[AdmitSnapshot]
 	host          atomic.Pointer[SnapshotHost]
 	snapshotSlots chan struct{} // one token for each snapshot being sent

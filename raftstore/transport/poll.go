@@ -82,7 +82,7 @@ func (g *Group) AnnounceCommit(term, index uint64) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	r := &g.mu.received
-	if g.mu.closed || r.term != term || r.last < index || r.committed >= index {
+	if g.mu.closed || r.term != term || r.last < index || r.committed >= index || g.Deferring() {
 		return
 	}
 	select {

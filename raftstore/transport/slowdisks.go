@@ -60,14 +60,6 @@ func (f *follower) isStoring(within time.Duration) bool {
 	return time.Since(f.storing) < within
 }
 
-// WriteStallFunc answers whether a group declines entries with so many bytes of data because the
-// node's database cannot keep up. It is called from the goroutine that reads a stream and must not
-// block.
-type WriteStallFunc func(group uint64, bytes int) bool
-
-// OnWriteStall sets who decides that. The sender repeats a declined append, as with OnEntries.
-func (n *Network) OnWriteStall(f WriteStallFunc) { n.writeStall.Store(&f) }
-
 // SetDiskDelay sets what this node reports to AskDiskDelay.
 func (n *Network) SetDiskDelay(delay time.Duration) { n.diskDelay.Store(int64(delay)) }
 

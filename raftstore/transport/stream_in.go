@@ -18,6 +18,7 @@ type inbound struct {
 	net  *Network
 	node shardmap.NodeID // whose hello was accepted
 	run  uint64          // identifies that node's process; 0 if it does not say
+	lane peerv1.Lane
 	out  *outbox
 }
 
@@ -81,7 +82,7 @@ func (in *inbound) exchangeHellos(stream peerv1.Peer_ExchangeServer) error {
 		return err
 	}
 	h := first.GetHello()
-	in.node = shardmap.NodeID(h.GetFromNode())
+	in.node, in.lane = shardmap.NodeID(h.GetFromNode()), h.GetLane()
 	if h.GetNewestLevel() >= shardmap.RecoveryLevel { // earlier builds cannot be asked for probes
 		in.run = h.GetGenerations().GetOwn().GetRun()
 	}
@@ -135,7 +136,8 @@ func (in *inbound) dispatch(m *peerv1.Message) {
 		in.refuse(ref, peerv1.Refusal_REFUSAL_UNKNOWN_REPLICA, "")
 		return
 	}
-	if why, detail := in.net.declines(ref.group, m.GetAppend()); why != peerv1.Refusal_REFUSAL_NONE {
+	commit, why, detail := in.admit(g, m.GetAppend())
+	if why != peerv1.Refusal_REFUSAL_NONE {
 		g.declined.Store(time.Now().UnixNano())
 		in.refuse(ref, why, detail)
 		return
@@ -154,6 +156,7 @@ func (in *inbound) dispatch(m *peerv1.Message) {
 			in.refuse(ref, refusal, detail)
 			return
 		}
+		args.LeaderCommitIndex = commit
 	}
 	g.noteKnownCommit(m.GetAppend())
 	if m.GetVote() != nil {
@@ -194,6 +197,7 @@ func (in *inbound) describe(g *Group, a *peerv1.AppendEntriesResult) *peerv1.App
 	a.LowSpace, a.Committed, a.Applied = in.net.lowSpace.Load(), g.committed(), g.guard.Applied()
 	a.NeedsProbe = g.sender.awaitsProbe(in.run)
 	a.WriteBudget = g.writeBudget.Load()
+	a.Deferring, a.BacklogBytes = g.Deferring(), g.deferral.bytes.Load()
 	return a
 }
 
@@ -282,7 +286,7 @@ func (g *Group) Campaign() {
 
 // Succeed is Campaign for a replica whose leader has ended, if it may campaign.
 func (g *Group) Succeed() {
-	if g.net.opts.MayCampaign(g.id, g.replica) {
+	if g.net.opts.MayCampaign(g.id, g.replica) && !g.Deferring() {
 		g.Campaign()
 	}
 }
