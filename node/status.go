@@ -146,7 +146,7 @@ func (n *Node) now() time.Time { return time.UnixMicro(int64(n.deps.Clock.WallMi
 // diskUsage is what is known of the disk without asking it.
 func diskUsage(d raftstore.Disk, dir string) *adminv1.DiskUsage {
 	u := &adminv1.DiskUsage{SpaceLevel: d.Space.Level.String(), Dir: dir, Hangs: d.LogStalled,
-		WaitsOutStall: d.WaitsOutStall, SyncUs: uint64(d.SyncTime.Microseconds())}
+		WaitsOutStall: d.WaitsOutStall, KeepsServing: d.LogStalled && d.MutedReplicas == 0, SyncUs: uint64(d.SyncTime.Microseconds())}
 	if d.Space.Known {
 		u.FreeBytes, u.TotalBytes, u.LowBytes = proto.Uint64(d.Space.Free), d.Space.Total, d.Space.LowAt
 	}

@@ -24,7 +24,7 @@ type Disk struct {
 	Hangs bool    `json:"disk_hangs"`
 	Sync  float64 `json:"sync_s"` // how long a sync of the log takes; 0 when it did not say
 
-	waitsOutStall bool
+	waitsOutStall, keepsServing bool
 }
 
 // DiskOf converts the disk usage that a node reports, which may be nil.
@@ -35,6 +35,7 @@ func DiskOf(d *adminv1.DiskUsage) Disk {
 	return Disk{
 		Level: d.GetSpaceLevel(), Free: d.FreeBytes, Total: d.GetTotalBytes(), LowAt: d.GetLowBytes(),
 		Dir: d.GetDir(), Hangs: d.GetHangs(), Sync: seconds(d.GetSyncUs()), waitsOutStall: d.GetWaitsOutStall(),
+		keepsServing: d.GetKeepsServing(),
 	}
 }
 
@@ -68,11 +69,17 @@ func (d Disk) problems(node string) []Problem {
 			What: fmt.Sprintf("the disk of %s is stalled, and no other nodes can take over", node),
 			Hint: fmt.Sprintf("check the storage of %s, and whether its file system is frozen: the node keeps running and resumes when its disk does", node),
 		})
+	case d.keepsServing:
+		all = append(all, Problem{
+			Code: DiskStalled,
+			What: fmt.Sprintf("the disk of %s is so slow that it counts as stalled, but its replicas keep serving", node),
+			Hint: fmt.Sprintf("check the storage of %s: every write waits for several of its syncs", node),
+		})
 	case d.Hangs:
 		all = append(all, Problem{
 			Code: DiskStalled,
 			What: fmt.Sprintf("the disk of %s is stalled: its replicas have stepped down", node),
-			Hint: fmt.Sprintf("check the disk of %s: unless it recovers within seconds, the node exits with code 7", node),
+			Hint: fmt.Sprintf("check the disk of %s: if one sync lasts for --disk-exit-timeout, the node exits with code 7", node),
 		})
 	}
 	return all
