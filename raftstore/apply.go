@@ -128,14 +128,7 @@ func (g *Group) applySome(logs []*raft.Log) (n int, err error) {
 func (g *Group) applyLog(batch state.Batch, l *raft.Log, e *batchEffects) (err error) {
 	switch {
 	case l.Type == raft.LogConfiguration:
-		members, err := replicasOf(raft.DecodeConfiguration(l.Data))
-		if err != nil {
-			return err
-		}
-		if err := g.machine.ApplyConfiguration(batch, l.Index, l.Term, l.Data, members); err != nil {
-			return err
-		}
-		return g.machine.RaiseMemberEpoch(batch, recoveredEpoch(l))
+		return applyConfiguration(g.machine, batch, l)
 	case l.Type != raft.LogCommand:
 		return kverr.New(kverr.Internal, "entry of type %s reached the state machine", l.Type)
 	case state.IsSplit(l.Data):
@@ -173,6 +166,17 @@ func (g *Group) applyLog(batch state.Batch, l *raft.Log, e *batchEffects) (err e
 		e.changed = append(e.changed, changes.NewEntry(c, l.Data))
 	}
 	return nil
+}
+
+func applyConfiguration(m *state.Machine, w state.Writer, l *raft.Log) error {
+	members, err := replicasOf(raft.DecodeConfiguration(l.Data))
+	if err != nil {
+		return err
+	}
+	if err := m.ApplyConfiguration(w, l.Index, l.Term, l.Data, members); err != nil {
+		return err
+	}
+	return m.RaiseMemberEpoch(w, recoveredEpoch(l))
 }
 
 // tell shows a committed batch's effects to all who wait for them.

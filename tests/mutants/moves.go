@@ -123,7 +123,7 @@ var moves = []Mutant{
 		Bug:  "A shard goes on from a replica that was behind, and the cluster goes on sending clients to the lost members, whose record is newer (TiKV's unsafe recovery has to raise the region's epoch).",
 		Edits: []Edit{{
 			File: "raftstore/apply.go",
-			Old:  "return g.machine.RaiseMemberEpoch(batch, recoveredEpoch(l))",
+			Old:  "return m.RaiseMemberEpoch(w, recoveredEpoch(l))",
 			New:  "return nil",
 		}},
 		Suite: []string{"levels"},
