@@ -50,6 +50,7 @@ type Controller struct {
 	ended      chan struct{}  // tells Run that one of them has ended
 	forgetting atomic.Bool    // dead nodes are being removed
 	movedBytes atomic.Uint64
+	targets    targets
 	life       context.Context // for steps that outlive their request; ends with Close
 	end        context.CancelFunc
 
@@ -70,7 +71,6 @@ type Controller struct {
 
 	mu        sync.Mutex
 	stayApart map[shardmap.ShardID]time.Time // when a shard last refused to merge with its neighbor
-	avoid     map[shardmap.NodeID]time.Time  // until when a node gets no replicas
 	later     map[shardmap.ShardID]time.Time // until when a shard is not moved
 	// The rest is the latest view of the cluster, for Plan and Stats.
 	view        placement.View

@@ -21,8 +21,6 @@ const (
 	// passPause is the shortest time between two passes. Every step of every move triggers one, and
 	// each asks all nodes for their status.
 	passPause = 200 * time.Millisecond
-	// avoidFor is how long a node receives no replicas after a move to it has failed.
-	avoidFor = time.Minute
 	// laterFor is how long a shard is left alone after a step that failed or made no progress.
 	laterFor = 30 * time.Second
 	// sizeInterval is the time between two checks for shards that are too large or too busy.
@@ -38,10 +36,11 @@ func (c *Controller) reset() {
 	c.given = make(map[placement.HandOver]time.Time)
 	c.uneven, c.loads, c.broken, c.timers = time.Time{}, loads{}, nil, resizeTimers{}
 	c.diverged, c.outages = make(map[[2]uint64]bool), nil
+	c.targets.reset()
 	c.show(placement.View{}, placement.Plan{}, "")
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.avoid, c.later = make(map[shardmap.NodeID]time.Time), make(map[shardmap.ShardID]time.Time)
+	c.later = make(map[shardmap.ShardID]time.Time)
 	c.looked, c.changes.due = false, nil
 }
 

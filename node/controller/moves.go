@@ -157,6 +157,10 @@ func (c *Controller) nextChange(ctx context.Context, system catalog.Catalog, kno
 	if err := c.tellMap(ctx, system, rec); err != nil {
 		return rec, nil, err
 	}
+	if learner, found := learnerBeside(rec, ""); found {
+		answers := !slices.Contains(now.GetSilent(), uint64(learner.ID))
+		c.targets.observe(learnerLink{shard: rec.Shard, learner: learner.ID, fromLeader: true}, answers, time.Now())
+	}
 	old, _ := rec.On(move.From)
 	step, err := nextStep(rec, move.From, move.To, c.cluster.Map().ReplicationFactor(), slices.Contains(now.GetSilent(), uint64(old.ID)))
 	return rec, step, err

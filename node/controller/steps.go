@@ -46,6 +46,11 @@ func (c *Controller) follow(ctx context.Context, system catalog.Catalog, plan pl
 
 // takeStep carries out a planned move, however long it takes, and reports a failure as an event.
 func (c *Controller) takeStep(ctx context.Context, system catalog.Catalog, step placement.Step) error {
+	rec, _ := c.cluster.Map().Shard(step.Shard)
+	if source, found := rec.On(step.From); found && source.Role == shardmap.Learner {
+		// A move is being abandoned. Its target may look healthy again as soon as the copy is deleted.
+		c.targets.failed(step.From, time.Now())
+	}
 	done, err := c.carryOut(ctx, system, step)
 	if err != nil && ctx.Err() != nil {
 		return nil // a later pass resumes it or gives it up
@@ -56,9 +61,9 @@ func (c *Controller) takeStep(ctx context.Context, system catalog.Catalog, step 
 	}
 	c.movedBytes.Add(done.bytes)
 	if errors.Is(err, errTarget) {
-		c.mu.Lock()
-		c.avoid[step.To] = time.Now().Add(avoidFor)
-		c.mu.Unlock()
+		c.targets.failed(step.To, time.Now())
+	} else if err == nil {
+		c.targets.succeeded(step.To)
 	}
 	if err != nil {
 		c.RecordEvent(ctx, system, &adminv1.Event{

@@ -28,6 +28,7 @@ func (c *Controller) survey(m *shardmap.Map, status *adminv1.ClusterStatusRespon
 	defer c.mu.Unlock()
 	lost, why := c.surveyNodes(&v, m, status, now)
 	why = append(why, c.surveyShards(&v, m, status, now)...)
+	c.surveyLearners(&v, m, status, now)
 	if wait := divergenceWait(status); wait != "" {
 		v.Even, why = false, append(why, wait)
 	}
@@ -101,6 +102,23 @@ func (c *Controller) surveyShards(v *placement.View, m *shardmap.Map, status *ad
 	return why
 }
 
+// surveyLearners gives up the learners that stay out of reach although their nodes are not dead. A shard
+// has only one learner, so each would block its repair.
+func (c *Controller) surveyLearners(v *placement.View, m *shardmap.Map, status *adminv1.ClusterStatusResponse, now time.Time) {
+	serving := make(map[shardmap.NodeID]bool)
+	for _, s := range status.GetNodes() {
+		serving[shardmap.NodeID(s.GetNode().GetId())] = s.GetReachable() && s.GetPhase() == PhaseServing
+	}
+	for _, rec := range v.Records {
+		if learner, found := learnerBeside(rec, ""); found {
+			c.targets.observe(learnerLink{shard: rec.Shard, learner: learner.ID}, serving[learner.Node], now)
+		}
+	}
+	for _, learner := range c.targets.unreachable(m) {
+		v.Lost[learner] = true
+	}
+}
+
 // senders returns the nodes that may send a shard's data: its leader, and the voters that have caught
 // up. If the replicas differ, a move chooses a leader that can be trusted, and only that one sends.
 func senders(s *adminv1.ShardSummary, rec shardmap.Record, level int) []shardmap.NodeID {
@@ -129,7 +147,7 @@ func (c *Controller) condition(node shardmap.Node, s *adminv1.NodeSummary, now t
 		return placement.Leaving
 	case silent && now.Sub(since) >= unfitAfter, s.GetDisk().GetHangs(), s.GetReachable() && s.GetDisk().GetSpaceLevel() != diskspace.OK.String():
 		return placement.Unfit
-	case !s.GetReachable(), s.GetPhase() != PhaseServing, now.Before(c.avoid[node.ID]):
+	case !s.GetReachable(), s.GetPhase() != PhaseServing, c.targets.avoids(node.ID, now):
 		return placement.Closed
 	}
 	return placement.Open

@@ -21,9 +21,10 @@ import (
 var errSourceFailed = errors.New("the source of the snapshot failed")
 
 // sourceTimeout is how long a source may fail before its files are given up: about as long as it
-// takes to send them again at the default rate.
+// takes to send them again at the default rate. Half a minute covers a broken connection. A source that is
+// away for longer has probably stopped, and its view does not survive that.
 func sourceTimeout(staged uint64) time.Duration {
-	return max(5*time.Second, time.Duration(staged>>26)*time.Second)
+	return min(max(5*time.Second, time.Duration(staged>>26)*time.Second), 30*time.Second)
 }
 
 // suggestion is the node that should send a snapshot to a replica.
