@@ -16,6 +16,7 @@ type Account struct {
 	mu      sync.Mutex
 	held    int
 	charged atomic.Int64 // written under mu
+	request bool         // see NewRequestAccount
 }
 
 // NewAccount returns an empty account.
@@ -49,12 +50,23 @@ func (a *Account) Cover(bytes int) error {
 
 func (a *Account) growLocked(held int) error {
 	if was, now := int(a.charged.Load()), chargeFor(held); now > was {
-		if p := a.pool.Load(); !p.Hold(now-was, max(was, 1)) { // an empty account is limited to its share too
-			return p.Refusal()
+		if err := a.hold(was, now); err != nil {
+			return err
 		}
 		a.charged.Store(int64(now))
 	}
 	a.held = held
+	return nil
+}
+
+func (a *Account) hold(was, now int) error {
+	p := a.pool.Load()
+	if a.request {
+		return p.holdRequest(was, now)
+	}
+	if !p.Hold(now-was, max(was, 1)) { // an empty account is limited to its share too
+		return p.Refusal()
+	}
 	return nil
 }
 

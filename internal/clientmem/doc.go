@@ -16,6 +16,8 @@
 //   - CM3 A client that keeps the node waiting loses its memory: after [ScarceWait] while more than half
 //     of the pool is in use, after [Lag] if its memory does not fit, and after [MaxWait] in any case.
 //     No client is evicted for an account within its allowance.
+//   - CM4 A request that exceeds what an idle node would give it is refused as too large, and not as
+//     overloaded, at the latest when memory is no longer scarce.
 //
 // # Goroutines and locks
 //

@@ -125,7 +125,7 @@ func (c *Console) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 
 func (c *Console) serve(w http.ResponseWriter, req *http.Request, route route) {
 	frame := frame{Node: c.opts.Node, Section: route.section}
-	memory := c.opts.Executor.Memory().NewAccount()
+	memory := c.opts.Executor.Memory().NewRequestAccount()
 	defer memory.Release()
 	credentials := credentialsOf(req)
 	ctx, err := c.opts.Executor.Authenticate(req.Context(), credentials)

@@ -190,9 +190,9 @@ func TestBadFormsAreRefused(t *testing.T) {
 func TestFormsAndPagesAreCharged(t *testing.T) {
 	o := nodetest.Options{Nodes: 1, Configure: func(_ int, c *config.Config) { c.MaxClientMemory = 32 << 20 }}
 	withCluster(t, o, func(t *testing.T, _ cluster, b *browser) {
-		// One request may take an eighth of the memory, which this page would exceed.
+		// One request may take a ninth of the memory, which this page would exceed.
 		b.put("k", strings.Repeat("\x00", 256<<10))
-		b.get("/ui/data/edit?key=k&as=hex").want(http.StatusServiceUnavailable)
+		b.get("/ui/data/edit?key=k&as=hex").want(http.StatusBadRequest)
 		// Together, these would exceed all of it if it were not released.
 		for range 20 {
 			b.send("GET", "/ui/data/edit?key=k&as=base64", "").want(http.StatusOK)

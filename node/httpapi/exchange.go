@@ -52,7 +52,7 @@ type exchange struct {
 
 func newExchange(s *Server, w http.ResponseWriter, r *http.Request) *exchange {
 	return &exchange{
-		server: s, executor: s.executor, memory: s.executor.Memory().NewAccount(), ctx: r.Context(),
+		server: s, executor: s.executor, memory: s.executor.Memory().NewRequestAccount(), ctx: r.Context(),
 		r: r, bodyUnread: r.ContentLength != 0, w: w, conn: http.NewResponseController(w),
 	}
 }

@@ -112,8 +112,8 @@ func TestH6AnEventThatNeverFitsEndsTheWatch(t *testing.T) {
 		for (e.name == "change" || e.name == "progress") && time.Since(ended) < time.Second {
 			e = s.next()
 		}
-		if time.Since(ended) >= time.Second || decode[problem](t, e.data).Code != "overloaded" {
-			t.Errorf("after 35 seconds, the watch has not ended as overloaded: %+v", e)
+		if time.Since(ended) >= time.Second || decode[problem](t, e.data).Code != "too-large" {
+			t.Errorf("after 35 seconds, the watch has not ended as too large: %+v", e)
 		}
 		a.wantRefusedWatches("--max-client-memory")
 	})
@@ -164,6 +164,6 @@ func TestH6AResultThatDoesNotFitIsNotEncoded(t *testing.T) {
 		if allocated := after.TotalAlloc - before.TotalAlloc; allocated > 18*mib {
 			t.Errorf("the request allocated %d MiB", allocated/mib)
 		}
-		r.wantProblem(429, "overloaded")
+		r.wantProblem(413, "too-large")
 	})
 }

@@ -124,7 +124,7 @@ func fatalReply(err error) (protocol.Value, bool) {
 	if _, is := errors.AsType[*protocol.Error](err); is {
 		return protocol.Errorf("ERR %v", err), true
 	}
-	if errors.Is(err, kverr.Overloaded) || errors.Is(err, kverr.Unauthenticated) {
+	if errors.Is(err, kverr.Overloaded) || errors.Is(err, kverr.TooLarge) || errors.Is(err, kverr.Unauthenticated) {
 		return command.Failure(err), true
 	}
 	return protocol.Null, false

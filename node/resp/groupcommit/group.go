@@ -41,7 +41,7 @@ func (c *Committer) run(jobs []*Job, id queueID) {
 		return
 	}
 	g.ctx = g.jobs[0].ctx
-	g.memory = access.From(g.ctx).Usage.Memory(c.executor.Memory()).NewAccount()
+	g.memory = access.From(g.ctx).Usage.Memory(c.executor.Memory()).NewRequestAccount()
 	defer g.memory.Release()
 	for deadline := time.Now().Add(groupTimeout); len(g.jobs) > 0 && g.attempt(); {
 		// A smaller job is more likely to win a race, except on a single busy key.
