@@ -71,8 +71,11 @@ func (c *conn) write(reply protocol.Value) {
 }
 
 func textBytes(v protocol.Value) int {
-	n := len(v.Text)
-	for _, item := range v.Items {
+	if v.Len() == 0 {
+		return len(v.Text)
+	}
+	n := 0
+	for _, item := range v.All() {
 		n += textBytes(item)
 	}
 	return n

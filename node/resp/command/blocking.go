@@ -130,8 +130,8 @@ func withKey(key []byte, popped protocol.Value) protocol.Value {
 		return popped
 	case popped.Kind == protocol.KindBulk:
 		return protocol.Array(name, popped)
-	case len(popped.Items) == 2:
-		return protocol.Array(name, popped.Items[0], popped.Items[1])
+	case popped.Len() == 2:
+		return protocol.Array(name, popped.Item(0), popped.Item(1))
 	}
 	return protocol.NullArray
 }

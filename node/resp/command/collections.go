@@ -64,13 +64,9 @@ func planScan(key []byte, cmd *collection.Command) Plan {
 		if reply.IsError() || match == glob.All && !skipsEmpty {
 			return reply
 		}
-		var matches []protocol.Value
-		for element := range slices.Chunk(reply.Items[1].Items, width) {
-			if name := string(element[0].Text); match.Matches(name) && (name != "" || !skipsEmpty) {
-				matches = append(matches, element...)
-			}
-		}
-		return protocol.Array(reply.Items[0], protocol.Array(matches...))
+		return protocol.Array(reply.Item(0), reply.Item(1).Filter(width, func(name protocol.Value) bool {
+			return match.Matches(string(name.Text)) && (len(name.Text) > 0 || !skipsEmpty)
+		}))
 	})
 }
 
@@ -83,29 +79,14 @@ func OnCollection(key []byte, cmd *collection.Command) *kvv1.Operation {
 	return op
 }
 
-// CollectionReply returns the reply in a successful answer to OnCollection.
+// CollectionReply returns the reply in a successful answer to OnCollection. An aggregate is packed.
 func CollectionReply(a *kvv1.Answer) protocol.Value {
 	if a.DetailDropped {
 		return errResultLost
 	}
-	reply, err := collection.DecodeReply(a.Value)
+	reply, err := protocol.Packed(a.Value)
 	if err != nil {
 		return Failure(err)
 	}
-	return fromCollection(reply)
-}
-
-var replyKinds = [...]protocol.Kind{
-	collection.KindNull: protocol.KindNull, collection.KindNullArray: protocol.KindNullArray, collection.KindInt: protocol.KindInt,
-	collection.KindStatus: protocol.KindStatus, collection.KindError: protocol.KindError, collection.KindBulk: protocol.KindBulk,
-	collection.KindDouble: protocol.KindDouble, collection.KindArray: protocol.KindArray, collection.KindSet: protocol.KindSet,
-	collection.KindMap: protocol.KindMap, collection.KindPairs: protocol.KindPairs,
-}
-
-func fromCollection(reply collection.Reply) protocol.Value {
-	v := protocol.Value{Kind: replyKinds[reply.Kind], Int: reply.Int, Text: reply.Text, Items: make([]protocol.Value, len(reply.Items))}
-	for i, item := range reply.Items {
-		v.Items[i] = fromCollection(item)
-	}
-	return v
+	return reply
 }

@@ -2,7 +2,6 @@ package command
 
 import (
 	"bytes"
-	"slices"
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/internal/collection"
@@ -141,14 +140,10 @@ func poppedFrom(key []byte, popped protocol.Value) protocol.Value {
 	switch {
 	case popped.IsError():
 		return popped
-	case len(popped.Items) == 0:
+	case popped.Len() == 0:
 		return protocol.NullArray
-	case popped.Kind == protocol.KindPairs: // these are nested in RESP2 too
-		var pairs []protocol.Value
-		for pair := range slices.Chunk(popped.Items, 2) {
-			pairs = append(pairs, protocol.Array(pair...))
-		}
-		popped = protocol.Array(pairs...)
+	case popped.Kind == protocol.KindPairs:
+		popped.Kind = protocol.KindNestedPairs
 	}
 	return protocol.Array(protocol.Bulk(database.Key(key)), popped)
 }

@@ -83,12 +83,12 @@ func (v *View) doCommand(op *kvv1.Operation) *kvv1.Answer {
 
 // call runs a command of package collection, and makes the commit depend on its reply.
 func (v *View) call(name string, key []byte, args ...[]byte) protocol.Value {
-	return fromCollection(v.command(key, collection.NewCommand(name, args...), true))
+	return protocol.FromCollection(v.command(key, collection.NewCommand(name, args...), true))
 }
 
 // send is call for a command whose reply matters only if it is an error.
 func (v *View) send(name string, key []byte, args ...[]byte) protocol.Value {
-	return fromCollection(v.command(key, collection.NewCommand(name, args...), false))
+	return protocol.FromCollection(v.command(key, collection.NewCommand(name, args...), false))
 }
 
 // command returns an error reply for every failure. Those that Redis does not have also abort the view.

@@ -170,7 +170,22 @@ func (v *View) recordsIn(a *kvv1.Answer, e *entry) (collection.Reply, error) {
 		return collection.Reply{}, wire.ErrorFromProto(a.Error)
 	}
 	v.torn = v.torn || a.Version != e.version
-	return collection.DecodeReply(a.Value)
+	reply, err := collection.DecodeReply(a.Value)
+	if err != nil || v.memory == nil {
+		return reply, err
+	}
+	return reply, v.memory.Reserve(itemBytes * countItems(reply))
+}
+
+// itemBytes is what a view keeps for each item that it has fetched, beside the encoding. A record has two.
+const itemBytes = 32
+
+func countItems(reply collection.Reply) int {
+	n := len(reply.Items)
+	for _, item := range reply.Items {
+		n += countItems(item)
+	}
+	return n
 }
 
 // Prefetch reads the elements that operations on collections are likely to need in one round.

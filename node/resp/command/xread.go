@@ -85,8 +85,8 @@ func (x *xread) resolveLatest() (p Plan) {
 			if entries.IsError() {
 				return entries
 			}
-			if x.after[i] = (collection.StreamID{}); len(entries.Items) > 0 {
-				x.after[i], _ = collection.ParseStreamID(entries.Items[0].Items[0].Text, 0)
+			if x.after[i] = (collection.StreamID{}); entries.Len() > 0 {
+				x.after[i], _ = collection.ParseStreamID(entries.Item(0).Item(0).Text, 0)
 			}
 		}
 		return protocol.OK
@@ -125,7 +125,7 @@ func (x *xread) readOne(i int) Plan {
 		switch entries := CollectionReply(a); {
 		case entries.IsError():
 			return entries
-		case len(entries.Items) > 0:
+		case entries.Len() > 0:
 			return protocol.Value{Kind: protocol.KindNestedMap, Items: []protocol.Value{protocol.Bulk(database.Key(x.keys[i])), entries}}
 		}
 		return protocol.NullArray

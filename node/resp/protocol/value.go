@@ -22,9 +22,10 @@ const (
 	KindArray
 	KindPairs // Items alternates as in a map; RESP3 has an array of pairs
 	KindSet
-	KindMap       // Items alternates between keys and values
-	KindNestedMap // a map that RESP2 has as an array of pairs
-	KindPush      // a message that answers no request
+	KindMap         // Items alternates between keys and values
+	KindNestedMap   // a map that RESP2 has as an array of pairs
+	KindNestedPairs // an array of pairs in both versions
+	KindPush        // a message that answers no request
 
 	// KindEnvelope holds a reply and what the server must do before sending it. It is never written.
 	KindEnvelope
@@ -34,8 +35,8 @@ const (
 type Value struct {
 	Kind  Kind
 	Int   int64
-	Text  []byte // of a status, an error or a string; an error starts with its code
-	Items []Value
+	Text  []byte  // of a status, an error or a string; an error starts with its code
+	Items []Value // nil in a packed aggregate
 }
 
 // Replies that many commands share. They must not be modified.
@@ -96,7 +97,7 @@ func (v Value) Size() int {
 
 // Clone returns a copy that shares no bulk strings with v.
 func (v Value) Clone() Value {
-	if v.Kind == KindBulk {
+	if v.Kind == KindBulk || v.packed() {
 		v.Text = slices.Clone(v.Text)
 	}
 	v.Items = slices.Clone(v.Items)

@@ -3,7 +3,6 @@ package protocol
 import (
 	"bufio"
 	"io"
-	"slices"
 	"strconv"
 )
 
@@ -97,11 +96,13 @@ func (w *Writer) double(v Value) {
 }
 
 func (w *Writer) aggregate(v Value) {
-	switch n := int64(len(v.Items)); {
-	case w.RESP3 && v.Kind == KindPairs, !w.RESP3 && v.Kind == KindNestedMap:
+	switch n := int64(v.Len()); {
+	case w.RESP3 && v.Kind == KindPairs, !w.RESP3 && v.Kind == KindNestedMap, v.Kind == KindNestedPairs:
 		w.number('*', n/2)
-		for pair := range slices.Chunk(v.Items, 2) {
-			w.aggregate(Array(pair...))
+		for range n / 2 {
+			w.number('*', 2)
+			w.Write(v.shift())
+			w.Write(v.shift())
 		}
 		return
 	case w.RESP3 && v.Kind == KindMap, v.Kind == KindNestedMap:
@@ -113,7 +114,7 @@ func (w *Writer) aggregate(v Value) {
 	default:
 		w.number('*', n)
 	}
-	for _, item := range v.Items {
-		w.Write(item)
+	for range v.Len() {
+		w.Write(v.shift())
 	}
 }

@@ -2,7 +2,6 @@ package script
 
 import (
 	"fmt"
-	"slices"
 	"strings"
 
 	lua "github.com/yuin/gopher-lua"
@@ -47,17 +46,21 @@ func (m *machine) fromReply(v protocol.Value) lua.LValue {
 	case protocol.KindBulk, protocol.KindVerbatim, protocol.KindDouble:
 		return m.newString(v.Text)
 	case protocol.KindArray, protocol.KindSet, protocol.KindMap, protocol.KindPairs:
-		t := m.newTable(len(v.Items))
-		for i, item := range v.Items {
+		t := m.newTable(v.Len())
+		for i, item := range v.All() {
 			m.rawSet(t, lua.LNumber(i+1), m.fromReply(item))
 		}
 		return t
-	case protocol.KindNestedMap:
-		pairs := protocol.Array()
-		for pair := range slices.Chunk(v.Items, 2) {
-			pairs.Items = append(pairs.Items, protocol.Array(pair...))
+	case protocol.KindNestedMap, protocol.KindNestedPairs:
+		t, first := m.newTable(v.Len()/2), protocol.Null
+		for i, item := range v.All() {
+			if i%2 == 0 {
+				first = item
+			} else {
+				m.rawSet(t, lua.LNumber(i/2+1), m.fromReply(protocol.Array(first, item)))
+			}
 		}
-		return m.fromReply(pairs)
+		return t
 	}
 	return lua.LFalse
 }
