@@ -166,7 +166,12 @@ func (c *conn) runTurn(steps []step) (answered int) {
 	squeezed := false
 	for ; answered < len(steps) && c.out.Err() == nil; answered++ {
 		s := &steps[answered]
-		if squeezed = squeezed || len(steps) > 1 && s.reads() && (slices.ContainsFunc(s.answers, lacksRoom) || s.mayBeTorn()); squeezed && s.reads() {
+		if !squeezed && len(steps) > 1 && s.reads() && (slices.ContainsFunc(s.answers, lacksRoom) || s.mayBeTorn()) {
+			squeezed = true
+			forgetReads(steps[answered:])
+			c.replyMemory.Release()
+		}
+		if squeezed && s.reads() {
 			s.answers = c.do(s.Plan.Ops, r.mode())
 		}
 		if moved, is := r.moved(s.Plan.Ops, s.answers); is {
@@ -181,6 +186,14 @@ func (c *conn) runTurn(steps []step) (answered int) {
 	}
 	c.replyMemory.Release()
 	return answered
+}
+
+func forgetReads(steps []step) {
+	for i := range steps {
+		if steps[i].reads() {
+			clear(steps[i].answers) // the steps share one array
+		}
+	}
 }
 
 // answer writes the reply of a step, and counts it.
