@@ -42,10 +42,16 @@ type Mode struct {
 	// RetryTimeout, if set, ends the retries of a batch after that time, unless one of its writes is in doubt.
 	// Unlike a deadline, it therefore causes no unknown outcomes.
 	RetryTimeout time.Duration
-	// Abandoned, if set, is asked before each attempt at a batch with pops, and ends the attempts by returning
-	// true (X6). It is told whether an earlier one may have been applied. It may be called concurrently.
-	Abandoned func(inDoubt bool) bool
+	// Abandoned, if set, is asked before each attempt at a batch with pops. If it returns true, the pops are
+	// given up, and the other writes continue (X6). It may be called concurrently.
+	Abandoned func() bool
+	// Waiting, if set, observes the wait for each shard.
+	Waiting WaitFunc
 }
+
+// WaitFunc is called when the operations of a shard begin. Its result is called when they end, and is told
+// whether the shard has served the first. Both may be called concurrently.
+type WaitFunc func(shardmap.ShardID) (done func(served bool))
 
 // call is one Do in progress.
 type call struct {

@@ -19,7 +19,7 @@
 //   - X3 A write is applied at most once: all attempts carry the same request id.
 //   - X4 An error of any kind but OutcomeUnknown means that no attempt was applied or will be.
 //   - X5 A pop that may have been applied is retried for popTimeout, and its request id stays valid that long.
-//   - X6 No attempt at a pop starts for a caller that is known to have gone.
+//   - X6 No attempt at a pop starts for a caller that is known to have gone. Its other writes continue.
 //
 // # Goroutines and locks
 //

@@ -10,6 +10,7 @@ import (
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/node/kvserver"
 	"github.com/ringfort/ringfort/node/leadersearch"
+	"github.com/ringfort/ringfort/raftstore/kvop"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -38,6 +39,10 @@ type pending struct {
 }
 
 func (l *lane) run(ctx context.Context) {
+	if l.mode.Waiting != nil && len(l.ops) > 0 {
+		done, first := l.mode.Waiting(l.shard), l.pending[0].index
+		defer func() { done(kindOf(l.answers[first]).Decided()) }()
+	}
 	for len(l.ops) > 0 {
 		if err := l.runBatch(ctx); err != nil {
 			l.abandon(err)
@@ -64,7 +69,10 @@ func (l *lane) runBatch(ctx context.Context) error {
 		}
 	}
 	l.search = leadersearch.Search{Skip: l.opts.Self}
-	for !l.popsForNobody() {
+	for {
+		if err := l.dropAbandonedPops(); err != nil || l.batch == 0 {
+			return err
+		}
 		if err := l.attempt(ctx); err != nil || l.batch == 0 {
 			return err
 		}
@@ -73,7 +81,6 @@ func (l *lane) runBatch(ctx context.Context) error {
 			return errTooLate
 		}
 	}
-	return errAbandoned
 }
 
 func (l *lane) retriesTimedOut() bool {
@@ -151,6 +158,7 @@ func suggestsAnotherLeader(a *kvv1.Answer) bool {
 
 // settle takes the answers to the current batch. The operations that are to be tried again remain in it.
 func (l *lane) settle(answers []*kvv1.Answer) error {
+	answers = answers[:l.withinBudget(answers)]
 	if err := l.charge(answers); err != nil {
 		return err
 	}
@@ -175,6 +183,16 @@ func (l *lane) settle(answers []*kvv1.Answer) error {
 	}
 	l.ops, l.pending = slices.Delete(l.ops, l.batch, len(answers)), slices.Delete(l.pending, l.batch, len(answers))
 	return nil
+}
+
+// withinBudget returns how many answers count. A shard omits reads of collections once earlier ones have used
+// the budget of their batch. The first omitted read then begins the next batch, which keeps the order (X2).
+func (l *lane) withinBudget(answers []*kvv1.Answer) int {
+	i := slices.IndexFunc(answers, func(a *kvv1.Answer) bool { return !kindOf(a).Decided() })
+	if i > 0 && kindOf(answers[i]) == kverr.Overloaded && !isWrite(l.ops[i]) && kvop.IsCommand(l.ops[i]) {
+		return i
+	}
+	return len(answers)
 }
 
 // servedSlots returns the slots of the decided operations, if the batch has other operations too. For each,

@@ -32,9 +32,28 @@ func (l *lane) extendForPops(numbers block) {
 	}
 }
 
-// popsForNobody reports whether another attempt could remove elements that no client receives (X6).
-func (l *lane) popsForNobody() bool {
-	return l.mode.Abandoned != nil && slices.ContainsFunc(l.ops[:l.batch], Pops) && l.mode.Abandoned(l.inDoubt())
+// dropAbandonedPops takes the pops out of the batch if no client would receive their elements (X6). It returns
+// an error if the time of the other writes is over, which only the pops had extended.
+func (l *lane) dropAbandonedPops() error {
+	if l.mode.Abandoned == nil || !slices.ContainsFunc(l.ops[:l.batch], Pops) || !l.mode.Abandoned() {
+		return nil
+	}
+	kept := 0
+	for i, p := range l.pending[:l.batch] {
+		if Pops(l.ops[i]) {
+			p.last = failure(errAbandoned)
+			l.finish(p)
+			continue
+		}
+		l.ops[kept], l.pending[kept] = l.ops[i], p
+		kept++
+	}
+	l.ops, l.pending = slices.Delete(l.ops, kept, l.batch), slices.Delete(l.pending, kept, l.batch)
+	l.batch, l.until = kept, l.deadline
+	if time.Now().After(l.deadline) {
+		return errTooLate
+	}
+	return nil
 }
 
 // Pops reports whether an operation may remove elements for its caller.

@@ -31,9 +31,10 @@ func TestX5_APopInDoubtIsRetriedWhileItsIDIsValid(t *testing.T) {
 			outage(10*time.Second, kverr.Unavailable)
 			w.want(ops, Mode{}, kverr.Unavailable)
 			outage(time.Second, kverr.OutcomeUnknown)
-			w.want(ops, Mode{Abandoned: func(inDoubt bool) bool { return inDoubt }}, kverr.OutcomeUnknown)
+			w.attempts = nil
+			w.want(ops, Mode{Abandoned: func() bool { return len(w.attempts) > 0 }}, kverr.OutcomeUnknown)
 			outage(0, applied)
-			w.want(append(puts(a), ops...), Mode{Abandoned: func(bool) bool { return true }}, applied, kverr.Unavailable)
+			w.want(append(puts(a), ops...), Mode{Abandoned: func() bool { return true }}, applied, kverr.Unavailable)
 		}
 		outage(10*time.Second, kverr.OutcomeUnknown)
 		w.want(puts(a), Mode{}, kverr.OutcomeUnknown)
@@ -67,6 +68,28 @@ func TestX2_TheRefusedTailOfABatchIsRetried(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		w.script(kinds(applied, kverr.Overloaded), kinds(applied))
 		w.want(puts(a, b, c), Mode{}, applied, applied, applied)
+		w.wantAttempts("1:{bar}a,{bar}b,{bar}c 1:{bar}b,{bar}c")
+	})
+}
+
+func TestX6_WritesOutliveAnAbandonedPop(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		for _, first := range kinds(kverr.Unavailable, kverr.OutcomeUnknown) {
+			ops := puts(a, b, c)
+			ops[1].Kind, ops[1].Value = kvv1.OperationKind_OPERATION_KIND_COLLECTION, collection.NewCommand("lpop").Encode()
+			w.script(kinds(first), kinds(applied))
+			w.want(ops, Mode{Abandoned: func() bool { return len(w.attempts) > 0 }}, applied, first, applied)
+			w.wantAttempts("1:{bar}a,{bar}b,{bar}c 1:{bar}a,{bar}c")
+		}
+	})
+}
+
+func TestX2_ReadsBehindAnExpensiveOneAreRepeatedInOrder(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		ops := gets(a, b, c)
+		ops[1].Value = collection.NewCommand("llen").Encode()
+		w.script(kinds(kverr.TxnTooLarge, kverr.Overloaded, applied), kinds(applied))
+		w.want(ops, Mode{}, kverr.TxnTooLarge, applied, applied)
 		w.wantAttempts("1:{bar}a,{bar}b,{bar}c 1:{bar}b,{bar}c")
 	})
 }

@@ -20,6 +20,8 @@
 //   - RP5 A command that names its keys reads and writes all of them at one moment, or is refused.
 //   - RP6 After a refused SELECT, a connection uses no keys until RESET or a SELECT that succeeds,
 //     and a script writes nothing.
+//   - RP7 A transaction or script that only reads writes no log entry, unless its keys keep changing in
+//     several slots, or in more reads than a batch holds.
 //
 // # Goroutines and locks
 //

@@ -1,6 +1,7 @@
 package resp_test
 
 import (
+	"context"
 	"fmt"
 	"io"
 	"slices"
@@ -10,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/internal/failpoint"
 	"github.com/ringfort/ringfort/node/config"
 	"github.com/ringfort/ringfort/node/nodetest"
@@ -93,7 +95,7 @@ func TestGC1_APipelineTakesFewLogEntries(t *testing.T) {
 				} {
 					var keys []string
 					for i := 0; len(keys) <= 500; i++ {
-						if key := fmt.Sprint(name, p, "-", i); p == plainPort || c.leaderOf(key) == node {
+						if key := fmt.Sprint(name, p, "-", i); c.recordOf(key).Shard == c.recordOf(low).Shard || p == clusterPort && c.leaderOf(key) == node {
 							keys = append(keys, key)
 						}
 					}
@@ -125,7 +127,7 @@ func TestGC1_ConnectionsShareTheirCommits(t *testing.T) {
 		var scripts, writes [][]string
 		for i := range 40 {
 			scripts = append(scripts, forEach([]string{"hot"}, rateLimit, strconv.Itoa(i+1)))
-			writes = append(writes, forEach(numbered(16, low, high), fmt.Sprint("SET $key-", i, " ", i), "OK"))
+			writes = append(writes, forEach(numbered(16, low), fmt.Sprint("APPEND $key-", i, " ", i), strconv.Itoa(len(strconv.Itoa(i)))))
 		}
 		for _, pipelines := range [][][]string{scripts, writes} {
 			if n := c.entriesOf(func() { c.sendTogether(pipelines...) }); n > 12 {
@@ -133,9 +135,9 @@ func TestGC1_ConnectionsShareTheirCommits(t *testing.T) {
 			}
 		}
 		s := c.connect(plainPort, 0)
-		s.want(forEach(numbered(16, low, high), "GET $key-39", `"39"`, "EXISTS $key-0 absent", "1")...)
+		s.want(forEach(numbered(16, low), "GET $key-39", `"39"`, "EXISTS $key-0 absent", "1")...)
 		info := s.do("INFO all").Text
-		for _, want := range []string{"cmdstat_eval:calls=40,", "cmdstat_set:calls=640,", "keyspace_hits:32\r", "keyspace_misses:16\r"} {
+		for _, want := range []string{"cmdstat_eval:calls=40,", "cmdstat_append:calls=640,", "keyspace_hits:32\r", "keyspace_misses:16\r"} {
 			if !strings.Contains(info, want) {
 				t.Errorf("INFO lacks %q", want)
 			}
@@ -145,7 +147,7 @@ func TestGC1_ConnectionsShareTheirCommits(t *testing.T) {
 
 func TestGC1_PipelinesOnBusyKeysLoseNoUpdate(t *testing.T) {
 	withCluster(t, nodetest.Options{Nodes: 4}, func(t *testing.T, c *cluster) {
-		keys := numbered(8, low, high)
+		keys := slices.Concat(numbered(4, low, lower), numbered(4, high))
 		var running sync.WaitGroup
 		for i := range 8 {
 			s := c.connect(plainPort, i/2)
@@ -173,8 +175,8 @@ func TestGC2_ACommandFailsAlone(t *testing.T) {
 			{"EVAL return(redis.call('PFADD','text')) 1 declared", "UNSUPPORTED"},
 			{"MULTI", "OK", "DEL text", "QUEUED", "GET", "ERR wrong number", "EXEC", "EXECABORT"},
 		} {
-			keys := numbered(8, fmt.Sprint(low, i), fmt.Sprint(high, i))
-			count := func(owner, want string) []string { return forEach(keys, "INCR $key"+owner, want) }
+			keys := numbered(8, fmt.Sprint("{text}", i))
+			count := func(owner, want string) []string { return forEach(keys, "APPEND $key"+owner+" x", want) }
 			c.sendTogether(
 				count("a", "1"), count("b", "1"),
 				slices.Concat([]string{"SET text x", "OK"}, count("c", "1"), failing, []string{"GETDEL text", `"x"`}, count("c", "2")),
@@ -205,6 +207,54 @@ func TestGC3_ACommandIsAuthorizedAsItsOwnConnection(t *testing.T) {
 	})
 }
 
+// The shard checks only the token of a group's first job, which stays valid here.
+func TestGC3_ATokenThatIsRevokedDuringAGroupWritesNothing(t *testing.T) {
+	withSecureCluster(t, 3, func(t *testing.T, c *cluster) {
+		c.lead("a/k", (c.leader(shardmap.SystemShard)+1)%3)
+		leader, node := c.leaderOf("a/k"), c.leader(shardmap.SystemShard)
+		sessions := []*session{c.withCertificate("limited", plainPort, node), c.withCertificate("limited", plainPort, node), c.logIn(nil, "limited", plainPort, node)}
+		sessions[0].want("SET a/k x", "OK")
+
+		// The first command has its turn while the others queue up. Only its reply passes the cut.
+		c.Network.Cut(leader, node)
+		var waits []func()
+		for i, pairs := range [][]string{{"EVAL return(1) 1 a/k", "1"}, {"APPEND a/k y", "2"}, {"APPEND a/k z", "NOPERM the token"}} {
+			waits = append(waits, sessions[i].start(pairs...))
+			time.Sleep(10 * time.Millisecond)
+		}
+		time.Sleep(100 * time.Millisecond)
+		c.Network.Cut(node, leader)
+		c.Network.Heal(leader, node)
+		waits[0]()
+		time.Sleep(10 * time.Millisecond) // the group is now reading its key
+
+		c.Access.Users[2].Tokens = nil
+		c.StoreAccess()
+		c.Network.Heal(node, leader)
+		waits[1]()
+		waits[2]()
+		sessions[0].want("GET a/k", `"xy"`)
+	})
+}
+
+func TestGC5_EveryVersionOfAGroupWaitsForCacheLeases(t *testing.T) {
+	withNode(t, func(t *testing.T, c *cluster) {
+		const leased = low + "leased"
+		holder := c.leaseAndFallSilent(leased)
+		s := c.connect(plainPort, 0)
+		wait := s.start(forEach([]string{low, low, leased, leased}, "APPEND $key x", "$n")...)
+		time.Sleep(100 * time.Millisecond)
+		c.connect(plainPort, 0).want("EXISTS "+low+" "+leased, "0") // the commands are in one commit, which waits
+		wait()
+		ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
+		defer cancel()
+		if item, _ := holder.Get(ctx, leased); item.Served.By == client.ServedByLease {
+			t.Errorf("the lease still serves %q", item.Value)
+		}
+		s.want("GET "+leased, `"xx"`)
+	})
+}
+
 func TestGC4_ALostShardFailsOnlyItsOwnCommands(t *testing.T) {
 	for _, tags := range [][2]string{{low, high}, {high, low}} { // the lost shard coordinates, or does not
 		withCluster(t, nodetest.Options{Nodes: 2, ReplicationFactor: 1}, func(t *testing.T, c *cluster) {
@@ -222,19 +272,14 @@ func TestGC4_ALostShardFailsOnlyItsOwnCommands(t *testing.T) {
 }
 
 func TestRP3_AGroupInDoubtIsNotRepeated(t *testing.T) {
-	withFailpoints(t, func(t *testing.T, c *cluster, points *failpoint.Set) {
-		s, keys := c.connect(plainPort, 0), numbered(8, low, high)
-		points.Hook(func(name failpoint.Name) {
-			if name == failpoint.TxnDecided {
-				c.Servers[1].HangLog()
-				c.Servers[2].HangLog()
-			}
-		})
+	withFailpoints(t, func(t *testing.T, c *cluster, _ *failpoint.Set) {
+		s, keys := c.connect(plainPort, 0), numbered(8, low)
+		c.Servers[1].HangLog()
+		c.Servers[2].HangLog()
 		s.want(forEach(keys, "INCR $key", "OUTCOMEUNKNOWN", "GET $key", "TRYAGAIN", "PING", "PONG")...)
-		points.Hook(nil)
 		c.Servers[1].Unhang()
 		c.Servers[2].Unhang()
-		c.eventually("the locks are released", func() bool { return s.do("EXISTS "+strings.Join(keys, " ")).Int == 8 })
+		c.eventually("the group has committed", func() bool { return s.do("EXISTS "+strings.Join(keys, " ")).Int == 8 })
 		s.want(forEach(keys, "GET $key", `"1"`)...)
 	})
 }

@@ -3,6 +3,7 @@ package resp_test
 import (
 	"fmt"
 	"io"
+	"runtime"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -18,10 +19,13 @@ const (
 	mib         = 1 << 20
 	smallMemory = 32 * mib
 	noMemory    = "TRYAGAIN requests and unread responses have reached"
+	neverFits   = "ERR the request needs more than"
 )
 
+func limitMemory(_ int, c *config.Config) { c.MaxClientMemory = smallMemory }
+
 func withSmallMemory(t *testing.T, test func(*testing.T, *cluster)) {
-	withCluster(t, nodetest.Options{Nodes: 1, Configure: func(_ int, c *config.Config) { c.MaxClientMemory = smallMemory }}, test)
+	withCluster(t, nodetest.Options{Nodes: 1, Configure: limitMemory}, test)
 }
 
 // encoded is a request of any size, which an inline command cannot be.
@@ -59,8 +63,8 @@ func TestWhatDoesNotFitIsRefusedBeforeItCommits(t *testing.T) {
 	withSmallMemory(t, func(t *testing.T, c *cluster) {
 		s := c.connect(plainPort, 0)
 		s.want(
-			"EVAL redis.call('SET',KEYS[1],1);return(string.rep('x',5e6)) 1 written", noMemory,
-			"EVAL for\ti=1,5\tdo\tredis.pcall('SETRANGE',KEYS[i],1048575,'x')end 5 written b c d e", noMemory,
+			"EVAL redis.call('SET',KEYS[1],1);return(string.rep('x',5e6)) 1 written", neverFits,
+			"EVAL for\ti=1,5\tdo\tredis.pcall('SETRANGE',KEYS[i],1048575,'x')end 5 written b c d e", neverFits,
 		)
 		for _, repeated := range [][]string{
 			{"SETRANGE k 1048575 x", "QUEUED", "GETDEL k", "QUEUED"},
@@ -71,7 +75,7 @@ func TestWhatDoesNotFitIsRefusedBeforeItCommits(t *testing.T) {
 			for range 5 {
 				s.want(repeated...)
 			}
-			s.want("EXEC", noMemory)
+			s.want("EXEC", neverFits)
 		}
 		s.want("EXISTS written", "0")
 
@@ -173,5 +177,43 @@ func TestAClientThatSendsTooFarAheadIsDisconnected(t *testing.T) {
 			t.Errorf("the clients are %s", clients)
 		}
 		c.wantNoMemoryHeld()
+	})
+}
+
+func liveHeap() int {
+	var stats runtime.MemStats
+	runtime.GC()
+	runtime.GC() // pools survive one collection
+	runtime.ReadMemStats(&stats)
+	return int(stats.HeapAlloc)
+}
+
+func TestUnreadElementsTakeNoMoreMemoryThanIsCharged(t *testing.T) {
+	withNode(t, func(t *testing.T, c *cluster) {
+		c.connect(plainPort, 0).want("RPUSH list"+strings.Repeat(" x", 60_000), "60000", "XADD stream 1"+strings.Repeat(" x", 60_000), `"1-0"`)
+		for _, request := range []string{
+			"LRANGE list 0 -1", "XREAD STREAMS stream 0", "MULTI\r\nLRANGE list 0 -1\r\nEXEC", "MULTI\r\nINCR {list}n\r\nLRANGE list 0 -1\r\nEXEC",
+		} {
+			before := liveHeap() - c.heldBytes()
+			for range 6 {
+				c.connect(plainPort, 0).send(request + "\r\n")
+			}
+			time.Sleep(time.Second)
+			if uncharged := liveHeap() - c.heldBytes() - before; uncharged > 12*mib { // the network and the disk are in memory too
+				t.Errorf("%q: %d MiB are not charged", request, uncharged/mib)
+			}
+		}
+	})
+}
+
+func TestTheInterpreterIsChargedToClientMemory(t *testing.T) {
+	withCluster(t, nodetest.Options{Latency: hop, Configure: limitMemory}, func(t *testing.T, c *cluster) {
+		hold := evalOf("local large = string.rep('x', 15e6) for i = 1, 50 do redis.call('GET', i) end", "0")
+		wait := c.connect(plainPort, 0).start(hold, "(nil)")
+		time.Sleep(hop)
+		s := c.connect(plainPort, 0)
+		s.want(hold, noMemory, "EVAL return(1) 0", "1", evalOf("string.rep('x', 30e6)", "0"), neverFits)
+		wait()
+		s.want(hold, "(nil)")
 	})
 }

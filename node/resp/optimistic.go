@@ -41,26 +41,36 @@ func (c *conn) runInQueue(cmd *groupcommit.Command, redirect, shared bool) proto
 func (c *conn) optimistic(j *groupcommit.Job, keys [][]byte, redirect bool, deadline time.Time, body func(*command.View) protocol.Value) protocol.Value {
 	var (
 		declared                = command.Distinct(keys)
-		current                 []*kvv1.Answer // parallel to keys
+		current                 []*kvv1.Answer   // parallel to keys
+		answered                command.Answered // from the same moment as current
 		consistent, snapshotted bool
 		problem                 protocol.Value
+		failure                 = errContention
 	)
 	for r := c.newRedirector(redirect); time.Now().Before(deadline); r = nil {
 		if len(current) == 0 {
 			reads := readsOf(declared, command.Load)
-			if current, problem = c.readAll(reads, r); problem.IsError() {
+			if current, problem = c.readAll(reads, r, j.Waiting); problem.IsError() {
 				return problem
 			}
 			keys = declared
 			consistent = command.OneState(reads, current)
 		}
-		view := c.newView(keys, current)
+		view := c.newView(j, keys, current, answered)
+		answered = nil
 		reply, commit := runOnView(view, body, snapshotted)
 		switch {
+		case len(view.Postponed()) > 0: // the script waits for its shard without holding an interpreter
+			if _, problem = c.readAll(readsOf(view.Postponed(), command.Probe), nil, j.Waiting); problem.IsError() {
+				return problem
+			}
+			current, failure = nil, reply
+			continue
 		case view.Stale():
 			current = nil
 		case commit != nil:
-			answer := c.commitView(commit)
+			var answer *kvv1.Answer
+			j.Await(func() { answer = c.commitView(commit) })
 			if !command.Conflict(answer) {
 				if answer.Error != nil {
 					return command.Failure(wire.ErrorFromProto(answer.Error))
@@ -71,36 +81,77 @@ func (c *conn) optimistic(j *groupcommit.Job, keys [][]byte, redirect bool, dead
 			current = command.LeafAnswers(commit.Txn, answer)
 			c.replyMemory.Release() // only the new values remain
 			c.replyMemory.Adjust(kvserver.ValueBytes(answer))
-		case consistent && !view.Undeclared(), view.Aborted().IsError() && (view.Torn() || view.Undeclared()):
+		case consistent && !view.Undeclared() && !view.Torn(), view.Aborted().IsError() && (view.Torn() || view.Undeclared()):
 			return reply
 		default:
-			var seen []*kvv1.Answer
-			keys, seen = view.Loaded()
-			reads := readsOf(keys, command.Load)
-			if command.OneState(reads, seen) {
-				return reply
-			}
-			if current, problem = c.snapshot(reads, seen); problem.IsError() {
+			var later *moment
+			j.Await(func() { later, problem = c.confirmView(view, snapshotted) })
+			switch {
+			case problem.IsError():
 				return problem
-			}
-			if consistent, snapshotted = true, true; slices.EqualFunc(seen, current, sameVersion) {
+			case later == nil:
 				return reply
 			}
+			keys, current, answered = later.keys, later.answers, later.answered
+			consistent, snapshotted = true, true
 			continue
 		}
 		if j.Lost(view) {
 			break
 		}
 	}
-	return errContention
+	return failure
 }
 
-func (c *conn) newView(keys [][]byte, answers []*kvv1.Answer) *command.View {
+// moment is a snapshot for the next view. If it is empty, the keys have to be read again.
+type moment struct {
+	keys     [][]byte
+	answers  []*kvv1.Answer
+	answered command.Answered
+}
+
+// confirmView returns nil if the replies of a view without changes have held at one moment. Otherwise it returns
+// a later moment. For busy collections, that includes the answers to the view's queries, so the next run needs
+// no read and cannot lose another race, unless it asks something else (RP7).
+func (c *conn) confirmView(view *command.View, repeated bool) (later *moment, problem protocol.Value) {
+	keys, seen := view.Loaded()
+	reads := readsOf(keys, command.Load)
+	var queries []*kvv1.Operation
+	var answers []*kvv1.Answer
+	switch {
+	case !view.Torn() && command.OneState(reads, seen):
+		return nil, protocol.Null
+	case view.Torn() || repeated:
+		queries, _ = view.Queries()
+		answers, problem = c.readAtOneMoment(append(reads, queries...))
+	default:
+		answers, problem = c.snapshot(reads, seen)
+	}
+	switch {
+	case command.IsWrongType(problem): // a collection was replaced
+		return &moment{}, protocol.Null
+	case problem.IsError():
+		return nil, problem
+	}
+	current, replies := answers[:len(keys)], answers[len(keys):]
+	unchanged := !view.Torn() && slices.EqualFunc(seen, current, sameVersion)
+	if unchanged || view.HoldsAt(current, replies) {
+		return nil, protocol.Null
+	}
+	c.replyMemory.Release() // only the new answers remain
+	for _, a := range answers {
+		c.replyMemory.Adjust(kvserver.ValueBytes(a))
+	}
+	return &moment{keys, current, command.NewAnswered(queries, replies)}, protocol.Null
+}
+
+func (c *conn) newView(j *groupcommit.Job, keys [][]byte, answers []*kvv1.Answer, answered command.Answered) *command.View {
 	view := command.NewView(&c.env, keys, answers)
 	view.ChargeTo(c.replyMemory)
 	view.ReadFrom(command.Source{
-		Read: func(ops []*kvv1.Operation) []*kvv1.Answer { return c.do(ops, executor.Mode{}) },
-		Scan: c.keysUntil,
+		Read:     func(ops []*kvv1.Operation) []*kvv1.Answer { return c.do(ops, executor.Mode{Waiting: j.Waiting}) },
+		Answered: answered,
+		Scan:     c.keysUntil,
 	})
 	return view
 }
@@ -115,15 +166,18 @@ func (c *conn) commitView(commit *kvv1.Operation) *kvv1.Answer {
 	return answer
 }
 
-// runOnView returns the reply of body, and the transaction that must commit first if there is one. Reads
-// need one where a snapshot cannot help: for torn elements, and if a script keeps finding other keys.
+// runOnView returns the reply of body, and the transaction that must commit first if there is one. Writes
+// without an effect need one where a snapshot cannot help: for torn elements, and if a script keeps finding
+// other keys.
 func runOnView(view *command.View, body func(*command.View) protocol.Value, snapshotted bool) (reply protocol.Value, commit *kvv1.Operation) {
 	reply = body(view)
 	if reason := view.Aborted(); reason.IsError() {
 		return reason, nil
 	}
 	if commit = view.Commit(); commit == nil && (view.Torn() || snapshotted && view.Undeclared()) {
-		commit = view.Verify()
+		if _, onlyReads := view.Queries(); !onlyReads {
+			commit = view.Verify()
+		}
 	}
 	if commit != nil {
 		if problem := command.CheckSize(commit); problem.IsError() {
@@ -142,9 +196,11 @@ func readsOf(keys [][]byte, read func([]byte) *kvv1.Operation) []*kvv1.Operation
 }
 
 // readAll runs reads concurrently, or returns the error reply.
-func (c *conn) readAll(reads []*kvv1.Operation, r *redirector) ([]*kvv1.Answer, protocol.Value) {
+func (c *conn) readAll(reads []*kvv1.Operation, r *redirector, waiting executor.WaitFunc) ([]*kvv1.Answer, protocol.Value) {
 	c.replyMemory.Release()
-	answers := c.do(reads, r.mode())
+	mode := r.mode()
+	mode.Waiting = waiting
+	answers := c.do(reads, mode)
 	if moved, is := r.moved(reads, answers); is {
 		return nil, moved
 	}

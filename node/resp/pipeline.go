@@ -269,7 +269,7 @@ func (c *conn) do(ops []*kvv1.Operation, mode executor.Mode) []*kvv1.Answer {
 	mode.Memory = c.replyMemory
 	pops := slices.ContainsFunc(ops, executor.Pops)
 	if pops {
-		mode.Abandoned = func(bool) bool { return c.socket.watch.closed.Load() }
+		mode.Abandoned = c.socket.watch.closed.Load
 	}
 	if pops || len(c.pipeline) > 1 { // a pop may follow
 		c.socket.watch.begin()

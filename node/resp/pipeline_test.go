@@ -102,7 +102,7 @@ func TestRP2_NoWriteOvertakesOneThatWaitsForACacheLease(t *testing.T) {
 }
 
 // leaseAndFallSilent leaves a lease on a key whose holder acknowledges no revocation.
-func (c *cluster) leaseAndFallSilent(key string) {
+func (c *cluster) leaseAndFallSilent(key string) *client.Client {
 	var silent atomic.Bool
 	holder, err := client.Open(c.t.Context(), c.Servers[0].Address(), client.WithCache(1<<20), client.WithLeases(low+"leased"),
 		client.WithClock(clock.NewVirtual()), client.WithDialer(func(ctx context.Context, address string) (net.Conn, error) {
@@ -116,6 +116,7 @@ func (c *cluster) leaseAndFallSilent(key string) {
 		return item.Served.Lease == client.LeaseGranted
 	})
 	silent.Store(true)
+	return holder
 }
 
 type mutable struct {

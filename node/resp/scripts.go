@@ -2,10 +2,12 @@ package resp
 
 import (
 	"crypto/sha1"
+	"errors"
 	"slices"
 	"strings"
 
 	"github.com/ringfort/ringfort/node/resp/command"
+	"github.com/ringfort/ringfort/node/resp/groupcommit"
 	"github.com/ringfort/ringfort/node/resp/protocol"
 	"github.com/ringfort/ringfort/node/resp/script"
 	"github.com/ringfort/ringfort/shardmap"
@@ -64,17 +66,24 @@ func (s *Server) planScript(env command.Env, args [][]byte, find func([]byte) (*
 		if count > 0 {
 			run.firstKey = args[3]
 		}
-		v.WaitWith(run.handle.Wait)
+		v.WaitWith(run.wait)
 		defer v.WaitWith(nil)
 		reply, err := s.scripts.Run(v.Context(s.life), found, script.Call{
 			Keys: loadKeys(args[3 : 3+count]), Args: args[3+count:], Command: run.call, Handle: &run.handle,
 		})
 		if err != nil {
-			v.Abort(protocol.Errorf("%v", err))
+			v.Abort(stoppedReply(err))
 		}
 		v.Reserve(reply.Size()) // the limits of scripts no longer cover it
 		return reply
 	}}
+}
+
+func stoppedReply(err error) protocol.Value {
+	if stopped, is := errors.AsType[*script.StoppedError](err); is && stopped.Reason == script.NoMemory {
+		return command.Failure(stopped.Cause)
+	}
+	return protocol.Errorf("%v", err)
 }
 
 // scriptRun is one run of a script on a view.
@@ -85,6 +94,10 @@ type scriptRun struct {
 	handle   script.Handle
 	readOnly bool
 	firstKey []byte // that it has declared or used
+}
+
+func (s *scriptRun) wait(keys [][]byte, read func()) bool {
+	return s.handle.Wait(groupcommit.ShardsOf(s.opts.Executor.Map(), keys).Key(), read)
 }
 
 // inSlot reports whether keys are in the slot of the script's first key.

@@ -91,7 +91,7 @@ type Server struct {
 func Start(opts Options) *Server {
 	opts.Seed ^= xxhash.Sum64String(string(opts.Self)) // nodes must not draw the same cursors
 	s := &Server{
-		opts: opts, scripts: script.NewEngine(), started: time.Now(), conns: make(map[int64]*conn),
+		opts: opts, scripts: script.NewEngine(opts.Executor.Memory()), started: time.Now(), conns: make(map[int64]*conn),
 		env: command.Env{Now: opts.Executor.Now, ShardTime: opts.ShardTime, MaxValueBytes: func() int { return opts.Executor.Limits().MaxValueBytes }},
 	}
 	var seeds atomic.Uint64

@@ -1,13 +1,17 @@
 package resp
 
 import (
+	"slices"
 	"time"
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
+	"github.com/ringfort/ringfort/internal/clientmem"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/node/executor"
+	"github.com/ringfort/ringfort/node/kvserver"
 	"github.com/ringfort/ringfort/node/resp/command"
 	"github.com/ringfort/ringfort/node/resp/protocol"
+	"github.com/ringfort/ringfort/raftstore/kvop"
 	"github.com/ringfort/ringfort/raftstore/state"
 )
 
@@ -32,6 +36,21 @@ type keyRead struct {
 	answer *kvv1.Answer
 	// unstable is set if the key has changed or was absent. Reading it again is then likely to prove nothing.
 	unstable bool
+}
+
+// replace gives back the memory of the previous answer, so that many rounds need no more than two.
+func (r *keyRead) replace(answer *kvv1.Answer, memory *clientmem.Account) {
+	memory.Adjust(-kvserver.ValueBytes(r.answer))
+	r.answer = answer
+}
+
+// readAtOneMoment is snapshot with its first round, which is the only one for the usual reads of one slot.
+func (c *conn) readAtOneMoment(reads []*kvv1.Operation) ([]*kvv1.Answer, protocol.Value) {
+	answers := c.do(reads, executor.Mode{})
+	if problem := firstRefusal(answers); problem.IsError() || command.OneState(reads, answers) {
+		return answers, problem
+	}
+	return c.snapshot(reads, answers)
 }
 
 // snapshot returns answers to reads that all held at one moment, given those of a first round. Otherwise
@@ -99,7 +118,10 @@ func (c *conn) readTogether(reads []*keyRead) (atOnce bool, problem protocol.Val
 		return true, protocol.Null
 	}
 	var answers []*kvv1.Answer
-	if ops := opsOf(reads); command.InOneSlot(ops) {
+	ops := opsOf(reads)
+	// Only a transaction can read more of a busy collection at once than a batch holds.
+	exceedsBatch := len(ops) > c.opts.Executor.Limits().MaxOpsPerFrame && slices.ContainsFunc(ops, kvop.IsCommand)
+	if command.InOneSlot(ops) && !exceedsBatch {
 		answers = c.do(ops, executor.Mode{})
 		if problem := firstRefusal(answers); problem.IsError() || !command.OneState(ops, answers) {
 			return false, problem
@@ -118,7 +140,7 @@ func (c *conn) readTogether(reads []*keyRead) (atOnce bool, problem protocol.Val
 		answers = command.LeafAnswers(op.Txn, answer)
 	}
 	for i, r := range reads {
-		r.answer = answers[i]
+		r.replace(answers[i], c.replyMemory)
 	}
 	return true, protocol.Null
 }
@@ -128,6 +150,7 @@ func (c *conn) readAgain(reads []*keyRead) (same bool, problem protocol.Value) {
 	ops := make([]*kvv1.Operation, len(reads))
 	for i, r := range reads {
 		ops[i] = command.Get(r.op.Key)
+		ops[i].Value = r.op.Value
 		ops[i].KeysOnly, ops[i].AnyType, ops[i].IfNotVersion = r.op.KeysOnly, r.op.AnyType, r.answer.Version
 	}
 	answers := c.do(ops, executor.Mode{})
@@ -137,7 +160,8 @@ func (c *conn) readAgain(reads []*keyRead) (same bool, problem protocol.Value) {
 	same = true
 	for i, r := range reads {
 		if !command.SameState(r.answer, answers[i]) {
-			r.answer, r.unstable, same = answers[i], true, false
+			r.replace(answers[i], c.replyMemory)
+			r.unstable, same = true, false
 		}
 		r.unstable = r.unstable || !r.answer.Found
 	}

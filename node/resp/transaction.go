@@ -130,7 +130,7 @@ func (c *conn) watch(args [][]byte) protocol.Value {
 	if len(keys)+len(t.watched) > state.MaxTxnOps {
 		return protocol.Errorf("ERR a connection may watch at most %d keys", state.MaxTxnOps)
 	}
-	answers, problem := c.readAll(readsOf(keys, command.Probe), nil)
+	answers, problem := c.readAll(readsOf(keys, command.Probe), nil, nil)
 	if !problem.IsError() {
 		problem = c.retain(args)
 	}
@@ -228,7 +228,15 @@ func (c *conn) stepOf(t *transaction) step {
 }
 
 func (c *conn) commitAlone(cmd *groupcommit.Command, plans []command.Plan, watched []*kvv1.Compare) protocol.Value {
-	if plan, combined := command.Combine(plans, watched); combined {
+	if plan, combined := command.CombineReads(plans, watched); combined { // RP7
+		answers, problem := c.readAtOneMoment(plan.Ops)
+		switch {
+		case !problem.IsError():
+			return plan.Finish(answers)
+		case !command.IsWrongType(problem): // on a view, that fails only its own command
+			return problem
+		}
+	} else if plan, combined := command.Combine(plans, watched); combined {
 		answers := c.do(plan.Ops, executor.Mode{})
 		switch answers[0].Error.GetKind() {
 		case kvv1.ErrorKind_ERROR_KIND_NOT_A_NUMBER, kvv1.ErrorKind_ERROR_KIND_OVERFLOW, kvv1.ErrorKind_ERROR_KIND_WRONG_TYPE:
@@ -236,9 +244,7 @@ func (c *conn) commitAlone(cmd *groupcommit.Command, plans []command.Plan, watch
 		case kvv1.ErrorKind_ERROR_KIND_TOO_LARGE, kvv1.ErrorKind_ERROR_KIND_TXN_TOO_LARGE:
 			// A view reads and writes each key only once, so its transaction may fit.
 		default:
-			if cmd.Writes || answers[0].Error == nil && !answers[0].DetailDropped { // reads can be repeated
-				return plan.Finish(answers)
-			}
+			return plan.Finish(answers)
 		}
 	}
 	cmd.Combinable = false

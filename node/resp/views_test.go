@@ -100,7 +100,8 @@ func TestWorkersOnAllNodesShareAQueue(t *testing.T) {
 				t.Errorf("the nodes took %v jobs, with the errors %q", byNode, failures)
 			}
 		})
-		if t.Logf("%d log entries", entries); entries > 2*jobs {
+		// Only the scripts of one worker share a commit (GC8), which takes five entries or more.
+		if t.Logf("%d log entries", entries); entries >= 5*jobs {
 			t.Errorf("%d jobs took %d log entries", jobs, entries)
 		}
 	})

@@ -87,11 +87,11 @@ func TestGC5_AWatchSeesEveryWriteOfAKey(t *testing.T) {
 
 func TestGC5_AWatchSeesEveryWriteAcrossSlots(t *testing.T) {
 	atEachLevel(t, func(t *testing.T, c *cluster, _ int) {
-		const connections = 20 // more than may wait for the same keys
-		keys := numbered(12, low, high, lower)
+		const connections = 20
+		keys := slices.Concat(numbered(8, low, lower), numbered(4, high))
 		events := slices.Concat(c.watch(func() {
 			c.connect(plainPort, 0).want(slices.Concat(
-				forEach(slices.Repeat(keys, 2), "INCR $key", "$n"), forEach(keys, "EXPIRE $key 60", "1"), forEach(keys, "DEL $key", "1"))...)
+				forEach(keys, "INCR $key", "1", "GET $key", `"1"`, "INCR $key", "2", "GET $key", `"2"`), forEach(keys, "EXPIRE $key 60", "1"), forEach(keys, "DEL $key", "1"))...)
 			c.sendTogether(slices.Repeat([][]string{forEach(keys, "SET $key v", "OK")}, connections)...)
 		})...)
 		want := append([]string{"=1", "=2", " TTL", " deleted"}, slices.Repeat([]string{"=v"}, connections)...)

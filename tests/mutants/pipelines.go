@@ -1,6 +1,6 @@
 package mutants
 
-// pipelines: the groups in which Redis commands commit (GC1 to GC5).
+// pipelines: the groups in which Redis commands commit (GC1 to GC8).
 var pipelines = []Mutant{
 	{
 		Name: "redis-group-ignores-conflict",
@@ -89,6 +89,54 @@ var pipelines = []Mutant{
 			{File: "node/resp/command/journal.go", Old: "!j.enabled || ", New: ""},
 			{File: "node/resp/groupcommit/writeset.go", Old: "return !s.rewrites ||", New: "return true ||"},
 		},
+		Suite: []string{"redis"},
+	},
+	{
+		Name:  "redis-group-spans-shards",
+		Bug:   "Pipelined writes of single keys lock them across shards (GC6).",
+		Edits: []Edit{{File: "node/resp/groupcommit/job.go", Old: "mixed && (j.writes || c.Writes) || ", New: ""}},
+		Suite: []string{"redis"},
+	},
+	{
+		Name:  "redis-group-leaves-its-shards",
+		Bug:   "A script draws its group into another shard (GC6).",
+		Edits: []Edit{{File: "node/resp/groupcommit/reads.go", Old: "if !inScope {", New: "if false && !inScope {"}},
+		Suite: []string{"redis"},
+	},
+	{
+		Name:  "redis-turn-waits-for-silent-shard",
+		Bug:   "Each script on a silent shard holds up its queue (GC7).",
+		Edits: []Edit{{File: "node/resp/groupcommit/turn.go", Old: "if suspected {", New: "if false {"}},
+		Suite: []string{"redis"},
+	},
+	{
+		Name:  "redis-group-shares-pops",
+		Bug:   "A pop in doubt holds the other connections of its group (GC8).",
+		Edits: []Edit{{File: "node/resp/groupcommit/group.go", Old: "shared: len(jobs) > 1", New: "shared: false"}},
+		Suite: []string{"redis"},
+	},
+	{
+		Name:  "redis-group-ignores-revocation",
+		Bug:   "A group commits the write of a token that was revoked during its read (GC3).",
+		Edits: []Edit{{File: "node/resp/groupcommit/group.go", Old: "g.declineIf((*Job).forbidden)", New: ""}},
+		Suite: []string{"redis"},
+	},
+	{
+		Name:  "redis-group-outruns-cache-leases",
+		Bug:   "Only the first version of a transaction waits for cache leases (GC5).",
+		Edits: []Edit{{File: "raftstore/lease/gate.go", Old: "if !visit(&branch[i]) {", New: "if branch[i].NewVersion || !visit(&branch[i]) {"}},
+		Suite: []string{"redis"},
+	},
+	{
+		Name:  "redis-torn-script-unconfirmed",
+		Bug:   "A script returns elements from different moments (RP5).",
+		Edits: []Edit{{File: "node/resp/command/viewqueries.go", Old: "cmd.Accepts(a.Value)", New: "cmd != nil"}},
+		Suite: []string{"redis"},
+	},
+	{
+		Name:  "redis-reading-script-starves",
+		Bug:   "A script that reads a busy collection loses every race (RP7).",
+		Edits: []Edit{{File: "node/resp/command/viewqueries.go", Old: "return q.answer", New: "return nil"}},
 		Suite: []string{"redis"},
 	},
 }

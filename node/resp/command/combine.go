@@ -14,8 +14,7 @@ import (
 // It returns false unless the plans write, and all their operations can be leaves. Only a view can hide a key
 // from later commands if an absolute expiration time is already past. A leader change can lose the values that
 // leaves return, so a transaction such as GET and DEL, whose values cannot be read again, takes a view too.
-// So does one that returns elements and writes in several slots. Reads of collections are combined even without
-// writes, because a view could keep losing the race for a busy one.
+// So does one that returns elements and writes in several slots.
 func Combine(plans []Plan, watched []*kvv1.Compare) (Plan, bool) {
 	txn := &kvv1.Txn{Compares: watched}
 	compound := false // it has a command such as DEL or MSET
@@ -33,17 +32,50 @@ func Combine(plans []Plan, watched []*kvv1.Compare) (Plan, bool) {
 		}
 	}
 	writes := slices.ContainsFunc(plans, func(p Plan) bool { return p.Writes() })
-	if !writes && !slices.ContainsFunc(plans, func(p Plan) bool { return p.OnCollection() }) || usesExpiringKey(txn.Then) {
+	if !writes || usesExpiringKey(txn.Then) {
 		return Plan{}, false
 	}
 	if compound && slices.ContainsFunc(txn.Then, func(l *kvv1.Leaf) bool { return l.Kind == kindGet || l.WantPrevious }) {
 		return Plan{}, false
 	}
 	op := transaction(txn)
-	if writes && txn.CrossSlot && slices.ContainsFunc(txn.Then, returnsElements) {
+	if txn.CrossSlot && slices.ContainsFunc(txn.Then, returnsElements) {
 		return Plan{}, false
 	}
 	return single(op, func(a *kvv1.Answer) protocol.Value { return combinedReply(plans, txn, a) }), !CheckSize(op).IsError()
+}
+
+// CombineReads returns the body of a MULTI that only reads as one plan, whose answers must be from one moment.
+// Its reply is that of EXEC. It returns false unless there are reads of collections, which a view would have to
+// fetch page by page.
+func CombineReads(plans []Plan, watched []*kvv1.Compare) (all Plan, combined bool) {
+	for _, w := range watched {
+		all.Ops = append(all.Ops, Probe(w.Key))
+	}
+	for _, p := range plans {
+		if p.Apply != nil || p.Writes() {
+			return Plan{}, false
+		}
+		all.Ops = append(all.Ops, p.Ops...)
+		combined = combined || p.OnCollection()
+	}
+	all.reply = func(answers []*kvv1.Answer) protocol.Value {
+		for i, w := range watched {
+			if answers[i].Version != w.Version {
+				return protocol.NullArray
+			}
+		}
+		answers = answers[len(watched):]
+		replies := make([]protocol.Value, len(plans))
+		for i, p := range plans {
+			replies[i] = p.Result
+			if p.Ops != nil {
+				replies[i], answers = p.Finish(answers[:len(p.Ops)]), answers[len(p.Ops):]
+			}
+		}
+		return protocol.Array(replies...)
+	}
+	return all, combined
 }
 
 func returnsElements(l *kvv1.Leaf) bool {

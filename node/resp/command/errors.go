@@ -74,3 +74,8 @@ func Refused(a *kvv1.Answer) bool {
 func IsTransient(reply protocol.Value) bool {
 	return reply.IsError() && bytes.HasPrefix(reply.Text, []byte("TRYAGAIN "))
 }
+
+// IsWrongType reports whether a reply is ErrWrongType.
+func IsWrongType(reply protocol.Value) bool {
+	return reply.IsError() && bytes.Equal(reply.Text, ErrWrongType.Text)
+}

@@ -93,6 +93,9 @@ func (v *View) send(name string, key []byte, args ...[]byte) protocol.Value {
 
 // command returns an error reply for every failure. Those that Redis does not have also abort the view.
 func (v *View) command(key []byte, cmd *collection.Command, checked bool) collection.Reply {
+	if !v.aborted.IsError() && cmd.Spec.Flags&collection.Removes != 0 && v.source.AdmitsRemoval != nil && !v.source.AdmitsRemoval() {
+		v.Abort(errNotShared)
+	}
 	if !v.aborted.IsError() {
 		switch reply, err := v.runCommand(v.byKey[string(key)], cmd, checked); {
 		case err == nil:
@@ -120,14 +123,11 @@ func (v *View) runCommand(e *entry, cmd *collection.Command, checked bool) (coll
 	if err := v.open(e); err != nil {
 		return collection.Reply{}, err
 	}
-	if e.cache != nil {
-		e.cache.Prepare(cmd)
-	}
 	if cmd.Spec.Type == collection.Stream {
 		cmd.Time = e.now
 	}
 	before := v.journal.cost
-	reply, changed, err := e.elements.Run(cmd, e.now, &v.journal.cost)
+	reply, changed, err := v.evaluate(e, cmd)
 	if err != nil {
 		return reply, err
 	}
@@ -142,6 +142,26 @@ func (v *View) runCommand(e *entry, cmd *collection.Command, checked bool) (coll
 		e.item = item{}
 	}
 	return reply, nil
+}
+
+// evaluate computes the reply to a command. While the view has no changes, the shard's answer is as good.
+func (v *View) evaluate(e *entry, cmd *collection.Command) (reply collection.Reply, changed bool, err error) {
+	isQuery := !cmd.Spec.Writes() && !v.journal.changed
+	if isQuery {
+		if a := v.source.Answered.take(e.key, cmd); a != nil {
+			v.journal.cost.Returned += len(a.Value)
+			reply, err = v.replyIn(a)
+			return reply, false, err
+		}
+	}
+	if e.cache != nil {
+		e.cache.Prepare(cmd)
+	}
+	reply, changed, err = e.elements.Run(cmd, e.now, &v.journal.cost)
+	if isQuery && v.torn && errors.Is(err, collection.ErrInconsistent) {
+		reply, err = v.queryShard(e, cmd)
+	}
+	return reply, changed, err
 }
 
 // elementCopies converts the bytes that a budget counts to memory.

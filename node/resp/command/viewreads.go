@@ -8,6 +8,7 @@ import (
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/internal/collection"
+	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/node/resp/glob"
 	"github.com/ringfort/ringfort/node/resp/protocol"
 )
@@ -17,33 +18,44 @@ import (
 // errStale only ends a run that will be repeated. No client gets it.
 var errStale = protocol.Errorf("TRYAGAIN a collection changed while it was read")
 
+var errCrowded = kverr.New(kverr.Overloaded, "too many scripts on this node are waiting for the same shards; nothing was written")
+
 // Source gives a view the elements of collections, and the keys that scripts have not declared.
 type Source struct {
 	// Read runs linearizable reads with the caller's permissions, and charges their memory.
 	Read func([]*kvv1.Operation) []*kvv1.Answer
 	// Admits, if set, decides whether the current step of a shared view may use more keys.
 	Admits func(keys [][]byte) bool
+	// AdmitsRemoval, if set, decides whether the current step may run a command that removes elements.
+	AdmitsRemoval func() bool
+	// Answered may have answers from the same moment as the keys of the view, which then need no Read.
+	Answered Answered
 	// Scan lists the matching keys of the caller's database. A shared view has none.
 	Scan func(context.Context, glob.Pattern) ([]protocol.Value, error)
 }
 
 type lazyReads struct {
 	source                  Source
-	wait                    func(read func())
+	wait                    func(keys [][]byte, read func()) bool
+	postponed               [][]byte
 	undeclared, torn, stale bool
 }
 
 // ReadFrom must be called before the view runs a script or meets a collection.
 func (v *View) ReadFrom(s Source) { v.source = s }
 
-// WaitWith makes the view's reads run inside a function, or directly again if that is nil.
-func (v *View) WaitWith(wait func(read func())) { v.wait = wait }
+// WaitWith makes the view's reads run inside a function, or directly again if that is nil. The function aborts
+// the view by returning false instead. It gets no keys for a scan.
+func (v *View) WaitWith(wait func(keys [][]byte, read func()) bool) { v.wait = wait }
+
+// Postponed returns the keys of the read for which the view was not allowed to wait, if that has aborted it.
+func (v *View) Postponed() [][]byte { return v.postponed }
 
 // Undeclared reports whether a script has used a key that it did not declare.
 func (v *View) Undeclared() bool { return v.undeclared }
 
-// Torn reports whether elements were read from another version than their head. Only Commit or Verify can
-// then show that the replies are right.
+// Torn reports whether elements were read from another version than their head. Only Commit, Verify or
+// HoldsAt can then show that the replies are right.
 func (v *View) Torn() bool { return v.torn }
 
 // Stale reports whether the view is so torn that a command could not run. All must run again on a new one.
@@ -59,16 +71,25 @@ func (v *View) Loaded() ([][]byte, []*kvv1.Answer) {
 }
 
 func (v *View) fetch(ops ...*kvv1.Operation) (answers []*kvv1.Answer) {
-	v.waitFor(func() { answers = v.source.Read(ops) })
+	keys := make([][]byte, len(ops))
+	for i, op := range ops {
+		keys[i] = op.Key
+	}
+	if !v.waitFor(keys, func() { answers = v.source.Read(ops) }) {
+		return slices.Repeat([]*kvv1.Answer{{Error: wire.ErrorToProto(errCrowded)}}, len(ops))
+	}
 	return answers
 }
 
-func (v *View) waitFor(read func()) {
+func (v *View) waitFor(keys [][]byte, read func()) bool {
 	if v.wait == nil {
 		read()
-	} else {
-		v.wait(read)
+	} else if !v.wait(keys, read) {
+		v.postponed = keys
+		v.Abort(Failure(errCrowded))
+		return false
 	}
+	return true
 }
 
 // Matching is KEYS. It agrees with what the view has read and written, but the commit does not depend on
@@ -86,8 +107,11 @@ func (v *View) Matching(ctx context.Context, pattern []byte) protocol.Value {
 	}
 	var found []protocol.Value
 	var err error
-	if v.waitFor(func() { found, err = v.source.Scan(ctx, match) }); err != nil {
+	v.waitFor(nil, func() { found, err = v.source.Scan(ctx, match) })
+	if err != nil {
 		v.Abort(Failure(err))
+	}
+	if v.aborted.IsError() {
 		return v.aborted
 	}
 	db := v.env.Database
@@ -166,31 +190,13 @@ func (v *View) open(e *entry) error {
 }
 
 func (v *View) recordsIn(a *kvv1.Answer, e *entry) (collection.Reply, error) {
-	if a.Error != nil {
-		return collection.Reply{}, wire.ErrorFromProto(a.Error)
-	}
-	v.torn = v.torn || a.Version != e.version
-	reply, err := collection.DecodeReply(a.Value)
-	if err != nil || v.memory == nil {
-		return reply, err
-	}
-	return reply, v.memory.Reserve(itemBytes * countItems(reply))
-}
-
-// itemBytes is what a view keeps for each item that it has fetched, beside the encoding. A record has two.
-const itemBytes = 32
-
-func countItems(reply collection.Reply) int {
-	n := len(reply.Items)
-	for _, item := range reply.Items {
-		n += countItems(item)
-	}
-	return n
+	v.torn = v.torn || a.Error == nil && a.Version != e.version
+	return v.replyIn(a)
 }
 
 // Prefetch reads the elements that operations on collections are likely to need in one round.
 func (v *View) Prefetch(ops []*kvv1.Operation) {
-	if len(ops) < 2 {
+	if len(ops) < 2 || len(v.source.Answered) > 0 {
 		return
 	}
 	for _, op := range ops {

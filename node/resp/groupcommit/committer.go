@@ -1,16 +1,12 @@
 package groupcommit
 
 import (
-	"maps"
-	"slices"
-	"sync"
 	"time"
 
 	"github.com/ringfort/ringfort/node/executor"
 	"github.com/ringfort/ringfort/node/resp/advisorylock"
 	"github.com/ringfort/ringfort/node/resp/command"
 	"github.com/ringfort/ringfort/node/resp/protocol"
-	"github.com/ringfort/ringfort/shardmap"
 )
 
 // groupTimeout is how long a group waits for a shard or a busy key. Commands that run by themselves wait
@@ -29,7 +25,8 @@ type Committer struct {
 	executor *executor.Executor
 	env      *command.Env
 	queues   queues
-	stalled  stalledShards
+	stalled  suspects // they have not answered, so their commands run by themselves
+	locked   suspects // they have long-lived locks, so their readers share no group
 	hot      hotKeys
 	locks    *advisorylock.Locks
 }
@@ -38,15 +35,23 @@ type Committer struct {
 func New(e *executor.Executor, env *command.Env, locks *advisorylock.Locks) *Committer {
 	return &Committer{
 		executor: e, env: env, locks: locks,
-		queues:  queues{byID: make(map[queueID]*queue)},
-		stalled: stalledShards{until: make(map[shardmap.ShardID]time.Time)},
+		queues: queues{byID: make(map[queueID]*queue)},
 	}
 }
 
 // Run returns the results of the job's leading commands. The others are declined (GC2).
 func (j *Job) Run() []Result {
 	c, id := j.committer, j.queueID()
-	c.queues.serve(id, j, time.Now().Add(maxQueueTime), c.lockOf(id), func(jobs []*Job) { c.run(jobs, id) })
+	run := func(jobs []*Job) { c.run(jobs, id) }
+	if id == (queueID{}) {
+		run([]*Job{j})
+		return j.results
+	}
+	c.queues.serve(id, j, time.Now().Add(maxQueueTime), c.lockOf(id), run)
+	if j.displaced && len(j.results) == 0 {
+		j.exclusive = true
+		c.queues.serve(id, j, time.Now().Add(maxQueueTime), c.lockOf(id), run)
+	}
 	return j.results
 }
 
@@ -106,36 +111,13 @@ func (j *Job) runAlone(alone func(deadline time.Time) protocol.Value, began time
 func (j *Job) Committed(view *command.View) { j.committer.hot.note(view.CollectionKeys(), false) }
 
 // Lost tells the job that its command, running alone, has lost a race. If it returns true, the command must
-// return without any effect. Its reply is ignored, and RunOne calls it again in the queue of its family.
+// return without any effect. Its reply is ignored, and RunOne calls it again in another turn.
 // Retrying at once could outlast the lock, and then lose every race.
 func (j *Job) Lost(view *command.View) (requeued bool) {
 	keys := view.CollectionKeys()
 	if j.committer.hot.note(keys, true); j.family == "" {
 		j.family = j.committer.hot.familyOf(keys)
 	}
-	j.requeued = j.family != ""
+	j.requeued = j.family != "" || j.turn.hasEnded()
 	return j.requeued
-}
-
-// stalledShards have recently kept a group waiting in vain. Their commands run by themselves for a while.
-type stalledShards struct {
-	mu    sync.RWMutex
-	until map[shardmap.ShardID]time.Time
-}
-
-func (s *stalledShards) add(shard shardmap.ShardID) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	now := time.Now()
-	maps.DeleteFunc(s.until, func(_ shardmap.ShardID, until time.Time) bool { return now.After(until) })
-	s.until[shard] = now.Add(2 * executor.Timeout)
-}
-
-func (s *stalledShards) hasAny(shards []shardmap.ShardID) bool {
-	s.mu.RLock()
-	defer s.mu.RUnlock()
-	return slices.ContainsFunc(shards, func(shard shardmap.ShardID) bool {
-		until, found := s.until[shard]
-		return found && time.Now().Before(until)
-	})
 }

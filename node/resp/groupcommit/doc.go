@@ -18,6 +18,12 @@
 //     no quorum before cannot put the other commands in doubt.
 //   - GC5 Watches see the writes of every command. Two commands of a group write the same string only if each
 //     has its own version. Changes to a collection may share one, because their events have no value.
+//   - GC6 Commands commit together only if they use the same shards, or are one connection's scripts on a family
+//     that spans shards. A command on one key is therefore in no transaction across shards, unless its shard is
+//     splitting. The jobs of a group all use the same shards.
+//   - GC7 A group or command that waits for a silent shard keeps the rest of its queue waiting for about
+//     groupTimeout, and not at all once that shard is known to be silent.
+//   - GC8 A commit that removes elements serves one connection, because it can be retried for minutes (X5).
 //
 // # Goroutines and locks
 //

@@ -27,6 +27,8 @@ type group struct {
 	ctx    context.Context    // of one of the jobs
 	memory *clientmem.Account // for the view
 	jobs   []*Job             // those that have not been declined
+	turn   *turn
+	shared bool // other connections wait for it, if only with a declined job
 
 	keys    [][]byte       // distinct
 	answers []*kvv1.Answer // parallel to keys
@@ -35,8 +37,8 @@ type group struct {
 
 // run gives each job its results, or declines it.
 func (c *Committer) run(jobs []*Job, id queueID) {
-	g := &group{Committer: c, jobs: slices.Clone(jobs)}
-	g.declineIf(func(j *Job) bool { return c.stalled.hasAny(j.shards) || j.forbidden() }) // either may have changed while it waited
+	g := &group{Committer: c, jobs: slices.Clone(jobs), turn: jobs[0].turn, shared: len(jobs) > 1}
+	g.declineIf(func(j *Job) bool { return c.stalled.hasAny(j.shards...) || j.forbidden() }) // either may have changed while it waited
 	if len(g.jobs) == 0 {
 		return
 	}
@@ -75,13 +77,21 @@ func (g *group) attempt() (conflict bool) {
 	}
 	commit := view.Commit()
 	if commit == nil && (view.Torn() || view.Undeclared() || slices.ContainsFunc(g.jobs, (*Job).Hot) && !command.OneSlot(g.keys)) {
-		commit = view.Verify()
+		if _, onlyReads := view.Queries(); !onlyReads { // RP7
+			commit = view.Verify()
+		}
 	}
 	if commit == nil {
-		g.confirmReads()
+		g.confirmReads(view)
 		return false
 	}
-	answer := g.executor.Do(g.ctx, []*kvv1.Operation{commit}, executor.Mode{Memory: g.memory, RetryTimeout: groupTimeout, Abandoned: g.abandoned})[0]
+	if g.shared && executor.Pops(commit) { // GC8: a job has read a collection, and one has deleted it
+		g.declineIf(func(j *Job) bool { return !g.claim(j) })
+		return false
+	}
+	var answer *kvv1.Answer
+	mode := executor.Mode{Memory: g.memory, RetryTimeout: groupTimeout, Abandoned: g.abandoned}
+	g.turn.await(func() { answer = g.executor.Do(g.ctx, []*kvv1.Operation{commit}, mode)[0] })
 	g.noteHeat(view, command.Conflict(answer))
 	switch {
 	case answer.Error.GetKind() == kvv1.ErrorKind_ERROR_KIND_OUTCOME_UNKNOWN:
@@ -97,13 +107,13 @@ func (g *group) attempt() (conflict bool) {
 	return false
 }
 
-// abandoned gives up a commit with pops when any client has gone, so that the others run by themselves. A commit
-// in doubt is retried while any client remains.
-func (g *group) abandoned(inDoubt bool) bool {
-	if inDoubt {
-		return !slices.ContainsFunc(g.jobs, func(j *Job) bool { return !j.gone.Load() })
-	}
-	return slices.ContainsFunc(g.jobs, func(j *Job) bool { return j.gone.Load() })
+// abandoned is asked about a commit with pops, which has only one job (GC8).
+func (g *group) abandoned() bool { return g.jobs[0].gone.Load() }
+
+// claim reports whether a job has the group to itself. If not, it will in its next turn.
+func (g *group) claim(j *Job) bool {
+	j.displaced = g.shared
+	return !g.shared
 }
 
 func (g *group) noteHeat(view *command.View, conflict bool) {
@@ -122,7 +132,11 @@ func (g *group) compute() *command.View {
 		view.SeparateSteps()
 	}
 	var running *Job
-	view.ReadFrom(command.Source{Read: g.read, Admits: func(keys [][]byte) bool { return g.admits(running, keys) }})
+	view.ReadFrom(command.Source{
+		Read:          g.read,
+		Admits:        func(keys [][]byte) bool { return g.admits(running, keys) },
+		AdmitsRemoval: func() bool { return g.claim(running) }, // GC8
+	})
 	g.prefetch(view)
 	g.declineIf(func(j *Job) bool {
 		running = j

@@ -10,6 +10,7 @@ import (
 	"github.com/ringfort/ringfort/internal/clientmem"
 	"github.com/ringfort/ringfort/internal/txnsize"
 	"github.com/ringfort/ringfort/node/access"
+	"github.com/ringfort/ringfort/node/executor"
 	"github.com/ringfort/ringfort/node/resp/command"
 	"github.com/ringfort/ringfort/node/resp/protocol"
 	"github.com/ringfort/ringfort/shardmap"
@@ -54,6 +55,8 @@ type Job struct {
 	commands []*Command
 	size
 	written   writeSet
+	scope     scope  // of the last command
+	mixed     bool   // its commands have different scopes, so it must not write
 	family    string // see hotKeys
 	firstKey  []byte
 	manyKeys  bool
@@ -61,10 +64,24 @@ type Job struct {
 	reads     bool // it depends on stored keys, so it can lose a race
 	needsView bool // it would have to win that race even without a group
 	exclusive bool // it takes a turn, but joins no group
+	displaced bool // it needs a group to itself
 	requeued  bool // see Lost
 
+	turn    *turn       // the last in which it was the first of its group
 	wake    chan []*Job // capacity 1: the group that it is to run, or nil when another job has run or declined it
 	results []Result
+}
+
+// scope is what a command depends on. Only commands with the same scope commit together, so that none waits for,
+// is locked for, or is put in doubt by a shard that it does not use (GC6). A connection's scripts that span
+// shards on one family have one scope, because they lock the same collections and depend on each other anyway.
+type scope struct{ shards, family string }
+
+func scopeOf(c *Command, shards ShardSet) scope {
+	if c.family != "" && len(shards) > 1 {
+		return scope{family: c.family}
+	}
+	return scope{shards: shards.Key()}
 }
 
 // NewJob returns an empty job for an authenticated caller. Its replies will be charged to memory, which
@@ -79,18 +96,20 @@ func (j *Job) Add(c *Command) bool {
 		c.family = j.committer.hot.familyOf(c.Keys)
 	}
 	need := c.Plan.Need()
-	more := size{parts: len(c.Keys), bytes: c.Bytes, shards: make([]shardmap.ShardID, 0, 4)}
+	more := size{parts: len(c.Keys), bytes: c.Bytes, shards: ShardsOf(j.shardMap, c.Keys)}
 	if c.Writes && need != command.NeedsNothing {
 		more.parts *= 2 // a comparison and a write
 	}
 	if c.family != "" {
 		more.parts = max(more.parts, maxParts/maxFamilyCommands)
 	}
-	for _, key := range c.Keys {
-		more.shards = append(more.shards, j.shardOf(key))
+	scope := scopeOf(c, more.shards)
+	mixed := j.mixed || len(j.commands) > 0 && scope != j.scope
+	if mixed && (j.writes || c.Writes) || slices.ContainsFunc(c.Plan.Ops, executor.Pops) {
+		return false
 	}
 	shape := j.written.with(c)
-	if !shape.canCommit(j.shardMap) || !j.permits(c) || j.committer.stalled.hasAny(more.shards) || !j.grow(more, j.shardMap) {
+	if !shape.canCommit(j.shardMap) || !j.permits(c) || j.committer.stalled.hasAny(more.shards...) || !j.grow(more, j.shardMap) {
 		return false
 	}
 	for _, key := range c.Keys {
@@ -99,6 +118,7 @@ func (j *Job) Add(c *Command) bool {
 		}
 		j.manyKeys = j.manyKeys || !bytes.Equal(key, j.firstKey)
 	}
+	j.scope, j.mixed = scope, mixed
 	j.family = cmp.Or(j.family, c.family)
 	j.written.add(shape, c)
 	j.commands = append(j.commands, c)
@@ -129,21 +149,27 @@ func (j *Job) shardOf(key []byte) shardmap.ShardID {
 	return record.Shard
 }
 
-// queueID brings together the jobs that would conflict if they ran separately.
+// canJoin reports whether the job may be in the group of another one (GC3, GC6).
+func (j *Job) canJoin(first *Job) bool {
+	return !j.exclusive && !first.exclusive && j.user() == first.user() && j.mixed == first.mixed && slices.Equal(j.shards, first.shards)
+}
+
+// queueID brings together the jobs that would conflict if they ran separately, and the reads of the same shards.
+// It is zero for any other job, which should not have to wait for the locks and leases on unrelated keys.
 func (j *Job) queueID() queueID {
 	switch {
 	case j.family != "":
 		return queueID{user: j.user(), family: j.family}
+	case !j.writes && j.committer.locked.hasAny(j.shards...):
+		return queueID{}
 	case !j.writes:
-		return queueID{user: j.user(), readOnly: true}
+		return queueID{user: j.user(), readOnly: true, shards: j.shards.Key()}
 	case !j.manyKeys && j.needsView: // other commands must not wait for the scripts of all users
 		return queueID{key: string(j.firstKey)}
-	case j.written.rewrites: // it cannot share a group with other slots
+	case !j.written.manySlots:
 		return queueID{user: j.user(), oneSlot: true, slot: j.written.slot}
-	case len(j.shards) == 1:
-		return queueID{user: j.user(), shard: j.shards[0]}
 	}
-	return queueID{user: j.user()}
+	return queueID{}
 }
 
 // decline discards the results.
@@ -160,19 +186,14 @@ func (j *Job) declineFrom(first int) {
 // size estimates the transaction of a job or group. What scripts write is not known in advance.
 type size struct {
 	parts, bytes int
-	shards       []shardmap.ShardID
+	shards       ShardSet
 }
 
 // grow adds to the size, unless that exceeds a limit.
 func (s *size) grow(more size, m *shardmap.Map) bool {
-	sum := size{s.parts + more.parts, s.bytes + more.bytes, s.shards}
+	sum := size{s.parts + more.parts, s.bytes + more.bytes, s.shards.with(more.shards...)}
 	if sum.parts > maxParts || sum.bytes > maxBytes || sum.parts > txnsize.SmallParts && m.Level() < shardmap.LargeTxnLevel {
 		return false
-	}
-	for _, shard := range more.shards {
-		if !slices.Contains(sum.shards, shard) {
-			sum.shards = append(sum.shards, shard)
-		}
 	}
 	if len(sum.shards) > maxShards {
 		return false

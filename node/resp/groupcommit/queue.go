@@ -3,13 +3,14 @@ package groupcommit
 import (
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/ringfort/ringfort/shardmap"
 )
 
 const (
-	// concurrentReads is how many read-only groups of a user run at once. Groups that write take turns,
+	// concurrentReads is how many read-only groups of a queue run at once. Groups that write take turns,
 	// because large ones would nearly always conflict.
 	concurrentReads = 4
 
@@ -28,7 +29,7 @@ type queueID struct {
 	key      string
 	family   string
 	user     string
-	shard    shardmap.ShardID
+	shards   string // of reads
 	slot     shardmap.Slot
 	oneSlot  bool
 	readOnly bool
@@ -38,7 +39,7 @@ type queueID struct {
 type queue struct {
 	waiting []*Job
 	running int
-	turns   int // belongs to the running group; only for a key
+	turns   atomic.Int64 // only for a key
 }
 
 type queues struct {
@@ -65,24 +66,23 @@ func (qs *queues) serve(id queueID, j *Job, deadline time.Time, lock func() (rel
 	if group == nil {
 		return true
 	}
-	began := time.Now()
-	if lock == nil {
-		run(group)
-	} else {
-		release := lock()
+	began, release := time.Now(), func() {}
+	if lock != nil {
+		release = lock()
 		group = qs.regroup(q, group)
-		run(group)
-		release()
 	}
+	j.turn = &turn{passOn: func() {
+		release()
+		qs.leave(id, q)
+	}}
+	run(group)
 	for _, member := range group[1:] {
 		member.wake <- nil
 	}
-	if id.key != "" {
-		if q.turns++; q.turns%turnsBeforePause == 0 {
-			time.Sleep(min(max(2*time.Since(began), time.Millisecond), maxPause))
-		}
+	if id.key != "" && !j.turn.hasEnded() && q.turns.Add(1)%turnsBeforePause == 0 {
+		time.Sleep(min(max(2*time.Since(began), time.Millisecond), maxPause))
 	}
-	qs.leave(id, q)
+	j.turn.end()
 	return true
 }
 
@@ -142,11 +142,11 @@ func (qs *queues) leave(id queueID, q *queue) {
 // takeGroup removes the oldest job and those that can join it. It also returns the jobs that stay because
 // a key would be written twice.
 func (q *queue) takeGroup() (group, overlapping []*Job) {
-	first, user := q.waiting[0], q.waiting[0].user()
-	total := size{first.parts, first.bytes, slices.Clone(first.shards)}
+	first := q.waiting[0]
+	total := first.size
 	var written writeSet
 	q.waiting = slices.DeleteFunc(q.waiting, func(j *Job) bool {
-		if j != first && (first.exclusive || j.exclusive || j.user() != user) {
+		if j != first && !j.canJoin(first) {
 			return false
 		}
 		shape := written.with(j.commands...)

@@ -56,7 +56,11 @@ func (g *group) admits(j *Job, keys [][]byte) bool {
 		i, found := slices.BinarySearchFunc(g.uses, shardmap.SlotOf(key), func(u use, slot shardmap.Slot) int {
 			return cmp.Or(cmp.Compare(u.slot, slot), bytes.Compare(u.key, key))
 		})
-		if found && (g.uses[i].need != command.NeedsValue || g.answers[i].Error != nil) || g.stalled.hasAny([]shardmap.ShardID{j.shardOf(key)}) {
+		if found && (g.uses[i].need != command.NeedsValue || g.answers[i].Error != nil) || g.stalled.hasAny(j.shardOf(key)) {
+			return false
+		}
+		inScope := slices.Contains(j.shards, j.shardOf(key)) || j.scope.family != "" && g.claim(j) // GC6
+		if !inScope {
 			return false
 		}
 	}
@@ -114,7 +118,10 @@ func (g *group) read(ops []*kvv1.Operation) []*kvv1.Answer {
 	answers := g.executor.Do(ctx, ops, executor.Mode{Memory: g.memory})
 	if time.Since(began) > groupTimeout/2 { // the executor gives up somewhat before its deadline
 		for i, a := range answers {
-			if a.Error != nil && a.Error.Kind != kvv1.ErrorKind_ERROR_KIND_OVERLOADED { // such as a locked key
+			switch {
+			case a.Error.GetKind() == kvv1.ErrorKind_ERROR_KIND_OVERLOADED:
+				g.locked.add(g.jobs[0].shardOf(ops[i].Key))
+			case a.Error != nil:
 				g.stalled.add(g.jobs[0].shardOf(ops[i].Key))
 			}
 		}
@@ -124,17 +131,19 @@ func (g *group) read(ops []*kvv1.Operation) []*kvv1.Answer {
 
 // confirmReads takes the place of the commit if nothing was written. Keys that are unchanged in a second
 // round all had their values between the rounds. A job keeps its results up to the first other key.
-func (g *group) confirmReads() {
+func (g *group) confirmReads(view *command.View) {
+	g.declineIf(func(*Job) bool { return view.Torn() })
 	if len(g.jobs) == 0 {
 		return
 	}
+	keys, answers := view.Loaded()
 	var (
-		probes = make([]*kvv1.Operation, 0, len(g.keys))
-		first  = make([]*kvv1.Answer, 0, len(g.keys))
+		probes = make([]*kvv1.Operation, 0, len(keys))
+		first  = make([]*kvv1.Answer, 0, len(keys))
 	)
-	for i, a := range g.answers {
+	for i, a := range answers {
 		if a != notRead && a.Error == nil { // no remaining job depends on the others
-			probes, first = append(probes, command.Probe(g.keys[i])), append(first, a)
+			probes, first = append(probes, command.Probe(keys[i])), append(first, a)
 		}
 	}
 	if command.OneState(probes, first) {
@@ -146,6 +155,7 @@ func (g *group) confirmReads() {
 			changed[string(probes[i].Key)] = true
 		}
 	}
+	g.declineIf(func(*Job) bool { return view.Undeclared() && len(changed) > 0 }) // any script may have used them
 	for _, j := range g.jobs {
 		if i := j.firstWith(func(key []byte) bool { return changed[string(key)] }); i >= 0 {
 			j.declineFrom(min(i, len(j.results)))

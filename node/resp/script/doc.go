@@ -11,7 +11,8 @@
 //   - None of gopher-lua's libraries is opened. The functions that a script can call are written here
 //     (lib_*.go), and charge the meter for what they do.
 //   - Runs are admitted to lanes (lanes.go). Only a few at a time may use more than a small allowance,
-//     which bounds the total memory and keeps runaway scripts out of the way of ordinary ones.
+//     which keeps runaway scripts out of the way of ordinary ones. A run leaves its lane while it waits
+//     for a shard (waiting.go), and its memory counts toward the limit for all clients.
 //
 // Machines are reused. No state passes from one run to the next, because every table that outlives a
 // run is read-only.

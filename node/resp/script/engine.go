@@ -10,6 +10,7 @@ import (
 
 	lua "github.com/yuin/gopher-lua"
 
+	"github.com/ringfort/ringfort/internal/clientmem"
 	"github.com/ringfort/ringfort/node/resp/protocol"
 )
 
@@ -46,13 +47,13 @@ type Engine struct {
 	machines  sync.Pool
 }
 
-// NewEngine returns an engine with an empty cache. It starts no goroutines.
-func NewEngine() *Engine {
+// NewEngine returns an engine with an empty cache, whose runs are charged to a pool. It starts no goroutines.
+func NewEngine(memory *clientmem.Pool) *Engine {
 	// Heavy runs leave at least half of the processors to the rest of the node.
 	heavyRuns := min(max(runtime.GOMAXPROCS(0)/2, 1), maxHeavyRuns)
 	return &Engine{
 		compilers: make(semaphore, maxCompilers),
-		lanes:     newLanes(heavyRuns),
+		lanes:     newLanes(heavyRuns, memory),
 		machines:  sync.Pool{New: func() any { return newMachine() }},
 	}
 }

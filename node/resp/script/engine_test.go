@@ -10,11 +10,13 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/ringfort/ringfort/internal/clientmem"
+	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/node/resp/protocol"
 )
 
 func TestCache(t *testing.T) {
-	e := NewEngine()
+	e := newEngine()
 	s := load(t, e, "return 1")
 	if want := "e0e1f9fabfc9d4800c877a703b823ac0578ff8db"; s.SHA() != want {
 		t.Errorf("got the digest %s, want %s", s.SHA(), want)
@@ -35,7 +37,7 @@ func TestCache(t *testing.T) {
 }
 
 func TestCacheEvictsTheLeastRecentlyUsed(t *testing.T) {
-	e := NewEngine()
+	e := newEngine()
 	used, unused := load(t, e, "return 1"), load(t, e, "return 2")
 	const size = 60000
 	for i := range maxCacheBytes/size + 10 {
@@ -55,7 +57,7 @@ func TestReadOnlyFlag(t *testing.T) {
 		"#!lua flags=allow-oom\n":           false,
 		"#!lua flags=allow-oom,no-writes\n": true,
 	} {
-		if got := load(t, NewEngine(), source).ReadOnly(); got != want {
+		if got := load(t, newEngine(), source).ReadOnly(); got != want {
 			t.Errorf("%q: got %t, want %t", source, got, want)
 		}
 	}
@@ -128,7 +130,7 @@ func TestRunsAreIndependent(t *testing.T) {
 		KEYS[1], ARGV[1] = "changed", "added"
 		setmetatable(ARGV, {})
 		return before`
-	e := NewEngine()
+	e := newEngine()
 	want := eval(e, source, newStore().call())
 	var wg sync.WaitGroup
 	for range 8 {
@@ -145,6 +147,10 @@ func TestRunsAreIndependent(t *testing.T) {
 	wg.Wait()
 }
 
+func newEngine() *Engine {
+	return NewEngine(clientmem.NewPool(512<<20, func() error { return kverr.New(kverr.Overloaded, "no memory") }))
+}
+
 // crowd runs many copies of a script. The command "hold" blocks until the crowd is dismissed.
 type crowd struct {
 	engine  *Engine
@@ -154,7 +160,7 @@ type crowd struct {
 }
 
 func newCrowd(t *testing.T, source string, n int) *crowd {
-	c := &crowd{engine: NewEngine(), gate: make(chan struct{}), results: make(chan error, n)}
+	c := &crowd{engine: newEngine(), gate: make(chan struct{}), results: make(chan error, n)}
 	s := load(t, c.engine, source)
 	for range n {
 		go func() {
@@ -250,7 +256,7 @@ func TestLocksAndRateLimits(t *testing.T) {
 		if due - now > 2 * interval then return {0, tostring(due - now - 2 * interval)} end
 		redis.call("SET", KEYS[1], due, "EX", math.ceil(due - now))
 		return {1, redis.call("GET", KEYS[1])}`
-	e, db := NewEngine(), newStore()
+	e, db := newEngine(), newStore()
 	for i, step := range []struct{ source, args, want string }{
 		{fixedWindow, "2 60", "[2, 60000]"},
 		{extend, "1700000000000", "1"},
@@ -268,7 +274,7 @@ func TestLocksAndRateLimits(t *testing.T) {
 }
 
 func BenchmarkReleaseLock(b *testing.B) {
-	e, token := NewEngine(), protocol.Bulk("0123456789abcdef")
+	e, token := newEngine(), protocol.Bulk("0123456789abcdef")
 	sha := load(b, e, releaseLock).SHA()
 	c := newStore().call(string(token.Text))
 	c.Command = func([][]byte) protocol.Value { return token }

@@ -36,7 +36,7 @@ func FuzzScript(f *testing.F) {
 			f.Add(ex.source)
 		}
 	}
-	e := NewEngine()
+	e := newEngine()
 	f.Fuzz(func(t *testing.T, source string) {
 		if s, err := e.Load([]byte(source)); err == nil {
 			fuzzRun(t, e, s, "one", "2")
@@ -48,7 +48,7 @@ func FuzzScript(f *testing.F) {
 func FuzzStringArguments(f *testing.F) {
 	f.Add("key = (value)", "^(%w+)%s*[=-]%f[ ].-%b()()$", "%1%%")
 	f.Add(`{"a": [1e3, "\ud83d\ude00", null]}`, "%-5.2s%+08.3f", "0x1f")
-	e := NewEngine()
+	e := newEngine()
 	s := load(f, e, `
 		for _, f in ipairs({string.find, string.match, string.gsub, string.format}) do
 			pcall(f, ARGV[1], ARGV[2])

@@ -11,12 +11,14 @@ import (
 // Handle gives Call.Command access to the run that has called it. It is valid only during that call.
 type Handle struct{ machine *machine }
 
-// Wait calls a function that blocks. Meanwhile another script can have the run's place, and the time does
-// not make the run heavy.
-func (h *Handle) Wait(blocking func()) {
+// Wait calls a function that waits for some shards, which any string can identify. Meanwhile another script can
+// have the run's place, and the time does not make the run heavy. If too many runs wait for those shards, Wait
+// returns false instead.
+func (h *Handle) Wait(shards string, blocking func()) bool {
 	m, began := &h.machine.meter, time.Now()
-	m.ticket.park(m.ctx, blocking)
+	waited := m.ticket.park(m.ctx, shards, blocking)
 	m.start = m.start.Add(time.Since(began))
+	return waited
 }
 
 // Context ends when the run has to stop.

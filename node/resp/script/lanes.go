@@ -3,6 +3,8 @@ package script
 import (
 	"context"
 	"errors"
+
+	"github.com/ringfort/ringfort/internal/clientmem"
 )
 
 // errTimeLimit is the cause of a context that has ended after maxDuration.
@@ -43,37 +45,66 @@ func (s semaphore) release() { <-s }
 
 // lanes bounds the number of runs. Every run starts in the light lane, which it holds only briefly:
 // it either finishes, or uses up its allowance and moves through the queue to the heavy lane.
-type lanes struct{ light, queue, heavy, parkedLight, parkedHeavy semaphore }
+type lanes struct {
+	light, queue, heavy semaphore
+	waiting             waitingRoom
+	memory              *clientmem.Pool
+}
 
-func newLanes(heavyRuns int) *lanes {
+func newLanes(heavyRuns int, memory *clientmem.Pool) *lanes {
 	return &lanes{
 		light: make(semaphore, maxLightRuns),
 		queue: make(semaphore, maxQueuedRuns),
 		heavy: make(semaphore, heavyRuns),
 
-		parkedLight: make(semaphore, maxParkedRuns),
-		parkedHeavy: make(semaphore, maxHeavyRuns),
+		waiting: waitingRoom{capacity: int(memory.Limit() / waitingShare), byShards: make(map[string]int)},
+		memory:  memory,
 	}
 }
 
-// ticket is the place of one run in the lanes.
+// ticket is the place of one run in the lanes, and its memory.
 type ticket struct {
-	lanes *lanes
-	held  semaphore
+	lanes    *lanes
+	held     semaphore // nil while the run is parked
+	promoted bool
+	seat     seat
+	charged  int
 }
 
 func (l *lanes) enter(ctx context.Context) (*ticket, error) {
 	if err := l.light.acquire(ctx); err != nil {
 		return nil, err
 	}
-	return &ticket{l, l.light}, nil
+	return &ticket{lanes: l, held: l.light}, nil
 }
 
-func (t *ticket) heavy() bool { return t.held == t.lanes.heavy }
+func (t *ticket) heavy() bool { return t.promoted }
+
+// cover charges the pool so that the run can use so many bytes in all. Only a light run may use the headroom
+// that slow clients leave to small requests (CM2).
+func (t *ticket) cover(bytes int) error {
+	pool, more := t.lanes.memory, bytes-t.charged+chargeAhead
+	if err := pool.CheckHold(t.charged + more); err != nil {
+		return &StoppedError{Reason: NoMemory, Cause: err}
+	}
+	charge := pool.Reserve
+	if t.promoted {
+		charge = pool.Hold
+	}
+	if !charge(more, 0) {
+		return &StoppedError{Reason: NoMemory, Cause: pool.Refusal()}
+	}
+	t.charged += more
+	return nil
+}
 
 // promote waits for a place in the heavy lane. It refuses to wait for a place in the queue, because
 // the run would block the light lane meanwhile.
 func (t *ticket) promote(ctx context.Context) error {
+	t.promoted = true
+	if err := t.cover(t.charged); err != nil { // the queue must not fill the headroom
+		return err
+	}
 	if !t.lanes.queue.tryAcquire() {
 		return &StoppedError{Reason: QueueLimit}
 	}
@@ -85,26 +116,30 @@ func (t *ticket) promote(ctx context.Context) error {
 	return nil
 }
 
-// park leaves the lane during a call, unless too many runs have done so. If ctx ends, the run stays parked
-// until its next instruction stops it.
-func (t *ticket) park(ctx context.Context, blocking func()) {
-	lane, parked := t.held, t.lanes.parkedLight
-	if t.heavy() {
-		parked = t.lanes.parkedHeavy
+// park leaves the lane during a call that waits for some shards. It returns false, without making the call, if
+// too many runs wait for them. If ctx ends, the run stays parked until its next instruction stops it.
+func (t *ticket) park(ctx context.Context, shards string, blocking func()) bool {
+	if !t.lanes.waiting.take(&t.seat, shards, t.charged) {
+		return false
 	}
-	if !parked.tryAcquire() {
-		blocking()
-		return
-	}
-	t.moveTo(parked)
-	if blocking(); lane.acquire(ctx) == nil {
+	lane := t.held
+	t.moveTo(nil)
+	blocking()
+	if lane.acquire(ctx) == nil {
 		t.moveTo(lane)
 	}
+	return true
 }
 
 func (t *ticket) moveTo(acquired semaphore) {
-	t.held.release()
+	if t.held != nil {
+		t.held.release()
+	}
 	t.held = acquired
 }
 
-func (t *ticket) leave() { t.held.release() }
+func (t *ticket) leave() {
+	t.lanes.waiting.leave(&t.seat)
+	t.lanes.memory.Adjust(-t.charged)
+	t.moveTo(nil)
+}

@@ -34,13 +34,13 @@ const (
 	lightDuration = 50 * time.Millisecond
 )
 
-// Limits on concurrent runs. Together, runs hold at most
-// (maxLightRuns+maxQueuedRuns+maxParkedRuns)*lightMemory + 2*maxHeavyRuns*maxMemory = 464 MiB.
+// Limits on concurrent runs. Their memory is charged to the node's pool for clients.
 const (
 	maxLightRuns  = 16
 	maxQueuedRuns = 64
-	maxHeavyRuns  = 2   // and as many that wait for a read
-	maxParkedRuns = 128 // light runs that wait for a read
+	maxHeavyRuns  = 2
+	waitingShare  = 2        // runs that wait for reads share half of the pool
+	chargeAhead   = 32 << 10 // so that small allocations seldom touch the pool
 )
 
 // Reason says why a script was stopped.
@@ -53,6 +53,7 @@ const (
 	TimeLimit
 	StackLimit // calls, patterns or the reply are nested too deeply
 	QueueLimit // too many heavy runs are waiting already
+	NoMemory   // the pool has refused memory
 	Canceled   // the caller's context ended
 	Panicked   // the interpreter or Call.Command panicked
 )
@@ -61,7 +62,7 @@ const (
 // Its text is a Redis error reply.
 type StoppedError struct {
 	Reason Reason
-	Cause  error // set for Canceled and Panicked
+	Cause  error // set for NoMemory, Canceled and Panicked
 }
 
 func (e *StoppedError) Error() string {
@@ -77,7 +78,7 @@ func (e *StoppedError) Error() string {
 		what = "exceeded the stack limit (calls, a pattern or the reply are nested too deeply)"
 	case QueueLimit:
 		what = fmt.Sprintf("exceeded the limit of %d large scripts waiting to run", maxQueuedRuns)
-	case Canceled:
+	case NoMemory, Canceled:
 		what = fmt.Sprintf("was stopped (%v)", e.Cause)
 	default:
 		what = fmt.Sprintf("hit an internal error (%v)", e.Cause)

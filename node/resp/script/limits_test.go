@@ -90,7 +90,7 @@ func TestRunawayScripts(t *testing.T) {
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				e, db := NewEngine(), newStore()
+				e, db := newEngine(), newStore()
 				db.values["big"] = make([]byte, 1<<20)
 				s := load(t, e, tt.source)
 				var err error
@@ -120,7 +120,7 @@ func TestHiddenAllocations(t *testing.T) {
 		"table arg":       `local function f(...) end local function g(...) for i = 1, 1000 do f(...) end end g(unpack({}, 1, 2000))`,
 		"large index":     `local t = {} t[5e6] = 1`,
 	} {
-		e := NewEngine()
+		e := newEngine()
 		s := load(t, e, source)
 		var err error
 		if bytes := allocated(func() { _, err = e.Run(t.Context(), s, Call{}) }); err != nil || bytes > 4<<20 {
@@ -139,7 +139,7 @@ func TestStoredNumbersDoNotKeepTheirBlocksAlive(t *testing.T) {
 	const n = 20000
 	source := fmt.Sprintf(`local t = {} for i = 1, %d do for j = 200, 232 do t[i] = j end end redis.call("x") return #t`, n)
 	before, during := live(), 0
-	eval(NewEngine(), source, Call{Command: func([][]byte) protocol.Value { during = live(); return protocol.OK }})
+	eval(newEngine(), source, Call{Command: func([][]byte) protocol.Value { during = live(); return protocol.OK }})
 	if during == 0 || during-before > n*elementSize {
 		t.Errorf("%d numbers hold %d bytes, but are charged %d", n, during-before, n*elementSize)
 	}
@@ -148,7 +148,7 @@ func TestStoredNumbersDoNotKeepTheirBlocksAlive(t *testing.T) {
 func TestLargeValuesFit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		value := strings.Repeat("x", 1<<20)
-		got := eval(NewEngine(), `
+		got := eval(newEngine(), `
 			local n = 0
 			for i = 1, 4 do
 				redis.call("set", KEYS[1], cjson.encode({v = ARGV[i]:upper()}))
@@ -163,7 +163,7 @@ func TestLargeValuesFit(t *testing.T) {
 
 func TestErrorRepliesAreShort(t *testing.T) {
 	for _, source := range []string{`error(("x"):rep(1e6))`, `return {err = ("x"):rep(1e6)}`, `"` + strings.Repeat("x", 60000)} {
-		if got := eval(NewEngine(), source, Call{}); got[0] != '-' || len(got) > maxErrorBytes+100 {
+		if got := eval(newEngine(), source, Call{}); got[0] != '-' || len(got) > maxErrorBytes+100 {
 			t.Errorf("%.30s: got %d bytes: %.50s", source, len(got), got)
 		}
 	}
@@ -171,7 +171,7 @@ func TestErrorRepliesAreShort(t *testing.T) {
 
 func TestTimeLimit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		e, calls := NewEngine(), 0
+		e, calls := newEngine(), 0
 		s := load(t, e, `while true do pcall(redis.call, "slow") end`)
 		_, err := e.Run(t.Context(), s, Call{Command: func([][]byte) protocol.Value {
 			calls++
@@ -185,7 +185,7 @@ func TestTimeLimit(t *testing.T) {
 }
 
 func TestCancellation(t *testing.T) {
-	e, calls := NewEngine(), 0
+	e, calls := newEngine(), 0
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	s := load(t, e, `while true do pcall(redis.call, "cancel") end`)
@@ -196,7 +196,7 @@ func TestCancellation(t *testing.T) {
 }
 
 func TestPanicStopsTheScript(t *testing.T) {
-	got := eval(NewEngine(), `pcall(redis.call, "x") return 1`, Call{Command: func([][]byte) protocol.Value { panic("a\nbug") }})
+	got := eval(newEngine(), `pcall(redis.call, "x") return 1`, Call{Command: func([][]byte) protocol.Value { panic("a\nbug") }})
 	if want := "stopped: ERR script hit an internal error (a bug); nothing was written"; got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}
@@ -224,7 +224,7 @@ func TestHostileSources(t *testing.T) {
 	}
 	for _, tt := range tests {
 		var err error
-		bytes := allocated(func() { _, err = NewEngine().Load([]byte(tt.source)) })
+		bytes := allocated(func() { _, err = newEngine().Load([]byte(tt.source)) })
 		if _, typed := errors.AsType[*CompileError](err); typed != (tt.want != "") || !strings.Contains(fmt.Sprint(err), tt.want) {
 			t.Errorf("%s: got %.200v, want %q", tt.name, err, tt.want)
 		}

@@ -81,6 +81,11 @@ func (m *meter) alloc(n int) {
 	if m.memory += n; m.memory > lightMemory && !m.ticket.heavy() {
 		m.promote()
 	}
+	if m.memory > m.ticket.charged {
+		if err := m.ticket.cover(m.memory); err != nil {
+			m.stop(err)
+		}
+	}
 }
 
 func (m *meter) promote() {

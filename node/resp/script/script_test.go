@@ -168,7 +168,7 @@ func readExamples(t testing.TB, name string) (examples []example) {
 
 func checkExamples(t *testing.T, examples []example) {
 	t.Helper()
-	e := NewEngine()
+	e := newEngine()
 	for _, ex := range examples {
 		if got := eval(e, ex.source, newStore().call("one", "2")); got != ex.want {
 			t.Errorf("%.300s\n got %.300s\nwant %.300s", ex.source, got, ex.want)

@@ -1,0 +1,51 @@
+package groupcommit
+
+import (
+	"sync/atomic"
+	"time"
+
+	"github.com/ringfort/ringfort/shardmap"
+)
+
+// turn is the time for which a group keeps the rest of its queue waiting. Queues only avoid conflicts, so a
+// group may continue after its turn has ended (GC7). A nil turn belongs to no queue.
+type turn struct {
+	passOn func()
+	ended  atomic.Bool
+}
+
+func (t *turn) end() {
+	if t != nil && t.ended.CompareAndSwap(false, true) {
+		t.passOn()
+	}
+}
+
+func (t *turn) hasEnded() bool { return t != nil && t.ended.Load() }
+
+func (t *turn) await(work func()) {
+	defer time.AfterFunc(groupTimeout, t.end).Stop()
+	work()
+}
+
+// Await does some work for a command that runs alone, and ends its turn if that takes long.
+func (j *Job) Await(work func()) { j.turn.await(work) }
+
+// Waiting is the executor.WaitFunc for the reads of a command that runs alone. Its turn ends when a shard keeps
+// it waiting, and at once if that shard has just kept another read waiting.
+func (j *Job) Waiting(shard shardmap.ShardID) (done func(served bool)) {
+	t, stalled := j.turn, &j.committer.stalled
+	suspected := stalled.hasAny(shard)
+	if suspected {
+		t.end()
+	}
+	timer := time.AfterFunc(groupTimeout, func() {
+		stalled.add(shard)
+		t.end()
+	})
+	return func(served bool) {
+		late := !timer.Stop()
+		if served && (suspected || late) {
+			stalled.remove(shard)
+		}
+	}
+}
