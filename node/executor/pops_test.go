@@ -93,3 +93,13 @@ func TestX2_ReadsBehindAnExpensiveOneAreRepeatedInOrder(t *testing.T) {
 		w.wantAttempts("1:{bar}a,{bar}b,{bar}c 1:{bar}b,{bar}c")
 	})
 }
+
+func TestX5_APopInDoubtOutlastsAFullDisk(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		pop := []*kvv1.Operation{{Kind: kvv1.OperationKind_OPERATION_KIND_COLLECTION, Key: []byte(a), Value: collection.NewCommand("lpop").Encode()}}
+		w.script(kinds(kverr.OutcomeUnknown), kinds(kverr.NoSpace), kinds(applied))
+		w.want(pop, Mode{}, applied)
+		w.script(kinds(kverr.NoSpace), kinds(applied))
+		w.want(pop, Mode{}, kverr.NoSpace)
+	})
+}
