@@ -129,9 +129,13 @@ func TestGC5_NewVersionsNeedOneSlotAndClusterVersion4(t *testing.T) {
 				{Kind: kvv1.OperationKind_OPERATION_KIND_PUT, Key: []byte(low)},
 				{Kind: kvv1.OperationKind_OPERATION_KIND_PUT, Key: []byte(second), NewVersion: true},
 			}}})
+			want := "requires all keys of the transaction to be in one slot"
+			if second == low {
+				want = "required for several versions in one transaction"
+			}
 			if second == low && level >= shardmap.NewVersionLevel {
 				c.must(err)
-			} else if !strings.Contains(fmt.Sprint(err), "required for several versions in one transaction") {
+			} else if !strings.Contains(fmt.Sprint(err), want) {
 				t.Errorf("with %s, the error is %v", second, err)
 			}
 		}
