@@ -9,8 +9,8 @@
 //
 // OK, Low and Critical, by the free space, with hysteresis: a level is left only
 // when a quarter more is free than where it began. Low begins at LowBytes, Critical
-// at half of that. Below a quarter of it is the reserve: tables (results of flushes
-// and compactions, received snapshots) may not be written into it. A flush that
+// at half of that. Below a quarter of it is the reserve: received snapshots may not be
+// written into it, and flushes and compactions not into the last of it. A flush that
 // fails is repeated, while a write-ahead log, a manifest or a vote that meets a
 // full disk ends the process; so they get the last bytes.
 //

@@ -114,13 +114,17 @@ func (fs guardedFS) wrap(name string, kind kind) func(vfs.File, error) (vfs.File
 type kind int
 
 const (
-	other kind = iota // all that is left: logs, manifests, votes
-	table             // not the reserve. Its writing may fail without harm
-	flush             // a table too, but logs are truncated after it, which frees more than it takes
+	other      kind = iota // all that is left: logs, manifests, votes
+	table                  // not the reserve. Its writing may fail without harm
+	flush                  // a table too, but logs are truncated after it, which frees more than it takes
+	compaction             // it may go furthest, because it returns its space, and nothing else frees that of deleted data
 )
 
 // flushCategory is Pebble's name for what a flush writes.
 const flushCategory vfs.DiskWriteCategory = "pebble-memtable-flush"
+
+// compactionCategory is the same for a compaction.
+const compactionCategory vfs.DiskWriteCategory = "pebble-compaction"
 
 func kindOf(name string, category vfs.DiskWriteCategory) kind {
 	switch {
@@ -128,6 +132,8 @@ func kindOf(name string, category vfs.DiskWriteCategory) kind {
 		return other
 	case category == flushCategory:
 		return flush
+	case category == compactionCategory:
+		return compaction
 	}
 	return table
 }
@@ -145,6 +151,9 @@ type guardedFile struct {
 // Write implements vfs.File.
 func (f *guardedFile) Write(p []byte) (int, error) {
 	if f.guard.refuses(f.kind) {
+		if f.kind == compaction {
+			f.guard.compactionFailed.Store(true)
+		}
 		return 0, f.guard.noRoom("write", f.name)
 	}
 	f.takeAhead(len(p))
@@ -180,13 +189,19 @@ func (g *Guard) InReserve() bool { return g.refuses(table) }
 // it.
 func (g *Guard) TakesFlush() bool { return !g.refuses(flush) }
 
+// TakesCompaction reports whether a compaction may begin.
+func (g *Guard) TakesCompaction() bool { return !g.refuses(compaction) }
+
 func (g *Guard) refuses(k kind) bool {
 	if k == other || !g.started.Load() {
 		return false
 	}
 	bound := g.limits.Load().reserve
-	if k == flush {
+	switch k {
+	case flush:
 		bound = min(bound/2, lastBytes)
+	case compaction:
+		bound = min(bound/2, lastBytes) / 2
 	}
 	return g.free.Load() < bound
 }
@@ -205,6 +220,14 @@ func (g *Guard) ReserveSpent() bool {
 // awaitRoom lets a new table wait for a while. Pebble repeats a flush that failed
 // at once, so this is also what keeps it from spinning.
 func (g *Guard) awaitRoom(name string, k kind) error {
+	if k == compaction && g.compactionFailed.Swap(false) {
+		// The failed one has returned its space, and would take it from the flushes again at once.
+		select {
+		case <-time.After(tableTimeout):
+		case <-g.stop:
+		}
+		g.refresh()
+	}
 	if !g.refuses(k) {
 		return nil
 	}

@@ -82,6 +82,8 @@ type Guard struct {
 	stop           chan struct{}
 	loop           sync.WaitGroup
 	closedOnce     sync.Once
+
+	compactionFailed atomic.Bool // for lack of space, since the last one began
 }
 
 // New returns a guard that has read the free space once. It watches nothing before Start.

@@ -11,7 +11,8 @@ import (
 // free, so without further writes the deleted values stay.
 
 // Garbage is collected once it is this large, and this part of the tables. Less would not be worth
-// rewriting the live data around it.
+// rewriting the live data around it. The part does not apply while space is low, because a
+// tenth of the data is more than the disk has left.
 const (
 	minGarbage   = 1 << 20
 	garbageShare = 10
@@ -54,6 +55,9 @@ func (db *DB) inBackground(job func(context.Context) error) {
 func (db *DB) collect(ctx context.Context) error {
 	m := db.Metrics()
 	worthwhile := max(minGarbage, uint64(m.Total().TablesSize)/garbageShare)
+	if db.shortOfSpace() {
+		worthwhile = minGarbage
+	}
 	if m.Table.Garbage.PointDeletionsBytesEstimate+m.Table.Garbage.RangeDeletionsBytesEstimate+uint64(m.Levels[0].TablesSize) < worthwhile {
 		return nil // without listing the tables
 	}
