@@ -41,6 +41,32 @@ func (l Limits) CheckCommand(key, command []byte) error {
 	return nil
 }
 
+// moveCheck lets a branch of a transaction move elements that were stored before the size limit was
+// lowered. They would otherwise block their queue.
+type moveCheck struct {
+	branch    []*kvv1.Leaf
+	witnesses collection.Witnesses // nil until a command is large
+}
+
+// limitsFor returns the limits that apply to a command of the branch.
+func (m *moveCheck) limitsFor(l Limits, command *kvv1.Leaf) Limits {
+	if len(command.Value) <= l.MaxValueBytes {
+		return l
+	}
+	if m.witnesses == nil {
+		m.witnesses = make(collection.Witnesses)
+		for _, leaf := range m.branch {
+			if leaf.GetKind() == kindCollection {
+				m.witnesses.Add(leaf.Value)
+			}
+		}
+	}
+	if m.witnesses.Cover(command.Value, l.MaxValueBytes) {
+		l.MaxValueBytes = state.MaxValueBytes
+	}
+	return l
+}
+
 // Describe returns the public part of a collection's head. That of a damaged head is empty, so the key is
 // still not taken for a string.
 func Describe(head []byte) *kvv1.Collection {

@@ -278,13 +278,14 @@ func (l Limits) checkTxn(t *kvv1.Txn) error {
 		}
 	}
 	for _, leaves := range [][]*kvv1.Leaf{t.Then, t.Otherwise} {
+		moves := moveCheck{branch: leaves}
 		for _, leaf := range leaves {
 			if stateKind[leaf.GetKind()] == 0 || !knownExpiry(leaf.GetExpiry()) {
 				return kverr.New(kverr.Invalid, "transaction operation %d with expiry mode %d is not supported by this node", leaf.GetKind(), leaf.GetExpiry())
 			}
 			var err error
 			if leaf.GetKind() == kindCollection {
-				err = l.CheckCommand(leaf.Key, leaf.Value)
+				err = moves.limitsFor(l, leaf).CheckCommand(leaf.Key, leaf.Value)
 			} else {
 				err = bounded(leaf.GetKey(), leaf.GetValue(), l.KeyLimit(leaf.GetKind()))
 			}
