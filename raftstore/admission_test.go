@@ -9,12 +9,12 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/ringfort/ringfort/internal/hang"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/internal/quotafs"
+	"github.com/ringfort/ringfort/raftstore/admission"
 	"github.com/ringfort/ringfort/raftstore/replica"
 	"github.com/ringfort/ringfort/raftstore/state"
 	"github.com/ringfort/ringfort/raftstore/statedb"
@@ -303,25 +303,6 @@ func TestP9_ShortOperationsMakeNoHugeBatch(t *testing.T) {
 	})
 }
 
-func TestNearAStallHasHysteresis(t *testing.T) {
-	const mem = 1 << 20
-	near := false
-	for _, c := range []struct {
-		memory uint64
-		layers int32
-		want   bool
-	}{
-		{0, 0, false}, {3 * mem, 31, false}, {4 * mem, 0, true}, {3 * mem, 0, true}, {2 * mem, 0, false},
-		{0, 32, true}, {0, 24, true}, {0, 23, false}, {2*mem + 1, 23, false}, {4 * mem, 40, true},
-	} {
-		var m pebble.Metrics
-		m.MemTable.Size, m.Levels[0].Sublevels = c.memory, c.layers
-		if near = nearStall(&m, mem, near); near != c.want {
-			t.Errorf("%d bytes, %d layers: near %t", c.memory, c.layers, near)
-		}
-	}
-}
-
 func del(g *Group, key string) <-chan error {
 	ch := make(chan error, 1)
 	g.Propose(&replica.Write{
@@ -345,7 +326,7 @@ func TestPutsAreRefusedBeforeAStall(t *testing.T) {
 			time.Sleep(20 * time.Millisecond)
 		}
 		var e *kverr.Error
-		if !errors.As(refusal, &e) || e.Kind != kverr.Overloaded || e.RetryAfter != stallRetry || e.Shard != 2 {
+		if !errors.As(refusal, &e) || e.Kind != kverr.Overloaded || e.RetryAfter != admission.StallRetry || e.Shard != 2 {
 			t.Fatalf("puts beside a state database that does not flush: %v", refusal)
 		}
 		if _, events := g.store.DatabaseEvents(); events.Stalls != 0 || !g.store.Backpressure().NearStall {
@@ -354,7 +335,7 @@ func TestPutsAreRefusedBeforeAStall(t *testing.T) {
 		if size, one := g.store.state.Metrics().MemTable.Size, g.store.opts.MemTableBytes; size <= (statedb.StopMemTables-1)*one {
 			t.Errorf("refused with %d bytes in memtables; a stall is at %d", size, statedb.StopMemTables*one)
 		}
-		if err := g.Admits(state.OpPut); kverr.KindOf(err) != kverr.Overloaded {
+		if err := g.Admits(&state.Op{Kind: state.OpPut}); kverr.KindOf(err) != kverr.Overloaded {
 			t.Errorf("admits a put: %v", err)
 		}
 		if err := <-del(g, "a"); err != nil {
@@ -405,7 +386,7 @@ func TestPutsAreRefusedBeforeTheLogStalls(t *testing.T) {
 			t.Errorf("a delete: %v", err)
 		}
 		fs.logTables.End()
-		time.Sleep(stallRetry)
+		time.Sleep(admission.StallRetry)
 		mustPut(t, g, "k", "v")
 	})
 }
@@ -473,10 +454,11 @@ func TestAStallRefusesWritesOfAllKinds(t *testing.T) {
 func TestTheStateIsAskedMoreOftenUnderLoad(t *testing.T) {
 	s := &Store{opts: Options{MemTableBytes: 8000}, sampler: &sampler{wake: make(chan struct{}, 1)}}
 	var p pressurePoll
+	nearStall := false
 	asked := func(looks int, applied uint64) (times int) {
 		for range looks {
 			s.appliedBytes.Add(applied)
-			p.poll(s)
+			p.poll(s, nearStall)
 			select {
 			case <-s.sampler.wake:
 				times++
@@ -494,7 +476,7 @@ func TestTheStateIsAskedMoreOftenUnderLoad(t *testing.T) {
 			t.Errorf("%d bytes between two looks: asked %d times in 100; want %d", c.applied, got, c.want)
 		}
 	}
-	s.nearStall.Store(true)
+	nearStall = true
 	if got := asked(100, 0); got != 100 {
 		t.Errorf("while puts are refused: asked %d times in 100", got)
 	}

@@ -93,6 +93,7 @@ func (g *Group) applySome(logs []*raft.Log) (n int, err error) {
 	defer func() { err = errors.Join(err, batch.Close()) }()
 
 	var e batchEffects
+	entryBytes := 0
 	for _, l := range logs {
 		if e.ends() || n > 0 && batch.Len() >= maxApplyBytes {
 			break
@@ -102,6 +103,7 @@ func (g *Group) applySome(logs []*raft.Log) (n int, err error) {
 			continue // replayed after a restart: its effect is in the state already
 		}
 		e.term = l.Term
+		entryBytes += len(l.Data)
 		if err := g.applyLog(batch, l, &e); err != nil {
 			return 0, err
 		}
@@ -113,6 +115,9 @@ func (g *Group) applySome(logs []*raft.Log) (n int, err error) {
 		return 0, err
 	}
 	g.store.appliedBytes.Add(uint64(batch.Len()))
+	if g.leadership.Load() != nil {
+		g.store.admission.Applied(g.pressure(), entryBytes, batch.Len())
+	}
 	g.store.opts.Failpoints.Hit(failpoint.ApplyBefore)
 	g.unpublished.Store(true)
 	if err := batch.Commit(); err != nil {
@@ -158,6 +163,7 @@ func (g *Group) applyLog(batch state.Batch, l *raft.Log, e *batchEffects) (err e
 	if g.proposals.has(entry.Proposal) { // others' answers may be large
 		e.done = append(e.done, completion{entry.Proposal, results})
 	}
+	g.reportFaults(l.Index)
 	e.marks = g.machine.Verifications()
 	e.locks.Append(g.machine.LockChanges())
 	e.garbage = append(e.garbage, g.machine.Garbage()...)

@@ -5,6 +5,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
+	"github.com/ringfort/ringfort/raftstore/admission"
 	"github.com/ringfort/ringfort/raftstore/diskspace"
 )
 
@@ -13,7 +14,7 @@ import (
 // Beyond any of these they have to keep up first. All are far from where puts are refused.
 const (
 	throttledRate      = 1 << 20 // bytes applied in a second
-	throttledSublevels = slowSublevels / 4
+	throttledSublevels = admission.SlowSublevels / 4
 	throttledDebt      = 256 << 20
 	throttledMemTables = 2
 )

@@ -13,7 +13,9 @@ import (
 	"github.com/ringfort/ringfort/internal/clock"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/raftstore/diskspace"
+	"github.com/ringfort/ringfort/raftstore/reclaim"
 	"github.com/ringfort/ringfort/raftstore/replica"
+	"github.com/ringfort/ringfort/raftstore/statedb"
 )
 
 const (
@@ -109,6 +111,9 @@ func (c *compaction) run(ctx context.Context) error {
 		return err
 	}
 	c.catchUp(ctx)
+	if err := c.awaitReclaimed(ctx); err != nil {
+		return err
+	}
 	if err := s.flushWithin(ctx); err != nil {
 		return err
 	}
@@ -163,6 +168,21 @@ func (c *compaction) catchUp(ctx context.Context) {
 	}
 }
 
+// awaitReclaimed waits for the elements of deleted collections, which leaders remove in the background.
+func (c *compaction) awaitReclaimed(ctx context.Context) error {
+	for _, g := range c.store.Groups() {
+		done, err := reclaim.Await(ctx, statedb.Read(c.store.state), g.Record().Arc)
+		if err != nil {
+			return fmt.Errorf("look for deleted collections in shard %d: %w", g.shard, err)
+		}
+		if !done {
+			c.warn("the leader of shard %d has not removed the elements of all deleted collections yet; compact again later", g.shard)
+			break
+		}
+	}
+	return nil
+}
+
 // compactLogs truncates the logs that all members have, and frees their files. The other logs stay as
 // they are, so that a compaction never makes a replica need a snapshot.
 func (c *compaction) compactLogs(ctx context.Context) error {
@@ -211,7 +231,7 @@ func (c *compaction) hasRoomFor(bytes uint64) bool {
 	if space.Level > diskspace.OK {
 		spare = space.Free / 8
 	}
-	return !c.store.space.InReserve() && (!space.Known || bytes <= spare)
+	return c.store.space.TakesFlush() && (!space.Known || bytes <= spare)
 }
 
 func (c *compaction) errNoSpace() error {

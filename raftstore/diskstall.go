@@ -109,7 +109,7 @@ func (d *stallDetector) look(passed time.Duration) {
 		s.opts.Network.SetTiming(s.election.Timing())
 	}
 	s.health.Check()
-	d.pressure.poll(s)
+	d.pressure.poll(s, s.admission.NearStall())
 	s.flow.distribute()
 	s.flusher.checkLogBound() // the flusher may be waiting for a flush, while logs grow
 	d.logDB.update(s.health, step)
@@ -122,7 +122,7 @@ func (d *stallDetector) look(passed time.Duration) {
 	}
 	worst := HungDiskError{For: d.logDB.hang(logWait)}
 	// Near a write stall no entries are taken, so none would be seen to wait for a flush that hangs.
-	flushWait := min(d.nearStall.still(s.nearStall.Load(), step), d.stateDB.oldest.age)
+	flushWait := min(d.nearStall.still(s.admission.StateNearStall(), step), d.stateDB.oldest.age)
 	if flushWait > worst.For {
 		worst = HungDiskError{Flush: true, For: flushWait}
 	}

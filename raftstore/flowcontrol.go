@@ -10,9 +10,8 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/ringfort/ringfort/internal/kverr"
-	"github.com/ringfort/ringfort/raftstore/diskspace"
+	"github.com/ringfort/ringfort/raftstore/admission"
 	"github.com/ringfort/ringfort/raftstore/flow"
-	"github.com/ringfort/ringfort/raftstore/state"
 	"github.com/ringfort/ringfort/raftstore/transport"
 	"github.com/ringfort/ringfort/shardmap"
 )
@@ -150,7 +149,7 @@ func (g *Group) newGate() *flow.Gate {
 // admitAppend implements transport.PaceFunc.
 func (f *flowControl) admitAppend(group uint64, bytes int, commit uint64, needed bool) (limit uint64, accepted bool) {
 	s := f.store
-	nearStall := s.nearStall.Load() || s.events.state.Stalling()
+	nearStall := s.admission.StateNearStall() || s.events.state.Stalling()
 	limit, accepted = commit, bytes == 0 || !nearStall // for a replica that is still starting
 	if g, ok := s.Group(shardmap.ShardID(group)); ok {
 		limit, accepted = g.flow.gate.Admit(flow.Append{
@@ -261,22 +260,6 @@ func (g *Group) paceDelay(t *leadership) time.Duration {
 	return t.flow.pacer.Delay(g.store.opts.Clock.Mono(), 0)
 }
 
-// urgent reports whether operations finish work or free space, and so do not wait for the pacer
-// (FC2). Reads and other writes may be waiting for them.
-func (g *Group) urgent(ops []state.Op) bool {
-	for i := range ops {
-		op := &ops[i]
-		if op.Kind == state.OpDelete || op.Kind == state.OpReclaim || op.OnlyRemovesElements() || op.Txn.OnlyRemoves() && op.Step == nil {
-			if g.store.space.Level() == diskspace.OK {
-				return false
-			}
-		} else if takesSpace(op.Kind) && !op.Releases() {
-			return false
-		}
-	}
-	return true
-}
-
 // admitsPaced rejects a write that would wait too long for the pacer, or take the last quarter of the
 // queue, which is kept for urgent ones.
 func (g *Group) admitsPaced(c *writeCall) error {
@@ -306,7 +289,7 @@ func (g *Group) errLate(c *writeCall) error {
 }
 
 func (g *Group) errPaced(by shardmap.NodeID) error {
-	return &kverr.Error{Kind: kverr.Overloaded, Shard: uint64(g.shard), Node: string(g.store.opts.Self), RetryAfter: stallRetry,
+	return &kverr.Error{Kind: kverr.Overloaded, Shard: uint64(g.shard), Node: string(g.store.opts.Self), RetryAfter: admission.StallRetry,
 		Message: fmt.Sprintf("the shard's writes are limited to what the storage of node %s can absorb; try again shortly", by.Short())}
 }
 

@@ -27,8 +27,11 @@ const (
 	// the level may change several times a second while tables are written and removed,
 	// and each flush adds a table that has to be compacted.
 	lowSpacePause = 5 * time.Second
-	// reclaimEvery is how often deletes are compacted while disk space is low or writes are few.
+	// reclaimEvery is how often deletes are compacted while writes are few.
 	reclaimEvery = 30 * time.Second
+	// lowSpaceShare is the part of the free space that the logs may grow by between two flushes while
+	// space is low.
+	lowSpaceShare = 8
 )
 
 // flusher decides for all groups of a node when the state database is flushed
@@ -46,10 +49,11 @@ type flusher struct {
 	flushed  chan struct{} // capacity 1: the state database has flushed
 	lowSpace chan struct{} // capacity 1: disk space has become low
 
-	last     time.Time // when the last flush of ours began
-	lastSize uint64    // log bytes appended until then
-	dirty    bool      // the log had something to replay when the store opened
-	applied  uint64    // bytes applied until the last reclaim
+	last      time.Time // when the last flush of ours began
+	lastSize  uint64    // log bytes appended until then
+	dirty     bool      // the log had something to replay when the store opened
+	applied   uint64    // bytes applied until the last reclaim
+	reclaimed time.Time // when space was last reclaimed because it was low
 }
 
 func newFlusher(s *Store) *flusher {
@@ -85,6 +89,7 @@ func (f *flusher) run() {
 				f.truncateLogs()
 			}
 			f.check()
+			f.reclaimWhileLow(now)
 		}
 	}
 }
@@ -93,12 +98,33 @@ func (f *flusher) run() {
 func (f *flusher) reclaim() {
 	before := f.applied
 	f.applied = f.store.appliedBytes.Load()
-	switch space := f.store.space; {
-	case space.InReserve():
-	case space.Level() > diskspace.OK:
-		f.store.state.Reclaim()
-	case float64(f.applied-before) <= throttledRate*reclaimEvery.Seconds():
+	if f.store.space.Level() == diskspace.OK && float64(f.applied-before) <= throttledRate*reclaimEvery.Seconds() {
 		f.store.state.CollectGarbage()
+	}
+}
+
+// reclaimWhileLow compacts after each flush, because pops and moves are waiting for the space (AD1).
+func (f *flusher) reclaimWhileLow(now time.Time) {
+	space := f.store.space
+	due := f.last.After(f.reclaimed) || now.Sub(f.reclaimed) >= lowSpacePause
+	if due && space.Level() > diskspace.OK && space.TakesCompaction() {
+		f.reclaimed = now
+		f.store.state.Reclaim()
+	}
+}
+
+// dropDeadTables frees space when a node starts with too little for a compaction (AD4).
+func (f *flusher) dropDeadTables() {
+	s := f.store
+	if s.space.Level() < diskspace.Critical {
+		return
+	}
+	bytes, err := s.state.DropDeadTables(context.Background())
+	if err != nil {
+		s.opts.Logger.Warn("could not remove all tables that hold only deleted data", "err", err)
+	}
+	if bytes > 0 {
+		s.opts.Logger.Info("disk space is critical: removed the tables that held only deleted data", "bytes", bytes)
 	}
 }
 
@@ -111,11 +137,12 @@ func (f *flusher) check() {
 	}
 	appended := f.store.log.Stats().Bytes
 	unflushed := appended - f.lastSize
-	pause := o.FlushInterval
+	pause, flushBytes := o.FlushInterval, uint64(o.FlushBytes)
 	if f.store.space.Level() > diskspace.OK {
 		pause = min(pause, lowSpacePause)
+		flushBytes = min(flushBytes, max(f.store.space.Status().Free/lowSpaceShare, lowSpaceKeep))
 	}
-	due := unflushed >= uint64(o.FlushBytes) ||
+	due := unflushed >= flushBytes ||
 		(unflushed > 0 || f.dirty) && time.Since(f.last) >= pause ||
 		(unflushed >= truncateStep || f.dirty) && f.logBytes() > o.MaxLogBytes
 	if !due {
@@ -197,11 +224,7 @@ func (f *flusher) truncateLogs() {
 // the disk of the state database cannot keep up. The flusher and the stall detector call
 // it; whichever is late is put right by the other's next look.
 func (f *flusher) checkLogBound() {
-	o := &f.store.opts
-	full := f.logBytes() > o.MaxLogBytes+o.MaxLogBytes/2
-	if f.store.logsFull.Swap(full) != full {
-		f.store.opts.Logger.Warn("Raft log size crossed the threshold for rejecting writes", "full", full, "bound_bytes", o.MaxLogBytes)
-	}
+	f.store.admission.ObserveLogs(f.logBytes(), f.store.opts.MaxLogBytes)
 }
 
 // truncate cuts the group's log to about keep bytes, but never what is not

@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/raftstore/admission"
 	"github.com/ringfort/ringfort/raftstore/changes"
 	"github.com/ringfort/ringfort/raftstore/electiontimer"
 	"github.com/ringfort/ringfort/raftstore/ephemeral"
@@ -86,12 +87,10 @@ type Group struct {
 	lateVotes  lateVotes
 	timers     electiontimer.Timers // as the stall detector last applied them
 
-	// noSpaceMajority tells a leader that so many followers have no disk space that
-	// nothing can be committed.
-	noSpaceMajority atomic.Bool
-	stalledMajority atomic.Bool // the same for followers that are near a write stall
-	applyStalled    atomic.Bool // lag.stall, for other goroutines
-	muted           atomic.Bool // D1: the disk hangs, so this replica neither leads nor campaigns
+	quorumPressure atomic.Uint32 // an admission.Quorum, while it leads
+	lastFault      atomic.Int64  // see reportFaults; in ns since 1970
+	applyStalled   atomic.Bool   // lag.stall, for other goroutines
+	muted          atomic.Bool   // D1: the disk hangs, so this replica neither leads nor campaigns
 
 	begun *state.AppliedState // what it began with, if that was not durable; see splitOff
 
@@ -349,8 +348,10 @@ func (g *Group) problem() string {
 		return "waiting: disk stalled while applying committed entries"
 	case g.frozen() != nil:
 		return "not serving requests: the shard is being merged into its neighbour"
-	case g.noSpaceMajority.Load() && g.shard != shardmap.SystemShard:
+	case g.pressure().Quorum.Has(admission.QuorumFull) && g.shard != shardmap.SystemShard:
 		return "rejecting writes: a majority of the shard's replicas are out of disk space"
+	case time.Since(time.Unix(0, g.lastFault.Load())) < faultShownFor:
+		return "a command on a collection has failed internally; see the node's log, and run kvctl cluster verify"
 	case g.serves() && g.ephemeral.Full():
 		return "rejecting new ephemeral keys: " + state.EphemeralFull.String() // package health recognizes this beginning
 	}

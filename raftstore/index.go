@@ -14,7 +14,7 @@ import (
 func (s *Store) openIndex() (err error) {
 	s.index, err = keyindex.Open(keyindex.Options{
 		DB: s.state, KnownKeysBytes: s.opts.knownKeysBytes(), Wanted: s.slotsWithData, Flush: s.flushWithin, Logger: s.opts.Logger,
-		Paused: func() bool { return s.space.Level() > diskspace.OK || s.nearOrInStall(false) },
+		Paused: func() bool { return s.space.Level() > diskspace.OK || s.admission.NearStall() },
 	})
 	if err != nil {
 		return fmt.Errorf("raftstore: %w", err)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/ringfort/ringfort/raftstore/admission"
 	"github.com/ringfort/ringfort/raftstore/diskspace"
 	"github.com/ringfort/ringfort/raftstore/leaderlease"
 	"github.com/ringfort/ringfort/raftstore/replica"
@@ -97,7 +98,7 @@ func (g *Group) holdsGets() bool {
 
 // maySwitch reports whether the shard can take a switch now.
 func (g *Group) maySwitch() bool {
-	return g.frozen() == nil && !g.noSpaceMajority.Load() && g.store.space.Level() < diskspace.Critical
+	return g.frozen() == nil && !g.pressure().Quorum.Has(admission.QuorumFull) && g.store.space.Level() < diskspace.Critical
 }
 
 // proposeLeaseSwitch brings the switch in line with the setting. The proposer calls it, and only once

@@ -45,7 +45,10 @@ func (r *reclaimer) propose(g *Group) bool {
 		return false
 	}
 	applied := g.applied.Load()
-	ops, err := r.Next(reclaim.Shard{Store: statedb.Read(g.store.state), Slots: applied.record.Arc, Index: applied.index, Time: g.shardNow()})
+	ops, err := r.Next(reclaim.Shard{
+		Store: statedb.Read(g.store.state), Slots: applied.record.Arc, Index: applied.index, Time: g.shardNow(),
+		Urgent: g.store.admission.ShortOfSpace(g.pressure()) || g.store.compactions.running.Load(),
+	})
 	if err != nil {
 		g.store.readFailed(err)
 		g.store.opts.Logger.Warn("could not look for deleted collections", "shard", g.shard, "err", err)

@@ -18,6 +18,9 @@ import (
 
 const testDisk = 400 << 20
 
+// What package admission allows on a critical disk.
+const reserveBurst, reserveRate, deleteCost = 512 << 10, 32 << 10, 512
+
 // withSmallDisks is a cluster of three nodes whose disks can run full: low below
 // 16 MiB, a ballast of 4 MiB.
 func withSmallDisks(t *testing.T) (c *testCluster, disks []*quotafs.FS) {

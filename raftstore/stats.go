@@ -153,7 +153,7 @@ type Backpressure struct {
 func (s *Store) Backpressure() Backpressure {
 	return Backpressure{
 		Writes: s.writes.ops.Load(), WriteBytes: s.writes.bytes.Load(), ReadKeys: s.reads.ops.Load(),
-		Refused: s.writes.refused.Load() + s.reads.refused.Load(), NearStall: s.nearOrInStall(false), LogsFull: s.logsFull.Load(),
+		Refused: s.writes.refused.Load() + s.reads.refused.Load(), NearStall: s.admission.NearStall(), LogsFull: s.admission.LogsFull(),
 	}
 }
 
@@ -238,7 +238,7 @@ func (s *Store) sample() Databases {
 	d := Databases{At: time.Now(), State: s.state.Metrics()}
 	d.Log, _ = s.log.Metrics()
 	d.IndexBytes, _ = s.state.EstimateDiskUsage(keyindex.Bounds())
-	s.checkNearStall(d)
+	s.admission.Observe(d.State, s.opts.MemTableBytes, s.log.NearStall(d.Log))
 	s.flow.observe(d)
 	s.setThrottle(d)
 	if s.compactions.ended.Swap(false) {

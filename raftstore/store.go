@@ -14,10 +14,10 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
-	"golang.org/x/time/rate"
 
 	"github.com/ringfort/ringfort/internal/dbevents"
 	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/raftstore/admission"
 	"github.com/ringfort/ringfort/raftstore/diskhealth"
 	"github.com/ringfort/ringfort/raftstore/diskspace"
 	"github.com/ringfort/ringfort/raftstore/electiontimer"
@@ -42,9 +42,8 @@ type Store struct {
 	opts   Options
 	health *diskhealth.Monitor
 	space  *diskspace.Guard
-	// deletes and entries are what is still taken on when the disk is critical, as a
-	// leader and as a follower.
-	deleteLimiter, entryLimiter *rate.Limiter
+
+	admission *admission.Controller
 
 	events struct{ log, state dbevents.Counter }
 	cache  *pebble.Cache
@@ -103,9 +102,6 @@ type Store struct {
 	watchShare    atomic.Int64  // what the change buffer of each may hold
 	watchReserve  atomic.Int64  // free bytes for Watch.Retain
 	hadSpace      atomic.Bool   // since yieldWhenLow looked, if only for a moment
-	logsFull      atomic.Bool   // the logs are far above their bound
-	nearStall     atomic.Bool   // puts must wait for the state database
-	logNearStall  atomic.Bool   // or for the log database
 	appliedBytes  atomic.Uint64
 	quarantined   quarantine
 	compactions   compactions
@@ -149,7 +145,6 @@ func Open(o Options) (*Store, error) {
 	s.throttle = throttle.New(runtime.GOMAXPROCS(0))
 	s.pins = &pins{store: s}
 	s.expirer = &expirer{store: s, more: make(chan struct{}, 1)}
-	s.deleteLimiter, s.entryLimiter = newReserveLimiter(), newReserveLimiter()
 	s.watchShare.Store(min(o.WatchBytesPerShard, o.MaxWatchBytes))
 	s.watchReserve.Store(watchReserveBytes)
 	histories := s.takeHistories()
@@ -202,6 +197,7 @@ func (s *Store) openDatabases() (err error) {
 	if err := s.space.MayOpen(); err != nil {
 		return err
 	}
+	s.admission = s.newAdmission()
 	s.opts.MemTableBytes = s.fitDisk(s.opts.MemTableBytes)
 	fs := s.space.FS()
 	s.cache = pebble.NewCache(s.opts.blockCacheBytes())
@@ -219,6 +215,7 @@ func (s *Store) openDatabases() (err error) {
 			Fatal: s.fatal, Flushed: s.flusher.flushEnded, Damaged: s.inspector.suspect, Failed: s.died, Stopping: s.stopping,
 		})
 		if err == nil {
+			s.flusher.dropDeadTables()
 			if err = errors.Join(s.openSnapshots(), s.openIndex()); err != nil {
 				err = errors.Join(err, s.state.Close())
 			}

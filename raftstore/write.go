@@ -32,19 +32,6 @@ func (g *Group) Propose(w *replica.Write) {
 		c.refuse(phaseWaiting, err)
 		return
 	}
-	if err := g.admitsAll(w.Ops); err != nil {
-		if kverr.KindOf(err) == kverr.Overloaded {
-			g.store.counters.overloaded.Add(uint64(len(w.Ops)))
-		}
-		c.refuse(phaseWaiting, err)
-		return
-	}
-	if g.store.logsFull.Load() {
-		g.store.counters.overloaded.Add(uint64(len(w.Ops)))
-		c.refuse(phaseWaiting, &kverr.Error{Kind: kverr.Overloaded, Shard: uint64(g.shard), RetryAfter: logsFullRetry,
-			Message: "the node's Raft logs have reached their size limit because its disk cannot keep up; try again shortly"})
-		return
-	}
 	if err := g.enqueue(c); err != nil {
 		if kverr.KindOf(err) == kverr.Overloaded {
 			g.store.counters.overloaded.Add(uint64(len(w.Ops)))
@@ -54,7 +41,11 @@ func (g *Group) Propose(w *replica.Write) {
 }
 
 func (g *Group) enqueue(c *writeCall) error {
-	c.urgent = g.urgent(c.Ops)
+	shard := g.pressure()
+	if err := g.store.admission.Admit(shard, c.Ops); err != nil {
+		return err
+	}
+	c.urgent = g.store.admission.Urgent(shard, c.Ops)
 	if err := g.admitsPaced(c); err != nil {
 		return err
 	}
@@ -69,9 +60,6 @@ func growing(ops []state.Op) (n int) {
 	}
 	return n
 }
-
-// logsFullRetry is about the time of a flush.
-const logsFullRetry = 200 * time.Millisecond
 
 // A call moves through these phases. Whoever swaps it out of a phase owns the
 // next step, so Done runs exactly once and never while the caller's buffers are

@@ -77,7 +77,7 @@ func (sh *shard) sweepsOf(keys [][]byte) (sweeps []state.Op) {
 }
 
 // Admits implements kvserver.Group: memory has no disk that could be full.
-func (sh *shard) Admits(state.OpKind) error { return nil }
+func (sh *shard) Admits(*state.Op) error { return nil }
 
 // Leases implements kvserver.Group.
 func (sh *shard) Leases() *lease.Table { return sh.leases }

@@ -140,10 +140,10 @@ func (g *fakeGroup) Leases() *lease.Table {
 	return g.leases
 }
 
-func (g *fakeGroup) Admits(kind state.OpKind) error {
+func (g *fakeGroup) Admits(op *state.Op) error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if kind == state.OpDelete {
+	if op.Kind == state.OpDelete || op.Txn.OnlyRemoves() {
 		return g.noDeletes
 	}
 	return g.noPuts

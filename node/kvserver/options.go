@@ -43,7 +43,7 @@ type Group interface {
 	Propose(*replica.Write)
 	Get(*replica.Read)
 	// Admits says whether the disk has room for an operation of this kind.
-	Admits(state.OpKind) error
+	Admits(*state.Op) error
 	// Leases is the table of cache leases while this replica leads, and nil otherwise.
 	Leases() *lease.Table
 	// Locks is the replica's table of transaction locks, from the server's LockMonitor.

@@ -131,22 +131,19 @@ func readSpec(level kvv1.ReadLevel, minVersion, maxAgeMicros uint64, anyReplica 
 	return replica.ReadSpec{AnyReplica: anyReplica}
 }
 
+// anyPut is the first kind of write that a leader refuses.
+var anyPut = &state.Op{Kind: state.OpPut}
+
 // refuseForSpace refuses the writes that the leader's disk has no room for, one by one:
 // deletes are allowed for longer than puts.
 func refuseForSpace(p *routing, t *shardBatch, in requestBatch) {
-	if len(t.writes) == 0 {
-		return
-	}
-	puts, deletes := t.group.Admits(state.OpPut), t.group.Admits(state.OpDelete)
-	if puts == nil && deletes == nil {
+	if len(t.writes) == 0 || t.group.Admits(anyPut) == nil {
 		return
 	}
 	admitted := t.writes[:0]
 	for _, index := range t.writes {
-		op, err := in.ops[index], puts
-		if spaceKind(op) == state.OpDelete {
-			err = deletes
-		}
+		op := in.ops[index]
+		err := t.group.Admits(new(kvop.Write(op, state.RequestID{})))
 		if err == nil {
 			admitted = append(admitted, index)
 			continue

@@ -20,6 +20,9 @@ const (
 	auditRecords = 64
 	auditStep    = 200 * time.Millisecond
 	auditPause   = time.Minute
+	// The same while somebody waits for the space.
+	urgentRecords = 1024
+	urgentPause   = 5 * time.Second
 )
 
 // Shard is the current state of a shard.
@@ -28,6 +31,8 @@ type Shard struct {
 	Slots shardmap.Arc
 	Index uint64 // the applied index
 	Time  uint64 // shard time in µs
+	// Urgent says that disk space is low, or that an operator is compacting the node.
+	Urgent bool
 }
 
 // Finder belongs to one replica. The zero value is ready for use. Only one goroutine calls Next.
@@ -129,13 +134,17 @@ func (f *Finder) readMarkers(s Shard, slot shardmap.Slot, since uint64, p *propo
 
 // audit takes the next step if it is due. It does not pause while it finds many orphans, as after FLUSHDB.
 func (f *Finder) audit(s Shard, p *proposal) (err error) {
+	records := auditRecords
+	if s.Urgent {
+		records, f.auditAt = urgentRecords, min(f.auditAt, s.Time+uint64(urgentPause.Microseconds()))
+	}
 	if s.Time < f.auditAt {
 		return nil
 	}
 	if f.cursor == nil && f.auditAt != 0 {
 		f.begin(s)
 	}
-	for i := 0; i < auditRecords && f.cursor != nil && !p.full() && err == nil; i++ {
+	for i := 0; i < records && f.cursor != nil && !p.full() && err == nil; i++ {
 		err = f.inspectNext(s, p)
 	}
 	if f.cursor == nil {
@@ -159,10 +168,7 @@ func (f *Finder) begin(s Shard) {
 func (f *Finder) inspectNext(s Shard, p *proposal) (err error) {
 	var key, value []byte
 	if _, end := state.Span(s.Slots); bytes.Compare(f.cursor, end) < 0 {
-		err = s.Store.Walk(f.cursor, end, false, func(k, v []byte) bool {
-			key, value = bytes.Clone(k), bytes.Clone(v)
-			return false
-		})
+		key, value, err = firstRecord(s.Store, f.cursor, end)
 	}
 	if f.cursor = nil; err != nil || key == nil {
 		return err

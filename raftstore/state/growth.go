@@ -87,6 +87,38 @@ func (d *decision) elementGrowth(t *keyState) (bytes int, err error) {
 	return bytes - removed, err
 }
 
+// MayFit reports whether an operation that adds data is worth measuring: it also removes something, or it
+// only replaces strings that it requires to exist. Other writes are refused before they reach the log.
+func (o *Op) MayFit() bool {
+	if o.Txn == nil {
+		return o.Kind == OpPut && (o.Condition == IfPresent || o.Condition == IfVersion || o.Condition == IfOwned)
+	}
+	var existing map[string]bool
+	for i := range o.Txn.Compares {
+		c := &o.Txn.Compares[i]
+		if c.Kind == ComparePresent || c.Kind == CompareValueEqual || c.Kind == CompareVersionEqual && c.Version != 0 {
+			if existing == nil {
+				existing = make(map[string]bool)
+			}
+			existing[string(c.Key)] = true
+		}
+	}
+	onlyReplaces := true
+	for leaf := range o.Leaves() {
+		switch {
+		case leaf.Kind == OpDelete, leaf.Kind == OpCollection && collection.FlagsOf(leaf.Value)&collection.Removes != 0:
+			return true
+		case leaf.OnlyReads(), leaf.Kind == OpExpire:
+		case leaf.Kind == OpCollection, !existing[string(leaf.Key)]:
+			onlyReplaces = false
+		}
+	}
+	return onlyReplaces
+}
+
+// Continues reports whether the operation is a step of a transaction that its home shard has admitted.
+func (o *Op) Continues() bool { return o.Step != nil && !o.Step.begins() }
+
 // Leaves yields the operations in both branches of a transaction, or else the operation itself.
 func (o *Op) Leaves() iter.Seq[*Op] {
 	return func(yield func(*Op) bool) {

@@ -1,0 +1,206 @@
+package admission
+
+import (
+	"bytes"
+	"log/slog"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2"
+
+	"github.com/ringfort/ringfort/internal/collection"
+	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/raftstore/diskspace"
+	"github.com/ringfort/ringfort/raftstore/state"
+	"github.com/ringfort/ringfort/shardmap"
+)
+
+// testNode has a disk that is low below 64 MiB.
+type testNode struct {
+	freeMiB                                   uint64
+	stalling, nearStall, logsFull, oldCluster bool
+	now                                       time.Time
+}
+
+func (n *testNode) InReserve() bool    { return n.freeMiB < 16 }
+func (n *testNode) TakesFlush() bool   { return n.freeMiB >= 8 }
+func (n *testNode) ReserveSpent() bool { return n.freeMiB == 0 }
+
+func (n *testNode) Status() diskspace.Status {
+	return diskspace.Status{Free: n.freeMiB << 20, LowAt: 64 << 20, CriticalAt: 32 << 20}
+}
+
+func (n *testNode) Level() diskspace.Level {
+	switch {
+	case n.freeMiB < 32:
+		return diskspace.Critical
+	case n.freeMiB < 64:
+		return diskspace.Low
+	}
+	return diskspace.OK
+}
+
+func (n *testNode) controller() *Controller {
+	n.now = time.Unix(1e9, 0)
+	version := shardmap.FullDiskLevel
+	if n.oldCluster {
+		version--
+	}
+	c := New(Options{
+		Disk: n, Stalling: func() bool { return n.stalling }, ClusterVersion: func() int { return version },
+		Now: func() time.Time { return n.now }, Logger: slog.New(slog.DiscardHandler),
+	})
+	c.stateNearStall.Store(n.nearStall)
+	c.logsFull.Store(n.logsFull)
+	return c
+}
+
+func command(line string) state.Op {
+	words := bytes.Fields([]byte(line))
+	return state.Op{Kind: state.OpCollection, Value: collection.NewCommand(string(words[0]), words[1:]...).Encode()}
+}
+
+func txn(leaves ...state.Op) state.Op {
+	return state.Op{Kind: state.OpTxn, Txn: &state.Txn{Then: leaves}}
+}
+
+func guarded(kind state.CompareKind, key string, leaf state.Op) state.Op {
+	op := txn(leaf)
+	op.Txn.Compares = []state.Compare{{Kind: kind, Key: []byte(key)}}
+	return op
+}
+
+func TestEveryOperationUnderEveryPressure(t *testing.T) {
+	put, del := state.Op{Kind: state.OpPut, Key: []byte("k")}, state.Op{Kind: state.OpDelete}
+	move, prepare := txn(command("rpush job"), command("lpop")), &state.Step{Kind: state.StepPrepare}
+	operations := [...][]state.Op{
+		Controls: {{Kind: state.OpVerify}, {Kind: state.OpLeasePrefixes}},
+		Finishes: {{Kind: state.OpSweep}, {Kind: state.OpEvict}, {Kind: state.OpStep, Step: &state.Step{Kind: state.StepResolve}}},
+		Removes: {
+			del, {Kind: state.OpReclaim}, command("ltrim 0 9"), txn(command("zrem a"), command("hdel a")),
+			guarded(state.ComparePresent, "k", del), txn(state.Op{Kind: state.OpGet}),
+		},
+		Copies: {command("lpop"), command("lrem 1 " + strings.Repeat("j", 1000)), {Kind: state.OpExpire}, txn(command("lrange 0 -1"), del)},
+		Moves:  {move, txn(del, put), {Kind: state.OpPut, Condition: state.IfVersion}, guarded(state.ComparePresent, "k", put)},
+		Adds: {
+			put, {Kind: state.OpAdd}, command("rpush job"), txn(put), guarded(state.CompareAbsent, "k", put),
+			guarded(state.ComparePresent, "other", put), {Kind: state.OpStep, Step: prepare, Txn: move.Txn},
+		},
+	}
+	data, system := Shard{ID: 2}, Shard{ID: shardmap.SystemShard}
+	for _, test := range []struct {
+		name  string
+		node  testNode
+		shard Shard
+		want  string // for each effect: + taken, m measured, N no space, O overloaded
+	}{
+		{"no pressure", testNode{freeMiB: 100}, data, "++++++"},
+		{"low", testNode{freeMiB: 50}, data, "++++mN"},
+		{"low during an upgrade", testNode{freeMiB: 50, oldCluster: true}, data, "++++NN"},
+		{"critical", testNode{freeMiB: 20}, data, "N+++NN"},
+		{"in the reserve", testNode{freeMiB: 4}, data, "N++NNN"},
+		{"memtables full without flushes", testNode{freeMiB: 4, nearStall: true}, data, "NNNNNN"},
+		{"reserve spent", testNode{}, data, "NNNNNN"},
+		{"near a stall", testNode{freeMiB: 100, nearStall: true}, data, "+++OOO"},
+		{"in a stall", testNode{freeMiB: 100, stalling: true}, data, "OOOOOO"},
+		{"logs full", testNode{freeMiB: 100, logsFull: true}, data, "OOOOOO"},
+		{"quorum low", testNode{freeMiB: 100}, Shard{2, QuorumLow}, "++++mN"},
+		{"quorum full", testNode{freeMiB: 100}, Shard{2, QuorumFull}, "NNNNNN"},
+		{"quorum stalled", testNode{freeMiB: 100}, Shard{2, QuorumStalled}, "OOOOOO"},
+		{"system shard, low and stalled", testNode{freeMiB: 50, stalling: true}, system, "++++++"},
+		{"system shard, critical", testNode{freeMiB: 20}, system, "N+++NN"},
+	} {
+		for effect, ops := range operations {
+			for i, op := range ops {
+				c, write := test.node.controller(), []state.Op{op}
+				checked, err := c.Check(test.shard, &op), c.Admit(test.shard, write)
+				got := map[kverr.Kind]byte{kverr.None: '+', kverr.NoSpace: 'N', kverr.Overloaded: 'O'}[kverr.KindOf(err)]
+				if write[0].Measured {
+					got = 'm'
+				}
+				if got != test.want[effect] || kverr.KindOf(checked) != kverr.KindOf(err) {
+					t.Errorf("%s: operation %d of effect %d: got %c (%v; Check: %v), want %c", test.name, i, effect, got, err, checked, test.want[effect])
+				}
+			}
+		}
+	}
+}
+
+func TestAD1_PopsSlowDownAsSpaceRunsOut(t *testing.T) {
+	const job, seconds = 50_000, 20
+	for freeMiB, wantRate := range map[uint64]int{60: 7 << 20, 36: 1 << 20, 32: reserveRate} {
+		n := testNode{freeMiB: freeMiB}
+		c, shard, popped := n.controller(), Shard{ID: 2}, 0
+		for range seconds * 1000 {
+			n.now = n.now.Add(time.Millisecond)
+			if c.Admit(shard, []state.Op{command("lpop")}) == nil {
+				c.Applied(shard, 0, job)
+				popped += job
+			}
+		}
+		if rate := popped / seconds; rate < wantRate*9/10 || rate > wantRate*11/10 {
+			t.Errorf("with %d MiB free, %d bytes were popped per second, want %d", freeMiB, rate, wantRate)
+		}
+	}
+}
+
+func TestAMoveIsNotRefusedForItsOwnFirstStep(t *testing.T) {
+	c := (&testNode{freeMiB: 33}).controller()
+	step := func(kind state.StepKind) error {
+		push := txn(command("rpush " + strings.Repeat("j", 1<<20)))
+		return c.Admit(Shard{ID: 2}, []state.Op{{Kind: state.OpStep, Step: &state.Step{Kind: kind}, Txn: push.Txn, Measured: true}})
+	}
+	if begin, prepare, next := step(state.StepBegin), step(state.StepPrepare), step(state.StepBegin); begin != nil || prepare != nil || next == nil {
+		t.Errorf("the begin got %v, its prepare %v, and the next begin %v", begin, prepare, next)
+	}
+}
+
+func TestALargeEntryDoesNotBlockACriticalFollower(t *testing.T) {
+	c := (&testNode{freeMiB: 30}).controller()
+	if first, second := c.TakesEntries(1<<20), c.TakesEntries(1<<20); !first || second {
+		t.Errorf("the first entry was taken: %t, and the second: %t", first, second)
+	}
+}
+
+func TestAD3_TheQuorumIsAsPressedAsTheFollowersThatItNeeds(t *testing.T) {
+	fit, down := Follower{Reachable: true}, Follower{}
+	low, full, stalled := fit, fit, fit
+	low.LowSpace, full.NoSpace, stalled.WriteStall = true, true, true
+	for _, test := range []struct {
+		followers []Follower
+		want      Quorum
+	}{
+		{nil, 0},
+		{[]Follower{fit, full}, 0},
+		{[]Follower{down, down}, 0},
+		{[]Follower{fit, fit, low, full}, 0},
+		{[]Follower{low, full}, QuorumLow},
+		{[]Follower{low, down}, QuorumLow},
+		{[]Follower{full, down}, QuorumLow | QuorumFull},
+		{[]Follower{full, stalled}, QuorumStalled},
+	} {
+		if got := QuorumOf(test.followers); got != test.want {
+			t.Errorf("%+v: got %03b, want %03b", test.followers, got, test.want)
+		}
+	}
+}
+
+func TestNearAStallHasHysteresis(t *testing.T) {
+	const mem = 1 << 20
+	near := false
+	for _, c := range []struct {
+		memory uint64
+		layers int32
+		want   bool
+	}{
+		{0, 0, false}, {3 * mem, 31, false}, {4 * mem, 0, true}, {3 * mem, 0, true}, {2 * mem, 0, false},
+		{0, 32, true}, {0, 24, true}, {0, 23, false}, {2*mem + 1, 23, false}, {4 * mem, 40, true},
+	} {
+		var m pebble.Metrics
+		m.MemTable.Size, m.Levels[0].Sublevels = c.memory, c.layers
+		if near = nearStall(&m, mem, near); near != c.want {
+			t.Errorf("%d bytes, %d layers: near %t", c.memory, c.layers, near)
+		}
+	}
+}

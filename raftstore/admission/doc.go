@@ -1,0 +1,15 @@
+// Package admission decides whether a leader takes a write, and whether a follower has disk space for
+// an entry. It goes by the [Effect] of an operation and by the pressure on the node and the shard's
+// quorum. ADR 0051 has the design.
+//
+//	pressure            Adds        Moves       Copies      Removes
+//	low space           NoSpace     paced       paced       taken
+//	critical space      NoSpace     NoSpace     few         few
+//	in the reserve      NoSpace     NoSpace     NoSpace     few
+//	near a write stall  Overloaded  Overloaded  Overloaded  taken
+//	in a write stall    Overloaded  Overloaded  Overloaded  Overloaded
+//
+// The system shard has few entries and must continue, so low space and write stalls do not stop it.
+//
+// The package starts no goroutines, and its locks are leaves.
+package admission

@@ -1,0 +1,85 @@
+package admission
+
+import (
+	"time"
+
+	"github.com/cockroachdb/pebble/v2"
+
+	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/raftstore/statedb"
+	"github.com/ringfort/ringfort/shardmap"
+)
+
+// A write stall of the state database holds Pebble's commit lock, so it stops the apply loops of all
+// shards. One of the log database stops their proposals too. Large writes are therefore refused shortly
+// before a stall, and deletes only during one.
+
+const (
+	// SlowSublevels is how many sublevels of level 0 count as near a stall. Pebble itself would stall
+	// much later, when reads have long been slow.
+	SlowSublevels = 32
+	// StallRetry is about the time in which a memtable is flushed.
+	StallRetry = 200 * time.Millisecond
+)
+
+func (c *Controller) checkStall(s Shard, effect Effect) error {
+	var reason string
+	switch {
+	case c.LogsFull():
+		reason = "the node's Raft logs have reached their size limit because its disk cannot keep up"
+	case s.ID == shardmap.SystemShard:
+		return nil
+	case s.Quorum.Has(QuorumStalled):
+		reason = "the databases of the shard's followers cannot keep up with the write load"
+	case c.opts.Stalling(), effect >= Copies && c.NearStall():
+		reason = "the node's databases cannot keep up with the write load"
+	default:
+		return nil
+	}
+	return c.refusal(s, kverr.Overloaded, StallRetry, reason+"; try again shortly")
+}
+
+// NearStall reports whether either database is near a write stall or in one.
+func (c *Controller) NearStall() bool {
+	return c.StateNearStall() || c.logNearStall.Load() || c.opts.Stalling()
+}
+
+// StateNearStall reports whether the state database was near a write stall in the latest sample.
+func (c *Controller) StateNearStall() bool { return c.stateNearStall.Load() }
+
+// Observe takes a sample of the databases.
+func (c *Controller) Observe(state *pebble.Metrics, memTableBytes uint64, logNearStall bool) {
+	c.logNearStall.Store(logNearStall) // it lasts for a part of a flush, so it is not logged
+	near := nearStall(state, memTableBytes, c.StateNearStall())
+	was := c.stateNearStall.Swap(near)
+	if near == was {
+		return
+	}
+	what := "the state database has caught up: accepting puts again"
+	if near {
+		what = "the state database is near a write stall because its disk cannot keep up: rejecting puts and declining entries"
+	}
+	c.opts.Logger.Warn(what, "memtable_bytes", state.MemTable.Size, "l0_sublevels", state.Levels[0].Sublevels)
+}
+
+// nearStall has hysteresis. A memtable counts with its whole capacity from the start, so more than
+// three are three full ones and one that is being filled.
+func nearStall(m *pebble.Metrics, memTableBytes uint64, was bool) bool {
+	memory, layers := (statedb.StopMemTables-1)*memTableBytes, int32(SlowSublevels)
+	if was {
+		memory, layers = (statedb.StopMemTables-2)*memTableBytes, SlowSublevels*3/4
+	}
+	return m.MemTable.Size > memory || m.Levels[0].Sublevels >= layers
+}
+
+// ObserveLogs takes the size of the node's Raft logs. Far above their limit, all writes are refused.
+func (c *Controller) ObserveLogs(bytes, limit int64) {
+	full := bytes > limit+limit/2
+	was := c.logsFull.Swap(full)
+	if full != was {
+		c.opts.Logger.Warn("Raft log size crossed the threshold for rejecting writes", "full", full, "bound_bytes", limit)
+	}
+}
+
+// LogsFull reports whether writes are refused for the size of the Raft logs.
+func (c *Controller) LogsFull() bool { return c.logsFull.Load() }
