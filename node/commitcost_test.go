@@ -20,7 +20,7 @@ func TestRoundTripsOfACommit(t *testing.T) {
 		want  map[int]float64 // the median, by the number of shards
 	}{
 		{shardmap.TxnLevel, map[int]float64{2: 7}},
-		{shardmap.FastCommitLevel, map[int]float64{2: 5, 3: 6, 8: 6}},
+		{shardmap.FastCommitLevel, map[int]float64{2: 7, 3: 7, 8: 7}},
 	} {
 		t.Run(fmt.Sprint("version ", row.level), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

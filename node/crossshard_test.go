@@ -111,7 +111,7 @@ func TestALockDelaysOnlyTheOperationsOnItsKey(t *testing.T) {
 	})
 }
 
-func TestTX6_APauseHoldsBackDecisionsAndDoesNotWaitForBlockedOnes(t *testing.T) {
+func TestTX6_APauseHoldsBackCommitsAndDoesNotWaitForBlockedOnes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		points := new(failpoint.Set)
 		c := nodetest.Start(t, nodetest.Options{Logger: logger(), Shards: 2, Failpoints: func(int) *failpoint.Set { return points }})
@@ -124,24 +124,24 @@ func TestTX6_APauseHoldsBackDecisionsAndDoesNotWaitForBlockedOnes(t *testing.T) 
 		})
 		var running sync.WaitGroup
 		var answered atomic.Int32
-		start := func(step failpoint.Name, x, y string) {
+		start := func(x, y string) {
 			running.Go(func() {
-				if _, err := putBoth(u.Txn(), step, x, y, "v").Commit(t.Context(), client.CrossSlot()); err != nil {
+				if _, err := putBoth(u.Txn(), x, y, "v").Commit(t.Context(), client.CrossSlot()); err != nil {
 					t.Error(err)
 				}
 				answered.Add(1)
 			})
 			time.Sleep(20 * time.Millisecond)
 		}
-		start(failpoint.TxnPrepared, "{bar}1", "{foo}1")
-		start(failpoint.TxnDecided, "{bar}2", "{foo}1") // it waits for the first
+		start("{bar}1", "{foo}1")
+		start("{bar}2", "{foo}1") // it waits for the first
 		for _, s := range c.Servers {
 			if err := s.Node().PauseCommits(t.Context(), 100*time.Millisecond); err != nil {
 				t.Error(err)
 			}
 		}
 		close(resume)
-		start(failpoint.TxnDecided, "{bar}3", "{foo}3")
+		start("{bar}3", "{foo}3")
 		if n := answered.Load(); n != 0 {
 			t.Errorf("%d transactions committed during the pause", n)
 		}

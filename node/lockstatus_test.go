@@ -71,7 +71,7 @@ func testLockStatus(t *testing.T, step failpoint.Name, wantValue string) {
 			_, err := user.Put(ctx, keys[0], []byte(value))
 			return err
 		}
-		_, err := putBoth(user.Txn(), step, keys[0], keys[1], value).Commit(ctx, client.CrossSlot())
+		_, err := putBoth(user.Txn(), keys[0], keys[1], value).Commit(ctx, client.CrossSlot())
 		return err
 	}
 	metric := func(name string) (sum float64) {

@@ -29,26 +29,18 @@ type lostShard struct {
 // Repairing a lost shard ends its transactions. They stay atomic if a replica has all their steps.
 func TestRepairingALostShardEndsItsTransactions(t *testing.T) {
 	for name, c := range map[string]lostShard{
-		"recover the home before the commit":                 {homeShard, failpoint.TxnPrepared, false, "old", "old"},
-		"recover the home after the commit":                  {homeShard, failpoint.TxnCommitted, false, "new", "new"},
-		"recover the participant":                            {participantShard, failpoint.TxnCommitted, false, "new", "new"},
-		"recreate the home before the commit":                {homeShard, failpoint.TxnPrepared, true, "", "old"},
-		"recreate the home after the commit":                 {homeShard, failpoint.TxnCommitted, true, "", "old"},
-		"recreate the participant":                           {participantShard, failpoint.TxnCommitted, true, "new", ""},
-		"recover the home after the other shard's decision":  {homeShard, failpoint.TxnDecided, false, "new", "new"},
-		"recreate the home after the other shard's decision": {homeShard, failpoint.TxnDecided, true, "", "new"},
-		"recover the shard that is to decide":                {participantShard, failpoint.TxnDelegated, false, "new", "new"},
-		"recreate the shard that is to decide":               {participantShard, failpoint.TxnDelegated, true, "old", ""},
+		"recover the home before the commit":  {homeShard, failpoint.TxnPrepared, false, "old", "old"},
+		"recover the home after the commit":   {homeShard, failpoint.TxnCommitted, false, "new", "new"},
+		"recover the participant":             {participantShard, failpoint.TxnCommitted, false, "new", "new"},
+		"recreate the home before the commit": {homeShard, failpoint.TxnPrepared, true, "", "old"},
+		"recreate the home after the commit":  {homeShard, failpoint.TxnCommitted, true, "", "old"},
+		"recreate the participant":            {participantShard, failpoint.TxnCommitted, true, "new", ""},
 	} {
 		t.Run(name, func(t *testing.T) { synctest.Test(t, c.run) })
 	}
 }
 
-// putBoth writes keys in two shards with the protocol that has a step.
-func putBoth(txn *client.Txn, step failpoint.Name, x, y, value string) *client.Txn {
-	if step == failpoint.TxnPrepared || step == failpoint.TxnCommitted {
-		txn.Else(client.OpDelete(x)) // the home decides if this branch writes
-	}
+func putBoth(txn *client.Txn, x, y, value string) *client.Txn {
 	return txn.Then(client.OpPut(x, []byte(value)), client.OpPut(y, []byte(value)))
 }
 
@@ -67,7 +59,7 @@ func (l lostShard) run(t *testing.T) {
 	write := func(value string) error {
 		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 		defer cancel()
-		_, err := putBoth(user.Txn(), l.after, homeKey, participantKey, value).Commit(ctx, client.CrossSlot())
+		_, err := putBoth(user.Txn(), homeKey, participantKey, value).Commit(ctx, client.CrossSlot())
 		return err
 	}
 	if err := write("old"); err != nil {
@@ -78,11 +70,6 @@ func (l lostShard) run(t *testing.T) {
 		if n == l.after {
 			time.Sleep(100 * time.Millisecond) // virtual time, in which every replica receives the step
 			for _, s := range lost {
-				if n == failpoint.TxnDelegated { // the decision must arrive, or the coordinator would abort
-					s.HangLog()
-					time.AfterFunc(100*time.Millisecond, func() { s.CutPowerNow(0, nil); s.Unhang() })
-					continue
-				}
 				s.CutPowerNow(0, nil)
 			}
 		}

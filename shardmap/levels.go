@@ -51,7 +51,7 @@ const (
 	LargeTxnLevel = 4
 	// NewVersionLevel is needed for transactions whose operations have different versions.
 	NewVersionLevel = 4
-	// FastCommitLevel is needed for parallel prepares, and to let the second of two shards decide.
+	// FastCommitLevel is needed for parallel prepares.
 	FastCommitLevel = 4
 	// LeaderLeaseLevel is needed for leader leases.
 	LeaderLeaseLevel = 4

@@ -166,7 +166,7 @@ func TestNoLockOutlivesAnAbortedTransaction(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := steppedServer(t)
 		c := s.Client()
-		finish := s.holdTxn(t, failpoint.TxnDelegated, c.Txn().Then(client.OpAdd(second, 1), client.OpAdd(third, 1)))
+		finish := s.holdTxn(t, failpoint.TxnBegun, c.Txn().Then(client.OpAdd(second, 1), client.OpAdd(third, 1)))
 		short, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		_, err := c.Txn().Then(client.OpAdd(first, 10), client.OpAdd(second, 10)).Commit(short, client.CrossSlot())

@@ -88,8 +88,6 @@ const (
 	TxnCommitted Name = "txn/committed" // only the home shard has applied it
 	TxnResolved  Name = "txn/resolved"  // all shards have, and the client is not answered yet
 	TxnAnswered  Name = "txn/answered"  // the record is still there
-	TxnDelegated Name = "txn/delegated" // the home shard has its locks, and the other shard is to decide
-	TxnDecided   Name = "txn/decided"   // only the other shard has applied it
 	TxnRefused   Name = "txn/refused"   // an attempt has to fall back to slot order, and still has its locks
 )
 
@@ -102,7 +100,7 @@ var all = []Name{
 	IngestTaken, IngestMarked, IngestFlushed, IngestDone, IngestLogged, IngestCleaned,
 	RemovalStopped, RemovalTombstoned, RemovalExcised, RemovalNoted,
 	MergeFlushed, MergeTombstoned, QuarantineNoted,
-	TxnBegun, TxnPrepared, TxnCommitted, TxnResolved, TxnAnswered, TxnDelegated, TxnDecided, TxnRefused,
+	TxnBegun, TxnPrepared, TxnCommitted, TxnResolved, TxnAnswered, TxnRefused,
 }
 
 // onOrder are the places that only an order leads to, which random runs do not give.
@@ -118,7 +116,7 @@ func OnOrder() []Name { return slices.Clone(onOrder) }
 
 // OfCoordinator lists the places that follow the steps of a cross-shard transaction.
 func OfCoordinator() []Name {
-	return []Name{TxnBegun, TxnPrepared, TxnCommitted, TxnResolved, TxnAnswered, TxnDelegated, TxnDecided, TxnRefused}
+	return []Name{TxnBegun, TxnPrepared, TxnCommitted, TxnResolved, TxnAnswered, TxnRefused}
 }
 
 // Set is the failpoints of one node. The zero Set only counts; nil does nothing.

@@ -112,7 +112,7 @@ func TestReadsTakeLocksOnlyUnderContention(t *testing.T) {
 	withFailpoints(t, func(t *testing.T, c *cluster, points *failpoint.Set) {
 		var locked atomic.Bool
 		points.Hook(func(name failpoint.Name) {
-			if name == failpoint.TxnBegun || name == failpoint.TxnDelegated {
+			if name == failpoint.TxnBegun {
 				locked.Store(true)
 			}
 		})
@@ -220,7 +220,7 @@ func TestRP3_ACommittedTransactionIsNotToBeRetried(t *testing.T) {
 			{"MULTI", "OK", "APPEND " + low + " 0", "QUEUED", "APPEND " + high + " 0", "QUEUED", "EXEC", "OUTCOMEUNKNOWN"},
 		} {
 			points.Hook(func(name failpoint.Name) {
-				if name == failpoint.TxnDecided {
+				if name == failpoint.TxnCommitted {
 					c.Servers[1].HangLog()
 					c.Servers[2].HangLog()
 				}

@@ -23,49 +23,44 @@ type attempt struct {
 	plan     *plan
 	versions versions
 
-	decider shardmap.Slot // its shard keeps the record
-	asked   []state.Part  // the slots that may have an intent
-	left    leftover      // when the client is answered
-	entered bool          // it has passed the gate for commits
+	asked   []state.Part // the slots that may have an intent
+	left    leftover     // when the client is answered
+	entered bool         // it has passed the gate for commits
 }
 
 type leftover uint8
 
 const (
 	nothing         leftover = iota // or nothing that this run may touch
-	intents                         // without a record, which will never be applied
 	pendingRecord                   // which will never be committed
 	committedRecord                 // whose intents are all resolved
 )
 
 func (a *attempt) home() shardmap.Slot { return a.plan.parts[0].Slot }
 
-// errFallBack ends a parallel or delegated attempt that an ordered one has to replace.
+// errFallBack ends a parallel attempt that an ordered one has to replace.
 var errFallBack = errors.New("the shards must be locked in slot order")
 
-// run chooses the protocol. Unless fast is set, that is the ordered one, which never returns errFallBack.
-func (a *attempt) run(ctx context.Context, home Shard, fast bool) (Outcome, error) {
+// run locks the home shard first, so that no other shard is locked unless the home has shown a quorum
+// (TX11). It returns errFallBack only if it may lock the others in parallel.
+func (a *attempt) run(ctx context.Context, home Shard, parallel bool) (Outcome, error) {
 	own := a.plan.next(home.Arc().To)
-	switch others := a.byShard(a.plan.parts[own.slots:]); {
-	case 1+len(others) > MaxShards:
+	others := a.byShard(a.plan.parts[own.slots:])
+	if 1+len(others) > MaxShards {
 		return Outcome{}, kverr.New(kverr.TooLarge, "the keys of the transaction are in %d shards; at most %d are allowed: use fewer keys, or a common hash tag",
 			1+len(others), MaxShards)
-	case !fast || len(others) == 0:
-		return a.runInOrder(ctx, home, own)
-	case len(others) == 1 && !mayWrite(a.plan.txn.Else) && !a.silent.has(others[0][0].Slot):
-		return a.runDelegated(ctx, home, own)
-	default:
-		return a.runInParallel(ctx, home, own, others)
 	}
-}
-
-// runInOrder locks one shard after another, and waits for the locks that it meets.
-func (a *attempt) runInOrder(ctx context.Context, home Shard, own *fragment) (Outcome, error) {
 	if res, err := a.begin(ctx, home, own, a.beginStep(own)); a.plan.prepared == 0 {
 		return a.notBegun(ctx, res, err)
 	}
 	a.left = pendingRecord
 	a.opts.Failpoints.Hit(failpoint.TxnBegun)
+	if parallel && len(others) > 1 && !a.plan.settled() {
+		if err := a.addBallots(a.tryPrepareAll(ctx, others)); err != nil {
+			return Outcome{}, err
+		}
+		a.opts.Failpoints.Hit(failpoint.TxnPrepared)
+	}
 	for !a.plan.settled() {
 		if err := a.prepare(ctx); err != nil {
 			return Outcome{}, aborted(err)
@@ -97,7 +92,7 @@ func (a *attempt) begin(ctx context.Context, home Shard, own *fragment, step *st
 	if err != nil {
 		return res, err
 	}
-	if a.fences.learn(a.home(), res.Step()); res.Step().Vote != nil {
+	if res.Step().Vote != nil {
 		a.asked = append(a.asked, a.plan.parts[:own.slots]...)
 		a.addVote(own, res)
 	}
@@ -109,8 +104,6 @@ func (a *attempt) notBegun(ctx context.Context, res state.Result, err error) (Ou
 	switch {
 	case err != nil:
 		return Outcome{}, err
-	case res.Verdict == state.Aborted:
-		return Outcome{}, errFallBack
 	case res.Verdict == state.Applied && res.Repeated:
 		return a.repeat(ctx, res)
 	case res.Verdict == state.Applied:
@@ -230,8 +223,6 @@ func (a *attempt) outcome(res state.Result, versionOf func(shardmap.Slot) uint64
 // cleanUp runs after the client has its answer, or before a fallback. What it cannot do is left to recovery.
 func (a *attempt) cleanUp(ctx context.Context) {
 	switch a.left {
-	case intents:
-		a.unlock(ctx, a.id, a.asked, shardmap.Arc{})
 	case pendingRecord:
 		res, _ := a.applyAtHome(ctx, recordStep(state.StepAbort, a.id, a.home()))
 		var done shardmap.Arc
@@ -241,7 +232,7 @@ func (a *attempt) cleanUp(ctx context.Context) {
 		a.unlock(ctx, a.id, a.asked, done) // TX2: nobody else can commit it
 	case committedRecord:
 		a.opts.Failpoints.Hit(failpoint.TxnAnswered)
-		_, _ = a.applyAtHome(ctx, recordStep(state.StepForget, a.id, a.decider))
+		_, _ = a.applyAtHome(ctx, recordStep(state.StepForget, a.id, a.home()))
 	}
 	if a.entered {
 		a.commits.leave()

@@ -44,8 +44,6 @@ type Shards interface {
 // Shard is a replica on this node.
 type Shard interface {
 	Arc() shardmap.Arc
-	// Leads reports whether the replica believes that it is the leader.
-	Leads() bool
 	// Apply proposes a step, and waits for the locks and cache leases that are in its way. The verdicts
 	// that say nothing about the step itself, such as WrongShard, become errors. An error of any kind
 	// but OutcomeUnknown means that the step was not applied and will not be.
@@ -65,8 +63,6 @@ type Options struct {
 type Coordinator struct {
 	opts    Options
 	commits gate
-	fences  fences
-	silent  silentSlots
 	counts  struct{ committed, conflicts, failed, inDoubt, recovered, fallbacks atomic.Uint64 }
 
 	mu      sync.Mutex
@@ -119,12 +115,12 @@ type ArcVersion struct {
 // the deadline, and gives up everything when ctx ends. An error of any kind but OutcomeUnknown means
 // that this attempt was not applied and will not be.
 func (c *Coordinator) Run(ctx context.Context, home Shard, op state.Op, deadline time.Time, answer func(Outcome, error)) {
-	// A follower will refuse the begin, so it must not lock keys in other shards meanwhile.
-	for fast := c.opts.Level() >= shardmap.FastCommitLevel && home.Leads(); ; fast = false {
+	// Reservations are taken in slot order like locks, and a fallback would give them up.
+	reserves := op.Txn.Locking.Reservation != 0
+	for parallel := c.opts.Level() >= shardmap.FastCommitLevel && !reserves; ; parallel = false {
 		// A fallback has a new id, so that a late release of the first attempt's locks cannot end its own.
 		a := &attempt{Coordinator: c, id: c.newAttempt(), request: op.Request, deadline: deadline, plan: newPlan(op.Txn)}
-		a.decider = a.home()
-		out, err := a.run(ctx, home, fast)
+		out, err := a.run(ctx, home, parallel)
 		if errors.Is(err, errFallBack) {
 			c.opts.Failpoints.Hit(failpoint.TxnRefused)
 			if a.cleanUpInTime(ctx) {

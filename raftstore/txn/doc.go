@@ -14,8 +14,9 @@
 //	(the client is answered)
 //	forget the record
 //
-// A parallel attempt sends the begin and all prepares at once. After a conflict, an ordered attempt sends
-// them one after another. In a delegated attempt, the second of two shards decides and keeps the record:
+// A parallel attempt sends all prepares at once. After a conflict, an ordered attempt sends them one
+// after another. Shards also apply and recover the attempts of 0.4.0, whose prepares may precede the
+// begin, or which delegate the decision and the record to the second of two shards:
 //
 //	delegate: lock and vote
 //	                        decide: vote, apply, write a committed record
@@ -42,6 +43,8 @@
 //   - TX7: an inquiry about an early intent that finds no record raises the shard's fence, after which
 //     the attempt cannot write one.
 //   - TX8: a delegated attempt that has committed locks its home slot until its answer is recorded.
+//   - TX9 and TX10 are in package locks.
+//   - TX11: every lock depends on a shard that had a quorum after the transaction started.
 //
 // # Goroutines and locks
 //

@@ -13,7 +13,7 @@ import (
 	"github.com/ringfort/ringfort/shardmap"
 )
 
-// These tests cover parallel and delegated attempts.
+// These tests cover parallel attempts, and the attempts of 0.4.0.
 
 type delivery = func() (state.Result, error)
 
@@ -58,11 +58,11 @@ func TestTheStepsOfEachProtocol(t *testing.T) {
 		txn   *state.Txn
 		want  steps
 	}{
-		"an old cluster":  {3, addOne(2), steps{state.StepBegin, state.StepPrepare, state.StepCommit, state.StepResolve, state.StepForget}},
-		"two shards":      {4, addOne(2), steps{state.StepDelegate, state.StepDecide, state.StepComplete, state.StepForget}},
-		"the home fails":  {4, failsAt(0), steps{state.StepDelegate, state.StepComplete}},
-		"the other fails": {4, failsAt(1), steps{state.StepDelegate, state.StepDecide, state.StepComplete}},
-		"else writes":     {4, failsAt(1, put(spread[0], "v")), steps{state.StepTryBegin, state.StepTryPrepare, state.StepCommit, state.StepResolve}},
+		"an old cluster": {3, failsAt(2), steps{state.StepBegin, state.StepPrepare, state.StepPrepare, state.StepCommit, state.StepResolve, state.StepResolve}},
+		"three shards":   {4, failsAt(2), steps{state.StepBegin, state.StepTryPrepare, state.StepTryPrepare, state.StepCommit, state.StepResolve, state.StepResolve}},
+		"two shards":     {4, addOne(2), steps{state.StepBegin, state.StepPrepare, state.StepCommit, state.StepResolve, state.StepForget}},
+		"the home fails": {4, failsAt(0), steps{state.StepBegin, state.StepCommit}},
+		"else writes":    {4, failsAt(1, put(spread[0], "v")), steps{state.StepBegin, state.StepPrepare, state.StepCommit, state.StepResolve}},
 	} {
 		inWorld(t, func(t *testing.T, w *world) {
 			var mu sync.Mutex
@@ -75,8 +75,7 @@ func TestTheStepsOfEachProtocol(t *testing.T) {
 				return deliver()
 			})
 			out, err := w.run(row.txn, 1)
-			slices.Sort(got)
-			if slices.Sort(row.want); err != nil || out.VersionsLost || !slices.Equal(got, row.want) {
+			if err != nil || out.VersionsLost || !slices.Equal(got, row.want) {
 				t.Errorf("%s: %+v, %v after the steps %v, want %v", name, out, err, got, row.want)
 			}
 			w.wantNoLocks()
@@ -85,7 +84,7 @@ func TestTheStepsOfEachProtocol(t *testing.T) {
 }
 
 func TestTX3_AConflictFallsBackAndOutlastsLateReleases(t *testing.T) {
-	for busy := range 3 {
+	for busy := 1; busy < 3; busy++ {
 		inFastWorld(t, func(t *testing.T, w *world) {
 			rival := state.AttemptID{1}
 			w.apply(state.Op{Kind: state.OpStep, Key: spread[busy], Txn: &state.Txn{Then: []state.Op{put(spread[busy], "v")}},
@@ -96,6 +95,9 @@ func TestTX3_AConflictFallsBackAndOutlastsLateReleases(t *testing.T) {
 				case state.StepResolve:
 					releases <- deliver
 				case state.StepBegin:
+					if w.Stats().Fallbacks == 0 {
+						break
+					}
 					w.unlock(t.Context(), rival, []state.Part{{Slot: slotOf(busy)}}, shardmap.Arc{})
 					w.wantNoLocks()
 				case state.StepCommit:
@@ -120,7 +122,7 @@ func TestTX7_AnAttemptThatLostAnEarlyIntentCannotCommit(t *testing.T) {
 	} {
 		for kind, shards := range map[state.StepKind]int{state.StepDecide: 2, state.StepTryBegin: 3} {
 			t.Run(fmt.Sprint(name, shards), func(t *testing.T) {
-				inFastWorld(t, func(t *testing.T, w *world) {
+				inMixedWorld(t, func(t *testing.T, w *world) {
 					w.at(kind, func() {
 						w.recoverElsewhere(2 * inquireAfter)
 						change(w, slotOf(3-shards)) // the slot that keeps the record
@@ -128,7 +130,7 @@ func TestTX7_AnAttemptThatLostAnEarlyIntentCannotCommit(t *testing.T) {
 					w.wantError(addOne(shards), 1, kverr.None)
 					w.want("1", "1")
 					w.wantError(addOne(shards), 2, kverr.None)
-					w.wantFallbacks(1) // the node has learned the new fence
+					w.wantFallbacks(1)
 				})
 			})
 		}
@@ -137,7 +139,7 @@ func TestTX7_AnAttemptThatLostAnEarlyIntentCannotCommit(t *testing.T) {
 
 func TestTX2_AnUnacknowledgedDecision(t *testing.T) {
 	t.Run("is revoked if it has not arrived", func(t *testing.T) {
-		inFastWorld(t, func(t *testing.T, w *world) {
+		inMixedWorld(t, func(t *testing.T, w *world) {
 			var late delivery
 			w.on(state.StepDecide, func(deliver delivery) (state.Result, error) { late = deliver; return state.Result{}, errLost })
 			w.wantError(addOne(2), 0, kverr.Unavailable)
@@ -148,7 +150,7 @@ func TestTX2_AnUnacknowledgedDecision(t *testing.T) {
 	})
 	for _, recovery := range []time.Duration{0, 2 * inquireAfter} {
 		t.Run(fmt.Sprint("stays in doubt after ", recovery), func(t *testing.T) {
-			inFastWorld(t, func(t *testing.T, w *world) {
+			inMixedWorld(t, func(t *testing.T, w *world) {
 				w.on(state.StepDecide, func(deliver delivery) (state.Result, error) {
 					_, _ = deliver()
 					w.recoverElsewhere(recovery)
@@ -163,7 +165,7 @@ func TestTX2_AnUnacknowledgedDecision(t *testing.T) {
 }
 
 func TestTX8_RecoveryRecordsTheAnswerOfADelegatedDecision(t *testing.T) {
-	inFastWorld(t, func(t *testing.T, w *world) {
+	inMixedWorld(t, func(t *testing.T, w *world) {
 		w.apply(put(spread[1], "6"))
 		run := func() (out Outcome, err error) {
 			op := state.Op{Txn: addOne(2), Request: state.RequestID{Client: state.IdempotencyClient(0), Number: 1, NotAfter: w.now + 10}}
@@ -188,7 +190,7 @@ func TestTX8_RecoveryRecordsTheAnswerOfADelegatedDecision(t *testing.T) {
 }
 
 func TestTX8_AFullRequestTableStillRecordsADecision(t *testing.T) {
-	inFastWorld(t, func(t *testing.T, w *world) {
+	inMixedWorld(t, func(t *testing.T, w *world) {
 		w.at(state.StepComplete, func() {
 			fill := slices.Repeat([]state.Op{put(fmt.Appendf(nil, "{%s}other", spread[0]), "")}, 1024)
 			for number, full := uint64(1), false; !full; full = w.entry(slotOf(0), fill...)[0].Verdict == state.TableFull {
@@ -207,14 +209,14 @@ func TestTX8_AFullRequestTableStillRecordsADecision(t *testing.T) {
 }
 
 func TestTX8_AnAnswerThatWasNotRecordedIsNotGiven(t *testing.T) {
-	inFastWorld(t, func(t *testing.T, w *world) {
+	inMixedWorld(t, func(t *testing.T, w *world) {
 		w.at(state.StepComplete, func() { w.recoverElsewhere(2 * inquireAfter) })
 		w.wantError(&state.Txn{Compares: []state.Compare{{Kind: state.ComparePresent, Key: spread[1]}}, Then: addOne(2).Then}, 1, kverr.Unavailable)
 	})
 }
 
 func TestTX4_TheHomeSlotIsCompletedLast(t *testing.T) {
-	inFastWorld(t, func(t *testing.T, w *world) {
+	inMixedWorld(t, func(t *testing.T, w *world) {
 		w.merge(slotOf(1))
 		w.at(state.StepDecide, func() {
 			w.split(slotOf(1))
@@ -229,7 +231,7 @@ func TestTX4_TheHomeSlotIsCompletedLast(t *testing.T) {
 }
 
 func TestTX5_ADecisionRespectsLocks(t *testing.T) {
-	inFastWorld(t, func(t *testing.T, w *world) {
+	inMixedWorld(t, func(t *testing.T, w *world) {
 		w.at(state.StepDecide, func() { w.wantError(addOne(2), 2, kverr.Overloaded) })
 		w.wantError(&state.Txn{Then: addOne(3).Then[1:]}, 1, kverr.None)
 		w.want("", "1", "1")
@@ -238,7 +240,7 @@ func TestTX5_ADecisionRespectsLocks(t *testing.T) {
 }
 
 func TestAnExpiredRequestIsNotDecided(t *testing.T) {
-	inFastWorld(t, func(t *testing.T, w *world) {
+	inMixedWorld(t, func(t *testing.T, w *world) {
 		w.at(state.StepDecide, func() { w.now = w.request(1).NotAfter + 1 })
 		if out, err := w.run(addOne(2), 1); err != nil || out.Verdict != state.Expired {
 			t.Errorf("%+v, %v", out, err)
@@ -248,7 +250,7 @@ func TestAnExpiredRequestIsNotDecided(t *testing.T) {
 }
 
 func TestRecoveryLeavesAFreshDecisionToItsCoordinator(t *testing.T) {
-	inFastWorld(t, func(t *testing.T, w *world) {
+	inMixedWorld(t, func(t *testing.T, w *world) {
 		w.at(state.StepComplete, func() { w.recoverElsewhere(inquireAfter / 2) })
 		if out, err := w.run(addOne(2), 1); err != nil || out.VersionsLost {
 			t.Errorf("%+v, %v", out, err)
@@ -259,6 +261,7 @@ func TestRecoveryLeavesAFreshDecisionToItsCoordinator(t *testing.T) {
 func TestLargeVotesFallBack(t *testing.T) {
 	for shards := 2; shards <= 3; shards++ {
 		inFastWorld(t, func(t *testing.T, w *world) {
+			w.released = shards == 2
 			txn := addOne(shards)
 			for i := range 4 {
 				key := fmt.Appendf(nil, "{%s}%d", spread[i%2], i)

@@ -11,7 +11,7 @@ import (
 	"github.com/ringfort/ringfort/shardmap"
 )
 
-// These tests cover parallel and delegated attempts that meet a silent or full shard.
+// These tests cover attempts that meet a silent or full shard.
 
 // outage is a world in which the steps for one slot get no answer.
 type outage struct {
@@ -39,37 +39,45 @@ func (w *world) lock(ops ...state.Op) {
 		Step: &state.Step{Kind: state.StepPrepare, Attempt: state.AttemptID{1}}}, state.Applied)
 }
 
-func TestADecisionThatCannotCommitKeepsNoLocks(t *testing.T) {
-	for name, txn := range map[string]*state.Txn{
-		"only reads": {Then: []state.Op{{Kind: state.OpGet, Key: spread[0]}, {Kind: state.OpGet, Key: spread[1]}}},
-		"a compare has failed": {Compares: []state.Compare{{Kind: state.ComparePresent, Key: spread[0]}},
-			Then: addOne(2).Then, Else: []state.Op{{Kind: state.OpGet, Key: spread[1]}}},
-	} {
-		t.Run(name, func(t *testing.T) {
-			inFastWorld(t, func(_ *testing.T, w *world) {
-				defer w.silence(slotOf(1))()
-				w.wantError(txn, 1, kverr.Unavailable)
-				w.wantNoLocks()
-			})
-		})
+// silentHome is a leader that has lost its quorum and does not know it yet.
+type silentHome struct{ home }
+
+func (silentHome) Apply(ctx context.Context, _ state.Op) (state.Result, error) {
+	<-ctx.Done()
+	return state.Result{}, errLost
+}
+
+func TestTX11_ATransactionThatStartsDuringAnOutageLeavesNoLock(t *testing.T) {
+	for shards := 2; shards <= 3; shards++ {
+		for silent := range shards {
+			for _, life := range []time.Duration{prepareTimeout / 2, time.Hour} { // of the coordinator
+				t.Run(fmt.Sprintf("shard %d of %d, %v", silent+1, shards, life), func(t *testing.T) {
+					inFastWorld(t, func(t *testing.T, w *world) {
+						w.wantError(addOne(shards), 1, kverr.None) // the shard has answered a moment ago
+						w.runDuringOutage(addOne(shards), slotOf(silent), life)
+					})
+				})
+			}
+		}
 	}
 }
 
-func TestASilentShardDoesNotDecideUntilItAnswers(t *testing.T) {
-	inFastWorld(t, func(t *testing.T, w *world) {
-		end := w.silence(slotOf(2))
-		w.wantError(&state.Txn{Then: []state.Op{put(spread[0], "v"), put(spread[2], "v")}}, 1, kverr.OutcomeUnknown)
-		later := &state.Txn{Then: addOne(3).Then[1:]}
-		for range 2 {
-			w.wantError(later, 2, kverr.Unavailable)
-			w.wantVerdict(put(spread[1], "0"), state.Applied)
+func (w *world) runDuringOutage(txn *state.Txn, silent shardmap.Slot, life time.Duration) {
+	defer w.silence(silent)()
+	var first Shard = home{w, slotOf(0)}
+	if silent == slotOf(0) {
+		first = silentHome{home{w, silent}}
+	}
+	ctx, cancel := context.WithTimeout(w.t.Context(), life)
+	defer cancel()
+	w.Run(ctx, first, state.Op{Txn: txn}, time.Now().Add(5*time.Second), func(_ Outcome, err error) {
+		if silent != slotOf(0) && kverr.KindOf(err) != kverr.Unavailable {
+			w.t.Errorf("%v, want a definite failure", err)
 		}
-		end()
-		w.wantError(later, 2, kverr.None)
-		w.failAll(state.StepTryPrepare) // only a delegated attempt can commit now
-		w.wantError(later, 3, kverr.None)
-		w.want("", "2", "2")
 	})
+	w.recoverFor(2 * inquireAfter)
+	w.wantNoLocks()
+	w.want("1", "1")
 }
 
 func TestAConflictBesideASilentShardDoesNotFallBack(t *testing.T) {
@@ -82,30 +90,31 @@ func TestAConflictBesideASilentShardDoesNotFallBack(t *testing.T) {
 }
 
 func TestTheCleanupBeforeAFallbackDoesNotDelayTheAnswer(t *testing.T) {
-	for _, timeout := range []time.Duration{prepareTimeout / 2, prepareTimeout * 3 / 2} {
+	for _, timeout := range []time.Duration{prepareTimeout / 2, prepareTimeout} {
 		inFastWorld(t, func(t *testing.T, w *world) {
-			defer w.silence(slotOf(2))()
-			w.lock(put(spread[0], "v"))
+			defer func() { w.opts.Shards = w }()
+			w.at(state.StepAbort, func() { w.silence(slotOf(2)) })
+			w.lock(put(spread[1], "v"))
 			deadline := time.Now().Add(timeout)
 			w.Run(t.Context(), home{w, slotOf(0)}, state.Op{Txn: addOne(3)}, deadline, func(_ Outcome, err error) {
 				if late := time.Since(deadline); late > 0 || kverr.KindOf(err) != kverr.Unavailable {
 					t.Errorf("%v, %v after the deadline", err, late)
 				}
 			})
-			w.wantVerdict(put(spread[1], "v"), state.Applied)
+			w.wantVerdict(put(spread[0], "v"), state.Applied)
 		})
 	}
 }
 
 func TestAFullLockTableFallsBack(t *testing.T) {
-	for full := range 2 {
+	for full := 1; full < 3; full++ {
 		inFastWorld(t, func(t *testing.T, w *world) {
 			ops := make([]state.Op, state.MaxLocks)
 			for i := range ops {
 				ops[i] = put(fmt.Appendf(nil, "{%s}%d", spread[full], i), "")
 			}
 			w.lock(ops...)
-			w.at(state.StepBegin, func() {
+			w.at(state.StepAbort, func() {
 				w.unlock(t.Context(), state.AttemptID{1}, []state.Part{{Slot: slotOf(full)}}, shardmap.Arc{})
 			})
 			w.wantError(addOne(3), 1, kverr.None)

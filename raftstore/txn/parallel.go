@@ -6,7 +6,6 @@ import (
 	"errors"
 	"sync"
 
-	"github.com/ringfort/ringfort/internal/failpoint"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/raftstore/state"
 	"github.com/ringfort/ringfort/shardmap"
@@ -20,19 +19,20 @@ type ballot struct {
 	err       error
 }
 
-// runInParallel sends the begin and all prepares at once. None of them waits for a lock (TX3).
-func (a *attempt) runInParallel(ctx context.Context, home Shard, own *fragment, others [][]state.Part) (Outcome, error) {
-	begin := a.beginStep(own)
-	begin.Kind, begin.Fence, begin.Room = state.StepTryBegin, a.fences.of(a.home()), state.MaxTxnRead
+// tryPrepareAll sends all prepares at once. None of them waits for a lock (TX3).
+func (a *attempt) tryPrepareAll(ctx context.Context, others [][]state.Part) []ballot {
 	ballots := make([]ballot, len(others))
 	var running sync.WaitGroup
 	for i, parts := range others {
 		// All votes are in memory at once, so they share the room of one.
 		running.Go(func() { ballots[i] = a.tryPrepare(ctx, parts, state.MaxTxnRead/len(others)) })
 	}
-	res, err := a.begin(ctx, home, own, begin)
 	running.Wait()
+	return ballots
+}
 
+// addBallots adds the votes to the plan if all shards have voted.
+func (a *attempt) addBallots(ballots []ballot) error {
 	var refusal error
 	for _, b := range ballots {
 		a.asked = append(a.asked, b.asked...)
@@ -40,22 +40,15 @@ func (a *attempt) runInParallel(ctx context.Context, home Shard, own *fragment, 
 			refusal = cmp.Or(b.err, refusal)
 		}
 	}
-	if a.plan.prepared == 0 {
-		a.left = intents
-		return a.notBegun(ctx, res, err)
-	}
-	a.left = pendingRecord
-	a.opts.Failpoints.Hit(failpoint.TxnBegun)
 	if refusal != nil {
-		return Outcome{}, refusal
+		return refusal
 	}
 	for _, b := range ballots {
 		for i, f := range b.fragments {
 			a.addVote(f, b.results[i])
 		}
 	}
-	a.opts.Failpoints.Hit(failpoint.TxnPrepared)
-	return a.commit(ctx)
+	return nil
 }
 
 // tryPrepare gets the votes on some slots, or stops at the first shard that does not vote.
@@ -69,9 +62,6 @@ func (a *attempt) tryPrepare(ctx context.Context, parts []state.Part, room int) 
 			f = a.plan.fragment(open, arc.To)
 			return f.op(&state.Step{Kind: state.StepTryPrepare, Attempt: a.id, Home: a.home(), Room: room})
 		})
-		if err == nil && a.silent.has(open[0].Slot) {
-			a.silent.set(res.Step().Arc, false)
-		}
 		switch {
 		case kverr.KindOf(err) == kverr.OutcomeUnknown:
 			b.asked, b.err = append(b.asked, open[:f.slots]...), aborted(err)

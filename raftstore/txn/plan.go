@@ -140,6 +140,9 @@ func (p *plan) settled() bool {
 	if p.prepared == len(p.parts) || p.read > state.MaxTxnRead {
 		return true
 	}
+	if p.txn.Locking.ReserveFor > 0 { // it needs its keys in all shards
+		return false
+	}
 	unprepared := func(slot shardmap.Slot) bool { return slot >= p.parts[p.prepared].Slot }
 	return p.failed > 0 && !slices.ContainsFunc(p.compareSlots[:p.failed], unprepared) && !slices.ContainsFunc(p.orElse.slots, unprepared)
 }
@@ -185,11 +188,6 @@ func (p *plan) answer() state.Result {
 		return refusal
 	}
 	return state.Result{Verdict: state.Applied, Detail: &state.Detail{Else: otherwise, Part: p.failed, Leaves: branch.leaves}}
-}
-
-// mayWrite reports whether a branch has anything but gets.
-func mayWrite(branch []state.Op) bool {
-	return slices.ContainsFunc(branch, func(op state.Op) bool { return op.Kind != state.OpGet })
 }
 
 // stamp fills in the versions of the transaction's own writes, and reports whether all are known.

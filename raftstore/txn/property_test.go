@@ -113,7 +113,8 @@ func TestManyShardsBehaveLikeOne(t *testing.T) {
 					one.now += 1000
 					txn := randomTxn(rng)
 					if number > seed%3*12 { // the cluster is upgraded at once, half way or at the end
-						many.level = shardmap.FastCommitLevel
+						many.level, many.released = shardmap.FastCommitLevel, number%2 == 0
+						txn.Locking.Shared = !many.released
 					}
 					want, err := one.run(txn, number)
 					one.must(err)

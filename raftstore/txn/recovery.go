@@ -112,11 +112,7 @@ func (c *Coordinator) applyRest(ctx context.Context, r *state.TxnRecord) error {
 // not be applied. It goes through the deciding shard's log, so a deposed leader cannot answer it.
 func (c *Coordinator) neverCommits(ctx context.Context, inquiry state.StepKind, attempt state.AttemptID, decider shardmap.Slot) bool {
 	res, err := c.applyAtHome(ctx, recordStep(inquiry, attempt, decider))
-	if err != nil || res.Detail.Found {
-		return false
-	}
-	c.fences.learn(decider, res.Step())
-	return true
+	return err == nil && !res.Detail.Found
 }
 
 func oldIntents(table *locks.Table) map[state.AttemptID][]*state.Intent {

@@ -50,8 +50,9 @@ func (m memory) Scan(from, to []byte, fn func(key, value []byte) error) error {
 type world struct {
 	t testing.TB
 	*Coordinator
-	monitor *locks.Monitor
-	level   int // the cluster version; at first the one that has only the ordered protocol
+	monitor  *locks.Monitor
+	level    int  // the cluster version; at first the one that has only the ordered protocol
+	released bool // see Run
 	// intercept decides the fate of each step; deliver applies it, and may be called at any time.
 	intercept func(op state.Op, deliver func() (state.Result, error)) (state.Result, error)
 
@@ -231,8 +232,6 @@ type home struct {
 }
 
 func (h home) Arc() shardmap.Arc { return h.world.ArcOf(h.slot) }
-
-func (home) Leads() bool { return true }
 
 func (h home) Apply(_ context.Context, op state.Op) (state.Result, error) { return h.world.step(op) }
 

@@ -57,28 +57,14 @@ var commits = []Mutant{
 		Suite: []string{"txn-rules"},
 	},
 	{
-		Name:  "commit-unknown-decision-released",
-		Bug:   "The home shard drops its part of a decision whose answer was lost (TX2).",
-		Edits: []Edit{{File: "raftstore/txn/delegated.go", Old: "a.left = nothing // only", New: "a.left = intents // only"}},
-		Suite: []string{"txn-rules"},
-	},
-	{
-		Name:  "commit-silent-shard-decides",
-		Bug:   "Transactions keep delegating to a silent shard, and their locks stay until it returns.",
-		Edits: []Edit{{File: "raftstore/txn/delegated.go", Old: "if unanswered {", New: "if false {"}},
-		Suite: []string{"txn-rules"},
-	},
-	{
-		Name:  "commit-recovered-decision-revoked",
-		Bug:   "A transaction that recovery has completed is reported as not applied (TX2).",
-		Edits: []Edit{{File: "raftstore/txn/delegated.go", Old: "\treturn held\n", New: "\treturn held || true\n"}},
-		Suite: []string{"txn-rules"},
-	},
-	{
-		Name:  "commit-unrecorded-answer-given",
-		Bug:   "Two attempts of one request give different answers (TX8).",
-		Edits: []Edit{{File: "raftstore/txn/delegated.go", Old: "case !held:", New: "case !held && false:"}},
-		Suite: []string{"txn-rules"},
+		Name: "commit-prepares-precede-the-begin",
+		Bug:  "Healthy shards are locked for a home that is already silent (TX11).",
+		Edits: []Edit{{
+			File: "raftstore/txn/attempt.go",
+			Old:  "\tif res, err := a.begin(",
+			New:  "\tif parallel && len(others) > 1 {\n\t\ta.tryPrepareAll(ctx, others)\n\t}\n\tif res, err := a.begin(",
+		}},
+		Suite: []string{"txn-outage"},
 	},
 	{
 		Name:  "commit-full-table-drops-the-answer",
@@ -102,6 +88,6 @@ var commits = []Mutant{
 		Name:  "commit-decisions-not-paused",
 		Bug:   "Delegated decisions continue while a backup takes its cut.",
 		Edits: []Edit{{File: "node/kvserver/steps.go", Old: "decides := op.Step.Kind == state.StepDecide", New: "decides := false"}},
-		Suite: []string{"txn-pause"},
+		Suite: []string{"txn-decide"},
 	},
 }

@@ -8,8 +8,8 @@ var transactions = []Mutant{
 		Bug:  "A participant drops an old intent although the home shard has committed it (TX1).",
 		Edits: []Edit{{
 			File: "raftstore/txn/recovery.go",
-			Old:  "if err != nil || res.Detail.Found {",
-			New:  "if _ = res; err != nil {",
+			Old:  "return err == nil && !res.Detail.Found",
+			New:  "_ = res\n\treturn err == nil",
 		}},
 		Suite: []string{"txn"},
 	},
@@ -18,8 +18,8 @@ var transactions = []Mutant{
 		Bug:  "A participant takes a home shard that does not answer for one without a record (TX1).",
 		Edits: []Edit{{
 			File: "raftstore/txn/recovery.go",
-			Old:  "if err != nil || res.Detail.Found {",
-			New:  "if err == nil && res.Detail.Found {",
+			Old:  "return err == nil && !res.Detail.Found",
+			New:  "return err != nil || !res.Detail.Found",
 		}},
 		Suite: []string{"txn"},
 	},

@@ -116,7 +116,7 @@ func unfinishedTransactions(servers []*nodetest.Server) (left error) {
 }
 
 func (r Report) commits() int {
-	return r.Failpoints[failpoint.TxnCommitted] + r.Failpoints[failpoint.TxnDecided]
+	return r.Failpoints[failpoint.TxnCommitted]
 }
 
 // committed is an error unless a transaction over several shards was committed, and one that wrote
