@@ -20,6 +20,10 @@ type Txn struct {
 	verb            verb
 	compares        []Compare
 	then, otherwise []Op
+
+	// Only Update sets these.
+	reservation uint64
+	reserveFor  time.Duration
 }
 
 // Txn returns an empty transaction. Nothing is sent until [Txn.Commit] is called.

@@ -30,7 +30,7 @@ var errTxnLevel = kverr.New(kverr.CrossSlot, "%s, or give the keys a common {has
 // shared by all attempts.
 func (t *Txn) fill(c *call) {
 	b := txnBuilder{txn: t, limits: &t.client.limits, anySlots: c.used&optCrossSlot != 0}
-	pb := &kvv1.Txn{}
+	pb := &kvv1.Txn{Reservation: t.reservation, ReserveUs: uint64(t.reserveFor.Microseconds())}
 	for i := range t.compares {
 		pb.Compares = append(pb.Compares, b.compare(&t.compares[i]))
 	}

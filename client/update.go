@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"math"
 	"slices"
 	"time"
 
@@ -21,10 +22,18 @@ const (
 	maxPauseBound = time.Second
 )
 
+// After some conflicts, a commit asks the leaders to reserve its keys if it fails too. The next run
+// then has twice the time of an earlier one, and a margin, in which no other writer gets the keys.
+const (
+	conflictsBeforeReserving = 3
+	reservationMargin        = 50 * time.Millisecond
+)
+
 // Update runs fn as a strictly serializable transaction on keys in any slots. The function reads
 // and writes through tx. When it returns nil, Update applies all its writes atomically, provided
 // that every key that it read still has the same version. Otherwise Update pauses briefly and runs
-// the function again.
+// the function again. From cluster version 5, repeated conflicts make other writers of its keys wait
+// for one run, but at most a second.
 //
 // Because fn may run several times, it should have no effects other than on tx and on variables
 // that each run overwrites. A run that is going to be repeated may see values that never existed
@@ -33,7 +42,8 @@ const (
 //
 // The context's deadline, or else the client's timeout, bounds all runs together. If the time ends
 // after conflicts, the error also matches [ErrConflict]. If it matches [ErrInDoubt], the writes of
-// the last run may have been applied; Update never starts another run after that.
+// the last run may have been applied; Update never starts another run after that, and only the
+// message names the conflicts.
 //
 // The keys read and the keys written count toward the limits of [Txn.Commit]. Keys in several slots
 // require cluster version 3. Update accepts [WithSession] and [WithoutRequestID].
@@ -76,7 +86,8 @@ type update struct {
 	lastRun     time.Duration // how long the run with that conflict took
 	// prefetch has the keys of the last run if that had nothing to commit. The next run gets them from
 	// a snapshot, so that a reader of busy keys does not starve.
-	prefetch []string
+	prefetch    []string
+	reservation uint64 // that the last commit has asked for, or 0
 }
 
 // try runs the function once. It returns the key of a conflict, the function's verdict on
@@ -110,6 +121,7 @@ func (u *update) try(ctx context.Context, fn func(tx *Tx) error) (changed string
 // all comparisons hold at one moment, and the function would read the same at that moment.
 func (u *update) commitIfUnchanged(ctx context.Context, tx *Tx, writes []Op) (changed string, err error) {
 	t := u.client.Txn().Then(writes...)
+	u.reserveOrRedeem(t)
 	type read struct {
 		slot shardmap.Slot
 		key  string
@@ -132,6 +144,17 @@ func (u *update) commitIfUnchanged(ctx context.Context, tx *Tx, writes []Op) (ch
 		return "", &Error{Op: u.verb.String(), Kind: ErrInternal, Err: errors.New("the response does not name the comparison that failed")}
 	}
 	return t.compares[failed-1].key, nil
+}
+
+// reserveOrRedeem has a commit use the reservation of the last one, or ask for a new one.
+func (u *update) reserveOrRedeem(t *Txn) {
+	switch {
+	case u.reservation != 0:
+		t.reservation, u.reservation = u.reservation, 0
+	case u.conflicts >= conflictsBeforeReserving && len(t.then) > 0:
+		u.reservation = 1 + u.client.random.below(math.MaxUint64)
+		t.reservation, t.reserveFor = u.reservation, 2*u.lastRun+reservationMargin
+	}
 }
 
 // validate checks that the reads of a run with nothing to commit held at one moment, and otherwise
@@ -160,7 +183,8 @@ func (u *update) validate(ctx context.Context, tx *Tx) (changed string, err erro
 
 // pause waits before a run that follows a conflict.
 func (u *update) pause(ctx context.Context) error {
-	if u.conflicts > 0 {
+	keepsOthersWaiting := u.reservation != 0 && u.client.topology.level() >= shardmap.SharedLocksLevel
+	if u.conflicts > 0 && !keepsOthersWaiting {
 		runs := time.Duration(max(maxPauseRuns+1-u.conflicts, 1))
 		bound := min(max(runs*u.lastRun, minPauseBound), maxPauseBound)
 		timer := time.NewTimer(time.Duration(u.client.random.below(uint64(bound))))
@@ -180,16 +204,17 @@ func (u *update) pause(ctx context.Context) error {
 	return nil
 }
 
-// explain adds the conflicts to the error of a call whose time has ended.
+// explain adds the conflicts to the error of a call whose time has ended, or that is in doubt.
 func (u *update) explain(err error) error {
 	e, ok := errors.AsType[*Error](err)
-	if !ok || u.conflicts == 0 || e.InDoubt || e.Kind != ErrTimeout && e.Kind != ErrCanceled {
+	if !ok || u.conflicts == 0 || !e.InDoubt && e.Kind != ErrTimeout && e.Kind != ErrCanceled {
 		return err
 	}
 	explained := *e
-	explained.Key = ""
-	explained.Err = fmt.Errorf("%w: %d of the function's runs read keys that then changed, most recently %s",
-		ErrConflict, u.conflicts, quoteKey(u.lastChanged))
+	explained.Err = fmt.Errorf("%d of the function's runs read keys that then changed, most recently %s", u.conflicts, quoteKey(u.lastChanged))
+	if !e.InDoubt { // ErrConflict promises that nothing was written
+		explained.Key, explained.Err = "", fmt.Errorf("%w: %w", ErrConflict, explained.Err)
+	}
 	if e.Err != nil {
 		explained.Err = fmt.Errorf("%w; the last request failed: %w", explained.Err, e.Err)
 	}

@@ -215,7 +215,8 @@ func TestUpdateNeverRunsAgainAfterAnUnknownOutcome(t *testing.T) {
 					}
 					return nil
 				}, opts...)
-				if !errors.Is(err, client.ErrInDoubt) || errors.Is(err, client.ErrConflict) || runs != 2 {
+				if !errors.Is(err, client.ErrInDoubt) || errors.Is(err, client.ErrConflict) || runs != 2 ||
+					!strings.Contains(err.Error(), `most recently "`+x+`"`) {
 					t.Errorf("%v after %d runs", err, runs)
 				}
 				s.want("11 1", x, y)

@@ -5,7 +5,6 @@ import (
 	"container/heap"
 	"encoding/binary"
 	"errors"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -129,7 +128,7 @@ func (e *expirer) collect(g *Group, now uint64) (ops []state.Op, slots []slotDea
 			return ops, slots
 		}
 		if found := len(due); g.locks.Busy() {
-			due = slices.DeleteFunc(due, func(op state.Op) bool { return len(g.locks.Holders([]state.Op{op})) > 0 })
+			due = e.queueLocked(g, due)
 			if len(due) < found {
 				locked, next = append(locked, taken[0]), 0
 			}
@@ -142,6 +141,24 @@ func (e *expirer) collect(g *Group, now uint64) (ops []state.Op, slots []slotDea
 		}
 	}
 	return ops, slots
+}
+
+// queueLocked has the sweeps of locked keys wait for their turn (TX9), and returns the others.
+func (e *expirer) queueLocked(g *Group, sweeps []state.Op) (free []state.Op) {
+	locked := make(map[string][]state.Op)
+	for i, op := range sweeps {
+		if len(g.locks.Holders(sweeps[i:i+1])) == 0 {
+			free = append(free, op)
+		} else {
+			locked[string(op.Key)] = append(locked[string(op.Key)], op)
+		}
+	}
+	for key, ops := range locked {
+		g.locks.QueueRemoval(key, func(done func()) {
+			e.expire(g, ops, time.Now().Add(sweepTimeout), func(error) { done() }) // collect finds what remains
+		})
+	}
+	return free
 }
 
 // done runs in the apply loop, or wherever the sweep was refused. What may not

@@ -92,8 +92,8 @@ func (l *Lease) Err() error {
 func (l *Lease) Token() uint64 { return l.token }
 
 // Guard returns a comparison for [client.Txn.If] that holds only if this lease still has
-// the lock when the transaction is applied. The keys of the transaction must share the hash
-// tag of the lock's key.
+// the lock when the transaction is applied. Unless the keys of the transaction share the
+// hash tag of the lock's key, commit it with [client.CrossSlot].
 func (l *Lease) Guard() client.Compare { return client.ValueIs(l.key, l.value) }
 
 // Unlock cancels [Lease.Context] and releases the lock so that a waiter can acquire it. It

@@ -8,6 +8,7 @@ import (
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/internal/txnsize"
 	"github.com/ringfort/ringfort/raftstore/kvop"
+	"github.com/ringfort/ringfort/raftstore/locks"
 	"github.com/ringfort/ringfort/raftstore/replica"
 	"github.com/ringfort/ringfort/raftstore/state"
 	"github.com/ringfort/ringfort/shardmap"
@@ -36,8 +37,10 @@ type writeBatch struct {
 	write  replica.Write
 	kinds  [numOps]int   // how many of each
 	parked *parkedWrites // of the stream
+	turn   *locks.Turn   // nil until it has to wait for a lock
 	// deadlines are those of the operations, while the shard has leases or locks. The write has the latest one.
-	deadlines []time.Time
+	deadlines   []time.Time
+	coordinated bool // it is a transaction over several slots
 }
 
 // readBatch is one replica.Read and its answers.
@@ -87,6 +90,9 @@ func (s *Server) write(t *shardBatch, writes []int32, in requestBatch) {
 		if o := b.write.Ops[i].KeyOwner; o != nil {
 			o.User = in.owner
 		}
+		if txn := b.write.Ops[i].Txn; txn != nil {
+			txn.Locking = s.lockingOf(op.Txn)
+		}
 		b.write.Ops[i].Chained = in.ordered && i > 0
 		b.prepare(i, op)
 		b.charge += requestBytes(op, in.estimate)
@@ -101,7 +107,7 @@ func (s *Server) write(t *shardBatch, writes []int32, in requestBatch) {
 			b.deadlines[i] = in.deadline(in.ops[index])
 		}
 	}
-	t.group.Propose(&b.write)
+	b.proposeOrQueue()
 }
 
 func (s *Server) read(t *shardBatch, class *readClass, in requestBatch) {
@@ -167,10 +173,12 @@ func (b *writeBatch) done(results []state.Result, shardVersion uint64, err error
 	if err == nil && len(results) != len(ops) {
 		err = kverr.New(kverr.OutcomeUnknown, "shard %d answered %d of %d writes", b.shard, len(results), len(ops))
 	}
-	if err == nil && b.write.Indivisible && isBlocked(results[0]) {
+	waitsAsOne := b.write.Indivisible || b.turn != nil
+	if err == nil && waitsAsOne && isBlocked(results[0]) {
 		b.server.park(b, results[0].Verdict)
 		return
 	}
+	b.turn.End(results)
 	if err == nil {
 		ops, results = b.parkBlocked(results)
 	}

@@ -7,6 +7,7 @@ import (
 	"github.com/ringfort/ringfort/raftstore/locks"
 	"github.com/ringfort/ringfort/raftstore/state"
 	"github.com/ringfort/ringfort/raftstore/txn"
+	"github.com/ringfort/ringfort/shardmap"
 )
 
 // This file hands transactions over several slots to the coordinator.
@@ -31,9 +32,18 @@ func (s *Server) TxnStats() TxnStats {
 	return stats
 }
 
+// lockingOf returns how a transaction locks its keys at the current cluster version.
+func (s *Server) lockingOf(t *kvv1.Txn) state.Locking {
+	if s.opts.Shards.Map().Level() < shardmap.SharedLocksLevel {
+		return state.Locking{}
+	}
+	return state.Locking{Shared: true, Reservation: t.GetReservation(), ReserveFor: t.GetReserveUs()}
+}
+
 // coordinate runs a batch that consists of one transaction over several slots. It counts as parked,
 // which bounds its goroutine and makes Close wait for it.
 func (s *Server) coordinate(b *writeBatch) {
+	b.coordinated = true
 	if err := s.enterParked(b); err != nil {
 		b.done(nil, 0, err)
 		return

@@ -2,7 +2,6 @@ package kvserver
 
 import (
 	"context"
-	"errors"
 	"time"
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
@@ -66,13 +65,31 @@ type localShard struct {
 // Arc implements txn.Shard.
 func (l localShard) Arc() shardmap.Arc { return l.group.Record().Arc }
 
-// Leads implements txn.Shard. Only a leader has a table of cache leases.
-func (l localShard) Leads() bool { return l.group.Leases() != nil }
-
 // Apply implements txn.Shard. ctx must have a deadline.
 func (l localShard) Apply(ctx context.Context, op state.Op) (state.Result, error) {
-	for {
-		res, err := l.propose(ctx, op)
+	table, ops := l.group.Locks(), []state.Op{op}
+	turn, queues := table.NewTurn(ops), table.MustQueue(ops)
+	if queues && op.Step.Kind == state.StepTryPrepare {
+		if !turn.Try() { // TX3
+			turn.End(nil)
+			return state.Result{Verdict: state.Aborted, Detail: &state.Detail{Step: &state.StepResult{Arc: l.Arc()}}}, nil
+		}
+		queues = false
+	}
+	res, err := l.applyInTurn(ctx, op, turn, queues)
+	turn.End([]state.Result{res})
+	switch op.Step.Kind {
+	case state.StepCommit, state.StepAbort, state.StepResolve:
+		table.Decided(op.Step)
+	}
+	return res, err
+}
+
+// applyInTurn keeps the step's turn while it waits for cache leases, or new locks and new leases could
+// block it alternately.
+func (l localShard) applyInTurn(ctx context.Context, op state.Op, turn *locks.Turn, queues bool) (state.Result, error) {
+	for ; ; queues = false {
+		res, err := l.propose(ctx, op, turn, queues)
 		switch {
 		case err != nil:
 			return state.Result{}, err
@@ -88,9 +105,9 @@ func (l localShard) Apply(ctx context.Context, op state.Op) (state.Result, error
 	}
 }
 
-// propose proposes a step until it meets no lock. It is proposed again from the apply loop that
-// releases the lock, which keeps waiters in the order of their arrival.
-func (l localShard) propose(ctx context.Context, op state.Op) (state.Result, error) {
+// propose proposes a step until it meets no lock. If queues is set, even its first proposal waits for
+// its turn.
+func (l localShard) propose(ctx context.Context, op state.Op, turn *locks.Turn, queues bool) (state.Result, error) {
 	type outcome struct {
 		res     state.Result
 		err     error
@@ -103,7 +120,7 @@ func (l localShard) propose(ctx context.Context, op state.Op) (state.Result, err
 	decides := op.Step.Kind == state.StepDecide
 	again := func(err error) {
 		switch {
-		case err != nil && !errors.Is(err, locks.ErrMoved):
+		case err != nil:
 			done <- outcome{err: err}
 		case ctx.Err() != nil || time.Now().After(w.Deadline):
 			done <- outcome{err: errTimeOver}
@@ -125,20 +142,24 @@ func (l localShard) propose(ctx context.Context, op state.Op) (state.Result, err
 		case err != nil:
 			done <- outcome{err: err}
 		case results[0].Verdict == state.Locked:
-			l.group.Locks().Await(l.group.Locks().Holders(w.Ops), w.Deadline, again)
+			turn.Wait(w.Deadline, again)
 		case results[0].Verdict == state.Busy: // its entry had no budget left
 			again(nil)
 		default:
 			done <- outcome{res: results[0]}
 		}
 	}
-	again(nil)
+	if queues {
+		turn.Wait(w.Deadline, again)
+	} else {
+		again(nil)
+	}
 	select {
 	case o := <-done:
 		if o.resumed != nil {
 			select {
 			case <-o.resumed:
-				return l.propose(ctx, op)
+				return l.propose(ctx, op, turn, false)
 			case <-time.After(time.Until(w.Deadline)):
 			case <-ctx.Done():
 			}

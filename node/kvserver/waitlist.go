@@ -2,14 +2,12 @@ package kvserver
 
 import (
 	"context"
-	"errors"
 	"slices"
 	"sync/atomic"
 	"time"
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/internal/kverr"
-	"github.com/ringfort/ringfort/raftstore/locks"
 	"github.com/ringfort/ringfort/raftstore/replica"
 	"github.com/ringfort/ringfort/raftstore/state"
 )
@@ -28,7 +26,26 @@ const (
 // parkedWrites counts the parked writes of one stream.
 type parkedWrites struct{ ops, bytes atomic.Int64 }
 
+// parkedLimit returns the part of a limit that is open to the batch. Transactions over several slots
+// leave some of it to the writes that wait for them, such as the renewal of a lock that they compare.
+func (b *writeBatch) parkedLimit(limit int) int {
+	if b.coordinated {
+		return limit - limit/16
+	}
+	return limit
+}
+
 func isBlocked(r state.Result) bool { return r.Verdict == replica.Blocked || r.Verdict == state.Locked }
+
+// proposeOrQueue keeps a batch that involves a reservation out of the log. Each of its operations gets
+// a turn instead, which is granted at once if its own keys are free.
+func (b *writeBatch) proposeOrQueue() {
+	if b.group.Locks().MustQueue(b.write.Ops) {
+		b.done(slices.Repeat([]state.Result{{Verdict: state.Locked}}, len(b.write.Ops)), 0, nil)
+		return
+	}
+	b.group.Propose(&b.write)
+}
 
 // parkBlocked moves the blocked operations to batches of their own, and returns the rest. The write's
 // slice keeps its length, since the group still accounts by it.
@@ -83,7 +100,7 @@ func (s *Server) park(b *writeBatch, why state.Verdict) {
 	resume := func(err error) {
 		defer s.leaveParked()
 		s.unpark(b)
-		if err != nil && !errors.Is(err, locks.ErrMoved) {
+		if err != nil {
 			b.done(nil, 0, err)
 			return
 		}
@@ -97,8 +114,10 @@ func (s *Server) park(b *writeBatch, why state.Verdict) {
 		resume(kverr.New(kverr.Deadline, "the deadline expired while the write waited for transactions that lock its key"))
 		return
 	}
-	table := b.group.Locks()
-	table.Await(table.Holders(b.write.Ops), b.write.Deadline, resume)
+	if b.turn == nil {
+		b.turn = b.group.Locks().NewTurn(b.write.Ops)
+	}
+	b.turn.Wait(b.write.Deadline, resume)
 }
 
 func (s *Server) awaitLeases(b *writeBatch) error {
@@ -134,7 +153,7 @@ func (s *Server) enterParked(b *writeBatch) error {
 	if s.mu.closing {
 		return s.stopping()
 	}
-	if s.mu.parked >= maxParked || !s.reserveParked(b) {
+	if s.mu.parked >= b.parkedLimit(maxParked) || !s.reserveParked(b) {
 		return &kverr.Error{Kind: kverr.Overloaded, RetryAfter: overflowRetry, Message: "too many writes are waiting for cache leases or transactions; retry shortly"}
 	}
 	s.mu.parked++
@@ -149,7 +168,8 @@ func (s *Server) reserveParked(b *writeBatch) bool {
 	}
 	ops, bytes := int(b.parked.ops.Add(1)), int(b.parked.bytes.Add(int64(b.charge)))
 	// One write may exceed the bytes, or a steady flow of small transactions would starve a large one.
-	if ops > 1 && (ops > s.limits.MaxInFlightOps/parkedShare || bytes-b.charge > s.limits.MaxInFlightBytes/parkedShare) {
+	maxOps, maxBytes := b.parkedLimit(s.limits.MaxInFlightOps/parkedShare), b.parkedLimit(s.limits.MaxInFlightBytes/parkedShare)
+	if ops > 1 && (ops > maxOps || bytes-b.charge > maxBytes) {
 		s.unpark(b)
 		return false
 	}

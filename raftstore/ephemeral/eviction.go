@@ -21,9 +21,11 @@ const (
 type eviction struct {
 	table *Table
 	due   time.Duration
-	// locked are the keys that transactions hold. Proposing them would add a log entry at every check
-	// for as long as a transaction is stuck, and could crowd other keys out of the batch.
-	locked map[string]bool
+	// locked are the keys that transactions hold. Those that are due go into waiting instead of the
+	// batch, and queue for their locks like any delete (TX9).
+	locked   map[string]bool
+	waiting  []*state.Registration
+	proposed []*state.Registration // in the order of the batch
 }
 
 // confirm asks a quorum whether this replica still leads (EK4).
@@ -72,8 +74,12 @@ func (e *eviction) collect(ops []state.Op, h *holding) []state.Op {
 			return ops
 		}
 		shortest = min(shortest, reg.TTL)
-		if !e.locked[reg.Key] && e.table.dueAt(h, reg.TTL) <= e.due {
-			ops = append(ops, reg.Eviction())
+		switch {
+		case e.table.dueAt(h, reg.TTL) > e.due:
+		case e.locked[reg.Key]:
+			e.waiting = append(e.waiting, reg)
+		default:
+			ops, e.proposed = append(ops, reg.Eviction()), append(e.proposed, reg)
 		}
 	}
 	h.shortest = shortest
@@ -83,12 +89,15 @@ func (e *eviction) collect(ops []state.Op, h *holding) []state.Op {
 // finish ends the attempt. Keys that it has not removed are still in the table, where the next check
 // finds them.
 func (e *eviction) finish(results []state.Result) {
-	removed := 0
 	for i := range results {
-		if results[i].Verdict == state.Applied && results[i].Version != 0 {
-			removed++
+		if results[i].Verdict == state.Locked {
+			e.waiting = append(e.waiting, e.proposed[i])
 		}
 	}
+	for _, reg := range e.waiting {
+		e.table.shard.Locks().QueueRemoval(reg.Key, func(done func()) { e.proposeInTurn(reg, done) })
+	}
+	removed := countRemoved(results)
 	r := e.table.registry
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -97,4 +106,41 @@ func (e *eviction) finish(results []state.Result) {
 	if removed > 0 && len(results) == evictBatch { // there may be more
 		wake.Up(r.wake)
 	}
+}
+
+func countRemoved(results []state.Result) (removed int) {
+	for i := range results {
+		if results[i].Verdict == state.Applied && results[i].Version != 0 {
+			removed++
+		}
+	}
+	return removed
+}
+
+// proposeInTurn evicts a key that has had to wait for its lock.
+func (e *eviction) proposeInTurn(reg *state.Registration, done func()) {
+	if !e.stillDue(reg) {
+		done()
+		return
+	}
+	e.table.shard.Propose(&replica.Write{
+		Ops: []state.Op{reg.Eviction()}, Deadline: time.Now().Add(stepTimeout),
+		Done: func(results []state.Result, _ uint64, _ error) {
+			done()
+			r := e.table.registry
+			r.mu.Lock()
+			defer r.mu.Unlock()
+			r.expired += uint64(countRemoved(results))
+		},
+	})
+}
+
+// stillDue reports false if the owner was heard or the timers have restarted since the confirmation (EK4).
+func (e *eviction) stillDue(reg *state.Registration) bool {
+	t := e.table
+	t.registry.mu.Lock()
+	defer t.registry.mu.Unlock()
+	t.registry.now() // it restarts the timers after a pause
+	h := t.holdings[reg.Owner]
+	return h != nil && t.dueAt(h, reg.TTL) <= e.due
 }

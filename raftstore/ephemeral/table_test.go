@@ -5,8 +5,10 @@ import (
 	"fmt"
 	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
+	_ "github.com/ringfort/ringfort/internal/racebubble"
 	"github.com/ringfort/ringfort/raftstore/locks"
 	"github.com/ringfort/ringfort/raftstore/replica"
 	"github.com/ringfort/ringfort/raftstore/state"
@@ -113,6 +115,28 @@ func TestLockedKeyIsNotProposedUntilItIsUnlocked(t *testing.T) {
 	}
 	s.locks.Update(state.LockChanges{Unlocked: intents}, func() {})
 	s.pass(checkEvery, 0)
+}
+
+func TestEK4_AQueuedEvictionNeedsContinuedSilence(t *testing.T) {
+	for _, row := range []struct {
+		meanwhile func(*fakeShard)
+		wantKeys  int
+	}{
+		{func(*fakeShard) {}, 0},
+		{func(s *fakeShard) { s.registry.KeepAlive(someone) }, 1},
+		{func(s *fakeShard) { s.lead(2) }, 1},
+		{func(s *fakeShard) { s.now += time.Minute }, 1},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			s := newShard(t, 1)
+			intents := []*state.Intent{{Txn: state.Txn{Then: []state.Op{{Kind: state.OpGet, Key: []byte("0")}}}}}
+			s.locks.Update(state.LockChanges{Locked: intents}, func() {})
+			s.pass(ttl, 1)
+			row.meanwhile(s)
+			s.locks.Update(state.LockChanges{Unlocked: intents}, func() {})
+			s.pass(0, row.wantKeys)
+		})
+	}
 }
 
 func TestEK3_TimersRestart(t *testing.T) {

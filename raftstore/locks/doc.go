@@ -10,8 +10,18 @@
 //   - A lock that leaves with its slot, or with the whole state, has not been resolved. Its waiters
 //     are told [ErrMoved] and must look again.
 //
+// # The queue
+//
+// On the leader, writes and prepares wait for their [Turn]. The queue only delays proposals, so safety
+// never depends on it, and it is not replicated. ADR 0055 has the reasons for its rules.
+//
+//   - TX9: a prepare does not overtake an earlier waiter with which it conflicts. A write that takes
+//     no lock goes as soon as its keys are free. A request that is told to retry keeps its place.
+//   - TX10: a transaction may ask to keep its keys reserved if a compare fails. That lasts at most
+//     [MaxReservation], and leaves other requests at least half of the time.
+//
 // # Goroutines and locks
 //
-// The package starts no goroutine except for timers. Waiters are called from the apply loop or a timer,
-// with no mutex held. A table's mutex is taken before its [Monitor]'s.
+// The package starts no goroutine except for timers. Waiters are called from the apply loop, a timer or
+// the request before them, with no mutex held. A table's mutex is taken before its [Monitor]'s.
 package locks

@@ -19,12 +19,15 @@ type Table struct {
 	monitor *Monitor
 	leads   func() bool
 	busy    atomic.Bool
+	queued  atomic.Bool // some key has a queue
 
-	mu      sync.Mutex
-	locks   map[*state.Intent]*Lock
-	keys    map[string][]holder // more than one only while a batch is being published
-	records map[state.AttemptID]*state.TxnRecord
-	closed  bool
+	mu       sync.Mutex
+	locks    map[*state.Intent]*Lock
+	keys     map[string][]holder     // the oldest first
+	attempts map[state.AttemptID]int // how many of the locks each has
+	records  map[state.AttemptID]*state.TxnRecord
+	closed   bool
+	queueState
 }
 
 // Lock is an intent as a table holds it.
@@ -38,14 +41,14 @@ type Lock struct {
 }
 
 type holder struct {
-	lock   *Lock
-	writes bool
+	lock *Lock
+	mode mode
 }
 
 // NewTable returns an empty table. leads reports whether its replica serves as the leader.
 func (m *Monitor) NewTable(leads func() bool) *Table {
 	return &Table{
-		monitor: m, leads: leads,
+		monitor: m, leads: leads, attempts: make(map[state.AttemptID]int), queueState: newQueueState(),
 		locks: make(map[*state.Intent]*Lock), keys: make(map[string][]holder), records: make(map[state.AttemptID]*state.TxnRecord),
 	}
 }
@@ -89,9 +92,14 @@ func (t *Table) Replace(m *state.Machine, publish func()) {
 func (t *Table) update(c state.LockChanges, publish func(), moved bool) {
 	t.add(c)
 	publish()
-	for _, w := range t.remove(c, moved) {
-		w.wake()
-	}
+	t.change(func() {
+		for _, w := range t.remove(c, moved) {
+			t.calls = append(t.calls, w.wake)
+		}
+		if moved {
+			t.grantAll()
+		}
+	})
 }
 
 func (t *Table) add(c state.LockChanges) {
@@ -100,13 +108,15 @@ func (t *Table) add(c state.LockChanges) {
 	for _, intent := range c.Locked {
 		l := &Lock{Intent: intent, since: t.monitor.now()}
 		t.locks[intent] = l
-		for key, writes := range intent.Txn.Keys() {
+		t.attempts[intent.Attempt]++
+		for key, exclusive := range intent.Claims() {
+			t.touch(t.queues[string(key)])
 			holders := t.keys[string(key)]
 			if last := len(holders) - 1; last >= 0 && holders[last].lock == l {
-				holders[last].writes = holders[last].writes || writes
+				holders[last].mode = max(holders[last].mode, modeOf(exclusive))
 				continue
 			}
-			t.keys[string(key)] = append(holders, holder{l, writes})
+			t.keys[string(key)] = append(holders, holder{l, modeOf(exclusive)})
 		}
 	}
 	for _, r := range c.Recorded {
@@ -117,12 +127,15 @@ func (t *Table) add(c state.LockChanges) {
 
 // remove returns the waiters that have nothing left to wait for.
 func (t *Table) remove(c state.LockChanges, moved bool) (ready []*waiter) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
 	for _, intent := range c.Unlocked {
 		l := t.locks[intent]
 		delete(t.locks, intent)
+		t.attempts[intent.Attempt]--
+		if t.attempts[intent.Attempt] == 0 {
+			delete(t.attempts, intent.Attempt)
+		}
 		for key := range intent.Txn.Keys() {
+			t.touch(t.queues[string(key)])
 			if rest := slices.DeleteFunc(t.keys[string(key)], func(h holder) bool { return h.lock == l }); len(rest) > 0 {
 				t.keys[string(key)] = rest
 			} else {
@@ -153,7 +166,7 @@ func (t *Table) Close() {
 	t.monitor.setBusy(t, false)
 }
 
-// Holders returns the locks that block any of these operations.
+// Holders returns all locks on the keys of these operations.
 func (t *Table) Holders(ops []state.Op) (held []*Lock) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -188,7 +201,7 @@ func (t *Table) WritersIn(from, to []byte) []*Lock {
 func (t *Table) appendHolders(held []*Lock, keys iter.Seq[[]byte], writersOnly bool) []*Lock {
 	for key := range keys {
 		for _, h := range t.keys[string(key)] {
-			if h.writes || !writersOnly {
+			if h.mode == exclusive || !writersOnly {
 				held = append(held, h.lock)
 			}
 		}

@@ -10,8 +10,8 @@ import (
 )
 
 const (
-	// MaxWait is how long a request waits for the locks that it has found. A healthy transaction ends
-	// much sooner, and one whose home shard is down must not collect waiters.
+	// MaxWait is how long a read waits for the locks that it has found, and a write for a stuck one.
+	// A transaction whose home shard is down must not collect waiters.
 	MaxWait = 250 * time.Millisecond
 	// retryAfter is the hint for a request that has waited in vain.
 	retryAfter = 20 * time.Millisecond
@@ -87,12 +87,20 @@ func (t *Table) giveUp(w *waiter, locks []*Lock) {
 		return // it was woken meanwhile
 	}
 	t.monitor.timeouts.Add(1)
+	w.then(t.refusal(held))
+}
+
+// refusal is the error for a request that has waited in vain. held is nil if no lock is in its way.
+func (t *Table) refusal(held *Lock) error {
+	if held == nil {
+		return errQueued
+	}
 	age := t.ageOf(held)
 	home := fmt.Sprintf("shard %d", age.HomeShard)
 	if age.HomeShard == 0 {
 		home = fmt.Sprintf("the shard of slot %d", age.Home)
 	}
-	w.then(&kverr.Error{Kind: kverr.Overloaded, RetryAfter: retryAfter, Message: fmt.Sprintf(
+	return &kverr.Error{Kind: kverr.Overloaded, RetryAfter: retryAfter, Message: fmt.Sprintf(
 		"a key has been locked for %s by a transaction that %s decides; retry, and if this persists, check that shard with kvctl cluster status",
-		age.Age.Round(time.Millisecond), home)})
+		age.Age.Round(time.Millisecond), home)}
 }

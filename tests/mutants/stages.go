@@ -92,6 +92,7 @@ var stages = []Stage{
 	{Name: "txn", Package: "./raftstore/txn", Limit: time.Minute},
 	{Name: "txn-rules", Package: "./raftstore/txn", Args: []string{"-run=^Test(TX|TheSteps|LargeVotes)"}, Limit: time.Minute},
 	{Name: "txn-outage", Package: "./raftstore/txn", Args: []string{"-run=^TestTX11"}, Limit: time.Minute},
+	{Name: "fair-locks", Package: "./node", Args: []string{"-run=^TestTX(9|10)_"}, Limit: 2 * time.Minute},
 	{Name: "txn-decide", Package: "./client/kvtest", Args: []string{"-run=^TestTX6"}, Limit: time.Minute},
 	{Name: "txn-store", Package: "./raftstore", Args: []string{"-run=^TestTX"}, Limit: time.Minute},
 	{Name: "locks", Package: "./raftstore/locks", Limit: time.Minute},

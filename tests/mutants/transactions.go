@@ -422,8 +422,8 @@ var transactions = []Mutant{
 		Bug:  "Reads are woken before the resolved state is published, and get the old value (TX5).",
 		Edits: []Edit{{
 			File: "raftstore/locks/table.go",
-			Old:  "\tpublish()\n\tfor _, w := range t.remove(c, moved) {",
-			New:  "\tdefer publish()\n\tfor _, w := range t.remove(c, moved) {",
+			Old:  "\tpublish()\n\tt.change(",
+			New:  "\tdefer publish()\n\tt.change(",
 		}},
 		Suite: []string{"locks"},
 	},

@@ -1835,7 +1835,14 @@ type Txn struct {
 	Otherwise []*Leaf                `protobuf:"bytes,3,rep,name=otherwise,proto3" json:"otherwise,omitempty"`
 	// The keys may be in any slots, which requires cluster version 3. If they are in more than one,
 	// there is no common version: the answer's version is 0, and each leaf has its own.
-	CrossSlot     bool `protobuf:"varint,4,opt,name=cross_slot,json=crossSlot,proto3" json:"cross_slot,omitempty"`
+	CrossSlot bool `protobuf:"varint,4,opt,name=cross_slot,json=crossSlot,proto3" json:"cross_slot,omitempty"`
+	// A random number that names a reservation, or 0. With reserve_us, the transaction asks for the
+	// reservation. Without, it goes before those that wait for the reserved keys, and ends it.
+	// Reservations are advisory: they never change a result, and are ignored below cluster version 5.
+	Reservation uint64 `protobuf:"fixed64,5,opt,name=reservation,proto3" json:"reservation,omitempty"`
+	// If a comparison fails, conflicting writes and transactions wait for this long, but at most a
+	// second, so that the caller can read the keys again and commit.
+	ReserveUs     uint64 `protobuf:"varint,6,opt,name=reserve_us,json=reserveUs,proto3" json:"reserve_us,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1896,6 +1903,20 @@ func (x *Txn) GetCrossSlot() bool {
 		return x.CrossSlot
 	}
 	return false
+}
+
+func (x *Txn) GetReservation() uint64 {
+	if x != nil {
+		return x.Reservation
+	}
+	return 0
+}
+
+func (x *Txn) GetReserveUs() uint64 {
+	if x != nil {
+		return x.ReserveUs
+	}
+	return 0
 }
 
 // ArcVersion is a shard version that holds for a range of slots.
@@ -5298,13 +5319,16 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"want_lease\x18\x19 \x01(\bR\twantLease\x12\x18\n" +
 	"\aexplain\x18\x1a \x01(\bR\aexplain\x12\x14\n" +
 	"\x05owner\x18\x1b \x01(\fR\x05owner\x12\x19\n" +
-	"\bany_type\x18\x1c \x01(\bR\aanyTypeJ\x04\b\x1d\x10)\"\x9c\x01\n" +
+	"\bany_type\x18\x1c \x01(\bR\aanyTypeJ\x04\b\x1d\x10)\"\xdd\x01\n" +
 	"\x03Txn\x12*\n" +
 	"\bcompares\x18\x01 \x03(\v2\x0e.kv.v1.CompareR\bcompares\x12\x1f\n" +
 	"\x04then\x18\x02 \x03(\v2\v.kv.v1.LeafR\x04then\x12)\n" +
 	"\totherwise\x18\x03 \x03(\v2\v.kv.v1.LeafR\totherwise\x12\x1d\n" +
 	"\n" +
-	"cross_slot\x18\x04 \x01(\bR\tcrossSlot\"D\n" +
+	"cross_slot\x18\x04 \x01(\bR\tcrossSlot\x12 \n" +
+	"\vreservation\x18\x05 \x01(\x06R\vreservation\x12\x1d\n" +
+	"\n" +
+	"reserve_us\x18\x06 \x01(\x04R\treserveUs\"D\n" +
 	"\n" +
 	"ArcVersion\x12\x1c\n" +
 	"\x03arc\x18\x01 \x01(\v2\n" +
