@@ -187,6 +187,15 @@ groups:
           description: Keep all data directories, and run kvctl cluster status.
           runbook_url: https://github.com/ringfort/ringfort/blob/main/docs/divergence.md#diverged-replicas
 
+      - alert: RingfortReplicaSetAside
+        expr: ringfort_raft_replicas_set_aside > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} keeps replicas that may hold the last copy of lost writes."
+          description: Run kvctl shard set-aside list, and export them.
+          runbook_url: https://github.com/ringfort/ringfort/blob/main/docs/troubleshooting.md#replica_set_aside
+
       - alert: RingfortQuarantined
         expr: ringfort_raft_replicas_quarantined > 0
         for: 15m
@@ -441,6 +450,17 @@ groups:
           summary: "The last restorable backup is too old."
           description: Run kvctl backup schedule show to see the cause.
           runbook_url: https://github.com/ringfort/ringfort/blob/main/docs/troubleshooting.md#backup_overdue
+
+      - alert: RingfortBackupScheduleGone
+        expr: >-
+          max by (job) (ringfort_backup_schedule_lost) > 0
+          or (count by (job) (count_over_time(ringfort_backup_age_seconds[1d])) unless count by (job) (ringfort_backup_age_seconds))
+        for: 15m
+        labels: {severity: critical}
+        annotations:
+          summary: "The backup schedule has disappeared."
+          description: Unless it was removed on purpose, run kvctl backup schedule set.
+          runbook_url: https://github.com/ringfort/ringfort/blob/main/docs/troubleshooting.md#backup_schedule_lost
 
       - alert: RingfortBackupFailing
         expr: max by (job) (ringfort_backup_failing_tasks) > 0

@@ -959,6 +959,51 @@ tests:
         eval_time: 1h
         exp_samples: []
 
+  - name: RingfortBackupScheduleGone fires when no node reports a schedule any more
+    interval: 1m
+    input_series:
+      - {series: 'ringfort_backup_age_seconds{job="ringfort",instance="n1"}', values: '60x10 stale'}
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="RingfortBackupScheduleGone",alertstate="firing"})
+        eval_time: 1h
+        exp_samples: [{value: 1}]
+
+  - name: RingfortBackupScheduleGone fires when a node reports a lost schedule
+    interval: 1m
+    input_series:
+      - {series: 'ringfort_backup_schedule_lost{job="ringfort",instance="n1"}', values: '1x60'}
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="RingfortBackupScheduleGone",alertstate="firing"})
+        eval_time: 1h
+        exp_samples: [{value: 1}]
+
+  - name: RingfortBackupScheduleGone is quiet when the schedule is paused briefly
+    interval: 1m
+    input_series:
+      - {series: 'ringfort_backup_age_seconds{job="ringfort",instance="n1"}', values: '60x10 stale _x5 60x45'}
+    promql_expr_test:
+      - expr: count_over_time(ALERTS{alertname="RingfortBackupScheduleGone",alertstate="firing"}[1d])
+        eval_time: 1h
+        exp_samples: []
+
+  - name: RingfortReplicaSetAside fires when a replica is kept
+    interval: 1m
+    input_series:
+      - {series: 'ringfort_raft_replicas_set_aside{job="ringfort",instance="n1"}', values: '1x60'}
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="RingfortReplicaSetAside",alertstate="firing"})
+        eval_time: 1h
+        exp_samples: [{value: 1}]
+
+  - name: RingfortReplicaSetAside is quiet when the replica is discarded soon
+    interval: 1m
+    input_series:
+      - {series: 'ringfort_raft_replicas_set_aside{job="ringfort",instance="n1"}', values: '1x5 0x55'}
+    promql_expr_test:
+      - expr: count_over_time(ALERTS{alertname="RingfortReplicaSetAside",alertstate="firing"}[1d])
+        eval_time: 1h
+        exp_samples: []
+
   - name: RingfortVersionsDiffer fires when an upgrade is left unfinished
     interval: 1m
     input_series:

@@ -120,7 +120,12 @@ func (s adminService) RecoverShard(ctx context.Context, req *adminv1.RecoverShar
 	if err := s.confirm(ctx, views.ReachesReplicas(req.GetShard())); err != nil {
 		return nil, err
 	}
-	return s.n.controller.Recover(ctx, shardmap.ShardID(req.GetShard()), shardmap.ReplicaID(req.GetReplica()), req.GetBy())
+	shard := shardmap.ShardID(req.GetShard())
+	resp, err := s.n.controller.Recover(ctx, shard, shardmap.ReplicaID(req.GetReplica()), req.GetBy())
+	if recovered := err == nil && req.GetReplica() != 0; recovered && shard == shardmap.SystemShard {
+		s.n.backups.Refresh(ctx)
+	}
+	return resp, err
 }
 
 // RebuildReplica implements adminv1.AdminServer.

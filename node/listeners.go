@@ -23,6 +23,7 @@ import (
 	"github.com/ringfort/ringfort/node/config"
 	"github.com/ringfort/ringfort/node/kvserver/grpcmem"
 	"github.com/ringfort/ringfort/node/portmux"
+	"github.com/ringfort/ringfort/node/recovery"
 	"github.com/ringfort/ringfort/node/security"
 	"github.com/ringfort/ringfort/raftstore/transport"
 )
@@ -86,6 +87,7 @@ func (n *Node) openServers(l net.Listener) {
 		adminv1.RegisterSettingsServer(grpcmem.Registrar(server), settingsService(n))
 		adminv1.RegisterClientsServer(grpcmem.Registrar(server), clientsService{n: n})
 		adminv1.RegisterMaintenanceServer(grpcmem.Registrar(server), maintenance)
+		adminv1.RegisterSetAsideServer(grpcmem.Registrar(server), recovery.SetAsideService{Archive: n.store.Load().Archive(), Now: n.now})
 		kvv1.RegisterEphemeralServer(grpcmem.Registrar(server), n.keepAliveService())
 		adminv1.RegisterBackupsServer(grpcmem.Registrar(server), n.backups.AdminService())
 		adminv1.RegisterAdminServer(grpcmem.Registrar(server), adminService{n: n})

@@ -194,7 +194,7 @@ func (s peerService) PlaceReplica(ctx context.Context, req *peerv1.PlaceReplicaR
 // place retires this node's replica of a shard if the shard's leader does not name it, and
 // makes a blank one if one is wanted and none is here. While the shard lacks voters the data
 // of a replica that has some is kept, unless a new one needs its place: it may be the last
-// copy before long.
+// copy before long. One that a repair gave up is set aside at once (RC7).
 func (n *Node) place(ctx context.Context, rec shardmap.Record, wanted shardmap.ReplicaID) (shardmap.ReplicaID, error) {
 	store := n.store.Load()
 	if store == nil {
@@ -233,12 +233,16 @@ func (n *Node) place(ctx context.Context, rec shardmap.Record, wanted shardmap.R
 	case blank && known == rec.MemberEpoch: // made for a step that is still to come
 		return left, nil
 	}
-	keep := wanted == 0 && !n.hasAllVoters(rec)
 	if left != 0 && !blank {
-		if err := recovery.DropAbandonedSplits(ctx, store, n.maps.Map(), rec, keep); err != nil {
+		setAside, err := recovery.SetAsideGivenUp(ctx, store, n.maps.Map(), rec, left)
+		if err != nil {
 			return 0, err
 		}
+		if setAside {
+			left = 0
+		}
 	}
+	keep := wanted == 0 && !n.hasAllVoters(rec)
 	if left != 0 && !blank && keep {
 		if g, here := store.Group(rec.Shard); here {
 			store.Quarantine(g, kverr.New(kverr.Conflict, "the replica was removed from shard %d; its data is kept until the shard is fully replicated again", rec.Shard))
@@ -263,22 +267,24 @@ func (n *Node) place(ctx context.Context, rec shardmap.Record, wanted shardmap.R
 // of the same arc epoch means that a recovery has abandoned the split that made the replica (RC6).
 //
 // While the owner lacks voters the replica is kept, unless a new replica needs some of its slots.
+// It is then set aside, because nothing shows any more whether a recovery had given it up (RC7).
 func (n *Node) retireTakenIn(ctx context.Context, needed shardmap.Arc) (failed error) {
 	store, m := n.store.Load(), n.maps.Map()
-	for _, g := range store.Groups() {
-		rec := g.Record()
+	unmapped, failed := recovery.Unmapped(ctx, store, m)
+	for _, r := range unmapped {
+		rec := r.Record
 		owner, owned := m.Lookup(rec.Arc.From)
-		if _, known := m.Shard(rec.Shard); known || !owned || owner.ArcEpoch < rec.ArcEpoch || holds(owner, n.self.ID) {
+		if !owned || owner.ArcEpoch < rec.ArcEpoch || holds(owner, n.self.ID) {
 			continue
 		}
 		if n.hasAllVoters(owner) || rec.Arc.Overlaps(needed) {
-			failed = errors.Join(failed, store.Retire(ctx, rec.Shard, g.Replica()))
+			failed = errors.Join(failed, store.SetAside(ctx, rec, r.ID, recovery.ReasonDisplaced))
 		}
 	}
 	return failed
 }
 
-// discardDiverged deletes a diverged replica that its shard has removed. Other replicas are left to
+// discardDiverged sets aside a diverged replica that its shard has removed. Other replicas are left to
 // place, which keeps them until their replacement is created.
 func discardDiverged(ctx context.Context, store *raftstore.Store, rec shardmap.Record, replica shardmap.ReplicaID) error {
 	if !slices.ContainsFunc(store.Quarantined(), func(q raftstore.Quarantined) bool {
@@ -286,7 +292,7 @@ func discardDiverged(ctx context.Context, store *raftstore.Store, rec shardmap.R
 	}) {
 		return nil
 	}
-	return store.RetireMember(ctx, rec, replica)
+	return store.SetAside(ctx, rec, replica, recovery.ReasonDiverged)
 }
 
 // holds reports whether a record names a replica on a node.

@@ -123,6 +123,9 @@ func TestL7_ADivergedReplicaStopsAndIsKeptUntilItIsRebuilt(t *testing.T) {
 		if err := rebuild(t, c, 2, n1, diverged.Replica); err != nil {
 			t.Fatal(err)
 		}
+		if kept := n1.Node().Store().Archive().List(); len(kept) != 1 || kept[0].ID != diverged.Replica {
+			t.Errorf("n1 has set aside %+v, want the diverged replica", kept)
+		}
 		rebuilt := replicaID(t, n1, 2)
 		if err := rebuild(t, c, 2, n1, diverged.Replica); err != nil || replicaID(t, n1, 2) != rebuilt {
 			t.Errorf("a retry replaced the new replica, or failed: %v", err)

@@ -164,8 +164,8 @@ func loseAndRecover(t *testing.T, shard shardmap.ShardID) {
 }
 
 // The lost nodes come back while the recovered shard has one copy. What they have of it stops,
-// and is deleted only when there are others.
-func TestOldCopiesStayUntilARecoveredShardHasOthers(t *testing.T) {
+// and stays set aside even when there are others.
+func TestRC7_OldCopiesOfARecoveredShardStay(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := nodetest.Start(t, nodetest.Options{Logger: logger(), Nodes: 7, Shards: 1, Configure: func(_ int, c *config.Config) { c.SnapshotRate = 8 << 10 }})
 		client := dial(t, c, 0)
@@ -205,7 +205,7 @@ func TestOldCopiesStayUntilARecoveredShardHasOthers(t *testing.T) {
 			}
 			return n
 		}
-		kept := func(s *nodetest.Server) (n int) { return len(s.Node().Store().Quarantined()) }
+		kept := func(s *nodetest.Server) (n int) { return len(s.Node().Store().Archive().List()) }
 		await(t, "the old copies stop", func() bool { return kept(lost[0]) == 1 && kept(lost[1]) == 1 })
 		for voters() < 3 {
 			if kept(lost[0]) != 1 || kept(lost[1]) != 1 {
@@ -213,7 +213,12 @@ func TestOldCopiesStayUntilARecoveredShardHasOthers(t *testing.T) {
 			}
 			time.Sleep(20 * time.Millisecond)
 		}
-		await(t, "the old copies are deleted", func() bool { return kept(lost[0]) == 0 && kept(lost[1]) == 0 })
+		time.Sleep(10 * time.Second)
+		for _, s := range lost {
+			if q := s.Node().Store().Quarantined(); kept(s) != 1 || len(q) > 0 {
+				t.Errorf("%s has set aside %d replicas, and still has %v in its store", s.Name, kept(s), q)
+			}
+		}
 	})
 }
 

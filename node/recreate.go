@@ -85,6 +85,7 @@ func (r recreator) systemShard(ctx context.Context, req recovery.Request) (out r
 		return out, err
 	}
 	r.n.spreadMap(ctx, plan.Map)
+	r.n.backups.Refresh(ctx)
 	plan.NewShard = shardmap.SystemShard
 	return plan.Outcome, nil
 }
@@ -104,12 +105,12 @@ func (r recreator) seedHere(ctx context.Context, m *shardmap.Map, rec shardmap.R
 // fenceInterval is the time between two checks while the map has fences.
 const fenceInterval = 5 * time.Second
 
-// enforceFences stops and deletes the replicas of shards that were recreated without them.
+// enforceFences stops and sets aside the replicas of shards that were recreated without them.
 func (r recreator) enforceFences(ctx context.Context) {
 	for {
 		changed, m := r.n.maps.changed.next(), r.n.maps.Map()
 		if err := recovery.Enforce(ctx, r.n.store.Load(), m, shardmap.Arc{}); err != nil && ctx.Err() == nil {
-			r.n.log.Warn("could not delete the old replica of a recreated shard", "error", err)
+			r.n.log.Warn("could not set aside the old replica of a recreated shard", "error", err)
 		}
 		var again <-chan time.Time
 		if len(m.Fences()) > 0 { // a replica that catches up with a split may create a fenced one

@@ -17,6 +17,7 @@ import (
 	"github.com/ringfort/ringfort/internal/certs"
 	"github.com/ringfort/ringfort/internal/platform"
 	"github.com/ringfort/ringfort/node/controller"
+	"github.com/ringfort/ringfort/node/recovery"
 	"github.com/ringfort/ringfort/raftstore"
 	"github.com/ringfort/ringfort/raftstore/locks"
 	"github.com/ringfort/ringfort/raftstore/transport"
@@ -95,6 +96,7 @@ func (n *Node) status() *adminv1.NodeStatusResponse {
 			})
 		}
 		resp.StoredLevel, resp.Flow = uint32(store.Level()), flowStatus(store.Flow())
+		resp.SetAside = recovery.SetAsideStatus(store.Archive())
 		resp.Disk = diskUsage(store.Disk(), n.dir.StoreDir())
 		resp.Disk.LogBytes, resp.Disk.StateBytes, resp.Disk.IndexBytes = db.LogBytes(), db.StateBytes(), db.IndexBytes
 	}
@@ -275,6 +277,7 @@ func summarise(m *shardmap.Map, node shardmap.Node, alive, named bool, answer no
 		s.Certificate, s.SharedSettings = answer.GetCertificate(), answer.GetSharedSettings()
 		s.RefusedScans, s.RefusedWatches = answer.GetRefusedScans(), answer.GetRefusedWatches()
 		s.Flow = answer.GetFlow()
+		s.SetAside = answer.GetSetAside()
 		s.Usage, s.Restarted = answer.GetUsage(), answer.GetRestarted()
 		for _, r := range answer.GetReplicas() {
 			if r.GetState() == stateQuarantined {
@@ -304,11 +307,13 @@ func summarise(m *shardmap.Map, node shardmap.Node, alive, named bool, answer no
 	case !answered:
 		s.Note = "does not answer"
 	case !registered:
-		s.Note = "is not a member of this cluster: start it with --join to add it; if it was removed, empty its data directory first"
+		s.Note = "is not a member of this cluster: start it with --join to add it; if it was removed, give it a new data directory, and keep the old one if a shard was recovered without it"
 	case answer.GetPhase() == phaseStopping:
 		s.Note = "is stopping"
 	case entry.Draining && named:
 		s.Note = "is draining: its replicas are moving to other nodes"
+	case entry.Draining && len(s.SetAside) > 0:
+		s.Note = "is drained, but has set-aside replicas: see kvctl shard set-aside list"
 	case entry.Draining:
 		s.Note = "is drained: remove it with kvctl node remove, or return it to service with kvctl node drain --cancel"
 	case s.Note == "" && s.GetCertificate().GetRenew():

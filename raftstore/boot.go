@@ -23,6 +23,9 @@ import (
 // panics on a log with a hole, and a panic would take the sound ones along. One
 // that cannot be trusted is quarantined; the others run.
 func (s *Store) boot(histories savedHistories) error {
+	if err := s.openArchive(); err != nil {
+		return err
+	}
 	for _, m := range s.log.Retired() {
 		s.opts.Network.Retire(m.Group, shardmap.ReplicaID(m.Replica))
 	}

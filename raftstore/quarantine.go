@@ -15,6 +15,7 @@ import (
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/raftstore/keyindex"
 	"github.com/ringfort/ringfort/raftstore/logstore"
+	"github.com/ringfort/ringfort/raftstore/setaside"
 	"github.com/ringfort/ringfort/raftstore/state"
 	"github.com/ringfort/ringfort/shardmap"
 )
@@ -30,6 +31,8 @@ type Quarantined struct {
 
 // quarantine is the set of such replicas on this node.
 type quarantine struct {
+	archive *setaside.Archive // of those that were set aside
+
 	mu struct {
 		sync.Mutex
 		members map[shardmap.ShardID]Quarantined

@@ -18,6 +18,8 @@ type Backups struct {
 	Keep       float64 `json:"keep_s"` // 0 if nothing is pruned
 	Continuous bool    `json:"continuous"`
 	Rate       int64   `json:"rate"` // in bytes per second; 0 is unlimited
+	// Lost means that a repair of the system shard has lost the schedule, so that it does not run.
+	Lost bool `json:"lost,omitempty"`
 
 	Runner       *NodeRef    `json:"runner"` // null if no node runs the schedule
 	Last         *LastBackup `json:"last"`   // null if no restorable backup is known
@@ -47,7 +49,7 @@ func (s *Report) backupsOf(status *adminv1.BackupStatus) *Backups {
 	}
 	b := &Backups{
 		Location: schedule.GetLocation(), Every: seconds(uint64(schedule.GetEveryUs())), Keep: seconds(uint64(schedule.GetKeepUs())),
-		Continuous: schedule.GetContinuous(), Rate: schedule.GetRate(),
+		Continuous: schedule.GetContinuous(), Rate: schedule.GetRate(), Lost: status.GetLost(),
 		RunningSince: timeOrZero(progress.GetRunningSinceUs()), ChangesUntil: timeOrZero(progress.GetChangesUntilUs()),
 		Age: seconds(uint64(status.GetAgeUs())), MaxAge: seconds(uint64(status.GetMaxAgeUs())), Warnings: s.backupWarnings(status),
 	}
@@ -74,6 +76,11 @@ func (s *Report) backupWarnings(status *adminv1.BackupStatus) []Problem {
 	all := []Problem{}
 	warn := func(code Code, nodes []string, what, hint string) {
 		all = append(all, Problem{Code: code, Severity: code.Severity(), Nodes: nodes, What: oneLine(what), Hint: hint})
+	}
+	if status.GetLost() {
+		warn(BackupScheduleLost, nil, "a repair of the system shard has lost the schedule of backups to "+status.GetSchedule().GetLocation(),
+			"no backups are made until you run kvctl backup schedule set; kvctl cluster status -o json shows the lost schedule")
+		return all
 	}
 	if status.GetAgeUs() > status.GetMaxAgeUs() {
 		what := "the last restorable backup is %s old"

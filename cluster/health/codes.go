@@ -51,6 +51,7 @@ const (
 const (
 	MinorityView         Code = "minority_view"
 	SingleCopy           Code = "single_copy"
+	ReplicaSetAside      Code = "replica_set_aside"
 	NodeCordoned         Code = "node_cordoned"
 	ZoneQuorum           Code = "zone_quorum"
 	SettingsDiffer       Code = "settings_differ"
@@ -64,6 +65,7 @@ const (
 // Codes of warnings about the backup schedule.
 const (
 	BackupOverdue          Code = "backup_overdue"
+	BackupScheduleLost     Code = "backup_schedule_lost"
 	BackupFailing          Code = "backup_failing"
 	BackupLocationUnusable Code = "backup_location_unusable"
 )
@@ -71,9 +73,9 @@ const (
 // Severity returns the severity of problems with this code.
 func (c Code) Severity() Severity {
 	switch c {
-	case MinorityView, SingleCopy, NodeCordoned, ZoneQuorum, SettingsDiffer, CertificateExpiring, CertificateNotLoaded, LimitReached, WritesSlowed, SlowFollower:
+	case MinorityView, SingleCopy, ReplicaSetAside, NodeCordoned, ZoneQuorum, SettingsDiffer, CertificateExpiring, CertificateNotLoaded, LimitReached, WritesSlowed, SlowFollower:
 		return Warning
-	case BackupOverdue, BackupFailing, BackupLocationUnusable:
+	case BackupOverdue, BackupScheduleLost, BackupFailing, BackupLocationUnusable:
 		return Warning
 	}
 	return Error

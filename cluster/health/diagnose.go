@@ -30,7 +30,7 @@ func Diagnose(answer *adminv1.ClusterStatusResponse, now time.Time) *Report {
 			Phase: n.GetPhase(), AdminAddress: n.GetAdminAddress(), Uptime: seconds(n.GetUptimeUs()),
 			LogBytes: n.GetDisk().GetLogBytes(), StateBytes: n.GetDisk().GetStateBytes(), Disk: DiskOf(n.GetDisk()),
 			Unreachable: n.GetUnreachable(), reason: n.GetUnreachableReason(), Links: n.GetLinksUp(), Broken: BrokenLinks(n.GetLinksDown(), byID),
-			refused: n.GetRefused(), Settings: n.GetSharedSettings(), certificate: n.GetCertificate(),
+			refused: n.GetRefused(), Settings: n.GetSharedSettings(), certificate: n.GetCertificate(), SetAside: setAsideOf(n.GetSetAside()),
 			refusedScans: n.GetRefusedScans(), refusedWatches: n.GetRefusedWatches(),
 			flow: flows[n.GetNode().GetId()],
 		})

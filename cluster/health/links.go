@@ -62,15 +62,11 @@ func advice(reason adminv1.LinkReason, from, to string) string {
 func (s *Report) awayHint(n Node) string {
 	hint := advice(n.reason, "the queried node", n.Label())
 	switch {
-	case s.mayBeGivenUp(n) && (hint == "" || n.reason == adminv1.LinkReason_LINK_REASON_OTHER_CLUSTER):
-		return "no shard has a replica on " + n.Label() + ": if a recovery gave it up, move its data directory aside, keep it, " +
-			"and start the node with an empty one, or it deletes old replicas that may hold lost writes (docs/repair.md); " +
-			"otherwise restart it, or check its log and the network"
 	case hint != "":
 		return hint
 	case n.Cordoned():
 		return n.maintenanceHint()
-	case slices.ContainsFunc(s.Nodes, s.mayBeGivenUp): // kvctl local up would start those nodes too.
+	case slices.ContainsFunc(s.Nodes, s.mayHoldLostWrites): // kvctl local up would start those nodes too.
 		return "restart kvnode on " + n.Label() + ", or check its log and the network"
 	}
 	return "restart kvnode on the unreachable node, or check its log and the network; for a local cluster, run kvctl local up"

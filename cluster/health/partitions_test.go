@@ -37,8 +37,8 @@ func TestKindsOfPartition(t *testing.T) {
 	}
 }
 
-func TestNoHintRestartsANodeThatARecoveryGaveUp(t *testing.T) {
-	const keep = "no shard has a replica on n3: if a recovery gave it up, move its data directory aside, keep it"
+func TestHintsProtectANodeThatARecoveryGaveUp(t *testing.T) {
+	const keep = "keep the data directory, and start it only with release 0.5.0 or later"
 	for name, tc := range map[string]struct {
 		voters         []uint64
 		reason         adminv1.LinkReason
@@ -47,7 +47,7 @@ func TestNoHintRestartsANodeThatARecoveryGaveUp(t *testing.T) {
 		"before the recovery":  {[]uint64{1, 2, 3}, 0, []string{"kvctl local up", "may still serve"}, []string{keep}},
 		"after it":             {[]uint64{1}, 0, []string{keep, "make sure that they are stopped"}, []string{"kvctl local up", "may still serve"}},
 		"a member is down too": {[]uint64{1, 2, 4}, 0, []string{keep, "restart kvnode on n2", "may still serve"}, []string{"kvctl local up"}},
-		"its address is taken": {[]uint64{1}, adminv1.LinkReason_LINK_REASON_OTHER_CLUSTER, []string{keep}, []string{"original data directory"}},
+		"its address is taken": {[]uint64{1}, adminv1.LinkReason_LINK_REASON_OTHER_CLUSTER, []string{keep}, []string{"kvctl local up"}},
 	} {
 		r := healthy()
 		setVoters(r, tc.voters...)
@@ -63,6 +63,19 @@ func TestNoHintRestartsANodeThatARecoveryGaveUp(t *testing.T) {
 			if want := slices.Contains(tc.want, text); strings.Contains(hints, text) != want {
 				t.Errorf("%s: want %q: %t, in\n%s", name, text, want, hints)
 			}
+		}
+	}
+}
+
+func TestRC7_HintsProtectANodeThatOnlySomeShardsGaveUp(t *testing.T) {
+	away := Node{NodeRef: NodeRef{ID: "id1", Name: "n1"}}
+	report := Report{Nodes: []Node{away}, Shards: []Shard{
+		{ID: 2, MemberEpoch: recoveredEpoch + 1, Replicas: []Replica{{NodeID: "id3"}}},
+		{ID: 3, MemberEpoch: 1, Replicas: []Replica{{NodeID: "id1"}, {NodeID: "id3"}}},
+	}}
+	for _, p := range slices.Concat(report.connectivity(away), report.unserved(report.away())) {
+		if !strings.Contains(p.Hint, "keep the data directory") || strings.Contains(p.Hint, "local up") {
+			t.Errorf("%s: %s", p.Code, p.Hint)
 		}
 	}
 }

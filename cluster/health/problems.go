@@ -12,7 +12,7 @@ func (s *Report) findProblems() []Problem {
 	return slices.Concat(
 		s.nodeProblems(), s.linkProblems(), s.slowElections(), s.unserved(s.away()), s.lostShards(), s.clusterProblems(), s.underReplicated(),
 		s.stuckLocks(), s.replicaProblems(), s.lagProblems(), s.minorityView(), s.singleCopy(), s.zoneRisks(), s.differentSettings(),
-		s.backupProblems(),
+		s.setAsideProblems(), s.backupProblems(),
 	)
 }
 
@@ -41,7 +41,7 @@ func (s *Report) connectivity(n Node) []Problem {
 	if n.reason == adminv1.LinkReason_LINK_REASON_OTHER_CLUSTER {
 		what += ", and a node from outside this cluster has its address"
 	}
-	return []Problem{{Code: NodeUnreachable, What: what, Hint: s.awayHint(n)}}
+	return []Problem{{Code: NodeUnreachable, What: what, Hint: s.awayHint(n) + s.restartCaveat(n)}}
 }
 
 // away returns the labels of the unreachable nodes that may come back with a replica.

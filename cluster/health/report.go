@@ -115,6 +115,8 @@ type Node struct {
 	Settings    map[string]string `json:"settings,omitempty"`
 	certificate *adminv1.Certificate
 
+	SetAside []SetAside `json:"set_aside,omitempty"`
+
 	refusedScans, refusedWatches string // why, if a limit has done so recently
 	flow                         nodeFlow
 }

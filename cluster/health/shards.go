@@ -56,7 +56,7 @@ func (s *Report) unserved(away []string) []Problem {
 	}
 	if len(away) > 0 {
 		hint = "a shard needs a majority of its replicas: bring back " + strings.Join(away, " or ") +
-			", unless an election is in progress, which takes a second or two"
+			", unless an election is in progress, which takes a second or two" + s.restartCaveat(s.Nodes...)
 	}
 	switch lost := s.outvoted(); {
 	case lost && len(away) > 0:

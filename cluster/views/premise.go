@@ -59,9 +59,14 @@ func Skipped(ids []string) Premise {
 	return Stopped("--without is only for permanently lost nodes, so upgrade this one, or stop it", ids...)
 }
 
-// Drained is the premise that a node runs no replicas that the deciding node cannot see.
+// Drained is the premise that a node runs no replicas that the deciding node cannot see, and has
+// set none aside. The disk of a removed node is usually wiped next.
 func Drained(id string) Premise {
 	return func(s *Survey) error {
+		if len(find(s.merged, id).GetSetAside()) > 0 || len(s.responded[id].GetSetAside()) > 0 {
+			return kverr.New(kverr.Conflict, "%s has set-aside replicas that may hold the last copy of lost writes: "+
+				"export and discard them first; see kvctl shard set-aside list", s.name(id))
+		}
 		return s.reaches(func(other string) bool {
 			return other == id && (find(s.merged, id).GetReplicas() > 0 || len(s.responded[id].GetReplicas()) > 0 || s.rejected[id] != nil)
 		})

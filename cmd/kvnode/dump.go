@@ -14,22 +14,28 @@ import (
 )
 
 const dumpHelp = `Usage: kvnode dump --data-dir DIR --shard N > FILE
+       kvnode dump --data-dir DIR --set-aside REPLICA > FILE
 
 Print the keys of one replica of a stopped node, in the format of kvctl import. Use it to save the
 data of a quarantined replica. The most recent writes may be missing, even after a graceful stop.
+
+--set-aside prints a replica in DIR/store/set-aside, including its most recent writes.
 `
 
 func runDump(args []string) int {
 	flags := flag.NewFlagSet("kvnode dump", flag.ContinueOnError)
 	flags.Usage = func() {}
 	dir, shard := flags.String("data-dir", "", ""), flags.Uint64("shard", 0, "")
+	setAside := flags.Uint64("set-aside", 0, "")
 	switch err := flags.Parse(args); {
 	case errors.Is(err, flag.ErrHelp):
 		fmt.Print(dumpHelp)
 		return exitOK
-	case err != nil || *dir == "" || *shard == 0 || flags.NArg() > 0:
+	case err != nil || *dir == "" || (*shard == 0) == (*setAside == 0) || flags.NArg() > 0:
 		fmt.Fprint(os.Stderr, dumpHelp)
 		return exitUsage
+	case *setAside != 0:
+		return dumpSetAside(*dir, shardmap.ReplicaID(*setAside))
 	}
 	summary, err := dump.Shard(os.Stdout, vfs.Default, *dir, shardmap.ShardID(*shard), time.Now())
 	if err != nil {
@@ -37,5 +43,18 @@ func runDump(args []string) int {
 		return exitCode(err)
 	}
 	fmt.Fprintf(os.Stderr, "dumped %d keys of shard %d as of log index %d\n", summary.Keys, *shard, summary.Applied)
+	return exitOK
+}
+
+func dumpSetAside(dir string, replica shardmap.ReplicaID) int {
+	keys, warnings, err := dump.SetAside(os.Stdout, vfs.Default, dir, replica, time.Now())
+	if err != nil {
+		fmt.Fprintln(os.Stderr, "kvnode: the dump failed:", err)
+		return exitCode(err)
+	}
+	for _, warning := range warnings {
+		fmt.Fprintf(os.Stderr, "warning: replica %d: %s\n", replica, warning)
+	}
+	fmt.Fprintf(os.Stderr, "dumped %d keys of replica %d\n", keys, replica)
 	return exitOK
 }

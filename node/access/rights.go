@@ -122,6 +122,9 @@ var ofMethod = map[string]Right{
 	adminv1.Admin_RecordVerification_FullMethodName: Operate,
 	adminv1.Admin_RebuildReplica_FullMethodName:     Operate,
 
+	adminv1.SetAside_ExportSetAside_FullMethodName:  Backup,
+	adminv1.SetAside_DiscardSetAside_FullMethodName: Operate,
+
 	adminv1.Admin_CreateCut_FullMethodName:   Backup,
 	adminv1.Admin_ReadCut_FullMethodName:     Backup,
 	adminv1.Admin_EndCut_FullMethodName:      Backup,

@@ -51,6 +51,7 @@ type Options struct {
 type Job struct {
 	o       Options
 	held    atomic.Pointer[peerv1.BackupJob] // the newest entry seen; never modified
+	lost    atomic.Pointer[loss]
 	checked atomic.Pointer[verdict]
 
 	// Each of these wakes one of the loops.
@@ -133,6 +134,9 @@ func (j *Job) Status() *adminv1.BackupStatus {
 	}
 	status.Progress, status.Runner = entry.GetProgress(), entry.GetRunner()
 	last := status.Progress.GetLast()
+	if j.lossOf(entry) != nil {
+		status.Lost, status.Runner = true, ""
+	}
 	status.AgeUs = max(0, j.now().UnixMicro()-cmp.Or(last.GetUnixUs(), status.Progress.GetSinceUs()))
 	// The limit allows for one lost backup and a takeover.
 	status.MaxAgeUs = 2*(status.Schedule.GetEveryUs()+last.GetDurationUs()) + time.Minute.Microseconds()

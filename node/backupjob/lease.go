@@ -164,10 +164,8 @@ func (c *candidate) askLeader(ctx context.Context, m method[peerv1.BackupJob], a
 		}
 		c.leader++
 	}
-	// The leader is right even if its version is lower, as it can be after a quorum recovery. If it has
-	// lost the entry altogether, the copy stays and becomes overdue, so that somebody notices.
-	if entry.GetVersion() != 0 {
-		c.replace(held, entry)
+	if err == nil {
+		c.adopt(held, entry)
 	}
 	return entry, err
 }

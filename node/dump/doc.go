@@ -3,5 +3,6 @@
 // neither serves clients.
 //
 // It reads the applied state and changes nothing. Entries that are only in the Raft log are not
-// included; after a crash, those are the most recent writes.
+// included; after a crash, those are the most recent writes. A set-aside replica has its whole log
+// applied.
 package dump

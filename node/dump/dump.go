@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -13,6 +14,7 @@ import (
 	"github.com/ringfort/ringfort/internal/collection"
 	"github.com/ringfort/ringfort/internal/exportline"
 	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/raftstore/setaside"
 	"github.com/ringfort/ringfort/raftstore/state"
 	"github.com/ringfort/ringfort/raftstore/statedb"
 	"github.com/ringfort/ringfort/shardmap"
@@ -45,8 +47,28 @@ func Shard(out io.Writer, fs vfs.FS, dataDir string, shard shardmap.ShardID, now
 		return s, err
 	}
 	s.Applied = applied.Index
+	s.Keys, err = Slots(out, data, arc, now)
+	return s, err
+}
 
-	buffered, micros := bufio.NewWriter(out), uint64(now.UnixMicro())
+// SetAside is like Shard for a replica that the node has set aside. It returns the replica's warnings.
+func SetAside(out io.Writer, fs vfs.FS, dataDir string, id shardmap.ReplicaID, now time.Time) (keys int, warnings []string, err error) {
+	archive, err := setaside.Open(setaside.Options{FS: fs, StoreDir: fs.PathJoin(dataDir, "store"), Logger: slog.Default(), ReadOnly: true})
+	if err != nil {
+		return 0, nil, err
+	}
+	err = archive.Read(id, func(r setaside.Replica, data statedb.Reader) (err error) {
+		warnings = r.Warnings
+		keys, err = Slots(out, data, r.Slots, now)
+		return err
+	})
+	return keys, warnings, err
+}
+
+// Slots writes the keys of some slots, and returns their number. It omits ephemeral keys, which an
+// import would make permanent.
+func Slots(out io.Writer, data statedb.Reader, arc shardmap.Arc, now time.Time) (keys int, err error) {
+	buffered, micros := bufio.NewWriterSize(out, 64<<10), uint64(now.UnixMicro())
 	from, to := state.Span(arc)
 	err = data.Scan(from, to, func(k, v []byte) error {
 		slot, key, isData := state.ParseDataKey(k)
@@ -57,10 +79,10 @@ func Shard(out io.Writer, fs vfs.FS, dataDir string, shard shardmap.ShardID, now
 		if err != nil {
 			return fmt.Errorf("key %q: %w", key, err)
 		}
-		if value.Due(micros) {
+		if value.Due(micros) || value.Ephemeral {
 			return nil
 		}
-		s.Keys++
+		keys++
 		var ttl time.Duration
 		if value.Expires != 0 {
 			ttl = time.Duration(max(1, (value.Expires-micros)/1000)) * time.Millisecond
@@ -75,7 +97,7 @@ func Shard(out io.Writer, fs vfs.FS, dataDir string, shard shardmap.ShardID, now
 		}
 		return writePages(buffered, string(key), state.OpenCollection(data, slot, head), ttl)
 	})
-	return s, errors.Join(err, buffered.Flush())
+	return keys, errors.Join(err, buffered.Flush())
 }
 
 // findShard returns the slots of a data shard. Its descriptor is stored in its first slot.
@@ -91,7 +113,7 @@ func findShard(data state.Reader, shard shardmap.ShardID) (shardmap.Arc, error) 
 			others, slot = append(others, rec.Shard), rec.Arc.To-1
 		}
 	}
-	return shardmap.Arc{}, kverr.New(kverr.Invalid, "this node has no data shard %d; it has %v", shard, others)
+	return shardmap.Arc{}, kverr.New(kverr.Invalid, "this node has no data shard %d; it has %v, and any set-aside replicas are in store/set-aside", shard, others)
 }
 
 // writePages writes the lines of a collection.

@@ -14,11 +14,12 @@ import (
 type stores struct {
 	raftstore.Counters
 	raftstore.Backpressure
-	replicas, leaders, quarantined int
+	replicas, leaders, quarantined, setAside int
 }
 
 func readStores(store *raftstore.Store) stores {
 	s := stores{Counters: store.Counters(), Backpressure: store.Backpressure(), quarantined: len(store.Quarantined())}
+	s.setAside = len(store.Archive().List())
 	for _, g := range store.Groups() {
 		s.replicas++
 		if g.Leads() {
@@ -54,6 +55,9 @@ func addReplication(b *catalog, from Sources) {
 	s.gauge("ringfort_raft_replicas_quarantined", "Replicas on this node that are stopped because their data or log is missing or cannot be trusted.",
 		"Each leaves its shard with one replica fewer. kvctl cluster status gives the reason.",
 		func(s stores) float64 { return float64(s.quarantined) })
+	s.gauge("ringfort_raft_replicas_set_aside", "Replicas that a repair gave up, and that this node keeps until they are discarded.",
+		"They may hold lost writes, and they use disk space. See kvctl shard set-aside list.",
+		func(s stores) float64 { return float64(s.setAside) })
 	s.counter("ringfort_raft_entries_proposed_total", "Log entries proposed by leaders on this node.", "",
 		func(s stores) float64 { return float64(s.EntriesProposed) })
 	s.counter("ringfort_raft_writes_proposed_total", "Writes in the proposed log entries.",

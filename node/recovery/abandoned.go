@@ -3,9 +3,9 @@ package recovery
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 
-	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/raftstore"
 	"github.com/ringfort/ringfort/shardmap"
 )
@@ -73,23 +73,16 @@ func abandoned(m *shardmap.Map, current, rec shardmap.Record, stored []raftstore
 	return rec.Arc.Overlaps(current.Arc) && slices.ContainsFunc(stored, func(r raftstore.StoredReplica) bool { return forked(r.Record, current) })
 }
 
-// DropAbandonedSplits stops the local replicas of shards that only the lost replicas of a recovered
-// shard have split off. current is that shard's record from its leader, and does not name this node.
-// The replicas are deleted, or quarantined if keep is set.
-func DropAbandonedSplits(ctx context.Context, store *raftstore.Store, m *shardmap.Map, current shardmap.Record, keep bool) error {
+// setAsideAbandonedSplits sets aside the local replicas of shards that only the lost replicas of a
+// recovered shard have split off. current is that shard's record from its leader.
+func setAsideAbandonedSplits(ctx context.Context, store *raftstore.Store, m *shardmap.Map, current shardmap.Record, stored []raftstore.StoredReplica) (failed error) {
 	if current.MemberEpoch < Margin {
 		return nil
 	}
-	stored, failed := store.Inventory(ctx)
 	for _, r := range stored {
-		if r.Record.Shard == current.Shard || !abandoned(m, current, r.Record, stored) {
-			continue
-		}
-		if !keep {
-			failed = errors.Join(failed, store.Retire(ctx, r.Record.Shard, r.ID))
-		} else if g, runs := store.Group(r.Record.Shard); runs {
-			store.Quarantine(g, kverr.New(kverr.Conflict, "the recovery of shard %d has undone the split that created this replica, "+
-				"which is deleted when that shard is fully replicated", current.Shard))
+		if r.Record.Shard != current.Shard && abandoned(m, current, r.Record, stored) {
+			reason := fmt.Sprintf("the recovery of shard %d has undone the split that created this replica", current.Shard)
+			failed = errors.Join(failed, store.SetAside(ctx, r.Record, r.ID, reason))
 		}
 	}
 	return failed

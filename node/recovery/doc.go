@@ -5,7 +5,10 @@
 // the contents of a new system shard. Either shard starts with one replica, and the controller
 // adds the others. The map gets a [shardmap.Fence], which every node applies with [Enforce].
 //
-// ADR 0015 explains the design and its limits.
+// The package also decides which replicas a returning node sets aside ([SetAsideGivenUp]), and serves
+// them to operators ([SetAsideService]).
+//
+// ADRs 0015 and 0058 explain the design and its limits.
 //
 // # Invariants
 //
@@ -19,5 +22,6 @@
 //     cluster that authenticates its users admits only root.
 //   - RC6: what a quorum recovery has abandoned does not return with the lost replicas. Their shard
 //     maps, Raft requests and splits are ignored. The shard of such a split neither serves nor
-//     campaigns while its replicas wait to be deleted.
+//     campaigns while its replicas wait to be set aside.
+//   - RC7: a replica of a data shard that a repair gave up is set aside, not deleted.
 package recovery

@@ -169,6 +169,10 @@ The exit code is 3 if there is no schedule.`,
 			if status.Backups == nil {
 				return &commandError{code: exitNotFound, err: errNoSchedule, hint: "create one with kvctl backup schedule set"}
 			}
+			if status.Backups.Lost {
+				loss := status.Backups.Warnings[0]
+				return &commandError{code: exitNotFound, err: fmt.Errorf("%w: %s", errNoSchedule, loss.What), hint: loss.Hint}
+			}
 			return a.answer(status.Backups, describeSchedule(status.Backups))
 		},
 	}

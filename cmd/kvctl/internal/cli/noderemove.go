@@ -26,7 +26,8 @@ new node. If the context in use lists the node's address, kvctl replaces it with
 the remaining nodes.
 
 -o json prints removed, with name and id. Exit code 3 means that the node does not exist, and 4
-that it still holds replicas, or still runs some while it is cut off from the cluster.`,
+that it still holds replicas, has set some aside (see kvctl shard set-aside), or still runs some
+while it is cut off from the cluster.`,
 		Example:     "  kvctl node drain n1 && kvctl node remove n1",
 		Args:        arguments("NODE"),
 		Annotations: map[string]string{needsTarget: ""},

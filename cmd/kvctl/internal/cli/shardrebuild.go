@@ -23,8 +23,8 @@ verify that all replicas are equal. The shard keeps serving, with one replica fe
 is complete.
 
 Use it when kvctl cluster status reports a diverged replica. Such a replica may hold acknowledged
-writes that the others lack, so deleting it requires --yes. docs/divergence.md explains how to save
-its data first.
+writes that the others lack, so rebuilding it requires --yes. If it is quarantined, its node sets it
+aside (kvctl shard set-aside). Otherwise, save its data first as docs/divergence.md explains.
 
 Exit codes: 0 the replicas are equal, ` + fmt.Sprint(exitConflict) + ` nothing was changed, ` + fmt.Sprint(exitDiffer) + ` the replica was rebuilt but another
 one still differs, ` + fmt.Sprint(exitUnverified) + ` it was rebuilt but not all replicas could be compared.

@@ -39,8 +39,9 @@ replica, see kvctl shard recreate.
 
 Without --yes, this is a dry run that shows the surviving replicas and which one would be used.
 After a recovery, the cluster adds new replicas automatically. Never start the lost nodes where
-they can reach each other but not the rest of the cluster. If they can reach it, they stop their
-old replicas, and delete them once the shard is fully replicated.
+they can reach each other but not the rest of the cluster. If they can reach it, they set their
+old replicas aside, and kvctl shard set-aside can export the lost writes. After recovering the system
+shard, the command prints the backup schedule and the settings that are now in force.
 
 A shard that cannot be recovered is reported, and does not keep the others from being recovered.
 kvctl first contacts the nodes that would be given up, also in a dry run. Exit code 4 means that one
@@ -159,8 +160,8 @@ func (a *app) recoverShards(ctx context.Context, shards []uint64, yes bool) erro
 		}
 	}
 	if yes && err == nil && len(done) > 0 {
-		a.note("next, run kvctl cluster status, and replace the lost nodes once every shard has a leader; keep their data directories, " +
-			"but do not start a node from one, because it would delete old replicas that may hold lost writes (docs/repair.md)")
+		a.note("next, run kvctl cluster status, and bring back or replace the lost nodes; keep their data directories, " +
+			"from which release 0.5.0 or later saves the lost writes (kvctl shard set-aside), whereas earlier releases delete them (docs/repair.md)")
 	}
 	if a.wantsJSON() {
 		return errors.Join(a.printJSON(object{{"recovered", yes}, {"shards", done}, {"failed", failed}}), err)
@@ -176,7 +177,7 @@ func (a *app) recoverShards(ctx context.Context, shards []uint64, yes bool) erro
 func (a *app) noteOlderBuilds(status *health.Report, shards []uint64) {
 	if status.Upgrading && slices.Contains(shards, uint64(shardmap.SystemShard)) {
 		a.note("the upgrade of this cluster is not finished: a lost node that runs the older version would never learn that it was removed from shard %d; "+
-			"upgrade it or empty its data directory before you start it again", shardmap.SystemShard)
+			"upgrade it or move its data directory aside before you start it again", shardmap.SystemShard)
 	}
 }
 
@@ -200,8 +201,12 @@ func (a *app) recoverFrom(ctx context.Context, left remains) error {
 	if left.Shard != uint64(shardmap.SystemShard) {
 		return a.askSystemLeader(ctx, limit, call)
 	}
-	_, err := a.askOne(ctx, left.node[left.Best].Address, wire.MaybeSent, call)
-	return err
+	address := left.node[left.Best].Address
+	if _, err := a.askOne(ctx, address, wire.MaybeSent, call); err != nil {
+		return err
+	}
+	a.noteSystemState(ctx, address)
+	return nil
 }
 
 func remainsIn(answer *adminv1.RecoverShardResponse, shard uint64, nodes []health.Node) *remains {

@@ -22,7 +22,7 @@ func TestRecoveringTheSystemShardInAnUpgradeWarns(t *testing.T) {
 	} {
 		var said bytes.Buffer
 		(&app{stderr: &said}).noteOlderBuilds(&health.Report{Upgrading: c.upgrading}, c.shards)
-		if got := strings.Contains(said.String(), "empty its data directory"); got != c.warns {
+		if got := strings.Contains(said.String(), "move its data directory aside"); got != c.warns {
 			t.Errorf("%+v: %q", c, said.String())
 		}
 	}

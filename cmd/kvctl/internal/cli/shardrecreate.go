@@ -39,7 +39,7 @@ func (a *app) recreateShardCommand() *cobra.Command {
 		Long: `Replace a shard that has permanently lost all replicas. Without --yes, this is a dry run.
 
 The slots of a data shard go to a new, empty shard with a new number. ALL KEYS OF THE LOST SHARD
-ARE DISCARDED: if its nodes return, they delete their copies. If you can bring back even one
+ARE DISCARDED: if its nodes return, they set their copies aside. If you can bring back even one
 replica, use kvctl shard recover instead. A cross-shard transaction may be left partly applied,
 because the other shards keep their part of it.
 
@@ -134,6 +134,9 @@ func (a *app) recreateShard(ctx context.Context, f recreateFlags) error {
 		{"unreachable", append([]string{}, inWords(plan.GetUnreachable(), (*kvv1.NodeInfo).GetName)...)},
 		{"warnings", append([]string{}, plan.GetWarnings()...)}, {"restored_keys", restored.Records},
 	}, text)
+	if f.yes && f.system() {
+		a.noteSystemState(ctx, plan.GetNode().GetAddress())
+	}
 	if f.yes {
 		a.note("further replicas are added automatically; kvctl cluster status shows what remains to be repaired")
 	} else {

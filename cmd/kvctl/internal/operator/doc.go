@@ -15,5 +15,8 @@
 //
 //	go test ./cmd/kvctl/internal/operator -operator.n 200 -operator.seed 1
 //
+// In other scenarios a majority fails, and the operator repairs the shards with loss and then brings
+// the nodes back. The hints must lead to exports that restore every acknowledged write.
+//
 // The maintenance commands are tested here too, because they also need kvctl and a cluster in virtual time.
 package operator

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"flag"
 	"fmt"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -71,6 +72,7 @@ func newOperator(s *scenario, total *tally) *operator {
 }
 
 const (
+	exitNotFound = 3
 	exitConflict = 4
 	exitTimeout  = 6
 )
@@ -128,7 +130,10 @@ func (o *operator) followHints() {
 	}
 }
 
-var namedCommand = regexp.MustCompile(`kvctl (\w+ [\w-]+)`)
+var (
+	namedCommand    = regexp.MustCompile(`kvctl (\w+ [\w-]+)`)
+	setAsideCommand = regexp.MustCompile(`kvctl (shard set-aside \w+ \d+ --file )(\S+)`)
+)
 
 // commandsIn returns the commands that a problem's hint names, with their arguments filled in.
 func (o *operator) commandsIn(p health.Problem) (commands []string) {
@@ -145,6 +150,9 @@ func (o *operator) commandsIn(p health.Problem) (commands []string) {
 			for _, shard := range slices.Sorted(slices.Values(p.Shards)) {
 				commands = append(commands, fmt.Sprintf("%s %d --yes", command, shard))
 			}
+		case "shard set-aside":
+			named := setAsideCommand.FindStringSubmatch(p.Hint)
+			commands = append(commands, named[1]+filepath.Join(o.home, named[2]))
 		case "node replace":
 			for _, id := range p.Nodes {
 				commands = append(commands, command+" "+id)

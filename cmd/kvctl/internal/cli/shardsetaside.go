@@ -1,0 +1,243 @@
+package cli
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"io"
+	"os"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/dustin/go-humanize"
+	"github.com/spf13/cobra"
+
+	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
+	"github.com/ringfort/ringfort/api/wire"
+	"github.com/ringfort/ringfort/cluster/health"
+	"github.com/ringfort/ringfort/internal/kverr"
+)
+
+const (
+	// setAsideSilence is how long an export waits for the node's next message.
+	setAsideSilence = 5 * time.Minute
+	// setAsideDiscardTimeout allows for deleting the files of a large replica.
+	setAsideDiscardTimeout = time.Minute
+)
+
+// setAsideReplica is a set-aside replica together with its node.
+type setAsideReplica struct {
+	Node health.NodeRef `json:"node"`
+	health.SetAside
+}
+
+func (r setAsideReplica) String() string {
+	return fmt.Sprintf("replica %d of shard %d on %s", r.Replica, r.Shard, r.Node.Label())
+}
+
+func (a *app) setAsideCommand() *cobra.Command {
+	return parent(&cobra.Command{Use: "set-aside", Short: "List, export or discard replicas that a repair gave up"},
+		a.listSetAsideCommand(), a.exportSetAsideCommand(), a.discardSetAsideCommand())
+}
+
+func (a *app) listSetAsideCommand() *cobra.Command {
+	return &cobra.Command{
+		Use:   "list",
+		Short: "List the replicas that nodes have set aside",
+		Long: `List the replicas that the reachable nodes have set aside. A node does that with a replica that a
+recovery, recreation or rebuild gave up, because it may hold the last copy of acknowledged writes.
+Of two replicas of a shard, the one with the higher version has the later writes.
+
+-o json prints replicas, with node, replica, shard, from and to (slots; to is exclusive), time,
+reason, bytes, version and any warnings.`,
+		Example:     "  kvctl shard set-aside list",
+		Args:        arguments(),
+		Annotations: map[string]string{needsTarget: ""},
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			all, err := a.listSetAside(cmd.Context())
+			if err != nil {
+				return err
+			}
+			if a.wantsJSON() || len(all) == 0 {
+				return a.answer(object{{"replicas", all}}, "no reachable node has set aside a replica")
+			}
+			var rows []string
+			for _, r := range all {
+				slots := fmt.Sprintf("%d-%d", r.From, max(r.To, 1)-1)
+				rows = append(rows, fields(r.Replica, r.Shard, r.Node.Label(), slots, humanize.IBytes(r.Bytes), r.Version, r.Time.Format(time.RFC3339), r.Reason))
+			}
+			return a.table("REPLICA\tSHARD\tNODE\tSLOTS\tSIZE\tVERSION\tSINCE\tREASON", rows)
+		},
+	}
+}
+
+func (a *app) listSetAside(ctx context.Context) ([]setAsideReplica, error) {
+	status, err := a.askStatus(ctx)
+	if err != nil {
+		return nil, err
+	}
+	all := []setAsideReplica{}
+	for _, n := range status.Nodes {
+		if !n.Reachable {
+			a.note("warning: %s is unreachable, and may have further replicas", n.Label())
+		}
+		for _, r := range n.SetAside {
+			all = append(all, setAsideReplica{n.NodeRef, r})
+		}
+	}
+	return all, nil
+}
+
+func (a *app) findSetAside(ctx context.Context, argument string) (setAsideReplica, error) {
+	const hint = "kvctl shard set-aside list shows the replicas"
+	id, err := strconv.ParseUint(argument, 10, 64)
+	if err != nil {
+		return setAsideReplica{}, usageErrorf(hint, "REPLICA: %q is not a replica number", argument)
+	}
+	all, err := a.listSetAside(ctx)
+	if err != nil {
+		return setAsideReplica{}, err
+	}
+	at := slices.IndexFunc(all, func(r setAsideReplica) bool { return r.Replica == id })
+	if at < 0 {
+		return setAsideReplica{}, &commandError{code: exitNotFound, hint: hint, err: fmt.Errorf("no reachable node has set aside a replica %d", id)}
+	}
+	return all[at], nil
+}
+
+func (a *app) exportSetAsideCommand() *cobra.Command {
+	var file string
+	cmd := &cobra.Command{
+		Use:   "export REPLICA",
+		Short: "Export the keys of a set-aside replica",
+		Long: `Export the keys of a set-aside replica in the format of kvctl import, from all databases. The export
+includes the writes that were only in the replica's log, even if they were never acknowledged. It
+omits expired and ephemeral keys.
+
+The cluster may have newer values by now. kvctl import --verify-only shows the differences, and
+kvctl import --if-absent adds the missing keys, including those that were deleted since.
+
+The command needs the backup permission, and the node must be reachable from this machine. There is
+no time limit unless you pass --timeout. Exit code 3 means that there is no such replica, and 4 that
+the file exists or that the replica is being exported already.`,
+		Example:           "  kvctl shard set-aside export 5 --file replica-5.ndjson.gz",
+		Args:              arguments("REPLICA"),
+		ValidArgsFunction: cobra.NoFileCompletions,
+		Annotations:       map[string]string{needsTarget: "", outputs: "ndjson"},
+		RunE: func(cmd *cobra.Command, args []string) error {
+			ctx := cmd.Context()
+			if limit := a.longTimeoutOr(cmd, 0); limit > 0 {
+				var cancel context.CancelFunc
+				ctx, cancel = context.WithTimeout(ctx, limit)
+				defer cancel()
+			}
+			r, err := a.findSetAside(ctx, args[0])
+			if err != nil {
+				return err
+			}
+			return a.exportSetAside(ctx, r, file)
+		},
+	}
+	cmd.Flags().StringVar(&file, "file", "", "write to this new file atomically; names that end in .gz or .zst are compressed")
+	refuseEmpty(cmd.Flags(), "file", "omit --file to write to standard output")
+	return cmd
+}
+
+func (a *app) exportSetAside(ctx context.Context, r setAsideReplica, file string) (err error) {
+	var to destination = a.exportStream(ctx)
+	if file != "" {
+		if info, err := os.Stat(file); err == nil && info.Size() > 0 {
+			return &commandError{code: exitConflict, err: fmt.Errorf("%s exists", file),
+				hint: "choose another name: the file may hold the last copy of lost keys"}
+		}
+		to, err = a.exportFile(file, object{{"shard", r.Shard}, {"replica", r.Replica}})
+		if err != nil {
+			return err
+		}
+	}
+	records := 0
+	_, err = a.askOne(ctx, r.Node.Address, wire.Unsent, func(ctx context.Context, admin adminv1.AdminClient) (err error) {
+		records, err = receiveSetAside(ctx, adminv1.NewSetAsideClient(admin.(adminConn)), r.Replica, to)
+		return err
+	})
+	if err := to.end(records, err); err != nil {
+		return fmt.Errorf("export %s: %w", r, err)
+	}
+	for _, warning := range r.Warnings {
+		a.note("warning: %s: %s", r, warning)
+	}
+	a.note("exported %s records from %s; compare them with kvctl import --verify-only, and when you no longer need the replica, "+
+		"run kvctl shard set-aside discard %d", humanize.Comma(int64(records)), r, r.Replica)
+	return nil
+}
+
+// receiveSetAside writes only whole lines, so that the mark of an early end gets a line of its own.
+func receiveSetAside(ctx context.Context, node adminv1.SetAsideClient, replica uint64, to io.Writer) (records int, err error) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	stream, err := node.ExportSetAside(ctx, &adminv1.ExportSetAsideRequest{Replica: replica})
+	if err != nil {
+		return 0, err
+	}
+	var pending bytes.Buffer
+	for {
+		silence := time.AfterFunc(setAsideSilence, cancel)
+		resp, err := stream.Recv()
+		inTime := silence.Stop()
+		switch {
+		case !inTime:
+			return records, kverr.New(kverr.Unavailable, "the node has not responded for %v: check it, and run the command again", setAsideSilence)
+		case err == io.EOF:
+			return records, nil
+		case err != nil:
+			return records, err
+		}
+		pending.Write(resp.GetText())
+		lines := pending.Next(bytes.LastIndexByte(pending.Bytes(), '\n') + 1)
+		if _, err := to.Write(lines); err != nil {
+			return records, err
+		}
+		records += bytes.Count(lines, []byte{'\n'})
+	}
+}
+
+func (a *app) discardSetAsideCommand() *cobra.Command {
+	var yes bool
+	cmd := &cobra.Command{
+		Use:   "discard REPLICA",
+		Short: "Permanently delete a set-aside replica",
+		Long: `Permanently delete a set-aside replica, and free its disk space. IT MAY HOLD THE LAST COPY OF
+ACKNOWLEDGED WRITES, so export it first. Without --yes, this is a dry run.
+
+The command needs the operate permission, and the node must be reachable from this machine.
+
+-o json prints discarded, and replica with the fields of kvctl shard set-aside list. Exit code 3
+means that there is no such replica, and 4 that it is being exported.`,
+		Example:           "  kvctl shard set-aside discard 5 --yes",
+		Args:              arguments("REPLICA"),
+		ValidArgsFunction: cobra.NoFileCompletions,
+		Annotations:       map[string]string{needsTarget: ""},
+		RunE: func(cmd *cobra.Command, args []string) error {
+			r, err := a.findSetAside(cmd.Context(), args[0])
+			if err != nil {
+				return err
+			}
+			result := object{{"discarded", yes}, {"replica", r}}
+			if !yes {
+				a.note("this was a dry run: add --yes to delete what may be the last copy of acknowledged writes")
+				return a.answer(result, r.String()+" would be discarded")
+			}
+			ctx, cancel := context.WithTimeout(cmd.Context(), a.timeoutOr(setAsideDiscardTimeout))
+			defer cancel()
+			var done *adminv1.DiscardSetAsideResponse
+			call := askingService(adminv1.NewSetAsideClient, adminv1.SetAsideClient.DiscardSetAside, &adminv1.DiscardSetAsideRequest{Replica: r.Replica}, &done)
+			if _, err := a.askOne(ctx, r.Node.Address, wire.MaybeSent, call); err != nil {
+				return fmt.Errorf("discard %s: %w", r, err)
+			}
+			return a.answer(result, r.String()+" was discarded")
+		},
+	}
+	cmd.Flags().BoolVar(&yes, "yes", false, "delete the replica")
+	return cmd
+}

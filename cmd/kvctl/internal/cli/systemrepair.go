@@ -1,0 +1,56 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"strings"
+
+	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
+	"github.com/ringfort/ringfort/api/wire"
+)
+
+// noteSystemState follows a repair of the system shard, which may have undone recent changes without
+// a trace. Only the operator knows what the schedule and the settings should be.
+func (a *app) noteSystemState(ctx context.Context, address string) {
+	a.note("the system shard may have lost recent changes, so check the users and roles, and what is now in force:")
+	a.note("backup schedule: %s", a.scheduleInForce(ctx, address))
+	a.note("cluster settings: %s", a.settingsInForce(ctx))
+}
+
+// scheduleInForce asks only the node that did the repair, since others may still have a lost schedule.
+func (a *app) scheduleInForce(ctx context.Context, address string) string {
+	ctx, cancel := context.WithTimeout(ctx, a.settings.Timeout)
+	defer cancel()
+	var status *adminv1.NodeStatusResponse
+	_, err := a.askOne(ctx, address, wire.Unsent, asking(adminv1.AdminClient.NodeStatus, &adminv1.NodeStatusRequest{}, &status))
+	if err != nil {
+		return fmt.Sprintf("unknown (%v); see kvctl backup schedule show", err)
+	}
+	schedule := status.GetBackups().GetSchedule()
+	if schedule == nil || status.GetBackups().GetLost() {
+		return "NONE; if the cluster had one, run kvctl backup schedule set"
+	}
+	text := fmt.Sprintf("to %s every %s", schedule.GetLocation(), period(float64(schedule.GetEveryUs())/1e6))
+	if schedule.GetKeepUs() > 0 {
+		text += ", kept for " + period(float64(schedule.GetKeepUs())/1e6)
+	}
+	if schedule.GetContinuous() {
+		text += ", continuous"
+	}
+	return text
+}
+
+func (a *app) settingsInForce(ctx context.Context) string {
+	report, err := a.listSettings(ctx, "")
+	if err != nil {
+		return fmt.Sprintf("unknown (%v); see kvctl settings list", err)
+	}
+	var stored []string
+	for _, s := range report.GetSettings() {
+		if s.GetClusterValue() != "" {
+			stored = append(stored, s.GetName()+"="+s.GetClusterValue())
+		}
+	}
+	return cmp.Or(strings.Join(stored, ", "), "none; every node uses its own flags")
+}

@@ -1,0 +1,50 @@
+package backupjob
+
+import (
+	"context"
+
+	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
+)
+
+// loss records that the system shard lacks the schedule of which this node has a copy.
+type loss struct {
+	held          *peerv1.BackupJob
+	leaderVersion uint64
+}
+
+// Refresh updates the node's copy after this node has repaired the system shard, so that its status
+// shows the schedule that is in force without waiting for the next poll.
+func (j *Job) Refresh(ctx context.Context) {
+	held := j.Held()
+	entry, err := j.read(ctx)
+	if err != nil {
+		j.o.Logger.Warn("could not read the backup schedule of the repaired system shard", "error", err)
+		return
+	}
+	j.adopt(held, entry)
+}
+
+// adopt takes the entry of the system shard's leader, which was read while the node's copy was held.
+// The leader is right even if its version is lower, as it can be after a quorum recovery. If that has
+// cost the schedule, the copy stays and is reported as lost, until somebody sets or removes the schedule.
+func (j *Job) adopt(held, entry *peerv1.BackupJob) {
+	missing := held.GetSchedule() != nil && entry.GetSchedule() == nil && entry.GetVersion() < held.GetVersion()
+	known := j.lossOf(held)
+	switch {
+	case missing && known == nil:
+		j.lost.Store(&loss{held, entry.GetVersion()})
+		j.o.Logger.Error("a repair of the system shard has lost the backup schedule: run kvctl backup schedule set",
+			"location", held.GetSchedule().GetLocation())
+	case missing && known.leaderVersion == entry.GetVersion():
+	case entry.GetVersion() != 0:
+		j.replace(held, entry)
+	}
+}
+
+// lossOf returns nil unless the schedule of a copy is known to be lost.
+func (j *Job) lossOf(held *peerv1.BackupJob) *loss {
+	if l := j.lost.Load(); l != nil && l.held == held {
+		return l
+	}
+	return nil
+}

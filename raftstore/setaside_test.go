@@ -1,0 +1,101 @@
+package raftstore
+
+import (
+	"maps"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/ringfort/ringfort/internal/failpoint"
+	"github.com/ringfort/ringfort/raftstore/setaside"
+	"github.com/ringfort/ringfort/raftstore/state"
+	"github.com/ringfort/ringfort/raftstore/statedb"
+	"github.com/ringfort/ringfort/shardmap"
+)
+
+// returnAlone crashes the first node once it has all entries, and restarts it without a quorum, so that
+// it cannot apply its logs.
+func (c *testCluster) returnAlone() *testNode {
+	time.Sleep(200 * time.Millisecond)
+	n := c.nodes[nodeID(1)]
+	c.isolate(nodeID(1), true)
+	n.crash()
+	n.start()
+	return n
+}
+
+// mustSetAside sets aside a replica of the first node.
+func mustSetAside(t *testing.T, n *testNode, shard shardmap.ShardID) {
+	t.Helper()
+	rec := record(shard, wholeRing, 1)
+	if err := n.store.SetAside(t.Context(), rec, rec.Replicas[0].ID, "a test"); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func wantSetAside(t *testing.T, n *testNode, id shardmap.ReplicaID, want map[string]string) {
+	t.Helper()
+	got := make(map[string]string)
+	err := n.store.Archive().Read(id, func(r setaside.Replica, data statedb.Reader) error {
+		if len(r.Warnings) > 0 {
+			t.Errorf("warnings: %q", r.Warnings)
+		}
+		from, to := state.Span(r.Slots)
+		return data.Scan(from, to, func(k, v []byte) error {
+			_, key, isData := state.ParseDataKey(k)
+			if !isData {
+				return nil
+			}
+			value, err := state.DecodeValue(v)
+			got[string(key)] = string(value.Data)
+			return err
+		})
+	})
+	if err != nil || !maps.Equal(got, want) {
+		t.Errorf("replica %d has %v, want %v: %v", id, got, want, err)
+	}
+}
+
+func TestRC7_ASetAsideReplicaSurvivesACrash(t *testing.T) {
+	for _, at := range []failpoint.Name{failpoint.QuarantineNoted, failpoint.RemovalTombstoned, failpoint.RemovalExcised} {
+		t.Run(string(at), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				c := newTestCluster(t, 3)
+				c.createHalves()
+				mustPut(t, c.leader(2), keyIn(lower), "only in the log")
+				mustPut(t, c.leader(3), keyIn(upper), "of another shard")
+				n := c.returnAlone()
+				cut := n.cutPowerAt(at, 0, 1)
+				mustSetAside(t, n, 2)
+				cut.restart()
+				mustSetAside(t, n, 2)
+				if left := n.traces(2, lower); left != nil {
+					t.Errorf("left in the store: %v", left)
+				}
+				wantSetAside(t, n, 200, map[string]string{keyIn(lower): "only in the log"})
+			})
+		})
+	}
+}
+
+func TestRC7_ASetAsideReplicaFollowsAMergeInItsLog(t *testing.T) {
+	for name, order := range map[string][]shardmap.ShardID{"left first": {2, 3}, "right first": {3, 2}} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				c := newTestCluster(t, 3)
+				c.createHalves()
+				mustPut(t, c.leader(3), keyIn(upper), "before")
+				c.mergeNow(2, 3)
+				mustPut(t, c.leader(2), keyIn(lower), "after")
+				n := c.returnAlone()
+				if len(n.store.Groups()) != 2 {
+					t.Fatal("the merge was flushed before the crash")
+				}
+				for _, shard := range order {
+					mustSetAside(t, n, shard)
+				}
+				wantSetAside(t, n, 200, map[string]string{keyIn(upper): "before", keyIn(lower): "after"})
+			})
+		})
+	}
+}
