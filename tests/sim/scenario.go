@@ -323,6 +323,8 @@ func (s *scenario) inject(step fault.Step) error {
 		s.isolate(step, nodetest.Outside)
 	case fault.Isolate:
 		s.isolate(step)
+	case diskRollback:
+		s.rollBack(step)
 	case usurp:
 		s.usurp(step)
 	case fault.Depose, fault.Deafen:
