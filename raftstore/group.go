@@ -186,6 +186,7 @@ func (s *Store) openWith(rec shardmap.Record, replica shardmap.ReplicaID, known 
 	}
 	log.raft.Store(g.raft)
 	g.trans.SetCommitIndex(g.raft.CommitIndex)
+	g.trans.SetConfiguration(g.raft.GetConfiguration)
 	g.raft.RegisterObserver(raft.NewObserver(g.observations, false, wantedObservation))
 	g.workers.Go(g.watch)
 	g.workers.Go(g.runProposer)

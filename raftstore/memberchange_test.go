@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -513,6 +514,64 @@ func TestCallsOfPeersAfterAStop(t *testing.T) {
 			if kverr.KindOf(err) != kverr.Closed {
 				t.Errorf("%s: %v", call, err)
 			}
+		}
+	})
+}
+
+// A follower misses a move, and then the other old voter fails. Only the new voter has the whole log,
+// and it needs the vote of a follower that knows it as a learner or not at all.
+func TestS5_AFollowerVotesForAMemberThatItHasNotHeardOf(t *testing.T) {
+	for name, knowsLearner := range map[string]bool{"unknown": false, "known as a learner": true} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				c := newTestCluster(t, 4)
+				c.createMembers(record(2, wholeRing, 1, 2, 3))
+				leader := c.leader(2)
+				followers := slices.DeleteFunc(slices.Clone(leader.Record().Replicas), func(r shardmap.Replica) bool { return r.ID == leader.replica })
+				lagging, leaving, joining := followers[0], followers[1], shardmap.Replica{ID: 1000, Node: nodeID(4)}
+				if err := c.nodes[joining.Node].store.CreateBlank(t.Context(), leader.Record(), joining.ID); err != nil {
+					t.Fatal(err)
+				}
+				if knowsLearner {
+					c.change(2, MemberChange{Learn: joining})
+					c.membersAgree(2)
+				}
+				c.lose(func(_, to shardmap.NodeID, m *peerv1.Message) bool {
+					return to == lagging.Node && len(m.GetAppend().GetEntries()) > 0
+				})
+				if !knowsLearner {
+					c.change(2, MemberChange{Learn: joining})
+				}
+				c.change(2, MemberChange{Promote: joining.ID})
+				c.change(2, MemberChange{Remove: leaving.ID})
+				mustPut(t, leader, "key", "value")
+
+				failed := leader.store.opts.Self
+				c.isolate(failed, true)
+				c.isolate(leaving.Node, true)
+				c.lose(nil)
+				mustGet(t, c.leader(2, failed), "key", "value")
+			})
+		})
+	}
+}
+
+// A replica that has missed its own removal keeps campaigning, but never raises the others' term.
+func TestS5_ARemovedMemberWinsNoPreVote(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newTestCluster(t, 3)
+		c.createMembers(record(2, wholeRing, 1, 2, 3))
+		leader := c.leader(2)
+		followers := slices.DeleteFunc(slices.Clone(leader.Record().Replicas), func(r shardmap.Replica) bool { return r.ID == leader.replica })
+		removed := followers[0]
+		c.lose(func(_, to shardmap.NodeID, m *peerv1.Message) bool { return to == removed.Node && m.GetAppend() != nil })
+		c.change(2, MemberChange{Remove: removed.ID})
+		remaining, _ := c.nodes[followers[1].Node].store.Group(2)
+		term := remaining.Status().Term
+		c.isolate(leader.store.opts.Self, true) // a follower with a leader rejects every candidate
+		time.Sleep(10 * time.Second)
+		if now := remaining.Status().Term; now != term {
+			t.Errorf("the term rose from %d to %d", term, now)
 		}
 	})
 }

@@ -75,6 +75,7 @@
 //     that only raft's main loop touches term, state and log.
 //   - S2: the commit index of an append is no higher than the last entry that it
 //     shows to be the leader's.
+//   - S5: a candidate is not rejected for being absent from the local configuration.
 //   - An RPC whose group cannot take it is refused: unknown or retired replica,
 //     full queue, closing. Nothing here waits for one group.
 //   - Entries that do not follow each other without a gap never reach raft.

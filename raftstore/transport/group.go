@@ -46,6 +46,8 @@ type Group struct {
 
 	suggested atomic.Pointer[suggestion] // see SuggestSource
 
+	configuration atomic.Pointer[func() raft.ConfigurationFuture] // see SetConfiguration
+
 	ballot atomic.Pointer[ballot]
 	guard  LogGuard
 	sender sender
@@ -259,7 +261,7 @@ func (g *Group) RequestVote(_ raft.ServerID, target raft.ServerAddress,
 // a leader, or this node, asks for.
 func (g *Group) RequestPreVote(_ raft.ServerID, target raft.ServerAddress,
 	args *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
-	if !g.net.opts.MayCampaign(g.id, g.replica) {
+	if !g.net.opts.MayCampaign(g.id, g.replica) || g.lacksVote() {
 		return kverr.New(kverr.Unavailable, "group %d: the replica on this node may not start an election yet", g.id)
 	}
 	answer, err := g.ask(target, g.controlRoute(), &peerv1.Message{PreVote: &peerv1.Vote{

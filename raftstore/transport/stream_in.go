@@ -159,6 +159,7 @@ func (in *inbound) dispatch(m *peerv1.Message) {
 		args.LeaderCommitIndex = commit
 	}
 	g.noteKnownCommit(m.GetAppend())
+	g.admitCandidate(command)
 	if m.GetVote() != nil {
 		g.ballot.Store(&ballot{ref, in.node, time.Now()})
 	}

@@ -3,6 +3,12 @@ package mutants
 // membership: who a node is, and whether it is there.
 var membership = []Mutant{
 	{
+		Name:  "unknown-candidate-gets-no-vote",
+		Bug:   "A follower that has missed a move refuses to vote for the new member, so a majority never elects a leader.",
+		Edits: []Edit{{File: "raftstore/transport/stream_in.go", Old: "g.admitCandidate(command)", New: ""}},
+		Suite: []string{"members"},
+	},
+	{
 		Name: "healthy-with-one-copy",
 		Bug:  "The status does not compare voters with the replication factor, so one copy of three is healthy.",
 		Edits: []Edit{{
