@@ -12,6 +12,7 @@ import (
 	"time"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
+	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/node/config"
@@ -468,6 +469,23 @@ func TestABlankReplicaThatIsNeverNamedGoes(t *testing.T) {
 		g, _ := leaderOf(c, 2).Node().Store().Group(2)
 		if now := g.Record(); now.MemberEpoch == rec.MemberEpoch || !slices.Equal(now.Replicas, rec.Replicas) {
 			t.Errorf("the shard was %+v, and is %+v", rec, now)
+		}
+	})
+}
+
+// No leader contacts the blank replica of an abandoned move, but its shard has not lost the quorum.
+func TestP11_ANodeWithAnAbandonedBlankReplicaForwardsRequests(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := nodetest.Start(t, nodetest.Options{Logger: logger(), Nodes: 4, Shards: 1})
+		with, without := holders(c, 2)
+		rec, _ := with[0].Node().Map().Shard(2)
+		if _, err := without[0].Node().Place(t.Context(), rec, 999_999); err != nil {
+			t.Fatal(err)
+		}
+		conn := c.Conn(without[0].Index)
+		defer conn.Close()
+		if _, err := kvv1.NewKVClient(conn).Put(t.Context(), &kvv1.PutRequest{Key: []byte("key")}); err != nil {
+			t.Error(err)
 		}
 	})
 }

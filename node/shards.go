@@ -19,13 +19,14 @@ var _ kvserver.Shards = dataShards{}
 func (s dataShards) Map() *shardmap.Map { return s.n.maps.Map() }
 
 // Group implements kvserver.Shards. N3: an operation that names the system shard
-// finds nothing, whatever arc epoch it claims.
+// finds nothing, whatever arc epoch it claims. A blank replica counts as absent: it serves nobody,
+// and never hears of a leader if its move was abandoned, so it would keep requests from being forwarded.
 func (s dataShards) Group(id shardmap.ShardID) (kvserver.Group, bool) {
 	if id == shardmap.SystemShard {
 		return nil, false
 	}
 	g, ok := s.n.group(id)
-	return dataGroup{g}, ok && !s.n.maps.unpolled.Load()
+	return dataGroup{g}, ok && !s.n.maps.unpolled.Load() && !g.Blank()
 }
 
 // LocalFor implements kvserver.Shards. The map only says where to look first; the
