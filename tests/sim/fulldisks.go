@@ -9,9 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/ringfort/ringfort/internal/clock"
 	"github.com/ringfort/ringfort/tests/respclient"
-	"github.com/ringfort/ringfort/tests/workload"
 )
 
 const (
@@ -51,20 +49,31 @@ type fullQueue struct {
 func (l *liveness) fillAndDrain() {
 	q := &fullQueue{liveness: l}
 	q.fill()
-	way := drains[l.plan.Variant%uint64(len(drains))]
+	if way := int(l.plan.Variant % uint64(len(drains)+1)); way < len(drains) {
+		q.drain(drains[way])
+	} else {
+		q.discard()
+	}
+	l.await("the reclamation of space", reclaimBound, q.reclaimed)
+}
+
+// discard deletes the list's key, which leaves its elements for the leader to find.
+func (q *fullQueue) discard() {
+	q.demand("the deletion of a list", requestBound, func(ctx context.Context) error {
+		_, err := q.kv.Delete(ctx, waitingJobs)
+		return err
+	})
+}
+
+func (q *fullQueue) drain(way drain) {
 	var workers sync.WaitGroup
 	for i := range drainWorkers {
 		workers.Go(func() { q.work(i, way) })
 	}
 	workers.Wait()
 	for sum := range q.jobs.Range {
-		l.fail(fmt.Errorf("the job with checksum %x was lost", sum))
+		q.fail(fmt.Errorf("the job with checksum %x was lost", sum))
 	}
-	l.await("the reclamation of space", reclaimBound, q.reclaimed)
-}
-
-func (q *fullQueue) connect(i int) *respclient.Client {
-	return respclient.New(q.s.cluster.Dial, portAddress(q.majority[i%len(q.majority)].Address(), workload.Redis))
 }
 
 // fill pushes jobs that cannot be compressed until they are refused.
@@ -107,24 +116,6 @@ func (q *fullQueue) work(i int, way drain) {
 			q.fail(errors.New("a claimed job is missing from its list"))
 		}
 	}
-}
-
-// send demands one command, and repeats it while it is refused. Only a push may end with OOM.
-func (q *fullQueue) send(conn *respclient.Client, command ...string) (reply respclient.Reply, ok bool) {
-	ok = q.demand(command[0], requestBound, func(ctx context.Context) (err error) {
-		for {
-			reply, err = conn.Do(ctx, command...)
-			noSpace := reply.Code() == "OOM"
-			if err != nil || reply.Kind != respclient.Error || noSpace && command[0] == "RPUSH" {
-				return err
-			}
-			refused := noSpace || reply.Code() == "TRYAGAIN"
-			if !refused || clock.Sleep(ctx, progressPoll) != nil {
-				return errors.New(reply.Text)
-			}
-		}
-	})
-	return reply, ok
 }
 
 // reclaimed returns nil once most of the jobs' space is free, and every shard accepts puts.

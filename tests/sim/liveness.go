@@ -11,11 +11,12 @@ import (
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/client"
+	"github.com/ringfort/ringfort/internal/clock"
 	"github.com/ringfort/ringfort/internal/failpoint"
 	"github.com/ringfort/ringfort/node/nodetest"
 	"github.com/ringfort/ringfort/shardmap"
-	"github.com/ringfort/ringfort/tests/fault"
 	"github.com/ringfort/ringfort/tests/history"
+	"github.com/ringfort/ringfort/tests/respclient"
 	"github.com/ringfort/ringfort/tests/workload"
 )
 
@@ -53,7 +54,10 @@ func (s *scenario) runLiveness() error {
 			return err
 		}
 	}
-	if l.rest(failoverBound) {
+	if l.rest(l.plan.failoverTime(len(l.majority))) {
+		if faulty := s.cluster.Servers[l.plan.Faulty]; faulty.Fatal() != nil {
+			faulty.Crash(0, l.rng) // its process has exited, but simulated gossip still lists it
+		}
 		l.demandProgress()
 	}
 	for _, srv := range l.majority {
@@ -83,6 +87,7 @@ func (l *liveness) healMajority() error {
 
 func (l *liveness) demandProgress() {
 	defer l.start(1, func(running context.Context, _ int) { l.useRegisters(running) })()
+	defer l.start(len(l.majority), l.readThrough)()
 	var demands sync.WaitGroup
 	demands.Go(func() { l.demandExpiry("the expiry of a TTL", "expiring", l.putExpiring) })
 	demands.Go(func() { l.demandExpiry("the expiry of an ephemeral key", "abandoned", l.putAbandoned) })
@@ -124,6 +129,38 @@ func (l *liveness) unanswered(op *history.Op) error {
 		return nil
 	}
 	return errors.New(op.Error)
+}
+
+// readThrough is a Redis client of one node in the majority, which has to find every shard's leader.
+func (l *liveness) readThrough(running context.Context, node int) {
+	conn := l.connect(node)
+	defer conn.Close()
+	keys := l.keyPerShard("read/")
+	for i := 0; clock.Sleep(running, time.Second) == nil; i++ {
+		l.send(conn, "GET", keys[i%len(keys)])
+	}
+}
+
+func (l *liveness) connect(i int) *respclient.Client {
+	return respclient.New(l.s.cluster.Dial, portAddress(l.majority[i%len(l.majority)].Address(), workload.Redis))
+}
+
+// send demands one command, and repeats it while it is refused. Only a push may end with OOM.
+func (l *liveness) send(conn *respclient.Client, command ...string) (reply respclient.Reply, ok bool) {
+	ok = l.demand(command[0], requestBound, func(ctx context.Context) (err error) {
+		for {
+			reply, err = conn.Do(ctx, command...)
+			noSpace := reply.Code() == "OOM"
+			if err != nil || reply.Kind != respclient.Error || noSpace && command[0] == "RPUSH" {
+				return err
+			}
+			refused := noSpace || reply.Code() == "TRYAGAIN"
+			if !refused || clock.Sleep(ctx, progressPoll) != nil {
+				return errors.New(reply.Text)
+			}
+		}
+	})
+	return reply, ok
 }
 
 // writeEverywhere demands transactions and scans that need every shard.
@@ -193,7 +230,7 @@ func (l *liveness) putAbandoned(ctx context.Context, key string) error {
 
 // demandRepair wants the replicas of an unreachable node replaced, if there is a node to take them.
 func (l *liveness) demandRepair() {
-	unreachable := slices.Contains([]fault.Kind{fault.Crash, fault.Hold, fault.Isolate, fault.OneWay}, l.plan.Faults[0].Kind)
+	unreachable := l.plan.cutsOff(len(l.majority)) || !l.s.cluster.Servers[l.plan.Faulty].Up()
 	if !unreachable || len(l.majority) < factor {
 		return
 	}

@@ -71,25 +71,48 @@ func newLivenessPlan(seed uint64) Plan {
 }
 
 // permanentFaults are the ways in which a node stays outside the majority.
-var permanentFaults = []fault.Kind{fault.Crash, fault.Hold, fault.Isolate, fault.OneWay, fault.DiskHangs, fault.DiskFull, fault.DiskFails}
+var permanentFaults = []fault.Kind{fault.Crash, fault.Hold, fault.Isolate, fault.OneWay, fault.DiskHangs, fault.DiskFull, fault.DiskFails, fault.DiskSlow}
 
 // drawPermanent strikes among the ordinary faults, so that the node leaves work unfinished.
 func drawPermanent(rng *rand.Rand, node int, p *Plan) []fault.Step {
 	step := drawStepOf(rng, permanentFaults[rng.IntN(len(permanentFaults))], p.Nodes)
 	step.At, step.For, step.Nodes = between(rng, p.Length/2, p.Length), forever, []int{node}
-	if step.Kind != fault.OneWay {
-		return []fault.Step{step}
+	switch step.Kind {
+	case fault.DiskFails:
+		step.Amount = breakAll
+	case fault.DiskSlow: // beyond the stall timeout, but not so slow that the node exits
+		step.Amount = 2500 + rng.IntN(2000)
+	case fault.OneWay:
+		return cutLinks(rng, step, p.Nodes)
 	}
-	var steps []fault.Step
-	inbound := rng.IntN(2) == 0
-	for i := 1; i < p.Nodes; i++ {
-		step.Nodes = []int{node, (node + i) % p.Nodes}
+	return []fault.Step{step}
+}
+
+// cutLinks takes one direction from some or all links of the step's node.
+func cutLinks(rng *rand.Rand, step fault.Step, nodes int) (steps []fault.Step) {
+	node, inbound := step.Nodes[0], rng.IntN(2) == 0
+	for i := range 1 + rng.IntN(nodes-1) {
+		step.Nodes = []int{node, (node + 1 + i) % nodes}
 		if inbound {
 			slices.Reverse(step.Nodes)
 		}
 		steps = append(steps, step)
 	}
 	return steps
+}
+
+// cutsOff reports whether the faulty node can talk with none of the others.
+func (l *livenessPlan) cutsOff(others int) bool {
+	kind := l.Faults[0].Kind
+	return kind == fault.Hold || kind == fault.Isolate || kind == fault.OneWay && len(l.Faults) == others
+}
+
+// failoverTime is how long the others may take to work around the faulty node.
+func (l *livenessPlan) failoverTime(others int) time.Duration {
+	if l.Faults[0].Kind == fault.OneWay && !l.cutsOff(others) {
+		return brokenLinkBound
+	}
+	return failoverBound
 }
 
 func (l *livenessPlan) String() string {

@@ -12,11 +12,12 @@ import (
 
 // The bounds of the progress guarantee (P11), as docs/consistency.md states them.
 const (
-	failoverBound = 10 * time.Second // from the last failure until the other bounds apply
-	requestBound  = client.DefaultTimeout
-	expiryBound   = 10 * time.Second // beyond the TTL
-	repairBound   = time.Minute
-	reclaimBound  = 3 * time.Minute
+	failoverBound   = 10 * time.Second // from the last failure until the other bounds apply
+	brokenLinkBound = 30 * time.Second // the same if a node has lost only some of its links
+	requestBound    = client.DefaultTimeout
+	expiryBound     = 10 * time.Second // beyond the TTL
+	repairBound     = time.Minute
+	reclaimBound    = 3 * time.Minute
 )
 
 // progressPoll is how often a condition is checked, and a refused request repeated.
