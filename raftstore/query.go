@@ -7,9 +7,33 @@ import (
 	"github.com/ringfort/ringfort/raftstore/state"
 )
 
+// A read of collections is expensive if one of its commands exceeds cheapSteps or cheapBytes, or all together
+// exceed cheapBatchSteps. It is then begun again by one of a few separate workers. Building a large reply takes
+// tens of megabytes before any client is charged, and the other reads of its task would wait for it.
+const (
+	cheapSteps      = collection.MaxSteps / 64
+	cheapBytes      = collection.MaxBytes / 8
+	cheapBatchSteps = collection.MaxSteps / 8
+	// expensiveReadShare is how many read workers there are for each of the separate ones.
+	expensiveReadShare = 16
+)
+
+// runAsExpensive passes a busy read on to the workers for expensive ones.
+func (g *Group) runAsExpensive(c *readCall) {
+	c.expensive = true
+	if g.putBack(c) {
+		g.store.slowReaders.submit(readTask{g, []*readCall{c}})
+	}
+}
+
 // query replaces the values of a read with the replies to its commands on collections. Once they have used a
-// whole budget together, the rest are omitted, so that one read cannot keep a worker for long.
-func (l *lookup) query(r *replica.Read, values []replica.Value) (err error) {
+// whole budget together, the rest are omitted, so that one read cannot keep a worker for long. It gives up if
+// the read turns out to be too expensive for its worker.
+func (l *lookup) query(r *readCall, values []replica.Value) (tooExpensive bool, err error) {
+	var withheld collection.Cost // from the budget of each command
+	if !r.expensive {
+		withheld = collection.Cost{Steps: collection.MaxSteps - cheapSteps, Returned: collection.MaxBytes - cheapBytes}
+	}
 	var total collection.Cost
 	bytes := 0
 	for i, command := range r.Commands {
@@ -25,16 +49,20 @@ func (l *lookup) query(r *replica.Read, values []replica.Value) (err error) {
 		if v.Omitted = total.OverBudget(); v.Omitted {
 			continue
 		}
-		var cost collection.Cost
+		cost := withheld
 		stored := state.Value{Version: v.Version, Collection: v.Collection, Data: v.Data}
 		if v.Data, v.Verdict, err = state.Query(l.view, state.SlotFor(l.record.Shard, r.Keys[i]), &stored, command, &cost); err != nil {
 			l.group.store.readFailed(err)
-			return kverr.New(kverr.Internal, "shard %d: read of the collection %.64q: %w", l.record.Shard, r.Keys[i], err)
+			return false, kverr.New(kverr.Internal, "shard %d: read of the collection %.64q: %w", l.record.Shard, r.Keys[i], err)
 		}
-		if total.Add(cost); bytes > 0 && r.MaxBytes > 0 && bytes+len(v.Data) > r.MaxBytes {
+		total.Add(cost.Since(withheld))
+		if !r.expensive && (v.Verdict == state.OverBudget || total.Steps > cheapBatchSteps) {
+			return true, nil
+		}
+		if bytes > 0 && r.MaxBytes > 0 && bytes+len(v.Data) > r.MaxBytes {
 			v.Data, v.Omitted = nil, true
 		}
 		bytes += len(v.Data)
 	}
-	return nil
+	return false, nil
 }

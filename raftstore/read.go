@@ -29,6 +29,8 @@ type readCall struct {
 	// repeated: the expiry of due keys was seen to, so that what is still due is
 	// answered as it is.
 	repeated bool
+	// expensive: it has been passed to the workers for expensive reads.
+	expensive bool
 	// checked: it has looked for locks, when the shard had the slots in arc. It knows nothing about
 	// those of other slots, which a merge may bring in before it reads.
 	checked  bool
@@ -336,9 +338,15 @@ func (g *Group) execute(calls []*readCall) {
 			values, err = l.read(c.Keys, c.MaxBytes)
 		}
 		if err == nil && c.Commands != nil && len(l.due) == 0 {
-			err = l.query(c.Read, values)
+			var tooExpensive bool
+			tooExpensive, err = l.query(c, values)
+			if tooExpensive {
+				g.runAsExpensive(c)
+				continue
+			}
 		}
 		if err == nil && len(l.due) > 0 {
+			c.expensive = false // it returns to an ordinary worker
 			g.expireThenRead(c, l.due)
 			continue
 		}

@@ -55,6 +55,7 @@ type Store struct {
 	rounds        *readindex.Rounds
 	polls         *readindex.Polls
 	readers       *readPool
+	slowReaders   *readPool // for expensive reads of collections
 	rows          *rowcache.Cache
 	views         *views
 	cuts          *cuts
@@ -159,6 +160,7 @@ func Open(o Options) (*Store, error) {
 	s.polls = readindex.NewPolls(o.Self, o.Network.Poll, o.Clock)
 	s.rows = rowcache.New(o.CacheBytes / rowCacheShare)
 	s.readers = newReadPool(o.ReadWorkers)
+	s.slowReaders = newReadPool(max(o.ReadWorkers/expensiveReadShare, 1))
 	s.views, s.indexClient = newViews(o.MaxViews, s.waitBegun), newReadIndexClient(s)
 	for _, loop := range []func(){s.sweep, s.flusher.run, s.inspector.run, s.expirer.run, s.runSuccession, s.maintainIndex, s.reclaimGarbage} {
 		s.loops.Go(loop)
@@ -422,6 +424,7 @@ func (s *Store) Stop(ctx context.Context) error {
 	}
 	s.rounds.Close()
 	s.readers.close()
+	s.slowReaders.close()
 	s.views.close()
 	s.verifier.close()
 	s.cuts.close()
