@@ -74,7 +74,7 @@ func (s *S3) get(ctx context.Context, name string) ([]byte, error) {
 		return nil, s.explain(err)
 	}
 	data, err := readObject(name, object.Body, aws.ToInt64(object.ContentLength))
-	return data, errors.Join(err, object.Body.Close())
+	return data, s.explain(errors.Join(err, object.Body.Close()))
 }
 
 // List implements Storage.
@@ -135,6 +135,9 @@ func (s *S3) explain(err error) error {
 	}
 	if unsent, is := errors.AsType[*smithyhttp.RequestSendError](err); is {
 		return kverr.New(kverr.Unavailable, "the S3 endpoint of bucket %s is unreachable: %w", s.bucket, unsent.Err)
+	}
+	if stalled, is := errors.AsType[stalledError](err); is {
+		return kverr.New(kverr.Unavailable, "bucket %s: %w", s.bucket, stalled)
 	}
 	answer, is := errors.AsType[smithy.APIError](err)
 	if !is {

@@ -59,6 +59,7 @@ func OpenS3(place string, getenv func(string) string, dial DialFunc) (*S3, error
 	}
 	client := s3.NewFromConfig(cfg, func(o *s3.Options) {
 		o.UsePathStyle, o.HTTPSignerV4 = true, portableSigner{o.HTTPSignerV4}
+		o.HTTPClient = stallGuard{o.HTTPClient}
 		// The defaults send headers that other stores refuse. Packs have checksums of their own.
 		o.RequestChecksumCalculation = aws.RequestChecksumCalculationWhenRequired
 		o.ResponseChecksumValidation = aws.ResponseChecksumValidationWhenRequired
@@ -77,7 +78,10 @@ type DialFunc func(ctx context.Context, network, address string) (net.Conn, erro
 // httpClient returns the SDK's client. Unlike a plain http.Client, it follows only the redirects that
 // keep the method, and does not send the session token to another host.
 func httpClient(dial DialFunc) aws.HTTPClient {
-	client := awshttp.NewBuildableClient()
+	client := awshttp.NewBuildableClient().WithTransportOptions(func(t *http.Transport) {
+		// Canceling an HTTP/2 request keeps its connection, so a dead one must be found before the retry.
+		t.HTTP2 = &http.HTTP2Config{SendPingTimeout: stallTimeout / 2, PingTimeout: stallTimeout / 2}
+	})
 	if dial == nil {
 		return client
 	}

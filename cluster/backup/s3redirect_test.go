@@ -35,7 +35,7 @@ func inBothModes(t *testing.T, test func(t *testing.T, open func(http.HandlerFun
 					t.Fatal(err)
 				}
 				// A client that the SDK can rebuild would have lost the dialer.
-				if _, frozen := s.client.Options().HTTPClient.(*http.Client); !frozen {
+				if _, frozen := s.client.Options().HTTPClient.(stallGuard).client.(*http.Client); !frozen {
 					t.Fatalf("the HTTP client is a %T", s.client.Options().HTTPClient)
 				}
 				return s
