@@ -119,6 +119,7 @@ func (u *upgrade) run(level int, r *rand.Rand) {
 	} else {
 		u.olderKvctlMeetsCollection(level)
 		u.olderKvctlMeetsDatabase(level)
+		u.olderKvctlMeetsEphemeralKey()
 	}
 	u.refusesOlder(names[1])
 	u.olderMayNotJoin()
