@@ -138,6 +138,7 @@ type follower struct {
 
 	raw       bytes.Buffer
 	pack      Pack // what raw will be, without name and length
+	largest   Sizes
 	deadlines bool // some change a deadline only
 	txns      bool // some belong to cross-slot transactions
 	extended  bool // some are to collections or other databases
@@ -308,6 +309,7 @@ func (f *follower) take(ctx context.Context, ch client.Changes) error {
 		}
 		f.deadlines = f.deadlines || e.Type == client.EventDeadline
 		f.extended = f.extended || c.Kind == kvv1.ChangeKind_CHANGE_KIND_COLLECTION || database.Prefixed(c.Key)
+		f.largest.raise(sizesOf(c.Key, c.Value))
 		f.pack.Data += int64(len(e.Key) + len(e.Value))
 		set.Changes = append(set.Changes, c)
 	}
@@ -366,7 +368,7 @@ func (f *follower) write(ctx context.Context) error {
 		if err := f.to.Put(ctx, f.pack.name(), data); err != nil {
 			return fmt.Errorf("write %s: %w", f.pack.name(), err)
 		}
-		s.Packs = []Pack{f.pack}
+		s.Packs, s.Largest = []Pack{f.pack}, f.largest
 	} else if idle != nil { // takes its place
 		s.Previous, s.From = idle.Previous, idle.From
 	}
@@ -379,7 +381,7 @@ func (f *follower) write(ctx context.Context) error {
 		return fmt.Errorf("write a change segment: %w", err)
 	}
 	f.from, f.previous, f.pack, f.deadlines, f.txns, f.idle = f.at, s.ID, Pack{}, false, false, nil
-	f.extended = false
+	f.extended, f.largest = false, Sizes{}
 	f.raw.Reset()
 	if len(s.Packs) == 0 {
 		f.idle = s

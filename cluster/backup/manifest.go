@@ -65,6 +65,8 @@ type Range struct {
 	Extended bool `json:"extended,omitempty"`
 	// LaterPages is the number of records that continue a collection.
 	LaterPages int64 `json:"later_pages,omitempty"`
+	// Largest bounds the sizes in the packs, so that a restore need not read them to check its target.
+	Largest Sizes `json:"largest,omitzero"`
 }
 
 func (m *Manifest) indexed() bool {
@@ -90,6 +92,9 @@ type Pack struct {
 func (p *Pack) Stored() int64 { return p.Bytes + p.Listed }
 
 func (p *Pack) name() string { return packPrefix + p.SHA256 }
+
+// hasUniqueName reports whether a backup's pack is salted or encrypted.
+func (p *Pack) hasUniqueName() bool { return p.Of != "" }
 
 // Totals are those of all packs: the records, the bytes of their keys and values, and those of the objects.
 func (m *Manifest) Totals() (records, data, stored int64) {

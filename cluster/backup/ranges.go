@@ -128,7 +128,8 @@ func (c *creation) unchanged(shard *adminv1.CutShard) (Range, bool) {
 	}
 	for _, r := range c.before.Ranges {
 		if r.From == shard.GetFrom() && r.To == shard.GetTo() && r.Version == shard.GetVersion() {
-			return r, !slices.ContainsFunc(r.Packs, func(p Pack) bool { return !c.root.has(p) })
+			measured := len(r.Packs) == 0 || r.Largest.known()
+			return r, measured && !slices.ContainsFunc(r.Packs, func(p Pack) bool { return !c.root.has(p) })
 		}
 	}
 	return Range{}, false
@@ -159,6 +160,7 @@ func join(shard *adminv1.CutShard, parts []Range) (Range, error) {
 			break
 		}
 		whole.To, whole.Packs = part.To, append(whole.Packs, part.Packs...)
+		whole.Largest.raise(part.Largest)
 		whole.EphemeralKeys += part.EphemeralKeys
 		whole.Extended, whole.LaterPages = whole.Extended || part.Extended, whole.LaterPages+part.LaterPages
 	}
@@ -260,6 +262,7 @@ func (w *rangeWriter) add(ctx context.Context, record *adminv1.CutRecord) (err e
 		}
 	}
 	w.slot = slot
+	w.done.Largest.raise(sizesOf(record.GetKey(), record.GetValue()))
 	w.done.Extended = w.done.Extended || record.GetPage() || database.Prefixed(record.GetKey())
 	if isLaterPage(record) {
 		w.done.LaterPages++

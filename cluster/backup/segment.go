@@ -33,6 +33,8 @@ type Segment struct {
 	Until time.Time    `json:"until"`
 	// Packs have messages of type kv.v1.ChangeSet, in an order in which they may be applied.
 	Packs []Pack `json:"packs,omitempty"`
+	// Largest is as in a Range.
+	Largest Sizes `json:"largest,omitzero"`
 	// Deadlines says that some of them change a deadline and not the value.
 	Deadlines bool `json:"deadlines,omitempty"`
 	// TxnAware says that the writer records which changes belong to cross-slot transactions. Release

@@ -121,7 +121,7 @@ func Check(b []byte) (largest int, err error) {
 		if arg := d.field(); c.Spec != patchSpec {
 			largest = max(largest, len(arg))
 		} else if p, err := DecodePatch(arg); err == nil {
-			largest = p.largest()
+			largest = p.Largest()
 		} else {
 			return 0, err
 		}

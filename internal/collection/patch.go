@@ -99,8 +99,8 @@ func (t Type) valid(e Element) bool {
 	return true
 }
 
-// largest returns the size of the largest field, member or value.
-func (p *Patch) largest() (size int) {
+// Largest returns the size of the largest field, member or value.
+func (p *Patch) Largest() (size int) {
 	for _, e := range p.Elements {
 		parts := [][]byte{e.Name, e.Value}
 		if p.Type == Stream {

@@ -49,7 +49,8 @@ complete it, or abandon it with kvctl backup abandon-restore.
 
 A full restore also adds the backup's users, roles and token hashes, so that applications keep their
 credentials. It never replaces an existing user or role and never weakens the access mode. It
-likewise adds the cluster settings that the cluster has no value for.
+likewise adds the cluster settings that the cluster has no value for. If a key or value exceeds the
+cluster's size limits, it raises them while it writes. Other restores then fail before they write.
 
 With --database, --prefix, --slots or --if-absent the cluster may be in use. The selected keys are
 written and no key is deleted. Existing keys are overwritten unless --if-absent is given. The exit
@@ -97,7 +98,7 @@ and, with --at latest, until. If changes were left out to keep transactions whol
 	refuseEmpty(flags, "slots", "omit --slots to restore all keys")
 	flags.BoolVar(&f.ifAbsent, "if-absent", false, "restore only keys that do not exist, into a live cluster")
 	flags.BoolVar(&f.noAccess, "no-access", false, "do not restore users, roles, tokens and the access mode")
-	flags.BoolVar(&f.noSettings, "no-settings", false, "do not restore the cluster settings")
+	flags.BoolVar(&f.noSettings, "no-settings", false, "do not restore the cluster settings or raise size limits")
 	flags.BoolVar(&f.accessOnly, "access-only", false, "restore only users, roles, tokens and the access mode, into a live cluster")
 	flags.BoolVar(&f.partialTxns, "partial-txns", false, "restore every change up to --at, even if the rest of its transaction is missing")
 	return cmd
@@ -202,6 +203,13 @@ func (a *app) printRestored(source *restoreSource, done restoreResult) error {
 func (a *app) restoreLive(ctx context.Context, source *restoreSource, only backup.Selection, ifAbsent bool) (done backup.Restored, err error) {
 	if err := source.verify(ctx, only, false); err != nil {
 		return done, err
+	}
+	exceeded, err := a.exceededLimits(ctx, source, only)
+	if err != nil {
+		return done, err
+	}
+	if len(exceeded) > 0 { // A higher limit would also apply to the applications.
+		return done, errLimitsTooLow(exceeded)
 	}
 	to, err := a.openRestoreTarget(ctx)
 	if err != nil {

@@ -16,28 +16,31 @@ const abandonHint = "run kvctl backup abandon-restore --delete-keys and restore 
 
 // restoreFull restores everything into an empty cluster, which is marked until that is complete.
 func (a *app) restoreFull(ctx context.Context, source *restoreSource, f restoreFlags) (done restoreResult, err error) {
-	to, err := a.openRestoreTarget(ctx)
+	mark, resumed, err := a.planRestore(ctx, source)
 	if err != nil {
 		return done, err
 	}
-	defer func() { err = errors.Join(err, to.Client.Close()) }()
-	mark, err := a.beginRestore(ctx, source, &to)
+	exceeded, err := a.exceededLimits(ctx, source, backup.Selection{})
 	if err != nil {
 		return done, err
 	}
-	settings := source.past.Settings
-	if f.noSettings {
-		settings = nil
+	if len(exceeded) > 0 && f.noSettings {
+		return done, errLimitsTooLow(exceeded)
 	}
-	if err := a.prepareSizeLimits(ctx, settings, &to); err != nil {
-		return done, fmt.Errorf("the restore is incomplete; retry with %s: %w", source.pinned(), err)
+	marked := false
+	err = a.withRaisedLimits(ctx, exceeded, func() (err error) {
+		if err := a.markRestore(ctx, mark, false); err != nil {
+			return err
+		}
+		marked = true
+		done.Restored, err = a.writeAllKeys(ctx, source, resumed)
+		return err
+	})
+	if !marked {
+		return done, err
 	}
-	_, bytes := source.past.Stored()
-	if done.Restored, err = a.writeKeys(ctx, source, backup.Selection{}, to, bytes); err == nil {
-		err = checkKeyCount(ctx, to.Client, done.Restored)
-	}
-	if err == nil {
-		done.settings, err = a.restoreSettings(ctx, settings)
+	if err == nil && !f.noSettings {
+		done.settings, err = a.restoreSettings(ctx, source.past.Settings)
 	}
 	if err == nil && !f.noAccess { // last, so that applications are refused until their data is complete
 		done.access, err = a.restoreAccessIfPossible(ctx, source)
@@ -52,48 +55,57 @@ func (a *app) restoreFull(ctx context.Context, source *restoreSource, f restoreF
 	return done, a.markRestore(ctx, mark, true)
 }
 
-// prepareSizeLimits raises the limits and then reconnects, since the client may not have heard yet.
-func (a *app) prepareSizeLimits(ctx context.Context, settings map[string]string, to *backup.ClusterTarget) error {
-	if raised, err := a.raiseSizeLimits(ctx, settings); err != nil || !raised {
-		return err
+// writeAllKeys uses a new client, which therefore knows the current size limits.
+func (a *app) writeAllKeys(ctx context.Context, source *restoreSource, resumed bool) (done backup.Restored, err error) {
+	to, err := a.openRestoreTarget(ctx)
+	if err != nil {
+		return done, err
 	}
-	fresh, err := a.openRestoreTarget(ctx)
+	defer func() { err = errors.Join(err, to.Client.Close()) }()
+	to.Resumed = resumed
+	_, bytes := source.past.Stored()
+	if done, err = a.writeKeys(ctx, source, backup.Selection{}, to, bytes); err != nil {
+		return done, err
+	}
+	return done, checkKeyCount(ctx, to.Client, done)
+}
+
+// planRestore returns the mark for the cluster, which must be empty unless it has a part of this source already.
+func (a *app) planRestore(ctx context.Context, source *restoreSource) (mark string, resumed bool, err error) {
+	if mark, err = a.unfinishedRestore(ctx); err != nil {
+		return "", false, err
+	}
+	resumed = mark != ""
+	if resumed {
+		err = a.resumeRestore(ctx, source, mark)
+	}
+	if err == nil {
+		err = source.verify(ctx, backup.Selection{}, false)
+	}
+	if err == nil && !resumed {
+		mark, err = source.mark(), a.requireEmpty(ctx)
+	}
+	return mark, resumed, err
+}
+
+func (a *app) requireEmpty(ctx context.Context) error {
+	to, err := a.openRestoreTarget(ctx)
 	if err != nil {
 		return err
 	}
-	previous := to.Client
-	to.Client = fresh.Client
-	return previous.Close()
-}
-
-// beginRestore marks the cluster, which must be empty unless it has a part of this source already.
-func (a *app) beginRestore(ctx context.Context, source *restoreSource, to *backup.ClusterTarget) (mark string, err error) {
-	if mark, err = a.unfinishedRestore(ctx); err != nil {
-		return "", err
-	}
-	if to.Resumed = mark != ""; to.Resumed {
-		if err := a.resumeRestore(ctx, source, mark); err != nil {
-			return "", err
+	defer to.Client.Close() // it has written nothing
+	for item, err := range to.Client.Scan(ctx, client.All(), client.KeysOnly(), client.Limit(1)) {
+		if code := exitCode(ctx, err); code == exitUnavailable {
+			return &commandError{code: code, err: err,
+				hint: a.hintFor(err) + "; to restore a lost shard of this cluster, run kvctl shard recreate SHARD --from LOCATION"}
 		}
-	}
-	if err := source.verify(ctx, backup.Selection{}, false); err != nil {
-		return "", err
-	}
-	if !to.Resumed {
-		mark = source.mark()
-		for item, err := range to.Client.Scan(ctx, client.All(), client.KeysOnly(), client.Limit(1)) {
-			if code := exitCode(ctx, err); code == exitUnavailable {
-				return "", &commandError{code: code, err: err,
-					hint: a.hintFor(err) + "; to restore a lost shard of this cluster, run kvctl shard recreate SHARD --from LOCATION"}
-			}
-			if err != nil {
-				return "", err
-			}
-			return "", &commandError{code: exitConflict, err: fmt.Errorf("the cluster is not empty: it has the key %s, for example", describeKey(item.Key)),
-				hint: "restore into a new cluster, or use --database, --prefix or --if-absent to restore into a live one"}
+		if err != nil {
+			return err
 		}
+		return &commandError{code: exitConflict, err: fmt.Errorf("the cluster is not empty: it has the key %s, for example", describeKey(item.Key)),
+			hint: "restore into a new cluster, or use --database, --prefix or --if-absent to restore into a live one"}
 	}
-	return mark, a.markRestore(ctx, mark, false)
+	return nil
 }
 
 // resumeRestore checks that source is what the unfinished restore was writing. For --at latest it

@@ -5,40 +5,18 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strconv"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 )
 
-// raiseSizeLimits restores the size limits that the backup's keys may need, and reports whether there
-// were any. All other settings wait for the keys: a lower limit could reject older values, and
-// disabled splits would slow the restore down.
-func (a *app) raiseSizeLimits(ctx context.Context, saved map[string]string) (raised bool, err error) {
-	for _, name := range []string{"max-key-bytes", "max-value-bytes"} {
-		wanted, err := strconv.Atoi(saved[name])
-		if err != nil {
-			continue // the backup does not set it
-		}
-		tooLow := func(n *adminv1.NodeSetting) bool {
-			limit, err := strconv.Atoi(n.GetValue())
-			return err == nil && limit < wanted
-		}
-		stored, err := a.addSetting(ctx, name, saved[name], tooLow)
-		if err != nil && !settingRefused(ctx, err) { // restoreSettings reports a refusal
-			return raised, err
-		}
-		raised = raised || stored != ""
-	}
-	return raised, nil
-}
-
 // restoreSettings adds the saved settings that the cluster has no value for (ADR 0017), and returns
-// those that now equal the backup's.
+// those that now equal the backup's. It follows the keys, because a lower limit could reject older
+// values, and disabled splits would slow the restore down.
 func (a *app) restoreSettings(ctx context.Context, saved map[string]string) (map[string]string, error) {
 	restored := make(map[string]string)
 	for _, name := range slices.Sorted(maps.Keys(saved)) {
 		value := saved[name]
-		switch stored, err := a.addSetting(ctx, name, value, func(*adminv1.NodeSetting) bool { return true }); {
+		switch stored, err := a.addSetting(ctx, name, value); {
 		case settingRefused(ctx, err):
 			a.note("warning: the backup sets %q to %q; use kvctl settings set, because this failed: %v", name, value, err)
 		case err != nil:
@@ -53,13 +31,12 @@ func (a *app) restoreSettings(ctx context.Context, saved map[string]string) (map
 	return restored, nil
 }
 
-// addSetting stores a value if the cluster has none and some node needs it. It returns the cluster's
-// value, which may be empty.
-func (a *app) addSetting(ctx context.Context, name, value string, needs func(*adminv1.NodeSetting) bool) (string, error) {
+// addSetting stores a value if the cluster has none, and returns the cluster's value.
+func (a *app) addSetting(ctx context.Context, name, value string) (string, error) {
 	report, err := a.listSettings(ctx, name)
 	if err == nil {
 		s := report.GetSettings()[0]
-		if s.GetClusterValue() != "" || !slices.ContainsFunc(s.GetNodes(), needs) {
+		if s.GetClusterValue() != "" {
 			return s.GetClusterValue(), nil
 		}
 		if slices.ContainsFunc(s.GetNodes(), func(n *adminv1.NodeSetting) bool { return n.GetSource() != "default" && n.GetValue() != value }) {

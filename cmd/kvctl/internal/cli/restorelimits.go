@@ -1,0 +1,105 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"strconv"
+	"strings"
+
+	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
+	"github.com/ringfort/ringfort/cluster/backup"
+)
+
+// sizeLimit is max-key-bytes or max-value-bytes in the target of a restore.
+type sizeLimit struct {
+	name     string
+	stored   string // the cluster setting, or empty
+	lowest   int    // among the nodes
+	required int
+}
+
+func sizeLimitOf(s *adminv1.Setting) sizeLimit {
+	l := sizeLimit{name: s.GetName(), stored: s.GetClusterValue(), lowest: math.MaxInt}
+	for _, n := range s.GetNodes() {
+		if value, err := strconv.Atoi(n.GetValue()); err == nil {
+			l.lowest = min(l.lowest, value)
+		}
+	}
+	return l
+}
+
+// exceededLimits returns the cluster's size limits that are too low for the selected keys. It returns none
+// if the user or the cluster cannot list settings, which must not prevent a restore.
+func (a *app) exceededLimits(ctx context.Context, source *restoreSource, only backup.Selection) (exceeded []sizeLimit, err error) {
+	var key, value sizeLimit
+	report, err := a.listSettings(ctx, "")
+	if settingRefused(ctx, err) {
+		a.note("the sizes of keys and values cannot be checked in advance: %v", err)
+		return nil, nil
+	} else if err != nil {
+		return nil, err
+	}
+	for _, s := range report.GetSettings() {
+		switch s.GetName() {
+		case "max-key-bytes":
+			key = sizeLimitOf(s)
+		case "max-value-bytes":
+			value = sizeLimitOf(s)
+		}
+	}
+	bar := a.newBar("checking", -1, true)
+	required, err := source.past.RequiredLimits(ctx, source.storage, source.keys, only, backup.Sizes{Key: key.lowest, Value: value.lowest}, bar.add)
+	bar.finish()
+	if err != nil {
+		return nil, damageOf(err)
+	}
+	key.required, value.required = required.Key, required.Value
+	for _, l := range []sizeLimit{key, value} {
+		if l.required > l.lowest {
+			exceeded = append(exceeded, l)
+		}
+	}
+	return exceeded, nil
+}
+
+// errLimitsTooLow refuses a restore that may not raise the limits itself.
+func errLimitsTooLow(exceeded []sizeLimit) error {
+	var problems, commands []string
+	for _, l := range exceeded {
+		problems = append(problems, fmt.Sprintf("%s is %d, but the data needs %d", l.name, l.lowest, l.required))
+		commands = append(commands, fmt.Sprintf("kvctl settings set %s %d", l.name, l.required))
+	}
+	return &commandError{
+		code: exitUsage, err: fmt.Errorf("nothing was written: %s", strings.Join(problems, "; ")),
+		hint: "run " + strings.Join(commands, " and ") + ", and retry; a limit can be lowered again afterwards",
+	}
+}
+
+// withRaisedLimits raises the limits while write runs, and puts them back even after an interruption.
+func (a *app) withRaisedLimits(ctx context.Context, exceeded []sizeLimit, write func() error) (err error) {
+	for _, l := range exceeded {
+		set, failure := a.storeSetting(ctx, &adminv1.SetSettingRequest{Name: l.name, Value: strconv.Itoa(l.required)})
+		if settingRefused(ctx, failure) {
+			a.note("could not raise %s: %v", l.name, failure)
+			return errLimitsTooLow(exceeded)
+		} else if failure != nil {
+			return fmt.Errorf("raise %s: %w", l.name, failure)
+		}
+		defer func() { err = errors.Join(err, a.putLimitBack(context.WithoutCancel(ctx), l)) }()
+		if sizeLimitOf(set.GetSetting()).lowest < l.required { // storeSetting has named the node that ignores it
+			return errLimitsTooLow(exceeded)
+		}
+		a.note("raised %s from %d to %d until the keys are written; applications that write data of this size need it too",
+			l.name, l.lowest, l.required)
+	}
+	return write()
+}
+
+func (a *app) putLimitBack(ctx context.Context, l sizeLimit) error {
+	if _, err := a.storeSetting(ctx, &adminv1.SetSettingRequest{Name: l.name, Value: l.stored, Remove: l.stored == ""}); err != nil {
+		return fmt.Errorf("%s is still %d instead of %d: %w", l.name, l.required, l.lowest, err)
+	}
+	return nil
+}

@@ -1,0 +1,62 @@
+package cli
+
+import (
+	"context"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+func (s site) wantSetting(name, want string) {
+	s.Helper()
+	if got := strings.TrimSpace(s.kvctl("settings", "get", name)); got != want {
+		s.Errorf("%s is %s, want %s", name, got, want)
+	}
+}
+
+func TestARestoreAcceptsWhatALaterLimitAllowed(t *testing.T) {
+	const small = `{"key":"small","value":"v"}` + "\n"
+	synctest.Test(t, func(t *testing.T) {
+		from, dir := newSite(t, 1), t.TempDir()
+		from.load(exitOK, small)
+		following, interrupt := context.WithCancelCause(t.Context())
+		var follower sync.WaitGroup
+		follower.Go(func() { from.run(following, exitOK, "", "backup", "follow", "--to", dir, "--every", "1s") })
+		time.Sleep(3 * time.Second)
+		from.kvctl("settings", "set", "max-value-bytes", "4MiB")
+		from.load(exitOK, `{"key":"large","value":"`+strings.Repeat("v", 2e6)+`"}`)
+		interrupt(errInterrupted)
+		follower.Wait()
+
+		to, restore := newSite(t, 1), []string{"backup", "restore", "--from", dir, "--at", "latest"}
+		for _, keepsLimits := range []string{"--no-settings", "--if-absent"} {
+			to.run(t.Context(), exitUsage, "", append(restore, keepsLimits)...)
+			to.wantLines("")
+			to.kvctl("cluster", "status", "--check")
+		}
+		to.kvctl(append(restore, "--prefix", "small")...)
+		to.kvctl("del", "small")
+
+		to.kvctl(restore...)
+		to.wantLines(from.kvctl("export"))
+		to.wantSetting("max-value-bytes", "1048576")
+	})
+}
+
+func TestARestoreAcceptsWhatAnEarlierLimitAllowed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		from, to, dir := newSite(t, 1), newSite(t, 1), t.TempDir()
+		from.kvctl("settings", "set", "max-value-bytes", "4MiB")
+		from.load(exitOK, `{"db":1,"key":"a long key","list":["`+strings.Repeat("v", 2e6)+`"]}`)
+		from.kvctl("settings", "set", "max-value-bytes", "100")
+		from.kvctl("backup", "create", "--to", dir)
+
+		to.kvctl("settings", "set", "max-key-bytes", "4")
+		to.kvctl("backup", "restore", "--from", dir)
+		to.wantLines(from.kvctl("export"))
+		to.wantSetting("max-value-bytes", "100")
+		to.wantSetting("max-key-bytes", "4")
+	})
+}
