@@ -24,19 +24,31 @@ func Expire(ctx context.Context, in Storage, cluster string, keep time.Duration,
 	if err != nil || len(manifests) == 0 {
 		return 0, err
 	}
+	stamps, err := in.List(ctx, stampPrefix)
+	if err != nil {
+		return 0, err
+	}
 	// Both clocks must agree that something is old, so one that is ahead removes nothing early.
-	if stored := slices.MaxFunc(manifests, func(a, b Object) int { return a.Modified.Compare(b.Modified) }).Modified; stored.Before(now) {
+	newest := slices.MaxFunc(append(stamps, manifests...), func(a, b Object) int { return a.Modified.Compare(b.Modified) })
+	if stored := newest.Modified; stored.Before(now) {
 		now = stored
 	}
-	e := &expiry{in: in, cluster: cluster, now: now, read: make(map[string]bool)}
+	e := &expiry{in: in, cluster: cluster, sweeper: newSweeper(in, now), read: make(map[string]bool)}
 	if e.packs, err = takeInventory(ctx, in); err != nil {
 		return 0, err
 	}
-	if removed, err = e.removeBackups(ctx, upTo(manifests, manifestPrefix, now.Add(-keep))); err != nil {
-		return removed, err
+	removed, err = e.removeBackups(ctx, upTo(manifests, manifestPrefix, now.Add(-keep)))
+	if err == nil {
+		err = e.sweep(ctx)
 	}
-	return removed, e.sweep(ctx)
+	return removed, errors.Join(e.sweeper.err(), err)
 }
+
+const stampPrefix = "clock/"
+
+// StampTime writes an empty object that tells Expire the store's time. Otherwise only a new manifest
+// does, so nothing would expire in a location that is too full for a backup.
+func StampTime(ctx context.Context, in Storage) error { return in.Put(ctx, stampPrefix+"stamp", nil) }
 
 // upTo returns the manifests or segments of a sorted listing that are from before t.
 func upTo(objects []Object, prefix string, t time.Time) []Object {
@@ -51,7 +63,7 @@ func upTo(objects []Object, prefix string, t time.Time) []Object {
 type expiry struct {
 	in      Storage
 	cluster string
-	now     time.Time
+	sweeper *sweeper
 	packs   *inventory
 	// base is the newest restorable backup from before the retention period. It stays, because the
 	// first times of the period are restored from it.
@@ -71,8 +83,11 @@ func (e *expiry) removeBackups(ctx context.Context, old []Object) (removed int, 
 				e.base = m
 			}
 		default:
-			if err = e.checkReplacement(ctx, m); err == nil {
-				err = removeObject(ctx, e.in, o.Name)
+			if err = e.checkReplacement(ctx, m); err != nil {
+				return removed, err
+			}
+			gone := e.sweeper.removeBackup(ctx, m)
+			if gone {
 				removed++
 			}
 		}
@@ -99,7 +114,7 @@ func (e *expiry) checkReplacement(ctx context.Context, m *Manifest) error {
 	return nil
 }
 
-// sweep removes the changes before the base, and the old packs that nothing refers to. It fails if a
+// sweep removes the changes before the base, and the packs that nothing refers to. It fails if a
 // manifest is unreadable or disappears, because a backup may then need packs that seem unreferenced.
 func (e *expiry) sweep(ctx context.Context) error {
 	orphans, indexes := e.packs.listed, make(map[uint32][]Pack)
@@ -121,19 +136,15 @@ func (e *expiry) sweep(ctx context.Context) error {
 	if err := e.sweepSegments(ctx, orphans); err != nil {
 		return err
 	}
-	remove := func(name string) error { return removeObject(ctx, e.in, name) }
-	for _, o := range orphans {
-		if e.now.Sub(o.Modified) < orphanAge {
-			continue
-		}
-		if err := remove(o.Name); err != nil {
-			return err
-		}
-	}
-	if markers, err := e.in.List(ctx, markerPrefix); err != nil || len(markers)+len(indexes) == 0 {
+	markers, err := e.in.List(ctx, markerPrefix)
+	if err != nil {
 		return err
 	}
-	return (&Pruned{indexes: indexes}).sweepSlots(ctx, e.in, e.now, remove)
+	if len(markers)+len(indexes) == 0 {
+		indexes = nil
+	}
+	_, err = e.sweeper.removePacks(ctx, orphans, indexes)
+	return err
 }
 
 // sweepSegments removes the expired segments, and takes the packs of all others out of orphans.
@@ -160,7 +171,10 @@ func (e *expiry) sweepSegments(ctx context.Context, orphans map[string]Object) e
 			case err != nil:
 				return err
 			case s.Scheduled && s.ClusterID == e.cluster && e.base != nil && s.before(e.base):
-				return removeObject(ctx, e.in, o.Name)
+				gone := e.sweeper.removeSegment(ctx, s)
+				if gone {
+					return nil
+				}
 			}
 			mu.Lock()
 			defer mu.Unlock()
@@ -171,12 +185,4 @@ func (e *expiry) sweepSegments(ctx context.Context, orphans map[string]Object) e
 		})
 	}
 	return all.Wait()
-}
-
-// removeObject deletes an object unless it is gone already.
-func removeObject(ctx context.Context, in Storage, name string) error {
-	if err := in.Delete(ctx, name); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("remove %s: %w", name, err)
-	}
-	return ctx.Err()
 }

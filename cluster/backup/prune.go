@@ -7,7 +7,6 @@ import (
 	"maps"
 	"slices"
 	"strings"
-	"sync/atomic"
 	"time"
 )
 
@@ -16,93 +15,43 @@ type Pruned struct {
 	Backups  []*Manifest // newest first
 	Segments []*Segment
 	Packs    []string // object names, except those in slot directories, which can be too many
-	Bytes    int64    // of all packs
+	Space
 	// Lost has, by cluster, the ranges of time that were restorable and no longer are.
 	Lost map[string][]Interval
 	// Unrestorable are the remaining backups that cannot be restored.
 	Unrestorable []Entry
 
-	indexes map[uint32][]Pack // of the remaining backups; nil if there are no slot directories
+	usesSlots bool // the location may have slot directories
 }
 
 // Prune removes the backups that keep does not select, their changes, and unreferenced packs. With
 // dry it only reports them. It removes nothing from a location without a restorable backup; if
-// there is no backup at all, the error is ErrNone.
+// there is no backup at all, the error is ErrNone. If some deletes fail, it returns both a result and an error.
 func Prune(ctx context.Context, in Storage, keep Keep, dry bool) (*Pruned, error) {
-	now := time.Now()
-	plan, err := planPrune(ctx, in, keep, now)
+	sweep := newSweeper(in, time.Now())
+	sweep.dry, sweep.freeNow = dry, keep.FreeNow
+	var plan *Pruned
+	c, err := OpenCatalog(ctx, in)
+	if err == nil {
+		plan, err = planPrune(ctx, c, keep, sweep.now)
+	}
 	if err != nil {
 		return nil, fmt.Errorf("nothing was removed: %w", err)
 	}
-	remove := func(name string) error {
-		if dry {
-			return nil
-		}
-		return removeObject(ctx, in, name)
+	// Packs go last, so that nothing refers to a removed one after an interruption or a failed delete.
+	plan.Backups = slices.DeleteFunc(plan.Backups, func(m *Manifest) bool { return !sweep.removeBackup(ctx, m) })
+	plan.Segments = slices.DeleteFunc(plan.Segments, func(s *Segment) bool { return !sweep.removeSegment(ctx, s) })
+	var indexes map[uint32][]Pack
+	if plan.usesSlots {
+		indexes = indexesBySlot(c.indexesExcept(plan.Backups))
 	}
-	// Packs go last, so that an interruption leaves nothing that refers to a removed one.
-	for _, m := range plan.Backups {
-		if err := remove(manifestPrefix + m.ID + manifestSuffix); err != nil {
-			return nil, err
-		}
-	}
-	for _, s := range plan.Segments {
-		if err := remove(segmentPrefix + s.ID + manifestSuffix); err != nil {
-			return nil, err
-		}
-	}
-	for _, name := range plan.Packs {
-		if err = errors.Join(err, remove(name)); ctx.Err() != nil {
-			break
-		}
-	}
-	return plan, errors.Join(err, plan.sweepSlots(ctx, in, now, remove))
+	plan.Packs, err = sweep.removePacks(ctx, plan.orphans(c), indexes)
+	plan.Space = sweep.space
+	return plan, errors.Join(sweep.err(), err)
 }
 
-// sweepSlots removes the packs in slot directories that no remaining index lists. It skips a slot
-// with an unreadable index, whose packs are unknown.
-func (p *Pruned) sweepSlots(ctx context.Context, in Storage, now time.Time, remove func(name string) error) error {
-	if p.indexes == nil {
-		return nil
-	}
-	var bytes atomic.Int64
-	defer func() { p.Bytes += bytes.Load() }()
-	return eachSlot(ctx, allSlots(), func(ctx context.Context, slot uint32) error {
-		dir := dirOf(in, slot)
-		orphans, err := takeInventory(ctx, dir)
-		if err != nil {
-			return err
-		}
-		for _, index := range p.indexes[slot] {
-			packs, err := index.listed(ctx, in)
-			if isDamage(err) {
-				return nil
-			} else if err != nil {
-				return err
-			}
-			for _, pack := range packs {
-				delete(orphans.listed, pack.name())
-			}
-		}
-		for _, o := range orphans.listed {
-			if now.Sub(o.Modified) < orphanAge {
-				continue
-			}
-			if err := remove(dir.prefix + o.Name); err != nil {
-				return err
-			}
-			bytes.Add(o.Bytes)
-		}
-		return nil
-	})
-}
-
-// planPrune decides what to remove. now must be from before the location is read.
-func planPrune(ctx context.Context, in Storage, keep Keep, now time.Time) (*Pruned, error) {
-	c, err := OpenCatalog(ctx, in)
-	if err != nil {
-		return nil, err
-	}
+// planPrune decides which backups and segments to remove. now must be from before the location was read.
+func planPrune(ctx context.Context, c *Catalog, keep Keep, now time.Time) (*Pruned, error) {
 	if len(c.manifests) == 0 {
 		return nil, ErrNone
 	}
@@ -118,7 +67,7 @@ func planPrune(ctx context.Context, in Storage, keep Keep, now time.Time) (*Prun
 	if err != nil {
 		return nil, err
 	}
-	plan := &Pruned{Lost: make(map[string][]Interval)}
+	plan := &Pruned{Lost: make(map[string][]Interval), usesSlots: slots}
 	for _, cluster := range c.clusters() {
 		h := c.history(cluster)
 		gone, err := checkedSurplus(ctx, c, h, keep, now)
@@ -137,10 +86,6 @@ func planPrune(ctx context.Context, in Storage, keep Keep, now time.Time) (*Prun
 		return nil, fmt.Errorf("no backup is restorable: %w", plan.Unrestorable[0].Problem)
 	}
 	slices.SortFunc(plan.Backups, func(a, b *Manifest) int { return strings.Compare(b.ID, a.ID) })
-	plan.addOrphans(c, now)
-	if slots {
-		plan.indexes = indexesBySlot(c.indexesExcept(plan.Backups))
-	}
 	return plan, nil
 }
 
@@ -201,9 +146,9 @@ func (h *history) without(gone []*Manifest) *history {
 	return left
 }
 
-// addOrphans adds the packs that nothing will refer to. Young ones may belong to a backup in
-// progress, and those written within an hour of an unreadable segment may belong to it.
-func (p *Pruned) addOrphans(c *Catalog, now time.Time) {
+// orphans returns the packs that nothing refers to any more. It omits those written within an hour of an
+// unreadable segment, which may belong to it.
+func (p *Pruned) orphans(c *Catalog) map[string]Object {
 	orphans, backups, segments := maps.Clone(c.packs.listed), setOf(p.Backups), setOf(p.Segments)
 	keep := func(packs []Pack) {
 		for _, pack := range packs {
@@ -223,12 +168,8 @@ func (p *Pruned) addOrphans(c *Catalog, now time.Time) {
 			keep(s.value.Packs)
 		}
 	}
-	for _, o := range orphans {
-		if now.Sub(o.Modified) >= orphanAge && !slices.ContainsFunc(unreadable, o.mayBelongTo) {
-			p.Packs, p.Bytes = append(p.Packs, o.Name), p.Bytes+o.Bytes
-		}
-	}
-	slices.Sort(p.Packs)
+	maps.DeleteFunc(orphans, func(_ string, o Object) bool { return slices.ContainsFunc(unreadable, o.mayBelongTo) })
+	return orphans
 }
 
 // mayBelongTo reports whether an unreadable segment from the given time may refer to a pack.

@@ -33,6 +33,17 @@ func (s *shelf) readReceipts(listed []Object) {
 	}
 }
 
+// packsWithReceipts returns the packs that the receipts among some objects name, for any cluster and key.
+func packsWithReceipts(objects map[string]Object) map[string]bool {
+	packs := make(map[string]bool)
+	for name := range objects {
+		if parts := strings.Split(name, "-"); len(parts) == 4 {
+			packs[packPrefix+parts[2]] = true
+		}
+	}
+	return packs
+}
+
 // dropReceipts removes those whose names begin with a prefix, once there is a manifest.
 func dropReceipts(ctx context.Context, in Storage, prefix string) error {
 	objects, err := in.List(ctx, packPrefix)

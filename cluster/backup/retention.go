@@ -19,6 +19,8 @@ type Keep struct {
 	Within time.Duration
 	// NoRead trusts the listing, instead of reading the backup that replaces the removed ones.
 	NoRead bool
+	// FreeNow removes unreferenced packs of any age. Nothing may write to the location meanwhile.
+	FreeNow bool
 }
 
 // ParseKeep reads a list such as "24h,7d,4w,6m". Hours set Keep.Within.

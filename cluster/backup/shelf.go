@@ -80,7 +80,7 @@ func (s *shelf) store(ctx context.Context, pack *Pack, data []byte, padding stri
 	if err := s.to.Put(ctx, pack.name(), data); err != nil {
 		return 0, fmt.Errorf("write %s: %w", pack.name(), err)
 	}
-	if pack.Of != "" { // it is encrypted or salted
+	if pack.hasUniqueName() {
 		return pack.Bytes, s.to.Put(ctx, s.receipt(pack), nil)
 	}
 	return pack.Bytes, nil

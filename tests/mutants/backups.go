@@ -32,7 +32,7 @@ var backups = []Mutant{
 	{
 		Name:  "prune-guesses-at-a-lost-index",
 		Bug:   "Prune removes the packs of an index that is only temporarily unreadable (BK2).",
-		Edits: []Edit{{File: "cluster/backup/prune.go", Old: "if isDamage(err) {\n\t\t\t\treturn nil", New: "if isDamage(err) {\n\t\t\t\tcontinue"}},
+		Edits: []Edit{{File: "cluster/backup/sweep.go", Old: "if isDamage(err) {\n\t\t\treturn nil", New: "if isDamage(err) {\n\t\t\tcontinue"}},
 		Suite: []string{"backup-ranges"},
 	},
 	{

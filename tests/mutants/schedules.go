@@ -23,7 +23,13 @@ var schedules = []Mutant{
 	{
 		Name:  "expiry-trusts-listings",
 		Bug:   "A corrupt backup replaces the last intact one (BS3).",
-		Edits: []Edit{{File: "cluster/backup/expire.go", Old: "err = e.checkReplacement(ctx, m); err == nil", New: "err == nil"}},
+		Edits: []Edit{{File: "cluster/backup/expire.go", Old: "err = e.checkReplacement(ctx, m); err != nil", New: "err != nil"}},
+		Suite: []string{"expiry"},
+	},
+	{
+		Name:  "pruning-ignores-receipts",
+		Bug:   "A pack is removed although a running backup may reuse it through its receipt (BS2).",
+		Edits: []Edit{{File: "cluster/backup/sweep.go", Old: "packsWithReceipts(orphans)", New: "packsWithReceipts(nil)"}},
 		Suite: []string{"expiry"},
 	},
 	{

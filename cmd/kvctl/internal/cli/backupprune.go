@@ -14,9 +14,9 @@ import (
 )
 
 type pruneFlags struct {
-	from, keep, within string
-	last               int
-	dry, noRead        bool
+	from, keep, within   string
+	last                 int
+	dry, noRead, freeNow bool
 }
 
 func (a *app) pruneBackupsCommand() *cobra.Command {
@@ -33,8 +33,12 @@ of these options selects it. They apply to each cluster separately.
   --keep-last 7      the 7 newest backups
 
 The newest restorable backup is always kept, and it is checked for corruption before others are
-removed. A damaged backup never replaces a restorable one. Unreferenced packs are removed when they
-are 2 days old, since younger ones may belong to a backup in progress. Other files are left alone.
+removed. A damaged backup never replaces a restorable one. Other files are left alone.
+
+Scheduled and encrypted backups free their space at once. Any other unreferenced pack stays until it
+is 2 days old, since a backup in progress may use it; --dry-run shows how much that is. --free-now
+removes those packs too. Use it only while no schedule, kvctl backup create or kvctl backup follow
+writes to the location, or what they are writing may not be restorable.
 
 The ids of the removed backups are printed; -o json prints the fields of kvctl backup list. Times
 that can no longer be restored are reported on standard error.`,
@@ -53,6 +57,7 @@ that can no longer be restored are reported on standard error.`,
 	cmd.Flags().StringVar(&f.within, "keep-within", "", "keep every point in time of this period, such as 36h, 7d or 2w")
 	cmd.Flags().IntVar(&f.last, "keep-last", 0, "number of newest backups to keep")
 	cmd.Flags().BoolVar(&f.noRead, "no-read", false, "do not read the newest backup's packs to check them for corruption")
+	cmd.Flags().BoolVar(&f.freeNow, "free-now", false, "also remove recent unreferenced packs; nothing may be writing to the location")
 	cmd.Flags().BoolVar(&f.dry, "dry-run", false, "only print what would be removed")
 	return cmd
 }
@@ -76,7 +81,7 @@ func (f *pruneFlags) policy(cmd *cobra.Command) (keep backup.Keep, err error) {
 	if keep == (backup.Keep{}) {
 		return keep, usageErrorf("", "one of --keep, --keep-within and --keep-last is required")
 	}
-	keep.NoRead = f.noRead
+	keep.NoRead, keep.FreeNow = f.noRead, f.freeNow
 	return keep, nil
 }
 
@@ -89,10 +94,12 @@ func (a *app) pruneBackups(ctx context.Context, place string, keep backup.Keep, 
 	if errors.Is(err, backup.ErrNone) {
 		return noBackups(place)
 	}
+	if done != nil { // also if some deletes have failed
+		defer a.notePruned(done, dry)
+	}
 	if err != nil {
 		return damageOf(err)
 	}
-	defer a.notePruned(done, dry)
 	lines := []backupLine{}
 	for _, m := range done.Backups {
 		lines = append(lines, lineOf(m))
@@ -118,6 +125,10 @@ func (a *app) notePruned(done *backup.Pruned, dry bool) {
 	}
 	a.note("%d backups %s removed, along with %s of packs and %d change segments",
 		len(done.Backups), were, humanize.IBytes(uint64(done.Bytes)), len(done.Segments))
+	if done.Deferred > 0 {
+		a.note("%s of unreferenced packs stay, because a backup in progress may use them; prune again after %s, "+
+			"or with --free-now while nothing writes to the location", humanize.IBytes(uint64(done.Deferred)), done.DeferredUntil.UTC().Format(time.RFC3339))
+	}
 	for _, cluster := range slices.Sorted(maps.Keys(done.Lost)) {
 		for _, lost := range done.Lost[cluster] {
 			a.note("times between %s and %s %s restorable for cluster %s (see --keep-within)",

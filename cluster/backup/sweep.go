@@ -1,0 +1,197 @@
+package backup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/ringfort/ringfort/internal/kverr"
+)
+
+// maxFailedDeletes is the number of consecutive failures after which a store is taken to refuse all deletes.
+const maxFailedDeletes = 100
+
+// Space says what has become of the unreferenced packs.
+type Space struct {
+	Bytes int64 // of those that were removed
+	// Deferred is the size of those that a running backup might use. All can be removed at DeferredUntil.
+	Deferred      int64
+	DeferredUntil time.Time
+}
+
+// A sweeper deletes objects for Prune and Expire, and continues if some cannot be deleted. It is safe
+// for concurrent use.
+//
+// An unreferenced pack stays for orphanAge, because a running backup may have written or found it. The
+// exception is a retired pack: a salted or encrypted one whose backup or segment was just removed. Its
+// name is never produced again, so a backup can find it only in the newest manifest or a receipt (BS2).
+type sweeper struct {
+	in      Storage
+	now     time.Time
+	dry     bool
+	freeNow bool // no backup is running
+
+	mu             sync.Mutex
+	retired        map[string]bool // by object name
+	retiredIndexes map[uint32][]Pack
+	space          Space
+	firstFailure   error
+	failed, streak int
+	gaveUp         bool
+}
+
+func newSweeper(in Storage, now time.Time) *sweeper {
+	return &sweeper{in: in, now: now, retired: make(map[string]bool), retiredIndexes: make(map[uint32][]Pack)}
+}
+
+// remove reports whether the object is gone.
+func (s *sweeper) remove(ctx context.Context, name string) bool {
+	if s.dry {
+		return true
+	}
+	if s.hasGivenUp() {
+		return false
+	}
+	err := ctx.Err()
+	if err == nil {
+		err = s.in.Delete(ctx, name)
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if err == nil || errors.Is(err, fs.ErrNotExist) {
+		s.streak = 0
+		return true
+	}
+	if s.failed == 0 {
+		s.firstFailure = fmt.Errorf("remove %s: %w", name, err)
+	}
+	s.failed++
+	s.streak++
+	unreachable := errors.Is(err, kverr.Unavailable) || errors.Is(err, context.DeadlineExceeded)
+	if unreachable || s.streak >= maxFailedDeletes || ctx.Err() != nil {
+		s.gaveUp = true
+	}
+	return false
+}
+
+func (s *sweeper) hasGivenUp() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.gaveUp
+}
+
+// err describes the failed deletes.
+func (s *sweeper) err() error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.failed > 1 {
+		return fmt.Errorf("%d deletes failed, starting with: %w", s.failed, s.firstFailure)
+	}
+	return s.firstFailure
+}
+
+// removeBackup deletes a manifest, and reports whether it is gone.
+func (s *sweeper) removeBackup(ctx context.Context, m *Manifest) bool {
+	if !s.remove(ctx, manifestPrefix+m.ID+manifestSuffix) {
+		return false
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, p := range m.packs() {
+		s.retired[p.name()] = p.hasUniqueName()
+		if p.isIndex() && !slices.Contains(s.retiredIndexes[p.Slot], p) {
+			s.retiredIndexes[p.Slot] = append(s.retiredIndexes[p.Slot], p)
+		}
+	}
+	return true
+}
+
+// removeSegment deletes a segment, and reports whether it is gone.
+func (s *sweeper) removeSegment(ctx context.Context, segment *Segment) bool {
+	if !s.remove(ctx, segmentPrefix+segment.ID+manifestSuffix) {
+		return false
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, p := range segment.Packs {
+		s.retired[p.name()] = segment.Scheduled || segment.ToKey != ""
+	}
+	return true
+}
+
+// removePacks follows all other removals. It takes the unreferenced objects in packs/, and the indexes of
+// the remaining backups, which are nil without slot directories. It returns what it removed from packs/.
+func (s *sweeper) removePacks(ctx context.Context, orphans map[string]Object, indexes map[uint32][]Pack) (removed []string, err error) {
+	if indexes != nil { // first, because it reads the indexes among the orphans
+		err = eachSlot(ctx, allSlots(), func(ctx context.Context, slot uint32) error { return s.sweepSlot(ctx, slot, indexes[slot]) })
+	}
+	return s.removeOrphans(ctx, "", orphans, s.retired), err
+}
+
+// sweepSlot removes the packs in a slot directory that no remaining index lists. It does nothing if such
+// an index is unreadable, because its packs are unknown.
+func (s *sweeper) sweepSlot(ctx context.Context, slot uint32, remaining []Pack) error {
+	if s.hasGivenUp() {
+		return nil
+	}
+	dir := dirOf(s.in, slot)
+	orphans, err := takeInventory(ctx, dir)
+	if err != nil {
+		return err
+	}
+	for _, index := range remaining {
+		packs, err := index.listed(ctx, s.in)
+		if isDamage(err) {
+			return nil
+		} else if err != nil {
+			return err
+		}
+		for _, p := range packs {
+			delete(orphans.listed, p.name())
+		}
+	}
+	retired := make(map[string]bool)
+	for _, index := range except(s.retiredIndexes[slot], remaining) {
+		packs, err := index.listed(ctx, s.in)
+		if err != nil && !isDamage(err) {
+			return err
+		}
+		for _, p := range packs {
+			retired[p.name()] = p.hasUniqueName()
+		}
+	}
+	s.removeOrphans(ctx, dir.prefix, orphans.listed, retired)
+	return nil
+}
+
+// removeOrphans removes those unreferenced objects of a directory that no running backup can use.
+func (s *sweeper) removeOrphans(ctx context.Context, dir string, orphans map[string]Object, retired map[string]bool) (removed []string) {
+	offered := packsWithReceipts(orphans)
+	for _, o := range orphans {
+		due := o.Modified.Add(orphanAge)
+		unused := s.freeNow || !s.now.Before(due) || retired[o.Name] && !offered[o.Name]
+		switch {
+		case !unused:
+			s.count(Space{Deferred: o.Bytes, DeferredUntil: due})
+		case s.remove(ctx, dir+o.Name):
+			s.count(Space{Bytes: o.Bytes})
+			removed = append(removed, o.Name)
+		}
+	}
+	slices.Sort(removed)
+	return removed
+}
+
+func (s *sweeper) count(more Space) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.space.Bytes += more.Bytes
+	s.space.Deferred += more.Deferred
+	if more.DeferredUntil.After(s.space.DeferredUntil) {
+		s.space.DeferredUntil = more.DeferredUntil
+	}
+}
