@@ -8,9 +8,9 @@ import (
 	"time"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
-	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
 	"github.com/ringfort/ringfort/cluster/backup"
 	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/internal/wake"
 )
 
 const (
@@ -19,14 +19,9 @@ const (
 	maxRetry = 5 * time.Minute
 	// verifyEvery is how often the last backup is checked while the next one is not due.
 	verifyEvery = time.Hour
-	// Pruning reads every manifest, so it runs only prunesPerPeriod times per retention period, but
-	// at least daily.
-	prunesPerPeriod = 24
-	// After a failure, pruning waits pruneBackoff times as long as the attempt has delayed the backups.
-	pruneBackoff = 10
 )
 
-// backUp creates, verifies and prunes backups until ctx ends. Missed backups are not made up for.
+// backUp creates and verifies backups until ctx ends. Missed backups are not made up for.
 func (r *runner) backUp(ctx context.Context) {
 	every := micros(r.entry.GetSchedule().GetEveryUs())
 	for retry := minRetry; ctx.Err() == nil; {
@@ -36,13 +31,13 @@ func (r *runner) backUp(ctx context.Context) {
 			}
 		} else if _, err := r.Create(ctx, r.options()); err != nil {
 			if !errors.Is(err, kverr.Unavailable) && !errors.Is(err, errNoMarker) && !errors.Is(err, errNoResponse) {
-				r.prune(ctx) // the location may be full, which every store reports differently
+				wake.Up(r.pruning) // the location may be full, which every store reports differently
 			}
 			pause(ctx, retry, nil)
 			retry = max(minRetry, min(2*retry, every, maxRetry))
 		} else {
 			retry = minRetry
-			r.prune(ctx)
+			wake.Up(r.pruning)
 		}
 	}
 }
@@ -111,35 +106,5 @@ func (r *runner) verifyLast(ctx context.Context) {
 	}
 	if err != nil {
 		r.conclude(ctx, taskBackup, fmt.Errorf("verify backup %s: %w", id, err))
-	}
-}
-
-// prune removes expired backups if that is due.
-func (r *runner) prune(ctx context.Context) {
-	keep := micros(r.entry.GetSchedule().GetKeepUs())
-	if p, _ := r.report(); keep == 0 || r.since(p.GetPrunedUs()) < min(keep/prunesPerPeriod, 24*time.Hour) {
-		return
-	}
-	removed, began := 0, r.o.Clock.Mono()
-	if began < r.pruneAfter {
-		return
-	}
-	to, err := r.open(ctx)
-	if err == nil {
-		removed, err = backup.Expire(ctx, to, r.o.Map().ClusterID(), keep, r.now())
-	}
-	if r.conclude(ctx, taskPrune, err); err == nil {
-		r.o.Logger.Info("pruned the scheduled backups", "removed", removed)
-		r.update(func(p *adminv1.BackupProgress) { p.PrunedUs = r.now().UnixMicro() })
-	} else {
-		now := r.o.Clock.Mono()
-		r.pruneAfter = now + pruneBackoff*(now-began)
-	}
-}
-
-// pruneIfKeepChanged makes pruning due in next if its progress stems from another retention period.
-func pruneIfKeepChanged(was, next *peerv1.BackupJob) {
-	if was.GetSchedule().GetKeepUs() != next.GetSchedule().GetKeepUs() {
-		next.Progress.PrunedUs = 0
 	}
 }

@@ -3,6 +3,7 @@ package backupjob
 import (
 	"context"
 	"errors"
+	"fmt"
 	"strings"
 	"time"
 
@@ -50,8 +51,39 @@ func (r *runner) follow(ctx context.Context) error {
 	defer c.Close() // it has written nothing
 	return backup.Follow(ctx, r.cluster(), c, to, backup.FollowOptions{
 		Options: r.options(), ClusterID: m.ClusterID(), Now: r.now, Schedule: r,
-		Every: min(segmentEvery, micros(r.entry.GetSchedule().GetEveryUs())),
+		Every: r.segmentInterval(),
 	})
+}
+
+func (r *runner) segmentInterval() time.Duration {
+	return min(segmentEvery, micros(r.entry.GetSchedule().GetEveryUs()))
+}
+
+// stallLimit allows for one late segment and for retries.
+func (r *runner) stallLimit() time.Duration { return 2*r.segmentInterval() + time.Minute }
+
+func (r *runner) stalledLocked() bool { return r.o.Clock.Mono()-r.recordedAt > r.stallLimit() }
+
+// watchRecording reports a recording that neither advances nor fails, because it waits for the location
+// or for a shard.
+func (r *runner) watchRecording(ctx context.Context) {
+	for ctx.Err() == nil {
+		if r.stalledUnnoticed() {
+			r.conclude(ctx, taskChanges, fmt.Errorf("the recording has not advanced for more than %s; it needs the location and every shard", r.stallLimit()))
+		}
+		pause(ctx, followRetry, nil)
+	}
+}
+
+func (r *runner) stalledUnnoticed() bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	p := r.progress
+	awaitsFirstBackup := p.GetChangesUntilUs() == 0 && (p.GetLast() == nil || p.GetRunningSinceUs() != 0)
+	if awaitsFirstBackup {
+		r.recordedAt = r.o.Clock.Mono()
+	}
+	return r.stalledLocked() && p.GetFailures()[taskChanges] == ""
 }
 
 // Context implements backup.Schedule.
@@ -76,6 +108,10 @@ func (r *runner) Gap(reason string) {
 func (r *runner) Recorded(until time.Time) {
 	r.mu.Lock() // not update: a busy cluster fills many segments between two renewals
 	defer r.mu.Unlock()
-	r.progress.ChangesUntilUs = max(0, until.UnixMicro())
-	delete(r.progress.Failures, taskChanges)
+	if micros := max(0, until.UnixMicro()); micros != r.progress.ChangesUntilUs {
+		r.progress.ChangesUntilUs, r.recordedAt = micros, r.o.Clock.Mono()
+	}
+	if !r.stalledLocked() { // The changes of the other shards are still saved while one is unavailable.
+		delete(r.progress.Failures, taskChanges)
+	}
 }

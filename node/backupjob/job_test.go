@@ -41,6 +41,17 @@ type site struct {
 		suspended atomic.Int64    // for how long it has been
 	}
 	uploading atomic.Pointer[func(node int)] // is called before each pack
+	hanging   atomic.Pointer[operation]      // waits as long as it is stored here
+}
+
+// operation selects either the puts or the other requests for the names with a prefix.
+type operation struct {
+	prefix string
+	put    bool
+}
+
+func (o *operation) matches(name string, put bool) bool {
+	return o != nil && o.put == put && strings.HasPrefix(name, o.prefix)
 }
 
 type suspendedClock struct {
@@ -66,6 +77,11 @@ func inSite(t *testing.T, o nodetest.Options, test func(*site)) {
 
 func (s *site) environment(i int) backupjob.Environment {
 	before := func(ctx context.Context, name string, put bool) error {
+		for s.hanging.Load().matches(name, put) {
+			if err := clock.Sleep(ctx, time.Second); err != nil {
+				return err
+			}
+		}
 		if s.down.Load() {
 			return kverr.New(kverr.Unavailable, "the store is down")
 		}

@@ -34,21 +34,25 @@ type runner struct {
 	entry    *peerv1.BackupJob // as of the start
 	expires  atomic.Int64      // of the lease, by Clock.Boot, which also counts a suspension
 	creating chan struct{}     // full during a backup
+	pruning  chan struct{}     // wakes pruneWhenDue
 	aborted  context.Context   // ends flushTime after the tasks were asked to stop
 	stop     func()            // returns when they have
 
 	// unavailable counts the backups in a row that have failed with an error of that kind.
 	unavailable atomic.Int32
-	// pruneAfter is the end of the pause after a failed pruning, by Clock.Mono. Only backUp uses it.
-	pruneAfter time.Duration
 
 	mu       sync.Mutex
 	progress *adminv1.BackupProgress
 	cut      []byte
+	// recordedAt is when the recording of changes last advanced or could begin, by Clock.Mono.
+	recordedAt time.Duration
 }
 
 func startRunner(ctx context.Context, j *Job, entry *peerv1.BackupJob, expires time.Duration) *runner {
-	r := &runner{Job: j, entry: entry, creating: make(chan struct{}, 1), progress: proto.CloneOf(entry.GetProgress()), cut: entry.GetCut()}
+	r := &runner{
+		Job: j, entry: entry, creating: make(chan struct{}, 1), pruning: make(chan struct{}, 1),
+		progress: proto.CloneOf(entry.GetProgress()), cut: entry.GetCut(), recordedAt: j.o.Clock.Mono(),
+	}
 	r.expires.Store(int64(expires))
 	if entry.GetSchedule().GetKeepUs() == 0 {
 		delete(r.progress.Failures, taskPrune)
@@ -64,9 +68,13 @@ func startRunner(ctx context.Context, j *Job, entry *peerv1.BackupJob, expires t
 	}
 	if entry.GetSchedule().GetContinuous() {
 		tasks.Go(func() { r.recordChanges(ctx) })
+		tasks.Go(func() { r.watchRecording(ctx) })
 	} else {
 		r.progress.ChangesUntilUs = 0
 		delete(r.progress.Failures, taskChanges)
+	}
+	if entry.GetSchedule().GetKeepUs() != 0 {
+		tasks.Go(func() { r.pruneWhenDue(ctx) })
 	}
 	tasks.Go(func() { r.backUp(ctx) })
 	return r
