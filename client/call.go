@@ -356,6 +356,19 @@ func (l *limits) adopt(h announcedLimits) {
 	l.frame.Store(cmp.Or(int64(h.GetMaxFrameBytes()), defaultMaxFrame))
 }
 
+// commandFrame has room for the largest element of a collection, 4 MiB, in a transaction with its key.
+// Every node that has collections accepts such a frame, whichever limit it announces.
+const commandFrame = 4<<20 + 64<<10
+
+// frameLimit returns the largest frame that a call may need. A restore must be able to write any element.
+func (l *limits) frameLimit(c *call) int {
+	limit := int(l.frame.Load())
+	if then := c.txn.GetThen(); len(then) > 0 && then[0].GetKind() == verbs[verbCommand].kind {
+		return max(limit, commandFrame)
+	}
+	return limit
+}
+
 // keyLimit returns the longest key that an operation may name. A node's limit applies only to
 // operations that can create a key, so keys written under a higher limit remain accessible.
 func (l *limits) keyLimit(op verb) int64 {
@@ -392,7 +405,7 @@ func (d *driver) checkSizes(ctx context.Context) {
 		if err == nil {
 			err = limits.check(c.verb, c.verb, string(c.key), c.largestValue())
 		}
-		if size, limit := frameCost(c), int(limits.frame.Load()); err == nil && size > limit {
+		if size, limit := frameCost(c), limits.frameLimit(c); err == nil && size > limit {
 			err = tooLarge(c.verb, string(c.key), "the request has about %d bytes, the limit is %d; nothing was sent, so send less at a time", size, limit)
 		}
 		if err != nil {
