@@ -53,7 +53,7 @@ func (t *Txn) fill(c *call) {
 		c.key = append(c.key[:0], b.key...)
 		c.multiSlot, pb.CrossSlot = b.multiSlot, b.multiSlot
 		c.txn, c.txnBytes = pb, proto.Size(pb)
-		if size, limit := frameCost(c), int(t.client.limits.frame.Load()); size > limit {
+		if size, limit := frameCost(c), t.client.limits.frameLimit(c); size > limit {
 			b.refuse(tooLarge(t.verb, b.key, "the transaction has up to %d bytes, the limit is %d", size, limit))
 		}
 	}

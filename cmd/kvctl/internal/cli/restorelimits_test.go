@@ -7,6 +7,9 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/ringfort/ringfort/internal/collection"
+	"github.com/ringfort/ringfort/internal/collectionclient"
 )
 
 func (s site) wantSetting(name, want string) {
@@ -14,6 +17,29 @@ func (s site) wantSetting(name, want string) {
 	if got := strings.TrimSpace(s.kvctl("settings", "get", name)); got != want {
 		s.Errorf("%s is %s, want %s", name, got, want)
 	}
+}
+
+func TestTheLargestStreamEntryIsRestoredAndImported(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, dir, key := newSite(t, 1), t.TempDir(), strings.Repeat("k", 4096)
+		args := [][]byte{[]byte("1-1")}
+		for range 4 {
+			args = append(args, []byte("f"), []byte(strings.Repeat("v", collection.MaxElementBytes/4-10)))
+		}
+		s.kvctl("settings", "set", "max-value-bytes", "5MiB")
+		synctest.Wait()
+		s.must(collectionclient.Run(t.Context(), s.kv, key, collection.NewCommand("xadd", args...)))
+		s.kvctl("settings", "reset", "max-value-bytes")
+		want := s.kvctl("export")
+		s.kvctl("backup", "create", "--to", dir)
+
+		s.kvctl("del", key)
+		s.kvctl("backup", "restore", "--from", dir, "--if-absent")
+		s.wantLines(want)
+		s.kvctl("del", key)
+		s.load(exitOK, want)
+		s.wantLines(want)
+	})
 }
 
 func TestARestoreAcceptsWhatALaterLimitAllowed(t *testing.T) {
