@@ -5,6 +5,7 @@ import (
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/internal/collection"
+	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/node/resp/glob"
 	"github.com/ringfort/ringfort/node/resp/protocol"
 	"github.com/ringfort/ringfort/shardmap"
@@ -14,8 +15,7 @@ import (
 
 const kindCollection = kvv1.OperationKind_OPERATION_KIND_COLLECTION
 
-var errNoCollections = protocol.Errorf("UNSUPPORTED hashes, lists, sets, sorted sets and streams require cluster version %d: "+
-	"finish the upgrade first", shardmap.CollectionLevel)
+var errNoCollections = protocol.Errorf("UNSUPPORTED %s", feature.Collections.Requirement())
 
 // Collections returns the commands on hashes, lists, sets, sorted sets and streams.
 func Collections() (all []*Command) {
