@@ -93,7 +93,7 @@ func (s *Report) backupWarnings(status *adminv1.BackupStatus) []Problem {
 	failures := status.GetProgress().GetFailures()
 	for _, task := range slices.Sorted(maps.Keys(failures)) {
 		warn(BackupFailing, nil, fmt.Sprintf("the schedule's %s task has failed: %s", task, failures[task]),
-			"remove the cause; the cluster retries automatically, but a full location may need kvctl backup prune")
+			"remove the cause; the cluster retries automatically, and for a full location kvctl backup prune --dry-run shows what can be freed")
 	}
 	var ids, labels []string
 	for _, n := range s.Nodes {
