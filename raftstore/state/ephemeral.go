@@ -14,7 +14,7 @@ import (
 // Package ephemeral decides when one has run out.
 
 // Bounds of a shard's ephemeral keys. Like those of the request table, they decide what is applied.
-// A merge may exceed them.
+// A merge may exceed them, and so may several users together (see Rules.exceeds).
 const (
 	MaxEphemeralKeys     = 32 << 10
 	MaxEphemeralKeyBytes = 4 << 20 // of the keys alone, since values are not kept in memory
@@ -63,20 +63,33 @@ func (m *Machine) Registrations() iter.Seq[*Registration] { return maps.Values(m
 type registrations struct {
 	byKey   map[string]*Registration
 	bytes   int
+	shares  map[Owner]ephemeralShare // of the users that have a key
 	changes []RegistrationChange
 }
 
 func (s *registrations) add(r *Registration) {
 	if s.byKey == nil {
-		s.byKey = make(map[string]*Registration)
+		s.byKey, s.shares = make(map[string]*Registration), make(map[Owner]ephemeralShare)
 	}
 	s.byKey[r.Key] = r
-	s.bytes += len(r.Key)
+	s.count(r.Owner.User, 1, len(r.Key))
 }
 
-// hasRoom reports whether a key may be registered.
-func (s *registrations) hasRoom(key []byte) bool {
-	return len(s.byKey) < MaxEphemeralKeys && s.bytes+len(key) <= MaxEphemeralKeyBytes || s.byKey[string(key)] != nil
+func (s *registrations) count(user Owner, keys, bytes int) {
+	s.bytes += bytes
+	share := s.shares[user]
+	s.shares[user] = ephemeralShare{share.keys + keys, share.bytes + bytes}
+	if share.keys+keys == 0 {
+		delete(s.shares, user)
+	}
+}
+
+// hasRoom reports whether the key of an ephemeral put may be registered.
+func (s *registrations) hasRoom(op *Op, rules Rules) bool {
+	own := s.shares[op.KeyOwner.User]
+	full := rules.isFull(len(s.byKey), own.keys, MaxEphemeralKeys) ||
+		rules.exceeds(s.bytes+len(op.Key), own.bytes+len(op.Key), MaxEphemeralKeyBytes)
+	return !full || s.byKey[string(op.Key)] != nil
 }
 
 // owns reports whether the key of an operation belongs to the operation's owner.
@@ -110,7 +123,7 @@ func (m *Machine) unregister(w Writer, key []byte) error {
 		return nil
 	}
 	delete(m.ephemeral.byKey, r.Key)
-	m.ephemeral.bytes -= len(r.Key)
+	m.ephemeral.count(r.Owner.User, -1, -len(r.Key))
 	m.ephemeral.changes = append(m.ephemeral.changes, RegistrationChange{Registration: r, Ended: true})
 	m.key = appendRegistrationKey(m.key[:0], m.record.Arc.From, r.Key)
 	return w.Delete(m.key)

@@ -59,6 +59,11 @@ func drawOwnedOp(t *rapid.T) Op {
 // check compares the model with the values, and with the registrations in memory and on disk.
 func (keys ownedKeys) check(t *rapid.T, s store, machines ...*Machine) {
 	for _, m := range machines {
+		if wrong := wrongShares(m); wrong != "" {
+			t.Fatal(wrong)
+		}
+	}
+	for _, m := range machines {
 		arc := m.Record().Arc
 		loaded, _, err := Load(s, arc.From)
 		if err != nil {

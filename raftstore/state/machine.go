@@ -258,7 +258,7 @@ func (m *Machine) ApplyEntry(b Batch, index, term uint64, data []byte) (Entry, [
 }
 
 func (m *Machine) applyOps(b Batch, e *Entry, results []Result) error {
-	m.rules = e.Rules
+	m.rules, m.requests.rules = e.Rules, e.Rules
 	m.position.ShardTime = max(m.position.ShardTime, e.ShardTime)
 	m.requests.begin(m.position.Index, m.position.ShardTime, len(e.Ops))
 	blocked := 0
@@ -310,7 +310,7 @@ func (m *Machine) applyOp(b Batch, op *Op) (Result, error) {
 	if m.blocks(b, op) {
 		return Result{Verdict: Locked}, nil // not recorded, so that a retry can succeed
 	}
-	if op.Expiry == WithOwner && !m.ephemeral.hasRoom(op.Key) {
+	if op.Expiry == WithOwner && !m.ephemeral.hasRoom(op, m.rules) {
 		return Result{Verdict: EphemeralFull}, nil // likewise
 	}
 	collections := op.usesCollections()

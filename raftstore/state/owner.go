@@ -46,8 +46,16 @@ func (c *cursor) owner() Owner {
 // clientSet has the clients of a request table. Those with the same ID form a list, in the order of
 // their owners so that it does not depend on their arrival (RS4). Most lists have one element.
 type clientSet struct {
-	first map[ClientID]*client // looked up, never ranged over (RS2)
-	count int
+	first  map[ClientID]*client // looked up, never ranged over (RS2)
+	count  int
+	shares map[Owner]*requestShare // of the owners that have a client
+}
+
+func (s *clientSet) shareOf(owner Owner) requestShare {
+	if share := s.shares[owner]; share != nil {
+		return *share
+	}
+	return requestShare{}
 }
 
 // withID yields the client of each owner of an ID.
@@ -79,6 +87,11 @@ func (s *clientSet) add(id ClientID, owner Owner) *client {
 	c.next, *link = *link, c
 	s.first[id] = first
 	s.count++
+	if s.shares[owner] == nil {
+		s.shares[owner] = new(requestShare)
+	}
+	c.share = s.shares[owner]
+	c.share.clients++
 	return c
 }
 
@@ -90,6 +103,10 @@ func (s *clientSet) remove(c *client) {
 	}
 	*link, c.next = c.next, nil
 	s.count--
+	c.share.clients--
+	if c.share.clients == 0 {
+		delete(s.shares, c.owner)
+	}
 	if first == nil {
 		delete(s.first, c.id)
 	} else {

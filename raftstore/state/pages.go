@@ -152,8 +152,7 @@ func (p *page) thin() {
 func (t *table) expire(p *page) {
 	for _, r := range p.recorded {
 		if a, ok := r.client.answers.remove(r.number); ok {
-			t.records--
-			t.detail -= len(a.detail)
+			t.count(r.client, -1, -len(a.detail))
 		}
 	}
 	for _, c := range p.mentions {

@@ -16,6 +16,7 @@ type table struct {
 	pages   pageList
 
 	// Of the entry between begin and commit.
+	rules    Rules
 	index    uint64
 	current  *page      // what the entry adds; nil until it touches a client
 	fresh    []recorded // its answers, in order
@@ -30,10 +31,11 @@ type table struct {
 type client struct {
 	id         ClientID
 	owner      Owner
-	next       *client // with the same id; see clientSet
-	lowestOpen uint64  // every lower number is closed; never falls
-	notAfter   uint64  // the largest of all its answers, open or closed; never falls
-	home       *page   // the newest page that mentions it
+	share      *requestShare // of its owner
+	next       *client       // with the same id; see clientSet
+	lowestOpen uint64        // every lower number is closed; never falls
+	notAfter   uint64        // the largest of all its answers, open or closed; never falls
+	home       *page         // the newest page that mentions it
 	answers    answers
 	mention    int // scratch of whoever walks a page
 }
@@ -60,7 +62,7 @@ var defaultLimits = limits{
 }
 
 func newTable(l limits) *table {
-	return &table{limits: l, clients: clientSet{first: make(map[ClientID]*client)}}
+	return &table{limits: l, clients: clientSet{first: make(map[ClientID]*client), shares: make(map[Owner]*requestShare)}}
 }
 
 // begin starts the entry at index with so many operations, and drops what has
@@ -128,22 +130,37 @@ func (t *table) admit(r *RequestID, detailed bool, shardTime uint64) (known Resu
 // full reports whether there is no room for the answer to a request. Its client is
 // nil if it is unknown yet.
 func (t *table) full(r *RequestID, own *client, detailed bool) bool {
-	if t.records >= t.limits.records || detailed && t.detail >= t.limits.detail ||
-		own == nil && t.clients.count >= t.limits.clients {
-		return true
+	var share requestShare
+	var held answers
+	if own != nil {
+		share, held = *own.share, own.answers
+	} else {
+		share = t.clients.shareOf(r.Owner)
 	}
-	var records, detail int
+	l, isFull := &t.limits, t.rules.isFull
 	switch {
+	case isFull(t.records, share.records, l.records),
+		detailed && isFull(t.detail, share.detail, l.detail),
+		own == nil && isFull(t.clients.count, share.clients, l.clients):
+		return true
 	case r.Client.ForIdempotency():
+		var records, detail int
 		for c := range t.clients.withID(r.Client) {
 			records, detail = records+c.answers.count, detail+c.answers.detail
 		}
+		return isFull(records, held.count, l.recordsPerClient) || detailed && isFull(detail, held.detail, l.detailPerClient)
 	case own == nil:
 		return false
-	default:
-		records, detail = own.answers.count, own.answers.detail
 	}
-	return records >= t.limits.recordsPerClient || detailed && detail >= t.limits.detailPerClient
+	return held.count >= l.recordsPerClient || detailed && held.detail >= l.detailPerClient
+}
+
+// count adds to the sizes of the table and of the share of a client's owner.
+func (t *table) count(c *client, records, detail int) {
+	t.records += records
+	t.detail += detail
+	c.share.records += records
+	c.share.detail += detail
 }
 
 // record remembers how an admitted operation was answered.
@@ -165,8 +182,7 @@ func (t *table) remember(r recorded) {
 	r.client.answers.insert(answer{number: r.number, version: r.version, detail: r.detail, page: t.current})
 	t.fresh = append(t.fresh, r)
 	t.current.open++
-	t.records++
-	t.detail += len(r.detail)
+	t.count(r.client, 1, len(r.detail))
 }
 
 // closeBelow closes a client's numbers below lowestOpen. Every record is closed
@@ -178,8 +194,7 @@ func (t *table) closeBelow(c *client, lowestOpen uint64) {
 	t.touch(c)
 	c.lowestOpen = lowestOpen
 	for a, ok := c.answers.popBelow(lowestOpen); ok; a, ok = c.answers.popBelow(lowestOpen) {
-		t.records--
-		t.detail -= len(a.detail)
+		t.count(c, -1, -len(a.detail))
 		if placeIn(a.detail) != "" {
 			t.closed = append(t.closed, a)
 		}
@@ -188,7 +203,7 @@ func (t *table) closeBelow(c *client, lowestOpen uint64) {
 	}
 }
 
-// RequestStats is the size of a shard's request table.
+// RequestStats is the size of a shard's request table. Several users can reach twice the bounds.
 type RequestStats struct {
 	Clients int // at most MaxClients
 	Records int // open answers, at most MaxRecordsPerShard

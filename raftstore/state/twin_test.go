@@ -418,6 +418,9 @@ func checkTable(t interface {
 	Fatalf(string, ...any)
 }, m *Machine) {
 	t.Helper()
+	if wrong := wrongShares(m); wrong != "" {
+		t.Fatalf("%s", wrong)
+	}
 	tb := m.requests
 	residents, open, pages := 0, 0, 0
 	var prev *page
