@@ -55,6 +55,7 @@ func (l *lookup) query(r *readCall, values []replica.Value) (tooExpensive bool, 
 			l.group.store.readFailed(err)
 			return false, kverr.New(kverr.Internal, "shard %d: read of the collection %.64q: %w", l.record.Shard, r.Keys[i], err)
 		}
+		v.Incomplete = v.Verdict == state.WrongType && stored.Incomplete()
 		total.Add(cost.Since(withheld))
 		if !r.expensive && (v.Verdict == state.OverBudget || total.Steps > cheapBatchSteps) {
 			return true, nil

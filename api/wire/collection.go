@@ -1,11 +1,17 @@
 package wire
 
 import (
+	"errors"
+
 	"google.golang.org/protobuf/proto"
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/internal/kverr"
 )
+
+// ErrIncompleteCollection is the cause of an error that has incomplete_collection set.
+var ErrIncompleteCollection = errors.New("the key holds an incomplete collection: wait for the import or restore that is writing it, " +
+	"repeat that if it was interrupted, or delete the key")
 
 // CollectionName returns the name that the Redis command TYPE has for a type.
 func CollectionName(t kvv1.CollectionType) string {

@@ -28,6 +28,7 @@ func ErrorToProto(err error) *kvv1.Error {
 		return nil
 	}
 	pb := &kvv1.Error{Kind: kvv1.ErrorKind(kindOf(err)), Message: clean(err.Error(), maxMessage)}
+	pb.IncompleteCollection = errors.Is(err, ErrIncompleteCollection)
 	if e, ok := errors.AsType[*kverr.Error](err); ok {
 		pb.RetryAfterUs = uint64(max(e.RetryAfter, 0).Microseconds())
 		pb.Shard = e.Shard
@@ -73,8 +74,13 @@ func ErrorFromProto(pb *kvv1.Error) error {
 		kind = kverr.OutcomeUnknown
 		message = fmt.Sprintf("error of unknown kind %d: %s", pb.GetKind(), message)
 	}
+	var cause error
+	if pb.GetIncompleteCollection() {
+		cause = ErrIncompleteCollection
+	}
 	return &kverr.Error{
 		Kind:       kind,
+		Err:        cause,
 		Message:    message,
 		Shard:      pb.GetShard(),
 		Node:       pb.GetNodeId(),

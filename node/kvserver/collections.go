@@ -4,6 +4,7 @@ import (
 	"context"
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
+	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/internal/collection"
 	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/kverr"
@@ -63,6 +64,8 @@ func returnedElements(command []byte) int {
 func (b *readBatch) typeProblem(a *kvv1.Answer, key []byte, v *replica.Value, anyType bool) *kvv1.Error {
 	switch {
 	case v.Omitted, v.Verdict == state.Applied:
+	case v.Incomplete:
+		return b.server.failure(b.shard, kverr.New(kverr.WrongType, "%w", wire.ErrIncompleteCollection))
 	case v.Verdict != 0:
 		return b.server.failure(b.shard, kverr.New(v.Verdict.Kind(), "%v", v.Verdict))
 	case v.Collection:

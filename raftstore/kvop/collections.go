@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
+	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/internal/collection"
 	"github.com/ringfort/ringfort/internal/database"
 	"github.com/ringfort/ringfort/internal/kverr"
@@ -85,6 +86,9 @@ const notAString = "holds a Redis %v, not a string; read it through the Redis po
 func reason(r *state.Result) string {
 	if d := r.Detail; r.Verdict == state.WrongType && d != nil && d.Number != 0 {
 		return fmt.Sprintf("the key "+notAString, collection.Type(d.Number))
+	}
+	if r.Detail != nil && r.Detail.Incomplete {
+		return wire.ErrIncompleteCollection.Error()
 	}
 	return r.Verdict.String()
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
+	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/internal/database"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/internal/txnsize"
@@ -347,6 +348,8 @@ func previousOf(v *state.Value) *kvv1.Previous {
 func Refusal(r *state.Result, op *state.Op) *kverr.Error {
 	e := &kverr.Error{Kind: r.Verdict.Kind(), Message: refusalText(r, op)}
 	switch {
+	case r.Detail != nil && r.Detail.Incomplete:
+		e.Err = wire.ErrIncompleteCollection
 	case r.Verdict == state.TableFull, r.Verdict == state.EphemeralFull:
 		e.RetryAfter = tableFullRetry
 	case e.Kind == kverr.Overloaded:

@@ -156,6 +156,7 @@ type Value struct {
 	Ephemeral  bool
 	Collection bool          // Data is the head of a collection, unless there is a Verdict
 	Verdict    state.Verdict // of a command
+	Incomplete bool          // the Verdict is WrongType because the collection is incomplete
 	Version    uint64
 	Expires    uint64 // shard time in µs from which the key is due; 0 for never
 	Data       []byte

@@ -47,6 +47,12 @@ func (v *Value) Head() (head collection.Head, err error) {
 	return head, nil
 }
 
+// Incomplete reports whether the value is a collection that an import or a restore has not finished.
+func (v *Value) Incomplete() bool {
+	head, err := v.Head()
+	return err == nil && head.Incomplete
+}
+
 // IsHead reports whether a record of the store is the head of a collection.
 func IsHead(key, value []byte) bool {
 	if len(value) < valueHeader || value[1]&flagCollection == 0 {

@@ -65,6 +65,10 @@ func (t *keyState) collectionType() collection.Type {
 	return t.head.Type
 }
 
+func (t *keyState) refusesAsIncomplete(op *Op, verdict Verdict) bool {
+	return verdict == WrongType && op.Kind == OpCollection && t.value.Incomplete()
+}
+
 func (t *keyState) delete() { t.exists, t.value, t.changed = false, Value{}, ChangeDelete }
 
 // linearSearch is up to how many keys looking at all of them is faster than a map.
@@ -296,7 +300,7 @@ func (d *decision) single(op *Op, res *Result) {
 	case op.Kind == OpAdd || op.Kind == OpExpire:
 		res.Detail = &Detail{Found: found, KeyVersion: keyVersion, Number: leaf.Number}
 	case op.Kind == OpCollection:
-		res.Detail = &Detail{Reply: leaf.Reply}
+		res.Detail = &Detail{Reply: leaf.Reply, Incomplete: t.refusesAsIncomplete(op, verdict)}
 	case verdict == WrongType:
 		res.Detail = &Detail{Number: leaf.Number}
 	case leaf.Previous != nil:
@@ -357,6 +361,7 @@ func (d *decision) branch(leaves []Op, detail *Detail, res *Result) {
 			was := d.at(leaves[i].Key).version
 			res.Verdict = verdict
 			res.Detail = &Detail{Found: was != 0, KeyVersion: was, Else: detail.Else, Part: i + 1, Number: detail.Leaves[i].Number}
+			res.Detail.Incomplete = d.at(leaves[i].Key).refusesAsIncomplete(&leaves[i], verdict)
 			return
 		}
 		if answered += detail.Leaves[i].Bytes(); answered > MaxTxnRead {

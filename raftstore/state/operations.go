@@ -353,6 +353,8 @@ type Detail struct {
 	// Dropped: Previous, Reply or Leaves of a repeated answer were too large to be kept.
 	Dropped bool
 	Step    *StepResult // never kept
+	// Incomplete explains a WrongType: the command met an incomplete collection. It is never kept.
+	Incomplete bool
 }
 
 // Step returns the part of the result that only steps have, or nil.

@@ -2172,9 +2172,11 @@ type Error struct {
 	Shard        uint64                 `protobuf:"varint,4,opt,name=shard,proto3" json:"shard,omitempty"`
 	NodeId       string                 `protobuf:"bytes,5,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
 	// If it is set, kind only stands in for this one, which the client may not know.
-	ExactKind     ErrorKind `protobuf:"varint,75,opt,name=exact_kind,json=exactKind,proto3,enum=kv.v1.ErrorKind" json:"exact_kind,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	ExactKind ErrorKind `protobuf:"varint,75,opt,name=exact_kind,json=exactKind,proto3,enum=kv.v1.ErrorKind" json:"exact_kind,omitempty"`
+	// With WRONG_TYPE: the key holds a collection that an import or a restore has not finished.
+	IncompleteCollection bool `protobuf:"varint,76,opt,name=incomplete_collection,json=incompleteCollection,proto3" json:"incomplete_collection,omitempty"`
+	unknownFields        protoimpl.UnknownFields
+	sizeCache            protoimpl.SizeCache
 }
 
 func (x *Error) Reset() {
@@ -2247,6 +2249,13 @@ func (x *Error) GetExactKind() ErrorKind {
 		return x.ExactKind
 	}
 	return ErrorKind_ERROR_KIND_NONE
+}
+
+func (x *Error) GetIncompleteCollection() bool {
+	if x != nil {
+		return x.IncompleteCollection
+	}
+	return false
 }
 
 type Answer struct {
@@ -5352,7 +5361,7 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\vnew_version\x18\t \x01(\bR\n" +
 	"newVersion\x12\x19\n" +
 	"\bany_type\x18\n" +
-	" \x01(\bR\aanyType\"\xcd\x01\n" +
+	" \x01(\bR\aanyType\"\x82\x02\n" +
 	"\x05Error\x12$\n" +
 	"\x04kind\x18\x01 \x01(\x0e2\x10.kv.v1.ErrorKindR\x04kind\x12\x18\n" +
 	"\amessage\x18\x02 \x01(\tR\amessage\x12$\n" +
@@ -5360,7 +5369,8 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\x05shard\x18\x04 \x01(\x04R\x05shard\x12\x17\n" +
 	"\anode_id\x18\x05 \x01(\tR\x06nodeId\x12/\n" +
 	"\n" +
-	"exact_kind\x18K \x01(\x0e2\x10.kv.v1.ErrorKindR\texactKind\"\xd5\a\n" +
+	"exact_kind\x18K \x01(\x0e2\x10.kv.v1.ErrorKindR\texactKind\x123\n" +
+	"\x15incomplete_collection\x18L \x01(\bR\x14incompleteCollection\"\xd5\a\n" +
 	"\x06Answer\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\"\n" +
 	"\x05error\x18\x02 \x01(\v2\f.kv.v1.ErrorR\x05error\x12\x14\n" +

@@ -15,6 +15,7 @@ var (
 	ErrNotInteger = protocol.Errorf("ERR value is not an integer or out of range")
 	ErrCrossSlot  = protocol.Errorf("CROSSSLOT Keys in request don't hash to the same slot")
 	ErrWrongType  = protocol.Errorf("WRONGTYPE Operation against a key holding the wrong kind of value")
+	errIncomplete = protocol.Errorf("WRONGTYPE %v", wire.ErrIncompleteCollection)
 
 	errOverflow   = protocol.Errorf("ERR increment or decrement would overflow")
 	errResultLost = protocol.Errorf("APPLIED the command was applied, but its result was too large to keep across a leader change")
@@ -48,6 +49,9 @@ func failure(e *kvv1.Error) protocol.Value {
 	case kverr.NotANumber:
 		return ErrNotInteger
 	case kverr.WrongType:
+		if e.IncompleteCollection {
+			return errIncomplete
+		}
 		return ErrWrongType
 	case kverr.Overflow:
 		return errOverflow

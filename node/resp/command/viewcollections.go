@@ -102,6 +102,9 @@ func (v *View) command(key []byte, cmd *collection.Command, checked bool) collec
 			return reply
 		case errors.Is(err, collection.ErrWrongType):
 			v.peek(key)
+			if e := v.byKey[string(key)]; !e.isString() && e.elements != nil && e.elements.Head().Incomplete {
+				return collection.Reply{Kind: collection.KindError, Text: errIncomplete.Text}
+			}
 			return collection.Reply{Kind: collection.KindError, Text: ErrWrongType.Text}
 		case errors.Is(err, collection.ErrInconsistent) && v.torn:
 			v.stale = true
