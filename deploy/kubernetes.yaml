@@ -1,4 +1,4 @@
-# Generated from deploy/helm by make manifest (checksum ca341b66d7ea5587). Edit only a copy.
+# Generated from deploy/helm by make manifest (checksum 2c545c9ddb560b43). Edit only a copy.
 #
 # Three nodes on Kubernetes, for those who do not use Helm; see docs/kubernetes.md. Set both image
 # fields to where you have pushed the image from make dist VERSION=0.5.0. Then create certificates
@@ -130,12 +130,12 @@ spec:
             #ports - {name: http, containerPort: 7601}
             #ports - {name: redis, containerPort: 7701}
             #ports - {name: redis-cluster, containerPort: 7801}
+          # Liveness is not probed until this succeeds, so it must not wait for other nodes.
+          startupProbe: {httpGet: {path: /healthz, port: admin, scheme: HTTPS}, periodSeconds: 2, timeoutSeconds: 2, failureThreshold: 150}
           # The pod is not ready until its replicas have caught up, so a rolling update and the
-          # disruption budget wait for that. It can take indefinitely long before the cluster is
-          # initialized, or if a replica needs a snapshot; a lower threshold would restart the pod.
-          startupProbe: {httpGet: {path: /shards, port: admin, scheme: HTTPS}, periodSeconds: 2, timeoutSeconds: 2, failureThreshold: 1000000}
-          # From then on only the node itself counts, so that one failure cannot make all pods unready.
-          readinessProbe: {httpGet: {path: /readyz, port: admin, scheme: HTTPS}, periodSeconds: 5, timeoutSeconds: 5}
+          # disruption budget wait for that. From then on only the node itself counts, so that one
+          # failure cannot make all pods unready.
+          readinessProbe: {httpGet: {path: "/readyz?caught-up", port: admin, scheme: HTTPS}, periodSeconds: 5, timeoutSeconds: 5}
           livenessProbe: {httpGet: {path: /healthz, port: admin, scheme: HTTPS}, periodSeconds: 10, timeoutSeconds: 5, failureThreshold: 6}
           resources:
             limits:

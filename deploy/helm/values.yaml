@@ -50,6 +50,9 @@ priorityClassName: ""
 
 podDisruptionBudget:
   enabled: true
+  # Make rolling updates wait too while any pod is not ready. This is recommended, but needs
+  # Kubernetes 1.30 and the permission to create a ValidatingAdmissionPolicy, which is cluster-wide.
+  coverRollouts: false
 
 http:
   enabled: false # port 7601
@@ -82,6 +85,8 @@ hooks:
   requireHealthy: true
   # Scale down even if the remaining nodes cannot spread a shard over as many zones as before.
   allowFewerZones: false
+  # Kubernetes ends a hook after this time, even if Helm has stopped waiting. Match it to --timeout.
+  deadlineSeconds: 3600
   # These apply to the pods of all Jobs. Use them to turn off sidecars, which keep a Job running.
   podLabels: {}
   podAnnotations: {}

@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"net/http/pprof"
 	"strconv"
+	"sync/atomic"
 	"time"
 
 	"github.com/ringfort/ringfort/internal/kverr"
@@ -22,6 +23,7 @@ const index = `Ringfort node
 /metrics              Prometheus metrics
 /healthz              liveness: the process responds
 /readyz               readiness: the node is serving; add ?verbose to list its shards
+/readyz?caught-up     the same, but only after its replicas have caught up once
 /shards               this node's replicas have caught up, so the next node may be restarted
 /debug/pprof/         Go profiles
 `
@@ -43,8 +45,15 @@ func newMux(o Options) *http.ServeMux {
 	}
 	text("GET /{$}", index)
 	text("GET /healthz", "ok\n")
+	var caughtUp atomic.Bool
 	handle("GET /readyz", access.Anybody, func(w http.ResponseWriter, r *http.Request) {
 		ready := o.Readiness()
+		if ready.settled() {
+			caughtUp.Store(true)
+		}
+		if ready.Ready && r.URL.Query().Has("caught-up") && !caughtUp.Load() {
+			ready.Ready, ready.Problem = false, "the replicas have not caught up since the node started"
+		}
 		if r.URL.Query().Has("verbose") {
 			if err := o.Admit(r, access.View); err != nil {
 				refuse(w, err)

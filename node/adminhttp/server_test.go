@@ -99,6 +99,7 @@ func TestPages(t *testing.T) {
 	// One shard without a leader leaves the node ready (P8), and shows.
 	ready.Store(&Readiness{Ready: true, Phase: "serving", Shards: []Shard{{Shard: 2, Ready: true}, {Shard: 3}}})
 	want("/readyz", 200, "ok")
+	want("/readyz?caught-up", 503, "have not caught up")
 	var all Readiness
 	if err := json.Unmarshal([]byte(want("/readyz?verbose", 200, `"phase": "serving"`)), &all); err != nil || len(all.Shards) != 2 {
 		t.Errorf("%+v, %v", all, err)
@@ -106,10 +107,12 @@ func TestPages(t *testing.T) {
 	want("/shards", 503, `"shard": 3`)
 	ready.Store(&Readiness{Ready: true, Phase: "serving", Shards: []Shard{{Shard: 2, Ready: true}}})
 	want("/shards", 200, `"shard": 2`)
+	want("/readyz?caught-up", 200, "ok")
 
 	// All of them may be well while the node is not done.
 	ready.Store(&Readiness{Ready: true, Phase: "serving", Shards: []Shard{{Shard: 2, Ready: true}}, Unfinished: "no links"})
 	want("/readyz", 200, "ok")
+	want("/readyz?caught-up", 200, "ok")
 	want("/readyz?verbose", 200, `"unfinished": "no links"`)
 	want("/shards", 503, `"shard": 2`)
 	if resp, err := client.Head(url + "/shards"); err != nil || resp.Header.Get("Ringfort-Unfinished") != "no links" {

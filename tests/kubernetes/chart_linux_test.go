@@ -37,7 +37,7 @@ func TestValues(t *testing.T) {
 		refused(t, helmTemplate("--set="+values), reason)
 	}
 	helmTemplate("--values=testdata/values.yaml").Wants(t, `"--max-value-bytes=8388608"`, `"--balance=off"`, `"--audit-keys=false"`,
-		"- --allow-fewer-zones", "sidecar: none", "inject: disabled")
+		"- --allow-fewer-zones", "sidecar: none", "inject: disabled", "activeDeadlineSeconds: 3600")
 }
 
 func TestUpgrades(t *testing.T) {
@@ -65,7 +65,12 @@ func TestUpgrades(t *testing.T) {
 		c.isolateNext("ringfort-2")
 		upgrade := c.startHelm("upgrade", "--wait", "--set=image.tag=b,clientService.enabled=true", allPorts)
 		behind := c.awaitProbes(before[2])
-		c.await("the isolated node serves", func() bool { return behind.responds(t.Context(), *behind.ReadinessProbe) })
+		serves := *behind.ReadinessProbe
+		serves.HTTPGet.Path = "/readyz"
+		c.await("the isolated node serves", func() bool { return behind.responds(t.Context(), serves) })
+		if !behind.responds(t.Context(), *behind.StartupProbe) || behind.responds(t.Context(), *behind.ReadinessProbe) {
+			t.Error("a pod that catches up must count as started, so that its liveness is probed, but not as ready")
+		}
 		c.wantUntouched(before[:2])
 		if c.mayEvict("ringfort-0") {
 			t.Error("the disruption budget allows a second pod to stop")
@@ -108,6 +113,29 @@ func TestUpgrades(t *testing.T) {
 	c.await("the pods are gone", func() bool { return len(c.pods()) == 0 })
 	c.helm("install", "--wait-for-jobs")
 	app.verify()
+}
+
+func TestRolloutPolicy(t *testing.T) {
+	needKubernetes(t)
+	c := newCluster(t, map[string]string{})
+	c.helm("install", "--set=podDisruptionBudget.coverRollouts=true")
+	before := c.pods()
+
+	c.step("a rolling restart waits while the lowest pod is down")
+	c.isolateNext("ringfort-0")
+	c.kubectl("delete", "pod", "ringfort-0")
+	down := c.awaitProbes(before[0])
+	c.kubectl("rollout", "restart", "statefulset/ringfort")
+	c.await("the StatefulSet tries to stop a pod", func() bool {
+		return strings.Contains(c.kubectl("get", "events"), "delete Pod ringfort-2")
+	})
+	c.wantUntouched(before[1:])
+
+	c.step("it continues when that pod has caught up")
+	c.isolateNext("")
+	harness.Check(t, down.connect())
+	c.kubectl("rollout", "status", "statefulset/ringfort", "--timeout="+timeout.String())
+	c.awaitHealthy(3)
 }
 
 func TestScaling(t *testing.T) {

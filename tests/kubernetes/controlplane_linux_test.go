@@ -65,7 +65,8 @@ users: [{name: test, user: {token: %q}}]`, apiServer, c.token))
 	harness.Eventually(t, "the API server is ready", timeout, func() bool { return c.call("GET", "/readyz", nil, nil) == nil })
 	common := []string{"--kubeconfig=kubeconfig", "--leader-elect=false", "--secure-port=0"}
 	c.serve("kube-scheduler", common...)
-	c.serve("kube-controller-manager", append(common, "--controllers=*,-nodelifecycle")...) // The workers send no heartbeats.
+	c.serve("kube-controller-manager", append(common, "--use-service-account-credentials",
+		"--controllers=*,-nodelifecycle")...) // The workers send no heartbeats.
 	c.addWorkersAndVolumes()
 	return c
 }

@@ -125,5 +125,7 @@ metadata:
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
 spec:
   backoffLimit: {{ .retries }}
+  {{- /* helm upgrade --reuse-values omits the values that an earlier chart lacked. */}}
+  activeDeadlineSeconds: {{ .root.Values.hooks.deadlineSeconds | default 3600 | int }}
   template: {{- include "ringfort.kvctl" . | nindent 4 }}
 {{- end }}

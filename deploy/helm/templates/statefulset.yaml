@@ -124,12 +124,12 @@ spec:
             {{- if .Values.redisCluster.enabled }}
             - {name: redis-cluster, containerPort: 7801}
             {{- end }}
+          # Liveness is not probed until this succeeds, so it must not wait for other nodes.
+          startupProbe: {httpGet: {path: /healthz, port: admin, scheme: {{ $scheme }}}, periodSeconds: 2, timeoutSeconds: 2, failureThreshold: 150}
           # The pod is not ready until its replicas have caught up, so a rolling update and the
-          # disruption budget wait for that. It can take indefinitely long before the cluster is
-          # initialized, or if a replica needs a snapshot; a lower threshold would restart the pod.
-          startupProbe: {httpGet: {path: /shards, port: admin, scheme: {{ $scheme }}}, periodSeconds: 2, timeoutSeconds: 2, failureThreshold: 1000000}
-          # From then on only the node itself counts, so that one failure cannot make all pods unready.
-          readinessProbe: {httpGet: {path: /readyz, port: admin, scheme: {{ $scheme }}}, periodSeconds: 5, timeoutSeconds: 5}
+          # disruption budget wait for that. From then on only the node itself counts, so that one
+          # failure cannot make all pods unready.
+          readinessProbe: {httpGet: {path: "/readyz?caught-up", port: admin, scheme: {{ $scheme }}}, periodSeconds: 5, timeoutSeconds: 5}
           livenessProbe: {httpGet: {path: /healthz, port: admin, scheme: {{ $scheme }}}, periodSeconds: 10, timeoutSeconds: 5, failureThreshold: 6}
           resources: {{- toYaml .Values.resources | nindent 12 }}
           volumeMounts:
