@@ -23,7 +23,7 @@ var flowControl = []Mutant{
 	{
 		Name:  "exempt-follower-takes-everything",
 		Bug:   "An exempt follower accepts entries beyond its budget until its database nears a stall (FC3).",
-		Edits: []Edit{{File: "raftstore/flow/gate.go", Old: " && g.opts.Intake.Takes(a.At, a.Bytes)", New: ""}},
+		Edits: []Edit{{File: "raftstore/admission/flow/gate.go", Old: " && g.opts.Intake.Takes(a.At, a.Bytes)", New: ""}},
 		Suite: []string{"slow-follower"},
 	},
 	{
