@@ -61,7 +61,7 @@ func (f *fsm) ApplyBatch(logs []*raft.Log) []any {
 			f.store.fatal(fmt.Errorf("raftstore: shard %d: apply at index %d: %w", f.shard, rest[0].Index, err))
 		}
 		f.store.haltIfDead()
-		f.store.flow.noteApplied((*Group)(f), rest[:n])
+		f.flow.NoteApplied(logDataBytes(rest[:n]))
 		rest = rest[n:]
 	}
 	return make([]any, len(logs))

@@ -110,7 +110,7 @@ func (d *stallDetector) look(passed time.Duration) {
 	}
 	s.health.Check()
 	d.pressure.poll(s, s.admission.NearStall())
-	s.flow.distribute()
+	s.distributeBudget()
 	s.flusher.checkLogBound() // the flusher may be waiting for a flush, while logs grow
 	d.logDB.update(s.health, step)
 	d.stateDB.update(s.health, step)

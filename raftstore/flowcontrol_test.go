@@ -12,6 +12,7 @@ import (
 
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
 	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/raftstore/admission/flow"
 	"github.com/ringfort/ringfort/raftstore/diskspace"
 	"github.com/ringfort/ringfort/raftstore/replica"
 	"github.com/ringfort/ringfort/raftstore/state"
@@ -94,7 +95,7 @@ func TestFC1_ALeaderPacesWritesToItsFollowersAndRejectsTheExcess(t *testing.T) {
 			}
 		}
 		budget.Store(0) // as a node of an earlier release reports
-		time.Sleep(slowedFor + time.Second)
+		time.Sleep(flow.SlowedFor + time.Second)
 		if n, f := unanswered(submitPuts(g, 50, time.Minute)), g.store.Flow(); n > 0 || len(f.SlowedBy) > 0 {
 			t.Errorf("without a budget, %d writes wait and the state is %+v", n, f)
 		}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/raftstore/admission"
+	"github.com/ringfort/ringfort/raftstore/admission/flow"
 	"github.com/ringfort/ringfort/raftstore/changes"
 	"github.com/ringfort/ringfort/raftstore/electiontimer"
 	"github.com/ringfort/ringfort/raftstore/ephemeral"
@@ -77,7 +78,7 @@ type Group struct {
 	ephemeral   *ephemeral.Table
 	reclaimer   reclaimer
 
-	flow replicaFlow
+	flow *flow.Replica
 
 	lag applyLag
 	// These three are the stall detector's. The replica holds up its shard when it has waited for
@@ -148,7 +149,7 @@ func (s *Store) openWith(rec shardmap.Record, replica shardmap.ReplicaID, known 
 	}
 	g.changes.Store(known)
 	g.timeFloor.Store(reached)
-	g.flow.gate = g.newGate()
+	g.flow = s.flow.NewReplica(g.log, g.shard == shardmap.SystemShard)
 	g.queue.node, g.reads.node = &s.writes, &s.reads
 	g.proposals = newProposalTable(g.releaseProposal)
 	g.lag.stall, g.holdsUp = newStallState(s.opts.DiskStallTimeout), newStallState(s.opts.DiskStallTimeout)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/ringfort/ringfort/internal/clock"
 	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/raftstore/admission/flow"
 	"github.com/ringfort/ringfort/raftstore/leaderlease"
 	"github.com/ringfort/ringfort/raftstore/lease"
 	"github.com/ringfort/ringfort/raftstore/transport"
@@ -33,7 +34,7 @@ type leadership struct {
 	leases    *lease.Table       // of clients
 	lease     *leaderlease.Lease // its own
 	outwaits  atomic.Bool        // it had to wait for a predecessor's lease, or still does
-	flow      leaderFlow
+	flow      flow.Leader
 }
 
 func wantedObservation(o *raft.Observation) bool {

@@ -46,7 +46,7 @@ func (g *Group) proposeMerged(t *leadership) {
 		if !g.awaitLog(t) {
 			return
 		}
-		take, limit := g.queue.take, t.flow.pacer.EntryBytes(g.store.opts.MaxEntryBytes)
+		take, limit := g.queue.take, t.flow.EntryBytes(g.store.opts.MaxEntryBytes)
 		if onlyUrgent {
 			take, limit = g.queue.takeUrgent, g.store.opts.MaxEntryBytes
 		}
@@ -59,7 +59,7 @@ func (g *Group) proposeMerged(t *leadership) {
 		if p == nil {
 			return
 		}
-		t.flow.pacer.Charge(p.bytes, onlyUrgent)
+		t.flow.Charge(p.bytes, onlyUrgent)
 	}
 }
 
@@ -86,7 +86,7 @@ func (g *Group) awaitWrites(t *leadership) (onlyUrgent, ok bool) {
 		case <-paced:
 		}
 		if delay > 0 && len(g.queue.ready) > 0 {
-			t.flow.delayed.Store(true)
+			t.flow.NoteDelay()
 		}
 		if ok {
 			return delay > 0, true

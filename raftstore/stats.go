@@ -239,7 +239,7 @@ func (s *Store) sample() Databases {
 	d.Log, _ = s.log.Metrics()
 	d.IndexBytes, _ = s.state.EstimateDiskUsage(keyindex.Bounds())
 	s.admission.Observe(d.State, s.opts.MemTableBytes, s.log.NearStall(d.Log))
-	s.flow.observe(d)
+	s.observeStorage(d)
 	s.setThrottle(d)
 	if s.compactions.ended.Swap(false) {
 		s.sizes = nil

@@ -74,7 +74,7 @@ type Store struct {
 	election      *electiontimer.Setting
 	leaderLeases  atomic.Bool
 	snapshotRate  *snapshot.Limiter
-	flow          flowControl
+	flow          *flow.Node
 	verifier      *verifier
 	loops         sync.WaitGroup // sweep, flusher, inspector, expirer, watchdog
 	yields        sync.WaitGroup // yieldWhenLow
@@ -152,7 +152,7 @@ func Open(o Options) (*Store, error) {
 	if err := s.openDatabases(); err != nil {
 		return nil, err
 	}
-	s.flow.store, s.flow.budget = s, flow.NewBudget(s.opts.MemTableBytes)
+	s.flow = newFlow(&s.opts)
 	s.sampler = newSampler(s.sample)
 	s.verifier = newVerifier(s)
 	s.cuts = newCuts(s)
@@ -176,7 +176,7 @@ func Open(o Options) (*Store, error) {
 	o.Network.OnReadIndex(s.serveReadIndex)
 	o.Network.OnPoll(s.answerPoll)
 	o.Network.OnEntries(s.takesEntries)
-	o.Network.OnAppend(s.flow.admitAppend)
+	o.Network.OnAppend(s.admitAppend)
 	o.Network.OnSnapshot(s.admitSnapshot)
 	o.Network.OnSnapshotViews((*snapshotHost)(s))
 	if err := s.boot(histories); err != nil {

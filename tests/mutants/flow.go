@@ -5,7 +5,7 @@ var flowControl = []Mutant{
 	{
 		Name:  "followers-cannot-slow-a-leader",
 		Bug:   "A leader ignores its followers' budgets, so they decline entries and clients switch between full speed and rejection (FC1).",
-		Edits: []Edit{{File: "raftstore/flowcontrol.go", Old: "if p.WriteBudget == 0 || !g.answers(t, p) {", New: "if true {"}},
+		Edits: []Edit{{File: "raftstore/admission/flow/followers.go", Old: "if p.WriteBudget == 0 || !s.answers(p) {", New: "if true {"}},
 		Suite: []string{"rules"},
 	},
 	{
@@ -17,7 +17,7 @@ var flowControl = []Mutant{
 	{
 		Name:  "slow-follower-throttles-the-shard",
 		Bug:   "No follower is ever exempt, so one failing disk slows every shard on it (FC3).",
-		Edits: []Edit{{File: "raftstore/flowcontrol.go", Old: "Spare: !p.Needed", New: "Spare: false"}},
+		Edits: []Edit{{File: "raftstore/admission/flow/followers.go", Old: "Spare: !p.Needed", New: "Spare: false"}},
 		Suite: []string{"slow-follower"},
 	},
 	{

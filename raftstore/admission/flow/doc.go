@@ -10,6 +10,8 @@
 //     is much slower than the others.
 //   - A [Pacer] tells the proposer how long to wait to stay within that limit.
 //
+// [Node], [Replica] and [Leader] hold these parts for their owners.
+//
 // Rates are in bytes of log entries per second. The package reads no clock and starts no goroutine:
 // callers pass the time, as a reading of a monotonic clock.
 package flow

@@ -28,15 +28,15 @@ func Needed(others []Voter, i, voters int) bool {
 	return remaining <= voters/2
 }
 
-// Horizon tells which of a leader's entries its followers should have by now. The zero value is ready
+// horizon tells which of a leader's entries its followers should have by now. The zero value is ready
 // for use.
-type Horizon struct {
+type horizon struct {
 	due, next uint64
 	at        time.Duration
 }
 
-// Advance takes the leader's last index, and returns the one that it had one to two maxStoreLag ago.
-func (h *Horizon) Advance(now time.Duration, last uint64) (due uint64) {
+// advance takes the leader's last index, and returns the one that it had one to two maxStoreLag ago.
+func (h *horizon) advance(now time.Duration, last uint64) (due uint64) {
 	if now-h.at >= maxStoreLag {
 		h.due, h.next, h.at = h.next, last, now
 	}
