@@ -66,6 +66,8 @@ type call struct {
 
 	live bool // an attempt is under way
 
+	overdue []sentAttempt // of a write: attempts that timed out, but may still be answered
+
 	// How the next attempt is placed.
 	timeouts         int     // attempts given up because no answer came
 	quickRetries     int     // retries without a pause since the last pause

@@ -72,6 +72,7 @@ type conn struct {
 	startedAt  instant         // when it was started
 	queue      connQueue
 	pending    map[uint64]*call // sent, by id
+	overdue    map[uint64]*call // the pending writes, by the ids of their overdue attempts
 	nextID     uint64
 	writerIdle bool // write waits for kick
 	session    *clientSession
@@ -169,6 +170,7 @@ func (n *conn) moveTo(p phase, cause error, queued event, all bool) {
 			out.add(c, eventUnanswered, cause)
 		}
 		clear(n.pending)
+		clear(n.overdue)
 		n.queue.prune()
 	}
 	n.wakeWriterLocked()
@@ -250,8 +252,7 @@ func (n *conn) takeBackLocked(c *call) (was stage, ok bool) {
 	case stageQueued:
 		n.queue.remove(c)
 	case stageSent:
-		delete(n.pending, c.try.id)
-		n.queue.removeInFlight(c)
+		n.removePendingLocked(c)
 		n.wakeWriterLocked()
 	}
 	c.try.stage = stageNone
@@ -297,6 +298,9 @@ func (n *conn) checkTimeout(c *call, now instant) (over bool, next instant, ok b
 	c.try.event, c.try.cause = eventUnsent, errNoAnswer
 	if was == stageSent {
 		c.try.event = eventUnanswered
+		if c.hasEffect() {
+			c.overdue = append(c.overdue, sentAttempt{n, c.try.id})
+		}
 	}
 	return true, 0, true
 }
@@ -316,10 +320,9 @@ func (n *conn) recall(shard shardmap.ShardID) {
 			c = next
 		}
 	}
-	for id, c := range n.pending {
+	for _, c := range n.pending {
 		if c.try.shard == shard && c.replicas == replicaLeader && !(c.identity == identityNone && c.hasEffect()) {
-			delete(n.pending, id)
-			n.queue.removeInFlight(c)
+			n.removePendingLocked(c)
 			out.add(c, eventUnanswered, errLeaderMoved)
 		}
 	}

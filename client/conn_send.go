@@ -239,7 +239,7 @@ func (n *conn) nextFrame() *kvv1.ClientFrame {
 		c := chosen.pop()
 		n.nextID++
 		c.try.id, c.try.stage, c.try.at, c.try.boot = n.nextID, stageSent, b.now, b.boot
-		n.pending[c.try.id] = c
+		n.addPendingLocked(c)
 		if c.attempts++; c.attempts > 1 {
 			n.client.counters.retries.Add(1)
 		}

@@ -385,12 +385,11 @@ func (n *conn) handleAnswers(answers []*kvv1.Answer) {
 	reads, largest := false, 0
 	for _, a := range answers {
 		version = max(version, a.GetShardVersion(), a.GetVersion())
-		c, ok := n.pending[a.GetId()]
+		c, ok := n.answeredLocked(a)
 		if !ok {
 			continue
 		}
-		delete(n.pending, a.GetId())
-		n.queue.removeInFlight(c)
+		n.removePendingLocked(c)
 		if !c.isWrite() {
 			pace = now - c.try.at
 		}
