@@ -21,6 +21,9 @@ type ClusterTarget struct {
 	Resumed  bool           // the cluster's keys come from an interrupted full restore, so they may be deleted
 }
 
+// ErrUnfinished marks a failed Patch that has already replaced the key's previous value.
+var ErrUnfinished = errors.New("refuses commands until it is written again or deleted")
+
 // stored translates a key that began with the marker of the databases before they existed.
 func stored(key string) string {
 	if !database.Marked(key) || database.Valid([]byte(key)) {
@@ -74,7 +77,7 @@ func (t ClusterTarget) Patch(ctx context.Context, key string, patch collection.P
 			pages[0].Elements, page.Elements, page.Replace = page.Elements[:half], page.Elements[half:], false
 			pages = slices.Insert(pages, 1, page)
 		case err != nil && !page.Replace:
-			return 0, fmt.Errorf("the %s refuses commands until it is written again or deleted: %w", page.Type, err)
+			return 0, fmt.Errorf("the %s %w: %w", page.Type, ErrUnfinished, err)
 		case err != nil:
 			return 0, err
 		case r.Succeeded:

@@ -60,6 +60,12 @@ func (s site) must(_ any, err error) {
 
 func (s site) run(ctx context.Context, code int, stdin string, args ...string) string {
 	s.Helper()
+	stdout, _ := s.outputs(ctx, code, stdin, args...)
+	return stdout
+}
+
+func (s site) outputs(ctx context.Context, code int, stdin string, args ...string) (string, string) {
+	s.Helper()
 	var stdout, stderr bytes.Buffer
 	if got := Run(ctx, System{
 		Args: append(args, "--endpoints", s.cluster.Servers[0].Address()), Dial: s.cluster.Dial,
@@ -68,7 +74,7 @@ func (s site) run(ctx context.Context, code int, stdin string, args ...string) s
 	}); got != code {
 		s.Errorf("%q: exit code %d, want %d:\n%s", args, got, code, &stderr)
 	}
-	return stdout.String()
+	return stdout.String(), stderr.String()
 }
 
 func (s site) kvctl(args ...string) string {
@@ -340,6 +346,19 @@ func TestBK4_OlderToolsMakeNoEphemeralKeyPermanent(t *testing.T) {
 		}
 		for item, err := range kv.Scan(ctx, client.All(), client.BySlot()) {
 			s.must(item, err)
+		}
+	})
+}
+
+func TestAnImportNamesTheCollectionsThatItLeavesIncomplete(t *testing.T) {
+	const lines = `{"key":"whole","list":["a"],"more":true}
+{"key":"whole","list":["b"],"offset":1}
+{"key":"half","list":["a"],"more":true}
+{"key":"half","li`
+	synctest.Test(t, func(t *testing.T) {
+		_, stderr := newSite(t, 1).outputs(t.Context(), exitUsage, lines, "import", "-")
+		if !regexp.MustCompile(`warning: .?half`).MatchString(stderr) || strings.Count(stderr, "warning") != 1 {
+			t.Errorf("want a warning about one key:\n%s", stderr)
 		}
 	})
 }

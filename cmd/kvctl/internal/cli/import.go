@@ -242,7 +242,9 @@ func (a *app) load(ctx context.Context, f importFlags, input *textInput, to ndjs
 		defer file.Close()
 		opts.Acks = ndjson.NewAcks(file)
 	}
-	result, err := ndjson.Load(ctx, input, to, opts)
+	unfinished := &unfinishedKeys{Store: to}
+	defer a.warnUnfinished(unfinished)
+	result, err := ndjson.Load(ctx, input, unfinished, opts)
 	err = inFile(input.name, err)
 	bar.finish()
 	if a.wantsJSON() {

@@ -3,10 +3,12 @@ package cli
 import (
 	"context"
 	"errors"
+	"sync"
 	"time"
 
 	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/ndjson"
 	"github.com/ringfort/ringfort/internal/collection"
 	"github.com/ringfort/ringfort/internal/collectionclient"
 	"github.com/ringfort/ringfort/internal/database"
@@ -54,4 +56,28 @@ func (r records) Page(ctx context.Context, key string, cursor []byte) (collectio
 		return collection.Patch{}, nil, err
 	}
 	return collection.PageOf(reply)
+}
+
+// unfinishedKeys is a store that remembers the collections that an import has begun but not completed.
+type unfinishedKeys struct {
+	ndjson.Store
+	keys sync.Map // of stored keys
+}
+
+func (u *unfinishedKeys) Patch(ctx context.Context, key string, patch collection.Patch, ttl time.Duration, version uint64) (uint64, error) {
+	version, err := u.Store.Patch(ctx, key, patch, ttl, version)
+	switch {
+	case err == nil && !patch.Incomplete:
+		u.keys.Delete(key)
+	case err == nil, errors.Is(err, backup.ErrUnfinished), errors.Is(err, client.ErrInDoubt):
+		u.keys.Store(key, nil)
+	}
+	return version, err
+}
+
+func (a *app) warnUnfinished(u *unfinishedKeys) {
+	for key := range u.keys.Range {
+		a.note("warning: %s may hold only a part of its collection, and then refuses commands; repeat the import or delete the key",
+			describeKey(key.(string)))
+	}
 }
