@@ -172,15 +172,18 @@ func (k *keeper) renew(n *conn, request *kvv1.KeepAliveRequest, state *renewal, 
 }
 
 // keepAlive keeps trying until the next round, so that a node hears the client as soon as it is back.
+// A call that is under way gets longer, because a slow node drops a canceled call unread.
 func (k *keeper) keepAlive(n *conn, request *kvv1.KeepAliveRequest, interval time.Duration) (kvv1.EphemeralClient, *kvv1.KeepAliveResponse, error) {
-	ctx, cancel := context.WithTimeout(k.ctx, interval)
+	call, cancelCall := context.WithTimeout(k.ctx, renewalsPerTTL*interval)
+	defer cancelCall()
+	ctx, cancel := context.WithTimeout(call, interval)
 	defer cancel()
 	for {
 		services, err := n.awaitReady(ctx)
 		if err == nil {
 			service := kvv1.NewEphemeralClient(services.channel)
 			var response *kvv1.KeepAliveResponse
-			if response, err = service.KeepAlive(ctx, request); err == nil {
+			if response, err = service.KeepAlive(call, request); err == nil {
 				return service, response, nil
 			}
 			err = wire.ErrorFromStatus(err, wire.Unsent)

@@ -315,3 +315,18 @@ func TestRegister_Refusals(t *testing.T) {
 		}
 	})
 }
+
+func TestEK3_ASlowNodeStillHearsKeepAlives(t *testing.T) {
+	slow := grpc.WithUnaryInterceptor(func(ctx context.Context, method string, request, response any, conn *grpc.ClientConn, invoke grpc.UnaryInvoker, opts ...grpc.CallOption) error {
+		select {
+		case <-time.After(registerTTL / 2): // longer than a round
+		case <-ctx.Done():
+		}
+		return invoke(ctx, method, request, response, conn, opts...)
+	})
+	withRegistry(t, func(t *testing.T, r registry) {
+		r.register("k", "v", client.WithoutRestore())
+		time.Sleep(5 * registerTTL)
+		r.want("k", "v ephemeral")
+	}, client.WithDialOptions(slow))
+}

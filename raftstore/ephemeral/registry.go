@@ -15,6 +15,9 @@ const (
 	// pauseLimit is the longest time without a check that does not count as a pause of the process.
 	// An owner that renews three times per TTL survives a shorter one.
 	pauseLimit = state.MinEphemeralTTL / 2
+	// maxStep is the most time between two checks that counts against owners. A node that is too starved
+	// to check on time is late with their keep-alives too. Dead owners' keys still expire, only later.
+	maxStep = 2 * checkEvery
 )
 
 // Registry knows the owners that have ephemeral keys on this node. It is safe for concurrent use.
@@ -28,6 +31,8 @@ type Registry struct {
 	watched map[*Table]struct{} // those of led that have keys
 	slots   []shardmap.Arc      // of led; nil after a change
 	running time.Duration       // when the process was last seen running
+	starved time.Duration       // how far the timers have fallen behind the clock
+	checked time.Duration       // the time of the timers at the last check
 	stopped bool
 	expired uint64 // keys that this node's evictions have removed
 }
@@ -150,6 +155,7 @@ func (r *Registry) Run(stop <-chan struct{}) {
 func (r *Registry) check() bool {
 	r.mu.Lock()
 	now, watching := r.now(), len(r.watched) > 0
+	r.checked = now
 	var begun []*eviction
 	for t := range r.watched {
 		if !t.evicting && t.anyDue(now) && !r.stopped {
@@ -164,15 +170,21 @@ func (r *Registry) check() bool {
 	return watching
 }
 
-// now reads the clock, and restarts all timers if the process has been paused (EK3). The keep-alives
-// of that time are still waiting in its sockets.
+// now returns the time of the timers, which stands still while a check is overdue. It restarts them if
+// the process has been paused (EK3). The keep-alives of that time are still waiting in its sockets.
 func (r *Registry) now() time.Duration {
-	now := r.clock()
-	if now-r.running > pauseLimit {
+	reading := r.clock()
+	if len(r.watched) == 0 { // no check is due
+		r.checked = reading - r.starved
+	}
+	now := min(reading-r.starved, r.checked+maxStep)
+	r.starved = reading - now
+	if reading-r.running > pauseLimit {
+		r.checked = now
 		for t := range r.watched {
 			t.restartTimers(now)
 		}
 	}
-	r.running = now
+	r.running = reading
 	return now
 }

@@ -22,4 +22,10 @@ var ephemeralKeys = []Mutant{
 		}},
 		Suite: []string{"state"},
 	},
+	{
+		Name:  "starved-node-evicts",
+		Bug:   "A starved node evicts the keys of owners whose keep-alives it has not read yet (EK3).",
+		Edits: []Edit{{File: "raftstore/ephemeral/registry.go", Old: "min(reading-r.starved, r.checked+maxStep)", New: "reading"}},
+		Suite: []string{"ephemeral"},
+	},
 }
