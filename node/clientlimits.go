@@ -157,7 +157,7 @@ func (l *clientLimits) admit(ctx context.Context, caller *access.Caller, method 
 		return nil
 	}
 	// The data server adds the cost that depends on the contents of the call.
-	if refusal := caller.Usage.Admit(userlimit.Cost{Requests: 1}); refusal != nil {
+	if refusal := caller.Usage.Admit(userlimit.CostOfCall(req)); refusal != nil {
 		l.delay(ctx, caller.Usage, req, refusal.Delay)
 		return refusal
 	}

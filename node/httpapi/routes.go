@@ -26,6 +26,7 @@ type route struct {
 	body         bool
 	public       bool // it needs no credentials
 	keepAlive    bool // no rate limit refuses it (UL3)
+	renews       bool // it only sets a TTL
 }
 
 // keyPattern ends the path of a route that takes the rest of the path as a key.
@@ -43,7 +44,7 @@ var routes = slices.Concat(
 		route{method: http.MethodGet, serve: (*exchange).get, params: readParams, conditions: bothConditions},
 		route{method: http.MethodHead, serve: (*exchange).get, params: readParams, conditions: bothConditions},
 		route{method: http.MethodPut, serve: (*exchange).put, params: []string{"ttl", "owner"}, conditions: bothConditions, body: true},
-		route{method: http.MethodPatch, serve: (*exchange).changeTTL, params: []string{"ttl"}, conditions: []string{ifMatch}},
+		route{method: http.MethodPatch, serve: (*exchange).changeTTL, params: []string{"ttl"}, conditions: []string{ifMatch}, renews: true},
 		route{method: http.MethodDelete, serve: (*exchange).delete, conditions: bothConditions},
 	),
 	keyRoutes("/v1/counters/", "/v1/counter",

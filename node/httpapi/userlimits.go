@@ -15,7 +15,14 @@ func (x *exchange) limit(route *route) error {
 		x.usage.Exempt(x.ctx)
 		return nil
 	}
-	refusal := x.usage.Admit(userlimit.Cost{Requests: 1, Bytes: len(x.key)})
+	cost := userlimit.Cost{Requests: 1, Bytes: len(x.key)}
+	switch {
+	case route.renews && x.r.Header.Get(ifMatch) != "":
+		cost.Renewal = userlimit.GuardedRenewal
+	case route.renews:
+		cost.Renewal = userlimit.PlainRenewal
+	}
+	refusal := x.usage.Admit(cost)
 	if refusal == nil {
 		return nil
 	}

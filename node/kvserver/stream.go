@@ -180,6 +180,9 @@ func (st *stream) serve(frame *kvv1.ClientFrame) bool {
 		n := min(len(ops), s.limits.MaxOpsPerFrame)
 		in := requestBatch{ops: ops[:n], caller: &st.caller, owner: st.owner, arrived: arrived, estimate: st.outbox.readEstimate(), responder: st, leases: st.leases, parked: &st.parked}
 		admitted, refusal := st.outbox.usage.AdmitBatch(n, func(i int) userlimit.Cost { return costOf(ops[i]) })
+		if refusal != nil {
+			n = admitted + refusal.Requests // a renewal may follow
+		}
 		in.ops = ops[:admitted]
 		s.groupByShard(st.rpc.Context(), &st.routing, in)
 		for i := range st.routing.shards {

@@ -23,7 +23,10 @@ func (s *Server) usage(ctx context.Context) *userlimit.User {
 func costOf(op *kvv1.Operation) userlimit.Cost {
 	then, otherwise := len(op.Txn.GetThen()), len(op.Txn.GetOtherwise())
 	overhead := leafOverhead * (len(op.Txn.GetCompares()) + then + otherwise)
-	return userlimit.Cost{Requests: max(1, then, otherwise), Bytes: len(op.Key) + len(op.Value) + txnBytes(op.Txn) - overhead}
+	return userlimit.Cost{
+		Requests: max(1, then, otherwise), Bytes: len(op.Key) + len(op.Value) + txnBytes(op.Txn) - overhead,
+		Renewal: userlimit.RenewalOf(op),
+	}
 }
 
 // returnedBytes is the size of the values in an answer.

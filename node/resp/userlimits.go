@@ -24,6 +24,9 @@ func (c *conn) limit(e *entry, args [][]byte) protocol.Value {
 	case t.admitted: // its first command has decided for all (UL2)
 		c.usage.Charge(cost)
 	default:
+		if e.onlySetsTTL() && !t.open { // it must not admit a whole transaction
+			cost.Renewal = userlimit.PlainRenewal
+		}
 		if refusal := c.usage.Admit(cost); refusal != nil {
 			c.delay = max(c.delay, refusal.Delay)
 			return command.Failure(refusal)
@@ -49,6 +52,14 @@ func (e *entry) changesSession() bool {
 		return true
 	}
 	return e.immediate || e.right == access.Anybody
+}
+
+func (e *entry) onlySetsTTL() bool {
+	switch e.Name {
+	case "expire", "pexpire", "expireat", "pexpireat":
+		return true
+	}
+	return false
 }
 
 // keyCount is the number of keys at fixed positions of a command, and at least one.

@@ -12,6 +12,7 @@
 //   - UL2 No request is too large for a rate limit. It is admitted while the user has any credit, and
 //     later requests wait until the debt is paid.
 //   - UL3 A rate limit never refuses a keep-alive, and cache lease messages never wait behind refusals.
+//     Requests that only renew a TTL have an allowance that other requests cannot use up.
 //   - UL4 New limits apply to connections that are already open.
 //
 // # Goroutines and locks

@@ -10,6 +10,8 @@ import (
 // Refusal is the error of a user at a limit. Its kind is Overloaded, which clients of every release
 // understand as "not applied, retry later".
 type Refusal struct {
+	// Requests is how many requests of a batch are refused.
+	Requests int
 	// Delay is how long the client should be kept waiting for this error. It is 0 unless the user is
 	// refused often.
 	Delay time.Duration

@@ -65,6 +65,7 @@ type limits struct {
 	requests, bytes                *bucket
 	exempt, refusals, refusedConns *bucket // their debt is a delay
 	flood                          *bucket // counts refused messages
+	renewals                       allowances
 }
 
 // setLimits starts with full buckets, so that raising a limit helps at once.
@@ -74,6 +75,7 @@ func (u *User) setLimits(to *adminv1.UserLimits) {
 		l.requests, l.bytes = newBucket(to.MaxRate, now), newBucket(to.MaxBandwidth, now)
 		l.refusals, l.refusedConns = newBucket(promptRefusals, now), newBucket(reconnectRate, now)
 		l.flood = newBucket(floodRate, now)
+		l.renewals = newAllowances(to.MaxRate, now)
 	}
 	if l.requests != nil {
 		l.exempt = newBucket(max(exemptFactor*to.GetMaxRate(), minExemptRate), now)
@@ -83,7 +85,10 @@ func (u *User) setLimits(to *adminv1.UserLimits) {
 }
 
 // Cost is what a request takes of the two rate limits.
-type Cost struct{ Requests, Bytes int }
+type Cost struct {
+	Requests, Bytes int
+	Renewal         Renewal
+}
 
 // Admit charges a request, or refuses it.
 func (u *User) Admit(c Cost) *Refusal {
@@ -92,7 +97,8 @@ func (u *User) Admit(c Cost) *Refusal {
 }
 
 // AdmitBatch charges as many of n requests as the user has credit for, in order. It returns their
-// number, and the refusal of the others if there are any.
+// number, and the refusal of the others if there are any. A refusal ends before a renewal that can be
+// admitted, so a caller with renewals must continue after Refusal.Requests.
 func (u *User) AdmitBatch(n int, cost func(i int) Cost) (admitted int, refusal *Refusal) {
 	if u == nil {
 		return n, nil
@@ -100,17 +106,28 @@ func (u *User) AdmitBatch(n int, cost func(i int) Cost) (admitted int, refusal *
 	l, total := u.limits.Load(), Cost{}
 	now := u.now(l)
 	for ; admitted < n; admitted++ {
-		if which, debt := l.largestDebt(now); debt >= 0 {
-			refusal = u.refuse(l, which, n-admitted, debt, l.refusals.take(n-admitted, now, maxRefusalDelay))
-			l.flood.take(1, now, burst)
-			break
-		}
 		c := cost(admitted)
-		l.take(c, now)
+		which, debt := l.largestDebt(now)
+		switch {
+		case debt < 0:
+			l.take(c, now)
+		case l.renewals.cover(c, now):
+			l.renewals.take(c, now)
+		default:
+			refused := 1
+			for admitted+refused < n && !l.renewals.cover(cost(admitted+refused), now) {
+				refused++
+			}
+			refusal = u.refuse(l, which, refused, debt, l.refusals.take(refused, now, maxRefusalDelay))
+			refusal.Requests = refused
+			l.flood.take(1, now, burst)
+			u.count(total)
+			return admitted, refusal
+		}
 		total.Requests, total.Bytes = total.Requests+c.Requests, total.Bytes+c.Bytes
 	}
 	u.count(total)
-	return admitted, refusal
+	return n, nil
 }
 
 // Charge adds to the cost of a request that has been admitted, for example the size of its response.

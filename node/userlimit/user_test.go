@@ -113,7 +113,7 @@ func TestAnAdmittedRequestNeitherAllocatesNorLocks(t *testing.T) {
 }
 
 func request(conn *Conn) {
-	if u, _ := conn.Login("app"); u.Admit(Cost{1, 10}) == nil {
+	if u, _ := conn.Login("app"); u.Admit(Cost{Requests: 1, Bytes: 10}) == nil {
 		u.Charge(Cost{Bytes: 100})
 	}
 }
@@ -126,5 +126,26 @@ func BenchmarkRequest(b *testing.B) {
 				request(conn)
 			}
 		})
+	}
+}
+
+func TestUL3_RenewalsHaveABoundedAllowance(t *testing.T) {
+	u, _, now := logIn(&adminv1.UserLimits{MaxRate: 10})
+	u.Charge(Cost{Requests: 1000})
+	want := func(n int, c Cost) {
+		t.Helper()
+		if admitted, refusal := u.AdmitBatch(1000, func(int) Cost { return c }); admitted != n || refusal.Requests != 1000-n {
+			t.Errorf("%+v: %d were admitted, want %d and one refusal of the others", c, admitted, n)
+		}
+	}
+	want(0, Cost{Requests: 1})
+	want(minRenewalRate, Cost{Requests: 1, Renewal: PlainRenewal})
+	want(minRenewalRate, Cost{Requests: 1, Renewal: GuardedRenewal})
+	*now += time.Second
+	want(minRenewalRate/10, Cost{Requests: 1, Bytes: 9 * renewalBytes, Renewal: GuardedRenewal})
+
+	batch := []Cost{{Requests: 1}, {Requests: 1}, {Requests: 1, Renewal: PlainRenewal}}
+	if _, refusal := u.AdmitBatch(len(batch), func(i int) Cost { return batch[i] }); refusal.Requests != 2 {
+		t.Errorf("%d requests were refused, want the two before the renewal", refusal.Requests)
 	}
 }

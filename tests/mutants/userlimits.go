@@ -56,4 +56,16 @@ var userLimits = []Mutant{
 		Edits: []Edit{{File: "node/userlimit/refusal.go", Old: "Delay: max(delay, 0)", New: "Delay: 0"}},
 		Suite: []string{"user-limits"},
 	},
+	{
+		Name:  "renewals-refused",
+		Bug:   "A burst costs a user its locks (UL3).",
+		Edits: []Edit{{File: "node/userlimit/renewal.go", Old: "return c.Renewal != NoRenewal &&", New: "return false &&"}},
+		Suite: []string{"user-limits"},
+	},
+	{
+		Name:  "one-user-fills-a-table",
+		Bug:   "One user takes all of a request table or of the ephemeral keys (UL6).",
+		Edits: []Edit{{File: "raftstore/state/shares.go", Old: "return own > free", New: "return free < bound"}},
+		Suite: []string{"state"},
+	},
 }
