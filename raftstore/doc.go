@@ -58,10 +58,9 @@
 // # What is refused: admission, readqueue
 //
 // A shard's queues are bounded, and those of all shards together are (nodeBound), so
-// that a shard that stands still leaves room for the others. While a database
-// is near a write stall, which would stop all shards, leaders here
-// take no puts; during a stall they take no writes; without disk space they take deletes
-// only. Refusals are Overloaded or NoSpace with a hint and mean "not applied".
+// that a shard that stands still leaves room for the others. Package admission decides what
+// is taken on a full disk and near a write stall. Refusals are Overloaded or NoSpace with a
+// hint and mean "not applied".
 //
 // # Logs and snapshots: flush, pins, retainer, snapshot, background, memory
 //

@@ -18,6 +18,7 @@
 //     records disagree.
 //   - CO4 A walk from the start of a list, sorted set or stream begins at its first element, so it never
 //     meets the tombstones of the elements that a queue has passed on.
+//   - CO5 A bug in a command, or an inconsistent collection, fails only the request that meets it.
 //
 // The package does no I/O of its own and starts no goroutines. A Collection belongs to one goroutine.
 package collection

@@ -386,11 +386,3 @@ func grows(op *kvv1.Operation) bool {
 	return op.WantPrevious || op.Kind == kvv1.OperationKind_OPERATION_KIND_EXPIRE ||
 		op.Kind == kvv1.OperationKind_OPERATION_KIND_TXN && !kvop.OnlyRemoves(op)
 }
-
-// spaceKind is the kind of operation that the disk has to have room for.
-func spaceKind(op *kvv1.Operation) state.OpKind {
-	if op.Kind == kvv1.OperationKind_OPERATION_KIND_DELETE || kvop.OnlyRemoves(op) || op.Kind == kindCollection && verbOfCommand(op.Value) != VerbPut {
-		return state.OpDelete
-	}
-	return state.OpPut
-}

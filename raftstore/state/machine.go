@@ -31,7 +31,6 @@ type Machine struct {
 	spent      collection.Cost // likewise
 	rules      Rules           // likewise
 	faults     []error         // likewise
-	replyBytes int             // likewise
 	resolved   collection.Cost // the part of spent that went into applying intents
 	key, value []byte          // scratch
 }
@@ -233,7 +232,7 @@ const maxScratch = 64 << 10
 func (m *Machine) ApplyEntry(b Batch, index, term uint64, data []byte) (Entry, []Result, error) {
 	m.marks, m.changes, m.open.changes = m.marks[:0], m.changes[:0], LockChanges{}
 	m.ephemeral.changes, m.resolved = nil, collection.Cost{}
-	m.garbage, m.spent, m.faults, m.replyBytes = nil, collection.Cost{}, nil, 0
+	m.garbage, m.spent, m.faults = nil, collection.Cost{}, nil
 	if err := m.advance(index, term); err != nil {
 		return Entry{}, nil, err
 	}

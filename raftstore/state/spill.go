@@ -50,9 +50,6 @@ func keptAnswer(version uint64, detail string) (Result, bool) {
 	return kept(version, detail[len(placeIn(detail)):])
 }
 
-// StoredReplyBytes returns the size of the replies that the last entry has stored.
-func (m *Machine) StoredReplyBytes() int { return m.replyBytes }
-
 // spill stores the result of a numbered operation if the request table drops part of it.
 func (m *Machine) spill(w Writer, slot shardmap.Slot, op *Op, res *Result) (replyPlace, error) {
 	if res.keptSize() < res.Detail.limit() || m.rereads(op) {
@@ -66,7 +63,6 @@ func (m *Machine) spill(w Writer, slot shardmap.Slot, op *Op, res *Result) (repl
 	if err := w.Set(collectionKey(slot, kindElement, g.ID), whole); err != nil {
 		return "", err
 	}
-	m.replyBytes += len(whole)
 	var place replyPlace
 	if m.rules >= Rules5 {
 		place = newReplyPlace(slot, g.Due)

@@ -67,6 +67,9 @@ func (a *attempt) run(ctx context.Context, home Shard, parallel bool) (Outcome, 
 		}
 		a.opts.Failpoints.Hit(failpoint.TxnPrepared)
 	}
+	if a.plan.grows() { // AD2
+		return Outcome{}, kverr.New(kverr.NoSpace, "%v", state.NoSpace)
+	}
 	return a.commit(ctx)
 }
 

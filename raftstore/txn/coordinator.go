@@ -117,15 +117,25 @@ type ArcVersion struct {
 func (c *Coordinator) Run(ctx context.Context, home Shard, op state.Op, deadline time.Time, answer func(Outcome, error)) {
 	// Reservations are taken in slot order like locks, and a fallback would give them up.
 	reserves := op.Txn.Locking.Reservation != 0
-	for parallel := c.opts.Level() >= shardmap.FastCommitLevel && !reserves; ; parallel = false {
+	parallel, measured := c.opts.Level() >= shardmap.FastCommitLevel && !reserves, false
+	for {
 		// A fallback has a new id, so that a late release of the first attempt's locks cannot end its own.
 		a := &attempt{Coordinator: c, id: c.newAttempt(), request: op.Request, deadline: deadline, plan: newPlan(op.Txn)}
+		a.plan.measured = measured
 		out, err := a.run(ctx, home, parallel)
+		// Each shard sees only its part of a move, so one that is low on space has to refuse it at first.
+		mayFit := kverr.KindOf(err) == kverr.NoSpace && !measured && c.opts.Level() >= shardmap.FullDiskLevel && op.MayFit()
+		if mayFit && a.cleanUpInTime(ctx) {
+			c.release(a.id)
+			measured = true
+			continue
+		}
 		if errors.Is(err, errFallBack) {
 			c.opts.Failpoints.Hit(failpoint.TxnRefused)
 			if a.cleanUpInTime(ctx) {
 				c.counts.fallbacks.Add(1)
 				c.release(a.id)
+				parallel = false
 				continue
 			}
 			err = aborted(errors.New("its deadline expired before it could lock all its keys"))

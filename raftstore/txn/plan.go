@@ -20,6 +20,7 @@ type plan struct {
 	failed       int // the first compare that is known not to hold, counted from 1
 	read         int
 	then, orElse tally
+	measured     bool // the votes say how much the data grows
 }
 
 // tally collects the votes on one branch.
@@ -27,7 +28,8 @@ type tally struct {
 	ops     []state.Op
 	slots   []shardmap.Slot // of each op
 	leaves  []state.Leaf
-	bytes   int          // of the values that the votes have returned
+	bytes   int // of the values that the votes have returned
+	growth  state.Growth
 	refusal state.Result // the first in the order of ops, if any
 }
 
@@ -52,15 +54,16 @@ func newTally(ops []state.Op) tally {
 
 // fragment is the share of a transaction that one shard prepares.
 type fragment struct {
-	txn   state.Txn
-	key   []byte // any one
-	slots int
+	txn      state.Txn
+	key      []byte // any one
+	slots    int
+	measured bool
 	// Where its compares and leaves are in the whole transaction.
 	compares, then, orElse []int
 }
 
 func (f *fragment) op(step *state.Step) state.Op {
-	return state.Op{Kind: state.OpStep, Key: f.key, Txn: &f.txn, Step: step}
+	return state.Op{Kind: state.OpStep, Key: f.key, Txn: &f.txn, Step: step, Measured: f.measured}
 }
 
 // next returns the fragment with the unprepared slots below end. It has at least one.
@@ -68,7 +71,7 @@ func (p *plan) next(end shardmap.Slot) *fragment { return p.fragment(p.parts[p.p
 
 // fragment is next for any slots. It may run while a vote on other slots is added.
 func (p *plan) fragment(open []state.Part, end shardmap.Slot) *fragment {
-	f := &fragment{slots: countBelow(open, end)}
+	f := &fragment{slots: countBelow(open, end), measured: p.measured}
 	span := shardmap.Arc{From: open[0].Slot, To: open[f.slots-1].Slot + 1}
 	f.txn.Locking = p.txn.Locking
 	f.txn.Compares, f.compares = within(span, p.txn.Compares, p.compareSlots)
@@ -112,6 +115,13 @@ func (p *plan) add(f *fragment, version uint64, v *state.Vote) {
 	p.read += v.Read
 	p.then.add(f.then, v.Then)
 	p.orElse.add(f.orElse, v.Else)
+	p.then.growth.Add(v.ThenGrowth)
+	p.orElse.growth.Add(v.ElseGrowth)
+}
+
+// grows reports whether a measured transaction would be applied, and add more than a low disk accepts.
+func (p *plan) grows() bool {
+	return !p.branch(p.failed > 0).growth.Fits() && p.answer().Verdict == state.Applied
 }
 
 func (t *tally) add(positions []int, r state.Result) {

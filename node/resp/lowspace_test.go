@@ -1,0 +1,81 @@
+package resp_test
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/ringfort/ringfort/internal/quotafs"
+	"github.com/ringfort/ringfort/node/nodetest"
+	"github.com/ringfort/ringfort/tests/respclient"
+)
+
+// wantCode runs each command, and checks only whether it fails with this code. "" means success.
+func (s *session) wantCode(code string, lines ...string) {
+	s.t.Helper()
+	for _, line := range lines {
+		if reply := s.do(line); reply.Code() != code {
+			s.t.Errorf("%.150s: got %.200s, want the code %q", line, reply, code)
+		}
+	}
+}
+
+func TestAD2_LowDisksAdmitWorkersAndRefuseProducers(t *testing.T) {
+	var disks [3]*quotafs.FS
+	options := nodetest.Options{Shards: 2, WrapDisk: func(i int, disk vfs.FS) vfs.FS {
+		var err error
+		if disks[i], err = quotafs.New(disk, "/data", 300<<20); err != nil {
+			t.Error(err)
+		}
+		return disks[i]
+	}}
+	withCluster(t, options, func(t *testing.T, c *cluster) {
+		c.lead(low, 0)
+		c.lead(high, 1)
+		s, job := c.connect(plainPort, 2), strings.Repeat("j", 20_000)
+		for _, tag := range []string{low, high} {
+			s.wantCode("", "RPUSH "+tag+"jobs"+strings.Repeat(" "+job, 20), "SET "+tag+"lock token")
+		}
+		for _, disk := range disks {
+			disk.FillUp(50 << 20)
+		}
+		time.Sleep(2 * time.Second)
+		for _, tags := range [][2]string{{low, low}, {low, lower}, {low, high}, {high, low}} {
+			jobs, active := tags[0]+"jobs", tags[1]+"active"
+			keys := "2 " + jobs + " " + active
+			s.wantCode("OOM",
+				"RPUSH "+jobs+" job",
+				evalOf("redis.call('ZREM',KEYS[2],'absent') redis.call('RPUSH',KEYS[1],'job')", keys),
+				evalOf("local job=redis.call('LPOP',KEYS[1]) redis.call('RPUSH',KEYS[2],job,job)", keys),
+			)
+			s.wantCode("",
+				"LMOVE "+jobs+" "+active+" LEFT RIGHT", "EXPIRE "+active+" 100", "LREM "+active+" 1 "+job,
+				"BLMOVE "+jobs+" "+active+" LEFT RIGHT 1", "LMPOP "+keys+" LEFT",
+				"MULTI", "LREM "+active+" 1 "+job, "LPOP "+jobs, "EXEC",
+				evalOf("redis.call('HSET',KEYS[2],'job',redis.call('LPOP',KEYS[1]),'started','now')", keys),
+				evalOf("redis.call('DEL',KEYS[2])", keys),
+				evalOf("if redis.call('GET',KEYS[1])=='token' then redis.call('SET',KEYS[1],'token','EX',100) end", "1 "+tags[0]+"lock"),
+			)
+		}
+		if left := s.do("LLEN "+low+"jobs").Int + s.do("LLEN "+high+"jobs").Int; left != 20 {
+			t.Errorf("%d jobs are left, want 20", left)
+		}
+	})
+}
+
+func TestElementsAboveALoweredLimitCanBeMoved(t *testing.T) {
+	withCluster(t, nodetest.Options{Shards: 2}, func(t *testing.T, c *cluster) {
+		s, job := c.connect(plainPort, 0), strings.Repeat("j", 100_000)
+		s.wantCode("", "RPUSH "+low+"jobs "+job, "SADD "+low+"set "+job)
+		_, err := c.SetSetting(t.Context(), "max-value-bytes", "64KiB")
+		c.must(err)
+		c.eventually("the limit applies", func() bool { return s.do("RPUSH other "+job).Kind == respclient.Error })
+		s.wantCode("ERR", evalOf("redis.call('RPUSH',KEYS[1],redis.call('LPOP',KEYS[1])..'new')", "1 "+low+"jobs"))
+		s.wantCode("", "LMOVE "+low+"jobs "+high+"active LEFT RIGHT", "SMOVE "+low+"set "+high+"set "+job)
+		if moved := s.do("LLEN "+high+"active").Int + s.do("SCARD "+high+"set").Int; moved != 2 {
+			t.Errorf("%d elements were moved, want 2", moved)
+		}
+	})
+}

@@ -1,0 +1,65 @@
+package mutants
+
+// fullDisks: what gives a full disk a way out.
+var fullDisks = []Mutant{
+	{
+		Name:  "popped-jobs-keep-their-space",
+		Bug:   "The copy of a large popped element stays for minutes, so draining a queue frees no space (RS7).",
+		Edits: []Edit{{File: "raftstore/state/spill.go", Old: "if m.rules >= Rules5 {", New: "if false {"}},
+		Suite: []string{"stored-growth"},
+	},
+	{
+		Name:  "reads-store-their-replies",
+		Bug:   "A transaction that only reads writes its reply to every replica's disk (RS7).",
+		Edits: []Edit{{File: "raftstore/state/spill.go", Old: " || m.rereads(op)", New: ""}},
+		Suite: []string{"stored-growth"},
+	},
+	{
+		Name:  "pops-are-not-paced",
+		Bug:   "Workers write copies faster than compactions free them, and fill a low disk (AD1).",
+		Edits: []Edit{{File: "raftstore/admission/space.go", Old: "!c.hasCopyBudget()", New: "false"}},
+		Suite: []string{"admission"},
+	},
+	{
+		Name:  "growth-is-not-checked",
+		Bug:   "A producer fills a low disk with transactions that also name a removal (AD2).",
+		Edits: []Edit{{File: "raftstore/state/decide.go", Old: "op.Measured && !d.growth().Fits()", New: "false"}},
+		Suite: []string{"stored-growth"},
+	},
+	{
+		Name:  "growth-across-shards-is-not-checked",
+		Bug:   "A producer fills a low disk with transactions over several shards (AD2).",
+		Edits: []Edit{{File: "raftstore/txn/attempt.go", Old: "if a.plan.grows() {", New: "if false {"}},
+		Suite: []string{"low-space"},
+	},
+	{
+		Name:  "puts-fill-needed-followers",
+		Bug:   "A leader with space fills its followers until they cannot take deletes (AD3).",
+		Edits: []Edit{{File: "raftstore/admission/space.go", Old: "return max(level, diskspace.Low)", New: "return level"}},
+		Suite: []string{"admission"},
+	},
+	{
+		Name:  "compactions-pause-in-the-reserve",
+		Bug:   "A node that holds mostly deleted data cannot free it (AD4).",
+		Edits: []Edit{{File: "raftstore/diskspace/fs.go", Old: "category == compactionCategory", New: "false"}},
+		Suite: []string{"full-disk"},
+	},
+	{
+		Name:  "table-with-a-live-key-is-dropped",
+		Bug:   "A node that starts on a full disk loses the last key of a table (AD4).",
+		Edits: []Edit{{File: "raftstore/statedb/deadtables.go", Old: "t.Largest.UserKey) <= 0", New: "t.Largest.UserKey) < 0"}},
+		Suite: []string{"dead-tables"},
+	},
+	{
+		Name:  "compaction-ignores-deleted-collections",
+		Bug:   "A manual compaction succeeds without freeing a collection that was just deleted (MT4).",
+		Edits: []Edit{{File: "raftstore/compaction.go", Old: "c.awaitReclaimed(ctx);", New: "ctx.Err();"}},
+		Suite: []string{"full-disk"},
+	},
+	{
+		Name:  "faulty-command-stops-the-node",
+		Bug:   "One inconsistent collection stops all nodes of its shard, at every start (CO5).",
+		Edits: []Edit{{File: "raftstore/state/collections.go", Old: "return nil, Faulted, nil", New: "return nil, Faulted, err"}},
+		Suite: []string{"stored-growth"},
+	},
+}
