@@ -34,14 +34,14 @@ const (
 	emptied = 90 * time.Second
 )
 
-// mountImage puts an ext4 file system of imageSize, in a file, on dir.
-func mountImage(t *testing.T, dir string) {
+// mountImage puts an ext4 file system of a size, in a file, on dir.
+func mountImage(t *testing.T, dir string, size int64) {
 	t.Helper()
 	image := dir + ".ext4"
 	if err := os.WriteFile(image, nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if err := os.Truncate(image, imageSize); err != nil {
+	if err := os.Truncate(image, size); err != nil {
 		t.Fatal(err)
 	}
 	for _, args := range [][]string{{"mkfs.ext4", "-q", "-F", image}, {"mount", "-o", "loop", image, dir}} {
@@ -60,7 +60,7 @@ func mountImage(t *testing.T, dir string) {
 // and filled again, with the defaults and without a restart.
 func TestDeletesEmptySmallDisks(t *testing.T) {
 	needed(t)
-	c := newCluster(t, func(_ int, dir string) { mountImage(t, dir) })
+	c := newCluster(t, func(_ int, dir string) { mountImage(t, dir, imageSize) })
 	t.Logf("on disk, empty: %s", c.used(t))
 	kv := c.Client(client.WithTimeout(timeout), client.WithBlock())
 	keys := c.fill(kv, "first")

@@ -17,6 +17,7 @@ type Node struct {
 	Dir     string // its data directory is in there
 	Address string // of its gRPC listener
 	Admin   string // of its admin listener
+	Redis   string // of its plain Redis port, if it has one
 	Files   int    // that it may have open; 0 for as many as this process
 
 	t      *testing.T
@@ -27,6 +28,9 @@ type Node struct {
 	died   chan struct{} // closed when the process is gone for good
 	end    time.Time     // when it was
 }
+
+// Upgrade makes the node run this build from its next start on.
+func (n *Node) Upgrade() { n.binary = Program(n.t, "kvnode") }
 
 // Start runs the process.
 func (n *Node) Start() {

@@ -23,6 +23,8 @@ type Config struct {
 	Nodes     int
 	Flags     []string // for all nodes
 	Init      []string // for kvctl cluster init
+	Kvnode    string   // the program with which the nodes begin; empty for this build
+	Redis     bool     // the nodes have a plain Redis port, 30 above that of gRPC
 	// Prepare makes a node's directory ready before its first start; nil for nothing.
 	Prepare func(node int, dir string)
 }
@@ -69,6 +71,13 @@ func (c *Supervised) newNode(i int) *Node {
 	}
 	n.args = append([]string{"--name", name, "--data-dir", n.Data(), "--listen", n.Address,
 		"--gossip-listen", address(10), "--admin-listen", n.Admin}, c.cfg.Flags...)
+	if c.cfg.Kvnode != "" {
+		n.binary = c.cfg.Kvnode
+	}
+	if c.cfg.Redis {
+		n.Redis = address(30)
+		n.args = append(n.args, "--redis-listen", n.Redis)
+	}
 	if i > 0 {
 		n.args = append(n.args, "--join", c.Nodes[0].Address)
 	}
