@@ -24,8 +24,10 @@ const (
 
 // After some conflicts, a commit asks the leaders to reserve its keys if it fails too. The next run
 // then has twice the time of an earlier one, and a margin, in which no other writer gets the keys.
+// Reservations lower the rate of a busy key, so a call first tries without for a quarter of its time.
 const (
 	conflictsBeforeReserving = 3
+	maxTimeBeforeReserving   = time.Second
 	reservationMargin        = 50 * time.Millisecond
 )
 
@@ -60,6 +62,7 @@ func (c *Client) Update(ctx context.Context, fn func(tx *Tx) error, opts ...Writ
 	ctx, cancel := c.withTimeout(ctx)
 	defer cancel()
 	u := update{rounds: rounds{client: c, verb: verbUpdate, trace: &t, session: asked.session}, identity: asked.identity}
+	u.reserveFrom = time.Now().Add(timeBeforeReserving(ctx))
 	for {
 		if err := u.pause(ctx); err != nil {
 			return u.explain(err)
@@ -88,6 +91,7 @@ type update struct {
 	// a snapshot, so that a reader of busy keys does not starve.
 	prefetch    []string
 	reservation uint64 // that the last commit has asked for, or 0
+	reserveFrom time.Time
 }
 
 // try runs the function once. It returns the key of a conflict, the function's verdict on
@@ -146,12 +150,17 @@ func (u *update) commitIfUnchanged(ctx context.Context, tx *Tx, writes []Op) (ch
 	return t.compares[failed-1].key, nil
 }
 
+func timeBeforeReserving(ctx context.Context) time.Duration {
+	deadline, _ := ctx.Deadline() // withTimeout has set one
+	return min(time.Until(deadline)/4, maxTimeBeforeReserving)
+}
+
 // reserveOrRedeem has a commit use the reservation of the last one, or ask for a new one.
 func (u *update) reserveOrRedeem(t *Txn) {
 	switch {
 	case u.reservation != 0:
 		t.reservation, u.reservation = u.reservation, 0
-	case u.conflicts >= conflictsBeforeReserving && len(t.then) > 0:
+	case u.conflicts >= conflictsBeforeReserving && time.Now().After(u.reserveFrom) && len(t.then) > 0:
 		u.reservation = 1 + u.client.random.below(math.MaxUint64)
 		t.reservation, t.reserveFor = u.reservation, 2*u.lastRun+reservationMargin
 	}
