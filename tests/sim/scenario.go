@@ -115,6 +115,9 @@ func run(t testing.TB, p Plan, logger *slog.Logger) (Report, []history.Op, error
 		},
 		Tune: func(i int, o *raftstore.Options) {
 			o.MemTableBytes, o.DiskExitTimeout = 256<<10, diskExit
+			if p.Liveness != nil && i != p.Liveness.Faulty {
+				o.DiskExitTimeout = 0 // the default, see slowestTable
+			}
 			p.Storage.tune(o)
 			hang := o.BeforeApply
 			o.BeforeApply = func(shard shardmap.ShardID) {
