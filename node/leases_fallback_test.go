@@ -78,7 +78,7 @@ func TestCL1_LeasesWaitForTheClusterVersion(t *testing.T) {
 		table := leaseAccess("a/", adminv1.AccessRight_ACCESS_RIGHT_LEASE)
 		table.Mode = adminv1.AccessMode_ACCESS_MODE_OPEN
 		_, err := dial(t, c, leaderOf(c, shardmap.SystemShard).Index).SetAccess(t.Context(), &adminv1.SetAccessRequest{Table: table})
-		if err = wire.ErrorFromStatus(err, wire.MaybeSent); !errors.Is(err, kverr.Conflict) || !strings.Contains(err.Error(), "the lease permission") {
+		if err = wire.ErrorFromStatus(err, wire.MaybeSent); !errors.Is(err, kverr.Conflict) || !strings.Contains(err.Error(), "required for cache leases") {
 			t.Errorf("granting the lease permission: %v", err)
 		}
 
