@@ -33,6 +33,7 @@ func TestTX5_ASharedLockLastsUntilItsLastHolderEnds(t *testing.T) {
 		writesInElse, released := ifPresent(key), ifPresent(key)
 		writesInElse.Else, released.Locking = []state.Op{put(key, "v")}, state.Locking{}
 		for i, change := range changes {
+			w.wantVerdict(put(key, "v"), state.Locked) // before the change rebuilds the lock table
 			change()
 			w.wantVerdict(state.Op{Kind: state.OpTxn, Key: key, Txn: ifPresent(key)}, state.Applied)
 			w.wantVerdict(put(key, "v"), state.Locked)
