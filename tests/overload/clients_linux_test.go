@@ -41,6 +41,7 @@ type shard struct {
 const (
 	largeKey = "{big}large" // 1 MiB of text
 	zerosKey = "{big}zeros" // 250 KiB, which is six times as much in JSON and on a page
+	listKey  = "{big}list"  // 200,000 elements of one byte
 	watched  = "job/"
 )
 
@@ -100,6 +101,15 @@ var redisKinds = []kind{
 		}
 		args[2] = fmt.Sprint(len(args) - 3)
 		_, _ = io.WriteString(conn, command(args...))
+	}},
+	{"unread-elements", sends(command("LRANGE", listKey, "0", "-1"))},
+	{"exec-elements", sends(command("MULTI"), command("LRANGE", listKey, "0", "-1"), command("LLEN", listKey), command("EXEC"))},
+	{"script-elements", func(_ context.Context, conn net.Conn, s shard) {
+		_, _ = io.WriteString(conn, command("EVAL", "return redis.call('LRANGE', ARGV[1], 0, ARGV[2])", "0", listKey, fmt.Sprint(200_000>>(s.client%6))))
+	}},
+	{"script-memory", func(_ context.Context, conn net.Conn, s shard) {
+		const holdAndRead = "local held = string.rep('x', ARGV[1]) for i = 1, 1000 do redis.call('EXISTS', '{big}'..i) end"
+		_, _ = io.WriteString(conn, command("EVAL", holdAndRead, "0", fmt.Sprint(60_000_000>>(s.client%8))))
 	}},
 	{"exec-reply", func(_ context.Context, conn net.Conn, s shard) {
 		key := fmt.Sprint("scratch", s.client)

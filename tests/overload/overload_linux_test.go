@@ -115,6 +115,7 @@ func overload(t *testing.T, connections []connection) bool {
 	defer kv.Close()
 	put := func(key, value string) error { _, err := kv.Put(ctx, key, []byte(value)); return err }
 	must(errors.Join(put(largeKey, filler), put(largeKey+"2", filler), put(zerosKey, strings.Repeat("\x00", 250<<10)), useEveryPort(ctx)))
+	must(fillList(ctx))
 	s, err := bigShard(ctx)
 	must(err)
 
@@ -152,6 +153,20 @@ func overload(t *testing.T, connections []connection) bool {
 		t.Error("the node has exceeded its cap")
 	}
 	return refused != "0" || evicted != "0"
+}
+
+func fillList(ctx context.Context) error {
+	raw, err := new(net.Dialer).DialContext(ctx, "tcp", address(redisPort))
+	if err != nil {
+		return err
+	}
+	defer raw.Close()
+	push := strings.Fields("RPUSH " + listKey + strings.Repeat(" x", 10_000))
+	replies, err := respclient.NewConn(raw).Pipeline(ctx, slices.Repeat([][]string{push}, 20)...)
+	if err == nil && replies[19].Int != 200_000 {
+		err = fmt.Errorf("RPUSH: %s", replies)
+	}
+	return err
 }
 
 var web = &http.Client{Transport: &http.Transport{DisableKeepAlives: true}}
