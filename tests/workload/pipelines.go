@@ -17,8 +17,9 @@ import (
 const Pipelines = "pipelines"
 
 const (
-	chainKeys    = 14 // enough for a node to commit them together
-	chainWriters = 4  // more than there usually are nodes, so that some share their commits
+	chainKeys    = 14
+	chainRun     = 5 // keys in a row that share a slot, which is enough for a node to commit them together
+	chainWriters = 4 // more than there usually are nodes, so that some readers share their groups
 )
 
 // chain is keys in arbitrary shards with one writer. Its nth pipeline raises each of them to n, in order.
@@ -37,7 +38,13 @@ type sighting struct {
 	values [chainKeys]int64
 }
 
-func (c *chain) key(i int) string { return fmt.Sprintf("chain-%s-%d", c.name, i) }
+// key puts two runs into one slot each, and the remaining keys anywhere.
+func (c *chain) key(i int) string {
+	if i < 2*chainRun {
+		return fmt.Sprintf("chain-{%s-%d}-%d", c.name, i/chainRun, i)
+	}
+	return fmt.Sprintf("chain-%s-%d", c.name, i)
+}
 
 type pipelines struct {
 	network Network
