@@ -210,8 +210,10 @@ func TestGC3_ACommandIsAuthorizedAsItsOwnConnection(t *testing.T) {
 // The shard checks only the token of a group's first job, which stays valid here.
 func TestGC3_ATokenThatIsRevokedDuringAGroupWritesNothing(t *testing.T) {
 	withSecureCluster(t, 3, func(t *testing.T, c *cluster) {
-		c.lead("a/k", (c.leader(shardmap.SystemShard)+1)%3)
-		leader, node := c.leaderOf("a/k"), c.leader(shardmap.SystemShard)
+		// The controller reaches both nodes, so the revocation is complete before the group times out.
+		controller := c.leader(shardmap.SystemShard)
+		leader, node := (controller+1)%3, (controller+2)%3
+		c.lead("a/k", leader)
 		sessions := []*session{c.withCertificate("limited", plainPort, node), c.withCertificate("limited", plainPort, node), c.logIn(nil, "limited", plainPort, node)}
 		sessions[0].want("SET a/k x", "OK")
 
