@@ -44,7 +44,7 @@ type collectionCase struct {
 
 func runCollections(ctx context.Context, args []string) (err error) {
 	b := &collectionBenchmark{redisBenchmark: redisBenchmark{options: options{Keys: 1}, ports: map[*contender]redisPort{}}}
-	known := map[string]func(context.Context) error{"queue": b.queue, "aged": b.aged, "sizes": b.sizes}
+	known := map[string]func(context.Context) error{"queue": b.queue, "aged": b.aged, "sizes": b.sizes, "moves": b.moves}
 	var parts []string
 	f := flag.NewFlagSet("peers collections", flag.ExitOnError)
 	b.register(f, "put")
@@ -54,7 +54,7 @@ func runCollections(ctx context.Context, args []string) (err error) {
 	f.IntVar(&b.Passed, "passed", 10_000_000, "elements that pass through the old list")
 	f.IntVar(&b.Large, "large", 1_000_000, "elements of a large collection")
 	listFlag(f, &parts, "parts", "queue,sizes,aged", "what to measure", func(name string) (string, error) {
-		return name, require(known[name] != nil, name+" is not queue, sizes or aged")
+		return name, require(known[name] != nil, name+" is not queue, sizes, aged or moves")
 	})
 	parse(f, args, func() error {
 		return errors.Join(b.check(), require(b.Connections > 0 && b.ValueSize > 0, "-connections and -value-size must be positive"),
@@ -157,6 +157,21 @@ func (b *collectionBenchmark) value(int) []any {
 }
 
 func (b *collectionBenchmark) lastVariant() *contender { return b.contenders[len(b.contenders)-1] }
+
+// moves rotates one list. Like a script that pops, each command runs on a view and removes an element.
+func (b *collectionBenchmark) moves(ctx context.Context) error {
+	const key = collectionTag + "ring"
+	var cases []collectionCase
+	for _, c := range b.contenders {
+		cases = append(cases, collectionCase{name: c.name, on: c, key: key, size: smallCollection})
+	}
+	return b.compare(ctx, "RPOPLPUSH", cases, func(ctx context.Context, c collectionCase, conn *redis.Client, _ int, send func(string) error) error {
+		if err := fill(ctx, conn, "RPUSH", key, c.size, b.value); err != nil {
+			return err
+		}
+		return errors.Join(send("RPOPLPUSH "+key+" "+key), conn.Del(ctx, key).Err())
+	})
+}
 
 func (b *collectionBenchmark) sizes(ctx context.Context) error {
 	var cases []collectionCase
