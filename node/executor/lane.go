@@ -168,7 +168,7 @@ func (l *lane) settle(answers []*kvv1.Answer) error {
 		op, p, kind := l.ops[i], l.pending[i], kindOf(a)
 		p.last, p.inDoubt = a, p.inDoubt || kind == kverr.OutcomeUnknown
 		retry := transient(kind) || kind == kverr.NoSpace && p.inDoubt && Pops(op) // X5
-		if kind == kverr.Expired && !p.inDoubt && a.ShardTimeUs != 0 { // the shard's time differs from this node's
+		if kind == kverr.Expired && !p.inDoubt && a.ShardTimeUs != 0 {             // the shard's time differs from this node's
 			op.NotAfterUs, retry = a.ShardTimeUs+l.idLife, true
 		}
 		switch {

@@ -498,3 +498,15 @@ func TestWritesAreRefusedOneByOneWithoutSpace(t *testing.T) {
 		})
 	}
 }
+
+func TestX5_NoWriteOvertakesOneThatItsPortWillRetry(t *testing.T) {
+	for refusal, want := range map[kverr.Kind]kverr.Kind{kverr.Overloaded: kverr.Overloaded, kverr.NoSpace: kverr.None} {
+		inBubble(t, nil, func(e *env) {
+			e.lower.set(func() { e.lower.noPuts = kverr.New(refusal, "not now") })
+			answers := e.serveBatch(time.Second, put(1, "bar", "v"), del(2, "bar"))
+			if first, second := kindIn(answers[0]), kindIn(answers[1]); first != refusal || second != want {
+				t.Errorf("got %v and then %v, want %v and %v", first, second, refusal, want)
+			}
+		})
+	}
+}

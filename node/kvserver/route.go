@@ -1,6 +1,7 @@
 package kvserver
 
 import (
+	"cmp"
 	"time"
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
@@ -141,9 +142,15 @@ func refuseForSpace(p *routing, t *shardBatch, in requestBatch) {
 		return
 	}
 	admitted := t.writes[:0]
+	var barrier error
 	for _, index := range t.writes {
 		op := in.ops[index]
-		err := t.group.Admits(new(kvop.Write(op, state.RequestID{})))
+		write := kvop.Write(op, state.RequestID{})
+		err := cmp.Or(barrier, t.group.Admits(&write))
+		// A port cannot retry a write that a later one has overtaken, and a pop in doubt would be lost (X5).
+		if in.ordered && (kverr.KindOf(err) == kverr.Overloaded || removesElements(&write)) {
+			barrier = err
+		}
 		if err == nil {
 			admitted = append(admitted, index)
 			continue
@@ -152,6 +159,15 @@ func refuseForSpace(p *routing, t *shardBatch, in requestBatch) {
 		p.refuse(int(index), err, redirect{shard: t.shard, slot: shardmap.SlotOf(kvop.Key(op))})
 	}
 	t.writes = admitted
+}
+
+func removesElements(op *state.Op) bool {
+	for leaf := range op.Leaves() {
+		if leaf.Kind == state.OpCollection && verbOfCommand(leaf.Value) == VerbDelete {
+			return true
+		}
+	}
+	return false
 }
 
 // refuseExpired refuses operations whose time ran out while they waited for room.
