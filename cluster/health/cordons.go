@@ -76,8 +76,16 @@ func (s *Report) StopRisk(id string) string {
 	return ""
 }
 
-// ephemeralFull begins the only problem of a replica that has no bearing on its quorum.
-const ephemeralFull = "rejecting new ephemeral keys"
+// These begin the problems of a replica that have no bearing on its quorum.
+const (
+	ephemeralFull = "rejecting new ephemeral keys"
+	commandFault  = "a command on a collection has failed"
+)
+
+// Impaired reports whether the replica has a problem that may keep it from replicating or leading.
+func (r Replica) Impaired() bool {
+	return r.Problem != "" && !strings.HasPrefix(r.Problem, ephemeralFull) && !strings.HasPrefix(r.Problem, commandFault)
+}
 
 // unreliable says why a shard's quorum must not depend on a voter, or returns "".
 func (s *Report) unreliable(shard Shard, r Replica) string {
@@ -90,14 +98,27 @@ func (s *Report) unreliable(shard Shard, r Replica) string {
 		return "is " + node.Phase
 	case node.Hangs, node.Level == spaceCritical:
 		return "has a stalled or full disk"
+	case node.Level == spaceLow && !s.mostlyLow(shard):
+		return "is low on disk space, so the shard would refuse puts"
 	case slices.ContainsFunc(s.node(shard.Leader.ID).Broken, func(l BrokenLink) bool { return l.NodeID == r.NodeID }):
 		return "has no link from the leader"
 	case r.Lagging:
 		return "has not caught up"
-	case r.Problem != "" && !strings.HasPrefix(r.Problem, ephemeralFull):
+	case r.Impaired():
 		return fmt.Sprintf("reports %q", r.Problem)
 	case !r.Ready:
 		return "has no working replica of it"
 	}
 	return ""
+}
+
+// mostlyLow reports whether a shard already refuses puts, because no quorum of its voters has space.
+func (s *Report) mostlyLow(shard Shard) bool {
+	voters, withSpace := shard.voters(), 0
+	for _, id := range voters {
+		if level := s.node(id).Level; level != spaceLow && level != spaceCritical {
+			withSpace++
+		}
+	}
+	return withSpace <= len(voters)/2
 }

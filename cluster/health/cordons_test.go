@@ -10,10 +10,13 @@ import (
 )
 
 func TestMT3_StopRisk(t *testing.T) {
+	low := &adminv1.DiskUsage{SpaceLevel: "low"}
 	for want, change := range map[string]func(*response){
 		"": func(r *response) {
 			r.Nodes[3].Reachable = false // it holds nothing
 			r.Shards[0].Replicas[0].Problem = "rejecting new ephemeral keys"
+			r.Shards[0].Replicas[1].Problem = "a command on a collection has failed internally"
+			r.Nodes[0].Disk, r.Nodes[1].Disk = low, low // puts are refused already
 		},
 		"is still moving":     func(r *response) { r.Shards[0].Record.Replicas[2].Role = kvv1.Role_ROLE_LEARNER },
 		`n2 reports "stuck"`:  func(r *response) { r.Shards[0].Replicas[1].Problem = "stuck" },
@@ -24,6 +27,7 @@ func TestMT3_StopRisk(t *testing.T) {
 		"n2 is also cordoned": func(r *response) { r.Nodes[1].Node.CordonedUntilUs = 1 },
 		"n2 is stopping":      func(r *response) { r.Nodes[1].Phase = "stopping" },
 		"n2 has a stalled":    func(r *response) { r.Nodes[1].Disk = &adminv1.DiskUsage{Hangs: true} },
+		"n2 is low":           func(r *response) { r.Nodes[1].Disk = low },
 		"n2 has no link":      func(r *response) { r.Nodes[0].LinksDown = []*adminv1.PeerLink{{NodeId: "id2"}} },
 		"n2 has not caught":   func(r *response) { r.Shards[0].Replicas[1].ReceivingSnapshot = true },
 		"n2 has no working":   func(r *response) { r.Shards[0].Replicas[1].State = StateQuarantined },

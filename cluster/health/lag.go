@@ -45,10 +45,11 @@ func (s *Report) markLagging() {
 		for j := range shard.Replicas {
 			r := &shard.Replicas[j]
 			switch {
-			case j == at || r.Role != roleVoter || r.Problem != "" || r.State == StateQuarantined || !s.node(r.NodeID).Reachable:
+			case j == at || r.Role != roleVoter || r.Impaired() || r.State == StateQuarantined || !s.node(r.NodeID).Reachable:
 			case r.State != "":
-				r.Problem = r.lagBehind(leader, truncated)
-				r.Lagging = r.Problem != ""
+				if lag := r.lagBehind(leader, truncated); lag != "" {
+					r.Problem, r.Lagging = lag, true
+				}
 			case leader.memberEpoch > shard.MemberEpoch, i > 0 && s.Shards[i-1].splitsOn(r.NodeID):
 				r.inTransit = true
 			default:

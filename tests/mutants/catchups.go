@@ -17,8 +17,8 @@ var catchUps = []Mutant{
 		Bug:  "The status is healthy while a replica needs a snapshot, so the next restart stops writes.",
 		Edits: []Edit{{
 			File: "cluster/health/lag.go",
-			Old:  "r.Problem = r.lagBehind(leader, truncated)",
-			New:  "_ = r.lagBehind(leader, truncated)",
+			Old:  "r.Problem, r.Lagging = lag, true",
+			New:  "_ = lag",
 		}},
 		Suite: []string{"rolling-restart"},
 	},

@@ -69,7 +69,7 @@ func possibleLeaders(s *health.Shard, fit map[shardmap.NodeID]health.NodeRef) []
 	of := []shardmap.NodeID{leader}
 	for _, r := range s.Replicas {
 		id := shardmap.NodeID(r.NodeID)
-		if _, ok := fit[id]; ok && id != leader && r.Role == "voter" && r.Ready && r.Problem == "" {
+		if _, ok := fit[id]; ok && id != leader && r.Role == "voter" && r.Ready && !r.Impaired() {
 			of = append(of, id)
 		}
 	}
