@@ -12,6 +12,7 @@ import (
 	"github.com/ringfort/ringfort/internal/collection"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/raftstore/diskspace"
+	"github.com/ringfort/ringfort/raftstore/replica"
 	"github.com/ringfort/ringfort/raftstore/state"
 	"github.com/ringfort/ringfort/shardmap"
 )
@@ -96,7 +97,7 @@ func TestCO5_AFaultyCommandStopsNoNode(t *testing.T) {
 		c := newTestCluster(t, 1)
 		c.create(record(2, wholeRing, 1))
 		g := c.leader(2)
-		mustPut(t, g, "jobs", "a string")
+		mustPut(t, g, "other", "value")
 		// This head counts an element that the store does not have.
 		list := collection.Open(collection.Head{}, nil)
 		if _, _, err := list.Run(collection.NewCommand("rpush", nil), 1, new(collection.Cost)); err != nil {
@@ -109,6 +110,18 @@ func TestCO5_AFaultyCommandStopsNoNode(t *testing.T) {
 		if res, err := do(g, onJobs("lpop")); err != nil || res.Verdict != state.Faulted {
 			t.Errorf("the pop got %q, %v", res.Verdict, err)
 		}
+		read := make(chan struct{})
+		g.Get(&replica.Read{
+			Keys: [][]byte{jobsKey, jobsKey}, Commands: [][]byte{onJobs("lindex", []byte("0")).Value, onJobs("llen").Value},
+			Deadline: time.Now().Add(time.Second),
+			Done: func(values []replica.Value, _ uint64, err error) {
+				defer close(read)
+				if err != nil || values[0].Verdict != state.Faulted || values[1].Verdict != state.Applied {
+					t.Errorf("a faulty read and its neighbor got %+v, %v", values, err)
+				}
+			},
+		})
+		<-read
 		if problem := g.Status().Problem; !strings.Contains(problem, "failed internally") {
 			t.Errorf("the replica reports %q", problem)
 		}

@@ -353,7 +353,7 @@ func (g *Group) problem() string {
 	case g.pressure().Quorum.Has(admission.QuorumFull) && g.shard != shardmap.SystemShard:
 		return "rejecting writes: a majority of the shard's replicas are out of disk space"
 	case time.Since(time.Unix(0, g.lastFault.Load())) < faultShownFor:
-		return "a command on a collection has failed internally; see the node's log, and run kvctl cluster verify"
+		return "a command on a collection has failed internally; see the node's log, and run kvctl cluster verify" // see health.Replica.Impaired
 	case g.serves() && g.ephemeral.Full():
 		return "rejecting new ephemeral keys: " + state.EphemeralFull.String() // package health recognizes this beginning
 	}

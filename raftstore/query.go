@@ -51,7 +51,10 @@ func (l *lookup) query(r *readCall, values []replica.Value) (tooExpensive bool, 
 		}
 		cost := withheld
 		stored := state.Value{Version: v.Version, Collection: v.Collection, Data: v.Data}
-		if v.Data, v.Verdict, err = state.Query(l.view, state.SlotFor(l.record.Shard, r.Keys[i]), &stored, command, &cost); err != nil {
+		v.Data, v.Verdict, err = state.Query(l.view, state.SlotFor(l.record.Shard, r.Keys[i]), &stored, command, &cost)
+		if v.Verdict == state.Faulted {
+			l.group.logFault(l.applied.Index, err)
+		} else if err != nil {
 			l.group.store.readFailed(err)
 			return false, kverr.New(kverr.Internal, "shard %d: read of the collection %.64q: %w", l.record.Shard, r.Keys[i], err)
 		}

@@ -1,8 +1,10 @@
 package collection
 
-// Takes reports whether the command removes elements as a consumer does. Producers use the two
-// exceptions to cap a collection.
-func (s *Spec) Takes() bool { return s.Flags&Removes != 0 && s.Name != "ltrim" && s.Name != "xtrim" }
+// Takes reports whether the command removes elements as a consumer does. Producers use the
+// exceptions to cap a collection, or to move the window of a rate limiter.
+func (s *Spec) Takes() bool {
+	return s.Flags&Removes != 0 && s.Name != "ltrim" && s.Name != "xtrim" && s.Name != "zremrangebyscore"
+}
 
 // Growth returns how many bytes of elements the changes in memory add, less those that they remove, and
 // adds its work to cost. It ignores the order of a sorted set, so that a job has about the same size in

@@ -68,7 +68,7 @@ func OpenCollection(store Records, slot shardmap.Slot, head collection.Head) *co
 }
 
 // Query runs an encoded command that only reads, on a key whose value is zero if it is absent. It returns
-// the encoded reply if the verdict is Applied.
+// the encoded reply if the verdict is Applied. The verdict Faulted comes with its cause.
 func Query(store Records, slot shardmap.Slot, v *Value, command []byte, cost *collection.Cost) ([]byte, Verdict, error) {
 	cmd, err := collection.DecodeCommand(command)
 	if err != nil {
@@ -83,7 +83,7 @@ func Query(store Records, slot shardmap.Slot, v *Value, command []byte, cost *co
 	}
 	reply, _, err := OpenCollection(store, slot, head).Run(cmd, 0, cost)
 	if collection.IsFault(err) {
-		return nil, 0, corrupt("%s in slot %d: %v", cmd.Spec.Name, slot, err)
+		return nil, Faulted, fmt.Errorf("%s in slot %d: %w", cmd.Spec.Name, slot, err)
 	}
 	return outcome(reply, err)
 }

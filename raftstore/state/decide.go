@@ -22,7 +22,7 @@ type decision struct {
 	index   map[string]int // into keys; nil while they are few
 	earlier []Change       // those of the versions before the last; see endVersion
 	cost    collection.Cost
-	takes   bool // see Growth.Takes
+	takes   bool // a command has taken elements; see Growth.Takes
 }
 
 // anySlot is the slot of a decision whose keys may be in several.
@@ -433,7 +433,6 @@ func (d *decision) leaf(op *Op, version uint64) (Leaf, Verdict) {
 	case OpDelete:
 		leaf.keepPrevious(op, t)
 		if d.holds(op, t) {
-			d.takes = d.takes || t.exists
 			t.delete()
 		}
 	case OpExpire:

@@ -64,6 +64,7 @@ func (d *decision) growth() Growth {
 		if d.m.fail(err) != nil {
 			break
 		}
+		g.Takes = g.Takes || t.version != 0 && !t.exists
 		g.Bytes += int64(t.dataSize() - t.size + elements)
 	}
 	return g

@@ -54,6 +54,8 @@ func TestAD2_AMeasuredOperationIsAppliedByItsEffect(t *testing.T) {
 		"rpush many JOB; ltrim many 0 99":                   NoSpace,
 		"rpush many small; zrem absent member; del missing": NoSpace,
 		"hset job data payload; ltrim ids 1 -1":             NoSpace,
+		"del ids; rpush ids 1 2; rpush many small":          NoSpace,
+		"del string; set other small-but-longer":            Applied,
 		"lpop ids; rpush active JOB":                        NoSpace,
 		"lpop many; rpush active JOB JOB":                   NoSpace,
 		"del string; set other JOB":                         NoSpace, // it would reveal the size of a value that it does not read

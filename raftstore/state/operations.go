@@ -148,11 +148,6 @@ func (t *Txn) OnlyRemoves() bool {
 		!slices.ContainsFunc(t.Then, func(l Op) bool { return l.Condition != IfPresent || l.Previous })
 }
 
-// OnlyRemovesElements reports whether the operation is a command that needs no more space than a delete.
-func (o *Op) OnlyRemovesElements() bool {
-	return o.Kind == OpCollection && collection.FlagsOf(o.Value)&collection.Adds == 0
-}
-
 func (t *Txn) hasNewVersion() bool {
 	marked := func(l Op) bool { return l.NewVersion }
 	return t != nil && (slices.ContainsFunc(t.Then, marked) || slices.ContainsFunc(t.Else, marked))

@@ -157,6 +157,9 @@ func aborted(cause error) error {
 	e := kverr.New(kverr.Unavailable, "the transaction was aborted and can be retried: %v", cause)
 	if refusal, ok := errors.AsType[*kverr.Error](cause); ok {
 		e.Shard, e.RetryAfter = refusal.Shard, refusal.RetryAfter
+		if refusal.Kind == kverr.Internal {
+			return refusal // a retry would meet the same fault
+		}
 		if refusal.Kind == kverr.Overloaded || refusal.Kind == kverr.NoSpace {
 			e.Kind = refusal.Kind
 		}
