@@ -36,7 +36,7 @@ type Group struct {
 	log         Log                           // see SetLog
 	news        news                          // for the followers of this replica
 	declined    atomic.Int64                  // when something was last declined, in ns
-	storing     atomic.Int32                  // appends with entries that raft has not answered yet
+	storing     atomic.Int32                  // appends that store or commit entries, which raft has not answered yet
 	voteTime    atomic.Int64                  // see TakeVoteTime
 	writeBudget atomic.Uint64                 // see SetWriteBudget
 	retainFrom  atomic.Uint64                 // see RetainFrom
@@ -61,7 +61,7 @@ type Group struct {
 		receiving   bool                             // a snapshot is being received or installed
 		sending     map[raft.ServerAddress]*outgoing // the latest snapshot for each target
 		knownCommit KnownCommit
-		storingTerm uint64 // of the latest append with entries
+		storingTerm uint64 // of the latest append that counts in storing
 		received    received
 	}
 }
@@ -155,6 +155,38 @@ func (g *Group) AppendEntries(_ raft.ServerID, target raft.ServerAddress,
 		}
 		return nil
 	}
+	loaded := len(args.Entries) // not the slice, which appendWhenRoom frees during an outage
+	if err := g.appendPart(f, target, args, resp); err != nil || !resp.Success {
+		return err
+	}
+	if len(args.Entries) > 0 {
+		g.appendRest(f, target, args, args.Entries[:loaded])
+	}
+	return nil
+}
+
+// appendRest follows an accepted append with the committed entries that did not fit into it, and adds
+// those that the follower accepts to args. Raft loads 64 entries whatever their size, so it would
+// otherwise read a backlog of large ones many times over. Raft's next call meets any failure again.
+func (g *Group) appendRest(f *follower, target raft.ServerAddress, args *raft.AppendEntriesRequest, loaded []*raft.Log) {
+	for sent := len(args.Entries); sent < len(loaded); sent = len(args.Entries) {
+		previous := loaded[sent-1]
+		if previous.Index >= args.LeaderCommitIndex {
+			return // writes may be waiting for Raft to count this answer
+		}
+		part := *args
+		part.PrevLogEntry, part.PrevLogTerm, part.Entries = previous.Index, previous.Term, loaded[sent:]
+		var resp raft.AppendEntriesResponse
+		if err := g.appendPart(f, target, &part, &resp); err != nil || !resp.Success || len(part.Entries) == 0 {
+			return
+		}
+		args.Entries = loaded[:sent+len(part.Entries)]
+	}
+}
+
+// appendPart sends the entries that fit into one message, and shortens args.Entries to those.
+func (g *Group) appendPart(f *follower, target raft.ServerAddress,
+	args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
 	if err := g.appendWhenRoom(f, target, args, resp); err != nil {
 		f.appendFailed()
 		return err

@@ -1,6 +1,7 @@
 package transport
 
 import (
+	"fmt"
 	"slices"
 	"sync"
 	"testing"
@@ -221,11 +222,11 @@ func TestS2_CommitIsClampedOnTheWire(t *testing.T) {
 // verified by this one.
 func TestS2_ClampFollowsTheTrim(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var commit uint64
+		var sent string
 		l, a, b := pair(t, func(_ int, x *testNode) {
 			x.opts.Intercept = func(_ shardmap.NodeID, m *peerv1.Message, send func(*peerv1.Message)) {
 				if m.GetAppend() != nil {
-					commit = m.GetAppend().GetLeaderCommit()
+					sent += fmt.Sprintf("%d entries and commit %d; ", len(m.GetAppend().GetEntries()), m.GetAppend().GetLeaderCommit())
 				}
 				send(m)
 			}
@@ -238,8 +239,8 @@ func TestS2_ClampFollowsTheTrim(t *testing.T) {
 		if err := a.AppendEntries("", b.LocalAddr(), req, &raft.AppendEntriesResponse{}); err != nil {
 			t.Fatal(err)
 		}
-		if len(req.Entries) != 2 || commit != 3 {
-			t.Errorf("%d entries and commit %d were sent, expected 2 and 3", len(req.Entries), commit)
+		if want := "2 entries and commit 3; 1 entries and commit 4; "; sent != want {
+			t.Errorf("sent %q, expected %q", sent, want)
 		}
 	})
 }

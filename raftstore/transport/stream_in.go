@@ -253,10 +253,14 @@ func (g *Group) acceptLocked(in responder, ref rpcRef, command any, data io.Read
 	case len(g.consumer) == cap(g.consumer) || len(g.pending) == cap(g.pending):
 		return peerv1.Refusal_REFUSAL_BUSY
 	}
-	args, stores := command.(*raft.AppendEntriesRequest)
-	if stores = stores && len(args.Entries) > 0; stores {
+	// Raft also waits for its disk when it loads newly committed entries, such as a portion of a backlog.
+	args, isAppend := command.(*raft.AppendEntriesRequest)
+	stores := isAppend && (len(args.Entries) > 0 || args.LeaderCommitIndex > g.committed())
+	if stores {
 		g.storing.Add(1)
 		g.mu.storingTerm = args.Term
+	}
+	if stores && len(args.Entries) > 0 {
 		g.mu.received = receivedWith(args)
 	}
 	// There is room in both: nobody adds without the lock.
