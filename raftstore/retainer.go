@@ -94,13 +94,19 @@ func (r *retainer) announce(g *Group, l *retainedLog, term, first uint64) {
 	g.trans.SetRetainFrom(l.needs.Lowest(log, members))
 }
 
-// tooLarge reports whether the retained log exceeds its limit or the size of the shard. In the latter
-// case, a snapshot is the cheaper way to catch up.
+// tooLarge reports whether the retained log exceeds its limit, or a snapshot is the cheaper way to catch
+// up. The leader decides the latter, and the others follow the index that it then announces.
 func (r *retainer) tooLarge(g *Group) bool {
 	retained := g.log.PinnedBytes()
 	if retained == 0 {
 		return false
 	}
+	if retained > r.store.opts.MaxRetainedLogBytes {
+		return true
+	}
+	if t := g.leadership.Load(); t == nil || g.flowShard(t).ReadsLogBeyond(retained) {
+		return false
+	}
 	size, err := r.store.state.EstimateDiskUsage(state.Span(g.Record().Arc))
-	return err != nil || retained > min(int64(size), r.store.opts.MaxRetainedLogBytes)
+	return err != nil || retained > int64(size)
 }

@@ -183,3 +183,23 @@ func TestL5_TheDiskGuardDropsTheOldestPinFirst(t *testing.T) {
 		}
 	})
 }
+
+func TestFC4_ASlowFollowersLogIsRetainedBeyondTheSizeOfTheShard(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := withRetainedLogs(t, 10, func(*testNode, *Options) {})
+		g := c.leader(2)
+		slow := c.otherFollower(g, nil)
+		slow.network.OnAppend(func(_ uint64, bytes int, commit uint64, needed bool) (uint64, bool) {
+			return commit, bytes == 0 || needed
+		})
+		for range 20 {
+			putRandom(t, c, 10)
+		}
+		time.Sleep(5 * time.Second)
+		c.nodes[g.store.opts.Self].crash()
+		putRandom(t, c, 1)
+		if n := snapshotsReceived(slow); n != 0 {
+			t.Errorf("the follower received %d snapshots", n)
+		}
+	})
+}

@@ -97,3 +97,14 @@ func (s Shard) Backlogs() (all []Backlog) {
 	})
 	return all
 }
+
+// ReadsLogBeyond reports whether a follower that answers still has at least so many bytes of the log to
+// receive. It is slow rather than absent, and a snapshot would have to wait for its state database when
+// the quorum needs it.
+func (s Shard) ReadsLogBeyond(bytes int64) (reads bool) {
+	s.Transport.Followers(func(_ raft.ServerID, p transport.Progress) {
+		readsLog := s.answers(p) && !p.Snapshot && !p.NoSpace
+		reads = reads || readsLog && s.Log.BytesAfter(p.Acked) >= bytes
+	})
+	return reads
+}
