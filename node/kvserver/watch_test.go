@@ -247,6 +247,22 @@ func TestP6_ACutOffReplicaEndsItsWatches(t *testing.T) {
 	})
 }
 
+// A follower with a slow or full disk applies some changes, but may be any time behind its leader.
+func TestP11_AReplicaThatStaysBehindEndsItsWatches(t *testing.T) {
+	inBubble(t, nil, func(e *env) {
+		w := e.watch(&kvv1.WatchRequest{Shard: 3, Slots: upperSlots, FromNow: true})
+		w.expect("0")
+		e.upper.set(func() { e.upper.cutOff = kverr.New(kverr.Deadline, "the replica has not caught up") })
+		for start := time.Now(); time.Since(start) < watchhub.MaxUnconfirmed+2*watchhub.ProgressEvery; {
+			e.upper.change(changed("{foo}a", "old"))
+			time.Sleep(watchhub.ProgressEvery / 2)
+		}
+		if c := e.server.Counters(); c.WatchesCutOff != 1 {
+			t.Errorf("%d watches were sent to another replica", c.WatchesCutOff)
+		}
+	})
+}
+
 // P6: what nobody asked for does not make a watch go quiet while it keeps coming.
 func TestP6_AWatchThatNothingMatchesSendsMarks(t *testing.T) {
 	inBubble(t, nil, func(e *env) {

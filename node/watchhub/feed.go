@@ -152,17 +152,20 @@ func (f *feed) dispatchLocked(m *matcher) {
 	}
 }
 
-// currencyCheck finds out whether a replica without changes is idle or cut off.
+// currencyCheck finds out whether a replica is current. One without changes may be idle or cut off,
+// and one with changes may still be far behind (P11).
 type currencyCheck struct {
 	result <-chan error // nil while no round is in progress
 	since  time.Time    // of the first round that has not succeeded
+	// busy says that the latest tick has seen changes, and has therefore reported the position already.
+	busy bool
 }
 
 func (f *feed) tickLocked(check *currencyCheck) {
 	if f.err != nil {
 		return
 	}
-	applied := f.applied
+	check.busy = f.applied
 	f.applied = false
 	for s, sub := range f.subs {
 		if s.dropIfUnused(sub) {
@@ -174,13 +177,23 @@ func (f *feed) tickLocked(check *currencyCheck) {
 		f.endLocked(f.moved())
 	case len(f.subs) == 0 && !f.inRound:
 		f.endLocked(errUnused)
-	case len(f.subs) == 0 || applied:
+	case len(f.subs) == 0:
 		*check = currencyCheck{}
-		f.reportLocked()
-	case check.result == nil:
-		if check.result = f.reader.Confirm(ProgressEvery, MaxUnconfirmed); check.since.IsZero() {
-			check.since = time.Now()
+	default:
+		if check.busy {
+			f.reportLocked()
 		}
+		f.beginCheckLocked(check)
+	}
+}
+
+func (f *feed) beginCheckLocked(check *currencyCheck) {
+	if check.result != nil {
+		return
+	}
+	check.result = f.reader.Confirm(ProgressEvery, MaxUnconfirmed)
+	if check.since.IsZero() {
+		check.since = time.Now()
 	}
 }
 
@@ -189,8 +202,10 @@ func (f *feed) checkedLocked(check *currencyCheck, err error) {
 	switch {
 	case err == nil:
 		check.since = time.Time{}
-		f.advanceLocked()
-		f.reportLocked()
+		if !check.busy {
+			f.advanceLocked()
+			f.reportLocked()
+		}
 	case time.Since(check.since) >= MaxUnconfirmed: // before that, there may be an election
 		cause := fmt.Errorf("%w: %w", errCutOff, err)
 		f.endLocked(&kverr.Error{Kind: kverr.Unavailable, Shard: uint64(f.shard), Node: string(f.hub.opts.Self), Err: cause, Message: cause.Error()})
