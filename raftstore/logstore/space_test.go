@@ -53,6 +53,32 @@ func TestAMarkMayLagOnAFullDisk(t *testing.T) {
 	})
 }
 
+// The few entries of a quiet shard share every table with the truncated ones of a busy shard.
+func TestP11_ShrinkFreesTablesThatAreMostlyTruncated(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		o := options(t, vfs.NewCrashableMem())
+		o.MemTableBytes = 2 << 20
+		d := mustOpen(t, o)
+		defer mustClose(t, d)
+		busy, quiet := createLog(t, d, 7), createLog(t, d, 8)
+		for range 6 {
+			for range 12 {
+				e := entries(last(t, busy)+1, 1, 5)
+				e[0].Data = make([]byte, 128<<10)
+				must(t, busy.StoreLogs(e))
+				must(t, quiet.StoreLogs(entries(last(t, quiet)+1, 1, 5)))
+			}
+			synctest.Wait()
+		}
+		must(t, busy.Truncate(last(t, busy)))
+		d.Shrink(true)
+		time.Sleep(time.Minute)
+		if m, _ := d.Metrics(); m.Table.Local.LiveSize > 2<<20 {
+			t.Errorf("the tables still take %d bytes", m.Table.Local.LiveSize)
+		}
+	})
+}
+
 // unwilling cannot reserve space, as many file systems cannot.
 type unwilling struct {
 	vfs.FS

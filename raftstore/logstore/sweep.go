@@ -54,6 +54,9 @@ func (d *DB) sweep() {
 			}
 		case roomToFlush := <-d.shrinkRequests:
 			err = d.shrink(roomToFlush)
+			if err == nil && roomToFlush {
+				d.rewriteSparseTables()
+			}
 		case req := <-d.compactRequests:
 			err = d.compact(req)
 		case <-idle:
