@@ -265,6 +265,9 @@ const (
 	// up to five of those are on the disk.
 	memTableShare    = 64
 	smallestMemTable = 8 << 20
+	// tinyDiskShare applies below 256 MiB, where one smallestMemTable and its log would take all the
+	// space between low and critical.
+	tinyDiskShare = 32
 )
 
 // fitDisk is the size of a memtable that suits the disk, at most what is wanted.
@@ -273,7 +276,7 @@ func (s *Store) fitDisk(wanted uint64) uint64 {
 	if total == 0 { // it does not tell
 		return wanted
 	}
-	return min(wanted, max(total/memTableShare, smallestMemTable))
+	return min(wanted, max(total/memTableShare, smallestMemTable), total/tinyDiskShare)
 }
 
 // makeDurableDirs makes the directories of both databases so that a power cut
