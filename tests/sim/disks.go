@@ -118,6 +118,13 @@ func (d *disk) fill(left int64) {
 	d.life.FillUp(left)
 }
 
+// share lets other files take so much of the disk for the rest of this life.
+func (d *disk) share(bytes int64) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.life.Fill(bytes)
+}
+
 func (d *disk) free() {
 	d.mu.Lock()
 	defer d.mu.Unlock()

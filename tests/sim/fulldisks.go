@@ -15,6 +15,8 @@ import (
 const (
 	waitingJobs, claimedJobs = "jobs", "jobs-claimed" // in different slots
 	drainWorkers             = 3
+	// otherFiles leave about as much room for jobs as is free when the disk becomes low.
+	otherFiles = 28 << 20
 	// fullAfter is how long a push must be refused before the disks count as full. Truncating the
 	// logs makes room at first.
 	fullAfter = 5 * time.Second
@@ -48,6 +50,9 @@ type fullQueue struct {
 // comes back without an operator. The register workload reads and deletes throughout.
 func (l *liveness) fillAndDrain() {
 	q := &fullQueue{liveness: l}
+	for _, srv := range l.majority {
+		l.s.disks[srv.Index].share(otherFiles)
+	}
 	q.fill()
 	if way := int(l.plan.Variant % uint64(len(drains)+1)); way < len(drains) {
 		q.drain(drains[way])
@@ -55,6 +60,15 @@ func (l *liveness) fillAndDrain() {
 		q.discard()
 	}
 	l.await("the reclamation of space", reclaimBound, q.reclaimed)
+	q.logUsage()
+}
+
+func (q *fullQueue) logUsage() {
+	for _, srv := range q.majority {
+		store := srv.Node().Store()
+		d := store.Databases(time.Second)
+		q.s.logger.Info("disk usage", "node", srv.Name, "jobs", q.bytes, "free", store.Disk().Space.Free, "state", d.State, "log", d.Log)
+	}
 }
 
 // discard deletes the list's key, which leaves its elements for the leader to find.

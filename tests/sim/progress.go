@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"sync"
@@ -67,11 +68,16 @@ func (p *progressChecker) demand(what string, bound time.Duration, call func(con
 // await demands that check returns nil within the bound.
 func (p *progressChecker) await(what string, bound time.Duration, check func(context.Context) error) bool {
 	return p.demand(what, bound, func(ctx context.Context) error {
+		var previous error // it says more than a check that the bound has interrupted
 		for {
 			err := check(ctx)
-			if err == nil || clock.Sleep(ctx, progressPoll) != nil {
-				return err
+			if err == nil {
+				return nil
 			}
+			if clock.Sleep(ctx, progressPoll) != nil {
+				return cmp.Or(previous, err)
+			}
+			previous = err
 		}
 	})
 }
