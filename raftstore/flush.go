@@ -103,31 +103,6 @@ func (f *flusher) reclaim() {
 	}
 }
 
-// reclaimWhileLow compacts after each flush, because pops and moves are waiting for the space (AD1).
-func (f *flusher) reclaimWhileLow(now time.Time) {
-	space := f.store.space
-	due := f.last.After(f.reclaimed) || now.Sub(f.reclaimed) >= lowSpacePause
-	if due && space.Level() > diskspace.OK && space.TakesCompaction() {
-		f.reclaimed = now
-		f.store.state.Reclaim()
-	}
-}
-
-// dropDeadTables frees space when a node starts with too little for a compaction (AD4).
-func (f *flusher) dropDeadTables() {
-	s := f.store
-	if s.space.Level() < diskspace.Critical {
-		return
-	}
-	bytes, err := s.state.DropDeadTables(context.Background())
-	if err != nil {
-		s.opts.Logger.Warn("could not remove all tables that hold only deleted data", "err", err)
-	}
-	if bytes > 0 {
-		s.opts.Logger.Info("disk space is critical: removed the tables that held only deleted data", "bytes", bytes)
-	}
-}
-
 // check flushes when there is much to replay, when something has waited for long,
 // or when the logs need room and only a flush can make it.
 func (f *flusher) check() {

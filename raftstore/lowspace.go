@@ -1,0 +1,56 @@
+package raftstore
+
+import (
+	"context"
+	"time"
+
+	"github.com/ringfort/ringfort/raftstore/diskspace"
+)
+
+// This file has what the flusher does to free space while the disk is low.
+
+// reclaimWhileLow compacts after each flush, because pops and moves are waiting for the space (AD1).
+func (f *flusher) reclaimWhileLow(now time.Time) {
+	space := f.store.space
+	due := f.last.After(f.reclaimed) || now.Sub(f.reclaimed) >= lowSpacePause
+	if due && space.Level() > diskspace.OK && space.TakesCompaction() {
+		f.reclaimed = now
+		f.store.state.Reclaim()
+		f.rewriteLogs()
+	}
+}
+
+// dropDeadTables frees space when a node starts with too little for a compaction (AD4).
+func (f *flusher) dropDeadTables() {
+	s := f.store
+	if s.space.Level() < diskspace.Critical {
+		return
+	}
+	bytes, err := s.state.DropDeadTables(context.Background())
+	if err != nil {
+		s.opts.Logger.Warn("could not remove all tables that hold only deleted data", "err", err)
+	}
+	if bytes > 0 {
+		s.opts.Logger.Info("disk space is critical: removed the tables that held only deleted data", "bytes", bytes)
+	}
+}
+
+// rewriteLogs frees the tables of the log database that are mostly truncated. All shards share them, so a
+// few entries of a quiet shard would keep everything that a busy queue has logged.
+func (f *flusher) rewriteLogs() {
+	s := f.store
+	var live uint64
+	for _, g := range s.Groups() {
+		live += uint64(g.log.Bytes())
+	}
+	m, _ := s.log.Metrics() // nil once it is closed
+	worthwhile := m != nil && m.Table.Local.LiveSize > live+max(live, truncateStep)
+	if !worthwhile || !s.space.TakesFlush() || live > s.space.Status().Free/2 {
+		return
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), lowSpacePause) // flushes are waiting
+	defer cancel()
+	if err := s.log.Compact(ctx, true); err != nil {
+		s.opts.Logger.Warn("could not rewrite the Raft logs to free disk space yet", "err", err)
+	}
+}
