@@ -64,6 +64,11 @@ func fillAll(c *testCluster, disks []*quotafs.FS, left int64, level diskspace.Le
 			if n.store.space.Level() != level {
 				return false
 			}
+			for _, g := range n.store.Groups() { // a leader learns of its followers' space with the next heartbeat
+				if level == diskspace.OK && n.store.admission.ShortOfSpace(g.pressure()) {
+					return false
+				}
+			}
 		}
 		return true
 	})
