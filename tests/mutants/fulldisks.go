@@ -27,7 +27,7 @@ var fullDisks = []Mutant{
 		Suite: []string{"stored-growth"},
 	},
 	{
-		Name:  "growth-across-shards-is-not-checked",
+		Name:  "summed-growth-is-not-checked",
 		Bug:   "A producer fills a low disk with transactions over several shards (AD2).",
 		Edits: []Edit{{File: "raftstore/txn/attempt.go", Old: "if a.plan.grows() {", New: "if false {"}},
 		Suite: []string{"low-space"},
@@ -57,7 +57,7 @@ var fullDisks = []Mutant{
 		Suite: []string{"dead-tables"},
 	},
 	{
-		Name:  "compaction-ignores-deleted-collections",
+		Name:  "compaction-skips-deleted-lists",
 		Bug:   "A manual compaction succeeds without freeing a collection that was just deleted (MT4).",
 		Edits: []Edit{{File: "raftstore/compaction.go", Old: "c.awaitReclaimed(ctx);", New: "ctx.Err();"}},
 		Suite: []string{"full-disk"},
