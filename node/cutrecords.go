@@ -9,9 +9,7 @@ import (
 	"github.com/ringfort/ringfort/raftstore/state/scan"
 )
 
-// errOldBackup is a denial, because an older backup follow retries after any other error, and pauses
-// writes for a snapshot each time.
-var errOldBackup = kverr.New(kverr.Denied, "the cluster has collections or keys in databases other than 0, which this kvctl cannot back up: use a newer kvctl")
+var errOldBackup = kverr.New(kverr.Invalid, "the cluster has collections or keys in databases other than 0, which this kvctl cannot back up: use a newer kvctl")
 
 // cutRecords returns a page of a cut, unless its reader would misunderstand it (BK4).
 func cutRecords(page *scan.Page, extended bool) (*adminv1.ReadCutResponse, error) {

@@ -2,7 +2,6 @@ package kvserver
 
 import (
 	"slices"
-	"strings"
 
 	"google.golang.org/grpc/metadata"
 
@@ -13,15 +12,13 @@ import (
 
 // The kvctl of earlier releases takes database 0 for the whole cluster. Only the form of their requests
 // identifies its backup follow and its export. Any watch or scan of that form therefore covers all
-// databases, and fails at the first key of another one (BK4). It also fails at an ephemeral key, which
-// those releases would copy as a permanent one.
+// databases, and fails at the first key of another one (BK4).
 
 const oldKvctlAdvice = "use a newer kvctl or client, or send the header " + database.Header + ": 0"
 
 var (
 	errOldFollower = kverr.New(kverr.Invalid, "a database other than 0 has changed, which this watch of all keys would miss: %s", oldKvctlAdvice)
 	errOldExport   = kverr.New(kverr.Invalid, "a database other than 0 has keys, which this scan of all keys would miss: %s", oldKvctlAdvice)
-	errOldCopier   = kverr.New(kverr.Invalid, "the cluster has ephemeral keys, which this client would take for permanent ones: %s", oldKvctlAdvice)
 )
 
 // rangeRequest is the request of a scan or a watch.
@@ -48,18 +45,9 @@ func (call *serverStream) mayBeOldExport(r *kvv1.ScanRequest) bool {
 		call.server.hasDatabases() && call.expectsEverything(r)
 }
 
-// usesGoClient narrows the check for ephemeral keys, which clients in other languages can tell apart.
-func (call *serverStream) usesGoClient() bool {
-	agents := metadata.ValueFromIncomingContext(call.ctx, "user-agent")
-	return len(agents) > 0 && strings.HasPrefix(agents[0], "grpc-go/")
-}
-
-func (w *shardWatch) checkOldFollower(db database.Number, set *kvv1.ChangeSet) error {
-	switch {
-	case db == 0 && slices.ContainsFunc(set.Changes, func(c *kvv1.Change) bool { return database.InGap(c.Key) }):
+func checkOldFollower(db database.Number, set *kvv1.ChangeSet) error {
+	if db == 0 && slices.ContainsFunc(set.Changes, func(c *kvv1.Change) bool { return database.InGap(c.Key) }) {
 		return errOldFollower
-	case slices.ContainsFunc(set.Changes, (*kvv1.Change).GetEphemeral) && w.mayBeOldFollower() && w.call.usesGoClient():
-		return errOldCopier
 	}
 	return nil
 }

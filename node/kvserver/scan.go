@@ -94,7 +94,6 @@ func (call *serverStream) scan(r *kvv1.ScanRequest, send func(*kvv1.ScanPage) er
 	}
 	spec.Now, spec.Locked = info.ShardTime, info.Locked
 	p := &pager{call: call, from: spec.From, to: spec.To, anyType: r.GetAnyType() || spec.KeysOnly}
-	p.refusesEphemeral = call.mayBeOldExport(r) && call.usesGoClient()
 	p.inView = func(fn func() error) error { return view.Use(func(scan.Cursor) error { return fn() }) }
 	record := wire.RecordToProto(info.Record) // in the first page: which slots its version holds for
 	p.send = func(page *scan.Page) error {

@@ -31,8 +31,6 @@ type pager struct {
 	held     int  // bytes that the call holds beside the scan and its page
 	anyType  bool // the client will not take a collection for an empty string
 	done     bool
-
-	refusesEphemeral bool // the client would copy such a key as a permanent one
 }
 
 // sendItems sends pages until the scan is done or, unless most is 0, until they hold so many items.
@@ -84,8 +82,6 @@ func (p *pager) deliver(page *scan.Page) error {
 	for i := 0; i < len(page.Items) && !p.anyType; i++ {
 		if item := &page.Items[i]; item.Collection {
 			return wire.CollectionInRange(item.Key, kvop.Describe(item.Value).Type)
-		} else if item.Ephemeral && p.refusesEphemeral {
-			return errOldCopier
 		}
 	}
 	if err := p.call.guardSend(func() error { return p.send(page) }); err != nil {

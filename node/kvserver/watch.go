@@ -137,7 +137,7 @@ func (w *shardWatch) sendSets(events []watchhub.Event) ([]watchhub.Event, error)
 	for size := 0; len(sets) < len(events) && events[len(sets)].Set != nil && size < watchBytes; {
 		size += events[len(sets)].SetBytes
 		set, err := w.adapt(loadSet(db, events[len(sets)].Set))
-		err = cmp.Or(w.checkOldFollower(db, events[len(sets)].Set), err)
+		err = cmp.Or(checkOldFollower(db, events[len(sets)].Set), err)
 		if err != nil && len(sets) == 0 {
 			return nil, err
 		}

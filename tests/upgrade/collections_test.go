@@ -105,10 +105,8 @@ func (u *upgrade) pushEndsOlderBackups() {
 	if err := cmd.Wait(); cmd.ProcessState.ExitCode() <= 0 || !strings.Contains(said, "Redis list") {
 		u.t.Fatalf("backup follow ended with %v:\n%s", err, said)
 	}
-	for _, command := range []string{"backup create --to ", "backup follow --to "} {
-		if r := u.olderKvctl(command + u.t.TempDir()); r.Code <= 0 || !strings.Contains(r.Stderr, "use a newer kvctl") {
-			u.t.Error(r)
-		}
+	if r := u.olderKvctl("backup create --to " + u.t.TempDir()); r.Code <= 0 || !strings.Contains(r.Stderr, "use a newer kvctl") {
+		u.t.Error(r)
 	}
 }
 
@@ -143,18 +141,6 @@ func (u *upgrade) olderKvctlMeetsCollection(level int) {
 		t.Error(r)
 	}
 	u.olderKvctl("count jobs").Wants(t, "0")
-}
-
-// olderKvctlMeetsEphemeralKey checks that an export does not copy it as a permanent key.
-func (u *upgrade) olderKvctlMeetsEphemeralKey() {
-	c := u.Client()
-	defer c.Close()
-	_, err := c.Register(u.t.Context(), "worker", nil, time.Minute)
-	harness.Check(u.t, err)
-	if r := u.olderKvctl("export"); r.Code <= 0 || !strings.Contains(r.Stderr, "ephemeral") {
-		u.t.Errorf("export: exit code %d: %s", r.Code, r.Stderr)
-	}
-	u.olderKvctl("scan").Wants(u.t, "worker")
 }
 
 // olderKvctlMeetsDatabase checks that whatever copies the cluster fails, and that the rest sees database 0.

@@ -119,7 +119,6 @@ func (u *upgrade) run(level int, r *rand.Rand) {
 	} else {
 		u.olderKvctlMeetsCollection(level)
 		u.olderKvctlMeetsDatabase(level)
-		u.olderKvctlMeetsEphemeralKey()
 	}
 	u.refusesOlder(names[1])
 	u.olderMayNotJoin()

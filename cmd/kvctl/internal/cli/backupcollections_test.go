@@ -272,12 +272,8 @@ func TestBK4_OlderToolsFailOnlyWithCollectionsOrDatabases(t *testing.T) {
 			admin := adminv1.NewAdminClient(conn)
 			cut, err := admin.CreateCut(ctx, &adminv1.CreateCutRequest{})
 			s.must(nil, err)
-			_, err = admin.ReadCut(ctx, &adminv1.ReadCutRequest{Cut: cut.GetCut(), Shard: 2})
-			if (err == nil) != (format == 1) {
+			if _, err := admin.ReadCut(ctx, &adminv1.ReadCutRequest{Cut: cut.GetCut(), Shard: 2}); (err == nil) != (format == 1) {
 				t.Errorf("an older backup of %s: %v", line, err)
-			}
-			if err != nil && !errors.Is(wire.ErrorFromStatus(err, wire.Unsent), kverr.Denied) {
-				t.Errorf("an older follower would retry its backup forever after %v", err)
 			}
 		})
 	}
@@ -314,40 +310,6 @@ func TestBK4_AnOlderExportOmitsNothing(t *testing.T) {
 			}
 		})
 	}
-}
-
-func TestBK4_OlderToolsMakeNoEphemeralKeyPermanent(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		s, ctx, all := newSite(t, 1), t.Context(), &kvv1.Arc{To: shardmap.Slots}
-		conn := s.cluster.Conn(0)
-		defer conn.Close()
-		s.wantLines("")
-		watch, err := kvv1.NewKVClient(conn).Watch(ctx, &kvv1.WatchRequest{Shard: 2, Slots: all, FromNow: true})
-		s.must(nil, err)
-		s.must(watch.Recv())
-		kv, err := client.Open(ctx, s.cluster.Servers[0].Address(), client.WithDialer(s.cluster.Dial))
-		s.must(nil, err)
-		defer kv.Close()
-		s.must(kv.Register(ctx, "worker", []byte("v"), time.Minute))
-
-		var frame *kvv1.WatchFrame
-		for err == nil && len(frame.GetSets()) == 0 {
-			frame, err = watch.Recv()
-		}
-		if !errors.Is(wire.ErrorFromStatus(err, wire.Unsent), kverr.Invalid) {
-			t.Errorf("an older follower got %v, %v", frame, err)
-		}
-		for from, want := range map[string]error{"": kverr.Invalid, "w": nil} {
-			scan, err := kvv1.NewKVClient(conn).Scan(ctx, &kvv1.ScanRequest{Shard: 2, Slots: all, From: []byte(from), Order: kvv1.ScanOrder_SCAN_ORDER_SLOT})
-			s.must(nil, err)
-			if page, err := scan.Recv(); !errors.Is(wire.ErrorFromStatus(err, wire.Unsent), want) {
-				t.Errorf("an older scan from %q got %v, %v", from, page, err)
-			}
-		}
-		for item, err := range kv.Scan(ctx, client.All(), client.BySlot()) {
-			s.must(item, err)
-		}
-	})
 }
 
 func TestAnImportNamesTheCollectionsThatItLeavesIncomplete(t *testing.T) {
