@@ -1,4 +1,4 @@
-# Generated from deploy/helm by make manifest (checksum 2c545c9ddb560b43). Edit only a copy.
+# Generated from deploy/helm by make manifest (checksum 63f8449d27066bb5). Edit only a copy.
 #
 # Three nodes on Kubernetes, for those who do not use Helm; see docs/kubernetes.md. Set both image
 # fields to where you have pushed the image from make dist VERSION=0.5.0. Then create certificates

@@ -124,8 +124,14 @@ spec:
             {{- if .Values.redisCluster.enabled }}
             - {name: redis-cluster, containerPort: 7801}
             {{- end }}
+          {{- if regexMatch `^v?0\.[0-4](\D|$)` (toString .Values.image.tag) }}
+          # Images before 0.5.0 ignore ?caught-up, so this probe waits for their replicas instead. That
+          # can take indefinitely long, and a lower threshold would restart the pod.
+          startupProbe: {httpGet: {path: /shards, port: admin, scheme: {{ $scheme }}}, periodSeconds: 2, timeoutSeconds: 2, failureThreshold: 1000000}
+          {{- else }}
           # Liveness is not probed until this succeeds, so it must not wait for other nodes.
           startupProbe: {httpGet: {path: /healthz, port: admin, scheme: {{ $scheme }}}, periodSeconds: 2, timeoutSeconds: 2, failureThreshold: 150}
+          {{- end }}
           # The pod is not ready until its replicas have caught up, so a rolling update and the
           # disruption budget wait for that. From then on only the node itself counts, so that one
           # failure cannot make all pods unready.
