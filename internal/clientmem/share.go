@@ -16,6 +16,22 @@ type share struct {
 // SetLimit changes the limit of a share; 0 removes it. The reservation that reaches the limit may exceed it.
 func (p *Pool) SetLimit(bytes int64) { p.share.limit.Store(bytes) }
 
+// ShareLimit returns the limit of a share, or 0 if p has none of its own.
+func (p *Pool) ShareLimit() int64 {
+	if p.share == nil {
+		return 0
+	}
+	return p.share.limit.Load()
+}
+
+// Attribute counts bytes toward a share that the whole pool was already charged with, or takes them off if
+// they are negative. It does nothing if p is not a share.
+func (p *Pool) Attribute(bytes int) {
+	if p.share != nil {
+		p.share.used.Add(int64(bytes))
+	}
+}
+
 // ShareFull reports whether p is a share that has reached its own limit.
 func (p *Pool) ShareFull() bool {
 	if p.share == nil {

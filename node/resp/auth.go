@@ -42,7 +42,8 @@ func (c *conn) logIn(credentials executor.Credentials) error {
 	}
 	c.socket.in.Limits = protocol.Limits{Args: maxArgs, Bytes: func() int { return c.opts.Executor.Limits().MaxFrameBytes }}
 	c.ctx, c.usage = ctx, access.From(ctx).Usage
-	c.accounts.moveTo(c.usage.Memory(c.opts.Executor.Memory()))
+	c.env.UserMemory = c.usage.Memory(c.opts.Executor.Memory())
+	c.accounts.moveTo(c.env.UserMemory)
 	c.setIdentity(&c.identity.user, access.From(ctx).Name())
 	return nil
 }

@@ -69,7 +69,7 @@ func (s *Server) planScript(env command.Env, args [][]byte, find func([]byte) (*
 		v.WaitWith(run.wait)
 		defer v.WaitWith(nil)
 		reply, err := s.scripts.Run(v.Context(s.life), found, script.Call{
-			Keys: loadKeys(args[3 : 3+count]), Args: args[3+count:], Command: run.call, Handle: &run.handle,
+			Keys: loadKeys(args[3 : 3+count]), Args: args[3+count:], Command: run.call, Handle: &run.handle, Share: env.UserMemory,
 		})
 		if err != nil {
 			v.Abort(stoppedReply(err))

@@ -112,6 +112,37 @@ func TestMemoryIsLimitedOnAllPortsTogether(t *testing.T) {
 	})
 }
 
+func TestScriptsUseTheMemoryOfTheirUser(t *testing.T) {
+	withNode(t, func(t *testing.T, c *cluster) {
+		c.limit(&adminv1.UserLimits{MaxMemory: 4 << 20})
+		conn := respclient.NewConn(c.dial(redisAddress))
+		want := func(script, text string) {
+			t.Helper()
+			replies, err := conn.Pipeline(t.Context(), []string{"EVAL", script, "1", "k"})
+			if c.must(err); !strings.Contains(replies[0].Text, text) {
+				t.Errorf("%s: got %v, want %q", script, replies[0], text)
+			}
+		}
+		const garbage = "for i = 1, 60 do string.rep('x', 1e5) end "
+		want(garbage+"return redis.call('SET', KEYS[1], string.rep('x', 1e5))", "OK")
+		want("return redis.call('SET', KEYS[1], 'v')", "OK")
+		synctest.Wait()
+		if c.usage()[0].MemoryBytes != 0 {
+			t.Errorf("an idle user has %v", c.usage())
+		}
+
+		// An open transaction holds most of the share.
+		holder := respclient.NewConn(c.dial(redisAddress))
+		_, err := holder.Do(t.Context(), "MULTI")
+		for i := 0; i < 480 && err == nil; i++ {
+			_, err = holder.Do(t.Context(), "SET", "k", large[:7<<10])
+		}
+		c.must(err)
+		want(garbage, "--max-memory")
+		want("return 'small'", "small")
+	})
+}
+
 func TestUL1_AForwardedRequestCountsOnce(t *testing.T) {
 	withCluster(t, nodetest.Options{Nodes: 2, ReplicationFactor: 1}, func(t *testing.T, c *cluster) {
 		c.limit(&adminv1.UserLimits{MaxRate: 20})

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
+	"github.com/ringfort/ringfort/internal/clientmem"
 	"github.com/ringfort/ringfort/internal/database"
 	"github.com/ringfort/ringfort/node/resp/protocol"
 	"github.com/ringfort/ringfort/raftstore/state"
@@ -91,6 +92,8 @@ type Env struct {
 	Random func() uint64
 	// Database is that of the connection. It can change after Compile has returned.
 	Database database.Number
+	// UserMemory, if set, is the share of the connection's user.
+	UserMemory *clientmem.Pool
 	// OneSlot confines each script to one slot.
 	OneSlot bool
 	// CheckDatabases, if set, returns an error reply if the connection can use only database 0.

@@ -37,6 +37,8 @@ type Call struct {
 	Command func(args [][]byte) protocol.Value
 	// Handle, if set, is bound to the run.
 	Handle *Handle
+	// Share, if set, is the caller's share of the engine's pool.
+	Share *clientmem.Pool
 }
 
 // Engine compiles, caches and runs scripts. It is safe for concurrent use.
@@ -97,7 +99,7 @@ func (e *Engine) Cached() int { return e.cache.len() }
 func (e *Engine) Run(ctx context.Context, s *Script, c Call) (protocol.Value, error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, maxDuration, errTimeLimit)
 	defer cancel()
-	t, err := e.lanes.enter(ctx)
+	t, err := e.lanes.enter(ctx, c.Share)
 	if err != nil {
 		return protocol.Value{}, err
 	}

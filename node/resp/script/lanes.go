@@ -1,6 +1,7 @@
 package script
 
 import (
+	"cmp"
 	"context"
 	"errors"
 
@@ -69,13 +70,15 @@ type ticket struct {
 	promoted bool
 	seat     seat
 	charged  int
+	share    *clientmem.Pool
+	inShare  int // the part of charged that counts toward the share
 }
 
-func (l *lanes) enter(ctx context.Context) (*ticket, error) {
+func (l *lanes) enter(ctx context.Context, share *clientmem.Pool) (*ticket, error) {
 	if err := l.light.acquire(ctx); err != nil {
 		return nil, err
 	}
-	return &ticket{lanes: l, held: l.light}, nil
+	return &ticket{lanes: l, held: l.light, share: cmp.Or(share, l.memory)}, nil
 }
 
 func (t *ticket) heavy() bool { return t.promoted }
@@ -95,6 +98,24 @@ func (t *ticket) cover(bytes int) error {
 		return &StoppedError{Reason: NoMemory, Cause: pool.Refusal()}
 	}
 	t.charged += more
+	return t.chargeShare()
+}
+
+// chargeShare counts the run toward its user's limit. A small run is exempt, like any small request (CM2).
+// A large one takes only a part of the share: its charge includes garbage, and its commands need room too.
+func (t *ticket) chargeShare() error {
+	due := t.charged - chargeAhead - clientmem.Allowance
+	if limit := t.share.ShareLimit(); limit != 0 {
+		due = int(min(int64(due), limit/runsPerShare))
+	}
+	if due <= t.inShare {
+		return nil
+	}
+	if t.share.ShareFull() {
+		return &StoppedError{Reason: NoMemory, Cause: t.share.Refusal()}
+	}
+	t.share.Attribute(due - t.inShare)
+	t.inShare = due
 	return nil
 }
 
@@ -141,5 +162,6 @@ func (t *ticket) moveTo(acquired semaphore) {
 func (t *ticket) leave() {
 	t.lanes.waiting.leave(&t.seat)
 	t.lanes.memory.Adjust(-t.charged)
+	t.share.Attribute(-t.inShare)
 	t.moveTo(nil)
 }

@@ -41,6 +41,7 @@ const (
 	maxHeavyRuns  = 2
 	waitingShare  = 2        // runs that wait for reads share half of the pool
 	chargeAhead   = 32 << 10 // so that small allocations seldom touch the pool
+	runsPerShare  = 4        // one run takes at most a quarter of its user's share
 )
 
 // Reason says why a script was stopped.
