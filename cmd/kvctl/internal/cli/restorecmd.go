@@ -204,13 +204,14 @@ func (a *app) restoreLive(ctx context.Context, source *restoreSource, only backu
 	if err := source.verify(ctx, only, false); err != nil {
 		return done, err
 	}
-	exceeded, err := a.exceededLimits(ctx, source, only)
-	if err != nil {
+	if err := a.requireLimits(ctx, source, only); err != nil {
 		return done, err
 	}
-	if len(exceeded) > 0 { // A higher limit would also apply to the applications.
-		return done, errLimitsTooLow(exceeded)
-	}
+	return a.writeLive(ctx, source, only, ifAbsent)
+}
+
+// writeLive is restoreLive for a source that has been verified and fits the size limits.
+func (a *app) writeLive(ctx context.Context, source *restoreSource, only backup.Selection, ifAbsent bool) (done backup.Restored, err error) {
 	to, err := a.openRestoreTarget(ctx)
 	if err != nil {
 		return done, err

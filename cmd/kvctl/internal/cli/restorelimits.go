@@ -64,6 +64,15 @@ func (a *app) exceededLimits(ctx context.Context, source *restoreSource, only ba
 	return exceeded, nil
 }
 
+// requireLimits checks the size limits of a live cluster. Raising them would also affect its applications.
+func (a *app) requireLimits(ctx context.Context, source *restoreSource, only backup.Selection) error {
+	exceeded, err := a.exceededLimits(ctx, source, only)
+	if len(exceeded) > 0 {
+		return errLimitsTooLow(exceeded)
+	}
+	return err
+}
+
 // errLimitsTooLow refuses a restore that may not raise the limits itself.
 func errLimitsTooLow(exceeded []sizeLimit) error {
 	var problems, commands []string
