@@ -31,6 +31,10 @@ func TestBK3_AnIncompleteCollectionSaysWhyItRefuses(t *testing.T) {
 				t.Errorf("in a transaction: got %s", got)
 			}
 			s.want("SET text v", "OK", "LPOP text", "WRONGTYPE Operation against")
+			s.want("SET other:text intact", "OK", "MULTI", "OK", "LRANGE q 0 -1", "QUEUED", "GET other:text", "QUEUED")
+			if got := fmt.Sprint(s.do("EXEC")); !strings.Contains(got, refusal) || !strings.Contains(got, "intact") {
+				t.Errorf("in a read-only transaction: got %s", got)
+			}
 		}
 	})
 }

@@ -79,7 +79,7 @@ func IsTransient(reply protocol.Value) bool {
 	return reply.IsError() && bytes.HasPrefix(reply.Text, []byte("TRYAGAIN "))
 }
 
-// IsWrongType reports whether a reply is ErrWrongType.
+// IsWrongType reports whether a reply refuses a key for its type, or as an incomplete collection.
 func IsWrongType(reply protocol.Value) bool {
-	return reply.IsError() && bytes.Equal(reply.Text, ErrWrongType.Text)
+	return reply.IsError() && bytes.HasPrefix(reply.Text, []byte("WRONGTYPE "))
 }
