@@ -122,6 +122,7 @@ func (e *expiry) sweep(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	e.sweeper.known = ids
 	for _, id := range ids {
 		m, err := Load(ctx, e.in, id)
 		if err != nil {

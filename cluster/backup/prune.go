@@ -38,6 +38,9 @@ func Prune(ctx context.Context, in Storage, keep Keep, dry bool) (*Pruned, error
 	if err != nil {
 		return nil, fmt.Errorf("nothing was removed: %w", err)
 	}
+	for _, m := range c.manifests {
+		sweep.known = append(sweep.known, idOf(m.Name))
+	}
 	// Packs go last, so that nothing refers to a removed one after an interruption or a failed delete.
 	plan.Backups = slices.DeleteFunc(plan.Backups, func(m *Manifest) bool { return !sweep.removeBackup(ctx, m) })
 	plan.Segments = slices.DeleteFunc(plan.Segments, func(s *Segment) bool { return !sweep.removeSegment(ctx, s) })

@@ -33,7 +33,8 @@ type sweeper struct {
 	in      Storage
 	now     time.Time
 	dry     bool
-	freeNow bool // no backup is running
+	freeNow bool     // no backup is running
+	known   []string // the ids of the backups that decided which packs are unreferenced
 
 	mu             sync.Mutex
 	retired        map[string]bool // by object name
@@ -129,7 +130,8 @@ func (s *sweeper) removePacks(ctx context.Context, orphans map[string]Object, in
 	if indexes != nil { // first, because it reads the indexes among the orphans
 		err = eachSlot(ctx, allSlots(), func(ctx context.Context, slot uint32) error { return s.sweepSlot(ctx, slot, indexes[slot]) })
 	}
-	return s.removeOrphans(ctx, "", orphans, s.retired), err
+	removed, failure := s.removeOrphans(ctx, "", orphans, s.retired)
+	return removed, errors.Join(err, failure)
 }
 
 // sweepSlot removes the packs in a slot directory that no remaining index lists. It does nothing if such
@@ -164,16 +166,19 @@ func (s *sweeper) sweepSlot(ctx context.Context, slot uint32, remaining []Pack) 
 			retired[p.name()] = p.hasUniqueName()
 		}
 	}
-	s.removeOrphans(ctx, dir.prefix, orphans.listed, retired)
-	return nil
+	_, err = s.removeOrphans(ctx, dir.prefix, orphans.listed, retired)
+	return err
 }
 
 // removeOrphans removes those unreferenced objects of a directory that no running backup can use.
-func (s *sweeper) removeOrphans(ctx context.Context, dir string, orphans map[string]Object, retired map[string]bool) (removed []string) {
-	offered := packsWithReceipts(orphans)
+func (s *sweeper) removeOrphans(ctx context.Context, dir string, orphans map[string]Object, retired map[string]bool) (removed []string, err error) {
+	early, err := s.removableEarly(ctx, orphans, retired)
+	if err != nil {
+		return nil, err
+	}
 	for _, o := range orphans {
 		due := o.Modified.Add(orphanAge)
-		unused := s.freeNow || !s.now.Before(due) || retired[o.Name] && !offered[o.Name]
+		unused := s.freeNow || !s.now.Before(due) || early[o.Name]
 		switch {
 		case !unused:
 			s.count(Space{Deferred: o.Bytes, DeferredUntil: due})
@@ -183,7 +188,27 @@ func (s *sweeper) removeOrphans(ctx context.Context, dir string, orphans map[str
 		}
 	}
 	slices.Sort(removed)
-	return removed
+	return removed, nil
+}
+
+// removableEarly returns the retired packs among the orphans that need not wait for orphanAge.
+func (s *sweeper) removableEarly(ctx context.Context, orphans map[string]Object, retired map[string]bool) (map[string]bool, error) {
+	offered, early := packsWithReceipts(orphans), make(map[string]bool)
+	for name, o := range orphans {
+		if retired[name] && !offered[name] && s.now.Sub(o.Modified) < orphanAge {
+			early[name] = true
+		}
+	}
+	if len(early) == 0 {
+		return nil, nil
+	}
+	// A backup drops the receipts after it has written its manifest. One that has reused a pack and finished
+	// before the receipts were listed is therefore visible only in a later listing of the manifests.
+	ids, err := IDs(ctx, s.in)
+	if err != nil || len(except(ids, s.known)) > 0 {
+		return nil, err
+	}
+	return early, nil
 }
 
 func (s *sweeper) count(more Space) {

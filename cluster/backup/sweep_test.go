@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io/fs"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -89,6 +90,35 @@ func TestBS2_AYoungPackStaysWhileAReceiptOffersItForReuse(t *testing.T) {
 		w.must(prune(w.store))
 		w.wantPacks(w.store, backups, true, true, true)
 	})
+}
+
+// beforeList calls a function before each listing.
+type beforeList struct {
+	Storage
+	call func(prefix string)
+}
+
+func (b beforeList) List(ctx context.Context, prefix string) ([]Object, error) {
+	b.call(prefix)
+	return b.Storage.List(ctx, prefix)
+}
+
+func TestBS2_ABackupThatFinishesDuringPruningKeepsThePacksItReused(t *testing.T) {
+	for _, flat := range []uint64{0, 1} {
+		inBothPrunings(t, func(w *world, prune func(Storage) error) {
+			in := echoing{&directories{all: make(map[string]map[string]storedObject)}, make(chan string, 1000)}
+			late := *w.hourly(3, in.Storage, Options{Scheduled: true, flatBytes: flat})[0]
+			late.Time = time.Now()
+			finish := sync.OnceFunc(func() { w.must(late.write(w.Context(), in)) })
+			w.must(prune(beforeList{in, func(prefix string) {
+				sweepsSlots := strings.HasPrefix(prefix, slotPrefix) && len(in.deleted) > 0
+				if sweepsSlots || flat == 0 && prefix == packPrefix {
+					finish()
+				}
+			}}))
+			w.wantPacks(in, []*Manifest{&late}, true)
+		})
+	}
 }
 
 func TestPruningContinuesAfterAFailedDelete(t *testing.T) {

@@ -27,6 +27,12 @@ var schedules = []Mutant{
 		Suite: []string{"expiry"},
 	},
 	{
+		Name:  "pruning-ignores-new-backups",
+		Bug:   "A pack is removed although a backup that has just finished reuses it (BS2).",
+		Edits: []Edit{{File: "cluster/backup/sweep.go", Old: "except(ids, s.known)", New: "except(ids, ids)"}},
+		Suite: []string{"expiry"},
+	},
+	{
 		Name:  "pruning-ignores-receipts",
 		Bug:   "A pack is removed although a running backup may reuse it through its receipt (BS2).",
 		Edits: []Edit{{File: "cluster/backup/sweep.go", Old: "packsWithReceipts(orphans)", New: "packsWithReceipts(nil)"}},
