@@ -18,6 +18,16 @@ type sizeLimit struct {
 	stored   string // the cluster setting, or empty
 	lowest   int    // among the nodes
 	required int
+	saved    string // the backup's setting, or empty
+}
+
+// raised returns the limit for the duration of a restore. It stays if kvctl is killed, and a retry takes
+// it for the operator's choice, so the value that the restore would set in the end is preferred.
+func (l sizeLimit) raised() int {
+	if saved, err := strconv.Atoi(l.saved); err == nil && l.stored == "" {
+		return max(saved, l.required)
+	}
+	return l.required
 }
 
 func sizeLimitOf(s *adminv1.Setting) sizeLimit {
@@ -58,6 +68,7 @@ func (a *app) exceededLimits(ctx context.Context, source *restoreSource, only ba
 	key.required, value.required = required.Key, required.Value
 	for _, l := range []sizeLimit{key, value} {
 		if l.required > l.lowest {
+			l.saved = source.past.Settings[l.name]
 			exceeded = append(exceeded, l)
 		}
 	}
@@ -89,7 +100,7 @@ func errLimitsTooLow(exceeded []sizeLimit) error {
 // withRaisedLimits raises the limits while write runs, and puts them back even after an interruption.
 func (a *app) withRaisedLimits(ctx context.Context, exceeded []sizeLimit, write func() error) (err error) {
 	for _, l := range exceeded {
-		set, failure := a.storeSetting(ctx, &adminv1.SetSettingRequest{Name: l.name, Value: strconv.Itoa(l.required)})
+		set, failure := a.storeSetting(ctx, &adminv1.SetSettingRequest{Name: l.name, Value: strconv.Itoa(l.raised())})
 		if settingRefused(ctx, failure) {
 			a.note("could not raise %s: %v", l.name, failure)
 			return errLimitsTooLow(exceeded)
@@ -101,14 +112,14 @@ func (a *app) withRaisedLimits(ctx context.Context, exceeded []sizeLimit, write 
 			return errLimitsTooLow(exceeded)
 		}
 		a.note("raised %s from %d to %d until the keys are written; applications that write data of this size need it too",
-			l.name, l.lowest, l.required)
+			l.name, l.lowest, l.raised())
 	}
 	return write()
 }
 
 func (a *app) putLimitBack(ctx context.Context, l sizeLimit) error {
 	if _, err := a.storeSetting(ctx, &adminv1.SetSettingRequest{Name: l.name, Value: l.stored, Remove: l.stored == ""}); err != nil {
-		return fmt.Errorf("%s is still %d instead of %d: %w", l.name, l.required, l.lowest, err)
+		return fmt.Errorf("%s is still %d instead of %d: %w", l.name, l.raised(), l.lowest, err)
 	}
 	return nil
 }

@@ -86,3 +86,18 @@ func TestARestoreAcceptsWhatAnEarlierLimitAllowed(t *testing.T) {
 		to.wantSetting("max-key-bytes", "4")
 	})
 }
+
+func TestARestoreRaisesALimitToTheSettingOfTheBackup(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		from, to, dir := newSite(t, 1), newSite(t, 1), t.TempDir()
+		from.kvctl("settings", "set", "max-value-bytes", "4MiB")
+		from.load(exitOK, `{"key":"large","value":"`+strings.Repeat("v", 2e6)+`"}`)
+		from.kvctl("backup", "create", "--to", dir)
+
+		_, stderr := to.outputs(t.Context(), exitOK, "", "backup", "restore", "--from", dir)
+		if !strings.Contains(stderr, "raised max-value-bytes from 1048576 to 4194304") {
+			t.Errorf("a killed restore would leave another limit than the backup's:\n%s", stderr)
+		}
+		to.wantSetting("max-value-bytes", "4194304")
+	})
+}
