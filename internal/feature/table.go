@@ -33,7 +33,7 @@ var (
 	PubSub             = row(shardmap.PubSubLevel, "pub/sub", "pubsub.md")
 	EphemeralKeys      = row(shardmap.EphemeralLevel, "ephemeral keys", "ephemeral.md")
 	LargeTxns          = row(shardmap.LargeTxnLevel, "transactions of more than 1,024 comparisons and operations", "transactions.md#limits")
-	FastCommits        = row(shardmap.FastCommitLevel, "commits in fewer round trips", "transactions.md#cost")
+	FastCommits        = row(shardmap.FastCommitLevel, "faster commits on three or more shards", "transactions.md#cost")
 	NewVersions        = row(shardmap.NewVersionLevel, "several versions in one transaction", "redis.md#group-commit")
 	LeaderLeases       = row(shardmap.LeaderLeaseLevel, "leader leases", "consistency.md#leader-leases")
 	KeyIndex           = row(shardmap.IndexLevel, "the ordered key index", "disk.md")
