@@ -151,6 +151,25 @@ func TestNearestIsTheFastest(t *testing.T) {
 	})
 }
 
+// Followers that used to be the fastest have fallen behind, and keep reads waiting.
+func TestP11_NearestFallsBackToTheLeader(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		m := newModel(t, 3, 1)
+		c := m.w.open("n1:7400,n2:7400,n3:7400")
+		item, _ := c.Get(t.Context(), "a")
+		leader := item.Served.Node
+		for _, n := range m.w.nodes {
+			if string(n.id) != leader {
+				n.script(func(*fakeSession, *kvv1.Operation) *kvv1.Answer { return nil })
+			}
+		}
+		c.topology.lookup(slotOf("a")).likelyLeader().readLatency.Store(int64(time.Second))
+		if _, err := c.Get(t.Context(), "a", Nearest()); !errors.Is(err, ErrNotFound) {
+			t.Error(err)
+		}
+	})
+}
+
 func TestTokensOfOthers(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		m := newModel(t, 1, 1)

@@ -152,8 +152,12 @@ func (t *topology) candidates(s shardmap.Slot) int {
 const exploreEach = 64
 
 // pickReplica chooses the replica that a read prefers. It returns nil when the leader
-// should be asked: when no other is usable, or when each was asked.
+// should be asked: when no other is usable, when each was asked, or when one has not answered in time.
+// The wait doubles with each such attempt, so two more followers that lag would use up the call.
 func (t *topology) pickReplica(r *route, c *call, now instant) *conn {
+	if c.timeouts > 0 {
+		return nil
+	}
 	others := len(r.conns)
 	if c.replicas == replicaFollower {
 		others--
