@@ -12,8 +12,8 @@ const (
 	// backlogBytes would take the slow follower far longer than the bounds at its lowest budget.
 	backlogBytes = 4 << 20
 	bulkValue    = 64 * kib
-	// slowestTable is below the default exit timeout, beyond which a disk counts as hung.
-	slowestTable = 14 * time.Second
+	// slowestTable stands for a compaction of many files, since the simulated shards fit into one.
+	slowestTable = 40 * time.Second
 	// backlogTimeout is when the scenario continues with a smaller backlog.
 	backlogTimeout = time.Minute
 )
@@ -27,7 +27,7 @@ func (l *liveness) buildBacklog() {
 		leader = l.s.cluster.Servers[l.plan.Faulty]
 	}
 	l.s.transfer(leader.Node())
-	l.s.disks[slow.Index].slowTables(between(l.rng, slowestTable*3/4, slowestTable))
+	l.s.disks[slow.Index].slowTables(between(l.rng, slowestTable/2, slowestTable))
 
 	value := make([]byte, bulkValue)
 	stop := l.start(1, func(running context.Context, _ int) {

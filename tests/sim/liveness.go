@@ -54,7 +54,7 @@ func (s *scenario) runLiveness() error {
 			return err
 		}
 	}
-	if l.rest(l.plan.failoverTime(len(l.majority))) {
+	if l.awaitFailover() {
 		if faulty := s.cluster.Servers[l.plan.Faulty]; faulty.Fatal() != nil {
 			faulty.Crash(0, l.rng) // its process has exited, but simulated gossip still lists it
 		}
@@ -83,6 +83,14 @@ func (l *liveness) healMajority() error {
 		srv.SlowLog(l.plan.SyncTime)
 	}
 	return nil
+}
+
+// awaitFailover writes to every shard while it waits, because an idle node does not notice that its
+// disk has failed. These writes may fail.
+func (l *liveness) awaitFailover() bool {
+	keys := l.keyPerShard("failover/")
+	defer l.start(len(keys), func(running context.Context, i int) { _, _ = l.kv.Put(running, keys[i], nil) })()
+	return l.rest(l.plan.failoverTime(len(l.majority)))
 }
 
 func (l *liveness) demandProgress() {

@@ -116,7 +116,7 @@ func run(t testing.TB, p Plan, logger *slog.Logger) (Report, []history.Op, error
 		Tune: func(i int, o *raftstore.Options) {
 			o.MemTableBytes, o.DiskExitTimeout = 256<<10, diskExit
 			if p.Liveness != nil && i != p.Liveness.Faulty {
-				o.DiskExitTimeout = 0 // the default, see slowestTable
+				o.DiskExitTimeout = 2 * slowestTable // a slow disk must not count as hung
 			}
 			p.Storage.tune(o)
 			hang := o.BeforeApply
