@@ -6,19 +6,19 @@ var fairLocks = []Mutant{
 		Name:  "lock-sharers-overtake-a-writer",
 		Bug:   "Fenced writes starve the renewal of their own lock (TX9).",
 		Edits: []Edit{{File: "raftstore/locks/queue.go", Old: "return u.keepsKeys() && c.mode.conflicts(o.ahead)", New: "return false"}},
-		Suite: []string{"fair-locks"},
+		Suite: []string{"liveness", "fair-locks"},
 	},
 	{
 		Name:  "lock-eviction-does-not-queue",
 		Bug:   "Transactions that compare a dead client's key keep it alive (TX9).",
 		Edits: []Edit{{File: "raftstore/ephemeral/eviction.go", Old: "range e.waiting {", New: "range e.waiting[:0] {"}},
-		Suite: []string{"fair-locks"},
+		Suite: []string{"liveness", "fair-locks"},
 	},
 	{
 		Name:  "lock-reservation-ignored-by-writes",
 		Bug:   "Plain writes starve an Update (TX10).",
 		Edits: []Edit{{File: "node/kvserver/waitlist.go", Old: "if b.group.Locks().MustQueue(", New: "if b.write.Ops[0].Txn != nil && b.group.Locks().MustQueue("}},
-		Suite: []string{"fair-locks"},
+		Suite: []string{"liveness", "fair-locks"},
 	},
 	{
 		Name:  "lock-retry-loses-its-place",

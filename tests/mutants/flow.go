@@ -30,7 +30,7 @@ var flowControl = []Mutant{
 		Name:  "needed-follower-keeps-its-budget",
 		Bug:   "A slow follower declines entries although the quorum needs it, so its shard commits nothing (FC4).",
 		Edits: []Edit{{File: "raftstore/transport/guard.go", Old: "m.Needed = f.progress.Needed", New: "m.Needed = false"}},
-		Suite: []string{"rules"},
+		Suite: []string{"liveness", "rules"},
 	},
 	{
 		Name:  "needed-follower-applies-at-once",

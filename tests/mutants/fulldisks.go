@@ -6,7 +6,7 @@ var fullDisks = []Mutant{
 		Name:  "popped-jobs-keep-their-space",
 		Bug:   "The copy of a large popped element stays for minutes, so draining a queue frees no space (RS7).",
 		Edits: []Edit{{File: "raftstore/state/spill.go", Old: "if m.rules >= Rules5 {", New: "if false {"}},
-		Suite: []string{"stored-growth"},
+		Suite: []string{"liveness", "stored-growth"},
 	},
 	{
 		Name:  "reads-store-their-replies",

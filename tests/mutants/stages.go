@@ -7,6 +7,7 @@ import "time"
 // minutes.
 var stages = []Stage{
 	{Name: "sim", Package: "./tests/sim", Args: []string{"-sim.kind=random", "-sim.n=60"}, Limit: 10 * time.Minute},
+	{Name: "liveness", Package: "./tests/sim", Args: []string{"-sim.kind=liveness", "-sim.n=11"}, Limit: 5 * time.Minute},
 	{Name: "damage", Package: "./tests/damage", Limit: 5 * time.Minute},
 	{Name: "kvtest", Package: "./client/kvtest", Limit: 3 * time.Minute},
 	{Name: "node", Package: "./node", Limit: 5 * time.Minute},

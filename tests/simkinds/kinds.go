@@ -20,7 +20,7 @@ type Kind struct {
 var kinds = []Kind{
 	{Name: "random", Tests: "TestRandomScenarios", Quick: 8, Full: 50, Round: 10, Share: 8},
 	{Name: "transactions", Tests: "TestTransactions", Full: 5, Round: 5, Share: 6},
-	{Name: "liveness", Tests: "TestP11_Liveness", Full: 12, Round: 12, Share: 6},
+	{Name: "liveness", Tests: "TestP11_Liveness", Quick: 5, Full: 12, Round: 12, Share: 6},
 
 	{Name: "backups", Tests: "TestBS1_ScheduledBackupsUnderFaults", Quick: 1, Full: 3, Round: 5, Share: 1},
 	{Name: "clones", Tests: "TestClonedDirectories", Quick: 1, Full: 12, Round: 10, Share: 1},
