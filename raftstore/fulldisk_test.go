@@ -75,25 +75,6 @@ func TestAD4_DeletedDataIsReclaimedInTheReserve(t *testing.T) {
 	})
 }
 
-func TestAD4_AQuietShardKeepsNoTruncatedEntriesOnALowDisk(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c, disks := withSmallDisks(t)
-		c.create(record(shardmap.SystemShard, shardmap.SystemArc, 1, 2, 3), record(2, wholeRing, 1, 2, 3))
-		g, quiet := c.leader(2), c.leader(shardmap.SystemShard)
-		value, random := make([]byte, bulkValueBytes), rand.NewChaCha8([32]byte{})
-		for range 100 {
-			_, _ = random.Read(value)
-			mustPut(t, g, "busy", string(value))
-			mustPut(t, quiet, "quiet", "v")
-			time.Sleep(stallPoll)
-		}
-		keepFull(c, disks, 12<<20, diskspace.Low)
-		if m, _ := g.store.log.Metrics(); m.Table.Local.LiveSize > 2*lowSpaceKeep+truncateStep {
-			t.Errorf("%d bytes of entries keep %d bytes of tables", g.log.Bytes(), m.Table.Local.LiveSize)
-		}
-	})
-}
-
 func TestMT4_CompactionWaitsForDeletedCollections(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newTestCluster(t, 3)

@@ -16,7 +16,6 @@ func (f *flusher) reclaimWhileLow(now time.Time) {
 	if due && space.Level() > diskspace.OK && space.TakesCompaction() {
 		f.reclaimed = now
 		f.store.state.Reclaim()
-		f.rewriteLogs()
 	}
 }
 
@@ -32,25 +31,5 @@ func (f *flusher) dropDeadTables() {
 	}
 	if bytes > 0 {
 		s.opts.Logger.Info("disk space is critical: removed the tables that held only deleted data", "bytes", bytes)
-	}
-}
-
-// rewriteLogs frees the tables of the log database that are mostly truncated. All shards share them, so a
-// few entries of a quiet shard would keep everything that a busy queue has logged.
-func (f *flusher) rewriteLogs() {
-	s := f.store
-	var live uint64
-	for _, g := range s.Groups() {
-		live += uint64(g.log.Bytes())
-	}
-	m, _ := s.log.Metrics() // nil once it is closed
-	worthwhile := m != nil && m.Table.Local.LiveSize > live+max(live, truncateStep)
-	if !worthwhile || !s.space.TakesFlush() || live > s.space.Status().Free/2 {
-		return
-	}
-	ctx, cancel := context.WithTimeout(context.Background(), lowSpacePause) // flushes are waiting
-	defer cancel()
-	if err := s.log.Compact(ctx, true); err != nil {
-		s.opts.Logger.Warn("could not rewrite the Raft logs to free disk space yet", "err", err)
 	}
 }

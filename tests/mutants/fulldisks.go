@@ -45,12 +45,6 @@ var fullDisks = []Mutant{
 		Suite: []string{"full-disk"},
 	},
 	{
-		Name:  "quiet-shard-pins-the-log",
-		Bug:   "A few entries of a quiet shard keep the truncated log of a busy one on a low disk (AD4).",
-		Edits: []Edit{{File: "raftstore/lowspace.go", Old: "!worthwhile ||", New: "!worthwhile || true ||"}},
-		Suite: []string{"full-disk"},
-	},
-	{
 		Name:  "table-with-a-live-key-is-dropped",
 		Bug:   "A node that starts on a full disk loses the last key of a table (AD4).",
 		Edits: []Edit{{File: "raftstore/statedb/deadtables.go", Old: "t.Largest.UserKey) <= 0", New: "t.Largest.UserKey) < 0"}},
