@@ -15,6 +15,7 @@ import (
 	"github.com/ringfort/ringfort/internal/failpoint"
 	"github.com/ringfort/ringfort/node/nodetest"
 	"github.com/ringfort/ringfort/shardmap"
+	"github.com/ringfort/ringfort/tests/fault"
 	"github.com/ringfort/ringfort/tests/history"
 	"github.com/ringfort/ringfort/tests/respclient"
 	"github.com/ringfort/ringfort/tests/workload"
@@ -141,12 +142,24 @@ func (l *liveness) unanswered(op *history.Op) error {
 
 // readThrough is a Redis client of one node in the majority, which has to find every shard's leader.
 func (l *liveness) readThrough(running context.Context, node int) {
+	if l.awaitsSlowLeader(node) {
+		return
+	}
 	conn := l.connect(node)
 	defer conn.Close()
 	keys := l.keyPerShard("read/")
 	for i := 0; clock.Sleep(running, time.Second) == nil; i++ {
 		l.send(conn, "GET", keys[i%len(keys)])
 	}
+}
+
+// awaitsSlowLeader reports an exception to P11: a node of the majority has lost its link to the leader, and
+// the only voter that reaches both cannot take over before it has applied its backlog.
+func (l *liveness) awaitsSlowLeader(node int) bool {
+	cut, leader := l.plan.Faults[0], l.s.cluster.Leader(shardmap.SystemShard+1)
+	oneLink := cut.Kind == fault.OneWay && len(l.plan.Faults) == 1
+	return l.plan.Pressure == backlog && oneLink && node != 0 && slices.Contains(cut.Nodes, l.majority[node].Index) &&
+		leader != nil && leader.Index == l.plan.Faulty
 }
 
 func (l *liveness) connect(i int) *respclient.Client {
