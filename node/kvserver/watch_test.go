@@ -328,6 +328,7 @@ func TestWatchesThatCannotBe(t *testing.T) {
 			if _, err := e.watch(tc.r).recv(); kverr.KindOf(err) != tc.want {
 				t.Errorf("%s: %v", name, err)
 			}
+			synctest.Wait() // a call frees its place just after it has answered
 		}
 		f, err := e.watch(&kvv1.WatchRequest{Shard: 2, Slots: upperSlots}).recv()
 		if err != nil || kverr.Kind(f.GetError().GetKind()) != kverr.WrongShard || f.GetRecord().GetShard() == 0 {

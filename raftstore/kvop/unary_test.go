@@ -28,7 +28,7 @@ func fill(m protoreflect.Message) {
 			m.Set(f, protoreflect.ValueOfBytes([]byte(f.FullName())))
 		case f.Kind() == protoreflect.StringKind:
 			m.Set(f, protoreflect.ValueOfString(string(f.FullName())))
-		case f.Kind() == protoreflect.Uint64Kind:
+		case f.Kind() == protoreflect.Uint64Kind, f.Kind() == protoreflect.Fixed64Kind:
 			m.Set(f, protoreflect.ValueOfUint64(n))
 		case f.Kind() == protoreflect.Uint32Kind:
 			m.Set(f, protoreflect.ValueOfUint32(uint32(n)))
