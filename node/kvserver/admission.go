@@ -115,10 +115,12 @@ func (b *outbox) admitShardLocked(t *shardBatch, in requestBatch) quotaReason {
 // with nothing in flight, and the quota of a shard with nothing in flight.
 func (b *outbox) reserveLocked(s *shardQuota, ops, charge int) quotaReason {
 	own, one := b.mu.bytes+b.mu.queued, ops == 1
+	// A steady flow of small operations never leaves the quota empty, and would starve a large one (P11).
+	largeAmongSmall := one && charge > b.maxBytes/4 && s.bytes <= b.maxBytes/16
 	switch {
 	case !(one && b.mu.ops == 0) && (b.mu.ops+ops > b.maxOps || own+charge > b.maxBytes):
 		return streamFull
-	case !(one && s.ops == 0) && !(quota.Fits(s.ops, b.mu.unanswered, ops, b.maxOps) && quota.Fits(s.bytes, b.mu.bytes, charge, b.maxBytes)):
+	case !(one && s.ops == 0) && !(quota.Fits(s.ops, b.mu.unanswered, ops, b.maxOps) && (largeAmongSmall || quota.Fits(s.bytes, b.mu.bytes, charge, b.maxBytes))):
 		return shardQuotaFull
 	case !b.reserveMemoryLocked(charge, own):
 		if b.mu.ops == 0 {
