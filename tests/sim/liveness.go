@@ -9,6 +9,9 @@ import (
 	"sync"
 	"time"
 
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/internal/clock"
@@ -97,12 +100,24 @@ func (l *liveness) awaitFailover() bool {
 func (l *liveness) demandProgress() {
 	defer l.start(1, func(running context.Context, _ int) { l.useRegisters(running) })()
 	defer l.start(len(l.majority), l.readThrough)()
-	var demands sync.WaitGroup
-	demands.Go(func() { l.demandExpiry("the expiry of a TTL", "expiring", l.putExpiring) })
-	demands.Go(func() { l.demandExpiry("the expiry of an ephemeral key", "abandoned", l.putAbandoned) })
+	var demands, puts sync.WaitGroup
+	expire := func(what, key string, put func(context.Context, string) error) {
+		puts.Add(1)
+		written := sync.OnceFunc(puts.Done)
+		demands.Go(func() {
+			defer written()
+			l.demandExpiry(what, key, func(ctx context.Context, key string) error {
+				defer written()
+				return put(ctx, key)
+			})
+		})
+	}
+	expire("the expiry of a TTL", "expiring", l.putExpiring)
+	expire("the expiry of an ephemeral key", "abandoned", l.putAbandoned)
 	demands.Go(l.demandRepair)
 	switch l.plan.Pressure {
 	case fullDisks:
+		puts.Wait() // a full disk would rightly refuse them
 		l.fillAndDrain()
 	case fencedWriters:
 		l.fenceWriters()
@@ -239,14 +254,21 @@ func (l *liveness) putExpiring(ctx context.Context, key string) error {
 	return err
 }
 
-// putAbandoned puts an ephemeral key whose owner never renews it.
+// putAbandoned puts an ephemeral key whose owner never renews it. Like any client without the Go
+// library, it has to retry if its node forwards to one that has failed.
 func (l *liveness) putAbandoned(ctx context.Context, key string) error {
 	conn := l.s.cluster.Conn(l.majority[0].Index)
 	defer conn.Close()
-	_, err := kvv1.NewKVClient(conn).Put(ctx, &kvv1.PutRequest{
+	request := &kvv1.PutRequest{
 		Key: []byte(key), Expiry: kvv1.Expiry_EXPIRY_WITH_OWNER, TtlUs: uint64(shortTTL.Microseconds()), Owner: fmt.Appendf(nil, "%16.16s", key),
-	})
-	return err
+	}
+	for {
+		_, err := kvv1.NewKVClient(conn).Put(ctx, request)
+		transient := status.Code(err) == codes.Unknown || status.Code(err) == codes.Unavailable
+		if !transient || clock.Sleep(ctx, progressPoll) != nil {
+			return err
+		}
+	}
 }
 
 // demandRepair wants the replicas of an unreachable node replaced, if there is a node to take them.
