@@ -30,7 +30,7 @@ func addBackups(b *catalog, from Sources) {
 			return float64(s.GetProgress().GetChangesUntilUs()) / 1e6
 		})
 	s.gauge("ringfort_backup_schedule_lost", "1 if a repair of the system shard has lost the schedule that this node knows.",
-		"No backups are made until you run kvctl backup schedule set.",
+		"No backups are made until you set it again.",
 		func(s *adminv1.BackupStatus) float64 { return truth(s.GetLost()) })
 	s.gauge("ringfort_backup_failing_tasks", "Tasks of the schedule whose last attempt failed: backing up, recording changes and pruning.",
 		"kvctl backup schedule show prints the errors.",

@@ -56,7 +56,7 @@ func addReplication(b *catalog, from Sources) {
 		"Each leaves its shard with one replica fewer. kvctl cluster status gives the reason.",
 		func(s stores) float64 { return float64(s.quarantined) })
 	s.gauge("ringfort_raft_replicas_set_aside", "Replicas that a repair gave up, and that this node keeps until they are discarded.",
-		"They may hold lost writes, and they use disk space. See kvctl shard set-aside list.",
+		"They may hold lost writes, and they use disk space.",
 		func(s stores) float64 { return float64(s.setAside) })
 	s.counter("ringfort_raft_entries_proposed_total", "Log entries proposed by leaders on this node.", "",
 		func(s stores) float64 { return float64(s.EntriesProposed) })
