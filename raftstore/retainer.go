@@ -104,7 +104,8 @@ func (r *retainer) tooLarge(g *Group) bool {
 	if retained > r.store.opts.MaxRetainedLogBytes {
 		return true
 	}
-	if t := g.leadership.Load(); t == nil || g.flowShard(t).ReadsLogBeyond(retained) {
+	keptAnyway := g.log.Bytes() - retained
+	if t := g.leadership.Load(); t == nil || g.flowShard(t).ReadsLogBeyond(keptAnyway+1) {
 		return false
 	}
 	size, err := r.store.state.EstimateDiskUsage(state.Span(g.Record().Arc))

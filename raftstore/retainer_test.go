@@ -3,6 +3,7 @@ package raftstore
 import (
 	"fmt"
 	"math/rand/v2"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -180,6 +181,28 @@ func TestL5_TheDiskGuardDropsTheOldestPinFirst(t *testing.T) {
 		c.await("the log is truncated", 5*time.Second, func() bool { return g.log.Bytes() < 1<<20 })
 		if first, _ := g.log.FirstIndex(); first >= next {
 			t.Errorf("the log begins after %d, but the learner needs entry %d", first, next)
+		}
+	})
+}
+
+func TestFC4_TheLogIsRetainedWhileASlowFollowerCatchesUp(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := withRetainedLogs(t, 10, func(*testNode, *Options) {})
+		slow := c.otherFollower(c.leader(2), nil)
+		var allowed atomic.Int64
+		slow.network.OnAppend(func(_ uint64, bytes int, commit uint64, _ bool) (uint64, bool) {
+			return commit, bytes == 0 || allowed.Add(-int64(bytes)) >= 0
+		})
+		for range 40 {
+			putRandom(t, c, 10)
+		}
+		for range 10 {
+			time.Sleep(2 * time.Second)
+			allowed.Store(150 << 10)
+		}
+		c.agree(2)
+		if n := snapshotsReceived(slow); n != 0 {
+			t.Errorf("the follower received %d snapshots", n)
 		}
 	})
 }
