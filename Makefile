@@ -213,7 +213,7 @@ drill: ## back a secure cluster up to SeaweedFS under load, destroy it and resto
 	CGO_ENABLED=0 $(GO) test -count=1 -v -timeout 30m ./tests/drill -drill.run $(if $(FILE),-drill.file $(abspath $(FILE)))
 
 .PHONY: fault-disk
-fault-disk: linux-only ## let disks of real nodes hang and run full, also with job queues; needs root, npm and 7 GiB of disk, takes an hour (ONLY=pattern JOBS=40000)
+fault-disk: linux-only ## let disks of real nodes hang and run full, also with job queues; needs root, npm and 7 GiB of disk, and can take hours (ONLY=pattern JOBS=40000)
 	cd tests/redis/apps/programs && { [ node_modules/.package-lock.json -nt package-lock.json ] || npm ci; }
 	$(GO) test -count=1 -v -timeout 6h ./tests/disk -disk.faults -run '$(ONLY)' $(JOBS:%=-disk.jobs %)
 
