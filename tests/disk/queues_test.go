@@ -49,7 +49,7 @@ type backlog struct {
 
 func startOnImages(t *testing.T, nodes int, size int64, kvnode string) *harness.Supervised {
 	return harness.Supervise(t, harness.Config{
-		Dir: t.TempDir(), FirstPort: 25601, Nodes: nodes, Redis: true, Kvnode: kvnode,
+		Dir: t.TempDir(), FirstPort: 25601, Nodes: nodes, Redis: true, Kvnode: kvnode, Init: []string{"--replication-factor", fmt.Sprint(nodes)},
 		Prepare: func(_ int, dir string) { mountImage(t, dir, size) },
 	})
 }
