@@ -13,7 +13,7 @@ import (
 )
 
 // popTimeout is how long a pop in doubt is retried. It covers the restart of a machine. A longer one would cost
-// disk space, because shards keep every large reply until its request ID expires.
+// disk space, because a shard may keep a large reply until its request ID expires.
 const popTimeout = 5 * time.Minute
 
 var errAbandoned = kverr.New(kverr.Unavailable, "the client closed the connection before its elements were removed; keep it open until the reply arrives")

@@ -149,18 +149,22 @@ func TestMoreScriptsThanCanWaitForAShardAreAllServed(t *testing.T) {
 }
 
 func TestGC8_APopInDoubtHoldsNoOtherConnection(t *testing.T) {
-	for _, pop := range []string{"return redis.call('LPOP', 'q')", "local e = redis.call('LINDEX', 'q', 0) redis.call('DEL', 'q') return e"} {
+	for _, pop := range []string{
+		evalOf("return redis.call('LPOP', 'q')", "1 q"),
+		evalOf("local e = redis.call('LINDEX', 'q', 0) redis.call('DEL', 'q') return e", "1 q"),
+		"RPOPLPUSH q q",
+	} {
 		withOutsider(t, func(c *cluster, outsider, leader int) {
 			c.connect(plainPort, outsider).want("RPUSH q a", "1")
 			proposed := func() uint64 { return c.Servers[leader].Node().Store().Counters().EntriesProposed }
 			before, began := proposed(), time.Now()
 			var running sync.WaitGroup
 			defer running.Wait()
-			for i, source := range []string{"return 1", pop, "redis.call('RPUSH', 'q', 'b')"} {
+			for i, request := range []string{evalOf("return 1", "1 q"), pop, evalOf("redis.call('RPUSH', 'q', 'b')", "1 q")} {
 				s := c.connect(plainPort, outsider)
 				running.Go(func() {
-					replies, err := s.try(evalOf(source, "1 q"))
-					if took := time.Since(began); source != pop && took > 2*executor.Timeout {
+					replies, err := s.try(request)
+					if took := time.Since(began); request != pop && took > 2*executor.Timeout {
 						c.t.Errorf("script %d got %v, %v after %v", i, replies, err, took)
 					}
 				})
@@ -172,6 +176,21 @@ func TestGC8_APopInDoubtHoldsNoOtherConnection(t *testing.T) {
 			c.withEachPeer(outsider, c.Network.CutBoth)
 			time.Sleep(3 * executor.Timeout)
 			c.withEachPeer(outsider, c.Network.HealBoth)
+		})
+	}
+}
+
+func TestGC8_MovesOfManyConnectionsShareCommits(t *testing.T) {
+	for _, move := range []string{"RPOPLPUSH {q}wait {q}active", "BLMOVE {q}wait {q}active RIGHT LEFT 0"} {
+		withCluster(t, nodetest.Options{Shards: 1, Latency: hop}, func(t *testing.T, c *cluster) {
+			const workers = 50
+			s := c.connect(plainPort, 0)
+			s.want("RPUSH {q}wait"+strings.Repeat(" job", workers), strconv.Itoa(workers))
+			entries := c.entriesOf(func() { c.startEach(0, numbered(workers, ""), move, `"job"`)() })
+			if entries > workers/5 {
+				t.Errorf("%d calls of %s took %d log entries", workers, move, entries)
+			}
+			s.want("LLEN {q}wait", "0", "LLEN {q}active", strconv.Itoa(workers))
 		})
 	}
 }

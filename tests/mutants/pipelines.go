@@ -116,6 +116,12 @@ var pipelines = []Mutant{
 		Suite: []string{"redis"},
 	},
 	{
+		Name:  "redis-group-mixes-moves",
+		Bug:   "A move in doubt holds a connection that only pushes (GC8).",
+		Edits: []Edit{{File: "node/resp/groupcommit/job.go", Old: " && j.onlyMoves == first.onlyMoves", New: ""}},
+		Suite: []string{"redis"},
+	},
+	{
 		Name:  "redis-group-ignores-revocation",
 		Bug:   "A group commits the write of a token that was revoked during its read (GC3).",
 		Edits: []Edit{{File: "node/resp/groupcommit/group.go", Old: "g.declineIf((*Job).forbidden)", New: ""}},

@@ -110,7 +110,11 @@ type Plan struct {
 	Result   protocol.Value
 	keys     [][]byte // see Keys
 	readsTTL bool     // its read depends on more than the type of a collection
+	moves    bool
 }
+
+// Moves reports whether the plan only moves an element between collections, so a lost reply loses no data.
+func (p *Plan) Moves() bool { return p.moves }
 
 // Keys returns the keys that the plan uses, given those of its request. They differ if it names a database.
 func (p *Plan) Keys(named [][]byte) [][]byte {

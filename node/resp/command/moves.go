@@ -51,6 +51,8 @@ var (
 
 var errNumKeys = protocol.Errorf("ERR numkeys should be greater than 0")
 
+func movePlan(run func(*View) protocol.Value) Plan { return Plan{Apply: run, moves: true} }
+
 func lmove(_ *Env, args [][]byte) Plan {
 	pop, push := listPops[lower(args[3])], listPushes[lower(args[4])]
 	if pop == "" || push == "" {
@@ -66,7 +68,7 @@ func moveElement(from, to []byte, pop, push string) Plan {
 	if pop == "rpop" {
 		end = []byte("-1")
 	}
-	return apply(func(v *View) protocol.Value {
+	return movePlan(func(v *View) protocol.Value {
 		element := v.call("lindex", from, end)
 		if element.Kind != protocol.KindBulk {
 			return element
@@ -82,7 +84,7 @@ func moveElement(from, to []byte, pop, push string) Plan {
 
 func smove(_ *Env, args [][]byte) Plan {
 	from, to, member := args[1], args[2], args[3]
-	return apply(func(v *View) protocol.Value {
+	return movePlan(func(v *View) protocol.Value {
 		if !v.peek(from).exists {
 			return protocol.Int(0)
 		}

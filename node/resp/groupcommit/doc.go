@@ -24,6 +24,8 @@
 //   - GC7 A group or command that waits for a silent shard keeps the rest of its queue waiting for about
 //     groupTimeout, and not at all once that shard is known to be silent.
 //   - GC8 A commit that removes elements serves one connection, because it can be retried for minutes (X5).
+//     Only moves, such as LMOVE, share a commit with each other: each would wait as long alone, and none can lose
+//     an element.
 //
 // # Goroutines and locks
 //

@@ -28,7 +28,7 @@ type group struct {
 	memory *clientmem.Account // for the view
 	jobs   []*Job             // those that have not been declined
 	turn   *turn
-	shared bool // other connections wait for it, if only with a declined job
+	shared bool // several connections wait for it, and not only for moves (GC8)
 
 	keys    [][]byte       // distinct
 	answers []*kvv1.Answer // parallel to keys
@@ -37,8 +37,9 @@ type group struct {
 
 // run gives each job its results, or declines it.
 func (c *Committer) run(jobs []*Job, id queueID) {
-	g := &group{Committer: c, jobs: slices.Clone(jobs), turn: jobs[0].turn, shared: len(jobs) > 1}
+	g := &group{Committer: c, jobs: slices.Clone(jobs), turn: jobs[0].turn, shared: len(jobs) > 1 && !jobs[0].onlyMoves}
 	g.declineIf(func(j *Job) bool { return c.stalled.hasAny(j.shards...) || j.forbidden() }) // either may have changed while it waited
+	g.declineIf(func(j *Job) bool { return j.onlyMoves && j.gone.Load() })                   // X6
 	if len(g.jobs) == 0 {
 		return
 	}
@@ -107,8 +108,10 @@ func (g *group) attempt() (conflict bool) {
 	return false
 }
 
-// abandoned is asked about a commit with pops, which has only one job (GC8).
-func (g *group) abandoned() bool { return g.jobs[0].gone.Load() }
+// abandoned reports whether all clients have closed their connections.
+func (g *group) abandoned() bool {
+	return !slices.ContainsFunc(g.jobs, func(j *Job) bool { return !j.gone.Load() })
+}
 
 // claim reports whether a job has the group to itself. If not, it will in its next turn.
 func (g *group) claim(j *Job) bool {

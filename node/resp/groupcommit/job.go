@@ -63,6 +63,7 @@ type Job struct {
 	writes    bool
 	reads     bool // it depends on stored keys, so it can lose a race
 	needsView bool // it would have to win that race even without a group
+	onlyMoves bool // see GC8
 	exclusive bool // it takes a turn, but joins no group
 	displaced bool // it needs a group to itself
 	requeued  bool // see Lost
@@ -121,6 +122,7 @@ func (j *Job) Add(c *Command) bool {
 	j.scope, j.mixed = scope, mixed
 	j.family = cmp.Or(j.family, c.family)
 	j.written.add(shape, c)
+	j.onlyMoves = c.Plan.Moves() && (j.onlyMoves || len(j.commands) == 0)
 	j.commands = append(j.commands, c)
 	j.writes = j.writes || c.Writes
 	j.reads = j.reads || need != command.NeedsNothing
@@ -149,9 +151,10 @@ func (j *Job) shardOf(key []byte) shardmap.ShardID {
 	return record.Shard
 }
 
-// canJoin reports whether the job may be in the group of another one (GC3, GC6).
+// canJoin reports whether the job may be in the group of another one (GC3, GC6, GC8).
 func (j *Job) canJoin(first *Job) bool {
-	return !j.exclusive && !first.exclusive && j.user() == first.user() && j.mixed == first.mixed && slices.Equal(j.shards, first.shards)
+	sameShards := j.mixed == first.mixed && slices.Equal(j.shards, first.shards)
+	return !j.exclusive && !first.exclusive && j.user() == first.user() && sameShards && j.onlyMoves == first.onlyMoves
 }
 
 // queueID brings together the jobs that would conflict if they ran separately, and the reads of the same shards.
