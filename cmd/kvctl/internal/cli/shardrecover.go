@@ -114,7 +114,8 @@ func (a *app) recoverShards(ctx context.Context, shards []uint64, yes bool) erro
 		if lossOf(*system) == lostReplicas {
 			return fmt.Errorf("other shards cannot be recovered without the system shard, and %w", lossError(*system))
 		}
-		return kverr.New(kverr.Unavailable, "shard %d, the system shard, has no leader and is needed to recover the others: recover it too", system.ID)
+		return &commandError{code: exitUnavailable, hint: "run kvctl shard recover without a shard number, which includes the system shard",
+			err: kverr.New(kverr.Unavailable, "shard %d, the system shard, has no leader and is needed to recover the others: recover it too", system.ID)}
 	}
 	a.noteOlderBuilds(status, shards)
 	failed := []object{}
