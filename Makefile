@@ -259,7 +259,7 @@ cross: typecheck ## typecheck, then build the programs for the platforms in COMP
 
 .PHONY: linux-only
 linux-only:
-	@test "$$(uname -s)" = Linux || { echo 'make $(MAKECMDGOALS) needs Linux: see docs/platforms.md' >&2; exit 1; }
+	@test "$$(uname -s)" = Linux || { echo 'make $(MAKECMDGOALS) needs Linux: see docs/operate/install.md' >&2; exit 1; }
 
 .PHONY: generate
 generate: ## regenerate the protobuf code beside the .proto files
@@ -321,7 +321,7 @@ manifest: ## generate deploy/kubernetes.yaml from the Helm chart (needs helm)
 	$(GO) test -count=1 ./tests/kubernetes -run TestManifestIsUpToDate -update
 
 .PHONY: kubernetes
-kubernetes: linux-only build ## install, upgrade and scale the Helm chart on a real control plane; needs root and the programs in docs/kubernetes.md (ONLY=pattern DNSTTL=30s)
+kubernetes: linux-only build ## install, upgrade and scale the Helm chart on a real control plane; needs root and the programs in docs/operate/kubernetes.md (ONLY=pattern DNSTTL=30s)
 	helm lint --strict deploy/helm
 	$(GO) test -count=1 -v -timeout 60m ./tests/kubernetes -run '$(ONLY)' -kubernetes.run $(if $(DNSTTL),-kubernetes.dns-ttl $(DNSTTL))
 

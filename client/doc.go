@@ -157,7 +157,7 @@ package client
 //
 // # What must stay true
 //
-// P3 to P7 are the properties in docs/invariants.md that depend on the client.
+// P3 to P7 are the properties in docs/internals/invariants.md that depend on the client.
 //
 //   - A call that was given to a connection comes back to its driver exactly once. It has
 //     at most one attempt under way.

@@ -1,5 +1,5 @@
 # Prometheus alerting rules for one cluster, whose scrape job must be named "ringfort".
-# docs/metrics.md explains the metrics. make alerts-check tests the rules.
+# docs/operate/monitoring.md explains the metrics. make alerts-check tests the rules.
 #
 # A critical alert needs someone now, and a warning can wait for working hours. Rules count the
 # affected shards instead of alerting for each, because a cluster can have over a thousand.
@@ -46,7 +46,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} keeps restarting."
           description: Look up its exit code and read its log.
-          runbook_url: https://github.com/ringfort/ringfort/blob/main/docs/operations.md#exit-codes-of-kvnode
+          runbook_url: https://github.com/ringfort/ringfort/blob/main/docs/operate/operations.md#exit-codes-of-kvnode
 
       - alert: RingfortMemberUnreachable
         expr: |
@@ -108,7 +108,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has failed operations with an internal error."
           description: This points to a bug. Keep the log of the node.
-          runbook_url: https://github.com/ringfort/ringfort/blob/main/docs/operations.md#logs
+          runbook_url: https://github.com/ringfort/ringfort/blob/main/docs/operate/operations.md#logs
 
       - alert: RingfortRequestsSlow
         expr: |
@@ -131,7 +131,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} rejects over 1% of requests as overloaded."
           description: Find the queue or limit that is full.
-          runbook_url: https://github.com/ringfort/ringfort/blob/main/docs/overload.md#find-the-cause-of-overload
+          runbook_url: https://github.com/ringfort/ringfort/blob/main/docs/operate/overload.md#find-the-cause-of-overload
 
       - alert: RingfortMemoryFull
         expr: increase(ringfort_kv_refused_memory_total[5m]) > 0
@@ -140,7 +140,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} keeps running out of memory for clients."
           description: Look for clients that do not read, or raise --max-client-memory.
-          runbook_url: https://github.com/ringfort/ringfort/blob/main/docs/overload.md#find-the-cause-of-overload
+          runbook_url: https://github.com/ringfort/ringfort/blob/main/docs/operate/overload.md#find-the-cause-of-overload
 
       - alert: RingfortConnectionsRefused
         expr: increase(ringfort_port_connections_refused_total[5m]) > 0
@@ -149,7 +149,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} refuses connections on its {{ $labels.port }} port."
           description: Find clients that leak connections with kvctl clients, or raise the node's open file limit.
-          runbook_url: https://github.com/ringfort/ringfort/blob/main/docs/overload.md#connection-limits
+          runbook_url: https://github.com/ringfort/ringfort/blob/main/docs/operate/overload.md#connection-limits
 
       - alert: RingfortUserAtLimit
         expr: increase(ringfort_user_refused_total[5m]) > 0
@@ -158,7 +158,7 @@ groups:
         annotations:
           summary: "User {{ $labels.user }} keeps reaching its {{ $labels.limit }} limit on {{ $labels.instance }}."
           description: Run kvctl clients, then fix the application or raise its limit with kvctl user set.
-          runbook_url: https://github.com/ringfort/ringfort/blob/main/docs/limits.md#see-who-uses-what
+          runbook_url: https://github.com/ringfort/ringfort/blob/main/docs/operate/access.md#see-who-uses-what
 
       - alert: RingfortLeaseHolderDelaysWrites
         expr: increase(ringfort_lease_revocations_overdue_total[5m]) > 0
@@ -167,7 +167,7 @@ groups:
         annotations:
           summary: "Writes on {{ $labels.instance }} keep waiting for clients that hold cache leases."
           description: Run kvctl cache to find the clients.
-          runbook_url: https://github.com/ringfort/ringfort/blob/main/docs/cache.md#find-out-who-delays-writers
+          runbook_url: https://github.com/ringfort/ringfort/blob/main/docs/develop/cache.md#find-out-who-delays-writers
 
       - alert: RingfortLocksStuck
         expr: ringfort_txn_oldest_lock_age_seconds > 30
@@ -185,7 +185,7 @@ groups:
         annotations:
           summary: "The replicas of a shard differ."
           description: Keep all data directories, and run kvctl cluster status.
-          runbook_url: https://github.com/ringfort/ringfort/blob/main/docs/divergence.md#diverged-replicas
+          runbook_url: https://github.com/ringfort/ringfort/blob/main/docs/operate/divergence.md#diverged-replicas
 
       - alert: RingfortReplicaSetAside
         expr: ringfort_raft_replicas_set_aside > 0
@@ -257,7 +257,7 @@ groups:
         annotations:
           summary: "Replicas on {{ $labels.instance }} keep getting stuck ({{ $labels.cure }})."
           description: The node's log names the shards and the reason.
-          runbook_url: https://github.com/ringfort/ringfort/blob/main/docs/operations.md#logs
+          runbook_url: https://github.com/ringfort/ringfort/blob/main/docs/operate/operations.md#logs
 
       - alert: RingfortSnapshotsFail
         expr: |
@@ -268,7 +268,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} cannot bring a follower up to date with a snapshot."
           description: The node's log gives the reason. Check the follower's disk space.
-          runbook_url: https://github.com/ringfort/ringfort/blob/main/docs/nodes.md#how-a-replica-moves
+          runbook_url: https://github.com/ringfort/ringfort/blob/main/docs/operate/nodes.md#how-a-replica-moves
 
       - alert: RingfortMovesStuck
         expr: max by (job) (ringfort_placement_moves_stuck) > 0
@@ -287,7 +287,7 @@ groups:
         annotations:
           summary: "The replicas of a shard have not been compared for three days."
           description: Run kvctl cluster verify. A replica may be down, or --verify-rate too low.
-          runbook_url: https://github.com/ringfort/ringfort/blob/main/docs/operations.md#verify-that-replicas-are-identical
+          runbook_url: https://github.com/ringfort/ringfort/blob/main/docs/operate/operations.md#verify-that-replicas-are-identical
 
   - name: ringfort-disk
     rules:
@@ -297,7 +297,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has read corrupt data."
           description: Check its disk and memory, and run kvctl cluster status.
-          runbook_url: https://github.com/ringfort/ringfort/blob/main/docs/disk.md#when-a-disk-fails-or-hangs
+          runbook_url: https://github.com/ringfort/ringfort/blob/main/docs/operate/disk.md#when-a-disk-fails-or-hangs
 
       - alert: RingfortDiskSilent
         expr: ringfort_disk_silent == 1 or ringfort_log_oldest_pending_sync_seconds > 2
@@ -306,7 +306,7 @@ groups:
         annotations:
           summary: "The disk of {{ $labels.instance }} hangs."
           description: Check the disk and the kernel log.
-          runbook_url: https://github.com/ringfort/ringfort/blob/main/docs/disk.md#when-a-disk-fails-or-hangs
+          runbook_url: https://github.com/ringfort/ringfort/blob/main/docs/operate/disk.md#when-a-disk-fails-or-hangs
 
       - alert: RingfortDiskStalled
         expr: increase(ringfort_disk_silences_total[30m]) > 0
@@ -314,7 +314,7 @@ groups:
         annotations:
           summary: "The disk of {{ $labels.instance }} has stalled."
           description: Check the disk and the kernel log.
-          runbook_url: https://github.com/ringfort/ringfort/blob/main/docs/disk.md#when-a-disk-fails-or-hangs
+          runbook_url: https://github.com/ringfort/ringfort/blob/main/docs/operate/disk.md#when-a-disk-fails-or-hangs
 
       - alert: RingfortDiskSlow
         expr: histogram_quantile(0.99, rate(ringfort_log_sync_duration_seconds_bucket[5m])) > 0.1
@@ -334,7 +334,7 @@ groups:
         annotations:
           summary: "At its current rate, {{ $labels.instance }} runs out of disk space within a day."
           description: Enlarge the disk or add a node.
-          runbook_url: https://github.com/ringfort/ringfort/blob/main/docs/disk.md#what-uses-disk-space
+          runbook_url: https://github.com/ringfort/ringfort/blob/main/docs/operate/disk.md#what-uses-disk-space
 
       - alert: RingfortDiskFilling
         expr: ringfort_disk_free_bytes < 2 * ringfort_disk_low_bytes
@@ -343,7 +343,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} will soon run out of disk space."
           description: Free disk space or add a node.
-          runbook_url: https://github.com/ringfort/ringfort/blob/main/docs/disk.md#recover-from-a-full-disk
+          runbook_url: https://github.com/ringfort/ringfort/blob/main/docs/operate/disk.md#recover-from-a-full-disk
 
       - alert: RingfortDiskLow
         expr: ringfort_disk_space_level >= 1
@@ -352,7 +352,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} rejects writes because its disk is almost full."
           description: Free disk space, but do not delete files in the data directory.
-          runbook_url: https://github.com/ringfort/ringfort/blob/main/docs/disk.md#recover-from-a-full-disk
+          runbook_url: https://github.com/ringfort/ringfort/blob/main/docs/operate/disk.md#recover-from-a-full-disk
 
       - alert: RingfortCompactionsFail
         expr: increase(ringfort_pebble_background_errors_total[5m]) > 0
@@ -361,7 +361,7 @@ groups:
         annotations:
           summary: "Flushes or compactions of the {{ $labels.db }} database on {{ $labels.instance }} fail."
           description: The node's log has the error. Check the disk and its free space.
-          runbook_url: https://github.com/ringfort/ringfort/blob/main/docs/disk.md#when-a-disk-fails-or-hangs
+          runbook_url: https://github.com/ringfort/ringfort/blob/main/docs/operate/disk.md#when-a-disk-fails-or-hangs
 
       - alert: RingfortWritesStall
         expr: rate(ringfort_pebble_write_stall_seconds_total[5m]) > 0.01
@@ -370,7 +370,7 @@ groups:
         annotations:
           summary: "Write stalls pause all shards on {{ $labels.instance }}."
           description: Reduce the write load or use a faster disk.
-          runbook_url: https://github.com/ringfort/ringfort/blob/main/docs/overload.md#when-storage-cannot-keep-up
+          runbook_url: https://github.com/ringfort/ringfort/blob/main/docs/operate/overload.md#when-storage-cannot-keep-up
 
       # Throttling switches on and off under sustained load, so the next two rules use averages.
       - alert: RingfortPressed
@@ -380,7 +380,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} throttles writes because its disk cannot keep up."
           description: Reduce the write load or use a faster disk.
-          runbook_url: https://github.com/ringfort/ringfort/blob/main/docs/overload.md#when-storage-cannot-keep-up
+          runbook_url: https://github.com/ringfort/ringfort/blob/main/docs/operate/overload.md#when-storage-cannot-keep-up
 
       - alert: RingfortLogsFull
         expr: avg_over_time(ringfort_raft_logs_full[10m]) > 0.25
@@ -389,7 +389,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} rejects writes because its Raft logs are full."
           description: Reduce the write load, or raise --max-log-bytes if values are large.
-          runbook_url: https://github.com/ringfort/ringfort/blob/main/docs/overload.md#when-storage-cannot-keep-up
+          runbook_url: https://github.com/ringfort/ringfort/blob/main/docs/operate/overload.md#when-storage-cannot-keep-up
 
   - name: ringfort-maintenance
     rules:
@@ -399,7 +399,7 @@ groups:
         annotations:
           summary: "A certificate of {{ $labels.instance }} expires within 14 days."
           description: Run kvctl cert renew.
-          runbook_url: https://github.com/ringfort/ringfort/blob/main/docs/security.md#renew-certificates
+          runbook_url: https://github.com/ringfort/ringfort/blob/main/docs/operate/security.md#renew-certificates
 
       - alert: RingfortCertificateEndsSoon
         expr: ringfort_tls_expiry_seconds < 2 * 86400
@@ -407,7 +407,7 @@ groups:
         annotations:
           summary: "A certificate of {{ $labels.instance }} expires within two days."
           description: Run kvctl cert renew now. Other nodes and clients refuse an expired certificate.
-          runbook_url: https://github.com/ringfort/ringfort/blob/main/docs/security.md#renew-certificates
+          runbook_url: https://github.com/ringfort/ringfort/blob/main/docs/operate/security.md#renew-certificates
 
       - alert: RingfortCertificateReloadFails
         expr: increase(ringfort_tls_reload_failures_total[5m]) > 0
@@ -428,7 +428,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} applies outdated users and roles."
           description: Revoked permissions may still work there. Check its connections to the other nodes.
-          runbook_url: https://github.com/ringfort/ringfort/blob/main/docs/access.md#revoke-permissions
+          runbook_url: https://github.com/ringfort/ringfort/blob/main/docs/operate/access.md#revoke-permissions
 
       - alert: RingfortVersionsDiffer
         expr: count by (job) (count by (job, version) (ringfort_build_info)) > 1
@@ -437,7 +437,7 @@ groups:
         annotations:
           summary: "The nodes have run different versions for twelve hours."
           description: Finish the upgrade or roll it back.
-          runbook_url: https://github.com/ringfort/ringfort/blob/main/docs/upgrade.md#upgrade-a-cluster
+          runbook_url: https://github.com/ringfort/ringfort/blob/main/docs/operate/upgrade.md#upgrade-a-cluster
 
   # A disconnected node has an outdated copy, so these rules use the newest times and the median limit.
   - name: ringfort-backups

@@ -1,6 +1,6 @@
 # Generated from deploy/helm by make manifest (checksum 63f8449d27066bb5). Edit only a copy.
 #
-# Three nodes on Kubernetes, for those who do not use Helm; see docs/kubernetes.md. Set both image
+# Three nodes on Kubernetes, for those who do not use Helm; see docs/operate/kubernetes.md. Set both image
 # fields to where you have pushed the image from make dist VERSION=0.5.0. Then create certificates
 # for the names of the service and the pods, which include the namespace:
 #

@@ -1,5 +1,5 @@
 # Sample configuration for kvnode --config. Validate it with kvnode config check --config FILE.
-# The keys are the flag names in kvnode --help and docs/configuration.md. Flags and environment
+# The keys are the flag names in kvnode --help and docs/reference/configuration.md. Flags and environment
 # variables override this file.
 data-dir: /var/lib/ringfort
 listen: 127.0.0.1:7401

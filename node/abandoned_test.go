@@ -56,7 +56,7 @@ func TestLostNodesThatReturnDoNotQuarantineTheRecoveredReplica(t *testing.T) {
 	})
 }
 
-// The order of docs/repair.md: the system shard is recovered, then a data shard is recreated. The lost
+// The order of docs/operate/repair.md: the system shard is recovered, then a data shard is recreated. The lost
 // nodes return behind a partition, and their system shard changes its map.
 func TestAFenceSurvivesTheMapOfASystemShardFromBeforeARecovery(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -9,7 +9,7 @@ import (
 	"github.com/ringfort/ringfort/raftstore/lease"
 )
 
-// This is the exception that docs/cache.md states: a transaction keeps its earlier locks while a later
+// This is the exception that docs/develop/cache.md states: a transaction keeps its earlier locks while a later
 // shard waits for a holder.
 func TestCL5_ASilentHolderDelaysTheKeysOfATransactionOnlyForItsLease(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -39,7 +39,7 @@ func TestCL5_ASilentHolderDelaysTheKeysOfATransactionOnlyForItsLease(t *testing.
 			t.Errorf("a key outside the transaction waited for %v", d)
 		}
 		if d := waitFor(locked); d < 100*time.Millisecond || d > lease.Hold+300*time.Millisecond {
-			t.Errorf("a key of the transaction waited for %v, which docs/cache.md does not describe", d)
+			t.Errorf("a key of the transaction waited for %v, which docs/develop/cache.md does not describe", d)
 		}
 		if err := <-committed; err != nil {
 			t.Error(err)

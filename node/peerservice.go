@@ -189,7 +189,7 @@ func (n *Node) writeEntry(ctx context.Context, node shardmap.Node, newest int) e
 		known, removed, err := registry.NodeOf(was.Data)
 		if removed {
 			err = kverr.New(kverr.Conflict, "node %s was removed from the cluster: add it as a new node with an empty data directory, "+
-				"and keep the old one if a shard was recovered without it (docs/repair.md)", node.ID.Short())
+				"and keep the old one if a shard was recovered without it (docs/operate/repair.md)", node.ID.Short())
 		}
 		node.Draining, node.CordonedUntil = known.Draining, known.CordonedUntil
 		return registry.NodeEntry(node).Value, err

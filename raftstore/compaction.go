@@ -236,7 +236,7 @@ func (c *compaction) hasRoomFor(bytes uint64) bool {
 
 func (c *compaction) errNoSpace() error {
 	return kverr.New(kverr.NoSpace, "node %s has too little disk space to continue the compaction: "+
-		"wait for running backups and scans, which hold old tables, or free some space first (docs/disk.md)", c.store.opts.Name)
+		"wait for running backups and scans, which hold old tables, or free some space first (docs/operate/disk.md)", c.store.opts.Name)
 }
 
 func (c *compaction) measure() Databases {

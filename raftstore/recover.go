@@ -102,7 +102,7 @@ func (g *Group) appendRecovery(r Recovery, now uint64) error {
 		last++
 		entries = append(entries, &raft.Log{Index: last, Term: r.Term, Type: raft.LogCommand, Data: state.Discard{ShardTime: now}.AppendTo(nil)})
 	default:
-		g.store.opts.Logger.Warn("at this cluster version, watches, caches and backup follow do not notice a recovery: see docs/repair.md", "shard", g.shard)
+		g.store.opts.Logger.Warn("at this cluster version, watches, caches and backup follow do not notice a recovery: see docs/operate/repair.md", "shard", g.shard)
 	}
 	return g.log.StoreLogs(append(entries, &raft.Log{
 		Index: last + 1, Term: r.Term, Type: raft.LogConfiguration, Data: raft.EncodeConfiguration(only),

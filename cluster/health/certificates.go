@@ -16,13 +16,13 @@ func (n Node) certificateProblems() (all []Problem) {
 		all = append(all, Problem{
 			Code: CertificateInvalid,
 			What: fmt.Sprintf("%s has an invalid certificate: %s", n.Label(), oneLine(c.GetProblem())),
-			Hint: "check the node's clock and install a valid certificate; kvctl cert renew issues one (docs/security.md)",
+			Hint: "check the node's clock and install a valid certificate; kvctl cert renew issues one (docs/operate/security.md)",
 		})
 	case c.GetRenew() && c.GetExpiringCa() != "":
 		all = append(all, Problem{
 			Code: CertificateExpiring,
 			What: fmt.Sprintf("the CA %q in the certificate chain of %s expires on %s", c.GetExpiringCa(), n.Label(), expires),
-			Hint: "get a new chain from your issuer, or rotate the CA with kvctl cert renew --new-ca (docs/security.md)",
+			Hint: "get a new chain from your issuer, or rotate the CA with kvctl cert renew --new-ca (docs/operate/security.md)",
 		})
 	case c.GetRenew():
 		all = append(all, Problem{

@@ -44,14 +44,14 @@ func (n Node) flowProblems() (all []Problem) {
 		all = append(all, Problem{
 			Code: WritesSlowed,
 			What: fmt.Sprintf("%s limits the writes of %s to what its storage can absorb", n.Label(), shardCount(n.flow.slowsShards)),
-			Hint: "write less, use faster disks or add nodes (docs/overload.md)",
+			Hint: "write less, use faster disks or add nodes (docs/operate/overload.md)",
 		})
 	}
 	if n.flow.exemptShards > 0 {
 		all = append(all, Problem{
 			Code: SlowFollower,
 			What: fmt.Sprintf("%s is too slow for the writes of %s, whose leaders no longer wait for it", n.Label(), shardCount(n.flow.exemptShards)),
-			Hint: "check its disk and processors, or replace the node (docs/overload.md)",
+			Hint: "check its disk and processors, or replace the node (docs/operate/overload.md)",
 		})
 	}
 	if n.flow.neededShards > 0 {
@@ -59,7 +59,7 @@ func (n Node) flowProblems() (all []Problem) {
 			Code: SlowFollower,
 			What: fmt.Sprintf("%s is behind in %s whose quorum needs it: it has %s to receive and %s to apply", n.Label(),
 				shardCount(n.flow.neededShards), humanize.IBytes(n.flow.missingBytes), humanize.IBytes(n.flow.unappliedBytes)),
-			Hint: "keep it running, and bring back the other replicas: writes wait until it has received everything, and then run at its pace (docs/overload.md)",
+			Hint: "keep it running, and bring back the other replicas: writes wait until it has received everything, and then run at its pace (docs/operate/overload.md)",
 		})
 	}
 	return all

@@ -8,7 +8,7 @@ func (n Node) limitProblems() (all []Problem) {
 			all = append(all, Problem{
 				Code: LimitReached,
 				What: fmt.Sprintf("%s has refused %s in the last minute: %s", n.Label(), refused.what, oneLine(refused.reason)),
-				Hint: "look for an application that leaks " + refused.what + ", or add nodes (docs/overload.md)",
+				Hint: "look for an application that leaks " + refused.what + ", or add nodes (docs/operate/overload.md)",
 			})
 		}
 	}

@@ -237,7 +237,7 @@ func (s *Report) Unconfirmed() string {
 func (s *Report) unlessPartitioned(repair string) string {
 	if nodes := s.Unconfirmed(); nodes != "" {
 		return nodes + " may be running behind a network partition: check the status from that side, " +
-			"and follow docs/repair.md only after you have confirmed that they are stopped"
+			"and follow docs/operate/repair.md only after you have confirmed that they are stopped"
 	}
 	return repair
 }

@@ -77,7 +77,7 @@ func (s *Report) wayOut() string {
 		return s.unlessPartitioned(saveTheRest)
 	}
 	return "the replicas of a node that is unreachable for --repair-after are replaced automatically if enough nodes remain; " +
-		"to replace them now, run kvctl node replace ID (docs/repair.md)"
+		"to replace them now, run kvctl node replace ID (docs/operate/repair.md)"
 }
 
 // heirOf is the id of the node that answers at the address of one that does not;

@@ -19,7 +19,7 @@ func (s *Report) replicaProblems() (all []Problem) {
 		}
 		for _, id := range shard.diverged {
 			add(ReplicaDiverged, id, " has diverged from its leader",
-				"the replica keeps its data, which may include writes that the others lack; read docs/divergence.md, then run "+s.rebuildCommand(shard, id))
+				"the replica keeps its data, which may include writes that the others lack; read docs/operate/divergence.md, then run "+s.rebuildCommand(shard, id))
 		}
 		for _, r := range shard.Replicas {
 			switch {
@@ -41,7 +41,7 @@ func (s *Report) replicasDiffer(shard Shard) Problem {
 	if len(p.Nodes) == 0 {
 		p.What = fmt.Sprintf("the replicas of shard %d differ, and no majority agrees", shard.ID)
 		p.Hint = fmt.Sprintf("compare them with kvctl cluster verify --shard %d, make the one to keep the leader with kvctl cluster move-leader %[1]d --to NODE, "+
-			"and run kvctl shard rebuild %[1]d --node NODE for the others (docs/divergence.md)", shard.ID)
+			"and run kvctl shard rebuild %[1]d --node NODE for the others (docs/operate/divergence.md)", shard.ID)
 		return p
 	}
 	var labels, commands []string
@@ -49,7 +49,7 @@ func (s *Report) replicasDiffer(shard Shard) Problem {
 		labels, commands = append(labels, s.node(id).Label()), append(commands, s.rebuildCommand(shard, id))
 	}
 	p.What = fmt.Sprintf("shard %d's data on %s differs from the majority", shard.ID, strings.Join(labels, " and "))
-	p.Hint = "run " + strings.Join(commands, ", then ") + " (docs/divergence.md)"
+	p.Hint = "run " + strings.Join(commands, ", then ") + " (docs/operate/divergence.md)"
 	return p
 }
 

@@ -42,7 +42,7 @@ func (s *Report) setAsideProblems() (all []Problem) {
 				What: fmt.Sprintf("%s has set aside a replica of shard %d (%s) that may hold lost writes: %s",
 					n.Label(), r.Shard, humanize.IBytes(r.Bytes), oneLine(r.Reason)),
 				Hint: fmt.Sprintf("keep the node's data directory, and save the keys with "+
-					"kvctl shard set-aside export %d --file replica-%[1]d.ndjson.gz (docs/repair.md)", r.Replica),
+					"kvctl shard set-aside export %d --file replica-%[1]d.ndjson.gz (docs/operate/repair.md)", r.Replica),
 			})
 		}
 	}
@@ -66,5 +66,5 @@ func (s *Report) restartCaveat(nodes ...Node) string {
 		return ""
 	}
 	return "; keep the data directory, and start it only with release 0.5.0 or later, which sets aside " +
-		"any replicas that a recovery gave up instead of deleting them (docs/repair.md)"
+		"any replicas that a recovery gave up instead of deleting them (docs/operate/repair.md)"
 }

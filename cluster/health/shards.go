@@ -7,7 +7,7 @@ import (
 )
 
 // saveTheRest is how to get at what a shard without a majority has left.
-const saveTheRest = "save the surviving data with kvctl export --level any --partial, then run kvctl shard recover for the shards without quorum; the most recent writes may be lost (docs/repair.md)"
+const saveTheRest = "save the surviving data with kvctl export --level any --partial, then run kvctl shard recover for the shards without quorum; the most recent writes may be lost (docs/operate/repair.md)"
 
 // outvoted reports whether a shard has lost quorum but still has a replica to recover from.
 func (s *Report) outvoted() bool {
@@ -88,7 +88,7 @@ func (s *Report) lostShards() []Problem {
 	return []Problem{{
 		Code: ShardLost, Shards: ids, What: s.shardsHave(ids) + " no running replica",
 		Hint: s.unlessPartitioned("if no replica can be brought back, save the other shards with kvctl export --level any --partial, " +
-			"then run kvctl shard recreate " + argument + "; --from restores a data shard's keys from a backup (docs/repair.md)"),
+			"then run kvctl shard recreate " + argument + "; --from restores a data shard's keys from a backup (docs/operate/repair.md)"),
 	}}
 }
 

@@ -20,7 +20,7 @@ func (s *Report) slowElections() []Problem {
 	p := Problem{
 		Code: DiskSlow,
 		Hint: "an election takes up to eight syncs and the nodes extend their timeouts for it, so wait; " +
-			"then find out why these disks are slow (docs/disk.md)",
+			"then find out why these disks are slow (docs/operate/disk.md)",
 	}
 	slow := make(map[string]bool)
 	for _, shard := range s.Shards {

@@ -63,7 +63,7 @@ func TestMemoryLimitLeavesRoomForPebbleOutsideTheHeap(t *testing.T) {
 	}
 }
 
-// CI runs this test with and without cgo. The figure is the one in docs/sizing.md.
+// CI runs this test with and without cgo. The figure is the one in docs/operate/sizing.md.
 func TestMemTablesAreOffHeapOnlyWithCgo(t *testing.T) {
 	var want int64
 	if info, ok := debug.ReadBuildInfo(); ok && slices.Contains(info.Settings, debug.BuildSetting{Key: "CGO_ENABLED", Value: "1"}) {

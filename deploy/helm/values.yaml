@@ -1,4 +1,4 @@
-# docs/kubernetes.md explains how to install, upgrade and scale a cluster.
+# docs/operate/kubernetes.md explains how to install, upgrade and scale a cluster.
 
 # The name of the StatefulSet and its Service. The default is the name of the release, followed by
 # "-ringfort" unless it contains that word. It cannot change, because it names the volumes.

@@ -13,7 +13,7 @@ import (
 	"github.com/ringfort/ringfort/shardmap"
 )
 
-var update = flag.Bool("update", false, "rewrite the list of features in docs/upgrade.md")
+var update = flag.Bool("update", false, "rewrite the list of features in docs/operate/upgrade.md")
 
 func read(t *testing.T, path string) string {
 	t.Helper()
@@ -65,12 +65,12 @@ func TestAFeatureIsRefusedOnlyBelowItsVersion(t *testing.T) {
 
 func TestTheManualListsAllFeatures(t *testing.T) {
 	const (
-		page   = "../../docs/upgrade.md"
+		page   = "../../docs/operate/upgrade.md"
 		header = "| Version | Enables |\n|---|---|"
 	)
 	var rows strings.Builder
 	for _, f := range all {
-		fmt.Fprintf(&rows, "\n| %d | [%s](%s) |", f.Level, f.Name, f.page)
+		fmt.Fprintf(&rows, "\n| %d | [%s](../%s) |", f.Level, f.Name, f.page)
 	}
 	before, rest, found := strings.Cut(read(t, page), header)
 	listed, after, _ := strings.Cut(rest, "\n\n")

@@ -9,9 +9,9 @@ import (
 	"testing"
 )
 
-const invariantsPage = "docs/invariants.md"
+const invariantsPage = "docs/internals/invariants.md"
 
-// named is a test as docs/invariants.md names it: the directory of its package and
+// named is a test as docs/internals/invariants.md names it: the directory of its package and
 // its function.
 var named = regexp.MustCompile("`(?:([a-z0-9/]+)\\.)?(Test[A-Z]\\w*)`")
 

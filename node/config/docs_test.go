@@ -12,16 +12,16 @@ import (
 	"time"
 )
 
-var update = flag.Bool("update", false, "rewrite docs/configuration.md")
+var update = flag.Bool("update", false, "rewrite docs/reference/configuration.md")
 
-const referencePath = "../../docs/configuration.md"
+const referencePath = "../../docs/reference/configuration.md"
 
 // topics are the sections of the reference. Every setting must be in exactly one.
 var topics = []struct{ title, intro, names string }{
 	{"Node", "", "name data-dir zone stop-timeout ignore-cluster-settings"},
 	{
 		"Network", "A listener on a non-loopback address requires `--certs` or `--insecure`. For `--listen` alone, `--tls-cert` is " +
-			"sufficient. See [Security](security.md).",
+			"sufficient. See [Security](../operate/security.md).",
 		"listen advertise gossip-listen advertise-gossip admin-listen join",
 	},
 	{
@@ -30,22 +30,22 @@ var topics = []struct{ title, intro, names string }{
 		"http-listen http-allowed-hosts http-allowed-origins redis-listen redis-parallel-pipelines redis-cluster-listen advertise-redis-cluster",
 	},
 	{
-		"TLS and auditing", "See [Security](security.md) and [Access control](access.md).",
+		"TLS and auditing", "See [Security](../operate/security.md) and [Access control](../operate/access.md).",
 		"certs certs-optional tls-cert tls-key tls-ca insecure audit-log audit-keys",
 	},
 	{"Logging", "", "log-level log-format slow-request-threshold"},
 	{
-		"Memory and request limits", "See [Sizing](sizing.md) and [Overload](overload.md).",
+		"Memory and request limits", "See [Sizing](../operate/sizing.md) and [Overload](../operate/overload.md).",
 		"cache-size max-client-memory max-key-bytes max-value-bytes",
 	},
 	{"Raft", "", "election-timeout leader-leases sync-pacing entries-in-flight snapshot-rate"},
 	{
-		"Disk", "See [Disk](disk.md).",
+		"Disk", "See [Disk](../operate/disk.md).",
 		"max-log-bytes log-bytes-per-shard max-retained-log-bytes flush-interval low-space ballast-size disk-stall-timeout disk-exit-timeout",
 	},
 	{
 		"Splitting, repair and rebalancing",
-		"The cluster uses the values of the node that leads the system shard. See [Shards](shards.md) and [Nodes](nodes.md).",
+		"The cluster uses the values of the node that leads the system shard. See [Nodes and shards](../operate/nodes.md).",
 		"split-bytes split-load repair-after balance",
 	},
 	{"Verification and stale data", "", "verify-interval verify-rate allow-stale-data"},
@@ -90,13 +90,14 @@ that is listed for a setting.
 if there are any. 'kvnode config show' prints the value and the source of every setting. Both take
 the same flags as 'kvnode'.
 
-SIGHUP reloads the certificate files and 'log-level'. [Cluster settings](settings.md) override some
+SIGHUP reloads the certificate files and 'log-level'.
+[Cluster settings](../operate/operations.md) override some
 other values while the nodes run. All remaining changes require a restart.
 `
 
 var (
 	flagName   = regexp.MustCompile(`--[a-z][a-z-]*[a-z]|kvctl (cert create|node log-level|slowlog)|\b(auto|off)\b`)
-	pageName   = regexp.MustCompile(`docs/([a-z]+\.md)`)
+	pageName   = regexp.MustCompile(`docs/([a-z/]+\.md)`)
 	validRange = regexp.MustCompile(`must be between (\S+) and (\S+)`)
 )
 
@@ -127,7 +128,7 @@ func reference(t *testing.T) string {
 
 func referenceEntry(t *testing.T, s setting) string {
 	text := flagName.ReplaceAllString(s.description(), "`$0`")
-	text = pageName.ReplaceAllString(text, "[$1]($1)")
+	text = pageName.ReplaceAllString(text, "[$1](../$1)")
 	def := s.defaultText()
 	if s.def != "" || s.isSwitch {
 		def = "`" + def + "`"
@@ -179,7 +180,7 @@ func TestConfigurationReferenceIsCurrent(t *testing.T) {
 		t.Fatal(err)
 	}
 	if string(got) != want {
-		t.Error("docs/configuration.md is stale: run go test ./node/config -update")
+		t.Error("docs/reference/configuration.md is stale: run go test ./node/config -update")
 	}
 }
 

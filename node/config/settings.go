@@ -153,11 +153,11 @@ var settings = []setting{
 		set: size(func(c *Config) *int64 { return &c.MaxClientMemory })},
 	{name: "cache-size", value: "SIZE", def: "128MiB",
 		help: "Size of the cache for stored data (at least 8MiB). If the process may use more than 2GiB of memory, the default is one " +
-			"sixteenth of that memory. See docs/sizing.md.",
+			"sixteenth of that memory. See docs/operate/sizing.md.",
 		set: size(func(c *Config) *int64 { return &c.CacheSize })},
 	{name: "slow-request-threshold", value: "DURATION", def: "100ms",
 		help: "Requests that spend at least this long on the node are kept in its log of slow requests, which kvctl slowlog shows. " +
-			"0s disables the log. See docs/diagnostics.md.",
+			"0s disables the log. See docs/operate/monitoring.md.",
 		set:  duration(func(c *Config) *time.Duration { return &c.SlowRequestThreshold }),
 		live: func(c *Config) any { return c.SlowRequestThreshold }},
 	{name: "sync-pacing", value: "DURATION", def: "0s",
@@ -233,11 +233,11 @@ var settings = []setting{
 		live: func(c *Config) any { return c.VerifyRate }, shared: true},
 	{name: "ignore-cluster-settings", value: "NAME,…", absent: "not set: none",
 		help: "Comma-separated settings for which this node keeps its own value, even if kvctl settings set has stored one for the " +
-			"cluster. See docs/settings.md.",
+			"cluster. See docs/operate/operations.md.",
 		set: list(func(c *Config) *[]string { return &c.IgnoreClusterSettings })},
 	{name: "allow-stale-data", isSwitch: true, absent: "not set: false",
 		help: "Start even if the data directory was restored from an older image. Acknowledged writes may be lost. See " +
-			"docs/divergence.md.",
+			"docs/operate/divergence.md.",
 		set: yesNo(func(c *Config) *bool { return &c.AllowStaleData })},
 	{name: "stop-timeout", value: "DURATION", def: "10s",
 		help: "Time limit for a graceful shutdown.",
@@ -407,7 +407,7 @@ Usage:
 
 Every setting is available as a flag (--data-dir), an environment variable (RINGFORT_NODE_DATA_DIR)
 and a key in the --config file (data-dir: DIR). Flags override environment variables, which override
-the file. See docs/configuration.md.
+the file. See docs/reference/configuration.md.
 
 Flags:
   --config FILE

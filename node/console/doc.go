@@ -1,4 +1,4 @@
-// Package console is the web console at /ui/ on the HTTP listener. docs/console.md describes it.
+// Package console is the web console at /ui/ on the HTTP listener. docs/operate/monitoring.md describes it.
 //
 // Pages are rendered on the node from html/template and SVG. The script in static/ reloads the current
 // page in place, submits its forms, and adds the token on a secure cluster. Nothing is loaded from other

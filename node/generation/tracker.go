@@ -164,5 +164,5 @@ func (t *Tracker) keepOnly(members []shardmap.NodeID) {
 
 func staleError(evidence string) error {
 	return fmt.Errorf("%w: %s. It was restored from an older image or copied from another machine. "+
-		"Start with an empty data directory and --join, or see docs/divergence.md if it is the best copy left", ErrStale, evidence)
+		"Start with an empty data directory and --join, or see docs/operate/divergence.md if it is the best copy left", ErrStale, evidence)
 }

@@ -1,4 +1,4 @@
-// Package httpapi serves the HTTP API, which docs/http.md and openapi.yaml describe. It only
+// Package httpapi serves the HTTP API, which docs/develop/http.md and openapi.yaml describe. It only
 // translates: package executor authenticates, authorizes and runs the requests.
 //
 // It speaks HTTP/1.1 only, so the listener's limit on connections also bounds the requests.

@@ -5,7 +5,7 @@ info:
   description: |
     Every node serves every key. Unknown or repeated query parameters are errors. Versions are below
     2^53, so JavaScript reads them exactly. In JSON, a key or value that is not UTF-8 is written as
-    key_base64 or value_base64. The manual is docs/http.md.
+    key_base64 or value_base64. The manual is docs/develop/http.md.
   license: {name: Apache License 2.0, identifier: Apache-2.0}
 servers:
   - url: "{scheme}://{address}"

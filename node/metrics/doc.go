@@ -1,7 +1,7 @@
 // Package metrics is what a node tells Prometheus: a catalog of all metrics with
 // their meaning, and the registry that serves them.
 //
-// The catalog is the only place where a metric is defined. docs/metrics-*.md are
+// The catalog is the only place where a metric is defined. docs/reference/metrics-*.md are
 // made from it by `go test ./node/metrics -update`, and a test fails when the two
 // differ.
 //

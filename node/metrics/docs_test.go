@@ -26,9 +26,9 @@ const (
 
 // pages are those that list metrics; each begins with a section of the catalog.
 var pages = []struct{ file, title, first string }{
-	{"metrics-clients.md", "Metrics: the node and its clients", "Version"},
-	{"metrics-raft.md", "Metrics: shards and replication", "Replicas by shard"},
-	{"metrics-disk.md", "Metrics: logs, disk and databases", "Raft log"},
+	{"reference/metrics-clients.md", "Metrics: the node and its clients", "Version"},
+	{"reference/metrics-raft.md", "Metrics: shards and replication", "Replicas by shard"},
+	{"reference/metrics-disk.md", "Metrics: logs, disk and databases", "Raft log"},
 }
 
 // nobody is the sources of a node that has not started.
@@ -71,12 +71,12 @@ func reference(t *testing.T, b *catalog) map[string]string {
 
 var (
 	codeName = regexp.MustCompile(nameForm + `|--[a-z-]+|/readyz|kvctl cache|kvctl [a-z]+ [a-z]+`)
-	pageName = regexp.MustCompile(`[a-z]+\.md`)
+	pageName = regexp.MustCompile(`docs/([a-z/]+\.md)`)
 )
 
 // markdown sets metrics, flags and commands as code, and links to the pages that a text names.
 func markdown(text string) string {
-	return pageName.ReplaceAllString(codeName.ReplaceAllString(text, "`$0`"), "[$0]($0)")
+	return pageName.ReplaceAllString(codeName.ReplaceAllString(text, "`$0`"), "[$1](../$1)")
 }
 
 // wrap breaks text into lines of at most 100 columns, and indents all but the first.
@@ -119,8 +119,10 @@ func TestDocumentationIsThatOfTheRegistry(t *testing.T) {
 			}
 		}
 	}
-	byHand := readPage(t, "metrics.md") + readPage(t, "operations.md") + readPage(t, "disk.md") + readPage(t, "overload.md") + readPage(t, "troubleshooting.md")
-	byHand += readPage(t, "cache.md") + readPage(t, "../deploy/alerts.yaml")
+	byHand := readPage(t, "../deploy/alerts.yaml")
+	for _, page := range []string{"operate/monitoring", "operate/operations", "operate/disk", "operate/overload", "troubleshooting", "develop/cache"} {
+		byHand += readPage(t, page+".md")
+	}
 	for _, mentioned := range regexp.MustCompile(nameForm).FindAllString(byHand, -1) {
 		for _, suffix := range []string{"_bucket", "_sum", "_count"} {
 			if base := strings.TrimSuffix(mentioned, suffix); names[base] {

@@ -14,7 +14,7 @@ func addLeases(b *catalog, from Sources) {
 		"Gets that asked this node for a cache lease. The result is granted or the reason for the refusal.",
 		rows(from.KV, leaseResults), "result")
 	requests.counter("ringfort_lease_requests_total", "Requests for a lease on a key.",
-		"A refused request is served as an ordinary linearizable read. cache.md explains each reason.",
+		"A refused request is served as an ordinary linearizable read. docs/develop/cache.md explains each reason.",
 		func(n float64) float64 { return n })
 
 	held := section(b, "Cache leases",

@@ -131,10 +131,10 @@ func addNode(b *catalog, from Sources) {
 		"Above 0, shards are under-replicated. Add a node or free disk space.",
 		func(f NodeFacts) float64 { return float64(f.MovesStuck) })
 	s.gauge("ringfort_node_replicas_diverged", "Replicas on this node that are quarantined because their logs conflict with their leaders' logs.",
-		"Above 0, acknowledged writes may be lost. See divergence.md.",
+		"Above 0, acknowledged writes may be lost. See docs/operate/divergence.md.",
 		func(f NodeFacts) float64 { return float64(f.ReplicasDiverged) })
 	s.gauge("ringfort_verify_shards_inconsistent", "Shards whose replicas differed in their latest verification; reported by the leader of shard 1.",
-		"Above 0, the result of a read depends on the replica. See divergence.md.",
+		"Above 0, the result of a read depends on the replica. See docs/operate/divergence.md.",
 		func(f NodeFacts) float64 { return float64(f.ShardsInconsistent) })
 	s.gauge("ringfort_verify_oldest_age_seconds", "Age of the oldest verification result; reported by the leader of shard 1.",
 		"If it is far above --verify-interval, a replica is down or --verify-rate is too low.",

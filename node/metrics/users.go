@@ -3,7 +3,7 @@ package metrics
 import "github.com/ringfort/ringfort/node/userlimit"
 
 func addUsers(b *catalog, from Sources) {
-	s := section(b, "Users with limits", "One series for each user who has [limits](limits.md) and has connected to this node.",
+	s := section(b, "Users with limits", "One series for each user who has [limits](../operate/access.md) and has connected to this node.",
 		rows(from.Node, func(f NodeFacts) (all []row[userlimit.Totals]) {
 			for _, u := range f.Users {
 				all = append(all, row[userlimit.Totals]{labels: []string{u.User}, value: u})

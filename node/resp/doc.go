@@ -1,5 +1,5 @@
 // Package resp serves Redis clients. It is an adapter over package executor and decides nothing about
-// data or permissions. docs/redis.md describes what clients see.
+// data or permissions. docs/redis/guide.md describes what clients see.
 //
 // A connection does not reveal what kind of client it is, so there are two ports. On the plain port a
 // node forwards what it does not lead. On the cluster port it answers MOVED.

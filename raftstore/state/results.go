@@ -76,7 +76,7 @@ func (v Verdict) String() string {
 	case NoSpace:
 		return "no space left: the write would add more data than it removes; kvctl cluster nodes shows the disks that need space"
 	case Faulted:
-		return "the command failed because of a bug or an inconsistent collection; see the node's log and docs/collections.md"
+		return "the command failed because of a bug or an inconsistent collection; see the node's log and docs/redis/compatibility.md"
 	case EphemeralFull:
 		return fmt.Sprintf("the shard has reached its limit of %d ephemeral keys or %d MiB of their names", MaxEphemeralKeys, MaxEphemeralKeyBytes>>20)
 	}

@@ -1,5 +1,5 @@
 // Package checker decides whether a history (package tests/history) can have come
-// about while the promises of docs/consistency.md were kept.
+// about while the promises of docs/concepts/consistency.md were kept.
 //
 // A checker is a function of a history that returns a Verdict: what is wrong, by the
 // name of the anomaly, with the operations that show it, bounded in number. It knows

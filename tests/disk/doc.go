@@ -16,5 +16,5 @@
 //
 // The bounds in seconds are the product's promises (2 s, 15 s, 30 s) with room for
 // a busy machine; the figures themselves are logged, and stand in
-// docs/performance.md.
+// docs/reference/performance.md.
 package disk

@@ -69,7 +69,7 @@ type Release struct {
 	Level   int // the highest cluster level that it supports
 }
 
-// Releases lists all releases, oldest first, like the table in docs/upgrade.md.
+// Releases lists all releases, oldest first, like the table in docs/operate/upgrade.md.
 var Releases = []Release{{"0.1.0", "29ead54", 1}, {"0.2.0", "5cb3364", 2}, {"0.3.0", "c907879", 3}, {"0.4.0", "829fd31", 4}}
 
 // Build builds the release's kvnode from the Git history and returns its path.

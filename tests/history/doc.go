@@ -2,7 +2,7 @@
 //
 // A test in the manner of Jepsen has clients work on a cluster while faults strike,
 // writes down every call with its beginning, its end and its answer, and afterwards
-// asks checkers (package tests/checker) whether the promises of docs/consistency.md can
+// asks checkers (package tests/checker) whether the promises of docs/concepts/consistency.md can
 // have been kept. This package is the writing down: Op is one call, or one message
 // of a watch; Recorder collects them; Writer, Read and ReadFile keep them in files of
 // one JSON object a line. It checks nothing and talks to no cluster, so the

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Runs the nginx configuration of docs/proxy.md and the generated client of docs/http.md against a
+# Runs the nginx configuration and the generated client of docs/develop/http.md against a
 # local cluster, and lints the OpenAPI file. It installs the npm packages in a temporary directory.
 #
 #	make build && tests/httpdocs/check.sh bin
@@ -41,13 +41,13 @@ read -r node second third < <(kvctl local status --dir "$dir/cluster" -o json | 
 : "${third:?kvctl local status did not list three HTTP addresses}"
 proxy=127.0.0.1:$((first + 90))
 
-block docs/proxy.md nginx 2 >subpath.conf
+block docs/develop/http.md nginx 2 >subpath.conf
 {
 	# As root, nginx would look up the group nobody, which Debian does not have.
 	if [ "$(id -u)" = 0 ]; then echo "user $(id -un) $(id -gn);"; fi
 	echo "daemon off; master_process off; pid nginx.pid; events {} http { access_log off;"
 	for use in client_body proxy fastcgi uwsgi scgi; do echo "${use}_temp_path $use;"; done
-	block docs/proxy.md nginx 1 | sed -e "s/127.0.0.1:8080;/$proxy; include subpath.conf;/" \
+	block docs/develop/http.md nginx 1 | sed -e "s/127.0.0.1:8080;/$proxy; include subpath.conf;/" \
 		-e "s/127.0.0.1:7601/$node/; s/127.0.0.1:7602/$second/; s/127.0.0.1:7603/$third/"
 	echo "server { listen 127.0.0.1:$((first + 91)); location / { proxy_pass http://$node; } } }"
 } >nginx.conf
@@ -78,7 +78,7 @@ npm install --silent --no-audit --no-fund --ignore-scripts \
 curl --silent --fail --noproxy '*' --remote-name "$proxy/v1/openapi.yaml"
 npx --no-install redocly lint --extends recommended-strict openapi.yaml
 npx --no-install openapi-typescript openapi.yaml -o ringfort.d.ts
-block docs/http.md ts 1 | sed "s/127.0.0.1:7601/$proxy/" >example.ts
+block docs/develop/http.md ts 1 | sed "s/127.0.0.1:7601/$proxy/" >example.ts
 npx --no-install tsc --strict --module nodenext --target es2022 example.ts
 [ "$(node example.js)" = "$(printf 'Brasília\ngreeting Brasília')" ] || { echo "FAIL: the generated client" >&2; exit 1; }
 want 'Brasília status 200' "$node/v1/kv/greeting"

@@ -41,7 +41,7 @@ func TestMain(m *testing.M) {
 func runInNamespaces() error {
 	for _, program := range strings.Fields("helm kubectl etcd kube-apiserver kube-controller-manager kube-scheduler weed ip unshare chroot") {
 		if _, err := exec.LookPath(program); err != nil {
-			return fmt.Errorf("%w; docs/kubernetes.md lists the packages to install", err)
+			return fmt.Errorf("%w; docs/operate/kubernetes.md lists the packages to install", err)
 		}
 	}
 	dir, err := os.MkdirTemp("", "ringfort-kubernetes-")

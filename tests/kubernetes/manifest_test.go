@@ -26,7 +26,7 @@ const (
 )
 
 const manifestHeader = `#
-# Three nodes on Kubernetes, for those who do not use Helm; see docs/kubernetes.md. Set both image
+# Three nodes on Kubernetes, for those who do not use Helm; see docs/operate/kubernetes.md. Set both image
 # fields to where you have pushed the image from make dist VERSION=0.5.0. Then create certificates
 # for the names of the service and the pods, which include the namespace:
 #
@@ -73,7 +73,7 @@ func TestNodesLackRootCertificateByDefault(t *testing.T) {
 
 func TestInstructionsBuildTheChartsImage(t *testing.T) {
 	command := "make dist VERSION=" + regexp.MustCompile(`appVersion: (\S+)`).FindStringSubmatch(readFile(t, chart+"/Chart.yaml"))[1]
-	for _, path := range []string{manifestFile, "../../docs/kubernetes.md"} {
+	for _, path := range []string{manifestFile, "../../docs/operate/kubernetes.md"} {
 		if !strings.Contains(readFile(t, path), command) {
 			t.Errorf("%s does not say %s", path, command)
 		}

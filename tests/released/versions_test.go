@@ -22,7 +22,7 @@ func TestVersionsAgreeEverywhere(t *testing.T) {
 		file, line string
 		want       []string
 	}{
-		{"docs/upgrade.md", `\| (\d+\.\d+\.\d+ .*) \|`, rows},
+		{"docs/operate/upgrade.md", `\| (\d+\.\d+\.\d+ .*) \|`, rows},
 		{"CHANGELOG.md", `## ([^,\s]+)`, headings},
 		{"deploy/helm/Chart.yaml", `appVersion: (\S+)`, []string{version.Next}},
 		{"Makefile", `VERSION +\?= (\S+)`, []string{version.Get().Version}},

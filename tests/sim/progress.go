@@ -11,7 +11,7 @@ import (
 	"github.com/ringfort/ringfort/internal/clock"
 )
 
-// The bounds of the progress guarantee (P11), as docs/consistency.md states them.
+// The bounds of the progress guarantee (P11), as docs/concepts/consistency.md states them.
 const (
 	failoverBound   = 10 * time.Second // from the last failure until the other bounds apply
 	brokenLinkBound = 30 * time.Second // the same if a node has lost only some of its links

@@ -17,7 +17,7 @@
 // workloads read what checkers want to see in the end.
 // The replicas are compared, the histories checked.
 //
-// A run is clean, violated (something was seen that the promises of docs/consistency.md
+// A run is clean, violated (something was seen that the promises of docs/concepts/consistency.md
 // rule out), or incomplete: it could not be brought to its end, or a history was too
 // thin to prove anything. Only a clean run is a success.
 //

@@ -963,7 +963,7 @@ func (x *ClientFrame) GetFollowShard() uint64 {
 }
 
 // LeaseUpdate is what a client says about one of its cache leases. A lease belongs to one stream
-// and one shard. docs/cache.md has the rules that a client must follow.
+// and one shard. docs/develop/cache.md has the rules that a client must follow.
 type LeaseUpdate struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Id    uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`

@@ -9,7 +9,7 @@
 {{- end }}
 
 {{- if and .Values.zones.enabled (not .Values.zones.podLabel) (semverCompare "<1.35.0-0" .Capabilities.KubeVersion.Version) }}
-{{- fail "Kubernetes before 1.35 does not label pods with their zones by default: set zones.podLabel as docs/kubernetes.md describes" }}
+{{- fail "Kubernetes before 1.35 does not label pods with their zones by default: set zones.podLabel as docs/operate/kubernetes.md describes" }}
 {{- end }}
 
 {{- if and .Values.clientService.enabled (not (or .Values.http.enabled .Values.redis.enabled)) }}

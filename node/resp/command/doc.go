@@ -5,6 +5,6 @@
 // some keys whose changes become one conditional transaction. A View also runs plans of the first kind,
 // so each command is written once, whether it is sent alone, in MULTI or by a script.
 //
-// Replies, including the order in which arguments are checked, are those of Redis 7.0. docs/redis.md
+// Replies, including the order in which arguments are checked, are those of Redis 7.0. docs/redis/guide.md
 // lists the differences.
 package command

@@ -12,5 +12,5 @@
 //   - measure, which only BullMQ has, prints how fast empty jobs are added and then completed.
 //
 // TestApplications runs the checks. TestFaults sends jobs through a recording load
-// balancer while servers fail, and accounts for each of them; docs/queues.md explains the results.
+// balancer while servers fail, and accounts for each of them; docs/redis/queues.md explains the results.
 package apps

@@ -13,7 +13,7 @@
 //	go test ./differential -redis.seed 7 -redis.commands 100000
 //
 // Every tolerated difference is a named rule in rules_test.go or collectionrules_test.go, which
-// docs/redis.md or docs/collections.md must mention.
+// docs/redis/guide.md or docs/redis/compatibility.md must mention.
 //
 // A run also fails if it never saw some command succeed in each protocol, both singly and in
 // a pipeline, or if Ringfort has a command on keys that the generator does not know.

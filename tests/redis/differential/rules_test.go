@@ -99,8 +99,8 @@ var rules = []*rule{
 }
 
 const (
-	manual            = "../../../docs/redis.md"
-	collectionsManual = "../../../docs/collections.md"
+	manual            = "../../../docs/redis/guide.md"
+	collectionsManual = "../../../docs/redis/compatibility.md"
 )
 
 func TestRulesAreDocumented(t *testing.T) {

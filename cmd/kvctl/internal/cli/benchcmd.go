@@ -45,7 +45,7 @@ Clients that share a client object are batched together. To model independent pr
 
 With --leases each client object has a 64 MiB cache and asks for cache leases on --key-prefix. The
 report then shows the hits, the revocations, and the reasons why reads got no lease, which
-docs/cache.md explains.
+docs/develop/cache.md explains.
 
 In the report, "merged" shows how well operations were batched, and "unrest" counts retries,
 redirects, elections and overload rejections. "longest gap" is the longest time without a successful

@@ -72,7 +72,7 @@ func (a *app) caError(dir string, err error) error {
 	var hint string
 	switch {
 	case errors.Is(err, certs.ErrNoCAKey):
-		hint = "put ca.key back; if it is lost, rotate the CA with kvctl cert renew --new-ca (docs/security.md)"
+		hint = "put ca.key back; if it is lost, rotate the CA with kvctl cert renew --new-ca (docs/operate/security.md)"
 	case errors.Is(err, fs.ErrNotExist):
 		hint = "kvctl cert create --hosts HOST,… creates a CA, whose key is needed to sign certificates"
 		if c, err := new(localFlags).cluster(a); err == nil && c.Certs() != "" {

@@ -128,7 +128,7 @@ func verdictOf(report *verify.Report) error {
 		return &commandError{
 			code: exitDiffer,
 			err:  fmt.Errorf("replicas differ: shard %s", shardsWith(func(r verify.Result) bool { return r.Result == verify.Different })),
-			hint: "keep the nodes' data directories and logs: one of the nodes has lost data, or this is a bug; see docs/divergence.md and kvctl shard rebuild --help",
+			hint: "keep the nodes' data directories and logs: one of the nodes has lost data, or this is a bug; see docs/operate/divergence.md and kvctl shard rebuild --help",
 		}
 	case !report.Complete:
 		return &commandError{

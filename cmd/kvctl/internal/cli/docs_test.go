@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"io/fs"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -21,7 +22,16 @@ var words = regexp.MustCompile(`[|;#&<>()\x60…,]|"(?:[^"\\]|\\.)*"|'[^']*'|[^\
 
 // Every command that the documentation shows exists, with its flags.
 func TestTheDocumentationShowsRealCommands(t *testing.T) {
-	pages, err := filepath.Glob("../../../../docs/*.md")
+	var pages []string
+	err := filepath.WalkDir("../../../../docs", func(name string, _ fs.DirEntry, err error) error {
+		if filepath.Base(name) == "adr" { // ADRs also discuss commands that were rejected
+			return fs.SkipDir
+		}
+		if filepath.Ext(name) == ".md" {
+			pages = append(pages, name)
+		}
+		return err
+	})
 	if err != nil || len(pages) == 0 {
 		t.Fatalf("no pages: %v", err)
 	}

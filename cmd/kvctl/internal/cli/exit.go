@@ -287,8 +287,8 @@ func (a *app) startHint(died *local.StartError) string {
 
 // startHints go by kvnode's exit code.
 var startHints = map[int]string{
-	3: "another process uses the data directory or its node id: look for a kvnode that is still running, or see docs/divergence.md",
-	5: "the data directory is stale (docs/divergence.md), belongs to another cluster, or was written by a newer version; its log says which",
+	3: "another process uses the data directory or its node id: look for a kvnode that is still running, or see docs/operate/divergence.md",
+	5: "the data directory is stale (docs/operate/divergence.md), belongs to another cluster, or was written by a newer version; its log says which",
 	6: "the disk failed: check the node's log and the file system",
 }
 

@@ -16,7 +16,8 @@ import (
 const explainHelp = `--explain prints the route of the request and the time of each stage on standard error, also if the
 request fails. With -o json, a successful request has an explain field instead, with slot, shard,
 node, node_name, served_by, attempts, total_us, client_us, network_us and stages (total_us, queue_us,
-lease_us, sync_us, quorum_us, apply_us; null if the node reports none). See docs/diagnostics.md.`
+lease_us, sync_us, quorum_us, apply_us; null if the node reports none).
+See docs/operate/monitoring.md.`
 
 // explainFlag is --explain, and what the request has found out for it.
 type explainFlag struct {

@@ -39,7 +39,8 @@ per key. Binary data is written as "key_base64" and "value_base64", and "ttl_ms"
 TTL in milliseconds. Ephemeral keys are left out, because an import would make them permanent.
 
 Without PREFIX, --from, --to or --database, all databases are exported. Keys outside database 0 have
-the field "db". A collection takes one line for each page of its elements; see docs/import.md.
+the field "db". A collection takes one line for each page of its elements; see
+docs/develop/import.md.
 
 --file writes a file atomically: the file appears, or replaces an existing one, only when it is
 complete and synced to disk. Names that end in .gz or .zst are compressed. The first line records

@@ -47,7 +47,7 @@ The output of kvctl export is read back byte for byte. Each record is a JSON obj
 "value" ("key_base64" and "value_base64" for binary data) and an optional TTL in milliseconds,
 "ttl_ms". Records may span several lines, be elements of a JSON array, or be rows of a CSV or TSV
 file whose header names these fields. JSON records may also have a database, "db", and the elements
-of a collection. See docs/import.md for these, and for dumps of Consul, etcd and Redis.
+of a collection. See docs/develop/import.md for these, and for dumps of Consul, etcd and Redis.
 
 The input may be compressed with gzip or zstd and encoded in UTF-8 or UTF-16. Use --encoding for
 other encodings, such as windows-1252. A truncated file from kvctl export --file is rejected before
@@ -313,7 +313,7 @@ func inFile(name string, err error) error {
 // importError is what an import ends with that met no trouble in the cluster: input that
 // was read to its end may still be none that was meant.
 func importError(f importFlags, input *textInput, err error, records, badLines, exports int) error {
-	const forms = "see docs/import.md for the supported formats"
+	const forms = "see docs/develop/import.md for the supported formats"
 	switch {
 	case err != nil && records > badLines:
 		return inputError(err, "--skip-bad skips and counts invalid lines")

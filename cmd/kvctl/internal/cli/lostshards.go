@@ -44,7 +44,7 @@ func lossOf(s health.Shard) string {
 // lossError says what to do about a shard that cannot elect a leader. It is nil for other shards.
 func lossError(s health.Shard) error {
 	unavailable := func(problem string) error {
-		return &commandError{code: exitUnavailable, err: fmt.Errorf("shard %d %s %[1]d", s.ID, problem), hint: "docs/repair.md describes the procedure"}
+		return &commandError{code: exitUnavailable, err: fmt.Errorf("shard %d %s %[1]d", s.ID, problem), hint: "docs/operate/repair.md describes the procedure"}
 	}
 	switch lossOf(s) {
 	case lostQuorum:
@@ -82,7 +82,7 @@ func explainSystemLoss(err error, system *health.Shard) error {
 	if system == nil || lossOf(*system) == "" || exitCode(context.Background(), err) != exitTimeout {
 		return err
 	}
-	return &commandError{code: exitTimeout, hint: "docs/repair.md describes the procedure",
+	return &commandError{code: exitTimeout, hint: "docs/operate/repair.md describes the procedure",
 		err: &retold{fmt.Sprintf("this command needs the system shard, and %v", lossError(*system)), err}}
 }
 
@@ -99,7 +99,7 @@ func (a *app) needReplaceable(ctx context.Context, node health.Node) error {
 	}
 	if err != nil {
 		return &commandError{code: exitUnavailable, err: fmt.Errorf("%s cannot be replaced yet: %w", node.Label(), err),
-			hint: "its other replicas are being replaced; retry when these shards have leaders (docs/repair.md)"}
+			hint: "its other replicas are being replaced; retry when these shards have leaders (docs/operate/repair.md)"}
 	}
 	return nil
 }

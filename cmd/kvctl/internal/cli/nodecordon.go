@@ -112,7 +112,7 @@ func (a *app) printCordon(r cordonResult, reachable bool) error {
 		return err
 	}
 	return &commandError{code: exitUnavailable, err: fmt.Errorf("%s is not safe to stop: %s", r.Label(), r.Risk),
-		hint: "check kvctl cluster status and repeat this command, or end the cordon with kvctl node uncordon (docs/maintenance.md)"}
+		hint: "check kvctl cluster status and repeat this command, or end the cordon with kvctl node uncordon (docs/operate/maintenance.md)"}
 }
 
 func (a *app) uncordonNodeCommand() *cobra.Command {

@@ -62,7 +62,7 @@ Together with --local, this queries /shards. Do not use it in a check that resta
 			}
 			if node.CertificateProblem != "" {
 				return &commandError{code: exitUnavailable, err: kverr.New(kverr.Unavailable, "%s is not ready: %s", node.Label(), node.CertificateProblem),
-					hint: "check the node's clock and install a valid certificate; kvctl cert renew issues one (docs/security.md)"}
+					hint: "check the node's clock and install a valid certificate; kvctl cert renew issues one (docs/operate/security.md)"}
 			}
 			if caughtUp {
 				if err := a.checkCaughtUp(cmd.Context(), node.NodeRef); err != nil {

@@ -8,7 +8,7 @@ import (
 
 // tornTransactions is the warning for a data shard that loses writes in a repair.
 const tornTransactions = "warning: a cross-shard transaction may be left partly applied, because the other shards keep their part of it; " +
-	"check data that must agree across shards (docs/repair.md)"
+	"check data that must agree across shards (docs/operate/repair.md)"
 
 // printLocks prints a table of the shards that have unfinished cross-shard transactions, if any do.
 func (a *app) printLocks(shards []health.Shard) error {

@@ -24,7 +24,7 @@ is complete.
 
 Use it when kvctl cluster status reports a diverged replica. Such a replica may hold acknowledged
 writes that the others lack, so rebuilding it requires --yes. If it is quarantined, its node sets it
-aside (kvctl shard set-aside). Otherwise, save its data first as docs/divergence.md explains.
+aside (kvctl shard set-aside). Otherwise, save its data first; see docs/operate/divergence.md.
 
 Exit codes: 0 the replicas are equal, ` + fmt.Sprint(exitConflict) + ` nothing was changed, ` + fmt.Sprint(exitDiffer) + ` the replica was rebuilt but another
 one still differs, ` + fmt.Sprint(exitUnverified) + ` it was rebuilt but not all replicas could be compared.
@@ -67,7 +67,7 @@ func (a *app) rebuildReplica(cmd *cobra.Command, shard uint64, named string, yes
 		return &commandError{code: exitNotFound, hint: "kvctl cluster shards lists the replicas",
 			err: fmt.Errorf("%s has no replica of shard %d", node.Label(), shard)}
 	case differs && !yes:
-		return &commandError{code: exitConflict, hint: "save its data as docs/divergence.md describes, then run the command again with --yes",
+		return &commandError{code: exitConflict, hint: "save its data as docs/operate/divergence.md describes, then run the command again with --yes",
 			err: fmt.Errorf("the replica of shard %d on %s may hold writes that no other replica has", shard, node.Label())}
 	}
 	var resp *adminv1.RebuildReplicaResponse

@@ -162,7 +162,7 @@ func (a *app) recoverShards(ctx context.Context, shards []uint64, yes bool) erro
 	}
 	if yes && err == nil && len(done) > 0 {
 		a.note("next, run kvctl cluster status, and bring back or replace the lost nodes; keep their data directories, " +
-			"from which release 0.5.0 or later saves the lost writes (kvctl shard set-aside), whereas earlier releases delete them (docs/repair.md)")
+			"from which release 0.5.0 or later saves the lost writes (kvctl shard set-aside), whereas earlier releases delete them (docs/operate/repair.md)")
 	}
 	if a.wantsJSON() {
 		return errors.Join(a.printJSON(object{{"recovered", yes}, {"shards", done}, {"failed", failed}}), err)

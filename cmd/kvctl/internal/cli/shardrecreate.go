@@ -51,7 +51,7 @@ Shard 1, the system shard, holds no keys. It is rebuilt from the shard maps, use
 the surviving nodes have stored. Do this before you recover or recreate other shards.
 
 The lost nodes must be stopped, not merely disconnected. kvctl contacts them first, also in a dry
-run, and refuses if one is running. See docs/repair.md.
+run, and refuses if one is running. See docs/operate/repair.md.
 
 -o json prints shard, recreated, already_done, new_shard, from and to (slots; to is exclusive),
 node, unreachable, warnings and restored_keys. Exit code 4 means that the shard has, or may have,

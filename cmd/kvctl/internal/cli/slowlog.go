@@ -34,9 +34,10 @@ func (a *app) slowlogCommand() *cobra.Command {
 node, newest first. Each node keeps its last 512 in memory. A row stands for the reads or the writes
 that one request had for one shard; OP and KEY are those of the first, and OPS counts them.
 
-TOTAL is divided into the stages QUEUE, LEASE, SYNC, QUORUM and APPLY, which docs/diagnostics.md
-explains. A request that failed ends in the stage in which it was stuck. The command needs the view
-permission. A key that you may not read is shown as (hidden), and values are never recorded.
+TOTAL is divided into the stages QUEUE, LEASE, SYNC, QUORUM and APPLY, which
+docs/operate/monitoring.md explains. A request that failed ends in the stage in which it was stuck.
+The command needs the view permission. A key that you may not read is shown as (hidden), and values
+are never recorded.
 
 -o json prints threshold_us (of the queried node), complete and requests (time, node, node_name,
 shard, operation, key, operations, error and stages, the last as for kvctl put --explain). key is

@@ -49,7 +49,7 @@ func TestStatusTable(t *testing.T) {
 	}
 	want := `cluster c1: n10 is not reachable; shard 3 has no serving leader
 hint: restart kvnode on the unreachable node, or check its log and the network; for a local cluster, run kvctl local up
-hint: a shard needs a majority of its replicas: bring back n10, unless an election is in progress, which takes a second or two; if their data is permanently lost, save the surviving data with kvctl export --level any --partial, then run kvctl shard recover for the shards without quorum; the most recent writes may be lost (docs/repair.md)
+hint: a shard needs a majority of its replicas: bring back n10, unless an election is in progress, which takes a second or two; if their data is permanently lost, save the surviving data with kvctl export --level any --partial, then run kvctl shard recover for the shards without quorum; the most recent writes may be lost (docs/operate/repair.md)
 warning: this is only the view of n2, because no other node could be reached
 hint: if the other nodes are running, they may still serve; run kvctl cluster status from a machine that reaches them
 map epoch 7, replication factor 1

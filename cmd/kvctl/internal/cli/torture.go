@@ -35,7 +35,7 @@ func (a *app) tortureCommand() *cobra.Command {
 		Long: `Start a temporary cluster on this machine, run client workloads against it while injecting faults,
 and check the recorded history. The checks verify that reads were linearizable, that every
 acknowledged write survived and took effect once, that watches missed no changes, and the other
-guarantees in docs/consistency.md. No other cluster is affected.
+guarantees in docs/concepts/consistency.md. No other cluster is affected.
 
 ` + wrap("Faults are drawn from --seed, up to --at-once at a time: ", torture.FaultNames()) + `.
 At the end, unless faults are disabled, one node is temporarily started with an empty disk and a

@@ -28,7 +28,7 @@ func (a *app) warnUnapplied(ctx context.Context, rescue bool) {
 		}
 	}
 	if found {
-		a.note("hint: keep the data directories; bring the other nodes back or run kvctl shard recover, which applies the logs, then export again (docs/repair.md)")
+		a.note("hint: keep the data directories; bring the other nodes back or run kvctl shard recover, which applies the logs, then export again (docs/operate/repair.md)")
 	}
 }
 

@@ -122,7 +122,7 @@ loses any role that is not listed.
 
 The --max flags limit what the user takes of each node, on all ports together. They apply at once,
 and a lower --max-connections closes the user's newest connections. They require cluster version 4.
-docs/limits.md explains what is counted, and kvctl clients shows the current usage.
+docs/operate/access.md explains what is counted, and kvctl clients shows the current usage.
 
 If roles were revoked, exit code 5 means that the change is saved but some nodes have not
 confirmed it; see kvctl user disable --help.`,

@@ -142,7 +142,7 @@ func TestFaultsHaveAWayOut(t *testing.T) {
 		`{"key":"a","value":"1","ttl_ms":-2}`:                   "omit ttl_ms",
 		`{"key":"a","value":"1","version":5,"expires":"2026-"}`: "use kvctl export to create input",
 		`{"key":"a","value":"f` + "\xfc" + `r"}`:                `--encoding windows-1252`,
-		"id,name\n1,x\n":                                        "docs/import.md",
+		"id,name\n1,x\n":                                        "docs/develop/import.md",
 	} {
 		_, err := NewReader(strings.NewReader(text)).Next()
 		var told *textfile.Error

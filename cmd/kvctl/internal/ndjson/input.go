@@ -134,7 +134,7 @@ func (in *input) ahead(at int) []byte {
 func isSpace(c byte) bool { return c == ' ' || c == '\t' || c == '\r' || c == '\n' }
 
 // formsFix is for input in which nothing was a record.
-const formsFix = `CSV and TSV need a header with key and value columns; see docs/import.md for the supported formats`
+const formsFix = `CSV and TSV need a header with key and value columns; see docs/develop/import.md for the supported formats`
 
 // misfit is a fault of text that no record begins with.
 func (in *input) misfit(problem string) error {

@@ -144,7 +144,7 @@ var foreign = []struct{ head, what, fix string }{
 	{"BZh91AY&SY", "compressed with bzip2", "decompress it first: bzcat FILE | kvctl … -"},
 	{"\x04\x22\x4d\x18", "compressed with lz4", "decompress it first: lz4cat FILE | kvctl … -"},
 	{"PK\x03\x04", "a ZIP archive or a spreadsheet", "save a spreadsheet as CSV (UTF-8), or extract the archive"},
-	{"REDIS00", "a Redis RDB snapshot", "see docs/import.md for how to import keys from Redis"},
+	{"REDIS00", "a Redis RDB snapshot", "see docs/develop/import.md for how to import keys from Redis"},
 }
 
 // unpack returns nil for what is not packed.
