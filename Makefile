@@ -39,9 +39,38 @@ comma := ,
 
 .DEFAULT_GOAL := help
 
+# make help shows these groups. make help-all adds every other target that has a description.
+HELP_RUN     := build cluster cluster-down clean
+HELP_CHECK   := test test-all lint race verify soak
+HELP_FAULTS  := sim fault fuzz mutants upgrade
+HELP_SUITES  := test-redis redis-clients redis-apps test-console kubernetes
+HELP_MEASURE := bench bench-peers growth
+HELP_RELEASE := generate manifest cross dist dist-check
+HELP_MAIN    := $(HELP_RUN) $(HELP_CHECK) $(HELP_FAULTS) $(HELP_SUITES) $(HELP_MEASURE) $(HELP_RELEASE)
+TARGETS       = $(shell sed -n 's/^.PHONY: //p' Makefile)
+
+# $(call describe,TITLE,TARGETS) prints a group. Notes in parentheses are shown only with DETAILS.
+define describe
+@echo '$(1)'; for target in $(2); do \
+	sed -n "s/^$$target:.*## //p" Makefile | $(if $(DETAILS),cat,sed 's/ (.*)$$//') | fold -s -w 78 | \
+		awk -v name=$$target '{printf "  %-19s %s\n", NR == 1 ? name : "", $$0}'; \
+done; echo
+endef
+
 .PHONY: help
-help: ## list the targets
-	@grep -hE '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sort | awk -F':.*## ' '{printf "  %-14s %s\n", $$1, $$2}'
+help:
+	$(call describe,Build and run,$(HELP_RUN))
+	$(call describe,Check a change,$(HELP_CHECK))
+	$(call describe,Search for bugs,$(HELP_FAULTS))
+	$(call describe,Test with other software,$(HELP_SUITES))
+	$(call describe,Measure,$(HELP_MEASURE))
+	$(call describe,Generate and release,$(HELP_RELEASE))
+	$(if $(DETAILS),,@echo 'make help-all lists all targets with their variables.')
+
+.PHONY: help-all
+help-all: DETAILS := 1
+help-all: help
+	$(call describe,Other suites and steps,$(filter-out $(HELP_MAIN),$(TARGETS)))
 
 .PHONY: build
 build: ## build bin/kvnode and bin/kvctl, static
@@ -306,7 +335,8 @@ generate-check: generate ## check that the committed protobuf code is up to date
 	@git diff --exit-code -- api || { echo 'generated code is stale: commit the result of make generate'; exit 1; }
 
 .PHONY: verify
-verify: lint generate-check test race ## lint, generate-check, the quick suite and a full race run
+verify: generate-check ## check the generated code and run the gate of CI; needs Node.js, a C compiler and sudo
+	.ci/run
 
 .PHONY: dist
 dist: ## make what people install, in dist/: archives, Debian packages, container images (VERSION=0.5.0)
