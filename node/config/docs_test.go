@@ -67,7 +67,7 @@ const referenceIntro = `# kvnode configuration reference
 4. The default.
 
 '--config FILE' or 'RINGFORT_NODE_CONFIG' names the configuration file, which is a single YAML
-mapping. [deploy/kvnode.yaml](../deploy/kvnode.yaml) is an example. Unknown flags, unknown keys and
+mapping. [deploy/kvnode.yaml](../../deploy/kvnode.yaml) is an example. Unknown flags, unknown keys and
 duplicate keys are errors. An unknown 'RINGFORT_NODE_' variable is an error if it looks like a
 misspelled setting. Other variables with that prefix are ignored, because Kubernetes creates some.
 
