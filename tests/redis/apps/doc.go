@@ -11,6 +11,28 @@
 //     name of a job to enqueue, or "unfinished" for the number of jobs that the store still holds.
 //   - measure, which only BullMQ has, prints how fast empty jobs are added and then completed.
 //
-// TestApplications runs the checks. TestFaults sends jobs through a recording load
-// balancer while servers fail, and accounts for each of them; docs/redis/queues.md explains the results.
+// TestApplications runs the checks, with the producer and two workers on three different nodes.
+//
+// # Faults
+//
+// TestFaults sends jobs through a recording load balancer while servers fail. The producer retries each
+// job until it is acknowledged. Before each fault the workers are suspended, so that the queue has jobs
+// to lose. No setup cuts the power.
+//
+//   - Ringfort-survivor splits the queue's shard, and pauses and kills its leader. The clients use a
+//     node that never fails, so every job must run.
+//   - Ringfort-all-nodes has the same faults, but the clients use all nodes and lose connections.
+//   - Redis-in-sync pauses or kills a primary that syncs every write, and promotes its replica. On
+//     loopback the replica has almost no lag, which is the best case for Redis.
+//   - Redis-lagging stops replication just before each fault, so it loses writes by construction. It is
+//     the control: the test fails unless it finds those losses.
+//
+// The record of every BRPOP and its reply gives each job one of four outcomes:
+//
+//   - Ran: it ran at least once. One that ran more often also counts as repeated.
+//   - Dropped: the store sent it to a worker, which neither ran it nor saved a copy.
+//   - In doubt: it could have been next in the queue during a pop whose outcome is unknown. Each such pop
+//     explains at most one job. A client cannot tell this from a loss, hence the first setup.
+//   - Lost by the store: every other job, including any BullMQ job that did not run. On Ringfort, one
+//     such job fails the test.
 package apps
