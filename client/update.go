@@ -48,20 +48,25 @@ const (
 // message names the conflicts.
 //
 // The keys read and the keys written count toward the limits of [Txn.Commit]. Keys in several slots
-// require cluster version 3. Update accepts [WithSession] and [WithoutRequestID].
+// require cluster version 3. Update accepts [WithGuard], [WithSession] and [WithoutRequestID].
 func (c *Client) Update(ctx context.Context, fn func(tx *Tx) error, opts ...WriteOption) (err error) {
 	ctx, t := c.trace(ctx, verbUpdate, 0)
 	defer t.end(nil, &err)
 	var asked params
+	var guards []Compare
 	for _, opt := range opts {
-		opt.write(&asked)
+		if guard, ok := opt.(guardOption); ok {
+			guards = append(guards, guard...)
+		} else {
+			opt.write(&asked)
+		}
 	}
 	if problem := asked.check(verbUpdate); problem != "" {
 		return invalid(verbUpdate.String(), "", "%s", problem)
 	}
 	ctx, cancel := c.withTimeout(ctx)
 	defer cancel()
-	u := update{rounds: rounds{client: c, verb: verbUpdate, trace: &t, session: asked.session}, identity: asked.identity}
+	u := update{rounds: rounds{client: c, verb: verbUpdate, trace: &t, session: asked.session}, identity: asked.identity, guards: guards}
 	u.reserveFrom = time.Now().Add(timeBeforeReserving(ctx))
 	for {
 		if err := u.pause(ctx); err != nil {
@@ -84,6 +89,7 @@ func (c *Client) Update(ctx context.Context, fn func(tx *Tx) error, opts ...Writ
 type update struct {
 	rounds
 	identity    identity
+	guards      []Compare
 	conflicts   int
 	lastChanged string        // the key of the last conflict
 	lastRun     time.Duration // how long the run with that conflict took
@@ -117,6 +123,9 @@ func (u *update) try(ctx context.Context, fn func(tx *Tx) error) (changed string
 	if changed, err = u.validate(ctx, tx); changed != "" {
 		u.prefetch = slices.Sorted(maps.Keys(tx.reads))
 	}
+	if changed == "" && fnErr == nil && err == nil {
+		err = u.checkGuards(ctx)
+	}
 	return changed, fnErr, err
 }
 
@@ -139,15 +148,10 @@ func (u *update) commitIfUnchanged(ctx context.Context, tx *Tx, writes []Op) (ch
 	for _, r := range reads {
 		t.If(VersionIs(r.key, tx.reads[r.key].Version))
 	}
-	one, err := u.commit(ctx, t, u.identity)
-	if err != nil || !one.answer.GetOtherwise() {
-		return "", err
+	if len(writes) == 0 {
+		return u.commitGuarded(ctx, t, nil) // the function's own error takes precedence over a guard
 	}
-	failed := int(one.answer.GetPart())
-	if failed < 1 || failed > len(t.compares) {
-		return "", &Error{Op: u.verb.String(), Kind: ErrInternal, Err: errors.New("the response does not name the comparison that failed")}
-	}
-	return t.compares[failed-1].key, nil
+	return u.commitGuarded(ctx, t, u.guards)
 }
 
 func timeBeforeReserving(ctx context.Context) time.Duration {

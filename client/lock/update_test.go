@@ -1,0 +1,69 @@
+package lock
+
+import (
+	"errors"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/ringfort/ringfort/client"
+	"github.com/ringfort/ringfort/client/kvtest"
+)
+
+func TestAGuardedUpdateRetriesConflictsButNotALostLock(t *testing.T) {
+	for _, data := range []string{"{job}data", "a", "b", "c"} { // in the lock's slot, and in other shards
+		for _, c := range []struct {
+			lose, conflict, write bool
+			runs                  int
+			want                  error
+		}{
+			{write: true, runs: 1},
+			{runs: 1},
+			{conflict: true, write: true, runs: 2},
+			{lose: true, write: true, runs: 1, want: client.ErrConditionFailed},
+			{lose: true, conflict: true, write: true, runs: 1, want: client.ErrConditionFailed},
+			{lose: true, runs: 1, want: client.ErrConditionFailed},
+		} {
+			synctest.Test(t, func(t *testing.T) {
+				ctx, kv := t.Context(), kvtest.NewServer(t).Client()
+				l, runs := acquire(t, kv, WithTTL(3*time.Second)), 0
+				defer l.Unlock(ctx)
+				err := kv.Update(ctx, func(tx *client.Tx) error {
+					runs++
+					_, err := tx.GetMany(data)
+					time.Sleep(2 * time.Second) // renewals are not conflicts
+					if c.lose && err == nil {
+						_, err = kv.Delete(ctx, key)
+					}
+					if c.conflict && runs == 1 && err == nil {
+						_, err = kv.Put(ctx, data, []byte("theirs"))
+					}
+					if c.write {
+						tx.Put(data, []byte("ours"))
+					}
+					return err
+				}, client.WithGuard(l.Guard()))
+				item, _ := kv.Get(ctx, data)
+				written := string(item.Value) == "ours"
+				if !errors.Is(err, c.want) || runs != c.runs || written != (c.write && !c.lose) {
+					t.Errorf("%s, %+v: %v after %d runs, and the value is %q", data, c, err, runs, item.Value)
+				}
+			})
+		}
+	}
+}
+
+func TestOtherCallsDoNotIgnoreAGuard(t *testing.T) {
+	bubble(t, func(t *testing.T, s *kvtest.Server) {
+		c, guard := s.Client(), client.WithGuard(client.KeyPresent(key))
+		_, put := c.Put(t.Context(), "a", nil, guard)
+		_, txn := c.Txn().Then(client.OpDelete("a")).Commit(t.Context(), guard)
+		_, op := c.Batch(t.Context(), client.OpPut("a", nil, guard))
+		inUpdate := c.Update(t.Context(), func(tx *client.Tx) error { tx.Put("a", nil, guard); return nil })
+		for i, err := range []error{put, txn, op, inUpdate} {
+			if !errors.Is(err, client.ErrInvalid) {
+				t.Errorf("call %d: %v", i, err)
+			}
+		}
+	})
+}
