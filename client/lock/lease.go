@@ -1,6 +1,7 @@
 package lock
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"sync"
@@ -86,6 +87,15 @@ func (l *Lease) Err() error {
 	return context.Cause(l.ctx)
 }
 
+// ValidUntil returns the reading of the Boot method of [client.Client.Clock] at which the lease
+// ends unless it is renewed. Work that takes time to stop can use it to begin stopping early.
+// It has no meaning once [Lease.Err] returns an error.
+func (l *Lease) ValidUntil() time.Duration { return time.Duration(l.until.Load()) }
+
+// StoredValue returns the value of the lock's key, which is unique to this lease. Another
+// process can compare the key with it, as [Lease.Guard] does.
+func (l *Lease) StoredValue() []byte { return bytes.Clone(l.value) }
+
 // Token returns the fencing token, which is greater than that of every earlier holder and
 // does not change during the lease. A resource protected by the lock should store the
 // highest token that it has seen and reject requests with a lower one.
@@ -93,7 +103,8 @@ func (l *Lease) Token() uint64 { return l.token }
 
 // Guard returns a comparison for [client.Txn.If] that holds only if this lease still has
 // the lock when the transaction is applied. Unless the keys of the transaction share the
-// hash tag of the lock's key, commit it with [client.CrossSlot].
+// hash tag of the lock's key, commit it with [client.CrossSlot]. For [client.Client.Update],
+// pass it to [client.WithGuard].
 func (l *Lease) Guard() client.Compare { return client.ValueIs(l.key, l.value) }
 
 // Unlock cancels [Lease.Context] and releases the lock so that a waiter can acquire it. It

@@ -16,6 +16,7 @@ import (
 // Lock acquires the lock stored at key, waiting until it is free or ctx is done. If the
 // first request fails, Lock returns its error. Once Lock is waiting, it keeps waiting
 // through outages. After an error, the caller neither holds the lock nor is waiting for it.
+// Lock never overwrites other data at key; see [ErrNotALock].
 func Lock(ctx context.Context, c *client.Client, key string, opts ...Option) (*Lease, error) {
 	a, err := newAttempt(c, key, opts)
 	if err != nil {
@@ -24,6 +25,9 @@ func Lock(ctx context.Context, c *client.Client, key string, opts ...Option) (*L
 	l, err := a.try(ctx)
 	if errors.Is(err, ErrHeld) || errors.Is(err, ErrLost) {
 		l, err = a.wait(ctx)
+	}
+	if blockedByData := !a.data.IsZero() && a.last == a.data; err != nil && blockedByData {
+		err = fmt.Errorf("%w: %w", err, ErrNotALock)
 	}
 	return l, a.end(ctx, err)
 }
@@ -76,6 +80,7 @@ type attempt struct {
 
 	last      Holder // that was seen
 	handovers int    // seen
+	data      Holder // the last one that turned out to be ordinary data
 }
 
 func newAttempt(c *client.Client, key string, opts []Option) (*attempt, error) {
@@ -128,6 +133,10 @@ func (a *attempt) request(ctx context.Context) (*Lease, error) {
 		return a.hold(ctx, self, r.Version, sent)
 	case r.ResultsLost: // too large for a value of this package
 		a.saw(Holder{nonce: "unknown"})
+	case isOrdinaryData(r.Results[0]):
+		a.data = parse(r.Results[0].Value, r.Results[0].Version)
+		a.saw(a.data)
+		return nil, failed(a.key, fmt.Errorf("%w: %w", ErrHeld, ErrNotALock))
 	default:
 		a.saw(parse(r.Results[0].Value, r.Results[0].Version))
 	}
@@ -135,6 +144,11 @@ func (a *attempt) request(ctx context.Context) (*Lease, error) {
 		return a.hold(ctx, a.last, r.Results[0].Version, a.sent)
 	}
 	return nil, fmt.Errorf("lock %q: %w: %s", a.key, ErrHeld, a.last.Value)
+}
+
+// isOrdinaryData is false for a key that expires, which may be the lock of a client in another language.
+func isOrdinaryData(r client.OpResult) bool {
+	return r.Expires.IsZero() && !r.Ephemeral && !suffix.Match(r.Value)
 }
 
 // hold returns the lock, which is this attempt's since version token. An answer that took

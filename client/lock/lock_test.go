@@ -275,6 +275,25 @@ func TestHandsOnTheKey(t *testing.T) {
 	})
 }
 
+func TestOrdinaryDataIsNamedInTheError(t *testing.T) {
+	bubble(t, func(t *testing.T, s *kvtest.Server) {
+		c := s.Client()
+		for permanent, opts := range map[bool][]client.WriteOption{true: nil, false: {client.WithTTL(time.Hour)}} {
+			if _, err := c.Put(t.Context(), key, []byte("data"), opts...); err != nil {
+				t.Fatal(err)
+			}
+			if _, err := TryLock(t.Context(), c, key); !errors.Is(err, ErrHeld) || errors.Is(err, ErrNotALock) != permanent {
+				t.Errorf("permanent %v: TryLock: %v", permanent, err)
+			}
+			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+			if _, err := Lock(ctx, c, key); !errors.Is(err, context.DeadlineExceeded) || errors.Is(err, ErrNotALock) != permanent {
+				t.Errorf("permanent %v: Lock: %v", permanent, err)
+			}
+			cancel()
+		}
+	})
+}
+
 // skippingClock is that of a machine which is suspended at times.
 type skippingClock struct {
 	client.Clock

@@ -10,8 +10,7 @@ import (
 
 const (
 	defaultTTL = 15 * time.Second
-	// minTTL is so long that a new leader of the shard does not cost every holder its lock.
-	minTTL = time.Second
+	minTTL     = time.Second
 	// maxValue keeps the key's value far below what a shard repeats of a lost answer.
 	maxValue = 1024
 )
@@ -26,7 +25,8 @@ type config struct {
 
 // WithTTL sets how long the lock remains held after its holder crashes. The minimum is one
 // second and the default is 15 seconds. The lock is renewed three times per TTL. A shorter
-// TTL gives faster failover, and a longer TTL survives longer outages.
+// TTL gives faster failover, and a longer TTL survives longer outages. Use at least five
+// seconds to keep the lock when a node fails.
 func WithTTL(d time.Duration) Option { return func(c *config) { c.ttl = d } }
 
 // WithValue sets the description of the holder that [Current] and [Observe] report. In an
