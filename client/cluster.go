@@ -245,3 +245,31 @@ func (t *topology) clusterConflict() error {
 	defer t.mu.Unlock()
 	return t.finder.conflict
 }
+
+// wrongCluster returns an error if the endpoints lead to different clusters, or if every known node
+// belongs to another one. It is for background work, which otherwise retries through any outage. If only
+// idle connections could still lead to the client's cluster, it starts them, so that a later call can tell.
+func (t *topology) wrongCluster() error {
+	if conflict := t.clusterConflict(); conflict != nil {
+		return conflict
+	}
+	var refusal error
+	var idle []*conn
+	for _, n := range *t.all.Load() {
+		switch cause := n.lastCause(); {
+		case n.inPhase(phaseIdle):
+			idle = append(idle, n)
+		case kverr.KindOf(cause) == kverr.WrongCluster:
+			refusal = cause
+		default:
+			return nil
+		}
+	}
+	if refusal == nil || len(idle) == 0 {
+		return refusal
+	}
+	for _, n := range idle {
+		n.start()
+	}
+	return nil
+}

@@ -41,6 +41,8 @@ type Registration struct {
 	ttl    time.Duration
 	done   chan struct{}
 
+	registered instant // just before the first write
+
 	exclusive, restores bool
 	onRestore           func()
 
@@ -82,6 +84,7 @@ func (c *Client) Register(ctx context.Context, key string, value []byte, ttl tim
 	if err := r.keeper.admit(r); err != nil {
 		return nil, err
 	}
+	r.registered = c.now()
 	condition := kvv1.Condition_CONDITION_NONE
 	if r.exclusive { // an earlier call whose outcome was unknown may have left the key
 		condition = kvv1.Condition_CONDITION_ABSENT_OR_OWNED
@@ -127,7 +130,9 @@ func (r *Registration) Version() uint64 {
 func (r *Registration) Done() <-chan struct{} { return r.done }
 
 // Err returns nil until the registration has ended. It then returns [ErrKeyLost], or [ErrClosed] if
-// the registration or its client was closed.
+// the registration or its client was closed. If another cluster has taken over the addresses of all
+// nodes, the error also matches [ErrWrongCluster]. An outage does not end a registration; see
+// [Registration.RenewalErr].
 func (r *Registration) Err() error {
 	r.keeper.mu.Lock()
 	defer r.keeper.mu.Unlock()
@@ -189,6 +194,7 @@ func (r *Registration) written(value []byte, version uint64) {
 	r.keeper.mu.Lock()
 	defer r.keeper.mu.Unlock()
 	r.value, r.version = value, version
+	delete(r.keeper.missing, r)
 }
 
 func (r *Registration) currentValue() []byte {

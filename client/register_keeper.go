@@ -10,6 +10,7 @@ import (
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/internal/wake"
+	"github.com/ringfort/ringfort/shardmap"
 )
 
 // unregisterTimeout is how long Client.Close tries to delete the ephemeral keys.
@@ -34,11 +35,15 @@ type keeper struct {
 	// interval is the time between keep-alives. It is 0 while the renewal loop does not run.
 	interval     time.Duration
 	refusedSince instant // 0 unless nodes have only refused keep-alives since then
+	// confirmed says when the last keep-alive was sent that the leader of these slots has confirmed.
+	confirmed map[shardmap.Arc]instant
+	missing   map[*Registration]bool // whose keys are known to be gone, until they are restored
 }
 
 func (k *keeper) init(c *Client) {
 	k.client, k.hurry = c, make(chan struct{}, 1)
 	k.ctx, k.cancel = context.WithCancel(context.Background())
+	k.confirmed, k.missing = make(map[shardmap.Arc]instant), make(map[*Registration]bool)
 	k.live, k.locked = make(map[string]*Registration), make(map[string]chan struct{})
 }
 
@@ -135,6 +140,7 @@ func (k *keeper) endLocked(r *Registration, why error) bool {
 	}
 	r.err = why
 	close(r.done)
+	delete(k.missing, r)
 	delete(k.live, r.key)
 	k.changes++
 	return true

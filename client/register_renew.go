@@ -60,6 +60,7 @@ func (s slotSet) contains(slot shardmap.Slot) bool {
 func (k *keeper) renewAll() {
 	nodes := make(map[*conn]*renewal)
 	for {
+		k.endIfWrongCluster()
 		interval := k.nextInterval()
 		if interval == 0 {
 			return
@@ -151,6 +152,7 @@ func (k *keeper) renew(n *conn, request *kvv1.KeepAliveRequest, state *renewal, 
 	k.mu.Lock()
 	before := k.changes
 	k.mu.Unlock()
+	sent := k.client.now()
 	service, response, err := k.keepAlive(n, request, interval)
 	if refusedAccess(err) {
 		k.refused(err)
@@ -168,6 +170,8 @@ func (k *keeper) renew(n *conn, request *kvv1.KeepAliveRequest, state *renewal, 
 		k.mu.Lock()
 		state.repairing = false
 		k.mu.Unlock()
+	} else {
+		k.confirm(state, slots, response.GetDigest(), sent)
 	}
 }
 

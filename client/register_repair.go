@@ -74,6 +74,7 @@ func (k *keeper) restore(ctx context.Context, missing []*Registration) {
 	if len(missing) == 0 {
 		return
 	}
+	k.noteMissing(missing)
 	calls := make([]call, len(missing))
 	for i, r := range missing {
 		r.fillPut(&calls[i], r.currentValue(), r.rewriteCondition())

@@ -55,8 +55,8 @@ func (w *watch) plan() (p placement, ok bool) {
 	defer w.mu.Unlock()
 	if err := w.interrupted(); err != nil {
 		w.stopLocked(err)
-	} else if conflict := w.client.topology.clusterConflict(); conflict != nil {
-		w.stopLocked(&Error{Op: verbWatch.String(), Kind: ErrWrongCluster, Err: conflict})
+	} else if cause := w.client.topology.wrongCluster(); cause != nil {
+		w.stopLocked(&Error{Op: verbWatch.String(), Kind: ErrWrongCluster, Err: cause})
 	}
 	p.now, p.next = w.client.now(), math.MaxInt64
 	for i := 0; i < len(w.shards) && !w.stopped; i++ { // the slice grows as shards are split
