@@ -29,7 +29,7 @@ var secure = flag.Bool("cli.secure", false, "give the shared cluster certificate
 const firstPort = "28101"
 
 // quickTests run with -short: the data commands, and the crash of a leader and of all nodes.
-const quickTests = `^(TestScripts|TestImportSurvivesTheDeathOfALeader|TestKillOfAllLosesNothingAcknowledged)$/^(data|conditions|numbers|scan|txn|watch|export)$`
+const quickTests = `^(TestScripts|TestImportSurvivesTheDeathOfALeader|TestKillOfAllLosesNothingAcknowledged)$/^(data|conditions|numbers|scan|txn|watch|export|lock)$`
 
 func TestMain(m *testing.M) {
 	flag.Parse()

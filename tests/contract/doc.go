@@ -12,6 +12,9 @@
 // the faults that it had, and fails when there were too few: the load waits for
 // them.
 //
+// TestLockedCommandsNeverOverlap repeats kvctl lock in five processes while nodes, and
+// kvctl itself, are killed and paused.
+//
 // TestRestoresHaveWholeTransactions has no such faults. It takes backups and points
 // in time of a bank that makes transfers across shards, and wants the exact total in
 // each restore. make bank-backups runs it at full size.

@@ -8,6 +8,7 @@ import (
 
 	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/client"
+	"github.com/ringfort/ringfort/client/lock"
 	"github.com/ringfort/ringfort/cluster/local"
 	"github.com/ringfort/ringfort/internal/kverr"
 )
@@ -31,6 +32,8 @@ const (
 	exitCompacted       = 14
 	exitPartial         = 15
 	exitLost            = 16
+	exitCannotExecute   = 126
+	exitNoCommand       = 127
 	exitInterrupted     = 130
 )
 
@@ -56,18 +59,24 @@ const exitCodesHelp = `Exit codes of kvctl:
    12  no space: the disk is full on the key's leader or on a majority of its replicas; reads
        still work, and the message says whether deletes do
    13  condition failed: --if-absent, --if-present or --if-version was not met and nothing was
-       changed; for txn, a comparison failed and the "else" branch was applied
+       changed; for txn, a comparison failed and the "else" branch was applied; for lock, the
+       lock was still held after --wait
    14  compacted: the changes that a watch needs in order to resume are no longer retained
    15  partial: export or scan with --partial wrote everything except the listed slots, or
        debug bundle everything except the listed files
-   16  lost: the key of register was replaced by another writer, or has vanished under --no-restore
+   16  lost: the key of register was replaced by another writer, or has vanished under --no-restore;
+       for lock, the lock was lost
+  126  the command of lock cannot be executed
+  127  the command of lock was not found
   130  interrupted; an interrupted watch, register or logs -f exits with 0 instead
 
 Exit codes 2, 3, 4, 5, 6, 8 and 12 guarantee that a write was not applied, and so does 13 for put
 and del. After exit code 7, the write may still be applied later, even if a read does not show it
 yet. Writing the same value again is safe, but an add or txn may be applied twice, and a condition
 may be evaluated against the command's own first write. An interrupted command reports whether the
-outcome of a write is unknown.`
+outcome of a write is unknown.
+
+kvctl lock also passes on the exit code of its command, to which these meanings do not apply.`
 
 // mayApplyLater begins the hints for a write whose outcome is unknown.
 const mayApplyLater = "the write may still be applied later, even if a read does not show it yet"
@@ -108,6 +117,8 @@ func exitCode(ctx context.Context, err error) int {
 	switch {
 	case err == nil:
 		return exitOK
+	case errors.Is(err, lock.ErrLost): // matters more than an interrupt
+		return exitLost
 	case errors.Is(context.Cause(ctx), errInterrupted) || errors.Is(err, errInterrupted):
 		return exitInterrupted
 	case errors.As(err, &chosen):

@@ -18,6 +18,7 @@ import (
 	"google.golang.org/grpc/credentials"
 
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/config"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/supervise"
 	"github.com/ringfort/ringfort/internal/kvjson"
 )
 
@@ -55,6 +56,9 @@ const echoOfInterrupt = 500 * time.Millisecond
 // interrupt ends the context, so that the command can report what it did; one that
 // comes later, after echoOfInterrupt, ends the process at once.
 func Main() int {
+	if len(os.Args) > 1 && os.Args[1] == supervise.Argument {
+		return supervise.Main(os.Args[2:])
+	}
 	ctx, cancel := context.WithCancelCause(context.Background())
 	interrupts := make(chan os.Signal, 1)
 	signal.Notify(interrupts, syscall.SIGINT, syscall.SIGTERM)
@@ -94,6 +98,9 @@ func Run(ctx context.Context, system System) int {
 	root := a.root()
 	root.SetArgs(negativeNumber(root, system.Args))
 	err := root.ExecuteContext(ctx)
+	if code, ok := errors.AsType[childExit](err); ok {
+		return int(code)
+	}
 	code := exitCode(ctx, err)
 	switch {
 	case code == exitInterrupted && !errors.Is(err, errInterrupted):

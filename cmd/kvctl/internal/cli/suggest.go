@@ -13,7 +13,6 @@ import (
 
 // phrases are for verbs of other stores that are one of ours with something more.
 var phrases = map[string]string{
-	"lock":   "put KEY OWNER --if-absent --ttl 30s",
 	"unlock": "del KEY --if-version VERSION",
 	"mset":   "import FILE",
 }

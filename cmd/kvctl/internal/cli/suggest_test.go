@@ -13,7 +13,7 @@ func TestWhatExistsIsSuggested(t *testing.T) {
 		"delete a":               "did you mean del or delete-range?",
 		"gte a":                  "did you mean get?",
 		"keys":                   "did you mean scan?",
-		"lock a":                 "did you mean kvctl put KEY OWNER --if-absent --ttl 30s?",
+		"lock a":                 "usage: kvctl lock KEY [flags] -- COMMAND [ARG…]",
 		"balance":                "did you mean kvctl cluster balance-leaders?",
 		"cluster balance":        "did you mean balance-leaders?",
 		"members":                "did you mean kvctl cluster nodes?",

@@ -1,0 +1,85 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"os/exec"
+	"os/signal"
+	"syscall"
+
+	"github.com/ringfort/ringfort/client"
+	"github.com/ringfort/ringfort/client/lock"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/supervise"
+)
+
+// childExit passes on the exit code of another program. kvctl prints nothing for it.
+type childExit int
+
+func (e childExit) Error() string { return fmt.Sprintf("exit code %d", int(e)) }
+
+// checkExecutable finds a mistake in the command's name before any time is spent on waiting.
+func checkExecutable(name string) error {
+	switch _, err := exec.LookPath(name); {
+	case errors.Is(err, exec.ErrNotFound), errors.Is(err, fs.ErrNotExist):
+		return &commandError{code: exitNoCommand, err: err, hint: "give the command's full path; for shell syntax, use -- sh -c '…'"}
+	case err != nil:
+		return &commandError{code: exitCannotExecute, err: err}
+	}
+	return nil
+}
+
+// runLocked acquires the lock, runs the command and releases the lock.
+func (a *app) runLocked(ctx context.Context, c *client.Client, f lockFlags, key string, command []string) error {
+	// An interrupt that comes too late to cancel the wait must reach the command.
+	signals := make(chan os.Signal, 8)
+	signal.Notify(signals, syscall.SIGINT, syscall.SIGTERM)
+	defer signal.Stop(signals)
+	lease, err := a.acquire(ctx, c, f, key)
+	if err != nil {
+		return f.notAcquired(err)
+	}
+	result, err := supervise.Run(supervise.Command{
+		Args: command, Stdin: a.stdin, Stdout: a.stdout, Stderr: a.stderr, Grace: f.grace, Signals: signals,
+		Env: []string{
+			"RINGFORT_LOCK_KEY=" + key,
+			"RINGFORT_LOCK_VALUE=" + string(lease.StoredValue()),
+			fmt.Sprint("RINGFORT_LOCK_TOKEN=", lease.Token()),
+		},
+	}, lease)
+	if err != nil {
+		return &commandError{code: exitOther, err: err, hint: "the lock is left to expire; check that none of the command's processes is still running"}
+	}
+	switch lost := a.release(ctx, lease, f); {
+	case lost != nil:
+		return lockLost(lost)
+	case result.Expired:
+		return lockLost(fmt.Errorf("%w: %q: it was not renewed in time, so the command was stopped", lock.ErrLost, key))
+	case result.StartFailure != "":
+		return &commandError{code: exitCannotExecute, err: errors.New(result.StartFailure), hint: "a script needs a #! line that names an installed interpreter"}
+	case result.Leftovers:
+		a.note("warning: the command left processes running, which were stopped before the lock was released")
+	}
+	return childExit(result.Code)
+}
+
+// release unlocks, and returns an error only if the lock had been lost. A command that finished under
+// the lock has not failed just because the key remains.
+func (a *app) release(ctx context.Context, lease *lock.Lease, f lockFlags) (lost error) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), min(a.settings.Timeout, f.ttl/3))
+	defer cancel()
+	lost = lease.Err()
+	switch err := lease.Unlock(ctx); {
+	case errors.Is(err, lock.ErrLost):
+		return err
+	case err != nil && lost == nil:
+		a.note("warning: could not release %v", err)
+	}
+	return lost
+}
+
+func lockLost(err error) error {
+	return &commandError{code: exitLost, err: err, hint: "the command's work may be incomplete; a longer --ttl tolerates longer outages"}
+}

@@ -1,0 +1,103 @@
+//go:build unix
+
+package supervise
+
+import (
+	"os"
+	"os/exec"
+	"slices"
+	"syscall"
+)
+
+// process is a row of the system's process table.
+type process struct{ id, parent, group int }
+
+// tree consists of the supervisor's descendants and the other members of its process group.
+type tree struct {
+	cmd       *exec.Cmd
+	childless chan struct{} // closed when the supervisor has no children left
+}
+
+func newTree(cmd *exec.Cmd, group int) (*tree, error) {
+	if _, err := listProcesses(); err != nil {
+		return nil, err
+	}
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: group != 0, Pgid: group}
+	return &tree{cmd: cmd, childless: make(chan struct{})}, bindToSupervisor(cmd)
+}
+
+func (t *tree) start() (<-chan int, error) {
+	if err := t.cmd.Start(); err != nil {
+		return nil, err
+	}
+	exit := make(chan int, 1)
+	go t.reap(exit)
+	return exit, nil
+}
+
+// reap waits for the command and for the orphans that the supervisor has adopted.
+func (t *tree) reap(exit chan<- int) {
+	defer close(t.childless)
+	for {
+		var status syscall.WaitStatus
+		switch id, err := syscall.Wait4(-1, &status, 0, nil); {
+		case err == syscall.ECHILD:
+			return
+		case id != t.cmd.Process.Pid:
+		case status.Signaled():
+			exit <- 128 + int(status.Signal())
+		default:
+			exit <- status.ExitStatus()
+		}
+	}
+}
+
+// signal sends a request to stop to all processes, and any other signal to the command alone. That
+// fails for a process that has just exited or belongs to another user; gone waits for the latter.
+func (t *tree) signal(sig syscall.Signal) {
+	asksToStop := sig != syscall.SIGHUP && sig != syscall.SIGUSR1 && sig != syscall.SIGUSR2
+	ids, err := members()
+	if err != nil {
+		_ = t.cmd.Process.Signal(sig)
+	}
+	for _, id := range ids {
+		if asksToStop || id == t.cmd.Process.Pid {
+			_ = syscall.Kill(id, sig)
+		}
+	}
+}
+
+func (t *tree) gone() bool {
+	select {
+	case <-t.childless:
+		ids, err := members()
+		return err == nil && len(ids) == 0
+	default:
+		return false
+	}
+}
+
+// members lists parents before their children, so that a shell is signaled before it can react to
+// the death of a child by running its next line.
+func members() ([]int, error) {
+	table, err := listProcesses()
+	if err != nil {
+		return nil, err
+	}
+	self, children := os.Getpid(), make(map[int][]int)
+	for _, p := range table {
+		orphanInGroup := p.parent == 1 && p.group == self
+		switch {
+		case p.id == self:
+		case orphanInGroup:
+			children[self] = append(children[self], p.id)
+		default:
+			children[p.parent] = append(children[p.parent], p.id)
+		}
+	}
+	ids := slices.Clone(children[self])
+	for i := 0; i < len(ids); i++ {
+		ids = append(ids, children[ids[i]]...)
+	}
+	return ids, nil
+}
