@@ -3,6 +3,8 @@ package client
 import (
 	"bytes"
 	"context"
+	"errors"
+	"slices"
 	"time"
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
@@ -17,9 +19,13 @@ func (c *Client) useCache(ctx context.Context, p *params) bool {
 		ctx.Err() == nil && !c.isClosed()
 }
 
-func (c *call) cacheQuery() readcache.Query {
+func (c *call) cacheQuery(client *Client) readcache.Query {
+	maxAge := client.cfg.cacheMaxAge
+	if c.level == kvv1.ReadLevel_READ_LEVEL_BOUNDED_STALE {
+		maxAge = time.Duration(c.maxAge) * time.Microsecond
+	}
 	return readcache.Query{
-		Level: c.level, MinVersion: c.minVersion, MaxAge: time.Duration(c.maxAge) * time.Microsecond, Replicas: uint8(c.replicas),
+		Level: c.level, MinVersion: c.minVersion, MaxAge: maxAge, Replicas: uint8(c.replicas),
 		ExpectsLease: c.leasePrefix != nil && c.leasePrefix.Granting(),
 	}
 }
@@ -81,7 +87,7 @@ func (c *Client) getManyCached(ctx context.Context, calls []call, keys []string)
 			reads[i] = readcache.Read{Hit: true, State: *state}
 		} else {
 			c.planLease(one, keys[i])
-			reads[i], _ = c.cache.Begin(keys[i], one.cacheQuery(), false)
+			reads[i], _ = c.cache.Begin(keys[i], one.cacheQuery(c), false)
 		}
 		if reads[i].Hit {
 			one.finished = true
@@ -112,7 +118,7 @@ func (c *Client) getManyCached(ctx context.Context, calls []call, keys []string)
 // cache has nothing, one goes to a node and the others wait for it. One that then still
 // finds nothing goes by itself, so nobody waits twice.
 func (d *driver) beginCached(ctx context.Context, one *call, key string) (readcache.Read, error) {
-	r, wait := d.client.cache.Begin(key, one.cacheQuery(), true)
+	r, wait := d.client.cache.Begin(key, one.cacheQuery(d.client), true)
 	if wait == nil {
 		return r, nil
 	}
@@ -123,17 +129,14 @@ func (d *driver) beginCached(ctx context.Context, one *call, key string) (readca
 	if state := d.client.leased(one, key); state != nil {
 		return readcache.Read{Hit: true, State: *state}, nil
 	}
-	r, _ = d.client.cache.Begin(key, one.cacheQuery(), false)
+	r, _ = d.client.cache.Begin(key, one.cacheQuery(d.client), false)
 	return r, nil
 }
 
 func (d *driver) waitForRead(ctx context.Context, ended <-chan struct{}) error {
 	d.limit(ctx)
-	if _, ok := ctx.Deadline(); !ok {
-		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, d.deadline-d.client.now())
-		defer cancel()
-	}
+	ctx, cancel := context.WithTimeout(ctx, d.deadline-d.client.now())
+	defer cancel()
 	select {
 	case <-ended:
 		return nil
@@ -167,7 +170,8 @@ func (c *call) fetchedItem(key string, known *readcache.State) (Item, readcache.
 	a := c.answer
 	s := readcache.State{
 		Found: a.GetFound(), Version: a.GetVersion(), Expires: a.GetExpiresUs(), Ephemeral: a.GetEphemeral(),
-		ShardVersion: a.GetShardVersion(), Fresh: c.freshness(), Arc: c.arc(a), Node: c.served().Node, Lease: c.try.lease,
+		ShardVersion: a.GetShardVersion(), Fresh: c.freshness(), Fetched: c.try.boot,
+		Arc: c.arc(a), Node: c.served().Node, Lease: c.try.lease,
 	}
 	item, err := c.item(key)
 	if a.GetNotModified() {
@@ -218,8 +222,9 @@ func arcOf(rec *kvv1.ShardRecord, with shardmap.Slot) (shardmap.Arc, bool) {
 	return shardmap.Arc{From: shardmap.Slot(from), To: shardmap.Slot(to)}, true
 }
 
-// updateCache lets the cache know of the end of a write.
+// updateCache lets the cache know of the end of a call.
 func (c *Client) updateCache(w *call) {
+	c.evictRefuted(w)
 	switch {
 	case !w.isWrite():
 	case w.err != nil:
@@ -237,7 +242,7 @@ func (c *Client) updateCache(w *call) {
 	case w.verb == verbPut && w.expiry == kvv1.Expiry_EXPIRY_NONE, w.verb == verbDelete:
 		now := readcache.State{
 			Found: w.verb == verbPut, ShardVersion: w.answer.GetVersion(), Fresh: readcache.NeverFresh,
-			Arc: w.arc(w.answer), Node: w.served().Node,
+			Fetched: w.try.boot, Arc: w.arc(w.answer), Node: w.served().Node,
 		}
 		if now.Found {
 			now.Value, now.Version = w.value, w.answer.GetVersion()
@@ -250,6 +255,24 @@ func (c *Client) updateCache(w *call) {
 		w.eachWrittenKey(func(key string) { c.cache.Wrote(key, w.answer.GetVersion(), nil) })
 	}
 }
+
+// evictRefuted evicts the keys that were not what a call had expected, since the caller may have that
+// expectation from the cache.
+func (c *Client) evictRefuted(w *call) {
+	e, failed := errors.AsType[*Error](w.err)
+	refused := failed && slices.Contains(refusalsByContent, e.Kind)
+	if refused {
+		w.eachWrittenKey(c.cache.Refute)
+	}
+	if refused || w.answer.GetOtherwise() {
+		for _, compare := range w.txn.GetCompares() {
+			c.cache.Refute(string(compare.GetKey()))
+		}
+	}
+}
+
+// refusalsByContent are the errors that depend on what a key holds.
+var refusalsByContent = []error{ErrConditionFailed, ErrWrongType, ErrNotANumber, ErrOverflow}
 
 // eachWrittenKey calls f for every key that a write may have changed.
 func (c *call) eachWrittenKey(f func(key string)) {

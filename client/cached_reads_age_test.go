@@ -98,3 +98,43 @@ func TestP7_AnswersSayHowOldTheyAre(t *testing.T) {
 		}
 	}
 }
+
+func TestC4_NoLevelServesAnEntryForEver(t *testing.T) {
+	for _, before := range []string{"", "old"} {
+		for _, level := range []ReadOption{Any(), InSession(NewSession()), AtLeast(Token{})} {
+			bubble(t, func(t *testing.T) {
+				r := newCachedReads(t)
+				if _, err := r.writer.Delete(t.Context(), "a"); err != nil {
+					t.Fatal(err)
+				}
+				if before != "" {
+					r.write(before)
+				}
+				r.read(before, ServedByLeader)
+				r.write("new")
+				time.Sleep(DefaultCacheMaxAge - time.Second)
+				r.read(before, ServedByCache, level)
+				time.Sleep(2 * time.Second)
+				r.read(before, ServedByCache, BoundedStale(time.Minute))
+				r.read("new", ServedByLeader, level)
+				r.read("new", ServedByCache, level)
+			})
+		}
+	}
+}
+
+func TestACachedReadMeetsASessionAndABoundTogether(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		r, s := newCachedReads(t), NewSession()
+		r.write("1")
+		r.read("1", ServedByLeader, InSession(s), BoundedStale(time.Minute))
+		if _, err := r.writer.Put(t.Context(), "a", []byte("2"), WithSession(s)); err != nil {
+			t.Fatal(err)
+		}
+		r.read("2", ServedByLeader, BoundedStale(time.Minute), InSession(s))
+		r.write("3")
+		time.Sleep(2 * DefaultCacheMaxAge)
+		r.read("2", ServedByCache, InSession(s), BoundedStale(time.Minute))
+		r.read("3", ServedByLeader, AtLeast(s.Token()), BoundedStale(time.Second))
+	})
+}

@@ -133,13 +133,13 @@ func TestCacheKeepsNotFound(t *testing.T) {
 func TestCacheAndDeadlines(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		r := newCachedReads(t)
-		if _, err := r.writer.Put(context.Background(), "a", []byte("1"), WithTTL(time.Minute)); err != nil {
+		if _, err := r.writer.Put(context.Background(), "a", []byte("1"), WithTTL(5*time.Second)); err != nil {
 			t.Fatal(err)
 		}
 		if item := r.read("1", ServedByLeader); item.Expires.IsZero() {
 			t.Fatal(item)
 		}
-		time.Sleep(59 * time.Second)
+		time.Sleep(4 * time.Second)
 		if item := r.read("1", ServedByCache, Any()); item.Expires.IsZero() {
 			t.Fatal(item)
 		}

@@ -301,7 +301,7 @@ var verbs = [...]struct {
 	kind   kvv1.OperationKind
 	allows optionSet
 }{
-	verbGet:         {"get", kvv1.OperationKind_OPERATION_KIND_GET, optReads | optIfNotVersion | optWithoutCache | optExplain | optAnyType},
+	verbGet:         {"get", kvv1.OperationKind_OPERATION_KIND_GET, optReads | optIfNotVersion | optWithoutCache | optExplain | optAnyType | optReadTimeout | optLeaseIfPresent},
 	verbTTL:         {"ttl", kvv1.OperationKind_OPERATION_KIND_GET, optReads&^optKeysOnly | optExplain},
 	verbPut:         {"put", kvv1.OperationKind_OPERATION_KIND_PUT, optWrites | optCondition | optExpiry | optPrevious},
 	verbDelete:      {"delete", kvv1.OperationKind_OPERATION_KIND_DELETE, optWrites | optCondition | optPrevious},

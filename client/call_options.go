@@ -91,6 +91,7 @@ func WithSession(s *Session) SessionOption {
 
 // BoundedStale allows a result that is stale by at most d: it reflects every write that was
 // acknowledged at least d before the call. d must be between one microsecond and 100 years.
+// Together with [InSession] or [AtLeast], the result meets both requirements.
 func BoundedStale(d time.Duration) LevelOption {
 	return paramOption(func(p *params) {
 		p.setLevel(kvv1.ReadLevel_READ_LEVEL_BOUNDED_STALE)
@@ -144,9 +145,26 @@ func WithoutCache() ReadOption {
 	return paramOption(func(p *params) { p.used |= optWithoutCache })
 }
 
+// ReadTimeout limits how long Get or GetMany waits for the cluster, in addition to the context and
+// [WithTimeout]. Unlike a new context, it adds no cost to a cache hit.
+func ReadTimeout(d time.Duration) ReadOption {
+	return paramOption(func(p *params) {
+		if d <= 0 {
+			p.reject("the read timeout must be positive, not %v", d)
+		}
+		p.used |= optReadTimeout
+		p.readTimeout = min(d, maxDuration)
+	})
+}
+
 func (p *params) setLevel(l kvv1.ReadLevel) {
-	if p.used&optLevel != 0 && p.level != l {
-		p.reject("more than one consistency level was given")
+	const session, bounded = kvv1.ReadLevel_READ_LEVEL_SESSION, kvv1.ReadLevel_READ_LEVEL_BOUNDED_STALE
+	switch {
+	case p.used&optLevel == 0, p.level == l:
+	case p.level == session && l == bounded, p.level == bounded && l == session:
+		l = bounded // the session's versions still apply
+	default:
+		p.reject("more than one consistency level was given; only a session and BoundedStale can be combined")
 	}
 	p.used |= optLevel
 	p.level = l
@@ -278,6 +296,7 @@ type params struct {
 	maxAge       uint64 // µs
 	ifNotVersion uint64
 	keysOnly     bool
+	readTimeout  time.Duration
 	command      []byte // to run on a collection
 
 	session     *Session     // collects
@@ -304,6 +323,8 @@ const (
 	optExplain
 	optCrossSlot
 	optAnyType
+	optReadTimeout
+	optLeaseIfPresent
 )
 
 const (
@@ -315,6 +336,7 @@ const (
 var optionNames = [...]string{
 	"a request id option", "a condition", "a TTL option", "WithPrevious", "a session", "a consistency level",
 	"FromFollower or Nearest", "KeysOnly", "IfNotVersion", "WithoutCache", "Explain", "CrossSlot", "AnyType",
+	"ReadTimeout", "LeaseIfPresent",
 }
 
 // reject notes what is wrong with the options. The first problem is reported.

@@ -90,11 +90,12 @@
 //   - Linearizable: if a node confirms that the cached version is current. This saves the
 //     transfer of the value but not the round trip, so small values are read no faster.
 //     With [WithLeases], also without contacting a node while the key is leased.
-//   - InSession and AtLeast: if the entry reflects at least the shard version in the token.
+//   - InSession and AtLeast: if the entry reflects at least the shard version in the token,
+//     for up to ten seconds ([WithCacheMaxAge]).
 //   - BoundedStale: if the entry reflects every write acknowledged at least d ago.
 //     Responses carry their age, and the clocks that measure it keep running while a
 //     machine is suspended.
-//   - Any: always.
+//   - Any: for up to the same ten seconds.
 //
 // The cache does not return a value that has expired according to the client's estimate of
 // shard time. A write through the same Client updates or invalidates the affected entries

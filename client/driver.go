@@ -132,6 +132,9 @@ func (d *driver) limit(ctx context.Context) {
 	if at, ok := ctx.Deadline(); ok {
 		d.deadline = now + time.Until(at)
 	}
+	if len(d.calls) > 0 && d.calls[0].readTimeout > 0 { // all calls share their options
+		d.deadline = min(d.deadline, now+d.calls[0].readTimeout)
+	}
 }
 
 // begin makes the open calls runnable.

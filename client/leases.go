@@ -27,6 +27,12 @@ func WithLeases(prefixes ...string) Option {
 	return func(c *config) { c.leases, c.leasePrefixes = true, append(c.leasePrefixes, prefixes...) }
 }
 
+// LeaseIfPresent makes Get or GetMany take no lease on an absent key. Use it if a miss is followed
+// by a write of the key, which would only have to revoke the lease again.
+func LeaseIfPresent() ReadOption {
+	return paramOption(func(p *params) { p.used |= optLeaseIfPresent })
+}
+
 // LeaseResult says whether a read has a cache lease, or why not; see [WithLeases].
 type LeaseResult uint8
 
@@ -43,7 +49,7 @@ const (
 	LeaseDenied
 	// LeasePending means that the shard is still registering the prefix. A later read gets the lease.
 	LeasePending
-	// LeaseKeyHasTTL means that the key has a TTL. Such keys are never leased.
+	// LeaseKeyHasTTL means that the key expires within two seconds.
 	LeaseKeyHasTTL
 	// LeaseKeyWritten means that a write of the key was waiting or in flight.
 	LeaseKeyWritten
@@ -111,7 +117,9 @@ func (c *Client) planLease(one *call, key string) {
 
 // noteLease records what came of a read that a node has answered.
 func (c *Client) noteLease(one *call) {
-	if one.leasePrefix != nil {
+	withdrawn := one.used&optLeaseIfPresent != 0 && !one.answer.GetFound() &&
+		one.answer.GetLeaseResult() == kvv1.LeaseResult_LEASE_RESULT_UNSPECIFIED
+	if one.leasePrefix != nil && !withdrawn {
 		one.leaseResult = leaseResultOf(one.answer.GetLeaseResult())
 		one.leasePrefix.Answered(one.answer.GetLeaseResult(), c.now())
 	}
@@ -129,7 +137,7 @@ func (n *conn) handleLeaseNotices(notices []*kvv1.LeaseNotice) {
 	for _, notice := range notices {
 		if key := string(notice.GetRevokedKey()); key != "" {
 			hits := c.cache.Revoke(key)
-			if prefix := c.leases.policy.Of(key); prefix != nil {
+			if prefix := c.leases.policy.Of(key); prefix != nil && !notice.GetExpiring() {
 				prefix.Revoked(hits)
 			}
 		}

@@ -58,6 +58,7 @@ type config struct {
 	dialOptions        []grpc.DialOption
 	accessToken        string
 	cacheBytes         int64
+	cacheMaxAge        time.Duration
 	leases             bool
 	leasePrefixes      []string
 	tracer             Tracer // nil: none
@@ -67,6 +68,7 @@ func newConfig(opts []Option) (config, error) {
 	cfg := config{
 		timeout:            DefaultTimeout,
 		unreachableTimeout: DefaultUnreachableTimeout,
+		cacheMaxAge:        DefaultCacheMaxAge,
 		logger:             slog.New(slog.DiscardHandler),
 		clock:              clock.NewSystem(),
 		random:             rand.Reader,
@@ -83,6 +85,9 @@ func newConfig(opts []Option) (config, error) {
 	}
 	if cfg.cacheBytes < 0 {
 		return cfg, invalid("open", "", "the cache size must not be negative, got %d bytes", cfg.cacheBytes)
+	}
+	if cfg.cacheMaxAge <= 0 {
+		return cfg, invalid("open", "", "the maximum age of cache entries must be positive, not %v", cfg.cacheMaxAge)
 	}
 	if !cfg.leases {
 		return cfg, nil
@@ -171,6 +176,13 @@ func WithDialer(dial func(ctx context.Context, address string) (net.Conn, error)
 // once. The cache does not weaken any consistency level; see the package documentation and
 // [WithLeases].
 func WithCache(bytes int64) Option { return func(c *config) { c.cacheBytes = bytes } }
+
+// DefaultCacheMaxAge is the default of [WithCacheMaxAge].
+const DefaultCacheMaxAge = 10 * time.Second
+
+// WithCacheMaxAge limits how long the cache serves an entry to [InSession], [AtLeast] and [Any] reads
+// before it asks a node again. It applies neither to leased entries nor to reads with [BoundedStale].
+func WithCacheMaxAge(d time.Duration) Option { return func(c *config) { c.cacheMaxAge = d } }
 
 // WithDialOptions adds gRPC dial options, which are applied after the client's own.
 func WithDialOptions(opts ...grpc.DialOption) Option {

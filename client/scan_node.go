@@ -104,7 +104,7 @@ func (src *scanSource) nodeRequest() *kvv1.NodeScanRequest {
 		From: []byte(s.keys.from), To: []byte(s.keys.to), After: src.lastKey, Reverse: s.reverse,
 		Limit: src.limitStream(s.remaining()), KeysOnly: s.keysOnly || src.withoutValues, CountOnly: s.count,
 		Separator: []byte(s.tree.separator), PrefixLength: uint32(s.tree.prefixLen),
-		Level: s.level, MaxAgeUs: s.maxAge, ForDelete: s.verb == verbDeleteRange, AnyType: s.anyType(),
+		Level: s.wireLevel(&s.client.topology), MaxAgeUs: s.maxAge, ForDelete: s.verb == verbDeleteRange, AnyType: s.anyType(),
 	}
 	for _, arc := range src.slots {
 		req.Slots = append(req.Slots, &kvv1.Arc{From: uint32(arc.From), To: uint32(arc.To)})

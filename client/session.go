@@ -114,9 +114,20 @@ func (c *call) setMinVersion(problem *Error) {
 		c.fail(&own)
 		return
 	}
-	if c.level == kvv1.ReadLevel_READ_LEVEL_SESSION {
+	if c.hasMinVersions() {
 		c.minVersion = c.minVersionAt(shardmap.SlotOf(c.key))
 	}
+}
+
+func (p *params) hasMinVersions() bool { return p.inSession || p.token != nil }
+
+// wireLevel returns the level that nodes are asked for. Older ones would ignore the session of a read
+// with a staleness bound, so they get a linearizable read, which meets both requirements.
+func (p *params) wireLevel(t *topology) kvv1.ReadLevel {
+	if p.level == kvv1.ReadLevel_READ_LEVEL_BOUNDED_STALE && p.hasMinVersions() && t.level() < shardmap.BoundedSessionLevel {
+		return kvv1.ReadLevel_READ_LEVEL_LINEARIZABLE
+	}
+	return p.level
 }
 
 // minVersionAt is the version of a slot that a read at level Session must reflect.

@@ -34,7 +34,7 @@ func (g *Group) Leases() *lease.Table {
 }
 
 func (g *Group) newLeaseTable() *lease.Table {
-	return lease.NewTable(lease.Options{Shard: g.shard, Now: g.store.opts.Clock.Mono, ProposePrefixes: func() {
+	return lease.NewTable(lease.Options{Shard: g.shard, Now: g.store.opts.Clock.Mono, ShardTime: g.shardNow, ProposePrefixes: func() {
 		g.Propose(&replica.Write{
 			Ops: []state.Op{state.LeasePrefixesOp(nil)}, Deadline: time.Now().Add(prefixesTimeout),
 			Done: func([]state.Result, uint64, error) {}, // the table asks again if it is lost

@@ -108,7 +108,8 @@ func (r *nodeRead) isNewEnough(sh *share) bool {
 		return g.applied.Load().version >= r.minVersion(sh.arc)
 	case replica.BoundedStale:
 		known := g.readIndex.Load()
-		return known != nil && g.store.opts.Clock.Boot()-known.at <= r.spec.MaxAge && g.servesAt(known.index)
+		recent := known != nil && g.store.opts.Clock.Boot()-known.at <= r.spec.MaxAge && g.servesAt(known.index)
+		return recent && g.applied.Load().version >= r.minVersion(sh.arc)
 	}
 	return false
 }

@@ -138,7 +138,7 @@ func (g *Group) read(c *readCall) {
 		})
 		g.run(g.reached()) // it may have been applied meanwhile
 	case replica.BoundedStale:
-		if known := g.readIndex.Load(); known != nil {
+		if known := g.readIndex.Load(); known != nil && c.MinVersion <= g.applied.Load().version {
 			if c.age = g.store.opts.Clock.Boot() - known.at; c.age <= c.MaxAge {
 				g.release(known.index, []*readCall{c})
 				return

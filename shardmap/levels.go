@@ -63,6 +63,8 @@ const (
 	FullDiskLevel = 5
 	// SharedLocksLevel is needed for transactions to share locks and to reserve keys.
 	SharedLocksLevel = 5
+	// BoundedSessionLevel is needed for replicas to check a version together with a staleness bound.
+	BoundedSessionLevel = 5
 	// NewestLevel is the highest that this build knows.
 	NewestLevel = 5
 )

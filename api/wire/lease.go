@@ -42,3 +42,7 @@ func CheckLeasePrefixes(prefixes []string) error {
 	}
 	return nil
 }
+
+// LeaseExpiryMargin is how long before its expiration a key stops being leased. It covers a holder
+// that misses the revocation, and a jump of shard time by half a second.
+const LeaseExpiryMargin = 2 * time.Second

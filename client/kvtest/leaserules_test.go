@@ -205,7 +205,7 @@ func TestTracesAndStatsReportLeases(t *testing.T) {
 		read(0, client.LeaseNotRequested, "other")
 		read(0, client.LeaseGranted, leasedKey, "config/b")
 		read(2, client.LeaseGranted, leasedKey, "config/b", "other")
-		writeLeasedKey(t, writer, "v", client.WithTTL(time.Hour))
+		writeLeasedKey(t, writer, "v", client.WithTTL(time.Second))
 		read(1, client.LeaseKeyHasTTL, leasedKey, "config/b")
 
 		got, want := c.Stats(), client.Stats{}.LeaseResults

@@ -118,3 +118,36 @@ func TestAFrequentlyWrittenKeyDoesNotCostOtherKeysTheirLeases(t *testing.T) {
 		}
 	})
 }
+
+func TestKeysWithATTLAreLeasedUntilTheyExpire(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := kvtest.NewServer(t, kvtest.WithShards(1))
+		c := openHolder(t, s)
+		for range 20 { // expirations without a hit must not make leases look useless
+			writeLeasedKey(t, c, "v", client.WithTTL(3*time.Second))
+			readLeasedKey(t, c, "v", client.ServedByLeader, client.LeaseGranted)
+			time.Sleep(3 * time.Second)
+		}
+		writeLeasedKey(t, c, "v", client.WithTTL(time.Minute))
+		readLeasedKey(t, c, "v", client.ServedByLeader, client.LeaseGranted)
+		for range 57 {
+			time.Sleep(time.Second)
+			readLeasedKey(t, c, "v", client.ServedByLease, client.LeaseGranted)
+		}
+		if item, err := c.Get(t.Context(), leasedKey, client.Any()); err != nil || item.Served.By != client.ServedByCache {
+			t.Errorf("a leased entry has aged: %+v, %v", item, err)
+		}
+		time.Sleep(3 * time.Second)
+		for range 2 {
+			item, err := c.Get(t.Context(), leasedKey, client.LeaseIfPresent())
+			if !errors.Is(err, client.ErrNotFound) || item.Served.Lease != client.LeaseNotRequested {
+				t.Errorf("after the TTL: %+v, %v", item, err)
+			}
+		}
+		for _, key := range []string{"config/x", "config/y"} {
+			if item, err := c.Get(t.Context(), key); item.Served.Lease != client.LeaseGranted {
+				t.Errorf("%s: %+v, %v", key, item, err)
+			}
+		}
+	})
+}

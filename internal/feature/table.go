@@ -55,6 +55,7 @@ var (
 
 // The features of cluster version 5.
 var (
-	SharedLocks = row(shardmap.SharedLocksLevel, "shared locks and reservations in transactions", "develop/transactions.md")
-	FullDisks   = row(shardmap.FullDiskLevel, "moving jobs while disk space is low", "operate/disk.md")
+	SharedLocks     = row(shardmap.SharedLocksLevel, "shared locks and reservations in transactions", "develop/transactions.md")
+	BoundedSessions = row(shardmap.BoundedSessionLevel, "local reads with both a session and a staleness bound", "develop/cache.md#choose-a-level")
+	FullDisks       = row(shardmap.FullDiskLevel, "moving jobs while disk space is low", "operate/disk.md")
 )

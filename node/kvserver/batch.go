@@ -134,7 +134,7 @@ func (s *Server) read(t *shardBatch, class *readClass, in requestBatch) {
 			b.read.Commands[i] = op.Value
 		}
 		if op.WantLease && in.leases != nil {
-			b.claims = append(b.claims, leaseClaim{in.leases.claim(t.group, class.spec, op.Key), i})
+			b.claims = append(b.claims, leaseClaim{in.leases.claim(t.group, class.spec, op.Key), i, op.LeaseIfPresent})
 		}
 	}
 	b.read.AllowLease = len(b.claims) == 0 // LL6: granting a cache lease needs a round

@@ -182,7 +182,8 @@ func (l *streamLeases) claim(group Group, spec replica.ReadSpec, key []byte) lea
 // leaseClaim is the claim of one operation of a read batch.
 type leaseClaim struct {
 	lease.Claim
-	op int
+	op        int
+	ifPresent bool
 }
 
 // settleClaims adds the leases to the answers. values is nil if the read has failed.
@@ -192,6 +193,10 @@ func (b *readBatch) settleClaims(values []replica.Value) {
 		a := &b.answers[c.op]
 		if a.Error == nil && a.Collection == nil {
 			v = &values[c.op]
+		}
+		if c.ifPresent && v != nil && !v.Found {
+			c.Settle(nil) // this withdraws the claim
+			continue
 		}
 		a.LeaseResult, a.LeaseShard, a.LeaseId = c.Settle(v)
 		b.server.leaseCounters.results[a.LeaseResult].Add(1)

@@ -30,7 +30,7 @@ func withLeases(t *testing.T, change func(*Options), test func(*env)) {
 		}
 	}, func(e *env) {
 		g, prefixes := e.upper, []string{"f"}
-		table := lease.NewTable(lease.Options{Shard: upper.Shard, Now: e.opts.Clock.Mono, ProposePrefixes: func() {}})
+		table := lease.NewTable(lease.Options{Shard: upper.Shard, Now: e.opts.Clock.Mono, ShardTime: e.opts.Clock.WallMicros, ProposePrefixes: func() {}})
 		table.Open(prefixes)
 		var log sync.Mutex
 		propose := func(w *replica.Write) {

@@ -125,7 +125,7 @@ func readSpec(level kvv1.ReadLevel, minVersion, maxAgeMicros uint64, anyReplica 
 	case kvv1.ReadLevel_READ_LEVEL_SESSION:
 		return replica.ReadSpec{Level: replica.Session, MinVersion: minVersion}
 	case kvv1.ReadLevel_READ_LEVEL_BOUNDED_STALE:
-		return replica.ReadSpec{Level: replica.BoundedStale, MaxAge: time.Duration(maxAgeMicros) * time.Microsecond}
+		return replica.ReadSpec{Level: replica.BoundedStale, MinVersion: minVersion, MaxAge: time.Duration(maxAgeMicros) * time.Microsecond}
 	case kvv1.ReadLevel_READ_LEVEL_ANY:
 		return replica.ReadSpec{Level: replica.Any}
 	}

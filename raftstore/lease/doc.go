@@ -12,7 +12,7 @@
 //   - CL1: a key is leased only under a prefix that the shard has applied. A prefix is removed only
 //     when no lease of this leadership or an earlier one can depend on it.
 //   - CL2: a callback is registered before its key is read, and never while a write of the key is in
-//     flight. Keys with a TTL are not leased, since they expire without a write.
+//     flight.
 //   - CL3: a lease is extended before a ReadIndex round, and the client is told only after that round.
 //     An expired lease is never valid again.
 //   - CL4: a write is proposed only when its keys have no callbacks. A callback that was granted ends
@@ -22,6 +22,7 @@
 //   - CL7, in the client: a lease counts from when its request was sent, and an acknowledged
 //     revocation also covers the answers that are still on their way.
 //   - CL8: slots leave a shard only while it has no prefixes.
+//   - CL9: no lease is extended beyond the expiration time of a key that it may still cover.
 //
 // # Locks
 //

@@ -226,7 +226,7 @@ func (t *Table) unreserve(k *key) {
 }
 
 // guardedKeys yields the keys under a leased prefix that an operation may write. A sweep writes none
-// of interest, because it only removes keys with a TTL. A transaction over several slots passes
+// of interest, because those were revoked in advance (CL9). A transaction over several slots passes
 // the gate when it prepares; from then on its locks keep reads, and so new leases, waiting.
 func (t *Table) guardedKeys(op *state.Op) iter.Seq[[]byte] {
 	return func(yield func([]byte) bool) {

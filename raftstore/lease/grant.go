@@ -5,6 +5,7 @@ import (
 	"time"
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
+	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/raftstore/replica"
 )
 
@@ -43,6 +44,7 @@ func (t *Table) register(h *Holder, wanted string, name []byte, now time.Duratio
 	if !granting {
 		return nil, t.want(wanted)
 	}
+	t.revokeExpiring(now)
 	l := t.leases[h]
 	if !t.live(l, now) {
 		l = nil
@@ -109,12 +111,13 @@ func (c Claim) Settle(v *replica.Value) (result kvv1.LeaseResult, shard, id uint
 	switch {
 	case t.Closed() || v == nil || v.WrongShard:
 		result = kvv1.LeaseResult_LEASE_RESULT_SHARD_CHANGING
-	case v.Expires != 0:
+	case t.expiresWithin(v.Expires, wire.LeaseExpiryMargin):
 		result = kvv1.LeaseResult_LEASE_RESULT_TTL
 	case cb.removed || cb.revoked:
 		result = kvv1.LeaseResult_LEASE_RESULT_WRITTEN
 	default:
 		cb.granted = true
+		t.expiring.add(cb.key, v.Expires)
 		return kvv1.LeaseResult_LEASE_RESULT_GRANTED, uint64(t.opts.Shard), cb.lease.id
 	}
 	if !cb.granted { // otherwise the holder relies on it for another read

@@ -53,7 +53,10 @@ func established(t reporter) *shard {
 
 // elect begins a new leadership.
 func (s *shard) elect() {
-	s.Table = NewTable(Options{Shard: 2, Now: func() time.Duration { return s.now }, ProposePrefixes: func() { s.proposals++ }})
+	s.Table = NewTable(Options{
+		Shard: 2, Now: func() time.Duration { return s.now }, ProposePrefixes: func() { s.proposals++ },
+		ShardTime: func() uint64 { return uint64(s.now.Microseconds()) },
+	})
 	s.Open(s.stored)
 }
 

@@ -77,6 +77,7 @@ type Renewal struct{ lease *lease }
 // renewal's shard and, if that succeeds, calls Confirm.
 func (h *Holder) Renew(id uint64) (r Renewal, ok bool) {
 	h.withLease(id, func(l *lease, now time.Duration) {
+		l.table.revokeExpiring(now)
 		if l.ending || h.penalized(l, now) || l.renewed != 0 && now-l.renewed < minRenewInterval {
 			return
 		}

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
+	"github.com/ringfort/ringfort/api/wire"
 )
 
 // revocation is a notice that the holder has not acknowledged yet.
@@ -43,6 +44,7 @@ func (l *lease) send(c *callback, now time.Duration) {
 	notice.Sequence, notice.Ended = l.sequence, c == nil
 	if c != nil {
 		notice.RevokedKey = []byte(c.key.name)
+		notice.Expiring = l.table.expiresWithin(c.key.expires, wire.LeaseExpiryMargin)
 	}
 	l.holder.registry.revocations.Add(1)
 	l.holder.sink(notice)

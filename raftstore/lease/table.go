@@ -25,6 +25,8 @@ type Options struct {
 	Shard shardmap.ShardID
 	// Now reads the node's monotonic clock.
 	Now func() time.Duration
+	// ShardTime returns the time by which keys expire, in microseconds. It must not block.
+	ShardTime func() uint64
 	// ProposePrefixes submits an OpLeasePrefixes to the shard without waiting for it. Admit fills in
 	// its contents. If the operation is lost, it is asked for again.
 	ProposePrefixes func()
@@ -37,11 +39,12 @@ type Table struct {
 	active   atomic.Bool   // guarded is not empty; otherwise writes skip the lock
 	closed   chan struct{}
 
-	mu     sync.Mutex
-	opened bool
-	leases map[*Holder]*lease
-	keys   map[string]*key
-	quiet  map[*key]struct{} // keys that are reserved for a blocked write
+	mu       sync.Mutex
+	opened   bool
+	leases   map[*Holder]*lease
+	keys     map[string]*key
+	quiet    map[*key]struct{} // keys that are reserved for a blocked write
+	expiring expiryQueue
 	prefixes
 	inFlight
 }
@@ -69,6 +72,8 @@ type key struct {
 	revoked    int           // how many of the callbacks
 	cleared    chan struct{} // closed when revoked drops to zero
 	quietUntil time.Duration // no callbacks are added before this, unless a write is admitted
+	expires    uint64        // in shard time; 0 unless it is in the table's expiryQueue
+	position   int           // in that queue
 }
 
 // callback is the promise to tell one holder before one key is written.
@@ -130,6 +135,7 @@ func (t *Table) Tick() {
 	}
 	t.mu.Lock()
 	now := t.opts.Now()
+	t.revokeExpiring(now)
 	for _, l := range t.leases {
 		if t.live(l, now) {
 			l.checkOverdue(now)
@@ -183,6 +189,9 @@ func (t *Table) remove(c *callback) {
 	k.callbacks[c.index].index = c.index
 	k.callbacks[last] = nil
 	k.callbacks = k.callbacks[:last]
+	if last == 0 {
+		t.expiring.remove(k)
+	}
 	delete(c.lease.callbacks, k)
 	c.lease.holder.refund(k.name)
 	if c.revoked {

@@ -11,7 +11,7 @@ type NodeReadSpec struct {
 	ReadSpec
 	// Slots are sorted and disjoint.
 	Slots []shardmap.Arc
-	// MinVersions, for a Session read, are sorted and disjoint. A shard must have reached all that
+	// MinVersions, for a Session or BoundedStale read, are sorted and disjoint. A shard must have reached all that
 	// overlap its slots.
 	MinVersions []ArcVersion
 }

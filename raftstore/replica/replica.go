@@ -72,7 +72,7 @@ type ReadSpec struct {
 	Level ReadLevel
 	// MinVersion is the shard version that a Session read waits for. One that the
 	// shard has not given out is not waited for for ever: the answer's shard version
-	// is then below it.
+	// is then below it. A BoundedStale read that finds a lower version asks for a read index.
 	MinVersion uint64
 	// MaxAge bounds a BoundedStale read, on a clock that goes on while the machine is
 	// suspended (R4). It reads as if linearizable when that is shorter than the way to

@@ -77,10 +77,10 @@ var leases = []Mutant{
 		Bug:  "A put between the read and the registration finds no holder, and the old value is leased (CL2).",
 		Edits: []Edit{{
 			File: "node/kvserver/batch.go",
-			Old:  "b.claims = append(b.claims, leaseClaim{in.leases.claim(t.group, class.spec, op.Key), i})",
+			Old:  "b.claims = append(b.claims, leaseClaim{in.leases.claim(t.group, class.spec, op.Key), i, op.LeaseIfPresent})",
 			New: `done, group, spec := b.read.Done, t.group, class.spec
 			b.read.Done = func(values []replica.Value, version uint64, err error) {
-				b.claims = append(b.claims, leaseClaim{in.leases.claim(group, spec, op.Key), i})
+				b.claims = append(b.claims, leaseClaim{in.leases.claim(group, spec, op.Key), i, op.LeaseIfPresent})
 				done(values, version, err)
 			}`,
 		}},
@@ -102,12 +102,18 @@ var leases = []Mutant{
 	},
 	{
 		Name: "lease-on-a-key-with-a-ttl",
-		Bug:  "A key with a TTL is leased, and expires without passing the gate (CL2).",
+		Bug:  "A key is leased just before it expires (CL9).",
 		Edits: []Edit{{
 			File: "raftstore/lease/grant.go",
-			Old:  "case v.Expires != 0:",
-			New:  "case false:",
+			Old:  "case t.expiresWithin(v.Expires, wire.LeaseExpiryMargin):",
+			New:  "case wire.LeaseExpiryMargin == 0:",
 		}},
+		Suite: []string{"lease-table"},
+	},
+	{
+		Name:  "lease-outlasts-its-key",
+		Bug:   "A lease is extended although a late revocation would outlast a key's TTL (CL9).",
+		Edits: []Edit{{File: "raftstore/lease/expiry.go", Old: "if t.expiresWithin(k.expires, revocationTime) {", New: "if false {"}},
 		Suite: []string{"lease-table"},
 	},
 	{

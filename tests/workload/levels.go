@@ -48,6 +48,9 @@ func (k *worker) levelRead(key string) {
 	case 0:
 		op.Level, op.Session = history.InSession, k.id
 		opts = append(opts, client.InSession(k.session))
+		if k.rng.IntN(2) == 0 { // a bound must not weaken the session
+			opts = append(opts, client.BoundedStale(maxBound))
+		}
 	case 1:
 		op.Level, op.Bound = history.Bounded, time.Millisecond+time.Duration(k.rng.Int64N(int64(maxBound)))
 		opts = append(opts, client.BoundedStale(op.Bound))

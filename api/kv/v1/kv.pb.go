@@ -45,7 +45,7 @@ const (
 	LeaseResult_LEASE_RESULT_DENIED LeaseResult = 3
 	// The shard is registering the prefix, or the previous lease is being returned.
 	LeaseResult_LEASE_RESULT_PENDING LeaseResult = 4
-	// The key has a TTL.
+	// The key expires within two seconds. Nodes before 0.5.0 lease no key with a TTL.
 	LeaseResult_LEASE_RESULT_TTL LeaseResult = 5
 	// A write of the key is waiting or in flight.
 	LeaseResult_LEASE_RESULT_WRITTEN LeaseResult = 6
@@ -1048,7 +1048,9 @@ type LeaseNotice struct {
 	// The lease must never be used again.
 	Ended bool `protobuf:"varint,5,opt,name=ended,proto3" json:"ended,omitempty"`
 	// The token of a renewal. The lease is valid for one second from when that was sent.
-	Renewed       uint64 `protobuf:"varint,6,opt,name=renewed,proto3" json:"renewed,omitempty"`
+	Renewed uint64 `protobuf:"varint,6,opt,name=renewed,proto3" json:"renewed,omitempty"`
+	// The key is revoked because it is about to expire, so no writer has to be waiting.
+	Expiring      bool `protobuf:"varint,7,opt,name=expiring,proto3" json:"expiring,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1123,6 +1125,13 @@ func (x *LeaseNotice) GetRenewed() uint64 {
 		return x.Renewed
 	}
 	return 0
+}
+
+func (x *LeaseNotice) GetExpiring() bool {
+	if x != nil {
+		return x.Expiring
+	}
+	return false
 }
 
 type ClientHello struct {
@@ -1577,7 +1586,8 @@ type Operation struct {
 	KeysOnly bool `protobuf:"varint,19,opt,name=keys_only,json=keysOnly,proto3" json:"keys_only,omitempty"`
 	// A get whose value still has this version is answered with not_modified.
 	IfNotVersion uint64 `protobuf:"varint,20,opt,name=if_not_version,json=ifNotVersion,proto3" json:"if_not_version,omitempty"`
-	// Of a session read: the shard version it must reflect.
+	// Of a session read: the shard version it must reflect. From cluster version 5, a bounded-stale
+	// read or scan can have one too.
 	MinVersion uint64 `protobuf:"varint,21,opt,name=min_version,json=minVersion,proto3" json:"min_version,omitempty"`
 	// Of a bounded-stale read.
 	MaxAgeUs uint64 `protobuf:"varint,22,opt,name=max_age_us,json=maxAgeUs,proto3" json:"max_age_us,omitempty"`
@@ -1595,9 +1605,11 @@ type Operation struct {
 	Owner []byte `protobuf:"bytes,27,opt,name=owner,proto3" json:"owner,omitempty"`
 	// A get of a collection succeeds instead of failing with WRONG_TYPE, as it does with keys_only.
 	// The answer then has collection, and an opaque value.
-	AnyType       bool `protobuf:"varint,28,opt,name=any_type,json=anyType,proto3" json:"any_type,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	AnyType bool `protobuf:"varint,28,opt,name=any_type,json=anyType,proto3" json:"any_type,omitempty"`
+	// With want_lease: no lease is wanted if the key is absent. An older node ignores this.
+	LeaseIfPresent bool `protobuf:"varint,41,opt,name=lease_if_present,json=leaseIfPresent,proto3" json:"lease_if_present,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *Operation) Reset() {
@@ -1822,6 +1834,13 @@ func (x *Operation) GetOwner() []byte {
 func (x *Operation) GetAnyType() bool {
 	if x != nil {
 		return x.AnyType
+	}
+	return false
+}
+
+func (x *Operation) GetLeaseIfPresent() bool {
+	if x != nil {
+		return x.LeaseIfPresent
 	}
 	return false
 }
@@ -5243,7 +5262,7 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\"\n" +
 	"\facknowledged\x18\x02 \x01(\x04R\facknowledged\x12\x14\n" +
 	"\x05renew\x18\x03 \x01(\x04R\x05renew\x12\x18\n" +
-	"\arelease\x18\x04 \x01(\bR\arelease\"\xa0\x01\n" +
+	"\arelease\x18\x04 \x01(\bR\arelease\"\xbc\x01\n" +
 	"\vLeaseNotice\x12\x14\n" +
 	"\x05shard\x18\x01 \x01(\x04R\x05shard\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\x04R\x02id\x12\x1a\n" +
@@ -5251,7 +5270,8 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\vrevoked_key\x18\x04 \x01(\fR\n" +
 	"revokedKey\x12\x14\n" +
 	"\x05ended\x18\x05 \x01(\bR\x05ended\x12\x18\n" +
-	"\arenewed\x18\x06 \x01(\x04R\arenewed\"\x81\x02\n" +
+	"\arenewed\x18\x06 \x01(\x04R\arenewed\x12\x1a\n" +
+	"\bexpiring\x18\a \x01(\bR\bexpiring\"\x81\x02\n" +
 	"\vClientHello\x12\x16\n" +
 	"\x06format\x18\x01 \x01(\rR\x06format\x12\x1d\n" +
 	"\n" +
@@ -5289,7 +5309,7 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\n" +
 	"Collection\x12)\n" +
 	"\x04type\x18\x01 \x01(\x0e2\x15.kv.v1.CollectionTypeR\x04type\x12\x1a\n" +
-	"\belements\x18\x02 \x01(\x04R\belements\"\xdb\x06\n" +
+	"\belements\x18\x02 \x01(\x04R\belements\"\x85\a\n" +
 	"\tOperation\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12(\n" +
 	"\x04kind\x18\x02 \x01(\x0e2\x14.kv.v1.OperationKindR\x04kind\x12\x10\n" +
@@ -5328,7 +5348,8 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"want_lease\x18\x19 \x01(\bR\twantLease\x12\x18\n" +
 	"\aexplain\x18\x1a \x01(\bR\aexplain\x12\x14\n" +
 	"\x05owner\x18\x1b \x01(\fR\x05owner\x12\x19\n" +
-	"\bany_type\x18\x1c \x01(\bR\aanyTypeJ\x04\b\x1d\x10)\"\xdd\x01\n" +
+	"\bany_type\x18\x1c \x01(\bR\aanyType\x12(\n" +
+	"\x10lease_if_present\x18) \x01(\bR\x0eleaseIfPresentJ\x04\b\x1d\x10)\"\xdd\x01\n" +
 	"\x03Txn\x12*\n" +
 	"\bcompares\x18\x01 \x03(\v2\x0e.kv.v1.CompareR\bcompares\x12\x1f\n" +
 	"\x04then\x18\x02 \x03(\v2\v.kv.v1.LeafR\x04then\x12)\n" +

@@ -11,6 +11,8 @@
 //     version, and keeps reads that are under way from bringing it back.
 //   - C3: a State is as fresh as the moment at which its request was sent, less the answer's
 //     age. Of two States the newer one is also as fresh as the other.
+//   - C4: no State is served for longer than a maximum age, unless it is leased.
+//   - C5: a refusal that contradicts a State removes it, and reads that are under way do not bring it back.
 //
 // A read level is then a comparison: Session of V with the token, BoundedStale of the age
 // with its bound. Neither depends on hearing of other clients' writes. Linearizable does: it is
@@ -80,6 +82,7 @@ type State struct {
 
 	ShardVersion uint64        // the V of the rules
 	Fresh        time.Duration // by the boot clock: every write acknowledged by then is included
+	Fetched      time.Duration // by the boot clock: when a node was asked, which may have lagged
 	Arc          shardmap.Arc  // of the shard
 	Node         string        // that answered
 	Lease        *Lease        // nil for none
@@ -88,8 +91,8 @@ type State struct {
 // Query is what a read asks for.
 type Query struct {
 	Level      kvv1.ReadLevel
-	MinVersion uint64        // of Session: the version that the answer must reflect
-	MaxAge     time.Duration // of BoundedStale
+	MinVersion uint64        // the version that the answer must reflect
+	MaxAge     time.Duration // counts from Fresh for BoundedStale, and otherwise from Fetched
 	Replicas   uint8         // the client's choice of replicas: 0 is the leader
 	// ExpectsLease says that a linearizable read is likely to get a lease, under which the reads that
 	// wait for it can be served.
@@ -111,6 +114,7 @@ type pendingReads struct {
 	count       int
 	minVersion  uint64 // States below it are not taken in (C2)
 	revocations int    // since the first of them began
+	refutations int    // likewise
 	shared      []*sharedRead
 }
 
@@ -160,6 +164,7 @@ type Read struct {
 	own         *sharedRead // that others may wait for
 	validate    bool        // State may be served if nothing has changed
 	revocations int         // of the key, when the read began
+	refutations int         // likewise
 }
 
 // Begin begins a read. If it is no Hit, its caller asks a node, and ends it once.
@@ -180,7 +185,7 @@ func (c *Cache) Begin(key string, q Query, share bool) (r Read, wait <-chan stru
 	r.validate = e != nil && q.Level == kvv1.ReadLevel_READ_LEVEL_LINEARIZABLE
 	// A linearizable read must not take the answer to a request that was sent before it
 	// came. So it waits only while there is no State whose version it can ask about, or for a lease.
-	if wait = r.register(c, key, q, share && (!r.validate || q.ExpectsLease && r.State.Expires == 0)); wait != nil {
+	if wait = r.register(c, key, q, share && (!r.validate || q.ExpectsLease && c.canBeLeased(&r.State))); wait != nil {
 		return Read{}, wait
 	}
 	if !r.validate { // otherwise the answer tells
@@ -212,7 +217,7 @@ func (r *Read) register(c *Cache, key string, q Query, share bool) (wait <-chan 
 		p.shared = append(p.shared, r.own)
 	}
 	p.count++
-	r.cache, r.key, r.revocations = c, key, p.revocations
+	r.cache, r.key, r.revocations, r.refutations = c, key, p.revocations, p.refutations
 	return nil
 }
 
@@ -222,15 +227,13 @@ func (c *Cache) serves(s *State, q *Query) bool {
 	if q.Level == kvv1.ReadLevel_READ_LEVEL_LINEARIZABLE || s.Expires != 0 && c.shardTime() >= s.Expires {
 		return false
 	}
-	switch q.Level {
-	case kvv1.ReadLevel_READ_LEVEL_ANY:
-		return true
-	case kvv1.ReadLevel_READ_LEVEL_SESSION:
-		return s.ShardVersion >= q.MinVersion
-	case kvv1.ReadLevel_READ_LEVEL_BOUNDED_STALE:
+	if s.ShardVersion < q.MinVersion {
+		return false
+	}
+	if q.Level == kvv1.ReadLevel_READ_LEVEL_BOUNDED_STALE {
 		return s.Fresh != NeverFresh && c.boot()-s.Fresh <= q.MaxAge
 	}
-	return false
+	return c.boot()-s.Fetched <= q.MaxAge || c.isLeased(s)
 }
 
 // End takes in what a node has answered; nil for no answer. It does nothing after a Hit.
@@ -250,7 +253,8 @@ func (r *Read) End(answer *State) {
 		if p.revocations != r.revocations { // a revocation may have overtaken the grant (CL7)
 			state.Lease = nil
 		}
-		if state.ShardVersion >= p.minVersion && (state.ShardVersion > 0 || state.Lease != nil) {
+		refuted := p.refutations != r.refutations && state.Lease == nil
+		if !refuted && state.ShardVersion >= p.minVersion && (state.ShardVersion > 0 || state.Lease != nil) {
 			r.cache.put(s, r.key, state)
 		}
 	}
@@ -318,6 +322,19 @@ func (c *Cache) Wrote(key string, version uint64, now *State) {
 		state := *now
 		state.Value = bytes.Clone(state.Value)
 		c.put(s, key, state)
+	}
+}
+
+// Refute is rule C5. A leased State stays, because it cannot be wrong.
+func (c *Cache) Refute(key string) {
+	s := c.stripe(key)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if p := s.pending[key]; p != nil {
+		p.refutations++
+	}
+	if e := c.lookup(key); e != nil && !c.isLeased(e.state.Load()) {
+		c.remove(s, e)
 	}
 }
 

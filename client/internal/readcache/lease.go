@@ -4,6 +4,8 @@ import (
 	"math"
 	"sync/atomic"
 	"time"
+
+	"github.com/ringfort/ringfort/api/wire"
 )
 
 // MaxCountedHits is the most hits that Revoke reports.
@@ -44,6 +46,12 @@ func (l *Lease) Ended() bool { return l.until.Load() == ended }
 // TakeUsed reports whether the lease has served a read since the last call.
 func (l *Lease) TakeUsed() bool { return l.used.Swap(false) }
 
+func (c *Cache) isLeased(s *State) bool { return s.Lease != nil && c.boot() < s.Lease.Until() }
+
+func (c *Cache) canBeLeased(s *State) bool {
+	return s.Expires == 0 || s.Expires > c.shardTime()+uint64(wire.LeaseExpiryMargin.Microseconds())
+}
+
 // Leased returns the state of a key if a lease guarantees that it is current, and counts a hit.
 func (c *Cache) Leased(key string) *State {
 	e := c.lookup(key)
@@ -53,7 +61,7 @@ func (c *Cache) Leased(key string) *State {
 	// The read takes effect when the state is loaded, or at the entry's eviction if that came first.
 	// The clock is read afterwards, so a pause in between can only turn a hit into a miss.
 	state := e.state.Load()
-	if state.Lease == nil || c.boot() >= state.Lease.Until() {
+	if !c.isLeased(state) {
 		return nil
 	}
 	if !state.Lease.used.Load() {

@@ -115,3 +115,13 @@ func TestALeaseHitDoesNotAllocate(t *testing.T) {
 		t.Errorf("%v allocations per hit, in %d hits", n, c.Stats().LeaseHits.Load())
 	}
 }
+
+func TestC5_AReadUnderWayDoesNotBringBackARefutedState(t *testing.T) {
+	c := New(1<<20, func() uint64 { return 0 }, func() time.Duration { return 0 })
+	read, _ := c.Begin("a", Query{}, false)
+	c.Refute("a")
+	read.End(&State{Found: true, Version: 1, ShardVersion: 1})
+	if c.lookup("a") != nil {
+		t.Error("the older answer was stored")
+	}
+}
