@@ -31,9 +31,17 @@ func (b *cacheBench) measureHits(ctx context.Context, c *contender, j job) (resu
 		return result{}, fmt.Errorf("connect: %w", err)
 	}
 	defer s.close()
+	return b.measureReads(ctx, j, func(ctx context.Context) (bool, error) {
+		_, hit, err := s.read(ctx, b.names[0])
+		return hit, err
+	})
+}
+
+func (b *cacheBench) measureReads(ctx context.Context, j job, read func(context.Context) (hit bool, err error)) (result, error) {
 	loop := func(ctx context.Context, _ int, stop *atomic.Bool) (t tally, err error) {
 		for hit := false; err == nil && !stop.Load(); t.reads++ {
-			if _, hit, err = s.read(ctx, b.names[0]); hit {
+			hit, err = read(ctx)
+			if hit {
 				t.hits++
 			}
 		}

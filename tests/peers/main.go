@@ -20,6 +20,7 @@ var commands = map[string]func(ctx context.Context, args []string) error{
 	"txn":         runTxn,
 	"prefixes":    runPrefixes,
 	"ephemeral":   runEphemeral,
+	originCommand: runOriginReader,
 	echoCommand:   runEchoServer,
 }
 

@@ -19,7 +19,7 @@ const module = "github.com/ringfort/ringfort/"
 
 // packages are those that programs of others may import.
 var packages = []string{
-	"client", "client/kvtest", "client/lock", "client/mirror", "client/kvotel", "shardmap", "cluster/local",
+	"client", "client/kvtest", "client/lock", "client/mirror", "client/readthrough", "client/kvotel", "shardmap", "cluster/local",
 	"api/kv/v1", "api/admin/v1", "api/peer/v1", "api/wire",
 }
 

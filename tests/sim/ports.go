@@ -38,6 +38,9 @@ func openPorts(c *config.Config) {
 
 // newWorkload makes one of the plan's loads.
 func (s *scenario) newWorkload(name string, workers int) (workload.Workload, error) {
+	if name == workload.ReadThrough {
+		return new(workload.Origin), nil
+	}
 	if !s.plan.Ports {
 		return workload.New(name, workers)
 	}

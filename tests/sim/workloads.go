@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"slices"
 	"sync"
@@ -64,7 +65,7 @@ func (s *scenario) startLoads(running *sync.WaitGroup, quit <-chan struct{}) err
 		if workload.IsCross(name) {
 			workers = workersPerCrossLoad
 		}
-		if name == workload.Cache {
+		if name == workload.Cache || name == workload.ReadThrough {
 			workers = followerReaders
 			if err := s.openHolders(workload.CacheHolders); err != nil {
 				return err
@@ -128,6 +129,9 @@ func (l *loads) finish(well bool, p *Plan, quiet time.Duration, report *Report) 
 		report.SpanningWrites += workload.SpanningWrites(ops, slotOf, p.Length)
 		if one.name == workload.Queues {
 			report.Queues = workload.QueueActivityOf(ops, quiet)
+		}
+		if origin, is := one.workload.(*workload.Origin); is {
+			maps.Copy(report.Traffic, origin.Counts())
 		}
 		if one.name == workload.Cache {
 			report.Cache = workload.CacheActivityOf(ops, l.holders)

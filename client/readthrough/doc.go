@@ -1,0 +1,27 @@
+// Package readthrough puts a Ringfort cluster in front of a slow origin, such as a database.
+//
+//	users, err := readthrough.New(c, readthrough.Config[User]{Prefix: "users/", TTL: time.Hour, Load: queryUser})
+//	…
+//	user, err := users.Get(ctx, "42")  // memory, then the cluster, then queryUser
+//	…
+//	err = users.Invalidate(ctx, "42") // after the database has committed a change
+//
+// The memory is the client's cache. Open the client with [client.WithCache], and either lease the prefix
+// with [client.WithLeases] or set [Config.MaxStale].
+//
+// # Guarantees
+//
+//   - RT1: while the cluster is available, one caller in all processes loads a missing key, and its
+//     result releases the others. If it dies or hangs, another takes over.
+//   - RT2: a load that began before an invalidation is never stored after it.
+//   - RT3: a Get that begins after an invalidation has returned never gets the result of a load that
+//     began before it, unless MaxStale allows that.
+//   - RT4: no caller starves if loads keep failing or keep being invalidated. After waiting for three of
+//     them, it calls the loader itself.
+//
+// # How it works
+//
+// A loader first writes a claim into the missing key, and replaces only that claim with its result.
+// Deleting the key, through any client, therefore invalidates both a value and a load in progress.
+// ADR 0056 has the reasons.
+package readthrough

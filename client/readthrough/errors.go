@@ -1,0 +1,28 @@
+package readthrough
+
+import (
+	"errors"
+	"slices"
+
+	"github.com/ringfort/ringfort/client"
+)
+
+var (
+	// ErrNotFound means that the origin has no such key. A loader returns it, and so does Get.
+	ErrNotFound = client.ErrNotFound
+	// ErrLoadTimeout means that the loader has not returned within [Config.LoadTimeout].
+	ErrLoadTimeout = errors.New("the loader has not returned within LoadTimeout")
+	// ErrLoadPanic means that the loader or Encode has panicked. The message has the stack.
+	ErrLoadPanic = errors.New("the loader has panicked")
+	// ErrBadEntry means that the cluster holds something under the prefix that this cache cannot decode.
+	ErrBadEntry = errors.New("the stored entry cannot be decoded; invalidate the key, or use another prefix")
+	// ErrClosed means that the cache was closed.
+	ErrClosed = errors.New("the cache is closed")
+)
+
+// outages are the errors that LoadIfUnavailable covers. It must not hide a mistake, such as a missing permission.
+var outages = []error{client.ErrUnavailable, client.ErrTimeout, client.ErrOverloaded, client.ErrNoSpace, client.ErrInDoubt}
+
+func isOutage(err error) bool {
+	return slices.ContainsFunc(outages, func(kind error) bool { return errors.Is(err, kind) })
+}
