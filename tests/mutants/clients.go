@@ -83,6 +83,26 @@ var clients = []Mutant{
 		Suite: []string{"client"},
 	},
 	{
+		Name: "locked-command-killed-late",
+		Bug:  "A command that ignores SIGTERM keeps running after its lock has expired.",
+		Edits: []Edit{{
+			File: "cmd/kvctl/internal/supervise/enforce.go",
+			Old:  "s.deadline - killMargin - s.grace",
+			New:  "s.deadline",
+		}},
+		Suite: []string{"supervise"},
+	},
+	{
+		Name: "update-without-guard",
+		Bug:  "Update commits the writes of a holder that has lost its lock.",
+		Edits: []Edit{{
+			File: "client/update.go",
+			Old:  "u.commitGuarded(ctx, t, u.guards)",
+			New:  "u.commitGuarded(ctx, t, nil)",
+		}},
+		Suite: []string{"lock"},
+	},
+	{
 		Name: "lock-certain-too-long",
 		Bug:  "A lock counts as held from when its renewal was answered instead of when it was sent, so two hold it, for as long as the answer took.",
 		Edits: []Edit{{
