@@ -39,7 +39,6 @@ type group struct {
 func (c *Committer) run(jobs []*Job, id queueID) {
 	g := &group{Committer: c, jobs: slices.Clone(jobs), turn: jobs[0].turn, shared: len(jobs) > 1 && !jobs[0].onlyMoves}
 	g.declineIf(func(j *Job) bool { return c.stalled.hasAny(j.shards...) || j.forbidden() }) // either may have changed while it waited
-	g.declineIf(func(j *Job) bool { return j.onlyMoves && j.gone.Load() })                   // X6
 	if len(g.jobs) == 0 {
 		return
 	}
@@ -69,6 +68,8 @@ func (g *group) attempt() (conflict bool) {
 		g.load()
 	}
 	g.declineIf((*Job).forbidden) // the shard checks only the credentials in g.ctx
+
+	g.declineIf(func(j *Job) bool { return j.onlyMoves && j.gone.Load() }) // X6
 	view := g.compute()
 	if view.Stale() {
 		g.noteHeat(view, true)
