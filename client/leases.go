@@ -27,8 +27,9 @@ func WithLeases(prefixes ...string) Option {
 	return func(c *config) { c.leases, c.leasePrefixes = true, append(c.leasePrefixes, prefixes...) }
 }
 
-// LeaseIfPresent makes Get or GetMany take no lease on an absent key. Use it if a miss is followed
-// by a write of the key, which would only have to revoke the lease again.
+// LeaseIfPresent makes Get or GetMany ask for a lease exactly if the key exists, however soon recent
+// leases were revoked. It suits a cache in front of an origin, where a miss is followed by a write, and
+// a revocation costs little beside the load that follows it.
 func LeaseIfPresent() ReadOption {
 	return paramOption(func(p *params) { p.used |= optLeaseIfPresent })
 }
@@ -108,7 +109,7 @@ func (c *Client) planLease(one *call, key string) {
 	case prefix == nil:
 	case prefix.Denied(c.now()):
 		one.leaseResult = LeaseDenied
-	case !prefix.Worthwhile(c.now()):
+	case one.used&optLeaseIfPresent == 0 && !prefix.Worthwhile(c.now()):
 		one.leaseResult = LeaseNotWorthwhile
 	default:
 		one.leasePrefix = prefix

@@ -10,21 +10,20 @@ import (
 	"github.com/ringfort/ringfort/client"
 )
 
-// After a fallback, reads wait ClusterTimeout/outageFactor, for the next ClusterTimeout*outageFactor. A lasting
-// outage then delays most reads little, while the shards that still work go on protecting the origin.
-const outageFactor = 10
-
 // Cache reads values of one type through a cluster. It is safe for concurrent use.
 type Cache[V any] struct {
-	client  *client.Client
-	cfg     Config[V]
-	flights *flights
+	client    *client.Client
+	cfg       Config[V]
+	flights   *flights
+	loading   chan struct{} // see permit
+	refreshes refreshes
+	outage    outage
 
 	usualRead, outageRead []client.ReadOption
-	outageUntil           atomic.Pointer[time.Time]
+	storeTime             atomic.Int64 // how long the latest store took
 	lastWarning           atomic.Int64 // in seconds since 1970
 
-	loads, loadErrors, stored, fallbacks atomic.Uint64
+	loads, loadErrors, discarded, fallbacks atomic.Uint64
 }
 
 // New returns a cache. It sends no request. Close the cache before its client.
@@ -41,8 +40,8 @@ func New[V any](c *client.Client, cfg Config[V]) (*Cache[V], error) {
 		return opts
 	}
 	return &Cache[V]{
-		client: c, cfg: cfg, flights: newFlights(cfg.MaxLoads),
-		usualRead: readWithin(cfg.ClusterTimeout), outageRead: readWithin(cfg.ClusterTimeout / outageFactor),
+		client: c, cfg: cfg, flights: newFlights(), loading: make(chan struct{}, cfg.MaxLoads),
+		usualRead: readWithin(cfg.ClusterTimeout), outageRead: readWithin(cfg.ClusterTimeout / outageDivisor),
 	}, nil
 }
 
@@ -73,39 +72,25 @@ func (c *Cache[V]) find(ctx context.Context, key string) (entry, error) {
 	switch {
 	case e.isAnswer():
 		if c.needsRefresh(e, item.Expires) {
-			c.flights.inBackground(ctx, key, c.refresh)
+			c.startRefresh(ctx, key)
 		}
 		return e, nil
 	case err == nil:
 		return c.flights.share(ctx, key, c.fill)
-	case c.mayFallBack(err) && !isOverdue(ctx):
-		c.noteOutage(key, err)
-		return c.flights.share(ctx, key, c.fallBack)
+	case c.mayFallBack(err) && isOverdue(ctx): // the cause may be the caller's own deadline
+		c.probe(ctx, key, false)
+	case c.mayFallBack(err):
+		c.probe(ctx, key, true)
+		return c.flights.share(ctx, key, c.fallBack(err))
 	}
 	return entry{}, err
 }
 
 func (c *Cache[V]) readOptions() []client.ReadOption {
-	if until := c.outageUntil.Load(); until != nil && time.Now().Before(*until) {
+	if c.outage.confirmed.Load() {
 		return c.outageRead
 	}
 	return c.usualRead
-}
-
-func (c *Cache[V]) mayFallBack(err error) bool { return c.cfg.LoadIfUnavailable && isOutage(err) }
-
-// isOverdue does not ask ctx.Err, because the client may notice the deadline first.
-func isOverdue(ctx context.Context) bool {
-	deadline, limited := ctx.Deadline()
-	return limited && time.Until(deadline) <= 0
-}
-
-// noteOutage does not extend an outage, since the short timeout may be too short for a healthy cluster.
-func (c *Cache[V]) noteOutage(key string, err error) {
-	if until := c.outageUntil.Load(); until == nil || time.Since(*until) >= c.cfg.ClusterTimeout/2 {
-		c.outageUntil.Store(new(time.Now().Add(c.cfg.ClusterTimeout * outageFactor)))
-	}
-	c.warn("the cluster is unavailable, so the loader is called directly", key, err)
 }
 
 // Invalidate removes keys, and keeps the loads in progress from being stored. Call it after the origin
@@ -129,13 +114,13 @@ func (c *Cache[V]) Close() { c.flights.close() }
 type Stats struct {
 	Loads      uint64 // calls of the loader, including refreshes
 	LoadErrors uint64 // loads that failed or timed out, other than with ErrNotFound
-	Stored     uint64 // loads whose result was stored
+	Discarded  uint64 // results that were not stored, because their key was invalidated or their claim had expired
 	Fallbacks  uint64 // loads because the cluster was unavailable
 }
 
 // Stats returns the totals since New.
 func (c *Cache[V]) Stats() Stats {
-	return Stats{Loads: c.loads.Load(), LoadErrors: c.loadErrors.Load(), Stored: c.stored.Load(), Fallbacks: c.fallbacks.Load()}
+	return Stats{Loads: c.loads.Load(), LoadErrors: c.loadErrors.Load(), Discarded: c.discarded.Load(), Fallbacks: c.fallbacks.Load()}
 }
 
 func (c *Cache[V]) warn(message, key string, err error) {

@@ -249,7 +249,7 @@ func TestTheApplicationChoosesWhatAnOutageMeans(t *testing.T) {
 			fault.Lift()
 			w.value.Store("new")
 			p.want("new", loadTime)
-			if got, want := p.Stats(), (readthrough.Stats{Loads: 3, Stored: 1, Fallbacks: 2}); got != want {
+			if got, want := p.Stats(), (readthrough.Stats{Loads: 3, Fallbacks: 2}); got != want {
 				w.Errorf("the totals are %+v, want %+v", got, want)
 			}
 		})
@@ -318,4 +318,112 @@ func TestMistakesInTheConfigurationAreNamed(t *testing.T) {
 			t.Errorf("%s: %v", field, err)
 		}
 	}
+}
+
+func TestRT1_NotFoundReleasesAllProcessesWithoutBeingCached(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.value.Store("absent")
+		for range 6 {
+			w.start().expect(readthrough.ErrNotFound, loadTime)
+		}
+		w.wantLoads(1)
+		w.value.Store("new")
+		w.start().want("new", loadTime)
+	})
+}
+
+func TestRT3_ALateCallerDoesNotShareAnInvalidatedError(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.value.Store("fail")
+		p := w.start()
+		p.expect(errOrigin, loadTime)
+		p.change("new")
+		p.want("new", 2*loadTime)
+	})
+}
+
+func TestASlowClusterStillCaches(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.server.Delay(kvtest.Match{Kind: kvtest.Txn, Times: kvtest.Forever}, 3*time.Second)
+		p := w.start()
+		for range 10 {
+			p.want("old", 10*time.Second)
+		}
+		w.wantLoads(2)
+		if got := p.Stats().Discarded; got != 1 {
+			w.Errorf("%d results were discarded", got)
+		}
+	})
+}
+
+func TestRefreshesOfRareKeysDoNotEndLeases(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.cfg.TTL, w.cfg.RefreshBefore = time.Hour, time.Hour/2
+		p := w.start()
+		for range 2 {
+			time.Sleep(40 * time.Minute)
+			for i := range 50 {
+				if _, err := p.Get(w.Context(), fmt.Sprint(i)); err != nil {
+					w.Fatal(err)
+				}
+				time.Sleep(time.Millisecond)
+			}
+		}
+		time.Sleep(2 * loadTime)
+		w.wantLoads(100)
+		if n := p.client.Stats().LeaseResults[client.LeaseNotWorthwhile]; n > 0 {
+			w.Errorf("%d reads asked for no lease", n)
+		}
+	})
+}
+
+func TestFailingClaimsLeaveRoomForOtherKeys(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.cfg.MaxLoads = 4
+		w.server.FailNext(kvtest.Match{Kind: kvtest.Put, Prefix: prefix + "bad", Times: kvtest.Forever}, client.ErrOverloaded)
+		p := w.start()
+		for i := range 20 {
+			w.callers.Go(func() {
+				if _, err := p.Get(w.Context(), fmt.Sprint("bad", i)); err == nil {
+					w.Error("a failing key was loaded")
+				}
+			})
+		}
+		time.Sleep(time.Millisecond)
+		p.want("old", time.Second)
+	})
+}
+
+func TestAbandonedLoadersCountTowardMaxLoads(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.cfg.MaxLoads, w.cfg.LoadTimeout = 1, time.Second
+		w.value.Store("slow")
+		p := w.start()
+		p.want(readthrough.ErrLoadTimeout, time.Second)
+		p.want(readthrough.ErrTooManyLoads, time.Second)
+		w.value.Store("new")
+		time.Sleep(5 * time.Second)
+		p.want("new", loadTime)
+	})
+}
+
+func TestShortDeadlinesFallBackUntilTheOutageEnds(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.cfg.LoadIfUnavailable = true
+		p := w.start()
+		p.want("old", loadTime)
+		fault := w.server.FailNext(kvtest.Match{Times: kvtest.Forever}, client.ErrUnavailable)
+		for i := range 100 {
+			ctx, cancel := context.WithTimeout(w.Context(), time.Second)
+			if _, err := p.Get(ctx, "other"); err != nil && i > 3 {
+				w.Errorf("call %d: %v", i, err)
+			}
+			cancel()
+		}
+		fault.Lift()
+		w.server.Delay(kvtest.Match{Times: kvtest.Forever}, time.Second/2)
+		w.value.Store("new")
+		time.Sleep(3 * time.Second)
+		p.want("old", time.Second) // from the slow cluster
+	})
 }

@@ -37,15 +37,15 @@ type Config[V any] struct {
 
 	// LoadTimeout is how long a load may take before another caller takes over. The default is 10 seconds.
 	LoadTimeout time.Duration
-	// MaxLoads is how many keys this cache loads or waits for at a time. Misses of further keys wait
-	// for their turn. The default is 256.
+	// MaxLoads limits the concurrent calls of Load, including those that ignore their timeout. Further
+	// keys wait for up to LoadTimeout. The default is 256.
 	MaxLoads int
 
 	// LoadIfUnavailable makes Get call the loader instead of failing while the cluster is unreachable,
 	// overloaded or out of disk space. Such results are not cached, so the origin gets every miss.
 	LoadIfUnavailable bool
 	// ClusterTimeout limits each request that Get sends to the cluster. The default is 10 seconds, or
-	// 2 seconds with LoadIfUnavailable. Leave the loader some of the caller's time.
+	// 2 seconds with LoadIfUnavailable. During an outage, reads then wait a tenth of it.
 	ClusterTimeout time.Duration
 
 	// Logger receives the errors that no caller gets, such as a value that could not be stored, but at

@@ -16,12 +16,16 @@ const (
 	kindRefreshing kind = "refreshing:" // likewise, and a process has begun its refresh
 	kindNotFound   kind = "notfound:"   // the origin has no such key
 	kindClaim      kind = "loading:"    // followed by the random ID of a load
+	// kindFoundNothing tells the waiters of the load with the following ID its result, if that is not to be
+	// cached. To everybody else, the key is missing.
+	kindFoundNothing kind = "nothing:"
 )
 
 // entry is the state of a key in the cluster, or the result of a load.
 type entry struct {
-	kind kind
-	data []byte
+	kind    kind
+	data    []byte
+	version uint64 // if it was read
 }
 
 // entryOf converts the results of a read.
@@ -32,9 +36,9 @@ func entryOf(item *client.Item, err error) (entry, error) {
 	if err != nil {
 		return entry{}, err
 	}
-	for _, k := range [...]kind{kindValue, kindRefreshing, kindNotFound, kindClaim} {
+	for _, k := range [...]kind{kindValue, kindRefreshing, kindNotFound, kindClaim, kindFoundNothing} {
 		if data, found := bytes.CutPrefix(item.Value, []byte(k)); found {
-			return entry{k, data}, nil
+			return entry{k, data, item.Version}, nil
 		}
 	}
 	return entry{}, ErrBadEntry
@@ -43,4 +47,6 @@ func entryOf(item *client.Item, err error) (entry, error) {
 func (e entry) bytes() []byte { return append([]byte(e.kind), e.data...) }
 
 // isAnswer reports whether the entry says what the origin has.
-func (e entry) isAnswer() bool { return e.kind != kindAbsent && e.kind != kindClaim }
+func (e entry) isAnswer() bool {
+	return e.kind == kindValue || e.kind == kindRefreshing || e.kind == kindNotFound
+}

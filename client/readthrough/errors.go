@@ -9,9 +9,11 @@ import (
 
 var (
 	// ErrNotFound means that the origin has no such key. A loader returns it, and so does Get.
-	ErrNotFound = client.ErrNotFound
+	ErrNotFound = errors.New("not found in the origin")
 	// ErrLoadTimeout means that the loader has not returned within [Config.LoadTimeout].
 	ErrLoadTimeout = errors.New("the loader has not returned within LoadTimeout")
+	// ErrTooManyLoads means that keys are missed faster than [Config.MaxLoads] allows them to be loaded.
+	ErrTooManyLoads = errors.New("too many keys are waiting for the loader; retry later, or raise MaxLoads")
 	// ErrLoadPanic means that the loader or Encode has panicked. The message has the stack.
 	ErrLoadPanic = errors.New("the loader has panicked")
 	// ErrBadEntry means that the cluster holds something under the prefix that this cache cannot decode.

@@ -4,8 +4,6 @@ import (
 	"bytes"
 	"context"
 	"errors"
-	"fmt"
-	"runtime/debug"
 	"time"
 
 	"github.com/ringfort/ringfort/client"
@@ -22,48 +20,46 @@ func (c *Cache[V]) fill(ctx context.Context, key string) result {
 	case err == nil:
 		return r
 	case c.mayFallBack(err):
-		c.noteOutage(key, err)
-		return c.fallBack(ctx, key)
+		return c.fallBack(err)(ctx, key)
 	}
-	return result{err: err}
+	return c.flights.failure(err)
 }
 
-// fillThroughCluster returns the errors of the cluster separately from those of the loader.
+// fillThroughCluster returns an error of the loader in the result, and all others separately.
 func (c *Cache[V]) fillThroughCluster(ctx context.Context, key string) (result, error) {
-	for waits := 0; ; waits++ {
-		r := c.read(ctx, key)
-		if r.err == nil && r.kind == kindAbsent {
-			own, err := c.claim(ctx, key)
+	r, err := c.read(ctx, key)
+	for waits := 0; err == nil && !r.isAnswer(); waits++ {
+		if r.kind != kindClaim {
+			var own *claim
+			own, err = c.claim(ctx, key, r.entry)
 			if err == nil {
 				return c.loadAndStore(ctx, key, own), nil
 			}
-			if !errors.Is(err, client.ErrConditionFailed) {
-				return result{}, err
+			if errors.Is(err, client.ErrConditionFailed) {
+				r, err = c.read(ctx, key)
 			}
-			r = c.read(ctx, key)
-		}
-		if r.kind == kindClaim && waits < maxWaits {
-			r = c.awaitEnd(ctx, key, r.entry)
 		}
 		switch {
-		case r.err != nil, r.isAnswer():
-			return r, r.err
+		case err != nil, r.isAnswer():
 		case waits == maxWaits:
-			return c.load(ctx, key), nil
+			return c.load(ctx, key, c.newPermit()), nil
+		case r.kind == kindClaim:
+			r, err = c.awaitEnd(ctx, key, r.data)
 		}
 	}
+	return r, err
 }
 
 // read is a linearizable read, which also fills the client's cache.
-func (c *Cache[V]) read(ctx context.Context, key string) result {
+func (c *Cache[V]) read(ctx context.Context, key string) (result, error) {
 	asOf := c.flights.now()
 	item, err := c.client.Get(ctx, c.cfg.Prefix+key, client.LeaseIfPresent(), client.ReadTimeout(c.cfg.ClusterTimeout))
 	e, err := entryOf(&item, err)
-	return result{e, err, asOf}
+	return result{entry: e, asOf: asOf}, err
 }
 
 // awaitEnd returns what has replaced another process's claim.
-func (c *Cache[V]) awaitEnd(ctx context.Context, key string, claim entry) result {
+func (c *Cache[V]) awaitEnd(ctx context.Context, key string, claimID []byte) (result, error) {
 	changed, stop := watch(ctx, c.client, c.cfg.Prefix+key)
 	defer stop()
 	for {
@@ -72,99 +68,64 @@ func (c *Cache[V]) awaitEnd(ctx context.Context, key string, claim entry) result
 		case <-time.After(pollEvery):
 		case <-ctx.Done():
 		}
-		if r := c.read(ctx, key); r.kind != kindClaim || !bytes.Equal(r.data, claim.data) {
-			return r
+		r, err := c.read(ctx, key)
+		sameLoad := bytes.Equal(r.data, claimID)
+		if sameLoad && r.kind == kindFoundNothing {
+			r.entry = entry{kind: kindNotFound}
+		}
+		if !sameLoad || r.kind != kindClaim {
+			return r, err
 		}
 	}
 }
 
-func (c *Cache[V]) loadAndStore(ctx context.Context, key string, own claim) result {
+func (c *Cache[V]) loadAndStore(ctx context.Context, key string, own *claim) result {
 	stopRenewing := own.keepAlive(ctx)
 	defer stopRenewing()
-	r := c.load(ctx, key)
-	if r.err == nil {
-		asOf := c.flights.now()
-		current, err := c.store(ctx, key, r.entry, own.guard)
-		if current { // so the result is also good for the callers that came during the load
-			r.asOf = asOf
-		}
-		if err == nil {
-			return r
-		}
-		c.warn("a loaded value could not be stored", key, err)
-	}
-	if err := own.release(ctx); err != nil {
-		c.warn("other processes have to wait until the claim of a failed load expires", key, err)
+	r := c.load(ctx, key, own.permit)
+	asOf := c.flights.now()
+	current := c.endClaim(ctx, key, own, r)
+	if current { // so the result is also good for the callers that came during the load
+		r.asOf = asOf
 	}
 	return r
 }
 
+// endClaim stores a result or else releases the claim, and reports whether the claim was still there.
+func (c *Cache[V]) endClaim(ctx context.Context, key string, own *claim, r result) bool {
+	if r.err == nil {
+		current, err := c.store(ctx, key, r.entry, own.guard, own.id)
+		if err == nil {
+			return current
+		}
+		c.warn("a loaded value could not be stored", key, err)
+	}
+	current, err := own.release(ctx)
+	if err != nil {
+		c.warn("other processes have to wait until the claim of a failed load expires", key, err)
+	}
+	return current
+}
+
 // store replaces the key with the result of a load, and reports whether the guard has allowed that (RT2).
-func (c *Cache[V]) store(ctx context.Context, key string, e entry, guard client.Compare) (current bool, err error) {
+func (c *Cache[V]) store(ctx context.Context, key string, e entry, guard client.Compare, claimID []byte) (current bool, err error) {
 	ctx, cancel := context.WithTimeout(ctx, c.cfg.ClusterTimeout)
 	defer cancel()
 	ttl := c.cfg.TTL
 	if e.kind == kindNotFound {
 		ttl = c.cfg.NotFoundTTL
 	}
-	write := client.OpDelete(c.cfg.Prefix + key)
-	if ttl > 0 {
-		write = client.OpPut(c.cfg.Prefix+key, e.bytes(), client.WithTTL(ttl))
+	if ttl == 0 {
+		e, ttl = entry{kind: kindFoundNothing, data: claimID}, minClaimTTL
 	}
-	r, err := c.client.Txn().If(guard).Then(write).Commit(ctx)
-	if r.Succeeded && ttl > 0 {
-		c.stored.Add(1)
-	}
-	return r.Succeeded, err
-}
-
-func (c *Cache[V]) fallBack(ctx context.Context, key string) result {
-	c.fallbacks.Add(1)
-	return c.load(ctx, key)
-}
-
-// load calls the loader, and abandons it when its time is over.
-func (c *Cache[V]) load(ctx context.Context, key string) result {
-	ctx, cancel := context.WithTimeoutCause(ctx, c.cfg.LoadTimeout, ErrLoadTimeout)
-	defer cancel()
-	c.loads.Add(1)
-	asOf, done := c.flights.now(), make(chan result, 1)
-	go func() {
-		e, err := c.callLoader(ctx, key)
-		done <- result{e, err, asOf}
-	}()
-	var r result
-	select {
-	case r = <-done:
-	case <-ctx.Done():
-	}
-	if r.isAnswer() {
-		return r
-	}
-	c.loadErrors.Add(1)
-	if ctx.Err() != nil {
-		r.err = context.Cause(ctx)
-	}
-	return r
-}
-
-// callLoader recovers from a panic, because the callers cannot do that for another goroutine.
-func (c *Cache[V]) callLoader(ctx context.Context, key string) (e entry, err error) {
-	defer func() {
-		if cause := recover(); cause != nil {
-			err = fmt.Errorf("%w: %v\n%s", ErrLoadPanic, cause, debug.Stack())
-		}
-	}()
-	value, err := c.cfg.Load(ctx, key)
-	if errors.Is(err, ErrNotFound) {
-		return entry{kind: kindNotFound}, nil
-	}
+	began := time.Now()
+	r, err := c.client.Txn().If(guard).Then(client.OpPut(c.cfg.Prefix+key, e.bytes(), client.WithTTL(ttl))).Commit(ctx)
 	if err != nil {
-		return entry{}, fmt.Errorf("load: %w", err)
+		return false, err
 	}
-	data, err := c.cfg.Encode(value)
-	if err != nil {
-		return entry{}, fmt.Errorf("encode: %w", err)
+	c.storeTime.Store(int64(time.Since(began)))
+	if !r.Succeeded {
+		c.discarded.Add(1)
 	}
-	return entry{kindValue, data}, nil
+	return r.Succeeded, nil
 }

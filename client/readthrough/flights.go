@@ -8,6 +8,9 @@ import (
 	"sync/atomic"
 )
 
+// maxFlights bounds the keys that a cache waits for, since flights outlive their callers.
+const maxFlights = 1 << 15
+
 // moment orders the events of one cache.
 type moment uint64
 
@@ -31,20 +34,21 @@ type flights struct {
 	stop    context.CancelFunc
 	running sync.WaitGroup
 	clock   atomic.Uint64
-	slots   chan struct{} // one for each flight and refresh
 
-	mu         sync.Mutex
-	byKey      map[string]*flight
-	refreshing sync.Map // of keys; every hit of a key that is due looks here
+	mu    sync.Mutex
+	byKey map[string]*flight
 }
 
-func newFlights(limit int) *flights {
-	fs := &flights{slots: make(chan struct{}, limit), byKey: make(map[string]*flight)}
+func newFlights() *flights {
+	fs := &flights{byKey: make(map[string]*flight)}
 	fs.life, fs.stop = context.WithCancel(context.Background())
 	return fs
 }
 
 func (fs *flights) now() moment { return moment(fs.clock.Add(1)) }
+
+// failure is a result for all callers that are waiting now.
+func (fs *flights) failure(err error) result { return result{err: err, asOf: fs.now()} }
 
 // share joins the key's flight or starts one. A second flight begins after the caller has arrived, so
 // nobody needs a third.
@@ -65,33 +69,22 @@ func (fs *flights) share(ctx context.Context, key string, work func(context.Cont
 		case takesOver:
 		case f.err != nil && fs.closed():
 			return entry{}, ErrClosed
-		case f.err != nil, f.asOf > arrived:
-			return entry{f.kind, bytes.Clone(f.data)}, f.err
+		case f.asOf > arrived:
+			return entry{kind: f.kind, data: bytes.Clone(f.data)}, f.err
 		}
 	}
 }
 
 func (fs *flights) join(ctx context.Context, key string, work func(context.Context, string) result) (f *flight, started bool, err error) {
 	fs.mu.Lock()
-	f = fs.byKey[key]
-	fs.mu.Unlock()
-	if f != nil {
-		return f, false, nil
-	}
-	select {
-	case fs.slots <- struct{}{}:
-	case <-ctx.Done():
-		return nil, false, ctx.Err()
-	}
-	fs.mu.Lock()
 	defer fs.mu.Unlock()
-	if fs.closed() {
-		<-fs.slots
+	switch {
+	case fs.closed():
 		return nil, false, ErrClosed
-	}
-	if other := fs.byKey[key]; other != nil {
-		<-fs.slots
-		return other, false, nil
+	case fs.byKey[key] != nil:
+		return fs.byKey[key], false, nil
+	case len(fs.byKey) >= maxFlights:
+		return nil, false, ErrTooManyLoads
 	}
 	f = &flight{done: make(chan struct{})}
 	fs.byKey[key] = f
@@ -105,35 +98,21 @@ func (fs *flights) join(ctx context.Context, key string, work func(context.Conte
 	return f, true, nil
 }
 
-// inBackground starts a refresh, unless the key has one or misses may need the slot.
-func (fs *flights) inBackground(ctx context.Context, key string, refresh func(context.Context, string)) {
-	if _, busy := fs.refreshing.Load(key); busy || 2*len(fs.slots) >= cap(fs.slots) {
-		return
-	}
+// start runs work in a goroutine, unless the cache is closed. Only close cancels its context.
+func (fs *flights) start(values context.Context, work func(context.Context)) {
 	fs.mu.Lock()
 	defer fs.mu.Unlock()
-	if _, busy := fs.refreshing.Load(key); busy || fs.closed() {
-		return
-	}
-	select {
-	case fs.slots <- struct{}{}:
-		fs.refreshing.Store(key, nil)
-		fs.startLocked(ctx, func(ctx context.Context) {
-			defer fs.refreshing.Delete(key)
-			refresh(ctx, key)
-		})
-	default:
+	if !fs.closed() {
+		fs.startLocked(values, work)
 	}
 }
 
-// startLocked runs work in the slot that the caller has taken. Only close cancels its context.
 func (fs *flights) startLocked(values context.Context, work func(context.Context)) {
 	fs.running.Go(func() {
 		ctx, cancel := context.WithCancelCause(context.WithoutCancel(values))
 		defer cancel(nil)
 		defer context.AfterFunc(fs.life, func() { cancel(ErrClosed) })()
 		work(ctx)
-		<-fs.slots
 	})
 }
 

@@ -3,6 +3,8 @@ package readthrough
 import (
 	"context"
 	"errors"
+	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/ringfort/ringfort/client"
@@ -14,6 +16,29 @@ const refreshPause = time.Second
 // needsRefresh goes by this machine's clock, so refresh checks again.
 func (c *Cache[V]) needsRefresh(e entry, expires time.Time) bool {
 	return c.cfg.RefreshBefore > 0 && e.kind == kindValue && time.Until(expires) <= c.cfg.RefreshBefore
+}
+
+// refreshes are the keys that a cache is refreshing. Every hit of a key that is due looks here.
+type refreshes struct {
+	keys  sync.Map
+	count atomic.Int64
+}
+
+// startRefresh does nothing if the key has a refresh already. It leaves half of MaxLoads to misses.
+func (c *Cache[V]) startRefresh(ctx context.Context, key string) {
+	if 2*c.refreshes.count.Load() >= int64(c.cfg.MaxLoads) {
+		return
+	}
+	_, running := c.refreshes.keys.LoadOrStore(key, nil)
+	if running {
+		return
+	}
+	c.refreshes.count.Add(1)
+	c.flights.start(ctx, func(ctx context.Context) {
+		c.refresh(ctx, key)
+		c.refreshes.count.Add(-1)
+		c.refreshes.keys.Delete(key)
+	})
 }
 
 // refresh loads a key again while its value is still served.
@@ -44,14 +69,14 @@ func (c *Cache[V]) tryRefresh(ctx context.Context, key string) error {
 			return nil
 		}
 	}
-	mark, err := c.client.Put(ctx, stored, entry{kindRefreshing, e.data}.bytes(), client.IfVersion(item.Version), client.KeepTTL())
+	mark, err := c.client.Put(ctx, stored, entry{kind: kindRefreshing, data: e.data}.bytes(), client.IfVersion(item.Version), client.KeepTTL())
 	if err != nil {
 		return err
 	}
-	r := c.load(ctx, key)
+	r := c.load(ctx, key, c.newPermit())
 	if r.err != nil {
 		return r.err
 	}
-	_, err = c.store(ctx, key, r.entry, client.VersionIs(stored, mark.Version))
+	_, err = c.store(ctx, key, r.entry, client.VersionIs(stored, mark.Version), nil)
 	return err
 }
