@@ -154,8 +154,8 @@ func brokenLinks(tree fs.FS, page string) (messages []string) {
 	return messages
 }
 
-func TestDocumentationLinksResolve(t *testing.T) {
-	tree := os.DirFS("../..")
+func manualPages(t *testing.T, tree fs.FS) []string {
+	t.Helper()
 	pages := []string{"README.md", "CONTRIBUTING.md", "CHANGELOG.md"}
 	err := fs.WalkDir(tree, "docs", func(name string, _ fs.DirEntry, err error) error {
 		if path.Ext(name) == ".md" {
@@ -166,7 +166,12 @@ func TestDocumentationLinksResolve(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, page := range pages {
+	return pages
+}
+
+func TestDocumentationLinksResolve(t *testing.T) {
+	tree := os.DirFS("../..")
+	for _, page := range manualPages(t, tree) {
 		for _, message := range brokenLinks(tree, page) {
 			t.Error(message)
 		}
