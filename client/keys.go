@@ -16,7 +16,6 @@ type Keys struct {
 	one      bool   // all of them lie in slot
 	slot     shardmap.Slot
 	slots    shardmap.Arc // of InSlots; empty for all
-	raised   bool         // After has raised from
 	nothing  bool
 	problem  string
 }
@@ -35,7 +34,7 @@ func Key(key string) Keys {
 
 // Prefix selects the keys that begin with p. If p contains a complete hash tag, as in
 // "{user17}" or "cart/{user17}/", all these keys are in one slot and only one shard is
-// queried.
+// queried. An empty prefix selects every key.
 func Prefix(p string) Keys {
 	k := Keys{from: p, to: prefixEnd(p)}
 	k.slot, k.one = tagSlot(p)
@@ -65,15 +64,15 @@ func Range(from, to string) Keys {
 // After narrows the selection to keys greater than key, which need not exist. An empty key
 // leaves the selection unchanged.
 //
-// After is a lower bound whatever the order of a scan, so it paginates only in ascending key
-// order; [StartAfter] paginates in every order. To prevent that mistake, a scan in another
-// order fails with [ErrInvalid] if it has After and [Limit] but no StartAfter.
+// After is a lower bound whatever the order of a scan. With [Reverse] and [Limit], it selects
+// the greatest keys above the bound. To paginate, use [StartAfter]: passing the last key of a
+// page to After loses keys with Reverse or [BySlot].
 func (k Keys) After(key string) Keys {
 	if key == "" || k.problem != "" {
 		return k
 	}
 	if key >= k.from {
-		k.from, k.raised = key+"\x00", true
+		k.from = key + "\x00"
 	}
 	k.nothing = k.nothing || k.to != "" && k.from >= k.to
 	return k

@@ -150,6 +150,9 @@ type DeleteProgress struct {
 // in slot order and deletes several hundred keys at a time. If progress is not nil,
 // DeleteRange calls it after each batch, in the caller's goroutine.
 //
+// Warning: Prefix(""), Range("", "") and the zero Keys select every key, like [All]. If the
+// prefix comes from a variable, check that it is not empty.
+//
 // DeleteRange is not atomic. Other clients can observe its progress, and keys written
 // concurrently may or may not survive. After an error the remaining keys are untouched, and
 // you can safely call DeleteRange again. If the outcome of a delete is unknown, it stops

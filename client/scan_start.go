@@ -28,12 +28,6 @@ func (s *scan) checkStart() string {
 	if len(s.tree.separator) > most {
 		return fmt.Sprintf("the separator has %d bytes, the limit for keys is %d", len(s.tree.separator), most)
 	}
-	// This is how a loop that passes its last key to Keys.After would lose keys.
-	ascending := !s.reverse && (!s.bySlot || s.keys.arc().Len() == 1)
-	if s.keys.raised && s.limit != 0 && !ascending && !s.paged {
-		return "Keys.After selects the greater keys, so it cannot paginate with Reverse or BySlot: " +
-			`pass the last key to the option StartAfter instead, or add StartAfter("") if After is meant as a lower bound`
-	}
 	return ""
 }
 

@@ -142,12 +142,21 @@ func (p *pager) checkStartAfter(s selection, o scanOrder) {
 	}
 }
 
-// checkKeysAfter requires all keys, or in another order than the default a refusal with advice.
+// checkKeysAfter requires a lower bound in every order, and complete pages in the default order.
 func (p *pager) checkKeysAfter(s selection, o scanOrder) {
+	const limit = 3
+	bound := p.key()
+	above := slices.DeleteFunc(p.expected(s, o, ""), func(key string) bool { return key <= bound })
+	first := keysOf(p.t, p.client.Scan(p.t.Context(), s.After(bound), o.options(client.Limit(limit))...))
+	if !slices.Equal(first, above[:min(limit, len(above))]) {
+		p.t.Errorf("%+v in order %+v after %q:\n got %q\nwant the first of %q", s.Keys, o, bound, first, above)
+	}
+	if o != (scanOrder{}) {
+		return
+	}
 	want := p.expected(s, o, "")
 	got, err := p.pages("", func(last string) (client.Keys, []client.ScanOption) { return s.After(last), o.options() })
-	refused := o != scanOrder{} && errors.Is(err, client.ErrInvalid) && strings.Contains(err.Error(), "StartAfter")
-	if !refused && (err != nil || !slices.Equal(got, want)) {
+	if err != nil || !slices.Equal(got, want) {
 		p.t.Errorf("%+v in order %+v with Keys.After:\n got %q, %v\nwant %q", s.Keys, o, got, err, want)
 	}
 }
@@ -168,6 +177,7 @@ func TestKeysAfterRemainsALowerBound(t *testing.T) {
 		put("a1", "a2", "a3", "{t}1", "{t}2", "{t}3")
 		upper := client.Prefix("a").After("a1")
 		want(t, "reverse", scan(upper, client.Reverse()), "a3 a2")
+		want(t, "the newest", scan(upper, client.Reverse(), client.Limit(1)), "a3")
 		want(t, "by slot", len(keysOf(t, c.Scan(ctx, upper, client.BySlot()))), 2)
 		want(t, "with StartAfter", scan(upper, client.Reverse(), client.Limit(5), client.StartAfter("a3")), "a2")
 		want(t, "with an empty StartAfter", scan(upper, client.Reverse(), client.Limit(1), client.StartAfter("")), "a3")
