@@ -99,7 +99,7 @@ func ErrorFromStatus(err error, sent Sent) error {
 			return ErrorFromProto(pb)
 		}
 	}
-	e := &kverr.Error{Kind: kindOfCode(st.Code(), sent), Message: plainMessage(st.Message()), Err: err}
+	e := &kverr.Error{Kind: kindOfCode(st.Code(), sent), Message: withPortHint(plainMessage(st.Message())), Err: err}
 	switch st.Code() {
 	case codes.Canceled:
 		e.Err = context.Canceled
@@ -122,6 +122,15 @@ func plainMessage(message string) string {
 		return message
 	}
 	return strings.TrimPrefix(strings.TrimPrefix(inner, "transport: "), "Error while dialing: ")
+}
+
+// withPortHint explains a reply in another protocol, whose first letters gRPC takes for the length of a
+// frame. gRPC reports that only as text.
+func withPortHint(message string) string {
+	if strings.Contains(message, "server preface") && strings.Contains(message, "frame too large") {
+		return message + "; this may be an HTTP or Redis port, so use the address of the node's --listen"
+	}
+	return message
 }
 
 // statusOf is status.FromError, which has never heard of context errors.
