@@ -4,6 +4,7 @@ import (
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/internal/clienthooks"
+	"github.com/ringfort/ringfort/internal/kverr"
 )
 
 // Collection describes a key that holds elements instead of a value. Applications create and read
@@ -31,23 +32,33 @@ func (i *Item) describe(c *kvv1.Collection) {
 	}
 }
 
+// needsValues reports whether the call has no way to return a collection.
+func (p *params) needsValues() bool { return !p.anyType() && !p.keysOnly }
+
 // checkTypes returns an error if the watch would have to report a collection as a put with a value.
 func (w *watch) checkTypes(set *kvv1.ChangeSet) error {
-	if w.anyType() || w.keysOnly || !w.wants(EventPut) {
+	if !w.needsValues() || !w.wants(EventPut) {
 		return nil
 	}
 	for _, c := range set.Changes {
 		if c.Kind == changeKinds[EventCollection] && w.contains(string(c.Key)) {
-			return wire.CollectionInRange(c.Key, c.CollectionType)
+			return omittedCollection(string(c.Key), wire.CollectionName(c.CollectionType))
 		}
 	}
 	return nil
 }
 
+// omittedCollection ends a watch whose last notification had to leave out a collection.
+func omittedCollection(key, typeName string) error {
+	cause := kverr.New(kverr.WrongType, "the key holds a Redis %s, not a string; resume from the position of this error to skip it, "+
+		"or watch with the option any_type (AnyType in Go)", typeName)
+	return &Error{Op: verbWatch.String(), Key: key, Kind: ErrWrongType, Err: cause}
+}
+
 // checkTypes returns an error if the scan would have to return a collection as a value. The client checks
 // this itself, because nodes may take a request without any_type for the export of an older kvctl.
 func (src *scanSource) checkTypes(items []*kvv1.ScanItem) error {
-	if src.scan.anyType() || src.scan.keysOnly || src.withoutValues {
+	if !src.scan.needsValues() || src.withoutValues {
 		return nil
 	}
 	for _, item := range items {

@@ -24,6 +24,10 @@ import (
 // the changes after that position; see [WithResync]. [ErrUnavailable] means that a shard
 // was unreachable or had no quorum for one minute.
 //
+// [ErrWrongType] means that a change or a [Reset] involved a [Collection], which has no value.
+// The watch first delivers the other keys of that notification, so its token and that of the
+// error resume after the collection. Use [AnyType] to receive collections instead.
+//
 // All watches of a client share one stream per node, and a slow loop does not delay the others.
 // The client buffers up to about 28 MiB for it, and 256 MiB for all watches. When the buffer is
 // full, the watch pauses, and later resumes if the changes are still retained. The watch runs
@@ -187,6 +191,16 @@ const (
 	// or, under WithResync, with a Reset.
 	Resumed
 )
+
+var changesKindNames = [...]string{"unknown", "changes", "progress", "reset", "stalled", "resumed"}
+
+// String returns "changes", "progress", "reset", "stalled", "resumed" or "unknown".
+func (k ChangesKind) String() string {
+	if int(k) < len(changesKindNames) {
+		return changesKindNames[k]
+	}
+	return changesKindNames[0]
+}
 
 // Changes is one notification from a watch.
 type Changes struct {

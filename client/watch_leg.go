@@ -125,9 +125,7 @@ func (l *leg) Changed(arc shardmap.Arc, set *kvv1.ChangeSet, shared bool) {
 	if i == len(w.shards) || w.shards[i].leg != l || w.shards[i].feed == nil {
 		return
 	}
-	if err := w.checkTypes(set); err != nil {
-		w.shards[i].fail(l.node, err)
-	} else if refusal := w.shards[i].accept(set, shared); refusal != nil {
+	if refusal := w.shards[i].accept(set, shared); refusal != nil {
 		l.overflow(refusal)
 	}
 }

@@ -39,6 +39,7 @@ type delivery struct {
 	version uint64      // the position of arc after this entry, unless it is 0
 	set     *kvv1.ChangeSet
 	reset   *Changes
+	err     error  // ends the watch after this entry
 	reached func() // called when the loop has got this far
 }
 
@@ -51,7 +52,7 @@ func (w *watch) pushLocked(d delivery) {
 // pushSetLocked queues a change set, or returns why there is no room. A set that must not be
 // refused is forced.
 func (w *watch) pushSetLocked(arc shardmap.Arc, set *kvv1.ChangeSet, shared, forced bool) error {
-	d := delivery{arc: arc, kind: ChangeSet, shared: shared, version: set.Version, set: set}
+	d := delivery{arc: arc, kind: ChangeSet, shared: shared, version: set.Version, set: set, err: w.checkTypes(set)}
 	for _, c := range set.Changes {
 		d.bytes += changeOverhead + len(c.Key) + len(c.Value)
 	}
@@ -201,6 +202,8 @@ func (w *watch) eventsOf(set *kvv1.ChangeSet, shared bool) []Event {
 		switch {
 		case !w.wants(e.Type) || !w.contains(e.Key):
 			continue
+		case e.CollectionType != "" && w.needsValues():
+			continue // see checkTypes
 		case w.keysOnly, e.Type == EventCollection && !w.patches:
 		case shared:
 			e.Value = bytes.Clone(c.Value)

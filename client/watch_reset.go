@@ -25,11 +25,12 @@ func (t *shardWatch) startReset() {
 
 // reset gives out one Reset for each range of the watch, in a goroutine of its own.
 type reset struct {
-	watch  *watch
-	shard  *shardWatch
-	arc    shardmap.Arc // that of shard, which only this goroutine changes
-	shown  shownVersions
-	oldest uint64 // of the snapshots; the watch continues from there
+	watch   *watch
+	shard   *shardWatch
+	arc     shardmap.Arc // that of shard, which only this goroutine changes
+	shown   shownVersions
+	oldest  uint64 // of the snapshots; the watch continues from there
+	omitted error  // names a collection that was left out
 }
 
 func (r *reset) run() {
@@ -75,7 +76,12 @@ func (r *reset) send(index int, final bool) (whole bool, err error) {
 		if !more {
 			break
 		}
-		if item := st.take(); w.contains(item.Key) {
+		item := st.take()
+		switch {
+		case !w.contains(item.Key):
+		case item.Collection != nil && w.needsValues():
+			r.omitted = omittedCollection(item.Key, item.Collection.Type)
+		default:
 			part.Items, size = append(part.Items, item), size+len(item.Key)+len(item.Value)
 		}
 		if len(part.Items) >= resetItems || size >= resetBytes {
@@ -98,7 +104,7 @@ func (r *reset) newScan(ctx context.Context, keys keyRange) *scanSource {
 	w := r.watch
 	s := &scan{client: w.client, verb: verbWatch, ctx: ctx, keys: Keys{from: keys.from, to: keys.to}}
 	s.report, s.bySlot, s.keysOnly = new(ScanReport), true, w.keysOnly
-	s.used = w.used & optAnyType
+	s.used = optAnyType
 	st := s.newSource(r.arc)
 	st.retry.timeout = watchUnreachableTimeout
 	if w.stalls {
@@ -125,9 +131,13 @@ func (r *reset) handRest(at shardmap.Slot) {
 // flush hands one part to the loop and waits for it. position is 0 unless the part is the very last.
 func (r *reset) flush(part Changes, snapshot, position uint64) error {
 	part.Version, part.arc = snapshot, r.arc
+	d := delivery{arc: r.arc, kind: Reset, version: position, reset: &part}
+	if position != 0 {
+		d.err = r.omitted
+	}
 	r.locked(func() {
 		r.shard.incomplete = true
-		r.watch.pushLocked(delivery{arc: r.arc, kind: Reset, version: position, reset: &part})
+		r.watch.pushLocked(d)
 	})
 	if !r.watch.awaitLoop() {
 		return cmp.Or(r.watch.interrupted(), errStop)

@@ -206,6 +206,9 @@ func (w *watch) loop(yield func(Changes, error) bool) error {
 			return errStop
 		}
 		w.done(&d)
+		if d.err != nil {
+			return d.err
+		}
 	}
 }
 

@@ -52,6 +52,8 @@ func must[T any](t *testing.T) func(v T, err error) T {
 	}
 }
 
+func errorOf[T any](_ T, err error) error { return err }
+
 func put(t *testing.T, c *client.Client, key, value string, opts ...client.WriteOption) client.PutResult {
 	t.Helper()
 	return must[client.PutResult](t)(c.Put(within(t), key, []byte(value), opts...))

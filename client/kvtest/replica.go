@@ -105,8 +105,8 @@ func (sh *shard) read(r *replica.Read) ([]replica.Value, error) {
 		if err != nil {
 			return nil, err
 		}
-		values[i] = replica.Value{Found: found, Version: v.Version, Expires: v.Expires, Ephemeral: v.Ephemeral, Data: v.Data}
-		if r.MaxBytes > 0 && size > 0 && size+len(v.Data) > r.MaxBytes {
+		values[i] = replica.Value{Found: found, Version: v.Version, Expires: v.Expires, Ephemeral: v.Ephemeral, Collection: v.Collection, Data: v.Data}
+		if r.MaxBytes > 0 && size > 0 && size+len(v.Data) > r.MaxBytes && !v.Collection {
 			values[i].Data, values[i].Omitted = nil, true
 			continue
 		}

@@ -33,3 +33,16 @@ func TestCollectionsAreNeverStrings(t *testing.T) {
 		contains(all.await("change"), `"expire"`)
 	})
 }
+
+func TestAWatchResumesAfterACollection(t *testing.T) {
+	withNode(t, func(t *testing.T, a *caller) {
+		start := a.watch("key=h").lastID
+		a.cluster.RunCommand(t, "h", "hset a 1")
+		a.put("h", "text")
+		stopped := a.watch("key=h", "Last-Event-ID: "+start)
+		stopped.wantEnd("wrong-type")
+		if got := a.watch("key=h", "Last-Event-ID: "+stopped.lastID).change(); got.Changes[0].Value != "text" {
+			t.Errorf("got %+v", got)
+		}
+	})
+}

@@ -2,6 +2,7 @@ package httpapi
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -231,6 +232,11 @@ func (s *eventStream) begin() error {
 
 func (s *eventStream) forward(n notice) error {
 	switch {
+	case kverr.KindOf(n.err) == kverr.WrongType:
+		// Only an event can carry the position after the collection, so the stream has to be open.
+		err := s.begin()
+		s.position = n.Token
+		return cmp.Or(err, n.err)
 	case n.err != nil:
 		return n.err
 	case n.Kind == client.Stalled:

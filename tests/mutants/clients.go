@@ -123,12 +123,12 @@ var clients = []Mutant{
 		Suite: []string{"client"},
 	},
 	{
-		Name: "reverse-pages-lose-keys",
-		Bug:  "A loop that pages with Keys.After in reverse or by slot ends early without an error.",
+		Name: "watch-skips-collection-silently",
+		Bug:  "A watch of values leaves out the change of a collection without an error.",
 		Edits: []Edit{{
-			File: "client/scan_start.go",
-			Old:  "if s.keys.raised &&",
-			New:  "if false &&",
+			File: "client/watch_run.go",
+			Old:  "if d.err != nil {",
+			New:  "if false {",
 		}},
 		Suite: []string{"kvtest"},
 	},
