@@ -14,7 +14,8 @@
 // deadline, or rely on [WithTimeout]. Do not modify a value until the call that you passed
 // it to has returned. Use [WithTransportCredentials] unless all nodes listen on loopback.
 //
-// The subpackages provide locks and leader election (lock), an in-memory server for tests
+// The subpackages provide a cache in front of a slow origin (readthrough), a local copy of a
+// range of keys (mirror), locks and leader election (lock), an in-memory server for tests
 // (kvtest) and OpenTelemetry instrumentation (kvotel). The examples directory has complete
 // programs.
 //
@@ -115,7 +116,7 @@
 //
 // # Watches
 //
-// [Client.Watch] opens one stream per shard, to any replica that can serve it. It delivers
+// [Client.Watch] shares one stream per node with the client's other watches. It delivers
 // every change after its starting position exactly once and in order within each shard, and
 // it delivers the changes that a transaction made in one slot together. Changes in different
 // shards are not ordered.
@@ -133,6 +134,8 @@
 // expiration time and the shard has applied the expiration; watches then receive an
 // [EventExpire]. A key does not expire early by more than the accuracy of the nodes' clocks, but
 // an outage can make it expire late.
+//
+// [Client.Register] creates an ephemeral key instead, which exists while its client is alive.
 //
 // # Connections
 //

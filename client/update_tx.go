@@ -126,6 +126,9 @@ func (tx *Tx) fetch(keys []string) error {
 
 // Put writes a key when the transaction commits. It copies the value, and accepts [WithTTL] and
 // [KeepTTL]. If the write is invalid, Update returns the error.
+//
+// Like [Client.Put], it makes the key permanent unless it has one of these options. Pass KeepTTL to
+// change the value of a key that should keep its TTL or stay ephemeral.
 func (tx *Tx) Put(key string, value []byte, opts ...WriteOption) {
 	op := Op{verb: verbPut, key: key, value: bytes.Clone(value)}
 	for _, opt := range opts {

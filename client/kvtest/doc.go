@@ -30,6 +30,8 @@
 // To test how the function of [client.Client.Update] copes with a conflict, write one of the
 // keys that it has read through the client itself, during its first run.
 //
+// There is no Redis port. [Server.SetHashField] creates a collection.
+//
 // # Time
 //
 // TTLs are measured in shard time. By default this is the system clock, or the clock of the
@@ -37,6 +39,11 @@
 // With [WithVirtualTime], shard time moves only when the test calls [Server.Advance]. Keys
 // then expire exactly at their expiration time, their events are on the way to watches when
 // Advance returns, and versions are the same in every run.
+//
+// Advance is a jump in time, as if all processes had been suspended: nobody renews a lock
+// meanwhile, even over many small steps. Without Advance, no cache lease expires, so after
+// disconnecting a lease holder, advance by two seconds before writing its keys. To let time
+// pass while clients keep running, use time.Sleep in a bubble instead of virtual time.
 //
 // The keys of [client.Client.Register] always follow package time. To see them expire, cut
 // their client off with [Server.Disconnect].
