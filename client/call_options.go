@@ -18,7 +18,8 @@ type LevelOption interface {
 	ScanOption
 }
 
-// PlaceOption is an option that reads, scans and watches all accept.
+// PlaceOption is an option that reads, scans and watches all accept. [FromFollower] and [Nearest]
+// choose the replica, while [KeysOnly] and [AnyType] choose what is returned.
 type PlaceOption interface {
 	ReadOption
 	ScanOption
@@ -232,6 +233,8 @@ func WithPrevious() WriteOption {
 //
 // d must be positive and at most 100 years, and is rounded up to a microsecond. Add sets
 // the TTL only if it creates the key.
+//
+// d is a duration, not a number of seconds: WithTTL(30) means 30 nanoseconds.
 func WithTTL(d time.Duration) WriteOption {
 	return writeOption(func(p *params) { p.expire(kvv1.Expiry_EXPIRY_AFTER, d) })
 }
@@ -248,10 +251,10 @@ func KeepTTL() WriteOption {
 // An error without [ErrInDoubt] describes this call only. If an earlier call with the ID had an
 // unknown outcome, it stays unknown until a retry gets the write's result.
 //
-// Use an ID for one write only. Each shard tracks IDs separately, so a different write that
-// reuses an ID is skipped and gets the first write's result if it goes to the same shard,
-// but is applied if it goes to another shard. It may also be applied while the first write is a
-// cross-shard transaction that has not finished.
+// Use an ID for one write only. From cluster version 5, a write fails with [ErrReusedID] if its
+// shard remembers the ID with other keys or other kinds of operation. A write that differs only
+// in its values, such as a new timestamp, counts as a retry and gets the first result.
+// Each shard tracks IDs separately, so a write that goes to another shard is applied.
 func WithRequestID(id RequestID) WriteOption {
 	return writeOption(func(p *params) { p.used |= optIdentity; p.given, p.identity = id, identityGiven })
 }

@@ -252,6 +252,9 @@ func callError(c *call, kind, cause error) *Error {
 	if kind == ErrConditionFailed {
 		e.Exists, e.Version = c.try.answer.GetFound(), c.try.answer.GetVersion()
 	}
+	if errors.Is(cause, wire.ErrReusedID) {
+		e.Kind = ErrReusedID
+	}
 	if kind == ErrCrossSlot && c.multiSlot { // a node of an earlier release cannot give the reason
 		e.Err = errTxnLevel
 	}

@@ -65,6 +65,8 @@ const (
 	SharedLocksLevel = 5
 	// BoundedSessionLevel is needed for replicas to check a version together with a staleness bound.
 	BoundedSessionLevel = 5
+	// FingerprintLevel is needed to refuse a request ID or idempotency key that is reused for another write.
+	FingerprintLevel = 5
 	// NewestLevel is the highest that this build knows.
 	NewestLevel = 5
 )

@@ -19,6 +19,9 @@ import (
 // trailers, message and details both, and peers commonly take 8 KiB of those.
 const maxMessage = 1024
 
+// ErrReusedID is the cause of an error that has reused_id set.
+var ErrReusedID = errors.New("the identifier belongs to a different write")
+
 // ErrorToProto returns the message of an error; nil for nil. The kind is that of
 // the outermost *kverr.Error or kverr.Kind in the chain, the text is the whole
 // error's. Of errors that nobody gave a kind, a context's and those of a failed
@@ -29,6 +32,7 @@ func ErrorToProto(err error) *kvv1.Error {
 	}
 	pb := &kvv1.Error{Kind: kvv1.ErrorKind(kindOf(err)), Message: clean(err.Error(), maxMessage)}
 	pb.IncompleteCollection = errors.Is(err, ErrIncompleteCollection)
+	pb.ReusedId = errors.Is(err, ErrReusedID)
 	if e, ok := errors.AsType[*kverr.Error](err); ok {
 		pb.RetryAfterUs = uint64(max(e.RetryAfter, 0).Microseconds())
 		pb.Shard = e.Shard
@@ -75,8 +79,11 @@ func ErrorFromProto(pb *kvv1.Error) error {
 		message = fmt.Sprintf("error of unknown kind %d: %s", pb.GetKind(), message)
 	}
 	var cause error
-	if pb.GetIncompleteCollection() {
+	switch {
+	case pb.GetIncompleteCollection():
 		cause = ErrIncompleteCollection
+	case pb.GetReusedId():
+		cause = ErrReusedID
 	}
 	return &kverr.Error{
 		Kind:       kind,

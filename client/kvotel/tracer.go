@@ -125,6 +125,7 @@ var errorTypes = map[error]string{
 	client.ErrTooLarge:        "too_large",
 	client.ErrCrossSlot:       "cross_slot",
 	client.ErrBadToken:        "bad_token",
+	client.ErrReusedID:        "reused_id",
 	client.ErrNotANumber:      "not_a_number",
 	client.ErrWrongType:       "wrong_type",
 	client.ErrOverflow:        "overflow",

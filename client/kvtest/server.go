@@ -134,7 +134,7 @@ func NewServer(t testing.TB, opts ...Option) *Server {
 // place makes the shards and the map that names them.
 func (s *Server) place() (err error) {
 	spec := shardmap.MapSpec{
-		Epoch: 1, ClusterID: s.cluster, ReplicationFactor: 1, Level: shardmap.EphemeralLevel,
+		Epoch: 1, ClusterID: s.cluster, ReplicationFactor: 1, Level: shardmap.NewestLevel,
 		Nodes: []shardmap.Node{{ID: nodeID, Name: "kvtest", Address: address}},
 	}
 	for i, arc := range shardmap.Arcs(s.cfg.shards) {

@@ -35,6 +35,9 @@ type Mode struct {
 	// IdempotencyKey makes identical writes of one user with this key take effect once, through any
 	// node. A repeated call gets the first result. It is meant for calls with one operation.
 	IdempotencyKey string
+	// RefuseReuse fails a write with wire.ErrReusedID if its shard remembers a different one with the
+	// same IdempotencyKey.
+	RefuseReuse bool
 	// Memory, if set, is charged with the values in the answers. Reads that it has no room for are
 	// refused. The results of writes are returned in any case, so the caller must bound their number, and
 	// writes that return values are refused while the node's memory is nearly full.
@@ -148,6 +151,9 @@ func (c *call) identify(ctx context.Context, ops []*kvv1.Operation, numbers bloc
 			op.ClientId, op.Number, op.LowestOpen = numbers.client.id, numbers.first+uint64(i), numbers.lowestOpen
 		} else if op.ClientId, op.Number, err = idempotentID(access.From(ctx).Name(), c.mode.IdempotencyKey, op); err != nil {
 			return err
+		}
+		if c.mode.RefuseReuse { // only now, or the request id would differ from that of an older node
+			op.IdempotencyKeyHash = hashOfKey(access.From(ctx).Name(), c.mode.IdempotencyKey)
 		}
 		op.NotAfterUs = notAfter
 	}

@@ -89,12 +89,21 @@ func (c *clientID) lowestOpen() uint64 {
 // idempotentID derives a request id that every node computes alike. It covers the user and the
 // operation, so a reused idempotency key can neither reveal nor suppress a different write.
 func idempotentID(user, key string, op *kvv1.Operation) (client []byte, number uint64, err error) {
-	var input []byte
-	for _, s := range []string{user, key} {
-		input = append(binary.AppendUvarint(input, uint64(len(s))), s...)
-	}
-	input, err = proto.MarshalOptions{Deterministic: true}.MarshalAppend(input, op)
+	input, err := proto.MarshalOptions{Deterministic: true}.MarshalAppend(scopedKey(user, key), op)
 	sum := sha256.Sum256(input)
 	id := state.IdempotencyClient(sum[8])
 	return id[:], max(binary.BigEndian.Uint64(sum[:])>>1, 1), err
+}
+
+// hashOfKey is the state.Fingerprint of an idempotency key.
+func hashOfKey(user, key string) uint64 {
+	sum := sha256.Sum256(scopedKey(user, key))
+	return max(binary.BigEndian.Uint64(sum[:]), 1)
+}
+
+func scopedKey(user, key string) (b []byte) {
+	for _, s := range []string{user, key} {
+		b = append(binary.AppendUvarint(b, uint64(len(s))), s...)
+	}
+	return b
 }

@@ -189,7 +189,7 @@ func (x *exchange) write(op *kvv1.Operation) (*kvv1.Answer, error) {
 	if given && (key == "" || len(key) > maxIdempotencyKeyBytes) {
 		return nil, invalid.errorf("%s must have 1 to %d bytes", idempotencyHeader, maxIdempotencyKeyBytes)
 	}
-	a, err := x.do(op, executor.Mode{IdempotencyKey: key, Memory: x.memory})
+	a, err := x.do(op, executor.Mode{IdempotencyKey: key, RefuseReuse: given, Memory: x.memory})
 	x.memory.Release() // the body is no longer needed
 	if kverr.KindOf(err) == kverr.CondFailed && a.Found {
 		x.setETag(a.Version)

@@ -175,7 +175,8 @@ func TestARetryThroughAnotherNodeIsAppliedOnce(t *testing.T) {
 			t.Errorf("the retry has the version %s, want %s", got, first)
 		}
 		other.add("n?by=5", 10, "Idempotency-Key: second")
-		other.add("n?by=1", 11, "Idempotency-Key: second") // a different write
+		other.do("POST", "/v1/counters/n?by=1", "", "Idempotency-Key: second").wantProblem(422, "idempotency-key-reused")
+		other.get("n").wantBody("10")
 		for range 2 {
 			other.do("PUT", "/v1/kv/lock", "me", "If-None-Match: *", "Idempotency-Key: third").want(204)
 		}

@@ -492,7 +492,9 @@ components:
     IdempotencyKey:
       name: Idempotency-Key
       in: header
-      description: Identical writes of one user with this key take effect once within five minutes.
+      description: >-
+        Identical writes of one user with this key take effect once within five minutes. A different
+        write to the same shard is refused with 422.
       schema: {type: string, minLength: 1, maxLength: 255}
 
   headers:
@@ -564,6 +566,7 @@ components:
       description: |
         The request was not applied: 400 (invalid, cross-slot), 401 (unauthenticated), 403 (denied,
         host-not-allowed, cross-origin), 408 (too-slow), 409 (wrong-type), 413 (too-large), 415 (unsupported-encoding),
+        422 (idempotency-key-reused),
         429 (overloaded), 500 (internal), 503 (unavailable) or 507 (no-space).
       content: *problem
 
@@ -584,7 +587,7 @@ components:
           enum: [invalid, cross-slot, unauthenticated, denied, host-not-allowed, cross-origin,
             not-found, no-route, method-not-allowed, too-slow, not-a-number, overflow, wrong-type, compacted,
             condition-failed, too-large, unsupported-encoding, outcome-unknown, overloaded, internal,
-            unavailable, no-space]
+            unavailable, no-space, idempotency-key-reused]
         outcome:
           type: string
           enum: [not-applied, unknown]

@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/internal/kverr"
 )
 
@@ -30,6 +31,7 @@ var (
 	conditionFailed     = class{http.StatusPreconditionFailed, "condition-failed"}
 	tooLarge            = class{http.StatusRequestEntityTooLarge, "too-large"}
 	unsupportedEncoding = class{http.StatusUnsupportedMediaType, "unsupported-encoding"}
+	reusedKey           = class{http.StatusUnprocessableEntity, "idempotency-key-reused"}
 	overloaded          = class{http.StatusTooManyRequests, "overloaded"}
 	unavailable         = class{http.StatusServiceUnavailable, "unavailable"}
 	internal            = class{http.StatusInternalServerError, "internal"}
@@ -92,6 +94,9 @@ func problemOf(err error) *problem {
 		return p
 	}
 	c := cmp.Or(classOf[kverr.KindOf(err)], internal)
+	if errors.Is(err, wire.ErrReusedID) {
+		c = reusedKey
+	}
 	return c.errorf("%v%s", err, advice[c])
 }
 

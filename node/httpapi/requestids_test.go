@@ -216,6 +216,16 @@ func TestP3_ARequestIDBelongsToItsUser(t *testing.T) {
 	})
 }
 
+func (c *cluster) finishUpgrade() {
+	_, err := adminv1.NewAdminClient(c.ConnAs(nodetest.Root, leaderOf(c.Cluster, shardmap.SystemShard).Index)).FinishUpgrade(c.t.Context(), &adminv1.FinishUpgradeRequest{})
+	c.must(err)
+	for _, s := range c.Servers { // the call can return before any node has published the new map
+		for s.Node().Map().Level() < shardmap.NewestLevel {
+			time.Sleep(10 * time.Millisecond)
+		}
+	}
+}
+
 func TestP3_RetriesThatStraddleTheEndOfAnUpgradeCountOnce(t *testing.T) {
 	withTenants(t, shardmap.IsolationLevel-1, 2, func(t *testing.T, c *cluster) {
 		keys, client := c.inShards("billing"), []byte("a billing client")
@@ -227,16 +237,10 @@ func TestP3_RetriesThatStraddleTheEndOfAnUpgradeCountOnce(t *testing.T) {
 			c.withCertificate("billing", node).do("POST", "/v1/counters/"+keys[0], "", fmt.Sprint("Idempotency-Key: ", round)).want(http.StatusOK)
 		}
 		sendAll(0, 1)
-		_, err := adminv1.NewAdminClient(c.ConnAs(nodetest.Root, leaderOf(c.Cluster, shardmap.SystemShard).Index)).FinishUpgrade(t.Context(), &adminv1.FinishUpgradeRequest{})
-		c.must(err)
-		for _, s := range c.Servers { // the call can return before any node has published the new map
-			for s.Node().Map().Level() < shardmap.IsolationLevel {
-				time.Sleep(10 * time.Millisecond)
-			}
-		}
+		c.finishUpgrade()
 
 		// The guest can no longer close what was recorded without a user.
-		_, err = c.txn("guest", 0, requestID(client, 1<<63, 1<<63), additions(c.inShards("guest")[:1], 1)...)
+		_, err := c.txn("guest", 0, requestID(client, 1<<63, 1<<63), additions(c.inShards("guest")[:1], 1)...)
 		c.must(err)
 		for node, s := range c.Servers {
 			sendAll(node, 1)

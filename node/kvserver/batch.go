@@ -87,6 +87,7 @@ func (s *Server) write(t *shardBatch, writes []int32, in requestBatch) {
 		op := in.ops[index]
 		b.kinds[opOf(op.Kind)]++
 		b.write.Ops[i] = kvop.Write(op, in.caller.request(op, in.owner))
+		b.write.Ops[i].Request.Fingerprint = s.fingerprintOf(op, &b.write.Ops[i], &in)
 		if o := b.write.Ops[i].KeyOwner; o != nil {
 			o.User = in.owner
 		}

@@ -350,6 +350,8 @@ func Refusal(r *state.Result, op *state.Op) *kverr.Error {
 	switch {
 	case r.Detail != nil && r.Detail.Incomplete:
 		e.Err = wire.ErrIncompleteCollection
+	case r.Verdict == state.Reused:
+		e.Err = wire.ErrReusedID
 	case r.Verdict == state.TableFull, r.Verdict == state.EphemeralFull:
 		e.RetryAfter = tableFullRetry
 	case e.Kind == kverr.Overloaded:

@@ -123,7 +123,8 @@
 // so all replicas forget at the same entry. An outage makes expiry late, never
 // early.
 //
-// A request also has an [Owner], so that users who send the same id do not meet.
+// A request also has an [Owner], so that users who send the same id do not meet. It may have a
+// [Fingerprint], so that another write with its id is refused as [Reused].
 //
 // What the client owes in return:
 //

@@ -109,6 +109,7 @@ func DecodeEntry(b []byte) (Entry, error) {
 
 // An encoded operation:
 //
+//	print     the request's Fingerprint, if it has one
 //	measured  u8 = 16, only if Measured is set
 //	head      u8: bits 0-3 kind, bit 6 has options, bit 7 chained. Bit 4 alone: it has a
 //	          request. Bit 5 alone: it has one with an owner. Both: it has one with the
@@ -163,6 +164,9 @@ const (
 // EntryOverhead always fit into one entry.
 func OpSize(op *Op) int {
 	n := opOverhead + len(op.Key) + len(op.Value)
+	if op.Request.Fingerprint != NoFingerprint {
+		n += fingerprintBytes
+	}
 	if op.Kind == OpPut && op.options() == 0 || op.Kind == OpDelete && op.options() == 0 {
 		return n
 	}
@@ -208,6 +212,9 @@ func (o *Op) appendTo(dst []byte, shardTime uint64, last *RequestID) []byte {
 	options := o.options()
 	if options != 0 {
 		head |= headOptions
+	}
+	if r.Number != 0 {
+		dst = r.Fingerprint.appendTo(dst)
 	}
 	if o.Measured {
 		dst = append(dst, prefixMeasured)
@@ -294,6 +301,7 @@ func appendBytes(dst, b []byte) []byte {
 // decode reads one operation. Damage spoils the cursor; only a kind of a newer
 // build is an error of its own.
 func (o *Op) decode(c *cursor, shardTime uint64, last *RequestID) error {
+	o.Request.Fingerprint = c.fingerprint()
 	head := c.byte()
 	if head == prefixMeasured {
 		o.Measured, head = true, c.byte()
@@ -303,6 +311,8 @@ func (o *Op) decode(c *cursor, shardTime uint64, last *RequestID) error {
 	}
 	if form := head & (headRequest | headSameClient); form != 0 {
 		o.Request.decode(c, form, shardTime, last)
+	} else if o.Request.Fingerprint != NoFingerprint {
+		c.invalidate()
 	}
 	if c.ok() && o.Validate() != nil {
 		c.invalidate()

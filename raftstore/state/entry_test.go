@@ -23,6 +23,8 @@ func drawAnyRequest(t *rapid.T) RequestID {
 		Number:     rapid.Uint64Min(1).Draw(t, "number"),
 		LowestOpen: rapid.Uint64().Draw(t, "lowest open"),
 		NotAfter:   rapid.Uint64().Draw(t, "not after"),
+
+		Fingerprint: Fingerprint(rapid.Uint64Max(2).Draw(t, "fingerprint")),
 	}
 }
 

@@ -100,6 +100,8 @@ type RequestID struct {
 	Number     uint64
 	LowestOpen uint64 // every lower number of this client is closed
 	NotAfter   uint64 // shard time in µs after which it must not be applied
+
+	Fingerprint Fingerprint
 }
 
 // Op is one operation, and the unit that is applied as a whole. Key and Value are

@@ -152,7 +152,7 @@ func (p *page) thin() {
 func (t *table) expire(p *page) {
 	for _, r := range p.recorded {
 		if a, ok := r.client.answers.remove(r.number); ok {
-			t.count(r.client, -1, -len(a.detail))
+			t.count(r.client, a.detail, -1)
 		}
 	}
 	for _, c := range p.mentions {
@@ -215,7 +215,7 @@ func (l *pageList) remove(p *page) {
 //	  mention     uvarint, position in the list above
 //	  number      as distance from the answer before (see appendNear)
 //	  version     uvarint, as distance above the answer before
-//	  detail      uvarint length, bytes as in detail.go, after a replyPlace if it has one
+//	  detail      uvarint length, bytes as in detail.go, after any replyPlace and Fingerprint
 //
 // Format 1 had no details, format 2 no parts in them. With it logstore's storeFormat is
 // raised, and transport.Format.
@@ -362,7 +362,7 @@ func (t *table) loadMention(c *cursor, owners bool) {
 // loadAnswer reads one answer, which was open when its page was written.
 func (t *table) loadAnswer(c *cursor, before recorded, lastVersion uint64) recorded {
 	mention, number, delta := c.uvarint(), c.near(before.number), c.uvarint()
-	detail := string(c.bytes(c.limited(maxKept)))
+	detail := string(c.bytes(c.limited(fingerprintBytes + maxKept)))
 	if !c.ok() || mention >= uint64(len(t.touched)) || delta == 0 && (!t.current.merged || before.version == 0) || delta > lastVersion-before.version {
 		c.invalidate()
 		return before

@@ -14,6 +14,7 @@ type table struct {
 	records int // open answers of all clients
 	detail  int // bytes of their details
 	pages   pageList
+	used    usedKeys
 
 	// Of the entry between begin and commit.
 	rules    Rules
@@ -101,6 +102,7 @@ func (t *table) admit(r *RequestID, detailed bool, shardTime uint64) (known Resu
 		return Result{Verdict: TooFar, Version: shardTime}, false
 	}
 	var own *client
+	var first Fingerprint
 	lowestOpen := r.LowestOpen
 	for c := range t.clients.withID(r.Client) {
 		if !c.owner.meets(r.Owner) {
@@ -114,13 +116,18 @@ func (t *table) admit(r *RequestID, detailed bool, shardTime uint64) (known Resu
 		if a, ok := c.answers.find(r.Number); ok {
 			known, _ = keptAnswer(a.version, a.detail) // what was kept is sound
 			known.Repeated = true
+			first = fingerprintIn(a.detail)
 		}
 	}
 	switch {
 	case r.Number < lowestOpen:
 		return Result{Verdict: StaleDuplicate}, false
+	case first.conflicts(r.Fingerprint):
+		return Result{Verdict: Reused}, false
 	case known.Repeated:
 		return known, false
+	case t.used.has(r):
+		return Result{Verdict: Reused}, false
 	case t.full(r, own, detailed):
 		return Result{Verdict: TableFull}, false
 	}
@@ -155,12 +162,13 @@ func (t *table) full(r *RequestID, own *client, detailed bool) bool {
 	return held.count >= l.recordsPerClient || detailed && held.detail >= l.detailPerClient
 }
 
-// count adds to the sizes of the table and of the share of a client's owner.
-func (t *table) count(c *client, records, detail int) {
-	t.records += records
-	t.detail += detail
-	c.share.records += records
-	c.share.detail += detail
+// count adds an answer to the sizes of the table and of its owner's share, or with -1 subtracts it.
+func (t *table) count(c *client, detail string, delta int) {
+	t.records += delta
+	t.detail += delta * len(detail)
+	c.share.records += delta
+	c.share.detail += delta * len(detail)
+	t.used.count(c, detail, delta)
 }
 
 // record remembers how an admitted operation was answered.
@@ -175,14 +183,15 @@ func (t *table) recordAt(r *RequestID, res *Result, place replyPlace) {
 	}
 	t.touch(c)
 	c.notAfter = max(c.notAfter, r.NotAfter)
-	t.remember(recorded{client: c, number: r.Number, version: res.Version, detail: string(place) + res.keep()})
+	detail := string(place) + string(r.Fingerprint.appendTo(nil)) + res.keep()
+	t.remember(recorded{client: c, number: r.Number, version: res.Version, detail: detail})
 }
 
 func (t *table) remember(r recorded) {
 	r.client.answers.insert(answer{number: r.number, version: r.version, detail: r.detail, page: t.current})
 	t.fresh = append(t.fresh, r)
 	t.current.open++
-	t.count(r.client, 1, len(r.detail))
+	t.count(r.client, r.detail, 1)
 }
 
 // closeBelow closes a client's numbers below lowestOpen. Every record is closed
@@ -194,7 +203,7 @@ func (t *table) closeBelow(c *client, lowestOpen uint64) {
 	t.touch(c)
 	c.lowestOpen = lowestOpen
 	for a, ok := c.answers.popBelow(lowestOpen); ok; a, ok = c.answers.popBelow(lowestOpen) {
-		t.count(c, -1, -len(a.detail))
+		t.count(c, a.detail, -1)
 		if placeIn(a.detail) != "" {
 			t.closed = append(t.closed, a)
 		}
@@ -213,9 +222,10 @@ type RequestStats struct {
 
 // Estimated memory of one of each, with their part of maps and spare capacity.
 const (
-	clientBytes = 232
-	recordBytes = 104
-	pageBytes   = 160
+	clientBytes  = 232
+	recordBytes  = 104
+	pageBytes    = 160
+	usedKeyBytes = 48
 )
 
 func (t *table) stats() RequestStats {
@@ -223,7 +233,7 @@ func (t *table) stats() RequestStats {
 		Clients: t.clients.count,
 		Records: t.records,
 		Detail:  t.detail,
-		Bytes:   t.detail + t.clients.count*clientBytes + t.records*recordBytes + t.pages.count*pageBytes,
+		Bytes:   t.detail + t.clients.count*clientBytes + t.records*recordBytes + t.pages.count*pageBytes + len(t.used)*usedKeyBytes,
 	}
 }
 

@@ -33,6 +33,7 @@ const (
 	Busy           Verdict = 19 // not applied now: earlier commands have used the budget of the entry
 	NoSpace        Verdict = 20 // not applied now: it is Measured, and would grow the data
 	Faulted        Verdict = 21 // not applied here: a command has met a bug or an inconsistent collection
+	Reused         Verdict = 22 // not applied: another write has used its ID; see Fingerprint
 )
 
 func (v Verdict) String() string {
@@ -47,6 +48,8 @@ func (v Verdict) String() string {
 		return "not-after too far ahead"
 	case StaleDuplicate:
 		return "stale duplicate"
+	case Reused:
+		return "the request ID or idempotency key was already used for a different write; give each write its own"
 	case TableFull:
 		return "request table full"
 	case Superseded:
@@ -104,6 +107,8 @@ func (v Verdict) Kind() kverr.Kind {
 		return kverr.StaleDuplicate
 	case TableFull, EphemeralFull, Locked, LocksFull, Busy:
 		return kverr.Overloaded
+	case Reused:
+		return kverr.Invalid
 	case Superseded:
 		return kverr.NotLeader
 	case NoSpace:

@@ -45,9 +45,10 @@ func placeIn(detail string) replyPlace {
 	return replyPlace(detail[:placeBytes])
 }
 
-// keptAnswer is kept for a detail that may begin with a replyPlace.
+// keptAnswer is kept for a detail that may begin with a replyPlace and a Fingerprint.
 func keptAnswer(version uint64, detail string) (Result, bool) {
-	return kept(version, detail[len(placeIn(detail)):])
+	_, result := splitDetail(detail)
+	return kept(version, result)
 }
 
 // spill stores the result of a numbered operation if the request table drops part of it.

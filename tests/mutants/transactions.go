@@ -98,7 +98,7 @@ var transactions = []Mutant{
 		Bug:  "A replica cannot load the stored result of a large transaction after a restart.",
 		Edits: []Edit{{
 			File: "raftstore/state/pages.go",
-			Old:  "c.limited(maxKept)",
+			Old:  "c.limited(fingerprintBytes + maxKept)",
 			New:  "c.limited(maxDetail)",
 		}},
 		Suite: []string{"state"},

@@ -1608,8 +1608,10 @@ type Operation struct {
 	AnyType bool `protobuf:"varint,28,opt,name=any_type,json=anyType,proto3" json:"any_type,omitempty"`
 	// With want_lease: no lease is wanted if the key is absent. An older node ignores this.
 	LeaseIfPresent bool `protobuf:"varint,41,opt,name=lease_if_present,json=leaseIfPresent,proto3" json:"lease_if_present,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// Between nodes only: identifies the Idempotency-Key of an HTTP request, so that its reuse is refused.
+	IdempotencyKeyHash uint64 `protobuf:"fixed64,42,opt,name=idempotency_key_hash,json=idempotencyKeyHash,proto3" json:"idempotency_key_hash,omitempty"`
+	unknownFields      protoimpl.UnknownFields
+	sizeCache          protoimpl.SizeCache
 }
 
 func (x *Operation) Reset() {
@@ -1843,6 +1845,13 @@ func (x *Operation) GetLeaseIfPresent() bool {
 		return x.LeaseIfPresent
 	}
 	return false
+}
+
+func (x *Operation) GetIdempotencyKeyHash() uint64 {
+	if x != nil {
+		return x.IdempotencyKeyHash
+	}
+	return 0
 }
 
 // Txn: if all compares hold the leaves of then are applied, otherwise those of
@@ -2194,8 +2203,10 @@ type Error struct {
 	ExactKind ErrorKind `protobuf:"varint,75,opt,name=exact_kind,json=exactKind,proto3,enum=kv.v1.ErrorKind" json:"exact_kind,omitempty"`
 	// With WRONG_TYPE: the key holds a collection that an import or a restore has not finished.
 	IncompleteCollection bool `protobuf:"varint,76,opt,name=incomplete_collection,json=incompleteCollection,proto3" json:"incomplete_collection,omitempty"`
-	unknownFields        protoimpl.UnknownFields
-	sizeCache            protoimpl.SizeCache
+	// With INVALID: the shard remembers a different write with the same request ID.
+	ReusedId      bool `protobuf:"varint,77,opt,name=reused_id,json=reusedId,proto3" json:"reused_id,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Error) Reset() {
@@ -2273,6 +2284,13 @@ func (x *Error) GetExactKind() ErrorKind {
 func (x *Error) GetIncompleteCollection() bool {
 	if x != nil {
 		return x.IncompleteCollection
+	}
+	return false
+}
+
+func (x *Error) GetReusedId() bool {
+	if x != nil {
+		return x.ReusedId
 	}
 	return false
 }
@@ -5309,7 +5327,7 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\n" +
 	"Collection\x12)\n" +
 	"\x04type\x18\x01 \x01(\x0e2\x15.kv.v1.CollectionTypeR\x04type\x12\x1a\n" +
-	"\belements\x18\x02 \x01(\x04R\belements\"\x85\a\n" +
+	"\belements\x18\x02 \x01(\x04R\belements\"\xb7\a\n" +
 	"\tOperation\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12(\n" +
 	"\x04kind\x18\x02 \x01(\x0e2\x14.kv.v1.OperationKindR\x04kind\x12\x10\n" +
@@ -5349,7 +5367,8 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\aexplain\x18\x1a \x01(\bR\aexplain\x12\x14\n" +
 	"\x05owner\x18\x1b \x01(\fR\x05owner\x12\x19\n" +
 	"\bany_type\x18\x1c \x01(\bR\aanyType\x12(\n" +
-	"\x10lease_if_present\x18) \x01(\bR\x0eleaseIfPresentJ\x04\b\x1d\x10)\"\xdd\x01\n" +
+	"\x10lease_if_present\x18) \x01(\bR\x0eleaseIfPresent\x120\n" +
+	"\x14idempotency_key_hash\x18* \x01(\x06R\x12idempotencyKeyHashJ\x04\b\x1d\x10)\"\xdd\x01\n" +
 	"\x03Txn\x12*\n" +
 	"\bcompares\x18\x01 \x03(\v2\x0e.kv.v1.CompareR\bcompares\x12\x1f\n" +
 	"\x04then\x18\x02 \x03(\v2\v.kv.v1.LeafR\x04then\x12)\n" +
@@ -5382,7 +5401,7 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\vnew_version\x18\t \x01(\bR\n" +
 	"newVersion\x12\x19\n" +
 	"\bany_type\x18\n" +
-	" \x01(\bR\aanyType\"\x82\x02\n" +
+	" \x01(\bR\aanyType\"\x9f\x02\n" +
 	"\x05Error\x12$\n" +
 	"\x04kind\x18\x01 \x01(\x0e2\x10.kv.v1.ErrorKindR\x04kind\x12\x18\n" +
 	"\amessage\x18\x02 \x01(\tR\amessage\x12$\n" +
@@ -5391,7 +5410,8 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\anode_id\x18\x05 \x01(\tR\x06nodeId\x12/\n" +
 	"\n" +
 	"exact_kind\x18K \x01(\x0e2\x10.kv.v1.ErrorKindR\texactKind\x123\n" +
-	"\x15incomplete_collection\x18L \x01(\bR\x14incompleteCollection\"\xd5\a\n" +
+	"\x15incomplete_collection\x18L \x01(\bR\x14incompleteCollection\x12\x1b\n" +
+	"\treused_id\x18M \x01(\bR\breusedId\"\xd5\a\n" +
 	"\x06Answer\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\"\n" +
 	"\x05error\x18\x02 \x01(\v2\f.kv.v1.ErrorR\x05error\x12\x14\n" +
