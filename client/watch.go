@@ -25,8 +25,8 @@ import (
 // was unreachable or had no quorum for one minute.
 //
 // [ErrWrongType] means that a change or a [Reset] involved a [Collection], which has no value.
-// The watch first delivers the other keys of that notification, so its token and that of the
-// error resume after the collection. Use [AnyType] to receive collections instead.
+// The watch first delivers the other keys of that notification, with the previous token. The token
+// of the error resumes after the collection. Use [AnyType] to receive collections instead.
 //
 // All watches of a client share one stream per node, and a slow loop does not delay the others.
 // The client buffers up to about 28 MiB for it, and 256 MiB for all watches. When the buffer is

@@ -202,14 +202,27 @@ func (w *watch) loop(yield func(Changes, error) bool) error {
 		d := w.batch[w.next]
 		w.batch[w.next] = delivery{}
 		w.next++
+		if d.err != nil {
+			return w.endAt(&d, yield)
+		}
 		if changes := w.notification(&d); changes.Kind != 0 && !yield(changes, nil) {
 			return errStop
 		}
 		w.done(&d)
-		if d.err != nil {
-			return d.err
-		}
 	}
+}
+
+// endAt delivers an incomplete notification. Only the token of its error leads past it, so a caller
+// that stops before that error meets it again (P6).
+func (w *watch) endAt(d *delivery, yield func(Changes, error) bool) error {
+	before := w.token()
+	changes := w.notification(d)
+	changes.Token = before
+	if changes.Kind != 0 && !yield(changes, nil) {
+		return errStop
+	}
+	w.done(d)
+	return d.err
 }
 
 func (w *watch) interrupted() error {

@@ -35,11 +35,13 @@ func TestP6_AWatchResumesAfterACollection(t *testing.T) {
 		s := NewServer(t)
 		c, keys := s.Client(), prefixes("{t}")
 		watch := established(t, c, keys)
-		wantOnly := func(event string) {
+		wantOnly := func(event string) client.Token {
 			t.Helper()
-			events := watch.next(t, client.ChangeSet).Events
+			changes := watch.next(t, client.ChangeSet)
+			events := changes.Events
 			want(t, "events", len(events), 1)
 			want(t, "the event", describe(events[0]), event)
+			return changes.Token
 		}
 		put(t, c, "{t}before", "1")
 		s.SetHashField("{t}hash", "f", "v")
@@ -49,6 +51,7 @@ func TestP6_AWatchResumesAfterACollection(t *testing.T) {
 
 		wantOnly("put {t}before=1")
 		watch = pull(t, c, keys, client.From(watch.endsAt(t, "{t}hash")))
+		watch = pull(t, c, keys, client.From(wantOnly("put {t}beside=2"))) // this token must not skip the error
 		wantOnly("put {t}beside=2")
 		watch = pull(t, c, keys, client.From(watch.endsAt(t, "{t}list")))
 		wantOnly("delete {t}hash")

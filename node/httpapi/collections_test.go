@@ -36,12 +36,14 @@ func TestCollectionsAreNeverStrings(t *testing.T) {
 
 func TestAWatchResumesAfterACollection(t *testing.T) {
 	withNode(t, func(t *testing.T, a *caller) {
-		start := a.watch("key=h").lastID
+		stopped := a.watch("key=h")
 		a.cluster.RunCommand(t, "h", "hset a 1")
 		a.put("h", "text")
-		stopped := a.watch("key=h", "Last-Event-ID: "+start)
-		stopped.wantEnd("wrong-type")
-		if got := a.watch("key=h", "Last-Event-ID: "+stopped.lastID).change(); got.Changes[0].Value != "text" {
+		after := decode[map[string]any](t, stopped.await("problem"))["resume_after"].(string)
+		if stopped.lastID == after {
+			t.Error("an EventSource would skip the collection by itself")
+		}
+		if got := a.watch("key=h", "Last-Event-ID: "+after).change(); got.Changes[0].Value != "text" {
 			t.Errorf("got %+v", got)
 		}
 	})

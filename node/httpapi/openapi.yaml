@@ -597,6 +597,9 @@ components:
           type: integer
           format: int64
           description: Of a delete of many keys that stopped. At least this many keys were deleted.
+        resume_after:
+          type: string
+          description: Of a watch that a collection has ended. A watch from this position skips that change.
     Count:
       type: object
       required: [count]

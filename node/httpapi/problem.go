@@ -74,6 +74,8 @@ type problem struct {
 	Outcome string  `json:"outcome"`
 	Detail  string  `json:"detail"`
 	Deleted *uint64 `json:"deleted,omitempty"` // of a delete of many keys that stopped
+	// ResumeAfter is the position after a collection that has ended a watch.
+	ResumeAfter string `json:"resume_after,omitempty"`
 }
 
 func (p *problem) Error() string { return p.Detail }

@@ -2,7 +2,6 @@ package httpapi
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -233,10 +232,10 @@ func (s *eventStream) begin() error {
 func (s *eventStream) forward(n notice) error {
 	switch {
 	case kverr.KindOf(n.err) == kverr.WrongType:
-		// Only an event can carry the position after the collection, so the stream has to be open.
-		err := s.begin()
-		s.position = n.Token
-		return cmp.Or(err, n.err)
+		// As an event's id, the position would make an EventSource skip the collection unasked.
+		p := problemOf(n.err)
+		p.ResumeAfter = n.Token.String()
+		return p
 	case n.err != nil:
 		return n.err
 	case n.Kind == client.Stalled:
