@@ -11,8 +11,8 @@ var (
 	// ErrHeld means that TryLock found the lock already held. The error message includes
 	// the holder's value.
 	ErrHeld = errors.New("already held")
-	// ErrNotALock means that the key holds ordinary data, which has no TTL and was not written
-	// by this package. Such a key counts as held until it is deleted. The error accompanies
+	// ErrNotALock means that the key holds ordinary data, or a lock whose TTL was
+	// removed. Such a key counts as held until it is deleted. The error accompanies
 	// ErrHeld from TryLock, and the context's error from Lock.
 	ErrNotALock = errors.New("the key holds ordinary data that never expires")
 	// ErrLost means that the lock was lost or can no longer be guaranteed. The error states

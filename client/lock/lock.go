@@ -148,7 +148,7 @@ func (a *attempt) request(ctx context.Context) (*Lease, error) {
 
 // isOrdinaryData is false for a key that expires, which may be the lock of a client in another language.
 func isOrdinaryData(r client.OpResult) bool {
-	return r.Expires.IsZero() && !r.Ephemeral && !suffix.Match(r.Value)
+	return r.Expires.IsZero() && !r.Ephemeral
 }
 
 // hold returns the lock, which is this attempt's since version token. An answer that took

@@ -27,8 +27,9 @@ func (a *app) lockCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "lock KEY [flags] -- COMMAND [ARG…]",
 		Short: "Run a command while holding a lock",
-		Long: `Wait for a lock, run a command while renewing the lock, and release it when the command and its
-child processes have exited. You need permission to read and write the key.
+		Long: `Wait for a lock, run a command while renewing the lock, and release it afterwards. Processes that
+outlive the command by a second are stopped, and its exit code 0 then becomes 1. You need permission
+to read and write the key.
 
 The command inherits standard input and output and the terminal, and receives the signals that
 kvctl gets. RINGFORT_LOCK_TOKEN in its environment is the fencing token, which is higher than that

@@ -41,6 +41,9 @@ func (a *app) runLocked(ctx context.Context, c *client.Client, f lockFlags, key 
 	if err != nil {
 		return f.notAcquired(err)
 	}
+	if ctx.Err() != nil {
+		return f.notAcquired(errors.Join(ctx.Err(), a.release(ctx, lease, f)))
+	}
 	result, err := supervise.Run(supervise.Command{
 		Args: command, Stdin: a.stdin, Stdout: a.stdout, Stderr: a.stderr, Grace: f.grace, Signals: signals,
 		Env: []string{
@@ -59,6 +62,9 @@ func (a *app) runLocked(ctx context.Context, c *client.Client, f lockFlags, key 
 		return lockLost(fmt.Errorf("%w: %q: it was not renewed in time, so the command was stopped", lock.ErrLost, key))
 	case result.StartFailure != "":
 		return &commandError{code: exitCannotExecute, err: errors.New(result.StartFailure), hint: "a script needs a #! line that names an installed interpreter"}
+	case result.Leftovers && result.Code == exitOK:
+		return &commandError{code: exitOther, hint: "have the command wait for its background processes",
+			err: errors.New("the command left processes running, which were stopped, so their work may be incomplete")}
 	case result.Leftovers:
 		a.note("warning: the command left processes running, which were stopped before the lock was released")
 	}
