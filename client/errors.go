@@ -28,7 +28,8 @@ var (
 	// information that the call needs. It also matches ErrInvalid.
 	ErrBadToken error = invalidKind("bad token")
 	// ErrReusedID means that a different write has already used the ID that was passed to
-	// WithRequestID. It also matches ErrInvalid.
+	// WithRequestID. If an earlier call with that ID had an unknown outcome, it stays unknown.
+	// It also matches ErrInvalid.
 	ErrReusedID error = invalidKind("request ID reused")
 	// ErrConditionFailed means that the condition of a write did not hold. Nothing was
 	// changed. Error.Exists and Error.Version describe the key's actual state.
