@@ -33,13 +33,15 @@ type System struct {
 	Progress bool
 	// Dial, unless nil, opens the connections to the gRPC ports of nodes in place of TCP.
 	Dial func(ctx context.Context, address string) (net.Conn, error)
+	// RaiseInterrupt, unless nil, ends the process by SIGINT where that is possible.
+	RaiseInterrupt func()
 }
 
 // OS is the System of this process.
 func OS() System {
 	return System{
 		Args: os.Args[1:], Stdin: os.Stdin, Stdout: os.Stdout, Stderr: os.Stderr, Getenv: os.Getenv,
-		Progress: isTerminal(os.Stderr),
+		Progress: isTerminal(os.Stderr), RaiseInterrupt: raiseInterrupt,
 	}
 }
 
@@ -97,7 +99,26 @@ func Run(ctx context.Context, system System) int {
 	}
 	root := a.root()
 	root.SetArgs(negativeNumber(root, system.Args))
-	err := root.ExecuteContext(ctx)
+	cmd, err := root.ExecuteContextC(ctx)
+	code := a.conclude(ctx, err)
+	// A shell goes on with its script after Ctrl-C, unless the signal has ended the command.
+	if cmd.Name() == "lock" && code == exitInterrupted && ctx.Err() != nil && system.RaiseInterrupt != nil {
+		system.RaiseInterrupt()
+	}
+	return code
+}
+
+// raiseInterrupt returns on Windows, and if the process was started with SIGINT ignored.
+func raiseInterrupt() {
+	signal.Reset(os.Interrupt)
+	self, err := os.FindProcess(os.Getpid())
+	if err == nil && self.Signal(os.Interrupt) == nil {
+		time.Sleep(time.Second) // another thread may get the signal
+	}
+}
+
+// conclude reports the error of a command, and returns the exit code.
+func (a *app) conclude(ctx context.Context, err error) int {
 	if code, ok := errors.AsType[childExit](err); ok {
 		return int(code)
 	}
