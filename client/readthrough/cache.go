@@ -79,6 +79,7 @@ func (c *Cache[V]) find(ctx context.Context, key string) (entry, error) {
 		return c.flights.share(ctx, key, c.fill)
 	case c.mayFallBack(err) && isOverdue(ctx): // the cause may be the caller's own deadline
 		c.probe(ctx, key, false)
+		err = fmt.Errorf("%w; no time was left for the loader, so consider a shorter ClusterTimeout", err)
 	case c.mayFallBack(err):
 		c.probe(ctx, key, true)
 		return c.flights.share(ctx, key, c.fallBack(err))

@@ -45,7 +45,8 @@ type Config[V any] struct {
 	// overloaded or out of disk space. Such results are not cached, so the origin gets every miss.
 	LoadIfUnavailable bool
 	// ClusterTimeout limits each request that Get sends to the cluster. The default is 10 seconds, or
-	// 2 seconds with LoadIfUnavailable. During an outage, reads then wait a tenth of it.
+	// 2 seconds with LoadIfUnavailable. During an outage, reads then wait a tenth of it. A caller whose
+	// deadline is shorter than that never falls back.
 	ClusterTimeout time.Duration
 
 	// Logger receives the errors that no caller gets, such as a value that could not be stored, but at
