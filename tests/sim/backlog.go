@@ -18,6 +18,15 @@ const (
 	backlogTimeout = time.Minute
 )
 
+// catchUpLimit is how long replicas may lag once all faults have ended. A follower with a backlog
+// applies it within its budget, which flow control raises over some twenty seconds.
+func (s *scenario) catchUpLimit() time.Duration {
+	if l := s.plan.Liveness; l != nil && l.Pressure == backlog {
+		return 30 * time.Second
+	}
+	return 10 * time.Second
+}
+
 // buildBacklog slows down the state database of a follower in the majority, and writes until the
 // other two nodes have left it behind. Its log stays fast. The quorum needs it once the faulty node fails.
 func (l *liveness) buildBacklog() {

@@ -562,7 +562,8 @@ func keyInArc(prefix string, arc shardmap.Arc) string {
 func (s *scenario) compareReplicas() error {
 	type state struct{ index, hash uint64 }
 	var differ error
-	for range 200 {
+	began := time.Now()
+	for time.Since(began) < s.catchUpLimit() {
 		differ = nil
 		for _, rec := range s.newestMap().Records() {
 			seen := make(map[state][]string)
@@ -580,6 +581,7 @@ func (s *scenario) compareReplicas() error {
 			}
 		}
 		if differ == nil {
+			s.t.Logf("the replicas were equal after %v", time.Since(began))
 			return nil
 		}
 		time.Sleep(50 * time.Millisecond)
