@@ -232,7 +232,7 @@ func (s *eventStream) begin() error {
 func (s *eventStream) forward(n notice) error {
 	switch {
 	case kverr.KindOf(n.err) == kverr.WrongType:
-		// As an event's id, the position would make an EventSource skip the collection unasked.
+		// As an event's id, the position would make an EventSource skip the collection by itself.
 		p := problemOf(n.err)
 		p.ResumeAfter = n.Token.String()
 		return p
