@@ -528,3 +528,26 @@ func TestLogsNeverMeetAFullDisk(t *testing.T) {
 		}
 	})
 }
+
+func TestAD4_ACompactionMayRunOnAFullerDiskThanAFlush(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, nil)
+		db, err := pebble.Open("d", &pebble.Options{FS: r.FS(), DisableWAL: true, DisableAutomaticCompactions: true, Logger: quiet{}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer db.Close()
+		r.Start()
+		defer r.Close()
+		for range 2 { // tables that overlap have to be rewritten
+			if err := errors.Join(db.Set([]byte("k"), nil, pebble.NoSync), db.Flush()); err != nil {
+				t.Fatal(err)
+			}
+		}
+		r.disk.FillUp(3 * mib / 2)
+		r.refreshNow()
+		if err := db.Compact(t.Context(), []byte("a"), []byte("z"), false); err != nil || r.TakesFlush() {
+			t.Errorf("the compaction returned %v, and TakesFlush is %t", err, r.TakesFlush())
+		}
+	})
+}

@@ -42,7 +42,7 @@ var fullDisks = []Mutant{
 		Name:  "compactions-pause-in-the-reserve",
 		Bug:   "A node that holds mostly deleted data cannot free it (AD4).",
 		Edits: []Edit{{File: "raftstore/diskspace/fs.go", Old: "category == compactionCategory", New: "false"}},
-		Suite: []string{"full-disk"},
+		Suite: []string{"diskspace"},
 	},
 	{
 		Name:  "table-with-a-live-key-is-dropped",
