@@ -28,6 +28,9 @@ func New(dial Dial, address string) *Client {
 // Use sends the following commands to another node.
 func (c *Client) Use(address string) { c.address = address }
 
+// Address returns the address to which the next command goes.
+func (c *Client) Address() string { return c.address }
+
 // Conn returns the connection to the current node, and opens one if there is none. Its error wraps
 // ErrNotSent.
 func (c *Client) Conn(ctx context.Context) (*Conn, error) {

@@ -71,6 +71,9 @@ func (s *scenario) slowDown(step fault.Step) {
 		for _, i := range step.Nodes {
 			s.cluster.Servers[i].SlowLog(0)
 		}
+		if step.For == forever {
+			time.Sleep(sync) // a sync in progress can still make the node exit, and then it needs a restart
+		}
 		if err != nil {
 			return fmt.Errorf("with syncs of %v: %w", sync, err)
 		}

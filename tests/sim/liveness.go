@@ -5,7 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"runtime/pprof"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -64,6 +66,9 @@ func (s *scenario) runLiveness() error {
 		}
 		l.demandProgress()
 	}
+	if l.violation() != nil {
+		l.logGoroutines()
+	}
 	for _, srv := range l.majority {
 		srv.SlowLog(0)
 		s.disks[srv.Index].slowTables(0)
@@ -72,6 +77,13 @@ func (s *scenario) runLiveness() error {
 		}
 	}
 	return l.violation()
+}
+
+// logGoroutines shows where a request hangs, since a seed does not reproduce the order of goroutines.
+func (l *liveness) logGoroutines() {
+	var stacks strings.Builder
+	err := pprof.Lookup("goroutine").WriteTo(&stacks, 1)
+	l.s.logger.Info("goroutines after the violation", "stacks", stacks.String(), "error", err)
 }
 
 func (l *liveness) healMajority() error {
@@ -185,10 +197,14 @@ func (l *liveness) connect(i int) *respclient.Client {
 func (l *liveness) send(conn *respclient.Client, command ...string) (reply respclient.Reply, ok bool) {
 	ok = l.demand(command[0], requestBound, func(ctx context.Context) (err error) {
 		for {
+			refusal := reply.Text
 			reply, err = conn.Do(ctx, command...)
+			if err != nil {
+				return fmt.Errorf("%.40q through %s: %w (last refusal: %q)", command[1:], conn.Address(), err, refusal)
+			}
 			noSpace := reply.Code() == "OOM"
-			if err != nil || reply.Kind != respclient.Error || noSpace && command[0] == "RPUSH" {
-				return err
+			if reply.Kind != respclient.Error || noSpace && command[0] == "RPUSH" {
+				return nil
 			}
 			refused := noSpace || reply.Code() == "TRYAGAIN"
 			if !refused || clock.Sleep(ctx, progressPoll) != nil {
