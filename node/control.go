@@ -58,6 +58,16 @@ func (o observer) Combine(ctx context.Context, own *adminv1.ClusterStatusRespons
 	return peerViews{o.n, own}.combine(ctx)
 }
 
+// poorlyLinked is called by the store, which starts before gossip does.
+func (o observer) poorlyLinked() []shardmap.NodeID {
+	select {
+	case <-o.n.started:
+		return controller.PoorlyLinked(o.Map(), o.Status(context.Background()))
+	default:
+		return nil
+	}
+}
+
 func (o observer) Alive() (alive []shardmap.NodeID) {
 	for _, m := range o.n.gossip.Members() {
 		alive = append(alive, m.ID)

@@ -221,7 +221,7 @@ func (n *Node) openStore(ctx context.Context) error {
 		MaxLogBytes:     n.cfg.MaxLogBytes, LogBytesPerShard: n.cfg.LogBytesPerShard, FlushInterval: n.cfg.FlushInterval,
 		Fatal: n.deps.Fatal, Failpoints: n.deps.Failpoints, Locks: n.kv.LockMonitor(),
 		Events: raftstore.Events{
-			Leader: n.leader, LostWrites: n.generations.MarkStale,
+			Leader: n.leader, Ready: n.leadershipChanged, LostWrites: n.generations.MarkStale,
 			Applied: func(shardmap.ShardID) { notify(n.applied) },
 			Started: func(shardmap.ShardID) { notify(n.newReplica) },
 		},
@@ -229,6 +229,7 @@ func (n *Node) openStore(ctx context.Context) error {
 	options.CacheBytes, options.MaxRetainedLogBytes = n.cfg.CacheSize, n.cfg.MaxRetainedLogBytes
 	options.MaybeRolledBack = n.cfg.AllowStaleData
 	options.Cordoned = func(id shardmap.NodeID) bool { return n.maps.Map().Cordoned(id) }
+	options.PoorlyLinked = observer{n}.poorlyLinked
 	options.MaxNodeQueuedBytes = n.cfg.MaxClientMemory / 2 // the rest is for shards that answer
 	options.LowSpaceBytes, options.BallastBytes = n.cfg.LowSpace, n.cfg.BallastSize
 	options.DiskStallTimeout, options.DiskExitTimeout = n.cfg.DiskStallTimeout, n.cfg.DiskExitTimeout
@@ -299,7 +300,11 @@ func (n *Node) kvOptions() kvserver.Options {
 // leader is called from the stores' goroutines and must not block.
 func (n *Node) leader(hint shardmap.LeaderHint) {
 	n.kv.PushLeader(hint)
-	if hint.Shard == shardmap.SystemShard {
+	n.leadershipChanged(hint.Shard)
+}
+
+func (n *Node) leadershipChanged(shard shardmap.ShardID) {
+	if shard == shardmap.SystemShard {
 		n.changed.fire()
 	}
 }

@@ -158,6 +158,9 @@ func (g *Group) becomeReady(t *leadership) bool {
 		g.store.rounds.Enqueue((*roundGroup)(g))
 	}
 	g.ephemeral.LeadershipChanged()
+	if ready := g.store.opts.Events.Ready; ready != nil {
+		ready(g.shard)
+	}
 	return true
 }
 

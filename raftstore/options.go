@@ -30,6 +30,8 @@ import (
 type Events struct {
 	// Leader is called when this node learns of a shard's leader.
 	Leader func(shardmap.LeaderHint)
+	// Ready is called when this node has begun to serve a shard as its leader.
+	Ready func(shardmap.ShardID)
 	// Applied is called after a batch of the system shard was applied.
 	Applied func(shardmap.ShardID)
 	// Started is called when the store has started a replica on its own, after a split or a
@@ -166,6 +168,9 @@ type Options struct {
 
 	// Cordoned reports whether a node is the last choice for a leader. It may be nil, and must not block.
 	Cordoned func(shardmap.NodeID) bool
+	// PoorlyLinked asks the cluster which nodes cannot reach some of the others. A node that is low on
+	// disk space does not transfer its leaderships to them. It may be nil.
+	PoorlyLinked func() []shardmap.NodeID
 }
 
 func (o Options) withDefaults() Options {

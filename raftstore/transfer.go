@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"slices"
+	"sync"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -22,8 +24,8 @@ const drainPoll = 2 * time.Millisecond
 
 // successor says who may take a leadership over; any voter if it is zero.
 type successor struct {
-	to  shardmap.NodeID // the only one
-	not shardmap.NodeID // not this one
+	to  shardmap.NodeID   // the only one
+	not []shardmap.NodeID // none of these
 	// withSpace leaves out nodes that are short of disk space. Without it they are chosen
 	// where nobody else is fit.
 	withSpace bool
@@ -165,7 +167,7 @@ func (g *Group) fitVoter(t *leadership, who successor, whole bool) (voter, error
 	why, named := error(nil), false
 	var short, cordoned voter
 	for _, v := range set.others {
-		if who.to != "" && v.node != who.to || v.node == who.not {
+		if who.to != "" && v.node != who.to || slices.Contains(who.not, v.node) {
 			continue
 		}
 		named = true
@@ -374,21 +376,33 @@ func (s *Store) yieldWhenLow() {
 		if time.Since(since) < yieldAfter {
 			continue
 		}
+		poorlyLinked := sync.OnceValue(s.poorlyLinked)
 		for _, g := range s.Groups() {
 			if t := g.leadership.Load(); t != nil && time.Since(last[g.shard]) >= yieldAgain && g.roomElsewhere(t) {
 				last[g.shard] = time.Now()
-				g.yield(t)
+				g.yield(t, successor{withSpace: true, not: poorlyLinked()})
 			}
 		}
 	}
 }
 
-func (g *Group) yield(t *leadership) {
+func (s *Store) poorlyLinked() []shardmap.NodeID {
+	if s.opts.PoorlyLinked == nil {
+		return nil
+	}
+	return s.opts.PoorlyLinked()
+}
+
+func (g *Group) yield(t *leadership, who successor) {
 	ctx, cancel := context.WithTimeout(context.Background(), handOverTimeout)
 	defer cancel()
 	logger := g.store.opts.Logger.With("shard", g.shard)
-	if err := g.transfer(ctx, t, successor{withSpace: true}); err != nil {
-		logger.Warn("this node is low on disk space and could not transfer leadership", "err", err)
+	_, err := g.fitVoter(t, who, false) // the other shards must not wait for a voter that is excluded
+	if err == nil {
+		err = g.transfer(ctx, t, who)
+	}
+	if err != nil {
+		logger.Warn("this node is low on disk space and could not transfer leadership", "err", err, "nodes_with_broken_links", who.not)
 		return
 	}
 	logger.Info("this node is low on disk space and transferred leadership")

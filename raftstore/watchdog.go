@@ -399,7 +399,7 @@ func (g *Group) stepDownFor(t *leadership, id raft.ServerID) outcome {
 	g.store.counters.stuckFollowers.Add(1)
 	ctx, cancel := context.WithTimeout(context.Background(), handOverTimeout)
 	defer cancel()
-	err = g.handOver(ctx, t, successor{not: node})
+	err = g.handOver(ctx, t, successor{not: []shardmap.NodeID{node}})
 	// Without another voter to lead, a restart here would only cost the shard its
 	// leader for as long as the follower is the other half of the majority.
 	if errors.Is(err, errStuck) || errors.Is(err, errFailedTransfer) {

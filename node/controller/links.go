@@ -1,7 +1,9 @@
 package controller
 
 import (
+	"cmp"
 	"context"
+	"maps"
 	"slices"
 	"time"
 
@@ -16,24 +18,39 @@ import (
 // node that has just started need a moment.
 const brokenFor = controlInterval
 
-// avoidBrokenLinks transfers leaderships away from broken links between running nodes. The steps of
-// cross-shard transactions travel directly between leaders, and so do forwarded requests.
-func (c *Controller) avoidBrokenLinks(ctx context.Context, m *shardmap.Map, own *adminv1.ClusterStatusResponse) {
+// watchLinks updates c.broken. If a link is down, it returns the status as all nodes see it, because
+// this node may be an end of the link.
+func (c *Controller) watchLinks(ctx context.Context, m *shardmap.Map, own *adminv1.ClusterStatusResponse) *adminv1.ClusterStatusResponse {
 	if !slices.ContainsFunc(own.GetNodes(), func(n *adminv1.NodeSummary) bool { return len(n.GetLinksDown()) > 0 }) {
 		c.broken = nil
-		return
+		return own
 	}
-	status := c.cluster.Combine(ctx, own) // this node may be an end of the link
-	running := runningMembers(m, status)
-	lasting := c.noteBrokenLinks(running, time.Now())
+	status := c.cluster.Combine(ctx, own)
+	before := c.broken
+	c.broken = make(map[placement.Link]time.Time)
+	for _, link := range brokenLinks(runningMembers(m, status)) {
+		c.broken[link] = cmp.Or(before[link], time.Now())
+	}
+	return status
+}
+
+// avoidBrokenLinks transfers leaderships away from broken links between running nodes. The steps of
+// cross-shard transactions travel directly between leaders, and so do forwarded requests.
+func (c *Controller) avoidBrokenLinks(ctx context.Context, m *shardmap.Map, own, status *adminv1.ClusterStatusResponse) {
+	var lasting []placement.Link
+	for link, since := range c.broken {
+		if time.Since(since) >= brokenFor {
+			lasting = append(lasting, link)
+		}
+	}
 	if len(lasting) == 0 || divergenceWait(status) != "" {
 		return
 	}
 	var shards []placement.Led
-	direct := runningMembers(m, own)
+	running, direct := runningMembers(m, status), runningMembers(m, own)
 	for _, s := range status.GetShards() {
 		if s.GetReady() && direct[shardmap.NodeID(s.GetLeaderNode())] != nil {
-			shards = append(shards, withoutCordoned(m, c.successors(s, running), lasting))
+			shards = append(shards, withoutCordoned(m, c.successorsAround(lasting, s, running), lasting))
 		}
 	}
 	for _, h := range placement.AwayFromLinks(lasting, shards) {
@@ -68,26 +85,40 @@ func runningMembers(m *shardmap.Map, status *adminv1.ClusterStatusResponse) map[
 	return running
 }
 
-// noteBrokenLinks updates c.broken, and returns the links that have been broken for brokenFor. A
-// link that has only failed one request does not count, since its peer may merely be slow.
-func (c *Controller) noteBrokenLinks(running map[shardmap.NodeID]*adminv1.NodeSummary, now time.Time) (lasting []placement.Link) {
-	before := c.broken
-	c.broken = make(map[placement.Link]time.Time)
+// brokenLinks returns the broken links between running nodes. A link that has only failed one request
+// does not count, since its peer may merely be slow.
+func brokenLinks(running map[shardmap.NodeID]*adminv1.NodeSummary) []placement.Link {
+	broken := make(map[placement.Link]bool)
 	for id, node := range running {
 		for _, l := range node.GetLinksDown() {
 			if peer := shardmap.NodeID(l.GetNodeId()); running[peer] != nil && l.GetDownUs() > 0 {
-				c.broken[placement.LinkBetween(id, peer)] = now
+				broken[placement.LinkBetween(id, peer)] = true
 			}
 		}
 	}
-	for link := range c.broken {
-		if since, known := before[link]; known {
-			if c.broken[link] = since; now.Sub(since) >= brokenFor {
-				lasting = append(lasting, link)
-			}
+	return slices.Collect(maps.Keys(broken))
+}
+
+// PoorlyLinked returns the nodes that should not lead because of broken links.
+func PoorlyLinked(m *shardmap.Map, status *adminv1.ClusterStatusResponse) []shardmap.NodeID {
+	return placement.PoorlyLinked(brokenLinks(runningMembers(m, status)))
+}
+
+// successorsAround is like successors, but adds the voters that are low on disk space if all others
+// are poorly linked. Such a leader refuses new data, but serves reads and removals through every node.
+func (c *Controller) successorsAround(broken []placement.Link, s *adminv1.ShardSummary, running map[shardmap.NodeID]*adminv1.NodeSummary) placement.Led {
+	poor := placement.PoorlyLinked(broken)
+	wellLinked := func(id shardmap.NodeID) bool { return !slices.Contains(poor, id) }
+	led := c.successors(s, running)
+	if slices.ContainsFunc(led.Nodes, wellLinked) {
+		return led
+	}
+	for _, id := range c.successorsWith(diskspace.Low.String(), s, running).Nodes {
+		if wellLinked(id) {
+			led.Nodes = append(led.Nodes, id)
 		}
 	}
-	return lasting
+	return led
 }
 
 // successors returns the leader of a shard and the voters that could take over from it: they have

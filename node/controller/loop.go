@@ -117,6 +117,7 @@ func (c *Controller) controlOnce(ctx context.Context, system catalog.Catalog) er
 	}
 	c.unlessMerging(func() error { return c.reopenMerge(ctx, system, m, status) })
 	points := c.measure(ctx, m, status)
+	combined := c.watchLinks(ctx, m, status)
 	view, lost, waits := c.survey(m, status, time.Now())
 	view.Running = running
 	if view.Recorded, err = recordedMoves(system); err != nil {
@@ -133,7 +134,8 @@ func (c *Controller) controlOnce(ctx context.Context, system catalog.Catalog) er
 	for _, event := range c.newlyDiverged(status) {
 		c.RecordEvent(ctx, system, event)
 	}
-	if c.avoidBrokenLinks(ctx, m, status); !system.Leads() {
+	c.avoidBrokenLinks(ctx, m, status, combined)
+	if !system.Leads() {
 		return nil
 	}
 	if c.enforceCordons(ctx, m, status); !system.Leads() {

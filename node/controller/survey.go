@@ -32,6 +32,9 @@ func (c *Controller) survey(m *shardmap.Map, status *adminv1.ClusterStatusRespon
 	if wait := divergenceWait(status); wait != "" {
 		v.Even, why = false, append(why, wait)
 	}
+	if v.Even && len(c.broken) > 0 { // a move could take away the only replica that all nodes reach
+		v.Even, why = false, append(why, "a link between two nodes is broken, so replicas are not rebalanced")
+	}
 	return v, lost, strings.Join(why, "; ")
 }
 

@@ -2,6 +2,7 @@ package placement
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 
 	"github.com/ringfort/ringfort/shardmap"
@@ -22,19 +23,14 @@ const (
 	atFault
 )
 
-// AwayFromLinks returns the transfers that take leaderships away from broken links. Both ends of a
-// single link give up theirs, but one node with many broken links does not unseat all its peers.
-// Each transfer goes to a less affected node, so repeated calls come to an end.
-//
-// The system shard leaves every end, because its leader must reach a node to take leaderships from
-// it. Its transfer comes last.
-func AwayFromLinks(broken []Link, shards []Led) (transfers []HandOver) {
-	count := make(map[shardmap.NodeID]int)
+// blame returns the number of each node's broken links, and how much it should avoid leading.
+func blame(broken []Link) (count, fault map[shardmap.NodeID]int) {
+	count = make(map[shardmap.NodeID]int)
 	for _, l := range broken {
 		count[l[0]]++
 		count[l[1]]++
 	}
-	fault := make(map[shardmap.NodeID]int)
+	fault = make(map[shardmap.NodeID]int)
 	for _, l := range broken {
 		worse, other := l[0], l[1]
 		if count[other] > count[worse] {
@@ -45,6 +41,23 @@ func AwayFromLinks(broken []Link, shards []Led) (transfers []HandOver) {
 			fault[other] = max(fault[other], sharesFault)
 		}
 	}
+	return count, fault
+}
+
+// PoorlyLinked returns the nodes from which AwayFromLinks takes all leaderships that it can.
+func PoorlyLinked(broken []Link) []shardmap.NodeID {
+	_, fault := blame(broken)
+	return slices.Sorted(maps.Keys(fault))
+}
+
+// AwayFromLinks returns the transfers that take leaderships away from broken links. Both ends of a
+// single link give up theirs, but one node with many broken links does not unseat all its peers.
+// Each transfer goes to a less affected node, so repeated calls come to an end.
+//
+// The system shard leaves every end, because its leader must reach a node to take leaderships from
+// it. Its transfer comes last.
+func AwayFromLinks(broken []Link, shards []Led) (transfers []HandOver) {
+	count, fault := blame(broken)
 	leads := make(map[shardmap.NodeID]int)
 	for _, s := range shards {
 		leads[s.Nodes[0]]++

@@ -3,6 +3,24 @@ package mutants
 // views: what keeps one side of a partition from deciding for the cluster (ADR 0021).
 var views = []Mutant{
 	{
+		Name:  "low-leader-yields-to-broken-link",
+		Bug:   "A node that is low on space makes a leader of one that some nodes cannot reach (P11).",
+		Edits: []Edit{{File: "node/run.go", Old: "observer{n}.poorlyLinked", New: "nil"}},
+		Suite: []string{"broken-links"},
+	},
+	{
+		Name:  "low-node-cannot-bypass-a-link",
+		Bug:   "Leaders stay at a broken link because the only other voter is low on space (P11).",
+		Edits: []Edit{{File: "node/controller/links.go", Old: "slices.ContainsFunc(led.Nodes, wellLinked)", New: "true"}},
+		Suite: []string{"broken-links"},
+	},
+	{
+		Name:  "rebalancing-ignores-broken-links",
+		Bug:   "A shard loses the only replica that all nodes reach (P11).",
+		Edits: []Edit{{File: "node/controller/survey.go", Old: "v.Even && len(c.broken) > 0", New: "false"}},
+		Suite: []string{"broken-links"},
+	},
+	{
 		Name: "premise-not-checked",
 		Bug:  "kvctl lets a node that is cut off recover shards whose majority is serving.",
 		Edits: []Edit{{

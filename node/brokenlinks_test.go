@@ -1,0 +1,67 @@
+package node_test
+
+import (
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/ringfort/ringfort/internal/quotafs"
+	"github.com/ringfort/ringfort/node/nodetest"
+	"github.com/ringfort/ringfort/raftstore"
+)
+
+// A leader at a broken link serves nothing through the other end, not even the deletes that free space.
+func TestP11_ANodeLowOnSpaceLeadsWhileTheOthersCannotReachEachOther(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const shards = 2
+		disks := make([]*quotafs.FS, 3)
+		c := nodetest.Start(t, nodetest.Options{
+			Logger: logger(), Shards: shards, Configure: placing,
+			Tune: func(_ int, o *raftstore.Options) { o.LowSpaceBytes, o.BallastBytes = lowSpace, -1 },
+			WrapDisk: func(i int, disk vfs.FS) vfs.FS {
+				quota, err := quotafs.New(disk, "/data", smallDisk)
+				if err != nil {
+					t.Error(err)
+				}
+				disks[i] = quota
+				return quota
+			},
+		})
+		disks[0].FillUp(lowSpace - 1<<20)
+		time.Sleep(10 * time.Second)
+		c.Network.CutBoth(1, 2)
+		time.Sleep(45 * time.Second)
+		for second := range 40 { // long enough for another attempt to give the leaderships away
+			if _, leaders := loads(c, shards); leaders == nil || leaders[1]+leaders[2] > 0 {
+				t.Fatalf("after %d s with a broken link, the nodes lead %v shards", 45+second, leaders)
+			}
+			time.Sleep(time.Second)
+		}
+		eachLink(c.Servers, c.Servers, c.Network.Heal)
+		time.Sleep(time.Minute)
+		if _, leaders := loads(c, shards); leaders == nil || leaders[0] > 0 {
+			t.Errorf("with the link repaired, the nodes lead %v shards", leaders)
+		}
+	})
+}
+
+func TestP11_ReplicasAreNotRebalancedWhileALinkIsBroken(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const shards = 3
+		c := nodetest.Start(t, nodetest.Options{Logger: logger(), Shards: shards, Configure: placing})
+		c.Network.CutBoth(1, 2)
+		time.Sleep(45 * time.Second)
+		if _, err := c.Join(t.Context(), c.Servers[0], 1); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(time.Minute)
+		if replicas, _ := loads(c, shards); !slices.Equal(replicas, []int{4, 4, 4, 0}) {
+			t.Fatalf("with a broken link, the nodes have %v replicas", replicas)
+		}
+		eachLink(c.Servers, c.Servers, c.Network.Heal)
+		awaitEven(t, c, shards)
+	})
+}
