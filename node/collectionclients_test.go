@@ -9,8 +9,8 @@ import (
 
 	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/client/mirror"
+	"github.com/ringfort/ringfort/cluster/collectionclient"
 	"github.com/ringfort/ringfort/internal/collection"
-	"github.com/ringfort/ringfort/internal/collectionclient"
 	"github.com/ringfort/ringfort/node/nodetest"
 )
 

@@ -7,7 +7,7 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"github.com/ringfort/ringfort/client"
-	"github.com/ringfort/ringfort/internal/collectionclient"
+	"github.com/ringfort/ringfort/cluster/collectionclient"
 )
 
 // Watcher is the cluster's changes. A *client.Client is one, if it selects database.All.

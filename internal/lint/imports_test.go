@@ -18,7 +18,7 @@ var directions = map[string][]string{
 	"raftstore/state":    {"shardmap", "internal"},
 	"raftstore":          {"raftstore/ephemeral", "raftstore/lease", "raftstore/locks", "raftstore/replica", "raftstore/changes", "raftstore/state", "shardmap", "api", "api/wire", "internal"},
 	"cluster":            {"shardmap", "api", "api/wire", "internal"},
-	"cluster/backup":     {"internal/collectionclient", "client", "shardmap", "api", "api/wire", "internal"},
+	"cluster/backup":     {"cluster/collectionclient", "client", "shardmap", "api", "api/wire", "internal"},
 	"cluster/events":     {"shardmap", "api"},
 	"cluster/health":     {"shardmap", "api"},
 	"cluster/views":      {"shardmap", "api", "internal"},
@@ -32,15 +32,15 @@ var directions = map[string][]string{
 	"client/readthrough": {"client"},
 	"client/kvtest":      {"node/keepalive", "raftstore/ephemeral", "raftstore/lease", "raftstore/locks", "client", "node/kvserver", "raftstore/replica", "raftstore/changes", "raftstore/state", "raftstore/kvop", "api", "api/wire", "shardmap", "internal"},
 	"cmd/kvnode":         {"node/backupjob", "node", "cluster", "shardmap", "api", "api/wire", "internal"},
-	"cmd/kvctl":          {"internal/collectionclient", "client", "cluster/backup", "cluster/events", "cluster/health", "cluster/local", "cluster/verify", "cluster/views", "tests/torture", "shardmap", "api", "api/wire", "internal"},
-	"tests":              {"internal/collectionclient", "client", "client/readthrough", "cluster/local", "shardmap", "api", "api/wire", "internal"},
+	"cmd/kvctl":          {"cluster/collectionclient", "client", "cluster/backup", "cluster/events", "cluster/health", "cluster/local", "cluster/verify", "cluster/views", "tests/torture", "shardmap", "api", "api/wire", "internal"},
+	"tests":              {"cluster/collectionclient", "client", "client/readthrough", "cluster/local", "shardmap", "api", "api/wire", "internal"},
 	"tests/torture":      {"tests", "client", "cluster/local", "shardmap", "api", "api/wire", "internal"},
 	"tests/drill":        {"tests", "client", "cluster/health", "cluster/local"},
 	"tests/damage":       {"tests", "node", "raftstore", "client", "shardmap", "internal"},
 	"tests/growth":       {"node", "raftstore", "client", "shardmap", "api", "internal"},
 	"tests/sim":          {"node/backupjob", "cluster/backup", "raftstore/lease", "raftstore/locks", "tests", "node", "raftstore", "raftstore/replica", "raftstore/state", "cluster", "cluster/health", "cluster/verify", "client", "shardmap", "api", "api/wire", "internal"},
 
-	"internal/collectionclient": {"client", "internal"},
+	"cluster/collectionclient": {"client", "internal"},
 
 	"node/backupjob":       {"node", "client", "cluster/backup", "raftstore/replica", "shardmap", "api", "api/wire", "internal"},
 	"node/userlimit":       {"api", "internal"},
@@ -65,11 +65,11 @@ var directions = map[string][]string{
 
 // testsMay adds to directions for the _test.go files of an area.
 var testsMay = map[string][]string{
-	"node":          {"internal/collectionclient", "client", "client/kvtest", "cluster/health"},
+	"node":          {"cluster/collectionclient", "client", "client/kvtest", "cluster/health"},
 	"node/kvserver": {"client"},
 	"node/watchhub": {"raftstore/changes"},
 	"node/executor": {"client/kvtest"},
-	"node/resp":     {"internal/collectionclient", "tests"},
+	"node/resp":     {"cluster/collectionclient", "tests"},
 	"cmd/kvctl":     {"node", "client/kvtest"},
 	"client":        {"client/kvtest"},
 	"client/kvotel": {"client/kvtest"},
@@ -120,11 +120,11 @@ var hidden = map[string][]string{
 	"cluster":         {raft, pebble},
 	"cmd/kvctl":       {raft, memberlist},
 	"tests/cli":       {raft, pebble, memberlist},
-	"internal":        {raft, memberlist, "google.golang.org/grpc"},
+	"internal":        {module + "/client", raft, memberlist, "google.golang.org/grpc"},
 	"raftstore/state": {raft, memberlist, "google.golang.org/grpc"},
 	"node/kvserver":   {raft, pebble, memberlist},
 
-	"internal/collectionclient": {raft, pebble, memberlist, prometheus, otel},
+	"cluster/collectionclient": {raft, pebble, memberlist, prometheus, otel},
 }
 
 func TestImportsPointOneWay(t *testing.T) {
@@ -260,6 +260,8 @@ func TestImportRulesThemselves(t *testing.T) {
 		{"examples use only the public API", pkg{ImportPath: module + "/client/examples/election", Imports: ours("client/lock", "internal/kverr")}, 1},
 		{"examples are tested with kvtest", pkg{ImportPath: module + "/client/examples/election", TestImports: ours("client/kvtest")}, 0},
 		{"client reaches memberlist", pkg{ImportPath: module + "/client", Deps: []string{memberlist}}, 1},
+		{"internal imports the client", pkg{ImportPath: module + "/internal/kvjson", Imports: ours("client")}, 1},
+		{"internal reaches the client", pkg{ImportPath: module + "/internal/cmd/soak", Imports: ours("tests/harness"), Deps: ours("client")}, 1},
 		{"raft-wal is not raft", pkg{ImportPath: module + "/client", Deps: []string{raft + "-wal"}}, 0},
 		{"a place without rule", pkg{ImportPath: module + "/util"}, 1},
 	} {

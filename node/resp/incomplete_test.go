@@ -6,9 +6,9 @@ import (
 	"testing"
 
 	"github.com/ringfort/ringfort/client"
+	"github.com/ringfort/ringfort/cluster/collectionclient"
 	"github.com/ringfort/ringfort/internal/clock"
 	"github.com/ringfort/ringfort/internal/collection"
-	"github.com/ringfort/ringfort/internal/collectionclient"
 	"github.com/ringfort/ringfort/node/nodetest"
 )
 

@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"github.com/ringfort/ringfort/client"
+	"github.com/ringfort/ringfort/cluster/collectionclient"
 	"github.com/ringfort/ringfort/internal/collection"
-	"github.com/ringfort/ringfort/internal/collectionclient"
 	"github.com/ringfort/ringfort/tests/harness"
 )
 
