@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/ringfort/ringfort/client"
+	"github.com/ringfort/ringfort/client/internal/clienterr"
 )
 
 var (
@@ -34,13 +35,5 @@ func failed(key string, err error) error { return fmt.Errorf("lock %q: %w", key,
 // lost is ErrLost for a reason.
 func lost(key string, why error) error { return fmt.Errorf("%w: %q: %w", ErrLost, key, why) }
 
-// isTemporary reports whether an error is of the kind that an outage brings, after which the
-// same request may do.
-func isTemporary(err error) bool {
-	for _, kind := range []error{client.ErrUnavailable, client.ErrOverloaded, client.ErrTimeout, client.ErrNoSpace, client.ErrInDoubt} {
-		if errors.Is(err, kind) {
-			return !errors.Is(err, client.ErrClosed)
-		}
-	}
-	return false
-}
+// isTemporary reports whether the same request may succeed later. On a closed client, it cannot.
+func isTemporary(err error) bool { return clienterr.IsOutage(err) && !errors.Is(err, client.ErrClosed) }

@@ -1,11 +1,6 @@
 package readthrough
 
-import (
-	"errors"
-	"slices"
-
-	"github.com/ringfort/ringfort/client"
-)
+import "errors"
 
 var (
 	// ErrNotFound means that the origin has no such key. A loader returns it, and so does Get.
@@ -21,10 +16,3 @@ var (
 	// ErrClosed means that the cache was closed.
 	ErrClosed = errors.New("the cache is closed")
 )
-
-// outages are the errors that LoadIfUnavailable covers. It must not hide a mistake, such as a missing permission.
-var outages = []error{client.ErrUnavailable, client.ErrTimeout, client.ErrOverloaded, client.ErrNoSpace, client.ErrInDoubt}
-
-func isOutage(err error) bool {
-	return slices.ContainsFunc(outages, func(kind error) bool { return errors.Is(err, kind) })
-}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/ringfort/ringfort/client"
+	"github.com/ringfort/ringfort/client/internal/clienterr"
 )
 
 // outageDivisor shortens ClusterTimeout during an outage. Each read is then delayed little, while the
@@ -15,7 +16,9 @@ const outageDivisor = 10
 // outage is the state of LoadIfUnavailable.
 type outage struct{ probing, confirmed atomic.Bool }
 
-func (c *Cache[V]) mayFallBack(err error) bool { return c.cfg.LoadIfUnavailable && isOutage(err) }
+func (c *Cache[V]) mayFallBack(err error) bool {
+	return c.cfg.LoadIfUnavailable && clienterr.IsOutage(err)
+}
 
 // probe keeps reading a key whose read has failed, with the full timeout. The outage lasts until that works.
 func (c *Cache[V]) probe(ctx context.Context, key string, confirmed bool) {
@@ -27,8 +30,8 @@ func (c *Cache[V]) probe(ctx context.Context, key string, confirmed bool) {
 		defer c.outage.probing.Store(false)
 		for {
 			_, err := c.client.Get(ctx, c.cfg.Prefix+key, client.KeysOnly(), client.ReadTimeout(c.cfg.ClusterTimeout))
-			c.outage.confirmed.Store(isOutage(err))
-			if !isOutage(err) || !pause(ctx, pollEvery) {
+			c.outage.confirmed.Store(clienterr.IsOutage(err))
+			if !clienterr.IsOutage(err) || !pause(ctx, pollEvery) {
 				return
 			}
 		}
