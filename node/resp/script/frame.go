@@ -10,14 +10,15 @@ import (
 // Lua's errors for the wrong ones. Arguments are numbered from 1.
 type frame struct {
 	*machine
-	name string
+	name      string
+	noResults bool // the function returns nothing to the script
 }
 
 // bind turns a Go function into a Lua value.
 func (m *machine) bind(name string, function func(frame) int) *lua.LFunction {
 	return &lua.LFunction{IsG: true, GFunction: func(thread *lua.LState) int {
 		m.step(1 + thread.GetTop()/4)
-		return function(frame{m, name})
+		return function(frame{machine: m, name: name})
 	}}
 }
 

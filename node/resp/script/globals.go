@@ -35,13 +35,15 @@ func (m *machine) openLibraries() {
 		m.thread.SetMetatable(v, notIndexable)
 	}
 
+	redis := m.open(redisLibrary, redisConstants)
+	m.discarding = m.discardingVariants(redis)
 	m.globals = m.open(baseLibrary, constants{
 		"_VERSION": lua.LString(lua.LuaVersion),
 		"bit":      m.open(bitLibrary, nil),
 		"cjson":    m.open(jsonLibrary, constants{"null": m.null}),
 		"cmsgpack": m.open(msgpackLibrary, nil),
 		"math":     m.open(mathLibrary, constants{"pi": lua.LNumber(math.Pi), "huge": lua.LNumber(math.Inf(1))}),
-		"redis":    m.open(redisLibrary, redisConstants),
+		"redis":    redis,
 		"string":   stringTable,
 		"table":    m.open(tableLibrary, nil),
 	})

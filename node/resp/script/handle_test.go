@@ -1,35 +1,79 @@
 package script
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/ringfort/ringfort/node/resp/protocol"
 )
 
+// Exactly the commands named "drop" must count as discarded.
 func TestOnlyAStatementDiscardsItsReply(t *testing.T) {
-	for source, want := range map[string]bool{
-		"redis.call('x')": true, "local call = redis.pcall call('x') return 1": true,
-		"return redis.call('x')": false, "local n = redis.call('x')": false, "if redis.call('x') then end": false,
-		"local t = {redis.call('x')}": false, "local ok, n = pcall(redis.call, 'x')": false,
-		"local function f() return redis.call('x') end local n = f()": false,
-		"pcall(function() local n = redis.call('x') end)":             false, "string.gsub('x', 'x', redis.call)": false,
+	e := newEngine()
+	for _, source := range []string{
+		"redis.call('drop')",
+		"return redis.call('keep')",
+		"local n = redis.call('keep')",
+		"if redis.call('keep') then end",
+		"local t = {redis.call('keep')}",
+		"for _ in redis.call, 'keep', 0 do break end",
+		"redis.call('drop') assert(redis.call('keep')) redis.pcall('drop') assert(redis.pcall('keep'))",
+
+		// Aliases and impostors.
+		"local call = redis.pcall call('drop') return 1",
+		"local t = {redis.call} t[1]('drop') assert(t[1] == redis.call)",
+		"local function f() return redis.call, error end f()('drop')",
+		"local function f(...) (...)('drop') end f(redis.call, error)",
+		"local call = redis.call local redis = {call = function(c) assert(call(c)) end} redis.call('keep')",
+		"local t = {call = function(_, c) assert(redis.call(c)) end} t:call('keep')",
+
+		// Calls inside a statement.
+		"redis.call(redis.call('keep') and 'drop')",
+		"assert(redis.call('keep'))",
+		"redis[redis.call('keep') and 'call']('drop')",
+		"local function f() redis.call('drop') return 'keep' end assert(redis.call(f()))",
+		"local t = setmetatable({}, {__index = function() return redis.call('keep') and 'drop' end}) redis.call(t.x)",
+		"string.gsub('keep', '.+', redis.call)",
+
+		// Tail calls.
+		"local function f() return redis.call('keep') end local n = f()",
+		"local function f() return redis.call('keep') end f()",
+
+		// Protected calls, and statements that an error interrupts.
+		"local ok, n = pcall(redis.call, 'keep')",
+		"pcall(redis.call, 'keep')",
+		"pcall(function() local n = redis.call('keep') end)",
+		"assert(not pcall(function() redis.call('drop', 'fail') end)) return redis.call('keep')",
+		"pcall(function() redis.call(error()) end) return redis.call('keep')",
+		"redis.pcall('drop', 'fail') redis.pcall({}) return redis.call('keep')",
+		"xpcall(function() error('keep', 0) end, redis.call)",
+
+		// Coroutines would need cases here if scripts had them.
+		"assert(not pcall(function() return coroutine end)) redis.call('drop')",
 	} {
-		e, h, got := newEngine(), new(Handle), !want
+		h, commands := new(Handle), 0
 		s, err := e.Load([]byte(source))
 		if err != nil {
 			t.Fatal(err)
 		}
-		_, err = e.Run(t.Context(), s, Call{Handle: h, Command: func([][]byte) protocol.Value {
+		reply, err := e.Run(t.Context(), s, Call{Handle: h, Command: func(args [][]byte) protocol.Value {
 			h.Wait("", func() {
 				if len(e.lanes.light) > 0 {
 					t.Error("a waiting script holds its lane")
 				}
 			})
-			got = h.Discards()
+			commands++
+			if want := string(args[0]) == "drop"; h.Discards() != want {
+				t.Errorf("%s: Discards is %v for command %d", source, !want, commands)
+			}
+			if string(args[len(args)-1]) == "fail" {
+				return protocol.Errorf("ERR failed")
+			}
 			return protocol.Int(1)
 		}})
-		if err != nil || got != want {
-			t.Errorf("%s: Discards is %v, and the error %v", source, got, err)
+		want := strings.Count(source, "'drop'") + strings.Count(source, "'keep'")
+		if err != nil || reply.IsError() || commands != want {
+			t.Errorf("%s: ran %d of %d commands, and returned %v, %v", source, commands, want, reply, err)
 		}
 	}
 }

@@ -82,6 +82,22 @@ var redisLibrary = library{
 	},
 }
 
+// discardingVariants maps redis.call and redis.pcall to variants for statements. A discarded reply is not
+// validated at the commit, so isolation requires that no script sees it. The variants return nothing,
+// which ensures that however they are called.
+func (m *machine) discardingVariants(redis *lua.LTable) map[*lua.LFunction]*lua.LFunction {
+	variants := make(map[*lua.LFunction]*lua.LFunction)
+	for _, name := range []string{"call", "pcall"} {
+		original, call := redis.RawGetString(name).(*lua.LFunction), redisLibrary[name]
+		variants[original] = m.bind(name, func(f frame) int {
+			f.noResults = true
+			call(f)
+			return 0
+		})
+	}
+	return variants
+}
+
 func (m *machine) redisError(message string) lua.LValue {
 	m.alloc(len(message) + 2*valueSize)
 	return m.tagged("err", lua.LString("ERR "+message))
@@ -115,6 +131,7 @@ func runCommand(f frame) (reply lua.LValue, failed bool) {
 			return f.redisError("Lua redis lib command arguments must be strings or integers"), true
 		}
 	}
+	f.discards = f.noResults
 	v := f.command(args)
 	return f.fromReply(v), v.IsError()
 }

@@ -25,12 +25,15 @@ type machine struct {
 	globals  *lua.LTable // what scripts see as _G
 	null     *lua.LUserData
 	readOnly map[*lua.LTable]bool
+
+	discarding map[*lua.LFunction]*lua.LFunction // see discardingVariants
 }
 
 // run is the part of a machine that is reset for every run.
 type run struct {
 	meter
 	command    func(args [][]byte) protocol.Value
+	discards   bool   // the script cannot see the reply of the current command
 	body       func() // what the entry function is to call
 	depth      int    // the number of threads in use
 	deepest    int    // the number of threads charged for

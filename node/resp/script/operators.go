@@ -12,6 +12,7 @@ import (
 const (
 	opClosure = "(closure)" // (f) charges for the new function f and returns it
 	opConcat  = "(concat)"  // (a, b, ...) returns a .. b .. ...
+	opDiscard = "(discard)" // (f) returns the function that a statement calls in place of f
 	opFill    = "(fill)"    // (t, key, value, ...) stores the pairs and returns t
 	opNumber  = "(number)"  // (v) returns v, as a number if it is a numeric string
 	opSet     = "(set)"     // (t, key, value) performs t[key] = value
@@ -26,6 +27,13 @@ var operators = library{
 		return 1
 	},
 	opConcat: concatenate,
+	opDiscard: func(f frame) int {
+		function, _ := f.arg(1).(*lua.LFunction)
+		if variant := f.discarding[function]; variant != nil {
+			return f.ret(variant)
+		}
+		return 1
+	},
 	opFill: func(f frame) int {
 		t := f.table(1)
 		for i := 2; i < f.argc(); i += 2 {

@@ -61,7 +61,7 @@ func (r *rewriter) stmt(stmt ast.Stmt) ast.Stmt {
 	case *ast.LocalAssignStmt:
 		r.exprs(s.Exprs)
 	case *ast.FuncCallStmt:
-		s.Expr = r.expr(s.Expr)
+		s.Expr = discardResults(r.expr(s.Expr).(*ast.FuncCallExpr))
 	case *ast.ReturnStmt:
 		r.exprs(s.Exprs)
 	case *ast.DoBlockStmt:
@@ -85,6 +85,15 @@ func (r *rewriter) stmt(stmt ast.Stmt) ast.Stmt {
 		panic(syntaxError{s.Line(), "goto and labels are not part of Lua 5.1"})
 	}
 	return stmt
+}
+
+// discardResults turns the statement "f(x)" into "opDiscard(f)(x)". The mark is on the function, so it
+// follows aliases of redis.call, and does not extend to the calls in the arguments or inside f.
+func discardResults(call *ast.FuncCallExpr) ast.Expr {
+	if call.Receiver == nil { // a method call passes a table, which redis.call refuses
+		call.Func = single(callExpr(call, opDiscard, single(call.Func)))
+	}
+	return call
 }
 
 // loopBody rewrites the body of a loop. The compiler lets break close upvalues only if the outermost
