@@ -4,7 +4,6 @@ import (
 	"reflect"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -20,99 +19,109 @@ const damagePause = time.Minute
 // the table are quarantined; until they are retired, and with them the table, each
 // minute has one attempt. Flushes, reads and writes go on.
 //
-// Pebble asks once whether it may compact. Refused, it asks no more and waits to be
-// offered its turn, which its own scheduler does when another compaction ends and
-// after each tick; the only constructor that Pebble exports leaves out the tick. So
-// the end of a pause must offer the turn, or nothing would be compacted ever again. So
-// must a flush, or the extra compactions that it allows would wait for the running one.
+// Once it has been refused, Pebble stops asking and waits for an offer. The scheduler makes
+// one after each compaction, flush and pause. It needs no tick, because every refusal is
+// followed by the end of a compaction or a pause.
+//
+// Pebble calls most methods with its own locks held. Offers therefore run on other
+// goroutines, and only GetAllowedWithoutPermission may be called under mu.
 type pausingScheduler struct {
-	pebble.CompactionScheduler
-	until  atomic.Int64   // in ns since 1970; 0: no pause yet
-	offers sync.WaitGroup // the offer that is armed or under way
+	db     pebble.DBForCompaction
+	offers sync.WaitGroup
 
-	mu struct {
-		sync.Mutex
-		armed  bool        // timer will offer, or is about to
-		closed bool        // nothing is offered any more
-		timer  *time.Timer // of the next offer
-	}
+	mu          sync.Mutex
+	slots       int // taken by running compactions and by offers
+	pausedUntil time.Time
+	resume      *time.Timer // makes the offer at pausedUntil
+	closed      bool
 }
 
 func newPausingScheduler() *pausingScheduler {
-	return &pausingScheduler{CompactionScheduler: pebble.NewConcurrencyLimitSchedulerWithNoPeriodicGrantingForTest()}
+	s := new(pausingScheduler)
+	s.resume = time.AfterFunc(damagePause, s.startOffer)
+	s.resume.Stop()
+	return s
 }
 
 // pause begins a pause, or makes it last longer. Pebble may hold its locks.
 func (s *pausingScheduler) pause() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.until.Store(time.Now().Add(damagePause).UnixNano())
-	s.armLocked(damagePause)
-}
-
-// UpdateGetAllowedWithoutPermission implements pebble.CompactionScheduler. Pebble calls it after each
-// flush and holds its locks, so the offer is made on another goroutine.
-func (s *pausingScheduler) UpdateGetAllowedWithoutPermission() {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.armLocked(0)
-}
-
-func (s *pausingScheduler) armLocked(after time.Duration) {
-	if !s.mu.armed && !s.mu.closed {
-		s.mu.armed = true
-		s.offers.Add(1)
-		s.mu.timer = time.AfterFunc(after, s.offer)
+	s.pausedUntil = time.Now().Add(damagePause)
+	if !s.closed {
+		s.resume.Reset(damagePause)
 	}
 }
 
-// offer gives a compaction that waits its turn, once the pause is over.
-func (s *pausingScheduler) offer() {
-	s.mu.Lock()
-	if left := s.until.Load() - time.Now().UnixNano(); left > 0 && !s.mu.closed {
-		s.mu.timer.Reset(time.Duration(left)) // it was made longer
-		s.mu.Unlock()
-		return
-	}
-	s.mu.armed = false
-	s.mu.Unlock()
-	defer s.offers.Done()
-	// Where there is a turn to be had, giving it back offers it.
-	if ok, turn := s.TrySchedule(); ok {
-		turn.Done()
-	}
-}
+// Register implements pebble.CompactionScheduler. It must start no goroutine, because an Open
+// that fails does not call Unregister.
+func (s *pausingScheduler) Register(_ int, db pebble.DBForCompaction) { s.db = db }
 
-// Unregister implements pebble.CompactionScheduler.
+// Unregister implements pebble.CompactionScheduler. The database is not called after it returns.
 func (s *pausingScheduler) Unregister() {
 	s.mu.Lock()
-	s.mu.closed = true
-	if s.mu.armed && s.mu.timer.Stop() {
-		s.mu.armed = false
-		s.offers.Done()
-	}
+	s.closed = true
+	s.resume.Stop()
 	s.mu.Unlock()
 	s.offers.Wait()
-	s.CompactionScheduler.Unregister()
 }
 
-// Register implements pebble.CompactionScheduler.
-func (s *pausingScheduler) Register(goroutines int, db pebble.DBForCompaction) {
-	s.CompactionScheduler.Register(goroutines, pausedDB{db, s})
-}
-
-// pausedDB is the database as the scheduler inside sees it.
-type pausedDB struct {
-	pebble.DBForCompaction
-	scheduler *pausingScheduler
-}
-
-// GetAllowedWithoutPermission implements pebble.DBForCompaction.
-func (d pausedDB) GetAllowedWithoutPermission() int {
-	if time.Now().UnixNano() < d.scheduler.until.Load() {
-		return 0
+// TrySchedule implements pebble.CompactionScheduler. It takes a slot if one is free.
+func (s *pausingScheduler) TrySchedule() (bool, pebble.CompactionGrantHandle) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	paused := time.Now().Before(s.pausedUntil)
+	if s.closed || paused || s.slots >= s.db.GetAllowedWithoutPermission() {
+		return false, nil
 	}
-	return d.DBForCompaction.GetAllowedWithoutPermission()
+	s.slots++
+	return true, compactionSlot{s}
+}
+
+func (s *pausingScheduler) releaseSlot() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.slots--
+}
+
+// UpdateGetAllowedWithoutPermission implements pebble.CompactionScheduler. It follows each flush.
+func (s *pausingScheduler) UpdateGetAllowedWithoutPermission() { s.startOffer() }
+
+func (s *pausingScheduler) startOffer() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if !s.closed {
+		s.offers.Go(s.offer)
+	}
+}
+
+// offer starts waiting compactions while slots are free.
+func (s *pausingScheduler) offer() {
+	for waiting := true; waiting; {
+		granted, slot := s.TrySchedule()
+		if !granted {
+			return
+		}
+		accepted := s.db.Schedule(slot)
+		if !accepted {
+			s.releaseSlot()
+			// Pebble may have been refused this very slot since it declined it.
+			waiting, _ = s.db.GetWaitingCompaction()
+		}
+	}
+}
+
+// compactionSlot implements pebble.CompactionGrantHandle. It ignores the measurements, because
+// throttledFS paces compactions.
+type compactionSlot struct{ scheduler *pausingScheduler }
+
+func (compactionSlot) Started()                                          {}
+func (compactionSlot) MeasureCPU(pebble.CompactionGoroutineKind)         {}
+func (compactionSlot) CumulativeStats(pebble.CompactionGrantHandleStats) {}
+
+func (c compactionSlot) Done() {
+	c.scheduler.releaseSlot()
+	c.scheduler.startOffer()
 }
 
 // failedCompactions tells two kinds of background errors apart: a compaction ends
