@@ -20,6 +20,12 @@ var queues = []Mutant{
 		Edits: []Edit{{File: "node/resp/command/blocking.go", Old: `blockingPop("lpop")`, New: `blockingPop("rpop")`}},
 		Suite: []string{"queue-sim"},
 	},
+	{
+		Name:  "script-discards-later-replies",
+		Bug:   "After one call as a statement, the replies that a script uses are not validated either (RP4).",
+		Edits: []Edit{{File: "node/resp/script/lib_redis.go", Old: "f.discards = f.noResults", New: "f.discards = f.discards || f.noResults"}},
+		Suite: []string{"script-replies"},
+	},
 }
 
 // skipRequestTable applies every attempt of the commands that have a flag of package collection.

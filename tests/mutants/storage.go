@@ -180,4 +180,28 @@ var storage = []Mutant{
 		Edits: []Edit{{File: "raftstore/logstore/reservation.go", Old: "time.After(reservationTimeout - ", New: "time.After(time.Hour - "}},
 		Suite: []string{"logstore"},
 	},
+	{
+		Name:  "refused-compaction-is-forgotten",
+		Bug:   "A compaction that is refused during an offer waits until the next flush.",
+		Edits: []Edit{{File: "raftstore/statedb/compactions.go", Old: "waiting, _ = s.db.GetWaitingCompaction()", New: "waiting = false"}},
+		Suite: []string{"compaction-scheduler"},
+	},
+	{
+		Name:  "compaction-offer-after-close",
+		Bug:   "The scheduler calls a database that has been closed.",
+		Edits: []Edit{{File: "raftstore/statedb/compactions.go", Old: "\ts.offers.Wait()\n", New: ""}},
+		Suite: []string{"compaction-scheduler"},
+	},
+	{
+		Name:  "compaction-pause-never-ends",
+		Bug:   "Nothing restarts compactions after the pause for a damaged table.",
+		Edits: []Edit{{File: "raftstore/statedb/compactions.go", Old: "s.resume.Reset(damagePause)", New: "s.resume.Stop()"}},
+		Suite: []string{"compaction-scheduler"},
+	},
+	{
+		Name:  "compaction-end-offers-nothing",
+		Bug:   "A backlog of compactions advances only with flushes.",
+		Edits: []Edit{{File: "raftstore/statedb/compactions.go", Old: "\tc.scheduler.startOffer()\n", New: ""}},
+		Suite: []string{"compaction-scheduler"},
+	},
 }
