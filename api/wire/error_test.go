@@ -5,13 +5,16 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 	"unicode/utf8"
 
+	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
@@ -252,5 +255,19 @@ func TestMessagesOfConnectionErrorsArePlain(t *testing.T) {
 		if err := ErrorFromStatus(status.Error(codes.Unavailable, text), Unsent); !errors.As(err, &e) || e.Message != want {
 			t.Errorf("%s: %v", text, err)
 		}
+	}
+}
+
+// This test fails if gRPC changes the text that plainMessage removes.
+func TestADialErrorOfGRPCIsPlain(t *testing.T) {
+	conn, err := grpc.NewClient("passthrough:node", grpc.WithTransportCredentials(insecure.NewCredentials()),
+		grpc.WithContextDialer(func(context.Context, string) (net.Conn, error) { return nil, errors.New("refused") }))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer conn.Close()
+	err = conn.Invoke(t.Context(), "/Any/Method", nil, nil)
+	if got := plainMessage(status.Convert(err).Message()); got != "refused" {
+		t.Errorf("the message is %q", got)
 	}
 }

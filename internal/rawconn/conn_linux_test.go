@@ -34,6 +34,24 @@ func TestItIsANetConn(t *testing.T) {
 	nettest.TestConn(t, func() (net.Conn, net.Conn, func(), error) { return pair(newConn) })
 }
 
+// Package net does not promise non-blocking sockets. A raw system call that blocked would keep its
+// processor, and stop the whole process at the next garbage collection.
+func TestSocketsOfPackageNetDoNotBlock(t *testing.T) {
+	dialed, accepted, stop, err := pair(newConn)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer stop()
+	for name, c := range map[string]net.Conn{"dialed": dialed, "accepted": accepted} {
+		var flags int
+		var get error
+		err := c.(*conn).raw.Control(func(fd uintptr) { flags, get = unix.FcntlInt(fd, unix.F_GETFL, 0) })
+		if err := errors.Join(err, get); err != nil || flags&unix.O_NONBLOCK == 0 {
+			t.Errorf("the %s socket has the flags %#x: %v", name, flags, err)
+		}
+	}
+}
+
 // Callers classify errors by their types, and operators read their text.
 func TestErrorsAreThoseOfPackageNet(t *testing.T) {
 	a, b, stop, err := pair(newConn)
