@@ -67,7 +67,7 @@ func (g *Group) checkFollowers() {
 func (s *Store) takesEntries(bytes int) bool {
 	taken := s.admission.TakesEntries(bytes)
 	if !taken {
-		s.disk.declined.Add(1)
+		s.counters.declined.Add(1)
 	}
 	return taken
 }
@@ -79,23 +79,5 @@ func (s *Store) spaceChanged(level diskspace.Level) {
 		signal(s.flusher.lowSpace)
 	} else {
 		s.hadSpace.Store(true)
-	}
-}
-
-// pressurePoll decides when the state database is asked for its metrics.
-type pressurePoll struct{ applied, ticks uint64 }
-
-// idlePollEvery is after how many ticks of the stall detector the state database is asked
-// although nothing was applied: about each second.
-const idlePollEvery = 10
-
-// poll asks for metrics of the state database, more often the more is applied. It does
-// not wait for them: with a hung disk there are none, and the stall detector acts.
-func (p *pressurePoll) poll(s *Store, nearStall bool) {
-	p.ticks++
-	applied := s.appliedBytes.Load()
-	if nearStall || applied-p.applied >= s.opts.MemTableBytes/8 || p.ticks%idlePollEvery == 0 {
-		p.applied = applied
-		s.sampler.refresh()
 	}
 }

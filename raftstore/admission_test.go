@@ -370,7 +370,7 @@ func TestPutsAreRefusedBeforeTheLogStalls(t *testing.T) {
 		write := func(memTables int) (err error) {
 			for i := 0; i < memTables*smallestMemTable/len(value) && err == nil; i++ {
 				_, err = put(g, "k", value)
-				time.Sleep(stallPoll)
+				time.Sleep(tickEvery)
 			}
 			return err
 		}
@@ -453,12 +453,10 @@ func TestAStallRefusesWritesOfAllKinds(t *testing.T) {
 // is applied, or while puts are refused: a stall must not come between two looks.
 func TestTheStateIsAskedMoreOftenUnderLoad(t *testing.T) {
 	s := &Store{opts: Options{MemTableBytes: 8000}, sampler: &sampler{wake: make(chan struct{}, 1)}}
-	var p pressurePoll
 	nearStall := false
 	asked := func(looks int, applied uint64) (times int) {
 		for range looks {
-			s.appliedBytes.Add(applied)
-			p.poll(s, nearStall)
+			s.sampler.poll(s.appliedBytes.Add(applied), s.opts.MemTableBytes, nearStall)
 			select {
 			case <-s.sampler.wake:
 				times++

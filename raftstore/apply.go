@@ -43,12 +43,12 @@ func (f *fsm) ApplyBatch(logs []*raft.Log) []any {
 		f.proposals.noteCommitted(logs[len(logs)-1].Index)
 	}
 	for rest := logs; len(rest) > 0; {
-		f.lag.begin()
+		f.health.BeginStep()
 		if f.store.opts.BeforeApply != nil {
 			f.store.opts.BeforeApply(f.shard)
 		}
 		n, err := (*Group)(f).applySome(rest)
-		f.lag.end()
+		f.health.EndStep()
 		if errors.Is(err, state.ErrNotFrozen) || errors.Is(err, state.ErrNeighbour) && damaged(err) {
 			// The others go on. This replica is replaced by one that gets their state.
 			f.store.restarts.Go(func() { f.store.Quarantine((*Group)(f), err) })

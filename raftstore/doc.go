@@ -138,9 +138,7 @@
 // reason hand over their leadership or are restarted in place. The group is stopped,
 // checked as at boot and opened again, with everybody who waited told the truth.
 //
-// Raft does not notice either that a disk hangs: the stall detector has replicas step
-// down, and ends the process when it lasts, unless no other nodes can take over (package
-// peerdisks). It also adapts the election timeout to the time that syncs take.
+// Raft does not notice either that a disk hangs. Package diskhealth does.
 //
 // # Invariants
 //

@@ -49,7 +49,7 @@ func (l *lateVotes) timeoutAt(now time.Time) time.Duration {
 // electionTimeout is the one that Raft uses now.
 func (g *Group) electionTimeout() time.Duration { return g.raft.ReloadableConfig().ElectionTimeout }
 
-// adjustElectionTimeout is called by the stall detector. Raft uses the result from its next
+// adjustElectionTimeout is called by Store.tick. Raft uses the result from its next
 // election on.
 func (g *Group) adjustElectionTimeout(now time.Time) {
 	s, config := g.store, g.raft.ReloadableConfig()
@@ -58,7 +58,7 @@ func (g *Group) adjustElectionTimeout(now time.Time) {
 		g.lateVotes = lateVotes{}
 	}
 	needed := max(s.electionTime(), min(g.lateVotes.timeoutAt(now), electionSyncs*s.opts.DiskStallTimeout))
-	timers := s.election.Timing().Timers(g.raft.State() == raft.Leader, needed.Round(stallPoll))
+	timers := s.election.Timing().Timers(g.raft.State() == raft.Leader, needed.Round(tickEvery))
 	if timers == g.timers {
 		return
 	}

@@ -40,12 +40,12 @@ type expirer struct {
 }
 
 func (e *expirer) run() {
-	e.store.loops.Go(func() { e.store.Ephemeral().Run(e.store.stopSweep) })
+	e.store.loops.Go(func() { e.store.Ephemeral().Run(e.store.stopping) })
 	tick := time.NewTicker(expireEvery)
 	defer tick.Stop()
 	for {
 		select {
-		case <-e.store.stopSweep:
+		case <-e.store.stopping:
 			return
 		case <-tick.C:
 			for _, g := range e.store.Groups() {
@@ -73,7 +73,7 @@ func (e *expirer) pause() bool {
 	select {
 	case <-timer.C:
 		return true
-	case <-e.store.stopSweep:
+	case <-e.store.stopping:
 		return false
 	}
 }

@@ -45,7 +45,7 @@ func logDataBytes(logs []*raft.Log) (bytes uint64) {
 }
 
 // distributeBudget divides the budget among the replicas, and sets the limits of those that lead. The
-// system shard has neither. The stall detector calls it at each look.
+// system shard has neither.
 func (s *Store) distributeBudget() {
 	now, groups := s.opts.Clock.Mono(), s.Groups()
 	var total, highest float64
@@ -94,7 +94,7 @@ func (s *Store) admitAppend(group uint64, bytes int, commit uint64, needed bool)
 		})
 	}
 	if !accepted {
-		s.disk.declined.Add(1)
+		s.counters.declined.Add(1)
 	}
 	return limit, accepted
 }

@@ -196,7 +196,7 @@ func (f *flusher) truncateLogs() {
 }
 
 // checkLogBound closes the node to new writes while its logs are far above their bound:
-// the disk of the state database cannot keep up. The flusher and the stall detector call
+// the disk of the state database cannot keep up. The flusher and Store.tick call
 // it; whichever is late is put right by the other's next look.
 func (f *flusher) checkLogBound() {
 	f.store.admission.ObserveLogs(f.logBytes(), f.store.opts.MaxLogBytes)

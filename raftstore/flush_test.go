@@ -105,7 +105,7 @@ func TestAFewDeletesFreeAFullDisk(t *testing.T) {
 				if _, err := put(g, fmt.Sprint(keys), string(value)); err != nil && kverr.KindOf(err) != kverr.NoSpace {
 					t.Fatal(err)
 				}
-				time.Sleep(stallPoll)
+				time.Sleep(tickEvery)
 			}
 			time.Sleep(time.Minute)
 			s.state.Reclaim()

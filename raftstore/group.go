@@ -13,6 +13,7 @@ import (
 	"github.com/ringfort/ringfort/raftstore/admission"
 	"github.com/ringfort/ringfort/raftstore/admission/flow"
 	"github.com/ringfort/ringfort/raftstore/changes"
+	"github.com/ringfort/ringfort/raftstore/diskhealth"
 	"github.com/ringfort/ringfort/raftstore/electiontimer"
 	"github.com/ringfort/ringfort/raftstore/ephemeral"
 	"github.com/ringfort/ringfort/raftstore/locks"
@@ -80,18 +81,13 @@ type Group struct {
 
 	flow *flow.Replica
 
-	lag applyLag
-	// These three are the stall detector's. The replica holds up its shard when it has waited for
-	// its disk too long while the others could have done without it.
-	waitsAlone hangTimer
-	holdsUp    stallState
-	lateVotes  lateVotes
-	timers     electiontimer.Timers // as the stall detector last applied them
+	health *diskhealth.Replica
+
+	lateVotes lateVotes
+	timers    electiontimer.Timers // as last applied
 
 	quorumPressure atomic.Uint32 // an admission.Quorum, while it leads
 	lastFault      atomic.Int64  // see reportFaults; in ns since 1970
-	applyStalled   atomic.Bool   // lag.stall, for other goroutines
-	muted          atomic.Bool   // D1: the disk hangs, so this replica neither leads nor campaigns
 
 	begun *state.AppliedState // what it began with, if that was not durable; see splitOff
 
@@ -152,7 +148,10 @@ func (s *Store) openWith(rec shardmap.Record, replica shardmap.ReplicaID, known 
 	g.flow = s.flow.NewReplica(g.log, g.shard == shardmap.SystemShard)
 	g.queue.node, g.reads.node = &s.writes, &s.reads
 	g.proposals = newProposalTable(g.releaseProposal)
-	g.lag.stall, g.holdsUp = newStallState(s.opts.DiskStallTimeout), newStallState(s.opts.DiskStallTimeout)
+	g.health = s.health.NewReplica(diskhealth.ReplicaEnv{
+		Shard: g.shard, Progress: g.progress, StepDown: g.resign,
+		SetSendMode: func(mode transport.SendMode) { g.trans.SetSendMode(mode) },
+	})
 	g.leaderless.Store(int64(s.opts.Clock.Mono()) + 1)
 	g.rows = s.rows.NewShard()
 	g.rows.Reset(g.appliedIndex())
@@ -302,7 +301,7 @@ func (g *Group) servesNobody() error {
 // Leader is the leader as this replica sees it, or false while it knows none.
 func (g *Group) Leader() (shardmap.LeaderHint, bool) {
 	h := g.leader.Load()
-	if h == nil || h.Node == "" || h.Node == g.store.opts.Self && g.muted.Load() {
+	if h == nil || h.Node == "" || h.Node == g.store.opts.Self && g.health.Muted() {
 		return shardmap.LeaderHint{}, false
 	}
 	return *h, true
@@ -339,15 +338,9 @@ func (g *Group) Status() Status {
 
 // problem says in words what keeps a replica that runs from doing its part.
 func (g *Group) problem() string {
-	switch {
-	case g.muted.Load() && g.store.disk.logStalled.Load():
-		return "stepped down: disk stalled while syncing the Raft log"
-	case g.muted.Load():
-		return "stepped down: disk stalled while applying committed entries"
-	case g.store.disk.logStalled.Load():
-		return "waiting: disk stalled while syncing the Raft log"
-	case g.applyStalled.Load():
-		return "waiting: disk stalled while applying committed entries"
+	switch stall := g.health.Problem(); {
+	case stall != "":
+		return stall
 	case g.frozen() != nil:
 		return "not serving requests: the shard is being merged into its neighbour"
 	case g.pressure().Quorum.Has(admission.QuorumFull) && g.shard != shardmap.SystemShard:
@@ -388,7 +381,7 @@ func (g *Group) unavailable() error {
 		return &kverr.Error{Kind: kverr.NotLeader, Shard: uint64(g.shard), Node: string(h.Node),
 			Message: fmt.Sprintf("shard %d: the leader is node %s", g.shard, h.Node.Short())}
 	}
-	if g.muted.Load() {
+	if g.health.Muted() {
 		return &kverr.Error{Kind: kverr.NotLeader, Shard: uint64(g.shard),
 			Message: fmt.Sprintf("shard %d: the disk of node %s is stalled; another node must become leader", g.shard, g.store.opts.Self.Short())}
 	}

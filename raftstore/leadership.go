@@ -59,11 +59,11 @@ func (g *Group) watch() {
 }
 
 // settle wakes watch if there is something to reconcile that raft has not announced: a
-// replica that is muted or no longer, new members, an observation that was lost. The stall
-// detector asks, for all groups.
+// replica that is muted or no longer, new members, an observation that was lost. Store.tick
+// asks, for all groups.
 func (g *Group) settle() {
 	term, leads := g.leading()
-	leads = leads && !g.muted.Load()
+	leads = leads && !g.health.Muted()
 	t, told := g.leadership.Load(), g.leader.Load()
 	_, leader := g.raft.LeaderWithID()
 	if leads != (t != nil) || t != nil && t.term != term ||
@@ -87,7 +87,7 @@ func (g *Group) leading() (term uint64, ok bool) {
 func (g *Group) reconcile() {
 	term, leads := g.leading()
 	current := g.leadership.Load()
-	leads = leads && !g.muted.Load() // D1: raft may not know that it should not
+	leads = leads && !g.health.Muted() // D1: raft may not know that it should not
 	if current != nil && (!leads || current.term != term) {
 		g.endLeadership(current)
 		current = nil
@@ -210,7 +210,7 @@ func (g *Group) reportLeader() {
 		return // between terms; the next observation settles it
 	}
 	hint := shardmap.LeaderHint{Shard: g.shard, Term: term}
-	if id == raft.ServerID(g.self) && g.muted.Load() {
+	if id == raft.ServerID(g.self) && g.health.Muted() {
 		return // raft has not noticed yet
 	}
 	if id != "" {

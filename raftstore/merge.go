@@ -329,14 +329,14 @@ func (g *Group) freezeNeighbour(term uint64, data []byte) error {
 	if err != nil || !found {
 		return err
 	}
-	g.lag.end() // whoever has the turn may have it for long, and no disk hangs
+	g.health.EndStep() // whoever has the turn may have it for long, and no disk hangs
 	select {
 	case g.store.lifecycle <- struct{}{}:
 		defer func() { <-g.store.lifecycle }()
 	case <-g.closing: // who has the turn may wait for this goroutine
 		runtime.Goexit()
 	}
-	g.lag.begin()
+	g.health.BeginStep()
 	if !g.store.unregister(right) {
 		return nil
 	}

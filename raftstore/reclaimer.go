@@ -25,7 +25,7 @@ func (s *Store) reclaimGarbage() {
 	defer timer.Stop()
 	for {
 		select {
-		case <-s.stopSweep:
+		case <-s.stopping:
 			return
 		case <-timer.C:
 		}

@@ -90,22 +90,11 @@ func (s *Store) SnapshotViews() int { return s.sending.Len() }
 // StagedBytes is how much the node has received of snapshots that are not installed yet.
 func (s *Store) StagedBytes() uint64 { return s.staging.Stats().Bytes }
 
-// run gives up the views and stagings that are of no use or in the way (SN8, SN9).
-func (h *snapshotHost) run() {
-	tick := time.NewTicker(expireSnapshotsEvery)
-	defer tick.Stop()
-	for {
-		select {
-		case <-h.stopping:
-			return
-		case <-h.died:
-			return
-		case now := <-tick.C:
-			h.staging.Sweep(now, h.wantsStaging)
-			h.dropUntrustedViews()
-			h.freeSpace(now)
-		}
-	}
+// expire gives up the views and stagings that are of no use or in the way (SN8, SN9).
+func (h *snapshotHost) expire(now time.Time) {
+	h.staging.Sweep(now, h.wantsStaging)
+	h.dropUntrustedViews()
+	h.freeSpace(now)
 }
 
 func (h *snapshotHost) wantsStaging(d snapshot.Descriptor) bool {

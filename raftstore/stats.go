@@ -8,6 +8,7 @@ import (
 
 	"github.com/ringfort/ringfort/internal/dbevents"
 	"github.com/ringfort/ringfort/internal/histogram"
+	"github.com/ringfort/ringfort/raftstore/diskhealth"
 	"github.com/ringfort/ringfort/raftstore/diskspace"
 	"github.com/ringfort/ringfort/raftstore/keyindex"
 	"github.com/ringfort/ringfort/raftstore/replica"
@@ -159,11 +160,8 @@ func (s *Store) Backpressure() Backpressure {
 
 // Disk is what a store knows of its disk. It is read from memory.
 type Disk struct {
-	LogStalled      bool          // log syncs hang: replicas here step down where others can lead (rule D1)
-	WaitsOutStall   bool          // the node does not exit for its stall, since no others can take over (rule D3)
+	diskhealth.Status
 	SyncTime        time.Duration // of the log, at present
-	MutedReplicas   int           // replicas that stepped down because the disk hangs
-	Stalls          uint64        // of the log, or of one replica that applies entries
 	DeclinedAppends uint64        // appends of peers declined for want of space, or near a write stall
 	Space           diskspace.Status
 }
@@ -180,17 +178,7 @@ func (s *Store) RaiseLevel(level int) error {
 
 // Disk returns what is known now.
 func (s *Store) Disk() Disk {
-	d := Disk{
-		LogStalled: s.disk.logStalled.Load(), Stalls: s.disk.stalls.Load(),
-		DeclinedAppends: s.disk.declined.Load(), Space: s.space.Status(),
-		WaitsOutStall: s.disk.waitsOutStall.Load(), SyncTime: s.log.SyncTime(),
-	}
-	for _, g := range s.Groups() {
-		if g.muted.Load() {
-			d.MutedReplicas++
-		}
-	}
-	return d
+	return Disk{Status: s.health.Status(), SyncTime: s.log.SyncTime(), DeclinedAppends: s.counters.declined.Load(), Space: s.space.Status()}
 }
 
 // DatabaseEvents are what the two databases have reported since Open. Unlike
@@ -234,18 +222,18 @@ const sampleAge = time.Second
 // Pebble answer within limit, the last one that could be had.
 func (s *Store) Databases(limit time.Duration) Databases { return s.sampler.get(limit) }
 
-func (s *Store) sample() Databases {
+func (s *Store) sample(last Databases) Databases {
 	d := Databases{At: time.Now(), State: s.state.Metrics()}
 	d.Log, _ = s.log.Metrics()
 	d.IndexBytes, _ = s.state.EstimateDiskUsage(keyindex.Bounds())
 	s.admission.Observe(d.State, s.opts.MemTableBytes, s.log.NearStall(d.Log))
 	s.observeStorage(d)
 	s.setThrottle(d)
-	if s.compactions.ended.Swap(false) {
-		s.sizes = nil
+	compacted := s.compactions.ended.Swap(false)
+	if compacted {
+		last.Sizes = nil
 	}
-	s.sizes = s.measureSizes(s.sizes)
-	d.Sizes = s.sizes
+	d.Sizes = s.measureSizes(last.Sizes)
 	return d
 }
 
@@ -253,10 +241,12 @@ func (s *Store) sample() Databases {
 // under locks that it holds while it writes its manifest, so with a hung disk the
 // reader hangs too; those who look into such a node must not.
 type sampler struct {
-	read func() Databases
+	read func(last Databases) Databases
 	wake chan struct{} // capacity 1: a fresh sample is wanted
 	stop chan struct{}
 	loop sync.WaitGroup
+
+	polls, polledBytes uint64 // only poll uses them
 
 	mu struct {
 		sync.Mutex
@@ -266,9 +256,9 @@ type sampler struct {
 }
 
 // newSampler takes the first sample before it returns.
-func newSampler(read func() Databases) *sampler {
+func newSampler(read func(last Databases) Databases) *sampler {
 	p := &sampler{read: read, wake: make(chan struct{}, 1), stop: make(chan struct{})}
-	p.mu.last, p.mu.next = read(), make(chan struct{})
+	p.mu.last, p.mu.next = read(Databases{}), make(chan struct{})
 	p.loop.Go(p.run)
 	return p
 }
@@ -277,7 +267,7 @@ func (p *sampler) run() {
 	for {
 		select {
 		case <-p.wake:
-			fresh := p.read()
+			fresh := p.read(p.mu.last) // only this goroutine writes it
 			p.mu.Lock()
 			p.mu.last = fresh
 			close(p.mu.next)
@@ -307,6 +297,18 @@ func (p *sampler) get(limit time.Duration) Databases {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.mu.last
+}
+
+// idlePollEvery is after how many polls a sample is taken although nothing was applied: about each second.
+const idlePollEvery = 10
+
+// poll asks for a sample more often the more is applied, so that no write stall comes between two.
+func (p *sampler) poll(appliedBytes, memTableBytes uint64, nearStall bool) {
+	p.polls++
+	if nearStall || appliedBytes-p.polledBytes >= memTableBytes/8 || p.polls%idlePollEvery == 0 {
+		p.polledBytes = appliedBytes
+		p.refresh()
+	}
 }
 
 // refresh has a sample taken, and does not wait for it.

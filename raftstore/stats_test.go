@@ -24,7 +24,7 @@ func TestSamplerDoesNotWaitForAHungDisk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var hang chan struct{}
 		reads := 0
-		p := newSampler(func() Databases {
+		p := newSampler(func(Databases) Databases {
 			at := time.Now()
 			if hang != nil {
 				<-hang
@@ -104,7 +104,7 @@ func TestCountersOfLeadership(t *testing.T) {
 			t.Fatal(err)
 		}
 		c.leader(2)
-		time.Sleep(2 * stallPoll)
+		time.Sleep(2 * tickEvery)
 		after := g.store.Counters()
 		if after.TermChanges <= before.TermChanges || after.ElectionsWon != 1 {
 			t.Errorf("after a transfer: %+v, before %+v", after, before)

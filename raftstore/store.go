@@ -17,6 +17,7 @@ import (
 
 	"github.com/ringfort/ringfort/internal/dbevents"
 	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/internal/wake"
 	"github.com/ringfort/ringfort/raftstore/admission"
 	"github.com/ringfort/ringfort/raftstore/admission/flow"
 	"github.com/ringfort/ringfort/raftstore/diskhealth"
@@ -36,11 +37,14 @@ import (
 // sweepEvery is how late a passed deadline may be noticed.
 const sweepEvery = 20 * time.Millisecond
 
+// tickEvery is how often admission and the election timers are brought up to date.
+const tickEvery = 100 * time.Millisecond
+
 // Store is the replicas of one node: two databases and the groups on them.
 // Safe for concurrent use.
 type Store struct {
 	opts   Options
-	health *diskhealth.Monitor
+	health *diskhealth.Detector
 	space  *diskspace.Guard
 
 	admission *admission.Controller
@@ -69,7 +73,6 @@ type Store struct {
 	staging       *snapshot.Staging // of what peers send
 	sampler       *sampler
 	sampled       activity // at the latest sample; the sampler's alone
-	sizes         Sizes    // likewise
 	throttle      *throttle.Throttle
 	election      *electiontimer.Setting
 	leaderLeases  atomic.Bool
@@ -78,15 +81,11 @@ type Store struct {
 	verifier      *verifier
 	loops         sync.WaitGroup // sweep, flusher, inspector, expirer, watchdog
 	yields        sync.WaitGroup // yieldWhenLow
-	stopSweep     chan struct{}
-	stalls        sync.WaitGroup // the stall detector
-	stopStalls    chan struct{}
-	disk          diskState
-	raftLines     lineLimiter   // of all groups' rafts
-	proposalCount atomic.Uint64 // for their ids
+	raftLines     lineLimiter    // of all groups' rafts
+	proposalCount atomic.Uint64  // for their ids
 	counters      struct {
 		entriesProposed, writesProposed, readsConfirmed, electionsWon, overloaded atomic.Uint64
-		termChanges, groupRestarts                                                atomic.Uint64
+		termChanges, groupRestarts, declined                                      atomic.Uint64
 		stuckTransfers, commitStalls, stuckFollowers, laggingReplicas             atomic.Uint64
 
 		reads [replica.ByReplica + 1]atomic.Uint64 // keys
@@ -132,8 +131,8 @@ func Open(o Options) (*Store, error) {
 	if err := o.validate(); err != nil {
 		return nil, err
 	}
-	s := &Store{opts: o, lifecycle: make(chan struct{}, 1), stopSweep: make(chan struct{}), died: make(chan struct{}),
-		stopStalls: make(chan struct{}), stopping: make(chan struct{}), ended: make(chan shardmap.NodeID, 1)}
+	s := &Store{opts: o, lifecycle: make(chan struct{}, 1), died: make(chan struct{}),
+		stopping: make(chan struct{}), ended: make(chan shardmap.NodeID, 1)}
 	s.election = electiontimer.New(o.ElectionTimeout)
 	s.leaderLeases.Store(o.LeaderLeases)
 	s.splitOffs = make(map[shardmap.ShardID]splitOff)
@@ -168,9 +167,10 @@ func Open(o Options) (*Store, error) {
 	if !o.unwatched {
 		s.loops.Go(s.watchdog.run)
 	}
-	s.loops.Go((*snapshotHost)(s).run)
+	s.loops.Go(s.every(expireSnapshotsEvery, (*snapshotHost)(s).expire))
+	s.loops.Go(s.every(tickEvery, s.tick))
 	s.yields.Go(s.yieldWhenLow)
-	s.stalls.Go(newStallDetector(s).run)
+	s.health.Start(s.died)
 	s.space.Start()
 	o.Network.OnConfirm(s.answerTerms)
 	o.Network.OnReadIndex(s.serveReadIndex)
@@ -190,7 +190,7 @@ func (s *Store) openDatabases() (err error) {
 	if err := makeDurableDirs(s.opts.FS, dir); err != nil {
 		return err
 	}
-	s.health = diskhealth.New(s.opts.DiskStallTimeout/2, s.slowDisk)
+	s.health = s.newDetector()
 	s.space = diskspace.New(diskspace.Options{
 		FS: s.health.FS(s.opts.FS), Dir: dir, LowBytes: s.opts.LowSpaceBytes, BallastBytes: s.opts.BallastBytes,
 		FullTimeout: s.opts.FullDiskTimeout,
@@ -323,6 +323,27 @@ func (s *Store) Groups() []*Group {
 	return s.mu.sorted
 }
 
+// every returns a loop that runs until the store stops or dies.
+func (s *Store) every(period time.Duration, do func(now time.Time)) func() {
+	return func() { wake.Every(period, s.stopping, s.died, do) }
+}
+
+// tick must not wait for the disk.
+func (s *Store) tick(now time.Time) {
+	changed := s.election.Advance(now)
+	if changed {
+		s.opts.Network.SetTiming(s.election.Timing())
+	}
+	s.sampler.poll(s.appliedBytes.Load(), s.opts.MemTableBytes, s.admission.NearStall())
+	s.distributeBudget()
+	s.flusher.checkLogBound() // the flusher may be waiting for a flush, while logs grow
+	for _, g := range s.Groups() {
+		g.checkFollowers()
+		g.adjustElectionTimeout(now)
+		g.settle()
+	}
+}
+
 // sweep answers calls whose deadline has passed and brings reads of a lost
 // ReadIndex round into the next one. It rests while nobody waits.
 func (s *Store) sweep() {
@@ -331,7 +352,7 @@ func (s *Store) sweep() {
 	var begun <-chan struct{} // nil while it ticks
 	for {
 		select {
-		case <-s.stopSweep:
+		case <-s.stopping:
 			return
 		case <-begun:
 			begun = nil
@@ -367,7 +388,7 @@ func (s *Store) sweepOnce(now time.Time) {
 // all at once, until ctx ends. Shards that could not be handed over elect another leader
 // when this node is gone. It begins a stop, so the store no longer waits out a disk stall.
 func (s *Store) HandOver(ctx context.Context) {
-	s.disk.leaving.Store(true)
+	s.health.Leave()
 	var wg sync.WaitGroup
 	for _, g := range s.Groups() {
 		t := g.leadership.Load()
@@ -401,8 +422,8 @@ func (s *Store) Stop(ctx context.Context) error {
 	s.mu.Unlock()
 
 	defer s.throttle.Hurry()()
+	s.health.Leave()
 	close(s.stopping)
-	close(s.stopSweep)
 	groupsStopped := make(chan struct{})
 	var logCloser sync.WaitGroup
 	logCloser.Go(func() { s.closeLogOnFatal(groupsStopped) })
@@ -443,8 +464,7 @@ func (s *Store) Stop(ctx context.Context) error {
 	s.sampler.close() // it may have waited for what was released
 	s.compactions.job.Wait()
 	err = errors.Join(err, s.state.Close(), s.log.Close())
-	close(s.stopStalls) // until here: a stop that meets a hung disk must end too
-	s.stalls.Wait()
+	s.health.Close()
 	s.files.Unref()
 	s.cache.Unref()
 	return err

@@ -177,7 +177,7 @@ func (w *watchdog) examine(g *Group, now time.Time) {
 		w.checks[g.shard] = c
 	}
 	// A muted replica is the stall detector's.
-	if t := g.leadership.Load(); c.group != g || c.leadership != t || g.muted.Load() {
+	if t := g.leadership.Load(); c.group != g || c.leadership != t || g.health.Muted() {
 		c.group, c.leadership = g, t
 		c.reset(now)
 	}

@@ -1,25 +1,15 @@
-// Package diskhealth notices operations of a disk that take long.
+// Package diskhealth decides whether a node's disk is stalled, and what the node does about it.
 //
-// Pebble has the like, but only for a file system that it chooses itself, on a
-// clock of its own, and with a goroutine for each file. This one times what a
-// given vfs.FS is asked to write, create, rename, remove and sync; reads are left
-// out, since nothing that is written waits for them.
+// Raft does not notice a hung disk. Heartbeats have their own goroutines, so a leader whose log or
+// state machine is stuck would keep its followers, and a transfer would wait in the same main loop.
+// The [Detector] therefore watches the oldest pending log sync, which concerns all replicas, and the
+// unapplied entries of each [Replica]. After the stall timeout it mutes the affected replicas until the
+// disk has worked for a while, and after the exit timeout it ends the process (D1).
 //
-// It changes, repeats and refuses nothing.
+// Both help only if other nodes can take over (D3). When the disks of a quorum stall together, as on
+// shared storage, they would only add elections and restarts to the outage. A node that waits for its
+// disk therefore asks its peers how long they wait for theirs. The reports are hints: they decide who
+// leads and who runs, but never what is committed or read.
 //
-// # Duties of the caller
-//
-// Check should be called several times within the limit: it is how an operation is
-// noticed that has not ended. One that ends is noticed anyway.
-//
-// # Invariants
-//
-//   - Each slow operation is reported once, whether or not it ends.
-//   - A file has one operation at a time, as Pebble's have. With several at once
-//     nothing breaks, and the latest counts.
-//
-// # Goroutines and locks
-//
-// None of its own. The callback runs on the goroutine that asked the disk, or that
-// called Check; no lock is held then.
+// The detector has one goroutine, which never waits for the disk. All locks are leaves.
 package diskhealth

@@ -113,7 +113,7 @@ var consensus = []Mutant{
 		Name: "hung-disk-keeps-leading",
 		Bug:  "A leader whose log is not synced any more sends heartbeats for ever, so that nobody else is elected (hashicorp/raft#503, #614, #683).",
 		Edits: []Edit{{
-			File: "raftstore/diskstall.go",
+			File: "raftstore/diskhealth/replica.go",
 			Old:  "wait := max(lag, logWait)",
 			New:  "wait := lag",
 		}},
@@ -123,9 +123,9 @@ var consensus = []Mutant{
 		Name: "last-thaw-exits",
 		Bug:  "After a freeze of all disks, the node whose disk thaws last exits as soon as the others work again.",
 		Edits: []Edit{{
-			File: "raftstore/diskexit.go",
-			Old:  "min(hang.For, d.runtime-d.waitedAt) >= s.opts.DiskExitTimeout",
-			New:  "!waits && hang.For >= s.opts.DiskExitTimeout",
+			File: "raftstore/diskhealth/exit.go",
+			Old:  "min(hang.For, d.runtime-d.waitedAt) >= d.env.ExitTimeout",
+			New:  "!waits && hang.For >= d.env.ExitTimeout",
 		}},
 		Suite: []string{"stalls"},
 	},
@@ -133,7 +133,7 @@ var consensus = []Mutant{
 		Name: "backlog-is-a-hang",
 		Bug:  "A node exits because its database waits for flushes, although its disk works.",
 		Edits: []Edit{{
-			File: "raftstore/diskexit.go",
+			File: "raftstore/diskhealth/exit.go",
 			Old:  "return min(waited, max(db.oldest.age, db.quiet.age))",
 			New:  "return waited",
 		}},

@@ -16,7 +16,9 @@ type SlowOperation struct {
 	For  time.Duration
 }
 
-// Monitor times the operations of one disk. Safe for concurrent use.
+// Monitor times the operations of one disk, and reports each slow one once, without holding a lock.
+// It leaves out reads, because no write waits for them. Pebble's equivalent needs its own file system
+// and clock, and a goroutine for each file. A Monitor is safe for concurrent use.
 type Monitor struct {
 	limit  time.Duration
 	report func(SlowOperation)
@@ -28,8 +30,8 @@ type Monitor struct {
 	}
 }
 
-// New returns a monitor that reports operations longer than limit.
-func New(limit time.Duration, report func(SlowOperation)) *Monitor {
+// newMonitor returns a monitor that reports operations longer than limit.
+func newMonitor(limit time.Duration, report func(SlowOperation)) *Monitor {
 	w := &Monitor{limit: limit, report: report, start: time.Now()}
 	w.mu.open = make(map[*timer]struct{})
 	return w
@@ -66,7 +68,8 @@ func (w *Monitor) Oldest(dir string) (age time.Duration) {
 
 func (w *Monitor) now() int64 { return int64(time.Since(w.start)) + 1 }
 
-// timer is what is under way on one file, or one operation on names.
+// timer is what is under way on one file, or one operation on names. Of concurrent operations on a
+// file, which Pebble does not have, the latest counts.
 type timer struct {
 	monitor  *Monitor
 	path     string

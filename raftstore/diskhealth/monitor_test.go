@@ -54,7 +54,7 @@ func TestSlowOperationsAreToldOnce(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				var told []SlowOperation
-				w := New(limit, func(s SlowOperation) { told = append(told, s) })
+				w := newMonitor(limit, func(s SlowOperation) { told = append(told, s) })
 				takes := time.Duration(0)
 				fs := w.FS(lazyFS{vfs.NewMem(), &takes})
 				stop := make(chan struct{})
@@ -117,7 +117,7 @@ func TestSlowOperationsAreToldOnce(t *testing.T) {
 func TestAHangIsTold(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var told []SlowOperation
-		w := New(limit, func(s SlowOperation) { told = append(told, s) })
+		w := newMonitor(limit, func(s SlowOperation) { told = append(told, s) })
 		takes := time.Hour
 		fs := w.FS(lazyFS{vfs.NewMem(), &takes})
 		done := make(chan error)

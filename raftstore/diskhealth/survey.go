@@ -1,4 +1,4 @@
-package peerdisks
+package diskhealth
 
 import (
 	"sync"
@@ -14,14 +14,15 @@ const (
 	validFor = 2 * time.Second
 )
 
-// AskFunc asks a node how long it waits for its disk. It must not block, and calls done once within
+// askFunc asks a node how long it waits for its disk. It must not block, and calls done once within
 // the timeout.
-type AskFunc func(node shardmap.NodeID, timeout time.Duration, done func(delay time.Duration, err error))
+type askFunc func(node shardmap.NodeID, timeout time.Duration, done func(delay time.Duration, err error))
 
-// Survey collects the reports of a node's peers.
-type Survey struct {
+// survey collects the reports of a node's peers. A peer that does not respond cannot take over, so it
+// counts as stalled. One whose release does not know the question counts neither as stalled nor as working.
+type survey struct {
 	self shardmap.NodeID
-	ask  AskFunc
+	ask  askFunc
 
 	mu      sync.Mutex
 	asked   time.Time
@@ -33,14 +34,14 @@ type report struct {
 	asked time.Time
 }
 
-// NewSurvey returns the survey of the node self, without any reports.
-func NewSurvey(self shardmap.NodeID, ask AskFunc) *Survey {
-	return &Survey{self: self, ask: ask, reports: make(map[shardmap.NodeID]report)}
+// newSurvey returns the survey of the node self, without any reports.
+func newSurvey(self shardmap.NodeID, ask askFunc) *survey {
+	return &survey{self: self, ask: ask, reports: make(map[shardmap.NodeID]report)}
 }
 
-// Refresh forgets outdated reports and, unless it has just done so, asks the nodes for new ones.
+// refresh forgets outdated reports and, unless it has just done so, asks the nodes for new ones.
 // Call it before the methods that evaluate the reports.
-func (s *Survey) Refresh(now time.Time, nodes func() []shardmap.NodeID) {
+func (s *survey) refresh(now time.Time, nodes func() []shardmap.NodeID) {
 	if !s.due(now) {
 		return
 	}
@@ -58,7 +59,7 @@ func (s *Survey) Refresh(now time.Time, nodes func() []shardmap.NodeID) {
 	}
 }
 
-func (s *Survey) due(now time.Time) bool {
+func (s *survey) due(now time.Time) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if now.Sub(s.asked) < askEvery {
@@ -73,9 +74,9 @@ func (s *Survey) due(now time.Time) bool {
 	return true
 }
 
-// Irreplaceable reports whether a shard is known to have no better quorum without this node: the
+// irreplaceable reports whether a shard is known to have no better quorum without this node: the
 // node is its only voter, or too many of the other voters wait at least slow for their disks.
-func (s *Survey) Irreplaceable(shard shardmap.Record, slow time.Duration) bool {
+func (s *survey) irreplaceable(shard shardmap.Record, slow time.Duration) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	voters, others, stalled := 0, 0, 0
@@ -92,11 +93,13 @@ func (s *Survey) Irreplaceable(shard shardmap.Record, slow time.Duration) bool {
 			stalled++
 		}
 	}
-	return voters == 1 && others == 0 || stalled > 0 && others-stalled <= voters/2
+	onlyVoter := voters == 1 && others == 0
+	quorumStalled := stalled > 0 && others-stalled <= voters/2
+	return onlyVoter || quorumStalled
 }
 
-// AnyWorks reports whether some peer waits less than slow for its disk.
-func (s *Survey) AnyWorks(slow time.Duration) bool {
+// anyWorks reports whether some peer waits less than slow for its disk.
+func (s *survey) anyWorks(slow time.Duration) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, r := range s.reports {

@@ -1,4 +1,4 @@
-package peerdisks
+package diskhealth
 
 import (
 	"errors"
@@ -40,23 +40,23 @@ func TestD3_WhoIsIrreplaceable(t *testing.T) {
 		"mwwws": false, "mwwss": true, "mwwus": false,
 		"Mw": false, "Mwws": false, "Mwss": true, "": false,
 	} {
-		s := NewSurvey("m0", answerByName)
+		s := newSurvey("m0", answerByName)
 		shard, nodes := shardOf(letters)
-		s.Refresh(time.Unix(1, 0), nodes)
-		if got := s.Irreplaceable(shard, time.Second); got != want {
+		s.refresh(time.Unix(1, 0), nodes)
+		if got := s.irreplaceable(shard, time.Second); got != want {
 			t.Errorf("%q: irreplaceable is %t", letters, got)
 		}
 	}
 }
 
 func TestReportsOutliveLostAnswersAndThenExpire(t *testing.T) {
-	s, start := NewSurvey("m0", answerByName), time.Unix(1, 0)
+	s, start := newSurvey("m0", answerByName), time.Unix(1, 0)
 	shard, nodes := shardOf("mws")
-	s.Refresh(start, nodes)
+	s.refresh(start, nodes)
 	nobody := func() []shardmap.NodeID { return nil }
 	for _, after := range []time.Duration{validFor, validFor + askEvery} {
-		s.Refresh(start.Add(after), nobody)
-		if want := after <= validFor; s.Irreplaceable(shard, time.Second) != want || s.AnyWorks(time.Second) != want {
+		s.refresh(start.Add(after), nobody)
+		if want := after <= validFor; s.irreplaceable(shard, time.Second) != want || s.anyWorks(time.Second) != want {
 			t.Errorf("after %v the reports count: want %t", after, want)
 		}
 	}
