@@ -187,14 +187,7 @@ func applyConfiguration(m *state.Machine, w state.Writer, l *raft.Log) error {
 
 // tell shows a committed batch's effects to all who wait for them.
 func (g *Group) tell(e *batchEffects) {
-	// Not before: whoever takes a slot's deadline reads the index, and what it does not
-	// find there yet would be forgotten.
-	for i := range e.changed {
-		g.noteDeadlines(e.changed[i].Changes)
-	}
-	for i := range e.garbage {
-		g.reclaimer.Note(&e.garbage[i])
-	}
+	g.cleanup.Applied(e.changed, e.garbage)
 	// Before anybody can know that it is applied: a watch that begins after what is
 	// applied begins after what it has.
 	if e.discard == nil {

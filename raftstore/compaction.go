@@ -12,8 +12,8 @@ import (
 
 	"github.com/ringfort/ringfort/internal/clock"
 	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/raftstore/cleanup"
 	"github.com/ringfort/ringfort/raftstore/diskspace"
-	"github.com/ringfort/ringfort/raftstore/reclaim"
 	"github.com/ringfort/ringfort/raftstore/replica"
 	"github.com/ringfort/ringfort/raftstore/statedb"
 )
@@ -171,7 +171,7 @@ func (c *compaction) catchUp(ctx context.Context) {
 // awaitReclaimed waits for the elements of deleted collections, which leaders remove in the background.
 func (c *compaction) awaitReclaimed(ctx context.Context) error {
 	for _, g := range c.store.Groups() {
-		done, err := reclaim.Await(ctx, statedb.Read(c.store.state), g.Record().Arc)
+		done, err := cleanup.Await(ctx, statedb.Read(c.store.state), g.Record().Arc)
 		if err != nil {
 			return fmt.Errorf("look for deleted collections in shard %d: %w", g.shard, err)
 		}

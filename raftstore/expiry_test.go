@@ -2,87 +2,18 @@ package raftstore
 
 import (
 	"fmt"
-	"runtime"
-	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
-	"pgregory.net/rapid"
-
+	"github.com/ringfort/ringfort/internal/failpoint"
 	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/raftstore/cleanup"
 	"github.com/ringfort/ringfort/raftstore/replica"
 	"github.com/ringfort/ringfort/raftstore/state"
 	"github.com/ringfort/ringfort/raftstore/statedb"
 	"github.com/ringfort/ringfort/shardmap"
 )
-
-// The earliest deadline of each slot is all that counts, and no slot is forgotten.
-func TestDeadlinesAreTakenInTheirOrder(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
-		var d deadlines
-		want := make(map[shardmap.Slot]uint64)
-		for range rapid.IntRange(0, 200).Draw(t, "steps") {
-			slot := shardmap.Slot(rapid.IntRange(0, 9).Draw(t, "slot"))
-			at := rapid.Uint64Range(1, 50).Draw(t, "deadline")
-			if rapid.IntRange(0, 3).Draw(t, "take") > 0 {
-				d.note(slot, at)
-				if old, ok := want[slot]; !ok || at < old {
-					want[slot] = at
-				}
-				continue
-			}
-			last := uint64(0)
-			for _, s := range d.take(at, rapid.IntRange(1, 5).Draw(t, "limit")) {
-				if s.deadline > at || s.deadline < last || want[s.slot] != s.deadline {
-					t.Fatalf("took %+v at %d after %d, want %v", s, at, last, want)
-				}
-				last = s.deadline
-				delete(want, s.slot)
-			}
-			if len(d.byTime) > 2*len(d.at)+16 {
-				t.Fatalf("%d items for %d slots", len(d.byTime), len(d.at))
-			}
-		}
-		for _, s := range d.take(50, 100) {
-			if want[s.slot] != s.deadline {
-				t.Fatalf("%+v, want %v", s, want)
-			}
-			delete(want, s.slot)
-		}
-		if len(want) != 0 {
-			t.Fatalf("forgotten: %v", want)
-		}
-	})
-}
-
-// A state that is replaced while its index is read, by a leader that was deposed
-// meanwhile, has an index of its own: the next leadership reads that.
-func TestDeadlinesOfAReplacedStateAreReadAgain(t *testing.T) {
-	var d deadlines
-	read := func(slot shardmap.Slot, replaced bool) {
-		t.Helper()
-		if err := d.ready(func(note func(shardmap.Slot, uint64)) error {
-			if replaced {
-				d.forget()
-			}
-			note(slot, 5)
-			return nil
-		}); err != nil {
-			t.Fatal(err)
-		}
-	}
-	read(1, true)
-	read(2, false)
-	read(3, false) // not called
-	got := make(map[shardmap.Slot]bool)
-	for _, s := range d.take(5, 10) {
-		got[s.slot] = true
-	}
-	if !got[2] || got[3] {
-		t.Errorf("slots with deadlines: %v; the replaced state's index was not read", got)
-	}
-}
 
 func do(g *Group, op state.Op) (state.Result, error) {
 	type answer struct {
@@ -101,6 +32,24 @@ func do(g *Group, op state.Op) (state.Result, error) {
 
 func putTTL(key string, ttl time.Duration) state.Op {
 	return state.Op{Kind: state.OpPut, Key: []byte(key), Value: []byte("v"), Expiry: state.ExpireAfter, TTL: uint64(ttl.Microseconds())}
+}
+
+// leaveSweepsToReads restarts the nodes without cleanup in the background.
+func (c *testCluster) leaveSweepsToReads() {
+	for _, n := range c.nodes {
+		n.stop()
+		n.listen()
+		others := n.opts
+		n.opts = func(o *Options) {
+			if others != nil {
+				others(o)
+			}
+			o.cleanupEvery = 24 * time.Hour
+		}
+	}
+	for _, n := range c.nodes {
+		n.start()
+	}
 }
 
 // indexed is how many entries a replica's index of deadlines has.
@@ -149,8 +98,8 @@ func TestDueKeysAreSwept(t *testing.T) {
 		if n := indexed(t, g); n != 1 {
 			t.Errorf("%d entries in the index", n)
 		}
-		if n := g.store.expirer.expired.Load(); n != 3 {
-			t.Errorf("%d keys expired", n)
+		if n := g.store.Counters().WritesProposed; n != 6+4 {
+			t.Errorf("%d operations were proposed, want 6 puts and 4 sweeps", n)
 		}
 		c.agree(2)
 	})
@@ -163,7 +112,7 @@ func TestManyDueKeysAreSweptInTime(t *testing.T) {
 		defer c.stop()
 		c.create(record(2, wholeRing, 1))
 		g := c.leader(2)
-		const n = 12 * expireBatch
+		const n = 12 * 512 // twelve sweeps
 		ops := make([]state.Op, n)
 		for i := range ops {
 			ops[i] = putTTL(fmt.Sprint("k", i), 5*time.Second)
@@ -224,9 +173,9 @@ func TestALinearizableReadShowsNoDueKey(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newTestCluster(t, 3)
 		defer c.stop()
+		c.leaveSweepsToReads()
 		c.create(record(2, wholeRing, 1, 2, 3))
 		g := c.leader(2)
-		g.sweeping.Store(true) // nobody else sweeps
 		for _, key := range []string{"a", "b"} {
 			if _, err := do(g, putTTL(key, time.Second)); err != nil {
 				t.Fatal(err)
@@ -259,46 +208,20 @@ func TestADeadlineIsNotedAfterItIsIndexed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newTestCluster(t, 1)
 		defer c.stop()
-		n := c.nodes[nodeID(1)]
-		var armed atomic.Bool
-		locked := make(chan *Group, 1)
-		n.stop()
-		n.opts = func(o *Options) {
-			o.BeforeApply = func(shard shardmap.ShardID) {
-				if shard == 2 && armed.CompareAndSwap(true, false) {
-					g, _ := n.store.Group(2)
-					g.deadlines.mu.Lock()
-					locked <- g
-				}
-			}
-		}
-		n.listen()
-		n.start()
 		c.create(record(2, wholeRing, 1))
 		g := c.leader(2)
-		mustPut(t, g, "before", "v")
-		armed.Store(true)
-		put := putTTL("a", time.Hour)
-		done := make(chan error, 1)
-		g.Propose(&replica.Write{Ops: []state.Op{put}, Deadline: time.Now().Add(time.Minute),
-			Done: func(_ []state.Result, _ uint64, err error) { done <- err }})
-		<-locked
-		// Whoever would note it waits now, and time stands still for that long.
-		key := state.DataKey(nil, state.SlotFor(2, put.Key), put.Key)
-		indexed := false
-		for tries := 0; !indexed && tries < 1<<20; tries++ {
-			var err error
-			if _, indexed, err = statedb.Read(g.store.state).Get(key); err != nil {
-				t.Error(err)
+		time.Sleep(time.Second) // the leader has read its index
+		g.store.opts.Failpoints.Hook(func(at failpoint.Name) {
+			if at == failpoint.ApplyBefore {
+				time.Sleep(3 * cleanup.Interval)
 			}
-			runtime.Gosched()
+		})
+		if _, err := do(g, putTTL("a", time.Millisecond)); err != nil {
+			t.Fatal(err)
 		}
-		g.deadlines.mu.Unlock()
-		if !indexed {
-			t.Error("the deadline is noted before the index has it")
-		}
-		if err := <-done; err != nil {
-			t.Error(err)
+		time.Sleep(2 * time.Second)
+		if indexed(t, g) != 0 {
+			t.Error("a key that expired before its batch was committed is never swept")
 		}
 	})
 }
@@ -320,9 +243,9 @@ func TestReadersOfADueKeyShareItsSweep(t *testing.T) {
 		for _, n := range c.nodes {
 			n.start()
 		}
+		c.leaveSweepsToReads()
 		c.create(record(2, wholeRing, 1, 2, 3))
 		g := c.leader(2)
-		g.sweeping.Store(true) // nobody else sweeps
 		for _, key := range []string{"a", "b"} {
 			if _, err := do(g, putTTL(key, time.Second)); err != nil {
 				t.Fatal(err)
@@ -361,66 +284,7 @@ func TestReadersOfADueKeyShareItsSweep(t *testing.T) {
 		if n := g.store.counters.writesProposed.Load() - before; n != 2 {
 			t.Errorf("%d sweeps were proposed for two keys", n)
 		}
-		if n := len(g.expiries.mu.underWay); n != 0 {
-			t.Errorf("%d sweeps are noted as under way", n)
-		}
 	})
-}
-
-// A sweep that cannot be proposed is told to all who wait, and the next read tries
-// again.
-func TestARefusedSweepIsToldToAllReaders(t *testing.T) {
-	var e expiries
-	sweep := putTTL("a", 0)
-	sweep.Deadline = 7
-	told := 0
-	then := func(err error) {
-		if kverr.KindOf(err) != kverr.Unavailable {
-			t.Errorf("told %v", err)
-		}
-		told++
-	}
-	other := sweep
-	other.Deadline = 8
-	mine := e.join([]state.Op{sweep}, then)
-	if also := e.join([]state.Op{sweep, other}, then); len(mine) != 1 || len(also) != 1 || also[0].Deadline != 8 {
-		t.Fatalf("to be proposed: %v, then %v", mine, also)
-	} else {
-		e.finish(also, nil)
-	}
-	if told != 0 {
-		t.Fatalf("%d were told before all was seen to", told)
-	}
-	e.finish(mine, kverr.New(kverr.Unavailable, "no leader"))
-	if told != 2 || len(e.join([]state.Op{sweep}, then)) != 1 {
-		t.Errorf("%d were told", told)
-	}
-}
-
-// A reader of several due keys goes on where only space or time was missing. Whichever
-// of its sweeps ends first, it hears of another error.
-func TestAReaderOfSeveralDueKeysHearsTheGraverError(t *testing.T) {
-	noSpace, late := kverr.New(kverr.NoSpace, "full"), kverr.New(kverr.Deadline, "too late")
-	lost, closed := kverr.New(kverr.NotLeader, "lost"), kverr.New(kverr.Closed, "stopped")
-	for _, c := range []struct{ first, second, want error }{
-		{noSpace, lost, lost}, {lost, noSpace, lost}, {late, lost, lost}, {lost, late, lost}, {nil, lost, lost}, {lost, nil, lost},
-		{noSpace, late, noSpace}, {late, noSpace, late}, {lost, closed, lost}, {closed, lost, closed}, {noSpace, nil, noSpace}, {nil, nil, nil},
-	} {
-		var e expiries
-		a, b := putTTL("a", 0), putTTL("b", 0)
-		told := 0
-		mine := e.join([]state.Op{a, b}, func(err error) {
-			told++
-			if err != c.want {
-				t.Errorf("%v, then %v: told %v", c.first, c.second, err)
-			}
-		})
-		e.finish(mine[:1], c.first)
-		e.finish(mine[1:], c.second)
-		if told != 1 {
-			t.Errorf("%v, then %v: told %d times", c.first, c.second, told)
-		}
-	}
 }
 
 // A sweep that waited too long for its turn was proposed for somebody else: who joined
@@ -429,9 +293,9 @@ func TestAReaderWithTimeLeftTriesAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newTestCluster(t, 3)
 		defer c.stop()
+		c.leaveSweepsToReads()
 		c.create(record(2, wholeRing, 1, 2, 3))
 		g := c.leader(2)
-		g.sweeping.Store(true) // nobody else sweeps
 		if _, err := do(g, putTTL("a", time.Second)); err != nil {
 			t.Fatal(err)
 		}
@@ -441,13 +305,21 @@ func TestAReaderWithTimeLeftTriesAgain(t *testing.T) {
 		}
 		time.Sleep(time.Second)
 		sweep := state.Op{Kind: state.OpSweep, Key: []byte("a"), Deadline: v.Expires}
-		first := g.expiries.join([]state.Op{sweep}, func(error) {})
+		held, err := g.hold(t.Context(), time.Minute)
+		if err != nil {
+			t.Fatal(err)
+		}
+		first := make(chan error, 1)
+		g.cleanup.Expire([]state.Op{sweep}, time.Now(), func(err error) { first <- err })
 		late := ask(g, replica.ReadSpec{}, "a", 10*time.Second)
 		time.Sleep(time.Second)
 		if len(late) != 0 {
 			t.Fatal("it did not wait")
 		}
-		g.expiries.finish(first, kverr.New(kverr.Deadline, "too late"))
+		if err := <-first; kverr.KindOf(err) != kverr.Deadline {
+			t.Errorf("the first sweep: %v", err)
+		}
+		held.drop()
 		if a := <-late; a.err != nil || a.values[0].Found {
 			t.Errorf("%+v", a)
 		}

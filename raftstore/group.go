@@ -13,6 +13,7 @@ import (
 	"github.com/ringfort/ringfort/raftstore/admission"
 	"github.com/ringfort/ringfort/raftstore/admission/flow"
 	"github.com/ringfort/ringfort/raftstore/changes"
+	"github.com/ringfort/ringfort/raftstore/cleanup"
 	"github.com/ringfort/ringfort/raftstore/diskhealth"
 	"github.com/ringfort/ringfort/raftstore/electiontimer"
 	"github.com/ringfort/ringfort/raftstore/ephemeral"
@@ -39,10 +40,6 @@ type Group struct {
 	applied   atomic.Pointer[appliedState] // as the apply loop has published it
 	timeFloor atomic.Pointer[timeFloor]
 
-	deadlines deadlines                      // of the shard's keys
-	sweeping  atomic.Bool                    // a sweep of due keys is under way
-	sweepMore atomic.Bool                    // more was due than one sweep takes
-	expiries  expiries                       // that reads wait for
 	changes   atomic.Pointer[changes.Buffer] // the newest, for those who watch; another one after a split
 	discarded atomic.Uint64                  // the time of the last state.Discard that this process has applied
 
@@ -77,7 +74,7 @@ type Group struct {
 	rows        *rowcache.Shard
 	locks       *locks.Table
 	ephemeral   *ephemeral.Table
-	reclaimer   reclaimer
+	cleanup     *cleanup.Replica
 
 	flow *flow.Replica
 
@@ -159,6 +156,7 @@ func (s *Store) openWith(rec shardmap.Record, replica shardmap.ReplicaID, known 
 	g.locks.Replace(machine, g.publish)
 	g.ephemeral = s.Ephemeral().NewTable(ephemeralShard{g})
 	g.loadEphemeral()
+	g.cleanup = g.newCleanup()
 	defer func() {
 		if err != nil {
 			g.locks.Close()

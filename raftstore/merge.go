@@ -254,7 +254,7 @@ func (g *Group) frozen() error {
 // stops replicas may be waiting for this one.
 func (g *Group) unite() {
 	m := g.machine.Lineage().Merge
-	g.deadlines.forget()
+	g.cleanup.Replaced()
 	why := &kverr.Error{Kind: kverr.WrongShard, Shard: uint64(m.Right.Shard),
 		Message: fmt.Sprintf("shard %d has merged with shard %d", g.shard, m.Right.Shard)}
 	var others *changes.Buffer

@@ -139,6 +139,8 @@ type Options struct {
 	SnapshotFileBytes int
 	// unwatched leaves the watchdogs out, to see in tests what they are good for.
 	unwatched bool
+	// cleanupEvery replaces cleanup.Interval, for tests of what reads do with expired keys.
+	cleanupEvery time.Duration
 	// DiskStallTimeout and DiskExitTimeout are rule D1: for how long a log sync, or the
 	// oldest committed entry of a shard that is not applied, may be under way before the
 	// replicas concerned step down, so that others lead, and before Fatal is called with

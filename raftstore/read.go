@@ -382,7 +382,7 @@ func (g *Group) expireThenRead(c *readCall, due []state.Op) {
 	}
 	c.repeated = true
 	c.move(phaseBusy, phaseWaiting) // its deadline counts again
-	g.store.expirer.expire(g, due, c.Deadline, func(err error) {
+	g.cleanup.Expire(due, c.Deadline, func(err error) {
 		switch kverr.KindOf(err) {
 		case kverr.None, kverr.NoSpace:
 		case kverr.Deadline:

@@ -266,7 +266,6 @@ func (g *Group) reload(d snapshot.Descriptor) error {
 			d.Index, d.Term, index, term)
 	}
 	g.machine = machine
-	g.deadlines.forget()
 	if arc := machine.Record().Arc; g.changes.Load().Slots == arc {
 		g.changes.Load().Reset(machine.LastVersion())
 	} else { // a watch of the old ones would take them for all that there are
@@ -277,6 +276,7 @@ func (g *Group) reload(d snapshot.Descriptor) error {
 	g.rows.Reset(g.appliedIndex())
 	g.locks.Replace(machine, g.publish)
 	g.loadEphemeral()
+	g.cleanup.Replaced()
 	// L6: entries of ours may be among what the snapshot jumped over.
 	g.proposals.abandon()
 	g.run(g.reached())

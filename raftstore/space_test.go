@@ -154,6 +154,7 @@ func TestSomeDeletesGoOnWhereAllDisksAreFull(t *testing.T) {
 func TestDueKeysAreReadWhereAllDisksAreFull(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, disks := withSmallDisks(t)
+		c.leaveSweepsToReads()
 		c.create(record(2, wholeRing, 1, 2, 3))
 		g := c.leader(2)
 		for key, ttl := range map[string]time.Duration{"at critical": 20 * time.Second, "in a rush": 21 * time.Second, "at the last": time.Minute} {
@@ -167,10 +168,8 @@ func TestDueKeysAreReadWhereAllDisksAreFull(t *testing.T) {
 				t.Errorf("%s: get %q: found %t, %v", when, key, v.Found, err)
 			}
 		}
-		g.sweeping.Store(true) // nobody else sweeps
 		fillAll(c, disks, 0, diskspace.Critical)
 		g = c.leader(2)
-		g.sweeping.Store(true)
 		time.Sleep(20 * time.Second)
 		found("critical", "at critical", false)
 		time.Sleep(time.Second)

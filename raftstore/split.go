@@ -124,7 +124,6 @@ func (s *Store) Unowned() error {
 func (g *Group) divide() {
 	made := g.machine.Lineage()
 	child := made.Child
-	g.deadlines.forget()
 	kept, given := g.changes.Load().Divide(
 		func(key []byte) bool { return child.Arc.Contains(state.SlotFor(child.Shard, key)) },
 		&kverr.Error{Kind: kverr.WrongShard, Shard: uint64(g.shard),

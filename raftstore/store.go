@@ -20,6 +20,7 @@ import (
 	"github.com/ringfort/ringfort/internal/wake"
 	"github.com/ringfort/ringfort/raftstore/admission"
 	"github.com/ringfort/ringfort/raftstore/admission/flow"
+	"github.com/ringfort/ringfort/raftstore/cleanup"
 	"github.com/ringfort/ringfort/raftstore/diskhealth"
 	"github.com/ringfort/ringfort/raftstore/diskspace"
 	"github.com/ringfort/ringfort/raftstore/electiontimer"
@@ -67,7 +68,6 @@ type Store struct {
 	flusher       *flusher
 	pins          *pins
 	inspector     *inspector
-	expirer       *expirer
 	source        *snapshot.Source  // of what is sent to peers
 	sending       *snapshot.Views   // what is or was being sent
 	staging       *snapshot.Staging // of what peers send
@@ -79,7 +79,7 @@ type Store struct {
 	snapshotRate  *snapshot.Limiter
 	flow          *flow.Node
 	verifier      *verifier
-	loops         sync.WaitGroup // sweep, flusher, inspector, expirer, watchdog
+	loops         sync.WaitGroup // what must end before the groups stop
 	yields        sync.WaitGroup // yieldWhenLow
 	raftLines     lineLimiter    // of all groups' rafts
 	proposalCount atomic.Uint64  // for their ids
@@ -144,7 +144,6 @@ func Open(o Options) (*Store, error) {
 	s.flusher, s.inspector, s.watchdog = newFlusher(s), newInspector(s), newWatchdog(s)
 	s.throttle = throttle.New(runtime.GOMAXPROCS(0))
 	s.pins = &pins{store: s}
-	s.expirer = &expirer{store: s, more: make(chan struct{}, 1)}
 	s.watchShare.Store(min(o.WatchBytesPerShard, o.MaxWatchBytes))
 	s.watchReserve.Store(watchReserveBytes)
 	histories := s.takeHistories()
@@ -161,9 +160,11 @@ func Open(o Options) (*Store, error) {
 	s.readers = newReadPool(o.ReadWorkers)
 	s.slowReaders = newReadPool(max(o.ReadWorkers/expensiveReadShare, 1))
 	s.views, s.indexClient = newViews(o.MaxViews, s.waitBegun), newReadIndexClient(s)
-	for _, loop := range []func(){s.sweep, s.flusher.run, s.inspector.run, s.expirer.run, s.runSuccession, s.maintainIndex, s.reclaimGarbage} {
+	for _, loop := range []func(){s.sweep, s.flusher.run, s.inspector.run, s.runSuccession, s.maintainIndex} {
 		s.loops.Go(loop)
 	}
+	s.loops.Go(func() { s.Ephemeral().Run(s.stopping) })
+	s.loops.Go(s.every(cmp.Or(o.cleanupEvery, cleanup.Interval), s.cleanUp))
 	if !o.unwatched {
 		s.loops.Go(s.watchdog.run)
 	}

@@ -14,6 +14,7 @@ var stages = []Stage{
 	{Name: "rules", Package: "./raftstore", Args: append([]string{"-run=^Test[A-Z]+[0-9]_"}, rapid...), Limit: 5 * time.Minute},
 	{Name: "stalls", Package: "./node", Args: []string{"-run=^TestD3_|WithSlowSyncs"}, Limit: 2 * time.Minute},
 	{Name: "deadlines", Package: "./raftstore", Args: append([]string{"-run=Deadline|Due|Clock|Sweep"}, rapid...), Limit: 3 * time.Minute},
+	{Name: "cleanup", Package: "./raftstore/cleanup", Args: rapid, Limit: time.Minute},
 	{Name: "clocks", Package: "./raftstore/readindex", Limit: time.Minute},
 	{Name: "snapshots", Package: "./raftstore", Args: append([]string{"-run=AnOldSnapshot|BehindTheLog|SourceMayCrash|Ingest|Logs|ALog|PowerCut"}, rapid...), Limit: 3 * time.Minute},
 	{Name: "retention", Package: "./tests/sim", Args: []string{"-sim.kind=outages"}, Limit: 3 * time.Minute},

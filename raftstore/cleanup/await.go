@@ -1,4 +1,4 @@
-package reclaim
+package cleanup
 
 import (
 	"bytes"
@@ -46,8 +46,8 @@ func awaitSlot(ctx context.Context, store state.Records, slot shardmap.Slot) (bo
 			from = append(key, 0)
 		default:
 			from = key
-			waited += auditStep
-			_ = clock.Sleep(ctx, auditStep) // the loop checks ctx
+			waited += Interval
+			_ = clock.Sleep(ctx, Interval) // the loop checks ctx
 		}
 	}
 	return false, ctx.Err()

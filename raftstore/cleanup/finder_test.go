@@ -1,4 +1,4 @@
-package reclaim
+package cleanup
 
 import (
 	"testing"
@@ -35,13 +35,13 @@ func TestMarkersAreFoundWhenDueWithoutPassingEarlierOnes(t *testing.T) {
 		return string(append(prefix, id[:]...))
 	}
 	store := &tombstoneStore{Store: collectiontest.Store{}, deleted: map[string]bool{}}
-	var f Finder
+	f := finder{store: store}
 	for due := uint64(1); due <= markers; due++ {
 		store.Store[markerAt(due)] = append([]byte{byte(len(key))}, key...)
-		f.Note(&state.Garbage{Key: key, Due: due})
+		f.note(shardmap.SlotOf(key), due)
 	}
 	for now := uint64(1); now <= markers; now++ {
-		ops, err := f.Next(Shard{Store: store, Slots: shardmap.Arc{To: shardmap.Slots}, Time: now})
+		ops, err := f.next(Shard{Slots: shardmap.Arc{To: shardmap.Slots}, Time: now})
 		if err != nil || len(ops) != 1 || ops[0].Deadline != now {
 			t.Fatalf("at time %d: got %+v, %v; want only the marker of that time", now, ops, err)
 		}

@@ -1,4 +1,4 @@
-package reclaim
+package cleanup
 
 import (
 	"bytes"
@@ -18,38 +18,27 @@ const (
 	// An audit looks at auditRecords records in each auditStep. The next begins auditPause after its end,
 	// and only if the shard has changed.
 	auditRecords = 64
-	auditStep    = 200 * time.Millisecond
+	auditStep    = Interval - batchPause // a step must not miss a tick that comes slightly early
 	auditPause   = time.Minute
 	// The same while somebody waits for the space.
 	urgentRecords = 1024
 	urgentPause   = 5 * time.Second
 )
 
-// Shard is the current state of a shard.
-type Shard struct {
-	Store state.Records
-	Slots shardmap.Arc
-	Index uint64 // the applied index
-	Time  uint64 // shard time in µs
-	// Urgent says that disk space is low, or that an operator is compacting the node.
-	Urgent bool
-}
+// finder finds the garbage of one replica. Only one goroutine calls next.
+type finder struct {
+	store state.Records
 
-// Finder belongs to one replica. The zero value is ready for use. Only one goroutine calls Next.
-type Finder struct {
-	mu      sync.Mutex
-	marked  map[shardmap.Slot]uint64 // when the first marker of each slot is due
-	refused bool                     // a proposal has failed since the last audit began
+	mu     sync.Mutex
+	marked map[shardmap.Slot]uint64 // when the first marker of each slot is due
 
+	refused bool   // a proposal has failed since the last audit began, so another one is needed
 	cursor  []byte // nil between audits
 	audited uint64 // the index at which the last audit began
 	auditAt uint64 // the shard time of its next step
 }
 
-// Note records a marker that has been committed to the store.
-func (f *Finder) Note(g *state.Garbage) { f.note(shardmap.SlotOf(g.Key), g.Due) }
-
-func (f *Finder) note(slot shardmap.Slot, due uint64) {
+func (f *finder) note(slot shardmap.Slot, due uint64) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.marked == nil {
@@ -60,32 +49,20 @@ func (f *Finder) note(slot shardmap.Slot, due uint64) {
 	}
 }
 
-// Refused records that operations may not have been applied. The next audit finds them again.
-func (f *Finder) Refused() {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	f.refused = true
-}
-
-type markedSlot struct {
-	slot shardmap.Slot
-	due  uint64 // of its first known marker
-}
-
 // takeDue removes and returns as many slots with a due marker as one proposal can serve.
-func (f *Finder) takeDue(now uint64) (slots []markedSlot) {
+func (f *finder) takeDue(now uint64) (slots []dueSlot) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for slot, due := range f.marked {
 		if due <= now && len(slots) < maxWeight {
-			slots = append(slots, markedSlot{slot, due})
+			slots = append(slots, dueSlot{slot, due})
 			delete(f.marked, slot)
 		}
 	}
 	return slots
 }
 
-// proposal is the operations that Next has found so far.
+// proposal is the operations that next has found so far.
 type proposal struct {
 	ops    []state.Op
 	weight int
@@ -101,8 +78,8 @@ func (p *proposal) add(g *state.Garbage) {
 	}
 }
 
-// Next returns the operations to propose now. The caller waits for their result before it asks again.
-func (f *Finder) Next(s Shard) ([]state.Op, error) {
+// next returns the operations to propose now. The caller waits for their result before it asks again.
+func (f *finder) next(s Shard) ([]state.Op, error) {
 	var p proposal
 	err := f.audit(s, &p)
 	for _, m := range f.takeDue(s.Time) {
@@ -114,10 +91,10 @@ func (f *Finder) Next(s Shard) ([]state.Op, error) {
 }
 
 // readMarkers starts at a time, because a queue of large jobs leaves a tombstone before it for each pop.
-func (f *Finder) readMarkers(s Shard, slot shardmap.Slot, since uint64, p *proposal) error {
+func (f *finder) readMarkers(s Shard, slot shardmap.Slot, since uint64, p *proposal) error {
 	var damage error
 	from, to := state.MarkerSpan(slot, since)
-	err := s.Store.Walk(from, to, false, func(key, value []byte) bool {
+	err := f.store.Walk(from, to, false, func(key, value []byte) bool {
 		var g state.Garbage
 		if g, _, damage = state.ParseGarbage(key, value); damage != nil {
 			return false
@@ -133,7 +110,7 @@ func (f *Finder) readMarkers(s Shard, slot shardmap.Slot, since uint64, p *propo
 }
 
 // audit takes the next step if it is due. It does not pause while it finds many orphans, as after FLUSHDB.
-func (f *Finder) audit(s Shard, p *proposal) (err error) {
+func (f *finder) audit(s Shard, p *proposal) (err error) {
 	records := auditRecords
 	if s.Urgent {
 		records, f.auditAt = urgentRecords, min(f.auditAt, s.Time+uint64(urgentPause.Microseconds()))
@@ -155,9 +132,7 @@ func (f *Finder) audit(s Shard, p *proposal) (err error) {
 	return err
 }
 
-func (f *Finder) begin(s Shard) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
+func (f *finder) begin(s Shard) {
 	if f.refused || f.audited != s.Index {
 		f.cursor, _ = state.OwnerSpan(s.Slots.From)
 		f.refused, f.audited = false, s.Index
@@ -165,10 +140,10 @@ func (f *Finder) begin(s Shard) {
 }
 
 // inspectNext seeks once. It skips everything but owner records and markers.
-func (f *Finder) inspectNext(s Shard, p *proposal) (err error) {
+func (f *finder) inspectNext(s Shard, p *proposal) (err error) {
 	var key, value []byte
 	if _, end := state.Span(s.Slots); bytes.Compare(f.cursor, end) < 0 {
-		key, value, err = firstRecord(s.Store, f.cursor, end)
+		key, value, err = firstRecord(f.store, f.cursor, end)
 	}
 	if f.cursor = nil; err != nil || key == nil {
 		return err
@@ -182,12 +157,12 @@ func (f *Finder) inspectNext(s Shard, p *proposal) (err error) {
 		f.cursor, _ = state.OwnerSpan(slot + 1)
 	default:
 		f.cursor = append(key, 0)
-		err = f.inspect(s, slot, key, value, p)
+		err = f.inspect(slot, key, value, p)
 	}
 	return err
 }
 
-func (f *Finder) inspect(s Shard, slot shardmap.Slot, key, value []byte, p *proposal) error {
+func (f *finder) inspect(slot shardmap.Slot, key, value []byte, p *proposal) error {
 	g, marker, err := state.ParseGarbage(key, value)
 	if err != nil {
 		return err
@@ -197,7 +172,7 @@ func (f *Finder) inspect(s Shard, slot shardmap.Slot, key, value []byte, p *prop
 		f.cursor, _ = state.OwnerSpan(slot + 1)
 		return nil
 	}
-	used, err := g.InUse(s.Store, slot)
+	used, err := g.InUse(f.store, slot)
 	if err == nil && !used {
 		p.add(&g)
 	}

@@ -1,0 +1,141 @@
+package cleanup
+
+import (
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2"
+
+	"github.com/ringfort/ringfort/raftstore/changes"
+	"github.com/ringfort/ringfort/raftstore/locks"
+	"github.com/ringfort/ringfort/raftstore/replica"
+	"github.com/ringfort/ringfort/raftstore/state"
+	"github.com/ringfort/ringfort/raftstore/statedb"
+	"github.com/ringfort/ringfort/shardmap"
+)
+
+const (
+	// Interval is how often Tick must be called, and so how late an expired key may be noticed.
+	Interval = 200 * time.Millisecond
+	// batchPause spaces the proposals of a backlog, to leave time for the writes of clients.
+	batchPause = 10 * time.Millisecond
+	// proposalTimeout is how long a proposal waits for its turn.
+	proposalTimeout = 2 * time.Second
+)
+
+// Env is a replica as its cleanup sees it. All fields are required.
+type Env struct {
+	ID         shardmap.ShardID
+	DB         pebble.Reader
+	Locks      *locks.Table
+	Shard      func() Shard
+	Propose    func(*replica.Write)
+	ReadFailed func(message string, err error)
+	Stop       <-chan struct{}
+}
+
+// Shard is the current state of a shard.
+type Shard struct {
+	Serving bool // this replica leads it and takes writes; false once Env.Stop is closed
+	Slots   shardmap.Arc
+	Index   uint64 // the applied index
+	Time    uint64 // shard time in µs
+	Urgent  bool   // disk space is low, or an operator is compacting the node
+}
+
+// Replica is the cleanup of one replica. It is safe for concurrent use.
+type Replica struct {
+	env       Env
+	deadlines deadlines
+	indexRead atomic.Bool // deadlines covers the keys from before the state was loaded
+	awaited   awaitedSweeps
+	garbage   finder
+
+	sweeping, reclaiming atomic.Bool
+}
+
+// New returns the cleanup of a replica, which does nothing until Tick is called.
+func New(env Env) *Replica {
+	return &Replica{env: env, garbage: finder{store: statedb.Read(env.DB)}}
+}
+
+// Applied notes what a batch has written. Call it only after the commit: a job forgets what it does
+// not find in the database.
+func (r *Replica) Applied(entries []changes.Entry, garbage []state.Garbage) {
+	for _, entry := range entries {
+		for i := range entry.Changes {
+			if c := &entry.Changes[i]; c.Expires != 0 {
+				r.deadlines.note(state.SlotFor(r.env.ID, c.Key), c.Expires)
+			}
+		}
+	}
+	for _, g := range garbage {
+		r.garbage.note(shardmap.SlotOf(g.Key), g.Due)
+	}
+}
+
+// Replaced notes that a merge or snapshot has brought other keys. Env.Shard must already show their slots.
+func (r *Replica) Replaced() { r.indexRead.Store(false) }
+
+// Tick starts those jobs of a leader that are not running, and does not wait for them.
+func (r *Replica) Tick(jobs *sync.WaitGroup) {
+	if !r.env.Shard().Serving {
+		return
+	}
+	r.start(jobs, &r.sweeping, r.sweep)
+	if r.env.ID != shardmap.SystemShard {
+		r.start(jobs, &r.reclaiming, r.reclaim)
+	}
+}
+
+// start repeats a step for as long as it has more to do.
+func (r *Replica) start(jobs *sync.WaitGroup, running *atomic.Bool, step func() (pause time.Duration, more bool)) {
+	wasRunning := running.Swap(true)
+	if wasRunning {
+		return
+	}
+	jobs.Go(func() {
+		defer running.Store(false)
+		for r.env.Shard().Serving {
+			pause, more := step()
+			if !more {
+				return
+			}
+			time.Sleep(pause)
+		}
+	})
+}
+
+// reclaim proposes one batch of garbage.
+func (r *Replica) reclaim() (pause time.Duration, more bool) {
+	ops, err := r.garbage.next(r.env.Shard())
+	if err != nil {
+		r.env.ReadFailed("could not look for deleted collections", err)
+	}
+	if len(ops) == 0 {
+		return 0, false
+	}
+	began := time.Now()
+	applied := r.propose(ops)
+	if !applied {
+		r.garbage.refused = true
+	}
+	return batchPause - time.Since(began), true
+}
+
+// propose waits for the outcome of operations, and reports whether all are known to be applied.
+func (r *Replica) propose(ops []state.Op) bool {
+	outcome := make(chan bool, 1)
+	r.env.Propose(&replica.Write{Ops: ops, Deadline: time.Now().Add(proposalTimeout), Done: func(results []state.Result, _ uint64, err error) {
+		refused := slices.ContainsFunc(results, func(res state.Result) bool { return res.Verdict != state.Applied })
+		outcome <- err == nil && !refused
+	}})
+	select {
+	case applied := <-outcome:
+		return applied
+	case <-r.env.Stop:
+		return false
+	}
+}
