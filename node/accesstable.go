@@ -5,13 +5,11 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"sync"
-
-	"google.golang.org/grpc"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
 	"github.com/ringfort/ringfort/api/wire"
+	"github.com/ringfort/ringfort/internal/fanout"
 	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/node/access"
@@ -193,29 +191,15 @@ func called(caller *access.Caller) string {
 // spreadAccess gives all nodes a table, and returns those that have not said that they go by it.
 func (n *Node) spreadAccess(ctx context.Context, v *peerv1.VersionedAccess) (behind []*adminv1.AccessBehind) {
 	n.offerAccess(v)
-	nodes := slices.DeleteFunc(slices.Clone(n.maps.Map().Nodes()), func(node shardmap.Node) bool { return node.ID == n.self.ID })
-	errs := make([]error, len(nodes))
-	slots := make(chan struct{}, statusAtOnce)
-	var asked sync.WaitGroup
-	for i, node := range nodes {
-		asked.Go(func() {
-			slots <- struct{}{}
-			defer func() { <-slots }()
-			errs[i] = n.rpc.offerAccess(ctx, node.ID, n.clusterID(), v)
-		})
-	}
-	asked.Wait()
+	nodes := n.otherNodes()
+	req := &peerv1.OfferAccessRequest{ClusterId: n.clusterID(), Access: v}
+	_, errs := fanout.Try(fanout.Bounded, nodes, func(node shardmap.Node) (*peerv1.OfferAccessResponse, error) {
+		return n.pool.Peer(node.ID, statusTimeout, wire.Unsent).OfferAccess(ctx, req)
+	})
 	for i, err := range errs {
 		if err != nil {
 			behind = append(behind, &adminv1.AccessBehind{NodeId: string(nodes[i].ID), NodeName: nodes[i].Name, Reason: fmt.Sprint(err)})
 		}
 	}
 	return behind
-}
-
-func (r rpc) offerAccess(ctx context.Context, id shardmap.NodeID, cluster string, v *peerv1.VersionedAccess) error {
-	return r.call(ctx, id, statusTimeout, wire.Unsent, func(ctx context.Context, conn *grpc.ClientConn) error {
-		_, err := peerv1.NewPeerClient(conn).OfferAccess(ctx, &peerv1.OfferAccessRequest{ClusterId: cluster, Access: v})
-		return err
-	})
 }

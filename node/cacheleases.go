@@ -3,11 +3,9 @@ package node
 import (
 	"context"
 
-	"golang.org/x/sync/errgroup"
-	"google.golang.org/grpc"
-
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/api/wire"
+	"github.com/ringfort/ringfort/internal/fanout"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/node/leasereport"
 	"github.com/ringfort/ringfort/shardmap"
@@ -23,17 +21,9 @@ func (s adminService) CacheLeases(ctx context.Context, req *adminv1.CacheLeasesR
 	case m == nil:
 		return nil, wire.StatusFromError(kverr.New(kverr.NotInitialized, "node %s has not joined a cluster yet", s.n.self.Name))
 	default:
-		nodes := m.Nodes()
-		reports := make([]*adminv1.CacheLeasesResponse, len(nodes))
-		var asked errgroup.Group
-		asked.SetLimit(statusAtOnce)
-		for i, node := range nodes {
-			asked.Go(func() error {
-				reports[i] = s.n.leasesOf(ctx, node)
-				return nil
-			})
-		}
-		_ = asked.Wait() // each failure is in its report
+		reports := fanout.Map(fanout.Bounded, m.Nodes(), func(node shardmap.Node) *adminv1.CacheLeasesResponse {
+			return s.n.leasesOf(ctx, node)
+		})
 		resp = leasereport.Merge(reports, req.GetLimit())
 	}
 	resp.Enabled = m.Level() >= shardmap.LeaseLevel
@@ -50,11 +40,8 @@ func (n *Node) ownLeases(limit uint32) *adminv1.CacheLeasesResponse {
 
 // leasesOf asks a node for its report. It sets no limit, because the sums of a prefix need the
 // figures of every node.
-func (n *Node) leasesOf(ctx context.Context, node shardmap.Node) (report *adminv1.CacheLeasesResponse) {
-	err := n.rpc.call(ctx, node.ID, statusTimeout, wire.Unsent, func(ctx context.Context, conn *grpc.ClientConn) (err error) {
-		report, err = adminv1.NewAdminClient(conn).CacheLeases(ctx, &adminv1.CacheLeasesRequest{Local: true})
-		return err
-	})
+func (n *Node) leasesOf(ctx context.Context, node shardmap.Node) *adminv1.CacheLeasesResponse {
+	report, err := n.pool.Admin(node.ID, statusTimeout, wire.Unsent).CacheLeases(ctx, &adminv1.CacheLeasesRequest{Local: true})
 	if err == nil {
 		return report
 	}

@@ -22,7 +22,7 @@ func (s clientsService) ListClients(ctx context.Context, req *adminv1.ListClient
 	}
 	if !req.GetLocal() {
 		var others []*adminv1.ListClientsResponse
-		others, resp.Missing = askOthersOf(ctx, s.n, adminv1.NewClientsClient, adminv1.ClientsClient.ListClients, &adminv1.ListClientsRequest{Local: true})
+		others, resp.Missing = askOthers(ctx, s.n, adminv1.NewClientsClient, adminv1.ClientsClient.ListClients, &adminv1.ListClientsRequest{Local: true})
 		for _, other := range others {
 			resp.Clients = append(resp.Clients, other.GetClients()...)
 		}

@@ -73,12 +73,8 @@ func (a consoleAdmin) invokeOnSystemLeader(ctx context.Context, method string, r
 		if node == "" || node == a.n.self.ID {
 			continue
 		}
-		sent := false
-		err := a.n.rpc.call(ctx, node, longestConsoleCall, wire.MaybeSent, func(ctx context.Context, conn *grpc.ClientConn) error {
-			sent = true
-			return conn.Invoke(ctx, method, req, reply)
-		})
-		if sent && !errors.Is(err, kverr.NotLeader) {
+		sent, err := a.n.pool.To(node, longestConsoleCall, wire.MaybeSent).Call(ctx, method, req, reply)
+		if sent == wire.MaybeSent && !errors.Is(err, kverr.NotLeader) {
 			return err
 		}
 	}

@@ -6,17 +6,18 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
 	"time"
 
-	"google.golang.org/grpc"
 	"google.golang.org/protobuf/proto"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
 	"github.com/ringfort/ringfort/api/wire"
+	"github.com/ringfort/ringfort/internal/fanout"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/node/registry"
 	"github.com/ringfort/ringfort/raftstore"
@@ -102,15 +103,11 @@ func (n *Node) pauseCommits(ctx context.Context, id raftstore.CutID, limit time.
 	}
 	// The pause has to last through this wait and through holdAll.
 	req := &peerv1.PauseCommitsRequest{ClusterId: n.clusterID(), Cut: id[:], LimitUs: uint64(2 * limit / time.Microsecond)}
-	var all sync.WaitGroup
-	for _, node := range m.Nodes() {
-		all.Go(func() {
-			if _, err := ask(ctx, n.rpc, node.ID, limit, wire.Unsent, peerv1.PeerClient.PauseCommits, req); err != nil {
-				n.log.Debug("could not pause a node's transactions for a backup", "node", node.Name, "error", err)
-			}
-		})
-	}
-	all.Wait()
+	fanout.Each(fanout.AtOnce, m.Nodes(), func(_ int, node shardmap.Node) {
+		if _, err := n.pool.Peer(node.ID, limit, wire.Unsent).PauseCommits(ctx, req); err != nil {
+			n.log.Debug("could not pause a node's transactions for a backup", "node", node.Name, "error", err)
+		}
+	})
 }
 
 // heldShard is a shard that rests, on its leader.
@@ -133,19 +130,13 @@ func (n *Node) holdAll(ctx context.Context, id raftstore.CutID, limit time.Durat
 	defer cancel()
 	nodes := n.maps.Map().Nodes()
 	answers := make(chan answer, len(nodes))
-	for _, node := range nodes {
-		asking.Go(func() {
-			a := answer{node: node}
-			a.err = n.rpc.call(ctx, node.ID, 2*limit, wire.Unsent, func(ctx context.Context, conn *grpc.ClientConn) error {
-				resp, err := peerv1.NewPeerClient(conn).HoldCut(ctx, &peerv1.HoldCutRequest{
-					ClusterId: n.clusterID(), Cut: id[:], LimitUs: uint64(limit / time.Microsecond),
-				})
-				a.shards = resp.GetShards()
-				return err
-			})
-			answers <- a
+	req := &peerv1.HoldCutRequest{ClusterId: n.clusterID(), Cut: id[:], LimitUs: uint64(limit / time.Microsecond)}
+	asking.Go(func() {
+		fanout.Each(fanout.AtOnce, nodes, func(_ int, node shardmap.Node) {
+			resp, err := n.pool.Peer(node.ID, 2*limit, wire.Unsent).HoldCut(ctx, req)
+			answers <- answer{node, resp.GetShards(), err}
 		})
-	}
+	})
 	held := make(map[uint64]heldShard)
 	var problems []error
 	var full []string
@@ -209,29 +200,15 @@ func (n *Node) confirmAll(ctx context.Context, id raftstore.CutID, parts []heldS
 	for _, p := range parts {
 		shards[p.node.ID] = append(shards[p.node.ID], p.GetShard())
 	}
-	type answer struct {
-		resp *peerv1.ConfirmCutResponse
-		err  error
-	}
-	answers := make(chan answer, len(shards))
-	for node, shards := range shards {
-		go func() {
-			var a answer
-			a.err = n.rpc.call(ctx, node, changeTimeout, wire.Unsent, func(ctx context.Context, conn *grpc.ClientConn) error {
-				resp, err := peerv1.NewPeerClient(conn).ConfirmCut(ctx, &peerv1.ConfirmCutRequest{ClusterId: n.clusterID(), Cut: id[:], Shards: shards})
-				if slices.Contains(shards, uint64(shardmap.SystemShard)) {
-					a.resp = resp
-				}
-				return err
-			})
-			answers <- a
-		}()
-	}
-	for range shards {
-		a := <-answers
-		system, err = cmp.Or(system, a.resp), errors.Join(err, a.err)
-	}
-	if err != nil {
+	errs := fanout.Map(fanout.AtOnce, slices.Sorted(maps.Keys(shards)), func(node shardmap.NodeID) error {
+		req := &peerv1.ConfirmCutRequest{ClusterId: n.clusterID(), Cut: id[:], Shards: shards[node]}
+		resp, err := n.pool.Peer(node, changeTimeout, wire.Unsent).ConfirmCut(ctx, req)
+		if slices.Contains(req.Shards, uint64(shardmap.SystemShard)) { // true for only one node
+			system = resp
+		}
+		return err
+	})
+	if err := errors.Join(errs...); err != nil {
 		kind := kverr.Unavailable
 		if errors.Is(err, kverr.NoSpace) {
 			kind = kverr.NoSpace
@@ -244,19 +221,12 @@ func (n *Node) confirmAll(ctx context.Context, id raftstore.CutID, parts []heldS
 // endCut tells all nodes that a cut is of no use any more. Who does not hear it within timeout ends its
 // part later.
 func (n *Node) endCut(id raftstore.CutID, timeout time.Duration) {
-	var all sync.WaitGroup
-	for _, node := range n.maps.Map().Nodes() {
-		all.Go(func() {
-			err := n.rpc.call(context.Background(), node.ID, timeout, wire.Unsent, func(ctx context.Context, conn *grpc.ClientConn) error {
-				_, err := peerv1.NewPeerClient(conn).EndCut(ctx, &peerv1.EndCutRequest{ClusterId: n.clusterID(), Cut: id[:]})
-				return err
-			})
-			if err != nil {
-				n.log.Info("could not release a node's backup snapshot; it expires after a minute without reads", "node", node.Name, "error", err)
-			}
-		})
-	}
-	all.Wait()
+	req := &peerv1.EndCutRequest{ClusterId: n.clusterID(), Cut: id[:]}
+	fanout.Each(fanout.AtOnce, n.maps.Map().Nodes(), func(_ int, node shardmap.Node) {
+		if _, err := n.pool.Peer(node.ID, timeout, wire.Unsent).EndCut(context.Background(), req); err != nil {
+			n.log.Info("could not release a node's backup snapshot; it expires after a minute without reads", "node", node.Name, "error", err)
+		}
+	})
 }
 
 func cutID(raw []byte) (raftstore.CutID, error) {

@@ -16,6 +16,7 @@ import (
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
 	"github.com/ringfort/ringfort/api/wire"
+	"github.com/ringfort/ringfort/internal/fanout"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/node/peers"
 	"github.com/ringfort/ringfort/shardmap"
@@ -146,7 +147,7 @@ func (n *Node) startIfOthersHave(ctx context.Context) {
 		if id == n.self.ID {
 			continue
 		}
-		held, err := n.rpc.held(ctx, id)
+		held, err := n.planOf(ctx, id)
 		if err != nil || held.Cluster != cluster {
 			continue
 		}
@@ -217,11 +218,7 @@ func (s *seeds) contact(ctx context.Context) bool {
 			open = append(open, address)
 		}
 	}
-	var wg sync.WaitGroup
-	for _, address := range open {
-		wg.Go(func() { s.ask(ctx, address) })
-	}
-	wg.Wait()
+	fanout.Each(fanout.AtOnce, open, func(_ int, address string) { s.ask(ctx, address) })
 	return !slices.ContainsFunc(s.addresses, func(address string) bool {
 		_, ok := s.answer(address)
 		return !ok
@@ -236,14 +233,8 @@ func (s *seeds) answer(address string) (seedAnswer, bool) {
 }
 
 func (s *seeds) ask(ctx context.Context, address string) {
-	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
-	defer cancel()
-	conn, err := s.pool.Once(address)
-	if err != nil {
-		return // the node is stopping
-	}
-	defer func() { _ = conn.Close() }() // it fails only when closed already
-	resp, err := adminv1.NewAdminClient(conn).NodeStatus(ctx, &adminv1.NodeStatusRequest{})
+	seed := adminv1.NewAdminClient(s.pool.ToAddress(address, statusTimeout, wire.Unsent))
+	resp, err := seed.NodeStatus(ctx, &adminv1.NodeStatusRequest{})
 	if err != nil {
 		s.logger.Debug("a seed node is unreachable", "seed", address, "error", err)
 		s.mu.Lock()
@@ -251,7 +242,7 @@ func (s *seeds) ask(ctx context.Context, address string) {
 		if s.silent == nil {
 			s.silent = make(map[string]error)
 		}
-		s.silent[address] = wire.ErrorFromStatus(err, wire.Unsent)
+		s.silent[address] = err
 		return
 	}
 	a := seedAnswer{
@@ -311,15 +302,7 @@ func (s *seeds) gossipAddresses() []string {
 }
 
 func (s *seeds) join(ctx context.Context, address string, req *peerv1.JoinRequest) (*peerv1.JoinResponse, error) {
-	ctx, cancel := context.WithTimeout(ctx, changeTimeout)
-	defer cancel()
-	conn, err := s.pool.Once(address)
-	if err != nil {
-		return nil, err
-	}
-	defer func() { _ = conn.Close() }() // it fails only when closed already
-	resp, err := peerv1.NewPeerClient(conn).Join(ctx, req)
-	return resp, wire.ErrorFromStatus(err, wire.MaybeSent)
+	return peerv1.NewPeerClient(s.pool.ToAddress(address, changeTimeout, wire.MaybeSent)).Join(ctx, req)
 }
 
 // checkClusters returns an error of kind WrongCluster when --join must be a mistake: the

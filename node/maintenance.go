@@ -12,7 +12,7 @@ import (
 // newMaintenance connects package maintenance to a node whose store is open.
 func newMaintenance(n *Node) *maintenance.Service {
 	return maintenance.New(maintenance.Options{
-		Self: n.self.ID, Controller: n.controller, Store: n.store.Load(), Connect: n.pool.Fresh, Logger: n.log,
+		Self: n.self.ID, Controller: n.controller, Store: n.store.Load(), Peers: n.pool, Logger: n.log,
 		Metrics: sync.OnceValue(func() prometheus.Gatherer { return metrics.Registry(n.metricsSources()) }),
 	})
 }

@@ -6,12 +6,12 @@ import (
 	"log/slog"
 	"math/rand/v2"
 	"slices"
-	"sync"
 	"sync/atomic"
 	"time"
 
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
 	"github.com/ringfort/ringfort/api/wire"
+	"github.com/ringfort/ringfort/internal/fanout"
 	"github.com/ringfort/ringfort/node/peers"
 	"github.com/ringfort/ringfort/node/recovery"
 	"github.com/ringfort/ringfort/raftstore"
@@ -140,7 +140,7 @@ func (n *Node) fetchFromSystemShard(ctx context.Context, asked shardmap.NodeID) 
 // fetchMap takes over what another node of the cluster knows better: the map, and the rights of
 // users.
 func (n *Node) fetchMap(ctx context.Context, id shardmap.NodeID) error {
-	m, rights, err := n.rpc.fetchMap(ctx, id, &peerv1.FetchMapRequest{
+	m, rights, err := n.mapOf(ctx, id, &peerv1.FetchMapRequest{
 		ClusterId: n.clusterID(), HaveEpoch: n.maps.Map().Epoch(), HaveAccess: n.access.Held().GetVersion(),
 	})
 	if err != nil {
@@ -155,15 +155,11 @@ func (n *Node) fetchMap(ctx context.Context, id shardmap.NodeID) error {
 func (n *Node) spreadMap(ctx context.Context, m *shardmap.Map) {
 	n.maps.offer(m)
 	req := &peerv1.OfferMapRequest{Map: wire.MapToProto(m)}
-	var calls sync.WaitGroup
-	for _, node := range m.Nodes() {
-		calls.Go(func() {
-			if _, err := ask(ctx, n.rpc, node.ID, statusTimeout, wire.Unsent, peerv1.PeerClient.OfferMap, req); err != nil {
-				n.log.Debug("could not send the shard map", "node", node.Name, "error", err)
-			}
-		})
-	}
-	calls.Wait()
+	fanout.Each(fanout.AtOnce, m.Nodes(), func(_ int, node shardmap.Node) {
+		if _, err := n.pool.Peer(node.ID, statusTimeout, wire.Unsent).OfferMap(ctx, req); err != nil {
+			n.log.Debug("could not send the shard map", "node", node.Name, "error", err)
+		}
+	})
 }
 
 // OfferMap implements peerv1.PeerServer.

@@ -61,7 +61,6 @@ type Node struct {
 	pool      *peers.Pool
 	steps     *stepstream.Client
 	batches   *stepstream.Client // apart from steps, which hold locks and must not wait for large answers
-	rpc       rpc
 	network   *transport.Network
 	store     atomic.Pointer[raftstore.Store] // nil until it is open
 	kv        *kvserver.Server

@@ -3,14 +3,8 @@ package node
 import (
 	"context"
 	"slices"
-	"strconv"
 	"time"
 
-	"google.golang.org/grpc"
-	"google.golang.org/grpc/metadata"
-
-	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
-	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
 	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/internal/kverr"
@@ -28,71 +22,23 @@ const (
 	changeTimeout = 10 * time.Second
 )
 
-// rpc calls other nodes. Errors have a kind; Unavailable means that nothing left
-// this node.
-type rpc struct {
-	pool *peers.Pool
-	self shardmap.NodeID
+// otherNodes returns the members of the cluster except this node.
+func (n *Node) otherNodes() []shardmap.Node {
+	return slices.DeleteFunc(slices.Clone(n.maps.Map().Nodes()), func(node shardmap.Node) bool { return node.ID == n.self.ID })
 }
 
-// call runs fn on a connection that is up, within timeout. A node that came back
-// a moment ago is reached.
-func (r rpc) call(ctx context.Context, id shardmap.NodeID, timeout time.Duration, sent wire.Sent,
-	fn func(context.Context, *grpc.ClientConn) error,
-) error {
-	ctx, cancel := context.WithTimeout(ctx, timeout)
-	defer cancel()
-	conn, release, err := r.pool.Fresh(ctx, id)
-	if err != nil {
-		return err
-	}
-	defer release()
-	return wire.ErrorFromStatus(fn(ctx, conn), sent)
-}
-
-// ask calls a method of a node's peer service.
-func ask[Request, Response any](ctx context.Context, r rpc, id shardmap.NodeID, timeout time.Duration, sent wire.Sent,
-	method func(peerv1.PeerClient, context.Context, *Request, ...grpc.CallOption) (*Response, error), req *Request,
-) (resp *Response, err error) {
-	err = r.call(ctx, id, timeout, sent, func(ctx context.Context, conn *grpc.ClientConn) (err error) {
-		resp, err = method(peerv1.NewPeerClient(conn), ctx, req)
-		return err
-	})
-	return resp, err
-}
-
-// Forward implements kvserver.Peers. The caller's context bounds it.
-func (r rpc) forward(ctx context.Context, id shardmap.NodeID, req *peerv1.ForwardRequest) (*kvv1.Answer, error) {
-	conn, err := r.pool.Ready(ctx, id)
-	if err != nil {
-		return nil, err
-	}
-	resp, err := peerv1.NewPeerClient(conn).Forward(ctx, req)
-	if err != nil {
-		switch err = wire.ErrorFromStatus(err, wire.MaybeSent); kverr.KindOf(err) {
-		case kverr.Unavailable:
-			// It was sent, which the caller may not take for "it never left".
-			err = kverr.New(kverr.OutcomeUnknown, "%w", err)
-		case kverr.Unauthenticated:
-			err = kverr.New(kverr.Unavailable, "%w", err) // it is this node that was refused
-		}
-		return nil, err
-	}
-	return resp.GetAnswer(), nil
-}
-
-// fetchMap asks a node for a newer map, and for newer rights of users. Either may be nil.
-func (r rpc) fetchMap(ctx context.Context, id shardmap.NodeID, req *peerv1.FetchMapRequest,
+// mapOf asks a node for a newer map, and for newer rights of users. Either may be nil.
+func (n *Node) mapOf(ctx context.Context, id shardmap.NodeID, req *peerv1.FetchMapRequest,
 ) (m *shardmap.Map, rights *peerv1.VersionedAccess, err error) {
-	resp, err := ask(ctx, r, id, statusTimeout, wire.Unsent, peerv1.PeerClient.FetchMap, req)
+	resp, err := n.pool.Peer(id, statusTimeout, wire.Unsent).FetchMap(ctx, req)
 	if err == nil && resp.GetMap() != nil {
 		m, err = wire.MapFromProto(resp.GetMap())
 	}
 	return m, resp.GetAccess(), err
 }
 
-func (r rpc) held(ctx context.Context, id shardmap.NodeID) (held formation.Held, err error) {
-	resp, err := ask(ctx, r, id, changeTimeout, wire.Unsent, peerv1.PeerClient.StoredPlan, &peerv1.StoredPlanRequest{})
+func (n *Node) planOf(ctx context.Context, id shardmap.NodeID) (held formation.Held, err error) {
+	resp, err := n.pool.Peer(id, changeTimeout, wire.Unsent).StoredPlan(ctx, &peerv1.StoredPlanRequest{})
 	if err == nil && resp.GetNodeId() != string(id) {
 		err = kverr.New(kverr.Unavailable, "a different node (%s) responds at its address", shardmap.NodeID(resp.GetNodeId()).Short())
 	}
@@ -104,26 +50,6 @@ func (r rpc) held(ctx context.Context, id shardmap.NodeID) (held formation.Held,
 
 // hopsKey is the metadata that counts how often a Join was passed on.
 const hopsKey = "ringfort-hops"
-
-func (r rpc) join(ctx context.Context, id shardmap.NodeID, req *peerv1.JoinRequest, hops int) (*peerv1.JoinResponse, error) {
-	ctx = metadata.AppendToOutgoingContext(ctx, hopsKey, strconv.Itoa(hops))
-	return ask(ctx, r, id, changeTimeout, wire.MaybeSent, peerv1.PeerClient.Join, req)
-}
-
-func (r rpc) nodeStatus(ctx context.Context, id shardmap.NodeID) (resp *adminv1.NodeStatusResponse, err error) {
-	err = r.call(ctx, id, statusTimeout, wire.Unsent, func(ctx context.Context, conn *grpc.ClientConn) error {
-		resp, err = adminv1.NewAdminClient(conn).NodeStatus(ctx, &adminv1.NodeStatusRequest{Brief: true})
-		return err
-	})
-	return resp, err
-}
-
-func (r rpc) transferLeader(ctx context.Context, from shardmap.NodeID, shard uint64, to shardmap.NodeID) error {
-	return r.call(ctx, from, changeTimeout, wire.MaybeSent, func(ctx context.Context, conn *grpc.ClientConn) error {
-		_, err := adminv1.NewAdminClient(conn).TransferLeader(ctx, &adminv1.TransferLeaderRequest{Shard: shard, ToNode: string(to)})
-		return err
-	})
-}
 
 // formationPeers reaches the nodes that may form a cluster, this one among them.
 type formationPeers struct {
@@ -158,7 +84,7 @@ func (n *Node) foreignClusters(ctx context.Context) map[string]bool {
 		if m.Cluster == "" || found[m.Cluster] {
 			continue
 		}
-		theirs, _, err := n.rpc.fetchMap(ctx, m.ID, &peerv1.FetchMapRequest{ClusterId: m.Cluster})
+		theirs, _, err := n.mapOf(ctx, m.ID, &peerv1.FetchMapRequest{ClusterId: m.Cluster})
 		if err != nil {
 			n.log.Debug("could not fetch the shard map from a node of another cluster", "node", m.ID, "error", err)
 			continue
@@ -175,7 +101,7 @@ func (p formationPeers) Held(ctx context.Context, node shardmap.Node) (formation
 	if node.ID == p.n.self.ID {
 		return p.n.member.Held(), nil
 	}
-	return p.n.rpc.held(ctx, node.ID)
+	return p.n.planOf(ctx, node.ID)
 }
 
 // Accept implements formation.Peers.
@@ -183,7 +109,7 @@ func (p formationPeers) Accept(ctx context.Context, node shardmap.Node, plan *pe
 	if node.ID == p.n.self.ID {
 		return p.n.member.Accept(ctx, plan)
 	}
-	resp, err := ask(ctx, p.n.rpc, node.ID, changeTimeout, wire.MaybeSent, peerv1.PeerClient.AcceptPlan, &peerv1.AcceptPlanRequest{Plan: plan})
+	resp, err := p.n.pool.Peer(node.ID, changeTimeout, wire.MaybeSent).AcceptPlan(ctx, &peerv1.AcceptPlanRequest{Plan: plan})
 	return resp.GetHeld(), err
 }
 
@@ -192,6 +118,6 @@ func (p formationPeers) Start(ctx context.Context, node shardmap.Node, cluster s
 	if node.ID == p.n.self.ID {
 		return p.n.member.Start(ctx, cluster)
 	}
-	_, err := ask(ctx, p.n.rpc, node.ID, changeTimeout, wire.MaybeSent, peerv1.PeerClient.StartPlan, &peerv1.StartPlanRequest{ClusterId: cluster})
+	_, err := p.n.pool.Peer(node.ID, changeTimeout, wire.MaybeSent).StartPlan(ctx, &peerv1.StartPlanRequest{ClusterId: cluster})
 	return err
 }

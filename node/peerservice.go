@@ -211,13 +211,15 @@ func (n *Node) forwardJoin(ctx context.Context, req *peerv1.JoinRequest, hops in
 	}
 	// With the id a node that belongs to another cluster by now refuses.
 	passed := &peerv1.JoinRequest{Format: req.GetFormat(), ClusterId: n.clusterID(), Node: req.GetNode(), NewestLevel: req.GetNewestLevel()}
+	ctx = metadata.AppendToOutgoingContext(ctx, hopsKey, strconv.Itoa(hops))
 	err := error(kverr.New(kverr.Unavailable, "the system shard has no known leader; try again"))
 	for _, id := range targets {
 		if id == n.self.ID {
 			continue
 		}
 		var resp *peerv1.JoinResponse
-		if resp, err = n.rpc.join(ctx, id, passed, hops); err == nil {
+		resp, err = n.pool.Peer(id, changeTimeout, wire.MaybeSent).Join(ctx, passed)
+		if err == nil {
 			return resp, nil
 		}
 	}
@@ -227,9 +229,25 @@ func (n *Node) forwardJoin(ctx context.Context, req *peerv1.JoinRequest, hops in
 // forwarder implements kvserver.Peers.
 type forwarder struct{ n *Node }
 
-// Forward implements kvserver.Peers.
+// Forward implements kvserver.Peers. The caller's context bounds it.
 func (f forwarder) Forward(ctx context.Context, id shardmap.NodeID, op *kvv1.Operation) (*kvv1.Answer, error) {
-	return f.n.rpc.forward(ctx, id, &peerv1.ForwardRequest{Operation: op, ClusterId: f.n.clusterID(), Caller: access.From(ctx).Name()})
+	conn, err := f.n.pool.Ready(ctx, id)
+	if err != nil {
+		return nil, err
+	}
+	req := &peerv1.ForwardRequest{Operation: op, ClusterId: f.n.clusterID(), Caller: access.From(ctx).Name()}
+	resp, err := peerv1.NewPeerClient(conn).Forward(ctx, req)
+	if err == nil {
+		return resp.GetAnswer(), nil
+	}
+	err = wire.ErrorFromStatus(err, wire.MaybeSent)
+	switch kverr.KindOf(err) {
+	case kverr.Unavailable: // the caller would conclude that it was never sent
+		err = kverr.New(kverr.OutcomeUnknown, "%w", err)
+	case kverr.Unauthenticated: // this node was refused, not the user
+		err = kverr.New(kverr.Unavailable, "%w", err)
+	}
+	return nil, err
 }
 
 // ApplyStep implements kvserver.Peers.

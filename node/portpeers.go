@@ -94,7 +94,7 @@ func (p portPeers) leaderships(ctx context.Context, node shardmap.NodeID) (*peer
 	if node == p.n.self.ID {
 		return peerService{n: p.n}.Leaderships(ctx, req)
 	}
-	return ask(ctx, p.n.rpc, node, statusTimeout, wire.Unsent, peerv1.PeerClient.Leaderships, req)
+	return p.n.pool.Peer(node, statusTimeout, wire.Unsent).Leaderships(ctx, req)
 }
 
 // shardTime returns the time of a shard that this node leads, or else of one that a peer leads. It

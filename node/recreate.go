@@ -147,7 +147,7 @@ const inventoryTimeout = 5 * time.Second
 
 // Inventory implements recovery.Nodes.
 func (r recreator) Inventory(ctx context.Context, node shardmap.NodeID) (recovery.Inventory, error) {
-	resp, err := ask(ctx, r.n.rpc, node, inventoryTimeout, wire.Unsent, peerv1.PeerClient.Inventory, &peerv1.InventoryRequest{ClusterId: r.n.clusterID()})
+	resp, err := r.n.pool.Peer(node, inventoryTimeout, wire.Unsent).Inventory(ctx, &peerv1.InventoryRequest{ClusterId: r.n.clusterID()})
 	if err != nil {
 		return recovery.Inventory{}, err
 	}
@@ -157,7 +157,7 @@ func (r recreator) Inventory(ctx context.Context, node shardmap.NodeID) (recover
 // Seed implements recovery.Cluster.
 func (r recreator) Seed(ctx context.Context, rec shardmap.Record, version uint64) error {
 	// The map already names the replica, so continue even if the operator has disconnected.
-	_, err := ask(context.WithoutCancel(ctx), r.n.rpc, rec.Replicas[0].Node, controller.StepTimeout, wire.MaybeSent, peerv1.PeerClient.SeedReplica,
+	_, err := r.n.pool.Peer(rec.Replicas[0].Node, controller.StepTimeout, wire.MaybeSent).SeedReplica(context.WithoutCancel(ctx),
 		&peerv1.SeedReplicaRequest{ClusterId: r.n.clusterID(), Shard: uint64(rec.Shard), Version: version})
 	return err
 }

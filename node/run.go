@@ -133,7 +133,6 @@ func (n *Node) connect() {
 	if n.deps.AddressLookup != nil {
 		n.deps.AddressLookup(n.addressOf)
 	}
-	n.rpc = rpc{pool: n.pool, self: n.self.ID}
 	n.steps, n.batches = stepstream.NewClient(n.pool, n.clusterID), stepstream.NewClient(n.pool, n.clusterID)
 	n.network = transport.New(transport.Options{
 		Self: n.self.ID, ClusterID: n.wireClusterID, NewestLevel: n.newestLevel(), Level: func() int { return n.maps.Map().Level() },

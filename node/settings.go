@@ -31,7 +31,7 @@ func subscribeToSettings(n *Node) {
 
 func settingsService(n *Node) settings.Service {
 	ask := func(ctx context.Context, req *adminv1.ListSettingsRequest) ([]*adminv1.ListSettingsResponse, []*adminv1.MissingNode) {
-		return askOthersOf(ctx, n, adminv1.NewSettingsClient, adminv1.SettingsClient.ListSettings, req)
+		return askOthers(ctx, n, adminv1.NewSettingsClient, adminv1.SettingsClient.ListSettings, req)
 	}
 	return settings.Service{Self: n.self, Live: n.settings, Controller: n.controller, AskOthers: ask}
 }

@@ -5,8 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"google.golang.org/grpc"
-
+	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
 	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/internal/kverr"
@@ -28,8 +27,8 @@ func (s shardClient) ChangeMembers(ctx context.Context, rec shardmap.Record, cha
 ) (now shardmap.Record, resp *peerv1.ChangeMembersResponse, err error) {
 	change.ClusterId, change.Shard = s.n.clusterID(), uint64(rec.Shard)
 	now = rec
-	err = s.askLeader(ctx, rec, func(ctx context.Context, conn *grpc.ClientConn) error {
-		resp, err = peerv1.NewPeerClient(conn).ChangeMembers(ctx, change)
+	err = s.askLeader(ctx, rec, func(peer peerv1.PeerClient) error {
+		resp, err = peer.ChangeMembers(ctx, change)
 		if err == nil {
 			now, err = wire.RecordFromProto(resp.GetRecord())
 		}
@@ -43,8 +42,8 @@ func (s shardClient) Split(ctx context.Context, rec shardmap.Record, child *shar
 	if child != nil {
 		req.Record, req.Child = wire.RecordToProto(rec), wire.RecordToProto(*child)
 	}
-	err = s.askLeader(ctx, rec, func(ctx context.Context, conn *grpc.ClientConn) error {
-		resp, err := peerv1.NewPeerClient(conn).SplitShard(ctx, req)
+	err = s.askLeader(ctx, rec, func(peer peerv1.PeerClient) error {
+		resp, err := peer.SplitShard(ctx, req)
 		if err == nil {
 			parent, err = wire.RecordFromProto(resp.GetRecord())
 		}
@@ -58,8 +57,8 @@ func (s shardClient) Split(ctx context.Context, rec shardmap.Record, child *shar
 
 func (s shardClient) Merge(ctx context.Context, rec shardmap.Record, step *peerv1.MergeShardRequest) (now shardmap.Record, err error) {
 	step.ClusterId = s.n.clusterID()
-	err = s.askLeader(ctx, rec, func(ctx context.Context, conn *grpc.ClientConn) error {
-		resp, err := peerv1.NewPeerClient(conn).MergeShard(ctx, step)
+	err = s.askLeader(ctx, rec, func(peer peerv1.PeerClient) error {
+		resp, err := peer.MergeShard(ctx, step)
 		if err == nil {
 			now, err = wire.RecordFromProto(resp.GetRecord())
 		}
@@ -69,11 +68,11 @@ func (s shardClient) Merge(ctx context.Context, rec shardmap.Record, step *peerv
 }
 
 // askLeader calls the members of a shard in turn until its leader answers or refuses.
-func (s shardClient) askLeader(ctx context.Context, rec shardmap.Record, call func(context.Context, *grpc.ClientConn) error) error {
+func (s shardClient) askLeader(ctx context.Context, rec shardmap.Record, call func(peerv1.PeerClient) error) error {
 	for {
 		var last error
 		for _, r := range rec.Replicas {
-			err := s.n.rpc.call(ctx, r.Node, controller.StepTimeout, wire.MaybeSent, call)
+			err := call(s.n.pool.Peer(r.Node, controller.StepTimeout, wire.MaybeSent))
 			if err == nil || kverr.KindOf(err) == kverr.Conflict || kverr.KindOf(err) == kverr.Invalid {
 				return err
 			}
@@ -91,36 +90,38 @@ func (s shardClient) askLeader(ctx context.Context, rec shardmap.Record, call fu
 
 func (s shardClient) Place(ctx context.Context, node shardmap.NodeID, rec shardmap.Record, wanted shardmap.ReplicaID) (shardmap.ReplicaID, error) {
 	req := &peerv1.PlaceReplicaRequest{ClusterId: s.n.clusterID(), Record: wire.RecordToProto(rec), Replica: uint64(wanted)}
-	resp, err := ask(ctx, s.n.rpc, node, controller.StepTimeout, wire.MaybeSent, peerv1.PeerClient.PlaceReplica, req)
+	resp, err := s.n.pool.Peer(node, controller.StepTimeout, wire.MaybeSent).PlaceReplica(ctx, req)
 	return shardmap.ReplicaID(resp.GetReplica()), err
 }
 
 func (s shardClient) Discard(ctx context.Context, node shardmap.NodeID, rec shardmap.Record, replica shardmap.ReplicaID) error {
 	req := &peerv1.PlaceReplicaRequest{ClusterId: s.n.clusterID(), Record: wire.RecordToProto(rec), Discard: uint64(replica)}
-	_, err := ask(ctx, s.n.rpc, node, controller.StepTimeout, wire.MaybeSent, peerv1.PeerClient.PlaceReplica, req)
+	_, err := s.n.pool.Peer(node, controller.StepTimeout, wire.MaybeSent).PlaceReplica(ctx, req)
 	return err
 }
 
 func (s shardClient) PrepareSplit(ctx context.Context, node shardmap.NodeID, shard shardmap.ShardID, flush bool) (*peerv1.PrepareSplitResponse, error) {
 	req := &peerv1.PrepareSplitRequest{ClusterId: s.n.clusterID(), Shard: uint64(shard), Flush: flush}
-	return ask(ctx, s.n.rpc, node, changeTimeout, wire.Unsent, peerv1.PeerClient.PrepareSplit, req)
+	return s.n.pool.Peer(node, changeTimeout, wire.Unsent).PrepareSplit(ctx, req)
 }
 
 func (s shardClient) AwaitFrozen(ctx context.Context, node shardmap.NodeID, left, right shardmap.Record) error {
 	req := &peerv1.MergeShardRequest{
 		ClusterId: s.n.clusterID(), Step: peerv1.MergeStep_MERGE_STEP_READY, Left: wire.RecordToProto(left), Right: wire.RecordToProto(right),
 	}
-	_, err := ask(ctx, s.n.rpc, node, awaitFrozenTimeout, wire.Unsent, peerv1.PeerClient.MergeShard, req)
+	_, err := s.n.pool.Peer(node, awaitFrozenTimeout, wire.Unsent).MergeShard(ctx, req)
 	return err
 }
 
 func (s shardClient) TransferLeader(ctx context.Context, from shardmap.NodeID, shard shardmap.ShardID, to shardmap.NodeID) error {
-	return s.n.rpc.transferLeader(ctx, from, uint64(shard), to)
+	req := &adminv1.TransferLeaderRequest{Shard: uint64(shard), ToNode: string(to)}
+	_, err := s.n.pool.Admin(from, changeTimeout, wire.MaybeSent).TransferLeader(ctx, req)
+	return err
 }
 
 func (s shardClient) Position(ctx context.Context, node shardmap.NodeID, shard shardmap.ShardID) (p raftstore.Position, hasLeader bool, err error) {
 	req := &peerv1.RecoverReplicaRequest{ClusterId: s.n.clusterID(), Shard: uint64(shard)}
-	resp, err := ask(ctx, s.n.rpc, node, statusTimeout, wire.Unsent, peerv1.PeerClient.RecoverReplica, req)
+	resp, err := s.n.pool.Peer(node, statusTimeout, wire.Unsent).RecoverReplica(ctx, req)
 	if err != nil || resp.GetReplica() == 0 {
 		return p, false, err
 	}
@@ -137,7 +138,7 @@ func (s shardClient) Recover(ctx context.Context, goal shardmap.Record, term uin
 	req := &peerv1.RecoverReplicaRequest{
 		ClusterId: s.n.clusterID(), Shard: uint64(goal.Shard), Replica: uint64(only.ID), MemberEpoch: goal.MemberEpoch, Term: term,
 	}
-	resp, err := ask(ctx, s.n.rpc, only.Node, controller.StepTimeout, wire.MaybeSent, peerv1.PeerClient.RecoverReplica, req)
+	resp, err := s.n.pool.Peer(only.Node, controller.StepTimeout, wire.MaybeSent).RecoverReplica(ctx, req)
 	if err != nil {
 		return shardmap.Record{}, err
 	}

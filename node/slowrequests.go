@@ -3,11 +3,9 @@ package node
 import (
 	"context"
 
-	"golang.org/x/sync/errgroup"
-	"google.golang.org/grpc"
-
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/api/wire"
+	"github.com/ringfort/ringfort/internal/fanout"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/node/access"
 	"github.com/ringfort/ringfort/node/slowlog"
@@ -24,17 +22,9 @@ func (s adminService) SlowRequests(ctx context.Context, req *adminv1.SlowRequest
 	case m == nil:
 		return nil, wire.StatusFromError(kverr.New(kverr.NotInitialized, "node %s has not joined a cluster yet", s.n.self.Name))
 	default:
-		nodes := m.Nodes()
-		reports := make([]*adminv1.SlowRequestsResponse, len(nodes))
-		var asked errgroup.Group
-		asked.SetLimit(statusAtOnce)
-		for i, node := range nodes {
-			asked.Go(func() error {
-				reports[i] = s.n.slowRequestsOf(ctx, node, req.GetLimit())
-				return nil
-			})
-		}
-		_ = asked.Wait() // each failure is in its report
+		reports := fanout.Map(fanout.Bounded, m.Nodes(), func(node shardmap.Node) *adminv1.SlowRequestsResponse {
+			return s.n.slowRequestsOf(ctx, node, req.GetLimit())
+		})
 		resp = slowlog.Merge(reports, req.GetLimit())
 	}
 	resp.ThresholdUs = uint64(s.n.slow.Threshold().Microseconds())
@@ -49,14 +39,12 @@ func (n *Node) ownSlowRequests(limit uint32) *adminv1.SlowRequestsResponse {
 }
 
 // slowRequestsOf returns the report of a node, or one that lists the node as missing.
-func (n *Node) slowRequestsOf(ctx context.Context, node shardmap.Node, limit uint32) (report *adminv1.SlowRequestsResponse) {
+func (n *Node) slowRequestsOf(ctx context.Context, node shardmap.Node, limit uint32) *adminv1.SlowRequestsResponse {
 	if node.ID == n.self.ID {
 		return n.ownSlowRequests(limit)
 	}
-	err := n.rpc.call(ctx, node.ID, statusTimeout, wire.Unsent, func(ctx context.Context, conn *grpc.ClientConn) (err error) {
-		report, err = adminv1.NewAdminClient(conn).SlowRequests(ctx, &adminv1.SlowRequestsRequest{Local: true, Limit: limit})
-		return err
-	})
+	req := &adminv1.SlowRequestsRequest{Local: true, Limit: limit}
+	report, err := n.pool.Admin(node.ID, statusTimeout, wire.Unsent).SlowRequests(ctx, req)
 	if err == nil {
 		return report
 	}

@@ -61,14 +61,8 @@ func (s staleGuard) refuseDuplicate(ctx context.Context) error {
 	address := stored.GetNodes()[self].GetAddress()
 	pool := peers.NewPool(peers.Options{Addresses: s.n.addresses, Dial: s.n.security.Dialer(s.n.deps.Dial)})
 	defer pool.Close()
-	conn, err := pool.Once(address)
-	if err != nil {
-		return err
-	}
-	defer func() { _ = conn.Close() }() // it fails only when closed already
-	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
-	defer cancel()
-	other, err := adminv1.NewAdminClient(conn).NodeStatus(ctx, &adminv1.NodeStatusRequest{})
+	admin := adminv1.NewAdminClient(pool.ToAddress(address, statusTimeout, wire.Unsent))
+	other, err := admin.NodeStatus(ctx, &adminv1.NodeStatusRequest{})
 	if err != nil || other.GetNode().GetId() != string(id) {
 		return nil // normally nobody answers
 	}
@@ -91,7 +85,7 @@ func (s staleGuard) Others() (others []shardmap.NodeID) {
 // Exchange implements generation.Peers.
 func (s staleGuard) Exchange(ctx context.Context, peer shardmap.NodeID, g *peerv1.Generations) (*peerv1.Generations, error) {
 	req := &peerv1.ExchangeGenerationsRequest{FromNode: string(s.n.self.ID), ToNode: string(peer), Generations: g}
-	resp, err := ask(ctx, s.n.rpc, peer, statusTimeout, wire.Unsent, peerv1.PeerClient.ExchangeGenerations, req)
+	resp, err := s.n.pool.Peer(peer, statusTimeout, wire.Unsent).ExchangeGenerations(ctx, req)
 	return resp.GetGenerations(), err
 }
 

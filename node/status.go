@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"google.golang.org/protobuf/proto"
@@ -15,6 +14,7 @@ import (
 	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/cluster/views"
 	"github.com/ringfort/ringfort/internal/certs"
+	"github.com/ringfort/ringfort/internal/fanout"
 	"github.com/ringfort/ringfort/internal/platform"
 	"github.com/ringfort/ringfort/node/controller"
 	"github.com/ringfort/ringfort/node/recovery"
@@ -39,8 +39,6 @@ const (
 	// stateQuarantined is shown of a replica that does not run because it cannot be
 	// trusted, or is gone.
 	stateQuarantined = controller.StateQuarantined
-	// statusAtOnce bounds the nodes asked at the same time.
-	statusAtOnce = 32
 	// usageTimeout is how long a status waits for fresh figures of the disk, which may
 	// hang.
 	usageTimeout = 100 * time.Millisecond
@@ -243,26 +241,6 @@ func combineAnswers(m *shardmap.Map, nodes []shardmap.Node, alive map[shardmap.N
 	return resp
 }
 
-// askAll returns the nodes' own views in order.
-func (n *Node) askAll(ctx context.Context, nodes []shardmap.Node) []nodeAnswer {
-	answers := make([]nodeAnswer, len(nodes))
-	slots := make(chan struct{}, statusAtOnce)
-	var wg sync.WaitGroup
-	for i, node := range nodes {
-		if node.ID == n.self.ID {
-			answers[i].NodeStatusResponse = n.status()
-			continue
-		}
-		wg.Go(func() {
-			slots <- struct{}{}
-			defer func() { <-slots }()
-			answers[i] = n.askNode(ctx, node.ID)
-		})
-	}
-	wg.Wait()
-	return answers
-}
-
 func summarise(m *shardmap.Map, node shardmap.Node, alive, named bool, answer nodeAnswer) *adminv1.NodeSummary {
 	answered := answer.NodeStatusResponse != nil
 	s := &adminv1.NodeSummary{
@@ -385,9 +363,17 @@ type nodeAnswer struct {
 	refused                     bool
 }
 
-// askNode asks another node about itself.
+// askAll returns the nodes' own views in order.
+func (n *Node) askAll(ctx context.Context, nodes []shardmap.Node) []nodeAnswer {
+	return fanout.Map(fanout.Bounded, nodes, func(node shardmap.Node) nodeAnswer { return n.askNode(ctx, node.ID) })
+}
+
+// askNode asks a node about itself.
 func (n *Node) askNode(ctx context.Context, id shardmap.NodeID) nodeAnswer {
-	answer, err := n.rpc.nodeStatus(ctx, id)
+	if id == n.self.ID {
+		return nodeAnswer{NodeStatusResponse: n.status()}
+	}
+	answer, err := n.pool.Admin(id, statusTimeout, wire.Unsent).NodeStatus(ctx, &adminv1.NodeStatusRequest{Brief: true})
 	if err != nil {
 		err = cmp.Or(n.pool.Failure(id), err)
 		v := nodeAnswer{problem: err.Error(), reason: transport.ReasonOf(err), refused: platform.IsRefused(err)}

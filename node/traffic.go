@@ -2,12 +2,12 @@ package node
 
 import (
 	"context"
-	"sync"
 
 	"google.golang.org/grpc"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/api/wire"
+	"github.com/ringfort/ringfort/internal/fanout"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/node/access"
 	"github.com/ringfort/ringfort/node/traffic"
@@ -21,7 +21,8 @@ func (s adminService) Traffic(ctx context.Context, req *adminv1.TrafficRequest) 
 		resp = s.n.traffic.Traffic(s.n.maps.Map(), req.GetLimit())
 	} else {
 		// The limit applies to the sums, so each node reports as much as it can.
-		others, missing := askOthers(ctx, s.n, adminv1.AdminClient.Traffic, &adminv1.TrafficRequest{Local: true, Limit: traffic.MaxLimit})
+		local := &adminv1.TrafficRequest{Local: true, Limit: traffic.MaxLimit}
+		others, missing := askOthers(ctx, s.n, adminv1.NewAdminClient, adminv1.AdminClient.Traffic, local)
 		resp = traffic.MergeTraffic(append(others, s.n.traffic.Traffic(s.n.maps.Map(), traffic.MaxLimit)), req.GetLimit())
 		resp.Missing = missing
 	}
@@ -40,7 +41,7 @@ func (s adminService) History(ctx context.Context, req *adminv1.HistoryRequest) 
 	}
 	local := &adminv1.HistoryRequest{Local: true, SpanUs: req.GetSpanUs()}
 	own := s.n.history.Local(local)
-	others, missing := askOthers(ctx, s.n, adminv1.AdminClient.History, local)
+	others, missing := askOthers(ctx, s.n, adminv1.NewAdminClient, adminv1.AdminClient.History, local)
 	return s.n.history.Merge(ctx, append([]*adminv1.HistoryResponse{own}, others...), missing, req.GetSpanUs())
 }
 
@@ -49,45 +50,23 @@ type historyPeers struct{ n *Node }
 
 func (p historyPeers) Nodes() []shardmap.Node { return p.n.maps.Map().Nodes() }
 
-func (p historyPeers) History(ctx context.Context, id shardmap.NodeID, req *adminv1.HistoryRequest) (resp *adminv1.HistoryResponse, err error) {
-	err = p.n.rpc.call(ctx, id, statusTimeout, wire.Unsent, func(ctx context.Context, conn *grpc.ClientConn) (err error) {
-		resp, err = adminv1.NewAdminClient(conn).History(ctx, req)
-		return err
-	})
-	return resp, err
+func (p historyPeers) History(ctx context.Context, id shardmap.NodeID, req *adminv1.HistoryRequest) (*adminv1.HistoryResponse, error) {
+	return p.n.pool.Admin(id, statusTimeout, wire.Unsent).History(ctx, req)
 }
 
-// askOthers calls an admin method on all other nodes of the cluster at once, so that it takes at most
+// askOthers calls a method on all other nodes of the cluster at once, so that it takes at most
 // statusTimeout however many of them are down.
-func askOthers[Request, Response any](ctx context.Context, n *Node,
-	method func(adminv1.AdminClient, context.Context, *Request, ...grpc.CallOption) (*Response, error), req *Request,
-) (answers []*Response, missing []*adminv1.MissingNode) {
-	return askOthersOf(ctx, n, adminv1.NewAdminClient, method, req)
-}
-
-// askOthersOf is askOthers for any service.
-func askOthersOf[Client, Request, Response any](ctx context.Context, n *Node, newClient func(grpc.ClientConnInterface) Client,
+func askOthers[Client, Request, Response any](ctx context.Context, n *Node, newClient func(grpc.ClientConnInterface) Client,
 	method func(Client, context.Context, *Request, ...grpc.CallOption) (*Response, error), req *Request,
 ) (answers []*Response, missing []*adminv1.MissingNode) {
-	nodes := n.maps.Map().Nodes()
-	responses, errs := make([]*Response, len(nodes)), make([]error, len(nodes))
-	var asked sync.WaitGroup
-	for i, node := range nodes {
-		if node.ID == n.self.ID {
-			continue
-		}
-		asked.Go(func() {
-			errs[i] = n.rpc.call(ctx, node.ID, statusTimeout, wire.Unsent, func(ctx context.Context, conn *grpc.ClientConn) (err error) {
-				responses[i], err = method(newClient(conn), ctx, req)
-				return err
-			})
-		})
-	}
-	asked.Wait()
+	nodes := n.otherNodes()
+	responses, errs := fanout.Try(fanout.AtOnce, nodes, func(node shardmap.Node) (*Response, error) {
+		return method(newClient(n.pool.To(node.ID, statusTimeout, wire.Unsent)), ctx, req)
+	})
 	for i, node := range nodes {
 		if errs[i] != nil {
 			missing = append(missing, &adminv1.MissingNode{NodeId: string(node.ID), Name: node.Name, Reason: whyMissing(errs[i])})
-		} else if responses[i] != nil {
+		} else {
 			answers = append(answers, responses[i])
 		}
 	}

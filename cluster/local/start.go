@@ -15,8 +15,9 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
 	"time"
+
+	"github.com/ringfort/ringfort/internal/fanout"
 )
 
 // This file says how node processes are started, with free ports.
@@ -220,11 +221,7 @@ func (c *Cluster) arguments(st *state, n *nodeState) []string {
 // nodes[i].
 func (c *Cluster) awaitAnswers(ctx context.Context, nodes []*nodeState, offsets []int64) []error {
 	failed := make([]error, len(nodes))
-	var wait sync.WaitGroup
-	for i, n := range nodes {
-		wait.Go(func() { failed[i] = c.awaitAnswer(ctx, n, offsets[i]) })
-	}
-	wait.Wait()
+	fanout.Each(fanout.AtOnce, nodes, func(i int, n *nodeState) { failed[i] = c.awaitAnswer(ctx, n, offsets[i]) })
 	return failed
 }
 

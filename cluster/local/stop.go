@@ -7,10 +7,10 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/ringfort/ringfort/internal/atomicfile"
+	"github.com/ringfort/ringfort/internal/fanout"
 )
 
 // This file says how nodes are stopped and restarted.
@@ -192,16 +192,12 @@ func (c *Cluster) stop(ctx context.Context, names []string) ([]StopReport, error
 	if err != nil {
 		return nil, err
 	}
-	reports := make([]StopReport, len(nodes))
-	failed := make([]error, len(nodes))
-	var wait sync.WaitGroup
-	for i, n := range nodes {
+	for _, n := range nodes {
 		if n.Process.look() == gone {
 			c.adopt(n)
 		}
-		wait.Go(func() { reports[i], failed[i] = n.stop(ctx, StopGrace) })
 	}
-	wait.Wait()
+	reports, failed := fanout.Try(fanout.AtOnce, nodes, func(n *nodeState) (StopReport, error) { return n.stop(ctx, StopGrace) })
 	for i, n := range nodes {
 		if failed[i] == nil {
 			n.Process, n.Stopped = process{}, true

@@ -4,8 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"sync"
 	"time"
+
+	"github.com/ringfort/ringfort/internal/fanout"
 )
 
 // ErrNothing says that nothing can be had from a node: it does not answer, or has no
@@ -40,13 +41,11 @@ func attempt(ctx context.Context, c Replicas, shard Shard, from uint32, tries []
 		defer tries[i].end() // nobody hashes for us any longer
 	}
 	each := func(do func(Replica, *replicaTry) error) {
-		var wait sync.WaitGroup
-		for i := range tries {
+		fanout.Each(fanout.AtOnce, shard.Replicas, func(i int, r Replica) {
 			if t := &tries[i]; t.err == nil {
-				wait.Go(func() { t.err = do(shard.Replicas[i], t) })
+				t.err = do(r, t)
 			}
-		}
-		wait.Wait()
+		})
 	}
 	each(func(r Replica, t *replicaTry) (err error) {
 		t.watch, err = c.Watch(t.life, shard, from, r, id)

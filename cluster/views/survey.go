@@ -8,6 +8,7 @@ import (
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
+	"github.com/ringfort/ringfort/internal/fanout"
 	"github.com/ringfort/ringfort/internal/kverr"
 )
 
@@ -99,11 +100,7 @@ func (n Network) Survey(ctx context.Context, first View) *Survey {
 	}
 	slots := make(chan struct{}, viewsAtOnce)
 	for range maxRounds {
-		var calls sync.WaitGroup
-		for _, from := range append(round, s.sources()...) {
-			calls.Go(func() { s.ask(ctx, n, from, slots) })
-		}
-		calls.Wait()
+		fanout.Each(fanout.AtOnce, append(round, s.sources()...), func(_ int, from source) { s.ask(ctx, n, from, slots) })
 		round = nil
 	}
 	return s

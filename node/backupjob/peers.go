@@ -1,50 +1,35 @@
 package backupjob
 
 import (
+	"cmp"
 	"context"
 	"time"
 
-	"golang.org/x/sync/errgroup"
 	"google.golang.org/grpc"
 
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
 	"github.com/ringfort/ringfort/api/wire"
+	"github.com/ringfort/ringfort/internal/fanout"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
-const (
-	callTimeout = 2 * time.Second
-	callsAtOnce = 32
-)
+const callTimeout = 2 * time.Second
 
 // method is one of the peer service.
 type method[Response any] func(peerv1.BackupJobsClient, context.Context, *peerv1.BackupJobRequest, ...grpc.CallOption) (*Response, error)
 
 func call[Response any](ctx context.Context, j *Job, node shardmap.NodeID, timeout time.Duration, m method[Response], entry *peerv1.BackupJob) (*Response, error) {
-	ctx, cancel := context.WithTimeout(ctx, timeout)
-	defer cancel()
-	conn, release, err := j.o.Pool.Fresh(ctx, node)
-	if err != nil {
-		return nil, err
-	}
-	defer release()
-	resp, err := m(peerv1.NewBackupJobsClient(conn), ctx, &peerv1.BackupJobRequest{ClusterId: j.o.Map().ClusterID(), Job: entry})
-	return resp, wire.ErrorFromStatus(err, wire.MaybeSent)
+	remote := peerv1.NewBackupJobsClient(j.o.Pool.To(node, timeout, wire.MaybeSent))
+	return m(remote, ctx, &peerv1.BackupJobRequest{ClusterId: j.o.Map().ClusterID(), Job: entry})
 }
 
 // callAll returns the responses of nodes in order, with nil for each that did not answer.
 func callAll[Response any](ctx context.Context, j *Job, nodes []shardmap.Node, timeout time.Duration, m method[Response], entry *peerv1.BackupJob) []*Response {
-	responses := make([]*Response, len(nodes))
-	var all errgroup.Group
-	all.SetLimit(callsAtOnce)
-	for i, node := range nodes {
-		all.Go(func() (err error) {
-			responses[i], err = call(ctx, j, node.ID, timeout, m, entry)
-			return err
-		})
-	}
-	if err := all.Wait(); err != nil {
+	responses, errs := fanout.Try(fanout.Bounded, nodes, func(node shardmap.Node) (*Response, error) {
+		return call(ctx, j, node.ID, timeout, m, entry)
+	})
+	if err := cmp.Or(errs...); err != nil {
 		j.o.Logger.Info("a node did not answer a request about the backup schedule", "error", err)
 	}
 	return responses

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
+	"github.com/ringfort/ringfort/internal/fanout"
 	"github.com/ringfort/ringfort/node/placement"
 	"github.com/ringfort/ringfort/raftstore/diskspace"
 	"github.com/ringfort/ringfort/shardmap"
@@ -67,7 +68,8 @@ func (c *Controller) transferLeaders(ctx context.Context, due []placement.HandOv
 		}
 	}
 	isSystem := func(h placement.HandOver) bool { return h.Shard == shardmap.SystemShard }
-	concurrently(slices.DeleteFunc(slices.Clone(due), isSystem), transfer)
+	others := slices.DeleteFunc(slices.Clone(due), isSystem)
+	fanout.Each(askAtOnce, others, func(_ int, h placement.HandOver) { transfer(h) })
 	if i := slices.IndexFunc(due, isSystem); i >= 0 {
 		transfer(due[i])
 	}

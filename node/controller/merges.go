@@ -4,12 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"sync"
 	"time"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
 	"github.com/ringfort/ringfort/api/wire"
+	"github.com/ringfort/ringfort/internal/fanout"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/node/catalog"
 	"github.com/ringfort/ringfort/node/registry"
@@ -223,12 +223,9 @@ func (c *Controller) bringTogether(ctx context.Context, system catalog.Catalog, 
 
 // allReady waits until every node has the freeze of the right shard on its disk.
 func (c *Controller) allReady(ctx context.Context, left, right shardmap.Record) error {
-	errs := make([]error, len(left.Replicas))
-	var asked sync.WaitGroup
-	for i, r := range left.Replicas {
-		asked.Go(func() { errs[i] = c.shards.AwaitFrozen(ctx, r.Node, left, right) })
-	}
-	asked.Wait()
+	errs := fanout.Map(fanout.AtOnce, left.Replicas, func(r shardmap.Replica) error {
+		return c.shards.AwaitFrozen(ctx, r.Node, left, right)
+	})
 	return errors.Join(errs...)
 }
 

@@ -5,11 +5,11 @@ import (
 	"context"
 	"maps"
 	"slices"
-	"sync"
 	"time"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
+	"github.com/ringfort/ringfort/internal/fanout"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/node/placement"
 	"github.com/ringfort/ringfort/shardmap"
@@ -43,20 +43,15 @@ func (c *Controller) Plan(ctx context.Context) (*adminv1.PlacementPlanResponse, 
 func (c *Controller) progress(ctx context.Context, running []underWay) []*adminv1.PlacementStep {
 	ctx, cancel := context.WithTimeout(ctx, progressTimeout)
 	defer cancel()
-	steps := make([]*adminv1.PlacementStep, len(running))
-	var asked sync.WaitGroup
-	for i, r := range running {
-		steps[i] = stepToProto(r.Step)
-		steps[i].ElapsedUs = uint64(time.Since(r.since).Microseconds())
+	return fanout.Map(fanout.AtOnce, running, func(r underWay) *adminv1.PlacementStep {
+		step := stepToProto(r.Step)
+		step.ElapsedUs = uint64(time.Since(r.since).Microseconds())
 		rec, _ := c.cluster.Map().Shard(r.Shard)
-		asked.Go(func() {
-			if _, now, err := c.shards.ChangeMembers(ctx, rec, &peerv1.ChangeMembersRequest{}); err == nil {
-				steps[i].SentBytes, steps[i].TotalBytes = now.GetSentBytes(), max(now.GetSentBytes(), now.GetTotalBytes())
-			}
-		})
-	}
-	asked.Wait()
-	return steps
+		if _, now, err := c.shards.ChangeMembers(ctx, rec, &peerv1.ChangeMembersRequest{}); err == nil {
+			step.SentBytes, step.TotalBytes = now.GetSentBytes(), max(now.GetSentBytes(), now.GetTotalBytes())
+		}
+		return step
+	})
 }
 
 func stepsToProto(steps []placement.Step) (out []*adminv1.PlacementStep) {

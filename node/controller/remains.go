@@ -7,6 +7,7 @@ import (
 	"sync"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
+	"github.com/ringfort/ringfort/internal/fanout"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/raftstore"
 	"github.com/ringfort/ringfort/shardmap"
@@ -32,18 +33,14 @@ func (c *Controller) remainsOf(ctx context.Context, known shardmap.Record) *rema
 		answered: make(map[shardmap.NodeID]bool), alive: make(map[shardmap.NodeID]bool),
 	}
 	var mu sync.Mutex
-	var asked sync.WaitGroup
-	for _, node := range c.cluster.Map().Nodes() {
-		asked.Go(func() {
-			p, hasLeader, err := c.shards.Position(ctx, node.ID, known.Shard)
-			mu.Lock()
-			defer mu.Unlock()
-			if err == nil {
-				s.add(node.ID, p, hasLeader)
-			}
-		})
-	}
-	asked.Wait()
+	fanout.Each(fanout.AtOnce, c.cluster.Map().Nodes(), func(_ int, node shardmap.Node) {
+		p, hasLeader, err := c.shards.Position(ctx, node.ID, known.Shard)
+		mu.Lock()
+		defer mu.Unlock()
+		if err == nil {
+			s.add(node.ID, p, hasLeader)
+		}
+	})
 	for _, id := range c.cluster.Alive() {
 		s.alive[id] = true
 	}

@@ -7,6 +7,7 @@ import (
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
+	"github.com/ringfort/ringfort/internal/fanout"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -75,7 +76,7 @@ func (c *Controller) askLeaders(ctx context.Context, shards []*adminv1.ShardSumm
 	defer cancel()
 	var mu sync.Mutex
 	points := make(splitPoints)
-	concurrently(shards, func(s *adminv1.ShardSummary) {
+	fanout.Each(askAtOnce, shards, func(_ int, s *adminv1.ShardSummary) {
 		if !s.GetReady() {
 			return
 		}
@@ -87,18 +88,4 @@ func (c *Controller) askLeaders(ctx context.Context, shards []*adminv1.ShardSumm
 		}
 	})
 	return points
-}
-
-// concurrently calls do for each item, askAtOnce at a time, and waits for the calls.
-func concurrently[T any](items []T, do func(T)) {
-	var calls sync.WaitGroup
-	slots := make(chan struct{}, askAtOnce)
-	for _, item := range items {
-		slots <- struct{}{}
-		calls.Go(func() {
-			defer func() { <-slots }()
-			do(item)
-		})
-	}
-	calls.Wait()
 }

@@ -8,9 +8,8 @@ import (
 	"slices"
 	"strings"
 
-	"golang.org/x/sync/errgroup"
-
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
+	"github.com/ringfort/ringfort/internal/fanout"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/shardmap"
 )
@@ -235,16 +234,10 @@ func current(planned, live []shardmap.Node) []shardmap.Node {
 // its node's name. It does not stop at the first: the operator wants the list.
 func each(ctx context.Context, nodes []shardmap.Node, fn func(context.Context, int, shardmap.Node) error) error {
 	errs := make([]error, len(nodes))
-	var group errgroup.Group
-	group.SetLimit(callsAtOnce)
-	for i, node := range nodes {
-		group.Go(func() error {
-			if err := fn(ctx, i, node); err != nil {
-				errs[i] = fmt.Errorf("%s: %w", label(node), err)
-			}
-			return nil
-		})
-	}
-	_ = group.Wait() // the errors are in errs
+	fanout.Each(callsAtOnce, nodes, func(i int, node shardmap.Node) {
+		if err := fn(ctx, i, node); err != nil {
+			errs[i] = fmt.Errorf("%s: %w", label(node), err)
+		}
+	})
 	return errors.Join(errs...)
 }

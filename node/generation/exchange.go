@@ -1,21 +1,18 @@
 package generation
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"time"
 
-	"golang.org/x/sync/errgroup"
-
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
+	"github.com/ringfort/ringfort/internal/fanout"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
 // Interval is how often a running node advances its generation and asks its peers for theirs.
 const Interval = 10 * time.Second
-
-// maxExchanges bounds the peers that are asked at a time.
-const maxExchanges = 32
 
 // Peers reaches the other nodes of the cluster.
 type Peers interface {
@@ -51,18 +48,14 @@ func (t *Tracker) exchange(ctx context.Context, peers Peers, log *slog.Logger) {
 		return
 	}
 	t.keepOnly(others)
-	var calls errgroup.Group
-	calls.SetLimit(maxExchanges)
-	for _, peer := range others {
-		calls.Go(func() error {
-			answer, err := peers.Exchange(ctx, peer, t.For(peer))
-			if err != nil {
-				return err
-			}
-			return t.CheckResponse(peer, answer)
-		})
-	}
-	if err := calls.Wait(); err != nil { // expected while a peer is down or runs an earlier release
+	errs := fanout.Map(fanout.Bounded, others, func(peer shardmap.NodeID) error {
+		answer, err := peers.Exchange(ctx, peer, t.For(peer))
+		if err != nil {
+			return err
+		}
+		return t.CheckResponse(peer, answer)
+	})
+	if err := cmp.Or(errs...); err != nil { // expected while a peer is down or runs an earlier release
 		log.Debug("exchanging generations", "error", err)
 	}
 }

@@ -3,7 +3,6 @@ package keepalive
 import (
 	"context"
 	"slices"
-	"sync"
 	"time"
 
 	"google.golang.org/grpc"
@@ -12,6 +11,7 @@ import (
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/internal/database"
+	"github.com/ringfort/ringfort/internal/fanout"
 	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/shardmap"
@@ -143,19 +143,16 @@ func askPeers[Q, R any](ctx context.Context, c *Cluster,
 ) []*R {
 	ctx, cancel := context.WithTimeout(ctx, peerTimeout)
 	defer cancel()
-	nodes := c.Map().Nodes()
-	responses := make([]*R, len(nodes))
-	var calls sync.WaitGroup
-	for i, node := range nodes {
+	responses := fanout.Map(fanout.AtOnce, c.Map().Nodes(), func(node shardmap.Node) *R {
 		if node.ID == c.Self {
-			continue
+			return nil
 		}
-		calls.Go(func() {
-			if conn, err := c.Peer(ctx, node.ID); err == nil {
-				responses[i], _ = method(kvv1.NewEphemeralClient(conn), ctx, request) // nil after an error
-			}
-		})
-	}
-	calls.Wait()
+		conn, err := c.Peer(ctx, node.ID)
+		if err != nil {
+			return nil
+		}
+		response, _ := method(kvv1.NewEphemeralClient(conn), ctx, request) // nil after an error
+		return response
+	})
 	return slices.DeleteFunc(responses, func(r *R) bool { return r == nil })
 }

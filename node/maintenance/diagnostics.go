@@ -93,13 +93,6 @@ func read[Request interface{ GetNode() string }, Response any](ctx context.Conte
 	if len(metadata.ValueFromIncomingContext(ctx, relayedHeader)) > 0 {
 		return nil, kverr.New(kverr.Unavailable, "the address of node %s is now used by node %s", node.Short(), s.o.Self.Short())
 	}
-	ctx, cancel := context.WithTimeout(ctx, relayTimeout)
-	defer cancel()
-	conn, release, err := s.o.Connect(ctx, node)
-	if err != nil {
-		return nil, err
-	}
-	defer release()
-	resp, err := method(adminv1.NewMaintenanceClient(conn), metadata.AppendToOutgoingContext(ctx, relayedHeader, "1"), req)
-	return resp, wire.ErrorFromStatus(err, wire.Unsent)
+	remote := adminv1.NewMaintenanceClient(s.o.Peers.To(node, relayTimeout, wire.Unsent))
+	return method(remote, metadata.AppendToOutgoingContext(ctx, relayedHeader, "1"), req)
 }

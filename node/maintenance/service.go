@@ -11,6 +11,7 @@ import (
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/node/controller"
+	"github.com/ringfort/ringfort/node/peers"
 	"github.com/ringfort/ringfort/raftstore"
 	"github.com/ringfort/ringfort/shardmap"
 )
@@ -21,9 +22,8 @@ type Options struct {
 	Controller *controller.Controller
 	Store      *raftstore.Store
 	Metrics    func() prometheus.Gatherer
-	// Connect returns a connection to another node.
-	Connect func(context.Context, shardmap.NodeID) (conn *grpc.ClientConn, release func(), err error)
-	Logger  *slog.Logger
+	Peers      *peers.Pool
+	Logger     *slog.Logger
 }
 
 // Service implements adminv1.MaintenanceServer.

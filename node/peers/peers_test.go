@@ -16,6 +16,7 @@ import (
 	healthv1 "google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/test/bufconn"
 
+	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/internal/kverr"
 	_ "github.com/ringfort/ringfort/internal/racebubble"
 	"github.com/ringfort/ringfort/node/portmux"
@@ -73,13 +74,13 @@ func (n *network) dial(ctx context.Context, address string) (net.Conn, error) {
 }
 
 // serve answers health checks at address for peers, which send the preface.
-func (n *network) serve(t *testing.T, address string) {
+func (n *network) serve(t *testing.T, address string, opts ...grpc.ServerOption) {
 	l := bufconn.Listen(64 << 10)
 	n.mu.Lock()
 	n.listeners[address] = l
 	n.mu.Unlock()
 	mux := portmux.Start(l, portmux.Limits{MaxClients: 10, MaxPeers: 10, MaxUnidentified: 10}, nil, slog.New(slog.DiscardHandler))
-	server := grpc.NewServer()
+	server := grpc.NewServer(opts...)
 	healthv1.RegisterHealthServer(server, health.NewServer())
 	done := make(chan struct{})
 	go func() {
@@ -95,7 +96,7 @@ func (n *network) serve(t *testing.T, address string) {
 	})
 }
 
-func check(ctx context.Context, conn *grpc.ClientConn) error {
+func check(ctx context.Context, conn grpc.ClientConnInterface) error {
 	_, err := healthv1.NewHealthClient(conn).Check(ctx, &healthv1.HealthCheckRequest{})
 	return err
 }
@@ -134,11 +135,7 @@ func TestPoolKeepsOneConnectionPerNodeAndFollowsIt(t *testing.T) {
 		if net.dials != 2 {
 			t.Fatalf("dialled %d times", net.dials)
 		}
-		seed, err := pool.Once("first:1")
-		if err != nil {
-			t.Fatal(err)
-		}
-		if err := errors.Join(check(t.Context(), seed), seed.Close()); err != nil {
+		if err := check(t.Context(), pool.ToAddress("first:1", time.Second, wire.Unsent)); err != nil {
 			t.Fatal(err)
 		}
 	})
@@ -200,6 +197,38 @@ func TestFreshDoesNotRestAfterAFailure(t *testing.T) {
 		synctest.Wait()
 		if _, err := pool.Ready(t.Context(), "a"); err != nil {
 			t.Fatal(err)
+		}
+	})
+}
+
+func TestACallIsInDoubtOnlyIfItWasSentAndChangesSomething(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		net := &network{listeners: make(map[string]*bufconn.Listener)}
+		net.serve(t, "paused:1", grpc.UnaryInterceptor(func(ctx context.Context, _ any, _ *grpc.UnaryServerInfo, _ grpc.UnaryHandler) (any, error) {
+			<-ctx.Done()
+			return nil, ctx.Err()
+		}))
+		addresses := new(AddressTable)
+		addresses.Set(Gossip, []shardmap.Node{node("paused", "paused:1"), node("down", "down:1")})
+		pool := NewPool(Options{Addresses: addresses, Dial: net.dial})
+		defer pool.Close()
+		for _, tc := range []struct {
+			node           shardmap.NodeID
+			declared, sent wire.Sent
+			kind           kverr.Kind
+			took           time.Duration
+		}{
+			{"unknown", wire.MaybeSent, wire.Unsent, kverr.Unavailable, 0},
+			{"down", wire.MaybeSent, wire.Unsent, kverr.Unavailable, 0},
+			{"paused", wire.MaybeSent, wire.MaybeSent, kverr.OutcomeUnknown, time.Second},
+			{"paused", wire.Unsent, wire.MaybeSent, kverr.Deadline, time.Second},
+		} {
+			began := time.Now()
+			sent, err := pool.To(tc.node, time.Second, tc.declared).Call(t.Context(),
+				healthv1.Health_Check_FullMethodName, new(healthv1.HealthCheckRequest), new(healthv1.HealthCheckResponse))
+			if sent != tc.sent || kverr.KindOf(err) != tc.kind || time.Since(began) != tc.took {
+				t.Errorf("%+v: got %t, %v (%v) after %v", tc, sent, err, kverr.KindOf(err), time.Since(began))
+			}
 		}
 	})
 }

@@ -138,11 +138,10 @@ func (p *Pool) Fresh(ctx context.Context, id shardmap.NodeID) (conn *grpc.Client
 		return nil, nil, err
 	}
 	var latest attempt
-	conn, onceErr := p.once(node.Address, &latest)
-	if onceErr != nil {
-		return nil, nil, onceErr
+	conn, release, err = p.once(node.Address, &latest)
+	if err != nil {
+		return nil, nil, err
 	}
-	release = func() { _ = conn.Close() } // it fails only when closed already
 	if !ready(ctx, conn) {
 		release()
 		return nil, nil, notConnected(id, cmp.Or(latest.err(), ctx.Err()))
@@ -172,18 +171,16 @@ func notConnected(id shardmap.NodeID, cause error) error {
 	return e
 }
 
-// Once opens a connection to an address of which the node is not known, such as
-// a seed's. The caller closes it.
-func (p *Pool) Once(address string) (*grpc.ClientConn, error) { return p.once(address, new(attempt)) }
-
-func (p *Pool) once(address string, latest *attempt) (*grpc.ClientConn, error) {
+// once opens a connection that is not shared. release closes it.
+func (p *Pool) once(address string, latest *attempt) (conn *grpc.ClientConn, release func(), err error) {
 	p.mu.Lock()
 	closed := p.closed
 	p.mu.Unlock()
 	if closed {
-		return nil, errClosed()
+		return nil, nil, errClosed()
 	}
-	return p.open(address, latest.note)
+	conn, err = p.open(address, latest.note)
+	return conn, func() { _ = conn.Close() }, err // it fails only when closed already
 }
 
 // open makes a connection that dials when it is first used; tried is told how each

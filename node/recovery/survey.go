@@ -5,8 +5,8 @@ import (
 	"context"
 	"iter"
 	"slices"
-	"sync"
 
+	"github.com/ringfort/ringfort/internal/fanout"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/raftstore"
 	"github.com/ringfort/ringfort/shardmap"
@@ -43,12 +43,9 @@ func TakeSurvey(ctx context.Context, nodes Nodes, m *shardmap.Map) (*Survey, err
 		if len(round) == 0 {
 			break
 		}
-		answers, errs := make([]Inventory, len(round)), make([]error, len(round))
-		var calls sync.WaitGroup
-		for i, node := range round {
-			calls.Go(func() { answers[i], errs[i] = nodes.Inventory(ctx, node.ID) })
-		}
-		calls.Wait()
+		answers, errs := fanout.Try(fanout.AtOnce, round, func(node shardmap.Node) (Inventory, error) {
+			return nodes.Inventory(ctx, node.ID)
+		})
 		for i, node := range round {
 			switch {
 			case errs[i] == nil && answers[i].Node.ID == node.ID:

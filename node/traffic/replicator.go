@@ -5,11 +5,11 @@ import (
 	"context"
 	"maps"
 	"slices"
-	"sync"
 	"time"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/internal/clock"
+	"github.com/ringfort/ringfort/internal/fanout"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/shardmap"
 )
@@ -126,27 +126,20 @@ type (
 
 // askAll sends requests concurrently. It leaves out the nodes that do not answer.
 func (r *Replicator) askAll(ctx context.Context, all requests) responses {
-	var mu sync.Mutex
-	var calls sync.WaitGroup
+	ids := slices.Sorted(maps.Keys(all))
+	results, errs := fanout.Try(fanout.Bounded, ids, func(id shardmap.NodeID) (*adminv1.HistoryResponse, error) {
+		if id == r.self.node {
+			return r.Local(all[id]), nil
+		}
+		return r.cluster.History(ctx, id, all[id])
+	})
 	answers := make(responses)
-	for id, req := range all {
-		calls.Go(func() {
-			if resp, err := r.ask(ctx, id, req); err == nil {
-				mu.Lock()
-				defer mu.Unlock()
-				answers[id] = resp
-			}
-		})
+	for i, id := range ids {
+		if errs[i] == nil {
+			answers[id] = results[i]
+		}
 	}
-	calls.Wait()
 	return answers
-}
-
-func (r *Replicator) ask(ctx context.Context, id shardmap.NodeID, req *adminv1.HistoryRequest) (*adminv1.HistoryResponse, error) {
-	if id == r.self.node {
-		return r.Local(req), nil
-	}
-	return r.cluster.History(ctx, id, req)
 }
 
 // requestCopies asks for each wanted run that has no report of its own, from the node whose copy is newest.

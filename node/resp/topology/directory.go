@@ -4,10 +4,10 @@ import (
 	"context"
 	"maps"
 	"slices"
-	"sync"
 	"time"
 
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
+	"github.com/ringfort/ringfort/internal/fanout"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -149,12 +149,10 @@ func (d *Directory) ask(ctx context.Context, m *shardmap.Map, nodes []shardmap.N
 	}
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
-	responses := make([]*peerv1.LeadershipsResponse, len(nodes))
-	var asking sync.WaitGroup
-	for i, node := range nodes {
-		asking.Go(func() { responses[i], _ = d.opts.Ask(ctx, node) }) // a node that does not answer is left out
-	}
-	asking.Wait()
+	// A node that does not answer is left out.
+	responses, _ := fanout.Try(fanout.AtOnce, nodes, func(node shardmap.NodeID) (*peerv1.LeadershipsResponse, error) {
+		return d.opts.Ask(ctx, node)
+	})
 	for i, node := range nodes {
 		d.reports[node] = report{responses[i], d.opts.Now(), m.Epoch()}
 		for _, hint := range d.reports[node].hints(node) {
