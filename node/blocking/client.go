@@ -8,6 +8,7 @@ import (
 	"google.golang.org/grpc"
 
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
+	"github.com/ringfort/ringfort/node/peers"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -45,11 +46,20 @@ func (c *Client) Close() {
 	c.running.Wait()
 }
 
+// maxBatch keeps a message with the longest keys within the limit of the transport.
+const maxBatch = 128
+
+// newOutbox returns the outbox of either end of a link. It is bounded by time, because a link that
+// carries nothing ends after peers.SilenceTimeout.
+func newOutbox[T comparable]() *peers.Outbox[T] {
+	return peers.NewOutbox(peers.Batching[T]{Limit: maxBatch, Size: func(T) int { return 1 }, Heartbeats: true})
+}
+
 // link is the client's end of a stream. It is not used again after a failure.
 type link struct {
 	*Client
 	node    shardmap.NodeID
-	out     *outbox[*peerv1.WaitTicket]
+	out     *peers.Outbox[*peerv1.WaitTicket]
 	tickets map[uint64]*ticket
 }
 
@@ -66,27 +76,30 @@ func (c *Client) linkLocked(node shardmap.NodeID) *link {
 	return l
 }
 
+// runLocal cannot fail, and ends with the client.
 func (l *link) runLocal() {
 	s := l.opts.Local.newSession()
 	defer s.close()
-	l.running.Go(func() { s.out.run(l.life, l.apply) })
-	l.out.run(l.life, s.apply)
+	l.running.Go(func() { _ = s.out.Drain(l.life, l.apply) })
+	_ = l.out.Drain(l.life, s.apply)
 }
 
 // runRemote treats all failures alike, because the tickets have to look for their leader in any case.
 func (l *link) runRemote() {
 	defer l.dropTickets()
-	ctx, end := context.WithCancel(l.life)
-	defer end()
-	timeout := time.AfterFunc(linkTimeout, end)
+	ctx, end := context.WithCancelCause(l.life)
+	defer end(nil)
+	timeout := time.AfterFunc(peers.SilenceTimeout, func() { end(nil) })
 	stream, err := l.open(ctx)
-	if timeout.Stop(); err != nil {
+	timeout.Stop()
+	if err != nil {
 		return
 	}
-	l.running.Go(func() { receive(stream.Recv, func(r *peerv1.WaitResponse) bool { return l.apply(r.Notices) }, end) })
+	apply := func(r *peerv1.WaitResponse) error { return l.apply(r.Notices) }
+	l.running.Go(func() { peers.Receive(stream.Recv, apply, end) })
 	cluster := l.opts.Local.opts.Map().ClusterID()
-	l.out.run(ctx, func(batch []*peerv1.WaitTicket) bool {
-		return stream.Send(&peerv1.WaitRequest{ClusterId: cluster, Tickets: batch}) == nil
+	_ = l.out.Drain(ctx, func(batch []*peerv1.WaitTicket) error {
+		return stream.Send(&peerv1.WaitRequest{ClusterId: cluster, Tickets: batch})
 	})
 }
 
@@ -98,7 +111,7 @@ func (l *link) open(ctx context.Context) (peerv1.Blocking_WaitClient, error) {
 	return peerv1.NewBlockingClient(conn).Wait(ctx)
 }
 
-func (l *link) apply(notices []*peerv1.WaitNotice) bool {
+func (l *link) apply(notices []*peerv1.WaitNotice) error {
 	for _, n := range notices { // a node without a replica has no other way to learn of an election
 		if shard := shardmap.ShardID(n.Shard); n.Status != dropped && n.Term > l.opts.Hint(shard).Term {
 			l.opts.Learn(shardmap.LeaderHint{Shard: shard, Term: n.Term, Node: l.node})
@@ -111,7 +124,7 @@ func (l *link) apply(notices []*peerv1.WaitNotice) bool {
 			t.noteLocked(n.Status, n.Version)
 		}
 	}
-	return true
+	return nil
 }
 
 func (l *link) dropTickets() {

@@ -39,7 +39,7 @@ func (e *entry) size() int { return TicketBytes + len(e.Key) }
 
 func (e *entry) notify(s status, version uint64) {
 	leader := e.queue.feed.leader
-	e.session.out.add(&peerv1.WaitNotice{Id: e.Id, Status: s, Version: version, Shard: uint64(leader.Shard), Term: leader.Term})
+	e.session.out.Push(&peerv1.WaitNotice{Id: e.Id, Status: s, Version: version, Shard: uint64(leader.Shard), Term: leader.Term})
 }
 
 // queue has the tickets of one key.

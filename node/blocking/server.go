@@ -9,12 +9,15 @@ import (
 	"github.com/ringfort/ringfort/internal/clientmem"
 	"github.com/ringfort/ringfort/internal/collection"
 	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/node/peers"
 	"github.com/ringfort/ringfort/raftstore"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
 // TicketBytes estimates the memory of a ticket on either node, apart from its key.
 const TicketBytes = 768
+
+var errLinkEnded = kverr.New(kverr.Unavailable, "this node is stopping, or the caller was silent or belongs to another cluster")
 
 // ServerOptions configure a Server. All are required.
 type ServerOptions struct {
@@ -60,26 +63,29 @@ func (s *Server) goLocked(f func()) {
 
 // Wait implements peerv1.BlockingServer.
 func (s *Server) Wait(stream peerv1.Blocking_WaitServer) error {
-	ctx, end := context.WithCancel(s.life)
-	defer end()
+	ctx, end := context.WithCancelCause(s.life)
+	defer end(nil)
 	from := s.newSession()
 	defer from.close()
-	apply := func(r *peerv1.WaitRequest) bool {
-		return r.ClusterId == s.opts.Map().ClusterID() && from.apply(r.Tickets)
+	apply := func(r *peerv1.WaitRequest) error {
+		if r.ClusterId != s.opts.Map().ClusterID() {
+			return errLinkEnded
+		}
+		return from.apply(r.Tickets)
 	}
-	send := func(batch []*peerv1.WaitNotice) bool { return stream.Send(&peerv1.WaitResponse{Notices: batch}) == nil }
+	send := func(batch []*peerv1.WaitNotice) error { return stream.Send(&peerv1.WaitResponse{Notices: batch}) }
 	s.mu.Lock()
-	s.goLocked(func() { receive(stream.Recv, apply, end) })
-	s.goLocked(func() { from.out.run(ctx, send); end() })
+	s.goLocked(func() { peers.Receive(stream.Recv, apply, end) })
+	s.goLocked(func() { end(from.out.Drain(ctx, send)) })
 	s.mu.Unlock()
 	<-ctx.Done()
-	return kverr.New(kverr.Unavailable, "this node is stopping, or the caller was silent or belongs to another cluster")
+	return errLinkEnded
 }
 
 // session is the server's end of a link.
 type session struct {
 	server  *Server
-	out     *outbox[*peerv1.WaitNotice]
+	out     *peers.Outbox[*peerv1.WaitNotice]
 	entries map[uint64]*entry // nil once it is closed
 }
 
@@ -87,12 +93,12 @@ func (s *Server) newSession() *session {
 	return &session{server: s, out: newOutbox[*peerv1.WaitNotice](), entries: make(map[uint64]*entry)}
 }
 
-// apply reports whether the session is still open.
-func (s *session) apply(tickets []*peerv1.WaitTicket) bool {
+// apply fails once the session is closed.
+func (s *session) apply(tickets []*peerv1.WaitTicket) error {
 	s.server.mu.Lock()
 	defer s.server.mu.Unlock()
 	if s.entries == nil {
-		return false
+		return errLinkEnded
 	}
 	now := time.Now()
 	for _, t := range tickets {
@@ -100,10 +106,10 @@ func (s *session) apply(tickets []*peerv1.WaitTicket) bool {
 			old.removeLocked()
 		}
 		if len(t.Key) > 0 && !s.admitLocked(t, now) {
-			s.out.add(&peerv1.WaitNotice{Id: t.Id, Status: dropped})
+			s.out.Push(&peerv1.WaitNotice{Id: t.Id, Status: dropped})
 		}
 	}
-	return true
+	return nil
 }
 
 func (s *session) admitLocked(t *peerv1.WaitTicket, now time.Time) bool {

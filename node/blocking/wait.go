@@ -153,7 +153,7 @@ func (w *Wait) Close() {
 	for _, t := range w.tickets {
 		if t.link != nil {
 			delete(t.link.tickets, t.id)
-			t.link.out.add(&peerv1.WaitTicket{Id: t.id})
+			t.link.out.Push(&peerv1.WaitTicket{Id: t.id})
 		}
 	}
 }
@@ -175,7 +175,7 @@ func (t *ticket) findLeaderLocked() {
 func (t *ticket) sendLocked() {
 	r := &t.wait.request
 	t.status = unanswered
-	t.link.out.add(&peerv1.WaitTicket{
+	t.link.out.Push(&peerv1.WaitTicket{
 		Id: t.id, Key: t.key, Type: uint32(r.Type), Count: uint32(min(r.Count, math.MaxUint32)),
 		SeenVersion: t.seen, AgeUs: time.Since(t.wait.began).Microseconds(),
 	})

@@ -1,4 +1,6 @@
-// Package peers knows where the other nodes are and keeps one connection to each.
+// Package peers knows where the other nodes are and keeps one connection to each. A [Caller] makes
+// unary calls on them, and package fanout calls many nodes. Streams send through an [Outbox], and
+// detect a silent peer with [Receive].
 //
 // It does not decide who is a member: addresses come from gossip, from the shard
 // map and from a plan, in that order of trust, since gossip is the first to know where
@@ -12,5 +14,5 @@
 // are bounded by gossip's view and the map. A node whose address changed gets a
 // new connection; what was under way on the old one fails.
 //
-// Locks: AddressTable.mu and Pool.mu are leaves; nothing is dialled under them.
+// Locks: AddressTable.mu, Pool.mu and Outbox.mu are leaves; nothing is dialled under them.
 package peers

@@ -10,14 +10,26 @@ import (
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
 	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/node/peers"
 )
 
-// maxResponseBytes exceeds the largest vote, which has the answers of both branches.
-const maxResponseBytes = 64 << 20
+const (
+	// maxResponseBytes exceeds the largest vote, which has the answers of both branches.
+	maxResponseBytes = 64 << 20
+	// batchBytes is the size at which a message is full.
+	batchBytes = 256 << 10
+	// itemOverhead stands for the small fields of a step or response.
+	itemOverhead = 128
+)
+
+// newOutbox returns the outbox of either end. It yields because a log entry wakes many goroutines at once.
+func newOutbox[T comparable](size func(T) int) *peers.Outbox[T] {
+	return peers.NewOutbox(peers.Batching[T]{Limit: batchBytes, Size: size, Yield: true})
+}
 
 // link is the client's end of one stream.
 type link struct {
-	out *outbox[*call]
+	out *peers.Outbox[*call]
 
 	mu     sync.Mutex
 	calls  map[uint64]*call // unanswered, whether they have been sent or not
@@ -52,7 +64,8 @@ func (l *link) call(ctx context.Context, request *peerv1.StepRequest) (*peerv1.S
 		cause = ctx.Err()
 		l.remove(c.request.Id)
 	}
-	if l.out.withdraw(c) {
+	neverSent := l.out.Withdraw(c)
+	if neverSent {
 		return nil, kverr.New(kverr.Unavailable, "%v", cause)
 	}
 	return nil, kverr.New(kverr.OutcomeUnknown, "%v", cause)
@@ -64,7 +77,7 @@ func (l *link) enqueue(c *call) error {
 	if l.err == nil {
 		l.lastID++
 		c.request.Id, l.calls[l.lastID] = l.lastID, c
-		l.out.push(c)
+		l.out.Push(c)
 	}
 	return l.err
 }
@@ -90,7 +103,7 @@ func (l *link) run(ctx context.Context, peer peerv1.PeerClient, clusterID string
 	}
 	sender.Go(func() {
 		// A failed Send ends the stream, and Recv reports the reason.
-		_ = l.out.drain(ctx, func(calls []*call) error { return stream.Send(pack(clusterID, calls)) })
+		_ = l.out.Drain(ctx, func(calls []*call) error { return stream.Send(pack(clusterID, calls)) })
 	})
 	for {
 		message, err := stream.Recv()

@@ -22,12 +22,12 @@ func Serve(stream peerv1.Peer_ApplyStepsServer, checkCluster func(id string) err
 	out := newOutbox(func(r *peerv1.StepResponse) int { return itemOverhead + len(r.Result) })
 	running.Go(func() {
 		defer cancel() // a failed Send has already ended the stream with its reason
-		_ = out.drain(ctx, func(responses []*peerv1.StepResponse) error {
+		_ = out.Drain(ctx, func(responses []*peerv1.StepResponse) error {
 			return stream.Send(&peerv1.ApplyStepsResponse{Responses: responses})
 		})
 	})
 	for {
-		if err := out.awaitRoom(ctx, maxBacklog); err != nil {
+		if err := out.AwaitRoom(ctx, maxBacklog); err != nil {
 			return err
 		}
 		message, err := stream.Recv()
@@ -41,7 +41,7 @@ func Serve(stream peerv1.Peer_ApplyStepsServer, checkCluster func(id string) err
 			running.Go(func() {
 				response := apply(ctx, request)
 				response.Id = request.Id
-				out.push(response)
+				out.Push(response)
 			})
 		}
 	}

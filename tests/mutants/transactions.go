@@ -147,8 +147,8 @@ var transactions = []Mutant{
 		Name: "txn-withdrawn-step-is-sent",
 		Bug:  "A step that was reported as not sent stays in the queue and is sent later (TX2).",
 		Edits: []Edit{{
-			File: "node/stepstream/outbox.go",
-			Old:  "	if i >= 0 {",
+			File: "node/peers/stream.go",
+			Old:  "	if queued {",
 			New:  "	if false {",
 		}},
 		Suite: []string{"txn-stream"},

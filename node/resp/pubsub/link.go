@@ -2,29 +2,21 @@ package pubsub
 
 import (
 	"context"
-	"fmt"
-	"slices"
 	"sync"
-	"time"
 
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
-	"github.com/ringfort/ringfort/internal/wake"
+	"github.com/ringfort/ringfort/node/peers"
 )
 
 const (
 	// MaxPayloadBytes is the size of the largest message that a link carries.
 	MaxPayloadBytes = 4 << 20
 
-	heartbeatInterval = time.Second
-	// linkTimeout is how long a peer may be silent, and so how long a paused one can delay clients.
-	linkTimeout = 3 * time.Second
-	// frameBytes is the size from which a frame takes no further event.
+	// frameBytes is the size at which a frame is full.
 	frameBytes = 256 << 10
 	// eventOverhead estimates the memory of an event or a delivery beside its name and payload.
 	eventOverhead = 128
 )
-
-var errSilent = fmt.Errorf("the peer was silent for %v", linkTimeout)
 
 func eventSize(e *peerv1.PubSubEvent) int { return eventOverhead + len(e.Name) + len(e.Payload) }
 
@@ -40,12 +32,11 @@ type link struct {
 	peer *peer
 	ctx  context.Context // ends with the link
 	fail context.CancelCauseFunc
-	work chan struct{} // capacity 1: there is something to send
+	out  *peers.Outbox[*peerv1.PubSubEvent]
 
 	established bool // the peer has said whether messages were missed; guarded by the broker's mutex
 
 	mu           sync.Mutex
-	queue        []*peerv1.PubSubEvent
 	enqueued     uint64
 	acknowledged uint64        // of those enqueued
 	progress     chan struct{} // closed and replaced when acknowledged grows
@@ -53,7 +44,8 @@ type link struct {
 }
 
 func newLink(ctx context.Context, p *peer) *link {
-	l := &link{peer: p, work: make(chan struct{}, 1), progress: make(chan struct{})}
+	out := peers.NewOutbox(peers.Batching[*peerv1.PubSubEvent]{Limit: frameBytes, Size: eventSize, Heartbeats: true})
+	l := &link{peer: p, out: out, progress: make(chan struct{})}
 	l.ctx, l.fail = context.WithCancelCause(ctx)
 	return l
 }
@@ -62,9 +54,8 @@ func newLink(ctx context.Context, p *peer) *link {
 func (l *link) enqueue(e *peerv1.PubSubEvent) uint64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.queue = append(l.queue, e)
+	l.out.Push(e)
 	l.enqueued++
-	wake.Up(l.work)
 	return l.enqueued
 }
 
@@ -86,51 +77,25 @@ func (l *link) await(ctx context.Context, event uint64) {
 }
 
 func (l *link) send(s stream) error {
-	heartbeat := time.NewTicker(heartbeatInterval)
-	defer heartbeat.Stop()
-	for {
-		select {
-		case <-l.work:
-		case <-heartbeat.C:
-		case <-l.ctx.Done():
-			return l.ctx.Err()
-		}
-		if err := s.Send(l.nextFrame()); err != nil {
-			return err
-		}
-	}
+	return l.out.Drain(l.ctx, func(events []*peerv1.PubSubEvent) error {
+		l.mu.Lock()
+		processed := l.processed
+		l.mu.Unlock()
+		return s.Send(&peerv1.PubSubFrame{Events: events, Acknowledged: processed})
+	})
 }
 
-// nextFrame takes the events that are waiting. Nothing is delayed to fill a frame.
-func (l *link) nextFrame() *peerv1.PubSubFrame {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	n := 0
-	for size := 0; n < len(l.queue) && size < frameBytes; n++ {
-		size += eventSize(l.queue[n])
-	}
-	frame := &peerv1.PubSubFrame{Events: slices.Clone(l.queue[:n]), Acknowledged: l.processed}
-	clear(l.queue[:n])
-	if l.queue = l.queue[n:]; len(l.queue) > 0 {
-		wake.Up(l.work)
-	}
-	return frame
-}
-
-func (l *link) receive(s stream, apply func(*link, *peerv1.PubSubEvent) error) error {
-	for silence := time.AfterFunc(linkTimeout, func() { l.fail(errSilent) }); ; silence.Reset(linkTimeout) {
-		frame, err := s.Recv()
-		silence.Stop()
-		if err != nil {
-			return err
-		}
+func (l *link) receive(s stream, apply func(*link, *peerv1.PubSubEvent) error) {
+	applyFrame := func(frame *peerv1.PubSubFrame) error {
 		for _, e := range frame.Events {
 			if err := apply(l, e); err != nil {
 				return err
 			}
 		}
 		l.finish(frame)
+		return nil
 	}
+	peers.Receive(s.Recv, applyFrame, l.fail)
 }
 
 // finish takes the acknowledgment in a frame, and has the frame's events acknowledged.
@@ -143,6 +108,6 @@ func (l *link) finish(frame *peerv1.PubSubFrame) {
 	}
 	if len(frame.Events) > 0 {
 		l.processed += uint64(len(frame.Events))
-		wake.Up(l.work)
+		l.out.ForceSend()
 	}
 }

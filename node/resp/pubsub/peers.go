@@ -11,6 +11,7 @@ import (
 	"github.com/ringfort/ringfort/internal/clock"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/internal/wake"
+	"github.com/ringfort/ringfort/node/peers"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -29,7 +30,7 @@ type peer struct {
 }
 
 func (b *Broker) followMembers() {
-	first, cancel := context.WithTimeout(b.life, linkTimeout)
+	first, cancel := context.WithTimeout(b.life, peers.SilenceTimeout)
 	for _, p := range b.members() {
 		select {
 		case <-p.tried:
@@ -44,16 +45,16 @@ func (b *Broker) followMembers() {
 }
 
 // members returns the other nodes of the shard map, and starts connecting to new ones.
-func (b *Broker) members() (peers []*peer) {
+func (b *Broker) members() (others []*peer) {
 	nodes := b.opts.Map().Nodes()
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for _, node := range nodes {
 		if node.ID != b.opts.Self {
-			peers = append(peers, b.peerLocked(node.ID))
+			others = append(others, b.peerLocked(node.ID))
 		}
 	}
-	return peers
+	return others
 }
 
 func (b *Broker) peerLocked(id shardmap.NodeID) *peer {
@@ -99,7 +100,7 @@ func (b *Broker) needsLink(p *peer) bool {
 func (b *Broker) call(p *peer) error {
 	ctx, cancel := context.WithCancel(b.life)
 	defer cancel()
-	timeout := time.AfterFunc(linkTimeout, cancel)
+	timeout := time.AfterFunc(peers.SilenceTimeout, cancel)
 	defer timeout.Stop()
 	conn, release, err := b.opts.Dial(ctx, p.id)
 	if err != nil {

@@ -24,7 +24,7 @@ func (b *Broker) serve(p *peer, s stream) {
 		return
 	}
 	b.running.Go(func() { l.fail(l.send(s)) })
-	b.running.Go(func() { l.fail(l.receive(s, b.apply)) })
+	b.running.Go(func() { l.receive(s, b.apply) })
 	<-l.ctx.Done()
 	b.mu.Lock()
 	defer b.mu.Unlock()
