@@ -16,12 +16,14 @@ import (
 )
 
 var (
-	commandsWanted = flag.Int("redis.commands", 100_000, "how many random commands to send; with fewer than 50000, some may never succeed")
+	commandsWanted = flag.Int("redis.commands", 100_000, "how many random commands to send; from 50000, each command must succeed at least once")
 	seedWanted     = flag.Uint64("redis.seed", 1, "what the commands are drawn from; 0 draws it")
 )
 
 const (
 	rounds = 8
+	// coveringCommands is enough for every command to succeed in every mode.
+	coveringCommands = 50_000
 	// A long run has more sessions in a round, which is faster because they share commits.
 	minSessions, maxSessions, commandsPerSession = 12, 48, 2500
 )
@@ -50,7 +52,9 @@ func TestRepliesMatchRedis(t *testing.T) {
 		}
 	}
 	t.Logf("%d commands, of which %d got an error; tolerated differences: %v", r.record.commands, r.record.errors, r.record.tolerated)
-	r.checkCoverage()
+	if *commandsWanted >= coveringCommands {
+		r.checkCoverage()
+	}
 	r.checkMissingCommands()
 }
 

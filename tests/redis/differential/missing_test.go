@@ -9,12 +9,12 @@ import (
 // checkMissingCommands fails if Ringfort lacks a command of Redis, and neither its reply nor the manual
 // says so. For a command that writes, only the reply will do: phpredis hides an error with the code ERR.
 func (r *run) checkMissingCommands() {
-	page, err := os.ReadFile(manual)
+	page, err := os.ReadFile(collectionsManual)
 	if err != nil {
 		r.t.Fatal(err)
 	}
-	_, listed, _ := strings.Cut(string(page), "**Not supported:**")
-	listed, _, _ = strings.Cut(listed, "\n\n")
+	_, listed, _ := strings.Cut(string(page), "### Unsupported commands")
+	listed, _, _ = strings.Cut(listed, "\n#")
 	listed = strings.Join(strings.Fields(listed), " ")
 
 	servers := r.open(2).first
@@ -38,7 +38,7 @@ func (r *run) checkMissingCommands() {
 		case slices.Contains(ask(servers.redis, "COMMAND", "INFO", name).items[0].items[2].texts(), "write"):
 			r.t.Errorf("%s writes, but is answered with %v", name, got)
 		case !strings.Contains(listed, "`"+strings.Join(args, " ")+"`"):
-			r.t.Errorf("%s does not list %s as not supported", manual, name)
+			r.t.Errorf("%s does not list %s as not supported", collectionsManual, name)
 		}
 	}
 }
