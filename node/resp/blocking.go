@@ -8,7 +8,7 @@ import (
 	"github.com/ringfort/ringfort/node/blocking"
 	"github.com/ringfort/ringfort/node/executor"
 	"github.com/ringfort/ringfort/node/resp/command"
-	"github.com/ringfort/ringfort/node/resp/groupcommit"
+	"github.com/ringfort/ringfort/node/resp/engine"
 	"github.com/ringfort/ringfort/node/resp/protocol"
 )
 
@@ -139,7 +139,7 @@ func (w *waiter) attempt(plan command.Plan, keys [][]byte) (reply protocol.Value
 		return protocol.Null, true
 	}
 	if plan.Apply != nil {
-		reply = w.runInQueue(&groupcommit.Command{Plan: plan, Keys: keys, Writes: w.Count > 0}, false, true)
+		reply = w.runInQueue(&engine.Command{Plan: plan, Keys: keys, Writes: w.Count > 0}, false, true)
 	} else {
 		reply = plan.Finish(w.do(plan.Ops, executor.Mode{RetryTimeout: attemptRetries}))
 	}

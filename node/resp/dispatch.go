@@ -7,7 +7,7 @@ import (
 
 	"github.com/ringfort/ringfort/node/access"
 	"github.com/ringfort/ringfort/node/resp/command"
-	"github.com/ringfort/ringfort/node/resp/groupcommit"
+	"github.com/ringfort/ringfort/node/resp/engine"
 	"github.com/ringfort/ringfort/node/resp/protocol"
 )
 
@@ -144,7 +144,7 @@ func (c *conn) serveData(e *entry, args [][]byte) {
 		return
 	}
 	s := step{entry: e, crossSlot: crossSlot}
-	s.Command = groupcommit.Command{Plan: plan, Keys: plan.Keys(keys), Writes: plan.Writes(), Bytes: argBytes(args)}
+	s.Command = engine.Command{Plan: plan, Keys: plan.Keys(keys), Writes: plan.Writes(), Bytes: argBytes(args)}
 	if plan.Apply != nil {
 		s.Writes = e.Flags&command.Writes != 0
 		s.Plan.Apply = command.WithOutbox(plan.Apply, c.audience)

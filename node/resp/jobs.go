@@ -6,11 +6,11 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/ringfort/ringfort/node/resp/groupcommit"
+	"github.com/ringfort/ringfort/node/resp/engine"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
-// This file decides which steps of a pipeline become jobs of package groupcommit. It only affects speed:
+// This file decides which steps of a pipeline become jobs of package engine. It only affects speed:
 // the steps that no job serves run in turns.
 
 const (
@@ -56,7 +56,7 @@ func (l *jobLimits) adapt(declined int) {
 
 // job is a job with its steps, and what they would cost in turns.
 type job struct {
-	*groupcommit.Job
+	*engine.Job
 	steps         []*step
 	last          *step // with keys
 	rounds, syncs int

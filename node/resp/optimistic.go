@@ -9,7 +9,7 @@ import (
 	"github.com/ringfort/ringfort/node/executor"
 	"github.com/ringfort/ringfort/node/kvserver"
 	"github.com/ringfort/ringfort/node/resp/command"
-	"github.com/ringfort/ringfort/node/resp/groupcommit"
+	"github.com/ringfort/ringfort/node/resp/engine"
 	"github.com/ringfort/ringfort/node/resp/protocol"
 )
 
@@ -17,7 +17,7 @@ var errContention = protocol.Errorf("TRYAGAIN other clients kept changing the ke
 
 // runInQueue runs a command that needs a view after this node's earlier ones with the same first key. If
 // shared is set, it may commit together with those that wait there too.
-func (c *conn) runInQueue(cmd *groupcommit.Command, redirect, shared bool) protocol.Value {
+func (c *conn) runInQueue(cmd *engine.Command, redirect, shared bool) protocol.Value {
 	c.socket.watch.begin()
 	defer c.socket.watch.end()
 	j := c.groups.NewJob(c.ctx, c.replyMemory, &c.socket.watch.closed)
@@ -38,7 +38,7 @@ func (c *conn) runInQueue(cmd *groupcommit.Command, redirect, shared bool) proto
 //
 // A view of several slots may mix different moments. A commit proves that it did not, so only a reply
 // without a commit needs a snapshot.
-func (c *conn) optimistic(j *groupcommit.Job, keys [][]byte, redirect bool, deadline time.Time, body func(*command.View) protocol.Value) protocol.Value {
+func (c *conn) optimistic(j *engine.Job, keys [][]byte, redirect bool, deadline time.Time, body func(*command.View) protocol.Value) protocol.Value {
 	var (
 		declared                = command.Distinct(keys)
 		current                 []*kvv1.Answer   // parallel to keys
@@ -145,7 +145,7 @@ func (c *conn) confirmView(view *command.View, repeated bool) (later *moment, pr
 	return &moment{keys, current, command.NewAnswered(queries, replies)}, protocol.Null
 }
 
-func (c *conn) newView(j *groupcommit.Job, keys [][]byte, answers []*kvv1.Answer, answered command.Answered) *command.View {
+func (c *conn) newView(j *engine.Job, keys [][]byte, answers []*kvv1.Answer, answered command.Answered) *command.View {
 	view := command.NewView(&c.env, keys, answers)
 	view.ChargeTo(c.replyMemory)
 	view.ReadFrom(command.Source{

@@ -8,7 +8,7 @@ import (
 	"github.com/ringfort/ringfort/node/executor"
 	"github.com/ringfort/ringfort/node/kvserver"
 	"github.com/ringfort/ringfort/node/resp/command"
-	"github.com/ringfort/ringfort/node/resp/groupcommit"
+	"github.com/ringfort/ringfort/node/resp/engine"
 	"github.com/ringfort/ringfort/node/resp/protocol"
 	"github.com/ringfort/ringfort/shardmap"
 )
@@ -25,7 +25,7 @@ const (
 
 // step is a command in a pipeline. It is finished, or has operations, or needs a view.
 type step struct {
-	groupcommit.Command
+	engine.Command
 	entry *entry // nil if the request has been counted
 	// alone runs a step that needs a view, if no job has served it.
 	alone   func() protocol.Value
@@ -41,7 +41,7 @@ type step struct {
 
 // finished returns a step that only has to reply.
 func finished(e *entry, reply protocol.Value) step {
-	return step{entry: e, Command: groupcommit.Command{Plan: command.Plan{Result: reply}}}
+	return step{entry: e, Command: engine.Command{Plan: command.Plan{Result: reply}}}
 }
 
 func (s *step) reads() bool { return len(s.Plan.Ops) > 0 && !s.Plan.Writes() }

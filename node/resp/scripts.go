@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/ringfort/ringfort/node/resp/command"
-	"github.com/ringfort/ringfort/node/resp/groupcommit"
+	"github.com/ringfort/ringfort/node/resp/engine"
 	"github.com/ringfort/ringfort/node/resp/protocol"
 	"github.com/ringfort/ringfort/node/resp/script"
 	"github.com/ringfort/ringfort/shardmap"
@@ -97,7 +97,7 @@ type scriptRun struct {
 }
 
 func (s *scriptRun) wait(keys [][]byte, read func()) bool {
-	return s.handle.Wait(groupcommit.ShardsOf(s.opts.Executor.Map(), keys).Key(), read)
+	return s.handle.Wait(engine.ShardsOf(s.opts.Executor.Map(), keys).Key(), read)
 }
 
 // inSlot reports whether keys are in the slot of the script's first key.

@@ -12,7 +12,7 @@ import (
 	"github.com/ringfort/ringfort/internal/txnsize"
 	"github.com/ringfort/ringfort/node/executor"
 	"github.com/ringfort/ringfort/node/resp/command"
-	"github.com/ringfort/ringfort/node/resp/groupcommit"
+	"github.com/ringfort/ringfort/node/resp/engine"
 	"github.com/ringfort/ringfort/node/resp/protocol"
 	"github.com/ringfort/ringfort/raftstore/state"
 )
@@ -212,7 +212,7 @@ func (c *conn) stepOf(t *transaction) step {
 	case c.cluster && crossSlot:
 		return finished(nil, command.ErrCrossSlot)
 	}
-	cmd := groupcommit.Command{Keys: keys, Bytes: t.bytes}
+	cmd := engine.Command{Keys: keys, Bytes: t.bytes}
 	cmd.Writes = slices.ContainsFunc(plans, func(p command.Plan) bool { return p.Writes() || p.Apply != nil })
 	cmd.Combinable = !slices.ContainsFunc(plans, func(p command.Plan) bool { return p.Apply != nil })
 	cmd.Plan.Apply = func(v *command.View) protocol.Value {
@@ -227,7 +227,7 @@ func (c *conn) stepOf(t *transaction) step {
 	return step{Command: cmd, crossSlot: crossSlot, alone: func() protocol.Value { return c.commitAlone(&cmd, plans, watched) }}
 }
 
-func (c *conn) commitAlone(cmd *groupcommit.Command, plans []command.Plan, watched []*kvv1.Compare) protocol.Value {
+func (c *conn) commitAlone(cmd *engine.Command, plans []command.Plan, watched []*kvv1.Compare) protocol.Value {
 	if plan, combined := command.CombineReads(plans, watched); combined { // RP7
 		answers, problem := c.readAtOneMoment(plan.Ops)
 		switch {

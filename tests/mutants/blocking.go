@@ -29,7 +29,7 @@ var blocking = []Mutant{
 	{
 		Name:  "group-pops-for-nobody",
 		Bug:   "A group commits the pops of a connection that has closed (X6).",
-		Edits: []Edit{{File: "node/resp/groupcommit/group.go", Old: "Abandoned: g.abandoned", New: "Abandoned: nil"}},
+		Edits: []Edit{{File: "node/resp/engine/group.go", Old: "Abandoned: g.abandoned", New: "Abandoned: nil"}},
 		Suite: []string{"blocking"},
 	},
 	{

@@ -6,7 +6,7 @@ var pipelines = []Mutant{
 		Name: "redis-group-ignores-conflict",
 		Bug:  "A group replies although its comparisons have failed (GC1).",
 		Edits: []Edit{{
-			File: "node/resp/groupcommit/group.go",
+			File: "node/resp/engine/group.go",
 			Old:  "case command.Conflict(answer):",
 			New:  "case false:",
 		}},
@@ -16,7 +16,7 @@ var pipelines = []Mutant{
 		Name: "redis-group-repeated-in-doubt",
 		Bug:  "The commands of a group with an unknown outcome are run again (GC2).",
 		Edits: []Edit{{
-			File: "node/resp/groupcommit/group.go",
+			File: "node/resp/engine/group.go",
 			Old:  "case answer.Error.GetKind() == kvv1.ErrorKind_ERROR_KIND_OUTCOME_UNKNOWN:",
 			New:  "case false:",
 		}},
@@ -56,7 +56,7 @@ var pipelines = []Mutant{
 		Name: "redis-group-skips-permissions",
 		Bug:  "A group serves commands that their connection may not run (GC3).",
 		Edits: []Edit{{
-			File: "node/resp/groupcommit/job.go",
+			File: "node/resp/engine/job.go",
 			Old:  "return len(c.Keys) == 0 ||",
 			New:  "return true ||",
 		}},
@@ -66,7 +66,7 @@ var pipelines = []Mutant{
 		Name: "redis-group-ignores-lost-shard",
 		Bug:  "A group commits on a shard that has not answered its read (GC4).",
 		Edits: []Edit{{
-			File: "node/resp/groupcommit/reads.go",
+			File: "node/resp/engine/shared.go",
 			Old:  "if len(failed) > 0 {",
 			New:  "if false {",
 		}},
@@ -87,44 +87,44 @@ var pipelines = []Mutant{
 		Bug:  "A group with one version writes a key twice, so watches miss the first write (GC5).",
 		Edits: []Edit{
 			{File: "node/resp/command/journal.go", Old: "!j.enabled || ", New: ""},
-			{File: "node/resp/groupcommit/writeset.go", Old: "return !s.rewrites ||", New: "return true ||"},
+			{File: "node/resp/engine/writeset.go", Old: "return !s.rewrites ||", New: "return true ||"},
 		},
 		Suite: []string{"redis"},
 	},
 	{
 		Name:  "redis-group-spans-shards",
 		Bug:   "Pipelined writes of single keys lock them across shards (GC6).",
-		Edits: []Edit{{File: "node/resp/groupcommit/job.go", Old: "mixed && (j.writes || c.Writes) || ", New: ""}},
+		Edits: []Edit{{File: "node/resp/engine/job.go", Old: "mixed && (j.writes || c.Writes) || ", New: ""}},
 		Suite: []string{"redis"},
 	},
 	{
 		Name:  "redis-group-leaves-its-shards",
 		Bug:   "A script draws its group into another shard (GC6).",
-		Edits: []Edit{{File: "node/resp/groupcommit/reads.go", Old: "if !inScope {", New: "if false && !inScope {"}},
+		Edits: []Edit{{File: "node/resp/engine/shared.go", Old: "if !inScope {", New: "if false && !inScope {"}},
 		Suite: []string{"redis"},
 	},
 	{
 		Name:  "redis-turn-waits-for-silent-shard",
 		Bug:   "Each script on a silent shard holds up its queue (GC7).",
-		Edits: []Edit{{File: "node/resp/groupcommit/turn.go", Old: "if suspected {", New: "if false {"}},
+		Edits: []Edit{{File: "node/resp/engine/turn.go", Old: "if suspected {", New: "if false {"}},
 		Suite: []string{"redis"},
 	},
 	{
 		Name:  "redis-group-shares-pops",
 		Bug:   "A pop in doubt holds the other connections of its group (GC8).",
-		Edits: []Edit{{File: "node/resp/groupcommit/group.go", Old: "shared: len(jobs) > 1", New: "shared: false"}},
+		Edits: []Edit{{File: "node/resp/engine/group.go", Old: "shared: len(jobs) > 1", New: "shared: false"}},
 		Suite: []string{"redis"},
 	},
 	{
 		Name:  "redis-group-mixes-moves",
 		Bug:   "A move in doubt holds a connection that only pushes (GC8).",
-		Edits: []Edit{{File: "node/resp/groupcommit/job.go", Old: " && j.onlyMoves == first.onlyMoves", New: ""}},
+		Edits: []Edit{{File: "node/resp/engine/job.go", Old: " && j.onlyMoves == first.onlyMoves", New: ""}},
 		Suite: []string{"redis"},
 	},
 	{
 		Name:  "redis-group-ignores-revocation",
 		Bug:   "A group commits the write of a token that was revoked during its read (GC3).",
-		Edits: []Edit{{File: "node/resp/groupcommit/group.go", Old: "g.declineIf((*Job).forbidden)", New: ""}},
+		Edits: []Edit{{File: "node/resp/engine/group.go", Old: "g.declineIf((*Job).forbidden)", New: ""}},
 		Suite: []string{"redis"},
 	},
 	{

@@ -126,7 +126,7 @@ var ports = []Mutant{
 		Name: "redis-reads-not-confirmed",
 		Bug:  "Pipelined reads on several shards see an older state after a newer one (RP2).",
 		Edits: []Edit{{
-			File: "node/resp/groupcommit/reads.go",
+			File: "node/resp/engine/shared.go",
 			Old:  "if command.OneState(probes, first) {",
 			New:  "if true {",
 		}},

@@ -1,4 +1,4 @@
-// Package groupcommit runs many Redis commands at one moment, so that they share their round trips and
+// Package engine runs many Redis commands at one moment, so that they share their round trips and
 // log entries. ADR 0043 has the argument.
 //
 // A job is a series of commands of one connection. Jobs of one user that wait in the same queue form a
@@ -30,4 +30,4 @@
 // # Goroutines and locks
 //
 // The goroutine of a group's first job runs the group while the others wait. Locks are leaves.
-package groupcommit
+package engine
