@@ -6,7 +6,6 @@ import (
 	"github.com/ringfort/ringfort/internal/clock"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/node/blocking"
-	"github.com/ringfort/ringfort/node/executor"
 	"github.com/ringfort/ringfort/node/resp/command"
 	"github.com/ringfort/ringfort/node/resp/engine"
 	"github.com/ringfort/ringfort/node/resp/protocol"
@@ -52,7 +51,7 @@ func (c *conn) serveBlocking(e *entry, args [][]byte) {
 		c.serveData(e, args)
 		return
 	}
-	c.drain()
+	c.session.Drain()
 	c.requestMemory.Release()
 	began := time.Now()
 	if wait.Timeout > 0 {
@@ -84,14 +83,7 @@ func (w *waiter) check(size int) protocol.Value {
 	if err := w.requestMemory.Reserve(size + len(w.Keys)*blocking.TicketBytes); err != nil {
 		return command.Failure(err)
 	}
-	moved, is := w.alreadyMoved(w.Keys)
-	if !is && w.mayRedirect(w.Keys) {
-		r, probe := w.newRedirector(true), readsOf(w.Keys[:1], command.Probe)
-		mode := r.mode()
-		mode.RetryTimeout = attemptRetries
-		moved, _ = r.moved(probe, w.do(probe, mode))
-	}
-	return moved
+	return w.session.Redirect(w.Keys, attemptRetries)
 }
 
 func (w *waiter) block() protocol.Value {
@@ -138,11 +130,7 @@ func (w *waiter) attempt(plan command.Plan, keys [][]byte) (reply protocol.Value
 	if w.poll(); w.ended != nil { // BL4
 		return protocol.Null, true
 	}
-	if plan.Apply != nil {
-		reply = w.runInQueue(&engine.Command{Plan: plan, Keys: keys, Writes: w.Count > 0}, false, true)
-	} else {
-		reply = plan.Finish(w.do(plan.Ops, executor.Mode{RetryTimeout: attemptRetries}))
-	}
+	reply = w.session.Try(&engine.Command{Plan: plan, Keys: keys, Writes: w.Count > 0}, attemptRetries)
 	if !command.IsTransient(reply) {
 		return reply, false
 	}

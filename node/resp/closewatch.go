@@ -14,12 +14,12 @@ const (
 )
 
 // closeWatch notices that a client has closed its connection during a slow command, so that no elements
-// are popped for it (X6). Between begin and end, the connection's goroutine must not use the socket.
+// are popped for it (X6). Between Begin and End, the connection's goroutine must not use the socket.
 type closeWatch struct {
 	socket *socket
 	timer  *time.Timer   // starts read
 	done   chan struct{} // capacity 1: read has returned
-	depth  atomic.Int32  // of the calls of begin, which may be nested
+	depth  atomic.Int32  // of the calls of Begin, which may be nested
 	closed atomic.Bool
 }
 
@@ -30,13 +30,13 @@ func newCloseWatch(s *socket) *closeWatch {
 	return w
 }
 
-func (w *closeWatch) begin() {
+func (w *closeWatch) Begin() {
 	if w.depth.Add(1) == 1 {
 		w.timer.Reset(watchAfter)
 	}
 }
 
-func (w *closeWatch) end() {
+func (w *closeWatch) End() {
 	if w.depth.Add(-1) == 0 && !w.timer.Stop() {
 		w.socket.setReadDeadline(longAgo)
 		<-w.done
@@ -44,10 +44,12 @@ func (w *closeWatch) end() {
 	}
 }
 
+func (w *closeWatch) Closed() bool { return w.closed.Load() }
+
 func (w *closeWatch) read() {
 	defer func() { w.done <- struct{}{} }()
 	s := w.socket
-	_ = s.raw.SetReadDeadline(time.Time{}) // before the check, after which end interrupts the read
+	_ = s.raw.SetReadDeadline(time.Time{}) // before the check, after which End interrupts the read
 	for w.depth.Load() > 0 && !s.interrupted.Load() && s.in.Buffered() < watchBytes {
 		if err := s.in.Fill(); err != nil {
 			if !timedOut(err) { // a graceful stop causes a timeout, and still sends the reply

@@ -18,6 +18,17 @@ import (
 
 func (c *conn) topology() *topology.Topology { return c.opts.Directory.Current(c.life) }
 
+// locate sends a client only to a node that has just confirmed its leadership. During an election the command
+// waits here instead, which spares the client a dead address.
+func (s *Server) locate(leader shardmap.LeaderHint) string {
+	primary := s.opts.Directory.Confirm(s.life, leader)
+	if primary == nil {
+		return ""
+	}
+	host, port := splitAddress(primary.Address)
+	return fmt.Sprintf("%s:%d", host, port)
+}
+
 // splitAddress returns an IPv6 host without brackets, which is how Redis writes it.
 func splitAddress(address string) (host string, port int) {
 	host, text, _ := net.SplitHostPort(address) // the node has validated its address

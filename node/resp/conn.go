@@ -14,10 +14,10 @@ import (
 	"github.com/ringfort/ringfort/internal/clientmem"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/node/resp/command"
+	"github.com/ringfort/ringfort/node/resp/engine"
 	"github.com/ringfort/ringfort/node/resp/protocol"
 	"github.com/ringfort/ringfort/node/resp/pubsub"
 	"github.com/ringfort/ringfort/node/userlimit"
-	"github.com/ringfort/ringfort/shardmap"
 )
 
 const (
@@ -61,16 +61,12 @@ type conn struct {
 	delay        time.Duration   // of the refusals among the current replies
 	overLimit    error           // its user has too many connections, or its input has ended a wait
 
-	pipeline      []step
-	pipelineOps   int
-	pipelineBytes int
-	jobLimits     jobLimits
-	flushed       time.Time                        // when the current replies began to gather
-	moved         map[shardmap.Slot]protocol.Value // the redirects among them
-	transaction   transaction
-	tracking      tracking
-	noDatabase    bool // a SELECT was refused (RP6)
-	closing       bool // no further request is served
+	session     *engine.Session // has the pipeline
+	flushed     time.Time       // when the current replies began to gather
+	transaction transaction
+	tracking    tracking
+	noDatabase  bool // a SELECT was refused (RP6)
+	closing     bool // no further request is served
 
 	identity struct { // CLIENT LIST reads it from other connections
 		sync.Mutex
@@ -89,6 +85,24 @@ func (s *Server) newConn(raw net.Conn, cluster bool) *conn {
 	c.socket = newSocket(raw, s.opts.TLS, anonymousLimits, c.inputMemory, c.writeWait)
 	c.out = protocol.NewWriter(replyWriter{c})
 	c.random = rand.New(rand.NewPCG(s.opts.Seed, uint64(c.id)))
+	client := engine.Client{
+		Context:       func() context.Context { return c.ctx },
+		Env:           &c.env,
+		RequestMemory: c.requestMemory,
+		ReplyMemory:   c.replyMemory,
+		OrderBySlot:   cluster || s.opts.ParallelPipelines,
+		Watch:         c.socket.watch,
+		Scan:          c.keysUntil,
+		Count:         func(tag any, reply protocol.Value, began time.Time) { s.stats.served(tag.(*entry), reply, began) },
+		Write:         c.write,
+		FlushIfSlow:   c.flushIfSlow,
+		Err:           c.out.Err,
+		Discard:       func(result protocol.Value) { c.publishCommitted(result) },
+	}
+	if cluster {
+		client.Locate = s.locate
+	}
+	c.session = s.engine.NewSession(client)
 	return c
 }
 
@@ -182,12 +196,12 @@ func (c *conn) serveBuffered() (err error) {
 			c.dispatch(args)
 			sent = false
 		case sent:
-			clear(c.moved)
+			c.session.RepliesSent()
 			c.writeWait.Reset()
 			return err
 		case err == nil && c.gather():
 		default:
-			c.drain()
+			c.session.Drain()
 			c.requestMemory.Release()
 			c.delayRefusals()
 			c.tracking.invalidate(c.out)
@@ -206,11 +220,12 @@ func (c *conn) serveBuffered() (err error) {
 // gather reads more of a pipeline that seems to be incomplete, and reports whether there was more. Otherwise
 // the size of the input buffer would limit how many commands commit together.
 func (c *conn) gather() bool {
-	n := len(c.pipeline)
-	if n == 0 || c.ctx == nil || c.closing || c.pipelineBytes >= maxGatherBytes || time.Since(c.flushed) > maxReplyDelay {
+	pending, bytes := c.session.Pending()
+	n := len(pending)
+	if n == 0 || c.ctx == nil || c.closing || bytes >= maxGatherBytes || time.Since(c.flushed) > maxReplyDelay {
 		return false
 	}
-	likely := c.socket.in.CutShort() || n >= longPipeline && c.pipeline[n-1].alone != nil
+	likely := c.socket.in.CutShort() || n >= longPipeline && pending[n-1].Plan.Apply != nil
 	return likely && c.socket.fill(time.Now().Add(gatherWait)) == nil // await meets the same error, if it lasts
 }
 

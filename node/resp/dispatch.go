@@ -24,42 +24,42 @@ func (c *conn) dispatch(args [][]byte) {
 	}
 	if !problem.IsError() {
 		e.StoreKeys(c.env.Database, args)
-		problem = c.chargeRequest(args)
+		problem = c.session.Reserve(planOverhead*len(args) + argBytes(args))
 	}
 	switch {
 	case problem.IsError():
 		problem = c.reject(e, problem)
 		c.stats.rejected(e, problem)
-		c.enqueue(finished(nil, problem))
+		c.session.Enqueue(engine.Finished(nil, problem))
 	case c.subscriberMode():
 		c.serveAlone(e, func() protocol.Value { return c.serveSubscriber(e, args) })
 	case c.transaction.open && !e.immediate:
-		c.enqueue(finished(e, c.queue(e, args)))
+		c.session.Enqueue(engine.Finished(e, c.queue(e, args)))
 	case e.Name == "select":
 		c.serveAlone(e, func() protocol.Value { return c.selectDatabase(args) })
 	case e.publishes():
-		c.enqueue(c.publishStep(e, args))
+		c.session.Enqueue(c.publishStep(e, args))
 	case e.waits != nil:
 		c.serveBlocking(e, args)
 	case e.data != nil:
 		c.serveData(e, args)
 	case e.Name == "multi":
-		c.enqueue(finished(e, e.serve(c, args)))
+		c.session.Enqueue(engine.Finished(e, e.serve(c, args)))
 	case e.Name == "exec" && c.transaction.canBeStep():
-		c.enqueue(c.execStep(e))
+		c.session.Enqueue(c.execStep(e))
 	case e.Name == "exec": // it has charged its reply before it commits
 		c.serveAlone(e, func() protocol.Value { return e.serve(c, args) })
 	default:
 		c.serveAlone(e, func() protocol.Value { return c.chargeReply(e.serve(c, args)) })
 	}
-	if len(c.pipeline) == 0 {
+	if pending, _ := c.session.Pending(); len(pending) == 0 {
 		c.requestMemory.Release()
 	}
 }
 
 // serveAlone runs a command that cannot be a step of the pipeline, after those that are.
 func (c *conn) serveAlone(e *entry, serve func() protocol.Value) {
-	c.drain()
+	c.session.Drain()
 	began := time.Now()
 	reply := serve()
 	c.stats.served(e, reply, began)
@@ -130,7 +130,7 @@ func (c *conn) serveData(e *entry, args [][]byte) {
 	keys := e.Keys(args)
 	crossSlot := !command.OneSlot(keys)
 	if crossSlot && c.cluster {
-		c.enqueue(finished(e, command.ErrCrossSlot))
+		c.session.Enqueue(engine.Finished(e, command.ErrCrossSlot))
 		return
 	}
 	plan := e.data.Plan(&c.env, args)
@@ -140,18 +140,15 @@ func (c *conn) serveData(e *entry, args [][]byte) {
 		}
 	}
 	if plan.Ops == nil && plan.Apply == nil {
-		c.enqueue(finished(e, plan.Result))
+		c.session.Enqueue(engine.Finished(e, plan.Result))
 		return
 	}
-	s := step{entry: e, crossSlot: crossSlot}
-	s.Command = engine.Command{Plan: plan, Keys: plan.Keys(keys), Writes: plan.Writes(), Bytes: argBytes(args)}
+	cmd := engine.Command{Tag: e, Plan: plan, Keys: plan.Keys(keys), Writes: plan.Writes(), Bytes: argBytes(args), CrossSlot: crossSlot}
 	if plan.Apply != nil {
-		s.Writes = e.Flags&command.Writes != 0
-		s.Plan.Apply = command.WithOutbox(plan.Apply, c.audience)
-		cmd := s.Command
-		s.alone = func() protocol.Value { return c.runInQueue(&cmd, c.cluster, true) }
+		cmd.Writes = e.Flags&command.Writes != 0
+		cmd.Plan.Apply = command.WithOutbox(plan.Apply, c.audience)
 	}
-	c.enqueue(s)
+	c.session.Enqueue(cmd)
 }
 
 func argBytes(args [][]byte) (n int) {

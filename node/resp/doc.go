@@ -5,8 +5,8 @@
 // node forwards what it does not lead. On the cluster port it answers MOVED.
 //
 // Package protocol has the wire format, command the data commands, script the Lua sandbox, engine
-// the commits that commands share, and topology the cluster as its clients see it. This package has the
-// connection and its state: pipelines, transactions, authentication, and the commands about the server
+// the pipelines, commits and retries, and topology the cluster as its clients see it. This package has the
+// connection and its state: transactions, authentication, and the commands about the server
 // and the whole keyspace.
 //
 // # Invariants

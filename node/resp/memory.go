@@ -44,22 +44,6 @@ func (a *accounts) release() {
 	a.queueMemory.Release()
 }
 
-// chargeRequest returns an error reply if a request does not fit even without the rest of the pipeline.
-func (c *conn) chargeRequest(args [][]byte) protocol.Value {
-	size := planOverhead*len(args) + argBytes(args)
-	err := c.requestMemory.Reserve(size)
-	if err != nil && len(c.pipeline) > 0 {
-		c.drain()
-		c.requestMemory.Release()
-		err = c.requestMemory.Reserve(size)
-	}
-	if err != nil {
-		return command.Failure(err)
-	}
-	c.pipelineBytes += size
-	return protocol.Null
-}
-
 // chargeReply returns the reply of a command about the server, or an error reply if it does not fit. Those
 // commands that have an effect have small replies, which always fit.
 func (c *conn) chargeReply(reply protocol.Value) protocol.Value {

@@ -9,6 +9,7 @@ import (
 	"github.com/ringfort/ringfort/node/access"
 	"github.com/ringfort/ringfort/node/kvserver"
 	"github.com/ringfort/ringfort/node/resp/command"
+	"github.com/ringfort/ringfort/node/resp/engine"
 	"github.com/ringfort/ringfort/node/resp/glob"
 	"github.com/ringfort/ringfort/node/resp/protocol"
 	"github.com/ringfort/ringfort/node/resp/pubsub"
@@ -92,8 +93,8 @@ func channelOf(m command.Message) pubsub.Topic {
 
 // publishStep sends its message when its reply is due. It thus follows the earlier writes of the pipeline,
 // but does not keep them from sharing a commit with the later ones.
-func (c *conn) publishStep(e *entry, args [][]byte) step {
-	return step{entry: e, atReply: func() protocol.Value {
+func (c *conn) publishStep(e *entry, args [][]byte) engine.Command {
+	return engine.Command{Tag: e, AtReply: func() protocol.Value {
 		m := command.MessageOf(args)
 		if err := c.checkMessage(m); err != nil {
 			return command.Failure(err)

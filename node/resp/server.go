@@ -64,7 +64,7 @@ type Server struct {
 	env      command.Env
 	commands map[string]*entry
 	scripts  *script.Engine
-	groups   *engine.Committer
+	engine   *engine.Engine
 	warnings warnings
 	stats    serverStats
 	started  time.Time
@@ -97,7 +97,7 @@ func Start(opts Options) *Server {
 	var seeds atomic.Uint64
 	s.env.Random = func() uint64 { return opts.Seed + seeds.Add(1) }
 	s.env.ClusterVersion = func() int { return opts.Executor.Map().Level() }
-	s.commands, s.groups = s.commandTable(), engine.New(opts.Executor, &s.env, opts.Locks)
+	s.commands, s.engine = s.commandTable(), engine.New(opts.Executor, &s.env, opts.Locks)
 	s.life, s.cut = context.WithCancel(context.Background())
 	for _, l := range s.listeners() {
 		s.running.Go(func() { s.accept(l) })

@@ -8,7 +8,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/node/resp/command"
 	"github.com/ringfort/ringfort/node/resp/protocol"
 	"github.com/ringfort/ringfort/node/resp/pubsub"
@@ -25,7 +24,6 @@ var errorCodes = [...]string{
 
 type serverStats struct {
 	droppedSubscribers atomic.Int64
-	hits, misses       atomic.Int64
 	errors             [len(errorCodes)]atomic.Int64
 }
 
@@ -59,16 +57,6 @@ func (s *serverStats) countError(reply protocol.Value) {
 	s.errors[i].Add(1)
 }
 
-func (s *serverStats) countReads(answers []*kvv1.Answer) {
-	for _, a := range answers {
-		if a.Found {
-			s.hits.Add(1)
-		} else {
-			s.misses.Add(1)
-		}
-	}
-}
-
 func (s *Server) totalStats() string {
 	var calls, errors int64
 	for _, e := range s.entries() {
@@ -78,7 +66,7 @@ func (s *Server) totalStats() string {
 		errors += s.stats.errors[i].Load()
 	}
 	return lines("total_connections_received", s.accepted.Load(), "total_commands_processed", calls,
-		"keyspace_hits", s.stats.hits.Load(), "keyspace_misses", s.stats.misses.Load(), "total_error_replies", errors,
+		"keyspace_hits", s.engine.Hits.Load(), "keyspace_misses", s.engine.Misses.Load(), "total_error_replies", errors,
 		"pubsub_channels", s.opts.Broker.TopicCount(pubsub.Channel), "pubsub_patterns", s.opts.Broker.TopicCount(pubsub.Pattern),
 		"pubsub_dropped_subscribers", s.stats.droppedSubscribers.Load())
 }
@@ -105,7 +93,7 @@ func (s *Server) errorStats() string {
 }
 
 func (c *conn) configResetStat([][]byte) protocol.Value {
-	counters := []*atomic.Int64{&c.stats.hits, &c.stats.misses, &c.stats.droppedSubscribers}
+	counters := []*atomic.Int64{&c.engine.Hits, &c.engine.Misses, &c.stats.droppedSubscribers}
 	for i := range c.stats.errors {
 		counters = append(counters, &c.stats.errors[i])
 	}

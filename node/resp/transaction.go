@@ -130,7 +130,7 @@ func (c *conn) watch(args [][]byte) protocol.Value {
 	if len(keys)+len(t.watched) > state.MaxTxnOps {
 		return protocol.Errorf("ERR a connection may watch at most %d keys", state.MaxTxnOps)
 	}
-	answers, problem := c.readAll(readsOf(keys, command.Probe), nil, nil)
+	answers, problem := c.session.Read(keys, command.Probe, executor.Mode{})
 	if !problem.IsError() {
 		problem = c.retain(args)
 	}
@@ -163,7 +163,8 @@ func (c *conn) exec([][]byte) protocol.Value {
 	if t.rejected {
 		return protocol.Errorf("EXECABORT Transaction discarded because of previous errors.")
 	}
-	reply := c.commit(&t)
+	cmd := c.stepOf(&t)
+	reply := c.session.Run(&cmd)
 	if len(t.watched) > 0 && reply.IsError() && (bytes.HasPrefix(reply.Text, []byte("TRYAGAIN")) || bytes.HasPrefix(reply.Text, []byte("MOVED"))) {
 		return execAbort(reply) // an automatic retry would run without the watches
 	}
@@ -177,44 +178,33 @@ func (t *transaction) canBeStep() bool {
 }
 
 // execStep ends the transaction, and returns it as a step.
-func (c *conn) execStep(e *entry) step {
+func (c *conn) execStep(e *entry) engine.Command {
 	defer c.endTransaction()
 	// Compiling must not fail for memory that the earlier steps hold.
 	if most := c.transaction.bytes + c.transaction.bytes/argOverhead*planOverhead; c.requestMemory.Reserve(most) == nil {
 		c.requestMemory.Adjust(-most)
 	} else {
-		c.drain()
+		c.session.Drain()
 		c.requestMemory.Release()
 	}
 	c.requestMemory.Adjust(c.transaction.bytes)
 	s := c.stepOf(&c.transaction)
-	s.entry = e
+	s.Tag = e
 	return s
 }
 
-func (c *conn) commit(t *transaction) protocol.Value {
-	s := c.stepOf(t)
-	if s.alone == nil {
-		return s.Plan.Result
-	}
-	if moved, is := c.alreadyMoved(s.Keys); is {
-		return moved
-	}
-	return s.alone()
-}
-
-func (c *conn) stepOf(t *transaction) step {
+func (c *conn) stepOf(t *transaction) engine.Command {
 	plans, keys, problem := c.compile(t)
 	crossSlot, watched := !command.OneSlot(keys), t.watched
 	switch {
 	case problem.IsError():
-		return finished(nil, problem)
+		return engine.Finished(nil, problem)
 	case c.cluster && crossSlot:
-		return finished(nil, command.ErrCrossSlot)
+		return engine.Finished(nil, command.ErrCrossSlot)
 	}
-	cmd := engine.Command{Keys: keys, Bytes: t.bytes}
+	cmd := engine.Command{Keys: keys, Bytes: t.bytes, CrossSlot: crossSlot}
 	cmd.Writes = slices.ContainsFunc(plans, func(p command.Plan) bool { return p.Writes() || p.Apply != nil })
-	cmd.Combinable = !slices.ContainsFunc(plans, func(p command.Plan) bool { return p.Apply != nil })
+	cmd.Transaction = &engine.Transaction{Plans: plans, Watched: watched}
 	cmd.Plan.Apply = func(v *command.View) protocol.Value {
 		if slices.ContainsFunc(watched, func(w *kvv1.Compare) bool { return v.Version(w.Key) != w.Version }) {
 			return protocol.NullArray
@@ -224,31 +214,7 @@ func (c *conn) stepOf(t *transaction) step {
 		return v.RunAll(ctx, plans)
 	}
 	cmd.Plan.Apply = command.WithOutbox(cmd.Plan.Apply, c.audience)
-	return step{Command: cmd, crossSlot: crossSlot, alone: func() protocol.Value { return c.commitAlone(&cmd, plans, watched) }}
-}
-
-func (c *conn) commitAlone(cmd *engine.Command, plans []command.Plan, watched []*kvv1.Compare) protocol.Value {
-	if plan, combined := command.CombineReads(plans, watched); combined { // RP7
-		answers, problem := c.readAtOneMoment(plan.Ops)
-		switch {
-		case !problem.IsError():
-			return plan.Finish(answers)
-		case !command.IsWrongType(problem): // on a view, that fails only its own command
-			return problem
-		}
-	} else if plan, combined := command.Combine(plans, watched); combined {
-		answers := c.do(plan.Ops, executor.Mode{})
-		switch answers[0].Error.GetKind() {
-		case kvv1.ErrorKind_ERROR_KIND_NOT_A_NUMBER, kvv1.ErrorKind_ERROR_KIND_OVERFLOW, kvv1.ErrorKind_ERROR_KIND_WRONG_TYPE:
-			// Such a failure aborts all of that transaction, but only its own command in Redis.
-		case kvv1.ErrorKind_ERROR_KIND_TOO_LARGE, kvv1.ErrorKind_ERROR_KIND_TXN_TOO_LARGE:
-			// A view reads and writes each key only once, so its transaction may fit.
-		default:
-			return plan.Finish(answers)
-		}
-	}
-	cmd.Combinable = false
-	return c.runInQueue(cmd, false, len(watched) == 0)
+	return cmd
 }
 
 // compile returns the plans of a transaction and all keys that it involves.

@@ -57,8 +57,8 @@ var pipelines = []Mutant{
 		Bug:  "A group serves commands that their connection may not run (GC3).",
 		Edits: []Edit{{
 			File: "node/resp/engine/job.go",
-			Old:  "return len(c.Keys) == 0 ||",
-			New:  "return true ||",
+			Old:  "return j.session.executor.Permits(",
+			New:  "return true || j.session.executor.Permits(",
 		}},
 		Suite: []string{"redis"},
 	},
@@ -94,7 +94,7 @@ var pipelines = []Mutant{
 	{
 		Name:  "redis-group-spans-shards",
 		Bug:   "Pipelined writes of single keys lock them across shards (GC6).",
-		Edits: []Edit{{File: "node/resp/engine/job.go", Old: "mixed && (j.writes || c.Writes) || ", New: ""}},
+		Edits: []Edit{{File: "node/resp/engine/job.go", Old: "mixed && (j.writes || c.Writes)", New: "false"}},
 		Suite: []string{"redis"},
 	},
 	{
@@ -112,7 +112,7 @@ var pipelines = []Mutant{
 	{
 		Name:  "redis-group-shares-pops",
 		Bug:   "A pop in doubt holds the other connections of its group (GC8).",
-		Edits: []Edit{{File: "node/resp/engine/group.go", Old: "shared: len(jobs) > 1", New: "shared: false"}},
+		Edits: []Edit{{File: "node/resp/engine/group.go", Old: "manyClients = len(jobs) > 1", New: "manyClients = false"}},
 		Suite: []string{"redis"},
 	},
 	{
@@ -124,7 +124,7 @@ var pipelines = []Mutant{
 	{
 		Name:  "redis-group-ignores-revocation",
 		Bug:   "A group commits the write of a token that was revoked during its read (GC3).",
-		Edits: []Edit{{File: "node/resp/engine/group.go", Old: "g.declineIf((*Job).forbidden)", New: ""}},
+		Edits: []Edit{{File: "node/resp/engine/shared.go", Old: "g.declineIf((*job).forbidden)", New: ""}},
 		Suite: []string{"redis"},
 	},
 	{

@@ -68,10 +68,7 @@ func CombineReads(plans []Plan, watched []*kvv1.Compare) (all Plan, combined boo
 		answers = answers[len(watched):]
 		replies := make([]protocol.Value, len(plans))
 		for i, p := range plans {
-			replies[i] = p.Result
-			if p.Ops != nil {
-				replies[i], answers = p.Finish(answers[:len(p.Ops)]), answers[len(p.Ops):]
-			}
+			replies[i], answers = p.Finish(answers[:len(p.Ops)]), answers[len(p.Ops):]
 		}
 		return protocol.Array(replies...)
 	}
@@ -139,9 +136,7 @@ func combinedReply(plans []Plan, txn *kvv1.Txn, a *kvv1.Answer) protocol.Value {
 			}
 			next += n
 		}
-		if replies[i] = p.Result; p.Ops != nil {
-			replies[i] = p.Finish(answers)
-		}
+		replies[i] = p.Finish(answers)
 	}
 	return protocol.Array(replies...)
 }

@@ -142,8 +142,11 @@ func CheckKey(key []byte) protocol.Value {
 	return protocol.Null
 }
 
-// Finish returns the reply for the answers to p.Ops.
+// Finish returns the reply for the answers to p.Ops, or the result if there are none.
 func (p *Plan) Finish(answers []*kvv1.Answer) protocol.Value {
+	if p.Ops == nil {
+		return p.Result
+	}
 	if i := slices.IndexFunc(answers, Refused); i >= 0 {
 		return failure(answers[i].Error)
 	}

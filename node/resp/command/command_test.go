@@ -43,7 +43,7 @@ func mustCompile(t *testing.T, requests string) (plans []Plan) {
 
 // newView has the key a, which expires, and lacks the key b.
 func newView() *View {
-	return NewView(testEnv, [][]byte{[]byte("a"), []byte("b")}, []*kvv1.Answer{{Found: true, Value: []byte("1"), Version: 7, ExpiresUs: 2e9}, {}})
+	return NewView(testEnv, [][]byte{[]byte("a"), []byte("b")}, []*kvv1.Answer{{Found: true, Value: []byte("1"), Version: 7, ExpiresUs: 2e9}, {}}, Source{})
 }
 
 func TestCommitDependsOnExactlyWhatWasRead(t *testing.T) {
@@ -90,7 +90,7 @@ func TestEachKeyOfAViewHasTheTimeOfItsShard(t *testing.T) {
 		Leaves:   []*kvv1.LeafAnswer{{Found: true, ExpiresUs: 1000e6}, {Found: true, ExpiresUs: 4100e6}},
 		Versions: []*kvv1.ArcVersion{{Arc: &kvv1.Arc{To: 8192}, Version: 4000e6}, {Arc: &kvv1.Arc{From: 8192, To: 16384}, Version: 900e6}},
 	})
-	v := NewView(testEnv, [][]byte{[]byte("a"), []byte("b")}, answers)
+	v := NewView(testEnv, [][]byte{[]byte("a"), []byte("b")}, answers, Source{})
 	for _, p := range mustCompile(t, "ttl a; ttl b") {
 		if got := v.Run(&p); got.Int != 100 {
 			t.Errorf("the TTL of %s is %d, want 100", p.Ops[0].Key, got.Int)
@@ -165,7 +165,7 @@ func FuzzCommands(f *testing.F) {
 		}
 		keys = slices.CompactFunc(slices.SortedFunc(slices.Values(keys), bytes.Compare), bytes.Equal)
 		stored := &kvv1.Answer{Found: true, Value: []byte("10"), Version: 1}
-		v := NewView(testEnv, keys, slices.Repeat([]*kvv1.Answer{stored}, len(keys)))
+		v := NewView(testEnv, keys, slices.Repeat([]*kvv1.Answer{stored}, len(keys)), Source{})
 		protocol.NewWriter(new(bytes.Buffer)).Write(v.Run(&p))
 		name, _, _ := strings.Cut(request, " ")
 		writes := slices.ContainsFunc(All, func(c *Command) bool { return Is([]byte(name), c.Name) && c.Flags&Writes != 0 })

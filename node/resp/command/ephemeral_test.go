@@ -18,7 +18,7 @@ func TestAViewKeepsTheOwnerOfAKeyThatItDoesNotReplace(t *testing.T) {
 		"EXPIRE":      {func(v *View) { v.do(after.change(key)) }, []expiry{keep, after}},
 		"SET, APPEND": {func(v *View) { v.do(expiry{}.put(key, value)); v.update(key, value) }, []expiry{{}}},
 	} {
-		v := NewView(&Env{}, [][]byte{key}, []*kvv1.Answer{{Found: true, Version: 1, ShardVersion: 1, ShardTimeUs: 1, Ephemeral: true}})
+		v := NewView(&Env{}, [][]byte{key}, []*kvv1.Answer{{Found: true, Version: 1, ShardVersion: 1, ShardTimeUs: 1, Ephemeral: true}}, Source{})
 		tc.run(v)
 		writes := v.Commit().Txn.Then
 		if len(writes) != len(tc.want) {

@@ -34,7 +34,7 @@ type View struct {
 	moment  uint64          // see time
 	ctx     context.Context // set by RunAll and Try
 	outbox  outbox          // see WithOutbox
-	charges
+	kept    int             // counts the replies with strings; see charge
 	lazyReads
 	unchecked bool // see RunUnchecked
 }
@@ -67,8 +67,9 @@ type entry struct {
 }
 
 // NewView returns a view of distinct keys, given the answers to their reads.
-func NewView(env *Env, keys [][]byte, answers []*kvv1.Answer) *View {
+func NewView(env *Env, keys [][]byte, answers []*kvv1.Answer, source Source) *View {
 	v := &View{env: env, keys: slices.Clip(keys), entries: make([]*entry, 0, len(keys)), byKey: make(map[string]*entry, len(keys))}
+	v.source = source
 	v.addEntries(keys, answers)
 	if len(keys) > 0 {
 		v.clock = v.entries[0]
@@ -120,8 +121,6 @@ func (v *View) Run(p *Plan) protocol.Value {
 		return v.aborted
 	case p.Apply != nil:
 		return p.Apply(v)
-	case p.Ops == nil:
-		return p.Result
 	case p.readsTTL:
 		v.read(p.Ops[0].Key)
 	}

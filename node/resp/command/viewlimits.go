@@ -10,28 +10,19 @@ import (
 
 // This file bounds the memory and the time that the commands on a view take.
 
-// charges is a view's part in charging the values that its commands produce. A value that is overwritten
-// passes its charge on to the new one, unless a reply may still refer to it.
-type charges struct {
-	memory protocol.Memory // nil charges nothing
-	kept   int             // counts the replies with strings
-}
-
-// charge is what has been paid for the value of one key.
+// charge is what has been paid for the value of one key. A value that is overwritten passes its charge on to
+// the new one, unless a reply may still refer to it.
 type charge struct {
 	paid   int
-	paidAt int // charges.kept at that time
+	paidAt int // View.kept at that time
 }
-
-// ChargeTo makes the view charge what it produces. Releasing that is up to the caller.
-func (v *View) ChargeTo(memory protocol.Memory) { v.memory = memory }
 
 // Reserve reports whether there is memory for so many more bytes, and aborts the view if not.
 func (v *View) Reserve(bytes int) bool {
-	if v.memory == nil {
+	if v.source.Memory == nil {
 		return true
 	}
-	err := v.memory.Reserve(bytes)
+	err := v.source.Memory.Reserve(bytes)
 	if err != nil {
 		v.Abort(Failure(err))
 	}

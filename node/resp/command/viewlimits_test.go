@@ -24,7 +24,7 @@ func TestATransactionEndsWithItsContext(t *testing.T) {
 		})
 		ctx, cancel := context.WithTimeoutCause(t.Context(), 5*time.Second, errors.New("too slow"))
 		defer cancel()
-		v, start := NewView(testEnv, [][]byte{key}, []*kvv1.Answer{{}}), time.Now()
+		v, start := NewView(testEnv, [][]byte{key}, []*kvv1.Answer{{}}, Source{}), time.Now()
 		v.RunAll(ctx, slices.Repeat([]Plan{slow}, 3000))
 		if took := time.Since(start); took > 6*time.Second || !strings.Contains(string(v.Aborted().Text), "(too slow); nothing was written") {
 			t.Errorf("the transaction took %v and ended with %q", took, v.Aborted().Text)

@@ -96,10 +96,10 @@ func (v *View) replyIn(a *kvv1.Answer) (collection.Reply, error) {
 		return collection.Reply{}, wire.ErrorFromProto(a.Error)
 	}
 	reply, err := collection.DecodeReply(a.Value)
-	if err != nil || v.memory == nil {
+	if err != nil || v.source.Memory == nil {
 		return reply, err
 	}
-	return reply, v.memory.Reserve(itemBytes * countItems(reply))
+	return reply, v.source.Memory.Reserve(itemBytes * countItems(reply))
 }
 
 func countItems(reply collection.Reply) int {

@@ -20,8 +20,10 @@ var errStale = protocol.Errorf("TRYAGAIN a collection changed while it was read"
 
 var errCrowded = kverr.New(kverr.Overloaded, "too many scripts on this node are waiting for the same shards; nothing was written")
 
-// Source gives a view the elements of collections, and the keys that scripts have not declared.
+// Source gives a view its memory, the elements of collections, and the keys that scripts have not declared.
 type Source struct {
+	// Memory, if set, is charged with what the view produces. Releasing that is up to the caller.
+	Memory protocol.Memory
 	// Read runs linearizable reads with the caller's permissions, and charges their memory.
 	Read func([]*kvv1.Operation) []*kvv1.Answer
 	// Admits, if set, decides whether the current step of a shared view may use more keys.
@@ -40,9 +42,6 @@ type lazyReads struct {
 	postponed               [][]byte
 	undeclared, torn, stale bool
 }
-
-// ReadFrom must be called before the view runs a script or meets a collection.
-func (v *View) ReadFrom(s Source) { v.source = s }
 
 // WaitWith makes the view's reads run inside a function, or directly again if that is nil. The function aborts
 // the view by returning false instead. It gets no keys for a scan.

@@ -1,14 +1,18 @@
-// Package engine runs many Redis commands at one moment, so that they share their round trips and
-// log entries. ADR 0043 has the argument.
+// Package engine decides how the data commands of Redis clients run, and when they run again. It knows no sockets.
 //
-// A job is a series of commands of one connection. Jobs of one user that wait in the same queue form a
-// group. The group reads its keys, runs all commands in order on one view, and commits the changes as one
-// conditional transaction. If there are no changes, it reads the keys' versions again instead.
+// A [Session] divides a connection's pipeline into turns, whose operations go directly to the executor. Where
+// that would take many rounds, it forms a job, which is a series of commands. A single command that needs a view,
+// such as a script, is a job too. Jobs of one user that wait in the same queue form a group (ADR 0043).
 //
-// A group never has to explain a failure. It declines the commands that it cannot serve, and their
-// connection runs them in smaller jobs or one by one, which gives each its own error.
+// A group reads its keys, runs all commands in order on one view, and commits the changes as one conditional
+// transaction. If there are no changes, it confirms its reads instead. See group.attempt.
+//
+// Commands that share a view are declined if the group cannot serve them, and their session runs them in smaller
+// jobs or one by one. A single command in a group of one runs alone, and gets the error instead.
 //
 // # Invariants
+//
+// Package resp states RP1 to RP7. GC3 to GC6 concern only shared views.
 //
 //   - GC1 The commands that a job answers take effect in order, at one moment during the call.
 //   - GC2 A declined command has had no effect, neither on the keys nor on the reply of another command.

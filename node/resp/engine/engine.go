@@ -1,123 +1,130 @@
 package engine
 
 import (
+	"context"
+	"slices"
+	"sync"
+	"sync/atomic"
 	"time"
 
+	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
+	"github.com/ringfort/ringfort/api/wire"
+	"github.com/ringfort/ringfort/internal/clientmem"
 	"github.com/ringfort/ringfort/node/executor"
 	"github.com/ringfort/ringfort/node/resp/advisorylock"
 	"github.com/ringfort/ringfort/node/resp/command"
+	"github.com/ringfort/ringfort/node/resp/glob"
 	"github.com/ringfort/ringfort/node/resp/protocol"
+	"github.com/ringfort/ringfort/shardmap"
 )
 
-// groupTimeout is how long a group waits for a shard or a busy key. Commands that run by themselves wait
-// longer, because they keep no others waiting.
-const groupTimeout = time.Second
-
-// maxQueueTime is how long a job waits for its turn before it is declined.
-const maxQueueTime = 2 * groupTimeout
-
-// maxFamilyWait is how long a single command waits in the queue of a family. The clients of job queues do
-// not retry, so a late reply is better than a refusal.
-const maxFamilyWait = 3 * executor.Timeout
-
-// Committer forms and runs the groups of one node. It is safe for concurrent use.
-type Committer struct {
+// Engine holds what the sessions of a node share. It is safe for concurrent use.
+type Engine struct {
 	executor *executor.Executor
 	env      *command.Env
 	queues   queues
 	stalled  suspects // they have not answered, so their commands run by themselves
 	locked   suspects // they have long-lived locks, so their readers share no group
 	hot      hotKeys
-	locks    *advisorylock.Locks
+
+	Hits, Misses atomic.Int64 // the keys that reading commands have found and not found
 }
 
-// New returns a committer. It starts no goroutines.
-func New(e *executor.Executor, env *command.Env, locks *advisorylock.Locks) *Committer {
-	return &Committer{
-		executor: e, env: env, locks: locks,
-		queues: queues{byID: make(map[queueID]*queue)},
-	}
+// New returns an engine. It starts no goroutines.
+func New(e *executor.Executor, env *command.Env, locks *advisorylock.Locks) *Engine {
+	return &Engine{executor: e, env: env, queues: queues{locks: locks, byID: make(map[queueID]*queue)}}
 }
 
-// Run returns the results of the job's leading commands. The others are declined (GC2).
-func (j *Job) Run() []Result {
-	c, id := j.committer, j.queueID()
-	run := func(jobs []*Job) { c.run(jobs, id) }
-	if id == (queueID{}) {
-		run([]*Job{j})
-		return j.results
-	}
-	c.queues.serve(id, j, time.Now().Add(maxQueueTime), c.lockOf(id), run)
-	if j.displaced && len(j.results) == 0 {
-		j.exclusive = true
-		c.queues.serve(id, j, time.Now().Add(maxQueueTime), c.lockOf(id), run)
-	}
-	return j.results
+// Client is what a session needs of its connection.
+type Client struct {
+	Context       func() context.Context // of the current login
+	Env           *command.Env
+	RequestMemory *clientmem.Account // for the pipeline, and the replies that wait in it
+	ReplyMemory   *clientmem.Account // for the values and replies of the running commands
+	OrderBySlot   bool               // only the commands of one slot keep their order (RP2)
+	Watch         CloseWatch
+
+	// Locate returns the address of a leader for MOVED, or "" to forward instead. If it is nil, all is forwarded.
+	Locate func(shardmap.LeaderHint) string
+	// Scan serves KEYS in scripts.
+	Scan func(context.Context, glob.Pattern) ([]protocol.Value, error)
+	// Count is told of each command of the pipeline that has a Tag. Like Locate, it is called concurrently.
+	Count func(tag any, reply protocol.Value, began time.Time)
+
+	Write       func(protocol.Value) // gets the replies of the pipeline in order (RP1)
+	FlushIfSlow func()               // is called between rounds
+	Err         func() error         // stops the pipeline once replies cannot be sent
+	Discard     func(protocol.Value) // then gets the remaining results, which jobs may have committed
 }
 
-// lockOf returns the function with which a queue waits for the other nodes, or nil if it does not.
-func (c *Committer) lockOf(id queueID) func() (release func()) {
-	if id.family == "" {
+// CloseWatch notices that a client closes its connection between Begin and End, which may be nested (X6).
+type CloseWatch interface {
+	Begin()
+	End()
+	Closed() bool
+}
+
+// Session runs the commands of one connection. It is not safe for concurrent use.
+type Session struct {
+	*Engine
+	client Client
+
+	pipeline      []Command
+	pipelineOps   int
+	pipelineBytes int
+	jobLimits     jobLimits
+
+	redirecting executor.Mode                    // for commands that may get MOVED
+	addresses   sync.Map                         // from Client.Locate, by node ID
+	moved       map[shardmap.Slot]protocol.Value // the redirects that the client has not received yet
+}
+
+// NewSession returns a session with an empty pipeline.
+func (e *Engine) NewSession(client Client) *Session {
+	s := &Session{Engine: e, client: client}
+	if client.Locate != nil {
+		s.redirecting.Redirect = s.acceptLeader
+	}
+	return s
+}
+
+// do runs operations, and charges the values in their answers until the replies are written.
+func (s *Session) do(ops []*kvv1.Operation, mode executor.Mode) []*kvv1.Answer {
+	if len(ops) == 0 {
 		return nil
 	}
-	return func() func() { return c.locks.Acquire(id.user + "/" + id.family) }
+	mode.Memory = s.client.ReplyMemory
+	pops := slices.ContainsFunc(ops, executor.Pops)
+	if pops {
+		mode.Abandoned = s.client.Watch.Closed
+	}
+	if pops || len(s.pipeline) > 1 { // a pop may follow
+		s.client.Watch.Begin()
+		defer s.client.Watch.End()
+	}
+	return s.executor.Do(s.client.Context(), ops, mode)
 }
 
-// RunOne runs a command in the queue of its family or first key, since all but one of the commands on a busy
-// key would otherwise fail in every round. The job has that command, or is empty if it must not join a group.
-// Unless a group serves the command, RunOne calls alone. It returns false if it had no turn in time.
-func (j *Job) RunOne(keys [][]byte, alone func(deadline time.Time) protocol.Value) (protocol.Value, bool) {
-	c, began := j.committer, time.Now()
-	for j.exclusive = len(j.commands) == 0; len(j.results) == 0; j.exclusive = true {
-		if j.family == "" {
-			if j.family = c.hot.familyOf(keys); j.family != "" { // a group of the family may still serve it
-				j.exclusive = len(j.commands) == 0
-			}
-		}
-		id, wait := queueID{}, executor.Timeout
-		switch {
-		case j.family != "":
-			id, wait = j.queueID(), maxFamilyWait
-		case len(keys) == 0:
-			j.runAlone(alone, began)
-			continue
-		default:
-			id.key = string(keys[0])
-		}
-		served := time.Since(began) < wait && c.queues.serve(id, j, began.Add(wait), c.lockOf(id), func(jobs []*Job) {
-			if len(jobs) == 1 {
-				j.runAlone(alone, began)
-			} else {
-				c.run(jobs, id)
-			}
-		})
-		if !served {
-			return protocol.Null, false
-		}
+// forward is do for operations that are served wherever their leaders are.
+func (s *Session) forward(ops []*kvv1.Operation) []*kvv1.Answer { return s.do(ops, executor.Mode{}) }
+
+// Read reads keys concurrently, or returns the error reply.
+func (s *Session) Read(keys [][]byte, read func([]byte) *kvv1.Operation, mode executor.Mode) ([]*kvv1.Answer, protocol.Value) {
+	reads := make([]*kvv1.Operation, len(keys))
+	for i, key := range keys {
+		reads[i] = read(key)
 	}
-	return j.results[0].Reply, true
+	answers := s.do(reads, mode)
+	if moved := s.redirectFor(reads, answers); moved.IsError() {
+		return nil, moved
+	}
+	return answers, firstRefusal(answers...)
 }
 
-func (j *Job) runAlone(alone func(deadline time.Time) protocol.Value, began time.Time) {
-	if j.requeued = false; j.family != "" {
-		began = time.Now()
+// firstRefusal returns the error reply for the first answer that is one, or null.
+func firstRefusal(answers ...*kvv1.Answer) protocol.Value {
+	if i := slices.IndexFunc(answers, command.Refused); i >= 0 {
+		return command.Failure(wire.ErrorFromProto(answers[i].Error))
 	}
-	if reply := alone(began.Add(executor.Timeout)); !j.requeued {
-		j.results = []Result{{Reply: reply}}
-	}
-}
-
-// Committed tells the job that its command, running alone, has committed a view.
-func (j *Job) Committed(view *command.View) { j.committer.hot.note(view.CollectionKeys(), false) }
-
-// Lost tells the job that its command, running alone, has lost a race. If it returns true, the command must
-// return without any effect. Its reply is ignored, and RunOne calls it again in another turn.
-// Retrying at once could outlast the lock, and then lose every race.
-func (j *Job) Lost(view *command.View) (requeued bool) {
-	keys := view.CollectionKeys()
-	if j.committer.hot.note(keys, true); j.family == "" {
-		j.family = j.committer.hot.familyOf(keys)
-	}
-	j.requeued = j.family != "" || j.turn.hasEnded()
-	return j.requeued
+	return protocol.Null
 }

@@ -1,59 +1,245 @@
 package engine
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"time"
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
-	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/internal/clientmem"
 	"github.com/ringfort/ringfort/node/access"
 	"github.com/ringfort/ringfort/node/executor"
 	"github.com/ringfort/ringfort/node/kvserver"
 	"github.com/ringfort/ringfort/node/resp/command"
 	"github.com/ringfort/ringfort/node/resp/protocol"
-	"github.com/ringfort/ringfort/shardmap"
 )
 
-// maxRunTime is how long the commands of a group may compute. A slow script then runs by itself.
-const maxRunTime = 250 * time.Millisecond
+// groupTimeout is how long a group waits for a shard or a busy key. Commands that run alone wait longer,
+// because they keep no others waiting.
+const groupTimeout = time.Second
 
 var errReadInDoubt = protocol.Errorf("TRYAGAIN the command was run together with writes whose outcome is unknown")
 
-// group is the jobs that share a view.
+// group is the jobs that run on one view.
 type group struct {
-	*Committer
-	ctx    context.Context    // of one of the jobs
-	memory *clientmem.Account // for the view
-	jobs   []*Job             // those that have not been declined
-	turn   *turn
-	shared bool // several connections wait for it, and not only for moves (GC8)
+	*Engine
+	ctx         context.Context    // of one of the jobs
+	memory      *clientmem.Account // for the view
+	jobs        []*job             // those that have not been declined
+	alone       *job               // set if the group is a single command
+	manyClients bool               // several connections wait for it, and not only for moves (GC8)
+	queue       queueID
+	turn        *turn
+	deadline    time.Time // for running again after a lost race
 
-	keys    [][]byte       // distinct
-	answers []*kvv1.Answer // parallel to keys
-	uses    []use          // likewise
+	// The next view starts from these. Without answers, the keys have to be read.
+	keys     [][]byte         // distinct
+	answers  []*kvv1.Answer   // parallel to keys
+	uses     []use            // likewise, on a shared view
+	snapshot command.Answered // set if the answers are from one moment; has that moment's queries
+
+	// Only a command that runs alone needs these.
+	readMode    executor.Mode
+	hadSnapshot bool
+	lateReply   protocol.Value // for when the deadline has passed
 }
 
-// run gives each job its results, or declines it.
-func (c *Committer) run(jobs []*Job, id queueID) {
-	g := &group{Committer: c, jobs: slices.Clone(jobs), turn: jobs[0].turn, shared: len(jobs) > 1 && !jobs[0].onlyMoves}
-	g.declineIf(func(j *Job) bool { return c.stalled.hasAny(j.shards...) || j.forbidden() }) // either may have changed while it waited
-	if len(g.jobs) == 0 {
+// runGroup gives each job its results, or declines it.
+func runGroup(jobs []*job, id queueID, t *turn) {
+	first := jobs[0]
+	g := &group{Engine: first.session.Engine, jobs: slices.Clone(jobs), queue: id, turn: t}
+	if len(jobs) == 1 && first.single {
+		g.alone, g.ctx, g.memory = first, first.ctx, first.memory
+		g.readMode, g.lateReply = first.firstRead, errContention
+		g.deadline = first.began.Add(executor.Timeout)
+		if first.isHot() { // the wait for its family does not count
+			g.deadline = time.Now().Add(executor.Timeout)
+		}
+	} else {
+		g.declineIf(func(j *job) bool { return g.stalled.hasAny(j.shards...) || j.forbidden() }) // either may have changed while it waited
+		if len(g.jobs) == 0 {
+			return
+		}
+		g.ctx, g.deadline = g.jobs[0].ctx, time.Now().Add(groupTimeout)
+		g.manyClients = len(jobs) > 1 && !first.onlyMoves
+		g.memory = access.From(g.ctx).Usage.Memory(g.executor.Memory()).NewRequestAccount()
+		defer g.memory.Release()
+	}
+	for again := true; again && len(g.jobs) > 0; {
+		again = g.attempt()
+	}
+}
+
+// attempt runs the jobs on a new view, and reports whether they have to run again. A view may mix different
+// moments, so its replies stand only after a commit or a confirmation (RP4, RP5).
+func (g *group) attempt() (again bool) {
+	problem := g.load()
+	if problem.IsError() {
+		g.fail(problem)
+		return false
+	}
+	view := g.compute()
+	switch {
+	case g.alone != nil && len(view.Postponed()) > 0:
+		return g.awaitPostponed(view)
+	case view.Stale():
+		g.restart()
+		g.loseRace(view)
+		return true
+	}
+	txn := g.transactionOf(view)
+	if txn == nil {
+		return g.confirm(view)
+	}
+	if problem := command.CheckSize(txn); problem.IsError() {
+		g.fail(problem)
+		return g.confirm(view) // the size depends on what was read
+	}
+	return g.commit(view, txn)
+}
+
+// load reads the keys, unless the last attempt has left their answers.
+func (g *group) load() (problem protocol.Value) {
+	switch {
+	case g.alone != nil && !time.Now().Before(g.deadline):
+		return g.lateReply
+	case len(g.answers) > 0:
+	case g.alone == nil:
+		g.loadShared()
+	default:
+		g.memory.Release()
+		g.keys, g.readMode.Waiting = command.Distinct(g.alone.commands[0].Keys), g.waiting
+		g.answers, problem = g.alone.session.Read(g.keys, command.Load, g.readMode)
+		g.readMode.Redirect = nil
+	}
+	return problem
+}
+
+// compute runs the jobs on a new view. A command that runs alone may use any key, and its reply is not copied.
+func (g *group) compute() *command.View {
+	if g.alone == nil {
+		return g.computeShared()
+	}
+	s := g.alone.session
+	view := command.NewView(s.client.Env, g.keys, g.answers, command.Source{
+		Memory:   g.memory,
+		Read:     func(ops []*kvv1.Operation) []*kvv1.Answer { return s.do(ops, g.readMode) },
+		Answered: g.snapshot,
+		Scan:     s.client.Scan,
+	})
+	g.alone.results = []result{{reply: view.Run(&g.alone.commands[0].Plan)}}
+	if reason := view.Aborted(); reason.IsError() {
+		g.fail(reason)
+	}
+	return view
+}
+
+// awaitPostponed lets a script wait for its shard without holding an interpreter.
+func (g *group) awaitPostponed(view *command.View) (again bool) {
+	g.restart()
+	g.lateReply = view.Aborted()
+	_, problem := g.alone.session.Read(view.Postponed(), command.Probe, g.readMode)
+	if problem.IsError() {
+		g.fail(problem)
+	}
+	return !problem.IsError()
+}
+
+// transactionOf returns what must commit before the replies of a view stand, or nil if reads can confirm them.
+// Reads cannot repeat a write that had no effect, so they confirm one only if all keys are unchanged. Where
+// that is unlikely, it takes a transaction too. A view that has only read never does (RP7).
+func (g *group) transactionOf(view *command.View) *kvv1.Operation {
+	if view.Aborted().IsError() {
+		return nil
+	}
+	if txn := view.Commit(); txn != nil {
+		return txn
+	}
+	shared := g.alone == nil
+	keepsFindingKeys := view.Undeclared() && (shared || g.hadSnapshot)
+	hotAcrossSlots := shared && slices.ContainsFunc(g.jobs, (*job).isHot) && !command.OneSlot(g.keys)
+	if view.Torn() || keepsFindingKeys || hotAcrossSlots {
+		if _, onlyReads := view.Queries(); !onlyReads {
+			return view.Verify()
+		}
+	}
+	return nil
+}
+
+// commit runs the transaction of a view, and reports whether another writer came first.
+func (g *group) commit(view *command.View, txn *kvv1.Operation) (again bool) {
+	if g.manyClients && executor.Pops(txn) { // GC8: a job has read a collection, and one has deleted it
+		g.declineIf(func(j *job) bool { return !g.claim(j) })
+		return false
+	}
+	var answer *kvv1.Answer
+	g.turn.await(func() { answer = g.send(txn) })
+	switch {
+	case command.Conflict(answer):
+		g.restart(answer)
+		g.answers = command.LeafAnswers(txn.Txn, answer)
+		g.loseRace(view)
+		return true
+	case answer.Error.GetKind() == kvv1.ErrorKind_ERROR_KIND_OUTCOME_UNKNOWN:
+		g.reportDoubt(firstRefusal(answer))
+	case answer.Error != nil: // X4
+		g.fail(firstRefusal(answer))
+	default:
+		g.noteHeat(view, false)
+	}
+	return false
+}
+
+// send runs a transaction. Its second branch only saves a round trip, so it is left out if the values that it
+// reads have grown too large.
+func (g *group) send(txn *kvv1.Operation) *kvv1.Answer {
+	mode := executor.Mode{Memory: g.memory, Abandoned: g.abandoned}
+	if g.alone == nil {
+		mode.RetryTimeout = groupTimeout
+	}
+	answer := g.executor.Do(g.ctx, []*kvv1.Operation{txn}, mode)[0]
+	if answer.Error.GetKind() == kvv1.ErrorKind_ERROR_KIND_TXN_TOO_LARGE && len(txn.Txn.Otherwise) > 0 {
+		return g.send(command.WithoutOtherwise(txn.Txn))
+	}
+	return answer
+}
+
+// loseRace decides which jobs run again in this turn.
+func (g *group) loseRace(view *command.View) {
+	g.noteHeat(view, true)
+	if g.alone != nil {
+		// A hot command queues again. Retrying at once could outlast the lock, and then lose every race.
+		g.alone.family = cmp.Or(g.alone.family, g.hot.familyOf(view.CollectionKeys()))
+		g.declineIf(func(j *job) bool { return j.isHot() || g.turn.hasEnded() })
 		return
 	}
-	g.ctx = g.jobs[0].ctx
-	g.memory = access.From(g.ctx).Usage.Memory(c.executor.Memory()).NewRequestAccount()
-	defer g.memory.Release()
-	for deadline := time.Now().Add(groupTimeout); len(g.jobs) > 0 && g.attempt(); {
-		// A smaller job is more likely to win a race, except on a single busy key.
-		persist := (id.key != "" && c.hot.familyOf(g.keys) == "" || id.family != "") && time.Now().Before(deadline)
-		g.declineIf(func(j *Job) bool { return j.reads && !(persist && j.needsView) })
+	// A smaller job is more likely to win a race, except on a single busy key or in a family.
+	onBusyKey := g.queue.key != "" && g.hot.familyOf(g.keys) == ""
+	persist := (onBusyKey || g.queue.family != "") && time.Now().Before(g.deadline)
+	g.declineIf(func(j *job) bool { return j.reads && !(persist && j.needsView) })
+}
+
+// restart discards the last view. Only the answers that are kept for the next one remain charged.
+func (g *group) restart(kept ...*kvv1.Answer) {
+	g.answers, g.snapshot = nil, nil
+	g.memory.Release()
+	for _, a := range kept {
+		g.memory.Adjust(kvserver.ValueBytes(a))
 	}
 }
 
-func (g *group) declineIf(unfit func(*Job) bool) {
-	g.jobs = slices.DeleteFunc(g.jobs, func(j *Job) bool {
+// fail reports a problem to a command that runs alone. Others are declined, since it may not be theirs (GC2).
+func (g *group) fail(problem protocol.Value) {
+	if g.alone != nil {
+		g.alone.results = []result{{reply: problem}}
+		return
+	}
+	g.declineIf(func(*job) bool { return true })
+}
+
+func (g *group) declineIf(unfit func(*job) bool) {
+	g.jobs = slices.DeleteFunc(g.jobs, func(j *job) bool {
 		declined := unfit(j)
 		if declined {
 			j.decline()
@@ -62,122 +248,14 @@ func (g *group) declineIf(unfit func(*Job) bool) {
 	})
 }
 
-// attempt runs the jobs once, and reports whether another writer came first.
-func (g *group) attempt() (conflict bool) {
-	if len(g.answers) == 0 {
-		g.load()
-	}
-	g.declineIf((*Job).forbidden) // the shard checks only the credentials in g.ctx
-
-	g.declineIf(func(j *Job) bool { return j.onlyMoves && j.gone.Load() }) // X6
-	view := g.compute()
-	if view.Stale() {
-		g.noteHeat(view, true)
-		g.answers = nil
-		g.memory.Release()
-		return true
-	}
-	commit := view.Commit()
-	if commit == nil && (view.Torn() || view.Undeclared() || slices.ContainsFunc(g.jobs, (*Job).Hot) && !command.OneSlot(g.keys)) {
-		if _, onlyReads := view.Queries(); !onlyReads { // RP7
-			commit = view.Verify()
-		}
-	}
-	if commit == nil {
-		g.confirmReads(view)
-		return false
-	}
-	if g.shared && executor.Pops(commit) { // GC8: a job has read a collection, and one has deleted it
-		g.declineIf(func(j *Job) bool { return !g.claim(j) })
-		return false
-	}
-	var answer *kvv1.Answer
-	mode := executor.Mode{Memory: g.memory, RetryTimeout: groupTimeout, Abandoned: g.abandoned}
-	g.turn.await(func() { answer = g.executor.Do(g.ctx, []*kvv1.Operation{commit}, mode)[0] })
-	g.noteHeat(view, command.Conflict(answer))
-	switch {
-	case answer.Error.GetKind() == kvv1.ErrorKind_ERROR_KIND_OUTCOME_UNKNOWN:
-		g.reportDoubt(command.Failure(wire.ErrorFromProto(answer.Error)))
-	case command.Conflict(answer):
-		g.answers = command.LeafAnswers(commit.Txn, answer)
-		g.memory.Release() // only the new values remain
-		g.memory.Adjust(kvserver.ValueBytes(answer))
-		return true
-	case answer.Error != nil: // X4
-		g.declineIf(func(*Job) bool { return true })
-	}
-	return false
-}
-
 // abandoned reports whether all clients have closed their connections.
 func (g *group) abandoned() bool {
-	return !slices.ContainsFunc(g.jobs, func(j *Job) bool { return !j.gone.Load() })
-}
-
-// claim reports whether a job has the group to itself. If not, it will in its next turn.
-func (g *group) claim(j *Job) bool {
-	j.displaced = g.shared
-	return !g.shared
+	return !slices.ContainsFunc(g.jobs, func(j *job) bool { return !j.gone() })
 }
 
 func (g *group) noteHeat(view *command.View, conflict bool) {
-	if slices.ContainsFunc(g.jobs, func(j *Job) bool { return j.needsView }) {
-		g.hot.note(view.CollectionKeys(), conflict || len(g.jobs) > 1 && g.jobs[0].Hot()) // a backlog keeps them hot
-	}
-}
-
-// compute runs the jobs on a new view.
-func (g *group) compute() *command.View {
-	ctx, cancel := context.WithTimeout(g.ctx, maxRunTime)
-	defer cancel()
-	view := command.NewView(g.env, g.keys, g.answers)
-	view.ChargeTo(g.memory)
-	if g.executor.Map().Level() >= shardmap.NewVersionLevel && command.OneSlot(g.keys) {
-		view.SeparateSteps()
-	}
-	var running *Job
-	view.ReadFrom(command.Source{
-		Read:          g.read,
-		Admits:        func(keys [][]byte) bool { return g.admits(running, keys) },
-		AdmitsRemoval: func() bool { return g.claim(running) }, // GC8
-	})
-	g.prefetch(view)
-	g.declineIf(func(j *Job) bool {
-		running = j
-		return !view.Stale() && !j.runOn(ctx, view) && !view.Stale()
-	})
-	return view
-}
-
-// runOn reports whether the job has results. A hot job keeps those before the first command that cannot share
-// the commit, since only the view knows which strings its scripts write.
-func (j *Job) runOn(ctx context.Context, view *command.View) bool {
-	j.decline()
-	j.results = make([]Result, 0, len(j.commands))
-	if !j.Hot() {
-		return view.Try(ctx, func() { j.runSteps(view, j.commands) })
-	}
-	for one := range slices.Chunk(j.commands, 1) {
-		if !view.Try(ctx, func() { j.runSteps(view, one) }) {
-			break
-		}
-	}
-	return len(j.results) > 0
-}
-
-// runSteps aborts the view unless each command gets a result.
-func (j *Job) runSteps(view *command.View, commands []*Command) {
-	for _, c := range commands {
-		reply, found := view.Step(&c.Plan, c.Keys)
-		if view.Aborted().IsError() {
-			return
-		}
-		size := reply.Size()
-		if err := j.memory.Reserve(size); err != nil {
-			view.Abort(command.Failure(err))
-			return
-		}
-		j.results = append(j.results, Result{reply.Clone(), found, size}) // it must not keep the values of the view in memory
+	if slices.ContainsFunc(g.jobs, func(j *job) bool { return j.needsView }) {
+		g.hot.note(view.CollectionKeys(), conflict || len(g.jobs) > 1 && g.jobs[0].isHot()) // a backlog keeps them hot
 	}
 }
 
@@ -187,9 +265,9 @@ func (g *group) reportDoubt(unknown protocol.Value) {
 	for _, j := range g.jobs {
 		for i, c := range j.commands[:len(j.results)] {
 			if c.Writes {
-				j.results[i].Reply = unknown
-			} else if len(c.Keys) > 0 {
-				j.results[i].Reply = errReadInDoubt
+				j.results[i].reply = unknown
+			} else {
+				j.results[i].reply = errReadInDoubt
 			}
 		}
 	}

@@ -5,7 +5,7 @@ import (
 	"cmp"
 	"context"
 	"slices"
-	"sync/atomic"
+	"time"
 
 	"github.com/ringfort/ringfort/internal/clientmem"
 	"github.com/ringfort/ringfort/internal/txnsize"
@@ -25,32 +25,19 @@ const (
 	maxFamilyCommands = 64
 )
 
-// Command is a compiled request. It may run several times, and on another connection's goroutine.
-type Command struct {
-	Plan   command.Plan
-	Keys   [][]byte // none if the plan has only a result
-	Writes bool     // it may change its keys
-	Bytes  int      // of the request
-	// Combinable marks a transaction that needs no view when it runs by itself.
-	Combinable bool
-
-	family string // as of the last Add
+// result is the outcome of a command.
+type result struct {
+	reply protocol.Value
+	found int // how many of its keys existed before it
+	bytes int // charged to the job's memory for the reply
 }
 
-// Result is the outcome of a command.
-type Result struct {
-	Reply protocol.Value
-	Found int // how many of its keys existed before it
-	Bytes int // charged to the job's memory for the reply
-}
-
-// Job is a series of commands of one connection. It is run once.
-type Job struct {
-	committer *Committer
-	ctx       context.Context
-	memory    *clientmem.Account
-	gone      *atomic.Bool
-	shardMap  *shardmap.Map
+// job is a series of commands of one session.
+type job struct {
+	session  *Session
+	ctx      context.Context
+	memory   *clientmem.Account // for the replies
+	shardMap *shardmap.Map
 
 	commands []*Command
 	size
@@ -58,19 +45,22 @@ type Job struct {
 	scope     scope  // of the last command
 	mixed     bool   // its commands have different scopes, so it must not write
 	family    string // see hotKeys
-	firstKey  []byte
 	manyKeys  bool
 	writes    bool
 	reads     bool // it depends on stored keys, so it can lose a race
 	needsView bool // it would have to win that race even without a group
 	onlyMoves bool // see GC8
 	exclusive bool // it takes a turn, but joins no group
-	displaced bool // it needs a group to itself
-	requeued  bool // see Lost
 
-	turn    *turn       // the last in which it was the first of its group
-	wake    chan []*Job // capacity 1: the group that it is to run, or nil when another job has run or declined it
-	results []Result
+	rounds, syncs int // what its commands would cost in turns
+
+	// A single command has no other way to run, so it runs alone in a group of one.
+	single    bool
+	began     time.Time
+	firstRead executor.Mode // of each turn in which it runs alone
+
+	wake    chan []*job // capacity 1: the group that it is to run, or nil when another job has run or declined it
+	results []result
 }
 
 // scope is what a command depends on. Only commands with the same scope commit together, so that none waits for,
@@ -85,16 +75,17 @@ func scopeOf(c *Command, shards ShardSet) scope {
 	return scope{shards: shards.Key()}
 }
 
-// NewJob returns an empty job for an authenticated caller. Its replies will be charged to memory, which
-// the caller releases. It sets gone when its client has closed the connection.
-func (c *Committer) NewJob(ctx context.Context, memory *clientmem.Account, gone *atomic.Bool) *Job {
-	return &Job{committer: c, ctx: ctx, memory: memory, gone: gone, shardMap: c.executor.Map()}
+func (s *Session) newJob(memory *clientmem.Account) *job {
+	return &job{session: s, ctx: s.client.Context(), memory: memory, shardMap: s.executor.Map()}
 }
 
-// Add appends a command. It returns false if the command does not fit the job or must run by itself.
-func (j *Job) Add(c *Command) bool {
-	if c.Plan.Apply != nil && !c.Combinable {
-		c.family = j.committer.hot.familyOf(c.Keys)
+// add appends a command. It returns false if the command does not fit the job or must run by itself.
+func (j *job) add(c *Command) bool {
+	if len(c.Keys) == 0 { // a finished command can be left out
+		return !c.needsView()
+	}
+	if c.needsView() && !c.Transaction.combinable() {
+		c.family = j.session.hot.familyOf(c.Keys)
 	}
 	need := c.Plan.Need()
 	more := size{parts: len(c.Keys), bytes: c.Bytes, shards: ShardsOf(j.shardMap, c.Keys)}
@@ -106,69 +97,66 @@ func (j *Job) Add(c *Command) bool {
 	}
 	scope := scopeOf(c, more.shards)
 	mixed := j.mixed || len(j.commands) > 0 && scope != j.scope
-	if mixed && (j.writes || c.Writes) || slices.ContainsFunc(c.Plan.Ops, executor.Pops) {
+	writesAcrossScopes := mixed && (j.writes || c.Writes)  // GC6
+	pops := slices.ContainsFunc(c.Plan.Ops, executor.Pops) // GC8
+	if writesAcrossScopes || pops {
 		return false
 	}
-	shape := j.written.with(c)
-	if !shape.canCommit(j.shardMap) || !j.permits(c) || j.committer.stalled.hasAny(more.shards...) || !j.grow(more, j.shardMap) {
+	shape, total := j.written.with(c), j.plus(more)
+	if !shape.canCommit(j.shardMap) || !total.fits(j.shardMap) || !j.permits(c) || j.session.stalled.hasAny(more.shards...) {
 		return false
 	}
-	for _, key := range c.Keys {
-		if j.firstKey == nil {
-			j.firstKey = key
+	if len(j.commands) == 0 || !c.batchesWith(j.commands[len(j.commands)-1]) {
+		j.rounds++
+		if c.Writes {
+			j.syncs++
 		}
-		j.manyKeys = j.manyKeys || !bytes.Equal(key, j.firstKey)
 	}
-	j.scope, j.mixed = scope, mixed
+	j.size, j.scope, j.mixed = total, scope, mixed
 	j.family = cmp.Or(j.family, c.family)
 	j.written.add(shape, c)
 	j.onlyMoves = c.Plan.Moves() && (j.onlyMoves || len(j.commands) == 0)
 	j.commands = append(j.commands, c)
+	j.manyKeys = j.manyKeys || slices.ContainsFunc(c.Keys, func(key []byte) bool { return !bytes.Equal(key, j.firstKey()) })
 	j.writes = j.writes || c.Writes
 	j.reads = j.reads || need != command.NeedsNothing
-	j.needsView = j.needsView || c.Plan.Apply != nil
+	j.needsView = j.needsView || c.needsView()
 	return true
 }
 
-// Hot reports whether the job has scripts on hot collections. It may then be served in part.
-func (j *Job) Hot() bool { return j.family != "" }
+// isHot reports whether the job has scripts on hot collections. It may then be served in part.
+func (j *job) isHot() bool { return j.family != "" }
 
-// Shards returns how many shards the job uses.
-func (j *Job) Shards() int { return len(j.shards) }
+func (j *job) firstKey() []byte { return j.commands[0].Keys[0] }
 
-func (j *Job) permits(c *Command) bool {
-	return len(c.Keys) == 0 || j.committer.executor.Permits(j.ctx, c.Keys, c.Writes)
-}
+func (j *job) gone() bool { return j.session.client.Watch.Closed() }
 
-func (j *Job) forbidden() bool {
+func (j *job) permits(c *Command) bool { return j.session.executor.Permits(j.ctx, c.Keys, c.Writes) }
+
+func (j *job) forbidden() bool {
 	return slices.ContainsFunc(j.commands, func(c *Command) bool { return !j.permits(c) })
 }
 
-func (j *Job) user() string { return access.From(j.ctx).Name() }
-
-func (j *Job) shardOf(key []byte) shardmap.ShardID {
-	record, _ := j.shardMap.Lookup(shardmap.SlotOf(key))
-	return record.Shard
-}
+func (j *job) user() string { return access.From(j.ctx).Name() }
 
 // canJoin reports whether the job may be in the group of another one (GC3, GC6, GC8).
-func (j *Job) canJoin(first *Job) bool {
+func (j *job) canJoin(first *job) bool {
 	sameShards := j.mixed == first.mixed && slices.Equal(j.shards, first.shards)
 	return !j.exclusive && !first.exclusive && j.user() == first.user() && sameShards && j.onlyMoves == first.onlyMoves
 }
 
 // queueID brings together the jobs that would conflict if they ran separately, and the reads of the same shards.
 // It is zero for any other job, which should not have to wait for the locks and leases on unrelated keys.
-func (j *Job) queueID() queueID {
+func (j *job) queueID() queueID {
 	switch {
 	case j.family != "":
 		return queueID{user: j.user(), family: j.family}
-	case !j.writes && j.committer.locked.hasAny(j.shards...):
+	case !j.writes && j.session.locked.hasAny(j.shards...):
 		return queueID{}
 	case !j.writes:
 		return queueID{user: j.user(), readOnly: true, shards: j.shards.Key()}
 	case !j.manyKeys && j.needsView: // other commands must not wait for the scripts of all users
-		return queueID{key: string(j.firstKey)}
+		return queueID{key: string(j.firstKey())}
 	case !j.written.manySlots:
 		return queueID{user: j.user(), oneSlot: true, slot: j.written.slot}
 	}
@@ -176,12 +164,12 @@ func (j *Job) queueID() queueID {
 }
 
 // decline discards the results.
-func (j *Job) decline() { j.declineFrom(0) }
+func (j *job) decline() { j.declineFrom(0) }
 
 // declineFrom discards the results from that of one command on.
-func (j *Job) declineFrom(first int) {
+func (j *job) declineFrom(first int) {
 	for _, r := range j.results[first:] {
-		j.memory.Adjust(-r.Bytes)
+		j.memory.Adjust(-r.bytes)
 	}
 	j.results = slices.Delete(j.results, first, len(j.results))
 }
@@ -192,15 +180,11 @@ type size struct {
 	shards       ShardSet
 }
 
-// grow adds to the size, unless that exceeds a limit.
-func (s *size) grow(more size, m *shardmap.Map) bool {
-	sum := size{s.parts + more.parts, s.bytes + more.bytes, s.shards.with(more.shards...)}
-	if sum.parts > maxParts || sum.bytes > maxBytes || sum.parts > txnsize.SmallParts && m.Level() < shardmap.LargeTxnLevel {
-		return false
-	}
-	if len(sum.shards) > maxShards {
-		return false
-	}
-	*s = sum
-	return true
+func (s size) plus(more size) size {
+	return size{s.parts + more.parts, s.bytes + more.bytes, s.shards.with(more.shards...)}
+}
+
+func (s size) fits(m *shardmap.Map) bool {
+	supported := s.parts <= txnsize.SmallParts || m.Level() >= shardmap.LargeTxnLevel
+	return supported && s.parts <= maxParts && s.bytes <= maxBytes && len(s.shards) <= maxShards
 }

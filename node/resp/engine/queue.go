@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/ringfort/ringfort/node/resp/advisorylock"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -37,19 +38,24 @@ type queueID struct {
 
 // queue exists only while a group of it runs. A connection has at most one job in it for each shard.
 type queue struct {
-	waiting []*Job
+	waiting []*job
 	running int
 	turns   atomic.Int64 // only for a key
 }
 
 type queues struct {
-	mu   sync.Mutex
-	byID map[queueID]*queue
+	locks *advisorylock.Locks // with which the queue of a family waits for the other nodes
+	mu    sync.Mutex
+	byID  map[queueID]*queue
 }
 
 // serve returns when a job has had its turn, or false if that has not begun by the deadline. If the job is
-// the first of its group, serve calls run, under the lock if there is one. No job waits for a group to fill.
-func (qs *queues) serve(id queueID, j *Job, deadline time.Time, lock func() (release func()), run func([]*Job)) bool {
+// the first of its group, serve runs the group. No job waits for a group to fill.
+func (qs *queues) serve(id queueID, j *job, deadline time.Time) bool {
+	if id == (queueID{}) {
+		runGroup([]*job{j}, id, nil)
+		return true
+	}
 	q, group := qs.enter(id, j)
 	if group == nil {
 		timer := time.NewTimer(time.Until(deadline))
@@ -67,27 +73,27 @@ func (qs *queues) serve(id queueID, j *Job, deadline time.Time, lock func() (rel
 		return true
 	}
 	began, release := time.Now(), func() {}
-	if lock != nil {
-		release = lock()
+	if id.family != "" {
+		release = qs.locks.Acquire(id.user + "/" + id.family)
 		group = qs.regroup(q, group)
 	}
-	j.turn = &turn{passOn: func() {
+	t := &turn{passOn: func() {
 		release()
 		qs.leave(id, q)
 	}}
-	run(group)
+	runGroup(group, id, t)
 	for _, member := range group[1:] {
 		member.wake <- nil
 	}
-	if id.key != "" && !j.turn.hasEnded() && q.turns.Add(1)%turnsBeforePause == 0 {
+	if id.key != "" && !t.hasEnded() && q.turns.Add(1)%turnsBeforePause == 0 {
 		time.Sleep(min(max(2*time.Since(began), time.Millisecond), maxPause))
 	}
-	j.turn.end()
+	t.end()
 	return true
 }
 
 // enter returns no group if the job has to wait.
-func (qs *queues) enter(id queueID, j *Job) (*queue, []*Job) {
+func (qs *queues) enter(id queueID, j *job) (*queue, []*job) {
 	qs.mu.Lock()
 	defer qs.mu.Unlock()
 	q := qs.byID[id]
@@ -97,15 +103,15 @@ func (qs *queues) enter(id queueID, j *Job) (*queue, []*Job) {
 	}
 	if q.running == 0 || id.readOnly && q.running < concurrentReads {
 		q.running++
-		return q, []*Job{j}
+		return q, []*job{j}
 	}
-	j.wake = make(chan []*Job, 1)
+	j.wake = make(chan []*job, 1)
 	q.waiting = append(q.waiting, j)
 	return q, nil
 }
 
 // regroup adds the jobs that have arrived since a group was formed.
-func (qs *queues) regroup(q *queue, group []*Job) []*Job {
+func (qs *queues) regroup(q *queue, group []*job) []*job {
 	qs.mu.Lock()
 	defer qs.mu.Unlock()
 	q.waiting = slices.Concat(group, q.waiting)
@@ -114,7 +120,7 @@ func (qs *queues) regroup(q *queue, group []*Job) []*Job {
 }
 
 // withdraw returns false if the job is already part of a group.
-func (qs *queues) withdraw(q *queue, j *Job) bool {
+func (qs *queues) withdraw(q *queue, j *job) bool {
 	qs.mu.Lock()
 	defer qs.mu.Unlock()
 	i := slices.Index(q.waiting, j)
@@ -141,11 +147,11 @@ func (qs *queues) leave(id queueID, q *queue) {
 
 // takeGroup removes the oldest job and those that can join it. It also returns the jobs that stay because
 // a key would be written twice.
-func (q *queue) takeGroup() (group, overlapping []*Job) {
+func (q *queue) takeGroup() (group, overlapping []*job) {
 	first := q.waiting[0]
-	total := first.size
+	var total size
 	var written writeSet
-	q.waiting = slices.DeleteFunc(q.waiting, func(j *Job) bool {
+	q.waiting = slices.DeleteFunc(q.waiting, func(j *job) bool {
 		if j != first && !j.canJoin(first) {
 			return false
 		}
@@ -156,19 +162,19 @@ func (q *queue) takeGroup() (group, overlapping []*Job) {
 		case !shape.canCommit(j.shardMap):
 			overlapping = append(overlapping, j)
 			return false
-		case !total.grow(j.size, j.shardMap):
+		case !total.plus(j.size).fits(j.shardMap):
 			return false
 		}
 		written.add(shape, j.commands...)
-		group = append(group, j)
+		group, total = append(group, j), total.plus(j.size)
 		return true
 	})
 	return group, overlapping
 }
 
 // decline ends the wait of some jobs, which are in the order of the queue.
-func (q *queue) decline(jobs []*Job) {
-	q.waiting = slices.DeleteFunc(q.waiting, func(j *Job) bool {
+func (q *queue) decline(jobs []*job) {
+	q.waiting = slices.DeleteFunc(q.waiting, func(j *job) bool {
 		if len(jobs) == 0 || j != jobs[0] {
 			return false
 		}

@@ -17,10 +17,14 @@ type ShardSet []shardmap.ShardID
 // ShardsOf returns the shards of some keys.
 func ShardsOf(m *shardmap.Map, keys [][]byte) (set ShardSet) {
 	for _, key := range keys {
-		record, _ := m.Lookup(shardmap.SlotOf(key))
-		set = set.with(record.Shard)
+		set = set.with(shardOf(m, key))
 	}
 	return set
+}
+
+func shardOf(m *shardmap.Map, key []byte) shardmap.ShardID {
+	record, _ := m.Lookup(shardmap.SlotOf(key))
+	return record.Shard
 }
 
 func (s ShardSet) with(shards ...shardmap.ShardID) ShardSet {

@@ -13,22 +13,28 @@ import (
 	"github.com/ringfort/ringfort/shardmap"
 )
 
+// This file has the steps of a group whose commands share a view.
+
+// maxRunTime is how long the commands of a group may compute. A slow script then runs by itself.
+const maxRunTime = 250 * time.Millisecond
+
 // notRead stands for a key that is only overwritten. No command uses its time, which merely spares the view
 // an estimate. It is never modified.
 var notRead = &kvv1.Answer{ShardTimeUs: 1}
 
-// load reads what the jobs need, and declines those that use a shard which has refused a read.
-func (g *group) load() {
+// loadShared reads what the jobs need, and declines those that use a shard which has refused a read.
+func (g *group) loadShared() {
 	var (
-		uses, shardOf = g.listUses(), g.jobs[0].shardOf
-		ops           = make([]*kvv1.Operation, 0, len(uses))
-		positions     = make([]int, 0, len(uses))
-		shard         shardmap.Record
+		uses, m   = g.listUses(), g.jobs[0].shardMap
+		ops       = make([]*kvv1.Operation, 0, len(uses))
+		positions = make([]int, 0, len(uses))
+		shard     shardmap.Record
 	)
 	g.uses, g.keys = uses, make([][]byte, len(uses))
 	for i, u := range uses {
-		if g.keys[i] = u.key; !shard.Arc.Contains(u.slot) { // GC4
-			shard, _ = g.jobs[0].shardMap.Lookup(u.slot)
+		g.keys[i] = u.key
+		if !shard.Arc.Contains(u.slot) { // GC4
+			shard, _ = m.Lookup(u.slot)
 			u.need = max(u.need, command.NeedsMetadata)
 		}
 		if u.need != command.NeedsNothing {
@@ -39,27 +45,90 @@ func (g *group) load() {
 	}
 	g.answers = slices.Repeat([]*kvv1.Answer{notRead}, len(g.keys))
 	failed := make(map[shardmap.ShardID]bool)
-	for i, a := range g.read(ops) {
-		if g.answers[positions[i]] = a; a.Error != nil {
-			failed[shardOf(ops[i].Key)] = true
+	for i, a := range g.readShared(ops) {
+		g.answers[positions[i]] = a
+		if a.Error != nil {
+			failed[shardOf(m, ops[i].Key)] = true
 		}
 	}
 	if len(failed) > 0 {
-		g.declineIf(func(j *Job) bool { return j.firstWith(func(key []byte) bool { return failed[shardOf(key)] }) >= 0 })
+		g.declineIf(func(j *job) bool { return j.firstWith(func(key []byte) bool { return failed[shardOf(m, key)] }) >= 0 })
 	}
+}
+
+// computeShared runs the jobs on a new view.
+func (g *group) computeShared() *command.View {
+	g.declineIf((*job).forbidden)                                     // the shard checks only the credentials in g.ctx
+	g.declineIf(func(j *job) bool { return j.onlyMoves && j.gone() }) // X6
+	ctx, cancel := context.WithTimeout(g.ctx, maxRunTime)
+	defer cancel()
+	var running *job
+	view := command.NewView(g.env, g.keys, g.answers, command.Source{
+		Memory:        g.memory,
+		Read:          g.readShared,
+		Admits:        func(keys [][]byte) bool { return g.admits(running, keys) },
+		AdmitsRemoval: func() bool { return g.claim(running) }, // GC8
+	})
+	if g.executor.Map().Level() >= shardmap.NewVersionLevel && command.OneSlot(g.keys) {
+		view.SeparateSteps()
+	}
+	g.prefetch(view)
+	g.declineIf(func(j *job) bool {
+		running = j
+		return !view.Stale() && !j.runOn(ctx, view) && !view.Stale()
+	})
+	return view
+}
+
+// runOn reports whether the job has results. A hot job keeps those before the first command that cannot share
+// the commit, since only the view knows which strings its scripts write.
+func (j *job) runOn(ctx context.Context, view *command.View) bool {
+	j.decline()
+	j.results = make([]result, 0, len(j.commands))
+	if !j.isHot() {
+		return view.Try(ctx, func() { j.runSteps(view, j.commands) })
+	}
+	for one := range slices.Chunk(j.commands, 1) {
+		if !view.Try(ctx, func() { j.runSteps(view, one) }) {
+			break
+		}
+	}
+	return len(j.results) > 0
+}
+
+// runSteps aborts the view unless each command gets a result.
+func (j *job) runSteps(view *command.View, commands []*Command) {
+	for _, c := range commands {
+		reply, found := view.Step(&c.Plan, c.Keys)
+		if view.Aborted().IsError() {
+			return
+		}
+		size := reply.Size()
+		if err := j.memory.Reserve(size); err != nil {
+			view.Abort(command.Failure(err))
+			return
+		}
+		j.results = append(j.results, result{reply.Clone(), found, size}) // it must not keep the values of the view in memory
+	}
+}
+
+// claim reports whether a job has the group to itself. If not, it will in its next turn.
+func (g *group) claim(j *job) bool {
+	j.exclusive = j.exclusive || g.manyClients
+	return !g.manyClients
 }
 
 // admits reports whether a script of a job may use keys that it has not declared (GC3). If the view has one
 // already, it must have its value.
-func (g *group) admits(j *Job, keys [][]byte) bool {
+func (g *group) admits(j *job, keys [][]byte) bool {
 	for _, key := range keys {
 		i, found := slices.BinarySearchFunc(g.uses, shardmap.SlotOf(key), func(u use, slot shardmap.Slot) int {
 			return cmp.Or(cmp.Compare(u.slot, slot), bytes.Compare(u.key, key))
 		})
-		if found && (g.uses[i].need != command.NeedsValue || g.answers[i].Error != nil) || g.stalled.hasAny(j.shardOf(key)) {
+		if found && (g.uses[i].need != command.NeedsValue || g.answers[i].Error != nil) || g.stalled.hasAny(shardOf(j.shardMap, key)) {
 			return false
 		}
-		inScope := slices.Contains(j.shards, j.shardOf(key)) || j.scope.family != "" && g.claim(j) // GC6
+		inScope := slices.Contains(j.shards, shardOf(j.shardMap, key)) || j.scope.family != "" && g.claim(j) // GC6
 		if !inScope {
 			return false
 		}
@@ -110,8 +179,8 @@ func (g *group) listUses() []use {
 	return slices.CompactFunc(all, func(a, b use) bool { return bytes.Equal(a.key, b.key) })
 }
 
-// read notes the shards for which it has waited in vain.
-func (g *group) read(ops []*kvv1.Operation) []*kvv1.Answer {
+// readShared notes the shards for which it has waited in vain.
+func (g *group) readShared(ops []*kvv1.Operation) []*kvv1.Answer {
 	ctx, cancel := context.WithTimeout(g.ctx, groupTimeout)
 	defer cancel()
 	began := time.Now()
@@ -120,50 +189,16 @@ func (g *group) read(ops []*kvv1.Operation) []*kvv1.Answer {
 		for i, a := range answers {
 			switch {
 			case a.Error.GetKind() == kvv1.ErrorKind_ERROR_KIND_OVERLOADED:
-				g.locked.add(g.jobs[0].shardOf(ops[i].Key))
+				g.locked.add(shardOf(g.jobs[0].shardMap, ops[i].Key))
 			case a.Error != nil:
-				g.stalled.add(g.jobs[0].shardOf(ops[i].Key))
+				g.stalled.add(shardOf(g.jobs[0].shardMap, ops[i].Key))
 			}
 		}
 	}
 	return answers
 }
 
-// confirmReads takes the place of the commit if nothing was written. Keys that are unchanged in a second
-// round all had their values between the rounds. A job keeps its results up to the first other key.
-func (g *group) confirmReads(view *command.View) {
-	g.declineIf(func(*Job) bool { return view.Torn() })
-	if len(g.jobs) == 0 {
-		return
-	}
-	keys, answers := view.Loaded()
-	var (
-		probes = make([]*kvv1.Operation, 0, len(keys))
-		first  = make([]*kvv1.Answer, 0, len(keys))
-	)
-	for i, a := range answers {
-		if a != notRead && a.Error == nil { // no remaining job depends on the others
-			probes, first = append(probes, command.Probe(keys[i])), append(first, a)
-		}
-	}
-	if command.OneState(probes, first) {
-		return
-	}
-	changed := make(map[string]bool)
-	for i, again := range g.read(probes) {
-		if !command.SameState(first[i], again) {
-			changed[string(probes[i].Key)] = true
-		}
-	}
-	g.declineIf(func(*Job) bool { return view.Undeclared() && len(changed) > 0 }) // any script may have used them
-	for _, j := range g.jobs {
-		if i := j.firstWith(func(key []byte) bool { return changed[string(key)] }); i >= 0 {
-			j.declineFrom(min(i, len(j.results)))
-		}
-	}
-}
-
 // firstWith returns the position of the first command that has such a key, or -1.
-func (j *Job) firstWith(matches func(key []byte) bool) int {
+func (j *job) firstWith(matches func(key []byte) bool) int {
 	return slices.IndexFunc(j.commands, func(c *Command) bool { return slices.ContainsFunc(c.Keys, matches) })
 }

@@ -27,25 +27,21 @@ func (t *turn) await(work func()) {
 	work()
 }
 
-// Await does some work for a command that runs alone, and ends its turn if that takes long.
-func (j *Job) Await(work func()) { j.turn.await(work) }
-
-// Waiting is the executor.WaitFunc for the reads of a command that runs alone. Its turn ends when a shard keeps
+// waiting is the executor.WaitFunc for the reads of a command that runs alone. Its turn ends when a shard keeps
 // it waiting, and at once if that shard has just kept another read waiting.
-func (j *Job) Waiting(shard shardmap.ShardID) (done func(served bool)) {
-	t, stalled := j.turn, &j.committer.stalled
-	suspected := stalled.hasAny(shard)
+func (g *group) waiting(shard shardmap.ShardID) (done func(served bool)) {
+	suspected := g.stalled.hasAny(shard)
 	if suspected {
-		t.end()
+		g.turn.end()
 	}
 	timer := time.AfterFunc(groupTimeout, func() {
-		stalled.add(shard)
-		t.end()
+		g.stalled.add(shard)
+		g.turn.end()
 	})
 	return func(served bool) {
 		late := !timer.Stop()
 		if served && (suspected || late) {
-			stalled.remove(shard)
+			g.stalled.remove(shard)
 		}
 	}
 }
