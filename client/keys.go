@@ -36,7 +36,7 @@ func Key(key string) Keys {
 // "{user17}" or "cart/{user17}/", all these keys are in one slot and only one shard is
 // queried. An empty prefix selects every key.
 func Prefix(p string) Keys {
-	k := Keys{from: p, to: prefixEnd(p)}
+	k := Keys{from: p, to: database.PrefixEnd(p)}
 	k.slot, k.one = tagSlot(p)
 	return k
 }
@@ -122,17 +122,6 @@ func (k Keys) InSlots(arc shardmap.Arc) Keys {
 // Bounds returns the half-open interval [from, to) that contains the selected keys. An
 // empty to means that there is no upper bound.
 func (k Keys) Bounds() (from, to string) { return k.from, k.to }
-
-// prefixEnd is the first key behind all that begin with p; empty when there is
-// none.
-func prefixEnd(p string) string {
-	for n := len(p); n > 0; n-- {
-		if last := p[n-1]; last < 0xff {
-			return p[:n-1] + string([]byte{last + 1})
-		}
-	}
-	return ""
-}
 
 // tagSlot is the slot of every key that begins with p, if p decides it.
 func tagSlot(p string) (shardmap.Slot, bool) {

@@ -11,7 +11,7 @@ func TestPrefixEnd(t *testing.T) {
 		"a": "b", "ab": "ac", "": "", "\xff": "", "\xff\xff": "", "a\xff": "b", "a\xff\xff": "b",
 		"a\xfe": "a\xff", "\xfd\xfe\xff": "\xfd\xff", "a\x00": "a\x01", "é": "\xc3\xaa",
 	} {
-		if got := prefixEnd(p); got != want {
+		if got := Prefix(p).to; got != want {
 			t.Errorf("%q: %q, want %q", p, got, want)
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
+	"github.com/ringfort/ringfort/internal/database"
 )
 
 // Entry is one result of [Client.List]: a key, or a prefix that stands for the keys below it.
@@ -70,7 +71,7 @@ func (h hierarchy) following(keys Keys, start string, reverse bool) Keys {
 	}
 	// A child sorts before the keys below it, so it is still to come if start is one of those.
 	if child, ok := h.child(start); ok && child != start {
-		if start = prefixEnd(child); start == "" {
+		if start = database.PrefixEnd(child); start == "" {
 			return keys
 		}
 	}
@@ -83,7 +84,7 @@ func (h hierarchy) pastChild(keys Keys, last []byte, reverse bool) Keys {
 		return keys
 	}
 	if child, ok := h.child(string(last)); ok {
-		end := prefixEnd(child)
+		end := database.PrefixEnd(child)
 		keys.from = max(keys.from, end)
 		keys.nothing = keys.nothing || end == "" || keys.to != "" && keys.from >= keys.to
 	}

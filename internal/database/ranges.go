@@ -1,18 +1,25 @@
 package database
 
+import "slices"
+
 // Range is the keys in [From, To). An empty To is no bound.
 type Range struct{ From, To string }
 
 // Gap has the stored keys of databases 1 to 15. Those of database 0 lie on both sides of it.
-var Gap = Range{From: endOf(prefixes[0]), To: endOf(Marker)}
+var Gap = Range{From: PrefixEnd(prefixes[0]), To: PrefixEnd(Marker)}
 
 // InGap reports whether a stored key is in Gap.
 func InGap(stored []byte) bool { return Marked(stored) && string(stored) >= Gap.From }
 
-// endOf returns the first key after all that begin with a printable prefix.
-func endOf(prefix string) string {
-	last := len(prefix) - 1
-	return prefix[:last] + string(rune(prefix[last]+1))
+// PrefixEnd returns the first key after all that begin with a prefix, or the zero value if there is none.
+func PrefixEnd[K string | []byte](prefix K) (end K) {
+	for i := len(prefix) - 1; i >= 0; i-- {
+		if prefix[i] != 0xff {
+			kept := slices.Clip([]byte(prefix[:i])) // so that append copies it
+			return K(append(kept, prefix[i]+1))
+		}
+	}
+	return end
 }
 
 // End returns the upper bound of the database's stored keys, which is empty if there is none.
@@ -20,7 +27,7 @@ func (n Number) End() string {
 	if n == 0 || n == All {
 		return ""
 	}
-	return endOf(prefixes[n])
+	return PrefixEnd(prefixes[n])
 }
 
 // Bound returns the stored form of a lower bound. Unlike a key, that may be empty.

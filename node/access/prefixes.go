@@ -3,6 +3,8 @@ package access
 import (
 	"slices"
 	"strings"
+
+	"github.com/ringfort/ringfort/internal/database"
 )
 
 // prefixes are in order, and none begins with another one. So the only one that a key can begin
@@ -43,16 +45,6 @@ func (ps prefixes) cover(from, to []byte) bool {
 	if !found {
 		return false
 	}
-	end := endOf(prefix)
+	end := database.PrefixEnd(prefix)
 	return end == "" || len(to) > 0 && string(to) <= end
-}
-
-// endOf is the first key behind all that begin with a prefix; empty: there is none.
-func endOf(prefix string) string {
-	for n := len(prefix); n > 0; n-- {
-		if last := prefix[n-1]; last < 0xff {
-			return prefix[:n-1] + string([]byte{last + 1})
-		}
-	}
-	return ""
 }

@@ -142,21 +142,10 @@ func (l *streamLeases) checkPermissions() {
 
 func (l *streamLeases) allowed(p *leasePrefix) bool {
 	if authorize := l.server.opts.AuthorizeRange; !p.checked {
-		p.checked, p.allowed = true, authorize == nil || authorize(l.ctx, VerbLease, []byte(p.prefix), prefixEnd(p.prefix)) == nil
+		from, to := []byte(p.prefix), []byte(database.PrefixEnd(p.prefix))
+		p.checked, p.allowed = true, authorize == nil || authorize(l.ctx, VerbLease, from, to) == nil
 	}
 	return p.allowed
-}
-
-// prefixEnd is the first key after all keys with a prefix, or empty if there is none.
-func prefixEnd(prefix string) []byte {
-	end := []byte(prefix)
-	for len(end) > 0 && end[len(end)-1] == 0xff {
-		end = end[:len(end)-1]
-	}
-	if len(end) > 0 {
-		end[len(end)-1]++
-	}
-	return end
 }
 
 // claim asks for a lease on the key of a get, before the key is read.

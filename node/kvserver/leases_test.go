@@ -238,11 +238,3 @@ func TestADroppedValueTakesItsLeaseAlong(t *testing.T) {
 		t.Errorf("the answer that does not fit is %v, want %v", &answers[1], want)
 	}
 }
-
-func TestLeasePrefixEnds(t *testing.T) {
-	for prefix, want := range map[string]string{"a/": "a0", "a\xff\xff": "b", "\xff": ""} {
-		if got := prefixEnd(prefix); string(got) != want {
-			t.Errorf("%q ends at %q, want %q", prefix, got, want)
-		}
-	}
-}

@@ -1,6 +1,10 @@
 package scan
 
-import "bytes"
+import (
+	"bytes"
+
+	"github.com/ringfort/ringfort/internal/database"
+)
 
 // This file has what a separator adds to a scan. Names are in the same order as their keys, and the
 // keys of a child are contiguous, so a listing is a scan that skips the rest of each child.
@@ -26,11 +30,11 @@ func (s *Spec) skipPast(name []byte) bool {
 	case !inChild, s.Reverse && len(child) == len(name):
 		in = in.after(name, s.Reverse)
 	case s.Reverse: // the child's name is less than this one, so all of the child is still to come
-		if end := endOf(child); end != nil {
+		if end := database.PrefixEnd(child); end != nil {
 			in = in.below(end)
 		}
 	default:
-		end := endOf(child)
+		end := database.PrefixEnd(child)
 		if end == nil {
 			return false
 		}
@@ -38,16 +42,6 @@ func (s *Spec) skipPast(name []byte) bool {
 	}
 	s.From, s.To = in.from, in.to
 	return !in.empty()
-}
-
-// endOf returns the first key after all that begin with a prefix, or nil if there is none.
-func endOf(prefix []byte) []byte {
-	for i := len(prefix) - 1; i >= 0; i-- {
-		if prefix[i] != 0xff {
-			return append(prefix[:i:i], prefix[i]+1)
-		}
-	}
-	return nil
 }
 
 // skipChild leaves the child that was just found.
