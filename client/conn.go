@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/ringfort/ringfort/client/internal/leasing"
+	"github.com/ringfort/ringfort/internal/wake"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -142,10 +143,7 @@ func (n *conn) startLocked() {
 func (n *conn) wakeWriterLocked() {
 	if n.writerIdle {
 		n.writerIdle = false
-		select {
-		case n.kick <- struct{}{}:
-		default:
-		}
+		wake.Up(n.kick)
 	}
 }
 

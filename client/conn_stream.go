@@ -17,6 +17,7 @@ import (
 	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/client/internal/leasing"
 	"github.com/ringfort/ringfort/client/internal/watchmux"
+	"github.com/ringfort/ringfort/internal/clock"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/internal/rawconn"
 	"github.com/ringfort/ringfort/internal/wake"
@@ -94,12 +95,9 @@ func (n *conn) run() {
 		n.failed.Add(1)
 		n.client.topology.noteFailedEndpoint(n)
 		n.moveTo(phaseDown, err, eventUnsent, true)
-		timer := time.NewTimer(min(retryAfter(err), maxReconnectHint) + n.client.random.backoff(failures, reconnectFirst, reconnectLast))
+		pause := min(retryAfter(err), maxReconnectHint) + n.client.random.backoff(failures, reconnectFirst, reconnectLast)
 		failures++
-		select {
-		case <-timer.C:
-		case <-n.ctx.Done():
-			timer.Stop()
+		if clock.Sleep(n.ctx, pause) != nil {
 			return
 		}
 	}

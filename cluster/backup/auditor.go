@@ -10,6 +10,7 @@ import (
 
 	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/internal/wake"
 )
 
 const (
@@ -40,12 +41,7 @@ func (a *auditor) hasBackup() bool {
 }
 
 // request schedules an audit.
-func (a *auditor) request() {
-	select {
-	case a.wake <- struct{}{}:
-	default:
-	}
-}
+func (a *auditor) request() { wake.Up(a.wake) }
 
 // run audits until it is stopped or meets a permanent error. creating, a child of ctx, ends
 // backups and retries but not checks.

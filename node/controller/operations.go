@@ -8,6 +8,7 @@ import (
 	"github.com/ringfort/ringfort/internal/clock"
 	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/internal/wake"
 	"github.com/ringfort/ringfort/node/catalog"
 	"github.com/ringfort/ringfort/shardmap"
 )
@@ -30,10 +31,7 @@ func (c *Controller) start(ctx context.Context, k kind, run func(context.Context
 			c.postpone(shards...)
 		}
 		c.locks.release(op)
-		select {
-		case c.ended <- struct{}{}:
-		default: // a pass is already due
-		}
+		wake.Up(c.ended)
 	})
 	return true
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/ringfort/ringfort/internal/clock"
+	"github.com/ringfort/ringfort/internal/wake"
 	"github.com/ringfort/ringfort/node/kvserver"
 	"github.com/ringfort/ringfort/shardmap"
 )
@@ -91,10 +92,7 @@ func (r *Recorder) activate() {
 		return
 	}
 	r.second = r.now().Unix()
-	select {
-	case r.wake <- struct{}{}:
-	default:
-	}
+	wake.Up(r.wake)
 }
 
 // Run closes a period every second while there is traffic, until ctx ends. Without traffic it has no timer.

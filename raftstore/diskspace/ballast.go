@@ -10,6 +10,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/internal/wake"
 )
 
 const (
@@ -64,7 +65,7 @@ func (g *Guard) spendBallast() {
 	g.spent.Store(true)
 	g.dropBallast()
 	g.refreshNow()
-	g.signal()
+	wake.Up(g.wake)
 }
 
 // mayRetry reports whether a write that met a full disk has a chance now.

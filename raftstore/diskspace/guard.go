@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/ringfort/ringfort/internal/wake"
 )
 
 const (
@@ -187,14 +189,7 @@ func (g *Guard) refreshLocked() {
 	was := g.Level()
 	if now := l.levelAt(free, was); now != was {
 		g.level.Store(int32(now))
-		g.signal()
-	}
-}
-
-func (g *Guard) signal() {
-	select {
-	case g.wake <- struct{}{}:
-	default:
+		wake.Up(g.wake)
 	}
 }
 

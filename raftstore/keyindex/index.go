@@ -10,6 +10,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/internal/wake"
 	"github.com/ringfort/ringfort/raftstore/state"
 	"github.com/ringfort/ringfort/raftstore/statedb"
 	"github.com/ringfort/ringfort/shardmap"
@@ -74,7 +75,7 @@ func Open(o Options) (*Index, error) {
 func (ix *Index) Enable() {
 	if !ix.enabled.Swap(true) {
 		ix.batches.indexing.Store(true)
-		ix.signal()
+		wake.Up(ix.wake)
 	}
 }
 
@@ -106,7 +107,7 @@ func (ix *Index) Rebuild(cause error) {
 	if ix.enabled.Load() && !ix.damaged.Swap(true) {
 		ix.rebuilds.Add(1)
 		ix.opts.Logger.Error("the key index is damaged and will be rebuilt from the data; scans are slower until then", "err", cause)
-		ix.signal()
+		wake.Up(ix.wake)
 	}
 }
 
@@ -242,11 +243,4 @@ func (ix *Index) inTurn(ctx context.Context, f func() error) error {
 	}
 	defer func() { <-ix.turn }()
 	return f()
-}
-
-func (ix *Index) signal() {
-	select {
-	case ix.wake <- struct{}{}:
-	default:
-	}
 }

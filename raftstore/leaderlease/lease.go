@@ -4,6 +4,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/ringfort/ringfort/internal/wake"
 )
 
 // Duration and Hold are constants of the cluster version, because all nodes must agree on them.
@@ -69,12 +71,7 @@ func (l *Lease) Extend(began time.Duration) {
 }
 
 // Review makes Due ready.
-func (l *Lease) Review() {
-	select {
-	case l.due <- struct{}{}:
-	default:
-	}
-}
+func (l *Lease) Review() { wake.Up(l.due) }
 
 // Due tells the proposer when to call NextSwitch.
 func (l *Lease) Due() <-chan struct{} { return l.due }

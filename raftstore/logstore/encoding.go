@@ -8,6 +8,7 @@ import (
 	"math"
 
 	"github.com/hashicorp/raft"
+	"google.golang.org/protobuf/encoding/protowire"
 )
 
 // Layout of the database. Numbers are big-endian; kinds are on disk.
@@ -213,15 +214,7 @@ var (
 
 // entrySize is the exact size of an encoded entry.
 func entrySize(l *raft.Log) int {
-	return 2 + uvarintLen(l.Term) + uvarintLen(uint64(len(l.Extensions))) + len(l.Extensions) + len(l.Data)
-}
-
-func uvarintLen(v uint64) int {
-	n := 1
-	for ; v >= 0x80; v >>= 7 {
-		n++
-	}
-	return n
+	return 2 + protowire.SizeVarint(l.Term) + protowire.SizeVarint(uint64(len(l.Extensions))) + len(l.Extensions) + len(l.Data)
 }
 
 // appendEntry encodes an entry; its index is in the key.

@@ -17,6 +17,7 @@ import (
 	"github.com/ringfort/ringfort/internal/durable"
 	"github.com/ringfort/ringfort/internal/failpoint"
 	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/internal/wake"
 	"github.com/ringfort/ringfort/raftstore/diskspace"
 )
 
@@ -102,12 +103,7 @@ func (h *highWaterWriter) noteMembers(ms *members) {
 	h.notify()
 }
 
-func (h *highWaterWriter) notify() {
-	select {
-	case h.changed <- struct{}{}:
-	default:
-	}
-}
+func (h *highWaterWriter) notify() { wake.Up(h.changed) }
 
 // lowerLast takes a group's last entry back.
 func (h *highWaterWriter) lowerLast(g *Group, last, lastTerm uint64) error {
@@ -296,9 +292,4 @@ func (d *DB) writeHighWater() bool {
 }
 
 // wakeSweeper tells it that something was truncated.
-func (d *DB) wakeSweeper() {
-	select {
-	case d.truncated <- struct{}{}:
-	default:
-	}
-}
+func (d *DB) wakeSweeper() { wake.Up(d.truncated) }

@@ -20,6 +20,7 @@ import (
 
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
 	"github.com/ringfort/ringfort/internal/clock"
+	"github.com/ringfort/ringfort/internal/wake"
 	"github.com/ringfort/ringfort/raftstore/transport"
 	"github.com/ringfort/ringfort/shardmap"
 )
@@ -128,7 +129,7 @@ func (r *Rounds) Enqueue(g Group) {
 	r.mu.Lock()
 	r.mu.groups[g] = struct{}{}
 	r.mu.Unlock()
-	signal(r.wake)
+	wake.Up(r.wake)
 }
 
 // AskClocks has the next round of g deliver the voters' clocks. Nothing comes of a round
@@ -138,15 +139,8 @@ func (r *Rounds) AskClocks(g Group) <-chan Clocks {
 	r.mu.Lock()
 	r.mu.clocks[g] = append(r.mu.clocks[g], answer)
 	r.mu.Unlock()
-	signal(r.wake)
+	wake.Up(r.wake)
 	return answer
-}
-
-func signal(ch chan struct{}) {
-	select {
-	case ch <- struct{}{}:
-	default:
-	}
 }
 
 // loop starts rounds. With near voters, one round at a time gives the best batching, and only a round
@@ -295,7 +289,7 @@ func (r *Rounds) roundEnded() {
 	r.mu.Lock()
 	r.mu.open--
 	r.mu.Unlock()
-	signal(r.ended)
+	wake.Up(r.ended)
 }
 
 // firstWave chooses voters by how fast their nodes answered lately. Nobody else has the round yet.

@@ -16,6 +16,7 @@ import (
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
 	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/internal/wake"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -42,7 +43,7 @@ func (n *Network) KeepConnected(nodes []shardmap.NodeID) {
 	for _, l := range n.allLinks() {
 		keep := l.lane == peerv1.Lane_LANE_CONTROL && slices.Contains(nodes, l.node)
 		if l.keepOpen.Swap(keep) != keep {
-			signal(l.wanted)
+			wake.Up(l.wanted)
 		}
 	}
 }
@@ -122,7 +123,7 @@ func (l *link) wake() {
 	if up {
 		return
 	}
-	signal(l.woken)
+	wake.Up(l.woken)
 	if conn != nil && conn.GetState() == connectivity.TransientFailure { // as in peers.Pool
 		conn.ResetConnectBackoff()
 	}

@@ -6,6 +6,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
+	"github.com/ringfort/ringfort/internal/wake"
 )
 
 // outbox is what waits for the sender of one stream, bounded by count and by
@@ -46,7 +47,7 @@ func (o *outbox) push(m *peerv1.Message, size int) *item {
 	o.mu.waiting = append(o.mu.waiting, p)
 	o.mu.live++
 	o.mu.bytes += size
-	signal(o.ready)
+	wake.Up(o.ready)
 	return p
 }
 
@@ -125,14 +126,6 @@ func (o *outbox) close() {
 		p.message = nil
 	}
 	o.mu.waiting, o.mu.live, o.mu.bytes = nil, 0, 0
-}
-
-// signal wakes whoever waits on a channel of capacity 1, now or later.
-func signal(c chan<- struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
 }
 
 // sizeOf is the room a message takes in an envelope. Its RPC number, tag and

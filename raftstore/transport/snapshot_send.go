@@ -14,7 +14,9 @@ import (
 
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
 	"github.com/ringfort/ringfort/api/wire"
+	"github.com/ringfort/ringfort/internal/clock"
 	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/internal/wake"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -162,8 +164,8 @@ func (o *outgoing) send(stop <-chan struct{}) (*peerv1.InstallSnapshotResult, er
 		case err == nil || admitted || !worthRepeating(err) || time.Now().After(o.until):
 			return result, err
 		}
-		if !o.sleep(pause) {
-			return nil, context.Cause(o.ctx)
+		if err := clock.Sleep(o.ctx, pause); err != nil {
+			return nil, err
 		}
 	}
 }
@@ -231,21 +233,9 @@ func (o *outgoing) connect(limit time.Duration) (*grpc.ClientConn, error) {
 			return conn, nil
 		}
 		// Its address may be about to be learnt.
-		if ctx.Err() != nil || !o.sleep(pause) {
+		if ctx.Err() != nil || clock.Sleep(o.ctx, pause) != nil {
 			return nil, errDown(o.node, err)
 		}
-	}
-}
-
-// sleep answers false when the snapshot is not to be sent any more.
-func (o *outgoing) sleep(d time.Duration) bool {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return true
-	case <-o.ctx.Done():
-		return false
 	}
 }
 
@@ -380,7 +370,7 @@ func (t *transfer) receive() {
 				t.kept = a.GetFiles()
 				close(t.admitted)
 			}
-			signal(t.answered)
+			wake.Up(t.answered)
 			continue
 		}
 		return

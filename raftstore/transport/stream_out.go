@@ -14,6 +14,7 @@ import (
 
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
 	"github.com/ringfort/ringfort/api/wire"
+	"github.com/ringfort/ringfort/internal/wake"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -86,7 +87,7 @@ func (l *link) enter(m *peerv1.Message, c *call, size int) (connected <-chan str
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.mu.state != linkUp {
-		signal(l.wanted)
+		wake.Up(l.wanted)
 		c.connected = make(chan struct{})
 	}
 	if l.mu.state == linkClosed || l.mu.state == linkDown && !c.waitForReady {
