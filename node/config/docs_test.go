@@ -76,7 +76,7 @@ misspelled setting. Other variables with that prefix are ignored, because Kubern
 | Type | Format |
 |---|---|
 | 'SIZE' | an integer with an optional unit: 'B', 'KiB', 'MiB', 'GiB' or 'TiB' |
-| 'DURATION' | a Go duration, such as '500ms', '30s' or '24h' |
+| 'DURATION' | a Go duration, which may begin with whole days or weeks: '500ms', '1h30m', '1d12h' or '2w' |
 | 'N' | an integer |
 | 'HOST:PORT,…' and 'HOST,…' | a comma-separated list; in the file, also a YAML list |
 | flag without a value | 'true' or 'false' in a variable, in the file, or as in '--insecure=false' |

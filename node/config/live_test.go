@@ -2,6 +2,7 @@ package config
 
 import (
 	"fmt"
+	"reflect"
 	"slices"
 	"strings"
 	"testing"
@@ -10,6 +11,8 @@ import (
 func TestNormalize(t *testing.T) {
 	for _, tc := range []struct{ name, value, want, problem string }{
 		{"repair-after", "3600s", "1h", ""},
+		{"repair-after", "1d", "24h", ""}, // older nodes read the stored value, and know no days
+		{"verify-interval", "1w30m", "168h30m", ""},
 		{"repair-after", "70m", "1h10m", ""},
 		{"repair-after", "70s", "1m10s", ""},
 		{"repair-after", "0", "0s", ""},
@@ -66,5 +69,23 @@ func TestOverrideSaysWhichSourceWins(t *testing.T) {
 	}
 	if !slices.Equal(before, own.Live()) {
 		t.Error("Override changed the node's own configuration, which a reset returns to")
+	}
+}
+
+func TestEveryDurationSettingTakesDays(t *testing.T) {
+	found := 0
+	for _, s := range settings {
+		var inHours, inDays Config
+		isDuration := s.set(&inHours, "soon") != nil && s.set(&inHours, "24h") == nil
+		if !isDuration {
+			continue
+		}
+		found++
+		if err := s.set(&inDays, "1d"); err != nil || !reflect.DeepEqual(inDays, inHours) {
+			t.Errorf("--%s: 1d differs from 24h: %v", s.name, err)
+		}
+	}
+	if found < 9 {
+		t.Errorf("found only %d durations", found)
 	}
 }

@@ -9,6 +9,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/ringfort/ringfort/internal/durations"
 )
 
 // setting is one flag and its environment variable.
@@ -268,7 +270,7 @@ func parsed[T any](field func(*Config) *T, parse func(string) (T, error), isNot 
 }
 
 func duration(field func(*Config) *time.Duration) func(*Config, string) error {
-	return parsed(field, time.ParseDuration, "not a duration such as 500ms or 2s")
+	return parsed(field, durations.Parse, "not a duration such as 500ms or 2s")
 }
 
 func onOff(field func(*Config) *bool) func(*Config, string) error {

@@ -44,7 +44,7 @@ It needs the backup permission and read access to all keys.`,
 		},
 	}
 	flags.define(cmd)
-	cmd.Flags().DurationVar(&every, "every", time.Minute, "how often to save changes; unsaved changes are lost if both the cluster and this machine fail")
+	durationVar(cmd.Flags(), &every, "every", time.Minute, "how often to save changes; unsaved changes are lost if both the cluster and this machine fail")
 	return cmd
 }
 

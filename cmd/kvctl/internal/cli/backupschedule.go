@@ -14,6 +14,7 @@ import (
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/cluster/backup"
 	"github.com/ringfort/ringfort/cluster/health"
+	"github.com/ringfort/ringfort/internal/durations"
 	"github.com/ringfort/ringfort/internal/kverr"
 )
 
@@ -70,11 +71,9 @@ It needs the grant permission.`,
 
 // parse validates the flags here too, so that a secret in the location never leaves this machine.
 func (f scheduleFlags) parse() (*adminv1.BackupSchedule, error) {
-	every, err := time.ParseDuration(f.every)
+	every, err := durations.Parse(f.every)
 	if err != nil {
-		if every, err = backup.ParseWithin(f.every); err != nil {
-			return nil, usageErrorf("", "--every: %q is not a duration such as 15m, 6h or 1d", f.every)
-		}
+		return nil, usageErrorf("", "--every: %q is not a duration such as 15m, 6h or 1d", f.every)
 	}
 	var keep time.Duration
 	if f.keep != "" {

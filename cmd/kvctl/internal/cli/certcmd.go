@@ -13,8 +13,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ringfort/ringfort/internal/certs"
+	"github.com/ringfort/ringfort/internal/durations"
 	"github.com/ringfort/ringfort/internal/endpoints"
-	"github.com/ringfort/ringfort/internal/kvjson"
 )
 
 // certFlags are those of the commands that make certificates.
@@ -47,7 +47,7 @@ set up a three-node cluster:
 }
 
 func (f *certFlags) period() (certs.Period, error) {
-	d, err := kvjson.ParseDuration(f.valid)
+	d, err := durations.ParseLifetime(f.valid)
 	if err != nil || d <= 0 {
 		return certs.Period{}, usageErrorf("", "--valid: %q is not a duration such as 365d", f.valid)
 	}

@@ -65,7 +65,7 @@ Exit code 15 means that the archive was written, but that some of its files are 
 			return a.printBundle(path, missing)
 		},
 	}
-	cmd.Flags().DurationVar(&cpu, "cpu-profile", 5*time.Second, "how long to profile each node's CPU, at most 1m; 0s for no CPU profile")
+	durationVar(cmd.Flags(), &cpu, "cpu-profile", 5*time.Second, "how long to profile each node's CPU, at most 1m; 0s for no CPU profile")
 	return cmd
 }
 

@@ -6,8 +6,10 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"github.com/ringfort/ringfort/client"
+	"github.com/ringfort/ringfort/internal/durations"
 	"github.com/ringfort/ringfort/internal/kvjson"
 )
 
@@ -62,6 +64,21 @@ func (f *conditionFlags) options(cmd *cobra.Command) ([]client.WriteOption, erro
 	return []client.WriteOption{client.IfVersion(f.version)}, nil
 }
 
+// durationVar is flags.DurationVar with the grammar of package durations.
+func durationVar(flags *pflag.FlagSet, d *time.Duration, name string, value time.Duration, usage string) {
+	flags.DurationVar(d, name, value, usage)
+	flag := flags.Lookup(name)
+	flag.Value = durationValue{flag.Value}
+	if value == 0 {
+		flag.DefValue = "0" // pflag omits this default from the help, but would show 0s
+	}
+}
+
+type durationValue struct{ pflag.Value }
+
+// Set implements pflag.Value.
+func (v durationValue) Set(text string) error { return v.Value.Set(durations.InGoSyntax(text)) }
+
 // parseTTL reads a time to live.
 func parseTTL(what, text string) (time.Duration, error) {
 	d, err := kvjson.ParseTTL(what, text)
@@ -89,7 +106,7 @@ func (f *readFlags) register(cmd *cobra.Command) {
 	flags := cmd.Flags()
 	flags.StringVar(&f.level, "level", "", "consistency level: linearizable (the default), session (with --token), bounded (with --max-age) or any")
 	flags.StringVar(&f.token, "token", "", "read data at least as recent as this session token, which reads and writes print with -o json")
-	flags.DurationVar(&f.maxAge, "max-age", 0, "maximum staleness: see every write that was acknowledged at least this long ago")
+	durationVar(flags, &f.maxAge, "max-age", 0, "maximum staleness: see every write that was acknowledged at least this long ago")
 	flags.BoolVar(&f.follower, "from-follower", false, "read from a follower, at the same consistency level")
 	flags.BoolVar(&f.nearest, "nearest", false, "read from the replica with the lowest latency, at the same consistency level")
 	complete(cmd, "level", levels)

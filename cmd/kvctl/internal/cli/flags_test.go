@@ -1,25 +1,72 @@
 package cli
 
 import (
+	"regexp"
+	"strings"
 	"testing"
 	"time"
 
-	"github.com/ringfort/ringfort/internal/kvjson"
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/internal/durations"
 )
 
-func TestDurationsAsPeopleTypeThem(t *testing.T) {
-	const day = 24 * time.Hour
-	for text, want := range map[string]time.Duration{
-		"30": 30 * time.Second, "1.5": 1500 * time.Millisecond, "90s": 90 * time.Second, "1h30m": 90 * time.Minute,
-		"1d": day, "7d12h": 7*day + 12*time.Hour, "-5": -5 * time.Second, "-1d1h": -day - time.Hour, "0": 0,
-	} {
-		if got, err := kvjson.ParseDuration(text); err != nil || got != want {
-			t.Errorf("%q: %v, %v; want %v", text, got, err, want)
+const oneDay = 24 * time.Hour
+
+// textDurations parses the duration flags that are declared as strings, as their commands do.
+var textDurations = map[string]func(string) (time.Duration, error){
+	"ttl":         func(text string) (time.Duration, error) { return parseTTL("--ttl", text) },
+	"valid":       durations.ParseLifetime,
+	"keep":        backup.ParseWithin,
+	"keep-within": backup.ParseWithin,
+	"every": func(text string) (time.Duration, error) {
+		s, err := scheduleFlags{to: "/backups", every: text}.parse()
+		return time.Duration(s.GetEveryUs()) * time.Microsecond, err
+	},
+	"at": func(text string) (time.Duration, error) {
+		now := time.Unix(1e9, 0)
+		at, err := parseAt("-"+text, now)
+		return now.Sub(at), err
+	},
+}
+
+func TestEveryDurationFlagTakesDays(t *testing.T) {
+	mentionsDuration := regexp.MustCompile(`\b\d+(ms|[smhdw])\b`)
+	found := 0
+	var walk func(*cobra.Command)
+	walk = func(cmd *cobra.Command) {
+		if strings.Contains(cmd.LocalFlags().FlagUsages(), "(default 0s)") {
+			t.Errorf("the help of %s shows an unset duration as a default", cmd.CommandPath())
+		}
+		cmd.LocalFlags().VisitAll(func(f *pflag.Flag) {
+			parse := textDurations[f.Name]
+			switch {
+			case f.Value.Type() == "duration":
+				parse = func(text string) (time.Duration, error) {
+					err := f.Value.Set(text)
+					d, _ := time.ParseDuration(f.Value.String())
+					return d, err
+				}
+			case f.Value.Type() != "string" || !mentionsDuration.MatchString(f.DefValue+" "+f.Usage):
+				return
+			case parse == nil:
+				t.Fatalf("%s --%s looks like a duration: declare it with durationVar", cmd.CommandPath(), f.Name)
+			}
+			found++
+			for text, want := range map[string]time.Duration{"24h": oneDay, "1d": oneDay, "2w": 14 * oneDay} {
+				if got, err := parse(text); err != nil || got != want {
+					t.Errorf("%s --%s %s: %v, %v", cmd.CommandPath(), f.Name, text, got, err)
+				}
+			}
+		})
+		for _, sub := range cmd.Commands() {
+			walk(sub)
 		}
 	}
-	for _, text := range []string{"", "-", ".", "d", "1h30", "1.5d", "1d2d", "1x", "soon", "1 d", "200000d", "99999999999d", "99999999999999999999"} {
-		if got, err := kvjson.ParseDuration(text); err == nil {
-			t.Errorf("%q: %v", text, got)
-		}
+	walk((&app{getenv: func(string) string { return "" }}).root())
+	if found < 25 {
+		t.Errorf("found only %d duration flags", found)
 	}
 }

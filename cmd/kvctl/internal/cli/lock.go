@@ -69,9 +69,9 @@ cannot be executed (126) or found (127).`,
 			})
 		},
 	}
-	cmd.Flags().DurationVar(&f.ttl, "ttl", 15*time.Second, "free the lock this long after its last renewal; at least 2s")
-	cmd.Flags().DurationVar(&f.wait, "wait", 0, "give up if the lock is still held after this time; 0 tries once (default: no limit)")
-	cmd.Flags().DurationVar(&f.grace, "grace", 0, "time between SIGTERM and SIGKILL, up to a third of the TTL (default: a fifth)")
+	durationVar(cmd.Flags(), &f.ttl, "ttl", 15*time.Second, "free the lock this long after its last renewal; at least 2s")
+	durationVar(cmd.Flags(), &f.wait, "wait", 0, "give up if the lock is still held after this time; 0 tries once (default: no limit)")
+	durationVar(cmd.Flags(), &f.grace, "grace", 0, "time between SIGTERM and SIGKILL, up to a third of the TTL (default: a fifth)")
 	cmd.Flags().StringVar(&f.value, "value", "", "description of the holder that others see (default: host name and process ID)")
 	cmd.Flags().IntVar(&f.heldCode, "held-exit-code", exitCondition, "exit `code` if the lock is still held after --wait; 0 also omits the error")
 	complete(cmd, "ttl", []string{"10s", "1m"})

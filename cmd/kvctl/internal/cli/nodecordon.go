@@ -68,7 +68,7 @@ shards are already cordoned or an upgrade is not finished.`,
 			return a.printCordon(result, node.Reachable)
 		},
 	}
-	cmd.Flags().DurationVar(&length, "for", time.Hour, "how long the cordon lasts, at most 168h")
+	durationVar(cmd.Flags(), &length, "for", time.Hour, "how long the cordon lasts, at most 168h")
 	cmd.Flags().BoolVar(&force, "force", false, "cordon the node even if a shard has no quorum without the cordoned nodes")
 	return cmd
 }

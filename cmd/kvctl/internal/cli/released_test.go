@@ -17,6 +17,9 @@ func TestVerbsFlagsAndExitCodesAreStillThere(t *testing.T) {
 	walk = func(cmd *cobra.Command) {
 		now = append(now, cmd.CommandPath())
 		cmd.Flags().VisitAll(func(f *pflag.Flag) {
+			if f.Value.Type() == "duration" && f.DefValue == "0" {
+				f.DefValue = "0s" // see durationVar
+			}
 			now = append(now, fmt.Sprintf("%s --%s -%s = %q", cmd.CommandPath(), f.Name, f.Shorthand, f.DefValue))
 		})
 		for _, sub := range cmd.Commands() {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/internal/durations"
 )
 
 var (
@@ -24,7 +25,7 @@ func parseAt(text string, now time.Time) (time.Time, error) {
 	if text == "latest" {
 		return backup.Latest, nil
 	}
-	if ago, err := time.ParseDuration(text); err == nil && ago < 0 {
+	if ago, err := durations.Parse(text); err == nil && ago < 0 {
 		return now.Add(ago).Truncate(time.Microsecond).UTC(), nil
 	}
 	if m := unixSeconds.FindStringSubmatch(text); m != nil {

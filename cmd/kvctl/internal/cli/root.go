@@ -74,7 +74,7 @@ To get started:
 		"use TLS and verify the nodes against this CA: a PEM file, or system ($"+config.EnvTLSCA+")")
 	f.StringVar(&a.flags.tokenFile, "token-file", "",
 		"file that contains an access token, created by kvctl user token ($"+config.EnvTokenFile+")")
-	f.DurationVar(&a.flags.timeout, "timeout", config.DefaultTimeout,
+	durationVar(f, &a.flags.timeout, "timeout", config.DefaultTimeout,
 		"time limit per operation; kvctl help environment lists the commands with longer defaults ($"+config.EnvTimeout+")")
 	f.StringVarP(&a.flags.output, "output", "o", config.DefaultOutput, "output format: table, json, ndjson, raw or csv, depending on the command ($"+config.EnvOutput+")")
 	refuseEmpty(f, "context", "omit --context to use the current context")

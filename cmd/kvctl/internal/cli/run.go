@@ -19,7 +19,7 @@ import (
 
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/config"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/supervise"
-	"github.com/ringfort/ringfort/internal/kvjson"
+	"github.com/ringfort/ringfort/internal/durations"
 )
 
 // System is what a run of kvctl gets from the operating system.
@@ -138,7 +138,7 @@ func negativeNumber(root *cobra.Command, args []string) []string {
 	cmd, _, err := root.Find(args)
 	is := func(arg string) bool { _, err := strconv.ParseInt(arg, 10, 64); return err == nil }
 	if err == nil && cmd.Name() == "expire" {
-		is = func(arg string) bool { _, err := kvjson.ParseDuration(arg); return err == nil }
+		is = func(arg string) bool { _, err := durations.ParseLifetime(arg); return err == nil }
 	}
 	if err != nil || cmd.Name() != "add" && cmd.Name() != "expire" || slices.Contains(args, "--") {
 		return args

@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
+	"github.com/ringfort/ringfort/internal/durations"
 	"github.com/ringfort/ringfort/internal/kverr"
 )
 
@@ -54,7 +55,8 @@ value is invalid, and 4 that an upgrade has not been finished. In both cases not
 		Example: "  kvctl settings set repair-after 30m\n  kvctl settings set max-value-bytes 4MiB\n  kvctl settings set balance off",
 		Args:    arguments("NAME", "VALUE"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return a.changeSetting(cmd.Context(), &adminv1.SetSettingRequest{Name: args[0], Value: args[1]})
+			value := durations.InGoSyntax(args[1]) // older nodes do not know days or weeks
+			return a.changeSetting(cmd.Context(), &adminv1.SetSettingRequest{Name: args[0], Value: value})
 		},
 	}
 	reset := &cobra.Command{

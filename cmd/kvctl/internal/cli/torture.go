@@ -84,7 +84,7 @@ completed or was inconclusive.`,
 	flags := cmd.Flags()
 	flags.IntVar(&f.Nodes, "nodes", 5, "number of nodes, 3 to 9")
 	flags.IntVar(&f.Shards, "shards", 8, "number of shards")
-	flags.DurationVar(&f.Duration, "duration", time.Minute, "how long to inject faults, 5s to 24h")
+	durationVar(flags, &f.Duration, "duration", time.Minute, "how long to inject faults, 5s to 24h")
 	flags.Uint64Var(&f.Seed, "seed", 0, "random seed for the faults and the load; 0 picks one")
 	flags.IntVar(&f.AtOnce, "at-once", torture.MaxAtOnce, "maximum number of concurrent faults, 1 to 3")
 	flags.StringVar(&f.problems, "faults", "", "comma-separated faults to inject, or none (default all)")

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/ringfort/ringfort/internal/durations"
 	"github.com/ringfort/ringfort/internal/endpoints"
 )
 
@@ -176,7 +177,7 @@ func (s *Settings) resolveTimeout(flags Flags, getenv func(string) string) error
 	case flags.Timeout != nil:
 		s.Timeout, s.TimeoutGiven = *flags.Timeout, true
 	case text != "":
-		d, err := time.ParseDuration(text)
+		d, err := durations.Parse(text)
 		if err != nil {
 			return fmt.Errorf("%s: %q is not a duration such as 10s", EnvTimeout, text)
 		}
