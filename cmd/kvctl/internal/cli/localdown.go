@@ -30,9 +30,7 @@ none, the context is removed and the previous current context is restored.`,
 			defer cancel()
 			reports, err := c.Down(ctx, wipe)
 			if err == nil || errors.Is(err, local.ErrNoCluster) {
-				a.changeContext(func(file *config.File) bool {
-					return file.DropLocal(c.Dir(), err == nil && !wipe, func(dir string) bool { return existing(dir) != nil })
-				})
+				a.dropLocalContext(c.Dir(), err == nil && !wipe)
 			}
 			if err != nil {
 				return err
@@ -42,6 +40,26 @@ none, the context is removed and the previous current context is restored.`,
 	}
 	cmd.Flags().BoolVar(&wipe, "wipe", false, "also delete the cluster's data")
 	return cmd
+}
+
+// dropLocalContext takes a stopped cluster out of the context file, and says where later commands go.
+func (a *app) dropLocalContext(dir string, kept bool) {
+	var before, after, current string
+	_, ok := a.changeContext(func(file *config.File) bool {
+		before = file.LocalDir()
+		changed := file.DropLocal(dir, kept, func(dir string) bool { return existing(dir) != nil })
+		after, current = file.LocalDir(), file.Current
+		return changed
+	})
+	switch {
+	case !ok || after == before:
+	case after != "":
+		a.note("the context %q now points to the cluster in %s", config.LocalContext, after)
+	case current != "":
+		a.note("removed the context %q; the current context is %q", config.LocalContext, current)
+	default:
+		a.note("removed the context %q; there is no current context", config.LocalContext)
+	}
 }
 
 func (a *app) printDown(c *local.Cluster, reports []local.StopReport, wiped bool) error {
