@@ -24,9 +24,9 @@ var views = []Mutant{
 		Name: "premise-not-checked",
 		Bug:  "kvctl lets a node that is cut off recover shards whose majority is serving.",
 		Edits: []Edit{{
-			File: "cmd/kvctl/internal/cli/views.go",
-			Old:  "a.network().Confirm(ctx, decider, premise); err != nil {",
-			New:  "a.network().Confirm(ctx, decider, premise); false {",
+			File: "cmd/kvctl/internal/admin/views.go",
+			Old:  "c.Network().Confirm(ctx, decider, premise); err != nil {",
+			New:  "c.Network().Confirm(ctx, decider, premise); false {",
 		}},
 		Suite: []string{"operator"},
 	},
@@ -34,7 +34,7 @@ var views = []Mutant{
 		Name: "status-from-one-view",
 		Bug:  "The status of a node that is cut off advises the recovery of healthy shards.",
 		Edits: []Edit{{
-			File: "cmd/kvctl/internal/cli/clusterstatus.go",
+			File: "cmd/kvctl/internal/admin/views.go",
 			Old:  "!view.HasGaps() || enough(status)",
 			New:  "true",
 		}},

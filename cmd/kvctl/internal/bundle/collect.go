@@ -13,12 +13,12 @@ import (
 	"sync"
 	"time"
 
-	"google.golang.org/grpc"
 	"google.golang.org/protobuf/encoding/protojson"
 	"google.golang.org/protobuf/proto"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/cluster/health"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/admin"
 	"github.com/ringfort/ringfort/internal/bounded"
 	"github.com/ringfort/ringfort/shardmap"
 )
@@ -31,9 +31,8 @@ const (
 
 // Options say how to reach a cluster and what to collect.
 type Options struct {
-	// Call runs call on a connection to an address, and reports whether a node responded there. It
-	// must be safe for concurrent use.
-	Call func(ctx context.Context, address string, call func(context.Context, grpc.ClientConnInterface) error) (responded bool, err error)
+	// Route leads to the node at an address. It must be safe for concurrent use.
+	Route func(address string) admin.Route
 	// Endpoints pass requests on to the nodes whose own addresses cannot be reached.
 	Endpoints  []string
 	Timeout    time.Duration // of one request
@@ -48,7 +47,7 @@ type collector struct {
 }
 
 // source fetches the content of one file.
-type source func(context.Context, grpc.ClientConnInterface) ([]byte, error)
+type source func(context.Context, admin.Conn) ([]byte, error)
 
 // Write collects a bundle of the cluster that has the given status, which it redacts in place. It
 // returns what is missing, and fails only if ctx ends or w does.
@@ -84,12 +83,12 @@ func (c collector) cluster(ctx context.Context, report *health.Report) {
 		name string
 		source
 	}{
-		{"settings.json", message(adminv1.NewSettingsClient, adminv1.SettingsClient.ListSettings, &adminv1.ListSettingsRequest{})},
-		{"events.json", message(adminv1.NewAdminClient, adminv1.AdminClient.Events, &adminv1.EventsRequest{Local: true})},
-		{"plan.json", message(adminv1.NewAdminClient, adminv1.AdminClient.PlacementPlan, &adminv1.PlacementPlanRequest{})},
-		{"traffic.json", message(adminv1.NewAdminClient, adminv1.AdminClient.Traffic, &adminv1.TrafficRequest{})},
-		{"history.json", message(adminv1.NewAdminClient, adminv1.AdminClient.History, &adminv1.HistoryRequest{})},
-		{"slow-requests.json", message(adminv1.NewAdminClient, adminv1.AdminClient.SlowRequests, &adminv1.SlowRequestsRequest{})},
+		{"settings.json", message(admin.Conn.ListSettings, &adminv1.ListSettingsRequest{})},
+		{"events.json", message(admin.Conn.Events, &adminv1.EventsRequest{Local: true})},
+		{"plan.json", message(admin.Conn.PlacementPlan, &adminv1.PlacementPlanRequest{})},
+		{"traffic.json", message(admin.Conn.Traffic, &adminv1.TrafficRequest{})},
+		{"history.json", message(admin.Conn.History, &adminv1.HistoryRequest{})},
+		{"slow-requests.json", message(admin.Conn.SlowRequests, &adminv1.SlowRequestsRequest{})},
 	} {
 		c.fetch(ctx, file.name, from, c.Timeout, file.source)
 	}
@@ -124,7 +123,7 @@ func (c collector) node(ctx context.Context, node health.Node) {
 		c.archive.add(dir, nil, fmt.Errorf("the node is unreachable: %s", node.Unreachable))
 		return
 	}
-	c.fetch(ctx, dir+"status.json", from[:1], c.Timeout, message(adminv1.NewAdminClient, adminv1.AdminClient.NodeStatus, &adminv1.NodeStatusRequest{}))
+	c.fetch(ctx, dir+"status.json", from[:1], c.Timeout, message(admin.Conn.NodeStatus, &adminv1.NodeStatusRequest{}))
 	c.fetch(ctx, dir+"metrics.txt", from, c.Timeout, metrics(node.ID))
 	c.archive.add(dir+"goroutine.pprof", goroutines, err)
 	c.fetch(ctx, dir+"heap.pprof", from, c.Timeout, profile(node.ID, "heap", 0))
@@ -144,13 +143,12 @@ func (c collector) ask(ctx context.Context, addresses []string, timeout time.Dur
 	var failures error
 	for _, address := range addresses {
 		var data []byte
-		attempt, cancel := context.WithTimeout(ctx, timeout)
-		responded, err := c.Call(attempt, address, func(ctx context.Context, conn grpc.ClientConnInterface) (err error) {
+		run := c.Route(address).Within(timeout)
+		err := run(ctx, func(ctx context.Context, conn admin.Conn) (err error) {
 			data, err = read(ctx, conn)
 			return err
 		})
-		cancel()
-		if responded {
+		if admin.Reached(err) {
 			return data, err
 		}
 		failures = errors.Join(failures, err)
@@ -159,11 +157,9 @@ func (c collector) ask(ctx context.Context, addresses []string, timeout time.Dur
 }
 
 // message is the redacted response to a request, as JSON.
-func message[Client, Request any, Response proto.Message](client func(grpc.ClientConnInterface) Client,
-	method func(Client, context.Context, *Request, ...grpc.CallOption) (Response, error), req *Request,
-) source {
-	return func(ctx context.Context, conn grpc.ClientConnInterface) ([]byte, error) {
-		resp, err := method(client(conn), ctx, req)
+func message[Request any, Response proto.Message](method admin.Method[Request, Response], req Request) source {
+	return func(ctx context.Context, conn admin.Conn) ([]byte, error) {
+		resp, err := method(conn, ctx, req)
 		if err == nil {
 			err = redact(resp)
 		}
@@ -175,8 +171,8 @@ func message[Client, Request any, Response proto.Message](client func(grpc.Clien
 }
 
 func metrics(node string) source {
-	return func(ctx context.Context, conn grpc.ClientConnInterface) ([]byte, error) {
-		resp, err := adminv1.NewMaintenanceClient(conn).ReadMetrics(ctx, &adminv1.ReadMetricsRequest{Node: node})
+	return func(ctx context.Context, conn admin.Conn) ([]byte, error) {
+		resp, err := conn.ReadMetrics(ctx, &adminv1.ReadMetricsRequest{Node: node})
 		if err != nil {
 			return nil, err
 		}
@@ -189,8 +185,8 @@ func metrics(node string) source {
 }
 
 func profile(node, name string, d time.Duration) source {
-	return func(ctx context.Context, conn grpc.ClientConnInterface) ([]byte, error) {
-		resp, err := adminv1.NewMaintenanceClient(conn).ReadProfile(ctx, &adminv1.ReadProfileRequest{Node: node, Name: name, DurationUs: uint64(d.Microseconds())})
+	return func(ctx context.Context, conn admin.Conn) ([]byte, error) {
+		resp, err := conn.ReadProfile(ctx, &adminv1.ReadProfileRequest{Node: node, Name: name, DurationUs: uint64(d.Microseconds())})
 		return resp.GetProfile(), err
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/admin"
 	"github.com/ringfort/ringfort/internal/kverr"
 )
 
@@ -112,7 +113,7 @@ func (a *app) printAccess(held *adminv1.GetAccessResponse) error {
 
 // askAccess reads the table of who may do what.
 func (a *app) askAccess(ctx context.Context) (held *adminv1.GetAccessResponse, err error) {
-	err = a.askSystemLeader(ctx, a.settings.Timeout, asking(adminv1.AdminClient.GetAccess, &adminv1.GetAccessRequest{}, &held))
+	held, err = admin.Call(ctx, a.systemLeader(a.settings.Timeout), admin.Conn.GetAccess, &adminv1.GetAccessRequest{})
 	if err == nil && held.GetTable() == nil {
 		held.Table = new(adminv1.AccessTable)
 	}
@@ -132,9 +133,8 @@ func (a *app) changeAccess(ctx context.Context, edit func(*adminv1.AccessTable) 
 		if err := edit(held.GetTable()); err != nil {
 			return nil, err
 		}
-		var done *adminv1.SetAccessResponse
 		change := &adminv1.SetAccessRequest{Table: held.GetTable(), IfVersion: held.GetVersion()}
-		err = a.askSystemLeader(ctx, a.settings.Timeout, asking(adminv1.AdminClient.SetAccess, change, &done))
+		done, err := admin.Call(ctx, a.systemLeader(a.settings.Timeout), admin.Conn.SetAccess, change)
 		if !errors.Is(err, kverr.CondFailed) {
 			return done.GetBehind(), err
 		}

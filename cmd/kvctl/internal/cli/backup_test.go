@@ -30,7 +30,7 @@ func TestABackupGivesUpASilentNode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
 		defer cancel()
-		c := &cutCluster{conns: map[string]cutConn{"n1.test:7401": {admin: silentNode{}}}}
+		c := &cutCluster{Remote: func(context.Context, *adminv1.CutShard) (adminv1.AdminClient, error) { return silentNode{}, nil }}
 		_, err := c.Read(ctx, nil, &adminv1.CutShard{Address: "n1.test:7401"}, nil)
 		if ctx.Err() != nil || !errors.Is(err, kverr.Unavailable) || !strings.Contains(err.Error(), "n1.test:7401") {
 			t.Errorf("%v; an hour is over: %v", err, ctx.Err() != nil)

@@ -128,7 +128,7 @@ func (a *app) createBackup(ctx context.Context, flags backupFlags) error {
 	bar := a.newBar("reading", -1, true)
 	began := time.Now()
 	options.Progress = bar.add
-	made, err := backup.Create(ctx, &cutCluster{app: a}, to, options)
+	made, err := backup.Create(ctx, newCutCluster(a), to, options)
 	bar.finish()
 	if err != nil {
 		return fmt.Errorf("no backup was created: %w", encryptionError(err))

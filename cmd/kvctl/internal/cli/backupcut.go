@@ -2,13 +2,13 @@ package cli
 
 import (
 	"context"
-	"sync"
 	"time"
 
 	"google.golang.org/protobuf/proto"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/admin"
 	"github.com/ringfort/ringfort/internal/kverr"
 )
 
@@ -17,23 +17,24 @@ const killedFor = 70 * time.Second
 
 // cutCluster implements backup.Cluster over the admin service of every node.
 type cutCluster struct {
-	app *app
-
-	mu    sync.Mutex
-	conns map[string]cutConn // by address
+	backup.Remote
+	app   *app
+	conns *admin.Pool
 }
 
-type cutConn struct {
-	admin adminv1.AdminClient
-	close func()
+func newCutCluster(a *app) backup.Cluster {
+	conns := &admin.Pool{Cluster: &a.cluster}
+	holder := func(_ context.Context, of *adminv1.CutShard) (adminv1.AdminClient, error) {
+		return conns.Get(of.GetAddress())
+	}
+	return &cutCluster{Remote: holder, app: a, conns: conns}
 }
-
-var _ backup.Cluster = (*cutCluster)(nil)
 
 // Cut implements backup.Cluster. It waits for the end of a backup that was killed, or of a restore.
 func (c *cutCluster) Cut(ctx context.Context) (*adminv1.CreateCutResponse, error) {
+	member := c.app.cluster.Member().Within(c.app.timeoutOr(backup.CutTimeout))
 	for began, told := time.Now(), false; ; told = true {
-		cut, err := c.tryCut(ctx)
+		cut, err := admin.Call(ctx, member, admin.Conn.CreateCut, &adminv1.CreateCutRequest{})
 		if err == nil && cut.Access == nil {
 			cut.Access = c.accessOfOlderNodes(ctx)
 		}
@@ -49,16 +50,6 @@ func (c *cutCluster) Cut(ctx context.Context) (*adminv1.CreateCutResponse, error
 		case <-time.After(time.Second):
 		}
 	}
-}
-
-func (c *cutCluster) tryCut(ctx context.Context) (cut *adminv1.CreateCutResponse, err error) {
-	ctx, cancel := context.WithTimeout(ctx, c.app.timeoutOr(backup.CutTimeout))
-	defer cancel()
-	err = c.app.askMember(ctx, func(ctx context.Context, admin adminv1.AdminClient) error {
-		cut, err = admin.CreateCut(ctx, &adminv1.CreateCutRequest{})
-		return err
-	})
-	return cut, err
 }
 
 // accessOfOlderNodes reads the access table from nodes that do not include it in a cut. They
@@ -77,49 +68,12 @@ func (c *cutCluster) accessOfOlderNodes(ctx context.Context) (table []byte) {
 	return table
 }
 
-// Read implements backup.Cluster.
-func (c *cutCluster) Read(ctx context.Context, cut []byte, of *adminv1.CutShard, after []byte) (*adminv1.ReadCutResponse, error) {
-	return backup.Remote(c.node).Read(ctx, cut, of, after)
-}
-
-// Release implements backup.Cluster.
-func (c *cutCluster) Release(ctx context.Context, cut []byte, of *adminv1.CutShard) {
-	backup.Remote(c.node).Release(ctx, cut, of)
-}
-
-func (c *cutCluster) node(_ context.Context, of *adminv1.CutShard) (adminv1.AdminClient, error) {
-	address := of.GetAddress()
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if conn, known := c.conns[address]; known {
-		return conn.admin, nil
-	}
-	admin, closeConn, err := c.app.dialAdmin(address)
-	if err != nil {
-		return nil, err
-	}
-	if c.conns == nil {
-		c.conns = make(map[string]cutConn)
-	}
-	c.conns[address] = cutConn{admin, closeConn}
-	return admin, nil
-}
-
 // End implements backup.Cluster.
 func (c *cutCluster) End(cut []byte) {
-	ctx, cancel := context.WithTimeout(context.Background(), 2*probeTimeout)
-	defer cancel()
-	err := c.app.askMember(ctx, func(ctx context.Context, admin adminv1.AdminClient) error {
-		_, err := admin.EndCut(ctx, &adminv1.EndCutRequest{Cut: cut})
-		return err
-	})
+	member := c.app.cluster.Member().Within(2 * admin.ProbeTimeout)
+	_, err := admin.Call(context.Background(), member, admin.Conn.EndCut, &adminv1.EndCutRequest{Cut: cut})
 	if err != nil {
 		c.app.note("cannot release the backup snapshot, so the nodes will keep it for another minute: %v", err)
 	}
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	for _, conn := range c.conns {
-		conn.close()
-	}
-	c.conns = nil
+	c.conns.Close()
 }

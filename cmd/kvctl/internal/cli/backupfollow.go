@@ -53,13 +53,13 @@ func (a *app) followBackup(ctx context.Context, flags backupFlags, every time.Du
 	if err != nil {
 		return err
 	}
-	status, err := a.askStatus(ctx)
+	status, err := a.cluster.Status(ctx)
 	if err != nil {
 		return err
 	}
 	return a.withDatabase(ctx, database.All, func(c *client.Client) error {
 		a.note("recording the changes of cluster %s", status.ClusterID)
-		return damageOf(encryptionError(backup.Follow(ctx, &cutCluster{app: a}, c, to, backup.FollowOptions{
+		return damageOf(encryptionError(backup.Follow(ctx, newCutCluster(a), c, to, backup.FollowOptions{
 			Options: options, ClusterID: status.ClusterID, Every: every, Now: time.Now,
 		})))
 	})

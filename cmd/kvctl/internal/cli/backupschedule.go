@@ -14,6 +14,7 @@ import (
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/cluster/backup"
 	"github.com/ringfort/ringfort/cluster/health"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/admin"
 	"github.com/ringfort/ringfort/internal/durations"
 	"github.com/ringfort/ringfort/internal/kverr"
 )
@@ -93,12 +94,11 @@ func (f scheduleFlags) parse() (*adminv1.BackupSchedule, error) {
 
 func (a *app) setSchedule(ctx context.Context, s *adminv1.BackupSchedule) error {
 	var previous health.Backups // only for warnings, which must not prevent the change
-	if status, err := a.askStatusUnless(ctx, func(*health.Report) bool { return true }); err == nil && status.Backups != nil {
+	if status, err := a.cluster.StatusUnless(ctx, func(*health.Report) bool { return true }); err == nil && status.Backups != nil {
 		previous = *status.Backups
 	}
-	var done *adminv1.SetBackupScheduleResponse
-	err := a.askSystemLeader(ctx, a.timeoutOr(scheduleTimeout),
-		askingService(adminv1.NewBackupsClient, adminv1.BackupsClient.SetBackupSchedule, &adminv1.SetBackupScheduleRequest{Schedule: s}, &done))
+	request := &adminv1.SetBackupScheduleRequest{Schedule: s}
+	done, err := admin.Call(ctx, a.systemLeader(a.timeoutOr(scheduleTimeout)), admin.Conn.SetBackupSchedule, request)
 	if err != nil {
 		return err
 	}
@@ -133,9 +133,8 @@ in their location. It needs the grant permission.`,
 }
 
 func (a *app) removeSchedule(ctx context.Context) error {
-	var done *adminv1.RemoveBackupScheduleResponse
-	err := a.askSystemLeader(ctx, a.timeoutOr(scheduleTimeout),
-		askingService(adminv1.NewBackupsClient, adminv1.BackupsClient.RemoveBackupSchedule, &adminv1.RemoveBackupScheduleRequest{}, &done))
+	request := &adminv1.RemoveBackupScheduleRequest{}
+	done, err := admin.Call(ctx, a.systemLeader(a.timeoutOr(scheduleTimeout)), admin.Conn.RemoveBackupSchedule, request)
 	if err != nil {
 		return err
 	}
@@ -158,7 +157,7 @@ The exit code is 3 if there is no schedule.`,
 		Args:        arguments(),
 		Annotations: map[string]string{needsTarget: ""},
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			status, err := a.askStatus(cmd.Context())
+			status, err := a.cluster.Status(cmd.Context())
 			if err != nil {
 				return err
 			}
@@ -234,7 +233,7 @@ func (a *app) remindOfSchedule(ctx context.Context, restored *backup.Manifest) {
 	if !restored.Salted { // its cluster has had no schedule for this location
 		return
 	}
-	if status, err := a.askStatus(ctx); err != nil || status.Backups == nil {
+	if status, err := a.cluster.Status(ctx); err != nil || status.Backups == nil {
 		a.note("warning: the backup schedule of the original cluster was not restored; to back up this cluster, run kvctl backup schedule set")
 	}
 }

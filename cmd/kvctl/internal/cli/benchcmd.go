@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ringfort/ringfort/client"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/admin"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/bench"
 	"github.com/ringfort/ringfort/internal/workload"
 )
@@ -102,8 +103,8 @@ remain after the run; remove them with kvctl delete-range bench/ --yes.`,
 }
 
 func (a *app) bench(ctx context.Context, cfg bench.Config, connections int) error {
-	p := &probe{app: a}
-	defer p.close()
+	p := &probe{app: a, conns: admin.Pool{Cluster: &a.cluster}}
+	defer p.conns.Close()
 	var opts []client.Option
 	if cfg.Leases {
 		opts = append(opts, client.WithCache(benchCacheBytes), client.WithLeases(cfg.Prefix))

@@ -9,6 +9,7 @@ import (
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/client"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/admin"
 	"github.com/ringfort/ringfort/internal/platform"
 	"github.com/ringfort/ringfort/shardmap"
 )
@@ -17,33 +18,27 @@ import (
 type probe struct {
 	app     *app
 	clients []*client.Client
+	conns   admin.Pool
 	nodes   []probedNode
 }
 
 type probedNode struct {
-	name  string
-	admin adminv1.AdminClient
-	close func()
-}
-
-func (p *probe) close() {
-	for _, n := range p.nodes {
-		n.close()
-	}
+	name string
+	conn admin.Conn
 }
 
 // Shards implements bench.Probe. It also finds out which nodes there are.
 func (p *probe) Shards(ctx context.Context) (map[shardmap.ShardID]shardmap.Arc, error) {
-	status, err := p.app.askStatus(ctx)
+	status, err := p.app.cluster.Status(ctx)
 	if err != nil {
 		return nil, err
 	}
 	for _, n := range status.Nodes {
-		admin, closeConn, err := p.app.dialAdmin(n.Address)
+		conn, err := p.conns.Get(n.Address)
 		if err != nil {
 			return nil, err
 		}
-		p.nodes = append(p.nodes, probedNode{name: n.Name, admin: admin, close: closeConn})
+		p.nodes = append(p.nodes, probedNode{name: n.Name, conn: conn})
 	}
 	arcs := map[shardmap.ShardID]shardmap.Arc{}
 	for _, s := range status.Shards {
@@ -59,13 +54,13 @@ func (p *probe) Shards(ctx context.Context) (map[shardmap.ShardID]shardmap.Arc, 
 
 // Counters implements bench.Probe.
 func (p *probe) Counters(ctx context.Context) map[string]*adminv1.CountersResponse {
-	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+	ctx, cancel := context.WithTimeout(ctx, admin.ProbeTimeout)
 	defer cancel()
 	answers := make([]*adminv1.CountersResponse, len(p.nodes))
 	var wait sync.WaitGroup
 	for i, n := range p.nodes {
 		wait.Go(func() {
-			if answer, err := n.admin.Counters(ctx, &adminv1.CountersRequest{}); err == nil {
+			if answer, err := n.conn.Counters(ctx, &adminv1.CountersRequest{}); err == nil {
 				answers[i] = answer
 			} else {
 				p.app.note("cannot read the counters of %s: %v", n.name, wire.ErrorFromStatus(err, wire.Unsent))

@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/admin"
 	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/kverr"
 )
@@ -56,10 +57,7 @@ code 4 means that the queried node runs a version without cache leases.`,
 }
 
 func (a *app) showCache(ctx context.Context, limit uint32) error {
-	ctx, cancel := context.WithTimeout(ctx, a.settings.Timeout)
-	defer cancel()
-	var report *adminv1.CacheLeasesResponse
-	err := a.askMember(ctx, asking(adminv1.AdminClient.CacheLeases, &adminv1.CacheLeasesRequest{Limit: limit}, &report))
+	report, err := admin.Call(ctx, a.member(), admin.Conn.CacheLeases, &adminv1.CacheLeasesRequest{Limit: limit})
 	if kverr.KindOf(err) == kverr.Format {
 		return &commandError{
 			code: exitConflict, err: errors.New("the queried node runs a version without cache leases, so no client holds any"),

@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/admin"
 	"github.com/ringfort/ringfort/internal/kverr"
 )
 
@@ -58,9 +59,7 @@ Exit code 4 means that the queried node runs a version that does not count its c
 }
 
 func (a *app) askClients(ctx context.Context) (report *adminv1.ListClientsResponse, err error) {
-	ctx, cancel := context.WithTimeout(ctx, a.settings.Timeout)
-	defer cancel()
-	err = a.askMember(ctx, askingService(adminv1.NewClientsClient, adminv1.ClientsClient.ListClients, &adminv1.ListClientsRequest{}, &report))
+	report, err = admin.Call(ctx, a.member(), admin.Conn.ListClients, &adminv1.ListClientsRequest{})
 	if kverr.KindOf(err) == kverr.Format {
 		return nil, errOlderVersion("the queried node", err)
 	}

@@ -12,6 +12,7 @@ import (
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/cluster/health"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/admin"
 	"github.com/ringfort/ringfort/internal/clock"
 	"github.com/ringfort/ringfort/internal/kverr"
 )
@@ -68,7 +69,7 @@ func (a *app) awaitFirstLeaders(ctx context.Context) (nodes int) {
 	defer cancel()
 	missing := "no node has reported its status"
 	for {
-		if status, err := a.askStatus(ctx); err == nil {
+		if status, err := a.cluster.Status(ctx); err == nil {
 			nodes = len(status.Nodes)
 			if missing = status.Leaderless(); missing == "" && status.Lagging() == "" {
 				return nodes
@@ -92,11 +93,10 @@ func (a *app) clusterInit(ctx context.Context, request *adminv1.InitRequest, wai
 	}
 	ctx, cancel := context.WithTimeout(ctx, a.timeoutOr(initTimeout))
 	defer cancel()
-	var answer *adminv1.InitResponse
-	form := func() error {
-		return a.askAdmin(ctx, wire.MaybeSent, asking(adminv1.AdminClient.Init, request, &answer))
+	form := func() (*adminv1.InitResponse, error) {
+		return admin.Call(ctx, a.cluster.Endpoint(wire.MaybeSent), admin.Conn.Init, request)
 	}
-	err := form()
+	answer, err := form()
 	for told := ""; wait && errors.Is(err, kverr.Unavailable) && ctx.Err() == nil; {
 		if now := err.Error(); now != told {
 			a.note("waiting: %s", now)
@@ -105,11 +105,11 @@ func (a *app) clusterInit(ctx context.Context, request *adminv1.InitRequest, wai
 		select {
 		case <-ctx.Done():
 		case <-time.After(initPause):
-			err = form()
+			answer, err = form()
 		}
 	}
 	if errors.Is(err, kverr.Conflict) {
-		switch status, e := a.askStatus(ctx); {
+		switch status, e := a.cluster.Status(ctx); {
 		case e != nil || status.ClusterID == "":
 		case factorGiven && status.Factor != 0 && status.Factor != request.GetReplicationFactor():
 			return otherFactor(err, status.Factor, request.GetReplicationFactor())

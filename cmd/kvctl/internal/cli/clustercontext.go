@@ -36,7 +36,7 @@ func (a *app) clusterContext(ctx context.Context, name string) error {
 	if name == "" || name == config.LocalContext {
 		return usageErrorf("", "NAME: %q is not allowed: the name must not be empty, and %q is reserved for kvctl local", name, config.LocalContext)
 	}
-	status, err := a.askStatus(ctx)
+	status, err := a.cluster.Status(ctx)
 	if err != nil {
 		return err
 	}

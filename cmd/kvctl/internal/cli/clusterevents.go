@@ -8,6 +8,7 @@ import (
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/cluster/events"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/admin"
 	"github.com/ringfort/ringfort/internal/clock"
 )
 
@@ -56,8 +57,7 @@ func (a *app) clusterEvents(ctx context.Context, watch bool) error {
 }
 
 func (a *app) eventsAfter(ctx context.Context, last uint64) ([]events.Event, error) {
-	var answer *adminv1.EventsResponse
-	err := a.askSystemLeader(ctx, a.settings.Timeout, asking(adminv1.AdminClient.Events, &adminv1.EventsRequest{After: last}, &answer))
+	answer, err := admin.Call(ctx, a.systemLeader(a.settings.Timeout), admin.Conn.Events, &adminv1.EventsRequest{After: last})
 	if err != nil || len(answer.GetEvents()) == 0 {
 		return []events.Event{}, err
 	}

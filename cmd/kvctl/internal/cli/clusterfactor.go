@@ -11,6 +11,7 @@ import (
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/cluster/health"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/admin"
 	"github.com/ringfort/ringfort/internal/clock"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/shardmap"
@@ -70,8 +71,8 @@ func (a *app) setFactor(cmd *cobra.Command, factor uint32, wait bool) error {
 	if err := a.needSystemQuorum(ctx); err != nil {
 		return err
 	}
-	var set *adminv1.SetReplicationFactorResponse
-	err := a.askSystemLeader(ctx, limit, asking(adminv1.AdminClient.SetReplicationFactor, &adminv1.SetReplicationFactorRequest{ReplicationFactor: factor}, &set))
+	request := &adminv1.SetReplicationFactorRequest{ReplicationFactor: factor}
+	set, err := admin.Call(ctx, a.systemLeader(limit), admin.Conn.SetReplicationFactor, request)
 	if err != nil {
 		return err
 	}
@@ -98,7 +99,7 @@ func (a *app) awaitFactor(ctx context.Context, factor uint32, epoch uint64, limi
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	for told := ""; ; {
-		if status, err := a.askStatus(ctx); err == nil && status.MapEpoch >= epoch {
+		if status, err := a.cluster.Status(ctx); err == nil && status.MapEpoch >= epoch {
 			if status.Factor != factor {
 				return kverr.New(kverr.Conflict, "another command has changed the replication factor to %d", status.Factor)
 			}

@@ -14,6 +14,7 @@ import (
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/cluster/health"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/admin"
 	"github.com/ringfort/ringfort/internal/clock"
 	"github.com/ringfort/ringfort/internal/kverr"
 )
@@ -91,10 +92,9 @@ leader, that no replica took over, or that a node other than --to did.`,
 
 // handOver asks a shard's leader to hand it over; to is a node's id, or empty.
 func (a *app) handOver(ctx context.Context, shard uint64, leader health.NodeRef, to string) error {
-	ctx, cancel := context.WithTimeout(ctx, a.settings.Timeout)
-	defer cancel()
+	route := a.cluster.Node(leader.Address, wire.MaybeSent).Within(a.settings.Timeout)
 	request := &adminv1.TransferLeaderRequest{Shard: shard, ToNode: to}
-	_, err := a.askOne(ctx, leader.Address, wire.MaybeSent, asking(adminv1.AdminClient.TransferLeader, request, nil))
+	_, err := admin.Call(ctx, route, admin.Conn.TransferLeader, request)
 	if err != nil {
 		return fmt.Errorf("shard %d, led by %s: %w", shard, leader.Label(), err)
 	}
@@ -102,7 +102,7 @@ func (a *app) handOver(ctx context.Context, shard uint64, leader health.NodeRef,
 }
 
 func (a *app) balanceLeaders(ctx context.Context, dryRun bool) error {
-	status, err := a.askStatus(ctx)
+	status, err := a.cluster.Status(ctx)
 	if err != nil {
 		return err
 	}
@@ -184,7 +184,7 @@ func unbalanced(had, now *health.Report, left []leaderMove) error {
 func (a *app) awaitStatus(ctx context.Context, expected func(*health.Report) bool) (*health.Report, error) {
 	deadline := time.Now().Add(min(maxSettle, a.settings.Timeout))
 	for {
-		status, err := a.askStatus(ctx)
+		status, err := a.cluster.Status(ctx)
 		if err != nil {
 			return nil, err
 		}
@@ -254,7 +254,7 @@ func (a *app) printBalance(dryRun, tried bool, moves []leaderMove, counts []lead
 }
 
 func (a *app) moveLeader(ctx context.Context, id uint64, named string) error {
-	status, err := a.askStatus(ctx)
+	status, err := a.cluster.Status(ctx)
 	if err != nil {
 		return err
 	}

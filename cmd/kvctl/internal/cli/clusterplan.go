@@ -13,6 +13,7 @@ import (
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/cluster/events"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/admin"
 	"github.com/ringfort/ringfort/internal/clock"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/shardmap"
@@ -136,7 +137,7 @@ func (a *app) showPlan(ctx context.Context) (int, error) {
 	if err != nil {
 		return 0, err
 	}
-	status, err := a.askStatus(ctx)
+	status, err := a.cluster.Status(ctx)
 	if err != nil {
 		return 0, err
 	}
@@ -171,7 +172,7 @@ func (a *app) showPlan(ctx context.Context) (int, error) {
 
 // askPlan returns the steps, the one under way first, and the response that they came from.
 func (a *app) askPlan(ctx context.Context) (steps []planStep, plan *adminv1.PlacementPlanResponse, err error) {
-	err = a.askSystemLeader(ctx, a.settings.Timeout, asking(adminv1.AdminClient.PlacementPlan, &adminv1.PlacementPlanRequest{}, &plan))
+	plan, err = admin.Call(ctx, a.systemLeader(a.settings.Timeout), admin.Conn.PlacementPlan, &adminv1.PlacementPlanRequest{})
 	if err != nil {
 		return nil, nil, err
 	}
@@ -213,7 +214,7 @@ func (a *app) printPlan(steps []planStep) error {
 
 // nodeNames returns what nodes are called by their ids; one that has left is its short id.
 func (a *app) nodeNames(ctx context.Context) (func(id string) string, error) {
-	status, err := a.askStatus(ctx)
+	status, err := a.cluster.Status(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("look up node names: %w", err)
 	}

@@ -14,6 +14,7 @@ import (
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/cluster/health"
 	"github.com/ringfort/ringfort/cluster/views"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/admin"
 	"github.com/ringfort/ringfort/internal/clock"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/shardmap"
@@ -97,7 +98,7 @@ func scaleStep(run func(*cobra.Command, nodeSet) error, cmd *cobra.Command) *cob
 
 func (a *app) prepareScale(cmd *cobra.Command, set nodeSet, allowFewerZones bool) error {
 	ctx := cmd.Context()
-	status, err := a.askStatus(ctx)
+	status, err := a.cluster.Status(ctx)
 	if err != nil {
 		return err
 	}
@@ -180,7 +181,7 @@ func (a *app) finishScale(cmd *cobra.Command, set nodeSet) error {
 
 // tryFinishScale fails with kind Unavailable while nodes have yet to start or stop.
 func (a *app) tryFinishScale(ctx context.Context, set nodeSet) (removed []health.Node, err error) {
-	status, err := a.askStatus(ctx)
+	status, err := a.cluster.Status(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -207,7 +208,8 @@ func (a *app) tryFinishScale(ctx context.Context, set nodeSet) (removed []health
 		return nil, err
 	}
 	for _, node := range leaving {
-		err := a.askSystemLeader(ctx, removeTimeout, a.guarded(views.Drained(node.ID), removeUntilRestart(node.ID)))
+		onLeader := a.cluster.Guard(a.systemLeader(removeTimeout), views.Drained(node.ID))
+		err := onLeader(ctx, removeUntilRestart(node.ID))
 		if err != nil {
 			return nil, fmt.Errorf("remove %s: %w", node.Label(), err)
 		}
@@ -227,16 +229,16 @@ func (s nodeSet) checkJoined(nodes []health.Node) error {
 }
 
 // removeUntilRestart removes a node in such a way that it can rejoin with its data directory.
-func removeUntilRestart(id string) adminCall {
-	return func(ctx context.Context, admin adminv1.AdminClient) error {
-		leader, err := admin.NodeStatus(ctx, &adminv1.NodeStatusRequest{})
+func removeUntilRestart(id string) admin.Action {
+	return func(ctx context.Context, conn admin.Conn) error {
+		leader, err := conn.NodeStatus(ctx, &adminv1.NodeStatusRequest{})
 		if err != nil {
 			return err
 		}
 		if leader.GetNewestLevel() < shardmap.MoveLevel {
 			return kverr.New(kverr.Format, "an older version would remove the node permanently")
 		}
-		_, err = admin.RemoveNode(ctx, &adminv1.RemoveNodeRequest{Node: id, MayReturn: true})
+		_, err = conn.RemoveNode(ctx, &adminv1.RemoveNodeRequest{Node: id, MayReturn: true})
 		return err
 	}
 }

@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"context"
 	"fmt"
 	"strings"
 	"time"
@@ -36,7 +35,7 @@ shards and leaders. Problems and warnings have code, severity, nodes, shards, wh
 docs/troubleshooting.md lists the codes. Leaders have shard, name, id and address.`,
 		Annotations: map[string]string{needsTarget: ""},
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			status, err := a.askStatus(cmd.Context())
+			status, err := a.cluster.Status(cmd.Context())
 			if err != nil {
 				return err
 			}
@@ -58,32 +57,13 @@ docs/troubleshooting.md lists the codes. Leaders have shard, name, id and addres
 func (a *app) showsStatus(cmd *cobra.Command, print func(*health.Report) error) *cobra.Command {
 	cmd.Annotations = map[string]string{needsTarget: "", outputs: allOutputs}
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		status, err := a.askStatus(cmd.Context())
+		status, err := a.cluster.Status(cmd.Context())
 		if err != nil {
 			return err
 		}
 		return print(status)
 	}
 	return cmd
-}
-
-// askStatus diagnoses the cluster from the combined views of its nodes.
-func (a *app) askStatus(ctx context.Context) (*health.Report, error) {
-	return a.askStatusUnless(ctx, func(*health.Report) bool { return false })
-}
-
-// askStatusUnless is askStatus, unless the view of the first node is enough for the caller.
-func (a *app) askStatusUnless(ctx context.Context, enough func(*health.Report) bool) (*health.Report, error) {
-	ctx, cancel := context.WithTimeout(ctx, a.settings.Timeout)
-	defer cancel()
-	view, err := a.askView(ctx)
-	if err != nil {
-		return nil, err
-	}
-	if status := statusOf(view.Status); !view.HasGaps() || enough(status) {
-		return status, nil
-	}
-	return statusOf(a.network().Combine(ctx, view)), nil
 }
 
 func statusOf(answer *adminv1.ClusterStatusResponse) *health.Report {

@@ -14,6 +14,7 @@ import (
 	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/cluster/health"
 	"github.com/ringfort/ringfort/cluster/views"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/admin"
 	"github.com/ringfort/ringfort/internal/clock"
 	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/kverr"
@@ -95,7 +96,7 @@ means that a node is unreachable or runs an older version; the message lists all
 func (a *app) finishUpgrade(ctx context.Context, without []string) error {
 	var gone []string
 	if len(without) > 0 {
-		status, err := a.askStatus(ctx)
+		status, err := a.cluster.Status(ctx)
 		if err != nil {
 			return err
 		}
@@ -107,12 +108,11 @@ func (a *app) finishUpgrade(ctx context.Context, without []string) error {
 			gone = append(gone, node.ID)
 		}
 	}
-	var done *adminv1.FinishUpgradeResponse
-	call := asking(adminv1.AdminClient.FinishUpgrade, &adminv1.FinishUpgradeRequest{Without: gone}, &done)
+	leader := a.systemLeader(a.settings.Timeout)
 	if len(gone) > 0 {
-		call = a.guarded(views.Skipped(gone), call)
+		leader = a.cluster.Guard(leader, views.Skipped(gone))
 	}
-	err := a.askSystemLeader(ctx, a.settings.Timeout, call)
+	done, err := admin.Call(ctx, leader, admin.Conn.FinishUpgrade, &adminv1.FinishUpgradeRequest{Without: gone})
 	// An older leader of the system shard either lacks the call or finds nothing to do.
 	if unsupported := kverr.KindOf(err) == kverr.Format; unsupported || err == nil && done.GetLevel() == done.GetWas() {
 		status, err := a.askUpgrade(ctx)
@@ -168,7 +168,7 @@ func (a *app) awaitStored(ctx context.Context, level uint32, without []string) e
 func (a *app) askUpgrade(ctx context.Context) (*upgradeStatus, error) {
 	ctx, cancel := context.WithTimeout(ctx, a.settings.Timeout)
 	defer cancel()
-	view, err := a.askView(ctx)
+	view, err := a.cluster.Member().View(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -176,12 +176,12 @@ func (a *app) askUpgrade(ctx context.Context) (*upgradeStatus, error) {
 		if view.Status.GetLevel() > 0 {
 			break
 		}
-		older := view
-		if _, err := a.askOne(ctx, n.GetNode().GetAddress(), wire.Unsent, viewInto(&view)); err != nil {
-			view = older // it is listed as what it is
+		other, err := a.cluster.Node(n.GetNode().GetAddress(), wire.Unsent).View(ctx)
+		if err == nil { // otherwise the node is listed as unreachable
+			view = other
 		}
 	}
-	return upgradeOf(a.network().Combine(ctx, view)), nil
+	return upgradeOf(a.cluster.Network().Combine(ctx, view)), nil
 }
 
 func upgradeOf(answer *adminv1.ClusterStatusResponse) *upgradeStatus {

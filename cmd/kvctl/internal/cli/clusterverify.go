@@ -13,6 +13,7 @@ import (
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/cluster/verify"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/admin"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/shardmap"
 )
@@ -79,7 +80,7 @@ func (a *app) verifyShards(ctx context.Context, shards []uint, limit time.Durati
 		comparing, cancel = context.WithTimeout(ctx, limit)
 		defer cancel()
 	}
-	cluster := newVerifiedCluster(a, shards)
+	cluster := newVerifiedCluster(&a.cluster, shards)
 	report, err = verify.RunWhileAdvancing(comparing, cluster, limit, func(r verify.Result) {
 		if a.progress && r.Result != verify.Equal {
 			a.note("shard %d: %s", r.Shard, r.Result)
@@ -107,8 +108,8 @@ func (a *app) recordVerifications(ctx context.Context, report *verify.Report) er
 	if len(req.Verifications) == 0 {
 		return nil
 	}
-	var resp *adminv1.RecordVerificationResponse
-	return a.askSystemLeader(ctx, recordTimeout, asking(adminv1.AdminClient.RecordVerification, req, &resp))
+	_, err := admin.Call(ctx, a.systemLeader(recordTimeout), admin.Conn.RecordVerification, req)
+	return err
 }
 
 // verdictOf is the error, and so the exit code, that a report comes to. That
@@ -184,26 +185,24 @@ func oneLine(shard, replica string) string {
 // verifiedCluster implements verify.Cluster over the admin service of every node.
 type verifiedCluster struct {
 	verify.Remote
-	app  *app
-	only []uint // shards; all if empty
-	id   string // of the cluster, once asked
+	cluster *admin.Cluster
+	only    []uint // shards; all if empty
+	id      string // of the cluster, once asked
 
 	chosen []verify.Shard // the shards that only named when the cluster was first asked
 
 	addresses map[string]string // by node id, as last shown; read-only between calls of Shards
 }
 
-func newVerifiedCluster(a *app, only []uint) *verifiedCluster {
-	c := &verifiedCluster{app: a, only: only}
-	c.Dial = func(_ context.Context, node string) (adminv1.AdminClient, func(), error) {
-		return a.dialAdmin(c.addresses[node])
-	}
+func newVerifiedCluster(cluster *admin.Cluster, only []uint) *verifiedCluster {
+	c := &verifiedCluster{cluster: cluster, only: only}
+	c.Remote = cluster.Replicas(func(node string) string { return c.addresses[node] })
 	return c
 }
 
 // Shards implements verify.Cluster.
 func (c *verifiedCluster) Shards(ctx context.Context) ([]verify.Shard, error) {
-	status, err := c.app.askStatus(ctx)
+	status, err := c.cluster.Status(ctx)
 	if err != nil {
 		return nil, err
 	}

@@ -24,7 +24,7 @@ func (a *app) loadCredentials() (err error) {
 	case tokenFile != "":
 		a.note("warning: the token in %s is ignored in favor of the certificate in %s; pass --token-file to use it", tokenFile, t.Certs)
 	}
-	if a.security, err = a.securityOf(*t); err != nil || t.TokenFile == "" {
+	if a.cluster.Security, err = a.securityOf(*t); err != nil || t.TokenFile == "" {
 		return err
 	}
 	token, err := textfile.ReadFile(t.TokenFile)
@@ -34,8 +34,8 @@ func (a *app) loadCredentials() (err error) {
 	if err != nil {
 		return err
 	}
-	a.token = strings.TrimSpace(string(token))
-	if _, _, ok := usertoken.Read(a.token); !ok {
+	a.cluster.Token = strings.TrimSpace(string(token))
+	if _, _, ok := usertoken.Read(a.cluster.Token); !ok {
 		a.note("warning: %s does not contain a token; kvctl user token NAME creates one", t.TokenFile)
 	}
 	return nil

@@ -8,10 +8,7 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
-	"google.golang.org/grpc"
 
-	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
-	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/bundle"
 	"github.com/ringfort/ringfort/internal/version"
 )
@@ -57,7 +54,7 @@ Exit code 15 means that the archive was written, but that some of its files are 
 				return usageErrorf("", "--cpu-profile must be between 0s and 1m, not %v", cpu)
 			}
 			missing, err := a.writeBundle(cmd.Context(), path, bundle.Options{
-				Call: a.callNode, Endpoints: a.target.Endpoints, Timeout: a.settings.Timeout, CPUProfile: cpu, Now: now, Version: version.String(),
+				Route: a.cluster.Responsive, Endpoints: a.target.Endpoints, Timeout: a.settings.Timeout, CPUProfile: cpu, Now: now, Version: version.String(),
 			})
 			if err != nil {
 				return err
@@ -69,22 +66,14 @@ Exit code 15 means that the archive was written, but that some of its files are 
 	return cmd
 }
 
-// callNode is bundle.Options.Call.
-func (a *app) callNode(ctx context.Context, address string, call func(context.Context, grpc.ClientConnInterface) error) (bool, error) {
-	if a.timedOut.recently(address) {
-		return false, fmt.Errorf("%s: no response within %v", address, probeTimeout)
-	}
-	return a.askOne(ctx, address, wire.Unsent, func(ctx context.Context, admin adminv1.AdminClient) error { return call(ctx, admin.(adminConn)) })
-}
-
 func (a *app) writeBundle(ctx context.Context, path string, o bundle.Options) ([]bundle.Missing, error) {
 	asking, cancel := context.WithTimeout(ctx, a.settings.Timeout)
 	defer cancel()
-	view, err := a.askView(asking)
+	view, err := a.cluster.Member().View(asking)
 	if err != nil {
 		return nil, err
 	}
-	status := a.network().Combine(asking, view)
+	status := a.cluster.Network().Combine(asking, view)
 	file, err := createWhole(path)
 	if err != nil {
 		return nil, err

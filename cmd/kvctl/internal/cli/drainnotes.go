@@ -9,6 +9,7 @@ import (
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/cluster/health"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/admin"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -18,8 +19,8 @@ const stuckInterval = time.Second
 // whyStuck explains why the plan cannot move a node's replicas. It returns "" if it can, or if the
 // plan is unavailable; the drain then asks again.
 func (a *app) whyStuck(ctx context.Context, status *health.Report, node health.Node) string {
-	var plan *adminv1.PlacementPlanResponse
-	if a.askSystemLeader(ctx, probeTimeout, asking(adminv1.AdminClient.PlacementPlan, &adminv1.PlacementPlanRequest{}, &plan)) != nil {
+	plan, err := admin.Call(ctx, a.systemLeader(admin.ProbeTimeout), admin.Conn.PlacementPlan, &adminv1.PlacementPlanRequest{})
+	if err != nil {
 		return ""
 	}
 	var stuck []string

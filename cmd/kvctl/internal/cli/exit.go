@@ -10,6 +10,7 @@ import (
 	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/client/lock"
 	"github.com/ringfort/ringfort/cluster/local"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/admin"
 	"github.com/ringfort/ringfort/internal/kverr"
 )
 
@@ -268,7 +269,7 @@ func (a *app) unavailableHint(err error) string {
 	if told := (*client.Error)(nil); errors.As(err, &told) && told.Attempts > 0 {
 		return "kvctl cluster status shows which nodes and leaders are missing"
 	}
-	if told := (*answered)(nil); errors.As(err, &told) {
+	if admin.Reached(err) {
 		return "kvctl cluster status shows which nodes and leaders are available"
 	}
 	if hint := a.tlsHint(); hint != "" {

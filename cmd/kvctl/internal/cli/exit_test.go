@@ -15,6 +15,7 @@ import (
 
 	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/cluster/local"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/admin"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/config"
 	"github.com/ringfort/ringfort/internal/kverr"
 )
@@ -118,7 +119,7 @@ func TestHelpListsEveryExitCode(t *testing.T) {
 
 func TestHints(t *testing.T) {
 	a := &app{target: config.Target{Endpoints: []string{"h:1"}, From: "the flag"}}
-	a.dial = func(context.Context, string) (net.Conn, error) { return nil, errors.New("no such host") }
+	a.cluster.Dial = func(context.Context, string) (net.Conn, error) { return nil, errors.New("no such host") }
 	sent := &client.Error{Op: "get", Kind: client.ErrUnavailable, Attempts: 3}
 	for _, c := range []struct {
 		err  error
@@ -136,7 +137,7 @@ func TestHints(t *testing.T) {
 		{fmt.Errorf("x: %w", local.ErrNoBinary), "make build"},
 		{&local.StartError{ExitCode: 3}, "another process uses"},
 		{&local.NotReadyError{}, "kvctl local status"},
-		{&answered{kverr.New(kverr.Unavailable, "3 nodes needed, 1 alive")}, "kvctl cluster status shows which nodes"},
+		{&admin.ActionError{Err: kverr.New(kverr.Unavailable, "3 nodes needed, 1 alive")}, "kvctl cluster status shows which nodes"},
 		{clientError(client.ErrTimeout, false, errors.New("x")), "no node responded at h:1 (from the flag)"},
 		{&client.Error{Op: "get", Kind: client.ErrTimeout, Attempts: 1}, "allow more time"},
 		{usageErrorf("do this", "x"), "do this"},

@@ -44,7 +44,7 @@ two as in kvctl cluster shards. A replica also has zone if its node has one.`,
 }
 
 func (a *app) locate(ctx context.Context, c coding, key string) error {
-	status, err := a.askStatus(ctx)
+	status, err := a.cluster.Status(ctx)
 	if err != nil {
 		return err
 	}

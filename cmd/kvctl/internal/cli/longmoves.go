@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/admin"
 	"github.com/ringfort/ringfort/internal/clock"
 )
 
@@ -24,15 +25,16 @@ func (a *app) whileMoving(cmd *cobra.Command, wait func(limit time.Duration) err
 	if cmd.Flags().Changed("timeout") {
 		return wait(a.settings.Timeout)
 	}
-	return whileAdvancing(cmd.Context(), wait, func() (plan *adminv1.PlacementPlanResponse, err error) {
-		err = a.askSystemLeader(cmd.Context(), a.settings.Timeout, asking(adminv1.AdminClient.PlacementPlan, &adminv1.PlacementPlanRequest{}, &plan))
-		return plan, err
+	return whileAdvancing(cmd.Context(), wait, func() (*adminv1.PlacementPlanResponse, error) {
+		return admin.Call(cmd.Context(), a.systemLeader(a.settings.Timeout), admin.Conn.PlacementPlan, &adminv1.PlacementPlanRequest{})
 	})
 }
 
-// askWhileMoving is askSystemLeader for a call that waits for moves.
-func (a *app) askWhileMoving(cmd *cobra.Command, call adminCall) error {
-	return a.whileMoving(cmd, func(limit time.Duration) error { return a.askSystemLeader(cmd.Context(), limit, call) })
+// leaderWhileMoving is systemLeader for a call that waits for moves.
+func (a *app) leaderWhileMoving(cmd *cobra.Command) admin.Route {
+	return func(ctx context.Context, do admin.Action) error {
+		return a.whileMoving(cmd, func(limit time.Duration) error { return a.systemLeader(limit)(ctx, do) })
+	}
 }
 
 type planSource func() (*adminv1.PlacementPlanResponse, error)

@@ -57,7 +57,7 @@ func lossError(s health.Shard) error {
 
 // formedStatus returns the status of a cluster that has been formed.
 func (a *app) formedStatus(ctx context.Context) (*health.Report, error) {
-	status, err := a.askStatus(ctx)
+	status, err := a.cluster.Status(ctx)
 	if err == nil && status.Shard(uint64(shardmap.SystemShard)) == nil {
 		err = kverr.New(kverr.NotInitialized, "the node has no shard map: use another endpoint, or form a cluster with kvctl cluster init")
 	}
@@ -88,7 +88,7 @@ func explainSystemLoss(err error, system *health.Shard) error {
 
 // needReplaceable fails if a replica on a node cannot be replaced, because its shard has no quorum.
 func (a *app) needReplaceable(ctx context.Context, node health.Node) error {
-	status, err := a.askStatus(ctx)
+	status, err := a.cluster.Status(ctx)
 	if err != nil {
 		return err
 	}

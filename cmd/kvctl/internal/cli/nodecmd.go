@@ -15,6 +15,7 @@ import (
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/cluster/health"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/admin"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -104,22 +105,25 @@ func (a *app) askNode(ctx context.Context, named []string) (*nodeDetail, error) 
 	ctx, cancel := context.WithTimeout(ctx, a.settings.Timeout)
 	defer cancel()
 	var answer *adminv1.NodeStatusResponse
-	ask := asking(adminv1.AdminClient.NodeStatus, &adminv1.NodeStatusRequest{}, &answer)
-	if len(named) == 0 {
-		if err := a.askAdmin(ctx, wire.Unsent, ask); err != nil {
-			return nil, err
-		}
-		return detailOf(answer), nil
+	ask := func(ctx context.Context, conn admin.Conn) (err error) {
+		answer, err = conn.NodeStatus(ctx, &adminv1.NodeStatusRequest{})
+		return err
 	}
-	if _, err := a.askNamed(ctx, named[0], wire.Unsent, ask); err != nil {
+	var err error
+	if len(named) == 0 {
+		err = a.cluster.Endpoint(wire.Unsent)(ctx, ask)
+	} else {
+		_, err = a.askNamed(ctx, named[0], ask)
+	}
+	if err != nil {
 		return nil, err
 	}
 	return detailOf(answer), nil
 }
 
-// askNamed calls the node of this name, id or address.
-func (a *app) askNamed(ctx context.Context, named string, sent wire.Sent, call adminCall) (health.Node, error) {
-	status, err := a.askStatus(ctx)
+// askNamed runs an action that is safe to repeat on the node of this name, id or address.
+func (a *app) askNamed(ctx context.Context, named string, do admin.Action) (health.Node, error) {
+	status, err := a.cluster.Status(ctx)
 	if err != nil {
 		return health.Node{}, err
 	}
@@ -127,16 +131,14 @@ func (a *app) askNamed(ctx context.Context, named string, sent wire.Sent, call a
 	if err != nil {
 		return health.Node{}, err
 	}
-	if lives, err := a.askOne(ctx, node.Address, sent, call); err != nil {
-		if lives {
-			return health.Node{}, err
-		}
+	err = a.cluster.Node(node.Address, wire.Unsent)(ctx, do)
+	if !admin.Reached(err) {
 		// The cluster runs: another node has told of this one.
 		err = fmt.Errorf("node %s is unreachable: %w", node.Name, err)
 		return health.Node{}, &commandError{code: exitCode(ctx, err), err: err,
 			hint: fmt.Sprintf("check that %s is running and reachable from this machine; kvctl cluster nodes shows whether other nodes can reach it", node.Name)}
 	}
-	return node, nil
+	return node, err
 }
 
 // findNode takes a name before an address before the beginning of an id.
@@ -266,9 +268,9 @@ func (a *app) completeClusterNodes(cmd *cobra.Command, args []string, _ string) 
 	if len(args) > 0 || a.prepare(cmd, args) != nil {
 		return nil, cobra.ShellCompDirectiveNoFileComp
 	}
-	ctx, cancel := context.WithTimeout(cmd.Context(), probeTimeout)
+	ctx, cancel := context.WithTimeout(cmd.Context(), admin.ProbeTimeout)
 	defer cancel()
-	status, err := a.askStatusUnless(ctx, func(*health.Report) bool { return true })
+	status, err := a.cluster.StatusUnless(ctx, func(*health.Report) bool { return true })
 	if err != nil {
 		return nil, cobra.ShellCompDirectiveNoFileComp
 	}

@@ -9,8 +9,8 @@ import (
 	"github.com/spf13/cobra"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
-	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/cluster/health"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/admin"
 	"github.com/ringfort/ringfort/internal/kverr"
 )
 
@@ -53,8 +53,8 @@ means that its disk is too full to continue.`,
 				defer cancel()
 			}
 			var result *adminv1.CompactResult
-			node, err := a.askNamed(ctx, args[0], wire.Unsent, func(ctx context.Context, admin adminv1.AdminClient) (err error) {
-				result, err = a.compact(ctx, adminv1.NewMaintenanceClient(admin.(adminConn)))
+			node, err := a.askNamed(ctx, args[0], func(ctx context.Context, conn admin.Conn) (err error) {
+				result, err = a.compact(ctx, conn)
 				return err
 			})
 			if kverr.KindOf(err) == kverr.Format {

@@ -9,6 +9,7 @@ import (
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/cluster/health"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/admin"
 	"github.com/ringfort/ringfort/internal/clock"
 )
 
@@ -57,9 +58,8 @@ shards are already cordoned or an upgrade is not finished.`,
 				return err
 			}
 			request := &adminv1.CordonNodeRequest{Node: node.ID, DurationUs: uint64(length.Microseconds()), Force: force}
-			var done *adminv1.CordonNodeResponse
-			call := askingService(adminv1.NewMaintenanceClient, adminv1.MaintenanceClient.CordonNode, request, &done)
-			if err := a.askSystemLeader(cmd.Context(), a.settings.Timeout, call); err != nil {
+			done, err := admin.Call(cmd.Context(), a.systemLeader(a.settings.Timeout), admin.Conn.CordonNode, request)
+			if err != nil {
 				return fmt.Errorf("cordon %s: %w", node.Label(), err)
 			}
 			result := cordonResult{NodeRef: node.NodeRef, Until: time.UnixMicro(int64(done.GetUntilUs())).UTC()}
@@ -90,7 +90,7 @@ func (a *app) awaitSafeToStop(ctx context.Context, node health.Node, limit time.
 }
 
 func (a *app) stopRisk(ctx context.Context, id string) string {
-	status, err := a.askStatus(ctx)
+	status, err := a.cluster.Status(ctx)
 	if err != nil {
 		return "the status of the cluster is unknown: " + err.Error()
 	}
@@ -135,9 +135,9 @@ to replace its replicas as soon as the cordon ends.
 			if err != nil {
 				return err
 			}
-			var done *adminv1.UncordonNodeResponse
-			call := askingService(adminv1.NewMaintenanceClient, adminv1.MaintenanceClient.UncordonNode, &adminv1.UncordonNodeRequest{Node: node.ID}, &done)
-			if err := a.askSystemLeader(cmd.Context(), a.settings.Timeout, call); err != nil {
+			request := &adminv1.UncordonNodeRequest{Node: node.ID}
+			done, err := admin.Call(cmd.Context(), a.systemLeader(a.settings.Timeout), admin.Conn.UncordonNode, request)
+			if err != nil {
 				return fmt.Errorf("uncordon %s: %w", node.Label(), err)
 			}
 			text := " is no longer cordoned"

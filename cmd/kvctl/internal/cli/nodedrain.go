@@ -11,6 +11,7 @@ import (
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/cluster/health"
 	"github.com/ringfort/ringfort/cluster/views"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/admin"
 	"github.com/ringfort/ringfort/internal/clock"
 	"github.com/ringfort/ringfort/internal/kverr"
 )
@@ -73,7 +74,7 @@ recover or kvctl shard recreate first.`,
 		ValidArgsFunction: a.completeClusterNodes,
 		Annotations:       map[string]string{needsTarget: ""},
 		RunE: func(cmd *cobra.Command, args []string) error {
-			status, err := a.askStatus(cmd.Context())
+			status, err := a.cluster.Status(cmd.Context())
 			if err != nil {
 				return err
 			}
@@ -95,8 +96,8 @@ recover or kvctl shard recreate first.`,
 			if err := a.needSystemQuorum(cmd.Context()); err != nil {
 				return err
 			}
-			drain := a.guarded(views.Stopped(advice, node.ID), asking(adminv1.AdminClient.DrainNode, &adminv1.DrainNodeRequest{Node: node.ID}, nil))
-			if err := a.askSystemLeader(cmd.Context(), a.settings.Timeout, drain); err != nil {
+			leader := a.cluster.Guard(a.systemLeader(a.settings.Timeout), views.Stopped(advice, node.ID))
+			if _, err := admin.Call(cmd.Context(), leader, admin.Conn.DrainNode, &adminv1.DrainNodeRequest{Node: node.ID}); err != nil {
 				return fmt.Errorf("replace %s: %w", node.Label(), err)
 			}
 			if err := a.needReplaceable(cmd.Context(), node); err != nil {
@@ -111,7 +112,7 @@ recover or kvctl shard recreate first.`,
 }
 
 func (a *app) findClusterNode(ctx context.Context, named string) (health.Node, error) {
-	status, err := a.askStatus(ctx)
+	status, err := a.cluster.Status(ctx)
 	if err != nil {
 		return health.Node{}, err
 	}
@@ -120,7 +121,7 @@ func (a *app) findClusterNode(ctx context.Context, named string) (health.Node, e
 
 func (a *app) markDraining(ctx context.Context, node health.Node, cancelled bool) error {
 	request := &adminv1.DrainNodeRequest{Node: node.ID, Cancel: cancelled}
-	err := a.askSystemLeader(ctx, a.settings.Timeout, asking(adminv1.AdminClient.DrainNode, request, nil))
+	_, err := admin.Call(ctx, a.systemLeader(a.settings.Timeout), admin.Conn.DrainNode, request)
 	if err != nil {
 		return fmt.Errorf("drain %s: %w", node.Label(), err)
 	}
@@ -133,7 +134,7 @@ func (a *app) awaitEmpty(ctx context.Context, node health.Node, limit time.Durat
 	defer cancel()
 	stuck, checked := "", time.Now()
 	for told := 0; ; {
-		status, err := a.askStatus(ctx)
+		status, err := a.cluster.Status(ctx)
 		// A node with an empty data directory lists no shards, which says nothing about the drain.
 		if err == nil && len(status.Shards) > 0 {
 			left := replicasOn(status, node)

@@ -9,8 +9,8 @@ import (
 	"github.com/spf13/cobra"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
-	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/cluster/health"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/admin"
 )
 
 // logLevels are offered for completion; the node decides.
@@ -75,8 +75,10 @@ func (a *app) logLevel(ctx context.Context, named, level string) (*logLevelChang
 	ctx, cancel := context.WithTimeout(ctx, a.settings.Timeout)
 	defer cancel()
 	var answer *adminv1.LogLevelResponse
-	// To repeat it does no harm, so nothing is in doubt.
-	node, err := a.askNamed(ctx, named, wire.Unsent, asking(adminv1.AdminClient.LogLevel, &adminv1.LogLevelRequest{Level: level}, &answer))
+	node, err := a.askNamed(ctx, named, func(ctx context.Context, conn admin.Conn) (err error) {
+		answer, err = conn.LogLevel(ctx, &adminv1.LogLevelRequest{Level: level})
+		return err
+	})
 	if err != nil {
 		return nil, err
 	}

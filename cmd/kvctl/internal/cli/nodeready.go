@@ -80,7 +80,7 @@ Together with --local, this queries /shards. Do not use it in a check that resta
 // checkCaughtUp fails while the status has an error that concerns a node, its address or one of its
 // shards.
 func (a *app) checkCaughtUp(ctx context.Context, node health.NodeRef) error {
-	status, err := a.askStatus(ctx)
+	status, err := a.cluster.Status(ctx)
 	if err != nil {
 		return err
 	}

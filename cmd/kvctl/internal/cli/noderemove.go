@@ -11,6 +11,7 @@ import (
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/cluster/health"
 	"github.com/ringfort/ringfort/cluster/views"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/admin"
 )
 
 func (a *app) removeNodeCommand() *cobra.Command {
@@ -46,8 +47,8 @@ while it is cut off from the cluster.`,
 const removeTimeout = 2 * time.Minute
 
 func (a *app) removeNode(ctx context.Context, node health.Node) error {
-	call := asking(adminv1.AdminClient.RemoveNode, &adminv1.RemoveNodeRequest{Node: node.ID}, nil)
-	err := a.askSystemLeader(ctx, a.timeoutOr(removeTimeout), a.guarded(views.Drained(node.ID), call))
+	leader := a.cluster.Guard(a.systemLeader(a.timeoutOr(removeTimeout)), views.Drained(node.ID))
+	_, err := admin.Call(ctx, leader, admin.Conn.RemoveNode, &adminv1.RemoveNodeRequest{Node: node.ID})
 	var status *health.Report
 	if err == nil {
 		status, err = a.awaitGone(ctx, node.ID)

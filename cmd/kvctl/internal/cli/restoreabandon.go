@@ -9,6 +9,7 @@ import (
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/client"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/admin"
 	"github.com/ringfort/ringfort/internal/database"
 )
 
@@ -71,7 +72,6 @@ func (a *app) abandonRestore(ctx context.Context, deleteKeys bool) error {
 // unfinishedRestore returns the mark of the cluster's unfinished restore, or "". It asks the system
 // shard's leader, because another node may not have heard that the restore has ended.
 func (a *app) unfinishedRestore(ctx context.Context) (string, error) {
-	var status *adminv1.ClusterStatusResponse
-	err := a.askSystemLeader(ctx, a.timeoutOr(importTimeout), asking(adminv1.AdminClient.ClusterStatus, &adminv1.ClusterStatusRequest{}, &status))
+	status, err := admin.Call(ctx, a.systemLeader(a.timeoutOr(importTimeout)), admin.Conn.ClusterStatus, &adminv1.ClusterStatusRequest{})
 	return status.GetRestoring(), err
 }

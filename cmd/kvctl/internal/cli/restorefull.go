@@ -10,6 +10,7 @@ import (
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/admin"
 )
 
 const abandonHint = "run kvctl backup abandon-restore --delete-keys and restore another backup"
@@ -149,10 +150,9 @@ func checkKeyCount(ctx context.Context, c *client.Client, done backup.Restored) 
 }
 
 func (a *app) markRestore(ctx context.Context, mark string, done bool) error {
-	return a.askSystemLeader(ctx, a.timeoutOr(importTimeout), func(ctx context.Context, admin adminv1.AdminClient) error {
-		_, err := admin.MarkRestore(ctx, &adminv1.MarkRestoreRequest{Backup: mark, Done: done})
-		return err
-	})
+	request := &adminv1.MarkRestoreRequest{Backup: mark, Done: done}
+	_, err := admin.Call(ctx, a.systemLeader(a.timeoutOr(importTimeout)), admin.Conn.MarkRestore, request)
+	return err
 }
 
 func markOf(id string, at time.Time) string {

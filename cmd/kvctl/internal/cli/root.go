@@ -150,6 +150,7 @@ func (a *app) prepare(cmd *cobra.Command, _ []string) error {
 			return usageErrorf("kvctl help environment explains where settings come from", "--endpoints is empty")
 		}
 		targetErr = a.resolveTarget(flags)
+		a.cluster.Target, a.cluster.StatusTimeout = a.target, a.settings.Timeout
 		a.warnEmptyCredentials(cmd)
 		if want == optional && targetErr != nil {
 			a.note("warning: %v", targetErr)

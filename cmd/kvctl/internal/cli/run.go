@@ -15,8 +15,8 @@ import (
 
 	"github.com/spf13/cobra"
 	"golang.org/x/term"
-	"google.golang.org/grpc/credentials"
 
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/admin"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/config"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/supervise"
 	"github.com/ringfort/ringfort/internal/durations"
@@ -95,7 +95,7 @@ func heed(interrupts <-chan os.Signal, done <-chan struct{}, first, letGo func()
 func Run(ctx context.Context, system System) int {
 	a := &app{
 		stdin: system.Stdin, stdout: system.Stdout, stderr: system.Stderr,
-		getenv: system.Getenv, progress: system.Progress, dial: system.Dial, timedOut: new(timeouts),
+		getenv: system.Getenv, progress: system.Progress, cluster: admin.Cluster{Dial: system.Dial},
 	}
 	root := a.root()
 	root.SetArgs(negativeNumber(root, system.Args))
@@ -158,13 +158,10 @@ type app struct {
 	stderr   io.Writer
 	getenv   func(string) string
 	progress bool
-	dial     func(ctx context.Context, address string) (net.Conn, error) // nil for TCP
-	timedOut *timeouts
 
 	flags    flagValues
 	settings config.Settings
-	target   config.Target                    // of verbs that talk to a cluster
-	security credentials.TransportCredentials // goes with target
-	token    string                           // of the user; goes with target
-	localDir string                           // --dir of a verb of local, for hints
+	target   config.Target // of verbs that talk to a cluster
+	cluster  admin.Cluster // reaches the target
+	localDir string        // --dir of a verb of local, for hints
 }

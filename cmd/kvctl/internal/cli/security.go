@@ -56,13 +56,13 @@ const handshakeTimeout = 500 * time.Millisecond
 func (a *app) tlsHint() string {
 	ctx, cancel := context.WithTimeout(context.Background(), handshakeTimeout)
 	defer cancel()
-	security := a.security
+	security := a.cluster.Security
 	if !a.target.TLS() {
 		// Who it is does not matter here, and is checked once --certs or --tls-ca is given.
 		security = credentials.NewTLS(&tls.Config{InsecureSkipVerify: true})
 	}
 	for _, address := range a.target.Endpoints {
-		conn, err := a.connect(ctx, address)
+		conn, err := a.cluster.Connect(ctx, address)
 		if err != nil {
 			continue
 		}

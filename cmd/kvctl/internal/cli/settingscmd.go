@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/admin"
 	"github.com/ringfort/ringfort/internal/durations"
 	"github.com/ringfort/ringfort/internal/kverr"
 )
@@ -80,9 +81,7 @@ file or default again. The output and the exit codes are those of kvctl settings
 
 // listSettings asks for one setting, or for all if name is empty.
 func (a *app) listSettings(ctx context.Context, name string) (report *adminv1.ListSettingsResponse, err error) {
-	ctx, cancel := context.WithTimeout(ctx, a.settings.Timeout)
-	defer cancel()
-	err = a.askMember(ctx, askingService(adminv1.NewSettingsClient, adminv1.SettingsClient.ListSettings, &adminv1.ListSettingsRequest{Name: name}, &report))
+	report, err = admin.Call(ctx, a.member(), admin.Conn.ListSettings, &adminv1.ListSettingsRequest{Name: name})
 	if kverr.KindOf(err) == kverr.Format {
 		return nil, errOlderVersion("the queried node", err)
 	}
@@ -91,7 +90,7 @@ func (a *app) listSettings(ctx context.Context, name string) (report *adminv1.Li
 
 // storeSetting changes a setting, and warns about the nodes that do not use it.
 func (a *app) storeSetting(ctx context.Context, req *adminv1.SetSettingRequest) (set *adminv1.SetSettingResponse, err error) {
-	err = a.askSystemLeader(ctx, a.timeoutOr(importTimeout), askingService(adminv1.NewSettingsClient, adminv1.SettingsClient.SetSetting, req, &set))
+	set, err = admin.Call(ctx, a.systemLeader(a.timeoutOr(importTimeout)), admin.Conn.SetSetting, req)
 	if err != nil {
 		return nil, err
 	}

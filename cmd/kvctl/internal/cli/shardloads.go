@@ -8,6 +8,7 @@ import (
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/cluster/health"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/admin"
 	"github.com/ringfort/ringfort/internal/kverr"
 )
 
@@ -16,10 +17,7 @@ func (a *app) addLoads(ctx context.Context, status *health.Report) {
 	if a.settings.Output == "raw" {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, a.settings.Timeout)
-	defer cancel()
-	var answer *adminv1.ShardLoadsResponse
-	err := a.askMember(ctx, asking(adminv1.AdminClient.ShardLoads, &adminv1.ShardLoadsRequest{}, &answer))
+	answer, err := admin.Call(ctx, a.member(), admin.Conn.ShardLoads, &adminv1.ShardLoadsRequest{})
 	if err != nil && kverr.KindOf(err) != kverr.Format { // older nodes do not have the RPC
 		a.note("warning: shard sizes and request rates are not available: %v", err)
 	}

@@ -8,6 +8,7 @@ import (
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/cluster/health"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/admin"
 )
 
 func (a *app) mergeShardCommand() *cobra.Command {
@@ -56,8 +57,8 @@ func (a *app) mergeShard(cmd *cobra.Command, shard uint64, dryRun bool) error {
 			}
 		}
 	}
-	var resp *adminv1.MergeShardResponse
-	if err := a.askWhileMoving(cmd, asking(adminv1.AdminClient.MergeShard, req, &resp)); err != nil {
+	resp, err := admin.Call(cmd.Context(), a.leaderWhileMoving(cmd), admin.Conn.MergeShard, req)
+	if err != nil {
 		return fmt.Errorf("shard %d: %w", shard, err)
 	}
 	if !dryRun {

@@ -6,16 +6,12 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
-	"time"
 
 	"github.com/spf13/cobra"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
-	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/cluster/health"
-	"github.com/ringfort/ringfort/internal/clock"
-	"github.com/ringfort/ringfort/internal/kverr"
-	"github.com/ringfort/ringfort/shardmap"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/admin"
 )
 
 func (a *app) moveReplicaCommand() *cobra.Command {
@@ -108,49 +104,17 @@ func (a *app) moveReplicas(cmd *cobra.Command, shards []uint64, fromNamed, toNam
 }
 
 func (a *app) moveOne(cmd *cobra.Command, shard uint64, from, to string) (left string, err error) {
-	var done *adminv1.MoveReplicaResponse
-	err = a.askWhileMoving(cmd, asking(adminv1.AdminClient.MoveReplica, &adminv1.MoveReplicaRequest{Shard: shard, FromNode: from, ToNode: to}, &done))
+	request := &adminv1.MoveReplicaRequest{Shard: shard, FromNode: from, ToNode: to}
+	done, err := admin.Call(cmd.Context(), a.leaderWhileMoving(cmd), admin.Conn.MoveReplica, request)
 	return done.GetLeft(), err
 }
 
-// askNewestStatus is askStatus of the node that leads the system shard: the map of others may be a
+// askNewestStatus returns the status from the node that leads the system shard: the map of others may be a
 // second behind.
 func (a *app) askNewestStatus(ctx context.Context) (*health.Report, error) {
-	var answer *adminv1.ClusterStatusResponse
-	err := a.askSystemLeader(ctx, a.settings.Timeout, asking(adminv1.AdminClient.ClusterStatus, &adminv1.ClusterStatusRequest{}, &answer))
+	answer, err := admin.Call(ctx, a.systemLeader(a.settings.Timeout), admin.Conn.ClusterStatus, &adminv1.ClusterStatusRequest{})
 	if err != nil {
 		return nil, err
 	}
 	return statusOf(answer), nil
-}
-
-func hasSystemLeader(status *health.Report) bool {
-	system := status.Shard(uint64(shardmap.SystemShard))
-	return system != nil && system.Leader != nil
-}
-
-// askSystemLeader calls the node that leads the system shard, and its successor if it
-// changes. The call may be repeated.
-func (a *app) askSystemLeader(ctx context.Context, limit time.Duration, call adminCall) error {
-	ctx, cancel := context.WithTimeout(ctx, limit)
-	defer cancel()
-	var system *health.Shard // as last seen
-	for {
-		status, err := a.askStatusUnless(ctx, hasSystemLeader)
-		if err != nil {
-			return explainSystemLoss(err, system)
-		}
-		if system = status.Shard(uint64(shardmap.SystemShard)); system != nil && system.Leader != nil {
-			_, err = a.askOne(ctx, system.Leader.Address, wire.MaybeSent, call)
-			if kverr.KindOf(err) == kverr.Format {
-				return errOlderVersion(fmt.Sprintf("%s, which leads shard %d,", system.Leader.Label(), system.ID), err)
-			}
-			if kind := kverr.KindOf(err); err == nil || kind != kverr.NotLeader && kind != kverr.OutcomeUnknown {
-				return err
-			}
-		}
-		if clock.Sleep(ctx, settlePause) != nil {
-			return explainSystemLoss(errors.Join(err, context.Cause(ctx)), system)
-		}
-	}
 }

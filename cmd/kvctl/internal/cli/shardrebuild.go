@@ -9,6 +9,7 @@ import (
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/cluster/health"
 	"github.com/ringfort/ringfort/cluster/views"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/admin"
 )
 
 func (a *app) rebuildReplicaCommand() *cobra.Command {
@@ -51,10 +52,11 @@ one still differs, ` + fmt.Sprint(exitUnverified) + ` it was rebuilt but not all
 
 func (a *app) rebuildReplica(cmd *cobra.Command, shard uint64, named string, yes bool) error {
 	ctx := cmd.Context()
-	// The unprocessed status also has replicas that their shard has removed already.
-	var status *adminv1.ClusterStatusResponse
 	premise := views.ReachesReplicas(shard)
-	if err := a.askSystemLeader(ctx, a.settings.Timeout, a.guarded(premise, asking(adminv1.AdminClient.ClusterStatus, &adminv1.ClusterStatusRequest{}, &status))); err != nil {
+	leader := a.cluster.Guard(a.systemLeader(a.settings.Timeout), premise)
+	// The unprocessed status also has replicas that their shard has removed already.
+	status, err := admin.Call(ctx, leader, admin.Conn.ClusterStatus, &adminv1.ClusterStatusRequest{})
+	if err != nil {
 		return err
 	}
 	node, err := findNode(statusOf(status).Nodes, named)
@@ -70,9 +72,9 @@ func (a *app) rebuildReplica(cmd *cobra.Command, shard uint64, named string, yes
 		return &commandError{code: exitConflict, hint: "save its data as docs/operate/divergence.md describes, then run the command again with --yes",
 			err: fmt.Errorf("the replica of shard %d on %s may hold writes that no other replica has", shard, node.Label())}
 	}
-	var resp *adminv1.RebuildReplicaResponse
 	req := &adminv1.RebuildReplicaRequest{Shard: shard, Node: node.ID, Replica: old}
-	if err := a.askWhileMoving(cmd, a.guarded(premise, asking(adminv1.AdminClient.RebuildReplica, req, &resp))); err != nil {
+	resp, err := admin.Call(ctx, a.cluster.Guard(a.leaderWhileMoving(cmd), premise), admin.Conn.RebuildReplica, req)
+	if err != nil {
 		return err
 	}
 	if _, err := a.awaitStatus(ctx, func(s *health.Report) bool {

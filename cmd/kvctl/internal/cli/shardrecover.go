@@ -17,6 +17,7 @@ import (
 	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/cluster/health"
 	"github.com/ringfort/ringfort/cluster/views"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/admin"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/shardmap"
 )
@@ -184,11 +185,8 @@ func (a *app) noteOlderBuilds(status *health.Report, shards []uint64) {
 
 // remainsOf looks at what is left of a shard.
 func (a *app) remainsOf(ctx context.Context, status *health.Report, shard uint64) (*remains, error) {
-	ctx, cancel := context.WithTimeout(ctx, a.timeoutOr(recoverTimeout))
-	defer cancel()
-	var answer *adminv1.RecoverShardResponse
-	call := asking(adminv1.AdminClient.RecoverShard, &adminv1.RecoverShardRequest{Shard: shard, By: whoAmI()}, &answer)
-	err := a.askMember(ctx, a.guarded(views.ReachesReplicas(shard), call))
+	member := a.cluster.Guard(a.cluster.Member(), views.ReachesReplicas(shard)).Within(a.timeoutOr(recoverTimeout))
+	answer, err := admin.Call(ctx, member, admin.Conn.RecoverShard, &adminv1.RecoverShardRequest{Shard: shard, By: whoAmI()})
 	return remainsIn(answer, shard, status.Nodes), err
 }
 
@@ -197,17 +195,18 @@ func (a *app) recoverFrom(ctx context.Context, left remains) error {
 	limit := a.timeoutOr(recoverTimeout)
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	call := asking(adminv1.AdminClient.RecoverShard, &adminv1.RecoverShardRequest{Shard: left.Shard, Replica: left.Best, By: whoAmI()}, nil)
-	call = a.guarded(views.ReachesReplicas(left.Shard), call)
-	if left.Shard != uint64(shardmap.SystemShard) {
-		return a.askSystemLeader(ctx, limit, call)
-	}
+	isSystem := left.Shard == uint64(shardmap.SystemShard)
 	address := left.node[left.Best].Address
-	if _, err := a.askOne(ctx, address, wire.MaybeSent, call); err != nil {
-		return err
+	to := a.systemLeader(limit)
+	if isSystem {
+		to = a.cluster.Node(address, wire.MaybeSent)
 	}
-	a.noteSystemState(ctx, address)
-	return nil
+	request := &adminv1.RecoverShardRequest{Shard: left.Shard, Replica: left.Best, By: whoAmI()}
+	_, err := admin.Call(ctx, a.cluster.Guard(to, views.ReachesReplicas(left.Shard)), admin.Conn.RecoverShard, request)
+	if err == nil && isSystem {
+		a.noteSystemState(ctx, address)
+	}
+	return err
 }
 
 func remainsIn(answer *adminv1.RecoverShardResponse, shard uint64, nodes []health.Node) *remains {

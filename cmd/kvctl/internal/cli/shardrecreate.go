@@ -14,6 +14,7 @@ import (
 	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/cluster/backup"
 	"github.com/ringfort/ringfort/cluster/views"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/admin"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/shardmap"
 )
@@ -152,20 +153,21 @@ func (a *app) recreateShard(ctx context.Context, f recreateFlags) error {
 func (a *app) askRecreate(ctx context.Context, f recreateFlags, plan *adminv1.RecreateShardResponse) (answer *adminv1.RecreateShardResponse, err error) {
 	ctx, cancel := context.WithTimeout(ctx, f.limit)
 	defer cancel()
-	call := asking(adminv1.AdminClient.RecreateShard, &adminv1.RecreateShardRequest{
-		Shard: f.shard, Confirm: plan != nil, DiscardReplicas: f.discard, MinVersion: f.minVersion, By: whoAmI(),
-	}, &answer)
-	call = a.guarded(views.ReachesAll, call)
+	call := func(to admin.Route) (*adminv1.RecreateShardResponse, error) {
+		return admin.Call(ctx, a.cluster.Guard(to, views.ReachesAll), admin.Conn.RecreateShard, &adminv1.RecreateShardRequest{
+			Shard: f.shard, Confirm: plan != nil, DiscardReplicas: f.discard, MinVersion: f.minVersion, By: whoAmI(),
+		})
+	}
 	switch {
 	case !f.system():
-		if err = a.needSystemQuorum(ctx); err == nil {
-			err = a.askSystemLeader(ctx, f.limit, call)
+		if err := a.needSystemQuorum(ctx); err != nil {
+			return nil, err
 		}
-		return answer, err
+		return call(a.systemLeader(f.limit))
 	case plan == nil:
-		err = a.askMember(ctx, call)
+		answer, err = call(a.cluster.Member())
 	default:
-		_, err = a.askOne(ctx, plan.GetNode().GetAddress(), wire.MaybeSent, call)
+		answer, err = call(a.cluster.Node(plan.GetNode().GetAddress(), wire.MaybeSent))
 	}
 	if kverr.KindOf(err) == kverr.Format {
 		err = &commandError{code: exitConflict, err: &retold{"the node runs an older version that cannot rebuild the system shard", err},
@@ -195,8 +197,7 @@ func (a *app) verifiedSource(ctx context.Context, f sourceFlags, only backup.Sel
 // refuseLaterBackup keeps a repeated command from "restoring" a backup of the emptied slots, which
 // a schedule may have made in the meantime.
 func (a *app) refuseLaterBackup(ctx context.Context, f recreateFlags, source *restoreSource) error {
-	var log *adminv1.EventsResponse
-	err := a.askSystemLeader(ctx, f.limit, asking(adminv1.AdminClient.Events, &adminv1.EventsRequest{}, &log))
+	log, err := admin.Call(ctx, a.systemLeader(f.limit), admin.Conn.Events, &adminv1.EventsRequest{})
 	for _, e := range log.GetEvents() {
 		if e.GetKind() == "recreated" && e.GetShard() == f.shard && source.past.Time.UnixMicro() > int64(e.GetUnixUs()) {
 			return &commandError{code: exitConflict, hint: "choose an earlier one with --id or --at; see kvctl backup list",

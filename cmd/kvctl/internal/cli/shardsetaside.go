@@ -16,6 +16,7 @@ import (
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/cluster/health"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/admin"
 	"github.com/ringfort/ringfort/internal/kverr"
 )
 
@@ -73,7 +74,7 @@ reason, bytes, version and any warnings.`,
 }
 
 func (a *app) listSetAside(ctx context.Context) ([]setAsideReplica, error) {
-	status, err := a.askStatus(ctx)
+	status, err := a.cluster.Status(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -157,8 +158,8 @@ func (a *app) exportSetAside(ctx context.Context, r setAsideReplica, file string
 		}
 	}
 	records := 0
-	_, err = a.askOne(ctx, r.Node.Address, wire.Unsent, func(ctx context.Context, admin adminv1.AdminClient) (err error) {
-		records, err = receiveSetAside(ctx, adminv1.NewSetAsideClient(admin.(adminConn)), r.Replica, to)
+	err = a.cluster.Node(r.Node.Address, wire.Unsent)(ctx, func(ctx context.Context, conn admin.Conn) (err error) {
+		records, err = receiveSetAside(ctx, conn, r.Replica, to)
 		return err
 	})
 	if err := to.end(records, err); err != nil {
@@ -228,11 +229,9 @@ means that there is no such replica, and 4 that it is being exported.`,
 				a.note("this was a dry run: add --yes to delete what may be the last copy of acknowledged writes")
 				return a.answer(result, r.String()+" would be discarded")
 			}
-			ctx, cancel := context.WithTimeout(cmd.Context(), a.timeoutOr(setAsideDiscardTimeout))
-			defer cancel()
-			var done *adminv1.DiscardSetAsideResponse
-			call := askingService(adminv1.NewSetAsideClient, adminv1.SetAsideClient.DiscardSetAside, &adminv1.DiscardSetAsideRequest{Replica: r.Replica}, &done)
-			if _, err := a.askOne(ctx, r.Node.Address, wire.MaybeSent, call); err != nil {
+			node := a.cluster.Node(r.Node.Address, wire.MaybeSent).Within(a.timeoutOr(setAsideDiscardTimeout))
+			_, err = admin.Call(cmd.Context(), node, admin.Conn.DiscardSetAside, &adminv1.DiscardSetAsideRequest{Replica: r.Replica})
+			if err != nil {
 				return fmt.Errorf("discard %s: %w", r, err)
 			}
 			return a.answer(result, r.String()+" was discarded")

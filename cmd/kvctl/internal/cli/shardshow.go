@@ -36,7 +36,7 @@ and kvctl cluster events. Exit code 3 means that the shard does not exist.`,
 }
 
 func (a *app) showShard(ctx context.Context, id uint64) error {
-	status, err := a.askStatus(ctx)
+	status, err := a.cluster.Status(ctx)
 	if err != nil {
 		return err
 	}

@@ -10,6 +10,7 @@ import (
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/cluster/health"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/admin"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -63,8 +64,8 @@ func (a *app) splitShard(ctx context.Context, shard uint64, at uint32, limit tim
 	if known := status.Shard(shard); known != nil {
 		req.ArcEpoch = known.ArcEpoch
 	}
-	var resp *adminv1.SplitShardResponse
-	if err := a.askSystemLeader(ctx, limit, asking(adminv1.AdminClient.SplitShard, req, &resp)); err != nil {
+	resp, err := admin.Call(ctx, a.systemLeader(limit), admin.Conn.SplitShard, req)
+	if err != nil {
 		return fmt.Errorf("shard %d: %w", shard, err)
 	}
 	child := resp.GetChild()

@@ -11,6 +11,7 @@ import (
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/client"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/admin"
 	"github.com/ringfort/ringfort/internal/kverr"
 )
 
@@ -63,10 +64,7 @@ Exit code 4 means that the queried node runs a version without this log.`,
 }
 
 func (a *app) showSlowlog(ctx context.Context, c coding, limit uint32) error {
-	ctx, cancel := context.WithTimeout(ctx, a.settings.Timeout)
-	defer cancel()
-	var report *adminv1.SlowRequestsResponse
-	err := a.askMember(ctx, asking(adminv1.AdminClient.SlowRequests, &adminv1.SlowRequestsRequest{Limit: limit}, &report))
+	report, err := admin.Call(ctx, a.member(), admin.Conn.SlowRequests, &adminv1.SlowRequestsRequest{Limit: limit})
 	if kverr.KindOf(err) == kverr.Format {
 		return &commandError{
 			code: exitConflict, err: errors.New("the queried node runs a version that keeps no log of slow requests"),

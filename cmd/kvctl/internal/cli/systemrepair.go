@@ -8,6 +8,7 @@ import (
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/api/wire"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/admin"
 )
 
 // noteSystemState follows a repair of the system shard, which may have undone recent changes without
@@ -20,10 +21,8 @@ func (a *app) noteSystemState(ctx context.Context, address string) {
 
 // scheduleInForce asks only the node that did the repair, since others may still have a lost schedule.
 func (a *app) scheduleInForce(ctx context.Context, address string) string {
-	ctx, cancel := context.WithTimeout(ctx, a.settings.Timeout)
-	defer cancel()
-	var status *adminv1.NodeStatusResponse
-	_, err := a.askOne(ctx, address, wire.Unsent, asking(adminv1.AdminClient.NodeStatus, &adminv1.NodeStatusRequest{}, &status))
+	node := a.cluster.Node(address, wire.Unsent).Within(a.settings.Timeout)
+	status, err := admin.Call(ctx, node, admin.Conn.NodeStatus, &adminv1.NodeStatusRequest{})
 	if err != nil {
 		return fmt.Sprintf("unknown (%v); see kvctl backup schedule show", err)
 	}

@@ -14,6 +14,7 @@ import (
 	"golang.org/x/term"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/admin"
 	"github.com/ringfort/ringfort/internal/clock"
 	"github.com/ringfort/ringfort/internal/kverr"
 )
@@ -78,7 +79,7 @@ means that the queried node runs a version that does not record traffic.`,
 }
 
 func (a *app) askTop(ctx context.Context, c coding, limit int) (*topReport, error) {
-	status, err := a.askStatus(ctx)
+	status, err := a.cluster.Status(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -87,8 +88,7 @@ func (a *app) askTop(ctx context.Context, c coding, limit int) (*topReport, erro
 	}
 	ctx, cancel := context.WithTimeout(ctx, a.settings.Timeout)
 	defer cancel()
-	var traffic *adminv1.TrafficResponse
-	err = a.askMember(ctx, asking(adminv1.AdminClient.Traffic, &adminv1.TrafficRequest{Limit: uint32(limit)}, &traffic))
+	traffic, err := admin.Call(ctx, a.member(), admin.Conn.Traffic, &adminv1.TrafficRequest{Limit: uint32(limit)})
 	if kverr.KindOf(err) == kverr.Format {
 		return nil, &commandError{
 			code: exitConflict, err: errors.New("the queried node runs an older version that does not record traffic"),
@@ -98,8 +98,7 @@ func (a *app) askTop(ctx context.Context, c coding, limit int) (*topReport, erro
 	if err != nil {
 		return nil, err
 	}
-	var loads *adminv1.ShardLoadsResponse
-	_ = a.askMember(ctx, asking(adminv1.AdminClient.ShardLoads, &adminv1.ShardLoadsRequest{}, &loads)) // Unknown sizes are shown as such.
+	loads, _ := admin.Call(ctx, a.member(), admin.Conn.ShardLoads, &adminv1.ShardLoadsRequest{}) // Unknown sizes are shown as such.
 	status.AddLoads(loads.GetShards())
 	return newTopReport(status, traffic, c), nil
 }

@@ -18,6 +18,7 @@ import (
 
 	"github.com/ringfort/ringfort/cluster/local"
 	"github.com/ringfort/ringfort/cluster/verify"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/admin"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/config"
 	"github.com/ringfort/ringfort/tests/torture"
 )
@@ -255,13 +256,12 @@ func writePage(path string, report *torture.Report) error {
 // verifyAt compares all replicas of the cluster at these endpoints, which wants a user's
 // certificate unless certs is empty.
 func (a *app) verifyAt(ctx context.Context, endpoints []string, certs string) (err error) {
-	there := *a
-	there.target = config.Target{Endpoints: endpoints, Certs: certs}
-	if there.security, err = a.securityOf(there.target); err != nil {
+	there := &admin.Cluster{Target: config.Target{Endpoints: endpoints, Certs: certs}, Dial: a.cluster.Dial, StatusTimeout: verifyAskTimeout}
+	there.Security, err = a.securityOf(there.Target)
+	if err != nil {
 		return err
 	}
-	there.settings.Timeout = verifyAskTimeout
-	report, err := verify.Run(ctx, newVerifiedCluster(&there, nil), func(verify.Result) {})
+	report, err := verify.Run(ctx, newVerifiedCluster(there, nil), func(verify.Result) {})
 	if err != nil {
 		return err
 	}

@@ -13,7 +13,7 @@ import (
 // replica has them. A replica without a quorum cannot apply its log, and after a crash that is
 // everything since its last flush.
 func (a *app) warnUnapplied(ctx context.Context, rescue bool) {
-	status, err := a.askStatus(ctx)
+	status, err := a.cluster.Status(ctx)
 	if err != nil {
 		if rescue { // other readers may not be allowed to ask
 			a.note("warning: could not check whether the replicas have applied their logs: %s", textOf(err))

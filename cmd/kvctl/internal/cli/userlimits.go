@@ -12,6 +12,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/admin"
 	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/shardmap"
 )
@@ -98,7 +99,7 @@ func (a *app) checkLimitsLevel(ctx context.Context) error {
 func (a *app) requireLevel(ctx context.Context, level int, refusal error) error {
 	ctx, cancel := context.WithTimeout(ctx, a.settings.Timeout)
 	defer cancel()
-	status, err := a.askStatusUnless(ctx, hasSystemLeader)
+	status, err := a.cluster.StatusUnless(ctx, admin.HasSystemLeader)
 	if err == nil && int(status.Level) < level {
 		return refusal
 	}

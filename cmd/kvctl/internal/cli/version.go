@@ -7,8 +7,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
-	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/internal/version"
 )
 
@@ -61,20 +59,9 @@ func (a *app) askVersions(ctx context.Context) []serverVersion {
 }
 
 func (a *app) askVersion(ctx context.Context, address string) serverVersion {
-	s := serverVersion{Address: address}
-	admin, closeConn, err := a.dialAdmin(address)
+	status, err := a.cluster.Identify(ctx, address)
 	if err != nil {
-		s.Problem = err.Error()
-		return s
+		return serverVersion{Address: address, Problem: err.Error()}
 	}
-	defer closeConn()
-	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
-	defer cancel()
-	answer, err := admin.NodeStatus(ctx, &adminv1.NodeStatusRequest{})
-	if err != nil {
-		s.Problem = wire.ErrorFromStatus(err, wire.Unsent).Error()
-		return s
-	}
-	s.Name, s.Version = answer.GetNode().GetName(), answer.GetVersion()
-	return s
+	return serverVersion{Address: address, Name: status.GetNode().GetName(), Version: status.GetVersion()}
 }
