@@ -52,7 +52,6 @@ func (a *app) accessModeCommand(mode adminv1.AccessMode, name, short string) *co
 The command prints the new mode. -o json prints mode, was (the previous mode) and behind, which
 lists the nodes that have not confirmed the change, with name, id and reason. Exit code 4 means
 that the mode cannot be changed in the cluster's current state; the message says why.`,
-		Annotations: map[string]string{needsTarget: ""},
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			var was adminv1.AccessMode
 			behind, err := a.changeAccess(cmd.Context(), func(t *adminv1.AccessTable) error {
@@ -76,7 +75,6 @@ recent first.
 
 -o json prints mode, the numbers of users and roles, and refusals with user, right, key, count,
 last and node.`,
-		Annotations: map[string]string{needsTarget: ""},
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			held, err := a.askAccess(cmd.Context())
 			if err != nil {

@@ -30,7 +30,7 @@ later even if a read does not show it yet. Running the command again may therefo
 		Example: `  kvctl add visits 1
   kvctl add stock -3`,
 		Args:        arguments("KEY", "N"),
-		Annotations: map[string]string{needsTarget: "", outputs: objectOutputs},
+		Annotations: map[string]string{outputs: objectOutputs},
 		RunE: func(cmd *cobra.Command, args []string) error {
 			key, err := f.decode("KEY", args[0])
 			if err != nil {

@@ -17,11 +17,9 @@ import (
 )
 
 func (a *app) backupCommand() *cobra.Command {
-	cmd := &cobra.Command{Use: "backup", Short: "Back up and restore the cluster"}
-	cmd.AddCommand(a.createBackupCommand(), a.followCommand(), a.listBackupsCommand(), a.verifyBackupCommand(), a.restoreCommand(), a.pruneBackupsCommand())
-	cmd.AddCommand(a.abandonRestoreCommand(), a.scheduleCommand())
-	parent(cmd)
-	return cmd
+	return parent(&cobra.Command{Use: "backup", Short: "Back up and restore the cluster"},
+		a.createBackupCommand(), a.followCommand(), a.restoreCommand(), a.abandonRestoreCommand(), a.scheduleCommand(),
+		offline(a.listBackupsCommand()), offline(a.verifyBackupCommand()), offline(a.pruneBackupsCommand()))
 }
 
 // storageFlag is the flag that names where backups are.
@@ -57,10 +55,8 @@ roles and profiles. AWS_REGION sets the region, and AWS_ENDPOINT_URL selects ano
 By default, a backup is encrypted for the same keys as the cluster's newest backup in DIR.
 
 -o json prints the fields of kvctl backup list, and written_bytes.`,
-		Example:     `  kvctl backup create --to /mnt/backups`,
-		Args:        arguments(),
-		Annotations: map[string]string{needsTarget: ""},
-		RunE:        func(cmd *cobra.Command, _ []string) error { return a.createBackup(cmd.Context(), flags) },
+		Example: `  kvctl backup create --to /mnt/backups`,
+		RunE:    func(cmd *cobra.Command, _ []string) error { return a.createBackup(cmd.Context(), flags) },
 	}
 	flags.define(cmd)
 	return cmd

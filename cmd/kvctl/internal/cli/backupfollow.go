@@ -33,9 +33,7 @@ Changes are encrypted for the keys of the newest backup, also when those change.
 --no-encryption, a new backup for other keys ends the command with exit code 4 instead.
 
 It needs the backup permission and read access to all keys.`,
-		Example:     `  kvctl backup follow --to /mnt/backups`,
-		Args:        arguments(),
-		Annotations: map[string]string{needsTarget: ""},
+		Example: `  kvctl backup follow --to /mnt/backups`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if every < leastEvery {
 				return usageErrorf("", "--every: %s is less than %s", every, leastEvery)

@@ -25,7 +25,6 @@ is shown if there are several clusters, and KEY if any backup is encrypted.
 -o json prints an array of id, time, cluster_id, records, bytes (of keys and values), until, to_keys
 (if encrypted), access (whether it contains users and roles), problem (if it is not restorable) and
 changes_problem (if changes recorded after it are damaged).`,
-		Args: arguments(),
 		RunE: func(cmd *cobra.Command, _ []string) error { return a.listBackups(cmd.Context(), from) },
 	}
 	storageFlag(cmd, &from, "from")

@@ -43,7 +43,6 @@ writes to the location, or what they are writing may not be restorable.
 The ids of the removed backups are printed; -o json prints the fields of kvctl backup list. Times
 that can no longer be restored are reported on standard error.`,
 		Example: `  kvctl backup prune --from /mnt/backups --keep 7d,4w,6m --keep-within 7d`,
-		Args:    arguments(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			keep, err := f.policy(cmd)
 			if err != nil {

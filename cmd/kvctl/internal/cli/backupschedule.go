@@ -23,10 +23,8 @@ import (
 const scheduleTimeout = time.Minute
 
 func (a *app) scheduleCommand() *cobra.Command {
-	cmd := &cobra.Command{Use: "schedule", Short: "Let the cluster back itself up regularly"}
-	cmd.AddCommand(a.setScheduleCommand(), a.showScheduleCommand(), a.removeScheduleCommand())
-	parent(cmd)
-	return cmd
+	return parent(&cobra.Command{Use: "schedule", Short: "Let the cluster back itself up regularly"},
+		a.setScheduleCommand(), a.showScheduleCommand(), a.removeScheduleCommand())
 }
 
 type scheduleFlags struct {
@@ -51,9 +49,7 @@ same variables as kvctl backup create, and encrypt for the age public keys in RI
 scheduled backups of this cluster are deleted, except for the last restorable one.
 
 It needs the grant permission.`,
-		Example:     `  kvctl backup schedule set --to s3://backups/shop --every 1h --keep 30d --continuous`,
-		Args:        arguments(),
-		Annotations: map[string]string{needsTarget: ""},
+		Example: `  kvctl backup schedule set --to s3://backups/shop --every 1h --keep 30d --continuous`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			schedule, err := f.parse()
 			if err != nil {
@@ -125,10 +121,8 @@ func (a *app) removeScheduleCommand() *cobra.Command {
 		Short: "Stop scheduled backups and their pruning",
 		Long: `Remove the backup schedule, and interrupt its backup if one is in progress. Finished backups stay
 in their location. It needs the grant permission.`,
-		Example:     `  kvctl backup schedule remove`,
-		Args:        arguments(),
-		Annotations: map[string]string{needsTarget: ""},
-		RunE:        func(cmd *cobra.Command, _ []string) error { return a.removeSchedule(cmd.Context()) },
+		Example: `  kvctl backup schedule remove`,
+		RunE:    func(cmd *cobra.Command, _ []string) error { return a.removeSchedule(cmd.Context()) },
 	}
 }
 
@@ -153,9 +147,7 @@ func (a *app) showScheduleCommand() *cobra.Command {
 		Short: "Show the backup schedule and its last backup",
 		Long: `Show the backup schedule, the node that runs it, its last restorable backup and any warnings.
 The exit code is 3 if there is no schedule.`,
-		Example:     `  kvctl backup schedule show`,
-		Args:        arguments(),
-		Annotations: map[string]string{needsTarget: ""},
+		Example: `  kvctl backup schedule show`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			status, err := a.cluster.Status(cmd.Context())
 			if err != nil {

@@ -29,7 +29,6 @@ is needed. Exit code 9 means damage, and the message names each damaged object.
 By default the newest backup is verified, and other backups that are not restorable cause a warning.
 --all verifies every backup. -o json prints the fields of kvctl backup list, as an array with --all.`,
 		Example: `  kvctl backup verify --from /mnt/backups --all --read`,
-		Args:    arguments(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if err := exclusive(cmd, "all", "id"); err != nil {
 				return err

@@ -69,7 +69,6 @@ remain after the run; remove them with kvctl delete-range bench/ --yes.`,
 		Example: "  kvctl bench --load mixed --clients 64 --duration 10s --value-size 256 --keys 100000\n" +
 			"  kvctl bench --load ycsb-b --clients 256 --connections 64 --rate 5000\n" +
 			"  kvctl bench --leases --read-ratio 0.999 --distribution zipfian --connections 16",
-		Annotations: map[string]string{needsTarget: ""},
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			cfg.Preload = !keepKeys
 			if err := cfg.Validate(); err != nil {

@@ -43,8 +43,7 @@ client, user, address and node.
 
 Exit code 5 means that a node did not respond; the leases of the others are still printed. Exit
 code 4 means that the queried node runs a version without cache leases.`,
-		Example:     "  kvctl cache\n  kvctl cache --limit 1000 -o json",
-		Annotations: map[string]string{needsTarget: ""},
+		Example: "  kvctl cache\n  kvctl cache --limit 1000 -o json",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if limit < 1 || limit > maxCacheRows {
 				return usageErrorf("", "--limit: %d is not between 1 and %d", limit, maxCacheRows)

@@ -32,8 +32,7 @@ sources).
 
 Exit code 5 means that the clients of a node are missing; those of the others are still printed.
 Exit code 4 means that the queried node runs a version that does not count its clients.`,
-		Example:     "  kvctl clients\n  kvctl clients --user billing --sources",
-		Annotations: map[string]string{needsTarget: ""},
+		Example: "  kvctl clients\n  kvctl clients --user billing --sources",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			report, err := a.askClients(cmd.Context())
 			if err != nil {

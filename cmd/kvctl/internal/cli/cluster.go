@@ -47,8 +47,7 @@ with 4 if --replication-factor is given and differs from the cluster's.
 The command saves the cluster's id in the context "` + initContext + `" and shows how to use it. It
 never modifies an existing context, whether that has this name or supplied the endpoints; it
 prints the command that updates the context instead.`,
-		Example:     "  kvctl cluster init --shards 12 --replication-factor 3",
-		Annotations: map[string]string{needsTarget: ""},
+		Example: "  kvctl cluster init --shards 12 --replication-factor 3",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return a.clusterInit(cmd.Context(), &request, wait, cmd.Flags().Changed("replication-factor"))
 		},

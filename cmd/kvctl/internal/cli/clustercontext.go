@@ -26,9 +26,8 @@ name. With --context NAME or RINGFORT_CONTEXT, kvctl then connects only to this 
 another cluster takes over one of the addresses.`,
 		Example: `  kvctl --endpoints 10.0.0.1:7401 cluster context prod
   kvctl --context prod cluster status`,
-		Args:        arguments("NAME"),
-		Annotations: map[string]string{needsTarget: ""},
-		RunE:        func(cmd *cobra.Command, args []string) error { return a.clusterContext(cmd.Context(), args[0]) },
+		Args: arguments("NAME"),
+		RunE: func(cmd *cobra.Command, args []string) error { return a.clusterContext(cmd.Context(), args[0]) },
 	}
 }
 

@@ -26,10 +26,8 @@ unreachable, restarted, drained, declared dead or removed. The cluster retains a
 
 -o json prints a list with number, time, kind, shard, node, to, detail and bytes. With --watch or
 -o ndjson, each event is one line.`,
-		Example:     "  kvctl cluster events --watch",
-		Args:        arguments(),
-		Annotations: map[string]string{needsTarget: ""},
-		RunE:        func(cmd *cobra.Command, _ []string) error { return a.clusterEvents(cmd.Context(), watch) },
+		Example: "  kvctl cluster events --watch",
+		RunE:    func(cmd *cobra.Command, _ []string) error { return a.clusterEvents(cmd.Context(), watch) },
 	}
 	cmd.Flags().BoolVar(&watch, "watch", false, "keep printing new events")
 	return cmd

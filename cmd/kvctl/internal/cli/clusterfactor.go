@@ -32,9 +32,7 @@ change continues; run it again to resume waiting.
 
 -o json prints replication_factor, and after a change also previous. Exit code 4 means that the
 cluster has too few nodes, or that an upgrade has not been finished.`,
-		Example:           "  kvctl cluster replication-factor 3",
-		ValidArgsFunction: cobra.NoFileCompletions,
-		Annotations:       map[string]string{needsTarget: ""},
+		Example: "  kvctl cluster replication-factor 3",
 		Args: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 0 {
 				return nil

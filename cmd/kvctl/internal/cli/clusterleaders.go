@@ -52,7 +52,7 @@ means that the leaders are not balanced yet, or that a shard has lost its leader
 transfers are always printed; run the command again to finish.`,
 		Example: `  kvctl cluster balance-leaders --dry-run
   kvctl cluster balance-leaders`,
-		Annotations: map[string]string{needsTarget: "", outputs: allOutputs},
+		Annotations: map[string]string{outputs: allOutputs},
 		RunE:        func(cmd *cobra.Command, _ []string) error { return a.balanceLeaders(cmd.Context(), dryRun) },
 	}
 	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "print the planned transfers without making them")
@@ -76,8 +76,7 @@ Exit code 3 means that the shard or node does not exist. Exit code 5 means that 
 leader, that no replica took over, or that a node other than --to did.`,
 		Example: `  kvctl cluster move-leader 3 --to n2
   kvctl cluster move-leader 3`,
-		Args:        arguments("SHARD"),
-		Annotations: map[string]string{needsTarget: ""},
+		Args: arguments("SHARD"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			shard, err := strconv.ParseUint(args[0], 10, 64)
 			if err != nil {

@@ -104,10 +104,8 @@ A running step may also have sent_bytes, total_bytes, bytes_per_second and secon
 waits explains why the replicas of an unreachable node are not being replaced yet. Each shard change
 has shard, kind (split, merge), state (running, next) and detail, and a merge also has right. With
 --watch or -o ndjson, each plan is one line.`,
-		Example:     "  kvctl cluster plan --watch",
-		Args:        arguments(),
-		Annotations: map[string]string{needsTarget: ""},
-		RunE:        func(cmd *cobra.Command, _ []string) error { return a.clusterPlan(cmd.Context(), watch) },
+		Example: "  kvctl cluster plan --watch",
+		RunE:    func(cmd *cobra.Command, _ []string) error { return a.clusterPlan(cmd.Context(), watch) },
 	}
 	cmd.Flags().BoolVar(&watch, "watch", false, "print the plan every second until no moves remain")
 	return cmd

@@ -82,7 +82,7 @@ replicas.`,
 // scaleStep adds the arguments that both steps take.
 func scaleStep(run func(*cobra.Command, nodeSet) error, cmd *cobra.Command) *cobra.Command {
 	prefix := cmd.Flags().String("prefix", "", "the part of the nodes' names before their numbers")
-	cmd.Args, cmd.Annotations = arguments("COUNT"), map[string]string{needsTarget: ""}
+	cmd.Args = arguments("COUNT")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		count, err := strconv.Atoi(args[0])
 		if err != nil || count < 1 {

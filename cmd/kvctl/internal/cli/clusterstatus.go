@@ -33,7 +33,6 @@ near expiry. They do not affect the exit code.
 -o json prints cluster_id, map_epoch, replication_factor, healthy, problems, warnings, nodes,
 shards and leaders. Problems and warnings have code, severity, nodes, shards, what and hint;
 docs/troubleshooting.md lists the codes. Leaders have shard, name, id and address.`,
-		Annotations: map[string]string{needsTarget: ""},
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			status, err := a.cluster.Status(cmd.Context())
 			if err != nil {
@@ -55,7 +54,7 @@ docs/troubleshooting.md lists the codes. Leaders have shard, name, id and addres
 
 // showsStatus completes a command that prints something of the cluster's status.
 func (a *app) showsStatus(cmd *cobra.Command, print func(*health.Report) error) *cobra.Command {
-	cmd.Annotations = map[string]string{needsTarget: "", outputs: allOutputs}
+	cmd.Annotations = map[string]string{outputs: allOutputs}
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		status, err := a.cluster.Status(cmd.Context())
 		if err != nil {

@@ -53,9 +53,7 @@ be rolled back to the older version.
 -o json prints cluster_id, level, newest_level (the highest that any node supports), finished, off
 (the disabled features) and nodes. Each node has name, id, address, version, newest_level,
 stored_level and problem.`,
-		Args:              arguments(),
 		ValidArgsFunction: cobra.NoFileCompletions,
-		Annotations:       map[string]string{needsTarget: ""},
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			status, err := a.askUpgrade(cmd.Context())
 			if err != nil {
@@ -84,10 +82,7 @@ The command prints the new level. -o json prints level and was (the previous lev
 means that a node is unreachable or runs an older version; the message lists all such nodes.`,
 		Example: `  kvctl cluster upgrade
   kvctl cluster upgrade finish`,
-		Args:              arguments(),
-		ValidArgsFunction: cobra.NoFileCompletions,
-		Annotations:       map[string]string{needsTarget: ""},
-		RunE:              func(cmd *cobra.Command, _ []string) error { return a.finishUpgrade(cmd.Context(), without) },
+		RunE: func(cmd *cobra.Command, _ []string) error { return a.finishUpgrade(cmd.Context(), without) },
 	}
 	cmd.Flags().StringSliceVar(&without, "without", nil, "permanently lost node to skip, by name, id or address; may be repeated")
 	return cmd

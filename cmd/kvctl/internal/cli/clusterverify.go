@@ -53,7 +53,7 @@ expiration entries and shard metadata. To count only keys, use kvctl count.
 replica, hash, keys, bytes, problem.`,
 		Example: `  kvctl cluster verify
   kvctl cluster verify --shard 2 --timeout 1m`,
-		Annotations: map[string]string{needsTarget: "", outputs: allOutputs},
+		Annotations: map[string]string{outputs: allOutputs},
 		RunE:        func(cmd *cobra.Command, _ []string) error { return a.clusterVerify(cmd.Context(), shards) },
 	}
 	cmd.Flags().UintSliceVar(&shards, "shard", nil, "verify only these shards, by id; may be repeated")

@@ -30,7 +30,7 @@ is counted from one consistent snapshot.
   kvctl count user/
   kvctl count --from a --to b`,
 		Args:        atMostOne("PREFIX"),
-		Annotations: map[string]string{needsTarget: "", outputs: objectOutputs},
+		Annotations: map[string]string{outputs: objectOutputs},
 		RunE: func(cmd *cobra.Command, args []string) error {
 			keys, err := f.rangeFlags.keys(cmd, f.coding, args)
 			if err != nil {

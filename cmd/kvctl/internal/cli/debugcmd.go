@@ -40,7 +40,6 @@ Exit code 15 means that the archive was written, but that some of its files are 
 		Example:           "  kvctl debug bundle\n  kvctl debug bundle incident.tar.gz --cpu-profile 30s",
 		Args:              cobra.MaximumNArgs(1),
 		ValidArgsFunction: completeFiles,
-		Annotations:       map[string]string{needsTarget: ""},
 		RunE: func(cmd *cobra.Command, args []string) error {
 			now := time.Now().UTC()
 			path := bundle.Name(now) + ".tar.gz"

@@ -38,7 +38,7 @@ failed; the error reports the key's current version.`,
   kvctl del lock --if-version 1764518399000123    # only if it has not changed
   kvctl del job --if-present --prev`,
 		Args:        atLeastOne("KEY"),
-		Annotations: map[string]string{needsTarget: "", outputs: objectOutputs},
+		Annotations: map[string]string{outputs: objectOutputs},
 		RunE: func(cmd *cobra.Command, args []string) error {
 			keys, err := f.decodeAll(args)
 			if err != nil {

@@ -37,7 +37,7 @@ deleted keys is printed to standard error; run the command again to delete the r
   kvctl delete-range --all --yes`,
 		Args:                  atMostOne("PREFIX"),
 		DisableFlagsInUseLine: true,
-		Annotations:           map[string]string{needsTarget: "", outputs: objectOutputs},
+		Annotations:           map[string]string{outputs: objectOutputs},
 		RunE: func(cmd *cobra.Command, args []string) error {
 			const everyKey = "use --all to select all keys"
 			ranged := given(cmd, "from") || given(cmd, "to")

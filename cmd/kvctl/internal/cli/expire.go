@@ -24,7 +24,7 @@ means that the key does not exist.`,
 		Example: `  kvctl expire session/17 30m
   kvctl expire session/17 1500ms`,
 		Args:        arguments("KEY", "DURATION"),
-		Annotations: map[string]string{needsTarget: "", outputs: objectOutputs},
+		Annotations: map[string]string{outputs: objectOutputs},
 		RunE: func(cmd *cobra.Command, args []string) error {
 			ttl, err := parseTTL("DURATION", args[1])
 			if err != nil {
@@ -48,7 +48,7 @@ The command prints OK. -o json prints key, version and token, and -o raw prints 
 means that the key does not exist.`,
 		Example:     "  kvctl persist session/17",
 		Args:        arguments("KEY"),
-		Annotations: map[string]string{needsTarget: "", outputs: objectOutputs},
+		Annotations: map[string]string{outputs: objectOutputs},
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return a.setDeadline(cmd.Context(), f, args[0], 0)
 		},

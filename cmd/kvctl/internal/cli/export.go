@@ -68,7 +68,7 @@ warns about each shard that has no leader and whose replicas have not applied al
   kvctl export user/ | jq -r .key
   kvctl export --context old --file all.ndjson && kvctl import all.ndjson --context new`,
 		Args:        atMostOne("PREFIX"),
-		Annotations: map[string]string{needsTarget: "", outputs: "ndjson"},
+		Annotations: map[string]string{outputs: "ndjson"},
 		RunE: func(cmd *cobra.Command, args []string) error {
 			keys, err := f.rangeFlags.keys(cmd, f.coding, args)
 			if err != nil {

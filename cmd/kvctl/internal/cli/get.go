@@ -39,7 +39,7 @@ that start with the argument, like kvctl scan.
   kvctl get hello --max-age 5s --from-follower
   kvctl get hello --token "$(kvctl put hello world -o json | jq -r .token)" --nearest`,
 		Args:        atLeastOne("KEY"),
-		Annotations: map[string]string{needsTarget: "", outputs: objectOutputs},
+		Annotations: map[string]string{outputs: objectOutputs},
 		RunE: func(cmd *cobra.Command, args []string) error {
 			keys, err := f.decodeAll(args)
 			if err != nil {

@@ -85,7 +85,6 @@ later record for the same key, which may have been written without being acknowl
   kvctl import --verify-only all.ndjson.gz`,
 		Args:              arguments("FILE"),
 		ValidArgsFunction: completeFiles,
-		Annotations:       map[string]string{needsTarget: ""},
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := exclusive(cmd, "if-absent", "verify-only"); err != nil {
 				return err

@@ -25,9 +25,8 @@ not have to exist and is not sent to the cluster. The command needs the view per
 
 -o json prints key, slot, shard, leader (null when none is known) and replicas, the last
 two as in kvctl cluster shards. A replica also has zone if its node has one.`,
-		Example:     "  kvctl locate '{user17}/cart'",
-		Args:        arguments("KEY"),
-		Annotations: map[string]string{needsTarget: ""},
+		Example: "  kvctl locate '{user17}/cart'",
+		Args:    arguments("KEY"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			keys, err := f.decodeAll(args)
 			if err != nil {

@@ -52,7 +52,6 @@ cannot be executed (126) or found (127).`,
 			return nil
 		},
 		ValidArgsFunction: completeFiles,
-		Annotations:       map[string]string{needsTarget: ""},
 		RunE: func(cmd *cobra.Command, args []string) error {
 			f.waitForever = !cmd.Flags().Changed("wait")
 			if !cmd.Flags().Changed("grace") {

@@ -41,7 +41,7 @@ cluster version 4, the nodes skip over the keys inside a folder, so their number
   kvctl ls user: --separator :
   kvctl ls logs/ --limit 100 --after "$LAST"    # the next page`,
 		Args:        atMostOne("PREFIX"),
-		Annotations: map[string]string{needsTarget: "", outputs: listOutputs},
+		Annotations: map[string]string{outputs: listOutputs},
 		RunE: func(cmd *cobra.Command, args []string) error {
 			prefix, err := f.decode("PREFIX", strings.Join(args, ""))
 			if err == nil && given(cmd, "separator") {

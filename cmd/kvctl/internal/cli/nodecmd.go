@@ -89,7 +89,6 @@ Exit code 3 means that the cluster has no such node.`,
 			return nil
 		},
 		ValidArgsFunction: a.completeClusterNodes,
-		Annotations:       map[string]string{needsTarget: ""},
 		RunE: func(cmd *cobra.Command, args []string) error {
 			detail, err := a.askNode(cmd.Context(), args)
 			if err != nil {

@@ -44,7 +44,6 @@ means that its disk is too full to continue.`,
 		Example:           "  for node in n1 n2 n3; do kvctl node compact $node; done",
 		Args:              arguments("NODE"),
 		ValidArgsFunction: a.completeClusterNodes,
-		Annotations:       map[string]string{needsTarget: ""},
 		RunE: func(cmd *cobra.Command, args []string) error {
 			ctx := cmd.Context()
 			if limit := a.longTimeoutOr(cmd, 0); limit > 0 {

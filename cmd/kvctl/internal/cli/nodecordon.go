@@ -48,7 +48,6 @@ shards are already cordoned or an upgrade is not finished.`,
 		Example:           "  kvctl node cordon n2 --for 1h && ssh n2 sudo reboot",
 		Args:              arguments("NODE"),
 		ValidArgsFunction: a.completeClusterNodes,
-		Annotations:       map[string]string{needsTarget: ""},
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if length <= 0 {
 				return usageErrorf("kvctl node uncordon ends a cordon", "--for must be positive, not %v", length)
@@ -129,7 +128,6 @@ to replace its replicas as soon as the cordon ends.
 		Example:           "  kvctl node ready n2 --caught-up && kvctl node uncordon n2",
 		Args:              arguments("NODE"),
 		ValidArgsFunction: a.completeClusterNodes,
-		Annotations:       map[string]string{needsTarget: ""},
 		RunE: func(cmd *cobra.Command, args []string) error {
 			node, err := a.findClusterNode(cmd.Context(), args[0])
 			if err != nil {

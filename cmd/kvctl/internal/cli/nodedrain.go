@@ -35,7 +35,6 @@ Exit code 4 means that too few nodes would remain for the replication factor.`,
   kvctl node drain n1 --cancel`,
 		Args:              arguments("NODE"),
 		ValidArgsFunction: a.completeClusterNodes,
-		Annotations:       map[string]string{needsTarget: ""},
 		RunE: func(cmd *cobra.Command, args []string) error {
 			node, err := a.findClusterNode(cmd.Context(), args[0])
 			if err != nil {
@@ -72,7 +71,6 @@ recover or kvctl shard recreate first.`,
 		Example:           "  kvctl node replace n3",
 		Args:              arguments("NODE"),
 		ValidArgsFunction: a.completeClusterNodes,
-		Annotations:       map[string]string{needsTarget: ""},
 		RunE: func(cmd *cobra.Command, args []string) error {
 			status, err := a.cluster.Status(cmd.Context())
 			if err != nil {

@@ -55,7 +55,7 @@ Exit code 3 means that the cluster has no such node.`,
 			}
 			return a.completeClusterNodes(cmd, args, typed)
 		},
-		Annotations: map[string]string{needsTarget: "", outputs: allOutputs},
+		Annotations: map[string]string{outputs: allOutputs},
 		RunE: func(cmd *cobra.Command, args []string) error {
 			level := ""
 			if len(args) == 2 {

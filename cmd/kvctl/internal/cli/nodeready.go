@@ -34,7 +34,6 @@ Together with --local, this queries /shards. Do not use it in a check that resta
 		Example:           "  kvctl node ready\n  until kvctl node ready --local --caught-up; do sleep 1; done",
 		Args:              cobra.MaximumNArgs(1),
 		ValidArgsFunction: a.completeClusterNodes,
-		Annotations:       map[string]string{needsTarget: ""},
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if local && (len(args) > 0 || len(a.flags.endpoints) > 0 || a.flags.context != "") {
 				return usageErrorf("set "+envAdminListen+" to choose the admin listener", "--local cannot be combined with a node, --endpoints or --context")

@@ -29,9 +29,8 @@ the remaining nodes.
 -o json prints removed, with name and id. Exit code 3 means that the node does not exist, and 4
 that it still holds replicas, has set some aside (see kvctl shard set-aside), or still runs some
 while it is cut off from the cluster.`,
-		Example:     "  kvctl node drain n1 && kvctl node remove n1",
-		Args:        arguments("NODE"),
-		Annotations: map[string]string{needsTarget: ""},
+		Example: "  kvctl node drain n1 && kvctl node remove n1",
+		Args:    arguments("NODE"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			node, err := a.findClusterNode(cmd.Context(), args[0])
 			if err != nil {

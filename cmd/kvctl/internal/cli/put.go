@@ -57,7 +57,7 @@ condition failed; nothing was changed, and the error reports the key's current v
   kvctl put --hex 00ff 0a0b
   kvctl put -- -key -value`,
 		Args:        arguments("KEY", "VALUE"),
-		Annotations: map[string]string{needsTarget: "", outputs: objectOutputs},
+		Annotations: map[string]string{outputs: objectOutputs},
 		RunE: func(cmd *cobra.Command, args []string) error {
 			key, opts, err := f.parse(cmd, args[0])
 			if err != nil {

@@ -41,8 +41,7 @@ key may remain until it expires. Exit code 16 means that the key was lost: anoth
 it or, with --no-restore, it expired or was deleted. Exit code 13 means that --if-absent was not met.`,
 		Example: `  kvctl register services/api/"$HOSTNAME" 10.0.0.7:8080 --ttl 10s
   kvctl register jobs/owner "$HOSTNAME" --if-absent --no-restore`,
-		Args:        arguments("KEY", "VALUE"),
-		Annotations: map[string]string{needsTarget: ""},
+		Args: arguments("KEY", "VALUE"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			key, ttl, err := f.parse(args[0])
 			if err != nil {

@@ -29,9 +29,7 @@ Stop kvctl backup restore first if it is still running.
 If no restore is unfinished, nothing is changed and the exit code is 4. -o json prints abandoned
 (the backup) and deleted (the number of keys).`,
 		Example:               `  kvctl backup abandon-restore --delete-keys`,
-		Args:                  arguments(),
 		DisableFlagsInUseLine: true,
-		Annotations:           map[string]string{needsTarget: ""},
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if deleteKeys == keepKeys {
 				return usageErrorf("--delete-keys empties the cluster for another backup; --keep-keys accepts incomplete data",

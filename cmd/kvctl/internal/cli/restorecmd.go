@@ -71,8 +71,6 @@ and, with --at latest, until. If changes were left out to keep transactions whol
   kvctl backup restore --from /mnt/backups --id 20261223
   kvctl backup restore --from /mnt/backups --at 2026-12-23T09:30:00Z
   kvctl backup restore --from /mnt/backups --at -10m --prefix user/ --if-absent`,
-		Args:        arguments(),
-		Annotations: map[string]string{needsTarget: ""},
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			for _, other := range []string{"no-access", "database", "prefix", "slots", "if-absent"} {
 				if err := exclusive(cmd, "access-only", other); err != nil {

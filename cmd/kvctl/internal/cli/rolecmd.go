@@ -235,7 +235,6 @@ func (a *app) roleListCommand() *cobra.Command {
 
 -o json prints a list with name, rules (prefix, read, write) and may. These rules are for
 database 0. A role with rules for others also has databases, a list with database and rules.`,
-		Annotations: map[string]string{needsTarget: ""},
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			held, err := a.askAccess(cmd.Context())
 			if err != nil {
@@ -260,7 +259,7 @@ func (a *app) roleDeleteCommand() *cobra.Command {
 		Use: "delete NAME", Short: "Delete a role and revoke it from all users",
 		Long: `Delete a role and revoke it from all users. Exit code 5 means that the change is saved but some
 nodes have not confirmed it; see kvctl user disable --help.`,
-		Annotations: map[string]string{needsTarget: ""}, Args: arguments("NAME"),
+		Args: arguments("NAME"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			behind, err := a.changeAccess(cmd.Context(), func(t *adminv1.AccessTable) error {
 				before := len(t.GetRoles())

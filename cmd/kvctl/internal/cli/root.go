@@ -31,12 +31,16 @@ type flagValues struct {
 	database  databaseFlag
 }
 
-// optional is the value of needsTarget for a verb that is of use without.
-const optional = "optional"
+// The values of needsTarget.
+const (
+	required = "required" // the default for kvctl's own commands
+	optional = "optional"
+	never    = "never"
+)
 
 // Annotations of commands.
 const (
-	needsTarget = "target"  // talks to a cluster: endpoints must be known, unless it is optional
+	needsTarget = "target"  // whether the endpoints and credentials of a cluster must be known
 	outputs     = "outputs" // what -o takes, separated by spaces; "table json" if absent
 )
 
@@ -96,8 +100,8 @@ To get started:
 		a.ttlCommand(), a.expireCommand(), a.persistCommand(), a.registerCommand(), a.lockCommand(), a.txnCommand(), a.locateCommand(),
 		a.scanCommand(), a.lsCommand(), a.countCommand(), a.watchCommand(), a.deleteRangeCommand())...)
 	group("data", a.exportCommand(), a.importCommand())
-	group("clusters", a.clusterCommand(), a.nodeGroupCommand(), a.shardCommand(), a.settingsCommand(), a.topCommand(), a.cacheCommand(), a.slowlogCommand(), a.clientsCommand(), a.backupCommand(), a.certCommand(), a.userCommand(), a.roleCommand(), a.accessCommand(), a.localCommand())
-	group("other", a.debugCommand(), a.benchCommand(), a.tortureCommand(), a.completionCommand(), a.versionCommand())
+	group("clusters", a.clusterCommand(), a.nodeGroupCommand(), a.shardCommand(), a.settingsCommand(), a.topCommand(), a.cacheCommand(), a.slowlogCommand(), a.clientsCommand(), a.backupCommand(), offline(a.certCommand()), a.userCommand(), a.roleCommand(), a.accessCommand(), offline(a.localCommand()))
+	group("other", a.debugCommand(), a.benchCommand(), offline(a.tortureCommand()), offline(a.completionCommand()), a.versionCommand())
 	root.AddCommand( // without a Run a command is a help topic: kvctl help exit-codes
 		&cobra.Command{Use: "exit-codes", Short: "Exit codes and their meanings", Long: exitCodesHelp},
 		&cobra.Command{Use: "environment", Short: "Environment variables, contexts, credentials and timeouts", Long: environmentHelp},
@@ -108,11 +112,12 @@ To get started:
 	return root
 }
 
-// setDefaults is for verbs that do not say otherwise: they take no argument, and the shell
-// offers no files.
+// setDefaults is for verbs that do not say otherwise: they need a cluster and take no argument,
+// and the shell offers no files.
 func setDefaults(below *cobra.Command) {
 	for _, cmd := range below.Commands() {
 		setDefaults(cmd)
+		setNeed(cmd, required)
 		if cmd.Runnable() && cmd.Args == nil {
 			cmd.Args = arguments()
 		}
@@ -120,6 +125,23 @@ func setDefaults(below *cobra.Command) {
 			cmd.ValidArgsFunction = cobra.NoFileCompletions
 		}
 	}
+}
+
+// offline marks a command, and all below it, as working without the endpoints of a cluster.
+func offline(cmd *cobra.Command) *cobra.Command {
+	setNeed(cmd, never)
+	for _, below := range cmd.Commands() {
+		offline(below)
+	}
+	return cmd
+}
+
+// setNeed sets needsTarget, unless the command has it already.
+func setNeed(cmd *cobra.Command, need string) {
+	if cmd.Annotations == nil {
+		cmd.Annotations = map[string]string{}
+	}
+	cmd.Annotations[needsTarget] = cmp.Or(cmd.Annotations[needsTarget], need)
 }
 
 // completeFiles is for verbs whose argument is a file.
@@ -144,7 +166,7 @@ func (a *app) prepare(cmd *cobra.Command, _ []string) error {
 	}
 	var err, targetErr error
 	a.settings, err = config.Resolve(flags, a.getenv)
-	if want, needs := cmd.Annotations[needsTarget]; needs {
+	if want := cmd.Annotations[needsTarget]; want == required || want == optional {
 		if cmd.Flags().Changed("endpoints") && len(flags.Endpoints) == 0 {
 			// As if it was not there, it would lead to some other cluster.
 			return usageErrorf("kvctl help environment explains where settings come from", "--endpoints is empty")
@@ -253,6 +275,7 @@ func flagKind(name string) string {
 // one that does not exist.
 func parent(cmd *cobra.Command, verbs ...*cobra.Command) *cobra.Command {
 	cmd.AddCommand(verbs...)
+	setNeed(cmd, never)
 	cmd.Args = cobra.ArbitraryArgs
 	cmd.DisableFlagsInUseLine = true
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {

@@ -72,7 +72,7 @@ from which kvctl watch shows every change that the scan does not include.
   kvctl scan '{user17}' -o ndjson | jq -c '{key, value}'
   kvctl scan --hex 00ff`,
 		Args:        atMostOne("PREFIX"),
-		Annotations: map[string]string{needsTarget: "", outputs: listOutputs},
+		Annotations: map[string]string{outputs: listOutputs},
 		RunE: func(cmd *cobra.Command, args []string) error {
 			keys, opts, err := f.parse(cmd, args, a.settings.Output)
 			if err != nil {

@@ -29,7 +29,6 @@ func (a *app) settingsCommand() *cobra.Command {
 ` + settingJSONHelp + `.
 Exit code 5 means that a node did not answer; the others are still shown.`,
 		Example: "  kvctl settings list",
-		Args:    arguments(),
 		RunE:    func(cmd *cobra.Command, _ []string) error { return a.showSettings(cmd.Context()) },
 	}
 	get := &cobra.Command{
@@ -72,11 +71,7 @@ file or default again. The output and the exit codes are those of kvctl settings
 			return a.changeSetting(cmd.Context(), &adminv1.SetSettingRequest{Name: args[0], Remove: true})
 		},
 	}
-	commands := []*cobra.Command{list, get, set, reset}
-	for _, cmd := range commands {
-		cmd.Annotations, cmd.ValidArgsFunction = map[string]string{needsTarget: ""}, cobra.NoFileCompletions
-	}
-	return parent(&cobra.Command{Use: "settings", SuggestFor: []string{"config"}, Short: "Show and change cluster settings without a restart"}, commands...)
+	return parent(&cobra.Command{Use: "settings", SuggestFor: []string{"config"}, Short: "Show and change cluster settings without a restart"}, list, get, set, reset)
 }
 
 // listSettings asks for one setting, or for all if name is empty.

@@ -28,8 +28,7 @@ The command prints the merged shard. -o json prints shard, merged (the neighbour
 (the slot range; to is exclusive) and dry_run.`,
 		Example: `  kvctl shard merge 2 --dry-run
   kvctl shard merge 2`,
-		Args:        arguments("SHARD"),
-		Annotations: map[string]string{needsTarget: ""},
+		Args: arguments("SHARD"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			shard, err := strconv.ParseUint(args[0], 10, 64)
 			if err != nil {

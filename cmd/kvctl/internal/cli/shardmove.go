@@ -31,9 +31,8 @@ interrupted move.
 
 The command prints one line per moved replica. -o json prints moved, a list with shard, from, to
 and left, which describes any cleanup that remains on the old node.`,
-		Example:     "  kvctl shard move 3 --from n1 --to n4",
-		Args:        atLeastOne("SHARD"),
-		Annotations: map[string]string{needsTarget: ""},
+		Example: "  kvctl shard move 3 --from n1 --to n4",
+		Args:    atLeastOne("SHARD"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			var shards []uint64
 			for _, arg := range args {

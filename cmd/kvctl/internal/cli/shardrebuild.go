@@ -31,9 +31,8 @@ Exit codes: 0 the replicas are equal, ` + fmt.Sprint(exitConflict) + ` nothing w
 one still differs, ` + fmt.Sprint(exitUnverified) + ` it was rebuilt but not all replicas could be compared.
 
 -o json prints shard, node and verification (equal, different or incomplete).`,
-		Example:     "  kvctl shard rebuild 2 --node n1",
-		Args:        arguments("SHARD"),
-		Annotations: map[string]string{needsTarget: ""},
+		Example: "  kvctl shard rebuild 2 --node n1",
+		Args:    arguments("SHARD"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			shard, err := strconv.ParseUint(args[0], 10, 64)
 			if err != nil {

@@ -53,9 +53,7 @@ node, node_id, lost (why it is unusable, or empty), last_term, last_index and ap
 cannot be recovered are listed in failed, with shard and error.`,
 		Example: `  kvctl shard recover
   kvctl shard recover 3 --yes`,
-		Args:              cobra.ArbitraryArgs,
-		ValidArgsFunction: cobra.NoFileCompletions,
-		Annotations:       map[string]string{needsTarget: ""},
+		Args: cobra.ArbitraryArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			var shards []uint64
 			for _, arg := range args {

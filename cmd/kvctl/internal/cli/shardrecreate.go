@@ -60,9 +60,7 @@ a usable replica, or that a node that was taken for lost is running.`,
 		Example: `  kvctl shard recreate 2
   kvctl shard recreate 2 --from /backups --at latest --yes
   kvctl shard recreate 1 --yes`,
-		Args:              arguments("SHARD"),
-		ValidArgsFunction: cobra.NoFileCompletions,
-		Annotations:       map[string]string{needsTarget: ""},
+		Args: arguments("SHARD"),
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
 			switch f.shard, err = strconv.ParseUint(args[0], 10, 64); {
 			case err != nil:

@@ -52,9 +52,7 @@ Of two replicas of a shard, the one with the higher version has the later writes
 
 -o json prints replicas, with node, replica, shard, from and to (slots; to is exclusive), time,
 reason, bytes, version and any warnings.`,
-		Example:     "  kvctl shard set-aside list",
-		Args:        arguments(),
-		Annotations: map[string]string{needsTarget: ""},
+		Example: "  kvctl shard set-aside list",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			all, err := a.listSetAside(cmd.Context())
 			if err != nil {
@@ -122,10 +120,9 @@ kvctl import --if-absent adds the missing keys, including those that were delete
 The command needs the backup permission, and the node must be reachable from this machine. There is
 no time limit unless you pass --timeout. Exit code 3 means that there is no such replica, and 4 that
 the file exists or that the replica is being exported already.`,
-		Example:           "  kvctl shard set-aside export 5 --file replica-5.ndjson.gz",
-		Args:              arguments("REPLICA"),
-		ValidArgsFunction: cobra.NoFileCompletions,
-		Annotations:       map[string]string{needsTarget: "", outputs: "ndjson"},
+		Example:     "  kvctl shard set-aside export 5 --file replica-5.ndjson.gz",
+		Args:        arguments("REPLICA"),
+		Annotations: map[string]string{outputs: "ndjson"},
 		RunE: func(cmd *cobra.Command, args []string) error {
 			ctx := cmd.Context()
 			if limit := a.longTimeoutOr(cmd, 0); limit > 0 {
@@ -215,10 +212,8 @@ The command needs the operate permission, and the node must be reachable from th
 
 -o json prints discarded, and replica with the fields of kvctl shard set-aside list. Exit code 3
 means that there is no such replica, and 4 that it is being exported.`,
-		Example:           "  kvctl shard set-aside discard 5 --yes",
-		Args:              arguments("REPLICA"),
-		ValidArgsFunction: cobra.NoFileCompletions,
-		Annotations:       map[string]string{needsTarget: ""},
+		Example: "  kvctl shard set-aside discard 5 --yes",
+		Args:    arguments("REPLICA"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			r, err := a.findSetAside(cmd.Context(), args[0])
 			if err != nil {

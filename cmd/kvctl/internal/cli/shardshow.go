@@ -22,9 +22,8 @@ events.
 
 -o json prints shard, steps and events, in the formats of kvctl cluster shards, kvctl cluster plan
 and kvctl cluster events. Exit code 3 means that the shard does not exist.`,
-		Example:     "  kvctl shard show 2",
-		Args:        arguments("SHARD"),
-		Annotations: map[string]string{needsTarget: ""},
+		Example: "  kvctl shard show 2",
+		Args:    arguments("SHARD"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			id, err := strconv.ParseUint(args[0], 10, 64)
 			if err != nil {

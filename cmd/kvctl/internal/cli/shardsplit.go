@@ -33,8 +33,7 @@ The command prints the new shard. -o json prints shard, new (the new shard), and
 slot range; to is exclusive).`,
 		Example: `  kvctl shard split 2
   kvctl shard split 2 --at 4096`,
-		Args:        arguments("SHARD"),
-		Annotations: map[string]string{needsTarget: ""},
+		Args: arguments("SHARD"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			shard, err := strconv.ParseUint(args[0], 10, 64)
 			if err != nil {

@@ -46,8 +46,7 @@ null if it is hidden, and unlike in the table it is never shortened.
 
 Exit code 5 means that the requests of a node are missing; those of the others are still printed.
 Exit code 4 means that the queried node runs a version without this log.`,
-		Example:     "  kvctl slowlog\n  kvctl slowlog --limit 500 -o json | jq '.requests | max_by(.stages.total_us)'",
-		Annotations: map[string]string{needsTarget: ""},
+		Example: "  kvctl slowlog\n  kvctl slowlog --limit 500 -o json | jq '.requests | max_by(.stages.total_us)'",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if f.limit < 1 || f.limit > maxSlowRows {
 				return usageErrorf("", "--limit: %d is not between 1 and %d", f.limit, maxSlowRows)

@@ -52,8 +52,7 @@ data_bytes and leader are null if they are unknown. All shards and nodes are lis
 
 Exit code 5 means that a node did not report; the load on the others is still printed. Exit code 4
 means that the queried node runs a version that does not record traffic.`,
-		Example:     "  kvctl top\n  kvctl top --once --limit 50\n  kvctl top -o json",
-		Annotations: map[string]string{needsTarget: ""},
+		Example: "  kvctl top\n  kvctl top --once --limit 50\n  kvctl top -o json",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if limit < 1 || limit > maxTopRows {
 				return usageErrorf("", "--limit: %d is not between 1 and %d", limit, maxTopRows)

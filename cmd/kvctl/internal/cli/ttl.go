@@ -29,7 +29,7 @@ is accurate to within the clock skew between the machines.`,
 		Example: `  kvctl ttl session/17
   kvctl ttl session/17 -o raw`,
 		Args:        atLeastOne("KEY"),
-		Annotations: map[string]string{needsTarget: "", outputs: objectOutputs},
+		Annotations: map[string]string{outputs: objectOutputs},
 		RunE: func(cmd *cobra.Command, args []string) error {
 			keys, err := f.decodeAll(args)
 			if err != nil {

@@ -83,7 +83,7 @@ Exit code 13 means that a comparison failed and "else" was applied; the error sa
   kvctl txn move.json -o json`,
 		Args:              atMostOne("FILE"),
 		ValidArgsFunction: completeFiles,
-		Annotations:       map[string]string{needsTarget: "", outputs: "table json ndjson"},
+		Annotations:       map[string]string{outputs: "table json ndjson"},
 		RunE: func(cmd *cobra.Command, args []string) error {
 			t, err := a.readTxn(cmd.Context(), f, append(args, "-")[0], encoding)
 			if err != nil {

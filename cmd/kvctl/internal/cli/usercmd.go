@@ -41,7 +41,6 @@ func (a *app) userListCommand() *cobra.Command {
 
 -o json prints a list with name, roles, disabled, tokens and limits, as kvctl user show does. The
 table has a column for limits if any user has them.`,
-		Annotations: map[string]string{needsTarget: ""},
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			held, err := a.askAccess(cmd.Context())
 			if err != nil {
@@ -235,7 +234,7 @@ func (a *app) userDeleteCommand() *cobra.Command {
 		Use: "delete NAME", Short: "Delete a user, its role assignments and its tokens",
 		Long: `Delete a user, its role assignments and its tokens. Exit code 5 means that the change is saved but
 some nodes have not confirmed it; see kvctl user disable --help.`,
-		Annotations: map[string]string{needsTarget: ""}, Args: arguments("NAME"),
+		Args: arguments("NAME"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			behind, err := a.changeAccess(cmd.Context(), func(t *adminv1.AccessTable) error {
 				_, err := findUser(t, args[0])

@@ -66,7 +66,7 @@ If it stays unavailable for a minute, the watch fails with exit code 5.`,
   kvctl watch ready --limit 1                        # wait for a change`,
 		Args:                  cobra.ArbitraryArgs,
 		DisableFlagsInUseLine: true,
-		Annotations:           map[string]string{needsTarget: "", outputs: "table json ndjson raw"},
+		Annotations:           map[string]string{outputs: "table json ndjson raw"},
 		RunE: func(cmd *cobra.Command, args []string) error {
 			keys, opts, err := f.parse(cmd, args)
 			if err != nil {
