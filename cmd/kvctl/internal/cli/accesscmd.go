@@ -158,3 +158,16 @@ func checkRevoked(behind []*adminv1.AccessBehind) error {
 	return &commandError{code: exitUnavailable, err: fmt.Errorf("the change is saved, but %s may not have received it yet", names),
 		hint: "run the command again when the node is back, or remove the node with kvctl node remove"}
 }
+
+// accessChanged ends a command that has changed a user or a role, as kind says. revoked means that
+// something may have been taken away.
+func (a *app) accessChanged(behind []*adminv1.AccessBehind, err error, revoked bool, kind, name, verb, text string) error {
+	if err != nil {
+		return err
+	}
+	err = a.printAccessDone(behind, object{{verb, name}}, fmt.Sprintf("%s %s %s", kind, name, text))
+	if err != nil || !revoked {
+		return err
+	}
+	return checkRevoked(behind)
+}

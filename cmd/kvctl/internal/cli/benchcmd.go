@@ -110,7 +110,7 @@ func (a *app) bench(ctx context.Context, cfg bench.Config, connections int) erro
 	}
 	var kvs []bench.KV
 	for range connections {
-		c, err := a.openClient(ctx, opts...)
+		c, err := a.openClient(ctx, a.flags.database.Number, opts...)
 		if err != nil {
 			return err
 		}

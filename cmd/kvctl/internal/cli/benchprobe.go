@@ -9,6 +9,7 @@ import (
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/client"
+	"github.com/ringfort/ringfort/cluster/health"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/admin"
 	"github.com/ringfort/ringfort/internal/platform"
 	"github.com/ringfort/ringfort/shardmap"
@@ -19,12 +20,7 @@ type probe struct {
 	app     *app
 	clients []*client.Client
 	conns   admin.Pool
-	nodes   []probedNode
-}
-
-type probedNode struct {
-	name string
-	conn admin.Conn
+	nodes   []health.Node
 }
 
 // Shards implements bench.Probe. It also finds out which nodes there are.
@@ -33,13 +29,7 @@ func (p *probe) Shards(ctx context.Context) (map[shardmap.ShardID]shardmap.Arc, 
 	if err != nil {
 		return nil, err
 	}
-	for _, n := range status.Nodes {
-		conn, err := p.conns.Get(n.Address)
-		if err != nil {
-			return nil, err
-		}
-		p.nodes = append(p.nodes, probedNode{name: n.Name, conn: conn})
-	}
+	p.nodes = status.Nodes
 	arcs := map[shardmap.ShardID]shardmap.Arc{}
 	for _, s := range status.Shards {
 		if !s.System {
@@ -60,10 +50,12 @@ func (p *probe) Counters(ctx context.Context) map[string]*adminv1.CountersRespon
 	var wait sync.WaitGroup
 	for i, n := range p.nodes {
 		wait.Go(func() {
-			if answer, err := n.conn.Counters(ctx, &adminv1.CountersRequest{}); err == nil {
-				answers[i] = answer
-			} else {
-				p.app.note("cannot read the counters of %s: %v", n.name, wire.ErrorFromStatus(err, wire.Unsent))
+			conn, err := p.conns.Get(n.Address)
+			if err == nil {
+				answers[i], err = conn.Counters(ctx, &adminv1.CountersRequest{})
+			}
+			if err != nil {
+				p.app.note("cannot read the counters of %s: %v", n.Name, wire.ErrorFromStatus(err, wire.Unsent))
 			}
 		})
 	}
@@ -71,7 +63,7 @@ func (p *probe) Counters(ctx context.Context) map[string]*adminv1.CountersRespon
 	byName := map[string]*adminv1.CountersResponse{}
 	for i, n := range p.nodes {
 		if answers[i] != nil {
-			byName[n.name] = answers[i]
+			byName[n.Name] = answers[i]
 		}
 	}
 	return byName

@@ -3,7 +3,6 @@ package cli
 import (
 	"context"
 	"errors"
-	"fmt"
 
 	"github.com/spf13/cobra"
 
@@ -66,7 +65,12 @@ func (a *app) showCache(ctx context.Context, limit uint32) error {
 	if err != nil {
 		return err
 	}
-	missing := missingLeases(report)
+	var missing []*adminv1.MissingNode
+	for _, n := range report.GetNodes() {
+		if n.GetError() != "" {
+			missing = append(missing, &adminv1.MissingNode{Name: n.GetName(), Reason: n.GetError()})
+		}
+	}
 	if a.wantsJSON() {
 		err = a.printJSON(cacheJSON(report, missing == nil))
 	} else {
@@ -75,16 +79,5 @@ func (a *app) showCache(ctx context.Context, limit uint32) error {
 	if err != nil || missing == nil {
 		return err
 	}
-	return &commandError{code: exitUnavailable, err: missing, hint: "kvctl cluster status shows which nodes are reachable"}
-}
-
-// missingLeases returns an error for the nodes that have not reported, or nil.
-func missingLeases(report *adminv1.CacheLeasesResponse) error {
-	var missing []error
-	for _, n := range report.GetNodes() {
-		if n.GetError() != "" {
-			missing = append(missing, fmt.Errorf("the leases of %s are not included: %s", n.GetName(), n.GetError()))
-		}
-	}
-	return errors.Join(missing...)
+	return errNotIncluded("leases", missing)
 }

@@ -2,8 +2,6 @@ package cli
 
 import (
 	"cmp"
-	"context"
-	"errors"
 	"fmt"
 	"math"
 	"slices"
@@ -34,7 +32,10 @@ Exit code 5 means that the clients of a node are missing; those of the others ar
 Exit code 4 means that the queried node runs a version that does not count its clients.`,
 		Example: "  kvctl clients\n  kvctl clients --user billing --sources",
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			report, err := a.askClients(cmd.Context())
+			report, err := admin.Call(cmd.Context(), a.member(), admin.Conn.ListClients, &adminv1.ListClientsRequest{})
+			if kverr.KindOf(err) == kverr.Format {
+				return errOlderVersion("the queried node", err)
+			}
 			if err != nil {
 				return err
 			}
@@ -45,24 +46,12 @@ Exit code 4 means that the queried node runs a version that does not count its c
 			if err := a.printClients(report, sources); err != nil || len(report.GetMissing()) == 0 {
 				return err
 			}
-			var missing []error
-			for _, n := range report.GetMissing() {
-				missing = append(missing, fmt.Errorf("the clients of %s are not included: %s", nodeLabel(n.GetName(), n.GetNodeId()), n.GetReason()))
-			}
-			return &commandError{code: exitUnavailable, err: errors.Join(missing...), hint: "kvctl cluster status shows which nodes are reachable"}
+			return errNotIncluded("clients", report.GetMissing())
 		},
 	}
 	cmd.Flags().StringVar(&user, "user", "", "show only the user with this `name`")
 	cmd.Flags().BoolVar(&sources, "sources", false, "show the hosts with the most connections, up to ten for each user and node")
 	return cmd
-}
-
-func (a *app) askClients(ctx context.Context) (report *adminv1.ListClientsResponse, err error) {
-	report, err = admin.Call(ctx, a.member(), admin.Conn.ListClients, &adminv1.ListClientsRequest{})
-	if kverr.KindOf(err) == kverr.Format {
-		return nil, errOlderVersion("the queried node", err)
-	}
-	return report, err
 }
 
 func (a *app) printClients(report *adminv1.ListClientsResponse, sources bool) error {

@@ -101,9 +101,7 @@ func (a *app) clusterInit(ctx context.Context, request *adminv1.InitRequest, wai
 			a.note("waiting: %s", now)
 			told = now
 		}
-		select {
-		case <-ctx.Done():
-		case <-time.After(initPause):
+		if clock.Sleep(ctx, initPause) == nil {
 			answer, err = form()
 		}
 	}

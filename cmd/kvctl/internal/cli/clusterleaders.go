@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -77,13 +76,9 @@ leader, that no replica took over, or that a node other than --to did.`,
 		Example: `  kvctl cluster move-leader 3 --to n2
   kvctl cluster move-leader 3`,
 		Args: arguments("SHARD"),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			shard, err := strconv.ParseUint(args[0], 10, 64)
-			if err != nil {
-				return usageErrorf("kvctl cluster shards lists the shards", "SHARD: %q is not a shard number", args[0])
-			}
+		RunE: onShard(func(cmd *cobra.Command, shard uint64) error {
 			return a.moveLeader(cmd.Context(), shard, to)
-		},
+		}),
 	}
 	cmd.Flags().StringVar(&to, "to", "", "new leader, by name, id or address (default any eligible node)")
 	return cmd

@@ -172,7 +172,7 @@ func (a *app) askUpgrade(ctx context.Context) (*upgradeStatus, error) {
 			break
 		}
 		other, err := a.cluster.Node(n.GetNode().GetAddress(), wire.Unsent).View(ctx)
-		if err == nil { // otherwise the node is listed as unreachable
+		if err == nil { // otherwise the older view has to do
 			view = other
 		}
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/admin"
 	"github.com/ringfort/ringfort/internal/database"
@@ -20,15 +21,9 @@ import (
 // node that restarts is back within it.
 const refusedTimeout = 2 * time.Second
 
-// openClient gives up early when every endpoint refuses connections: nobody
-// should wait for a cluster that does not run. It does so at once when nobody
-// named a cluster and none is where the default says.
-func (a *app) openClient(ctx context.Context, opts ...client.Option) (*client.Client, error) {
-	return a.openClientIn(ctx, a.flags.database.Number, opts...)
-}
-
-// openClientIn is openClient for a database other than that of --database.
-func (a *app) openClientIn(ctx context.Context, db database.Number, opts ...client.Option) (*client.Client, error) {
+// openClient opens a client for a database. It gives up early if every endpoint refuses connections,
+// and at once if no cluster was named and none runs at the default endpoint.
+func (a *app) openClient(ctx context.Context, db database.Number, opts ...client.Option) (*client.Client, error) {
 	timeout := a.timeoutOr(refusedTimeout)
 	if a.target.Default {
 		timeout = 0
@@ -75,11 +70,7 @@ func (a *app) longTimeoutOr(cmd *cobra.Command, d time.Duration) time.Duration {
 func (a *app) withClient(ctx context.Context, do func(context.Context, *client.Client) error) error {
 	ctx, cancel := context.WithTimeout(ctx, a.settings.Timeout)
 	defer cancel()
-	c, err := a.openClient(ctx)
-	if err != nil {
-		return err
-	}
-	return errors.Join(do(ctx, c), c.Close())
+	return a.withStream(ctx, func(c *client.Client) error { return do(ctx, c) })
 }
 
 // store is a client as the loads of bench see it.
@@ -113,4 +104,13 @@ func (a *app) systemLeader(limit time.Duration) admin.Route {
 func errOlderVersion(node string, err error) error {
 	return &commandError{code: exitConflict, hint: "kvctl cluster upgrade shows which nodes need to be upgraded",
 		err: &retold{node + " runs an older version that does not support this command", err}}
+}
+
+// errNotIncluded ends a command whose report lacks the share of some nodes.
+func errNotIncluded(what string, nodes []*adminv1.MissingNode) error {
+	var missing []error
+	for _, n := range nodes {
+		missing = append(missing, fmt.Errorf("the %s of %s are not included: %s", what, nodeLabel(n.GetName(), n.GetNodeId()), n.GetReason()))
+	}
+	return &commandError{code: exitUnavailable, err: errors.Join(missing...), hint: "kvctl cluster status shows which nodes are reachable"}
 }

@@ -52,7 +52,7 @@ func describeKey(stored string) string {
 	return fmt.Sprintf("%q in database %s", key, db)
 }
 
-// inDatabase gives commands the flag --database, which openClient honors.
+// inDatabase gives commands the flag --database, which withClient and withStream honor.
 func (a *app) inDatabase(cmds ...*cobra.Command) []*cobra.Command {
 	for _, cmd := range cmds {
 		cmd.Flags().Var(&a.flags.database, "database", "database `number` from 0 to 15, or all for the stored keys of every database")
@@ -107,7 +107,7 @@ func (o mapObserver) RecvMsg(message any) error {
 
 // withDatabase is withStream for a given database.
 func (a *app) withDatabase(ctx context.Context, db database.Number, do func(*client.Client) error) error {
-	c, err := a.openClientIn(ctx, db)
+	c, err := a.openClient(ctx, db)
 	if err != nil {
 		return err
 	}

@@ -168,7 +168,7 @@ func (a *app) runImport(ctx context.Context, f importFlags, name string) error {
 	if err != nil {
 		return err
 	}
-	c, err := a.openClientIn(ctx, database.All, client.WithUnreachableTimeout(opts.Timeout))
+	c, err := a.openClient(ctx, database.All, client.WithUnreachableTimeout(opts.Timeout))
 	if err != nil {
 		return err
 	}

@@ -101,43 +101,34 @@ Exit code 3 means that the cluster has no such node.`,
 
 // askNode asks the named node, or any.
 func (a *app) askNode(ctx context.Context, named []string) (*nodeDetail, error) {
-	ctx, cancel := context.WithTimeout(ctx, a.settings.Timeout)
-	defer cancel()
-	var answer *adminv1.NodeStatusResponse
-	ask := func(ctx context.Context, conn admin.Conn) (err error) {
-		answer, err = conn.NodeStatus(ctx, &adminv1.NodeStatusRequest{})
-		return err
+	to := a.cluster.Endpoint(wire.Unsent)
+	if len(named) > 0 {
+		to = a.namedNode(named[0], new(health.Node))
 	}
-	var err error
-	if len(named) == 0 {
-		err = a.cluster.Endpoint(wire.Unsent)(ctx, ask)
-	} else {
-		_, err = a.askNamed(ctx, named[0], ask)
-	}
+	answer, err := admin.Call(ctx, to.Within(a.settings.Timeout), admin.Conn.NodeStatus, &adminv1.NodeStatusRequest{})
 	if err != nil {
 		return nil, err
 	}
 	return detailOf(answer), nil
 }
 
-// askNamed runs an action that is safe to repeat on the node of this name, id or address.
-func (a *app) askNamed(ctx context.Context, named string, do admin.Action) (health.Node, error) {
-	status, err := a.cluster.Status(ctx)
-	if err != nil {
-		return health.Node{}, err
-	}
-	node, err := findNode(status.Nodes, named)
-	if err != nil {
-		return health.Node{}, err
-	}
-	err = a.cluster.Node(node.Address, wire.Unsent)(ctx, do)
-	if !admin.Reached(err) {
-		// The cluster runs: another node has told of this one.
+// namedNode leads to the node of this name, id or address, and stores which one that is. The action
+// must be safe to repeat, because its outcome is never reported as unknown.
+func (a *app) namedNode(named string, node *health.Node) admin.Route {
+	return func(ctx context.Context, do admin.Action) (err error) {
+		*node, err = a.findClusterNode(ctx, named)
+		if err != nil {
+			return err
+		}
+		err = a.cluster.Node(node.Address, wire.Unsent)(ctx, do)
+		if admin.Reached(err) {
+			return err
+		}
+		// The cluster is running, since another node has listed this one.
 		err = fmt.Errorf("node %s is unreachable: %w", node.Name, err)
-		return health.Node{}, &commandError{code: exitCode(ctx, err), err: err,
+		return &commandError{code: exitCode(ctx, err), err: err,
 			hint: fmt.Sprintf("check that %s is running and reachable from this machine; kvctl cluster nodes shows whether other nodes can reach it", node.Name)}
 	}
-	return node, err
 }
 
 // findNode takes a name before an address before the beginning of an id.

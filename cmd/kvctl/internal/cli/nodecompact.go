@@ -45,14 +45,13 @@ means that its disk is too full to continue.`,
 		Args:              arguments("NODE"),
 		ValidArgsFunction: a.completeClusterNodes,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			ctx := cmd.Context()
+			var node health.Node
+			onNode := a.namedNode(args[0], &node)
 			if limit := a.longTimeoutOr(cmd, 0); limit > 0 {
-				var cancel context.CancelFunc
-				ctx, cancel = context.WithTimeout(ctx, limit)
-				defer cancel()
+				onNode = onNode.Within(limit)
 			}
 			var result *adminv1.CompactResult
-			node, err := a.askNamed(ctx, args[0], func(ctx context.Context, conn admin.Conn) (err error) {
+			err := onNode(cmd.Context(), func(ctx context.Context, conn admin.Conn) (err error) {
 				result, err = a.compact(ctx, conn)
 				return err
 			})

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/dustin/go-humanize/english"
 	"github.com/spf13/cobra"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
@@ -172,12 +173,7 @@ func replicasOn(status *health.Report, node health.Node) (count int) {
 	return count
 }
 
-func shardsOf(n int) string {
-	if n == 1 {
-		return "1 shard"
-	}
-	return fmt.Sprintf("%d shards", n)
-}
+func shardsOf(n int) string { return english.Plural(n, "shard", "") }
 
 func (a *app) printNodeDone(key string, node health.Node, said string) error {
 	return a.answer(object{{key, object{{"name", node.Name}, {"id", node.ID}}}}, node.Label()+said)

@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"context"
 	"fmt"
 	"slices"
 	"strings"
@@ -57,32 +56,18 @@ Exit code 3 means that the cluster has no such node.`,
 		},
 		Annotations: map[string]string{outputs: allOutputs},
 		RunE: func(cmd *cobra.Command, args []string) error {
-			level := ""
+			request := &adminv1.LogLevelRequest{} // without a level, it only asks
 			if len(args) == 2 {
-				level = args[1]
+				request.Level = args[1]
 			}
-			change, err := a.logLevel(cmd.Context(), args[0], level)
+			var node health.Node
+			answer, err := admin.Call(cmd.Context(), a.namedNode(args[0], &node).Within(a.settings.Timeout), admin.Conn.LogLevel, request)
 			if err != nil {
 				return err
 			}
-			return a.printLogLevel(change)
+			return a.printLogLevel(&logLevelChange{NodeRef: node.NodeRef, Level: answer.GetLevel(), Was: answer.GetWas()})
 		},
 	}
-}
-
-// logLevel changes the level of a node, or asks for it when it is empty.
-func (a *app) logLevel(ctx context.Context, named, level string) (*logLevelChange, error) {
-	ctx, cancel := context.WithTimeout(ctx, a.settings.Timeout)
-	defer cancel()
-	var answer *adminv1.LogLevelResponse
-	node, err := a.askNamed(ctx, named, func(ctx context.Context, conn admin.Conn) (err error) {
-		answer, err = conn.LogLevel(ctx, &adminv1.LogLevelRequest{Level: level})
-		return err
-	})
-	if err != nil {
-		return nil, err
-	}
-	return &logLevelChange{NodeRef: node.NodeRef, Level: answer.GetLevel(), Was: answer.GetWas()}, nil
 }
 
 func (a *app) printLogLevel(c *logLevelChange) error {

@@ -251,6 +251,6 @@ func (a *app) writeKeys(ctx context.Context, source *restoreSource, only backup.
 
 func (a *app) openRestoreTarget(ctx context.Context) (to backup.ClusterTarget, err error) {
 	to.Timeout = a.timeoutOr(importTimeout)
-	to.Client, err = a.openClientIn(ctx, database.All, client.WithUnreachableTimeout(to.Timeout))
+	to.Client, err = a.openClient(ctx, database.All, client.WithUnreachableTimeout(to.Timeout))
 	return to, err
 }

@@ -140,14 +140,8 @@ confirmed it; see kvctl user disable --help.`,
 				t.Roles[i] = role
 				return nil
 			})
-			if err != nil {
-				return err
-			}
-			err = a.printAccessDone(behind, object{{"set", role.GetName()}}, fmt.Sprintf("role %s allows: %s", role.GetName(), allowed(role)))
-			if err != nil || !changed {
-				return err
-			}
-			return checkRevoked(behind) // it may allow less than before
+			// A changed role may allow less than before.
+			return a.accessChanged(behind, err, changed, "role", role.GetName(), "set", "allows: "+allowed(role))
 		},
 	}
 	cmd.Flags().StringArrayVar(&f.read, "read", nil, "allow reading keys with this prefix; may be repeated")
@@ -272,13 +266,7 @@ nodes have not confirmed it; see kvctl user disable --help.`,
 				}
 				return nil
 			})
-			if err != nil {
-				return err
-			}
-			if err := a.printAccessDone(behind, object{{"deleted", args[0]}}, fmt.Sprintf("role %s is deleted", args[0])); err != nil {
-				return err
-			}
-			return checkRevoked(behind)
+			return a.accessChanged(behind, err, true, "role", args[0], "deleted", "is deleted")
 		},
 	}
 }

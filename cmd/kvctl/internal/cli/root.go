@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/dustin/go-humanize/english"
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
@@ -318,9 +319,4 @@ func wanted(names []string) string {
 	return strings.Join(names, " ")
 }
 
-func countOf(n int) string {
-	if n == 1 {
-		return "1 argument"
-	}
-	return fmt.Sprintf("%d arguments", n)
-}
+func countOf(n int) string { return english.Plural(n, "argument", "") }

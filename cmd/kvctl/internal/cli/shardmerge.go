@@ -2,7 +2,6 @@ package cli
 
 import (
 	"fmt"
-	"strconv"
 
 	"github.com/spf13/cobra"
 
@@ -29,13 +28,9 @@ The command prints the merged shard. -o json prints shard, merged (the neighbour
 		Example: `  kvctl shard merge 2 --dry-run
   kvctl shard merge 2`,
 		Args: arguments("SHARD"),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			shard, err := strconv.ParseUint(args[0], 10, 64)
-			if err != nil {
-				return usageErrorf("kvctl cluster shards lists the shards", "SHARD: %q is not a shard number", args[0])
-			}
+		RunE: onShard(func(cmd *cobra.Command, shard uint64) error {
 			return a.mergeShard(cmd, shard, dryRun)
-		},
+		}),
 	}
 	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "check whether the merge is possible without merging")
 	return cmd

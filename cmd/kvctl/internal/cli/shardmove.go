@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strconv"
 
 	"github.com/spf13/cobra"
 
@@ -33,20 +32,12 @@ The command prints one line per moved replica. -o json prints moved, a list with
 and left, which describes any cleanup that remains on the old node.`,
 		Example: "  kvctl shard move 3 --from n1 --to n4",
 		Args:    atLeastOne("SHARD"),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			var shards []uint64
-			for _, arg := range args {
-				shard, err := strconv.ParseUint(arg, 10, 64)
-				if err != nil {
-					return usageErrorf("kvctl cluster shards lists the shards", "SHARD: %q is not a shard number", arg)
-				}
-				shards = append(shards, shard)
-			}
+		RunE: onShards(func(cmd *cobra.Command, shards []uint64) error {
 			if from == "" || to == "" {
 				return usageErrorf("kvctl cluster nodes lists the nodes", "--from and --to are required")
 			}
 			return a.moveReplicas(cmd, shards, from, to)
-		},
+		}),
 	}
 	cmd.Flags().StringVar(&from, "from", "", "source node, by name, id or address")
 	cmd.Flags().StringVar(&to, "to", "", "destination node, by name, id or address")
@@ -78,7 +69,8 @@ func (a *app) moveReplicas(cmd *cobra.Command, shards []uint64, fromNamed, toNam
 	}
 	moved := []movedReplica{}
 	for _, shard := range shards {
-		left, moveErr := a.moveOne(cmd, shard, from.ID, to.ID)
+		request := &adminv1.MoveReplicaRequest{Shard: shard, FromNode: from.ID, ToNode: to.ID}
+		done, moveErr := admin.Call(cmd.Context(), a.leaderWhileMoving(cmd), admin.Conn.MoveReplica, request)
 		if moveErr != nil {
 			err = fmt.Errorf("shard %d: %w", shard, moveErr)
 			break
@@ -86,12 +78,12 @@ func (a *app) moveReplicas(cmd *cobra.Command, shards []uint64, fromNamed, toNam
 		if s := status.Shard(shard); s != nil && !slices.ContainsFunc(s.Replicas, func(r health.Replica) bool { return r.NodeID == from.ID }) {
 			a.note("shard %d was not on %s when this command began: check --from, unless you are retrying a move", shard, from.Label())
 		}
-		moved = append(moved, movedReplica{shard, from.Name, to.Name, left})
+		moved = append(moved, movedReplica{shard, from.Name, to.Name, done.GetLeft()})
 		if !a.wantsJSON() {
 			if printErr := a.println(fmt.Sprintf("shard %d: moved from %s to %s", shard, from.Label(), to.Label())); printErr != nil {
 				return printErr
 			}
-			if left != "" {
+			if left := done.GetLeft(); left != "" {
 				a.note("%s", left)
 			}
 		}
@@ -100,12 +92,6 @@ func (a *app) moveReplicas(cmd *cobra.Command, shards []uint64, fromNamed, toNam
 		return errors.Join(a.printJSON(object{{"moved", moved}}), err)
 	}
 	return err
-}
-
-func (a *app) moveOne(cmd *cobra.Command, shard uint64, from, to string) (left string, err error) {
-	request := &adminv1.MoveReplicaRequest{Shard: shard, FromNode: from, ToNode: to}
-	done, err := admin.Call(cmd.Context(), a.leaderWhileMoving(cmd), admin.Conn.MoveReplica, request)
-	return done.GetLeft(), err
 }
 
 // askNewestStatus returns the status from the node that leads the system shard: the map of others may be a

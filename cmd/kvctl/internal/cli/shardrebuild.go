@@ -2,7 +2,6 @@ package cli
 
 import (
 	"fmt"
-	"strconv"
 
 	"github.com/spf13/cobra"
 
@@ -33,16 +32,12 @@ one still differs, ` + fmt.Sprint(exitUnverified) + ` it was rebuilt but not all
 -o json prints shard, node and verification (equal, different or incomplete).`,
 		Example: "  kvctl shard rebuild 2 --node n1",
 		Args:    arguments("SHARD"),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			shard, err := strconv.ParseUint(args[0], 10, 64)
-			if err != nil {
-				return usageErrorf("kvctl cluster shards lists the shards", "SHARD: %q is not a shard number", args[0])
-			}
+		RunE: onShard(func(cmd *cobra.Command, shard uint64) error {
 			if node == "" {
 				return usageErrorf("kvctl cluster status names the replica that differs", "--node is required")
 			}
 			return a.rebuildReplica(cmd, shard, node, yes)
-		},
+		}),
 	}
 	cmd.Flags().StringVar(&node, "node", "", "node whose replica is replaced, by name, id or address")
 	cmd.Flags().BoolVar(&yes, "yes", false, "delete the replica even if it may hold the only copy of some writes")

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"os"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -54,17 +53,9 @@ cannot be recovered are listed in failed, with shard and error.`,
 		Example: `  kvctl shard recover
   kvctl shard recover 3 --yes`,
 		Args: cobra.ArbitraryArgs,
-		RunE: func(cmd *cobra.Command, args []string) error {
-			var shards []uint64
-			for _, arg := range args {
-				shard, err := strconv.ParseUint(arg, 10, 64)
-				if err != nil {
-					return usageErrorf("kvctl cluster shards lists the shards", "SHARD: %q is not a shard number", arg)
-				}
-				shards = append(shards, shard)
-			}
+		RunE: onShards(func(cmd *cobra.Command, shards []uint64) error {
 			return a.recoverShards(cmd.Context(), shards, yes)
-		},
+		}),
 	}
 	cmd.Flags().BoolVar(&yes, "yes", false, "perform the recovery and discard writes that only the lost replicas had")
 	return cmd

@@ -3,7 +3,6 @@ package cli
 import (
 	"context"
 	"fmt"
-	"strconv"
 	"strings"
 	"time"
 
@@ -61,10 +60,9 @@ a usable replica, or that a node that was taken for lost is running.`,
   kvctl shard recreate 2 --from /backups --at latest --yes
   kvctl shard recreate 1 --yes`,
 		Args: arguments("SHARD"),
-		RunE: func(cmd *cobra.Command, args []string) (err error) {
-			switch f.shard, err = strconv.ParseUint(args[0], 10, 64); {
-			case err != nil:
-				return usageErrorf("kvctl cluster shards lists the shards", "SHARD: %q is not a shard number", args[0])
+		RunE: onShard(func(cmd *cobra.Command, shard uint64) error {
+			f.shard = shard
+			switch {
 			case f.source.from == "" && f.source != sourceFlags{}:
 				return usageErrorf("name the backup location with --from", "--id, --at and --key-file need --from")
 			case f.source.from != "" && f.system():
@@ -72,7 +70,7 @@ a usable replica, or that a node that was taken for lost is running.`,
 			}
 			f.limit = a.longTimeoutOr(cmd, recreateTimeout)
 			return a.recreateShard(cmd.Context(), f)
-		},
+		}),
 	}
 	flags := cmd.Flags()
 	flags.BoolVar(&f.yes, "yes", false, "recreate the shard and discard the data of its lost replicas")

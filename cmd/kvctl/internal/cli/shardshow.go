@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strconv"
 
 	"github.com/spf13/cobra"
 
@@ -24,13 +23,9 @@ events.
 and kvctl cluster events. Exit code 3 means that the shard does not exist.`,
 		Example: "  kvctl shard show 2",
 		Args:    arguments("SHARD"),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			id, err := strconv.ParseUint(args[0], 10, 64)
-			if err != nil {
-				return usageErrorf("kvctl cluster shards lists the shards", "SHARD: %q is not a shard number", args[0])
-			}
-			return a.showShard(cmd.Context(), id)
-		},
+		RunE: onShard(func(cmd *cobra.Command, shard uint64) error {
+			return a.showShard(cmd.Context(), shard)
+		}),
 	}
 }
 

@@ -34,19 +34,13 @@ slot range; to is exclusive).`,
 		Example: `  kvctl shard split 2
   kvctl shard split 2 --at 4096`,
 		Args: arguments("SHARD"),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			shard, err := strconv.ParseUint(args[0], 10, 64)
-			if err != nil {
-				return usageErrorf("kvctl cluster shards lists the shards", "SHARD: %q is not a shard number", args[0])
-			}
-			slot := uint64(0)
-			if at != "" {
-				if slot, err = strconv.ParseUint(at, 10, 16); err != nil || slot == 0 || slot >= shardmap.Slots {
-					return usageErrorf("kvctl cluster shards shows the slot range of each shard", "--at: %q is not a slot number from 1 to %d", at, shardmap.Slots-1)
-				}
+		RunE: onShard(func(cmd *cobra.Command, shard uint64) error {
+			slot, err := strconv.ParseUint(at, 10, 16) // 0 without --at, which lets the node choose
+			if at != "" && (err != nil || slot == 0 || slot >= shardmap.Slots) {
+				return usageErrorf("kvctl cluster shards shows the slot range of each shard", "--at: %q is not a slot number from 1 to %d", at, shardmap.Slots-1)
 			}
 			return a.splitShard(cmd.Context(), shard, uint32(slot), a.longTimeoutOr(cmd, splitTimeout))
-		},
+		}),
 	}
 	cmd.Flags().StringVar(&at, "at", "", "first slot of the new shard")
 	refuseEmpty(cmd.Flags(), "at", "kvctl cluster shards shows the slot range of each shard")

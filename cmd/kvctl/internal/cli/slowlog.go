@@ -81,11 +81,7 @@ func (a *app) showSlowlog(ctx context.Context, c coding, limit uint32) error {
 	if err != nil || len(report.GetMissing()) == 0 {
 		return err
 	}
-	var missing []error
-	for _, n := range report.GetMissing() {
-		missing = append(missing, fmt.Errorf("the requests of %s are not included: %s", nodeLabel(n.GetName(), n.GetNodeId()), n.GetReason()))
-	}
-	return &commandError{code: exitUnavailable, err: errors.Join(missing...), hint: "kvctl cluster status shows which nodes are reachable"}
+	return errNotIncluded("requests", report.GetMissing())
 }
 
 func (a *app) printSlowlog(c coding, report *adminv1.SlowRequestsResponse) error {

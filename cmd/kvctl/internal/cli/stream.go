@@ -5,7 +5,6 @@ import (
 	"cmp"
 	"context"
 	"encoding/csv"
-	"errors"
 	"fmt"
 	"slices"
 	"strconv"
@@ -17,11 +16,7 @@ import (
 // withStream opens a client for something that goes on for as long as it takes:
 // the timeout bounds each silence, not the whole.
 func (a *app) withStream(ctx context.Context, do func(*client.Client) error) error {
-	c, err := a.openClient(ctx)
-	if err != nil {
-		return err
-	}
-	return errors.Join(do(c), c.Close())
+	return a.withDatabase(ctx, a.flags.database.Number, do)
 }
 
 // lines writes things to standard output, one a line, in any form.

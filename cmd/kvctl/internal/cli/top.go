@@ -87,7 +87,7 @@ func (a *app) askTop(ctx context.Context, c coding, limit int) (*topReport, erro
 	}
 	ctx, cancel := context.WithTimeout(ctx, a.settings.Timeout)
 	defer cancel()
-	traffic, err := admin.Call(ctx, a.member(), admin.Conn.Traffic, &adminv1.TrafficRequest{Limit: uint32(limit)})
+	traffic, err := admin.Call(ctx, a.cluster.Member(), admin.Conn.Traffic, &adminv1.TrafficRequest{Limit: uint32(limit)})
 	if kverr.KindOf(err) == kverr.Format {
 		return nil, &commandError{
 			code: exitConflict, err: errors.New("the queried node runs an older version that does not record traffic"),
@@ -97,7 +97,7 @@ func (a *app) askTop(ctx context.Context, c coding, limit int) (*topReport, erro
 	if err != nil {
 		return nil, err
 	}
-	loads, _ := admin.Call(ctx, a.member(), admin.Conn.ShardLoads, &adminv1.ShardLoadsRequest{}) // Unknown sizes are shown as such.
+	loads, _ := admin.Call(ctx, a.cluster.Member(), admin.Conn.ShardLoads, &adminv1.ShardLoadsRequest{}) // Unknown sizes are shown as such.
 	status.AddLoads(loads.GetShards())
 	return newTopReport(status, traffic, c), nil
 }

@@ -180,18 +180,7 @@ func (a *app) setUser(ctx context.Context, c userChange) error {
 	if len(c.limits) > 0 {
 		has = append(has, "these limits on each node: "+limitsText(user.GetLimits()))
 	}
-	return a.userDone(behind, err, fewer, c.name, "set", "has "+strings.Join(has, " and "))
-}
-
-// userDone ends a command that has changed a user; revoked: something was taken away.
-func (a *app) userDone(behind []*adminv1.AccessBehind, err error, revoked bool, name, verb, text string) error {
-	if err != nil {
-		return err
-	}
-	if err := a.printAccessDone(behind, object{{verb, name}}, fmt.Sprintf("user %s %s", name, text)); err != nil || !revoked {
-		return err
-	}
-	return checkRevoked(behind)
+	return a.accessChanged(behind, err, fewer, "user", c.name, "set", "has "+strings.Join(has, " and "))
 }
 
 func (a *app) userAbleCommand(disable bool) *cobra.Command {
@@ -214,7 +203,7 @@ func (a *app) userAbleCommand(disable bool) *cobra.Command {
 			if err == nil && mode != adminv1.AccessMode_ACCESS_MODE_ENFORCE {
 				a.note("warning: this has no effect until permissions are enforced; run kvctl access enforce")
 			}
-			return a.userDone(behind, err, disable, args[0], verb+"d", text)
+			return a.accessChanged(behind, err, disable, "user", args[0], verb+"d", text)
 		},
 	}
 	if disable {
@@ -241,7 +230,7 @@ some nodes have not confirmed it; see kvctl user disable --help.`,
 				t.Users = slices.DeleteFunc(t.GetUsers(), func(u *adminv1.AccessUser) bool { return u.GetName() == args[0] })
 				return err
 			})
-			return a.userDone(behind, err, true, args[0], "deleted", "is deleted")
+			return a.accessChanged(behind, err, true, "user", args[0], "deleted", "is deleted")
 		},
 	}
 }
@@ -292,7 +281,7 @@ func (a *app) dropTokens(cmd *cobra.Command, name string, all bool) error {
 		user.Tokens = user.GetTokens()[len(user.GetTokens())-left:] // the newest is the last
 		return nil
 	})
-	return a.userDone(behind, err, true, name, "dropped", fmt.Sprintf("has %d tokens", left))
+	return a.accessChanged(behind, err, true, "user", name, "dropped", fmt.Sprintf("has %d tokens", left))
 }
 
 func (a *app) makeToken(cmd *cobra.Command, name string) error {

@@ -97,8 +97,6 @@ func (a *app) checkLimitsLevel(ctx context.Context) error {
 
 // requireLevel returns refusal if the cluster version is lower than level.
 func (a *app) requireLevel(ctx context.Context, level int, refusal error) error {
-	ctx, cancel := context.WithTimeout(ctx, a.settings.Timeout)
-	defer cancel()
 	status, err := a.cluster.StatusUnless(ctx, admin.HasSystemLeader)
 	if err == nil && int(status.Level) < level {
 		return refusal

@@ -52,16 +52,14 @@ func (a *app) askVersions(ctx context.Context) []serverVersion {
 	servers := make([]serverVersion, len(a.target.Endpoints))
 	var wait sync.WaitGroup
 	for i, address := range a.target.Endpoints {
-		wait.Go(func() { servers[i] = a.askVersion(ctx, address) })
+		wait.Go(func() {
+			status, err := a.cluster.Identify(ctx, address)
+			servers[i] = serverVersion{Address: address, Name: status.GetNode().GetName(), Version: status.GetVersion()}
+			if err != nil {
+				servers[i].Problem = err.Error()
+			}
+		})
 	}
 	wait.Wait()
 	return servers
-}
-
-func (a *app) askVersion(ctx context.Context, address string) serverVersion {
-	status, err := a.cluster.Identify(ctx, address)
-	if err != nil {
-		return serverVersion{Address: address, Problem: err.Error()}
-	}
-	return serverVersion{Address: address, Name: status.GetNode().GetName(), Version: status.GetVersion()}
 }
