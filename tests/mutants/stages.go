@@ -67,6 +67,7 @@ var stages = []Stage{
 	{Name: "discards", Package: "./node", Args: []string{"-run=^TestV1_"}, Limit: 2 * time.Minute},
 	{Name: "rollbacks", Package: "./tests/sim", Args: []string{"-sim.kind=rollbacks"}, Limit: 3 * time.Minute},
 	{Name: "levels", Package: "./node", Args: []string{"-run=Older|Upgrade|Recovered|EverChosen"}, Limit: 3 * time.Minute},
+	{Name: "admin-routes", Package: "./cmd/kvctl/internal/admin", Limit: time.Minute},
 	{Name: "operator", Package: "./cmd/kvctl/internal/operator", Limit: 3 * time.Minute},
 	{Name: "diagnosis", Package: "./cluster/health", Limit: time.Minute},
 	{Name: "broken-links", Package: "./node", Args: []string{"-run=^TestP11_.*(Link|EachOther)"}, Limit: time.Minute},

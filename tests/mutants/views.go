@@ -21,6 +21,12 @@ var views = []Mutant{
 		Suite: []string{"broken-links"},
 	},
 	{
+		Name:  "change-sent-twice",
+		Bug:   "kvctl sends a change to another endpoint, although the first may have begun it.",
+		Edits: []Edit{{File: "cmd/kvctl/internal/admin/route.go", Old: "sent != wire.MaybeSent && ", New: ""}},
+		Suite: []string{"admin-routes"},
+	},
+	{
 		Name: "premise-not-checked",
 		Bug:  "kvctl lets a node that is cut off recover shards whose majority is serving.",
 		Edits: []Edit{{
