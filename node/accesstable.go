@@ -12,6 +12,7 @@ import (
 	"github.com/ringfort/ringfort/internal/fanout"
 	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/internal/wake"
 	"github.com/ringfort/ringfort/node/access"
 	"github.com/ringfort/ringfort/node/audit"
 	"github.com/ringfort/ringfort/node/catalog"
@@ -32,7 +33,7 @@ func (n *Node) offerAccess(v *peerv1.VersionedAccess) {
 	}
 	if newer {
 		n.limits.users.Configure(v.GetTable(), v.GetVersion())
-		notify(n.accessChanged)
+		wake.Up(n.accessChanged)
 	}
 }
 

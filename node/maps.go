@@ -12,6 +12,7 @@ import (
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
 	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/internal/fanout"
+	"github.com/ringfort/ringfort/internal/wake"
 	"github.com/ringfort/ringfort/node/peers"
 	"github.com/ringfort/ringfort/node/recovery"
 	"github.com/ringfort/ringfort/raftstore"
@@ -87,7 +88,7 @@ func (n *Node) followGossip(ctx context.Context) {
 		for _, m := range n.gossip.Members() {
 			nodes = append(nodes, m.Node)
 			if m.Cluster == n.clusterID() && m.Epoch > n.maps.Map().Epoch() {
-				notify(n.fetchWanted)
+				wake.Up(n.fetchWanted)
 			}
 		}
 		n.addresses.Set(peers.Gossip, nodes)

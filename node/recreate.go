@@ -11,6 +11,7 @@ import (
 	"github.com/ringfort/ringfort/cluster/views"
 	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/internal/wake"
 	"github.com/ringfort/ringfort/node/catalog"
 	"github.com/ringfort/ringfort/node/controller"
 	"github.com/ringfort/ringfort/node/recovery"
@@ -97,7 +98,7 @@ func (r recreator) seedHere(ctx context.Context, m *shardmap.Map, rec shardmap.R
 	if err := recovery.Enforce(ctx, store, m, rec.Arc); err != nil {
 		return err
 	}
-	defer notify(r.n.applied)     // the seed may contain a map
+	defer wake.Up(r.n.applied)    // the seed may contain a map
 	defer r.n.maps.changed.fire() // the replica is no longer missing
 	return store.Seed(ctx, rec, seed)
 }

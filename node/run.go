@@ -13,6 +13,7 @@ import (
 	"github.com/ringfort/ringfort/cluster/gossip"
 	"github.com/ringfort/ringfort/internal/certs"
 	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/internal/wake"
 	"github.com/ringfort/ringfort/node/access"
 	"github.com/ringfort/ringfort/node/formation"
 	"github.com/ringfort/ringfort/node/identity"
@@ -183,8 +184,8 @@ func (n *Node) clusterStarted(cluster string) {
 	if err := n.gossip.SetCluster(cluster); err != nil {
 		n.log.Error("could not announce the cluster id through gossip", "error", err)
 	}
-	notify(n.applied)
-	notify(n.fetchWanted)
+	wake.Up(n.applied)
+	wake.Up(n.fetchWanted)
 	n.changed.fire()
 }
 
@@ -221,8 +222,8 @@ func (n *Node) openStore(ctx context.Context) error {
 		Fatal: n.deps.Fatal, Failpoints: n.deps.Failpoints, Locks: n.kv.LockMonitor(),
 		Events: raftstore.Events{
 			Leader: n.leader, Ready: n.leadershipChanged, LostWrites: n.generations.MarkStale,
-			Applied: func(shardmap.ShardID) { notify(n.applied) },
-			Started: func(shardmap.ShardID) { notify(n.newReplica) },
+			Applied: func(shardmap.ShardID) { wake.Up(n.applied) },
+			Started: func(shardmap.ShardID) { wake.Up(n.newReplica) },
 		},
 	}
 	options.CacheBytes, options.MaxRetainedLogBytes = n.cfg.CacheSize, n.cfg.MaxRetainedLogBytes
@@ -354,7 +355,7 @@ func (n *Node) gossipSeeds() []string {
 // stop ends the loops in its own order.
 func (n *Node) startLoops(ctx context.Context) {
 	ctx, n.stopLoops = context.WithCancel(context.WithoutCancel(ctx))
-	notify(n.applied)
+	wake.Up(n.applied)
 	for _, loop := range []func(context.Context){n.followSystemShard, n.followGossip, n.compareMaps, n.fetchMaps, n.publishMaps, n.createReplicas, n.retireUnnamed, recreator{n}.enforceFences, n.writeFirstEntries, n.join, n.controller.Run, n.checkAdvertised, n.followCertificates, n.keepAccess, staleGuard{n}.run, n.verifications.run, n.traffic.Run, n.history.Run, n.kv.Coordinator().Recover} {
 		n.loops.Go(func() { loop(ctx) })
 	}

@@ -26,12 +26,3 @@ func (b *broadcast) fire() {
 		b.ch = nil
 	}
 }
-
-// notify wakes one reader of a channel of capacity 1; a notice that is still pending
-// covers this one.
-func notify(ch chan struct{}) {
-	select {
-	case ch <- struct{}{}:
-	default:
-	}
-}

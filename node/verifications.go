@@ -12,6 +12,7 @@ import (
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/cluster/verify"
+	"github.com/ringfort/ringfort/internal/wake"
 	"github.com/ringfort/ringfort/node/catalog"
 	"github.com/ringfort/ringfort/node/config"
 	"github.com/ringfort/ringfort/node/controller"
@@ -41,7 +42,7 @@ func (v *verifications) run(ctx context.Context) {
 	changed := make(chan struct{}, 1)
 	n.settings.Subscribe(func(before, now *config.Config) {
 		if now.VerifyInterval != before.VerifyInterval || now.VerifyRate != before.VerifyRate {
-			notify(changed)
+			wake.Up(changed)
 		}
 	})
 	for ctx.Err() == nil { // a new scrubber continues from the progress that the last one recorded
