@@ -2,6 +2,8 @@ package raftstore
 
 import (
 	"cmp"
+	"context"
+	"sync"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -15,15 +17,18 @@ import (
 // This file tells package admission about the node and its shards.
 
 func (s *Store) newAdmission() *admission.Controller {
+	o := &s.opts
 	return admission.New(admission.Options{
-		Node: s.opts.Self, Name: cmp.Or(s.opts.Name, s.opts.Self.Short()), Dir: s.opts.Dir, Disk: s.space,
+		Node: o.Self, Name: cmp.Or(o.Name, o.Self.Short()), Dir: o.Dir, Disk: s.space,
 		Stalling:       func() bool { return s.events.state.Stalling() || s.events.log.Stalling() },
-		ClusterVersion: s.Level, Now: time.Now, Logger: s.opts.Logger,
+		ClusterVersion: s.Level, Now: time.Now, Mono: o.Clock.Mono, Logger: o.Logger,
+		Writes: admission.Limits{
+			ShardOps: o.MaxQueuedOps, ShardBytes: o.MaxQueuedBytes, NodeOps: int64(o.MaxNodeQueuedOps), NodeBytes: o.MaxNodeQueuedBytes,
+		},
+		Reads:  admission.Limits{ShardOps: o.MaxQueuedReads, NodeOps: int64(o.MaxNodeQueuedReads)},
+		Queued: s.waitBegun, MemTableBytes: o.MemTableBytes,
+		MaxBacklogBytes: max(o.MaxRetainedLogBytes, 0) + 2*o.MaxLogBytes, // no follower can lack more
 	})
-}
-
-func (g *Group) pressure() admission.Shard {
-	return admission.Shard{ID: g.shard, Quorum: admission.Quorum(g.quorumPressure.Load())}
 }
 
 // Admits returns why this replica, if it leads, would refuse an operation now. Propose refuses a Write
@@ -32,7 +37,7 @@ func (g *Group) Admits(op *state.Op) error {
 	if g.leadership.Load() == nil {
 		return nil
 	}
-	return g.store.admission.Check(g.pressure(), op)
+	return g.admission.Check(op)
 }
 
 // checkFollowers notes the pressure on a leader's quorum. The entry that is being offered to a follower
@@ -43,7 +48,7 @@ func (g *Group) checkFollowers() {
 		g.trans.Followers(func(_ raft.ServerID, f transport.Progress) { pressed = pressed || f.Declines() || f.LowSpace })
 	}
 	if !pressed {
-		g.quorumPressure.Store(0)
+		g.admission.ObserveFollowers(nil)
 		return
 	}
 	set, err := g.voterSet()
@@ -60,7 +65,7 @@ func (g *Group) checkFollowers() {
 			}
 		}
 	}
-	g.quorumPressure.Store(uint32(admission.QuorumOf(followers)))
+	g.admission.ObserveFollowers(followers)
 }
 
 // takesEntries decides for the transport whether a follower here has disk space for entries.
@@ -78,6 +83,43 @@ func (s *Store) spaceChanged(level diskspace.Level) {
 	if level > diskspace.OK {
 		signal(s.flusher.lowSpace)
 	} else {
-		s.hadSpace.Store(true)
+		s.admission.SpaceReturned()
 	}
+}
+
+// leaderships lists what the node could give up for lack of space.
+func (s *Store) leaderships(visit func(admission.Leadership) bool) {
+	poorlyLinked := sync.OnceValue(s.opts.PoorlyLinked)
+	for _, g := range s.Groups() {
+		t := g.leadership.Load()
+		set, err := g.voterSet()
+		if t == nil || err != nil {
+			continue
+		}
+		l := admission.Leadership{Shard: g.shard, Voters: set.voters}
+		l.Transfer = func() { g.yield(t, successor{withSpace: true, not: poorlyLinked()}) }
+		for _, v := range set.others {
+			if g.unfit(t, v, false) == nil && !g.lowSpace(v) {
+				l.WithRoom++
+			}
+		}
+		if !visit(l) {
+			return
+		}
+	}
+}
+
+func (g *Group) yield(t *leadership, who successor) {
+	ctx, cancel := context.WithTimeout(context.Background(), handOverTimeout)
+	defer cancel()
+	logger := g.store.opts.Logger.With("shard", g.shard)
+	_, err := g.fitVoter(t, who, false) // the other shards must not wait for a voter that is excluded
+	if err == nil {
+		err = g.transfer(ctx, t, who)
+	}
+	if err != nil {
+		logger.Warn("this node is low on disk space and could not transfer leadership", "err", err, "nodes_with_broken_links", who.not)
+		return
+	}
+	logger.Info("this node is low on disk space and transferred leadership")
 }

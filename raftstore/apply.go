@@ -61,7 +61,7 @@ func (f *fsm) ApplyBatch(logs []*raft.Log) []any {
 			f.store.fatal(fmt.Errorf("raftstore: shard %d: apply at index %d: %w", f.shard, rest[0].Index, err))
 		}
 		f.store.haltIfDead()
-		f.flow.NoteApplied(logDataBytes(rest[:n]))
+		f.admission.Flow.NoteApplied(logDataBytes(rest[:n]))
 		rest = rest[n:]
 	}
 	return make([]any, len(logs))
@@ -116,7 +116,7 @@ func (g *Group) applySome(logs []*raft.Log) (n int, err error) {
 	}
 	g.store.appliedBytes.Add(uint64(batch.Len()))
 	if g.leadership.Load() != nil {
-		g.store.admission.Applied(g.pressure(), entryBytes, batch.Len())
+		g.admission.Applied(entryBytes, batch.Len())
 	}
 	g.store.opts.Failpoints.Hit(failpoint.ApplyBefore)
 	g.unpublished.Store(true)

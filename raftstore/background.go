@@ -33,7 +33,7 @@ func (s *Store) setThrottle(d Databases) {
 	for i := range s.counters.reads {
 		now.read += s.counters.reads[i].Load()
 	}
-	s.throttle.Set(givesWay(s.sampled, now, d.State, s.opts.MemTableBytes) && s.space.Level() == diskspace.OK && s.flow.Budget() == 0)
+	s.throttle.Set(givesWay(s.sampled, now, d.State, s.opts.MemTableBytes) && s.space.Level() == diskspace.OK && s.admission.Flow.Budget() == 0)
 	s.sampled = now
 }
 

@@ -17,7 +17,7 @@ func (g *Group) newCleanup() *cleanup.Replica {
 			return cleanup.Shard{
 				Serving: g.serves() && !applied.lineage.Frozen() && !s.isStopping(),
 				Slots:   applied.record.Arc, Index: applied.index, Time: g.shardNow(),
-				Urgent: s.admission.ShortOfSpace(g.pressure()) || s.compactions.running.Load(),
+				Urgent: g.admission.ShortOfSpace() || s.compactions.running.Load(),
 			}
 		},
 		ReadFailed: func(message string, err error) {

@@ -45,7 +45,7 @@ func (g *Group) resign(transfer bool) (asked bool) {
 	}
 	g.endLeadership(t)
 	entries, _ := g.proposals.inFlight(t.term)
-	idle := entries == 0 && g.queue.idle() && g.raft.LastIndex() == g.raft.CommitIndex()
+	idle := entries == 0 && g.admission.Writes.Empty() && g.raft.LastIndex() == g.raft.CommitIndex()
 	if !transfer || !idle {
 		return false
 	}

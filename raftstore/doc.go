@@ -55,12 +55,9 @@
 // node. The apply loop appends and waits for nobody. A start, a restart in place and an
 // installed snapshot begin with none; whoever needs more is told Compacted.
 //
-// # What is refused: admission, readqueue
+// # What is refused: admission
 //
-// A shard's queues are bounded, and those of all shards together are (nodeBound), so
-// that a shard that stands still leaves room for the others. Package admission decides what
-// is taken on a full disk and near a write stall. Refusals are Overloaded or NoSpace with a
-// hint and mean "not applied".
+// Package admission decides. Refusals are Overloaded or NoSpace with a hint and mean "not applied".
 //
 // # Logs and snapshots: flush, pins, retainer, snapshot, background, memory
 //

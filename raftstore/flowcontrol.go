@@ -1,41 +1,20 @@
 package raftstore
 
 import (
-	"fmt"
 	"slices"
 	"time"
 
 	"github.com/hashicorp/raft"
 
 	"github.com/ringfort/ringfort/internal/kverr"
-	"github.com/ringfort/ringfort/raftstore/admission"
 	"github.com/ringfort/ringfort/raftstore/admission/flow"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
 // This file connects a store to package flow, which has the rules (ADR 0033).
 
-const (
-	// maxPacedWait is the longest expected wait with which a write is still queued. It is below the
-	// 1.5 s that a forwarded write has, or writes with more time would keep those out of the queue.
-	maxPacedWait = time.Second
-	// pacePoll is how soon a proposer that waits notices a new limit or a leadership transfer.
-	pacePoll = 100 * time.Millisecond
-)
-
-func newFlow(o *Options) *flow.Node {
-	longestLog := max(o.MaxRetainedLogBytes, 0) + 2*o.MaxLogBytes // no follower can lack more
-	return flow.NewNode(o.MemTableBytes, longestLog)
-}
-
-// observeStorage derives the budget from a new sample of the databases, on the goroutine that has taken it.
-func (s *Store) observeStorage(d Databases) {
-	level0 := &d.State.Levels[0]
-	s.flow.Observe(flow.Storage{
-		At: s.opts.Clock.Mono(), Flushed: level0.TableBytesFlushed + level0.TableBytesIngested,
-		Level0: uint64(level0.TablesSize), MemTables: d.State.MemTable.Size, Sublevels: int(level0.Sublevels),
-	})
-}
+// pacePoll is how soon a proposer that waits notices a new limit or a leadership transfer.
+const pacePoll = 100 * time.Millisecond
 
 func logDataBytes(logs []*raft.Log) (bytes uint64) {
 	for _, l := range logs {
@@ -44,35 +23,17 @@ func logDataBytes(logs []*raft.Log) (bytes uint64) {
 	return bytes
 }
 
-// distributeBudget divides the budget among the replicas, and sets the limits of those that lead. The
-// system shard has neither.
 func (s *Store) distributeBudget() {
-	now, groups := s.opts.Clock.Mono(), s.Groups()
-	var total, highest float64
-	for _, g := range groups {
-		g.flow.Observe(flow.Progress{
-			At: now, Applied: g.applied.Load().index, Committed: g.trans.KnownCommit().Index, Deferring: g.trans.Deferring(),
-		})
-		total, highest = total+g.flow.Rate(), max(highest, g.flow.Rate())
-	}
-	share := s.flow.Share(total, highest)
-	snapshotNeeded := false
-	for _, g := range groups {
+	groups := s.Groups()
+	members := make([]flow.Member, len(groups))
+	for i, g := range groups {
 		g.trans.SetBacklogBytes(uint64(g.deferredBytes()))
-		paced := g.shard != shardmap.SystemShard
-		if paced {
-			g.trans.SetWriteBudget(g.flow.Budget(share))
-		}
-		t := g.leadership.Load()
-		if t == nil {
-			continue
-		}
-		budgets, awaitsSnapshot := t.flow.Review(now, g.flowShard(t))
-		snapshotNeeded = snapshotNeeded || awaitsSnapshot
-		if paced {
-			t.flow.Choose(now, g.flow.Rate(), flow.Limit{Rate: share, Node: s.opts.Self}, budgets)
+		members[i] = flow.Member{Replica: g.admission.Flow, Transport: g.trans, Applied: g.applied.Load().index}
+		if t := g.leadership.Load(); t != nil {
+			members[i].Leader, members[i].Led = &t.flow, g.flowShard(t)
 		}
 	}
+	snapshotNeeded := s.admission.Flow.Distribute(s.opts.Clock.Mono(), members)
 	// The limit is lifted for all transfers, because the needed one may be waiting for their turns.
 	s.snapshotRate.SetSuspended(snapshotNeeded)
 }
@@ -87,7 +48,7 @@ func (s *Store) admitAppend(group uint64, bytes int, commit uint64, needed bool)
 	nearStall := s.admission.StateNearStall() || s.events.state.Stalling()
 	limit, accepted = commit, bytes == 0 || !nearStall // for a replica that is still starting
 	if g, ok := s.Group(shardmap.ShardID(group)); ok {
-		limit, accepted = g.flow.Admit(flow.Append{
+		limit, accepted = g.admission.Flow.Admit(flow.Append{
 			At: s.opts.Clock.Mono(), Bytes: bytes, Commit: commit, Needed: needed,
 			Applied: g.applied.Load().index, Released: g.raft.AppliedIndex(), Stored: g.raft.LastIndex(),
 			Applying: g.applying.Load(), NearStall: nearStall,
@@ -117,39 +78,14 @@ func (g *Group) paceDelay(t *leadership) time.Duration {
 	return t.flow.Delay(g.store.opts.Clock.Mono(), 0)
 }
 
-// admitsPaced rejects a write that would wait too long for the pacer, or take the last quarter of the
-// queue, which is kept for urgent ones.
-func (g *Group) admitsPaced(c *writeCall) error {
-	t := g.leadership.Load()
-	if t == nil || c.urgent {
-		return nil
-	}
-	limit, limited := t.flow.Limit()
-	if !limited {
-		return nil
-	}
-	ops, bytes := g.queue.size()
-	wait := t.flow.Delay(g.store.opts.Clock.Mono(), bytes)
-	if wait == 0 || wait <= min(maxPacedWait, time.Until(c.Deadline)) && ops <= g.queue.maxOps/4*3 && bytes <= g.queue.maxBytes/4*3 {
-		return nil
-	}
-	t.flow.NoteDelay()
-	return g.errPaced(limit.Node)
-}
-
 // errLate is the answer to a write whose deadline has passed in the queue.
 func (g *Group) errLate(c *writeCall) error {
 	if t := g.leadership.Load(); t != nil && !c.urgent {
 		if node, _ := t.flow.Status(g.store.opts.Clock.Mono()); node != "" {
-			return g.errPaced(node)
+			return g.admission.ErrPaced(node)
 		}
 	}
 	return kverr.New(kverr.Deadline, "the write waited in the shard's queue past its deadline")
-}
-
-func (g *Group) errPaced(by shardmap.NodeID) error {
-	return &kverr.Error{Kind: kverr.Overloaded, Shard: uint64(g.shard), Node: string(g.store.opts.Self), RetryAfter: admission.StallRetry,
-		Message: fmt.Sprintf("the shard's writes are limited to what the storage of node %s can absorb; try again shortly", by.Short())}
 }
 
 // Flow is the state of flow control on a node.
@@ -165,7 +101,7 @@ type Flow struct {
 
 // Flow returns what is known now.
 func (s *Store) Flow() Flow {
-	f := Flow{Budget: s.flow.Budget()}
+	f := Flow{Budget: s.admission.Flow.Budget()}
 	for _, g := range s.Groups() {
 		t := g.leadership.Load()
 		if t == nil {

@@ -178,11 +178,11 @@ func TestFC2_DeletesAreUrgentOnlyWhenSpaceIsLow(t *testing.T) {
 		c, disks := withSmallDisks(t)
 		c.create(record(2, wholeRing, 1, 2, 3))
 		g, deletes := c.leader(2), []state.Op{{Kind: state.OpDelete, Key: []byte("k")}}
-		if g.store.admission.Urgent(g.pressure(), deletes) {
+		if g.admission.Urgent(deletes) {
 			t.Error("a delete is urgent although there is space")
 		}
 		fillAll(c, disks, 12<<20, diskspace.Low)
-		if !g.store.admission.Urgent(g.pressure(), deletes) || g.store.admission.Urgent(g.pressure(), append(deletes, state.Op{Kind: state.OpPut})) {
+		if !g.admission.Urgent(deletes) || g.admission.Urgent(append(deletes, state.Op{Kind: state.OpPut})) {
 			t.Error("with little space, a delete must be urgent, but not with a put")
 		}
 	})

@@ -51,7 +51,7 @@ func TestFollowersReadLinearizably(t *testing.T) {
 			t.Errorf("session read: %q, served %d, %v", valuesOf(a), a.served, a.err)
 		}
 		synctest.Wait() // an answered read leaves the account a moment later
-		if n := f.reads.size(); n != 0 {
+		if n := f.Status().QueuedReads; n != 0 {
 			t.Errorf("%d keys of reads are left over", n)
 		}
 	})

@@ -11,7 +11,6 @@ import (
 
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/raftstore/admission"
-	"github.com/ringfort/ringfort/raftstore/admission/flow"
 	"github.com/ringfort/ringfort/raftstore/changes"
 	"github.com/ringfort/ringfort/raftstore/cleanup"
 	"github.com/ringfort/ringfort/raftstore/diskhealth"
@@ -43,11 +42,10 @@ type Group struct {
 	changes   atomic.Pointer[changes.Buffer] // the newest, for those who watch; another one after a split
 	discarded atomic.Uint64                  // the time of the last state.Discard that this process has applied
 
-	queue        *writeQueue
-	proposals    *proposalTable
-	reads        *readBacklog
-	readIndex    atomic.Pointer[readIndex] // the newest found
-	proposalDone chan struct{}             // capacity 1: a proposal left the table
+	queue     *writeQueue
+	proposals *proposalTable
+	reads     *readBacklog
+	readIndex atomic.Pointer[readIndex] // the newest found
 
 	observations chan raft.Observation
 	unsettled    chan struct{} // capacity 1: see settle
@@ -75,16 +73,13 @@ type Group struct {
 	locks       *locks.Table
 	ephemeral   *ephemeral.Table
 	cleanup     *cleanup.Replica
-
-	flow *flow.Replica
-
-	health *diskhealth.Replica
+	admission   *admission.Replica
+	health      *diskhealth.Replica
 
 	lateVotes lateVotes
 	timers    electiontimer.Timers // as last applied
 
-	quorumPressure atomic.Uint32 // an admission.Quorum, while it leads
-	lastFault      atomic.Int64  // see reportFaults; in ns since 1970
+	lastFault atomic.Int64 // see reportFaults; in ns since 1970
 
 	begun *state.AppliedState // what it began with, if that was not durable; see splitOff
 
@@ -126,9 +121,6 @@ func (s *Store) openWith(rec shardmap.Record, replica shardmap.ReplicaID, known 
 		store:        s,
 		log:          s.log.Group(uint64(rec.Shard)),
 		machine:      machine,
-		queue:        newWriteQueue(s.opts.MaxQueuedOps, s.opts.MaxQueuedBytes),
-		reads:        newReadBacklog(s.opts.MaxQueuedReads),
-		proposalDone: make(chan struct{}, 1),
 		observations: make(chan raft.Observation, 8),
 		unsettled:    make(chan struct{}, 1),
 		elected:      make(chan struct{}, 1),
@@ -142,8 +134,8 @@ func (s *Store) openWith(rec shardmap.Record, replica shardmap.ReplicaID, known 
 	}
 	g.changes.Store(known)
 	g.timeFloor.Store(reached)
-	g.flow = s.flow.NewReplica(g.log, g.shard == shardmap.SystemShard)
-	g.queue.node, g.reads.node = &s.writes, &s.reads
+	g.admission = s.admission.NewReplica(g.shard, g.log)
+	g.queue, g.reads = newWriteQueue(&g.admission.Writes), newReadBacklog(&g.admission.Reads)
 	g.proposals = newProposalTable(g.releaseProposal)
 	g.health = s.health.NewReplica(diskhealth.ReplicaEnv{
 		Shard: g.shard, Progress: g.progress, StepDown: g.resign,
@@ -318,8 +310,8 @@ func (g *Group) Status() Status {
 		LogBytes: g.log.Bytes(), Requests: v.requests,
 	}
 	st.FirstIndex, _ = g.log.FirstIndex() // from memory: it does not fail
-	st.QueuedWrites, st.QueuedBytes = g.queue.size()
-	st.QueuedReads = g.reads.size()
+	st.QueuedWrites, st.QueuedBytes = g.admission.Writes.Size()
+	st.QueuedReads, _ = g.admission.Reads.Size()
 	st.WatchBytes, st.WatchFloor, _ = g.changes.Load().Size()
 	if h, ok := g.Leader(); ok {
 		st.Leader = h.Node
@@ -341,7 +333,7 @@ func (g *Group) problem() string {
 		return stall
 	case g.frozen() != nil:
 		return "not serving requests: the shard is being merged into its neighbour"
-	case g.pressure().Quorum.Has(admission.QuorumFull) && g.shard != shardmap.SystemShard:
+	case g.admission.Quorum().Has(admission.QuorumFull) && g.shard != shardmap.SystemShard:
 		return "rejecting writes: a majority of the shard's replicas are out of disk space"
 	case time.Since(time.Unix(0, g.lastFault.Load())) < faultShownFor:
 		return "a command on a collection has failed internally; see the node's log, and run kvctl cluster verify" // see health.Replica.Impaired

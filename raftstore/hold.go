@@ -52,7 +52,7 @@ func (g *Group) rest(t *leadership, h *hold) {
 			break
 		}
 		select {
-		case <-g.proposalDone:
+		case <-g.proposals.left:
 		case <-late.C:
 			h.begun <- kverr.New(kverr.Unavailable, "shard %d: in-flight writes did not finish within %s", g.shard, h.limit)
 			return

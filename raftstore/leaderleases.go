@@ -98,7 +98,7 @@ func (g *Group) holdsGets() bool {
 
 // maySwitch reports whether the shard can take a switch now.
 func (g *Group) maySwitch() bool {
-	return g.frozen() == nil && !g.pressure().Quorum.Has(admission.QuorumFull) && g.store.space.Level() < diskspace.Critical
+	return g.frozen() == nil && !g.admission.Quorum().Has(admission.QuorumFull) && g.store.space.Level() < diskspace.Critical
 }
 
 // proposeLeaseSwitch brings the switch in line with the setting. The proposer calls it, and only once

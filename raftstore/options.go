@@ -176,6 +176,9 @@ type Options struct {
 }
 
 func (o Options) withDefaults() Options {
+	if o.PoorlyLinked == nil {
+		o.PoorlyLinked = func() []shardmap.NodeID { return nil }
+	}
 	if o.Clock != nil {
 		o.ephemeral = ephemeral.NewRegistry(o.Clock.Boot)
 	}

@@ -108,7 +108,7 @@ func (g *Group) awaitRoom(t *leadership) bool {
 			return false
 		case <-g.closing:
 			return false
-		case <-g.proposalDone:
+		case <-g.proposals.left:
 		}
 	}
 }
@@ -210,7 +210,6 @@ func (g *Group) releaseProposal(p *proposal) {
 		p.leases.Applied(p.ticket, g.applied.Load().leasePrefixes)
 	}
 	g.queue.release(p.calls)
-	signal(g.proposalDone)
 }
 
 // proposal is one entry handed to Raft that the log has not shown as committed or lost.
@@ -237,6 +236,7 @@ type proposal struct {
 // has then taken the place in the log that theirs would have had.
 type proposalTable struct {
 	done func(*proposal) // called for each that leaves, outside the lock
+	left chan struct{}   // capacity 1: a proposal has left the table
 
 	mu struct {
 		sync.Mutex
@@ -245,7 +245,7 @@ type proposalTable struct {
 }
 
 func newProposalTable(done func(*proposal)) *proposalTable {
-	t := &proposalTable{done: done}
+	t := &proposalTable{done: done, left: make(chan struct{}, 1)}
 	t.mu.open = make(map[uint64]*proposal)
 	return t
 }
@@ -330,6 +330,7 @@ func (t *proposalTable) refuse(which func(*proposal) bool, kind kverr.Kind, mess
 func (t *proposalTable) finish(p *proposal) {
 	close(p.done)
 	t.done(p)
+	signal(t.left)
 }
 
 // deposed notes that the leadership of term is over: what the log has not told

@@ -165,7 +165,7 @@ func TestASessionReadWaitsForItsVersion(t *testing.T) {
 			}
 		}
 		synctest.Wait() // an answered read leaves the account a moment later
-		if n := f.reads.size(); n != 0 {
+		if n := f.Status().QueuedReads; n != 0 {
 			t.Errorf("%d keys of reads are left over", n)
 		}
 	})
@@ -311,7 +311,7 @@ func TestP9_AReadBringsNoMoreThanItMay(t *testing.T) {
 // P9: a replica that does not get on keeps nothing of the reads that have given up on
 // it, however many come.
 func TestP9_ReadsThatGaveUpAreNotKept(t *testing.T) {
-	b := newReadBacklog(100)
+	b := newReadBacklog(newAccount(100, 0))
 	start := time.Unix(1000, 0)
 	answered := 0
 	for i := range 1000 {

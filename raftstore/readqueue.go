@@ -5,19 +5,17 @@ import (
 	"sync"
 	"time"
 
-	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/raftstore/admission"
 )
 
 // readBacklog is the reads of one group that wait: for the next ReadIndex round,
 // in one, for the leader's index, or for something to be applied. Each is in open
 // from its admission to its answer, and in at most one of the other places.
 type readBacklog struct {
-	maxKeys int
-	node    *nodeBound // of all shards together; nil for none
+	account *admission.Account // in keys; charged only under mu
 
 	mu struct {
 		sync.Mutex
-		keys     int
 		open     map[*readCall]struct{}
 		pending  []*readCall // for the next ReadIndex round
 		asking   []*readCall // for the next request to the leader
@@ -33,8 +31,8 @@ type parkedReads struct {
 	calls []*readCall
 }
 
-func newReadBacklog(maxKeys int) *readBacklog {
-	b := &readBacklog{maxKeys: maxKeys}
+func newReadBacklog(account *admission.Account) *readBacklog {
+	b := &readBacklog{account: account}
 	b.mu.open = make(map[*readCall]struct{})
 	b.mu.versions = make(map[*readCall]*time.Timer)
 	return b
@@ -47,16 +45,10 @@ func (b *readBacklog) admit(c *readCall) error {
 	if b.mu.closed != nil {
 		return b.mu.closed
 	}
-	weight := c.weight()
-	if b.mu.keys > 0 && b.mu.keys+weight > b.maxKeys {
-		return &kverr.Error{Kind: kverr.Overloaded, RetryAfter: overloadedRetry,
-			Message: "too many reads are queued for the shard; try again shortly"}
+	err := b.account.Take(c.weight(), 0)
+	if err != nil {
+		return err
 	}
-	if !b.node.take(weight, 0, b.mu.keys, 0) {
-		return &kverr.Error{Kind: kverr.Overloaded, RetryAfter: nodeFullRetry,
-			Message: "too many reads are queued on this node or for this shard; try again shortly"}
-	}
-	b.mu.keys += weight
 	b.mu.open[c] = struct{}{}
 	return nil
 }
@@ -125,13 +117,6 @@ func (b *readBacklog) hasAsking() bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return len(b.mu.asking) > 0
-}
-
-// size is how many keys of reads wait.
-func (b *readBacklog) size() int {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return b.mu.keys
 }
 
 func (b *readBacklog) awaitApplied(index uint64, calls []*readCall) {
@@ -210,8 +195,7 @@ func (b *readBacklog) removeLocked(c *readCall) {
 	if _, open := b.mu.open[c]; open {
 		delete(b.mu.open, c)
 		b.stopTimerLocked(c)
-		b.mu.keys -= c.weight()
-		b.node.give(c.weight(), 0)
+		b.account.Release(c.weight(), 0)
 	}
 }
 

@@ -124,7 +124,7 @@ func TestRestart_UnderLoad(t *testing.T) {
 				g = c.nodes[nodeID(i/3%3+1)].group(2)
 			}
 			// Left to luck, some node might have no restart, and no restart meet a write.
-			c.await("a write is in flight at the leader", time.Minute, func() bool { return !g.serves() || !g.queue.idle() })
+			c.await("a write is in flight at the leader", time.Minute, func() bool { return !g.serves() || !g.admission.Writes.Empty() })
 			err := g.store.restart(g, fmt.Sprint("test ", i))
 			switch {
 			case err == nil:

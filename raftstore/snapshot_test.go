@@ -164,7 +164,7 @@ func TestASnapshotsSourceMayCrash(t *testing.T) {
 				c.await("the crash", time.Minute, cut.happened)
 				cut.restart()
 				next := c.leader(2)
-				c.await("its logs are within their bound", time.Minute, func() bool { return !next.store.admission.LogsFull() })
+				c.await("its logs are within their bound", time.Minute, func() bool { return !next.store.Backpressure().LogsFull })
 				fill(t, next, "late", 20)
 				c.agree(2)
 			})

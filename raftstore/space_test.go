@@ -65,7 +65,7 @@ func fillAll(c *testCluster, disks []*quotafs.FS, left int64, level diskspace.Le
 				return false
 			}
 			for _, g := range n.store.Groups() { // a leader learns of its followers' space with the next heartbeat
-				if level == diskspace.OK && n.store.admission.ShortOfSpace(g.pressure()) {
+				if level == diskspace.OK && g.admission.ShortOfSpace() {
 					return false
 				}
 			}

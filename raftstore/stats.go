@@ -8,6 +8,7 @@ import (
 
 	"github.com/ringfort/ringfort/internal/dbevents"
 	"github.com/ringfort/ringfort/internal/histogram"
+	"github.com/ringfort/ringfort/raftstore/admission"
 	"github.com/ringfort/ringfort/raftstore/diskhealth"
 	"github.com/ringfort/ringfort/raftstore/diskspace"
 	"github.com/ringfort/ringfort/raftstore/keyindex"
@@ -136,27 +137,8 @@ func (s *Store) Counters() Counters {
 	}
 }
 
-// Backpressure is what writes and reads of all shards of a node hold now.
-type Backpressure struct {
-	Writes     int64 // that wait or are in flight
-	WriteBytes int64
-	ReadKeys   int64 // of reads that wait
-	// Refused are the writes and reads, as frames bring them for one shard, that were
-	// refused for a bound of the node.
-	Refused uint64
-	// NearStall: puts are refused because a database is near a stall, or in one.
-	NearStall bool
-	// LogsFull: writes are refused because the logs are far above their bound.
-	LogsFull bool
-}
-
 // Backpressure returns what is held and refused now.
-func (s *Store) Backpressure() Backpressure {
-	return Backpressure{
-		Writes: s.writes.ops.Load(), WriteBytes: s.writes.bytes.Load(), ReadKeys: s.reads.ops.Load(),
-		Refused: s.writes.refused.Load() + s.reads.refused.Load(), NearStall: s.admission.NearStall(), LogsFull: s.admission.LogsFull(),
-	}
-}
+func (s *Store) Backpressure() admission.Backpressure { return s.admission.Backpressure() }
 
 // Disk is what a store knows of its disk. It is read from memory.
 type Disk struct {
@@ -226,8 +208,7 @@ func (s *Store) sample(last Databases) Databases {
 	d := Databases{At: time.Now(), State: s.state.Metrics()}
 	d.Log, _ = s.log.Metrics()
 	d.IndexBytes, _ = s.state.EstimateDiskUsage(keyindex.Bounds())
-	s.admission.Observe(d.State, s.opts.MemTableBytes, s.log.NearStall(d.Log))
-	s.observeStorage(d)
+	s.admission.Observe(d.State, s.log.NearStall(d.Log))
 	s.setThrottle(d)
 	compacted := s.compactions.ended.Swap(false)
 	if compacted {

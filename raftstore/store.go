@@ -19,7 +19,6 @@ import (
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/internal/wake"
 	"github.com/ringfort/ringfort/raftstore/admission"
-	"github.com/ringfort/ringfort/raftstore/admission/flow"
 	"github.com/ringfort/ringfort/raftstore/cleanup"
 	"github.com/ringfort/ringfort/raftstore/diskhealth"
 	"github.com/ringfort/ringfort/raftstore/diskspace"
@@ -77,10 +76,8 @@ type Store struct {
 	election      *electiontimer.Setting
 	leaderLeases  atomic.Bool
 	snapshotRate  *snapshot.Limiter
-	flow          *flow.Node
 	verifier      *verifier
 	loops         sync.WaitGroup // what must end before the groups stop
-	yields        sync.WaitGroup // yieldWhenLow
 	raftLines     lineLimiter    // of all groups' rafts
 	proposalCount atomic.Uint64  // for their ids
 	counters      struct {
@@ -97,20 +94,18 @@ type Store struct {
 	died     chan struct{} // closed then
 	stopping chan struct{} // closed by Stop
 
-	writes, reads nodeBound     // of all groups
-	waitBegun     chan struct{} // capacity 1: a write, read or view came when there was none
-	watchShare    atomic.Int64  // what the change buffer of each may hold
-	watchReserve  atomic.Int64  // free bytes for Watch.Retain
-	hadSpace      atomic.Bool   // since yieldWhenLow looked, if only for a moment
-	appliedBytes  atomic.Uint64
-	quarantined   quarantine
-	compactions   compactions
+	waitBegun    chan struct{} // capacity 1: a write, read or view came when there was none
+	watchShare   atomic.Int64  // what the change buffer of each may hold
+	watchReserve atomic.Int64  // free bytes for Watch.Retain
+	appliedBytes atomic.Uint64
+	quarantined  quarantine
+	compactions  compactions
 
 	lifecycle chan struct{} // capacity 1, full while a Create, restart or removal runs
 	// lateReads keeps the databases open for a peer's call, which may outlast the groups.
 	lateReads sync.RWMutex
 	splitOffs map[shardmap.ShardID]splitOff // belongs to who has the turn of lifecycle
-	restarts  sync.WaitGroup                // groups that restart stops
+	restarts  sync.WaitGroup                // what may last until the groups have stopped
 	ended     chan shardmap.NodeID          // see Succeed
 
 	watchdog *watchdog
@@ -137,10 +132,7 @@ func Open(o Options) (*Store, error) {
 	s.leaderLeases.Store(o.LeaderLeases)
 	s.splitOffs = make(map[shardmap.ShardID]splitOff)
 	s.mu.groups = make(map[shardmap.ShardID]*Group)
-	s.writes.maxOps, s.writes.maxBytes = int64(o.MaxNodeQueuedOps), o.MaxNodeQueuedBytes
-	s.reads.maxOps = int64(o.MaxNodeQueuedReads)
 	s.waitBegun = make(chan struct{}, 1)
-	s.writes.begun, s.reads.begun = s.waitBegun, s.waitBegun
 	s.flusher, s.inspector, s.watchdog = newFlusher(s), newInspector(s), newWatchdog(s)
 	s.throttle = throttle.New(runtime.GOMAXPROCS(0))
 	s.pins = &pins{store: s}
@@ -150,7 +142,6 @@ func Open(o Options) (*Store, error) {
 	if err := s.openDatabases(); err != nil {
 		return nil, err
 	}
-	s.flow = newFlow(&s.opts)
 	s.sampler = newSampler(s.sample)
 	s.verifier = newVerifier(s)
 	s.cuts = newCuts(s)
@@ -170,7 +161,8 @@ func Open(o Options) (*Store, error) {
 	}
 	s.loops.Go(s.every(expireSnapshotsEvery, (*snapshotHost)(s).expire))
 	s.loops.Go(s.every(tickEvery, s.tick))
-	s.yields.Go(s.yieldWhenLow)
+	// A transfer may end only when its group stops, so this is not one of the loops.
+	s.spawn(s.every(admission.YieldEvery, func(time.Time) { s.admission.YieldWhenLow(s.leaderships) }))
 	s.health.Start(s.died)
 	s.space.Start()
 	o.Network.OnConfirm(s.answerTerms)
@@ -197,11 +189,11 @@ func (s *Store) openDatabases() (err error) {
 		FullTimeout: s.opts.FullDiskTimeout,
 		Changed:     s.spaceChanged, Logger: s.opts.Logger,
 	})
+	s.opts.MemTableBytes = s.fitDisk(s.opts.MemTableBytes)
+	s.admission = s.newAdmission()
 	if err := s.space.MayOpen(); err != nil {
 		return err
 	}
-	s.admission = s.newAdmission()
-	s.opts.MemTableBytes = s.fitDisk(s.opts.MemTableBytes)
 	fs := s.space.FS()
 	s.cache = pebble.NewCache(s.opts.blockCacheBytes())
 	s.files = pebble.NewFileCache(4, s.opts.MaxOpenTables)
@@ -360,7 +352,7 @@ func (s *Store) sweep() {
 			tick.Reset(sweepEvery)
 		case now := <-tick.C:
 			s.sweepOnce(now)
-			if s.writes.ops.Load() == 0 && s.reads.ops.Load() == 0 && s.views.count() == 0 {
+			if held := s.Backpressure(); held.Writes == 0 && held.ReadKeys == 0 && s.views.count() == 0 {
 				tick.Stop()
 				begun = s.waitBegun
 			}
@@ -439,7 +431,6 @@ func (s *Store) Stop(ctx context.Context) error {
 	wg.Wait()
 	s.restarts.Wait()
 	s.watchdog.remedies.Wait()
-	s.yields.Wait()
 	close(groupsStopped)
 	logCloser.Wait()
 	close(errs)

@@ -6,14 +6,12 @@ import (
 	"fmt"
 	"math"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/hashicorp/raft"
 
 	"github.com/ringfort/ringfort/internal/failpoint"
 	"github.com/ringfort/ringfort/internal/kverr"
-	"github.com/ringfort/ringfort/raftstore/diskspace"
 	"github.com/ringfort/ringfort/raftstore/transport"
 	"github.com/ringfort/ringfort/shardmap"
 )
@@ -334,92 +332,4 @@ func (g *Group) forceTransfer(t *leadership) error {
 		return kverr.New(kverr.Unavailable, "no eligible voter is reachable")
 	}
 	return g.askRaft(t, best)
-}
-
-const (
-	yieldEvery = time.Second
-	// yieldAfter is for how long space must have been short: disks that fill up together
-	// are not seen to be full at the same moment.
-	yieldAfter = 3 * time.Second
-	// yieldAgain is how long a shard is left alone after its leadership was to be handed
-	// over, if it stayed or came back while space is still short.
-	yieldAgain = 30 * time.Second
-)
-
-// yieldWhenLow hands over what this node leads while its disk is short of space, as long
-// as a majority of the voters has some: puts, which are refused here, go on there. The
-// levels of the disk have a distance between coming and going, and nothing brings a
-// leadership back but an election or a person.
-func (s *Store) yieldWhenLow() {
-	tick := time.NewTicker(yieldEvery)
-	defer tick.Stop()
-	last := make(map[shardmap.ShardID]time.Time)
-	var since time.Time // zero while there is space
-	for {
-		select {
-		case <-s.stopping:
-			return
-		case <-s.died:
-			return
-		case <-tick.C:
-		}
-		if s.hadSpace.Swap(false) {
-			clear(last)
-		}
-		switch {
-		case s.space.Level() == diskspace.OK:
-			since = time.Time{}
-			continue
-		case since.IsZero():
-			since = time.Now()
-		}
-		if time.Since(since) < yieldAfter {
-			continue
-		}
-		poorlyLinked := sync.OnceValue(s.poorlyLinked)
-		for _, g := range s.Groups() {
-			if t := g.leadership.Load(); t != nil && time.Since(last[g.shard]) >= yieldAgain && g.roomElsewhere(t) {
-				last[g.shard] = time.Now()
-				g.yield(t, successor{withSpace: true, not: poorlyLinked()})
-			}
-		}
-	}
-}
-
-func (s *Store) poorlyLinked() []shardmap.NodeID {
-	if s.opts.PoorlyLinked == nil {
-		return nil
-	}
-	return s.opts.PoorlyLinked()
-}
-
-func (g *Group) yield(t *leadership, who successor) {
-	ctx, cancel := context.WithTimeout(context.Background(), handOverTimeout)
-	defer cancel()
-	logger := g.store.opts.Logger.With("shard", g.shard)
-	_, err := g.fitVoter(t, who, false) // the other shards must not wait for a voter that is excluded
-	if err == nil {
-		err = g.transfer(ctx, t, who)
-	}
-	if err != nil {
-		logger.Warn("this node is low on disk space and could not transfer leadership", "err", err, "nodes_with_broken_links", who.not)
-		return
-	}
-	logger.Info("this node is low on disk space and transferred leadership")
-}
-
-// roomElsewhere reports whether a majority of the voters, which this replica is not of,
-// answers and has disk space.
-func (g *Group) roomElsewhere(t *leadership) bool {
-	set, err := g.voterSet()
-	if err != nil {
-		return false
-	}
-	room := 0
-	for _, v := range set.others {
-		if g.unfit(t, v, false) == nil && !g.lowSpace(v) {
-			room++
-		}
-	}
-	return room > set.voters/2
 }

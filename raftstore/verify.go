@@ -13,6 +13,7 @@ import (
 
 	"github.com/ringfort/ringfort/internal/clock"
 	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/raftstore/admission"
 	"github.com/ringfort/ringfort/raftstore/keyindex"
 	"github.com/ringfort/ringfort/raftstore/state"
 	"github.com/ringfort/ringfort/raftstore/statedb"
@@ -113,7 +114,7 @@ func (s *Store) ExpectVerifyRange(shard shardmap.ShardID, id state.VerifyID, slo
 	case v.mu.open[w.key] != nil:
 		return nil, kverr.New(kverr.Conflict, "shard %d: a verification with this id is in progress", shard)
 	case len(v.mu.open) >= maxVerifications:
-		return nil, &kverr.Error{Kind: kverr.Overloaded, RetryAfter: overloadedRetry,
+		return nil, &kverr.Error{Kind: kverr.Overloaded, RetryAfter: admission.QueueRetry,
 			Message: fmt.Sprintf("this node has reached its limit of %d concurrent verifications", len(v.mu.open))}
 	}
 	v.mu.open[w.key] = w

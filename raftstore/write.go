@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/raftstore/admission"
 	"github.com/ringfort/ringfort/raftstore/lease"
 	"github.com/ringfort/ringfort/raftstore/replica"
 	"github.com/ringfort/ringfort/raftstore/state"
@@ -15,38 +16,33 @@ import (
 // Propose hands writes to the shard. See Write for how and when it is answered.
 func (g *Group) Propose(w *replica.Write) {
 	c := &writeCall{Write: w}
-	if len(w.Ops) == 0 {
-		c.refuse(phaseWaiting, kverr.New(kverr.Invalid, "the write has no operations"))
+	err := g.enqueue(c)
+	if err == nil {
 		return
 	}
-	if c.growing = growing(w.Ops); c.growing > replica.MaxGrowingOps {
-		c.refuse(phaseWaiting, kverr.New(kverr.TooLarge, "the write has %d operations that return or rewrite existing values; at most %d are allowed",
-			c.growing, replica.MaxGrowingOps))
-		return
+	if kverr.KindOf(err) == kverr.Overloaded {
+		g.store.counters.overloaded.Add(uint64(len(w.Ops)))
 	}
-	if g.leadership.Load() == nil || g.transferring.Load() {
-		c.refuse(phaseWaiting, g.unavailable())
-		return
-	}
-	if err := g.frozen(); err != nil {
-		c.refuse(phaseWaiting, err)
-		return
-	}
-	if err := g.enqueue(c); err != nil {
-		if kverr.KindOf(err) == kverr.Overloaded {
-			g.store.counters.overloaded.Add(uint64(len(w.Ops)))
-		}
-		c.refuse(phaseWaiting, err)
-	}
+	c.refuse(phaseWaiting, err)
 }
 
-func (g *Group) enqueue(c *writeCall) error {
-	shard := g.pressure()
-	if err := g.store.admission.Admit(shard, c.Ops); err != nil {
+func (g *Group) enqueue(c *writeCall) (err error) {
+	c.growing = growing(c.Ops)
+	t := g.leadership.Load()
+	switch {
+	case len(c.Ops) == 0:
+		return kverr.New(kverr.Invalid, "the write has no operations")
+	case c.growing > replica.MaxGrowingOps:
+		return kverr.New(kverr.TooLarge, "the write has %d operations that return or rewrite existing values; at most %d are allowed",
+			c.growing, replica.MaxGrowingOps)
+	case t == nil || g.transferring.Load():
+		return g.unavailable()
+	}
+	if err := g.frozen(); err != nil {
 		return err
 	}
-	c.urgent = g.store.admission.Urgent(shard, c.Ops)
-	if err := g.admitsPaced(c); err != nil {
+	c.urgent, err = g.admission.Admit(c.Write, &t.flow)
+	if err != nil {
 		return err
 	}
 	return g.queue.put(c)
@@ -126,34 +122,24 @@ func (c *writeCall) answer(results []state.Result, version uint64) {
 	}
 }
 
-// overloadedRetry is the hint a refused caller gets: about the time in which a
-// full queue drains by a few entries.
-const overloadedRetry = 20 * time.Millisecond
-
-// nodeFullRetry is the hint when a bound of the node is met: other shards have to
-// get on first.
-const nodeFullRetry = 50 * time.Millisecond
-
 // writeQueue holds the writes that wait for their shard's proposer. Its bounds
 // cover what is in flight too: a write leaves the account when it is answered
 // by the log, not when it is taken.
 type writeQueue struct {
-	maxOps, maxBytes int
-	node             *nodeBound    // of all shards together; nil for none
-	ready            chan struct{} // capacity 1: something waits
-	urgent           chan struct{} // capacity 1: something urgent may wait
+	account *admission.Account // charged only under mu
+	ready   chan struct{}      // capacity 1: something waits
+	urgent  chan struct{}      // capacity 1: something urgent may wait
 
 	mu struct {
 		sync.Mutex
-		waiting    []*writeCall
-		ops, bytes int
-		closed     error       // refuses everything; nil while open
-		lazy       *time.Timer // runs while only lazy writes wait
+		waiting []*writeCall
+		closed  error       // refuses everything; nil while open
+		lazy    *time.Timer // runs while only lazy writes wait
 	}
 }
 
-func newWriteQueue(maxOps, maxBytes int) *writeQueue {
-	q := &writeQueue{maxOps: maxOps, maxBytes: maxBytes, ready: make(chan struct{}, 1), urgent: make(chan struct{}, 1)}
+func newWriteQueue(account *admission.Account) *writeQueue {
+	q := &writeQueue{account: account, ready: make(chan struct{}, 1), urgent: make(chan struct{}, 1)}
 	q.mu.closed = kverr.New(kverr.Unavailable, "the replica is starting")
 	q.mu.lazy = time.AfterFunc(replica.MaxLazyWait, func() { signal(q.ready) })
 	q.mu.lazy.Stop()
@@ -171,17 +157,10 @@ func (q *writeQueue) put(c *writeCall) error {
 	if q.mu.closed != nil {
 		return q.mu.closed
 	}
-	full := q.mu.ops+len(c.Ops) > q.maxOps || q.mu.bytes+c.bytes > q.maxBytes
-	if full && q.mu.ops > 0 { // an empty queue takes anything that passed the limits
-		return &kverr.Error{Kind: kverr.Overloaded, RetryAfter: overloadedRetry,
-			Message: "the shard's write queue is full; try again shortly"}
+	err := q.account.Take(len(c.Ops), c.bytes)
+	if err != nil {
+		return err
 	}
-	if !q.node.take(len(c.Ops), c.bytes, q.mu.ops, q.mu.bytes) {
-		return &kverr.Error{Kind: kverr.Overloaded, RetryAfter: nodeFullRetry,
-			Message: "the node's write queues are full, or this shard has used its share of them; try again shortly"}
-	}
-	q.mu.ops += len(c.Ops)
-	q.mu.bytes += c.bytes
 	q.mu.waiting = append(q.mu.waiting, c)
 	if c.urgent {
 		signal(q.urgent)
@@ -233,7 +212,7 @@ func (q *writeQueue) takeLocked(front []*writeCall, limit int) (calls []*writeCa
 		}
 		n++
 		if !c.move(phaseWaiting, phaseBusy) {
-			q.releaseLocked(len(c.Ops), c.bytes)
+			q.account.Release(len(c.Ops), c.bytes)
 			continue
 		}
 		calls = append(calls, c)
@@ -249,17 +228,9 @@ func (q *writeQueue) takeLocked(front []*writeCall, limit int) (calls []*writeCa
 
 // release gives back the account of calls that are no longer in flight.
 func (q *writeQueue) release(calls []*writeCall) {
-	q.mu.Lock()
-	defer q.mu.Unlock()
 	for _, c := range calls {
-		q.releaseLocked(len(c.Ops), c.bytes)
+		q.account.Release(len(c.Ops), c.bytes)
 	}
-}
-
-func (q *writeQueue) releaseLocked(ops, bytes int) {
-	q.mu.ops -= ops
-	q.mu.bytes -= bytes
-	q.node.give(ops, bytes)
 }
 
 // open lets writes in if still, asked under the queue's lock, says so. A leadership first
@@ -278,9 +249,7 @@ func (q *writeQueue) close(err error) {
 	waiting := q.mu.waiting
 	q.mu.waiting = nil
 	q.mu.closed = err
-	for _, c := range waiting {
-		q.releaseLocked(len(c.Ops), c.bytes)
-	}
+	q.release(waiting)
 	q.mu.Unlock()
 	for _, c := range waiting {
 		c.refuse(phaseWaiting, err)
@@ -292,7 +261,7 @@ func (q *writeQueue) close(err error) {
 func (q *writeQueue) closeIdle(err error, still func() bool) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if q.mu.ops > 0 || !still() {
+	if !q.account.Empty() || !still() {
 		return false
 	}
 	q.mu.closed = err
@@ -309,7 +278,7 @@ func (q *writeQueue) expire(now time.Time, why func(*writeCall) error) {
 			return false
 		}
 		late = append(late, c)
-		q.releaseLocked(len(c.Ops), c.bytes)
+		q.account.Release(len(c.Ops), c.bytes)
 		return true
 	})
 	q.mu.Unlock()
@@ -325,24 +294,11 @@ func signal(ch chan<- struct{}) {
 	}
 }
 
-// size is how many writes wait or are in flight, and their bytes.
-func (q *writeQueue) size() (ops, bytes int) {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	return q.mu.ops, q.mu.bytes
-}
-
 // waitsWithin reports whether a write waits, and all that wait or are in flight have fewer bytes
 // than limit.
 func (q *writeQueue) waitsWithin(limit int) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	return len(q.mu.waiting) > 0 && q.mu.bytes < limit
-}
-
-// idle reports whether no write waits or is in flight.
-func (q *writeQueue) idle() bool {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	return q.mu.ops == 0
+	_, bytes := q.account.Size()
+	return len(q.mu.waiting) > 0 && bytes < limit
 }

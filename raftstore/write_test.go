@@ -7,12 +7,18 @@ import (
 	"time"
 
 	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/raftstore/admission"
 	"github.com/ringfort/ringfort/raftstore/replica"
 	"github.com/ringfort/ringfort/raftstore/state"
 )
 
+func newAccount(ops, bytes int) *admission.Account {
+	limits := admission.Limits{ShardOps: ops, ShardBytes: bytes, NodeOps: 1 << 40, NodeBytes: 1 << 40}
+	return &admission.New(admission.Options{Writes: limits}).NewReplica(2, nil).Writes
+}
+
 func openQueue(ops, bytes int) *writeQueue {
-	q := newWriteQueue(ops, bytes)
+	q := newWriteQueue(newAccount(ops, bytes))
 	q.open(func() bool { return true })
 	return q
 }
@@ -111,7 +117,7 @@ func TestQueueClosesTruthfully(t *testing.T) {
 	if err := q.put(late); err == nil {
 		t.Fatal("a leadership that had ended opened the queue")
 	}
-	if !q.idle() {
+	if !q.account.Empty() {
 		t.Fatal("the account does not come back to zero")
 	}
 }
@@ -158,7 +164,7 @@ func TestQueueDeadline(t *testing.T) {
 	if log.times != 1 || !errors.Is(log.err, kverr.Deadline) {
 		t.Fatalf("%d answers, %v; want deadline, which means not applied", log.times, log.err)
 	}
-	if calls, _ := q.take(1 << 20); len(calls) != 0 || !q.idle() {
+	if calls, _ := q.take(1 << 20); len(calls) != 0 || !q.account.Empty() {
 		t.Fatal("an answered write was taken or kept in the account")
 	}
 }

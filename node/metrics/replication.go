@@ -7,13 +7,14 @@ import (
 
 	"github.com/ringfort/ringfort/internal/histogram"
 	"github.com/ringfort/ringfort/raftstore"
+	"github.com/ringfort/ringfort/raftstore/admission"
 	"github.com/ringfort/ringfort/raftstore/transport"
 )
 
 // stores is the totals of the store and the roles of its replicas.
 type stores struct {
 	raftstore.Counters
-	raftstore.Backpressure
+	admission.Backpressure
 	replicas, leaders, quarantined, setAside int
 }
 

@@ -2,6 +2,8 @@ package admission
 
 import (
 	"bytes"
+	"cmp"
+	"errors"
 	"log/slog"
 	"strings"
 	"testing"
@@ -11,7 +13,9 @@ import (
 
 	"github.com/ringfort/ringfort/internal/collection"
 	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/raftstore/admission/flow"
 	"github.com/ringfort/ringfort/raftstore/diskspace"
+	"github.com/ringfort/ringfort/raftstore/replica"
 	"github.com/ringfort/ringfort/raftstore/state"
 	"github.com/ringfort/ringfort/shardmap"
 )
@@ -21,6 +25,9 @@ type testNode struct {
 	freeMiB                                   uint64
 	stalling, nearStall, logsFull, oldCluster bool
 	now                                       time.Time
+	pace                                      float64 // bytes per second, or 0
+	queued, queuedElsewhere                   int     // operations of 100 bytes
+	leader                                    *flow.Leader
 }
 
 func (n *testNode) InReserve() bool    { return n.freeMiB < 16 }
@@ -50,10 +57,49 @@ func (n *testNode) controller() *Controller {
 	c := New(Options{
 		Disk: n, Stalling: func() bool { return n.stalling }, ClusterVersion: func() int { return version },
 		Now: func() time.Time { return n.now }, Logger: slog.New(slog.DiscardHandler),
+		Mono: func() time.Duration { return 0 }, Writes: Limits{ShardOps: 100, ShardBytes: 1 << 20, NodeOps: 1000, NodeBytes: 1 << 30},
 	})
 	c.stateNearStall.Store(n.nearStall)
 	c.logsFull.Store(n.logsFull)
 	return c
+}
+
+type testShard struct {
+	ID     shardmap.ShardID
+	Quorum Quorum
+}
+
+func (n *testNode) lead(t *testing.T, s testShard) *Replica {
+	c := n.controller()
+	r := c.NewReplica(s.ID, nil)
+	r.quorum.Store(uint32(s.Quorum))
+	n.leader = new(flow.Leader)
+	n.leader.Set(0, flow.Limit{Rate: cmp.Or(n.pace, flow.Unlimited)})
+	if err := errors.Join(r.Writes.Take(n.queued, 100*n.queued), c.NewReplica(3, nil).Writes.Take(n.queuedElsewhere, 0)); err != nil {
+		t.Fatal(err)
+	}
+	return r
+}
+
+// propose asks what a leader asks before it queues a write.
+func (n *testNode) propose(r *Replica, ops []state.Op) error {
+	if _, err := r.Admit(&replica.Write{Ops: ops, Deadline: n.now.Add(time.Minute)}, n.leader); err != nil {
+		return err
+	}
+	return r.Writes.Take(len(ops), 100)
+}
+
+func TestAdmittingAPutAllocatesNothing(t *testing.T) {
+	n := testNode{freeMiB: 100}
+	r, put := n.lead(t, testShard{ID: 2}), []state.Op{{Kind: state.OpPut}}
+	allocs := testing.AllocsPerRun(50, func() {
+		if err := n.propose(r, put); err != nil {
+			t.Fatal(err)
+		}
+	})
+	if allocs != 0 {
+		t.Errorf("%v allocations", allocs)
+	}
 }
 
 func command(line string) state.Op {
@@ -88,12 +134,12 @@ func TestEveryOperationUnderEveryPressure(t *testing.T) {
 			guarded(state.ComparePresent, "other", put), {Kind: state.OpStep, Step: prepare, Txn: move.Txn},
 		},
 	}
-	data, system := Shard{ID: 2}, Shard{ID: shardmap.SystemShard}
+	data, system := testShard{ID: 2}, testShard{ID: shardmap.SystemShard}
 	for _, test := range []struct {
 		name  string
 		node  testNode
-		shard Shard
-		want  string // for each effect: + taken, m measured, N no space, O overloaded
+		shard testShard
+		want  string // for each effect: + taken, m measured, N no space, O overloaded, Q overloaded although Check passes
 	}{
 		{"no pressure", testNode{freeMiB: 100}, data, "++++++"},
 		{"low", testNode{freeMiB: 50}, data, "++++mN"},
@@ -105,21 +151,29 @@ func TestEveryOperationUnderEveryPressure(t *testing.T) {
 		{"near a stall", testNode{freeMiB: 100, nearStall: true}, data, "+++OOO"},
 		{"in a stall", testNode{freeMiB: 100, stalling: true}, data, "OOOOOO"},
 		{"logs full", testNode{freeMiB: 100, logsFull: true}, data, "OOOOOO"},
-		{"quorum low", testNode{freeMiB: 100}, Shard{2, QuorumLow}, "++++mN"},
-		{"quorum full", testNode{freeMiB: 100}, Shard{2, QuorumFull}, "NNNNNN"},
-		{"quorum stalled", testNode{freeMiB: 100}, Shard{2, QuorumStalled}, "OOOOOO"},
+		{"quorum low", testNode{freeMiB: 100}, testShard{2, QuorumLow}, "++++mN"},
+		{"quorum full", testNode{freeMiB: 100}, testShard{2, QuorumFull}, "NNNNNN"},
+		{"quorum stalled", testNode{freeMiB: 100}, testShard{2, QuorumStalled}, "OOOOOO"},
+		{"paced, short wait", testNode{freeMiB: 100, pace: 10_000, queued: 50}, data, "++++++"},
+		{"paced, long wait", testNode{freeMiB: 100, pace: 1000, queued: 50}, data, "++QQQQ"},
+		{"paced, queue nearly full", testNode{freeMiB: 100, pace: 10_000, queued: 76}, data, "++QQQQ"},
+		{"paced and low", testNode{freeMiB: 50, pace: 1000, queued: 50}, data, "++++QN"},
+		{"shard's queue full", testNode{freeMiB: 100, queued: 100}, data, "QQQQQQ"},
+		{"node's queues full", testNode{freeMiB: 100, queuedElsewhere: 1000}, data, "QQQQQQ"},
 		{"system shard, low and stalled", testNode{freeMiB: 50, stalling: true}, system, "++++++"},
 		{"system shard, critical", testNode{freeMiB: 20}, system, "N+++NN"},
 	} {
 		for effect, ops := range operations {
 			for i, op := range ops {
-				c, write := test.node.controller(), []state.Op{op}
-				checked, err := c.Check(test.shard, &op), c.Admit(test.shard, write)
+				r, write := test.node.lead(t, test.shard), []state.Op{op}
+				checked, err := r.Check(&op), test.node.propose(r, write)
 				got := map[kverr.Kind]byte{kverr.None: '+', kverr.NoSpace: 'N', kverr.Overloaded: 'O'}[kverr.KindOf(err)]
-				if write[0].Measured {
+				if got == 'O' && checked == nil {
+					got = 'Q'
+				} else if write[0].Measured {
 					got = 'm'
 				}
-				if got != test.want[effect] || kverr.KindOf(checked) != kverr.KindOf(err) {
+				if got != test.want[effect] || got != 'Q' && kverr.KindOf(checked) != kverr.KindOf(err) {
 					t.Errorf("%s: operation %d of effect %d: got %c (%v; Check: %v), want %c", test.name, i, effect, got, err, checked, test.want[effect])
 				}
 			}
@@ -131,11 +185,11 @@ func TestAD1_PopsSlowDownAsSpaceRunsOut(t *testing.T) {
 	const job, seconds = 50_000, 20
 	for freeMiB, wantRate := range map[uint64]int{60: 7 << 20, 36: 1 << 20, 32: reserveRate} {
 		n := testNode{freeMiB: freeMiB}
-		c, shard, popped := n.controller(), Shard{ID: 2}, 0
+		r, popped := n.lead(t, testShard{ID: 2}), 0
 		for range seconds * 1000 {
 			n.now = n.now.Add(time.Millisecond)
-			if c.Admit(shard, []state.Op{command("lpop")}) == nil {
-				c.Applied(shard, 0, job)
+			if r.admitEffects([]state.Op{command("lpop")}) == nil {
+				r.Applied(0, job)
 				popped += job
 			}
 		}
@@ -146,10 +200,10 @@ func TestAD1_PopsSlowDownAsSpaceRunsOut(t *testing.T) {
 }
 
 func TestAMoveIsNotRefusedForItsOwnFirstStep(t *testing.T) {
-	c := (&testNode{freeMiB: 33}).controller()
+	r := (&testNode{freeMiB: 33}).lead(t, testShard{ID: 2})
 	step := func(kind state.StepKind) error {
 		push := txn(command("rpush " + strings.Repeat("j", 1<<20)))
-		return c.Admit(Shard{ID: 2}, []state.Op{{Kind: state.OpStep, Step: &state.Step{Kind: kind}, Txn: push.Txn, Measured: true}})
+		return r.admitEffects([]state.Op{{Kind: state.OpStep, Step: &state.Step{Kind: kind}, Txn: push.Txn, Measured: true}})
 	}
 	if begin, prepare, next := step(state.StepBegin), step(state.StepPrepare), step(state.StepBegin); begin != nil || prepare != nil || next == nil {
 		t.Errorf("the begin got %v, its prepare %v, and the next begin %v", begin, prepare, next)
@@ -180,7 +234,7 @@ func TestAD3_TheQuorumIsAsPressedAsTheFollowersThatItNeeds(t *testing.T) {
 		{[]Follower{full, down}, QuorumLow | QuorumFull},
 		{[]Follower{full, stalled}, QuorumStalled},
 	} {
-		if got := QuorumOf(test.followers); got != test.want {
+		if got := quorumOf(test.followers); got != test.want {
 			t.Errorf("%+v: got %03b, want %03b", test.followers, got, test.want)
 		}
 	}

@@ -7,9 +7,8 @@ import (
 
 	"golang.org/x/time/rate"
 
-	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/raftstore/admission/flow"
 	"github.com/ringfort/ringfort/raftstore/diskspace"
-	"github.com/ringfort/ringfort/raftstore/state"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -30,106 +29,68 @@ type Options struct {
 	Stalling       func() bool // whether either database is in a write stall
 	ClusterVersion func() int
 	Now            func() time.Time
+	Mono           func() time.Duration
 	Logger         *slog.Logger
+
+	Writes, Reads   Limits
+	Queued          chan<- struct{} // woken when a request comes while none is queued
+	MemTableBytes   uint64
+	MaxBacklogBytes int64 // that a follower may store without applying them
 }
 
 // Controller admits the writes of one node. It is safe for concurrent use.
 type Controller struct {
-	opts Options
+	Flow *flow.Node
+
+	opts          Options
+	writes, reads nodeBound
 	// On a critical disk, leaders and followers have separate limiters, because clients may ask for
 	// more deletes than there can be, and the node must still follow.
 	deletes, entries *rate.Limiter
 	copies           copyBudget
 
 	stateNearStall, logNearStall, logsFull atomic.Bool
+
+	hadSpace atomic.Bool // since the last YieldWhenLow, which owns the next two
+	lowSince time.Time
+	yielded  map[shardmap.ShardID]time.Time
 }
 
 // New returns a controller.
 func New(o Options) *Controller {
-	return &Controller{opts: o, deletes: rate.NewLimiter(reserveRate, reserveBurst), entries: rate.NewLimiter(reserveRate, reserveBurst)}
+	return &Controller{
+		opts: o, Flow: flow.NewNode(o.Node, o.MemTableBytes, o.MaxBacklogBytes),
+		deletes: rate.NewLimiter(reserveRate, reserveBurst), entries: rate.NewLimiter(reserveRate, reserveBurst),
+		writes: nodeBound{
+			Limits: o.Writes, begun: o.Queued, shardFull: "the shard's write queue is full; try again shortly",
+			nodeFull: "the node's write queues are full, or this shard has used its share of them; try again shortly",
+		},
+		reads: nodeBound{
+			Limits: o.Reads, begun: o.Queued, shardFull: "too many reads are queued for the shard; try again shortly",
+			nodeFull: "too many reads are queued on this node or for this shard; try again shortly",
+		},
+		yielded: make(map[shardmap.ShardID]time.Time),
+	}
 }
 
-// Shard is a shard that this node leads.
-type Shard struct {
-	ID     shardmap.ShardID
-	Quorum Quorum
+// Backpressure is what writes and reads of all shards of a node hold now.
+type Backpressure struct {
+	Writes     int64 // that wait or are in flight
+	WriteBytes int64
+	ReadKeys   int64 // of reads that wait
+	// Refused are the writes and reads, as frames bring them for one shard, that were
+	// refused for a bound of the node.
+	Refused uint64
+	// NearStall: puts are refused because a database is near a stall, or in one.
+	NearStall bool
+	// LogsFull: writes are refused because the logs are far above their bound.
+	LogsFull bool
 }
 
-// Check returns why the operation would be refused now, or nil. It charges nothing.
-func (c *Controller) Check(s Shard, op *state.Op) error {
-	if c.unpressed(s) {
-		return nil
+// Backpressure returns what is held and refused now.
+func (c *Controller) Backpressure() Backpressure {
+	return Backpressure{
+		Writes: c.writes.ops.Load(), WriteBytes: c.writes.bytes.Load(), ReadKeys: c.reads.ops.Load(),
+		Refused: c.writes.refused.Load() + c.reads.refused.Load(), NearStall: c.NearStall(), LogsFull: c.logsFull.Load(),
 	}
-	return c.check(s, c.spaceLevel(s), op, c.effectOf(op))
-}
-
-// Admit takes all operations of a write or none, and charges them. It sets Measured on those that the
-// state machine must refuse if they grow the data.
-func (c *Controller) Admit(s Shard, ops []state.Op) error {
-	if c.unpressed(s) {
-		return nil
-	}
-	level, effects := c.spaceLevel(s), make([]Effect, len(ops))
-	for i := range ops {
-		effects[i] = c.effectOf(&ops[i])
-		if err := c.check(s, level, &ops[i], effects[i]); err != nil {
-			return err
-		}
-	}
-	if level == diskspace.OK || s.ID == shardmap.SystemShard {
-		return nil
-	}
-	if level == diskspace.Critical && !c.deletes.AllowN(c.opts.Now(), costInReserve(ops)) {
-		return c.errNoSpace(s)
-	}
-	for i, effect := range effects {
-		if effect == Moves {
-			ops[i].Measured = true
-		}
-		if effect >= Copies {
-			c.copies.charge(c.opts.Now(), c.copyRate(), state.OpSize(&ops[i]))
-		}
-	}
-	return nil
-}
-
-// Urgent reports whether operations finish work, or free space that the shard lacks. They then do not
-// wait for flow control (FC2).
-func (c *Controller) Urgent(s Shard, ops []state.Op) bool {
-	most := Finishes
-	if c.ShortOfSpace(s) {
-		most = Copies
-	}
-	for i := range ops {
-		if effectOfForm(&ops[i]) > most {
-			return false
-		}
-	}
-	return true
-}
-
-// unpressed is the usual case, in which everything is admitted.
-func (c *Controller) unpressed(s Shard) bool {
-	return c.opts.Disk.Level() == diskspace.OK && s.Quorum == 0 && !c.NearStall() && !c.LogsFull()
-}
-
-// effectOf counts a move as an addition where it cannot be measured. A step sees only a part of its
-// transaction, so its coordinator has to ask for the measurement.
-func (c *Controller) effectOf(op *state.Op) Effect {
-	effect := EffectOf(op)
-	if effect == Moves && !op.Measured && (op.Step != nil || c.opts.ClusterVersion() < shardmap.FullDiskLevel) {
-		return Adds
-	}
-	return effect
-}
-
-func (c *Controller) check(s Shard, level diskspace.Level, op *state.Op, effect Effect) error {
-	if err := c.checkSpace(s, level, op, effect); err != nil {
-		return err
-	}
-	return c.checkStall(s, effect)
-}
-
-func (c *Controller) refusal(s Shard, kind kverr.Kind, retryAfter time.Duration, message string) error {
-	return &kverr.Error{Kind: kind, Shard: uint64(s.ID), Node: string(c.opts.Node), RetryAfter: retryAfter, Message: message}
 }

@@ -48,8 +48,8 @@ func (c *Controller) copyRate() float64 {
 }
 
 // Applied charges what entries of a shard that this node leads have written beyond their own size.
-func (c *Controller) Applied(s Shard, entryBytes, writtenBytes int) {
-	if writtenBytes > entryBytes && c.ShortOfSpace(s) {
-		c.copies.charge(c.opts.Now(), c.copyRate(), writtenBytes-entryBytes)
+func (r *Replica) Applied(entryBytes, writtenBytes int) {
+	if writtenBytes > entryBytes && r.ShortOfSpace() {
+		r.node.copies.charge(r.node.opts.Now(), r.node.copyRate(), writtenBytes-entryBytes)
 	}
 }

@@ -11,5 +11,8 @@
 //
 // The system shard has few entries and must continue, so low space and write stalls do not stop it.
 //
+// A write that passes must also fit the pace that package flow sets, and the shard's [Account], which
+// makes a stalled shard leave room for the others. A node that stays low on space gives up its leaderships.
+//
 // The package starts no goroutines, and its locks are leaves.
 package admission

@@ -3,6 +3,7 @@ package admission
 import (
 	"github.com/ringfort/ringfort/internal/collection"
 	"github.com/ringfort/ringfort/raftstore/state"
+	"github.com/ringfort/ringfort/shardmap"
 )
 
 // Effect is what an operation can do to disk space.
@@ -25,16 +26,18 @@ const (
 	Adds
 )
 
-// EffectOf returns the greatest effect that an operation can have.
-func EffectOf(op *state.Op) Effect {
+// effectOf returns the greatest effect that an operation can have. A move counts as an addition where it
+// cannot be measured. A step sees only a part of its transaction, so its coordinator has to ask for that.
+func (c *Controller) effectOf(op *state.Op) Effect {
 	effect := effectOfForm(op)
-	if effect == Adds && op.MayFit() {
+	measurable := op.Step == nil && c.opts.ClusterVersion() >= shardmap.FullDiskLevel
+	if effect == Adds && measurable && op.MayFit() {
 		return Moves
 	}
 	return effect
 }
 
-// effectOfForm is the part of EffectOf that is cheap enough for every write.
+// effectOfForm is the part of effectOf that is cheap enough for every write.
 func effectOfForm(op *state.Op) Effect {
 	switch {
 	case op.Releases():

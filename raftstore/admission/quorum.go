@@ -16,8 +16,14 @@ func (q Quorum) Has(pressure Quorum) bool { return q&pressure != 0 }
 // Follower is what a leader knows about another voter.
 type Follower struct{ Reachable, LowSpace, NoSpace, WriteStall bool }
 
-// QuorumOf returns the pressure on a shard whose voters are the leader and these followers.
-func QuorumOf(followers []Follower) (q Quorum) {
+// ObserveFollowers takes the other voters of a leader. Without any, there is no pressure.
+func (r *Replica) ObserveFollowers(followers []Follower) { r.quorum.Store(uint32(quorumOf(followers))) }
+
+// Quorum returns the pressure on the shard while this replica leads it.
+func (r *Replica) Quorum() Quorum { return Quorum(r.quorum.Load()) }
+
+// quorumOf returns the pressure on a shard whose voters are the leader and these followers.
+func quorumOf(followers []Follower) (q Quorum) {
 	quorumWithout := func(unfit func(Follower) bool) bool {
 		fit := 1
 		for _, f := range followers {

@@ -28,32 +28,32 @@ const (
 
 // spaceLevel is that of this node, but at least Low if the quorum needs a follower that is low. Puts
 // would fill its disk until it could not even take the deletes (AD3).
-func (c *Controller) spaceLevel(s Shard) diskspace.Level {
-	level := c.opts.Disk.Level()
-	if s.Quorum.Has(QuorumLow) {
+func (r *Replica) spaceLevel() diskspace.Level {
+	level := r.node.opts.Disk.Level()
+	if r.Quorum().Has(QuorumLow) {
 		return max(level, diskspace.Low)
 	}
 	return level
 }
 
 // ShortOfSpace reports whether the shard refuses puts for lack of space.
-func (c *Controller) ShortOfSpace(s Shard) bool { return c.spaceLevel(s) > diskspace.OK }
+func (r *Replica) ShortOfSpace() bool { return r.spaceLevel() > diskspace.OK }
 
-func (c *Controller) checkSpace(s Shard, level diskspace.Level, op *state.Op, effect Effect) error {
-	system := s.ID == shardmap.SystemShard
+func (r *Replica) checkSpace(level diskspace.Level, op *state.Op, effect Effect) error {
+	system := r.shard == shardmap.SystemShard
 	switch {
 	case system && level < diskspace.Critical:
 		return nil
-	case !system && s.Quorum.Has(QuorumFull):
-		return c.refusal(s, kverr.NoSpace, noSpaceRetry,
+	case !system && r.Quorum().Has(QuorumFull):
+		return r.refusal(kverr.NoSpace, noSpaceRetry,
 			"no space left: reads still work; a majority of the shard's replicas are out of disk space: free disk space on their nodes")
 	case level == diskspace.OK:
 		return nil
-	case effect == Adds, level == diskspace.Critical && !c.takesWhileCritical(effect):
-		return c.errNoSpace(s)
-	case effect >= Copies && !op.Continues() && !c.hasCopyBudget():
+	case effect == Adds, level == diskspace.Critical && !r.node.takesWhileCritical(effect):
+		return r.errNoSpace()
+	case effect >= Copies && !op.Continues() && !r.node.hasCopyBudget():
 		// A later step is only charged. The debt of its own first step could otherwise abort every attempt.
-		return c.refusal(s, kverr.Overloaded, copyRetry,
+		return r.refusal(kverr.Overloaded, copyRetry,
 			"disk space is low, so pops and moves are slowed until compactions have freed some; try again shortly")
 	}
 	return nil
@@ -87,17 +87,17 @@ func costInReserve(ops []state.Op) (cost int) {
 }
 
 // errNoSpace says what still works.
-func (c *Controller) errNoSpace(s Shard) error {
-	works, where := "reads and deletes still work", fmt.Sprintf("node %s (directory %s)", c.opts.Name, c.opts.Dir)
-	switch level := c.opts.Disk.Level(); {
-	case level == diskspace.OK && s.Quorum.Has(QuorumLow):
+func (r *Replica) errNoSpace() error {
+	works, where := "reads and deletes still work", fmt.Sprintf("node %s (directory %s)", r.node.opts.Name, r.node.opts.Dir)
+	switch level := r.node.opts.Disk.Level(); {
+	case level == diskspace.OK && r.Quorum().Has(QuorumLow):
 		where = "the shard's followers, which kvctl cluster nodes shows as low"
-	case !c.hasRoomForDeletes():
+	case !r.node.hasRoomForDeletes():
 		works = "reads still work"
 	case level == diskspace.Critical:
 		works = "reads still work, and deletes are limited to a few per second"
 	}
-	return c.refusal(s, kverr.NoSpace, noSpaceRetry, fmt.Sprintf("no space left: %s; free disk space on %s", works, where))
+	return r.refusal(kverr.NoSpace, noSpaceRetry, fmt.Sprintf("no space left: %s; free disk space on %s", works, where))
 }
 
 // TakesEntries reports whether a follower on this node has disk space for entries, and charges them. Its

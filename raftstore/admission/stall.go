@@ -6,6 +6,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/raftstore/admission/flow"
 	"github.com/ringfort/ringfort/raftstore/statedb"
 	"github.com/ringfort/ringfort/shardmap"
 )
@@ -22,21 +23,21 @@ const (
 	StallRetry = 200 * time.Millisecond
 )
 
-func (c *Controller) checkStall(s Shard, effect Effect) error {
+func (r *Replica) checkStall(effect Effect) error {
 	var reason string
 	switch {
-	case c.LogsFull():
+	case r.node.logsFull.Load():
 		reason = "the node's Raft logs have reached their size limit because its disk cannot keep up"
-	case s.ID == shardmap.SystemShard:
+	case r.shard == shardmap.SystemShard:
 		return nil
-	case s.Quorum.Has(QuorumStalled):
+	case r.Quorum().Has(QuorumStalled):
 		reason = "the databases of the shard's followers cannot keep up with the write load"
-	case c.opts.Stalling(), effect >= Copies && c.NearStall():
+	case r.node.opts.Stalling(), effect >= Copies && r.node.NearStall():
 		reason = "the node's databases cannot keep up with the write load"
 	default:
 		return nil
 	}
-	return c.refusal(s, kverr.Overloaded, StallRetry, reason+"; try again shortly")
+	return r.refusal(kverr.Overloaded, StallRetry, reason+"; try again shortly")
 }
 
 // NearStall reports whether either database is near a write stall or in one.
@@ -47,10 +48,15 @@ func (c *Controller) NearStall() bool {
 // StateNearStall reports whether the state database was near a write stall in the latest sample.
 func (c *Controller) StateNearStall() bool { return c.stateNearStall.Load() }
 
-// Observe takes a sample of the databases.
-func (c *Controller) Observe(state *pebble.Metrics, memTableBytes uint64, logNearStall bool) {
+// Observe takes a sample of the databases. Only one goroutine calls it.
+func (c *Controller) Observe(state *pebble.Metrics, logNearStall bool) {
+	level0 := &state.Levels[0]
+	c.Flow.Observe(flow.Storage{
+		At: c.opts.Mono(), Flushed: level0.TableBytesFlushed + level0.TableBytesIngested,
+		Level0: uint64(level0.TablesSize), MemTables: state.MemTable.Size, Sublevels: int(level0.Sublevels),
+	})
 	c.logNearStall.Store(logNearStall) // it lasts for a part of a flush, so it is not logged
-	near := nearStall(state, memTableBytes, c.StateNearStall())
+	near := nearStall(state, c.opts.MemTableBytes, c.StateNearStall())
 	was := c.stateNearStall.Swap(near)
 	if near == was {
 		return
@@ -80,6 +86,3 @@ func (c *Controller) ObserveLogs(bytes, limit int64) {
 		c.opts.Logger.Warn("Raft log size crossed the threshold for rejecting writes", "full", full, "bound_bytes", limit)
 	}
 }
-
-// LogsFull reports whether writes are refused for the size of the Raft logs.
-func (c *Controller) LogsFull() bool { return c.logsFull.Load() }

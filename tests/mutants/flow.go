@@ -11,7 +11,7 @@ var flowControl = []Mutant{
 	{
 		Name:  "resolutions-wait-for-the-pacer",
 		Bug:   "The steps that release locks wait behind paced puts, or are rejected with them (FC2).",
-		Edits: []Edit{{File: "raftstore/admission/controller.go", Old: "effectOfForm(&ops[i]) > most", New: "effectOfForm(&ops[i]) > most || ops[i].Releases()"}},
+		Edits: []Edit{{File: "raftstore/admission/replica.go", Old: "effectOfForm(&ops[i]) > most", New: "effectOfForm(&ops[i]) > most || ops[i].Releases()"}},
 		Suite: []string{"rules"},
 	},
 	{

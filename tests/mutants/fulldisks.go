@@ -17,7 +17,7 @@ var fullDisks = []Mutant{
 	{
 		Name:  "pops-are-not-paced",
 		Bug:   "Workers write copies faster than compactions free them, and fill a low disk (AD1).",
-		Edits: []Edit{{File: "raftstore/admission/space.go", Old: "!c.hasCopyBudget()", New: "false"}},
+		Edits: []Edit{{File: "raftstore/admission/space.go", Old: "!r.node.hasCopyBudget()", New: "false"}},
 		Suite: []string{"admission"},
 	},
 	{

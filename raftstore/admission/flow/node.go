@@ -3,6 +3,10 @@ package flow
 import (
 	"math"
 	"sync/atomic"
+	"time"
+
+	"github.com/ringfort/ringfort/raftstore/transport"
+	"github.com/ringfort/ringfort/shardmap"
 )
 
 const (
@@ -12,9 +16,10 @@ const (
 	portionShare = 4
 )
 
-// Node is a node's part in flow control. Observe is for one goroutine, and the other methods are safe
-// for concurrent use.
+// Node is a node's part in flow control. Observe and Distribute are each for one goroutine, and the other
+// methods are safe for concurrent use.
 type Node struct {
+	id              shardmap.NodeID
 	memTableBytes   uint64
 	maxBacklogBytes int64
 
@@ -24,8 +29,8 @@ type Node struct {
 }
 
 // NewNode returns a node without a limit, whose replicas may each defer maxBacklogBytes.
-func NewNode(memTableBytes uint64, maxBacklogBytes int64) *Node {
-	return &Node{memTableBytes: memTableBytes, maxBacklogBytes: maxBacklogBytes, budget: NewBudget(memTableBytes)}
+func NewNode(id shardmap.NodeID, memTableBytes uint64, maxBacklogBytes int64) *Node {
+	return &Node{id: id, memTableBytes: memTableBytes, maxBacklogBytes: maxBacklogBytes, budget: NewBudget(memTableBytes)}
 }
 
 // Observe derives the budget from a new sample, in which it fills in Applied.
@@ -37,14 +42,6 @@ func (n *Node) Observe(s Storage) {
 // Budget returns how many bytes of entries per second the node can absorb, or 0 if it needs no limit.
 func (n *Node) Budget() uint64 { return n.rate.Load() }
 
-// Share is [Share] for the node's current budget.
-func (n *Node) Share(total, highest float64) float64 {
-	if budget := n.Budget(); budget != 0 {
-		return Share(float64(budget), total, highest)
-	}
-	return Unlimited
-}
-
 // encodeBudget converts a rate to the form in which 0 means no limit.
 func encodeBudget(rate float64) uint64 {
 	if rate >= math.MaxInt64 {
@@ -53,13 +50,13 @@ func encodeBudget(rate float64) uint64 {
 	return max(uint64(rate), 1)
 }
 
-// Replica is a replica's part. Observe, Rate and Budget are for one goroutine.
+// Replica is a replica's part.
 type Replica struct {
 	*Gate
 	node    *Node
 	applied atomic.Uint64 // bytes of entries
 	intake  Intake
-	rate    float64
+	rate    float64 // at which it has recently applied entries
 }
 
 // NewReplica returns the state of a replica on the node. See GateOptions for vital.
@@ -78,16 +75,44 @@ func (r *Replica) NoteApplied(bytes uint64) {
 	r.node.applied.Add(bytes)
 }
 
-// Observe takes the next sample, in which it fills in Bytes.
-func (r *Replica) Observe(p Progress) {
-	p.Bytes = r.applied.Load()
-	r.rate = r.intake.Observe(p)
+// Member is a replica with its current progress.
+type Member struct {
+	*Replica
+	Transport *transport.Group
+	Applied   uint64
+	Leader    *Leader // nil unless it leads
+	Led       Shard
 }
 
-// Rate returns the rate at which the replica has recently applied entries.
-func (r *Replica) Rate() float64 { return r.rate }
-
-// Budget takes the replica's share, and returns what it asks of its leader, or 0 for no limit.
-func (r *Replica) Budget(share float64) uint64 {
-	return encodeBudget(r.intake.Budget(share, float64(r.node.memTableBytes/burstShare)))
+// Distribute divides the budget among the replicas, and sets the limits of those that lead. The system
+// shard has neither. It reports whether the quorum of a shard waits for a snapshot.
+func (n *Node) Distribute(now time.Duration, members []Member) (snapshotNeeded bool) {
+	var total, highest float64
+	for _, m := range members {
+		m.rate = m.intake.Observe(Progress{
+			At: now, Bytes: m.applied.Load(), Applied: m.Applied,
+			Committed: m.Transport.KnownCommit().Index, Deferring: m.Transport.Deferring(),
+		})
+		total, highest = total+m.rate, max(highest, m.rate)
+	}
+	share := Unlimited
+	if budget := n.Budget(); budget != 0 {
+		share = Share(float64(budget), total, highest)
+	}
+	for _, m := range members {
+		paced := !m.opts.Vital
+		if paced {
+			budget := m.intake.Budget(share, float64(n.memTableBytes/burstShare))
+			m.Transport.SetWriteBudget(encodeBudget(budget))
+		}
+		if m.Leader == nil {
+			continue
+		}
+		budgets, awaitsSnapshot := m.Leader.Review(now, m.Led)
+		snapshotNeeded = snapshotNeeded || awaitsSnapshot
+		if paced {
+			m.Leader.Choose(now, m.rate, Limit{Rate: share, Node: n.id}, budgets)
+		}
+	}
+	return snapshotNeeded
 }
