@@ -61,7 +61,6 @@ func (f *fsm) ApplyBatch(logs []*raft.Log) []any {
 			f.store.fatal(fmt.Errorf("raftstore: shard %d: apply at index %d: %w", f.shard, rest[0].Index, err))
 		}
 		f.store.haltIfDead()
-		f.admission.Flow.NoteApplied(logDataBytes(rest[:n]))
 		rest = rest[n:]
 	}
 	return make([]any, len(logs))
@@ -126,6 +125,7 @@ func (g *Group) applySome(logs []*raft.Log) (n int, err error) {
 	g.store.haltIfDead() // a commit that met Pebble's Fatalf has not happened
 	g.store.opts.Failpoints.Hit(failpoint.ApplyAfter)
 	g.tell(&e)
+	g.admission.Flow.NoteApplied(uint64(entryBytes))
 	return n, nil
 }
 

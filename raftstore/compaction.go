@@ -73,9 +73,7 @@ func (s *Store) Compact(ctx context.Context, progress func(done, total uint64)) 
 			return c.result, err
 		case <-ctx.Done():
 			return Compacted{}, ctx.Err()
-		case <-s.stopping:
-			return Compacted{}, errStoreStopped
-		case <-s.died:
+		case <-s.running.Done():
 			return Compacted{}, errStoreStopped
 		}
 	}

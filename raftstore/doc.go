@@ -168,8 +168,8 @@
 //
 // A Store runs the ReadIndex rounds, the read workers, a sweeper for deadlines, the
 // flusher, the inspector of damaged tables, a sampler of Pebble's metrics, a worker that
-// hashes states, the stall detector, the watchdog with at most one remedy, and a loop that
-// hands leaderships over while the disk is short of space. A Group runs watch (Raft's
+// hashes states, the stall detector, the watchdog with at most one remedy, the jobs of package
+// cleanup, and periodic loops (Store.every). A Group runs watch (Raft's
 // state), its proposer and Raft's own. Callbacks of Write and Read run on the apply loop,
 // a read worker, the sweeper or the caller's goroutine. No lock is held while calling out,
 // waiting or doing I/O; each structure has one lock and none is taken inside another.

@@ -39,13 +39,6 @@ func (l *lateVotes) note(took, current time.Duration, now time.Time) {
 	}
 }
 
-func (l *lateVotes) timeoutAt(now time.Time) time.Duration {
-	if now.After(l.until) {
-		return 0
-	}
-	return l.timeout
-}
-
 // electionTimeout is the one that Raft uses now.
 func (g *Group) electionTimeout() time.Duration { return g.raft.ReloadableConfig().ElectionTimeout }
 
@@ -54,10 +47,10 @@ func (g *Group) electionTimeout() time.Duration { return g.raft.ReloadableConfig
 func (g *Group) adjustElectionTimeout(now time.Time) {
 	s, config := g.store, g.raft.ReloadableConfig()
 	g.lateVotes.note(g.trans.TakeVoteTime(), config.ElectionTimeout, now)
-	if _, known := g.Leader(); known {
+	if _, known := g.Leader(); known || now.After(g.lateVotes.until) {
 		g.lateVotes = lateVotes{}
 	}
-	needed := max(s.electionTime(), min(g.lateVotes.timeoutAt(now), electionSyncs*s.opts.DiskStallTimeout))
+	needed := max(s.electionTime(), min(g.lateVotes.timeout, electionSyncs*s.opts.DiskStallTimeout))
 	timers := s.election.Timing().Timers(g.raft.State() == raft.Leader, needed.Round(tickEvery))
 	if timers == g.timers {
 		return

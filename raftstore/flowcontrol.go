@@ -4,8 +4,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/hashicorp/raft"
-
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/raftstore/admission/flow"
 	"github.com/ringfort/ringfort/shardmap"
@@ -15,13 +13,6 @@ import (
 
 // pacePoll is how soon a proposer that waits notices a new limit or a leadership transfer.
 const pacePoll = 100 * time.Millisecond
-
-func logDataBytes(logs []*raft.Log) (bytes uint64) {
-	for _, l := range logs {
-		bytes += uint64(len(l.Data))
-	}
-	return bytes
-}
 
 func (s *Store) distributeBudget() {
 	groups := s.Groups()

@@ -71,9 +71,7 @@ func (f *flusher) run() {
 	f.last = time.Now()
 	for {
 		select {
-		case <-f.store.stopping:
-			return
-		case <-f.store.died:
+		case <-f.store.running.Done():
 			return
 		case <-f.flushed:
 			f.truncateLogs()

@@ -247,7 +247,6 @@ func (g *Group) stopWith(why error) error {
 	}
 	g.workers.Wait()
 	g.changes.Load().End(why) // a split may have been applied in the meantime
-	g.endLeadership(nil)      // the watch goroutine may have begun one in the meantime
 	g.queue.close(why)
 	g.proposals.abandon()
 	g.reads.close(why)
@@ -316,8 +315,7 @@ func (g *Group) Status() Status {
 	if h, ok := g.Leader(); ok {
 		st.Leader = h.Node
 	}
-	t := g.leadership.Load()
-	st.Ready = t != nil && t.ready.Load()
+	st.Ready = g.serves()
 	st.CaughtUp, st.Receiving = g.caughtUp(), g.trans.Receiving()
 	st.Indexed = g.store.index.Covers(g.Record().Arc)
 	st.Restarts, st.LastRestart = g.store.history.of(g.shard)

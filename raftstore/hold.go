@@ -59,9 +59,6 @@ func (g *Group) rest(t *leadership, h *hold) {
 		case <-t.done:
 			h.begun <- g.notServing()
 			return
-		case <-g.closing:
-			h.begun <- g.notServing()
-			return
 		}
 	}
 	epoch := g.Record().ArcEpoch
@@ -88,7 +85,6 @@ func (g *Group) rest(t *leadership, h *hold) {
 	case <-h.done:
 	case <-late.C:
 	case <-t.done:
-	case <-g.closing:
 	}
 }
 

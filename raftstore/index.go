@@ -30,17 +30,6 @@ func (s *Store) enableIndex() {
 	}
 }
 
-// maintainIndex runs the index's background work until the store stops or fails.
-func (s *Store) maintainIndex() {
-	ctx, cancel := context.WithCancel(context.Background())
-	s.loops.Go(func() { s.index.Run(ctx) })
-	defer cancel()
-	select {
-	case <-s.stopping:
-	case <-s.died:
-	}
-}
-
 // slotsWithData returns the slots of the running replicas, except those that await their first
 // snapshot.
 func (s *Store) slotsWithData() (slots keyindex.Slots) {

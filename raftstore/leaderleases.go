@@ -83,8 +83,6 @@ func (g *Group) outwaitLeaderLease(t *leadership) bool {
 		case <-time.After(left):
 		case <-t.done:
 			return false
-		case <-g.closing:
-			return false
 		}
 	}
 }

@@ -26,7 +26,7 @@ type leadership struct {
 	term  uint64
 	began time.Duration // on clock.Mono, after the election
 	ready atomic.Bool
-	done  chan struct{} // closed when it ends
+	done  chan struct{} // closed when it ends, at the latest when the group stops
 	clock shardClock    // the proposer goroutine's alone
 	// published is a copy of the clock as of its last round, for other goroutines than
 	// the proposer. What they derive from it is checked at apply.
@@ -47,6 +47,7 @@ func wantedObservation(o *raft.Observation) bool {
 
 // watch follows Raft's state and begins and ends this replica's leaderships.
 func (g *Group) watch() {
+	defer g.endLeadership(nil) // one may have begun while the group was closing
 	for {
 		select {
 		case <-g.closing:
@@ -126,21 +127,15 @@ func (g *Group) becomeReady(t *leadership) bool {
 		if p == nil {
 			return false
 		}
-		late := time.NewTimer(wait)
 		select {
 		case <-p.done:
 			committed = p.committed
-		case <-late.C:
+		case <-time.After(wait):
 			g.proposals.forget(p) // it carries no writes, so nobody waits for its outcome
 			wait = min(2*wait, maxFirstEntryTimeout)
 		case <-t.done:
-			late.Stop()
-			return false
-		case <-g.closing:
-			late.Stop()
 			return false
 		}
-		late.Stop()
 	}
 	if !g.outwaitLeaderLease(t) {
 		return false

@@ -75,8 +75,6 @@ func (g *Group) awaitWrites(t *leadership) (onlyUrgent, ok bool) {
 		select {
 		case <-t.done:
 			return false, false
-		case <-g.closing:
-			return false, false
 		case h := <-g.holds:
 			g.rest(t, h)
 		case <-t.lease.Due():
@@ -106,8 +104,6 @@ func (g *Group) awaitRoom(t *leadership) bool {
 		select {
 		case <-t.done:
 			return false
-		case <-g.closing:
-			return false
 		case <-g.proposals.left:
 		}
 	}
@@ -126,8 +122,6 @@ func (g *Group) awaitLog(t *leadership) bool {
 	}
 	select {
 	case <-t.done:
-		return false
-	case <-g.closing:
 		return false
 	case <-free:
 		return true

@@ -87,12 +87,11 @@ func (s *Store) quarantineReplica(m Quarantined) error {
 // mark is synced it goes on; after that it is stopped, and no restart brings it
 // back.
 func (s *Store) Quarantine(g *Group, reason error) {
-	select {
-	case s.lifecycle <- struct{}{}:
-		defer func() { <-s.lifecycle }()
-	case <-s.stopping:
+	release, err := s.lifecycleTurn(context.Background())
+	if err != nil { // the store is stopping
 		return
 	}
+	defer release()
 	if !s.unregister(g) {
 		return // stopped, restarted or quarantined meanwhile
 	}
@@ -160,9 +159,7 @@ func (i *inspector) run() {
 		select {
 		case <-i.wanted:
 			i.inspect()
-		case <-i.store.stopping:
-			return
-		case <-i.store.died:
+		case <-i.store.running.Done():
 			return
 		}
 	}

@@ -116,17 +116,11 @@ func refuseReads(g *Group, calls []*readCall, err error) {
 func (g *Group) clockRound(t *leadership) (found readindex.Clocks, ok bool) {
 	for {
 		answer := g.store.rounds.AskClocks((*roundGroup)(g))
-		retry := time.NewTimer(readindex.Timeout)
 		select {
 		case found = <-answer:
-			retry.Stop()
 			return found, true
-		case <-retry.C: // the round found no majority; ask again
+		case <-time.After(readindex.Timeout): // the round found no majority; ask again
 		case <-t.done:
-			retry.Stop()
-			return found, false
-		case <-g.closing:
-			retry.Stop()
 			return found, false
 		}
 	}

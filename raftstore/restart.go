@@ -79,12 +79,11 @@ func (s *Store) lifecycleTurn(ctx context.Context) (release func(), err error) {
 
 // restartAfter is restart with something to be done while the replica does not run.
 func (s *Store) restartAfter(g *Group, why string, meanwhile func() error) error {
-	select { // a channel: who waits here may wait for long
-	case s.lifecycle <- struct{}{}:
-		defer func() { <-s.lifecycle }()
-	case <-s.stopping:
+	release, err := s.lifecycleTurn(context.Background())
+	if err != nil { // the store is stopping
 		return nil
 	}
+	defer release()
 	if now, here := s.Group(g.shard); !here || now != g {
 		return nil // stopped, removed or restarted meanwhile
 	}

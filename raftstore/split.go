@@ -139,12 +139,11 @@ func (g *Group) divide() {
 // that ends the process, and the next start goes on. Nobody serves the shard's keys before that,
 // so nothing is flushed: see splitOff.
 func (s *Store) startChild(parent *Group, made state.Lineage, known *changes.Buffer) {
-	select {
-	case s.lifecycle <- struct{}{}:
-		defer func() { <-s.lifecycle }()
-	case <-s.stopping:
+	release, err := s.lifecycleTurn(context.Background())
+	if err != nil { // the store is stopping
 		return
 	}
+	defer release()
 	child, begins := made.Child, position{made.SplitIndex, made.SplitTerm}
 	member, ok := child.On(s.opts.Self)
 	if m, held := s.quarantined.get(child.Shard); ok && held && m.Replica == member.ID {
@@ -162,7 +161,7 @@ func (s *Store) startChild(parent *Group, made state.Lineage, known *changes.Buf
 		return
 	}
 	s.splitOffs[child.Shard] = splitOff{of: parent.shard, index: begins.Index, from: child.Arc.From}
-	err := s.log.CreateLogs([]logstore.InitialLog{begins.log(child.Shard, member.ID)})
+	err = s.log.CreateLogs([]logstore.InitialLog{begins.log(child.Shard, member.ID)})
 	s.opts.Failpoints.Hit(failpoint.CreateLogged)
 	if err == nil && s.hasLeft(parent) { // while this waited for its turn, so no log can bring the child back
 		err = s.keepSplitOffs(context.Background(), parent.shard)

@@ -90,9 +90,11 @@ type Store struct {
 		indexRequests, indexFailures atomic.Uint64
 		readsLeased, leaseWaits      atomic.Uint64
 	}
-	dead     atomic.Bool   // Fatal was called: nothing may be acknowledged any more
-	died     chan struct{} // closed then
-	stopping chan struct{} // closed by Stop
+	dead     atomic.Bool     // Fatal was called: nothing may be acknowledged any more
+	died     chan struct{}   // closed then
+	stopping chan struct{}   // closed by Stop
+	running  context.Context // ends with either of those
+	cancel   context.CancelFunc
 
 	waitBegun    chan struct{} // capacity 1: a write, read or view came when there was none
 	watchShare   atomic.Int64  // what the change buffer of each may hold
@@ -128,6 +130,7 @@ func Open(o Options) (*Store, error) {
 	}
 	s := &Store{opts: o, lifecycle: make(chan struct{}, 1), died: make(chan struct{}),
 		stopping: make(chan struct{}), ended: make(chan shardmap.NodeID, 1)}
+	s.running, s.cancel = context.WithCancel(context.Background())
 	s.election = electiontimer.New(o.ElectionTimeout)
 	s.leaderLeases.Store(o.LeaderLeases)
 	s.splitOffs = make(map[shardmap.ShardID]splitOff)
@@ -151,9 +154,10 @@ func Open(o Options) (*Store, error) {
 	s.readers = newReadPool(o.ReadWorkers)
 	s.slowReaders = newReadPool(max(o.ReadWorkers/expensiveReadShare, 1))
 	s.views, s.indexClient = newViews(o.MaxViews, s.waitBegun), newReadIndexClient(s)
-	for _, loop := range []func(){s.sweep, s.flusher.run, s.inspector.run, s.runSuccession, s.maintainIndex} {
+	for _, loop := range []func(){s.sweep, s.flusher.run, s.inspector.run, s.runSuccession} {
 		s.loops.Go(loop)
 	}
+	s.loops.Go(func() { s.index.Run(s.running) })
 	s.loops.Go(func() { s.Ephemeral().Run(s.stopping) })
 	s.loops.Go(s.every(cmp.Or(o.cleanupEvery, cleanup.Interval), s.cleanUp))
 	if !o.unwatched {
@@ -296,6 +300,7 @@ func makeDurableDirs(fs vfs.FS, dir string) error {
 func (s *Store) fatal(err error) {
 	if s.dead.CompareAndSwap(false, true) {
 		close(s.died)
+		s.cancel()
 	}
 	s.opts.Logger.Error("fatal storage error; the node must stop", "err", err)
 	s.opts.Fatal(err)
@@ -417,6 +422,7 @@ func (s *Store) Stop(ctx context.Context) error {
 	defer s.throttle.Hurry()()
 	s.health.Leave()
 	close(s.stopping)
+	s.cancel()
 	groupsStopped := make(chan struct{})
 	var logCloser sync.WaitGroup
 	logCloser.Go(func() { s.closeLogOnFatal(groupsStopped) })

@@ -116,9 +116,7 @@ func (w *watchdog) run() {
 	defer tick.Stop()
 	for {
 		select {
-		case <-w.store.stopping:
-			return
-		case <-w.store.died:
+		case <-w.store.running.Done():
 			return
 		case <-tick.C:
 			w.tick(time.Now())

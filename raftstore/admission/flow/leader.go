@@ -18,7 +18,7 @@ type Leader struct {
 	horizon  horizon
 	delayed  atomic.Bool // a write has waited since the limit was last chosen
 	slowed   atomic.Pointer[slowdown]
-	exempt   atomic.Pointer[shardmap.NodeID]
+	exempt   atomic.Value // a shardmap.NodeID
 }
 
 // slowdown records the node whose budget a write last waited for.
@@ -37,11 +37,7 @@ func (l *Leader) Choose(now time.Duration, rate float64, own Limit, followers []
 		l.slowed.Store(&slowdown{was.Node, now})
 	}
 	l.Set(now, l.selector.Select(load, own, followers))
-	if node := l.selector.Exempt(); node != "" {
-		l.exempt.Store(new(node))
-	} else {
-		l.exempt.Store(nil)
-	}
+	l.exempt.Store(l.selector.Exempt())
 }
 
 // Status returns the node that has recently slowed the writes, and the follower that is exempt. Either
@@ -50,8 +46,6 @@ func (l *Leader) Status(now time.Duration) (slowedBy, exempt shardmap.NodeID) {
 	if s := l.slowed.Load(); s != nil && now-s.at < SlowedFor {
 		slowedBy = s.node
 	}
-	if node := l.exempt.Load(); node != nil {
-		exempt = *node
-	}
+	exempt, _ = l.exempt.Load().(shardmap.NodeID)
 	return slowedBy, exempt
 }
