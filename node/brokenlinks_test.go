@@ -9,8 +9,10 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/ringfort/ringfort/internal/quotafs"
+	"github.com/ringfort/ringfort/node/config"
 	"github.com/ringfort/ringfort/node/nodetest"
 	"github.com/ringfort/ringfort/raftstore"
+	"github.com/ringfort/ringfort/shardmap"
 )
 
 // A leader at a broken link serves nothing through the other end, not even the deletes that free space.
@@ -63,5 +65,20 @@ func TestP11_ReplicasAreNotRebalancedWhileALinkIsBroken(t *testing.T) {
 		}
 		eachLink(c.Servers, c.Servers, c.Network.Heal)
 		awaitEven(t, c, shards)
+	})
+}
+
+// In these tests, gossip does not route around a broken link, as if its port were blocked.
+func TestP11_ABrokenLinkToTheControllerDoesNotRemoveANode(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		impatient := func(_ int, c *config.Config) { c.RepairAfter = 5 * time.Second }
+		c := nodetest.Start(t, nodetest.Options{Logger: logger(), Nodes: 4, Shards: 3, Configure: impatient})
+		before, _ := loads(c, 3)
+		controller := leaderOf(c, shardmap.SystemShard).Index
+		c.Network.CutBoth(controller, (controller+1)%4)
+		time.Sleep(time.Minute)
+		if after, _ := loads(c, 3); after == nil || !slices.Equal(after, before) {
+			t.Errorf("the nodes had %v replicas, and now have %v", before, after)
+		}
 	})
 }

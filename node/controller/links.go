@@ -18,17 +18,25 @@ import (
 // node that has just started need a moment.
 const brokenFor = controlInterval
 
-// watchLinks updates c.broken. If a link is down, it returns the status as all nodes see it, because
-// this node may be an end of the link.
+// watchLinks updates c.broken. If a link may be down, it returns the status as all nodes see it,
+// because this node may be an end of the link. It marks the nodes that only others reach as alive in
+// own, so that they are not declared dead.
 func (c *Controller) watchLinks(ctx context.Context, m *shardmap.Map, own *adminv1.ClusterStatusResponse) *adminv1.ClusterStatusResponse {
-	if !slices.ContainsFunc(own.GetNodes(), func(n *adminv1.NodeSummary) bool { return len(n.GetLinksDown()) > 0 }) {
+	suspect := func(n *adminv1.NodeSummary) bool {
+		return len(n.GetLinksDown()) > 0 || !n.GetReachable() && !n.GetAlive()
+	}
+	if !slices.ContainsFunc(own.GetNodes(), suspect) {
 		c.broken = nil
 		return own
 	}
 	status := c.cluster.Combine(ctx, own)
+	running := runningMembers(m, status)
+	for _, n := range own.GetNodes() {
+		n.Alive = n.Alive || running[shardmap.NodeID(n.GetNode().GetId())] != nil
+	}
 	before := c.broken
 	c.broken = make(map[placement.Link]time.Time)
-	for _, link := range brokenLinks(runningMembers(m, status)) {
+	for _, link := range brokenLinks(running) {
 		c.broken[link] = cmp.Or(before[link], time.Now())
 	}
 	return status

@@ -428,3 +428,7 @@ func TestPM7_TheControlLoopDoesNotAbortARunningMerge(t *testing.T) {
 		cluster.wantSettled("after the merge", true)
 	})
 }
+
+func (*slowCluster) Combine(_ context.Context, own *adminv1.ClusterStatusResponse) *adminv1.ClusterStatusResponse {
+	return own
+}

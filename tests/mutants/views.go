@@ -3,6 +3,12 @@ package mutants
 // views: what keeps one side of a partition from deciding for the cluster (ADR 0021).
 var views = []Mutant{
 	{
+		Name:  "declared-dead-by-one-view",
+		Bug:   "A node is removed from the cluster although only the controller cannot reach it (P11).",
+		Edits: []Edit{{File: "node/controller/links.go", Old: "n.Alive = n.Alive ||", New: "n.Alive = n.Alive &&"}},
+		Suite: []string{"broken-links"},
+	},
+	{
 		Name:  "low-leader-yields-to-broken-link",
 		Bug:   "A node that is low on space makes a leader of one that some nodes cannot reach (P11).",
 		Edits: []Edit{{File: "node/run.go", Old: "observer{n}.poorlyLinked", New: "nil"}},
