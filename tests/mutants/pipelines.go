@@ -10,7 +10,7 @@ var pipelines = []Mutant{
 			Old:  "case command.Conflict(answer):",
 			New:  "case false:",
 		}},
-		Suite: []string{"redis"},
+		Suite: []string{"redis-engine", "redis"},
 	},
 	{
 		Name: "redis-group-repeated-in-doubt",
@@ -20,7 +20,7 @@ var pipelines = []Mutant{
 			Old:  "case answer.Error.GetKind() == kvv1.ErrorKind_ERROR_KIND_OUTCOME_UNKNOWN:",
 			New:  "case false:",
 		}},
-		Suite: []string{"redis"},
+		Suite: []string{"redis-engine", "redis"},
 	},
 	{
 		Name: "redis-group-keeps-declined-writes",
@@ -132,6 +132,18 @@ var pipelines = []Mutant{
 		Bug:   "Only the first version of a transaction waits for cache leases (GC5).",
 		Edits: []Edit{{File: "raftstore/lease/gate.go", Old: "if !visit(&branch[i]) {", New: "if branch[i].NewVersion || !visit(&branch[i]) {"}},
 		Suite: []string{"redis"},
+	},
+	{
+		Name:  "redis-group-shares-its-error",
+		Bug:   "A command gets the error of a commit that it has only shared (GC2).",
+		Edits: []Edit{{File: "node/resp/engine/group.go", Old: "g.fail(firstRefusal(answer))", New: "g.reportDoubt(firstRefusal(answer))"}},
+		Suite: []string{"redis-engine"},
+	},
+	{
+		Name:  "redis-retry-is-not-charged",
+		Bug:   "The values from which a view starts after a conflict are not charged.",
+		Edits: []Edit{{File: "node/resp/engine/group.go", Old: "g.restart(answer)", New: "g.restart()"}},
+		Suite: []string{"redis-engine"},
 	},
 	{
 		Name:  "redis-torn-script-unconfirmed",

@@ -130,7 +130,7 @@ var ports = []Mutant{
 			Old:  "g.keepUnchanged(view, newKeyReads(reads, seen))",
 			New:  "",
 		}},
-		Suite: []string{"redis"},
+		Suite: []string{"redis-engine", "redis"},
 	},
 	{
 		Name: "redis-redirect-overtaken",
@@ -170,7 +170,7 @@ var ports = []Mutant{
 			Old:  "if c.mayBeTorn() {",
 			New:  "if false {",
 		}},
-		Suite: []string{"redis"},
+		Suite: []string{"redis-engine", "redis"},
 	},
 	{
 		Name: "redis-view-torn",
@@ -180,7 +180,7 @@ var ports = []Mutant{
 			Old:  "g.snapshot != nil && !readLater",
 			New:  "g.alone != nil && !readLater",
 		}},
-		Suite: []string{"redis"},
+		Suite: []string{"redis-engine", "redis"},
 	},
 	{
 		Name: "redis-absent-key-unconfirmed",

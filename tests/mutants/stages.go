@@ -130,6 +130,7 @@ var stages = []Stage{
 	{Name: "blocking", Package: "./node/resp", Args: []string{"-run=^TestBL|^TestX[56]"}, Limit: 2 * time.Minute},
 	{Name: "pubsub", Package: "./node/resp", Args: []string{"-run=^TestPS|^TestPubSub|^TestChannels"}, Limit: 2 * time.Minute},
 	{Name: "redis", Package: "./node/resp", Args: []string{"-run=^TestRP|^TestGC|AppliedOnce|ACursor"}, Limit: 2 * time.Minute},
+	{Name: "redis-engine", Package: "./node/resp/engine", Limit: time.Minute},
 	{Name: "supervise", Package: "./cmd/kvctl/internal/supervise", Limit: 3 * time.Minute},
 	{Name: "lock", Package: "./client/lock", Limit: 3 * time.Minute},
 	{Name: "gossip", Package: "./cluster/gossip", Args: rapid, Limit: 3 * time.Minute},
