@@ -215,7 +215,7 @@ func (s *Session) readTogether(reads []*keyRead) (atOnce bool, problem protocol.
 		case kind == kverr.TooLarge || kind == kverr.TxnTooLarge || kind == kverr.NoSpace || answer.DetailDropped:
 			return false, protocol.Null
 		case kind == kverr.OutcomeUnknown: // it writes nothing, so it is safe to repeat
-			return false, protocol.Errorf("TRYAGAIN the keys could not be read at one moment: %c", answer.Error.Message)
+			return false, protocol.Errorf("TRYAGAIN the keys could not be read at one moment: %s", answer.Error.Message)
 		case kind != kverr.None:
 			return false, firstRefusal(answer)
 		}
