@@ -96,3 +96,21 @@ func TestP8_SilentShardsLeaveRoomForTheScriptsOfOthers(t *testing.T) {
 		t.Errorf("two silent shards have %d and %d runs, and leave room for %d", first, second, healthy)
 	}
 }
+
+func TestAStatementCostsNoMoreThanACallWhoseResultIsKept(t *testing.T) {
+	ticksOf := func(call string) (ticks int) {
+		e, h := newEngine(), new(Handle)
+		s := load(t, e, "local function f() end for i = 1, 100 do "+call+" end return redis.call('ping')")
+		_, err := e.Run(t.Context(), s, Call{Handle: h, Command: func([][]byte) protocol.Value {
+			ticks = h.machine.ticks
+			return protocol.Null
+		}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		return ticks
+	}
+	if discarded, kept := ticksOf("f()"), ticksOf("local x = f()"); discarded != kept || kept == 0 {
+		t.Errorf("the statements cost %d ticks, and the assignments %d", discarded, kept)
+	}
+}

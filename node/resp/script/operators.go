@@ -21,6 +21,9 @@ const (
 	opValues  = "(values)"  // (...) returns its arguments
 )
 
+// discardSteps is what a call of opDiscard is charged. It is refunded, because the script does not cause it.
+const discardSteps = 3
+
 var operators = library{
 	opClosure: func(f frame) int {
 		f.alloc(functionSize + upvalueSize*len(f.arg(1).(*lua.LFunction).Upvalues))
@@ -28,6 +31,7 @@ var operators = library{
 	},
 	opConcat: concatenate,
 	opDiscard: func(f frame) int {
+		f.ticks -= discardSteps * ticksPerStep
 		function, _ := f.arg(1).(*lua.LFunction)
 		if variant := f.discarding[function]; variant != nil {
 			return f.ret(variant)
