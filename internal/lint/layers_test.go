@@ -1,0 +1,90 @@
+package lint
+
+import (
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+)
+
+// layering is what the architecture page says under "Layers".
+type layering struct {
+	mayImport map[string][]string // by layer
+	layers    map[string]string   // by package
+}
+
+func parseLayering(lines []string) layering {
+	l := layering{mayImport: make(map[string][]string), layers: make(map[string]string)}
+	section := ""
+	for _, line := range lines {
+		if m := heading.FindStringSubmatch(line); m != nil {
+			section = m[1]
+		}
+		if !strings.HasPrefix(line, "| ") {
+			continue
+		}
+		cells := strings.Split(strings.Trim(line, "|"), "|")
+		first, last := strings.TrimSpace(cells[0]), strings.TrimSpace(cells[len(cells)-1])
+		if section == "Layers" {
+			l.mayImport[first] = strings.Split(last, ", ")
+		} else if l.mayImport[section] != nil {
+			for _, m := range codeSpan.FindAllStringSubmatch(first, -1) {
+				l.layers[m[1]] = section
+			}
+		}
+	}
+	return l
+}
+
+// layerOf returns "" for a package without a layer. The children of node and raftstore inherit none.
+func (l layering) layerOf(name string) string {
+	area, _ := areaOf(l.layers, name)
+	if area != name && !strings.Contains(area, "/") {
+		return ""
+	}
+	return l.layers[area]
+}
+
+func (l layering) check(p *pkg) (messages []string) {
+	if !within(p.area(), "node") && !within(p.area(), "raftstore") {
+		return nil
+	}
+	from := l.layerOf(p.area())
+	if from == "" {
+		return []string{fmt.Sprintf("%s is in no layer: give it a row", p.area())}
+	}
+	for _, imported := range p.Imports {
+		imported = strings.TrimPrefix(imported, module+"/")
+		to := l.layerOf(imported)
+		if to != "" && to != from && !slices.Contains(l.mayImport[from], to) {
+			messages = append(messages, fmt.Sprintf("%s imports %s, but the layer %s may not import %s", p.area(), imported, from, to))
+		}
+	}
+	return messages
+}
+
+func TestImportsFollowTheDocumentedLayers(t *testing.T) {
+	const page = "docs/internals/architecture.md"
+	lines, err := proseLines(os.DirFS("../.."), page)
+	if err != nil {
+		t.Fatal(err)
+	}
+	l := parseLayering(lines)
+	for _, p := range allPackages(t) {
+		for _, message := range l.check(p) {
+			t.Errorf("%s: %s", page, message)
+		}
+	}
+
+	for _, wrong := range [][2]string{
+		{"raftstore/cleanup", "raftstore"},
+		{"node/resp/glob", "raftstore/statedb"},
+		{"node/unlisted", "shardmap"},
+	} {
+		p := &pkg{ImportPath: module + "/" + wrong[0], Imports: []string{module + "/" + wrong[1]}}
+		if got := l.check(p); len(got) != 1 {
+			t.Errorf("%s imports %s: got %q, want one message", wrong[0], wrong[1], got)
+		}
+	}
+}
