@@ -32,8 +32,11 @@ OVERLAP    ?= $(shell echo $$(($$(getconf _NPROCESSORS_ONLN) + 2)))
 
 # CI runs these packages under the race detector, without the slowest of their property tests. The
 # last package is there because it differs with cgo.
-CONCURRENT := ./client ./client/readthrough ./node/kvserver ./node/executor ./internal/clientmem/... ./cmd/kvnode
+CONCURRENT := ./client ./client/readthrough ./node/kvserver ./node/executor ./node/peers ./internal/clientmem/... ./cmd/kvnode
 RACESKIP   := ThroughTrouble|AmongWrites|RandomHistories|TellsOfStalls|AccountsForEveryKey
+
+# Of raftstore and the Redis port, it runs the tests of these invariants, which move little data.
+RACERULES  := D|R|S|V|CL|LL|TX|BL|GC|PS
 
 comma := ,
 
@@ -99,6 +102,7 @@ race: ## run tests under the race detector; all take about two hours on two core
 .PHONY: race-quick
 race-quick: ## run the most concurrent packages under the race detector, as CI does
 	@$(MAKE) --no-print-directory race PACKAGES='$(CONCURRENT)' SKIP='$(RACESKIP)'
+	@$(MAKE) --no-print-directory race PACKAGES='./raftstore ./node/resp ./node/resp/engine' ONLY='Test($(RACERULES))[0-9]+_.*'
 
 .PHONY: soak
 soak: build ## divide a time among new seeds, the fuzz tests and the suites that CI leaves out (DURATION=30m SEED=drawn ONLY=random,fuzz JOBS=2)
@@ -265,6 +269,14 @@ lint: ## gofmt, vet, staticcheck, import directions and package docs
 	$(TOOL) staticcheck ./...
 	for module in $(MODULES); do (cd $$module && $(GO) vet ./... && $(TOOL) staticcheck ./...) || exit 1; done
 	$(GO) test ./internal/lint
+
+.PHONY: vulncheck
+vulncheck: ## check the programs and the client for known vulnerabilities; downloads the Go vulnerability database
+	$(TOOL) govulncheck ./cmd/... ./client/...
+
+.PHONY: lint-workflows
+lint-workflows: ## check the workflows in .github (needs actionlint)
+	actionlint
 
 .PHONY: typecheck
 typecheck: ## type-check code and tests for all PLATFORMS

@@ -1,0 +1,49 @@
+name: Nightly
+
+on:
+  schedule:
+    - cron: "17 2 * * *"
+  workflow_dispatch:
+    inputs:
+      seed:
+        description: The seed of a soak to repeat, or 0 for a new one
+        default: "0"
+
+permissions:
+  contents: read
+
+jobs:
+  soak:
+    runs-on: ubuntu-latest
+    timeout-minutes: 300
+    container:
+      image: golang:1.26-bookworm # See gate.yml.
+      options: --init --shm-size 1g # Chromium needs more than the default.
+    steps:
+      - uses: actions/checkout@v6
+        with:
+          fetch-depth: 0
+      - uses: ./.github/actions/prepare
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          init-shell: none
+          micromamba-binary-path: /usr/local/bin/micromamba
+      - run: make soak DURATION=3h
+        env:
+          SEED: ${{ inputs.seed }}
+      - if: failure()
+        uses: actions/upload-artifact@v6
+        with:
+          name: soak-logs
+          path: |
+            /tmp/ringfort-soak-*
+            /tmp/ringfort-sim
+
+  vulnerabilities:
+    runs-on: ubuntu-latest
+    timeout-minutes: 20
+    container: golang:1.26-bookworm
+    steps:
+      - uses: actions/checkout@v6
+      - uses: ./.github/actions/prepare
+      - run: make vulncheck
