@@ -4,8 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"golang.org/x/sync/errgroup"
-
+	"github.com/ringfort/ringfort/internal/fanout"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -150,18 +149,8 @@ func (s *Session) tryJobsByShard(commands []Command) bool {
 	}
 	s.client.Watch.Begin()
 	defer s.client.Watch.End()
-	var running errgroup.Group
-	running.SetLimit(maxConcurrentJobs)
-	declined := make([]int, len(jobs))
-	for i, j := range jobs {
-		running.Go(func() error {
-			if len(j.commands) > 0 {
-				declined[i] = len(j.commands) - s.runJob(j)
-			}
-			return nil
-		})
-	}
-	_ = running.Wait() // the errors are in the replies
+	jobs = slices.DeleteFunc(jobs, func(j *job) bool { return len(j.commands) == 0 })
+	declined := fanout.Map(maxConcurrentJobs, jobs, func(j *job) int { return len(j.commands) - s.runJob(j) })
 	s.jobLimits.adapt(slices.Max(declined))
 	return true
 }

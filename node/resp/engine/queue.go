@@ -85,7 +85,8 @@ func (qs *queues) serve(id queueID, j *job, deadline time.Time) bool {
 	for _, member := range group[1:] {
 		member.wake <- nil
 	}
-	if id.key != "" && !t.hasEnded() && q.turns.Add(1)%turnsBeforePause == 0 {
+	pauses := id.key != "" && !t.hasEnded() && q.turns.Add(1)%turnsBeforePause == 0
+	if pauses {
 		time.Sleep(min(max(2*time.Since(began), time.Millisecond), maxPause))
 	}
 	t.end()
@@ -140,7 +141,10 @@ func (qs *queues) leave(id queueID, q *queue) {
 			q.decline(overlapping[keep:])
 		}
 		group[0].wake <- group
-	} else if q.running--; q.running == 0 {
+		return
+	}
+	q.running--
+	if q.running == 0 {
 		delete(qs.byID, id)
 	}
 }
