@@ -70,7 +70,7 @@ var pipelines = []Mutant{
 			Old:  "if len(failed) > 0 {",
 			New:  "if false {",
 		}},
-		Suite: []string{"redis"},
+		Suite: []string{"redis-engine"},
 	},
 	{
 		Name: "redis-group-merges-writes",

@@ -136,3 +136,17 @@ func TestEveryAttemptIsChargedTheSameMemory(t *testing.T) {
 		})
 	}
 }
+
+func TestGC4_AKeyThatWasNotReadIsNotTakenForAbsent(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		w.before = func(op *kvv1.Operation) kverr.Kind {
+			if op.Txn == nil {
+				return kverr.Unavailable
+			}
+			return kverr.None
+		}
+		if got := w.run(appends(3)...); got != "TRYAGAIN TRYAGAIN TRYAGAIN" || w.txns > 0 {
+			t.Errorf("got %q after %d transactions", got, w.txns)
+		}
+	})
+}
