@@ -34,6 +34,17 @@ func (n *Node) writeFirstEntries(ctx context.Context) {
 	}
 }
 
+// restoreFirstEntries follows a recovery of the system shard from this node's replica, which may have
+// missed even the first entries. The recovery cannot be repeated, so this outlives the operator's request.
+func (n *Node) restoreFirstEntries(ctx context.Context) error {
+	if n.dir.Plan() == nil { // the node joined later, and its replica began with a snapshot
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), changeTimeout)
+	defer cancel()
+	return n.writeFirstEntriesOnce(ctx)
+}
+
 func (n *Node) writeFirstEntriesOnce(ctx context.Context) error {
 	system, ok := n.systemShard()
 	if !ok || !system.Leads() {

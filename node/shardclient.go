@@ -139,6 +139,9 @@ func (s shardClient) Recover(ctx context.Context, goal shardmap.Record, term uin
 		ClusterId: s.n.clusterID(), Shard: uint64(goal.Shard), Replica: uint64(only.ID), MemberEpoch: goal.MemberEpoch, Term: term,
 	}
 	resp, err := s.n.pool.Peer(only.Node, controller.StepTimeout, wire.MaybeSent).RecoverReplica(ctx, req)
+	if err == nil && goal.Shard == shardmap.SystemShard {
+		err = s.n.restoreFirstEntries(ctx)
+	}
 	if err != nil {
 		return shardmap.Record{}, err
 	}
