@@ -110,7 +110,7 @@ func TestAStatementCostsNoMoreThanACallWhoseResultIsKept(t *testing.T) {
 		}
 		return ticks
 	}
-	if discarded, kept := ticksOf("f()"), ticksOf("local x = f()"); discarded != kept || kept == 0 {
+	if discarded, kept := ticksOf("f(1)"), ticksOf("local x = f(1)"); discarded != kept || kept == 0 {
 		t.Errorf("the statements cost %d ticks, and the assignments %d", discarded, kept)
 	}
 }

@@ -90,10 +90,21 @@ func (r *rewriter) stmt(stmt ast.Stmt) ast.Stmt {
 // discardResults turns the statement "f(x)" into "opDiscard(f)(x)". The mark is on the function, so it
 // follows aliases of redis.call, and does not extend to the calls in the arguments or inside f.
 func discardResults(call *ast.FuncCallExpr) ast.Expr {
-	if call.Receiver == nil { // a method call passes a table, which redis.call refuses
+	if mayRunCommand(call) {
 		call.Func = single(callExpr(call, opDiscard, single(call.Func)))
 	}
 	return call
+}
+
+// mayRunCommand spares the most common other calls the cost of the mark. Without the mark, a reply is
+// merely validated. redis.call refuses a call without arguments, and the table of a method call.
+func mayRunCommand(call *ast.FuncCallExpr) bool {
+	if field, ok := call.Func.(*ast.AttrGetExpr); ok {
+		if library, ok := field.Object.(*ast.IdentExpr); ok && library.Value == "table" {
+			return false
+		}
+	}
+	return call.Receiver == nil && len(call.Args) > 0
 }
 
 // loopBody rewrites the body of a loop. The compiler lets break close upvalues only if the outermost
