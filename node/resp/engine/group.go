@@ -264,7 +264,7 @@ func (g *group) noteHeat(view *command.View, conflict bool) {
 func (g *group) reportDoubt(unknown protocol.Value) {
 	for _, j := range g.jobs {
 		for i, c := range j.commands[:len(j.results)] {
-			if c.Writes {
+			if c.Writes || g.alone != nil {
 				j.results[i].reply = unknown
 			} else {
 				j.results[i].reply = errReadInDoubt

@@ -142,7 +142,7 @@ func (j *job) user() string { return access.From(j.ctx).Name() }
 // canJoin reports whether the job may be in the group of another one (GC3, GC6, GC8).
 func (j *job) canJoin(first *job) bool {
 	sameShards := j.mixed == first.mixed && slices.Equal(j.shards, first.shards)
-	return !j.exclusive && !first.exclusive && j.user() == first.user() && sameShards && j.onlyMoves == first.onlyMoves
+	return !j.exclusive && j.user() == first.user() && sameShards && j.onlyMoves == first.onlyMoves
 }
 
 // queueID brings together the jobs that would conflict if they ran separately, and the reads of the same shards.

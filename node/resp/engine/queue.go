@@ -153,6 +153,10 @@ func (qs *queues) leave(id queueID, q *queue) {
 // a key would be written twice.
 func (q *queue) takeGroup() (group, overlapping []*job) {
 	first := q.waiting[0]
+	if first.exclusive { // it may have too many keys to examine under the mutex
+		q.waiting = slices.Delete(q.waiting, 0, 1)
+		return []*job{first}, nil
+	}
 	var total size
 	var written writeSet
 	q.waiting = slices.DeleteFunc(q.waiting, func(j *job) bool {
