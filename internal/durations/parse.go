@@ -23,6 +23,9 @@ func InGoSyntax(text string) string {
 		return text
 	}
 	converted := fmt.Sprintf("%dh%s", n*hoursPer[text[unit]], text[unit+1:])
+	if n == 0 {
+		converted = text[:unit] + "h" + text[unit+1:] // keeps the sign of -0d30m
+	}
 	if _, err := time.ParseDuration(converted); err != nil {
 		return text // so that an error quotes what was typed
 	}

@@ -9,7 +9,7 @@ func TestDurationsAsPeopleTypeThem(t *testing.T) {
 	const day = 24 * time.Hour
 	for text, want := range map[string]time.Duration{
 		"30": 30 * time.Second, "1.5": 1500 * time.Millisecond, "90s": 90 * time.Second, "1h30m": 90 * time.Minute,
-		"1d": day, "7d12h": 7*day + 12*time.Hour, "-5": -5 * time.Second, "-1d1h": -day - time.Hour, "0": 0,
+		"1d": day, "7d12h": 7*day + 12*time.Hour, "-5": -5 * time.Second, "-1d1h": -day - time.Hour, "-0d30m": -30 * time.Minute, "0": 0,
 		"2w": 14 * day, "1w12h": 7*day + 12*time.Hour,
 	} {
 		if got, err := ParseLifetime(text); err != nil || got != want {
