@@ -8,6 +8,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/internal/quotafs"
 	"github.com/ringfort/ringfort/node/config"
 	"github.com/ringfort/ringfort/node/nodetest"
@@ -79,6 +80,28 @@ func TestP11_ABrokenLinkToTheControllerDoesNotRemoveANode(t *testing.T) {
 		time.Sleep(time.Minute)
 		if after, _ := loads(c, 3); after == nil || !slices.Equal(after, before) {
 			t.Errorf("the nodes had %v replicas, and now have %v", before, after)
+		}
+	})
+}
+
+func TestP11_ANodeThatHasLostMostLinksIsReplaced(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		impatient := func(_ int, c *config.Config) { c.RepairAfter = 5 * time.Second }
+		c := nodetest.Start(t, nodetest.Options{Logger: logger(), Nodes: 5, Shards: 4, Configure: impatient})
+		system, others := holders(c, shardmap.SystemShard)
+		eachLink(others[:1], system, c.Network.CutBoth)
+		time.Sleep(2 * time.Minute)
+		status, err := dial(t, c, system[0].Index).ClusterStatus(t.Context(), &adminv1.ClusterStatusRequest{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, s := range status.GetShards() {
+			for _, r := range s.GetRecord().GetReplicas() {
+				// Only the witness could ask it to give up a shard that the two of them lead.
+				if s.GetReady() && r.GetNodeId() == string(others[0].Node().Self().ID) {
+					t.Errorf("shard %d keeps its replica on %s", s.GetRecord().GetShard(), others[0].Name)
+				}
+			}
 		}
 	})
 }

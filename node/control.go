@@ -58,13 +58,13 @@ func (o observer) Combine(ctx context.Context, own *adminv1.ClusterStatusRespons
 	return peerViews{o.n, own}.combine(ctx)
 }
 
-// poorlyLinked is called by the store, which starts before gossip does.
-func (o observer) poorlyLinked() []shardmap.NodeID {
+// checkLinks is called by the store, which starts before gossip does.
+func (o observer) checkLinks() raftstore.LinkCheck {
 	select {
 	case <-o.n.started:
-		return controller.PoorlyLinked(o.Map(), o.Status(context.Background()))
+		return controller.CheckLinks(o.Map(), o.Status(context.Background()))
 	default:
-		return nil
+		return raftstore.NoBrokenLinks
 	}
 }
 

@@ -229,7 +229,7 @@ func (n *Node) openStore(ctx context.Context) error {
 	options.CacheBytes, options.MaxRetainedLogBytes = n.cfg.CacheSize, n.cfg.MaxRetainedLogBytes
 	options.MaybeRolledBack = n.cfg.AllowStaleData
 	options.Cordoned = func(id shardmap.NodeID) bool { return n.maps.Map().Cordoned(id) }
-	options.PoorlyLinked = observer{n}.poorlyLinked
+	options.CheckLinks = observer{n}.checkLinks
 	options.MaxNodeQueuedBytes = n.cfg.MaxClientMemory / 2 // the rest is for shards that answer
 	options.LowSpaceBytes, options.BallastBytes = n.cfg.LowSpace, n.cfg.BallastSize
 	options.DiskStallTimeout, options.DiskExitTimeout = n.cfg.DiskStallTimeout, n.cfg.DiskExitTimeout

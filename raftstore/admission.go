@@ -12,6 +12,7 @@ import (
 	"github.com/ringfort/ringfort/raftstore/diskspace"
 	"github.com/ringfort/ringfort/raftstore/state"
 	"github.com/ringfort/ringfort/raftstore/transport"
+	"github.com/ringfort/ringfort/shardmap"
 )
 
 // This file tells package admission about the node and its shards.
@@ -87,23 +88,32 @@ func (s *Store) spaceChanged(level diskspace.Level) {
 	}
 }
 
+// LinkCheck returns those of a shard's voters with disk space that should not lead it, because of broken links.
+type LinkCheck func(shard shardmap.ShardID, withSpace []shardmap.NodeID, voters int) []shardmap.NodeID
+
+// NoBrokenLinks is a LinkCheck.
+func NoBrokenLinks(shardmap.ShardID, []shardmap.NodeID, int) []shardmap.NodeID { return nil }
+
 // leaderships lists what the node could give up for lack of space.
 func (s *Store) leaderships(visit func(admission.Leadership) bool) {
-	poorlyLinked := sync.OnceValue(s.opts.PoorlyLinked)
+	checkLinks := sync.OnceValue(s.opts.CheckLinks)
 	for _, g := range s.Groups() {
 		t := g.leadership.Load()
 		set, err := g.voterSet()
 		if t == nil || err != nil {
 			continue
 		}
-		l := admission.Leadership{Shard: g.shard, Voters: set.voters}
-		l.Transfer = func() { g.yield(t, successor{withSpace: true, not: poorlyLinked()}) }
+		var withSpace []shardmap.NodeID
 		for _, v := range set.others {
 			if g.unfit(t, v, false) == nil && !g.lowSpace(v) {
-				l.WithRoom++
+				withSpace = append(withSpace, v.node)
 			}
 		}
-		if !visit(l) {
+		transfer := func() {
+			poorlyLinked := checkLinks()
+			g.yield(t, successor{withSpace: true, not: poorlyLinked(g.shard, withSpace, set.voters)})
+		}
+		if !visit(admission.Leadership{Shard: g.shard, Voters: set.voters, WithRoom: len(withSpace), Transfer: transfer}) {
 			return
 		}
 	}

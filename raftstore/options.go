@@ -170,14 +170,14 @@ type Options struct {
 
 	// Cordoned reports whether a node is the last choice for a leader. It may be nil, and must not block.
 	Cordoned func(shardmap.NodeID) bool
-	// PoorlyLinked asks the cluster which nodes cannot reach some of the others. A node that is low on
-	// disk space does not transfer its leaderships to them. It may be nil.
-	PoorlyLinked func() []shardmap.NodeID
+	// CheckLinks asks the cluster for its broken links, before a node that is low on disk space transfers
+	// its leaderships. It may be nil.
+	CheckLinks func() LinkCheck
 }
 
 func (o Options) withDefaults() Options {
-	if o.PoorlyLinked == nil {
-		o.PoorlyLinked = func() []shardmap.NodeID { return nil }
+	if o.CheckLinks == nil {
+		o.CheckLinks = func() LinkCheck { return NoBrokenLinks }
 	}
 	if o.Clock != nil {
 		o.ephemeral = ephemeral.NewRegistry(o.Clock.Boot)

@@ -10,6 +10,7 @@ import (
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/node/placement"
+	"github.com/ringfort/ringfort/raftstore"
 	"github.com/ringfort/ringfort/raftstore/diskspace"
 	"github.com/ringfort/ringfort/shardmap"
 )
@@ -19,8 +20,8 @@ import (
 const brokenFor = controlInterval
 
 // watchLinks updates c.broken. If a link may be down, it returns the status as all nodes see it,
-// because this node may be an end of the link. It marks the nodes that only others reach as alive in
-// own, so that they are not declared dead.
+// because this node may be an end of the link. It marks the nodes that reach at least half of the others
+// as alive in own, so that they are not declared dead.
 func (c *Controller) watchLinks(ctx context.Context, m *shardmap.Map, own *adminv1.ClusterStatusResponse) *adminv1.ClusterStatusResponse {
 	suspect := func(n *adminv1.NodeSummary) bool {
 		return len(n.GetLinksDown()) > 0 || !n.GetReachable() && !n.GetAlive()
@@ -32,7 +33,9 @@ func (c *Controller) watchLinks(ctx context.Context, m *shardmap.Map, own *admin
 	status := c.cluster.Combine(ctx, own)
 	running := runningMembers(m, status)
 	for _, n := range own.GetNodes() {
-		n.Alive = n.Alive || running[shardmap.NodeID(n.GetNode().GetId())] != nil
+		seen := running[shardmap.NodeID(n.GetNode().GetId())]
+		reachesHalf := seen != nil && int(seen.GetLinksUp()) >= len(seen.GetLinksDown())
+		n.Alive = n.Alive || reachesHalf
 	}
 	before := c.broken
 	c.broken = make(map[placement.Link]time.Time)
@@ -74,9 +77,7 @@ func (c *Controller) avoidBrokenLinks(ctx context.Context, m *shardmap.Map, own,
 // They lead the fewest shards, so they would win every tie.
 func withoutCordoned(m *shardmap.Map, s placement.Led, broken []placement.Link) placement.Led {
 	others := slices.DeleteFunc(slices.Clone(s.Nodes[1:]), m.Cordoned)
-	intact := func(id shardmap.NodeID) bool {
-		return !slices.ContainsFunc(broken, func(l placement.Link) bool { return l[0] == id || l[1] == id })
-	}
+	intact := func(id shardmap.NodeID) bool { return !placement.IsEnd(broken, id) }
 	if slices.ContainsFunc(others, intact) {
 		s.Nodes = slices.Concat(s.Nodes[:1], others)
 	}
@@ -107,24 +108,32 @@ func brokenLinks(running map[shardmap.NodeID]*adminv1.NodeSummary) []placement.L
 	return slices.Collect(maps.Keys(broken))
 }
 
-// PoorlyLinked returns the nodes that should not lead because of broken links.
-func PoorlyLinked(m *shardmap.Map, status *adminv1.ClusterStatusResponse) []shardmap.NodeID {
-	return placement.PoorlyLinked(brokenLinks(runningMembers(m, status)))
+// CheckLinks returns placement.PoorlyLinked for the links that are broken in a status.
+func CheckLinks(m *shardmap.Map, status *adminv1.ClusterStatusResponse) raftstore.LinkCheck {
+	broken := brokenLinks(runningMembers(m, status))
+	return func(shard shardmap.ShardID, withSpace []shardmap.NodeID, voters int) []shardmap.NodeID {
+		return placement.PoorlyLinked(broken, shard, withSpace, voters)
+	}
 }
 
 // successorsAround is like successors, but adds the voters that are low on disk space if all others
 // are poorly linked. Such a leader refuses new data, but serves reads and removals through every node.
 func (c *Controller) successorsAround(broken []placement.Link, s *adminv1.ShardSummary, running map[shardmap.NodeID]*adminv1.NodeSummary) placement.Led {
-	poor := placement.PoorlyLinked(broken)
-	wellLinked := func(id shardmap.NodeID) bool { return !slices.Contains(poor, id) }
-	led := c.successors(s, running)
-	if slices.ContainsFunc(led.Nodes, wellLinked) {
-		return led
-	}
-	for _, id := range c.successorsWith(diskspace.Low.String(), s, running).Nodes {
-		if wellLinked(id) {
-			led.Nodes = append(led.Nodes, id)
+	var withSpace []shardmap.NodeID
+	voters := 0
+	for _, r := range s.GetRecord().GetReplicas() {
+		if r.GetRole() != kvv1.Role_ROLE_VOTER {
+			continue
 		}
+		voters++
+		if id := shardmap.NodeID(r.GetNodeId()); running[id].GetDisk().GetSpaceLevel() == diskspace.OK.String() {
+			withSpace = append(withSpace, id)
+		}
+	}
+	led := c.successors(s, running)
+	allPoorlyLinked := len(placement.PoorlyLinked(broken, led.Shard, withSpace, voters)) == len(withSpace)
+	if allPoorlyLinked {
+		led.Nodes = append(led.Nodes, c.successorsWith(diskspace.Low.String(), s, running).Nodes[1:]...)
 	}
 	return led
 }

@@ -2,7 +2,6 @@ package placement
 
 import (
 	"cmp"
-	"maps"
 	"slices"
 
 	"github.com/ringfort/ringfort/shardmap"
@@ -23,14 +22,19 @@ const (
 	atFault
 )
 
-// blame returns the number of each node's broken links, and how much it should avoid leading.
-func blame(broken []Link) (count, fault map[shardmap.NodeID]int) {
-	count = make(map[shardmap.NodeID]int)
+// AwayFromLinks returns the transfers that take leaderships away from broken links. Both ends of a
+// single link give up theirs, but one node with many broken links does not unseat all its peers.
+// Each transfer goes to a less affected node, so repeated calls come to an end.
+//
+// The system shard leaves every end, because its leader must reach a node to take leaderships from
+// it. Its transfer comes last.
+func AwayFromLinks(broken []Link, shards []Led) (transfers []HandOver) {
+	count := make(map[shardmap.NodeID]int)
 	for _, l := range broken {
 		count[l[0]]++
 		count[l[1]]++
 	}
-	fault = make(map[shardmap.NodeID]int)
+	fault := make(map[shardmap.NodeID]int)
 	for _, l := range broken {
 		worse, other := l[0], l[1]
 		if count[other] > count[worse] {
@@ -41,23 +45,6 @@ func blame(broken []Link) (count, fault map[shardmap.NodeID]int) {
 			fault[other] = max(fault[other], sharesFault)
 		}
 	}
-	return count, fault
-}
-
-// PoorlyLinked returns the nodes from which AwayFromLinks takes all leaderships that it can.
-func PoorlyLinked(broken []Link) []shardmap.NodeID {
-	_, fault := blame(broken)
-	return slices.Sorted(maps.Keys(fault))
-}
-
-// AwayFromLinks returns the transfers that take leaderships away from broken links. Both ends of a
-// single link give up theirs, but one node with many broken links does not unseat all its peers.
-// Each transfer goes to a less affected node, so repeated calls come to an end.
-//
-// The system shard leaves every end, because its leader must reach a node to take leaderships from
-// it. Its transfer comes last.
-func AwayFromLinks(broken []Link, shards []Led) (transfers []HandOver) {
-	count, fault := blame(broken)
 	leads := make(map[shardmap.NodeID]int)
 	for _, s := range shards {
 		leads[s.Nodes[0]]++
@@ -81,4 +68,27 @@ func AwayFromLinks(broken []Link, shards []Led) (transfers []HandOver) {
 		}
 	}
 	return transfers
+}
+
+// PoorlyLinked returns those of a shard's voters with disk space that would lead it worse than one
+// without. In a data shard, they reach no majority that has space, so new data would be refused
+// in any case. The system shard needs little space, and its leader must reach every node.
+func PoorlyLinked(broken []Link, shard shardmap.ShardID, withSpace []shardmap.NodeID, voters int) (poor []shardmap.NodeID) {
+	for _, node := range withSpace {
+		reached := 0
+		for _, peer := range withSpace {
+			if !slices.Contains(broken, LinkBetween(node, peer)) {
+				reached++
+			}
+		}
+		if reached <= voters/2 || shard == shardmap.SystemShard && IsEnd(broken, node) {
+			poor = append(poor, node)
+		}
+	}
+	return poor
+}
+
+// IsEnd reports whether a node is an end of one of the links.
+func IsEnd(links []Link, node shardmap.NodeID) bool {
+	return slices.ContainsFunc(links, func(l Link) bool { return l[0] == node || l[1] == node })
 }

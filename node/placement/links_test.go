@@ -2,6 +2,7 @@ package placement
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
@@ -36,6 +37,25 @@ func TestLeadersLeaveBrokenLinks(t *testing.T) {
 		}
 		if strings.Join(got, " ") != tc.want {
 			t.Errorf("%s: got %v, want %s", name, got, tc.want)
+		}
+	}
+}
+
+func TestOnlyAMissingMajorityMakesVotersOfADataShardPoorlyLinked(t *testing.T) {
+	withSpace := []shardmap.NodeID{"b", "c"} // of three voters
+	for _, c := range []struct {
+		broken []Link
+		shard  shardmap.ShardID
+		want   []shardmap.NodeID
+	}{
+		{nil, shardmap.SystemShard, nil},
+		{[]Link{{"b", "c"}}, 2, withSpace},
+		{[]Link{{"b", "d"}, {"c", "e"}}, 2, nil},
+		{[]Link{{"b", "x"}, {"c", "x"}}, shardmap.SystemShard, withSpace},
+		{[]Link{{"b", "x"}}, shardmap.SystemShard, withSpace[:1]},
+	} {
+		if got := PoorlyLinked(c.broken, c.shard, withSpace, 3); !slices.Equal(got, c.want) {
+			t.Errorf("shard %d without the links %v: got %v, want %v", c.shard, c.broken, got, c.want)
 		}
 	}
 }

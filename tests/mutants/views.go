@@ -11,13 +11,13 @@ var views = []Mutant{
 	{
 		Name:  "low-leader-yields-to-broken-link",
 		Bug:   "A node that is low on space makes a leader of one that some nodes cannot reach (P11).",
-		Edits: []Edit{{File: "node/run.go", Old: "observer{n}.poorlyLinked", New: "nil"}},
+		Edits: []Edit{{File: "node/run.go", Old: "observer{n}.checkLinks", New: "nil"}},
 		Suite: []string{"broken-links"},
 	},
 	{
 		Name:  "low-node-cannot-bypass-a-link",
 		Bug:   "Leaders stay at a broken link because the only other voter is low on space (P11).",
-		Edits: []Edit{{File: "node/controller/links.go", Old: "slices.ContainsFunc(led.Nodes, wellLinked)", New: "true"}},
+		Edits: []Edit{{File: "node/controller/links.go", Old: "if allPoorlyLinked {", New: "if allPoorlyLinked && false {"}},
 		Suite: []string{"broken-links"},
 	},
 	{
