@@ -6,8 +6,8 @@ import (
 	"errors"
 	"slices"
 
+	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/txnsize"
-	"github.com/ringfort/ringfort/shardmap"
 )
 
 // GetAtomic reads several keys, in any slots, as they all were at one moment during the call.
@@ -100,10 +100,10 @@ func unchanged(before, after Item) bool {
 // succeed on idle keys and be refused only under load.
 func (r *rounds) mayLock(items []Item) bool {
 	t := &r.client.topology
-	if len(items) > txnsize.SmallParts && (t.level() < shardmap.LargeTxnLevel || !r.fitsTxn(items)) {
+	if len(items) > txnsize.SmallParts && (!feature.LargeTxns.EnabledAt(t.level()) || !r.fitsTxn(items)) {
 		return false
 	}
-	if t.level() < shardmap.TxnLevel {
+	if !feature.CrossSlotTxns.EnabledAt(t.level()) {
 		return !slices.ContainsFunc(items, func(it Item) bool { return slotOf(it.Key) != slotOf(items[0].Key) })
 	}
 	if len(items) <= maxTxnShards {

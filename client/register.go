@@ -106,7 +106,7 @@ func (r *Registration) check(ctx context.Context) *Error {
 	if err := c.awaitHello(ctx); err != nil {
 		return r.failure(err.Kind, err.Err)
 	}
-	if level := c.topology.level(); level != 0 && level < shardmap.EphemeralLevel {
+	if level := c.topology.level(); level != 0 && !feature.EphemeralKeys.EnabledAt(level) {
 		return r.failure(ErrInvalid, feature.EphemeralKeys.Refusal(kverr.Invalid))
 	}
 	return nil

@@ -5,6 +5,7 @@ import (
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/internal/database"
+	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -64,7 +65,7 @@ func (s *scan) chooseService(first *scanSource) error {
 			return err
 		}
 	}
-	s.ranges = t.level() >= shardmap.IndexLevel
+	s.ranges = feature.KeyIndex.EnabledAt(t.level())
 	// Within one shard the route is best: it leads to the leader, which answers soonest.
 	if s.ranges && t.lookup(arc.From) != t.lookup(arc.To-1) {
 		first.routed = false

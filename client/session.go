@@ -5,6 +5,7 @@ import (
 	"sync"
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
+	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -124,7 +125,7 @@ func (p *params) hasMinVersions() bool { return p.inSession || p.token != nil }
 // wireLevel returns the level that nodes are asked for. Older ones would ignore the session of a read
 // with a staleness bound, so they get a linearizable read, which meets both requirements.
 func (p *params) wireLevel(t *topology) kvv1.ReadLevel {
-	if p.level == kvv1.ReadLevel_READ_LEVEL_BOUNDED_STALE && p.hasMinVersions() && t.level() < shardmap.BoundedSessionLevel {
+	if p.level == kvv1.ReadLevel_READ_LEVEL_BOUNDED_STALE && p.hasMinVersions() && !feature.BoundedSessions.EnabledAt(t.level()) {
 		return kvv1.ReadLevel_READ_LEVEL_LINEARIZABLE
 	}
 	return p.level

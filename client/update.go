@@ -10,6 +10,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -196,7 +197,7 @@ func (u *update) validate(ctx context.Context, tx *Tx) (changed string, err erro
 
 // pause waits before a run that follows a conflict.
 func (u *update) pause(ctx context.Context) error {
-	keepsOthersWaiting := u.reservation != 0 && u.client.topology.level() >= shardmap.SharedLocksLevel
+	keepsOthersWaiting := u.reservation != 0 && feature.SharedLocks.EnabledAt(u.client.topology.level())
 	if u.conflicts > 0 && !keepsOthersWaiting {
 		runs := time.Duration(max(maxPauseRuns+1-u.conflicts, 1))
 		bound := min(max(runs*u.lastRun, minPauseBound), maxPauseBound)

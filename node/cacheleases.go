@@ -6,6 +6,7 @@ import (
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/internal/fanout"
+	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/node/leasereport"
 	"github.com/ringfort/ringfort/shardmap"
@@ -26,7 +27,7 @@ func (s adminService) CacheLeases(ctx context.Context, req *adminv1.CacheLeasesR
 		})
 		resp = leasereport.Merge(reports, req.GetLimit())
 	}
-	resp.Enabled = m.Level() >= shardmap.LeaseLevel
+	resp.Enabled = feature.CacheLeases.EnabledAt(m.Level())
 	return resp, nil
 }
 

@@ -18,6 +18,7 @@ import (
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
 	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/internal/fanout"
+	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/node/registry"
 	"github.com/ringfort/ringfort/raftstore"
@@ -73,7 +74,7 @@ func (n *Node) createCut(ctx context.Context, limit time.Duration) (cut *adminv1
 	if err == nil {
 		system, err = n.confirmAll(ctx, id, parts)
 	}
-	cut = &adminv1.CreateCutResponse{Cut: id[:], ClusterId: n.clusterID(), UnixUs: moment, SlotRanges: n.maps.Map().Level() >= shardmap.RangeLevel}
+	cut = &adminv1.CreateCutResponse{Cut: id[:], ClusterId: n.clusterID(), UnixUs: moment, SlotRanges: feature.SlotRanges.EnabledAt(n.maps.Map().Level())}
 	cut.Settings = system.GetSettings()
 	if table := system.GetAccess(); table != nil {
 		cut.Access, err = proto.Marshal(table)
@@ -98,7 +99,7 @@ func (n *Node) createCut(ctx context.Context, limit time.Duration) (cut *adminv1
 // no more until the cut is taken. It is best effort: a shard with an unfinished one cannot be held.
 func (n *Node) pauseCommits(ctx context.Context, id raftstore.CutID, limit time.Duration) {
 	m := n.maps.Map()
-	if m.Level() < shardmap.TxnLevel {
+	if !feature.CrossSlotTxns.EnabledAt(m.Level()) {
 		return
 	}
 	// The pause has to last through this wait and through holdAll.

@@ -16,7 +16,7 @@ import (
 func TestTheSystemShardIsRecoveredFromAReplicaThatMissedItsFirstEntries(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var behind atomic.Value // the first follower that is offered entries
-		withhold := func(to shardmap.NodeID, m *peerv1.Message, send func(*peerv1.Message)) {
+		dropEntries := func(to shardmap.NodeID, m *peerv1.Message, send func(*peerv1.Message)) {
 			if m.GetGroup() == uint64(shardmap.SystemShard) && len(m.GetAppend().GetEntries()) > 0 {
 				behind.CompareAndSwap(nil, to)
 				if behind.Load() == to {
@@ -25,7 +25,7 @@ func TestTheSystemShardIsRecoveredFromAReplicaThatMissedItsFirstEntries(t *testi
 			}
 			send(m)
 		}
-		c := nodetest.Start(t, nodetest.Options{Logger: logger(), Shards: 1, Intercept: func(int) transport.Intercept { return withhold }})
+		c := nodetest.Start(t, nodetest.Options{Logger: logger(), Shards: 1, Intercept: func(int) transport.Intercept { return dropEntries }})
 		time.Sleep(5 * time.Second) // it fetches the map from a peer
 		for _, s := range c.Servers {
 			if s.Node().Self().ID != behind.Load() {

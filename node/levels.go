@@ -9,6 +9,7 @@ import (
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/cluster/views"
+	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/node/executor"
 	"github.com/ringfort/ringfort/node/registry"
@@ -71,7 +72,7 @@ func (n *Node) finishUpgrade(ctx context.Context, without []string) (was int, er
 		return 0, kverr.New(kverr.Conflict, "the cluster version remains %d because not all nodes have confirmed that they support cluster version %d: %s",
 			m.Level(), n.newestLevel(), strings.Join(behind, "; "))
 	}
-	if m.Level() < shardmap.DatabaseLevel && n.newestLevel() >= shardmap.DatabaseLevel {
+	if !feature.Databases.EnabledAt(m.Level()) && feature.Databases.EnabledAt(n.newestLevel()) {
 		shards, lost := shardsToCheck(m, answers, without)
 		if err := executor.RefuseMarkedKeys(ctx, m, shards, portPeers{n}, n.deps.Clock); err != nil {
 			return 0, err

@@ -10,6 +10,7 @@ import (
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
 	"github.com/ringfort/ringfort/api/wire"
+	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/node/access"
 	"github.com/ringfort/ringfort/node/executor"
@@ -39,7 +40,7 @@ func (p portPeers) Dial(ctx context.Context, address string) (net.Conn, error) {
 // ForwardBatch implements executor.Peers.
 func (p portPeers) ForwardBatch(ctx context.Context, node shardmap.NodeID, ops []*kvv1.Operation) ([]*kvv1.Answer, *kvv1.LeaderHint, error) {
 	req := &peerv1.ForwardBatchRequest{Operations: ops, ClusterId: p.n.clusterID(), Caller: access.From(ctx).Name()}
-	if p.n.maps.Map().Level() >= shardmap.StreamedBatchLevel && stepstream.Fits(req) {
+	if feature.StreamedBatches.EnabledAt(p.n.maps.Map().Level()) && stepstream.Fits(req) {
 		response, err := p.n.batches.ForwardBatch(ctx, node, req)
 		return response.GetAnswers(), response.GetLeader(), err
 	}

@@ -203,7 +203,7 @@ func (p *ports) notReady() string {
 		return problem
 	case phase != phaseServing:
 		return "its phase is " + phase
-	case n.maps.Map().Level() < shardmap.PortsLevel:
+	case !feature.Ports.EnabledAt(n.maps.Map().Level()):
 		return feature.Ports.Requirement()
 	}
 	return ""

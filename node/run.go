@@ -12,6 +12,7 @@ import (
 	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/cluster/gossip"
 	"github.com/ringfort/ringfort/internal/certs"
+	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/internal/wake"
 	"github.com/ringfort/ringfort/node/access"
@@ -288,7 +289,7 @@ func (n *Node) kvOptions() kvserver.Options {
 		Authorize: n.authorize, AuthorizeRange: n.authorizeRange, PermissionsVersion: func() uint64 { return n.access.Version() },
 		ReadsAllDatabases: func(ctx context.Context) bool { return n.access.MayReadAll(access.From(ctx)) },
 		Usage:             func(ctx context.Context) *userlimit.User { return access.From(ctx).Usage },
-		LeasesEnabled:     func() bool { return n.maps.Map().Level() >= shardmap.LeaseLevel },
+		LeasesEnabled:     func() bool { return feature.CacheLeases.EnabledAt(n.maps.Map().Level()) },
 		User:              func(ctx context.Context) string { return access.From(ctx).Name() },
 		Limits: kvserver.Limits{MaxKeyBytes: live.MaxKeyBytes, MaxValueBytes: live.MaxValueBytes, MaxClientMemory: n.cfg.MaxClientMemory,
 			AcceptedFrameBytes: kvserver.FrameCeiling, MaxStreams: max(fewStreams, affordableConns(n.deps.Memory))},

@@ -12,6 +12,7 @@ import (
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/cluster/verify"
+	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/wake"
 	"github.com/ringfort/ringfort/node/catalog"
 	"github.com/ringfort/ringfort/node/config"
@@ -102,7 +103,7 @@ func (v *verifications) divergences() (different []*adminv1.Verification) {
 // verifiable reports whether background verification has anything to compare in a shard. A single
 // replica has no other to differ from, but its key index can differ from its data.
 func verifiable(shard shardmap.ShardID, replicas, level int) bool {
-	return replicas > 1 || level >= shardmap.IndexLevel && shard != shardmap.SystemShard
+	return replicas > 1 || feature.KeyIndex.EnabledAt(level) && shard != shardmap.SystemShard
 }
 
 // oldestAge is the age in seconds of the oldest result of a verifiable shard, or NaN without one.
@@ -124,12 +125,12 @@ func (v *verifications) oldestAge() float64 {
 func (v *verifications) Candidates(ctx context.Context) (candidates []scrub.Candidate) {
 	recorded := v.recorded()
 	level := v.n.maps.Map().Level()
-	if recorded.Latest == nil || level < shardmap.RecoveryLevel { // earlier releases ignore the rate limit
+	if recorded.Latest == nil || !feature.Verification.EnabledAt(level) { // earlier releases ignore the rate limit
 		return nil
 	}
 	for _, s := range v.n.clusterStatus(ctx).GetShards() {
 		shard, members := verify.Shard{ID: s.GetRecord().GetShard(), Leader: s.GetLeaderNode()}, s.GetRecord().GetReplicas()
-		if level >= shardmap.RangeLevel {
+		if feature.SlotRanges.EnabledAt(level) {
 			shard.From, shard.To = s.GetRecord().GetArc().GetFrom(), s.GetRecord().GetArc().GetTo()
 		}
 		for _, member := range members {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/raftstore/diskspace"
 	"github.com/ringfort/ringfort/raftstore/keyindex"
 	"github.com/ringfort/ringfort/shardmap"
@@ -25,7 +26,7 @@ func (s *Store) openIndex() (err error) {
 
 // enableIndex starts indexing once the stored cluster version keeps earlier releases out.
 func (s *Store) enableIndex() {
-	if s.Level() >= shardmap.IndexLevel {
+	if feature.KeyIndex.EnabledAt(s.Level()) {
 		s.index.Enable()
 	}
 }
@@ -44,7 +45,7 @@ func (s *Store) slotsWithData() (slots keyindex.Slots) {
 // Indexing reports whether the key index has yet to cover the replica. That is never so for the
 // system shard, or below the cluster version that has an index.
 func (g *Group) Indexing() bool {
-	return g.shard != shardmap.SystemShard && g.store.Level() >= shardmap.IndexLevel && !g.store.index.Covers(g.Record().Arc)
+	return g.shard != shardmap.SystemShard && feature.KeyIndex.EnabledAt(g.store.Level()) && !g.store.index.Covers(g.Record().Arc)
 }
 
 // indexNewShards covers shards that begin empty, so that their first scan can use the index.

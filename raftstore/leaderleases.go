@@ -4,12 +4,12 @@ import (
 	"context"
 	"time"
 
+	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/raftstore/admission"
 	"github.com/ringfort/ringfort/raftstore/diskspace"
 	"github.com/ringfort/ringfort/raftstore/leaderlease"
 	"github.com/ringfort/ringfort/raftstore/replica"
 	"github.com/ringfort/ringfort/raftstore/state"
-	"github.com/ringfort/ringfort/shardmap"
 )
 
 // This file connects a leadership to its leader lease. Package leaderlease has the rules.
@@ -25,7 +25,7 @@ func (s *Store) SetLeaderLeases(on bool) {
 }
 
 func (g *Group) mayLease() bool {
-	return g.store.leaderLeases.Load() && g.store.Level() >= shardmap.LeaderLeaseLevel
+	return g.store.leaderLeases.Load() && feature.LeaderLeases.EnabledAt(g.store.Level())
 }
 
 func (g *Group) leaseRecorded() bool { return g.applied.Load().leaderLeases }

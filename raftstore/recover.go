@@ -7,6 +7,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/raftstore/state"
 	"github.com/ringfort/ringfort/shardmap"
@@ -98,7 +99,7 @@ func (g *Group) appendRecovery(r Recovery, now uint64) error {
 	var entries []*raft.Log // stored atomically
 	switch {
 	case g.shard == shardmap.SystemShard: // it has no watches, and the controller advances its versions
-	case g.store.Level() >= shardmap.HistoryLevel:
+	case feature.DiscardedHistory.EnabledAt(g.store.Level()):
 		last++
 		entries = append(entries, &raft.Log{Index: last, Term: r.Term, Type: raft.LogCommand, Data: state.Discard{ShardTime: now}.AppendTo(nil)})
 	default:

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/raftstore/changes"
 	"github.com/ringfort/ringfort/raftstore/state"
 	"github.com/ringfort/ringfort/raftstore/statedb"
@@ -21,7 +22,7 @@ type savedHistories map[shardmap.ShardID]watchhistory.History
 
 // saveHistories saves the change buffers of groups that have stopped and whose state is flushed.
 func (s *Store) saveHistories(ctx context.Context, groups map[shardmap.ShardID]*Group) {
-	if s.Level() < shardmap.HistoryLevel {
+	if !feature.WatchHistory.EnabledAt(s.Level()) {
 		return
 	}
 	var histories []watchhistory.History

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/ringfort/ringfort/shardmap"
+	"github.com/ringfort/ringfort/internal/feature"
 )
 
 // faultTolerant is the lowest replication factor that survives the loss of a node.
@@ -82,7 +82,7 @@ func (s *Report) differentSettings() (all []Problem) {
 			parts = append(parts, strings.Join(labels[value], ", ")+": "+value)
 		}
 		hint := "restart the nodes one at a time with equal settings"
-		if s.Level >= shardmap.SettingsLevel {
+		if feature.Settings.EnabledAt(int(s.Level)) {
 			hint = "kvctl settings get " + name + " shows the source of each value, and kvctl settings set overrides the flags"
 		}
 		all = append(all, Problem{

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
-	"github.com/ringfort/ringfort/shardmap"
+	"github.com/ringfort/ringfort/internal/feature"
 )
 
 // clientPort is one of the optional listeners: the HTTP API and the two Redis ports.
@@ -135,7 +135,7 @@ func (c *Cluster) awaitsUpgrade(ctx context.Context, st *state) bool {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
 	answer, err := admin.ClusterStatus(ctx, &adminv1.ClusterStatusRequest{})
-	return err == nil && answer.GetLevel() < shardmap.PortsLevel
+	return err == nil && !feature.Ports.EnabledAt(int(answer.GetLevel()))
 }
 
 func (n *nodeState) hasClientPorts() bool { return n.HTTP+n.Redis+n.RedisCluster != "" }

@@ -33,6 +33,9 @@ func AddedAt(level int) []Feature {
 	return added
 }
 
+// EnabledAt reports whether a cluster at the given version has the feature.
+func (f Feature) EnabledAt(level int) bool { return level >= f.Level }
+
 // Requirement says which cluster version the feature needs, and how to get there.
 func (f Feature) Requirement() string {
 	return fmt.Sprintf("cluster version %d is required for %s: finish the upgrade first with kvctl cluster upgrade finish",
@@ -47,7 +50,7 @@ func (f Feature) Refusal(kind kverr.Kind) error {
 
 // Require returns a Conflict if a cluster at the given version does not have the feature.
 func (f Feature) Require(level int) error {
-	if level < f.Level {
+	if !f.EnabledAt(level) {
 		return f.Refusal(kverr.Conflict)
 	}
 	return nil

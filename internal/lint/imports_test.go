@@ -20,7 +20,7 @@ var directions = map[string][]string{
 	"cluster":            {"shardmap", "api", "api/wire", "internal"},
 	"cluster/backup":     {"cluster/collectionclient", "client", "shardmap", "api", "api/wire", "internal"},
 	"cluster/events":     {"shardmap", "api"},
-	"cluster/health":     {"shardmap", "api"},
+	"cluster/health":     {"shardmap", "api", "internal"},
 	"cluster/views":      {"shardmap", "api", "internal"},
 	"cluster/verify":     {"api", "api/wire", "internal"},
 	"cluster/local":      {"cluster/health", "shardmap", "api", "api/wire", "internal"},

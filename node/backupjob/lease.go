@@ -9,6 +9,7 @@ import (
 
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
 	"github.com/ringfort/ringfort/internal/clock"
+	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/shardmap"
 )
@@ -44,7 +45,7 @@ type candidate struct {
 func (c *candidate) run(ctx context.Context) {
 	for ctx.Err() == nil {
 		wait := pollEvery
-		if c.o.Map().Level() >= shardmap.BackupLevel {
+		if feature.BackupSchedules.EnabledAt(c.o.Map().Level()) {
 			if err := c.step(ctx, false); err != nil {
 				c.o.Logger.Debug("could not read or update the backup schedule", "error", err)
 			} else if c.Held().GetSchedule() == nil {

@@ -109,7 +109,7 @@ func (a action) propose(r *request) (*proposal, error) {
 	if err != nil {
 		return nil, err
 	}
-	if status.Value.GetLevel() < shardmap.MembersLevel {
+	if !feature.Placement.EnabledAt(int(status.Value.GetLevel())) {
 		p.refuse("%s", feature.Placement.Requirement())
 	}
 	if !system.Ready {

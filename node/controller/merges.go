@@ -10,6 +10,7 @@ import (
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
 	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/internal/fanout"
+	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/node/catalog"
 	"github.com/ringfort/ringfort/node/registry"
@@ -122,7 +123,7 @@ func (c *Controller) wantShards(ctx context.Context, system catalog.Catalog, mor
 // holdShards keeps the cluster from undoing an operator's merge until it has more nodes.
 func (c *Controller) holdShards(ctx context.Context, system catalog.Catalog) {
 	m := c.cluster.Map()
-	if m.Level() < shardmap.ShardCountLevel {
+	if !feature.ShardCount.EnabledAt(m.Level()) {
 		return
 	}
 	intent, err := system.ShardIntent(ctx)

@@ -8,6 +8,7 @@ import (
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
+	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/node/catalog"
 	"github.com/ringfort/ringfort/node/placement"
 	"github.com/ringfort/ringfort/shardmap"
@@ -75,7 +76,7 @@ func newPolicy(cfg Settings, l *loads, intent catalog.ShardIntent, m *shardmap.M
 			!slices.ContainsFunc(rec.Replicas, func(r shardmap.Replica) bool { return r.Role != shardmap.Voter || !Runs(s, uint64(r.ID)) })
 	}
 	// An older controller would undo what this one does for the number of nodes.
-	current := p.level >= shardmap.ShardCountLevel
+	current := feature.ShardCount.EnabledAt(p.level)
 	p.follows = current && cfg.Balance && cfg.SplitBytes > 0 && p.open > intent.HeldUpTo
 	p.few = !current || intent.Few && !p.follows
 	return p
@@ -141,7 +142,7 @@ func tooLarge(rec shardmap.Record, point *peerv1.PrepareSplitResponse, limit uin
 
 // excess returns by how many shards the cluster is above what its nodes call for.
 func (p *policy) excess() int {
-	if p.cfg.SplitBytes == 0 || p.level < shardmap.ShardCountLevel {
+	if p.cfg.SplitBytes == 0 || !feature.ShardCount.EnabledAt(p.level) {
 		return 0
 	}
 	return len(p.shards) - max(p.intent.Formed, placement.MostPerNode*p.members) - p.intent.Added
@@ -183,7 +184,7 @@ func (p *policy) mergeable(rec shardmap.Record) bool {
 
 func (p *policy) smallAndCalm(left, right placement.Sized) bool {
 	limit := uint64(p.cfg.SplitBytes)
-	if p.level < shardmap.ShardCountLevel {
+	if !feature.ShardCount.EnabledAt(p.level) {
 		limit = min(limit, olderSplitBytes)
 	}
 	return p.loads.bytes[left.Shard]+p.loads.bytes[right.Shard] <= limit/mergeShare &&

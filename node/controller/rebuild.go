@@ -69,7 +69,7 @@ func (c *Controller) rebuild(ctx context.Context, system catalog.Catalog, req *a
 // discardsHistory reports whether a rebuild must reset the shard's watches, because clients may have
 // seen a history that it deletes (V1).
 func (c *Controller) discardsHistory(status *adminv1.ClusterStatusResponse, shard shardmap.ShardID) bool {
-	return shard != shardmap.SystemShard && c.cluster.Map().Level() >= shardmap.HistoryLevel &&
+	return shard != shardmap.SystemShard && feature.DiscardedHistory.EnabledAt(c.cluster.Map().Level()) &&
 		slices.ContainsFunc(status.GetShards(), func(s *adminv1.ShardSummary) bool {
 			return s.GetRecord().GetShard() == uint64(shard) && hasDiverged(s)
 		})

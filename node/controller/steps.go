@@ -8,6 +8,7 @@ import (
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
+	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/node/catalog"
 	"github.com/ringfort/ringfort/node/placement"
@@ -76,7 +77,7 @@ func (c *Controller) takeStep(ctx context.Context, system catalog.Catalog, step 
 // recordMove writes a move to the catalog, because a shard's record does not say which voter a
 // learner replaces. Below MoveLevel, an interrupted move may resume with another source.
 func (c *Controller) recordMove(ctx context.Context, system catalog.Catalog, step placement.Step) error {
-	if c.cluster.Map().Level() < shardmap.MoveLevel {
+	if !feature.RecordedMoves.EnabledAt(c.cluster.Map().Level()) {
 		return nil
 	}
 	return system.Write(ctx, []registry.Entry{registry.MoveEntry(&peerv1.RecordedMove{
@@ -87,7 +88,7 @@ func (c *Controller) recordMove(ctx context.Context, system catalog.Catalog, ste
 // forgetMove deletes the entry of a move that has ended. An entry that remains does no harm: it only
 // applies while both of its nodes have a replica, and the shard's next move replaces it.
 func (c *Controller) forgetMove(ctx context.Context, system catalog.Catalog, shard shardmap.ShardID) {
-	if c.cluster.Map().Level() < shardmap.MoveLevel {
+	if !feature.RecordedMoves.EnabledAt(c.cluster.Map().Level()) {
 		return
 	}
 	if err := system.Propose(ctx, []state.Op{{Kind: state.OpDelete, Key: registry.MoveKey(shard)}}); err != nil {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
+	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/node/catalog"
 	"github.com/ringfort/ringfort/node/placement"
 	"github.com/ringfort/ringfort/raftstore/diskspace"
@@ -126,7 +127,7 @@ func (c *Controller) surveyLearners(v *placement.View, m *shardmap.Map, status *
 // up. If the replicas differ, a move chooses a leader that can be trusted, and only that one sends.
 func senders(s *adminv1.ShardSummary, rec shardmap.Record, level int) []shardmap.NodeID {
 	nodes := []shardmap.NodeID{shardmap.NodeID(s.GetLeaderNode())}
-	if level < shardmap.MoveLevel || hasDiverged(s) {
+	if !feature.RecordedMoves.EnabledAt(level) || hasDiverged(s) {
 		return nodes
 	}
 	for _, r := range rec.Replicas {

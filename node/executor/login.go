@@ -113,9 +113,9 @@ func (e *Executor) admit(ctx context.Context) (*shardmap.Map, error) {
 	case m == nil:
 		return nil, kverr.New(kverr.NotInitialized,
 			"this node does not belong to a cluster yet: wait until it has joined one, or form a new cluster with kvctl cluster init")
-	case m.Level() < shardmap.PortsLevel:
+	case !feature.Ports.EnabledAt(m.Level()):
 		return nil, feature.Ports.Refusal(kverr.Unavailable)
-	case m.Level() < shardmap.DatabaseLevel && database.From(ctx) != 0: // older nodes would scan database 0
+	case !feature.Databases.EnabledAt(m.Level()) && database.From(ctx) != 0: // older nodes would scan database 0
 		return nil, feature.Databases.Refusal(kverr.Unavailable)
 	default:
 		return m, nil

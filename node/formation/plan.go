@@ -9,6 +9,7 @@ import (
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
 	"github.com/ringfort/ringfort/api/wire"
+	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/node/placement"
 	"github.com/ringfort/ringfort/shardmap"
@@ -71,7 +72,7 @@ func newPlan(clusterID string, r Request, live []shardmap.Node, level int) *peer
 	}
 	if r.Shards == 0 {
 		plan.Shards = DefaultShards
-		if level >= shardmap.ShardCountLevel {
+		if feature.ShardCount.EnabledAt(level) {
 			plan.Shards, plan.DefaultShards = uint32(max(DefaultShards, placement.FewestPerNode*len(live))), true
 		}
 	}

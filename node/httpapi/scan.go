@@ -8,8 +8,8 @@ import (
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/client"
+	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/kvjson"
-	"github.com/ringfort/ringfort/shardmap"
 )
 
 const (
@@ -65,7 +65,7 @@ func (x *exchange) scan() error {
 	next := cursor{p.last, request.cursor.first}
 	if request.cursor.after == "" {
 		p.Position = position.String()
-		if request.mayBeStale() && x.executor.Map().Level() >= shardmap.CursorLevel {
+		if request.mayBeStale() && feature.ScanCursors.EnabledAt(x.executor.Map().Level()) {
 			next.first = position
 		}
 	}

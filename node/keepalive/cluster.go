@@ -131,7 +131,7 @@ func (c *Cluster) delete(ctx context.Context, owner []byte, keys []string) (dele
 
 // admit returns the caller's user, or why the call is refused.
 func (c *Cluster) admit(ctx context.Context, owner []byte) (user string, err error) {
-	if m := c.Map(); m == nil || m.Level() < shardmap.EphemeralLevel {
+	if m := c.Map(); m == nil || !feature.EphemeralKeys.EnabledAt(m.Level()) {
 		return "", feature.EphemeralKeys.Refusal(kverr.Invalid)
 	}
 	return c.Local.user(ctx, owner, "")

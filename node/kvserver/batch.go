@@ -5,6 +5,7 @@ import (
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/api/wire"
+	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/internal/txnsize"
 	"github.com/ringfort/ringfort/raftstore/kvop"
@@ -80,7 +81,7 @@ func (s *Server) write(t *shardBatch, writes []int32, in requestBatch) {
 	b := &writeBatch{batch: s.newBatch(t, writes, in), group: t.group, parked: in.parked}
 	b.write = replica.Write{Ops: make([]state.Op, n), Indivisible: in.ordered, Deadline: t.deadline, Done: b.done}
 	b.write.Timeline.Start = in.arrived
-	if in.owner != state.NoOwner && s.opts.Shards.Map().Level() < shardmap.IsolationLevel {
+	if in.owner != state.NoOwner && !feature.UserRequestIDs.EnabledAt(s.opts.Shards.Map().Level()) {
 		in.owner = state.NoOwner // older replicas could not apply it
 	}
 	for i, index := range writes {

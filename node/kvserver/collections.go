@@ -11,7 +11,6 @@ import (
 	"github.com/ringfort/ringfort/raftstore/kvop"
 	"github.com/ringfort/ringfort/raftstore/replica"
 	"github.com/ringfort/ringfort/raftstore/state"
-	"github.com/ringfort/ringfort/shardmap"
 )
 
 // This file admits commands on collections, and answers the reads that meet one.
@@ -20,7 +19,7 @@ const kindCollection = kvv1.OperationKind_OPERATION_KIND_COLLECTION
 
 // checkCollections refuses the commands in an operation that the cluster cannot run.
 func (s *Server) checkCollections(op *kvv1.Operation, limits kvop.Limits) error {
-	switch early := s.opts.Shards.Map().Level() < shardmap.CollectionLevel; {
+	switch early := !feature.Collections.EnabledAt(s.opts.Shards.Map().Level()); {
 	case early && kvop.HasCommand(op):
 		return feature.Collections.Refusal(kverr.Invalid)
 	case early: // older replicas could not apply any_type, and all keys are strings

@@ -4,10 +4,10 @@ import (
 	"time"
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
+	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/raftstore/locks"
 	"github.com/ringfort/ringfort/raftstore/state"
 	"github.com/ringfort/ringfort/raftstore/txn"
-	"github.com/ringfort/ringfort/shardmap"
 )
 
 // This file hands transactions over several slots to the coordinator.
@@ -34,7 +34,7 @@ func (s *Server) TxnStats() TxnStats {
 
 // lockingOf returns how a transaction locks its keys at the current cluster version.
 func (s *Server) lockingOf(t *kvv1.Txn) state.Locking {
-	if s.opts.Shards.Map().Level() < shardmap.SharedLocksLevel {
+	if !feature.SharedLocks.EnabledAt(s.opts.Shards.Map().Level()) {
 		return state.Locking{}
 	}
 	return state.Locking{Shared: true, Reservation: t.GetReservation(), ReserveFor: t.GetReserveUs()}

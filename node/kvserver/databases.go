@@ -16,7 +16,6 @@ import (
 	"github.com/ringfort/ringfort/raftstore/kvop"
 	"github.com/ringfort/ringfort/raftstore/replica"
 	"github.com/ringfort/ringfort/raftstore/state/scan"
-	"github.com/ringfort/ringfort/shardmap"
 )
 
 // This file confines a gRPC call to its database. ServeBatch and ServeOperation take stored keys.
@@ -72,7 +71,7 @@ type databaseStream struct {
 // Context implements grpc.ServerStream.
 func (s databaseStream) Context() context.Context { return s.ctx }
 
-func (s *Server) hasDatabases() bool { return s.opts.Shards.Map().Level() >= shardmap.DatabaseLevel }
+func (s *Server) hasDatabases() bool { return feature.Databases.EnabledAt(s.opts.Shards.Map().Level()) }
 
 // checkMarkedKeys refuses the stored keys with the marker that no database has, or that older nodes would
 // take for keys of database 0. Those that exist already can be read and deleted untranslated (DB4).

@@ -2,8 +2,8 @@ package kvserver
 
 import (
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
+	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/raftstore/state"
-	"github.com/ringfort/ringfort/shardmap"
 )
 
 // fingerprintOf returns the fingerprint that lets a shard refuse another write with the same ID.
@@ -13,7 +13,7 @@ func (s *Server) fingerprintOf(op *kvv1.Operation, write *state.Op, in *requestB
 	switch {
 	case op.Number == 0 || len(op.ClientId) == 0:
 		return state.NoFingerprint
-	case s.opts.Shards.Map().Level() < shardmap.FingerprintLevel: // older replicas could not apply it
+	case !feature.ReusedIDs.EnabledAt(s.opts.Shards.Map().Level()): // older replicas could not apply it
 		return state.NoFingerprint
 	case in.caller.port:
 		return state.Fingerprint(op.IdempotencyKeyHash)

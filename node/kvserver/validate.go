@@ -170,23 +170,23 @@ func (s *Server) check(ctx context.Context, op *kvv1.Operation, c *caller) error
 		if err := sizes.Check(op); err != nil {
 			return err
 		}
-		if kvop.HasAbsoluteExpiry(op) && s.opts.Shards.Map().Level() < shardmap.PortsLevel { // older replicas could not apply it
+		if kvop.HasAbsoluteExpiry(op) && !feature.AbsoluteExpiry.EnabledAt(s.opts.Shards.Map().Level()) { // older replicas could not apply it
 			return feature.AbsoluteExpiry.Refusal(kverr.Invalid)
 		}
-		if kvop.HasConditionalLeaf(op) && s.opts.Shards.Map().Level() < shardmap.TxnLevel {
+		if kvop.HasConditionalLeaf(op) && !feature.IfPresent.EnabledAt(s.opts.Shards.Map().Level()) {
 			return feature.IfPresent.Refusal(kverr.Invalid)
 		}
-		if kvop.HasNewVersion(op) && s.opts.Shards.Map().Level() < shardmap.NewVersionLevel {
+		if kvop.HasNewVersion(op) && !feature.NewVersions.EnabledAt(s.opts.Shards.Map().Level()) {
 			return feature.NewVersions.Refusal(kverr.Invalid)
 		}
-		if len(op.Owner) > 0 && s.opts.Shards.Map().Level() < shardmap.EphemeralLevel {
+		if len(op.Owner) > 0 && !feature.EphemeralKeys.EnabledAt(s.opts.Shards.Map().Level()) {
 			return feature.EphemeralKeys.Refusal(kverr.Invalid)
 		}
-		if parts, _ := kvop.MeasureTxn(op.Txn); parts > txnsize.SmallParts && s.opts.Shards.Map().Level() < shardmap.LargeTxnLevel {
+		if parts, _ := kvop.MeasureTxn(op.Txn); parts > txnsize.SmallParts && !feature.LargeTxns.EnabledAt(s.opts.Shards.Map().Level()) {
 			return kverr.New(kverr.TooLarge, "the transaction has %d comparisons and operations; %s, or send fewer keys at a time",
 				parts, feature.LargeTxns.Requirement())
 		}
-		if kvop.SpansSlots(op) && s.opts.Shards.Map().Level() < shardmap.TxnLevel {
+		if kvop.SpansSlots(op) && !feature.CrossSlotTxns.EnabledAt(s.opts.Shards.Map().Level()) {
 			return feature.CrossSlotTxns.Refusal(kverr.CrossSlot)
 		}
 	}

@@ -5,6 +5,7 @@ import (
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
+	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/node/registry"
 	"github.com/ringfort/ringfort/raftstore/state"
@@ -97,16 +98,16 @@ func PlanSystem(s *Survey, req Request) (p SystemPlan, err error) {
 // level is the cluster level after the rebuild. Fences need RecoveryLevel, and without a system
 // shard the upgrade cannot be finished in the usual way.
 func (s *Survey) level(out *Outcome) (int, error) {
-	if s.Map.Level() >= shardmap.RecoveryLevel {
+	if feature.Recreation.EnabledAt(s.Map.Level()) {
 		return s.Map.Level(), nil
 	}
 	for _, inv := range s.Survivors {
-		if inv.NewestLevel < shardmap.RecoveryLevel {
-			return 0, kverr.New(kverr.Conflict, "rebuilding the system shard requires cluster version %d: upgrade node %s first", shardmap.RecoveryLevel, inv.Node.Name)
+		if !feature.Recreation.EnabledAt(inv.NewestLevel) {
+			return 0, kverr.New(kverr.Conflict, "rebuilding the system shard requires cluster version %d: upgrade node %s first", feature.Recreation.Level, inv.Node.Name)
 		}
 	}
-	out.warn("The cluster version (level) rises from %d to %d. Nodes that run an older version cannot rejoin.", s.Map.Level(), shardmap.RecoveryLevel)
-	return shardmap.RecoveryLevel, nil
+	out.warn("The cluster version (level) rises from %d to %d. Nodes that run an older version cannot rejoin.", s.Map.Level(), feature.Recreation.Level)
+	return feature.Recreation.Level, nil
 }
 
 // access returns the access table for the new system shard (RC5).

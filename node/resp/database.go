@@ -7,7 +7,6 @@ import (
 	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/node/resp/command"
 	"github.com/ringfort/ringfort/node/resp/protocol"
-	"github.com/ringfort/ringfort/shardmap"
 )
 
 // This file has SELECT, and keeps a client whose SELECT was refused away from its previous database (RP6).
@@ -44,7 +43,7 @@ func (c *conn) checkDatabases() protocol.Value {
 	if c.cluster {
 		return errClusterDatabase
 	}
-	if m := c.opts.Executor.Map(); m == nil || m.Level() < shardmap.DatabaseLevel {
+	if m := c.opts.Executor.Map(); m == nil || !feature.Databases.EnabledAt(m.Level()) {
 		return errEarlyDatabase
 	}
 	return protocol.Null

@@ -14,7 +14,6 @@ import (
 	"github.com/ringfort/ringfort/node/resp/protocol"
 	"github.com/ringfort/ringfort/node/resp/pubsub"
 	"github.com/ringfort/ringfort/raftstore/state"
-	"github.com/ringfort/ringfort/shardmap"
 )
 
 // This file has PUBLISH and PUBSUB.
@@ -50,7 +49,7 @@ func onTopics(kind pubsub.Kind, serve func(*conn, pubsub.Kind, [][]byte) protoco
 }
 
 func (s *Server) requirePubSub() error {
-	if s.opts.Executor.Map().Level() < shardmap.PubSubLevel {
+	if !feature.PubSub.EnabledAt(s.opts.Executor.Map().Level()) {
 		return feature.PubSub.Refusal(kverr.Unavailable)
 	}
 	return nil

@@ -2,8 +2,8 @@ package admission
 
 import (
 	"github.com/ringfort/ringfort/internal/collection"
+	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/raftstore/state"
-	"github.com/ringfort/ringfort/shardmap"
 )
 
 // Effect is what an operation can do to disk space.
@@ -30,7 +30,7 @@ const (
 // cannot be measured. A step sees only a part of its transaction, so its coordinator has to ask for that.
 func (c *Controller) effectOf(op *state.Op) Effect {
 	effect := effectOfForm(op)
-	measurable := op.Step == nil && c.opts.ClusterVersion() >= shardmap.FullDiskLevel
+	measurable := op.Step == nil && feature.FullDisks.EnabledAt(c.opts.ClusterVersion())
 	if effect == Adds && measurable && op.MayFit() {
 		return Moves
 	}

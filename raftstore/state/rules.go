@@ -1,6 +1,6 @@
 package state
 
-import "github.com/ringfort/ringfort/shardmap"
+import "github.com/ringfort/ringfort/internal/feature"
 
 // Rules selects how an entry is applied. Replicas learn of a new cluster version at different times,
 // and may replay old entries, so the proposer writes its choice into each entry.
@@ -14,7 +14,7 @@ const (
 
 // RulesAt returns the rules for new entries at a cluster version.
 func RulesAt(level int) Rules {
-	if level >= shardmap.FullDiskLevel {
+	if feature.FullDisks.EnabledAt(level) {
 		return Rules5
 	}
 	return Rules4

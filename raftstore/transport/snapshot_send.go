@@ -15,6 +15,7 @@ import (
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
 	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/internal/clock"
+	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/internal/wake"
 	"github.com/ringfort/ringfort/shardmap"
@@ -73,7 +74,7 @@ func (g *Group) InstallSnapshot(_ raft.ServerID, target raft.ServerAddress,
 		return err
 	}
 	o := &outgoing{g: g, follower: f, node: node, replica: replica, target: target, source: source, request: args,
-		resumable: g.net.opts.Level() >= shardmap.SnapshotLevel}
+		resumable: feature.ResumableSnapshots.EnabledAt(g.net.opts.Level())}
 	g.net.counts.sending.Add(1)
 	defer g.net.counts.sending.Add(-1)
 	stop, err := g.awaitReachable(f, func() {})

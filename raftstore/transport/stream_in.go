@@ -9,6 +9,7 @@ import (
 
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
 	"github.com/ringfort/ringfort/api/wire"
+	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/shardmap"
 )
@@ -83,7 +84,7 @@ func (in *inbound) exchangeHellos(stream peerv1.Peer_ExchangeServer) error {
 	}
 	h := first.GetHello()
 	in.node, in.lane = shardmap.NodeID(h.GetFromNode()), h.GetLane()
-	if h.GetNewestLevel() >= shardmap.RecoveryLevel { // earlier builds cannot be asked for probes
+	if feature.Verification.EnabledAt(int(h.GetNewestLevel())) { // earlier builds cannot be asked for probes
 		in.run = h.GetGenerations().GetOwn().GetRun()
 	}
 	if err := in.net.checkHello(h, in.node, peerv1.Lane_LANE_CONTROL, peerv1.Lane_LANE_LOG); err != nil {

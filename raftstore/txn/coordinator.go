@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/ringfort/ringfort/internal/failpoint"
+	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/raftstore/locks"
 	"github.com/ringfort/ringfort/raftstore/state"
@@ -117,14 +118,14 @@ type ArcVersion struct {
 func (c *Coordinator) Run(ctx context.Context, home Shard, op state.Op, deadline time.Time, answer func(Outcome, error)) {
 	// Reservations are taken in slot order like locks, and a fallback would give them up.
 	reserves := op.Txn.Locking.Reservation != 0
-	parallel, measured := c.opts.Level() >= shardmap.FastCommitLevel && !reserves, false
+	parallel, measured := feature.FastCommits.EnabledAt(c.opts.Level()) && !reserves, false
 	for {
 		// A fallback has a new id, so that a late release of the first attempt's locks cannot end its own.
 		a := &attempt{Coordinator: c, id: c.newAttempt(), request: op.Request, deadline: deadline, plan: newPlan(op.Txn)}
 		a.plan.measured = measured
 		out, err := a.run(ctx, home, parallel)
 		// Each shard sees only its part of a move, so one that is low on space has to refuse it at first.
-		mayFit := kverr.KindOf(err) == kverr.NoSpace && !measured && c.opts.Level() >= shardmap.FullDiskLevel && op.MayFit()
+		mayFit := kverr.KindOf(err) == kverr.NoSpace && !measured && feature.FullDisks.EnabledAt(c.opts.Level()) && op.MayFit()
 		if mayFit && a.cleanUpInTime(ctx) {
 			c.release(a.id)
 			measured = true

@@ -5,7 +5,7 @@ var commits = []Mutant{
 	{
 		Name:  "commit-in-an-old-cluster",
 		Bug:   "The new steps are proposed while replicas that cannot decode them may run.",
-		Edits: []Edit{{File: "raftstore/txn/coordinator.go", Old: ">= shardmap.FastCommitLevel", New: ">= shardmap.TxnLevel"}},
+		Edits: []Edit{{File: "raftstore/txn/coordinator.go", Old: "feature.FastCommits", New: "feature.CrossSlotTxns"}},
 		Suite: []string{"txn-rules"},
 	},
 	{

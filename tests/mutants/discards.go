@@ -5,7 +5,7 @@ var discards = []Mutant{
 	{
 		Name:  "recovery-continues-history",
 		Bug:   "A recovered shard continues below the lost versions, so watches, backups and caches keep the lost writes.",
-		Edits: []Edit{{File: "raftstore/recover.go", Old: "case g.store.Level() >= shardmap.HistoryLevel:", New: "case false:"}},
+		Edits: []Edit{{File: "raftstore/recover.go", Old: "DiscardedHistory.EnabledAt(g.store.Level())", New: "DiscardedHistory.EnabledAt(0)"}},
 		Suite: []string{"discards"},
 	},
 	{

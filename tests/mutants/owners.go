@@ -37,8 +37,8 @@ var owners = []Mutant{
 		Bug:  "A leader records users while older replicas, which cannot apply such entries, may still run.",
 		Edits: []Edit{{
 			File: "node/kvserver/batch.go",
-			Old:  "s.opts.Shards.Map().Level() < shardmap.IsolationLevel",
-			New:  "false",
+			Old:  "feature.UserRequestIDs",
+			New:  "feature.Placement",
 		}},
 		Suite: []string{"kvserver"},
 	},

@@ -23,7 +23,7 @@ var reuse = []Mutant{
 	{
 		Name:  "fingerprints-before-finish",
 		Bug:   "A leader proposes fingerprints while older replicas, which cannot decode them, may still run.",
-		Edits: []Edit{{File: "node/kvserver/fingerprint.go", Old: "shardmap.FingerprintLevel", New: "shardmap.FirstLevel"}},
+		Edits: []Edit{{File: "node/kvserver/fingerprint.go", Old: "feature.ReusedIDs", New: "feature.Placement"}},
 		Suite: []string{"kvserver"},
 	},
 }

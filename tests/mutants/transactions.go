@@ -88,8 +88,8 @@ var transactions = []Mutant{
 		Bug:  "A node proposes a transaction that replicas of the previous release cannot decode.",
 		Edits: []Edit{{
 			File: "node/kvserver/validate.go",
-			Old:  "< shardmap.LargeTxnLevel",
-			New:  "< shardmap.TxnLevel",
+			Old:  "feature.LargeTxns.EnabledAt",
+			New:  "feature.CrossSlotTxns.EnabledAt",
 		}},
 		Suite: []string{"large-txn"},
 	},
@@ -188,7 +188,7 @@ var transactions = []Mutant{
 		Bug:  "A transaction's steps are proposed while replicas of an older release, which cannot decode them, may run.",
 		Edits: []Edit{{
 			File: "node/kvserver/validate.go",
-			Old:  "kvop.SpansSlots(op) && s.opts.Shards.Map().Level() < shardmap.TxnLevel {",
+			Old:  "kvop.SpansSlots(op) && !feature.CrossSlotTxns.EnabledAt(s.opts.Shards.Map().Level()) {",
 			New:  "false {",
 		}},
 		Suite: []string{"txn-level"},

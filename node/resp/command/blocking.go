@@ -8,9 +8,9 @@ import (
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/internal/collection"
 	"github.com/ringfort/ringfort/internal/database"
+	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/redisnum"
 	"github.com/ringfort/ringfort/node/resp/protocol"
-	"github.com/ringfort/ringfort/shardmap"
 )
 
 // Blocking is a command that can wait. Its plan, which transactions and scripts use, never does.
@@ -55,7 +55,7 @@ var BlockingCommands = []*Blocking{
 func blocking(s Signature, parse waitParser) *Blocking {
 	b := &Blocking{Command: Command{Signature: s}}
 	b.Parse = func(env *Env, args [][]byte) (*Wait, protocol.Value) {
-		if env.ClusterVersion() < shardmap.CollectionLevel {
+		if !feature.Collections.EnabledAt(env.ClusterVersion()) {
 			return nil, errNoCollections
 		}
 		for _, key := range s.Keys(args) {

@@ -8,7 +8,6 @@ import (
 	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/node/resp/glob"
 	"github.com/ringfort/ringfort/node/resp/protocol"
-	"github.com/ringfort/ringfort/shardmap"
 )
 
 // This file makes plans of the commands of package collection, which have one key each.
@@ -33,7 +32,7 @@ func Collections() (all []*Command) {
 
 func planCollection(env *Env, key []byte, cmd *collection.Command) Plan {
 	switch {
-	case env.ClusterVersion() < shardmap.CollectionLevel:
+	case !feature.Collections.EnabledAt(env.ClusterVersion()):
 		return result(errNoCollections)
 	case cmd.Spec.Flags&collection.Random != 0:
 		cmd.Seed = env.Random()

@@ -6,8 +6,8 @@ import (
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/internal/collection"
 	"github.com/ringfort/ringfort/internal/database"
+	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/node/resp/protocol"
-	"github.com/ringfort/ringfort/shardmap"
 )
 
 // This file lists the commands on several collections, and has those that move or pop elements.
@@ -33,7 +33,7 @@ func multiKeyCommands() []*Command {
 	for _, c := range all {
 		compile := c.Compile
 		c.Compile = func(env *Env, args [][]byte) Plan {
-			if env.ClusterVersion() < shardmap.CollectionLevel {
+			if !feature.Collections.EnabledAt(env.ClusterVersion()) {
 				return result(errNoCollections)
 			}
 			return compile(env, args)

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/ringfort/ringfort/internal/clientmem"
+	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/txnsize"
 	"github.com/ringfort/ringfort/node/access"
 	"github.com/ringfort/ringfort/node/executor"
@@ -185,6 +186,6 @@ func (s size) plus(more size) size {
 }
 
 func (s size) fits(m *shardmap.Map) bool {
-	supported := s.parts <= txnsize.SmallParts || m.Level() >= shardmap.LargeTxnLevel
+	supported := s.parts <= txnsize.SmallParts || feature.LargeTxns.EnabledAt(m.Level())
 	return supported && s.parts <= maxParts && s.bytes <= maxBytes && len(s.shards) <= maxShards
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
+	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/node/executor"
 	"github.com/ringfort/ringfort/node/resp/command"
 	"github.com/ringfort/ringfort/shardmap"
@@ -69,7 +70,7 @@ func (g *group) computeShared() *command.View {
 		Admits:        func(keys [][]byte) bool { return g.admits(running, keys) },
 		AdmitsRemoval: func() bool { return g.claim(running) }, // GC8
 	})
-	if g.executor.Map().Level() >= shardmap.NewVersionLevel && command.OneSlot(g.keys) {
+	if feature.NewVersions.EnabledAt(g.executor.Map().Level()) && command.OneSlot(g.keys) {
 		view.SeparateSteps()
 	}
 	g.prefetch(view)

@@ -1,6 +1,9 @@
 package engine
 
-import "github.com/ringfort/ringfort/shardmap"
+import (
+	"github.com/ringfort/ringfort/internal/feature"
+	"github.com/ringfort/ringfort/shardmap"
+)
 
 // writeSet keeps the commands out of a job or group that its view would refuse: several commands can write
 // one key only if each gets its own version (GC5).
@@ -49,5 +52,5 @@ func (w *writeSet) add(s shape, commands ...*Command) {
 }
 
 func (s shape) canCommit(m *shardmap.Map) bool {
-	return !s.rewrites || !s.manySlots && m.Level() >= shardmap.NewVersionLevel
+	return !s.rewrites || !s.manySlots && feature.NewVersions.EnabledAt(m.Level())
 }

@@ -16,8 +16,8 @@ import (
 	"github.com/ringfort/ringfort/cluster/views"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/admin"
 	"github.com/ringfort/ringfort/internal/clock"
+	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/kverr"
-	"github.com/ringfort/ringfort/shardmap"
 )
 
 const (
@@ -235,7 +235,7 @@ func removeUntilRestart(id string) admin.Action {
 		if err != nil {
 			return err
 		}
-		if leader.GetNewestLevel() < shardmap.MoveLevel {
+		if !feature.RecordedMoves.EnabledAt(int(leader.GetNewestLevel())) {
 			return kverr.New(kverr.Format, "an older version would remove the node permanently")
 		}
 		_, err = conn.RemoveNode(ctx, &adminv1.RemoveNodeRequest{Node: id, MayReturn: true})

@@ -14,8 +14,8 @@ import (
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/cluster/verify"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/admin"
+	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/kverr"
-	"github.com/ringfort/ringfort/shardmap"
 )
 
 // verifyTimeout is how long a verification may make no progress unless --timeout says otherwise.
@@ -213,7 +213,7 @@ func (c *verifiedCluster) Shards(ctx context.Context) ([]verify.Shard, error) {
 	var shards []verify.Shard
 	for _, s := range status.Shards {
 		shard := verify.Shard{ID: s.ID}
-		if status.Level >= shardmap.RangeLevel {
+		if feature.SlotRanges.EnabledAt(int(status.Level)) {
 			shard.From, shard.To = s.From, s.To
 		}
 		if !c.wants(shard) {

@@ -14,7 +14,6 @@ import (
 	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/internal/database"
 	"github.com/ringfort/ringfort/internal/feature"
-	"github.com/ringfort/ringfort/shardmap"
 )
 
 var errDatabaseLevel = &commandError{code: exitConflict, err: errors.New(feature.Databases.Requirement())}
@@ -99,7 +98,7 @@ type mapObserver struct {
 // RecvMsg implements grpc.ClientStream.
 func (o mapObserver) RecvMsg(message any) error {
 	err := o.ClientStream.RecvMsg(message)
-	if frame, ok := message.(*kvv1.ServerFrame); ok && err == nil && frame.GetMap().GetLevel() >= shardmap.DatabaseLevel {
+	if frame, ok := message.(*kvv1.ServerFrame); ok && err == nil && feature.Databases.EnabledAt(int(frame.GetMap().GetLevel())) {
 		o.supported.Store(true)
 	}
 	return err

@@ -9,7 +9,7 @@ import (
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/internal/database"
-	"github.com/ringfort/ringfort/shardmap"
+	"github.com/ringfort/ringfort/internal/feature"
 )
 
 func (a *app) roleCommand() *cobra.Command {
@@ -123,7 +123,7 @@ confirmed it; see kvctl user disable --help.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			role, err := f.role(args[0])
 			if err == nil && len(role.Databases) > 0 { // an older node would store the rules without applying them
-				err = a.requireLevel(cmd.Context(), shardmap.DatabaseLevel, errDatabaseLevel)
+				err = a.requireFeature(cmd.Context(), feature.Databases, errDatabaseLevel)
 			}
 			if err != nil {
 				return err

@@ -17,6 +17,7 @@ import (
 	"github.com/ringfort/ringfort/cluster/health"
 	"github.com/ringfort/ringfort/cluster/views"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/admin"
+	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/shardmap"
 )
@@ -138,7 +139,7 @@ func (a *app) recoverShards(ctx context.Context, shards []uint64, yes bool) erro
 			return errors.Join(printing, err)
 		}
 	}
-	if status.Level >= shardmap.TxnLevel && slices.ContainsFunc(found, func(r remains) bool { return r.Shard != uint64(shardmap.SystemShard) }) {
+	if feature.CrossSlotTxns.EnabledAt(int(status.Level)) && slices.ContainsFunc(found, func(r remains) bool { return r.Shard != uint64(shardmap.SystemShard) }) {
 		a.note(tornTransactions)
 	}
 	if nodes := status.Unconfirmed(); nodes != "" && len(found) > 0 {

@@ -14,7 +14,6 @@ import (
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/admin"
 	"github.com/ringfort/ringfort/internal/feature"
-	"github.com/ringfort/ringfort/shardmap"
 )
 
 // userLimit is one of the --max flags of kvctl user set.
@@ -92,13 +91,13 @@ var errLimitsLevel = &commandError{code: exitConflict, err: errors.New(feature.U
 
 // checkLimitsLevel is needed because a node of an older release would store limits without enforcing them.
 func (a *app) checkLimitsLevel(ctx context.Context) error {
-	return a.requireLevel(ctx, shardmap.UserLimitsLevel, errLimitsLevel)
+	return a.requireFeature(ctx, feature.UserLimits, errLimitsLevel)
 }
 
-// requireLevel returns refusal if the cluster version is lower than level.
-func (a *app) requireLevel(ctx context.Context, level int, refusal error) error {
+// requireFeature returns refusal if the cluster version is lower than level.
+func (a *app) requireFeature(ctx context.Context, f feature.Feature, refusal error) error {
 	status, err := a.cluster.StatusUnless(ctx, admin.HasSystemLeader)
-	if err == nil && int(status.Level) < level {
+	if err == nil && !f.EnabledAt(int(status.Level)) {
 		return refusal
 	}
 	return err
