@@ -93,16 +93,24 @@ func (n *testNode) catchesUpWith(leader *Group) {
 // A burst of writes stalls the database before the follower can decline anything. Each sync
 // returns after 8 s, but a flush takes several.
 func TestD3_AWriteStallIsNoHungDisk(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		g, n, tables := slowFollower(t, 8*time.Second)
-		fillMemTables(t, g, 0)
-		time.Sleep(40 * time.Second)
-		if _, state := n.store.DatabaseEvents(); state.Stalled < 16*time.Second {
-			t.Errorf("a write stall of %v proves nothing", state.Stalled)
-		}
-		tables.heal()
-		n.catchesUpWith(g)
-	})
+	// The order of goroutines decides whether the stall spans one sync or more. The node must survive
+	// every round, and one round must outlast the exit timeout.
+	const longStall = 16 * time.Second
+	var stalled time.Duration
+	for round := 0; round < 10 && stalled < longStall; round++ {
+		synctest.Test(t, func(t *testing.T) {
+			g, n, tables := slowFollower(t, 8*time.Second)
+			fillMemTables(t, g, 0)
+			time.Sleep(40 * time.Second)
+			_, state := n.store.DatabaseEvents()
+			stalled = state.Stalled
+			tables.heal()
+			n.catchesUpWith(g)
+		})
+	}
+	if stalled < longStall {
+		t.Errorf("a write stall of %v proves nothing", stalled)
+	}
 }
 
 func TestAFollowerDeclinesEntriesNearAWriteStall(t *testing.T) {
