@@ -34,6 +34,7 @@ func (l *lookup) query(r *readCall, values []replica.Value) (tooExpensive bool, 
 	if !r.expensive {
 		withheld = collection.Cost{Steps: collection.MaxSteps - cheapSteps, Returned: collection.MaxBytes - cheapBytes}
 	}
+	rules := collection.RulesAt(l.group.store.Level())
 	var total collection.Cost
 	bytes := 0
 	for i, command := range r.Commands {
@@ -51,7 +52,7 @@ func (l *lookup) query(r *readCall, values []replica.Value) (tooExpensive bool, 
 		}
 		cost := withheld
 		stored := state.Value{Version: v.Version, Collection: v.Collection, Data: v.Data}
-		v.Data, v.Verdict, err = state.Query(l.view, state.SlotFor(l.record.Shard, r.Keys[i]), &stored, command, &cost)
+		v.Data, v.Verdict, err = state.Query(l.view, state.SlotFor(l.record.Shard, r.Keys[i]), &stored, command, rules, &cost)
 		if v.Verdict == state.Faulted {
 			l.group.logFault(l.applied.Index, err)
 		} else if err != nil {

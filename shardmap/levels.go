@@ -67,6 +67,8 @@ const (
 	BoundedSessionLevel = 5
 	// FingerprintLevel is needed to refuse a request ID or idempotency key that is reused for another write.
 	FingerprintLevel = 5
+	// LargeCollectionLevel is needed for the commands and stored forms of collection.Rules5.
+	LargeCollectionLevel = 5
 	// NewestLevel is the highest that this build knows.
 	NewestLevel = 5
 )

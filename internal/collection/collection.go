@@ -66,7 +66,7 @@ func (c *Collection) TakePatch() Patch {
 // Run runs a command at a shard time in µs, and adds its work to cost. Mistakes in the arguments are error
 // replies. After any error but ErrWrongType, the collection must be discarded (CO2).
 func (c *Collection) Run(cmd *Command, now uint64, cost *Cost) (reply Reply, changed bool, err error) {
-	r := run{Collection: c, cmd: cmd, now: cmp.Or(cmd.Time, now), cost: *cost}
+	r := run{Collection: c, cmd: cmd, rules: c.head.rulesFor(cmd), now: cmp.Or(cmd.Time, now), cost: *cost}
 	r.confine(func() {
 		reply = cmd.Spec.run(&r, cmd.Args)
 		r.settle()
@@ -96,6 +96,7 @@ func RunOnString(cmd *Command) (Reply, error) {
 type run struct {
 	*Collection
 	cmd     *Command
+	rules   Rules
 	now     uint64
 	cost    Cost
 	err     error

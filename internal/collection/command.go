@@ -7,7 +7,7 @@ import (
 )
 
 // Flags describe a command.
-type Flags uint8
+type Flags uint16
 
 // The flags.
 const (
@@ -16,6 +16,7 @@ const (
 	Pops                      // it returns the elements that it removes
 	Random                    // it uses Command.Seed
 	Scans                     // it returns a cursor and a page, and leaves MATCH to its caller
+	Since5                    // it needs cluster version 5
 )
 
 // Spec defines a command.
@@ -54,6 +55,8 @@ type Command struct {
 	// Expect, if set, is the Digest of the reply that the command must have. Its reply is then null. A
 	// transaction or script that ran elsewhere commits by repeating its commands this way.
 	Expect []byte
+	// Rules is not encoded. Whoever runs the command sets it, from the log entry or the cluster version.
+	Rules Rules
 }
 
 // NewCommand returns the command with a name in lower case. It panics if there is none with so many

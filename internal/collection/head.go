@@ -54,19 +54,21 @@ type Head struct {
 	// Every order key, cut to maxBoundBytes, is between low and high. Both are exact for a list. For a
 	// stream, high is the highest ID that it has ever had.
 	low, high string
+	sections  sections
 }
 
 // maxBoundBytes keeps a head small, since every change rewrites it.
 const maxBoundBytes = 32
 
-// Encode returns the stored form: type u8, ID, count as a uvarint, and both bounds with their lengths.
+// Encode returns the stored form: type u8, ID, count as a uvarint, both bounds with their lengths, and the
+// sections.
 func (h Head) Encode() []byte {
 	b := make([]byte, 0, 3+len(h.ID)+binary.MaxVarintLen64+len(h.low)+len(h.high))
 	b = binary.AppendUvarint(append(append(b, byte(h.Type)), h.ID[:]...), uint64(h.Count))
 	if h.Incomplete {
 		b[0] |= flagIncomplete
 	}
-	return appendField(appendField(b, h.low), h.high)
+	return h.sections.appendTo(appendField(appendField(b, h.low), h.high))
 }
 
 // DecodeHead is the inverse of Encode.
@@ -76,6 +78,7 @@ func DecodeHead(b []byte) (Head, error) {
 	h := Head{Type: Type(first &^ flagIncomplete), Incomplete: first&flagIncomplete != 0}
 	copy(h.ID[:], d.take(len(h.ID)))
 	h.Count, h.low, h.high = int64(d.uvarint(math.MaxInt64)), string(d.field()), string(d.field())
+	h.sections = d.sections()
 	if !d.done() || h.Type == None || h.Type > Stream || !h.Type.validName(len(h.low)) || !h.Type.validName(len(h.high)) {
 		return Head{}, ErrMalformed
 	}

@@ -19,7 +19,8 @@ const kindCollection = kvv1.OperationKind_OPERATION_KIND_COLLECTION
 
 // checkCollections refuses the commands in an operation that the cluster cannot run.
 func (s *Server) checkCollections(op *kvv1.Operation, limits kvop.Limits) error {
-	switch early := !feature.Collections.EnabledAt(s.opts.Shards.Map().Level()); {
+	level := s.opts.Shards.Map().Level()
+	switch early := !feature.Collections.EnabledAt(level); {
 	case early && kvop.HasCommand(op):
 		return feature.Collections.Refusal(kverr.Invalid)
 	case early: // older replicas could not apply any_type, and all keys are strings
@@ -30,6 +31,8 @@ func (s *Server) checkCollections(op *kvv1.Operation, limits kvop.Limits) error 
 				}
 			}
 		}
+	case !feature.LargeCollections.EnabledAt(level) && kvop.RulesNeeded(op) > collection.Rules4:
+		return feature.LargeCollections.Refusal(kverr.Invalid)
 	case isRead(op) && (verbOfCommand(op.Value) != VerbGet || op.KeysOnly || op.WantLease):
 		return kverr.New(kverr.Invalid, "a get can only run a command that reads, and not with keys_only or want_lease")
 	case kvop.IsCommand(op):

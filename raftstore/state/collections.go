@@ -69,11 +69,12 @@ func OpenCollection(store Records, slot shardmap.Slot, head collection.Head) *co
 
 // Query runs an encoded command that only reads, on a key whose value is zero if it is absent. It returns
 // the encoded reply if the verdict is Applied. The verdict Faulted comes with its cause.
-func Query(store Records, slot shardmap.Slot, v *Value, command []byte, cost *collection.Cost) ([]byte, Verdict, error) {
+func Query(store Records, slot shardmap.Slot, v *Value, command []byte, rules collection.Rules, cost *collection.Cost) ([]byte, Verdict, error) {
 	cmd, err := collection.DecodeCommand(command)
 	if err != nil {
 		return nil, 0, err
 	}
+	cmd.Rules = rules
 	if v.Version != 0 && !v.Collection {
 		return outcome(collection.RunOnString(cmd))
 	}
@@ -156,6 +157,7 @@ func (d *decision) run(op *Op, t *keyState) (reply collection.Reply, changed boo
 	if err != nil {
 		return reply, false, err
 	}
+	cmd.Rules = collection.Rules(d.rules)
 	replaces := t.exists && cmd.Replaces()
 	if replaces {
 		t.delete()

@@ -17,6 +17,7 @@ type decision struct {
 	b       Batch
 	slot    shardmap.Slot // of all keys, or anySlot
 	now     uint64        // shard time from which TTLs count
+	rules   Rules         // of the entry, or of the prepare whose intent is applied
 	keys    []keyState
 	read    int            // bytes of the values found that are needed
 	index   map[string]int // into keys; nil while they are few
@@ -29,7 +30,7 @@ type decision struct {
 const anySlot = shardmap.SlotEnd
 
 func (m *Machine) newDecision(b Batch, slot shardmap.Slot) decision {
-	return decision{m: m, b: b, slot: slot, now: m.position.ShardTime}
+	return decision{m: m, b: b, slot: slot, now: m.position.ShardTime, rules: m.rules}
 }
 
 func (d *decision) slotOf(key []byte) shardmap.Slot {

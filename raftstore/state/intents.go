@@ -26,6 +26,7 @@ type Intent struct {
 	Home    shardmap.Slot
 	Version uint64 // of the prepare
 	Time    uint64 // shard time of the prepare, from which TTLs count
+	Rules   Rules  // of the prepare, so that its commands do what they did in the vote
 	Early   bool   // its record may be written later, so only a StepFence can show that it is abandoned
 	// Txn has the writes of both branches. Its compares only name the keys that were read.
 	Txn Txn
@@ -198,10 +199,11 @@ func appendTxnKey(dst []byte, from shardmap.Slot, what byte, slot shardmap.Slot,
 // and branch as in a step.
 //
 // An early intent has format 2 and the same fields. The record of a delegated decision has format 2,
-// followed by its completion.
+// followed by its completion. An intent that was prepared under Rules5 adds intentRules5 to its format.
 const (
 	intentFormat      = 1
 	earlyIntentFormat = 2
+	intentRules5      = 16
 	txnRecordFormat   = 1
 	decisionFormat    = 2
 )
@@ -212,6 +214,7 @@ func (i *Intent) owned() (*Intent, error) {
 	if i.Early {
 		b[0] = earlyIntentFormat
 	}
+	setFlag(&b[0], intentRules5, i.Rules == Rules5)
 	for _, v := range [...]uint64{uint64(i.Home), i.Version, i.Time} {
 		b = binary.AppendUvarint(b, v)
 	}
@@ -219,15 +222,19 @@ func (i *Intent) owned() (*Intent, error) {
 }
 
 func decodeIntent(id intentID, b []byte) (*Intent, error) {
-	format := byte(intentFormat)
-	if len(b) > 0 && b[0] == earlyIntentFormat {
+	format, rules := byte(intentFormat), Rules4
+	early := len(b) > 0 && b[0]&^intentRules5 == earlyIntentFormat
+	if early {
 		format = earlyIntentFormat
+	}
+	if len(b) > 0 && b[0] == format|intentRules5 {
+		format, rules = b[0], Rules5
 	}
 	c, err := open("stored intent", b, format)
 	if err != nil {
 		return nil, err
 	}
-	i := &Intent{Attempt: id.attempt, Slot: id.slot, Home: c.slot(), Version: c.limited(MaxVersion), Time: c.limited(MaxVersion), Early: format == earlyIntentFormat, stored: b}
+	i := &Intent{Attempt: id.attempt, Slot: id.slot, Home: c.slot(), Version: c.limited(MaxVersion), Time: c.limited(MaxVersion), Rules: rules, Early: early, stored: b}
 	if err := i.Txn.decode(&c); err != nil {
 		return nil, err
 	}

@@ -1,6 +1,9 @@
 package state
 
-import "github.com/ringfort/ringfort/internal/feature"
+import (
+	"github.com/ringfort/ringfort/internal/collection"
+	"github.com/ringfort/ringfort/internal/feature"
+)
 
 // Rules selects how an entry is applied. Replicas learn of a new cluster version at different times,
 // and may replay old entries, so the proposer writes its choice into each entry.
@@ -8,8 +11,8 @@ type Rules uint8
 
 // The rules are named after their cluster version. The numbers are on disk.
 const (
-	Rules4 Rules = 0 // also those of all earlier versions
-	Rules5 Rules = 1
+	Rules4 = Rules(collection.Rules4) // also those of all earlier versions
+	Rules5 = Rules(collection.Rules5)
 )
 
 // RulesAt returns the rules for new entries at a cluster version.

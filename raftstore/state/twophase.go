@@ -175,6 +175,7 @@ func (m *Machine) prepare(b Batch, op *Op, out *StepResult) (Verdict, error) {
 		return Aborted, nil
 	}
 	for _, i := range intentsOf(op, version, d.now) {
+		i.Rules = d.rules
 		if i, err = i.owned(); err != nil {
 			return 0, err
 		}
@@ -307,6 +308,7 @@ func (m *Machine) applyIntent(b Batch, intent *Intent, otherwise bool, version u
 	}
 	d := m.newDecision(b, intent.Slot)
 	d.now = intent.Time
+	d.rules = intent.Rules
 	op := Op{Kind: OpTxn, Txn: &Txn{Then: leaves}}
 	if !slices.ContainsFunc(leaves, func(leaf Op) bool { return leaf.reads() }) {
 		d.note(&op) // as after a plain put or delete, the sweep removes a deadline that the key had

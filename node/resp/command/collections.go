@@ -14,7 +14,14 @@ import (
 
 const kindCollection = kvv1.OperationKind_OPERATION_KIND_COLLECTION
 
-var errNoCollections = protocol.Errorf("UNSUPPORTED %s", feature.Collections.Requirement())
+var (
+	errNoCollections = protocol.Errorf("UNSUPPORTED %s", feature.Collections.Requirement())
+	errOldRules      = protocol.Errorf("UNSUPPORTED %s", feature.LargeCollections.Requirement())
+)
+
+// rules returns those under which the shards will run new commands. If they differ during an upgrade, a
+// commit that depends on the difference conflicts and is repeated.
+func (env *Env) rules() collection.Rules { return collection.RulesAt(env.ClusterVersion()) }
 
 // Collections returns the commands on hashes, lists, sets, sorted sets and streams.
 func Collections() (all []*Command) {
@@ -34,6 +41,8 @@ func planCollection(env *Env, key []byte, cmd *collection.Command) Plan {
 	switch {
 	case !feature.Collections.EnabledAt(env.ClusterVersion()):
 		return result(errNoCollections)
+	case cmd.Spec.Flags.Rules() > env.rules():
+		return result(errOldRules)
 	case cmd.Spec.Flags&collection.Random != 0:
 		cmd.Seed = env.Random()
 	case cmd.Spec.Flags&collection.Scans != 0:

@@ -1,0 +1,40 @@
+package collection
+
+import "github.com/ringfort/ringfort/internal/feature"
+
+// Rules selects the behavior of the commands, which is part of the log format (CO1).
+type Rules uint8
+
+// The rules are named after their cluster version. The numbers are on disk.
+const (
+	Rules4 Rules = 0
+	Rules5 Rules = 1
+)
+
+// RulesAt returns the rules for new commands at a cluster version.
+func RulesAt(level int) Rules {
+	if feature.LargeCollections.EnabledAt(level) {
+		return Rules5
+	}
+	return Rules4
+}
+
+// Rules returns the oldest rules that have a command with these flags.
+func (f Flags) Rules() Rules {
+	if f&Since5 != 0 {
+		return Rules5
+	}
+	return Rules4
+}
+
+// RulesOf returns the oldest rules that have an encoded command.
+func RulesOf(command []byte) Rules { return FlagsOf(command).Rules() }
+
+// rulesFor returns the rules under which a command runs. A new leader may not have heard of the cluster's
+// version yet, but a newer head or command proves that all nodes support it.
+func (h *Head) rulesFor(cmd *Command) Rules {
+	if h.sections != (sections{}) {
+		return Rules5
+	}
+	return max(cmd.Rules, cmd.Spec.Flags.Rules())
+}
