@@ -41,6 +41,9 @@ func (s *stored) run(t *testing.T, cmd *Command) (reply Reply, patch *Patch, cos
 	if s.head, err = DecodeHead(s.head.Encode()); err != nil {
 		t.Fatal(err)
 	}
+	for from, to := range c.Dropped() {
+		s.records.DeleteRange(from, to)
+	}
 	for rec := range c.Written() {
 		if s.records[string(rec.Key)] = rec.Value; rec.Deleted {
 			delete(s.records, string(rec.Key))

@@ -26,7 +26,10 @@ type Batch struct {
 // inlineKey is how long a key may be before a batch has to allocate for it.
 const inlineKey = 96
 
-var _ state.Batch = (*Batch)(nil)
+var (
+	_ state.Batch        = (*Batch)(nil)
+	_ state.RangeDeleter = (*Batch)(nil)
+)
 
 // NewBatch returns an empty batch. The caller closes it exactly once. Until then, nothing else may
 // change the slots that it writes to.

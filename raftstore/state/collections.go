@@ -203,7 +203,13 @@ func (d *decision) writeElements(t *keyState, id collection.ID) error {
 	return d.m.writeRecords(d.b, slot, head.ID, t.elements)
 }
 
-func (m *Machine) writeRecords(w Writer, slot shardmap.Slot, id collection.ID, c *collection.Collection) (err error) {
+func (m *Machine) writeRecords(w Batch, slot shardmap.Slot, id collection.ID, c *collection.Collection) (err error) {
+	for from, to := range c.Dropped() {
+		records := elementsOf(w, slot, id)
+		if err := deleteRange(w, records.key(from), records.key(to)); err != nil {
+			return err
+		}
+	}
 	for rec := range c.Written() {
 		if m.key = append(append(appendHeader(m.key[:0], slot, kindElement), id[:]...), rec.Key...); rec.Deleted {
 			err = w.Delete(m.key)

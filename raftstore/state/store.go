@@ -1,5 +1,7 @@
 package state
 
+import "bytes"
+
 // Reader reads one consistent view of the store: a snapshot, an iterator's view
 // or, before a group starts, the store itself.
 type Reader interface {
@@ -22,4 +24,26 @@ type Batch interface {
 type Writer interface {
 	Set(key, value []byte) error
 	Delete(key []byte) error
+}
+
+// RangeDeleter is a Batch that can delete the records in [from, to) in constant time. The span never
+// has data keys.
+type RangeDeleter interface {
+	DeleteRange(from, to []byte) error
+}
+
+// deleteRange has the same effect on every Batch. Those in memory delete one record at a time.
+func deleteRange(b Batch, from, to []byte) error {
+	if deleter, capable := b.(RangeDeleter); capable {
+		return deleter.DeleteRange(from, to)
+	}
+	var keys [][]byte
+	err := b.Walk(from, to, false, func(key, _ []byte) bool {
+		keys = append(keys, bytes.Clone(key))
+		return true
+	})
+	for i := 0; i < len(keys) && err == nil; i++ {
+		err = b.Delete(keys[i])
+	}
+	return err
 }

@@ -46,6 +46,9 @@ func (b *Batch) Delete(k []byte) error {
 	return b.batch.Delete(k, nil)
 }
 
+// DeleteRange implements state.RangeDeleter.
+func (b *Batch) DeleteRange(from, to []byte) error { return b.batch.DeleteRange(from, to, nil) }
+
 func (b *Batch) writeHeads() error {
 	for key, head := range b.heads {
 		if err := b.batch.Set([]byte(key), head, nil); err != nil {

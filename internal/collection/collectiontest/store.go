@@ -1,6 +1,9 @@
 package collectiontest
 
-import "slices"
+import (
+	"maps"
+	"slices"
+)
 
 // Store implements collection.Store. Every walk looks at all keys.
 type Store map[string][]byte
@@ -29,4 +32,9 @@ func (s Store) Walk(from, to []byte, reverse bool, visit func(key, value []byte)
 		clear(value)
 	}
 	return nil
+}
+
+// DeleteRange deletes the keys in [from, to).
+func (s Store) DeleteRange(from, to []byte) {
+	maps.DeleteFunc(s, func(key string, _ []byte) bool { return string(from) <= key && key < string(to) })
 }
