@@ -198,9 +198,7 @@ func scoreSpan(r *run, low, high []byte) span {
 	return span{limit(low, false), limit(high, true)}
 }
 
-// lexSpan assumes, as Redis does, that all members have the same score.
 func lexSpan(r *run, low, high []byte) span {
-	score := []byte(r.head.low[:min(len(r.head.low), scoreBytes)])
 	limit := func(arg []byte, upper bool) []byte {
 		switch {
 		case string(arg) == "-":
@@ -211,7 +209,7 @@ func lexSpan(r *run, low, high []byte) span {
 			r.fail(refusal("ERR min or max not valid string range item"))
 			return nil
 		}
-		key := scoreRecord(Element{Name: arg[1:], Value: score}).Key
+		key := r.lexKey(arg[1:])
 		if exclusive := arg[0] == '('; exclusive != upper {
 			return successor(key)
 		}
