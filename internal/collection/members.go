@@ -97,13 +97,16 @@ func (r *run) scanPage(cursor uint64, count int64) (page []Element, next uint64)
 	return page, next
 }
 
-// sample returns at most n distinct random elements, or -n that may repeat. They are drawn from the
+// sample returns at most n distinct random elements, or -n that may repeat. Unless draw chooses them, they are
 // neighbors of a random digest.
 func (r *run) sample(n int64, keep func(Element) Element) (drawn []Element) {
 	if !r.exists() || n == 0 {
 		return nil
 	}
 	random := rand.NewPCG(r.cmd.Seed, uint64(r.head.Count)) // unlike rand.Rand, its sequence is specified (CO1)
+	if drawn := r.draw(n, random, keep); drawn != nil {
+		return drawn
+	}
 	below := func(n int) int { return int(random.Uint64() % uint64(n)) }
 	pool := r.neighbors(digestKey(random.Uint64()), max(n, -n), keep)
 	if len(pool) == 0 {
