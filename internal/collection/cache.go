@@ -45,7 +45,7 @@ func NewCache(head Head, fetch func(*Command) (Reply, error)) *Cache {
 // Prepare adds the records that a command is likely to need to the next request.
 func (c *Cache) Prepare(cmd *Command) {
 	t := c.head.Type
-	if t != cmd.Spec.Type || !t.named() || len(cmd.Args) == 0 && cmd.Spec.Counts() {
+	if t != cmd.Spec.Type || !t.named() || c.head.Inline() || len(cmd.Args) == 0 && cmd.Spec.Counts() {
 		return
 	}
 	if t != SortedSet && c.head.Count <= wholeCount && !c.askedAll {

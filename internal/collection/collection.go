@@ -36,14 +36,14 @@ type Collection struct {
 
 // Open returns the collection with a head. For an absent key, the head is zero and the store is not used.
 func Open(head Head, store Store) *Collection {
-	if head.Type == None {
+	if head.Type == None || head.Inline() {
 		store = nil
 	}
 	return &Collection{head: head, records: overlay{base: store}}
 }
 
-// Head returns the current head. Its ID is zero if the collection was created in memory, and then none of
-// the stored records belong to it.
+// Head returns the current head. Its ID is zero if the collection is inline or got its records in memory,
+// and then none of the stored records belong to it.
 func (c *Collection) Head() Head { return c.head }
 
 // Clone returns an independent copy in constant time.
@@ -101,7 +101,8 @@ type run struct {
 	cost    Cost
 	err     error
 	changed bool
-	inStore bool // a panic now would be the store's
+	inStore bool      // a panic now would be the store's
+	inline  []Element // see inlined
 	// The first or last element was removed, so that the bound in the head may be loose.
 	lowRemoved, highRemoved bool
 }
@@ -148,6 +149,7 @@ func (r *run) clear() { *r.Collection, r.changed = Collection{}, true }
 
 // settle ends a command. Only a stream or an incomplete collection exists without elements.
 func (r *run) settle() {
+	r.settleInline()
 	switch {
 	case r.head.Count > 0:
 		r.tightenBounds()

@@ -35,7 +35,9 @@ func (s *stored) run(t *testing.T, cmd *Command) (reply Reply, patch *Patch, cos
 		s.records = nil
 		return reply, &Patch{Type: Set, Replace: true}, cost
 	}
-	if s.head.ID == (ID{}) {
+	if s.head.Inline() {
+		s.records = nil
+	} else if s.head.ID == (ID{}) {
 		s.head.ID, s.records = NewID(1, 0), make(collectiontest.Store)
 	}
 	if s.head, err = DecodeHead(s.head.Encode()); err != nil {

@@ -54,6 +54,15 @@ func (t Type) elementKey(name []byte) []byte {
 	return keyIn(elementSpace, name)
 }
 
+// record returns the record of an element in elementSpace.
+func (t Type) record(e Element) Record {
+	rec := Record{Key: t.elementKey(e.Name), Value: e.Value}
+	if t.named() {
+		rec.Value = append(appendField(make([]byte, 0, e.Size()), e.Name), e.Value...)
+	}
+	return rec
+}
+
 func scoreRecord(e Element) Record {
 	n := min(len(e.Name), maxOrderedBytes)
 	rec := Record{Key: slices.Concat([]byte{scoreSpace}, e.Value, e.Name[:n]), Value: e.Name[n:]}
@@ -90,6 +99,9 @@ func (r *run) get(name []byte) (value []byte, found bool) {
 	if r.err != nil || r.head.Count == 0 {
 		return nil, false
 	}
+	if r.isInline() {
+		return r.getInline(name)
+	}
 	key := r.head.Type.elementKey(name)
 	value, found, err := r.getRecord(key)
 	if r.fail(err); !r.spendSteps(accessSteps, name, value) || !found {
@@ -114,6 +126,10 @@ func (s span) empty() bool { return bytes.Compare(s.from, s.to) >= 0 }
 // walk visits elements until visit returns false. They are valid during that call, which must not use others.
 func (r *run) walk(s span, reverse bool, visit func(Element) bool) {
 	if s.empty() || r.head.Count == 0 || !r.spendSteps(accessSteps, nil, nil) {
+		return
+	}
+	if r.isInline() {
+		r.walkInline(s, reverse, visit)
 		return
 	}
 	r.fail(r.walkRecords(s.from, s.to, reverse, func(rec Record) bool {
@@ -182,11 +198,12 @@ func (r *run) write(e Element) bool {
 	if !r.note(e) {
 		return false
 	}
-	t := r.head.Type
-	rec := Record{Key: t.elementKey(e.Name), Value: e.Value}
-	if t.named() {
-		rec.Value = append(appendField(make([]byte, 0, e.Size()), e.Name), e.Value...)
+	if r.isInline() {
+		r.writeInline(e)
+		return true
 	}
+	t := r.head.Type
+	rec := t.record(e)
 	if r.store(rec); t == SortedSet {
 		rec = scoreRecord(e)
 		r.store(rec)
@@ -214,6 +231,11 @@ func (r *run) remove(elements ...Element) {
 		}
 		if !r.note(Element{Name: e.Name, Deleted: true}) {
 			return
+		}
+		if r.isInline() {
+			r.removeInline(e.Name)
+			r.head.Count--
+			continue
 		}
 		key := r.head.Type.elementKey(e.Name)
 		r.store(Record{Key: key, Deleted: true})

@@ -46,7 +46,7 @@ func NewID(version uint64, n uint16) (id ID) {
 // Head describes a collection. The zero value stands for an absent key.
 type Head struct {
 	Type  Type
-	ID    ID // zero until the collection is stored
+	ID    ID // zero until the collection is stored with records
 	Count int64
 	// Incomplete is set until a restore or an import has written the last page. Meanwhile, the collection
 	// may be empty, and has the wrong type for every Redis command (BK3).

@@ -10,7 +10,6 @@ const (
 	sectionRanks
 	sectionTrims
 	sectionGroups
-	sectionChurn
 	sectionCount
 )
 

@@ -42,7 +42,7 @@ func (v *Value) Head() (head collection.Head, err error) {
 		return head, nil
 	}
 	if head, err = collection.DecodeHead(v.Data); err != nil {
-		return head, corrupt("stored collection has the invalid head %x", v.Data)
+		return head, corrupt("stored collection has the invalid head %.16x", v.Data)
 	}
 	return head, nil
 }
@@ -190,7 +190,7 @@ func (d *decision) writeElements(t *keyState, id collection.ID) error {
 			return err
 		}
 	}
-	if !t.value.Collection || t.elements == nil {
+	if !t.value.Collection || t.elements == nil || head.Inline() {
 		return nil
 	}
 	if head.ID == (collection.ID{}) {

@@ -94,6 +94,9 @@ func (m *Machine) markGarbage(w Writer, slot shardmap.Slot, g Garbage, resume []
 
 // discardElements disposes of a stored collection in bounded time.
 func (m *Machine) discardElements(b Batch, slot shardmap.Slot, key []byte, head *collection.Head) error {
+	if head.Inline() {
+		return nil
+	}
 	if err := b.Delete(collectionKey(slot, kindOwner, head.ID)); err != nil {
 		return err
 	}

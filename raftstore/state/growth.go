@@ -80,6 +80,10 @@ func (d *decision) elementGrowth(t *keyState) (bytes int, err error) {
 			return 0, err
 		}
 	}
+	bytes += head.SizeAsRecords()
+	if t.head != nil && t.head.Inline() {
+		return bytes - t.head.SizeAsRecords(), nil
+	}
 	discarded := t.head != nil && t.head.ID != head.ID
 	if !discarded || d.m.busy() {
 		return bytes, nil
