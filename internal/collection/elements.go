@@ -33,6 +33,9 @@ const (
 type Element struct {
 	Name, Value []byte
 	Deleted     bool // only in a patch; the value is then empty
+	// Range, with Deleted, stands for all elements from Name up to but excluding Value, or to the end if that
+	// is empty. Both are compared with the keys of the order, without their space.
+	Range bool
 }
 
 // Size is what the element counts against MaxBytes, which is more than it takes in a patch.
@@ -108,6 +111,10 @@ func (r *run) get(name []byte) (value []byte, found bool) {
 		return nil, false
 	}
 	e, ok := r.decode(key, value)
+	if ok && r.head.hasStale() {
+		e = Element{Name: name, Value: bytes.Clone(e.Value)}
+		ok = !r.isStale(e)
+	}
 	return e.Value, ok
 }
 
@@ -178,6 +185,7 @@ func (r *run) put(name, value []byte) bool {
 
 // insert adds an element that is known to be new.
 func (r *run) insert(e Element) {
+	r.reuseStale(e.Name)
 	if r.write(e) {
 		r.head.Count++
 	}

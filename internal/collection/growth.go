@@ -29,7 +29,52 @@ func (c *Collection) Growth(cost *Cost) (bytes int, err error) {
 			bytes -= len(rec.Key) + len(old)
 		}
 	}
-	return bytes, nil
+	dropped, err := c.droppedSize(cost)
+	return bytes - dropped, err
+}
+
+// droppedSize returns at most the bytes of the stored elements in the dropped spans. It stops once they
+// outweigh anything that the same transaction can add, or the entry has used up a budget.
+func (c *Collection) droppedSize(cost *Cost) (size int, err error) {
+	r, counted := run{Collection: c}, 0
+	for m := range c.records.masks {
+		if m.from[0] > scoreSpace || err != nil {
+			continue
+		}
+		err = m.below.Walk(m.from, m.to, false, func(key, value []byte) bool {
+			e, ok := r.decode(key, value)
+			size, counted = size+c.uncountedSize(e), counted+e.Size()
+			cost.Steps += accessSteps + len(value)/bytesPerStep
+			return ok && counted < 4*MaxBytes && cost.Steps < MaxSteps
+		})
+	}
+	return size, err
+}
+
+// uncountedSize returns the size of a dropped element's record, unless Growth has met that among the changes.
+func (c *Collection) uncountedSize(e Element) int {
+	key := c.head.Type.elementKey(e.Name)
+	switch {
+	case c.head.Type != SortedSet:
+		return len(key) + len(e.Value)
+	case c.records.written != nil && c.records.written.Has(Record{Key: key}):
+		return 0
+	}
+	return len(key) + len(appendField(nil, e.Name)) + len(e.Value)
+}
+
+// MayRemove reports whether an encoded command is meant to remove elements. That includes XADD with exact
+// trimming. With approximate trimming, which producers use, most calls remove nothing.
+func MayRemove(command []byte) bool {
+	if spec := SpecOf(command); spec == nil || spec.Name != "xadd" {
+		return FlagsOf(command)&Removes != 0
+	}
+	cmd, err := DecodeCommand(command)
+	if err != nil {
+		return false
+	}
+	t, _, _ := new(run).parseAddOptions(cmd.Args)
+	return (t.byLength || t.byID) && !t.approximate
 }
 
 // LeastSize returns the bytes of the elements in the first page, and adds its work to cost. An

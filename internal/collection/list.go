@@ -164,8 +164,8 @@ func ltrim(r *run, args [][]byte) Reply {
 	case n == 0:
 		r.clear()
 	default:
-		r.remove(r.byRank(0, r.head.Count-skip-n, true, r.keepName)...)
-		r.remove(r.byRank(0, skip, false, r.keepName)...)
+		r.removeRanks(0, r.head.Count-skip-n, true)
+		r.removeRanks(0, skip, false)
 	}
 	return statusOK
 }

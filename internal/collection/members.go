@@ -61,6 +61,7 @@ func scan(parts ...func(Element) Reply) func(*run, [][]byte) Reply {
 		var next uint64
 		if r.exists() {
 			page, next = r.scanPage(cursor, r.scanCount(args[1:]))
+			page = slices.DeleteFunc(page, r.isStale)
 		}
 		return array(bulk(strconv.AppendUint(nil, next, 10)), aggregate(KindArray, page, parts...))
 	}
@@ -125,6 +126,10 @@ func (r *run) sample(n int64, keep func(Element) Element) (drawn []Element) {
 
 // neighbors returns n elements from a key on, wrapping around, and more of them while that is cheap.
 func (r *run) neighbors(start []byte, n int64, keep func(Element) Element) (pool []Element) {
+	if r.head.hasStale() { // the digests may be mostly those of removed members
+		n = min(n, r.head.Count)
+		return r.byRank(int64(leadingBits(start[1:])%uint64(r.head.Count-n+1)), n, false, keep)
+	}
 	const spareBytes = smallCount * 2 * elementOverhead
 	size := 0
 	wanted := func() bool { return int64(len(pool)) < n || r.head.Count <= smallCount && size < spareBytes }

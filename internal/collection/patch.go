@@ -33,10 +33,18 @@ var (
 const (
 	patchReplaces  = 0x80
 	flagIncomplete = 0x40
+	patchHasRanges = 0x20 // older readers take it for an unknown type
 )
 
-// Encode returns the type, the last ID of a stream, and the elements. Each is a byte that is 1 for a
-// deletion, and the name and value with their lengths.
+// The first byte of an element in a patch.
+const (
+	elementSet = iota
+	elementDeleted
+	rangeDeleted
+)
+
+// Encode returns the type, the last ID of a stream, and the elements. Each is a byte with its
+// kind, and the name and value with their lengths.
 func (p *Patch) Encode() []byte {
 	size := 1 + streamIDBytes
 	for _, e := range p.Elements {
@@ -53,14 +61,20 @@ func (p *Patch) Encode() []byte {
 		b = append(b, p.LastID.Name()...)
 	}
 	for _, e := range p.Elements {
-		b = appendField(appendField(append(b, byte(boolean(e.Deleted).Int)), e.Name), e.Value)
+		kind := byte(elementSet)
+		if e.Range {
+			kind, b[0] = rangeDeleted, b[0]|patchHasRanges
+		} else if e.Deleted {
+			kind = elementDeleted
+		}
+		b = appendField(appendField(append(b, kind), e.Name), e.Value)
 	}
 	return b
 }
 
 // TypeOfPatch returns the type in an encoded patch.
 func TypeOfPatch(b []byte) Type {
-	return Type((&decoder{rest: b}).byte() &^ (patchReplaces | flagIncomplete))
+	return Type((&decoder{rest: b}).byte() &^ (patchReplaces | flagIncomplete | patchHasRanges))
 }
 
 // PatchReplaces returns Replace of an encoded patch.
@@ -74,7 +88,11 @@ func DecodePatch(b []byte) (Patch, error) {
 		p.LastID = StreamIDOf(d.take(streamIDBytes))
 	}
 	for d.more() {
-		e := Element{Deleted: d.uvarint(1) == 1, Name: d.field(), Value: d.field()}
+		kind := d.uvarint(rangeDeleted)
+		e := Element{Deleted: kind != elementSet, Range: kind == rangeDeleted, Name: d.field(), Value: d.field()}
+		if e.Range && b[0]&patchHasRanges == 0 {
+			d.fail()
+		}
 		if p.Elements = append(p.Elements, e); !p.Type.valid(e) || len(p.Elements) > MaxBytes/elementOverhead {
 			d.fail()
 		}
@@ -87,6 +105,8 @@ func DecodePatch(b []byte) (Patch, error) {
 
 func (t Type) valid(e Element) bool {
 	switch {
+	case e.Range:
+		return t.ordered() && max(len(e.Name), len(e.Value)) <= maxRangeLimitBytes
 	case !t.validName(len(e.Name)):
 		return false
 	case e.Deleted || t == Set:
@@ -102,6 +122,9 @@ func (t Type) valid(e Element) bool {
 // Largest returns the size of the largest field, member or value.
 func (p *Patch) Largest() (size int) {
 	for _, e := range p.Elements {
+		if e.Range {
+			continue
+		}
 		parts := [][]byte{e.Name, e.Value}
 		if p.Type == Stream {
 			parts = FieldsOf(e.Value)
@@ -163,9 +186,12 @@ func (r *run) apply(p *Patch) {
 		r.head.high, r.changed = last, true
 	}
 	for _, e := range p.Elements {
-		if e.Deleted {
+		switch {
+		case e.Range:
+			r.applyRange(e)
+		case e.Deleted:
 			r.delete(e.Name)
-		} else {
+		default:
 			r.put(e.Name, e.Value)
 		}
 	}

@@ -39,6 +39,8 @@ func (r *run) draw(n int64, random *rand.PCG, keep func(Element) Element) (drawn
 	}
 	switch {
 	case r.rules < Rules5 || n > maxDraws:
+	case r.head.hasStale():
+		drawn = s.byRanks(int(n), distinct)
 	case r.head.Count <= (n+1)*windowSlots:
 		drawn = s.inOnePass(int(n), distinct)
 	default:
@@ -82,6 +84,18 @@ func (s *sampler) inOnePass(n int, distinct bool) []Element {
 	})
 	if len(places) > 0 {
 		return nil
+	}
+	return drawn
+}
+
+// byRanks uses only the order of a sorted set.
+func (s *sampler) byRanks(n int, distinct bool) (drawn []Element) {
+	taken, start := make(map[int64]bool), s.cost.Steps
+	for len(drawn) < n && s.err == nil && s.cost.Steps-start < MaxSteps/4 {
+		if rank := s.below(s.head.Count); !taken[rank] {
+			taken[rank] = distinct
+			drawn = append(drawn, s.byRank(rank, 1, false, s.keep)...)
+		}
 	}
 	return drawn
 }

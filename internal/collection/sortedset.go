@@ -234,7 +234,7 @@ func zremrange(by spanParser) func(*run, [][]byte) Reply {
 		case all:
 			r.clear()
 		default:
-			r.remove(r.collect(s, false, 0, before, r.keep)...)
+			r.removeSpan(s)
 		}
 		return integer(before - r.head.Count)
 	}
@@ -247,7 +247,7 @@ func zremrangebyrank(r *run, args [][]byte) Reply {
 	case n == r.head.Count:
 		r.clear()
 	default:
-		r.remove(r.byRank(skip, n, false, r.keep)...)
+		r.removeRanks(skip, n, false)
 	}
 	return integer(n)
 }

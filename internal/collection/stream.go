@@ -18,7 +18,7 @@ var streamCommands = []*Spec{
 const (
 	// Approximate trimming by length removes multiples of trimBatch entries, so most additions read none.
 	trimBatch = 100
-	// maxTrim bounds the entries that approximate trimming removes at once.
+	// maxTrim bounds the entries that approximate trimming removes at once, unless it has a LIMIT.
 	maxTrim = 100 * trimBatch
 )
 
@@ -87,8 +87,8 @@ func (r *run) checkTrimming(t *trimming, optional bool) {
 	r.require(!t.limited || t.approximate, "ERR syntax error, LIMIT cannot be used without the special ~ option")
 }
 
-// trim returns how many entries it has removed. Approximate trimming stops early to stay within the budget.
-func (r *run) trim(t *trimming) int {
+// trimWithinBudget is trim under Rules4. Approximate trimming stops early to stay within the budget.
+func (r *run) trimWithinBudget(t *trimming) {
 	s, n := r.whole(), r.head.Count-t.maxLength
 	if t.byID {
 		s, _ = r.narrow(span{s.from, t.minID.key()})
@@ -102,7 +102,7 @@ func (r *run) trim(t *trimming) int {
 		}
 	}
 	if n <= 0 || !t.byLength && !t.byID {
-		return 0
+		return
 	}
 	var old []Element
 	size := 0
@@ -111,7 +111,6 @@ func (r *run) trim(t *trimming) int {
 		return int64(len(old)) < n && (!t.approximate || size < MaxBytes)
 	})
 	r.remove(old...)
-	return len(old)
 }
 
 func xtrim(r *run, args [][]byte) Reply {
@@ -127,14 +126,19 @@ func xtrim(r *run, args [][]byte) Reply {
 	return integer(r.trim(&t))
 }
 
-func xadd(r *run, args [][]byte) Reply {
-	var t trimming
-	creates := true
+// parseAddOptions takes the options of XADD, and returns the arguments from the ID on.
+func (r *run) parseAddOptions(args [][]byte) (t trimming, creates bool, rest [][]byte) {
+	creates = true
 	for n := 1; n > 0 && len(args) > 0; args = args[n:] {
 		if n = r.parseTrimming(&t, args); is(args[0], "nomkstream") {
 			creates, n = false, 1
 		}
 	}
+	return t, creates, args
+}
+
+func xadd(r *run, args [][]byte) Reply {
+	t, creates, args := r.parseAddOptions(args)
 	var id StreamID
 	if len(args) > 0 {
 		id = r.newID(args[0])

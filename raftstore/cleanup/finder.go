@@ -27,7 +27,8 @@ const (
 
 // finder finds the garbage of one replica. Only one goroutine calls next.
 type finder struct {
-	store state.Records
+	store         state.Records
+	queueIfLocked func(state.Op) bool
 
 	mu     sync.Mutex
 	marked map[shardmap.Slot]uint64 // when the first marker of each slot is due
@@ -36,6 +37,8 @@ type finder struct {
 	cursor  []byte // nil between audits
 	audited uint64 // the index at which the last audit began
 	auditAt uint64 // the shard time of its next step
+
+	lazyPurgeAt uint64 // the shard time from which a purge that can wait may take a step
 }
 
 func (f *finder) note(slot shardmap.Slot, due uint64) {
@@ -103,8 +106,8 @@ func (f *finder) readMarkers(s Shard, slot shardmap.Slot, since uint64, p *propo
 			f.note(slot, g.Due)
 			return false
 		}
-		p.add(&g)
-		return true
+		damage = f.offer(s, slot, &g, p)
+		return damage == nil
 	})
 	return cmp.Or(err, damage)
 }

@@ -58,7 +58,9 @@ type Replica struct {
 
 // New returns the cleanup of a replica, which does nothing until Tick is called.
 func New(env Env) *Replica {
-	return &Replica{env: env, garbage: finder{store: statedb.Read(env.DB)}}
+	r := &Replica{env: env}
+	r.garbage = finder{store: statedb.Read(env.DB), queueIfLocked: r.queueIfLocked}
+	return r
 }
 
 // Applied notes what a batch has written. Call it only after the commit: a job forgets what it does

@@ -200,6 +200,9 @@ func (d *decision) writeElements(t *keyState, id collection.ID) error {
 			return err
 		}
 	}
+	if err := d.notePurge(t, head); err != nil {
+		return err
+	}
 	return d.m.writeRecords(d.b, slot, head.ID, t.elements)
 }
 

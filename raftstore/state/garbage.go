@@ -75,16 +75,21 @@ func splitMarker(value []byte) (key, resume []byte) {
 
 // InUse reports whether the key still holds the collection.
 func (g *Garbage) InUse(store Records, slot shardmap.Slot) (bool, error) {
+	head, err := g.Head(store, slot)
+	return head.ID == g.ID, err
+}
+
+// Head returns the head of the collection that the key holds now, or the zero head.
+func (g *Garbage) Head(store Records, slot shardmap.Slot) (head collection.Head, err error) {
 	raw, found, err := store.Get(DataKey(nil, slot, g.Key))
 	if err != nil || !found {
-		return false, err
+		return head, err
 	}
 	v, err := DecodeValue(raw)
 	if err != nil {
-		return false, err
+		return head, err
 	}
-	head, err := v.Head()
-	return head.ID == g.ID, err
+	return v.Head()
 }
 
 func (m *Machine) markGarbage(w Writer, slot shardmap.Slot, g Garbage, resume []byte) error {
@@ -100,7 +105,7 @@ func (m *Machine) discardElements(b Batch, slot shardmap.Slot, key []byte, head 
 	if err := b.Delete(collectionKey(slot, kindOwner, head.ID)); err != nil {
 		return err
 	}
-	if head.Count <= maxInlineElements && !m.spent.OverBudget() {
+	if head.Count <= maxInlineElements && !head.NeedsPurge() && !m.spent.OverBudget() {
 		c := OpenCollection(b, slot, *head)
 		cost, err := c.RemoveAll()
 		if m.spent.Add(cost); err == nil {
@@ -115,8 +120,12 @@ func (m *Machine) discardElements(b Batch, slot shardmap.Slot, key []byte, head 
 // reclaim applies an OpReclaim. It checks again what its proposer saw (RS5).
 func (m *Machine) reclaim(b Batch, slot shardmap.Slot, op *Op) error {
 	g := Garbage{Key: op.Key, ID: collection.ID(op.Value), Due: op.Deadline}
-	if used, err := g.InUse(b, slot); err != nil || used || g.Due > m.position.ShardTime {
+	used, err := g.InUse(b, slot)
+	if err != nil || g.Due > m.position.ShardTime {
 		return err
+	}
+	if used {
+		return m.purge(b, slot, g)
 	}
 	marker, _, err := b.Get(g.markerKey(slot))
 	if err != nil {

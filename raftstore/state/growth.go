@@ -95,6 +95,9 @@ func (d *decision) elementGrowth(t *keyState) (bytes int, err error) {
 // MayFit reports whether an operation that adds data is worth measuring: it also removes something, or it
 // only replaces strings that it requires to exist. Other writes are refused before they reach the log.
 func (o *Op) MayFit() bool {
+	if o.Kind == OpCollection {
+		return collection.MayRemove(o.Value)
+	}
 	if o.Txn == nil {
 		return o.Kind == OpPut && (o.Condition == IfPresent || o.Condition == IfVersion || o.Condition == IfOwned)
 	}
@@ -111,7 +114,7 @@ func (o *Op) MayFit() bool {
 	onlyReplaces := true
 	for leaf := range o.Leaves() {
 		switch {
-		case leaf.Kind == OpDelete, leaf.Kind == OpCollection && collection.FlagsOf(leaf.Value)&collection.Removes != 0:
+		case leaf.Kind == OpDelete, leaf.Kind == OpCollection && collection.MayRemove(leaf.Value):
 			return true
 		case leaf.OnlyReads(), leaf.Kind == OpExpire:
 		case leaf.Kind == OpCollection, !existing[string(leaf.Key)]:
