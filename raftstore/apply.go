@@ -40,7 +40,9 @@ func (f *fsm) ApplyBatch(logs []*raft.Log) []any {
 	f.applying.Store(true)
 	defer f.applying.Store(false)
 	if len(logs) > 0 {
-		f.proposals.noteCommitted(logs[len(logs)-1].Index)
+		last := logs[len(logs)-1]
+		f.proposals.noteCommitted(last.Index)
+		f.trans.NoteCommitted(last.Index, last.Term)
 	}
 	for rest := logs; len(rest) > 0; {
 		f.health.BeginStep()

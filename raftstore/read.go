@@ -130,6 +130,7 @@ func (g *Group) read(c *readCall) {
 			g.run([]*readCall{c})
 			return
 		}
+		g.trans.PollCommit()
 		g.reads.awaitVersion(c, sessionWait, func() {
 			if g.reads.stopAwaitingVersion(c) {
 				c.progress.confirmed.reset() // it needs a round after all

@@ -76,6 +76,7 @@
 //   - S2: the commit index of an append is no higher than the last entry that it
 //     shows to be the leader's.
 //   - S5: a candidate is not rejected for being absent from the local configuration.
+//   - S6: the empty append that announces a commit early names the committed entry (announce.go).
 //   - An RPC whose group cannot take it is refused: unknown or retired replica,
 //     full queue, closing. Nothing here waits for one group.
 //   - Entries that do not follow each other without a gap never reach raft.

@@ -10,6 +10,7 @@ import (
 
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
 	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/shardmap"
 )
 
 // leadership is what a replica sends as the leader of one term. Raft's replicators
@@ -34,6 +35,9 @@ type leadership struct {
 // two failures, however long it lasts and whether the follower's node refuses
 // connections, refuses messages or hangs.
 type follower struct {
+	node    shardmap.NodeID
+	replica shardmap.ReplicaID
+
 	mu        sync.Mutex
 	progress  Progress
 	cancelled error         // set when nothing may be sent to it any more in this term
@@ -43,6 +47,8 @@ type follower struct {
 	beaten    time.Time     // when the latest heartbeat was sent
 	storing   time.Time     // when it last answered one in place of its raft, see acceptHeartbeat
 	matches   bool          // its log is known to match, so requests need no probe
+
+	announcement announcement
 }
 
 // Progress is what a leader's transport knows of one follower in its term.
@@ -183,7 +189,12 @@ func (g *Group) follower(id raft.ServerID, term uint64) (*follower, error) {
 	}
 	f := g.leadership.followers[id]
 	if f == nil {
-		f = &follower{stop: make(chan struct{}), progress: Progress{Term: term, Moved: time.Now()}}
+		node, replica, err := ParseServerID(string(id))
+		if err != nil {
+			return nil, err
+		}
+		f = &follower{node: node, replica: replica, stop: make(chan struct{}), progress: Progress{Term: term, Moved: time.Now()}}
+		f.announcement.askedAt = time.Now()
 		g.leadership.followers[id] = f
 	}
 	return f, nil

@@ -197,6 +197,7 @@ func (g *Group) appendPart(f *follower, target raft.ServerAddress,
 	if !resp.Success {
 		return nil
 	}
+	g.scheduleAnnouncement(f) // the others may have committed the entries already
 	return g.awaitSync(f, last)
 }
 

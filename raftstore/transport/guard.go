@@ -77,6 +77,7 @@ func (g *Group) withProbe(f *follower, args *raft.AppendEntriesRequest) *peerv1.
 	f.mu.Lock()
 	matches, applied := f.matches, f.progress.Applied
 	m.Needed = f.progress.Needed
+	f.announcement.sent = max(f.announcement.sent, m.LeaderCommit)
 	// Only committed entries count: a newer leader may legitimately remove the others.
 	m.Acknowledged = min(f.progress.Acked, args.LeaderCommitIndex)
 	f.mu.Unlock()

@@ -57,7 +57,11 @@ func (in *inbound) answerPoll(m *peerv1.Message) {
 	case len(poll.Replicas) != len(poll.Groups) || len(poll.Terms) != len(poll.Groups):
 		in.refuse(rpcRefOf(m), peerv1.Refusal_REFUSAL_FAILED, "the lists of the poll differ in length")
 	default:
-		in.answer(rpcRefOf(m), &peerv1.Message{PollResult: (*answer)(poll)})
+		result := (*answer)(poll)
+		in.answer(rpcRefOf(m), &peerv1.Message{PollResult: result})
+		for _, i := range result.GetLed() {
+			in.net.noteReader(in.node, poll.Groups[i], 0) // if it has the entry, it uses AnnounceCommit
+		}
 	}
 }
 
@@ -67,10 +71,33 @@ type received struct {
 	term      uint64
 	last      uint64 // index of its last entry
 	committed uint64 // as far as Raft was told
+	polled    bool   // see PollCommit
 }
 
 func receivedWith(args *raft.AppendEntriesRequest) received {
-	return received{args.RPCHeader, args.Term, args.PrevLogEntry + uint64(len(args.Entries)), args.LeaderCommitIndex}
+	return received{args.RPCHeader, args.Term, args.PrevLogEntry + uint64(len(args.Entries)), args.LeaderCommitIndex, false}
+}
+
+// PollCommit asks the leader what it has committed, for a reader that needs no read index but is ahead of
+// this replica. It does not block, and asks at most once between two appends.
+func (g *Group) PollCommit() {
+	g.mu.Lock()
+	r := g.mu.received
+	g.mu.received.polled = true
+	g.mu.Unlock()
+	if r.polled {
+		return
+	}
+	node, replica, err := ParseServerID(string(r.leader.ID))
+	if err != nil { // no entries have arrived yet
+		return
+	}
+	poll := &peerv1.Poll{Groups: []uint64{g.id}, Replicas: []uint64{uint64(replica)}, Terms: []uint64{r.term}}
+	g.net.Poll(node, poll, g.net.heartbeatTimeout(), func(result *peerv1.PollResult, _ error) {
+		for _, index := range result.GetIndexes() {
+			g.AnnounceCommit(r.term, index)
+		}
+	})
 }
 
 // AnnounceCommit tells Raft that the leader of a term has committed its own entry at an index. The

@@ -123,7 +123,11 @@ func (in *inbound) answerReadIndex(m *peerv1.Message) {
 		in.refuse(ref, peerv1.Refusal_REFUSAL_BUSY, "")
 		return
 	}
-	(*f)(m.GetReadIndex().GetGroups(), func(indexes []uint64) {
+	groups := m.GetReadIndex().GetGroups()
+	(*f)(groups, func(indexes []uint64) {
+		for i := range min(len(groups), len(indexes)) {
+			in.net.noteReader(in.node, groups[i], indexes[i])
+		}
 		in.answer(ref, &peerv1.Message{ReadIndexResult: &peerv1.ReadIndexResult{Indexes: indexes}})
 	})
 }

@@ -3,6 +3,18 @@ package mutants
 // consensus: what hashicorp/raft gets wrong by itself, or wants from its owner.
 var consensus = []Mutant{
 	{
+		Name:  "announce-foreign-commit",
+		Bug:   "A deposed leader announces its successor's commit for its own, replaced entry (S6).",
+		Edits: []Edit{{File: "raftstore/transport/announce.go", Old: "if f.progress.Term == term {", New: "if true {"}},
+		Suite: []string{"transport"},
+	},
+	{
+		Name:  "announce-without-log-check",
+		Bug:   "An announcement makes a follower commit its divergent tail (S6).",
+		Edits: []Edit{{File: "raftstore/transport/announce.go", Old: "PrevIndex: index, PrevTerm: term, ", New: ""}},
+		Suite: []string{"transport"},
+	},
+	{
 		Name: "heartbeat-fast-path",
 		Bug:  "Heartbeats change the term beside raft's main loop, and a deposed leader stamps its next entry with the new leader's term (hashicorp/raft#695).",
 		Edits: []Edit{
