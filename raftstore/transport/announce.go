@@ -16,7 +16,7 @@ const (
 	// announceFor is how long a follower is assumed to have readers after it has asked for a read index.
 	// A watched replica asks at least every two seconds. A new leader assumes that all have just asked.
 	announceFor = 3 * time.Second
-	// announceDelay is how long an announcement waits for a next entry, which would make it needless.
+	// announceDelay is how long an announcement waits for a next entry, which would replace it.
 	announceDelay = 2 * time.Millisecond
 )
 
