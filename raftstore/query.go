@@ -26,15 +26,20 @@ func (g *Group) runAsExpensive(c *readCall) {
 	}
 }
 
+// withheldFrom returns the part of a budget that each command of the read may not use.
+func (c *readCall) withheldFrom(budget collection.Cost) collection.Cost {
+	if !c.expensive {
+		return collection.Cost{Steps: budget.Steps - cheapSteps, Returned: budget.Returned - cheapBytes}
+	}
+	return collection.Cost{Returned: max(0, budget.Returned-max(c.MaxReplyBytes, collection.MaxBytes))}
+}
+
 // query replaces the values of a read with the replies to its commands on collections. Once they have used a
 // whole budget together, the rest are omitted, so that one read cannot keep a worker for long. It gives up if
 // the read turns out to be too expensive for its worker.
 func (l *lookup) query(r *readCall, values []replica.Value) (tooExpensive bool, err error) {
-	var withheld collection.Cost // from the budget of each command
-	if !r.expensive {
-		withheld = collection.Cost{Steps: collection.MaxSteps - cheapSteps, Returned: collection.MaxBytes - cheapBytes}
-	}
 	rules := collection.RulesAt(l.group.store.Level())
+	withheld := r.withheldFrom(rules.Budget())
 	var total collection.Cost
 	bytes := 0
 	for i, command := range r.Commands {

@@ -34,6 +34,7 @@ type finalState struct {
 type changeIndex struct {
 	Selection
 	keys         map[string]finalState
+	names        finalNames // under which it has the keys
 	bytes, limit int
 }
 

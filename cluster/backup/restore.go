@@ -127,8 +127,8 @@ func (r *restoring) run(ctx context.Context, p *Past, left Selection, indexBytes
 		return err
 	}
 	for left.Slots = orAllSlots(left.Slots); left.Slots.Len() > 0; {
-		index := newChangeIndex(left, indexBytes)
-		if err := r.eachChange(ctx, p, index.add, func(uint64, []byte) {}); err != nil {
+		index, err := r.indexChanges(ctx, p, left, indexBytes)
+		if err != nil {
 			return err
 		}
 		writes, writing := errgroup.WithContext(ctx)
@@ -140,6 +140,27 @@ func (r *restoring) run(ctx context.Context, p *Past, left Selection, indexBytes
 		left.Slots.From = index.Slots.To
 	}
 	return nil
+}
+
+// indexChanges indexes the first slots of a selection. It reads the changes twice if they have renames.
+func (r *restoring) indexChanges(ctx context.Context, p *Past, only Selection, indexBytes int) (*changeIndex, error) {
+	index, renames := newChangeIndex(only, indexBytes), newRenameTracker(only.Slots, indexBytes/2)
+	both := func(n int64, version uint64, c *kvv1.Change) {
+		index.add(n, c)
+		renames.add(version, c)
+	}
+	ignore := func(uint64, []byte) {}
+	if err := r.eachChange(ctx, p, both, ignore); err != nil {
+		return nil, err
+	}
+	names, covered := renames.finish()
+	if len(names) == 0 && covered == only.Slots {
+		return index, nil
+	}
+	only.Slots = covered
+	index = newChangeIndex(only, indexBytes)
+	index.names = names
+	return index, r.eachChange(ctx, p, names.relabel(index.add), ignore)
 }
 
 // write starts one write for each key of the index's selection.
@@ -160,7 +181,9 @@ func (r *restoring) write(ctx context.Context, writes *errgroup.Group, p *Past, 
 	}
 	for _, pack := range p.packsIn(index.Slots) {
 		err := r.eachRecord(ctx, pack, p.ToKey, func(c *adminv1.CutRecord) error {
-			offer(inBackup, c.GetKey(), c.GetValue(), c.GetExpires(), c.GetPage())
+			if key, survives := index.names.of(c.GetKey(), 0); survives {
+				offer(inBackup, key, c.GetValue(), c.GetExpires(), c.GetPage())
+			}
 			return ctx.Err()
 		})
 		if err != nil {
@@ -178,7 +201,7 @@ func (r *restoring) write(ctx context.Context, writes *errgroup.Group, p *Past, 
 			r.done.Txns.omit(version) // no other goroutine uses this field
 		}
 	}
-	if err := r.eachChange(ctx, p, restore, omit); err != nil {
+	if err := r.eachChange(ctx, p, index.names.relabel(restore), omit); err != nil {
 		return err
 	}
 	collections.finish(ctx)
@@ -203,9 +226,11 @@ func (r *restoring) eachRecord(ctx context.Context, pack Pack, toKey string, fn 
 	return err
 }
 
+type changeFunc func(n int64, version uint64, c *kvv1.Change)
+
 // eachChange visits the changes between the backup and p.At in order. It passes those within the
 // limits to restore, numbered from 1, and the others to omit.
-func (r *restoring) eachChange(ctx context.Context, p *Past, restore func(n int64, c *kvv1.Change), omit func(version uint64, key []byte)) error {
+func (r *restoring) eachChange(ctx context.Context, p *Past, restore changeFunc, omit func(version uint64, key []byte)) error {
 	upTo, n := uint64(p.At.UnixMicro()), int64(0)
 	return r.eachSet(ctx, p, func(*Segment) bool { return true }, func(set *kvv1.ChangeSet, seen position) {
 		for _, c := range set.GetChanges() {
@@ -215,7 +240,7 @@ func (r *restoring) eachChange(ctx context.Context, p *Past, restore func(n int6
 				omit(v, c.GetKey())
 			default:
 				n++
-				restore(n, c)
+				restore(n, v, c)
 			}
 		}
 	})

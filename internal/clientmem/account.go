@@ -16,7 +16,7 @@ type Account struct {
 	mu      sync.Mutex
 	held    int
 	charged atomic.Int64 // written under mu
-	request bool         // see NewRequestAccount
+	most    int64        // 0 unless it is for requests; see NewRequestAccount
 }
 
 // NewAccount returns an empty account.
@@ -61,8 +61,8 @@ func (a *Account) growLocked(held int) error {
 
 func (a *Account) hold(was, now int) error {
 	p := a.pool.Load()
-	if a.request {
-		return p.holdRequest(was, now)
+	if a.most > 0 {
+		return p.holdRequest(was, now, a.most)
 	}
 	if !p.Hold(now-was, max(was, 1)) { // an empty account is limited to its share too
 		return p.Refusal()

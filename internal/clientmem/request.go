@@ -8,13 +8,24 @@ import "github.com/ringfort/ringfort/internal/kverr"
 // become smaller by waiting, so it is refused as TooLarge if an idle node would refuse it too.
 func (p *Pool) NewRequestAccount() *Account {
 	a := p.NewAccount()
-	a.request = true
+	a.most = p.limit / (freeShare + 1)
+	return a
+}
+
+// workShare is the part of the pool that a work account can take.
+const workShare = 4
+
+// NewWorkAccount is NewRequestAccount for all that a request reads and produces. It can grow larger, but only
+// while half of the pool remains free.
+func (p *Pool) NewWorkAccount() *Account {
+	a := p.NewAccount()
+	a.most = p.limit / workShare
 	return a
 }
 
 // holdRequest raises the charge of a request.
-func (p *Pool) holdRequest(was, now int) error {
-	if most := p.limit / (freeShare + 1); int64(now) > most {
+func (p *Pool) holdRequest(was, now int, most int64) error {
+	if int64(now) > most {
 		return tooLarge(most, nodeLimit)
 	}
 	if p.share != nil {

@@ -1,7 +1,7 @@
 package collection
 
-// The budget of one command, or of all commands of a transaction in one shard. It counts work instead of
-// time, so that all replicas refuse the same commands (CO1).
+// The basic budget. It is that of Rules4, and the unit in which the work of an entry or a batch of reads is
+// bounded. It counts work instead of time, so that all replicas refuse the same commands (CO1).
 const (
 	// MaxSteps bounds the work. Passing a record in a walk is one step.
 	MaxSteps = 1 << 20
@@ -28,14 +28,25 @@ func (c *Cost) Since(earlier Cost) Cost {
 	return Cost{c.Steps - earlier.Steps, c.Returned - earlier.Returned, c.Changed - earlier.Changed}
 }
 
-// OverBudget reports whether the cost exceeds a limit.
-func (c *Cost) OverBudget() bool {
-	return c.Steps > MaxSteps || c.Returned > MaxBytes || c.Changed > MaxBytes
+// Budget returns what one command may cost, or all commands of a transaction in one shard.
+func (r Rules) Budget() Cost {
+	if r < Rules5 {
+		return Cost{Steps: MaxSteps, Returned: MaxBytes, Changed: MaxBytes}
+	}
+	return Cost{Steps: 4 * MaxSteps, Returned: 6 * MaxBytes, Changed: 4 * MaxBytes}
+}
+
+// OverBudget reports whether the cost exceeds the basic budget.
+func (c *Cost) OverBudget() bool { return c.exceeds(Rules4.Budget()) }
+
+func (c *Cost) exceeds(budget Cost) bool {
+	return c.Steps > budget.Steps || c.Returned > budget.Returned || c.Changed > budget.Changed
 }
 
 // spend reports whether the command may continue.
 func (r *run) spend(cost Cost) bool {
-	if r.cost.Add(cost); r.cost.OverBudget() {
+	r.cost.Add(cost)
+	if r.cost.exceeds(r.rules.Budget()) {
 		r.fail(ErrOverBudget)
 	}
 	return r.err == nil

@@ -3,7 +3,6 @@ package collection
 import (
 	"cmp"
 	"errors"
-	"fmt"
 	"iter"
 	"slices"
 )
@@ -11,7 +10,7 @@ import (
 // The errors of this package. The texts of the first two are meant for users.
 var (
 	ErrWrongType  = errors.New("the key holds another type of value")
-	ErrOverBudget = fmt.Errorf("the command would visit or change too many elements, or return or change more than %d MiB", MaxBytes>>20)
+	ErrOverBudget = errors.New("the command would visit, return or change too many elements")
 	// ErrUnexpected means that a command did not have the reply that it names in Expect.
 	ErrUnexpected = errors.New("the collection has changed")
 	// ErrInconsistent means that the store is damaged, or that it is from another moment than the head.

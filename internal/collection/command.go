@@ -39,7 +39,7 @@ var Specs = slices.Concat(hashCommands, listCommands, setCommands, sortedSetComm
 
 var specsByName = func() map[string]*Spec {
 	byName := make(map[string]*Spec)
-	for _, s := range slices.Concat(Specs, []*Spec{patchSpec, pageSpec, recordsSpec, typeSpec}) {
+	for _, s := range slices.Concat(Specs, renameCommands, []*Spec{patchSpec, pageSpec, recordsSpec, typeSpec}) {
 		byName[s.Name] = s
 	}
 	return byName
@@ -123,7 +123,7 @@ func Check(b []byte) (largest int, err error) {
 	for range args {
 		if arg := d.field(); c.Spec != patchSpec {
 			largest = max(largest, len(arg))
-		} else if p, err := DecodePatch(arg); err == nil {
+		} else if p, err := decodePatch(arg, MaxBytes); err == nil { // as older replicas do
 			largest = p.Largest()
 		} else {
 			return 0, err

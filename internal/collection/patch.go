@@ -81,7 +81,10 @@ func TypeOfPatch(b []byte) Type {
 func PatchReplaces(b []byte) bool { return len(b) > 0 && b[0]&patchReplaces != 0 }
 
 // DecodePatch is the inverse of Encode, and checks every element. The patch aliases b.
-func DecodePatch(b []byte) (Patch, error) {
+func DecodePatch(b []byte) (Patch, error) { return decodePatch(b, Rules5.Budget().Changed) }
+
+// decodePatch accepts as many elements as can be changed with a budget of so many bytes.
+func decodePatch(b []byte, budget int) (Patch, error) {
 	d := decoder{rest: b}
 	p := Patch{Type: TypeOfPatch(b), Replace: PatchReplaces(b), Incomplete: d.byte()&flagIncomplete != 0}
 	if p.Type == Stream {
@@ -93,7 +96,7 @@ func DecodePatch(b []byte) (Patch, error) {
 		if e.Range && b[0]&patchHasRanges == 0 {
 			d.fail()
 		}
-		if p.Elements = append(p.Elements, e); !p.Type.valid(e) || len(p.Elements) > MaxBytes/elementOverhead {
+		if p.Elements = append(p.Elements, e); !p.Type.valid(e) || len(p.Elements) > budget/elementOverhead {
 			d.fail()
 		}
 	}

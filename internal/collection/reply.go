@@ -88,7 +88,18 @@ func countIf(names [][]byte, f func(name []byte) bool) Reply {
 func (v Reply) Digest() []byte { return digest(v.Encode()) }
 
 // Encode returns the kind, followed by the number, the text with its length, or the items with their count.
-func (v Reply) Encode() []byte { return v.appendTo(make([]byte, 0, 16+len(v.Text))) }
+func (v Reply) Encode() []byte {
+	return v.appendTo(make([]byte, 0, binary.MaxVarintLen64+v.sizeHint()))
+}
+
+// sizeHint estimates the encoding, so that a large reply is not copied as it grows.
+func (v *Reply) sizeHint() int {
+	size := 4 + len(v.Text)
+	for i := range v.Items {
+		size += v.Items[i].sizeHint()
+	}
+	return size
+}
 
 func (v Reply) appendTo(dst []byte) []byte {
 	switch dst = append(dst, byte(v.Kind)); {

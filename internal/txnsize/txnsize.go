@@ -7,8 +7,7 @@ const (
 	PartBytes = 320
 	// MaxBytes bounds the size of a transaction. It admits SmallParts parts in the largest frame.
 	MaxBytes = 10 << 20
-	// MaxParts follows from MaxBytes, since no key is empty. Replicas enforce it when they decode an
-	// entry, so raising it requires a new cluster version.
+	// MaxParts follows from MaxBytes, since no key is empty.
 	MaxParts = MaxBytes / (PartBytes + 1)
 	// SmallParts is the limit below cluster version 4, so every cluster accepts that many.
 	SmallParts = 1024

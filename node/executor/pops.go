@@ -76,7 +76,7 @@ func removesElements(leaves []*kvv1.Leaf) bool {
 			}
 		case kvv1.OperationKind_OPERATION_KIND_COLLECTION:
 			switch spec := collection.SpecOf(l.Value); {
-			case spec == nil:
+			case spec == nil, spec == collection.RenameFrom:
 			case spec.Flags&collection.Removes != 0:
 				return true
 			case spec.Type != collection.None && !spec.Writes():

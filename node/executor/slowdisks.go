@@ -5,6 +5,8 @@ import (
 	"time"
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
+	"github.com/ringfort/ringfort/internal/txnsize"
+	"github.com/ringfort/ringfort/raftstore/kvop"
 )
 
 const (
@@ -15,9 +17,21 @@ const (
 	slowSync, slowestSync = 200 * time.Millisecond, 5 * time.Second
 )
 
-// allowanceFor returns how much longer operations take if all disks are as slow as this node's. Without
-// that time, every write would be applied just after its client was told that the outcome is unknown.
+// allowanceFor returns how much longer than usual operations may take.
 func (e *Executor) allowanceFor(ops []*kvv1.Operation) time.Duration {
+	var forSize time.Duration
+	for _, op := range ops {
+		if bytes := kvop.CommandBytes(op); bytes > 0 {
+			parts, _ := kvop.MeasureTxn(op.Txn)
+			forSize = max(forSize, txnsize.ExtraTime(parts, bytes))
+		}
+	}
+	return forSize + e.diskAllowance(ops)
+}
+
+// diskAllowance returns how much longer operations take if all disks are as slow as this node's. Without
+// that time, every write would be applied just after its client was told that the outcome is unknown.
+func (e *Executor) diskAllowance(ops []*kvv1.Operation) time.Duration {
 	if e.opts.SyncTime == nil {
 		return 0
 	}

@@ -131,7 +131,7 @@ func (s *Server) read(t *shardBatch, class *readClass, in requestBatch) {
 		}
 		if len(op.Value) > 0 {
 			if b.read.Commands == nil {
-				b.read.Commands = make([][]byte, n)
+				b.read.Commands, b.read.MaxReplyBytes = make([][]byte, n), int(s.memory.Limit()/replyShare)
 			}
 			b.read.Commands[i] = op.Value
 		}

@@ -17,6 +17,9 @@ import (
 
 const kindCollection = kvv1.OperationKind_OPERATION_KIND_COLLECTION
 
+// replyShare bounds a reply by the size of the client memory, because it is built before it is charged.
+const replyShare = 8
+
 // checkCollections refuses the commands in an operation that the cluster cannot run.
 func (s *Server) checkCollections(op *kvv1.Operation, limits kvop.Limits) error {
 	level := s.opts.Shards.Map().Level()
@@ -33,12 +36,19 @@ func (s *Server) checkCollections(op *kvv1.Operation, limits kvop.Limits) error 
 		}
 	case !feature.LargeCollections.EnabledAt(level) && kvop.RulesNeeded(op) > collection.Rules4:
 		return feature.LargeCollections.Refusal(kverr.Invalid)
+	case !feature.LargeCollections.EnabledAt(level) && kvop.IsBulk(op): // older replicas would stop at its entry
+		return feature.LargeCollections.Refusal(kverr.TooLarge)
 	case isRead(op) && (verbOfCommand(op.Value) != VerbGet || op.KeysOnly || op.WantLease):
 		return kverr.New(kverr.Invalid, "a get can only run a command that reads, and not with keys_only or want_lease")
 	case kvop.IsCommand(op):
 		return limits.CheckCommand(op.Key, op.Value)
 	}
 	return nil
+}
+
+// mayExceedFrame reports whether an operation of the Redis port is bounded by txnsize.CheckBulk instead.
+func (s *Server) mayExceedFrame(op *kvv1.Operation) bool {
+	return kvop.HasCommand(op) && feature.LargeCollections.EnabledAt(s.opts.Shards.Map().Level())
 }
 
 func verbOfCommand(command []byte) Verb {

@@ -129,7 +129,8 @@ func wireChange(c *state.Change, d detail) *kvv1.Change {
 	m := &kvv1.Change{Kind: kvv1.ChangeKind(c.Kind), Key: c.Key, ExpiresUs: c.Expires, Ephemeral: c.Ephemeral}
 	needed := withValues
 	if c.Kind == state.ChangeCollection {
-		needed, m.CollectionType = withPatches, kvv1.CollectionType(collection.TypeOfPatch(c.Value))
+		_, patch := collection.CutRename(c.Value)
+		needed, m.CollectionType = withPatches, kvv1.CollectionType(collection.TypeOfPatch(patch))
 	}
 	if d >= needed {
 		m.Value = c.Value

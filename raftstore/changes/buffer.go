@@ -67,6 +67,9 @@ type Entry struct {
 
 const entryOverhead = 64
 
+// An entry above bulkEntryBytes counts as a large transaction, since it would displace the whole history.
+const bulkEntryBytes = 4 << 20
+
 // NewEntry keeps a log entry's changes. data is the log entry's.
 func NewEntry(changes []state.Change, data []byte) Entry {
 	held := 0
@@ -95,7 +98,7 @@ func (b *Buffer) Append(entries []Entry, last uint64) {
 		return
 	}
 	for _, e := range entries {
-		if len(e.Changes) > txnsize.SmallParts {
+		if len(e.Changes) > txnsize.SmallParts || e.bytes > bulkEntryBytes {
 			b.mu.bulk, b.mu.bulkBytes = b.mu.first+uint64(len(b.mu.entries)), e.bytes
 		}
 		b.mu.entries = append(b.mu.entries, e)

@@ -9,6 +9,7 @@ import (
 	"github.com/ringfort/ringfort/internal/collection"
 	"github.com/ringfort/ringfort/internal/database"
 	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/internal/txnsize"
 	"github.com/ringfort/ringfort/raftstore/state"
 )
 
@@ -47,8 +48,8 @@ func (l Limits) CheckCommand(key, command []byte) error {
 	switch adds := collection.FlagsOf(command)&collection.Adds != 0; {
 	case err != nil:
 		return kverr.New(kverr.Invalid, "the value is not a command on a collection that this node supports")
-	case len(command) > state.MaxValueBytes:
-		return kverr.New(kverr.TooLarge, "the command has %d bytes; at most %d are allowed", len(command), state.MaxValueBytes)
+	case len(command) > txnsize.MaxBulkBytes:
+		return kverr.New(kverr.TooLarge, "the command has %d bytes; at most %d are allowed", len(command), txnsize.MaxBulkBytes)
 	case adds && largest > l.MaxValueBytes:
 		return kverr.New(kverr.TooLarge, "an element has %d bytes; at most %d are allowed (--max-value-bytes)", largest, l.MaxValueBytes)
 	case adds && len(database.Key(key)) > l.MaxKeyBytes:

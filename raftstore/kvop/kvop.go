@@ -10,7 +10,6 @@ import (
 	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/internal/database"
 	"github.com/ringfort/ringfort/internal/kverr"
-	"github.com/ringfort/ringfort/internal/txnsize"
 	"github.com/ringfort/ringfort/raftstore/state"
 	"github.com/ringfort/ringfort/shardmap"
 )
@@ -260,7 +259,7 @@ func MeasureTxn(t *kvv1.Txn) (parts, data int) {
 
 // checkTxn refuses what Write cannot convert, and what is over the limits.
 func (l Limits) checkTxn(t *kvv1.Txn) error {
-	if err := txnsize.Check(MeasureTxn(t)); err != nil {
+	if err := CheckTxnSize(t); err != nil {
 		return err
 	}
 	bounded := func(key, value []byte, maxKey int) error {

@@ -40,7 +40,7 @@ type Write struct {
 const Blocked state.Verdict = 255
 
 const (
-	// MaxWriteBytes bounds the encoded operations of one Write.
+	// MaxWriteBytes bounds the encoded operations of one Write. A single one may have txnsize.MaxBulkBytes.
 	MaxWriteBytes = 12 << 20
 	// MaxGrowingOps bounds the operations of one Write, and of one entry, that may be
 	// far larger applied than proposed (see state.Op.Grows). What an entry writes is one
@@ -120,6 +120,8 @@ type Read struct {
 	// MaxBytes bounds the Data of all values together, but for the first one; 0 for no
 	// bound. What does not fit is Omitted.
 	MaxBytes int
+	// MaxReplyBytes lowers what each command may return, but not below collection.MaxBytes.
+	MaxReplyBytes int
 	// WantTime asks for ShardTime.
 	WantTime bool
 	// AllowLease lets the leader serve a Linearizable read under its lease. That proves that the values

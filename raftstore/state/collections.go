@@ -141,6 +141,9 @@ func (d *decision) command(op *Op, t *keyState, version uint64) (Leaf, Verdict) 
 	if d.m.fail(err) != nil || verdict != Applied {
 		return Leaf{}, verdict
 	}
+	if d.rules >= Rules5 && len(encoded) > MaxTxnRead { // unlike that of a read, it is stored for retries
+		return Leaf{}, OverBudget
+	}
 	switch {
 	case !changed:
 	case t.elements.Head().Type == collection.None:
@@ -193,10 +196,13 @@ func (d *decision) writeElements(t *keyState, id collection.ID) error {
 	if !t.value.Collection || t.elements == nil || head.Inline() {
 		return nil
 	}
-	if head.ID == (collection.ID{}) {
+	isNew := head.ID == collection.ID{}
+	if isNew {
 		head.ID = id
 		t.value.Data = head.Encode()
-		if err := d.b.Set(collectionKey(slot, kindOwner, id), t.key); err != nil {
+	}
+	if isNew || t.adopted {
+		if err := d.b.Set(collectionKey(slot, kindOwner, head.ID), t.key); err != nil {
 			return err
 		}
 	}

@@ -24,6 +24,9 @@ type decision struct {
 	earlier []Change       // those of the versions before the last; see endVersion
 	cost    collection.Cost
 	takes   bool // a command has taken elements; see Growth.Takes
+
+	heads    int       // bytes of the heads that do not count as read
+	renaming *keyState // the source, between the two leaves of a rename
 }
 
 // anySlot is the slot of a decision whose keys may be in several.
@@ -54,6 +57,8 @@ type keyState struct {
 
 	head     *collection.Head       // of the collection that the store has under the key, if any
 	elements *collection.Collection // nil until a command needs them
+	origin   []byte                 // the key from which the current version has renamed the collection, if any
+	adopted  bool                   // any version has, so the owner record must change
 }
 
 func (t *keyState) isString() bool { return t.exists && !t.value.Collection }
@@ -142,7 +147,8 @@ func (d *decision) note(op *Op) {
 		d.keys, d.index = make([]keyState, 0, n), make(map[string]int, n)
 	}
 	for i := range op.Txn.Compares {
-		d.touch(op.Txn.Compares[i].Key, true)
+		c := &op.Txn.Compares[i]
+		d.touch(c.Key, c.Kind.ofValue() || op.Measured || d.rules < Rules5)
 	}
 	for _, leaves := range [][]Op{op.Txn.Then, op.Txn.Else} {
 		for i := range leaves {
@@ -154,7 +160,7 @@ func (d *decision) note(op *Op) {
 // needsValue reports whether what a leaf does or answers depends on the value that it
 // finds.
 func (o *Op) needsValue() bool {
-	return o.Kind != OpPut && o.Kind != OpDelete && o.Kind != OpCollection || o.Previous
+	return o.Kind != OpPut && o.Kind != OpDelete && o.Kind != OpCollection || o.Previous || o.spec() == collection.RenameFrom
 }
 
 func (d *decision) touch(key []byte, value bool) {
@@ -196,7 +202,12 @@ func (d *decision) look(t *keyState) error {
 	} else if !t.needed {
 		v.Data = nil
 	}
-	if d.read += len(v.Data); d.read > MaxTxnRead {
+	if v.Collection && d.rules >= Rules5 {
+		d.heads += len(v.Data)
+	} else {
+		d.read += len(v.Data)
+	}
+	if d.tooLarge() {
 		return nil // it will be refused; see tooLarge
 	}
 	v.Data = bytes.Clone(v.Data)
@@ -207,7 +218,10 @@ func (d *decision) look(t *keyState) error {
 
 // tooLarge reports whether more was found than may be held at once. A single value
 // never is: it is within MaxValueBytes.
-func (d *decision) tooLarge() bool { return d.read > MaxTxnRead }
+func (d *decision) tooLarge() bool { return d.read > MaxTxnRead || d.heads > maxTxnHeads }
+
+// maxTxnHeads is MaxTxnRead for the heads in one shard, which hold the elements of small collections.
+const maxTxnHeads = 32 << 20
 
 // at returns a key that was looked up, or nil.
 func (d *decision) at(key []byte) *keyState {
@@ -416,6 +430,9 @@ func (d *decision) leaf(op *Op, version uint64) (Leaf, Verdict) {
 	t := d.at(op.Key)
 	switch {
 	case op.Kind == OpCollection:
+		if leaf, isRename := d.rename(op, t, version); isRename {
+			return leaf, Applied
+		}
 		return d.command(op, t, version)
 	case t.value.Collection && op.needsString():
 		return Leaf{Number: int64(t.collectionType())}, WrongType
@@ -520,7 +537,7 @@ func (d *decision) write(version uint64) error {
 			continue
 		}
 		if t.head != nil || t.elements != nil {
-			if err := d.writeElements(t, collection.NewID(version, uint16(i))); err != nil {
+			if err := d.writeElements(t, createdID(version, i)); err != nil {
 				return err
 			}
 		}
@@ -549,9 +566,9 @@ func (t *keyState) change(version uint64) Change {
 	case ChangePut:
 		c.Value = t.value.Data
 	case ChangeCollection:
-		patch := t.elements.TakePatch()
-		c.Value = patch.Encode()
+		c.Value = t.takePatch()
 	}
+	t.origin = nil
 	return c
 }
 

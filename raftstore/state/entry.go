@@ -341,7 +341,7 @@ func (o *Op) decodeBody(c *cursor, head byte) error {
 	}
 	o.Key = c.bytes(c.limited(MaxStoredKeyBytes))
 	if o.Kind.hasValue() {
-		o.Value = c.bytes(c.limited(MaxValueBytes))
+		o.Value = c.bytes(c.limited(uint64(o.Kind.maxValueBytes())))
 	}
 	if o.Condition == IfVersion {
 		o.IfVersion = c.uvarint()

@@ -119,7 +119,11 @@ func (m *Machine) discardElements(b Batch, slot shardmap.Slot, key []byte, head 
 
 // reclaim applies an OpReclaim. It checks again what its proposer saw (RS5).
 func (m *Machine) reclaim(b Batch, slot shardmap.Slot, op *Op) error {
-	g := Garbage{Key: op.Key, ID: collection.ID(op.Value), Due: op.Deadline}
+	key, err := currentKey(b, slot, collection.ID(op.Value), op.Key)
+	if err != nil {
+		return err
+	}
+	g := Garbage{Key: key, ID: collection.ID(op.Value), Due: op.Deadline}
 	used, err := g.InUse(b, slot)
 	if err != nil || g.Due > m.position.ShardTime {
 		return err

@@ -53,6 +53,13 @@ const (
 // hasValue reports whether operations of the kind have a value.
 func (k OpKind) hasValue() bool { return k == OpPut || k == OpCollection || k == OpReclaim }
 
+func (k OpKind) maxValueBytes() int {
+	if k == OpCollection {
+		return txnsize.MaxBulkBytes
+	}
+	return MaxValueBytes
+}
+
 // Condition must hold for a put or delete to take effect.
 type Condition uint8
 
@@ -257,8 +264,8 @@ func (o *Op) validateFields() error {
 		return kverr.New(kverr.Invalid, "unknown operation %d", o.Kind)
 	case !o.Kind.hasValue() && len(o.Value) != 0:
 		return kverr.New(kverr.Invalid, "operation %d does not take a value", o.Kind)
-	case len(o.Value) > MaxValueBytes:
-		return kverr.New(kverr.TooLarge, "value of %d bytes is over the limit of %d", len(o.Value), MaxValueBytes)
+	case len(o.Value) > o.Kind.maxValueBytes():
+		return kverr.New(kverr.TooLarge, "value of %d bytes is over the limit of %d", len(o.Value), o.Kind.maxValueBytes())
 	case (o.Condition > IfAbsentOrOwned || o.Condition != Always && !put && !del && o.Kind != OpEvict) && (o.Kind != OpGet || o.Condition != AnyType):
 		return kverr.New(kverr.Invalid, "operation %d does not support condition %d", o.Kind, o.Condition)
 	case o.Measured && !o.reads():
@@ -318,6 +325,9 @@ func (t *Txn) Validate() error {
 			if err := leaves[i].validateLeaf(); err != nil {
 				return err
 			}
+		}
+		if err := validateRenames(leaves); err != nil {
+			return err
 		}
 	}
 	return nil
@@ -386,7 +396,7 @@ const (
 // MaxTxnOps is how many compares and leaves a transaction may have, those of both
 // branches counted. It bounds the format. Nodes admit a transaction by its size, and only
 // txnsize.SmallParts parts below cluster version 4.
-const MaxTxnOps = txnsize.MaxParts
+const MaxTxnOps = txnsize.MaxBulkParts
 
 // MaxTxnRead bounds the values that a transaction may find under its keys, and those
 // that it may be answered with, in bytes: all are in memory at once. Values under keys

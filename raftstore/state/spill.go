@@ -14,10 +14,14 @@ import (
 // so it takes no memory, and stays with its slot in a split. It is deleted when its client closes the
 // request (RS7), and otherwise reclaimed when the request has expired.
 
-// spillID differs from the ID of every collection, since no transaction has that many keys.
+// spillID differs from the ID of every collection; see createdID.
 func spillID(version uint64) collection.ID { return collection.NewID(version, math.MaxUint16) }
 
-const _ = uint(math.MaxUint16 - 1 - MaxTxnOps)
+// createdID returns the ID of a collection that a write creates as its nth key. What does not fit beside spillID
+// goes into the bits above MaxVersion.
+func createdID(version uint64, n int) collection.ID {
+	return collection.NewID(uint64(n/math.MaxUint16)*(MaxVersion+1)+version, uint16(n%math.MaxUint16))
+}
 
 // replyPlace precedes the detail of an answer in the request table, and says where its reply is stored:
 // placeMark, which is no verdict, the slot as u16 BE, and Garbage.Due as u64 BE. It is empty if there is

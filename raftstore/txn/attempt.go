@@ -122,9 +122,14 @@ func (a *attempt) addVote(f *fragment, res state.Result) {
 
 // whileLocking bounds the wait for a vote.
 func (a *attempt) whileLocking(ctx context.Context) (context.Context, context.CancelFunc) {
-	t := a.plan.txn
-	extra := max(0, len(t.Compares)+len(t.Then)+len(t.Else)-txnsize.SmallParts)
-	return context.WithTimeout(ctx, min(prepareTimeout+time.Duration(extra)*prepareTimePerPart, time.Until(a.deadline)))
+	t, commandBytes := a.plan.txn, 0
+	for leaf := range (&state.Op{Txn: t}).Leaves() {
+		if leaf.Kind == state.OpCollection {
+			commandBytes += len(leaf.Value)
+		}
+	}
+	extra := txnsize.ExtraTime(len(t.Compares)+len(t.Then)+len(t.Else), commandBytes)
+	return context.WithTimeout(ctx, min(prepareTimeout+extra, time.Until(a.deadline)))
 }
 
 // prepare gets the vote of the next shard (TX3). After an error it is not tried again, so a commit

@@ -24,8 +24,6 @@ const MaxShards = 128
 const (
 	// prepareTimeout is how long a transaction holds its locks while a shard does not vote.
 	prepareTimeout = time.Second
-	// prepareTimePerPart extends it for a large transaction, whose keys may each take a read from disk.
-	prepareTimePerPart = 200 * time.Microsecond
 	// finishTimeout bounds each later step, whatever the request's deadline is. Then recovery takes over.
 	finishTimeout = 3 * time.Second
 	// retryPause is between two tries of a step that may be repeated.

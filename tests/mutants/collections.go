@@ -17,7 +17,7 @@ var collections = []Mutant{
 	{
 		Name:  "collections-have-no-budget",
 		Bug:   "A command can occupy the apply loop and its memory without a limit (CO2).",
-		Edits: []Edit{{File: "internal/collection/budget.go", Old: "r.cost.Add(cost); r.cost.OverBudget()", New: "r.cost.Add(cost); false"}},
+		Edits: []Edit{{File: "internal/collection/budget.go", Old: "r.cost.exceeds(r.rules.Budget())", New: "false"}},
 		Suite: []string{"stored-collections"},
 	},
 }
