@@ -9,7 +9,7 @@
 // # Invariants
 //
 //   - BL1 The elements of a key are offered to its tickets in the order in which their waits began, and to
-//     no more tickets than are needed to take them.
+//     no more tickets than are needed to take them. No ticket can take what is reserved for another.
 //   - BL2 Waiting writes nothing to a log.
 //   - BL3 No wake-up is lost. A server follows a shard's changes before it reads a key, and drops the
 //     tickets when it can no longer do so. A dropped ticket is queued again. A reservation ends with

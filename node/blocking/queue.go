@@ -133,18 +133,22 @@ func (q *queue) refresh() {
 			q.dropLocked()
 			break
 		}
-		q.offerLocked(c, c.Count-reserved)
+		q.offerLocked(c, reserved)
 		q.wakeReadersLocked(c, fresh)
 		q.explainLocked(c, fresh)
 	}
 	q.reading = false
 }
 
-// offerLocked wakes the oldest tickets until the free elements are reserved (BL1).
-func (q *queue) offerLocked(c *contents, free int64) {
-	for poppers := &q.poppers[c.Type]; len(*poppers) > 0 && free > 0; {
+// offerLocked wakes the oldest tickets until all elements are reserved (BL1).
+func (q *queue) offerLocked(c *contents, reserved int64) {
+	for poppers := &q.poppers[c.Type]; len(*poppers) > 0 && reserved < c.Count; {
 		oldest := (*poppers)[0]
-		free -= int64(oldest.Count)
+		couldTakeReserved := reserved > 0 && reserved+int64(oldest.Count) > c.Count
+		if couldTakeReserved {
+			return // It gets the rest when the earlier tickets have popped.
+		}
+		reserved += int64(oldest.Count)
 		oldest.wakeLocked(c.version)
 	}
 }

@@ -17,6 +17,8 @@ const (
 	// behindTimeout is how long it insists on a key whose elements are all reserved, perhaps for waits that have
 	// just ended. It is short, because two waits can each hold the key that the other prefers.
 	behindTimeout = 50 * time.Millisecond
+	// recheckTimeout is how long a woken wait insists on a new answer for the keys that it prefers.
+	recheckTimeout = 250 * time.Millisecond
 )
 
 // Request says what a client waits for.
@@ -60,13 +62,15 @@ type Wait struct {
 
 // ticket is the part of a wait for one key.
 type ticket struct {
-	wait     *Wait
-	key      []byte
-	status   status
-	noted    time.Time // when the status arrived
-	wasEmpty bool      // at some moment of the wait
-	offered  uint64    // the version with which it became ready
-	seen     uint64    // the version in which a reader has found nothing
+	wait      *Wait
+	key       []byte
+	status    status
+	noted     time.Time // when the status arrived
+	wasEmpty  bool      // at some moment of the wait
+	waited    bool      // the key has had nothing for it since the preferred keys were last checked
+	recheckBy time.Time // until when it is being checked again
+	offered   uint64    // the version with which it became ready
+	seen      uint64    // the version in which a reader has found nothing
 
 	link    *link // nil while it is dropped
 	id      uint64
@@ -111,7 +115,9 @@ func (w *Wait) Next(limit time.Duration) Step {
 		}
 		wakeAt(t.retryAt)
 	}
+	w.recheckPreferredLocked(now)
 	for _, t := range w.tickets {
+		rechecking := now.Before(t.recheckBy)
 		switch {
 		case t.status == ready:
 			w.trying = []*ticket{t}
@@ -119,7 +125,10 @@ func (w *Wait) Next(limit time.Duration) Step {
 				w.trying = slices.DeleteFunc(slices.Clone(w.tickets), func(t *ticket) bool { return t.status != ready })
 			}
 			return Step{Action: Try, Key: t.key}
-		case t.status == behind && !t.wasEmpty && now.Sub(t.noted) < behindTimeout:
+		case t.status == unanswered && rechecking:
+			wakeAt(t.recheckBy)
+			return sleep
+		case t.status == behind && (!t.wasEmpty || rechecking) && now.Sub(t.noted) < behindTimeout:
 			wakeAt(t.noted.Add(behindTimeout))
 			return sleep
 		case t.wasEmpty, t.status == behind: // as in Redis, a type that appears during the wait is ignored
@@ -130,6 +139,22 @@ func (w *Wait) Next(limit time.Duration) Step {
 		}
 	}
 	return sleep
+}
+
+// recheckPreferredLocked asks again for the empty keys before the first one that has become ready. They
+// may have received an element earlier, because the notices for different keys can overtake each other.
+func (w *Wait) recheckPreferredLocked(now time.Time) {
+	first := slices.IndexFunc(w.tickets, func(t *ticket) bool { return t.status == ready })
+	if first < 0 || !w.tickets[first].waited || w.request.Count == 0 {
+		return
+	}
+	w.tickets[first].waited = false
+	for _, t := range w.tickets[:first] {
+		if t.status == empty {
+			t.recheckBy = now.Add(recheckTimeout)
+			t.sendLocked()
+		}
+	}
 }
 
 // Requeue returns the tried keys to their places. The attempt has either found nothing or failed.
@@ -184,6 +209,7 @@ func (t *ticket) sendLocked() {
 func (t *ticket) noteLocked(s status, version uint64) {
 	defer t.wait.request.Wake()
 	t.status, t.noted, t.offered, t.wasEmpty = s, time.Now(), version, t.wasEmpty || s == empty
+	t.waited = t.waited || s == empty || s == behind
 	if s != dropped {
 		t.search = leadersearch.Search{}
 		return

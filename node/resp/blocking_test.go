@@ -96,6 +96,35 @@ func TestKeysArePreferredInTheGivenOrder(t *testing.T) {
 	})
 }
 
+func TestAWokenClientStillPrefersItsFirstKey(t *testing.T) {
+	withCluster(t, nodetest.Options{Shards: 1, Latency: time.Millisecond}, func(t *testing.T, c *cluster) {
+		s := c.connect(plainPort, 0)
+		for round := range 30 {
+			wait := c.park(round%3, "BLPOP {q}high {q}low 0", `["{q}high" "a"]`)
+			s.want("MULTI", "OK", "RPUSH {q}high a", "QUEUED", "RPUSH {q}low b", "QUEUED", "EXEC", "[1 1]")
+			wait()
+			s.want("LPOP {q}low", `"b"`)
+		}
+	})
+}
+
+func TestBL1_ALargeCountLeavesTheElementsOfEarlierWaiters(t *testing.T) {
+	withCluster(t, nodetest.Options{Shards: 1, Latency: time.Millisecond}, func(t *testing.T, c *cluster) {
+		const pop = "BLMPOP 1.5 2 {o}a {o}b LEFT COUNT "
+		leader := c.leaderOf("{o}a")
+		waits := []func(){
+			c.park((leader+1)%3, pop+"1", `["{o}a" ["1"]]`), // It has the longest way.
+			c.park(leader, pop+"10", `["{o}a" ["2" "3"]]`),
+			c.park(leader, pop+"10", `["{o}b" ["1" "2" "3"]]`),
+			c.park(leader, pop+"1", "(nil)"),
+		}
+		c.connect(plainPort, leader).want("MULTI", "OK", "RPUSH {o}a 1 2 3", "QUEUED", "RPUSH {o}b 1 2 3", "QUEUED", "EXEC", "[3 3]")
+		for _, wait := range waits {
+			wait()
+		}
+	})
+}
+
 func TestBL1_WaitersAreServedInOrder(t *testing.T) {
 	withCluster(t, nodetest.Options{Shards: 1, Latency: time.Millisecond}, func(t *testing.T, c *cluster) {
 		var waits []func()
