@@ -32,6 +32,39 @@ func TestPS3_SubscribersLearnOfAPartition(t *testing.T) {
 	})
 }
 
+func TestPS3_OnlySubscribersThatMissedAMessageAreDisconnected(t *testing.T) {
+	withCluster(t, nodetest.Options{}, func(t *testing.T, c *cluster) {
+		quiet, missed, p := c.subscriber(0, "quiet"), c.connect(plainPort, 0), c.connect(plainPort, 1)
+		missed.do("PSUBSCRIBE busy*")
+		publishToManyChannels := func() {
+			for i := range 2000 {
+				p.do(fmt.Sprintf("PUBLISH %01000d m", i))
+			}
+		}
+		p.want("PUBLISH quiet 1", "1")
+		publishToManyChannels()
+		time.Sleep(2 * time.Second)
+
+		c.Network.CutBoth(0, 1)
+		p.do("PUBLISH busy1 lost")
+		c.Network.HealBoth(0, 1)
+		if got := missed.rest(); got != "" {
+			t.Errorf("the subscriber that missed a message received %q", got)
+		}
+		p.want("PUBLISH quiet 2", "1")
+		quiet.wantPushed(message("quiet", "1"), message("quiet", "2"))
+
+		// The publisher's node no longer knows which channels were affected.
+		c.Network.CutBoth(0, 1)
+		p.do("PUBLISH quiet lost")
+		publishToManyChannels()
+		c.Network.HealBoth(0, 1)
+		if got := quiet.rest(); got != "" {
+			t.Errorf("the subscriber that missed a forgotten message received %q", got)
+		}
+	})
+}
+
 func TestPS3_AnIsolatedNodeDisconnectsOnlyItsOwnSubscribers(t *testing.T) {
 	withCluster(t, nodetest.Options{}, func(t *testing.T, c *cluster) {
 		isolated, bystander := c.subscriber(0, "c"), c.subscriber(1, "c")

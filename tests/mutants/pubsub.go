@@ -29,7 +29,13 @@ var pubSub = []Mutant{
 	{
 		Name:  "pubsub-hides-partition",
 		Bug:   "A client that subscribed during a partition never learns that it missed messages (PS3).",
-		Edits: []Edit{{File: "node/resp/pubsub/remote.go", Old: "if e.Published {", New: "if false {"}},
+		Edits: []Edit{{File: "node/resp/pubsub/remote.go", Old: "b.dropMissedLocked(l.peer, topic)", New: ""}},
+		Suite: []string{"pubsub"},
+	},
+	{
+		Name:  "pubsub-hides-long-partition",
+		Bug:   "Subscribers stay although the peer has forgotten what they missed (PS3).",
+		Edits: []Edit{{File: "node/resp/pubsub/history.go", Old: "message < h.forgotten", New: "false"}},
 		Suite: []string{"pubsub"},
 	},
 	{

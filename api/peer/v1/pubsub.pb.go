@@ -36,6 +36,10 @@ const (
 	PubSubEvent_TYPE_ESTABLISHED PubSubEvent_Type = 4
 	// The sender is stopping and has sent all its messages.
 	PubSubEvent_TYPE_LEAVING PubSubEvent_Type = 5
+	// The subscribers of a topic may have missed a message. It precedes TYPE_ESTABLISHED.
+	PubSubEvent_TYPE_MISSED PubSubEvent_Type = 6
+	// The sender only wants an acknowledgment.
+	PubSubEvent_TYPE_CHECKPOINT PubSubEvent_Type = 7
 )
 
 // Enum value maps for PubSubEvent_Type.
@@ -47,6 +51,8 @@ var (
 		3: "TYPE_SYNCED",
 		4: "TYPE_ESTABLISHED",
 		5: "TYPE_LEAVING",
+		6: "TYPE_MISSED",
+		7: "TYPE_CHECKPOINT",
 	}
 	PubSubEvent_Type_value = map[string]int32{
 		"TYPE_UNSPECIFIED": 0,
@@ -55,6 +61,8 @@ var (
 		"TYPE_SYNCED":      3,
 		"TYPE_ESTABLISHED": 4,
 		"TYPE_LEAVING":     5,
+		"TYPE_MISSED":      6,
+		"TYPE_CHECKPOINT":  7,
 	}
 )
 
@@ -164,8 +172,11 @@ type PubSubEvent struct {
 	Name        []byte `protobuf:"bytes,3,opt,name=name,proto3" json:"name,omitempty"`
 	Subscribers uint32 `protobuf:"varint,4,opt,name=subscribers,proto3" json:"subscribers,omitempty"`
 	Payload     []byte `protobuf:"bytes,5,opt,name=payload,proto3" json:"payload,omitempty"`
-	// With TYPE_ESTABLISHED: the sender has published before it knew the receiver's topics.
-	Published     bool `protobuf:"varint,6,opt,name=published,proto3" json:"published,omitempty"`
+	// With TYPE_ESTABLISHED: the receiver's subscribers may have missed a message.
+	Published bool `protobuf:"varint,6,opt,name=published,proto3" json:"published,omitempty"`
+	// With TYPE_ESTABLISHED: that applies only to the topics of the TYPE_MISSED events. Older nodes ignore
+	// those and this field, and disconnect all subscribers.
+	Listed        bool `protobuf:"varint,7,opt,name=listed,proto3" json:"listed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -242,6 +253,13 @@ func (x *PubSubEvent) GetPublished() bool {
 	return false
 }
 
+func (x *PubSubEvent) GetListed() bool {
+	if x != nil {
+		return x.Listed
+	}
+	return false
+}
+
 var File_peer_v1_pubsub_proto protoreflect.FileDescriptor
 
 const file_peer_v1_pubsub_proto_rawDesc = "" +
@@ -252,21 +270,24 @@ const file_peer_v1_pubsub_proto_rawDesc = "" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x17\n" +
 	"\anode_id\x18\x02 \x01(\tR\x06nodeId\x12,\n" +
 	"\x06events\x18\x03 \x03(\v2\x14.peer.v1.PubSubEventR\x06events\x12\"\n" +
-	"\facknowledged\x18\x04 \x01(\x04R\facknowledged\"\xba\x02\n" +
+	"\facknowledged\x18\x04 \x01(\x04R\facknowledged\"\xf9\x02\n" +
 	"\vPubSubEvent\x12-\n" +
 	"\x04type\x18\x01 \x01(\x0e2\x19.peer.v1.PubSubEvent.TypeR\x04type\x12\x12\n" +
 	"\x04kind\x18\x02 \x01(\rR\x04kind\x12\x12\n" +
 	"\x04name\x18\x03 \x01(\fR\x04name\x12 \n" +
 	"\vsubscribers\x18\x04 \x01(\rR\vsubscribers\x12\x18\n" +
 	"\apayload\x18\x05 \x01(\fR\apayload\x12\x1c\n" +
-	"\tpublished\x18\x06 \x01(\bR\tpublished\"z\n" +
+	"\tpublished\x18\x06 \x01(\bR\tpublished\x12\x16\n" +
+	"\x06listed\x18\a \x01(\bR\x06listed\"\xa0\x01\n" +
 	"\x04Type\x12\x14\n" +
 	"\x10TYPE_UNSPECIFIED\x10\x00\x12\x11\n" +
 	"\rTYPE_INTEREST\x10\x01\x12\x10\n" +
 	"\fTYPE_MESSAGE\x10\x02\x12\x0f\n" +
 	"\vTYPE_SYNCED\x10\x03\x12\x14\n" +
 	"\x10TYPE_ESTABLISHED\x10\x04\x12\x10\n" +
-	"\fTYPE_LEAVING\x10\x052@\n" +
+	"\fTYPE_LEAVING\x10\x05\x12\x0f\n" +
+	"\vTYPE_MISSED\x10\x06\x12\x13\n" +
+	"\x0fTYPE_CHECKPOINT\x10\a2@\n" +
 	"\x06PubSub\x126\n" +
 	"\x04Link\x12\x14.peer.v1.PubSubFrame\x1a\x14.peer.v1.PubSubFrame(\x010\x01B1Z/github.com/ringfort/ringfort/api/peer/v1;peerv1b\x06proto3"
 

@@ -48,8 +48,8 @@ type Broker struct {
 
 	mu              sync.Mutex
 	started, closed bool
-	published       uint64 // messages since the node started
-	subscriptions   int    // of local sessions
+	history         history
+	subscriptions   int // of local sessions
 	index           index
 	localBytes      int // of the topics with local subscribers
 	peers           map[shardmap.NodeID]*peer
@@ -114,7 +114,7 @@ type Stats struct {
 func (b *Broker) Stats() Stats {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return Stats{Subscriptions: b.subscriptions, LostPeers: b.lostPeersLocked(), Published: b.published, Dropped: b.dropped.Load()}
+	return Stats{Subscriptions: b.subscriptions, LostPeers: b.lostPeersLocked(), Published: b.history.published, Dropped: b.dropped.Load()}
 }
 
 // Subscribers counts the subscriptions to exactly this topic.
@@ -196,7 +196,7 @@ func (b *Broker) publish(s *Session, channel Topic, payload []byte) (receivers i
 	sent := make(map[*link]bool)
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.published++
+	b.history.add(channel)
 	for a := range b.index.matching(channel) {
 		receivers += a.count()
 		a.deliver(event)

@@ -75,3 +75,17 @@ func TestPS3_ALinkDeliversNothingBeforeItIsEstablished(t *testing.T) {
 		t.Fatal(err)
 	}
 }
+
+func TestPS3_MissedMessagesAreNotConfirmedBeforeTheyAreReported(t *testing.T) {
+	b := newBroker(1 << 20)
+	b.history.add(Topic{Channel, "c"})
+	l := newLink(t.Context(), &peer{})
+	early := b.sendLocked(l, &peerv1.PubSubEvent{Type: peerv1.PubSubEvent_TYPE_CHECKPOINT})
+	b.reportMissedLocked(l)
+	for want := range uint64(2) {
+		l.finish(&peerv1.PubSubFrame{Acknowledged: early + want})
+		if got := l.lastConfirmed(); got != want {
+			t.Errorf("%d events confirm %d messages, want %d", early+want, got, want)
+		}
+	}
+}

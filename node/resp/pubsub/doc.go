@@ -13,7 +13,7 @@
 //   - PS2 A subscription receives the messages of a publisher in order and at most once.
 //   - PS3 A subscriber that may have missed a message is dropped before it gets a later one from the same
 //     node: when its queue is full, when its node has lost most peers, and when a link is established with
-//     a node that has published before.
+//     a node that has published to one of its topics in the meantime.
 //   - PS4 Transactions and scripts publish once, and only after they have committed. Package command
 //     provides this.
 //

@@ -34,11 +34,15 @@ type link struct {
 	fail context.CancelCauseFunc
 	out  *peers.Outbox[*peerv1.PubSubEvent]
 
-	established bool // the peer has said whether messages were missed; guarded by the broker's mutex
+	// Guarded by the broker's mutex.
+	established bool   // the peer has said whether messages were missed
+	reported    bool   // this node has said so too
+	covered     uint64 // the last message that the queued events cover
 
 	mu           sync.Mutex
-	enqueued     uint64
-	acknowledged uint64        // of those enqueued
+	pending      []uint64      // the last message that each unacknowledged event covers
+	acknowledged uint64        // events
+	confirmed    uint64        // the last message that those cover
 	progress     chan struct{} // closed and replaced when acknowledged grows
 	processed    uint64        // events of the peer
 }
@@ -50,13 +54,21 @@ func newLink(ctx context.Context, p *peer) *link {
 	return l
 }
 
-// enqueue returns the number of the event, for await.
-func (l *link) enqueue(e *peerv1.PubSubEvent) uint64 {
+func (l *link) enqueue(e *peerv1.PubSubEvent) { l.enqueueCovering(e, 0) }
+
+// enqueueCovering returns the number of the event, for await.
+func (l *link) enqueueCovering(e *peerv1.PubSubEvent, message uint64) uint64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.out.Push(e)
-	l.enqueued++
-	return l.enqueued
+	l.pending = append(l.pending, message)
+	return l.acknowledged + uint64(len(l.pending))
+}
+
+func (l *link) lastConfirmed() uint64 {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.confirmed
 }
 
 // await returns when the peer has processed an event, or when the link or ctx has ended.
@@ -104,7 +116,12 @@ func (l *link) finish(frame *peerv1.PubSubFrame) {
 	defer l.mu.Unlock()
 	if frame.Acknowledged > l.acknowledged {
 		close(l.progress)
-		l.acknowledged, l.progress = frame.Acknowledged, make(chan struct{})
+		l.progress = make(chan struct{})
+	}
+	for l.acknowledged < frame.Acknowledged && len(l.pending) > 0 {
+		l.confirmed = max(l.confirmed, l.pending[0])
+		l.pending = l.pending[1:]
+		l.acknowledged++
 	}
 	if len(frame.Events) > 0 {
 		l.processed += uint64(len(frame.Events))

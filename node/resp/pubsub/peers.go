@@ -26,7 +26,8 @@ type peer struct {
 	called    chan struct{} // capacity 1: it has asked for a link
 	tried     chan struct{} // closed when a link was established or a call has failed
 	markTried func()
-	lost      bool // its link has failed; guarded by the broker's mutex
+	lost      bool   // its link has failed; guarded by the broker's mutex
+	confirmed uint64 // the last message that it confirmed on an earlier link; also guarded by it
 }
 
 func (b *Broker) followMembers() {
@@ -41,6 +42,7 @@ func (b *Broker) followMembers() {
 	close(b.ready)
 	for clock.Sleep(b.life, retryInterval) == nil {
 		b.members()
+		b.sendCheckpoints()
 	}
 }
 

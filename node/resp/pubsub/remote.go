@@ -56,6 +56,7 @@ func (b *Broker) attach(l *link) bool {
 
 func (b *Broker) detachLocked(l *link) {
 	delete(b.links, l.peer.id)
+	l.peer.confirmed = max(l.peer.confirmed, l.lastConfirmed())
 	for a := range b.index.all {
 		b.setInterestLocked(l, a, 0)
 	}
@@ -98,9 +99,11 @@ func (b *Broker) apply(l *link, e *peerv1.PubSubEvent) error {
 			a.deliver(e)
 		}
 	case peerv1.PubSubEvent_TYPE_SYNCED:
-		l.enqueue(&peerv1.PubSubEvent{Type: peerv1.PubSubEvent_TYPE_ESTABLISHED, Published: b.published > 0})
+		b.reportMissedLocked(l)
+	case peerv1.PubSubEvent_TYPE_MISSED:
+		b.dropMissedLocked(l.peer, topic)
 	case peerv1.PubSubEvent_TYPE_ESTABLISHED:
-		if e.Published {
+		if e.Published && !e.Listed {
 			b.dropSubscribersLocked(fmt.Errorf("node %s may have published while it was unreachable", l.peer.id.Short()))
 		}
 		l.established = true

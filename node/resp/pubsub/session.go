@@ -105,7 +105,9 @@ func (s *Session) Publish(channel Topic, payload []byte) int {
 	return receivers
 }
 
-func (s *Session) send(l *link, e *peerv1.PubSubEvent) { s.unacknowledged[l] = l.enqueue(e) }
+func (s *Session) send(l *link, e *peerv1.PubSubEvent) {
+	s.unacknowledged[l] = s.broker.sendLocked(l, e)
+}
 
 // throttle charges an event that may have been queued. If there is no room for it, it waits instead.
 func (s *Session) throttle(bytes int) {
