@@ -114,7 +114,7 @@ func TestRS7_AReadStoresNoReply(t *testing.T) {
 
 func TestCO5_AnInconsistentCollectionFailsOnlyItsCommands(t *testing.T) {
 	l := newListShard(t)
-	l.run(leafOfLine("hset broken field value"))
+	l.run(leafOfLine("hset broken field JOB"))
 	for key := range l.records() {
 		if key[keyHeader-1] == kindElement {
 			l.s[key] = "\x7f" // a name that is longer than its record
