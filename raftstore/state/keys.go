@@ -1,6 +1,7 @@
 package state
 
 import (
+	"bytes"
 	"encoding/binary"
 
 	"github.com/ringfort/ringfort/internal/database"
@@ -67,6 +68,14 @@ const (
 )
 
 const keyHeader = 3 // slot and kind
+
+// IsElement reports whether a key of the store lies among the records of collections.
+func IsElement(key []byte) bool { return len(key) >= keyHeader && key[keyHeader-1] == kindElement }
+
+// AreElements reports whether IsElement holds for all keys in [from, to).
+func AreElements(from, to []byte) bool {
+	return IsElement(from) && bytes.HasPrefix(to, from[:keyHeader])
+}
 
 // SlotFor is the slot under which a shard keeps a key. Keys of the system shard
 // are not hashed: all of them lie in SystemSlot. Everywhere else the key's own

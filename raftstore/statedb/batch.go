@@ -6,12 +6,14 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/ringfort/ringfort/raftstore/state"
+	"github.com/ringfort/ringfort/raftstore/statedb/gaps"
 )
 
 // Batch is what entries are applied to. It becomes an indexed one of Pebble's, which
 // costs more per write, when an entry first reads: most never do.
 type Batch struct {
-	db      *pebble.DB
+	db      *DB
+	gaps    gaps.View
 	batch   *pebble.Batch
 	indexed bool
 	value   []byte // what Get returned last
@@ -24,10 +26,22 @@ type Batch struct {
 var _ state.Batch = (*Batch)(nil)
 
 // NewBatch returns an empty batch.
-func (db *DB) NewBatch() *Batch { return &Batch{db: db.DB, batch: db.DB.NewBatch()} }
+func (db *DB) NewBatch() *Batch {
+	return &Batch{db: db, gaps: db.gaps.NewView(), batch: db.DB.NewBatch()}
+}
+
+// Set is Pebble's, but keeps the gaps valid. Pebble's other writes must not set records of collections.
+func (db *DB) Set(key, value []byte, opts *pebble.WriteOptions) error {
+	view := db.gaps.NewView()
+	view.Set(key)
+	return view.Commit(func() error { return db.DB.Set(key, value, opts) })
+}
 
 // Set implements state.Writer.
 func (b *Batch) Set(k, v []byte) error {
+	if state.IsElement(k) {
+		b.gaps.Set(k)
+	}
 	if !state.IsHead(k, v) {
 		delete(b.heads, string(k))
 		return b.batch.Set(k, v, nil)
@@ -42,6 +56,9 @@ func (b *Batch) Set(k, v []byte) error {
 
 // Delete implements state.Writer.
 func (b *Batch) Delete(k []byte) error {
+	if state.IsElement(k) {
+		b.gaps.Delete(k)
+	}
 	delete(b.heads, string(k))
 	return b.batch.Delete(k, nil)
 }
@@ -66,6 +83,9 @@ func (b *Batch) Get(key []byte) ([]byte, bool, error) {
 		b.value = append(b.value[:0], head...)
 		return b.value, true, nil
 	}
+	if state.IsElement(key) && b.gaps.Absent(key) {
+		return nil, false, nil
+	}
 	if err := b.index(); err != nil {
 		return nil, false, err
 	}
@@ -82,10 +102,24 @@ func (b *Batch) Get(key []byte) ([]byte, bool, error) {
 
 // Walk implements state.Batch.
 func (b *Batch) Walk(from, to []byte, reverse bool, visit func(key, value []byte) bool) error {
+	if state.AreElements(from, to) {
+		return b.walkElements(from, to, reverse, visit)
+	}
 	if err := errors.Join(b.index(), b.writeHeads()); err != nil {
 		return err
 	}
 	return Read(b.batch).Walk(from, to, reverse, visit)
+}
+
+func (b *Batch) walkElements(from, to []byte, reverse bool, visit func(key, value []byte) bool) error {
+	if err := b.index(); err != nil {
+		return err
+	}
+	it, err := b.batch.NewIter(&pebble.IterOptions{LowerBound: from, UpperBound: to})
+	if err != nil {
+		return err
+	}
+	return errors.Join(b.gaps.Walk(it, from, to, reverse, visit), it.Close())
 }
 
 func (b *Batch) index() error {
@@ -109,7 +143,13 @@ func (b *Batch) Commit() error {
 	if err := b.writeHeads(); err != nil {
 		return err
 	}
-	return b.batch.Commit(pebble.NoSync)
+	return b.gaps.Commit(func() error {
+		err := b.batch.Commit(pebble.NoSync)
+		if isClosed(b.db.opts.Failed) { // after Fatal, Pebble reports a commit that has not happened
+			b.db.gaps.Forget()
+		}
+		return err
+	})
 }
 
 // Close gives up what the batch holds.

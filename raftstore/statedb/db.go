@@ -25,6 +25,7 @@ import (
 	"github.com/ringfort/ringfort/raftstore/diskspace"
 	"github.com/ringfort/ringfort/raftstore/pebblefix"
 	"github.com/ringfort/ringfort/raftstore/state"
+	"github.com/ringfort/ringfort/raftstore/statedb/gaps"
 	"github.com/ringfort/ringfort/raftstore/throttle"
 	"github.com/ringfort/ringfort/shardmap"
 )
@@ -69,6 +70,7 @@ type DB struct {
 	life    context.Context // ends with Release
 	release context.CancelFunc
 
+	gaps       *gaps.Cache
 	flushes    flushes
 	reclaiming atomic.Bool
 	cold       atomic.Bool
@@ -83,7 +85,7 @@ func Open(o Options) (*DB, error) {
 	if err := dbformat.Check(o.FS, o.Dir); err != nil {
 		return nil, fmt.Errorf("raftstore: %w", err)
 	}
-	db := &DB{opts: o, excising: make(chan struct{}, 1), flushes: flushes{turn: make(chan struct{}, 1)}}
+	db := &DB{opts: o, gaps: gaps.NewCache(), excising: make(chan struct{}, 1), flushes: flushes{turn: make(chan struct{}, 1)}}
 	db.life, db.release = context.WithCancel(context.Background())
 	db.options = db.pebbleOptions()
 	var err error

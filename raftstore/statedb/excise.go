@@ -16,7 +16,8 @@ func (db *DB) Excise(ctx context.Context, from, to []byte) error {
 // IngestAndExcise replaces the keys of a span by those of some tables, at once. Nothing
 // of it may be in a memtable.
 func (db *DB) IngestAndExcise(ctx context.Context, tables []string, from, to []byte) error {
-	return db.excise(func() error { return pebblefix.IngestAndExcise(ctx, db.DB, tables, from, to) })
+	ingest := func() error { return pebblefix.IngestAndExcise(ctx, db.DB, tables, from, to) }
+	return db.excise(func() error { return db.gaps.Bypass(ingest) })
 }
 
 // excise runs one of them at a time, and none after a failure: when Pebble cannot write its

@@ -6,6 +6,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/ringfort/ringfort/raftstore/state"
+	"github.com/ringfort/ringfort/raftstore/statedb/gaps"
 )
 
 // Reader reads the database, or a snapshot of it, as package state wants to.
@@ -80,7 +81,10 @@ func (r DurableReader) Scan(from, to []byte, fn func(k, v []byte) error) error {
 
 // PointReader looks up single keys in one view of the database. A key is its own prefix,
 // so the tables' filters are asked, as for a Get.
-type PointReader struct{ it *pebble.Iterator }
+type PointReader struct {
+	it   *pebble.Iterator
+	gaps *gaps.View
+}
 
 var _ state.Reader = PointReader{}
 
@@ -95,13 +99,21 @@ func (db *DB) NewPointReader() (PointReader, error) {
 	if db.Cold() {
 		options = coldPointReads
 	}
+	view := db.gaps.NewView()
 	it, err := db.NewIter(options)
-	return PointReader{it}, err
+	return PointReader{it, &view}, err
+}
+
+func (r PointReader) find(key []byte) bool {
+	if state.IsElement(key) {
+		return r.gaps.Find(r.it, key)
+	}
+	return r.it.SeekPrefixGE(key)
 }
 
 // Get implements state.Reader. The value is the caller's to keep.
 func (r PointReader) Get(key []byte) ([]byte, bool, error) {
-	if !r.it.SeekPrefixGE(key) {
+	if !r.find(key) {
 		return nil, false, r.it.Error()
 	}
 	v, err := r.it.ValueAndErr()
@@ -113,11 +125,14 @@ func (r PointReader) Get(key []byte) ([]byte, bool, error) {
 
 // Scan implements state.Reader.
 func (r PointReader) Scan(from, to []byte, fn func(k, v []byte) error) error {
-	return IterReader(r).Scan(from, to, fn)
+	return ReadIter(r.it).Scan(from, to, fn)
 }
 
 // Close ends the view.
-func (r PointReader) Close() error { return r.it.Close() }
+func (r PointReader) Close() error {
+	r.gaps.Close()
+	return r.it.Close()
+}
 
 // IterReader reads through an iterator, and so in its view.
 type IterReader struct{ it *pebble.Iterator }

@@ -4,6 +4,8 @@ import (
 	"errors"
 
 	"github.com/cockroachdb/pebble/v2"
+
+	"github.com/ringfort/ringfort/raftstore/state"
 )
 
 // This file implements state.Records. Pebble gets the bounds of each walk, because it would otherwise pass
@@ -20,8 +22,11 @@ func (r Reader) Walk(from, to []byte, reverse bool, visit func(key, value []byte
 
 // Walk implements state.Records.
 func (r PointReader) Walk(from, to []byte, reverse bool, visit func(key, value []byte) bool) error {
-	r.it.SetBounds(from, to)
 	defer r.it.SetBounds(nil, nil)
+	if state.AreElements(from, to) {
+		return r.gaps.Walk(r.it, from, to, reverse, visit)
+	}
+	r.it.SetBounds(from, to)
 	return walk(r.it, reverse, visit)
 }
 
@@ -33,6 +38,10 @@ func (r IterReader) Walk(from, to []byte, reverse bool, visit func(key, value []
 	}
 	return errors.Join(walk(it, reverse, visit), it.Close())
 }
+
+// PointsPassed returns how many records, tombstones and old versions the iterators of batches and point
+// readers have passed in collections.
+func (db *DB) PointsPassed() uint64 { return db.gaps.Points() }
 
 func walk(it *pebble.Iterator, reverse bool, visit func(key, value []byte) bool) error {
 	start, step := (*pebble.Iterator).First, (*pebble.Iterator).Next
