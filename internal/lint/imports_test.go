@@ -38,6 +38,7 @@ var directions = map[string][]string{
 	"tests/drill":        {"tests", "client", "cluster/health", "cluster/local"},
 	"tests/damage":       {"tests", "node", "raftstore", "client", "shardmap", "internal"},
 	"tests/growth":       {"node", "raftstore", "client", "shardmap", "api", "internal"},
+	"tests/costs":        {"node", "node/resp", "raftstore", "raftstore/kvop", "raftstore/state", "shardmap", "api", "internal"},
 	"tests/sim":          {"node/backupjob", "cluster/backup", "raftstore/lease", "raftstore/locks", "tests", "node", "raftstore", "raftstore/replica", "raftstore/state", "cluster", "cluster/health", "cluster/verify", "client", "shardmap", "api", "api/wire", "internal"},
 
 	"cluster/collectionclient": {"client", "internal"},
