@@ -15,7 +15,8 @@ import (
 const awaitTimeout = 3 * auditPause
 
 // Await waits until the leader has had the elements of the deleted collections in some slots removed from
-// a store. It passes each slot once, and reports false if a collection stays for too long.
+// a store. It passes each slot once, and reports false if a collection stays for too long. It also waits
+// for purges.
 func Await(ctx context.Context, store state.Records, slots shardmap.Arc) (bool, error) {
 	for slot := slots.From; slot < slots.To; slot++ {
 		if done, err := awaitSlot(ctx, store, slot); err != nil || !done {
@@ -34,7 +35,7 @@ func awaitSlot(ctx context.Context, store state.Records, slot shardmap.Slot) (bo
 		if err != nil || key == nil {
 			return true, err
 		}
-		g, _, err := state.ParseGarbage(key, value)
+		g, marker, err := state.ParseGarbage(key, value)
 		if err != nil {
 			return false, err
 		}
@@ -42,7 +43,7 @@ func awaitSlot(ctx context.Context, store state.Records, slot shardmap.Slot) (bo
 		switch {
 		case err != nil:
 			return false, err
-		case used:
+		case used && !marker:
 			from = append(key, 0)
 		default:
 			from = key
