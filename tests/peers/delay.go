@@ -10,7 +10,7 @@ import (
 	"os/exec"
 	"time"
 
-	"github.com/ringfort/ringfort/tests/peers/internal/delaynet"
+	"github.com/ringfort/ringfort/tests/delaynet"
 )
 
 // delayedVariable is set for the copy of this program that runs in the delayed network.
