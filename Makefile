@@ -46,8 +46,8 @@ comma := ,
 HELP_RUN     := build cluster cluster-down clean
 HELP_CHECK   := test test-all lint race verify soak
 HELP_FAULTS  := sim fault fuzz mutants upgrade
-HELP_SUITES  := test-redis redis-clients redis-apps test-console kubernetes
-HELP_MEASURE := bench bench-peers growth
+HELP_SUITES  := test-redis redis-clients redis-apps redis-backlogs test-console kubernetes
+HELP_MEASURE := bench bench-peers bench-bullmq growth
 HELP_RELEASE := generate manifest cross dist dist-check
 HELP_MAIN    := $(HELP_RUN) $(HELP_CHECK) $(HELP_FAULTS) $(HELP_SUITES) $(HELP_MEASURE) $(HELP_RELEASE)
 TARGETS       = $(shell sed -n 's/^.PHONY: //p' Makefile)
@@ -189,6 +189,17 @@ redis-apps: redis-apps-packages ## run nine job queues and other applications on
 redis-apps-faults: redis-apps-packages ## account for the jobs of Sidekiq, Celery and BullMQ under faults, also on Redis (JOBS=10000 ROUNDS=3 ONLY=Celery/Ringfort)
 	$(REDISTEST) -timeout 90m -parallel 4 ./apps -run 'TestFaults/$(ONLY)' $(JOBS:%=-apps.jobs %) $(ROUNDS:%=-apps.rounds %)
 
+# The programs are built first, because a delayed network cannot download their modules.
+APPSTEST = $(REDISTEST) -timeout 6h ./apps $(DELAY:%=-apps.delay %) $(NODES:%=-apps.nodes %)
+
+.PHONY: redis-backlogs
+redis-backlogs: build redis-apps-packages ## run job queues with large backlogs on Ringfort and on Redis (ONLY=BullMQ-drain/Ringfort SKIP=backlog JOBS=100000 DELAY=2ms)
+	$(APPSTEST) -run 'TestBacklogs/$(ONLY)' $(if $(SKIP),-skip 'TestBacklogs/($(SKIP))') $(JOBS:%=-apps.backlog %)
+
+.PHONY: bench-bullmq
+bench-bullmq: build redis-apps-packages ## benchmark BullMQ beside Redis (ONLY=tag-leader ROUNDS=3 DURATION=3s DELAY=2ms NODES=5 BEFORE=path/to/kvnode)
+	$(APPSTEST) -run 'TestBullMQRates/./($(ONLY))' $(ROUNDS:%=-apps.rounds %) $(DURATION:%=-apps.duration %) $(if $(BEFORE),-apps.before $(abspath $(BEFORE)))
+
 .PHONY: redis-apps-packages
 redis-apps-packages: ## install the applications from Debian, conda-forge and npm; starts no service
 	tests/redis/install.sh apps
@@ -196,7 +207,7 @@ redis-apps-packages: ## install the applications from Debian, conda-forge and np
 .PHONY: lint-redis-apps
 lint-redis-apps: ## check the programs that run the applications
 	tests/redis/install.sh lint-apps
-	cd tests/redis/apps/programs && node_modules/.bin/tsc && mypy *.py && ruby -wc sidekiq_app.rb && php -l laravel_app.php
+	cd tests/redis/apps/programs && node_modules/.bin/tsc && mypy *.py && ruby -wc sidekiq_app.rb && printf '%s\n' *.php | xargs -n 1 php -l
 
 .PHONY: redis-packages
 redis-packages: ## install the Debian and npm packages that the Redis tests need; starts no service

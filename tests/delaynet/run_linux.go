@@ -16,25 +16,31 @@ import (
 const device = "delay"
 
 // routes sends what processes write to the device. Only what comes back from it reaches the local table.
-var routes = fmt.Sprintf(`link set lo up
+func routes(ports Ports) string {
+	selection := "rule add priority 1 iif lo table 1"
+	if ports != AllPorts {
+		selection = fmt.Sprintf("%[1]s sport %[2]d-%[3]d\n%[1]s dport %[2]d-%[3]d", selection, ports.First, ports.Last)
+	}
+	return fmt.Sprintf(`link set lo up
 link set %[1]s up mtu %[2]d txqueuelen %[3]d
 route add 127.0.0.0/8 dev %[1]s src 127.0.0.1 table 1
-rule add priority 1 iif lo table 1
+%[4]s
 rule add priority 2 table local
 rule del priority 0
-`, device, maxPacket, maxQueued)
+`, device, maxPacket, maxQueued, selection)
+}
 
 // Run runs a command in a new namespace, and waits for it. It needs root and the program ip.
-func Run(cmd *exec.Cmd, roundTrip time.Duration) error {
+func Run(cmd *exec.Cmd, roundTrip time.Duration, ports Ports) error {
 	result := make(chan error)
 	go func() {
 		runtime.LockOSThread() // never unlocked, so the thread and its namespace end with this goroutine
-		result <- runOnThread(cmd, roundTrip)
+		result <- runOnThread(cmd, roundTrip, ports)
 	}()
 	return <-result
 }
 
-func runOnThread(cmd *exec.Cmd, roundTrip time.Duration) error {
+func runOnThread(cmd *exec.Cmd, roundTrip time.Duration, ports Ports) error {
 	if err := unix.Unshare(unix.CLONE_NEWNET); err != nil {
 		return fmt.Errorf("create a network namespace: %w; run as root or under unshare -r", err)
 	}
@@ -43,7 +49,7 @@ func runOnThread(cmd *exec.Cmd, roundTrip time.Duration) error {
 		return fmt.Errorf("open /dev/net/tun: %w", err)
 	}
 	defer unix.Close(tun)
-	if err := configure(tun); err != nil {
+	if err := configure(tun, ports); err != nil {
 		return fmt.Errorf("configure the delaying device: %w", err)
 	}
 	if err := cmd.Start(); err != nil {
@@ -61,7 +67,7 @@ func runOnThread(cmd *exec.Cmd, roundTrip time.Duration) error {
 	return <-result
 }
 
-func configure(tun int) error {
+func configure(tun int, ports Ports) error {
 	request, err := unix.NewIfreq(device)
 	if err != nil {
 		return err
@@ -76,7 +82,7 @@ func configure(tun int) error {
 		}
 	}
 	ip := exec.Command("ip", "-batch", "-")
-	ip.Stdin = strings.NewReader(routes)
+	ip.Stdin = strings.NewReader(routes(ports))
 	if out, err := ip.CombinedOutput(); err != nil {
 		return fmt.Errorf("ip: %w: %s", err, out)
 	}

@@ -9,4 +9,4 @@ import (
 )
 
 // Run needs Linux.
-func Run(*exec.Cmd, time.Duration) error { return errors.New("a network delay needs Linux") }
+func Run(*exec.Cmd, time.Duration, Ports) error { return errors.New("a network delay needs Linux") }

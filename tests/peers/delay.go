@@ -25,7 +25,7 @@ func (o *options) rerunDelayed(ctx context.Context) error {
 	cmd := exec.CommandContext(ctx, self, os.Args[1:]...)
 	cmd.Env, cmd.Stdout, cmd.Stderr = append(os.Environ(), delayedVariable+"=1"), os.Stdout, os.Stderr
 	cmd.Cancel = func() error { return cmd.Process.Signal(os.Interrupt) } // it has to stop its servers
-	return delaynet.Run(cmd, o.Delay)
+	return delaynet.Run(cmd, o.Delay, delaynet.AllPorts)
 }
 
 // measureRoundTrip finds the median time that a byte takes to a TCP peer and back.

@@ -14,11 +14,11 @@ if [[ ${1:-} = *apps ]]; then
 	javascript=apps/programs
 fi
 if [ "${1:-}" = apps ]; then
-	debian+=(ruby-sidekiq php-redis php-laravel-framework python3-channels-redis)
+	debian+=(ruby-sidekiq php-redis php-laravel-framework php-symfony-cache php-symfony-redis-messenger python3-channels-redis iproute2)
 	python=$PWD/apps/programs/.python
 	if ! cmp -s apps/programs/environment.yml "$python/environment.yml"; then
 		if ! command -v micromamba >/dev/null; then
-			echo "Celery, RQ and django-redis come from conda-forge. Install micromamba on the PATH, and try again." >&2
+			echo "Celery, Huey, RQ and django-redis come from conda-forge. Install micromamba on the PATH, and try again." >&2
 			exit 1
 		fi
 		micromamba create --quiet --yes --prefix "$python" --file apps/programs/environment.yml

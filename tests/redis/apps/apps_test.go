@@ -5,27 +5,23 @@ package apps
 import (
 	"context"
 	"fmt"
-	"os"
 	"testing"
 	"time"
 
-	"github.com/ringfort/ringfort/tests/harness"
 	"github.com/ringfort/ringfort/tests/redis/internal/testbed"
 )
 
 // timeout bounds a check, and every wait for progress.
 const timeout = 2 * time.Minute
 
-func TestMain(m *testing.M) { os.Exit(harness.Main(m)) }
-
-// onBothStores runs a test with the addresses of three Ringfort nodes, and with three times the
+// onBothStores runs a test with the addresses of the Ringfort nodes, and with three times the
 // address of a redis-server.
 func onBothStores(t *testing.T, test func(t *testing.T, addresses []string)) {
 	t.Run("Redis", func(t *testing.T) {
 		address := testbed.StartDurableRedis(t).Address
 		test(t, []string{address, address, address})
 	})
-	t.Run("Ringfort", func(t *testing.T) { test(t, startRingfort(t).PlainPorts()) })
+	t.Run("Ringfort", func(t *testing.T) { test(t, startRingfort(t, "").PlainPorts()) })
 }
 
 func TestApplications(t *testing.T) {
@@ -35,17 +31,20 @@ func TestApplications(t *testing.T) {
 	}
 }
 
-func (a application) check(t *testing.T, addresses []string) {
-	ctx, cancel := context.WithTimeout(t.Context(), timeout)
+func (a application) check(t *testing.T, addresses []string) { a.run(t, "check", addresses, timeout) }
+
+// run runs a role on the first node. If the application has workers, they use the other nodes meanwhile.
+func (a application) run(t *testing.T, role string, addresses []string, limit time.Duration) {
+	ctx, cancel := context.WithTimeout(t.Context(), limit)
 	defer cancel()
 	if a.queue != "" {
 		for _, address := range addresses[1:] {
 			a.prepare(ctx, t, "work", address).start()
 		}
 	}
-	check := a.prepare(ctx, t, "check", addresses[0])
+	check := a.prepare(ctx, t, role, addresses[0])
 	check.Env = append(check.Env, fmt.Sprintf("OTHER_REDIS_URLS=redis://%s redis://%s", addresses[1], addresses[2]))
 	if err := check.start().Wait(); err != nil {
-		t.Fatalf("the check failed, or did not end within %v: %v", timeout, err)
+		t.Fatalf("%s failed, or did not end within %v: %v", role, limit, err)
 	}
 }

@@ -9,9 +9,13 @@
 //     without workers connects to the other nodes itself, through OTHER_REDIS_URLS.
 //   - produce reads one request per line and answers "ok RESULT" or "error REASON". A request is the
 //     name of a job to enqueue, or "unfinished" for the number of jobs that the store still holds.
-//   - measure, which only BullMQ has, prints how fast empty jobs are added and then completed.
+//   - fill enqueues as many jobs as JOBS says. They are named like those of produce, but take no time.
+//   - Any other role is a case of TestBacklogs.
 //
 // TestApplications runs the checks, with the producer and two workers on three different nodes.
+//
+// TestBacklogs makes the calls whose cost grows with a backlog. TestBullMQRates is a benchmark. With
+// -apps.delay, packets between the nodes are delayed, but not those of the clients.
 //
 // # Faults
 //

@@ -22,7 +22,7 @@ import (
 
 var (
 	jobs   = flag.Int("apps.jobs", 10000, "the number of jobs in each run of TestFaults")
-	rounds = flag.Int("apps.rounds", 3, "how often TestFaults injects each kind of fault")
+	rounds = flag.Int("apps.rounds", 3, "how often TestFaults injects each kind of fault, and TestBullMQRates measures")
 
 	ranLine = regexp.MustCompile(`ran job#\d+\n`)
 )

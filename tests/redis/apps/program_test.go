@@ -28,16 +28,23 @@ var (
 	sidekiq = application{"Sidekiq", "ruby", "sidekiq_app.rb", "queue:default"}
 	celery  = application{"Celery", condaPython, "celery_app.py", "celery"}
 	bullMQ  = application{"BullMQ", "node", "bullmq_app.js", "bull:jobs:wait"}
+	rq      = application{"RQ", condaPython, "rq_app.py", "rq:queue:default"}
+	laravel = application{"Laravel", "php", "laravel_app.php", "queues:default"}
+	symfony = application{"Symfony", "php", "symfony_app.php", "messages"}
 
 	applications = []application{
-		sidekiq, celery, bullMQ,
-		{"RQ", condaPython, "rq_app.py", "rq:queue:default"},
-		{"Laravel", "php", "laravel_app.php", "queues:default"},
+		sidekiq, celery, bullMQ, rq, laravel,
 		{"Channels", debianPython, "channels_app.py", ""},
 		{"django-redis", condaPython, "django_redis_app.py", ""},
 		{"Socket.IO", "node", "socketio_app.js", ""},
 	}
 )
+
+// withoutWorkers returns the application for a role that needs its jobs to stay in the queue.
+func (a application) withoutWorkers() application {
+	a.queue = ""
+	return a
+}
 
 // process is an application in one role. Its output goes to a file, whose end a failed test shows.
 type process struct {

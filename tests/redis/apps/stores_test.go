@@ -3,7 +3,6 @@
 package apps
 
 import (
-	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -21,14 +20,6 @@ const (
 	detection = time.Second
 )
 
-var clusters atomic.Int32
-
-// startRingfort gives each cluster its own ports, since they run beside each other and, in the soak,
-// beside the other Redis tests.
-func startRingfort(t *testing.T) *testbed.Cluster {
-	return testbed.StartRingfortAt(t, 22000+4*int(clusters.Add(1)%25), false)
-}
-
 // fault is a failure and the recovery from it.
 type fault struct {
 	name   string
@@ -43,7 +34,7 @@ type store func(t *testing.T, b *ledger.Balancer, queue string) []fault
 // the given number of nodes, of which the first never fails.
 func ringfort(connected int) store {
 	return func(t *testing.T, b *ledger.Balancer, queue string) (faults []fault) {
-		c, ctx := startRingfort(t), t.Context()
+		c, ctx := startRingfort(t, ""), t.Context()
 		b.Route(c.PlainPorts()[:connected]...)
 		var leader string
 		findLeader := func() { leader = c.MoveLeader(queue) }

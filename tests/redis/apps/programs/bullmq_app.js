@@ -1,13 +1,12 @@
 // BullMQ with its default prefix, which has no hash tag. ../doc.go describes the roles.
 
 import assert from "node:assert/strict";
-import { randomUUID } from "node:crypto";
 import { createInterface } from "node:readline";
 import { setTimeout } from "node:timers/promises";
 
 import { FlowProducer, Queue, QueueEvents, Worker } from "bullmq";
 
-import { url, waitUntil } from "./support.js";
+import { inBatches, required, url, waitUntil } from "./support.js";
 
 const options = { connection: { url } };
 const queueName = "jobs";
@@ -21,6 +20,7 @@ const handlers = {
     if (job.attemptsMade < job.data) throw new Error("planned failure");
     return job.attemptsMade;
   },
+  instant: async (job) => console.log("ran", job.data),
   async counted(job) {
     await setTimeout(25);
     console.log("ran", job.data);
@@ -79,32 +79,12 @@ async function produce() {
   }
 }
 
-async function measure() {
-  const [jobs, concurrency] = [1600, 16];
-  /** @param {() => Promise<unknown>} run */
-  const rateOf = async (run) => {
-    const began = performance.now();
-    await run();
-    return Math.round((1000 * jobs) / (performance.now() - began));
-  };
-  for (const prefix of ["bull", "{bull}"]) {
-    const queue = new Queue(`measured-${randomUUID()}`, { ...options, prefix });
-    const producer = async () => {
-      for (let i = 0; i < jobs / concurrency; i++) await queue.add("double", i);
-    };
-    const added = await rateOf(() => Promise.all(Array.from({ length: concurrency }, producer)));
-    const worker = new Worker(queue.name, handlers.double, { ...options, prefix, concurrency });
-    let left = jobs;
-    const completed = await rateOf(
-      () => new Promise((resolve, reject) => worker.on("error", reject).on("completed", () => --left || resolve(null))),
-    );
-    console.log(`prefix ${prefix}: ${added} jobs added and ${completed} completed per second`);
-    await worker.close();
-    await queue.obliterate();
-  }
+async function fill() {
+  const queue = new Queue(queueName, options);
+  await inBatches(Number(required("JOBS")), (numbers) => queue.addBulk(numbers.map((n) => ({ name: "instant", data: `job#${n}` }))));
 }
 
 /** @type {Record<string, () => Promise<void>>} */
-const roles = { work, check, produce, measure };
+const roles = { work, check, produce, fill };
 await roles[process.argv[2]]();
 process.exit();

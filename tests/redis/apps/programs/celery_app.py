@@ -30,9 +30,19 @@ def flaky(self: Any, failures: int) -> int:
 
 
 @app.task(ignore_result=True)
-def counted(job: str) -> None:
-    time.sleep(0.025)
+def counted(job: str, seconds: float = 0.025) -> None:
+    time.sleep(seconds)
     os.write(1, f"ran {job}\n".encode())  # Celery redirects sys.stdout to its log.
+
+
+@app.task
+def text(length: int) -> str:
+    return "x" * length
+
+
+@app.task
+def total_length(texts: list[str]) -> int:
+    return sum(map(len, texts))
 
 
 def work() -> None:
@@ -78,5 +88,14 @@ def produce() -> None:
             print("error", repr(error))
 
 
+def fill() -> None:
+    for n in range(int(os.environ["JOBS"])):
+        counted.delay(f"job#{n}", 0)
+
+
+def large_chord() -> None:
+    expect(chord(text.s(100_000) for _ in range(100))(total_length.s()).get(), 10_000_000)
+
+
 if __name__ == "__main__":
-    {"work": work, "check": check, "produce": produce}[sys.argv[1]]()
+    {"work": work, "check": check, "produce": produce, "fill": fill, "chord": large_chord}[sys.argv[1]]()

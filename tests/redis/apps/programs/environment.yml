@@ -5,6 +5,7 @@ dependencies:
   - celery=5.6.3
   - django=6.0.3
   - django-redis=6.0.0
+  - huey=2.6.0
   - kombu=5.6.2
   - redis-py=7.4.0
   - rq=2.4.1

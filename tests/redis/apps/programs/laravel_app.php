@@ -4,6 +4,7 @@
 declare(strict_types=1);
 
 require 'Illuminate/autoload.php';
+require __DIR__ . '/support.php';
 
 use Illuminate\Contracts\Debug\ExceptionHandler;
 use Illuminate\Contracts\Queue\ShouldQueue;
@@ -33,22 +34,6 @@ final class FlakyJob implements ShouldQueue
     {
         app('redis')->hset('outcomes', $this->name, $error->getMessage());
     }
-}
-
-function expect(mixed $actual, mixed $wanted): void
-{
-    if ($actual !== $wanted) {
-        throw new LogicException(sprintf('got %s, want %s', json_encode($actual), json_encode($wanted)));
-    }
-}
-
-function waitUntil(string $what, callable $condition): mixed
-{
-    echo "waiting until $what\n";
-    while (!($result = $condition())) {
-        usleep(100_000);
-    }
-    return $result;
 }
 
 function outcomeOf(string $name): string
@@ -82,6 +67,23 @@ function check(): void
     expect($queue->size('idle'), 0);
 }
 
+// The first pop moves all due jobs to the queue. The later job keeps the schedule from becoming empty.
+function deliverDueJobs(): void
+{
+    $queue = app('queue')->connection();
+    $queue->later(86_400, new FlakyJob('not due'));
+    $scheduled = array_map(fn ($n) => $queue->later(0, new FlakyJob(str_pad("$n", 200))), range(1, 15_000));
+    $delivered = [];
+    while ($job = $queue->pop()) {
+        $delivered[] = $job->getJobId();
+        $job->delete();
+    }
+    expect(app('redis')->client()->getLastError(), null);
+    expect(count($delivered), count($scheduled));
+    expect(array_diff($scheduled, $delivered), []);
+    expect($queue->size(), 1);
+}
+
 $app = new Illuminate\Foundation\Application(__DIR__);
 $app->instance('config', new Illuminate\Config\Repository([
     'database' => ['redis' => ['client' => 'phpredis', 'default' => ['url' => getenv('REDIS_URL')]]],
@@ -99,4 +101,5 @@ $app->register(Illuminate\Queue\QueueServiceProvider::class);
 match ($argv[1]) {
     'work' => $app['queue.worker']->daemon('redis', 'default', new WorkerOptions(sleep: 0)),
     'check' => check(),
+    'due' => deliverDueJobs(),
 };

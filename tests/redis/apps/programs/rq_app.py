@@ -62,5 +62,13 @@ def check() -> None:
     wait_until("one worker has stopped", lambda: Worker.count(queue=queue) == 1)
 
 
+def empty() -> None:
+    for _ in range(50):
+        jobs = queue.enqueue_many([Queue.prepare_data("operator.neg", (n,)) for n in range(100)])
+    expect(queue.empty(), 5000)
+    expect(queue.count, 0)
+    expect(Job.exists(jobs[-1].id, redis), False)
+
+
 if __name__ == "__main__":
-    {"work": work, "check": check}[sys.argv[1]]()
+    {"work": work, "check": check, "empty": empty}[sys.argv[1]]()

@@ -22,8 +22,8 @@ end
 class CountedJob
   include Sidekiq::Job
 
-  def perform(job)
-    sleep 0.025
+  def perform(job, seconds = 0.025)
+    sleep seconds
     $stdout.write("ran #{job}\n")
   end
 end
@@ -83,6 +83,19 @@ def produce
   rescue Redis::BaseError => error
     puts "error #{error.inspect}"
   end
+end
+
+def push_jobs(numbers)
+  Sidekiq::Client.push_bulk("class" => CountedJob, "args" => numbers.map { |n| ["job##{n}", 0] })
+end
+
+def fill
+  Integer(ENV.fetch("JOBS")).times.each_slice(1000) { |numbers| push_jobs(numbers) }
+end
+
+def push_bulk
+  expect(push_jobs(30_000.times).size, 30_000)
+  expect(Sidekiq::Queue.new.size, 30_000)
 end
 
 def work

@@ -20,3 +20,16 @@ export async function waitUntil(what, condition) {
   console.log("waiting until", what);
   while (!(await condition())) await setTimeout(100);
 }
+
+/** @param {number} length */
+export const range = (length, first = 0) => Array.from({ length }, (_, i) => first + i);
+
+/**
+ * Passes the numbers below a count to a function, a few hundred at a time.
+ * @param {number} count
+ * @param {(numbers: number[]) => Promise<unknown>} add
+ */
+export async function inBatches(count, add) {
+  const size = 250;
+  for (let first = 0; first < count; first += size) await add(range(Math.min(size, count - first), first));
+}

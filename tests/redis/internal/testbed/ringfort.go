@@ -18,22 +18,22 @@ const (
 	timeout = time.Minute
 )
 
-// Cluster is three Ringfort nodes. The first one is never killed.
+// Cluster is a set of Ringfort nodes. Its methods never kill the first one.
 type Cluster struct {
 	*harness.Cluster
 	Nodes []local.NodeStatus
 }
 
-// StartRingfort starts a cluster, with certificates and access control if it is to be secure.
+// StartRingfort starts three nodes, with certificates and access control if they are to be secure.
 func StartRingfort(t *testing.T, secure bool) *Cluster {
 	t.Helper()
-	return StartRingfortAt(t, firstPort, secure)
+	return StartRingfortWith(t, local.Config{Nodes: 3, FirstPort: firstPort, Secure: secure})
 }
 
-// StartRingfortAt starts a cluster whose ports begin at another one, so that several can run at once.
-func StartRingfortAt(t *testing.T, port int, secure bool) *Cluster {
+// StartRingfortWith starts any cluster. Those that run at the same time need different first ports.
+func StartRingfortWith(t *testing.T, cfg local.Config) *Cluster {
 	t.Helper()
-	c := harness.New(t, t.TempDir(), local.Config{Nodes: 3, FirstPort: port, Secure: secure})
+	c := harness.New(t, t.TempDir(), cfg)
 	nodes, err := c.Status(t.Context())
 	harness.Check(t, err)
 	c.Env = append(c.Env, "RINGFORT_ENDPOINTS="+nodes[0].Address, "RINGFORT_TIMEOUT="+timeout.String())
@@ -61,6 +61,18 @@ func (c *Cluster) shardOf(key string) (found harness.Shard) {
 		return found.Leader.Name != ""
 	})
 	return found
+}
+
+// PlainPortsFor returns the plain ports of the leader of a key's shard, and of one of its followers.
+func (c *Cluster) PlainPortsFor(key string) (leader, follower string) {
+	c.T.Helper()
+	s := c.shardOf(key)
+	for _, r := range s.Replicas {
+		if r.Node != s.Leader.Name {
+			follower = c.Node(r.Node).RedisAddress
+		}
+	}
+	return c.Node(s.Leader.Name).RedisAddress, follower
 }
 
 // Split moves a key to a new shard.
