@@ -166,6 +166,7 @@ func (g *Group) applyLog(batch state.Batch, l *raft.Log, e *batchEffects) (err e
 		e.done = append(e.done, completion{entry.Proposal, results})
 	}
 	g.reportFaults(l.Index)
+	g.cleanup.AwaitRanks(g.machine.AwaitedRanks()...)
 	e.marks = g.machine.Verifications()
 	e.locks.Append(g.machine.LockChanges())
 	e.garbage = append(e.garbage, g.machine.Garbage()...)

@@ -3,6 +3,7 @@ package raftstore
 import (
 	"time"
 
+	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/raftstore/cleanup"
 )
 
@@ -17,6 +18,7 @@ func (g *Group) newCleanup() *cleanup.Replica {
 			return cleanup.Shard{
 				Serving: g.serves() && !applied.lineage.Frozen() && !s.isStopping(),
 				Slots:   applied.record.Arc, Index: applied.index, Time: g.shardNow(),
+				Ranks:  feature.LargeCollections.EnabledAt(s.Level()),
 				Urgent: g.admission.ShortOfSpace() || s.compactions.running.Load(),
 			}
 		},

@@ -1,6 +1,8 @@
 package raftstore
 
 import (
+	"time"
+
 	"github.com/ringfort/ringfort/internal/collection"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/raftstore/replica"
@@ -18,8 +20,17 @@ const (
 	expensiveReadShare = 16
 )
 
-// runAsExpensive passes a busy read on to the workers for expensive ones.
+// unindexedRetry is how long a read is told to wait for a rank index.
+const unindexedRetry = 100 * time.Millisecond
+
+// runAsExpensive passes a busy read on to the workers for expensive ones. If even they have given up, it
+// needs a rank index.
 func (g *Group) runAsExpensive(c *readCall) {
+	if c.expensive {
+		c.refuse(phaseBusy, &kverr.Error{Kind: kverr.Overloaded, RetryAfter: unindexedRetry, Message: state.Unindexed.String()})
+		g.reads.remove(c)
+		return
+	}
 	c.expensive = true
 	if g.putBack(c) {
 		g.store.slowReaders.submit(readTask{g, []*readCall{c}})
@@ -57,7 +68,11 @@ func (l *lookup) query(r *readCall, values []replica.Value) (tooExpensive bool, 
 		}
 		cost := withheld
 		stored := state.Value{Version: v.Version, Collection: v.Collection, Data: v.Data}
-		v.Data, v.Verdict, err = state.Query(l.view, state.SlotFor(l.record.Shard, r.Keys[i]), &stored, command, rules, &cost)
+		v.Data, v.Verdict, err = state.Query(l.view, state.SlotFor(l.record.Shard, r.Keys[i]), &stored, command, rules, r.expensive, &cost)
+		if v.Verdict == state.Unindexed {
+			l.group.cleanup.AwaitRanks(r.Keys[i])
+			return true, nil
+		}
 		if v.Verdict == state.Faulted {
 			l.group.logFault(l.applied.Index, err)
 		} else if err != nil {

@@ -188,7 +188,7 @@ func (c *Cache) Get(key []byte) (value []byte, found bool, err error) {
 
 // pointQuery reads a list toward its middle, because one pop is often followed by more.
 func (c *Cache) pointQuery(key []byte) query {
-	if c.head.Type == List {
+	if c.head.Type == List && key[0] == elementSpace {
 		r := run{Collection: &Collection{head: c.head}}
 		if at := positionOf(key[1:]); r.first() <= at && at <= r.last() {
 			side := at-r.first() < r.last()-at

@@ -31,6 +31,7 @@ type Collection struct {
 	head    Head
 	records overlay
 	changes Patch
+	indexState
 }
 
 // Open returns the collection with a head. For an absent key, the head is zero and the store is not used.
@@ -38,7 +39,7 @@ func Open(head Head, store Store) *Collection {
 	if head.Type == None || head.Inline() {
 		store = nil
 	}
-	return &Collection{head: head, records: overlay{base: store}}
+	return &Collection{head: head, records: overlay{base: store}, indexState: newIndexState(&head, store)}
 }
 
 // Head returns the current head. Its ID is zero if the collection is inline or got its records in memory,
@@ -47,7 +48,7 @@ func (c *Collection) Head() Head { return c.head }
 
 // Clone returns an independent copy in constant time.
 func (c *Collection) Clone() *Collection {
-	clone := &Collection{head: c.head, records: c.records.clone(), changes: c.changes}
+	clone := &Collection{head: c.head, records: c.records.clone(), changes: c.changes, indexState: c.indexState.clone()}
 	clone.changes.Elements = slices.Clip(c.changes.Elements)
 	return clone
 }
@@ -155,6 +156,7 @@ func (r *run) settle() {
 	case r.head.Type != Stream && !r.head.Incomplete:
 		*r.Collection = Collection{}
 	}
+	r.settleIndex()
 }
 
 // length is HLEN, LLEN, SCARD, ZCARD and XLEN.

@@ -39,7 +39,7 @@ var Specs = slices.Concat(hashCommands, listCommands, setCommands, sortedSetComm
 
 var specsByName = func() map[string]*Spec {
 	byName := make(map[string]*Spec)
-	for _, s := range slices.Concat(Specs, renameCommands, []*Spec{patchSpec, pageSpec, recordsSpec, typeSpec}) {
+	for _, s := range slices.Concat(Specs, renameCommands, []*Spec{patchSpec, pageSpec, recordsSpec, typeSpec, awaitIndexSpec}) {
 		byName[s.Name] = s
 	}
 	return byName
@@ -57,6 +57,8 @@ type Command struct {
 	Expect []byte
 	// Rules is not encoded. Whoever runs the command sets it, from the log entry or the cluster version.
 	Rules Rules
+	// Patient is not encoded either. It lets a read that holds up no shard walk far before ErrUnindexed.
+	Patient bool
 }
 
 // NewCommand returns the command with a name in lower case. It panics if there is none with so many

@@ -188,6 +188,9 @@ func (r *run) insert(e Element) {
 	r.reuseStale(e.Name)
 	if r.write(e) {
 		r.head.Count++
+		if r.head.Type != SortedSet && r.head.hasIndex() {
+			r.recount(r.head.Type.elementKey(e.Name), 1)
+		}
 	}
 }
 
@@ -215,6 +218,7 @@ func (r *run) write(e Element) bool {
 	if r.store(rec); t == SortedSet {
 		rec = scoreRecord(e)
 		r.store(rec)
+		r.recount(rec.Key, 1)
 	}
 	if t.ordered() {
 		r.widenBounds(rec.Key)
@@ -251,6 +255,7 @@ func (r *run) remove(elements ...Element) {
 			r.unorder(e)
 		} else if r.head.Type.ordered() {
 			r.loosenBounds(key)
+			r.recount(key, -1)
 		}
 	}
 }
@@ -259,6 +264,7 @@ func (r *run) unorder(e Element) {
 	key := scoreRecord(e).Key
 	r.store(Record{Key: key, Deleted: true})
 	r.loosenBounds(key)
+	r.recount(key, -1)
 }
 
 // note adds a change to the patch, and reports whether it may be made.

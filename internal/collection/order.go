@@ -97,7 +97,7 @@ func (r *run) ranks(start, stop int64) (skip, n int64) {
 	return start, stop - start + 1
 }
 
-// byRank returns the n elements after the first skip, or none if the command has failed. It walks from the
+// byRank returns the n elements after the first skip, or none if the command has failed. It counts from the
 // nearer end, unless it can compute their positions.
 func (r *run) byRank(skip, n int64, reverse bool, keep func(Element) Element) (kept []Element) {
 	switch after := r.head.Count - skip - n; {
@@ -108,7 +108,7 @@ func (r *run) byRank(skip, n int64, reverse bool, keep func(Element) Element) (k
 	case r.dense():
 		kept = r.byPosition(uint64(skip), n, reverse, keep)
 	default:
-		kept = r.collect(r.whole(), reverse, skip, n, keep)
+		kept = r.collectAfter(r.whole(), reverse, skip, n, keep)
 	}
 	if int64(len(kept)) != n || r.err != nil {
 		r.fail(ErrInconsistent)

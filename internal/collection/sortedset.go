@@ -172,15 +172,6 @@ func zrank(reverse bool) func(*run, [][]byte) Reply {
 	}
 }
 
-func (r *run) count(s span) (n int64) {
-	s, all := r.narrow(s)
-	if all {
-		return r.head.Count
-	}
-	r.walk(s, false, func(Element) bool { n++; return true })
-	return n
-}
-
 // spanParser converts the limits of a range of members.
 type spanParser func(r *run, low, high []byte) span
 
@@ -312,5 +303,5 @@ func (r *run) selectRange(o rangeOptions, start, stop []byte) []Element {
 	if !r.exists() || o.offset < 0 {
 		return nil
 	}
-	return r.collect(s, o.reverse, o.offset, o.limit, r.keep)
+	return r.collectAfter(s, o.reverse, o.offset, o.limit, r.keep)
 }

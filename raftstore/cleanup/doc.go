@@ -5,6 +5,8 @@
 // expiration index once for earlier keys. A slow audit of all owner records finds the remaining garbage:
 // collections that a plain put or delete has replaced, and markers from before a restart, merge or snapshot.
 //
-// Each shard runs each of the two jobs on its own goroutine, with one proposal in flight, so a slow read
+// A third job builds the rank indexes that older collections lack, when a command or the audit meets one.
+//
+// Each shard runs each of the jobs on its own goroutine, with one proposal in flight, so a slow read
 // or proposal holds up nothing else (P11). The locks are leaves, and are not held during reads.
 package cleanup

@@ -30,10 +30,12 @@ type finder struct {
 	store         state.Records
 	queueIfLocked func(state.Op) bool
 
+	unranked keyQueue // the collections that the audit has found without their rank index
+
 	mu     sync.Mutex
 	marked map[shardmap.Slot]uint64 // when the first marker of each slot is due
 
-	refused bool   // a proposal has failed since the last audit began, so another one is needed
+	refused bool   // work was left undone since the last audit began, so another one is needed
 	cursor  []byte // nil between audits
 	audited uint64 // the index at which the last audit began
 	auditAt uint64 // the shard time of its next step
@@ -175,9 +177,14 @@ func (f *finder) inspect(slot shardmap.Slot, key, value []byte, p *proposal) err
 		f.cursor, _ = state.OwnerSpan(slot + 1)
 		return nil
 	}
-	used, err := g.InUse(f.store, slot)
-	if err == nil && !used {
+	head, err := g.Head(f.store, slot)
+	switch {
+	case err != nil:
+	case head.ID != g.ID:
 		p.add(&g)
+	case head.NeedsIndex():
+		f.unranked.add(g.Key)
+		f.refused = true // the next audit checks that it was built
 	}
 	return err
 }

@@ -42,6 +42,7 @@ type Shard struct {
 	Slots   shardmap.Arc
 	Index   uint64 // the applied index
 	Time    uint64 // shard time in µs
+	Ranks   bool   // the cluster version allows rank indexes
 	Urgent  bool   // disk space is low, or an operator is compacting the node
 }
 
@@ -53,7 +54,9 @@ type Replica struct {
 	awaited   awaitedSweeps
 	garbage   finder
 
-	sweeping, reclaiming atomic.Bool
+	awaitedRanks keyQueue
+
+	sweeping, reclaiming, ranking atomic.Bool
 }
 
 // New returns the cleanup of a replica, which does nothing until Tick is called.
@@ -89,6 +92,9 @@ func (r *Replica) Tick(jobs *sync.WaitGroup) {
 	r.start(jobs, &r.sweeping, r.sweep)
 	if r.env.ID != shardmap.SystemShard {
 		r.start(jobs, &r.reclaiming, r.reclaim)
+	}
+	if r.env.Shard().Ranks {
+		r.start(jobs, &r.ranking, r.buildRanks)
 	}
 }
 

@@ -69,12 +69,12 @@ func OpenCollection(store Records, slot shardmap.Slot, head collection.Head) *co
 
 // Query runs an encoded command that only reads, on a key whose value is zero if it is absent. It returns
 // the encoded reply if the verdict is Applied. The verdict Faulted comes with its cause.
-func Query(store Records, slot shardmap.Slot, v *Value, command []byte, rules collection.Rules, cost *collection.Cost) ([]byte, Verdict, error) {
+func Query(store Records, slot shardmap.Slot, v *Value, command []byte, rules collection.Rules, patient bool, cost *collection.Cost) ([]byte, Verdict, error) {
 	cmd, err := collection.DecodeCommand(command)
 	if err != nil {
 		return nil, 0, err
 	}
-	cmd.Rules = rules
+	cmd.Rules, cmd.Patient = rules, patient
 	if v.Version != 0 && !v.Collection {
 		return outcome(collection.RunOnString(cmd))
 	}
@@ -98,6 +98,8 @@ func outcome(reply collection.Reply, err error) ([]byte, Verdict, error) {
 		return nil, WrongType, nil
 	case errors.Is(err, collection.ErrOverBudget):
 		return nil, OverBudget, nil
+	case errors.Is(err, collection.ErrUnindexed):
+		return nil, Unindexed, nil
 	case errors.Is(err, collection.ErrUnexpected):
 		return nil, CondFailed, nil
 	case collection.IsFault(err):
@@ -138,6 +140,9 @@ func (d *decision) command(op *Op, t *keyState, version uint64) (Leaf, Verdict) 
 		d.m.faults = append(d.m.faults, fmt.Errorf("%s in slot %d: %w", collection.SpecOf(op.Value).Name, d.slotOf(op.Key), err))
 	}
 	encoded, verdict, err := outcome(reply, err)
+	if verdict == Unindexed {
+		d.awaitRanks()
+	}
 	if d.m.fail(err) != nil || verdict != Applied {
 		return Leaf{}, verdict
 	}

@@ -31,6 +31,9 @@ func (m *Machine) decideForBoth(b Batch, op *Op, out *StepResult) (Verdict, erro
 		return Aborted, err
 	}
 	vote := d.vote(op)
+	if vote.unindexed() {
+		return Unindexed, nil
+	}
 	if vote.faulted() {
 		return Faulted, nil
 	}

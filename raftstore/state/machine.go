@@ -31,6 +31,7 @@ type Machine struct {
 	spent      collection.Cost // likewise
 	rules      Rules           // likewise
 	faults     []error         // likewise
+	unranked   [][]byte        // likewise
 	resolved   collection.Cost // the part of spent that went into applying intents
 	key, value []byte          // scratch
 }
@@ -232,7 +233,7 @@ const maxScratch = 64 << 10
 func (m *Machine) ApplyEntry(b Batch, index, term uint64, data []byte) (Entry, []Result, error) {
 	m.marks, m.changes, m.open.changes = m.marks[:0], m.changes[:0], LockChanges{}
 	m.ephemeral.changes, m.resolved = nil, collection.Cost{}
-	m.garbage, m.spent, m.faults = nil, collection.Cost{}, nil
+	m.garbage, m.spent, m.faults, m.unranked = nil, collection.Cost{}, nil, nil
 	if err := m.advance(index, term); err != nil {
 		return Entry{}, nil, err
 	}
@@ -266,7 +267,7 @@ func (m *Machine) applyOps(b Batch, e *Entry, results []Result) error {
 			results[i].Verdict = Locked
 			continue
 		}
-		if i > 0 && e.Ops[i].Chained && results[i-1].Verdict == Busy { // it must not overtake
+		if i > 0 && e.Ops[i].Chained && (results[i-1].Verdict == Busy || results[i-1].Verdict == Unindexed) { // it must not overtake
 			results[i].Verdict = Busy
 			continue
 		}
@@ -346,6 +347,9 @@ func (m *Machine) perform(b Batch, slot shardmap.Slot, op *Op) (Result, error) {
 	}
 	if op.Kind == OpReclaim {
 		return Result{Verdict: Applied}, m.reclaim(b, slot, op)
+	}
+	if op.Kind == OpBuildRanks {
+		return m.buildRanks(b, slot, op)
 	}
 	if op.reads() {
 		return m.decide(b, slot, op)

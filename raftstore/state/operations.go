@@ -46,8 +46,11 @@ const (
 	OpCollection OpKind = 12
 	// OpReclaim removes records of a collection that is gone (see [Garbage.Op]). It comes from leaders.
 	OpReclaim OpKind = 13
+	// OpBuildRanks builds a part of the rank index of an older collection. It comes from leaders, and only
+	// from cluster version 5 on.
+	OpBuildRanks OpKind = 14
 
-	lastOp = OpReclaim
+	lastOp = OpBuildRanks
 )
 
 // hasValue reports whether operations of the kind have a value.
@@ -335,7 +338,7 @@ func (t *Txn) Validate() error {
 
 func (o *Op) validateLeaf() error {
 	switch {
-	case o.Kind == OpVerify || o.Kind == OpSweep || o.Kind == OpLeasePrefixes || o.Kind == OpTxn || o.Kind == OpStep || o.Kind == OpEvict || o.Kind == OpReclaim || o.Chained || o.Measured:
+	case o.Kind == OpVerify || o.Kind == OpSweep || o.Kind == OpLeasePrefixes || o.Kind == OpTxn || o.Kind == OpStep || o.Kind == OpEvict || o.Kind == OpReclaim || o.Kind == OpBuildRanks || o.Chained || o.Measured:
 		return kverr.New(kverr.Invalid, "operation %d cannot be part of a transaction", o.Kind)
 	case o.Condition != Always && o.Condition != AnyType && (o.Kind != OpDelete || o.Condition != IfPresent): // from cluster version 3 on
 		return kverr.New(kverr.Invalid, "an operation in a transaction cannot have a condition: use a comparison")

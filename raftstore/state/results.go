@@ -34,6 +34,7 @@ const (
 	NoSpace        Verdict = 20 // not applied now: it is Measured, and would grow the data
 	Faulted        Verdict = 21 // not applied here: a command has met a bug or an inconsistent collection
 	Reused         Verdict = 22 // not applied: another write has used its ID; see Fingerprint
+	Unindexed      Verdict = 23 // not applied now: a command needs a rank index that is not built yet
 )
 
 func (v Verdict) String() string {
@@ -74,6 +75,8 @@ func (v Verdict) String() string {
 		return collection.ErrWrongType.Error()
 	case OverBudget:
 		return collection.ErrOverBudget.Error()
+	case Unindexed:
+		return collection.ErrUnindexed.Error()
 	case Busy:
 		return "the shard is busy with large commands on collections"
 	case NoSpace:
@@ -105,7 +108,7 @@ func (v Verdict) Kind() kverr.Kind {
 		return kverr.TxnTooLarge
 	case StaleDuplicate:
 		return kverr.StaleDuplicate
-	case TableFull, EphemeralFull, Locked, LocksFull, Busy:
+	case TableFull, EphemeralFull, Locked, LocksFull, Busy, Unindexed:
 		return kverr.Overloaded
 	case Reused:
 		return kverr.Invalid

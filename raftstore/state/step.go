@@ -107,6 +107,8 @@ type Vote struct {
 
 func (v *Vote) faulted() bool { return v.Then.Verdict == Faulted || v.Else.Verdict == Faulted }
 
+func (v *Vote) unindexed() bool { return v.Then.Verdict == Unindexed || v.Else.Verdict == Unindexed }
+
 // Bytes is the most that the vote adds to what a transaction reads or returns.
 func (v *Vote) Bytes() int {
 	most := v.Read

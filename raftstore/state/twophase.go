@@ -168,6 +168,9 @@ func (m *Machine) prepare(b Batch, op *Op, out *StepResult) (Verdict, error) {
 		return LocksFull, nil
 	}
 	vote := d.vote(op)
+	if vote.unindexed() {
+		return Unindexed, nil
+	}
 	if vote.faulted() {
 		return Faulted, nil
 	}
