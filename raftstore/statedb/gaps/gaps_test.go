@@ -211,6 +211,22 @@ func withGap(t *testing.T) testDB {
 	return d
 }
 
+func TestGP1_GapsFromTheStartOfABypassAreNotKept(t *testing.T) {
+	d := withGap(t)
+	expect := func(want int) {
+		r := d.newReader()
+		defer r.close()
+		if got := r.keys(0, testKeys, false, 1); len(got) != want {
+			t.Errorf("got %q, want %d keys", got, want)
+		}
+	}
+	d.check(d.cache.Bypass(func() error {
+		expect(0)
+		defer expect(1)
+		return d.Set(keyOf(7), nil, pebble.NoSync)
+	}))
+}
+
 func TestTheMemoryOfGapsIsBounded(t *testing.T) {
 	d := withGap(t)
 	b := d.begin()
