@@ -33,19 +33,20 @@ func (c *Collection) Growth(cost *Cost) (bytes int, err error) {
 	return bytes - dropped, err
 }
 
-// droppedSize returns at most the bytes of the stored elements in the dropped spans. It stops once they
-// outweigh anything that the same transaction can add, or the entry has used up a budget.
+// droppedSize returns at most the bytes of the stored elements in the dropped spans. It stops when they
+// outweigh what a transaction can add, after the basic budget, or earlier if the entry has cost much.
 func (c *Collection) droppedSize(cost *Cost) (size int, err error) {
-	r, counted := run{Collection: c}, 0
+	limit := min(cost.Steps+MaxSteps, Rules5.Budget().Steps)
 	for m := range c.records.masks {
 		if m.from[0] > scoreSpace || err != nil {
 			continue
 		}
+		r := run{Collection: c}
 		err = m.below.Walk(m.from, m.to, false, func(key, value []byte) bool {
 			e, ok := r.decode(key, value)
-			size, counted = size+c.uncountedSize(e), counted+e.Size()
+			size += c.uncountedSize(e)
 			cost.Steps += accessSteps + len(value)/bytesPerStep
-			return ok && counted < 4*MaxBytes && cost.Steps < MaxSteps
+			return ok && cost.Steps < limit && size < 2*Rules5.Budget().Changed
 		})
 	}
 	return size, err

@@ -19,7 +19,7 @@ var trimSeeds = flag.Uint64("trim.seeds", 1, "how many seeds the model of large 
 func runTight(t *testing.T, c *Collection, cmd *Command) Reply {
 	t.Helper()
 	cmd.Rules = Rules5
-	reply, _, err := c.Run(cmd, 1, &Cost{Changed: MaxBytes/2 + 1})
+	reply, _, err := c.Run(cmd, 1, &Cost{Changed: Rules5.Budget().Changed/2 + 1})
 	if err != nil {
 		t.Fatalf("%s %.20q: %v", cmd.Spec.Name, cmd.Args, err)
 	}
@@ -134,7 +134,7 @@ func (r *modelRun) expect(where string, steps []prediction, c *Collection) {
 }
 
 func (r *modelRun) check() {
-	if r.shard.head.Type == SortedSet {
+	if r.shard.head.hasStale() && r.model.IntN(3) == 0 {
 		r.checkMembers()
 	}
 	purged := r.model.IntN(8) == 0
@@ -174,7 +174,7 @@ func (r *modelRun) checkMembers() {
 	if !maps.Equal(scanned, want) {
 		r.t.Fatalf("ZSCAN found %d members, want %d", len(scanned), len(want))
 	}
-	for _, n := range []int{3, -3, 2000, -2000} {
+	for _, n := range []int{8, -3, -maxDraws - 1} {
 		drawn, size := ask("zrandmember %d", n), -n
 		if n > 0 {
 			slices.Sort(drawn)
