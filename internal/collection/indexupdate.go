@@ -202,5 +202,8 @@ var awaitIndexSpec = &Spec{"awaitindex", 2, Since5, None, func(r *run, _ [][]byt
 	return statusOK
 }}
 
-// AwaitIndex returns a read that fails with ErrUnindexed for as long as any command can.
-func AwaitIndex() *Command { return &Command{Spec: awaitIndexSpec} }
+// AwaitIndex sends a read that the shard refuses, for its sender to retry, until the index is complete.
+func (c *Cache) AwaitIndex() error {
+	_, err := c.fetch(&Command{Spec: awaitIndexSpec})
+	return err
+}

@@ -165,6 +165,9 @@ func (v *View) evaluate(e *entry, cmd *collection.Command) (reply collection.Rep
 	if isQuery && v.torn && errors.Is(err, collection.ErrInconsistent) {
 		reply, err = v.queryShard(e, cmd)
 	}
+	if errors.Is(err, collection.ErrUnindexed) {
+		reply, err = v.withoutIndex(e, cmd, isQuery)
+	}
 	return reply, changed, err
 }
 
