@@ -198,7 +198,9 @@ func (d *decision) look(t *keyState) error {
 			return err
 		}
 		t.head = &head
-		d.read -= head.InlineSize() // elements do not count, wherever they are stored
+		if d.rules < Rules5 {
+			d.read -= head.InlineSize() // elements do not count, wherever they are stored
+		}
 	} else if !t.needed {
 		v.Data = nil
 	}
