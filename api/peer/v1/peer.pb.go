@@ -4944,8 +4944,10 @@ func (x *ForwardBatchResponse) GetLeader() *v1.LeaderHint {
 }
 
 type LeadershipsRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	ClusterId     string                 `protobuf:"bytes,1,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	ClusterId string                 `protobuf:"bytes,1,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
+	// The caller has Redis Sentinel clients, and may send them to this node.
+	Sentinel      bool `protobuf:"varint,2,opt,name=sentinel,proto3" json:"sentinel,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4987,13 +4989,22 @@ func (x *LeadershipsRequest) GetClusterId() string {
 	return ""
 }
 
+func (x *LeadershipsRequest) GetSentinel() bool {
+	if x != nil {
+		return x.Sentinel
+	}
+	return false
+}
+
 type LeadershipsResponse struct {
 	state       protoimpl.MessageState `protogen:"open.v1"`
 	Leaderships []*Leadership          `protobuf:"bytes,1,rep,name=leaderships,proto3" json:"leaderships,omitempty"`
 	// Empty if the node does not serve Redis Cluster clients.
 	RedisClusterAddress string `protobuf:"bytes,2,opt,name=redis_cluster_address,json=redisClusterAddress,proto3" json:"redis_cluster_address,omitempty"`
 	// The current time of one of the shards that the node leads; 0 if there is none.
-	ShardTimeUs   uint64 `protobuf:"varint,3,opt,name=shard_time_us,json=shardTimeUs,proto3" json:"shard_time_us,omitempty"`
+	ShardTimeUs uint64 `protobuf:"varint,3,opt,name=shard_time_us,json=shardTimeUs,proto3" json:"shard_time_us,omitempty"`
+	// The plain Redis port. Empty if the node has none, or is not ready for clients.
+	RedisAddress  string `protobuf:"bytes,4,opt,name=redis_address,json=redisAddress,proto3" json:"redis_address,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5047,6 +5058,13 @@ func (x *LeadershipsResponse) GetShardTimeUs() uint64 {
 		return x.ShardTimeUs
 	}
 	return 0
+}
+
+func (x *LeadershipsResponse) GetRedisAddress() string {
+	if x != nil {
+		return x.RedisAddress
+	}
+	return ""
 }
 
 type Leadership struct {
@@ -6269,14 +6287,16 @@ const file_peer_v1_peer_proto_rawDesc = "" +
 	"\x06caller\x18\x03 \x01(\tR\x06caller\"j\n" +
 	"\x14ForwardBatchResponse\x12'\n" +
 	"\aanswers\x18\x01 \x03(\v2\r.kv.v1.AnswerR\aanswers\x12)\n" +
-	"\x06leader\x18\x02 \x01(\v2\x11.kv.v1.LeaderHintR\x06leader\"3\n" +
+	"\x06leader\x18\x02 \x01(\v2\x11.kv.v1.LeaderHintR\x06leader\"O\n" +
 	"\x12LeadershipsRequest\x12\x1d\n" +
 	"\n" +
-	"cluster_id\x18\x01 \x01(\tR\tclusterId\"\xa4\x01\n" +
+	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x1a\n" +
+	"\bsentinel\x18\x02 \x01(\bR\bsentinel\"\xc9\x01\n" +
 	"\x13LeadershipsResponse\x125\n" +
 	"\vleaderships\x18\x01 \x03(\v2\x13.peer.v1.LeadershipR\vleaderships\x122\n" +
 	"\x15redis_cluster_address\x18\x02 \x01(\tR\x13redisClusterAddress\x12\"\n" +
-	"\rshard_time_us\x18\x03 \x01(\x04R\vshardTimeUs\"6\n" +
+	"\rshard_time_us\x18\x03 \x01(\x04R\vshardTimeUs\x12#\n" +
+	"\rredis_address\x18\x04 \x01(\tR\fredisAddress\"6\n" +
 	"\n" +
 	"Leadership\x12\x14\n" +
 	"\x05shard\x18\x01 \x01(\x04R\x05shard\x12\x12\n" +
