@@ -198,9 +198,6 @@ func (d *decision) look(t *keyState) error {
 			return err
 		}
 		t.head = &head
-		if d.rules < Rules5 {
-			d.read -= head.InlineSize() // elements do not count, wherever they are stored
-		}
 	} else if !t.needed {
 		v.Data = nil
 	}

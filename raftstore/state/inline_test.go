@@ -75,3 +75,11 @@ func TestInlineElementsDoNotLimitTheKeysOfATransaction(t *testing.T) {
 		t.Errorf("got %q, and %d records remain", got, len(l.records()))
 	}
 }
+
+func TestAVoteDoesNotCountInlineElementsAsRead(t *testing.T) {
+	l, op := newListShard(t), txnOfLines("hset job b 2")
+	op.Kind, op.Step = OpStep, &Step{Kind: StepPrepare}
+	if got := l.run(leafOfLine("hset job a 1"), op)[1].Step().Vote.Read; got != 0 {
+		t.Errorf("the vote has read %d bytes", got)
+	}
+}
