@@ -51,6 +51,7 @@ func (c *readCall) withheldFrom(budget collection.Cost) collection.Cost {
 func (l *lookup) query(r *readCall, values []replica.Value) (tooExpensive bool, err error) {
 	rules := collection.RulesAt(l.group.store.Level())
 	withheld := r.withheldFrom(rules.Budget())
+	now := l.group.reachedTime().base
 	var total collection.Cost
 	bytes := 0
 	for i, command := range r.Commands {
@@ -68,7 +69,7 @@ func (l *lookup) query(r *readCall, values []replica.Value) (tooExpensive bool, 
 		}
 		cost := withheld
 		stored := state.Value{Version: v.Version, Collection: v.Collection, Data: v.Data}
-		v.Data, v.Verdict, err = state.Query(l.view, state.SlotFor(l.record.Shard, r.Keys[i]), &stored, command, rules, r.expensive, &cost)
+		v.Data, v.Verdict, err = state.Query(l.view, state.SlotFor(l.record.Shard, r.Keys[i]), &stored, command, rules, now, r.expensive, &cost)
 		if v.Verdict == state.Unindexed {
 			l.group.cleanup.AwaitRanks(r.Keys[i])
 			return true, nil

@@ -12,7 +12,7 @@ type Flags uint16
 // The flags.
 const (
 	Adds    Flags = 1 << iota // it may add or change elements
-	Removes                   // it changes the collection only by removing elements
+	Removes                   // it changes the collection only by removing elements, or as a consumer group does
 	Pops                      // it returns the elements that it removes
 	Random                    // it uses Command.Seed
 	Scans                     // it returns a cursor and a page, and leaves MATCH to its caller
@@ -35,11 +35,11 @@ func (s *Spec) Writes() bool { return s.Flags&(Adds|Removes) != 0 }
 func (s *Spec) accepts(args int) bool { return args+2 == s.Arity || s.Arity < 0 && args+2 >= -s.Arity }
 
 // Specs lists the Redis commands. It must not be modified.
-var Specs = slices.Concat(hashCommands, listCommands, setCommands, sortedSetCommands, streamCommands)
+var Specs = slices.Concat(hashCommands, listCommands, setCommands, sortedSetCommands, streamCommands, groupCommands)
 
 var specsByName = func() map[string]*Spec {
 	byName := make(map[string]*Spec)
-	for _, s := range slices.Concat(Specs, renameCommands, []*Spec{patchSpec, pageSpec, recordsSpec, typeSpec, awaitIndexSpec}) {
+	for _, s := range slices.Concat(Specs, renameCommands, []*Spec{patchSpec, pageSpec, readGroupSpec, undeliveredSpec, recordsSpec, typeSpec, awaitIndexSpec}) {
 		byName[s.Name] = s
 	}
 	return byName

@@ -20,6 +20,11 @@
 //   - CO4 A walk from the start of a list, sorted set or stream begins at its first element, so it never
 //     meets the tombstones of the elements that a queue has passed on.
 //   - CO5 A bug in a command, or an inconsistent collection, fails only the request that meets it.
+//   - CG1 An entry that a group has delivered without NOACK is pending for exactly one consumer, until it is
+//     acknowledged or a command deletes it from the group.
+//   - CG2 Deleting a group or a consumer takes bounded time, and removes its pending entries at once for
+//     all commands and pages.
+//   - CG3 Reading or claiming for a group returns fewer entries instead of exceeding the budget.
 //
 // The package does no I/O of its own and starts no goroutines. A Collection belongs to one goroutine.
 package collection

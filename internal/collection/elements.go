@@ -285,6 +285,9 @@ func (r *run) store(rec Record) {
 // RemoveAll deletes the records of all elements, and returns the cost. It is meant for small collections.
 // Afterwards, only Written may be used.
 func (c *Collection) RemoveAll() (Cost, error) {
+	if c.head.hasGroupRecords() { // their number is unknown
+		return Cost{}, ErrOverBudget
+	}
 	r := run{Collection: c}
 	r.confine(func() { r.remove(r.collect(r.whole(), false, 0, r.head.Count, r.keepToRemove)...) })
 	return r.cost, r.err

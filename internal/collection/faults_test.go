@@ -86,7 +86,11 @@ func FuzzCommands(f *testing.F) {
 				patched.run(t, patch.Command())
 			}
 			for _, other := range []stored{patched, shard.copy(t)} {
-				if other.head.Count != shard.head.Count || !maps.EqualFunc(other.records, shard.records, bytes.Equal) {
+				same := maps.EqualFunc(other.records, shard.records, bytes.Equal)
+				if shard.head.hasGroupRecords() { // serial numbers and bounds depend on the history
+					same = bytes.Equal(other.fullInfo(t), shard.fullInfo(t))
+				}
+				if other.head.Count != shard.head.Count || !same {
 					t.Fatalf("after %q, a copy is %+v, want %+v", line, other, shard)
 				}
 			}

@@ -31,9 +31,10 @@ var (
 
 // The first byte of a patch is its type, plus these flags. That of a head may have the second.
 const (
-	patchReplaces  = 0x80
-	flagIncomplete = 0x40
-	patchHasRanges = 0x20 // older readers take it for an unknown type
+	patchReplaces    = 0x80
+	flagIncomplete   = 0x40
+	patchHasRanges   = 0x20 // older readers take it for an unknown type
+	patchHasMetadata = 0x10 // likewise
 )
 
 // The first byte of an element in a patch.
@@ -61,6 +62,9 @@ func (p *Patch) Encode() []byte {
 		b = append(b, p.LastID.Name()...)
 	}
 	for _, e := range p.Elements {
+		if p.Type.IsMetadata(e) {
+			b[0] |= patchHasMetadata
+		}
 		kind := byte(elementSet)
 		if e.Range {
 			kind, b[0] = rangeDeleted, b[0]|patchHasRanges
@@ -74,7 +78,7 @@ func (p *Patch) Encode() []byte {
 
 // TypeOfPatch returns the type in an encoded patch.
 func TypeOfPatch(b []byte) Type {
-	return Type((&decoder{rest: b}).byte() &^ (patchReplaces | flagIncomplete | patchHasRanges))
+	return Type((&decoder{rest: b}).byte() &^ (patchReplaces | flagIncomplete | patchHasRanges | patchHasMetadata))
 }
 
 // PatchReplaces returns Replace of an encoded patch.
@@ -93,7 +97,7 @@ func decodePatch(b []byte, budget int) (Patch, error) {
 	for d.more() {
 		kind := d.uvarint(rangeDeleted)
 		e := Element{Deleted: kind != elementSet, Range: kind == rangeDeleted, Name: d.field(), Value: d.field()}
-		if e.Range && b[0]&patchHasRanges == 0 {
+		if e.Range && b[0]&patchHasRanges == 0 || p.Type.IsMetadata(e) && b[0]&patchHasMetadata == 0 {
 			d.fail()
 		}
 		if p.Elements = append(p.Elements, e); !p.Type.valid(e) || len(p.Elements) > budget/elementOverhead {
@@ -110,6 +114,9 @@ func (t Type) valid(e Element) bool {
 	switch {
 	case e.Range:
 		return t.ordered() && max(len(e.Name), len(e.Value)) <= maxRangeLimitBytes
+	case t.IsMetadata(e):
+		_, valid := MetadataOf(e)
+		return valid
 	case !t.validName(len(e.Name)):
 		return false
 	case e.Deleted || t == Set:
@@ -192,6 +199,8 @@ func (r *run) apply(p *Patch) {
 		switch {
 		case e.Range:
 			r.applyRange(e)
+		case p.Type.IsMetadata(e):
+			r.applyMetadata(e)
 		case e.Deleted:
 			r.delete(e.Name)
 		default:
@@ -225,6 +234,9 @@ func (r *run) page(cursor []byte) (p Patch, next []byte) {
 		}
 		return next == nil
 	})
+	if p.Type == Stream && next == nil {
+		next = r.pageMetadata(&p, size, cursor)
+	}
 	return p, next
 }
 

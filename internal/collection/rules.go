@@ -28,7 +28,23 @@ func (f Flags) Rules() Rules {
 }
 
 // RulesOf returns the oldest rules that have an encoded command.
-func RulesOf(command []byte) Rules { return FlagsOf(command).Rules() }
+func RulesOf(command []byte) Rules {
+	if SpecOf(command) != patchSpec {
+		return FlagsOf(command).Rules()
+	}
+	d := decoder{rest: command}
+	d.header()
+	return RulesOfPatch(d.field())
+}
+
+// RulesOfPatch returns the oldest rules that have an encoded patch. Those of Rules4 begin with a type and
+// their two flags.
+func RulesOfPatch(patch []byte) Rules {
+	if t := Type((&decoder{rest: patch}).byte() &^ (patchReplaces | flagIncomplete)); t == None || t > Stream {
+		return Rules5
+	}
+	return Rules4
+}
 
 // rulesFor returns the rules under which a command runs. A new leader may not have heard of the cluster's
 // version yet, but a newer head or command proves that all nodes support it.

@@ -28,10 +28,10 @@ type staleMembers struct {
 }
 
 // NeedsPurge reports whether the collection has records for [Collection.Purge] to delete.
-func (h Head) NeedsPurge() bool { return h.hasStale() }
+func (h Head) NeedsPurge() bool { return h.hasStale() || h.hasAbandonedLists() }
 
 // PurgeCanWait reports whether those records are few, compared with the others.
-func (h Head) PurgeCanWait() bool { return h.stale().count < uint64(h.Count)/8 }
+func (h Head) PurgeCanWait() bool { return h.hasStale() && h.stale().count < uint64(h.Count)/8 }
 
 func (h *Head) hasStale() bool { return h.sections[sectionTrims] != "" }
 
@@ -112,6 +112,10 @@ func (c *Collection) Purge() (Cost, error) {
 }
 
 func (r *run) purge() {
+	if r.head.hasAbandonedLists() {
+		r.sweepAbandoned()
+		return
+	}
 	m := r.head.stale()
 	suspects, next := r.findSuspects(m)
 	for _, e := range suspects {

@@ -181,11 +181,24 @@ func xdel(r *run, args [][]byte) Reply {
 	if !r.exists() {
 		return integer(0)
 	}
-	names := make([][]byte, len(args))
-	for i, arg := range args {
-		names[i] = r.streamID(arg, 0).Name()
+	var highest StreamID
+	deleted := countIf(r.entryNames(args), func(name []byte) bool {
+		found := r.delete(name)
+		if found {
+			highest = later(highest, StreamIDOf(name))
+		}
+		return found
+	})
+	r.countRemovals(deleted.Int, highest)
+	return deleted
+}
+
+func (r *run) entryNames(ids [][]byte) [][]byte {
+	names := make([][]byte, len(ids))
+	for i, id := range ids {
+		names[i] = r.streamID(id, 0).Name()
 	}
-	return countIf(names, r.delete)
+	return names
 }
 
 // rangeLimit converts the start or end of XRANGE to that of a span.

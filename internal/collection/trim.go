@@ -137,6 +137,7 @@ func (r *run) trim(t *trimming) int64 {
 	case t.byID:
 		r.trimBelow(t.minID, t.most())
 	}
+	r.countRemovals(before-r.head.Count, StreamID{})
 	return before - r.head.Count
 }
 

@@ -20,15 +20,13 @@ func AppendString(line []byte, key string, value []byte, ttl time.Duration) []by
 
 // AppendPage appends the line of a page, which follows offset earlier elements of its collection.
 func AppendPage(line []byte, key string, page *collection.Patch, offset int, ttl time.Duration) []byte {
-	line = fmt.Appendf(appendKey(line, key), `"%s":[`, page.Type)
-	for i, e := range page.Elements {
-		if i > 0 {
-			line = append(line, ',')
-		}
-		line = appendElement(line, page.Type, e)
-	}
-	if line = append(line, ']'); page.Type == collection.Stream {
+	elements, metadata := page.CutMetadata()
+	line = appendArray(fmt.Appendf(appendKey(line, key), `"%s":`, page.Type), page.Type, elements, appendElement)
+	if page.Type == collection.Stream {
 		line = fmt.Appendf(line, `,"last_id":"%s"`, page.LastID)
+	}
+	if len(metadata) > 0 {
+		line = appendArray(append(line, `,"metadata":`...), page.Type, metadata, appendMetadata)
 	}
 	if offset > 0 {
 		line = fmt.Appendf(line, `,"offset":%d`, offset)
@@ -37,6 +35,19 @@ func AppendPage(line []byte, key string, page *collection.Patch, offset int, ttl
 		line = append(line, `,"more":true`...)
 	}
 	return appendEnd(line, ttl)
+}
+
+type elementAppender func([]byte, collection.Type, collection.Element) []byte
+
+func appendArray(line []byte, t collection.Type, elements []collection.Element, appendOne elementAppender) []byte {
+	line = append(line, '[')
+	for i, e := range elements {
+		if i > 0 {
+			line = append(line, ',')
+		}
+		line = appendOne(line, t, e)
+	}
+	return append(line, ']')
 }
 
 func appendKey(line []byte, stored string) []byte {

@@ -24,7 +24,7 @@ type feed struct {
 	server *Server
 	group  *raftstore.Group
 	leader shardmap.LeaderHint
-	queues map[string]*queue
+	queues map[string]map[audience]*queue // by key
 }
 
 // feedLocked returns the feed for a key, or nil if this node does not lead its shard.
@@ -44,19 +44,29 @@ func (s *Server) feedLocked(key []byte) *feed {
 	if err != nil {
 		return nil
 	}
-	f := &feed{server: s, group: g, leader: leader, queues: make(map[string]*queue)}
+	f := &feed{server: s, group: g, leader: leader, queues: make(map[string]map[audience]*queue)}
 	s.feeds[g.Shard()] = f
 	s.goLocked(func() { f.follow(changes) })
 	return f
 }
 
-func (f *feed) queueLocked(key []byte) *queue {
-	q := f.queues[string(key)]
+func (f *feed) queueLocked(key []byte, a audience) *queue {
+	if f.queues[string(key)] == nil {
+		f.queues[string(key)] = make(map[audience]*queue)
+	}
+	q := f.queues[string(key)][a]
 	if q == nil {
-		q = &queue{feed: f, key: key, entries: make(entrySet), readers: make(entrySet), fresh: make(entrySet), behind: make(entrySet)}
-		f.queues[string(key)] = q
+		q = &queue{feed: f, key: key, audience: a, entries: make(entrySet), readers: make(entrySet), fresh: make(entrySet), behind: make(entrySet)}
+		f.queues[string(key)][a] = q
 	}
 	return q
+}
+
+func (f *feed) forgetLocked(q *queue) {
+	delete(f.queues[string(q.key)], q.audience)
+	if len(f.queues[string(q.key)]) == 0 {
+		delete(f.queues, string(q.key))
+	}
 }
 
 // follow runs until the feed is not needed or may miss a change. A split or merge ends the watch.
@@ -92,7 +102,7 @@ func (f *feed) match(parts [][]state.Change) {
 	defer f.server.mu.Unlock()
 	for _, part := range parts {
 		for i := range part {
-			if q := f.queues[string(part[i].Key)]; q != nil {
+			for _, q := range f.queues[string(part[i].Key)] {
 				q.invalidateLocked()
 			}
 		}
@@ -109,8 +119,10 @@ func (f *feed) close() {
 	f.server.mu.Lock()
 	defer f.server.mu.Unlock()
 	delete(f.server.feeds, f.group.Shard())
-	for _, q := range f.queues {
-		q.dropLocked() // BL3
+	for _, ofKey := range f.queues {
+		for _, q := range ofKey {
+			q.dropLocked() // BL3
+		}
 	}
 }
 
@@ -121,13 +133,18 @@ type contents struct {
 }
 
 // read is linearizable. It returns nil if the replica cannot serve the key now.
-func (f *feed) read(key []byte) *contents {
+func (f *feed) read(key []byte, a audience) *contents {
 	result := make(chan *contents, 1)
 	f.group.Get(&replica.Read{
 		ReadSpec: replica.ReadSpec{Level: replica.Linearizable}, Keys: [][]byte{key}, AllowLease: true, Deadline: time.Now().Add(readTimeout),
+		Commands: a.commands(),
 		Done: func(values []replica.Value, _ uint64, err error) {
 			defer close(result)
 			if err != nil || values[0].WrongShard {
+				return
+			}
+			if a.consumers {
+				result <- groupContents(&values[0])
 				return
 			}
 			stored := state.Value{Collection: values[0].Collection, Data: values[0].Data}

@@ -35,17 +35,18 @@ type entry struct {
 
 type entrySet map[*entry]bool
 
-func (e *entry) size() int { return TicketBytes + len(e.Key) }
+func (e *entry) size() int { return TicketBytes + len(e.Key) + len(e.Group) }
 
 func (e *entry) notify(s status, version uint64) {
 	leader := e.queue.feed.leader
 	e.session.out.Push(&peerv1.WaitNotice{Id: e.Id, Status: s, Version: version, Shard: uint64(leader.Shard), Term: leader.Term})
 }
 
-// queue has the tickets of one key.
+// queue has the tickets of one key and audience.
 type queue struct {
 	feed     *feed
 	key      []byte
+	audience audience
 	entries  entrySet
 	poppers  [collection.Stream + 1]ageHeap // the waiting entries that pop, by type
 	readers  entrySet                       // those that do not
@@ -85,7 +86,7 @@ func (e *entry) removeLocked() {
 	}
 	delete(e.session.entries, e.Id)
 	if delete(q.entries, e); len(q.entries) == 0 {
-		delete(q.feed.queues, string(q.key))
+		q.feed.forgetLocked(q)
 	}
 	q.feed.server.opts.Memory.Adjust(-e.size())
 	if e.waits {
@@ -127,7 +128,7 @@ func (q *queue) refresh() {
 		fresh, reserved := q.fresh, q.reserved
 		q.fresh, q.stale = make(entrySet), false
 		mu.Unlock()
-		c := q.feed.read(q.key)
+		c := q.feed.read(q.key, q.audience)
 		mu.Lock()
 		if c == nil {
 			q.dropLocked()

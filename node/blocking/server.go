@@ -119,7 +119,7 @@ func (s *session) admitLocked(t *peerv1.WaitTicket, now time.Time) bool {
 		return false
 	}
 	s.entries[t.Id] = e
-	f.queueLocked(t.Key).addLocked(e)
+	f.queueLocked(t.Key, audienceOf(t)).addLocked(e)
 	return true
 }
 

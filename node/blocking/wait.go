@@ -27,6 +27,8 @@ type Request struct {
 	Type collection.Type
 	// Count is how many elements the client will pop. With 0, it is a reader, which every change wakes.
 	Count int64
+	// Group is the consumer group of a client that pops from streams. It must never be modified.
+	Group []byte
 	// Deadline is zero for a wait without a timeout.
 	Deadline time.Time
 	// Wake is called when Next may have a new result. It must not block.
@@ -202,7 +204,7 @@ func (t *ticket) sendLocked() {
 	t.status = unanswered
 	t.link.out.Push(&peerv1.WaitTicket{
 		Id: t.id, Key: t.key, Type: uint32(r.Type), Count: uint32(min(r.Count, math.MaxUint32)),
-		SeenVersion: t.seen, AgeUs: time.Since(t.wait.began).Microseconds(),
+		Group: r.Group, SeenVersion: t.seen, AgeUs: time.Since(t.wait.began).Microseconds(),
 	})
 }
 

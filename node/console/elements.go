@@ -56,7 +56,8 @@ func (r *request) readElements(key string) (*elementPage, error) {
 		return nil, err
 	}
 	p, size := &elementPage{Columns: elementColumns[part.Type], Incomplete: part.Incomplete}, 0
-	for _, e := range part.Elements {
+	elements, metadata := part.CutMetadata()
+	for _, e := range elements {
 		var row []elementCell
 		for _, content := range partsOf(part.Type, e) {
 			text, binary := preview(content)
@@ -67,7 +68,7 @@ func (r *request) readElements(key string) (*elementPage, error) {
 	if r.param("cursor") != "" {
 		p.Pages = append(p.Pages, link{Label: "First", URL: r.with("cursor", "")})
 	}
-	if len(next) > 0 {
+	if len(next) > 0 && len(metadata) == 0 {
 		p.Pages = append(p.Pages, link{Label: "Next", URL: r.with("cursor", string(next))})
 	}
 	return p, r.chargeText(size)

@@ -47,7 +47,7 @@ type waiter struct {
 func (c *conn) serveBlocking(e *entry, args [][]byte) {
 	wait, problem := e.waits.Parse(&c.env, args)
 	w := &waiter{conn: c, Wait: wait, named: e.Keys(args)}
-	if problem.IsError() || wait.Timeout == command.NoWait || c.cluster && !command.OneSlot(w.named) {
+	if problem.IsError() || wait.IsPlain() || c.cluster && !command.OneSlot(w.named) {
 		c.serveData(e, args)
 		return
 	}
@@ -58,7 +58,11 @@ func (c *conn) serveBlocking(e *entry, args [][]byte) {
 		w.deadline = began.Add(wait.Timeout)
 	}
 	reply := w.check(argBytes(args))
-	if !reply.IsError() {
+	switch {
+	case reply.IsError():
+	case wait.GroupRead != nil:
+		reply = w.readGroup()
+	default:
 		reply = w.block()
 	}
 	if w.ended != nil {
@@ -101,7 +105,11 @@ func (w *waiter) block() protocol.Value {
 	}
 	w.blocked.Add(1)
 	defer w.blocked.Add(-1)
-	place := w.opts.Waits.Begin(blocking.Request{Keys: w.Keys, Type: w.Type, Count: w.Count, Deadline: w.deadline, Wake: w.socket.wake})
+	request := blocking.Request{Keys: w.Keys, Type: w.Type, Count: w.Count, Deadline: w.deadline, Wake: w.socket.wake}
+	if w.GroupRead != nil {
+		request.Group = w.GroupRead.Group
+	}
+	place := w.opts.Waits.Begin(request)
 	defer place.Close()
 	for w.ended == nil {
 		if err := w.opts.Executor.AuthorizeWait(w.ctx, w.named, w.Count > 0); err != nil {

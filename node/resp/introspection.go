@@ -82,7 +82,7 @@ func commandDocs(*conn, [][]byte) protocol.Value {
 
 func (c *conn) commandGetKeys(args [][]byte) protocol.Value {
 	request := args[2:]
-	e := lookup(c.commands, request[0])
+	e := c.resolve(request)
 	switch {
 	case e == nil:
 		return protocol.Errorf("ERR Invalid command specified")

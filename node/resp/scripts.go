@@ -111,7 +111,7 @@ func (s *scriptRun) inSlot(keys [][]byte) bool {
 // call is redis.call.
 func (s *scriptRun) call(args [][]byte) protocol.Value {
 	env, v := s.env, s.view
-	e := lookup(s.commands, args[0])
+	e := s.resolve(args)
 	switch {
 	case e == nil && unsupportedFeature(args[0]) != "":
 		return s.refuseUnsupported(args[0])

@@ -65,6 +65,15 @@ func (e *entry) with(subcommands ...*entry) *entry {
 	return e
 }
 
+// resolve returns the subcommand of a request if its command has any, and nil if either is unknown.
+func (s *Server) resolve(args [][]byte) *entry {
+	e := lookup(s.commands, args[0])
+	if e != nil && e.subcommands != nil && len(args) > 1 {
+		return lookup(e.subcommands, args[1])
+	}
+	return e
+}
+
 // httpTrap is a word that begins a line of an HTTP request.
 func httpTrap(word string) *entry {
 	e := define(word, -1, (*conn).refuseHTTP).needs(access.Anybody).unqueued()
@@ -146,6 +155,8 @@ func (s *Server) commandTable() map[string]*entry {
 			define("set", -4, (*conn).configSet).needs(access.Operate),
 			define("resetstat", 2, (*conn).configResetStat).needs(access.Operate),
 		),
+		define("xgroup", -2, nil).with(),
+		define("xinfo", -2, nil).with(),
 		define("role", 1, role),
 		define("wait", 3, (*conn).wait),
 		define("lastsave", 1, (*conn).lastSave),
@@ -155,7 +166,11 @@ func (s *Server) commandTable() map[string]*entry {
 	}
 	table := make(map[string]*entry)
 	for _, e := range slices.Concat(entries, publishCommands(), subscribeCommands(), blockingCommands()) {
-		table[e.Name] = e
+		if container, name, isSubcommand := strings.Cut(e.Name, "|"); isSubcommand {
+			table[container].subcommands[name] = e
+		} else {
+			table[e.Name] = e
+		}
 	}
 	return table
 }

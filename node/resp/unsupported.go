@@ -16,8 +16,6 @@ import (
 var unsupported = map[string]string{
 	"TTLs of hash fields":         "hexpire hexpireat hexpiretime hgetdel hgetex hpersist hpexpire hpexpireat hpexpiretime hpttl hsetex httl",
 	"sorting":                     "sort sort_ro",
-	"consumer groups":             "xack xautoclaim xclaim xgroup xpending xreadgroup",
-	"stream metadata":             "xinfo xsetid",
 	"geospatial indexes":          "geoadd geodist geohash geopos georadius georadius_ro georadiusbymember georadiusbymember_ro geosearch geosearchstore",
 	"HyperLogLogs":                "pfadd pfcount pfdebug pfmerge pfselftest",
 	"database swaps":              "swapdb",

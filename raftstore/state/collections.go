@@ -69,7 +69,7 @@ func OpenCollection(store Records, slot shardmap.Slot, head collection.Head) *co
 
 // Query runs an encoded command that only reads, on a key whose value is zero if it is absent. It returns
 // the encoded reply if the verdict is Applied. The verdict Faulted comes with its cause.
-func Query(store Records, slot shardmap.Slot, v *Value, command []byte, rules collection.Rules, patient bool, cost *collection.Cost) ([]byte, Verdict, error) {
+func Query(store Records, slot shardmap.Slot, v *Value, command []byte, rules collection.Rules, now uint64, patient bool, cost *collection.Cost) ([]byte, Verdict, error) {
 	cmd, err := collection.DecodeCommand(command)
 	if err != nil {
 		return nil, 0, err
@@ -82,7 +82,7 @@ func Query(store Records, slot shardmap.Slot, v *Value, command []byte, rules co
 	if err != nil {
 		return nil, 0, err
 	}
-	reply, _, err := OpenCollection(store, slot, head).Run(cmd, 0, cost)
+	reply, _, err := OpenCollection(store, slot, head).Run(cmd, now, cost)
 	if collection.IsFault(err) {
 		return nil, Faulted, fmt.Errorf("%s in slot %d: %w", cmd.Spec.Name, slot, err)
 	}

@@ -96,7 +96,7 @@ func (d *decision) elementGrowth(t *keyState) (bytes int, err error) {
 // only replaces strings that it requires to exist. Other writes are refused before they reach the log.
 func (o *Op) MayFit() bool {
 	if o.Kind == OpCollection {
-		return collection.MayRemove(o.Value)
+		return collection.MayRemove(o.Value) || o.onMetadata() // consumers must be able to join a stream
 	}
 	if o.Txn == nil {
 		return o.Kind == OpPut && (o.Condition == IfPresent || o.Condition == IfVersion || o.Condition == IfOwned)
@@ -122,6 +122,11 @@ func (o *Op) MayFit() bool {
 		}
 	}
 	return onlyReplaces
+}
+
+func (o *Op) onMetadata() bool {
+	spec := collection.SpecOf(o.Value)
+	return spec != nil && spec.OnMetadata()
 }
 
 // Continues reports whether the operation is a step of a transaction that its home shard has admitted.

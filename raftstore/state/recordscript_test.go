@@ -99,6 +99,11 @@ var commandScripts = []string{
 
 	`xadd 1-1 a 1; xadd 1-* a 2 b 3; xadd 2-0 a 4; xadd * a 5; xadd nomkstream * a 6; xadd maxlen 5 * a 7; xlen;
 	xrange (1-2 + count 2; xrevrange + -; xdel 2-0 9-9; xtrim minid 3; xtrim maxlen 0`,
+
+	`xgroup|create g $ mkstream; xadd 1 a 1; xadd 2 a 2; xadd 3 a 3; xgroup|setid g 1 entriesread 1; xgroup|createconsumer g a;
+	xreadgroup g a ` + strings.Repeat("\xff", 16) + ` 1 noack; xclaim g a 0 1 2 3 force; xdel 2; xautoclaim g b 0 0 count 2; xack g 1; xpending g;
+	xpending g - + 5; undelivered g 5; xsetid 9 entriesadded 7; xinfo|stream full; xinfo|groups; xinfo|consumers g;
+	xgroup|delconsumer g a; xgroup|destroy g`,
 }
 
 // playCommands runs every collection command successfully, and also on an absent key and a string.

@@ -86,9 +86,19 @@ func (s *shard) fill(n int, churn bool) {
 			s.addEntries(n, func(i int) (millis, sequence int) { return place, 2 + i })
 		}
 	}
+	s.deliverAll(n)
 	if churn {
 		s.churn(n, places)
 	}
+}
+
+// deliverAll makes all entries pending for the consumer a, and the last few new again for its group g.
+func (s *shard) deliverAll(n int) {
+	s.run("xgroup create @stream g 0")
+	for range 5 { // with churn, the stream has 4 n entries
+		s.run("xreadgroup group g a count %d streams @stream >", n)
+	}
+	s.run("xgroup setid @stream g %d", n-10)
 }
 
 func (s *shard) churn(n int, places []int) {
@@ -101,11 +111,13 @@ func (s *shard) churn(n int, places []int) {
 		s.runForAll("srem @set", name, 0, n)
 		s.runForAll("zadd @zset", fmt.Sprint(float64(place)-0.5, " ", name), 0, n)
 		s.runForAll("zrem @zset", name, 0, n)
+		s.runForAll("xack @stream g", name, 2, 2+n)
 		s.runForAll("xdel @stream", name, 2, 2+n)
 	}
 	// The first read of each tombstone pays for it. TestSteadyChurnSlowsNoCommand includes that cost.
 	for _, line := range []string{"hgetall @hash", "lrange @list 0 -1", "smembers @set", "zscan @zset 0 count 99999",
-		"zrange @zset 0 -1", "zrevrange @zset 0 0", "xrange @stream - +", "xrevrange @stream + - count 1"} {
+		"zrange @zset 0 -1", "zrevrange @zset 0 0", "xrange @stream - +", "xrevrange @stream + - count 1",
+		"xpending @stream g - + 99999", "xpending @stream g - + 99999 a", "xpending @stream g"} {
 		s.run("%s", line)
 	}
 }

@@ -52,6 +52,15 @@ var table = []struct {
 		{"log n + k", logarithmic, "", "xadd @stream * f v; xdel @stream MID-1"},
 		{"n", linear, "", "xtrim @stream maxlen 5; xtrim @stream minid MID"},
 	}},
+	{"Consumer groups", []row{
+		{"k", constant, "", "xreadgroup group g b count 5 streams @stream >; xreadgroup group g a count 5 streams @stream MID; " +
+			"xack @stream g 1-1 MID-1; xclaim @stream g b 0 MID-1; xautoclaim @stream g b 0 MID count 5; " +
+			"xpending @stream g MID + 5; xpending @stream g - + 5 a; xinfo stream @stream; xinfo groups @stream; xinfo consumers @stream g"},
+		{"m", constant, "Without a range, and with `FULL`. `m` is the number of consumers.", "xpending @stream g; xinfo stream @stream full"},
+		{"n", linear, "With `IDLE`, it steps over the pending entries that are not idle.", "xpending @stream g idle 999999 - + 5"},
+		{"1", constant, "Pending entries are reclaimed in the background.", "xgroup destroy @stream g; xgroup delconsumer @stream g a"},
+		{"1", constant, "", "xgroup create @stream new MID; xgroup setid @stream g MID; xgroup createconsumer @stream g b; xsetid @stream 999999"},
+	}},
 	{"Keys and strings", []row{
 		{"1", constant, "Elements are reclaimed in the background.", "del @zset; unlink @list; set @hash v; setex @set 9 v; " +
 			"psetex @stream 9 v; mset @list v"},

@@ -195,7 +195,9 @@ type WaitTicket struct {
 	// A reader waits for a version of the key other than this one.
 	SeenVersion uint64 `protobuf:"varint,5,opt,name=seen_version,json=seenVersion,proto3" json:"seen_version,omitempty"`
 	// How long the client has waited. Unlike a time, this does not depend on the caller's clock.
-	AgeUs         int64 `protobuf:"varint,6,opt,name=age_us,json=ageUs,proto3" json:"age_us,omitempty"`
+	AgeUs int64 `protobuf:"varint,6,opt,name=age_us,json=ageUs,proto3" json:"age_us,omitempty"`
+	// The consumer group of a ticket that has a count and waits for a stream. From cluster version 5 on.
+	Group         []byte `protobuf:"bytes,7,opt,name=group,proto3" json:"group,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -270,6 +272,13 @@ func (x *WaitTicket) GetAgeUs() int64 {
 		return x.AgeUs
 	}
 	return 0
+}
+
+func (x *WaitTicket) GetGroup() []byte {
+	if x != nil {
+		return x.Group
+	}
+	return nil
 }
 
 type WaitNotice struct {
@@ -360,7 +369,7 @@ const file_peer_v1_blocking_proto_rawDesc = "" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12-\n" +
 	"\atickets\x18\x02 \x03(\v2\x13.peer.v1.WaitTicketR\atickets\"=\n" +
 	"\fWaitResponse\x12-\n" +
-	"\anotices\x18\x01 \x03(\v2\x13.peer.v1.WaitNoticeR\anotices\"\x92\x01\n" +
+	"\anotices\x18\x01 \x03(\v2\x13.peer.v1.WaitNoticeR\anotices\"\xa8\x01\n" +
 	"\n" +
 	"WaitTicket\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x10\n" +
@@ -368,7 +377,8 @@ const file_peer_v1_blocking_proto_rawDesc = "" +
 	"\x04type\x18\x03 \x01(\rR\x04type\x12\x14\n" +
 	"\x05count\x18\x04 \x01(\rR\x05count\x12!\n" +
 	"\fseen_version\x18\x05 \x01(\x04R\vseenVersion\x12\x15\n" +
-	"\x06age_us\x18\x06 \x01(\x03R\x05ageUs\"\x99\x02\n" +
+	"\x06age_us\x18\x06 \x01(\x03R\x05ageUs\x12\x14\n" +
+	"\x05group\x18\a \x01(\fR\x05group\"\x99\x02\n" +
 	"\n" +
 	"WaitNotice\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x122\n" +

@@ -34,9 +34,14 @@ type Wait struct {
 	Try func(key []byte) (Plan, [][]byte)
 	// Now returns the plan that does not wait.
 	Now func() Plan
+	// GroupRead is set for XREADGROUP.
+	GroupRead *GroupRead
 }
 
-// NoWait is the timeout of XREAD without BLOCK.
+// IsPlain reports whether the command runs as the plan Now even outside a transaction.
+func (w *Wait) IsPlain() bool { return w.Timeout == NoWait && (w.GroupRead == nil || len(w.Keys) == 1) }
+
+// NoWait is the timeout of XREAD and XREADGROUP without BLOCK.
 const NoWait time.Duration = -1
 
 // BlockingCommands lists the commands that can wait.
@@ -50,6 +55,7 @@ var BlockingCommands = []*Blocking{
 	blocking(Signature{Name: "blmpop", Arity: -5, Flags: Writes | Counted}, blockingPopFirst(collection.List, popFirst(listPops))),
 	blocking(Signature{Name: "bzmpop", Arity: -5, Flags: Writes | Counted}, blockingPopFirst(collection.SortedSet, popFirst(sortedSetPops))),
 	blocking(Signature{Name: "xread", Arity: -4, Flags: Reads | Streams}, parseXRead),
+	blocking(Signature{Name: "xreadgroup", Arity: -7, Flags: Writes | Streams}, parseXReadGroup),
 }
 
 func blocking(s Signature, parse waitParser) *Blocking {

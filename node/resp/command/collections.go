@@ -30,6 +30,10 @@ func Collections() (all []*Command) {
 		if spec.Writes() {
 			flags = Writes
 		}
+		if spec.OnMetadata() {
+			all = append(all, groupCommand(spec, flags))
+			continue
+		}
 		all = append(all, oneKey(spec.Name, spec.Arity, flags, func(env *Env, args [][]byte) Plan {
 			return planCollection(env, args[1], &collection.Command{Spec: spec, Args: args[2:]})
 		}))

@@ -106,11 +106,12 @@ type Plan struct {
 	Ops   []*kvv1.Operation
 	reply func([]*kvv1.Answer) protocol.Value
 	// Apply runs the command on a view of its keys. It may be called again with a newer view.
-	Apply    func(*View) protocol.Value
-	Result   protocol.Value
-	keys     [][]byte // see Keys
-	readsTTL bool     // its read depends on more than the type of a collection
-	moves    bool
+	Apply        func(*View) protocol.Value
+	Result       protocol.Value
+	keys         [][]byte // see Keys
+	readsTTL     bool     // its read depends on more than the type of a collection
+	moves        bool
+	seesRefusals bool // reply also gets the answers that are errors
 }
 
 // Moves reports whether the plan only moves an element between collections, so a lost reply loses no data.
@@ -147,7 +148,7 @@ func (p *Plan) Finish(answers []*kvv1.Answer) protocol.Value {
 	if p.Ops == nil {
 		return p.Result
 	}
-	if i := slices.IndexFunc(answers, Refused); i >= 0 {
+	if i := slices.IndexFunc(answers, Refused); i >= 0 && !p.seesRefusals {
 		return failure(answers[i].Error)
 	}
 	return p.reply(answers)

@@ -76,7 +76,19 @@ func (m members) page() (*Record, error) {
 		record.Page, err = newPage(t, m.text[contents[0]], offset, more)
 		record.Page.LastID = lastID
 	}
+	if text, given := m.text["metadata"]; given && err == nil {
+		err = record.Page.addMetadata(text)
+	}
 	return record, err
+}
+
+func (p *Page) addMetadata(text string) error {
+	if p.Type != collection.Stream {
+		return errors.New(`only a stream has "metadata"`)
+	}
+	metadata, err := exportline.ParseMetadata(text)
+	p.Elements = append(p.Elements, metadata...)
+	return err
 }
 
 // pageOrder checks that the lines of each collection are consecutive and complete (BK3).
@@ -134,7 +146,7 @@ func (c *checksum) add(page *collection.Patch) {
 	for _, e := range page.Elements {
 		if page.Type == collection.List { // only the order of its positions matters
 			e.Name = collection.ListName(c.count)
-		} else if page.Type == collection.Stream {
+		} else if page.Type == collection.Stream && !page.Type.IsMetadata(e) {
 			c.lastID = max(c.lastID, string(e.Name))
 		}
 		sum := sha256.Sum256(collection.FieldsValue([][]byte{e.Name, e.Value}))

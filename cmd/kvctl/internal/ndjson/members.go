@@ -18,7 +18,7 @@ import (
 var (
 	names       = []string{"key", "key_base64", "value", "value_base64", "ttl_ms"}
 	typeNames   = []string{"hash", "list", "set", "zset", "stream"} // in the order of collection.Type
-	pageNames   = append(slices.Clip(typeNames), "last_id", "offset", "more")
+	pageNames   = append(slices.Clip(typeNames), "last_id", "metadata", "offset", "more")
 	ownNames    = slices.Concat(names, []string{"db"}, pageNames)
 	recordNames = append(slices.Clip(ownNames), "flags", "namespace", "partition", "type", "ttl", "size")
 	etcdNames   = []string{"key", "value", "create_revision", "mod_revision", "version", "lease"}
@@ -117,7 +117,7 @@ func parseMembers(text []byte, allowed []string) (found members, err error) {
 		found.names = append(found.names, name)
 		rest := bytes.TrimLeft(text[decoder.InputOffset():], ": \t\r\n")
 		nested := name == "value" && len(rest) > 0 && (rest[0] == '[' || rest[0] == '{')
-		if nested || name == "more" || slices.Contains(typeNames, name) {
+		if nested || name == "more" || name == "metadata" || slices.Contains(typeNames, name) {
 			var raw json.RawMessage
 			if err := decoder.Decode(&raw); err != nil {
 				return found, fmt.Errorf("not a record: %w", err)

@@ -1,0 +1,141 @@
+package resp_test
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/ringfort/ringfort/internal/quotafs"
+	"github.com/ringfort/ringfort/node/nodetest"
+	"github.com/ringfort/ringfort/shardmap"
+)
+
+// The replies of commands that do not wait are compared with those of Redis in tests/redis/differential.
+
+func entryOf(stream string, id int) string {
+	return fmt.Sprintf(`[[%q [["%d-0" ["f" "v"]]]]]`, stream, id)
+}
+
+func (s *session) addEntries(stream string, n int) {
+	s.t.Helper()
+	s.wantCode("", evalOf(fmt.Sprintf("for i=1,%d do redis.call('XADD',KEYS[1],i,'f','v') end", n), "1 "+stream))
+}
+
+func TestBlockedConsumers(t *testing.T) {
+	withCluster(t, nodetest.Options{Shards: 2}, func(t *testing.T, c *cluster) {
+		s := c.connect(plainPort, 0)
+		s.wantCode("", "SELECT 3", "XGROUP CREATE bar g $ MKSTREAM")
+		for _, row := range [][2]string{
+			{"XADD foo 2 f v", entryOf("foo", 2)},
+			{"XGROUP SETID foo g 0", entryOf("foo", 1)},
+			{"XGROUP CREATE foo other 0", "(nil)"},
+			{"XGROUP DESTROY foo g", "NOGROUP the consumer group this client was blocked on"},
+			{"DEL foo", "UNBLOCKED"},
+			{"SET foo text", "UNBLOCKED"},
+			{"PEXPIRE foo 100", "UNBLOCKED"},
+			{"RENAME foo {foo}2", "UNBLOCKED"},
+		} {
+			s.wantCode("", "DEL foo", "XADD foo 1 f v", "XGROUP CREATE foo g $")
+			wait := c.park(1, "SELECT 3", "OK", "XREADGROUP GROUP g a BLOCK 5000 STREAMS bar foo > >", row[1])
+			s.wantCode("", row[0])
+			wait()
+		}
+		s.want("XADD bar 1 f v", `"1-0"`, "XREADGROUP GROUP g a BLOCK 0 STREAMS bar foo > >", "NOGROUP No such key 'foo'",
+			"XREADGROUP GROUP g a BLOCK 0 STREAMS bar 0", `[["bar" []]]`, "XREADGROUP GROUP g a BLOCK 0 STREAMS bar >", entryOf("bar", 1),
+			"COMMAND GETKEYS XGROUP DESTROY k g", `["k"]`, "COMMAND GETKEYS XREADGROUP NOACK GROUP streams streams STREAMS k >", `["k"]`)
+
+		leader := c.leaderOf("foo")
+		c.connect(clusterPort, (leader+1)%3).want("XREADGROUP GROUP g a BLOCK 0 STREAMS foo >", movedTo("foo", leader),
+			"XINFO GROUPS foo", movedTo("foo", leader), "XREADGROUP GROUP g a STREAMS foo bar > >", "CROSSSLOT")
+	})
+}
+
+func TestBL1_BL2_ConsumersWaitInOrderWithoutWriting(t *testing.T) {
+	withCluster(t, nodetest.Options{Shards: 1, Latency: time.Millisecond}, func(t *testing.T, c *cluster) {
+		s := c.connect(plainPort, 0)
+		s.wantCode("", "XADD q 1 f v", "XGROUP CREATE q g $", "XGROUP CREATE q other $")
+		var waits []func()
+		idle := c.entriesOf(func() {
+			for i := range 6 {
+				waits = append(waits, c.park(i%3, fmt.Sprintf("XREADGROUP GROUP g c%d BLOCK 0 STREAMS q >", i), entryOf("q", i+2)))
+			}
+			s.want("XREADGROUP GROUP g late BLOCK 3000 STREAMS q >", "(nil)")
+		})
+		if idle != 0 {
+			t.Errorf("waiting took %d log entries", idle)
+		}
+		for i, wait := range waits {
+			if i == 3 {
+				c.lead("q", (c.leaderOf("q")+1)%3)
+			}
+			other := c.park(1, "XREADGROUP GROUP other c BLOCK 1000 STREAMS q >", entryOf("q", i+2))
+			if n := c.entriesOf(func() { s.wantCode("", fmt.Sprintf("XADD q %d f v", i+2)); wait(); other() }); n > 3 {
+				t.Errorf("an entry for two groups took %d log entries", n)
+			}
+		}
+	})
+}
+
+func TestIdleTimesAdvanceWithoutWrites(t *testing.T) {
+	withCluster(t, nodetest.Options{Shards: 1}, func(t *testing.T, c *cluster) {
+		s := c.connect(plainPort, (c.leaderOf("q")+1)%3)
+		s.wantCode("", "XADD q 1 f v", "XGROUP CREATE q g 0", "XREADGROUP GROUP g a STREAMS q >")
+		time.Sleep(5 * time.Second)
+		for _, line := range []string{"XPENDING q g - + 1", evalOf("return redis.call('XPENDING','q','g','-','+',1)", "0")} {
+			if idle := s.do(line).Items[0].Items[2].Int; idle < 4900 || idle > 5100 {
+				t.Errorf("%s: idle for %d ms, want 5000", line, idle)
+			}
+		}
+		s.want("XCLAIM q g b 6000 1 JUSTID", "[]", "XCLAIM q g b 4000 1 JUSTID", `["1-0"]`, "XCLAIM q g c 4000 1 JUSTID", "[]")
+	})
+}
+
+func TestGroupsFollowTheirStream(t *testing.T) {
+	withNode(t, func(t *testing.T, c *cluster) {
+		s := c.connect(plainPort, 0)
+		s.addEntries("q", 3000)
+		s.wantCode("", "XGROUP CREATE q g 0", "XREADGROUP GROUP g a COUNT 1500 STREAMS q >", "XREADGROUP GROUP g b STREAMS q >",
+			"XDEL q 7", "XTRIM q MAXLEN 0")
+		s.want("XGROUP DELCONSUMER q g a", "1500", "XPENDING q g", `[1500 "1501-0" "3000-0" [["b" "1500"]]]`)
+		want := s.do("XINFO STREAM q FULL COUNT 0").String()
+		s.wantCode("", "RENAME q {q}2", "COPY {q}2 copy", "RENAME copy moved")
+		time.Sleep(time.Minute)
+		for _, key := range []string{"{q}2", "moved"} {
+			s.want("XINFO STREAM "+key+" FULL COUNT 0", want)
+		}
+		s.want("MULTI", "OK", "XGROUP DESTROY moved g", "QUEUED", "XGROUP CREATE moved g 0", "QUEUED", "EXEC", "[1 OK]",
+			"XINFO CONSUMERS moved g", "[]", "XREADGROUP GROUP g b STREAMS moved 0", `[["moved" []]]`)
+	})
+}
+
+func TestGroupsNeedTheirClusterVersion(t *testing.T) {
+	options := nodetest.Options{Nodes: 1, NewestLevel: func(int) int { return shardmap.LargeCollectionLevel - 1 }}
+	withCluster(t, options, func(_ *testing.T, c *cluster) {
+		c.connect(plainPort, 0).wantCode("UNSUPPORTED", "XGROUP CREATE q g $ MKSTREAM", "XREADGROUP GROUP g a BLOCK 0 STREAMS q >", "XINFO STREAM q")
+	})
+}
+
+func TestAD2_ConsumersDrainALowDisk(t *testing.T) {
+	var disk *quotafs.FS
+	options := nodetest.Options{Nodes: 1, Shards: 1, WrapDisk: func(_ int, base vfs.FS) vfs.FS {
+		var err error
+		disk, err = quotafs.New(base, "/data", 300<<20)
+		if err != nil {
+			t.Error(err)
+		}
+		return disk
+	}}
+	withCluster(t, options, func(_ *testing.T, c *cluster) {
+		s := c.connect(plainPort, 0)
+		s.addEntries("q", 3)
+		disk.FillUp(50 << 20)
+		time.Sleep(2 * time.Second)
+		s.wantCode("OOM", "XADD q * f v", "XGROUP CREATE new g $ MKSTREAM")
+		s.want("XGROUP CREATE q g 0 MKSTREAM", "OK", "XGROUP CREATE q g 0 MKSTREAM", "BUSYGROUP")
+		s.wantCode("", "XGROUP CREATECONSUMER q g a", "XREADGROUP GROUP g a COUNT 1 STREAMS q >", "XREADGROUP GROUP g b BLOCK 0 STREAMS q >",
+			"XCLAIM q g c 0 1", "XAUTOCLAIM q g c 0 0", "MULTI", "XACK q g 1", "XDEL q 1", "EXEC")
+		s.want("XACK q g 2", "1", "XGROUP DELCONSUMER q g c", "1", "XTRIM q MINID 4", "2", "XGROUP DESTROY q g", "1")
+	})
+}
