@@ -227,7 +227,9 @@ func (c *creation) finish(ctx context.Context, m *Manifest) (err error) {
 	if m.Format, m.ToKey = flatFormat, c.key.toKey; c.indexed {
 		m.Format = indexedFormat
 	}
-	if slices.ContainsFunc(m.Ranges, func(r Range) bool { return r.Extended }) {
+	if slices.ContainsFunc(m.Ranges, func(r Range) bool { return r.Extended5 }) {
+		m.Format += extension5
+	} else if slices.ContainsFunc(m.Ranges, func(r Range) bool { return r.Extended }) {
 		m.Format += extension
 	}
 	m.Settings = c.cut.GetSettings()

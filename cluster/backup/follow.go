@@ -18,6 +18,7 @@ import (
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/client"
+	"github.com/ringfort/ringfort/internal/collection"
 	"github.com/ringfort/ringfort/internal/database"
 )
 
@@ -142,6 +143,7 @@ type follower struct {
 	deadlines bool // some change a deadline only
 	txns      bool // some belong to cross-slot transactions
 	extended  bool // some are to collections or other databases
+	extended5 bool // some need cluster version 5
 }
 
 // resume chooses the key and finds out where an earlier Follow has ended.
@@ -309,6 +311,7 @@ func (f *follower) take(ctx context.Context, ch client.Changes) error {
 		}
 		f.deadlines = f.deadlines || e.Type == client.EventDeadline
 		f.extended = f.extended || c.Kind == kvv1.ChangeKind_CHANGE_KIND_COLLECTION || database.Prefixed(c.Key)
+		f.extended5 = f.extended5 || c.Kind == kvv1.ChangeKind_CHANGE_KIND_COLLECTION && collection.RulesOfPatch(c.Value) >= collection.Rules5
 		f.largest.raise(sizesOf(c.Key, c.Value))
 		f.pack.Data += int64(len(e.Key) + len(e.Value))
 		set.Changes = append(set.Changes, c)
@@ -350,7 +353,9 @@ func (f *follower) write(ctx context.Context) error {
 	if f.txns {
 		s.Format = txnFormat
 	}
-	if f.extended {
+	if f.extended5 {
+		s.Format += extension5
+	} else if f.extended {
 		s.Format += extension
 	}
 	idle := f.idle
@@ -381,7 +386,7 @@ func (f *follower) write(ctx context.Context) error {
 		return fmt.Errorf("write a change segment: %w", err)
 	}
 	f.from, f.previous, f.pack, f.deadlines, f.txns, f.idle = f.at, s.ID, Pack{}, false, false, nil
-	f.extended, f.largest = false, Sizes{}
+	f.extended, f.extended5, f.largest = false, false, Sizes{}
 	f.raw.Reset()
 	if len(s.Packs) == 0 {
 		f.idle = s

@@ -24,6 +24,8 @@ const (
 	// extension is added to the format of a manifest or segment that has collections or other databases,
 	// so that earlier releases neither restore nor prune it (BK4).
 	extension = 2
+	// extension5 is added instead if it has patches that need cluster version 5.
+	extension5 = 2 * extension
 
 	manifestPrefix = "backups/"
 	manifestSuffix = ".json"
@@ -63,6 +65,8 @@ type Range struct {
 	EphemeralKeys int64 `json:"ephemeral_keys,omitempty"`
 	// Extended says that the packs have collections or keys of other databases.
 	Extended bool `json:"extended,omitempty"`
+	// Extended5 says that some of their pages need cluster version 5.
+	Extended5 bool `json:"extended5,omitempty"`
 	// LaterPages is the number of records that continue a collection.
 	LaterPages int64 `json:"later_pages,omitempty"`
 	// Largest bounds the sizes in the packs, so that a restore need not read them to check its target.
@@ -70,7 +74,7 @@ type Range struct {
 }
 
 func (m *Manifest) indexed() bool {
-	return m.Format == indexedFormat || m.Format == indexedFormat+extension
+	return baseFormat(m.Format) == indexedFormat
 }
 
 // Pack is an object with records, or the index of a slot, whose Records and Data are those of the packs
@@ -178,8 +182,8 @@ func Load(ctx context.Context, from Storage, id string) (*Manifest, error) {
 	if err := json.Unmarshal(data, m); err != nil {
 		return nil, &DamagedError{name, "is not a valid manifest: " + err.Error()}
 	}
-	if m.Format < flatFormat || m.Format > indexedFormat+extension {
-		return nil, fmt.Errorf("%s has format %d, but this kvctl supports only formats up to %d: use a newer kvctl", name, m.Format, indexedFormat+extension)
+	if m.Format < flatFormat || m.Format > indexedFormat+extension5 {
+		return nil, fmt.Errorf("%s has format %d, but this kvctl supports only formats up to %d: use a newer kvctl", name, m.Format, indexedFormat+extension5)
 	}
 	if err := m.covers(); err != nil {
 		return nil, &DamagedError{name, err.Error()}
@@ -298,3 +302,6 @@ func (p *Pack) load(ctx context.Context, from Storage) ([]byte, error) {
 	}
 	return data, nil
 }
+
+// baseFormat returns the format of a manifest or segment without any extension.
+func baseFormat(format int) int { return (format-1)%extension + 1 }

@@ -117,6 +117,11 @@ func (p *Past) Lead() (lead time.Duration) {
 	return lead
 }
 
+// Extended5 reports whether restoring the backup and its changes needs cluster version 5.
+func (p *Past) Extended5() bool {
+	return p.Format > extension5 || slices.ContainsFunc(p.steps, func(s *Segment) bool { return s.Format > extension5 })
+}
+
 // Extended reports whether the backup or its changes have collections or other databases.
 func (p *Past) Extended() bool {
 	return p.Format > indexedFormat || slices.ContainsFunc(p.steps, func(s *Segment) bool { return s.Format > txnFormat })

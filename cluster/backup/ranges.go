@@ -16,6 +16,7 @@ import (
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/internal/clock"
+	"github.com/ringfort/ringfort/internal/collection"
 	"github.com/ringfort/ringfort/internal/database"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/shardmap"
@@ -162,6 +163,7 @@ func join(shard *adminv1.CutShard, parts []Range) (Range, error) {
 		whole.To, whole.Packs = part.To, append(whole.Packs, part.Packs...)
 		whole.Largest.raise(part.Largest)
 		whole.EphemeralKeys += part.EphemeralKeys
+		whole.Extended5 = whole.Extended5 || part.Extended5
 		whole.Extended, whole.LaterPages = whole.Extended || part.Extended, whole.LaterPages+part.LaterPages
 	}
 	if whole.To != shard.GetTo() {
@@ -264,6 +266,7 @@ func (w *rangeWriter) add(ctx context.Context, record *adminv1.CutRecord) (err e
 	w.slot = slot
 	w.done.Largest.raise(sizesOf(record.GetKey(), record.GetValue()))
 	w.done.Extended = w.done.Extended || record.GetPage() || database.Prefixed(record.GetKey())
+	w.done.Extended5 = w.done.Extended5 || record.GetPage() && collection.RulesOfPatch(record.GetValue()) >= collection.Rules5
 	if isLaterPage(record) {
 		w.done.LaterPages++
 	}

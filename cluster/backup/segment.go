@@ -77,8 +77,8 @@ func loadSegment(ctx context.Context, from Storage, id string) (*Segment, error)
 	if err := json.Unmarshal(data, s); err != nil {
 		return nil, &DamagedError{name, "is not a valid change segment: " + err.Error()}
 	}
-	if s.Format < segmentFormat || s.Format > txnFormat+extension {
-		return nil, fmt.Errorf("%s has format %d, but this kvctl supports only formats up to %d: use a newer kvctl", name, s.Format, txnFormat+extension)
+	if s.Format < segmentFormat || s.Format > txnFormat+extension5 {
+		return nil, fmt.Errorf("%s has format %d, but this kvctl supports only formats up to %d: use a newer kvctl", name, s.Format, txnFormat+extension5)
 	}
 	s.ID = id
 	return s, nil

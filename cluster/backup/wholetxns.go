@@ -78,7 +78,7 @@ func (r *restoring) wholeTxns(ctx context.Context, p *Past, tableBytes int) (lim
 	return limits, unchecked, err
 }
 
-func hasTxns(s *Segment) bool { return s.Format == txnFormat || s.Format == txnFormat+extension }
+func hasTxns(s *Segment) bool { return baseFormat(s.Format) == txnFormat }
 
 // unawareUntil returns the version up to which a transaction may have parts that an older follower
 // recorded as ordinary changes, or 0 if there was no such follower.

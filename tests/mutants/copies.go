@@ -47,7 +47,7 @@ var copies = []Mutant{
 		Bug:  "A backup with collections has a format that an older kvctl restores as strings (BK4).",
 		Edits: []Edit{{
 			File: "cluster/backup/create.go",
-			Old:  "m.Format += extension",
+			Old:  "m.Format += extension\n",
 			New:  "",
 		}},
 		Suite: []string{"backup-ranges"},
@@ -57,7 +57,7 @@ var copies = []Mutant{
 		Bug:  "Changes to collections have a format that an older kvctl accepts (BK4).",
 		Edits: []Edit{{
 			File: "cluster/backup/follow.go",
-			Old:  "s.Format += extension",
+			Old:  "s.Format += extension\n",
 			New:  "",
 		}},
 		Suite: []string{"collection-copies"},

@@ -16,6 +16,7 @@ import (
 	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/cluster/backup"
 	"github.com/ringfort/ringfort/internal/database"
+	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -127,6 +128,8 @@ func (f restoreFlags) selection() (only backup.Selection, err error) {
 	return only, nil
 }
 
+var errBackupLevel = &commandError{code: exitConflict, err: fmt.Errorf("the backup has collections in a newer format; %s", feature.LargeCollections.Requirement())}
+
 func (a *app) restore(ctx context.Context, f restoreFlags) error {
 	only, err := f.selection()
 	if err != nil {
@@ -139,6 +142,11 @@ func (a *app) restore(ctx context.Context, f restoreFlags) error {
 	source.past.PartialTxns = f.partialTxns
 	if source.past.Extended() && !f.accessOnly {
 		if err := a.requireExtended(ctx); err != nil {
+			return err
+		}
+	}
+	if source.past.Extended5() && !f.accessOnly {
+		if err := a.requireFeature(ctx, feature.LargeCollections, errBackupLevel); err != nil {
 			return err
 		}
 	}
