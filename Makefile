@@ -200,6 +200,10 @@ redis-backlogs: build redis-apps-packages ## run job queues with large backlogs 
 bench-bullmq: build redis-apps-packages ## benchmark BullMQ beside Redis (ONLY=tag-leader ROUNDS=3 DURATION=3s DELAY=2ms NODES=5 BEFORE=path/to/kvnode)
 	$(APPSTEST) -run 'TestBullMQRates/./($(ONLY))' $(ROUNDS:%=-apps.rounds %) $(DURATION:%=-apps.duration %) $(if $(BEFORE),-apps.before $(abspath $(BEFORE)))
 
+.PHONY: redis-groups-faults
+redis-groups-faults: ## account for the entries of a consumer group under faults (ENTRIES=100000 ROUNDS=3)
+	$(REDISTEST) -timeout 30m ./apps -run TestCG1 $(ENTRIES:%=-apps.entries %) $(ROUNDS:%=-apps.rounds %)
+
 .PHONY: redis-apps-packages
 redis-apps-packages: ## install the applications from Debian, conda-forge and npm; starts no service
 	tests/redis/install.sh apps

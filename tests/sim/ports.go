@@ -48,6 +48,9 @@ func (s *scenario) newWorkload(name string, workers int) (workload.Workload, err
 	if name == workload.Queues {
 		return workload.NewQueues(network, queueWorkers), nil
 	}
+	if name == consumerGroups {
+		return newGroupLoad(network), nil
+	}
 	if name == workload.Clocks {
 		return workload.NewClocks(network, s.plan.Suspect), nil
 	}

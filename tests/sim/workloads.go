@@ -130,8 +130,8 @@ func (l *loads) finish(well bool, p *Plan, quiet time.Duration, report *Report) 
 		if one.name == workload.Queues {
 			report.Queues = workload.QueueActivityOf(ops, quiet)
 		}
-		if origin, is := one.workload.(*workload.Origin); is {
-			maps.Copy(report.Traffic, origin.Counts())
+		if counter, is := one.workload.(interface{ Counts() map[string]int }); is {
+			maps.Copy(report.Traffic, counter.Counts())
 		}
 		if one.name == workload.Cache {
 			report.Cache = workload.CacheActivityOf(ops, l.holders)
