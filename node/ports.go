@@ -51,6 +51,7 @@ type ports struct {
 	http     *httpapi.Server
 	console  *console.Console
 	redis    *resp.Server
+	refusals resp.SizeRefusals
 	broker   *pubsub.Broker
 	queues   *blocking.Server
 	waits    *blocking.Client
@@ -181,7 +182,8 @@ func (p *ports) serve() {
 		peers := portPeers{n}
 		p.waits = blocking.NewClient(blocking.ClientOptions{Local: p.queues, Dial: n.pool.Ready, Hint: n.kv.Leader, Learn: n.kv.PushLeader})
 		p.redis = resp.Start(resp.Options{
-			Plain: plain, Cluster: cluster, TLS: n.security.AdminTLS(), RequireAuth: n.identifies(), ParallelPipelines: n.cfg.RedisParallelPipelines,
+			Refusals: &p.refusals,
+			Plain:    plain, Cluster: cluster, TLS: n.security.AdminTLS(), RequireAuth: n.identifies(), ParallelPipelines: n.cfg.RedisParallelPipelines,
 			Executor: p.executor, ShardTime: shardClock.Now, Self: n.self.ID, Version: n.deps.Version, Seed: n.deps.Clock.WallMicros(), Logger: n.log,
 			Broker: p.broker, Waits: p.waits, Locks: p.locks,
 			Directory: topology.NewDirectory(topology.Options{

@@ -67,6 +67,7 @@ func (n *Node) status() *adminv1.NodeStatusResponse {
 		Identifies: n.identifies(), Refusals: n.access.Refusals(), Divergences: n.verifications.divergences(), SharedSettings: n.settings.Current().Shared(),
 	}
 	resp.RefusedScans, resp.RefusedWatches = n.kv.Refusals()
+	resp.RefusedCommands = n.ports.refusals.Repeated()
 	resp.Usage, resp.Restarted = n.usage(), n.restarted
 	resp.Backups = n.backups.Status()
 	if n.security != nil {
@@ -254,6 +255,7 @@ func summarise(m *shardmap.Map, node shardmap.Node, alive, named bool, answer no
 		s.NewestLevel, s.StoredLevel = answer.GetNewestLevel(), answer.GetStoredLevel()
 		s.Certificate, s.SharedSettings = answer.GetCertificate(), answer.GetSharedSettings()
 		s.RefusedScans, s.RefusedWatches = answer.GetRefusedScans(), answer.GetRefusedWatches()
+		s.RefusedCommands = answer.GetRefusedCommands()
 		s.Flow = answer.GetFlow()
 		s.SetAside = answer.GetSetAside()
 		s.Usage, s.Restarted = answer.GetUsage(), answer.GetRestarted()

@@ -12,5 +12,12 @@ func (n Node) limitProblems() (all []Problem) {
 			})
 		}
 	}
+	if n.refusedCommands != "" {
+		all = append(all, Problem{
+			Code: LimitReached,
+			What: fmt.Sprintf("%s keeps refusing Redis commands as too large, most recently %s", n.Label(), oneLine(n.refusedCommands)),
+			Hint: "a queue may be stuck behind its backlog; work that off in batches (docs/redis/backlogs.md)",
+		})
+	}
 	return all
 }

@@ -118,6 +118,7 @@ type Node struct {
 	SetAside []SetAside `json:"set_aside,omitempty"`
 
 	refusedScans, refusedWatches string // why, if a limit has done so recently
+	refusedCommands              string // the latest, if Redis commands keep being too large
 	flow                         nodeFlow
 }
 

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/internal/txnsize"
 	"github.com/ringfort/ringfort/node/access"
 	"github.com/ringfort/ringfort/node/executor"
 	"github.com/ringfort/ringfort/node/resp/command"
@@ -40,7 +41,7 @@ func (c *conn) logIn(credentials executor.Credentials) error {
 		}
 		return err
 	}
-	c.socket.in.Limits = protocol.Limits{Args: maxArgs, Bytes: func() int { return c.opts.Executor.Limits().MaxFrameBytes }}
+	c.socket.in.Limits = protocol.Limits{Args: maxArgs, Bytes: txnsize.MaxBulkBytes}
 	c.ctx, c.usage = ctx, access.From(ctx).Usage
 	c.env.UserMemory = c.usage.Memory(c.opts.Executor.Memory())
 	c.accounts.moveTo(c.env.UserMemory)

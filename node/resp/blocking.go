@@ -174,7 +174,7 @@ func (w *waiter) noteInput(err error) {
 		w.ended = w.out.Err()
 	case err != nil && !timedOut(err):
 		w.ended = err
-	case in.Buffered() >= readAheadFactor*in.Limits.Bytes():
+	case in.Buffered() >= w.socket.readAheadLimit():
 		w.ended = errInputWhileBlocked
 	}
 }

@@ -39,7 +39,7 @@ const (
 var errAuthTimeout = kverr.New(kverr.Unauthenticated, "the connection did not authenticate within %v", authTimeout)
 
 // anonymousLimits apply until a client is authenticated. They leave room for HELLO with a token.
-var anonymousLimits = protocol.Limits{Args: 16, Bytes: func() int { return 4 << 10 }}
+var anonymousLimits = protocol.Limits{Args: 16, Bytes: 4 << 10}
 
 // conn is one client's connection. Its goroutine owns all fields but identity.
 type conn struct {
@@ -119,7 +119,8 @@ func (c *conn) serve() {
 			err = c.serveBuffered()
 		}
 	}
-	if reply, fatal := fatalReply(cmp.Or(err, c.overLimit)); fatal {
+	if reply, fatal := c.fatalReply(cmp.Or(err, c.overLimit)); fatal {
+		c.stats.countError(nil, reply)
 		c.out.Write(reply)
 		if c.out.Flush() == nil {
 			c.socket.linger()
@@ -134,8 +135,11 @@ func (c *conn) close() {
 }
 
 // fatalReply tells the client why its connection is closed, unless the connection itself has failed.
-func fatalReply(err error) (protocol.Value, bool) {
-	if _, is := errors.AsType[*protocol.Error](err); is {
+func (c *conn) fatalReply(err error) (protocol.Value, bool) {
+	if violation, is := errors.AsType[*protocol.Error](err); is {
+		if violation.TooLarge && c.ctx != nil { // a client that has not logged in must not cause a warning
+			return command.TooLarge("%v", err), true
+		}
 		return protocol.Errorf("ERR %v", err), true
 	}
 	if errors.Is(err, kverr.Overloaded) || errors.Is(err, kverr.TooLarge) || errors.Is(err, kverr.Unauthenticated) {

@@ -101,7 +101,7 @@ func TestTheKeySizeLimitIsTheSameInEveryDatabase(t *testing.T) {
 			for _, write := range []string{"SET %s v", "MSET %s v other v", "RPUSH %s v", "HSET %s f v", "EVAL redis.call('SADD',ARGV[1],1) 0 %s"} {
 				s.want(fmt.Sprint("SELECT ", db), "OK")
 				s.do(fmt.Sprintf(write, key))
-				s.want("DEL "+key, "1", fmt.Sprintf(write, key+"k"), "ERR", "EXISTS "+key+"k", "0")
+				s.want("DEL "+key, "1", fmt.Sprintf(write, key+"k"), "TOOLARGE", "EXISTS "+key+"k", "0")
 			}
 		}
 	})

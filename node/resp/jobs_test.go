@@ -170,7 +170,7 @@ func TestGC2_ACommandFailsAlone(t *testing.T) {
 	withCluster(t, small, func(t *testing.T, c *cluster) {
 		for i, failing := range [][]string{
 			{"INCR text", "ERR value is not an integer"},
-			{"SET text " + strings.Repeat("x", 1025), "ERR the value has"},
+			{"SET text " + strings.Repeat("x", 1025), "TOOLARGE the value has"},
 			{"EVAL redis.call('SET',KEYS[1],1);redis.call('SELECT',1) 1 text", "NODB"},
 			{"EVAL return(redis.call('PFADD','text')) 1 declared", "UNSUPPORTED"},
 			{"MULTI", "OK", "DEL text", "QUEUED", "GET", "ERR wrong number", "EXEC", "EXECABORT"},

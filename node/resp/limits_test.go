@@ -32,11 +32,11 @@ func TestOversizedAndMalformedRequestsAreRefusedAtOnce(t *testing.T) {
 	withNode(t, func(t *testing.T, c *cluster) {
 		bystander, megabyte := c.connect(plainPort, 0), "$1048576\r\n"+strings.Repeat("x", 1<<20)+"\r\n"
 		for request, reason := range map[string]string{
-			fmt.Sprintf("*%d\r\n", resp.MaxArgs+1): "arguments",
-			"*1\r\n$9000000000\r\n":                "at most 4194304 bytes",
-			"*9\r\n" + strings.Repeat(megabyte, 5): "at most 4194304 bytes",
-			strings.Repeat("x", 1<<17):             "too big inline request",
-			strings.Repeat("*1\r\n", 10_000):       "expected '$'",
+			fmt.Sprintf("*%d\r\n", resp.MaxArgs+1):   "arguments",
+			"*1\r\n$9000000000\r\n":                  "TOOLARGE Protocol error",
+			"*20\r\n" + strings.Repeat(megabyte, 16): "at most 15728640 bytes",
+			strings.Repeat("x", 1<<17):               "too big inline request",
+			strings.Repeat("*1\r\n", 10_000):         "expected '$'",
 		} {
 			s := c.connect(plainPort, 0)
 			s.send(request)
@@ -121,11 +121,11 @@ func TestAQueuedTransactionIsBoundedAndCharged(t *testing.T) {
 	withNode(t, func(t *testing.T, c *cluster) {
 		s, set := c.connect(plainPort, 0), "SET k "+strings.Repeat("x", 1<<20)
 		s.want("MULTI", "OK")
-		for range 9 {
+		for range 31 {
 			s.want(set, "QUEUED")
 		}
-		s.want(set, "ERR the commands of a transaction")
-		if held := c.heldBytes(); held < 9<<20 {
+		s.want(set, "TOOLARGE the commands of a transaction")
+		if held := c.heldBytes(); held < 31<<20 {
 			t.Errorf("%d bytes are charged", held)
 		}
 		s.raw.Close()

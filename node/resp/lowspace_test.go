@@ -72,7 +72,7 @@ func TestElementsAboveALoweredLimitCanBeMoved(t *testing.T) {
 		_, err := c.SetSetting(t.Context(), "max-value-bytes", "64KiB")
 		c.must(err)
 		c.eventually("the limit applies", func() bool { return s.do("RPUSH other "+job).Kind == respclient.Error })
-		s.wantCode("ERR", evalOf("redis.call('RPUSH',KEYS[1],redis.call('LPOP',KEYS[1])..'new')", "1 "+low+"jobs"))
+		s.wantCode("TOOLARGE", evalOf("redis.call('RPUSH',KEYS[1],redis.call('LPOP',KEYS[1])..'new')", "1 "+low+"jobs"))
 		s.wantCode("", "LMOVE "+low+"jobs "+high+"active LEFT RIGHT", "SMOVE "+low+"set "+high+"set "+job)
 		if moved := s.do("LLEN "+high+"active").Int + s.do("SCARD "+high+"set").Int; moved != 2 {
 			t.Errorf("%d elements were moved, want 2", moved)

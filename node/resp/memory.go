@@ -23,7 +23,7 @@ type accounts struct {
 
 func (c *conn) openAccounts(pool *clientmem.Pool, interruptWrite func()) {
 	c.inputMemory, c.requestMemory = pool.NewRequestAccount(), pool.NewRequestAccount()
-	c.replyMemory, c.queueMemory = pool.NewRequestAccount(), pool.NewRequestAccount()
+	c.replyMemory, c.queueMemory = pool.NewWorkAccount(), pool.NewRequestAccount()
 	c.pubsubMemory = pool.NewAccount()
 	c.writeWait = pool.NewWait(interruptWrite, c.inputMemory, c.requestMemory, c.replyMemory, c.queueMemory, c.pubsubMemory)
 	c.queueWait = pool.NewWait(c.evictTransaction, c.queueMemory)

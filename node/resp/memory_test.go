@@ -19,7 +19,7 @@ const (
 	mib         = 1 << 20
 	smallMemory = 32 * mib
 	noMemory    = "TRYAGAIN requests and unread responses have reached"
-	neverFits   = "ERR the request needs more than"
+	neverFits   = "TOOLARGE the request needs more than"
 )
 
 func limitMemory(_ int, c *config.Config) { c.MaxClientMemory = smallMemory }
@@ -63,8 +63,8 @@ func TestWhatDoesNotFitIsRefusedBeforeItCommits(t *testing.T) {
 	withSmallMemory(t, func(t *testing.T, c *cluster) {
 		s := c.connect(plainPort, 0)
 		s.want(
-			"EVAL redis.call('SET',KEYS[1],1);return(string.rep('x',5e6)) 1 written", neverFits,
-			"EVAL for\ti=1,5\tdo\tredis.pcall('SETRANGE',KEYS[i],1048575,'x')end 5 written b c d e", neverFits,
+			"EVAL redis.call('SET',KEYS[1],1);return(string.rep('x',8.5e6)) 1 written", neverFits,
+			"EVAL for\ti=1,9\tdo\tredis.pcall('SETRANGE',KEYS[i],1048575,'x')end 9 written b c d e f g h i", neverFits,
 		)
 		for _, repeated := range [][]string{
 			{"SETRANGE k 1048575 x", "QUEUED", "GETDEL k", "QUEUED"},
@@ -72,7 +72,7 @@ func TestWhatDoesNotFitIsRefusedBeforeItCommits(t *testing.T) {
 			{"EVAL return(string.rep('x',1e6)) 0", "QUEUED"},
 		} {
 			s.want("MULTI", "OK", "SET written 1", "QUEUED")
-			for range 5 {
+			for range 9 {
 				s.want(repeated...)
 			}
 			s.want("EXEC", neverFits)

@@ -178,14 +178,14 @@ func TestAPipelineMayBeSentBeforeAnyReplyIsRead(t *testing.T) {
 func TestLargeValues(t *testing.T) {
 	withCluster(t, nodetest.Options{Nodes: 2, ReplicationFactor: 1}, func(t *testing.T, c *cluster) {
 		s, value := c.connect(plainPort, 1-c.leaderOf(low)), strings.Repeat("x", 1<<20)
-		s.want("SET "+low+" "+value, "OK", "SET "+low+" x"+value, "ERR", "STRLEN "+low, "1048576")
+		s.want("SET "+low+" "+value, "OK", "SET "+low+" x"+value, "TOOLARGE", "STRLEN "+low, "1048576")
 		// The shard returns at most 16 MiB for one batch.
 		for i, reply := range s.pipeline(slices.Repeat([]string{"GET " + low}, 20)...) {
 			if reply.Text != value {
 				t.Fatalf("reply %d is %.100s", i+1, reply)
 			}
 		}
-		s.want("MGET"+strings.Repeat(" "+low, 20), "ERR the values on one shard") // a retry would not help
+		s.want("MGET"+strings.Repeat(" "+low, 20), "TOOLARGE the values on one shard") // a retry would not help
 		c.wantNoMemoryHeld()
 	})
 }

@@ -52,6 +52,7 @@ type Options struct {
 	Waits     *blocking.Client
 	Locks     *advisorylock.Locks
 	Directory *topology.Directory
+	Refusals  *SizeRefusals
 	Self      shardmap.NodeID
 	Version   string
 	Seed      uint64 // of RANDOMKEY and of the cursors of SCAN
@@ -94,6 +95,7 @@ func Start(opts Options) *Server {
 		opts: opts, scripts: script.NewEngine(opts.Executor.Memory()), started: time.Now(), conns: make(map[int64]*conn),
 		env: command.Env{Now: opts.Executor.Now, ShardTime: opts.ShardTime, MaxValueBytes: func() int { return opts.Executor.Limits().MaxValueBytes }},
 	}
+	s.stats.tooLarge = opts.Refusals
 	var seeds atomic.Uint64
 	s.env.Random = func() uint64 { return opts.Seed + seeds.Add(1) }
 	s.env.ClusterVersion = func() int { return opts.Executor.Map().Level() }

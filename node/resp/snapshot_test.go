@@ -178,7 +178,7 @@ func TestRP5_AReadOfOneSlotThatSpansBatches(t *testing.T) {
 
 func TestRP5_AWriteOverTheLimitIsRefusedAsAWhole(t *testing.T) {
 	withNode(t, func(t *testing.T, c *cluster) {
-		const refusal = "ERR too many keys to change atomically"
+		const refusal = "TOOLARGE too many keys"
 		for _, prefix := range []string{"k", low} {
 			var keys []string
 			for i := range 32_500 {

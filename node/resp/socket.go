@@ -29,6 +29,7 @@ const (
 	// readAheadFactor bounds the input of a client that sends a whole pipeline before it reads, as a
 	// multiple of the largest request that it may send.
 	readAheadFactor = 8
+	maxReadAhead    = 32 << 20
 	// lingerTimeout is how long input is discarded after a fatal reply. Closing a socket with unread
 	// input resets it, and the client would lose that reply.
 	lingerTimeout = time.Second
@@ -159,6 +160,8 @@ func (s *socket) Write(p []byte) (int, error) {
 	return n, err
 }
 
+func (s *socket) readAheadLimit() int { return min(readAheadFactor*s.in.Limits.Bytes, maxReadAhead) }
+
 // readAhead runs while Write is blocked, which gives it the reader.
 func (s *socket) readAhead() {
 	defer func() { s.stallOver <- struct{}{} }()
@@ -166,7 +169,7 @@ func (s *socket) readAhead() {
 	s.limitWrite()
 	_ = s.raw.SetReadDeadline(time.Time{}) // before the check, after which Write ends the read
 	// The wait begins only once there is memory at stake, which may be the input itself.
-	for s.wait.Begin(); s.writing.Load() && s.in.Buffered() < readAheadFactor*s.in.Limits.Bytes(); s.wait.Begin() {
+	for s.wait.Begin(); s.writing.Load() && s.in.Buffered() < s.readAheadLimit(); s.wait.Begin() {
 		if s.in.Fill() != nil {
 			return // fill meets the same error, if it lasts
 		}

@@ -19,12 +19,13 @@ import (
 // its user's data, and every user may send INFO.
 var errorCodes = [...]string{
 	"APPLIED", "CROSSSLOT", "ERR", "EXECABORT", "MOVED", "NOAUTH", "NODB", "NOPERM", "NOPROTO", "NOSCRIPT", "NOTBUSY", "OOM",
-	"OUTCOMEUNKNOWN", "TRYAGAIN", "UNSUPPORTED", "WRONGPASS", "OTHER",
+	"OUTCOMEUNKNOWN", command.CodeTooLarge, "TRYAGAIN", "UNSUPPORTED", "WRONGPASS", "OTHER",
 }
 
 type serverStats struct {
 	droppedSubscribers atomic.Int64
 	errors             [len(errorCodes)]atomic.Int64
+	tooLarge           *SizeRefusals
 }
 
 // commandStats count a request either as a call, which may have failed, or as rejected.
@@ -36,7 +37,7 @@ func (s *serverStats) served(e *entry, reply protocol.Value, began time.Time) {
 	e.stats.micros.Add(time.Since(began).Microseconds())
 	if reply, _ = command.Unwrap(reply); reply.IsError() {
 		e.stats.failed.Add(1)
-		s.countError(reply)
+		s.countError(e, reply)
 	}
 }
 
@@ -45,16 +46,19 @@ func (s *serverStats) rejected(e *entry, problem protocol.Value) {
 	if e != nil {
 		e.stats.rejected.Add(1)
 	}
-	s.countError(problem)
+	s.countError(e, problem)
 }
 
-func (s *serverStats) countError(reply protocol.Value) {
+func (s *serverStats) countError(e *entry, reply protocol.Value) {
 	code, _, _ := bytes.Cut(reply.Text, []byte(" "))
 	i := slices.IndexFunc(errorCodes[:], func(known string) bool { return known == string(code) })
 	if i < 0 {
 		i = len(errorCodes) - 1
 	}
 	s.errors[i].Add(1)
+	if errorCodes[i] == command.CodeTooLarge {
+		s.tooLarge.note(e)
+	}
 }
 
 func (s *Server) totalStats() string {

@@ -14,7 +14,6 @@ import (
 	"github.com/ringfort/ringfort/node/resp/command"
 	"github.com/ringfort/ringfort/node/resp/engine"
 	"github.com/ringfort/ringfort/node/resp/protocol"
-	"github.com/ringfort/ringfort/raftstore/state"
 )
 
 // argOverhead is what an argument costs in memory beside its bytes.
@@ -103,14 +102,17 @@ func (c *conn) queue(e *entry, args [][]byte) protocol.Value {
 	return queued
 }
 
+// maxQueuedBytes exceeds the limit of a commit, because scripts write less than their keys and arguments.
+const maxQueuedBytes = 32 << 20
+
 // retain accounts for arguments that are kept until EXEC.
 func (c *conn) retain(args [][]byte) protocol.Value {
 	size := 0
 	for _, arg := range args {
 		size += argOverhead + len(arg)
 	}
-	if limit := txnsize.MaxBytes; c.transaction.bytes+size > limit {
-		return protocol.Errorf("ERR the commands of a transaction may have at most %d bytes", limit)
+	if c.transaction.bytes+size > maxQueuedBytes {
+		return command.TooLarge("the commands of a transaction may have at most %d bytes", maxQueuedBytes)
 	}
 	if err := c.queueMemory.Reserve(size); err != nil {
 		return command.Failure(err)
@@ -127,8 +129,8 @@ func (c *conn) watch(args [][]byte) protocol.Value {
 	if c.cluster && !command.OneSlot(keys) {
 		return command.ErrCrossSlot
 	}
-	if len(keys)+len(t.watched) > state.MaxTxnOps {
-		return protocol.Errorf("ERR a connection may watch at most %d keys", state.MaxTxnOps)
+	if len(keys)+len(t.watched) > txnsize.MaxParts {
+		return command.TooLarge("a connection may watch at most %d keys", txnsize.MaxParts)
 	}
 	answers, problem := c.session.Read(keys, command.Probe, executor.Mode{})
 	if !problem.IsError() {

@@ -157,10 +157,10 @@ func TestViewsOfLargeCollections(t *testing.T) {
 			s.want("EVAL return(redis.call(unpack(ARGV))) 0 "+read, s.do(read).String())
 		}
 		s.want("COPY list copy", "1", "LRANGE copy 0 -1", s.do("LRANGE list 0 -1").String(), "ZINTERSTORE both 2 set zset", "1500")
-		for range 9 {
+		for range 15 {
 			s.do("RPUSH large " + strings.Repeat("x", 1<<20))
 		}
-		s.want("RENAME large list", "ERR the command would", "LLEN large", "9", "LLEN list", "2999")
+		s.want("RENAME large list", "TOOLARGE", "LLEN large", "15", "LLEN list", "2999")
 	})
 }
 

@@ -2655,8 +2655,9 @@ type NodeSummary struct {
 	// Its machine refused the connection, which suggests that no process listens there.
 	Refused bool `protobuf:"varint,21,opt,name=refused,proto3" json:"refused,omitempty"`
 	// As in NodeStatusResponse.
-	RefusedScans   string `protobuf:"bytes,22,opt,name=refused_scans,json=refusedScans,proto3" json:"refused_scans,omitempty"`
-	RefusedWatches string `protobuf:"bytes,23,opt,name=refused_watches,json=refusedWatches,proto3" json:"refused_watches,omitempty"`
+	RefusedScans    string `protobuf:"bytes,22,opt,name=refused_scans,json=refusedScans,proto3" json:"refused_scans,omitempty"`
+	RefusedWatches  string `protobuf:"bytes,23,opt,name=refused_watches,json=refusedWatches,proto3" json:"refused_watches,omitempty"`
+	RefusedCommands string `protobuf:"bytes,25,opt,name=refused_commands,json=refusedCommands,proto3" json:"refused_commands,omitempty"`
 	// As in NodeStatusResponse.
 	Flow *FlowStatus `protobuf:"bytes,24,opt,name=flow,proto3" json:"flow,omitempty"`
 	// As in NodeStatusResponse.
@@ -2854,6 +2855,13 @@ func (x *NodeSummary) GetRefusedScans() string {
 func (x *NodeSummary) GetRefusedWatches() string {
 	if x != nil {
 		return x.RefusedWatches
+	}
+	return ""
+}
+
+func (x *NodeSummary) GetRefusedCommands() string {
+	if x != nil {
+		return x.RefusedCommands
 	}
 	return ""
 }
@@ -3729,6 +3737,8 @@ type NodeStatusResponse struct {
 	// Why a limit has refused a scan or a watch in the last minute; empty if none has.
 	RefusedScans   string `protobuf:"bytes,19,opt,name=refused_scans,json=refusedScans,proto3" json:"refused_scans,omitempty"`
 	RefusedWatches string `protobuf:"bytes,20,opt,name=refused_watches,json=refusedWatches,proto3" json:"refused_watches,omitempty"`
+	// The latest Redis command that was too large; empty unless the node keeps refusing such commands.
+	RefusedCommands string `protobuf:"bytes,25,opt,name=refused_commands,json=refusedCommands,proto3" json:"refused_commands,omitempty"`
 	// The links that are up but not listed, because the request was brief.
 	OmittedLinks uint32 `protobuf:"varint,21,opt,name=omitted_links,json=omittedLinks,proto3" json:"omitted_links,omitempty"`
 	// Absent if flow control affects none of the shards that the node leads.
@@ -3911,6 +3921,13 @@ func (x *NodeStatusResponse) GetRefusedScans() string {
 func (x *NodeStatusResponse) GetRefusedWatches() string {
 	if x != nil {
 		return x.RefusedWatches
+	}
+	return ""
+}
+
+func (x *NodeStatusResponse) GetRefusedCommands() string {
+	if x != nil {
+		return x.RefusedCommands
 	}
 	return ""
 }
@@ -5761,7 +5778,7 @@ const file_admin_v1_admin_proto_rawDesc = "" +
 	"\x06shards\x18\x05 \x03(\v2\x16.admin.v1.ShardSummaryR\x06shards\x12\x14\n" +
 	"\x05level\x18\x06 \x01(\rR\x05level\x12\x1c\n" +
 	"\trestoring\x18\a \x01(\tR\trestoring\x120\n" +
-	"\abackups\x18( \x01(\v2\x16.admin.v1.BackupStatusR\abackups\"\xc6\b\n" +
+	"\abackups\x18( \x01(\v2\x16.admin.v1.BackupStatusR\abackups\"\xf1\b\n" +
 	"\vNodeSummary\x12#\n" +
 	"\x04node\x18\x01 \x01(\v2\x0f.kv.v1.NodeInfoR\x04node\x12\x1c\n" +
 	"\treachable\x18\x02 \x01(\bR\treachable\x12\x14\n" +
@@ -5787,7 +5804,8 @@ const file_admin_v1_admin_proto_rawDesc = "" +
 	"\x0fshared_settings\x18\x14 \x03(\v2).admin.v1.NodeSummary.SharedSettingsEntryR\x0esharedSettings\x12\x18\n" +
 	"\arefused\x18\x15 \x01(\bR\arefused\x12#\n" +
 	"\rrefused_scans\x18\x16 \x01(\tR\frefusedScans\x12'\n" +
-	"\x0frefused_watches\x18\x17 \x01(\tR\x0erefusedWatches\x12(\n" +
+	"\x0frefused_watches\x18\x17 \x01(\tR\x0erefusedWatches\x12)\n" +
+	"\x10refused_commands\x18\x19 \x01(\tR\x0frefusedCommands\x12(\n" +
 	"\x04flow\x18\x18 \x01(\v2\x14.admin.v1.FlowStatusR\x04flow\x12)\n" +
 	"\x05usage\x182 \x01(\v2\x13.admin.v1.NodeUsageR\x05usage\x12\x1c\n" +
 	"\trestarted\x183 \x01(\bR\trestarted\x126\n" +
@@ -5880,7 +5898,7 @@ const file_admin_v1_admin_proto_rawDesc = "" +
 	"\vfrom_leader\x18\x06 \x01(\bR\n" +
 	"fromLeader\")\n" +
 	"\x11NodeStatusRequest\x12\x14\n" +
-	"\x05brief\x18\x01 \x01(\bR\x05brief\"\x9d\t\n" +
+	"\x05brief\x18\x01 \x01(\bR\x05brief\"\xc8\t\n" +
 	"\x12NodeStatusResponse\x12#\n" +
 	"\x04node\x18\x01 \x01(\v2\x0f.kv.v1.NodeInfoR\x04node\x12\x1d\n" +
 	"\n" +
@@ -5905,7 +5923,8 @@ const file_admin_v1_admin_proto_rawDesc = "" +
 	"\vdivergences\x18\x12 \x03(\v2\x16.admin.v1.VerificationR\vdivergences\x12Y\n" +
 	"\x0fshared_settings\x18\x11 \x03(\v20.admin.v1.NodeStatusResponse.SharedSettingsEntryR\x0esharedSettings\x12#\n" +
 	"\rrefused_scans\x18\x13 \x01(\tR\frefusedScans\x12'\n" +
-	"\x0frefused_watches\x18\x14 \x01(\tR\x0erefusedWatches\x12#\n" +
+	"\x0frefused_watches\x18\x14 \x01(\tR\x0erefusedWatches\x12)\n" +
+	"\x10refused_commands\x18\x19 \x01(\tR\x0frefusedCommands\x12#\n" +
 	"\romitted_links\x18\x15 \x01(\rR\fomittedLinks\x12(\n" +
 	"\x04flow\x18\x16 \x01(\v2\x14.admin.v1.FlowStatusR\x04flow\x120\n" +
 	"\abackups\x18( \x01(\v2\x16.admin.v1.BackupStatusR\abackups\x12)\n" +

@@ -3,6 +3,7 @@ package command
 import (
 	"bytes"
 	"cmp"
+	"iter"
 	"math"
 	"slices"
 
@@ -144,8 +145,21 @@ func (a algebra) compute(v *View) (members []member) {
 	if a.operator == union {
 		return a.unite(v, operands)
 	}
-	members = v.membersOf(operands[0])
-	for _, o := range operands[1:] {
+	if a.limit == 0 {
+		return a.filter(v, v.membersOf(operands[0]), operands[1:])
+	}
+	for page := range v.pagesOf(operands[0].key, a.limit) {
+		members = append(members, a.filter(v, page, operands[1:])...)
+		if int64(len(members)) >= a.limit {
+			break
+		}
+	}
+	return members
+}
+
+// filter returns the members that an intersection with the others keeps, or a difference.
+func (a algebra) filter(v *View, members []member, others []operand) []member {
+	for _, o := range others {
 		var kept []member
 		for i, score := range v.scoresIn(o.key, members) {
 			if m, found := members[i], !math.IsNaN(score); found && a.operator == intersection {
@@ -202,6 +216,31 @@ func (v *View) membersOf(o operand) (members []member) {
 		members = append(members, member{pair[0].Text, zeroIfNaN(scoreIn(pair[1]) * o.weight)})
 	}
 	return members
+}
+
+// pagesOf yields the members of a key without their scores, in pages that grow from a size.
+func (v *View) pagesOf(key []byte, size int64) iter.Seq[[]member] {
+	scan, width := "zscan", 2
+	if v.byKey[string(key)].kind == collection.Set {
+		scan, width = "sscan", 1
+	}
+	return func(yield func([]member) bool) {
+		cursor := decimal(0)
+		for count := min(size, lookupBatch); ; count = min(2*count, lookupBatch) {
+			reply := v.call(scan, key, cursor, []byte("count"), decimal(count))
+			if reply.IsError() {
+				return
+			}
+			var page []member
+			for element := range slices.Chunk(reply.Items[1].Items, width) {
+				page = append(page, member{name: element[0].Text})
+			}
+			cursor = reply.Items[0].Text
+			if !yield(page) || string(cursor) == "0" {
+				return
+			}
+		}
+	}
 }
 
 // scoresIn returns the scores that members have in a key, with NaN for those that it lacks.

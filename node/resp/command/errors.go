@@ -36,6 +36,15 @@ func (env *Env) errTooLong() protocol.Value {
 	return protocol.Errorf("ERR string exceeds maximum allowed size of %d bytes (--max-value-bytes)", env.MaxValueBytes())
 }
 
+// CodeTooLarge is the code of a command that Redis would run, but that exceeds a limit. It is not ERR, which
+// phpredis returns as false instead of throwing it.
+const CodeTooLarge = "TOOLARGE"
+
+// TooLarge returns an error reply with CodeTooLarge.
+func TooLarge(format string, args ...any) protocol.Value {
+	return protocol.Errorf(CodeTooLarge+" "+format, args...)
+}
+
 // Failure is the reply for an error of the executor.
 func Failure(err error) protocol.Value { return failure(wire.ErrorToProto(err)) }
 
@@ -56,7 +65,9 @@ func failure(e *kvv1.Error) protocol.Value {
 	case kverr.Overflow:
 		return errOverflow
 	case kverr.TxnTooLarge:
-		return protocol.Errorf("ERR %s; send fewer keys or elements at a time", e.Message)
+		return TooLarge("%s; send fewer keys or elements at a time", e.Message)
+	case kverr.TooLarge:
+		code = CodeTooLarge
 	case kverr.Unavailable, kverr.Overloaded, kverr.Deadline, kverr.Closed, kverr.NotLeader, kverr.WrongShard, kverr.NotInitialized, kverr.Expired:
 		code = "TRYAGAIN"
 	case kverr.NoSpace:

@@ -46,28 +46,6 @@ func keyType(_ *Env, args [][]byte) Plan {
 	})
 }
 
-func rename(onlyNew bool) compiler {
-	return func(_ *Env, args [][]byte) Plan {
-		from, to := args[1], args[2]
-		return apply(func(v *View) protocol.Value {
-			source := v.read(from)
-			switch {
-			case !source.exists:
-				return protocol.Errorf("ERR no such key")
-			case onlyNew && v.read(to).exists:
-				return protocol.Int(0)
-			case !bytes.Equal(from, to):
-				v.copyTo(to, from)
-				v.write(from, item{})
-			}
-			if onlyNew {
-				return protocol.Int(1)
-			}
-			return protocol.OK
-		})
-	}
-}
-
 func copyKey(env *Env, args [][]byte) Plan {
 	from, to, replace := args[1], args[2], false
 	for i := 3; i < len(args); i++ {
@@ -103,7 +81,7 @@ func move(env *Env, args [][]byte) Plan {
 	from, to := args[1], db.Store(database.Key(args[1]))
 	renaming := rename(true)(env, [][]byte{args[0], from, to})
 	return transfer(from, to, func(v *View) protocol.Value {
-		if !v.read(from).exists {
+		if !v.peek(from).exists {
 			return protocol.Int(0)
 		}
 		return v.Run(&renaming)

@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
-	"github.com/ringfort/ringfort/internal/txnsize"
 	"github.com/ringfort/ringfort/node/resp/protocol"
 	"github.com/ringfort/ringfort/raftstore/kvop"
 	"github.com/ringfort/ringfort/shardmap"
@@ -60,8 +59,8 @@ func parts(txn *kvv1.Txn) int {
 // CheckSize returns an error reply for a write with too many keys, and null otherwise. Such a write is
 // not divided, because its client would take it for atomic.
 func CheckSize(op *kvv1.Operation) protocol.Value {
-	if err := txnsize.Check(kvop.MeasureTxn(op.Txn)); err != nil {
-		return protocol.Errorf("ERR too many keys to change atomically; nothing was written: %v", err)
+	if err := kvop.CheckTxnSize(op.Txn); err != nil {
+		return TooLarge("too many keys or elements to change atomically; nothing was written: %v", err)
 	}
 	return protocol.Null
 }

@@ -15,7 +15,7 @@ import (
 )
 
 // maxViewWork bounds the bytes of all values that the commands on one view produce.
-const maxViewWork = 64 << 20
+const maxViewWork = 256 << 20
 
 // View is a private copy of some keys. Commands change the copy. Commit returns a transaction that
 // applies the changes if the keys that were read are unchanged.
@@ -58,6 +58,7 @@ type entry struct {
 	dirty      bool                   // that write is not in the journal yet
 	elements   *collection.Collection // nil until a command on a collection uses the key
 	cache      *collection.Cache      // of the stored collection
+	origin     *entry                 // set by a rename; see stored
 	ephemeral  bool                   // the stored key has an owner, and no command has replaced or deleted it
 	ttlChanged bool
 	onlyTTL    bool // the last write was a step that only set or removed the TTL
@@ -217,7 +218,9 @@ func (v *View) time() uint64 {
 
 func (v *View) read(key []byte) item {
 	e := v.byKey[string(key)]
-	e.read = e.read || !e.written
+	if !e.written {
+		e.stored().read = true
+	}
 	return e.item
 }
 
@@ -255,7 +258,7 @@ func (v *View) modify(key, value []byte) {
 // spend reports whether commands may produce so many more bytes, and aborts the view if not.
 func (v *View) spend(bytes int) bool {
 	if v.work += bytes; v.work > maxViewWork {
-		v.Abort(protocol.Errorf("ERR the transaction or script produces more than %d MiB of values; nothing was written", maxViewWork>>20))
+		v.Abort(TooLarge("the transaction or script produces more than %d MiB of values; nothing was written", maxViewWork>>20))
 	}
 	return v.work <= maxViewWork
 }
@@ -263,6 +266,8 @@ func (v *View) spend(bytes int) bool {
 // do answers an operation as a shard would.
 func (v *View) do(op *kvv1.Operation) *kvv1.Answer {
 	switch {
+	case isRename(op.Txn):
+		return v.doRename(op.Txn)
 	case op.Kind == kindTxn:
 		return v.doTxn(op.Txn)
 	case kvop.IsCommand(op):

@@ -13,7 +13,7 @@ import (
 // This file runs commands on the collections of a view. The commit repeats each command and requires the
 // same reply, so changes to other parts of a collection are no conflict (ADR 0048).
 
-var errOverBudget = protocol.Errorf("ERR %v; nothing was written", collection.ErrOverBudget)
+var errOverBudget = TooLarge("%v; nothing was written", collection.ErrOverBudget)
 
 // OnCollection reports whether the plan is a single command on one collection.
 func (p *Plan) OnCollection() bool { return len(p.Ops) == 1 && kvop.IsCommand(p.Ops[0]) }
@@ -51,7 +51,7 @@ func (e *entry) describe() *kvv1.Collection {
 // peek is read for a caller that uses only the type of a collection, and not its TTL.
 func (v *View) peek(key []byte) item {
 	e := v.byKey[string(key)]
-	if e.read || e.written || e.kind == collection.None && e.elements == nil {
+	if e.stored().read || e.written || e.kind == collection.None && e.elements == nil {
 		return v.read(key)
 	}
 	v.record(e, leafOf(OnCollection(key, collection.RequireType(e.kind))), false)
@@ -76,7 +76,7 @@ func (v *View) expireCollection(key []byte, to expiry) {
 func (v *View) doCommand(op *kvv1.Operation) *kvv1.Answer {
 	cmd, err := collection.DecodeCommand(op.Value)
 	if err != nil {
-		v.Abort(protocol.Errorf("ERR the command has too many arguments; nothing was written"))
+		v.Abort(TooLarge("the command has too many arguments; nothing was written"))
 	}
 	return &kvv1.Answer{Value: v.command(op.Key, cmd, !v.unchecked).Encode()}
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-var testLimits = Limits{Args: 8, Bytes: func() int { return 100 << 10 }}
+var testLimits = Limits{Args: 8, Bytes: 100 << 10}
 
 type account struct{ held, peak, limit int }
 

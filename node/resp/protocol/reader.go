@@ -18,16 +18,23 @@ const (
 )
 
 // Error is a violation of the protocol or of a limit. The stream cannot be read any further.
-type Error struct{ Reason string }
+type Error struct {
+	Reason   string
+	TooLarge bool // the request is well-formed so far
+}
 
 func (e *Error) Error() string { return "Protocol error: " + e.Reason }
 
-func violation(format string, args ...any) error { return &Error{fmt.Sprintf(format, args...)} }
+func violation(format string, args ...any) error { return &Error{Reason: fmt.Sprintf(format, args...)} }
+
+func tooLarge(format string, limit int) error {
+	return &Error{Reason: fmt.Sprintf(format, limit), TooLarge: true}
+}
 
 // Limits bound one request.
 type Limits struct {
 	Args  int
-	Bytes func() int // a setting may change it while the reader waits for a request
+	Bytes int
 }
 
 // Memory accounts for a buffer that has outgrown its usual size.
@@ -124,7 +131,7 @@ func (r *Reader) array(request []byte) (args [][]byte, complete bool, err error)
 		case size == 0:
 			return nil, false, nil
 		case count > int64(r.Limits.Args):
-			return nil, false, violation("invalid multibulk length; a request may have at most %d arguments", r.Limits.Args)
+			return nil, false, tooLarge("invalid multibulk length; a request may have at most %d arguments", r.Limits.Args)
 		}
 		r.parsed, r.count, r.missing = size, int(max(count, 0)), int(max(count, 0))
 	}
@@ -152,8 +159,8 @@ func (r *Reader) bulk(rest []byte) (int, error) {
 		return 0, violation("invalid bulk length")
 	case size == 0:
 		return 0, nil
-	case length > int64(r.Limits.Bytes()-r.parsed):
-		return 0, violation("invalid bulk length; a request may have at most %d bytes", r.Limits.Bytes())
+	case length > int64(r.Limits.Bytes-r.parsed):
+		return 0, tooLarge("invalid bulk length; a request may have at most %d bytes", r.Limits.Bytes)
 	}
 	end := size + int(length)
 	switch {
@@ -191,7 +198,7 @@ func split(request []byte, count int) [][]byte {
 }
 
 func (r *Reader) inline(request []byte) (args [][]byte, complete bool, err error) {
-	limit := min(maxInlineBytes, r.Limits.Bytes())
+	limit := min(maxInlineBytes, r.Limits.Bytes)
 	request = request[:min(len(request), limit)]
 	end := bytes.IndexByte(request[r.parsed:], '\n')
 	if end < 0 {

@@ -64,7 +64,7 @@ var (
 			(strings.HasPrefix(redis.raw, "-WRONGTYPE") || strings.HasPrefix(redis.raw, "-ERR The > ID"))
 	}}
 
-	budget = &rule{name: "budget", refusal: "ERR the command would visit"}
+	budget = &rule{name: "budget", refusal: "TOOLARGE the command would visit"}
 )
 
 func (r reply) isPage() bool { return r.isArray() && len(r.items) == 2 && r.items[1].isArray() }

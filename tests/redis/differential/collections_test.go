@@ -242,7 +242,7 @@ func (g *generator) divergence() []command {
 		}
 		commands = []command{add(shared), c("ZRANGE", k, "0", "-1"), add(shared + "x"), c("ZRANGE", k, "0", "-1").under(longMembers)}
 	case 6:
-		commands = []command{c("SADD", k, strings.Repeat("x", 100_000)), c("SRANDMEMBER", k, "-100").under(budget)}
+		commands = []command{c("SADD", k, strings.Repeat("x", 100_000)), c("SRANDMEMBER", k, "-520").under(budget)}
 	case 7:
 		commands = []command{
 			c("EVAL", "return redis.call('blpop', KEYS[1], 0)", "1", k).under(blockingInScript), c("XREAD", "STREAMS", k, ">").under(invalidID),

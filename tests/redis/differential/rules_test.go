@@ -33,7 +33,7 @@ var (
 	keySize   = &rule{name: "key size", refusal: "ERR a key must have"}
 	valueSize = &rule{name: "value size", refusal: "ERR string exceeds maximum allowed size"}
 	longTTL   = &rule{name: "longest TTL", refusal: "ERR invalid expire time"}
-	keyCount  = &rule{name: "keys per command", refusal: "ERR too many keys"}
+	keyCount  = &rule{name: "keys per command", refusal: "TOOLARGE too many keys"}
 
 	keyCommands = &rule{name: "commands in transactions and scripts", refusal: "ERR"}
 	allKeys     = &rule{name: "commands in transactions and scripts", refusal: "UNSUPPORTED"}
