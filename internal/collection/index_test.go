@@ -303,7 +303,7 @@ func TestCO7_DroppedSpansLeaveTheIndex(t *testing.T) {
 	})
 }
 
-func TestRanksVisitFewRecords(t *testing.T) {
+func TestCO7_RanksVisitFewRecords(t *testing.T) {
 	for typ, lines := range map[Type][]string{
 		List:      {"lrange 15000 15009", "lindex -14000", "lset 16000 v"},
 		SortedSet: {"zrank 15000", "zrevrank 5", "zcount 1 29000", "zrevrange 15000 15009", "zrangebyscore 7 inf limit 20000 1"},

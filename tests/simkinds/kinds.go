@@ -40,6 +40,7 @@ var kinds = []Kind{
 	{Name: "queue-backups", Tests: "TestQueuesAreRestored", Quick: 1, Full: 1, Round: 4, Share: 1},
 	{Name: "queues", Tests: "TestQueues", Quick: 1, Full: 1, Round: 4, Share: 1},
 	{Name: "ranges", Tests: "TestVR1_RangedVerificationFindsAPlantedDifference", Quick: 1, Full: 12, Round: 4, Share: 1},
+	{Name: "ranks", Tests: "TestCO7_RanksThroughAnUpgrade", Quick: 0, Full: 1, Round: 4, Share: 1},
 	{Name: "read-through", Tests: "TestRT3_ReadThroughUnderFaults", Quick: 2, Full: 6, Round: 10, Share: 1},
 	{Name: "rollbacks", Tests: "TestDiskRollbacks", Quick: 2, Full: 25, Round: 10, Share: 1},
 	{Name: "settings", Tests: "TestCS2_SettingChanges", Quick: 1, Full: 2, Round: 3, Share: 1},
