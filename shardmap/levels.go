@@ -69,6 +69,8 @@ const (
 	FingerprintLevel = 5
 	// LargeCollectionLevel is needed for the commands and stored forms of collection.Rules5.
 	LargeCollectionLevel = 5
+	// CrossSlotVersionLevel is needed for transactions over several slots whose operations have different versions.
+	CrossSlotVersionLevel = 5
 	// NewestLevel is the highest that this build knows.
 	NewestLevel = 5
 )

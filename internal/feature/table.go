@@ -55,9 +55,10 @@ var (
 
 // The features of cluster version 5.
 var (
-	SharedLocks      = row(shardmap.SharedLocksLevel, "shared locks and reservations in transactions", "develop/transactions.md")
-	BoundedSessions  = row(shardmap.BoundedSessionLevel, "local reads with both a session and a staleness bound", "develop/cache.md#choose-a-level")
-	ReusedIDs        = row(shardmap.FingerprintLevel, "refusing reused request IDs and idempotency keys", "concepts/consistency.md#reused-identifiers")
-	LargeCollections = row(shardmap.LargeCollectionLevel, "consumer groups, and faster and larger commands on collections", "redis/compatibility.md")
-	FullDisks        = row(shardmap.FullDiskLevel, "moving jobs while disk space is low", "operate/disk.md")
+	SharedLocks       = row(shardmap.SharedLocksLevel, "shared locks and reservations in transactions", "develop/transactions.md")
+	BoundedSessions   = row(shardmap.BoundedSessionLevel, "local reads with both a session and a staleness bound", "develop/cache.md#choose-a-level")
+	CrossSlotVersions = row(shardmap.CrossSlotVersionLevel, "several versions in one transaction across slots", "redis/guide.md")
+	ReusedIDs         = row(shardmap.FingerprintLevel, "refusing reused request IDs and idempotency keys", "concepts/consistency.md#reused-identifiers")
+	LargeCollections  = row(shardmap.LargeCollectionLevel, "consumer groups, and faster and larger commands on collections", "redis/compatibility.md")
+	FullDisks         = row(shardmap.FullDiskLevel, "moving jobs while disk space is low", "operate/disk.md")
 )

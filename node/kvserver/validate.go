@@ -176,6 +176,9 @@ func (s *Server) check(ctx context.Context, op *kvv1.Operation, c *caller) error
 		if kvop.HasConditionalLeaf(op) && !feature.IfPresent.EnabledAt(s.opts.Shards.Map().Level()) {
 			return feature.IfPresent.Refusal(kverr.Invalid)
 		}
+		if kvop.HasNewVersion(op) && !feature.CrossSlotVersions.EnabledAt(s.opts.Shards.Map().Level()) && kvop.SpansSlots(op) {
+			return feature.CrossSlotVersions.Refusal(kverr.Invalid)
+		}
 		if kvop.HasNewVersion(op) && !feature.NewVersions.EnabledAt(s.opts.Shards.Map().Level()) {
 			return feature.NewVersions.Refusal(kverr.Invalid)
 		}

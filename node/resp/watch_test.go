@@ -17,7 +17,7 @@ import (
 )
 
 func atEachLevel(t *testing.T, test func(t *testing.T, c *cluster, level int)) {
-	for _, level := range []int{shardmap.PortsLevel, shardmap.NewestLevel} {
+	for _, level := range []int{shardmap.PortsLevel, shardmap.NewVersionLevel, shardmap.NewestLevel} {
 		t.Run(fmt.Sprint("version ", level), func(t *testing.T) {
 			withCluster(t, nodetest.Options{Nodes: 1, NewestLevel: func(int) int { return level }}, func(t *testing.T, c *cluster) { test(t, c, level) })
 		})
@@ -120,7 +120,7 @@ func TestGC5_IntermediateValuesMayExceedOneTransaction(t *testing.T) {
 	})
 }
 
-func TestGC5_NewVersionsNeedOneSlotAndClusterVersion4(t *testing.T) {
+func TestGC5_NewVersionsNeedTheirClusterVersion(t *testing.T) {
 	atEachLevel(t, func(t *testing.T, c *cluster, level int) {
 		conn := c.Conn(0)
 		defer conn.Close()
@@ -129,11 +129,11 @@ func TestGC5_NewVersionsNeedOneSlotAndClusterVersion4(t *testing.T) {
 				{Kind: kvv1.OperationKind_OPERATION_KIND_PUT, Key: []byte(low)},
 				{Kind: kvv1.OperationKind_OPERATION_KIND_PUT, Key: []byte(second), NewVersion: true},
 			}}})
-			want := "requires all keys of the transaction to be in one slot"
+			want := "required for several versions in one transaction across slots"
 			if second == low {
 				want = "required for several versions in one transaction"
 			}
-			if second == low && level >= shardmap.NewVersionLevel {
+			if second == low && level >= shardmap.NewVersionLevel || level >= shardmap.CrossSlotVersionLevel {
 				c.must(err)
 			} else if !strings.Contains(fmt.Sprint(err), want) {
 				t.Errorf("with %s, the error is %v", second, err)

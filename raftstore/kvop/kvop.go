@@ -196,9 +196,6 @@ func (l Limits) Check(op *kvv1.Operation) error {
 	}
 	o := Write(op, state.RequestID{})
 	if SpansSlots(op) {
-		if HasNewVersion(op) {
-			return kverr.New(kverr.Invalid, "new_version requires all keys of the transaction to be in one slot: give them the same hash tag")
-		}
 		if err := o.Txn.Validate(); err != nil {
 			return err
 		}

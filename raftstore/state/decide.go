@@ -100,10 +100,8 @@ func (m *Machine) decide(b Batch, slot shardmap.Slot, op *Op) (Result, error) {
 	default:
 		d.single(op, &res)
 	}
-	for version < res.Version { // leaves have started new versions
-		if version, err = m.nextVersion(); err != nil {
-			return Result{}, err
-		}
+	if err := m.takeVersionsUpTo(res.Version); err != nil {
+		return Result{}, err
 	}
 	if res.Verdict != Applied {
 		return res, nil
@@ -111,7 +109,7 @@ func (m *Machine) decide(b Batch, slot shardmap.Slot, op *Op) (Result, error) {
 	if op.Measured && !d.growth().Fits() {
 		return Result{Verdict: NoSpace}, nil
 	}
-	return res, d.write(version)
+	return res, d.write(res.Version)
 }
 
 // start reads the keys of an operation, expires those that are due, and takes a version.
@@ -364,12 +362,9 @@ func (d *decision) branch(leaves []Op, detail *Detail, res *Result) {
 	if len(leaves) > 0 {
 		detail.Leaves = make([]Leaf, len(leaves))
 	}
-	answered, first := 0, 0
+	answered, sections := 0, sectionWalk{leaves: leaves, base: res.Version}
 	for i := range leaves {
-		if leaves[i].NewVersion {
-			d.endVersion(leaves[first:i], res.Version)
-			first, res.Version = i, res.Version+1
-		}
+		res.Version = sections.enter(d, i)
 		var verdict Verdict
 		if detail.Leaves[i], verdict = d.leaf(&leaves[i], res.Version); verdict != Applied {
 			// Earlier leaves may have changed the key, in memory only.

@@ -58,7 +58,7 @@ func (m *Machine) decideForBoth(b Batch, op *Op, out *StepResult) (Verdict, erro
 	if err := d.applyVoted(s.Attempt, op.Txn.Then, version); err != nil {
 		return 0, err
 	}
-	m.mark(first, TxnMark{s.Attempt, branch.Written})
+	markSections(m.changes[first:], s.Attempt, version, branch.slotsBySection())
 	completion := Op{Kind: OpStep, Request: op.Request, Step: &Step{
 		Kind: StepComplete, Attempt: s.Attempt, Home: s.Home, Parts: s.Parts, Branch: branch, Answer: s.answerWith(vote.Then.Detail.Leaves),
 	}}

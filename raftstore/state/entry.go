@@ -126,7 +126,7 @@ func DecodeEntry(b []byte) (Entry, error) {
 //	txn       transactions only: locking (see locking.go), and then
 //	          compares, then, else, each uvarint and so many
 //	            compare  kind u8, key, version uvarint or value, by kind
-//	            leaf     an operation without request
+//	            leaf     prefixSection and uvarint unless its section is 0, an operation without request
 //	step      steps only; see step.go
 //	request   client 16 bytes and owner u64 BE as the head says, number uvarint,
 //	          lowest open as distance from the number, not-after as distance
@@ -143,6 +143,7 @@ const (
 	headChained    = 0x80
 
 	prefixMeasured = 0x10 // a head without a kind
+	prefixSection  = 0x20 // likewise
 
 	optionCondition  = 0x03
 	optionExpiry     = 0x0c
@@ -288,6 +289,9 @@ func (t *Txn) appendTo(dst []byte) []byte {
 	for _, leaves := range [][]Op{t.Then, t.Else} {
 		dst = binary.AppendUvarint(dst, uint64(len(leaves)))
 		for i := range leaves {
+			if section := leaves[i].Section; section != 0 { // OpSize has room for a request, which no leaf has
+				dst = binary.AppendUvarint(append(dst, prefixSection), uint64(section))
+			}
 			dst = leaves[i].appendTo(dst, 0, nil)
 		}
 	}
@@ -400,6 +404,12 @@ func (t *Txn) decode(c *cursor) error {
 
 func (o *Op) decodeLeaf(c *cursor) error {
 	head := c.byte()
+	if head == prefixSection {
+		o.Section, head = uint32(c.limited(MaxTxnOps)), c.byte()
+		if o.Section == 0 { // one value, one encoding
+			c.invalidate()
+		}
+	}
 	if kind := OpKind(head & headKind); head&(headRequest|headSameClient) != 0 || kind == OpTxn || kind == OpStep {
 		c.invalidate() // before it can nest
 		return nil

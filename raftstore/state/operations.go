@@ -121,10 +121,11 @@ type Op struct {
 	Kind       OpKind
 	Condition  Condition
 	Expiry     Expiry
-	Previous   bool // of a put or delete: the result brings what it replaced
-	Chained    bool // if this or the operation before it meets a lock, both are Locked; from cluster version 3 on
-	NewVersion bool // of a leaf: it and those after it get the next version; from cluster version 4 on
-	Measured   bool // it is applied only if its Growth fits; from cluster version 5 on
+	Previous   bool   // of a put or delete: the result brings what it replaced
+	Chained    bool   // if this or the operation before it meets a lock, both are Locked; from cluster version 3 on
+	NewVersion bool   // of a leaf: it and those after it get the next version; from cluster version 4 on
+	Measured   bool   // it is applied only if its Growth fits; from cluster version 5 on
+	Section    uint32 // of a leaf in a step; see NumberSections; from cluster version 5 on
 	Key        []byte
 	Value      []byte
 	IfVersion  uint64
@@ -157,11 +158,6 @@ func (o *Op) Grows() bool {
 func (t *Txn) OnlyRemoves() bool {
 	return t != nil && len(t.Compares)+len(t.Else) == 0 &&
 		!slices.ContainsFunc(t.Then, func(l Op) bool { return l.Condition != IfPresent || l.Previous })
-}
-
-func (t *Txn) hasNewVersion() bool {
-	marked := func(l Op) bool { return l.NewVersion }
-	return t != nil && (slices.ContainsFunc(t.Then, marked) || slices.ContainsFunc(t.Else, marked))
 }
 
 // Txn is a transaction: if all compares hold the leaves of Then are applied, and
@@ -219,8 +215,8 @@ type Entry struct {
 // or CrossSlot: an unknown kind, a key or value out of bounds, a field that the kind
 // has no use for. The proposer asks before it encodes; see Entry.AppendTo.
 func (o *Op) Validate() error {
-	if o.NewVersion || o.Kind != OpTxn && o.Txn.hasNewVersion() {
-		return kverr.New(kverr.Invalid, "only an operation of a transaction in one slot can start a new version")
+	if err := o.validateSections(); err != nil {
+		return err
 	}
 	if o.Kind == OpStep {
 		return o.validateStep()

@@ -41,7 +41,7 @@ func validateRenames(leaves []Op) error {
 }
 
 func (o *Op) staysWith(previous *Op) bool {
-	return !o.NewVersion && shardmap.SlotOf(o.Key) == shardmap.SlotOf(previous.Key)
+	return !o.NewVersion && o.Section == previous.Section && shardmap.SlotOf(o.Key) == shardmap.SlotOf(previous.Key)
 }
 
 // rename is leaf for the two commands of a rename. It returns false for any other command.

@@ -85,13 +85,22 @@ type Part struct {
 type Branch struct {
 	Else    bool
 	Written int // how many slots it changes, in all shards
+	// Sections has that count for each section, if there are several; from cluster version 5 on.
+	Sections []int
+}
+
+func (b Branch) slotsBySection() []int {
+	if len(b.Sections) == 0 {
+		return []int{b.Written}
+	}
+	return b.Sections
 }
 
 // StepResult is the part of a result that only steps have.
 type StepResult struct {
 	Arc     shardmap.Arc // the shard's slots when it applied the step
 	Vote    *Vote        // nil unless the step voted
-	Applied int          // how many slots it wrote, under Result.Version
+	Applied int          // how many slots it wrote; the last section has Result.Version
 	Fence   uint64       // the shard's, after the step
 }
 
@@ -249,17 +258,23 @@ func validParts(parts []Part) bool {
 //	attempt  16 bytes
 //	home     uvarint
 //	parts    uvarint, then slot and version of each as uvarints
-//	branch   uvarint: twice the slots written, plus 1 for else
+//	branch   uvarint: twice the slots written, plus 1 for else; if it has sections, sectionsMarker,
+//	         their number and the count of each come first
 //	answer   if it answers: uvarint length, the form that the request table keeps
 //	terms    if it is conditional: fence, room, the number of places and each place as uvarints
 //	txn      if it prepares
 const (
 	stepOverhead = 1 + len(AttemptID{}) + 4*binary.MaxVarintLen32
 	partOverhead = binary.MaxVarintLen16 + binary.MaxVarintLen64
+
+	sectionsMarker = 1 << 20 // no branch writes this many slots
 )
 
 func (s *Step) size() int {
 	n := stepOverhead + len(s.Parts)*partOverhead
+	if len(s.Sections) > 0 {
+		n += (2 + len(s.Sections)) * binary.MaxVarintLen32
+	}
 	if s.conditional() {
 		n += binary.MaxVarintLen64 + (2+len(s.Places))*binary.MaxVarintLen32
 	}
@@ -325,6 +340,12 @@ func appendParts(dst []byte, parts []Part) []byte {
 }
 
 func (b Branch) appendTo(dst []byte) []byte {
+	if len(b.Sections) > 0 {
+		dst = binary.AppendUvarint(binary.AppendUvarint(dst, sectionsMarker), uint64(len(b.Sections)))
+		for _, slots := range b.Sections {
+			dst = binary.AppendUvarint(dst, uint64(slots))
+		}
+	}
 	n := 2 * uint64(b.Written)
 	if b.Else {
 		n++
@@ -348,6 +369,19 @@ func (c *cursor) parts() (parts []Part) {
 }
 
 func (c *cursor) branch() Branch {
-	n := c.limited(2*MaxTxnOps + 1)
-	return Branch{Else: n%2 == 1, Written: int(n / 2)}
+	var sections []int
+	n := c.limited(sectionsMarker)
+	if n == sectionsMarker {
+		for range c.count(MaxTxnOps+1, 1) {
+			sections = append(sections, int(c.limited(MaxTxnOps)))
+		}
+		if len(sections) == 0 { // one value, one encoding
+			c.invalidate()
+		}
+		n = c.limited(sectionsMarker)
+	}
+	if n/2 > MaxTxnOps {
+		c.invalidate()
+	}
+	return Branch{Else: n%2 == 1, Written: int(n / 2), Sections: sections}
 }

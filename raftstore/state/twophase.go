@@ -8,12 +8,6 @@ import (
 
 // This file applies the steps of two-phase commit. Package txn runs them and has the rules.
 
-// TxnMark ties together the changes of a transaction that wrote more than one slot.
-type TxnMark struct {
-	Attempt AttemptID
-	Slots   int // how many it wrote, in all shards
-}
-
 // applyStep applies an OpStep. A decided result has the shard's last version. Except for a begin,
 // Detail.Found says whether the attempt had a record or, for a StepComplete, its lock on the home slot.
 func (m *Machine) applyStep(b Batch, op *Op) (res Result, err error) {
@@ -132,21 +126,10 @@ func (m *Machine) applyWhole(b Batch, op *Op) (Result, error) {
 	if m.busy() && op.usesCollections() {
 		return Result{Verdict: LocksFull}, nil
 	}
-	res, err := m.decide(b, anySlot, op)
 	first := len(m.changes)
-	written := make(map[shardmap.Slot]bool)
-	for ; first > 0 && m.changes[first-1].Version == res.Version; first-- {
-		written[shardmap.SlotOf(m.changes[first-1].Key)] = true
-	}
-	m.mark(first, TxnMark{op.Step.Attempt, len(written)})
+	res, err := m.decide(b, anySlot, op)
+	markWhole(m.changes[first:], op.Step.Attempt)
 	return res, err
-}
-
-// mark attributes the entry's changes from first on to a transaction.
-func (m *Machine) mark(first int, mark TxnMark) {
-	for i := first; i < len(m.changes) && mark.Slots > 1; i++ {
-		m.changes[i].Txn = &mark
-	}
 }
 
 // prepare locks all keys of the operation or none, and votes.
@@ -276,11 +259,15 @@ func (m *Machine) abort(b Batch, record *TxnRecord) error {
 	return m.deleteTxnRecord(b, record)
 }
 
-// resolve releases the attempt's intents in this shard, and applies under one version those on whose
-// votes the commit relies. An intent with another version comes from a delayed copy of a prepare.
+// resolve releases the attempt's intents in this shard, and applies those on whose votes the commit relies,
+// under one version for each section. An intent with another version comes from a delayed copy of a prepare.
 func (m *Machine) resolve(b Batch, attempt AttemptID, parts []Part, branch Branch) (applied int, err error) {
 	version, err := m.nextVersion()
 	if err != nil {
+		return 0, err
+	}
+	slots := branch.slotsBySection()
+	if err := m.takeVersionsUpTo(version + uint64(len(slots)-1)); err != nil {
 		return 0, err
 	}
 	first := len(m.changes)
@@ -299,7 +286,7 @@ func (m *Machine) resolve(b Batch, attempt AttemptID, parts []Part, branch Branc
 			return 0, err
 		}
 	}
-	m.mark(first, TxnMark{attempt, branch.Written})
+	markSections(m.changes[first:], attempt, version, slots)
 	return applied, nil
 }
 
@@ -336,14 +323,19 @@ func (m *Machine) postpones(s *Step) bool {
 	})
 }
 
-// applyVoted writes a branch that a vote has found to succeed.
+// applyVoted writes a branch that a vote has found to succeed. version is that of its first section.
 func (d *decision) applyVoted(attempt AttemptID, leaves []Op, version uint64) error {
+	sections := sectionWalk{leaves: leaves, base: version}
 	for i := range leaves {
-		if _, verdict := d.leaf(&leaves[i], version); verdict != Applied {
+		_, verdict := d.leaf(&leaves[i], sections.enter(d, i))
+		if verdict != Applied {
 			return corrupt("the committed transaction %x cannot be applied in slot %d: %v", attempt, d.slotOf(leaves[i].Key), verdict)
 		}
 	}
-	return d.write(version)
+	if sections.version() > d.m.position.LastVersion {
+		return corrupt("the commit of the transaction %x has fewer sections than its prepare", attempt)
+	}
+	return d.write(sections.version())
 }
 
 // blockedChain returns how many operations are chained to the first of ops, itself included, if a key

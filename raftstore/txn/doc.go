@@ -45,6 +45,8 @@
 //   - TX8: a delegated attempt that has committed locks its home slot until its answer is recorded.
 //   - TX9 and TX10 are in package locks.
 //   - TX11: every lock depends on a shard that had a quorum after the transaction started.
+//   - TX12: each section of a transaction has its own versions, ID and count of written slots, so watches
+//     and restores see it as one whole transaction (ADR 0062).
 //
 // # Goroutines and locks
 //

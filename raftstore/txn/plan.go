@@ -1,6 +1,7 @@
 package txn
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/ringfort/ringfort/raftstore/state"
@@ -45,11 +46,18 @@ func newPlan(t *state.Txn) *plan {
 }
 
 func newTally(ops []state.Op) tally {
-	t := tally{ops: ops, slots: make([]shardmap.Slot, len(ops)), leaves: make([]state.Leaf, len(ops))}
+	t := tally{ops: state.NumberSections(ops), slots: make([]shardmap.Slot, len(ops)), leaves: make([]state.Leaf, len(ops))}
 	for i := range ops {
 		t.slots[i] = shardmap.SlotOf(ops[i].Key)
 	}
 	return t
+}
+
+func (t *tally) lastSection() uint32 {
+	if len(t.ops) == 0 {
+		return 0
+	}
+	return t.ops[len(t.ops)-1].Section
 }
 
 // fragment is the share of a transaction that one shard prepares.
@@ -75,8 +83,8 @@ func (p *plan) fragment(open []state.Part, end shardmap.Slot) *fragment {
 	span := shardmap.Arc{From: open[0].Slot, To: open[f.slots-1].Slot + 1}
 	f.txn.Locking = p.txn.Locking
 	f.txn.Compares, f.compares = within(span, p.txn.Compares, p.compareSlots)
-	f.txn.Then, f.then = within(span, p.txn.Then, p.then.slots)
-	f.txn.Else, f.orElse = within(span, p.txn.Else, p.orElse.slots)
+	f.txn.Then, f.then = within(span, p.then.ops, p.then.slots)
+	f.txn.Else, f.orElse = within(span, p.orElse.ops, p.orElse.slots)
 	for f.key = range f.txn.Keys() {
 		break
 	}
@@ -160,17 +168,21 @@ func (p *plan) settled() bool {
 // decide returns the commit of the slots that have voted, without its attempt.
 func (p *plan) decide() *state.Step {
 	step := &state.Step{Kind: state.StepCommit, Parts: slices.Clone(p.parts[:p.prepared]), Answer: p.answer()}
-	written := make(map[shardmap.Slot]bool)
+	var written state.SlotCounter
 	if step.Else = p.failed > 0; step.Answer.Verdict == state.Applied {
 		branch := p.branch(step.Else)
 		for i := range branch.ops {
 			if branch.ops[i].Writes(&branch.leaves[i]) {
-				written[branch.slots[i]] = true
+				written.Add(int(branch.ops[i].Section), branch.slots[i])
 			}
+		}
+		if last := branch.lastSection(); last > 0 {
+			written.Extend(int(last))
+			step.Sections = written.BySection()
 		}
 	}
 	for i := range step.Parts {
-		if written[step.Parts[i].Slot] {
+		if written.Has(step.Parts[i].Slot) {
 			step.Written++
 		} else {
 			step.Parts[i].Version = 0
@@ -201,20 +213,31 @@ func (p *plan) answer() state.Result {
 }
 
 // stamp fills in the versions of the transaction's own writes, and reports whether all are known.
-// versionOf returns 0 for a slot whose version is not.
+// versionOf returns the version of the last section in a slot, or 0 if it is not known.
 func (p *plan) stamp(d *state.Detail, versionOf func(shardmap.Slot) uint64) (known bool) {
 	branch := p.branch(d.Else)
 	if len(d.Leaves) != len(branch.ops) { // they were too large to keep, or the request id was reused
 		return false
 	}
 	known = true
+	latest := make(map[string]uint64) // the version of each key's last write so far, if there are sections
 	for i := range d.Leaves {
-		leaf, version := &d.Leaves[i], versionOf(branch.slots[i])
-		if branch.ops[i].Writes(leaf) || leaf.Value.Version == state.Unresolved {
-			leaf.Value.Version, known = version, known && version != 0
+		op, leaf, own := &branch.ops[i], &d.Leaves[i], versionOf(branch.slots[i])
+		if own != 0 {
+			own -= uint64(branch.lastSection() - op.Section)
 		}
+		found := cmp.Or(latest[string(op.Key)], own)
 		if leaf.Previous != nil && leaf.Previous.Version == state.Unresolved {
-			leaf.Previous.Version = version
+			leaf.Previous.Version = found
+		}
+		switch {
+		case op.Writes(leaf):
+			leaf.Value.Version, known = own, known && own != 0
+			if branch.lastSection() > 0 {
+				latest[string(op.Key)] = own
+			}
+		case leaf.Value.Version == state.Unresolved:
+			leaf.Value.Version, known = found, known && found != 0
 		}
 	}
 	return known

@@ -174,6 +174,13 @@ func (w *world) entry(slot shardmap.Slot, ops ...state.Op) []state.Result {
 	}
 	w.must(s.Finish(w.store))
 	s.table.Update(s.LockChanges(), func() {})
+	var version uint64
+	for _, c := range s.Changes() {
+		if c.Version < version || c.Version > s.LastVersion() {
+			w.t.Errorf("a change of version %d follows %d in a shard at version %d", c.Version, version, s.LastVersion())
+		}
+		version = c.Version
+	}
 	w.changes = append(w.changes, s.Changes()...)
 	return results
 }

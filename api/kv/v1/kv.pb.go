@@ -2084,7 +2084,8 @@ type Leaf struct {
 	IfPresent bool `protobuf:"varint,8,opt,name=if_present,json=ifPresent,proto3" json:"if_present,omitempty"`
 	// This leaf and those after it get the next version, so watches and point-in-time restores treat
 	// them as a separate write. The transaction still commits as a whole, and its answer has the last
-	// version. It requires cluster version 4, and that all keys of the transaction are in one slot.
+	// version. It requires cluster version 4, or 5 if the keys of the transaction are in several slots.
+	// Each of these writes then has its own txn_id and txn_slots in a ChangeSet.
 	NewVersion bool `protobuf:"varint,9,opt,name=new_version,json=newVersion,proto3" json:"new_version,omitempty"`
 	// As in Operation.
 	AnyType       bool `protobuf:"varint,10,opt,name=any_type,json=anyType,proto3" json:"any_type,omitempty"`
