@@ -87,9 +87,20 @@ var pipelines = []Mutant{
 		Bug:  "A group with one version writes a key twice, so watches miss the first write (GC5).",
 		Edits: []Edit{
 			{File: "node/resp/command/journal.go", Old: "!j.enabled || ", New: ""},
-			{File: "node/resp/engine/writeset.go", Old: "return !s.rewrites ||", New: "return true ||"},
 		},
 		Suite: []string{"redis"},
+	},
+	{
+		Name:  "sections-share-an-id",
+		Bug:   "A restore takes the parts of different commands for one whole transaction (TX12).",
+		Edits: []Edit{{File: "raftstore/state/sections.go", Old: "attempt.ofSection(section)", New: "attempt"}},
+		Suite: []string{"txn-rules"},
+	},
+	{
+		Name:  "sections-out-of-order",
+		Bug:   "A shard's changes are ordered by slot instead of version, so watches skip some (TX12).",
+		Edits: []Edit{{File: "raftstore/state/sections.go", Old: "if len(slots) > 1 {", New: "if false {"}},
+		Suite: []string{"txn-rules"},
 	},
 	{
 		Name:  "redis-group-spans-shards",

@@ -5,6 +5,7 @@ import (
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/internal/collection"
+	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/node/resp/protocol"
 )
 
@@ -20,6 +21,7 @@ var errNotShared = protocol.Errorf("ERR the command cannot share a commit")
 // journal holds the commands on collections in order, and if it is enabled, the writes of each step.
 type journal struct {
 	enabled   bool
+	anySlots  bool // it stays enabled if the keys are in several slots
 	leaves    []*kvv1.Leaf
 	rewritten int  // bytes
 	rewrites  bool // two steps have written one string
@@ -34,9 +36,9 @@ func (j *journal) flush(e *entry) {
 	}
 }
 
-// admit reports whether the commit can have these keys. With several slots, its steps share one version.
+// admit reports whether the commit can have these keys. That may leave its steps with one version.
 func (j *journal) admit(keys [][]byte) bool {
-	j.enabled = OneSlot(keys)
+	j.enabled = j.anySlots || OneSlot(keys)
 	return j.enabled || !j.rewrites
 }
 
@@ -47,9 +49,12 @@ func (j *journal) finish() []*kvv1.Leaf {
 	return j.leaves
 }
 
-// SeparateSteps gives the writes of each step their own version, which requires keys in one slot and
-// cluster version 4. Without it, a step aborts the view if it writes a key that an earlier one has written.
-func (v *View) SeparateSteps() { v.journal.enabled = true }
+// SeparateSteps gives the writes of each step their own version, if the cluster version allows that for the
+// view's keys. Otherwise a step aborts the view if it writes a string that an earlier one has written.
+func (v *View) SeparateSteps(level int) {
+	v.journal.anySlots = feature.CrossSlotVersions.EnabledAt(level)
+	v.journal.enabled = v.journal.anySlots || feature.NewVersions.EnabledAt(level) && OneSlot(v.keys)
+}
 
 // endStep checks and records what a plan has written to its keys. Its leaves begin at first.
 func (v *View) endStep(p *Plan, keys []savedEntry, first int) {

@@ -29,6 +29,8 @@ type group struct {
 	jobs        []*job             // those that have not been declined
 	alone       *job               // set if the group is a single command
 	manyClients bool               // several connections wait for it, and not only for moves (GC8)
+	endsEarly   bool               // see widen
+	first       *job               // whose goroutine runs it
 	queue       queueID
 	turn        *turn
 	deadline    time.Time // for running again after a lost race
@@ -48,7 +50,7 @@ type group struct {
 // runGroup gives each job its results, or declines it.
 func runGroup(jobs []*job, id queueID, t *turn) {
 	first := jobs[0]
-	g := &group{Engine: first.session.Engine, jobs: slices.Clone(jobs), queue: id, turn: t}
+	g := &group{Engine: first.session.Engine, jobs: slices.Clone(jobs), first: first, queue: id, turn: t}
 	if len(jobs) == 1 && first.single {
 		g.alone, g.ctx, g.memory = first, first.ctx, first.memory
 		g.readMode, g.lateReply = first.firstRead, errContention

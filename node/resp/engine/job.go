@@ -42,11 +42,13 @@ type job struct {
 
 	commands []*Command
 	size
-	written   writeSet
-	scope     scope  // of the last command
-	mixed     bool   // its commands have different scopes, so it must not write
-	family    string // see hotKeys
+	written   map[string]bool // see wouldRewrite
+	scope     scope           // of the last command
+	mixed     bool            // its commands have different scopes, so it must not write
+	family    string          // see hotKeys
 	manyKeys  bool
+	manySlots bool
+	rewrites  bool // two commands may write the same string
 	writes    bool
 	reads     bool // it depends on stored keys, so it can lose a race
 	needsView bool // it would have to win that race even without a group
@@ -60,8 +62,9 @@ type job struct {
 	began     time.Time
 	firstRead executor.Mode // of each turn in which it runs alone
 
-	wake    chan []*job // capacity 1: the group that it is to run, or nil when another job has run or declined it
-	results []result
+	waitsUntil time.Time   // for its turn
+	wake       chan []*job // capacity 1: the group that it is to run, or nil when another job has run or declined it
+	results    []result
 }
 
 // scope is what a command depends on. Only commands with the same scope commit together, so that none waits for,
@@ -103,8 +106,12 @@ func (j *job) add(c *Command) bool {
 	if writesAcrossScopes || pops {
 		return false
 	}
-	shape, total := j.written.with(c), j.plus(more)
-	if !shape.canCommit(j.shardMap) || !total.fits(j.shardMap) || !j.permits(c) || j.session.stalled.hasAny(more.shards...) {
+	total := j.plus(more)
+	manySlots := j.manySlots || !command.OneSlot(c.Keys) || len(j.commands) > 0 && shardmap.SlotOf(c.Keys[0]) != j.firstSlot()
+	if j.wouldRewrite(c, manySlots) {
+		return false
+	}
+	if !total.fits(j.shardMap) || !j.permits(c) || j.session.stalled.hasAny(more.shards...) {
 		return false
 	}
 	if len(j.commands) == 0 || !c.batchesWith(j.commands[len(j.commands)-1]) {
@@ -115,20 +122,48 @@ func (j *job) add(c *Command) bool {
 	}
 	j.size, j.scope, j.mixed = total, scope, mixed
 	j.family = cmp.Or(j.family, c.family)
-	j.written.add(shape, c)
 	j.onlyMoves = c.Plan.Moves() && (j.onlyMoves || len(j.commands) == 0)
 	j.commands = append(j.commands, c)
 	j.manyKeys = j.manyKeys || slices.ContainsFunc(c.Keys, func(key []byte) bool { return !bytes.Equal(key, j.firstKey()) })
+	j.manySlots = manySlots
+	j.noteWrites(c)
 	j.writes = j.writes || c.Writes
 	j.reads = j.reads || need != command.NeedsNothing
 	j.needsView = j.needsView || c.needsView()
 	return true
 }
 
+// wouldRewrite predicts that the view refuses the job with a command, because two writes of a string would share
+// a version (GC5). That happens only below cluster version 5, and would shorten the connection's next jobs.
+func (j *job) wouldRewrite(c *Command, manySlots bool) bool {
+	separateVersions := !manySlots && feature.NewVersions.EnabledAt(j.shardMap.Level())
+	return !separateVersions && (j.rewrites || j.writesAgain(c))
+}
+
+func (j *job) writesAgain(c *Command) bool {
+	return c.Writes && slices.ContainsFunc(c.Keys, func(key []byte) bool { return j.written[string(key)] })
+}
+
+func (j *job) noteWrites(c *Command) {
+	j.rewrites = j.rewrites || j.writesAgain(c)
+	onStrings := c.Writes && c.family == "" && !c.Plan.OnCollection() // changes to a collection can share a version
+	if !onStrings || feature.CrossSlotVersions.EnabledAt(j.shardMap.Level()) {
+		return
+	}
+	if j.written == nil {
+		j.written = make(map[string]bool)
+	}
+	for _, key := range c.Keys {
+		j.written[string(key)] = true
+	}
+}
+
 // isHot reports whether the job has scripts on hot collections. It may then be served in part.
 func (j *job) isHot() bool { return j.family != "" }
 
 func (j *job) firstKey() []byte { return j.commands[0].Keys[0] }
+
+func (j *job) firstSlot() shardmap.Slot { return shardmap.SlotOf(j.firstKey()) }
 
 func (j *job) gone() bool { return j.session.client.Watch.Closed() }
 
@@ -158,8 +193,8 @@ func (j *job) queueID() queueID {
 		return queueID{user: j.user(), readOnly: true, shards: j.shards.Key()}
 	case !j.manyKeys && j.needsView: // other commands must not wait for the scripts of all users
 		return queueID{key: string(j.firstKey())}
-	case !j.written.manySlots:
-		return queueID{user: j.user(), oneSlot: true, slot: j.written.slot}
+	case !j.manySlots:
+		return queueID{user: j.user(), oneSlot: true, slot: j.firstSlot()}
 	}
 	return queueID{}
 }

@@ -15,10 +15,6 @@ const (
 	// because large ones would nearly always conflict.
 	concurrentReads = 4
 
-	// maxBacklog is how many jobs may stay behind for each member of a group because they write its keys.
-	// Keys that are busier than that are faster without groups, where their writes share log entries.
-	maxBacklog = 8
-
 	// A node pauses on a busy key from time to time. The leader is closest to the log, and would
 	// otherwise win every race against the other nodes.
 	turnsBeforePause = 8
@@ -56,6 +52,7 @@ func (qs *queues) serve(id queueID, j *job, deadline time.Time) bool {
 		runGroup([]*job{j}, id, nil)
 		return true
 	}
+	j.waitsUntil = deadline
 	q, group := qs.enter(id, j)
 	if group == nil {
 		timer := time.NewTimer(time.Until(deadline))
@@ -81,6 +78,10 @@ func (qs *queues) serve(id queueID, j *job, deadline time.Time) bool {
 		release()
 		qs.leave(id, q)
 	}}
+	t.putBack = func(jobs []*job) {
+		waiting := qs.putBack(q, t, jobs)
+		group = slices.DeleteFunc(group, func(j *job) bool { return slices.Contains(waiting, j) })
+	}
 	runGroup(group, id, t)
 	for _, member := range group[1:] {
 		member.wake <- nil
@@ -116,8 +117,7 @@ func (qs *queues) regroup(q *queue, group []*job) []*job {
 	qs.mu.Lock()
 	defer qs.mu.Unlock()
 	q.waiting = slices.Concat(group, q.waiting)
-	group, _ = q.takeGroup()
-	return group
+	return q.takeGroup()
 }
 
 // withdraw returns false if the job is already part of a group.
@@ -136,10 +136,7 @@ func (qs *queues) leave(id queueID, q *queue) {
 	qs.mu.Lock()
 	defer qs.mu.Unlock()
 	if len(q.waiting) > 0 {
-		group, overlapping := q.takeGroup()
-		if keep := maxBacklog * len(group); id.key == "" && len(overlapping) > keep {
-			q.decline(overlapping[keep:])
-		}
+		group := q.takeGroup()
 		group[0].wake <- group
 		return
 	}
@@ -149,45 +146,16 @@ func (qs *queues) leave(id queueID, q *queue) {
 	}
 }
 
-// takeGroup removes the oldest job and those that can join it. It also returns the jobs that stay because
-// a key would be written twice.
-func (q *queue) takeGroup() (group, overlapping []*job) {
+// takeGroup removes the oldest job and those that can join it.
+func (q *queue) takeGroup() (group []*job) {
 	first := q.waiting[0]
-	if first.exclusive { // it may have too many keys to examine under the mutex
-		q.waiting = slices.Delete(q.waiting, 0, 1)
-		return []*job{first}, nil
-	}
 	var total size
-	var written writeSet
 	q.waiting = slices.DeleteFunc(q.waiting, func(j *job) bool {
-		if j != first && !j.canJoin(first) {
-			return false
+		joins := j == first || !first.exclusive && j.canJoin(first) && total.plus(j.size).fits(j.shardMap)
+		if joins {
+			group, total = append(group, j), total.plus(j.size)
 		}
-		shape := written.with(j.commands...)
-		shape.rewrites = shape.rewrites || j.written.rewrites
-		switch {
-		case j == first:
-		case !shape.canCommit(j.shardMap):
-			overlapping = append(overlapping, j)
-			return false
-		case !total.plus(j.size).fits(j.shardMap):
-			return false
-		}
-		written.add(shape, j.commands...)
-		group, total = append(group, j), total.plus(j.size)
-		return true
+		return joins
 	})
-	return group, overlapping
-}
-
-// decline ends the wait of some jobs, which are in the order of the queue.
-func (q *queue) decline(jobs []*job) {
-	q.waiting = slices.DeleteFunc(q.waiting, func(j *job) bool {
-		if len(jobs) == 0 || j != jobs[0] {
-			return false
-		}
-		jobs = jobs[1:]
-		j.wake <- nil
-		return true
-	})
+	return group
 }

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
-	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/node/executor"
 	"github.com/ringfort/ringfort/node/resp/command"
 	"github.com/ringfort/ringfort/shardmap"
@@ -70,11 +69,9 @@ func (g *group) computeShared() *command.View {
 		Admits:        func(keys [][]byte) bool { return g.admits(running, keys) },
 		AdmitsRemoval: func() bool { return g.claim(running) }, // GC8
 	})
-	if feature.NewVersions.EnabledAt(g.executor.Map().Level()) && command.OneSlot(g.keys) {
-		view.SeparateSteps()
-	}
+	view.SeparateSteps(g.executor.Map().Level())
 	g.prefetch(view)
-	g.declineIf(func(j *job) bool {
+	g.runUntilWidened(func(j *job) (declined bool) {
 		running = j
 		return !view.Stale() && !j.runOn(ctx, view) && !view.Stale()
 	})
@@ -82,7 +79,7 @@ func (g *group) computeShared() *command.View {
 }
 
 // runOn reports whether the job has results. A hot job keeps those before the first command that cannot share
-// the commit, since only the view knows which strings its scripts write.
+// the commit, since only the view knows what its scripts do.
 func (j *job) runOn(ctx context.Context, view *command.View) bool {
 	j.decline()
 	j.results = make([]result, 0, len(j.commands))
@@ -129,7 +126,7 @@ func (g *group) admits(j *job, keys [][]byte) bool {
 		if found && (g.uses[i].need != command.NeedsValue || g.answers[i].Error != nil) || g.stalled.hasAny(shardOf(j.shardMap, key)) {
 			return false
 		}
-		inScope := slices.Contains(j.shards, shardOf(j.shardMap, key)) || j.scope.family != "" && g.claim(j) // GC6
+		inScope := slices.Contains(j.shards, shardOf(j.shardMap, key)) || j.scope.family != "" && g.widen(j) // GC6
 		if !inScope {
 			return false
 		}

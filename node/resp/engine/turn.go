@@ -12,6 +12,8 @@ import (
 type turn struct {
 	passOn func()
 	ended  atomic.Bool
+
+	putBack func([]*job) // takes declined jobs, which the group must not use afterward
 }
 
 func (t *turn) end() {
