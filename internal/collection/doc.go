@@ -25,6 +25,8 @@
 //   - CG2 Deleting a group or a consumer takes bounded time, and removes its pending entries at once for
 //     all commands and pages.
 //   - CG3 Reading or claiming for a group returns fewer entries instead of exceeding the budget.
+//   - CO6 A range of any size is removed at once. No command sees what is left of it, and a purge deletes
+//     nothing else.
 //   - CO7 The rank index counts exactly the elements of each segment, also while it is being built. Until
 //     then, a command that would hold up its shard fails with [ErrUnindexed] instead.
 //

@@ -20,7 +20,7 @@ const (
 const maxRangeLimitBytes = scoreBytes + maxOrderedBytes + digestBytes + 1
 
 func (r *run) smallRange() (elements int64, size int) {
-	if r.cost.Steps > MaxSteps/2 || r.cost.Changed > MaxBytes/2 {
+	if budget := r.rules.Budget(); r.cost.Steps > budget.Steps/2 || r.cost.Changed > budget.Changed/2 {
 		return smallRangeElements / tightDivisor, smallRangeBytes / tightDivisor
 	}
 	return smallRangeElements, smallRangeBytes

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"maps"
 	"testing"
+
+	"github.com/ringfort/ringfort/internal/collection"
 )
 
 func (l listShard) underRules5(ops ...Op) Result {
@@ -48,6 +50,16 @@ func TestCO6_APurgeKeepsTheMembersAndTheVersion(t *testing.T) {
 		t.Errorf("%d records remain, want the head, the owner and two for each of three members", n)
 	}
 	l.underRules5(Op{Kind: OpDelete, Key: listKey, Condition: IfVersion, IfVersion: added.Version})
+}
+
+func TestCO6_APurgeFollowsARename(t *testing.T) {
+	l, g := newTrimmedShard(t)
+	from, to := onList(collection.RenameFrom.Name), onList(collection.RenameTo.Name)
+	to.Key = fmt.Appendf(nil, "{%s}new", listKey)
+	l.underRules5(Op{Kind: OpTxn, Key: listKey, Txn: &Txn{Then: []Op{from, to}}})
+	if n := l.reclaimAll(g); n != 2+2*2 {
+		t.Errorf("%d records remain, want the head, the owner and two for each of two members", n)
+	}
 }
 
 func TestCO6_StaleMembersGoWithTheirKey(t *testing.T) {

@@ -51,6 +51,9 @@ func (s *scenario) newWorkload(name string, workers int) (workload.Workload, err
 	if name == consumerGroups {
 		return newGroupLoad(network), nil
 	}
+	if name == workload.Trims {
+		return workload.NewTrims(network), nil
+	}
 	if name == workload.Clocks {
 		return workload.NewClocks(network, s.plan.Suspect), nil
 	}

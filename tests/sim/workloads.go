@@ -133,6 +133,9 @@ func (l *loads) finish(well bool, p *Plan, quiet time.Duration, report *Report) 
 		if counter, is := one.workload.(interface{ Counts() map[string]int }); is {
 			maps.Copy(report.Traffic, counter.Counts())
 		}
+		if trimmer, is := one.workload.(*workload.Trimmer); is {
+			report.Traffic[one.name] = trimmer.Trimmed()
+		}
 		if one.name == workload.Cache {
 			report.Cache = workload.CacheActivityOf(ops, l.holders)
 		}

@@ -47,6 +47,7 @@ var kinds = []Kind{
 	{Name: "skew", Tests: "TestClockSkew", Quick: 2, Full: 2, Round: 6, Share: 1},
 	{Name: "slow-followers", Tests: "TestFC.*", Full: 2, Round: 1, Share: 1},
 	{Name: "storms", Tests: "TestStorms", Quick: 1, Full: 3, Round: 2, Share: 1},
+	{Name: "trims", Tests: "TestCO6_TrimsUnderFaults", Full: 1, Round: 3, Share: 1},
 	{Name: "txn-rollbacks", Tests: "TestTransactionsDuringARollback.*", Full: 3, Round: 3, Share: 1},
 	{Name: "watches", Tests: "TestV2_WatchesAcrossRestarts", Full: 10, Round: 5, Share: 1},
 }
