@@ -24,6 +24,7 @@ type growth func(cost int) int
 // are below what a walk of half of the larger collection would add.
 func constant(cost int) int    { return cost + cost/2 + 10 }
 func logarithmic(cost int) int { return cost + 400 }
+func sampled(cost int) int     { return cost + 3500 }
 func linear(cost int) int      { return 15 * cost }
 
 const smallSize, largeSize = 1000, 10_000

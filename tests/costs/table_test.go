@@ -64,7 +64,8 @@ var table = []struct {
 	{"Keys and strings", []row{
 		{"1", constant, "Elements are reclaimed in the background.", "del @zset; unlink @list; set @hash v; setex @set 9 v; " +
 			"psetex @stream 9 v; mset @list v"},
-		{"1", constant, "", "exists @set; touch @set; type @set; memory usage @hash; expire @set 9; pexpire @set 9; " +
+		{"log n", sampled, "It reads a sample of the elements.", "memory usage @hash; memory usage @list; memory usage @zset; memory usage @stream"},
+		{"1", constant, "", "exists @set; touch @set; type @set; expire @set 9; pexpire @set 9; " +
 			"expireat @set 1000000009; pexpireat @set 1000000009000; persist @set; ttl @set; pttl @set; expiretime @set; pexpiretime @set"},
 		{"n", linear, "", "rename @zset @new; renamenx @list @new"},
 		{"n", linear, "", "copy @list @new; move @set 1"},

@@ -1,13 +1,14 @@
 package command
 
 import (
+	"errors"
 	"slices"
 
-	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
+	"github.com/ringfort/ringfort/internal/collection"
 	"github.com/ringfort/ringfort/node/resp/protocol"
 )
 
-// assumedElementBytes stands for the size of an element, because a collection records only their number.
+// assumedElementBytes stands for the size of an element where none can be sampled.
 const assumedElementBytes = 64
 
 // memoryUsage estimates the size of a key. asynq cannot inspect a queue without it.
@@ -24,10 +25,41 @@ func memoryUsage(_ *Env, args [][]byte) Plan {
 		}
 	}
 	key := args[2]
-	return single(&kvv1.Operation{Kind: kindGet, Key: key, AnyType: true}, func(a *kvv1.Answer) protocol.Value {
-		if !a.Found {
+	return apply(func(v *View) protocol.Value {
+		switch it := v.peek(key); {
+		case !it.exists:
 			return protocol.Null
+		case it.isString():
+			return protocol.Int(len(key) + len(it.value))
 		}
-		return protocol.Int(len(key) + len(a.Value) + assumedElementBytes*int(a.Collection.GetElements()))
+		size, err := v.usageOf(v.byKey[string(key)])
+		if err != nil {
+			v.Abort(Failure(err))
+			return v.aborted
+		}
+		return protocol.Int(int64(len(key)) + size)
 	})
+}
+
+// usageOf estimates the size of a collection. The commit does not check the result, so a script can inspect
+// a busy queue. Unless the view has changes, the shard takes the samples.
+func (v *View) usageOf(e *entry) (int64, error) {
+	assumed := assumedElementBytes * int64(e.describe().GetElements())
+	if v.env.rules() < collection.Rules5 {
+		return assumed, nil
+	}
+	if err := v.open(e); err != nil {
+		return 0, err
+	}
+	var reply collection.Reply
+	var err error
+	if cmd := collection.UsageCommand(); v.journal.changed || e.elements.Head().Inline() {
+		reply, _, err = e.elements.Clone().Run(cmd, e.now, new(collection.Cost))
+	} else {
+		reply, err = v.replyIn(v.fetch(OnCollection(e.key, cmd))[0])
+	}
+	if errors.Is(err, collection.ErrInconsistent) && v.torn || errors.Is(err, collection.ErrUnindexed) {
+		return assumed, nil
+	}
+	return reply.Int, err
 }
