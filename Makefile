@@ -182,7 +182,7 @@ redis-clients: lint-redis test-redis ## install what is missing, then run test-r
 	$(REDISTEST) ./clients -skip '^TestGo' $(if $(PYTHON),-redis.python $(PYTHON))
 
 .PHONY: redis-apps
-redis-apps: redis-apps-packages ## run nine job queues and other applications on Ringfort and on Redis; needs micromamba (ONLY=Celery)
+redis-apps: redis-apps-packages ## run ten job queues and other applications on Ringfort and on Redis; needs micromamba (ONLY=Celery)
 	$(REDISTEST) ./apps -run 'TestApplications/$(ONLY)'
 
 .PHONY: redis-apps-faults

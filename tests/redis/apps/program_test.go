@@ -33,7 +33,7 @@ var (
 	symfony = application{"Symfony", "php", "symfony_app.php", "messages"}
 
 	applications = []application{
-		sidekiq, celery, bullMQ, rq, laravel,
+		sidekiq, celery, bullMQ, rq, laravel, symfony,
 		{"Channels", debianPython, "channels_app.py", ""},
 		{"django-redis", condaPython, "django_redis_app.py", ""},
 		{"Socket.IO", "node", "socketio_app.js", ""},
