@@ -91,7 +91,7 @@ func (p portPeers) live() []shardmap.NodeID {
 }
 
 func (p portPeers) leaderships(ctx context.Context, node shardmap.NodeID) (*peerv1.LeadershipsResponse, error) {
-	req := &peerv1.LeadershipsRequest{ClusterId: p.n.clusterID()}
+	req := &peerv1.LeadershipsRequest{ClusterId: p.n.clusterID(), Sentinel: p.n.ports.sentinel.Asked()}
 	if node == p.n.self.ID {
 		return peerService{n: p.n}.Leaderships(ctx, req)
 	}
@@ -120,6 +120,12 @@ func (s peerService) Leaderships(_ context.Context, req *peerv1.LeadershipsReque
 		return nil, err
 	}
 	response := &peerv1.LeadershipsResponse{RedisClusterAddress: s.n.ports.redisClusterAddress}
+	if s.n.ports.notReady() == "" {
+		response.RedisAddress = s.n.ports.redisAddress
+	}
+	if req.GetSentinel() {
+		s.n.ports.sentinel.Activate()
+	}
 	for _, g := range s.n.store.Load().Groups() {
 		if hint, known := g.Leader(); known && hint.Node == s.n.self.ID {
 			if now, ok := g.ShardTime(); ok {

@@ -24,6 +24,7 @@ import (
 	"github.com/ringfort/ringfort/node/resp"
 	"github.com/ringfort/ringfort/node/resp/advisorylock"
 	"github.com/ringfort/ringfort/node/resp/pubsub"
+	"github.com/ringfort/ringfort/node/resp/sentinel"
 	"github.com/ringfort/ringfort/node/resp/topology"
 	"github.com/ringfort/ringfort/node/shardclock"
 	"github.com/ringfort/ringfort/node/userlimit"
@@ -45,6 +46,7 @@ const httpTooManyClients = "HTTP/1.1 503 Service Unavailable\r\nConnection: clos
 type ports struct {
 	n                   *Node
 	listeners           map[string]*connlimit.Listener
+	redisAddress        string
 	redisClusterAddress string
 
 	executor *executor.Executor
@@ -56,6 +58,9 @@ type ports struct {
 	queues   *blocking.Server
 	waits    *blocking.Client
 	locks    *advisorylock.Locks // a node without ports hosts them too
+
+	directory *topology.Directory
+	sentinel  *sentinel.Monitor
 }
 
 // listenPorts binds the configured ports, so that an address in use is found before the logs are replayed.
@@ -79,6 +84,9 @@ func listenPorts(n *Node) (*ports, error) {
 			port.refusal = "" // it would precede the TLS handshake
 		}
 		p.listeners[port.name] = budget.Listen(l, port.refusal)
+	}
+	if l := p.listeners[redisPort]; l != nil {
+		p.redisAddress = cmp.Or(n.cfg.AdvertiseRedis, adminAddress(n.cfg.RedisListen, l.Addr(), n.self.Address))
 	}
 	if l := p.listeners[redisClusterPort]; l != nil {
 		p.redisClusterAddress = cmp.Or(n.cfg.AdvertiseRedisCluster, adminAddress(n.cfg.RedisClusterListen, l.Addr(), n.self.Address))
@@ -119,6 +127,11 @@ func (p *ports) prepare() (err error) {
 	n := p.n
 	p.queues = blocking.NewServer(blocking.ServerOptions{Self: n.self.ID, Map: n.maps.Map, Group: p.localGroup, Memory: n.kv.Memory()})
 	p.locks = advisorylock.New(advisorylock.Options{Self: n.self.ID, Host: p.leaderOf, Dial: n.pool.Ready})
+	peers := portPeers{n}
+	p.directory = topology.NewDirectory(topology.Options{
+		Self: n.self.ID, Map: n.maps.Map, Live: peers.live, Ask: peers.leaderships, Hint: n.kv.Leader, Learn: n.kv.PushLeader, Now: n.deps.Clock.Mono,
+	})
+	p.sentinel = sentinel.New(sentinel.Options{Self: n.self.ID, Map: n.maps.Map, Topology: p.directory.Current})
 	if len(p.listeners) > 0 {
 		p.executor, err = executor.New(executor.Options{
 			Self: n.self.ID, Map: n.maps.Map, Local: n.kv, Peers: portPeers{n}, Guard: portGuard{n}, Clock: n.deps.Clock, Random: n.deps.Random,
@@ -179,16 +192,14 @@ func (p *ports) serve() {
 		})
 	}
 	if plain, cluster := p.tracked(redisPort), p.tracked(redisClusterPort); plain != nil || cluster != nil {
-		peers := portPeers{n}
+		_, maxClients := n.connectionBudget()
 		p.waits = blocking.NewClient(blocking.ClientOptions{Local: p.queues, Dial: n.pool.Ready, Hint: n.kv.Leader, Learn: n.kv.PushLeader})
 		p.redis = resp.Start(resp.Options{
 			Refusals: &p.refusals,
 			Plain:    plain, Cluster: cluster, TLS: n.security.AdminTLS(), RequireAuth: n.identifies(), ParallelPipelines: n.cfg.RedisParallelPipelines,
 			Executor: p.executor, ShardTime: shardClock.Now, Self: n.self.ID, Version: n.deps.Version, Seed: n.deps.Clock.WallMicros(), Logger: n.log,
 			Broker: p.broker, Waits: p.waits, Locks: p.locks,
-			Directory: topology.NewDirectory(topology.Options{
-				Self: n.self.ID, Map: n.maps.Map, Live: peers.live, Ask: peers.leaderships, Hint: n.kv.Leader, Learn: n.kv.PushLeader, Now: n.deps.Clock.Mono,
-			}),
+			Directory: p.directory, Sentinel: p.sentinel, SystemMemory: n.deps.Memory, MaxClients: maxClients, RefusedClients: p.refusedRedisClients,
 		})
 	}
 	for _, c := range p.connections() {
@@ -238,4 +249,13 @@ func (p *ports) connections() (all []metrics.PortConnections) {
 		all = append(all, metrics.PortConnections{Port: name, Open: open, Refused: refused})
 	}
 	return all
+}
+
+func (p *ports) refusedRedisClients() (refused int64) {
+	for _, c := range p.connections() {
+		if c.Port != httpPort {
+			refused += c.Refused
+		}
+	}
+	return refused
 }

@@ -7,11 +7,11 @@ import (
 	"time"
 )
 
-// CPUTime returns the user and system time that this process has used, or 0 if it is unknown.
-func CPUTime() time.Duration {
+// CPUTimes returns the user and system time that this process has used, or 0 if they are unknown.
+func CPUTimes() (user, system time.Duration) {
 	var usage syscall.Rusage
 	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &usage); err != nil {
-		return 0
+		return 0, 0
 	}
-	return time.Duration(usage.Utime.Nano() + usage.Stime.Nano())
+	return time.Duration(usage.Utime.Nano()), time.Duration(usage.Stime.Nano())
 }

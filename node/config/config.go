@@ -34,6 +34,8 @@ type Config struct {
 	// AdvertiseRedisCluster is where Redis Cluster clients are redirected to. If it is empty, it is
 	// derived from RedisClusterListen and Advertise.
 	AdvertiseRedisCluster string
+	// AdvertiseRedis is the same for Redis Sentinel clients and RedisListen.
+	AdvertiseRedis string
 	// HTTPAllowedHosts are host names that the HTTP API accepts in addition to the node's own.
 	HTTPAllowedHosts []string
 	// HTTPAllowedOrigins are the origins of the web pages that may use the HTTP API.
@@ -157,6 +159,7 @@ func (c *Config) problems() []string {
 		{"--http-listen", c.HTTPListen, false, true},
 		{"--redis-listen", c.RedisListen, false, true},
 		{"--redis-cluster-listen", c.RedisClusterListen, false, true},
+		{"--advertise-redis", c.AdvertiseRedis, false, false},
 		{"--advertise-redis-cluster", c.AdvertiseRedisCluster, false, false},
 		{"--advertise", c.Advertise, false, false},
 		{"--advertise-gossip", c.AdvertiseGossip, false, false},

@@ -35,8 +35,10 @@ func (c *Config) clientPortProblems(f *problemList) {
 		}
 		earlier = append(earlier, l)
 	}
-	if host, _, _ := net.SplitHostPort(c.AdvertiseRedisCluster); host != "" && everywhere(c.AdvertiseRedisCluster) {
-		f.add("--advertise-redis-cluster %s is not an address that clients can connect to: use the node's name or IP address", c.AdvertiseRedisCluster)
+	for _, l := range []listener{{"--advertise-redis", c.AdvertiseRedis}, {"--advertise-redis-cluster", c.AdvertiseRedisCluster}} {
+		if host, _, _ := net.SplitHostPort(l.address); host != "" && everywhere(l.address) {
+			f.add("%s %s is not an address that clients can connect to: use the node's name or IP address", l.flag, l.address)
+		}
 	}
 	for _, host := range c.HTTPAllowedHosts {
 		if !hostName.MatchString(host) && net.ParseIP(host) == nil {

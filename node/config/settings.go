@@ -79,6 +79,10 @@ var settings = []setting{
 		help: "Address for Redis clients that are not in cluster mode, or off to disable it. The node forwards each command to the " +
 			"shard's leader.",
 		set: optionalListener(func(c *Config) *string { return &c.RedisListen })},
+	{name: "advertise-redis", value: "HOST:PORT", absent: "not set: derived from redis-listen and advertise",
+		help: "Address at which Redis Sentinel clients reach --redis-listen. Set it if a proxy or a port mapping lies " +
+			"between the clients and the node.",
+		set: text(func(c *Config) *string { return &c.AdvertiseRedis })},
 	{name: "redis-parallel-pipelines", isSwitch: true, absent: "not set: false",
 		help: "Keep the order of a pipeline on --redis-listen only among the commands of each slot, which is much faster for " +
 			"pipelines that span shards. By default, all commands of a pipeline take effect strictly in order.",

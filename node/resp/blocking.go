@@ -73,7 +73,8 @@ func (c *conn) serveBlocking(e *entry, args [][]byte) {
 	}
 	c.stats.served(e, reply, began.Add(w.slept))
 	c.reply(reply)
-	if c.stopping.Load() && !command.FoundNothing(reply) && c.out.Flush() == nil {
+	ending := c.stopping.Load() || c.socket.interrupted.Load() && !c.socket.watch.Closed()
+	if ending && !command.FoundNothing(reply) && c.out.Flush() == nil {
 		// Closing a socket with unread input resets it, which would discard an element that is on its way.
 		_ = clock.Sleep(c.life, lingerTimeout)
 	}

@@ -82,7 +82,7 @@ func (s *Server) newConn(raw net.Conn, cluster bool) *conn {
 	c.env.CheckDatabases = c.checkDatabases
 	c.env.OneSlot = c.cluster
 	c.openAccounts(s.opts.Executor.Memory(), clientmem.Interrupt(raw.SetWriteDeadline))
-	c.socket = newSocket(raw, s.opts.TLS, anonymousLimits, c.inputMemory, c.writeWait)
+	c.socket = newSocket(raw, s.opts.TLS, anonymousLimits, c.inputMemory, c.writeWait, &s.stats.traffic)
 	c.out = protocol.NewWriter(replyWriter{c})
 	c.random = rand.New(rand.NewPCG(s.opts.Seed, uint64(c.id)))
 	client := engine.Client{

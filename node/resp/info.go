@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"maps"
 	"os"
-	"runtime/metrics"
+	"runtime"
 	"slices"
 	"strconv"
 	"strings"
@@ -31,7 +31,7 @@ func lines(pairs ...any) string {
 	return text.String()
 }
 
-var infoSections = []string{"Server", "Clients", "Memory", "Persistence", "Stats", "Replication", "Commandstats", "Errorstats", "Cluster", "Keyspace"}
+var infoSections = []string{"Server", "Clients", "Memory", "Persistence", "Stats", "Replication", "CPU", "Commandstats", "Errorstats", "Cluster", "Keyspace"}
 
 func (c *conn) info(args [][]byte) protocol.Value {
 	asks := func(names ...string) bool {
@@ -67,15 +67,14 @@ func (c *conn) infoSection(title string) string {
 		_, port := splitAddress(c.socket.raw.LocalAddr().String())
 		uptime := time.Since(c.started)
 		return lines("redis_version", redisVersion, "ringfort_version", c.opts.Version, "redis_mode", c.mode(), "process_id", os.Getpid(),
+			"os", runtime.GOOS+" "+runtime.GOARCH, "arch_bits", strconv.IntSize,
 			"run_id", c.opts.Self, "tcp_port", port, "uptime_in_seconds", int(uptime.Seconds()), "uptime_in_days", int(uptime.Hours()/24))
 	case "Clients":
-		return lines("connected_clients", len(c.connections()), "blocked_clients", c.blocked.Load())
+		return lines("connected_clients", len(c.connections()), "blocked_clients", c.blocked.Load(), "maxclients", c.opts.MaxClients)
 	case "Memory":
-		heap := []metrics.Sample{{Name: "/memory/classes/heap/objects:bytes"}}
-		metrics.Read(heap)
-		used := heap[0].Value.Uint64()
-		return lines("used_memory", used, "used_memory_human", fmt.Sprintf("%.2fM", float64(used)/(1<<20)),
-			"maxmemory", 0, "maxmemory_policy", "noeviction", "number_of_cached_scripts", c.scripts.Cached())
+		return c.memoryStats()
+	case "CPU":
+		return cpuStats()
 	case "Persistence":
 		return lines("loading", 0, "aof_enabled", 1)
 	case "Stats":
@@ -97,7 +96,7 @@ func (c *conn) settings() map[string]string {
 	return map[string]string{
 		"appendonly": "yes", "appendfsync": "always", "save": "", "databases": c.databases().String(), "timeout": "0",
 		"maxmemory": "0", "maxmemory-policy": "noeviction", "notify-keyspace-events": "",
-		"proto-max-bulk-len": strconv.Itoa(c.env.MaxValueBytes()),
+		"maxclients": strconv.Itoa(c.opts.MaxClients), "proto-max-bulk-len": strconv.Itoa(c.env.MaxValueBytes()),
 	}
 }
 

@@ -80,6 +80,9 @@ func (c *conn) checkMessage(m command.Message) error {
 	if len(m.Payload) > pubsub.MaxPayloadBytes {
 		return kverr.New(kverr.Invalid, "a message may have at most %d bytes, not %d", pubsub.MaxPayloadBytes, len(m.Payload))
 	}
+	if string(m.Channel) == switchChannel {
+		return kverr.New(kverr.Invalid, "the channel %s is reserved, because its messages would redirect Sentinel clients", switchChannel)
+	}
 	return c.checkChannel(kvserver.VerbPublish, m.Channel)
 }
 

@@ -24,6 +24,7 @@ import (
 	"github.com/ringfort/ringfort/node/resp/keycount"
 	"github.com/ringfort/ringfort/node/resp/pubsub"
 	"github.com/ringfort/ringfort/node/resp/script"
+	"github.com/ringfort/ringfort/node/resp/sentinel"
 	"github.com/ringfort/ringfort/node/resp/slotorder"
 	"github.com/ringfort/ringfort/node/resp/topology"
 	"github.com/ringfort/ringfort/shardmap"
@@ -53,10 +54,16 @@ type Options struct {
 	Locks     *advisorylock.Locks
 	Directory *topology.Directory
 	Refusals  *SizeRefusals
+	Sentinel  *sentinel.Monitor // the server runs it if it has a plain port
 	Self      shardmap.NodeID
 	Version   string
 	Seed      uint64 // of RANDOMKEY and of the cursors of SCAN
 	Logger    *slog.Logger
+
+	// These are only for INFO.
+	SystemMemory   uint64 // what the process may use, or 0 if that is unknown
+	MaxClients     int
+	RefusedClients func() int64
 }
 
 // Server serves the Redis ports of one node.
@@ -83,6 +90,7 @@ type Server struct {
 	cut      context.CancelFunc
 	stopping atomic.Bool
 	running  sync.WaitGroup
+	monitor  sync.WaitGroup // ends with life
 
 	mu    sync.Mutex
 	conns map[int64]*conn
@@ -104,6 +112,9 @@ func Start(opts Options) *Server {
 	for _, l := range s.listeners() {
 		s.running.Go(func() { s.accept(l) })
 	}
+	if opts.Plain != nil {
+		s.monitor.Go(func() { opts.Sentinel.Run(s.life, s.disconnectPlainClients) })
+	}
 	return s
 }
 
@@ -116,6 +127,7 @@ func (s *Server) listeners() []net.Listener {
 func (s *Server) Shutdown(ctx context.Context) error {
 	defer s.plainKeys.Wait()
 	defer s.clusterKeys.Wait()
+	defer s.monitor.Wait()
 	defer s.cut()
 	s.stopping.Store(true)
 	var err error

@@ -41,10 +41,11 @@ var longAgo = time.Unix(1, 0)
 // socket is the transport of one connection. Apart from wake, interrupt and cut, it belongs to the
 // connection's goroutine.
 type socket struct {
-	raw   net.Conn
-	conn  net.Conn // raw, or TLS on top of it
-	in    *protocol.Reader
-	watch *closeWatch
+	raw     net.Conn
+	conn    net.Conn // raw, or TLS on top of it
+	in      *protocol.Reader
+	watch   *closeWatch
+	traffic *traffic
 
 	interrupted atomic.Bool
 	deadline    time.Time // that was last set for reads
@@ -59,12 +60,12 @@ type socket struct {
 	stallOver chan struct{} // capacity 1: readAhead has returned
 }
 
-func newSocket(raw net.Conn, config *tls.Config, limits protocol.Limits, memory protocol.Memory, wait *clientmem.Wait) *socket {
-	s := &socket{raw: raw, conn: raw, wait: wait, stallOver: make(chan struct{}, 1)}
+func newSocket(raw net.Conn, config *tls.Config, limits protocol.Limits, memory protocol.Memory, wait *clientmem.Wait, traffic *traffic) *socket {
+	s := &socket{raw: raw, conn: raw, wait: wait, traffic: traffic, stallOver: make(chan struct{}, 1)}
 	if config != nil {
 		s.conn = tls.Server(raw, config)
 	}
-	s.in = protocol.NewReader(s.conn, limits, memory)
+	s.in = protocol.NewReader(countingReader{s.conn, &traffic.received}, limits, memory)
 	s.stall = time.AfterFunc(time.Hour, s.readAhead)
 	s.stall.Stop()
 	s.watch = newCloseWatch(s)
@@ -149,6 +150,7 @@ func (s *socket) Write(p []byte) (int, error) {
 	s.stall.Reset(stallAfter)
 	n, err := s.conn.Write(p)
 	s.writing.Store(false)
+	s.traffic.sent.Add(int64(n))
 	if !s.stall.Stop() {
 		_ = s.raw.SetReadDeadline(longAgo)
 		<-s.stallOver

@@ -23,6 +23,7 @@ var errorCodes = [...]string{
 }
 
 type serverStats struct {
+	traffic
 	droppedSubscribers atomic.Int64
 	errors             [len(errorCodes)]atomic.Int64
 	tooLarge           *SizeRefusals
@@ -70,9 +71,11 @@ func (s *Server) totalStats() string {
 		errors += s.stats.errors[i].Load()
 	}
 	return lines("total_connections_received", s.accepted.Load(), "total_commands_processed", calls,
+		"total_net_input_bytes", s.stats.received.Load(), "total_net_output_bytes", s.stats.sent.Load(),
+		"rejected_connections", s.opts.RefusedClients(), "evicted_keys", 0,
 		"keyspace_hits", s.engine.Hits.Load(), "keyspace_misses", s.engine.Misses.Load(), "total_error_replies", errors,
 		"pubsub_channels", s.opts.Broker.TopicCount(pubsub.Channel), "pubsub_patterns", s.opts.Broker.TopicCount(pubsub.Pattern),
-		"pubsub_dropped_subscribers", s.stats.droppedSubscribers.Load())
+		"pubsubshard_channels", s.opts.Broker.TopicCount(pubsub.ShardChannel), "pubsub_dropped_subscribers", s.stats.droppedSubscribers.Load())
 }
 
 func (s *Server) commandStats() string {
@@ -97,7 +100,7 @@ func (s *Server) errorStats() string {
 }
 
 func (c *conn) configResetStat([][]byte) protocol.Value {
-	counters := []*atomic.Int64{&c.engine.Hits, &c.engine.Misses, &c.stats.droppedSubscribers}
+	counters := []*atomic.Int64{&c.engine.Hits, &c.engine.Misses, &c.stats.droppedSubscribers, &c.stats.received, &c.stats.sent}
 	for i := range c.stats.errors {
 		counters = append(counters, &c.stats.errors[i])
 	}

@@ -157,6 +157,7 @@ func (s *Server) commandTable() map[string]*entry {
 		),
 		define("xgroup", -2, nil).with(),
 		define("xinfo", -2, nil).with(),
+		sentinelCommand(),
 		define("role", 1, role),
 		define("wait", 3, (*conn).wait),
 		define("lastsave", 1, (*conn).lastSave),

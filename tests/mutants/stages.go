@@ -136,6 +136,7 @@ var stages = []Stage{
 	{Name: "executor", Package: "./node/executor", Limit: time.Minute},
 	{Name: "redis-access", Package: "./node/resp", Args: []string{"-run=PermissionMatrix|OpenConnections|OnEveryPort"}, Limit: 2 * time.Minute},
 	{Name: "blocking", Package: "./node/resp", Args: []string{"-run=^TestBL|^TestX[56]"}, Limit: 2 * time.Minute},
+	{Name: "sentinel", Package: "./node/resp/sentinel", Limit: time.Minute},
 	{Name: "pubsub", Package: "./node/resp", Args: []string{"-run=^TestPS|^TestPubSub|^TestChannels"}, Limit: 2 * time.Minute},
 	{Name: "redis", Package: "./node/resp", Args: []string{"-run=^TestRP|^TestGC|AppliedOnce|ACursor"}, Limit: 2 * time.Minute},
 	{Name: "redis-engine", Package: "./node/resp/engine", Limit: time.Minute},

@@ -15,10 +15,18 @@ type Primary struct {
 	Slots   []shardmap.Arc // in order, and merged where they adjoin
 }
 
+// PlainPort is a node that is ready for plain Redis clients.
+type PlainPort struct {
+	ID      shardmap.NodeID
+	Address string
+}
+
 // Topology assigns every slot to one primary. It is immutable.
 type Topology struct {
-	Epoch     uint64    // of the shard map
-	Primaries []Primary // by id
+	Epoch      uint64      // of the shard map
+	Primaries  []Primary   // by id
+	PlainPorts []PlainPort // by id
+	Reached    int         // the nodes that have answered, including this one
 	// Leaderless counts the slots of shards that no node has claimed to lead.
 	Leaderless int
 	leaders    map[shardmap.ShardID]shardmap.LeaderHint
@@ -49,6 +57,12 @@ func build(m *shardmap.Map, reports map[shardmap.NodeID]report) *Topology {
 		r := reports[node]
 		if address := r.GetRedisClusterAddress(); address != "" {
 			t.Primaries = append(t.Primaries, Primary{ID: node, Address: address})
+		}
+		if address := r.GetRedisAddress(); address != "" {
+			t.PlainPorts = append(t.PlainPorts, PlainPort{ID: node, Address: address})
+		}
+		if r.LeadershipsResponse != nil {
+			t.Reached++
 		}
 		for _, hint := range r.hints(node) {
 			record, _ := m.Shard(hint.Shard)

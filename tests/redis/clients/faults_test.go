@@ -41,12 +41,16 @@ func TestMain(m *testing.M) { os.Exit(harness.Main(m)) }
 // target is where a client connects.
 type target struct {
 	cluster   bool
+	sentinel  bool
 	addresses []string // a plain client has one
 }
 
 func (to target) mode() string {
 	if to.cluster {
 		return "cluster"
+	}
+	if to.sentinel {
+		return "sentinel"
 	}
 	return "plain"
 }

@@ -24,16 +24,7 @@ func TestGoRedis(t *testing.T) {
 
 func TestGoRedisWithTLSAndToken(t *testing.T) {
 	c := testbed.StartRingfort(t, true)
-	c.Must(0, "role", "set", "application", "--read-all", "--write", "plain:", "--write", "cluster:")
-	c.Must(0, "user", "set", "application", "--roles", "application")
-	token := strings.TrimSpace(c.Must(0, "user", "token", "application").Stdout)
-	authority, err := os.ReadFile(filepath.Join(c.Certs(), certs.AuthorityFile))
-	if err != nil {
-		t.Fatal(err)
-	}
-	config := &tls.Config{RootCAs: x509.NewCertPool()}
-	config.RootCAs.AppendCertsFromPEM(authority)
-
+	config, token := newUser(t, c, "--read-all", "--write", "plain:", "--write", "cluster:")
 	_, plain := targets(c)
 	for password, want := range map[string]string{"": "NOAUTH", token + "x": "WRONGPASS", token: "NOPERM"} {
 		client := newGoRedis(t, plain, redis.UniversalOptions{TLSConfig: config, Password: password})
@@ -44,6 +35,20 @@ func TestGoRedisWithTLSAndToken(t *testing.T) {
 	surviveOn(t, c, func(to target) workload {
 		return commands(newGoRedis(t, to, redis.UniversalOptions{TLSConfig: config, Password: token}), to)
 	})
+}
+
+// newUser creates a user with the permissions, and returns what it needs to connect.
+func newUser(t *testing.T, c *testbed.Cluster, permissions ...string) (*tls.Config, string) {
+	c.Must(0, append([]string{"role", "set", "application"}, permissions...)...)
+	c.Must(0, "user", "set", "application", "--roles", "application")
+	token := strings.TrimSpace(c.Must(0, "user", "token", "application").Stdout)
+	authority, err := os.ReadFile(filepath.Join(c.Certs(), certs.AuthorityFile))
+	if err != nil {
+		t.Fatal(err)
+	}
+	config := &tls.Config{RootCAs: x509.NewCertPool()}
+	config.RootCAs.AppendCertsFromPEM(authority)
+	return config, token
 }
 
 type goRedis struct{ redis.UniversalClient }

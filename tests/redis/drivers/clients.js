@@ -26,6 +26,12 @@ export function connectIoredis(cluster, addresses) {
   return cluster ? new Cluster(urls).on("error", report) : new Redis(urls[0]).on("error", report);
 }
 
+/** @param {string[]} addresses */
+export function connectIoredisToSentinels(addresses) {
+  const sentinels = addresses.map((address) => address.split(":")).map(([host, port]) => ({ host, port: Number(port) }));
+  return new Redis({ sentinels, name: "mymaster" }).on("error", report);
+}
+
 /**
  * @param {boolean} cluster
  * @param {string[]} addresses

@@ -3,7 +3,7 @@
 import { AssertionError } from "node:assert";
 import { createInterface } from "node:readline";
 
-import { connectIoredis, connectNodeRedis, ioredisCommands, nodeRedisCommands } from "./clients.js";
+import { connectIoredis, connectIoredisToSentinels, connectNodeRedis, ioredisCommands, nodeRedisCommands } from "./clients.js";
 import { limiter } from "./limiter.js";
 import { sessions } from "./sessions.js";
 
@@ -14,7 +14,7 @@ const cluster = mode === "cluster";
 
 /** @type {Record<string, () => Promise<Operations>>} */
 const libraries = {
-  ioredis: async () => ioredisCommands(connectIoredis(cluster, addresses)),
+  ioredis: async () => ioredisCommands(mode === "sentinel" ? connectIoredisToSentinels(addresses) : connectIoredis(cluster, addresses)),
   "node-redis": async () => nodeRedisCommands(await connectNodeRedis(cluster, addresses)),
   "limiter-ioredis": async () => limiter({ storeClient: connectIoredis(cluster, addresses) }),
   "limiter-node-redis": async () => limiter({ storeClient: await connectNodeRedis(cluster, addresses), useRedisPackage: true }),

@@ -10,6 +10,7 @@ from redis import Redis
 from redis.cluster import ClusterNode, RedisCluster
 from redis.exceptions import RedisClusterException, RedisError
 from redis.lock import Lock
+from redis.sentinel import Sentinel
 
 LOCK_SECONDS = 3600
 
@@ -22,14 +23,16 @@ def text(reply: object) -> str:
 class Operations:
     """What the tests can ask for."""
 
-    def __init__(self, cluster: bool, addresses: list[str]) -> None:
+    def __init__(self, mode: str, addresses: list[str]) -> None:
         nodes = [(host, int(port)) for host, port in (address.split(":") for address in addresses)]
         self.client: Redis[str] | RedisCluster[str]
-        if cluster:
+        if mode == "cluster":
             # With dynamic startup nodes, redis-py 4.3 never recovers if the first node in its list
             # dies: it fails to copy its own options ("cannot pickle '_thread.lock' object").
             seeds = [ClusterNode(*node) for node in nodes]
             self.client = RedisCluster(startup_nodes=seeds, dynamic_startup_nodes=False, decode_responses=True)
+        elif mode == "sentinel":
+            self.client = Sentinel(nodes, min_other_sentinels=1).master_for("mymaster", decode_responses=True)
         else:
             self.client = Redis(*nodes[0], decode_responses=True)
         self.locks: dict[str, Lock] = {}
@@ -64,7 +67,7 @@ class Operations:
 
 def main() -> None:
     _library, mode, *addresses = sys.argv[1:]
-    operations = Operations(mode == "cluster", addresses)
+    operations = Operations(mode, addresses)
     for line in sys.stdin:
         name, *args = json.loads(line)
         response: dict[str, Any]
