@@ -66,7 +66,13 @@ func (c *Collection) TakePatch() Patch {
 // Run runs a command at a shard time in µs, and adds its work to cost. Mistakes in the arguments are error
 // replies. After any error but ErrWrongType, the collection must be discarded (CO2).
 func (c *Collection) Run(cmd *Command, now uint64, cost *Cost) (reply Reply, changed bool, err error) {
-	r := run{Collection: c, cmd: cmd, rules: c.head.rulesFor(cmd), now: cmp.Or(cmd.Time, now), cost: *cost}
+	return c.RunPart(cmd, now, cost, Cost{})
+}
+
+// RunPart is Run for a part of a transaction that will be repeated alone. What the other parts have added to
+// the cost counts against the budget, but does not change what a successful command does (CO1).
+func (c *Collection) RunPart(cmd *Command, now uint64, cost *Cost, others Cost) (reply Reply, changed bool, err error) {
+	r := run{Collection: c, cmd: cmd, rules: c.head.rulesFor(cmd), now: cmp.Or(cmd.Time, now), cost: *cost, others: others}
 	r.confine(func() {
 		reply = cmd.Spec.run(&r, cmd.Args)
 		r.settle()
@@ -99,6 +105,7 @@ type run struct {
 	rules   Rules
 	now     uint64
 	cost    Cost
+	others  Cost // see RunPart
 	err     error
 	changed bool
 	inStore bool      // a panic now would be the store's

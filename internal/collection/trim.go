@@ -20,7 +20,8 @@ const (
 const maxRangeLimitBytes = scoreBytes + maxOrderedBytes + digestBytes + 1
 
 func (r *run) smallRange() (elements int64, size int) {
-	if budget := r.rules.Budget(); r.cost.Steps > budget.Steps/2 || r.cost.Changed > budget.Changed/2 {
+	budget, used := r.rules.Budget(), r.cost.Since(r.others)
+	if used.Steps > budget.Steps/2 || used.Changed > budget.Changed/2 {
 		return smallRangeElements / tightDivisor, smallRangeBytes / tightDivisor
 	}
 	return smallRangeElements, smallRangeBytes

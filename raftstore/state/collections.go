@@ -180,10 +180,39 @@ func (d *decision) run(op *Op, t *keyState) (reply collection.Reply, changed boo
 		t.elements = OpenCollection(d.b, d.slotOf(t.key), *t.head)
 	}
 	before := d.cost
-	reply, changed, err = t.elements.Run(cmd, d.now, &d.cost)
+	reply, changed, err = d.runInSlot(t, cmd)
 	d.m.spent.Add(d.cost.Since(before))
 	d.takes = d.takes || changed && cmd.Spec.Takes()
 	return reply, changed || replaces, err
+}
+
+// runInSlot keeps the costs of the slots apart for a prepare. Each intent is applied alone, and must then do
+// exactly what it did in the vote, because a committed transaction cannot fail.
+func (d *decision) runInSlot(t *keyState, cmd *collection.Command) (collection.Reply, bool, error) {
+	if !d.prepares {
+		return t.elements.Run(cmd, d.now, &d.cost)
+	}
+	if d.slotCosts == nil {
+		d.slotCosts = make(map[shardmap.Slot]collection.Cost)
+	}
+	slot := d.slotOf(t.key)
+	others := d.cost.Since(d.slotCosts[slot])
+	reply, changed, err := t.elements.RunPart(cmd, d.now, &d.cost, others)
+	d.slotCosts[slot] = d.cost.Since(others)
+	return reply, changed, err
+}
+
+// rewriteHead stores a step of a purge or of an index. The key keeps its version, but the shard takes one: a
+// view may read the head on one replica, and the records on another that has reached the same shard version.
+func (m *Machine) rewriteHead(b Batch, slot shardmap.Slot, t *keyState, c *collection.Collection) error {
+	if _, err := m.nextVersion(); err != nil {
+		return err
+	}
+	if err := m.writeRecords(b, slot, t.head.ID, c); err != nil {
+		return err
+	}
+	t.value.Data = c.Head().Encode()
+	return m.set(b, slot, t.key, &t.value)
 }
 
 // writeElements stores what a decision has done to the collections under a key. A new one gets the ID.

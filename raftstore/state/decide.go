@@ -27,6 +27,9 @@ type decision struct {
 
 	heads    int       // bytes of the heads that do not count as read
 	renaming *keyState // the source, between the two leaves of a rename
+
+	prepares  bool                              // it votes for intents
+	slotCosts map[shardmap.Slot]collection.Cost // of the branch that it is trying; see runInSlot
 }
 
 // anySlot is the slot of a decision whose keys may be in several.

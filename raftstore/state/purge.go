@@ -52,9 +52,5 @@ func (m *Machine) purgeStep(b Batch, slot shardmap.Slot, key []byte) (more bool,
 	if err != nil {
 		return false, err
 	}
-	if err := m.writeRecords(b, slot, t.head.ID, c); err != nil {
-		return false, err
-	}
-	t.value.Data = c.Head().Encode()
-	return c.Head().NeedsPurge(), m.set(b, slot, key, &t.value)
+	return c.Head().NeedsPurge(), m.rewriteHead(b, slot, &t, c)
 }

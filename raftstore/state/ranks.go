@@ -39,9 +39,5 @@ func (m *Machine) buildRanks(b Batch, slot shardmap.Slot, op *Op) (Result, error
 	case err != nil:
 		return Result{}, err
 	}
-	if err := m.writeRecords(b, slot, t.head.ID, c); err != nil {
-		return Result{}, err
-	}
-	t.value.Data = c.Head().Encode()
-	return Result{Verdict: Applied}, m.set(b, slot, op.Key, &t.value)
+	return Result{Verdict: Applied}, m.rewriteHead(b, slot, &t, c)
 }

@@ -141,6 +141,7 @@ func (m *Machine) prepare(b Batch, op *Op, out *StepResult) (Verdict, error) {
 		return LocksFull, nil
 	}
 	d := m.newDecision(b, anySlot)
+	d.prepares = true
 	version, err := d.start(op)
 	switch {
 	case err != nil:

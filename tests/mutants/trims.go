@@ -21,6 +21,18 @@ var trims = []Mutant{
 		Suite: []string{"trims"},
 	},
 	{
+		Name:  "vote-trims-by-other-slots",
+		Bug:   "A commit removes a range in another way than its vote, fails, and stops every replica (CO1).",
+		Edits: []Edit{{File: "raftstore/state/twophase.go", Old: "d.prepares = true", New: ""}},
+		Suite: []string{"purges"},
+	},
+	{
+		Name:  "purge-takes-no-shard-version",
+		Bug:   "A script reads a purged head on the leader, and finds a removed member on a follower (CO6).",
+		Edits: []Edit{{File: "raftstore/state/collections.go", Old: "_, err := m.nextVersion()", New: "err := error(nil)"}},
+		Suite: []string{"purges"},
+	},
+	{
 		Name:  "purge-ignores-locks",
 		Bug:   "A purge changes what a prepared transaction reads when it commits (CO6).",
 		Edits: []Edit{{File: "raftstore/state/purge.go", Old: "; locked {", New: "; locked && false {"}},
