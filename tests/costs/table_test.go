@@ -8,6 +8,11 @@ type row struct {
 	examples string
 }
 
+const trimNote = "Plus the removed elements, up to 4,096 of them."
+
+// trimming allows for the walk that finds a range to be large.
+func trimming(cost int) int { return cost + 4096 }
+
 // table has every command that can run in a transaction. See fill for the keys. MID stands for the number of
 // the middle element, NEAR for that of the fifth after it, and WORD for the middle member of @words.
 var table = []struct {
@@ -25,7 +30,7 @@ var table = []struct {
 			"llen @list; lmove @list @new left right; rpoplpush @list @list; lmpop 1 @list left count 5; blpop @list 0; " +
 			"brpop @list 0; blmove @list @new right left 0; brpoplpush @list @new 0; blmpop 0 1 @list right"},
 		{"n", linear, "Only `k` without gaps from `LREM`.", "lindex @list MID; lset @list MID v; lrange @list MID NEAR"},
-		{"n", linear, "", "ltrim @list MID NEAR"},
+		{"log n", trimming, trimNote, "ltrim @list MID NEAR"},
 		{"n", linear, "They search from one end.", "lrem @list 1 MID; lpos @list MID; linsert @list before MID v"},
 	}},
 	{"Sets", []row{
@@ -42,7 +47,7 @@ var table = []struct {
 			"zrevrangebyscore @zset inf -inf limit 0 5; zrangebylex @words [WORD + limit 0 5; zrevrangebylex @words [WORD - limit 0 5"},
 		{"n", linear, "", "zrank @zset MID; zrevrank @zset MID; zcount @zset 5 MID; zlexcount @words - [WORD; zrange @zset MID NEAR; " +
 			"zrange @zset -inf inf byscore limit MID 5; zrevrange @zset MID NEAR; zrangestore @new @zset MID NEAR"},
-		{"n", linear, "", "zremrangebyrank @zset 5 MID; zremrangebyscore @zset 5 MID; zremrangebylex @words - [WORD"},
+		{"log n", trimming, trimNote, "zremrangebyrank @zset 5 MID; zremrangebyscore @zset 5 MID; zremrangebylex @words - [WORD"},
 		{"n", linear, "", "zunion 2 @zset @few; zunionstore @new 2 @zset @few"},
 		{"m", constant, "`m` is the size of the smallest set.", "zinter 2 @zset @few; zinterstore @new 2 @zset @few; zintercard 2 @zset @few"},
 		{"m", constant, "`m` is the size of the first set.", "zdiff 2 @few @zset; zdiffstore @new 2 @few @zset"},
@@ -50,7 +55,7 @@ var table = []struct {
 	{"Streams", []row{
 		{"k", constant, "", "xlen @stream; xrange @stream MID NEAR; xrevrange @stream + - count 5; xread count 5 streams @stream MID"},
 		{"log n + k", logarithmic, "", "xadd @stream * f v; xdel @stream MID-1"},
-		{"n", linear, "", "xtrim @stream maxlen 5; xtrim @stream minid MID"},
+		{"log n", trimming, trimNote, "xtrim @stream maxlen 5; xtrim @stream minid MID"},
 	}},
 	{"Consumer groups", []row{
 		{"k", constant, "", "xreadgroup group g b count 5 streams @stream >; xreadgroup group g a count 5 streams @stream MID; " +
