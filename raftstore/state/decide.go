@@ -62,6 +62,7 @@ type keyState struct {
 	elements *collection.Collection // nil until a command needs them
 	origin   []byte                 // the key from which the current version has renamed the collection, if any
 	adopted  bool                   // any version has, so the owner record must change
+	unranked bool                   // the stored collection lacks its index; unlike head, this stays in a rename
 }
 
 func (t *keyState) isString() bool { return t.exists && !t.value.Collection }
@@ -198,7 +199,7 @@ func (d *decision) look(t *keyState) error {
 		if err != nil {
 			return err
 		}
-		t.head = &head
+		t.head, t.unranked = &head, head.NeedsIndex()
 	} else if !t.needed {
 		v.Data = nil
 	}

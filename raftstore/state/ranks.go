@@ -16,7 +16,7 @@ func (m *Machine) AwaitedRanks() [][]byte { return m.unranked }
 // collection under a new name, which is not stored yet.
 func (d *decision) awaitRanks() {
 	for i := range d.keys {
-		if t := &d.keys[i]; t.head != nil && t.head.NeedsIndex() {
+		if t := &d.keys[i]; t.unranked {
 			d.m.unranked = append(d.m.unranked, t.key)
 		}
 	}

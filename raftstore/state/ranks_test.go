@@ -61,3 +61,12 @@ func TestCO7_NoIndexIsBuiltUnderALock(t *testing.T) {
 		t.Errorf("got %v, want %v", verdict, Locked)
 	}
 }
+
+func TestCO7_ARefusedRenameAsksForTheIndexOfItsSource(t *testing.T) {
+	l, deep := newOldList(t)
+	deep.Key = []byte("{list}new")
+	res := l.run(Op{Kind: OpTxn, Key: listKey, Txn: &Txn{Then: append(renameOf("list", "{list}new"), deep)}})[0]
+	if awaited := l.m.AwaitedRanks(); res.Verdict != Unindexed || len(awaited) != 1 || !bytes.Equal(awaited[0], listKey) {
+		t.Errorf("the verdict is %q, and the awaited keys are %q", res.Verdict, awaited)
+	}
+}
