@@ -161,7 +161,7 @@ func TestPS4_OnlyCommittedScriptsAndTransactionsPublish(t *testing.T) {
 		}
 
 		p.want("WATCH k", "OK", "SET k 1", "OK", "MULTI", "OK", "PUBLISH c watched", "QUEUED", "EXEC", "(nil)",
-			"EVAL redis.call('PUBLISH','c','stopped');string.rep('x',1e12) 0", "ERR script exceeded",
+			"EVAL redis.call('PUBLISH','c','stopped');string.rep('x',1e12) 0", "TOOLARGE script exceeded",
 			"EVAL_RO redis.call('PUBLISH','c','read-only') 0", "ERR Write commands",
 			"EVAL redis.call('PUBLISH','c','failed');error('x') 0", "ERR",
 			"MULTI", "OK", "PUBLISH c 1", "QUEUED", "EVAL redis.call('PUBLISH','c',2) 0", "QUEUED", "EXEC", "[1 (nil)]")

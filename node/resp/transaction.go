@@ -3,8 +3,6 @@ package resp
 import (
 	"bytes"
 	"cmp"
-	"context"
-	"fmt"
 	"slices"
 	"time"
 
@@ -14,6 +12,7 @@ import (
 	"github.com/ringfort/ringfort/node/resp/command"
 	"github.com/ringfort/ringfort/node/resp/engine"
 	"github.com/ringfort/ringfort/node/resp/protocol"
+	"github.com/ringfort/ringfort/node/resp/timelimit"
 )
 
 // argOverhead is what an argument costs in memory beside its bytes.
@@ -25,7 +24,6 @@ const maxStepBytes = 64 << 10
 var (
 	queued     = protocol.Status("QUEUED")
 	errEvicted = protocol.Errorf("it was open for too long while it held memory; send it again without pauses")
-	errTooSlow = fmt.Errorf("it exceeded the time limit of %v", executor.Timeout)
 )
 
 // transaction is a connection's state between WATCH or MULTI and EXEC. It is forwarded rather than
@@ -211,8 +209,8 @@ func (c *conn) stepOf(t *transaction) engine.Command {
 		if slices.ContainsFunc(watched, func(w *kvv1.Compare) bool { return v.Version(w.Key) != w.Version }) {
 			return protocol.NullArray
 		}
-		ctx, cancel := context.WithTimeoutCause(v.Context(c.life), executor.Timeout, errTooSlow)
-		defer cancel()
+		ctx, stop := timelimit.Start(v.Context(c.life))
+		defer stop()
 		return v.RunAll(ctx, plans)
 	}
 	cmd.Plan.Apply = command.WithOutbox(cmd.Plan.Apply, c.audience)
@@ -226,8 +224,8 @@ func (c *conn) compile(t *transaction) (plans []command.Plan, keys [][]byte, pro
 		if err := c.requestMemory.Reserve(planOverhead * len(r.args)); err != nil {
 			return nil, nil, command.Failure(err)
 		}
-		if c.life.Err() != nil || time.Since(began) > executor.Timeout { // scripts wait for the compiler
-			return nil, nil, command.Stopped(cmp.Or(c.life.Err(), errTooSlow))
+		if c.life.Err() != nil || time.Since(began) > timelimit.Running { // scripts wait for the compiler
+			return nil, nil, command.Stopped(cmp.Or(c.life.Err(), timelimit.ErrExceeded))
 		}
 		plan := command.Plan{Result: protocol.OK}
 		if r.command != nil {

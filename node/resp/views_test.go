@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/ringfort/ringfort/node/nodetest"
+	"github.com/ringfort/ringfort/node/resp/timelimit"
 	"github.com/ringfort/ringfort/tests/respclient"
 )
 
@@ -191,11 +192,11 @@ func TestKeysInAScriptEndsAtTheScriptsTimeLimit(t *testing.T) {
 		s := c.connect(plainPort, c.leaderOf(low))
 		s.want("SET "+low+" old", "OK", "SET "+high+" old", "OK")
 		// The last scan begins late, so its own timeout would come after that of the script.
-		time.AfterFunc(4*time.Second, func() { c.Network.CutBoth(0, 1) })
+		time.AfterFunc(timelimit.Total-time.Second, func() { c.Network.CutBoth(0, 1) })
 		defer c.Network.HealBoth(0, 1)
 		began := time.Now()
 		reply := s.do(evalOf("redis.call('SET', KEYS[1], 'new') while true do redis.pcall('KEYS', '*') end", "1 "+low))
-		if !strings.Contains(reply.Text, "time limit in KEYS") || time.Since(began) > 6*time.Second {
+		if !strings.Contains(reply.Text, "time limit in KEYS") || time.Since(began) > timelimit.Total+time.Second {
 			t.Errorf("got %v after %v of virtual time", reply, time.Since(began))
 		}
 		s.want("GET "+low, `"old"`)

@@ -2,10 +2,12 @@ package command
 
 import (
 	"context"
+	"errors"
 	"slices"
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/node/resp/protocol"
+	"github.com/ringfort/ringfort/node/resp/timelimit"
 )
 
 // This file bounds the memory and the time that the commands on a view take.
@@ -70,6 +72,9 @@ func (v *View) Context(otherwise context.Context) context.Context {
 
 // Stopped is the reply to a transaction that was not run to its end.
 func Stopped(cause error) protocol.Value {
+	if errors.Is(cause, timelimit.ErrExceeded) {
+		return protocol.Errorf("TOOLARGE the transaction was stopped (it %v); nothing was written", cause)
+	}
 	return protocol.Errorf("ERR the transaction was stopped (%v); nothing was written", cause)
 }
 

@@ -12,6 +12,7 @@ import (
 
 	"github.com/ringfort/ringfort/internal/clientmem"
 	"github.com/ringfort/ringfort/node/resp/protocol"
+	"github.com/ringfort/ringfort/node/resp/timelimit"
 )
 
 // Script is a compiled script. It is immutable, and stays valid after it has left the cache.
@@ -97,8 +98,8 @@ func (e *Engine) Cached() int { return e.cache.len() }
 // A Lua error is returned as an error reply, and the writes made before it stand, as in Redis. If a
 // limit or ctx stops the script, the error is a *StoppedError and the caller must discard the writes.
 func (e *Engine) Run(ctx context.Context, s *Script, c Call) (protocol.Value, error) {
-	ctx, cancel := context.WithTimeoutCause(ctx, maxDuration, errTimeLimit)
-	defer cancel()
+	ctx, stop := timelimit.Start(ctx)
+	defer stop()
 	t, err := e.lanes.enter(ctx, c.Share)
 	if err != nil {
 		return protocol.Value{}, err

@@ -6,14 +6,12 @@ import (
 	"errors"
 
 	"github.com/ringfort/ringfort/internal/clientmem"
+	"github.com/ringfort/ringfort/node/resp/timelimit"
 )
-
-// errTimeLimit is the cause of a context that has ended after maxDuration.
-var errTimeLimit = errors.New("time limit")
 
 // contextError explains why the context of a run has ended.
 func contextError(ctx context.Context) error {
-	if errors.Is(context.Cause(ctx), errTimeLimit) {
+	if errors.Is(context.Cause(ctx), timelimit.ErrExceeded) {
 		return &StoppedError{Reason: TimeLimit}
 	}
 	return &StoppedError{Reason: Canceled, Cause: ctx.Err()}

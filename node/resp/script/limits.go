@@ -3,6 +3,8 @@ package script
 import (
 	"fmt"
 	"time"
+
+	"github.com/ringfort/ringfort/node/resp/timelimit"
 )
 
 // Limits on the source and the cache.
@@ -18,7 +20,6 @@ const (
 const (
 	maxSteps      = 20_000_000
 	maxMemory     = 64 << 20
-	maxDuration   = 5 * time.Second
 	maxCallDepth  = 256
 	maxStackSlots = 16 << 10
 	maxPcallDepth = 16
@@ -74,7 +75,7 @@ func (e *StoppedError) Error() string {
 	case MemoryLimit:
 		what = fmt.Sprintf("exceeded the memory limit of %d MiB (discarded values count too, so join strings with table.concat)", maxMemory>>20)
 	case TimeLimit:
-		what = fmt.Sprintf("exceeded the time limit of %v", maxDuration)
+		what = timelimit.ErrExceeded.Error()
 	case StackLimit:
 		what = "exceeded the stack limit (calls, a pattern or the reply are nested too deeply)"
 	case QueueLimit:
@@ -84,7 +85,11 @@ func (e *StoppedError) Error() string {
 	default:
 		what = fmt.Sprintf("hit an internal error (%v)", e.Cause)
 	}
-	return "ERR script " + what + "; nothing was written"
+	code := "ERR"
+	if e.Reason == StepLimit || e.Reason == MemoryLimit || e.Reason == TimeLimit {
+		code = "TOOLARGE" // a backlog can cause these, and some clients hide ERR
+	}
+	return code + " script " + what + "; nothing was written"
 }
 
 func (e *StoppedError) Unwrap() error { return e.Cause }

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/ringfort/ringfort/node/resp/protocol"
+	"github.com/ringfort/ringfort/node/resp/timelimit"
 )
 
 // allocated returns the number of bytes that f allocates, garbage included.
@@ -175,7 +176,7 @@ func TestTimeLimit(t *testing.T) {
 		s := load(t, e, `while true do pcall(redis.call, "slow") end`)
 		_, err := e.Run(t.Context(), s, Call{Command: func([][]byte) protocol.Value {
 			calls++
-			<-time.After(maxDuration/3 + time.Second/10)
+			<-time.After(timelimit.Running/3 + time.Second/10)
 			return protocol.OK
 		}})
 		if reasonOf(err) != TimeLimit || calls != 3 {
