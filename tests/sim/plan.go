@@ -32,6 +32,7 @@ type Plan struct {
 	SplitPause time.Duration
 	Loads      []string // workloads of package workload
 	Ports      bool     // the loads go through the HTTP and Redis ports as well
+	Scripts    bool     // the registers go only through scripts
 	Owners     int      // clients that keep ephemeral keys alive
 	Suspect    int      // the node whose clock is wrong, in a plan with workload.Clocks
 	Backups    bool     // the cluster is kept at one moment now and then, see cutter

@@ -45,6 +45,9 @@ func (s *scenario) newWorkload(name string, workers int) (workload.Workload, err
 		return workload.New(name, workers)
 	}
 	network := s.portNetwork()
+	if s.plan.Scripts {
+		return workload.NewScripts(network), nil
+	}
 	if name == workload.Queues {
 		return workload.NewQueues(network, queueWorkers), nil
 	}
