@@ -280,7 +280,7 @@ func (g *Group) cached(index uint64, r *replica.Read) (values []replica.Value) {
 // answer completes a busy read with values of the shard as it was at an index.
 func (g *Group) answer(c *readCall, values []replica.Value, rec shardmap.Record, index, version uint64) {
 	c.Served, c.Record, c.Age = c.served(), rec, c.ageIn(g, index)
-	if c.WantTime && c.led {
+	if c.WantTime && (c.led || g.serves()) {
 		c.ShardTime = g.reachedTime().base
 	}
 	if c.Leased {

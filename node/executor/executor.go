@@ -86,6 +86,13 @@ func (e *Executor) Leads(key []byte) bool {
 	return e.opts.Local.Leader(record.Shard).Node == e.opts.Self
 }
 
+// Hosts reports whether the shard map gives this node a replica of a shard.
+func (e *Executor) Hosts(shard shardmap.ShardID) bool {
+	record, _ := e.Map().Shard(shard)
+	_, here := record.On(e.opts.Self)
+	return here
+}
+
 // Now returns the node's wall clock, which is close to the time by which keys expire.
 func (e *Executor) Now() time.Time { return time.UnixMicro(int64(e.opts.Clock.WallMicros())) }
 

@@ -149,24 +149,30 @@ func (c *cluster) split(key string) {
 	c.must(c.AwaitLeaders(c.t.Context()))
 }
 
-// heldBytes is what the first node has charged to --max-client-memory.
-func (c *cluster) heldBytes() int {
+func (c *cluster) metrics(node int) string {
 	c.t.Helper()
 	synctest.Wait()
 	web := http.Client{Transport: &http.Transport{
-		DisableKeepAlives: true, TLSClientConfig: c.adminTLS,
-		DialContext: func(ctx context.Context, _, address string) (net.Conn, error) { return c.Dial(ctx, address) },
+		TLSClientConfig: c.adminTLS,
+		DialContext:     func(ctx context.Context, _, address string) (net.Conn, error) { return c.Dial(ctx, address) },
 	}}
+	defer web.CloseIdleConnections()
 	scheme := "http://"
 	if c.adminTLS != nil {
 		scheme = "https://"
 	}
-	response, err := web.Get(scheme + adminPort.of(0) + "/metrics")
+	response, err := web.Get(scheme + adminPort.of(node) + "/metrics")
 	c.must(err)
 	defer response.Body.Close()
 	text, err := io.ReadAll(response.Body)
 	c.must(err)
-	_, rest, _ := strings.Cut(string(text), "\nringfort_kv_held_bytes ")
+	return string(text)
+}
+
+// heldBytes is what the first node has charged to --max-client-memory.
+func (c *cluster) heldBytes() int {
+	c.t.Helper()
+	_, rest, _ := strings.Cut(c.metrics(0), "\nringfort_kv_held_bytes ")
 	number, _, _ := strings.Cut(rest, "\n")
 	value, err := strconv.ParseFloat(number, 64)
 	c.must(err)

@@ -153,7 +153,7 @@ var pipelines = []Mutant{
 	{
 		Name:  "redis-retry-is-not-charged",
 		Bug:   "The values from which a view starts after a conflict are not charged.",
-		Edits: []Edit{{File: "node/resp/engine/group.go", Old: "g.restart(answer)", New: "g.restart()"}},
+		Edits: []Edit{{File: "node/resp/engine/group.go", Old: "g.restart(current...)", New: "g.restart()"}},
 		Suite: []string{"redis-engine"},
 	},
 	{

@@ -139,6 +139,7 @@ var stages = []Stage{
 	{Name: "sentinel", Package: "./node/resp/sentinel", Limit: time.Minute},
 	{Name: "pubsub", Package: "./node/resp", Args: []string{"-run=^TestPS|^TestPubSub|^TestChannels"}, Limit: 2 * time.Minute},
 	{Name: "redis", Package: "./node/resp", Args: []string{"-run=^TestRP|^TestGC|AppliedOnce|ACursor"}, Limit: 2 * time.Minute},
+	{Name: "replica-reads", Package: "./node/resp", Args: []string{"-run=^TestLR|^TestGC[49]"}, Limit: 2 * time.Minute},
 	{Name: "redis-engine", Package: "./node/resp/engine", Limit: time.Minute},
 	{Name: "supervise", Package: "./cmd/kvctl/internal/supervise", Limit: 3 * time.Minute},
 	{Name: "lock", Package: "./client/lock", Limit: 3 * time.Minute},

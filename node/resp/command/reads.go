@@ -7,11 +7,16 @@ import (
 	"github.com/ringfort/ringfort/shardmap"
 )
 
-// OneState reports whether the answers to reads certainly show one moment.
+// OneState reports whether the answers to reads certainly show one moment during the call.
 func OneState(reads []*kvv1.Operation, answers []*kvv1.Answer) bool {
+	if slices.ContainsFunc(answers, unconfirmed) { // LR1
+		return false
+	}
 	return len(reads) < 2 || InOneSlot(reads) &&
 		!slices.ContainsFunc(answers, func(a *kvv1.Answer) bool { return a.ShardVersion != answers[0].ShardVersion })
 }
+
+func unconfirmed(a *kvv1.Answer) bool { return a.GetServedBy() == kvv1.ServedBy_SERVED_BY_REPLICA }
 
 // InOneSlot is OneSlot for the keys of one or more operations.
 func InOneSlot(ops []*kvv1.Operation) bool {

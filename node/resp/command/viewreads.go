@@ -11,6 +11,7 @@ import (
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/node/resp/glob"
 	"github.com/ringfort/ringfort/node/resp/protocol"
+	"github.com/ringfort/ringfort/node/resp/timelimit"
 )
 
 // This file has the reads that a view makes while its commands run.
@@ -24,8 +25,10 @@ var errCrowded = kverr.New(kverr.Overloaded, "too many scripts on this node are 
 type Source struct {
 	// Memory, if set, is charged with what the view produces. Releasing that is up to the caller.
 	Memory protocol.Memory
-	// Read runs linearizable reads with the caller's permissions, and charges their memory.
+	// Read runs reads with the caller's permissions, and charges their memory.
 	Read func([]*kvv1.Operation) []*kvv1.Answer
+	// Guess, if set, may have the view take the elements of a read for absent. The caller then discards the view.
+	Guess func(*kvv1.Operation) bool
 	// Admits, if set, decides whether the current step of a shared view may use more keys.
 	Admits func(keys [][]byte) bool
 	// AdmitsRemoval, if set, decides whether the current step may run a command that removes elements.
@@ -82,7 +85,7 @@ func (v *View) fetch(ops ...*kvv1.Operation) (answers []*kvv1.Answer) {
 
 func (v *View) waitFor(keys [][]byte, read func()) bool {
 	if v.wait == nil {
-		read()
+		timelimit.Wait(v.Context(context.Background()), read)
 	} else if !v.wait(keys, read) {
 		v.postponed = keys
 		v.Abort(Failure(errCrowded))
@@ -180,16 +183,24 @@ func (v *View) open(e *entry) error {
 		if err != nil {
 			return err
 		}
-		e.cache = collection.NewCache(head, func(cmd *collection.Command) (collection.Reply, error) {
-			return v.recordsIn(v.fetch(OnCollection(e.key, cmd))[0], e)
+		var cache *collection.Cache
+		cache = collection.NewCache(head, func(cmd *collection.Command) (collection.Reply, error) {
+			op := OnCollection(e.key, cmd)
+			if reply, possible := cache.Guess(); possible && v.source.Guess != nil && v.source.Guess(op) {
+				return reply, nil
+			}
+			return v.recordsIn(v.fetch(op)[0], e)
 		})
+		e.cache = cache
 		e.elements = collection.Open(head, e.cache)
 	}
 	return nil
 }
 
 func (v *View) recordsIn(a *kvv1.Answer, e *entry) (collection.Reply, error) {
-	v.torn = v.torn || a.Error == nil && a.Version != e.version
+	// Background work rearranges a collection without a new version, so records must not be older than their head.
+	fitsHead := a.Version == e.version && a.ShardVersion >= e.answer.ShardVersion
+	v.torn = v.torn || a.Error == nil && !fitsHead
 	return v.replyIn(a)
 }
 

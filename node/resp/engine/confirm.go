@@ -36,8 +36,8 @@ func (g *group) confirm(view *command.View) (again bool) {
 	switch {
 	case len(g.jobs) == 0, g.snapshot != nil && !readLater:
 		return false
-	case view.Aborted().IsError() && readLater: // the reply has only the reason, and no data
-		return false
+	case view.Aborted().IsError() && readLater:
+		return g.confirmAbort(view)
 	}
 	read := command.Probe
 	if g.alone != nil { // it may run again on the answers
@@ -62,9 +62,47 @@ func (g *group) confirm(view *command.View) (again bool) {
 	return again
 }
 
+// confirmAbort has a command run once more, on the leaders alone, unless the keys that have led to its error are
+// current (LR1). The reply has only the reason and no data, so they need not be from one moment.
+func (g *group) confirmAbort(view *command.View) (again bool) {
+	if g.reader.confirmsEach || command.IsTransient(view.Aborted()) {
+		return false
+	}
+	changed, problem := g.changedKeys(view)
+	if problem.IsError() {
+		g.fail(problem)
+		return false
+	}
+	if len(changed) == 0 && !view.Torn() {
+		return false
+	}
+	g.restart()
+	g.reader.confirmsEach = true
+	return true
+}
+
+// changedKeys returns the keys of a view that now have another version.
+func (g *group) changedKeys(view *command.View) (changed [][]byte, problem protocol.Value) {
+	keys, seen := view.Loaded()
+	current, problem := g.jobs[0].session.readWith(keys, command.Probe, g.readLeaders)
+	for i, a := range current {
+		if a.Error == nil && !sameVersion(a, seen[i]) {
+			changed = append(changed, keys[i])
+		}
+	}
+	return changed, problem
+}
+
+func (g *group) readLeaders(ops []*kvv1.Operation) []*kvv1.Answer {
+	if g.alone == nil {
+		return g.readShared(ops, g.executor.Do)
+	}
+	return g.executor.Do(g.ctx, ops, g.readMode)
+}
+
 // keepUnchanged gives a shared view one more round. A job keeps its results up to the first key that has changed.
 func (g *group) keepUnchanged(view *command.View, reads []*keyRead) {
-	changed, _ := readAgain(reads, g.readShared, g.memory)
+	changed, _ := readAgain(reads, true, g.readLeaders, g.memory)
 	g.declineIf(func(*job) bool { return view.Undeclared() && len(changed) > 0 }) // any script may have used them
 	for _, j := range g.jobs {
 		if i := j.firstWith(func(key []byte) bool { return changed[string(key)] }); i >= 0 {
@@ -152,7 +190,7 @@ func (s *Session) snapshot(reads []*kvv1.Operation, first []*kvv1.Answer) ([]*kv
 			lockable = len(together) - 1
 			continue
 		}
-		changed, problem := readAgain(rest, s.forward, s.client.ReplyMemory)
+		changed, problem := readAgain(rest, len(together) == 0, s.forward, s.client.ReplyMemory)
 		switch {
 		case problem.IsError():
 			return nil, problem
@@ -227,8 +265,9 @@ func (s *Session) readTogether(reads []*keyRead) (atOnce bool, problem protocol.
 	return true, protocol.Null
 }
 
-// readAgain returns the keys that have changed or were refused. It fetches only the values of those.
-func readAgain(reads []*keyRead, do func([]*kvv1.Operation) []*kvv1.Answer, memory *clientmem.Account) (changed map[string]bool, problem protocol.Value) {
+// readAgain returns the keys that have changed or were refused. It fetches only the values of those. If the
+// reads are all that matter and this round shows one moment, an absent key only has to be absent again.
+func readAgain(reads []*keyRead, all bool, do func([]*kvv1.Operation) []*kvv1.Answer, memory *clientmem.Account) (changed map[string]bool, problem protocol.Value) {
 	ops := opsOf(reads)
 	for i, r := range reads {
 		if !r.op.KeysOnly {
@@ -237,12 +276,17 @@ func readAgain(reads []*keyRead, do func([]*kvv1.Operation) []*kvv1.Answer, memo
 		}
 	}
 	answers, changed := do(ops), make(map[string]bool)
+	problem = firstRefusal(answers...)
+	same := command.SameState
+	if all && !problem.IsError() && command.OneState(ops, answers) {
+		same = sameVersion
+	}
 	for i, r := range reads {
-		if !command.SameState(r.answer, answers[i]) {
+		if !same(r.answer, answers[i]) {
 			r.replace(answers[i], memory)
 			r.unstable, changed[string(r.op.Key)] = true, true
 		}
 		r.unstable = r.unstable || !r.answer.Found
 	}
-	return changed, firstRefusal(answers...)
+	return changed, problem
 }

@@ -19,7 +19,8 @@
 //   - GC3 A group has one user, and only commands that their own connections may run. Any other command is
 //     refused and audited by itself.
 //   - GC4 A group commits only on shards that have just served it a linearizable read, so a shard that had
-//     no quorum before cannot put the other commands in doubt.
+//     no quorum before cannot put the other commands in doubt. Only a hot group within one shard that this
+//     node leads is exempt, since all its commands depend on that shard alike.
 //   - GC5 Watches see the writes of every command. Two commands of a group write the same string only if each
 //     has its own version. Changes to a collection may share one, because their events have no value.
 //   - GC6 Commands commit together only if they use the same shards, or are one connection's scripts on a family
@@ -30,6 +31,15 @@
 //   - GC8 A commit that removes elements serves one connection, because it can be retried for minutes (X5).
 //     Only moves, such as LMOVE, share a commit with each other: each would wait as long alone, and none can lose
 //     an element.
+//   - GC9 Plain commands cannot starve a view whose run fits a reservation.
+//
+// Views read replicas without a quorum (ADR 0061):
+//
+//   - LR1 No reply but TRYAGAIN rests on such a read until a commit or a linearizable read has confirmed it.
+//   - LR2 A view has its time from a leader.
+//   - LR3 A replica that is behind, or shows an expired or locked key, causes neither a wrong reply nor endless retries.
+//   - LR4 A run that has seen a guess is discarded.
+//   - LR5 The time that reads take fails a command only at timelimit.Total.
 //
 // # Goroutines and locks
 //

@@ -25,6 +25,7 @@ type Engine struct {
 	queues   queues
 	stalled  suspects // they have not answered, so their commands run by themselves
 	locked   suspects // they have long-lived locks, so their readers share no group
+	lagging  suspects // their replicas on this node are behind, so views read their leaders
 	hot      hotKeys
 
 	Hits, Misses atomic.Int64 // the keys that reading commands have found and not found
@@ -110,11 +111,15 @@ func (s *Session) forward(ops []*kvv1.Operation) []*kvv1.Answer { return s.do(op
 
 // Read reads keys concurrently, or returns the error reply.
 func (s *Session) Read(keys [][]byte, read func([]byte) *kvv1.Operation, mode executor.Mode) ([]*kvv1.Answer, protocol.Value) {
+	return s.readWith(keys, read, func(reads []*kvv1.Operation) []*kvv1.Answer { return s.do(reads, mode) })
+}
+
+func (s *Session) readWith(keys [][]byte, read func([]byte) *kvv1.Operation, do func([]*kvv1.Operation) []*kvv1.Answer) ([]*kvv1.Answer, protocol.Value) {
 	reads := make([]*kvv1.Operation, len(keys))
 	for i, key := range keys {
 		reads[i] = read(key)
 	}
-	answers := s.do(reads, mode)
+	answers := do(reads)
 	if moved := s.redirectFor(reads, answers); moved.IsError() {
 		return nil, moved
 	}

@@ -27,6 +27,7 @@ type group struct {
 	ctx         context.Context    // of one of the jobs
 	memory      *clientmem.Account // for the view
 	jobs        []*job             // those that have not been declined
+	commands    int                // of all jobs at the start
 	alone       *job               // set if the group is a single command
 	manyClients bool               // several connections wait for it, and not only for moves (GC8)
 	endsEarly   bool               // see widen
@@ -34,6 +35,13 @@ type group struct {
 	queue       queueID
 	turn        *turn
 	deadline    time.Time // for running again after a lost race
+
+	reservation reservation
+
+	// These belong to one run and the dry runs before it.
+	runBegan time.Time
+	reader   reader
+	dry      dryRuns
 
 	// The next view starts from these. Without answers, the keys have to be read.
 	keys     [][]byte         // distinct
@@ -54,6 +62,8 @@ func runGroup(jobs []*job, id queueID, t *turn) {
 	if len(jobs) == 1 && first.single {
 		g.alone, g.ctx, g.memory = first, first.ctx, first.memory
 		g.readMode, g.lateReply = first.firstRead, errContention
+		g.readMode.Memory, g.readMode.Waiting = g.memory, g.waiting
+		defer time.AfterFunc(maxTurn, t.end).Stop()
 		g.deadline = first.began.Add(executor.Timeout)
 		if first.isHot() { // the wait for its family does not count
 			g.deadline = time.Now().Add(executor.Timeout)
@@ -68,6 +78,10 @@ func runGroup(jobs []*job, id queueID, t *turn) {
 		g.memory = access.From(g.ctx).Usage.Memory(g.executor.Memory()).NewRequestAccount()
 		defer g.memory.Release()
 	}
+	for _, j := range g.jobs {
+		g.commands += len(j.commands)
+	}
+	g.runBegan, g.reader = time.Now(), reader{Engine: g.Engine, ownShard: g.ownShard()}
 	for again := true; again && len(g.jobs) > 0; {
 		again = g.attempt()
 	}
@@ -82,12 +96,18 @@ func (g *group) attempt() (again bool) {
 		return false
 	}
 	view := g.compute()
+	if g.isDry() {
+		g.endDryRun()
+		return true
+	}
+	for _, j := range g.jobs {
+		j.runs++
+	}
 	switch {
 	case g.alone != nil && len(view.Postponed()) > 0:
 		return g.awaitPostponed(view)
 	case view.Stale():
-		g.restart()
-		g.loseRace(view)
+		g.loseRace(view, nil)
 		return true
 	}
 	txn := g.transactionOf(view)
@@ -104,15 +124,15 @@ func (g *group) attempt() (again bool) {
 // load reads the keys, unless the last attempt has left their answers.
 func (g *group) load() (problem protocol.Value) {
 	switch {
-	case g.alone != nil && !time.Now().Before(g.deadline):
+	case g.alone != nil && !time.Now().Before(g.deadline) && !g.alone.isOwedARun():
 		return g.lateReply
 	case len(g.answers) > 0:
 	case g.alone == nil:
 		g.loadShared()
 	default:
-		g.memory.Release()
-		g.keys, g.readMode.Waiting = command.Distinct(g.alone.commands[0].Keys), g.waiting
-		g.answers, problem = g.alone.session.Read(g.keys, command.Load, g.readMode)
+		g.chargeOnly(nil, g.dry.fetchedBytes)
+		g.keys = command.Distinct(g.alone.commands[0].Keys)
+		g.answers, problem = g.alone.session.readWith(g.keys, command.Load, g.read)
 		g.readMode.Redirect = nil
 	}
 	return problem
@@ -126,7 +146,8 @@ func (g *group) compute() *command.View {
 	s := g.alone.session
 	view := command.NewView(s.client.Env, g.keys, g.answers, command.Source{
 		Memory:   g.memory,
-		Read:     func(ops []*kvv1.Operation) []*kvv1.Answer { return s.do(ops, g.readMode) },
+		Read:     g.readLazily,
+		Guess:    g.guess,
 		Answered: g.snapshot,
 		Scan:     s.client.Scan,
 	})
@@ -179,9 +200,7 @@ func (g *group) commit(view *command.View, txn *kvv1.Operation) (again bool) {
 	g.turn.await(func() { answer = g.send(txn) })
 	switch {
 	case command.Conflict(answer):
-		g.restart(answer)
-		g.answers = command.LeafAnswers(txn.Txn, answer)
-		g.loseRace(view)
+		g.loseRace(view, command.LeafAnswers(txn.Txn, answer))
 		return true
 	case answer.Error.GetKind() == kvv1.ErrorKind_ERROR_KIND_OUTCOME_UNKNOWN:
 		g.reportDoubt(firstRefusal(answer))
@@ -196,6 +215,7 @@ func (g *group) commit(view *command.View, txn *kvv1.Operation) (again bool) {
 // send runs a transaction. Its second branch only saves a round trip, so it is left out if the values that it
 // reads have grown too large.
 func (g *group) send(txn *kvv1.Operation) *kvv1.Answer {
+	txn.Txn.Reservation = g.reservation.id
 	mode := executor.Mode{Memory: g.memory, Abandoned: g.abandoned}
 	if g.alone == nil {
 		mode.RetryTimeout = groupTimeout
@@ -207,28 +227,42 @@ func (g *group) send(txn *kvv1.Operation) *kvv1.Answer {
 	return answer
 }
 
-// loseRace decides which jobs run again in this turn.
-func (g *group) loseRace(view *command.View) {
+// loseRace decides which jobs run again in this turn. They start from the current answers, if there are any.
+func (g *group) loseRace(view *command.View, current []*kvv1.Answer) {
 	g.noteHeat(view, true)
+	if g.alone == nil {
+		// A smaller job is more likely to win a race, except on a single busy key or in a family.
+		onBusyKey := g.queue.key != "" && g.hot.familyOf(g.keys) == ""
+		persist := (onBusyKey || g.queue.family != "") && time.Now().Before(g.deadline)
+		g.declineIf(func(j *job) bool { return j.reads && !(persist && j.needsView) })
+	}
+	if g.reserve(view) {
+		g.restart()
+		return
+	}
+	g.restart(current...)
+	g.answers = current
 	if g.alone != nil {
 		// A hot command queues again. Retrying at once could outlast the lock, and then lose every race.
 		g.alone.family = cmp.Or(g.alone.family, g.hot.familyOf(view.CollectionKeys()))
 		g.declineIf(func(j *job) bool { return j.isHot() || g.turn.hasEnded() })
-		return
 	}
-	// A smaller job is more likely to win a race, except on a single busy key or in a family.
-	onBusyKey := g.queue.key != "" && g.hot.familyOf(g.keys) == ""
-	persist := (onBusyKey || g.queue.family != "") && time.Now().Before(g.deadline)
-	g.declineIf(func(j *job) bool { return j.reads && !(persist && j.needsView) })
 }
 
 // restart discards the last view. Only the answers that are kept for the next one remain charged.
 func (g *group) restart(kept ...*kvv1.Answer) {
 	g.answers, g.snapshot = nil, nil
-	g.memory.Release()
-	for _, a := range kept {
-		g.memory.Adjust(kvserver.ValueBytes(a))
+	g.runBegan, g.dry = time.Now(), dryRuns{}
+	g.reader.baselines, g.reader.ownShard = nil, 0 // LR3: the leaders may have more to tell by now
+	g.chargeOnly(kept, 0)
+}
+
+func (g *group) chargeOnly(answers []*kvv1.Answer, bytes int) {
+	for _, a := range answers {
+		bytes += kvserver.ValueBytes(a)
 	}
+	g.memory.Release()
+	g.memory.Adjust(bytes)
 }
 
 // fail reports a problem to a command that runs alone. Others are declined, since it may not be theirs (GC2).

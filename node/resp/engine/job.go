@@ -57,9 +57,11 @@ type job struct {
 
 	rounds, syncs int // what its commands would cost in turns
 
+	began time.Time
+	runs  int // on views, without dry runs
+
 	// A single command has no other way to run, so it runs alone in a group of one.
 	single    bool
-	began     time.Time
 	firstRead executor.Mode // of each turn in which it runs alone
 
 	waitsUntil time.Time   // for its turn
@@ -80,7 +82,7 @@ func scopeOf(c *Command, shards ShardSet) scope {
 }
 
 func (s *Session) newJob(memory *clientmem.Account) *job {
-	return &job{session: s, ctx: s.client.Context(), memory: memory, shardMap: s.executor.Map()}
+	return &job{session: s, ctx: s.client.Context(), memory: memory, shardMap: s.executor.Map(), began: time.Now()}
 }
 
 // add appends a command. It returns false if the command does not fit the job or must run by itself.

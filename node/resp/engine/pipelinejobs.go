@@ -97,7 +97,9 @@ func (s *Session) tryJob(commands []Command) bool {
 		if c.Writes || j.syncs > 0 {
 			limit = s.jobLimits.writes
 		}
-		if len(j.commands) >= limit || !j.add(c) {
+		// A hot job is exempt: its family takes turns, which has ended the contention that lowered the limit.
+		full := len(j.commands) >= max(limit, 1) && !j.isHot()
+		if full || !j.add(c) {
 			break
 		}
 	}

@@ -54,7 +54,9 @@ type suspects struct {
 	until map[shardmap.ShardID]time.Time
 }
 
-func (s *suspects) add(shard shardmap.ShardID) {
+func (s *suspects) add(shard shardmap.ShardID) { s.addFor(shard, suspicionTime) }
+
+func (s *suspects) addFor(shard shardmap.ShardID, d time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.until == nil {
@@ -62,7 +64,7 @@ func (s *suspects) add(shard shardmap.ShardID) {
 	}
 	now := time.Now()
 	maps.DeleteFunc(s.until, func(_ shardmap.ShardID, until time.Time) bool { return now.After(until) })
-	s.until[shard] = now.Add(suspicionTime)
+	s.until[shard] = now.Add(d)
 }
 
 func (s *suspects) remove(shard shardmap.ShardID) {

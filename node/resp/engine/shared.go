@@ -45,7 +45,7 @@ func (g *group) loadShared() {
 	}
 	g.answers = slices.Repeat([]*kvv1.Answer{notRead}, len(g.keys))
 	failed := make(map[shardmap.ShardID]bool)
-	for i, a := range g.readShared(ops) {
+	for i, a := range g.read(ops) {
 		g.answers[positions[i]] = a
 		if a.Error != nil {
 			failed[shardOf(m, ops[i].Key)] = true
@@ -65,7 +65,8 @@ func (g *group) computeShared() *command.View {
 	var running *job
 	view := command.NewView(g.env, g.keys, g.answers, command.Source{
 		Memory:        g.memory,
-		Read:          g.readShared,
+		Read:          g.readLazily,
+		Guess:         g.guess,
 		Admits:        func(keys [][]byte) bool { return g.admits(running, keys) },
 		AdmitsRemoval: func() bool { return g.claim(running) }, // GC8
 	})
@@ -73,7 +74,7 @@ func (g *group) computeShared() *command.View {
 	g.prefetch(view)
 	g.runUntilWidened(func(j *job) (declined bool) {
 		running = j
-		return !view.Stale() && !j.runOn(ctx, view) && !view.Stale()
+		return !view.Stale() && !j.runOn(ctx, view) && !view.Stale() && !g.isDry()
 	})
 	return view
 }
@@ -178,11 +179,11 @@ func (g *group) listUses() []use {
 }
 
 // readShared notes the shards for which it has waited in vain.
-func (g *group) readShared(ops []*kvv1.Operation) []*kvv1.Answer {
+func (g *group) readShared(ops []*kvv1.Operation, do func(context.Context, []*kvv1.Operation, executor.Mode) []*kvv1.Answer) []*kvv1.Answer {
 	ctx, cancel := context.WithTimeout(g.ctx, groupTimeout)
 	defer cancel()
 	began := time.Now()
-	answers := g.executor.Do(ctx, ops, executor.Mode{Memory: g.memory})
+	answers := do(ctx, ops, executor.Mode{Memory: g.memory})
 	if time.Since(began) > groupTimeout/2 { // the executor gives up somewhat before its deadline
 		for i, a := range answers {
 			switch {

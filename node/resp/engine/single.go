@@ -8,6 +8,7 @@ import (
 	"github.com/ringfort/ringfort/node/executor"
 	"github.com/ringfort/ringfort/node/resp/command"
 	"github.com/ringfort/ringfort/node/resp/protocol"
+	"github.com/ringfort/ringfort/node/resp/timelimit"
 )
 
 // This file runs single commands that need a view.
@@ -15,6 +16,12 @@ import (
 // maxFamilyWait is how long a single command waits in the queue of a family. The clients of job queues do
 // not retry, so a late reply is better than a refusal.
 const maxFamilyWait = 3 * executor.Timeout
+
+// minRuns is how often a single command may run although its deadline has passed, so that one slow run is not
+// its only chance. The last of them has a reservation.
+const minRuns = runsBeforeReserving + 2
+
+func (j *job) isOwedARun() bool { return j.runs < minRuns && time.Since(j.began) < timelimit.Total }
 
 var errContention = protocol.Errorf("TRYAGAIN other clients kept changing the keys for %v; the command was not applied", executor.Timeout)
 
@@ -82,7 +89,7 @@ func (s *Session) runSingle(c *Command, mode executor.Mode, mayShare bool) proto
 	s.client.Watch.Begin()
 	defer s.client.Watch.End()
 	j := s.newJob(s.client.ReplyMemory)
-	j.single, j.began, j.firstRead = true, time.Now(), mode
+	j.single, j.firstRead = true, mode
 	mayShare = mayShare && j.add(c)
 	if !mayShare {
 		j.commands, j.needsView, j.exclusive = []*Command{c}, true, true
@@ -101,6 +108,9 @@ func (s *Session) runSingle(c *Command, mode executor.Mode, mayShare bool) proto
 			id.key = string(c.Keys[0])
 		}
 		deadline := j.began.Add(wait)
+		if j.isOwedARun() {
+			deadline = time.Now().Add(wait)
+		}
 		hadTurn := time.Now().Before(deadline) && s.queues.serve(id, j, deadline)
 		if !hadTurn {
 			return errContention

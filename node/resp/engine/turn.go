@@ -4,8 +4,12 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/ringfort/ringfort/node/executor"
 	"github.com/ringfort/ringfort/shardmap"
 )
+
+// maxTurn is how long a slow command keeps its turn. Those behind it would soon be refused.
+const maxTurn = executor.Timeout - groupTimeout
 
 // turn is the time for which a group keeps the rest of its queue waiting. Queues only avoid conflicts, so a
 // group may continue after its turn has ended (GC7). A nil turn belongs to no queue.

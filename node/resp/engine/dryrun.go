@@ -1,0 +1,127 @@
+package engine
+
+import (
+	"slices"
+	"time"
+
+	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
+	"github.com/ringfort/ringfort/node/kvserver"
+	"github.com/ringfort/ringfort/node/resp/command"
+	"github.com/ringfort/ringfort/raftstore/kvop"
+)
+
+// This file batches the reads of shards that have no replica on this node. A view takes what it has not fetched
+// for absent and continues. That run is discarded, and all that it has asked for is fetched in one round. The
+// number of rounds then depends on how deeply reads depend on each other, and not on how many there are (ADR 0061).
+
+const (
+	// Guessing begins once a group can expect so many round trips.
+	minRemoteReads = 8
+	// It ends after a dry run with fewer than minGuesses, or after maxDryRuns.
+	minGuesses = 4
+	maxDryRuns = 6
+	// maxFetch is how many reads share the timeout of one call.
+	maxFetch = 4096
+	// These are about the memory of an answer and of its place in a map, without key and value.
+	answerBytes, placeBytes = 288, 64
+)
+
+// absent is the guess for a key. It is never modified.
+var absent = &kvv1.Answer{}
+
+type readID struct{ key, command string }
+
+func idOf(op *kvv1.Operation) readID { return readID{string(op.Key), string(op.Value)} }
+
+// dryRuns is what the dry runs before one real run have found.
+type dryRuns struct {
+	guesses      []*kvv1.Operation // of the current run
+	fetched      map[readID]*kvv1.Answer
+	fetchedBytes int
+	roundTrips   int
+	count        int
+	over         bool
+}
+
+// isDry reports whether the current run has seen a guess, so that nothing may follow from it (LR4).
+func (g *group) isDry() bool { return len(g.dry.guesses) > 0 }
+
+// isRemote reports whether a read takes a round trip.
+func (g *group) isRemote(op *kvv1.Operation) bool {
+	return g.reader.confirmsEach || !g.isNear(shardOf(g.executor.Map(), op.Key))
+}
+
+func (g *group) mayRead(op *kvv1.Operation) bool {
+	return g.executor.Permits(g.ctx, [][]byte{op.Key}, false)
+}
+
+// guess reports whether the view is to continue without a read. The answers of a snapshot serve only one run.
+func (g *group) guess(op *kvv1.Operation) bool {
+	if g.isDry() && !g.mayRead(op) { // the real run may never ask for it, so it must not be audited
+		return true
+	}
+	if g.dry.over || g.snapshot != nil || !g.isRemote(op) || g.dry.fetched[idOf(op)] != nil {
+		return false
+	}
+	if (g.dry.roundTrips+1)*g.commands < minRemoteReads || !g.mayRead(op) {
+		return false
+	}
+	g.dry.guesses = append(g.dry.guesses, op)
+	return true
+}
+
+// readLazily answers the reads that a view makes while its commands run.
+func (g *group) readLazily(ops []*kvv1.Operation) []*kvv1.Answer {
+	if !g.isDry() && !slices.ContainsFunc(ops, g.isRemote) {
+		return g.read(ops)
+	}
+	answers := make([]*kvv1.Answer, len(ops))
+	for i, op := range ops {
+		answers[i] = g.dry.fetched[idOf(op)]
+		switch {
+		case kvop.IsCommand(op): // the view itself guesses elements
+		case answers[i] != nil: // the view has charged for it too
+			g.memory.Adjust(-answerBytes)
+		case g.guess(op):
+			answers[i] = absent
+		}
+	}
+	fillIn(answers, ops, nil, g.fetch)
+	return answers
+}
+
+// fetch reads, and keeps the answers of other nodes for the next run.
+func (g *group) fetch(ops []*kvv1.Operation) []*kvv1.Answer {
+	d, answers := &g.dry, g.read(ops)
+	if d.over {
+		return answers
+	}
+	if d.fetched == nil {
+		d.fetched = make(map[readID]*kvv1.Answer)
+	}
+	d.roundTrips++
+	for i, op := range ops {
+		if answers[i].Error == nil && g.isRemote(op) {
+			d.fetched[idOf(op)] = answers[i]
+			d.fetchedBytes += answerBytes + placeBytes + len(op.Key) + len(op.Value) + kvserver.ValueBytes(answers[i])
+		}
+	}
+	return answers
+}
+
+// endDryRun fetches what the view has guessed. The next run starts from the same keys.
+func (g *group) endDryRun() {
+	d := &g.dry
+	g.chargeOnly(g.answers, d.fetchedBytes)
+	for ops := range slices.Chunk(d.guesses, maxFetch) {
+		if slices.ContainsFunc(g.fetch(ops), command.Refused) { // the real run reports that, if it needs the key
+			*d = dryRuns{}
+			break
+		}
+	}
+	d.count++
+	keepsOthersWaiting := g.alone == nil && time.Since(g.runBegan) > groupTimeout/2
+	d.over = len(d.guesses) < minGuesses || d.count == maxDryRuns || keepsOthersWaiting
+	d.guesses = nil
+	g.chargeOnly(g.answers, d.fetchedBytes)
+}
