@@ -98,6 +98,9 @@ func (r *run) round(round int) error {
 
 	s := r.open(2 + round%2)
 	defer s.close()
+	if _, err := s.send(s.ranking(round%3 == 0)...); err != nil {
+		return err
+	}
 	for _, database := range databases {
 		if err := errors.Join(s.use(database), s.compareKeyspace(), s.searchKeyspace()); err != nil {
 			return err
