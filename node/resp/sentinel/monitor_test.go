@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	_ "github.com/ringfort/ringfort/internal/racebubble"
 	"github.com/ringfort/ringfort/node/resp/topology"
 	"github.com/ringfort/ringfort/shardmap"
 )
