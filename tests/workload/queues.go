@@ -83,6 +83,10 @@ func (q *queues) Work(w *World, stop <-chan struct{}) {
 }
 
 func (c *redisClient) useQueue(key string) {
+	if isRenamed(key) && c.rng.IntN(5) == 0 {
+		c.renameAndClaim(key)
+		return
+	}
 	pop := history.Op{Kind: history.Pop, Key: key}
 	switch c.rng.IntN(13) {
 	case 0, 1:
@@ -120,15 +124,23 @@ func (c *redisClient) pushAndPop(key string) {
 	})
 }
 
-// claim leaves some elements unfinished, so that the list of claimed ones has gaps.
 func (c *redisClient) claim(key, form string, command ...string) {
-	op := c.send(history.Op{Kind: history.Claim, Key: key, Form: form}, command)
-	if op.Value != "" && c.rng.IntN(8) > 0 && c.rest() {
-		c.send(history.Op{Kind: history.Finish, Key: key, Value: op.Value}, []string{"LREM", claimedKey(key), "0", element(op.Value)})
-	}
+	c.finishClaim(c.send(history.Op{Kind: history.Claim, Key: key, Form: form}, command))
 }
 
-// Settle implements Workload. It reads both lists of each queue at one moment, and may be called again.
+// finishClaim leaves some elements unfinished, so that the list of claimed ones has gaps.
+func (c *redisClient) finishClaim(claim history.Op) {
+	if claim.Value == "" || c.rng.IntN(8) == 0 || !c.rest() {
+		return
+	}
+	command := []string{"LREM", claimedKey(claim.Key), "0", element(claim.Value)}
+	if isRenamed(claim.Key) {
+		command = finishAnywhere(claim.Key, element(claim.Value))
+	}
+	c.send(history.Op{Kind: history.Finish, Key: claim.Key, Value: claim.Value}, command)
+}
+
+// Settle implements Workload. It reads all lists of each queue at one moment, and may be called again.
 func (q *queues) Settle(ctx context.Context, w *World) error {
 	k := w.newWorker(ctx.Done())
 	k.port = Redis
@@ -146,7 +158,11 @@ func (q *queues) Settle(ctx context.Context, w *World) error {
 
 func (c *redisClient) inspect(key string) error {
 	return unless(c.record([]history.Op{{Kind: history.Inspect, Key: key}}, func(ctx context.Context) ([]respclient.Reply, error) {
-		lists, err := transact(ctx, c.resp, []string{"LRANGE", key, "0", "-1"}, []string{"LRANGE", claimedKey(key), "0", "-1"})
+		reads := [][]string{{"LRANGE", key, "0", "-1"}}
+		for _, claimed := range claimedKeys(key) {
+			reads = append(reads, []string{"LRANGE", claimed, "0", "-1"})
+		}
+		lists, err := transact(ctx, c.resp, reads...)
 		for _, list := range lists {
 			if list.Kind != respclient.Array {
 				return []respclient.Reply{list}, nil
@@ -155,7 +171,10 @@ func (c *redisClient) inspect(key string) error {
 		if err != nil {
 			return nil, err
 		}
-		return []respclient.Reply{{Kind: respclient.Array, Items: lists}}, nil
+		for _, renamed := range lists[2:] {
+			lists[1].Items = append(lists[1].Items, renamed.Items...)
+		}
+		return []respclient.Reply{{Kind: respclient.Array, Items: lists[:2]}}, nil
 	})[0])
 }
 
@@ -202,7 +221,7 @@ func QueueActivityOf(ops []history.Op, until time.Duration) QueueActivity {
 // Enough returns an error unless each way has delivered an element. One that only fails violates nothing.
 func (a QueueActivity) Enough() error {
 	var errs []error
-	for _, way := range []string{"pop", "blocking pop", "pipeline pop", "transaction pop", "claim", "blocking claim", "script claim"} {
+	for _, way := range []string{"pop", "blocking pop", "pipeline pop", "transaction pop", "claim", "blocking claim", "script claim", "renaming claim"} {
 		if a[way] == 0 {
 			errs = append(errs, fmt.Errorf("no %s delivered an element of a queue", way))
 		}
