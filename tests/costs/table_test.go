@@ -37,7 +37,7 @@ var table = []struct {
 		{"k", constant, "", "sadd @set new; srem @set MID; spop @set 20; sismember @set MID; smismember @set MID new; " +
 			"scard @set; srandmember @set -20; sscan @set 0; smove @set @few MID"},
 		{"n", linear, "", "smembers @set; sunion @set @few; sunionstore @new @set @few"},
-		{"m", constant, "`m` is the size of the smallest set.", "sinter @set @few; sinterstore @new @set @few; sintercard 2 @set @few"},
+		{"m", constant, "`m` is the size of the smallest set.", "sinter @set @few; sinterstore @new @set @few; sintercard 2 @set @few; sintercard 2 @set @set limit 1"},
 		{"m", constant, "`m` is the size of the first set.", "sdiff @few @set; sdiffstore @new @few @set"},
 	}},
 	{"Sorted sets", []row{
@@ -72,8 +72,8 @@ var table = []struct {
 		{"log n", sampled, "It reads a sample of the elements.", "memory usage @hash; memory usage @list; memory usage @zset; memory usage @stream"},
 		{"1", constant, "", "exists @set; touch @set; type @set; expire @set 9; pexpire @set 9; " +
 			"expireat @set 1000000009; pexpireat @set 1000000009000; persist @set; ttl @set; pttl @set; expiretime @set; pexpiretime @set"},
-		{"n", linear, "", "rename @zset @new; renamenx @list @new"},
-		{"n", linear, "", "copy @list @new; move @set 1"},
+		{"1", constant, "Across slots, a rename costs `n`.", "rename @zset @new; renamenx @list @new; move @set 1"},
+		{"n", linear, "", "copy @list @new"},
 		{"1", constant, "They read or write the whole string.", "get @string; mget @string @set; strlen @string; getrange @string 0 1; " +
 			"substr @string 0 1; setnx @new v; msetnx @new v; getset @string v; getdel @string; getex @string ex 9; append @string v; " +
 			"setrange @string 1 v; incr @string; decr @string; incrby @string 2; decrby @string 2; incrbyfloat @string 2; " +
