@@ -29,7 +29,7 @@ var table = []struct {
 		{"k", constant, "", "lpush @list v; rpush @list v; lpushx @list v; rpushx @list v; lpop @list; rpop @list 5; " +
 			"llen @list; lmove @list @new left right; rpoplpush @list @list; lmpop 1 @list left count 5; blpop @list 0; " +
 			"brpop @list 0; blmove @list @new right left 0; brpoplpush @list @new 0; blmpop 0 1 @list right"},
-		{"n", linear, "Only `k` without gaps from `LREM`.", "lindex @list MID; lset @list MID v; lrange @list MID NEAR"},
+		{"log n + k", logarithmic, "Only `k` without gaps from `LREM`.", "lindex @list MID; lset @list MID v; lrange @list MID NEAR"},
 		{"log n", trimming, trimNote, "ltrim @list MID NEAR"},
 		{"n", linear, "They search from one end.", "lrem @list 1 MID; lpos @list MID; linsert @list before MID v"},
 	}},
@@ -45,7 +45,7 @@ var table = []struct {
 		{"log n + k", logarithmic, "", "zadd @zset MID new; zincrby @zset 7 MID; zrem @zset MID; zpopmin @zset; zpopmax @zset 5; " +
 			"zmpop 1 @zset max; bzpopmin @zset 0; bzpopmax @zset 0; bzmpop 0 1 @zset min; zrangebyscore @zset MID NEAR; " +
 			"zrevrangebyscore @zset inf -inf limit 0 5; zrangebylex @words [WORD + limit 0 5; zrevrangebylex @words [WORD - limit 0 5"},
-		{"n", linear, "", "zrank @zset MID; zrevrank @zset MID; zcount @zset 5 MID; zlexcount @words - [WORD; zrange @zset MID NEAR; " +
+		{"log n + k", logarithmic, "", "zrank @zset MID; zrevrank @zset MID; zcount @zset 5 MID; zlexcount @words - [WORD; zrange @zset MID NEAR; " +
 			"zrange @zset -inf inf byscore limit MID 5; zrevrange @zset MID NEAR; zrangestore @new @zset MID NEAR"},
 		{"log n", trimming, trimNote, "zremrangebyrank @zset 5 MID; zremrangebyscore @zset 5 MID; zremrangebylex @words - [WORD"},
 		{"n", linear, "", "zunion 2 @zset @few; zunionstore @new 2 @zset @few"},
