@@ -37,6 +37,7 @@ var kinds = []Kind{
 	{Name: "pipelines", Tests: "TestPipelines", Quick: 1, Full: 1, Round: 6, Share: 1},
 	{Name: "ports", Tests: "TestPorts", Quick: 1, Full: 6, Round: 6, Share: 1},
 	{Name: "consumer-groups", Tests: "TestCG1_ConsumerGroups", Quick: 0, Full: 1, Round: 4, Share: 1},
+	{Name: "shared-commits", Tests: "TestSharedCommitsAreRestored", Quick: 0, Full: 1, Round: 4, Share: 1},
 	{Name: "queue-backups", Tests: "TestQueuesAreRestored", Quick: 1, Full: 1, Round: 4, Share: 1},
 	{Name: "queues", Tests: "TestQueues", Quick: 1, Full: 1, Round: 4, Share: 1},
 	{Name: "ranges", Tests: "TestVR1_RangedVerificationFindsAPlantedDifference", Quick: 1, Full: 12, Round: 4, Share: 1},
