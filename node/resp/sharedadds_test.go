@@ -53,6 +53,9 @@ func TestGC5_GC6_AddsAcrossShardsShareCommits(t *testing.T) {
 		if pipelined > alone/5 || parallel > alone/2 {
 			t.Error("too few jobs share a commit")
 		}
+		if parallel < alone/4 {
+			t.Error("jobs with keys in the sixth shard have shared commits with other connections")
+		}
 		if highest := slices.Max(slices.Collect(maps.Keys(ids))); len(ids) != sent || highest != int64(sent) {
 			t.Errorf("%d jobs got %d IDs up to %d", sent, len(ids), highest)
 		}

@@ -44,6 +44,7 @@ func TestS6_AnAnnouncementCommitsNoOtherEntry(t *testing.T) {
 func TestS6_ADivergentFollowerRejectsAnAnnouncement(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var c traffic
+		c.reset()
 		l, a, b := pair(t, c.over)
 		defer l.close()
 		applied := staleFollower(t, b, []raft.ServerID{b.self, a.self, "n3/r103"}, func(*raft.AppendEntriesRequest) error {

@@ -115,6 +115,12 @@ var pipelines = []Mutant{
 		Suite: []string{"redis"},
 	},
 	{
+		Name:  "redis-family-widens-its-group",
+		Bug:   "A script on a busy collection draws other connections into another shard (GC6).",
+		Edits: []Edit{{File: "node/resp/engine/widening.go", Old: "if !g.manyClients {", New: "if true {"}},
+		Suite: []string{"redis"},
+	},
+	{
 		Name:  "redis-turn-waits-for-silent-shard",
 		Bug:   "Each script on a silent shard holds up its queue (GC7).",
 		Edits: []Edit{{File: "node/resp/engine/turn.go", Old: "if suspected {", New: "if false {"}},
