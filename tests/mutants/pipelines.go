@@ -87,6 +87,7 @@ var pipelines = []Mutant{
 		Bug:  "A group with one version writes a key twice, so watches miss the first write (GC5).",
 		Edits: []Edit{
 			{File: "node/resp/command/journal.go", Old: "!j.enabled || ", New: ""},
+			{File: "node/resp/engine/job.go", Old: "if j.wouldRewrite(c, manySlots) {", New: "if false {"},
 		},
 		Suite: []string{"redis"},
 	},
