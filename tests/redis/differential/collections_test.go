@@ -51,6 +51,7 @@ var dataTypes = []*dataType{
 	{"zset", multiSortedSetGrammar, "ZRANGE 0 -1 WITHSCORES", nil, "ZSCAN"},
 	{"zset", lexGrammar, "ZRANGE 0 -1 WITHSCORES", nil, "ZSCAN"},
 	{"stream", slices.Concat(streamGrammar, multiStreamGrammar), "XRANGE - +", nil, ""},
+	{"stream", groupGrammar, "XRANGE - +", nil, ""},
 }
 
 func (t *dataType) readAll(key string) command {
@@ -183,7 +184,8 @@ func (g *generator) refocus() []command {
 	if g.focus.name == "stream" {
 		g.entries++
 		const add = "for i = 1, tonumber(ARGV[2]) do redis.call('xadd', KEYS[1], ARGV[1] .. '-' .. i, 'n', i) end"
-		return append(commands, newCommand("EVAL", add, "1", k, strconv.Itoa(g.entries), strconv.Itoa(size)))
+		return append(commands, newCommand("EVAL", add, "1", k, strconv.Itoa(g.entries), strconv.Itoa(size)),
+			newCommand("XGROUP", "CREATE", k, "g", "0"))
 	}
 	add := []string{g.focus.grammar[0].name, k}
 	for i := range size {

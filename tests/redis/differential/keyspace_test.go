@@ -58,6 +58,9 @@ func (s *session) compareValues(keys []string) error {
 			continue
 		}
 		t := dataTypes[at]
+		if t.name == "stream" {
+			reads = append(reads, newCommand("XINFO", "STREAM", key, "FULL").under(groupTimes))
+		}
 		if reads = append(reads, t.readAll(key)); t.scan != "" {
 			if err := s.scan(newCommand(t.scan, key, "0", "COUNT", s.between(5, 100), "MATCH", s.pick("*", "*", "*1*"))); err != nil {
 				return err

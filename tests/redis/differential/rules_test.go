@@ -95,7 +95,7 @@ var rules = []*rule{
 	keySize, valueSize, longTTL, keyCount, keyCommands, allKeys, refusedSelect, unknownDatabase,
 	elapsedTime, keyOrder, scriptCache, luaRemainder, fieldOverflow, absentWatch,
 	elementOrder, randomElements, approximateTrim, generatedID, negativeZero, longMembers, lowestRank, idleTrim,
-	blockingInScript, invalidID, scannedScore, budget,
+	blockingInScript, invalidID, groupTimes, watchedGroup, invalidGroupID, scannedScore, budget,
 }
 
 const (

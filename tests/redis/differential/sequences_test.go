@@ -18,6 +18,8 @@ func (g *generator) sequence() []command {
 		return g.divergence()
 	case n < 23:
 		return g.selectDatabase(g.pick(databases...))
+	case n < 24:
+		return g.groupSession()
 	case n < 745:
 		return []command{g.onKeys()}
 	case n < 780:
@@ -92,7 +94,7 @@ func (g *generator) watchedTransaction() []command {
 	g.watching = true
 	defer func() { g.watching = false }()
 	intruder := g.onKeys()
-	for intruder.subject == "LTRIM" { // it could fall under idleTrim
+	for intruder.subject == "LTRIM" || intruder.changesGroup() { // it could fall under idleTrim or watchedGroup
 		intruder = g.onKeys()
 	}
 	intruder.second = g.oneIn(2)
