@@ -202,7 +202,7 @@ bench-bullmq: build redis-apps-packages ## benchmark BullMQ beside Redis (ONLY=t
 
 .PHONY: redis-groups-faults
 redis-groups-faults: ## account for the entries of a consumer group under faults (ENTRIES=100000 ROUNDS=3)
-	$(REDISTEST) -timeout 30m ./apps -run TestCG1 $(ENTRIES:%=-apps.entries %) $(ROUNDS:%=-apps.rounds %)
+	$(REDISTEST) ./apps -run TestCG1 $(ENTRIES:%=-apps.entries %) $(ROUNDS:%=-apps.rounds %)
 
 .PHONY: redis-apps-packages
 redis-apps-packages: ## install the applications from Debian, conda-forge and npm; starts no service

@@ -66,6 +66,7 @@ var stages = []Stage{
 	{Name: "script-replies", Package: "./node/resp/script", Args: []string{"-run=^TestOnlyAStatement"}, Limit: time.Minute},
 	{Name: "compaction-scheduler", Package: "./raftstore/statedb", Args: []string{"-run=^TestScheduler"}, Limit: time.Minute},
 	{Name: "dead-tables", Package: "./raftstore/statedb", Args: []string{"-run=^TestAD4"}, Limit: 2 * time.Minute},
+	{Name: "groups", Package: "./internal/collection", Args: []string{"-run=^TestCG"}, Limit: 2 * time.Minute},
 	{Name: "trims", Package: "./internal/collection", Args: []string{"-run=^TestCO6"}, Limit: 2 * time.Minute},
 	{Name: "purges", Package: "./raftstore/state", Args: []string{"-run=^TestCO6"}, Limit: 2 * time.Minute},
 	{Name: "renames", Package: "./node/resp", Args: []string{"-run=HasRenamed|^TestOlderReplicas"}, Limit: time.Minute},
