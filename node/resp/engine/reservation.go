@@ -8,7 +8,6 @@ import (
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/node/resp/command"
-	"github.com/ringfort/ringfort/raftstore/locks"
 )
 
 // This file keeps plain commands, which take no turns, from starving a view (GC9).
@@ -20,6 +19,8 @@ const (
 	timeBeforeReserving = 100 * time.Millisecond
 	// reservationMargin is added to the expected time of the next run.
 	reservationMargin = 50 * time.Millisecond
+	// maxReservation is the longest that a leader grants.
+	maxReservation = time.Second
 	// maxReservedKeys keeps the transaction that reserves them small.
 	maxReservedKeys = 512
 )
@@ -42,7 +43,7 @@ func (g *group) reserve(view *command.View) bool {
 		return false
 	}
 	r := &g.reservation
-	r.length = min(max(2*time.Since(g.runBegan)+reservationMargin, 2*r.length), locks.MaxReservation)
+	r.length = min(max(2*time.Since(g.runBegan)+reservationMargin, 2*r.length), maxReservation)
 	keys := view.Used()
 	if len(keys) > maxReservedKeys {
 		keys, _ = g.changedKeys(view) // those that could not be read are left out

@@ -6,6 +6,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	_ "github.com/ringfort/ringfort/internal/racebubble"
 )
 
 func TestWaitsCountOnlyTowardTheTotal(t *testing.T) {
