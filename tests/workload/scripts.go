@@ -25,9 +25,9 @@ type scripts struct {
 }
 
 // NewScripts returns a variant of the registers whose scripts read replicas without a quorum. Each worker stays
-// with its node, so that a stale or cut-off one keeps being asked.
+// with its node, so that a stale or cut-off one keeps being asked. They share one register, to keep it hot.
 func NewScripts(network Network) Workload {
-	return &scripts{network, newRotation("register", registersInUse, checker.MaxOpsPerKey, checker.MaxUnknownPerKey/2)}
+	return &scripts{network, newRotation("register", 1, checker.MaxOpsPerKey, checker.MaxUnknownPerKey/2)}
 }
 
 // Work implements Workload.
