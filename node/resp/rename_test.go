@@ -46,7 +46,7 @@ func TestARenameInPlaceEqualsACopy(t *testing.T) {
 	})
 }
 
-func TestARenameOfABusyListLosesNoRace(t *testing.T) {
+func TestARenameOfABusyListIsNotStarved(t *testing.T) {
 	const busy, work, syncTime = low + "busy", low + "work", 10 * time.Millisecond
 	withCluster(t, nodetest.Options{Shards: 2, Latency: time.Millisecond}, func(t *testing.T, c *cluster) {
 		for _, server := range c.Servers {
@@ -80,6 +80,12 @@ func TestARenameOfABusyListLosesNoRace(t *testing.T) {
 			unaccounted.Add(-taken)
 			s.do("DEL " + work)
 		}
+		// A copy depends on the whole list, so it has to reserve it.
+		time.Sleep(200 * time.Millisecond)
+		if reply := s.do("RENAME " + busy + " " + high); reply.Text != "OK" {
+			t.Errorf("across slots: %v", reply)
+		}
+		unaccounted.Add(-s.do("LLEN " + high).Int)
 		stop.Store(true)
 		pushers.Wait()
 		s.want("LLEN "+busy, fmt.Sprint(unaccounted.Load()))
