@@ -39,7 +39,7 @@ func TestSourceLinksResolve(t *testing.T) {
 		if err != nil {
 			return err
 		}
-		foreign := slices.Contains([]string{".git", "bin", "dist", "node_modules", "vendor"}, entry.Name())
+		foreign := slices.Contains([]string{".git", ".python", "bin", "dist", "node_modules", "vendor"}, entry.Name())
 		if entry.IsDir() && (foreign || name == "internal/lint") {
 			return fs.SkipDir
 		}
