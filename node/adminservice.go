@@ -114,6 +114,9 @@ func (s adminService) Counters(context.Context, *adminv1.CountersRequest) (*admi
 func (s adminService) TransferLeader(ctx context.Context, req *adminv1.TransferLeaderRequest,
 ) (*adminv1.TransferLeaderResponse, error) {
 	shard := shardmap.ShardID(req.GetShard())
+	if from := shardmap.NodeID(req.GetFromNode()); from != "" {
+		return &adminv1.TransferLeaderResponse{}, shardClient{s.n}.TransferLeader(ctx, from, shard, shardmap.NodeID(req.GetToNode()))
+	}
 	group, ok := s.n.group(shard)
 	if !ok {
 		return nil, kverr.New(kverr.Invalid, "node %s has no replica of shard %d", s.n.self.Name, shard)

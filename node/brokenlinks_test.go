@@ -97,11 +97,40 @@ func TestP11_ANodeThatHasLostMostLinksIsReplaced(t *testing.T) {
 		}
 		for _, s := range status.GetShards() {
 			for _, r := range s.GetRecord().GetReplicas() {
-				// Only the witness could ask it to give up a shard that the two of them lead.
-				if s.GetReady() && r.GetNodeId() == string(others[0].Node().Self().ID) {
+				if r.GetNodeId() == string(others[0].Node().Self().ID) {
 					t.Errorf("shard %d keeps its replica on %s", s.GetRecord().GetShard(), others[0].Name)
 				}
 			}
+		}
+	})
+}
+
+func TestP11_ALeaderOutOfTheControllersReachGivesUpItsShard(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const shards = 5
+		c := nodetest.Start(t, nodetest.Options{Logger: logger(), Nodes: 5, Shards: shards})
+		system, others := holders(c, shardmap.SystemShard)
+		isolated, witness := others[0], others[1]
+		var shared shardmap.ShardID
+		for shard := shardmap.SystemShard + 1; shard <= shardmap.SystemShard+shards; shard++ {
+			if with, _ := holders(c, shard); slices.Contains(with, isolated) && slices.Contains(with, witness) {
+				shared = shard
+			}
+		}
+		if shared == 0 {
+			t.Fatal("the two nodes have no shard in common")
+		}
+		if leader := leaderOf(c, shared); leader != isolated {
+			request := &adminv1.TransferLeaderRequest{Shard: uint64(shared), ToNode: string(isolated.Node().Self().ID)}
+			if _, err := dial(t, c, leader.Index).TransferLeader(t.Context(), request); err != nil {
+				t.Fatal(err)
+			}
+		}
+		time.Sleep(time.Second)
+		eachLink(others[:1], system, c.Network.CutBoth)
+		time.Sleep(30 * time.Second)
+		if leaderOf(c, shared) != witness {
+			t.Errorf("%s has not taken over shard %d", witness.Name, shared)
 		}
 	})
 }

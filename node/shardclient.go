@@ -119,6 +119,12 @@ func (s shardClient) TransferLeader(ctx context.Context, from shardmap.NodeID, s
 	return err
 }
 
+func (s shardClient) RelayTransfer(ctx context.Context, from shardmap.NodeID, shard shardmap.ShardID, to shardmap.NodeID) error {
+	req := &adminv1.TransferLeaderRequest{Shard: uint64(shard), ToNode: string(to), FromNode: string(from)}
+	_, err := s.n.pool.Admin(to, changeTimeout, wire.MaybeSent).TransferLeader(ctx, req)
+	return err
+}
+
 func (s shardClient) Position(ctx context.Context, node shardmap.NodeID, shard shardmap.ShardID) (p raftstore.Position, hasLeader bool, err error) {
 	req := &peerv1.RecoverReplicaRequest{ClusterId: s.n.clusterID(), Shard: uint64(shard)}
 	resp, err := s.n.pool.Peer(node, statusTimeout, wire.Unsent).RecoverReplica(ctx, req)

@@ -36,6 +36,8 @@ type Shards interface {
 	AwaitFrozen(ctx context.Context, node shardmap.NodeID, left, right shardmap.Record) error
 	// TransferLeader transfers the leadership of a shard.
 	TransferLeader(ctx context.Context, from shardmap.NodeID, shard shardmap.ShardID, to shardmap.NodeID) error
+	// RelayTransfer is like TransferLeader, but sends the request through the new leader.
+	RelayTransfer(ctx context.Context, from shardmap.NodeID, shard shardmap.ShardID, to shardmap.NodeID) error
 
 	// Position returns the end of a replica's log, or a zero position if the node has no replica.
 	Position(ctx context.Context, node shardmap.NodeID, shard shardmap.ShardID) (p raftstore.Position, hasLeader bool, err error)

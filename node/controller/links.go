@@ -60,14 +60,18 @@ func (c *Controller) avoidBrokenLinks(ctx context.Context, m *shardmap.Map, own,
 	var shards []placement.Led
 	running, direct := runningMembers(m, status), runningMembers(m, own)
 	for _, s := range status.GetShards() {
-		if s.GetReady() && direct[shardmap.NodeID(s.GetLeaderNode())] != nil {
+		if s.GetReady() && running[shardmap.NodeID(s.GetLeaderNode())] != nil {
 			shards = append(shards, withoutCordoned(m, c.successorsAround(lasting, s, running), lasting))
 		}
 	}
 	for _, h := range placement.AwayFromLinks(lasting, shards) {
 		c.log.Info("transferring leadership away from a broken link", "shard", h.Shard, "from", h.From, "to", h.To)
 		c.given[placement.HandOver{Shard: h.Shard, To: h.To}] = time.Now()
-		if err := c.shards.TransferLeader(ctx, h.From, h.Shard, h.To); err != nil { // it must not block the others
+		transfer := c.shards.TransferLeader
+		if direct[h.From] == nil { // The system shard may have no voter that reaches the leader.
+			transfer = c.shards.RelayTransfer
+		}
+		if err := transfer(ctx, h.From, h.Shard, h.To); err != nil { // it must not block the others
 			c.log.Warn("could not transfer a leadership away from a broken link", "shard", h.Shard, "error", err)
 		}
 	}

@@ -4815,7 +4815,9 @@ type TransferLeaderRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Shard uint64                 `protobuf:"varint,1,opt,name=shard,proto3" json:"shard,omitempty"`
 	// Empty lets raft choose.
-	ToNode        string `protobuf:"bytes,2,opt,name=to_node,json=toNode,proto3" json:"to_node,omitempty"`
+	ToNode string `protobuf:"bytes,2,opt,name=to_node,json=toNode,proto3" json:"to_node,omitempty"`
+	// If set, the request is relayed to this node, which leads the shard but is out of the caller's reach.
+	FromNode      string `protobuf:"bytes,3,opt,name=from_node,json=fromNode,proto3" json:"from_node,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4860,6 +4862,13 @@ func (x *TransferLeaderRequest) GetShard() uint64 {
 func (x *TransferLeaderRequest) GetToNode() string {
 	if x != nil {
 		return x.ToNode
+	}
+	return ""
+}
+
+func (x *TransferLeaderRequest) GetFromNode() string {
+	if x != nil {
+		return x.FromNode
 	}
 	return ""
 }
@@ -6014,10 +6023,11 @@ const file_admin_v1_admin_proto_rawDesc = "" +
 	"\x05level\x18\x01 \x01(\tR\x05level\":\n" +
 	"\x10LogLevelResponse\x12\x14\n" +
 	"\x05level\x18\x01 \x01(\tR\x05level\x12\x10\n" +
-	"\x03was\x18\x02 \x01(\tR\x03was\"F\n" +
+	"\x03was\x18\x02 \x01(\tR\x03was\"c\n" +
 	"\x15TransferLeaderRequest\x12\x14\n" +
 	"\x05shard\x18\x01 \x01(\x04R\x05shard\x12\x17\n" +
-	"\ato_node\x18\x02 \x01(\tR\x06toNode\"\x18\n" +
+	"\ato_node\x18\x02 \x01(\tR\x06toNode\x12\x1b\n" +
+	"\tfrom_node\x18\x03 \x01(\tR\bfromNode\"\x18\n" +
 	"\x16TransferLeaderResponse\"\xa4\x01\n" +
 	"\x14VerifyReplicaRequest\x12\x14\n" +
 	"\x05shard\x18\x01 \x01(\x04R\x05shard\x12\x0e\n" +
