@@ -50,10 +50,10 @@ func TestCO6_ACommitRemovesARangeAsItsVoteDid(t *testing.T) {
 // A view reads a head on the leader, and its records on any replica that has reached the same shard version.
 func TestCO6_CO7_AHeadChangesOnlyWithTheVersionOfItsShard(t *testing.T) {
 	check := func(name string, l listShard, step Op) {
-		key := string(DataKey(nil, SlotFor(l.m.record.Shard, listKey), listKey))
-		head, version := l.s[key], l.m.LastVersion()
+		key := DataKey(nil, SlotFor(l.m.record.Shard, listKey), listKey)
+		head, version := l.s[string(key)], l.m.LastVersion()
 		l.run(step)
-		if l.s[key] == head || l.m.LastVersion() == version {
+		if l.s[string(key)] == head || l.m.LastVersion() == version {
 			t.Errorf("a step of %s must change both the head and the shard's version", name)
 		}
 	}

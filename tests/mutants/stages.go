@@ -80,7 +80,7 @@ var stages = []Stage{
 	{Name: "admin-routes", Package: "./cmd/kvctl/internal/admin", Limit: time.Minute},
 	{Name: "operator", Package: "./cmd/kvctl/internal/operator", Limit: 3 * time.Minute},
 	{Name: "diagnosis", Package: "./cluster/health", Limit: time.Minute},
-	{Name: "broken-links", Package: "./node", Args: []string{"-run=^TestP11_.*(Link|EachOther)"}, Limit: time.Minute},
+	{Name: "broken-links", Package: "./node", Args: []string{"-run=^TestP11_.*(Link|EachOther|Reach)"}, Limit: time.Minute},
 	{Name: "witnesses", Package: "./node", Args: []string{"-run=^TestVW2_"}, Limit: time.Minute},
 	{Name: "recreate-plan", Package: "./node/recovery", Limit: time.Minute},
 	{Name: "recreate", Package: "./node", Args: []string{"-run=Recreated|SystemShard|LoweringTheFactor"}, Limit: 3 * time.Minute},

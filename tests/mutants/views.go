@@ -9,6 +9,12 @@ var views = []Mutant{
 		Suite: []string{"broken-links"},
 	},
 	{
+		Name:  "transfer-is-not-relayed",
+		Bug:   "A leader stays at a broken link because the controller cannot reach it (P11).",
+		Edits: []Edit{{File: "node/controller/links.go", Old: "transfer = c.shards.RelayTransfer", New: ""}},
+		Suite: []string{"broken-links"},
+	},
+	{
 		Name:  "low-leader-yields-to-broken-link",
 		Bug:   "A node that is low on space makes a leader of one that some nodes cannot reach (P11).",
 		Edits: []Edit{{File: "node/run.go", Old: "observer{n}.checkLinks", New: "nil"}},
