@@ -3,6 +3,7 @@
 package disk
 
 import (
+	"slices"
 	"testing"
 	"time"
 
@@ -53,14 +54,15 @@ func ledBy(shards []harness.Shard, name string) (led, byIt int) {
 	return led, byIt
 }
 
-// spread has all shards led, and by each node one at least.
+// spread has all shards led, and at least one data shard by each node.
 func (c *cluster) spread() []harness.Shard {
 	c.t.Helper()
 	var shards []harness.Shard
 	c.Eventually("each node leads a shard", 30*time.Second, func() bool {
 		shards = c.shards(c.Endpoints())
 		for _, n := range c.Nodes {
-			if led, byIt := ledBy(shards, n.Name); led == 0 || led < len(shards) || byIt == 0 {
+			leadsData := slices.ContainsFunc(shards, func(s harness.Shard) bool { return !s.System && s.Leader.Name == n.Name })
+			if led, _ := ledBy(shards, n.Name); led < len(shards) || !leadsData {
 				c.Kvctl("cluster", "balance-leaders") // it may be too early for that
 				return false
 			}
