@@ -7,6 +7,7 @@ import (
 	"github.com/ringfort/ringfort/internal/collection"
 	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/node/resp/protocol"
+	"github.com/ringfort/ringfort/shardmap"
 )
 
 // This file makes sure that watches see the writes of every step on a shared view (GC5).
@@ -27,6 +28,7 @@ type journal struct {
 	rewrites  bool // two steps have written one string
 	changed   bool // the view has something to commit
 	cost      collection.Cost
+	slotCosts map[shardmap.Slot]collection.Cost // Try does not restore these, which can only cause a conflict
 }
 
 // flush adds the last write of a key, unless the journal has it.

@@ -8,6 +8,7 @@ import (
 	"github.com/ringfort/ringfort/internal/txnsize"
 	"github.com/ringfort/ringfort/node/resp/protocol"
 	"github.com/ringfort/ringfort/raftstore/kvop"
+	"github.com/ringfort/ringfort/shardmap"
 )
 
 // This file runs commands on the collections of a view. The commit repeats each command and requires the
@@ -161,13 +162,26 @@ func (v *View) evaluate(e *entry, cmd *collection.Command) (reply collection.Rep
 	if e.cache != nil {
 		e.cache.Prepare(cmd)
 	}
-	reply, changed, err = e.elements.Run(cmd, e.now, &v.journal.cost)
+	reply, changed, err = v.runInSlot(e, cmd)
 	if isQuery && v.torn && errors.Is(err, collection.ErrInconsistent) {
 		reply, err = v.queryShard(e, cmd)
 	}
 	if errors.Is(err, collection.ErrUnindexed) {
 		reply, err = v.withoutIndex(e, cmd, isQuery)
 	}
+	return reply, changed, err
+}
+
+// runInSlot keeps the costs of the slots apart, as the shards will. How a trim works depends on them, and so
+// do the replies of later scans (CO6).
+func (v *View) runInSlot(e *entry, cmd *collection.Command) (collection.Reply, bool, error) {
+	j, slot := &v.journal, shardmap.SlotOf(e.key)
+	if j.slotCosts == nil {
+		j.slotCosts = make(map[shardmap.Slot]collection.Cost)
+	}
+	others := j.cost.Since(j.slotCosts[slot])
+	reply, changed, err := e.elements.RunPart(cmd, e.now, &j.cost, others)
+	j.slotCosts[slot] = j.cost.Since(others)
 	return reply, changed, err
 }
 
