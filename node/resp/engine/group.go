@@ -115,6 +115,7 @@ func (g *group) attempt() (again bool) {
 		return g.confirm(view)
 	}
 	if problem := command.CheckSize(txn); problem.IsError() {
+		view.Abort(problem)
 		g.fail(problem)
 		return g.confirm(view) // the size depends on what was read
 	}
