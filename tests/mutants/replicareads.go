@@ -62,4 +62,16 @@ var replicaReads = []Mutant{
 		Edits: []Edit{{File: "node/resp/timelimit/limit.go", Old: "l == nil", New: "true"}},
 		Suite: []string{"replica-reads"},
 	},
+	{
+		Name:  "view-baseline-falls",
+		Bug:   "A view combines a head with the records of an older replica (LR3).",
+		Edits: []Edit{{File: "node/resp/engine/reader.go", Old: "max(b.version, a.ShardVersion)", New: "a.ShardVersion"}},
+		Suite: []string{"redis-engine"},
+	},
+	{
+		Name:  "dry-run-guesses-without-end",
+		Bug:   "A loop that waits for a key reads a hundred thousand others (LR4).",
+		Edits: []Edit{{File: "node/resp/engine/dryrun.go", Old: "cmp.Or(g.dry.maxGuesses, firstGuesses)", New: "cmp.Or(-1)"}},
+		Suite: []string{"replica-reads"},
+	},
 }

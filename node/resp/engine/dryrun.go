@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -20,6 +21,10 @@ const (
 	// It ends after a dry run with fewer than minGuesses, or after maxDryRuns.
 	minGuesses = 4
 	maxDryRuns = 6
+	// Guesses can keep a loop from ending, so a dry run is cut short after firstGuesses. That does not count
+	// toward maxDryRuns, and the next one may make guessGrowth times as many.
+	firstGuesses = 1024
+	guessGrowth  = 16
 	// maxFetch is how many reads share the timeout of one call.
 	maxFetch = 4096
 	// These are about the memory of an answer and of its place in a map, without key and value.
@@ -29,6 +34,9 @@ const (
 // absent is the guess for a key. It is never modified.
 var absent = &kvv1.Answer{}
 
+// errCutShort ends a dry run. No client gets it.
+var errCutShort = &kvv1.Error{Kind: kvv1.ErrorKind_ERROR_KIND_OVERLOADED, Message: "the dry run has guessed enough"}
+
 type readID struct{ key, command string }
 
 func idOf(op *kvv1.Operation) readID { return readID{string(op.Key), string(op.Value)} }
@@ -36,6 +44,8 @@ func idOf(op *kvv1.Operation) readID { return readID{string(op.Key), string(op.V
 // dryRuns is what the dry runs before one real run have found.
 type dryRuns struct {
 	guesses      []*kvv1.Operation // of the current run
+	maxGuesses   int               // 0 stands for firstGuesses
+	cutShort     bool
 	fetched      map[readID]*kvv1.Answer
 	fetchedBytes int
 	roundTrips   int
@@ -66,6 +76,10 @@ func (g *group) guess(op *kvv1.Operation) bool {
 	if (g.dry.roundTrips+1)*g.commands < minRemoteReads || !g.mayRead(op) {
 		return false
 	}
+	if len(g.dry.guesses) == cmp.Or(g.dry.maxGuesses, firstGuesses) {
+		g.dry.cutShort = true
+		return false
+	}
 	g.dry.guesses = append(g.dry.guesses, op)
 	return true
 }
@@ -85,6 +99,9 @@ func (g *group) readLazily(ops []*kvv1.Operation) []*kvv1.Answer {
 		case g.guess(op):
 			answers[i] = absent
 		}
+	}
+	if g.dry.cutShort {
+		return slices.Repeat([]*kvv1.Answer{{Error: errCutShort}}, len(ops))
 	}
 	fillIn(answers, ops, nil, g.fetch)
 	return answers
@@ -119,7 +136,11 @@ func (g *group) endDryRun() {
 			break
 		}
 	}
-	d.count++
+	if d.cutShort {
+		d.maxGuesses, d.cutShort = guessGrowth*len(d.guesses), false
+	} else {
+		d.count++
+	}
 	keepsOthersWaiting := g.alone == nil && time.Since(g.runBegan) > groupTimeout/2
 	d.over = len(d.guesses) < minGuesses || d.count == maxDryRuns || keepsOthersWaiting
 	d.guesses = nil
