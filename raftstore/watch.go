@@ -53,6 +53,9 @@ func (g *Group) Tail() (*Watch, error) {
 	return g.watchOf(g.changes.Load().Reader(0, true))
 }
 
+// Seams returns the merges in the history of this replica.
+func (g *Group) Seams() []state.Seam { return g.changes.Load().Seams }
+
 // Fork returns another position in the same history, even if a split or merge has ended it.
 // Errors are those of Take.
 func (w *Watch) Fork(after uint64) (*Watch, error) { return w.group.watchOf(w.reader.Fork(after)) }

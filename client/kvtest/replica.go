@@ -195,6 +195,9 @@ func (sh *shard) Watch(_ context.Context, after uint64, now bool) (kvserver.Watc
 // Tail implements kvserver.Group.
 func (sh *shard) Tail() (kvserver.Watch, error) { return sh.Watch(context.Background(), 0, true) }
 
+// Seams implements kvserver.Group. These shards never merge.
+func (*shard) Seams() []state.Seam { return nil }
+
 // Fork implements kvserver.Watch.
 func (w watch) Fork(after uint64) (kvserver.Watch, error) {
 	reader, err := w.Reader.Fork(after)

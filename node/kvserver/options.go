@@ -58,6 +58,8 @@ type Group interface {
 	Watch(ctx context.Context, after uint64, now bool) (Watch, error)
 	// Tail begins after the last change that was applied here. It does not block.
 	Tail() (Watch, error)
+	// Seams are the merges in the history that watches can replay.
+	Seams() []state.Seam
 }
 
 // Watch is a position in the changes of a shard, as *raftstore.Watch is.

@@ -67,6 +67,8 @@ func (g *fakeGroup) change(changes ...state.Change) (version uint64) {
 
 func (g *fakeGroup) Tail() (Watch, error) { return g.watchFrom(0, true) }
 
+func (*fakeGroup) Seams() []state.Seam { return nil }
+
 func (w *fakeWatch) Fork(after uint64) (Watch, error) { return w.group.watchFrom(after, false) }
 
 func (*fakeWatch) Retain() func() { return func() {} }

@@ -3,6 +3,7 @@ package watchhub
 import (
 	"slices"
 
+	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/internal/wake"
 )
 
@@ -129,6 +130,9 @@ func (s *Stream) replaySet(m *matcher, c *cursor) (int, error) {
 	defer s.mu.Unlock()
 	bytes := 0
 	if selections := m.selectFor(c, m.hits); len(selections) > 0 { // a cursor that is behind has one arc
+		if m.set.mixesTxns(selections[0].wanted) { // WH5
+			return 0, kverr.New(kverr.Compacted, "shard %d cannot replay version %d, which two shards used before they merged", c.shard, m.set.version())
+		}
 		if e, ok := m.event(&selections[0]); ok {
 			if bytes = e.Bytes(); !s.memory.Hold(bytes, 0) {
 				return 0, s.noMemory()

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/raftstore/state"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -30,6 +31,19 @@ type Location struct {
 	Slots   shardmap.Arc // includes the slot
 	Replica Replica
 	Err     error
+	Seams   []state.Seam // of the replica, if the client accepts several pieces in one shard
+}
+
+// endOfPiece returns where the first piece of an arc ends. The history from before a merge is replayed
+// separately for each of its shards (WH5).
+func (l *Location) endOfPiece(a Arc) shardmap.Slot {
+	end := min(a.Slots.To, l.Slots.To)
+	for _, seam := range l.Seams {
+		if !a.FromNow && a.After < seam.Version && a.Slots.From < seam.Slot {
+			end = min(end, seam.Slot)
+		}
+	}
+	return end
 }
 
 // creation is one call of Create. Pieces with the same slots and position share a cursor.
@@ -87,7 +101,7 @@ func (b *creation) divide(arcs []Arc) {
 		}
 		for rest.Slots.From < rest.Slots.To {
 			first := rest
-			first.Slots.To = min(rest.Slots.To, b.location(rest.Slots.From).Slots.To)
+			first.Slots.To = b.location(rest.Slots.From).endOfPiece(rest)
 			b.pieces = append(b.pieces, first)
 			rest.Slots.From = first.Slots.To
 		}

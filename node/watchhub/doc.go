@@ -23,6 +23,8 @@
 //     replica that is applying changes or has confirmed that it is current (P6).
 //   - WH3 A change wakes only the streams that have a matching watch.
 //   - WH4 A feed never waits for a client, and the apply loop never waits for a feed.
+//   - WH5 All changes of a set have its transaction ID. Two shards may have used the same version before
+//     they merged, so a piece is divided there. One that could not be divided ends at such a version.
 //
 // # Goroutines and locks
 //

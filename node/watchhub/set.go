@@ -114,6 +114,15 @@ func (s *set) message(wanted bitset, d detail) (*kvv1.ChangeSet, int) {
 	return m, size
 }
 
+// mixesTxns reports whether no single transaction ID fits all wanted changes.
+func (s *set) mixesTxns(wanted bitset) bool {
+	picked := s.indexes(wanted, make([]int, 0, 8))
+	return slices.ContainsFunc(picked, func(i int) bool {
+		first, other := s.changes[picked[0]].Txn, s.changes[i].Txn
+		return first != other && (first == nil || other == nil || *first != *other)
+	})
+}
+
 // indexes fills an empty slice with the positions of the wanted changes in their original order.
 func (s *set) indexes(wanted bitset, picked []int) []int {
 	for i, word := range wanted {

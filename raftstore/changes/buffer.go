@@ -30,6 +30,8 @@ type Buffer struct {
 	// Slots are those whose changes it has. Who makes a buffer sets them, and a shard whose
 	// slots change gets another one.
 	Slots shardmap.Arc
+	// Seams are the merges in its history. They never change, and are not saved with it.
+	Seams []state.Seam
 
 	share *atomic.Int64 // bytes that it may hold beside its newest entry
 
@@ -191,6 +193,7 @@ func (b *Buffer) Divide(given func(key []byte) bool, why error) (kept, gave *Buf
 		return b, nil
 	}
 	kept, gave = New(b.share, b.mu.floor), New(b.share, b.mu.floor)
+	kept.Seams, gave.Seams = b.Seams, b.Seams
 	kept.mu.last, gave.mu.last = b.mu.last, b.mu.last
 	for _, e := range b.mu.entries {
 		var parts [2][]state.Change
@@ -230,6 +233,7 @@ func Unite(left, right *Buffer, last uint64, why error) *Buffer {
 		return united
 	}
 	united.mu.floor = max(floor, above)
+	united.Seams = slices.Concat(left.innerSeams(), []state.Seam{{Slot: right.Slots.From, Version: last}}, right.innerSeams())
 	entries = append(entries, others...)
 	slices.SortStableFunc(entries, func(a, b Entry) int { return cmp.Compare(a.Changes[0].Version, b.Changes[0].Version) })
 	for _, e := range entries {
@@ -245,6 +249,11 @@ func Unite(left, right *Buffer, last uint64, why error) *Buffer {
 	}
 	united.Trim()
 	return united
+}
+
+// innerSeams leaves out those that a split has put outside the slots or on their edge.
+func (b *Buffer) innerSeams() []state.Seam {
+	return slices.DeleteFunc(slices.Clone(b.Seams), func(s state.Seam) bool { return s.Slot <= b.Slots.From || s.Slot >= b.Slots.To })
 }
 
 // joined is two entries of different shards whose versions overlap, as one.

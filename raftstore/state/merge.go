@@ -298,3 +298,10 @@ type nothing struct{}
 
 func (nothing) Set(_, _ []byte) error { return nil }
 func (nothing) Delete([]byte) error   { return nil }
+
+// Seam is the former boundary of two merged shards. Up to Version, both sides may have used the same
+// version for different transactions.
+type Seam struct {
+	Slot    shardmap.Slot
+	Version uint64
+}

@@ -3,6 +3,12 @@ package mutants
 // merges: two shards that become one on every replica, or on none.
 var merges = []Mutant{
 	{
+		Name:  "merged-history-mixes-transactions",
+		Bug:   "A watch that replays the history from before a merge gets the ID of another transaction (WH5).",
+		Edits: []Edit{{File: "node/watchhub/catchup.go", Old: "m.set.mixesTxns(selections[0].wanted)", New: "false"}},
+		Suite: []string{"watchhub"},
+	},
+	{
 		Name: "tombstone-before-flush",
 		Bug:  "The log of a shard that was taken in ends before the merge is durable: after a crash the merge is applied again, and finds the other's keys deleted.",
 		Edits: []Edit{{
