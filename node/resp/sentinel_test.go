@@ -87,3 +87,17 @@ func TestSentinelClientsLeaveANodeThatIsCutOff(t *testing.T) {
 		}
 	})
 }
+
+func TestSentinelClientsStayWhenOnlyGossipFails(t *testing.T) {
+	withCluster(t, nodetest.Options{Shards: 1}, func(t *testing.T, c *cluster) {
+		follower := (c.leaderOf("k") + 1) % 3
+		s := c.connect(plainPort, follower)
+		s.wantCode("", "SENTINEL MASTERS")
+		c.SilenceGossip(true)
+		time.Sleep(time.Minute)
+		if got := c.masterAt(follower); got != follower {
+			t.Errorf("node %d names node %d", follower, got)
+		}
+		s.want("SET k v", "OK")
+	})
+}

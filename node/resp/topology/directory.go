@@ -101,8 +101,17 @@ func (d *Directory) Confirm(ctx context.Context, hint shardmap.LeaderHint) *Prim
 	return d.current.Confirmed(hint)
 }
 
+// updateLive includes all nodes if the live ones are no majority. Gossip alone may have failed then, which
+// must not make this node give up its Sentinel clients.
 func (d *Directory) updateLive() {
 	d.live = slices.Compact(slices.Sorted(slices.Values(d.opts.Live())))
+	if all := d.opts.Map().Nodes(); len(d.live) <= len(all)/2 {
+		for _, node := range all {
+			d.live = append(d.live, node.ID)
+		}
+		slices.Sort(d.live)
+		d.live = slices.Compact(d.live)
+	}
 	maps.DeleteFunc(d.reports, func(node shardmap.NodeID, _ report) bool { return !d.isLive(node) })
 }
 
