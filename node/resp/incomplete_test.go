@@ -26,6 +26,8 @@ func TestBK3_AnIncompleteCollectionSaysWhyItRefuses(t *testing.T) {
 			for _, line := range []string{"LLEN q", "LPOP q", "RPUSH q a", "BLPOP q 1", "LMOVE q other LEFT RIGHT", "EVAL return(redis.pcall('LPOP',KEYS[1])) 1 q"} {
 				s.want(line, refusal)
 			}
+			s.want("SET {q}kept v", "OK", "RENAME q {q}kept", refusal, "RENAME q other", refusal, "MOVE q 1", refusal,
+				"EVAL return(redis.pcall('RENAME',KEYS[1],KEYS[2])) 2 q {q}kept", refusal, "GET {q}kept", `"v"`)
 			s.want("MULTI", "OK", "RPUSH q a", "QUEUED")
 			if got := fmt.Sprint(s.do("EXEC")); !strings.Contains(got, refusal) {
 				t.Errorf("in a transaction: got %s", got)

@@ -427,6 +427,8 @@ func (c *Compare) holds(t *keyState) bool {
 func (d *decision) leaf(op *Op, version uint64) (Leaf, Verdict) {
 	t := d.at(op.Key)
 	switch {
+	case op.spec() == collection.RenameFrom && t.value.Incomplete(): // its restore continues under this key (BK3)
+		return Leaf{}, WrongType
 	case op.Kind == OpCollection:
 		if leaf, isRename := d.rename(op, t, version); isRename {
 			return leaf, Applied

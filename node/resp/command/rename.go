@@ -53,6 +53,10 @@ func (v *View) doRename(txn *kvv1.Txn) *kvv1.Answer {
 
 func (v *View) rename(spec *collection.Spec, from, to []byte) collection.Reply {
 	source := v.peek(from)
+	if v.byKey[string(from)].incomplete() {
+		v.read(from) // the refusal holds only for this version
+		return collection.Reply{Kind: collection.KindError, Text: errIncomplete.Text}
+	}
 	reply, moves := spec.DecideRename(source.exists, spec == collection.RenameToNew && v.peek(to).exists)
 	switch {
 	case !moves || bytes.Equal(from, to):
@@ -79,6 +83,18 @@ func (v *View) moveCollection(from, to *entry) {
 	to.item, to.elements, to.cache = from.item, from.elements, from.cache
 	to.origin, to.written, to.ephemeral = from.stored(), from.written, false
 	from.item, from.elements, from.cache, from.written = item{}, nil, nil, true
+}
+
+// incomplete reports whether the key holds a collection that a restore or an import has not finished.
+func (e *entry) incomplete() bool {
+	switch {
+	case e.kind == collection.None:
+		return false
+	case e.elements != nil:
+		return e.elements.Head().Incomplete
+	}
+	head, err := collection.DecodeHead(e.value)
+	return err == nil && head.Incomplete
 }
 
 // stored returns the entry of the key on whose stored value this one depends, unless it is written.
