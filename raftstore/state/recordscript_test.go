@@ -28,13 +28,14 @@ func scriptedLogs(t *testing.T) string {
 		play(home, other)
 		out.WriteString(home.lines.String() + other.lines.String())
 	}
-	return out.String()
+	return out.String() + scriptedLogs5(t)
 }
 
 // A scriptedShard records one entry for each call.
 type scriptedShard struct {
 	*recorder
 	now, requests uint64
+	rules         Rules
 }
 
 const scriptedRequestLife = 1e6 // µs
@@ -48,7 +49,7 @@ func (s *scriptedShard) want(verdict Verdict, ops ...Op) Result {
 	s.t.Helper()
 	s.now += 100
 	index, term := s.m.Applied()
-	entry := Entry{Term: term, ShardTime: s.now, Ops: ops}
+	entry := Entry{Term: term, ShardTime: s.now, Rules: s.rules, Ops: ops}
 	last := s.record(&logEntry{index: index + 1, term: term, data: entry.AppendTo(nil)})[len(ops)-1]
 	if last.Verdict != verdict {
 		s.t.Fatalf("entry %d: got %q, want %q", index+1, last.Verdict, verdict)
