@@ -31,6 +31,8 @@ type Collection struct {
 	head    Head
 	records overlay
 	changes Patch
+	// joinedBytes is the growth by groups and consumers; see chargeJoin.
+	joinedBytes int
 	indexState
 }
 
@@ -49,6 +51,7 @@ func (c *Collection) Head() Head { return c.head }
 // Clone returns an independent copy in constant time.
 func (c *Collection) Clone() *Collection {
 	clone := &Collection{head: c.head, records: c.records.clone(), changes: c.changes, indexState: c.indexState.clone()}
+	clone.joinedBytes = c.joinedBytes
 	clone.changes.Elements = slices.Clip(c.changes.Elements)
 	return clone
 }

@@ -83,6 +83,7 @@ func xgroupCreate(r *run, args [][]byte) Reply {
 	r.require(r.findGroup(name) == nil, "BUSYGROUP Consumer Group name already exists")
 	if r.open() {
 		r.createGroup(name, id, read).save()
+		r.chargeJoin(name, r.counters().groups, freeGroups)
 	}
 	return statusOK
 }
@@ -124,6 +125,7 @@ func xgroupCreateConsumer(r *run, args [][]byte) Reply {
 	}
 	g.touch(args[1], r.nowMillis())
 	g.save()
+	r.chargeJoin(args[1], g.consumerCount, freeConsumers)
 	return integer(1)
 }
 

@@ -23,6 +23,14 @@ type GroupRead struct {
 	NoAck           bool
 }
 
+// CheckNames returns the error reply for a name that is too long.
+func (x GroupRead) CheckNames() error {
+	if max(len(x.Group), len(x.Consumer)) > maxGroupNameBytes {
+		return errGroupNameLimit
+	}
+	return nil
+}
+
 // Command returns the command that reads the consumer's pending entries after an ID. With the highest
 // possible ID it delivers new entries instead, and its reply is null if there are none.
 func (x GroupRead) Command(after StreamID) *Command {

@@ -30,7 +30,21 @@ func (c *Collection) Growth(cost *Cost) (bytes int, err error) {
 		}
 	}
 	dropped, err := c.droppedSize(cost)
-	return bytes - dropped, err
+	return bytes + c.joinedBytes - dropped, err
+}
+
+// Workers must be able to join a stream on a full disk, so this many groups of a stream and consumers of a
+// group do not count as growth. Both are part of the log format.
+const (
+	freeGroups    = 16
+	freeConsumers = 4096
+)
+
+// chargeJoin follows an XGROUP command that has raised the number of groups or consumers to count.
+func (c *Collection) chargeJoin(name []byte, count, free int64) {
+	if count > free {
+		c.joinedBytes += elementOverhead + len(name)
+	}
 }
 
 // droppedSize returns at most the bytes of the stored elements in the dropped spans. It stops when they

@@ -40,12 +40,15 @@ func (w *waiter) readReadyStreams(retries time.Duration) protocol.Value {
 		i := int(position.Int)
 		reply := w.session.Try(&engine.Command{Plan: w.GroupRead.ReadOne(i), Keys: w.Keys[i : i+1], Writes: true}, retries)
 		switch {
+		case command.IsInDoubt(reply) && w.GroupRead.NoAck && !command.FoundNothing(delivered):
+			return delivered // they are not pending, so an error would lose them
 		case command.IsInDoubt(reply): // the client must learn that entries may be pending for it
 			return reply
 		case reply.IsError():
 			refusal = reply
-		default:
+		case !command.FoundNothing(reply):
 			delivered = command.JoinStreams(delivered, reply)
+			retries = attemptRetries // a stream that refuses must not hold up these entries
 		}
 	}
 	if command.FoundNothing(delivered) {

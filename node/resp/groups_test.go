@@ -2,6 +2,7 @@ package resp_test
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -117,7 +118,8 @@ func TestGroupsNeedTheirClusterVersion(t *testing.T) {
 	})
 }
 
-func TestAD2_ConsumersDrainALowDisk(t *testing.T) {
+// withFillableDisk passes a function that fills the node's disk until so many bytes are free.
+func withFillableDisk(t *testing.T, test func(s *session, fill func(free int64))) {
 	var disk *quotafs.FS
 	options := nodetest.Options{Nodes: 1, Shards: 1, WrapDisk: func(_ int, base vfs.FS) vfs.FS {
 		var err error
@@ -128,14 +130,81 @@ func TestAD2_ConsumersDrainALowDisk(t *testing.T) {
 		return disk
 	}}
 	withCluster(t, options, func(_ *testing.T, c *cluster) {
-		s := c.connect(plainPort, 0)
-		s.addEntries("q", 3)
-		disk.FillUp(50 << 20)
-		time.Sleep(2 * time.Second)
-		s.wantCode("OOM", "XADD q * f v", "XGROUP CREATE new g $ MKSTREAM")
-		s.want("XGROUP CREATE q g 0 MKSTREAM", "OK", "XGROUP CREATE q g 0 MKSTREAM", "BUSYGROUP")
-		s.wantCode("", "XGROUP CREATECONSUMER q g a", "XREADGROUP GROUP g a COUNT 1 STREAMS q >", "XREADGROUP GROUP g b BLOCK 0 STREAMS q >",
-			"XCLAIM q g c 0 1", "XAUTOCLAIM q g c 0 0", "MULTI", "XACK q g 1", "XDEL q 1", "EXEC")
-		s.want("XACK q g 2", "1", "XGROUP DELCONSUMER q g c", "1", "XTRIM q MINID 4", "2", "XGROUP DESTROY q g", "1")
+		test(c.connect(plainPort, 0), func(free int64) {
+			disk.FillUp(free)
+			time.Sleep(2 * time.Second)
+		})
+	})
+}
+
+const lowDisk, criticalDisk = 50 << 20, 28 << 20
+
+func TestAD2_ConsumersDrainAFullDisk(t *testing.T) {
+	for free, refusal := range map[int64]string{lowDisk: "reads and deletes still work", criticalDisk: "deletes are limited"} {
+		withFillableDisk(t, func(s *session, fill func(int64)) {
+			s.addEntries("q", 3)
+			fill(free)
+			if got := s.do("SET k v").String(); !strings.Contains(got, refusal) {
+				s.t.Fatalf("with %d free bytes, SET gets %s", free, got)
+			}
+			s.wantCode("OOM", "XADD q * f v", "XGROUP CREATE new g $ MKSTREAM")
+			s.want("XGROUP CREATE q g 0 MKSTREAM", "OK", "XGROUP CREATE q g 0 MKSTREAM", "BUSYGROUP")
+			restart := s.pipeline("XGROUP CREATE q g 0 MKSTREAM", "XLEN q", "XREADGROUP GROUP g restarted STREAMS q 0")
+			if got := fmt.Sprint(restart); !strings.Contains(got, "BUSYGROUP") || strings.Contains(got, "OOM") {
+				s.t.Errorf("with %d free bytes, a restarted worker gets %s", free, got)
+			}
+			s.wantCode("", "XGROUP CREATECONSUMER q g a", "XREADGROUP GROUP g a COUNT 1 STREAMS q >", "XREADGROUP GROUP g b BLOCK 0 STREAMS q >",
+				"XCLAIM q g c 0 1", "XAUTOCLAIM q g c 0 0", "MULTI", "XACK q g 1", "XDEL q 1", "EXEC")
+			s.want("XACK q g 2", "1", "XGROUP DELCONSUMER q g c", "1", "XTRIM q MINID 4", "2", "XGROUP DESTROY q g", "1")
+		})
+	}
+}
+
+func TestAD2_AFullDiskBoundsNewGroupsAndConsumers(t *testing.T) {
+	withFillableDisk(t, func(s *session, fill func(int64)) {
+		s.addEntries("q", 1)
+		s.wantCode("", evalOf("for i=1,15 do redis.call('XGROUP','CREATE','q',i,0) end "+
+			"for i=1,4095 do redis.call('XGROUP','CREATECONSUMER','q',1,i) end", "1 q"))
+		fill(lowDisk)
+		s.want("XGROUP CREATE q 16 0", "OK", "XGROUP CREATECONSUMER q 1 4096", "1")
+		s.wantCode("OOM", "XGROUP CREATE q 17 0", "XGROUP CREATECONSUMER q 1 4097")
+		s.want("XGROUP CREATE q 16 0", "BUSYGROUP", "XGROUP CREATECONSUMER q 1 1", "0", "XREADGROUP GROUP 1 new STREAMS q >", entryOf("q", 1))
+	})
+}
+
+// The shard of the second stream becomes unreachable while it applies the read.
+func TestCG1_AFailingStreamLosesNoEntryOfAnother(t *testing.T) {
+	for _, option := range []string{"NOACK", "COUNT 1"} {
+		withCluster(t, nodetest.Options{Shards: 2, Latency: hop}, func(t *testing.T, c *cluster) {
+			c.lead("bar", 1)
+			c.lead("foo", 2)
+			s := c.connect(plainPort, 0)
+			s.wantCode("", "XADD bar 1 f v", "XADD foo 1 f v", "XGROUP CREATE bar g 0", "XGROUP CREATE foo g 0")
+			proposed := func() uint64 { return c.Servers[2].Node().Store().Counters().EntriesProposed }
+			before, want := proposed(), "OUTCOMEUNKNOWN"
+			if option == "NOACK" {
+				want = entryOf("bar", 1)
+			}
+			s.send("XREADGROUP GROUP g a " + option + " STREAMS bar foo > >\r\n")
+			for proposed() == before {
+				time.Sleep(hop / 5)
+			}
+			c.withEachPeer(0, c.Network.CutBoth)
+			time.Sleep(4 * time.Minute) // a pop in doubt is retried for longer than a session waits
+			s.want("PING", want)        // gets the reply that is due
+			c.withEachPeer(0, c.Network.HealBoth)
+			if option != "NOACK" {
+				c.connect(plainPort, 1).want("XREADGROUP GROUP g a STREAMS bar 0", entryOf("bar", 1))
+			}
+		})
+	}
+}
+
+// Each stream would get its own copy of the names.
+func TestXREADGROUPRefusesLongNamesAtOnce(t *testing.T) {
+	withNode(t, func(_ *testing.T, c *cluster) {
+		s, long := c.connect(plainPort, 0), strings.Repeat("n", 1025)
+		s.want("XGROUP CREATE q g $ MKSTREAM", "OK")
+		s.wantCode("TOOLARGE", "XREADGROUP GROUP "+long+" a STREAMS q q > >", "XREADGROUP GROUP g "+long+" BLOCK 100 STREAMS q >")
 	})
 }

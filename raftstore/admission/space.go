@@ -40,6 +40,9 @@ func (r *Replica) spaceLevel() diskspace.Level {
 func (r *Replica) ShortOfSpace() bool { return r.spaceLevel() > diskspace.OK }
 
 func (r *Replica) checkSpace(level diskspace.Level, op *state.Op, effect Effect) error {
+	if effect == Moves && op.OnMetadata() {
+		effect = Copies // a worker that starts needs XGROUP CREATE for as long as it can read
+	}
 	system := r.shard == shardmap.SystemShard
 	switch {
 	case system && level < diskspace.Critical:

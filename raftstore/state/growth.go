@@ -96,7 +96,7 @@ func (d *decision) elementGrowth(t *keyState) (bytes int, err error) {
 // only replaces strings that it requires to exist. Other writes are refused before they reach the log.
 func (o *Op) MayFit() bool {
 	if o.Kind == OpCollection {
-		return collection.MayRemove(o.Value) || o.onMetadata() // consumers must be able to join a stream
+		return collection.MayRemove(o.Value) || o.OnMetadata() // consumers must be able to join a stream
 	}
 	if o.Txn == nil {
 		return o.Kind == OpPut && (o.Condition == IfPresent || o.Condition == IfVersion || o.Condition == IfOwned)
@@ -124,8 +124,9 @@ func (o *Op) MayFit() bool {
 	return onlyReplaces
 }
 
-func (o *Op) onMetadata() bool {
-	spec := collection.SpecOf(o.Value)
+// OnMetadata reports whether the operation is a command on the groups or counters of a stream.
+func (o *Op) OnMetadata() bool {
+	spec := o.spec()
 	return spec != nil && spec.OnMetadata()
 }
 

@@ -3,6 +3,12 @@ package mutants
 // fullDisks: what gives a full disk a way out.
 var fullDisks = []Mutant{
 	{
+		Name:  "critical-disk-stops-consumers",
+		Bug:   "A worker that restarts on a critical disk gets OOM instead of BUSYGROUP.",
+		Edits: []Edit{{File: "raftstore/admission/space.go", Old: "effect == Moves && op.OnMetadata()", New: "false"}},
+		Suite: []string{"low-space"},
+	},
+	{
 		Name:  "popped-jobs-keep-their-space",
 		Bug:   "The copy of a large popped element stays for minutes, so draining a queue frees no space (RS7).",
 		Edits: []Edit{{File: "raftstore/state/spill.go", Old: "if m.rules >= Rules5 {", New: "if false {"}},

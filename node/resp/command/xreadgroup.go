@@ -39,6 +39,9 @@ func parseXReadGroup(env *Env, args [][]byte) (*Wait, protocol.Value) {
 	if !o.hasGroup {
 		return nil, protocol.Errorf("ERR Missing GROUP option for XREADGROUP")
 	}
+	if err := o.CheckNames(); err != nil { // before they are copied for each stream
+		return nil, protocol.Errorf("%v", err)
+	}
 	x := &GroupRead{GroupRead: o.GroupRead, keys: o.keys}
 	w := &Wait{Keys: x.keys, Type: collection.Stream, Count: cmp.Or(x.Count, wokenCount), Timeout: o.timeout, GroupRead: x, Now: x.read}
 	w.Try = func(key []byte) (Plan, [][]byte) { return x.readAfterWait(key, w.Count), [][]byte{key} }
