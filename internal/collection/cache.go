@@ -139,7 +139,16 @@ func (c *Cache) load(q query) error {
 	return c.Fill(reply)
 }
 
+// walkQuery stops at the next extent, so that no record is fetched and kept twice.
 func (c *Cache) walkQuery(s span, reverse bool) query {
+	inside := func(key []byte) bool { return bytes.Compare(s.from, key) < 0 && bytes.Compare(key, s.to) < 0 }
+	for _, e := range c.extents {
+		if reverse && inside(e.to) {
+			s.from = e.to
+		} else if !reverse && inside(e.from) {
+			s.to = e.from
+		}
+	}
 	if reverse {
 		return query{s, -c.readAhead}
 	}
@@ -186,16 +195,23 @@ func (c *Cache) Get(key []byte) (value []byte, found bool, err error) {
 	return nil, false, err
 }
 
-// pointQuery reads a list toward its middle, because one pop is often followed by more.
+// pointQuery reads ahead in a list, because one pop is often followed by more. It continues from a known
+// neighbor, and otherwise toward the middle.
 func (c *Cache) pointQuery(key []byte) query {
 	if c.head.Type == List && key[0] == elementSpace {
 		r := run{Collection: &Collection{head: c.head}}
 		if at := positionOf(key[1:]); r.first() <= at && at <= r.last() {
-			side := at-r.first() < r.last()-at
-			return c.walkQuery(r.onward(side, at), !side)
+			inLeftHalf := at-r.first() < r.last()-at
+			rightward := c.knowsPosition(at-1) || inLeftHalf && !c.knowsPosition(at+1)
+			return c.walkQuery(r.onward(rightward, at), !rightward)
 		}
 	}
 	return query{span: span{from: key}}
+}
+
+func (c *Cache) knowsPosition(position uint64) bool {
+	_, known := c.lookUp(List.elementKey(positionName(position)))
+	return known
 }
 
 // Walk implements Store.
