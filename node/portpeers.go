@@ -39,16 +39,25 @@ func (p portPeers) Dial(ctx context.Context, address string) (net.Conn, error) {
 
 // ForwardBatch implements executor.Peers.
 func (p portPeers) ForwardBatch(ctx context.Context, node shardmap.NodeID, ops []*kvv1.Operation) ([]*kvv1.Answer, *kvv1.LeaderHint, error) {
-	req := &peerv1.ForwardBatchRequest{Operations: ops, ClusterId: p.n.clusterID(), Caller: access.From(ctx).Name()}
+	req := p.batchRequest(ctx, ops)
 	if feature.StreamedBatches.EnabledAt(p.n.maps.Map().Level()) && stepstream.Fits(req) {
 		response, err := p.n.batches.ForwardBatch(ctx, node, req)
 		return response.GetAnswers(), response.GetLeader(), err
 	}
+	return p.ForwardAlone(ctx, node, ops)
+}
+
+func (p portPeers) batchRequest(ctx context.Context, ops []*kvv1.Operation) *peerv1.ForwardBatchRequest {
+	return &peerv1.ForwardBatchRequest{Operations: ops, ClusterId: p.n.clusterID(), Caller: access.From(ctx).Name()}
+}
+
+// ForwardAlone implements executor.Peers.
+func (p portPeers) ForwardAlone(ctx context.Context, node shardmap.NodeID, ops []*kvv1.Operation) ([]*kvv1.Answer, *kvv1.LeaderHint, error) {
 	conn, err := p.n.pool.Ready(ctx, node)
 	if err != nil {
 		return nil, nil, kverr.New(kverr.Unavailable, "%w", err)
 	}
-	response, err := peerv1.NewPeerClient(conn).ForwardBatch(ctx, req, grpc.MaxCallRecvMsgSize(maxForwardedAnswerBytes))
+	response, err := peerv1.NewPeerClient(conn).ForwardBatch(ctx, p.batchRequest(ctx, ops), grpc.MaxCallRecvMsgSize(maxForwardedAnswerBytes))
 	if err != nil {
 		return nil, nil, kverr.New(kverr.OutcomeUnknown, "%w", wire.ErrorFromStatus(err, wire.MaybeSent))
 	}
@@ -61,22 +70,40 @@ func (s peerService) ForwardBatch(ctx context.Context, req *peerv1.ForwardBatchR
 	if !limited {
 		deadline = time.Now().Add(kvserver.DefaultTimeLeft)
 	}
-	return s.serveBatch(ctx, req, deadline)
-}
-
-func (s peerService) serveBatch(ctx context.Context, req *peerv1.ForwardBatchRequest, deadline time.Time) (*peerv1.ForwardBatchResponse, error) {
-	if err := s.n.sameCluster(req.GetClusterId()); err != nil {
+	if err := s.checkBatch(req); err != nil {
 		return nil, err
 	}
-	ops := req.GetOperations()
-	if len(ops) == 0 {
-		return nil, kverr.New(kverr.Invalid, "no operations to forward")
+	return s.batchResponse(req, s.n.kv.ServeBatch(access.With(ctx, access.Forwarded(req.Caller)), req.Operations, deadline)), nil
+}
+
+// serveBatch serves a batch on the shared stream, where a large reply would delay all others.
+func (s peerService) serveBatch(ctx context.Context, req *peerv1.ForwardBatchRequest, deadline time.Time) (*peerv1.ForwardBatchResponse, error) {
+	if err := s.checkBatch(req); err != nil {
+		return nil, err
 	}
-	response := &peerv1.ForwardBatchResponse{Answers: s.n.kv.ServeBatch(access.With(ctx, access.Forwarded(req.GetCaller())), ops, deadline)}
-	if leader := s.n.kv.Leader(executor.ShardOf(s.n.maps.Map(), ops[0])); leader.Node != "" {
+	answers, err := s.n.kv.ServeCheapBatch(access.With(ctx, access.Forwarded(req.Caller)), req.Operations, deadline)
+	if err != nil {
+		return nil, err
+	}
+	return s.batchResponse(req, answers), nil
+}
+
+func (s peerService) checkBatch(req *peerv1.ForwardBatchRequest) error {
+	if err := s.n.sameCluster(req.GetClusterId()); err != nil {
+		return err
+	}
+	if len(req.GetOperations()) == 0 {
+		return kverr.New(kverr.Invalid, "no operations to forward")
+	}
+	return nil
+}
+
+func (s peerService) batchResponse(req *peerv1.ForwardBatchRequest, answers []*kvv1.Answer) *peerv1.ForwardBatchResponse {
+	response := &peerv1.ForwardBatchResponse{Answers: answers}
+	if leader := s.n.kv.Leader(executor.ShardOf(s.n.maps.Map(), req.Operations[0])); leader.Node != "" {
 		response.Leader = wire.HintToProto(leader)
 	}
-	return response, nil
+	return response
 }
 
 // live returns this node and those that gossip considers alive.

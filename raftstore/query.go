@@ -26,6 +26,11 @@ const unindexedRetry = 100 * time.Millisecond
 // runAsExpensive passes a busy read on to the workers for expensive ones. If even they have given up, it
 // needs a rank index.
 func (g *Group) runAsExpensive(c *readCall) {
+	if c.OnlyCheap {
+		c.refuse(phaseBusy, replica.ErrExpensive)
+		g.reads.remove(c)
+		return
+	}
 	if c.expensive {
 		c.refuse(phaseBusy, &kverr.Error{Kind: kverr.Overloaded, RetryAfter: unindexedRetry, Message: state.Unindexed.String()})
 		g.reads.remove(c)

@@ -18,7 +18,7 @@ import (
 )
 
 const (
-	// Timeout is how long Do keeps trying, except for X5 and on slow disks. It covers an election.
+	// Timeout is how long Do keeps trying, except for X5, expensive reads and slow disks. It covers an election.
 	Timeout = 5 * time.Second
 
 	// clockMargin extends the lifetime of request ids, since clocks differ.
@@ -59,10 +59,10 @@ type WaitFunc func(shardmap.ShardID) (done func(served bool))
 // call is one Do in progress.
 type call struct {
 	*Executor
-	mode     Mode
-	began    time.Time
-	deadline time.Time
-	answers  []*kvv1.Answer
+	mode    Mode
+	began   time.Time
+	ends    time.Time // the first deadline of each lane
+	answers []*kvv1.Answer
 
 	syncAllowance time.Duration // added to the deadline and to each forwarded attempt
 }
@@ -77,9 +77,9 @@ func (e *Executor) Do(ctx context.Context, ops []*kvv1.Operation, mode Mode) []*
 	}
 	now := time.Now()
 	c := &call{Executor: e, mode: mode, began: now, answers: make([]*kvv1.Answer, len(ops)), syncAllowance: e.allowanceFor(ops)}
-	c.deadline = now.Add(Timeout + c.syncAllowance)
-	if at, ok := ctx.Deadline(); ok && at.Before(c.deadline) {
-		c.deadline = at
+	c.ends = now.Add(Timeout + c.syncAllowance)
+	if at, ok := ctx.Deadline(); ok && at.Before(c.ends) {
+		c.ends = at
 	}
 	if l, only := c.onlyLane(m, ops); only {
 		l.run(ctx)

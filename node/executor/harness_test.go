@@ -128,6 +128,10 @@ func (w *world) ForwardBatch(_ context.Context, node shardmap.NodeID, ops []*kvv
 	return answers, nil, err
 }
 
+func (w *world) ForwardAlone(ctx context.Context, node shardmap.NodeID, ops []*kvv1.Operation) ([]*kvv1.Answer, *kvv1.LeaderHint, error) {
+	return w.ForwardBatch(ctx, node, ops)
+}
+
 func (w *world) note(node shardmap.NodeID, ops []*kvv1.Operation) attempt {
 	a := attempt{node: node}
 	for _, op := range ops {

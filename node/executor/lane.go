@@ -22,14 +22,15 @@ var errTooLate = kverr.New(kverr.Deadline, "an earlier operation on the same sha
 // lane runs the operations of one shard, one batch after another (X2).
 type lane struct {
 	*call
-	shard   shardmap.ShardID
-	ops     []*kvv1.Operation   // not yet answered, in order
-	pending []pending           // parallel to ops
-	batch   int                 // how many of them belong to the current batch
-	started bool                // an attempt may have had an effect, so it is too late for a redirect
-	search  leadersearch.Search // for the current batch
-	until   time.Time           // the deadline of the current batch
-	idLife  uint64              // the lifetime of its request ids
+	shard    shardmap.ShardID
+	ops      []*kvv1.Operation   // not yet answered, in order
+	pending  []pending           // parallel to ops
+	batch    int                 // how many of them belong to the current batch
+	started  bool                // an attempt may have had an effect, so it is too late for a redirect
+	search   leadersearch.Search // for the current batch
+	deadline time.Time           // of all batches
+	until    time.Time           // the deadline of the current batch
+	idLife   uint64              // the lifetime of its request ids
 }
 
 type pending struct {
@@ -39,6 +40,7 @@ type pending struct {
 }
 
 func (l *lane) run(ctx context.Context) {
+	l.deadline = l.ends
 	if l.mode.Waiting != nil && len(l.ops) > 0 {
 		done, first := l.mode.Waiting(l.shard), l.pending[0].index
 		defer func() { done(kindOf(l.answers[first]).Decided()) }()
@@ -133,9 +135,12 @@ func (l *lane) forward(ctx context.Context, record *kvv1.ShardRecord) error {
 	if node == "" {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, min(l.search.Timeout(time.Now())+l.syncAllowance, time.Until(l.until)))
+	once, cancel := context.WithTimeout(ctx, min(l.search.Timeout(time.Now())+l.syncAllowance, time.Until(l.until)))
 	defer cancel()
-	answers, leader, err := l.opts.Peers.ForwardBatch(ctx, node, l.ops[:l.batch])
+	answers, leader, err := l.opts.Peers.ForwardBatch(once, node, l.ops[:l.batch])
+	if kverr.KindOf(err) == kverr.TooLarge && !isWrite(l.ops[0]) {
+		answers, leader, err = l.forwardExpensive(ctx, node)
+	}
 	if hint, err := wire.HintFromProto(leader); err == nil {
 		l.opts.Local.PushLeader(hint)
 	}

@@ -1,6 +1,7 @@
 package kvserver
 
 import (
+	"errors"
 	"time"
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
@@ -117,7 +118,7 @@ func (s *Server) read(t *shardBatch, class *readClass, in requestBatch) {
 	s.counters.reads.Add(uint64(n))
 	b := &readBatch{batch: s.newBatch(t, class.ops, in)}
 	b.read = replica.Read{ReadSpec: class.spec, Keys: make([][]byte, n), MaxBytes: s.limits.MaxInFlightBytes, Deadline: t.deadline, Done: b.done}
-	b.read.Timeline.Start, b.read.WantTime = in.arrived, in.caller.port
+	b.read.Timeline.Start, b.read.WantTime, b.read.OnlyCheap = in.arrived, in.caller.port, in.onlyCheap
 	for i, index := range class.ops {
 		op := in.ops[index]
 		b.read.Keys[i] = op.Key
@@ -211,6 +212,10 @@ func (b *writeBatch) done(results []state.Result, shardVersion uint64, err error
 
 // done is the Read's Done.
 func (b *readBatch) done(values []replica.Value, shardVersion uint64, err error) {
+	if errors.Is(err, replica.ErrExpensive) { // it is sent again, so it does not count as a failure
+		b.responder.deliver(delivery{answers: b.answers, reads: true, expensive: true})
+		return
+	}
 	keys := b.read.Keys
 	if err == nil && len(values) != len(keys) {
 		err = kverr.New(kverr.Internal, "shard %d answered %d of %d reads", b.shard, len(values), len(keys))

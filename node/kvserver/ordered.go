@@ -79,10 +79,25 @@ func ReturnedValues(op *kvv1.Operation) (n int) {
 // call ends by the deadline, or a few seconds later for a transaction that has begun to commit, or when
 // the server is closed; ctx only says who is calling.
 func (s *Server) ServeBatch(ctx context.Context, ops []*kvv1.Operation, deadline time.Time) []*kvv1.Answer {
-	answers := make([]*kvv1.Answer, len(ops))
+	answers, _ := s.serveBatch(ctx, ops, deadline, false)
+	return answers
+}
+
+// ServeCheapBatch is ServeBatch, but gives up early on reads that pass or return many elements. It then
+// returns replica.ErrExpensive.
+func (s *Server) ServeCheapBatch(ctx context.Context, ops []*kvv1.Operation, deadline time.Time) ([]*kvv1.Answer, error) {
+	answers, expensive := s.serveBatch(ctx, ops, deadline, true)
+	if expensive {
+		return nil, replica.ErrExpensive
+	}
+	return answers, nil
+}
+
+func (s *Server) serveBatch(ctx context.Context, ops []*kvv1.Operation, deadline time.Time, onlyCheap bool) (answers []*kvv1.Answer, expensive bool) {
+	answers = make([]*kvv1.Answer, len(ops))
 	charge, err := s.enterBatch(ops)
 	if err != nil {
-		return s.failRest(answers, ops, func(*kvv1.Operation) error { return err })
+		return s.failRest(answers, ops, func(*kvv1.Operation) error { return err }), false
 	}
 	defer s.leaveUnary()
 	defer s.memory.Adjust(-charge)
@@ -91,7 +106,7 @@ func (s *Server) ServeBatch(ctx context.Context, ops []*kvv1.Operation, deadline
 	}
 	waiter := s.newWaiter(len(ops)) // every delivery answers at least one operation
 	defer waiter.close()
-	in := requestBatch{ops: ops, caller: &portCaller, arrived: time.Now(), responder: waiter, ordered: true}
+	in := requestBatch{ops: ops, caller: &portCaller, arrived: time.Now(), responder: waiter, ordered: true, onlyCheap: onlyCheap}
 	in.latest = workDeadline(in.arrived, deadline)
 	if !isRead(ops[0]) {
 		in.owner = s.ownerOf(ctx)
@@ -110,11 +125,12 @@ func (s *Server) ServeBatch(ctx context.Context, ops []*kvv1.Operation, deadline
 				answers[d.answers[i].Id] = &d.answers[i]
 			}
 			open -= len(d.answers)
+			expensive = expensive || d.expensive
 		case <-s.life.Done():
-			return s.failRest(answers, ops, s.cutOff)
+			return s.failRest(answers, ops, s.cutOff), expensive
 		}
 	}
-	return answers
+	return answers, expensive
 }
 
 // enterBatch admits a batch as one unary call, and returns the memory that it was charged.

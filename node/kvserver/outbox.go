@@ -79,6 +79,7 @@ type delivery struct {
 	quota     *shardQuota // of the shard that answered; nil for refusals
 	charge    int         // what admit took for these operations
 	reads     bool
+	expensive bool // the answers are empty; see ServeCheapBatch
 }
 
 func (b *outbox) init(s *Server, usage *userlimit.User) {

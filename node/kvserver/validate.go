@@ -28,6 +28,7 @@ type requestBatch struct {
 	leases    *streamLeases // nil unless the operations may ask for cache leases
 	parked    *parkedWrites // nil for a unary call
 	ordered   bool          // the writes of a shard stay in one entry
+	onlyCheap bool          // see ServeCheapBatch
 	overLimit *kvv1.Error   // if set, the user's limits have refused all of the operations
 }
 

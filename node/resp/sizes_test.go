@@ -5,6 +5,7 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -113,6 +114,29 @@ func TestABacklogFitsAllLimits(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestASlowReplyIsForwardedBesideOtherReads(t *testing.T) {
+	withCluster(t, nodetest.Options{Nodes: 2, ReplicationFactor: 1, Shards: 1, Latency: 250 * time.Millisecond}, func(t *testing.T, c *cluster) {
+		leader := c.leaderOf("l")
+		c.connect(plainPort, leader).wantCode("", formatted("RPUSH l %0500000d", 40)...)
+		s, other := c.connect(plainPort, 1-leader), c.connect(plainPort, 1-leader)
+		var reading sync.WaitGroup
+		defer reading.Wait()
+		reading.Go(func() {
+			time.Sleep(time.Second)
+			began := time.Now()
+			other.want("LLEN l", "40")
+			if took := time.Since(began); took > 1500*time.Millisecond {
+				t.Errorf("a small read took %v", took)
+			}
+		})
+		began := time.Now()
+		s.wantItems(s.do("LRANGE l 0 -1"), 40)
+		if took := time.Since(began); took < 3*time.Second {
+			t.Errorf("the reply took only %v, which an ordinary attempt might allow", took)
+		}
+	})
 }
 
 func TestOlderReplicasGetNoEntryThatTheyCannotDecode(t *testing.T) {

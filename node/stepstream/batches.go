@@ -15,7 +15,8 @@ import (
 // Fits reports whether a batch is small enough to share a stream without delaying the others.
 func Fits(batch *peerv1.ForwardBatchRequest) bool { return proto.Size(batch) <= batchBytes }
 
-// ForwardBatch is Apply for a batch of operations.
+// ForwardBatch is Apply for a batch of operations. An error of kind TooLarge says that the handler has
+// declined to serve it on the stream.
 func (c *Client) ForwardBatch(ctx context.Context, node shardmap.NodeID, batch *peerv1.ForwardBatchRequest) (*peerv1.ForwardBatchResponse, error) {
 	encoded, err := proto.Marshal(batch)
 	if err != nil {
@@ -24,6 +25,9 @@ func (c *Client) ForwardBatch(ctx context.Context, node shardmap.NodeID, batch *
 	response, err := c.send(ctx, node, &peerv1.StepRequest{Step: encoded, Batch: true})
 	if err != nil {
 		return nil, err
+	}
+	if kverr.Kind(response.Error.GetKind()) == kverr.TooLarge {
+		return nil, wire.ErrorFromProto(response.Error)
 	}
 	if response.Error != nil {
 		return nil, kverr.New(kverr.OutcomeUnknown, "%s", response.Error.Message)
@@ -63,7 +67,7 @@ func (h BatchHandler) serve(ctx context.Context, request *peerv1.StepRequest) ([
 	}
 	result, err := proto.Marshal(answers)
 	if len(result)+itemOverhead > maxResponseBytes { // it would end the stream for all callers
-		return nil, kverr.New(kverr.TooLarge, "the answers have %d bytes, which is too much to forward", len(result))
+		return nil, kverr.New(kverr.OutcomeUnknown, "the answers have %d bytes, which is too much to forward", len(result))
 	}
 	return result, err
 }

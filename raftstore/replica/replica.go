@@ -110,6 +110,9 @@ const (
 	ByReplica  ServedBy = 3 // by what was applied here already
 )
 
+// ErrExpensive is the error of a Read with OnlyCheap.
+var ErrExpensive = kverr.New(kverr.TooLarge, "the read passes or returns many elements")
+
 // Read is the point reads of one frame for one shard, at one level.
 type Read struct {
 	ReadSpec
@@ -122,6 +125,8 @@ type Read struct {
 	MaxBytes int
 	// MaxReplyBytes lowers what each command may return, but not below collection.MaxBytes.
 	MaxReplyBytes int
+	// OnlyCheap fails the read with ErrExpensive if its commands pass or return many elements.
+	OnlyCheap bool
 	// WantTime asks for ShardTime.
 	WantTime bool
 	// AllowLease lets the leader serve a Linearizable read under its lease. That proves that the values

@@ -1,0 +1,77 @@
+package executor
+
+import (
+	"context"
+	"testing"
+	"time"
+
+	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
+	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/shardmap"
+)
+
+// decliningLeader serves reads only in a call of their own. Node 3 does that at once.
+type decliningLeader struct{ slowLeader }
+
+func (decliningLeader) ForwardBatch(context.Context, shardmap.NodeID, []*kvv1.Operation) ([]*kvv1.Answer, *kvv1.LeaderHint, error) {
+	return nil, nil, kverr.New(kverr.TooLarge, "expensive")
+}
+
+func (l decliningLeader) ForwardAlone(ctx context.Context, node shardmap.NodeID, ops []*kvv1.Operation) ([]*kvv1.Answer, *kvv1.LeaderHint, error) {
+	if node == nodeID(3) && ctx.Err() == nil {
+		l.delay = 0
+	}
+	return l.slowLeader.ForwardBatch(ctx, node, ops)
+}
+
+// election makes node 3 the leader when its context ends.
+type election struct {
+	Local
+	over context.Context
+}
+
+func (e election) LeaderChanged() <-chan struct{} {
+	if e.over.Err() != nil {
+		return nil
+	}
+	return e.over.Done()
+}
+
+func (e election) Leader(shard shardmap.ShardID) shardmap.LeaderHint {
+	if e.over.Err() != nil {
+		return shardmap.LeaderHint{Shard: shard, Term: 2, Node: nodeID(3)}
+	}
+	return e.Local.Leader(shard)
+}
+
+func TestOnlyAnExpensiveReadGetsMoreTime(t *testing.T) {
+	const never = time.Hour
+	for name, row := range map[string]struct {
+		peers            Peers
+		election, within time.Duration
+		want             kverr.Kind
+	}{
+		"slow":                 {decliningLeader{slowLeader{delay: 8 * time.Second}}, never, 16 * time.Second, applied},
+		"silent":               {slowLeader{delay: never}, never, Timeout, kverr.Unavailable},
+		"silent in the middle": {decliningLeader{slowLeader{delay: never}}, never, expensiveTimeout + Timeout, kverr.Unavailable},
+		"replaced":             {decliningLeader{slowLeader{delay: never}}, 6 * time.Second, 6 * time.Second, applied},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inWorld(t, func(t *testing.T, w *world) {
+				over, cancel := context.WithTimeout(t.Context(), row.election)
+				defer cancel()
+				w.script(kinds(kverr.NotLeader))
+				w.batchLen, w.executor.opts.Peers, w.executor.opts.Local = 1, row.peers, election{w, over}
+				began := time.Now()
+				if row.want == applied {
+					w.want(gets(a, a), Mode{}, applied, applied)
+				} else {
+					w.want(gets(a), Mode{}, row.want)
+				}
+				if took := time.Since(began); took > row.within {
+					t.Errorf("it took %v, want at most %v", took, row.within)
+				}
+			})
+		})
+	}
+}
