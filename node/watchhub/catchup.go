@@ -134,7 +134,7 @@ func (s *Stream) replaySet(m *matcher, c *cursor) (int, error) {
 			return 0, kverr.New(kverr.Compacted, "shard %d cannot replay version %d, which two shards used before they merged", c.shard, m.set.version())
 		}
 		if e, ok := m.event(&selections[0]); ok {
-			if bytes = e.Bytes(); !s.memory.Hold(bytes, 0) {
+			if bytes = s.chargeFor(&e); !s.memory.Hold(bytes, 0) {
 				return 0, s.noMemory()
 			}
 			s.pushLocked(e)

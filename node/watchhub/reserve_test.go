@@ -2,9 +2,11 @@ package watchhub
 
 import (
 	"errors"
+	"strings"
 	"testing"
 	"testing/synctest"
 
+	"github.com/ringfort/ringfort/internal/clientmem"
 	"github.com/ringfort/ringfort/internal/database"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/raftstore/state"
@@ -46,6 +48,39 @@ func TestOnlyAWatchOfAllDataUsesTheReserve(t *testing.T) {
 			s.Close()
 			n.wantReserve(t, ample)
 		})
+	})
+}
+
+func TestSetsThatExceedTheClientMemoryAreSentOneAtATime(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n, pool := newTestNode(1, 1<<10), clientmem.NewPool(1<<20, nil)
+		defer n.hub.Close()
+		n.hub.opts.Memory = pool
+		watch := func() *Stream {
+			s := n.hub.NewStream(Heartbeat, nil)
+			n.create(t, s, Request{Filter: Filter{Ranges: []Range{{}}}, Arcs: []Arc{{Slots: allSlots}}})
+			synctest.Wait()
+			return s
+		}
+		want := func(s *Stream, end error) {
+			t.Helper()
+			if _, err := readChanges(t, s, 3); !errors.Is(err, end) {
+				t.Errorf("got %v, want %v", err, end)
+			}
+		}
+		live := watch()
+		n.write(state.ChangePut, "a", "b", strings.Repeat("k", 2<<20))
+		want(live, nil)
+		second := watch()
+		want(second, kverr.Overloaded)
+		second.Close()
+		live.Close()
+		retried := watch()
+		want(retried, nil)
+		retried.Close()
+		if held := pool.InUse(); held != 0 {
+			t.Errorf("%d bytes remain charged", held)
+		}
 	})
 }
 

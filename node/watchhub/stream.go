@@ -208,7 +208,7 @@ func (s *Stream) deliver(m *matcher, g group, fanOut int) {
 		if !ok {
 			continue
 		}
-		if !s.holdLocked(e.Bytes()) {
+		if !s.holdLocked(s.chargeFor(&e)) {
 			s.fallBehindLocked(g.sub, &selections[i], e.Version)
 			continue
 		}
@@ -216,6 +216,10 @@ func (s *Stream) deliver(m *matcher, g group, fanOut int) {
 		s.pacer.queuedLocked(fanOut)
 	}
 }
+
+// chargeFor returns what an event takes of the client memory. A set cannot be divided, so one that the pool
+// could never hold would stop its watches for good. It counts as half of the pool, which admits one at a time.
+func (s *Stream) chargeFor(e *Event) int { return int(min(int64(e.Bytes()), s.memory.Limit()/2)) }
 
 // holdLocked charges an event if the queue has room. An empty queue has room for any size.
 func (s *Stream) holdLocked(bytes int) bool {
@@ -233,14 +237,14 @@ func (s *Stream) noMemory() error {
 // pushLocked queues an event that has been charged.
 func (s *Stream) pushLocked(e Event) {
 	s.queue = append(s.queue, e)
-	s.queued += e.Bytes()
+	s.queued += s.chargeFor(&e)
 	wake.Up(s.wake)
 }
 
 // pushControlLocked queues a start or an end, which cannot be refused. There are at most two for each
 // piece, and AwaitRoom bounds how many pieces a client that does not read can ask for.
 func (s *Stream) pushControlLocked(e Event) {
-	s.memory.Adjust(e.Bytes())
+	s.memory.Adjust(s.chargeFor(&e))
 	s.pushLocked(e)
 	s.pacer.interruptLocked()
 }
