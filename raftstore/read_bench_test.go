@@ -34,7 +34,7 @@ func BenchmarkPointReads(b *testing.B) {
 		b.Fatal(err)
 	}
 	defer db.Close()
-	sdb := &statedb.DB{DB: db}
+	sdb := statedb.Wrap(db)
 	key := func(kind string, i int) []byte {
 		k := fmt.Appendf(nil, "%s-%08d", kind, i%keys)
 		return state.DataKey(nil, shardmap.SlotOf(k), k)

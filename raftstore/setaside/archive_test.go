@@ -68,7 +68,7 @@ func newFixture(t *testing.T) *fixture {
 	self := shardmap.NodeID(strings.Repeat("1", 40))
 	rec := shardmap.Record{Shard: given.Shard, Arc: given.Slots, ArcEpoch: 1, MemberEpoch: 1,
 		Replicas: []shardmap.Replica{{ID: given.ID, Node: self, Role: shardmap.Voter}}}
-	batch, key, value := (&statedb.DB{DB: db}).NewBatch(), []byte("applied"), state.Value{Version: 1}
+	batch, key, value := statedb.Wrap(db).NewBatch(), []byte("applied"), state.Value{Version: 1}
 	must(t, state.Create(batch, rec, 1, 1, []byte{1}))
 	must(t, batch.Set(state.DataKey(nil, shardmap.SlotOf(key), key), value.AppendTo(nil)))
 	must(t, errors.Join(batch.Commit(), batch.Close(), db.Flush()))

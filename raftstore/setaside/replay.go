@@ -47,7 +47,7 @@ func (a *Archive) replay(ctx context.Context, from Source, r *Replica) (err erro
 	}
 	defer func() { err = errors.Join(err, db.Close()) }()
 
-	p := replayer{archive: a, from: from, db: &statedb.DB{DB: db}, replica: r}
+	p := replayer{archive: a, from: from, db: statedb.Wrap(db), replica: r}
 	err = p.applyLog(ctx, r.Slots.From, r.ID, nil)
 	if isDamage(err) {
 		// The error may quote keys, which do not belong in the status.

@@ -80,12 +80,18 @@ type DB struct {
 	closed  bool
 }
 
+// Wrap provides batches and readers on a database that the caller has opened and will close.
+func Wrap(db *pebble.DB) *DB {
+	return &DB{DB: db, gaps: gaps.NewCache(), excising: make(chan struct{}, 1), flushes: flushes{turn: make(chan struct{}, 1)}}
+}
+
 // Open opens the database, or makes a new one.
 func Open(o Options) (*DB, error) {
 	if err := dbformat.Check(o.FS, o.Dir); err != nil {
 		return nil, fmt.Errorf("raftstore: %w", err)
 	}
-	db := &DB{opts: o, gaps: gaps.NewCache(), excising: make(chan struct{}, 1), flushes: flushes{turn: make(chan struct{}, 1)}}
+	db := Wrap(nil) // Pebble's options refer to db, so Pebble is opened last
+	db.opts = o
 	db.life, db.release = context.WithCancel(context.Background())
 	db.options = db.pebbleOptions()
 	var err error

@@ -23,7 +23,7 @@ func TestAD4_DroppingDeadTablesChangesNoKey(t *testing.T) {
 	for seed := range uint64(20) {
 		raw, err := pebble.Open("", &pebble.Options{FS: vfs.NewMem(), FormatMajorVersion: pebble.FormatNewest, DisableAutomaticCompactions: true})
 		must(err)
-		db, random, live := &DB{DB: raw, excising: make(chan struct{}, 1)}, rand.New(rand.NewPCG(seed, 0)), make(map[int]bool)
+		db, random, live := Wrap(raw), rand.New(rand.NewPCG(seed, 0)), make(map[int]bool)
 		write := func(first, n int, present bool) {
 			for i := first; i < first+n; i++ {
 				live[i] = present
