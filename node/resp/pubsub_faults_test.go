@@ -45,9 +45,14 @@ func TestPS3_OnlySubscribersThatMissedAMessageAreDisconnected(t *testing.T) {
 		publishToManyChannels()
 		time.Sleep(2 * time.Second)
 
+		// A message still arrives if the partition ends before the receiver has given up the link.
+		healLater := func() {
+			time.Sleep(5 * time.Second)
+			c.Network.HealBoth(0, 1)
+		}
 		c.Network.CutBoth(0, 1)
 		p.do("PUBLISH busy1 lost")
-		c.Network.HealBoth(0, 1)
+		healLater()
 		if got := missed.rest(); got != "" {
 			t.Errorf("the subscriber that missed a message received %q", got)
 		}
@@ -58,7 +63,7 @@ func TestPS3_OnlySubscribersThatMissedAMessageAreDisconnected(t *testing.T) {
 		c.Network.CutBoth(0, 1)
 		p.do("PUBLISH quiet lost")
 		publishToManyChannels()
-		c.Network.HealBoth(0, 1)
+		healLater()
 		if got := quiet.rest(); got != "" {
 			t.Errorf("the subscriber that missed a forgotten message received %q", got)
 		}

@@ -10,13 +10,19 @@ import (
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/node/resp/protocol"
+	"github.com/ringfort/ringfort/shardmap"
 )
 
 // The replies are compared with those of Redis in tests/redis. These tests cover what a client cannot see.
 
 func testTime() time.Time { return time.Unix(1000, 0) }
 
-var testEnv = &Env{Now: testTime, ShardTime: testTime, MaxValueBytes: func() int { return 1 << 20 }}
+var testEnv = &Env{
+	Now:            testTime,
+	ShardTime:      testTime,
+	MaxValueBytes:  func() int { return 1 << 20 },
+	ClusterVersion: func() int { return shardmap.LargeCollectionLevel },
+}
 
 // compile returns false for a request that the server would refuse before it reaches this package.
 func compile(request string) (p Plan, keys [][]byte, valid bool) {

@@ -200,11 +200,13 @@ func TestBK3_CollectionsAreRestoredToEveryPointInTime(t *testing.T) {
 			time.Sleep(2 * time.Second)
 		}
 		remember()
-		from.must(from.redis("lpop long 300", "linsert l before a b", "zincrby z 1 a", "xdel x 1-0", "xadd trimmed * f v", "hset h f v"))
+		from.must(from.redis("lpop long 300", "linsert l before a b", "zincrby z 1 a", "xadd trimmed * f v", "hset h f v"))
 		from.must(from.redis("rpush long new"))
 		from.kvctl("expire", "z", "1h")
 		from.kvctl("persist", "h")
 		from.load(exitOK, longList("s", 200), "--database", "1")
+		remember()
+		from.must(from.redis("xdel x 1-0", "hset h g v")) // the stream's counters need the next format
 		remember()
 		from.must(from.redis("lpop l 4", "sadd l other"))
 		from.kvctl("put", "z", "string")
@@ -215,11 +217,13 @@ func TestBK3_CollectionsAreRestoredToEveryPointInTime(t *testing.T) {
 		follower.Wait()
 		from.kvctl("backup", "verify", "--from", dir, "--read")
 		segments, _ := filepath.Glob(filepath.Join(dir, "changes", "*"))
-		if !slices.ContainsFunc(segments, func(name string) bool {
-			text, _ := os.ReadFile(name)
-			return regexp.MustCompile(`"format": ?4`).Match(text)
-		}) {
-			t.Error("earlier releases would accept the segment with transactions on collections (BK4)")
+		for _, format := range []string{"4", "6"} {
+			if !slices.ContainsFunc(segments, func(name string) bool {
+				text, _ := os.ReadFile(name)
+				return regexp.MustCompile(`"format": ?` + format).Match(text)
+			}) {
+				t.Errorf("no segment with transactions on collections has format %s, which earlier releases refuse (BK4)", format)
+			}
 		}
 
 		to, restore := newSite(t, 3), []string{"backup", "restore", "--from", dir, "--key-file", keyFile}

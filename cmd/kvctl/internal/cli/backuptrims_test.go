@@ -20,7 +20,7 @@ func TestCO6_LargeTrimsAreExportedAndRestored(t *testing.T) {
 	}
 	const want = `{"key":"l","list":["new","4500"]}
 {"key":"z","zset":[["1",1],["7",7],["4500",4500]]}
-{"key":"x","stream":[["4500-0","f","v"]],"last_id":"4500-0"}
+{"key":"x","stream":[["4500-0","f","v"]],"last_id":"4500-0","metadata":[{"entries_removed":4499,"max_deleted_id":"0-0"}]}
 `
 	synctest.Test(t, func(t *testing.T) {
 		from, to, dir := newSite(t, 2), newSite(t, 1), t.TempDir()
