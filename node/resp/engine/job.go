@@ -177,8 +177,12 @@ func (j *job) forbidden() bool {
 
 func (j *job) user() string { return access.From(j.ctx).Name() }
 
-// canJoin reports whether the job may be in the group of another one (GC3, GC6, GC8).
+// canJoin reports whether the job may be in the group of another one (GC3, GC5, GC6, GC8).
 func (j *job) canJoin(first *job) bool {
+	rewrites := func(c *Command) bool { return first.wouldRewrite(c, first.manySlots || j.manySlots) }
+	if len(first.written) > 0 && slices.ContainsFunc(j.commands, rewrites) { // it would be declined, and lose its place
+		return false
+	}
 	sameShards := j.mixed == first.mixed && slices.Equal(j.shards, first.shards)
 	return !j.exclusive && j.user() == first.user() && sameShards && j.onlyMoves == first.onlyMoves
 }
