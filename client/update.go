@@ -30,6 +30,7 @@ const (
 	conflictsBeforeReserving = 3
 	maxTimeBeforeReserving   = time.Second
 	reservationMargin        = 50 * time.Millisecond
+	maxReservation           = time.Second // a function that fails leaves its reservation to expire
 )
 
 // Update runs fn as a strictly serializable transaction on keys in any slots. The function reads
@@ -167,7 +168,7 @@ func (u *update) reserveOrRedeem(t *Txn) {
 		t.reservation, u.reservation = u.reservation, 0
 	case u.conflicts >= conflictsBeforeReserving && time.Now().After(u.reserveFrom) && len(t.then) > 0:
 		u.reservation = 1 + u.client.random.below(math.MaxUint64)
-		t.reservation, t.reserveFor = u.reservation, 2*u.lastRun+reservationMargin
+		t.reservation, t.reserveFor = u.reservation, min(2*u.lastRun+reservationMargin, maxReservation)
 	}
 }
 

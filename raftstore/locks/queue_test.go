@@ -209,7 +209,7 @@ func (l *line) getTurn(op state.Op) *Turn {
 
 func TestTX10_AbandonedReservationsLeaveOthersHalfOfTheTime(t *testing.T) {
 	const length, work = time.Minute, 10 * time.Millisecond
-	for _, keys := range []string{"a", "A"} {
+	for keys, limit := range map[string]time.Duration{"a": time.Second, "aB": time.Second, "A": 4 * time.Second} {
 		for _, ordinary := range []state.Op{writeOf("A"), prepareOf(1, "A")} {
 			inLine(t, func(l *line) {
 				end := time.Now().Add(length)
@@ -231,7 +231,7 @@ func TestTX10_AbandonedReservationsLeaveOthersHalfOfTheTime(t *testing.T) {
 					u.End(nil)
 				}
 				running.Wait()
-				if served < length*45/100 || longest > MaxReservation {
+				if served < length*45/100 || longest > limit {
 					l.t.Errorf("%s, kind %d: served for %v of %v, with waits of up to %v", keys, ordinary.Kind, served, length, longest)
 				}
 			})

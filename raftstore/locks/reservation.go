@@ -9,8 +9,14 @@ import (
 
 // This file lets a transaction whose compares have failed keep its keys for the next try (TX10).
 
-// MaxReservation is the longest time for which a key is reserved.
-const MaxReservation = time.Second
+const (
+	// MaxReservation is the longest time for which a key is reserved. The writes that wait must not reach
+	// the five seconds after which the HTTP and Redis ports give up.
+	MaxReservation = 4 * time.Second
+	// briefReservation is the limit for a key that the transaction only reads, since its user may have no
+	// right to disturb the writers. It also applies until an attempt is decided.
+	briefReservation = time.Second
+)
 
 // reservation is the part of a turn that either asks for a reservation or redeems one. It cannot do
 // both, so a reservation is never extended.
@@ -59,6 +65,12 @@ func (q *keyQueue) reservedMode() (m mode) {
 	return m
 }
 
+func (q *keyQueue) hasLongReservation() bool {
+	return slices.ContainsFunc(q.claims, func(c *claim) bool {
+		return c.turn.phase == reserved && c.mode == exclusive && c.turn.length > briefReservation
+	})
+}
+
 // reserve reports whether the turn keeps its keys after these results.
 func (u *Turn) reserve(results []state.Result) bool {
 	if !u.reserves() || u.phase != granted || len(results) != 1 || results[0].Verdict != state.Applied {
@@ -74,9 +86,9 @@ func (u *Turn) reserve(results []state.Result) bool {
 	u.since = time.Now()
 	if voted {
 		t.undecided[u.attempt] = u
-		u.after(MaxReservation, u.leave)
+		u.after(briefReservation, u.leave)
 	} else {
-		u.after(u.length, u.leave)
+		u.expireLater()
 	}
 	return true
 }
@@ -92,22 +104,55 @@ func (t *Table) Decided(step *state.Step) {
 		case u == nil:
 		case step.Else:
 			delete(t.undecided, step.Attempt)
-			u.after(min(u.length, MaxReservation-time.Since(u.since)), u.leave)
+			u.expireLater()
 		default:
 			u.leave()
 		}
 	})
 }
 
-// endReservation lets each key that has kept an ordinary request waiting rest for as long as it was
-// reserved. Those requests thus get at least half of the time, whatever the reserving clients do.
+// expireLater starts the time of a reservation whose transaction has failed.
+func (u *Turn) expireLater() {
+	elapsed := time.Since(u.since)
+	remaining, brief := min(u.length, MaxReservation-elapsed), briefReservation-elapsed
+	if remaining <= brief {
+		u.after(remaining, u.leave)
+		return
+	}
+	u.after(brief, func() {
+		u.dropSharedClaims()
+		u.after(remaining-brief, u.leave)
+	})
+}
+
+func (u *Turn) dropSharedClaims() {
+	var kept, dropped []*claim
+	for _, c := range u.claims {
+		if c.mode == exclusive {
+			kept = append(kept, c)
+			continue
+		}
+		dropped = append(dropped, c)
+		c.queue.remove(c)
+		u.table.touch(c.queue)
+	}
+	u.claims = kept
+	u.rest(dropped)
+}
+
 func (u *Turn) endReservation() {
+	u.table.reservations.remove(u.id, u)
+	delete(u.table.undecided, u.attempt)
+	u.rest(u.claims)
+}
+
+// rest lets each key that has kept an ordinary request waiting rest for as long as it was reserved.
+// Those requests thus get at least half of the time, whatever the reserving clients do.
+func (u *Turn) rest(claims []*claim) {
 	t, lasted := u.table, time.Since(u.since)
-	t.reservations.remove(u.id, u)
-	delete(t.undecided, u.attempt)
 	until := time.Now().Add(lasted)
 	var resting []string
-	for _, c := range u.claims {
+	for _, c := range claims {
 		delayed := func(other *claim) bool { return other.turn.id == 0 && other.mode.conflicts(c.mode) }
 		if q := c.queue; until.After(q.restUntil) && slices.ContainsFunc(q.claims, delayed) {
 			q.restUntil = until

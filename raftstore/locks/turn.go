@@ -46,7 +46,7 @@ type Turn struct {
 	place   uint64 // lower is earlier
 	claims  []*claim
 	blocked int  // how many of them
-	stalled bool // it waits for a stuck lock
+	stalled bool // see isStalled
 	then    func(error)
 	timer   *time.Timer
 
@@ -156,11 +156,17 @@ func (u *Turn) enqueue(then func(error)) {
 	u.then = then
 	u.enter(waiting)
 	t.reviewAll()
-	u.stalled = slices.ContainsFunc(u.claims, func(c *claim) bool { return c.blocked && t.stuck(c.queue.key) })
+	u.stalled = slices.ContainsFunc(u.claims, t.isStalled)
 	if u.stalled {
 		u.enter(waiting)
 	}
 	t.grantReady()
+}
+
+// isStalled reports whether a claim may wait for so long that its turn must not hold back its other keys. Queued
+// reservations would otherwise take more than half of their time (TX10).
+func (t *Table) isStalled(c *claim) bool {
+	return c.blocked && (t.stuck(c.queue.key) || c.turn.reserves() && c.queue.hasLongReservation())
 }
 
 func (u *Turn) join() {

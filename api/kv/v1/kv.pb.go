@@ -1868,8 +1868,8 @@ type Txn struct {
 	// reservation. Without, it goes before those that wait for the reserved keys, and ends it.
 	// Reservations are advisory: they never change a result, and are ignored below cluster version 5.
 	Reservation uint64 `protobuf:"fixed64,5,opt,name=reservation,proto3" json:"reservation,omitempty"`
-	// If a comparison fails, conflicting writes and transactions wait for this long, but at most a
-	// second, so that the caller can read the keys again and commit.
+	// If a comparison fails, conflicting writes and transactions wait for this long, so that the caller can
+	// read the keys again and commit. The limit is four seconds, or one for a key that is only read.
 	ReserveUs     uint64 `protobuf:"varint,6,opt,name=reserve_us,json=reserveUs,proto3" json:"reserve_us,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
