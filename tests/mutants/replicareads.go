@@ -74,4 +74,22 @@ var replicaReads = []Mutant{
 		Edits: []Edit{{File: "node/resp/engine/dryrun.go", Old: "cmp.Or(g.dry.maxGuesses, firstGuesses)", New: "cmp.Or(-1)"}},
 		Suite: []string{"replica-reads"},
 	},
+	{
+		Name:  "view-keeps-its-reservation",
+		Bug:   "Writers wait for a script that has ended (GC9).",
+		Edits: []Edit{{File: "node/resp/engine/reservation.go", Old: "remaining < worthReleasing", New: "remaining < time.Hour"}},
+		Suite: []string{"replica-reads"},
+	},
+	{
+		Name:  "reserved-run-reads-one-by-one",
+		Bug:   "A distant script never fits its reservation (GC9).",
+		Edits: []Edit{{File: "node/resp/engine/group.go", Old: "g.fetchUndeclared(view)", New: ""}},
+		Suite: []string{"replica-reads"},
+	},
+	{
+		Name:  "reader-reserves-for-long",
+		Bug:   "A user who may only read a key stops its writers for seconds (TX10).",
+		Edits: []Edit{{File: "raftstore/locks/reservation.go", Old: "u.dropSharedClaims()", New: ""}},
+		Suite: []string{"locks"},
+	},
 }

@@ -30,3 +30,8 @@ func Reserving(keys [][]byte, exclusive func(key []byte) bool, length time.Durat
 	}
 	return transaction(txn)
 }
+
+// Releasing returns a transaction that changes nothing, and ends a reservation in the shard of a key.
+func Releasing(key []byte, reservation uint64) *kvv1.Operation {
+	return transaction(&kvv1.Txn{Compares: []*kvv1.Compare{Unchanged(key, 0)}, Reservation: reservation})
+}

@@ -120,9 +120,9 @@ func (g *group) confirmBySnapshot(view *command.View, reads []*kvv1.Operation, s
 	var problem protocol.Value
 	if view.Torn() || g.hadSnapshot {
 		queries, _ = view.Queries()
-		answers, problem = g.alone.session.readAtOneMoment(append(reads, queries...))
+		answers, problem = g.alone.session.readAtOneMoment(append(reads, queries...), g.reservation.id)
 	} else {
-		answers, problem = g.alone.session.snapshot(reads, seen)
+		answers, problem = g.alone.session.snapshot(reads, seen, g.reservation.id)
 	}
 	g.hadSnapshot = true
 	switch {
@@ -167,23 +167,23 @@ func newKeyReads(ops []*kvv1.Operation, answers []*kvv1.Answer) []*keyRead {
 }
 
 // readAtOneMoment is snapshot with its first round, which is the only one for the usual reads of one slot.
-func (s *Session) readAtOneMoment(reads []*kvv1.Operation) ([]*kvv1.Answer, protocol.Value) {
+func (s *Session) readAtOneMoment(reads []*kvv1.Operation, reservation uint64) ([]*kvv1.Answer, protocol.Value) {
 	answers := s.forward(reads)
 	if problem := firstRefusal(answers...); problem.IsError() || command.OneState(reads, answers) {
 		return answers, problem
 	}
-	return s.snapshot(reads, answers)
+	return s.snapshot(reads, answers, reservation)
 }
 
 // snapshot returns answers to reads that all held at one moment, given those of a first round. Otherwise
-// it returns the error reply.
-func (s *Session) snapshot(reads []*kvv1.Operation, first []*kvv1.Answer) ([]*kvv1.Answer, protocol.Value) {
+// it returns the error reply. Its locks do not wait for the caller's own reservation, which may be 0.
+func (s *Session) snapshot(reads []*kvv1.Operation, first []*kvv1.Answer, reservation uint64) ([]*kvv1.Answer, protocol.Value) {
 	all := newKeyReads(reads, first)
 	deadline := time.Now().Add(executor.Timeout)
 	lockable := state.MaxTxnOps // how many of the keys a transaction may be able to read
 	for round := 1; round <= maxRounds && time.Now().Before(deadline); round++ {
 		together, rest := divide(all, round > lockFreeRounds, lockable)
-		switch atOnce, problem := s.readTogether(together); {
+		switch atOnce, problem := s.readTogether(together, reservation); {
 		case problem.IsError():
 			return nil, problem
 		case !atOnce:
@@ -233,7 +233,7 @@ func opsOf(reads []*keyRead) []*kvv1.Operation {
 
 // readTogether reads keys at one moment, which takes locks unless they share a slot. It returns false if
 // they exceed a limit.
-func (s *Session) readTogether(reads []*keyRead) (atOnce bool, problem protocol.Value) {
+func (s *Session) readTogether(reads []*keyRead, reservation uint64) (atOnce bool, problem protocol.Value) {
 	if len(reads) == 0 {
 		return true, protocol.Null
 	}
@@ -248,6 +248,7 @@ func (s *Session) readTogether(reads []*keyRead) (atOnce bool, problem protocol.
 		}
 	} else {
 		op := command.LockingRead(ops)
+		op.Txn.Reservation = reservation
 		answer := s.forward([]*kvv1.Operation{op})[0]
 		switch kind := kverr.Kind(answer.Error.GetKind()); {
 		case kind == kverr.TooLarge || kind == kverr.TxnTooLarge || kind == kverr.NoSpace || answer.DetailDropped:

@@ -130,12 +130,7 @@ func (g *group) fetch(ops []*kvv1.Operation) []*kvv1.Answer {
 func (g *group) endDryRun() {
 	d := &g.dry
 	g.chargeOnly(g.answers, d.fetchedBytes)
-	for ops := range slices.Chunk(d.guesses, maxFetch) {
-		if slices.ContainsFunc(g.fetch(ops), command.Refused) { // the real run reports that, if it needs the key
-			*d = dryRuns{}
-			break
-		}
-	}
+	g.fetchAhead(d.guesses)
 	if d.cutShort {
 		d.maxGuesses, d.cutShort = guessGrowth*len(d.guesses), false
 	} else {
@@ -145,4 +140,30 @@ func (g *group) endDryRun() {
 	d.over = len(d.guesses) < minGuesses || d.count == maxDryRuns || keepsOthersWaiting
 	d.guesses = nil
 	g.chargeOnly(g.answers, d.fetchedBytes)
+}
+
+// fetchUndeclared fetches the keys that a command has found in its last run. That shortens the next one, for
+// which other writers wait.
+func (g *group) fetchUndeclared(last *command.View) {
+	if g.alone == nil {
+		return
+	}
+	var ops []*kvv1.Operation
+	keys, _ := last.Loaded()
+	for _, key := range keys[len(g.keys):] {
+		if op := command.Load(key); g.isRemote(op) {
+			ops = append(ops, op)
+		}
+	}
+	g.fetchAhead(ops)
+}
+
+// fetchAhead keeps nothing if a read is refused. The real run reports that, if it needs the key.
+func (g *group) fetchAhead(all []*kvv1.Operation) {
+	for ops := range slices.Chunk(all, maxFetch) {
+		if slices.ContainsFunc(g.fetch(ops), command.Refused) {
+			g.dry = dryRuns{}
+			return
+		}
+	}
 }

@@ -85,6 +85,7 @@ func runGroup(jobs []*job, id queueID, t *turn) {
 	for again := true; again && len(g.jobs) > 0; {
 		again = g.attempt()
 	}
+	g.release()
 }
 
 // attempt runs the jobs on a new view, and reports whether they have to run again. A view may mix different
@@ -125,7 +126,7 @@ func (g *group) attempt() (again bool) {
 // load reads the keys, unless the last attempt has left their answers.
 func (g *group) load() (problem protocol.Value) {
 	switch {
-	case g.alone != nil && !time.Now().Before(g.deadline) && !g.alone.isOwedARun():
+	case g.alone != nil && g.isLate() && !g.reservation.isHeld():
 		return g.lateReply
 	case len(g.answers) > 0:
 	case g.alone == nil:
@@ -138,6 +139,9 @@ func (g *group) load() (problem protocol.Value) {
 	}
 	return problem
 }
+
+// isLate reports whether a command that runs alone has used up its time for further runs.
+func (g *group) isLate() bool { return !time.Now().Before(g.deadline) && !g.alone.isOwedARun() }
 
 // compute runs the jobs on a new view. A command that runs alone may use any key, and its reply is not copied.
 func (g *group) compute() *command.View {
@@ -239,6 +243,7 @@ func (g *group) loseRace(view *command.View, current []*kvv1.Answer) {
 	}
 	if g.reserve(view) {
 		g.restart()
+		g.fetchUndeclared(view)
 		return
 	}
 	g.restart(current...)

@@ -255,7 +255,7 @@ func (c *Command) mayBeTorn() bool {
 func (s *Session) resultOf(c *Command) protocol.Value {
 	problem := s.redirectFor(c.Plan.Ops, c.answers)
 	if c.mayBeTorn() {
-		c.answers, problem = s.snapshot(c.Plan.Ops, c.answers)
+		c.answers, problem = s.snapshot(c.Plan.Ops, c.answers, 0)
 	}
 	if problem.IsError() {
 		return problem

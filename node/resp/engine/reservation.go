@@ -2,12 +2,16 @@ package engine
 
 import (
 	"cmp"
+	"context"
 	"slices"
 	"time"
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/internal/feature"
+	"github.com/ringfort/ringfort/node/executor"
 	"github.com/ringfort/ringfort/node/resp/command"
+	"github.com/ringfort/ringfort/node/resp/timelimit"
+	"github.com/ringfort/ringfort/shardmap"
 )
 
 // This file keeps plain commands, which take no turns, from starving a view (GC9).
@@ -20,16 +24,24 @@ const (
 	// reservationMargin is added to the expected time of the next run.
 	reservationMargin = 50 * time.Millisecond
 	// maxReservation is the longest that a leader grants.
-	maxReservation = time.Second
+	maxReservation = 4 * time.Second
+	// worthReleasing is the remaining time from which a reservation is not left to expire.
+	worthReleasing = 200 * time.Millisecond
 	// maxReservedKeys keeps the transaction that reserves them small.
 	maxReservedKeys = 512
 )
 
-// reservation is the last one that a group has asked for. Its commits end it (TX10).
+// reservation is the last one that a group has asked for. A commit ends it in the shards that it reaches (TX10).
 type reservation struct {
 	id     uint64
+	keys   [][]byte
 	length time.Duration
+	until  time.Time // zero unless it was granted, and again after release
 }
+
+func (r *reservation) isHeld() bool { return time.Now().Before(r.until) }
+
+func (r *reservation) hasExpired() bool { return !r.until.IsZero() && !r.isHeld() }
 
 func (g *group) isStarving(j *job) bool {
 	tried := j.runs >= runsBeforeReserving && (g.queue.family != "" || time.Since(j.began) >= timeBeforeReserving)
@@ -39,22 +51,79 @@ func (g *group) isStarving(j *job) bool {
 // reserve has the leaders hold back other writes of a view's keys during the next run, and reports whether they do.
 // That takes a transaction of its own, because a view of a busy collection may be too torn to have a commit.
 func (g *group) reserve(view *command.View) bool {
-	if !slices.ContainsFunc(g.jobs, g.isStarving) || !feature.SharedLocks.EnabledAt(g.executor.Map().Level()) {
+	r, length := &g.reservation, g.nextReservation()
+	g.release()
+	if length == 0 {
 		return false
 	}
-	r := &g.reservation
-	r.length = min(max(2*time.Since(g.runBegan)+reservationMargin, 2*r.length), maxReservation)
-	keys := view.Used()
-	if len(keys) > maxReservedKeys {
-		keys, _ = g.changedKeys(view) // those that could not be read are left out
-	}
-	if len(keys) == 0 {
+	r.id, r.keys, r.length = cmp.Or(r.id, g.env.Random()), g.keysToReserve(view), length
+	if len(r.keys) == 0 {
 		return false
 	}
-	r.id = cmp.Or(r.id, g.env.Random())
 	mayWrite := func(key []byte) bool { return g.executor.Permits(g.ctx, [][]byte{key}, true) }
-	txn := command.Reserving(keys[:min(len(keys), maxReservedKeys)], mayWrite, r.length)
 	var answer *kvv1.Answer
-	g.turn.await(func() { answer = g.send(txn) })
-	return answer.Error == nil
+	g.turn.await(func() { answer = g.send(command.Reserving(r.keys, mayWrite, length)) })
+	if answer.Error != nil {
+		return false
+	}
+	r.until = time.Now().Add(length)
+	return true
+}
+
+// nextReservation returns the length to ask for after a lost race, or 0 for none.
+func (g *group) nextReservation() time.Duration {
+	r := &g.reservation
+	estimate := max(2*time.Since(g.runBegan)+reservationMargin, 2*r.length)
+	switch {
+	case !slices.ContainsFunc(g.jobs, g.isStarving), !feature.SharedLocks.EnabledAt(g.executor.Map().Level()):
+		return 0
+	case g.alone == nil:
+		return min(estimate, groupTimeout)
+	case g.isLate() && (r.length == maxReservation || time.Since(g.alone.began) >= timelimit.Total):
+		return 0
+	case g.isLate(): // no command gives up before it has tried the longest
+		return maxReservation
+	case r.hasExpired(): // a stale view ends early, so the estimate can be far too low
+		return maxReservation
+	}
+	return min(estimate, maxReservation)
+}
+
+// keysToReserve prefers the keys that have changed, and then those that could not because they were reserved.
+func (g *group) keysToReserve(view *command.View) (keys [][]byte) {
+	candidates, _ := view.Loaded()
+	if g.alone == nil { // some keys may be those of declined jobs
+		candidates = view.Used()
+	}
+	if len(candidates) <= maxReservedKeys {
+		return candidates
+	}
+	changed, _ := g.changedKeys(view) // those that could not be read are left out
+	taken := make(map[string]bool)
+	for _, key := range slices.Concat(changed, g.reservation.keys, candidates[:maxReservedKeys]) {
+		if !taken[string(key)] && len(keys) < maxReservedKeys {
+			keys, taken[string(key)] = append(keys, key), true
+		}
+	}
+	return keys
+}
+
+// release ends the reservation in all its shards. Where that fails, it expires.
+func (g *group) release() {
+	r := &g.reservation
+	remaining := time.Until(r.until)
+	r.until = time.Time{}
+	if remaining < worthReleasing {
+		return
+	}
+	var ops []*kvv1.Operation
+	m, covered := g.executor.Map(), make(map[shardmap.ShardID]bool)
+	for _, key := range r.keys {
+		if shard := shardOf(m, key); !covered[shard] {
+			ops, covered[shard] = append(ops, command.Releasing(key, r.id)), true
+		}
+	}
+	ctx, cancel := context.WithTimeout(g.ctx, min(remaining, groupTimeout))
+	defer cancel()
+	g.executor.Do(ctx, ops, executor.Mode{})
 }

@@ -61,7 +61,7 @@ func (s *Session) Try(c *Command, retryTimeout time.Duration) protocol.Value {
 func (s *Session) runTransaction(c *Command) protocol.Value {
 	t := c.Transaction
 	if plan, combined := command.CombineReads(t.Plans, t.Watched); combined { // RP7
-		answers, problem := s.readAtOneMoment(plan.Ops)
+		answers, problem := s.readAtOneMoment(plan.Ops, 0)
 		switch {
 		case !problem.IsError():
 			return plan.Finish(answers)
