@@ -229,8 +229,11 @@ func (c *conn) gather() bool {
 	if n == 0 || c.ctx == nil || c.closing || bytes >= maxGatherBytes || time.Since(c.flushed) > maxReplyDelay {
 		return false
 	}
-	likely := c.socket.in.CutShort() || n >= longPipeline && pending[n-1].Plan.Apply != nil
-	return likely && c.socket.fill(time.Now().Add(gatherWait)) == nil // await meets the same error, if it lasts
+	wait := c.session.CommitDelay()
+	if c.socket.in.CutShort() || n >= longPipeline && pending[n-1].Plan.Apply != nil {
+		wait = max(wait, gatherWait)
+	}
+	return wait > 0 && c.socket.fill(time.Now().Add(wait)) == nil // await meets the same error, if it lasts
 }
 
 // flushIfSlow sends the replies of a long pipeline early. That is also how the server learns that the

@@ -74,6 +74,7 @@ type Session struct {
 	pipelineOps   int
 	pipelineBytes int
 	jobLimits     jobLimits
+	commitDelay   commitDelay
 
 	redirecting executor.Mode                    // for commands that may get MOVED
 	addresses   sync.Map                         // from Client.Locate, by node ID

@@ -108,9 +108,11 @@ func (s *Session) tryJob(commands []Command) bool {
 	}
 	s.client.Watch.Begin()
 	defer s.client.Watch.End()
+	began := time.Now()
 	served := s.runJob(j)
 	switch {
 	case j.isHot():
+		s.commitDelay = delayAfter(served, began, time.Now())
 		return served > 0
 	case j.syncs > 0:
 		s.jobLimits.adapt(len(j.commands) - served)
