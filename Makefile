@@ -91,6 +91,7 @@ test-long: ## run the long suites that CI runs: all command-line scripts, nodes,
 .PHONY: test-soaked
 test-soaked: ## run the long suites that CI leaves to make soak, including the whole simulator with fixed seeds
 	$(TESTSUM) -count=1 -timeout 60m $(SOAKED)
+	$(TESTSUM) -count=1 -timeout 30m -run 'TheLargestElement|ABacklogFits' ./node/resp ./cmd/kvctl/internal/cli
 
 .PHONY: test-all
 test-all: test test-long test-soaked ## run the quick suite, then all long suites

@@ -12,6 +12,7 @@ import (
 	"github.com/ringfort/ringfort/client/internal/leasing"
 	"github.com/ringfort/ringfort/client/internal/readcache"
 	"github.com/ringfort/ringfort/internal/database"
+	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -358,17 +359,27 @@ func (l *limits) adopt(h announcedLimits) {
 	l.frame.Store(cmp.Or(int64(h.GetMaxFrameBytes()), defaultMaxFrame))
 }
 
-// commandFrame has room for the largest element of a collection, 4 MiB, in a transaction with its key.
-// Every node that has collections accepts such a frame, whichever limit it announces.
-const commandFrame = 4<<20 + 64<<10
+// These have room for the largest element of a collection in a transaction with its key, before and with
+// feature.LargeCollections. Nodes accept such a frame, whichever limit they announce.
+const (
+	commandFrame      = 4<<20 + 64<<10
+	largeCommandFrame = 14<<20 + 64<<10
+)
 
 // frameLimit returns the largest frame that a call may need. A restore must be able to write any element.
-func (l *limits) frameLimit(c *call) int {
-	limit := int(l.frame.Load())
-	if then := c.txn.GetThen(); len(then) > 0 && then[0].GetKind() == verbs[verbCommand].kind {
-		return max(limit, commandFrame)
+func (c *Client) frameLimit(of *call) int {
+	limit, level := int(c.limits.frame.Load()), c.topology.level()
+	switch {
+	case !beginsWithCommand(of.txn):
+		return limit
+	case level == 0 || feature.LargeCollections.EnabledAt(level): // it is 0 until there is a shard map
+		return max(limit, largeCommandFrame)
 	}
-	return limit
+	return max(limit, commandFrame)
+}
+
+func beginsWithCommand(txn *kvv1.Txn) bool {
+	return len(txn.GetThen()) > 0 && txn.Then[0].GetKind() == verbs[verbCommand].kind
 }
 
 // keyLimit returns the longest key that an operation may name. A node's limit applies only to
@@ -407,7 +418,7 @@ func (d *driver) checkSizes(ctx context.Context) {
 		if err == nil {
 			err = limits.check(c.verb, c.verb, string(c.key), c.largestValue())
 		}
-		if size, limit := frameCost(c), limits.frameLimit(c); err == nil && size > limit {
+		if size, limit := frameCost(c), d.client.frameLimit(c); err == nil && size > limit {
 			err = tooLarge(c.verb, string(c.key), "the request has about %d bytes, the limit is %d; nothing was sent, so send less at a time", size, limit)
 		}
 		if err != nil {

@@ -46,14 +46,18 @@ func (t *Txn) fill(c *call) {
 	if b.parts == 0 {
 		b.refuse(invalid(t.verb.String(), "", "the transaction has no operations"))
 	}
-	if err := txnsize.Check(b.parts, b.data); err != nil {
+	checkSize := txnsize.Check
+	if beginsWithCommand(pb) {
+		checkSize = txnsize.CheckBulk
+	}
+	if err := checkSize(b.parts, b.data); err != nil {
 		b.refuse(tooLarge(t.verb, b.key, "%v", err))
 	}
 	if b.err == nil {
 		c.key = append(c.key[:0], b.key...)
 		c.multiSlot, pb.CrossSlot = b.multiSlot, b.multiSlot
 		c.txn, c.txnBytes = pb, proto.Size(pb)
-		if size, limit := frameCost(c), t.client.limits.frameLimit(c); size > limit {
+		if size, limit := frameCost(c), t.client.frameLimit(c); size > limit {
 			b.refuse(tooLarge(t.verb, b.key, "the transaction has up to %d bytes, the limit is %d", size, limit))
 		}
 	}

@@ -47,7 +47,7 @@ func (c *readCall) withheldFrom(budget collection.Cost) collection.Cost {
 	if !c.expensive {
 		return collection.Cost{Steps: budget.Steps - cheapSteps, Returned: budget.Returned - cheapBytes}
 	}
-	return collection.Cost{Returned: max(0, budget.Returned-max(c.MaxReplyBytes, collection.MaxBytes))}
+	return collection.Cost{Returned: max(0, budget.Returned-max(c.MaxReplyBytes, collection.MaxPopBytes))}
 }
 
 // query replaces the values of a read with the replies to its commands on collections. Once they have used a

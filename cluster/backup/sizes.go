@@ -30,11 +30,11 @@ func sizesOf(key, value []byte) Sizes {
 
 // RequiredLimits returns the limits of a target, raised as far as RestoreSelected needs. It reads the packs
 // unless the manifest and the segments show that the limits suffice.
-func (p *Past) RequiredLimits(ctx context.Context, from Storage, keys Keys, only Selection, limits Sizes, progress func(int)) (Sizes, error) {
+func (p *Past) RequiredLimits(ctx context.Context, from Storage, keys Keys, only Selection, limits Sizes, rules collection.Rules, progress func(int)) (Sizes, error) {
 	if p.knownToFit(limits) {
 		return limits, nil
 	}
-	g := &gauge{largest: limits}
+	g := &gauge{rules: rules, largest: limits}
 	_, err := p.RestoreSelected(ctx, from, keys, only, g, progress)
 	return g.largest, err
 }
@@ -58,6 +58,7 @@ func (p *Past) knownToFit(limits Sizes) bool {
 
 // gauge is a CollectionTarget that only measures what it is given.
 type gauge struct {
+	rules   collection.Rules // of the target
 	mu      sync.Mutex
 	largest Sizes
 }
@@ -74,7 +75,7 @@ func (g *gauge) Put(_ context.Context, key string, value []byte, _ time.Duration
 }
 
 func (g *gauge) Patch(_ context.Context, key string, patch collection.Patch, _ time.Duration, _ uint64) (uint64, error) {
-	g.measure(key, patch.Largest())
+	g.measure(key, g.rules.ValueLimitFor(patch.Largest()))
 	return 0, nil
 }
 

@@ -7,13 +7,32 @@ const (
 	MaxSteps = 1 << 20
 	// MaxBytes bounds the elements that are returned, and separately those that are changed.
 	MaxBytes = 8 << 20
-	// MaxElementBytes bounds the name and value of one element, so that it can always be read and removed.
-	MaxElementBytes = MaxBytes / 2
 
 	accessSteps     = 8   // to look up, write or delete a record, or to begin a walk
 	bytesPerStep    = 256 // large records cost more
 	elementOverhead = 32  // added to the bytes of each element
 )
+
+// The limits of one element ensure that it can always be read, moved and restored (ADR 0065).
+const (
+	// MaxElementBytes bounds its name and value. It fits a log entry together with the rest of a page.
+	MaxElementBytes = 14 << 20
+	// MaxNameBytes bounds a field or member, which the transaction that moves it has twice.
+	MaxNameBytes = MaxElementBytes / 2
+	// MaxPopBytes bounds the reply of a write. It has room for any element or page.
+	MaxPopBytes = MaxElementBytes + 1<<20
+
+	maxElementBytes4 = MaxBytes / 2
+)
+
+// allows reports whether an element is small enough to be stored.
+func (r Rules) allows(e Element) bool {
+	size := len(e.Name) + len(e.Value)
+	if r < Rules5 {
+		return size <= maxElementBytes4
+	}
+	return size <= MaxElementBytes && len(e.Name) <= MaxNameBytes
+}
 
 // Cost is what commands have used of a budget.
 type Cost struct{ Steps, Returned, Changed int }

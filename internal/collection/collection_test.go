@@ -159,3 +159,13 @@ func TestExpectRefusesAnotherReply(t *testing.T) {
 		}
 	}
 }
+
+func TestCO1_OnlyNewRulesStoreLargeElements(t *testing.T) {
+	push := NewCommand("rpush", make([]byte, maxElementBytes4))
+	for rules, want := range map[Rules]error{Rules4: ErrOverBudget, Rules5: nil} {
+		push.Rules = rules
+		if _, _, err := Open(Head{}, nil).Run(push, 1, new(Cost)); !errors.Is(err, want) {
+			t.Errorf("rules %d: got %v, want %v", rules, err, want)
+		}
+	}
+}

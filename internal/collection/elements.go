@@ -203,7 +203,7 @@ func (r *run) replace(e Element, old []byte) {
 }
 
 func (r *run) write(e Element) bool {
-	if len(e.Name)+len(e.Value) > MaxElementBytes {
+	if !r.rules.allows(e) {
 		r.fail(ErrOverBudget)
 	}
 	if !r.note(e) {

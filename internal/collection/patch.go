@@ -149,6 +149,9 @@ func (p *Patch) Largest() (size int) {
 // Command returns the command that applies the patch.
 func (p *Patch) Command() *Command { return &Command{Spec: patchSpec, Args: [][]byte{p.Encode()}} }
 
+// IsPatch reports whether an encoded command applies a patch.
+func IsPatch(command []byte) bool { return SpecOf(command) == patchSpec }
+
 // Replaces reports whether the command applies a patch with Replace.
 func (c *Command) Replaces() bool {
 	return c.Spec == patchSpec && PatchReplaces(c.Args[0])
@@ -212,7 +215,7 @@ func (r *run) apply(p *Patch) {
 // Page returns some elements of an existing collection, in their order if they have one. The first cursor
 // is empty, and so is the one after the last page. Only the first page has Replace.
 func (c *Collection) Page(cursor []byte) (page Patch, next []byte, err error) {
-	r := run{Collection: c}
+	r := run{Collection: c, rules: Rules5} // for the budget, which must cover any element
 	r.confine(func() { page, next = r.page(cursor) })
 	return page, next, r.err
 }

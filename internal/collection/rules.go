@@ -19,6 +19,18 @@ func RulesAt(level int) Rules {
 	return Rules4
 }
 
+// defaultValueBytes is the default of max-value-bytes.
+const defaultValueBytes = 1 << 20
+
+// ValueLimitFor returns the lowest max-value-bytes that admits an element of some size. Under Rules5, that
+// setting applies to elements only if it is below its default (ADR 0065).
+func (r Rules) ValueLimitFor(elementBytes int) int {
+	if r < Rules5 {
+		return elementBytes
+	}
+	return min(elementBytes, defaultValueBytes)
+}
+
 // Rules returns the oldest rules that have a command with these flags.
 func (f Flags) Rules() Rules {
 	if f&Since5 != 0 {
@@ -29,7 +41,7 @@ func (f Flags) Rules() Rules {
 
 // RulesOf returns the oldest rules that have an encoded command.
 func RulesOf(command []byte) Rules {
-	if SpecOf(command) != patchSpec {
+	if !IsPatch(command) {
 		return FlagsOf(command).Rules()
 	}
 	d := decoder{rest: command}
@@ -38,10 +50,18 @@ func RulesOf(command []byte) Rules {
 }
 
 // RulesOfPatch returns the oldest rules that have an encoded patch. Those of Rules4 begin with a type and
-// their two flags.
+// their two flags, and have smaller elements.
 func RulesOfPatch(patch []byte) Rules {
 	if t := Type((&decoder{rest: patch}).byte() &^ (patchReplaces | flagIncomplete)); t == None || t > Stream {
 		return Rules5
+	}
+	if len(patch) > maxElementBytes4 {
+		p, _ := DecodePatch(patch) // whoever applies it reports the error
+		for _, e := range p.Elements {
+			if !Rules4.allows(e) {
+				return Rules5
+			}
+		}
 	}
 	return Rules4
 }

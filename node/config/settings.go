@@ -150,7 +150,7 @@ var settings = []setting{
 		set:  number(func(c *Config) *int { return &c.MaxKeyBytes }),
 		live: func(c *Config) any { return c.MaxKeyBytes }, shared: true},
 	{name: "max-value-bytes", value: "N", def: "1048576",
-		help: "Maximum size of a value, in bytes or with a unit such as 4MiB (at most 8MiB).",
+		help: "Maximum size of a value, in bytes or with a unit such as 4MiB (at most 8MiB). Below the default, it also limits the elements of collections.",
 		set:  size(func(c *Config) *int { return &c.MaxValueBytes }),
 		live: func(c *Config) any { return c.MaxValueBytes }, shared: true},
 	{name: "max-client-memory", value: "SIZE", def: "512MiB",

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
+	"github.com/ringfort/ringfort/internal/collection"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/shardmap"
 )
@@ -74,4 +75,20 @@ func TestOnlyAnExpensiveReadGetsMoreTime(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestPopsAreNotRetriedOnceTheirRepliesFillTheMemory(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		pops := operations(kvv1.OperationKind_OPERATION_KIND_COLLECTION, []string{a, a})
+		for _, op := range pops {
+			op.Value = collection.NewCommand("lpop").Encode()
+		}
+		w.serve = func(at attempt) ([]*kvv1.Answer, error) {
+			answers := at.answer(applied, kverr.Overloaded) // an entry has room for few large replies
+			answers[0].Value = make([]byte, 1<<20)
+			return answers, nil
+		}
+		w.memory.Adjust(int(w.memory.Limit()) / 4 * 3)
+		w.want(pops, Mode{Memory: w.memory.NewWorkAccount()}, applied, kverr.Overloaded)
+	})
 }

@@ -82,6 +82,11 @@ func (l *lane) runBatch(ctx context.Context) error {
 		if l.retriesTimedOut() || !l.pause(ctx) {
 			return errTooLate
 		}
+		if !l.inDoubt() { // the pops that have succeeded so far may have filled the memory
+			if err := l.admitResults(); err != nil {
+				return err
+			}
+		}
 	}
 }
 

@@ -371,11 +371,15 @@ const leafOverhead = txnsize.PartBytes
 func txnBytes(t *kvv1.Txn) int { return txnsize.Of(kvop.MeasureTxn(t)) }
 
 // writesInOneProposal is how many of these writes go into one replica.Write: all,
-// unless too many of them may grow when they are applied. A transaction over several slots is alone.
+// unless they are too large, or too many may grow. A transaction over several slots is alone.
 func writesInOneProposal(writes []int32, in requestBatch) int {
-	growing := 0
+	growing, bytes := 0, 0
 	for n, index := range writes {
 		if kvop.SpansSlots(in.ops[index]) {
+			return max(n, 1)
+		}
+		bytes += requestBytes(in.ops[index], 0)
+		if bytes > replica.MaxWriteBytes { // a frame may be larger than clients are told
 			return max(n, 1)
 		}
 		if !grows(in.ops[index]) {

@@ -20,6 +20,22 @@ const kindCollection = kvv1.OperationKind_OPERATION_KIND_COLLECTION
 // replyShare bounds a reply by the size of the client memory, because it is built before it is charged.
 const replyShare = 8
 
+// largestMovable returns the size of the largest element for whose move a node has the memory. A view gets a
+// quarter of that, and is charged for nine copies and for the small elements that it reads ahead.
+func largestMovable(clientMemory int64) int {
+	const viewShare, copies, readAhead = 4, 9, 1 << 20
+	return int(min((clientMemory/viewShare-readAhead)/copies, collection.MaxElementBytes))
+}
+
+// withElementLimit adds the limit of elements, unless max-value-bytes applies to them.
+func (s *Server) withElementLimit(l kvop.Limits) kvop.Limits {
+	rules := collection.RulesAt(s.opts.Shards.Map().Level())
+	if l.MaxValueBytes >= rules.ValueLimitFor(collection.MaxElementBytes) {
+		l.MaxElementBytes = max(l.MaxValueBytes, largestMovable(s.memory.Limit()))
+	}
+	return l
+}
+
 // checkCollections refuses the commands in an operation that the cluster cannot run.
 func (s *Server) checkCollections(op *kvv1.Operation, limits kvop.Limits) error {
 	level := s.opts.Shards.Map().Level()

@@ -28,10 +28,10 @@ import (
 // gigabyte, before the memory of clients could be accounted for.
 const MaxFrameItems = 32 << 10
 
-// The largest transaction must fit in a frame, and the largest frame must be a valid small transaction.
+// The largest transaction must fit in a frame, and the largest value in a small transaction.
 const (
 	_ = uint(MaxFrameItems - 1 - txnsize.MaxParts)
-	_ = uint(txnsize.MaxBytes - FrameCeiling - txnsize.SmallParts*txnsize.PartBytes)
+	_ = uint(txnsize.MaxBytes - MaxValueCeiling - frameSlack - txnsize.SmallParts*txnsize.PartBytes)
 )
 
 // minItemBytes is the least that an item takes on the wire: a tag and a length.

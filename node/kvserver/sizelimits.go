@@ -2,6 +2,7 @@ package kvserver
 
 import (
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
+	"github.com/ringfort/ringfort/internal/collection"
 	"github.com/ringfort/ringfort/raftstore/kvop"
 	"github.com/ringfort/ringfort/raftstore/state"
 )
@@ -9,8 +10,8 @@ import (
 const (
 	defaultValueBytes = 1 << 20
 	defaultFrameBytes = 4 << 20
-	// FrameCeiling is the frame of the largest operation that any setting allows.
-	FrameCeiling = state.MaxKeyBytes + MaxValueCeiling + frameSlack
+	// FrameCeiling is the frame of the largest operation, which restores an element of a collection.
+	FrameCeiling = state.MaxKeyBytes + collection.MaxElementBytes + frameSlack
 )
 
 // sizeLimits are the limits that can change while the server runs. A value is never modified.

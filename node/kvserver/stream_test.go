@@ -404,6 +404,19 @@ func TestP9_OperationsThatGrowAreHandedOverInPortions(t *testing.T) {
 	})
 }
 
+func TestAFrameAboveTheLimitOfAWriteIsDivided(t *testing.T) {
+	inBubble(t, func(o *Options) { o.Limits.AcceptedFrameBytes, o.Limits.MaxInFlightBytes = FrameCeiling, 64<<20 }, func(e *env) {
+		var ops []*kvv1.Operation
+		for i := range uint64(14) {
+			ops = append(ops, put(i, "foo", string(make([]byte, 1<<20))))
+		}
+		e.open().do(ops...)
+		if writes, _ := e.upper.calls(); !cmp.Equal(writes, []int{11, 3}) {
+			t.Errorf("the writes have %v operations", writes)
+		}
+	})
+}
+
 func TestLongFrameIsServedInParts(t *testing.T) {
 	inBubble(t, func(o *Options) { o.Limits.MaxOpsPerFrame = 10; o.Limits.MaxInFlightOps = 20 }, func(e *env) {
 		c := e.open()

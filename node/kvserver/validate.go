@@ -144,7 +144,7 @@ func (s *Server) check(ctx context.Context, op *kvv1.Operation, c *caller) error
 	default:
 		return kverr.New(kverr.Invalid, "operation kind %d is not known to this node", op.Kind)
 	}
-	sizes := s.sizes.Load()
+	sizes := s.sizes.Load().Limits
 	key, maxKey := kvop.Key(op), sizes.KeyLimit(op.Kind)
 	switch {
 	case len(key) == 0:
@@ -160,7 +160,8 @@ func (s *Server) check(ctx context.Context, op *kvv1.Operation, c *caller) error
 		return kverr.New(kverr.Invalid, "%s operations must not have a transaction", verb)
 	}
 	if op.Txn != nil || kvop.IsCommand(op) {
-		if err := s.checkCollections(op, sizes.Limits); err != nil {
+		sizes = s.withElementLimit(sizes)
+		if err := s.checkCollections(op, sizes); err != nil {
 			return err
 		}
 	}

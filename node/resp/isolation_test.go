@@ -200,10 +200,10 @@ func TestAnExpensiveReadFailsAlone(t *testing.T) {
 	withCluster(t, nodetest.Options{Nodes: 1, Configure: func(_ int, c *config.Config) { c.MaxClientMemory = 72 * mib }}, func(t *testing.T, c *cluster) {
 		s, entry := c.connect(plainPort, 0), strings.Repeat("x", mib)
 		streams := numbered(5, low)
-		for i := range 9 {
+		for i := range 15 {
 			s.want("RPUSH "+low+" "+entry, strconv.Itoa(i+1))
 		}
-		s.want("LRANGE "+low+" 0 -1", "TOOLARGE the command would", "LLEN "+low, "9")
+		s.want("LRANGE "+low+" 0 -1", "TOOLARGE the command would", "LLEN "+low, "15")
 		// Finding the last entries of these streams takes more than one budget.
 		s.want(forEach(streams, "XADD $key 1"+strings.Repeat(" f "+entry, 3), `"1-0"`)...)
 		s.want(fmt.Sprint("XREAD BLOCK 1 STREAMS ", strings.Join(slices.Concat(streams, slices.Repeat([]string{"$"}, 5)), " ")), "(nil)")

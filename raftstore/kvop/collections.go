@@ -1,6 +1,7 @@
 package kvop
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -41,7 +42,7 @@ func RulesNeeded(op *kvv1.Operation) (rules collection.Rules) {
 	return rules
 }
 
-// CheckCommand refuses a command that is malformed or exceeds the limits. MaxValueBytes applies to each
+// CheckCommand refuses a command that is malformed or exceeds the limits. That of elements applies to each
 // field, member and value that it adds, so those written under a higher limit remain accessible.
 func (l Limits) CheckCommand(key, command []byte) error {
 	largest, err := collection.Check(command)
@@ -50,13 +51,19 @@ func (l Limits) CheckCommand(key, command []byte) error {
 		return kverr.New(kverr.Invalid, "the value is not a command on a collection that this node supports")
 	case len(command) > txnsize.MaxBulkBytes:
 		return kverr.New(kverr.TooLarge, "the command has %d bytes; at most %d are allowed", len(command), txnsize.MaxBulkBytes)
-	case adds && largest > l.MaxValueBytes:
+	case adds && l.MaxElementBytes == 0 && largest > l.MaxValueBytes:
 		return kverr.New(kverr.TooLarge, "an element has %d bytes; at most %d are allowed (--max-value-bytes)", largest, l.MaxValueBytes)
+	case adds && largest > collection.MaxElementBytes:
+		return kverr.New(kverr.TooLarge, "an element has %d bytes; at most %d are allowed", largest, collection.MaxElementBytes)
+	case adds && largest > l.elementLimit() && !collection.IsPatch(command): // a smaller node can restore any backup
+		return kverr.New(kverr.TooLarge, "an element has %d bytes; this node's --max-client-memory allows %d", largest, l.MaxElementBytes)
 	case adds && len(database.Key(key)) > l.MaxKeyBytes:
 		return kverr.New(kverr.TooLarge, "the key has %d bytes; at most %d are allowed", len(database.Key(key)), l.MaxKeyBytes)
 	}
 	return nil
 }
+
+func (l Limits) elementLimit() int { return cmp.Or(l.MaxElementBytes, l.MaxValueBytes) }
 
 // moveCheck lets a branch of a transaction move elements that were stored before the size limit was
 // lowered. They would otherwise block their queue.
@@ -67,7 +74,7 @@ type moveCheck struct {
 
 // limitsFor returns the limits that apply to a command of the branch.
 func (m *moveCheck) limitsFor(l Limits, command *kvv1.Leaf) Limits {
-	if len(command.Value) <= l.MaxValueBytes {
+	if len(command.Value) <= l.elementLimit() {
 		return l
 	}
 	if m.witnesses == nil {
@@ -78,8 +85,8 @@ func (m *moveCheck) limitsFor(l Limits, command *kvv1.Leaf) Limits {
 			}
 		}
 	}
-	if m.witnesses.Cover(command.Value, l.MaxValueBytes) {
-		l.MaxValueBytes = state.MaxValueBytes
+	if m.witnesses.Cover(command.Value, l.elementLimit()) {
+		l.MaxElementBytes = collection.MaxElementBytes
 	}
 	return l
 }

@@ -164,7 +164,11 @@ func isPlain(op *kvv1.Operation) bool {
 }
 
 // Limits are a node's own bounds, which may be lower than the shards'.
-type Limits struct{ MaxKeyBytes, MaxValueBytes int }
+type Limits struct {
+	MaxKeyBytes, MaxValueBytes int
+	// MaxElementBytes, if set, applies to the elements of collections instead of MaxValueBytes.
+	MaxElementBytes int
+}
 
 // KeyLimit returns the longest key that an operation may name. MaxKeyBytes applies only to
 // operations that can create a key, so keys written under a higher limit remain accessible.

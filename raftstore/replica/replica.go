@@ -123,7 +123,7 @@ type Read struct {
 	// MaxBytes bounds the Data of all values together, but for the first one; 0 for no
 	// bound. What does not fit is Omitted.
 	MaxBytes int
-	// MaxReplyBytes lowers what each command may return, but not below collection.MaxBytes.
+	// MaxReplyBytes lowers what each command may return, but not below collection.MaxPopBytes.
 	MaxReplyBytes int
 	// OnlyCheap fails the read with ErrExpensive if its commands pass or return many elements.
 	OnlyCheap bool

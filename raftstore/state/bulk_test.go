@@ -46,9 +46,10 @@ func TestCO1_OnlyNewEntriesHaveTheHigherLimits(t *testing.T) {
 		l := newListShard(t)
 		l.at(1, values...)
 		l.at(1, push, push, push)
+		l.at(1, push, push)
 		_, term := l.m.Applied()
 		var got []Verdict
-		for _, res := range apply(t, l.m, l.s, Entry{Term: term, Rules: rules, Ops: []Op{pushes, compare, onList("lpop", []byte("3"))}}) {
+		for _, res := range apply(t, l.m, l.s, Entry{Term: term, Rules: rules, Ops: []Op{pushes, compare, onList("lpop", []byte("5"))}}) {
 			got = append(got, res.Verdict)
 		}
 		if !slices.Equal(got, want) {

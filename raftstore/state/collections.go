@@ -146,7 +146,7 @@ func (d *decision) command(op *Op, t *keyState, version uint64) (Leaf, Verdict) 
 	if d.m.fail(err) != nil || verdict != Applied {
 		return Leaf{}, verdict
 	}
-	if d.rules >= Rules5 && len(encoded) > MaxTxnRead { // unlike that of a read, it is stored for retries
+	if d.rules >= Rules5 && len(encoded) > collection.MaxPopBytes { // unlike that of a read, it is stored for retries
 		return Leaf{}, OverBudget
 	}
 	switch {

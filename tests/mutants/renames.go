@@ -1,6 +1,6 @@
 package mutants
 
-// renames: what keeps a renamed collection whole, and large entries away from older replicas.
+// renames: what keeps a renamed collection whole, and the guards for large entries, replies and elements.
 var renames = []Mutant{
 	{
 		Name:  "reclaim-trusts-earlier-key",
@@ -25,6 +25,30 @@ var renames = []Mutant{
 		Bug:   "A script that reads the TTL of a key which it has renamed does not notice a change of it (RP4).",
 		Edits: []Edit{{File: "node/resp/command/rename.go", Old: "cmp.Or(e.origin, e)", New: "cmp.Or(e)"}},
 		Suite: []string{"renames"},
+	},
+	{
+		Name:  "old-entries-store-large-elements",
+		Bug:   "A node stores an element that older replicas refuse (CO1).",
+		Edits: []Edit{{File: "internal/collection/budget.go", Old: "size <= maxElementBytes4", New: "size <= MaxElementBytes"}},
+		Suite: []string{"elements"},
+	},
+	{
+		Name:  "view-reads-ahead-backward",
+		Bug:   "A script that empties a list needs a read for every element.",
+		Edits: []Edit{{File: "internal/collection/cache.go", Old: "c.knowsPosition(at-1) || ", New: ""}},
+		Suite: []string{"elements"},
+	},
+	{
+		Name:  "expensive-read-has-one-attempt",
+		Bug:   "A slow reply never arrives through another node than the leader.",
+		Edits: []Edit{{File: "node/executor/lane.go", Old: "l.forwardExpensive(ctx,", New: "l.forwardExpensive(once,"}},
+		Suite: []string{"executor"},
+	},
+	{
+		Name:  "large-set-stops-its-watch",
+		Bug:   "A watch cannot get past a write that exceeds the client memory.",
+		Edits: []Edit{{File: "node/watchhub/stream.go", Old: "s.memory.Limit()/2", New: "s.memory.Limit()"}},
+		Suite: []string{"watchhub"},
 	},
 	{
 		Name:  "bulk-entry-before-upgrade",

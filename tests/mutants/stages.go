@@ -69,6 +69,7 @@ var stages = []Stage{
 	{Name: "groups", Package: "./internal/collection", Args: []string{"-run=^TestCG"}, Limit: 2 * time.Minute},
 	{Name: "trims", Package: "./internal/collection", Args: []string{"-run=^TestCO6"}, Limit: 2 * time.Minute},
 	{Name: "purges", Package: "./raftstore/state", Args: []string{"-run=^TestCO6"}, Limit: 2 * time.Minute},
+	{Name: "elements", Package: "./internal/collection", Args: []string{"-run=StoreLargeElements|OfAListOnce"}, Limit: time.Minute},
 	{Name: "renames", Package: "./node/resp", Args: []string{"-run=HasRenamed|^TestOlderReplicas"}, Limit: time.Minute},
 	{Name: "stored-collections", Package: "./raftstore/state", Args: []string{"-run=^Test(RS5|RS6|CO2)"}, Limit: 2 * time.Minute},
 	{Name: "rank-index", Package: "./internal/collection", Args: []string{"-run=^TestCO7"}, Limit: 2 * time.Minute},

@@ -10,6 +10,8 @@ import (
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/admin"
+	"github.com/ringfort/ringfort/internal/collection"
 )
 
 // sizeLimit is max-key-bytes or max-value-bytes in the target of a restore.
@@ -59,8 +61,13 @@ func (a *app) exceededLimits(ctx context.Context, source *restoreSource, only ba
 			value = sizeLimitOf(s)
 		}
 	}
+	status, err := a.cluster.StatusUnless(ctx, admin.HasSystemLeader)
+	if err != nil {
+		return nil, err
+	}
+	limits, rules := backup.Sizes{Key: key.lowest, Value: value.lowest}, collection.RulesAt(int(status.Level))
 	bar := a.newBar("checking", -1, true)
-	required, err := source.past.RequiredLimits(ctx, source.storage, source.keys, only, backup.Sizes{Key: key.lowest, Value: value.lowest}, bar.add)
+	required, err := source.past.RequiredLimits(ctx, source.storage, source.keys, only, limits, rules, bar.add)
 	bar.finish()
 	if err != nil {
 		return nil, damageOf(err)

@@ -10,6 +10,9 @@ import (
 
 	"github.com/ringfort/ringfort/cluster/collectionclient"
 	"github.com/ringfort/ringfort/internal/collection"
+	"github.com/ringfort/ringfort/node/config"
+	"github.com/ringfort/ringfort/node/nodetest"
+	"github.com/ringfort/ringfort/shardmap"
 )
 
 func (s site) wantSetting(name, want string) {
@@ -26,10 +29,7 @@ func TestTheLargestStreamEntryIsRestoredAndImported(t *testing.T) {
 		for range 4 {
 			args = append(args, []byte("f"), []byte(strings.Repeat("v", collection.MaxElementBytes/4-10)))
 		}
-		s.kvctl("settings", "set", "max-value-bytes", "5MiB")
-		synctest.Wait()
 		s.must(collectionclient.Run(t.Context(), s.kv, key, collection.NewCommand("xadd", args...)))
-		s.kvctl("settings", "reset", "max-value-bytes")
 		want := s.kvctl("export")
 		s.kvctl("backup", "create", "--to", dir)
 
@@ -39,6 +39,56 @@ func TestTheLargestStreamEntryIsRestoredAndImported(t *testing.T) {
 		s.kvctl("del", key)
 		s.load(exitOK, want)
 		s.wantLines(want)
+
+		older := siteOf(t, nodetest.Options{Nodes: 1, NewestLevel: func(int) int { return shardmap.LargeCollectionLevel - 1 }})
+		older.run(t.Context(), exitConflict, "", "backup", "restore", "--from", dir)
+		older.wantLines("")
+	})
+}
+
+func TestTheLargestElementsAreFollowed(t *testing.T) {
+	if testing.Short() {
+		t.Skip("it takes seconds")
+	}
+	t.Run("in a burst", func(t *testing.T) { followLargeElements(t, 512<<20, 0) })
+	t.Run("with the least memory", func(t *testing.T) { followLargeElements(t, 32<<20, 3*time.Second) })
+}
+
+// followLargeElements restores them to a node with the lowest default memory.
+func followLargeElements(t *testing.T, memory int64, pause time.Duration) {
+	synctest.Test(t, func(t *testing.T) {
+		with := func(memory int64) site {
+			return siteOf(t, nodetest.Options{Nodes: 1, Shards: 1, Configure: func(_ int, c *config.Config) { c.MaxClientMemory = memory }})
+		}
+		from, to, dir := with(memory), with(64<<20), t.TempDir()
+		following, interrupt := context.WithCancelCause(t.Context())
+		var follower sync.WaitGroup
+		follower.Go(func() {
+			if _, stderr := from.outputs(following, exitOK, "", "backup", "follow", "--to", dir, "--every", "1s"); strings.Contains(stderr, "gap") {
+				t.Error(stderr)
+			}
+		})
+		time.Sleep(3 * time.Second)
+		const size = collection.MaxElementBytes - 8
+		v, w, escaped := strings.Repeat("v", size), strings.Repeat("w", size), strings.Repeat(`\u0000`, size)
+		from.load(exitOK, `{"key":"h","hash":{"f":"`+escaped+`"}}`)
+		for i, element := range []string{v, w, "pivot", "a", "b", "c", "d"} {
+			time.Sleep(pause)
+			patch := collection.Patch{Type: collection.List, Elements: []collection.Element{{Name: collection.ListName(int64(i)), Value: []byte(element)}}}
+			from.must(collectionclient.Run(t.Context(), from.kv, "l", patch.Command()))
+		}
+		from.cluster.RunCommand(t, "l", "linsert before pivot new") // its change has both large elements
+		time.Sleep(5 * time.Second)
+		interrupt(errInterrupted)
+		follower.Wait()
+
+		to.kvctl("backup", "restore", "--from", dir, "--at", "latest", "--no-settings")
+		export := to.kvctl("export")
+		for _, want := range []string{v, w, escaped, `new","pivot`} {
+			if n := strings.Count(export, `"`+want+`"`); n != 1 {
+				t.Errorf("the export has %.20s %d times", want, n)
+			}
+		}
 	})
 }
 

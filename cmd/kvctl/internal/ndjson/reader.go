@@ -11,8 +11,8 @@ import (
 )
 
 // MaxRecord bounds the text of one record, in bytes. It leaves room for the largest
-// value a cluster may be configured to take, with every byte escaped.
-const MaxRecord = 64 << 20
+// value or element that a cluster takes, with every byte escaped.
+const MaxRecord = 96 << 20
 
 // Reader reads records, in whatever form they come. Blank lines are passed over.
 type Reader struct {
