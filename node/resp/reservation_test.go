@@ -69,7 +69,10 @@ func TestGC9_AReservationEndsWithItsCommand(t *testing.T) {
 		"return redis.call('EXISTS', '{foo}nil')": "0", // it has to lock its keys to confirm that
 	} {
 		withFarData(t, func(c *cluster, near, far int) {
-			defer c.produce(near, "INCR "+high+"unrelated")()
+			for range 3 { // the shard changes between any two reads
+				defer c.produce(near, "INCR "+high+"unrelated")()
+				time.Sleep(farTrip / 2)
+			}
 			stop := c.produce(near, "INCR "+high)
 			c.connect(plainPort, near).want(fmt.Sprint("SET ", low, " early PX ", 2*run.Milliseconds()), "OK")
 			script := "if redis.call('GET', KEYS[2]) then" + lasting(run) + "return redis.call('INCR', KEYS[1]) end " + ending
