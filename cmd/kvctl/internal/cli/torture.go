@@ -205,6 +205,11 @@ func killAtSecondInterrupt(nodes *local.Cluster, clean func()) (letGo func()) {
 		ctx, cancel := context.WithTimeout(context.Background(), killTimeout)
 		defer cancel()
 		_ = nodes.Kill(ctx) // those that did not run are errors, too
+		// The run may still be creating files, which would survive the cleanup.
+		select {
+		case <-over:
+		case <-time.After(stopGrace):
+		}
 		clean()
 		os.Exit(exitInterrupted)
 	})
@@ -216,6 +221,9 @@ func killAtSecondInterrupt(nodes *local.Cluster, clean func()) (letGo func()) {
 
 // killTimeout is how long the kernel may take to end killed nodes.
 const killTimeout = 5 * time.Second
+
+// stopGrace is how long a run gets to end after its nodes were killed.
+const stopGrace = 2 * time.Second
 
 // writable is an error if a file cannot be written: better before a run of hours than
 // after it. It leaves the file as it was. No path is fine.
