@@ -244,7 +244,7 @@ func (n *Node) place(ctx context.Context, rec shardmap.Record, wanted shardmap.R
 	}
 	keep := wanted == 0 && !n.hasAllVoters(rec)
 	if left != 0 && !blank && keep {
-		if g, here := store.Group(rec.Shard); here {
+		if g, here := store.Group(rec.Shard); here && g.Replica() == left {
 			store.Quarantine(g, kverr.New(kverr.Conflict, "the replica was removed from shard %d; its data is kept until the shard is fully replicated again", rec.Shard))
 		}
 		return 0, nil
