@@ -631,6 +631,34 @@ func TestChangesBeforeTheBackupAreNotRepeated(t *testing.T) {
 	}
 }
 
+// fastClock is a cluster whose backups get their time from a clock that is ahead.
+type fastClock struct {
+	Cluster
+	ahead time.Duration
+}
+
+func (c fastClock) Cut(ctx context.Context) (*adminv1.CreateCutResponse, error) {
+	cut, err := c.Cluster.Cut(ctx)
+	if err == nil {
+		cut.UnixUs += uint64(c.ahead.Microseconds())
+	}
+	return cut, err
+}
+
+func TestAnEarlierBackupWithALaterTimeDoesNotHideARecording(t *testing.T) {
+	inWorld(t, 1, func(w *world) {
+		_, err := Create(w.Context(), fastClock{w.cluster, 10 * time.Minute}, w.store, Options{})
+		w.must(err)
+		w.write(1)
+		w.follow(Options{})
+		w.pass(10 * time.Minute)
+		w.record()
+		at := time.Now()
+		w.record()
+		w.restores(at, nil)
+	})
+}
+
 // uncut is a cluster that lets no backup begin.
 type uncut struct {
 	Cluster

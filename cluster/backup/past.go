@@ -64,7 +64,13 @@ func FindPast(ctx context.Context, from Storage, of *Manifest, at time.Time) (*P
 		return nil, err
 	}
 	gap := &GapError{At: at}
+	var tried *Manifest
 	for _, m := range h.backups {
+		// An earlier backup cannot reach further. Positions show which one is earlier, because the
+		// times may be equal or come from different clocks.
+		if tried != nil && m.position().within(tried.position()) {
+			break
+		}
 		if !m.Time.After(at) {
 			if err := h.packs.inspect(ctx, from, m.packs(), false, nil); err != nil {
 				return nil, err
@@ -78,13 +84,13 @@ func FindPast(ctx context.Context, from Storage, of *Manifest, at time.Time) (*P
 			}
 		case problem != nil:
 			gap.Cause = errors.Join(gap.Cause, problem)
-		default: // an older backup cannot reach further than this one
+		default:
 			q := h.after(m, at)
 			if at == Latest && h.complete(q) || !q.until.Before(at) {
 				return &Past{Manifest: m, At: at, Until: q.until, steps: q.steps}, nil
 			}
 			gap.Before, gap.Cause = q.until, errors.Join(gap.Cause, h.damage(m))
-			return nil, gap
+			tried = m
 		}
 	}
 	return nil, gap
