@@ -36,6 +36,10 @@ func (s adminService) MarkRestore(ctx context.Context, req *adminv1.MarkRestoreR
 	if err != nil {
 		return nil, err
 	}
+	// The next command reads the mark from the status, which comes from the published map.
+	if err := system.Publish(ctx); err != nil {
+		return nil, err
+	}
 	s.n.log.Info("restoring a backup", "backup", backup, "done", req.GetDone())
 	return &adminv1.MarkRestoreResponse{}, nil
 }
