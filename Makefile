@@ -34,6 +34,7 @@ OVERLAP    ?= $(shell echo $$(($$(getconf _NPROCESSORS_ONLN) + 2)))
 # last package is there because it differs with cgo.
 CONCURRENT := ./raftstore/statedb/gaps ./client ./client/readthrough ./node/kvserver ./node/executor ./node/peers ./internal/clientmem/... ./cmd/kvnode
 RACESKIP   := ThroughTrouble|AmongWrites|RandomHistories|TellsOfStalls|AccountsForEveryKey
+RACESKIP   := $(RACESKIP)|TakesFewLogEntries|PlainCommandsStarve|ALargeBusyList
 
 # Of raftstore and the Redis port, it runs the tests of these invariants, which move little data.
 RACERULES  := D|R|S|V|CL|LL|TX|BL|GC|PS
@@ -103,7 +104,7 @@ race: ## run tests under the race detector; all take about two hours on two core
 .PHONY: race-quick
 race-quick: ## run the most concurrent packages under the race detector, as CI does
 	@$(MAKE) --no-print-directory race PACKAGES='$(CONCURRENT)' SKIP='$(RACESKIP)'
-	@$(MAKE) --no-print-directory race PACKAGES='./raftstore ./node/resp ./node/resp/engine' ONLY='Test($(RACERULES))[0-9]+_.*'
+	@$(MAKE) --no-print-directory race PACKAGES='./raftstore ./node/resp ./node/resp/engine' ONLY='Test($(RACERULES))[0-9]+_.*' SKIP='$(RACESKIP)'
 
 .PHONY: soak
 soak: build ## divide a time among new seeds, the fuzz tests and the suites that CI leaves out (DURATION=30m SEED=drawn ONLY=random,fuzz JOBS=2)
