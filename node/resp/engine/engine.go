@@ -26,7 +26,8 @@ type Engine struct {
 	stalled  suspects // they have not answered, so their commands run by themselves
 	locked   suspects // they have long-lived locks, so their readers share no group
 	lagging  suspects // their replicas on this node are behind, so views read their leaders
-	hot      hotKeys
+	hot      hotKeys  // collections
+	busy     hotKeys  // see noteConflict
 
 	Hits, Misses atomic.Int64 // the keys that reading commands have found and not found
 }

@@ -205,6 +205,7 @@ func (g *group) commit(view *command.View, txn *kvv1.Operation) (again bool) {
 	g.turn.await(func() { answer = g.send(txn) })
 	switch {
 	case command.Conflict(answer):
+		g.noteConflict(txn.Txn, answer)
 		g.loseRace(view, command.LeafAnswers(txn.Txn, answer))
 		return true
 	case answer.Error.GetKind() == kvv1.ErrorKind_ERROR_KIND_OUTCOME_UNKNOWN:
@@ -251,7 +252,8 @@ func (g *group) loseRace(view *command.View, current []*kvv1.Answer) {
 	if g.alone != nil {
 		// A hot command queues again. Retrying at once could outlast the lock, and then lose every race.
 		g.alone.family = cmp.Or(g.alone.family, g.hot.familyOf(view.CollectionKeys()))
-		g.declineIf(func(j *job) bool { return j.isHot() || g.turn.hasEnded() })
+		hasOtherQueue := g.queueKey(g.alone.commands[0]) != g.queue.key
+		g.declineIf(func(j *job) bool { return j.isHot() || hasOtherQueue || g.turn.hasEnded() })
 	}
 }
 

@@ -58,18 +58,23 @@ func (h *hotKeys) ageLocked() {
 
 // familyOf returns the family of a command with these keys, or "" if none is hot.
 func (h *hotKeys) familyOf(keys [][]byte) string {
+	return string(familyName(h.first(keys), len(keys) > 1))
+}
+
+// first returns the first of the keys that is hot, or nil.
+func (h *hotKeys) first(keys [][]byte) []byte {
 	if !h.active.Load() {
-		return ""
+		return nil
 	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.ageLocked()
 	for _, key := range keys {
 		if hash := xxhash.Sum64(key); h.current[hash]+h.last[hash] >= hotCommits {
-			return string(familyName(key, len(keys) > 1))
+			return key
 		}
 	}
-	return ""
+	return nil
 }
 
 // familyName follows the conventions for related keys, so that nodes agree without talking to each other.

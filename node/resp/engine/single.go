@@ -83,7 +83,7 @@ func (s *Session) runTransaction(c *Command) protocol.Value {
 	return s.runSingle(c, executor.Mode{}, len(t.Watched) == 0)
 }
 
-// runSingle runs a command in the queue of its family or first key, since all but one of the commands on a
+// runSingle runs a command in the queue of its family or of one key, since all but one of the commands on a
 // busy key would otherwise fail in every round. If it is declined, it takes another turn alone.
 func (s *Session) runSingle(c *Command, mode executor.Mode, mayShare bool) protocol.Value {
 	s.client.Watch.Begin()
@@ -94,18 +94,19 @@ func (s *Session) runSingle(c *Command, mode executor.Mode, mayShare bool) proto
 	if !mayShare {
 		j.commands, j.needsView, j.exclusive = []*Command{c}, true, true
 	}
+	var last queueID
 	for len(j.results) == 0 {
 		if !j.isHot() {
 			j.family = s.hot.familyOf(c.Keys)
-			if j.isHot() { // a group of the family may still serve it
-				j.exclusive = !mayShare
-			}
 		}
 		id, wait := queueID{}, executor.Timeout
 		if j.isHot() {
 			id, wait = j.queueID(), maxFamilyWait
-		} else if len(c.Keys) > 0 {
-			id.key = string(c.Keys[0])
+		} else {
+			id.key = s.queueKey(c)
+		}
+		if id != last { // a group of the new queue may still serve it
+			j.exclusive, last = !mayShare, id
 		}
 		deadline := j.began.Add(wait)
 		if j.isOwedARun() {

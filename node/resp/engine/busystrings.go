@@ -1,0 +1,36 @@
+package engine
+
+import (
+	"bytes"
+	"slices"
+
+	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
+)
+
+// A command waits in the queue of its first key. Commands with different first keys can still all write one
+// string, such as a total. This file finds that string, so that they wait in its queue. It only affects speed.
+
+// noteConflict counts the key whose comparison has failed, if the transaction would also have written it.
+// Commands that only read a key do not conflict with each other.
+func (e *Engine) noteConflict(txn *kvv1.Txn, a *kvv1.Answer) {
+	if a.Error != nil || a.Part == 0 || int(a.Part) > len(txn.Compares) {
+		return
+	}
+	key := txn.Compares[a.Part-1].Key
+	if slices.ContainsFunc(txn.Then, func(l *kvv1.Leaf) bool { return bytes.Equal(l.Key, key) }) {
+		e.busy.note([][]byte{key}, false)
+	}
+}
+
+// queueKey returns the key in whose queue a command outside a family waits, or "" for none.
+func (e *Engine) queueKey(c *Command) string {
+	if len(c.Keys) == 0 {
+		return ""
+	}
+	if c.Writes && len(c.Keys) > 1 {
+		if key := e.busy.first(c.Keys); key != nil {
+			return string(key)
+		}
+	}
+	return string(c.Keys[0])
+}
