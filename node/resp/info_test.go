@@ -84,6 +84,8 @@ func TestInfoHasCommandAndErrorStatistics(t *testing.T) {
 			"cmdstat_get:calls=1,.*,rejected_calls=1,failed_calls=0", "cmdstat_incr:calls=1,.*,rejected_calls=0,failed_calls=1",
 			"cmdstat_eval:calls=1,.*,failed_calls=1", "total_commands_processed:5", "keyspace_hits:2", "keyspace_misses:2",
 			"errorstat_ERR:count=2", "errorstat_UNSUPPORTED:count=1", "errorstat_OTHER:count=1", "total_error_replies:4")
+		s.want("LLEN k", "WRONGTYPE", "XPENDING x g", "NOGROUP")
+		s.wantLines("INFO errorstats", "errorstat_WRONGTYPE:count=1", "errorstat_NOGROUP:count=1")
 		s.want("CONFIG RESETSTAT", "OK")
 		s.wantLines("INFO", "total_commands_processed:1", "keyspace_hits:0", "total_error_replies:0")
 	})

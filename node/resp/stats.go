@@ -18,8 +18,9 @@ import (
 // errorCodes are counted separately. The last one stands for all others: a script can make a code of
 // its user's data, and every user may send INFO.
 var errorCodes = [...]string{
-	"APPLIED", "CROSSSLOT", "ERR", "EXECABORT", "MOVED", "NOAUTH", "NODB", "NOPERM", "NOPROTO", "NOSCRIPT", "NOTBUSY", "OOM",
-	"OUTCOMEUNKNOWN", command.CodeTooLarge, "TRYAGAIN", "UNSUPPORTED", "WRONGPASS", "OTHER",
+	"APPLIED", "BUSYGROUP", "CROSSSLOT", "ERR", "EXECABORT", "MOVED", "NOAUTH", "NODB", "NOGROUP", "NOPERM",
+	"NOPROTO", "NOSCRIPT", "NOTBUSY", "OOM", "OUTCOMEUNKNOWN", command.CodeTooLarge, "TRYAGAIN", "UNSUPPORTED",
+	"WRONGPASS", "WRONGTYPE", "OTHER",
 }
 
 type serverStats struct {
