@@ -70,6 +70,25 @@ func TestWatchesFromNowShareRounds(t *testing.T) {
 	})
 }
 
+func TestP11_AReplicaThatIsBehindRefusesANewWatchInTime(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newTestNode(1, 1<<20)
+		n.roundTime = time.Minute
+		defer n.hub.Close()
+		s := n.hub.NewStream(Heartbeat, nil)
+		defer s.Close()
+		r := prefixRequest(0, "a")
+		r.Arcs[0].FromNow = true
+		n.create(t, s, r)
+		time.Sleep(MaxUnconfirmed)
+		synctest.Wait()
+		batch, err := s.Next(t.Context())
+		if err != nil || len(batch.Events) != 1 || batch.Events[0].Err == nil {
+			t.Errorf("got %+v and %v, want a refusal", batch, err)
+		}
+	})
+}
+
 func TestLimitsRefuseAtOnceAndAreNamed(t *testing.T) {
 	for name, limit := range map[string]func(*Options){
 		"limit of 1 watches":            func(o *Options) { o.MaxWatches = 1 },

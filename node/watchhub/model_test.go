@@ -111,10 +111,14 @@ func (r testReplica) Tail() (Reader, error) {
 	return testReader{reader, r}, err
 }
 
-func (r testReplica) Watch(context.Context, uint64, bool) (Reader, error) {
+func (r testReplica) Watch(ctx context.Context, _ uint64, _ bool) (Reader, error) {
 	r.node.rounds.Add(1)
-	time.Sleep(r.node.roundTime)
-	return r.Tail()
+	select {
+	case <-time.After(r.node.roundTime):
+		return r.Tail()
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
 }
 
 type testReader struct {

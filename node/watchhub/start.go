@@ -2,13 +2,13 @@ package watchhub
 
 import (
 	"context"
-	"time"
 
 	"github.com/ringfort/ringfort/internal/kverr"
 )
 
-// roundTimeout bounds the wait for one ReadIndex round.
-const roundTimeout = 10 * time.Second
+// roundTimeout bounds the wait for one ReadIndex round. A replica that needs longer would soon end the
+// watch anyway, and another may be able to serve it at once (P11).
+const roundTimeout = MaxUnconfirmed
 
 // start takes a new cursor to its replica's feed. A position that the replica has reached needs no
 // quorum. Any other waits for a round, which it shares with all that arrive before the round begins.
