@@ -297,7 +297,9 @@ type BackupProgress struct {
 	// When pruning last succeeded.
 	PrunedUs int64 `protobuf:"varint,5,opt,name=pruned_us,json=prunedUs,proto3" json:"pruned_us,omitempty"`
 	// The error of each task whose last attempt failed: "backup", "changes" or "prune".
-	Failures      map[string]string `protobuf:"bytes,6,rep,name=failures,proto3" json:"failures,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	Failures map[string]string `protobuf:"bytes,6,rep,name=failures,proto3" json:"failures,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	// The known gaps in the recorded changes, oldest first.
+	Gaps          []*RecordingGap `protobuf:"bytes,7,rep,name=gaps,proto3" json:"gaps,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -374,6 +376,67 @@ func (x *BackupProgress) GetFailures() map[string]string {
 	return nil
 }
 
+func (x *BackupProgress) GetGaps() []*RecordingGap {
+	if x != nil {
+		return x.Gaps
+	}
+	return nil
+}
+
+// RecordingGap says that the times between two restorable ones cannot be restored.
+type RecordingGap struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	FromUs int64                  `protobuf:"varint,1,opt,name=from_us,json=fromUs,proto3" json:"from_us,omitempty"`
+	// 0 until a new backup has ended the gap.
+	ToUs          int64 `protobuf:"varint,2,opt,name=to_us,json=toUs,proto3" json:"to_us,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RecordingGap) Reset() {
+	*x = RecordingGap{}
+	mi := &file_admin_v1_backup_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RecordingGap) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RecordingGap) ProtoMessage() {}
+
+func (x *RecordingGap) ProtoReflect() protoreflect.Message {
+	mi := &file_admin_v1_backup_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RecordingGap.ProtoReflect.Descriptor instead.
+func (*RecordingGap) Descriptor() ([]byte, []int) {
+	return file_admin_v1_backup_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *RecordingGap) GetFromUs() int64 {
+	if x != nil {
+		return x.FromUs
+	}
+	return 0
+}
+
+func (x *RecordingGap) GetToUs() int64 {
+	if x != nil {
+		return x.ToUs
+	}
+	return 0
+}
+
 type ScheduledBackup struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Id    string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -390,7 +453,7 @@ type ScheduledBackup struct {
 
 func (x *ScheduledBackup) Reset() {
 	*x = ScheduledBackup{}
-	mi := &file_admin_v1_backup_proto_msgTypes[6]
+	mi := &file_admin_v1_backup_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -402,7 +465,7 @@ func (x *ScheduledBackup) String() string {
 func (*ScheduledBackup) ProtoMessage() {}
 
 func (x *ScheduledBackup) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_backup_proto_msgTypes[6]
+	mi := &file_admin_v1_backup_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -415,7 +478,7 @@ func (x *ScheduledBackup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduledBackup.ProtoReflect.Descriptor instead.
 func (*ScheduledBackup) Descriptor() ([]byte, []int) {
-	return file_admin_v1_backup_proto_rawDescGZIP(), []int{6}
+	return file_admin_v1_backup_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *ScheduledBackup) GetId() string {
@@ -484,7 +547,7 @@ type BackupStatus struct {
 
 func (x *BackupStatus) Reset() {
 	*x = BackupStatus{}
-	mi := &file_admin_v1_backup_proto_msgTypes[7]
+	mi := &file_admin_v1_backup_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -496,7 +559,7 @@ func (x *BackupStatus) String() string {
 func (*BackupStatus) ProtoMessage() {}
 
 func (x *BackupStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_backup_proto_msgTypes[7]
+	mi := &file_admin_v1_backup_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -509,7 +572,7 @@ func (x *BackupStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupStatus.ProtoReflect.Descriptor instead.
 func (*BackupStatus) Descriptor() ([]byte, []int) {
-	return file_admin_v1_backup_proto_rawDescGZIP(), []int{7}
+	return file_admin_v1_backup_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *BackupStatus) GetSchedule() *BackupSchedule {
@@ -588,17 +651,21 @@ const file_admin_v1_backup_proto_rawDesc = "" +
 	"\tencrypted\x18\x02 \x01(\bR\tencrypted\"\x1d\n" +
 	"\x1bRemoveBackupScheduleRequest\"R\n" +
 	"\x1cRemoveBackupScheduleResponse\x122\n" +
-	"\aremoved\x18\x01 \x01(\v2\x18.admin.v1.BackupScheduleR\aremoved\"\xcc\x02\n" +
+	"\aremoved\x18\x01 \x01(\v2\x18.admin.v1.BackupScheduleR\aremoved\"\xf8\x02\n" +
 	"\x0eBackupProgress\x12\x19\n" +
 	"\bsince_us\x18\x01 \x01(\x03R\asinceUs\x12-\n" +
 	"\x04last\x18\x02 \x01(\v2\x19.admin.v1.ScheduledBackupR\x04last\x12(\n" +
 	"\x10running_since_us\x18\x03 \x01(\x03R\x0erunningSinceUs\x12(\n" +
 	"\x10changes_until_us\x18\x04 \x01(\x03R\x0echangesUntilUs\x12\x1b\n" +
 	"\tpruned_us\x18\x05 \x01(\x03R\bprunedUs\x12B\n" +
-	"\bfailures\x18\x06 \x03(\v2&.admin.v1.BackupProgress.FailuresEntryR\bfailures\x1a;\n" +
+	"\bfailures\x18\x06 \x03(\v2&.admin.v1.BackupProgress.FailuresEntryR\bfailures\x12*\n" +
+	"\x04gaps\x18\a \x03(\v2\x16.admin.v1.RecordingGapR\x04gaps\x1a;\n" +
 	"\rFailuresEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xa9\x01\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"<\n" +
+	"\fRecordingGap\x12\x17\n" +
+	"\afrom_us\x18\x01 \x01(\x03R\x06fromUs\x12\x13\n" +
+	"\x05to_us\x18\x02 \x01(\x03R\x04toUs\"\xa9\x01\n" +
 	"\x0fScheduledBackup\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x17\n" +
 	"\aunix_us\x18\x02 \x01(\x03R\x06unixUs\x12\x1f\n" +
@@ -636,7 +703,7 @@ func file_admin_v1_backup_proto_rawDescGZIP() []byte {
 	return file_admin_v1_backup_proto_rawDescData
 }
 
-var file_admin_v1_backup_proto_msgTypes = make([]protoimpl.MessageInfo, 10)
+var file_admin_v1_backup_proto_msgTypes = make([]protoimpl.MessageInfo, 11)
 var file_admin_v1_backup_proto_goTypes = []any{
 	(*BackupSchedule)(nil),               // 0: admin.v1.BackupSchedule
 	(*SetBackupScheduleRequest)(nil),     // 1: admin.v1.SetBackupScheduleRequest
@@ -644,28 +711,30 @@ var file_admin_v1_backup_proto_goTypes = []any{
 	(*RemoveBackupScheduleRequest)(nil),  // 3: admin.v1.RemoveBackupScheduleRequest
 	(*RemoveBackupScheduleResponse)(nil), // 4: admin.v1.RemoveBackupScheduleResponse
 	(*BackupProgress)(nil),               // 5: admin.v1.BackupProgress
-	(*ScheduledBackup)(nil),              // 6: admin.v1.ScheduledBackup
-	(*BackupStatus)(nil),                 // 7: admin.v1.BackupStatus
-	nil,                                  // 8: admin.v1.BackupProgress.FailuresEntry
-	nil,                                  // 9: admin.v1.BackupStatus.UnusableEntry
+	(*RecordingGap)(nil),                 // 6: admin.v1.RecordingGap
+	(*ScheduledBackup)(nil),              // 7: admin.v1.ScheduledBackup
+	(*BackupStatus)(nil),                 // 8: admin.v1.BackupStatus
+	nil,                                  // 9: admin.v1.BackupProgress.FailuresEntry
+	nil,                                  // 10: admin.v1.BackupStatus.UnusableEntry
 }
 var file_admin_v1_backup_proto_depIdxs = []int32{
-	0, // 0: admin.v1.SetBackupScheduleRequest.schedule:type_name -> admin.v1.BackupSchedule
-	0, // 1: admin.v1.RemoveBackupScheduleResponse.removed:type_name -> admin.v1.BackupSchedule
-	6, // 2: admin.v1.BackupProgress.last:type_name -> admin.v1.ScheduledBackup
-	8, // 3: admin.v1.BackupProgress.failures:type_name -> admin.v1.BackupProgress.FailuresEntry
-	0, // 4: admin.v1.BackupStatus.schedule:type_name -> admin.v1.BackupSchedule
-	5, // 5: admin.v1.BackupStatus.progress:type_name -> admin.v1.BackupProgress
-	9, // 6: admin.v1.BackupStatus.unusable:type_name -> admin.v1.BackupStatus.UnusableEntry
-	1, // 7: admin.v1.Backups.SetBackupSchedule:input_type -> admin.v1.SetBackupScheduleRequest
-	3, // 8: admin.v1.Backups.RemoveBackupSchedule:input_type -> admin.v1.RemoveBackupScheduleRequest
-	2, // 9: admin.v1.Backups.SetBackupSchedule:output_type -> admin.v1.SetBackupScheduleResponse
-	4, // 10: admin.v1.Backups.RemoveBackupSchedule:output_type -> admin.v1.RemoveBackupScheduleResponse
-	9, // [9:11] is the sub-list for method output_type
-	7, // [7:9] is the sub-list for method input_type
-	7, // [7:7] is the sub-list for extension type_name
-	7, // [7:7] is the sub-list for extension extendee
-	0, // [0:7] is the sub-list for field type_name
+	0,  // 0: admin.v1.SetBackupScheduleRequest.schedule:type_name -> admin.v1.BackupSchedule
+	0,  // 1: admin.v1.RemoveBackupScheduleResponse.removed:type_name -> admin.v1.BackupSchedule
+	7,  // 2: admin.v1.BackupProgress.last:type_name -> admin.v1.ScheduledBackup
+	9,  // 3: admin.v1.BackupProgress.failures:type_name -> admin.v1.BackupProgress.FailuresEntry
+	6,  // 4: admin.v1.BackupProgress.gaps:type_name -> admin.v1.RecordingGap
+	0,  // 5: admin.v1.BackupStatus.schedule:type_name -> admin.v1.BackupSchedule
+	5,  // 6: admin.v1.BackupStatus.progress:type_name -> admin.v1.BackupProgress
+	10, // 7: admin.v1.BackupStatus.unusable:type_name -> admin.v1.BackupStatus.UnusableEntry
+	1,  // 8: admin.v1.Backups.SetBackupSchedule:input_type -> admin.v1.SetBackupScheduleRequest
+	3,  // 9: admin.v1.Backups.RemoveBackupSchedule:input_type -> admin.v1.RemoveBackupScheduleRequest
+	2,  // 10: admin.v1.Backups.SetBackupSchedule:output_type -> admin.v1.SetBackupScheduleResponse
+	4,  // 11: admin.v1.Backups.RemoveBackupSchedule:output_type -> admin.v1.RemoveBackupScheduleResponse
+	10, // [10:12] is the sub-list for method output_type
+	8,  // [8:10] is the sub-list for method input_type
+	8,  // [8:8] is the sub-list for extension type_name
+	8,  // [8:8] is the sub-list for extension extendee
+	0,  // [0:8] is the sub-list for field type_name
 }
 
 func init() { file_admin_v1_backup_proto_init() }
@@ -679,7 +748,7 @@ func file_admin_v1_backup_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_admin_v1_backup_proto_rawDesc), len(file_admin_v1_backup_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   10,
+			NumMessages:   11,
 			NumExtensions: 0,
 			NumServices:   1,
 		},
