@@ -10,6 +10,7 @@ import (
 	"github.com/ringfort/ringfort/internal/failpoint"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/raftstore/changes"
+	"github.com/ringfort/ringfort/raftstore/history"
 	"github.com/ringfort/ringfort/raftstore/state"
 	"github.com/ringfort/ringfort/raftstore/statedb"
 	"github.com/ringfort/ringfort/shardmap"
@@ -73,6 +74,7 @@ func (f *fsm) ApplyBatch(logs []*raft.Log) []any {
 type batchEffects struct {
 	done    []completion
 	changed []changes.Entry
+	span    history.Span // whose changes these are
 	marks   []state.VerifyID
 	locks   state.LockChanges
 	owners  []state.RegistrationChange
@@ -93,7 +95,7 @@ func (g *Group) applySome(logs []*raft.Log) (n int, err error) {
 	batch := g.store.index.NewBatch()
 	defer func() { err = errors.Join(err, batch.Close()) }()
 
-	var e batchEffects
+	e := batchEffects{span: history.Span{Slots: g.machine.Record().Arc, After: g.machine.LastVersion()}}
 	entryBytes := 0
 	for _, l := range logs {
 		if e.ends() || n > 0 && batch.Len() >= maxApplyBytes {
@@ -108,11 +110,17 @@ func (g *Group) applySome(logs []*raft.Log) (n int, err error) {
 		if err := g.applyLog(batch, l, &e); err != nil {
 			return 0, err
 		}
+		if e.discard == nil { // HF3
+			e.span.UpTo = g.machine.LastVersion()
+		}
 	}
 	if e.term == 0 {
 		return n, nil
 	}
 	if err := g.machine.Finish(batch); err != nil { // RS1: the applied index goes with its effect
+		return 0, err
+	}
+	if err := g.recordHistory(&e); err != nil {
 		return 0, err
 	}
 	g.store.appliedBytes.Add(uint64(batch.Len()))

@@ -18,6 +18,7 @@ import (
 	"github.com/ringfort/ringfort/internal/failpoint"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/raftstore/ephemeral"
+	"github.com/ringfort/ringfort/raftstore/history"
 	"github.com/ringfort/ringfort/raftstore/locks"
 	"github.com/ringfort/ringfort/raftstore/replica"
 	"github.com/ringfort/ringfort/raftstore/statedb"
@@ -110,6 +111,9 @@ type Options struct {
 	// and 256 MiB.
 	WatchBytesPerShard int64
 	MaxWatchBytes      int64
+	// HistoryLimits returns the current limits of the history files, and must not block. Zero Bytes
+	// stands for 5 % of the disk. By default no files are kept.
+	HistoryLimits func() history.Limits
 	// MaybeRolledBack says that Dir may be an old copy. Its saved watch history is then not used.
 	MaybeRolledBack bool
 	// MaxViews bounds the views open on the node, which scans hold; beyond them they

@@ -23,6 +23,7 @@ import (
 	"github.com/ringfort/ringfort/raftstore/diskhealth"
 	"github.com/ringfort/ringfort/raftstore/diskspace"
 	"github.com/ringfort/ringfort/raftstore/electiontimer"
+	"github.com/ringfort/ringfort/raftstore/history"
 	"github.com/ringfort/ringfort/raftstore/keyindex"
 	"github.com/ringfort/ringfort/raftstore/logstore"
 	"github.com/ringfort/ringfort/raftstore/readindex"
@@ -55,6 +56,8 @@ type Store struct {
 	state  *statedb.DB
 	index  *keyindex.Index
 	log    *logstore.DB
+
+	historyFiles *history.Store
 
 	rounds        *readindex.Rounds
 	polls         *readindex.Polls
@@ -207,18 +210,7 @@ func (s *Store) openDatabases() (err error) {
 		MemTableBytes: s.fitDisk(logstore.DefaultMemTableBytes), BeforeSync: s.opts.BeforeSync,
 	})
 	if err == nil {
-		s.state, err = statedb.Open(statedb.Options{
-			FS: fs, Dir: fs.PathJoin(dir, "state"), Cache: s.cache, Tables: s.files, MemTableBytes: s.opts.MemTableBytes,
-			DiskBytes: s.space.Status().Total, Throttle: s.throttle, Logger: s.opts.Logger, Events: &s.events.state,
-			Processors: runtime.GOMAXPROCS(0), LowSpace: func() bool { return s.space.Level() > diskspace.OK },
-			Fatal: s.fatal, Flushed: s.flusher.flushEnded, Damaged: s.inspector.suspect, Failed: s.died, Stopping: s.stopping,
-		})
-		if err == nil {
-			s.flusher.dropDeadTables()
-			if err = errors.Join(s.openSnapshots(), s.openIndex()); err != nil {
-				err = errors.Join(err, s.state.Close())
-			}
-		}
+		err = s.openState(fs)
 		if err != nil {
 			err = errors.Join(err, s.log.Close())
 		}
@@ -229,6 +221,30 @@ func (s *Store) openDatabases() (err error) {
 		time.Sleep(failedOpenWait)
 		s.files.Unref()
 		s.cache.Unref()
+	}
+	return err
+}
+
+// openState opens the state database and what belongs to it, or nothing.
+func (s *Store) openState(fs vfs.FS) (err error) {
+	if err := s.openHistory(); err != nil {
+		return err
+	}
+	s.state, err = statedb.Open(statedb.Options{
+		FS: fs, Dir: fs.PathJoin(s.opts.Dir, "state"), Cache: s.cache, Tables: s.files, MemTableBytes: s.opts.MemTableBytes,
+		DiskBytes: s.space.Status().Total, Throttle: s.throttle, Logger: s.opts.Logger, Events: &s.events.state,
+		Processors: runtime.GOMAXPROCS(0), LowSpace: func() bool { return s.space.Level() > diskspace.OK },
+		Fatal: s.fatal, Flushed: s.flusher.flushEnded, Damaged: s.inspector.suspect, Failed: s.died, Stopping: s.stopping,
+		BeforeFlush: s.historyFiles.Sync, // HF2
+	})
+	if err == nil {
+		s.flusher.dropDeadTables()
+		if err = errors.Join(s.openSnapshots(), s.openIndex()); err != nil {
+			err = errors.Join(err, s.state.Close())
+		}
+	}
+	if err != nil {
+		s.historyFiles.Close()
 	}
 	return err
 }
@@ -462,6 +478,7 @@ func (s *Store) Stop(ctx context.Context) error {
 	s.sampler.close() // it may have waited for what was released
 	s.compactions.job.Wait()
 	err = errors.Join(err, s.state.Close(), s.log.Close())
+	s.historyFiles.Close()
 	s.health.Close()
 	s.files.Unref()
 	s.cache.Unref()

@@ -71,6 +71,10 @@ const (
 	LargeCollectionLevel = 5
 	// CrossSlotVersionLevel is needed for transactions over several slots whose operations have different versions.
 	CrossSlotVersionLevel = 5
+	// HistoryFilesLevel is needed to keep the change history on disk, and to fetch it from other nodes.
+	HistoryFilesLevel = 5
+	// CompleteEventsLevel is needed to record previous values and every expiration.
+	CompleteEventsLevel = 5
 	// NewestLevel is the highest that this build knows.
 	NewestLevel = 5
 )

@@ -60,5 +60,7 @@ var (
 	CrossSlotVersions = row(shardmap.CrossSlotVersionLevel, "several versions in one transaction across slots", "redis/guide.md")
 	ReusedIDs         = row(shardmap.FingerprintLevel, "refusing reused request IDs and idempotency keys", "concepts/consistency.md#reused-identifiers")
 	LargeCollections  = row(shardmap.LargeCollectionLevel, "consumer groups, and faster and larger commands on collections", "redis/compatibility.md")
+	HistoryFiles      = row(shardmap.HistoryFilesLevel, "the change history on disk", "develop/watch.md")
+	CompleteEvents    = row(shardmap.CompleteEventsLevel, "previous values in watches, and an event for every expiration", "develop/watch.md")
 	FullDisks         = row(shardmap.FullDiskLevel, "moving jobs while disk space is low", "operate/disk.md")
 )

@@ -82,6 +82,9 @@ func NewEntry(changes []state.Change, data []byte) Entry {
 	return Entry{slices.Clone(changes), size}
 }
 
+// Bytes is the memory that the entry holds.
+func (e *Entry) Bytes() int64 { return e.bytes }
+
 func (e *Entry) last() uint64 { return e.Changes[len(e.Changes)-1].Version }
 
 // New returns a buffer for what comes after version floor. It holds share bytes at most

@@ -34,7 +34,7 @@ import (
 // Pebble stalls.
 const StopMemTables = 4
 
-// Options configure a DB. All are required but DiskBytes, Processors, Throttle and LowSpace.
+// Options configure a DB. All are required but DiskBytes, Processors, Throttle, LowSpace and BeforeFlush.
 type Options struct {
 	FS            vfs.FS
 	Dir           string
@@ -54,6 +54,9 @@ type Options struct {
 	Fatal   func(error)
 	Flushed func()
 	Damaged func(pebble.DataCorruptionInfo)
+
+	// BeforeFlush is called after the batches of a flush were committed, and before they are durable.
+	BeforeFlush func()
 
 	// Failed is closed by the owner when Fatal was called by anybody, Stopping when it
 	// begins to stop.
@@ -140,8 +143,9 @@ func (db *DB) EstimateDiskUsage(from, to []byte) (uint64, error) {
 // a log.
 func (db *DB) pebbleOptions() *pebble.Options {
 	deletions := newDeletionPacer(pebblefix.BufferTables(db.opts.FS), db)
+	beforeFlush := &beforeFlushFS{FS: deletions, call: db.opts.BeforeFlush}
 	o := &pebble.Options{
-		FS:                          idleWhenFailed{throttledFS{deletions, db.opts.Throttle}, db},
+		FS:                          idleWhenFailed{throttledFS{beforeFlush, db.opts.Throttle}, db},
 		Cache:                       db.opts.Cache,
 		FileCache:                   db.opts.Tables,
 		FormatMajorVersion:          dbformat.Version,
@@ -189,6 +193,7 @@ func (db *DB) pebbleOptions() *pebble.Options {
 			events.Corruption()
 			db.opts.Damaged(info)
 		},
+		FlushBegin: beforeFlush.flushBegan,
 		FlushEnd: func(info pebble.FlushInfo) {
 			deletions.jobEnded(info.JobID)
 			db.opts.Flushed()

@@ -1,0 +1,22 @@
+// Package history keeps the changes of a node's replicas in append-only files, from which watches
+// resume. ADR 0069 has the design and the rules HF1 to HF3.
+//
+// A file holds every change of one [Span]. The package knows nothing of shards: a split, a merge or
+// a snapshot shows only as a span that does not continue the previous one, and starts another file.
+// No failure here fails a write. It leaves a gap, which [Store.Floor] and [Store.Read] report.
+//
+// # Format
+//
+// NUMBER.log is a sequence of frames, each of which continues the span of the one before. A frame has
+// a CRC-32C of the rest, the format, the length of its payload, its span and the payload, which is
+// changes in the order of their versions. The changes of one version are in one frame.
+//
+// Consecutive frames form blocks, which are the unit of reading. NUMBER.idx is a single frame that
+// lists the blocks and their key prefixes. It is written when the file is complete, and rebuilt if it
+// is missing or damaged.
+//
+// # Goroutines and locks
+//
+// One goroutine writes, syncs, repairs and deletes files, and [Store.Close] waits for it. Reads and
+// imports run on their callers' goroutines. No lock is held during I/O.
+package history

@@ -1,0 +1,105 @@
+package history
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"hash/crc32"
+
+	"github.com/ringfort/ringfort/raftstore/changes"
+	"github.com/ringfort/ringfort/raftstore/state"
+	"github.com/ringfort/ringfort/shardmap"
+)
+
+const (
+	frameFormat = 1
+	// frameBytes is the size from which a frame ends before the next version.
+	frameBytes = 64 << 10
+)
+
+// These are the offsets in a frame's header, which begins with the checksum. Numbers are big-endian.
+const (
+	formatAt    = 4
+	lengthAt    = 5
+	fromSlotAt  = 9
+	toSlotAt    = 11
+	afterAt     = 13
+	upToAt      = 21
+	headerBytes = 29
+)
+
+var (
+	castagnoli = crc32.MakeTable(crc32.Castagnoli)
+	errDamaged = errors.New("the history is damaged")
+)
+
+// beginFrame reuses a buffer for a frame, to which the caller appends the payload.
+func beginFrame(buffer []byte) []byte { return append(buffer[:0], make([]byte, headerBytes)...) }
+
+// finishFrame fills in the header.
+func finishFrame(b []byte, span Span) []byte {
+	b[formatAt] = frameFormat
+	binary.BigEndian.PutUint32(b[lengthAt:], uint32(len(b)-headerBytes))
+	binary.BigEndian.PutUint16(b[fromSlotAt:], uint16(span.Slots.From))
+	binary.BigEndian.PutUint16(b[toSlotAt:], uint16(span.Slots.To))
+	binary.BigEndian.PutUint64(b[afterAt:], span.After)
+	binary.BigEndian.PutUint64(b[upToAt:], span.UpTo)
+	binary.BigEndian.PutUint32(b, crc32.Checksum(b[formatAt:], castagnoli))
+	return b
+}
+
+// frame is a frame whose checksum has been verified.
+type frame struct {
+	Span
+	payload []byte
+}
+
+// cutFrame returns the first frame of b, and what follows it.
+func cutFrame(b []byte) (f frame, rest []byte, err error) {
+	if len(b) < headerBytes || int64(binary.BigEndian.Uint32(b[lengthAt:])) > int64(len(b)-headerBytes) {
+		return frame{}, nil, fmt.Errorf("%w: a frame is incomplete", errDamaged)
+	}
+	end := headerBytes + int(binary.BigEndian.Uint32(b[lengthAt:]))
+	if binary.BigEndian.Uint32(b) != crc32.Checksum(b[formatAt:end], castagnoli) {
+		return frame{}, nil, fmt.Errorf("%w: a frame has a wrong checksum", errDamaged)
+	}
+	f.Slots.From = shardmap.Slot(binary.BigEndian.Uint16(b[fromSlotAt:]))
+	f.Slots.To = shardmap.Slot(binary.BigEndian.Uint16(b[toSlotAt:]))
+	f.After, f.UpTo = binary.BigEndian.Uint64(b[afterAt:]), binary.BigEndian.Uint64(b[upToAt:])
+	f.payload = b[headerBytes:end]
+	if b[formatAt] != frameFormat || !f.Slots.Valid() || f.After >= f.UpTo {
+		return frame{}, nil, fmt.Errorf("%w: a frame has format %d and %s", errDamaged, b[formatAt], f.Span)
+	}
+	return f, b[end:], nil
+}
+
+// decodeFrame visits the changes in the first frame of b, which must follow previous (HF1). They
+// share the memory of b.
+func decodeFrame(b []byte, previous Span, visit func(*state.Change)) (span Span, rest []byte, err error) {
+	f, rest, err := cutFrame(b)
+	if err != nil {
+		return Span{}, nil, err
+	}
+	if !f.follows(previous) {
+		return Span{}, nil, fmt.Errorf("%w: %s do not follow %s", errDamaged, f.Span, previous)
+	}
+	var c state.Change
+	for d := changes.NewDecoder(f.payload); d.More(); {
+		before := c.Version
+		c = d.Change()
+		if !d.Require(f.has(c.Version) && c.Version >= before) {
+			return Span{}, nil, fmt.Errorf("%w: a change among %s is malformed", errDamaged, f.Span)
+		}
+		visit(&c)
+	}
+	return f.Span, rest, nil
+}
+
+// decodeFrames is decodeFrame for all frames of b. It returns the span of the last one.
+func decodeFrames(b []byte, previous Span, visit func(*state.Change)) (last Span, err error) {
+	last = previous
+	for len(b) > 0 && err == nil {
+		last, b, err = decodeFrame(b, last, visit)
+	}
+	return last, err
+}

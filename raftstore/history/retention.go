@@ -1,0 +1,148 @@
+package history
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/ringfort/ringfort/shardmap"
+)
+
+// This file decides which files are deleted.
+
+const (
+	minFileBytes = 4 << 10
+	maxFileBytes = 16 << 20
+	// A file takes changes for 1/ageSteps of Limits.Keep, and ages are checked at least that often.
+	// A change therefore outlives the limit by at most two steps.
+	ageSteps       = 48
+	maxExpireEvery = time.Minute
+)
+
+// Limits bound the history of a node. If either is zero, nothing is kept.
+type Limits struct {
+	Keep  time.Duration
+	Bytes int64
+}
+
+func (l Limits) records() bool { return l.Keep > 0 && l.Bytes > 0 }
+
+// fileBytes leaves room for several files of each replica, so that it never loses much at once.
+func (l Limits) fileBytes(replicas int) int64 {
+	const filesPerReplica = 8
+	return min(max(l.Bytes/int64(filesPerReplica*replicas), minFileBytes), maxFileBytes)
+}
+
+// limits returns the current limits.
+func (s *Store) limits() Limits {
+	limits := s.opts.Limits(s.files.bytes.Load())
+	s.recording.Store(limits.records())
+	return limits
+}
+
+// versionAgo returns the version that has a certain age. A version is never below the time of its write.
+func (s *Store) versionAgo(slots shardmap.Arc, age time.Duration) uint64 {
+	now := s.opts.Now(slots)
+	return now - min(now, uint64(age.Microseconds()))
+}
+
+// Trim applies the limits now, instead of within a second.
+func (s *Store) Trim(ctx context.Context) error {
+	return s.do(ctx, func(r *recorder) error {
+		limits := r.limits()
+		r.evict(limits)
+		r.expire(limits)
+		return r.deleteRemoved()
+	})
+}
+
+// Drop durably deletes the files whose slots are unwanted, with all that was appended before the call.
+func (s *Store) Drop(ctx context.Context, unwanted func(slots shardmap.Arc) bool) error {
+	return s.do(ctx, func(r *recorder) error {
+		r.writeAll()
+		for _, f := range r.files.all() {
+			if unwanted(f.Slots) {
+				r.remove(f)
+			}
+		}
+		return errors.Join(r.deleteRemoved(), r.dir.sync())
+	})
+}
+
+func (r *recorder) tick(now time.Time) {
+	limits := r.limits()
+	r.evict(limits)
+	if now.Sub(r.expired) >= min(limits.Keep/ageSteps, maxExpireEvery) {
+		r.expired = now
+		r.expire(limits)
+		r.check(r.deleteRemoved())
+	}
+}
+
+// evict deletes the oldest files until the rest fit the limit.
+func (r *recorder) evict(limits Limits) {
+	room := limits.Bytes
+	if !limits.records() {
+		room = 0
+	}
+	if room-r.evictedFor > r.evictedFor/4 { // what was evicted is worth fetching again
+		r.evictedUpTo.Store(0)
+	}
+	if r.files.bytes.Load() <= room {
+		return
+	}
+	files := r.files.all()
+	slices.SortFunc(files, func(a, b *file) int { return cmp.Compare(a.UpTo, b.UpTo) })
+	for _, f := range files {
+		if r.files.bytes.Load() <= room {
+			break
+		}
+		r.noteEvicted(f.UpTo, room)
+		r.remove(f)
+	}
+}
+
+// noteEvicted keeps Gaps from asking for what does not fit.
+func (r *recorder) noteEvicted(upTo uint64, room int64) {
+	r.evictedFor = room
+	r.evictedUpTo.Store(max(r.evictedUpTo.Load(), upTo))
+}
+
+// expire deletes the files whose changes are all too old.
+func (r *recorder) expire(limits Limits) {
+	r.writeAll()
+	for _, w := range r.writers {
+		if w.begun <= r.versionAgo(w.Slots, limits.Keep/ageSteps) {
+			r.seal(w)
+		}
+	}
+	for _, f := range r.files.all() {
+		if f.UpTo <= r.versionAgo(f.Slots, limits.Keep) {
+			r.remove(f)
+		}
+	}
+}
+
+func (r *recorder) remove(f *file) {
+	if w := r.writerOf(f); w != nil {
+		delete(r.writers, w.Slots)
+		r.check(w.out.Close())
+	}
+	r.files.remove(f.number)
+	if err := r.dir.remove(f.number); err != nil {
+		r.check(err)
+		r.undeleted = append(r.undeleted, f.number)
+	}
+}
+
+// deleteRemoved retries the deletions that have failed.
+func (r *recorder) deleteRemoved() (first error) {
+	r.undeleted = slices.DeleteFunc(r.undeleted, func(number uint64) bool {
+		err := r.dir.remove(number)
+		first = cmp.Or(first, err)
+		return err == nil
+	})
+	return first
+}
