@@ -75,6 +75,8 @@ const (
 	HistoryFilesLevel = 5
 	// CompleteEventsLevel is needed to record previous values and every expiration.
 	CompleteEventsLevel = 5
+	// ConsistentExportLevel is needed for nodes to keep a snapshot for an export beside that of a backup.
+	ConsistentExportLevel = 5
 	// NewestLevel is the highest that this build knows.
 	NewestLevel = 5
 )

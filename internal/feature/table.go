@@ -62,5 +62,6 @@ var (
 	LargeCollections  = row(shardmap.LargeCollectionLevel, "consumer groups, and faster and larger commands on collections", "redis/compatibility.md")
 	HistoryFiles      = row(shardmap.HistoryFilesLevel, "the change history on disk", "develop/watch.md")
 	CompleteEvents    = row(shardmap.CompleteEventsLevel, "previous values in watches, and an event for every expiration", "develop/watch.md")
+	ConsistentExport  = row(shardmap.ConsistentExportLevel, "consistent exports", "develop/import.md")
 	FullDisks         = row(shardmap.FullDiskLevel, "moving jobs while disk space is low", "operate/disk.md")
 )

@@ -24,7 +24,10 @@ const (
 )
 
 type CreateCutRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The cut is for an export. It excludes other exports instead of backups, and leaves out the keys
+	// that had expired at its moment.
+	ForExport     bool `protobuf:"varint,1,opt,name=for_export,json=forExport,proto3" json:"for_export,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -57,6 +60,13 @@ func (x *CreateCutRequest) ProtoReflect() protoreflect.Message {
 // Deprecated: Use CreateCutRequest.ProtoReflect.Descriptor instead.
 func (*CreateCutRequest) Descriptor() ([]byte, []int) {
 	return file_admin_v1_cut_proto_rawDescGZIP(), []int{0}
+}
+
+func (x *CreateCutRequest) GetForExport() bool {
+	if x != nil {
+		return x.ForExport
+	}
+	return false
 }
 
 type CreateCutResponse struct {
@@ -269,7 +279,9 @@ type ReadCutRequest struct {
 	Release bool `protobuf:"varint,6,opt,name=release,proto3" json:"release,omitempty"`
 	// The caller understands collections and the stored keys of all databases, and treats after and last
 	// as opaque. Without it, a page that would have either fails.
-	Extended      bool `protobuf:"varint,70,opt,name=extended,proto3" json:"extended,omitempty"`
+	Extended bool `protobuf:"varint,70,opt,name=extended,proto3" json:"extended,omitempty"`
+	// Reads only these keys. The records then have their names within the database.
+	Keys          *CutKeys `protobuf:"bytes,80,opt,name=keys,proto3" json:"keys,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -353,6 +365,74 @@ func (x *ReadCutRequest) GetExtended() bool {
 	return false
 }
 
+func (x *ReadCutRequest) GetKeys() *CutKeys {
+	if x != nil {
+		return x.Keys
+	}
+	return nil
+}
+
+// The keys [from, to) of one database. An empty to is no bound.
+type CutKeys struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Database      uint32                 `protobuf:"varint,1,opt,name=database,proto3" json:"database,omitempty"`
+	From          []byte                 `protobuf:"bytes,2,opt,name=from,proto3" json:"from,omitempty"`
+	To            []byte                 `protobuf:"bytes,3,opt,name=to,proto3" json:"to,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CutKeys) Reset() {
+	*x = CutKeys{}
+	mi := &file_admin_v1_cut_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CutKeys) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CutKeys) ProtoMessage() {}
+
+func (x *CutKeys) ProtoReflect() protoreflect.Message {
+	mi := &file_admin_v1_cut_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CutKeys.ProtoReflect.Descriptor instead.
+func (*CutKeys) Descriptor() ([]byte, []int) {
+	return file_admin_v1_cut_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *CutKeys) GetDatabase() uint32 {
+	if x != nil {
+		return x.Database
+	}
+	return 0
+}
+
+func (x *CutKeys) GetFrom() []byte {
+	if x != nil {
+		return x.From
+	}
+	return nil
+}
+
+func (x *CutKeys) GetTo() []byte {
+	if x != nil {
+		return x.To
+	}
+	return nil
+}
+
 type ReadCutResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// By slot and key.
@@ -363,13 +443,15 @@ type ReadCutResponse struct {
 	Done bool `protobuf:"varint,3,opt,name=done,proto3" json:"done,omitempty"`
 	// The number of ephemeral keys that this page has passed over. They are never among the records.
 	EphemeralKeys uint64 `protobuf:"varint,4,opt,name=ephemeral_keys,json=ephemeralKeys,proto3" json:"ephemeral_keys,omitempty"`
+	// The shard's time at the moment of the cut.
+	ShardTimeUs   uint64 `protobuf:"varint,80,opt,name=shard_time_us,json=shardTimeUs,proto3" json:"shard_time_us,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ReadCutResponse) Reset() {
 	*x = ReadCutResponse{}
-	mi := &file_admin_v1_cut_proto_msgTypes[4]
+	mi := &file_admin_v1_cut_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -381,7 +463,7 @@ func (x *ReadCutResponse) String() string {
 func (*ReadCutResponse) ProtoMessage() {}
 
 func (x *ReadCutResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_cut_proto_msgTypes[4]
+	mi := &file_admin_v1_cut_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -394,7 +476,7 @@ func (x *ReadCutResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadCutResponse.ProtoReflect.Descriptor instead.
 func (*ReadCutResponse) Descriptor() ([]byte, []int) {
-	return file_admin_v1_cut_proto_rawDescGZIP(), []int{4}
+	return file_admin_v1_cut_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *ReadCutResponse) GetRecords() []*CutRecord {
@@ -425,6 +507,13 @@ func (x *ReadCutResponse) GetEphemeralKeys() uint64 {
 	return 0
 }
 
+func (x *ReadCutResponse) GetShardTimeUs() uint64 {
+	if x != nil {
+		return x.ShardTimeUs
+	}
+	return 0
+}
+
 type CutRecord struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Key     []byte                 `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`
@@ -440,7 +529,7 @@ type CutRecord struct {
 
 func (x *CutRecord) Reset() {
 	*x = CutRecord{}
-	mi := &file_admin_v1_cut_proto_msgTypes[5]
+	mi := &file_admin_v1_cut_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -452,7 +541,7 @@ func (x *CutRecord) String() string {
 func (*CutRecord) ProtoMessage() {}
 
 func (x *CutRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_cut_proto_msgTypes[5]
+	mi := &file_admin_v1_cut_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -465,7 +554,7 @@ func (x *CutRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CutRecord.ProtoReflect.Descriptor instead.
 func (*CutRecord) Descriptor() ([]byte, []int) {
-	return file_admin_v1_cut_proto_rawDescGZIP(), []int{5}
+	return file_admin_v1_cut_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *CutRecord) GetKey() []byte {
@@ -512,7 +601,7 @@ type EndCutRequest struct {
 
 func (x *EndCutRequest) Reset() {
 	*x = EndCutRequest{}
-	mi := &file_admin_v1_cut_proto_msgTypes[6]
+	mi := &file_admin_v1_cut_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -524,7 +613,7 @@ func (x *EndCutRequest) String() string {
 func (*EndCutRequest) ProtoMessage() {}
 
 func (x *EndCutRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_cut_proto_msgTypes[6]
+	mi := &file_admin_v1_cut_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -537,7 +626,7 @@ func (x *EndCutRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndCutRequest.ProtoReflect.Descriptor instead.
 func (*EndCutRequest) Descriptor() ([]byte, []int) {
-	return file_admin_v1_cut_proto_rawDescGZIP(), []int{6}
+	return file_admin_v1_cut_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *EndCutRequest) GetCut() []byte {
@@ -555,7 +644,7 @@ type EndCutResponse struct {
 
 func (x *EndCutResponse) Reset() {
 	*x = EndCutResponse{}
-	mi := &file_admin_v1_cut_proto_msgTypes[7]
+	mi := &file_admin_v1_cut_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -567,7 +656,7 @@ func (x *EndCutResponse) String() string {
 func (*EndCutResponse) ProtoMessage() {}
 
 func (x *EndCutResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_cut_proto_msgTypes[7]
+	mi := &file_admin_v1_cut_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -580,7 +669,7 @@ func (x *EndCutResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndCutResponse.ProtoReflect.Descriptor instead.
 func (*EndCutResponse) Descriptor() ([]byte, []int) {
-	return file_admin_v1_cut_proto_rawDescGZIP(), []int{7}
+	return file_admin_v1_cut_proto_rawDescGZIP(), []int{8}
 }
 
 type MarkRestoreRequest struct {
@@ -595,7 +684,7 @@ type MarkRestoreRequest struct {
 
 func (x *MarkRestoreRequest) Reset() {
 	*x = MarkRestoreRequest{}
-	mi := &file_admin_v1_cut_proto_msgTypes[8]
+	mi := &file_admin_v1_cut_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -607,7 +696,7 @@ func (x *MarkRestoreRequest) String() string {
 func (*MarkRestoreRequest) ProtoMessage() {}
 
 func (x *MarkRestoreRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_cut_proto_msgTypes[8]
+	mi := &file_admin_v1_cut_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -620,7 +709,7 @@ func (x *MarkRestoreRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MarkRestoreRequest.ProtoReflect.Descriptor instead.
 func (*MarkRestoreRequest) Descriptor() ([]byte, []int) {
-	return file_admin_v1_cut_proto_rawDescGZIP(), []int{8}
+	return file_admin_v1_cut_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *MarkRestoreRequest) GetBackup() string {
@@ -645,7 +734,7 @@ type MarkRestoreResponse struct {
 
 func (x *MarkRestoreResponse) Reset() {
 	*x = MarkRestoreResponse{}
-	mi := &file_admin_v1_cut_proto_msgTypes[9]
+	mi := &file_admin_v1_cut_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -657,7 +746,7 @@ func (x *MarkRestoreResponse) String() string {
 func (*MarkRestoreResponse) ProtoMessage() {}
 
 func (x *MarkRestoreResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_cut_proto_msgTypes[9]
+	mi := &file_admin_v1_cut_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -670,15 +759,17 @@ func (x *MarkRestoreResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MarkRestoreResponse.ProtoReflect.Descriptor instead.
 func (*MarkRestoreResponse) Descriptor() ([]byte, []int) {
-	return file_admin_v1_cut_proto_rawDescGZIP(), []int{9}
+	return file_admin_v1_cut_proto_rawDescGZIP(), []int{10}
 }
 
 var File_admin_v1_cut_proto protoreflect.FileDescriptor
 
 const file_admin_v1_cut_proto_rawDesc = "" +
 	"\n" +
-	"\x12admin/v1/cut.proto\x12\badmin.v1\"\x12\n" +
-	"\x10CreateCutRequest\"\xd6\x02\n" +
+	"\x12admin/v1/cut.proto\x12\badmin.v1\"1\n" +
+	"\x10CreateCutRequest\x12\x1d\n" +
+	"\n" +
+	"for_export\x18\x01 \x01(\bR\tforExport\"\xd6\x02\n" +
 	"\x11CreateCutResponse\x12\x10\n" +
 	"\x03cut\x18\x01 \x01(\fR\x03cut\x12\x1d\n" +
 	"\n" +
@@ -700,7 +791,7 @@ const file_admin_v1_cut_proto_rawDesc = "" +
 	"\aversion\x18\x04 \x01(\x04R\aversion\x12\x14\n" +
 	"\x05bytes\x18\x05 \x01(\x04R\x05bytes\x12\x17\n" +
 	"\anode_id\x18\x06 \x01(\tR\x06nodeId\x12\x18\n" +
-	"\aaddress\x18\a \x01(\tR\aaddress\"\xa8\x01\n" +
+	"\aaddress\x18\a \x01(\tR\aaddress\"\xcf\x01\n" +
 	"\x0eReadCutRequest\x12\x10\n" +
 	"\x03cut\x18\x01 \x01(\fR\x03cut\x12\x14\n" +
 	"\x05shard\x18\x02 \x01(\x04R\x05shard\x12\x14\n" +
@@ -708,12 +799,18 @@ const file_admin_v1_cut_proto_rawDesc = "" +
 	"\x04from\x18\x04 \x01(\rR\x04from\x12\x0e\n" +
 	"\x02to\x18\x05 \x01(\rR\x02to\x12\x18\n" +
 	"\arelease\x18\x06 \x01(\bR\arelease\x12\x1a\n" +
-	"\bextended\x18F \x01(\bR\bextended\"\x8f\x01\n" +
+	"\bextended\x18F \x01(\bR\bextended\x12%\n" +
+	"\x04keys\x18P \x01(\v2\x11.admin.v1.CutKeysR\x04keys\"I\n" +
+	"\aCutKeys\x12\x1a\n" +
+	"\bdatabase\x18\x01 \x01(\rR\bdatabase\x12\x12\n" +
+	"\x04from\x18\x02 \x01(\fR\x04from\x12\x0e\n" +
+	"\x02to\x18\x03 \x01(\fR\x02to\"\xb3\x01\n" +
 	"\x0fReadCutResponse\x12-\n" +
 	"\arecords\x18\x01 \x03(\v2\x13.admin.v1.CutRecordR\arecords\x12\x12\n" +
 	"\x04last\x18\x02 \x01(\fR\x04last\x12\x12\n" +
 	"\x04done\x18\x03 \x01(\bR\x04done\x12%\n" +
-	"\x0eephemeral_keys\x18\x04 \x01(\x04R\rephemeralKeys\"{\n" +
+	"\x0eephemeral_keys\x18\x04 \x01(\x04R\rephemeralKeys\x12\"\n" +
+	"\rshard_time_us\x18P \x01(\x04R\vshardTimeUs\"{\n" +
 	"\tCutRecord\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\fR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\fR\x05value\x12\x18\n" +
@@ -740,29 +837,31 @@ func file_admin_v1_cut_proto_rawDescGZIP() []byte {
 	return file_admin_v1_cut_proto_rawDescData
 }
 
-var file_admin_v1_cut_proto_msgTypes = make([]protoimpl.MessageInfo, 11)
+var file_admin_v1_cut_proto_msgTypes = make([]protoimpl.MessageInfo, 12)
 var file_admin_v1_cut_proto_goTypes = []any{
 	(*CreateCutRequest)(nil),    // 0: admin.v1.CreateCutRequest
 	(*CreateCutResponse)(nil),   // 1: admin.v1.CreateCutResponse
 	(*CutShard)(nil),            // 2: admin.v1.CutShard
 	(*ReadCutRequest)(nil),      // 3: admin.v1.ReadCutRequest
-	(*ReadCutResponse)(nil),     // 4: admin.v1.ReadCutResponse
-	(*CutRecord)(nil),           // 5: admin.v1.CutRecord
-	(*EndCutRequest)(nil),       // 6: admin.v1.EndCutRequest
-	(*EndCutResponse)(nil),      // 7: admin.v1.EndCutResponse
-	(*MarkRestoreRequest)(nil),  // 8: admin.v1.MarkRestoreRequest
-	(*MarkRestoreResponse)(nil), // 9: admin.v1.MarkRestoreResponse
-	nil,                         // 10: admin.v1.CreateCutResponse.SettingsEntry
+	(*CutKeys)(nil),             // 4: admin.v1.CutKeys
+	(*ReadCutResponse)(nil),     // 5: admin.v1.ReadCutResponse
+	(*CutRecord)(nil),           // 6: admin.v1.CutRecord
+	(*EndCutRequest)(nil),       // 7: admin.v1.EndCutRequest
+	(*EndCutResponse)(nil),      // 8: admin.v1.EndCutResponse
+	(*MarkRestoreRequest)(nil),  // 9: admin.v1.MarkRestoreRequest
+	(*MarkRestoreResponse)(nil), // 10: admin.v1.MarkRestoreResponse
+	nil,                         // 11: admin.v1.CreateCutResponse.SettingsEntry
 }
 var file_admin_v1_cut_proto_depIdxs = []int32{
 	2,  // 0: admin.v1.CreateCutResponse.shards:type_name -> admin.v1.CutShard
-	10, // 1: admin.v1.CreateCutResponse.settings:type_name -> admin.v1.CreateCutResponse.SettingsEntry
-	5,  // 2: admin.v1.ReadCutResponse.records:type_name -> admin.v1.CutRecord
-	3,  // [3:3] is the sub-list for method output_type
-	3,  // [3:3] is the sub-list for method input_type
-	3,  // [3:3] is the sub-list for extension type_name
-	3,  // [3:3] is the sub-list for extension extendee
-	0,  // [0:3] is the sub-list for field type_name
+	11, // 1: admin.v1.CreateCutResponse.settings:type_name -> admin.v1.CreateCutResponse.SettingsEntry
+	4,  // 2: admin.v1.ReadCutRequest.keys:type_name -> admin.v1.CutKeys
+	6,  // 3: admin.v1.ReadCutResponse.records:type_name -> admin.v1.CutRecord
+	4,  // [4:4] is the sub-list for method output_type
+	4,  // [4:4] is the sub-list for method input_type
+	4,  // [4:4] is the sub-list for extension type_name
+	4,  // [4:4] is the sub-list for extension extendee
+	0,  // [0:4] is the sub-list for field type_name
 }
 
 func init() { file_admin_v1_cut_proto_init() }
@@ -777,7 +876,7 @@ func file_admin_v1_cut_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_admin_v1_cut_proto_rawDesc), len(file_admin_v1_cut_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   11,
+			NumMessages:   12,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -566,7 +566,9 @@ type HoldCutRequest struct {
 	// 16 random bytes.
 	Cut []byte `protobuf:"bytes,2,opt,name=cut,proto3" json:"cut,omitempty"`
 	// For how long writes rest at most.
-	LimitUs       uint64 `protobuf:"varint,3,opt,name=limit_us,json=limitUs,proto3" json:"limit_us,omitempty"`
+	LimitUs uint64 `protobuf:"varint,3,opt,name=limit_us,json=limitUs,proto3" json:"limit_us,omitempty"`
+	// As in admin.v1.CreateCutRequest.
+	ForExport     bool `protobuf:"varint,4,opt,name=for_export,json=forExport,proto3" json:"for_export,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -620,6 +622,13 @@ func (x *HoldCutRequest) GetLimitUs() uint64 {
 		return x.LimitUs
 	}
 	return 0
+}
+
+func (x *HoldCutRequest) GetForExport() bool {
+	if x != nil {
+		return x.ForExport
+	}
+	return false
 }
 
 type HoldCutResponse struct {
@@ -5925,12 +5934,14 @@ const file_peer_v1_peer_proto_rawDesc = "" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x10\n" +
 	"\x03cut\x18\x02 \x01(\fR\x03cut\x12\x19\n" +
 	"\blimit_us\x18\x03 \x01(\x04R\alimitUs\"\x16\n" +
-	"\x14PauseCommitsResponse\"\\\n" +
+	"\x14PauseCommitsResponse\"{\n" +
 	"\x0eHoldCutRequest\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x10\n" +
 	"\x03cut\x18\x02 \x01(\fR\x03cut\x12\x19\n" +
-	"\blimit_us\x18\x03 \x01(\x04R\alimitUs\"=\n" +
+	"\blimit_us\x18\x03 \x01(\x04R\alimitUs\x12\x1d\n" +
+	"\n" +
+	"for_export\x18\x04 \x01(\bR\tforExport\"=\n" +
 	"\x0fHoldCutResponse\x12*\n" +
 	"\x06shards\x18\x01 \x03(\v2\x12.peer.v1.HeldShardR\x06shards\"\xa3\x01\n" +
 	"\tHeldShard\x12\x14\n" +
