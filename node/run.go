@@ -228,6 +228,7 @@ func (n *Node) openStore(ctx context.Context) error {
 		},
 	}
 	options.CacheBytes, options.MaxRetainedLogBytes = n.cfg.CacheSize, n.cfg.MaxRetainedLogBytes
+	options.HistoryLimits = n.historyLimits
 	options.MaybeRolledBack = n.cfg.AllowStaleData
 	options.Cordoned = func(id shardmap.NodeID) bool { return n.maps.Map().Cordoned(id) }
 	options.CheckLinks = observer{n}.checkLinks

@@ -103,6 +103,10 @@ type Config struct {
 	// part of the disk, -1 never. BallastSize is that of the reserve file that is deleted
 	// when the disk is full; 0 is a part of the disk, -1 none.
 	LowSpace, BallastSize int64
+	// HistoryKeep is how long changes stay in the history files; 0 turns these off. HistoryBytes limits
+	// their size on this node; 0 is a part of the disk.
+	HistoryKeep  time.Duration
+	HistoryBytes int64
 	// SplitBytes is what a shard may have before it is split, 0 for any size.
 	SplitBytes int64
 	// SplitLoad is how many keys a second a shard may serve before it is split, 0 for any number.
@@ -219,6 +223,12 @@ func (c *Config) problems() []string {
 	}
 	if c.BallastSize > 0 {
 		f.bytes("--ballast-size", c.BallastSize, 1<<20, 1<<40)
+	}
+	if c.HistoryKeep != 0 {
+		f.duration("--history-keep", c.HistoryKeep, time.Minute, 365*24*time.Hour)
+	}
+	if c.HistoryBytes != 0 {
+		f.bytes("--history-bytes", c.HistoryBytes, 1<<20, 1<<50)
 	}
 	if c.SplitBytes != 0 {
 		f.bytes("--split-bytes", c.SplitBytes, 8<<20, 1<<50)

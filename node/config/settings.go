@@ -213,6 +213,16 @@ var settings = []setting{
 		help: "Size of the ballast, a reserve file that the node deletes when the disk is full so that it can keep running. auto is " +
 			"1% of the disk, at most 16MiB; off disables the ballast.",
 		set: sizeOrWord(func(c *Config) *int64 { return &c.BallastSize })},
+	{name: "history-keep", value: "DURATION", def: "24h",
+		help: "How long changes stay on disk, so that watches and continuous backups can resume from them (at least 1m). This " +
+			"includes values that were later deleted or overwritten. 0s turns the history off and deletes its files.",
+		set:  duration(func(c *Config) *time.Duration { return &c.HistoryKeep }),
+		live: func(c *Config) any { return c.HistoryKeep }, shared: true},
+	{name: "history-bytes", value: "SIZE", def: "auto",
+		help: "Maximum disk space for the change history on each node (at least 1MiB). auto is 5% of the disk. The node deletes " +
+			"the oldest changes at this size, and also before its disk space becomes low.",
+		set:  sizeOrAuto(func(c *Config) *int64 { return &c.HistoryBytes }),
+		live: func(c *Config) any { return autoIfZero(c.HistoryBytes) }},
 	{name: "disk-stall-timeout", value: "DURATION", def: "2s",
 		help: "How long the disk may hang before the node's replicas step down, in the shards that other nodes can lead.",
 		set:  duration(func(c *Config) *time.Duration { return &c.DiskStallTimeout })},
@@ -333,6 +343,23 @@ func sizeOrWord(field func(*Config) *int64) func(*Config, string) error {
 		}
 		return nil
 	}
+}
+
+// sizeOrAuto takes a size or auto (0).
+func sizeOrAuto(field func(*Config) *int64) func(*Config, string) error {
+	return func(c *Config, v string) error {
+		if err := sizeOrWord(field)(c, v); err != nil || *field(c) < 0 {
+			return fmt.Errorf("%q is neither auto nor a positive size such as 64MiB or 1GiB", v)
+		}
+		return nil
+	}
+}
+
+func autoIfZero(size int64) any {
+	if size == 0 {
+		return "auto"
+	}
+	return size
 }
 
 // list takes comma-separated items.

@@ -148,7 +148,7 @@ func (c *Cluster) settings(name string) config.Config {
 	if !c.options.Production {
 		return config.Config{
 			Name: name, DataDir: "/data", ElectionTimeout: time.Second, MaxKeyBytes: 4096, MaxValueBytes: 1 << 20,
-			StopTimeout: 10 * time.Second, CacheSize: 1 << 20,
+			StopTimeout: 10 * time.Second, CacheSize: 1 << 20, HistoryKeep: 24 * time.Hour,
 		}
 	}
 	noEnv := func(string) (string, bool) { return "", false }

@@ -17,6 +17,7 @@ type Live struct {
 	newest  func() *shardmap.Map
 	log     *slog.Logger
 	current atomic.Pointer[config.Config]
+	source  atomic.Pointer[shardmap.Map] // whose settings current has
 
 	mu          sync.Mutex
 	applied     map[string]string
@@ -34,6 +35,15 @@ func NewLive(own *config.Config, newest func() *shardmap.Map, log *slog.Logger) 
 // Current returns the configuration in force. It must not be modified.
 func (l *Live) Current() *config.Config { return l.current.Load() }
 
+// Of returns the configuration under a map, even if it has not been applied yet. It does not block.
+func (l *Live) Of(m *shardmap.Map) *config.Config {
+	if l.source.Load() == m {
+		return l.Current()
+	}
+	cfg, _ := l.own.Override(m.Settings()) // Refresh reports the error
+	return cfg
+}
+
 // Subscribe has apply called after each later change. It must not block.
 func (l *Live) Subscribe(apply func(before, now *config.Config)) {
 	l.mu.Lock()
@@ -46,6 +56,7 @@ func (l *Live) Refresh() (*config.Config, *shardmap.Map) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	before, m := l.Current(), l.newest()
+	defer l.source.Store(m)
 	if maps.Equal(m.Settings(), l.applied) {
 		return before, m
 	}

@@ -25,9 +25,12 @@ const (
 type Limits struct {
 	Keep  time.Duration
 	Bytes int64
+	// Provisional says that the real limits may be higher. Everything is then recorded while Bytes is
+	// positive, and only Shed deletes files.
+	Provisional bool
 }
 
-func (l Limits) records() bool { return l.Keep > 0 && l.Bytes > 0 }
+func (l Limits) records() bool { return (l.Keep > 0 || l.Provisional) && l.Bytes > 0 }
 
 // fileBytes leaves room for several files of each replica, so that it never loses much at once.
 func (l Limits) fileBytes(replicas int) int64 {
@@ -83,6 +86,9 @@ func (r *recorder) tick(now time.Time) {
 
 // evict deletes the oldest files until the rest fit the limit.
 func (r *recorder) evict(limits Limits) {
+	if limits.Provisional {
+		return
+	}
 	room := limits.Bytes
 	if !limits.records() {
 		room = 0
@@ -112,6 +118,9 @@ func (r *recorder) noteEvicted(upTo uint64, room int64) {
 
 // expire deletes the files whose changes are all too old.
 func (r *recorder) expire(limits Limits) {
+	if limits.Provisional {
+		return
+	}
 	r.writeAll()
 	for _, w := range r.writers {
 		if w.begun <= r.versionAgo(w.Slots, limits.Keep/ageSteps) {

@@ -2664,6 +2664,7 @@ type NodeSummary struct {
 	Usage         *NodeUsage         `protobuf:"bytes,50,opt,name=usage,proto3" json:"usage,omitempty"`
 	Restarted     bool               `protobuf:"varint,51,opt,name=restarted,proto3" json:"restarted,omitempty"`
 	SetAside      []*SetAsideReplica `protobuf:"bytes,60,rep,name=set_aside,json=setAside,proto3" json:"set_aside,omitempty"`
+	History       *HistoryStatus     `protobuf:"bytes,61,opt,name=history,proto3" json:"history,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2890,6 +2891,13 @@ func (x *NodeSummary) GetRestarted() bool {
 func (x *NodeSummary) GetSetAside() []*SetAsideReplica {
 	if x != nil {
 		return x.SetAside
+	}
+	return nil
+}
+
+func (x *NodeSummary) GetHistory() *HistoryStatus {
+	if x != nil {
+		return x.History
 	}
 	return nil
 }
@@ -3132,7 +3140,10 @@ type ReplicaStatus struct {
 	Indexing bool `protobuf:"varint,26,opt,name=indexing,proto3" json:"indexing,omitempty"`
 	// The estimated size on disk, without writes that are not flushed yet. Unset by older nodes, and
 	// until the replica has been measured with its current slot range.
-	DataBytes     *uint64 `protobuf:"varint,27,opt,name=data_bytes,json=dataBytes,proto3,oneof" json:"data_bytes,omitempty"`
+	DataBytes *uint64 `protobuf:"varint,27,opt,name=data_bytes,json=dataBytes,proto3,oneof" json:"data_bytes,omitempty"`
+	// How far back the node has all changes of the shard, at most history-keep. Unset for the system
+	// shard, and if the history is turned off.
+	HistoryUs     *uint64 `protobuf:"varint,28,opt,name=history_us,json=historyUs,proto3,oneof" json:"history_us,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3352,6 +3363,13 @@ func (x *ReplicaStatus) GetIndexing() bool {
 func (x *ReplicaStatus) GetDataBytes() uint64 {
 	if x != nil && x.DataBytes != nil {
 		return *x.DataBytes
+	}
+	return 0
+}
+
+func (x *ReplicaStatus) GetHistoryUs() uint64 {
+	if x != nil && x.HistoryUs != nil {
+		return *x.HistoryUs
 	}
 	return 0
 }
@@ -3750,7 +3768,9 @@ type NodeStatusResponse struct {
 	// The node was already a member of the cluster when its process started.
 	Restarted bool `protobuf:"varint,51,opt,name=restarted,proto3" json:"restarted,omitempty"`
 	// Replicas that a repair gave up, and that the node keeps for the operator.
-	SetAside      []*SetAsideReplica `protobuf:"bytes,60,rep,name=set_aside,json=setAside,proto3" json:"set_aside,omitempty"`
+	SetAside []*SetAsideReplica `protobuf:"bytes,60,rep,name=set_aside,json=setAside,proto3" json:"set_aside,omitempty"`
+	// Absent below cluster version 5.
+	History       *HistoryStatus `protobuf:"bytes,61,opt,name=history,proto3" json:"history,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3974,6 +3994,103 @@ func (x *NodeStatusResponse) GetSetAside() []*SetAsideReplica {
 	return nil
 }
 
+func (x *NodeStatusResponse) GetHistory() *HistoryStatus {
+	if x != nil {
+		return x.History
+	}
+	return nil
+}
+
+// HistoryStatus describes the files in which a node keeps the change history.
+type HistoryStatus struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The setting history-keep; 0 if the history is turned off.
+	KeepUs uint64 `protobuf:"varint,1,opt,name=keep_us,json=keepUs,proto3" json:"keep_us,omitempty"`
+	// The size of the files, and how much history-bytes and the free disk space allow.
+	Bytes      uint64 `protobuf:"varint,2,opt,name=bytes,proto3" json:"bytes,omitempty"`
+	LimitBytes uint64 `protobuf:"varint,3,opt,name=limit_bytes,json=limitBytes,proto3" json:"limit_bytes,omitempty"`
+	// "history-bytes" or "disk-space" if that makes the node delete changes before history-keep does.
+	LimitedBy string `protobuf:"bytes,4,opt,name=limited_by,json=limitedBy,proto3" json:"limited_by,omitempty"`
+	// The latest failed write or damaged file; empty if there was none in the last ten minutes.
+	Problem string `protobuf:"bytes,5,opt,name=problem,proto3" json:"problem,omitempty"`
+	// How many replicas are fetching history from other nodes.
+	Fetching      uint32 `protobuf:"varint,6,opt,name=fetching,proto3" json:"fetching,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *HistoryStatus) Reset() {
+	*x = HistoryStatus{}
+	mi := &file_admin_v1_admin_proto_msgTypes[49]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *HistoryStatus) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*HistoryStatus) ProtoMessage() {}
+
+func (x *HistoryStatus) ProtoReflect() protoreflect.Message {
+	mi := &file_admin_v1_admin_proto_msgTypes[49]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use HistoryStatus.ProtoReflect.Descriptor instead.
+func (*HistoryStatus) Descriptor() ([]byte, []int) {
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{49}
+}
+
+func (x *HistoryStatus) GetKeepUs() uint64 {
+	if x != nil {
+		return x.KeepUs
+	}
+	return 0
+}
+
+func (x *HistoryStatus) GetBytes() uint64 {
+	if x != nil {
+		return x.Bytes
+	}
+	return 0
+}
+
+func (x *HistoryStatus) GetLimitBytes() uint64 {
+	if x != nil {
+		return x.LimitBytes
+	}
+	return 0
+}
+
+func (x *HistoryStatus) GetLimitedBy() string {
+	if x != nil {
+		return x.LimitedBy
+	}
+	return ""
+}
+
+func (x *HistoryStatus) GetProblem() string {
+	if x != nil {
+		return x.Problem
+	}
+	return ""
+}
+
+func (x *HistoryStatus) GetFetching() uint32 {
+	if x != nil {
+		return x.Fetching
+	}
+	return 0
+}
+
 // NodeUsage is what a node's process uses.
 type NodeUsage struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -3993,7 +4110,7 @@ type NodeUsage struct {
 
 func (x *NodeUsage) Reset() {
 	*x = NodeUsage{}
-	mi := &file_admin_v1_admin_proto_msgTypes[49]
+	mi := &file_admin_v1_admin_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4005,7 +4122,7 @@ func (x *NodeUsage) String() string {
 func (*NodeUsage) ProtoMessage() {}
 
 func (x *NodeUsage) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[49]
+	mi := &file_admin_v1_admin_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4018,7 +4135,7 @@ func (x *NodeUsage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeUsage.ProtoReflect.Descriptor instead.
 func (*NodeUsage) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{49}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *NodeUsage) GetCpuCores() float64 {
@@ -4079,7 +4196,7 @@ type FlowStatus struct {
 
 func (x *FlowStatus) Reset() {
 	*x = FlowStatus{}
-	mi := &file_admin_v1_admin_proto_msgTypes[50]
+	mi := &file_admin_v1_admin_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4091,7 +4208,7 @@ func (x *FlowStatus) String() string {
 func (*FlowStatus) ProtoMessage() {}
 
 func (x *FlowStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[50]
+	mi := &file_admin_v1_admin_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4104,7 +4221,7 @@ func (x *FlowStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FlowStatus.ProtoReflect.Descriptor instead.
 func (*FlowStatus) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{50}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *FlowStatus) GetSlowedBy() []string {
@@ -4142,7 +4259,7 @@ type FollowerBacklog struct {
 
 func (x *FollowerBacklog) Reset() {
 	*x = FollowerBacklog{}
-	mi := &file_admin_v1_admin_proto_msgTypes[51]
+	mi := &file_admin_v1_admin_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4154,7 +4271,7 @@ func (x *FollowerBacklog) String() string {
 func (*FollowerBacklog) ProtoMessage() {}
 
 func (x *FollowerBacklog) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[51]
+	mi := &file_admin_v1_admin_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4167,7 +4284,7 @@ func (x *FollowerBacklog) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FollowerBacklog.ProtoReflect.Descriptor instead.
 func (*FollowerBacklog) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{51}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *FollowerBacklog) GetNodeId() string {
@@ -4215,7 +4332,7 @@ type Certificate struct {
 
 func (x *Certificate) Reset() {
 	*x = Certificate{}
-	mi := &file_admin_v1_admin_proto_msgTypes[52]
+	mi := &file_admin_v1_admin_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4227,7 +4344,7 @@ func (x *Certificate) String() string {
 func (*Certificate) ProtoMessage() {}
 
 func (x *Certificate) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[52]
+	mi := &file_admin_v1_admin_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4240,7 +4357,7 @@ func (x *Certificate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Certificate.ProtoReflect.Descriptor instead.
 func (*Certificate) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{52}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *Certificate) GetHolder() string {
@@ -4304,7 +4421,8 @@ type DiskUsage struct {
 	// "critical" (these take a trickle of deletes, and replicas here fall behind). Empty
 	// of a node that does not say.
 	SpaceLevel string `protobuf:"bytes,3,opt,name=space_level,json=spaceLevel,proto3" json:"space_level,omitempty"`
-	// Free space, less what the ballast is owed; unset when the disk does not tell.
+	// Free space, less what the ballast is owed; unset when the disk does not tell. The change history
+	// counts as free, because the node deletes it to make room.
 	FreeBytes *uint64 `protobuf:"varint,4,opt,name=free_bytes,json=freeBytes,proto3,oneof" json:"free_bytes,omitempty"`
 	// Size of the disk, and the free space below which the level is low; 0 when the disk
 	// does not tell.
@@ -4328,7 +4446,7 @@ type DiskUsage struct {
 
 func (x *DiskUsage) Reset() {
 	*x = DiskUsage{}
-	mi := &file_admin_v1_admin_proto_msgTypes[53]
+	mi := &file_admin_v1_admin_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4340,7 +4458,7 @@ func (x *DiskUsage) String() string {
 func (*DiskUsage) ProtoMessage() {}
 
 func (x *DiskUsage) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[53]
+	mi := &file_admin_v1_admin_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4353,7 +4471,7 @@ func (x *DiskUsage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiskUsage.ProtoReflect.Descriptor instead.
 func (*DiskUsage) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{53}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *DiskUsage) GetLogBytes() uint64 {
@@ -4452,7 +4570,7 @@ type GossipMember struct {
 
 func (x *GossipMember) Reset() {
 	*x = GossipMember{}
-	mi := &file_admin_v1_admin_proto_msgTypes[54]
+	mi := &file_admin_v1_admin_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4464,7 +4582,7 @@ func (x *GossipMember) String() string {
 func (*GossipMember) ProtoMessage() {}
 
 func (x *GossipMember) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[54]
+	mi := &file_admin_v1_admin_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4477,7 +4595,7 @@ func (x *GossipMember) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GossipMember.ProtoReflect.Descriptor instead.
 func (*GossipMember) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{54}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *GossipMember) GetNodeId() string {
@@ -4516,7 +4634,7 @@ type CountersRequest struct {
 
 func (x *CountersRequest) Reset() {
 	*x = CountersRequest{}
-	mi := &file_admin_v1_admin_proto_msgTypes[55]
+	mi := &file_admin_v1_admin_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4528,7 +4646,7 @@ func (x *CountersRequest) String() string {
 func (*CountersRequest) ProtoMessage() {}
 
 func (x *CountersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[55]
+	mi := &file_admin_v1_admin_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4541,7 +4659,7 @@ func (x *CountersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CountersRequest.ProtoReflect.Descriptor instead.
 func (*CountersRequest) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{55}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{56}
 }
 
 type CountersResponse struct {
@@ -4573,7 +4691,7 @@ type CountersResponse struct {
 
 func (x *CountersResponse) Reset() {
 	*x = CountersResponse{}
-	mi := &file_admin_v1_admin_proto_msgTypes[56]
+	mi := &file_admin_v1_admin_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4585,7 +4703,7 @@ func (x *CountersResponse) String() string {
 func (*CountersResponse) ProtoMessage() {}
 
 func (x *CountersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[56]
+	mi := &file_admin_v1_admin_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4598,7 +4716,7 @@ func (x *CountersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CountersResponse.ProtoReflect.Descriptor instead.
 func (*CountersResponse) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{56}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *CountersResponse) GetFramesIn() uint64 {
@@ -4723,7 +4841,7 @@ type LogLevelRequest struct {
 
 func (x *LogLevelRequest) Reset() {
 	*x = LogLevelRequest{}
-	mi := &file_admin_v1_admin_proto_msgTypes[57]
+	mi := &file_admin_v1_admin_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4735,7 +4853,7 @@ func (x *LogLevelRequest) String() string {
 func (*LogLevelRequest) ProtoMessage() {}
 
 func (x *LogLevelRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[57]
+	mi := &file_admin_v1_admin_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4748,7 +4866,7 @@ func (x *LogLevelRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogLevelRequest.ProtoReflect.Descriptor instead.
 func (*LogLevelRequest) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{57}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *LogLevelRequest) GetLevel() string {
@@ -4769,7 +4887,7 @@ type LogLevelResponse struct {
 
 func (x *LogLevelResponse) Reset() {
 	*x = LogLevelResponse{}
-	mi := &file_admin_v1_admin_proto_msgTypes[58]
+	mi := &file_admin_v1_admin_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4781,7 +4899,7 @@ func (x *LogLevelResponse) String() string {
 func (*LogLevelResponse) ProtoMessage() {}
 
 func (x *LogLevelResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[58]
+	mi := &file_admin_v1_admin_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4794,7 +4912,7 @@ func (x *LogLevelResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogLevelResponse.ProtoReflect.Descriptor instead.
 func (*LogLevelResponse) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{58}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *LogLevelResponse) GetLevel() string {
@@ -4824,7 +4942,7 @@ type TransferLeaderRequest struct {
 
 func (x *TransferLeaderRequest) Reset() {
 	*x = TransferLeaderRequest{}
-	mi := &file_admin_v1_admin_proto_msgTypes[59]
+	mi := &file_admin_v1_admin_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4836,7 +4954,7 @@ func (x *TransferLeaderRequest) String() string {
 func (*TransferLeaderRequest) ProtoMessage() {}
 
 func (x *TransferLeaderRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[59]
+	mi := &file_admin_v1_admin_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4849,7 +4967,7 @@ func (x *TransferLeaderRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeaderRequest.ProtoReflect.Descriptor instead.
 func (*TransferLeaderRequest) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{59}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *TransferLeaderRequest) GetShard() uint64 {
@@ -4881,7 +4999,7 @@ type TransferLeaderResponse struct {
 
 func (x *TransferLeaderResponse) Reset() {
 	*x = TransferLeaderResponse{}
-	mi := &file_admin_v1_admin_proto_msgTypes[60]
+	mi := &file_admin_v1_admin_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4893,7 +5011,7 @@ func (x *TransferLeaderResponse) String() string {
 func (*TransferLeaderResponse) ProtoMessage() {}
 
 func (x *TransferLeaderResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[60]
+	mi := &file_admin_v1_admin_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4906,7 +5024,7 @@ func (x *TransferLeaderResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeaderResponse.ProtoReflect.Descriptor instead.
 func (*TransferLeaderResponse) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{60}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{61}
 }
 
 type VerifyReplicaRequest struct {
@@ -4926,7 +5044,7 @@ type VerifyReplicaRequest struct {
 
 func (x *VerifyReplicaRequest) Reset() {
 	*x = VerifyReplicaRequest{}
-	mi := &file_admin_v1_admin_proto_msgTypes[61]
+	mi := &file_admin_v1_admin_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4938,7 +5056,7 @@ func (x *VerifyReplicaRequest) String() string {
 func (*VerifyReplicaRequest) ProtoMessage() {}
 
 func (x *VerifyReplicaRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[61]
+	mi := &file_admin_v1_admin_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4951,7 +5069,7 @@ func (x *VerifyReplicaRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VerifyReplicaRequest.ProtoReflect.Descriptor instead.
 func (*VerifyReplicaRequest) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{61}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *VerifyReplicaRequest) GetShard() uint64 {
@@ -5011,7 +5129,7 @@ type VerifyReplicaResponse struct {
 
 func (x *VerifyReplicaResponse) Reset() {
 	*x = VerifyReplicaResponse{}
-	mi := &file_admin_v1_admin_proto_msgTypes[62]
+	mi := &file_admin_v1_admin_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5023,7 +5141,7 @@ func (x *VerifyReplicaResponse) String() string {
 func (*VerifyReplicaResponse) ProtoMessage() {}
 
 func (x *VerifyReplicaResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[62]
+	mi := &file_admin_v1_admin_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5036,7 +5154,7 @@ func (x *VerifyReplicaResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VerifyReplicaResponse.ProtoReflect.Descriptor instead.
 func (*VerifyReplicaResponse) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{62}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *VerifyReplicaResponse) GetStage() VerifyStage {
@@ -5119,7 +5237,7 @@ type ProposeVerifyRequest struct {
 
 func (x *ProposeVerifyRequest) Reset() {
 	*x = ProposeVerifyRequest{}
-	mi := &file_admin_v1_admin_proto_msgTypes[63]
+	mi := &file_admin_v1_admin_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5131,7 +5249,7 @@ func (x *ProposeVerifyRequest) String() string {
 func (*ProposeVerifyRequest) ProtoMessage() {}
 
 func (x *ProposeVerifyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[63]
+	mi := &file_admin_v1_admin_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5144,7 +5262,7 @@ func (x *ProposeVerifyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProposeVerifyRequest.ProtoReflect.Descriptor instead.
 func (*ProposeVerifyRequest) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{63}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *ProposeVerifyRequest) GetShard() uint64 {
@@ -5169,7 +5287,7 @@ type ProposeVerifyResponse struct {
 
 func (x *ProposeVerifyResponse) Reset() {
 	*x = ProposeVerifyResponse{}
-	mi := &file_admin_v1_admin_proto_msgTypes[64]
+	mi := &file_admin_v1_admin_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5181,7 +5299,7 @@ func (x *ProposeVerifyResponse) String() string {
 func (*ProposeVerifyResponse) ProtoMessage() {}
 
 func (x *ProposeVerifyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[64]
+	mi := &file_admin_v1_admin_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5194,7 +5312,7 @@ func (x *ProposeVerifyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProposeVerifyResponse.ProtoReflect.Descriptor instead.
 func (*ProposeVerifyResponse) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{64}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{65}
 }
 
 // Verification is the result of comparing the replicas of a shard at one log index.
@@ -5217,7 +5335,7 @@ type Verification struct {
 
 func (x *Verification) Reset() {
 	*x = Verification{}
-	mi := &file_admin_v1_admin_proto_msgTypes[65]
+	mi := &file_admin_v1_admin_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5229,7 +5347,7 @@ func (x *Verification) String() string {
 func (*Verification) ProtoMessage() {}
 
 func (x *Verification) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[65]
+	mi := &file_admin_v1_admin_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5242,7 +5360,7 @@ func (x *Verification) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Verification.ProtoReflect.Descriptor instead.
 func (*Verification) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{65}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *Verification) GetShard() uint64 {
@@ -5308,7 +5426,7 @@ type VerificationPass struct {
 
 func (x *VerificationPass) Reset() {
 	*x = VerificationPass{}
-	mi := &file_admin_v1_admin_proto_msgTypes[66]
+	mi := &file_admin_v1_admin_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5320,7 +5438,7 @@ func (x *VerificationPass) String() string {
 func (*VerificationPass) ProtoMessage() {}
 
 func (x *VerificationPass) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[66]
+	mi := &file_admin_v1_admin_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5333,7 +5451,7 @@ func (x *VerificationPass) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VerificationPass.ProtoReflect.Descriptor instead.
 func (*VerificationPass) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{66}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *VerificationPass) GetShard() uint64 {
@@ -5373,7 +5491,7 @@ type RecordVerificationRequest struct {
 
 func (x *RecordVerificationRequest) Reset() {
 	*x = RecordVerificationRequest{}
-	mi := &file_admin_v1_admin_proto_msgTypes[67]
+	mi := &file_admin_v1_admin_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5385,7 +5503,7 @@ func (x *RecordVerificationRequest) String() string {
 func (*RecordVerificationRequest) ProtoMessage() {}
 
 func (x *RecordVerificationRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[67]
+	mi := &file_admin_v1_admin_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5398,7 +5516,7 @@ func (x *RecordVerificationRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordVerificationRequest.ProtoReflect.Descriptor instead.
 func (*RecordVerificationRequest) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{67}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *RecordVerificationRequest) GetVerifications() []*Verification {
@@ -5416,7 +5534,7 @@ type RecordVerificationResponse struct {
 
 func (x *RecordVerificationResponse) Reset() {
 	*x = RecordVerificationResponse{}
-	mi := &file_admin_v1_admin_proto_msgTypes[68]
+	mi := &file_admin_v1_admin_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5428,7 +5546,7 @@ func (x *RecordVerificationResponse) String() string {
 func (*RecordVerificationResponse) ProtoMessage() {}
 
 func (x *RecordVerificationResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[68]
+	mi := &file_admin_v1_admin_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5441,7 +5559,7 @@ func (x *RecordVerificationResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordVerificationResponse.ProtoReflect.Descriptor instead.
 func (*RecordVerificationResponse) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{68}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{69}
 }
 
 type RebuildReplicaRequest struct {
@@ -5456,7 +5574,7 @@ type RebuildReplicaRequest struct {
 
 func (x *RebuildReplicaRequest) Reset() {
 	*x = RebuildReplicaRequest{}
-	mi := &file_admin_v1_admin_proto_msgTypes[69]
+	mi := &file_admin_v1_admin_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5468,7 +5586,7 @@ func (x *RebuildReplicaRequest) String() string {
 func (*RebuildReplicaRequest) ProtoMessage() {}
 
 func (x *RebuildReplicaRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[69]
+	mi := &file_admin_v1_admin_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5481,7 +5599,7 @@ func (x *RebuildReplicaRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RebuildReplicaRequest.ProtoReflect.Descriptor instead.
 func (*RebuildReplicaRequest) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{69}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *RebuildReplicaRequest) GetShard() uint64 {
@@ -5514,7 +5632,7 @@ type RebuildReplicaResponse struct {
 
 func (x *RebuildReplicaResponse) Reset() {
 	*x = RebuildReplicaResponse{}
-	mi := &file_admin_v1_admin_proto_msgTypes[70]
+	mi := &file_admin_v1_admin_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5526,7 +5644,7 @@ func (x *RebuildReplicaResponse) String() string {
 func (*RebuildReplicaResponse) ProtoMessage() {}
 
 func (x *RebuildReplicaResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[70]
+	mi := &file_admin_v1_admin_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5539,7 +5657,7 @@ func (x *RebuildReplicaResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RebuildReplicaResponse.ProtoReflect.Descriptor instead.
 func (*RebuildReplicaResponse) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{70}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *RebuildReplicaResponse) GetRecord() *v1.ShardRecord {
@@ -5562,7 +5680,7 @@ type VerificationPass_Replica struct {
 
 func (x *VerificationPass_Replica) Reset() {
 	*x = VerificationPass_Replica{}
-	mi := &file_admin_v1_admin_proto_msgTypes[73]
+	mi := &file_admin_v1_admin_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5574,7 +5692,7 @@ func (x *VerificationPass_Replica) String() string {
 func (*VerificationPass_Replica) ProtoMessage() {}
 
 func (x *VerificationPass_Replica) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_admin_proto_msgTypes[73]
+	mi := &file_admin_v1_admin_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5587,7 +5705,7 @@ func (x *VerificationPass_Replica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VerificationPass_Replica.ProtoReflect.Descriptor instead.
 func (*VerificationPass_Replica) Descriptor() ([]byte, []int) {
-	return file_admin_v1_admin_proto_rawDescGZIP(), []int{66, 0}
+	return file_admin_v1_admin_proto_rawDescGZIP(), []int{67, 0}
 }
 
 func (x *VerificationPass_Replica) GetId() uint64 {
@@ -5787,7 +5905,7 @@ const file_admin_v1_admin_proto_rawDesc = "" +
 	"\x06shards\x18\x05 \x03(\v2\x16.admin.v1.ShardSummaryR\x06shards\x12\x14\n" +
 	"\x05level\x18\x06 \x01(\rR\x05level\x12\x1c\n" +
 	"\trestoring\x18\a \x01(\tR\trestoring\x120\n" +
-	"\abackups\x18( \x01(\v2\x16.admin.v1.BackupStatusR\abackups\"\xf1\b\n" +
+	"\abackups\x18( \x01(\v2\x16.admin.v1.BackupStatusR\abackups\"\xa4\t\n" +
 	"\vNodeSummary\x12#\n" +
 	"\x04node\x18\x01 \x01(\v2\x0f.kv.v1.NodeInfoR\x04node\x12\x1c\n" +
 	"\treachable\x18\x02 \x01(\bR\treachable\x12\x14\n" +
@@ -5818,7 +5936,8 @@ const file_admin_v1_admin_proto_rawDesc = "" +
 	"\x04flow\x18\x18 \x01(\v2\x14.admin.v1.FlowStatusR\x04flow\x12)\n" +
 	"\x05usage\x182 \x01(\v2\x13.admin.v1.NodeUsageR\x05usage\x12\x1c\n" +
 	"\trestarted\x183 \x01(\bR\trestarted\x126\n" +
-	"\tset_aside\x18< \x03(\v2\x19.admin.v1.SetAsideReplicaR\bsetAside\x1aA\n" +
+	"\tset_aside\x18< \x03(\v2\x19.admin.v1.SetAsideReplicaR\bsetAside\x121\n" +
+	"\ahistory\x18= \x01(\v2\x17.admin.v1.HistoryStatusR\ahistory\x1aA\n" +
 	"\x13SharedSettingsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xb7\x01\n" +
@@ -5841,7 +5960,7 @@ const file_admin_v1_admin_proto_rawDesc = "" +
 	"\breplicas\x18\a \x03(\v2\x17.admin.v1.ReplicaStatusR\breplicas\x126\n" +
 	"\n" +
 	"divergence\x18\b \x01(\v2\x16.admin.v1.VerificationR\n" +
-	"divergence\"\xff\x06\n" +
+	"divergence\"\xb2\a\n" +
 	"\rReplicaStatus\x12\x14\n" +
 	"\x05shard\x18\x01 \x01(\x04R\x05shard\x12\x18\n" +
 	"\areplica\x18\x02 \x01(\x04R\areplica\x12\x17\n" +
@@ -5875,12 +5994,15 @@ const file_admin_v1_admin_proto_rawDesc = "" +
 	"\x12receiving_snapshot\x18\x19 \x01(\bR\x11receivingSnapshot\x12\x1a\n" +
 	"\bindexing\x18\x1a \x01(\bR\bindexing\x12\"\n" +
 	"\n" +
-	"data_bytes\x18\x1b \x01(\x04H\x02R\tdataBytes\x88\x01\x01B\f\n" +
+	"data_bytes\x18\x1b \x01(\x04H\x02R\tdataBytes\x88\x01\x01\x12\"\n" +
+	"\n" +
+	"history_us\x18\x1c \x01(\x04H\x03R\thistoryUs\x88\x01\x01B\f\n" +
 	"\n" +
 	"_log_bytesB\f\n" +
 	"\n" +
 	"_caught_upB\r\n" +
-	"\v_data_bytes\"\x88\x01\n" +
+	"\v_data_bytesB\r\n" +
+	"\v_history_us\"\x88\x01\n" +
 	"\n" +
 	"LockStatus\x12\x1f\n" +
 	"\vlocked_keys\x18\x01 \x01(\x04R\n" +
@@ -5907,7 +6029,7 @@ const file_admin_v1_admin_proto_rawDesc = "" +
 	"\vfrom_leader\x18\x06 \x01(\bR\n" +
 	"fromLeader\")\n" +
 	"\x11NodeStatusRequest\x12\x14\n" +
-	"\x05brief\x18\x01 \x01(\bR\x05brief\"\xc8\t\n" +
+	"\x05brief\x18\x01 \x01(\bR\x05brief\"\xfb\t\n" +
 	"\x12NodeStatusResponse\x12#\n" +
 	"\x04node\x18\x01 \x01(\v2\x0f.kv.v1.NodeInfoR\x04node\x12\x1d\n" +
 	"\n" +
@@ -5939,10 +6061,20 @@ const file_admin_v1_admin_proto_rawDesc = "" +
 	"\abackups\x18( \x01(\v2\x16.admin.v1.BackupStatusR\abackups\x12)\n" +
 	"\x05usage\x182 \x01(\v2\x13.admin.v1.NodeUsageR\x05usage\x12\x1c\n" +
 	"\trestarted\x183 \x01(\bR\trestarted\x126\n" +
-	"\tset_aside\x18< \x03(\v2\x19.admin.v1.SetAsideReplicaR\bsetAside\x1aA\n" +
+	"\tset_aside\x18< \x03(\v2\x19.admin.v1.SetAsideReplicaR\bsetAside\x121\n" +
+	"\ahistory\x18= \x01(\v2\x17.admin.v1.HistoryStatusR\ahistory\x1aA\n" +
 	"\x13SharedSettingsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xd2\x01\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xb4\x01\n" +
+	"\rHistoryStatus\x12\x17\n" +
+	"\akeep_us\x18\x01 \x01(\x04R\x06keepUs\x12\x14\n" +
+	"\x05bytes\x18\x02 \x01(\x04R\x05bytes\x12\x1f\n" +
+	"\vlimit_bytes\x18\x03 \x01(\x04R\n" +
+	"limitBytes\x12\x1d\n" +
+	"\n" +
+	"limited_by\x18\x04 \x01(\tR\tlimitedBy\x12\x18\n" +
+	"\aproblem\x18\x05 \x01(\tR\aproblem\x12\x1a\n" +
+	"\bfetching\x18\x06 \x01(\rR\bfetching\"\xd2\x01\n" +
 	"\tNodeUsage\x12\x1b\n" +
 	"\tcpu_cores\x18\x01 \x01(\x01R\bcpuCores\x12\x1b\n" +
 	"\tcpu_limit\x18\x02 \x01(\rR\bcpuLimit\x12!\n" +
@@ -6160,7 +6292,7 @@ func file_admin_v1_admin_proto_rawDescGZIP() []byte {
 }
 
 var file_admin_v1_admin_proto_enumTypes = make([]protoimpl.EnumInfo, 4)
-var file_admin_v1_admin_proto_msgTypes = make([]protoimpl.MessageInfo, 74)
+var file_admin_v1_admin_proto_msgTypes = make([]protoimpl.MessageInfo, 75)
 var file_admin_v1_admin_proto_goTypes = []any{
 	(AccessMode)(0),                      // 0: admin.v1.AccessMode
 	(AccessRight)(0),                     // 1: admin.v1.AccessRight
@@ -6215,63 +6347,64 @@ var file_admin_v1_admin_proto_goTypes = []any{
 	(*ShardLoad)(nil),                    // 50: admin.v1.ShardLoad
 	(*NodeStatusRequest)(nil),            // 51: admin.v1.NodeStatusRequest
 	(*NodeStatusResponse)(nil),           // 52: admin.v1.NodeStatusResponse
-	(*NodeUsage)(nil),                    // 53: admin.v1.NodeUsage
-	(*FlowStatus)(nil),                   // 54: admin.v1.FlowStatus
-	(*FollowerBacklog)(nil),              // 55: admin.v1.FollowerBacklog
-	(*Certificate)(nil),                  // 56: admin.v1.Certificate
-	(*DiskUsage)(nil),                    // 57: admin.v1.DiskUsage
-	(*GossipMember)(nil),                 // 58: admin.v1.GossipMember
-	(*CountersRequest)(nil),              // 59: admin.v1.CountersRequest
-	(*CountersResponse)(nil),             // 60: admin.v1.CountersResponse
-	(*LogLevelRequest)(nil),              // 61: admin.v1.LogLevelRequest
-	(*LogLevelResponse)(nil),             // 62: admin.v1.LogLevelResponse
-	(*TransferLeaderRequest)(nil),        // 63: admin.v1.TransferLeaderRequest
-	(*TransferLeaderResponse)(nil),       // 64: admin.v1.TransferLeaderResponse
-	(*VerifyReplicaRequest)(nil),         // 65: admin.v1.VerifyReplicaRequest
-	(*VerifyReplicaResponse)(nil),        // 66: admin.v1.VerifyReplicaResponse
-	(*ProposeVerifyRequest)(nil),         // 67: admin.v1.ProposeVerifyRequest
-	(*ProposeVerifyResponse)(nil),        // 68: admin.v1.ProposeVerifyResponse
-	(*Verification)(nil),                 // 69: admin.v1.Verification
-	(*VerificationPass)(nil),             // 70: admin.v1.VerificationPass
-	(*RecordVerificationRequest)(nil),    // 71: admin.v1.RecordVerificationRequest
-	(*RecordVerificationResponse)(nil),   // 72: admin.v1.RecordVerificationResponse
-	(*RebuildReplicaRequest)(nil),        // 73: admin.v1.RebuildReplicaRequest
-	(*RebuildReplicaResponse)(nil),       // 74: admin.v1.RebuildReplicaResponse
-	nil,                                  // 75: admin.v1.NodeSummary.SharedSettingsEntry
-	nil,                                  // 76: admin.v1.NodeStatusResponse.SharedSettingsEntry
-	(*VerificationPass_Replica)(nil),     // 77: admin.v1.VerificationPass.Replica
-	(*UserLimits)(nil),                   // 78: admin.v1.UserLimits
-	(*v1.ShardRecord)(nil),               // 79: kv.v1.ShardRecord
-	(*v1.NodeInfo)(nil),                  // 80: kv.v1.NodeInfo
-	(*BackupStatus)(nil),                 // 81: admin.v1.BackupStatus
-	(*SetAsideReplica)(nil),              // 82: admin.v1.SetAsideReplica
-	(*TrafficRequest)(nil),               // 83: admin.v1.TrafficRequest
-	(*HistoryRequest)(nil),               // 84: admin.v1.HistoryRequest
-	(*SlowRequestsRequest)(nil),          // 85: admin.v1.SlowRequestsRequest
-	(*CacheLeasesRequest)(nil),           // 86: admin.v1.CacheLeasesRequest
-	(*RecreateShardRequest)(nil),         // 87: admin.v1.RecreateShardRequest
-	(*SetReplicationFactorRequest)(nil),  // 88: admin.v1.SetReplicationFactorRequest
-	(*CreateCutRequest)(nil),             // 89: admin.v1.CreateCutRequest
-	(*ReadCutRequest)(nil),               // 90: admin.v1.ReadCutRequest
-	(*EndCutRequest)(nil),                // 91: admin.v1.EndCutRequest
-	(*MarkRestoreRequest)(nil),           // 92: admin.v1.MarkRestoreRequest
-	(*TrafficResponse)(nil),              // 93: admin.v1.TrafficResponse
-	(*HistoryResponse)(nil),              // 94: admin.v1.HistoryResponse
-	(*SlowRequestsResponse)(nil),         // 95: admin.v1.SlowRequestsResponse
-	(*CacheLeasesResponse)(nil),          // 96: admin.v1.CacheLeasesResponse
-	(*RecreateShardResponse)(nil),        // 97: admin.v1.RecreateShardResponse
-	(*SetReplicationFactorResponse)(nil), // 98: admin.v1.SetReplicationFactorResponse
-	(*CreateCutResponse)(nil),            // 99: admin.v1.CreateCutResponse
-	(*ReadCutResponse)(nil),              // 100: admin.v1.ReadCutResponse
-	(*EndCutResponse)(nil),               // 101: admin.v1.EndCutResponse
-	(*MarkRestoreResponse)(nil),          // 102: admin.v1.MarkRestoreResponse
+	(*HistoryStatus)(nil),                // 53: admin.v1.HistoryStatus
+	(*NodeUsage)(nil),                    // 54: admin.v1.NodeUsage
+	(*FlowStatus)(nil),                   // 55: admin.v1.FlowStatus
+	(*FollowerBacklog)(nil),              // 56: admin.v1.FollowerBacklog
+	(*Certificate)(nil),                  // 57: admin.v1.Certificate
+	(*DiskUsage)(nil),                    // 58: admin.v1.DiskUsage
+	(*GossipMember)(nil),                 // 59: admin.v1.GossipMember
+	(*CountersRequest)(nil),              // 60: admin.v1.CountersRequest
+	(*CountersResponse)(nil),             // 61: admin.v1.CountersResponse
+	(*LogLevelRequest)(nil),              // 62: admin.v1.LogLevelRequest
+	(*LogLevelResponse)(nil),             // 63: admin.v1.LogLevelResponse
+	(*TransferLeaderRequest)(nil),        // 64: admin.v1.TransferLeaderRequest
+	(*TransferLeaderResponse)(nil),       // 65: admin.v1.TransferLeaderResponse
+	(*VerifyReplicaRequest)(nil),         // 66: admin.v1.VerifyReplicaRequest
+	(*VerifyReplicaResponse)(nil),        // 67: admin.v1.VerifyReplicaResponse
+	(*ProposeVerifyRequest)(nil),         // 68: admin.v1.ProposeVerifyRequest
+	(*ProposeVerifyResponse)(nil),        // 69: admin.v1.ProposeVerifyResponse
+	(*Verification)(nil),                 // 70: admin.v1.Verification
+	(*VerificationPass)(nil),             // 71: admin.v1.VerificationPass
+	(*RecordVerificationRequest)(nil),    // 72: admin.v1.RecordVerificationRequest
+	(*RecordVerificationResponse)(nil),   // 73: admin.v1.RecordVerificationResponse
+	(*RebuildReplicaRequest)(nil),        // 74: admin.v1.RebuildReplicaRequest
+	(*RebuildReplicaResponse)(nil),       // 75: admin.v1.RebuildReplicaResponse
+	nil,                                  // 76: admin.v1.NodeSummary.SharedSettingsEntry
+	nil,                                  // 77: admin.v1.NodeStatusResponse.SharedSettingsEntry
+	(*VerificationPass_Replica)(nil),     // 78: admin.v1.VerificationPass.Replica
+	(*UserLimits)(nil),                   // 79: admin.v1.UserLimits
+	(*v1.ShardRecord)(nil),               // 80: kv.v1.ShardRecord
+	(*v1.NodeInfo)(nil),                  // 81: kv.v1.NodeInfo
+	(*BackupStatus)(nil),                 // 82: admin.v1.BackupStatus
+	(*SetAsideReplica)(nil),              // 83: admin.v1.SetAsideReplica
+	(*TrafficRequest)(nil),               // 84: admin.v1.TrafficRequest
+	(*HistoryRequest)(nil),               // 85: admin.v1.HistoryRequest
+	(*SlowRequestsRequest)(nil),          // 86: admin.v1.SlowRequestsRequest
+	(*CacheLeasesRequest)(nil),           // 87: admin.v1.CacheLeasesRequest
+	(*RecreateShardRequest)(nil),         // 88: admin.v1.RecreateShardRequest
+	(*SetReplicationFactorRequest)(nil),  // 89: admin.v1.SetReplicationFactorRequest
+	(*CreateCutRequest)(nil),             // 90: admin.v1.CreateCutRequest
+	(*ReadCutRequest)(nil),               // 91: admin.v1.ReadCutRequest
+	(*EndCutRequest)(nil),                // 92: admin.v1.EndCutRequest
+	(*MarkRestoreRequest)(nil),           // 93: admin.v1.MarkRestoreRequest
+	(*TrafficResponse)(nil),              // 94: admin.v1.TrafficResponse
+	(*HistoryResponse)(nil),              // 95: admin.v1.HistoryResponse
+	(*SlowRequestsResponse)(nil),         // 96: admin.v1.SlowRequestsResponse
+	(*CacheLeasesResponse)(nil),          // 97: admin.v1.CacheLeasesResponse
+	(*RecreateShardResponse)(nil),        // 98: admin.v1.RecreateShardResponse
+	(*SetReplicationFactorResponse)(nil), // 99: admin.v1.SetReplicationFactorResponse
+	(*CreateCutResponse)(nil),            // 100: admin.v1.CreateCutResponse
+	(*ReadCutResponse)(nil),              // 101: admin.v1.ReadCutResponse
+	(*EndCutResponse)(nil),               // 102: admin.v1.EndCutResponse
+	(*MarkRestoreResponse)(nil),          // 103: admin.v1.MarkRestoreResponse
 }
 var file_admin_v1_admin_proto_depIdxs = []int32{
 	0,   // 0: admin.v1.AccessTable.mode:type_name -> admin.v1.AccessMode
 	5,   // 1: admin.v1.AccessTable.users:type_name -> admin.v1.AccessUser
 	7,   // 2: admin.v1.AccessTable.roles:type_name -> admin.v1.AccessRole
 	6,   // 3: admin.v1.AccessUser.tokens:type_name -> admin.v1.AccessToken
-	78,  // 4: admin.v1.AccessUser.limits:type_name -> admin.v1.UserLimits
+	79,  // 4: admin.v1.AccessUser.limits:type_name -> admin.v1.UserLimits
 	9,   // 5: admin.v1.AccessRole.rules:type_name -> admin.v1.AccessRule
 	1,   // 6: admin.v1.AccessRole.rights:type_name -> admin.v1.AccessRight
 	8,   // 7: admin.v1.AccessRole.databases:type_name -> admin.v1.DatabaseRules
@@ -6287,117 +6420,119 @@ var file_admin_v1_admin_proto_depIdxs = []int32{
 	26,  // 17: admin.v1.PlacementPlanResponse.moving:type_name -> admin.v1.PlacementStep
 	25,  // 18: admin.v1.PlacementPlanResponse.shard_changes:type_name -> admin.v1.ShardChange
 	29,  // 19: admin.v1.EventsResponse.events:type_name -> admin.v1.Event
-	79,  // 20: admin.v1.MoveReplicaResponse.record:type_name -> kv.v1.ShardRecord
-	79,  // 21: admin.v1.SplitShardResponse.record:type_name -> kv.v1.ShardRecord
-	79,  // 22: admin.v1.SplitShardResponse.child:type_name -> kv.v1.ShardRecord
-	79,  // 23: admin.v1.MergeShardResponse.record:type_name -> kv.v1.ShardRecord
-	80,  // 24: admin.v1.InitResponse.nodes:type_name -> kv.v1.NodeInfo
+	80,  // 20: admin.v1.MoveReplicaResponse.record:type_name -> kv.v1.ShardRecord
+	80,  // 21: admin.v1.SplitShardResponse.record:type_name -> kv.v1.ShardRecord
+	80,  // 22: admin.v1.SplitShardResponse.child:type_name -> kv.v1.ShardRecord
+	80,  // 23: admin.v1.MergeShardResponse.record:type_name -> kv.v1.ShardRecord
+	81,  // 24: admin.v1.InitResponse.nodes:type_name -> kv.v1.NodeInfo
 	42,  // 25: admin.v1.ClusterStatusResponse.nodes:type_name -> admin.v1.NodeSummary
 	44,  // 26: admin.v1.ClusterStatusResponse.shards:type_name -> admin.v1.ShardSummary
-	81,  // 27: admin.v1.ClusterStatusResponse.backups:type_name -> admin.v1.BackupStatus
-	80,  // 28: admin.v1.NodeSummary.node:type_name -> kv.v1.NodeInfo
-	57,  // 29: admin.v1.NodeSummary.disk:type_name -> admin.v1.DiskUsage
+	82,  // 27: admin.v1.ClusterStatusResponse.backups:type_name -> admin.v1.BackupStatus
+	81,  // 28: admin.v1.NodeSummary.node:type_name -> kv.v1.NodeInfo
+	58,  // 29: admin.v1.NodeSummary.disk:type_name -> admin.v1.DiskUsage
 	2,   // 30: admin.v1.NodeSummary.unreachable_reason:type_name -> admin.v1.LinkReason
 	43,  // 31: admin.v1.NodeSummary.links_down:type_name -> admin.v1.PeerLink
-	56,  // 32: admin.v1.NodeSummary.certificate:type_name -> admin.v1.Certificate
-	75,  // 33: admin.v1.NodeSummary.shared_settings:type_name -> admin.v1.NodeSummary.SharedSettingsEntry
-	54,  // 34: admin.v1.NodeSummary.flow:type_name -> admin.v1.FlowStatus
-	53,  // 35: admin.v1.NodeSummary.usage:type_name -> admin.v1.NodeUsage
-	82,  // 36: admin.v1.NodeSummary.set_aside:type_name -> admin.v1.SetAsideReplica
-	2,   // 37: admin.v1.PeerLink.reason:type_name -> admin.v1.LinkReason
-	79,  // 38: admin.v1.ShardSummary.record:type_name -> kv.v1.ShardRecord
-	45,  // 39: admin.v1.ShardSummary.replicas:type_name -> admin.v1.ReplicaStatus
-	69,  // 40: admin.v1.ShardSummary.divergence:type_name -> admin.v1.Verification
-	46,  // 41: admin.v1.ReplicaStatus.locks:type_name -> admin.v1.LockStatus
-	47,  // 42: admin.v1.LockStatus.oldest:type_name -> admin.v1.OldestLock
-	50,  // 43: admin.v1.ShardLoadsResponse.shards:type_name -> admin.v1.ShardLoad
-	80,  // 44: admin.v1.NodeStatusResponse.node:type_name -> kv.v1.NodeInfo
-	45,  // 45: admin.v1.NodeStatusResponse.replicas:type_name -> admin.v1.ReplicaStatus
-	58,  // 46: admin.v1.NodeStatusResponse.members:type_name -> admin.v1.GossipMember
-	57,  // 47: admin.v1.NodeStatusResponse.disk:type_name -> admin.v1.DiskUsage
-	43,  // 48: admin.v1.NodeStatusResponse.links:type_name -> admin.v1.PeerLink
-	56,  // 49: admin.v1.NodeStatusResponse.certificate:type_name -> admin.v1.Certificate
-	12,  // 50: admin.v1.NodeStatusResponse.refusals:type_name -> admin.v1.AccessRefusal
-	69,  // 51: admin.v1.NodeStatusResponse.divergences:type_name -> admin.v1.Verification
-	76,  // 52: admin.v1.NodeStatusResponse.shared_settings:type_name -> admin.v1.NodeStatusResponse.SharedSettingsEntry
-	54,  // 53: admin.v1.NodeStatusResponse.flow:type_name -> admin.v1.FlowStatus
-	81,  // 54: admin.v1.NodeStatusResponse.backups:type_name -> admin.v1.BackupStatus
-	53,  // 55: admin.v1.NodeStatusResponse.usage:type_name -> admin.v1.NodeUsage
-	82,  // 56: admin.v1.NodeStatusResponse.set_aside:type_name -> admin.v1.SetAsideReplica
-	55,  // 57: admin.v1.FlowStatus.backlogs:type_name -> admin.v1.FollowerBacklog
-	3,   // 58: admin.v1.VerifyReplicaResponse.stage:type_name -> admin.v1.VerifyStage
-	77,  // 59: admin.v1.VerificationPass.replicas:type_name -> admin.v1.VerificationPass.Replica
-	69,  // 60: admin.v1.RecordVerificationRequest.verifications:type_name -> admin.v1.Verification
-	79,  // 61: admin.v1.RebuildReplicaResponse.record:type_name -> kv.v1.ShardRecord
-	38,  // 62: admin.v1.Admin.Init:input_type -> admin.v1.InitRequest
-	40,  // 63: admin.v1.Admin.ClusterStatus:input_type -> admin.v1.ClusterStatusRequest
-	51,  // 64: admin.v1.Admin.NodeStatus:input_type -> admin.v1.NodeStatusRequest
-	48,  // 65: admin.v1.Admin.ShardLoads:input_type -> admin.v1.ShardLoadsRequest
-	83,  // 66: admin.v1.Admin.Traffic:input_type -> admin.v1.TrafficRequest
-	84,  // 67: admin.v1.Admin.History:input_type -> admin.v1.HistoryRequest
-	85,  // 68: admin.v1.Admin.SlowRequests:input_type -> admin.v1.SlowRequestsRequest
-	86,  // 69: admin.v1.Admin.CacheLeases:input_type -> admin.v1.CacheLeasesRequest
-	59,  // 70: admin.v1.Admin.Counters:input_type -> admin.v1.CountersRequest
-	61,  // 71: admin.v1.Admin.LogLevel:input_type -> admin.v1.LogLevelRequest
-	63,  // 72: admin.v1.Admin.TransferLeader:input_type -> admin.v1.TransferLeaderRequest
-	65,  // 73: admin.v1.Admin.VerifyReplica:input_type -> admin.v1.VerifyReplicaRequest
-	67,  // 74: admin.v1.Admin.ProposeVerify:input_type -> admin.v1.ProposeVerifyRequest
-	71,  // 75: admin.v1.Admin.RecordVerification:input_type -> admin.v1.RecordVerificationRequest
-	73,  // 76: admin.v1.Admin.RebuildReplica:input_type -> admin.v1.RebuildReplicaRequest
-	32,  // 77: admin.v1.Admin.MoveReplica:input_type -> admin.v1.MoveReplicaRequest
-	34,  // 78: admin.v1.Admin.SplitShard:input_type -> admin.v1.SplitShardRequest
-	36,  // 79: admin.v1.Admin.MergeShard:input_type -> admin.v1.MergeShardRequest
-	30,  // 80: admin.v1.Admin.RemoveNode:input_type -> admin.v1.RemoveNodeRequest
-	19,  // 81: admin.v1.Admin.FinishUpgrade:input_type -> admin.v1.FinishUpgradeRequest
-	21,  // 82: admin.v1.Admin.DrainNode:input_type -> admin.v1.DrainNodeRequest
-	23,  // 83: admin.v1.Admin.PlacementPlan:input_type -> admin.v1.PlacementPlanRequest
-	27,  // 84: admin.v1.Admin.Events:input_type -> admin.v1.EventsRequest
-	16,  // 85: admin.v1.Admin.RecoverShard:input_type -> admin.v1.RecoverShardRequest
-	87,  // 86: admin.v1.Admin.RecreateShard:input_type -> admin.v1.RecreateShardRequest
-	88,  // 87: admin.v1.Admin.SetReplicationFactor:input_type -> admin.v1.SetReplicationFactorRequest
-	10,  // 88: admin.v1.Admin.GetAccess:input_type -> admin.v1.GetAccessRequest
-	13,  // 89: admin.v1.Admin.SetAccess:input_type -> admin.v1.SetAccessRequest
-	89,  // 90: admin.v1.Admin.CreateCut:input_type -> admin.v1.CreateCutRequest
-	90,  // 91: admin.v1.Admin.ReadCut:input_type -> admin.v1.ReadCutRequest
-	91,  // 92: admin.v1.Admin.EndCut:input_type -> admin.v1.EndCutRequest
-	92,  // 93: admin.v1.Admin.MarkRestore:input_type -> admin.v1.MarkRestoreRequest
-	39,  // 94: admin.v1.Admin.Init:output_type -> admin.v1.InitResponse
-	41,  // 95: admin.v1.Admin.ClusterStatus:output_type -> admin.v1.ClusterStatusResponse
-	52,  // 96: admin.v1.Admin.NodeStatus:output_type -> admin.v1.NodeStatusResponse
-	49,  // 97: admin.v1.Admin.ShardLoads:output_type -> admin.v1.ShardLoadsResponse
-	93,  // 98: admin.v1.Admin.Traffic:output_type -> admin.v1.TrafficResponse
-	94,  // 99: admin.v1.Admin.History:output_type -> admin.v1.HistoryResponse
-	95,  // 100: admin.v1.Admin.SlowRequests:output_type -> admin.v1.SlowRequestsResponse
-	96,  // 101: admin.v1.Admin.CacheLeases:output_type -> admin.v1.CacheLeasesResponse
-	60,  // 102: admin.v1.Admin.Counters:output_type -> admin.v1.CountersResponse
-	62,  // 103: admin.v1.Admin.LogLevel:output_type -> admin.v1.LogLevelResponse
-	64,  // 104: admin.v1.Admin.TransferLeader:output_type -> admin.v1.TransferLeaderResponse
-	66,  // 105: admin.v1.Admin.VerifyReplica:output_type -> admin.v1.VerifyReplicaResponse
-	68,  // 106: admin.v1.Admin.ProposeVerify:output_type -> admin.v1.ProposeVerifyResponse
-	72,  // 107: admin.v1.Admin.RecordVerification:output_type -> admin.v1.RecordVerificationResponse
-	74,  // 108: admin.v1.Admin.RebuildReplica:output_type -> admin.v1.RebuildReplicaResponse
-	33,  // 109: admin.v1.Admin.MoveReplica:output_type -> admin.v1.MoveReplicaResponse
-	35,  // 110: admin.v1.Admin.SplitShard:output_type -> admin.v1.SplitShardResponse
-	37,  // 111: admin.v1.Admin.MergeShard:output_type -> admin.v1.MergeShardResponse
-	31,  // 112: admin.v1.Admin.RemoveNode:output_type -> admin.v1.RemoveNodeResponse
-	20,  // 113: admin.v1.Admin.FinishUpgrade:output_type -> admin.v1.FinishUpgradeResponse
-	22,  // 114: admin.v1.Admin.DrainNode:output_type -> admin.v1.DrainNodeResponse
-	24,  // 115: admin.v1.Admin.PlacementPlan:output_type -> admin.v1.PlacementPlanResponse
-	28,  // 116: admin.v1.Admin.Events:output_type -> admin.v1.EventsResponse
-	17,  // 117: admin.v1.Admin.RecoverShard:output_type -> admin.v1.RecoverShardResponse
-	97,  // 118: admin.v1.Admin.RecreateShard:output_type -> admin.v1.RecreateShardResponse
-	98,  // 119: admin.v1.Admin.SetReplicationFactor:output_type -> admin.v1.SetReplicationFactorResponse
-	11,  // 120: admin.v1.Admin.GetAccess:output_type -> admin.v1.GetAccessResponse
-	14,  // 121: admin.v1.Admin.SetAccess:output_type -> admin.v1.SetAccessResponse
-	99,  // 122: admin.v1.Admin.CreateCut:output_type -> admin.v1.CreateCutResponse
-	100, // 123: admin.v1.Admin.ReadCut:output_type -> admin.v1.ReadCutResponse
-	101, // 124: admin.v1.Admin.EndCut:output_type -> admin.v1.EndCutResponse
-	102, // 125: admin.v1.Admin.MarkRestore:output_type -> admin.v1.MarkRestoreResponse
-	94,  // [94:126] is the sub-list for method output_type
-	62,  // [62:94] is the sub-list for method input_type
-	62,  // [62:62] is the sub-list for extension type_name
-	62,  // [62:62] is the sub-list for extension extendee
-	0,   // [0:62] is the sub-list for field type_name
+	57,  // 32: admin.v1.NodeSummary.certificate:type_name -> admin.v1.Certificate
+	76,  // 33: admin.v1.NodeSummary.shared_settings:type_name -> admin.v1.NodeSummary.SharedSettingsEntry
+	55,  // 34: admin.v1.NodeSummary.flow:type_name -> admin.v1.FlowStatus
+	54,  // 35: admin.v1.NodeSummary.usage:type_name -> admin.v1.NodeUsage
+	83,  // 36: admin.v1.NodeSummary.set_aside:type_name -> admin.v1.SetAsideReplica
+	53,  // 37: admin.v1.NodeSummary.history:type_name -> admin.v1.HistoryStatus
+	2,   // 38: admin.v1.PeerLink.reason:type_name -> admin.v1.LinkReason
+	80,  // 39: admin.v1.ShardSummary.record:type_name -> kv.v1.ShardRecord
+	45,  // 40: admin.v1.ShardSummary.replicas:type_name -> admin.v1.ReplicaStatus
+	70,  // 41: admin.v1.ShardSummary.divergence:type_name -> admin.v1.Verification
+	46,  // 42: admin.v1.ReplicaStatus.locks:type_name -> admin.v1.LockStatus
+	47,  // 43: admin.v1.LockStatus.oldest:type_name -> admin.v1.OldestLock
+	50,  // 44: admin.v1.ShardLoadsResponse.shards:type_name -> admin.v1.ShardLoad
+	81,  // 45: admin.v1.NodeStatusResponse.node:type_name -> kv.v1.NodeInfo
+	45,  // 46: admin.v1.NodeStatusResponse.replicas:type_name -> admin.v1.ReplicaStatus
+	59,  // 47: admin.v1.NodeStatusResponse.members:type_name -> admin.v1.GossipMember
+	58,  // 48: admin.v1.NodeStatusResponse.disk:type_name -> admin.v1.DiskUsage
+	43,  // 49: admin.v1.NodeStatusResponse.links:type_name -> admin.v1.PeerLink
+	57,  // 50: admin.v1.NodeStatusResponse.certificate:type_name -> admin.v1.Certificate
+	12,  // 51: admin.v1.NodeStatusResponse.refusals:type_name -> admin.v1.AccessRefusal
+	70,  // 52: admin.v1.NodeStatusResponse.divergences:type_name -> admin.v1.Verification
+	77,  // 53: admin.v1.NodeStatusResponse.shared_settings:type_name -> admin.v1.NodeStatusResponse.SharedSettingsEntry
+	55,  // 54: admin.v1.NodeStatusResponse.flow:type_name -> admin.v1.FlowStatus
+	82,  // 55: admin.v1.NodeStatusResponse.backups:type_name -> admin.v1.BackupStatus
+	54,  // 56: admin.v1.NodeStatusResponse.usage:type_name -> admin.v1.NodeUsage
+	83,  // 57: admin.v1.NodeStatusResponse.set_aside:type_name -> admin.v1.SetAsideReplica
+	53,  // 58: admin.v1.NodeStatusResponse.history:type_name -> admin.v1.HistoryStatus
+	56,  // 59: admin.v1.FlowStatus.backlogs:type_name -> admin.v1.FollowerBacklog
+	3,   // 60: admin.v1.VerifyReplicaResponse.stage:type_name -> admin.v1.VerifyStage
+	78,  // 61: admin.v1.VerificationPass.replicas:type_name -> admin.v1.VerificationPass.Replica
+	70,  // 62: admin.v1.RecordVerificationRequest.verifications:type_name -> admin.v1.Verification
+	80,  // 63: admin.v1.RebuildReplicaResponse.record:type_name -> kv.v1.ShardRecord
+	38,  // 64: admin.v1.Admin.Init:input_type -> admin.v1.InitRequest
+	40,  // 65: admin.v1.Admin.ClusterStatus:input_type -> admin.v1.ClusterStatusRequest
+	51,  // 66: admin.v1.Admin.NodeStatus:input_type -> admin.v1.NodeStatusRequest
+	48,  // 67: admin.v1.Admin.ShardLoads:input_type -> admin.v1.ShardLoadsRequest
+	84,  // 68: admin.v1.Admin.Traffic:input_type -> admin.v1.TrafficRequest
+	85,  // 69: admin.v1.Admin.History:input_type -> admin.v1.HistoryRequest
+	86,  // 70: admin.v1.Admin.SlowRequests:input_type -> admin.v1.SlowRequestsRequest
+	87,  // 71: admin.v1.Admin.CacheLeases:input_type -> admin.v1.CacheLeasesRequest
+	60,  // 72: admin.v1.Admin.Counters:input_type -> admin.v1.CountersRequest
+	62,  // 73: admin.v1.Admin.LogLevel:input_type -> admin.v1.LogLevelRequest
+	64,  // 74: admin.v1.Admin.TransferLeader:input_type -> admin.v1.TransferLeaderRequest
+	66,  // 75: admin.v1.Admin.VerifyReplica:input_type -> admin.v1.VerifyReplicaRequest
+	68,  // 76: admin.v1.Admin.ProposeVerify:input_type -> admin.v1.ProposeVerifyRequest
+	72,  // 77: admin.v1.Admin.RecordVerification:input_type -> admin.v1.RecordVerificationRequest
+	74,  // 78: admin.v1.Admin.RebuildReplica:input_type -> admin.v1.RebuildReplicaRequest
+	32,  // 79: admin.v1.Admin.MoveReplica:input_type -> admin.v1.MoveReplicaRequest
+	34,  // 80: admin.v1.Admin.SplitShard:input_type -> admin.v1.SplitShardRequest
+	36,  // 81: admin.v1.Admin.MergeShard:input_type -> admin.v1.MergeShardRequest
+	30,  // 82: admin.v1.Admin.RemoveNode:input_type -> admin.v1.RemoveNodeRequest
+	19,  // 83: admin.v1.Admin.FinishUpgrade:input_type -> admin.v1.FinishUpgradeRequest
+	21,  // 84: admin.v1.Admin.DrainNode:input_type -> admin.v1.DrainNodeRequest
+	23,  // 85: admin.v1.Admin.PlacementPlan:input_type -> admin.v1.PlacementPlanRequest
+	27,  // 86: admin.v1.Admin.Events:input_type -> admin.v1.EventsRequest
+	16,  // 87: admin.v1.Admin.RecoverShard:input_type -> admin.v1.RecoverShardRequest
+	88,  // 88: admin.v1.Admin.RecreateShard:input_type -> admin.v1.RecreateShardRequest
+	89,  // 89: admin.v1.Admin.SetReplicationFactor:input_type -> admin.v1.SetReplicationFactorRequest
+	10,  // 90: admin.v1.Admin.GetAccess:input_type -> admin.v1.GetAccessRequest
+	13,  // 91: admin.v1.Admin.SetAccess:input_type -> admin.v1.SetAccessRequest
+	90,  // 92: admin.v1.Admin.CreateCut:input_type -> admin.v1.CreateCutRequest
+	91,  // 93: admin.v1.Admin.ReadCut:input_type -> admin.v1.ReadCutRequest
+	92,  // 94: admin.v1.Admin.EndCut:input_type -> admin.v1.EndCutRequest
+	93,  // 95: admin.v1.Admin.MarkRestore:input_type -> admin.v1.MarkRestoreRequest
+	39,  // 96: admin.v1.Admin.Init:output_type -> admin.v1.InitResponse
+	41,  // 97: admin.v1.Admin.ClusterStatus:output_type -> admin.v1.ClusterStatusResponse
+	52,  // 98: admin.v1.Admin.NodeStatus:output_type -> admin.v1.NodeStatusResponse
+	49,  // 99: admin.v1.Admin.ShardLoads:output_type -> admin.v1.ShardLoadsResponse
+	94,  // 100: admin.v1.Admin.Traffic:output_type -> admin.v1.TrafficResponse
+	95,  // 101: admin.v1.Admin.History:output_type -> admin.v1.HistoryResponse
+	96,  // 102: admin.v1.Admin.SlowRequests:output_type -> admin.v1.SlowRequestsResponse
+	97,  // 103: admin.v1.Admin.CacheLeases:output_type -> admin.v1.CacheLeasesResponse
+	61,  // 104: admin.v1.Admin.Counters:output_type -> admin.v1.CountersResponse
+	63,  // 105: admin.v1.Admin.LogLevel:output_type -> admin.v1.LogLevelResponse
+	65,  // 106: admin.v1.Admin.TransferLeader:output_type -> admin.v1.TransferLeaderResponse
+	67,  // 107: admin.v1.Admin.VerifyReplica:output_type -> admin.v1.VerifyReplicaResponse
+	69,  // 108: admin.v1.Admin.ProposeVerify:output_type -> admin.v1.ProposeVerifyResponse
+	73,  // 109: admin.v1.Admin.RecordVerification:output_type -> admin.v1.RecordVerificationResponse
+	75,  // 110: admin.v1.Admin.RebuildReplica:output_type -> admin.v1.RebuildReplicaResponse
+	33,  // 111: admin.v1.Admin.MoveReplica:output_type -> admin.v1.MoveReplicaResponse
+	35,  // 112: admin.v1.Admin.SplitShard:output_type -> admin.v1.SplitShardResponse
+	37,  // 113: admin.v1.Admin.MergeShard:output_type -> admin.v1.MergeShardResponse
+	31,  // 114: admin.v1.Admin.RemoveNode:output_type -> admin.v1.RemoveNodeResponse
+	20,  // 115: admin.v1.Admin.FinishUpgrade:output_type -> admin.v1.FinishUpgradeResponse
+	22,  // 116: admin.v1.Admin.DrainNode:output_type -> admin.v1.DrainNodeResponse
+	24,  // 117: admin.v1.Admin.PlacementPlan:output_type -> admin.v1.PlacementPlanResponse
+	28,  // 118: admin.v1.Admin.Events:output_type -> admin.v1.EventsResponse
+	17,  // 119: admin.v1.Admin.RecoverShard:output_type -> admin.v1.RecoverShardResponse
+	98,  // 120: admin.v1.Admin.RecreateShard:output_type -> admin.v1.RecreateShardResponse
+	99,  // 121: admin.v1.Admin.SetReplicationFactor:output_type -> admin.v1.SetReplicationFactorResponse
+	11,  // 122: admin.v1.Admin.GetAccess:output_type -> admin.v1.GetAccessResponse
+	14,  // 123: admin.v1.Admin.SetAccess:output_type -> admin.v1.SetAccessResponse
+	100, // 124: admin.v1.Admin.CreateCut:output_type -> admin.v1.CreateCutResponse
+	101, // 125: admin.v1.Admin.ReadCut:output_type -> admin.v1.ReadCutResponse
+	102, // 126: admin.v1.Admin.EndCut:output_type -> admin.v1.EndCutResponse
+	103, // 127: admin.v1.Admin.MarkRestore:output_type -> admin.v1.MarkRestoreResponse
+	96,  // [96:128] is the sub-list for method output_type
+	64,  // [64:96] is the sub-list for method input_type
+	64,  // [64:64] is the sub-list for extension type_name
+	64,  // [64:64] is the sub-list for extension extendee
+	0,   // [0:64] is the sub-list for field type_name
 }
 
 func init() { file_admin_v1_admin_proto_init() }
@@ -6413,14 +6548,14 @@ func file_admin_v1_admin_proto_init() {
 	file_admin_v1_setaside_proto_init()
 	file_admin_v1_traffic_proto_init()
 	file_admin_v1_admin_proto_msgTypes[41].OneofWrappers = []any{}
-	file_admin_v1_admin_proto_msgTypes[53].OneofWrappers = []any{}
+	file_admin_v1_admin_proto_msgTypes[54].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_admin_v1_admin_proto_rawDesc), len(file_admin_v1_admin_proto_rawDesc)),
 			NumEnums:      4,
-			NumMessages:   74,
+			NumMessages:   75,
 			NumExtensions: 0,
 			NumServices:   1,
 		},
