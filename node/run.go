@@ -286,7 +286,7 @@ func (n *Node) kvOptions() kvserver.Options {
 	return kvserver.Options{
 		ClusterID: n.clusterID, Self: n.self.ID, Shards: dataShards{n}, Peers: forwarder{n}, Clock: n.deps.Clock,
 		Random: n.deps.Random, Failpoints: n.deps.Failpoints,
-		NodeView:  dataShards{n}.view,
+		NodeView: dataShards{n}.view, History: watchFiles{n},
 		Authorize: n.authorize, AuthorizeRange: n.authorizeRange, PermissionsVersion: func() uint64 { return n.access.Version() },
 		ReadsAllDatabases: func(ctx context.Context) bool { return n.access.MayReadAll(access.From(ctx)) },
 		Usage:             func(ctx context.Context) *userlimit.User { return access.From(ctx).Usage },

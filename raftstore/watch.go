@@ -2,6 +2,7 @@ package raftstore
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/ringfort/ringfort/internal/kverr"
@@ -53,8 +54,11 @@ func (g *Group) Tail() (*Watch, error) {
 	return g.watchOf(g.changes.Load().Reader(0, true))
 }
 
-// Seams returns the merges in the history of this replica.
-func (g *Group) Seams() []state.Seam { return g.changes.Load().Seams }
+// Seams returns the merges in the change buffer and in the history files, in no order.
+func (g *Group) Seams() []state.Seam {
+	buffer := g.changes.Load()
+	return slices.Concat(buffer.Seams, g.store.History().Seams(buffer.Slots))
+}
 
 // Fork returns another position in the same history, even if a split or merge has ended it.
 // Errors are those of Take.

@@ -126,6 +126,8 @@ type Options struct {
 	Shards    Shards
 	// NodeView opens a view of several local replicas. If it is nil, kv.v1.Ranges is not implemented.
 	NodeView func(context.Context, *replica.NodeReadSpec) (NodeView, error)
+	// History may be nil: then watches have only the change buffers of the replicas.
+	History watchhub.History
 	// Peers may be nil: then nothing is forwarded.
 	Peers Peers
 	Clock clock.Clock

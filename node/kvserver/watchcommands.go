@@ -107,7 +107,7 @@ func (w *sharedWatches) filter(c *kvv1.WatchCreate) (watchhub.Filter, error) {
 func (s *Server) locateForWatch(slot shardmap.Slot) watchhub.Location {
 	if g, ok := s.opts.Shards.LocalFor(slot); ok {
 		if rec := g.Record(); rec.Arc.Contains(slot) {
-			return watchhub.Location{Shard: rec.Shard, Slots: rec.Arc, Replica: g, Seams: g.Seams()}
+			return watchhub.Location{Shard: rec.Shard, Slots: rec.Arc, Replica: g, Seams: sync.OnceValue(g.Seams)}
 		}
 	}
 	if rec, ok := s.recordFor(slot, shardmap.Record{}); ok && rec.Arc.Contains(slot) {

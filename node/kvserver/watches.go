@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"runtime"
 	"slices"
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
@@ -27,7 +28,8 @@ func (s *Server) newHub() *watchhub.Hub {
 	return watchhub.New(watchhub.Options{
 		Self: s.opts.Self, MaxWatches: s.limits.MaxNodeWatches, MaxStreamWatches: s.limits.MaxStreamWatches,
 		MaxWatchBytes: s.limits.MaxClientMemory / watchMemoryShare, QueueBytes: watchQueueBytes,
-		Memory:   s.memory,
+		Memory: s.memory, History: s.opts.History, Cores: runtime.GOMAXPROCS(0),
+		Requests: func() uint64 { return s.counters.reads.Load() + s.counters.writes.Load() },
 		NoMemory: func() error { return s.noteRefusal(watchStream, s.refuseForMemory()) },
 		AtLimit:  func(format string, args ...any) error { return s.atLimit(watchStream, format, args...) },
 	})

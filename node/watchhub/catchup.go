@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"github.com/ringfort/ringfort/internal/kverr"
-	"github.com/ringfort/ringfort/internal/wake"
 )
 
 // fewWatches is how many watches of a cursor are matched one by one. More use the stream's index.
@@ -15,6 +14,9 @@ const fewWatches = 16
 func (s *Stream) fallBehindLocked(sub *subscription, sel *selection, version uint64) {
 	s.hub.fellBack.Add(1)
 	reader, err := sub.feed.reader.Fork(version - 1)
+	if s.hub.filesMayHave(err) {
+		reader, err = nil, nil
+	}
 	if err != nil {
 		s.endLocked(sub.live, sel.slots, sel.watches, version-1, err)
 		return
@@ -27,16 +29,45 @@ func (s *Stream) fallBehindLocked(sub *subscription, sel *selection, version uin
 	s.followLocked(c, sub, reader)
 }
 
-// followLocked lets a cursor catch up through its own reader.
+// followLocked lets a cursor catch up. It has no reader if its position is only in the files.
 func (s *Stream) followLocked(c *cursor, sub *subscription, reader Reader) {
-	c.sub, c.reader, c.release = sub, reader, func() {}
-	if slices.ContainsFunc(c.watches, (*watch).retains) {
-		c.release = reader.Retain()
+	c.sub = sub
+	if reader != nil {
+		c.attach(reader)
 	}
 	sub.behind++
 	s.behind = append(s.behind, c)
-	s.pacer.interruptLocked()
-	wake.Up(s.wake)
+	s.wakeLocked()
+}
+
+func (c *cursor) attach(reader Reader) {
+	c.reader = reader
+	if slices.ContainsFunc(c.watches, (*watch).retains) {
+		c.release = reader.Retain()
+	}
+}
+
+// detach lets go of the change buffer, and of all that the cursor has read.
+func (c *cursor) detach() {
+	if c.release != nil {
+		c.release()
+	}
+	c.reader, c.release, c.taken, c.inPage = nil, nil, nil, false
+}
+
+// take reads the next changes from the change buffer, to which a cursor returns as soon as it can.
+func (c *cursor) take() (err error) {
+	c.inPage = false
+	if c.reader == nil {
+		reader, err := c.sub.feed.reader.Fork(c.version)
+		if err != nil {
+			return err
+		}
+		c.attach(reader)
+	}
+	c.taken, err = c.reader.Take(takeBytes)
+	c.takenUpTo = c.reader.UpTo()
+	return err
 }
 
 // catchUp gives one turn to the first cursor that is behind.
@@ -50,34 +81,43 @@ func (s *Stream) catchUp(c *cursor) {
 		defer f.mu.Unlock()
 	}
 	reached, err := s.replay(c, f.upTo.Load())
+	needsPage := len(c.taken) == 0 && s.hub.filesMayHave(err)
 	if c.near = reached; reached && locked {
 		err = f.err
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	switch {
-	case err != nil:
-		s.endLocked(c, c.slots, c.watches, c.version, err)
-		s.dropCursorLocked(c)
-	case c.pieces == 0:
-		s.dropCursorLocked(c)
+	case needsPage:
+		s.awaitPageLocked(c)
+	case err != nil || c.pieces == 0:
+		s.abandonLocked(c, err)
 	case reached && locked:
 		s.joinLocked(c, c.sub)
+		c.detach()
+		c.sub.behind--
 	case reached || len(c.taken) > 0: // it stays first, so that only one cursor holds what it has read
 		return
 	default:
 		s.behind = append(s.behind, c)
-		s.shiftBehindLocked()
-		return
 	}
-	c.release()
-	c.sub.behind--
-	s.shiftBehindLocked()
+	shift(&s.behind)
 }
 
-func (s *Stream) shiftBehindLocked() {
-	s.behind[0] = nil
-	s.behind = s.behind[1:]
+// abandonLocked drops a cursor that is behind, and ends the pieces that it still has.
+func (s *Stream) abandonLocked(c *cursor, why error) {
+	s.endLocked(c, c.slots, c.watches, c.version, why)
+	s.dropCursorLocked(c)
+	c.detach()
+	c.sub.behind--
+}
+
+// shift removes and returns the first cursor of a queue.
+func shift(queue *[]*cursor) *cursor {
+	first := (*queue)[0]
+	(*queue)[0] = nil
+	*queue = (*queue)[1:]
+	return first
 }
 
 // replay queues a limited amount of a cursor's changes, none of them after goal.
@@ -94,12 +134,12 @@ func (s *Stream) replay(c *cursor, goal uint64) (reached bool, err error) {
 			if queued += bytes; err != nil {
 				return false, err
 			}
-		case len(c.taken) == 0 && c.version < c.reader.UpTo():
-			s.setVersion(c, min(goal, c.reader.UpTo()))
+		case len(c.taken) == 0 && c.version < c.takenUpTo:
+			s.setVersion(c, min(goal, c.takenUpTo))
 		case len(c.taken) == 0 && mayTake:
 			mayTake = false
 			// At the end of a buffer, the reader may advance and fail at once.
-			if c.taken, err = c.reader.Take(takeBytes); err != nil && c.reader.UpTo() < goal {
+			if err := c.take(); err != nil && c.takenUpTo < goal {
 				return false, err
 			}
 		default:
@@ -134,7 +174,10 @@ func (s *Stream) replaySet(m *matcher, c *cursor) (int, error) {
 			return 0, kverr.New(kverr.Compacted, "shard %d cannot replay version %d, which two shards used before they merged", c.shard, m.set.version())
 		}
 		if e, ok := m.event(&selections[0]); ok {
-			if bytes = s.chargeFor(&e); !s.memory.Hold(bytes, 0) {
+			bytes, e.inPage = e.Bytes(), c.inPage
+			if e.inPage { // the page has been admitted, and must not keep its own events out
+				s.memory.Adjust(s.chargeFor(&e))
+			} else if !s.memory.Hold(s.chargeFor(&e), 0) {
 				return 0, s.noMemory()
 			}
 			s.pushLocked(e)

@@ -31,15 +31,18 @@ type Location struct {
 	Slots   shardmap.Arc // includes the slot
 	Replica Replica
 	Err     error
-	Seams   []state.Seam // of the replica, if the client accepts several pieces in one shard
+	Seams   func() []state.Seam // of the replica, if the client accepts several pieces in one shard
 }
 
 // endOfPiece returns where the first piece of an arc ends. The history from before a merge is replayed
 // separately for each of its shards (WH5).
 func (l *Location) endOfPiece(a Arc) shardmap.Slot {
 	end := min(a.Slots.To, l.Slots.To)
-	for _, seam := range l.Seams {
-		if !a.FromNow && a.After < seam.Version && a.Slots.From < seam.Slot {
+	if a.FromNow || l.Seams == nil {
+		return end
+	}
+	for _, seam := range l.Seams() {
+		if a.After < seam.Version && a.Slots.From < seam.Slot {
 			end = min(end, seam.Slot)
 		}
 	}

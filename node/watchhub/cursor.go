@@ -31,12 +31,15 @@ type cursor struct {
 	fromNow bool
 	version uint64 // every change up to it has been queued
 
-	// A cursor has these while it is behind. Only Stream.Next and Stream.Close use them.
-	sub     *subscription
-	reader  Reader
-	release func()
-	taken   [][]state.Change // read, but not yet queued
-	near    bool             // its last turn reached the feed's position
+	// A cursor has these while it is behind. Only Stream.Next and Stream.Close use them, or the pager
+	// while the cursor waits for it.
+	sub       *subscription
+	reader    Reader           // nil while it reads the files
+	release   func()           // nil unless the reader retains changes
+	taken     [][]state.Change // read, but not yet queued
+	takenUpTo uint64           // its position once they are
+	inPage    bool             // they are from the stream's page
+	near      bool             // its last turn reached the feed's position
 }
 
 func (s *Stream) newCursorLocked(shard shardmap.ShardID) *cursor {

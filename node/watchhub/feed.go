@@ -132,6 +132,9 @@ func (f *feed) advanceLocked() bool {
 	if upTo := f.reader.UpTo(); f.upTo.Swap(upTo) != upTo {
 		f.pinLocked()
 	}
+	if f.hub.filesMayHave(err) { // the watches find out when they start again, on a new feed
+		err = kverr.New(kverr.Unavailable, "this replica of shard %d has moved ahead of its watches; resume them from their positions", f.shard)
+	}
 	if err != nil {
 		f.endLocked(err)
 	}
@@ -219,7 +222,7 @@ func (f *feed) reportLocked() {
 	}
 }
 
-// endLocked ends the live pieces. Cursors that are behind first read what the feed has dispatched.
+// endLocked ends the live pieces. Cursors that are behind first read what the buffer has for them.
 func (f *feed) endLocked(why error) {
 	if f.err != nil {
 		return
@@ -230,6 +233,13 @@ func (f *feed) endLocked(why error) {
 		s.endLive(sub, why)
 	}
 	clear(f.subs)
+}
+
+// failure returns why the feed has ended, or nil.
+func (f *feed) failure() error {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.err
 }
 
 func (f *feed) moved() error {

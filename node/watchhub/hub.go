@@ -44,7 +44,7 @@ type Reader interface {
 	Confirm(age, limit time.Duration) <-chan error
 }
 
-// Options configure a Hub. All are required, and the functions must not block.
+// Options configure a Hub. All but History are required, and the functions must not block.
 type Options struct {
 	Self shardmap.NodeID
 	// MaxWatches and MaxStreamWatches bound the watches of the node and of one stream.
@@ -59,12 +59,19 @@ type Options struct {
 	AtLimit func(format string, args ...any) error
 	// NoMemory returns the error for a watch that Memory refuses.
 	NoMemory func() error
+	// History has the changes that have left the change buffers.
+	History History
+	// Requests counts the node's reads and writes. With the number of Cores, it sets the pace at which
+	// History is read.
+	Requests func() uint64
+	Cores    int
 }
 
 // Hub has the watches of a node. It is safe for concurrent use.
 type Hub struct {
 	opts  Options
 	index index
+	reads *readPool
 
 	life    context.Context
 	stop    context.CancelFunc
@@ -80,7 +87,7 @@ type Hub struct {
 
 // New returns a hub without watches.
 func New(opts Options) *Hub {
-	h := &Hub{opts: opts, feeds: make(map[shardmap.ShardID]*feed)}
+	h := &Hub{opts: opts, reads: newReadPool(opts), feeds: make(map[shardmap.ShardID]*feed)}
 	h.life, h.stop = context.WithCancel(context.Background())
 	return h
 }

@@ -57,7 +57,7 @@ func (n *testNode) locate(slot shardmap.Slot) Location {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	r := testReplica{n, n.buffer(slot)}
-	return Location{Shard: r.Record().Shard, Slots: r.buffer.Slots, Replica: r, Seams: r.buffer.Seams}
+	return Location{Shard: r.Record().Shard, Slots: r.buffer.Slots, Replica: r, Seams: func() []state.Seam { return r.buffer.Seams }}
 }
 
 // write applies one version to the shard of the first key, and leaves out the keys of other shards.

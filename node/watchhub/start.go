@@ -79,6 +79,9 @@ func (f *feed) beginLocked(c *cursor) {
 	err := f.admitLocked(c)
 	if err == nil && c.version < upTo {
 		reader, err = f.reader.Fork(c.version)
+		if f.hub.filesMayHave(err) {
+			reader, err = nil, f.hub.checkFloor(c, upTo)
+		}
 	}
 	if err != nil {
 		c.stream.refuse(c, err)
@@ -102,8 +105,7 @@ func (f *feed) admitLocked(c *cursor) error {
 	return nil
 }
 
-// begin tells the client that a cursor has started. Without a reader it is at the feed's position.
-// The feed must be locked.
+// begin tells the client that a cursor has started. The feed must be locked.
 func (s *Stream) begin(c *cursor, f *feed, reader Reader) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -118,7 +120,7 @@ func (s *Stream) begin(c *cursor, f *feed, reader Reader) {
 	}
 	sub.started = true
 	s.pushControlLocked(Event{IDs: idsOf(c.watches), Slots: c.slots, Shard: f.shard, Feed: f.id, Version: c.version})
-	if reader == nil {
+	if c.version == f.upTo.Load() {
 		s.joinLocked(c, sub)
 	} else {
 		s.followLocked(c, sub, reader)

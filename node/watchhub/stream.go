@@ -2,6 +2,7 @@ package watchhub
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"time"
 
@@ -29,6 +30,8 @@ type Event struct {
 	SetBytes int
 	// Deliveries counts each change once for every watch that wants it.
 	Deliveries int
+
+	inPage bool // its keys and values are charged as part of a page
 }
 
 const eventOverhead = 128
@@ -80,11 +83,13 @@ type Stream struct {
 	cursors    map[cursorID]*cursor
 	nextCursor cursorID
 	behind     []*cursor // in the order of their turns
-	charged    int       // for watches and cursors
+	pager      pager
+	charged    int // for watches and cursors
 
 	queue           []Event
 	queued, sending int // bytes in queue and in batch
 	due             []*subscription
+	reportNow       bool // they do not wait for the heartbeat
 }
 
 // NewStream returns a stream without watches. They will count for a user, who may be nil.
@@ -106,7 +111,7 @@ func (s *Stream) Next(ctx context.Context) (*Batch, error) {
 	s.releaseBatch()
 	s.pacer.wait(ctx)
 	for beat := false; ctx.Err() == nil; {
-		if c := s.firstBehind(); c != nil {
+		if c := s.nextTurn(); c != nil {
 			s.catchUp(c)
 		}
 		select {
@@ -131,9 +136,17 @@ func (s *Stream) Next(ctx context.Context) (*Batch, error) {
 	return nil, ctx.Err()
 }
 
-func (s *Stream) firstBehind() *cursor {
+// wakeLocked tells Next of work that must not wait.
+func (s *Stream) wakeLocked() {
+	s.pacer.interruptLocked()
+	wake.Up(s.wake)
+}
+
+// nextTurn returns the cursor that catches up next, if any.
+func (s *Stream) nextTurn() *cursor {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	s.turnPageLocked()
 	if len(s.behind) == 0 {
 		return nil
 	}
@@ -156,19 +169,20 @@ func (s *Stream) releaseBatch() {
 func (s *Stream) take(beat bool) (ready, behind bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if beat || s.reporting == EveryConfirmation {
+	if beat || s.reportNow || s.reporting == EveryConfirmation {
 		s.takeProgressLocked()
 	}
 	s.batch.Events, s.queue = s.queue, s.batch.Events
 	s.sending, s.queued = s.queued, 0
-	behind = len(s.behind) > 0
+	behind = len(s.behind) > 0 || s.pager.canTurn()
 	s.pacer.tookLocked(behind)
 	wake.Up(s.drained)
 	return beat || len(s.batch.Events) > 0 || len(s.batch.Progress) > 0, behind
 }
 
 func (s *Stream) takeProgressLocked() {
-	for _, c := range s.behind {
+	s.reportNow = false
+	for _, c := range slices.Concat(s.behind, s.pager.waiting) {
 		c.sub.confirmed = min(c.sub.confirmed, c.version)
 	}
 	for _, sub := range s.due {
@@ -186,12 +200,17 @@ func (s *Stream) confirm(sub *subscription, version uint64) {
 	if s.reporting == Heartbeat && !sub.started && version == sub.reported {
 		return
 	}
-	sub.confirmed, sub.started = version, false
-	if !sub.due {
-		sub.due, s.due = true, append(s.due, sub)
-	}
+	sub.started = false
+	s.markDueLocked(sub, version)
 	if s.reporting == EveryConfirmation {
 		wake.Up(s.wake)
+	}
+}
+
+func (s *Stream) markDueLocked(sub *subscription, version uint64) {
+	sub.confirmed = version
+	if !sub.due {
+		sub.due, s.due = true, append(s.due, sub)
 	}
 }
 
@@ -217,9 +236,17 @@ func (s *Stream) deliver(m *matcher, g group, fanOut int) {
 	}
 }
 
-// chargeFor returns what an event takes of the client memory. A set cannot be divided, so one that the pool
-// could never hold would stop its watches for good. It counts as half of the pool, which admits one at a time.
-func (s *Stream) chargeFor(e *Event) int { return int(min(int64(e.Bytes()), s.memory.Limit()/2)) }
+// chargeFor returns what an event takes of the client memory.
+func (s *Stream) chargeFor(e *Event) int {
+	if e.inPage {
+		return s.capCharge(e.Bytes() - e.SetBytes + changeOverhead*len(e.Set.Changes))
+	}
+	return s.capCharge(e.Bytes())
+}
+
+// capCharge limits the charge for a set or a page. They cannot be divided, so one that the pool could never
+// hold would stop its watches for good. It counts as half of the pool, which admits one at a time.
+func (s *Stream) capCharge(bytes int) int { return int(min(int64(bytes), s.memory.Limit()/2)) }
 
 // holdLocked charges an event if the queue has room. An empty queue has room for any size.
 func (s *Stream) holdLocked(bytes int) bool {
@@ -284,7 +311,11 @@ func (s *Stream) Close() {
 	s.mu.Lock()
 	watches, behind := s.watches, s.behind
 	s.chargeLocked(-s.charged)
-	s.memory.Adjust(-s.queued - s.sending)
+	s.memory.Adjust(-s.queued - s.sending - s.pager.charged)
+	if s.pager.cancel != nil {
+		s.pager.cancel()
+	}
+	s.pager = pager{}
 	for _, c := range s.cursors { // a round may keep them, and through them the stream, a while longer
 		c.watches = nil
 	}
@@ -294,7 +325,7 @@ func (s *Stream) Close() {
 	s.mu.Unlock()
 
 	for _, c := range behind {
-		c.release()
+		c.detach()
 	}
 	for _, w := range watches { // without the lock, which feeds may be waiting for
 		s.hub.index.remove(w)
