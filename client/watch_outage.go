@@ -20,6 +20,9 @@ const (
 	watchUnreachableTimeout = time.Minute
 	// stallAfter is how long it may be out of reach before WithStalls tells.
 	stallAfter = 3 * time.Second
+	// historyPatience is how long an outage waits for an unreachable replica when the others no longer
+	// have the position.
+	historyPatience = 20 * time.Second
 )
 
 var (
@@ -34,19 +37,22 @@ type outage struct {
 	due       instant // of the next attempt
 	route     *route  // when it was last looked up
 	tried     []*conn // in this round
-	compacted []*conn // do not have the changes after the position, or cannot be asked
+	unreached []*conn // could not be connected to in this round
+	compacted []*conn // do not have the changes after the position
 	rounds    int
 	attempts  int
 	refusals  int           // in a row, of a kind that is final if all nodes agree
 	pause     time.Duration // the least that a node of this round has asked for
 	node      *conn         // of the last attempt
 	cause     error         // of the last failure
+	gap       error         // the last answer of those that are compacted
 	noNode    bool          // the last round found no replica to ask
 }
 
 func (o *outage) clone() *outage {
 	c := *o
 	c.tried, c.compacted = slices.Clone(o.tried), slices.Clone(o.compacted)
+	c.unreached = slices.Clone(o.unreached)
 	return &c
 }
 
@@ -108,7 +114,7 @@ func (t *shardWatch) fail(n *conn, cause error) {
 	}
 	switch {
 	case kind == kverr.Compacted:
-		o.compacted = append(o.compacted, n)
+		o.compacted, o.gap = append(o.compacted, n), cause
 	case rule.next == stepReroute:
 		w.client.counters.redirects.Add(1)
 	case rule.next == stepGiveUp, rule.next == stepReport, rule.next == stepRenewNumber,

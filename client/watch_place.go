@@ -86,7 +86,7 @@ func (p *placement) consider(t *shardWatch) {
 		t.startReset()
 	} else if nodes := t.candidates(); len(nodes) > 0 {
 		p.requests = append(p.requests, placeRequest{t, nodes})
-	} else if t.isCompacted() {
+	} else if t.isCompacted(p.now) {
 		t.handleCompacted(p)
 	} else {
 		p.endRound(t)
@@ -132,18 +132,22 @@ func (t *shardWatch) candidates() []*conn {
 	return nodes
 }
 
-// isCompacted reports whether no replica that can be asked has the changes after the position.
-func (t *shardWatch) isCompacted() bool {
+// isCompacted reports whether no replica has the changes after the position. It waits a while for
+// those that cannot be reached, unless the caller accepts a Reset.
+func (t *shardWatch) isCompacted(now instant) bool {
 	o := t.outage
+	patient := !t.watch.resync && now < o.since+historyPatience
 	return len(o.compacted) > 0 && !slices.ContainsFunc(o.route.replicas(), func(n *conn) bool {
-		return n.open() && !slices.Contains(o.compacted, n)
+		reachable := n.open() && !slices.Contains(o.unreached, n)
+		return (reachable || patient) && !slices.Contains(o.compacted, n)
 	})
 }
 
 func (t *shardWatch) handleCompacted(p *placement) {
 	switch w := t.watch; {
 	case !w.resync:
-		t.outage.noNode = false
+		o := t.outage
+		o.node, o.cause, o.noNode = o.compacted[len(o.compacted)-1], o.gap, false
 		w.stopLocked(t.failure(ErrCompacted))
 	case t.positioned:
 		t.startReset()
@@ -169,7 +173,7 @@ func (p *placement) endRound(t *shardWatch) {
 	if o.due = p.now + min(o.pause, watchUnreachableTimeout); o.rounds > 0 {
 		o.due = max(o.due, p.now+p.backoff)
 	}
-	o.tried, o.pause = nil, 0
+	o.tried, o.unreached, o.pause = nil, nil, 0
 	o.rounds++
 	p.next = min(p.next, o.due)
 }
@@ -219,9 +223,8 @@ func (w *watch) ask(n *conn, shards []*shardWatch) {
 	var routed []*shardWatch
 	for _, t := range shards {
 		switch o := t.outage; {
-		case err != nil && len(o.compacted) > 0:
-			o.compacted = append(o.compacted, n)
 		case err != nil:
+			o.unreached = append(o.unreached, n)
 			t.fail(n, err)
 		case o.route != nil:
 			o.node, routed = n, append(routed, t)

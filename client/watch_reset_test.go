@@ -66,6 +66,31 @@ func TestWatchCompacted(t *testing.T) {
 	})
 }
 
+func TestAWatchWaitsForTheOnlyReplicaWithItsHistory(t *testing.T) {
+	onOldAndNewNodes(t, func(t *testing.T, newModel modelMaker) {
+		m := newModel(t, 3, 1)
+		c := m.w.open("n1:7400,n2:7400,n3:7400")
+		var report ScanReport
+		for range c.Scan(t.Context(), All(), WithReport(&report)) {
+		}
+		m.fill(t, c, "k1", "k2")
+		m.mu.Lock()
+		for n := range 2 {
+			m.streams.floors[[2]int{0, n}] = m.shards[0].lastVersion()
+		}
+		m.mu.Unlock()
+		m.w.nodes[2].down()
+		w := watchAll(c, Prefix("k"), From(report.Token()))
+		time.Sleep(historyPatience / 2)
+		m.w.nodes[2].up()
+		time.Sleep(historyPatience)
+		got := w.events()
+		if _, err := w.stop(); len(got) != 2 {
+			t.Errorf("got %q and %v, want both puts", got, err)
+		}
+	})
+}
+
 // A reset whose scan is interrupted shows a part of the keys at a newer version
 // than it goes on from. Nothing of that is told twice, and nothing is lost.
 func TestP6_ResetIsInterrupted(t *testing.T) {
