@@ -96,6 +96,7 @@ func (n *Node) openServers(l net.Listener) {
 	healthv1.RegisterHealthServer(s.refused, s.health) // load balancers have no certificate
 	peerv1.RegisterPeerServer(s.peers, peerService{n: n})
 	peerv1.RegisterSnapshotsServer(s.peers, n.network.SnapshotService())
+	peerv1.RegisterHistoryServer(s.peers, n.store.Load().Backfill().Service())
 	peerv1.RegisterBackupJobsServer(s.peers, n.backups.PeerService())
 	peerv1.RegisterBlockingServer(s.peers, n.ports.queues)
 	peerv1.RegisterAdvisoryLocksServer(s.peers, n.ports.locks)

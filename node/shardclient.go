@@ -23,6 +23,9 @@ func (n *Node) shards() shardClient { return shardClient{n} }
 // awaitFrozenTimeout is short because the keys of the frozen shard are unavailable meanwhile.
 const awaitFrozenTimeout = 3 * time.Second
 
+// awaitHistoryTimeout includes the second for which the other node waits.
+const awaitHistoryTimeout = 3 * time.Second
+
 func (s shardClient) ChangeMembers(ctx context.Context, rec shardmap.Record, change *peerv1.ChangeMembersRequest,
 ) (now shardmap.Record, resp *peerv1.ChangeMembersResponse, err error) {
 	change.ClusterId, change.Shard = s.n.clusterID(), uint64(rec.Shard)
@@ -111,6 +114,11 @@ func (s shardClient) AwaitFrozen(ctx context.Context, node shardmap.NodeID, left
 	}
 	_, err := s.n.pool.Peer(node, awaitFrozenTimeout, wire.Unsent).MergeShard(ctx, req)
 	return err
+}
+
+func (s shardClient) AwaitHistory(ctx context.Context, node shardmap.NodeID, shard shardmap.ShardID, source shardmap.ReplicaID) (*peerv1.AwaitHistoryResponse, error) {
+	req := &peerv1.AwaitHistoryRequest{ClusterId: s.n.clusterID(), Shard: uint64(shard), Source: uint64(source)}
+	return peerv1.NewHistoryClient(s.n.pool.To(node, awaitHistoryTimeout, wire.Unsent)).AwaitHistory(ctx, req)
 }
 
 func (s shardClient) TransferLeader(ctx context.Context, from shardmap.NodeID, shard shardmap.ShardID, to shardmap.NodeID) error {

@@ -83,6 +83,9 @@ func (s *Store) boot(histories savedHistories) error {
 	if err := s.quarantineLogs(known, quarantined, stored.damage); err != nil {
 		return err
 	}
+	if err := s.pruneHistoryAtBoot(stored.records); err != nil {
+		return err
+	}
 	if err := s.log.CreateLogs(unfinished); err != nil {
 		return fmt.Errorf("raftstore: finish creating replicas: %w", err)
 	}

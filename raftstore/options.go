@@ -17,6 +17,7 @@ import (
 	"github.com/ringfort/ringfort/internal/clock"
 	"github.com/ringfort/ringfort/internal/failpoint"
 	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/raftstore/backfill"
 	"github.com/ringfort/ringfort/raftstore/ephemeral"
 	"github.com/ringfort/ringfort/raftstore/history"
 	"github.com/ringfort/ringfort/raftstore/locks"
@@ -114,6 +115,8 @@ type Options struct {
 	// HistoryLimits returns the current limits of the history files, and must not block. Zero Bytes
 	// stands for 5 % of the disk. By default no files are kept.
 	HistoryLimits func() history.Limits
+	// HistoryPeers reaches the nodes from which missing history is fetched. By default none is.
+	HistoryPeers backfill.Peers
 	// MaybeRolledBack says that Dir may be an old copy. Its saved watch history is then not used.
 	MaybeRolledBack bool
 	// MaxViews bounds the views open on the node, which scans hold; beyond them they

@@ -106,6 +106,7 @@ func (s *Store) Quarantine(g *Group, reason error) {
 	if err := s.stopUnregistered(g); err != nil {
 		s.opts.Logger.Warn("could not stop a quarantined replica", "shard", g.shard, "err", err)
 	}
+	s.warnUnpruned(s.pruneHistory())
 }
 
 // inspector finds out which replicas a damaged table concerns. Pebble names a

@@ -69,6 +69,11 @@ func (s *Store) retire(ctx context.Context, shard shardmap.ShardID, replica shar
 	if err := s.keepSplitOffs(ctx, shard); err != nil {
 		return fmt.Errorf("raftstore: shard %d: persist the shards split from it: %w", shard, err)
 	}
+	if _, suspect := s.quarantined.get(shard); suspect { // HF5: the tombstone ends the quarantine
+		if err := s.pruneHistory(); err != nil {
+			return err
+		}
+	}
 	s.opts.Network.Retire(uint64(shard), replica)
 	if err := s.log.Retire(uint64(shard), uint64(replica)); err != nil {
 		return fmt.Errorf("raftstore: shard %d: retire replica %d: %w", shard, replica, err)
@@ -88,6 +93,7 @@ func (s *Store) retire(ctx context.Context, shard shardmap.ShardID, replica shar
 		return nil
 	}
 	s.quarantined.remove(shard, replica)
+	s.warnUnpruned(s.pruneHistory())
 	return s.finishRemoval(ctx, rec)
 }
 

@@ -134,6 +134,7 @@ func (s *Store) reopen(g *Group) error {
 	rec := g.Record() // only now: it may have changed until the group had stopped
 	_, damage, err := s.recoverReplica(rec)
 	if damage != nil && !s.takenIn(rec) {
+		defer func() { s.warnUnpruned(s.pruneHistory()) }()
 		return s.quarantineReplica(Quarantined{Shard: g.shard, Replica: g.replica, Reason: damage.Error()})
 	}
 	var fresh *Group

@@ -19,6 +19,7 @@ import (
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/internal/wake"
 	"github.com/ringfort/ringfort/raftstore/admission"
+	"github.com/ringfort/ringfort/raftstore/backfill"
 	"github.com/ringfort/ringfort/raftstore/cleanup"
 	"github.com/ringfort/ringfort/raftstore/diskhealth"
 	"github.com/ringfort/ringfort/raftstore/diskspace"
@@ -58,6 +59,8 @@ type Store struct {
 	log    *logstore.DB
 
 	historyFiles *history.Store
+	backfill     *backfill.Filler
+	lostUpTo     uint64 // with Options.MaybeRolledBack: the versions below it may belong to lost writes
 
 	rounds        *readindex.Rounds
 	polls         *readindex.Polls
@@ -151,6 +154,7 @@ func Open(o Options) (*Store, error) {
 	s.sampler = newSampler(s.sample)
 	s.verifier = newVerifier(s)
 	s.cuts = newCuts(s)
+	s.backfill = s.newBackfill()
 	s.rounds = readindex.New(o.Network.Confirm, o.Clock)
 	s.polls = readindex.NewPolls(o.Self, o.Network.Poll, o.Clock)
 	s.rows = rowcache.New(o.CacheBytes / rowCacheShare)
@@ -161,6 +165,7 @@ func Open(o Options) (*Store, error) {
 		s.loops.Go(loop)
 	}
 	s.loops.Go(func() { s.index.Run(s.running) })
+	s.loops.Go(func() { s.backfill.Run(s.running) })
 	s.loops.Go(func() { s.Ephemeral().Run(s.stopping) })
 	s.loops.Go(s.every(cmp.Or(o.cleanupEvery, cleanup.Interval), s.cleanUp))
 	if !o.unwatched {

@@ -71,6 +71,7 @@ var ofService = map[string]Right{
 	kvv1.Watches_ServiceDesc.ServiceName:         Keys,
 	kvv1.Ephemeral_ServiceDesc.ServiceName:       Keys,
 	peerv1.Snapshots_ServiceDesc.ServiceName:     Nodes,
+	peerv1.History_ServiceDesc.ServiceName:       Nodes,
 	peerv1.Blocking_ServiceDesc.ServiceName:      Nodes,
 	peerv1.PubSub_ServiceDesc.ServiceName:        Nodes,
 	peerv1.Peer_ServiceDesc.ServiceName:          Nodes,

@@ -34,6 +34,9 @@ type Shards interface {
 	PrepareSplit(ctx context.Context, node shardmap.NodeID, shard shardmap.ShardID, flush bool) (*peerv1.PrepareSplitResponse, error)
 	// AwaitFrozen waits until a node has applied the freeze of the right shard.
 	AwaitFrozen(ctx context.Context, node shardmap.NodeID, left, right shardmap.Record) error
+	// AwaitHistory waits briefly until a node's replica needs no more history from source, and returns
+	// its progress.
+	AwaitHistory(ctx context.Context, node shardmap.NodeID, shard shardmap.ShardID, source shardmap.ReplicaID) (*peerv1.AwaitHistoryResponse, error)
 	// TransferLeader transfers the leadership of a shard.
 	TransferLeader(ctx context.Context, from shardmap.NodeID, shard shardmap.ShardID, to shardmap.NodeID) error
 	// RelayTransfer is like TransferLeader, but sends the request through the new leader.

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -73,6 +74,8 @@ type moveResult struct {
 	moved  bool            // at least one membership change was made
 	left   string          // the cleanup that an unreachable node still has to do
 	bytes  uint64          // how much of the shard's data was sent
+
+	history historyWait
 }
 
 // move carries out a move that is not part of a plan. The plans count it against their limits.
@@ -95,7 +98,7 @@ func (c *Controller) carryOut(ctx context.Context, system catalog.Catalog, move 
 	record := sync.OnceValue(func() error { return c.recordMove(ctx, system, move) })
 	trusted := len(c.cluster.Suspects(move.Shard)) == 0
 	for {
-		rec, step, err := c.nextChange(ctx, system, done.record, move)
+		rec, step, err := c.nextChange(ctx, system, done.record, move, &done.history)
 		if done.record = rec; err != nil {
 			return done, err
 		}
@@ -113,7 +116,7 @@ func (c *Controller) carryOut(ctx context.Context, system catalog.Catalog, move 
 				return done, err
 			}
 		}
-		if old, _ := rec.On(move.From); old.Role == shardmap.Voter && step.Remove != 0 && step.Remove == uint64(old.ID) {
+		if old, _ := rec.On(move.From); removesVoter(step, old) {
 			if err := c.awaitChild(ctx, rec); err != nil {
 				return done, err
 			}
@@ -141,9 +144,33 @@ func (c *Controller) carryOut(ctx context.Context, system catalog.Catalog, move 
 	return done, nil
 }
 
-// nextChange returns the record that the shard's leader has and the move's next change, if any. It
-// also brings the map up to date.
-func (c *Controller) nextChange(ctx context.Context, system catalog.Catalog, known shardmap.Record, move placement.Step) (shardmap.Record, *peerv1.ChangeMembersRequest, error) {
+// nextChange returns the record that the shard's leader has and the move's next change, if any. If
+// that removes the old voter, it first waits until the others have its history.
+func (c *Controller) nextChange(ctx context.Context, system catalog.Catalog, known shardmap.Record, move placement.Step, history *historyWait) (shardmap.Record, *peerv1.ChangeMembersRequest, error) {
+	for {
+		rec, silent, err := c.currentMembers(ctx, system, known, move)
+		if err != nil {
+			return rec, nil, err
+		}
+		old, _ := rec.On(move.From)
+		step, err := nextStep(rec, move.From, move.To, c.cluster.Map().ReplicationFactor(), slices.Contains(silent, uint64(old.ID)))
+		if !removesVoter(step, old) || !c.needsOldReplica(ctx, rec, move, silent, history) {
+			return rec, step, err
+		}
+		if err := clock.Sleep(ctx, StepPause); err != nil {
+			return rec, nil, err
+		}
+		known = rec
+	}
+}
+
+func removesVoter(step *peerv1.ChangeMembersRequest, r shardmap.Replica) bool {
+	return r.Role == shardmap.Voter && step.GetRemove() != 0 && step.GetRemove() == uint64(r.ID)
+}
+
+// currentMembers returns the record that the shard's leader has, and the replicas that it cannot
+// reach. It also brings the map up to date.
+func (c *Controller) currentMembers(ctx context.Context, system catalog.Catalog, known shardmap.Record, move placement.Step) (_ shardmap.Record, silent []uint64, _ error) {
 	// A planned move has no deadline, and catchUp cannot correct an outdated record while the move
 	// holds the shard's lock. The search for the leader must therefore end.
 	if move.Reason != placement.Requested {
@@ -162,9 +189,7 @@ func (c *Controller) nextChange(ctx context.Context, system catalog.Catalog, kno
 		answers := !slices.Contains(now.GetSilent(), uint64(learner.ID))
 		c.targets.observe(learnerLink{shard: rec.Shard, learner: learner.ID, fromLeader: true}, answers, time.Now())
 	}
-	old, _ := rec.On(move.From)
-	step, err := nextStep(rec, move.From, move.To, c.cluster.Map().ReplicationFactor(), slices.Contains(now.GetSilent(), uint64(old.ID)))
-	return rec, step, err
+	return rec, now.GetSilent(), nil
 }
 
 // prepareChange names the sender in a change, and creates the replica if the change adds one.
@@ -215,6 +240,8 @@ func (c *Controller) noteMoved(ctx context.Context, system catalog.Catalog, from
 	event := adminv1.Event{Kind: catalog.EventMoved, Shard: uint64(done.record.Shard), Node: string(from), ToNode: string(to), Bytes: done.bytes}
 	if done.left != "" {
 		event.Detail = "the source node is down and will delete its copy when it is back"
+	} else if lacking := done.history.lacking; len(lacking) > 0 {
+		event.Detail = "the move stopped waiting for the change history to be copied to " + strings.Join(lacking, " and ")
 	}
 	c.RecordEvent(ctx, system, &event)
 }

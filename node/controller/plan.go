@@ -5,6 +5,7 @@ import (
 	"context"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
@@ -31,6 +32,11 @@ func (c *Controller) Plan(ctx context.Context) (*adminv1.PlacementPlanResponse, 
 	if !looked {
 		return nil, kverr.New(kverr.NotLeader, "node %s has just become the leader of the system shard and has no plan yet", c.cfg.Self.Name)
 	}
+	for _, r := range running {
+		if r.waits != "" {
+			waits = strings.TrimPrefix(waits+"; "+r.waits, "; ")
+		}
+	}
 	resp := &adminv1.PlacementPlanResponse{Next: stepsToProto(next), Stuck: stepsToProto(stuck), Waits: waits, Moving: c.progress(ctx, running)}
 	resp.ShardChanges = c.plannedChanges()
 	if len(resp.Moving) > 0 {
@@ -46,6 +52,10 @@ func (c *Controller) progress(ctx context.Context, running []underWay) []*adminv
 	return fanout.Map(fanout.AtOnce, running, func(r underWay) *adminv1.PlacementStep {
 		step := stepToProto(r.Step)
 		step.ElapsedUs = uint64(time.Since(r.since).Microseconds())
+		if r.waits != "" { // the total is unknown, and kvctl keeps waiting while this figure rises
+			step.SentBytes = r.historyBytes
+			return step
+		}
 		rec, _ := c.cluster.Map().Shard(r.Shard)
 		if _, now, err := c.shards.ChangeMembers(ctx, rec, &peerv1.ChangeMembersRequest{}); err == nil {
 			step.SentBytes, step.TotalBytes = now.GetSentBytes(), max(now.GetSentBytes(), now.GetTotalBytes())
@@ -69,6 +79,9 @@ func stepToProto(s placement.Step) *adminv1.PlacementStep {
 type underWay struct {
 	placement.Step
 	since time.Time
+	// These are set while it waits for history to be copied.
+	waits        string
+	historyBytes uint64
 }
 
 func (c *Controller) show(v placement.View, plan placement.Plan, waits string) {
@@ -101,7 +114,7 @@ func (c *Controller) runningSteps() map[shardmap.ShardID]placement.Step {
 func (c *Controller) track(step placement.Step) (done func()) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.running[step.Shard] = underWay{step, time.Now()}
+	c.running[step.Shard] = underWay{Step: step, since: time.Now()}
 	return func() {
 		c.mu.Lock()
 		defer c.mu.Unlock()

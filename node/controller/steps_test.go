@@ -41,6 +41,9 @@ type slowCluster struct {
 	free       map[shardmap.NodeID]uint64
 
 	leaderless, diverged shardmap.ShardID
+
+	silent  []uint64
+	history func(shardmap.NodeID) (*peerv1.AwaitHistoryResponse, error) // complete if nil
 }
 
 func newSlowCluster(t *testing.T) *slowCluster {
@@ -95,7 +98,7 @@ func (c *slowCluster) ChangeMembers(ctx context.Context, known shardmap.Record, 
 	case ctx.Err() != nil:
 		return known, nil, ctx.Err()
 	case req.GetMemberEpoch() == 0:
-		return rec, nil, nil
+		return rec, &peerv1.ChangeMembersResponse{Silent: c.silent}, nil
 	case req.GetMemberEpoch() != rec.MemberEpoch:
 		return known, nil, kverr.New(kverr.Conflict, "the epoch has changed")
 	case len(c.sources) > 10:

@@ -3,14 +3,18 @@ package snapshot
 import (
 	"context"
 	"sync/atomic"
+	"time"
 
 	"golang.org/x/time/rate"
+
+	"github.com/ringfort/ringfort/internal/clock"
 )
 
 // Limiter bounds the bytes per second of all transfers that share it. A nil Limiter has no limit.
 type Limiter struct {
 	tokens    atomic.Pointer[rate.Limiter] // nil while there is no limit
 	suspended atomic.Bool
+	lastPiece atomic.Pointer[time.Time] // of a snapshot
 }
 
 // NewLimiter returns a limiter with a rate as for SetRate.
@@ -58,6 +62,32 @@ func (l *Limiter) pieceBytes() int {
 // wait lets a piece of n bytes pass. One that was cut for a higher rate counts as a piece of the
 // current size, because a long pause would make the receiver give up.
 func (l *Limiter) wait(ctx context.Context, n int) error {
+	if l != nil {
+		l.lastPiece.Store(new(time.Now()))
+	}
+	return l.take(ctx, n)
+}
+
+// yieldFor is the pause before a full piece of another transfer while a snapshot is being sent.
+const yieldFor = 250 * time.Millisecond
+
+// TakeSpare waits until a less urgent transfer may send a piece of at most n bytes, and returns its
+// size. Such a transfer slows down beside a snapshot, which may be a repair.
+func (l *Limiter) TakeSpare(ctx context.Context, n int) (int, error) {
+	if l == nil {
+		return min(n, maxPiece), ctx.Err()
+	}
+	piece := l.pieceBytes()
+	n = min(n, piece)
+	if last := l.lastPiece.Load(); last != nil && time.Since(*last) < yieldFor {
+		if err := clock.Sleep(ctx, yieldFor*time.Duration(n)/time.Duration(piece)); err != nil {
+			return 0, err
+		}
+	}
+	return n, l.take(ctx, n)
+}
+
+func (l *Limiter) take(ctx context.Context, n int) error {
 	if tokens := l.bucket(); tokens != nil {
 		return tokens.WaitN(ctx, min(n, tokens.Burst()))
 	}
