@@ -27,17 +27,18 @@ type auditor struct {
 	catalog *Catalog
 	o       FollowOptions
 
-	head   atomic.Pointer[client.Token] // how far changes are written; nil before the watch is set up
+	head   atomic.Pointer[client.Token] // how far changes are written; nil before the first segment
 	needed atomic.Bool                  // a backup is known to be needed
 	busy   atomic.Bool                  // that backup is being created
+	passed atomic.Bool                  // an audit has found or created a backup
 	wake   chan struct{}
 	stop   chan struct{} // closed to request the final audit
 	done   chan error    // receives the result of run
 }
 
-// hasBackup reports false before the first audit is requested, and while the changes wait for a backup.
+// hasBackup reports false before the first audit has passed, and while the changes wait for a backup.
 func (a *auditor) hasBackup() bool {
-	return a.head.Load() != nil && !a.needed.Load() && !a.busy.Load()
+	return a.passed.Load() && !a.needed.Load() && !a.busy.Load()
 }
 
 // request schedules an audit.
@@ -87,6 +88,7 @@ func (a *auditor) ensure(ctx, creating context.Context) error {
 	}
 	if !a.needed.Load() {
 		if ok, err := a.restorable(ctx, positionOf(*head)); ok || err != nil {
+			a.passed.CompareAndSwap(false, ok)
 			return err
 		}
 	}
@@ -98,6 +100,7 @@ func (a *auditor) ensure(ctx, creating context.Context) error {
 		a.needed.Store(true)
 		return err
 	}
+	a.passed.Store(true)
 	a.o.note("created backup %s: point-in-time recovery is possible from now on", made.ID)
 	return nil
 }
@@ -111,7 +114,11 @@ func (a *auditor) restorable(ctx context.Context, head position) (bool, error) {
 	backups := h.restorable()
 	if !slices.ContainsFunc(backups, func(m *Manifest) bool { return head.within(h.after(m, time.Time{}).at) }) {
 		a.needed.Store(true)
-		a.o.gap("warning: the recorded changes cannot be restored, because their backup or earlier changes are missing or damaged; creating a new backup")
+		var gap Interval
+		if len(backups) > 0 {
+			gap = h.gapAfter(backups[0], h.after(backups[0], time.Time{}))
+		}
+		a.o.gap(gap.From, "warning: the recorded changes cannot be restored, because their backup or earlier changes are missing or damaged; creating a new backup")
 		return false, nil
 	}
 	key, err := a.o.keyring.update(h.backups[0])

@@ -129,6 +129,9 @@ type Entry struct {
 	Until time.Time
 	// ChangesProblem reports damage to the changes that were recorded after the backup.
 	ChangesProblem error
+	// Gap is set if the recording has skipped times before the next restorable backup. Its ends are
+	// restorable, and To is zero if no such backup exists.
+	Gap Interval
 }
 
 // Entries returns all backups, oldest first.
@@ -146,9 +149,14 @@ func (c *Catalog) Entries() []Entry {
 func (c *Catalog) Entry(m *Manifest) Entry {
 	h := c.history(m.ClusterID)
 	e := Entry{ID: m.ID, Manifest: m, Problem: h.problem(m), ChangesProblem: h.damage(m)}
-	if q := h.after(m, time.Time{}); e.Problem == nil && q.until.After(m.Time) {
+	if e.Problem != nil {
+		return e
+	}
+	q := h.after(m, time.Time{})
+	if q.until.After(m.Time) {
 		e.Until = q.until
 	}
+	e.Gap = h.gapAfter(m, q)
 	return e
 }
 

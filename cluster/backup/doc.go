@@ -25,7 +25,8 @@
 // gap, and nobody restores anything behind it.
 //
 // Up to which time the changes are there is known by marks: a position that a second watch begins at, and so has all that was
-// acknowledged before it was asked for.
+// acknowledged before it was asked for. While Follow catches up, the oldest version among the slots
+// that have not reached the mark decides. A segment's id only says when it was written.
 //
 // # Schedules
 //

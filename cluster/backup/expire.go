@@ -18,8 +18,8 @@ import (
 //
 // Unlike Prune, it has only a few manifests in memory at a time, so a node can run it. It removes a
 // backup only after it has checked a later one (BS3), and never one that kvctl or another cluster
-// has made (BS4).
-func Expire(ctx context.Context, in Storage, cluster string, keep time.Duration, now time.Time) (removed int, err error) {
+// has made (BS4). If the schedule is continuous, the segment that it would resume from stays (BS7).
+func Expire(ctx context.Context, in Storage, cluster string, keep time.Duration, now time.Time, continuous bool) (removed int, err error) {
 	manifests, err := listOwn(ctx, in, manifestPrefix)
 	if err != nil || len(manifests) == 0 {
 		return 0, err
@@ -36,6 +36,11 @@ func Expire(ctx context.Context, in Storage, cluster string, keep time.Duration,
 	e := &expiry{in: in, cluster: cluster, sweeper: newSweeper(in, now), read: make(map[string]bool)}
 	if e.packs, err = takeInventory(ctx, in); err != nil {
 		return 0, err
+	}
+	if continuous {
+		if e.last, err = findLastSegment(ctx, in, cluster); err != nil {
+			return 0, err
+		}
 	}
 	removed, err = e.removeBackups(ctx, upTo(manifests, manifestPrefix, now.Add(-keep)))
 	if err == nil {
@@ -69,6 +74,7 @@ type expiry struct {
 	// first times of the period are restored from it.
 	base *Manifest
 	read map[string]bool // its packs that were compared with their checksums
+	last *Segment        // stays with its successors, unless it is nil
 }
 
 // removeBackups finds the base among the old backups, and removes those before it.
@@ -171,6 +177,7 @@ func (e *expiry) sweepSegments(ctx context.Context, orphans map[string]Object) e
 				return nil
 			case err != nil:
 				return err
+			case e.last != nil && s.ID >= e.last.ID:
 			case s.Scheduled && s.ClusterID == e.cluster && e.base != nil && s.before(e.base):
 				gone := e.sweeper.removeSegment(ctx, s)
 				if gone {

@@ -14,7 +14,9 @@ const retained = 72 * time.Hour
 
 var scheduled = Options{Scheduled: true}
 
-func (w *world) expire() (int, error) { return Expire(w.Context(), w.store, "c", retained, time.Now()) }
+func (w *world) expire() (int, error) {
+	return Expire(w.Context(), w.store, "c", retained, time.Now(), false)
+}
 
 // createOld changes some keys and creates a backup, which then outlives the retention period.
 func (w *world) createOld(o Options) *Manifest {
@@ -92,7 +94,7 @@ func TestBS2_ALateDeleteDamagesNoLaterBackup(t *testing.T) {
 				if same := create(true, client.EventDelete, "{slot}absent"); same.Written != 0 {
 					w.Errorf("a backup of unchanged records wrote %d bytes", same.Written)
 				}
-				_, err := Expire(w.Context(), in, "c", retained, time.Now())
+				_, err := Expire(w.Context(), in, "c", retained, time.Now(), false)
 				if w.must(err); len(in.deleted) < 2 {
 					w.Fatal("no pack was pruned")
 				}
@@ -131,7 +133,7 @@ func TestBS3_ExpireKeepsTheLastRestorableBackup(t *testing.T) {
 func TestBS3_AClockThatIsAheadExpiresNothing(t *testing.T) {
 	inWorld(t, 1, func(w *world) {
 		first, second := w.create(scheduled), w.create(scheduled)
-		_, err := Expire(w.Context(), w.store, "c", retained, time.Now().Add(year))
+		_, err := Expire(w.Context(), w.store, "c", retained, time.Now().Add(year), false)
 		w.must(err)
 		w.wantIntact(first, second)
 	})
@@ -182,19 +184,6 @@ func TestARecentCatalogOmitsOlderObjects(t *testing.T) {
 		c, err := OpenCatalog(w.Context(), recent{w.store, func() time.Time { return last.Time }})
 		if w.must(err); len(c.manifests) != 1 || len(c.segments) != 1 || c.Entry(last).Until.IsZero() {
 			w.Errorf("%d manifests and %d segments, which reach %v", len(c.manifests), len(c.segments), c.Entry(last).Until)
-		}
-	})
-}
-
-func TestARecentCatalogHasTheSegmentToResumeFrom(t *testing.T) {
-	inWorld(t, 1, func(w *world) {
-		w.follow(scheduled)
-		w.record()
-		w.must(w.stop())
-		w.pass(time.Hour)
-		c, err := OpenCatalog(w.Context(), recent{w.store, time.Now})
-		if w.must(err); len(c.segments) != 1 {
-			w.Errorf("got %d segments", len(c.segments))
 		}
 	})
 }

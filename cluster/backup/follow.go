@@ -50,21 +50,25 @@ type FollowOptions struct {
 type Schedule interface {
 	// Create takes the place of the function Create, so that the job runs one backup at a time.
 	Create(context.Context, Options) (*Created, error)
-	// Latest returns the time of the last backup. Follow does not load older ones or their changes.
+	// Latest returns the time of the last backup, or zero if it knows none. Follow does not load older
+	// ones or their changes.
 	Latest() time.Time
+	// Started reports that a position is stored, so that the changes after any later backup are recorded.
+	Started()
 	// Recorded reports that the changes up to a time are stored. It is not called while they wait
 	// for a backup to be restored from.
 	Recorded(until time.Time)
-	// Gap reports that some times cannot be restored.
-	Gap(reason string)
+	// Gap reports that the times after from cannot be restored until there is a new backup. from is
+	// zero if the recent backups and changes do not show which times are lost, if any.
+	Gap(from time.Time, reason string)
 	// Context ends when Follow must return without finishing its work.
 	Context() context.Context
 }
 
 // gap reports that some times cannot be restored.
-func (o FollowOptions) gap(message string) {
+func (o FollowOptions) gap(from time.Time, message string) {
 	if o.note("%s", message); o.Schedule != nil {
-		o.Schedule.Gap(strings.TrimPrefix(message, "warning: "))
+		o.Schedule.Gap(from, strings.TrimPrefix(message, "warning: "))
 	}
 }
 
@@ -105,9 +109,13 @@ func follow(ctx context.Context, cluster Cluster, changes feed, to Storage, o Fo
 			close(f.auditor.stop)
 			return <-f.auditor.done
 		case errors.Is(err, client.ErrCompacted):
-			f.o.gap("the recording has a gap because the nodes no longer have some changes; recording resumes from a new backup")
-			f.at, f.from, f.previous, f.idle = client.Token{}, client.Token{}, "", nil
-		case ctx.Err() == nil && (errors.Is(err, client.ErrUnavailable) || errors.Is(err, client.ErrOverloaded)):
+			from := cmp.Or(f.until, f.written)
+			f.o.gap(from, "the recording has a gap after "+from.UTC().Format(time.RFC3339)+
+				" because the nodes no longer have some changes; recording resumes from a new backup")
+			f.continueAfter(&Segment{Until: f.until})
+		case errors.Is(err, errRewound):
+			f.o.note("%v", errRewound)
+		case ctx.Err() == nil && f.transient(err):
 			f.o.note("%v; retrying", err)
 			select {
 			case <-time.After(tryAgain):
@@ -127,6 +135,7 @@ type follower struct {
 	z            *zstd.Encoder
 	auditor      *auditor
 	backups      []string // the ids of all backups, as of the last segment
+	stored       bool     // a segment has been written
 	deleteFailed bool     // the user has been warned
 	ephemeral    int64    // writes of ephemeral keys that were recorded as deletes
 
@@ -136,6 +145,7 @@ type follower struct {
 	previous string       // the last segment
 	idle     *Segment     // … if it only says that nothing has changed
 	written  time.Time    // when that was
+	next     *mark        // to be reached; nil for none
 
 	raw       bytes.Buffer
 	pack      Pack // what raw will be, without name and length
@@ -146,46 +156,27 @@ type follower struct {
 	extended5 bool // some need cluster version 5
 }
 
-// resume chooses the key and finds out where an earlier Follow has ended.
-func (f *follower) resume(ctx context.Context, cluster Cluster) error {
-	audited := f.to
-	create := func(ctx context.Context, o Options) (*Created, error) { return Create(ctx, cluster, f.to, o) }
-	if s := f.o.Schedule; s != nil {
-		audited, create = recent{f.to, s.Latest}, s.Create
+// continueAfter drops the changes in memory, and makes s the predecessor of the next segment.
+func (f *follower) continueAfter(s *Segment) {
+	f.at, f.from, f.until, f.previous, f.idle = s.To, s.To, s.Until, s.ID, nil
+	if at := written(s.ID); at.After(f.written) {
+		f.written = at
 	}
-	catalog, err := OpenCatalog(ctx, audited)
-	if err != nil {
-		return err
-	}
-	earlier, err := findPrecedent(ctx, f.to, f.o.ClusterID)
-	if err != nil {
-		return err
-	}
-	h := catalog.history(f.o.ClusterID)
-	last := cmp.Or(h.lastSegment(), &Segment{})
-	if f.o.keyring, err = newKeyring(ctx, f.to, f.o.Options, earlier, last.ToKey); err != nil {
-		return err
-	}
-	if f.o.keyring.explicit && h.retired(f.o.keyring.key.toKey) {
-		return &KeyConflictError{h.backups[0]}
-	}
-	f.at, f.from, f.until, f.previous, f.written = last.To, last.To, last.Until, last.ID, written(last.ID)
-	f.auditor = &auditor{
-		create: create, catalog: catalog, o: f.o,
-		wake: make(chan struct{}, 1), stop: make(chan struct{}), done: make(chan error, 1),
-	}
-	return nil
-}
-
-// mark is a position that has everything which was acknowledged by a time.
-type mark struct {
-	at   position
-	time time.Time
-	err  error
+	f.raw.Reset()
+	f.pack, f.largest = Pack{}, Sizes{}
+	f.deadlines, f.txns, f.extended, f.extended5 = false, false, false, false
 }
 
 // watch writes changes until the watch fails, or until all are written that were acknowledged when stop was closed.
 func (f *follower) watch(ctx context.Context, stop <-chan struct{}) error {
+	// Each attempt during an outage of the location would otherwise add to the changes in memory.
+	if err := f.writeIfFull(ctx); err != nil {
+		return err
+	}
+	f.next = nil
+	if f.from.IsZero() { // The watch will begin after all that is acknowledged by now.
+		f.until = f.o.Now().Add(-clocksApart).Truncate(time.Microsecond)
+	}
 	var running sync.WaitGroup
 	defer running.Wait()
 	watching, cancel := context.WithCancel(ctx)
@@ -197,24 +188,20 @@ func (f *follower) watch(ctx context.Context, stop <-chan struct{}) error {
 	var (
 		due     = true    // a mark is wanted
 		looking bool      // for one
-		next    *mark     // to be reached; nil for none
 		stopped time.Time // zero while it goes on
 		late    <-chan time.Time
 	)
 	for {
-		if next != nil && !f.at.IsZero() && next.at.within(positionOf(f.at)) {
-			if until := next.time.Add(-clocksApart).Truncate(time.Microsecond); until.After(f.until) {
-				f.until = until
-			}
+		if f.next != nil && !f.at.IsZero() && f.next.at.within(positionOf(f.at)) {
 			if err := f.write(ctx); err != nil {
 				return err
 			}
-			if !stopped.IsZero() && !next.time.Before(stopped) {
+			if !stopped.IsZero() && !f.next.time.Before(stopped) {
 				return nil
 			}
-			next = nil
+			f.next = nil
 		}
-		if (due || !stopped.IsZero()) && !looking && next == nil {
+		if (due || !stopped.IsZero()) && !looking && f.next == nil {
 			due, looking = false, true
 			running.Go(func() { f.look(watching, marks) })
 		}
@@ -229,12 +216,12 @@ func (f *follower) watch(ctx context.Context, stop <-chan struct{}) error {
 			}
 		case m := <-marks:
 			if looking = false; m.err == nil {
-				next = &m
+				f.next = &m
 			} else {
 				due = true
 			}
 		case <-tick.C:
-			if due = !looking && next == nil; !due { // a shard may be out of reach
+			if due = !looking && f.next == nil; !due { // a shard may be out of reach
 				if err := f.flush(ctx); err != nil {
 					return err
 				}
@@ -247,7 +234,7 @@ func (f *follower) watch(ctx context.Context, stop <-chan struct{}) error {
 		case <-stop:
 			stop, stopped, late = nil, f.o.Now(), time.After(finishWithin)
 		case <-late:
-			return cmp.Or(f.flush(ctx), errors.New("the last changes were not recorded: a shard is unreachable"))
+			return cmp.Or(f.flush(ctx), errors.New("the last changes were not recorded: a shard is unreachable, or the recording is still catching up; run the command again to resume"))
 		}
 	}
 }
@@ -262,6 +249,7 @@ func (f *follower) look(ctx context.Context, to chan<- mark) {
 		case <-ctx.Done():
 		}
 	}
+	m.ahead = int64(m.at.newest()) > f.o.Now().Add(clocksApart).UnixMicro()
 	select {
 	case to <- m:
 	case <-ctx.Done():
@@ -285,14 +273,13 @@ func (f *follower) take(ctx context.Context, ch client.Changes) error {
 	if ch.Token.IsZero() {
 		return nil
 	}
-	if f.from.IsZero() {
-		start := ch.Token
-		f.from = start
-		f.auditor.needed.Store(true)
-		f.auditor.head.Store(&start)
-		f.auditor.request()
-	}
 	f.at = ch.Token
+	if f.from.IsZero() {
+		f.from = f.at
+		if err := f.write(ctx); err != nil {
+			return err
+		}
+	}
 	if len(ch.Events) == 0 {
 		return nil
 	}
@@ -320,6 +307,10 @@ func (f *follower) take(ctx context.Context, ch client.Changes) error {
 	if _, err := protodelim.MarshalTo(&f.raw, set); err != nil {
 		return fmt.Errorf("pack changes: %w", err)
 	}
+	return f.writeIfFull(ctx)
+}
+
+func (f *follower) writeIfFull(ctx context.Context) error {
 	if f.raw.Len() < segmentBytes {
 		return nil
 	}
@@ -344,7 +335,12 @@ func (f *follower) flush(ctx context.Context) error {
 func (f *follower) write(ctx context.Context) error {
 	key, audit, err := f.checkBackups(ctx)
 	if err != nil {
-		return err
+		return writeError{err}
+	}
+	if f.next != nil {
+		if until := f.next.coveredBy(positionOf(f.at)); until.After(f.until) {
+			f.until = until
+		}
 	}
 	s := &Segment{
 		Format: segmentFormat, ClusterID: f.o.ClusterID, ToKey: key.toKey, Previous: f.previous,
@@ -371,7 +367,7 @@ func (f *follower) write(ctx context.Context) error {
 		}
 		f.pack.SHA256, f.pack.Bytes = sum(data), int64(len(data))
 		if err := f.to.Put(ctx, f.pack.name(), data); err != nil {
-			return fmt.Errorf("write %s: %w", f.pack.name(), err)
+			return writeError{fmt.Errorf("write %s: %w", f.pack.name(), err)}
 		}
 		s.Packs, s.Largest = []Pack{f.pack}, f.largest
 	} else if idle != nil { // takes its place
@@ -383,24 +379,39 @@ func (f *follower) write(ctx context.Context) error {
 	}
 	f.written = now
 	if err := s.write(ctx, f.to, f.written); err != nil {
-		return fmt.Errorf("write a change segment: %w", err)
+		return writeError{fmt.Errorf("write a change segment: %w", err)}
 	}
-	f.from, f.previous, f.pack, f.deadlines, f.txns, f.idle = f.at, s.ID, Pack{}, false, false, nil
-	f.extended, f.extended5, f.largest = false, false, Sizes{}
-	f.raw.Reset()
+	f.announce(s, audit)
+	f.continueAfter(s)
 	if len(s.Packs) == 0 {
 		f.idle = s
 	}
 	if idle != nil {
 		f.removeReplaced(ctx, idle)
 	}
-	if f.o.Schedule != nil && f.auditor.hasBackup() {
-		f.o.Schedule.Recorded(s.Until)
+	return nil
+}
+
+// announce tells the auditor and the schedule about a stored segment. The first backup of a recording
+// is requested only now, so that a successor finds a position from before it (BS7).
+func (f *follower) announce(s *Segment, audit bool) {
+	begins := f.previous == ""
+	if begins {
+		f.auditor.needed.Store(true)
 	}
-	if first := f.auditor.head.Swap(&s.To) == nil; first || audit {
+	if schedule := f.o.Schedule; schedule != nil {
+		if !f.stored {
+			schedule.Started()
+		}
+		if f.auditor.hasBackup() {
+			schedule.Recorded(s.Until)
+		}
+	}
+	f.stored = true
+	resumes := f.auditor.head.Swap(&s.To) == nil
+	if begins || resumes || audit {
 		f.auditor.request()
 	}
-	return nil
 }
 
 // checkBackups returns the key for the next segment, and whether backups were added or removed.
@@ -409,6 +420,9 @@ func (f *follower) checkBackups(ctx context.Context) (key recipients, changed bo
 	var p precedent
 	if changed = !slices.Equal(ids, f.backups); changed && err == nil {
 		p, err = findPrecedent(ctx, f.to, f.o.ClusterID)
+	}
+	if changed && err == nil {
+		err = f.rewindIfLost(ctx)
 	}
 	if err != nil {
 		return key, false, fmt.Errorf("look for new backups: %w", err)

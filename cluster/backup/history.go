@@ -42,6 +42,7 @@ type chain struct {
 	steps []*Segment
 	at    position
 	until time.Time
+	last  string   // the id of the segment that has set until
 	gap   *Segment // the first segment with changes that the chain does not reach; nil if there is none
 }
 
@@ -73,7 +74,7 @@ func (h *history) walk(m *Manifest, upTo time.Time, usable func(*Segment) bool) 
 			q.steps, q.at = append(q.steps, s), q.at.with(to)
 		}
 		if s.Until.After(q.until) {
-			q.until = s.Until
+			q.until, q.last = s.Until, s.ID
 		}
 	}
 	if i := slices.IndexFunc(skipped, func(s *Segment) bool { return !positionOf(s.To).within(q.at) }); i >= 0 {
@@ -131,6 +132,29 @@ func (h *history) prunedUpTo(s *Segment) bool {
 
 // Interval is a range of time.
 type Interval struct{ From, To time.Time }
+
+// gapAfter returns the times between the end of m's chain and the next restorable backup, if the
+// recording has skipped them. To is zero without such a backup. The times before a recording began are
+// no gap, and neither are those that it has yet to reach.
+func (h *history) gapAfter(m *Manifest, q chain) Interval {
+	if q.gap == nil {
+		return Interval{}
+	}
+	begun := slices.ContainsFunc(h.segments, func(s *Segment) bool { return positionOf(s.From).within(q.at) })
+	if !begun && q.gap.Previous == "" {
+		return Interval{}
+	}
+	for _, next := range slices.Backward(h.backups) {
+		switch {
+		case next.ID <= m.ID || h.problem(next) != nil:
+		case next.Time.After(q.until):
+			return Interval{q.until, next.Time}
+		default:
+			return Interval{}
+		}
+	}
+	return Interval{From: q.until}
+}
 
 // intervals returns the restorable ranges of time, merged and in order.
 func (h *history) intervals() (all []Interval) {

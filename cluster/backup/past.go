@@ -123,6 +123,17 @@ func (p *Past) Lead() (lead time.Duration) {
 	return lead
 }
 
+// Spread returns how far beyond Until a restore of the latest time takes some shards. It exceeds the
+// interval between segments if the recording was catching up, or could not reach a shard.
+func (p *Past) Spread() time.Duration {
+	if p.At != Latest || len(p.steps) == 0 {
+		return 0
+	}
+	last := p.steps[len(p.steps)-1]
+	newest := min(int64(positionOf(last.To).newest()), written(last.ID).UnixMicro())
+	return max(0, time.UnixMicro(newest).Sub(p.Until))
+}
+
 // Extended5 reports whether restoring the backup and its changes needs cluster version 5.
 func (p *Past) Extended5() bool {
 	return p.Format > extension5 || slices.ContainsFunc(p.steps, func(s *Segment) bool { return s.Format > extension5 })

@@ -134,10 +134,21 @@ func (h *history) without(gone []*Manifest) *history {
 	}
 	left := &history{backups: except(h.backups, gone), packs: h.packs}
 	kept := setOf(left.backups)
+	// While a recording catches up, some shards pass the next backup long before the others reach it.
+	lastNeeded := make(map[*Manifest]string)
+	var nextTime time.Time
+	for _, m := range h.backups {
+		if kept[m] {
+			lastNeeded[m] = h.after(m, nextTime).last
+		}
+		if h.problem(m) == nil {
+			nextTime = m.Time
+		}
+	}
 	left.segments = slices.DeleteFunc(slices.Clone(h.segments), func(s *Segment) bool {
 		var next *Manifest
 		for _, m := range h.backups {
-			if kept[m] && !s.before(m) && (next == nil || positionOf(s.From).within(next.position())) {
+			if kept[m] && !s.before(m) && (next == nil || s.ID <= lastNeeded[m] || positionOf(s.From).within(next.position())) {
 				return false
 			}
 			if restorable[m] {

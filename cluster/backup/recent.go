@@ -26,9 +26,5 @@ func (r recent) List(ctx context.Context, prefix string) ([]Object, error) {
 		return r.Storage.List(ctx, prefix)
 	}
 	objects, err := listOwn(ctx, r.Storage, prefix)
-	old := len(upTo(objects, prefix, since))
-	if prefix == segmentPrefix && old > 0 && old == len(objects) {
-		old-- // Follow resumes from the newest segment, however old it is
-	}
-	return objects[old:], err
+	return objects[len(upTo(objects, prefix, since)):], err
 }

@@ -9,6 +9,7 @@ import (
 	"math"
 	"os"
 	"path/filepath"
+	"strings"
 	"time"
 
 	"github.com/ringfort/ringfort/internal/atomicfile"
@@ -48,7 +49,7 @@ type Dir string
 // Put implements Storage. No backup names the temporary file of an interrupted Put, so Prune removes it.
 func (d Dir) Put(_ context.Context, name string, data []byte) (err error) {
 	path := filepath.Join(string(d), filepath.FromSlash(name))
-	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
+	if err := d.makeParents(name); err != nil {
 		return err
 	}
 	if err := atomicfile.Write(path, data, 0o600); err != nil {
@@ -57,6 +58,23 @@ func (d Dir) Put(_ context.Context, name string, data []byte) (err error) {
 	for dir := filepath.Dir(path); dir != filepath.Clean(string(d)); { // the directories may be new too
 		dir = filepath.Dir(dir)
 		if err := platform.SyncDir(dir); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// makeParents creates the directories of an object. Only one at the top, such as a schedule's marker,
+// creates d itself, so that backups and changes never replace a location that has gone away.
+func (d Dir) makeParents(name string) error {
+	parent := filepath.Dir(filepath.FromSlash(name))
+	if parent == "." {
+		return os.MkdirAll(string(d), 0o700)
+	}
+	path := string(d)
+	for element := range strings.SplitSeq(parent, string(filepath.Separator)) {
+		path = filepath.Join(path, element)
+		if err := os.Mkdir(path, 0o700); err != nil && !errors.Is(err, fs.ErrExist) {
 			return err
 		}
 	}
@@ -86,7 +104,8 @@ func (d Dir) List(ctx context.Context, prefix string) ([]Object, error) {
 func (d Dir) ListAtMost(_ context.Context, prefix string, limit int) ([]Object, error) {
 	dir, err := os.Open(filepath.Join(string(d), filepath.FromSlash(prefix)))
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil, nil
+		_, err = os.Stat(string(d)) // A missing location must not pass for an empty one.
+		return nil, err
 	} else if err != nil {
 		return nil, err
 	}

@@ -26,7 +26,7 @@ func inBothPrunings(t *testing.T, test func(w *world, prune func(Storage) error)
 	t.Run("Expire", func(t *testing.T) {
 		inWorld(t, 1, func(w *world) {
 			test(w, func(in Storage) error {
-				_, err := Expire(w.Context(), in, "c", time.Minute, time.Now())
+				_, err := Expire(w.Context(), in, "c", time.Minute, time.Now(), false)
 				return err
 			})
 		})

@@ -25,6 +25,8 @@ type Backups struct {
 	Last         *LastBackup `json:"last"`   // null if no restorable backup is known
 	RunningSince time.Time   `json:"running_since,omitzero"`
 	ChangesUntil time.Time   `json:"changes_until,omitzero"`
+	// Gaps are those in the retention period that the schedule has noticed, oldest first.
+	Gaps []RecordingGap `json:"gaps,omitempty"`
 	// Age is that of Last, or without it the time since the location was chosen.
 	Age      float64   `json:"age_s"`
 	MaxAge   float64   `json:"max_age_s"`
@@ -49,7 +51,7 @@ func (s *Report) backupsOf(status *adminv1.BackupStatus) *Backups {
 	}
 	b := &Backups{
 		Location: schedule.GetLocation(), Every: seconds(uint64(schedule.GetEveryUs())), Keep: seconds(uint64(schedule.GetKeepUs())),
-		Continuous: schedule.GetContinuous(), Rate: schedule.GetRate(), Lost: status.GetLost(),
+		Continuous: schedule.GetContinuous(), Rate: schedule.GetRate(), Lost: status.GetLost(), Gaps: gapsOf(status),
 		RunningSince: timeOrZero(progress.GetRunningSinceUs()), ChangesUntil: timeOrZero(progress.GetChangesUntilUs()),
 		Age: seconds(uint64(status.GetAgeUs())), MaxAge: seconds(uint64(status.GetMaxAgeUs())), Warnings: s.backupWarnings(status),
 	}
@@ -94,6 +96,14 @@ func (s *Report) backupWarnings(status *adminv1.BackupStatus) []Problem {
 	for _, task := range slices.Sorted(maps.Keys(failures)) {
 		warn(BackupFailing, nil, fmt.Sprintf("the schedule's %s task has failed: %s", task, failures[task]),
 			"remove the cause; the cluster retries automatically, and for a full location kvctl backup prune --dry-run shows what can be freed")
+	}
+	if lag := recordingLag(status); lag > maxRecordingLag && failures["changes"] == "" {
+		warn(BackupChangesBehind, nil, fmt.Sprintf("the recording of changes is %s behind", lag.Round(time.Second)),
+			"it catches up automatically after an outage; if the lag grows, check the speed of the location, and raise history-keep and history-bytes")
+	}
+	if gaps := recentGaps(status); len(gaps) > 0 {
+		warn(BackupGap, nil, "the recorded changes cannot restore times "+strings.Join(gaps, ", or "),
+			"kvctl backup verify --all shows whether objects are missing; to outlast longer outages, raise history-keep and history-bytes")
 	}
 	var ids, labels []string
 	for _, n := range s.Nodes {

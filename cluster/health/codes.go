@@ -68,6 +68,8 @@ const (
 	BackupScheduleLost     Code = "backup_schedule_lost"
 	BackupFailing          Code = "backup_failing"
 	BackupLocationUnusable Code = "backup_location_unusable"
+	BackupChangesBehind    Code = "backup_changes_behind"
+	BackupGap              Code = "backup_gap"
 )
 
 // Severity returns the severity of problems with this code.
@@ -75,7 +77,7 @@ func (c Code) Severity() Severity {
 	switch c {
 	case MinorityView, SingleCopy, ReplicaSetAside, NodeCordoned, ZoneQuorum, SettingsDiffer, CertificateExpiring, CertificateNotLoaded, LimitReached, WritesSlowed, SlowFollower:
 		return Warning
-	case BackupOverdue, BackupScheduleLost, BackupFailing, BackupLocationUnusable:
+	case BackupOverdue, BackupScheduleLost, BackupFailing, BackupLocationUnusable, BackupChangesBehind, BackupGap:
 		return Warning
 	}
 	return Error

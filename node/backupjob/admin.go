@@ -84,9 +84,25 @@ func (s adminService) publish(ctx context.Context, next *peerv1.BackupJob) (repl
 	}
 	callAll(ctx, s.j, s.j.o.Map().Nodes(), callTimeout, peerv1.BackupJobsClient.OfferBackupJob, stored)
 	if replaced.GetSchedule() != nil && replaced.GetMarker() != next.Marker {
+		if replaced.GetSchedule().GetContinuous() && replaced.GetRunner() != "" {
+			s.awaitRunner(ctx, stored)
+		}
 		s.unmark(ctx, replaced)
 	}
 	return replaced, nil
+}
+
+// awaitRunner gives the runner of a replaced schedule time to save its last changes, for which it needs
+// the marker. It rewrites the entry when it has stopped.
+func (s adminService) awaitRunner(ctx context.Context, stored *peerv1.BackupJob) {
+	ctx, cancel := context.WithTimeout(ctx, flushTime)
+	defer cancel()
+	for ctx.Err() == nil {
+		if entry, err := s.j.read(ctx); err == nil && entry.GetVersion() != stored.GetVersion() {
+			return
+		}
+		pause(ctx, flushTime/40, nil)
+	}
 }
 
 // mark returns the name of a marker in the location. It keeps the current one if it is there, so that

@@ -24,6 +24,10 @@ const (
 // backUp creates and verifies backups until ctx ends. Missed backups are not made up for.
 func (r *runner) backUp(ctx context.Context) {
 	every := micros(r.entry.GetSchedule().GetEveryUs())
+	if r.entry.GetSchedule().GetContinuous() && r.Latest().IsZero() {
+		// The recording must begin before the first backup (BS7), but its failure must not prevent backups.
+		pause(ctx, r.segmentInterval(), r.started)
+	}
 	for retry := minRetry; ctx.Err() == nil; {
 		if wait := r.untilDue(every); wait > 0 {
 			if pause(ctx, min(wait, verifyEvery), nil); wait > verifyEvery {

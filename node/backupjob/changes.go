@@ -9,9 +9,11 @@ import (
 
 	"google.golang.org/grpc"
 
+	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/cluster/backup"
 	"github.com/ringfort/ringfort/internal/database"
+	"github.com/ringfort/ringfort/internal/wake"
 )
 
 const (
@@ -94,14 +96,20 @@ func (r *runner) Latest() time.Time {
 	if p, _ := r.report(); p.GetLast() != nil {
 		return time.UnixMicro(p.GetLast().GetUnixUs())
 	}
-	return r.now()
+	return time.Time{}
 }
 
+// Started implements backup.Schedule.
+func (r *runner) Started() { wake.Up(r.started) }
+
 // Gap implements backup.Schedule. The failure lasts until the next call of Recorded.
-func (r *runner) Gap(reason string) {
-	if p, _ := r.report(); p.GetChangesUntilUs() != 0 { // otherwise the recording is only starting
-		r.conclude(r.aborted, taskChanges, errors.New(reason))
+func (r *runner) Gap(from time.Time, reason string) {
+	if !from.IsZero() {
+		r.update(func(p *adminv1.BackupProgress) { openGap(p, from) })
+	} else if p, _ := r.report(); p.GetChangesUntilUs() == 0 {
+		return // The recording is only starting.
 	}
+	r.conclude(r.aborted, taskChanges, errors.New(reason))
 }
 
 // Recorded implements backup.Schedule.
@@ -111,6 +119,7 @@ func (r *runner) Recorded(until time.Time) {
 	if micros := max(0, until.UnixMicro()); micros != r.progress.ChangesUntilUs {
 		r.progress.ChangesUntilUs, r.recordedAt = micros, r.o.Clock.Mono()
 	}
+	closeGap(r.progress, until)
 	if !r.stalledLocked() { // The changes of the other shards are still saved while one is unavailable.
 		delete(r.progress.Failures, taskChanges)
 	}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
 	"time"
 
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
@@ -17,8 +16,6 @@ const (
 	recheckEvery = 10 * time.Second // after a failure
 	checkTimeout = 10 * time.Second
 )
-
-var errNoMarker = errors.New("the location is not shared by all nodes, or was emptied")
 
 var errNoResponse = fmt.Errorf("the location did not respond within %s", checkTimeout)
 
@@ -98,9 +95,5 @@ func (j *Job) openMarked(ctx context.Context, entry *peerv1.BackupJob) (backup.S
 	if err != nil {
 		return nil, err
 	}
-	if _, err = to.Get(ctx, entry.GetMarker()); errors.Is(err, fs.ErrNotExist) {
-		err = fmt.Errorf("%w: its marker %s is missing; "+
-			"mount the same file system on every node, or use one S3 bucket", errNoMarker, entry.GetMarker())
-	}
-	return to, err
+	return to, checkMarker(ctx, to, entry.GetMarker())
 }

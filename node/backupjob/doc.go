@@ -16,8 +16,9 @@
 //     a backup that the pruning had to keep.
 //   - BS3: a backup is removed only if a later one is restorable.
 //   - BS4: only the scheduled backups of this cluster are removed.
-//   - BS5: a node backs up only to a location in which it finds the schedule's marker.
+//   - BS5: a node looks for the schedule's marker before each write or delete in the location.
 //   - BS6: rebuilding the system shard keeps the schedule.
+//   - BS7: a recording stores a position before its first backup, and resumes from the last stored one.
 //
 // Job.Run owns all goroutines, except for a bounded number that a hung file system may block.
 package backupjob

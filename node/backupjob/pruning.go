@@ -49,7 +49,7 @@ func (r *runner) prune(ctx context.Context, keep time.Duration) error {
 			r.o.Logger.Warn("the time of the backup location is unknown, so retention counts from the last backup", "error", summary(err))
 		}
 	}
-	removed, err := backup.Expire(ctx, to, r.o.Map().ClusterID(), keep, r.now())
+	removed, err := backup.Expire(ctx, to, r.o.Map().ClusterID(), keep, r.now(), r.entry.GetSchedule().GetContinuous())
 	if err != nil {
 		return err
 	}

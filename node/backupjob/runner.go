@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -35,6 +36,7 @@ type runner struct {
 	expires  atomic.Int64      // of the lease, by Clock.Boot, which also counts a suspension
 	creating chan struct{}     // full during a backup
 	pruning  chan struct{}     // wakes pruneWhenDue
+	started  chan struct{}     // wakes backUp when the recording has stored a position
 	aborted  context.Context   // ends flushTime after the tasks were asked to stop
 	stop     func()            // returns when they have
 
@@ -50,7 +52,7 @@ type runner struct {
 
 func startRunner(ctx context.Context, j *Job, entry *peerv1.BackupJob, expires time.Duration) *runner {
 	r := &runner{
-		Job: j, entry: entry, creating: make(chan struct{}, 1), pruning: make(chan struct{}, 1),
+		Job: j, entry: entry, creating: make(chan struct{}, 1), pruning: make(chan struct{}, 1), started: make(chan struct{}, 1),
 		progress: proto.CloneOf(entry.GetProgress()), cut: entry.GetCut(), recordedAt: j.o.Clock.Mono(),
 	}
 	r.expires.Store(int64(expires))
@@ -70,7 +72,7 @@ func startRunner(ctx context.Context, j *Job, entry *peerv1.BackupJob, expires t
 		tasks.Go(func() { r.recordChanges(ctx) })
 		tasks.Go(func() { r.watchRecording(ctx) })
 	} else {
-		r.progress.ChangesUntilUs = 0
+		r.progress.ChangesUntilUs, r.progress.Gaps = 0, nil
 		delete(r.progress.Failures, taskChanges)
 	}
 	if entry.GetSchedule().GetKeepUs() != 0 {
@@ -87,12 +89,14 @@ func (r *runner) checkLease() error {
 	return nil
 }
 
-// open returns the location, which is usable only as long as the lease lasts (BS1).
+// open returns the location, which is usable only as long as the lease lasts (BS1) and the marker
+// is there (BS5).
 func (r *runner) open(ctx context.Context) (backup.Storage, error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, checkTimeout, errNoResponse)
 	defer cancel()
 	to, err := r.openMarked(ctx, r.entry)
-	return guarded{to, r.fence}, err
+	bucket := strings.HasPrefix(r.entry.GetSchedule().GetLocation(), backup.S3Scheme)
+	return marked{guarded{to, r.fence}, r.entry.GetMarker(), bucket}, err
 }
 
 // operationTimeout turns a hung file system into a failure, after which another node can take over.

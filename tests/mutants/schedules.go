@@ -59,8 +59,38 @@ var schedules = []Mutant{
 	{
 		Name:  "backup-marker-ignored",
 		Bug:   "Each node backs up to its own disk (BS5).",
-		Edits: []Edit{{File: "node/backupjob/check.go", Old: "\treturn to, err\n", New: "\treturn to, nil\n"}},
+		Edits: []Edit{{File: "node/backupjob/check.go", Old: "checkMarker(ctx, to, entry.GetMarker())", New: "nil"}},
 		Suite: []string{"schedule"},
+	},
+	{
+		Name:  "backup-marker-checked-once",
+		Bug:   "A runner keeps writing after its location has gone away (BS5).",
+		Edits: []Edit{{File: "node/backupjob/runner.go", Old: "marked{guarded{to, r.fence}, r.entry.GetMarker(), bucket}", New: "marked{guarded{to, r.fence}, r.entry.GetMarker(), bucket}.inner"}},
+		Suite: []string{"schedule"},
+	},
+	{
+		Name:  "backup-precedes-recording",
+		Bug:   "A crash after the first backup loses the changes since (BS7).",
+		Edits: []Edit{{File: "node/backupjob/backups.go", Old: "r.Latest().IsZero()", New: "false"}},
+		Suite: []string{"schedule"},
+	},
+	{
+		Name:  "expiry-removes-last-segment",
+		Bug:   "A recording that is behind loses its position (BS7).",
+		Edits: []Edit{{File: "cluster/backup/expire.go", Old: "if continuous {", New: "if false {"}},
+		Suite: []string{"expiry"},
+	},
+	{
+		Name:  "recording-ignores-slow-shard",
+		Bug:   "Times count as restorable before every shard has reached them (BS8).",
+		Edits: []Edit{{File: "cluster/backup/mark.go", Old: "version < m.at.at(s.from)", New: "false"}},
+		Suite: []string{"expiry"},
+	},
+	{
+		Name:  "prune-drops-late-changes",
+		Bug:   "Pruning removes the changes of a shard that caught up late (BS8).",
+		Edits: []Edit{{File: "cluster/backup/prune.go", Old: "s.ID <= lastNeeded[m] || ", New: ""}},
+		Suite: []string{"expiry"},
 	},
 	{
 		Name:  "rebuild-loses-schedule",

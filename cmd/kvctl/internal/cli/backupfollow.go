@@ -22,7 +22,7 @@ func (a *app) followCommand() *cobra.Command {
 		Short: "Record every change for point-in-time recovery",
 		Long: `Record every change next to the backups, so that kvctl backup restore --at can restore any time.
 The command runs until it is interrupted. Exit code 0 means that every write acknowledged by then is
-restorable. After a restart or a crash, it resumes where it stopped.
+restorable. After a restart, a crash or an outage of DIR, it resumes where it stopped.
 
 It creates a backup whenever the changes could not be restored without one: on its first run, when
 objects are missing from DIR, and when it has fallen so far behind that the nodes no longer have the

@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ringfort/ringfort/cluster/backup"
+	"github.com/ringfort/ringfort/cluster/health"
 )
 
 func (a *app) listBackupsCommand() *cobra.Command {
@@ -20,11 +21,13 @@ func (a *app) listBackupsCommand() *cobra.Command {
 		Short: "List backups, oldest first",
 		Long: `List backups, oldest first. Every time from a backup to its UNTIL can be restored. PROBLEM names
 missing, truncated and archived objects; kvctl backup verify --read also finds corrupt packs. CLUSTER
-is shown if there are several clusters, and KEY if any backup is encrypted.
+is shown if there are several clusters, and KEY if any backup is encrypted. Each gap in the recorded
+changes causes a warning.
 
 -o json prints an array of id, time, cluster_id, records, bytes (of keys and values), until, to_keys
-(if encrypted), access (whether it contains users and roles), problem (if it is not restorable) and
-changes_problem (if changes recorded after it are damaged).`,
+(if encrypted), access (whether it contains users and roles), problem (if it is not restorable),
+changes_problem (if changes recorded after it are damaged) and gap (with from and to, if the recording
+has skipped times before the next backup).`,
 		RunE: func(cmd *cobra.Command, _ []string) error { return a.listBackups(cmd.Context(), from) },
 	}
 	storageFlag(cmd, &from, "from")
@@ -33,18 +36,19 @@ changes_problem (if changes recorded after it are damaged).`,
 
 // backupLine is a backup in JSON.
 type backupLine struct {
-	ID             string    `json:"id"`
-	Time           time.Time `json:"time"`
-	Cluster        string    `json:"cluster_id,omitempty"`
-	Records        int64     `json:"records"`
-	Bytes          int64     `json:"bytes"`
-	EphemeralKeys  int64     `json:"ephemeral_keys,omitempty"`
-	Written        *int64    `json:"written_bytes,omitempty"`
-	ToKeys         []string  `json:"to_keys,omitempty"`
-	Access         bool      `json:"access"`
-	Until          time.Time `json:"until,omitzero"`
-	Problem        string    `json:"problem,omitempty"`
-	ChangesProblem string    `json:"changes_problem,omitempty"`
+	ID             string              `json:"id"`
+	Time           time.Time           `json:"time"`
+	Cluster        string              `json:"cluster_id,omitempty"`
+	Records        int64               `json:"records"`
+	Bytes          int64               `json:"bytes"`
+	EphemeralKeys  int64               `json:"ephemeral_keys,omitempty"`
+	Written        *int64              `json:"written_bytes,omitempty"`
+	ToKeys         []string            `json:"to_keys,omitempty"`
+	Access         bool                `json:"access"`
+	Until          time.Time           `json:"until,omitzero"`
+	Problem        string              `json:"problem,omitempty"`
+	ChangesProblem string              `json:"changes_problem,omitempty"`
+	Gap            health.RecordingGap `json:"gap,omitzero"`
 }
 
 func lineOf(m *backup.Manifest) backupLine {
@@ -65,6 +69,7 @@ func linesOf(entries []backup.Entry) []backupLine {
 			line = lineOf(e.Manifest)
 		}
 		line.Until, line.Problem, line.ChangesProblem = e.Until, firstDamage(e.Problem), firstDamage(e.ChangesProblem)
+		line.Gap = health.RecordingGap(e.Gap)
 		lines = append(lines, line)
 	}
 	return lines
@@ -109,7 +114,9 @@ func (a *app) listBackups(ctx context.Context, place string) error {
 	if catalog.Empty() && strings.HasPrefix(place, backup.S3Scheme) { // the equivalent of a missing directory
 		return noBackups(place)
 	}
-	lines := linesOf(catalog.Entries())
+	entries := catalog.Entries()
+	defer a.warnOfGaps(entries)
+	lines := linesOf(entries)
 	if len(lines) == 0 {
 		a.note("no backups in %s", place)
 	}
@@ -117,6 +124,14 @@ func (a *app) listBackups(ctx context.Context, place string) error {
 		return a.printJSON(lines)
 	}
 	return a.printBackups(lines)
+}
+
+func (a *app) warnOfGaps(entries []backup.Entry) {
+	for _, e := range entries {
+		if !e.Gap.From.IsZero() {
+			a.note("warning: the changes after backup %s have a gap: times %s cannot be restored", e.ID, health.RecordingGap(e.Gap))
+		}
+	}
 }
 
 func (a *app) printBackups(lines []backupLine) error {

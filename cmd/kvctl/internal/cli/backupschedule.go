@@ -193,6 +193,9 @@ func describeSchedule(b *health.Backups) string {
 		if changes = "none recorded yet"; !b.ChangesUntil.IsZero() {
 			changes = "recorded until " + b.ChangesUntil.Format(time.RFC3339)
 		}
+		for _, gap := range b.Gaps {
+			changes += "\ngap          " + gap.String()
+		}
 	}
 	return strings.Join(append([]string{
 		"location     " + b.Location,

@@ -24,7 +24,8 @@ func (a *app) verifyBackupCommand() *cobra.Command {
 		Short: "Verify that a backup is complete",
 		Long: `Verify that every object of a backup, and of the changes recorded after it, exists, has the right
 size and is not archived. --read also reads the objects and compares their checksums. No private key
-is needed. Exit code 9 means damage, and the message names each damaged object.
+is needed. Exit code 9 means damage, and the message names each damaged object. Each gap in the
+recorded changes causes a warning, which does not change the exit code.
 
 By default the newest backup is verified, and other backups that are not restorable cause a warning.
 --all verifies every backup. -o json prints the fields of kvctl backup list, as an array with --all.`,
@@ -74,9 +75,14 @@ func (a *app) verifyBackups(ctx context.Context, f verifyBackupFlags) (err error
 	if len(entries) == 0 {
 		return noBackups(f.from)
 	}
-	if err = a.printVerified(entries, f.all); err == nil && !f.all {
-		a.warnUnrestorable(catalog.Entries())
+	err = a.printVerified(entries, f.all)
+	if !f.all {
+		entries = catalog.Entries()
 	}
+	if err == nil {
+		a.warnUnrestorable(entries)
+	}
+	a.warnOfGaps(entries)
 	return err
 }
 

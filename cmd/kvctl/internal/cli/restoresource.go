@@ -119,10 +119,17 @@ func (a *app) noteSource(ctx context.Context, s *restoreSource) {
 	a.noteOmittedChanges(ctx, s)
 }
 
+// usualSpread is more than a recording that keeps up has at its default interval.
+const usualSpread = 2 * time.Minute
+
 func (a *app) noteOmittedChanges(ctx context.Context, s *restoreSource) {
 	if lead := s.past.Lead(); lead > 0 {
 		a.note("warning: a shard's versions were about %s ahead of the clock of kvctl backup follow, so its changes of that period "+
 			"before --at may be missing; --at latest includes them", lead.Round(time.Second))
+	}
+	if spread := s.past.Spread(); spread > usualSpread {
+		a.note("warning: some shards may be restored to a time up to %s later than others; "+
+			"--at %s restores the same time in all", spread.Round(time.Second), s.past.Until.UTC().Format(time.RFC3339Nano))
 	}
 	if !s.past.At.IsZero() {
 		return

@@ -1,0 +1,27 @@
+package backup
+
+import "time"
+
+// mark is a position that has everything which was acknowledged by a time.
+type mark struct {
+	at   position
+	time time.Time
+	err  error
+	// ahead says that some versions are ahead of the clock, so they do not tell when changes were made.
+	ahead bool
+}
+
+// coveredBy returns the time up to which p has all changes, or zero. Until p reaches the mark, the slot
+// that is furthest behind decides, since shards catch up at different speeds (BS8).
+func (m *mark) coveredBy(p position) time.Time {
+	if m.ahead && !m.at.within(p) {
+		return time.Time{}
+	}
+	until := m.time.UnixMicro()
+	for _, s := range m.at.common(p) {
+		if version := p.at(s.from); version < m.at.at(s.from) {
+			until = min(until, int64(version))
+		}
+	}
+	return time.UnixMicro(until).Add(-clocksApart)
+}

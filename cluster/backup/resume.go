@@ -1,0 +1,121 @@
+package backup
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"io/fs"
+	"slices"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/ringfort/ringfort/client"
+	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/internal/platform"
+)
+
+// resume chooses the key and finds out where an earlier Follow has ended.
+func (f *follower) resume(ctx context.Context, cluster Cluster) error {
+	earlier, err := findPrecedent(ctx, f.to, f.o.ClusterID)
+	if err != nil {
+		return err
+	}
+	audited := f.to
+	create := func(ctx context.Context, o Options) (*Created, error) { return Create(ctx, cluster, f.to, o) }
+	if s := f.o.Schedule; s != nil {
+		newest := f.o.Now()
+		if earlier.newest != nil {
+			newest = earlier.newest.Time
+		}
+		audited, create = recent{f.to, func() time.Time { return cmp.Or(s.Latest(), newest) }}, s.Create
+	}
+	catalog, err := OpenCatalog(ctx, audited)
+	if err != nil {
+		return err
+	}
+	last, err := findLastSegment(ctx, f.to, f.o.ClusterID)
+	if err != nil {
+		return err
+	}
+	last = cmp.Or(last, &Segment{})
+	if f.o.keyring, err = newKeyring(ctx, f.to, f.o.Options, earlier, last.ToKey); err != nil {
+		return err
+	}
+	if h := catalog.history(f.o.ClusterID); f.o.keyring.explicit && h.retired(f.o.keyring.key.toKey) {
+		return &KeyConflictError{h.backups[0]}
+	}
+	f.auditor = &auditor{
+		create: create, catalog: catalog, o: f.o,
+		wake: make(chan struct{}, 1), stop: make(chan struct{}), done: make(chan error, 1),
+	}
+	f.continueAfter(last)
+	return nil
+}
+
+// findLastSegment returns the newest readable segment of a cluster, however old it is, or nil.
+func findLastSegment(ctx context.Context, from Storage, cluster string) (*Segment, error) {
+	objects, err := listOwn(ctx, from, segmentPrefix)
+	if err != nil {
+		return nil, err
+	}
+	slices.Reverse(objects)
+	for batch := range slices.Chunk(objects, segmentsAtOnce) {
+		segments := make([]*Segment, len(batch))
+		var loading errgroup.Group
+		for i, o := range batch {
+			loading.Go(func() (err error) {
+				segments[i], err = loadSegment(ctx, from, idOf(o.Name))
+				if isDamage(err) || errors.Is(err, fs.ErrNotExist) {
+					return nil
+				}
+				return err
+			})
+		}
+		if err := loading.Wait(); err != nil {
+			return nil, err
+		}
+		if i := slices.IndexFunc(segments, func(s *Segment) bool { return s != nil && s.ClusterID == cluster }); i >= 0 {
+			return segments[i], nil
+		}
+	}
+	return nil, nil
+}
+
+// errRewound ends a watch whose follower has returned to a stored position.
+var errRewound = errors.New("the location lacks the newest changes; recording them again")
+
+// rewindIfLost returns to the location's last segment if the one that was written last is not there.
+// That happens when a file system is mounted again over the directory that has taken its place.
+func (f *follower) rewindIfLost(ctx context.Context) error {
+	if f.previous == "" {
+		return nil
+	}
+	if _, err := loadSegment(ctx, f.to, f.previous); !errors.Is(err, fs.ErrNotExist) && !isDamage(err) {
+		return err
+	}
+	last, err := findLastSegment(ctx, f.to, f.o.ClusterID)
+	if last == nil {
+		return err
+	}
+	f.continueAfter(last)
+	f.auditor.head.Store(nil)
+	return errRewound
+}
+
+// writeError is a failure to store a segment.
+type writeError struct{ error }
+
+func (e writeError) Unwrap() error { return e.error }
+
+// transient reports whether Follow waits for the cause of an error to pass. File systems and stores
+// report outages in many ways, so in a location that has worked, anything but a refusal counts as one.
+// A schedule gets those errors instead, because it shows them in its status before it retries.
+func (f *follower) transient(err error) bool {
+	if errors.Is(err, client.ErrUnavailable) || errors.Is(err, client.ErrOverloaded) {
+		return true
+	}
+	_, writing := errors.AsType[writeError](err)
+	refused := permanent(err) || errors.Is(err, kverr.Invalid) || platform.IsNoSpace(err)
+	return writing && !refused && f.stored && f.o.Schedule == nil
+}

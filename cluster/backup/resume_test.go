@@ -1,0 +1,216 @@
+package backup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"iter"
+	"os"
+	"path/filepath"
+	"slices"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/ringfort/ringfort/client"
+	"github.com/ringfort/ringfort/shardmap"
+)
+
+func (w *world) wantGaps(want ...Interval) {
+	w.Helper()
+	var got []Interval
+	for _, e := range w.list() {
+		if !e.Gap.From.IsZero() {
+			got = append(got, e.Gap)
+		}
+	}
+	if !slices.Equal(got, want) {
+		w.Errorf("got the gaps %v, want %v", got, want)
+	}
+}
+
+// shardByShard is a feed that delivers all of the first shard's backlog before any of the second's. It
+// pauses after each change, so that each gets its own segment.
+type shardByShard struct {
+	*journal
+	t *testing.T
+}
+
+func (s shardByShard) changes(_ context.Context, after client.Token) iter.Seq2[client.Changes, error] {
+	return func(yield func(client.Changes, error) bool) {
+		at := [2]uint64{positionOf(after).at(0), positionOf(after).at(shardmap.Slots - 1)}
+		for shard := range at {
+			for _, ch := range s.log[1:] {
+				if int(shardmap.SlotOf([]byte(ch.Events[0].Key)))/(shardmap.Slots/2) != shard || ch.Version <= at[shard] {
+					continue
+				}
+				at[shard] = ch.Version
+				ch.Token = token(s.t, at)
+				if !yield(ch, nil) {
+					return
+				}
+				time.Sleep(time.Minute)
+			}
+		}
+	}
+}
+
+func TestBS8_ShardsCatchUpAtDifferentSpeeds(t *testing.T) {
+	for seed := range uint64(3) {
+		inWorld(t, seed, func(w *world) {
+			w.follow(Options{})
+			w.must(w.stop())
+			w.pass(24 * time.Hour)
+			var during []*Manifest
+			for range 2 {
+				w.write(10)
+				w.transact()
+				during = append(during, w.create(Options{}))
+			}
+			w.write(5)
+
+			ctx, cancel := context.WithCancel(w.Context())
+			done := make(chan error, 1)
+			o := FollowOptions{ClusterID: "c", Every: 25 * time.Second, Now: time.Now}
+			go func() { done <- follow(ctx, w.cluster, shardByShard{w.cluster, w.T}, w.store, o) }()
+			w.stop = func() error { cancel(); return <-done }
+			began, steps := time.Now(), make(map[time.Time]bool)
+			var spread, widest time.Duration
+			for range w.cluster.log {
+				w.pass(0)
+				w.wantGaps()
+				latest, err := w.find(Latest)
+				w.must(err)
+				spread = latest.Spread()
+				widest = max(widest, spread)
+				if until := w.list()[0].Until; until.Before(began) {
+					w.restores(until, nil)
+					steps[until] = true
+				}
+			}
+			if widest < time.Minute || spread != 0 {
+				w.Errorf("the shards were up to %s apart, and %s at the end", widest, spread)
+			}
+			if len(steps) < 5 || len(w.list()) != 3 {
+				w.Errorf("the restorable time advanced in %d steps, with %d backups", len(steps), len(w.list()))
+			}
+
+			if gone := w.prune(Keep{Days: 2}).Backups; len(gone) != 1 || gone[0].ID != during[0].ID {
+				w.Fatalf("pruned %v", gone)
+			}
+			w.restores(during[0].Time, nil)
+			w.restores(Latest, nil)
+		})
+	}
+}
+
+func TestBS7_APositionOutlastsExpiryAndOtherClusters(t *testing.T) {
+	inWorld(t, 1, func(w *world) {
+		w.follow(scheduled)
+		w.record()
+		w.must(w.stop())
+		w.createOld(scheduled)
+		w.write(2)
+		missed := time.Now()
+		w.create(scheduled)
+		for range segmentsAtOnce + 1 {
+			w.write(1)
+			w.must((&Segment{Format: segmentFormat, ClusterID: "other"}).write(w.Context(), w.store, time.Now()))
+		}
+		if removed, err := Expire(w.Context(), w.store, "c", retained, time.Now(), true); removed != 1 || err != nil {
+			w.Fatalf("removed %d backups: %v", removed, err)
+		}
+		w.follow(scheduled)
+		w.restores(missed, nil)
+		w.wantGaps()
+	})
+}
+
+func TestOnlySkippedTimesAreGaps(t *testing.T) {
+	inWorld(t, 1, func(w *world) {
+		w.create(Options{})
+		w.write(2)
+		w.follow(Options{})
+		w.record()
+		w.must(w.stop())
+		w.write(2)
+		within := w.create(Options{})
+		w.write(2)
+		w.wantGaps()
+
+		w.cluster.forgotten = len(w.cluster.log) - 1
+		w.follow(Options{})
+		w.must(w.stop())
+		all := w.list()
+		first := Interval{all[1].Until, within.Time}
+		w.wantGaps(first, Interval{within.Time, all[3].Manifest.Time})
+		w.store.each(manifestPrefix+all[3].ID, w.store.lose)
+		w.wantGaps(first, Interval{From: within.Time})
+	})
+}
+
+func TestFollowOutlastsAMissingDirectory(t *testing.T) {
+	for _, leavesMountPoint := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			l, dir, away := newLive(t), t.TempDir(), filepath.Join(t.TempDir(), "away")
+			end := l.follow(Dir(dir), FollowOptions{})
+			l.write(200)
+			synctest.Wait()
+			l.must(os.Rename(dir, away))
+			if leavesMountPoint {
+				l.must(os.Mkdir(dir, 0o700))
+			} else if err := Dir(dir).Put(t.Context(), packPrefix+"late", nil); !errors.Is(err, fs.ErrNotExist) {
+				t.Errorf("a write to the missing directory returned %v", err)
+			}
+			l.write(200)
+			during := time.Now()
+			l.write(200)
+			synctest.Wait()
+			if leavesMountPoint {
+				l.must(os.RemoveAll(dir))
+			}
+			l.must(os.Rename(away, dir))
+			l.write(200)
+			l.must(end())
+			l.must(l.past(Dir(dir), nil, during))
+			l.must(l.past(Dir(dir), nil, Latest))
+		})
+	}
+}
+
+func TestP9_RetriesAddNoChangesToMemory(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l, store := newLive(t), newObjects()
+		var down atomic.Bool
+		end := l.follow(writing{store, func(name string, data []byte) error {
+			if down.Load() {
+				return errBroken
+			}
+			return store.Put(t.Context(), name, data)
+		}}, FollowOptions{})
+		time.Sleep(time.Second)
+		down.Store(true)
+		const writes, size = 13, 512 << 10 // more than a segment, and less than it and the history
+		for i := range writes {
+			_, err := l.Put(t.Context(), fmt.Sprint("k", i), make([]byte, size))
+			l.must(err)
+			time.Sleep(tryAgain)
+		}
+		down.Store(false)
+		l.must(end())
+		segments, err := segmentsIn(t, store)
+		l.must(err)
+		var recorded int64
+		for _, p := range packsOf(segments) {
+			recorded += p.Records
+			if p.Data > segmentBytes+size {
+				t.Errorf("%d bytes were in memory", p.Data)
+			}
+		}
+		if recorded != writes {
+			t.Errorf("%d of %d writes were recorded", recorded, writes)
+		}
+	})
+}

@@ -1,0 +1,37 @@
+package health
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
+)
+
+func TestWarningsAboutTheRecording(t *testing.T) {
+	const day = 24 * time.Hour
+	ago := func(d time.Duration) int64 { return (100*day - d).Microseconds() }
+	for name, tc := range map[string]struct {
+		until, gapEnd int64
+		listed        int
+		want          []Code
+	}{
+		"open gap":    {ago(time.Minute), 0, 1, []Code{BackupGap}},
+		"recent gap":  {ago(time.Minute), ago(time.Hour), 1, []Code{BackupGap}},
+		"old gap":     {ago(time.Minute), ago(2 * day), 1, nil},
+		"expired gap": {ago(time.Minute), ago(8 * day), 0, nil},
+		"catching up": {ago(time.Hour), ago(8 * day), 0, []Code{BackupChangesBehind}},
+	} {
+		b := new(Report).backupsOf(&adminv1.BackupStatus{
+			Schedule: &adminv1.BackupSchedule{Continuous: true, KeepUs: (7 * day).Microseconds()},
+			AgeUs:    time.Hour.Microseconds(), MaxAgeUs: day.Microseconds(),
+			Progress: &adminv1.BackupProgress{
+				Last: &adminv1.ScheduledBackup{UnixUs: ago(time.Hour)}, ChangesUntilUs: tc.until,
+				Gaps: []*adminv1.RecordingGap{{FromUs: ago(9 * day), ToUs: tc.gapEnd}},
+			},
+		})
+		if len(b.Gaps) != tc.listed || !slices.EqualFunc(b.Warnings, tc.want, func(p Problem, c Code) bool { return p.Code == c }) {
+			t.Errorf("%s: got the gaps %v and the warnings %v", name, b.Gaps, b.Warnings)
+		}
+	}
+}
