@@ -231,6 +231,7 @@ func (n *Node) openStore(ctx context.Context) error {
 	options.HistoryLimits = n.historyLimits
 	options.MaybeRolledBack = n.cfg.AllowStaleData
 	options.Cordoned = func(id shardmap.NodeID) bool { return n.maps.Map().Cordoned(id) }
+	options.HistoryPeers = backfillPeers{n}
 	options.CheckLinks = observer{n}.checkLinks
 	options.MaxNodeQueuedBytes = n.cfg.MaxClientMemory / 2 // the rest is for shards that answer
 	options.LowSpaceBytes, options.BallastBytes = n.cfg.LowSpace, n.cfg.BallastSize

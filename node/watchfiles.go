@@ -28,7 +28,7 @@ func (w watchFiles) Floor(slots shardmap.Arc, upTo uint64) uint64 {
 
 // Expects implements watchhub.History.
 func (w watchFiles) Expects(shard shardmap.ShardID, slots shardmap.Arc, after uint64) bool {
-	return false
+	return w.n.store.Load().Backfill().Expects(shard, slots, after)
 }
 
 // Read implements watchhub.History.

@@ -185,6 +185,12 @@ func (n *testNode) read(slots shardmap.Arc, after uint64) (all []state.Change, _
 	return all, nil
 }
 
+// await waits for the outcome of the fetch for shard 2, and reports whether a reader may retry.
+func (n *testNode) await(after uint64) bool {
+	n.waitWhile(n.t.Context(), func() bool { return n.pending(2, ring, after) })
+	return n.Expects(2, ring, after)
+}
+
 // wantHistory checks that the node has exactly the changes after floor.
 func (n *testNode) wantHistory(slots shardmap.Arc, floor uint64) {
 	n.t.Helper()

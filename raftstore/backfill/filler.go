@@ -73,12 +73,6 @@ func (f *Filler) Expects(shard shardmap.ShardID, slots shardmap.Arc, after uint6
 	return found && f.opts.Files.Floor(slots, r.Version) <= after
 }
 
-// Await is like Expects, but first waits for the outcome of the fetch until ctx ends.
-func (f *Filler) Await(ctx context.Context, shard shardmap.ShardID, slots shardmap.Arc, after uint64) bool {
-	f.waitWhile(ctx, func() bool { return f.pending(shard, slots, after) })
-	return f.Expects(shard, slots, after)
-}
-
 // Fetching reports whether the replica of a shard may still receive history.
 func (f *Filler) Fetching(shard shardmap.ShardID) bool {
 	return f.pending(shard, shardmap.Arc{To: shardmap.Slots}, 0)

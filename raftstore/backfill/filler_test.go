@@ -35,7 +35,7 @@ func TestALostFileIsFetchedAgain(t *testing.T) {
 		a.record(ring, 0, present)
 		place(2, ring, a, b)
 		for range 2 {
-			if began := time.Now(); !b.Await(t.Context(), 2, ring, 0) || time.Since(began) > 0 {
+			if began := time.Now(); !b.await(0) || time.Since(began) > 0 {
 				t.Fatal("the history did not arrive at once")
 			}
 			b.wantHistory(ring, 0)
@@ -79,7 +79,7 @@ func TestAGapThatNobodyHasIsAskedForOnce(t *testing.T) {
 		a.record(ring, 50, present)
 		b.record(ring, 50, present)
 		place(2, ring, a, b)
-		if began := time.Now(); a.Await(t.Context(), 2, ring, 49) || time.Since(began) > 0 {
+		if began := time.Now(); a.await(49) || time.Since(began) > 0 {
 			t.Error("a reader was told to retry, or had to wait")
 		}
 		time.Sleep(rememberFor - time.Minute)
@@ -122,7 +122,7 @@ func TestReadersStopWaitingForAFailingPeer(t *testing.T) {
 		place(2, ring, a, b)
 		a.stopReplica(2)
 		began := time.Now()
-		if b.Await(t.Context(), 2, ring, 0) || time.Since(began) < failureTimeout || time.Since(began) > failureTimeout+maxPause {
+		if b.await(0) || time.Since(began) < failureTimeout || time.Since(began) > failureTimeout+maxPause {
 			t.Errorf("a reader waited for %s, or was told to retry", time.Since(began))
 		}
 		place(2, ring, a, b)
