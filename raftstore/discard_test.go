@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/raftstore/history"
 	"github.com/ringfort/ringfort/raftstore/state"
 	"github.com/ringfort/ringfort/shardmap"
 )
@@ -18,8 +19,11 @@ func TestV1_AFrozenSurvivorDiscardsTheLostHistory(t *testing.T) {
 		defer c.stop()
 		c.createHalves()
 		survivor := c.nodes[nodeID(1)]
-		if err := survivor.store.RaiseLevel(shardmap.HistoryLevel); err != nil {
+		if err := survivor.store.RaiseLevel(shardmap.HistoryFilesLevel); err != nil {
 			t.Fatal(err)
+		}
+		survivor.opts = func(o *Options) {
+			o.HistoryLimits = func() history.Limits { return history.Limits{Keep: time.Hour} }
 		}
 		merge := state.Merge{Step: state.MergeFreeze, Left: c.leader(2).Record(), Right: c.leader(3).Record()}
 		take := func(steps ...state.MergeStep) {
@@ -54,6 +58,10 @@ func TestV1_AFrozenSurvivorDiscardsTheLostHistory(t *testing.T) {
 		mustPut(t, c.leader(3), keyIn(upper), "kept")
 		if _, err := c.leader(3).Watch(t.Context(), lost, false); !errors.Is(err, kverr.Compacted) {
 			t.Errorf("a watch from the lost version: %v", err)
+		}
+		kept := c.leader(3).Status().Version
+		if floor := survivor.store.History().Floor(upper, kept); floor <= lost || floor >= kept {
+			t.Errorf("the files begin after version %d, want the discard between %d and %d", floor, lost, kept)
 		}
 	})
 }

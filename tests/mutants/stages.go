@@ -77,6 +77,8 @@ var stages = []Stage{
 	{Name: "redis-databases", Package: "./node/resp", Args: []string{"-run=^TestDB"}, Limit: 2 * time.Minute},
 	{Name: "history-files", Package: "./raftstore/history", Args: []string{"-run=^TestHF"}, Limit: time.Minute},
 	{Name: "history-recording", Package: "./raftstore", Args: []string{"-run=^TestHF"}, Limit: time.Minute},
+	{Name: "backfill", Package: "./raftstore/backfill", Limit: time.Minute},
+	{Name: "history-moves", Package: "./node", Args: []string{"-run=^TestHF[36]_"}, Limit: 2 * time.Minute},
 	{Name: "discards", Package: "./node", Args: []string{"-run=^TestV1_"}, Limit: 2 * time.Minute},
 	{Name: "rollbacks", Package: "./tests/sim", Args: []string{"-sim.kind=rollbacks"}, Limit: 3 * time.Minute},
 	{Name: "levels", Package: "./node", Args: []string{"-run=Older|Upgrade|Recovered|EverChosen"}, Limit: 3 * time.Minute},
