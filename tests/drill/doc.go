@@ -10,4 +10,7 @@
 // Run them with make drill, which needs weed and promtool on the PATH. FILE names the records to
 // load, as NDJSON.
 // SeaweedFS listens on loopback only and has its telemetry off.
+//
+// A third drill, make drill-recording, needs neither program. It records changes to a directory while
+// the recording node is killed and the directory is away, and then restores random times.
 package drill

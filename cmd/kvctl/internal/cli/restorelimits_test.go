@@ -50,12 +50,12 @@ func TestTheLargestElementsAreFollowed(t *testing.T) {
 	if testing.Short() {
 		t.Skip("it takes seconds")
 	}
-	t.Run("in a burst", func(t *testing.T) { followLargeElements(t, 512<<20, 0) })
-	t.Run("with the least memory", func(t *testing.T) { followLargeElements(t, 32<<20, 3*time.Second) })
+	t.Run("with ample memory", func(t *testing.T) { followLargeElements(t, 512<<20) })
+	t.Run("with the least memory", func(t *testing.T) { followLargeElements(t, 32<<20) })
 }
 
 // followLargeElements restores them to a node with the lowest default memory.
-func followLargeElements(t *testing.T, memory int64, pause time.Duration) {
+func followLargeElements(t *testing.T, memory int64) {
 	synctest.Test(t, func(t *testing.T) {
 		with := func(memory int64) site {
 			return siteOf(t, nodetest.Options{Nodes: 1, Shards: 1, Configure: func(_ int, c *config.Config) { c.MaxClientMemory = memory }})
@@ -73,7 +73,6 @@ func followLargeElements(t *testing.T, memory int64, pause time.Duration) {
 		v, w, escaped := strings.Repeat("v", size), strings.Repeat("w", size), strings.Repeat(`\u0000`, size)
 		from.load(exitOK, `{"key":"h","hash":{"f":"`+escaped+`"}}`)
 		for i, element := range []string{v, w, "pivot", "a", "b", "c", "d"} {
-			time.Sleep(pause)
 			patch := collection.Patch{Type: collection.List, Elements: []collection.Element{{Name: collection.ListName(int64(i)), Value: []byte(element)}}}
 			from.must(collectionclient.Run(t.Context(), from.kv, "l", patch.Command()))
 		}
