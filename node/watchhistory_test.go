@@ -52,9 +52,12 @@ func stopGracefully(t *testing.T, servers ...*nodetest.Server) {
 	}
 }
 
+// withoutHistoryFiles leaves the change buffers as the only history.
+func withoutHistoryFiles(_ int, c *config.Config) { c.HistoryKeep = 0 }
+
 func TestV2_AGracefulRestartKeepsTheWatchHistory(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := nodetest.Start(t, nodetest.Options{Logger: logger()})
+		c := nodetest.Start(t, nodetest.Options{Logger: logger(), Configure: withoutHistoryFiles})
 		app := openApplication(t, c)
 		_, token := app.scan()
 		app.put("a", "1")
@@ -80,7 +83,7 @@ func startLoneNode(t *testing.T, o nodetest.Options) *loneNode {
 	n := new(loneNode)
 	var file atomic.Pointer[string]
 	tune := o.Tune
-	o.Logger, o.Nodes, o.Shards = logger(), 1, 1
+	o.Logger, o.Nodes, o.Shards, o.Configure = logger(), 1, 1, withoutHistoryFiles
 	o.Tune = func(i int, o *raftstore.Options) {
 		file.Store(new(o.FS.PathJoin(o.Dir, watchhistory.Name)))
 		if tune != nil {

@@ -226,7 +226,7 @@ func (c *modelClient) handle(e *Event) {
 		}
 	}
 	if e.Err != nil {
-		resume := started && kverr.KindOf(e.Err) == kverr.WrongShard
+		resume := started && kverr.KindOf(e.Err) != kverr.Compacted
 		c.create(Arc{Slots: e.Slots, After: e.Version, FromNow: !resume}, e.IDs...)
 	}
 }
@@ -260,7 +260,7 @@ func TestWH1_WH2_WatchesFollowTheLogThroughSlowStreamsSplitsMergesAndResets(t *t
 	var fellBehind, compacted uint64
 	for seed := range uint64(12) {
 		synctest.Test(t, func(t *testing.T) {
-			stats := runModel(t, rand.New(rand.NewPCG(seed, 1)))
+			stats := runModel(t, newTestNode(2, 1<<10), rand.New(rand.NewPCG(seed, 1)))
 			fellBehind, compacted = fellBehind+stats.FellBehind, compacted+stats.Compacted
 		})
 	}
@@ -269,8 +269,7 @@ func TestWH1_WH2_WatchesFollowTheLogThroughSlowStreamsSplitsMergesAndResets(t *t
 	}
 }
 
-func runModel(t *testing.T, rng *rand.Rand) Stats {
-	n := newTestNode(2, 1<<10)
+func runModel(t *testing.T, n *testNode, rng *rand.Rand) Stats {
 	n.share.Store(8 << 10)
 	defer n.hub.Close()
 	var clients []*modelClient

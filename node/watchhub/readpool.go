@@ -27,9 +27,9 @@ const (
 	minLead     = 1.5
 	leadPerCore = 0.75
 
-	sampleEvery = 250 * time.Millisecond
+	sampleEvery = 100 * time.Millisecond
 	// maxCredit is how much unused time later reads may make up for.
-	maxCredit = 50 * time.Millisecond
+	maxCredit = 10 * time.Millisecond
 	// maxCost keeps one huge version from stopping all other reads for long.
 	maxCost = time.Second
 )

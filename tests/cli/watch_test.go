@@ -16,6 +16,8 @@ import (
 // nodes keep their history through a graceful restart, but not through a crash.
 func TestP6_WatchFromForgottenChanges(t *testing.T) {
 	healthy(t)
+	must(t, 0, "settings", "set", "history-keep", "0")
+	defer must(t, 0, "settings", "reset", "history-keep")
 	must(t, 0, "put", "forgotten/a", "1")
 	report := must(t, 0, "scan", "forgotten/", "--report")
 	token := regexp.MustCompile(`(?m)^token: (.*)$`).FindStringSubmatch(report.Stderr)

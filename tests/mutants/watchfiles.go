@@ -1,0 +1,23 @@
+package mutants
+
+// watchFiles: watches that catch up from the history files.
+var watchFiles = []Mutant{
+	{
+		Name:  "watch-starts-before-a-gap",
+		Bug:   "A watch is served from before a gap, where the history may have been discarded (HF1).",
+		Edits: []Edit{{File: "node/watchhub/history.go", Old: "c.version >= floor", New: "true"}},
+		Suite: []string{"watchhub"},
+	},
+	{
+		Name:  "watch-pages-outlive-their-feed",
+		Bug:   "A watch continues to read the files after a discard (HF3).",
+		Edits: []Edit{{File: "node/watchhub/pages.go", Old: "c.sub.feed.failure()", New: "nil"}},
+		Suite: []string{"watchhub"},
+	},
+	{
+		Name:  "watch-progress-passes-pages",
+		Bug:   "Progress ignores the watches that wait for a page (WH2).",
+		Edits: []Edit{{File: "node/watchhub/stream.go", Old: "slices.Concat(s.behind, s.pager.waiting)", New: "slices.Concat(s.behind)"}},
+		Suite: []string{"watchhub"},
+	},
+}
