@@ -15,6 +15,7 @@
 //     tickets when it can no longer do so. A dropped ticket is queued again. A reservation ends with
 //     its ticket, with its link, or after reservationTimeout.
 //   - BL4 No pop starts for a connection that is known to be closed. Package resp provides this.
+//   - BL5 An incomplete collection has no elements to offer, so its waits continue.
 //
 // # Goroutines and locks
 //

@@ -149,6 +149,9 @@ func (f *feed) read(key []byte, a audience) *contents {
 			}
 			stored := state.Value{Collection: values[0].Collection, Data: values[0].Data}
 			if head, err := stored.Head(); err == nil {
+				if head.Incomplete { // its last page is a change, which has the key read again (BL5)
+					head.Count = 0
+				}
 				result <- &contents{head, values[0].Version}
 			}
 		},

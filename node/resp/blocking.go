@@ -42,6 +42,8 @@ type waiter struct {
 	deadline time.Time     // zero without a timeout
 	slept    time.Duration // which is not latency
 	ended    error         // why the connection has to close
+
+	metIncomplete bool // an attempt has met an incomplete collection
 }
 
 func (c *conn) serveBlocking(e *entry, args [][]byte) {
@@ -140,13 +142,22 @@ func (w *waiter) attempt(plan command.Plan, keys [][]byte) (reply protocol.Value
 		return protocol.Null, true
 	}
 	reply = w.session.Try(&engine.Command{Plan: plan, Keys: keys, Writes: w.Count > 0}, attemptRetries)
-	if !command.IsTransient(reply) {
+	if command.IsIncomplete(reply) && w.outwaitsRestore(keys) {
+		w.metIncomplete = true
+	} else if !command.IsTransient(reply) {
 		return reply, false
 	}
 	for until := time.Now().Add(attemptPause); w.ended == nil && time.Now().Before(until); {
 		w.sleep(until)
 	}
 	return protocol.Null, true
+}
+
+// outwaitsRestore reports whether the wait continues after an attempt has met an incomplete collection. That
+// happens if a restore replaces a key that was offered (BL5). The key's queue knows nothing about the other
+// keys of an attempt, or why a consumer group is missing, so it would offer the key again without end.
+func (w *waiter) outwaitsRestore(keys [][]byte) bool {
+	return w.GroupRead == nil && (len(keys) == 1 || !w.metIncomplete)
 }
 
 // sleep keeps reading, because that is the only way to notice that the client has closed the connection.

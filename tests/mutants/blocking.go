@@ -44,4 +44,10 @@ var blocking = []Mutant{
 		Edits: []Edit{{File: "node/executor/pops.go", Old: "p.inDoubt && Pops", New: "false && p.inDoubt && Pops"}},
 		Suite: []string{"blocking"},
 	},
+	{
+		Name:  "blocking-offers-half-a-list",
+		Bug:   "A waiting worker gets WRONGTYPE while its list is restored (BL5).",
+		Edits: []Edit{{File: "node/blocking/feed.go", Old: "head.Count = 0", New: ""}},
+		Suite: []string{"blocking"},
+	},
 }

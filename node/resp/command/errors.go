@@ -90,6 +90,11 @@ func IsTransient(reply protocol.Value) bool {
 	return reply.IsError() && bytes.HasPrefix(reply.Text, []byte("TRYAGAIN "))
 }
 
+// IsIncomplete reports whether a reply refuses a collection that a restore or an import is writing.
+func IsIncomplete(reply protocol.Value) bool {
+	return reply.IsError() && bytes.Equal(reply.Text, errIncomplete.Text)
+}
+
 // IsWrongType reports whether a reply refuses a key for its type, or as an incomplete collection.
 func IsWrongType(reply protocol.Value) bool {
 	return reply.IsError() && bytes.HasPrefix(reply.Text, []byte("WRONGTYPE "))
