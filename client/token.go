@@ -9,6 +9,7 @@ import (
 	"slices"
 	"sort"
 
+	"github.com/ringfort/ringfort/internal/clienthooks"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -27,6 +28,16 @@ type Token struct {
 	// raises are still to be applied to ranges. Only a watch leaves any; see position. Call flat
 	// before reading the ranges of a token that comes from the application.
 	raises []versionRange
+}
+
+func init() {
+	clienthooks.Position = func(cluster string, versions map[shardmap.Arc]uint64) any {
+		t := Token{cluster: cluster, exact: true}
+		for arc, version := range versions {
+			t.ranges = raised(t.ranges, arc, version)
+		}
+		return t
+	}
 }
 
 // flat returns the same token without raises.

@@ -6,14 +6,16 @@ import (
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/internal/database"
 	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/raftstore"
 	"github.com/ringfort/ringfort/raftstore/state/scan"
+	"github.com/ringfort/ringfort/shardmap"
 )
 
 var errOldBackup = kverr.New(kverr.Invalid, "the cluster has collections or keys in databases other than 0, which this kvctl cannot back up: use a newer kvctl")
 
 // cutRecords returns a page of a cut, unless its reader would misunderstand it (BK4).
-func cutRecords(page *scan.Page, extended bool) (*adminv1.ReadCutResponse, error) {
-	resp := &adminv1.ReadCutResponse{Last: page.Last, Done: page.Done, Records: make([]*adminv1.CutRecord, 0, len(page.Items))}
+func cutRecords(page *raftstore.CutPage, extended bool) (*adminv1.ReadCutResponse, error) {
+	resp := &adminv1.ReadCutResponse{Last: page.Last, Done: page.Done, ShardTimeUs: page.ShardTime, Records: make([]*adminv1.CutRecord, 0, len(page.Items))}
 	if extended {
 		resp.Last = append(protowire.AppendBytes(nil, page.Last), page.Within...)
 	}
@@ -31,6 +33,23 @@ func cutRecords(page *scan.Page, extended bool) (*adminv1.ReadCutResponse, error
 		resp.Records = append(resp.Records, &adminv1.CutRecord{Key: item.Key, Value: item.Value, Version: item.Version, Expires: item.Expires, Page: item.Collection})
 	}
 	return resp, nil
+}
+
+// cutSpec returns the scan that a request asks for.
+func cutSpec(req *adminv1.ReadCutRequest) (spec scan.Spec, err error) {
+	if max(req.GetFrom(), req.GetTo()) > shardmap.Slots {
+		return spec, kverr.New(kverr.Invalid, "invalid slot range [%d,%d)", req.GetFrom(), req.GetTo())
+	}
+	spec.Shard = shardmap.ShardID(req.GetShard())
+	spec.Slots = shardmap.Arc{From: shardmap.Slot(req.GetFrom()), To: shardmap.Slot(req.GetTo())}
+	if keys := req.GetKeys(); keys != nil {
+		if keys.GetDatabase() >= uint32(database.Count) {
+			return spec, kverr.New(kverr.Invalid, "%d is not a database; use a number from 0 to %d", keys.GetDatabase(), database.Count-1)
+		}
+		spec.Database, spec.From, spec.To = new(database.Number(keys.GetDatabase())), keys.GetFrom(), keys.GetTo()
+	}
+	spec.After, spec.Within, err = cutPosition(req)
+	return spec, err
 }
 
 // cutPosition takes apart what cutRecords has returned as the last position.

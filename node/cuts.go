@@ -39,13 +39,18 @@ const (
 var cutPage = scan.Bounds{Items: 16 << 10, Bytes: 1 << 20, Steps: 1 << 20}
 
 // CreateCut implements adminv1.AdminServer.
-func (s adminService) CreateCut(ctx context.Context, _ *adminv1.CreateCutRequest) (*adminv1.CreateCutResponse, error) {
+func (s adminService) CreateCut(ctx context.Context, req *adminv1.CreateCutRequest) (*adminv1.CreateCutResponse, error) {
 	n := s.n
 	if n.maps.Map() == nil {
 		return nil, kverr.New(kverr.NotInitialized, "node %s has not joined a cluster yet", n.self.Name)
 	}
+	if req.GetForExport() {
+		if err := feature.ConsistentExport.Require(n.maps.Map().Level()); err != nil {
+			return nil, err
+		}
+	}
 	for limit, attempt := firstHold, 1; ; limit, attempt = 2*limit, attempt+1 {
-		cut, restoring, err := n.createCut(ctx, limit)
+		cut, restoring, err := n.createCut(ctx, req.GetForExport(), limit)
 		if restoring != "" {
 			return nil, kverr.New(kverr.Conflict, "cannot back up the cluster while the restore of backup %s is unfinished", restoring)
 		}
@@ -62,13 +67,13 @@ func (s adminService) CreateCut(ctx context.Context, _ *adminv1.CreateCutRequest
 
 // createCut has all shards rest at once, and keeps them if none was written to elsewhere. There is no cut
 // while a backup is being restored: the system shard rests as well, so that it says what goes for this moment.
-func (n *Node) createCut(ctx context.Context, limit time.Duration) (cut *adminv1.CreateCutResponse, restoring string, err error) {
+func (n *Node) createCut(ctx context.Context, forExport bool, limit time.Duration) (cut *adminv1.CreateCutResponse, restoring string, err error) {
 	var id raftstore.CutID
 	if _, err := io.ReadFull(n.deps.Random, id[:]); err != nil {
 		return nil, "", kverr.New(kverr.Internal, "generate a random id: %w", err)
 	}
 	n.pauseCommits(ctx, id, limit)
-	parts, err := n.holdAll(ctx, id, limit)
+	parts, err := n.holdAll(ctx, id, forExport, limit)
 	moment := n.deps.Clock.WallMicros()
 	var system *peerv1.ConfirmCutResponse
 	if err == nil {
@@ -119,7 +124,7 @@ type heldShard struct {
 
 // holdAll asks all nodes to hold what they lead, and returns once that is the whole ring. Who does not
 // answer by then does not count: it is down, or was deposed.
-func (n *Node) holdAll(ctx context.Context, id raftstore.CutID, limit time.Duration) ([]heldShard, error) {
+func (n *Node) holdAll(ctx context.Context, id raftstore.CutID, forExport bool, limit time.Duration) ([]heldShard, error) {
 	type answer struct {
 		node   shardmap.Node
 		shards []*peerv1.HeldShard
@@ -131,7 +136,7 @@ func (n *Node) holdAll(ctx context.Context, id raftstore.CutID, limit time.Durat
 	defer cancel()
 	nodes := n.maps.Map().Nodes()
 	answers := make(chan answer, len(nodes))
-	req := &peerv1.HoldCutRequest{ClusterId: n.clusterID(), Cut: id[:], LimitUs: uint64(limit / time.Microsecond)}
+	req := &peerv1.HoldCutRequest{ClusterId: n.clusterID(), Cut: id[:], LimitUs: uint64(limit / time.Microsecond), ForExport: forExport}
 	asking.Go(func() {
 		fanout.Each(fanout.AtOnce, nodes, func(_ int, node shardmap.Node) {
 			resp, err := n.pool.Peer(node.ID, 2*limit, wire.Unsent).HoldCut(ctx, req)
@@ -266,15 +271,11 @@ func (s adminService) ReadCut(ctx context.Context, req *adminv1.ReadCutRequest) 
 		store.ReleaseCut(id, shardmap.ShardID(req.GetShard()))
 		return &adminv1.ReadCutResponse{}, nil
 	}
-	if max(req.GetFrom(), req.GetTo()) > shardmap.Slots {
-		return nil, kverr.New(kverr.Invalid, "invalid slot range [%d,%d)", req.GetFrom(), req.GetTo())
-	}
-	slots := shardmap.Arc{From: shardmap.Slot(req.GetFrom()), To: shardmap.Slot(req.GetTo())}
-	after, within, err := cutPosition(req)
+	spec, err := cutSpec(req)
 	if err != nil {
 		return nil, err
 	}
-	page, err := store.ReadCut(ctx, id, shardmap.ShardID(req.GetShard()), slots, after, within, cutPage)
+	page, err := store.ReadCut(ctx, id, spec, cutPage)
 	if err != nil {
 		return nil, err
 	}
@@ -307,7 +308,11 @@ func (s peerService) HoldCut(ctx context.Context, req *peerv1.HoldCutRequest) (*
 		return nil, err
 	}
 	limit := time.Duration(min(req.GetLimitUs(), 1e7)) * time.Microsecond
-	shards, err := store.HoldCut(ctx, id, limit)
+	purpose := raftstore.ForBackup
+	if req.GetForExport() {
+		purpose = raftstore.ForExport
+	}
+	shards, err := store.HoldCut(ctx, id, purpose, limit)
 	if err != nil {
 		return nil, err
 	}
@@ -348,7 +353,7 @@ func readSystemCut(ctx context.Context, store *raftstore.Store, id raftstore.Cut
 	defer store.ReleaseCut(id, shardmap.SystemShard)
 	resp := &peerv1.ConfirmCutResponse{Access: &adminv1.AccessTable{}}
 	for after := []byte(nil); ; {
-		page, err := store.ReadCut(ctx, id, shardmap.SystemShard, shardmap.SystemArc, after, nil, cutPage)
+		page, err := store.ReadCut(ctx, id, scan.Spec{Shard: shardmap.SystemShard, Slots: shardmap.SystemArc, After: after}, cutPage)
 		if err != nil {
 			return nil, err
 		}

@@ -5,8 +5,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/ringfort/ringfort/internal/kverr"
@@ -29,6 +31,22 @@ const (
 // CutID names a cut.
 type CutID [16]byte
 
+// CutPurpose says who reads a cut. A node has at most one cut for each purpose, so an export whose reader
+// is slow delays no backup (BK5).
+type CutPurpose string
+
+// The purposes, as messages name them.
+const (
+	ForBackup CutPurpose = "backup"
+	ForExport CutPurpose = "consistent export"
+)
+
+// CutPage is a part of a shard in a cut.
+type CutPage struct {
+	scan.Page
+	ShardTime uint64 // at the moment of the cut
+}
+
 // CutShard is a shard in a cut.
 type CutShard struct {
 	Record  shardmap.Record
@@ -42,9 +60,11 @@ type CutShard struct {
 
 // cut is this node's part of a moment of the whole cluster: the shards that it leads.
 type cut struct {
-	id    CutID
-	begun time.Time
-	held  chan struct{} // closed when the writes have rested, or could not
+	id        CutID
+	purpose   CutPurpose
+	confirmed atomic.Bool
+	begun     time.Time
+	held      chan struct{} // closed when the writes have rested, or could not
 	// dropping is full while holds are dropped. That may wait for the disk, so mu is not held meanwhile.
 	dropping chan struct{}
 
@@ -54,35 +74,43 @@ type cut struct {
 	idle     *time.Timer        // ends it
 }
 
-// cuts has the one cut that a node may have.
+// cuts has the cuts of a node.
 type cuts struct {
 	store   *Store
 	readers chan struct{}
 
 	mu struct { // before cut.mu
 		sync.Mutex
-		now    *cut // nil for none
+		now    map[CutPurpose]*cut
 		closed bool
 	}
 }
 
-func newCuts(s *Store) *cuts { return &cuts{store: s, readers: make(chan struct{}, cutReaders)} }
+func newCuts(s *Store) *cuts {
+	cs := &cuts{store: s, readers: make(chan struct{}, cutReaders)}
+	cs.mu.now = make(map[CutPurpose]*cut)
+	return cs
+}
 
 // HoldCut has the writes of all shards rest that this node leads, for at most limit, and keeps the
 // shards as they are then. ConfirmCut must follow within limit. Errors: Conflict while
-// there is another cut, NoSpace where the disk has little.
-func (s *Store) HoldCut(ctx context.Context, id CutID, limit time.Duration) ([]CutShard, error) {
+// there is another cut for the purpose, NoSpace where the disk has little.
+func (s *Store) HoldCut(ctx context.Context, id CutID, purpose CutPurpose, limit time.Duration) ([]CutShard, error) {
 	if s.space.Status().Level > diskspace.OK {
 		if !slices.ContainsFunc(s.Groups(), (*Group).serves) {
 			return nil, nil // the backup needs nothing from this node
 		}
-		return nil, kverr.New(kverr.NoSpace, "node %s has too little disk space for a backup, which retains old SSTables until it finishes", s.opts.Name)
+		return nil, kverr.New(kverr.NoSpace, "node %s has too little disk space for a %s, which retains old SSTables until it finishes", s.opts.Name, purpose)
 	}
-	c := &cut{id: id, begun: time.Now(), held: make(chan struct{}), dropping: make(chan struct{}, 1)}
-	if err := s.cuts.admit(c); err != nil {
+	c := &cut{id: id, purpose: purpose, begun: time.Now(), held: make(chan struct{}), dropping: make(chan struct{}, 1)}
+	earlier, err := s.cuts.admit(c)
+	if err != nil {
 		return nil, err
 	}
 	defer close(c.held)
+	if earlier != nil {
+		<-earlier.held
+	}
 	var (
 		shards []CutShard
 		mu     sync.Mutex
@@ -113,34 +141,45 @@ func (s *Store) HoldCut(ctx context.Context, id CutID, limit time.Duration) ([]C
 	return shards, nil
 }
 
-func (cs *cuts) admit(c *cut) error {
+// admit registers a cut. Two cuts that each paused some shards would wait for each other, so an export
+// yields to a backup that is being taken. A backup lets the export that admit returns pause them first.
+func (cs *cuts) admit(c *cut) (earlier *cut, _ error) {
 	cs.mu.Lock()
 	defer cs.mu.Unlock()
+	rival, backup := cs.mu.now[c.purpose], cs.mu.now[ForBackup]
 	switch {
 	case cs.mu.closed:
-		return kverr.New(kverr.Closed, "raftstore: the store is stopped")
-	case cs.mu.now != nil:
-		return kverr.New(kverr.Conflict, "a backup of node %s has been running since %s: only one backup can run at a time; an interrupted backup expires within %s",
-			cs.store.opts.Name, cs.mu.now.begun.UTC().Format(time.RFC3339), cutIdle)
+		return nil, kverr.New(kverr.Closed, "raftstore: the store is stopped")
+	case rival != nil:
+		return nil, kverr.New(kverr.Conflict, "a %[1]s of node %[2]s has been running since %[3]s: only one %[1]s can run at a time; an interrupted %[1]s expires within %[4]s",
+			c.purpose, cs.store.opts.Name, rival.begun.UTC().Format(time.RFC3339), cutIdle)
+	case backup != nil && !backup.confirmed.Load():
+		return nil, kverr.New(kverr.Conflict, "a backup is taking its snapshot on node %s; retry in a moment", cs.store.opts.Name)
 	}
-	cs.mu.now = c
-	return nil
+	earlier = cs.mu.now[ForExport]
+	cs.mu.now[c.purpose] = c
+	return earlier, nil
+}
+
+func (cs *cuts) all() []*cut {
+	cs.mu.Lock()
+	defer cs.mu.Unlock()
+	return slices.Collect(maps.Values(cs.mu.now))
 }
 
 // find is the cut with this id, once its writes have rested.
 func (cs *cuts) find(id CutID) (*cut, error) {
-	cs.mu.Lock()
-	c := cs.mu.now
-	cs.mu.Unlock()
-	if c == nil || c.id != id {
-		return nil, errCutOver
+	for _, c := range cs.all() {
+		if c.id == id {
+			<-c.held
+			return c, nil
+		}
 	}
-	<-c.held
-	return c, nil
+	return nil, errCutOver
 }
 
 var errCutOver = kverr.New(kverr.Unavailable, "the backup snapshot was released: it was not read for %s, it reached the age limit of %d hours, "+
-	"or the node restarted or ran low on disk space; start a new backup", cutIdle, cutAge/time.Hour)
+	"or the node restarted or ran low on disk space; start a new backup or export", cutIdle, cutAge/time.Hour)
 
 // ConfirmCut lets the writes go on, and gives up all shards but those named. Without an error these are
 // as they were at the moment of the call: all that had been acknowledged is there. With one the cut is
@@ -161,6 +200,7 @@ func (s *Store) ConfirmCut(ctx context.Context, id CutID, shards []shardmap.Shar
 	}
 	all.Wait()
 	err = errors.Join(errs...)
+	c.confirmed.Store(err == nil)
 	if err != nil {
 		s.cuts.end(c)
 	}
@@ -206,10 +246,22 @@ func (c *cut) touch() []*hold {
 // KeepCut has a cut last for another minute.
 func (s *Store) KeepCut(id CutID) error {
 	c, err := s.cuts.find(id)
+	if err == nil && c.purpose == ForExport { // its next read may be hours away
+		err = s.cuts.yieldSpace(c)
+	}
 	if err == nil && c.touch() == nil {
 		err = errCutOver
 	}
 	return err
+}
+
+// yieldSpace ends a cut if disk space is low.
+func (cs *cuts) yieldSpace(c *cut) error {
+	if cs.store.space.Status().Level == diskspace.OK {
+		return nil
+	}
+	cs.end(c)
+	return kverr.New(kverr.NoSpace, "node %s has too little disk space left for the %s, which retains old SSTables until it finishes", cs.store.opts.Name, c.purpose)
 }
 
 // ReleaseCut closes the view of a shard that has been read. The cut lasts on without any views, so
@@ -245,9 +297,10 @@ func (c *cut) holdOf(shard shardmap.ShardID) *hold {
 	return c.holds[i]
 }
 
-// ReadCut returns the next part of some slots of a shard of a confirmed cut. The zero Arc selects all.
-// It continues from the Last and Within of the previous page.
-func (s *Store) ReadCut(ctx context.Context, id CutID, shard shardmap.ShardID, slots shardmap.Arc, after, within []byte, b scan.Bounds) (p scan.Page, err error) {
+// ReadCut returns the next page of a scan, with elements, of a shard of a confirmed cut. Zero Slots select
+// all. A backup also gets the keys that have expired, so that an unchanged shard has the same records.
+func (s *Store) ReadCut(ctx context.Context, id CutID, spec scan.Spec, b scan.Bounds) (p CutPage, err error) {
+	shard, slots := spec.Shard, spec.Slots
 	c, err := s.cuts.find(id)
 	if err != nil {
 		return p, err
@@ -258,9 +311,8 @@ func (s *Store) ReadCut(ctx context.Context, id CutID, shard shardmap.ShardID, s
 	case <-ctx.Done():
 		return p, kverr.New(kverr.Deadline, "wait for other reads of the backup: %w", ctx.Err())
 	}
-	if s.space.Status().Level > diskspace.OK {
-		s.cuts.end(c)
-		return p, kverr.New(kverr.NoSpace, "node %s has too little disk space left for the backup, which retains old SSTables until it finishes", s.opts.Name)
+	if err := s.cuts.yieldSpace(c); err != nil {
+		return p, err
 	}
 	if c.touch() == nil {
 		return p, errCutOver
@@ -275,7 +327,10 @@ func (s *Store) ReadCut(ctx context.Context, id CutID, shard shardmap.ShardID, s
 		return p, kverr.New(kverr.Invalid, "shard %d is not in this node's part of the backup", shard)
 	}
 	view := h.view
-	spec := scan.Spec{Shard: shard, Slots: cmp.Or(slots, view.Arc()), After: after, Elements: true, Within: within}
+	spec.Slots, spec.Elements, p.ShardTime = cmp.Or(slots, view.Arc()), true, h.now
+	if c.purpose == ForExport {
+		spec.Now, spec.Locked = h.now, h.locked
+	}
 	if spec.Slots.From < view.Arc().From || spec.Slots.To > view.Arc().To {
 		return p, kverr.New(kverr.Invalid, "shard %d has slots %s in the backup, which do not include %s", shard, view.Arc(), slots)
 	}
@@ -284,7 +339,7 @@ func (s *Store) ReadCut(ctx context.Context, id CutID, shard shardmap.ShardID, s
 	}
 	it, err := view.NewIter()
 	if err == nil {
-		p, err = scan.New(spec, it).Page(b)
+		p.Page, err = scan.New(spec, it).Page(b)
 		err = errors.Join(err, it.Error(), it.Close())
 	}
 	if err != nil {
@@ -294,13 +349,12 @@ func (s *Store) ReadCut(ctx context.Context, id CutID, shard shardmap.ShardID, s
 	return p, nil
 }
 
-// close ends the cut for good: its tables must be let go before their database closes.
+// close ends the cuts for good: their tables must be let go before their database closes.
 func (cs *cuts) close() {
 	cs.mu.Lock()
 	cs.mu.closed = true
-	c := cs.mu.now
 	cs.mu.Unlock()
-	if c != nil {
+	for _, c := range cs.all() {
 		cs.end(c)
 	}
 }
@@ -321,7 +375,7 @@ func (cs *cuts) end(c *cut) {
 	}
 	cs.mu.Lock()
 	defer cs.mu.Unlock()
-	if cs.mu.now == c {
-		cs.mu.now = nil
+	if cs.mu.now[c.purpose] == c {
+		delete(cs.mu.now, c.purpose)
 	}
 }

@@ -15,7 +15,7 @@ import (
 // holdAll begins a cut on a node, of a shard that it leads.
 func holdAll(t *testing.T, n *testNode, id CutID, limit time.Duration) CutShard {
 	t.Helper()
-	shards, err := n.store.HoldCut(t.Context(), id, limit)
+	shards, err := n.store.HoldCut(t.Context(), id, ForBackup, limit)
 	if err != nil || len(shards) != 1 || shards[0].Err != nil {
 		t.Fatalf("%+v, %v", shards, err)
 	}
@@ -28,7 +28,7 @@ func readCut(t *testing.T, n *testNode, id CutID, shard shardmap.ShardID) (map[s
 	keys := make(map[string]string)
 	var after []byte
 	for {
-		p, err := n.store.ReadCut(t.Context(), id, shard, shardmap.Arc{}, after, nil, scan.Bounds{Items: 3, Bytes: 1 << 20, Steps: 1000})
+		p, err := n.store.ReadCut(t.Context(), id, scan.Spec{Shard: shard, After: after}, scan.Bounds{Items: 3, Bytes: 1 << 20, Steps: 1000})
 		if err != nil {
 			return nil, err
 		}
@@ -53,8 +53,8 @@ func TestACutIsReadBySlotRangeUntilItsShardIsReleased(t *testing.T) {
 		if err := n.store.ConfirmCut(t.Context(), id, []shardmap.ShardID{2}); err != nil {
 			t.Fatal(err)
 		}
-		read := func(slots shardmap.Arc) (scan.Page, error) {
-			return n.store.ReadCut(t.Context(), id, 2, slots, nil, nil, scan.Bounds{Items: 3, Bytes: 1 << 20, Steps: 1000})
+		read := func(slots shardmap.Arc) (CutPage, error) {
+			return n.store.ReadCut(t.Context(), id, scan.Spec{Shard: 2, Slots: slots}, scan.Bounds{Items: 3, Bytes: 1 << 20, Steps: 1000})
 		}
 		for _, slots := range []shardmap.Arc{lowerHalf, upperHalf} {
 			if p, err := read(slots); err != nil || !p.Done || len(p.Items) != 1 || string(p.Items[0].Key) != keyIn(slots) {
@@ -68,7 +68,7 @@ func TestACutIsReadBySlotRangeUntilItsShardIsReleased(t *testing.T) {
 		if _, err := read(lowerHalf); !errors.Is(err, kverr.Invalid) {
 			t.Errorf("after the release: %v", err)
 		}
-		if _, err := n.store.HoldCut(t.Context(), CutID{2}, time.Second); !errors.Is(err, kverr.Conflict) || n.store.KeepCut(id) != nil {
+		if _, err := n.store.HoldCut(t.Context(), CutID{2}, ForBackup, time.Second); !errors.Is(err, kverr.Conflict) || n.store.KeepCut(id) != nil {
 			t.Errorf("the cut did not outlast its last view: %v", err)
 		}
 	})
@@ -114,7 +114,7 @@ func TestACutIsOneMoment(t *testing.T) {
 		if err != nil || fmt.Sprint(got) != fmt.Sprint(want) {
 			t.Errorf("%v, %v; want %v", got, err, want)
 		}
-		if _, err := n.store.HoldCut(t.Context(), CutID{2}, time.Second); !errors.Is(err, kverr.Conflict) {
+		if _, err := n.store.HoldCut(t.Context(), CutID{2}, ForBackup, time.Second); !errors.Is(err, kverr.Conflict) {
 			t.Errorf("a second cut: %v", err)
 		}
 		time.Sleep(cutIdle + time.Second)
@@ -170,7 +170,7 @@ func TestACutThatCameTooLateIsNone(t *testing.T) {
 				if err := n.store.ConfirmCut(t.Context(), CutID{1}, []shardmap.ShardID{2}); !errors.Is(err, kverr.Unavailable) {
 					t.Errorf("confirmed: %v", err)
 				}
-				if _, err := n.store.HoldCut(t.Context(), CutID{2}, time.Second); err != nil {
+				if _, err := n.store.HoldCut(t.Context(), CutID{2}, ForBackup, time.Second); err != nil {
 					t.Errorf("the first cut is still there: %v", err)
 				}
 			})
@@ -189,13 +189,13 @@ func TestACutIsGivenUpWhileItIsMade(t *testing.T) {
 		go func() { _, _ = put(g, "a", "1") }() // nobody else gets it
 		synctest.Wait()
 		made := make(chan error, 1)
-		go func() { _, err := n.store.HoldCut(t.Context(), CutID{1}, 300*time.Millisecond); made <- err }()
+		go func() { _, err := n.store.HoldCut(t.Context(), CutID{1}, ForBackup, 300*time.Millisecond); made <- err }()
 		synctest.Wait()
 		n.store.EndCut(CutID{1})
 		if err := received(t, made); err != nil {
 			t.Error(err)
 		}
-		if _, err := n.store.HoldCut(t.Context(), CutID{2}, time.Millisecond); err != nil {
+		if _, err := n.store.HoldCut(t.Context(), CutID{2}, ForBackup, time.Millisecond); err != nil {
 			t.Errorf("the first cut is still there: %v", err)
 		}
 	})

@@ -44,7 +44,7 @@ func TestTX6_ACutDuringAMergeMissesNoCommittedRecord(t *testing.T) {
 			}
 			if rec, _, _ := state.ReadRecord(statedb.Read(n.store.state), lower.From); rec.Arc.To == right.To {
 				once.Do(func() {
-					shards, _ := n.store.HoldCut(t.Context(), CutID{1}, time.Second)
+					shards, _ := n.store.HoldCut(t.Context(), CutID{1}, ForBackup, time.Second)
 					held <- shards
 				})
 			}

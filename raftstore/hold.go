@@ -22,6 +22,9 @@ type hold struct {
 	// Set before begun says nil.
 	leads *leadership
 	view  *snapshot.ShardSnapshot
+	// now is the shard time of the view. The keys that transactions had locked then expire late.
+	now    uint64
+	locked map[string]bool
 }
 
 // hold has the shard's writes rest, for at most limit, and takes a view behind the last one.
@@ -77,6 +80,7 @@ func (g *Group) rest(t *leadership, h *hold) {
 		err = kverr.New(kverr.Unavailable, "shard %d: it was split or merged while its writes were being paused", g.shard)
 	}
 	h.leads, h.view = t, view
+	h.now, h.locked = g.shardNow(), g.locks.LockedKeys()
 	h.begun <- err
 	if err != nil {
 		return

@@ -31,11 +31,15 @@ type Remote func(context.Context, *adminv1.CutShard) (adminv1.AdminClient, error
 
 // Read implements Cluster.
 func (connect Remote) Read(ctx context.Context, cut []byte, of *adminv1.CutShard, after []byte) (*adminv1.ReadCutResponse, error) {
+	return connect.readKeys(ctx, cut, of, nil, after)
+}
+
+func (connect Remote) readKeys(ctx context.Context, cut []byte, of *adminv1.CutShard, keys *adminv1.CutKeys, after []byte) (*adminv1.ReadCutResponse, error) {
 	admin, err := connect(ctx, of)
 	if err != nil {
 		return nil, err
 	}
-	req := &adminv1.ReadCutRequest{Cut: cut, Shard: of.GetShard(), From: of.GetFrom(), To: of.GetTo(), After: after, Extended: true}
+	req := &adminv1.ReadCutRequest{Cut: cut, Shard: of.GetShard(), From: of.GetFrom(), To: of.GetTo(), Keys: keys, After: after, Extended: true}
 	for try := 1; ; try++ {
 		once, cancel := context.WithTimeout(ctx, pageTimeout)
 		page, err := admin.ReadCut(once, req, grpc.MaxCallRecvMsgSize(maxPageBytes))

@@ -3,7 +3,11 @@
 // this package cannot import it; package collectionclient adds the types.
 package clienthooks
 
+import "github.com/ringfort/ringfort/shardmap"
+
 var (
+	// Position returns the client.Token from which a watch delivers the changes after these versions.
+	Position func(cluster string, versions map[shardmap.Arc]uint64) any
 	// CommandOp returns a client.Op that runs an encoded command on a collection.
 	CommandOp func(key string, command []byte) any
 	// WithCommand returns a client.ReadOption with which a Get runs one.

@@ -65,4 +65,22 @@ var backups = []Mutant{
 		Edits: []Edit{{File: "cluster/verify/run.go", Old: "slots = append(slots, slot)", New: "_ = slots"}},
 		Suite: []string{"verify-passes"},
 	},
+	{
+		Name:  "export-excludes-backups",
+		Bug:   "An export with a slow reader stops the scheduled backups (BK5).",
+		Edits: []Edit{{File: "cmd/kvctl/internal/cli/exportcut.go", Old: "cluster.forExport = true", New: "cluster.forExport = false"}},
+		Suite: []string{"collection-copies"},
+	},
+	{
+		Name:  "export-hides-a-failed-read",
+		Bug:   "A consistent export that has lost its snapshot exits with code 0 (BK5).",
+		Edits: []Edit{{File: "cmd/kvctl/internal/cli/exportcut.go", Old: "yield(client.Item{}, explainCut(ctx, err))", New: ""}},
+		Suite: []string{"collection-copies"},
+	},
+	{
+		Name:  "export-fills-the-disk",
+		Bug:   "An export that nobody reads keeps old tables on a low disk (BK5).",
+		Edits: []Edit{{File: "raftstore/cut.go", Old: "err == nil && c.purpose == ForExport", New: "false"}},
+		Suite: []string{"collection-copies"},
+	},
 }

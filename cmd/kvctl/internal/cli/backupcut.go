@@ -19,11 +19,12 @@ const killedFor = 70 * time.Second
 // cutCluster implements backup.Cluster over the admin service of every node.
 type cutCluster struct {
 	backup.Remote
-	app   *app
-	conns *admin.Pool
+	app       *app
+	conns     *admin.Pool
+	forExport bool
 }
 
-func newCutCluster(a *app) backup.Cluster {
+func newCutCluster(a *app) *cutCluster {
 	conns := &admin.Pool{Cluster: &a.cluster}
 	holder := func(_ context.Context, of *adminv1.CutShard) (adminv1.AdminClient, error) {
 		return conns.Get(of.GetAddress())
@@ -35,7 +36,7 @@ func newCutCluster(a *app) backup.Cluster {
 func (c *cutCluster) Cut(ctx context.Context) (*adminv1.CreateCutResponse, error) {
 	member := c.app.cluster.Member().Within(c.app.timeoutOr(backup.CutTimeout))
 	for began, told := time.Now(), false; ; told = true {
-		cut, err := admin.Call(ctx, member, admin.Conn.CreateCut, &adminv1.CreateCutRequest{})
+		cut, err := admin.Call(ctx, member, admin.Conn.CreateCut, &adminv1.CreateCutRequest{ForExport: c.forExport})
 		if err == nil && cut.Access == nil {
 			cut.Access = c.accessOfOlderNodes(ctx)
 		}

@@ -24,6 +24,7 @@ type exportFlags struct {
 	// implied says that all databases are selected only because nothing else is.
 	implied         bool
 	report, partial bool
+	consistent      bool
 	file            string
 }
 
@@ -52,9 +53,13 @@ Without --file, the records go to standard output. If the export is incomplete, 
 kvctl import rejects.
 
 Records are ordered by slot and then by key, so two exports of the same data have the same records
-regardless of which nodes store them. Shards are read one after another, each from one consistent
-snapshot. --report prints a token from which kvctl watch shows every change that the export does not
-include. Counts are printed to standard error.
+regardless of which nodes store them. --report prints a token from which kvctl watch shows every
+change that the export does not include. Counts are printed to standard error.
+
+By default, each shard is read at its own moment, so the export can have a part of a transaction.
+--consistent exports all shards as of one moment, with the TTLs of that moment. It needs the backup
+permission, pauses writes briefly at the start, and reads from the leaders. It can run beside a
+backup, but waits for another consistent export, for ` + killedFor.String() + ` or --timeout.
 
 ` + partialHelp + `
 A partial export is kept even with --file, which must then name a new file. Its last line lists the
@@ -64,12 +69,18 @@ warns about each shard that has no leader and whose replicas have not applied al
 ` + levelHelp,
 		Example: `  kvctl export --file all.ndjson.gz
   kvctl export --file users.ndjson user/
+  kvctl export --consistent --file accounts.ndjson account/
   kvctl export --partial --level any --file rescued.ndjson
   kvctl export user/ | jq -r .key
   kvctl export --context old --file all.ndjson && kvctl import all.ndjson --context new`,
 		Args:        atMostOne("PREFIX"),
 		Annotations: map[string]string{outputs: "ndjson"},
 		RunE: func(cmd *cobra.Command, args []string) error {
+			for _, other := range []string{"partial", "level", "token", "max-age", "from-follower", "nearest"} {
+				if err := exclusive(cmd, "consistent", other); err != nil && f.consistent {
+					return err
+				}
+			}
 			keys, err := f.rangeFlags.keys(cmd, f.coding, args)
 			if err != nil {
 				return err
@@ -91,6 +102,7 @@ warns about each shard that has no leader and whose replicas have not applied al
 	refuseEmpty(cmd.Flags(), "file", "omit --file to write to standard output")
 	cmd.Flags().BoolVar(&f.hex, "hex", false, "PREFIX, --from and --to are hexadecimal")
 	cmd.Flags().BoolVar(&f.base64, "base64", false, "PREFIX, --from and --to are base64")
+	cmd.Flags().BoolVar(&f.consistent, "consistent", false, "export all shards as of one moment; needs the backup permission")
 	cmd.Flags().BoolVar(&f.partial, "partial", false, partialUsage)
 	cmd.Flags().Var(&f.database, "database", "export only this database `number`; the default is all, or 0 with PREFIX, --from or --to")
 	f.rangeFlags.register(cmd)
@@ -106,56 +118,91 @@ func (a *app) export(ctx context.Context, f exportFlags, args []string, keys cli
 			return &commandError{code: exitConflict, hint: "choose another name: the file may hold the last copy of the lost keys",
 				err: fmt.Errorf("%s exists, and --partial does not replace a file", f.file)}
 		}
-		file, err := a.exportFile(f.file, f.described(args))
+		about := f.described(args)
+		if f.consistent {
+			about = append(about, member{"consistent", true})
+		}
+		file, err := a.exportFile(f.file, about)
 		if err != nil {
 			return err
 		}
 		to = file
 	}
 	began := time.Now()
-	var report client.ScanReport
-	var records int
-	var size, ephemeral int64
-	torn := func(err error) error {
-		if f.partial {
-			a.note("warning: %v", err)
-			return nil
-		}
-		return &commandError{code: exitConflict, err: err,
-			hint: "retry; if a restore or import of the key was interrupted, first repeat that or delete the key, or use --partial"}
+	x := &exporter{app: a, flags: f, to: to}
+	var err error
+	if f.consistent {
+		err = x.readCut(ctx, args)
+	} else {
+		err = x.scan(ctx, keys, how)
 	}
-	read := func(c *client.Client) error {
-		bar := &bar{}
-		if f.file != "" || !isTerminal(a.stdout) { // where the records are seen to go by
-			bar = a.newBar("reading", -1, true)
-		}
-		defer bar.finish()
-		var err error
-		items := a.scanItems(ctx, c, keys, f.partial, append(how.scan(), collectionclient.WithElements(), client.WithReport(&report))...)
-		lines := exportLines{db: f.database.Number, left: &lifetimes{ctx: ctx, client: c}, progress: bar.add, torn: torn}
-		records, size, err = lines.write(to, withoutEphemeral(items, &ephemeral))
-		return err
-	}
-	err := a.withDatabase(ctx, f.database.Number, read)
-	if f.implied && records == 0 && errors.Is(err, client.ErrDenied) {
-		f.database.Number = 0
-		if err = a.withDatabase(ctx, 0, read); !errors.Is(err, client.ErrDenied) {
-			a.note("warning: the export has only database 0, because you may not read all databases; --database selects one")
-		}
-	}
-	err = to.end(records, err)
-	if err == nil && records == 0 && ephemeral == 0 && len(args) > 0 {
+	err = to.end(x.records, err)
+	if err == nil && x.records == 0 && x.ephemeral == 0 && len(args) > 0 {
 		a.noteNoExport(f, args[0])
 	}
 	if f.level == "any" && (err == nil || isPartial(err)) {
 		a.warnUnapplied(ctx, f.partial)
 	}
-	a.note("%s records, %s in %.1f s", humanize.Comma(int64(records)), humanize.IBytes(uint64(size)), time.Since(began).Seconds())
-	a.noteEphemeral("the export", ephemeral)
+	a.note("%s records, %s in %.1f s", humanize.Comma(int64(x.records)), humanize.IBytes(uint64(x.size)), time.Since(began).Seconds())
+	a.noteEphemeral("the export", x.ephemeral)
 	if err == nil && f.report {
-		a.printReport(report)
+		x.report()
 	}
 	return err
+}
+
+// exporter is an export in progress.
+type exporter struct {
+	app   *app
+	flags exportFlags
+	to    destination
+
+	records         int
+	size, ephemeral int64
+	report          func() // prints what --report asks for
+}
+
+// scan exports each shard at its own moment.
+func (x *exporter) scan(ctx context.Context, keys client.Keys, how levelAndPlace) error {
+	a, f := x.app, &x.flags
+	var report client.ScanReport
+	x.report = func() { a.printReport(report) }
+	read := func(c *client.Client) error {
+		items := a.scanItems(ctx, c, keys, f.partial, append(how.scan(), collectionclient.WithElements(), client.WithReport(&report))...)
+		left := &lifetimes{ctx: ctx, client: c}
+		return x.write(withoutEphemeral(items, &x.ephemeral), left.of)
+	}
+	err := a.withDatabase(ctx, f.database.Number, read)
+	if f.implied && x.records == 0 && errors.Is(err, client.ErrDenied) {
+		f.database.Number = 0
+		if err = a.withDatabase(ctx, 0, read); !errors.Is(err, client.ErrDenied) {
+			a.note("warning: the export has only database 0, because you may not read all databases; --database selects one")
+		}
+	}
+	return err
+}
+
+func (x *exporter) write(items iter.Seq2[client.Item, error], left func(client.Item) time.Duration) (err error) {
+	bar := &bar{}
+	if x.flags.file != "" || !isTerminal(x.app.stdout) { // where the records are seen to go by
+		bar = x.app.newBar("reading", -1, true)
+	}
+	defer bar.finish()
+	lines := exportLines{db: x.flags.database.Number, left: left, progress: bar.add, torn: x.torn}
+	x.records, x.size, err = lines.write(x.to, items)
+	return err
+}
+
+func (x *exporter) torn(err error) error {
+	if x.flags.partial {
+		x.app.note("warning: %v", err)
+		return nil
+	}
+	hint := "retry; if a restore or import of the key was interrupted, first repeat that or delete the key"
+	if !x.flags.consistent {
+		hint += ", or use --partial"
+	}
+	return &commandError{code: exitConflict, err: err, hint: hint}
 }
 
 // withoutEphemeral drops the ephemeral keys from a scan and counts them.

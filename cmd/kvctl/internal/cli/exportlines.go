@@ -14,8 +14,8 @@ import (
 
 // exportLines turns the items of a scan with elements into lines.
 type exportLines struct {
-	db       database.Number // that the scan selects
-	left     *lifetimes
+	db       database.Number                 // that the scan selects
+	left     func(client.Item) time.Duration // the TTL of an item that expires
 	progress func(int)
 	// torn is told about a collection whose last page did not come. Its result ends the export.
 	torn func(error) error
@@ -50,7 +50,7 @@ func (x *exportLines) appendLine(line []byte, item client.Item) ([]byte, error) 
 	}
 	var ttl time.Duration
 	if !item.Expires.IsZero() {
-		ttl = x.left.of(item)
+		ttl = x.left(item)
 	}
 	if item.Collection == nil {
 		return exportline.AppendString(line, key, item.Value, ttl), nil

@@ -1,0 +1,112 @@
+package client_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log"
+
+	"github.com/ringfort/ringfort/client"
+)
+
+// The functions of this file also appear in docs/develop/outbox.md.
+
+func placeOrder(ctx context.Context, c *client.Client, id string, order []byte) error {
+	_, err := c.Txn().
+		Then(client.OpPut("order/"+id, order), client.OpPut("outbox/"+id, order)).
+		Commit(ctx, client.CrossSlot())
+	return err
+}
+
+func drainOutbox(ctx context.Context, c *client.Client, send func([]byte) error) error {
+	for entry, err := range c.Scan(ctx, client.Prefix("outbox/")) {
+		if err != nil {
+			return err
+		}
+		if err := send(entry.Value); err != nil {
+			return err
+		}
+		// An entry that was written again in the meantime stays for the next pass.
+		_, err = c.Delete(ctx, entry.Key, client.IfVersion(entry.Version))
+		if err != nil && !errors.Is(err, client.ErrConditionFailed) {
+			return err
+		}
+	}
+	return nil
+}
+
+// An outbox loses no message if its consumer deletes what it has sent and always scans from the start.
+func Example_outbox() {
+	c, end := openExample()
+	defer end()
+	ctx := context.Background()
+	if err := placeOrder(ctx, c, "8", []byte("tea")); err != nil {
+		log.Fatal(err)
+	}
+	fmt.Println(drainOutbox(ctx, c, func([]byte) error { return errors.New("the broker is down") }))
+
+	send := func(message []byte) error {
+		fmt.Println("sent", string(message))
+		if string(message) != "tea" {
+			return nil
+		}
+		// These arrive behind the scan, where StartAfter would never find them.
+		return errors.Join(placeOrder(ctx, c, "7", []byte("milk")), placeOrder(ctx, c, "8", []byte("green tea")))
+	}
+	for range 3 {
+		if err := drainOutbox(ctx, c, send); err != nil {
+			log.Fatal(err)
+		}
+	}
+	// Output:
+	// the broker is down
+	// sent tea
+	// sent milk
+	// sent green tea
+}
+
+func setCity(ctx context.Context, c *client.Client, user, city string) error {
+	return c.Update(ctx, func(tx *client.Tx) error {
+		old, err := tx.Get("city/" + user)
+		if err == nil {
+			tx.Delete("{by-city}/" + string(old.Value) + "/" + user)
+		} else if !errors.Is(err, client.ErrNotFound) {
+			return err
+		}
+		tx.Put("{by-city}/"+city+"/"+user, []byte(user))
+		tx.Put("city/"+user, []byte(city))
+		return nil
+	})
+}
+
+func usersByCity(ctx context.Context, c *client.Client, prefix string) ([]string, error) {
+	var users []string
+	var report client.ScanReport
+	for entry, err := range c.Scan(ctx, client.Prefix("{by-city}/"+prefix), client.WithReport(&report)) {
+		if err != nil {
+			return nil, err
+		}
+		users = append(users, string(entry.Value))
+	}
+	if report.Resumed > 0 {
+		return nil, errors.New("the scan continued in a newer snapshot; retry")
+	}
+	return users, nil
+}
+
+// The entries of an index share a hash tag, so one scan reads them at one moment.
+func Example_secondaryIndex() {
+	c, end := openExample()
+	defer end()
+	ctx := context.Background()
+	for _, move := range [][2]string{{"ada", "london"}, {"bob", "oslo"}, {"ada", "paris"}, {"ada", "paris"}} {
+		if err := setCity(ctx, c, move[0], move[1]); err != nil {
+			log.Fatal(err)
+		}
+	}
+	fmt.Println(usersByCity(ctx, c, "paris/"))
+	fmt.Println(usersByCity(ctx, c, ""))
+	// Output:
+	// [ada] <nil>
+	// [bob ada] <nil>
+}
