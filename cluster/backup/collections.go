@@ -141,7 +141,7 @@ func (r *restoring) patch(ctx context.Context, d *draft, patch collection.Patch,
 		ttl = max(time.Until(time.UnixMicro(int64(d.expires))), time.Millisecond)
 	}
 	if d.err == nil {
-		d.version, d.err = to.Patch(ctx, d.key, patch, ttl, d.version)
+		d.version, d.err = to.Patch(ctx, r.only.nameOf(d.key), patch, ttl, d.version)
 	}
 	if !last && (d.err == nil || errors.Is(d.err, ErrExists)) {
 		return nil

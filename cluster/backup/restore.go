@@ -37,6 +37,8 @@ type Selection struct {
 	Database *database.Number // nil for all
 	Prefix   []byte           // of the key within its database
 	Slots    shardmap.Arc     // zero for all slots
+	// Into, if set, gives the keys other names. The fields above refer to their old names.
+	Into *Destination
 }
 
 func (s Selection) has(key []byte) bool {
@@ -78,7 +80,7 @@ func (p *Past) RestoreSelected(ctx context.Context, from Storage, keys Keys, onl
 	if err := p.VerifySelected(ctx, from, only, false); err != nil {
 		return Restored{}, fmt.Errorf("nothing was written: %w", err)
 	}
-	r := &restoring{from: from, keys: keys, to: to, progress: progress}
+	r := &restoring{from: from, keys: keys, to: to, only: only, progress: progress}
 	err := r.run(ctx, p, only, maxIndexBytes)
 	return r.done, err
 }
@@ -114,6 +116,7 @@ type restoring struct {
 	from     Storage
 	keys     Keys
 	to       Target
+	only     Selection
 	progress func(int)
 	limits   slotLimits
 
@@ -280,7 +283,7 @@ func (r *restoring) put(ctx context.Context, key string, value []byte, expires u
 			return nil
 		}
 	}
-	return r.conclude(key, ttl, r.to.Put(ctx, key, value, ttl))
+	return r.conclude(key, ttl, r.to.Put(ctx, r.only.nameOf(key), value, ttl))
 }
 
 // conclude counts a key by the outcome of its write.
@@ -289,7 +292,7 @@ func (r *restoring) conclude(key string, ttl time.Duration, err error) error {
 	case errors.Is(err, ErrExists):
 		r.count(&r.done.Existing)
 	case err != nil:
-		return fmt.Errorf("key %q: %w", key, err)
+		return fmt.Errorf("key %q: %w", r.only.nameOf(key), err)
 	default:
 		r.count(&r.done.Records)
 		if ttl != 0 {
@@ -300,7 +303,7 @@ func (r *restoring) conclude(key string, ttl time.Duration, err error) error {
 }
 
 func (r *restoring) delete(ctx context.Context, key string) error {
-	if err := r.to.Delete(ctx, key); err != nil {
+	if err := r.to.Delete(ctx, r.only.nameOf(key)); err != nil {
 		return fmt.Errorf("key %q: %w", key, err)
 	}
 	return nil

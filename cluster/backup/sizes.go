@@ -31,7 +31,7 @@ func sizesOf(key, value []byte) Sizes {
 // RequiredLimits returns the limits of a target, raised as far as RestoreSelected needs. It reads the packs
 // unless the manifest and the segments show that the limits suffice.
 func (p *Past) RequiredLimits(ctx context.Context, from Storage, keys Keys, only Selection, limits Sizes, rules collection.Rules, progress func(int)) (Sizes, error) {
-	if p.knownToFit(limits) {
+	if p.knownToFit(Sizes{limits.Key - only.growth(), limits.Value}) {
 		return limits, nil
 	}
 	g := &gauge{rules: rules, largest: limits}

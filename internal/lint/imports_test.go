@@ -73,7 +73,7 @@ var testsMay = map[string][]string{
 	"node/watchhub": {"raftstore/changes"},
 	"node/executor": {"client/kvtest"},
 	"node/resp":     {"cluster/collectionclient", "tests"},
-	"cmd/kvctl":     {"node", "client/kvtest"},
+	"cmd/kvctl":     {"node", "client/kvtest", "tests"},
 	"client":        {"client/kvtest"},
 	"client/kvotel": {"client/kvtest"},
 	"tests":         {"client/kvtest"},

@@ -53,4 +53,10 @@ var restores = []Mutant{
 		}},
 		Suite: []string{"restore-txns"},
 	},
+	{
+		Name:  "restore-into-live-keys",
+		Bug:   "A restore under another name mixes its keys with those that are there (BK6).",
+		Edits: []Edit{{File: "cmd/kvctl/internal/cli/restoreinto.go", Old: "if !mayHaveKeys {", New: "if false {"}},
+		Suite: []string{"collection-copies"},
+	},
 }

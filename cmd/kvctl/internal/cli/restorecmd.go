@@ -25,6 +25,8 @@ type restoreFlags struct {
 	sourceFlags
 	coding
 	prefix, slots, database        string
+	intoPrefix, intoDatabase       string
+	skipped                        string
 	ifAbsent, noAccess, accessOnly bool
 	partialTxns, noSettings        bool
 }
@@ -58,6 +60,13 @@ written and no key is deleted. Existing keys are overwritten unless --if-absent 
 code is 3 if the backup has no key in the database or with the prefix. A large collection refuses
 commands until all of its elements are written.
 
+--if-absent names the first keys that it skips on standard error. --skipped writes all of them to a
+file, with one {"db": …, "key": …, "type": …} line each.
+
+--into-prefix and --into-database restore the keys under other names, beside the live ones, and never
+overwrite a key. The destination must be empty, or the exit code is 4. Add --if-absent to accept
+existing keys, for example to complete an interrupted restore.
+
 --at restores a point in time, from the last backup before it and the changes that kvctl backup
 follow has recorded. If changes are missing, the error names the nearest restorable times. Across
 shards, a point in time is only as exact as the nodes' clocks. If the time divides a cross-slot
@@ -71,12 +80,17 @@ and, with --at latest, until. If changes were left out to keep transactions whol
 		Example: `  kvctl backup restore --from /mnt/backups --at latest
   kvctl backup restore --from /mnt/backups --id 20261223
   kvctl backup restore --from /mnt/backups --at 2026-12-23T09:30:00Z
-  kvctl backup restore --from /mnt/backups --at -10m --prefix user/ --if-absent`,
+  kvctl backup restore --from /mnt/backups --at -10m --prefix user/ --if-absent
+  kvctl backup restore --from /mnt/backups --at -10m --prefix user/ --into-prefix old/user/
+  kvctl backup restore --from /mnt/backups --at -10m --database 1 --into-database 9`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			for _, other := range []string{"no-access", "database", "prefix", "slots", "if-absent"} {
 				if err := exclusive(cmd, "access-only", other); err != nil {
 					return err
 				}
+			}
+			if f.skipped != "" && !f.ifAbsent {
+				return usageErrorf("", "--skipped needs --if-absent")
 			}
 			if f.partialTxns && f.at == "" {
 				return usageErrorf("a backup alone always contains whole transactions", "%s needs --at", partialTxnsFlag)
@@ -91,8 +105,14 @@ and, with --at latest, until. If changes were left out to keep transactions whol
 	refuseEmpty(flags, "prefix", "omit --prefix to restore all keys")
 	flags.StringVar(&f.database, "database", "", "restore only this database `number`, into a live cluster; the default is all, or 0 with --prefix")
 	refuseEmpty(flags, "database", "omit --database to restore all keys")
-	flags.BoolVar(&f.hex, "hex", false, "--prefix is hexadecimal")
-	flags.BoolVar(&f.base64, "base64", false, "--prefix is base64")
+	flags.StringVar(&f.intoPrefix, "into-prefix", "", "replace --prefix with this prefix, or put it before each key of --database")
+	refuseEmpty(flags, "into-prefix", "omit --into-prefix to keep the names")
+	flags.StringVar(&f.intoDatabase, "into-database", "", "write the keys of --prefix or --database to this database `number`")
+	refuseEmpty(flags, "into-database", "omit --into-database to keep the keys in their database")
+	flags.StringVar(&f.skipped, "skipped", "", "list the keys that --if-absent skips in this `file`, as NDJSON")
+	refuseEmpty(flags, "skipped", "name a file, or omit --skipped")
+	flags.BoolVar(&f.hex, "hex", false, "--prefix and --into-prefix are hexadecimal")
+	flags.BoolVar(&f.base64, "base64", false, "--prefix and --into-prefix are base64")
 	flags.StringVar(&f.slots, "slots", "", "restore only the slots `FROM-TO`, both included, into a live cluster")
 	refuseEmpty(flags, "slots", "omit --slots to restore all keys")
 	flags.BoolVar(&f.ifAbsent, "if-absent", false, "restore only keys that do not exist, into a live cluster")
@@ -135,6 +155,10 @@ func (a *app) restore(ctx context.Context, f restoreFlags) error {
 	if err != nil {
 		return err
 	}
+	only.Into, err = f.destination(only)
+	if err != nil {
+		return err
+	}
 	source, err := a.openSource(ctx, f.sourceFlags)
 	if err != nil {
 		return err
@@ -160,7 +184,7 @@ func (a *app) restore(ctx context.Context, f restoreFlags) error {
 				hint: "retry as root, once all nodes require certificates"}
 		}
 	case only.Database != nil || len(only.Prefix) > 0 || f.slots != "" || f.ifAbsent:
-		done.Restored, err = a.restoreLive(ctx, source, only, f.ifAbsent)
+		done.Restored, err = a.restoreLive(ctx, source, only, f)
 	default:
 		if done, err = a.restoreFull(ctx, source, f); err == nil {
 			a.remindOfSchedule(ctx, source.past.Manifest)
@@ -206,40 +230,54 @@ func (a *app) printRestored(source *restoreSource, done restoreResult) error {
 
 // restoreLive writes the selected keys into a cluster that may be in use. It deletes nothing and
 // does not mark the cluster, which would stop its backups.
-func (a *app) restoreLive(ctx context.Context, source *restoreSource, only backup.Selection, ifAbsent bool) (done backup.Restored, err error) {
+func (a *app) restoreLive(ctx context.Context, source *restoreSource, only backup.Selection, f restoreFlags) (done backup.Restored, err error) {
 	if err := source.verify(ctx, only, false); err != nil {
 		return done, err
+	}
+	if only.Into != nil {
+		if err := a.checkDestination(ctx, only, f.ifAbsent); err != nil {
+			return done, err
+		}
 	}
 	if err := a.requireLimits(ctx, source, only); err != nil {
 		return done, err
 	}
-	return a.writeLive(ctx, source, only, ifAbsent)
+	return a.writeLive(ctx, source, only, f.ifAbsent || only.Into != nil, f.skipped)
 }
 
 // writeLive is restoreLive for a source that has been verified and fits the size limits.
-func (a *app) writeLive(ctx context.Context, source *restoreSource, only backup.Selection, ifAbsent bool) (done backup.Restored, err error) {
+func (a *app) writeLive(ctx context.Context, source *restoreSource, only backup.Selection, ifAbsent bool, skippedFile string) (done backup.Restored, err error) {
 	to, err := a.openRestoreTarget(ctx)
 	if err != nil {
 		return done, err
 	}
 	defer func() { err = errors.Join(err, to.Client.Close()) }()
 	to.IfAbsent = ifAbsent
-	if done, err = a.writeKeys(ctx, source, only, to, -1); err != nil {
-		return done, fmt.Errorf("the restore is incomplete; retry it with %s: %w", source.pinned(), damageOf(err))
+	skipped, err := newSkipRecorder(to, skippedFile)
+	if err != nil {
+		return done, err
 	}
-	return done, nil
+	done, err = a.writeKeys(ctx, source, only, skipped, -1)
+	if ifAbsent {
+		a.noteSkipped(skipped, done.Existing)
+	}
+	if err != nil {
+		retry := source.pinned()
+		if only.Into != nil {
+			retry += " --if-absent"
+		}
+		err = fmt.Errorf("the restore is incomplete; retry it with %s: %w", retry, damageOf(err))
+	}
+	return done, skipped.close(err)
 }
 
 // writeKeys restores keys and reports what it did. bytes is the progress bar's total, or -1.
-func (a *app) writeKeys(ctx context.Context, source *restoreSource, only backup.Selection, to backup.ClusterTarget, bytes int64) (backup.Restored, error) {
+func (a *app) writeKeys(ctx context.Context, source *restoreSource, only backup.Selection, to backup.Target, bytes int64) (backup.Restored, error) {
 	a.noteSource(ctx, source)
 	bar, began := a.newBar("writing", bytes, true), time.Now()
 	done, err := source.past.RestoreSelected(ctx, source.storage, source.keys, only, to, bar.add)
 	bar.finish()
 	a.note("%s records in %.1f s; %s had expired and were skipped", humanize.Comma(done.Records), time.Since(began).Seconds(), humanize.Comma(done.Due))
-	if to.IfAbsent {
-		a.note("%s keys already existed and were not changed", humanize.Comma(done.Existing))
-	}
 	if errors.Is(err, client.ErrTooLarge) {
 		return done, &commandError{code: exitUsage, err: err, hint: "run kvctl settings set max-value-bytes 8MiB (or max-key-bytes 4096), retry, and then lower the limit again"}
 	}

@@ -85,10 +85,14 @@ func (a *app) exceededLimits(ctx context.Context, source *restoreSource, only ba
 // requireLimits checks the size limits of a live cluster. Raising them would also affect its applications.
 func (a *app) requireLimits(ctx context.Context, source *restoreSource, only backup.Selection) error {
 	exceeded, err := a.exceededLimits(ctx, source, only)
-	if len(exceeded) > 0 {
-		return errLimitsTooLow(exceeded)
+	if len(exceeded) == 0 {
+		return err
 	}
-	return err
+	if l := exceeded[0]; l.name == "max-key-bytes" && only.Into != nil && len(only.Into.Prefix) > len(only.Prefix) {
+		return usageErrorf("choose a shorter --into-prefix, use --into-database, or raise the limit with kvctl settings set",
+			"nothing was written: %s is %d, but the longest new name needs %d", l.name, l.lowest, l.required)
+	}
+	return errLimitsTooLow(exceeded)
 }
 
 // errLimitsTooLow refuses a restore that may not raise the limits itself.

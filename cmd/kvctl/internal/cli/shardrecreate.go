@@ -123,7 +123,7 @@ func (a *app) recreateShard(ctx context.Context, f recreateFlags) error {
 		a.noteOmittedChanges(ctx, source)
 		text += fmt.Sprintf("\nmissing keys in these slots would be restored from %s", source)
 	default:
-		if restored, err = a.writeLive(ctx, source, recreatedSlots(plan), true); err != nil {
+		if restored, err = a.writeLive(ctx, source, recreatedSlots(plan), true, ""); err != nil {
 			return fmt.Errorf("%s, but %w", text, err)
 		}
 		text += fmt.Sprintf("\nrestored %d keys from %s", restored.Records, source)
