@@ -36,6 +36,7 @@ func ErrorToProto(err error) *kvv1.Error {
 	if e, ok := errors.AsType[*kverr.Error](err); ok {
 		pb.RetryAfterUs = uint64(max(e.RetryAfter, 0).Microseconds())
 		pb.Shard = e.Shard
+		pb.Floor = e.Floor
 		pb.NodeId = clean(e.Node, maxText)
 	}
 	return pb
@@ -90,6 +91,7 @@ func ErrorFromProto(pb *kvv1.Error) error {
 		Err:        cause,
 		Message:    message,
 		Shard:      pb.GetShard(),
+		Floor:      pb.GetFloor(),
 		Node:       pb.GetNodeId(),
 		RetryAfter: durationFromMicros(pb.GetRetryAfterUs()),
 	}

@@ -98,6 +98,7 @@ type Error struct {
 	Shard      uint64        // the shard concerned
 	Node       string        // the node that said so
 	RetryAfter time.Duration // with Overloaded and NoSpace
+	Floor      uint64        // with Compacted: the version after which the replica has all changes, if it is known
 	Err        error         // the cause, if any
 }
 

@@ -74,11 +74,12 @@ const bulkEntryBytes = 4 << 20
 
 // NewEntry keeps a log entry's changes. data is the log entry's.
 func NewEntry(changes []state.Change, data []byte) Entry {
-	held := 0
+	held, previous := 0, 0
 	for i := range changes {
 		held += len(changes[i].Key) + len(changes[i].Value)
+		previous += changes[i].PreviousBytes()
 	}
-	size := int64(max(held, len(data))) + int64(len(changes))*int64(unsafe.Sizeof(state.Change{})) + entryOverhead
+	size := int64(max(held, len(data))+previous) + int64(len(changes))*int64(unsafe.Sizeof(state.Change{})) + entryOverhead
 	return Entry{slices.Clone(changes), size}
 }
 
@@ -320,7 +321,7 @@ func (rd *Reader) seekLocked() error {
 		return b.mu.why
 	}
 	if rd.upTo < b.mu.floor {
-		return kverr.New(kverr.Compacted, "changes after version %d have been compacted; this replica retains changes after version %d", rd.upTo, b.mu.floor)
+		return kverr.CompactedBefore(rd.upTo, b.mu.floor)
 	}
 	n := sort.Search(len(b.mu.entries), func(i int) bool { return b.mu.entries[i].last() > rd.upTo })
 	rd.next = b.mu.first + uint64(n)

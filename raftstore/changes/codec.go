@@ -13,6 +13,8 @@ import (
 const (
 	flagTxn = 1 << iota
 	flagEphemeral
+	flagPrevious
+	flagWasEphemeral
 
 	knownFlags = 1<<iota - 1
 )
@@ -26,10 +28,19 @@ func AppendChange(b []byte, c *state.Change) []byte {
 	if c.Ephemeral {
 		flags |= flagEphemeral
 	}
+	if c.Previous != nil {
+		flags |= flagPrevious
+	}
+	if c.Previous != nil && c.Previous.Ephemeral {
+		flags |= flagWasEphemeral
+	}
 	b = AppendNumbers(b, uint64(c.Kind), flags, c.Version, c.Expires)
 	b = AppendBytes(AppendBytes(b, c.Key), c.Value)
 	if c.Txn != nil {
 		b = AppendNumbers(AppendBytes(b, c.Txn.Attempt[:]), uint64(c.Txn.Slots))
+	}
+	if p := c.Previous; p != nil {
+		b = AppendBytes(AppendNumbers(b, p.Version, p.Expires), p.Data)
 	}
 	return b
 }
@@ -82,6 +93,9 @@ func (d *Decoder) Change() state.Change {
 		c.Txn = &state.TxnMark{Slots: int(d.UpTo(shardmap.Slots))}
 		d.Require(len(attempt) == len(c.Txn.Attempt))
 		copy(c.Txn.Attempt[:], attempt)
+	}
+	if flags&flagPrevious != 0 {
+		c.Previous = &state.Value{Version: d.Number(), Expires: d.Number(), Data: d.Bytes(), Ephemeral: flags&flagWasEphemeral != 0}
 	}
 	return c
 }

@@ -27,6 +27,23 @@ type Change struct {
 	Key       []byte
 	Value     []byte   // of a put or collection
 	Txn       *TxnMark // nil unless a transaction wrote several slots
+	// Previous is the string that the key held, with Version 0 if the key was absent. It is nil if that was
+	// not recorded; see Entry.Previous.
+	Previous *Value
+}
+
+// previousOverhead is about the size of a Value.
+const previousOverhead = 48
+
+// Bytes is the memory that the change refers to.
+func (c *Change) Bytes() int { return len(c.Key) + len(c.Value) + c.PreviousBytes() }
+
+// PreviousBytes is the part of Bytes that the previous value takes.
+func (c *Change) PreviousBytes() int {
+	if c.Previous == nil {
+		return 0
+	}
+	return previousOverhead + len(c.Previous.Data)
 }
 
 // Changes are the changes of the last entry applied, in the order of their
@@ -35,4 +52,8 @@ type Change struct {
 // keeps the data.
 func (m *Machine) Changes() []Change { return m.changes }
 
-func (m *Machine) changed(c Change) { m.changes = append(m.changes, c) }
+// changed notes a change before it is written. An error of the store stops the machine, which applyOps notices.
+func (m *Machine) changed(store Records, c Change) {
+	m.changes = append(m.changes, c)
+	_ = m.fail(m.recordPrevious(store, m.changes[len(m.changes)-1:]))
+}

@@ -272,11 +272,12 @@ func (m *Machine) expire(b Batch, slot shardmap.Slot, t *keyState, version uint6
 			return err
 		}
 	}
-	m.changed(Change{Kind: ChangeExpire, Version: version, Key: t.key})
+	m.changed(b, Change{Kind: ChangeExpire, Version: version, Key: t.key})
 	return m.remove(b, slot, t.key)
 }
 
 func (m *Machine) unindex(w Writer, slot shardmap.Slot, deadline uint64, key []byte) error {
+	m.deadlines.removed(slot, deadline)
 	m.key = DeadlineKey(m.key[:0], slot, deadline, key)
 	return w.Delete(m.key)
 }
@@ -528,12 +529,12 @@ func parseNumber(b []byte) (int64, error) {
 // write puts what the operation did into the batch, each key once.
 func (d *decision) write(version uint64) error {
 	m := d.m
-	m.changes = append(m.changes, d.earlier...)
+	if err := d.noteChanges(version); err != nil {
+		return err
+	}
 	for i := range d.keys {
 		t := &d.keys[i]
-		if t.changed != 0 {
-			m.changed(t.change(version))
-		} else if !t.dirty {
+		if t.changed == 0 && !t.dirty {
 			continue
 		}
 		if t.head != nil || t.elements != nil {
@@ -557,6 +558,18 @@ func (d *decision) write(version uint64) error {
 		}
 	}
 	return nil
+}
+
+// noteChanges adds the changes of all versions to those of the entry, before any of them is written.
+func (d *decision) noteChanges(version uint64) error {
+	m, first := d.m, len(d.m.changes)
+	m.changes = append(m.changes, d.earlier...)
+	for i := range d.keys {
+		if t := &d.keys[i]; t.changed != 0 {
+			m.changes = append(m.changes, t.change(version))
+		}
+	}
+	return m.recordPrevious(d.b, m.changes[first:])
 }
 
 // change describes what the current version has done to the key.

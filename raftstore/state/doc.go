@@ -8,7 +8,8 @@
 // request, its expiry and the version of a write are all decided here, when an
 // entry is applied, because only then is their order settled. So are conditions,
 // sums, transactions and expiries, and only they read ([Batch.Get]): a plain put or
-// delete, with a deadline or without, reads nothing.
+// delete, with a deadline or without, usually reads nothing. due.go and previous.go
+// have the exceptions.
 //
 // # Where to begin
 //
@@ -60,7 +61,8 @@
 // A deadline is shard time, counted from the entry that set it. A key is gone
 // exactly when its expiry is applied, and that happens in one of two ways: a leader
 // proposes an [OpSweep] for what the index of deadlines shows to be due, or an
-// operation that reads meets the due key, which is expired first. Both are a change
+// operation meets the due key, which is expired first (under [Rules4], only an
+// operation that reads). Both are a change
 // of kind [ChangeExpire]. A plain put reads nothing, so it leaves the index entry of
 // the deadline that it overwrites; the sweep of that entry finds another deadline,
 // or none, and takes the entry away.

@@ -9,10 +9,12 @@ import (
 
 // An encoded entry, the payload of one Raft log entry:
 //
-//	format     u8 = 3, plus 16 times the Rules, plus formatOwners if a request has an owner
+//	format     u8 = 3, plus 16 times the Rules, plus formatOwners if a request has an owner,
+//	           plus formatPrevious if it has prefixes
 //	shard time uvarint, µs
 //	term       uvarint
 //	proposal   replica uvarint, nonce u64 BE, counter uvarint
+//	prefixes   uvarint length and a list as in prefixes.go, only with formatPrevious
 //	operations uvarint, then each as below
 //
 // Format 1 had puts, deletes and verifications only. Entries of format 2 read as these
@@ -20,7 +22,7 @@ import (
 // and transport.Format.
 const entryFormat = 3
 
-// EntryOverhead bounds the encoded size of an entry beyond its operations.
+// EntryOverhead bounds the encoded size of an entry beyond its operations and prefixes.
 const EntryOverhead = 1 + 4*binary.MaxVarintLen64 + 8 + binary.MaxVarintLen32
 
 // AppendTo appends the encoded entry to dst. With request number 0 the rest of
@@ -41,6 +43,10 @@ func (e *Entry) AppendTo(dst []byte) []byte {
 	dst = binary.AppendUvarint(dst, e.Proposal.Replica)
 	dst = binary.BigEndian.AppendUint64(dst, e.Proposal.Nonce)
 	dst = binary.AppendUvarint(dst, e.Proposal.Counter)
+	if len(e.Previous) > 0 && e.Rules >= Rules5 {
+		dst[start] |= formatPrevious
+		dst = e.Previous.appendTo(dst)
+	}
 	dst = binary.AppendUvarint(dst, uint64(len(e.Ops)))
 	var last *RequestID
 	for i := range e.Ops {
@@ -71,6 +77,7 @@ func DecodeEntry(b []byte) (Entry, error) {
 	rules := rulesOf(b)
 	format := rules.format()
 	setFlag(&format, formatOwners, len(b) > 0 && b[0]&formatOwners != 0)
+	setFlag(&format, formatPrevious, len(b) > 0 && b[0]&formatPrevious != 0)
 	c, err := open("log entry", b, format)
 	if err != nil {
 		return Entry{}, err
@@ -83,11 +90,14 @@ func DecodeEntry(b []byte) (Entry, error) {
 		e.Proposal.Nonce = binary.BigEndian.Uint64(nonce)
 	}
 	e.Proposal.Counter = c.uvarint()
+	if format&formatPrevious != 0 {
+		e.Previous = c.previousPrefixes()
+	}
 	if n := c.count(MaxEntryOps, minOpBytes); n > 0 {
 		e.Ops = make([]Op, n)
 	}
 	var last *RequestID
-	due := rules.format()
+	due := format &^ formatOwners
 	for i := range e.Ops {
 		op := &e.Ops[i]
 		if err := op.decode(&c, e.ShardTime, last); err != nil {
@@ -162,7 +172,7 @@ const (
 
 // OpSize is an upper bound of the bytes an operation adds to an entry. At most
 // MaxEntryOps operations whose sizes sum up to at most MaxEntryBytes less
-// EntryOverhead always fit into one entry.
+// EntryOverhead and the prefixes always fit into one entry.
 func OpSize(op *Op) int {
 	n := opOverhead + len(op.Key) + len(op.Value)
 	if op.Request.Fingerprint != NoFingerprint {

@@ -130,7 +130,7 @@ func (m *Machine) unregister(w Writer, key []byte) error {
 }
 
 // evict applies an OpEvict. Its result has a version only if the key was removed.
-func (m *Machine) evict(w Writer, slot shardmap.Slot, op *Op) (Result, error) {
+func (m *Machine) evict(w Batch, slot shardmap.Slot, op *Op) (Result, error) {
 	if r := m.ephemeral.byKey[string(op.Key)]; r == nil || r.Version != op.IfVersion {
 		return Result{Verdict: Applied}, nil // EK2
 	}
@@ -138,7 +138,7 @@ func (m *Machine) evict(w Writer, slot shardmap.Slot, op *Op) (Result, error) {
 	if err != nil {
 		return Result{}, err
 	}
-	m.changed(Change{Kind: ChangeExpire, Version: version, Key: op.Key})
+	m.changed(w, Change{Kind: ChangeExpire, Version: version, Key: op.Key})
 	return Result{Verdict: Applied, Version: version}, m.remove(w, slot, op.Key)
 }
 

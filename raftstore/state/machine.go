@@ -22,6 +22,7 @@ type Machine struct {
 	leased    bool // see LeaderLeases
 	open      openTxns
 	ephemeral registrations
+	deadlines firstDeadlines
 	sealed    bool  // the freeze is written: nothing else is, before the thaw
 	err       error // set once; memory and batch may disagree from then on
 
@@ -33,7 +34,8 @@ type Machine struct {
 	faults     []error         // likewise
 	unranked   [][]byte        // likewise
 	resolved   collection.Cost // the part of spent that went into applying intents
-	key, value []byte          // scratch
+	previous   previousBudget
+	key, value []byte // scratch
 }
 
 // Load reads the machine of the shard whose arc begins at from; found is false
@@ -82,6 +84,7 @@ func load(r Reader, from shardmap.Slot, l limits) (*Machine, bool, error) {
 	return &Machine{
 		record: rec, lineage: lineage, position: position, written: position, requests: requests, prefixes: prefixes, open: txns,
 		ephemeral: ephemeral, leased: leased, sealed: lineage.Frozen(),
+		deadlines: firstDeadlines{complete: position.LastVersion == 0}, // a new shard has no keys
 	}, true, nil
 }
 
@@ -259,6 +262,7 @@ func (m *Machine) ApplyEntry(b Batch, index, term uint64, data []byte) (Entry, [
 
 func (m *Machine) applyOps(b Batch, e *Entry, results []Result) error {
 	m.rules, m.requests.rules = e.Rules, e.Rules
+	m.previous = previousBudget{prefixes: e.Previous, bytes: MaxPreviousBytes}
 	m.position.ShardTime = max(m.position.ShardTime, e.ShardTime)
 	m.requests.begin(m.position.Index, m.position.ShardTime, len(e.Ops))
 	blocked := 0
@@ -354,6 +358,9 @@ func (m *Machine) perform(b Batch, slot shardmap.Slot, op *Op) (Result, error) {
 	if op.reads() {
 		return m.decide(b, slot, op)
 	}
+	if err := m.expireIfDue(b, slot, op.Key); err != nil {
+		return Result{}, err
+	}
 	version, err := m.nextVersion()
 	if err != nil {
 		return Result{}, err
@@ -372,14 +379,14 @@ func (m *Machine) nextVersion() (uint64, error) {
 	return version, nil
 }
 
-// write puts a plain put or delete into the batch. It reads nothing.
-func (m *Machine) write(w Writer, slot shardmap.Slot, op *Op, version uint64) error {
+// write puts a plain put or delete into the batch.
+func (m *Machine) write(w Batch, slot shardmap.Slot, op *Op, version uint64) error {
 	if op.Kind == OpDelete {
-		m.changed(Change{Kind: ChangeDelete, Version: version, Key: op.Key})
+		m.changed(w, Change{Kind: ChangeDelete, Version: version, Key: op.Key})
 		return m.remove(w, slot, op.Key)
 	}
 	v := Value{Version: version, Expires: op.deadline(m.position.ShardTime, 0), Ephemeral: op.Expiry == WithOwner, Data: op.Value}
-	m.changed(Change{Kind: ChangePut, Version: version, Expires: v.Expires, Ephemeral: v.Ephemeral, Key: op.Key, Value: op.Value})
+	m.changed(w, Change{Kind: ChangePut, Version: version, Expires: v.Expires, Ephemeral: v.Ephemeral, Key: op.Key, Value: op.Value})
 	return m.set(w, slot, op.Key, &v)
 }
 
@@ -404,6 +411,7 @@ func (m *Machine) set(w Writer, slot shardmap.Slot, key []byte, v *Value) error 
 	if err := w.Set(m.key, m.value); err != nil || v.Expires == 0 {
 		return err
 	}
+	m.deadlines.added(slot, v.Expires)
 	m.key = DeadlineKey(m.key[:0], slot, v.Expires, key)
 	return w.Set(m.key, deadlineFormat)
 }

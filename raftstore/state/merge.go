@@ -229,6 +229,7 @@ func (m *Machine) takeIn(w Writer, r Reader, s *Merge) (done bool, err error) {
 	if err := right.handOver(w, m, right.record.Arc); err != nil {
 		return false, err
 	}
+	m.deadlines = firstDeadlines{}
 	m.record.Arc.To = s.Right.Arc.To
 	m.record.ArcEpoch = max(m.record.ArcEpoch, s.Right.ArcEpoch) + 1
 	m.lineage.SplitIndex, m.lineage.SplitTerm, m.lineage.Child = m.position.Index, m.position.Term, shardmap.Record{}

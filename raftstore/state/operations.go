@@ -208,6 +208,7 @@ type Entry struct {
 	Term      uint64     // the term the proposer led in; applied in no other
 	Proposal  ProposalID // completes the proposer's waiter
 	Rules     Rules
+	Previous  PreviousPrefixes // the keys whose changes get previous values; ignored below Rules5
 	Ops       []Op
 }
 

@@ -9,11 +9,15 @@ const prefixesFormat = 1
 // LeasePrefixesOp returns the operation that replaces a shard's lease prefixes. Each has 1 to 255
 // bytes, and the encoded list must fit MaxKeyBytes.
 func LeasePrefixesOp(prefixes []string) Op {
+	return Op{Kind: OpLeasePrefixes, Key: encodePrefixes(prefixes)}
+}
+
+func encodePrefixes(prefixes []string) []byte {
 	list := []byte{prefixesFormat}
 	for _, p := range prefixes {
 		list = append(append(list, byte(len(p))), p...)
 	}
-	return Op{Kind: OpLeasePrefixes, Key: list}
+	return list
 }
 
 func decodePrefixes(list []byte) (prefixes []string, err error) {

@@ -245,6 +245,41 @@ func TestRS3_MachineDoesWhatTheModelDoes(t *testing.T) {
 	})
 }
 
+// TestEV1_EV2_ChangesAreThoseOfTheModel upgrades the rules in the middle of a log, varies the prefixes of
+// previous values, and restarts the machine, which empties its cache of deadlines.
+func TestEV1_EV2_ChangesAreThoseOfTheModel(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		rec := drawShard(t)
+		m, s := createRapid(t, rec)
+		expected, upgradeAt := newModel(rec, smallLimits), rapid.IntRange(0, 10).Draw(t, "upgrade")
+		for n, l := range drawLog(t) {
+			for i := range l.entry.Ops {
+				l.entry.Ops[i].Request = RequestID{} // the model's request table is that of Rules4
+			}
+			if n >= upgradeAt {
+				l.entry.Rules = Rules5
+				l.entry.Previous = rapid.SampledFrom([]PreviousPrefixes{nil, {AllKeys}, {"{bar}", "he"}}).Draw(t, "prefixes")
+			}
+			proposed, b := l.entry, newBatch(s)
+			proposed.Previous = proposed.Previous.For(proposed.Ops)
+			l.data, l.configuration = proposed.AppendTo(nil), nil
+			applyLog(t, m, b, &l)
+			if err := m.Finish(b); err != nil {
+				t.Fatal(err)
+			}
+			b.commit(s)
+			expected.apply(l.index, l.term, &l.entry)
+			if diff := cmp.Diff(expected.changes, m.Changes(), cmpopts.EquateEmpty()); diff != "" {
+				t.Fatalf("entry %d: changes\n%s", l.index, diff)
+			}
+			compareStore(t, rec, s, expected)
+			if rapid.IntRange(0, 7).Draw(t, "restart") == 7 {
+				m = loadRapid(t, s, rec)
+			}
+		}
+	})
+}
+
 // marksOf are the verifications that an entry of its own term asks for.
 func marksOf(l *logEntry) (ids []VerifyID) {
 	for _, op := range l.entry.Ops {

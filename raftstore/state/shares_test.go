@@ -22,6 +22,7 @@ func fillInTurn(t *testing.T, rules Rules, l limits, attempts int, op func(user 
 			for i := batch[0]; i < batch[1]; i++ {
 				e.Ops = append(e.Ops, op(user, i))
 			}
+			m.deadlines.complete = true // no key has a TTL, and a seek in this store takes linear time
 			for _, result := range apply(t, m, s, e) {
 				if result.Verdict == Applied {
 					applied++

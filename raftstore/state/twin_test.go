@@ -21,6 +21,7 @@ type model struct {
 	data                          map[string]modelValue
 	deadlines                     map[modelDeadline]bool
 	changes                       []Change // of the last entry
+	entry                         *Entry   // the last
 	clients                       map[ClientID]*modelClient
 	pages                         []*modelPage
 }
@@ -55,7 +56,7 @@ func newModel(rec shardmap.Record, l limits) *model {
 
 func (t *model) apply(index, term uint64, e *Entry) []Result {
 	results := make([]Result, len(e.Ops))
-	t.index, t.changes = index, nil
+	t.index, t.changes, t.entry = index, nil, e
 	if e.Term != term {
 		for i := range results {
 			results[i].Verdict = Superseded
@@ -153,7 +154,7 @@ func (t *model) perform(op *Op) Result {
 			keys = append(keys, string(leaf.Key))
 		}
 	}
-	if op.reads() {
+	if op.reads() || t.entry.Rules >= Rules5 {
 		t.expireDue(keys)
 	}
 	before, deadlines := maps.Clone(t.data), maps.Clone(t.deadlines)
@@ -171,7 +172,7 @@ func (t *model) perform(op *Op) Result {
 		}
 		delete(done, k)
 		v, exists := t.data[k]
-		c := Change{Kind: kind, Version: version, Key: []byte(k)}
+		c := Change{Kind: kind, Version: version, Key: []byte(k), Previous: t.previous(k, before)}
 		if exists {
 			c.Expires = v.expires
 			if kind == ChangePut {
@@ -314,8 +315,17 @@ func (t *model) expireDue(keys []string) {
 
 func (t *model) drop(k string, version uint64) {
 	delete(t.deadlines, modelDeadline{t.data[k].expires, k})
+	t.changes = append(t.changes, Change{Kind: ChangeExpire, Version: version, Key: []byte(k), Previous: t.previous(k, t.data)})
 	delete(t.data, k)
-	t.changes = append(t.changes, Change{Kind: ChangeExpire, Version: version, Key: []byte(k)})
+}
+
+func (t *model) previous(k string, before map[string]modelValue) *Value {
+	for _, prefix := range t.entry.Previous {
+		if prefix == AllKeys || strings.HasPrefix(k, prefix) {
+			return before[k].value()
+		}
+	}
+	return nil
 }
 
 func (t *model) sweep(op *Op) Result {

@@ -2205,7 +2205,9 @@ type Error struct {
 	// With WRONG_TYPE: the key holds a collection that an import or a restore has not finished.
 	IncompleteCollection bool `protobuf:"varint,76,opt,name=incomplete_collection,json=incompleteCollection,proto3" json:"incomplete_collection,omitempty"`
 	// With INVALID: the shard remembers a different write with the same request ID.
-	ReusedId      bool `protobuf:"varint,77,opt,name=reused_id,json=reusedId,proto3" json:"reused_id,omitempty"`
+	ReusedId bool `protobuf:"varint,77,opt,name=reused_id,json=reusedId,proto3" json:"reused_id,omitempty"`
+	// With COMPACTED: the version after which this replica has all changes of the slots, or 0 if unknown.
+	Floor         uint64 `protobuf:"varint,78,opt,name=floor,proto3" json:"floor,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2294,6 +2296,13 @@ func (x *Error) GetReusedId() bool {
 		return x.ReusedId
 	}
 	return false
+}
+
+func (x *Error) GetFloor() uint64 {
+	if x != nil {
+		return x.Floor
+	}
+	return 0
 }
 
 type Answer struct {
@@ -4314,7 +4323,9 @@ type WatchRequest struct {
 	// and ends any other watch with WRONG_TYPE.
 	AnyType bool `protobuf:"varint,75,opt,name=any_type,json=anyType,proto3" json:"any_type,omitempty"`
 	// As in WatchCreate. It requires any_type.
-	Patches       bool `protobuf:"varint,76,opt,name=patches,proto3" json:"patches,omitempty"`
+	Patches bool `protobuf:"varint,76,opt,name=patches,proto3" json:"patches,omitempty"`
+	// As in WatchCreate.
+	Previous      bool `protobuf:"varint,77,opt,name=previous,proto3" json:"previous,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4419,6 +4430,13 @@ func (x *WatchRequest) GetPatches() bool {
 	return false
 }
 
+func (x *WatchRequest) GetPrevious() bool {
+	if x != nil {
+		return x.Previous
+	}
+	return false
+}
+
 type Change struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Kind      ChangeKind             `protobuf:"varint,1,opt,name=kind,proto3,enum=kv.v1.ChangeKind" json:"kind,omitempty"`
@@ -4429,8 +4447,10 @@ type Change struct {
 	Ephemeral bool `protobuf:"varint,5,opt,name=ephemeral,proto3" json:"ephemeral,omitempty"`
 	// Of CHANGE_KIND_COLLECTION.
 	CollectionType CollectionType `protobuf:"varint,75,opt,name=collection_type,json=collectionType,proto3,enum=kv.v1.CollectionType" json:"collection_type,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// What the key held before, if the watch has asked for it. Absent if that was not recorded.
+	Previous      *Previous `protobuf:"bytes,76,opt,name=previous,proto3" json:"previous,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Change) Reset() {
@@ -4503,6 +4523,13 @@ func (x *Change) GetCollectionType() CollectionType {
 		return x.CollectionType
 	}
 	return CollectionType_COLLECTION_TYPE_UNSPECIFIED
+}
+
+func (x *Change) GetPrevious() *Previous {
+	if x != nil {
+		return x.Previous
+	}
+	return nil
 }
 
 // ChangeSet is all changes of one version that the watch asked for: an atomic
@@ -5402,7 +5429,7 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\vnew_version\x18\t \x01(\bR\n" +
 	"newVersion\x12\x19\n" +
 	"\bany_type\x18\n" +
-	" \x01(\bR\aanyType\"\x9f\x02\n" +
+	" \x01(\bR\aanyType\"\xb5\x02\n" +
 	"\x05Error\x12$\n" +
 	"\x04kind\x18\x01 \x01(\x0e2\x10.kv.v1.ErrorKindR\x04kind\x12\x18\n" +
 	"\amessage\x18\x02 \x01(\tR\amessage\x12$\n" +
@@ -5412,7 +5439,8 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\n" +
 	"exact_kind\x18K \x01(\x0e2\x10.kv.v1.ErrorKindR\texactKind\x123\n" +
 	"\x15incomplete_collection\x18L \x01(\bR\x14incompleteCollection\x12\x1b\n" +
-	"\treused_id\x18M \x01(\bR\breusedId\"\xd5\a\n" +
+	"\treused_id\x18M \x01(\bR\breusedId\x12\x14\n" +
+	"\x05floor\x18N \x01(\x04R\x05floor\"\xd5\a\n" +
 	"\x06Answer\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\"\n" +
 	"\x05error\x18\x02 \x01(\v2\f.kv.v1.ErrorR\x05error\x12\x14\n" +
@@ -5629,7 +5657,7 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\tserved_by\x18\t \x01(\x0e2\x0f.kv.v1.ServedByR\bservedBy\x12\x14\n" +
 	"\x05seeks\x18\n" +
 	" \x01(\x04R\x05seeks\x12\x1a\n" +
-	"\bexamined\x18\v \x01(\x04R\bexaminedJ\x04\b\f\x10\x10\"\x9f\x02\n" +
+	"\bexamined\x18\v \x01(\x04R\bexaminedJ\x04\b\f\x10\x10\"\xbb\x02\n" +
 	"\fWatchRequest\x12\x14\n" +
 	"\x05shard\x18\x01 \x01(\x04R\x05shard\x12\x1b\n" +
 	"\tarc_epoch\x18\x02 \x01(\x04R\barcEpoch\x12 \n" +
@@ -5641,7 +5669,8 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\bfrom_now\x18\a \x01(\bR\afromNow\x12\x1b\n" +
 	"\tkeys_only\x18\b \x01(\bR\bkeysOnly\x12\x19\n" +
 	"\bany_type\x18K \x01(\bR\aanyType\x12\x18\n" +
-	"\apatches\x18L \x01(\bR\apatchesJ\x04\b\t\x10\x10\"\xd4\x01\n" +
+	"\apatches\x18L \x01(\bR\apatches\x12\x1a\n" +
+	"\bprevious\x18M \x01(\bR\bpreviousJ\x04\b\t\x10\x10\"\x81\x02\n" +
 	"\x06Change\x12%\n" +
 	"\x04kind\x18\x01 \x01(\x0e2\x11.kv.v1.ChangeKindR\x04kind\x12\x10\n" +
 	"\x03key\x18\x02 \x01(\fR\x03key\x12\x14\n" +
@@ -5649,7 +5678,8 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\n" +
 	"expires_us\x18\x04 \x01(\x04R\texpiresUs\x12\x1c\n" +
 	"\tephemeral\x18\x05 \x01(\bR\tephemeral\x12>\n" +
-	"\x0fcollection_type\x18K \x01(\x0e2\x15.kv.v1.CollectionTypeR\x0ecollectionType\"\x82\x01\n" +
+	"\x0fcollection_type\x18K \x01(\x0e2\x15.kv.v1.CollectionTypeR\x0ecollectionType\x12+\n" +
+	"\bprevious\x18L \x01(\v2\x0f.kv.v1.PreviousR\bprevious\"\x82\x01\n" +
 	"\tChangeSet\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\x04R\aversion\x12'\n" +
 	"\achanges\x18\x02 \x03(\v2\r.kv.v1.ChangeR\achanges\x12\x15\n" +
@@ -5985,42 +6015,43 @@ var file_kv_v1_kv_proto_depIdxs = []int32{
 	50, // 67: kv.v1.WatchRequest.slots:type_name -> kv.v1.Arc
 	10, // 68: kv.v1.Change.kind:type_name -> kv.v1.ChangeKind
 	2,  // 69: kv.v1.Change.collection_type:type_name -> kv.v1.CollectionType
-	46, // 70: kv.v1.ChangeSet.changes:type_name -> kv.v1.Change
-	25, // 71: kv.v1.WatchFrame.error:type_name -> kv.v1.Error
-	52, // 72: kv.v1.WatchFrame.record:type_name -> kv.v1.ShardRecord
-	53, // 73: kv.v1.WatchFrame.leader:type_name -> kv.v1.LeaderHint
-	47, // 74: kv.v1.WatchFrame.sets:type_name -> kv.v1.ChangeSet
-	11, // 75: kv.v1.Replica.role:type_name -> kv.v1.Role
-	50, // 76: kv.v1.ShardRecord.arc:type_name -> kv.v1.Arc
-	51, // 77: kv.v1.ShardRecord.replicas:type_name -> kv.v1.Replica
-	52, // 78: kv.v1.ShardMap.shards:type_name -> kv.v1.ShardRecord
-	54, // 79: kv.v1.ShardMap.nodes:type_name -> kv.v1.NodeInfo
-	56, // 80: kv.v1.ShardMap.fences:type_name -> kv.v1.Fence
-	57, // 81: kv.v1.ShardMap.settings:type_name -> kv.v1.ShardMap.SettingsEntry
-	50, // 82: kv.v1.Fence.arc:type_name -> kv.v1.Arc
-	12, // 83: kv.v1.KV.Stream:input_type -> kv.v1.ClientFrame
-	30, // 84: kv.v1.KV.Get:input_type -> kv.v1.GetRequest
-	32, // 85: kv.v1.KV.Put:input_type -> kv.v1.PutRequest
-	34, // 86: kv.v1.KV.Delete:input_type -> kv.v1.DeleteRequest
-	36, // 87: kv.v1.KV.Add:input_type -> kv.v1.AddRequest
-	38, // 88: kv.v1.KV.Expire:input_type -> kv.v1.ExpireRequest
-	40, // 89: kv.v1.KV.Txn:input_type -> kv.v1.TxnRequest
-	42, // 90: kv.v1.KV.Scan:input_type -> kv.v1.ScanRequest
-	45, // 91: kv.v1.KV.Watch:input_type -> kv.v1.WatchRequest
-	16, // 92: kv.v1.KV.Stream:output_type -> kv.v1.ServerFrame
-	31, // 93: kv.v1.KV.Get:output_type -> kv.v1.GetResponse
-	33, // 94: kv.v1.KV.Put:output_type -> kv.v1.PutResponse
-	35, // 95: kv.v1.KV.Delete:output_type -> kv.v1.DeleteResponse
-	37, // 96: kv.v1.KV.Add:output_type -> kv.v1.AddResponse
-	39, // 97: kv.v1.KV.Expire:output_type -> kv.v1.ExpireResponse
-	41, // 98: kv.v1.KV.Txn:output_type -> kv.v1.TxnResponse
-	44, // 99: kv.v1.KV.Scan:output_type -> kv.v1.ScanPage
-	48, // 100: kv.v1.KV.Watch:output_type -> kv.v1.WatchFrame
-	92, // [92:101] is the sub-list for method output_type
-	83, // [83:92] is the sub-list for method input_type
-	83, // [83:83] is the sub-list for extension type_name
-	83, // [83:83] is the sub-list for extension extendee
-	0,  // [0:83] is the sub-list for field type_name
+	28, // 70: kv.v1.Change.previous:type_name -> kv.v1.Previous
+	46, // 71: kv.v1.ChangeSet.changes:type_name -> kv.v1.Change
+	25, // 72: kv.v1.WatchFrame.error:type_name -> kv.v1.Error
+	52, // 73: kv.v1.WatchFrame.record:type_name -> kv.v1.ShardRecord
+	53, // 74: kv.v1.WatchFrame.leader:type_name -> kv.v1.LeaderHint
+	47, // 75: kv.v1.WatchFrame.sets:type_name -> kv.v1.ChangeSet
+	11, // 76: kv.v1.Replica.role:type_name -> kv.v1.Role
+	50, // 77: kv.v1.ShardRecord.arc:type_name -> kv.v1.Arc
+	51, // 78: kv.v1.ShardRecord.replicas:type_name -> kv.v1.Replica
+	52, // 79: kv.v1.ShardMap.shards:type_name -> kv.v1.ShardRecord
+	54, // 80: kv.v1.ShardMap.nodes:type_name -> kv.v1.NodeInfo
+	56, // 81: kv.v1.ShardMap.fences:type_name -> kv.v1.Fence
+	57, // 82: kv.v1.ShardMap.settings:type_name -> kv.v1.ShardMap.SettingsEntry
+	50, // 83: kv.v1.Fence.arc:type_name -> kv.v1.Arc
+	12, // 84: kv.v1.KV.Stream:input_type -> kv.v1.ClientFrame
+	30, // 85: kv.v1.KV.Get:input_type -> kv.v1.GetRequest
+	32, // 86: kv.v1.KV.Put:input_type -> kv.v1.PutRequest
+	34, // 87: kv.v1.KV.Delete:input_type -> kv.v1.DeleteRequest
+	36, // 88: kv.v1.KV.Add:input_type -> kv.v1.AddRequest
+	38, // 89: kv.v1.KV.Expire:input_type -> kv.v1.ExpireRequest
+	40, // 90: kv.v1.KV.Txn:input_type -> kv.v1.TxnRequest
+	42, // 91: kv.v1.KV.Scan:input_type -> kv.v1.ScanRequest
+	45, // 92: kv.v1.KV.Watch:input_type -> kv.v1.WatchRequest
+	16, // 93: kv.v1.KV.Stream:output_type -> kv.v1.ServerFrame
+	31, // 94: kv.v1.KV.Get:output_type -> kv.v1.GetResponse
+	33, // 95: kv.v1.KV.Put:output_type -> kv.v1.PutResponse
+	35, // 96: kv.v1.KV.Delete:output_type -> kv.v1.DeleteResponse
+	37, // 97: kv.v1.KV.Add:output_type -> kv.v1.AddResponse
+	39, // 98: kv.v1.KV.Expire:output_type -> kv.v1.ExpireResponse
+	41, // 99: kv.v1.KV.Txn:output_type -> kv.v1.TxnResponse
+	44, // 100: kv.v1.KV.Scan:output_type -> kv.v1.ScanPage
+	48, // 101: kv.v1.KV.Watch:output_type -> kv.v1.WatchFrame
+	93, // [93:102] is the sub-list for method output_type
+	84, // [84:93] is the sub-list for method input_type
+	84, // [84:84] is the sub-list for extension type_name
+	84, // [84:84] is the sub-list for extension extendee
+	0,  // [0:84] is the sub-list for field type_name
 }
 
 func init() { file_kv_v1_kv_proto_init() }

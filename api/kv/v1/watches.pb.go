@@ -135,7 +135,9 @@ type WatchCreate struct {
 	Arcs []*WatchArc `protobuf:"bytes,5,rep,name=arcs,proto3" json:"arcs,omitempty"`
 	// A change of a collection has the changed elements as its value, unless keys_only is set. The
 	// encoding is private to Ringfort's own programs.
-	Patches       bool `protobuf:"varint,75,opt,name=patches,proto3" json:"patches,omitempty"`
+	Patches bool `protobuf:"varint,75,opt,name=patches,proto3" json:"patches,omitempty"`
+	// Changes have their previous values where those were recorded, unless keys_only is set.
+	Previous      bool `protobuf:"varint,76,opt,name=previous,proto3" json:"previous,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -208,6 +210,13 @@ func (x *WatchCreate) GetArcs() []*WatchArc {
 func (x *WatchCreate) GetPatches() bool {
 	if x != nil {
 		return x.Patches
+	}
+	return false
+}
+
+func (x *WatchCreate) GetPrevious() bool {
+	if x != nil {
+		return x.Previous
 	}
 	return false
 }
@@ -736,14 +745,15 @@ const file_kv_v1_watches_proto_rawDesc = "" +
 	"\x13kv/v1/watches.proto\x12\x05kv.v1\x1a\x0ekv/v1/kv.proto\"W\n" +
 	"\rWatchCommands\x12,\n" +
 	"\acreates\x18\x01 \x03(\v2\x12.kv.v1.WatchCreateR\acreates\x12\x18\n" +
-	"\acancels\x18\x02 \x03(\x04R\acancels\"\xcd\x01\n" +
+	"\acancels\x18\x02 \x03(\x04R\acancels\"\xe9\x01\n" +
 	"\vWatchCreate\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12)\n" +
 	"\x06ranges\x18\x02 \x03(\v2\x11.kv.v1.WatchRangeR\x06ranges\x12'\n" +
 	"\x05kinds\x18\x03 \x03(\x0e2\x11.kv.v1.ChangeKindR\x05kinds\x12\x1b\n" +
 	"\tkeys_only\x18\x04 \x01(\bR\bkeysOnly\x12#\n" +
 	"\x04arcs\x18\x05 \x03(\v2\x0f.kv.v1.WatchArcR\x04arcs\x12\x18\n" +
-	"\apatches\x18K \x01(\bR\apatches\"0\n" +
+	"\apatches\x18K \x01(\bR\apatches\x12\x1a\n" +
+	"\bprevious\x18L \x01(\bR\bprevious\"0\n" +
 	"\n" +
 	"WatchRange\x12\x12\n" +
 	"\x04from\x18\x01 \x01(\fR\x04from\x12\x0e\n" +
