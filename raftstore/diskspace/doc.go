@@ -3,7 +3,7 @@
 // node may still accept.
 //
 // It refuses no client and no peer itself; its owner asks Level. It does not free
-// space, except for its own ballast.
+// space, except for its own ballast and the [Expendable] files, which go first and count as free.
 //
 // # Levels
 //

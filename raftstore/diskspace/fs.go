@@ -214,7 +214,7 @@ func (g *Guard) ReserveSpent() bool {
 	if backing == 0 {
 		backing = l.reserve
 	}
-	return g.started.Load() && g.avail.Load()+g.ballast.Load() < backing/2
+	return g.started.Load() && g.avail.Load()+g.ballast.Load()+g.expendableBytes() < backing/2
 }
 
 // awaitRoom lets a new table wait for a while. Pebble repeats a flush that failed

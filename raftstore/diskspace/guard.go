@@ -1,6 +1,7 @@
 package diskspace
 
 import (
+	"cmp"
 	"errors"
 	"log/slog"
 	"math"
@@ -52,6 +53,9 @@ type Status struct {
 	Ballast       uint64 // bytes it takes up now
 	FullHits      uint64 // writes that met a full disk and were repeated
 	TablesRefused uint64 // tables that were refused the reserve
+
+	// ExpendableRoom is how much the expendable files may take in all. Free includes their size.
+	ExpendableRoom uint64
 }
 
 // Guard watches one disk. Safe for concurrent use.
@@ -63,7 +67,7 @@ type Guard struct {
 
 	level          atomic.Int32
 	avail          atomic.Uint64 // what the disk says
-	free           atomic.Uint64 // the same, less the ballast while that is deleted
+	free           atomic.Uint64 // the same, plus the expendable files, less the ballast while that is deleted
 	total          atomic.Uint64
 	unseen         atomic.Int64 // bytes written since free was asked for
 	ballast        atomic.Uint64
@@ -86,6 +90,9 @@ type Guard struct {
 	closedOnce     sync.Once
 
 	compactionFailed atomic.Bool // for lack of space, since the last one began
+
+	expendable atomic.Pointer[Expendable]
+	shedding   sync.Mutex
 }
 
 // New returns a guard that has read the free space once. It watches nothing before Start.
@@ -95,8 +102,9 @@ func New(o Options) *Guard {
 		g.logger = slog.New(slog.DiscardHandler)
 	}
 	g.limits.Store(&limits{})
+	shedding := vfs.OnDiskFull(quotaFS{o.FS, g}, g.shedWhenFull)
 	// A write is repeated once, and once more when others took what the ballast gave.
-	g.fs = vfs.OnDiskFull(vfs.OnDiskFull(quotaFS{o.FS, g}, g.makeRoom), g.makeRoom)
+	g.fs = vfs.OnDiskFull(vfs.OnDiskFull(shedding, g.makeRoom), g.makeRoom)
 	g.refresh()
 	return g
 }
@@ -130,11 +138,11 @@ func (g *Guard) Room(bytes uint64) bool {
 
 // Status returns what is known.
 func (g *Guard) Status() Status {
-	l := g.limits.Load()
+	l, free := g.limits.Load(), g.free.Load()
 	return Status{
-		Level: g.Level(), Known: !g.unknown.Load() && g.total.Load() > 0, Free: g.free.Load(), Total: g.total.Load(),
+		Level: g.Level(), Known: !g.unknown.Load() && g.total.Load() > 0, Free: free, Total: g.total.Load(),
 		LowAt: l.low, CriticalAt: l.critical, Ballast: g.ballast.Load(),
-		FullHits: g.full.Load(), TablesRefused: g.refused.Load(),
+		FullHits: g.full.Load(), TablesRefused: g.refused.Load(), ExpendableRoom: free - min(free, l.headroom),
 	}
 }
 
@@ -157,6 +165,7 @@ func (g *Guard) refreshNow() {
 
 func (g *Guard) refreshLocked() {
 	g.unseen.Store(0)
+	expendable := g.expendableBytes() // first, so that a deletion in between does not look like lost space
 	usage, err := g.opts.FS.GetDiskUsage(g.opts.Dir)
 	switch {
 	case errors.Is(err, vfs.ErrUnsupported):
@@ -176,7 +185,7 @@ func (g *Guard) refreshLocked() {
 	l := limitsFor(usage.TotalBytes, g.opts.LowBytes, g.opts.BallastBytes)
 	g.limits.Store(&l)
 	avail := g.quotaFree(usage.AvailBytes)
-	free := avail
+	free := avail + expendable
 	if g.spent.Load() { // what it gave is for what cannot be refused
 		free -= min(free, l.ballast)
 	}
@@ -200,6 +209,7 @@ func (g *Guard) wrote(n int) {
 	}
 	if g.unseen.Add(int64(n)) >= refreshBytes {
 		g.refresh()
+		g.shedIfShort()
 	}
 }
 
@@ -303,6 +313,7 @@ const (
 type limits struct {
 	low, critical, reserve uint64
 	ballast                uint64
+	headroom               uint64 // what expendable files leave free
 }
 
 // limitsFor chooses the bounds for a disk of this size. low and ballast are what
@@ -315,14 +326,16 @@ func limitsFor(total uint64, low, ballast int64) limits {
 	case ballast == 0:
 		l.ballast = min(total/ballastShare, largestBallast)
 	}
+	defaultLow := min(max(total/lowShare, lowestLow), highestLow, total/4)
 	switch {
 	case low > 0:
 		l.low = uint64(low)
 	case low == 0:
-		l.low = min(max(total/lowShare, lowestLow), highestLow, total/4)
+		l.low = defaultLow
 	}
 	l.critical = l.low / 2
 	l.reserve = l.low / 4
+	l.headroom = 2*cmp.Or(l.low, defaultLow) + l.ballast
 	return l
 }
 

@@ -1,0 +1,57 @@
+package diskspace
+
+import "cmp"
+
+// This file takes space back from files that the node can do without.
+
+// maxShedBytes bounds how much is deleted while a write waits.
+const maxShedBytes = 64 * mib
+
+// Expendable is a set of files whose space counts as free. They must not be written through Guard.FS,
+// and their owner should keep them within Status.ExpendableRoom.
+type Expendable interface {
+	// Bytes returns their size, and must not block.
+	Bytes() int64
+	// Shed deletes at least so many bytes if it can, and returns how many it has deleted.
+	Shed(bytes int64) int64
+}
+
+// SetExpendable replaces the expendable files. It must be called before Start.
+func (g *Guard) SetExpendable(files Expendable) {
+	g.expendable.Store(&files)
+	g.level.Store(int32(OK)) // a level that ignored the files must not last by hysteresis
+	g.refreshNow()
+	g.shedIfShort()
+}
+
+func (g *Guard) expendableBytes() uint64 {
+	if files := g.expendable.Load(); files != nil {
+		return uint64((*files).Bytes())
+	}
+	return 0
+}
+
+// shedIfShort keeps ahead of writes that fill the disk faster than the owner of the files notices.
+func (g *Guard) shedIfShort() {
+	avail, headroom := g.avail.Load(), g.limits.Load().headroom
+	if avail >= headroom/2 || !g.shedding.TryLock() {
+		return
+	}
+	defer g.shedding.Unlock()
+	g.shed(headroom - avail)
+}
+
+// shedWhenFull is called when a write has met a full disk, before the ballast is spent.
+func (g *Guard) shedWhenFull() { g.shed(cmp.Or(g.limits.Load().headroom, maxShedBytes)) }
+
+func (g *Guard) shed(bytes uint64) {
+	files := g.expendable.Load()
+	if files == nil {
+		return
+	}
+	freed := (*files).Shed(int64(min(bytes, maxShedBytes)))
+	if freed > 0 {
+		g.quota.Store(false) // without these files, it would not have been reached yet
+		g.refreshNow()
+	}
+}
