@@ -299,6 +299,23 @@ groups:
           description: Check its disk and memory, and run kvctl cluster status.
           runbook_url: https://github.com/ringfort/ringfort/blob/main/docs/operate/disk.md#when-a-disk-fails-or-hangs
 
+      - alert: RingfortHistoryShort
+        expr: ringfort_history_reach_seconds < 3600 and ringfort_history_limited == 1
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has room for less than an hour of change history."
+          description: Run kvctl cluster status. Raise history-bytes or free disk space.
+          runbook_url: https://github.com/ringfort/ringfort/blob/main/docs/operate/disk.md#the-change-history
+
+      - alert: RingfortHistoryFaulty
+        expr: increase(ringfort_history_failures_total[1h]) > 0 or increase(ringfort_history_damaged_files_total[1h]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} could not write or read its change history."
+          description: Check its disk and its log. Keys are not affected.
+          runbook_url: https://github.com/ringfort/ringfort/blob/main/docs/troubleshooting.md#history_faulty
+
       - alert: RingfortDiskSilent
         expr: ringfort_disk_silent == 1 or ringfort_log_oldest_pending_sync_seconds > 2
         for: 30s

@@ -1025,6 +1025,46 @@ tests:
         eval_time: 13h
         exp_samples: []
 
+  - name: RingfortHistoryShort fires when space limits the history
+    interval: 1m
+    input_series:
+      - {series: 'ringfort_history_reach_seconds{job="ringfort",instance="n1"}', values: '600x40'}
+      - {series: 'ringfort_history_limited{job="ringfort",instance="n1"}', values: '1x40'}
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="RingfortHistoryShort",alertstate="firing"})
+        eval_time: 40m
+        exp_samples: [{value: 1}]
+
+  - name: RingfortHistoryShort is quiet when the history was just turned on
+    interval: 1m
+    input_series:
+      - {series: 'ringfort_history_reach_seconds{job="ringfort",instance="n1"}', values: '0+60x40'}
+      - {series: 'ringfort_history_limited{job="ringfort",instance="n1"}', values: '0x40'}
+    promql_expr_test:
+      - expr: count_over_time(ALERTS{alertname="RingfortHistoryShort",alertstate="firing"}[1d])
+        eval_time: 40m
+        exp_samples: []
+
+  - name: RingfortHistoryFaulty fires when a file is damaged
+    interval: 1m
+    input_series:
+      - {series: 'ringfort_history_failures_total{job="ringfort",instance="n1"}', values: '0x40'}
+      - {series: 'ringfort_history_damaged_files_total{job="ringfort",instance="n1"}', values: '0x20 1x20'}
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="RingfortHistoryFaulty",alertstate="firing"})
+        eval_time: 40m
+        exp_samples: [{value: 1}]
+
+  - name: RingfortHistoryFaulty is quiet when the failures are old
+    interval: 1m
+    input_series:
+      - {series: 'ringfort_history_failures_total{job="ringfort",instance="n1"}', values: '3x40'}
+      - {series: 'ringfort_history_damaged_files_total{job="ringfort",instance="n1"}', values: '0x40'}
+    promql_expr_test:
+      - expr: count_over_time(ALERTS{alertname="RingfortHistoryFaulty",alertstate="firing"}[1d])
+        eval_time: 40m
+        exp_samples: []
+
   - name: an empty job fires only RingfortNoNodeServing
     interval: 1m
     input_series: []

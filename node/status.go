@@ -84,6 +84,7 @@ func (n *Node) status() *adminv1.NodeStatusResponse {
 			r.Indexing = g.Indexing()
 			resp.Replicas = append(resp.Replicas, r)
 		}
+		addHistoryStatus(resp, store)
 		gone := store.Quarantined()
 		if lacking := n.lacking.Load(); lacking != nil {
 			gone = append(gone, *lacking...)
@@ -258,6 +259,7 @@ func summarise(m *shardmap.Map, node shardmap.Node, alive, named bool, answer no
 		s.RefusedCommands = answer.GetRefusedCommands()
 		s.Flow = answer.GetFlow()
 		s.SetAside = answer.GetSetAside()
+		s.History = answer.GetHistory()
 		s.Usage, s.Restarted = answer.GetUsage(), answer.GetRestarted()
 		for _, r := range answer.GetReplicas() {
 			if r.GetState() == stateQuarantined {

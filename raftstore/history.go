@@ -20,23 +20,37 @@ const (
 // History returns the history files of the node.
 func (s *Store) History() *history.Store { return s.historyFiles }
 
-// openHistory bypasses the space guard, which would spend the ballast on history and wait for space.
-func (s *Store) openHistory() (err error) {
-	s.historyFiles, err = history.Open(history.Options{
-		FS: s.health.FS(s.opts.FS), Dir: s.opts.FS.PathJoin(s.opts.Dir, "history"),
-		Limits: s.historyLimits, Now: s.timeOf, Logger: s.opts.Logger,
-	})
-	return err
+// unopenedHistory bypasses the space guard, which would spend the ballast on history and wait for space.
+func (s *Store) unopenedHistory() history.Unopened {
+	return history.Unopened{FS: s.health.FS(s.opts.FS), Dir: s.opts.FS.PathJoin(s.opts.Dir, "history")}
 }
 
-func (s *Store) historyLimits(used int64) history.Limits {
+func (s *Store) openHistory() (err error) {
+	files := s.unopenedHistory()
+	s.historyFiles, err = history.Open(history.Options{
+		FS: files.FS, Dir: files.Dir, Limits: s.historyLimits, Now: s.timeOf, Logger: s.opts.Logger,
+	})
+	if err != nil {
+		return err
+	}
+	s.space.SetExpendable(s.historyFiles) // HF7
+	return nil
+}
+
+// configuredHistory returns the limits that apply while the disk has room.
+func (s *Store) configuredHistory() history.Limits {
 	if s.opts.HistoryLimits == nil || !feature.HistoryFiles.EnabledAt(s.Level()) {
 		return history.Limits{}
 	}
-	limits, disk := s.opts.HistoryLimits(), s.space.Status()
-	limits.Bytes = cmp.Or(limits.Bytes, int64(disk.Total/historyDiskShare), historyBytesWithoutDisk)
-	if disk.Known { // the history is gone well before space is low
-		limits.Bytes = min(limits.Bytes, max(0, used+int64(disk.Free)-2*int64(disk.LowAt)))
+	limits := s.opts.HistoryLimits()
+	limits.Bytes = cmp.Or(limits.Bytes, int64(s.space.Status().Total/historyDiskShare), historyBytesWithoutDisk)
+	return limits
+}
+
+func (s *Store) historyLimits(int64) history.Limits {
+	limits := s.configuredHistory()
+	if disk := s.space.Status(); disk.Known {
+		limits.Bytes = min(limits.Bytes, int64(disk.ExpendableRoom))
 	}
 	return limits
 }

@@ -203,6 +203,7 @@ func (s *Store) openDatabases() (err error) {
 	})
 	s.opts.MemTableBytes = s.fitDisk(s.opts.MemTableBytes)
 	s.admission = s.newAdmission()
+	s.space.SetExpendable(s.unopenedHistory())
 	if err := s.space.MayOpen(); err != nil {
 		return err
 	}

@@ -60,6 +60,7 @@ const (
 	LimitReached         Code = "limit_reached"
 	WritesSlowed         Code = "writes_slowed"
 	SlowFollower         Code = "slow_follower"
+	HistoryFaulty        Code = "history_faulty"
 )
 
 // Codes of warnings about the backup schedule.
@@ -75,7 +76,7 @@ const (
 // Severity returns the severity of problems with this code.
 func (c Code) Severity() Severity {
 	switch c {
-	case MinorityView, SingleCopy, ReplicaSetAside, NodeCordoned, ZoneQuorum, SettingsDiffer, CertificateExpiring, CertificateNotLoaded, LimitReached, WritesSlowed, SlowFollower:
+	case MinorityView, SingleCopy, ReplicaSetAside, NodeCordoned, ZoneQuorum, SettingsDiffer, CertificateExpiring, CertificateNotLoaded, LimitReached, WritesSlowed, SlowFollower, HistoryFaulty:
 		return Warning
 	case BackupOverdue, BackupScheduleLost, BackupFailing, BackupLocationUnusable, BackupChangesBehind, BackupGap:
 		return Warning

@@ -32,7 +32,7 @@ func Diagnose(answer *adminv1.ClusterStatusResponse, now time.Time) *Report {
 			Unreachable: n.GetUnreachable(), reason: n.GetUnreachableReason(), Links: n.GetLinksUp(), Broken: BrokenLinks(n.GetLinksDown(), byID),
 			refused: n.GetRefused(), Settings: n.GetSharedSettings(), certificate: n.GetCertificate(), SetAside: setAsideOf(n.GetSetAside()),
 			refusedScans: n.GetRefusedScans(), refusedWatches: n.GetRefusedWatches(), refusedCommands: n.GetRefusedCommands(),
-			flow: flows[n.GetNode().GetId()],
+			flow: flows[n.GetNode().GetId()], History: NodeHistoryOf(n.GetHistory()),
 		})
 	}
 	for _, s := range answer.GetShards() {
@@ -48,6 +48,7 @@ func Diagnose(answer *adminv1.ClusterStatusResponse, now time.Time) *Report {
 	slices.SortFunc(status.Shards, func(x, y Shard) int { return cmp.Compare(x.From, y.From) })
 	slices.SortFunc(status.Leaders, func(x, y Leader) int { return cmp.Compare(x.Shard, y.Shard) })
 	status.Backups = status.backupsOf(answer.GetBackups())
+	status.History = status.summarizeHistory()
 	status.markLagging()
 	for _, p := range status.findProblems() {
 		if p.Severity = p.Code.Severity(); p.Severity == Warning {
@@ -89,6 +90,7 @@ func shardOf(s *adminv1.ShardSummary, byID map[string]NodeRef, now time.Time) Sh
 		ArcEpoch: record.GetArcEpoch(), MemberEpoch: record.GetMemberEpoch(),
 		Ready: s.GetReady(), Term: s.GetTerm(), Applied: s.GetApplied(),
 		NoQuorum: seconds(s.GetNoQuorumUs()), Replicas: []Replica{}, Locks: locksOf(s.GetReplicas()), divergence: s.GetDivergence(),
+		HistoryReach: reachOf(s.GetReplicas()...),
 	}
 	for _, r := range s.GetReplicas() {
 		if r.GetDiverged() {
@@ -125,6 +127,7 @@ func (r *Replica) Update(told *adminv1.ReplicaStatus) {
 	r.Queued, r.QueuedSize = told.GetQueuedWrites(), told.GetQueuedBytes()
 	r.Requests, r.Clients, r.Problem = told.GetRequestRecords(), told.GetRequestClients(), told.GetProblem()
 	r.progress, r.Indexing = progressOf(told), told.GetIndexing()
+	r.HistoryReach = reachOf(told)
 }
 
 func roleName(role kvv1.Role) string {

@@ -35,6 +35,7 @@ type Report struct {
 	Level     uint32    `json:"-"`                   // the cluster version; 0 from older nodes
 
 	Backups *Backups `json:"backups,omitempty"` // nil without a schedule
+	History *History `json:"history,omitempty"` // nil below cluster version 5
 }
 
 // Shard returns the shard with the given ID, or nil.
@@ -115,7 +116,8 @@ type Node struct {
 	Settings    map[string]string `json:"settings,omitempty"`
 	certificate *adminv1.Certificate
 
-	SetAside []SetAside `json:"set_aside,omitempty"`
+	SetAside []SetAside   `json:"set_aside,omitempty"`
+	History  *NodeHistory `json:"history,omitempty"`
 
 	refusedScans, refusedWatches string // why, if a limit has done so recently
 	refusedCommands              string // the latest, if Redis commands keep being too large
@@ -143,6 +145,8 @@ type Shard struct {
 	Replicas    []Replica  `json:"replicas"`
 	Load        *Load      `json:"load,omitempty"` // set by AddLoads
 	Locks       *Locks     `json:"locks,omitempty"`
+	// HistoryReach is how far back its best replica has all changes, if that is known.
+	HistoryReach *float64 `json:"history_reach_s,omitempty"`
 
 	divergence *adminv1.Verification
 	diverged   []string // IDs of nodes with a diverged replica, which may no longer be a member
@@ -181,6 +185,8 @@ type Replica struct {
 	Problem    string  `json:"problem"`  // in words; empty when nothing is wrong
 	Lagging    bool    `json:"lagging"`  // a voter that has not caught up with its leader; Problem says how
 	Indexing   bool    `json:"indexing"` // the key index does not cover it yet
+
+	HistoryReach *float64 `json:"history_reach_s,omitempty"`
 
 	progress
 	inTransit bool // absent only because a move has just removed it or a split is creating it

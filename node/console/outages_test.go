@@ -65,3 +65,11 @@ func TestNodesShowTheirConnections(t *testing.T) {
 		b.open("/ui/nodes").wantText("#resources .connections", "1 0 0")
 	})
 }
+
+func TestPagesShowTheChangeHistory(t *testing.T) {
+	withCluster(t, nodetest.Options{Shards: 1}, func(t *testing.T, c cluster, b *browser) {
+		b.open("/ui/").wantText("#change-history", "covers the last 24h")
+		b.open("/ui/nodes").wantText("#resources .change-history", "of 256 MiB")
+		b.open("/ui/shards/2").wantText("#change-history", "24h of history")
+	})
+}

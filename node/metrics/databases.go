@@ -113,7 +113,7 @@ func addDisk(b *catalog, from Sources) {
 	s.gauge("ringfort_disk_space_level", "Disk space state: 0 is normal, 1 is low and 2 is critical.",
 		"At 1, the node rejects puts. At 2, it also rejects most deletes, and its followers decline log entries.",
 		func(d raftstore.Disk) float64 { return float64(d.Space.Level) })
-	s.gauge("ringfort_disk_free_bytes", "Free disk space, minus the space needed to restore the ballast; absent if the file system does not report it.",
+	s.gauge("ringfort_disk_free_bytes", "Free disk space, plus the change history, minus the space needed to restore the ballast; absent if the file system does not report it.",
 		"Add or free disk space before it falls to ringfort_disk_low_bytes.",
 		space(func(d raftstore.Disk) uint64 { return d.Space.Free }))
 	s.gauge("ringfort_disk_low_bytes", "Free disk space below which puts are rejected.", "",

@@ -85,6 +85,7 @@ func newCatalog(from Sources) *catalog {
 	addLog(b, from)
 	addDisk(b, from)
 	addKeyIndex(b, from)
+	addHistory(b, from)
 	addDatabaseEvents(b, from)
 	addDatabases(b, from)
 	return b

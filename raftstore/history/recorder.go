@@ -169,6 +169,7 @@ func (r *recorder) repair(number uint64, end int64, cause error) {
 		return
 	}
 	r.damaged.Add(1)
+	r.problem.Store(&problem{cause, time.Now()})
 	r.opts.Logger.Warn("a history file is damaged; the lost part is fetched if another replica has it",
 		"file", r.dir.name(number, logSuffix), "span", f.Span, "err", cause)
 	if w := r.writerOf(f); w != nil {
@@ -200,6 +201,7 @@ func (r *recorder) check(err error) {
 		return
 	}
 	failures := r.failures.Add(1)
+	r.problem.Store(&problem{err, time.Now()})
 	if time.Since(r.warned) >= warnEvery {
 		r.warned = time.Now()
 		r.opts.Logger.Warn("could not update the history files; check the disk, since watches may not be able to resume on this node",

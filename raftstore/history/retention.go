@@ -96,17 +96,24 @@ func (r *recorder) evict(limits Limits) {
 	if room-r.evictedFor > r.evictedFor/4 { // what was evicted is worth fetching again
 		r.evictedUpTo.Store(0)
 	}
-	if r.files.bytes.Load() <= room {
-		return
+	if r.Bytes() > room {
+		r.shrink(room, room)
+		r.shed.Store(false)
+		if room == 0 { // a power cut must not bring back a history that was turned off
+			r.check(r.dir.sync())
+		}
 	}
-	files := r.files.all()
-	slices.SortFunc(files, func(a, b *file) int { return cmp.Compare(a.UpTo, b.UpTo) })
-	for _, f := range files {
-		if r.files.bytes.Load() <= room {
+}
+
+// shrink deletes the oldest files down to a size. They are not fetched again while room is the limit.
+func (r *recorder) shrink(size, room int64) {
+	for _, f := range oldestFirst(r.files.all()) {
+		if r.Bytes() <= size {
 			break
 		}
 		r.noteEvicted(f.UpTo, room)
 		r.remove(f)
+		r.evicted.Add(uint64(f.bytes))
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
@@ -39,8 +40,10 @@ type Store struct {
 
 	recording   atomic.Bool   // according to the latest limits
 	evictedUpTo atomic.Uint64 // there was no room for the changes up to this version
+	shed        atomic.Bool   // the latest eviction was by Shed
+	problem     atomic.Pointer[problem]
 
-	written, read, failures, damaged atomic.Uint64
+	written, read, evicted, failures, damaged atomic.Uint64
 }
 
 // Open loads the indexes of the files in a directory. Damaged files do not make it fail.
@@ -118,6 +121,12 @@ type Stats struct {
 	Written, Read uint64
 	// Failures counts failed operations on files, and Damaged the files in which a read found damage.
 	Failures, Damaged uint64
+	// Problem is the latest of these errors, if it is recent.
+	Problem error
+	// EvictedUpTo is the highest version for which there was no room. Shed says that the disk lacked
+	// it, whatever the limits.
+	EvictedUpTo uint64
+	Shed        bool
 }
 
 // Stats reads the figures one by one, not as of one moment.
@@ -125,5 +134,21 @@ func (s *Store) Stats() Stats {
 	return Stats{
 		Bytes: s.files.bytes.Load(), Files: s.files.count(), Limits: s.limits(),
 		Written: s.written.Load(), Read: s.read.Load(), Failures: s.failures.Load(), Damaged: s.damaged.Load(),
+		Problem: s.problem.Load().recent(), EvictedUpTo: s.evictedUpTo.Load(), Shed: s.shed.Load(),
 	}
+}
+
+// problemLasts is how long an error appears in Stats.
+const problemLasts = 10 * time.Minute
+
+type problem struct {
+	err error
+	at  time.Time
+}
+
+func (p *problem) recent() error {
+	if p == nil || time.Since(p.at) >= problemLasts {
+		return nil
+	}
+	return p.err
 }

@@ -75,6 +75,7 @@ var stages = []Stage{
 	{Name: "rank-index", Package: "./internal/collection", Args: []string{"-run=^TestCO7"}, Limit: 2 * time.Minute},
 	{Name: "rank-builds", Package: "./raftstore/state", Args: []string{"-run=^TestCO7"}, Limit: 2 * time.Minute},
 	{Name: "redis-databases", Package: "./node/resp", Args: []string{"-run=^TestDB"}, Limit: 2 * time.Minute},
+	{Name: "history-space", Package: "./raftstore/diskspace", Args: []string{"-run=^TestHF"}, Limit: time.Minute},
 	{Name: "history-files", Package: "./raftstore/history", Args: []string{"-run=^TestHF"}, Limit: time.Minute},
 	{Name: "history-recording", Package: "./raftstore", Args: []string{"-run=^TestHF"}, Limit: time.Minute},
 	{Name: "backfill", Package: "./raftstore/backfill", Limit: time.Minute},

@@ -30,7 +30,11 @@ func (a *app) printStatus(s *health.Report) error {
 	if indexing := s.Indexing(); indexing != "" {
 		fmt.Fprintf(a.stdout, "note: scans are slower until the key index is built %s\n", indexing)
 	}
-	fmt.Fprintf(a.stdout, "map epoch %d, replication factor %d\n\n", s.MapEpoch, s.Factor)
+	fmt.Fprintf(a.stdout, "map epoch %d, replication factor %d\n", s.MapEpoch, s.Factor)
+	if s.History != nil {
+		fmt.Fprintf(a.stdout, "change history: %s\n", s.History)
+	}
+	fmt.Fprintln(a.stdout)
 	var rows []string
 	for _, n := range s.Nodes {
 		rows = append(rows, fmt.Sprintf("%s\t%s\t%s\t%s\t%d\t%d\t%s\t%s",

@@ -45,8 +45,9 @@ type nodeDetail struct {
 	Replicas []nodeReplica       `json:"replicas"`
 	Members  []memberSummary     `json:"members"`
 
-	Settings           map[string]string `json:"settings,omitempty"`
-	CertificateProblem string            `json:"certificate_problem,omitempty"`
+	Settings           map[string]string   `json:"settings,omitempty"`
+	CertificateProblem string              `json:"certificate_problem,omitempty"`
+	History            *health.NodeHistory `json:"history,omitempty"`
 }
 
 // nodeReplica is a replica as its own node sees it.
@@ -159,6 +160,7 @@ func detailOf(answer *adminv1.NodeStatusResponse) *nodeDetail {
 		LogBytes: answer.GetDisk().GetLogBytes(), StateBytes: answer.GetDisk().GetStateBytes(), IndexBytes: answer.GetDisk().GetIndexBytes(),
 		Disk: health.DiskOf(answer.GetDisk()), Replicas: []nodeReplica{}, Members: []memberSummary{},
 		Settings: answer.GetSharedSettings(), CertificateProblem: answer.GetCertificate().GetProblem(),
+		History: health.NodeHistoryOf(answer.GetHistory()),
 	}
 	for _, told := range answer.GetReplicas() {
 		r := nodeReplica{
@@ -211,6 +213,9 @@ func (a *app) printNode(d *nodeDetail) error {
 	}
 	if d.IndexBytes > 0 {
 		rows = append(rows, fields("key index", humanize.IBytes(d.IndexBytes)+" of the data"))
+	}
+	if d.History != nil {
+		rows = append(rows, fields("history", d.History))
 	}
 	if others := int(d.Links) + len(d.Broken); others > 0 {
 		rows = append(rows, fields("connected", fmt.Sprintf("to %d of %d other nodes", d.Links, others)))

@@ -1,0 +1,37 @@
+package history
+
+import (
+	"testing"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+)
+
+func TestHF7_SheddingDeletesTheOldestChanges(t *testing.T) {
+	const last, wanted = 2000, 500 << 10
+	peer := newFixture(t, vfs.NewMem())
+	peer.limit.Store(4 << 20)
+	peer.fill(Span{ring, 0, last}, "k")
+	peer.Sync()
+	for _, open := range []bool{true, false} {
+		f := newFixture(t, vfs.NewMem())
+		f.must(f.fetchFrom(peer, ring, last)) // the oldest changes are then in the newest files
+		before := f.bytesOnDisk()
+		var freed int64
+		if open {
+			freed = f.Shed(wanted)
+			f.must(f.Trim(t.Context()))
+			if gaps := f.Gaps(ring, last); len(gaps) > 0 {
+				t.Errorf("%v would be fetched again", gaps)
+			}
+		} else {
+			f.Close()
+			freed = Unopened{f.dir.fs, f.dir.path}.Shed(wanted)
+			f.open(f.dir.fs, f.dir.path)
+		}
+		floor := f.Floor(ring, last)
+		if freed < wanted || freed != before-f.bytesOnDisk() || floor > last/2 {
+			t.Errorf("open: %t; %d of %d bytes were freed, %d remain, and the floor is %d", open, freed, before, f.bytesOnDisk(), floor)
+		}
+		f.wantHistory(Span{ring, floor, last})
+	}
+}
