@@ -262,6 +262,10 @@ growth: ## count the work of operations, growth, repairs and moves with up to 96
 drill: ## back a secure cluster up to SeaweedFS under load, destroy it and restore it; needs weed and promtool on the PATH (FILE=records.ndjson)
 	CGO_ENABLED=0 $(GO) test -count=1 -v -timeout 30m ./tests/drill -drill.run $(if $(FILE),-drill.file $(abspath $(FILE)))
 
+.PHONY: drill-recording
+drill-recording: ## kill the node that records changes, take its location away, and restore random times (SIZE=full or short, SEED=1)
+	CGO_ENABLED=0 $(GO) test -count=1 -v -timeout 45m ./tests/drill -run RecordingDrill -recording.size $(or $(SIZE),full) -recording.seed $(or $(SEED),1)
+
 .PHONY: fault-disk
 fault-disk: linux-only ## let disks of real nodes hang and run full, also with job queues; needs root, npm and 7 GiB of disk, and can take hours (ONLY=pattern JOBS=40000)
 	cd tests/redis/apps/programs && { [ node_modules/.package-lock.json -nt package-lock.json ] || npm ci; }
