@@ -350,6 +350,10 @@ bin/kvctl:
 bench: ## micro-benchmarks of the hot path
 	$(GO) test -run '^$$' -bench . -benchmem ./shardmap ./raftstore/... ./client ./node/kvserver
 
+.PHONY: bench-catchup
+bench-catchup: linux-only ## benchmark watches that read the history files (MIB=2048 DURATION=10s)
+	$(GO) test -count=1 -v -timeout 30m ./tests/catchup -catchup.mib $(or $(MIB),2048) $(DURATION:%=-catchup.duration %)
+
 .PHONY: bench-peers
 bench-peers: linux-only build peers-tool ## benchmark Ringfort beside etcd, NATS and Redis (SUITE=compare|txn|prefixes|redis|collections|cache|ephemeral|connections DELAY=10ms SHAPES=256/64 LOADS=put,A PARTS=commit KEYS=1000000 RATE=half ROUNDS=3 BEFORE=path/to/kvnode CHART=peers.svg JSON=peers.json ARGS=-h)
 	$(if $(CLIENTS),$(error CLIENTS=256 is now SHAPES=256/1, callers and client objects))

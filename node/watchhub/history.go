@@ -2,6 +2,7 @@ package watchhub
 
 import (
 	"context"
+	"errors"
 
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/raftstore/state"
@@ -45,13 +46,15 @@ func (h *Hub) filesMayHave(err error) bool {
 
 // checkFloor refuses a new cursor unless the files lead from its position to its feed's. A position
 // before a gap may be from a discarded history (HF1).
-func (h *Hub) checkFloor(c *cursor, upTo uint64) error {
+func (h *Hub) checkFloor(c *cursor, upTo uint64, ofBuffer error) error {
 	floor := h.opts.History.Floor(c.slots, upTo)
 	if c.version >= floor {
 		return nil
 	}
-	return h.explainGap(c, kverr.New(kverr.Compacted,
-		"changes after version %d have been compacted; this replica retains changes after version %d", c.version, floor))
+	if e, ok := errors.AsType[*kverr.Error](ofBuffer); ok { // the buffer reaches further back than new files
+		floor = min(floor, e.Floor)
+	}
+	return h.explainGap(c, kverr.CompactedBefore(c.version, floor))
 }
 
 // explainGap makes a gap retryable while it may still be filled, because a client does not ask a

@@ -199,7 +199,7 @@ func TestP9_APageIsChargedUntilItsEventsAreSent(t *testing.T) {
 func TestReadsShareAPaceThatYieldsToWritesButOutrunsThem(t *testing.T) {
 	const seconds, writeRate, pageCost = 10, 5 << 20, 256 << 10
 	for _, c := range []struct{ readers, writeRate, least, most int }{
-		{1, 0, 20 * writeRate, 30 * writeRate},
+		{1, 0, 10 * writeRate, 15 * writeRate},
 		{1, writeRate, 1.5 * writeRate, 2.5 * writeRate},
 		{100, writeRate, 1.5 * writeRate, 2.5 * writeRate},
 	} {
@@ -227,5 +227,23 @@ func TestReadsShareAPaceThatYieldsToWritesButOutrunsThem(t *testing.T) {
 				t.Errorf("%+v: %d bytes per second, in %d to %d turns each", c, rate, slices.Min(turns), slices.Max(turns))
 			}
 		})
+	}
+}
+
+func TestThePaceBacksOffWhileReadsAreSlow(t *testing.T) {
+	pace := newReadPace(1, func() work { return work{} })
+	now := pace.adjustedAt
+	for _, phase := range []struct {
+		readTime time.Duration
+		want     float64
+	}{{time.Millisecond, maxSpare}, {slowRead, minSpare}, {time.Millisecond, maxSpare}} {
+		for range 100 {
+			due := pace.due(now)
+			now = due.Add(phase.readTime)
+			pace.pay(256<<10, due, now)
+		}
+		if pace.spare != phase.want {
+			t.Errorf("with reads of %v, the rate is %.0f, want %.0f", phase.readTime, pace.spare, phase.want)
+		}
 	}
 }

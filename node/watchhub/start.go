@@ -80,7 +80,7 @@ func (f *feed) beginLocked(c *cursor) {
 	if err == nil && c.version < upTo {
 		reader, err = f.reader.Fork(c.version)
 		if f.hub.filesMayHave(err) {
-			reader, err = nil, f.hub.checkFloor(c, upTo)
+			reader, err = nil, f.hub.checkFloor(c, upTo, err)
 		}
 	}
 	if err != nil {

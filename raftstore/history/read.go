@@ -94,8 +94,7 @@ func (s *Store) awaitSources(ctx context.Context, span Span, keys keySet) ([]sou
 	if sources, ok := s.sources(span, keys); ok {
 		return sources, nil
 	}
-	return nil, kverr.New(kverr.Compacted, "changes after version %d have been compacted; this replica retains changes after version %d",
-		span.After, s.Floor(span.Slots, span.UpTo))
+	return nil, kverr.CompactedBefore(span.After, s.Floor(span.Slots, span.UpTo))
 }
 
 func (x *index) nextBlock(after uint64, keys keySet) int {

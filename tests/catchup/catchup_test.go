@@ -77,12 +77,17 @@ func newBench(t *testing.T) *bench {
 		fmt.Sprintf("--history-bytes=%dMiB", 2**mib+4096), fmt.Sprintf("--max-client-memory=%dMiB", clientMemoryMiB),
 	}})}
 	b.kv = b.Client()
-	var report client.ScanReport
-	for _, err := range b.kv.Scan(t.Context(), client.All(), client.WithReport(&report)) {
-		harness.Check(t, err)
-	}
-	b.start = report.Token()
+	b.start = b.connect(b.kv)
 	return b
+}
+
+// connect makes a client reach all shards, and returns their position.
+func (b *bench) connect(kv *client.Client) client.Token {
+	var report client.ScanReport
+	for _, err := range kv.Scan(b.T.Context(), client.Prefix("quiet/"), client.WithReport(&report)) {
+		harness.Check(b.T, err)
+	}
+	return report.Token()
 }
 
 // putSmall saturates the cluster for the duration, and returns the number of puts.
@@ -146,6 +151,7 @@ func (b *bench) putBeside(consumers int) (result contest) {
 	for i := range clients {
 		clients[i] = b.Client()
 		defer clients[i].Close()
+		b.connect(clients[i])
 	}
 	ctx, stop := context.WithCancel(b.T.Context())
 	var events atomic.Int64

@@ -1,0 +1,88 @@
+package watchhub
+
+import (
+	"sync"
+	"time"
+)
+
+const (
+	// Reads always get a multiple of the rate of writes, so that a consumer can outrun them.
+	minLead     = 1.5
+	leadPerCore = 0.75
+
+	// On top of that they get a spare rate, in bytes per second and core.
+	minSpare   = 512 << 10
+	firstSpare = 4 << 20
+	maxSpare   = 32 << 20
+	// Above lightLoad requests per second and core, maxSpare falls in inverse proportion to the load.
+	lightLoad = 20
+	// bytesPerRequest converts recorded bytes to load, since a follower sees no requests.
+	bytesPerRequest = 4 << 10
+	// A read that takes slowRead shows that the processors or the disk have nothing to spare. The load
+	// alone cannot show that, since requests that are starved look like no requests.
+	slowRead = 25 * time.Millisecond
+
+	adjustEvery = 100 * time.Millisecond
+	// restartAfter is the time without reads after which the spare rate begins at firstSpare again.
+	restartAfter = time.Second
+	// maxCredit is how much unused time later reads may make up for.
+	maxCredit = 10 * time.Millisecond
+	// maxCost keeps one huge version from stopping all other reads for long.
+	maxCost = time.Second
+)
+
+// readPace decides how fast the history files are read. It is safe for concurrent use.
+type readPace struct {
+	work  func() work
+	cores float64
+
+	mu          sync.Mutex
+	next        time.Time // when the past reads are paid for
+	lead, spare float64
+	adjustedAt  time.Time
+	workThen    work
+	slow        bool // a read has been, since then
+}
+
+// work is the totals of the node's requests and recorded bytes.
+type work struct{ requests, written uint64 }
+
+func newReadPace(cores int, totals func() work) *readPace {
+	return &readPace{work: totals, cores: float64(cores), spare: firstSpare, adjustedAt: time.Now()}
+}
+
+// due returns when the next read may begin.
+func (p *readPace) due(now time.Time) time.Time {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return now.Add(max(0, p.next.Sub(now)))
+}
+
+// pay accounts for a read that was due at one time and has ended now.
+func (p *readPace) pay(bytes int, due, now time.Time) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.slow = p.slow || now.Sub(due) >= slowRead
+	if now.Sub(p.adjustedAt) >= adjustEvery {
+		p.adjustLocked(now)
+	}
+	cost := time.Duration(float64(bytes) / (p.lead + p.spare*p.cores) * float64(time.Second))
+	p.next = now.Add(max(p.next.Sub(now), -maxCredit) + min(cost, maxCost))
+}
+
+func (p *readPace) adjustLocked(now time.Time) {
+	totals, seconds := p.work(), now.Sub(p.adjustedAt).Seconds()
+	requests := float64(totals.requests-p.workThen.requests) / seconds
+	written := float64(totals.written-p.workThen.written) / seconds
+	load := (requests + written/bytesPerRequest) / p.cores
+	switch {
+	case p.slow:
+		p.spare = max(minSpare, p.spare/4)
+	case now.Sub(p.next) >= restartAfter: // the average load of a long interval says little
+		p.spare = firstSpare
+	default:
+		p.spare = max(minSpare, min(2*p.spare, maxSpare*lightLoad/max(load, lightLoad)))
+	}
+	p.lead = written * max(minLead, leadPerCore*p.cores)
+	p.adjustedAt, p.workThen, p.slow = now, totals, false
+}
