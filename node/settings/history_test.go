@@ -2,6 +2,7 @@ package settings_test
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -13,7 +14,10 @@ import (
 	"github.com/ringfort/ringfort/internal/quotafs"
 	"github.com/ringfort/ringfort/node/config"
 	"github.com/ringfort/ringfort/node/nodetest"
+	"github.com/ringfort/ringfort/raftstore"
 	"github.com/ringfort/ringfort/raftstore/diskspace"
+	"github.com/ringfort/ringfort/raftstore/history"
+	"github.com/ringfort/ringfort/shardmap"
 )
 
 const (
@@ -66,14 +70,18 @@ func TestTheHistoryFollowsItsSettings(t *testing.T) {
 
 func TestHF8_ANodeWithoutItsMapKeepsItsHistory(t *testing.T) {
 	own := func(_ int, cfg *config.Config) { cfg.HistoryKeep, cfg.HistoryBytes = 0, mib }
-	withCluster(t, nodetest.Options{Shards: 1, Configure: own}, func(t *testing.T, c cluster) {
+	withCluster(t, nodetest.Options{Nodes: 4, Shards: 4, Configure: own}, func(t *testing.T, c cluster) {
 		c.set("history-keep", "1h")
 		c.set("history-bytes", "8MiB")
 		c.writeHistory(2 * mib)
 		time.Sleep(takesEffect)
-		s := c.Servers[0]
+		s := c.Servers[slices.IndexFunc(c.Servers, func(s *nodetest.Server) bool {
+			_, canRebuildMap := s.Node().Store().Group(shardmap.SystemShard)
+			return !canRebuildMap
+		})]
 		s.Node().Store().History().Sync()
-		for _, s := range c.Servers { // before a flush, so that the system shard has no map either
+		before := s.Node().Store().History().Bytes()
+		for _, s := range c.Servers {
 			s.Crash(0, nil)
 		}
 		image := s.Image()
@@ -81,14 +89,34 @@ func TestHF8_ANodeWithoutItsMapKeepsItsHistory(t *testing.T) {
 		s.SetImage(image)
 		must(t, s.Start())
 		time.Sleep(takesEffect)
-		if h := s.Node().Store().HistoryStatus(); h.Bytes < 2*mib {
-			t.Errorf("the history is %+v", h)
+		if h := s.Node().Store().HistoryStatus(); before == 0 || h.Bytes < before {
+			t.Errorf("%d bytes of history became %+v", before, h)
 		}
-		for _, s := range c.Servers[1:] {
-			must(t, s.Start())
+		for _, s := range c.Servers {
+			if !s.Up() {
+				must(t, s.Start())
+			}
 		}
 		must(t, c.AwaitLeaders(t.Context()))
 		c.wantHistory("covers the last 1h,", "in total")
+	})
+}
+
+func TestHF8_StoredHistoryLimitsAreProvisional(t *testing.T) {
+	var beforeReplay history.Limits
+	note := func(_ int, o *raftstore.Options) { beforeReplay = o.HistoryLimits() }
+	withCluster(t, nodetest.Options{Shards: 1, Tune: note}, func(t *testing.T, c cluster) {
+		for _, want := range []history.Limits{{Keep: time.Hour, Provisional: true}, {}} {
+			c.set("history-keep", want.Keep.String())
+			time.Sleep(takesEffect)
+			s := c.follower()
+			s.Crash(0, nil)
+			must(t, s.Start())
+			time.Sleep(takesEffect)
+			if later := s.Node().Store().HistoryStatus().Limits; beforeReplay != want || later.Provisional {
+				t.Errorf("the limits were %+v and then %+v, want %+v at first", beforeReplay, later, want)
+			}
+		}
 	})
 }
 
