@@ -49,6 +49,8 @@ type Plan struct {
 	Maintenance bool
 	// Upgrade is when the cluster version is raised, or 0 if the cluster begins at the newest one.
 	Upgrade time.Duration
+	// Retention, unless empty, makes watches depend on the history files; see consumers.
+	Retention retention
 	// Liveness, unless nil, is a further phase in which progress is demanded.
 	Liveness *livenessPlan
 }
@@ -179,6 +181,9 @@ func (p Plan) String() string {
 		p.Seed, p.Nodes, p.Shards, p.Clients, p.Sluggish, p.Storage.TinyLogs, p.Storage.SlowSnapshots, p.Loads, p.Cuts, p.Length)
 	if p.Upgrade > 0 {
 		fmt.Fprintf(&b, "cluster version %d until %s\n", oldLevel, p.Upgrade)
+	}
+	if p.Retention != "" {
+		fmt.Fprintf(&b, "small change buffers, and the history files retain %s\n", p.Retention)
 	}
 	b.WriteString(fault.Describe(p.Steps))
 	if p.Liveness != nil {

@@ -31,6 +31,7 @@ type Report struct {
 	MergesRefused                          int // at the end, since clocks had been wrong
 	OffersRefused                          int // snapshots that nodes did not take on, in their last lives
 	ResumedBytes                           int // of snapshots, in the receivers' last lives
+	Consumed, Compacted                    int // changes that consumers received, and their watches that were compacted
 	Faults                                 map[fault.Kind]int
 	Messages                               map[string]int
 	Failpoints                             map[failpoint.Name]int // how often they were come to
@@ -114,6 +115,8 @@ func (r *Report) add(o Report) {
 	r.AskedLagging += o.AskedLagging
 	r.Compared += o.Compared
 	r.Moves += o.Moves
+	r.Consumed += o.Consumed
+	r.Compacted += o.Compacted
 	r.LeasedReads += o.LeasedReads
 	r.DeposedLeasedReads += o.DeposedLeasedReads
 	r.SettingChanges += o.SettingChanges

@@ -13,13 +13,15 @@ import (
 
 	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/client/mirror"
+	"github.com/ringfort/ringfort/node/config"
 	"github.com/ringfort/ringfort/node/nodetest"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
 // Nodes restart under writes, gracefully or not, while shards split and merge. A watch from an old
 // position gets exactly the writes since then. It may instead be compacted only after a node has
-// crashed. A mirror that runs throughout ends with the cluster's keys.
+// crashed, in the scenarios without history files. A mirror that runs throughout ends with the
+// cluster's keys.
 func TestV2_WatchesAcrossRestarts(t *testing.T) {
 	var resumed, compacted int
 	runs := eachSeed(t, func(t *testing.T, seed uint64) {
@@ -41,6 +43,7 @@ type restarts struct {
 
 	written            []string // the key of each write
 	bookmarks          []bookmark
+	hasFiles           bool
 	crashed            bool // a node has, so a shard may have lost history
 	resumed, compacted int
 }
@@ -53,7 +56,12 @@ type bookmark struct {
 
 func newRestarts(t *testing.T, seed uint64) *restarts {
 	r := &restarts{rng: rand.New(rand.NewPCG(seed, 0)), scenario: &scenario{plan: Plan{Seed: seed}}}
-	r.scenario.t, r.cluster = t, nodetest.Start(t, nodetest.Options{Seed: seed})
+	r.hasFiles = seed%3 == 0
+	r.scenario.t, r.cluster = t, nodetest.Start(t, nodetest.Options{Seed: seed, Configure: func(_ int, c *config.Config) {
+		if !r.hasFiles {
+			c.HistoryKeep = 0
+		}
+	}})
 	var err error
 	r.kv, err = r.open(0)
 	r.must(err)
@@ -158,7 +166,7 @@ func (r *restarts) check(b bookmark) {
 	defer cancel()
 	for ch, err := range r.kv.Watch(ctx, client.All(), client.From(b.token)) {
 		switch {
-		case errors.Is(err, client.ErrCompacted) && r.crashed:
+		case errors.Is(err, client.ErrCompacted) && r.crashed && !r.hasFiles:
 			r.compacted++
 			return
 		case err != nil && ctx.Err() == nil:

@@ -59,6 +59,7 @@ type scenario struct {
 	factors       *factorChanger
 	settings      *settingChanger
 	leased        *leasedReads
+	consumers     *consumers
 	mirrors       mirrors
 	loads         loads
 	owners        owners
@@ -119,6 +120,7 @@ func run(t testing.TB, p Plan, logger *slog.Logger) (Report, []history.Op, error
 				o.DiskExitTimeout = 2 * slowestTable // a slow disk must not count as hung
 			}
 			p.Storage.tune(o)
+			p.Retention.tune(o)
 			hang := o.BeforeApply
 			o.BeforeApply = func(shard shardmap.ShardID) {
 				hang(shard)
@@ -130,6 +132,7 @@ func run(t testing.TB, p Plan, logger *slog.Logger) (Report, []history.Op, error
 	s.cutter = &cutter{s: s, rng: rand.New(rand.NewPCG(p.Seed, 0xc07))}
 	s.maintainer = &maintainer{s: s, rng: rand.New(rand.NewPCG(p.Seed, 0xc02d))}
 	s.crowd = newCrowd(s)
+	s.consumers = &consumers{s: s}
 	s.leased = &leasedReads{s: s}
 	s.factors = &factorChanger{s: s}
 	s.settings = &settingChanger{s: s}
@@ -143,8 +146,8 @@ func run(t testing.TB, p Plan, logger *slog.Logger) (Report, []history.Op, error
 	}
 	s.comparer = &comparer{cluster: s.cluster, rng: rand.New(rand.NewPCG(p.Seed, 0xc0))}
 	s.indexes = newIndexChecker(s)
-	if err := errors.Join(s.upgrader.start(), s.startOwners()); err != nil {
-		return Report{}, nil, errors.Join(err, s.upgrader.close(false), s.owners.finish(false))
+	if err := errors.Join(s.upgrader.start(), s.startOwners(), s.consumers.start()); err != nil {
+		return Report{}, nil, errors.Join(err, s.upgrader.close(false), s.owners.finish(false), s.consumers.finish(false, nil, new(Report)))
 	}
 	stopWork, err := s.startClients()
 	if err != nil {
@@ -164,7 +167,7 @@ func run(t testing.TB, p Plan, logger *slog.Logger) (Report, []history.Op, error
 	ops := s.work.history.Ops()
 	report := s.report(ops)
 	err = errors.Join(err, s.loads.finish(well, &s.plan, s.quiet, &report))
-	err = errors.Join(err, s.owners.finish(well), s.leased.stale)
+	err = errors.Join(err, s.owners.finish(well), s.consumers.finish(well, ops, &report), s.leased.stale)
 	return report, ops, errors.Join(err, s.comparer.differ, s.indexes.differ, errors.Join(s.cutter.errs...), checker.Join(checker.Register(ops), checker.Versions(ops), p.checkShards(ops)), report.loud())
 }
 
@@ -216,6 +219,7 @@ func (s *scenario) startClients() (stop func(), err error) {
 	workers.Go(func() { s.factors.run(quit) })
 	workers.Go(func() { s.settings.run(quit) })
 	workers.Go(func() { s.leased.run(quit) })
+	workers.Go(func() { s.consumers.run(quit) })
 	if s.plan.Backups {
 		cl := s.work.Clients[0]
 		workers.Go(func() { s.cutter.count(cl, quit) })

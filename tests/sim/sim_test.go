@@ -51,6 +51,10 @@ func TestRandomScenarios(t *testing.T) {
 			}
 		}
 	}
+	summarize(t, "consumers received %d changes, and were compacted %d times", total.Consumed, total.Compacted)
+	if runs >= manyScenarios && (total.Consumed < total.Writes || total.Compacted == 0) {
+		t.Errorf("%d scenarios no longer cover both replays and compactions", runs)
+	}
 	if runs >= manyScenarios && total.Moves < runs/4 {
 		t.Errorf("%d scenarios moved %d replicas", runs, total.Moves)
 	}
@@ -75,7 +79,7 @@ func TestRandomScenarios(t *testing.T) {
 // TestStorms looks for whoever waits for ever.
 func TestStorms(t *testing.T) {
 	eachSeed(t, func(t *testing.T, seed uint64) {
-		runPlan(t, newStorm(seed))
+		runPlan(t, withRetention(newStorm(seed)))
 	})
 }
 
@@ -91,7 +95,7 @@ func summarizeTotal(t *testing.T, total Report) {
 }
 
 func runSeed(t *testing.T, seed uint64) Report {
-	plan := withUpgrade(newPlan(seed))
+	plan := withRetention(withUpgrade(newPlan(seed)))
 	if *wanted != "" && !slices.Contains(plan.Loads, *wanted) {
 		plan.Loads[0] = *wanted
 	}
