@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/ringfort/ringfort/client"
+	"github.com/ringfort/ringfort/cluster/local"
 	"github.com/ringfort/ringfort/tests/harness"
 )
 
@@ -59,7 +60,8 @@ type watcher struct {
 // at another node. Two are slow: they may lose changes, but only by being told.
 func TestWatchesMissNothing(t *testing.T) {
 	seed, began := newSeed(t), time.Now()
-	c := newCluster(t)
+	// The history is short, so that the slow watches outlast it.
+	c := harness.New(t, t.TempDir(), local.Config{Shards: shards, FirstPort: firstPort, NodeFlags: []string{"--history-bytes", "1MiB"}})
 	w := &watching{t: t, cluster: c, written: make(chan struct{})}
 	w.load = &load{wanted: int64(*eventsWanted+keptUp-1) / keptUp}
 	w.load.kills = max(2, w.load.wanted/writesPerKill)

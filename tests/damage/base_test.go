@@ -17,6 +17,8 @@ import (
 	"github.com/ringfort/ringfort/internal/failpoint"
 	"github.com/ringfort/ringfort/node/nodetest"
 	"github.com/ringfort/ringfort/raftstore"
+	"github.com/ringfort/ringfort/raftstore/history"
+	"github.com/ringfort/ringfort/tests/consumer"
 )
 
 const (
@@ -34,6 +36,9 @@ type base struct {
 	want    map[string]string
 	fails   []*failpoint.Set
 	clients byte // opened so far: each has an identity of its own
+
+	written     consumer.Log
+	first, last client.Token // before and after those changes
 }
 
 // Where the victim of a base with a staged snapshot loses its power.
@@ -46,7 +51,9 @@ var installSteps = []failpoint.Name{
 // there; without, it is the laggard who misses the last writes. What was flushed
 // does not show that a log has lost its end: flushes are every so often, or never.
 func newBase(t testing.TB, seed uint64, step failpoint.Name, flushes time.Duration) *base {
-	b := &base{want: make(map[string]string)}
+	b := &base{want: make(map[string]string), written: make(consumer.Log)}
+	var historyBytes atomic.Int64
+	historyBytes.Store(128 << 10) // at first, so that some files are complete and have an index
 	for range 3 {
 		b.fails = append(b.fails, new(failpoint.Set))
 	}
@@ -57,11 +64,15 @@ func newBase(t testing.TB, seed uint64, step failpoint.Name, flushes time.Durati
 				o.LogBytesPerShard, o.FlushBytes, o.MaxLogBytes = 2<<10, 4<<10, 256<<10
 			}
 			o.FlushInterval = flushes
+			o.WatchBytesPerShard = 2 << 10
+			o.HistoryLimits = func() history.Limits { return history.Limits{Keep: 24 * time.Hour, Bytes: historyBytes.Load()} }
 		},
 	})
 	rng := rand.New(rand.NewPCG(seed, 0xda))
+	b.first = b.position(t)
 	b.load(t, rng, "early", 60)
 	time.Sleep(settle) // some of it is flushed
+	historyBytes.Store(16 << 20)
 	b.load(t, rng, "later", 40)
 	absent := laggard
 	if step != "" {
@@ -80,6 +91,7 @@ func newBase(t testing.TB, seed uint64, step failpoint.Name, flushes time.Durati
 		b.load(t, rng, fmt.Sprint("last-", i), last)
 		time.Sleep(settle)
 	}
+	b.last = b.position(t)
 	if step != "" {
 		b.interrupt(t, step)
 	}
@@ -129,10 +141,13 @@ func (b *base) load(t testing.TB, rng *rand.Rand, name string, keys int) {
 				continue
 			}
 			value := randomText(rng, []int{20, 1000}[i%2])
-			_, err := cl.Put(ctx, key, []byte(value))
-			if round > 0 && i%6 == 0 {
+			put, err := cl.Put(ctx, key, []byte(value))
+			b.written.Add(key, consumer.Put(put.Version, []byte(value)))
+			if err == nil && round > 0 && i%6 == 0 {
 				value = ""
-				_, err = cl.Delete(ctx, key)
+				var deleted client.DeleteResult
+				deleted, err = cl.Delete(ctx, key)
+				b.written.Add(key, consumer.Delete(deleted.Version))
 			}
 			if err != nil {
 				t.Fatalf("load %s: %v", key, err)
@@ -140,6 +155,17 @@ func (b *base) load(t testing.TB, rng *rand.Rand, name string, keys int) {
 			b.want[key] = value
 		}
 	}
+}
+
+// position returns a token that follows all writes so far.
+func (b *base) position(t testing.TB) client.Token {
+	cl := b.open(t)
+	defer closeClient(t, cl)
+	now, err := consumer.Now(t.Context(), cl)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return now
 }
 
 func randomText(rng *rand.Rand, n int) string {
@@ -150,7 +176,7 @@ func randomText(rng *rand.Rand, n int) string {
 	return string(text)
 }
 
-func (b *base) open(t testing.TB) *client.Client {
+func (b *base) open(t testing.TB, more ...client.Option) *client.Client {
 	target := "kv://"
 	for i, srv := range b.cluster.Servers {
 		if i > 0 {
@@ -159,8 +185,8 @@ func (b *base) open(t testing.TB) *client.Client {
 		target += srv.Address()
 	}
 	b.clients++
-	cl, err := client.Open(context.Background(), target, client.WithDialer(b.cluster.Dial),
-		client.WithRand(rand.NewChaCha8([32]byte{b.clients})))
+	options := []client.Option{client.WithDialer(b.cluster.Dial), client.WithRand(rand.NewChaCha8([32]byte{b.clients}))}
+	cl, err := client.Open(context.Background(), target, append(options, more...)...)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -14,6 +14,10 @@
 // end by itself, quarantine a replica, or not notice. The report counts it by kind
 // of file.
 //
+// A watch from before the first write must never pass a change silently, and must get all of them
+// once the third node runs. Damage to the history files must leave the node and its replicas running,
+// and the node must fetch what it has lost (history_test.go).
+//
 // Not covered: damage within a second of a crash. The high-water mark that tells
 // the loss of a log's end is refreshed once a second (raftstore/logstore, L3).
 package damage

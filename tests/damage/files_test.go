@@ -22,6 +22,10 @@ func kindOf(path string) string {
 		db = "state "
 	case strings.Contains(path, "/staging/"):
 		return "staging"
+	case strings.Contains(path, "/store/history/") && strings.HasSuffix(base, ".idx"):
+		return historyIndex
+	case strings.Contains(path, "/store/history/"):
+		return historyFile
 	}
 	switch {
 	case strings.HasSuffix(base, ".log"):

@@ -57,6 +57,9 @@ func (b *base) trial(t testing.TB, turn int, rng *rand.Rand) (d damage, o outcom
 	if _, lie = b.readAll(cl, aloneFor); lie != nil {
 		return d, "", fmt.Errorf("from the damaged node and the laggard: %w", lie)
 	}
+	if _, lie := b.replay(cl, aloneFor); lie != nil {
+		return d, "", fmt.Errorf("a watch of the damaged node and the laggard: %w", lie)
+	}
 	if err := b.cluster.Servers[third].Start(); err != nil {
 		t.Fatalf("start the sound third node: %v", err)
 	}
@@ -72,8 +75,18 @@ func (b *base) trial(t testing.TB, turn int, rng *rand.Rand) (d damage, o outcom
 			return d, "", fmt.Errorf("%d keys are not served by two sound nodes of three", missing)
 		}
 	}
+	if err := errors.Join(b.replay(cl, recoverIn)); err != nil {
+		return d, "", fmt.Errorf("a watch of all nodes: %w", err)
+	}
 	o, lie = b.compare(srv, startErr)
-	return d, o, lie
+	inHistory := d.Kind == historyFile || d.Kind == historyIndex
+	switch {
+	case lie != nil || !inHistory:
+		return d, o, lie
+	case o != unnoticed:
+		return d, o, errors.Join(fmt.Errorf("the node %s, although only its history is damaged", o), startErr)
+	}
+	return d, o, b.awaitRefetch(t)
 }
 
 // compare tells what the damaged node did, and holds its replicas against the

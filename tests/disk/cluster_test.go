@@ -25,9 +25,11 @@ func newCluster(t *testing.T, place func(node int, dir string), flags ...string)
 }
 
 // spaceLevel is what the first node's metrics say about its disk.
-func (c *cluster) spaceLevel() float64 {
+func (c *cluster) spaceLevel() float64 { return c.spaceLevelOf(c.Nodes[0]) }
+
+func (c *cluster) spaceLevelOf(n *harness.Node) float64 {
 	c.t.Helper()
-	metrics, err := harness.Scrape(c.Nodes[0].Admin)
+	metrics, err := harness.Scrape(n.Admin)
 	harness.Check(c.t, err)
 	level, err := metrics.Sum("ringfort_disk_space_level")
 	harness.Check(c.t, err)
