@@ -272,8 +272,12 @@ fault-disk: linux-only ## let disks of real nodes hang and run full, also with j
 	$(GO) test -count=1 -v -timeout 6h ./tests/disk -disk.faults -run '$(ONLY)' $(JOBS:%=-disk.jobs %)
 
 .PHONY: fault-power
-fault-power: linux-only ## cut the power of real nodes under load; needs root (CUTS=25 SEED=drawn, MUTANT=nosync to see it fail)
+fault-power: linux-only ## cut the power of real nodes under load; needs root (CUTS=25 SEED=drawn, MUTANT=nosync or nosync-history to see it fail)
 	$(GO) test -count=1 -v -timeout 60m -run TestPowerCuts ./tests/power -power.cuts $(or $(CUTS),25) -power.seed $(or $(SEED),0) $(if $(MUTANT),-power.mutant $(MUTANT))
+
+.PHONY: resume
+resume: linux-only ## resume a watch after many writes, a power cut, splits, merges and moves; needs root, and disk for six times the writes (MIB=2048 SEED=drawn KVCTL=released/kvctl, KILL=1 for kill -9 without root)
+	$(GO) test -count=1 -v -timeout 120m -run TestResume ./tests/power -power.resume $(or $(MIB),2048) -power.seed $(or $(SEED),0) $(if $(KILL),-power.kill) $(if $(KVCTL),-power.kvctl $(abspath $(KVCTL)))
 
 .PHONY: mutants
 mutants: ## put known bugs back, one at a time, and see each caught; ONLY=names, over an hour on two cores

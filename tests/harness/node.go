@@ -18,6 +18,7 @@ type Node struct {
 	Address string // of its gRPC listener
 	Admin   string // of its admin listener
 	Redis   string // of its plain Redis port, if it has one
+	HTTP    string // of its HTTP API, if it has one
 	Files   int    // that it may have open; 0 for as many as this process
 
 	t      *testing.T

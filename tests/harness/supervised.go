@@ -25,6 +25,7 @@ type Config struct {
 	Init      []string // for kvctl cluster init
 	Kvnode    string   // the program with which the nodes begin; empty for this build
 	Redis     bool     // the nodes have a plain Redis port, 30 above that of gRPC
+	HTTP      bool     // the nodes serve the HTTP API, 40 above the port of gRPC
 	// Prepare makes a node's directory ready before its first start; nil for nothing.
 	Prepare func(node int, dir string)
 }
@@ -77,6 +78,10 @@ func (c *Supervised) newNode(i int) *Node {
 	if c.cfg.Redis {
 		n.Redis = address(30)
 		n.args = append(n.args, "--redis-listen", n.Redis)
+	}
+	if c.cfg.HTTP {
+		n.HTTP = address(40)
+		n.args = append(n.args, "--http-listen", n.HTTP)
 	}
 	if i > 0 {
 		n.args = append(n.args, "--join", c.Nodes[0].Address)

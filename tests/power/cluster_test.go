@@ -2,8 +2,8 @@ package power
 
 import (
 	"errors"
-	"fmt"
 	"math/rand/v2"
+	"path/filepath"
 	"slices"
 	"sync"
 	"testing"
@@ -38,19 +38,22 @@ type cluster struct {
 	slow    time.Duration // the longest recovery, from the last node's power to all shards led
 }
 
-func newCluster(t *testing.T, r *rand.Rand) *cluster {
+// newCluster gives each node a disk of a size. With the size 0, nodes have none and cannot lose power.
+func newCluster(t *testing.T, r *rand.Rand, diskBytes int64, cfg harness.Config) *cluster {
 	t.Helper()
 	c := &cluster{t: t, r: r}
-	c.Supervised = harness.Supervise(t, harness.Config{
-		Dir: home, FirstPort: 26601, Nodes: nodeCount, Init: []string{"--shards", fmt.Sprint(shards)},
-		// Small enough that logs are cut, and state flushed, many times in a run.
-		Flags: []string{"--flush-interval", "2s", "--log-bytes-per-shard", "1MiB", "--max-log-bytes", "64MiB"},
-		Prepare: func(_ int, dir string) {
-			n := &node{disk: newDisk(t, dir)}
+	cfg.Dir = filepath.Join(home, t.Name())
+	// Small enough that logs are cut, and state flushed, many times in a run.
+	cfg.Flags = append(cfg.Flags, "--flush-interval", "2s", "--log-bytes-per-shard", "1MiB", "--max-log-bytes", "64MiB")
+	cfg.Prepare = func(_ int, dir string) {
+		n := new(node)
+		if diskBytes > 0 {
+			n.disk = newDisk(t, dir, diskBytes)
 			n.disk.mount(r)
-			c.nodes = append(c.nodes, n)
-		},
-	})
+		}
+		c.nodes = append(c.nodes, n)
+	}
+	c.Supervised = harness.Supervise(t, cfg)
 	for i, n := range c.Nodes {
 		c.nodes[i].Node = n
 	}

@@ -13,7 +13,6 @@ import (
 )
 
 const (
-	imageBytes = 1 << 30 // sparse
 	// shutdownIoctl is EXT4_IOC_SHUTDOWN, and noLogFlush its EXT4_GOING_FLAGS_NOLOGFLUSH.
 	shutdownIoctl = 0x8004587d
 	noLogFlush    = 2
@@ -27,15 +26,15 @@ type disk struct {
 	root  *os.File
 }
 
-// newDisk makes one that is to be mounted on a directory.
-func newDisk(t *testing.T, dir string) *disk {
+// newDisk makes one that is to be mounted on a directory. Its image is sparse.
+func newDisk(t *testing.T, dir string, size int64) *disk {
 	t.Helper()
 	d := &disk{t: t, image: dir + ".img", dir: dir}
 	file, err := os.Create(d.image)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := file.Truncate(imageBytes); err != nil {
+	if err := file.Truncate(size); err != nil {
 		t.Fatal(err)
 	}
 	file.Close()

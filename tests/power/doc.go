@@ -29,6 +29,9 @@
 // state read after that is the truth from then on. kvctl cluster verify must find the
 // replicas equal each time.
 //
+// After each cut, a consumer resumes its watch and must get every acknowledged change. In the end,
+// a watch from before the first write must get the same changes again.
+//
 // It needs root and minutes, so it runs only with -power.cuts, which make fault-power
 // gives. The test process then runs itself again in a mount namespace of its own: no
 // mount is seen by others, and none outlives it. Loop devices free themselves with
@@ -36,4 +39,9 @@
 //
 // With -power.mutant the nodes are built with one line broken, and the test passes only
 // if it notices.
+//
+// # A long absence
+//
+// TestResume, which make resume runs, adds splits, merges and moves to one power cut, while a
+// consumer is stopped.
 package power

@@ -32,6 +32,7 @@ type effect struct {
 	key     string
 	kind    kind
 	value   string // of a put; no other write has it
+	stored  []byte // the value with its padding
 	sum     int64  // of an add that is acknowledged
 	version uint64 // of a write that is
 	call    time.Duration

@@ -132,9 +132,9 @@ func (l *load) write(ctx context.Context, w int, r *rand.Rand) bool {
 		if n == 0 {
 			key = "f/" + name // nobody writes it again
 		}
-		effects = []effect{{key: key, value: name}}
+		effects = []effect{{key: key, value: name, stored: valueOf(name, sizeOf(r))}}
 		var res client.PutResult
-		res, err = cl.Put(ctx, key, valueOf(name, sizeOf(r)))
+		res, err = cl.Put(ctx, key, effects[0].stored)
 		version = res.Version
 	case n < 11:
 		key := fmt.Sprintf("r/%d", r.IntN(registers))
@@ -150,9 +150,10 @@ func (l *load) write(ctx context.Context, w int, r *rand.Rand) bool {
 		version, sum = res.Version, res.Value
 	default:
 		tag := fmt.Sprintf("{g%d}/", r.IntN(groups))
-		effects = []effect{{key: tag + "n", kind: add}, {key: tag + "last", value: name}, {key: tag + "e/" + name, value: name}}
+		element := valueOf(name, sizeOf(r))
+		effects = []effect{{key: tag + "n", kind: add}, {key: tag + "last", value: name, stored: []byte(name)}, {key: tag + "e/" + name, value: name, stored: element}}
 		var res client.TxnResult
-		res, err = cl.Batch(ctx, client.OpAdd(tag+"n", 1), client.OpPut(tag+"last", []byte(name)), client.OpPut(tag+"e/"+name, valueOf(name, sizeOf(r))))
+		res, err = cl.Batch(ctx, client.OpAdd(tag+"n", 1), client.OpPut(tag+"last", []byte(name)), client.OpPut(tag+"e/"+name, element))
 		version = res.Version
 		if err == nil && len(res.Results) > 0 {
 			sum = res.Results[0].Number

@@ -31,7 +31,9 @@ var home string
 func TestMain(m *testing.M) {
 	flag.Parse()
 	switch {
-	case *cutsWanted == 0 || os.Geteuid() != 0: // the test says so
+	case *killOnly && *cutsWanted == 0:
+		os.Exit(prepare(m))
+	case *cutsWanted == 0 && *resumeMiB == 0 || os.Geteuid() != 0: // the test says so
 		os.Exit(m.Run())
 	case os.Getenv(roleVariable) != "":
 		os.Exit(prepare(m))
@@ -66,6 +68,8 @@ type mutant struct{ file, line, broken string }
 var mutants = map[string]mutant{
 	// Nothing in the log is synced before it is acknowledged.
 	"nosync": {"raftstore/logstore/writer.go", "\t\thow = pebble.Sync\n", "\t\thow = pebble.NoSync\n"},
+	// The history files are not synced before the state is flushed.
+	"nosync-history": {"raftstore/history/writer.go", "\treturn w.out.SyncData()\n", "\treturn nil\n"},
 	// One in eight writes of the log is not; the next one's sync makes it good.
 	"nosync8": {"raftstore/logstore/writer.go", "\t\thow = pebble.Sync\n", "\t\tif d.syncs.Load()%8 != 7 {\n\t\t\thow = pebble.Sync\n\t\t}\n"},
 }

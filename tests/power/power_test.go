@@ -6,6 +6,10 @@ import (
 	"os"
 	"testing"
 	"time"
+
+	"github.com/ringfort/ringfort/client"
+	"github.com/ringfort/ringfort/tests/consumer"
+	"github.com/ringfort/ringfort/tests/harness"
 )
 
 const (
@@ -29,6 +33,10 @@ type run struct {
 	cuts    struct{ all, again, majority, one int }
 	lost    int // effects of acknowledged writes
 	wrong   int // findings
+
+	first    client.Token       // before all writes
+	changes  consumer.Log       // of those that were acknowledged
+	consumer *consumer.Consumer // catches up after each cut
 }
 
 func TestPowerCuts(t *testing.T) {
@@ -41,8 +49,14 @@ func TestPowerCuts(t *testing.T) {
 	seed, began := newSeed(), time.Now()
 	t.Logf("seed %d", seed)
 	x := &run{t: t, r: random(seed, 1)}
-	x.cluster = newCluster(t, random(seed, 2))
+	x.cluster = newCluster(t, random(seed, 2), 16<<30, harness.Config{
+		FirstPort: 26601, Nodes: nodeCount, Init: []string{"--shards", fmt.Sprint(shards)},
+		Flags: []string{"--history-bytes", "12GiB", "--ballast-size", "16MiB"}, // no history of the run is deleted
+	})
 	x.load = newLoad(t, x.cluster, seed)
+	first, err := consumer.Now(t.Context(), x.load.clients[0])
+	harness.Check(t, err)
+	x.first, x.changes, x.consumer = first, make(consumer.Log), consumer.From(first)
 	for i := range *cutsWanted {
 		switch i % 5 {
 		case 1:
@@ -56,6 +70,9 @@ func TestPowerCuts(t *testing.T) {
 		if x.wrong > 0 {
 			break
 		}
+	}
+	if x.wrong == 0 {
+		x.replay()
 	}
 	x.finish(seed, time.Since(began))
 }
@@ -130,8 +147,12 @@ func (x *run) verify(after string) {
 	var told [3]int
 	for _, e := range x.effects {
 		told[e.outcome]++
+		if e.outcome == acknowledged {
+			x.changes.Add(e.key, e.change())
+		}
 	}
 	found, lost := check(x.state, x.effects, state), 0
+	found = append(found, x.checkHistory(x.consumer)...)
 	for i, f := range found {
 		lost += f.lost
 		if i < shown && *mutantWanted == "" {
