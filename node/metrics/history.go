@@ -28,17 +28,11 @@ func addHistory(b *catalog, from Sources) {
 			}
 			return slices.Min(slices.Collect(maps.Values(h.Reach))).Seconds()
 		})
-	s.gauge("ringfort_history_keep_seconds", "The value of --history-keep, or 0 while the history is off.", "",
-		func(h historyFigures) float64 { return h.Limits.Keep.Seconds() })
 	s.gauge("ringfort_history_bytes", "Size of the history files.", "",
 		func(h historyFigures) float64 { return float64(h.Bytes) })
-	s.gauge("ringfort_history_limit_bytes", "Size that --history-bytes and the free disk space allow.", "",
-		func(h historyFigures) float64 { return float64(h.Limits.Bytes) })
 	s.gauge("ringfort_history_limited", "1 while --history-bytes or disk space makes the node delete changes early.",
 		"kvctl cluster status says which.",
 		func(h historyFigures) float64 { return truth(h.LimitedBy != "") })
-	s.gauge("ringfort_history_files", "History files.", "",
-		func(h historyFigures) float64 { return float64(h.Files) })
 	s.counter("ringfort_history_written_bytes_total", "Bytes written to history files, including fetched ones.",
 		"Its rate times --history-keep is the space that the whole history needs.",
 		func(h historyFigures) float64 { return float64(h.Written) })
@@ -50,13 +44,8 @@ func addHistory(b *catalog, from Sources) {
 	s.counter("ringfort_history_damaged_files_total", "History files in which a read found damage.",
 		"Any increase points to a faulty disk. The node fetches the lost part from other replicas.",
 		func(h historyFigures) float64 { return float64(h.Damaged) })
-	s.gauge("ringfort_history_fetching_replicas", "Replicas that are fetching history from other nodes.",
-		"This follows a move, a snapshot or damage.",
-		func(h historyFigures) float64 { return float64(h.fetch.Fetching) })
 	s.counter("ringfort_history_fetched_bytes_total", "Bytes of history received from other nodes.", "",
 		func(h historyFigures) float64 { return float64(h.fetch.FetchedBytes) })
-	s.counter("ringfort_history_sent_bytes_total", "Bytes of history sent to other nodes.", "",
-		func(h historyFigures) float64 { return float64(h.fetch.SentBytes) })
 	s.counter("ringfort_history_fetch_failures_total", "Failed attempts to fetch history, which are retried.", "",
 		func(h historyFigures) float64 { return float64(h.fetch.Failures) })
 }

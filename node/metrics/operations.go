@@ -137,8 +137,8 @@ func addWatches(b *catalog, from Sources) {
 		"If it rises quickly, clients keep restarting their watches. See ringfort_kv_watches_compacted_total and "+
 			"ringfort_kv_watches_cut_off_total.",
 		func(c kvserver.Counters) float64 { return float64(c.Watches) })
-	s.counter("ringfort_kv_watches_compacted_total", "Watches closed or rejected because the requested changes are no longer in this node's memory.",
-		"It rises when watchers are slow or were disconnected for long, or when values are large. See ringfort_shard_watch_bytes.",
+	s.counter("ringfort_kv_watches_compacted_total", "Watches closed or rejected because the requested changes are no longer in this node's history.",
+		"It rises when watchers are slow or were disconnected for long, or when values are large. See ringfort_history_reach_seconds.",
 		func(c kvserver.Counters) float64 { return float64(c.WatchesCompacted) })
 	s.counter("ringfort_kv_watches_cut_off_total", "Watches closed because the replica could not confirm contact with its shard's leader for 3 s.",
 		"If it rises, this node is disconnected or shards have no leader.",
