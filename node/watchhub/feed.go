@@ -119,6 +119,7 @@ func (f *feed) advanceLocked() bool {
 	if len(entries) > 0 {
 		m := newMatcher()
 		for _, rest := range entries {
+			f.hub.reads.noteWrites(rest)
 			for len(rest) > 0 {
 				first, later := cutVersion(rest)
 				m.set.reset(first, f.slots)

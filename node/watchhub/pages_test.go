@@ -12,6 +12,7 @@ import (
 
 	"github.com/ringfort/ringfort/internal/clientmem"
 	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/raftstore/changes"
 	"github.com/ringfort/ringfort/raftstore/state"
 	"github.com/ringfort/ringfort/shardmap"
 )
@@ -211,6 +212,18 @@ func TestReadsShareAPaceThatYieldsToWritesButOutrunsThem(t *testing.T) {
 			defer cancel()
 			var readers sync.WaitGroup
 			var bytes atomic.Int64
+			s := n.hub.NewStream(Heartbeat, nil)
+			defer n.hub.Close()
+			defer s.Close()
+			n.create(t, s, prefixRequest(1, "quiet"))
+			readers.Go(func() {
+				value := make([]byte, c.writeRate/100)
+				for version := uint64(1); ctx.Err() == nil; version++ {
+					put := []state.Change{{Kind: state.ChangePut, Version: version, Value: value}}
+					n.buffers[0].Append([]changes.Entry{changes.NewEntry(put, nil)}, version)
+					time.Sleep(time.Second / 100)
+				}
+			})
 			turns := make([]int, c.readers)
 			for i := range turns {
 				readers.Go(func() {

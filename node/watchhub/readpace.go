@@ -6,7 +6,7 @@ import (
 )
 
 const (
-	// Reads always get a multiple of the rate of writes, so that a consumer can outrun them.
+	// Reads always get a multiple of the watched shards' rate of writes, so that a consumer outruns them.
 	minLead     = 1.5
 	leadPerCore = 0.75
 
@@ -44,8 +44,8 @@ type readPace struct {
 	slow        bool // a read has been, since then
 }
 
-// work is the totals of the node's requests and recorded bytes.
-type work struct{ requests, written uint64 }
+// work is the totals of the node's requests, its recorded bytes, and those of its watched shards.
+type work struct{ requests, written, watched uint64 }
 
 func newReadPace(cores int, totals func() work) *readPace {
 	return &readPace{work: totals, cores: float64(cores), spare: firstSpare, adjustedAt: time.Now()}
@@ -74,6 +74,7 @@ func (p *readPace) adjustLocked(now time.Time) {
 	totals, seconds := p.work(), now.Sub(p.adjustedAt).Seconds()
 	requests := float64(totals.requests-p.workThen.requests) / seconds
 	written := float64(totals.written-p.workThen.written) / seconds
+	watched := float64(totals.watched-p.workThen.watched) / seconds
 	load := (requests + written/bytesPerRequest) / p.cores
 	switch {
 	case p.slow:
@@ -83,6 +84,6 @@ func (p *readPace) adjustLocked(now time.Time) {
 	default:
 		p.spare = max(minSpare, min(2*p.spare, maxSpare*lightLoad/max(load, lightLoad)))
 	}
-	p.lead = written * max(minLead, leadPerCore*p.cores)
+	p.lead = watched * max(minLead, leadPerCore*p.cores)
 	p.adjustedAt, p.workThen, p.slow = now, totals, false
 }

@@ -2,7 +2,10 @@ package watchhub
 
 import (
 	"context"
+	"sync/atomic"
 	"time"
+
+	"github.com/ringfort/ringfort/raftstore/state"
 )
 
 const (
@@ -21,12 +24,17 @@ type readPool struct {
 	history History
 	pace    *readPace
 	turns   chan struct{} // a semaphore
+	watched atomic.Uint64 // bytes that the feeds have seen
 }
 
 func newReadPool(opts Options) *readPool {
-	pace := newReadPace(opts.Cores, func() work { return work{opts.Requests(), opts.History.Written()} })
-	return &readPool{history: opts.History, pace: pace, turns: make(chan struct{}, concurrentReads)}
+	p := &readPool{history: opts.History, turns: make(chan struct{}, concurrentReads)}
+	p.pace = newReadPace(opts.Cores, func() work { return work{opts.Requests(), opts.History.Written(), p.watched.Load()} })
+	return p
 }
+
+// noteWrites counts new changes of a watched shard, with which its readers have to keep up.
+func (p *readPool) noteWrites(changes []state.Change) { p.watched.Add(uint64(recordBytes(changes))) }
 
 func (p *readPool) read(ctx context.Context, q Query) (Page, error) {
 	select {
@@ -44,17 +52,16 @@ func (p *readPool) read(ctx context.Context, q Query) (Page, error) {
 	for skips := 0; ; skips++ {
 		page, err := p.history.Read(ctx, q)
 		if err != nil || page.Read > 0 || page.UpTo == q.UpTo || skips == skipsPerTurn {
-			p.pace.pay(costOf(page), due, time.Now())
+			p.pace.pay(recordBytes(page.Changes)+page.Read/scanDiscount, due, time.Now())
 			return page, err
 		}
 		q.After = page.UpTo
 	}
 }
 
-func costOf(page Page) int {
-	bytes := page.Read / scanDiscount
-	for i := range page.Changes {
-		bytes += recordOverhead + page.Changes[i].Bytes()
+func recordBytes(changes []state.Change) (bytes int) {
+	for i := range changes {
+		bytes += recordOverhead + changes[i].Bytes()
 	}
 	return bytes
 }
