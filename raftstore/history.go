@@ -47,7 +47,7 @@ func (s *Store) configuredHistory() history.Limits {
 	return limits
 }
 
-func (s *Store) historyLimits(int64) history.Limits {
+func (s *Store) historyLimits() history.Limits {
 	limits := s.configuredHistory()
 	if disk := s.space.Status(); disk.Known {
 		limits.Bytes = min(limits.Bytes, int64(disk.ExpendableRoom))

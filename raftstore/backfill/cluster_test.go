@@ -69,7 +69,7 @@ func (n *testNode) start() {
 	logger := slog.New(slog.DiscardHandler)
 	files, err := history.Open(history.Options{
 		FS: n.fs, Dir: "history", Logger: logger, Now: func(shardmap.Arc) uint64 { return present },
-		Limits: func(int64) history.Limits { return history.Limits{Keep: time.Hour, Bytes: n.room.Load()} },
+		Limits: func() history.Limits { return history.Limits{Keep: time.Hour, Bytes: n.room.Load()} },
 	})
 	n.must(err)
 	n.files, n.Filler = files, New(Options{Files: files, Replicas: n, Peers: n, Limiter: snapshot.NewLimiter(0), Logger: logger})

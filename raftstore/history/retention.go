@@ -40,7 +40,7 @@ func (l Limits) fileBytes(replicas int) int64 {
 
 // limits returns the current limits.
 func (s *Store) limits() Limits {
-	limits := s.opts.Limits(s.files.bytes.Load())
+	limits := s.opts.Limits()
 	s.recording.Store(limits.records())
 	return limits
 }

@@ -19,8 +19,8 @@ import (
 type Options struct {
 	FS  vfs.FS
 	Dir string
-	// Limits returns the current limits, given how many bytes the files take.
-	Limits func(used int64) Limits
+	// Limits returns the current limits.
+	Limits func() Limits
 	// Now returns the shard time of some slots in microseconds.
 	Now    func(shardmap.Arc) uint64
 	Logger *slog.Logger

@@ -47,7 +47,7 @@ func newFixtureIn(t testing.TB, fs vfs.FS, dir string) *fixture {
 func (f *fixture) open(fs vfs.FS, dir string) {
 	s, err := Open(Options{
 		FS: fs, Dir: dir, Logger: slog.New(slog.DiscardHandler),
-		Limits: func(int64) Limits { return Limits{Keep: keep, Bytes: f.limit.Load()} },
+		Limits: func() Limits { return Limits{Keep: keep, Bytes: f.limit.Load()} },
 		Now:    func(shardmap.Arc) uint64 { return f.now.Load() },
 	})
 	f.must(err)
