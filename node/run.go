@@ -229,6 +229,7 @@ func (n *Node) openStore(ctx context.Context) error {
 	}
 	options.CacheBytes, options.MaxRetainedLogBytes = n.cfg.CacheSize, n.cfg.MaxRetainedLogBytes
 	options.HistoryLimits = n.historyLimits
+	options.PreviousValues = n.previousValues
 	options.MaybeRolledBack = n.cfg.AllowStaleData
 	options.Cordoned = func(id shardmap.NodeID) bool { return n.maps.Map().Cordoned(id) }
 	options.HistoryPeers = backfillPeers{n}

@@ -6,6 +6,7 @@ import (
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/node/config"
 	"github.com/ringfort/ringfort/node/settings"
+	"github.com/ringfort/ringfort/raftstore/state"
 )
 
 // This file connects package settings to the node.
@@ -28,6 +29,8 @@ func subscribeToSettings(n *Node) {
 		}
 	})
 }
+
+func (n *Node) previousValues() state.PreviousPrefixes { return n.settings.Current().PreviousValues }
 
 func settingsService(n *Node) settings.Service {
 	ask := func(ctx context.Context, req *adminv1.ListSettingsRequest) ([]*adminv1.ListSettingsResponse, []*adminv1.MissingNode) {

@@ -83,6 +83,8 @@ type batchEffects struct {
 	merge   bool   // it was a step of a merge
 	term    uint64 // of the last entry; 0 when nothing was new
 
+	previousBytes int // in changed; the size of the batch does not show them
+
 	discard     *state.Discard    // the last entry, if it is one
 	leaseSwitch state.LeaseSwitch // the last one, if it took effect
 }
@@ -98,7 +100,7 @@ func (g *Group) applySome(logs []*raft.Log) (n int, err error) {
 	e := batchEffects{span: history.Span{Slots: g.machine.Record().Arc, After: g.machine.LastVersion()}}
 	entryBytes := 0
 	for _, l := range logs {
-		if e.ends() || n > 0 && batch.Len() >= maxApplyBytes {
+		if e.ends() || n > 0 && batch.Len()+e.previousBytes >= maxApplyBytes {
 			break
 		}
 		n++
@@ -181,6 +183,9 @@ func (g *Group) applyLog(batch state.Batch, l *raft.Log, e *batchEffects) (err e
 	e.owners = append(e.owners, g.machine.RegistrationChanges()...)
 	if c := g.machine.Changes(); len(c) > 0 {
 		e.changed = append(e.changed, changes.NewEntry(c, l.Data))
+		for i := range c {
+			e.previousBytes += c[i].PreviousBytes()
+		}
 	}
 	return nil
 }

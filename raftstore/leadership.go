@@ -31,6 +31,7 @@ type leadership struct {
 	// published is a copy of the clock as of its last round, for other goroutines than
 	// the proposer. What they derive from it is checked at apply.
 	published atomic.Pointer[shardClock]
+	stamping  atomic.Uint64      // at most the shard time of the entry that is being proposed, or 0; see scanTime
 	leases    *lease.Table       // of clients
 	lease     *leaderlease.Lease // its own
 	outwaits  atomic.Bool        // it had to wait for a predecessor's lease, or still does

@@ -186,7 +186,7 @@ func (r *nodeRead) await(ctx context.Context) error {
 			<-w.done // one of the two was first
 		}
 		if w.served = w.call.Served; w.served == replica.ByLeader {
-			w.now = w.group.shardNow()
+			w.now = w.group.scanTime()
 		}
 	}
 	return ctx.Err()

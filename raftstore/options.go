@@ -22,6 +22,7 @@ import (
 	"github.com/ringfort/ringfort/raftstore/history"
 	"github.com/ringfort/ringfort/raftstore/locks"
 	"github.com/ringfort/ringfort/raftstore/replica"
+	"github.com/ringfort/ringfort/raftstore/state"
 	"github.com/ringfort/ringfort/raftstore/statedb"
 	"github.com/ringfort/ringfort/raftstore/transport"
 	"github.com/ringfort/ringfort/shardmap"
@@ -117,6 +118,9 @@ type Options struct {
 	HistoryLimits func() history.Limits
 	// HistoryPeers reaches the nodes from which missing history is fetched. By default none is.
 	HistoryPeers backfill.Peers
+	// PreviousValues returns the prefixes whose previous values new entries record, and must not block.
+	// By default there are none.
+	PreviousValues func() state.PreviousPrefixes
 	// MaybeRolledBack says that Dir may be an old copy. Its saved watch history is then not used.
 	MaybeRolledBack bool
 	// MaxViews bounds the views open on the node, which scans hold; beyond them they

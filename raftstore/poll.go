@@ -55,7 +55,8 @@ func (g *Group) lead(term uint64) readindex.Lead {
 		return readindex.Lead{}
 	}
 	applied := g.applied.Load()
-	lead := readindex.Lead{Index: g.raft.CommitIndex(), Configuration: applied.configuration, ShardTime: g.shardNow()}
+	now := g.scanTime() // before the index
+	lead := readindex.Lead{Index: g.raft.CommitIndex(), Configuration: applied.configuration, ShardTime: now}
 	if !g.hasLatestVoters(applied) {
 		return readindex.Lead{}
 	}

@@ -5,9 +5,11 @@ import (
 	"sync"
 	"time"
 
+	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/raftstore/lease"
 	"github.com/ringfort/ringfort/raftstore/state"
+	"github.com/ringfort/ringfort/shardmap"
 )
 
 const (
@@ -131,6 +133,8 @@ func (g *Group) awaitLog(t *leadership) bool {
 // propose puts one entry into Raft's log. It returns nil, with the calls
 // refused as not applied, when the leadership ends before that.
 func (g *Group) propose(t *leadership, calls []*writeCall, bytes int, ticket lease.Ticket, begun time.Time) *proposal {
+	t.stamping.Store(g.shardNow())
+	defer t.stamping.Store(0)
 	stamp, ok := g.stamp(t)
 	if !ok {
 		for _, c := range calls {
@@ -155,11 +159,14 @@ func (g *Group) propose(t *leadership, calls []*writeCall, bytes int, ticket lea
 	for _, c := range calls {
 		entry.Ops = c.appendProposed(entry.Ops)
 	}
+	if prefixes := g.store.opts.PreviousValues; prefixes != nil && g.shard != shardmap.SystemShard && feature.CompleteEvents.EnabledAt(g.store.Level()) {
+		entry.Previous = prefixes().For(entry.Ops)
+	}
 	entry.ProlongIdempotency()
 	t.lease.Writes.Proposed(entry.Proposal.Counter, entry.Ops)
 	data := encode(&entry, bytes)
 
-	p := &proposal{id: entry.Proposal, term: t.term, calls: calls, bytes: len(data), done: make(chan struct{}), leases: t.leases, ticket: ticket}
+	p := &proposal{id: entry.Proposal, term: t.term, stamp: stamp, calls: calls, bytes: len(data), done: make(chan struct{}), leases: t.leases, ticket: ticket}
 	p.progress.proposed, p.progress.data = begun, &data[0]
 	// Answerable first, then findable: a call that another term's entry drops from
 	// the table while it still counts as busy would never be answered.
@@ -212,6 +219,7 @@ type proposal struct {
 	term      uint64
 	calls     []*writeCall
 	bytes     int
+	stamp     uint64        // its shard time
 	done      chan struct{} // closed when it leaves the table
 	committed bool          // its entry was applied, not lost; valid once done is closed
 	// giveUp is when its callers are told "outcome unknown" although the log may

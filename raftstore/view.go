@@ -131,6 +131,7 @@ func (v *View) openLocked() error {
 		}
 		excisions, arc := g.excisions.Load(), g.Record().Arc
 		from, to := state.Span(arc)
+		now := g.scanTime() // before the iterator
 		it, err := g.store.state.NewIter(&pebble.IterOptions{LowerBound: from, UpperBound: to})
 		if err == nil && (excisions%2 == 1 || g.excisions.Load() != excisions) {
 			if err = it.Close(); err == nil {
@@ -139,7 +140,7 @@ func (v *View) openLocked() error {
 		}
 		ours := false
 		if err == nil {
-			ours, err = v.describeLocked(it, arc)
+			ours, err = v.describeLocked(it, arc, now)
 		}
 		if err == nil && ours {
 			v.mu.it = it
@@ -158,7 +159,7 @@ func (v *View) openLocked() error {
 
 // describeLocked reads from the view what it is a view of. It is of no use if the
 // shard has another arc in it than the iterator's bounds.
-func (v *View) describeLocked(it *pebble.Iterator, arc shardmap.Arc) (ours bool, err error) {
+func (v *View) describeLocked(it *pebble.Iterator, arc shardmap.Arc, now uint64) (ours bool, err error) {
 	r := statedb.ReadIter(it)
 	var found bool
 	if v.Record, found, err = state.ReadRecord(r, arc.From); err != nil || !found || v.Record.Arc != arc {
@@ -170,7 +171,7 @@ func (v *View) describeLocked(it *pebble.Iterator, arc shardmap.Arc) (ours bool,
 	}
 	v.Version, v.ShardTime, v.Locked = applied.LastVersion, applied.ShardTime, v.group.locks.LockedKeys()
 	if v.Served == replica.ByLeader {
-		v.ShardTime = max(v.ShardTime, v.group.shardNow())
+		v.ShardTime = max(v.ShardTime, now)
 	}
 	return true, nil
 }

@@ -107,6 +107,8 @@ type Config struct {
 	// their size on this node; 0 is a part of the disk.
 	HistoryKeep  time.Duration
 	HistoryBytes int64
+	// PreviousValues are the key prefixes whose changes record what they replace.
+	PreviousValues []string
 	// SplitBytes is what a shard may have before it is split, 0 for any size.
 	SplitBytes int64
 	// SplitLoad is how many keys a second a shard may serve before it is split, 0 for any number.

@@ -191,6 +191,10 @@ var settings = []setting{
 		help: "Maximum time between flushes of the state database while it has changes. It limits how much of the Raft log a restart " +
 			"replays.",
 		set: duration(func(c *Config) *time.Duration { return &c.FlushInterval })},
+	{name: "previous-values", value: "PREFIX,…", def: "off",
+		help: "Comma-separated key prefixes, or * for all keys, whose changes record the string that they replace, for watches and " +
+			"kvctl history. They apply in every database, and each write under them costs a read. It has no effect below cluster version 5.",
+		set: setPreviousValues, live: previousValuesText, shared: true},
 	{name: "split-bytes", value: "SIZE", def: "64GiB",
 		help: "Split a shard that holds more data than this. It bounds how long one replica takes to copy. 0 disables splitting by " +
 			"size, splitting for new nodes, and merging.",
