@@ -117,6 +117,9 @@ type Error struct {
 	// Version is 0 if the key did not exist.
 	Exists  bool
 	Version uint64
+	// RetainedSince is how far back the history reaches, if a watch with Since fails with ErrCompacted.
+	// It is zero if the nodes do not report that.
+	RetainedSince time.Time
 	// Err is the most recent underlying cause, or nil if there is nothing to add to Kind.
 	Err error
 }

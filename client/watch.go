@@ -51,10 +51,18 @@ func (c *Client) WatchMany(ctx context.Context, keys []Keys, opts ...WatchOption
 		var err error
 		defer func() { t.endStream(0, err) }()
 		w, err := c.newWatch(ctx, keys, opts)
+		if err == nil && w.since != nil {
+			err = w.startSince(ctx, yield)
+		}
+		if err == errStop {
+			err = nil
+			return
+		}
 		if err != nil {
 			yield(Changes{}, err)
 			return
 		}
+		w.open(ctx)
 		defer w.end()
 		if err = w.loop(yield); err == errStop {
 			err = nil
@@ -78,6 +86,9 @@ type watchConfig struct {
 	patches   bool
 	types     []EventType   // nil: all
 	heartbeat time.Duration // of ProgressEvery
+
+	since          *time.Time
+	previousValues bool
 }
 
 // check returns what is wrong with the options, or "".
@@ -85,6 +96,10 @@ func (c *watchConfig) check() string {
 	switch {
 	case c.started && c.now:
 		c.reject("From and FromNow are mutually exclusive")
+	case c.since != nil && (c.started || c.now):
+		c.reject("Since cannot be combined with From or FromNow")
+	case c.previousValues && c.keysOnly:
+		c.reject("WithPreviousValues and KeysOnly (previous and keys_only in HTTP) are mutually exclusive")
 	case !c.anyType() && slices.Contains(c.types, EventCollection):
 		c.reject("events of collections require the option AnyType (any_type in HTTP)")
 	case c.progress && c.heartbeat > 0:
@@ -152,6 +167,12 @@ func ProgressEvery(d time.Duration) WatchOption {
 // Without WithStalls, an unavailable shard delivers nothing until the watch fails with
 // [ErrUnavailable] after one minute.
 func WithStalls() WatchOption { return watchOption(func(c *watchConfig) { c.stalls = true }) }
+
+// WithPreviousValues makes events say what their keys held before; see [Event.Previous]. The cluster
+// records that only under the prefixes in its setting previous-values.
+func WithPreviousValues() WatchOption {
+	return watchOption(func(c *watchConfig) { c.previousValues = true })
+}
 
 // OnlyEvents makes a watch deliver only events of the given types, of which there must be at
 // least one. It does not affect a [Reset]. If the option is repeated, the types add up.
@@ -291,4 +312,9 @@ type Event struct {
 	Ephemeral bool
 	// CollectionType is the Type of the Collection that was created or changed, if any.
 	CollectionType string
+	// Previous is what the key held before. It is nil if the key was absent, or if PreviousKnown is false.
+	Previous *Item
+	// PreviousKnown reports that the watch has WithPreviousValues, and that the cluster has recorded the
+	// previous state. It does not record collections, or more than 8 MiB for writes that commit together.
+	PreviousKnown bool
 }

@@ -20,9 +20,9 @@ const (
 	watchUnreachableTimeout = time.Minute
 	// stallAfter is how long it may be out of reach before WithStalls tells.
 	stallAfter = 3 * time.Second
-	// historyPatience is how long an outage waits for an unreachable replica when the others no longer
+	// historyWait is how long an outage waits for an unreachable replica when the others no longer
 	// have the position.
-	historyPatience = 20 * time.Second
+	historyWait = 20 * time.Second
 )
 
 var (
@@ -46,6 +46,7 @@ type outage struct {
 	node      *conn         // of the last attempt
 	cause     error         // of the last failure
 	gap       error         // the last answer of those that are compacted
+	floor     uint64        // the lowest in those answers, or 0
 	noNode    bool          // the last round found no replica to ask
 }
 
@@ -115,6 +116,7 @@ func (t *shardWatch) fail(n *conn, cause error) {
 	switch {
 	case kind == kverr.Compacted:
 		o.compacted, o.gap = append(o.compacted, n), cause
+		o.noteFloor(cause)
 	case rule.next == stepReroute:
 		w.client.counters.redirects.Add(1)
 	case rule.next == stepGiveUp, rule.next == stepReport, rule.next == stepRenewNumber,

@@ -136,10 +136,10 @@ func (t *shardWatch) candidates() []*conn {
 // those that cannot be reached, unless the caller accepts a Reset.
 func (t *shardWatch) isCompacted(now instant) bool {
 	o := t.outage
-	patient := !t.watch.resync && now < o.since+historyPatience
+	mayWait := !t.watch.resync && now < o.since+historyWait
 	return len(o.compacted) > 0 && !slices.ContainsFunc(o.route.replicas(), func(n *conn) bool {
 		reachable := n.open() && !slices.Contains(o.unreached, n)
-		return (reachable || patient) && !slices.Contains(o.compacted, n)
+		return (reachable || mayWait) && !slices.Contains(o.compacted, n)
 	})
 }
 
@@ -148,7 +148,7 @@ func (t *shardWatch) handleCompacted(p *placement) {
 	case !w.resync:
 		o := t.outage
 		o.node, o.cause, o.noNode = o.compacted[len(o.compacted)-1], o.gap, false
-		w.stopLocked(t.failure(ErrCompacted))
+		t.failCompacted()
 	case t.positioned:
 		t.startReset()
 	default: // a watch from now has lost nothing

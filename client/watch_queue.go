@@ -54,7 +54,7 @@ func (w *watch) pushLocked(d delivery) {
 func (w *watch) pushSetLocked(arc shardmap.Arc, set *kvv1.ChangeSet, shared, forced bool) error {
 	d := delivery{arc: arc, kind: ChangeSet, shared: shared, version: set.Version, set: set, err: w.checkTypes(set)}
 	for _, c := range set.Changes {
-		d.bytes += changeOverhead + len(c.Key) + len(c.Value)
+		d.bytes += changeOverhead + len(c.Key) + len(c.Value) + len(c.Previous.GetValue())
 	}
 	if err := w.memory.Reserve(d.bytes); err != nil {
 		// A loop that keeps up always gets its next set, whatever the client's other watches hold.
@@ -209,6 +209,12 @@ func (w *watch) eventsOf(set *kvv1.ChangeSet, shared bool) []Event {
 			e.Value = bytes.Clone(c.Value)
 		default:
 			e.Value = c.Value
+		}
+		if w.previousValues && c.Previous != nil {
+			e.Previous, e.PreviousKnown = previousItem(e.Key, c.Previous), true
+		}
+		if shared && e.Previous != nil {
+			e.Previous.Value = bytes.Clone(e.Previous.Value)
 		}
 		events = append(events, e)
 	}

@@ -81,9 +81,9 @@ func TestAWatchWaitsForTheOnlyReplicaWithItsHistory(t *testing.T) {
 		m.mu.Unlock()
 		m.w.nodes[2].down()
 		w := watchAll(c, Prefix("k"), From(report.Token()))
-		time.Sleep(historyPatience / 2)
+		time.Sleep(historyWait / 2)
 		m.w.nodes[2].up()
-		time.Sleep(historyPatience)
+		time.Sleep(historyWait)
 		got := w.events()
 		if _, err := w.stop(); len(got) != 2 {
 			t.Errorf("got %q and %v, want both puts", got, err)

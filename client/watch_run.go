@@ -22,6 +22,7 @@ type watch struct {
 	ctx    context.Context // ends also with the watch
 	cancel context.CancelFunc
 	tasks  sync.WaitGroup
+	probe  *probe // nil for the watches of callers
 
 	wake        chan struct{} // of the loop
 	stallEvents stallEvents
@@ -47,9 +48,15 @@ type watch struct {
 	err        error // why, unless the loop has ended the watch
 }
 
-func (c *Client) newWatch(ctx context.Context, keys []Keys, opts []WatchOption) (*watch, error) {
+func (c *Client) blankWatch(ctx context.Context) *watch {
 	w := &watch{client: c, caller: ctx, wake: make(chan struct{}, 1), legs: make(map[*conn]*leg)}
 	w.stallEvents.wake = w.wake
+	return w
+}
+
+// newWatch checks the arguments of a watch, and does not start it.
+func (c *Client) newWatch(ctx context.Context, keys []Keys, opts []WatchOption) (*watch, error) {
+	w := c.blankWatch(ctx)
 	for _, opt := range opts {
 		opt.watch(&w.watchConfig)
 	}
@@ -65,13 +72,17 @@ func (c *Client) newWatch(ctx context.Context, keys []Keys, opts []WatchOption) 
 			return nil, err
 		}
 	}
+	return w, nil
+}
+
+// open starts the watch. The caller must end it.
+func (w *watch) open(ctx context.Context) {
 	w.memory = clientmem.WatchAccount(ctx)
 	if w.nodeMemory = w.memory != nil; !w.nodeMemory {
-		w.memory = c.watchMemory.NewAccount()
+		w.memory = w.client.watchMemory.NewAccount()
 	}
 	w.ctx, w.cancel = context.WithCancel(ctx)
 	w.begin()
-	return w, nil
 }
 
 // checkStart returns why the token cannot be a beginning.
@@ -104,7 +115,9 @@ func (w *watch) checkStart(ctx context.Context) error {
 func (w *watch) begin() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.cluster = w.start.cluster
+	if w.since == nil { // otherwise take announces the position
+		w.cluster = w.start.cluster
+	}
 	for _, arc := range w.arcs {
 		if !w.started {
 			w.shards = append(w.shards, &shardWatch{watch: w, arc: arc})
@@ -118,6 +131,10 @@ func (w *watch) begin() {
 		}
 	}
 	for _, t := range w.shards {
+		if w.probe != nil && t.positioned {
+			t.unprobed = true
+			w.missing += t.arc.Len()
+		}
 		t.seek()
 	}
 }

@@ -20,6 +20,7 @@ type shardWatch struct {
 	arc        shardmap.Arc
 	positioned bool // version is set; otherwise the watch begins now
 	confirmed  bool // the progress of feed applies
+	unprobed   bool // it counts as missing until its position is accepted or refused
 	stalled    bool // an event says so
 	// incomplete: a Reset of the arc has begun and was interrupted. Only another Reset
 	// makes up for that.
@@ -60,6 +61,10 @@ func (t *shardWatch) split(at shardmap.Slot) *shardWatch {
 // start takes the version after which a node sends changes.
 func (t *shardWatch) start(version uint64, feed *watchmux.Feed) {
 	w := t.watch
+	if t.unprobed {
+		t.served(feed.Shard)
+		t.probed(nil)
+	}
 	if t.feed = feed; t.positioned {
 		return // a replica needs no quorum to accept a position, so this does not end an outage
 	}
@@ -75,6 +80,9 @@ func (t *shardWatch) start(version uint64, feed *watchmux.Feed) {
 // accept queues a change set, or returns why there is no room for it.
 func (t *shardWatch) accept(set *kvv1.ChangeSet, shared bool) error {
 	w := t.watch
+	if w.probe != nil {
+		return nil
+	}
 	if set.Version <= t.version {
 		return nil // the replica began earlier than asked
 	}

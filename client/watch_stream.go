@@ -15,7 +15,7 @@ func (t *shardWatch) openStream(n *conn, service kvv1.KVClient) {
 	request := &kvv1.WatchRequest{
 		Shard: uint64(record.Shard), ArcEpoch: record.ArcEpoch, Slots: t.slots(),
 		From: []byte(keys.from), To: []byte(keys.to),
-		AfterVersion: t.version, FromNow: !t.positioned, KeysOnly: w.keysOnly, Patches: w.patches,
+		AfterVersion: t.version, FromNow: !t.positioned, KeysOnly: w.keysOnly, Patches: w.patches, Previous: w.previousValues,
 		AnyType: true, // see checkTypes
 	}
 	ctx, cancel := context.WithCancel(w.ctx)

@@ -18,6 +18,7 @@ import (
 	"github.com/ringfort/ringfort/internal/failpoint"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/node/kvserver"
+	"github.com/ringfort/ringfort/raftstore/state"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -72,9 +73,10 @@ type Server struct {
 }
 
 type config struct {
-	shards  int
-	history int
-	virtual bool
+	shards   int
+	history  int
+	virtual  bool
+	previous state.PreviousPrefixes
 
 	failpoints *failpoint.Set // for the tests of this package
 }
@@ -91,6 +93,12 @@ func WithShards(n int) Option { return func(c *config) { c.shards = n } }
 // watches, up to 4 MiB. n must be at least 1, and the default is [DefaultHistory]. A watch
 // from an older position gets [client.ErrCompacted] or, with [client.WithResync], a Reset.
 func WithWatchHistory(n int) Option { return func(c *config) { c.history = n } }
+
+// WithPreviousValues records previous values under the key prefixes, like the cluster setting
+// previous-values. The prefix "*" stands for all keys. See [client.WithPreviousValues].
+func WithPreviousValues(prefixes ...string) Option {
+	return func(c *config) { c.previous = append(c.previous, prefixes...) }
+}
 
 // WithVirtualTime makes shard time move only when the test calls [Server.Advance]. It
 // starts at 2000-01-01 00:00:00 UTC, like the clock of a [testing/synctest] bubble. Virtual
@@ -112,6 +120,9 @@ func NewServer(t testing.TB, opts ...Option) *Server {
 	}
 	if cfg.shards < 1 || cfg.shards > mostShards || cfg.history < 1 {
 		t.Fatalf("kvtest: WithShards must be 1 to %d and WithWatchHistory at least 1, got %d and %d", mostShards, cfg.shards, cfg.history)
+	}
+	if err := cfg.previous.Validate(); err != nil {
+		t.Fatalf("kvtest: WithPreviousValues: %v", err)
 	}
 	s := &Server{
 		t: t, cfg: cfg, clock: realClock{time.Now()}, cluster: fmt.Sprintf("kvtest-%d", servers.Add(1)),

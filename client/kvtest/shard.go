@@ -228,6 +228,7 @@ func (sh *shard) apply(ops []state.Op) ([]state.Result, error) {
 	e := state.Entry{
 		ShardTime: min(sh.server.clock.WallMicros(), state.MaxVersion), Term: term, Rules: state.RulesAt(shardmap.NewestLevel),
 		Proposal: state.ProposalID{Replica: uint64(sh.record.Replicas[0].ID), Nonce: 1, Counter: sh.index}, Ops: ops,
+		Previous: sh.server.cfg.previous,
 	}
 	_, results, err := sh.machine.ApplyEntry(sh.store, sh.index, term, e.AppendTo(nil))
 	if err == nil {

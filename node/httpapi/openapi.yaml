@@ -349,9 +349,17 @@ paths:
           in: query
           description: The position of a scan, or the id of an event. The default is now.
           schema: {type: string}
+        - name: since
+          in: query
+          description: Starts this long ago, such as 2h, or at an RFC 3339 time. It excludes position.
+          schema: {type: string}
+        - name: previous
+          in: query
+          description: Adds what each key held before, where that was recorded. It excludes keys_only.
+          schema: {type: boolean, default: false}
         - name: Last-Event-ID
           in: header
-          description: The id of the last event received. It takes precedence over position.
+          description: The id of the last event received. It takes precedence over position and since.
           schema: {type: string}
       responses:
         "200":
@@ -597,6 +605,10 @@ components:
           type: integer
           format: int64
           description: Of a delete of many keys that stopped. At least this many keys were deleted.
+        retained_since:
+          type: string
+          format: date-time
+          description: How far back the history reaches, if the since of a watch is earlier.
         resume_after:
           type: string
           description: Of a watch that a collection has ended. A watch from this position skips that change.
@@ -702,6 +714,16 @@ components:
         value_base64: {type: string, contentEncoding: base64}
         expires: {type: string, format: date-time}
         ephemeral: {type: boolean}
+        previous:
+          description: What the key held before. It is missing if that was not recorded.
+          type: object
+          required: [found]
+          properties:
+            found: {type: boolean}
+            value: {type: string}
+            value_base64: {type: string, contentEncoding: base64}
+            version: {$ref: "#/components/schemas/Version"}
+            expires: {type: string, format: date-time}
     Txn:
       type: object
       additionalProperties: false

@@ -76,6 +76,8 @@ type problem struct {
 	Deleted *uint64 `json:"deleted,omitempty"` // of a delete of many keys that stopped
 	// ResumeAfter is the position after a collection that has ended a watch.
 	ResumeAfter string `json:"resume_after,omitempty"`
+	// RetainedSince is how far back the history reaches, if a watch has asked for an earlier time.
+	RetainedSince time.Time `json:"retained_since,omitzero"`
 }
 
 func (p *problem) Error() string { return p.Detail }

@@ -3,6 +3,7 @@ package httpapi
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"net/url"
@@ -10,6 +11,7 @@ import (
 	"time"
 
 	"github.com/ringfort/ringfort/client"
+	"github.com/ringfort/ringfort/internal/durations"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/internal/kvjson"
 	"github.com/ringfort/ringfort/node/executor"
@@ -37,7 +39,9 @@ type watchRequest struct {
 	keysOnly    bool
 	anyType     bool
 	periodicIDs bool         // changes have no id (ADR 0030)
-	from        client.Token // zero starts now
+	from        client.Token // zero starts now, or at since
+	since       *time.Time
+	previous    bool
 }
 
 // notice is one result of the executor's watch.
@@ -77,6 +81,12 @@ func (x *exchange) parseWatch() (r watchRequest, err error) {
 	if r.anyType, err = x.query.flag("any_type"); err != nil {
 		return r, err
 	}
+	if r.previous, err = x.query.flag("previous"); err != nil {
+		return r, err
+	}
+	if r.since, err = x.query.since(time.Now()); err != nil {
+		return r, err
+	}
 	token, _, err := x.header("Last-Event-ID")
 	if err != nil {
 		return r, err
@@ -90,6 +100,24 @@ func (x *exchange) parseWatch() (r watchRequest, err error) {
 		return r, invalid.errorf("the position or Last-Event-ID is not the id of an event: %v", err)
 	}
 	return r, nil
+}
+
+// since returns the time at which a watch starts, or nil.
+func (q query) since(now time.Time) (*time.Time, error) {
+	if !q.has("since") {
+		return nil, nil
+	}
+	if q.has("position") {
+		return nil, invalid.errorf("since and position are mutually exclusive")
+	}
+	if ago, err := durations.Parse(q["since"]); err == nil {
+		return new(now.Add(-ago.Abs())), nil
+	}
+	at, err := time.Parse(time.RFC3339, q["since"])
+	if err != nil {
+		return nil, invalid.errorf("since: %.64q is neither a duration such as 2h nor a time such as 2026-12-23T09:30:00Z; write + as %%2B", q["since"])
+	}
+	return &at, nil
 }
 
 // watchedKeys returns one selection for each key or prefix among all values of the query.
@@ -144,6 +172,11 @@ func (s *eventStream) subscribe() {
 	}
 	if !s.position.IsZero() {
 		opts = append(opts, client.From(s.position))
+	} else if s.since != nil {
+		opts = append(opts, client.Since(*s.since))
+	}
+	if s.previous {
+		opts = append(opts, client.WithPreviousValues())
 	}
 	ctx, cancel := context.WithCancel(s.ctx)
 	notices := make(chan notice) // unbuffered: a slow client delays the watch itself
@@ -236,6 +269,12 @@ func (s *eventStream) forward(n notice) error {
 		p := problemOf(n.err)
 		p.ResumeAfter = n.Token.String()
 		return p
+	case kverr.KindOf(n.err) == kverr.Compacted:
+		p := problemOf(n.err)
+		if e, ok := errors.AsType[*client.Error](n.err); ok {
+			p.RetainedSince = e.RetainedSince.UTC()
+		}
+		return p
 	case n.err != nil:
 		return n.err
 	case n.Kind == client.Stalled:
@@ -255,7 +294,11 @@ func (s *eventStream) forward(n notice) error {
 	}
 	defer s.memory.Release()
 	for _, e := range n.Events {
-		if err := s.memory.Reserve(encodedSize(e.Key, e.Value)); err != nil {
+		size := encodedSize(e.Key, e.Value)
+		if e.Previous != nil {
+			size += encodedSize("", e.Previous.Value)
+		}
+		if err := s.memory.Reserve(size); err != nil {
 			return s.awaitMemory(n.Changes, err)
 		}
 	}
@@ -320,6 +363,15 @@ type change struct {
 	Expires    time.Time `json:"expires,omitzero"`
 	Ephemeral  bool      `json:"ephemeral,omitempty"`
 	Collection string    `json:"collection,omitempty"` // its type
+	Previous   *previous `json:"previous,omitempty"`
+}
+
+// previous is what a key held before a change.
+type previous struct {
+	Found bool `json:"found"`
+	kvjson.Value
+	Version uint64    `json:"version,omitempty"`
+	Expires time.Time `json:"expires,omitzero"`
 }
 
 func changeSetOf(changes client.Changes, keysOnly bool) changeSet {
@@ -328,6 +380,11 @@ func changeSetOf(changes client.Changes, keysOnly bool) changeSet {
 		c := change{Type: e.Type.String(), Key: kvjson.Text.Key(e.Key), Expires: e.Expires.UTC(), Ephemeral: e.Ephemeral, Collection: e.CollectionType}
 		if e.Type == client.EventPut && !keysOnly {
 			c.Value = kvjson.Text.Value(e.Value)
+		}
+		if p := e.Previous; p != nil {
+			c.Previous = &previous{Found: true, Value: kvjson.Text.Value(p.Value), Version: p.Version, Expires: p.Expires.UTC()}
+		} else if e.PreviousKnown {
+			c.Previous = &previous{}
 		}
 		set.Changes = append(set.Changes, c)
 	}

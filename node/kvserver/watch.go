@@ -90,7 +90,7 @@ func (w *shardWatch) create(stream *watchhub.Stream) error {
 		return err
 	}
 	request := watchhub.Request{
-		Filter: watchhub.Filter{Ranges: keys, KeysOnly: r.GetKeysOnly(), Patches: r.GetPatches()},
+		Filter: watchhub.Filter{Ranges: keys, KeysOnly: r.GetKeysOnly(), Patches: r.GetPatches(), Previous: r.GetPrevious()},
 		Arcs:   []watchhub.Arc{{Slots: slots, After: r.GetAfterVersion(), FromNow: r.GetFromNow()}},
 	}
 	return stream.Create([]watchhub.Request{request}, func(shardmap.Slot) watchhub.Location {

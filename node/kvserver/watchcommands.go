@@ -83,7 +83,7 @@ func watchedArcs(c *kvv1.WatchCreate) ([]watchhub.Arc, error) {
 
 // filter validates and authorizes what a watch asks for.
 func (w *sharedWatches) filter(c *kvv1.WatchCreate) (watchhub.Filter, error) {
-	f := watchhub.Filter{KeysOnly: c.GetKeysOnly(), Patches: c.GetPatches()}
+	f := watchhub.Filter{KeysOnly: c.GetKeysOnly(), Patches: c.GetPatches(), Previous: c.GetPrevious()}
 	if n := len(c.GetRanges()); n == 0 || n > MaxWatchRanges {
 		return f, kverr.New(kverr.Invalid, "the watch has %d key ranges; it needs at least one, and the limit is %d", n, MaxWatchRanges)
 	}

@@ -106,7 +106,7 @@ func (m *matcher) selectionOf(slots shardmap.Arc) *selection {
 func (s *selection) add(h hit, mask bitset) {
 	if n := s.wanted.include(mask, h.from, h.to); n > 0 {
 		s.watches = append(s.watches, h.watch)
-		s.detail = max(s.detail, h.watch.detail())
+		s.detail |= h.watch.detail()
 		s.deliveries += n
 	}
 }

@@ -24,7 +24,7 @@ type set struct {
 
 	slotOf []shardmap.Slot // in that order; empty until it is needed
 	masks  map[maskKey]bitset
-	wire   [withPatches + 1]wireForm
+	wire   [details]wireForm
 }
 
 type maskKey struct {
@@ -107,6 +107,9 @@ func (s *set) message(wanted bitset, d detail) (*kvv1.ChangeSet, int) {
 		}
 		m.Changes[n] = form.changes[i]
 		size += changeOverhead + len(m.Changes[n].Key) + len(m.Changes[n].Value)
+		if p := m.Changes[n].Previous; p != nil {
+			size += changeOverhead + len(p.Value)
+		}
 	}
 	if count == len(s.changes) {
 		form.whole, form.bytes = m, size
@@ -141,8 +144,11 @@ func wireChange(c *state.Change, d detail) *kvv1.Change {
 		_, patch := collection.CutRename(c.Value)
 		needed, m.CollectionType = withPatches, kvv1.CollectionType(collection.TypeOfPatch(patch))
 	}
-	if d >= needed {
+	if d&needed != 0 {
 		m.Value = c.Value
+	}
+	if p := c.Previous; p != nil && d&withPrevious != 0 {
+		m.Previous = &kvv1.Previous{Found: p.Version != 0, Value: p.Data, Version: p.Version, ExpiresUs: p.Expires, Ephemeral: p.Ephemeral}
 	}
 	return m
 }

@@ -27,25 +27,32 @@ type Filter struct {
 	Kinds    Kinds
 	KeysOnly bool
 	Patches  bool // changes of collections have values too
+	Previous bool
 }
 
-// detail is how much of a change is sent. Each level includes the ones before it.
+// detail is the set of parts of a change that are sent beside its key.
 type detail uint8
 
 const (
-	withKeys detail = iota
-	withValues
+	withValues detail = 1 << iota
 	withPatches
+	withPrevious
+
+	details = 1 << iota // the number of sets
 )
 
 func (f *Filter) detail() detail {
-	switch {
-	case f.KeysOnly:
-		return withKeys
-	case f.Patches:
-		return withPatches
+	if f.KeysOnly {
+		return 0
 	}
-	return withValues
+	d := withValues
+	if f.Patches {
+		d |= withPatches
+	}
+	if f.Previous {
+		d |= withPrevious
+	}
+	return d
 }
 
 // disjoint returns the same keys as sorted ranges that neither overlap nor are empty. Ranges that

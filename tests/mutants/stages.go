@@ -81,6 +81,7 @@ var stages = []Stage{
 	{Name: "backfill", Package: "./raftstore/backfill", Limit: time.Minute},
 	{Name: "history-moves", Package: "./node", Args: []string{"-run=^TestHF[36]_"}, Limit: 2 * time.Minute},
 	{Name: "discards", Package: "./node", Args: []string{"-run=^TestV1_"}, Limit: 2 * time.Minute},
+	{Name: "events", Package: "./node", Args: []string{"-run=^TestEV"}, Limit: time.Minute},
 	{Name: "rollbacks", Package: "./tests/sim", Args: []string{"-sim.kind=rollbacks"}, Limit: 3 * time.Minute},
 	{Name: "levels", Package: "./node", Args: []string{"-run=Older|Upgrade|Recovered|EverChosen"}, Limit: 3 * time.Minute},
 	{Name: "admin-routes", Package: "./cmd/kvctl/internal/admin", Limit: time.Minute},

@@ -87,6 +87,7 @@ type Filter struct {
 	Kinds    []kvv1.ChangeKind
 	KeysOnly bool
 	Patches  bool
+	Previous bool
 }
 
 // Subscription is one watch on a stream.
@@ -127,7 +128,7 @@ func (s *Subscription) Add(arcs []*kvv1.WatchArc) {
 	st, f := s.stream, s.filter
 	st.mux.mu.Lock()
 	defer st.mux.mu.Unlock()
-	st.creates = append(st.creates, &kvv1.WatchCreate{Id: s.id, Ranges: f.Ranges, Kinds: f.Kinds, KeysOnly: f.KeysOnly, Patches: f.Patches, Arcs: arcs})
+	st.creates = append(st.creates, &kvv1.WatchCreate{Id: s.id, Ranges: f.Ranges, Kinds: f.Kinds, KeysOnly: f.KeysOnly, Patches: f.Patches, Previous: f.Previous, Arcs: arcs})
 	wake.Up(st.commands)
 }
 

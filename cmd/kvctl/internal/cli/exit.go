@@ -222,6 +222,8 @@ func (a *app) hintFor(err error) string {
 			return mayApplyLater + "; a retry may apply the command twice"
 		}
 		return mayApplyLater + "; you can retry the command, because writing the same value again is safe"
+	case !retainedSince(err).IsZero():
+		return "use a later --since; the settings history-keep and history-bytes limit the history"
 	case errors.Is(err, client.ErrCompacted):
 		return "use kvctl watch --resync to read the keys again and continue, or resume from the token that kvctl scan --report prints"
 	case errors.Is(err, client.ErrNotANumber):

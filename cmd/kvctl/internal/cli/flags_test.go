@@ -25,6 +25,11 @@ var textDurations = map[string]func(string) (time.Duration, error){
 		s, err := scheduleFlags{to: "/backups", every: text}.parse()
 		return time.Duration(s.GetEveryUs()) * time.Microsecond, err
 	},
+	"since": func(text string) (time.Duration, error) {
+		now := time.Unix(1e9, 0)
+		at, err := parseSince(text, now)
+		return now.Sub(at), err
+	},
 	"at": func(text string) (time.Duration, error) {
 		now := time.Unix(1e9, 0)
 		at, err := parseAt("-"+text, now)

@@ -99,7 +99,7 @@ To get started:
 	}
 	group("data", a.inDatabase(a.putCommand(), a.getCommand(), a.delCommand(), a.addCommand(),
 		a.ttlCommand(), a.expireCommand(), a.persistCommand(), a.registerCommand(), a.lockCommand(), a.txnCommand(), a.locateCommand(),
-		a.scanCommand(), a.lsCommand(), a.countCommand(), a.watchCommand(), a.deleteRangeCommand())...)
+		a.scanCommand(), a.lsCommand(), a.countCommand(), a.watchCommand(), a.historyCommand(), a.deleteRangeCommand())...)
 	group("data", a.exportCommand(), a.importCommand())
 	group("clusters", a.clusterCommand(), a.nodeGroupCommand(), a.shardCommand(), a.settingsCommand(), a.topCommand(), a.cacheCommand(), a.slowlogCommand(), a.clientsCommand(), a.backupCommand(), offline(a.certCommand()), a.userCommand(), a.roleCommand(), a.accessCommand(), offline(a.localCommand()))
 	group("other", a.debugCommand(), a.benchCommand(), offline(a.tortureCommand()), offline(a.completionCommand()), a.versionCommand())

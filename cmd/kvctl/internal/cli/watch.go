@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -22,6 +23,9 @@ type watchFlags struct {
 	follower        bool
 	keysOnly        bool
 	initial, resync bool
+	previous        bool
+	since           string
+	start           client.WatchOption // what since means, or nil
 }
 
 func (a *app) watchCommand() *cobra.Command {
@@ -49,6 +53,11 @@ together arrive as a group, and only the last change of a group has a token.
 --initial, it is also printed when the watch starts. Nodes retain changes for a limited time; exit
 code 14 means that the changes after the token are no longer available.
 
+--since starts in the past. If the history does not reach back that far, the exit code is 14 too.
+
+--previous adds what each key held before, if the setting previous-values covered it: a last column
+with "was: VALUE" or "was absent", or the member previous in JSON.
+
 With --resync, the watch reads the keys again instead of failing. It prints "reset" (discard what
 you know about the keys), an "item" line with the key and value of each existing key, and "synced",
 which has the token in JSON. --initial starts the watch with the same sequence. In both cases,
@@ -61,6 +70,7 @@ If it stays unavailable for a minute, the watch fails with exit code 5.`,
   kvctl watch job/ --prefix -o ndjson | while read -r line; do …; done
   kvctl watch --prefix --progress -o ndjson          # all keys, with progress tokens
   kvctl watch job/ --prefix --token "$TOKEN"         # resume an earlier watch
+  kvctl watch job/ --prefix --since 2h               # replay two hours, then continue
   kvctl watch job/ --prefix --initial --resync       # keep a mirror in sync
   kvctl watch a/ b/ --prefix --events delete,expire  # keys that disappear
   kvctl watch ready --limit 1                        # wait for a change`,
@@ -84,6 +94,8 @@ If it stays unavailable for a minute, the watch fails with exit code 5.`,
 	f.rangeFlags.register(cmd)
 	flags := cmd.Flags()
 	flags.StringVar(&f.token, "token", "", "resume after the position of this token")
+	flags.StringVar(&f.since, "since", "", sinceUsage)
+	flags.BoolVar(&f.previous, "previous", false, "also print previous values, where they were recorded")
 	flags.StringVar(&f.events, "events", "", "print only these types of change, separated by commas")
 	flags.IntVar(&f.limit, "limit", 0, "stop after this many changes and items; the last group is printed in full")
 	flags.BoolVar(&f.initial, "initial", false, "print the existing keys first, then the changes")
@@ -170,8 +182,18 @@ func (f *watchFlags) parse(cmd *cobra.Command, args []string) (keys []client.Key
 			return keys, nil, err
 		}
 	}
-	if err := exclusive(cmd, "initial", "token"); err != nil {
+	if err := cmp.Or(exclusive(cmd, "initial", "token", "since"), exclusive(cmd, "previous", "keys-only")); err != nil {
 		return keys, nil, err
+	}
+	if given(cmd, "since") {
+		at, err := parseSince(f.since, time.Now())
+		if err != nil {
+			return keys, nil, err
+		}
+		f.start = client.Since(at)
+	}
+	if f.previous {
+		opts = append(opts, client.WithPreviousValues())
 	}
 	if !f.keysOnly || strings.Contains(f.events, client.EventCollection.String()) {
 		opts = append(opts, client.AnyType())
@@ -247,6 +269,8 @@ func (w *watching) follow(ctx context.Context) error {
 	opts := append(slices.Clip(w.opts), client.WithStalls())
 	if !w.from.IsZero() {
 		opts = append(slices.Clip(opts), client.From(w.from))
+	} else if w.start != nil {
+		opts = append(opts, w.start)
 	}
 	for ch, err := range w.client.WatchMany(ctx, w.keys, opts...) {
 		if err == nil {
@@ -369,26 +393,48 @@ func (c *changes) group(ch client.Changes) error {
 func (c *changes) event(e client.Event, version uint64, token string) error {
 	switch c.output {
 	case "json", "ndjson":
-		o := object{{"type", e.Type.String()}, c.field("key", e.Key)}
-		if e.Type == client.EventPut && !c.keysOnly {
-			o = append(o, c.field("value", string(e.Value)))
-		}
-		if !e.Expires.IsZero() || e.Type == client.EventDeadline {
-			o = append(o, member{"expires", instant(e.Expires)})
-		}
-		if e.CollectionType != "" {
-			o = append(o, member{"collection", e.CollectionType})
-		}
-		if e.Ephemeral {
-			o = append(o, member{"ephemeral", true})
-		}
-		o = append(o, member{"version", version})
+		o := c.eventObject(e, version)
 		if token != "" {
 			o = append(o, member{"token", token})
 		}
 		return c.ndjson(o)
 	}
-	cells := []string{e.Type.String(), c.cell(e.Key)}
+	return c.line(append([]string{e.Type.String(), c.cell(e.Key)}, c.eventDetails(e)...)...)
+}
+
+func (c *changes) eventObject(e client.Event, version uint64) object {
+	o := object{{"type", e.Type.String()}, c.field("key", e.Key)}
+	if e.Type == client.EventPut && !c.keysOnly {
+		o = append(o, c.field("value", string(e.Value)))
+	}
+	if !e.Expires.IsZero() || e.Type == client.EventDeadline {
+		o = append(o, member{"expires", instant(e.Expires)})
+	}
+	if e.CollectionType != "" {
+		o = append(o, member{"collection", e.CollectionType})
+	}
+	if e.Ephemeral {
+		o = append(o, member{"ephemeral", true})
+	}
+	if e.PreviousKnown {
+		o = append(o, member{"previous", c.previousObject(e.Previous)})
+	}
+	return append(o, member{"version", version})
+}
+
+func (c *changes) previousObject(item *client.Item) object {
+	if item == nil {
+		return object{{"found", false}}
+	}
+	o := object{{"found", true}, c.field("value", string(item.Value)), {"version", item.Version}}
+	if !item.Expires.IsZero() {
+		o = append(o, member{"expires", instant(item.Expires)})
+	}
+	return o
+}
+
+// eventDetails returns the cells that follow the type and the key.
+func (c *changes) eventDetails(e client.Event) (cells []string) {
 	switch {
 	case e.Type == client.EventPut && !c.keysOnly:
 		cells = append(cells, c.cell(string(e.Value)))
@@ -398,8 +444,15 @@ func (c *changes) event(e client.Event, version uint64, token string) error {
 		cells = append(cells, "none")
 	case e.Type == client.EventDeadline:
 		cells = append(cells, fmt.Sprint(instant(e.Expires)))
+	case e.PreviousKnown:
+		cells = append(cells, "") // so that previous values have one column
 	}
-	return c.line(cells...)
+	if e.Previous != nil {
+		cells = append(cells, "was: "+c.cell(string(e.Previous.Value)))
+	} else if e.PreviousKnown {
+		cells = append(cells, "was absent")
+	}
+	return cells
 }
 
 // item writes a key that a reset has found.

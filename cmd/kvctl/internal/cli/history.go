@@ -1,0 +1,147 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/ringfort/ringfort/client"
+	"github.com/ringfort/ringfort/cluster/collectionclient"
+	"github.com/ringfort/ringfort/internal/durations"
+)
+
+func (a *app) historyCommand() *cobra.Command {
+	var encoding coding
+	var since string
+	cmd := &cobra.Command{
+		Use:   "history KEY",
+		Short: "List the retained changes of a key",
+		Long: `List the changes of a key that the cluster still retains, oldest first, even if the key no longer
+exists. Standard error says from when the list is complete. The command needs the permission to
+watch the key.
+
+Each change is a tab-separated line with the time, the type as in kvctl watch, and the value or
+expiration time. A change of a Redis collection names the elements that were written or removed. If
+the setting previous-values covered the key, a last column shows what it held before.
+
+With --since, exit code 14 means that the history does not reach back that far.`,
+		Example: `  kvctl history config/main
+  kvctl history config/main --since 2h -o json
+  kvctl history jobs --database 1`,
+		Args:        arguments("KEY"),
+		Annotations: map[string]string{outputs: "table json ndjson raw"},
+		RunE: func(cmd *cobra.Command, args []string) error {
+			key, err := encoding.decode("KEY", args[0])
+			if err != nil {
+				return err
+			}
+			h := &keyHistory{app: a, key: client.Key(key), out: &changes{lines: a.newLines(encoding)}, strict: given(cmd, "since")}
+			if h.strict {
+				h.since, err = parseSince(since, time.Now())
+			}
+			if err != nil {
+				return err
+			}
+			return a.withStream(cmd.Context(), func(c *client.Client) error { return h.run(cmd.Context(), c) })
+		},
+	}
+	encoding.register(cmd)
+	cmd.Flags().StringVar(&since, "since", "", sinceUsage)
+	return cmd
+}
+
+const sinceUsage = "start this long ago (2h), or at this time (2026-12-23T09:30:00Z)"
+
+func parseSince(text string, now time.Time) (time.Time, error) {
+	if ago, err := durations.Parse(text); err == nil {
+		return now.Add(-ago.Abs()), nil
+	}
+	at, err := parseAt(text, now)
+	if err != nil || at.After(now) {
+		return at, usageErrorf("use a duration (2h), a time with Z or an offset (2026-12-23T09:30:00Z), or Unix seconds",
+			"--since: %q is not a duration, or a past time with a time zone", text)
+	}
+	return at, nil
+}
+
+// retainedSince returns how far back the history reaches, if err refuses an earlier time, or else zero.
+func retainedSince(err error) time.Time {
+	if e, ok := errors.AsType[*client.Error](err); ok {
+		return e.RetainedSince
+	}
+	return time.Time{}
+}
+
+// keyHistory is one run of kvctl history.
+type keyHistory struct {
+	*app
+	key     client.Keys
+	out     *changes
+	since   time.Time
+	strict  bool // since must not move
+	printed bool
+}
+
+func (h *keyHistory) run(ctx context.Context, c *client.Client) error {
+	err := h.list(ctx, c)
+	// The history of a busy shard shrinks between two attempts, so each starts further from its edge.
+	for margin := time.Duration(0); !h.strict && !h.printed && !retainedSince(err).IsZero(); margin = 4*margin + time.Millisecond {
+		h.since = retainedSince(err).Add(margin)
+		err = h.list(ctx, c)
+	}
+	if err := h.out.end(err); err != nil {
+		return err
+	}
+	start := instant(h.since)
+	if h.since.IsZero() {
+		start = "the cluster was created"
+	}
+	if h.printed {
+		h.note("these are all changes since %s", start)
+	} else {
+		h.note("the key has not changed since %s", start)
+	}
+	return nil
+}
+
+// list prints the changes up to the shard's current version.
+func (h *keyHistory) list(ctx context.Context, c *client.Client) error {
+	end, err := h.currentVersion(ctx, c)
+	if err != nil {
+		return err
+	}
+	for ch, err := range c.Watch(ctx, h.key, client.Since(h.since), client.WithPreviousValues(), client.WithProgress(), collectionclient.WithPatches()) {
+		if err != nil {
+			return err
+		}
+		for _, e := range ch.Events {
+			h.printed = true
+			if err := h.out.dated(e, ch.Version); err != nil {
+				return err
+			}
+		}
+		if onlyVersion(ch.Token) >= end {
+			break
+		}
+	}
+	return nil
+}
+
+func (h *keyHistory) currentVersion(ctx context.Context, c *client.Client) (uint64, error) {
+	ctx, cancel := context.WithTimeout(ctx, h.settings.Timeout)
+	defer cancel()
+	for ch, err := range c.Watch(ctx, h.key, client.KeysOnly()) {
+		return onlyVersion(ch.Token), err
+	}
+	return 0, ctx.Err()
+}
+
+// onlyVersion returns the position of a watch of one key.
+func onlyVersion(t client.Token) uint64 {
+	for _, version := range t.Versions() {
+		return version
+	}
+	return 0
+}

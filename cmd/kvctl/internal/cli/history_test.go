@@ -1,0 +1,49 @@
+package cli
+
+import (
+	"bytes"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/ringfort/ringfort/client/kvtest"
+)
+
+func TestHistoryAndWatchSince(t *testing.T) {
+	s := kvtest.NewServer(t, kvtest.WithShards(1), kvtest.WithVirtualTime(), kvtest.WithWatchHistory(5), kvtest.WithPreviousValues("k"))
+	endpoint := listen(t, s)
+	run := func(args string, exit int, want string) {
+		t.Helper()
+		var out bytes.Buffer
+		code := Run(t.Context(), System{
+			Args: append(strings.Fields(args), "--endpoints", endpoint), Stdout: &out, Stderr: &out, Getenv: func(string) string { return "" },
+		})
+		if code != exit || !strings.Contains(out.String(), want) {
+			t.Errorf("%s: exit code %d and\n%s\nwant %d and\n%s", args, code, &out, exit, want)
+		}
+	}
+	write := func(args string) {
+		s.Advance(time.Second)
+		run(args, exitOK, "")
+	}
+	run("history k -o json", exitOK, "[]\nthe key has not changed since the cluster was created\n")
+	write("put k one")
+	write("put k two")
+	write("del k")
+	run("history k", exitOK, "2000-01-01T00:00:01.000000Z\tput\tone\twas absent\n2000-01-01T00:00:02.000000Z\tput\ttwo\twas: one\n"+
+		"2000-01-01T00:00:03.000000Z\tdelete\t\twas: two\nthese are all changes since the cluster was created\n")
+	run("history k -o ndjson", exitOK, `"type":"delete","key":"k","previous":{"found":true,"value":"two","version":946684802000000}`)
+	run("watch k --since 2000-01-01T00:00:02Z --previous --limit 1", exitOK, "put\tk\ttwo\twas: one\n")
+	write("put k other --database 1")
+	run("history k --database 1", exitOK, "04.000000Z\tput\tother\twas absent\n")
+	s.SetHashField("h", "f", "v")
+	run("history h", exitOK, "\tcollection\thash: create, set \"f\" to \"v\"\n")
+	write("put unrelated v")
+	run("history k", exitOK, "was: two\nthese are all changes since 2000-01-01T00:00:01.000001Z\n")
+	for _, command := range []string{"history k", "watch k"} {
+		run(command+" --since 2000-01-01T00:00:00Z", exitCompacted, "reaches back only to 2000-01-01T00:00:01.000001Z")
+		run(command+" --since latest", exitUsage, "--since")
+		run(command+" --since 2000-01-01T00:00", exitUsage, "time zone")
+	}
+	run("watch k --since 1h --initial", exitUsage, "cannot be used together")
+}
