@@ -30,8 +30,10 @@ next steps. NOTE says why a node is unreachable. Locks are listed as in kvctl cl
 Warnings name risks, such as a zone that holds a majority, settings that differ or a certificate
 near expiry. They do not affect the exit code.
 
+The change history line says how far back watches can resume in every shard, and what limits that.
+
 -o json prints cluster_id, map_epoch, replication_factor, healthy, problems, warnings, nodes,
-shards and leaders. Problems and warnings have code, severity, nodes, shards, what and hint;
+shards, leaders and history. Problems and warnings have code, severity, nodes, shards, what and hint;
 docs/troubleshooting.md lists the codes. Leaders have shard, name, id and address.`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			status, err := a.cluster.Status(cmd.Context())

@@ -78,8 +78,8 @@ responds. kvctl queries the node directly, so it must be reachable from this mac
 -o json prints name, id, address, cluster_id, gossip_address, admin_address, zone, phase, version,
 uptime_s, map_epoch, log_bytes, state_bytes, index_bytes (the key index's part of state_bytes),
 space_level, free_bytes, total_bytes, low_bytes, store_dir, disk_hangs, sync_s, links_up, links_down,
-replicas, members, settings (those that should be equal on all nodes) and, if the certificate is
-invalid, certificate_problem.
+replicas, members, history, settings (those that should be equal on all nodes) and, if the
+certificate is invalid, certificate_problem.
 
 Exit code 3 means that the cluster has no such node.`,
 		Example: "  kvctl node status n1",
