@@ -59,9 +59,9 @@ func TestBL5_AWorkerKeepsWaitingWhileItsListIsRestored(t *testing.T) {
 		follower := (c.leaderOf("q") + 1) % 3
 		s := c.connect(plainPort, follower)
 
-		before := c.park(follower, "BRPOP q 0", `["q" "job"]`)
+		before := c.park(follower, "BLMOVE q {q}taken RIGHT LEFT 0", `"job"`)
 		write(first)
-		during := c.park(follower, "BLMOVE q {q}taken RIGHT LEFT 0", `"job"`)
+		during := c.park(follower, "BRPOP q 0", `["q" "job"]`)
 		s.want("BLPOP q 1", "(nil)", "RPUSH other a b", "2", "BLPOP q other 0", `["other" "a"]`,
 			"BLMOVE other q LEFT LEFT 0", "WRONGTYPE the key holds an incomplete collection")
 		s.wantBlocked(2)

@@ -23,6 +23,8 @@ const (
 	links = 7
 	// cutPause is about the time between two cuts.
 	cutPause = 200 * time.Millisecond
+	// One in exportEvery cuts is for an export. It can overlap with that of a backup that has failed.
+	exportEvery = 3
 )
 
 // cutter keeps the cluster at one moment, again and again, as a backup does, while a client counts: it
@@ -78,14 +80,14 @@ func (c *cutter) set(at progress) {
 }
 
 func (c *cutter) run(quit <-chan struct{}) {
-	for {
+	for attempt := 1; ; attempt++ {
 		select {
 		case <-quit:
 			return
 		case <-time.After(between(c.rng, cutPause/2, 2*cutPause)):
 		}
 		before := c.progress()
-		found, after, err := c.cut()
+		found, after, err := c.cut(attempt%exportEvery == 0)
 		if err != nil {
 			c.s.logger.Info("no cut", "err", err)
 			continue
@@ -141,7 +143,7 @@ func checkCut(found map[string]string, before, after progress) error {
 }
 
 // cut returns all keys as they are in a new cut, and how far the count was when that was made.
-func (c *cutter) cut() (found map[string]string, after progress, err error) {
+func (c *cutter) cut(forExport bool) (found map[string]string, after progress, err error) {
 	ctx, cancel := context.WithTimeout(context.Background(), moveTimeout)
 	defer cancel()
 	through := c.rng.IntN(len(c.s.cluster.Servers))
@@ -150,7 +152,7 @@ func (c *cutter) cut() (found map[string]string, after progress, err error) {
 	}
 	conn := c.s.cluster.Conn(through)
 	defer func() { err = errors.Join(err, conn.Close()) }()
-	made, err := adminv1.NewAdminClient(conn).CreateCut(ctx, &adminv1.CreateCutRequest{})
+	made, err := adminv1.NewAdminClient(conn).CreateCut(ctx, &adminv1.CreateCutRequest{ForExport: forExport})
 	after = c.progress()
 	if err != nil {
 		return nil, after, err
