@@ -242,7 +242,7 @@ func (a *app) restoreLive(ctx context.Context, source *restoreSource, only backu
 	if err := a.requireLimits(ctx, source, only); err != nil {
 		return done, err
 	}
-	return a.writeLive(ctx, source, only, f.ifAbsent || only.Into != nil, f.skipped)
+	return a.writeLive(ctx, source, only, f.ifAbsent, f.skipped)
 }
 
 // writeLive is restoreLive for a source that has been verified and fits the size limits.
@@ -252,13 +252,13 @@ func (a *app) writeLive(ctx context.Context, source *restoreSource, only backup.
 		return done, err
 	}
 	defer func() { err = errors.Join(err, to.Client.Close()) }()
-	to.IfAbsent = ifAbsent
+	to.IfAbsent = ifAbsent || only.Into != nil // BK6
 	skipped, err := newSkipRecorder(to, skippedFile)
 	if err != nil {
 		return done, err
 	}
 	done, err = a.writeKeys(ctx, source, only, skipped, -1)
-	if ifAbsent {
+	if ifAbsent || done.Existing > 0 {
 		a.noteSkipped(skipped, done.Existing)
 	}
 	if err != nil {
