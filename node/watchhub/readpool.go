@@ -2,6 +2,7 @@ package watchhub
 
 import (
 	"context"
+	"runtime"
 	"sync/atomic"
 	"time"
 
@@ -49,6 +50,7 @@ func (p *readPool) read(ctx context.Context, q Query) (Page, error) {
 	case <-ctx.Done():
 		return Page{}, ctx.Err()
 	}
+	runtime.Gosched() // a timer jumps the run queue, whose length the pace needs to feel
 	for skips := 0; ; skips++ {
 		page, err := p.history.Read(ctx, q)
 		if err != nil || page.Read > 0 || page.UpTo == q.UpTo || skips == skipsPerTurn {

@@ -5,7 +5,6 @@ import (
 	"crypto/rand"
 	"flag"
 	"fmt"
-	"math"
 	"os"
 	"strings"
 	"sync"
@@ -30,8 +29,6 @@ const (
 	largeWriters, largeBytes = 16, 16 << 10
 	clientMemoryMiB          = 64
 )
-
-func TestMain(m *testing.M) { os.Exit(harness.Main(m)) }
 
 type bench struct {
 	*harness.Cluster
@@ -77,17 +74,12 @@ func newBench(t *testing.T) *bench {
 		fmt.Sprintf("--history-bytes=%dMiB", 2**mib+4096), fmt.Sprintf("--max-client-memory=%dMiB", clientMemoryMiB),
 	}})}
 	b.kv = b.Client()
-	b.start = b.connect(b.kv)
-	return b
-}
-
-// connect makes a client reach all shards, and returns their position.
-func (b *bench) connect(kv *client.Client) client.Token {
 	var report client.ScanReport
-	for _, err := range kv.Scan(b.T.Context(), client.Prefix("quiet/"), client.WithReport(&report)) {
-		harness.Check(b.T, err)
+	for _, err := range b.kv.Scan(t.Context(), client.All(), client.WithReport(&report)) {
+		harness.Check(t, err)
 	}
-	return report.Token()
+	b.start = report.Token()
+	return b
 }
 
 // putSmall saturates the cluster for the duration, and returns the number of puts.
@@ -120,23 +112,10 @@ func (b *bench) put(prefix string, callers int, bytes int64, more func(puts int6
 	return puts.Load()
 }
 
-// read watches a prefix from the start, until it has had enough events or ctx ends.
-func (b *bench) read(ctx context.Context, kv *client.Client, prefix string, enough int64) (events int64) {
-	for ch, err := range kv.Watch(ctx, client.Prefix(prefix), client.From(b.start)) {
-		if err != nil && ctx.Err() == nil {
-			b.T.Error(err)
-		}
-		events += int64(len(ch.Events))
-		if events >= enough {
-			break
-		}
-	}
-	return events
-}
-
 func (b *bench) timeToRead(prefix string, events int64) time.Duration {
 	began := time.Now()
-	b.read(b.T.Context(), b.kv, prefix, events)
+	_, err := read(b.T.Context(), b.kv, prefix, b.start, events)
+	harness.Check(b.T, err)
 	return time.Since(began)
 }
 
@@ -147,25 +126,16 @@ type contest struct {
 }
 
 func (b *bench) putBeside(consumers int) (result contest) {
-	clients := make([]*client.Client, consumers)
-	for i := range clients {
-		clients[i] = b.Client()
-		defer clients[i].Close()
-		b.connect(clients[i])
-	}
+	stopConsumers := b.startConsumers(consumers)
 	ctx, stop := context.WithCancel(b.T.Context())
-	var events atomic.Int64
 	var running sync.WaitGroup
-	for _, kv := range clients {
-		running.Go(func() { events.Add(b.read(ctx, kv, "small/", math.MaxInt64)) })
-	}
 	running.Go(func() {
 		defer stop()
 		result.puts = b.putSmall()
 	})
 	result.memoryMiB = b.peakClientMiB(ctx)
 	running.Wait()
-	result.events = events.Load()
+	result.events = stopConsumers()
 	return result
 }
 
