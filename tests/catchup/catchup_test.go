@@ -54,11 +54,12 @@ func TestCatchingUp(t *testing.T) {
 
 	before, resident := b.putSmall(), b.peakResidentMiB()
 	crowd := b.putBeside(*consumers)
+	residentAfter := b.peakResidentMiB()
 	alone := (before + b.putSmall()) / 2
 	t.Logf("%d consumers: %.0f events/s in all, and puts keep %d %% of %.0f/s (target: at least 70)",
 		*consumers, perSecond(crowd.events), 100*crowd.puts/alone, perSecond(alone))
 	t.Logf("client memory peaks at %.1f of %d MiB, and the peak resident size goes from %d to %d MiB",
-		crowd.memoryMiB, clientMemoryMiB, resident, b.peakResidentMiB())
+		crowd.memoryMiB, clientMemoryMiB, resident, residentAfter)
 	if crowd.memoryMiB > clientMemoryMiB {
 		t.Error("a node has exceeded its client memory")
 	}

@@ -683,8 +683,8 @@ func (x *WatchEnded) GetVersion() uint64 {
 }
 
 // WatchProgress says that all pieces on a feed have been sent every change up to a version. The node
-// sends it at most once a second, and only if the replica is applying changes or has confirmed that
-// it is current. It is sent when the version has changed, and once after each started event. The
+// sends it after each page of history files, and once a second if the replica is applying changes or
+// has confirmed that it is current, provided that the version has changed or a piece has started. The
 // version can be lower than the previous one while a piece that began in the past catches up.
 type WatchProgress struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
