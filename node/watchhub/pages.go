@@ -55,7 +55,7 @@ func (s *Stream) requestPageLocked(c *cursor) {
 	s.pager.cancel = cancel
 	s.hub.running.Go(func() {
 		defer cancel()
-		page, err := s.hub.reads.read(ctx, q)
+		page, err := s.hub.reads.read(ctx, s, q)
 		if s.hub.filesMayHave(err) {
 			err = s.hub.explainGap(c, err)
 		}

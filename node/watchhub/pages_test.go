@@ -202,6 +202,8 @@ func TestReadsShareAPaceThatYieldsToWritesButOutrunsThem(t *testing.T) {
 	for _, c := range []struct{ readers, writeRate, least, most int }{
 		{1, 0, 10 * writeRate, 15 * writeRate},
 		{1, writeRate, 1.5 * writeRate, 2.5 * writeRate},
+		{2, writeRate, 1.5 * writeRate, 2.5 * writeRate},
+		{5, writeRate, 1.5 * writeRate, 2.5 * writeRate},
 		{100, writeRate, 1.5 * writeRate, 2.5 * writeRate},
 	} {
 		synctest.Test(t, func(t *testing.T) {
@@ -226,9 +228,10 @@ func TestReadsShareAPaceThatYieldsToWritesButOutrunsThem(t *testing.T) {
 			})
 			turns := make([]int, c.readers)
 			for i := range turns {
+				reader := new(Stream)
 				readers.Go(func() {
 					for ctx.Err() == nil {
-						if _, err := n.hub.reads.read(ctx, Query{UpTo: 1}); err == nil {
+						if _, err := n.hub.reads.read(ctx, reader, Query{UpTo: 1}); err == nil {
 							turns[i]++
 							bytes.Add(pageCost)
 						}
@@ -236,10 +239,30 @@ func TestReadsShareAPaceThatYieldsToWritesButOutrunsThem(t *testing.T) {
 				})
 			}
 			readers.Wait()
-			if rate := int(bytes.Load() / seconds); rate < c.least || rate > c.most || slices.Max(turns) > slices.Min(turns)+2 {
-				t.Errorf("%+v: %d bytes per second, in %d to %d turns each", c, rate, slices.Min(turns), slices.Max(turns))
+			if rate := int(bytes.Load() / seconds); rate < c.least || rate > c.most {
+				t.Errorf("%+v: %d bytes per second", c, rate)
+			}
+			slices.Sort(turns)
+			others, favorite := turns[:c.readers-1], turns[c.readers-1]
+			if favorite*pageCost/seconds < c.writeRate*5/4 {
+				t.Errorf("%+v: no reader gains on the writes, with these turns: %v", c, turns)
+			}
+			if len(others) > 0 && (slices.Max(others) > others[0]+2 || bytes.Load()/pageCost < int64(favorite)*11/10) {
+				t.Errorf("%+v: the others do not share the rest evenly: %v", c, turns)
 			}
 		})
+	}
+}
+
+func TestASlowFavoriteGivesWay(t *testing.T) {
+	pace := newReadPace(1, func() work { return work{} })
+	slow, other := new(Stream), new(Stream)
+	for elapsed := time.Duration(0); elapsed <= favoriteLapse; elapsed += favoriteLapse / 4 {
+		now := pace.adjustedAt.Add(elapsed)
+		pace.favor(slow, now)
+		if _, favored := pace.favor(other, now); favored != (elapsed == favoriteLapse) {
+			t.Errorf("after %v, the other stream is favored: %t", elapsed, favored)
+		}
 	}
 }
 
@@ -253,7 +276,7 @@ func TestThePaceBacksOffWhileReadsAreSlow(t *testing.T) {
 		for range 100 {
 			due := pace.due(now)
 			now = due.Add(phase.readTime)
-			pace.pay(256<<10, due, now)
+			pace.pay(256<<10, false, due, now)
 		}
 		if pace.spare != phase.want {
 			t.Errorf("with reads of %v, the rate is %.0f, want %.0f", phase.readTime, pace.spare, phase.want)

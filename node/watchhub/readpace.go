@@ -29,6 +29,12 @@ const (
 	maxCredit = 10 * time.Millisecond
 	// maxCost keeps one huge version from stopping all other reads for long.
 	maxCost = time.Second
+
+	// One stream at a time is entitled to favoriteShare of the rate. With equal shares, each of several
+	// consumers could be slower than the writes, and none would ever catch up.
+	favoriteShare = 0.875
+	// favoriteLapse is how long a stream stays the favorite without using all of that share.
+	favoriteLapse = 2 * time.Second
 )
 
 // readPace decides how fast the history files are read. It is safe for concurrent use.
@@ -42,6 +48,10 @@ type readPace struct {
 	adjustedAt  time.Time
 	workThen    work
 	slow        bool // a read has been, since then
+
+	favorite      *Stream
+	favoriteNext  time.Time // when its own reads are paid for
+	favoriteUntil time.Time
 }
 
 // work is the totals of the node's requests, its recorded bytes, and those of its watched shards.
@@ -51,7 +61,21 @@ func newReadPace(cores int, totals func() work) *readPace {
 	return &readPace{work: totals, cores: float64(cores), spare: firstSpare, adjustedAt: time.Now()}
 }
 
-// due returns when the next read may begin.
+// favor reports whether a stream is or becomes the favorite, and then when its next read may begin.
+func (p *readPace) favor(s *Stream, now time.Time) (due time.Time, favored bool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.favorite != s && now.Before(p.favoriteUntil) {
+		return time.Time{}, false
+	}
+	due = now.Add(max(0, p.favoriteNext.Sub(now)))
+	if p.favorite != s || due.After(now) {
+		p.favorite, p.favoriteUntil = s, due.Add(favoriteLapse)
+	}
+	return due, true
+}
+
+// due returns when the next read of any other stream may begin.
 func (p *readPace) due(now time.Time) time.Time {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -59,15 +83,20 @@ func (p *readPace) due(now time.Time) time.Time {
 }
 
 // pay accounts for a read that was due at one time and has ended now.
-func (p *readPace) pay(bytes int, due, now time.Time) {
+func (p *readPace) pay(bytes int, favored bool, due, now time.Time) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.slow = p.slow || now.Sub(due) >= slowRead
 	if now.Sub(p.adjustedAt) >= adjustEvery {
 		p.adjustLocked(now)
 	}
-	cost := time.Duration(float64(bytes) / (p.lead + p.spare*p.cores) * float64(time.Second))
-	p.next = now.Add(max(p.next.Sub(now), -maxCredit) + min(cost, maxCost))
+	cost := min(time.Duration(float64(bytes)/(p.lead+p.spare*p.cores)*float64(time.Second)), maxCost)
+	debt := max(p.next.Sub(now), -maxCredit) + cost
+	p.next = now.Add(debt)
+	if favored { // it also gets what the others leave
+		own := max(p.favoriteNext.Sub(now), -maxCredit) + time.Duration(float64(cost)/favoriteShare)
+		p.favoriteNext = now.Add(min(own, debt))
+	}
 }
 
 func (p *readPace) adjustLocked(now time.Time) {

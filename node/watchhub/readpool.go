@@ -20,16 +20,18 @@ const (
 	recordOverhead = 12
 )
 
-// readPool reads pages in the order of the requests, at a pace that yields to the node's other work.
+// readPool reads pages at a pace that yields to the node's other work. Apart from the favorite, streams
+// take turns in the order of their requests.
 type readPool struct {
-	history History
-	pace    *readPace
-	turns   chan struct{} // a semaphore
-	watched atomic.Uint64 // bytes that the feeds have seen
+	history     History
+	pace        *readPace
+	turns       chan struct{} // a semaphore
+	favoredTurn chan struct{} // one more, for the favorite
+	watched     atomic.Uint64 // bytes that the feeds have seen
 }
 
 func newReadPool(opts Options) *readPool {
-	p := &readPool{history: opts.History, turns: make(chan struct{}, concurrentReads)}
+	p := &readPool{history: opts.History, turns: make(chan struct{}, concurrentReads), favoredTurn: make(chan struct{}, 1)}
 	p.pace = newReadPace(opts.Cores, func() work { return work{opts.Requests(), opts.History.Written(), p.watched.Load()} })
 	return p
 }
@@ -37,14 +39,21 @@ func newReadPool(opts Options) *readPool {
 // noteWrites counts new changes of a watched shard, with which its readers have to keep up.
 func (p *readPool) noteWrites(changes []state.Change) { p.watched.Add(uint64(recordBytes(changes))) }
 
-func (p *readPool) read(ctx context.Context, q Query) (Page, error) {
+func (p *readPool) read(ctx context.Context, s *Stream, q Query) (Page, error) {
+	due, favored := p.pace.favor(s, time.Now())
+	turns := p.turns
+	if favored {
+		turns = p.favoredTurn
+	}
 	select {
-	case p.turns <- struct{}{}:
-		defer func() { <-p.turns }()
+	case turns <- struct{}{}:
+		defer func() { <-turns }()
 	case <-ctx.Done():
 		return Page{}, ctx.Err()
 	}
-	due := p.pace.due(time.Now())
+	if !favored {
+		due = p.pace.due(time.Now())
+	}
 	select {
 	case <-time.After(time.Until(due)):
 	case <-ctx.Done():
@@ -54,7 +63,7 @@ func (p *readPool) read(ctx context.Context, q Query) (Page, error) {
 	for skips := 0; ; skips++ {
 		page, err := p.history.Read(ctx, q)
 		if err != nil || page.Read > 0 || page.UpTo == q.UpTo || skips == skipsPerTurn {
-			p.pace.pay(recordBytes(page.Changes)+page.Read/scanDiscount, due, time.Now())
+			p.pace.pay(recordBytes(page.Changes)+page.Read/scanDiscount, favored, due, time.Now())
 			return page, err
 		}
 		q.After = page.UpTo
