@@ -22,7 +22,7 @@ type savedHistories map[shardmap.ShardID]watchhistory.History
 
 // saveHistories saves the change buffers of groups that have stopped and whose state is flushed.
 func (s *Store) saveHistories(ctx context.Context, groups map[shardmap.ShardID]*Group) {
-	if !feature.WatchHistory.EnabledAt(s.Level()) {
+	if !feature.WatchHistory.EnabledAt(s.Level()) || s.historyFiles.Recording() {
 		return
 	}
 	var histories []watchhistory.History
