@@ -133,10 +133,10 @@ func (t *shardWatch) candidates() []*conn {
 }
 
 // isCompacted reports whether no replica has the changes after the position. It waits a while for
-// those that cannot be reached, unless the caller accepts a Reset.
+// those that cannot be reached, unless the caller accepts a Reset or has no position to lose yet.
 func (t *shardWatch) isCompacted(now instant) bool {
 	o := t.outage
-	mayWait := !t.watch.resync && now < o.since+historyWait
+	mayWait := !t.watch.resync && t.watch.probe == nil && now < o.since+historyWait
 	return len(o.compacted) > 0 && !slices.ContainsFunc(o.route.replicas(), func(n *conn) bool {
 		reachable := n.open() && !slices.Contains(o.unreached, n)
 		return (reachable || mayWait) && !slices.Contains(o.compacted, n)

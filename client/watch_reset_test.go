@@ -91,6 +91,25 @@ func TestAWatchWaitsForTheOnlyReplicaWithItsHistory(t *testing.T) {
 	})
 }
 
+func TestATimeBeforeTheHistoryIsRefusedWhileAReplicaIsDown(t *testing.T) {
+	onOldAndNewNodes(t, func(t *testing.T, newModel modelMaker) {
+		m := newModel(t, 3, 1)
+		c := m.w.open("n1:7400,n2:7400,n3:7400")
+		m.fill(t, c, "k1", "k2")
+		m.mu.Lock()
+		for n := range 3 {
+			m.streams.floors[[2]int{0, n}] = m.shards[0].lastVersion()
+		}
+		m.mu.Unlock()
+		m.w.nodes[2].down()
+		w := watchAll(c, Prefix("k"), Since(time.Time{}))
+		time.Sleep(stallAfter)
+		if _, err := w.stop(); !errors.Is(err, ErrCompacted) {
+			t.Errorf("got %v, want ErrCompacted", err)
+		}
+	})
+}
+
 // A reset whose scan is interrupted shows a part of the keys at a newer version
 // than it goes on from. Nothing of that is told twice, and nothing is lost.
 func TestP6_ResetIsInterrupted(t *testing.T) {
