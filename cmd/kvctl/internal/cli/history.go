@@ -92,7 +92,7 @@ func (h *keyHistory) run(ctx context.Context, c *client.Client) error {
 		err = h.list(ctx, c)
 	}
 	if err := h.out.end(err); err != nil {
-		return err
+		return explainHistory(err)
 	}
 	start := instant(h.since)
 	if h.since.IsZero() {
@@ -104,6 +104,15 @@ func (h *keyHistory) run(ctx context.Context, c *client.Client) error {
 		h.note("the key has not changed since %s", start)
 	}
 	return nil
+}
+
+// explainHistory replaces the hint for a watch that has lost its position, which would not help here.
+func explainHistory(err error) error {
+	if !errors.Is(err, client.ErrCompacted) || !retainedSince(err).IsZero() {
+		return err
+	}
+	return &commandError{code: exitCompacted, err: err,
+		hint: "try a recent time, such as --since 1m; older nodes do not report how far back their history reaches"}
 }
 
 // list prints the changes up to the shard's current version.

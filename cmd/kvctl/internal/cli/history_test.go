@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/client/kvtest"
 )
 
@@ -46,4 +47,14 @@ func TestHistoryAndWatchSince(t *testing.T) {
 		run(command+" --since 2000-01-01T00:00", exitUsage, "time zone")
 	}
 	run("watch k --since 1h --initial", exitUsage, "cannot be used together")
+}
+
+func TestHistorySuggestsATimeEvenIfTheNodesNameNone(t *testing.T) {
+	for _, retained := range []time.Time{{}, time.Unix(1, 0)} {
+		err := explainHistory(&client.Error{Kind: client.ErrCompacted, RetainedSince: retained})
+		code, hint := exitCode(t.Context(), err), new(app).hintFor(err)
+		if code != exitCompacted || !strings.Contains(hint, "--since") {
+			t.Errorf("retained since %s: exit code %d and the hint %q", retained, code, hint)
+		}
+	}
 }

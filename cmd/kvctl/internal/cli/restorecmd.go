@@ -262,13 +262,25 @@ func (a *app) writeLive(ctx context.Context, source *restoreSource, only backup.
 		a.noteSkipped(skipped, done.Existing)
 	}
 	if err != nil {
-		retry := source.pinned()
-		if only.Into != nil {
-			retry += " --if-absent"
-		}
-		err = fmt.Errorf("the restore is incomplete; retry it with %s: %w", retry, damageOf(err))
+		err = fmt.Errorf("the restore is incomplete; %s: %w", retryAdvice(source, only, skippedFile), damageOf(err))
 	}
 	return done, skipped.close(err)
+}
+
+// retryAdvice says how to complete a restore into a live cluster. A retry cannot tell the keys of the first
+// attempt from those of applications.
+func retryAdvice(source *restoreSource, only backup.Selection, skippedFile string) string {
+	advice := "retry it with " + source.pinned()
+	if only.Into != nil && source.past.At.Equal(backup.Latest) {
+		return advice + " and an empty destination, because the latest time moves on" // BK6
+	}
+	if only.Into != nil {
+		advice += " --if-absent"
+	}
+	if skippedFile != "" {
+		advice += " (--skipped will then also list the keys that this attempt has restored)"
+	}
+	return advice
 }
 
 // writeKeys restores keys and reports what it did. bytes is the progress bar's total, or -1.
