@@ -166,5 +166,6 @@ func (s *Stream) dropIfUnused(sub *subscription) bool {
 		return false
 	}
 	s.dropCursorLocked(sub.live)
+	sub.dropped = true
 	return true
 }

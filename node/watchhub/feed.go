@@ -53,6 +53,7 @@ type subscription struct {
 	confirmed, reported uint64
 	due                 bool // confirmed has yet to be reported
 	started             bool // a piece has started since the last confirmation
+	dropped             bool // the stream may have a newer subscription to the feed
 }
 
 func newFeed(h *Hub, replica Replica, reader Reader) *feed {

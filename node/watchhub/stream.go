@@ -186,6 +186,9 @@ func (s *Stream) takeProgressLocked() {
 		c.sub.confirmed = min(c.sub.confirmed, c.version)
 	}
 	for _, sub := range s.due {
+		if sub.dropped { // WH2: the client would apply its progress to the pieces of the newer one
+			continue
+		}
 		sub.due, sub.reported = false, sub.confirmed
 		s.batch.Progress = append(s.batch.Progress, Progress{sub.feed.id, sub.confirmed})
 	}

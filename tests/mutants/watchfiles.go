@@ -20,4 +20,10 @@ var watchFiles = []Mutant{
 		Edits: []Edit{{File: "node/watchhub/stream.go", Old: "slices.Concat(s.behind, s.pager.waiting)", New: "slices.Concat(s.behind)"}},
 		Suite: []string{"watchhub"},
 	},
+	{
+		Name:  "watch-inherits-progress",
+		Bug:   "A new watch skips to the position of one that its client has canceled (WH2).",
+		Edits: []Edit{{File: "node/watchhub/cursor.go", Old: "sub.dropped = true", New: ""}},
+		Suite: []string{"watchhub"},
+	},
 }
