@@ -30,7 +30,9 @@ func (s *Store) pruneHistory() error {
 // than its logs, and then hold writes that are lost.
 func (s *Store) pruneHistoryAtBoot(records []shardmap.Record) error {
 	if s.opts.MaybeRolledBack {
-		s.lostUpTo = s.opts.Clock.WallMicros()
+		if err := s.historyFiles.MarkLost(s.opts.Clock.WallMicros()); err != nil { // the disk may be full
+			s.opts.Logger.Warn("could not record the rollback in the change history; use --allow-stale-data for the next start too", "err", err)
+		}
 		return s.dropHistoryFiles(func(shardmap.Arc) bool { return true })
 	}
 	s.warnUnpruned(s.dropHistoryFiles(s.slotOwners(records).unwanted))

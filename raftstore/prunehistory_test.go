@@ -117,3 +117,31 @@ func TestHF3_ARollbackLeavesAGapInTheFiles(t *testing.T) {
 		}
 	})
 }
+
+func TestHF3_TheGapOfARollbackOutlastsARestartAndAMerge(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, n := newRecordingNode(t)
+		c.split(2, 3, 8000)
+		left, right := c.leader(2).Record().Arc, c.leader(3).Record().Arc
+		time.Sleep(time.Minute)
+		lost, recording := n.store.opts.Clock.WallMicros(), n.opts
+		for _, rolledBack := range []bool{true, false} {
+			n.crash()
+			time.Sleep(time.Minute)
+			n.opts = func(o *Options) {
+				recording(o)
+				o.MaybeRolledBack = rolledBack
+			}
+			n.start()
+		}
+		mustPut(t, c.leader(2), keyIn(left), "the right shard stays idle")
+		c.leader(3)
+		c.mergeNow(2, 3)
+		last := mustPut(t, c.leader(2), "k", "merged")
+		for _, slots := range []shardmap.Arc{left, right} {
+			if floor := n.store.History().Floor(slots, last); floor <= lost || floor >= last {
+				t.Errorf("the floor of slots %s is %d, want it between %d and %d", slots, floor, lost, last)
+			}
+		}
+	})
+}

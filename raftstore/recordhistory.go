@@ -15,9 +15,6 @@ func (g *Group) recordHistory(e *batchEffects) error {
 	if g.shard == shardmap.SystemShard { // nobody can watch it
 		return nil
 	}
-	if e.span.After < g.store.lostUpTo { // HF3: a rollback has no discard that would leave this gap
-		return nil
-	}
 	files := g.store.historyFiles
 	files.Append(e.span, e.changed)
 	if !e.merge || g.machine.Lineage().Merge.Step != state.MergeCommit {

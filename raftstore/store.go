@@ -60,7 +60,6 @@ type Store struct {
 
 	historyFiles *history.Store
 	backfill     *backfill.Filler
-	lostUpTo     uint64 // with Options.MaybeRolledBack: the versions below it may belong to lost writes
 
 	rounds        *readindex.Rounds
 	polls         *readindex.Polls

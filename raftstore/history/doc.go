@@ -13,7 +13,7 @@
 //
 // Consecutive frames form blocks, which are the unit of reading. NUMBER.idx is a single frame that
 // lists the blocks and their key prefixes. It is written when the file is complete, and rebuilt if it
-// is missing or damaged.
+// is missing or damaged. An empty VERSION.lost is the mark of [Store.MarkLost].
 //
 // # Goroutines and locks
 //

@@ -40,6 +40,7 @@ type Store struct {
 
 	recording   atomic.Bool   // according to the latest limits
 	evictedUpTo atomic.Uint64 // there was no room for the changes up to this version
+	lostUpTo    atomic.Uint64 // see MarkLost
 	shed        atomic.Bool   // the latest eviction was by Shed
 	problem     atomic.Pointer[problem]
 
@@ -50,6 +51,9 @@ type Store struct {
 func Open(o Options) (*Store, error) {
 	s := &Store{opts: o, dir: directory{fs: o.FS, path: o.Dir}, queue: newQueue(), jobs: make(chan func(*recorder))}
 	numbers, err := s.dir.list()
+	if err == nil {
+		err = s.loadLostMark()
+	}
 	if err != nil {
 		return nil, fmt.Errorf("list the history files in %s: %w", o.Dir, err)
 	}
@@ -78,7 +82,7 @@ func (s *Store) Recording() bool { return s.recording.Load() || s.limits().recor
 // Append records that the entries are all changes of a span. They must not be changed afterwards. It
 // waits only if the disk is far behind.
 func (s *Store) Append(span Span, entries []changes.Entry) {
-	if span.After < span.UpTo && s.Recording() {
+	if s.lostUpTo.Load() <= span.After && span.After < span.UpTo && s.Recording() {
 		s.queue.push(span, entries)
 	}
 }

@@ -29,8 +29,14 @@ var backfill = []Mutant{
 	{
 		Name:  "history-covers-a-rollback",
 		Bug:   "The files cover the versions of the writes that an old data directory lacks (HF3).",
-		Edits: []Edit{{File: "raftstore/prunehistory.go", Old: "s.lostUpTo = s.opts.Clock.WallMicros()", New: ""}},
+		Edits: []Edit{{File: "raftstore/prunehistory.go", Old: "MarkLost(s.opts.Clock.WallMicros())", New: "MarkLost(0)"}},
 		Suite: []string{"history-recording"},
+	},
+	{
+		Name:  "restart-forgets-a-rollback",
+		Bug:   "After another start, the first write of a shard covers the versions of lost writes (HF3).",
+		Edits: []Edit{{File: "raftstore/history/store.go", Old: "err = s.loadLostMark()", New: ""}},
+		Suite: []string{"history-files"},
 	},
 	{
 		Name:  "lost-node-keeps-its-history",
