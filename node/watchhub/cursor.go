@@ -94,6 +94,7 @@ func moveLocked(watches []*watch, slots shardmap.Arc, from, to *cursor) {
 // joinLocked makes the pieces of a cursor live. The feed must be locked, and at the cursor's version.
 func (s *Stream) joinLocked(c *cursor, sub *subscription) {
 	moveLocked(c.watches, c.slots, c, sub.live)
+	sub.mayBeLive, sub.feed.anyLive = true, true
 	s.dropCursorLocked(c)
 }
 
@@ -159,9 +160,11 @@ func (s *Stream) endLive(sub *subscription, why error) {
 }
 
 // dropIfUnused reports whether the stream has nothing left on a feed, and then forgets the feed.
+// The feed must be locked.
 func (s *Stream) dropIfUnused(sub *subscription) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	sub.mayBeLive = sub.live.pieces > 0
 	if !s.closed && (sub.live.pieces > 0 || sub.behind > 0) {
 		return false
 	}

@@ -36,6 +36,7 @@ type feed struct {
 	unpin   func()
 	applied bool // there were changes since the last tick
 	subs    map[*Stream]*subscription
+	anyLive bool      // one of them may be live
 	waiting []*cursor // for the next round
 	inRound bool
 	err     error // why it has ended
@@ -45,6 +46,9 @@ type feed struct {
 type subscription struct {
 	feed  *feed
 	group int // a hint for matcher.groupHits; guarded by the feed's lock
+	// mayBeLive is false while no piece is live, so that streams that catch up do not slow the feed down.
+	// The feed's lock guards it.
+	mayBeLive bool
 
 	// The stream's lock guards the rest.
 	live   *cursor
@@ -121,7 +125,7 @@ func (f *feed) advanceLocked() bool {
 		m := newMatcher()
 		for _, rest := range entries {
 			f.hub.reads.noteWrites(rest)
-			for len(rest) > 0 {
+			for f.anyLive && len(rest) > 0 {
 				first, later := cutVersion(rest)
 				m.set.reset(first, f.slots)
 				f.dispatchLocked(m)
@@ -171,11 +175,12 @@ func (f *feed) tickLocked(check *currencyCheck) {
 		return
 	}
 	check.busy = f.applied
-	f.applied = false
+	f.applied, f.anyLive = false, false
 	for s, sub := range f.subs {
 		if s.dropIfUnused(sub) {
 			delete(f.subs, s)
 		}
+		f.anyLive = f.anyLive || sub.mayBeLive
 	}
 	switch {
 	case f.reader.Record().Arc != f.slots:

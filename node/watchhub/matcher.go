@@ -47,7 +47,7 @@ func extend[T any](s *[]T) *T {
 	return &(*s)[len(*s)-1]
 }
 
-// groupHits sorts the hits by subscription, and drops those of streams that have none.
+// groupHits sorts the hits by subscription, and drops those of streams that have no live one.
 func (m *matcher) groupHits(subs map[*Stream]*subscription) []group {
 	m.groups = m.groups[:0]
 	var stream *Stream
@@ -56,7 +56,7 @@ func (m *matcher) groupHits(subs map[*Stream]*subscription) []group {
 		if h.watch.stream != stream {
 			stream, sub = h.watch.stream, subs[h.watch.stream]
 		}
-		if sub == nil {
+		if sub == nil || !sub.mayBeLive {
 			continue
 		}
 		if sub.group >= len(m.groups) || m.groups[sub.group].sub != sub {
