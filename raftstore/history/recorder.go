@@ -31,6 +31,7 @@ type recorder struct {
 
 	expired    time.Time // when files were last deleted for their age
 	evictedFor int64     // the size limit that evictedUpTo is the result of
+	overLimit  bool      // by so much that the ticks evict the excess
 	undeleted  []uint64  // files that have left the catalog, but not yet the disk
 }
 
@@ -67,7 +68,9 @@ func (r *recorder) writeReady() {
 			r.write(b, limits)
 		}
 		r.queue.pop()
-		r.evict(limits)
+		if !r.overLimit {
+			r.evict(limits)
+		}
 	}
 }
 

@@ -19,6 +19,8 @@ const (
 	// A change therefore outlives the limit by at most two steps.
 	ageSteps       = 48
 	maxExpireEvery = time.Minute
+	// maxDeleteBytes is how much is deleted at a time, since appends and flushes wait meanwhile.
+	maxDeleteBytes = 1 << 30
 )
 
 // Limits bound the history of a node. If either is zero, nothing is kept.
@@ -51,7 +53,7 @@ func (s *Store) versionAgo(slots shardmap.Arc, age time.Duration) uint64 {
 	return now - min(now, uint64(age.Microseconds()))
 }
 
-// Trim applies the limits now, instead of within a second.
+// Trim deletes now what the next tick would.
 func (s *Store) Trim(ctx context.Context) error {
 	return s.do(ctx, func(r *recorder) error {
 		limits := r.limits()
@@ -63,15 +65,17 @@ func (s *Store) Trim(ctx context.Context) error {
 
 // Drop durably deletes the files whose slots are unwanted, with all that was appended before the call.
 func (s *Store) Drop(ctx context.Context, unwanted func(slots shardmap.Arc) bool) error {
-	return s.do(ctx, func(r *recorder) error {
-		r.writeAll()
-		for _, f := range r.files.all() {
-			if unwanted(f.Slots) {
-				r.remove(f)
-			}
+	for {
+		var more bool
+		err := s.do(ctx, func(r *recorder) error {
+			r.writeAll()
+			more = r.removeSome(func(f *file) bool { return unwanted(f.Slots) })
+			return errors.Join(r.deleteRemoved(), r.dir.sync())
+		})
+		if err != nil || !more {
+			return err
 		}
-		return errors.Join(r.deleteRemoved(), r.dir.sync())
-	})
+	}
 }
 
 func (r *recorder) tick(now time.Time) {
@@ -84,8 +88,9 @@ func (r *recorder) tick(now time.Time) {
 	}
 }
 
-// evict deletes the oldest files until the rest fit the limit.
+// evict deletes the oldest files until the rest fit the limit. A large excess takes several ticks.
 func (r *recorder) evict(limits Limits) {
+	r.overLimit = false
 	if limits.Provisional {
 		return
 	}
@@ -97,7 +102,9 @@ func (r *recorder) evict(limits Limits) {
 		r.evictedUpTo.Store(0)
 	}
 	if r.Bytes() > room {
-		r.shrink(room, room)
+		size := max(room, r.Bytes()-maxDeleteBytes)
+		r.shrink(size, room)
+		r.overLimit = size > room
 		r.shed.Store(false)
 		if room == 0 { // a power cut must not bring back a history that was turned off
 			r.check(r.dir.sync())
@@ -134,11 +141,26 @@ func (r *recorder) expire(limits Limits) {
 			r.seal(w)
 		}
 	}
-	for _, f := range r.files.all() {
-		if f.UpTo <= r.versionAgo(f.Slots, limits.Keep) {
-			r.remove(f)
-		}
+	more := r.removeSome(func(f *file) bool { return f.UpTo <= r.versionAgo(f.Slots, limits.Keep) })
+	if more {
+		r.expired = time.Time{} // the next tick continues
 	}
+}
+
+// removeSome deletes unwanted files up to maxDeleteBytes, and reports whether more remain.
+func (r *recorder) removeSome(unwanted func(*file) bool) (more bool) {
+	var bytes int64
+	for _, f := range r.files.all() {
+		if !unwanted(f) {
+			continue
+		}
+		if bytes >= maxDeleteBytes {
+			return true
+		}
+		r.remove(f)
+		bytes += f.bytes
+	}
+	return false
 }
 
 func (r *recorder) remove(f *file) {

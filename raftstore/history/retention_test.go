@@ -52,6 +52,34 @@ func TestAChangeIsKeptForItsTimeAndLittleLonger(t *testing.T) {
 	})
 }
 
+func TestALargeHistoryIsDeletedInSteps(t *testing.T) {
+	const files = 10
+	for name, lower := range map[string]func(*fixture){
+		"size": func(f *fixture) { f.limit.Store(1) },
+		"age":  func(f *fixture) { f.now.Store(uint64(2 * keep.Microseconds())) },
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			f := newFixture(t, vfs.NewMem())
+			f.limit.Store(files * maxDeleteBytes)
+			for i := range uint64(files) {
+				f.files.put(&file{index{Span: Span{ring, i, i + 1}}, i + 1, maxDeleteBytes})
+			}
+			lower(f)
+			for want := files - 1; want >= files/2; want-- {
+				time.Sleep(limitsEvery)
+				synctest.Wait()
+				if got := f.Stats().Files; got != want {
+					t.Fatalf("limited by %s: %d files remain, want %d", name, got, want)
+				}
+			}
+			f.must(f.Drop(t.Context(), func(shardmap.Arc) bool { return true }))
+			if got := f.Stats().Files; got > 0 {
+				t.Errorf("%d files remain after Drop", got)
+			}
+		})
+	}
+}
+
 func TestFetchingEndsAtTheSizeLimit(t *testing.T) {
 	const last = 3000
 	peer, f := newFixture(t, vfs.NewMem()), newFixture(t, vfs.NewMem())
