@@ -46,7 +46,7 @@ type Filler struct {
 	opts   Options
 	wanted chan struct{} // capacity 1: a transfer may be able to start
 
-	fetched, sent, failures atomic.Uint64
+	fetched, failures atomic.Uint64
 
 	mu        sync.Mutex
 	searches  map[shardmap.ReplicaID]*search
@@ -159,15 +159,15 @@ func (f *Filler) cancelAbandoned() (found bool) {
 // Stats are the figures of a Filler. The counters begin at the node's start.
 type Stats struct {
 	// Fetching is the number of replicas that may still receive history.
-	Fetching                int
-	FetchedBytes, SentBytes uint64
+	Fetching     int
+	FetchedBytes uint64
 	// Failures counts the failed attempts to fetch.
 	Failures uint64
 }
 
 // Stats reads the figures one by one, not as of one moment.
 func (f *Filler) Stats() Stats {
-	stats := Stats{FetchedBytes: f.fetched.Load(), SentBytes: f.sent.Load(), Failures: f.failures.Load()}
+	stats := Stats{FetchedBytes: f.fetched.Load(), Failures: f.failures.Load()}
 	for _, r := range f.opts.Replicas.All() {
 		if f.Fetching(r.Record.Shard) {
 			stats.Fetching++

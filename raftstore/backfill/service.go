@@ -91,7 +91,6 @@ func (s service) sendPage(page []byte, stream peerv1.History_FetchHistoryServer)
 		if err := stream.Send(&peerv1.HistoryChunk{Data: page[:n], EndsPage: n == len(page)}); err != nil {
 			return err
 		}
-		s.sent.Add(uint64(n))
 		page = page[n:]
 	}
 	return nil

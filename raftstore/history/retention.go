@@ -53,16 +53,6 @@ func (s *Store) versionAgo(slots shardmap.Arc, age time.Duration) uint64 {
 	return now - min(now, uint64(age.Microseconds()))
 }
 
-// Trim deletes now what the next tick would.
-func (s *Store) Trim(ctx context.Context) error {
-	return s.do(ctx, func(r *recorder) error {
-		limits := r.limits()
-		r.evict(limits)
-		r.expire(limits)
-		return r.deleteRemoved()
-	})
-}
-
 // Drop durably deletes the files whose slots are unwanted, with all that was appended before the call.
 func (s *Store) Drop(ctx context.Context, unwanted func(slots shardmap.Arc) bool) error {
 	for {

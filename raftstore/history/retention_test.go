@@ -1,6 +1,7 @@
 package history
 
 import (
+	"context"
 	"errors"
 	"testing"
 	"testing/synctest"
@@ -10,6 +11,16 @@ import (
 
 	"github.com/ringfort/ringfort/shardmap"
 )
+
+// Trim deletes now what the next tick would.
+func (s *Store) Trim(ctx context.Context) error {
+	return s.do(ctx, func(r *recorder) error {
+		limits := r.limits()
+		r.evict(limits)
+		r.expire(limits)
+		return r.deleteRemoved()
+	})
+}
 
 func TestTheOldestFilesYieldToTheSizeLimit(t *testing.T) {
 	const limit, last = 1 << 20, 5000
