@@ -4,6 +4,7 @@ import (
 	"context"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
+	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/node/config"
 	"github.com/ringfort/ringfort/node/settings"
 	"github.com/ringfort/ringfort/raftstore/state"
@@ -23,6 +24,10 @@ func subscribeToSettings(n *Node) {
 		}
 		if now.LeaderLeases != before.LeaderLeases {
 			store.SetLeaderLeases(now.LeaderLeases)
+		}
+		turnedOff := now.HistoryKeep == 0 && before.HistoryKeep != 0
+		if turnedOff && feature.HistoryFiles.EnabledAt(store.Level()) { // the operator may be purging a secret
+			store.ClearChangeBuffers()
 		}
 		if now.SnapshotRate != before.SnapshotRate {
 			store.SetSnapshotRate(now.SnapshotRate)

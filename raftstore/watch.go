@@ -111,6 +111,13 @@ func (w *Watch) Confirm(age, limit time.Duration) <-chan error {
 	return done
 }
 
+// ClearChangeBuffers forgets the past changes in memory. Watches that keep up are not affected.
+func (s *Store) ClearChangeBuffers() {
+	for _, g := range s.Groups() {
+		g.changes.Load().Clear()
+	}
+}
+
 // shareWatches divides what all change buffers may hold. Callers hold Store.mu.
 func (s *Store) shareWatchesLocked() {
 	share := min(s.opts.WatchBytesPerShard, s.opts.MaxWatchBytes/int64(max(1, len(s.mu.groups))))

@@ -11,6 +11,7 @@ import (
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/cluster/health"
+	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/internal/quotafs"
 	"github.com/ringfort/ringfort/node/config"
 	"github.com/ringfort/ringfort/node/nodetest"
@@ -64,6 +65,18 @@ func TestTheHistoryFollowsItsSettings(t *testing.T) {
 			if names, err := s.Image().List(historyDir); len(names) > 0 || err != nil {
 				t.Errorf("%s has the files %v: %v", s.Name, names, err)
 			}
+		}
+	})
+}
+
+func TestTurningTheHistoryOffAlsoEmptiesTheBuffers(t *testing.T) {
+	withCluster(t, nodetest.Options{Nodes: 1, Shards: 1}, func(t *testing.T, c cluster) {
+		must(t, c.put("secret", 10))
+		c.set("history-keep", "0")
+		time.Sleep(takesEffect)
+		groups := c.Servers[0].Node().Store().Groups()
+		if _, err := groups[len(groups)-1].Watch(t.Context(), 0, false); kverr.KindOf(err) != kverr.Compacted {
+			t.Errorf("a watch from the beginning: %v", err)
 		}
 	})
 }

@@ -22,6 +22,17 @@ func (rd *Reader) Retain(reserve *atomic.Int64) (release func()) {
 	}
 }
 
+// Clear forgets the entries that no retaining reader has yet to take.
+func (b *Buffer) Clear() {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	n := 0
+	for n < len(b.mu.entries) && b.mu.waiting[b.mu.first+uint64(n)] == 0 {
+		n++
+	}
+	b.forgetLocked(n)
+}
+
 // movedLocked records that a retaining reader has moved on from an entry.
 func (rd *Reader) movedLocked(from uint64) {
 	if rd.retains && rd.next != from {
