@@ -117,6 +117,9 @@ func (q query) since(now time.Time) (*time.Time, error) {
 	if err != nil {
 		return nil, invalid.errorf("since: %.64q is neither a duration such as 2h nor a time such as 2026-12-23T09:30:00Z; write + as %%2B", q["since"])
 	}
+	if at.After(now.Add(time.Minute)) { // a wrong time zone would silently skip the replay
+		return nil, invalid.errorf("since: %s is in the future; check its time zone", at.Format(time.RFC3339))
+	}
 	return &at, nil
 }
 

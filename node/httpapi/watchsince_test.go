@@ -30,7 +30,7 @@ func TestAWatchSinceATimeWithPreviousValues(t *testing.T) {
 		if set := a.watch("since=1h", "Last-Event-ID: "+s.lastID).change(); set.Changes[0].Value != "2" {
 			t.Errorf("after reconnecting: %+v", set)
 		}
-		for _, query := range []string{"since=", "since=yesterday", "since=1h&position=" + s.lastID, "previous=true&keys_only=true"} {
+		for _, query := range []string{"since=", "since=yesterday", "since=2999-01-01T00:00:00Z", "since=1h&position=" + s.lastID, "previous=true&keys_only=true"} {
 			a.do("GET", "/v1/watch?"+query, "").wantProblem(400, "invalid")
 		}
 		if _, err := a.cluster.SetSetting(t.Context(), "history-keep", "0s"); err != nil {
