@@ -113,7 +113,8 @@ func (s *Report) backupWarnings(status *adminv1.BackupStatus) []Problem {
 	}
 	if len(ids) > 0 {
 		warn(BackupLocationUnusable, ids, fmt.Sprintf("%s cannot use the backup location: %s", strings.Join(labels, ", "), status.GetUnusable()[ids[0]]),
-			"check the store, and the mounts and environment of these nodes; if the location was emptied, run kvctl backup schedule set again")
+			"check the store, and the mounts and environment of these nodes; the schedule resumes when the location is back, "+
+				"but if it was emptied, run kvctl backup schedule set again")
 	}
 	return all
 }

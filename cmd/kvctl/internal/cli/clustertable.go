@@ -25,7 +25,7 @@ func (a *app) printStatus(s *health.Report) error {
 		fmt.Fprintln(a.stdout, line)
 	}
 	if s.Upgrading {
-		fmt.Fprintln(a.stdout, "hint: an upgrade is in progress, and lost replicas are not replaced until it is finished; see kvctl cluster upgrade")
+		fmt.Fprintln(a.stdout, "hint: an upgrade is in progress, and newer features are unavailable until it is finished; see kvctl cluster upgrade")
 	}
 	if indexing := s.Indexing(); indexing != "" {
 		fmt.Fprintf(a.stdout, "note: scans are slower until the key index is built %s\n", indexing)

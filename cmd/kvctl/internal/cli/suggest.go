@@ -75,6 +75,9 @@ func flagHint(cmd *cobra.Command, err error) string {
 		return ""
 	}
 	name := unknown.GetSpecifiedName()
+	if name == "prefix" && cmd.Name() == "history" {
+		return "kvctl watch PREFIX --prefix --since TIME lists the changes of all keys with a prefix"
+	}
 	if name == "prefix" {
 		return "kvctl scan PREFIX reads all keys with a prefix, and kvctl delete-range PREFIX deletes them"
 	}
