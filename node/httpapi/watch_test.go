@@ -151,11 +151,15 @@ func TestAWatchResumesAcrossACrashAndASplit(t *testing.T) {
 
 func TestACompactedPositionIsGone(t *testing.T) {
 	withNode(t, func(t *testing.T, a *caller) {
+		if _, err := a.cluster.SetSetting(t.Context(), "history-bytes", "8MiB"); err != nil {
+			t.Fatal(err)
+		}
 		a.put("k", "0")
 		position := a.page("").Position
 		for range 40 {
 			a.put("k", strings.Repeat("x", 1<<20))
 		}
+		time.Sleep(5 * time.Second) // on the virtual clock, for the limit to take effect
 		a.do("GET", "/v1/watch", "", "Last-Event-ID: "+position).wantProblem(410, "compacted")
 	})
 }
