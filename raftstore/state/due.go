@@ -73,16 +73,21 @@ func (f *firstDeadlines) anyDue(store Records, slot shardmap.Slot, now uint64) (
 	if first.exact || first.notBefore > now {
 		return first.notBefore <= now, nil
 	}
-	from := DeadlineKey(nil, slot, first.notBefore, nil) // after the tombstones of earlier sweeps
-	_, to := DeadlineSpan(slot)
-	first = firstDeadline{notBefore: never}
-	err := store.Walk(from, to, false, func(key, _ []byte) bool {
-		_, first.notBefore, _, first.exact = ParseDeadlineKey(key) // a malformed key leaves the slot unknown
-		return false
-	})
+	first, err := seekDeadline(store, slot, first.notBefore) // after the tombstones of earlier sweeps
 	if err != nil {
 		return false, err
 	}
 	f.set(slot, first)
 	return first.notBefore <= now, nil
+}
+
+// seekDeadline returns the first entry of a slot's index from a time on.
+func seekDeadline(store Records, slot shardmap.Slot, from uint64) (firstDeadline, error) {
+	_, to := DeadlineSpan(slot)
+	first := firstDeadline{notBefore: never}
+	err := store.Walk(DeadlineKey(nil, slot, from, nil), to, false, func(key, _ []byte) bool {
+		_, first.notBefore, _, first.exact = ParseDeadlineKey(key) // a malformed key leaves the slot unknown
+		return false
+	})
+	return first, err
 }

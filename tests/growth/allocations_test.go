@@ -11,6 +11,8 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
+
 	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/node/nodetest"
 )
@@ -25,7 +27,7 @@ func TestAllocationsPerOperation(t *testing.T) {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1)) // so that a batch is not divided among frames
 	synctest.Test(t, func(t *testing.T) {
 		// Without latency no virtual time passes, so no periodic work is counted.
-		c := &cluster{t: t, Cluster: nodetest.Start(t, nodetest.Options{Shards: 1, Production: true})}
+		c := &cluster{t: t, Cluster: nodetest.Start(t, nodetest.Options{Shards: 1, Production: true, WrapDisk: discardHistory})}
 		ctx, kv, value := t.Context(), c.client(), make([]byte, 256)
 		keys, pairs := make([]string, 100), make([]client.KV, 100)
 		for i := range keys {
@@ -50,6 +52,23 @@ func TestAllocationsPerOperation(t *testing.T) {
 		}
 	})
 }
+
+// discardHistory lets a node record as usual, without counting the growth of those files in memory.
+func discardHistory(_ int, disk vfs.FS) vfs.FS { return discardingFS{disk} }
+
+type discardingFS struct{ vfs.FS }
+
+func (fs discardingFS) Create(name string, category vfs.DiskWriteCategory) (vfs.File, error) {
+	f, err := fs.FS.Create(name, category)
+	if err != nil || category != "history" {
+		return f, err
+	}
+	return discardingFile{f}, nil
+}
+
+type discardingFile struct{ vfs.File }
+
+func (discardingFile) Write(p []byte) (int, error) { return len(p), nil }
 
 type allocations struct{ objects, bytes uint64 }
 
