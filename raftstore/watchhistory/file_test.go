@@ -29,7 +29,8 @@ func sample(shard shardmap.ShardID) History {
 		Entries: [][]state.Change{
 			{{
 				Kind: state.ChangePut, Version: 11, Expires: 1 << 51, Key: []byte("a"), Value: []byte("1"), Ephemeral: true,
-				Txn: &state.TxnMark{Attempt: state.AttemptID{1, 15: 2}, Slots: 3},
+				Txn:      &state.TxnMark{Attempt: state.AttemptID{1, 15: 2}, Slots: 3},
+				Previous: &state.Value{Version: 9, Expires: 1 << 52, Ephemeral: true, Data: []byte("0")},
 			}},
 			{{Kind: state.ChangeDelete, Version: 12, Key: []byte("a")}, {Kind: state.ChangeDeadline, Version: 12, Key: []byte("b")},
 				{Kind: state.ChangeCollection, Version: 12, Key: []byte("c"), Value: []byte("patch")}},
