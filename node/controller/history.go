@@ -23,9 +23,10 @@ const historyStall = time.Minute
 
 // historyWait is the progress that one move has seen.
 type historyWait struct {
-	best     map[shardmap.ReplicaID]fetchProgress
-	advanced time.Time
-	lacking  []string // the names of the nodes that were incomplete at the last check
+	best      map[shardmap.ReplicaID]fetchProgress
+	advanced  time.Time
+	lacking   []string // the names of the nodes that were incomplete at the last check
+	dataBytes uint64   // what the move had sent before
 }
 
 // fetchProgress keeps the best figures so far, so that a transfer that keeps failing does not advance.
@@ -85,7 +86,7 @@ func (c *Controller) showHistoryWait(move placement.Step, w *historyWait) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if r, tracked := c.running[move.Shard]; tracked {
-		r.waits, r.historyBytes = waits, bytes
+		r.waits, r.sentBytes = waits, w.dataBytes+bytes
 		c.running[move.Shard] = r
 	}
 }

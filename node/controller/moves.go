@@ -98,6 +98,7 @@ func (c *Controller) carryOut(ctx context.Context, system catalog.Catalog, move 
 	record := sync.OnceValue(func() error { return c.recordMove(ctx, system, move) })
 	trusted := len(c.cluster.Suspects(move.Shard)) == 0
 	for {
+		done.history.dataBytes = done.bytes
 		rec, step, err := c.nextChange(ctx, system, done.record, move, &done.history)
 		if done.record = rec; err != nil {
 			return done, err

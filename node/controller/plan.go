@@ -52,8 +52,8 @@ func (c *Controller) progress(ctx context.Context, running []underWay) []*adminv
 	return fanout.Map(fanout.AtOnce, running, func(r underWay) *adminv1.PlacementStep {
 		step := stepToProto(r.Step)
 		step.ElapsedUs = uint64(time.Since(r.since).Microseconds())
-		if r.waits != "" { // the total is unknown, and kvctl keeps waiting while this figure rises
-			step.SentBytes = r.historyBytes
+		if r.waits != "" { // the size of the history is unknown, so the total grows with what is sent
+			step.SentBytes, step.TotalBytes = r.sentBytes, r.sentBytes
 			return step
 		}
 		rec, _ := c.cluster.Map().Shard(r.Shard)
@@ -80,8 +80,8 @@ type underWay struct {
 	placement.Step
 	since time.Time
 	// These are set while it waits for history to be copied.
-	waits        string
-	historyBytes uint64
+	waits     string
+	sentBytes uint64 // of data and history
 }
 
 func (c *Controller) show(v placement.View, plan placement.Plan, waits string) {

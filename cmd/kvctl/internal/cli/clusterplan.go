@@ -78,7 +78,7 @@ func (s *planStep) progress() string {
 		return ""
 	}
 	text := fmt.Sprintf("%s of %s", humanize.IBytes(s.Sent), humanize.IBytes(s.Total))
-	if s.Sent > 0 {
+	if s.Sent > 0 && s.Sent < s.Total { // beyond the estimate, the time left is unknown
 		text += fmt.Sprintf(", %s/s, %s left", humanize.IBytes(uint64(s.PerSecond)), time.Duration(s.Left*float64(time.Second)).Round(time.Second))
 	}
 	return text
