@@ -81,7 +81,9 @@ func systemAdmin(t *testing.T, c *nodetest.Cluster, call func(adminv1.AdminClien
 // and leaderships follow, and every key is there.
 func TestReplicasFollowTheNodes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		const shards = 9
+		// With fewer, only one of five nodes could have room for the system shard's leadership, and it
+		// might not be a voter. The planner moves no data leader just to even out that count.
+		const shards = 10
 		c := nodetest.Start(t, nodetest.Options{Logger: logger(), Shards: shards, Configure: placing})
 		client := dial(t, c, 0)
 		for k := range 100 {
