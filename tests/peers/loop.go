@@ -23,12 +23,15 @@ type job struct {
 	// measure, if not nil, replaces [options.measure].
 	measure measurer
 	// operation, if not nil, replaces the gets and puts of the mix.
-	operation func(context.Context, caller) error
+	operation operation
 
 	mix  workload.Mix
 	keys *workload.Keys
 	seed uint64
 }
+
+// operation is what a caller repeats.
+type operation func(context.Context, caller) error
 
 // measurer makes one measurement of a contender.
 type measurer func(context.Context, *contender, job) (result, error)
@@ -133,7 +136,7 @@ type caller struct {
 	values workload.Values
 	value  []byte
 
-	operation func(context.Context, caller) error // see job
+	operation operation // see job
 }
 
 func (c caller) do(ctx context.Context) (err error) {

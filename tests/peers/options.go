@@ -35,6 +35,8 @@ type options struct {
 
 	firstPort int    // see setup
 	draws     uint64 // rounds so far; each has its own seed
+
+	operations map[string]operation // the command's loads that are not gets and puts
 }
 
 func (o *options) register(f *flag.FlagSet, loads string) {
@@ -49,7 +51,12 @@ func (o *options) register(f *flag.FlagSet, loads string) {
 		o.Variants = append(o.Variants, v)
 		return err
 	})
-	listFlag(f, &o.Loads, "loads", loads, "put, get, gets/puts in percent, or the YCSB mixes A, B, C and F", parseLoad)
+	listFlag(f, &o.Loads, "loads", loads, "put, get, gets/puts in percent, or the YCSB mixes A, B, C and F", func(name string) (load, error) {
+		if o.operations[name] != nil {
+			return ownKeys(name), nil
+		}
+		return parseLoad(name)
+	})
 	f.Func("distribution", "uniform or zipfian keys (default: zipfian for the YCSB mixes, otherwise uniform)", func(text string) error {
 		o.Distribution = workload.Distribution(text)
 		return o.Distribution.Validate()

@@ -44,8 +44,9 @@ func runTxn(ctx context.Context, args []string) error {
 		return errors.Join(b.check(), require(b.Keys >= 100, "-keys must be at least 100"),
 			require(b.ValueSize >= balanceBytes, fmt.Sprintf("-value-size must be at least %d", balanceBytes)),
 			require(b.firstPort == 0 || b.firstPort > 100 && b.firstPort < 1<<16, "-first-port must be from 101 to 65535"),
-			require(!slices.ContainsFunc(b.Variants, func(v variant) bool { return v.Keys != 0 || v.Shards == 1 }),
-				"-ringfort cannot have keys=N or shards=1"))
+			require(!slices.ContainsFunc(b.Variants, func(v variant) bool { return v.Keys != 0 }), "-ringfort cannot have keys=N"),
+			require(!slices.Contains(b.Parts, "commit") || !slices.ContainsFunc(b.Variants, func(v variant) bool { return v.Shards == 1 }),
+				"the part commit needs more than one shard"))
 	})
 	fleet, err := b.chooseFleet()
 	if err := errors.Join(err, writeJSON(b.JSON, b, b.rows)); err != nil {

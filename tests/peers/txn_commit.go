@@ -16,8 +16,9 @@ import (
 // mostCommitShards is how many shards the wide commit touches, if the cluster has as many.
 const mostCommitShards = 8
 
-// replacer is a store that can atomically check that keys exist and give them a value.
+// replacer is a store that can atomically give keys a value, with or without checking that they exist.
 type replacer interface {
+	putBoth(ctx context.Context, x, y string, value []byte) error
 	replaceAll(ctx context.Context, keys []string, value []byte) (existed bool, err error)
 }
 
@@ -48,6 +49,21 @@ func (b *txnBench) commitTable(ctx context.Context) error {
 	}
 	b.rows = append(b.rows, rows...)
 	return nil
+}
+
+// commitTwoKeys writes two random keys atomically. They may or may not be in the same shard.
+func commitTwoKeys(ctx context.Context, c caller) error {
+	x, y := c.twoKeys(func(x, y string) bool { return x != y })
+	return c.store.(replacer).putBoth(ctx, x, y, c.values.Fill(c.value))
+}
+
+func (s ringfortStore) putBoth(ctx context.Context, x, y string, value []byte) error {
+	_, err := s.c.Txn().Then(client.OpPut(x, value), client.OpPut(y, value)).Commit(ctx, client.CrossSlot())
+	return err
+}
+
+func (s etcdStore) putBoth(ctx context.Context, x, y string, value []byte) error {
+	return s.putMany(ctx, []string{x, y}, [][]byte{value, value})
 }
 
 // keysApart draws n keys that are all in different shards.
