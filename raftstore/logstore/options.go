@@ -145,6 +145,7 @@ func (d *DB) pebbleOptions() *pebble.Options {
 	// Delete-only compactions must not cut tables in two: Pebble would not notice a
 	// read that fails meanwhile (see pebblefix). The sweeper excises instead.
 	o.Experimental.EnableDeleteOnlyCompactionExcises = func() bool { return false }
+	o.Experimental.CompactionScheduler = pebblefix.NewScheduler()
 	o.ApplyCompressionSettings(func() pebble.DBCompressionSettings { return pebble.DBCompressionNone })
 	if d.opts.tune != nil {
 		d.opts.tune(o)

@@ -157,7 +157,7 @@ func (db *DB) pebbleOptions() *pebble.Options {
 		Logger:                      pebblefix.Logger{Log: db.opts.Logger.With("db", "state"), Fatal: db.opts.Fatal},
 	}
 	db.fitCompactions(o)
-	scheduler, failed := newPausingScheduler(), new(failedCompactions)
+	scheduler, failed := pebblefix.NewScheduler(), new(failedCompactions)
 	o.Experimental.CompactionScheduler = scheduler
 	// A flushable ingest lives in the write-ahead log, and there is none.
 	o.Experimental.DisableIngestAsFlushable = func() bool { return true }
@@ -176,7 +176,7 @@ func (db *DB) pebbleOptions() *pebble.Options {
 			case diskspace.OutOfResources(err): // Pebble tries again
 			case pebble.IsCorruptionError(err): // reported as DataCorruption too
 				if failed.take(err) {
-					scheduler.pause()
+					scheduler.Pause(damagePause)
 				} else {
 					db.pauseStatistics()
 				}

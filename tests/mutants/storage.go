@@ -183,25 +183,25 @@ var storage = []Mutant{
 	{
 		Name:  "refused-compaction-is-forgotten",
 		Bug:   "A compaction that is refused during an offer waits until the next flush.",
-		Edits: []Edit{{File: "raftstore/statedb/compactions.go", Old: "waiting, _ = s.db.GetWaitingCompaction()", New: "waiting = false"}},
+		Edits: []Edit{{File: "raftstore/pebblefix/scheduler.go", Old: "waiting, _ = s.db.GetWaitingCompaction()", New: "waiting = false"}},
 		Suite: []string{"compaction-scheduler"},
 	},
 	{
 		Name:  "compaction-offer-after-close",
 		Bug:   "The scheduler calls a database that has been closed.",
-		Edits: []Edit{{File: "raftstore/statedb/compactions.go", Old: "\ts.offers.Wait()\n", New: ""}},
+		Edits: []Edit{{File: "raftstore/pebblefix/scheduler.go", Old: "\ts.offers.Wait()\n", New: ""}},
 		Suite: []string{"compaction-scheduler"},
 	},
 	{
 		Name:  "compaction-pause-never-ends",
 		Bug:   "Nothing restarts compactions after the pause for a damaged table.",
-		Edits: []Edit{{File: "raftstore/statedb/compactions.go", Old: "s.resume.Reset(damagePause)", New: "s.resume.Stop()"}},
+		Edits: []Edit{{File: "raftstore/pebblefix/scheduler.go", Old: "s.resume.Reset(d)", New: "s.resume.Stop()"}},
 		Suite: []string{"compaction-scheduler"},
 	},
 	{
 		Name:  "compaction-end-offers-nothing",
 		Bug:   "A backlog of compactions advances only with flushes.",
-		Edits: []Edit{{File: "raftstore/statedb/compactions.go", Old: "\tc.scheduler.startOffer()\n", New: ""}},
+		Edits: []Edit{{File: "raftstore/pebblefix/scheduler.go", Old: "\tc.scheduler.startOffer()\n", New: ""}},
 		Suite: []string{"compaction-scheduler"},
 	},
 }
