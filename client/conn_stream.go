@@ -18,6 +18,7 @@ import (
 	"github.com/ringfort/ringfort/client/internal/leasing"
 	"github.com/ringfort/ringfort/client/internal/watchmux"
 	"github.com/ringfort/ringfort/internal/clock"
+	"github.com/ringfort/ringfort/internal/grpccodec"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/internal/rawconn"
 	"github.com/ringfort/ringfort/internal/wake"
@@ -274,7 +275,7 @@ func (c *Client) dial(address string) (*grpc.ClientConn, error) {
 		grpc.WithWriteBufferSize(writeBufferBytes),
 		grpc.WithStaticStreamWindowSize(streamWindow),
 		grpc.WithStaticConnWindowSize(connWindow),
-		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(maxServerFrame)),
+		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(maxServerFrame), grpc.ForceCodecV2(grpccodec.Codec{})),
 		grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: keepaliveTime, Timeout: keepaliveTimeout}),
 	}
 	dialer := c.cfg.dialer

@@ -127,6 +127,7 @@ var hidden = map[string][]string{
 	"raftstore/state": {raft, memberlist, "google.golang.org/grpc"},
 	"node/kvserver":   {raft, pebble, memberlist},
 
+	"internal/grpccodec":       {module + "/client", raft, pebble, memberlist},
 	"cmd/kvctl/internal/admin": {raft, memberlist, "github.com/spf13"},
 	"cluster/collectionclient": {raft, pebble, memberlist, prometheus, otel},
 }

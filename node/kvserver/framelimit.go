@@ -14,6 +14,7 @@ import (
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/internal/clientmem"
+	"github.com/ringfort/ringfort/internal/grpccodec"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/internal/txnsize"
 	"github.com/ringfort/ringfort/node/kvserver/grpcmem"
@@ -144,7 +145,7 @@ func (c boundedCodec) Unmarshal(data mem.BufferSlice, v any) error {
 		defer in.memory.Adjust(-bytes)
 	}
 	if in.shape != nil && data.Len() > minItemBytes*MaxFrameItems {
-		whole := data.MaterializeToBuffer(mem.DefaultBufferPool())
+		whole := data.MaterializeToBuffer(grpccodec.Pool{})
 		defer whole.Free()
 		if in.shape.count(whole.ReadOnlyData(), MaxFrameItems) < 0 {
 			in.refused = kverr.TooLarge

@@ -10,6 +10,7 @@ import (
 	"google.golang.org/grpc/keepalive"
 
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
+	"github.com/ringfort/ringfort/internal/grpccodec"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -168,7 +169,7 @@ func DialOptions() []grpc.DialOption {
 	slower := backoff.DefaultConfig
 	slower.BaseDelay, slower.MaxDelay = 50*time.Millisecond, redialMaxDelay
 	return []grpc.DialOption{
-		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(MaxEnvelopeBytes)),
+		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(MaxEnvelopeBytes), grpc.ForceCodecV2(grpccodec.Codec{})),
 		grpc.WithStaticStreamWindowSize(streamWindow),
 		grpc.WithStaticConnWindowSize(connWindow),
 		grpc.WithWriteBufferSize(writeBuffer),

@@ -5,16 +5,11 @@ import (
 	"sync/atomic"
 
 	"google.golang.org/grpc/mem"
+
+	"github.com/ringfort/ringfort/internal/grpccodec"
 )
 
-// buffers has a size for each power of two. gRPC's own pool takes 1 MiB for anything above 32 KiB.
-var buffers = func() mem.BufferPool {
-	pool, err := mem.NewBinaryTieredBufferPool(11, 12, 13, 14, 15, 16, 17, 18, 19, 20)
-	if err != nil {
-		panic(err) // the exponents are valid
-	}
-	return pool
-}()
+var buffers grpccodec.Pool
 
 // buffer is an encoded response, which is charged until gRPC has written or dropped it. It acts as its own
 // pool, to which gRPC returns the bytes then.
@@ -27,7 +22,7 @@ type buffer struct {
 	freed, released atomic.Bool
 }
 
-// newBuffer returns a charged buffer of size bytes, and those bytes.
+// newBuffer returns a charged buffer of size bytes, and those bytes, which are not cleared.
 func newBuffer(call context.Context, unsent *messages, size int) (*buffer, []byte) {
 	in := unsent.add(size) // first, because a large allocation can wait for the garbage collector
 	data := buffers.Get(size)

@@ -6,9 +6,10 @@ import (
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/encoding"
-	protocodec "google.golang.org/grpc/encoding/proto"
 	"google.golang.org/grpc/mem"
 	"google.golang.org/protobuf/proto"
+
+	"github.com/ringfort/ringfort/internal/grpccodec"
 )
 
 // response tells the codec which call and connection a message is for.
@@ -19,27 +20,17 @@ type response struct {
 }
 
 // Codec returns the codec of protobuf, extended by the responses of a [Registrar]'s services.
-func Codec() encoding.CodecV2 { return codec{encoding.GetCodecV2(protocodec.Name)} }
+func Codec() encoding.CodecV2 { return codec{} }
 
-type codec struct{ encoding.CodecV2 }
+type codec struct{ grpccodec.Codec }
 
 // Marshal implements encoding.CodecV2.
 func (c codec) Marshal(v any) (mem.BufferSlice, error) {
 	r, ok := v.(*response)
 	if !ok {
-		return c.CodecV2.Marshal(v)
+		return c.Codec.Marshal(v)
 	}
-	size, options := proto.Size(r.message), proto.MarshalOptions{UseCachedSize: true}
-	if mem.IsBelowBufferPoolingThreshold(size) { // gRPC does not report when it frees these
-		data, err := options.Marshal(r.message)
-		return mem.BufferSlice{mem.SliceBuffer(data)}, err
-	}
-	encoded, data := newBuffer(r.call, &r.conn.unsent, size)
-	if _, err := options.MarshalAppend(data[:0], r.message); err != nil {
-		encoded.Free()
-		return nil, err
-	}
-	return mem.BufferSlice{encoded}, nil
+	return grpccodec.Encode(r.message, func(size int) (mem.Buffer, []byte) { return newBuffer(r.call, &r.conn.unsent, size) })
 }
 
 // Registrar registers services whose responses are charged. The server must use [Codec].
