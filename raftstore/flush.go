@@ -3,6 +3,7 @@ package raftstore
 import (
 	"context"
 	"fmt"
+	"sync/atomic"
 	"time"
 
 	"github.com/ringfort/ringfort/internal/failpoint"
@@ -49,15 +50,30 @@ type flusher struct {
 	flushed  chan struct{} // capacity 1: the state database has flushed
 	lowSpace chan struct{} // capacity 1: disk space has become low
 
-	last      time.Time // when the last flush of ours began
-	lastSize  uint64    // log bytes appended until then
-	dirty     bool      // the log had something to replay when the store opened
-	applied   uint64    // bytes applied until the last reclaim
-	reclaimed time.Time // when space was last reclaimed because it was low
+	latest atomic.Pointer[flushStart] // of any flush, Pebble's included
+
+	own       flushStart // of the last flush of ours
+	dirty     bool       // the log had something to replay when the store opened
+	applied   uint64     // bytes applied until the last reclaim
+	reclaimed time.Time  // when space was last reclaimed because it was low
+}
+
+// flushStart is when a flush began, and how much log had been appended until then.
+type flushStart struct {
+	at       time.Time
+	logBytes uint64
 }
 
 func newFlusher(s *Store) *flusher {
 	return &flusher{store: s, retainer: retainer{store: s}, flushed: make(chan struct{}, 1), lowSpace: make(chan struct{}, 1), dirty: true}
+}
+
+func (f *flusher) now() flushStart { return flushStart{time.Now(), f.store.log.Stats().Bytes} }
+
+// beforeFlush is called by Pebble, without its locks.
+func (f *flusher) beforeFlush() {
+	f.latest.Store(new(f.now()))
+	f.store.historyFiles.Sync() // HF2
 }
 
 // flushEnded is called by Pebble, with its locks held.
@@ -68,7 +84,7 @@ func (f *flusher) run() {
 	defer tick.Stop()
 	reclaim := time.NewTicker(reclaimEvery)
 	defer reclaim.Stop()
-	f.last = time.Now()
+	f.own.at = time.Now()
 	for {
 		select {
 		case <-f.store.running.Done():
@@ -108,21 +124,32 @@ func (f *flusher) check() {
 	if f.logBytes() > o.MaxLogBytes {
 		f.truncateLogs()
 	}
+	last := f.previous()
 	appended := f.store.log.Stats().Bytes
-	unflushed := appended - f.lastSize
+	unflushed := appended - f.own.logBytes // at most
 	pause, flushBytes := o.FlushInterval, uint64(o.FlushBytes)
 	if f.store.space.Level() > diskspace.OK {
 		pause = min(pause, lowSpacePause)
 		flushBytes = min(flushBytes, max(f.store.space.Status().Free/lowSpaceShare, lowSpaceKeep))
 	}
-	due := unflushed >= flushBytes ||
-		(unflushed > 0 || f.dirty) && time.Since(f.last) >= pause ||
+	due := appended-last.logBytes >= flushBytes ||
+		(unflushed > 0 || f.dirty) && time.Since(last.at) >= pause ||
 		(unflushed >= truncateStep || f.dirty) && f.logBytes() > o.MaxLogBytes
 	if !due {
 		f.checkLogBound()
 		return
 	}
 	f.flush()
+}
+
+// previous returns the flush from which FlushBytes and FlushInterval count. That of a full memtable
+// serves too: each extra flush adds a sublevel to level 0, and those set the pace of compactions.
+// While space is low only ours count, since they also shrink the log.
+func (f *flusher) previous() flushStart {
+	if latest := f.latest.Load(); latest != nil && latest.at.After(f.own.at) && f.store.space.Level() == diskspace.OK {
+		return *latest
+	}
+	return f.own
 }
 
 // flush flushes now and cuts the logs, unless the disk has no room for tables.
@@ -132,7 +159,7 @@ func (f *flusher) flush() {
 		f.checkLogBound()
 		return
 	}
-	f.last, f.lastSize, f.dirty = time.Now(), f.store.log.Stats().Bytes, false
+	f.own, f.dirty = f.now(), false
 	f.store.opts.Failpoints.Hit(failpoint.FlushBegun)
 	if err := f.store.flush(); err != nil {
 		// A store that dies or stops ends the scheduler; a stop flushes by itself.

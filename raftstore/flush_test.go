@@ -50,6 +50,29 @@ func TestAFlushIsGivenUpDuringAWriteStall(t *testing.T) {
 	})
 }
 
+func TestAFullMemTableCountsAsAFlush(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newTestCluster(t, 1)
+		n := c.nodes[nodeID(1)]
+		n.stop()
+		n.listen()
+		n.opts = func(o *Options) { o.FlushBytes, o.FlushInterval = int64(o.MemTableBytes)*5/4, 15*time.Second }
+		n.start()
+		c.create(record(2, wholeRing, 1))
+		g, s := c.leader(2), n.store
+		before := s.state.Metrics().Flush.Count
+		fillMemTables(t, g, flushPoll)
+		if flushes := s.state.Metrics().Flush.Count - before; flushes > 8 {
+			t.Errorf("seven memtables took %d flushes", flushes)
+		}
+		time.Sleep(s.opts.FlushInterval + flushPoll)
+		durable, _, err := s.durableApplied(g.shard, g.Record().Arc.From)
+		if applied := g.applied.Load().index; err != nil || durable.Index != applied {
+			t.Errorf("after the flush interval, index %d of %d is durable: %v", durable.Index, applied, err)
+		}
+	})
+}
+
 // A log that has to be cut as far as it can goes on holding what the state database
 // has only in memory: after a power cut it is all that is left of those writes.
 func TestALogIsCutOnlyUpToWhatIsDurable(t *testing.T) {

@@ -12,7 +12,7 @@ import (
 // reclaimWhileLow compacts after each flush, because pops and moves are waiting for the space (AD1).
 func (f *flusher) reclaimWhileLow(now time.Time) {
 	space := f.store.space
-	due := f.last.After(f.reclaimed) || now.Sub(f.reclaimed) >= lowSpacePause
+	due := f.own.at.After(f.reclaimed) || now.Sub(f.reclaimed) >= lowSpacePause
 	if due && space.Level() > diskspace.OK && space.TakesCompaction() {
 		f.reclaimed = now
 		f.store.state.Reclaim()

@@ -240,7 +240,7 @@ func (s *Store) openState(fs vfs.FS) (err error) {
 		DiskBytes: s.space.Status().Total, Throttle: s.throttle, Logger: s.opts.Logger, Events: &s.events.state,
 		Processors: runtime.GOMAXPROCS(0), LowSpace: func() bool { return s.space.Level() > diskspace.OK },
 		Fatal: s.fatal, Flushed: s.flusher.flushEnded, Damaged: s.inspector.suspect, Failed: s.died, Stopping: s.stopping,
-		BeforeFlush: s.historyFiles.Sync, // HF2
+		BeforeFlush: s.flusher.beforeFlush,
 	})
 	if err == nil {
 		s.flusher.dropDeadTables()
