@@ -61,6 +61,18 @@ func raceScripts(t *testing.T, shards int, total int64, script string) {
 	})
 }
 
+func TestRP4_BitFieldAbortsAWatchIfAnySubcommandChangesItsField(t *testing.T) {
+	withNode(t, func(t *testing.T, c *cluster) {
+		s := c.connect(plainPort, 0)
+		for fields, aborts := range map[string]bool{"INCRBY u8 0 1 INCRBY u8 0 -1": true, "INCRBY u8 0 0 SET u8 0 97": false} {
+			replies := s.pipeline("SET k a", "WATCH k", "BITFIELD k "+fields, "MULTI", "SET k b", "EXEC")
+			if reply := replies[5]; (len(reply.Items) == 0) != aborts {
+				t.Errorf("after %s, EXEC returned %s", fields, reply)
+			}
+		}
+	})
+}
+
 func TestRP4_WatchAbortsATransaction(t *testing.T) {
 	for _, tags := range [][4]string{{low, low, low, low}, {high, lower, low, "{a}"}} {
 		withNode(t, func(t *testing.T, c *cluster) {

@@ -31,7 +31,10 @@ func bitField(readOnly bool) compiler {
 		case problem.IsError():
 			return result(problem)
 		case length == 0:
-			return reading(key, func(value []byte) protocol.Value { return runFields(fields, value) })
+			return reading(key, func(value []byte) protocol.Value {
+				reply, _ := runFields(fields, value)
+				return reply
+			})
 		case readOnly:
 			return result(protocol.Errorf("ERR BITFIELD_RO only supports the GET subcommand"))
 		case length > int64(env.MaxValueBytes()):
@@ -39,8 +42,12 @@ func bitField(readOnly bool) compiler {
 		}
 		return onStrings(args[1:2], func(v *View) protocol.Value {
 			value := extended(v.read(key).value, int(length))
-			reply := runFields(fields, value)
-			v.modify(key, value)
+			reply, changed := runFields(fields, value)
+			if changed { // As in Redis, changes that cancel each other out still abort a WATCH.
+				v.update(key, value)
+			} else {
+				v.modify(key, value)
+			}
 			return reply
 		})
 	}
@@ -97,8 +104,8 @@ func (f *field) parse(args [][]byte) protocol.Value {
 	return protocol.Null
 }
 
-// runFields modifies value in place.
-func runFields(fields []field, value []byte) protocol.Value {
+// runFields modifies value in place, and reports whether any subcommand changed its field.
+func runFields(fields []field, value []byte) (reply protocol.Value, changed bool) {
 	replies := make([]protocol.Value, len(fields))
 	for i, f := range fields {
 		old := f.load(value)
@@ -113,11 +120,13 @@ func runFields(fields []field, value []byte) protocol.Value {
 		for bit := range f.width {
 			putBit(value, f.offset+bit, n>>(f.width-1-bit)&1)
 		}
+		stored := f.load(value)
+		changed = changed || stored != old
 		if replies[i] = protocol.Int(old); f.action == "incrby" {
-			replies[i] = protocol.Int(f.load(value))
+			replies[i] = protocol.Int(stored)
 		}
 	}
-	return protocol.Array(replies...)
+	return protocol.Array(replies...), changed
 }
 
 func (f *field) load(value []byte) (n int64) {
