@@ -128,7 +128,7 @@ func (j *Job) Status() *adminv1.BackupStatus {
 	if entry == nil {
 		return nil
 	}
-	status := &adminv1.BackupStatus{Version: entry.GetVersion(), Schedule: entry.GetSchedule()}
+	status := &adminv1.BackupStatus{Version: rank(entry), Schedule: entry.GetSchedule()}
 	if status.Schedule == nil {
 		return status
 	}

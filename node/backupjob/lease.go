@@ -120,6 +120,9 @@ func (c *candidate) vacate(ctx context.Context, next *peerv1.BackupJob) error {
 	switch {
 	case next.GetRunner() != "":
 		next.Runner = ""
+		if next.GetSchedule() == nil {
+			next.RemovedVersion = rank(next)
+		}
 	case next.GetProgress().GetLast() != nil && c.missesMarker(next) && c.o.Clock.Boot()-c.seen >= takeoverAfter:
 		next.Progress.Last, next.Progress.ChangesUntilUs = nil, 0
 	default:

@@ -1,6 +1,7 @@
 package backupjob
 
 import (
+	"cmp"
 	"context"
 
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
@@ -10,6 +11,12 @@ import (
 type loss struct {
 	held          *peerv1.BackupJob
 	leaderVersion uint64
+}
+
+// rank orders copies of the entry. Releasing the lease of a removed schedule does not count, because
+// after a quorum recovery that would look like the removal of a later schedule.
+func rank(entry *peerv1.BackupJob) uint64 {
+	return cmp.Or(entry.GetRemovedVersion(), entry.GetVersion())
 }
 
 // Refresh updates the node's copy after this node has repaired the system shard, so that its status
@@ -28,14 +35,14 @@ func (j *Job) Refresh(ctx context.Context) {
 // The leader is right even if its version is lower, as it can be after a quorum recovery. If that has
 // cost the schedule, the copy stays and is reported as lost, until somebody sets or removes the schedule.
 func (j *Job) adopt(held, entry *peerv1.BackupJob) {
-	missing := held.GetSchedule() != nil && entry.GetSchedule() == nil && entry.GetVersion() < held.GetVersion()
+	missing := held.GetSchedule() != nil && entry.GetSchedule() == nil && rank(entry) < rank(held)
 	known := j.lossOf(held)
 	switch {
 	case missing && known == nil:
-		j.lost.Store(&loss{held, entry.GetVersion()})
+		j.lost.Store(&loss{held, rank(entry)})
 		j.o.Logger.Error("a repair of the system shard has lost the backup schedule: run kvctl backup schedule set",
 			"location", held.GetSchedule().GetLocation())
-	case missing && known.leaderVersion == entry.GetVersion():
+	case missing && known.leaderVersion == rank(entry):
 	case entry.GetVersion() != 0:
 		j.replace(held, entry)
 	}

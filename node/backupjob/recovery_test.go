@@ -2,6 +2,7 @@ package backupjob_test
 
 import (
 	"errors"
+	"math/rand/v2"
 	"strings"
 	"testing"
 	"time"
@@ -97,6 +98,22 @@ func TestRecordingContinuesOnANodeWithThePreviousKey(t *testing.T) {
 			if p := s.progress(); len(p.GetFailures()) > 0 || p.GetChangesUntilUs() < began {
 				s.Errorf("after restart %d: %v", i, p)
 			}
+		}
+	})
+}
+
+// After a quorum recovery, a higher version would hide the copies of a schedule that was set later.
+func TestReleasingTheLeaseOfARemovedScheduleKeepsItsVersion(t *testing.T) {
+	inSite(t, nodetest.Options{}, func(s *site) {
+		runner := s.set(every(time.Hour))
+		runner.Crash(0, rand.New(rand.NewPCG(1, 1)))
+		time.Sleep(10 * time.Second)
+		s.must(s.ScheduleBackups(s.Context(), nil))
+		removed, _ := s.Backups()
+		s.must(runner.Start())
+		time.Sleep(90 * time.Second)
+		if released, _ := s.Backups(); released.GetVersion() != removed.GetVersion() || removed.GetVersion() == 0 {
+			s.Errorf("the status changed from %v to %v", removed, released)
 		}
 	})
 }

@@ -39,9 +39,11 @@ type BackupJob struct {
 	Runner   string             `protobuf:"bytes,5,opt,name=runner,proto3" json:"runner,omitempty"`
 	Progress *v1.BackupProgress `protobuf:"bytes,6,opt,name=progress,proto3" json:"progress,omitempty"`
 	// The snapshot of the backup in progress, for the next runner to release.
-	Cut           []byte `protobuf:"bytes,7,opt,name=cut,proto3" json:"cut,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Cut []byte `protobuf:"bytes,7,opt,name=cut,proto3" json:"cut,omitempty"`
+	// The version at which the schedule was removed, if the lease was released after that.
+	RemovedVersion uint64 `protobuf:"varint,8,opt,name=removed_version,json=removedVersion,proto3" json:"removed_version,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *BackupJob) Reset() {
@@ -121,6 +123,13 @@ func (x *BackupJob) GetCut() []byte {
 		return x.Cut
 	}
 	return nil
+}
+
+func (x *BackupJob) GetRemovedVersion() uint64 {
+	if x != nil {
+		return x.RemovedVersion
+	}
+	return 0
 }
 
 type BackupJobRequest struct {
@@ -269,7 +278,7 @@ var File_peer_v1_backup_proto protoreflect.FileDescriptor
 
 const file_peer_v1_backup_proto_rawDesc = "" +
 	"\n" +
-	"\x14peer/v1/backup.proto\x12\apeer.v1\x1a\x15admin/v1/backup.proto\"\xf1\x01\n" +
+	"\x14peer/v1/backup.proto\x12\apeer.v1\x1a\x15admin/v1/backup.proto\"\x9a\x02\n" +
 	"\tBackupJob\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\x04R\aversion\x124\n" +
 	"\bschedule\x18\x02 \x01(\v2\x18.admin.v1.BackupScheduleR\bschedule\x12\x16\n" +
@@ -277,7 +286,8 @@ const file_peer_v1_backup_proto_rawDesc = "" +
 	"\tencrypted\x18\x04 \x01(\bR\tencrypted\x12\x16\n" +
 	"\x06runner\x18\x05 \x01(\tR\x06runner\x124\n" +
 	"\bprogress\x18\x06 \x01(\v2\x18.admin.v1.BackupProgressR\bprogress\x12\x10\n" +
-	"\x03cut\x18\a \x01(\fR\x03cut\"W\n" +
+	"\x03cut\x18\a \x01(\fR\x03cut\x12'\n" +
+	"\x0fremoved_version\x18\b \x01(\x04R\x0eremovedVersion\"W\n" +
 	"\x10BackupJobRequest\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12$\n" +
