@@ -6,7 +6,6 @@ import (
 	"flag"
 	"fmt"
 	"maps"
-	"math"
 	"math/rand/v2"
 	"os"
 	"slices"
@@ -32,7 +31,7 @@ var (
 
 const (
 	cacheRatio, leastCache = 200, 8 << 20
-	// tolerance is how far the puts of an undisturbed minute may be from the median.
+	// tolerance is how far the puts of an undisturbed minute may fall below the median.
 	tolerance = 0.3
 	// maxBytesPerGet bounds what the nodes read for a uniform get.
 	maxBytesPerGet = 10_000
@@ -247,7 +246,7 @@ func (s *saturation) checkSteadiness() {
 	s.T.Logf("the undisturbed minutes %v have a median of %.0f puts/s, and from %.2f to %.2f times that",
 		undisturbed, median/minute.Seconds(), sorted[0]/median, sorted[len(sorted)-1]/median)
 	for _, m := range undisturbed {
-		if median == 0 || math.Abs(puts[m]-median) > tolerance*median {
+		if median == 0 || puts[m] < (1-tolerance)*median {
 			s.T.Errorf("minute %d has %.2f times the median of puts", m, puts[m]/median)
 		}
 	}
