@@ -31,6 +31,7 @@ func (o *operator) status() (status health.Report) {
 // loseMajority leaves only n3, which has missed what happened meanwhile. n1 and n2 lose their power,
 // so they have that only in their logs.
 func (o *operator) loseMajority(meanwhile func()) {
+	time.Sleep(time.Second) // The quorum of the last write need not have included n3.
 	o.must(o.Servers[2].Stop())
 	time.Sleep(5 * time.Second)
 	meanwhile()
