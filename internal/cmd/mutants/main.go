@@ -4,11 +4,13 @@
 // or does not fit the code.
 //
 // The tree is never touched: go test builds a mutant through -overlay, and what
-// failing tests write goes into a temporary directory.
+// failing tests write goes into a temporary directory. Most mutants share one build: see [schema].
 package main
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"flag"
 	"fmt"
 	"io"
@@ -21,6 +23,8 @@ import (
 	"syscall"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"github.com/ringfort/ringfort/tests/mutants"
 )
 
@@ -30,6 +34,7 @@ func main() {
 	stage := flag.String("stage", "", "run these stages, separated by commas, instead of each mutant's own")
 	trust := flag.Bool("trust", false, "skip the baseline run without a mutant")
 	verbose := flag.Bool("v", false, "print the output of failed tests")
+	jobs := flag.Int("jobs", 2, "how many stages run at a time")
 	flag.Parse()
 	if *list {
 		printAll(os.Stdout)
@@ -37,7 +42,7 @@ func main() {
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
-	ok, err := run(ctx, split(*only), split(*stage), *trust, *verbose)
+	ok, err := run(ctx, split(*only), split(*stage), max(1, *jobs), *trust, *verbose)
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "mutants:", err)
 	}
@@ -58,7 +63,7 @@ func printAll(out io.Writer) {
 }
 
 // run does the work and reports whether all mutants were caught.
-func run(ctx context.Context, only, stages []string, trust, verbose bool) (ok bool, err error) {
+func run(ctx context.Context, only, stages []string, jobs int, trust, verbose bool) (ok bool, err error) {
 	chosen, err := choose(only, stages)
 	if err != nil {
 		return false, err
@@ -72,23 +77,30 @@ func run(ctx context.Context, only, stages []string, trust, verbose bool) (ok bo
 		return false, err
 	}
 	defer os.RemoveAll(temp)
-	r := runner{root: root, temp: temp}
+	r, err := newRunner(root, temp, chosen)
+	if err != nil {
+		return false, err
+	}
+	fmt.Printf("%d of %d mutants share one build\n", len(r.inSchema), len(chosen))
 	if !trust {
-		if err := r.showGreen(ctx, chosen); err != nil {
+		if err := r.showGreen(ctx, chosen, jobs); err != nil {
 			return false, err
 		}
 	}
-	var all []verdict
-	for _, m := range chosen {
-		v, err := r.run(ctx, m)
+	all := make([]verdict, len(chosen))
+	if err := each(ctx, len(chosen), jobs, func(i int) error {
+		v, err := r.run(ctx, chosen[i])
 		if err != nil {
-			return false, err
+			return fmt.Errorf("%s: %w", v.name, err)
 		}
 		fmt.Println(v)
 		if verbose && v.said != "" {
 			fmt.Println(v.said)
 		}
-		all = append(all, v)
+		all[i] = v
+		return nil
+	}); err != nil {
+		return false, err
 	}
 	fmt.Println(summary(all))
 	return !slices.ContainsFunc(all, func(v verdict) bool { return v.outcome != caught && v.outcome != hung }), nil
@@ -126,7 +138,7 @@ func moduleRoot(ctx context.Context) (string, error) {
 
 // showGreen runs every stage that the mutants use without any: what is red by
 // itself catches nothing.
-func (r *runner) showGreen(ctx context.Context, chosen []mutants.Mutant) error {
+func (r *runner) showGreen(ctx context.Context, chosen []mutants.Mutant, jobs int) error {
 	var names []string
 	for _, m := range chosen {
 		for _, name := range m.Suite {
@@ -135,10 +147,11 @@ func (r *runner) showGreen(ctx context.Context, chosen []mutants.Mutant) error {
 			}
 		}
 	}
-	for _, name := range names {
-		stage, _ := mutants.StageNamed(name)
+	return each(ctx, len(names), jobs, func(i int) error {
+		name := names[i]
+		stage, _ := r.stageNamed(name)
 		began := time.Now()
-		f, err := r.stage(ctx, stage, "")
+		f, err := r.stage(ctx, stage, r.schema, "")
 		if err != nil {
 			return err
 		}
@@ -146,6 +159,23 @@ func (r *runner) showGreen(ctx context.Context, chosen []mutants.Mutant) error {
 			return fmt.Errorf("stage %s fails without a mutant: %s\n%s", name, f.test, f.tail)
 		}
 		fmt.Printf("green   %-34s %7.1f s\n", name, time.Since(began).Seconds())
+		return nil
+	})
+}
+
+// each makes n calls, so many at a time. Only a failed compilation ends it early, because a long
+// run should report all that is wrong.
+func each(ctx context.Context, n, jobs int, call func(i int) error) error {
+	errs := make([]error, n)
+	group, running := errgroup.WithContext(ctx)
+	group.SetLimit(jobs)
+	for i := 0; i < n && running.Err() == nil; i++ {
+		group.Go(func() error {
+			if errs[i] = call(i); errors.Is(errs[i], errUnbuilt) {
+				return errs[i]
+			}
+			return nil
+		})
 	}
-	return nil
+	return cmp.Or(group.Wait(), ctx.Err(), errors.Join(errs...))
 }

@@ -50,13 +50,6 @@ func TestReadEndsAtTheFirstRedTest(t *testing.T) {
 `,
 			finding{test: "p (no test)", over: true},
 		},
-		"it does not compile": {
-			`{"Action":"build-output","ImportPath":"p","Output":"a.go:1: undefined\n"}
-{"Action":"build-fail","ImportPath":"p"}
-{"Action":"fail","Package":"p","FailedBuild":"p"}
-`,
-			finding{test: "build", unbuilt: true, over: true},
-		},
 		"nothing": {"", finding{}},
 	} {
 		got := read(strings.NewReader(tc.in))

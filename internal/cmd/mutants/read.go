@@ -10,12 +10,11 @@ import (
 
 // finding is what a run of go test -json has said, up to its first red test.
 type finding struct {
-	test    string // the first red one; of one whose process died, the latest begun
-	unbuilt bool   // it did not compile
-	late    bool   // it ran out of time
-	begun   int
-	passed  int
-	tail    string // the last lines before the end
+	test   string // the first red one; of one whose process died, the latest begun
+	late   bool   // it ran out of time
+	begun  int
+	passed int
+	tail   string // the last lines before the end
 
 	over bool
 }
@@ -68,8 +67,6 @@ func (f *finding) take(e event, running []string) []string {
 		return append(running, e.Test)
 	case "output":
 		f.late = f.late || strings.HasPrefix(e.Output, "panic: test timed out")
-	case "build-fail":
-		f.unbuilt, f.over, f.test = true, true, "build"
 	case "pass", "skip":
 		if e.Test != "" && e.Action == "pass" {
 			f.passed++

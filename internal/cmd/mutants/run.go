@@ -2,12 +2,13 @@ package main
 
 import (
 	"context"
-	"encoding/json"
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
+	"strings"
 	"syscall"
 	"time"
 
@@ -21,7 +22,7 @@ const (
 	caught outcome = "caught"
 	hung   outcome = "hung" // caught by a stage that ran out of time
 	missed outcome = "MISSED"
-	rotted outcome = "ROTTED" // it does not fit the code, or does not compile
+	rotted outcome = "ROTTED" // it does not compile
 )
 
 type verdict struct {
@@ -60,31 +61,51 @@ func summary(all []verdict) string {
 type runner struct {
 	root string // of the module
 	temp string
+
+	schema     *build
+	inSchema   map[string]bool
+	stageNamed func(string) (mutants.Stage, bool)
+}
+
+func newRunner(root, temp string, chosen []mutants.Mutant) (*runner, error) {
+	s := newSchema(root)
+	for _, m := range chosen {
+		if err := s.add(m); err != nil {
+			return nil, err
+		}
+	}
+	b, err := newBuild(root, temp, s.sources())
+	return &runner{root: root, temp: temp, schema: b, inSchema: s.members, stageNamed: mutants.StageNamed}, err
 }
 
 // run runs a mutant's stages until one is red.
 func (r *runner) run(ctx context.Context, m mutants.Mutant) (verdict, error) {
 	v := verdict{name: m.Name, outcome: missed, by: fmt.Sprintf("green: %v", m.Suite)}
 	began := time.Now()
-	overlay, err := r.overlay(m)
-	if err != nil {
-		v.outcome, v.by = rotted, err.Error()
-		return v, nil
-	}
-	for _, name := range m.Suite {
-		stage, ok := mutants.StageNamed(name)
-		if !ok {
-			return v, fmt.Errorf("%s names the stage %q, which does not exist", m.Name, name)
-		}
-		f, err := r.stage(ctx, stage, overlay)
+	b := r.schema
+	if !r.inSchema[m.Name] {
+		sources, err := m.Sources(r.root)
 		if err != nil {
 			return v, err
 		}
+		if b, err = newBuild(r.root, r.temp, sources); err != nil {
+			return v, err
+		}
+		defer os.RemoveAll(b.dir)
+	}
+	for _, name := range m.Suite {
+		stage, ok := r.stageNamed(name)
+		if !ok {
+			return v, fmt.Errorf("%s names the stage %q, which does not exist", m.Name, name)
+		}
+		f, err := r.stage(ctx, stage, b, m.Name)
 		v.took = time.Since(began)
 		switch {
-		case f.unbuilt:
-			v.outcome, v.by = rotted, name+": it does not compile\n"+f.tail
+		case errors.Is(err, errUnbuilt) && b != r.schema:
+			v.outcome, v.by = rotted, err.Error()
 			return v, nil
+		case err != nil:
+			return v, err
 		case f.late && !stage.Hangs:
 			v.by = name + ": timed out in " + f.test
 			return v, nil
@@ -99,53 +120,32 @@ func (r *runner) run(ctx context.Context, m mutants.Mutant) (verdict, error) {
 	return v, nil
 }
 
-// overlay writes the mutant's files and returns what go test takes for -overlay.
-func (r *runner) overlay(m mutants.Mutant) (string, error) {
-	dir, err := os.MkdirTemp(r.temp, m.Name+"-")
-	if err != nil {
-		return "", err
-	}
-	sources, err := m.Sources(r.root)
-	if err != nil {
-		return "", err
-	}
-	var o struct{ Replace map[string]string }
-	o.Replace = make(map[string]string)
-	for file, source := range sources {
-		path := filepath.Join(dir, fmt.Sprintf("%d.go", len(o.Replace)))
-		if err := os.WriteFile(path, []byte(source), 0o600); err != nil {
-			return "", err
-		}
-		o.Replace[filepath.Join(r.root, filepath.FromSlash(file))] = path
-	}
-	b, err := json.Marshal(o)
-	if err != nil {
-		return "", err
-	}
-	path := filepath.Join(dir, "overlay.json")
-	return path, os.WriteFile(path, b, 0o600)
-}
+// exitTime is allowed for beside a stage's limit.
+const exitTime = time.Minute
 
-// buildTime is allowed for beside a stage's limit.
-const buildTime = 10 * time.Minute
-
-// stage runs one, with an overlay unless that is empty, until its first red test.
-func (r *runner) stage(ctx context.Context, s mutants.Stage, overlay string) (finding, error) {
+// stage runs one, with a mutant unless that is empty, until its first red test.
+func (r *runner) stage(ctx context.Context, s mutants.Stage, b *build, mutant string) (finding, error) {
+	binary, err := b.tests(ctx, s.Package)
+	if err != nil {
+		return finding{}, err
+	}
 	temp, err := os.MkdirTemp(r.temp, s.Name+"-")
 	if err != nil {
 		return finding{}, err
 	}
 	defer os.RemoveAll(temp)
-	args := []string{"test", "-json", "-count=1", "-vet=off", "-failfast", "-timeout", s.Limit.String()}
-	if overlay != "" {
-		args = append(args, "-overlay", overlay)
+	args := []string{"tool", "test2json", "-p", s.Package, binary, "-test.v=test2json", "-test.failfast", "-test.timeout", s.Limit.String()}
+	for _, arg := range s.Args {
+		if pattern, ok := strings.CutPrefix(arg, "-run="); ok {
+			arg = "-test.run=" + pattern
+		}
+		args = append(args, arg)
 	}
-	args = append(append(args, s.Package), s.Args...)
-	ctx, cancel := context.WithTimeout(ctx, s.Limit+buildTime)
+	ctx, cancel := context.WithTimeout(ctx, s.Limit+exitTime)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, "go", args...)
-	cmd.Dir = r.root
-	cmd.Env = append(os.Environ(), "TMPDIR="+temp)
+	cmd.Dir = filepath.Join(r.root, s.Package)
+	cmd.Env = append(os.Environ(), "TMPDIR="+temp, selector+"="+mutant)
 	// The test binary is a child of go's: end both.
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }
@@ -164,7 +164,7 @@ func (r *runner) stage(ctx context.Context, s mutants.Stage, overlay string) (fi
 	}
 	err = cmd.Wait()
 	switch {
-	case f.red() && !f.unbuilt && f.begun == 0:
+	case f.red() && f.begun == 0:
 		return f, fmt.Errorf("the stage %s ended before its first test\n%s", s.Name, f.tail)
 	case f.red():
 		return f, nil
