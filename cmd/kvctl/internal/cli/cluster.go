@@ -40,6 +40,10 @@ them. The command returns when every shard has a leader, or reports the shards t
 none after ` + firstLeadersTimeout.String() + `. A cluster is formed only once; exit code 4 means that
 it already exists. If init is interrupted, run it again to finish.
 
+Start with --shards 1 if every node will hold all the data, as in etcd, and most requests are
+writes or transactions. Keep the default if the cluster will grow, so that applications meet
+several shards from the start (docs/operate/sizing.md).
+
 With --wait, the command waits until there are as many nodes as the replication factor, and
 succeeds if the cluster already exists, so a startup script can run it every time. It still exits
 with 4 if --replication-factor is given and differs from the cluster's.
