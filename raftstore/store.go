@@ -210,7 +210,7 @@ func (s *Store) openDatabases() (err error) {
 	s.cache = pebble.NewCache(s.opts.blockCacheBytes())
 	s.files = pebble.NewFileCache(4, s.opts.MaxOpenTables)
 	s.log, err = logstore.Open(logstore.Options{
-		FS: fs, Dir: fs.PathJoin(dir, "log"), FileCache: s.files,
+		FS: fs, Dir: fs.PathJoin(dir, "log"), FileCache: s.files, DiskBytes: s.space.Status().Total,
 		SyncPacing: s.opts.SyncPacing, Logger: s.opts.Logger, Events: &s.events.log, Fatal: s.fatal, Failpoints: s.opts.Failpoints,
 		MemTableBytes: s.fitDisk(logstore.DefaultMemTableBytes), BeforeSync: s.opts.BeforeSync,
 	})

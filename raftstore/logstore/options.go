@@ -32,6 +32,8 @@ type Options struct {
 	// at start, too. Two of them are in memory under load, and four write-ahead
 	// logs of this size on disk.
 	MemTableBytes uint64
+	// DiskBytes is the size of the disk, or 0 if it is not known.
+	DiskBytes uint64
 	// SyncPacing is how long a sync waits for other groups that took part in the
 	// last two; 0 is never. It saves fsyncs and costs up to that much latency.
 	SyncPacing time.Duration
@@ -147,6 +149,7 @@ func (d *DB) pebbleOptions() *pebble.Options {
 	o.Experimental.EnableDeleteOnlyCompactionExcises = func() bool { return false }
 	o.Experimental.CompactionScheduler = pebblefix.NewScheduler()
 	o.ApplyCompressionSettings(func() pebble.DBCompressionSettings { return pebble.DBCompressionNone })
+	pebblefix.EnlargeTables(o, d.opts.DiskBytes)
 	if d.opts.tune != nil {
 		d.opts.tune(o)
 	}

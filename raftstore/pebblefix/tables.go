@@ -5,8 +5,29 @@ import (
 	"errors"
 	"strings"
 
+	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
+
+const (
+	// RoomyDisk is the size from which a disk's reserve has room for larger tables and compactions.
+	RoomyDisk = 16 << 30
+
+	// DefaultTableBytes is Pebble's size of a table in level 0. It doubles with each level.
+	DefaultTableBytes = 2 << 20
+	roomyTableBytes   = 8 << 20
+)
+
+// EnlargeTables raises the size of the tables in the first levels, if the disk is roomy. Each table
+// costs a file, a sync and new buffers, and by default holds only a few large values (ADR 0079).
+func EnlargeTables(o *pebble.Options, diskBytes uint64) {
+	if diskBytes < RoomyDisk {
+		return
+	}
+	for level := range o.TargetFileSizes {
+		o.TargetFileSizes[level] = max(int64(DefaultTableBytes)<<level, roomyTableBytes)
+	}
+}
 
 // tableBuffer is what is written of a table at once.
 const tableBuffer = 128 << 10

@@ -49,3 +49,15 @@ func TestATableThatLostAWriteIsNeverSynced(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyTheSmallTablesOfARoomyDiskAreEnlarged(t *testing.T) {
+	var tight, roomy pebble.Options
+	EnlargeTables(&tight, RoomyDisk-1)
+	EnlargeTables(&roomy, RoomyDisk)
+	tight.EnsureDefaults()
+	for level, usual := range tight.TargetFileSizes {
+		if got := roomy.TargetFileSizes[level]; usual != DefaultTableBytes<<level || got != max(usual, roomyTableBytes) {
+			t.Errorf("level %d has tables of %d bytes, and of %d on a roomy disk", level, usual, got)
+		}
+	}
+}

@@ -224,14 +224,13 @@ func endTablesAtLastSlot(start []byte) (pebble.SpanPolicy, []byte, error) {
 // What a compaction writes must find room after space has become low (5 % of the disk),
 // before it gives back what it read: tables of the next level that one, or all of level
 // 0, lie over. So the first level has baseShare of the disk at most, and a table
-// fileShare. Disks above 2 GiB have Pebble's own.
+// fileShare. Disks above 2 GiB have at least Pebble's own.
 //
-// A flush lies over all of the next level, however small it is. From roomyDisk on four of them
+// A flush lies over all of the next level, however small it is. On a roomy disk, four of them
 // are compacted together instead of two.
 const (
 	baseShare, largestBase = 32, 64 << 20
-	fileShare, largestFile = 1024, 2 << 20
-	roomyDisk              = 16 << 30
+	fileShare, largestFile = 1024, pebblefix.DefaultTableBytes
 )
 
 // fitCompactions chooses sizes of levels and tables that suit the disk.
@@ -240,7 +239,8 @@ func (db *DB) fitCompactions(o *pebble.Options) {
 		o.LBaseMaxBytes = int64(min(total/baseShare, largestBase))
 		o.TargetFileSizes[0] = int64(min(total/fileShare, largestFile))
 	}
-	if db.opts.DiskBytes >= roomyDisk {
+	pebblefix.EnlargeTables(o, db.opts.DiskBytes)
+	if db.opts.DiskBytes >= pebblefix.RoomyDisk {
 		o.L0CompactionThreshold *= 2
 	}
 	o.CompactionConcurrencyRange = func() (lower, upper int) { return 1, db.maxCompactions() }
