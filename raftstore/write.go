@@ -222,6 +222,11 @@ func (q *writeQueue) takeLocked(front []*writeCall, limit int) (calls []*writeCa
 	q.mu.waiting = append(q.mu.waiting[:0], q.mu.waiting[n:]...)
 	if len(q.mu.waiting) > 0 {
 		signal(q.ready)
+		return calls, bytes
+	}
+	select {
+	case <-q.ready: // left by a call that was just taken; it would give the next lazy one an entry of its own
+	default:
 	}
 	return calls, bytes
 }

@@ -202,5 +202,12 @@ func TestALazyWriteWaitsForAnotherOneButNotForLong(t *testing.T) {
 		expect(replica.MaxLazyWait/2, 0)
 		put(true)
 		expect(replica.MaxLazyWait/2, 2)
+
+		put(false)
+		<-q.ready
+		put(false) // while the proposer waits for its previous entry
+		q.take(1 << 20)
+		put(true)
+		expect(replica.MaxLazyWait/2, 0)
 	})
 }
