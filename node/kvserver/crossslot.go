@@ -51,7 +51,7 @@ func (s *Server) coordinate(b *writeBatch) {
 	line := &b.write.Timeline
 	line.Begun = line.Offset(time.Now())
 	line.Synced = line.Begun // all its Raft rounds are reported as the wait for a quorum
-	go func() {
+	s.transactions.Go(func() {
 		defer s.leaveParked()
 		s.coordinator.Run(s.life, localShard{b.group, s.coordinator}, b.write.Ops[0], b.write.Deadline, func(out txn.Outcome, err error) {
 			s.unpark(b)
@@ -63,5 +63,5 @@ func (s *Server) coordinate(b *writeBatch) {
 			line.Confirmed = line.Offset(time.Now())
 			b.done([]state.Result{out.Result}, 0, err)
 		})
-	}()
+	})
 }

@@ -8,6 +8,7 @@ import (
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/internal/clientmem"
 	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/internal/workers"
 	"github.com/ringfort/ringfort/node/watchhub"
 	"github.com/ringfort/ringfort/raftstore/kvop"
 	"github.com/ringfort/ringfort/raftstore/lease"
@@ -39,6 +40,7 @@ type Server struct {
 	leaseCounters    leaseCounters
 	lockMonitor      *locks.Monitor
 	coordinator      *txn.Coordinator
+	transactions     workers.Group
 	valueDropped     *kvv1.Error // shared by all answers whose value was dropped
 
 	draining chan struct{}   // closed when Close begins
@@ -120,6 +122,7 @@ func (s *Server) GoingAway() {
 // It may be called again.
 func (s *Server) Close(ctx context.Context) error {
 	defer s.hub.Close()
+	defer s.transactions.Close()
 	s.GoingAway()
 	s.mu.Lock()
 	if !s.mu.closing {

@@ -2,9 +2,9 @@ package stepstream
 
 import (
 	"context"
-	"sync"
 
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
+	"github.com/ringfort/ringfort/internal/workers"
 )
 
 // maxBacklog is how many bytes of responses may wait before the server stops receiving.
@@ -15,8 +15,8 @@ type Handler func(context.Context, *peerv1.StepRequest) *peerv1.StepResponse
 
 // Serve answers the steps of a stream until it ends, or until checkCluster refuses a message.
 func Serve(stream peerv1.Peer_ApplyStepsServer, checkCluster func(id string) error, apply Handler) error {
-	var running sync.WaitGroup
-	defer running.Wait()
+	var running workers.Group
+	defer running.Close()
 	ctx, cancel := context.WithCancel(stream.Context())
 	defer cancel()
 	out := newOutbox(func(r *peerv1.StepResponse) int { return itemOverhead + len(r.Result) })
