@@ -118,6 +118,9 @@ func (m *Machine) decide(b Batch, slot shardmap.Slot, op *Op) (Result, error) {
 
 // start reads the keys of an operation, expires those that are due, and takes a version.
 func (d *decision) start(op *Op) (version uint64, err error) {
+	if d.isBlind(op) {
+		return d.startBlind(op)
+	}
 	if err := d.lookAll(op); err != nil {
 		return 0, err
 	}

@@ -79,6 +79,7 @@ type openTxns struct {
 	records map[AttemptID]*TxnRecord
 	fence   uint64
 	changes LockChanges
+	writer  txnWriter
 }
 
 type intentID struct {
@@ -102,32 +103,30 @@ func joinLeaves(leaves, more []Op) []Op {
 }
 
 func (m *Machine) putIntent(w Writer, i *Intent) error {
+	isNew := m.open.intents[intentID{i.Attempt, i.Slot}] == nil
 	m.open.lock(i)
 	m.open.changes.Locked = append(m.open.changes.Locked, i)
-	m.key = appendTxnKey(m.key[:0], m.record.Arc.From, ownIntents, i.Slot, i.Attempt)
-	return w.Set(m.key, i.stored)
+	return m.open.writer.set(w, m.intentKey(i), i.stored, isNew)
 }
 
 func (m *Machine) deleteIntent(w Writer, i *Intent) error {
 	m.open.unlock(i)
 	m.open.changes.Unlocked = append(m.open.changes.Unlocked, i)
-	m.key = appendTxnKey(m.key[:0], m.record.Arc.From, ownIntents, i.Slot, i.Attempt)
-	return w.Delete(m.key)
+	return m.open.writer.delete(w, m.intentKey(i))
 }
 
 func (m *Machine) putTxnRecord(w Writer, r *TxnRecord) error {
+	isNew := m.open.records[r.Attempt] == nil
 	m.open.records[r.Attempt] = r
 	m.open.changes.Recorded = append(m.open.changes.Recorded, r)
-	m.key = appendTxnKey(m.key[:0], m.record.Arc.From, ownTxnRecords, r.Home, r.Attempt)
 	m.value = r.appendTo(m.value[:0])
-	return w.Set(m.key, m.value)
+	return m.open.writer.set(w, m.txnRecordKey(r), bytes.Clone(m.value), isNew)
 }
 
 func (m *Machine) deleteTxnRecord(w Writer, r *TxnRecord) error {
 	delete(m.open.records, r.Attempt)
 	m.open.changes.Forgotten = append(m.open.changes.Forgotten, r.Attempt)
-	m.key = appendTxnKey(m.key[:0], m.record.Arc.From, ownTxnRecords, r.Home, r.Attempt)
-	return w.Delete(m.key)
+	return m.open.writer.delete(w, m.txnRecordKey(r))
 }
 
 // handOver moves the intents, records and registrations of some slots to another shard, in a split or merge.
@@ -153,6 +152,9 @@ func (m *Machine) handOver(w Writer, to *Machine, slots shardmap.Arc) error {
 		if err := to.putTxnRecord(w, r); err != nil {
 			return err
 		}
+	}
+	if err := to.open.writer.flush(w); err != nil { // nobody calls Finish for the child of a split
+		return err
 	}
 	if err := m.handOverFence(w, to, slots == m.record.Arc); err != nil {
 		return err
@@ -190,8 +192,23 @@ func loadOpenTxns(r Reader, arc shardmap.Arc) (openTxns, error) {
 	return o, err
 }
 
-func appendTxnKey(dst []byte, from shardmap.Slot, what byte, slot shardmap.Slot, attempt AttemptID) []byte {
-	return append(appendSlot(append(appendHeader(dst, from, kindOwn), what), slot), attempt[:]...)
+// txnKey is where an intent or a transaction record is stored.
+type txnKey struct {
+	from, slot shardmap.Slot
+	attempt    AttemptID
+	what       byte
+}
+
+func (m *Machine) intentKey(i *Intent) txnKey {
+	return txnKey{from: m.record.Arc.From, what: ownIntents, slot: i.Slot, attempt: i.Attempt}
+}
+
+func (m *Machine) txnRecordKey(r *TxnRecord) txnKey {
+	return txnKey{from: m.record.Arc.From, what: ownTxnRecords, slot: r.Home, attempt: r.Attempt}
+}
+
+func (k txnKey) appendTo(dst []byte) []byte {
+	return append(appendSlot(append(appendHeader(dst, k.from, kindOwn), k.what), k.slot), k.attempt[:]...)
 }
 
 // A stored intent: format u8 = 1, home, version and time as uvarints, and a transaction as in the log.

@@ -190,6 +190,9 @@ func (m *Machine) Finish(w Writer) error {
 	if m.err != nil || m.sealed || m.position.Index == m.written.Index {
 		return m.err
 	}
+	if err := m.open.writer.flush(w); err != nil {
+		return m.fail(err)
+	}
 	if err := m.position.follows(&m.written); err != nil {
 		return m.fail(err)
 	}

@@ -301,7 +301,7 @@ func (m *Machine) applyIntent(b Batch, intent *Intent, otherwise bool, version u
 	d.now = intent.Time
 	d.rules = intent.Rules
 	op := Op{Kind: OpTxn, Txn: &Txn{Then: leaves}}
-	if !slices.ContainsFunc(leaves, func(leaf Op) bool { return leaf.reads() }) {
+	if !anyReads(leaves) {
 		d.note(&op) // as after a plain put or delete, the sweep removes a deadline that the key had
 	} else if err := d.lookAll(&op); err != nil {
 		return err

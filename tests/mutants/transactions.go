@@ -158,10 +158,34 @@ var transactions = []Mutant{
 		Bug:  "A resolve applies an add or a put that keeps its TTL as if the key did not exist.",
 		Edits: []Edit{{
 			File: "raftstore/state/twophase.go",
-			Old:  "return leaf.reads() })",
-			New:  "return false })",
+			Old:  "if !anyReads(leaves) {",
+			New:  "if true {",
 		}},
 		Suite: []string{"txn"},
+	},
+	{
+		Name:  "txn-blind-step-keeps-due-key",
+		Bug:   "A step without reads replaces a key that is due, and reports no expiration (EV1).",
+		Edits: []Edit{{File: "raftstore/state/blind.go", Old: "range d.keys {", New: "range d.keys[:0] {"}},
+		Suite: []string{"state"},
+	},
+	{
+		Name:  "txn-blind-before-version-5",
+		Bug:   "The steps of earlier releases are applied without reads, so replicas of two releases differ.",
+		Edits: []Edit{{File: "raftstore/state/blind.go", Old: " || d.rules < Rules5", New: ""}},
+		Suite: []string{"state"},
+	},
+	{
+		Name:  "txn-replaced-record-held",
+		Bug:   "A pending record stays in the store if one batch commits and deletes it (RS4).",
+		Edits: []Edit{{File: "raftstore/state/txnwriter.go", Old: "if !isNew && t.held[key] == nil {", New: "if false {"}},
+		Suite: []string{"state"},
+	},
+	{
+		Name:  "txn-split-loses-held-intents",
+		Bug:   "The intents and records that a split hands over are never written.",
+		Edits: []Edit{{File: "raftstore/state/intents.go", Old: "to.open.writer.flush(w)", New: "m.open.writer.flush(w)"}},
+		Suite: []string{"state"},
 	},
 	{
 		Name: "txn-recovery-keeps-records",

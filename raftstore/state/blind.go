@@ -1,0 +1,31 @@
+package state
+
+import "slices"
+
+// This file spares a step its reads if its result is the same whatever its keys hold. As after a plain
+// put, package cleanup removes the deadlines and elements that they had.
+
+func (d *decision) isBlind(op *Op) bool {
+	t := op.Txn
+	if op.Step == nil || d.rules < Rules5 || op.Measured || len(t.Compares) > 0 || anyReads(t.Then) || anyReads(t.Else) {
+		return false
+	}
+	// Without an intent, a delete that reads its key frees the space of a collection at once.
+	return d.prepares || !slices.ContainsFunc(t.Then, func(leaf Op) bool { return leaf.Kind == OpDelete })
+}
+
+func anyReads(leaves []Op) bool {
+	return slices.ContainsFunc(leaves, func(leaf Op) bool { return leaf.reads() })
+}
+
+// startBlind is start, but reads only the keys that may be due (EV1).
+func (d *decision) startBlind(op *Op) (version uint64, err error) {
+	d.note(op)
+	for i := range d.keys {
+		key := d.keys[i].key
+		if err := d.m.expireIfDue(d.b, d.slotOf(key), key); err != nil {
+			return 0, err
+		}
+	}
+	return d.m.nextVersion()
+}
