@@ -28,6 +28,15 @@ func intent(kind state.OpKind, key []byte) []*state.Intent {
 
 func quiet() {}
 
+func TestARecordThatReturnsWithinABatchStays(t *testing.T) {
+	table, first, second := newTable(), []*state.TxnRecord{{}}, []*state.TxnRecord{{}}
+	table.Update(state.LockChanges{Recorded: first}, quiet)
+	table.Update(state.LockChanges{Forgotten: first, Recorded: second}, quiet)
+	if got := table.Records(); !slices.Equal(got, second) {
+		t.Errorf("recovery would find the records %v, want %v", got, second)
+	}
+}
+
 // A reader that still sees the old state needs the old lock, and one that sees the new state the new lock.
 func TestBothLocksShowWhileABatchIsPublished(t *testing.T) {
 	table, writer, reader := newTable(), intent(state.OpPut, key), intent(state.OpGet, key)

@@ -85,7 +85,7 @@ func (t *Table) Replace(m *state.Machine, publish func()) {
 	for _, r := range records {
 		delete(oldRecords, r.Attempt)
 	}
-	c.Unlocked, c.Forgotten = slices.Collect(maps.Keys(oldLocks)), slices.Collect(maps.Keys(oldRecords))
+	c.Unlocked, c.Forgotten = slices.Collect(maps.Keys(oldLocks)), slices.Collect(maps.Values(oldRecords))
 	t.update(c, publish, true)
 }
 
@@ -144,8 +144,10 @@ func (t *Table) remove(c state.LockChanges, moved bool) (ready []*waiter) {
 		}
 		ready = l.end(moved, ready)
 	}
-	for _, attempt := range c.Forgotten {
-		delete(t.records, attempt)
+	for _, r := range c.Forgotten {
+		if t.records[r.Attempt] == r { // otherwise a delayed copy of its begin has followed in the same batch
+			delete(t.records, r.Attempt)
+		}
 	}
 	t.noteBusy()
 	return ready

@@ -52,7 +52,7 @@ type TxnRecord struct {
 type LockChanges struct {
 	Locked, Unlocked []*Intent
 	Recorded         []*TxnRecord
-	Forgotten        []AttemptID
+	Forgotten        []*TxnRecord
 }
 
 // Append adds later changes.
@@ -125,7 +125,7 @@ func (m *Machine) putTxnRecord(w Writer, r *TxnRecord) error {
 
 func (m *Machine) deleteTxnRecord(w Writer, r *TxnRecord) error {
 	delete(m.open.records, r.Attempt)
-	m.open.changes.Forgotten = append(m.open.changes.Forgotten, r.Attempt)
+	m.open.changes.Forgotten = append(m.open.changes.Forgotten, r)
 	return m.open.writer.delete(w, m.txnRecordKey(r))
 }
 

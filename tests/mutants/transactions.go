@@ -170,6 +170,12 @@ var transactions = []Mutant{
 		Suite: []string{"state"},
 	},
 	{
+		Name:  "txn-returning-record-hidden",
+		Bug:   "Recovery misses a record that one batch deletes and writes again.",
+		Edits: []Edit{{File: "raftstore/locks/table.go", Old: "if t.records[r.Attempt] == r {", New: "if true {"}},
+		Suite: []string{"locks"},
+	},
+	{
 		Name:  "txn-blind-before-version-5",
 		Bug:   "The steps of earlier releases are applied without reads, so replicas of two releases differ.",
 		Edits: []Edit{{File: "raftstore/state/blind.go", Old: " || d.rules < Rules5", New: ""}},
