@@ -40,12 +40,16 @@ func (f *fsm) Apply(l *raft.Log) any { return f.ApplyBatch([]*raft.Log{l})[0] }
 func (f *fsm) ApplyBatch(logs []*raft.Log) []any {
 	f.applying.Store(true)
 	defer f.applying.Store(false)
-	if len(logs) > 0 {
-		last := logs[len(logs)-1]
+	rest := logs
+	if f.shard != shardmap.SystemShard { // whose replicas are always being read by their nodes
+		rest = f.batches.Collect(logs)
+	}
+	if len(rest) > 0 {
+		last := rest[len(rest)-1]
 		f.proposals.noteCommitted(last.Index)
 		f.trans.NoteCommitted(last.Index, last.Term)
 	}
-	for rest := logs; len(rest) > 0; {
+	for len(rest) > 0 {
 		f.health.BeginStep()
 		if f.store.opts.BeforeApply != nil {
 			f.store.opts.BeforeApply(f.shard)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/raftstore/admission"
+	"github.com/ringfort/ringfort/raftstore/applybatch"
 	"github.com/ringfort/ringfort/raftstore/changes"
 	"github.com/ringfort/ringfort/raftstore/cleanup"
 	"github.com/ringfort/ringfort/raftstore/diskhealth"
@@ -38,6 +39,7 @@ type Group struct {
 	machine   *state.Machine               // the apply loop's alone
 	applied   atomic.Pointer[appliedState] // as the apply loop has published it
 	timeFloor atomic.Pointer[timeFloor]
+	batches   *applybatch.Collector
 
 	changes   atomic.Pointer[changes.Buffer] // the newest, for those who watch; another one after a split
 	discarded atomic.Uint64                  // the time of the last state.Discard that this process has applied
@@ -168,6 +170,8 @@ func (s *Store) openWith(rec shardmap.Record, replica shardmap.ReplicaID, known 
 	g.trans.SetLog(g.log)
 	g.trans.SetRetainFrom(s.log.Info(uint64(rec.Shard)).Boundary + 1) // until a leader says what is needed
 	log := &raftLog{Group: g.log, trans: g.trans, guard: guard, nonce: s.opts.Nonce, proposals: g.proposals, synced: g.proposals.noteSynced}
+	g.batches = applybatch.New(applybatch.Env{Log: g.log, Released: log.released, Now: s.opts.Clock.Mono, Closing: g.closing})
+	log.batches = g.batches
 	g.raft, err = s.startRaft(func() (*raft.Raft, error) {
 		return raft.NewRaft(s.raftConfig(g), (*fsm)(g), log, g.log, s.snapshots(g, rec.Arc.From), g.trans)
 	})

@@ -87,6 +87,7 @@ func (g *Group) leading() (term uint64, ok bool) {
 // reconcile compares what Raft says with the current leadership and the leader last
 // reported. Only the watch goroutine calls it.
 func (g *Group) reconcile() {
+	g.batches.Suspend() // a candidate catches up while it waits for votes
 	term, leads := g.leading()
 	current := g.leadership.Load()
 	leads = leads && !g.health.Muted() // D1: raft may not know that it should not

@@ -68,6 +68,7 @@ func (s *Store) makeCurrent(ctx context.Context, spec *replica.NodeReadSpec, sha
 	r := nodeRead{spec: spec}
 	unproven, replicas := make([]*share, 0, len(shares)), make([]readindex.Replica, 0, len(shares))
 	for i := range shares {
+		shares[i].group.batches.Suspend()
 		if sh := &shares[i]; sh.err == nil && !r.isNewEnough(sh) {
 			unproven, replicas = append(unproven, sh), append(replicas, (*polledGroup)(sh.group))
 		}

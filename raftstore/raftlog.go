@@ -5,6 +5,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/ringfort/ringfort/raftstore/applybatch"
 	"github.com/ringfort/ringfort/raftstore/divergence"
 	"github.com/ringfort/ringfort/raftstore/logstore"
 	"github.com/ringfort/ringfort/raftstore/transport"
@@ -32,6 +33,7 @@ type raftLog struct {
 	nonce uint64
 	raft  atomic.Pointer[raft.Raft] // nil until it has started
 
+	batches   *applybatch.Collector
 	proposals *proposalTable
 	synced    func(index uint64) // proposals.noteSynced, bound once because binding allocates
 }
@@ -51,8 +53,17 @@ func (l *raftLog) StoreLogs(entries []*raft.Log) error {
 	err := l.Group.StoreLogs(entries)
 	if err == nil && len(entries) > 0 {
 		l.synced(entries[len(entries)-1].Index)
+		l.batches.Stored(entries)
 	}
 	return err
+}
+
+// released implements applybatch.Env. Raft may apply entries before the group knows it.
+func (l *raftLog) released() (index uint64, follows bool) {
+	if r := l.raft.Load(); r != nil {
+		return r.AppliedIndex(), r.State() == raft.Follower
+	}
+	return 0, false
 }
 
 // StoreLog implements raft.LogStore.

@@ -116,6 +116,7 @@ func (g *Group) read(c *readCall) {
 		c.refuse(phaseWaiting, err)
 		return
 	}
+	g.batches.Suspend()
 	if c.Leased {
 		g.runLeased(c)
 		return

@@ -68,6 +68,7 @@ func (g *Group) watchOf(r *changes.Reader, err error) (*Watch, error) {
 	if err != nil {
 		return nil, err
 	}
+	g.batches.Suspend()
 	return &Watch{g, r}, nil
 }
 
@@ -79,6 +80,7 @@ func (w *Watch) Ready() <-chan struct{} { return w.reader.Ready() }
 // not be changed. Errors: Compacted when the watch was too slow, or the replica was
 // replaced by a snapshot; Unavailable when the replica stops.
 func (w *Watch) Take(most int) (parts [][]state.Change, err error) {
+	w.group.batches.Suspend()
 	return w.reader.Take(int64(most))
 }
 

@@ -18,6 +18,7 @@ type Machine struct {
 	position  AppliedState
 	written   AppliedState // as of the last Finish or Load
 	requests  *table
+	pages     pageWriter
 	prefixes  []string
 	leased    bool // see LeaderLeases
 	open      openTxns
@@ -83,7 +84,7 @@ func load(r Reader, from shardmap.Slot, l limits) (*Machine, bool, error) {
 	}
 	return &Machine{
 		record: rec, lineage: lineage, position: position, written: position, requests: requests, prefixes: prefixes, open: txns,
-		ephemeral: ephemeral, leased: leased, sealed: lineage.Frozen(),
+		ephemeral: ephemeral, leased: leased, sealed: lineage.Frozen(), pages: pageWriter{from: from},
 		deadlines: firstDeadlines{complete: position.LastVersion == 0}, // a new shard has no keys
 	}, true, nil
 }
@@ -183,8 +184,8 @@ func (m *Machine) writeRecord(w Writer) error {
 	return w.Set(RecordKey(m.record.Arc.From), m.value)
 }
 
-// Finish writes the applied position, once for all entries applied to w since
-// the last Finish. RS1: it must go into the same batch as their effects, and the
+// Finish writes the applied position and the new pages of the request table, once for all entries
+// applied to w since the last Finish. RS1: it must go into the same batch as their effects, and the
 // batch must not be committed without it.
 func (m *Machine) Finish(w Writer) error {
 	if m.err != nil || m.sealed || m.position.Index == m.written.Index {
@@ -194,6 +195,9 @@ func (m *Machine) Finish(w Writer) error {
 		return m.fail(err)
 	}
 	if err := m.position.follows(&m.written); err != nil {
+		return m.fail(err)
+	}
+	if err := m.pages.flush(w); err != nil {
 		return m.fail(err)
 	}
 	m.value = m.position.appendPosition(m.value[:0])
@@ -285,7 +289,7 @@ func (m *Machine) applyOps(b Batch, e *Entry, results []Result) error {
 		results[i] = res
 	}
 	m.requests.commit()
-	err := errors.Join(m.releaseReplies(b), m.writeRequests(b))
+	err := errors.Join(m.releaseReplies(b), m.pages.write(b, m.requests))
 	m.trimScratch()
 	return err
 }
@@ -417,25 +421,6 @@ func (m *Machine) set(w Writer, slot shardmap.Slot, key []byte, v *Value) error 
 	m.deadlines.added(slot, v.Expires)
 	m.key = DeadlineKey(m.key[:0], slot, v.Expires, key)
 	return w.Set(m.key, deadlineFormat)
-}
-
-// writeRequests puts the entry's changes of the request table into the batch.
-func (m *Machine) writeRequests(w Writer) error {
-	from := m.record.Arc.From
-	for _, index := range m.requests.released {
-		m.key = appendRequestKey(m.key[:0], from, index)
-		if err := w.Delete(m.key); err != nil {
-			return err
-		}
-	}
-	for _, p := range m.requests.written {
-		m.key = appendRequestKey(m.key[:0], from, p.index)
-		m.value = p.appendTo(m.value[:0])
-		if err := w.Set(m.key, m.value); err != nil {
-			return err
-		}
-	}
-	return nil
 }
 
 func (m *Machine) trimScratch() {

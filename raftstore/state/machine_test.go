@@ -248,7 +248,7 @@ func TestMachineStopsAfterAnError(t *testing.T) {
 		m := newMachine(t, fullRecord(), defaultLimits)
 		w := &failing{batch: newBatch(), left: n, err: broken}
 		_, _, err := m.ApplyEntry(w, initialIndex+1, initialTerm, e.AppendTo(nil))
-		if n == 3 {
+		if n >= 2 { // the page of the request table, or the position
 			if err != nil {
 				t.Fatal(err)
 			}

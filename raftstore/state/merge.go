@@ -233,7 +233,7 @@ func (m *Machine) takeIn(w Writer, r Reader, s *Merge) (done bool, err error) {
 	m.record.Arc.To = s.Right.Arc.To
 	m.record.ArcEpoch = max(m.record.ArcEpoch, s.Right.ArcEpoch) + 1
 	m.lineage.SplitIndex, m.lineage.SplitTerm, m.lineage.Child = m.position.Index, m.position.Term, shardmap.Record{}
-	err = m.writeRequests(w)
+	err = m.pages.write(w, m.requests)
 	m.trimScratch()
 	return true, err
 }
