@@ -33,6 +33,13 @@ type Backups struct {
 	Warnings []Problem `json:"warnings"`
 }
 
+// Unknown reports whether the lack of a last backup says nothing about the location. Nodes forget that
+// backup when none of them finds the marker, but cannot tell an unmounted location from an emptied one.
+func (b *Backups) Unknown() bool {
+	return b.Last == nil && b.Runner == nil &&
+		slices.ContainsFunc(b.Warnings, func(p Problem) bool { return p.Code == BackupLocationUnusable })
+}
+
 // LastBackup is the last restorable backup of a schedule.
 type LastBackup struct {
 	ID        string    `json:"id"`
@@ -85,11 +92,7 @@ func (s *Report) backupWarnings(status *adminv1.BackupStatus) []Problem {
 		return all
 	}
 	if status.GetAgeUs() > status.GetMaxAgeUs() {
-		what := "the last restorable backup is %s old"
-		if status.GetProgress().GetLast() == nil {
-			what = "the backup schedule has no restorable backup after %s"
-		}
-		warn(BackupOverdue, nil, fmt.Sprintf(what, (time.Duration(status.GetAgeUs())*time.Microsecond).Round(time.Second)),
+		warn(BackupOverdue, nil, describeOverdue(status),
 			"resolve the other warnings and errors; meanwhile, kvctl backup create can back up to another location")
 	}
 	failures := status.GetProgress().GetFailures()
@@ -117,6 +120,17 @@ func (s *Report) backupWarnings(status *adminv1.BackupStatus) []Problem {
 				"but if it was emptied, run kvctl backup schedule set again")
 	}
 	return all
+}
+
+func describeOverdue(status *adminv1.BackupStatus) string {
+	age := (time.Duration(status.GetAgeUs()) * time.Microsecond).Round(time.Second)
+	switch {
+	case status.GetProgress().GetLast() != nil:
+		return fmt.Sprintf("the last restorable backup is %s old", age)
+	case status.GetRunner() == "" && len(status.GetUnusable()) > 0:
+		return "no backup is known to be restorable while the location is unusable"
+	}
+	return fmt.Sprintf("the backup schedule has no restorable backup after %s", age)
 }
 
 func (s *Report) backupProblems() []Problem {

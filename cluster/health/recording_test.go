@@ -2,6 +2,7 @@ package health
 
 import (
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -32,6 +33,16 @@ func TestWarningsAboutTheRecording(t *testing.T) {
 		})
 		if len(b.Gaps) != tc.listed || !slices.EqualFunc(b.Warnings, tc.want, func(p Problem, c Code) bool { return p.Code == c }) {
 			t.Errorf("%s: got the gaps %v and the warnings %v", name, b.Gaps, b.Warnings)
+		}
+	}
+}
+
+func TestTheBackupsInAnUnusableLocationAreUnknown(t *testing.T) {
+	report := Diagnose(healthy(), time.Time{})
+	for want, unusable := range map[bool]map[string]string{false: nil, true: {report.Nodes[0].ID: "its marker is missing"}} {
+		b := report.backupsOf(&adminv1.BackupStatus{Schedule: &adminv1.BackupSchedule{}, AgeUs: 1, Unusable: unusable})
+		if denied := strings.Contains(b.Warnings[0].What, "has no restorable backup"); b.Unknown() != want || denied == want {
+			t.Errorf("with %v: unknown is %t, and the warnings are %v", unusable, b.Unknown(), b.Warnings)
 		}
 	}
 }

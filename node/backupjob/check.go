@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"time"
 
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
@@ -96,4 +97,15 @@ func (j *Job) openMarked(ctx context.Context, entry *peerv1.BackupJob) (backup.S
 		return nil, err
 	}
 	return to, checkMarker(ctx, to, entry.GetMarker())
+}
+
+var errNoMarker = errors.New("the location is not shared by all nodes, or was emptied")
+
+func checkMarker(ctx context.Context, in backup.Storage, marker string) error {
+	_, err := in.Get(ctx, marker)
+	if errors.Is(err, fs.ErrNotExist) {
+		return fmt.Errorf("%w: its marker %s is missing; "+
+			"mount the same file system on every node, or use one S3 bucket", errNoMarker, marker)
+	}
+	return err
 }

@@ -96,7 +96,9 @@ func (r *runner) open(ctx context.Context) (backup.Storage, error) {
 	defer cancel()
 	to, err := r.openMarked(ctx, r.entry)
 	bucket := strings.HasPrefix(r.entry.GetSchedule().GetLocation(), backup.S3Scheme)
-	return marked{guarded{to, r.fence}, r.entry.GetMarker(), bucket}, err
+	fenced := guarded{to, r.fence}
+	check := func(ctx context.Context) error { return checkMarker(ctx, fenced, r.entry.GetMarker()) }
+	return backup.Marked(fenced, bucket, check), err
 }
 
 // operationTimeout turns a hung file system into a failure, after which another node can take over.

@@ -65,7 +65,7 @@ var schedules = []Mutant{
 	{
 		Name:  "backup-marker-checked-once",
 		Bug:   "A runner keeps writing after its location has gone away (BS5).",
-		Edits: []Edit{{File: "node/backupjob/runner.go", Old: "marked{guarded{to, r.fence}, r.entry.GetMarker(), bucket}", New: "marked{guarded{to, r.fence}, r.entry.GetMarker(), bucket}.inner"}},
+		Edits: []Edit{{File: "node/backupjob/runner.go", Old: "checkMarker(ctx, fenced, r.entry.GetMarker())", New: "nil"}},
 		Suite: []string{"schedule"},
 	},
 	{

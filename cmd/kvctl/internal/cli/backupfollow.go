@@ -2,6 +2,7 @@ package cli
 
 import (
 	"context"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -54,6 +55,11 @@ func (a *app) followBackup(ctx context.Context, flags backupFlags, every time.Du
 	status, err := a.cluster.Status(ctx)
 	if err != nil {
 		return err
+	}
+	if !strings.HasPrefix(flags.to, backup.S3Scheme) {
+		if to, err = backup.MarkDirectory(ctx, to); err != nil {
+			return err
+		}
 	}
 	return a.withDatabase(ctx, database.All, func(c *client.Client) error {
 		a.note("recording the changes of cluster %s", status.ClusterID)

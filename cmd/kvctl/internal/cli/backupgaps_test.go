@@ -2,11 +2,14 @@ package cli
 
 import (
 	"context"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/ringfort/ringfort/cluster/health"
 	"github.com/ringfort/ringfort/node/nodetest"
 )
 
@@ -34,4 +37,45 @@ func TestListAndVerifyNameAGapAndSucceed(t *testing.T) {
 			t.Error(list)
 		}
 	})
+}
+
+func TestBS5_FollowWritesNothingToAnEmptyMountPoint(t *testing.T) {
+	for returns, exit := range map[bool]int{true: exitOK, false: exitInterrupted} {
+		synctest.Test(t, func(t *testing.T) {
+			s, dir, away := newSite(t, 1), t.TempDir(), filepath.Join(t.TempDir(), "away")
+			ctx, interrupt := context.WithCancelCause(t.Context())
+			done := make(chan struct{})
+			go func() {
+				defer close(done)
+				s.run(ctx, exit, "", "backup", "follow", "--to", dir, "--every", "2s")
+			}()
+			time.Sleep(3 * time.Second)
+			synctest.Wait()
+			s.must(nil, os.Rename(dir, away))
+			s.must(nil, os.Mkdir(dir, 0o700))
+			s.kvctl("put", "k", "v")
+			time.Sleep(10 * time.Second)
+			synctest.Wait()
+			if entries, err := os.ReadDir(dir); err != nil || len(entries) > 0 {
+				t.Errorf("the mount point has %v (%v)", entries, err)
+			}
+			if returns {
+				s.must(nil, os.RemoveAll(dir))
+				s.must(nil, os.Rename(away, dir))
+			}
+			interrupt(errInterrupted)
+			<-done
+			if returns {
+				s.kvctl("backup", "restore", "--from", dir, "--at", "latest", "--prefix", "k", "--into-prefix", "copy")
+				s.kvctl("get", "copy")
+			}
+		})
+	}
+}
+
+func TestAScheduleDoesNotDenyTheBackupsInAnUnusableLocation(t *testing.T) {
+	shown := describeSchedule(&health.Backups{Continuous: true, Warnings: []health.Problem{{Code: health.BackupLocationUnusable}}})
+	if strings.Contains(shown, "none") || strings.Count(shown, "unknown") != 2 {
+		t.Error(shown)
+	}
 }

@@ -181,7 +181,10 @@ func describeSchedule(b *health.Backups) string {
 			runner += ", backing up since " + b.RunningSince.Format(time.RFC3339)
 		}
 	}
-	if l := b.Last; l != nil {
+	const unknown = "unknown while the location is unusable"
+	if b.Unknown() {
+		last = unknown
+	} else if l := b.Last; l != nil {
 		encryption := "not encrypted"
 		if l.Encrypted {
 			encryption = "encrypted"
@@ -192,6 +195,8 @@ func describeSchedule(b *health.Backups) string {
 	if b.Continuous {
 		if changes = "none recorded yet"; !b.ChangesUntil.IsZero() {
 			changes = "recorded until " + b.ChangesUntil.Format(time.RFC3339)
+		} else if b.Unknown() {
+			changes = unknown
 		}
 		for _, gap := range b.Gaps {
 			changes += "\ngap          " + gap.String()

@@ -1,0 +1,82 @@
+package backup
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+)
+
+// MarkDirectory leaves a marker for Follow in a directory, and returns a Storage that is unavailable
+// without it. An empty mount point would otherwise pass for a location that has lost its backups.
+func MarkDirectory(ctx context.Context, dir Storage) (Storage, error) {
+	const marker = "follow-marker"
+	_, err := dir.Get(ctx, marker)
+	if errors.Is(err, fs.ErrNotExist) {
+		err = dir.Put(ctx, marker, []byte("A running kvctl backup follow writes to this directory only while this file exists.\n"))
+	}
+	if err != nil {
+		return nil, fmt.Errorf("mark the location: %w", err)
+	}
+	return Marked(dir, false, func(ctx context.Context) error {
+		_, err := dir.Get(ctx, marker)
+		if errors.Is(err, fs.ErrNotExist) { // not wrapped: it would pass for a missing object
+			return fmt.Errorf("the location has lost its file %s: mount it again, or restart this command if it was emptied", marker)
+		}
+		return err
+	}), nil
+}
+
+// Marked returns a location that can be changed only while check finds its marker (BS5).
+func Marked(location Storage, bucket bool, check func(context.Context) error) Storage {
+	return marked{location, bucket, check}
+}
+
+type marked struct {
+	inner  Storage
+	bucket bool
+	check  func(context.Context) error
+}
+
+// confirm looks for the marker after an operation on a directory. If its file system was unmounted
+// just before, a write has gone to the node's own disk, and all objects have seemed to be missing.
+func (m marked) confirm(ctx context.Context) error {
+	if m.bucket {
+		return nil
+	}
+	return m.check(ctx)
+}
+
+func (m marked) Put(ctx context.Context, name string, data []byte) error {
+	if err := m.check(ctx); err != nil {
+		return err
+	}
+	if err := m.inner.Put(ctx, name, data); err != nil {
+		return err
+	}
+	return m.confirm(ctx)
+}
+
+func (m marked) Delete(ctx context.Context, name string) error {
+	if err := m.check(ctx); err != nil {
+		return err
+	}
+	return m.inner.Delete(ctx, name)
+}
+
+func (m marked) Get(ctx context.Context, name string) ([]byte, error) {
+	data, err := m.inner.Get(ctx, name)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, cmp.Or(m.confirm(ctx), err)
+	}
+	return data, err
+}
+
+func (m marked) List(ctx context.Context, prefix string) ([]Object, error) {
+	objects, err := m.inner.List(ctx, prefix)
+	if err == nil && len(objects) == 0 || errors.Is(err, fs.ErrNotExist) {
+		return nil, cmp.Or(m.confirm(ctx), err)
+	}
+	return objects, err
+}
