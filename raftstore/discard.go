@@ -2,10 +2,13 @@ package raftstore
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
+	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/raftstore/state"
+	"github.com/ringfort/ringfort/shardmap"
 )
 
 // This file decides when a history that a repair gives up has ended (rule V1, ADR 0022).
@@ -21,14 +24,35 @@ func (g *Group) DiscardHistory(ctx context.Context) error {
 	if t == nil || !t.ready.Load() {
 		return g.unavailable()
 	}
-	ctx, cancel := context.WithTimeout(ctx, discardTimeout)
-	defer cancel()
-	d := state.Discard{ShardTime: g.shardNow()}
-	g.raft.Apply(d.AppendTo(nil), 0) // its future may never resolve
-	if err := g.pollUntil(ctx, t, func() bool { return g.discarded.Load() >= d.ShardTime }); err != nil {
+	if err := g.discard(ctx, t, g.shardNow()); err != nil {
 		return fmt.Errorf("shard %d: discard the history of the removed replica: %w", g.shard, err)
 	}
 	return nil
+}
+
+// discardRolledBack ends the history that an old data directory may have lost, before a new leader serves.
+// A shard with a version from after this node's start has had its discard, or a leader with current data.
+// It returns false if the leadership ends first.
+func (g *Group) discardRolledBack(t *leadership) bool {
+	s := g.store
+	if !s.opts.MaybeRolledBack || g.shard == shardmap.SystemShard || !feature.DiscardedHistory.EnabledAt(s.Level()) ||
+		g.applied.Load().version > s.historyFiles.LostUpTo() {
+		return true
+	}
+	now, _ := t.shardNow(s.opts.Clock) // the term's first entry has set the clock
+	for {
+		if err := g.discard(context.Background(), t, now); !errors.Is(err, context.DeadlineExceeded) {
+			return err == nil
+		}
+	}
+}
+
+// discard proposes a Discard, and waits until it is applied.
+func (g *Group) discard(ctx context.Context, t *leadership, shardTime uint64) error {
+	ctx, cancel := context.WithTimeout(ctx, discardTimeout)
+	defer cancel()
+	g.raft.Apply(state.Discard{ShardTime: shardTime}.AppendTo(nil), 0) // its future may never resolve
+	return g.pollUntil(ctx, t, func() bool { return g.discarded.Load() >= shardTime })
 }
 
 // latestTime returns the highest shard time that this node has evidence of. No clock round is possible

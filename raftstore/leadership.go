@@ -147,7 +147,7 @@ func (g *Group) becomeReady(t *leadership) bool {
 	mono := g.store.opts.Clock.Mono()
 	t.clock.raise(g.timeFloor.Load().at(mono), mono)
 	t.publishClock()
-	if !g.openLeases(t) {
+	if !g.discardRolledBack(t) || !g.openLeases(t) {
 		return false
 	}
 	t.ready.Store(true)

@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/raftstore/history"
 	"github.com/ringfort/ringfort/shardmap"
 )
@@ -141,6 +142,40 @@ func TestHF3_TheGapOfARollbackOutlastsARestartAndAMerge(t *testing.T) {
 		for _, slots := range []shardmap.Arc{left, right} {
 			if floor := n.store.History().Floor(slots, last); floor <= lost || floor >= last {
 				t.Errorf("the floor of slots %s is %d, want it between %d and %d", slots, floor, lost, last)
+			}
+		}
+	})
+}
+
+func TestHF3_NoReplicaAcceptsATokenThatARollbackHasLost(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newTestCluster(t, 3)
+		c.create(record(2, wholeRing, 1, 2, 3))
+		lost := mustPut(t, c.leader(2), "k", "in the images") + 1000
+		for _, n := range c.nodes {
+			if err := n.store.RaiseLevel(shardmap.HistoryLevel); err != nil {
+				t.Fatal(err)
+			}
+			n.crash()
+		}
+		time.Sleep(time.Minute)
+		for _, n := range c.nodes {
+			n.opts = func(o *Options) { o.MaybeRolledBack = true }
+			n.start()
+		}
+		first := c.leader(2)
+		later := mustPut(t, first, "k", "later")
+		if err := first.TransferLeadership(t.Context(), ""); err != nil { // the successor must not discard again
+			t.Fatal(err)
+		}
+		mustPut(t, c.leader(2, first.store.opts.Self), "k", "last")
+		c.agree(2)
+		for id, n := range c.nodes {
+			g, _ := n.store.Group(2)
+			for token, want := range map[uint64]kverr.Kind{lost: kverr.Compacted, later: kverr.None} {
+				if _, err := g.Watch(t.Context(), token, false); kverr.KindOf(err) != want {
+					t.Errorf("on node %s, a watch after version %d got %v, want %v", id, token, err, want)
+				}
 			}
 		}
 	})

@@ -33,6 +33,12 @@ var backfill = []Mutant{
 		Suite: []string{"history-recording"},
 	},
 	{
+		Name:  "rollback-keeps-lost-tokens",
+		Bug:   "A watch continues from a write that an old data directory has lost (V1).",
+		Edits: []Edit{{File: "raftstore/leadership.go", Old: "!g.discardRolledBack(t) || ", New: ""}},
+		Suite: []string{"history-recording"},
+	},
+	{
 		Name:  "restart-forgets-a-rollback",
 		Bug:   "After another start, the first write of a shard covers the versions of lost writes (HF3).",
 		Edits: []Edit{{File: "raftstore/history/store.go", Old: "err = s.loadLostMark()", New: ""}},
