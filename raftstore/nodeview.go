@@ -62,6 +62,9 @@ func (v *NodeView) openLocked(spec *replica.NodeReadSpec, shares []share) error 
 	for i := range shares {
 		sh := &shares[i]
 		sh.excisions, sh.published = sh.group.excisions.Load(), sh.group.applied.Load()
+		if sh.err == nil {
+			v.noteExpiry(sh)
+		}
 	}
 	mark := v.store.index.Mark()
 	it, err := v.store.state.NewIter(nil)
@@ -80,6 +83,16 @@ func (v *NodeView) openLocked(spec *replica.NodeReadSpec, shares []share) error 
 	return nil
 }
 
+// noteExpiry decides which of a replica's keys count as expired in the view that is about to be opened.
+func (v *NodeView) noteExpiry(sh *share) {
+	var locked map[string]bool
+	if sh.now, locked = sh.group.scanExpiry(sh.now); v.info.Locked == nil {
+		v.info.Locked = locked
+	} else {
+		maps.Copy(v.info.Locked, locked)
+	}
+}
+
 // describeLocked finds out what the view shows of each replica.
 func (v *NodeView) describeLocked(shares []share) error {
 	for i := range shares {
@@ -90,16 +103,11 @@ func (v *NodeView) describeLocked(shares []share) error {
 		if err := sh.describe(statedb.ReadIter(v.mu.it)); err != nil {
 			return err
 		}
-		if locked := sh.group.locks.LockedKeys(); v.info.Locked == nil {
-			v.info.Locked = locked
-		} else {
-			maps.Copy(v.info.Locked, locked)
-		}
 	}
 	return nil
 }
 
-// describe notes the replica's version and time in a view that was just opened, or refuses it. It reads
+// describe notes the replica's version in a view that was just opened, or refuses it. It reads
 // from the view only if the replica has applied something in the meantime.
 func (sh *share) describe(view state.Reader) error {
 	g := sh.group
@@ -108,7 +116,7 @@ func (sh *share) describe(view state.Reader) error {
 		return nil
 	}
 	epoch, found := sh.published.record.ArcEpoch, true
-	at := state.AppliedState{LastVersion: sh.published.version, ShardTime: sh.published.shardTime}
+	at := state.AppliedState{LastVersion: sh.published.version}
 	if !g.viewIsAt(sh.published) {
 		rec, exists, err := state.ReadRecord(view, sh.arc.From)
 		if epoch, found = rec.ArcEpoch, exists && rec.Shard == g.shard; err == nil && found {
@@ -121,7 +129,7 @@ func (sh *share) describe(view state.Reader) error {
 	if !found || epoch != sh.epoch { // R2, TX5: the read has waited for other slots than these
 		sh.refuse("it was split or merged while the read waited; try again")
 	}
-	sh.version, sh.now = at.LastVersion, max(sh.now, at.ShardTime)
+	sh.version = at.LastVersion
 	return nil
 }
 

@@ -16,6 +16,14 @@ func (g *Group) scanTime() uint64 {
 	return g.proposals.earliestStamp(t.term, now)
 }
 
+// scanExpiry returns the time by which a scan hides expired keys, given a leader's scanTime or 0, and the
+// locked keys that it must not hide. Call it before opening the view. A lock from before that time is then
+// either in the result or resolved in the view, and a later one has expired its keys first (EV1).
+func (g *Group) scanExpiry(leaderTime uint64) (now uint64, locked map[string]bool) {
+	now = max(leaderTime, g.applied.Load().shardTime)
+	return now, g.locks.LockedKeys()
+}
+
 // earliestStamp returns the lowest shard time among the open proposals of a term, or limit if that is lower.
 func (t *proposalTable) earliestStamp(term, limit uint64) uint64 {
 	t.mu.Lock()

@@ -131,7 +131,10 @@ func (v *View) openLocked() error {
 		}
 		excisions, arc := g.excisions.Load(), g.Record().Arc
 		from, to := state.Span(arc)
-		now := g.scanTime() // before the iterator
+		if v.Served == replica.ByLeader {
+			v.ShardTime = g.scanTime()
+		}
+		v.ShardTime, v.Locked = g.scanExpiry(v.ShardTime)
 		it, err := g.store.state.NewIter(&pebble.IterOptions{LowerBound: from, UpperBound: to})
 		if err == nil && (excisions%2 == 1 || g.excisions.Load() != excisions) {
 			if err = it.Close(); err == nil {
@@ -140,7 +143,7 @@ func (v *View) openLocked() error {
 		}
 		ours := false
 		if err == nil {
-			ours, err = v.describeLocked(it, arc, now)
+			ours, err = v.describeLocked(it, arc)
 		}
 		if err == nil && ours {
 			v.mu.it = it
@@ -159,7 +162,7 @@ func (v *View) openLocked() error {
 
 // describeLocked reads from the view what it is a view of. It is of no use if the
 // shard has another arc in it than the iterator's bounds.
-func (v *View) describeLocked(it *pebble.Iterator, arc shardmap.Arc, now uint64) (ours bool, err error) {
+func (v *View) describeLocked(it *pebble.Iterator, arc shardmap.Arc) (ours bool, err error) {
 	r := statedb.ReadIter(it)
 	var found bool
 	if v.Record, found, err = state.ReadRecord(r, arc.From); err != nil || !found || v.Record.Arc != arc {
@@ -169,10 +172,7 @@ func (v *View) describeLocked(it *pebble.Iterator, arc shardmap.Arc, now uint64)
 	if err != nil || !found {
 		return false, err
 	}
-	v.Version, v.ShardTime, v.Locked = applied.LastVersion, applied.ShardTime, v.group.locks.LockedKeys()
-	if v.Served == replica.ByLeader {
-		v.ShardTime = max(v.ShardTime, now)
-	}
+	v.Version = applied.LastVersion
 	return true, nil
 }
 

@@ -21,6 +21,12 @@ var events = []Mutant{
 		Suite: []string{"events"},
 	},
 	{
+		Name:  "scan-time-outruns-its-locks",
+		Bug:   "A scan hides a key that a transaction has locked before its deadline (EV1).",
+		Edits: []Edit{{File: "raftstore/view.go", Old: "v.Version = applied.LastVersion", New: "v.Version, v.ShardTime = applied.LastVersion, max(v.ShardTime, applied.ShardTime)"}},
+		Suite: []string{"history-recording"},
+	},
+	{
 		Name:  "previous-value-skips-a-section",
 		Bug:   "A key that one transaction changes in two versions gets the same previous value twice.",
 		Edits: []Edit{{File: "raftstore/state/previous.go", Old: "latest[string(c.Key)] = c", New: ""}},

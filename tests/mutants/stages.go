@@ -77,7 +77,7 @@ var stages = []Stage{
 	{Name: "redis-databases", Package: "./node/resp", Args: []string{"-run=^TestDB"}, Limit: 2 * time.Minute},
 	{Name: "history-space", Package: "./raftstore/diskspace", Args: []string{"-run=^TestHF"}, Limit: time.Minute},
 	{Name: "history-files", Package: "./raftstore/history", Args: []string{"-run=^TestHF"}, Limit: time.Minute},
-	{Name: "history-recording", Package: "./raftstore", Args: []string{"-run=^TestHF"}, Limit: time.Minute},
+	{Name: "history-recording", Package: "./raftstore", Args: []string{"-run=^Test(HF|EV)"}, Limit: time.Minute},
 	{Name: "apply-batches", Package: "./raftstore/applybatch", Limit: time.Minute},
 	{Name: "backfill", Package: "./raftstore/backfill", Limit: time.Minute},
 	{Name: "history-moves", Package: "./node", Args: []string{"-run=^TestHF[36]_"}, Limit: 2 * time.Minute},
