@@ -16,6 +16,7 @@ import (
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/client/internal/leasing"
+	"github.com/ringfort/ringfort/client/internal/scanpool"
 	"github.com/ringfort/ringfort/client/internal/watchmux"
 	"github.com/ringfort/ringfort/internal/clock"
 	"github.com/ringfort/ringfort/internal/grpccodec"
@@ -65,6 +66,7 @@ type services struct {
 	kvv1.KVClient
 	channel grpc.ClientConnInterface // for the other services
 	watches *watchmux.Mux
+	scans   *scanpool.Pool
 }
 
 // run keeps the connection up until it is closed or no longer needed.
@@ -119,7 +121,7 @@ func (n *conn) serveStream(helloLimit time.Duration) (reached bool, err error) {
 	defer helloTimer.Stop()
 
 	channel := countingChannel{cc, &n.streams}
-	service := &services{kvv1.NewKVClient(channel), channel, watchmux.New(kvv1.NewWatchesClient(channel), n.client.spawn)}
+	service := &services{kvv1.NewKVClient(channel), channel, watchmux.New(kvv1.NewWatchesClient(channel), n.client.spawn), scanpool.New(kvv1.NewRangesClient(channel))}
 	st, err := kvv1.NewKVClient(cc).Stream(ctx)
 	if err != nil {
 		return false, streamEndError(ctx, address, err)

@@ -69,7 +69,7 @@ type ScanReport struct {
 	Items    uint64 // items returned or counted
 	Seeks    uint64 // storage seeks on the nodes
 	Examined uint64 // keys that the nodes examined
-	Streams  int    // streams opened: one per node or shard, plus one per interruption and batch
+	Streams  int    // streams used: one per node or shard, plus one per interruption and batch
 	Resumed  int    // streams that resumed where an earlier stream ended
 	position Token
 }

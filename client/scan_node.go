@@ -10,6 +10,7 @@ import (
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/api/wire"
+	"github.com/ringfort/ringfort/client/internal/scanpool"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/shardmap"
 )
@@ -19,6 +20,7 @@ import (
 // nodeStream is the state of one stream of the Ranges service.
 type nodeStream struct {
 	viaRanges  bool
+	borrowed   *scanpool.Stream
 	versions   []versionRange // of the slots that the node serves; nil before the first page
 	pauseAfter uint64         // the node waits after this many items until it is asked; 0: never
 	received   uint64
@@ -79,22 +81,21 @@ func (src *scanSource) beginAtNode() error {
 	return src.begin(service, nil)
 }
 
-// requestFromNode opens a stream and sends the request.
+// requestFromNode borrows a stream and sends the request.
 func (src *scanSource) requestFromNode(service *services) (grpc.ClientStream, error) {
 	if src.routed {
 		src.slots = []shardmap.Arc{src.arc}
 	}
 	req := src.nodeRequest()
-	stream, err := kvv1.NewRangesClient(service.channel).Scan(src.idle.ctx)
+	stream, err := service.scans.Get(src.idle.ctx)
 	if err != nil {
 		return nil, err
 	}
+	req.KeepOpen = stream.Reusable()
 	if err := stream.Send(req); err != nil && err != io.EOF { // after io.EOF, Recv has the reason
 		return nil, err
 	}
-	if src.pauseAfter = req.GetPauseAfter(); src.pauseAfter == 0 {
-		return stream, stream.CloseSend()
-	}
+	src.borrowed, src.pauseAfter = stream, req.GetPauseAfter()
 	return stream, nil
 }
 
@@ -140,7 +141,7 @@ func likelyItems(limit uint64, fraction float64) uint64 {
 func (src *scanSource) receiveFromNode(also func([]*scanSource)) (uint64, error) {
 	if src.pauseAfter > 0 && src.received >= src.pauseAfter {
 		src.pauseAfter = 0
-		_ = src.stream.CloseSend() // asks for the rest; RecvMsg reports any failure
+		_ = src.stream.SendMsg(new(kvv1.NodeScanRequest)) // asks for the rest; RecvMsg reports any failure
 	}
 	p := new(kvv1.NodeScanPage)
 	if err := src.stream.RecvMsg(p); err != nil {
@@ -151,7 +152,9 @@ func (src *scanSource) receiveFromNode(also func([]*scanSource)) (uint64, error)
 			return 0, err
 		}
 	}
-	if p.GetDone() {
+	if p.GetDone() && p.GetKeptOpen() {
+		src.borrowed.Release()
+	} else if p.GetDone() {
 		// The end of the stream follows at once. Canceling instead would cost another message.
 		_ = src.stream.RecvMsg(new(kvv1.NodeScanPage))
 	}

@@ -29,6 +29,7 @@ func (r rangesService) Scan(rpc kvv1.Ranges_ScanServer) error {
 	if err != nil {
 		return err
 	}
+	req.KeepOpen = false // so that every scan passes the faults above
 	return r.server.node.Ranges().Scan(&nodeScan{rpc, req, faults.drop})
 }
 

@@ -50,7 +50,8 @@
 // page, not a place in a group's queue. What gRPC's window takes is all that is sent
 // ahead; a client that takes nothing for StallTimeout, and a view that the store
 // gives up, end it with Unavailable, and the client goes on behind the last key. A
-// call at the wrong node is answered with a redirect in its first page.
+// call at the wrong node is answered with a redirect in its first page. A stream of
+// Ranges.Scan can stay open for further scans (idlescans.go).
 //
 // # Watches
 //

@@ -49,8 +49,8 @@ func (r rangesService) Scan(rpc kvv1.Ranges_ScanServer) error {
 		return status.Error(codes.Unimplemented, "this server does not scan whole nodes; use kv.v1.KV/Scan")
 	}
 	return s.serveStream(rpc.Context(), scanStream, s.limits.MaxScans, func(call *serverStream) error {
-		err := (&nodeScan{call: call, rpc: rpc}).run()
-		if err != nil {
+		err := (&nodeScan{call: call, rpc: rpc}).serve()
+		if err != nil && !call.idle.Load() {
 			s.counters.scansFailed.Add(1)
 		}
 		return err
@@ -61,11 +61,15 @@ func (r rangesService) Scan(rpc kvv1.Ranges_ScanServer) error {
 type nodeScan struct {
 	call *serverStream
 	rpc  kvv1.Ranges_ScanServer
-	spec scan.Spec
-	read replica.NodeReadSpec
+
+	// Of the current scan.
+	spec     scan.Spec
+	read     replica.NodeReadSpec
+	keepOpen bool
 }
 
-func (n *nodeScan) run() error {
+// serve runs the scans of the stream in turn.
+func (n *nodeScan) serve() error {
 	r, err := n.receive()
 	if err != nil {
 		return err
@@ -73,6 +77,18 @@ func (n *nodeScan) run() error {
 	if r == nil {
 		return kverr.New(kverr.Invalid, "the stream ended without a scan request")
 	}
+	for r != nil && err == nil {
+		if err := n.run(r); err != nil || !n.keepOpen {
+			return err
+		}
+		*n = nodeScan{call: n.call, rpc: n.rpc} // an idle stream is not charged for its last request
+		r, err = n.awaitNext()
+	}
+	return err
+}
+
+func (n *nodeScan) run(r *kvv1.NodeScanRequest) error {
+	n.keepOpen = r.GetKeepOpen()
 	if err := n.admit(r); err != nil {
 		return err
 	}
@@ -142,7 +158,10 @@ func (n *nodeScan) pager(view NodeView) (*pager, error) {
 		if n.spec.CountOnly {
 			message.Count = from.Count
 		}
-		if !from.Done {
+		if from.Done {
+			n.keepOpen = n.keepOpen && n.call.server.hasRoomForIdleStream()
+			message.KeptOpen = n.keepOpen
+		} else {
 			page = new(kvv1.NodeScanPage)
 		}
 		return n.rpc.Send(message)

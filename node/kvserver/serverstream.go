@@ -3,6 +3,7 @@ package kvserver
 import (
 	"context"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"google.golang.org/grpc/status"
@@ -22,10 +23,13 @@ const (
 	scanStream streamKind = iota
 	watchStream
 	sharedWatchStream
+	idleScanStream
 	numStreamKinds
 )
 
-func (k streamKind) String() string { return [...]string{"scan", "watch", "Watches.Stream"}[k] }
+func (k streamKind) String() string {
+	return [...]string{"scan", "watch", "Watches.Stream", "idle scan"}[k]
+}
 
 // serverStream is one such call. What it sends comes from one goroutine, which the
 // Server waits for: the handler must return for gRPC to free it from Send.
@@ -35,7 +39,8 @@ type serverStream struct {
 	usage  *userlimit.User
 	ctx    context.Context // of the sending; ends with the call and with the server's draining
 	stall  *time.Timer
-	charge int // bytes of memory it is charged with; the sending goroutine's
+	charge int         // bytes of memory it is charged with; the sending goroutine's
+	idle   atomic.Bool // it is between two scans
 	// readers receive from the client. They too are freed only when the handler returns.
 	readers sync.WaitGroup
 }
@@ -52,7 +57,7 @@ func (s *Server) serveStream(rpc context.Context, kind streamKind, most int, sen
 	call.stall.Stop()
 	ended := make(chan error, 1)
 	go func() {
-		defer s.leaveServerStream(kind)
+		defer func() { s.leaveServerStream(call.countedAs()) }()
 		err := send(call)
 		_ = call.setMemory(0) // less is never refused
 		call.stall.Stop()
@@ -64,6 +69,9 @@ func (s *Server) serveStream(rpc context.Context, kind streamKind, most int, sen
 	case err := <-ended:
 		return wire.StatusFromError(err)
 	case <-stalled:
+		if call.idle.Load() {
+			return nil
+		}
 		s.counters.serverStreamsStalled.Add(1)
 		return wire.StatusFromError(call.stalledError())
 	case <-s.draining:

@@ -58,6 +58,9 @@ type NodeScanRequest struct {
 	PauseAfter uint64 `protobuf:"varint,14,opt,name=pause_after,json=pauseAfter,proto3" json:"pause_after,omitempty"`
 	// The client will delete the keys that it finds. This only adds a line to the audit log.
 	ForDelete bool `protobuf:"varint,15,opt,name=for_delete,json=forDelete,proto3" json:"for_delete,omitempty"`
+	// The client may want to send its next scan on this stream, which costs less than opening another.
+	// The last page says whether it can. Nodes before release 0.5.0 ignore this field.
+	KeepOpen bool `protobuf:"varint,16,opt,name=keep_open,json=keepOpen,proto3" json:"keep_open,omitempty"`
 	// As in ScanRequest.
 	AnyType       bool `protobuf:"varint,75,opt,name=any_type,json=anyType,proto3" json:"any_type,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -199,6 +202,13 @@ func (x *NodeScanRequest) GetForDelete() bool {
 	return false
 }
 
+func (x *NodeScanRequest) GetKeepOpen() bool {
+	if x != nil {
+		return x.KeepOpen
+	}
+	return false
+}
+
 func (x *NodeScanRequest) GetAnyType() bool {
 	if x != nil {
 		return x.AnyType
@@ -216,11 +226,13 @@ type NodeScanPage struct {
 	Count uint64 `protobuf:"varint,4,opt,name=count,proto3" json:"count,omitempty"`
 	// The stream has covered everything up to this key. Pass it as after to resume.
 	Last []byte `protobuf:"bytes,5,opt,name=last,proto3" json:"last,omitempty"`
-	// This is the last page. The stream ends right after it.
+	// This is the last page. The stream ends right after it, unless kept_open is set.
 	Done bool `protobuf:"varint,6,opt,name=done,proto3" json:"done,omitempty"`
 	// The cost so far: seeks in storage, and keys examined.
-	Seeks         uint64 `protobuf:"varint,7,opt,name=seeks,proto3" json:"seeks,omitempty"`
-	Examined      uint64 `protobuf:"varint,8,opt,name=examined,proto3" json:"examined,omitempty"`
+	Seeks    uint64 `protobuf:"varint,7,opt,name=seeks,proto3" json:"seeks,omitempty"`
+	Examined uint64 `protobuf:"varint,8,opt,name=examined,proto3" json:"examined,omitempty"`
+	// With done: the node waits up to 30 seconds for another request, which begins an independent scan.
+	KeptOpen      bool `protobuf:"varint,9,opt,name=kept_open,json=keptOpen,proto3" json:"kept_open,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -309,6 +321,13 @@ func (x *NodeScanPage) GetExamined() uint64 {
 		return x.Examined
 	}
 	return 0
+}
+
+func (x *NodeScanPage) GetKeptOpen() bool {
+	if x != nil {
+		return x.KeptOpen
+	}
+	return false
 }
 
 // ServedSlots lists slot ranges in ascending order, each within one shard. The three lists have the
@@ -459,7 +478,7 @@ var File_kv_v1_ranges_proto protoreflect.FileDescriptor
 
 const file_kv_v1_ranges_proto_rawDesc = "" +
 	"\n" +
-	"\x12kv/v1/ranges.proto\x12\x05kv.v1\x1a\x0ekv/v1/kv.proto\"\xf3\x03\n" +
+	"\x12kv/v1/ranges.proto\x12\x05kv.v1\x1a\x0ekv/v1/kv.proto\"\x90\x04\n" +
 	"\x0fNodeScanRequest\x12 \n" +
 	"\x05slots\x18\x01 \x03(\v2\n" +
 	".kv.v1.ArcR\x05slots\x12\x12\n" +
@@ -481,8 +500,9 @@ const file_kv_v1_ranges_proto_rawDesc = "" +
 	"\vpause_after\x18\x0e \x01(\x04R\n" +
 	"pauseAfter\x12\x1d\n" +
 	"\n" +
-	"for_delete\x18\x0f \x01(\bR\tforDelete\x12\x19\n" +
-	"\bany_type\x18K \x01(\bR\aanyType\"\x80\x02\n" +
+	"for_delete\x18\x0f \x01(\bR\tforDelete\x12\x1b\n" +
+	"\tkeep_open\x18\x10 \x01(\bR\bkeepOpen\x12\x19\n" +
+	"\bany_type\x18K \x01(\bR\aanyType\"\x9d\x02\n" +
 	"\fNodeScanPage\x12*\n" +
 	"\x06served\x18\x01 \x01(\v2\x12.kv.v1.ServedSlotsR\x06served\x12-\n" +
 	"\arefused\x18\x02 \x03(\v2\x13.kv.v1.RefusedSlotsR\arefused\x12%\n" +
@@ -491,7 +511,8 @@ const file_kv_v1_ranges_proto_rawDesc = "" +
 	"\x04last\x18\x05 \x01(\fR\x04last\x12\x12\n" +
 	"\x04done\x18\x06 \x01(\bR\x04done\x12\x14\n" +
 	"\x05seeks\x18\a \x01(\x04R\x05seeks\x12\x1a\n" +
-	"\bexamined\x18\b \x01(\x04R\bexamined\"{\n" +
+	"\bexamined\x18\b \x01(\x04R\bexamined\x12\x1b\n" +
+	"\tkept_open\x18\t \x01(\bR\bkeptOpen\"{\n" +
 	"\vServedSlots\x12\x12\n" +
 	"\x04from\x18\x01 \x03(\rR\x04from\x12\x0e\n" +
 	"\x02to\x18\x02 \x03(\rR\x02to\x12\x1a\n" +

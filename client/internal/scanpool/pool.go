@@ -1,0 +1,95 @@
+package scanpool
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"google.golang.org/grpc/metadata"
+
+	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
+)
+
+const (
+	// maxIdle is the number of scans that a node runs at once.
+	maxIdle = 64
+	// idleTimeout is well below the node's, so a scan does not get a stream that the node is closing.
+	idleTimeout = 5 * time.Second
+)
+
+// Pool holds the idle streams of a connection. It is safe for concurrent use.
+type Pool struct {
+	service kvv1.RangesClient
+
+	mu   sync.Mutex
+	idle []*Stream // the most recently used is last
+}
+
+// New returns an empty pool. Its streams end when the service's connection is closed.
+func New(service kvv1.RangesClient) *Pool { return &Pool{service: service} }
+
+// Stream is a stream that one scan has borrowed.
+type Stream struct {
+	kvv1.Ranges_ScanClient
+	pool   *Pool // nil if the stream is not reusable
+	cancel context.CancelFunc
+	detach func() bool // from the context of the scan
+	expiry *time.Timer
+}
+
+// Get returns an idle stream or opens one. The stream ends with ctx unless it is released first.
+func (p *Pool) Get(ctx context.Context) (s *Stream, err error) {
+	if _, hasHeaders := metadata.FromOutgoingContext(ctx); hasHeaders { // they must apply to exactly this scan
+		own, err := p.service.Scan(ctx)
+		return &Stream{Ranges_ScanClient: own}, err
+	}
+	if s = p.pop(); s != nil {
+		s.detach = context.AfterFunc(ctx, s.cancel)
+		return s, nil
+	}
+	life, cancel := context.WithCancel(context.Background())
+	s = &Stream{pool: p, cancel: cancel, detach: context.AfterFunc(ctx, cancel)}
+	s.Ranges_ScanClient, err = p.service.Scan(life)
+	return s, err
+}
+
+func (p *Pool) pop() *Stream {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for last := len(p.idle) - 1; last >= 0; last-- {
+		s := p.idle[last]
+		p.idle = slices.Delete(p.idle, last, last+1)
+		if s.expiry.Stop() {
+			return s
+		}
+	}
+	return nil
+}
+
+// Reusable reports whether the scan should ask the node to keep the stream open.
+func (s *Stream) Reusable() bool { return s.pool != nil }
+
+// Release returns a stream that the node has kept open, after its last page was received.
+func (s *Stream) Release() {
+	if !s.Reusable() || !s.detach() {
+		return
+	}
+	p := s.pool
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if len(p.idle) == maxIdle {
+		s.cancel()
+		return
+	}
+	s.detach, s.expiry = nil, time.AfterFunc(idleTimeout, s.expire)
+	p.idle = append(p.idle, s)
+}
+
+func (s *Stream) expire() {
+	s.cancel()
+	p := s.pool
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.idle = slices.DeleteFunc(p.idle, func(other *Stream) bool { return other == s })
+}
