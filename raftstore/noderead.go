@@ -29,6 +29,7 @@ type share struct {
 	served  replica.ServedBy
 	now     uint64 // shard time
 	version uint64 // in the view
+	index   uint64 // likewise
 
 	// As they were before the view was opened.
 	published *appliedState

@@ -3,12 +3,14 @@ package raftstore
 import (
 	"context"
 	"maps"
+	"sort"
 
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/raftstore/keyindex"
 	"github.com/ringfort/ringfort/raftstore/replica"
+	"github.com/ringfort/ringfort/raftstore/rowcache"
 	"github.com/ringfort/ringfort/raftstore/state"
 	"github.com/ringfort/ringfort/raftstore/state/scan"
 	"github.com/ringfort/ringfort/raftstore/statedb"
@@ -21,6 +23,7 @@ type NodeView struct {
 	pinned
 	info    replica.NodeViewInfo
 	cursors scan.NodeCursors
+	rows    viewRows
 }
 
 // NodeView opens a view of the local replicas of some slots, each as new as spec asks. It leaves out
@@ -116,7 +119,7 @@ func (sh *share) describe(view state.Reader) error {
 		return nil
 	}
 	epoch, found := sh.published.record.ArcEpoch, true
-	at := state.AppliedState{LastVersion: sh.published.version}
+	at := state.AppliedState{Index: sh.published.index, LastVersion: sh.published.version}
 	if !g.viewIsAt(sh.published) {
 		rec, exists, err := state.ReadRecord(view, sh.arc.From)
 		if epoch, found = rec.ArcEpoch, exists && rec.Shard == g.shard; err == nil && found {
@@ -129,7 +132,7 @@ func (sh *share) describe(view state.Reader) error {
 	if !found || epoch != sh.epoch { // R2, TX5: the read has waited for other slots than these
 		sh.refuse("it was split or merged while the read waited; try again")
 	}
-	sh.version = at.LastVersion
+	sh.index, sh.version = at.Index, at.LastVersion
 	return nil
 }
 
@@ -142,6 +145,7 @@ func (sh *share) refuse(why string) {
 func (v *NodeView) divide(slots []shardmap.Arc, shares []share) {
 	info := &v.info
 	info.Parts, info.Versions = make([]scan.Part, 0, len(shares)), make([]uint64, 0, len(shares))
+	v.rows = make(viewRows, 0, len(shares))
 	for _, rest := range slots {
 		for rest.From < rest.To {
 			for len(shares) > 0 && shares[0].arc.To <= rest.From {
@@ -151,6 +155,7 @@ func (v *NodeView) divide(slots []shardmap.Arc, shares []share) {
 			if len(shares) > 0 && shares[0].arc.From <= rest.From {
 				next.To = min(rest.To, shares[0].arc.To)
 				shares[0].addTo(info, next)
+				v.rows = append(v.rows, partRows{next.To, shares[0].group.rows, shares[0].index})
 			} else {
 				if len(shares) > 0 {
 					next.To = min(rest.To, shares[0].arc.From)
@@ -175,7 +180,7 @@ func (sh *share) addTo(info *replica.NodeViewInfo, slots shardmap.Arc) {
 // that they do not step through deleted keys outside of what is read.
 func (v *NodeView) openCursorsLocked(keys *replica.KeyRange, mark keyindex.Mark) (err error) {
 	parts := v.info.Parts
-	v.cursors.Data = dataCursor{v.mu.it}
+	v.cursors.Data, v.cursors.Rows = dataCursor{v.mu.it}, &v.rows
 	if len(parts) == 0 {
 		return nil
 	}
@@ -202,6 +207,31 @@ func (v *NodeView) markIndexedLocked(mark keyindex.Mark) (some bool) {
 		some = some || p.Indexed
 	}
 	return some
+}
+
+// viewRows is the row cache as scan.Rows, in slot order. A replica that has applied an entry since the
+// view was opened neither returns nor stores rows.
+type viewRows []partRows
+
+type partRows struct {
+	end   shardmap.Slot
+	rows  *rowcache.Shard
+	index uint64 // of the replica in the view
+}
+
+// of requires a slot that the view serves.
+func (r viewRows) of(slot shardmap.Slot) *partRows {
+	return &r[sort.Search(len(r), func(i int) bool { return r[i].end > slot })]
+}
+
+func (r viewRows) Get(slot shardmap.Slot, key, buf []byte) (state.Value, bool) {
+	p := r.of(slot)
+	return p.rows.GetInto(buf, p.index, key)
+}
+
+func (r viewRows) Add(slot shardmap.Slot, key []byte, v state.Value) {
+	p := r.of(slot)
+	p.rows.Add(p.index, key, v)
 }
 
 // dataCursor is an iterator as a scan.DataCursor.

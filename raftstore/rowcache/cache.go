@@ -31,7 +31,7 @@ type Shard struct {
 
 	mu    sync.RWMutex
 	index uint64
-	owner uint64 // marks its rows; 0 while it has none, as on most followers
+	owner uint64 // marks its rows; 0 while it has none
 }
 
 // NewShard returns an empty part, which is of no use before its first Reset.
@@ -39,6 +39,11 @@ func (c *Cache) NewShard() *Shard { return &Shard{cache: c} }
 
 // Get returns a copy of what a key held at an index, if that is known.
 func (s *Shard) Get(index uint64, key []byte) (v state.Value, known bool) {
+	return s.GetInto([]byte{}, index, key)
+}
+
+// GetInto is Get with the data appended to buf.
+func (s *Shard) GetInto(buf []byte, index uint64, key []byte) (v state.Value, known bool) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	if index != s.index {
@@ -50,7 +55,7 @@ func (s *Shard) Get(index uint64, key []byte) (v state.Value, known bool) {
 	if way < 0 {
 		return v, false
 	}
-	v.Version, v.Data = set.read(way)
+	v.Version, v.Data = set.read(buf, way)
 	return v, true
 }
 
@@ -70,37 +75,41 @@ func (s *Shard) Add(index uint64, key []byte, v state.Value) {
 	}
 }
 
-// Advance goes on to a later index. entries are all that has changed since the last one. With fill,
-// as on a leader, values that are not cached yet are added where there is free room.
-func (s *Shard) Advance(index uint64, entries []changes.Entry, fill bool) {
+// Advance goes on to a later index. entries are all that has changed since the last one. New values
+// are added where there is free room, which for a leader includes that of spare rows.
+func (s *Shard) Advance(index uint64, entries []changes.Entry, leads bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if fill {
-		s.claim()
-	}
-	if s.index = index; s.owner == 0 {
-		return
-	}
+	s.claim()
+	s.index = index
 	for _, e := range entries {
 		for i := range e.Changes {
-			s.apply(&e.Changes[i], fill)
+			s.apply(&e.Changes[i], leads)
 		}
 	}
 }
 
-func (s *Shard) apply(c *state.Change, fill bool) {
+func (s *Shard) apply(c *state.Change, leads bool) {
 	cacheable := c.Kind == state.ChangePut && fits(c.Key, state.Value{Expires: c.Expires, Ephemeral: c.Ephemeral, Data: c.Value})
 	set, id := s.lock(c.Key)
 	defer set.Unlock()
-	var hits uint8
+	var hits int8
+	if !leads {
+		hits = spare
+	}
 	if way := set.find(id); way >= 0 {
+		hits = max(hits, set.hits[way])
 		if cacheable && set.overwrite(way, c.Version, c.Value) {
+			set.hits[way] = hits
 			return
 		}
-		hits, fill = set.hits[way], true
 		set.remove(way)
 	}
-	if cacheable && fill && set.hasRoom(rowSize(c.Key, c.Value)) {
+	size := rowSize(c.Key, c.Value)
+	if cacheable && hits != spare {
+		set.evictSpare(size)
+	}
+	if cacheable && set.hasRoom(size) {
 		set.insert(id, c.Version, c.Value, hits)
 	}
 }

@@ -55,7 +55,7 @@ func TestARowIsWhatTheKeyHeldAtTheIndex(t *testing.T) {
 				r.Reset(index)
 			case step%2 == 0:
 				index, c := r.change(t, key)
-				r.Advance(index, []changes.Entry{{Changes: []state.Change{c}}}, rapid.Bool().Draw(t, "fill"))
+				r.Advance(index, []changes.Entry{{Changes: []state.Change{c}}}, rapid.Bool().Draw(t, "leads"))
 			default:
 				behind := rapid.IntRange(0, min(2, len(r.states)-1)).Draw(t, "behind")
 				index := uint64(len(r.states) - 1 - behind)
@@ -153,6 +153,27 @@ func TestWritesFillFreeRoomAndEvictNothing(t *testing.T) {
 	_, first := s.Get(0, []byte("0"))
 	if _, last := s.Get(0, []byte("99")); !first || last {
 		t.Errorf("cached: the first write %t, the last %t", first, last)
+	}
+}
+
+func TestAFollowersUnreadRowsYieldToAllOthers(t *testing.T) {
+	write := func(s *Shard, keys int, leads bool) {
+		for i := range keys {
+			put := state.Change{Kind: state.ChangePut, Key: fmt.Appendf(nil, "k/%d", i), Value: make([]byte, 256)}
+			s.Advance(0, []changes.Entry{{Changes: []state.Change{put}}}, leads)
+		}
+	}
+	cache := New(0) // it holds 14 rows
+	leader, follower := cache.NewShard(), cache.NewShard()
+	write(follower, 100, false)
+	if readAll(follower, "k", 2, 256) != 1 {
+		t.Error("a follower's writes were not cached")
+	}
+	write(leader, 8, true)
+	readAll(leader, "read", 4, 256)
+	write(follower, 100, false)
+	if readAll(leader, "k", 8, 256) != 1 || readAll(leader, "read", 4, 256) != 1 || readAll(follower, "k", 2, 256) != 1 {
+		t.Error("a follower's unread rows displaced others")
 	}
 }
 

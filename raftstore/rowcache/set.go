@@ -12,6 +12,8 @@ const (
 	growStep = 1 << 10 // by how much a set's buffer grows
 	ways     = 32      // the most rows in a set
 	maxHits  = 3
+	// spare is the hit count of a row that a follower has written and nobody has read.
+	spare = -1
 	// rowHeader precedes key and value: the owner, the version and the length of the key.
 	rowHeader = 8 + 8 + 2
 )
@@ -30,7 +32,7 @@ type set struct {
 	rows int
 	tags [ways]uint16
 	ends [ways]uint16 // offsets in data
-	hits [ways]uint8
+	hits [ways]int8
 }
 
 func (s *set) start(way int) int {
@@ -58,11 +60,11 @@ func (s *set) find(id rowID) int {
 
 func valueOffset(row []byte) int { return rowHeader + int(binary.LittleEndian.Uint16(row[16:])) }
 
-// read counts a hit and returns a copy of the value.
-func (s *set) read(way int) (version uint64, value []byte) {
-	s.hits[way] = min(s.hits[way]+1, maxHits)
+// read counts a hit and appends the value to buf.
+func (s *set) read(buf []byte, way int) (version uint64, value []byte) {
+	s.hits[way] = min(max(s.hits[way], 0)+1, maxHits)
 	row := s.row(way)
-	return binary.LittleEndian.Uint64(row[8:]), bytes.Clone(row[valueOffset(row):])
+	return binary.LittleEndian.Uint64(row[8:]), append(buf, row[valueOffset(row):]...)
 }
 
 // overwrite replaces a value in place, which is possible if the new one has the same length.
@@ -82,7 +84,7 @@ func rowSize(key, value []byte) int { return rowHeader + len(key) + len(value) }
 func (s *set) hasRoom(size int) bool { return s.rows < ways && len(s.data)+size <= setBytes }
 
 // insert appends a row for which there is room.
-func (s *set) insert(id rowID, version uint64, value []byte, hits uint8) {
+func (s *set) insert(id rowID, version uint64, value []byte, hits int8) {
 	if need := len(s.data) + rowSize(id.key, value); need > cap(s.data) {
 		s.data = append(make([]byte, 0, (need+growStep-1)/growStep*growStep), s.data...)
 	}
@@ -103,8 +105,18 @@ func (s *set) remove(way int) {
 	}
 }
 
+// evictSpare evicts spare rows until one of this size fits or none is left.
+func (s *set) evictSpare(size int) {
+	for way := s.rows - 1; way >= 0 && !s.hasRoom(size); way-- {
+		if s.hits[way] == spare {
+			s.remove(way)
+		}
+	}
+}
+
 // makeRoom evicts rows until one of this size fits.
 func (s *set) makeRoom(size int) {
+	s.evictSpare(size)
 	for !s.hasRoom(size) {
 		s.decay()
 		hits := s.hits[:s.rows]
@@ -124,6 +136,8 @@ func (s *set) decay() {
 		return
 	}
 	for way, hits := range s.hits[:s.rows] {
-		s.hits[way] = max(hits, 1) - 1
+		if hits > 0 {
+			s.hits[way]--
+		}
 	}
 }

@@ -6,6 +6,10 @@ import (
 	"github.com/ringfort/ringfort/shardmap"
 )
 
+// cachedLookups is how many lookups of a scan use the row cache. A long scan would only displace the
+// rows of other reads.
+const cachedLookups = 128
+
 // indexWalk walks the node's index and looks up the data of the keys in the indexed parts.
 type indexWalk struct {
 	spec  *Spec
@@ -92,7 +96,14 @@ func (w *indexWalk) seek(prefix string, key []byte) bool {
 func (w *indexWalk) lookUp(slot shardmap.Slot) (found bool, err error) {
 	w.lookups++
 	w.probe.cost.Seeks++
-	w.probe.buf = state.DataKey(w.probe.buf[:0], slot, w.at.Index.Key())
+	key, cached := w.at.Index.Key(), w.at.Rows != nil && w.lookups <= cachedLookups
+	if cached {
+		if v, known := w.at.Rows.Get(slot, key, w.found.Value[:0]); known {
+			w.keep(&v)
+			return true, nil
+		}
+	}
+	w.probe.buf = state.DataKey(w.probe.buf[:0], slot, key)
 	if !w.at.Data.Find(w.probe.buf) {
 		return false, w.at.Data.Error()
 	}
@@ -104,10 +115,17 @@ func (w *indexWalk) lookUp(slot shardmap.Slot) (found bool, err error) {
 	if err != nil || w.probe.expired(&v) {
 		return false, err
 	}
+	if cached && w.spec.wantsValues() {
+		w.at.Rows.Add(slot, key, v)
+	}
+	w.keep(&v)
+	return true, nil
+}
+
+func (w *indexWalk) keep(v *state.Value) {
 	w.found.Version, w.found.Expires, w.found.Ephemeral = v.Version, v.Expires, v.Ephemeral
 	w.found.Collection, w.found.Value = v.Collection, w.found.Value[:0]
 	if w.spec.wantsValues() || v.Collection {
 		w.found.Value = append(w.found.Value, v.Data...)
 	}
-	return true, nil
 }

@@ -3,6 +3,7 @@ package scan
 import (
 	"sort"
 
+	"github.com/ringfort/ringfort/raftstore/state"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -22,6 +23,16 @@ type NodeCursors struct {
 	Data DataCursor
 	// Index is needed only if a part is indexed.
 	Index IndexCursor
+	// Rows is optional.
+	Rows Rows
+}
+
+// Rows caches the values that stored keys have in the view. It holds none that expire.
+type Rows interface {
+	// Get returns a value whose data is appended to buf.
+	Get(slot shardmap.Slot, key, buf []byte) (v state.Value, known bool)
+	// Add offers a value that was read from the view.
+	Add(slot shardmap.Slot, key []byte, v state.Value)
 }
 
 // DataCursor is a Cursor that can also look up single keys.
