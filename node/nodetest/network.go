@@ -1,6 +1,7 @@
 package nodetest
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -267,9 +268,12 @@ type conn struct {
 	sent, received *atomic.Uint64 // see Network.Carried
 
 	mu     sync.Mutex
-	buffer []byte
-	broken error // of a write that was accepted earlier
+	buffer *bytes.Buffer // nil while there is nothing to carry
+	broken error         // of a write that was accepted earlier
 }
+
+// sendBuffers keeps the network out of the allocations that tests count.
+var sendBuffers = sync.Pool{New: func() any { return new(bytes.Buffer) }}
 
 func newConn(raw net.Conn, n *Network, out link) *conn {
 	c := &conn{
@@ -288,8 +292,11 @@ func (c *conn) Write(p []byte) (int, error) {
 			defer c.mu.Unlock()
 			return 0, c.broken
 		}
-		if len(c.buffer) < sendBufferBytes {
-			c.buffer = append(c.buffer, p...)
+		if c.buffer == nil {
+			c.buffer = sendBuffers.Get().(*bytes.Buffer)
+		}
+		if c.buffer.Len() < sendBufferBytes {
+			c.buffer.Write(p)
 			c.mu.Unlock()
 			wake.Up(c.queued)
 			return len(p), nil
@@ -319,13 +326,17 @@ func (c *conn) carry() {
 		c.buffer = nil
 		c.mu.Unlock()
 		wake.Up(c.room)
-		c.sent.Add(uint64(len(data)))
-		if _, err := c.Conn.Write(data); err != nil {
+		if data == nil {
+			continue
+		}
+		c.sent.Add(uint64(data.Len()))
+		if _, err := data.WriteTo(c.Conn); err != nil {
 			c.mu.Lock()
 			c.broken = err
 			c.mu.Unlock()
 			return
 		}
+		sendBuffers.Put(data)
 	}
 }
 
