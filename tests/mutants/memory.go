@@ -21,6 +21,12 @@ var memory = []Mutant{
 		Suite: []string{"grpc-memory"},
 	},
 	{
+		Name:  "grpc-buffer-partly-overwritten",
+		Bug:   "A message that changes while it is encoded is sent with bytes of an earlier one.",
+		Edits: []Edit{{File: "internal/grpccodec/codec.go", Old: "len(encoded) != size", New: "len(encoded) > size"}},
+		Suite: []string{"grpc-codec"},
+	},
+	{
 		Name:  "grpc-uploads-unbounded",
 		Bug:   "The node reads any number of large requests at once.",
 		Edits: []Edit{{File: "node/kvserver/grpcmem/clientconn.go", Old: "!c.uploads.admit() &&", New: "false &&"}},

@@ -142,6 +142,7 @@ var stages = []Stage{
 	{Name: "client-memory", Package: "./internal/clientmem", Limit: time.Minute},
 	{Name: "user-limits", Package: "./node/userlimit", Limit: time.Minute},
 	{Name: "grpc-memory", Package: "./node/kvserver", Args: []string{"-test.run", "TestP9_"}, Limit: time.Minute},
+	{Name: "grpc-codec", Package: "./internal/grpccodec", Limit: time.Minute},
 	{Name: "http-memory", Package: "./node/httpapi", Args: []string{"-test.run", "TestH6SlowWatchers|TestH6AWatcher"}, Limit: time.Minute},
 	{Name: "executor", Package: "./node/executor", Limit: time.Minute},
 	{Name: "redis-access", Package: "./node/resp", Args: []string{"-run=PermissionMatrix|OpenConnections|OnEveryPort"}, Limit: 2 * time.Minute},
