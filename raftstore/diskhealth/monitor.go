@@ -44,7 +44,7 @@ func (w *Monitor) Check() {
 	w.mu.Lock()
 	for t := range w.mu.open {
 		if since := t.since.Load(); since != 0 && now-since >= int64(w.limit) && !t.reported.Swap(true) {
-			late = append(late, SlowOperation{t.path, t.op.Load().(string), time.Duration(now - since)})
+			late = append(late, SlowOperation{t.path, *t.op.Load(), time.Duration(now - since)})
 		}
 	}
 	w.mu.Unlock()
@@ -74,7 +74,7 @@ type timer struct {
 	monitor  *Monitor
 	path     string
 	since    atomic.Int64 // by Monitor.now; 0 for nothing
-	op       atomic.Value // string
+	op       atomic.Pointer[string]
 	reported atomic.Bool
 }
 
@@ -92,7 +92,7 @@ func (t *timer) close() {
 	delete(t.monitor.mu.open, t)
 }
 
-func (t *timer) begin(op string) (since int64) {
+func (t *timer) begin(op *string) (since int64) {
 	since = t.monitor.now()
 	t.reported.Store(false)
 	t.op.Store(op)
@@ -122,7 +122,7 @@ func (fs watchedFS) Unwrap() vfs.FS { return fs.FS }
 func (fs watchedFS) named(path, op string, do func() error) error {
 	t := fs.monitor.timer(path)
 	defer t.close()
-	since := t.begin(op)
+	since := t.begin(&op)
 	err := do()
 	t.end(op, since)
 	return err
@@ -131,7 +131,7 @@ func (fs watchedFS) named(path, op string, do func() error) error {
 // opened times an operation on a name that gives a file, and watches the file.
 func (fs watchedFS) opened(path, op string, do func() (vfs.File, error)) (vfs.File, error) {
 	t := fs.monitor.timer(path)
-	since := t.begin(op)
+	since := t.begin(&op)
 	f, err := do()
 	t.end(op, since)
 	if err != nil {
@@ -176,6 +176,9 @@ func (fs watchedFS) Remove(name string) error {
 	return fs.named(name, "remove", func() error { return fs.FS.Remove(name) })
 }
 
+// The operations on a file are variables, so that a timer can point to them without allocating.
+var opWrite, opPreallocate, opSync, opClose = "write", "preallocate", "sync", "close"
+
 type watchedFile struct {
 	vfs.File
 	timer *timer
@@ -183,57 +186,57 @@ type watchedFile struct {
 
 // Write implements vfs.File.
 func (f *watchedFile) Write(p []byte) (int, error) {
-	since := f.timer.begin("write")
+	since := f.timer.begin(&opWrite)
 	n, err := f.File.Write(p)
-	f.timer.end("write", since)
+	f.timer.end(opWrite, since)
 	return n, err
 }
 
 // WriteAt implements vfs.File.
 func (f *watchedFile) WriteAt(p []byte, off int64) (int, error) {
-	since := f.timer.begin("write")
+	since := f.timer.begin(&opWrite)
 	n, err := f.File.WriteAt(p, off)
-	f.timer.end("write", since)
+	f.timer.end(opWrite, since)
 	return n, err
 }
 
 // Preallocate implements vfs.File.
 func (f *watchedFile) Preallocate(offset, length int64) error {
-	since := f.timer.begin("preallocate")
+	since := f.timer.begin(&opPreallocate)
 	err := f.File.Preallocate(offset, length)
-	f.timer.end("preallocate", since)
+	f.timer.end(opPreallocate, since)
 	return err
 }
 
 // Sync implements vfs.File.
 func (f *watchedFile) Sync() error {
-	since := f.timer.begin("sync")
+	since := f.timer.begin(&opSync)
 	err := f.File.Sync()
-	f.timer.end("sync", since)
+	f.timer.end(opSync, since)
 	return err
 }
 
 // SyncData implements vfs.File.
 func (f *watchedFile) SyncData() error {
-	since := f.timer.begin("sync")
+	since := f.timer.begin(&opSync)
 	err := f.File.SyncData()
-	f.timer.end("sync", since)
+	f.timer.end(opSync, since)
 	return err
 }
 
 // SyncTo implements vfs.File.
 func (f *watchedFile) SyncTo(length int64) (bool, error) {
-	since := f.timer.begin("sync")
+	since := f.timer.begin(&opSync)
 	full, err := f.File.SyncTo(length)
-	f.timer.end("sync", since)
+	f.timer.end(opSync, since)
 	return full, err
 }
 
 // Close implements vfs.File.
 func (f *watchedFile) Close() error {
-	since := f.timer.begin("close")
+	since := f.timer.begin(&opClose)
 	err := f.File.Close()
-	f.timer.end("close", since)
+	f.timer.end(opClose, since)
 	f.timer.close()
 	return err
 }

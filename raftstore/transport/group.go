@@ -19,13 +19,15 @@ import (
 // reach its peers (this file) and where their RPCs arrive (stream_in.go). Safe for
 // concurrent use.
 type Group struct {
-	net     *Network
-	id      uint64
-	replica shardmap.ReplicaID
-	self    raft.ServerID
+	net         *Network
+	id          uint64
+	replica     shardmap.ReplicaID
+	self        raft.ServerID
+	encodedSelf []byte // read-only; raft puts it into every request and answer
 
-	consumer  chan raft.RPC   // never closed: raft reads until it shuts down
-	pending   chan pendingRPC // in the order of consumer; room for all of it and more
+	consumer  chan raft.RPC         // never closed: raft reads until it shuts down
+	pending   chan pendingRPC       // in the order of consumer; room for all of it and more
+	replies   chan raft.RPCResponse // one for each of pending, in order; raft never waits for room
 	closed    chan struct{}
 	responded chan struct{}   // closed when returnAnswers has returned
 	ctx       context.Context // of snapshots being sent; ends with Close
@@ -80,10 +82,12 @@ func newGroup(n *Network, id uint64, replica shardmap.ReplicaID) *Group {
 		self:      ServerID(n.opts.Self, replica),
 		consumer:  make(chan raft.RPC, consumerDepth),
 		pending:   make(chan pendingRPC, 2*consumerDepth),
+		replies:   make(chan raft.RPCResponse, 2*consumerDepth),
 		closed:    make(chan struct{}),
 		responded: make(chan struct{}),
 		catchUp:   catchup.NewTracker(n.heartbeatTimeout),
 	}
+	g.encodedSelf = []byte(g.self)
 	g.probes.SetLimit(maxProbes)
 	g.mu.muted = make(chan struct{})
 	g.ctx, g.cancel = context.WithCancelCause(n.ctx)
@@ -117,7 +121,12 @@ func (g *Group) Consumer() <-chan raft.RPC { return g.consumer }
 func (g *Group) LocalAddr() raft.ServerAddress { return raft.ServerAddress(g.self) }
 
 // EncodePeer implements raft.Transport.
-func (g *Group) EncodePeer(_ raft.ServerID, addr raft.ServerAddress) []byte { return []byte(addr) }
+func (g *Group) EncodePeer(_ raft.ServerID, addr raft.ServerAddress) []byte {
+	if addr == g.LocalAddr() {
+		return g.encodedSelf
+	}
+	return []byte(addr)
+}
 
 // DecodePeer implements raft.Transport.
 func (g *Group) DecodePeer(b []byte) raft.ServerAddress { return raft.ServerAddress(b) }
@@ -435,7 +444,8 @@ func (g *Group) nodeOf(target raft.ServerAddress) shardmap.NodeID {
 }
 
 func headerOf(peer raft.ServerAddress, protocol uint32) raft.RPCHeader {
-	return raft.RPCHeader{ProtocolVersion: raft.ProtocolVersion(protocol), ID: []byte(peer), Addr: []byte(peer)}
+	name := []byte(peer)
+	return raft.RPCHeader{ProtocolVersion: raft.ProtocolVersion(protocol), ID: name, Addr: name}
 }
 
 // SendMode is what a group may send on its own behalf (rule D1). It does not concern

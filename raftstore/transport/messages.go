@@ -125,8 +125,7 @@ func knownLogType(t uint32) bool {
 func requestFromProto(from raft.ServerID, m *peerv1.Message) (any, error) {
 	header := func(protocol uint32) raft.RPCHeader {
 		// Versions are small numbers; what does not fit becomes one that raft refuses.
-		version := raft.ProtocolVersion(min(protocol, math.MaxInt16))
-		return raft.RPCHeader{ProtocolVersion: version, ID: []byte(from), Addr: []byte(from)}
+		return headerOf(raft.ServerAddress(from), min(protocol, math.MaxInt16))
 	}
 	switch {
 	case m.GetAppend() != nil:

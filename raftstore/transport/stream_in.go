@@ -231,7 +231,6 @@ type responder interface {
 type pendingRPC struct {
 	in     responder
 	rpc    rpcRef
-	reply  <-chan raft.RPCResponse
 	stores bool // it counts in Group.storing
 }
 
@@ -245,7 +244,6 @@ func (g *Group) accept(in responder, ref rpcRef, command any, data io.Reader) pe
 }
 
 func (g *Group) acceptLocked(in responder, ref rpcRef, command any, data io.Reader) peerv1.Refusal {
-	reply := make(chan raft.RPCResponse, 1) // raft's main loop never waits for us
 	switch {
 	case g.mu.closed:
 		return peerv1.Refusal_REFUSAL_CLOSED
@@ -265,8 +263,8 @@ func (g *Group) acceptLocked(in responder, ref rpcRef, command any, data io.Read
 		g.mu.received = receivedWith(args)
 	}
 	// There is room in both: nobody adds without the lock.
-	g.consumer <- raft.RPC{Command: command, Reader: data, RespChan: reply}
-	g.pending <- pendingRPC{in, ref, reply, stores}
+	g.pending <- pendingRPC{in, ref, stores}
+	g.consumer <- raft.RPC{Command: command, Reader: data, RespChan: g.replies}
 	return peerv1.Refusal_REFUSAL_NONE
 }
 
@@ -297,26 +295,21 @@ func (g *Group) Succeed() {
 	}
 }
 
-// returnAnswers passes on raft's answers. Raft answers RPCs in the order in which it
-// takes them, one at a time on its main loop (S1 leaves no other path), so waiting for
-// the oldest delays none.
+// returnAnswers passes on raft's answers. Raft answers each RPC exactly once, on its main loop and
+// before it takes the next (S1 leaves no other path), so an answer belongs to the oldest pending RPC.
 func (g *Group) returnAnswers() {
 	defer close(g.responded)
 	for {
 		select {
-		case u := <-g.pending:
-			select {
-			case r := <-u.reply:
-				if u.stores {
-					g.storing.Add(-1)
-				}
-				if vote, is := r.Response.(*raft.RequestVoteResponse); is && !vote.Granted {
-					g.rejectBallot(u.rpc)
-				}
-				u.in.respond(u.rpc, r, g)
-			case <-g.closed:
-				u.in.refuse(u.rpc, peerv1.Refusal_REFUSAL_CLOSED, "")
+		case r := <-g.replies:
+			u := <-g.pending
+			if u.stores {
+				g.storing.Add(-1)
 			}
+			if vote, is := r.Response.(*raft.RequestVoteResponse); is && !vote.Granted {
+				g.rejectBallot(u.rpc)
+			}
+			u.in.respond(u.rpc, r, g)
 		case <-g.closed:
 			g.refusePending()
 			return

@@ -39,7 +39,7 @@ func TestAllocationsPerOperation(t *testing.T) {
 			limit allocations
 			run   func() error
 		}{
-			{"a put", allocations{330, 30_000}, func() error { return errorOf(kv.Put(ctx, keys[0], value)) }},
+			{"a put", allocations{310, 29_000}, func() error { return errorOf(kv.Put(ctx, keys[0], value)) }},
 			{"a get", allocations{120, 9_400}, func() error { return errorOf(kv.Get(ctx, keys[0])) }},
 			{"a batch of 100 puts", allocations{900, 1_250_000}, func() error { return errorOf(kv.PutMany(ctx, pairs)) }},
 			{"a batch of 100 gets", allocations{770, 285_000}, func() error { return errorOf(kv.GetMany(ctx, keys)) }},

@@ -34,6 +34,7 @@ var consensus = []Mutant{
 				New: `	if a, ok := command.(*raft.AppendEntriesRequest); ok && isHeartbeat(a) {
 		if handle := g.handle.Load(); handle != nil {
 			go func() {
+				reply := make(chan raft.RPCResponse, 1)
 				(*handle)(raft.RPC{Command: command, RespChan: reply})
 				in.respond(ref, <-reply, g)
 			}()
