@@ -8,6 +8,7 @@
 //	peers txn [flags]          cross-shard transactions beside etcd's STM
 //	peers prefixes [flags]     listings and watches beside etcd
 //	peers ephemeral [flags]    ephemeral keys of many clients through faults
+//	peers idle [flags]         the CPU time of an idle node, with all variants running at once
 //
 // make bench-peers SUITE=NAME builds what they need and runs one of them.
 //

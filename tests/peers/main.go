@@ -20,6 +20,7 @@ var commands = map[string]func(ctx context.Context, args []string) error{
 	"txn":         runTxn,
 	"prefixes":    runPrefixes,
 	"ephemeral":   runEphemeral,
+	"idle":        runIdle,
 	originCommand: runOriginReader,
 	echoCommand:   runEchoServer,
 }
@@ -31,7 +32,7 @@ func main() {
 	}
 	run, ok := commands[name]
 	if !ok {
-		note("peers: %q is not one of compare, connections, cache, redis, collections, txn, prefixes, ephemeral", name)
+		note("peers: %q is not one of compare, connections, cache, redis, collections, txn, prefixes, ephemeral, idle", name)
 		os.Exit(2)
 	}
 	// No signal that can be handled may end the process before the servers are stopped.
