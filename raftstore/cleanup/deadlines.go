@@ -48,6 +48,13 @@ func (d *deadlines) trimLocked() {
 	heap.Init(&d.byTime)
 }
 
+// anyDue reports whether take may find a slot.
+func (d *deadlines) anyDue(now uint64) bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return len(d.byTime) > 0 && d.byTime[0].due <= now
+}
+
 // take removes the most overdue slot, if there is one. The caller reads its index and notes what is left.
 func (d *deadlines) take(now uint64) (dueSlot, bool) {
 	d.mu.Lock()

@@ -83,6 +83,13 @@ func (p *proposal) add(g *state.Garbage) {
 	}
 }
 
+// mayFind is false if next has nothing to do. It must not be called while next is running.
+func (f *finder) mayFind(s Shard) bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return len(f.marked) > 0 || s.Urgent || s.Time >= f.auditAt
+}
+
 // next returns the operations to propose now. The caller waits for their result before it asks again.
 func (f *finder) next(s Shard) ([]state.Op, error) {
 	var p proposal

@@ -30,6 +30,12 @@ func (q *keyQueue) add(key []byte) {
 	}
 }
 
+func (q *keyQueue) len() int {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return len(q.keys)
+}
+
 // take removes and returns the first key, or nil.
 func (q *keyQueue) take() []byte {
 	q.mu.Lock()

@@ -84,16 +84,20 @@ func (r *Replica) Applied(entries []changes.Entry, garbage []state.Garbage) {
 // Replaced notes that a merge or snapshot has brought other keys. Env.Shard must already show their slots.
 func (r *Replica) Replaced() { r.indexRead.Store(false) }
 
-// Tick starts those jobs of a leader that are not running, and does not wait for them.
+// Tick starts those jobs of a leader that may have work and are not running, and does not wait for
+// them. Only one goroutine calls it.
 func (r *Replica) Tick(jobs *sync.WaitGroup) {
-	if !r.env.Shard().Serving {
+	shard := r.env.Shard()
+	if !shard.Serving {
 		return
 	}
-	r.start(jobs, &r.sweeping, r.sweep)
-	if r.env.ID != shardmap.SystemShard {
+	if !r.indexRead.Load() || r.deadlines.anyDue(shard.Time) {
+		r.start(jobs, &r.sweeping, r.sweep)
+	}
+	if r.env.ID != shardmap.SystemShard && !r.reclaiming.Load() && r.garbage.mayFind(shard) {
 		r.start(jobs, &r.reclaiming, r.reclaim)
 	}
-	if r.env.Shard().Ranks {
+	if shard.Ranks && r.awaitedRanks.len()+r.garbage.unranked.len() > 0 {
 		r.start(jobs, &r.ranking, r.buildRanks)
 	}
 }

@@ -21,22 +21,23 @@ const (
 
 // Run does the background work until ctx ends.
 func (ix *Index) Run(ctx context.Context) {
+	poll := time.Tick(pollEvery) // unlike a timer, it stays in step with the store's other ticks
 	for ctx.Err() == nil {
 		worked, err := ix.step(ctx)
-		pause := pollEvery
+		again := poll
 		switch {
 		case errors.Is(err, errInterrupted) || ctx.Err() != nil:
 			continue
 		case err != nil:
 			ix.opts.Logger.Warn("could not update the key index; will retry", "err", err)
-			pause = retryEvery
+			again = time.After(retryEvery)
 		case worked:
 			continue
 		}
 		select {
 		case <-ctx.Done():
 		case <-ix.wake:
-		case <-time.After(pause):
+		case <-again:
 		}
 	}
 }
