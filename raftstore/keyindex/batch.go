@@ -29,6 +29,7 @@ const inlineKey = 96
 var (
 	_ state.Batch        = (*Batch)(nil)
 	_ state.RangeDeleter = (*Batch)(nil)
+	_ state.StringSetter = (*Batch)(nil)
 )
 
 // NewBatch returns an empty batch. The caller closes it exactly once. Until then, nothing else may
@@ -49,17 +50,31 @@ func (b *Batch) Get(key []byte) ([]byte, bool, error) {
 	return value, found, err
 }
 
-// Set implements state.Writer. A key that is known to exist needs no new entry: it has one, or its
-// slot is not covered and the builder has yet to reach it. A key is known if it was just read, or
-// written recently.
+// Set implements state.Writer.
 func (b *Batch) Set(key, value []byte) error {
-	if _, userKey, ok := indexed(key); ok && b.indexes && !bytes.Equal(key, b.exists) && !b.known.add(userKey) {
-		b.entry, b.uncommitted = Key(b.entry[:0], userKey), true
-		if err := b.Batch.Set(b.entry, nil); err != nil {
-			return err
-		}
+	if err := b.addEntry(key); err != nil {
+		return err
 	}
 	return b.Batch.Set(key, value)
+}
+
+// SetString implements state.StringSetter.
+func (b *Batch) SetString(key, header, data []byte) error {
+	if err := b.addEntry(key); err != nil {
+		return err
+	}
+	return b.Batch.SetString(key, header, data)
+}
+
+// addEntry indexes a key. A key that is known to exist needs no new entry: it has one, or its
+// slot is not covered and the builder has yet to reach it. A key is known if it was just read, or
+// written recently.
+func (b *Batch) addEntry(key []byte) error {
+	if _, userKey, ok := indexed(key); ok && b.indexes && !bytes.Equal(key, b.exists) && !b.known.add(userKey) {
+		b.entry, b.uncommitted = Key(b.entry[:0], userKey), true
+		return b.Batch.Set(b.entry, nil)
+	}
+	return nil
 }
 
 // Delete implements state.Writer.

@@ -414,13 +414,24 @@ func (m *Machine) set(w Writer, slot shardmap.Slot, key []byte, v *Value) error 
 		}
 	}
 	m.key = DataKey(m.key[:0], slot, key)
-	m.value = v.AppendTo(m.value[:0])
-	if err := w.Set(m.key, m.value); err != nil || v.Expires == 0 {
+	if err := m.writeValue(w, m.key, *v); err != nil || v.Expires == 0 {
 		return err
 	}
 	m.deadlines.added(slot, v.Expires)
 	m.key = DeadlineKey(m.key[:0], slot, v.Expires, key)
 	return w.Set(m.key, deadlineFormat)
+}
+
+// writeValue sets a data key. The data of a string does not pass through the scratch buffer.
+func (m *Machine) writeValue(w Writer, key []byte, v Value) error {
+	if setter, capable := w.(StringSetter); capable && !v.Collection {
+		header := v
+		header.Data = nil
+		m.value = header.AppendTo(m.value[:0])
+		return setter.SetString(key, m.value, v.Data)
+	}
+	m.value = v.AppendTo(m.value[:0])
+	return w.Set(key, m.value)
 }
 
 func (m *Machine) trimScratch() {

@@ -26,6 +26,12 @@ type Writer interface {
 	Delete(key []byte) error
 }
 
+// StringSetter is a Writer that takes the stored value of a string in two parts, which saves a copy.
+// The effect is that of Set with both parts joined.
+type StringSetter interface {
+	SetString(key, header, data []byte) error
+}
+
 // RangeDeleter is a Batch that can delete the records in [from, to) in constant time. The span never
 // has data keys.
 type RangeDeleter interface {

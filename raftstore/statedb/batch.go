@@ -54,6 +54,16 @@ func (b *Batch) Set(k, v []byte) error {
 	return nil
 }
 
+// SetString implements state.StringSetter.
+func (b *Batch) SetString(key, header, data []byte) error {
+	delete(b.heads, string(key))
+	op := b.batch.SetDeferred(len(key), len(header)+len(data))
+	copy(op.Key, key)
+	copy(op.Value, header)
+	copy(op.Value[len(header):], data)
+	return op.Finish()
+}
+
 // Delete implements state.Writer.
 func (b *Batch) Delete(k []byte) error {
 	if state.IsElement(k) {

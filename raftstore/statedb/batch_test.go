@@ -32,7 +32,7 @@ func TestHeldHeadsBehaveLikeOtherRecords(t *testing.T) {
 	defer func() { _ = b.Close() }()
 	for step := 1; step < 2000; step++ {
 		var err error
-		switch key, action := state.DataKey(nil, 1, []byte{byte(random.IntN(3))}), random.IntN(7); action {
+		switch key, action := state.DataKey(nil, 1, []byte{byte(random.IntN(3))}), random.IntN(8); action {
 		case 0, 1, 2:
 			value := storedValue(step, action > 0)
 			want[string(key)], err = string(value), b.Set(key, value)
@@ -50,6 +50,9 @@ func TestHeldHeadsBehaveLikeOtherRecords(t *testing.T) {
 			if !maps.Equal(got, want) {
 				t.Fatalf("step %d: got %x, want %x", step, got, want)
 			}
+		case 6:
+			value := storedValue(step, false)
+			want[string(key)], err = string(value), b.SetString(key, value[:2], value[2:])
 		default:
 			err = errors.Join(b.Commit(), b.Close())
 			b = db.NewBatch()

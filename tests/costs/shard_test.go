@@ -219,6 +219,10 @@ func (b countedBatch) Set(key, value []byte) error {
 	return b.Batch.Set(key, value)
 }
 
+func (b countedBatch) SetString(key, header, data []byte) error {
+	return b.Set(key, slices.Concat(header, data))
+}
+
 func (b countedBatch) Delete(key []byte) error {
 	b.s.accesses++
 	return b.Batch.Delete(key)
