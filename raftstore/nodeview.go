@@ -231,7 +231,7 @@ func (r viewRows) Get(slot shardmap.Slot, key, buf []byte) (state.Value, bool) {
 
 func (r viewRows) Add(slot shardmap.Slot, key []byte, v state.Value) {
 	p := r.of(slot)
-	p.rows.Add(p.index, key, v)
+	p.rows.AddSpare(p.index, key, v)
 }
 
 // dataCursor is an iterator as a scan.DataCursor.

@@ -60,7 +60,12 @@ func (s *Shard) GetInto(buf []byte, index uint64, key []byte) (v state.Value, kn
 }
 
 // Add offers what a key held at an index. It keeps a copy.
-func (s *Shard) Add(index uint64, key []byte, v state.Value) {
+func (s *Shard) Add(index uint64, key []byte, v state.Value) { s.add(index, key, v, 0) }
+
+// AddSpare is Add for a row that may displace only spare ones.
+func (s *Shard) AddSpare(index uint64, key []byte, v state.Value) { s.add(index, key, v, spare) }
+
+func (s *Shard) add(index uint64, key []byte, v state.Value, hits int8) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if index != s.index || !fits(key, v) {
@@ -69,9 +74,15 @@ func (s *Shard) Add(index uint64, key []byte, v state.Value) {
 	s.claim()
 	set, id := s.lock(key)
 	defer set.Unlock()
-	if set.find(id) < 0 {
-		set.makeRoom(rowSize(key, v.Data))
-		set.insert(id, v.Version, v.Data, 0)
+	if set.find(id) >= 0 {
+		return
+	}
+	size := rowSize(key, v.Data)
+	if set.evictSpare(size); hits != spare {
+		set.makeRoom(size)
+	}
+	if set.hasRoom(size) {
+		set.insert(id, v.Version, v.Data, hits)
 	}
 }
 

@@ -156,7 +156,7 @@ func TestWritesFillFreeRoomAndEvictNothing(t *testing.T) {
 	}
 }
 
-func TestAFollowersUnreadRowsYieldToAllOthers(t *testing.T) {
+func TestSpareRowsYieldToAllOthers(t *testing.T) {
 	write := func(s *Shard, keys int, leads bool) {
 		for i := range keys {
 			put := state.Change{Kind: state.ChangePut, Key: fmt.Appendf(nil, "k/%d", i), Value: make([]byte, 256)}
@@ -172,8 +172,9 @@ func TestAFollowersUnreadRowsYieldToAllOthers(t *testing.T) {
 	write(leader, 8, true)
 	readAll(leader, "read", 4, 256)
 	write(follower, 100, false)
+	leader.AddSpare(0, []byte("scanned"), state.Value{Data: make([]byte, 256)})
 	if readAll(leader, "k", 8, 256) != 1 || readAll(leader, "read", 4, 256) != 1 || readAll(follower, "k", 2, 256) != 1 {
-		t.Error("a follower's unread rows displaced others")
+		t.Error("spare rows displaced others")
 	}
 }
 

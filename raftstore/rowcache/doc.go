@@ -15,8 +15,8 @@
 // Eviction is a segmented policy within a set. A new row replaces the oldest of the rows with the
 // fewest hits, and hits decay only while rows with hits fill more than three quarters of the set.
 // A pass over many keys that are read once therefore leaves the working set in place. Writes are
-// cached only where there is free room, so they evict nothing but spare rows. Those are the unread
-// writes of followers, which serve scans but seldom gets, and they yield to every other row.
+// cached only where there is free room, so they evict nothing but spare rows. Those come from scans
+// and from followers' writes. Gets seldom need them, so until their first hit they yield to all others.
 //
 // # Locks
 //

@@ -12,7 +12,7 @@ const (
 	growStep = 1 << 10 // by how much a set's buffer grows
 	ways     = 32      // the most rows in a set
 	maxHits  = 3
-	// spare is the hit count of a row that a follower has written and nobody has read.
+	// spare is the hit count of a row that a follower or a scan has added, until it is read.
 	spare = -1
 	// rowHeader precedes key and value: the owner, the version and the length of the key.
 	rowHeader = 8 + 8 + 2
@@ -105,18 +105,19 @@ func (s *set) remove(way int) {
 	}
 }
 
-// evictSpare evicts spare rows until one of this size fits or none is left.
+// evictSpare evicts the oldest spare rows until one of this size fits or none is left.
 func (s *set) evictSpare(size int) {
-	for way := s.rows - 1; way >= 0 && !s.hasRoom(size); way-- {
-		if s.hits[way] == spare {
-			s.remove(way)
+	for !s.hasRoom(size) {
+		way := slices.Index(s.hits[:s.rows], spare)
+		if way < 0 {
+			return
 		}
+		s.remove(way)
 	}
 }
 
 // makeRoom evicts rows until one of this size fits.
 func (s *set) makeRoom(size int) {
-	s.evictSpare(size)
 	for !s.hasRoom(size) {
 		s.decay()
 		hits := s.hits[:s.rows]

@@ -93,6 +93,12 @@ var reading = []Mutant{
 		Suite: []string{"rowcache"},
 	},
 	{
+		Name:  "scan-reads-newer-rows",
+		Bug:   "A scan takes values from the row cache that are newer than its view.",
+		Edits: []Edit{{File: "raftstore/nodeview.go", Old: "shares[0].index})", New: "shares[0].index + 1})"}},
+		Suite: []string{"rules"},
+	},
+	{
 		Name: "view-ahead-of-its-index",
 		Bug:  "A view that already has a committed batch passes for the state before it.",
 		Edits: []Edit{{

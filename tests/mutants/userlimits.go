@@ -9,6 +9,12 @@ var userLimits = []Mutant{
 		Suite: []string{"user-limits"},
 	},
 	{
+		Name:  "reused-scan-stream-is-free",
+		Bug:   "Only the first scan of a stream counts toward the rate limit (UL1).",
+		Edits: []Edit{{File: "node/kvserver/idlescans.go", Old: "userlimit.Cost{Requests: 1}", New: "userlimit.Cost{}"}},
+		Suite: []string{"user-limits"},
+	},
+	{
 		Name:  "flood-builds-a-backlog",
 		Bug:   "Every read of a flood pauses, so keep-alives wait behind a growing backlog (UL3).",
 		Edits: []Edit{{File: "node/userlimit/coalesce.go", Old: "-began >= blockedRead", New: "-began >= 0"}},
