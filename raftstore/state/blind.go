@@ -10,9 +10,12 @@ func (d *decision) isBlind(op *Op) bool {
 	if op.Step == nil || d.rules < Rules5 || op.Measured || len(t.Compares) > 0 || anyReads(t.Then) || anyReads(t.Else) {
 		return false
 	}
-	// Without an intent, a delete that reads its key frees the space of a collection at once.
-	return d.prepares || !slices.ContainsFunc(t.Then, func(leaf Op) bool { return leaf.Kind == OpDelete })
+	return d.prepares || !slices.ContainsFunc(t.Then, freesSpace)
 }
+
+// freesSpace reports whether a leaf without an intent is worth its read. A delete then frees a collection
+// at once, and a put with a TTL removes the previous deadline, which would otherwise stay until it is due.
+func freesSpace(leaf Op) bool { return leaf.Kind == OpDelete || leaf.Expiry != NoExpiry }
 
 func anyReads(leaves []Op) bool {
 	return slices.ContainsFunc(leaves, func(leaf Op) bool { return leaf.reads() })

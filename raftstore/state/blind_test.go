@@ -49,3 +49,20 @@ func TestBeforeVersion5APrepareExpiresItsKeysUnderOneVersion(t *testing.T) {
 		t.Errorf("the changes are %+v", got)
 	}
 }
+
+func TestRewritingAKeyWithinOneShardLeavesOneDeadline(t *testing.T) {
+	l, set := newListShard(t), plainPut("k", "v")
+	set.Expiry, set.TTL = ExpireAfter, 1e9
+	for attempt := range byte(5) {
+		l.record(1+uint64(attempt), beginOf(attempt, set))
+	}
+	deadlines := 0
+	for key := range l.s {
+		if _, _, _, ok := ParseDeadlineKey([]byte(key)); ok {
+			deadlines++
+		}
+	}
+	if deadlines != 1 {
+		t.Errorf("the expiration index has %d entries", deadlines)
+	}
+}
