@@ -2,8 +2,10 @@ package userlimit_test
 
 import (
 	"context"
+	"slices"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"google.golang.org/grpc"
 
@@ -37,5 +39,22 @@ func TestUL1_EveryScanOfAReusedStreamCountsOnce(t *testing.T) {
 		if u := scanTwentyTimes(); u.Refused["rate"] == 0 {
 			t.Errorf("beyond the limit, the usage is %v", u)
 		}
+	})
+}
+
+func TestAScanLearnsOfItsRefusalBeforeItsDeadline(t *testing.T) {
+	withNode(t, func(t *testing.T, c *cluster) {
+		c.limit(&adminv1.UserLimits{MaxRate: 1})
+		app := c.client("app", client.WithTimeout(50*time.Millisecond))
+		_, err := app.PutMany(t.Context(), slices.Repeat([]client.KV{{Key: "k"}}, 500))
+		c.wantRefusal(err, "--max-rate") // later refusals are delayed
+
+		ctx, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond)
+		defer cancel()
+		var last error
+		for _, err := range app.Scan(ctx, client.Prefix("dir/")) {
+			last = err
+		}
+		c.wantRefusal(last, "--max-rate")
 	})
 }

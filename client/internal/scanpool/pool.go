@@ -16,6 +16,8 @@ const (
 	maxIdle = 64
 	// idleTimeout is well below the node's, so a scan does not get a stream that the node is closing.
 	idleTimeout = 5 * time.Second
+	// shortDeadline is above the half second by which a node may delay a refusal (ADR 0039).
+	shortDeadline = 750 * time.Millisecond
 )
 
 // Pool holds the idle streams of a connection. It is safe for concurrent use.
@@ -40,7 +42,7 @@ type Stream struct {
 
 // Get returns an idle stream or opens one. The stream ends with ctx unless it is released first.
 func (p *Pool) Get(ctx context.Context) (s *Stream, err error) {
-	if _, hasHeaders := metadata.FromOutgoingContext(ctx); hasHeaders { // they must apply to exactly this scan
+	if needsOwnStream(ctx) {
 		own, err := p.service.Scan(ctx)
 		return &Stream{Ranges_ScanClient: own}, err
 	}
@@ -52,6 +54,14 @@ func (p *Pool) Get(ctx context.Context) (s *Stream, err error) {
 	s = &Stream{pool: p, cancel: cancel, detach: context.AfterFunc(ctx, cancel)}
 	s.Ranges_ScanClient, err = p.service.Scan(life)
 	return s, err
+}
+
+// needsOwnStream reports whether the node must learn the headers or the deadline of a scan. It could
+// otherwise delay a refusal until the scan has timed out for no apparent reason.
+func needsOwnStream(ctx context.Context) bool {
+	_, hasHeaders := metadata.FromOutgoingContext(ctx)
+	deadline, hasDeadline := ctx.Deadline()
+	return hasHeaders || hasDeadline && time.Until(deadline) < shortDeadline
 }
 
 func (p *Pool) pop() *Stream {
