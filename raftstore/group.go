@@ -170,7 +170,9 @@ func (s *Store) openWith(rec shardmap.Record, replica shardmap.ReplicaID, known 
 	g.trans.SetLog(g.log)
 	g.trans.SetRetainFrom(s.log.Info(uint64(rec.Shard)).Boundary + 1) // until a leader says what is needed
 	log := &raftLog{Group: g.log, trans: g.trans, guard: guard, nonce: s.opts.Nonce, proposals: g.proposals, synced: g.proposals.noteSynced}
-	g.batches = applybatch.New(applybatch.Env{Log: g.log, Released: log.released, Now: s.opts.Clock.Mono, Closing: g.closing})
+	g.batches = applybatch.New(applybatch.Env{
+		Log: g.log, Released: log.released, Now: s.opts.Clock.Mono, Closing: g.closing, PauseAgain: s.opts.BatchDespiteReaders,
+	})
 	log.batches = g.batches
 	g.raft, err = s.startRaft(func() (*raft.Raft, error) {
 		return raft.NewRaft(s.raftConfig(g), (*fsm)(g), log, g.log, s.snapshots(g, rec.Arc.From), g.trans)

@@ -176,6 +176,9 @@ type Options struct {
 	// block and must not call back into the store. Nil in production.
 	BeforeSync  func()
 	BeforeApply func(shardmap.ShardID)
+	// BatchDespiteReaders lets a follower pause again right after a read, so that tests with constant
+	// readers cover its batches. False in production.
+	BatchDespiteReaders bool
 	// Failpoints let a test crash the node between steps. Nil in production.
 	Failpoints *failpoint.Set
 

@@ -37,6 +37,8 @@ type Env struct {
 	Released func() (index uint64, follows bool)
 	Now      func() time.Duration
 	Closing  <-chan struct{}
+	// PauseAgain limits a suspension to the next batch, for tests.
+	PauseAgain bool
 }
 
 // Collector forms the batches of one replica. Only the apply loop calls Collect. The other methods are safe
@@ -105,10 +107,11 @@ func (c *Collector) pause(first uint64) bool {
 	}
 	now, due := c.env.Now(), c.lastBatch+Interval
 	c.lastBatch = now
-	if c.suspended.Swap(false) {
+	suspended := c.suspended.Swap(false)
+	if suspended && !c.env.PauseAgain {
 		c.suspendedUntil = now + SuspendFor
 	}
-	if _, follows := c.env.Released(); !follows || now < c.suspendedUntil || now >= due {
+	if _, follows := c.env.Released(); !follows || suspended || now < c.suspendedUntil || now >= due {
 		return false
 	}
 	c.pausedAt.Store(first) // before the check, so that either it or Stored sees a new entry

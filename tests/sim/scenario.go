@@ -119,6 +119,7 @@ func run(t testing.TB, p Plan, logger *slog.Logger) (Report, []history.Op, error
 			if p.Liveness != nil && i != p.Liveness.Faulty {
 				o.DiskExitTimeout = 2 * slowestTable // a slow disk must not count as hung
 			}
+			o.BatchDespiteReaders = p.Seed%2 == 1
 			p.Storage.tune(o)
 			p.Retention.tune(o)
 			hang := o.BeforeApply
