@@ -70,6 +70,9 @@ func randomLogs(t *testing.T) string {
 			if seed%4 >= 2 && l.configuration == nil {
 				useVersion4(random, rec.m, &l)
 			}
+			if seed%8 < 6 && l.configuration == nil {
+				useVersion5(random, &l)
+			}
 			known := len(seen)
 			for j, r := range rec.record(&l) {
 				op := &l.entry.Ops[j]
@@ -86,6 +89,22 @@ func randomLogs(t *testing.T) string {
 		out.WriteString(rec.lines.String()[:news])
 	}
 	return out.String()
+}
+
+// useVersion5 rewrites an entry to contain what cluster version 5 added: its rules, previous values,
+// fingerprints of requests, measured writes and shared locks.
+func useVersion5(r *rand.Rand, l *logEntry) {
+	l.entry.Rules, l.entry.Previous = Rules5, PreviousPrefixes{"bar", "{bar}"}[:r.IntN(3)]
+	for i := range l.entry.Ops {
+		op := &l.entry.Ops[i]
+		if op.Request.Client != (ClientID{}) {
+			op.Request.Fingerprint = Fingerprint(r.IntN(3))
+		}
+		if op.Txn != nil {
+			op.Measured, op.Txn.Locking.Shared = r.IntN(2) == 0, r.IntN(2) == 0
+		}
+	}
+	l.data = l.entry.AppendTo(nil)
 }
 
 // useVersion4 rewrites an entry to contain what cluster version 4 added: owners of requests,

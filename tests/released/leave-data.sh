@@ -51,7 +51,9 @@ fill() { # MIB of values that are deleted again
     redis "SELECT $db" "SET database $db" 'HSET hash a 1 b "\xff\x00" c 3' 'HDEL hash c' 'EXPIRE hash 2880000000' \
       "RPUSH list $(head -c 6000 "$work/mb") $(seq -s ' ' 1500)" 'LPOP list' 'LINSERT list BEFORE 3 inserted' \
       'SADD set a b c' 'ZADD sorted -inf a 1.5 b 2 c' 'XADD stream 1-1 a 1' 'XADD stream 2-1 a 2 b 3' \
-      'XADD stream 3-1 a 4' 'XDEL stream 3-1' "SADD deleted $(seq -s ' ' 100)" 'DEL deleted'
+      'XADD stream 3-1 a 4' 'XDEL stream 3-1' "SADD deleted $(seq -s ' ' 100)" 'DEL deleted' \
+      "HSET wide $(seq -s ' ' 100)" "ZADD ranked $(seq -s ' ' 1000)" 'ZREMRANGEBYRANK ranked 0 9' \
+      'XGROUP CREATE stream workers 0' 'XREADGROUP GROUP workers first STREAMS stream >' 'XACK stream workers 1-1'
   done
 }
 
@@ -92,6 +94,7 @@ kvctl user set former --roles readers
 kvctl user disable former
 kvctl settings set max-value-bytes 2MiB
 kvctl settings set repair-after 45m
+kvctl settings set previous-values user/
 
 public_key=age13cuh6ld6cdylxzdm9e5kh8messngf3h00qryweavcf0yppmdx92q7drhns # of agekey_test.go
 mkdir -p "$work/backups"
@@ -116,6 +119,7 @@ done
 kvctl put user/02 'before the split'
 across 'before the split'
 redis 'HSET hash d 4' 'LPOP list 2' 'SREM set a' 'ZINCRBY sorted 1 b' 'XADD stream 4-1 a 5' 'SELECT 1' 'RPUSH new a'
+redis 'XREADGROUP GROUP workers second STREAMS stream >' 'XCLAIM stream workers second 0 2-1' 'RENAME wide {wide}renamed'
 kvctl shard split 2
 kvctl delete-range user/1 --yes
 kvctl shard merge 3
