@@ -35,11 +35,15 @@ func (g *Group) DiscardHistory(ctx context.Context) error {
 // It returns false if the leadership ends first.
 func (g *Group) discardRolledBack(t *leadership) bool {
 	s := g.store
-	if !s.opts.MaybeRolledBack || g.shard == shardmap.SystemShard || !feature.DiscardedHistory.EnabledAt(s.Level()) ||
-		g.applied.Load().version > s.historyFiles.LostUpTo() {
+	if !s.opts.MaybeRolledBack || g.shard == shardmap.SystemShard || !feature.DiscardedHistory.EnabledAt(s.Level()) {
 		return true
 	}
 	now, _ := t.shardNow(s.opts.Clock) // the term's first entry has set the clock
+	// The start is dated in shard time, because this node's wall clock may be wrong.
+	started := now - uint64((s.opts.Clock.Mono() - s.opened).Microseconds())
+	if g.applied.Load().version > started {
+		return true
+	}
 	for {
 		if err := g.discard(context.Background(), t, now); !errors.Is(err, context.DeadlineExceeded) {
 			return err == nil

@@ -180,3 +180,31 @@ func TestHF3_NoReplicaAcceptsATokenThatARollbackHasLost(t *testing.T) {
 		}
 	})
 }
+
+func TestHF3_AFastClockIsNotTakenForARollback(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newTestCluster(t, 3)
+		c.create(record(2, wholeRing, 1, 2, 3))
+		for _, n := range c.nodes {
+			if err := n.store.RaiseLevel(shardmap.HistoryLevel); err != nil {
+				t.Fatal(err)
+			}
+		}
+		first, restored := c.leader(2), c.follower(2).store.opts.Self
+		n := c.nodes[restored]
+		n.crash()
+		n.wall, n.opts = time.Hour, func(o *Options) { o.MaybeRolledBack = true }
+		n.start()
+		time.Sleep(5 * time.Second)
+		token := mustPut(t, first, "k", "led with current data")
+		c.agree(2)
+		if err := first.TransferLeadership(t.Context(), restored); err != nil {
+			t.Fatal(err)
+		}
+		mustPut(t, c.leader(2, first.store.opts.Self), "k", "led by the restored node")
+		c.agree(2)
+		if _, err := first.Watch(t.Context(), token, false); err != nil {
+			t.Errorf("nothing was lost, but a watch got: %v", err)
+		}
+	})
+}

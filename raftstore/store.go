@@ -46,6 +46,7 @@ const tickEvery = 100 * time.Millisecond
 // Safe for concurrent use.
 type Store struct {
 	opts   Options
+	opened time.Duration // on the monotonic clock
 	health *diskhealth.Detector
 	space  *diskspace.Guard
 
@@ -133,7 +134,7 @@ func Open(o Options) (*Store, error) {
 	if err := o.validate(); err != nil {
 		return nil, err
 	}
-	s := &Store{opts: o, lifecycle: make(chan struct{}, 1), died: make(chan struct{}),
+	s := &Store{opts: o, opened: o.Clock.Mono(), lifecycle: make(chan struct{}, 1), died: make(chan struct{}),
 		stopping: make(chan struct{}), ended: make(chan shardmap.NodeID, 1)}
 	s.running, s.cancel = context.WithCancel(context.Background())
 	s.election = electiontimer.New(o.ElectionTimeout)

@@ -40,9 +40,6 @@ func (s *Store) MarkLost(upTo uint64) error {
 	return err
 }
 
-// LostUpTo returns the mark of MarkLost, or 0.
-func (s *Store) LostUpTo() uint64 { return s.lostUpTo.Load() }
-
 // loadLostMark limits the mark to the present, so that a clock that was once far ahead does not stop
 // the recording for good.
 func (s *Store) loadLostMark() error {

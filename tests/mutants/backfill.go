@@ -39,6 +39,12 @@ var backfill = []Mutant{
 		Suite: []string{"history-recording"},
 	},
 	{
+		Name:  "fast-clock-looks-like-a-rollback",
+		Bug:   "A restored node whose clock is ahead discards a sound history whenever it is elected (HF3).",
+		Edits: []Edit{{File: "raftstore/discard.go", Old: "started := now - ", New: "started := s.opts.Clock.WallMicros() - "}},
+		Suite: []string{"history-recording"},
+	},
+	{
 		Name:  "restart-forgets-a-rollback",
 		Bug:   "After another start, the first write of a shard covers the versions of lost writes (HF3).",
 		Edits: []Edit{{File: "raftstore/history/store.go", Old: "err = s.loadLostMark()", New: ""}},
