@@ -14,4 +14,14 @@ var applyBatches = []Mutant{
 		Edits: []Edit{{File: "raftstore/state/pagewriter.go", Old: "pw.held[at] = encoded", New: "_ = at"}},
 		Suite: []string{"state"},
 	},
+	{
+		Name: "append-writes-a-second-record",
+		Bug:  "Each entry costs another record in the log database.",
+		Edits: []Edit{{
+			File: "raftstore/logstore/writer.go",
+			Old:  "b.must(d.Finish())",
+			New:  "b.must(d.Finish())\nb.must(b.Delete(entryKey(0, 0), nil))",
+		}},
+		Suite: []string{"entry-budget"},
+	},
 }

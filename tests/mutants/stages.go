@@ -79,6 +79,7 @@ var stages = []Stage{
 	{Name: "history-files", Package: "./raftstore/history", Args: []string{"-run=^TestHF"}, Limit: time.Minute},
 	{Name: "history-recording", Package: "./raftstore", Args: []string{"-run=^Test(HF|EV)"}, Limit: time.Minute},
 	{Name: "apply-batches", Package: "./raftstore/applybatch", Limit: time.Minute},
+	{Name: "entry-budget", Package: "./tests/growth", Args: []string{"-run=^TestReplicationWorkPerEntry$"}, Limit: time.Minute},
 	{Name: "backfill", Package: "./raftstore/backfill", Limit: time.Minute},
 	{Name: "history-moves", Package: "./node", Args: []string{"-run=^TestHF[36]_"}, Limit: 2 * time.Minute},
 	{Name: "discards", Package: "./node", Args: []string{"-run=^TestV1_"}, Limit: 2 * time.Minute},
