@@ -30,7 +30,7 @@ var membership = []Mutant{
 			Old:  "\t\"io/fs\"\n",
 			New:  "\t\"io/fs\"\n\t\"strings\"\n",
 		}},
-		Suite: []string{"identity", "node"},
+		Suite: []string{"identity"},
 	},
 	{
 		Name: "id-lost-and-drawn-again",

@@ -155,6 +155,9 @@ func (r *runner) showGreen(ctx context.Context, chosen []mutants.Mutant, jobs in
 		if err != nil {
 			return err
 		}
+		if f.late {
+			return fmt.Errorf("stage %s exceeded its limit of %v without a mutant, in %s", name, stage.Limit, f.test)
+		}
 		if f.red() {
 			return fmt.Errorf("stage %s fails without a mutant: %s\n%s", name, f.test, f.tail)
 		}
