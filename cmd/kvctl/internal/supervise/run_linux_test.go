@@ -7,6 +7,7 @@ import (
 	"io"
 	"os"
 	"os/exec"
+	"os/signal"
 	"strings"
 	"syscall"
 	"testing"
@@ -131,6 +132,10 @@ func TestSignalsAreForwarded(t *testing.T) {
 }
 
 func TestTheCommandCanUseTheTerminal(t *testing.T) {
+	// In a background job or under test2json, SIGINT is ignored. Children inherit that unless it is handled.
+	if signal.Ignored(os.Interrupt) {
+		signal.Notify(make(chan os.Signal, 1), os.Interrupt)
+	}
 	keyboard, err := os.OpenFile("/dev/ptmx", os.O_RDWR|unix.O_NOCTTY, 0)
 	check(t, err)
 	defer keyboard.Close()
