@@ -14,6 +14,7 @@ import (
 // at any time, as slow answers do, beside writes of the client's own. What it serves must
 // be true of the version that it claims, and as fresh as it claims.
 func TestP7_CacheAgainstHistory(t *testing.T) {
+	hits := 0
 	rapid.Check(t, func(t *rapid.T) {
 		const key = "k"
 		var now time.Duration
@@ -74,11 +75,12 @@ func TestP7_CacheAgainstHistory(t *testing.T) {
 			if len(open) == 0 { // reads that begin later may lag as they like
 				newest = 0
 			}
-			r, _ := c.Begin(key, Query{Level: kvv1.ReadLevel_READ_LEVEL_ANY}, false)
+			r, _ := c.Begin(key, Query{Level: kvv1.ReadLevel_READ_LEVEL_ANY, MaxAge: time.Hour}, false)
 			if !r.Hit {
 				r.End(nil)
 				continue
 			}
+			hits++
 			i := int(r.State.ShardVersion / 10)
 			want := stateAt(i)
 			if r.State.Found != want.Found || string(r.State.Value) != string(want.Value) || r.State.Version != want.Version {
@@ -98,6 +100,9 @@ func TestP7_CacheAgainstHistory(t *testing.T) {
 			t.Fatal("reads are still registered")
 		}
 	})
+	if hits == 0 {
+		t.Error("the cache served nothing, so nothing was checked")
+	}
 }
 
 // Of two reads under way the older answer comes last.
