@@ -74,3 +74,17 @@ func TestMT1_ACordonedNodeIsTheLastWayAroundABrokenLink(t *testing.T) {
 		}
 	}
 }
+
+func TestMT1_RebalancingSkipsACordonedNode(t *testing.T) {
+	o := observe(3, 6, 0)
+	o.spec.Nodes[1].CordonedUntil = 1
+	due := o.transfers(t)
+	if len(due) == 0 {
+		t.Fatal("one node leads all shards, but no transfer is planned")
+	}
+	for _, h := range due {
+		if h.To == nodeID(1) {
+			t.Errorf("the leadership of shard %d goes to the cordoned node", h.Shard)
+		}
+	}
+}

@@ -45,9 +45,12 @@ var locations = []Mutant{
 		Suite: []string{"backup-model"},
 	},
 	{
-		Name:  "damaged-backup-ends-changes",
-		Bug:   "Prune removes the changes that lead past a damaged backup.",
-		Edits: []Edit{{File: "cluster/backup/prune.go", Old: "if restorable[m] {", New: "if true {"}},
+		Name: "damaged-backup-ends-changes",
+		Bug:  "Prune removes the changes that lead past a damaged backup.",
+		Edits: []Edit{
+			{File: "cluster/backup/prune.go", Old: "if restorable[m] {", New: "if true {"},
+			{File: "cluster/backup/prune.go", Old: "if h.problem(m) == nil {\n\t\t\tnextTime", New: "if true {\n\t\t\tnextTime"},
+		},
 		Suite: []string{"backup-model"},
 	},
 	{

@@ -6,7 +6,7 @@ var maintenance = []Mutant{
 		Name:  "balancing-ignores-cordons",
 		Bug:   "Leader balancing gives leaderships back to a cordoned node (MT1).",
 		Edits: []Edit{{File: "node/controller/leaders.go", Old: " && !m.Cordoned(id)", New: ""}},
-		Suite: []string{"operator"},
+		Suite: []string{"operations"},
 	},
 	{
 		Name:  "restart-ends-a-cordon",

@@ -167,7 +167,7 @@ var pipelines = []Mutant{
 		Name:  "redis-torn-script-unconfirmed",
 		Bug:   "A script returns elements from different moments (RP5).",
 		Edits: []Edit{{File: "node/resp/command/viewqueries.go", Old: "cmd.Accepts(a.Value)", New: "cmd != nil"}},
-		Suite: []string{"redis"},
+		Suite: []string{"redis-views"},
 	},
 	{
 		Name:  "redis-reading-script-starves",
