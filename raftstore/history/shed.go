@@ -25,9 +25,10 @@ func (s *Store) Shed(bytes int64) int64 {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), shedTimeout)
 	defer cancel()
-	before := s.evicted.Load()
+	// The size is fixed now, because the recorder may already be evicting to free the same space.
+	before, size := s.evicted.Load(), s.Bytes()-bytes
 	_ = s.do(ctx, func(r *recorder) error { // the result shows how far it got
-		r.shrink(r.Bytes()-bytes, r.limits().Bytes)
+		r.shrink(size, r.limits().Bytes)
 		r.shed.Store(true)
 		return nil
 	})

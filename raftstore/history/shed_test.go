@@ -2,6 +2,7 @@ package history
 
 import (
 	"testing"
+	"testing/synctest"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
@@ -34,4 +35,26 @@ func TestHF7_SheddingDeletesTheOldestChanges(t *testing.T) {
 		}
 		f.wantHistory(Span{ring, floor, last})
 	}
+}
+
+func TestHF7_SheddingCountsAnEvictionInProgress(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const wanted = 500 << 10
+		f := newFixture(t, vfs.NewMem())
+		f.limit.Store(4 << 20)
+		f.fill(Span{ring, 0, 2000}, "k")
+		f.Sync()
+		freed := make(chan int64)
+		var kept int64
+		f.must(f.do(t.Context(), func(r *recorder) error {
+			go func() { freed <- f.Shed(wanted) }()
+			synctest.Wait()
+			r.shrink(r.Bytes()-wanted, r.limits().Bytes)
+			kept = r.Bytes()
+			return nil
+		}))
+		if got := <-freed; got < wanted || f.Bytes() != kept {
+			t.Errorf("%d bytes were freed and %d remain, although the eviction to %d was enough", got, f.Bytes(), kept)
+		}
+	})
 }
