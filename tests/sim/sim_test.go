@@ -108,9 +108,13 @@ const stuck = 5 * time.Minute
 
 // inBubble runs one scenario in virtual time.
 func inBubble(t *testing.T, scenario func(t *testing.T)) {
-	never := time.AfterFunc(stuck, func() {
+	limit := stuck
+	if raceDetector {
+		limit *= 4 // the longest scenarios then take minutes
+	}
+	never := time.AfterFunc(limit, func() {
 		debug.SetTraceback("all") // the scenario's own goroutines say what it waits for
-		panic(fmt.Sprintf("%s is not over after %v; its log is in %s", t.Name(), stuck, *keep))
+		panic(fmt.Sprintf("%s is not over after %v; its log is in %s", t.Name(), limit, *keep))
 	})
 	defer never.Stop()
 	synctest.Test(t, scenario)
