@@ -36,14 +36,26 @@ func (s *Store) HistoryStatus() HistoryStatus {
 	status.Reach = s.historyReach(now, limits.Keep)
 
 	evicting := limits.Bytes == 0 || ageOf(status.EvictedUpTo, now, limits.Keep) < limits.Keep
-	shortOfSpace := status.Shed || limits.Bytes < s.configuredHistory().Bytes
+	shortOfSpace := limits.Bytes < s.configuredHistory().Bytes
 	switch {
-	case evicting && shortOfSpace:
+	case evicting && (shortOfSpace || status.Shed):
+		status.LimitedBy = HistoryLimitDisk
+	case shortOfSpace && status.Evicted > 0 && status.incomplete():
+		// Eviction pauses whenever a compaction gives its temporary space back.
 		status.LimitedBy = HistoryLimitDisk
 	case evicting:
 		status.LimitedBy = HistoryLimitBytes
 	}
 	return status
+}
+
+func (h HistoryStatus) incomplete() bool {
+	for _, reach := range h.Reach {
+		if reach < h.Limits.Keep {
+			return true
+		}
+	}
+	return false
 }
 
 func (s *Store) historyReach(now uint64, keep time.Duration) map[shardmap.ShardID]time.Duration {

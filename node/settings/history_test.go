@@ -1,9 +1,11 @@
 package settings_test
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -158,6 +160,19 @@ func TestTheHistoryCanBeTurnedOffBeforeTheUpgrade(t *testing.T) {
 type smallDisk struct {
 	*quotafs.FS
 	fullAtStart bool
+
+	history   atomic.Pointer[history.Store] // once it is set, leastFree is tracked
+	leastFree atomic.Uint64                 // the history counts as free space
+}
+
+// GetDiskUsage tracks the least free space, which falls for a moment during a flush or compaction.
+func (d *smallDisk) GetDiskUsage(dir string) (vfs.DiskUsage, error) {
+	usage, err := d.FS.GetDiskUsage(dir)
+	if h := d.history.Load(); h != nil {
+		free := usage.AvailBytes + uint64(h.Bytes())
+		d.leastFree.Store(min(free, cmp.Or(d.leastFree.Load(), free)))
+	}
+	return usage, err
 }
 
 func (d *smallDisk) options(t *testing.T) nodetest.Options {
@@ -171,7 +186,7 @@ func (d *smallDisk) options(t *testing.T) nodetest.Options {
 			if d.fullAtStart {
 				d.FillUp(0)
 			}
-			return d.FS
+			return d
 		},
 	}
 }
@@ -182,12 +197,15 @@ func TestHF7_TheHistoryYieldsToData(t *testing.T) {
 		s := c.Servers[0]
 		c.writeHistory(15 * mib)
 		c.wantHistory("covers the last 24h", "in total")
+		disk.history.Store(s.Node().Store().History())
 		disk.FillUp(0)
 		c.writeHistory(mib)
 		report := c.wantHistory("covers the last", "limited by disk space on n1")
 		const fileBytes = 2*mib + 128<<10
-		if space := s.Node().Store().Disk().Space; space.FullHits > 0 || report.History.Bytes+fileBytes < space.ExpendableRoom {
-			t.Errorf("%d bytes of history remain on the disk %+v", report.History.Bytes, space)
+		space := s.Node().Store().Disk().Space
+		headroom, leastFree := space.Free-space.ExpendableRoom, disk.leastFree.Load()
+		if space.FullHits > 0 || report.History.Bytes+fileBytes+headroom < leastFree {
+			t.Errorf("%d bytes of history remain, although %d were always free on the disk %+v", report.History.Bytes, leastFree, space)
 		}
 
 		must(t, s.Stop())
@@ -201,6 +219,22 @@ func TestHF7_TheHistoryYieldsToData(t *testing.T) {
 			t.Errorf("the node lacked space to start: %+v", space)
 		}
 		must(t, c.put("k", 1))
+	})
+}
+
+func TestTheStatusNamesTheDiskWhileItLimitsTheHistory(t *testing.T) {
+	var disk smallDisk
+	withCluster(t, disk.options(t), func(t *testing.T, c cluster) {
+		c.writeHistory(8 * mib)
+		time.Sleep(takesEffect)
+		disk.FillUp(10 * mib)
+		c.wantHistory("covers the last 24h", "in total")
+		disk.FillUp(mib)
+		c.wantHistory("covers the last", "limited by disk space on n1")
+		disk.FillUp(10 * mib)
+		c.wantHistory("covers the last", "limited by disk space on n1")
+		disk.Fill(0)
+		c.wantHistory("covers the last", "in total")
 	})
 }
 

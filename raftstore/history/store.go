@@ -121,8 +121,8 @@ type Stats struct {
 	Bytes  int64
 	Files  int
 	Limits Limits
-	// Written and Read count bytes since the start.
-	Written, Read uint64
+	// Written, Read and Evicted count bytes since the start.
+	Written, Read, Evicted uint64
 	// Failures counts failed operations on files, and Damaged the files in which a read found damage.
 	Failures, Damaged uint64
 	// Problem is the latest of these errors, if it is recent.
@@ -137,7 +137,8 @@ type Stats struct {
 func (s *Store) Stats() Stats {
 	return Stats{
 		Bytes: s.files.bytes.Load(), Files: s.files.count(), Limits: s.limits(),
-		Written: s.written.Load(), Read: s.read.Load(), Failures: s.failures.Load(), Damaged: s.damaged.Load(),
+		Written: s.written.Load(), Read: s.read.Load(), Evicted: s.evicted.Load(),
+		Failures: s.failures.Load(), Damaged: s.damaged.Load(),
 		Problem: s.problem.Load().recent(), EvictedUpTo: s.evictedUpTo.Load(), Shed: s.shed.Load(),
 	}
 }
