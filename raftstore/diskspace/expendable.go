@@ -33,7 +33,9 @@ func (g *Guard) expendableBytes() uint64 {
 
 // shedIfShort keeps ahead of writes that fill the disk faster than the owner of the files notices.
 func (g *Guard) shedIfShort() {
-	avail, headroom := g.avail.Load(), g.limits.Load().headroom
+	// What the owner has deleted since the disk was asked must not be deleted again.
+	free, headroom := g.free.Load(), g.limits.Load().headroom
+	avail := max(g.avail.Load(), free-min(free, g.expendableBytes()))
 	if avail >= headroom/2 || !g.shedding.TryLock() {
 		return
 	}

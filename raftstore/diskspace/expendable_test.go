@@ -83,3 +83,18 @@ func TestHF7_ExpendableFilesMakeRoomToOpen(t *testing.T) {
 		t.Errorf("%v at level %s, and %d bytes remain", err, r.Level(), files.Bytes())
 	}
 }
+
+func TestHF7_WhatTheOwnerDeletedIsNotDeletedAgain(t *testing.T) {
+	r := newRig(t, nil)
+	files := r.addSpareFiles(60 * mib)
+	files.others.Store(30 * mib)
+	files.Shed(0)
+	r.refreshNow()
+
+	room := int64(r.Status().ExpendableRoom)
+	files.Shed(files.Bytes() - room)
+	r.shedIfShort()
+	if files.Bytes() != room {
+		t.Errorf("%d bytes remain, although there is room for %d", files.Bytes(), room)
+	}
+}
