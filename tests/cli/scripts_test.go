@@ -15,10 +15,13 @@ import (
 
 	"filippo.io/age"
 	"github.com/rogpeppe/go-internal/testscript"
+
+	"github.com/ringfort/ringfort/tests/harness"
 )
 
 // TestScripts runs what a user would type against the shared cluster.
 func TestScripts(t *testing.T) {
+	harness.Check(t, harness.DependOnSources())
 	nobody := nobodyListens(t)
 	var nodes []string
 	for _, n := range addresses(t) {

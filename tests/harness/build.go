@@ -1,6 +1,7 @@
 package harness
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -18,7 +19,9 @@ var Overlay string
 // programs is the directory for today's programs while Main runs.
 var programs string
 
-var buildPrograms = sync.OnceValue(func() error { return Build(programs, "cmd/kvnode", "cmd/kvctl") })
+var buildPrograms = sync.OnceValue(func() error {
+	return errors.Join(Build(programs, "cmd/kvnode", "cmd/kvctl"), DependOnSources())
+})
 
 // Main runs the tests of a package that uses Program, and returns their exit code.
 func Main(m *testing.M) int {
@@ -45,11 +48,11 @@ func Program(t testing.TB, name string) string {
 // Build builds commands, named as in "cmd/kvnode", into a directory, which it creates. It builds in
 // the main module, so that modules of tests need not have the programs' dependencies.
 func Build(dir string, commands ...string) error {
-	root, err := exec.Command("go", "list", "-m", "-f", "{{.Dir}}", module).Output()
+	root, err := moduleRoot()
 	if err != nil {
-		return fmt.Errorf("find the main module: %w", err)
+		return err
 	}
-	args := []string{"build", "-C", strings.TrimSpace(string(root)), "-o", dir + string(filepath.Separator)}
+	args := []string{"build", "-C", root, "-o", dir + string(filepath.Separator)}
 	if Overlay != "" {
 		args = append(args, "-overlay", Overlay)
 	}
@@ -60,6 +63,36 @@ func Build(dir string, commands ...string) error {
 		return fmt.Errorf("go build: %w\n%s", err, out)
 	}
 	return nil
+}
+
+// DependOnSources keeps go test from reusing a cached result after kvnode or kvctl has changed.
+// The cache knows only the files that a test itself looks at, so a call from TestMain has no effect.
+func DependOnSources() error {
+	root, err := moduleRoot()
+	if err != nil {
+		return err
+	}
+	const sources = `{{if and .Module .Module.Main}}{{println .Module.GoMod}}{{println .Dir}}
+		{{- range .GoFiles}}{{$.Dir}}/{{println .}}{{end}}
+		{{- range .EmbedFiles}}{{$.Dir}}/{{println .}}{{end}}{{end}}`
+	out, err := exec.Command("go", "list", "-C", root, "-deps", "-f", sources, "./cmd/kvnode", "./cmd/kvctl").Output()
+	if err != nil {
+		return fmt.Errorf("list the sources of the programs: %w", err)
+	}
+	for name := range strings.Lines(string(out)) {
+		if _, err := os.Stat(strings.TrimSpace(name)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func moduleRoot() (string, error) {
+	root, err := exec.Command("go", "list", "-m", "-f", "{{.Dir}}", module).Output()
+	if err != nil {
+		return "", fmt.Errorf("find the main module: %w", err)
+	}
+	return strings.TrimSpace(string(root)), nil
 }
 
 // Release is a released build.
