@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"maps"
 	"net"
-	"os"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -54,19 +53,7 @@ func (l *listener) Accept() (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	return withLatency(accepted{raw}, l.latency), nil
-}
-
-// accepted reports a read timeout as a socket does. TLS takes that of bufconn for a permanent failure,
-// which would end an HTTPS connection after its first request.
-type accepted struct{ net.Conn }
-
-func (c accepted) Read(p []byte) (int, error) {
-	n, err := c.Conn.Read(p)
-	if os.IsTimeout(err) {
-		err = os.ErrDeadlineExceeded
-	}
-	return n, err
+	return withLatency(&accepted{Conn: raw}, l.latency), nil
 }
 
 func newNetwork(latency time.Duration) *Network {
