@@ -213,6 +213,26 @@ func TestPM6_TheNextControllerFinishesALongMoveWithItsSource(t *testing.T) {
 	}
 }
 
+// Without a recorded move, only the previous controller knows which voter is to leave.
+func TestPM6_TheNextControllerBrieflyKeepsASurplusVoterOfTheSystemShard(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		cluster := newSlowCluster(t)
+		rec := cluster.records[shardmap.SystemShard].Clone()
+		rec.Replicas = append(rec.Replicas, shardmap.Replica{ID: 900, Node: fakeNode(4), Role: shardmap.Voter})
+		rec.MemberEpoch++
+		cluster.records[rec.Shard] = rec
+		cluster.cluster.must(catalog.New(cluster.fakeLeader).WriteRecords(t.Context(), rec))
+
+		cluster.control(t)
+		time.Sleep(predecessorGrace / 2)
+		cluster.wantVoters(t, rec.Shard, 1, 2, 3, 4)
+		time.Sleep(2 * predecessorGrace)
+		if rec, _ = cluster.Map().Shard(rec.Shard); len(rec.Replicas) != 3 {
+			t.Errorf("after the grace period, the system shard has %v", rec.Replicas)
+		}
+	})
+}
+
 func TestPM6_ARepairTakesOverAMoveAndKeepsItsLearner(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cluster := newSlowCluster(t)

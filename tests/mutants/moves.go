@@ -1,7 +1,5 @@
 package mutants
 
-var unrecordedMoves = Edit{File: "node/controller/moves.go", Old: `move.To != "" && !stray`, New: `move.To != "" && !stray && false`}
-
 // moves: replicas that come and go, and shards that are recovered.
 var moves = []Mutant{
 	{
@@ -81,13 +79,13 @@ var moves = []Mutant{
 			File: "node/controller/loop.go",
 			Old:  "now.Sub(c.began) < predecessorGrace",
 			New:  "now.Sub(c.began) < 0",
-		}, unrecordedMoves},
-		Suite: []string{"moves"},
+		}},
+		Suite: []string{"operations"},
 	},
 	{
 		Name:  "move-changes-source",
 		Bug:   "The next controller finishes a long move by removing another replica than its source.",
-		Edits: []Edit{unrecordedMoves},
+		Edits: []Edit{{File: "node/controller/moves.go", Old: `move.To != "" && !stray`, New: `move.To != "" && !stray && false`}},
 		Suite: []string{"operations"},
 	},
 	{
