@@ -249,6 +249,10 @@ func (w *watchdog) examineFollowers(c *replicaCheck, now time.Time) {
 	})
 	t := c.leadership
 	for id, v := range c.followers {
+		if _, member := g.trans.FollowerProgress(id); !member {
+			delete(c.followers, id)
+			continue
+		}
 		stood := now.Sub(v.since)
 		switch {
 		case stood >= stepDownAfter && g.votes(id): // nothing waits for a learner

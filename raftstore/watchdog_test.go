@@ -359,6 +359,23 @@ func TestBackoff(t *testing.T) {
 	}
 }
 
+func TestWatchdog_ForgetsARemovedFollower(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newTestCluster(t, 3)
+		c.create(record(2, wholeRing, 1, 2, 3))
+		g := c.leader(2)
+		c.lose(func(_, to shardmap.NodeID, m *peerv1.Message) bool { return to == nodeID(3) && isLogAppend(m) })
+		mustPut(t, g, "a", "1")
+		time.Sleep(interruptAfter / 2)
+		behind, _ := g.Record().On(nodeID(3))
+		c.change(2, MemberChange{Remove: behind.ID})
+		time.Sleep(2 * stepDownAfter)
+		if n := g.store.Counters().StuckFollowers; n != 0 {
+			t.Errorf("the leader counted %d stuck followers", n)
+		}
+	})
+}
+
 // A follower without disk space stands still for as long as that lasts. Nobody may
 // take it for stuck: a restart would help nothing and cost the shard its leader.
 func TestWatchdog_AFollowerWithoutSpaceIsLeftAlone(t *testing.T) {
