@@ -179,6 +179,9 @@ type Options struct {
 	// BatchDespiteReaders lets a follower pause again right after a read, so that tests with constant
 	// readers cover its batches. False in production.
 	BatchDespiteReaders bool
+	// UnlimitedMemTables prevents write stalls of the state database, which stop virtual time (M1).
+	// Admission control still acts at the usual sizes. False in production.
+	UnlimitedMemTables bool
 	// Failpoints let a test crash the node between steps. Nil in production.
 	Failpoints *failpoint.Set
 

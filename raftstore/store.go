@@ -241,7 +241,7 @@ func (s *Store) openState(fs vfs.FS) (err error) {
 		DiskBytes: s.space.Status().Total, Throttle: s.throttle, Logger: s.opts.Logger, Events: &s.events.state,
 		Processors: runtime.GOMAXPROCS(0), LowSpace: func() bool { return s.space.Level() > diskspace.OK },
 		Fatal: s.fatal, Flushed: s.flusher.flushEnded, Damaged: s.inspector.suspect, Failed: s.died, Stopping: s.stopping,
-		BeforeFlush: s.flusher.beforeFlush,
+		BeforeFlush: s.flusher.beforeFlush, UnlimitedMemTables: s.opts.UnlimitedMemTables,
 	})
 	if err == nil {
 		s.flusher.dropDeadTables()

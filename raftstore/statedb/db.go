@@ -12,6 +12,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"math"
 	"sync"
 	"sync/atomic"
 
@@ -57,6 +58,9 @@ type Options struct {
 
 	// BeforeFlush is called after the batches of a flush were committed, and before they are durable.
 	BeforeFlush func()
+
+	// UnlimitedMemTables lifts StopMemTables. Only tests set it.
+	UnlimitedMemTables bool
 
 	// Failed is closed by the owner when Fatal was called by anybody, Stopping when it
 	// begins to stop.
@@ -155,6 +159,9 @@ func (db *DB) pebbleOptions() *pebble.Options {
 		L0CompactionThreshold:       4,
 		L0StopWritesThreshold:       1000, // a stall holds the commit lock of all shards
 		Logger:                      pebblefix.Logger{Log: db.opts.Logger.With("db", "state"), Fatal: db.opts.Fatal},
+	}
+	if db.opts.UnlimitedMemTables {
+		o.MemTableStopWritesThreshold = math.MaxInt16
 	}
 	db.fitCompactions(o)
 	scheduler, failed := pebblefix.NewScheduler(), new(failedCompactions)

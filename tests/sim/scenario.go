@@ -119,6 +119,7 @@ func run(t testing.TB, p Plan, logger *slog.Logger) (Report, []history.Op, error
 			if p.Liveness != nil && i != p.Liveness.Faulty {
 				o.DiskExitTimeout = 2 * slowestTable // a slow disk must not count as hung
 			}
+			o.UnlimitedMemTables = p.Liveness == nil // the liveness plans must avoid a write stall by themselves
 			o.BatchDespiteReaders = p.Seed%2 == 1
 			p.Storage.tune(o)
 			p.Retention.tune(o)
@@ -479,6 +480,7 @@ func (s *scenario) recover() error {
 	if err := s.endFaults(math.MaxInt64, s.cluster.Servers); err != nil {
 		return err
 	}
+	s.endSlowMoves()
 	if err := s.settings.finish(); err != nil {
 		return err
 	}

@@ -97,6 +97,16 @@ func (p storagePlan) tune(o *raftstore.Options) {
 	}
 }
 
+// endSlowMoves lifts the snapshot rate with the other faults. A move also copies the change history at
+// that rate, so one megabyte of it would take half of the time that the cluster has to recover.
+func (s *scenario) endSlowMoves() {
+	if s.plan.Nodes > factor {
+		for _, srv := range s.cluster.Servers {
+			srv.Node().Store().SetSnapshotRate(0)
+		}
+	}
+}
+
 // arm makes the first node that comes to the step's failpoint lose its power, or its
 // connections. At the step's end the trap is taken away, and a node without power
 // restarted. A trap that nothing came to stays for as long again: after a cut that took
