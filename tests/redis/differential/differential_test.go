@@ -51,6 +51,13 @@ func TestRepliesMatchRedis(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+	// Each limit is drawn so rarely that some seeds leave one out.
+	s := r.open(2)
+	for n := range limitCases {
+		if _, err := s.send(s.limit(n)...); err != nil {
+			t.Fatal(err)
+		}
+	}
 	t.Logf("%d commands, of which %d got an error; tolerated differences: %v", r.record.commands, r.record.errors, r.record.tolerated)
 	if *commandsWanted >= coveringCommands {
 		r.checkCoverage()

@@ -35,8 +35,7 @@ func (g *generator) sequence() []command {
 	case n < 996:
 		return []command{g.misplaced()}
 	}
-	k := g.key()
-	return append([]command{newCommand("DEL", k)}, g.limit(k)...)
+	return g.limit(g.IntN(limitCases))
 }
 
 // databases are those in use. A session has the same names for its keys in each.
@@ -117,10 +116,17 @@ func (g *generator) misplaced() command {
 	return newCommand(strings.Fields(g.pick("EXEC", "DISCARD", "WATCH", "MULTI x", "DISCARD x"))...)
 }
 
+const limitCases = 13
+
 // limit goes up to one of Ringfort's limits, where the servers must agree, and then beyond it.
-func (g *generator) limit(k string) []command {
+func (g *generator) limit(n int) []command {
+	k := g.key()
+	return append([]command{newCommand("DEL", k)}, g.limitCase(n, k)...)
+}
+
+func (g *generator) limitCase(n int, k string) []command {
 	c := newCommand
-	switch g.IntN(12) {
+	switch n {
 	case 0:
 		longest := k + strings.Repeat("k", maxKey-len(k))
 		return []command{c("SET", longest, "v"), c("GETDEL", longest), c("SET", g.pick("", longest+"k"), "v").under(keySize)}
@@ -168,9 +174,7 @@ func (g *generator) limit(k string) []command {
 			c("SELECT", g.pick("16", "99", "-1")).under(refusedSelect), c("DEL", k).under(refusedSelect), c("FLUSHDB").under(refusedSelect),
 			c("SELECT", g.database), c("EVAL", "redis.pcall('select', 2) return redis.call('del', KEYS[1])", "1", k).under(refusedSelect), c("GET", k),
 		}
-	}
-	// A key that existed counts as changed even if it gets its value back.
-	if g.oneIn(2) {
+	case 11: // A key that existed counts as changed even if it gets its value back.
 		return []command{c("SET", k, "v"), c("WATCH", k), c("DEL", k), c("SET", k, "v"), c("MULTI"), c("GET", k), c("EXEC")}
 	}
 	return []command{c("DEL", k), c("WATCH", k), c("SET", k, "v"), c("DEL", k), c("MULTI"), c("GET", k), c("EXEC").under(absentWatch)}
