@@ -14,6 +14,8 @@ import (
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
 	"github.com/ringfort/ringfort/internal/hang"
 	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/internal/quotafs"
+	"github.com/ringfort/ringfort/raftstore/diskspace"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -175,4 +177,56 @@ func TestALeaderRejectsWritesWhileItsQuorumIsNearAWriteStall(t *testing.T) {
 		time.Sleep(15 * time.Second)
 		mustPut(t, g, "a", "2")
 	})
+}
+
+// This test runs in real time, because the second shard waits for Pebble's commit mutex (M1).
+func TestLogReplayResumesAfterAWriteStallOnAFullDisk(t *testing.T) {
+	const values, valueBytes = 128, 64 << 10
+	c := newTestCluster(t, 1)
+	n := c.nodes[nodeID(1)]
+	n.stop()
+	n.listen()
+	// Nothing is flushed, so the restart replays more than its smaller memtables can hold.
+	n.opts = func(o *Options) { o.MemTableBytes, o.FlushInterval, o.FlushBytes = 64<<20, time.Hour, 1<<40 }
+	n.start()
+	records := []shardmap.Record{record(2, lowerHalf, 1), record(3, upperHalf, 1)}
+	c.create(records...)
+	leaderOf := func(key string) *Group {
+		if lowerHalf.Contains(shardmap.SlotOf([]byte(key))) {
+			return c.leader(2)
+		}
+		return c.leader(3)
+	}
+	for i := range values {
+		key := fmt.Sprint("k", i)
+		mustPut(t, leaderOf(key), key, incompressible(i, valueBytes))
+	}
+	n.crash()
+
+	disk, err := quotafs.New(n.fs, "data", 1<<30)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer disk.Fill(0)
+	n.opts = func(o *Options) { o.FS, o.LowSpaceBytes, o.BallastBytes = disk, 16<<20, 4<<20 }
+	n.apply.Begin()
+	n.start()
+	fillAll(c, []*quotafs.FS{disk}, 512<<10, diskspace.Critical)
+	n.apply.End()
+	c.await("the replay stalls", time.Minute, func() bool {
+		_, state := n.store.DatabaseEvents()
+		return state.Stalling
+	})
+
+	disk.Fill(0)
+	for i := range values {
+		key := fmt.Sprint("k", i)
+		mustGet(t, leaderOf(key), key, incompressible(i, valueBytes))
+	}
+	for _, rec := range records {
+		c.await("the shard accepts writes", time.Minute, func() bool {
+			_, err := put(c.leader(rec.Shard), keyIn(rec.Arc), "v")
+			return err == nil
+		})
+	}
 }
