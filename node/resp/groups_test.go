@@ -53,6 +53,20 @@ func TestBlockedConsumers(t *testing.T) {
 	})
 }
 
+func TestBL1_ABlockedConsumerDoesNotPoll(t *testing.T) {
+	withCluster(t, nodetest.Options{Shards: 1, Latency: time.Millisecond}, func(t *testing.T, c *cluster) {
+		leader := c.leaderOf("q")
+		s := c.connect(plainPort, (leader+1)%3)
+		s.wantCode("", "XADD q 1 f v", "XGROUP CREATE q g $")
+		store := c.Servers[leader].Node().Store()
+		before := store.Counters().ReadsByLeader
+		s.want("XREADGROUP GROUP g c BLOCK 1000 STREAMS q >", "(nil)")
+		if n := store.Counters().ReadsByLeader - before; n > 20 {
+			t.Errorf("waiting for a second took %d reads", n)
+		}
+	})
+}
+
 func TestBL1_BL2_ConsumersWaitInOrderWithoutWriting(t *testing.T) {
 	withCluster(t, nodetest.Options{Shards: 1, Latency: time.Millisecond}, func(t *testing.T, c *cluster) {
 		s := c.connect(plainPort, 0)
