@@ -2,6 +2,7 @@ package cli
 
 import (
 	"context"
+	"runtime/debug"
 	"strings"
 	"sync"
 	"testing"
@@ -50,6 +51,8 @@ func TestTheLargestElementsAreFollowed(t *testing.T) {
 	if testing.Short() {
 		t.Skip("it takes seconds")
 	}
+	// The race detector multiplies the heap, garbage included, which would take more than 20 GB.
+	defer debug.SetGCPercent(debug.SetGCPercent(10))
 	t.Run("with ample memory", func(t *testing.T) { followLargeElements(t, 512<<20) })
 	t.Run("with the least memory", func(t *testing.T) { followLargeElements(t, 32<<20) })
 }
