@@ -69,6 +69,24 @@ func TestX2_AWriteIsNotRetriedBehindALaterOne(t *testing.T) {
 	})
 }
 
+// After a split, a batch can span two shards, of which one refuses it because a key is locked.
+func TestABusyShardDoesNotMakeAReadTooLarge(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		w.script(kinds(kverr.Overloaded, applied), kinds(applied))
+		w.want(gets(a, "{b}"), Mode{}, applied, applied)
+		w.wantAttempts("1:{bar}a,{b} 1:{bar}a")
+
+		w.serve = func(at attempt) ([]*kvv1.Answer, error) {
+			answers := at.answer(applied, kverr.Overloaded)
+			for _, answer := range answers {
+				answer.ShardVersion = 1 // the shard has read both keys, and omitted a value
+			}
+			return answers, nil
+		}
+		w.want(gets(a, "{b}"), Mode{}, applied, kverr.TooLarge)
+	})
+}
+
 func TestX2_NothingOvertakesARedirect(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		w.batchLen = 1

@@ -182,7 +182,7 @@ func (l *lane) settle(answers []*kvv1.Answer) error {
 			op.NotAfterUs, retry = a.ShardTimeUs+l.idLife, true
 		}
 		switch {
-		case kind == kverr.Overloaded && !isWrite(op) && len(served) > 0:
+		case !isWrite(op) && omitsValue(a) && len(served) > 0:
 			p.last = failure(kverr.New(kverr.TooLarge, "the values on one shard exceed %d bytes; read fewer keys at a time", l.Limits().MaxInFlightBytes))
 		case retry && i >= served[slotOf(op)]: // otherwise the retry would change the order within the slot
 			l.ops[l.batch], l.pending[l.batch] = op, p
@@ -194,6 +194,10 @@ func (l *lane) settle(answers []*kvv1.Answer) error {
 	l.ops, l.pending = slices.Delete(l.ops, l.batch, len(answers)), slices.Delete(l.pending, l.batch, len(answers))
 	return nil
 }
+
+// omitsValue reports whether a shard has read a key, but had no room for the value. A shard that refuses
+// the read, for example because of a lock, does not report its version.
+func omitsValue(a *kvv1.Answer) bool { return kindOf(a) == kverr.Overloaded && a.ShardVersion != 0 }
 
 // withinBudget returns how many answers count. A shard omits reads of collections once earlier ones have used
 // the budget of their batch. The first omitted read then begins the next batch, which keeps the order (X2).
