@@ -8,16 +8,14 @@ import (
 	"testing/synctest"
 
 	"github.com/ringfort/ringfort/node/nodetest"
-	"github.com/ringfort/ringfort/raftstore"
 )
 
 func TestCompactReportsWhatItReclaimed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		// The deletes must stay in the memtable, or a background compaction may reclaim the space first.
-		largeMemTable := func(_ int, o *raftstore.Options) { o.MemTableBytes = 32 << 20 }
-		o := operate(t, nodetest.Start(t, nodetest.Options{Tune: largeMemTable}))
-		// Long keys, so that the key index takes as much space as the data.
-		const keys, keyBytes = 500, 1000
+		o := operate(t, nodetest.Start(t, nodetest.Options{}))
+		// Long keys, so that the key index takes as much space as the data. Their deletes must fit in
+		// one memtable, or a background compaction may reclaim the space first.
+		const keys, keyBytes = 200, 1000
 		client, random, key := o.client(), rand.NewChaCha8([32]byte{}), make([]byte, keyBytes/2)
 		for range keys {
 			_, _ = random.Read(key)
