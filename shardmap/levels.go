@@ -78,5 +78,5 @@ const (
 	// ConsistentExportLevel is needed for nodes to keep a snapshot for an export beside that of a backup.
 	ConsistentExportLevel = 5
 	// NewestLevel is the highest that this build knows.
-	NewestLevel = 5
+	NewestLevel = 6
 )

@@ -103,7 +103,10 @@ type Release struct {
 }
 
 // Releases lists all releases, oldest first, like the table in docs/operate/upgrade.md.
-var Releases = []Release{{"0.1.0", "29ead54", 1}, {"0.2.0", "5cb3364", 2}, {"0.3.0", "c907879", 3}, {"0.4.0", "829fd31", 4}}
+var Releases = []Release{
+	{"0.1.0", "29ead54", 1}, {"0.2.0", "5cb3364", 2}, {"0.3.0", "c907879", 3}, {"0.4.0", "829fd31", 4},
+	{"0.5.0", "3d2d5c2", 5},
+}
 
 // Build builds the release's kvnode from the Git history and returns its path.
 // It builds the packages in others, such as ./cmd/kvctl, into the same directory.
