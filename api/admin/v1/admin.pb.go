@@ -4439,7 +4439,13 @@ type DiskUsage struct {
 	// The part of state_bytes that the key index takes.
 	IndexBytes uint64 `protobuf:"varint,11,opt,name=index_bytes,json=indexBytes,proto3" json:"index_bytes,omitempty"`
 	// Syncs of the log hang, but no replica has stepped down, because no others could do better.
-	KeepsServing  bool `protobuf:"varint,12,opt,name=keeps_serving,json=keepsServing,proto3" json:"keeps_serving,omitempty"`
+	KeepsServing bool `protobuf:"varint,12,opt,name=keeps_serving,json=keepsServing,proto3" json:"keeps_serving,omitempty"`
+	// How many more files the disk can hold; unset if its file system reports no such limit.
+	FreeInodes *uint64 `protobuf:"varint,13,opt,name=free_inodes,json=freeInodes,proto3,oneof" json:"free_inodes,omitempty"`
+	// The number of free inodes below which the level is low.
+	LowInodes uint64 `protobuf:"varint,14,opt,name=low_inodes,json=lowInodes,proto3" json:"low_inodes,omitempty"`
+	// The free inodes alone would make the level low or critical.
+	LacksInodes   bool `protobuf:"varint,15,opt,name=lacks_inodes,json=lacksInodes,proto3" json:"lacks_inodes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4554,6 +4560,27 @@ func (x *DiskUsage) GetIndexBytes() uint64 {
 func (x *DiskUsage) GetKeepsServing() bool {
 	if x != nil {
 		return x.KeepsServing
+	}
+	return false
+}
+
+func (x *DiskUsage) GetFreeInodes() uint64 {
+	if x != nil && x.FreeInodes != nil {
+		return *x.FreeInodes
+	}
+	return 0
+}
+
+func (x *DiskUsage) GetLowInodes() uint64 {
+	if x != nil {
+		return x.LowInodes
+	}
+	return 0
+}
+
+func (x *DiskUsage) GetLacksInodes() bool {
+	if x != nil {
+		return x.LacksInodes
 	}
 	return false
 }
@@ -6101,7 +6128,7 @@ const file_admin_v1_admin_proto_rawDesc = "" +
 	"\vexpiring_ca\x18\x05 \x01(\tR\n" +
 	"expiringCa\x12\x18\n" +
 	"\aproblem\x18\x06 \x01(\tR\aproblem\x12!\n" +
-	"\freload_error\x18\a \x01(\tR\vreloadError\"\x8a\x03\n" +
+	"\freload_error\x18\a \x01(\tR\vreloadError\"\x82\x04\n" +
 	"\tDiskUsage\x12\x1b\n" +
 	"\tlog_bytes\x18\x01 \x01(\x04R\blogBytes\x12\x1f\n" +
 	"\vstate_bytes\x18\x02 \x01(\x04R\n" +
@@ -6120,8 +6147,14 @@ const file_admin_v1_admin_proto_rawDesc = "" +
 	" \x01(\bR\rwaitsOutStall\x12\x1f\n" +
 	"\vindex_bytes\x18\v \x01(\x04R\n" +
 	"indexBytes\x12#\n" +
-	"\rkeeps_serving\x18\f \x01(\bR\fkeepsServingB\r\n" +
-	"\v_free_bytes\"k\n" +
+	"\rkeeps_serving\x18\f \x01(\bR\fkeepsServing\x12$\n" +
+	"\vfree_inodes\x18\r \x01(\x04H\x01R\n" +
+	"freeInodes\x88\x01\x01\x12\x1d\n" +
+	"\n" +
+	"low_inodes\x18\x0e \x01(\x04R\tlowInodes\x12!\n" +
+	"\flacks_inodes\x18\x0f \x01(\bR\vlacksInodesB\r\n" +
+	"\v_free_bytesB\x0e\n" +
+	"\f_free_inodes\"k\n" +
 	"\fGossipMember\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x18\n" +
