@@ -37,7 +37,7 @@ func (w *watch) subscribeLocked(n *conn, mux *watchmux.Mux, shards []*shardWatch
 	arcs := make([]*kvv1.WatchArc, len(shards))
 	for i, t := range shards {
 		t.leg = l
-		arcs[i] = &kvv1.WatchArc{Slots: t.slots(), AfterVersion: t.version, FromNow: !t.positioned}
+		arcs[i] = &kvv1.WatchArc{Slots: t.slots(), AfterVersion: t.version, FromNow: !t.positioned, FromTime: t.positioned && w.since != nil}
 	}
 	l.shards += len(shards)
 	l.sub.Add(arcs)

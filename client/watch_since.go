@@ -15,6 +15,7 @@ import (
 //
 // If the history of any shard does not reach back to t, the watch fails with [ErrCompacted] instead, and
 // [Error.RetainedSince] says how far it does. With [WithResync], such a shard gets a [Reset].
+// The watch never replays a change that is older than the setting history-keep allows.
 func Since(t time.Time) WatchOption { return watchOption(func(c *watchConfig) { c.since = &t }) }
 
 // startSince turns the time of Since into a starting position. A version is never below the shard time of

@@ -77,6 +77,8 @@ const (
 	CompleteEventsLevel = 5
 	// ConsistentExportLevel is needed for nodes to keep a snapshot for an export beside that of a backup.
 	ConsistentExportLevel = 5
+	// HistoryPurgeLevel is needed to record a purge of the change history in the shard map.
+	HistoryPurgeLevel = 6
 	// NewestLevel is the highest that this build knows.
 	NewestLevel = 6
 )

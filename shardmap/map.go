@@ -139,6 +139,7 @@ type MapSpec struct {
 	Nodes             []Node
 	Fences            []Fence
 	Settings          map[string]string // the cluster settings by name
+	Purged            PurgeFloors
 }
 
 // owner is an index into the records, plus one: zero means nobody.
@@ -183,6 +184,7 @@ func (s MapSpec) clone() MapSpec {
 	}
 	s.Nodes = slices.Clone(s.Nodes)
 	s.Fences = slices.Clone(s.Fences)
+	s.Purged = slices.Clone(s.Purged)
 	s.Settings = maps.Clone(s.Settings)
 	return s
 }

@@ -26,6 +26,7 @@ func MapToProto(m *shardmap.Map) *kvv1.ShardMap {
 		Level:             uint32(m.Level()),
 		Restoring:         m.Restoring(),
 		Settings:          maps.Clone(m.Settings()),
+		Purged:            PurgeFloorsToProto(m.Purged()),
 	}
 	for _, rec := range m.Records() {
 		pb.Shards = append(pb.Shards, RecordToProto(rec))
@@ -56,6 +57,10 @@ func MapFromProto(pb *kvv1.ShardMap) (*shardmap.Map, error) {
 		return nil, kverr.New(kverr.Invalid, "shard map: replication factor %d exceeds the limit of %d",
 			pb.GetReplicationFactor(), maxReplicationFactor)
 	}
+	purged, err := PurgeFloorsFromProto(pb.GetPurged())
+	if err != nil {
+		return nil, err
+	}
 	spec := shardmap.MapSpec{
 		Epoch:             pb.GetEpoch(),
 		ClusterID:         pb.GetClusterId(),
@@ -63,6 +68,7 @@ func MapFromProto(pb *kvv1.ShardMap) (*shardmap.Map, error) {
 		Level:             int(pb.GetLevel()),
 		Restoring:         pb.GetRestoring(),
 		Settings:          pb.GetSettings(),
+		Purged:            purged,
 	}
 	for _, r := range pb.GetShards() {
 		rec, err := RecordFromProto(r)

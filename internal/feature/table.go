@@ -65,3 +65,8 @@ var (
 	ConsistentExport  = row(shardmap.ConsistentExportLevel, "consistent exports", "develop/import.md")
 	FullDisks         = row(shardmap.FullDiskLevel, "moving jobs while disk space is low", "operate/disk.md")
 )
+
+// The features of cluster version 6.
+var (
+	HistoryPurge = row(shardmap.HistoryPurgeLevel, "lasting purges of the change history", "operate/security.md")
+)

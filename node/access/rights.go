@@ -111,6 +111,11 @@ var ofMethod = map[string]Right{
 	adminv1.Settings_ListSettings_FullMethodName: View,
 	adminv1.Settings_SetSetting_FullMethodName:   Operate,
 
+	adminv1.History_PurgeHistory_FullMethodName:   Operate,
+	adminv1.History_PurgeStatus_FullMethodName:    View,
+	adminv1.History_LeaderVersions_FullMethodName: Nodes,
+	adminv1.History_HistoryTime_FullMethodName:    Keys,
+
 	adminv1.Admin_RecreateShard_FullMethodName:        Operate,
 	adminv1.Admin_SetReplicationFactor_FullMethodName: Operate,
 

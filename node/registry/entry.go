@@ -265,6 +265,12 @@ func (c *contents) add(k, value []byte, version uint64) error {
 		c.spec.Fences = append(c.spec.Fences, fence)
 	case strings.HasPrefix(key, settingPrefix):
 		c.spec.Settings = AddSetting(c.spec.Settings, k, value)
+	case key == purgeKey:
+		purged, err := purgeOf(value)
+		if err != nil {
+			return err
+		}
+		c.spec.Purged = purged
 	case key == levelKey:
 		level, err := strconv.Atoi(string(value))
 		if err != nil {

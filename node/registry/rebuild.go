@@ -44,5 +44,8 @@ func RebuiltEntries(m *shardmap.Map, lastShard shardmap.ShardID, lastReplica sha
 	for _, f := range m.Fences() {
 		entries = append(entries, FenceEntry(f))
 	}
+	if len(m.Purged()) > 0 {
+		entries = append(entries, PurgeEntry(m.Purged()))
+	}
 	return entries
 }

@@ -5129,7 +5129,9 @@ type ShardMap struct {
 	// For nodes only; clients can ignore them.
 	Fences []*Fence `protobuf:"bytes,16,rep,name=fences,proto3" json:"fences,omitempty"`
 	// The cluster settings by name, also for nodes only.
-	Settings      map[string]string `protobuf:"bytes,30,rep,name=settings,proto3" json:"settings,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	Settings map[string]string `protobuf:"bytes,30,rep,name=settings,proto3" json:"settings,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	// The latest purge of the change history in slot order, also for nodes only.
+	Purged        []*PurgeFloor `protobuf:"bytes,31,rep,name=purged,proto3" json:"purged,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5227,6 +5229,66 @@ func (x *ShardMap) GetSettings() map[string]string {
 	return nil
 }
 
+func (x *ShardMap) GetPurged() []*PurgeFloor {
+	if x != nil {
+		return x.Purged
+	}
+	return nil
+}
+
+// PurgeFloor says that the changes of some slots are purged up to and including a version.
+type PurgeFloor struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Arc           *Arc                   `protobuf:"bytes,1,opt,name=arc,proto3" json:"arc,omitempty"`
+	Version       uint64                 `protobuf:"varint,2,opt,name=version,proto3" json:"version,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PurgeFloor) Reset() {
+	*x = PurgeFloor{}
+	mi := &file_kv_v1_kv_proto_msgTypes[44]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PurgeFloor) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PurgeFloor) ProtoMessage() {}
+
+func (x *PurgeFloor) ProtoReflect() protoreflect.Message {
+	mi := &file_kv_v1_kv_proto_msgTypes[44]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PurgeFloor.ProtoReflect.Descriptor instead.
+func (*PurgeFloor) Descriptor() ([]byte, []int) {
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{44}
+}
+
+func (x *PurgeFloor) GetArc() *Arc {
+	if x != nil {
+		return x.Arc
+	}
+	return nil
+}
+
+func (x *PurgeFloor) GetVersion() uint64 {
+	if x != nil {
+		return x.Version
+	}
+	return 0
+}
+
 // Fence records that a lost shard was recreated. Replicas of its slots with a lower arc epoch must
 // not run.
 type Fence struct {
@@ -5240,7 +5302,7 @@ type Fence struct {
 
 func (x *Fence) Reset() {
 	*x = Fence{}
-	mi := &file_kv_v1_kv_proto_msgTypes[44]
+	mi := &file_kv_v1_kv_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5252,7 +5314,7 @@ func (x *Fence) String() string {
 func (*Fence) ProtoMessage() {}
 
 func (x *Fence) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[44]
+	mi := &file_kv_v1_kv_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5265,7 +5327,7 @@ func (x *Fence) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Fence.ProtoReflect.Descriptor instead.
 func (*Fence) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{44}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *Fence) GetShard() uint64 {
@@ -5728,7 +5790,7 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\n" +
 	"may_return\x18\a \x01(\bR\tmayReturn\x12\x1a\n" +
 	"\bdraining\x18\b \x01(\bR\bdraining\x12*\n" +
-	"\x11cordoned_until_us\x18- \x01(\x04R\x0fcordonedUntilUsJ\x04\b\t\x10\x10\"\x99\x03\n" +
+	"\x11cordoned_until_us\x18- \x01(\x04R\x0fcordonedUntilUsJ\x04\b\t\x10\x10\"\xc4\x03\n" +
 	"\bShardMap\x12\x14\n" +
 	"\x05epoch\x18\x01 \x01(\x04R\x05epoch\x12\x1d\n" +
 	"\n" +
@@ -5739,10 +5801,16 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\x05level\x18\x06 \x01(\rR\x05level\x12\x1c\n" +
 	"\trestoring\x18\a \x01(\tR\trestoring\x12$\n" +
 	"\x06fences\x18\x10 \x03(\v2\f.kv.v1.FenceR\x06fences\x129\n" +
-	"\bsettings\x18\x1e \x03(\v2\x1d.kv.v1.ShardMap.SettingsEntryR\bsettings\x1a;\n" +
+	"\bsettings\x18\x1e \x03(\v2\x1d.kv.v1.ShardMap.SettingsEntryR\bsettings\x12)\n" +
+	"\x06purged\x18\x1f \x03(\v2\x11.kv.v1.PurgeFloorR\x06purged\x1a;\n" +
 	"\rSettingsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01J\x04\b\b\x10\x10\"X\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01J\x04\b\b\x10\x10\"D\n" +
+	"\n" +
+	"PurgeFloor\x12\x1c\n" +
+	"\x03arc\x18\x01 \x01(\v2\n" +
+	".kv.v1.ArcR\x03arc\x12\x18\n" +
+	"\aversion\x18\x02 \x01(\x04R\aversion\"X\n" +
 	"\x05Fence\x12\x14\n" +
 	"\x05shard\x18\x01 \x01(\x04R\x05shard\x12\x1c\n" +
 	"\x03arc\x18\x02 \x01(\v2\n" +
@@ -5883,7 +5951,7 @@ func file_kv_v1_kv_proto_rawDescGZIP() []byte {
 }
 
 var file_kv_v1_kv_proto_enumTypes = make([]protoimpl.EnumInfo, 12)
-var file_kv_v1_kv_proto_msgTypes = make([]protoimpl.MessageInfo, 46)
+var file_kv_v1_kv_proto_msgTypes = make([]protoimpl.MessageInfo, 47)
 var file_kv_v1_kv_proto_goTypes = []any{
 	(LeaseResult)(0),       // 0: kv.v1.LeaseResult
 	(OperationKind)(0),     // 1: kv.v1.OperationKind
@@ -5941,8 +6009,9 @@ var file_kv_v1_kv_proto_goTypes = []any{
 	(*LeaderHint)(nil),     // 53: kv.v1.LeaderHint
 	(*NodeInfo)(nil),       // 54: kv.v1.NodeInfo
 	(*ShardMap)(nil),       // 55: kv.v1.ShardMap
-	(*Fence)(nil),          // 56: kv.v1.Fence
-	nil,                    // 57: kv.v1.ShardMap.SettingsEntry
+	(*PurgeFloor)(nil),     // 56: kv.v1.PurgeFloor
+	(*Fence)(nil),          // 57: kv.v1.Fence
+	nil,                    // 58: kv.v1.ShardMap.SettingsEntry
 }
 var file_kv_v1_kv_proto_depIdxs = []int32{
 	15, // 0: kv.v1.ClientFrame.hello:type_name -> kv.v1.ClientHello
@@ -6026,32 +6095,34 @@ var file_kv_v1_kv_proto_depIdxs = []int32{
 	51, // 78: kv.v1.ShardRecord.replicas:type_name -> kv.v1.Replica
 	52, // 79: kv.v1.ShardMap.shards:type_name -> kv.v1.ShardRecord
 	54, // 80: kv.v1.ShardMap.nodes:type_name -> kv.v1.NodeInfo
-	56, // 81: kv.v1.ShardMap.fences:type_name -> kv.v1.Fence
-	57, // 82: kv.v1.ShardMap.settings:type_name -> kv.v1.ShardMap.SettingsEntry
-	50, // 83: kv.v1.Fence.arc:type_name -> kv.v1.Arc
-	12, // 84: kv.v1.KV.Stream:input_type -> kv.v1.ClientFrame
-	30, // 85: kv.v1.KV.Get:input_type -> kv.v1.GetRequest
-	32, // 86: kv.v1.KV.Put:input_type -> kv.v1.PutRequest
-	34, // 87: kv.v1.KV.Delete:input_type -> kv.v1.DeleteRequest
-	36, // 88: kv.v1.KV.Add:input_type -> kv.v1.AddRequest
-	38, // 89: kv.v1.KV.Expire:input_type -> kv.v1.ExpireRequest
-	40, // 90: kv.v1.KV.Txn:input_type -> kv.v1.TxnRequest
-	42, // 91: kv.v1.KV.Scan:input_type -> kv.v1.ScanRequest
-	45, // 92: kv.v1.KV.Watch:input_type -> kv.v1.WatchRequest
-	16, // 93: kv.v1.KV.Stream:output_type -> kv.v1.ServerFrame
-	31, // 94: kv.v1.KV.Get:output_type -> kv.v1.GetResponse
-	33, // 95: kv.v1.KV.Put:output_type -> kv.v1.PutResponse
-	35, // 96: kv.v1.KV.Delete:output_type -> kv.v1.DeleteResponse
-	37, // 97: kv.v1.KV.Add:output_type -> kv.v1.AddResponse
-	39, // 98: kv.v1.KV.Expire:output_type -> kv.v1.ExpireResponse
-	41, // 99: kv.v1.KV.Txn:output_type -> kv.v1.TxnResponse
-	44, // 100: kv.v1.KV.Scan:output_type -> kv.v1.ScanPage
-	48, // 101: kv.v1.KV.Watch:output_type -> kv.v1.WatchFrame
-	93, // [93:102] is the sub-list for method output_type
-	84, // [84:93] is the sub-list for method input_type
-	84, // [84:84] is the sub-list for extension type_name
-	84, // [84:84] is the sub-list for extension extendee
-	0,  // [0:84] is the sub-list for field type_name
+	57, // 81: kv.v1.ShardMap.fences:type_name -> kv.v1.Fence
+	58, // 82: kv.v1.ShardMap.settings:type_name -> kv.v1.ShardMap.SettingsEntry
+	56, // 83: kv.v1.ShardMap.purged:type_name -> kv.v1.PurgeFloor
+	50, // 84: kv.v1.PurgeFloor.arc:type_name -> kv.v1.Arc
+	50, // 85: kv.v1.Fence.arc:type_name -> kv.v1.Arc
+	12, // 86: kv.v1.KV.Stream:input_type -> kv.v1.ClientFrame
+	30, // 87: kv.v1.KV.Get:input_type -> kv.v1.GetRequest
+	32, // 88: kv.v1.KV.Put:input_type -> kv.v1.PutRequest
+	34, // 89: kv.v1.KV.Delete:input_type -> kv.v1.DeleteRequest
+	36, // 90: kv.v1.KV.Add:input_type -> kv.v1.AddRequest
+	38, // 91: kv.v1.KV.Expire:input_type -> kv.v1.ExpireRequest
+	40, // 92: kv.v1.KV.Txn:input_type -> kv.v1.TxnRequest
+	42, // 93: kv.v1.KV.Scan:input_type -> kv.v1.ScanRequest
+	45, // 94: kv.v1.KV.Watch:input_type -> kv.v1.WatchRequest
+	16, // 95: kv.v1.KV.Stream:output_type -> kv.v1.ServerFrame
+	31, // 96: kv.v1.KV.Get:output_type -> kv.v1.GetResponse
+	33, // 97: kv.v1.KV.Put:output_type -> kv.v1.PutResponse
+	35, // 98: kv.v1.KV.Delete:output_type -> kv.v1.DeleteResponse
+	37, // 99: kv.v1.KV.Add:output_type -> kv.v1.AddResponse
+	39, // 100: kv.v1.KV.Expire:output_type -> kv.v1.ExpireResponse
+	41, // 101: kv.v1.KV.Txn:output_type -> kv.v1.TxnResponse
+	44, // 102: kv.v1.KV.Scan:output_type -> kv.v1.ScanPage
+	48, // 103: kv.v1.KV.Watch:output_type -> kv.v1.WatchFrame
+	95, // [95:104] is the sub-list for method output_type
+	86, // [86:95] is the sub-list for method input_type
+	86, // [86:86] is the sub-list for extension type_name
+	86, // [86:86] is the sub-list for extension extendee
+	0,  // [0:86] is the sub-list for field type_name
 }
 
 func init() { file_kv_v1_kv_proto_init() }
@@ -6065,7 +6136,7 @@ func file_kv_v1_kv_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_kv_v1_kv_proto_rawDesc), len(file_kv_v1_kv_proto_rawDesc)),
 			NumEnums:      12,
-			NumMessages:   46,
+			NumMessages:   47,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

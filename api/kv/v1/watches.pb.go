@@ -278,8 +278,11 @@ type WatchArc struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Slots *Arc                   `protobuf:"bytes,1,opt,name=slots,proto3" json:"slots,omitempty"`
 	// As in WatchRequest.
-	AfterVersion  uint64 `protobuf:"varint,2,opt,name=after_version,json=afterVersion,proto3" json:"after_version,omitempty"`
-	FromNow       bool   `protobuf:"varint,3,opt,name=from_now,json=fromNow,proto3" json:"from_now,omitempty"`
+	AfterVersion uint64 `protobuf:"varint,2,opt,name=after_version,json=afterVersion,proto3" json:"after_version,omitempty"`
+	FromNow      bool   `protobuf:"varint,3,opt,name=from_now,json=fromNow,proto3" json:"from_now,omitempty"`
+	// The watch began at a time instead of a token. The replica first confirms that it is current, and
+	// limits the age of the changes even if the history files are off.
+	FromTime      bool `protobuf:"varint,4,opt,name=from_time,json=fromTime,proto3" json:"from_time,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -331,6 +334,13 @@ func (x *WatchArc) GetAfterVersion() uint64 {
 func (x *WatchArc) GetFromNow() bool {
 	if x != nil {
 		return x.FromNow
+	}
+	return false
+}
+
+func (x *WatchArc) GetFromTime() bool {
+	if x != nil {
+		return x.FromTime
 	}
 	return false
 }
@@ -757,12 +767,13 @@ const file_kv_v1_watches_proto_rawDesc = "" +
 	"\n" +
 	"WatchRange\x12\x12\n" +
 	"\x04from\x18\x01 \x01(\fR\x04from\x12\x0e\n" +
-	"\x02to\x18\x02 \x01(\fR\x02to\"l\n" +
+	"\x02to\x18\x02 \x01(\fR\x02to\"\x89\x01\n" +
 	"\bWatchArc\x12 \n" +
 	"\x05slots\x18\x01 \x01(\v2\n" +
 	".kv.v1.ArcR\x05slots\x12#\n" +
 	"\rafter_version\x18\x02 \x01(\x04R\fafterVersion\x12\x19\n" +
-	"\bfrom_now\x18\x03 \x01(\bR\afromNow\"\x96\x01\n" +
+	"\bfrom_now\x18\x03 \x01(\bR\afromNow\x12\x1b\n" +
+	"\tfrom_time\x18\x04 \x01(\bR\bfromTime\"\x96\x01\n" +
 	"\vWatchEvents\x12*\n" +
 	"\x06limits\x18\x01 \x01(\v2\x12.kv.v1.WatchLimitsR\x06limits\x12)\n" +
 	"\x06events\x18\x02 \x03(\v2\x11.kv.v1.WatchEventR\x06events\x120\n" +
