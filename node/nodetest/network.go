@@ -2,6 +2,7 @@ package nodetest
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -32,6 +33,7 @@ type Network struct {
 
 	mu        sync.Mutex
 	listeners map[string]*listener // by address
+	redirects map[string]string    // the addresses that lead to the listener of another
 	cut       map[link]bool
 	healed    chan struct{} // closed at the next change of cut
 	fenced    map[int]bool  // nodes that may not dial
@@ -58,7 +60,7 @@ func (l *listener) Accept() (net.Conn, error) {
 
 func newNetwork(latency time.Duration) *Network {
 	return &Network{
-		latency: latency, carried: make(map[link]*atomic.Uint64),
+		latency: latency, carried: make(map[link]*atomic.Uint64), redirects: make(map[string]string),
 		listeners: make(map[string]*listener), cut: make(map[link]bool), healed: make(chan struct{}),
 		fenced: make(map[int]bool), refused: make(map[int]error), conns: make(map[*conn]struct{}),
 	}
@@ -82,7 +84,7 @@ func (n *Network) listen(node int, address string) net.Listener {
 func (n *Network) dialer(from int) func(context.Context, string) (net.Conn, error) {
 	return func(ctx context.Context, address string) (net.Conn, error) {
 		n.mu.Lock()
-		l, refused := n.listeners[address], n.refused[from]
+		l, refused := n.listeners[cmp.Or(n.redirects[address], address)], n.refused[from]
 		n.mu.Unlock()
 		if l == nil {
 			return nil, fmt.Errorf("dial %s: nobody listens: %w", address, syscall.ECONNREFUSED)
@@ -106,6 +108,14 @@ func (n *Network) dialer(from int) func(context.Context, string) (net.Conn, erro
 		}
 		return c, nil
 	}
+}
+
+// Redirect makes new connections to an address reach another one, as an outdated DNS record does.
+// Redirecting an address to itself ends that.
+func (n *Network) Redirect(address, to string) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.redirects[address] = to
 }
 
 // admit counts a new connection in, unless one of its ends was severed meanwhile.

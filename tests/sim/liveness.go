@@ -60,6 +60,9 @@ func (s *scenario) runLiveness() error {
 			return err
 		}
 	}
+	if l.plan.Swapped > 0 {
+		l.swapAddresses()
+	}
 	if l.awaitFailover() {
 		if faulty := s.cluster.Servers[l.plan.Faulty]; faulty.Fatal() != nil {
 			faulty.Crash(0, l.rng) // its process has exited, but simulated gossip still lists it
@@ -99,6 +102,18 @@ func (l *liveness) healMajority() error {
 		srv.SlowLog(l.plan.SyncTime)
 	}
 	return nil
+}
+
+// swapAddresses lets the names of two nodes lead to each other for a while, as when pods restart.
+func (l *liveness) swapAddresses() {
+	network, a, b := l.s.cluster.Network, l.majority[0], l.majority[1]
+	network.Redirect(a.Address(), b.Address())
+	network.Redirect(b.Address(), a.Address())
+	network.Reset(a.Index)
+	network.Reset(b.Index)
+	l.rest(l.plan.Swapped)
+	network.Redirect(a.Address(), a.Address())
+	network.Redirect(b.Address(), b.Address())
 }
 
 // awaitFailover writes to every shard while it waits, because an idle node does not notice that its

@@ -38,6 +38,8 @@ type livenessPlan struct {
 	Faults []fault.Step
 	// SyncTime is what a log sync takes on the other nodes. Without it, locks would be held for no time.
 	SyncTime time.Duration
+	// Swapped is how long two nodes of the majority have each other's addresses, if at all.
+	Swapped time.Duration
 }
 
 func newLivenessPlan(seed uint64) Plan {
@@ -65,6 +67,9 @@ func newLivenessPlan(seed uint64) Plan {
 	l.Faults = drawPermanent(rng, l.Faulty, &p)
 	if l.Pressure != backlog { // which needs all nodes to build up
 		p.Steps = append(p.Steps, l.Faults...)
+		if rng.IntN(3) == 0 {
+			l.Swapped = between(rng, time.Second, 10*time.Second)
+		}
 	}
 	fault.Sort(p.Steps)
 	return p
@@ -116,5 +121,6 @@ func (l *livenessPlan) failoverTime(others int) time.Duration {
 }
 
 func (l *livenessPlan) String() string {
-	return fmt.Sprintf("then %s (variant %d) with syncs of %v, and permanently: %v", l.Pressure, l.Variant, l.SyncTime.Round(time.Millisecond), l.Faults)
+	return fmt.Sprintf("then %s (variant %d) with syncs of %v, addresses swapped for %v, and permanently: %v",
+		l.Pressure, l.Variant, l.SyncTime.Round(time.Millisecond), l.Swapped.Round(time.Millisecond), l.Faults)
 }
