@@ -13,6 +13,7 @@ import (
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/internal/clientmem"
+	"github.com/ringfort/ringfort/internal/collection"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/shardmap"
 )
@@ -85,6 +86,26 @@ func TestABusyShardDoesNotMakeAReadTooLarge(t *testing.T) {
 		}
 		w.want(gets(a, "{b}"), Mode{}, applied, kverr.TooLarge)
 	})
+}
+
+// One half of a split shard refuses its part of a batch, and the other half uses up its budget.
+func TestARefusalDoesNotMakeAnOmittedCommandTooLarge(t *testing.T) {
+	for _, refusal := range []kverr.Kind{kverr.Overloaded, kverr.Unavailable} {
+		inWorld(t, func(t *testing.T, w *world) {
+			ops := gets(a, "{b}1", "{b}2")
+			for _, op := range ops {
+				op.Value = collection.NewCommand("hgetall").Encode()
+			}
+			w.serve = func(at attempt) ([]*kvv1.Answer, error) {
+				answers := at.answer(refusal, applied, kverr.Overloaded)
+				answers[1].ShardVersion, answers[2].ShardVersion = 1, 1
+				w.script(kinds(applied), kinds(applied))
+				return answers, nil
+			}
+			w.want(ops, Mode{}, applied, applied, applied)
+			w.wantAttempts("1:{bar}a 1:{b}2") // after the first
+		})
+	}
 }
 
 func TestX2_NothingOvertakesARedirect(t *testing.T) {

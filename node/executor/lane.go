@@ -201,10 +201,14 @@ func omitsValue(a *kvv1.Answer) bool { return kindOf(a) == kverr.Overloaded && a
 
 // withinBudget returns how many answers count. A shard omits reads of collections once earlier ones have used
 // the budget of their batch. The first omitted read then begins the next batch, which keeps the order (X2).
+// After a split, it may follow reads that the other shard has refused.
 func (l *lane) withinBudget(answers []*kvv1.Answer) int {
-	i := slices.IndexFunc(answers, func(a *kvv1.Answer) bool { return !kindOf(a).Decided() })
-	if i > 0 && kindOf(answers[i]) == kverr.Overloaded && !isWrite(l.ops[i]) && kvop.IsCommand(l.ops[i]) {
-		return i
+	served := false
+	for i, a := range answers {
+		if served && kindOf(a) == kverr.Overloaded && !isWrite(l.ops[i]) && kvop.IsCommand(l.ops[i]) {
+			return i
+		}
+		served = served || kindOf(a).Decided()
 	}
 	return len(answers)
 }
