@@ -2665,6 +2665,7 @@ type NodeSummary struct {
 	Restarted     bool               `protobuf:"varint,51,opt,name=restarted,proto3" json:"restarted,omitempty"`
 	SetAside      []*SetAsideReplica `protobuf:"bytes,60,rep,name=set_aside,json=setAside,proto3" json:"set_aside,omitempty"`
 	History       *HistoryStatus     `protobuf:"bytes,61,opt,name=history,proto3" json:"history,omitempty"`
+	ClockOffsetUs int64              `protobuf:"zigzag64,70,opt,name=clock_offset_us,json=clockOffsetUs,proto3" json:"clock_offset_us,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2900,6 +2901,13 @@ func (x *NodeSummary) GetHistory() *HistoryStatus {
 		return x.History
 	}
 	return nil
+}
+
+func (x *NodeSummary) GetClockOffsetUs() int64 {
+	if x != nil {
+		return x.ClockOffsetUs
+	}
+	return 0
 }
 
 // PeerLink is how a node's own connection to another node is. The connection of the
@@ -3770,7 +3778,10 @@ type NodeStatusResponse struct {
 	// Replicas that a repair gave up, and that the node keeps for the operator.
 	SetAside []*SetAsideReplica `protobuf:"bytes,60,rep,name=set_aside,json=setAside,proto3" json:"set_aside,omitempty"`
 	// Absent below cluster version 5.
-	History       *HistoryStatus `protobuf:"bytes,61,opt,name=history,proto3" json:"history,omitempty"`
+	History *HistoryStatus `protobuf:"bytes,61,opt,name=history,proto3" json:"history,omitempty"`
+	// How far its wall clock is at least ahead of a majority of the members; negative if it is behind.
+	// It is 0 unless that is known to exceed a second.
+	ClockOffsetUs int64 `protobuf:"zigzag64,70,opt,name=clock_offset_us,json=clockOffsetUs,proto3" json:"clock_offset_us,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3999,6 +4010,13 @@ func (x *NodeStatusResponse) GetHistory() *HistoryStatus {
 		return x.History
 	}
 	return nil
+}
+
+func (x *NodeStatusResponse) GetClockOffsetUs() int64 {
+	if x != nil {
+		return x.ClockOffsetUs
+	}
+	return 0
 }
 
 // HistoryStatus describes the files in which a node keeps the change history.
@@ -5932,7 +5950,7 @@ const file_admin_v1_admin_proto_rawDesc = "" +
 	"\x06shards\x18\x05 \x03(\v2\x16.admin.v1.ShardSummaryR\x06shards\x12\x14\n" +
 	"\x05level\x18\x06 \x01(\rR\x05level\x12\x1c\n" +
 	"\trestoring\x18\a \x01(\tR\trestoring\x120\n" +
-	"\abackups\x18( \x01(\v2\x16.admin.v1.BackupStatusR\abackups\"\xa4\t\n" +
+	"\abackups\x18( \x01(\v2\x16.admin.v1.BackupStatusR\abackups\"\xcc\t\n" +
 	"\vNodeSummary\x12#\n" +
 	"\x04node\x18\x01 \x01(\v2\x0f.kv.v1.NodeInfoR\x04node\x12\x1c\n" +
 	"\treachable\x18\x02 \x01(\bR\treachable\x12\x14\n" +
@@ -5964,7 +5982,8 @@ const file_admin_v1_admin_proto_rawDesc = "" +
 	"\x05usage\x182 \x01(\v2\x13.admin.v1.NodeUsageR\x05usage\x12\x1c\n" +
 	"\trestarted\x183 \x01(\bR\trestarted\x126\n" +
 	"\tset_aside\x18< \x03(\v2\x19.admin.v1.SetAsideReplicaR\bsetAside\x121\n" +
-	"\ahistory\x18= \x01(\v2\x17.admin.v1.HistoryStatusR\ahistory\x1aA\n" +
+	"\ahistory\x18= \x01(\v2\x17.admin.v1.HistoryStatusR\ahistory\x12&\n" +
+	"\x0fclock_offset_us\x18F \x01(\x12R\rclockOffsetUs\x1aA\n" +
 	"\x13SharedSettingsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xb7\x01\n" +
@@ -6056,7 +6075,8 @@ const file_admin_v1_admin_proto_rawDesc = "" +
 	"\vfrom_leader\x18\x06 \x01(\bR\n" +
 	"fromLeader\")\n" +
 	"\x11NodeStatusRequest\x12\x14\n" +
-	"\x05brief\x18\x01 \x01(\bR\x05brief\"\xfb\t\n" +
+	"\x05brief\x18\x01 \x01(\bR\x05brief\"\xa3\n" +
+	"\n" +
 	"\x12NodeStatusResponse\x12#\n" +
 	"\x04node\x18\x01 \x01(\v2\x0f.kv.v1.NodeInfoR\x04node\x12\x1d\n" +
 	"\n" +
@@ -6089,7 +6109,8 @@ const file_admin_v1_admin_proto_rawDesc = "" +
 	"\x05usage\x182 \x01(\v2\x13.admin.v1.NodeUsageR\x05usage\x12\x1c\n" +
 	"\trestarted\x183 \x01(\bR\trestarted\x126\n" +
 	"\tset_aside\x18< \x03(\v2\x19.admin.v1.SetAsideReplicaR\bsetAside\x121\n" +
-	"\ahistory\x18= \x01(\v2\x17.admin.v1.HistoryStatusR\ahistory\x1aA\n" +
+	"\ahistory\x18= \x01(\v2\x17.admin.v1.HistoryStatusR\ahistory\x12&\n" +
+	"\x0fclock_offset_us\x18F \x01(\x12R\rclockOffsetUs\x1aA\n" +
 	"\x13SharedSettingsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xb4\x01\n" +

@@ -2363,9 +2363,12 @@ type Answer struct {
 	// Of a get: the key is ephemeral.
 	Ephemeral bool `protobuf:"varint,27,opt,name=ephemeral,proto3" json:"ephemeral,omitempty"`
 	// Of a get without a command: the key holds a collection.
-	Collection    *Collection `protobuf:"bytes,28,opt,name=collection,proto3" json:"collection,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Collection *Collection `protobuf:"bytes,28,opt,name=collection,proto3" json:"collection,omitempty"`
+	// Of a write: about how many stored bytes it has written again, as a new TTL does with its value.
+	// They count toward the user's bandwidth. It is 0 for small amounts and in a repeated answer.
+	RewrittenBytes uint64 `protobuf:"varint,41,opt,name=rewritten_bytes,json=rewrittenBytes,proto3" json:"rewritten_bytes,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *Answer) Reset() {
@@ -2592,6 +2595,13 @@ func (x *Answer) GetCollection() *Collection {
 		return x.Collection
 	}
 	return nil
+}
+
+func (x *Answer) GetRewrittenBytes() uint64 {
+	if x != nil {
+		return x.RewrittenBytes
+	}
+	return 0
 }
 
 // Timing divides the time that an operation spent on the node that served it into consecutive stages,
@@ -5502,7 +5512,7 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"exact_kind\x18K \x01(\x0e2\x10.kv.v1.ErrorKindR\texactKind\x123\n" +
 	"\x15incomplete_collection\x18L \x01(\bR\x14incompleteCollection\x12\x1b\n" +
 	"\treused_id\x18M \x01(\bR\breusedId\x12\x14\n" +
-	"\x05floor\x18N \x01(\x04R\x05floor\"\xd5\a\n" +
+	"\x05floor\x18N \x01(\x04R\x05floor\"\xfe\a\n" +
 	"\x06Answer\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\"\n" +
 	"\x05error\x18\x02 \x01(\v2\f.kv.v1.ErrorR\x05error\x12\x14\n" +
@@ -5536,7 +5546,8 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\tephemeral\x18\x1b \x01(\bR\tephemeral\x121\n" +
 	"\n" +
 	"collection\x18\x1c \x01(\v2\x11.kv.v1.CollectionR\n" +
-	"collectionJ\x04\b\x1d\x10)\"\xaa\x01\n" +
+	"collection\x12'\n" +
+	"\x0frewritten_bytes\x18) \x01(\x04R\x0erewrittenBytesJ\x04\b\x1d\x10)\"\xaa\x01\n" +
 	"\x06Timing\x12\x19\n" +
 	"\btotal_us\x18\x01 \x01(\x04R\atotalUs\x12\x19\n" +
 	"\bqueue_us\x18\x02 \x01(\x04R\aqueueUs\x12\x19\n" +
