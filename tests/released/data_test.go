@@ -54,6 +54,13 @@ func TestDataOpensWhole(t *testing.T) {
 				t.Errorf("the counter was 42, and one more is %q", got)
 			}
 			kvctl("cluster", "verify")
+			if filepath.Base(name) == "repaired" {
+				checkSetAside(t, c)
+			}
+			if filepath.Base(name) == "locked" { // These wait until the recorded shared locks are released.
+				kvctl("put", "read/{a}", "x")
+				kvctl("put", "read/{c}", "x")
+			}
 			if secure {
 				checkAccess(t, c, name)
 			}

@@ -1,11 +1,13 @@
 #!/usr/bin/env bash
 # Records the data directories and backups of a release: leave-data.sh BINDIR NAME
 #
-# It needs openssl. BINDIR holds the release's kvnode and kvctl. testdata/NAME receives:
+# It needs openssl and curl. BINDIR holds the release's kvnode and kvctl. testdata/NAME receives:
 #   one       one node, stopped cleanly after its memtables were flushed
 #   three     three nodes, killed right after an acknowledged write, user/60 = last
 #   reshaped  a secure cluster with users, limits, settings and a backup schedule, killed
 #             after a split, a merge and a replica move
+#   repaired  three nodes after a quorum recovery, two of which have set-aside replicas
+#   locked    one node that crashed during a committed transaction with shared locks
 #   backups   backups and the change segments around them, plain and encrypted
 set -euo pipefail
 bin=$(cd "$1" && pwd) out=$(cd "$(dirname "$0")" && pwd)/testdata/$2
@@ -80,6 +82,35 @@ contents "$out/three"
 kvctl put user/60 last
 kvctl local kill --dir "$work/three" --all
 left three
+
+cluster=repaired
+kvctl local up --dir "$work/repaired" --nodes 3 --shards 1
+fill 0
+kvctl cluster verify # so that n1 has all of it
+kvctl local kill --dir "$work/repaired" n1
+kvctl put lost 'only in the set-aside replicas'
+kvctl local kill --dir "$work/repaired" n2 n3
+kvctl local restart --dir "$work/repaired" n1 --timeout 5s || true # it has no quorum
+until kvctl shard recover --yes; do sleep 1; done
+kvctl local up --dir "$work/repaired"
+until [[ $("$bin/kvctl" shard set-aside list -o json | grep -c '"shard": 2') == 2 ]]; do sleep 1; done
+sleep 30 # for the new replicas
+kvctl cluster verify
+contents "$out/repaired"
+left repaired
+
+cluster=locked
+kvctl local up --dir "$work/locked" --nodes 1 --shards 4 -- --fault-injection
+fill 0
+admin=$("$bin/kvctl" local status --dir "$work/locked" -o json | grep '"admin_address"' | cut -d'"' -f4)
+contents "$out/locked"
+kvctl put 'doomed/{a}' x
+kvctl put 'doomed/{b}' x
+curl -fsS -o /dev/null -X PUT -H 'Content-Type: application/json' -d '{"crash_at":"txn/committed"}' "http://$admin/faults"
+if printf 'if:\n absent read/{a}\n absent read/{c}\nthen:\n del doomed/{a}\n del doomed/{b}\n' | kvctl txn --cross-slot --timeout 2s; then
+  echo 'the node did not crash' >&2 && exit 1
+fi
+left locked
 
 cluster=reshaped
 kvctl local up --dir "$work/reshaped" --nodes 3 --shards 3 --secure -- --balance off
