@@ -77,6 +77,9 @@ func (l *logGuard) CheckAcknowledged(term, index uint64) error {
 	return g.store.opts.Events.LostWrites(fmt.Sprintf("this node acknowledged entry %d of shard %d, but its log ends at %d", index, g.shard, last))
 }
 
+// Fail stops the node instead of quarantining the replica, because the program is at fault and not the data.
+func (l *logGuard) Fail(err error) { l.group.store.fatal(err) }
+
 // checkDelete refuses to remove a suffix of the log that includes committed entries. This also
 // protects against leaders of earlier releases, which send no probes.
 func (l *logGuard) checkDelete(from, committed uint64) error {

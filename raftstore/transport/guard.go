@@ -25,6 +25,8 @@ type LogGuard interface {
 	// CheckAcknowledged returns an error if the log ends before an index that the replica has
 	// acknowledged to the leader of term. It must not block.
 	CheckAcknowledged(term, index uint64) error
+	// Fail reports that Raft's answers can no longer be trusted. It must not wait for the group.
+	Fail(error)
 }
 
 // Generations compares the data directories of two nodes whenever a stream opens between them
@@ -44,6 +46,7 @@ func (unguarded) Applied() uint64                                            { r
 func (unguarded) Probe(...uint64) *peerv1.Probe                              { return nil }
 func (unguarded) CheckProbe(*peerv1.Probe, *raft.AppendEntriesRequest) error { return nil }
 func (unguarded) CheckAcknowledged(uint64, uint64) error                     { return nil }
+func (unguarded) Fail(error)                                                 {}
 func (unguarded) For(shardmap.NodeID) *peerv1.Generations                    { return nil }
 func (unguarded) CheckRequest(shardmap.NodeID, *peerv1.Generations) error    { return nil }
 func (unguarded) CheckResponse(shardmap.NodeID, *peerv1.Generations) error   { return nil }

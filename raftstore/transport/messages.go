@@ -176,6 +176,23 @@ func answerToProto(response any) *peerv1.Message {
 	return nil
 }
 
+// answers reports whether a response has the type that belongs to a request. An error may come without one.
+func answers(response, request any) (fits bool) {
+	switch request.(type) {
+	case *raft.AppendEntriesRequest:
+		_, fits = response.(*raft.AppendEntriesResponse)
+	case *raft.RequestVoteRequest:
+		_, fits = response.(*raft.RequestVoteResponse)
+	case *raft.RequestPreVoteRequest:
+		_, fits = response.(*raft.RequestPreVoteResponse)
+	case *raft.TimeoutNowRequest:
+		_, fits = response.(*raft.TimeoutNowResponse)
+	case *raft.InstallSnapshotRequest:
+		_, fits = response.(*raft.InstallSnapshotResponse)
+	}
+	return fits || response == nil
+}
+
 const replicaMark = "/r"
 
 // ServerID is how raft names a replica, as server id and as address alike:

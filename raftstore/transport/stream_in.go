@@ -229,9 +229,10 @@ type responder interface {
 
 // pendingRPC was handed to raft and is not answered yet.
 type pendingRPC struct {
-	in     responder
-	rpc    rpcRef
-	stores bool // it counts in Group.storing
+	in      responder
+	rpc     rpcRef
+	command any
+	stores  bool // it counts in Group.storing
 }
 
 // accept hands a command, and for a snapshot its data, to raft, or says why not. It
@@ -263,7 +264,7 @@ func (g *Group) acceptLocked(in responder, ref rpcRef, command any, data io.Read
 		g.mu.received = receivedWith(args)
 	}
 	// There is room in both: nobody adds without the lock.
-	g.pending <- pendingRPC{in, ref, stores}
+	g.pending <- pendingRPC{in, ref, command, stores}
 	g.consumer <- raft.RPC{Command: command, Reader: data, RespChan: g.replies}
 	return peerv1.Refusal_REFUSAL_NONE
 }
@@ -299,12 +300,21 @@ func (g *Group) Succeed() {
 // before it takes the next (S1 leaves no other path), so an answer belongs to the oldest pending RPC.
 func (g *Group) returnAnswers() {
 	defer close(g.responded)
+	var disorder error
 	for {
 		select {
 		case r := <-g.replies:
 			u := <-g.pending
 			if u.stores {
 				g.storing.Add(-1)
+			}
+			if disorder == nil && !answers(r.Response, u.command) {
+				disorder = kverr.New(kverr.Internal, "shard %d: Raft answered a %T with a %T; build kvnode with the version of hashicorp/raft in its go.mod",
+					g.id, u.command, r.Response)
+				g.guard.Fail(disorder)
+			}
+			if disorder != nil { // a later answer could acknowledge the wrong entries
+				r = raft.RPCResponse{Error: disorder}
 			}
 			if vote, is := r.Response.(*raft.RequestVoteResponse); is && !vote.Granted {
 				g.rejectBallot(u.rpc)
