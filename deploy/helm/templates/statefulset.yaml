@@ -84,9 +84,10 @@ spec:
             - --redis-cluster-listen=0.0.0.0:7801
             - --advertise-redis-cluster={{ $host }}:7801
             {{- end }}
+            {{- $switches := list "redis-parallel-pipelines" "insecure" "certs-optional" "audit-keys" "allow-stale-data" "fault-injection" }}
             {{- range $flag, $value := .Values.config }}
             {{- /* YAML reads on and off as booleans, and only toJson prints large numbers in full. */}}
-            {{- if and (kindIs "bool" $value) (has $flag (list "balance" "low-space" "ballast-size")) }}
+            {{- if and (kindIs "bool" $value) (not (has $flag $switches)) }}
             {{- $value = ternary "on" "off" $value }}
             {{- end }}
             - {{ kindIs "string" $value | ternary $value (toJson $value) | printf "--%s=%s" $flag | quote }}

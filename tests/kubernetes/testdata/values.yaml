@@ -15,7 +15,7 @@ priorityClassName: high
 http: {enabled: true, allowedHosts: [kv.example.com]}
 clientService: {enabled: true, type: LoadBalancer, annotations: {internal: "true"}}
 backup: {to: /backups}
-config: {max-value-bytes: 8388608, balance: off, audit-keys: false, log-format: json}
+config: {max-value-bytes: 8388608, balance: off, leader-leases: on, previous-values: off, audit-keys: false, log-format: json}
 serviceAccountName: backups
 podLabels: {team: storage}
 podAnnotations: {prometheus.io/port: "7481"}
