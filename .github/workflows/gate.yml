@@ -20,13 +20,13 @@ jobs:
       image: golang:1.26-bookworm # The tests install Debian's packages.
       options: --init # Nodes outlive the kvctl that started them, and must be reaped.
     steps:
-      - uses: actions/checkout@v6
+      - uses: actions/checkout@d23441a48e516b6c34aea4fa41551a30e30af803 # v6.1.0
         with:
           fetch-depth: 0 # The upgrade tests build earlier releases.
       - uses: ./.github/actions/prepare
       - run: .ci/run
       - if: failure()
-        uses: actions/upload-artifact@v6
+        uses: actions/upload-artifact@b7c566a772e6b6bfb58ed0dc250532a479d7789f # v6.0.0
         with:
           name: failed-scenarios
           path: /tmp/ringfort-sim

@@ -20,11 +20,11 @@ jobs:
       image: golang:1.26-bookworm # See gate.yml.
       options: --init --shm-size 1g # Chromium needs more than the default.
     steps:
-      - uses: actions/checkout@v6
+      - uses: actions/checkout@d23441a48e516b6c34aea4fa41551a30e30af803 # v6.1.0
         with:
           fetch-depth: 0
       - uses: ./.github/actions/prepare
-      - uses: mamba-org/setup-micromamba@v2
+      - uses: mamba-org/setup-micromamba@add3a49764cedee8ee24e82dfde87f5bc2914462 # v2.0.7
         with:
           init-shell: none
           micromamba-binary-path: /usr/local/bin/micromamba
@@ -32,7 +32,7 @@ jobs:
         env:
           SEED: ${{ inputs.seed }}
       - if: failure()
-        uses: actions/upload-artifact@v6
+        uses: actions/upload-artifact@b7c566a772e6b6bfb58ed0dc250532a479d7789f # v6.0.0
         with:
           name: soak-logs
           path: |
@@ -44,6 +44,6 @@ jobs:
     timeout-minutes: 20
     container: golang:1.26-bookworm
     steps:
-      - uses: actions/checkout@v6
+      - uses: actions/checkout@d23441a48e516b6c34aea4fa41551a30e30af803 # v6.1.0
       - uses: ./.github/actions/prepare
       - run: make vulncheck

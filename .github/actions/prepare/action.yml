@@ -7,13 +7,16 @@ runs:
     # The checkout belongs to the runner's user, and the container runs as root.
     - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       shell: bash
-    - uses: actions/setup-node@v6
+    - uses: actions/setup-node@249970729cb0ef3589644e2896645e5dc5ba9c38 # v6.5.0
       with:
         node-version: 22
-    - uses: actions/cache@v5
+    - id: go
+      run: echo "version=$(go env GOVERSION)" >>"$GITHUB_OUTPUT"
+      shell: bash
+    - uses: actions/cache@27d5ce7f107fe9357f9df03efb73ab90386fccae # v5.0.5
       with:
         path: |
           /go/pkg/mod
           ~/.cache/go-build
           ~/.cache/staticcheck
-        key: ${{ github.job }}-${{ hashFiles('**/go.sum') }}
+        key: ${{ github.job }}-${{ steps.go.outputs.version }}-${{ hashFiles('**/go.sum') }}
