@@ -18,8 +18,9 @@ func (g *Group) newCleanup() *cleanup.Replica {
 			return cleanup.Shard{
 				Serving: g.serves() && !applied.lineage.Frozen() && !s.isStopping(),
 				Slots:   applied.record.Arc, Index: applied.index, Time: g.shardNow(),
-				Ranks:  feature.LargeCollections.EnabledAt(s.Level()),
-				Urgent: g.admission.ShortOfSpace() || s.compactions.running.Load(),
+				Ranks:   feature.LargeCollections.EnabledAt(s.Level()),
+				Unindex: feature.Unindexing.EnabledAt(s.Level()),
+				Urgent:  g.admission.ShortOfSpace() || s.compactions.running.Load(),
 			}
 		},
 		ReadFailed: func(message string, err error) {

@@ -11,11 +11,13 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/ringfort/ringfort/internal/clock"
+	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/raftstore/cleanup"
 	"github.com/ringfort/ringfort/raftstore/diskspace"
 	"github.com/ringfort/ringfort/raftstore/replica"
 	"github.com/ringfort/ringfort/raftstore/statedb"
+	"github.com/ringfort/ringfort/shardmap"
 )
 
 const (
@@ -112,6 +114,9 @@ func (c *compaction) run(ctx context.Context) error {
 	if err := c.awaitReclaimed(ctx); err != nil {
 		return err
 	}
+	if err := c.awaitUnindexed(ctx); err != nil {
+		return err
+	}
 	if err := s.flushWithin(ctx); err != nil {
 		return err
 	}
@@ -177,6 +182,25 @@ func (c *compaction) awaitReclaimed(ctx context.Context) error {
 			c.warn("the leader of shard %d has not removed the elements of all deleted collections yet; compact again later", g.shard)
 			break
 		}
+	}
+	return nil
+}
+
+// awaitUnindexed does the same for the stale entries of the expiration index.
+func (c *compaction) awaitUnindexed(ctx context.Context) error {
+	if !feature.Unindexing.EnabledAt(c.store.Level()) {
+		return nil
+	}
+	var shards []shardmap.Arc
+	for _, g := range c.store.Groups() {
+		shards = append(shards, g.Record().Arc)
+	}
+	done, err := cleanup.AwaitUnindexed(ctx, statedb.Read(c.store.state), shards)
+	if err != nil {
+		return fmt.Errorf("look for earlier TTLs in the expiration index: %w", err)
+	}
+	if !done {
+		c.warn("the leaders have not removed the earlier TTLs of all rewritten and deleted keys yet; compact again later")
 	}
 	return nil
 }

@@ -70,7 +70,7 @@ func effectOfLeaf(op *state.Op) Effect {
 		return Controls
 	case state.OpSweep, state.OpEvict:
 		return Finishes
-	case state.OpGet, state.OpDelete, state.OpReclaim, state.OpBuildRanks: // a trim may wait for its index
+	case state.OpGet, state.OpDelete, state.OpReclaim, state.OpUnindex, state.OpBuildRanks: // a trim may wait for its index
 		return Removes
 	case state.OpExpire:
 		return Copies

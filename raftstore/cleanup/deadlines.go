@@ -48,6 +48,13 @@ func (d *deadlines) trimLocked() {
 	heap.Init(&d.byTime)
 }
 
+// has reports whether the slot's index may have entries.
+func (d *deadlines) has(slot shardmap.Slot) bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.at[slot] != 0
+}
+
 // anyDue reports whether take may find a slot.
 func (d *deadlines) anyDue(now uint64) bool {
 	d.mu.Lock()

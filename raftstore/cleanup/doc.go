@@ -6,6 +6,7 @@
 // collections that a plain put or delete has replaced, and markers from before a restart, merge or snapshot.
 //
 // A third job builds the rank indexes that older collections lack, when a command or the audit meets one.
+// A fourth audits the expiration index, for the entries that a plain put or delete has made stale (RS8).
 //
 // Each shard runs each of the jobs on its own goroutine, with one proposal in flight, so a slow read
 // or proposal holds up nothing else (P11). The locks are leaves, and are not held during reads.

@@ -46,6 +46,7 @@ func (r *Replica) collect() (ops []state.Op, slots []dueSlot, err error) {
 			r.indexRead.Store(false)
 			return nil, nil, err
 		}
+		r.index.audited.Store(0) // it skips the slots that were not known yet
 	}
 	var locked []dueSlot // put back only at the end, or they would be taken again at once
 	defer func() { r.putBack(locked) }()

@@ -43,6 +43,7 @@ type Shard struct {
 	Index   uint64 // the applied index
 	Time    uint64 // shard time in µs
 	Ranks   bool   // the cluster version allows rank indexes
+	Unindex bool   // the cluster version allows state.OpUnindex
 	Urgent  bool   // disk space is low, or an operator is compacting the node
 }
 
@@ -53,10 +54,11 @@ type Replica struct {
 	indexRead atomic.Bool // deadlines covers the keys from before the state was loaded
 	awaited   awaitedSweeps
 	garbage   finder
+	index     indexAudit
 
 	awaitedRanks keyQueue
 
-	sweeping, reclaiming, ranking atomic.Bool
+	sweeping, reclaiming, ranking, unindexing atomic.Bool
 }
 
 // New returns the cleanup of a replica, which does nothing until Tick is called.
@@ -99,6 +101,9 @@ func (r *Replica) Tick(jobs *sync.WaitGroup) {
 	}
 	if shard.Ranks && r.awaitedRanks.len()+r.garbage.unranked.len() > 0 {
 		r.start(jobs, &r.ranking, r.buildRanks)
+	}
+	if shard.Unindex && !r.unindexing.Load() && r.index.due(shard) {
+		r.start(jobs, &r.unindexing, r.unindex)
 	}
 }
 

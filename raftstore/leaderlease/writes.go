@@ -41,7 +41,7 @@ func (w *Writes) Proposed(entry uint64, ops []state.Op) {
 	keys := w.keys.Load()
 	for i := range ops {
 		switch op := &ops[i]; op.Kind {
-		case state.OpGet, state.OpPut, state.OpDelete, state.OpAdd, state.OpExpire, state.OpSweep, state.OpEvict, state.OpCollection, state.OpReclaim, state.OpBuildRanks:
+		case state.OpGet, state.OpPut, state.OpDelete, state.OpAdd, state.OpExpire, state.OpSweep, state.OpEvict, state.OpCollection, state.OpReclaim, state.OpUnindex, state.OpBuildRanks:
 			keys.of(op.Key).Store(entry)
 		case state.OpTxn:
 			for j := range op.Txn.Compares {

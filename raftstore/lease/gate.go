@@ -231,7 +231,7 @@ func (t *Table) unreserve(k *key) {
 func (t *Table) guardedKeys(op *state.Op) iter.Seq[[]byte] {
 	return func(yield func([]byte) bool) {
 		visit := func(op *state.Op) bool {
-			if op.Kind == state.OpGet || op.Kind == state.OpSweep || op.Kind == state.OpReclaim || op.Kind == state.OpBuildRanks || op.Kind == state.OpVerify || op.Kind == state.OpStep {
+			if op.Kind == state.OpGet || op.Kind == state.OpSweep || op.Kind == state.OpReclaim || op.Kind == state.OpUnindex || op.Kind == state.OpBuildRanks || op.Kind == state.OpVerify || op.Kind == state.OpStep {
 				return true
 			}
 			_, guarded := covering(t.guarded, op.Key)

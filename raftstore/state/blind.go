@@ -14,7 +14,7 @@ func (d *decision) isBlind(op *Op) bool {
 }
 
 // freesSpace reports whether a leaf without an intent is worth its read. A delete then frees a collection
-// at once, and a put with a TTL removes the previous deadline, which would otherwise stay until it is due.
+// at once, and a put with a TTL removes the previous deadline, which an audit would otherwise have to find.
 func freesSpace(leaf Op) bool { return leaf.Kind == OpDelete || leaf.Expiry != NoExpiry }
 
 func anyReads(leaves []Op) bool {

@@ -64,8 +64,7 @@
 // operation meets the due key, which is expired first (under [Rules4], only an
 // operation that reads). Both are a change
 // of kind [ChangeExpire]. A plain put reads nothing, so it leaves the index entry of
-// the deadline that it overwrites; the sweep of that entry finds another deadline,
-// or none, and takes the entry away.
+// the deadline that it overwrites. An [OpUnindex] removes that entry, or else its sweep does.
 //
 // # Ephemeral keys
 //

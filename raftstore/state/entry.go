@@ -127,7 +127,7 @@ func DecodeEntry(b []byte) (Entry, error) {
 //	options   u8, only if bit 6, not 0: bits 0-1 condition, 2-3 expiry, 4 previous,
 //	          5 and 6 the third bits of condition and expiry, 7 new version
 //	key       uvarint length, bytes; 16 of them for a verification
-//	value     uvarint length, bytes; puts, commands on collections and reclaims only
+//	value     uvarint length, bytes; puts, commands on collections, reclaims and OpUnindex only
 //	version   uvarint, if the condition is IfVersion
 //	ttl       uvarint, µs, if the expiry has one
 //	key owner user u64 BE, ID 16 bytes, if the condition or expiry needs one

@@ -136,7 +136,7 @@ func TestEntryRefused(t *testing.T) {
 		{"verification with a short id", rawEntry(verification(byte(OpVerify), 15)), kverr.Internal},
 		{"verification with a long id", rawEntry(verification(byte(OpVerify), 17)), kverr.Internal},
 		{"verification with a request", rawEntry(append(verification(byte(OpVerify)|headRequest, 16), make([]byte, 16+3)...)), kverr.Internal},
-		{"newer operation", rawEntry([]byte{15, 1, 'k', 0}), kverr.Format},
+		{"newer operation", rawEntry([]byte{headOptions, 1, 'k', 0}), kverr.Format}, // a head without a kind, since all are taken
 		{"sound, add", rawEntry([]byte{byte(OpAdd), 1, 'k', 3}), kverr.None},
 		{"options that say nothing", rawEntry([]byte{put | headOptions, 0, 1, 'k', 0}), kverr.Internal},
 		{"unknown option", rawEntry([]byte{put | headOptions, 0x20, 1, 'k', 0}), kverr.Internal},

@@ -107,7 +107,7 @@ func ParseDataKey(k []byte) (slot shardmap.Slot, key []byte, ok bool) {
 
 // DeadlineKey appends the key under which the index of deadlines has a user's key.
 // Its value is deadlineFormat. An entry whose key was overwritten or deleted stays
-// until it is due: a plain put reads nothing, so it cannot know.
+// until a leader finds it: a plain put reads nothing, so it cannot know.
 func DeadlineKey(dst []byte, slot shardmap.Slot, deadline uint64, key []byte) []byte {
 	dst = binary.BigEndian.AppendUint64(appendHeader(dst, slot, kindDeadline), deadline)
 	return append(dst, key...)

@@ -359,6 +359,9 @@ func (m *Machine) perform(b Batch, slot shardmap.Slot, op *Op) (Result, error) {
 	if op.Kind == OpReclaim {
 		return Result{Verdict: Applied}, m.reclaim(b, slot, op)
 	}
+	if op.Kind == OpUnindex {
+		return Result{Verdict: Applied}, m.unindexStale(b, slot, op)
+	}
 	if op.Kind == OpBuildRanks {
 		return m.buildRanks(b, slot, op)
 	}

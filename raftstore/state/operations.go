@@ -49,12 +49,17 @@ const (
 	// OpBuildRanks builds a part of the rank index of an older collection. It comes from leaders, and only
 	// from cluster version 5 on.
 	OpBuildRanks OpKind = 14
+	// OpUnindex removes stale entries of the expiration index (see [Unindex]). It comes from leaders, and
+	// only from cluster version 6 on.
+	OpUnindex OpKind = 15
 
-	lastOp = OpBuildRanks
+	lastOp = OpUnindex
 )
 
 // hasValue reports whether operations of the kind have a value.
-func (k OpKind) hasValue() bool { return k == OpPut || k == OpCollection || k == OpReclaim }
+func (k OpKind) hasValue() bool {
+	return k == OpPut || k == OpCollection || k == OpReclaim || k == OpUnindex
+}
 
 func (k OpKind) maxValueBytes() int {
 	if k == OpCollection {
@@ -242,6 +247,10 @@ func (o *Op) Validate() error {
 		if len(o.Value) != len(collection.ID{}) || o.Deadline > MaxVersion || o.Request.Number != 0 {
 			return kverr.New(kverr.Invalid, "a reclaim must have the ID of a collection and no request id")
 		}
+	case OpUnindex:
+		if len(o.Value)%deadlineBytes != 0 || o.Request.Number != 0 {
+			return kverr.New(kverr.Invalid, "a removal of index entries must have expiration times and no request id")
+		}
 	case OpLeasePrefixes:
 		if _, err := decodePrefixes(o.Key); err != nil || o.Request.Number != 0 {
 			return kverr.New(kverr.Invalid, "a change of lease prefixes must have a valid list and no request id")
@@ -335,7 +344,7 @@ func (t *Txn) Validate() error {
 
 func (o *Op) validateLeaf() error {
 	switch {
-	case o.Kind == OpVerify || o.Kind == OpSweep || o.Kind == OpLeasePrefixes || o.Kind == OpTxn || o.Kind == OpStep || o.Kind == OpEvict || o.Kind == OpReclaim || o.Kind == OpBuildRanks || o.Chained || o.Measured:
+	case o.Kind == OpVerify || o.Kind == OpSweep || o.Kind == OpLeasePrefixes || o.Kind == OpTxn || o.Kind == OpStep || o.Kind == OpEvict || o.Kind == OpReclaim || o.Kind == OpBuildRanks || o.Kind == OpUnindex || o.Chained || o.Measured:
 		return kverr.New(kverr.Invalid, "operation %d cannot be part of a transaction", o.Kind)
 	case o.Condition != Always && o.Condition != AnyType && (o.Kind != OpDelete || o.Condition != IfPresent): // from cluster version 3 on
 		return kverr.New(kverr.Invalid, "an operation in a transaction cannot have a condition: use a comparison")

@@ -203,7 +203,7 @@ func (t *Txn) Slots() []shardmap.Slot {
 func (o *Op) Keys() iter.Seq[[]byte] {
 	return func(yield func([]byte) bool) {
 		if o.Txn == nil {
-			_ = o.Step != nil || o.Kind == OpReclaim || yield(o.Key)
+			_ = o.Step != nil || o.Kind == OpReclaim || o.Kind == OpUnindex || yield(o.Key)
 			return
 		}
 		for key := range o.Txn.Keys() {
