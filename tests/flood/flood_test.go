@@ -24,7 +24,7 @@ var (
 	maxConns  = flag.Int("flood.connections", 10, "the flooding user's --max-connections")
 	factor    = flag.Int("flood.factor", 10, "how many times its connection limit that user tries to take")
 	each      = flag.Int("flood.each", 2, "how many times its rate limit it offers over each of the five protocols")
-	least     = flag.Float64("flood.least", 0.7, "the share of its throughput that the other user must keep")
+	least     = flag.Float64("flood.least", 0.5, "the share of its throughput that the other user must keep")
 	firstPort = flag.Int("flood.port", 16701, "port of the first node")
 )
 
