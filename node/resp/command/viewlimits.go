@@ -75,6 +75,9 @@ func Stopped(cause error) protocol.Value {
 	if errors.Is(cause, timelimit.ErrExceeded) {
 		return protocol.Errorf("TOOLARGE the transaction was stopped (it %v); nothing was written", cause)
 	}
+	if errors.Is(cause, timelimit.ErrQueued) {
+		return protocol.Errorf("TRYAGAIN the transaction was stopped (it %v); nothing was written", cause)
+	}
 	return protocol.Errorf("ERR the transaction was stopped (%v); nothing was written", cause)
 }
 

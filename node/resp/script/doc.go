@@ -12,7 +12,8 @@
 //     (lib_*.go), and charge the meter for what they do.
 //   - Runs are admitted to lanes (lanes.go). Only a few at a time may use more than a small allowance,
 //     which keeps runaway scripts out of the way of ordinary ones. A run leaves its lane while it waits
-//     for a shard (waiting.go), and its memory counts toward the limit for all clients.
+//     for a shard (waiting.go), and its memory counts toward the limit for all clients. Users take
+//     turns in each lane (turns.go).
 //
 // Machines are reused. No state passes from one run to the next, because every table that outlives a
 // run is read-only.

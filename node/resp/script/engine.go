@@ -38,14 +38,14 @@ type Call struct {
 	Command func(args [][]byte) protocol.Value
 	// Handle, if set, is bound to the run.
 	Handle *Handle
-	// Share, if set, is the caller's share of the engine's pool.
+	// Share, if set, is the caller's share of the engine's pool. Callers with different shares take turns.
 	Share *clientmem.Pool
 }
 
 // Engine compiles, caches and runs scripts. It is safe for concurrent use.
 type Engine struct {
 	cache     cache
-	compilers semaphore
+	compilers chan struct{}
 	lanes     *lanes
 	machines  sync.Pool
 }
@@ -55,7 +55,7 @@ func NewEngine(memory *clientmem.Pool) *Engine {
 	// Heavy runs leave at least half of the processors to the rest of the node.
 	heavyRuns := min(max(runtime.GOMAXPROCS(0)/2, 1), maxHeavyRuns)
 	return &Engine{
-		compilers: make(semaphore, maxCompilers),
+		compilers: make(chan struct{}, maxCompilers),
 		lanes:     newLanes(heavyRuns, memory),
 		machines:  sync.Pool{New: func() any { return newMachine() }},
 	}
@@ -71,7 +71,7 @@ func (e *Engine) Load(source []byte) (*Script, error) {
 		return s, nil
 	}
 	e.compilers <- struct{}{}
-	defer e.compilers.release()
+	defer func() { <-e.compilers }()
 	s, err := compile(source, sha)
 	if err != nil {
 		return nil, err

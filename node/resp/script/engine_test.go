@@ -203,7 +203,7 @@ func TestHeavyRunsDoNotStarveLightOnes(t *testing.T) {
 				const n = maxQueuedRuns + 10
 				c := newCrowd(t, source, n)
 				<-time.After(time.Second)
-				heavy := cap(c.engine.lanes.heavy)
+				heavy := c.engine.lanes.heavy.places
 				if got := int(c.holding.Load()); got != heavy {
 					t.Errorf("%d heavy scripts are running, want %d", got, heavy)
 				}

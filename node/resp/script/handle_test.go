@@ -58,7 +58,7 @@ func TestOnlyAStatementDiscardsItsReply(t *testing.T) {
 		}
 		reply, err := e.Run(t.Context(), s, Call{Handle: h, Command: func(args [][]byte) protocol.Value {
 			h.Wait("", func() {
-				if len(e.lanes.light) > 0 {
+				if e.lanes.light.running > 0 {
 					t.Error("a waiting script holds its lane")
 				}
 			})

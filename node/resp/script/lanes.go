@@ -14,48 +14,24 @@ func contextError(ctx context.Context) error {
 	if errors.Is(context.Cause(ctx), timelimit.ErrExceeded) {
 		return &StoppedError{Reason: TimeLimit}
 	}
+	if errors.Is(context.Cause(ctx), timelimit.ErrQueued) {
+		return &StoppedError{Reason: QueueTimeout}
+	}
 	return &StoppedError{Reason: Canceled, Cause: ctx.Err()}
 }
 
-type semaphore chan struct{}
-
-func (s semaphore) acquire(ctx context.Context) error {
-	if s.tryAcquire() {
-		return nil
-	}
-	select {
-	case s <- struct{}{}:
-		return nil
-	case <-ctx.Done():
-		return contextError(ctx)
-	}
-}
-
-func (s semaphore) tryAcquire() bool {
-	select {
-	case s <- struct{}{}:
-		return true
-	default:
-		return false
-	}
-}
-
-func (s semaphore) release() { <-s }
-
 // lanes bounds the number of runs. Every run starts in the light lane, which it holds only briefly:
-// it either finishes, or uses up its allowance and moves through the queue to the heavy lane.
+// it either finishes, or uses up its allowance and moves to the heavy lane.
 type lanes struct {
-	light, queue, heavy semaphore
-	waiting             waitingRoom
-	memory              *clientmem.Pool
+	light, heavy lane
+	waiting      waitingRoom
+	memory       *clientmem.Pool
 }
 
 func newLanes(heavyRuns int, memory *clientmem.Pool) *lanes {
 	return &lanes{
-		light: make(semaphore, maxLightRuns),
-		queue: make(semaphore, maxQueuedRuns),
-		heavy: make(semaphore, heavyRuns),
-
+		light:   lane{places: maxLightRuns},
+		heavy:   lane{places: heavyRuns, maxNew: maxQueuedRuns},
 		waiting: waitingRoom{capacity: int(memory.Limit() / waitingShare), byShards: make(map[string]int)},
 		memory:  memory,
 	}
@@ -64,7 +40,7 @@ func newLanes(heavyRuns int, memory *clientmem.Pool) *lanes {
 // ticket is the place of one run in the lanes, and its memory.
 type ticket struct {
 	lanes    *lanes
-	held     semaphore // nil while the run is parked
+	held     *lane // nil while the run waits
 	promoted bool
 	seat     seat
 	charged  int
@@ -73,10 +49,8 @@ type ticket struct {
 }
 
 func (l *lanes) enter(ctx context.Context, share *clientmem.Pool) (*ticket, error) {
-	if err := l.light.acquire(ctx); err != nil {
-		return nil, err
-	}
-	return &ticket{lanes: l, held: l.light, share: cmp.Or(share, l.memory)}, nil
+	t := &ticket{lanes: l, share: cmp.Or(share, l.memory)}
+	return t, t.acquire(ctx, &l.light, true)
 }
 
 func (t *ticket) heavy() bool { return t.promoted }
@@ -117,22 +91,27 @@ func (t *ticket) chargeShare() error {
 	return nil
 }
 
-// promote waits for a place in the heavy lane. It refuses to wait for a place in the queue, because
-// the run would block the light lane meanwhile.
+// promote leaves the light lane, and waits for a place in the heavy one.
 func (t *ticket) promote(ctx context.Context) error {
 	t.promoted = true
 	if err := t.cover(t.charged); err != nil { // the queue must not fill the headroom
 		return err
 	}
-	if !t.lanes.queue.tryAcquire() {
-		return &StoppedError{Reason: QueueLimit}
+	t.release()
+	return t.acquire(ctx, &t.lanes.heavy, true)
+}
+
+// yield lets the other users who wait for the lane have their turns.
+func (t *ticket) yield(ctx context.Context) error {
+	w := t.held.yield(t.share)
+	if w == nil {
+		return nil
 	}
-	t.moveTo(t.lanes.queue)
-	if err := t.lanes.heavy.acquire(ctx); err != nil {
-		return err
+	err := t.held.await(ctx, w)
+	if err != nil {
+		t.held = nil
 	}
-	t.moveTo(t.lanes.heavy)
-	return nil
+	return err
 }
 
 // park leaves the lane during a call that waits for some shards. It returns false, without making the call, if
@@ -141,25 +120,33 @@ func (t *ticket) park(ctx context.Context, shards string, blocking func()) bool 
 	if !t.lanes.waiting.take(&t.seat, shards, t.charged) {
 		return false
 	}
-	lane := t.held
-	t.moveTo(nil)
-	blocking()
-	if lane.acquire(ctx) == nil {
-		t.moveTo(lane)
+	left := t.held
+	t.release()
+	timelimit.Wait(ctx, blocking)
+	if left != nil {
+		_ = t.acquire(ctx, left, false) // it fails only if ctx has ended
 	}
 	return true
 }
 
-func (t *ticket) moveTo(acquired semaphore) {
+func (t *ticket) acquire(ctx context.Context, l *lane, isNew bool) error {
+	err := l.acquire(ctx, t.share, isNew)
+	if err == nil {
+		t.held = l
+	}
+	return err
+}
+
+func (t *ticket) release() {
 	if t.held != nil {
 		t.held.release()
+		t.held = nil
 	}
-	t.held = acquired
 }
 
 func (t *ticket) leave() {
 	t.lanes.waiting.leave(&t.seat)
 	t.lanes.memory.Adjust(-t.charged)
 	t.share.Attribute(-t.inShare)
-	t.moveTo(nil)
+	t.release()
 }

@@ -45,6 +45,13 @@ const (
 	runsPerShare  = 4        // one run takes at most a quarter of its user's share
 )
 
+const (
+	// timeSlice is how long a heavy run keeps its place while another user waits.
+	timeSlice = 5 * time.Millisecond
+	// maxQueueTime is how long a run waits for its first turn in a lane.
+	maxQueueTime = 5 * time.Second
+)
+
 // Reason says why a script was stopped.
 type Reason uint8
 
@@ -53,11 +60,12 @@ const (
 	StepLimit   Reason = iota + 1
 	MemoryLimit        // counts all the memory that the run has allocated
 	TimeLimit
-	StackLimit // calls, patterns or the reply are nested too deeply
-	QueueLimit // too many heavy runs are waiting already
-	NoMemory   // the pool has refused memory
-	Canceled   // the caller's context ended
-	Panicked   // the interpreter or Call.Command panicked
+	StackLimit   // calls, patterns or the reply are nested too deeply
+	QueueLimit   // too many heavy runs are waiting already
+	QueueTimeout // other runs have kept it waiting
+	NoMemory     // the pool has refused memory
+	Canceled     // the caller's context ended
+	Panicked     // the interpreter or Call.Command panicked
 )
 
 // StoppedError reports that a script did not run to its end, so that its writes must be discarded.
@@ -80,13 +88,18 @@ func (e *StoppedError) Error() string {
 		what = "exceeded the stack limit (calls, a pattern or the reply are nested too deeply)"
 	case QueueLimit:
 		what = fmt.Sprintf("exceeded the limit of %d large scripts waiting to run", maxQueuedRuns)
+	case QueueTimeout:
+		what = timelimit.ErrQueued.Error()
 	case NoMemory, Canceled:
 		what = fmt.Sprintf("was stopped (%v)", e.Cause)
 	default:
 		what = fmt.Sprintf("hit an internal error (%v)", e.Cause)
 	}
 	code := "ERR"
-	if e.Reason == StepLimit || e.Reason == MemoryLimit || e.Reason == TimeLimit {
+	switch e.Reason {
+	case QueueLimit, QueueTimeout:
+		code = "TRYAGAIN"
+	case StepLimit, MemoryLimit, TimeLimit:
 		code = "TOOLARGE" // a backlog can cause these, and some clients hide ERR
 	}
 	return code + " script " + what + "; nothing was written"

@@ -81,6 +81,9 @@ func (m *machine) execute(ctx context.Context, t *ticket, s *Script, c Call) (re
 				err = panicError(p)
 			}
 		}
+		if c.Handle != nil {
+			c.Handle.Ran = time.Since(m.start)
+		}
 		m.run = run{}
 		m.globals.RawSetString("KEYS", lua.LNil)
 		m.globals.RawSetString("ARGV", lua.LNil)

@@ -32,7 +32,8 @@ const (
 type meter struct {
 	ctx       context.Context
 	ticket    *ticket
-	start     time.Time
+	start     time.Time     // moved forward by every wait
+	turnBegan time.Duration // since start
 	ticks     int
 	nextCheck int
 	memory    int
@@ -68,8 +69,11 @@ func (m *meter) work(n int) {
 	if m.ticks > maxSteps*ticksPerStep {
 		m.exceed(StepLimit)
 	}
-	if !m.ticket.heavy() && (m.ticks > lightSteps*ticksPerStep || time.Since(m.start) > lightDuration) {
-		m.promote()
+	switch ran := time.Since(m.start); {
+	case !m.ticket.heavy() && (m.ticks > lightSteps*ticksPerStep || ran > lightDuration):
+		m.awaitTurn(m.ticket.promote)
+	case m.ticket.heavy() && ran-m.turnBegan > timeSlice:
+		m.awaitTurn(m.ticket.yield)
 	}
 }
 
@@ -79,7 +83,7 @@ func (m *meter) alloc(n int) {
 		m.exceed(MemoryLimit)
 	}
 	if m.memory += n; m.memory > lightMemory && !m.ticket.heavy() {
-		m.promote()
+		m.awaitTurn(m.ticket.promote)
 	}
 	if m.memory > m.ticket.charged {
 		if err := m.ticket.cover(m.memory); err != nil {
@@ -88,8 +92,11 @@ func (m *meter) alloc(n int) {
 	}
 }
 
-func (m *meter) promote() {
-	if err := m.ticket.promote(m.ctx); err != nil {
+func (m *meter) awaitTurn(wait func(context.Context) error) {
+	m.turnBegan = time.Since(m.start)
+	err := wait(m.ctx)
+	m.start = time.Now().Add(-m.turnBegan)
+	if err != nil {
 		m.stop(err)
 	}
 }
