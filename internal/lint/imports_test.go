@@ -50,7 +50,7 @@ var directions = map[string][]string{
 	"node/leadersearch":    {"shardmap"},
 	"node/peers":           {"shardmap", "api", "api/wire", "internal"},
 	"node/kvserver":        {"node/leadersearch", "node/userlimit", "node/watchhub", "raftstore/lease", "raftstore/locks", "raftstore/txn", "raftstore/replica", "raftstore/state", "raftstore/kvop", "shardmap", "api", "api/wire", "internal"},
-	"node/executor":        {"node/leadersearch", "node", "node/kvserver", "client", "raftstore/state", "raftstore/kvop", "shardmap", "api", "api/wire", "internal"},
+	"node/executor":        {"node/leadersearch", "node/userlimit", "node", "node/kvserver", "client", "raftstore/state", "raftstore/kvop", "shardmap", "api", "api/wire", "internal"},
 	"node/resp":            {"node/peers", "node/blocking", "node/userlimit", "node", "node/kvserver", "node/executor", "client", "raftstore/state", "raftstore/kvop", "shardmap", "api", "api/wire", "internal"},
 	"node/console":         {"node/userlimit", "node", "node/executor", "client", "cluster/events", "cluster/health", "shardmap", "api", "api/wire", "internal"},
 	"node/keepalive":       {"raftstore/ephemeral", "raftstore/kvop", "raftstore/state", "shardmap", "api", "api/wire", "internal"},

@@ -12,6 +12,7 @@ import (
 	"github.com/ringfort/ringfort/internal/clientmem"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/node/access"
+	"github.com/ringfort/ringfort/node/userlimit"
 	"github.com/ringfort/ringfort/raftstore/kvop"
 	"github.com/ringfort/ringfort/raftstore/state"
 	"github.com/ringfort/ringfort/shardmap"
@@ -81,6 +82,7 @@ func (e *Executor) Do(ctx context.Context, ops []*kvv1.Operation, mode Mode) []*
 	if at, ok := ctx.Deadline(); ok && at.Before(c.ends) {
 		c.ends = at
 	}
+	defer chargeRewritten(ctx, ops, c.answers)
 	if l, only := c.onlyLane(m, ops); only {
 		l.run(ctx)
 		return c.answers
@@ -92,6 +94,15 @@ func (e *Executor) Do(ctx context.Context, ops []*kvv1.Operation, mode Mode) []*
 	}
 	_ = running.Wait() // the errors are in the answers
 	return c.answers
+}
+
+// chargeRewritten charges the caller for what only the shards know of the cost of its writes (UL7).
+func chargeRewritten(ctx context.Context, ops []*kvv1.Operation, answers []*kvv1.Answer) {
+	for i, a := range answers {
+		if bytes := a.GetRewrittenBytes(); bytes > 0 {
+			access.From(ctx).Usage.ChargeRewritten(int(bytes), userlimit.RenewalOf(ops[i]))
+		}
+	}
 }
 
 // onlyLane is lanes for the usual case, in which all operations belong to one shard.

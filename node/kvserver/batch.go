@@ -194,6 +194,9 @@ func (b *writeBatch) done(results []state.Result, shardVersion uint64, err error
 			a.ShardVersion = shardVersion
 			if kvop.Answer(a, r) {
 				a.ServedBy = kvv1.ServedBy_SERVED_BY_LEADER
+				if r.Rewritten > 0 {
+					b.chargeRewritten(a, &ops[i], r.Rewritten)
+				}
 				continue
 			}
 			redirects = b.refuse(i, b.verdict(r, &ops[i]), writeOp(ops[i].Kind), ops[i].Key, redirects)

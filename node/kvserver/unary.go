@@ -91,6 +91,7 @@ func (s *Server) call(ctx context.Context, op *kvv1.Operation) (*kvv1.Answer, er
 		return nil, wire.StatusFromError(wire.ErrorFromProto(a.Error))
 	}
 	usage.Charge(userlimit.Cost{Bytes: returnedBytes(a)})
+	usage.ChargeRewritten(int(a.RewrittenBytes), cost.Renewal)
 	return a, nil
 }
 

@@ -1,12 +1,14 @@
 package kvserver
 
 import (
+	"bytes"
 	"context"
 	"time"
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/node/userlimit"
 	"github.com/ringfort/ringfort/node/watchhub"
+	"github.com/ringfort/ringfort/raftstore/state"
 )
 
 // This file applies a user's rate limits to the contents of streams.
@@ -31,6 +33,27 @@ func costOf(op *kvv1.Operation) userlimit.Cost {
 
 // returnedBytes is the size of the values in an answer.
 func returnedBytes(a *kvv1.Answer) int { return valueBytes(a) - leafOverhead*len(a.Leaves) }
+
+// chargeRewritten charges the user of a stream. Any other write may have been forwarded, so the node that
+// has admitted it charges what its answer says (UL1, UL7).
+func (b *writeBatch) chargeRewritten(a *kvv1.Answer, op *state.Op, rewritten int) {
+	a.RewrittenBytes = uint64(rewritten)
+	if st, ok := b.responder.(*stream); ok {
+		st.outbox.usage.ChargeRewritten(rewritten, renewalOf(op))
+	}
+}
+
+// renewalOf is userlimit.RenewalOf for an operation in the form that a shard takes.
+func renewalOf(op *state.Op) userlimit.Renewal {
+	kind := userlimit.PlainRenewal
+	if t := op.Txn; t != nil && len(t.Compares) == 1 && len(t.Then) == 1 && len(t.Else) == 0 && bytes.Equal(t.Compares[0].Key, t.Then[0].Key) {
+		op, kind = &t.Then[0], userlimit.GuardedRenewal
+	}
+	if op.Kind != state.OpExpire || op.Previous {
+		return userlimit.NoRenewal
+	}
+	return kind
+}
 
 // refuseOverLimit answers operations with a refusal after its delay. They stay in flight until then, which
 // slows their client down, while the stream is still read for its cache lease messages (UL3).

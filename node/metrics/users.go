@@ -13,8 +13,8 @@ func addUsers(b *catalog, from Sources) {
 	s.gauge("ringfort_user_connections", "Open connections on all ports.", "", func(u userlimit.Totals) float64 { return float64(u.Connections) })
 	s.gauge("ringfort_user_watches", "Open watches.", "", func(u userlimit.Totals) float64 { return float64(u.Watches) })
 	s.gauge("ringfort_user_memory_bytes", "Client memory in use.", "", func(u userlimit.Totals) float64 { return float64(u.MemoryBytes) })
-	s.counter("ringfort_user_requests_total", "Requests that were admitted.", "", func(u userlimit.Totals) float64 { return float64(u.Requests) })
-	s.counter("ringfort_user_bytes_total", "Bytes of those requests and their responses.", "", func(u userlimit.Totals) float64 { return float64(u.Bytes) })
+	s.counter("ringfort_user_requests_total", "Admitted requests, plus milliseconds of scripts.", "", func(u userlimit.Totals) float64 { return float64(u.Requests) })
+	s.counter("ringfort_user_bytes_total", "Bytes that those requests sent, received and copied.", "", func(u userlimit.Totals) float64 { return float64(u.Bytes) })
 
 	refusals := section(b, "Refusals at the limits of users", "The limit is connections, watches, rate, bandwidth or memory.",
 		rows(from.Node, func(f NodeFacts) (all []row[uint64]) {

@@ -10,6 +10,7 @@ import (
 	"github.com/ringfort/ringfort/node/resp/engine"
 	"github.com/ringfort/ringfort/node/resp/protocol"
 	"github.com/ringfort/ringfort/node/resp/script"
+	"github.com/ringfort/ringfort/node/resp/timelimit"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -71,6 +72,7 @@ func (s *Server) planScript(env command.Env, args [][]byte, find func([]byte) (*
 		reply, err := s.scripts.Run(v.Context(s.life), found, script.Call{
 			Keys: loadKeys(args[3 : 3+count]), Args: args[3+count:], Command: run.call, Handle: &run.handle, Share: env.UserMemory,
 		})
+		env.Usage.ChargeScript(min(run.handle.Ran, timelimit.Running)) // any more is a pause of the node
 		if err != nil {
 			v.Abort(stoppedReply(err))
 		}

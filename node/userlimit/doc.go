@@ -14,6 +14,8 @@
 //   - UL3 A rate limit never refuses a keep-alive, and cache lease messages never wait behind refusals.
 //     Requests that only renew a TTL have an allowance that other requests cannot use up.
 //   - UL4 New limits apply to connections that are already open.
+//   - UL7 A request also pays for what it writes beyond its own size, and a script for its time (ADR 0083).
+//   - UL8 Users take turns to run scripts, and a wait for a turn never counts as running. See package script.
 //
 // # Goroutines and locks
 //

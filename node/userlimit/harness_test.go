@@ -42,16 +42,18 @@ type cluster struct {
 }
 
 func withCluster(t *testing.T, o nodetest.Options, test func(*testing.T, *cluster)) {
+	synctest.Test(t, func(t *testing.T) { test(t, startCluster(t, o)) })
+}
+
+func startCluster(t *testing.T, o nodetest.Options) *cluster {
 	o.Configure = func(i int, c *config.Config) {
 		if i == 0 {
 			c.HTTPListen, c.RedisListen, c.RedisClusterListen = httpAddress, redisAddress, clusterAddress
 		}
 	}
-	synctest.Test(t, func(t *testing.T) {
-		test(t, &cluster{t: t, Cluster: nodetest.StartSecure(t, o,
-			&adminv1.AccessRole{Name: "app", Rules: []*adminv1.AccessRule{{Read: true, Write: true}}, Rights: []adminv1.AccessRight{adminv1.AccessRight_ACCESS_RIGHT_LEASE}},
-			&adminv1.AccessRole{Name: "ops", Rights: []adminv1.AccessRight{adminv1.AccessRight_ACCESS_RIGHT_OPERATE}})})
-	})
+	return &cluster{t: t, Cluster: nodetest.StartSecure(t, o,
+		&adminv1.AccessRole{Name: "app", Rules: []*adminv1.AccessRule{{Read: true, Write: true}}, Rights: []adminv1.AccessRight{adminv1.AccessRight_ACCESS_RIGHT_LEASE}},
+		&adminv1.AccessRole{Name: "ops", Rights: []adminv1.AccessRight{adminv1.AccessRight_ACCESS_RIGHT_OPERATE}})}
 }
 
 func withNode(t *testing.T, test func(*testing.T, *cluster)) {

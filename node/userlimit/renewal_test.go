@@ -41,7 +41,8 @@ func TestUL3_OnlyRenewalsPassARateLimit(t *testing.T) {
 	withNode(t, func(t *testing.T, c *cluster) {
 		c.limit(&adminv1.UserLimits{MaxBandwidth: 1 << 10})
 		do := c.http()
-		c.must(do("PUT", "/v1/kv/k", large))
+		c.must(do("PUT", "/v1/kv/k", "small"))
+		c.must(do("PUT", "/v1/kv/debt", large))
 		c.must(do("PATCH", "/v1/kv/k?ttl=1m", ""))
 
 		replies := c.pipeline([][]string{{"PEXPIRE", "k", "60000"}, {"MULTI"}, {"EXPIRE", "k", "60"}, {"SET", "k", "v"}, {"EXEC"}})

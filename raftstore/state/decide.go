@@ -113,6 +113,7 @@ func (m *Machine) decide(b Batch, slot shardmap.Slot, op *Op) (Result, error) {
 	if op.Measured && !d.growth().Fits() {
 		return Result{Verdict: NoSpace}, nil
 	}
+	res.Rewritten = d.rewritten(op)
 	return res, d.write(res.Version)
 }
 

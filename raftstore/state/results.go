@@ -139,6 +139,8 @@ type Result struct {
 	// writes.
 	Version uint64
 	Detail  *Detail // nil when there is nothing to add
+	// Rewritten is how many bytes were written beyond those of the operation. It is neither kept nor encoded.
+	Rewritten int
 }
 
 // Detail is what some operations are answered beyond verdict and version.

@@ -204,7 +204,9 @@ func (a *attempt) commit(ctx context.Context) (Outcome, error) {
 	if slices.ContainsFunc(rest, applies) {
 		a.left = committedRecord
 	}
-	return a.outcome(step.Answer, a.versions.ofWrite), nil
+	out, branch := a.outcome(step.Answer, a.versions.ofWrite), a.plan.branch(a.plan.failed > 0)
+	out.Rewritten = state.EstimateRewritten(branch.ops, a.plan.read, branch.bytes)
+	return out, nil
 }
 
 // repeat answers a request that an earlier attempt has applied. Resolving this attempt, which applies

@@ -1,7 +1,49 @@
 package mutants
 
-// userLimits: one user cannot take a node from the others (UL1 to UL5).
+// userLimits: one user cannot take a node from the others (UL1 to UL8).
 var userLimits = []Mutant{
+	{
+		Name:  "copies-are-free",
+		Bug:   "A command pays only for its request, whatever it writes (UL7).",
+		Edits: []Edit{{File: "node/resp/engine/userlimits.go", Old: "if bytes > 0 {", New: "if false {"}},
+		Suite: []string{"user-limits"},
+	},
+	{
+		Name:  "rewrites-are-free",
+		Bug:   "A forwarded write does not pay for the stored value that it copies (UL7).",
+		Edits: []Edit{{File: "node/executor/do.go", Old: "bytes > 0 {", New: "false {"}},
+		Suite: []string{"user-limits"},
+	},
+	{
+		Name:  "large-renewals-are-unlimited",
+		Bug:   "Renewals of large values pass a bandwidth limit (UL7).",
+		Edits: []Edit{{File: "node/userlimit/latecosts.go", Old: "take(bytes/renewalBytes,", New: "take(0,"}},
+		Suite: []string{"user-limits"},
+	},
+	{
+		Name:  "script-time-is-free",
+		Bug:   "A long script counts as one request (UL7).",
+		Edits: []Edit{{File: "node/userlimit/latecosts.go", Old: "int(ran / scriptTimePerRequest)", New: "0"}},
+		Suite: []string{"user-limits"},
+	},
+	{
+		Name:  "pipeline-outruns-its-limit",
+		Bug:   "An admitted pipeline runs to its end, whatever it costs (UL7).",
+		Edits: []Edit{{File: "node/userlimit/latecosts.go", Old: "debt > admittedAt+burst", New: "false"}},
+		Suite: []string{"user-limits"},
+	},
+	{
+		Name:  "script-keeps-its-turn",
+		Bug:   "A large script keeps other users waiting until it ends (UL8).",
+		Edits: []Edit{{File: "node/resp/script/meter.go", Old: "ran-m.turnBegan > timeSlice", New: "false"}},
+		Suite: []string{"script-turns"},
+	},
+	{
+		Name:  "one-user-fills-the-script-queue",
+		Bug:   "A full queue refuses the scripts of all users (UL8).",
+		Edits: []Edit{{File: "node/resp/script/turns.go", Old: "most <= own+1", New: "own >= 0"}},
+		Suite: []string{"script-turns"},
+	},
 	{
 		Name:  "refused-stream-operation-runs",
 		Bug:   "An operation of a stream is applied although it is refused (UL1).",

@@ -8,6 +8,7 @@ import (
 	"github.com/ringfort/ringfort/internal/clientmem"
 	"github.com/ringfort/ringfort/internal/database"
 	"github.com/ringfort/ringfort/node/resp/protocol"
+	"github.com/ringfort/ringfort/node/userlimit"
 	"github.com/ringfort/ringfort/raftstore/state"
 	"github.com/ringfort/ringfort/shardmap"
 )
@@ -94,6 +95,8 @@ type Env struct {
 	Database database.Number
 	// UserMemory, if set, is the share of the connection's user.
 	UserMemory *clientmem.Pool
+	// Usage, if set, has the rate limits of that user.
+	Usage *userlimit.User
 	// OneSlot confines each script to one slot.
 	OneSlot bool
 	// CheckDatabases, if set, returns an error reply if the connection can use only database 0.

@@ -209,10 +209,12 @@ func (g *group) commit(view *command.View, txn *kvv1.Operation) (again bool) {
 		g.loseRace(view, command.LeafAnswers(txn.Txn, answer))
 		return true
 	case answer.Error.GetKind() == kvv1.ErrorKind_ERROR_KIND_OUTCOME_UNKNOWN:
+		g.chargeWrites(txn.Txn)
 		g.reportDoubt(firstRefusal(answer))
 	case answer.Error != nil: // X4
 		g.fail(firstRefusal(answer))
 	default:
+		g.chargeWrites(txn.Txn)
 		g.noteHeat(view, false)
 	}
 	return false

@@ -92,13 +92,17 @@ func (s *Session) Enqueue(c Command) {
 func (s *Session) Drain() {
 	s.jobLimits.renew()
 	var located *shardmap.Map
-	commands := s.pipeline
+	commands, usage := s.pipeline, s.client.Env.Usage
+	later, debt := afterFirstView(commands), usage.Debt()
 	for len(commands) > 0 && s.client.Err() == nil {
 		if m := s.executor.Map(); len(commands) > 1 && m != located {
 			locate(commands, m)
 			located = m
 		}
 		commands = commands[s.advance(commands):]
+		if later > 0 && usage.Debt() > debt {
+			s.recheck(commands[max(len(commands)-later, 0):], debt)
+		}
 		s.client.FlushIfSlow()
 	}
 	for i := range commands {

@@ -24,6 +24,9 @@ and its limit, which kvctl user set changes. Rates are averages over two seconds
 the refusals at each limit since the node started. Clients that need not authenticate are shown
 as (anonymous). The command needs the view permission, and its own connection is included.
 
+BYTES/S includes what requests copy on the server. REQUESTS/S includes one request for each full
+millisecond that a script runs.
+
 -o json prints complete, missing and clients (user, node, node_name, connections, watches,
 memory_bytes, requests_per_second, bytes_per_second, refusals_per_second, limits, refused and
 sources).
