@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
@@ -37,18 +38,26 @@ func (n *Node) offerAccess(v *peerv1.VersionedAccess) {
 	}
 }
 
+// saveRetry is how soon a local copy is saved again after a failure, such as a full disk.
+const saveRetry = 5 * time.Second
+
 // keepAccess stores a copy of each newer table: the node goes by it when it starts again.
 func (n *Node) keepAccess(ctx context.Context) {
+	var retry <-chan time.Time
 	for {
 		select {
 		case <-ctx.Done():
 			return
 		case <-n.accessChanged:
+		case <-retry:
 		}
 		held := n.access.Held()
 		if err := n.dir.SaveAccess(held); err != nil {
 			n.log.Warn("could not save a local copy of the access table", "error", err)
+			retry = time.After(saveRetry)
+			continue
 		}
+		retry = nil
 		if held.GetVersion() == 0 {
 			continue // nobody has ever given any
 		}

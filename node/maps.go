@@ -217,6 +217,7 @@ func (n *Node) mapSource(cluster string) (mapClaim, bool) {
 func (n *Node) publishMaps(ctx context.Context) {
 	stored := n.maps.loaded
 	for {
+		var retry <-chan time.Time
 		changed := n.maps.changed.next()
 		if m := n.maps.Map(); m != nil {
 			n.addresses.Set(peers.Map, m.Nodes())
@@ -230,9 +231,11 @@ func (n *Node) publishMaps(ctx context.Context) {
 				// A hint for the next start: losing it costs a moment, not data.
 				if err := n.dir.SaveMap(wire.MapToProto(m)); err != nil {
 					n.log.Warn("could not save a local copy of the shard map", "error", err)
+					retry = time.After(saveRetry)
+				} else {
+					stored = m.Epoch()
+					n.log.Info("new shard map", "epoch", m.Epoch(), "shards", len(m.Records()), "nodes", len(m.Nodes()))
 				}
-				stored = m.Epoch()
-				n.log.Info("new shard map", "epoch", m.Epoch(), "shards", len(m.Records()), "nodes", len(m.Nodes()))
 			}
 			n.setServing()
 		}
@@ -240,6 +243,7 @@ func (n *Node) publishMaps(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case <-changed:
+		case <-retry:
 		}
 	}
 }
